@@ -29,7 +29,7 @@ linters:
           files:
             - "!$test"
             - "!**/cmd/**"
-            - "!**/internal/commands/standalone/*"
+            - "!**/internal/commands/miniclustercmd/*"
             - "!**/internal/test/**"
             - "!**/internal/tools/**"
           deny:

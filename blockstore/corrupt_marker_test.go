@@ -10,8 +10,8 @@ import (
 
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // flipByte inverts one byte of a file. A second call restores it.

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 )
 
@@ -248,9 +248,9 @@ func (o *crashOracle) writeFinalizedBlock(s *Store, id, genStamp uint64, length 
 // runCrashTest runs a workload with a power failure at every I/O. The store initially holds
 // finalized blocks 1 (1300 bytes) and 2 (2048 bytes) with generation stamp 10.
 func runCrashTest(t *testing.T, dirs []string, run func(o *crashOracle, s *Store) error) {
-	n := crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	n := powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		o := &crashOracle{blocks: map[uint64]*blockExpectation{}, dirs: dirs}
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Setup: func(f vfs.FS) error {
 				s, _, err := o.openStore(f)
 				if err != nil {
@@ -462,10 +462,10 @@ func TestCrashDuringReplicaTransferAndDeletion(t *testing.T) {
 
 // A crash while the first startup formats the volumes must not prevent the next startup.
 func TestCrashDuringFormatAndStartup(t *testing.T) {
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		o := &crashOracle{blocks: map[uint64]*blockExpectation{}, dirs: []string{"/d/v", "/d/w"}}
 		uuid := ""
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Phase: o.currentOperationName,
 			Run: func(f vfs.FS) error {
 				o.phase = "start"
@@ -576,9 +576,9 @@ func (f delayedDirSyncFS) SyncDir(dir string) error {
 func TestCrashDuringSharedDirectorySync(t *testing.T) {
 	const writers, each = 4, 2
 	var syncs, named atomic.Int64
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		o := &crashOracle{blocks: map[uint64]*blockExpectation{}, dirs: []string{"/v"}}
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Run: func(f vfs.FS) error {
 				s, _, err := o.openStore(delayedDirSyncFS{f, &syncs, &named})
 				if err != nil {
@@ -617,13 +617,13 @@ func (s slowRenameFS) Rename(from, to string) error {
 // for a sync that includes its data. The test simulates a power failure as each block is finalized,
 // and checks that the block survives.
 func TestCrashDuringSharedWholeDiskSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { crashtest.ForEachCrashPoint(t, newConcurrentFinalizeScenario) })
+	synctest.Test(t, func(t *testing.T) { powercut.ForEachCrashPoint(t, newConcurrentFinalizeScenario) })
 }
 
-func newConcurrentFinalizeScenario() crashtest.Scenario {
+func newConcurrentFinalizeScenario() powercut.Scenario {
 	const writers = 4
 	o := &crashOracle{blocks: map[uint64]*blockExpectation{}, dirs: []string{"/v"}}
-	return crashtest.Scenario{
+	return powercut.Scenario{
 		Run: func(f vfs.FS) error {
 			disk := f.(*vfs.Mem)
 			disk.ShareSyncs(1, func(sync func() error) error {

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // TestAckedDataSurvivesEachDiskError injects errors into each disk operation in turn, and checks

@@ -4,7 +4,7 @@ import (
 	"path"
 	"strconv"
 
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 )
 
 // featureLevelProperty, in a volume's VERSION file, is the feature level that is needed to use the

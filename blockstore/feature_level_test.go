@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 	"redoubt/vfs"
 )
 

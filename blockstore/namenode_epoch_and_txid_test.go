@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // A volume that is new, or was unplugged for a while, does not lower the watermark.

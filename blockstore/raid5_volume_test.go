@@ -13,9 +13,9 @@ import (
 
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/faultfs"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 func threeDiskRAID5Config(f vfs.FS) array.Config {
@@ -56,9 +56,9 @@ func TestStoreOnRAID5SurvivesCrash(t *testing.T) {
 				}
 				return errors.Join(f.Rename(fmt.Sprintf("/m%d", turn%4), "/away"), f.SyncDir("/"))
 			}
-			n := crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+			n := powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 				o := &crashOracle{blocks: map[uint64]*blockExpectation{}, dirs: []string{"/v"}, wrapFS: layer}
-				return crashtest.Scenario{
+				return powercut.Scenario{
 					Setup: func(f vfs.FS) error {
 						s, _, err := o.openStore(f)
 						if err != nil {
@@ -81,7 +81,7 @@ func TestStoreOnRAID5SurvivesCrash(t *testing.T) {
 						return err
 					},
 					Recover: func(f vfs.FS) error {
-						if flag.Lookup("crashtest.nested").Value.String() == "1" {
+						if flag.Lookup("powercut.nested").Value.String() == "1" {
 							return nil // skip crashes during recovery: they are slow, and package array tests them
 						}
 						if err := lose(f); err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 func recoverReplicaToLength(s *Store, recovery dfs.GenStamp, length int64) error {

@@ -2,7 +2,7 @@ package blockstore
 
 import (
 	"redoubt/dfs"
-	"redoubt/internal/replicadigest"
+	"redoubt/internal/protocol/replicadigest"
 )
 
 // AppendReplicaDigest appends the digest of a volume's healthy finalized replicas to dst, in the

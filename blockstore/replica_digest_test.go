@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/replicadigest"
+	"redoubt/internal/protocol/replicadigest"
 	"redoubt/vfs"
 )
 

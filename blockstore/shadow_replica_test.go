@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 func createReplacementReplica(s *Store, id, genStamp uint64, replaceHealthy bool) (*Writer, error) {

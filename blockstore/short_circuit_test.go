@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // readersOfAllBlocks claims that every replica has a reader, and counts revocations.

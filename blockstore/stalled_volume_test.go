@@ -10,8 +10,8 @@ import (
 
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 func stallTestConfig(f vfs.FS) Config {

@@ -16,13 +16,13 @@ import (
 	"go.uber.org/goleak"
 
 	"redoubt/dfs"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/faultfs"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 func TestMain(m *testing.M) {
-	crashtest.RunTestsWithSummary(leakCheck{m})
+	powercut.RunTestsWithSummary(leakCheck{m})
 }
 
 // leakCheck checks for leaked goroutines after all tests have run.

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 
 	"redoubt/dfs"
-	"redoubt/internal/replicadigest"
+	"redoubt/internal/protocol/replicadigest"
 	"redoubt/vfs"
 )
 

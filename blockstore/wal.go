@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 	"redoubt/vfs"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/golden"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // walFixture is a store with one volume that uses its log. The log starts with a record of block 1.

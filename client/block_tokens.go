@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/token"
 )
 
 // blockRefWithToken returns the fields that identify b in a request to a DataNode: block pool ID,

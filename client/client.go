@@ -23,8 +23,8 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/wire/kms"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/security/token"
 )
 
 // Client is an HDFS client, like DFSClient. It connects lazily and is safe for concurrent use.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/config/site"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/site"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hadooprpc"
-	"redoubt/internal/wire/kms"
 )
 
 // Config configures a Client. Only NameNodes is required.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/kms"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/kms"
 )
 
 // KeyConfig configures access to the KMS, which decrypts the keys of files in encryption zones. The

@@ -15,8 +15,8 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/security/kms"
 	"redoubt/internal/wire/datatransfer"
-	"redoubt/internal/wire/kms"
 )
 
 // OpenOptions configures OpenFile.

@@ -9,10 +9,10 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/security/kms"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/kms"
 )
 
 // Backoff for the addBlock and complete RPCs, which fail until DataNodes report the last block.

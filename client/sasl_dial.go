@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/wire/datasasl"
+	"redoubt/internal/security/datasasl"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/token"
 )
 
 // dialDatanode opens a new connection to a DataNode, with the SASL protection or encryption that

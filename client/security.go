@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/kerberos"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/kerberos"
-	"redoubt/internal/wire/token"
 )
 
 // SecurityConfig configures client authentication. With neither Login nor Token, the client uses

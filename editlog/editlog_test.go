@@ -11,13 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/golden"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
-func TestMain(m *testing.M) { crashtest.RunTestsWithSummary(m) }
+func TestMain(m *testing.M) { powercut.RunTestsWithSummary(m) }
 
 var cluster = dfs.ClusterInfo{ClusterID: "CID-1", PoolID: "BP-1-127.0.0.1-1", NamespaceID: 7}
 
@@ -507,9 +507,9 @@ func TestSegmentFileNameFormat(t *testing.T) {
 // finalized or recovered.
 func TestAckedRecordsSurviveCrashAtEveryIO(t *testing.T) {
 	for _, fill := range []int64{-1, 512, 4096} {
-		crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+		powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 			var sent, acked dfs.TxID
-			return crashtest.Scenario{
+			return powercut.Scenario{
 				Setup: func(fs vfs.FS) error { return fs.MkdirAll(dir) },
 				Run: func(fs vfs.FS) error {
 					w, err := Create(fs, dir, WriterOptions{First: 1, Cluster: cluster, PreallocSize: fill})

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 )
 
@@ -118,9 +118,9 @@ func TestCopySegmentPrefix(t *testing.T) {
 // Power fails while several batches are written with one sync. Acknowledged batches must survive,
 // and a partial write must not be reported as corruption.
 func TestCrashWhileBatchesShareOneSync(t *testing.T) {
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		var sent, acked dfs.TxID
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Setup: func(fs vfs.FS) error { return fs.MkdirAll(dir) },
 			Run: func(fs vfs.FS) error {
 				w, err := Create(fs, dir, WriterOptions{First: 1, Cluster: cluster, PreallocSize: 512, Replicated: true})

@@ -14,13 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/golden"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
-func TestMain(m *testing.M) { crashtest.RunTestsWithSummary(m) }
+func TestMain(m *testing.M) { powercut.RunTestsWithSummary(m) }
 
 const dir = "/img"
 
@@ -285,9 +285,9 @@ func TestPurgeOldAndQuarantineCorruptImages(t *testing.T) {
 func TestCrashDuringWriteLeavesNoPartialImage(t *testing.T) {
 	want, names := sampleSections()
 	want["inodes"] = want["inodes"][:2]
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		acked := dfs.TxID(1)
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Setup: func(fs vfs.FS) error {
 				if err := fs.MkdirAll(dir); err != nil {
 					return err

@@ -82,7 +82,7 @@ func TestProxyUsersAreRefreshed(t *testing.T) {
 	rule("ann")
 	c := startRedoubt(t, "--datanodes", "1", "--conf", dir)
 	as := func(real string) string {
-		return strings.TrimSpace(runJavaSource(t, "AccessProbe.java", c.uri, "status", real, "bob"))
+		return strings.TrimSpace(runJavaSource(t, "java/AccessProbe.java", c.uri, "status", real, "bob"))
 	}
 	refused := func(who string) string {
 		return who + " as bob: org.apache.hadoop.ipc.RemoteException<org.apache.hadoop.security.authorize.AuthorizationException>: User: " + who + " is not allowed to impersonate bob"
@@ -99,7 +99,7 @@ func TestProxyUsersAreRefreshed(t *testing.T) {
 }
 
 func runJavaAccessControlChecks(t *testing.T, c cluster, user string) string {
-	return runJavaSource(t, "AccessProbe.java", c.uri, "all", user)
+	return runJavaSource(t, "java/AccessProbe.java", c.uri, "all", user)
 }
 
 // runJavaSource runs a Java source file with Hadoop's jars and returns its output.

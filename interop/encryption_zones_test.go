@@ -142,7 +142,7 @@ func TestEncryptionZonesWorkWithKerberos(t *testing.T) {
 		c.mustRun("fs", "crypto", "-createZone", "-keyName", "k", "-path", "/z")
 		c.mustRun("./hadoop", "fs", "-put", "doc.go", "/z/theirs")
 		tokens := filepath.Join(t.TempDir(), "tokens")
-		require.Contains(t, c.mustRun("./hadoop", "java", "AllTokens.java", c.User, tokens), "kms-dt kms://")
+		require.Contains(t, c.mustRun("./hadoop", "java", "java/AllTokens.java", c.User, tokens), "kms-dt kms://")
 		task := c.shellWithTokenFile(tokens)
 		task.mustRun("fs", "-cp", "/z/theirs", "/z/ours")
 		require.Equal(t, string(text), task.mustRun("./hadoop", "fs", "-cat", "/z/ours"))

@@ -92,7 +92,7 @@ func (c *haBenchCluster) waitForLeader(t testing.TB) (leader int) {
 // measureFailovers reports the outages that Hadoop's client sees in three cases: the active
 // NameNode transfers leadership, is suspended, or is killed.
 func (c *haBenchCluster) measureFailovers(t *testing.T, name string, settings []string, logf func(string, ...any)) {
-	load := startLoadGenerator(t, c.conf, name, append([]string{"./hadoop", "java", "Load.java", c.uri + "/" + name[:5], "8"}, settings...)...)
+	load := startLoadGenerator(t, c.conf, name, append([]string{"./hadoop", "java", "java/Load.java", c.uri + "/" + name[:5], "8"}, settings...)...)
 	defer load.stopAndVerify(t)
 	measure := func(what string, inject func(leader int) (back func())) {
 		t.Run(name+" "+what, func(t *testing.T) { c.measureDowntimePerFault(t, load, name+" settings, leader "+what, logf, inject) })

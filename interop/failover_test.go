@@ -88,7 +88,7 @@ func TestClientsSurviveNameNodeFailoverUnderLoad(t *testing.T) {
 	skipWithoutHadoop(t)
 	n := startHACluster(t, 3, 3)
 	hadoop := func(name, threads string, settings ...string) *loadGenerator {
-		return startLoadGenerator(t, n.conf, name, append([]string{"./hadoop", "java", "Load.java", n.uri + "/" + name, threads}, settings...)...)
+		return startLoadGenerator(t, n.conf, name, append([]string{"./hadoop", "java", "java/Load.java", n.uri + "/" + name, threads}, settings...)...)
 	}
 	configured := hadoop("ConfiguredFailoverProxyProvider", "8")
 	hedging := hadoop("RequestHedgingProxyProvider", "2", "dfs.client.failover.proxy.provider.ns1="+proxyProviderPackage+"RequestHedgingProxyProvider")

@@ -35,10 +35,10 @@ func buildContractTestClassPath(t *testing.T) string {
 	jars, err := hadoopJars()
 	require.NoError(t, err)
 	classes := t.TempDir()
-	source := "contract/src/org/apache/hadoop/fs/contract/hdfs/HDFSContract.java"
+	source := "suites/contract/src/org/apache/hadoop/fs/contract/hdfs/HDFSContract.java"
 	out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", jars+"/*", source).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	require.NoError(t, os.CopyFS(classes, os.DirFS("contract/resources")))
+	require.NoError(t, os.CopyFS(classes, os.DirFS("suites/contract/resources")))
 	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=OFF\n"), 0o644))
 	return classes + ":" + jars + "/*"
 }

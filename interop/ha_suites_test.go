@@ -41,7 +41,7 @@ var (
 // or retried calls.
 func TestHASuitesFromHadoopPass(t *testing.T) {
 	t.Parallel()
-	args := append(slices.Clone(jvmFlags), "-Dminidfs.binary="+programPath(t, "fs"), "-cp", compileTestClasses(t, "minidfs-ha"), "Suites")
+	args := append(slices.Clone(jvmFlags), "-Dminidfs.binary="+programPath(t, "fs"), "-cp", compileTestClasses(t, "suites/minidfs-ha"), "Suites")
 	suites := haSuites
 	if *allHA {
 		suites = append(suites, slowHASuites...)

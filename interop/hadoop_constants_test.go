@@ -23,7 +23,7 @@ var (
 // need no JVM. REDOUBT_UPDATE=1 rewrites the file.
 func TestConstantsFileMatchesHadoop(t *testing.T) {
 	skipWithoutHadoop(t)
-	args := append([]string{"java", "PrintConstants.java"}, referencedJavaClasses(t)...)
+	args := append([]string{"java", "java/PrintConstants.java"}, referencedJavaClasses(t)...)
 	tables, err := filepath.Glob("../internal/config/keys_*.go")
 	require.NoError(t, err)
 	require.NotEmpty(t, tables)

@@ -18,7 +18,7 @@ import (
 // refer to existing files through links.
 func TestHBaseKeepsAcknowledgedRows(t *testing.T) {
 	t.Parallel()
-	path := buildComputeEngineClassPath(t, "hbase-2.6.4", "hbase/Rows.java", "org.apache.hbase:hbase-server:2.6.4-hadoop3")
+	path := buildComputeEngineClassPath(t, "hbase-2.6.4", "apps/hbase/Rows.java", "org.apache.hbase:hbase-server:2.6.4-hadoop3")
 	c := startProcessCluster(t, 3)
 	port, local := findFreePorts(t, 3), t.TempDir()
 	classes, _, _ := strings.Cut(path, ":")

@@ -83,7 +83,7 @@ func TestRAID5PassesHDFSSuites(t *testing.T) {
 }
 
 // miniDFSClassPath returns the class path of HDFS's tests with Redoubt's MiniDFSCluster.
-func miniDFSClassPath(t *testing.T) string { return compileTestClasses(t, "minidfs") }
+func miniDFSClassPath(t *testing.T) string { return compileTestClasses(t, "suites/minidfs") }
 
 // testHDFSSite is the hdfs-site.xml that Hadoop's tests run with.
 const testHDFSSite = `<configuration><property><name>dfs.namenode.fs-limits.min-block-size</name><value>0</value></property></configuration>`

@@ -16,7 +16,7 @@ import (
 func TestHiveOnTez(t *testing.T) {
 	skipUnlessEngineTestsEnabled(t)
 	t.Parallel()
-	path := buildComputeEngineClassPath(t, "hive-4.1.0", "hive/Queries.java", "org.apache.hadoop:hadoop-common:3.4.1", "org.apache.hadoop:hadoop-hdfs:3.4.1",
+	path := buildComputeEngineClassPath(t, "hive-4.1.0", "apps/hive/Queries.java", "org.apache.hadoop:hadoop-common:3.4.1", "org.apache.hadoop:hadoop-hdfs:3.4.1",
 		"org.apache.hadoop:hadoop-mapreduce-client-common:3.4.1", "org.apache.hive:hive-exec:4.1.0",
 		"org.apache.tez:tez-dag:0.10.5", "org.apache.tez:tez-mapreduce:0.10.5",
 		"org.datanucleus:datanucleus-api-jdo:6.0.3", "org.datanucleus:datanucleus-rdbms:6.0.10", "org.datanucleus:javax.jdo:3.2.0-release")

@@ -33,7 +33,7 @@ func TestImportMatchesHadoopOnRandomNamespaces(t *testing.T) {
 	for first := 1; first <= *importSeeds; first += seedsPerJVM {
 		last := min(first+seedsPerJVM-1, *importSeeds)
 		t.Run(fmt.Sprint(first, "-", last), func(t *testing.T) {
-			tool := &namespaceTool{jvm: startJavaProgram(t, "", "RandomNamespace.java")}
+			tool := &namespaceTool{jvm: startJavaProgram(t, "", "java/RandomNamespace.java")}
 			for i := first; i <= last; i++ {
 				seed := strconv.Itoa(i)
 				t.Run(seed, func(t *testing.T) {

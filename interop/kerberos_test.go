@@ -207,7 +207,7 @@ func TestMapReduceRunsWithDelegationTokens(t *testing.T) {
 	c.mustRun("fs", "-mkdir", "/words")
 	c.mustRun("fs", "-chown", "alice", "/words")
 	path := classes + ":" + c.Conf + ":" + strings.TrimSpace(string(jars)) + "/*"
-	c.mustRun("javac", "-nowarn", "-d", classes, "-cp", path, "mapreduce/Speculate.java", "mapreduce/WithTokens.java", "mapreduce/SecureIOUtils.java")
+	c.mustRun("javac", "-nowarn", "-d", classes, "-cp", path, "apps/mapreduce/Speculate.java", "apps/mapreduce/WithTokens.java", "apps/mapreduce/SecureIOUtils.java")
 	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=WARN,err\nlog4j.appender.err=org.apache.log4j.ConsoleAppender\n"+
 		"log4j.appender.err.layout=org.apache.log4j.SimpleLayout\n"), 0o644))
 	job := c.withEnv("KRB5CCNAME=/none").newCommand("java", "-Xmx600m", "--add-opens", "java.base/java.lang=ALL-UNNAMED", "-cp", path, "WithTokens",

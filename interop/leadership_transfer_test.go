@@ -57,7 +57,7 @@ func TestClientStallDuringLeadershipTransfer(t *testing.T) {
 		settings []string
 		ways     int
 	}{{"written", quick, len(ways)}, {"default", nil, 2}} {
-		load := startLoadGenerator(t, n.conf, client.name, append([]string{"./hadoop", "java", "Load.java", n.uri + "/" + client.name, "8"}, client.settings...)...)
+		load := startLoadGenerator(t, n.conf, client.name, append([]string{"./hadoop", "java", "java/Load.java", n.uri + "/" + client.name, "8"}, client.settings...)...)
 		for _, way := range ways[:client.ways] {
 			var gaps, worsts []int
 			for range *handovers {

@@ -39,7 +39,7 @@ func startJavaProgram(t testing.TB, confDir string, args ...string) *loadGenerat
 
 // startPatientLoad starts Load.java with retry limits that outlast a restart on a slow machine.
 func startPatientLoad(t testing.TB, confDir, uri string, threads int, settings ...string) *loadGenerator {
-	args := []string{"Load.java", uri, strconv.Itoa(threads),
+	args := []string{"java/Load.java", uri, strconv.Itoa(threads),
 		"dfs.client.failover.max.attempts=600", "dfs.client.retry.max.attempts=600",
 		"dfs.client.failover.sleep.max.millis=1000", "dfs.client.max.block.acquire.failures=12",
 		"dfs.client.block.write.locateFollowingBlock.retries=12",

@@ -16,7 +16,7 @@ import (
 func TestNiFiProcessorsWork(t *testing.T) {
 	skipUnlessEngineTestsEnabled(t)
 	t.Parallel()
-	path := buildComputeEngineClassPath(t, "nifi-1.8.0", "nifi/Flow.java", "org.apache.nifi:nifi-hdfs-processors:1.8.0", "org.apache.nifi:nifi-mock:1.8.0",
+	path := buildComputeEngineClassPath(t, "nifi-1.8.0", "apps/nifi/Flow.java", "org.apache.nifi:nifi-hdfs-processors:1.8.0", "org.apache.nifi:nifi-mock:1.8.0",
 		"org.apache.nifi:nifi-kerberos-credentials-service-api:1.8.0", "org.apache.nifi:nifi-distributed-cache-client-service-api:1.8.0",
 		"org.apache.hadoop:hadoop-client-api:3.4.3", "org.apache.hadoop:hadoop-client-runtime:3.4.3",
 		"commons-lang:commons-lang:2.6", "com.google.guava:guava:27.0-jre") // NiFi expects an older Hadoop to provide commons-lang and Guava

@@ -32,7 +32,7 @@ func TestRouterFederatesTwoClusters(t *testing.T) {
 	a := startRedoubt(t, settings...)
 	b := startRedoubt(t, settings...)
 
-	cmd := exec.Command("./hadoop", "java", "Federation.java", t.TempDir(), fmt.Sprint(port),
+	cmd := exec.Command("./hadoop", "java", "java/Federation.java", t.TempDir(), fmt.Sprint(port),
 		strings.TrimPrefix(a.uri, "hdfs://"), a.http, strings.TrimPrefix(b.uri, "hdfs://"), b.http)
 	classPath := t.TempDir()
 	for _, dir := range []string{"webapps/router", "webapps/static"} {

@@ -29,7 +29,7 @@ func TestHadoopClientReadsShortCircuit(t *testing.T) {
 		"-Ddfs.datanode.socket.reuse.keepalive=600000") // a stalled client keeps its connections
 
 	libraryPath := "-Djava.library.path=" + strings.TrimSpace(string(native))
-	cmd := exec.Command("./hadoop", "java", libraryPath, "ShortCircuit.java")
+	cmd := exec.Command("./hadoop", "java", libraryPath, "java/ShortCircuit.java")
 	cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR="+filepath.Join(c.dir, "conf"))
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", keepLastNBytes(string(out), 8000))

@@ -89,7 +89,7 @@ func TestPregelResumesFromCheckpoint(t *testing.T) {
 		require.NoError(t, err)
 		needed = append(needed, found...)
 	}
-	out, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-d", classes, "-cp", strings.Join(needed, ":"), "spark/Hops.java").CombinedOutput()
+	out, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-d", classes, "-cp", strings.Join(needed, ":"), "apps/spark/Hops.java").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j2.properties"), []byte("rootLogger.level = off\n"), 0o644))
 	var links strings.Builder
@@ -128,7 +128,7 @@ func TestSpeculationInMapReduceOnYARN(t *testing.T) {
 	}
 	classes := t.TempDir()
 	path := classes + ":" + strings.TrimSpace(string(jars)) + "/*"
-	out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", path, "mapreduce/Speculate.java").CombinedOutput()
+	out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", path, "apps/mapreduce/Speculate.java").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=OFF\n"), 0o644))
 	cmd := exec.Command("java", "-Xmx600m", "--add-opens", "java.base/java.lang=ALL-UNNAMED", "-cp", path, "Speculate", startRedoubt(t).uri)

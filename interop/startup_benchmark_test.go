@@ -35,7 +35,7 @@ func TestStartupTimeComparedWithHadoop(t *testing.T) {
 	jars, err := hadoopJars()
 	require.NoError(t, err)
 	classes := t.TempDir()
-	out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", jars+"/*", "StartMiniDFS.java").CombinedOutput()
+	out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", jars+"/*", "java/StartMiniDFS.java").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	var ours, hadoops []startupCost
 	for range *startupRounds {

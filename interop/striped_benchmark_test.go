@@ -102,7 +102,7 @@ func startStripedBenchmarks(t *testing.T) (benchmarks []*stripedBenchmark) {
 	for _, d := range p.datanodes {
 		pids[0] = append(pids[0], d.Process.Pid)
 	}
-	java := exec.Command("./hadoop", "java", "Streams.java")
+	java := exec.Command("./hadoop", "java", "java/Streams.java")
 	commands, err := java.StdinPipe()
 	require.NoError(t, err)
 	responses := bufio.NewScanner(startProcess(t, java))

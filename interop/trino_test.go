@@ -21,7 +21,7 @@ func TestTrinoFileSystemClassesWork(t *testing.T) {
 	if java < 25 {
 		t.Skip("Trino needs JDK 25 or newer, first on the PATH")
 	}
-	path := buildComputeEngineClassPath(t, "trino-483", "trino/Files.java", "io.trino:trino-hdfs:483", "io.trino:trino-spi:483")
+	path := buildComputeEngineClassPath(t, "trino-483", "apps/trino/Files.java", "io.trino:trino-hdfs:483", "io.trino:trino-spi:483")
 	c := startRedoubt(t)
 	site := filepath.Join(t.TempDir(), "hdfs-site.xml")
 	writeSiteXML(t, site, "dfs.blocksize=1m")

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/test/faultfs"
+	"redoubt/internal/test/vfstest"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
-	"redoubt/vfs/vfstest"
 )
 
 const stallTimeout = vfs.DefaultStallTimeout

@@ -10,12 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/powercut"
+	"redoubt/internal/test/vfstest"
 	"redoubt/vfs"
-	"redoubt/vfs/vfstest"
 )
 
-func TestMain(m *testing.M) { crashtest.RunTestsWithSummary(m) }
+func TestMain(m *testing.M) { powercut.RunTestsWithSummary(m) }
 
 // configWithDisksOnOneFS returns the configuration of an array of n directories on one file system.
 func configWithDisksOnOneFS(f vfs.FS, n int) Config {

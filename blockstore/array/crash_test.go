@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/faultfs"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 var long = flag.Bool("array.long", false, "crash tests judge every disk with every member away")
@@ -220,11 +220,11 @@ func (c crashScenario) runCrashTest(t *testing.T) {
 		t.Skip("long")
 	}
 	turn := 0
-	count := crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	count := powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		p := newCrashOracle()
 		p.anyWriteDurable = c.anyWriteDurable
 		checked := 0
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Setup: func(f vfs.FS) error {
 				a, err := Open(c.arrayConfig(f))
 				if err != nil {
@@ -523,9 +523,9 @@ func TestCrashAfterDiskReplacement(t *testing.T) {
 // A crash while an array is being created does not prevent the next attempt.
 func TestCrashDuringArrayCreation(t *testing.T) {
 	c := crashScenario{n: 3}
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		p := newCrashOracle()
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Phase: func() string { return p.phase },
 			Run: func(f vfs.FS) error {
 				p.phase = "format"

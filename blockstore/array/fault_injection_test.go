@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/property"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // The test injects an error into each disk operation in turn, as a one-time or a permanent fault.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/golden"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // requireGolden compares got with a golden file that must never change.

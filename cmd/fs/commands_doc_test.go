@@ -12,10 +12,10 @@ import (
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/datanodecmd"
+	"redoubt/internal/commands/manual"
 	"redoubt/internal/commands/namenodecmd"
+	"redoubt/internal/commands/program"
 	"redoubt/internal/commands/shell"
-	"redoubt/internal/manual"
-	"redoubt/internal/node/program"
 	"redoubt/internal/test/golden"
 )
 

@@ -23,21 +23,20 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/fetchdt"
 	"redoubt/internal/commands/hadoop"
+	"redoubt/internal/commands/httpfs"
 	"redoubt/internal/commands/keys"
+	"redoubt/internal/commands/manual"
+	"redoubt/internal/commands/miniclustercmd"
+	"redoubt/internal/commands/program"
 	"redoubt/internal/commands/shell"
-	"redoubt/internal/commands/standalone"
 	"redoubt/internal/commands/viewer"
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
 	"redoubt/internal/lab/crashtest"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/lab/recoveryline"
 	"redoubt/internal/lab/redundancy/comparison"
 	"redoubt/internal/lab/tour"
-	"redoubt/internal/manual"
-	"redoubt/internal/node/program"
 	"redoubt/internal/version"
-	"redoubt/internal/web/httpfs"
 )
 
 // commandGroup is a section of the help overview: the subcommands for one kind of task.
@@ -82,7 +81,7 @@ func subcommandsByCategory() []commandGroup {
 			{Name: "oev", Flags: true, Summary: "print or check an edit log segment", Run: viewer.RunEditsViewer},
 		}},
 		{"Test clusters", []cli.Command{
-			{Name: "minicluster", Flags: true, Summary: "run a complete cluster in one process", Run: standalone.Run},
+			{Name: "minicluster", Flags: true, Summary: "run a complete cluster in one process", Run: miniclustercmd.Run},
 			{Name: "tour", Flags: true, Summary: "inject failures into a demo cluster and verify its data", Run: tour.Run},
 			{Name: "crashtest", Flags: true, Summary: "run a workload under random faults and check for data loss", Run: crashtest.Run},
 			{Name: process.ServerCommand, Flags: true, Run: process.RunServer},
@@ -242,7 +241,7 @@ func runHelp(ctx context.Context, e *cli.Env, names []string) int {
 		case name == "dfsadmin":
 			code = max(code, admin.DFSAdmin(ctx, e, []string{"-help"}))
 		case name == "settings":
-			if err := site.WriteHelp(e.Stdout, config.SupportedKeys(config.Shell)); err != nil {
+			if err := program.WriteSettingsHelp(e.Stdout, config.Shell); err != nil {
 				code = cli.ExitFailed
 			}
 		case i >= 0:

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/commands/manual"
 	"redoubt/internal/commands/shell"
-	"redoubt/internal/manual"
 )
 
 // collectCommandHelp gathers the help text of every fs command. The man page and tab completion are

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/manual"
+	"redoubt/internal/commands/manual"
 	"redoubt/internal/minicluster"
 )
 

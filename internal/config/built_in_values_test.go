@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // An unsupported setting causes no warning if its value asks for what Redoubt does anyway.

@@ -5,8 +5,8 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/config/site"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/site"
 )
 
 // ClientBindings stores settings in client.Config, kms.NewKey and this package's structs for the

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redoubt/client"
-	"redoubt/internal/config/number"
+	"redoubt/internal/site/number"
 )
 
 // ClientConfig returns the client configuration for a nameservice or HOST[:PORT]. The caller must

@@ -10,7 +10,7 @@ import (
 	"redoubt/client"
 	"redoubt/internal/config"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 func loadClientConf(t *testing.T, overrides ...string) *config.Conf {

@@ -11,9 +11,9 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/security/kerberos"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hadooprpc"
-	"redoubt/internal/wire/kerberos"
-	"redoubt/internal/wire/token"
 )
 
 // kerberosLogin logs a client in with the keytab named by Hadoop's KRB5KEYTAB and KRB5PRINCIPAL

@@ -11,9 +11,9 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
+	"redoubt/internal/security/token"
+	"redoubt/internal/site"
 	"redoubt/internal/test/realm"
-	"redoubt/internal/wire/token"
 )
 
 func TestTokensLoadFromAllSources(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"redoubt/internal/node"
+	"redoubt/internal/security/kerberos"
 	"redoubt/internal/web/signin"
-	"redoubt/internal/wire/kerberos"
 )
 
 // ReadWorkerHosts returns the DataNode hosts listed in the given file, or else in dir/workers or

@@ -22,13 +22,13 @@ import (
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/vfs"
 )
@@ -150,7 +150,7 @@ var bindingsByProgram = map[site.Program]site.Bindings{
 // field must be looked up by name in the code, or appear in another setting's default.
 func TestEverySettingIsBoundOrLookedUp(t *testing.T) {
 	var code strings.Builder
-	for _, dir := range []string{".", "nnconfig", "dnconfig", "../wire/authorize", "../commands/namenodecmd"} {
+	for _, dir := range []string{".", "nnconfig", "dnconfig", "../node/authorize", "../commands/namenodecmd"} {
 		files, err := filepath.Glob(dir + "/*.go")
 		require.NoError(t, err)
 		for _, file := range files {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 	"redoubt/internal/web"
 )
 

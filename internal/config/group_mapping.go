@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"redoubt/internal/config/site"
-	"redoubt/internal/usergroups"
-	"redoubt/internal/wire/authorize"
-	"redoubt/internal/wire/certs"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/security/certs"
+	"redoubt/internal/security/usergroups"
+	"redoubt/internal/site"
 )
 
 const (

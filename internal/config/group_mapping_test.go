@@ -15,10 +15,10 @@ import (
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
 	"redoubt/internal/namenode"
 	"redoubt/internal/node"
-	"redoubt/internal/wire/certs"
+	"redoubt/internal/security/certs"
+	"redoubt/internal/site"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/config/number"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
+	"redoubt/internal/site/number"
 )
 
 // nonHadoopDefaults are the defaults that differ from Hadoop's: ports listen on loopback only, one

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/security/kerberos"
+	"redoubt/internal/security/token"
 	"redoubt/internal/web/signin"
-	"redoubt/internal/wire/authorize"
-	"redoubt/internal/wire/kerberos"
-	"redoubt/internal/wire/token"
 )
 
 // kerberosHTTPKeys are the HTTP authentication settings that have no effect without Kerberos.

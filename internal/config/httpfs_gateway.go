@@ -10,10 +10,10 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/node"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/security/kerberos"
 	"redoubt/internal/web/signin"
 	"redoubt/internal/web/webhdfs"
-	"redoubt/internal/wire/authorize"
-	"redoubt/internal/wire/kerberos"
 )
 
 // GatewayConfig is the configuration of the HttpFS gateway (fs httpfs).

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"redoubt/internal/config/site"
 	"redoubt/internal/node"
-	"redoubt/internal/wire/certs"
+	"redoubt/internal/security/certs"
+	"redoubt/internal/site"
 )
 
 var httpPolicies = map[string]node.Policy{"HTTP_ONLY": node.HTTPOnly, "HTTP_AND_HTTPS": node.HTTPAndHTTPS, "HTTPS_ONLY": node.HTTPSOnly}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"redoubt/internal/wire/authorize"
+	"redoubt/internal/node/authorize"
 )
 
 // ignoredKeysText lists the Hadoop settings that Redoubt ignores, one per line below a

@@ -3,7 +3,7 @@ package config
 import (
 	"strings"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // javaOptionVariables lists the variables from which Hadoop's scripts pass options to each program's

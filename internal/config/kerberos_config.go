@@ -12,8 +12,8 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/node"
+	"redoubt/internal/security/kerberos"
 	"redoubt/internal/wire/hadooprpc"
-	"redoubt/internal/wire/kerberos"
 )
 
 // KerberosEnabled reports whether hadoop.security.authentication is kerberos.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // Table returns the definition of every setting that Redoubt supports or explicitly rejects. The

@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // balancerKeys are the settings of the "fs balancer" command.

@@ -3,8 +3,8 @@ package config
 import (
 	"time"
 
-	"redoubt/internal/config/site"
-	"redoubt/internal/wire/sasl"
+	"redoubt/internal/security/sasl"
+	"redoubt/internal/site"
 )
 
 // dataTransferKeys are the settings for block access tokens and for SASL on data transfers.

@@ -3,8 +3,8 @@ package config
 import (
 	"time"
 
-	"redoubt/internal/config/site"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/site"
 )
 
 // encryptionZoneKeys are the settings for encryption zones and the KMS.

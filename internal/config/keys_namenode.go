@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // namespaceKeys are the settings for the namespace, its limits and its access control.

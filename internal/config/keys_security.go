@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // securityKeys are the settings for Kerberos and delegation tokens.

@@ -5,7 +5,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 	"redoubt/internal/web"
 	"redoubt/internal/web/webhdfs"
 	"redoubt/internal/wire/datatransfer"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 const (

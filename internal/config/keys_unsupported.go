@@ -1,6 +1,6 @@
 package config
 
-import "redoubt/internal/config/site"
+import "redoubt/internal/site"
 
 // unsupportedKeys are settings for security or durability features that Redoubt lacks. Enabling one
 // is a fatal error, so that a server never runs without protection that was requested.

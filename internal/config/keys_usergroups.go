@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // userGroupKeys are the settings for the mapping of users to groups.

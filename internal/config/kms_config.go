@@ -11,10 +11,10 @@ import (
 
 	"redoubt/client"
 	"redoubt/internal/node"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/security/kerberos"
+	"redoubt/internal/security/kms"
 	"redoubt/internal/web/signin"
-	"redoubt/internal/wire/authorize"
-	"redoubt/internal/wire/kerberos"
-	"redoubt/internal/wire/kms"
 )
 
 // Names of the settings in kms-site.xml that the key management server (KMS) reads.

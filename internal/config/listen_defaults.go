@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // A server listens on loopback by default. Once the configuration names an address that other

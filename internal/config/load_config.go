@@ -19,8 +19,8 @@ import (
 	"strings"
 	"sync"
 
-	"redoubt/internal/config/site"
-	"redoubt/internal/wire/kerberos"
+	"redoubt/internal/security/kerberos"
+	"redoubt/internal/site"
 )
 
 // The programs that read the configuration.

@@ -14,9 +14,9 @@ import (
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
 	dataserver "redoubt/internal/datanode/server"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/site"
 )
 
 // addressField matches the fields that a minicluster chooses, and whose defaults depend on other keys.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // TestNameNodeAddressResolution checks address resolution for nameservices with and without

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"redoubt/internal/config/jceks"
-	"redoubt/internal/config/site"
+	"redoubt/internal/security/jceks"
+	"redoubt/internal/site"
 )
 
 const (

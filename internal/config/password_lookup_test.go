@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 func writeFile(t *testing.T, dir, name, content string) string {

@@ -3,8 +3,8 @@ package config
 import (
 	"sync"
 
-	"redoubt/internal/config/site"
 	"redoubt/internal/node"
+	"redoubt/internal/site"
 )
 
 // ReconfigurableKey is a setting that can be changed on a running server of type S. Its Apply

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
-	"redoubt/internal/config/number"
+	"redoubt/internal/site/number"
 )
 
 const (

@@ -3,8 +3,8 @@ package config
 import (
 	"time"
 
-	"redoubt/internal/config/site"
-	"redoubt/internal/usergroups"
+	"redoubt/internal/security/usergroups"
+	"redoubt/internal/site"
 	"redoubt/internal/web"
 	"redoubt/internal/web/signin"
 )

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"redoubt/internal/config/site"
-	"redoubt/internal/wire/authorize"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/site"
 )
 
 // SettingWarning describes settings that are set but have no effect.

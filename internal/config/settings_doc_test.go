@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/site"
 	"redoubt/internal/test/golden"
-	"redoubt/internal/wire/authorize"
 )
 
 // renderSettingsDoc generates docs/reference/configuration.md from its template in testdata.

@@ -12,7 +12,7 @@ import (
 
 	"redoubt/internal/config"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // Every defined setting is read by some program, and none is listed as both supported and

@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // vendorDefaults holds, for each Hadoop distribution, the defaults that differ most from Apache's.

@@ -10,9 +10,9 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
-	"redoubt/internal/wire/token"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/security/token"
+	"redoubt/internal/test/powercut"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
-	"redoubt/internal/wire/token"
 	"redoubt/vfs"
 )
 
@@ -172,7 +172,7 @@ func (g *blockGroupScenario) verifyAfterCrash(fs vfs.FS) error {
 func TestBlockGroupSurvivesCrashAtEveryStep(t *testing.T) {
 	p := smallCellECPolicy("rs", 3, 2)
 	p.CellSize = 1024
-	n := crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	n := powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		g := &blockGroupScenario{testBlockGroup: encodeBlockGroup(t, nil, nil, p, randomBytes(9*1024, 1))}
 		start := func(fs vfs.FS) error {
 			l, err := g.openOfflineDataNode(fs)
@@ -181,7 +181,7 @@ func TestBlockGroupSurvivesCrashAtEveryStep(t *testing.T) {
 			}
 			return l.store.Close()
 		}
-		return crashtest.Scenario{Setup: start, Run: g.writeAndRecoverBlockGroup, Recover: start, Check: g.verifyAfterCrash, Phase: func() string { return g.phase }}
+		return powercut.Scenario{Setup: start, Run: g.writeAndRecoverBlockGroup, Recover: start, Check: g.verifyAfterCrash, Phase: func() string { return g.phase }}
 	})
 	t.Logf("%d disks judged", n)
 	require.Greater(t, n, int64(50))

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
 )

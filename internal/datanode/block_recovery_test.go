@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
-	"redoubt/vfs/faultfs"
 )
 
 // fakeRecoveryPeer is a DataNode with fixed responses to the calls of a block recovery.

@@ -8,7 +8,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
-	"redoubt/internal/replicadigest"
+	"redoubt/internal/protocol/replicadigest"
 	"redoubt/internal/wire/control"
 )
 

@@ -11,8 +11,8 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/security/datasasl"
 	"redoubt/internal/throttle"
-	"redoubt/internal/wire/datasasl"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/netlimit"
 )

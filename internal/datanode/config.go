@@ -16,7 +16,7 @@ import (
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/membudget"

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/datasasl"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
-	"redoubt/internal/wire/datasasl"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/netlimit"
-	"redoubt/internal/wire/token"
 )
 
 // This file implements access control for a DataNode's data transfer port. It performs the SASL

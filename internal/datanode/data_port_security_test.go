@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/wire/datasasl"
+	"redoubt/internal/security/datasasl"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/netlimit"
-	"redoubt/internal/wire/token"
 )
 
 func TestValidateSecurityConfig(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // startNodeWithFaultyDisks starts a DataNode on a file system with fault injection.

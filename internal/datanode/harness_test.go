@@ -20,7 +20,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"

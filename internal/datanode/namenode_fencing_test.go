@@ -14,9 +14,9 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // startDataNodeWithStandby starts a DataNode that has seen no active NameNode.

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 var (

@@ -9,9 +9,9 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
-	"redoubt/internal/wire/token"
 )
 
 // reconstructAdapter gives package reconstruct access to this DataNode, as a reconstruct.Node.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"redoubt/internal/wire/datasasl"
+	"redoubt/internal/security/datasasl"
 )
 
 // SecurityConfig configures the protection of the data transfer port. The zero value disables it.

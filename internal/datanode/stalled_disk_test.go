@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 func TestDataNodeOutlastsAStallOfItsOnlyDisk(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 )

@@ -10,7 +10,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )

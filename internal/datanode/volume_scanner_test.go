@@ -14,9 +14,9 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 const scrubTestBlock = 1000 // replica size in bytes; also each volume's scan rate per second

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"redoubt/internal/config/site"
-	"redoubt/internal/wire/authorize"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/site"
 )
 
 // The KMS operations, named as in the settings hadoop.kms.acl.OP and hadoop.kms.blacklist.OP.

@@ -12,8 +12,8 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/keyserver/keystore"
-	"redoubt/internal/wire/kms"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/security/token"
 )
 
 // The delegation token lifetimes are Hadoop's defaults.

@@ -12,7 +12,7 @@ import (
 	"unicode"
 
 	"redoubt/internal/keyserver/keystore"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
 )
 
 const (

@@ -16,9 +16,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"redoubt/internal/keyserver/keystore"
-	"redoubt/internal/wire/authorize"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/security/kms"
 	"redoubt/internal/wire/hadooprpc"
-	"redoubt/internal/wire/kms"
 	"redoubt/internal/wire/netlimit"
 )
 

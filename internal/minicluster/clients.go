@@ -8,7 +8,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/wire/kerberos"
+	"redoubt/internal/security/kerberos"
 )
 
 // Client returns a client for the superuser (see User). It is closed with the cluster.

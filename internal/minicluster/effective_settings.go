@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
 	dataserver "redoubt/internal/datanode/server"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/site"
 	"redoubt/internal/web"
 )
 

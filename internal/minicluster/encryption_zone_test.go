@@ -15,11 +15,11 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/kms"
-	"redoubt/internal/wire/token"
 )
 
 const rawPrefix = "/.reserved/raw"

@@ -1,6 +1,6 @@
 package minicluster
 
-import "redoubt/internal/usergroups"
+import "redoubt/internal/security/usergroups"
 
 // WithoutChildProcesses returns cfg with a user-group mapping that does not run the id command. A
 // forked child would briefly hold the ports and file locks of parallel tests.

@@ -16,12 +16,12 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/config/site"
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
 	nameserver "redoubt/internal/namenode/server"
 	"redoubt/internal/node"
+	"redoubt/internal/site"
 	"redoubt/vfs"
 )
 

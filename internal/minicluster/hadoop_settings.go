@@ -6,11 +6,11 @@ import (
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
 	"redoubt/internal/datanode"
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/namenode"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/site"
 )
 
 // ApplyHadoopConf configures the cluster's nodes from the Hadoop XML files in dirs and the given

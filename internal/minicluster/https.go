@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"redoubt/internal/node"
-	"redoubt/internal/wire/certs"
+	"redoubt/internal/security/certs"
 )
 
 // certificateLifetime is the validity period of the cluster's generated certificate.

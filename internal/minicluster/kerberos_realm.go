@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"redoubt/internal/minicluster/kdc"
-	"redoubt/internal/wire/kerberos"
+	"redoubt/internal/security/kerberos"
 	"redoubt/vfs"
 )
 

@@ -9,11 +9,11 @@ import (
 	"os"
 	"path/filepath"
 
-	"redoubt/internal/config/site"
 	"redoubt/internal/keyserver"
 	"redoubt/internal/keyserver/keystore"
 	"redoubt/internal/node"
-	"redoubt/internal/wire/authorize"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/site"
 	"redoubt/vfs"
 )
 

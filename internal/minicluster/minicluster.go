@@ -24,13 +24,13 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
-	"redoubt/internal/config/site"
 	"redoubt/internal/datanode"
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/emulate/slownet"
 	"redoubt/internal/namenode"
 	nameserver "redoubt/internal/namenode/server"
-	"redoubt/internal/usergroups"
+	"redoubt/internal/security/usergroups"
+	"redoubt/internal/site"
 	"redoubt/vfs"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 	"redoubt/internal/test/long"
 )
 

@@ -9,10 +9,10 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	dataserver "redoubt/internal/datanode/server"
-	"redoubt/internal/feature"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/node"
+	"redoubt/internal/protocol/feature"
 )
 
 // runUpgradeStep repeats a step until the cluster accepts it, as an operator would.

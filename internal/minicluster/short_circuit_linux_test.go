@@ -20,8 +20,8 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/datanode"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/security/kms"
 	"redoubt/internal/wire/datatransfer"
-	"redoubt/internal/wire/kms"
 	"redoubt/internal/wire/shortcircuit"
 )
 

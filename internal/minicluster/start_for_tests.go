@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"redoubt/internal/usergroups"
+	"redoubt/internal/security/usergroups"
 )
 
 // T is the subset of testing.TB that Start needs, so that this package need not import testing.

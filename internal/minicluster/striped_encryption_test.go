@@ -9,7 +9,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
 )
 
 // An encrypted, striped file keeps its content through an append and a snapshot. The RAID5 storage

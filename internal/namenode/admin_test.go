@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/audit"
+	"redoubt/internal/protocol/feature"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // A retried call gets its original result, even after a restart or after other calls have changed

@@ -8,11 +8,11 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/security/token"
 )
 
 // AddBlock allocates the next block of an open file and returns it with its pipeline targets.

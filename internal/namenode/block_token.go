@@ -7,8 +7,8 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
-	"redoubt/internal/wire/token"
 )
 
 // newBlockTokenIssuer returns the issuer of block tokens, or nil if they are disabled. The

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/health"
+	"redoubt/internal/protocol/health"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 func TestStalledCommitIsReported(t *testing.T) {

@@ -10,16 +10,16 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/namenode/tokens"
 	"redoubt/internal/namenode/trash"
-	"redoubt/internal/usergroups"
-	"redoubt/internal/wire/kms"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/protocol/feature"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/security/token"
+	"redoubt/internal/security/usergroups"
 	"redoubt/vfs"
 )
 

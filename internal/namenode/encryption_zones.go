@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
 )
 
 // zonesPageSize is the maximum number of zones per response.

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // FileInfo returns the status of path, or nil if it does not exist. As in HDFS, a path below a file

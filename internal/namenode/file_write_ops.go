@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/token"
 )
 
 // Create creates a file and grants its lease to req.Holder.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/protocol/feature"
 	"redoubt/vfs"
 )
 

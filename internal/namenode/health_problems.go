@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/health"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/control"
 )
 

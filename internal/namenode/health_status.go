@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/health"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/version"
 	"redoubt/internal/wire/control"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
 

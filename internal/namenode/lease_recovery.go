@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/lease"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/wire/control"
 )
 

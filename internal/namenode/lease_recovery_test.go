@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
-	"redoubt/internal/health"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/control"
 )
 

@@ -20,8 +20,8 @@ import (
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/namenode/tokens"
 	"redoubt/internal/namenode/zones"
-	"redoubt/internal/usergroups"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/token"
+	"redoubt/internal/security/usergroups"
 )
 
 // NameNode is a running NameNode, the counterpart of HDFS's FSNamesystem and NameNodeRpcServer. It

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"redoubt/dfs"
-	"redoubt/internal/health"
+	"redoubt/internal/protocol/health"
 )
 
 // checkOpenBlockLocked returns the health of a file's last block, if that is incomplete.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
 

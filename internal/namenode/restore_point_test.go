@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/powercut"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
@@ -284,9 +284,9 @@ func TestRollbackIsAtomicAcrossCrashes(t *testing.T) {
 		return &op.Mkdirs{Parent: dfs.RootInodeID, Names: []string{name}, Mode: 0o755, Owner: "u"}
 	}
 	point := op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Name: "p", Flags: op.SnapshotPoint}
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		acknowledged := false
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Setup: func(fs vfs.FS) error {
 				if _, err := Format(fs, []string{"/name"}, "", false); err != nil {
 					return err

@@ -7,10 +7,10 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/version"
 )
 

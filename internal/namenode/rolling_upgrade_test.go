@@ -13,11 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/long"
+	"redoubt/internal/test/powercut"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
@@ -240,9 +240,9 @@ func TestUpgradeStepsSurviveCrashes(t *testing.T) {
 		{"rollback", prepareAndChange, nothing, during, initial},
 	} {
 		rollBack := step.name == "rollback"
-		newScenario := func() crashtest.Scenario {
+		newScenario := func() powercut.Scenario {
 			allowed := []upgradeOutcome{step.before, step.after}
-			return crashtest.Scenario{
+			return powercut.Scenario{
 				Setup: func(fs vfs.FS) error {
 					_, err := FormatAtLevel(fs, []string{"/name"}, feature.Base)
 					return errors.Join(err, runNameNodeOnce(fs, false, step.setup))
@@ -268,7 +268,7 @@ func TestUpgradeStepsSurviveCrashes(t *testing.T) {
 				},
 			}
 		}
-		t.Run(step.name, func(t *testing.T) { crashtest.ForEachCrashPoint(t, newScenario) })
+		t.Run(step.name, func(t *testing.T) { powercut.ForEachCrashPoint(t, newScenario) })
 	}
 }
 

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/feature"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/datatransfer"
-	"redoubt/internal/wire/token"
 )
 
 // A client that has all of a small file writes the block first, and then creates the file:

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
 

@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 )
 
@@ -135,9 +135,9 @@ func TestSnapshotsSurviveCrashes(t *testing.T) {
 	require.NoError(t, whole.j.Close())
 	require.False(t, whole.s.HasPendingDeletes(), "all was let go")
 
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		now := &snapshotScenario{}
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Setup: format,
 			Run: func(fs vfs.FS) error {
 				var err error

@@ -23,8 +23,8 @@ import (
 	"redoubt/internal/namenode/tokens"
 	"redoubt/internal/namenode/trash"
 	"redoubt/internal/namenode/zones"
-	"redoubt/internal/usergroups"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/security/usergroups"
 	"redoubt/vfs"
 )
 

@@ -4,11 +4,11 @@ import (
 	"cmp"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/feature"
 )
 
 // stateMachine adapts the namespace to the journal's state machine interface.

@@ -6,7 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/token"
 )
 
 // ListUnprovenBlocks returns the blocks of a file whose length lease recovery could not prove, with

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"redoubt/internal/wire/certs"
+	"redoubt/internal/security/certs"
 )
 
 // healthCheckTimeout is how long a healthy server may take to respond.

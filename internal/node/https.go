@@ -10,8 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"redoubt/internal/security/certs"
 	"redoubt/internal/web"
-	"redoubt/internal/wire/certs"
 )
 
 // Policy selects whether a server uses HTTP, HTTPS or both, as dfs.http.policy does.

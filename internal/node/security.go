@@ -7,11 +7,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"redoubt/dfs"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/security/kerberos"
 	"redoubt/internal/web"
 	"redoubt/internal/web/signin"
-	"redoubt/internal/wire/authorize"
 	"redoubt/internal/wire/hadooprpc"
-	"redoubt/internal/wire/kerberos"
 )
 
 // Security holds a server's Kerberos credentials and its settings for authenticating clients. Nil

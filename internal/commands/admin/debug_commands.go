@@ -18,8 +18,8 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/commands/manual"
 	"redoubt/internal/config"
-	"redoubt/internal/manual"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 )

@@ -12,7 +12,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/manual"
+	"redoubt/internal/commands/manual"
 )
 
 // adminCommand describes one dfsadmin command. A negative maxArgs means no limit.

@@ -10,7 +10,7 @@ import (
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
 )
 
 // TestCryptoRejectsInvalidUse checks how the "fs crypto" command reports user errors. Its

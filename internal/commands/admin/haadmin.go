@@ -13,7 +13,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/manual"
+	"redoubt/internal/commands/manual"
 )
 
 // haCommand describes one haadmin command. Its trailing arguments are NameNode IDs.

@@ -12,9 +12,9 @@ import (
 
 	"redoubt/client"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config/site"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/site"
 )
 
 // TestHAAdminCommandsOnRaftGroup runs haadmin against a Raft group of three NameNodes. The expected

@@ -10,7 +10,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/cli/glob"
-	"redoubt/internal/config/number"
+	"redoubt/internal/site/number"
 )
 
 // setNamespaceQuota sets the namespace quota and leaves the space quota unchanged.

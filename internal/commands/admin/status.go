@@ -12,7 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/health"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/control"
 )
 

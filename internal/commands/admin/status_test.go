@@ -14,11 +14,11 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config/site"
-	"redoubt/internal/health"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/protocol/health"
+	"redoubt/internal/site"
 	"redoubt/internal/version"
 )
 

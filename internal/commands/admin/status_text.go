@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"redoubt/internal/health"
+	"redoubt/internal/protocol/health"
 )
 
 // The layout of fs status, in columns.

@@ -11,7 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/manual"
+	"redoubt/internal/commands/manual"
 	"redoubt/internal/wire/hadooprpc"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/long"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // TestCommandsSurviveEachDiskError fails each operation on the backup disk once, for each

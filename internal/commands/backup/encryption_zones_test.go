@@ -13,7 +13,7 @@ import (
 	"redoubt/client"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
 )
 
 // A backup of an encryption zone contains only ciphertext, and is restored only where clients can

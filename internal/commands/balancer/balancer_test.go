@@ -22,9 +22,9 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/security/usergroups"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/parallel"
-	"redoubt/internal/usergroups"
 )
 
 func TestMain(m *testing.M) {

@@ -14,8 +14,8 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/commands/manual"
 	"redoubt/internal/config"
-	"redoubt/internal/manual"
 )
 
 // options holds the balancer's parsed command line: which DataNodes to balance, and when to stop.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config/site"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/site"
 )
 
 func TestIOBenchmark(t *testing.T) {

@@ -27,7 +27,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // Command is one subcommand of fs.

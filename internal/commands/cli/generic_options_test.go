@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 func TestFlagsParse(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // DefaultURI returns the URI of the default file system, which paths without a scheme refer to.

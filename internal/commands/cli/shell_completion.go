@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/manual"
+	"redoubt/internal/commands/manual"
 	"redoubt/internal/version"
 )
 

@@ -26,7 +26,7 @@ import (
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 const (

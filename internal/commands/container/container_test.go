@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 )
 

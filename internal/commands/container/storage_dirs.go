@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // A serverStorage describes where one kind of server keeps its data.

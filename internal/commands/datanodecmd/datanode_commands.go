@@ -12,12 +12,12 @@ import (
 	"slices"
 	"strconv"
 
+	"redoubt/internal/commands/program"
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
 	"redoubt/internal/node"
-	"redoubt/internal/node/program"
 )
 
 // New returns the DataNode's command-line application. The optional callback is called with the

@@ -18,10 +18,10 @@ import (
 	"go.uber.org/goleak"
 
 	"redoubt/dfs"
+	"redoubt/internal/commands/program"
 	"redoubt/internal/config"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
-	"redoubt/internal/node/program"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"

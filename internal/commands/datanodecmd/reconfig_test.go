@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
-	"redoubt/internal/config/site"
+	"redoubt/internal/commands/program"
 	"redoubt/internal/datanode/server"
-	"redoubt/internal/node/program"
+	"redoubt/internal/site"
 )
 
 // A running DataNode applies changed volumes and limits from hdfs-site.xml. It reports invalid

@@ -17,8 +17,8 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config"
-	"redoubt/internal/wire/kms"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/security/token"
 	"redoubt/vfs"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/security/kms"
+	"redoubt/internal/security/token"
 	_ "redoubt/internal/test/hermetic"
-	"redoubt/internal/wire/kms"
-	"redoubt/internal/wire/token"
 )
 
 // Fetching, renewing and canceling tokens need Kerberos, so internal/test/webports tests them.

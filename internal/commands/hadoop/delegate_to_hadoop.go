@@ -11,7 +11,7 @@ import (
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/container"
-	"redoubt/internal/node/program"
+	"redoubt/internal/commands/program"
 )
 
 // delegateToHadoop runs a non-HDFS command with this machine's real Hadoop installation, if any.

@@ -20,7 +20,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/container"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 	"redoubt/internal/version"
 )
 

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 const assignmentPattern = `(?m)^\s*(?:export\s+)?(H(?:ADOOP|DFS)_[A-Z_]+)=("[^"\n]*"|'[^'\n]*'|[^\s#;]*)`

@@ -10,10 +10,10 @@ import (
 	"redoubt/internal/commands/container"
 	"redoubt/internal/commands/datanodecmd"
 	"redoubt/internal/commands/namenodecmd"
-	"redoubt/internal/config/site"
+	"redoubt/internal/commands/program"
 	dataserver "redoubt/internal/datanode/server"
 	nameserver "redoubt/internal/namenode/server"
-	"redoubt/internal/node/program"
+	"redoubt/internal/site"
 )
 
 // serverCommand describes an hdfs subcommand that runs a server.

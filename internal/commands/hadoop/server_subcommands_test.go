@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 )
 

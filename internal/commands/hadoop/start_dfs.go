@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // workerHosts returns the DataNode hosts: those named on the command line, or else those in the

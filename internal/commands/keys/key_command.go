@@ -16,7 +16,7 @@ import (
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
 )
 
 const keyUsage = `Usage: fs key [generic options] COMMAND [-provider URI]

@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/commands/admin"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/shell"
-	"redoubt/internal/config/site"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 )
 

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/commands/program"
 	"redoubt/internal/config"
-	"redoubt/internal/hadoopfmt"
-	"redoubt/internal/hadoopimport"
+	"redoubt/internal/hadoop/format"
+	"redoubt/internal/hadoop/importer"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/tokens"
-	"redoubt/internal/node/program"
 )
 
 const (
@@ -71,7 +71,7 @@ func runImport(ctx context.Context, a *program.App, args []string) int {
 
 func (c *importCommand) run(ctx context.Context) error {
 	start := time.Now()
-	target := hadoopimport.ResolveTarget(c.cfg.FS, c.cfg.NameDirs, c.cfg.Durable.EditsDirs)
+	target := importer.ResolveTarget(c.cfg.FS, c.cfg.NameDirs, c.cfg.Durable.EditsDirs)
 	targetErr := checkImportTarget(c.cfg, target)
 	if targetErr != nil && !c.dryRun {
 		return targetErr
@@ -80,8 +80,8 @@ func (c *importCommand) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(hadoopimport.GCPercent))
-	result, err := hadoopimport.Convert(ctx, opt)
+	defer debug.SetGCPercent(debug.SetGCPercent(importer.GCPercent))
+	result, err := importer.Convert(ctx, opt)
 	if err == nil {
 		err = c.checkSharedEditsRead(result.Source)
 	}
@@ -115,7 +115,7 @@ func (c *importCommand) run(ctx context.Context) error {
 }
 
 // checkImportTarget returns an error unless the target is empty, or left by an interrupted import.
-func checkImportTarget(cfg namenode.Config, target *hadoopimport.Target) error {
+func checkImportTarget(cfg namenode.Config, target *importer.Target) error {
 	cfg.NameDirs, cfg.Durable.EditsDirs = target.NameDirs, target.EditsDirs
 	if err := rejectNonRedoubtNameDirs(&cfg); err != nil {
 		return err
@@ -134,8 +134,8 @@ func checkImportTarget(cfg namenode.Config, target *hadoopimport.Target) error {
 
 // chooseSources returns the directories from the command line, and those of Hadoop's that the
 // configuration names. Any of them may hold the newest edits.
-func (c *importCommand) chooseSources(target *hadoopimport.Target) (hadoopimport.Options, error) {
-	opt := hadoopimport.Options{FS: c.cfg.FS, Progress: c.showProgress,
+func (c *importCommand) chooseSources(target *importer.Target) (importer.Options, error) {
+	opt := importer.Options{FS: c.cfg.FS, Progress: c.showProgress,
 		CaptureOpenFiles: c.cfg.Files.Snapshots.CaptureOpenFiles}
 	for i, dir := range slices.Concat([]string{c.dir}, target.HadoopDirs, c.journalDirs) {
 		dir, err := filepath.Abs(strings.TrimPrefix(dir, "file://"))
@@ -145,7 +145,7 @@ func (c *importCommand) chooseSources(target *hadoopimport.Target) (hadoopimport
 		dir = filepath.ToSlash(dir)
 		switch {
 		case slices.Contains(opt.NameDirs, dir):
-		case i == 0 || hadoopfmt.IsNameDir(opt.FS, dir):
+		case i == 0 || format.IsNameDir(opt.FS, dir):
 			opt.NameDirs = append(opt.NameDirs, dir)
 		default:
 			opt.JournalDirs = append(opt.JournalDirs, dir)
@@ -156,7 +156,7 @@ func (c *importCommand) chooseSources(target *hadoopimport.Target) (hadoopimport
 
 // checkSharedEditsRead returns an error if the configured shared edits may hold transactions that
 // the source lacks.
-func (c *importCommand) checkSharedEditsRead(src *hadoopfmt.Source) error {
+func (c *importCommand) checkSharedEditsRead(src *format.Source) error {
 	shared := strings.TrimSpace(c.conf.String("dfs.namenode.shared.edits.dir"))
 	total := strings.Count(shared, ";") + 1
 	switch {
@@ -185,7 +185,7 @@ func (c *importCommand) showProgress(step string, done, total int64) {
 	c.step, c.lastShown = step, time.Now()
 }
 
-func (c *importCommand) printReport(r *hadoopimport.Result) {
+func (c *importCommand) printReport(r *importer.Result) {
 	src, counts := r.Source, r.State.Counts()
 	zones := 0
 	r.State.ForEachEncryptionZone(0, func(dfs.InodeID) bool {
@@ -243,13 +243,13 @@ func importIfRequested(ctx context.Context, a *program.App, conf *config.Conf, c
 	return c.run(ctx)
 }
 
-func resolveImportTarget(cfg *namenode.Config) *hadoopimport.Target {
-	return hadoopimport.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+func resolveImportTarget(cfg *namenode.Config) *importer.Target {
+	return importer.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
 }
 
 // retireHadoopFiles waits until the import is finalized, and then moves Hadoop's files aside. When
 // stop is closed, it checks once more and returns.
-func retireHadoopFiles(target *hadoopimport.Target, nn *namenode.NameNode, log *slog.Logger, stop <-chan struct{}) {
+func retireHadoopFiles(target *importer.Target, nn *namenode.NameNode, log *slog.Logger, stop <-chan struct{}) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for isLast := false; len(target.HadoopDirs) > 0 && !isLast; {

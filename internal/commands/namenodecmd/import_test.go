@@ -13,17 +13,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/config/site"
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/server"
+	"redoubt/internal/site"
 	"redoubt/vfs"
 )
 
 // copyHadoopSample returns a copy of a name directory that Hadoop wrote.
 func copyHadoopSample(t *testing.T, sample string) string {
 	dir := filepath.Join(t.TempDir(), "hadoop")
-	require.NoError(t, os.CopyFS(dir+"/current", os.DirFS("../../hadoopfmt/testdata/"+sample+"/current")))
+	require.NoError(t, os.CopyFS(dir+"/current", os.DirFS("../../hadoop/format/testdata/"+sample+"/current")))
 	return dir
 }
 
@@ -165,7 +165,7 @@ func TestFinalizedImportLooksFormattedAndSurvivesFormat(t *testing.T) {
 	})
 	require.Len(t, listTree(t, dir+"/hadoop.1"), len(hadoopFiles))
 	require.FileExists(t, dir+"/current/VERSION")
-	require.False(t, hadoopfmt.IsNameDir(vfs.OS(), dir), "Hadoop must not start on it")
+	require.False(t, format.IsNameDir(vfs.OS(), dir), "Hadoop must not start on it")
 
 	a, output := New(nil), newOutputBuffer()
 	a.Stdout, a.Stderr, a.LookupEnv = output, output, os.LookupEnv

@@ -3,9 +3,9 @@ package namenodecmd
 import (
 	"context"
 
+	"redoubt/internal/commands/program"
 	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode/server"
-	"redoubt/internal/node/program"
 )
 
 // runJournalNode runs a JournalNode. In a cluster with two NameNodes, one JournalNode is the third

@@ -19,10 +19,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"redoubt/internal/commands/program"
 	"redoubt/internal/config"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
-	"redoubt/internal/node/program"
+	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/control"
 )

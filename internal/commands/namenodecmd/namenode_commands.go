@@ -14,13 +14,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"redoubt/dfs"
+	"redoubt/internal/commands/program"
 	"redoubt/internal/config"
 	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/server"
 	"redoubt/internal/node"
-	"redoubt/internal/node/program"
 )
 
 // exitEditLogFailed is the exit code after a permanent failure of the edit log.

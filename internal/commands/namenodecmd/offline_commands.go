@@ -13,7 +13,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
-	"redoubt/internal/hadoopimport"
+	"redoubt/internal/hadoop/importer"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
@@ -157,7 +157,7 @@ func checkNameDirsUnused(cfg *namenode.Config) error {
 		for _, e := range entries {
 			ours := slices.ContainsFunc(dirs, func(d string) bool { return strings.HasPrefix(path.Clean(d)+"/", path.Join(dir, e.Name)+"/") })
 			ours = ours || strings.HasPrefix(e.Name, journal.DiscardedName+".")
-			if !ours && !strings.HasPrefix(e.Name, ".") && !slices.Contains([]string{"current", "in_use.lock", "logs", "lost+found", hadoopimport.MarkerFile}, e.Name) {
+			if !ours && !strings.HasPrefix(e.Name, ".") && !slices.Contains([]string{"current", "in_use.lock", "logs", "lost+found", importer.MarkerFile}, e.Name) {
 				return fmt.Errorf("name directory %s is not empty: it holds %s. It was left unchanged: choose an empty directory", dir, e.Name)
 			}
 		}

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"sync"
 
+	"redoubt/internal/commands/program"
 	"redoubt/internal/config"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/server"
-	"redoubt/internal/node/program"
+	"redoubt/internal/site"
 )
 
 // newOfflineTool returns the tool for maintaining the directories of a stopped NameNode.

@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/backoff"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/shell/text"
-	"redoubt/internal/config/number"
+	"redoubt/internal/site/number"
 )
 
 var catCommand = &command{

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/manual"
+	"redoubt/internal/commands/manual"
 )
 
 // allCommands returns the shell's commands in the order of the usage message.

@@ -12,7 +12,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config/number"
+	"redoubt/internal/site/number"
 )
 
 // copyHelp describes the options common to the copy commands.

@@ -10,7 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/manual"
+	"redoubt/internal/commands/manual"
 )
 
 // preserveAttributes copies the attributes selected by -p from src to dst. It skips those that

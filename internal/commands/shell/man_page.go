@@ -1,6 +1,6 @@
 package shell
 
-import "redoubt/internal/manual"
+import "redoubt/internal/commands/manual"
 
 // ManPageCommands returns the shell's commands for the man page and shell completion.
 func ManPageCommands() (list []manual.Command) {

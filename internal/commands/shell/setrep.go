@@ -8,7 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config/number"
+	"redoubt/internal/site/number"
 )
 
 var setrepCommand = &command{

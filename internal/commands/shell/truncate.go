@@ -9,7 +9,7 @@ import (
 
 	"redoubt/internal/backoff"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config/number"
+	"redoubt/internal/site/number"
 )
 
 // truncater is a file system that can truncate and concatenate files.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/hadoopfmt/imagegen"
+	"redoubt/internal/test/imagegen"
 	"redoubt/internal/test/testbin"
 	"redoubt/vfs"
 )

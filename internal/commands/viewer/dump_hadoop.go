@@ -13,7 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/viewer/hadoopview"
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 	"redoubt/vfs"
 )
 
@@ -21,7 +21,7 @@ func (v *viewerOptions) dumpHadoopImage(ctx context.Context, e *cli.Env, path st
 	if err := v.selectProcessor("Hadoop's images", hadoopImageProcessors); err != nil {
 		return err
 	}
-	img, err := hadoopfmt.OpenImage(vfs.OS(), path)
+	img, err := format.OpenImage(vfs.OS(), path)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (v *viewerOptions) printLikeHadoop(ctx context.Context, e *cli.Env, img had
 	})
 }
 
-func checkHadoopImage(w io.Writer, img *hadoopfmt.Image) error {
+func checkHadoopImage(w io.Writer, img *format.Image) error {
 	digest := "the MD5 digest matches"
 	if err := img.VerifyDigest(vfs.OS()); errors.Is(err, fs.ErrNotExist) {
 		digest = "there is no .md5 file to compare with"
@@ -64,12 +64,12 @@ func (v *viewerOptions) dumpHadoopEdits(ctx context.Context, e *cli.Env, path st
 	if err := v.selectProcessor("Hadoop's edit logs", hadoopEditsProcessors); err != nil {
 		return err
 	}
-	r, err := hadoopfmt.OpenSegment(vfs.OS(), path)
+	r, err := format.OpenSegment(vfs.OS(), path)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	read := func(visit func(*hadoopfmt.Edit) error) error {
+	read := func(visit func(*format.Edit) error) error {
 		err := v.readHadoopEdits(ctx, e, r, visit)
 		if end := r.End(); end.Torn {
 			fmt.Fprintf(e.Stderr, "%s: %s: ignored a torn tail at offset %d\n",
@@ -90,7 +90,7 @@ func (v *viewerOptions) dumpHadoopEdits(ctx context.Context, e *cli.Env, path st
 
 // readHadoopEdits passes the edits of r to visit, applying --recover and --fix-txids.
 func (v *viewerOptions) readHadoopEdits(
-	ctx context.Context, e *cli.Env, r *hadoopfmt.SegmentReader, visit func(*hadoopfmt.Edit) error,
+	ctx context.Context, e *cli.Env, r *format.SegmentReader, visit func(*format.Edit) error,
 ) error {
 	var last dfs.TxID
 	for ctx.Err() == nil {
@@ -117,7 +117,7 @@ func (v *viewerOptions) readHadoopEdits(
 
 func checkHadoopEdits(ctx context.Context, w io.Writer, path string) error {
 	var count dfs.TxID
-	end, err := hadoopfmt.ReadSegment(vfs.OS(), path, func(*hadoopfmt.Edit) error {
+	end, err := format.ReadSegment(vfs.OS(), path, func(*format.Edit) error {
 		count++
 		return ctx.Err()
 	})

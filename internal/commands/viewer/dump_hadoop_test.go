@@ -21,7 +21,7 @@ const (
 )
 
 func findHadoopSample(t *testing.T, name string) string {
-	path, err := filepath.Abs(filepath.Join("../../hadoopfmt/testdata", name))
+	path, err := filepath.Abs(filepath.Join("../../hadoop/format/testdata", name))
 	require.NoError(t, err)
 	return path
 }

@@ -8,7 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/fsimage"
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/vfs"
 )
@@ -17,10 +17,10 @@ import (
 // lists the snapshots, but not their contents, which Redoubt stores in another way. It omits the keys
 // that sign delegation tokens.
 type translatedImage struct {
-	hadoopfmt.Header
+	format.Header
 	ns   *namespace.State
 	ids  []dfs.InodeID // of all inodes in the tree, sorted
-	dirs []hadoopfmt.DirEntry
+	dirs []format.DirEntry
 }
 
 // translatedLayout is the layout version of Hadoop 3.4.
@@ -40,7 +40,7 @@ func loadTranslatedImage(path string) (*translatedImage, error) {
 	for pending := []dfs.InodeID{dfs.RootInodeID}; len(pending) > 0; pending = pending[1:] {
 		img.ns.SortChildren(pending[0])
 		children, _ := img.ns.ListDir(nil, pending[0], "", math.MaxInt32)
-		entry := hadoopfmt.DirEntry{Parent: pending[0]}
+		entry := format.DirEntry{Parent: pending[0]}
 		for i := range children {
 			entry.Children = append(entry.Children, children[i].ID)
 			if children[i].Type == dfs.TypeDirectory {
@@ -53,9 +53,9 @@ func loadTranslatedImage(path string) (*translatedImage, error) {
 	}
 	slices.Sort(img.ids)
 	counts := img.ns.Counts()
-	img.Header = hadoopfmt.Header{
+	img.Header = format.Header{
 		Path: path, Layout: translatedLayout, LastInodeID: counts.NextInode - 1, NumInodes: int64(len(img.ids)),
-		NameSystem: hadoopfmt.NameSystem{
+		NameSystem: format.NameSystem{
 			NamespaceID: file.Info().Cluster.NamespaceID, TxID: file.Info().TxID,
 			GenStamp: counts.NextStamp - 1, LastBlockID: counts.NextBlock - 1,
 		},
@@ -65,7 +65,7 @@ func loadTranslatedImage(path string) (*translatedImage, error) {
 
 func (img *translatedImage) HasSection(string) bool { return true }
 
-func (img *translatedImage) ReadInodes(visit func(*hadoopfmt.Inode) error) error {
+func (img *translatedImage) ReadInodes(visit func(*format.Inode) error) error {
 	for _, id := range img.ids {
 		if err := visit(img.translateInode(id)); err != nil {
 			return err
@@ -74,7 +74,7 @@ func (img *translatedImage) ReadInodes(visit func(*hadoopfmt.Inode) error) error
 	return nil
 }
 
-func (img *translatedImage) ReadDirectories(visit func(*hadoopfmt.Inode) error) error {
+func (img *translatedImage) ReadDirectories(visit func(*format.Inode) error) error {
 	for _, entry := range img.dirs {
 		if err := visit(img.translateInode(entry.Parent)); err != nil {
 			return err
@@ -83,10 +83,10 @@ func (img *translatedImage) ReadDirectories(visit func(*hadoopfmt.Inode) error) 
 	return nil
 }
 
-func (img *translatedImage) translateInode(id dfs.InodeID) *hadoopfmt.Inode {
+func (img *translatedImage) translateInode(id dfs.InodeID) *format.Inode {
 	n, _ := img.ns.Inode(id)
 	path, _ := img.ns.Path(id)
-	in := &hadoopfmt.Inode{
+	in := &format.Inode{
 		ID: id, Name: []byte(path[strings.LastIndexByte(path, '/')+1:]), Owner: n.Owner, Group: n.Group,
 		Mode: n.Mode, ModTime: n.ModTime, ACL: img.ns.ACL(id), XAttrs: slices.Clone(img.ns.XAttrs(id)),
 	}
@@ -99,8 +99,8 @@ func (img *translatedImage) translateInode(id dfs.InodeID) *hadoopfmt.Inode {
 	return in
 }
 
-func (img *translatedImage) translateFile(in *hadoopfmt.Inode, n *namespace.Inode) {
-	in.Type, in.AccessTime, in.BlockSize, in.StoragePolicy = hadoopfmt.File, n.AccessTime, n.BlockSize, n.Policy
+func (img *translatedImage) translateFile(in *format.Inode, n *namespace.Inode) {
+	in.Type, in.AccessTime, in.BlockSize, in.StoragePolicy = format.File, n.AccessTime, n.BlockSize, n.Policy
 	if n.EC != nil {
 		in.Striped, in.ECPolicy = true, n.EC.ID
 	} else {
@@ -114,26 +114,26 @@ func (img *translatedImage) translateFile(in *hadoopfmt.Inode, n *namespace.Inod
 	}
 }
 
-func (img *translatedImage) translateDirectory(in *hadoopfmt.Inode, n *namespace.Inode) {
-	in.Type, in.NameQuota, in.SpaceQuota = hadoopfmt.Directory, -1, -1
+func (img *translatedImage) translateDirectory(in *format.Inode, n *namespace.Inode) {
+	in.Type, in.NameQuota, in.SpaceQuota = format.Directory, -1, -1
 	if quota, ok := img.ns.Quota(n.ID); ok {
 		in.NameQuota, in.SpaceQuota = quota.NSLimit, quota.DSLimit
 	}
 	summary, _ := img.ns.StartContentSummary(n.ID)
 	for i, limit := range summary.Sum.TypeQuota {
 		if limit >= 0 {
-			in.TypeQuotas = append(in.TypeQuotas, hadoopfmt.TypeQuota{Type: dfs.QuotaTypes[i], Limit: limit})
+			in.TypeQuotas = append(in.TypeQuotas, format.TypeQuota{Type: dfs.QuotaTypes[i], Limit: limit})
 		}
 	}
 	if n.ID == dfs.RootInodeID && in.NameQuota < 0 {
 		in.NameQuota = math.MaxInt64
 	}
 	if n.Policy != 0 {
-		in.XAttrs = append(in.XAttrs, dfs.XAttr{Space: dfs.XAttrSystem, Name: hadoopfmt.StoragePolicyXAttr, Value: []byte{n.Policy}})
+		in.XAttrs = append(in.XAttrs, dfs.XAttr{Space: dfs.XAttrSystem, Name: format.StoragePolicyXAttr, Value: []byte{n.Policy}})
 	}
 }
 
-func (img *translatedImage) ReadDirEntries(visit func(*hadoopfmt.DirEntry) error) error {
+func (img *translatedImage) ReadDirEntries(visit func(*format.DirEntry) error) error {
 	for _, entry := range img.dirs {
 		if err := visit(&entry); err != nil {
 			return err
@@ -142,10 +142,10 @@ func (img *translatedImage) ReadDirEntries(visit func(*hadoopfmt.DirEntry) error
 	return nil
 }
 
-func (img *translatedImage) ReadOpenFiles(visit func(*hadoopfmt.OpenFile) error) error {
+func (img *translatedImage) ReadOpenFiles(visit func(*format.OpenFile) error) error {
 	for _, open := range img.ns.ListOpenFiles(0, math.MaxInt32) {
 		if path, ok := img.ns.Path(open.ID); ok {
-			if err := visit(&hadoopfmt.OpenFile{Inode: open.ID, Path: path}); err != nil {
+			if err := visit(&format.OpenFile{Inode: open.ID, Path: path}); err != nil {
 				return err
 			}
 		}
@@ -153,22 +153,22 @@ func (img *translatedImage) ReadOpenFiles(visit func(*hadoopfmt.OpenFile) error)
 	return nil
 }
 
-func (img *translatedImage) ReadSnapshots() (table hadoopfmt.SnapshotTable, err error) {
+func (img *translatedImage) ReadSnapshots() (table format.SnapshotTable, err error) {
 	for _, dir := range img.ns.SnapshottableDirs("") {
 		table.Snapshottable = append(table.Snapshottable, dir.Status.ID)
 		for _, s := range img.ns.Snapshots(dir.Status.ID) {
-			root := hadoopfmt.Inode{
-				Type: hadoopfmt.Directory, ID: dir.Status.ID, Name: []byte(s.Status.Name), Owner: s.Status.Owner,
+			root := format.Inode{
+				Type: format.Directory, ID: dir.Status.ID, Name: []byte(s.Status.Name), Owner: s.Status.Owner,
 				Group: s.Status.Group, Mode: s.Status.Mode, ModTime: s.Status.ModTime, NameQuota: -1, SpaceQuota: -1,
 			}
-			table.Snapshots = append(table.Snapshots, hadoopfmt.Snapshot{ID: int32(s.Number), Root: root})
+			table.Snapshots = append(table.Snapshots, format.Snapshot{ID: int32(s.Number), Root: root})
 			table.NextID = max(table.NextID, int32(s.Number)+1)
 		}
 	}
 	return table, nil
 }
 
-func (img *translatedImage) ReadECPolicies() (policies []hadoopfmt.ECPolicy, err error) {
+func (img *translatedImage) ReadECPolicies() (policies []format.ECPolicy, err error) {
 	all := slices.Clone(dfs.SystemECPolicies[:])
 	for _, entry := range img.ns.ECPolicies() {
 		if entry.Policy.ID >= dfs.FirstUserECPolicy {
@@ -177,15 +177,15 @@ func (img *translatedImage) ReadECPolicies() (policies []hadoopfmt.ECPolicy, err
 	}
 	for _, p := range all {
 		p.State = img.ns.ECPolicyState(&p, "")
-		policies = append(policies, hadoopfmt.ECPolicy{ECPolicy: p})
+		policies = append(policies, format.ECPolicy{ECPolicy: p})
 	}
 	return policies, nil
 }
 
-func (*translatedImage) ReadReferences(func(*hadoopfmt.Reference) error) error { return nil }
-func (*translatedImage) ReadDiffs(func(*hadoopfmt.DiffList) error) error       { return nil }
-func (*translatedImage) ReadSecrets() (hadoopfmt.Secrets, error)               { return hadoopfmt.Secrets{}, nil }
+func (*translatedImage) ReadReferences(func(*format.Reference) error) error { return nil }
+func (*translatedImage) ReadDiffs(func(*format.DiffList) error) error       { return nil }
+func (*translatedImage) ReadSecrets() (format.Secrets, error)               { return format.Secrets{}, nil }
 
-func (*translatedImage) ReadCaches() (hadoopfmt.Caches, error) {
-	return hadoopfmt.Caches{NextDirectiveID: 1}, nil
+func (*translatedImage) ReadCaches() (format.Caches, error) {
+	return format.Caches{NextDirectiveID: 1}, nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/fsimage"
-	"redoubt/internal/hadoopimport"
+	"redoubt/internal/hadoop/importer"
 	"redoubt/vfs"
 )
 
@@ -29,11 +29,11 @@ func TestBothKindsOfImagePrintAlike(t *testing.T) {
 		dir := t.TempDir()
 		require.NoError(t, os.Mkdir(dir+"/current", 0o700))
 		for _, file := range []string{"VERSION", name, name + ".md5"} {
-			data, err := os.ReadFile(filepath.Join("../../hadoopfmt/testdata", sample, "current", file))
+			data, err := os.ReadFile(filepath.Join("../../hadoop/format/testdata", sample, "current", file))
 			require.NoError(t, err)
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "current", file), data, 0o600))
 		}
-		imported, err := hadoopimport.Convert(t.Context(), hadoopimport.Options{FS: vfs.OS(), NameDirs: []string{dir}})
+		imported, err := importer.Convert(t.Context(), importer.Options{FS: vfs.OS(), NameDirs: []string{dir}})
 		require.NoError(t, err)
 		ns := imported.State
 		_, err = fsimage.Write(vfs.OS(), dir, fsimage.Info{TxID: 1, Digest: ns.Digest()}, ns.NewCheckpointView().Sections(), fsimage.WriteOptions{})

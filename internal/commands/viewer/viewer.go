@@ -18,7 +18,7 @@ import (
 	"strings"
 
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 )
 
 // RunImageViewer implements "fs oiv", which prints or checks an image or a block meta file.
@@ -69,9 +69,9 @@ func (v *viewerOptions) dumpFile(ctx context.Context, e *cli.Env) error {
 	isRedoubt := bytes.HasPrefix(magic, []byte("RDBT"))
 	needsHadoop := v.usesOneOf(hadoopImageProcessors) && !v.usesOneOf(redoubtProcessors)
 	switch {
-	case hadoopfmt.IsSegmentHeader(magic):
+	case format.IsSegmentHeader(magic):
 		return v.dumpHadoopEdits(ctx, e, input)
-	case string(magic) == hadoopfmt.ImageMagic, needsHadoop && !isRedoubt:
+	case string(magic) == format.ImageMagic, needsHadoop && !isRedoubt:
 		return v.dumpHadoopImage(ctx, e, input)
 	case string(magic) == "RDBTIMAG" && v.usesOneOf(hadoopImageProcessors) && !strings.EqualFold(v.processor, "check"):
 		img, err := loadTranslatedImage(input)

@@ -8,9 +8,9 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
+	"redoubt/internal/site"
 	"redoubt/internal/web/webhdfs"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"redoubt/internal/config/dnconfig"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 
 	"github.com/stretchr/testify/require"
 

@@ -14,11 +14,11 @@ import (
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
 	"redoubt/internal/node"
-	"redoubt/internal/wire/authorize"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/site"
 )
 
 // Load reads and validates the configuration of a DataNode.

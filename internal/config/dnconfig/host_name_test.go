@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 // hostsFile is a fake resolver. Its elements are lines of /etc/hosts: ADDRESS NAME ALIAS...

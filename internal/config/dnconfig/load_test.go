@@ -8,8 +8,8 @@ import (
 
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
-	"redoubt/internal/config/site"
 	"redoubt/internal/datanode/server"
+	"redoubt/internal/site"
 )
 
 var log = slog.New(slog.DiscardHandler)

@@ -9,11 +9,11 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/namenode/server"
+	"redoubt/internal/site"
 	"redoubt/internal/web/webhdfs"
 )
 

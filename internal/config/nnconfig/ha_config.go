@@ -12,7 +12,7 @@ import (
 
 	"redoubt/internal/config"
 	"redoubt/internal/namenode/ha"
-	"redoubt/internal/wire/kerberos"
+	"redoubt/internal/security/kerberos"
 )
 
 // HAOptions returns this NameNode's Raft options, or nil if it is the only NameNode.

@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/config"
 	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
 	"redoubt/internal/namenode/ha"
+	"redoubt/internal/site"
 )
 
 // threeNameNodes configures a nameservice of three NameNodes. The second one is on this machine.

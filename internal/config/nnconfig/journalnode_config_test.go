@@ -7,8 +7,8 @@ import (
 
 	"redoubt/internal/config"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
 	"redoubt/internal/namenode/server"
+	"redoubt/internal/site"
 )
 
 // twoNameNodes is the typical HA configuration of HDFS, with two NameNodes.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 )
 
 var log = slog.New(slog.DiscardHandler)

@@ -11,10 +11,10 @@ import (
 	"slices"
 
 	"redoubt/internal/config"
-	"redoubt/internal/config/site"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/server"
-	"redoubt/internal/wire/authorize"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/site"
 )
 
 // Load reads and validates the configuration of a NameNode or JournalNode.

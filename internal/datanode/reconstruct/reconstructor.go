@@ -13,10 +13,10 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/security/token"
 	"redoubt/internal/throttle"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
-	"redoubt/internal/wire/token"
 )
 
 // packetSize is the maximum number of bytes that a degraded read reconstructs at a time.

@@ -2,10 +2,10 @@ package server
 
 import (
 	"redoubt/dfs"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 	"redoubt/internal/wire/hdfsrpc"
-	"redoubt/internal/wire/token"
 )
 
 // visibleLengthMethod is the only RPC that a caller authenticated by block token may use. Jobs

@@ -6,7 +6,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
-	"redoubt/internal/health"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/version"
 	"redoubt/internal/web/console"
 )

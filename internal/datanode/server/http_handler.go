@@ -13,7 +13,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/health"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/web"
 	"redoubt/internal/web/console"
 	"redoubt/internal/web/signin"
@@ -33,7 +33,7 @@ func (s *Server) newHTTPHandler(cfg *Config) (web.OriginCheck, http.Handler) {
 	cfg.Inside.Register(mux, func(c *dfs.Caller, _ string) error { return s.dn.CheckSuperuser(c.User) })
 	hosts := append(web.HostNames(cfg.HTTP, cfg.Web.HTTPS, cfg.Transfer, cfg.RPC), cfg.DataNode.Address.Host)
 	s.webHDFS = newWebHDFSRoutes(cfg, client.Config{NameNodes: cfg.DataNode.NameNodes, Dial: s.newLocalDialer(cfg), RetryTimeout: webHDFSNameNodeTimeout,
-		Keys: cfg.WebHDFS.PooledClientKMSConfig(cfg.Security), Security: webhdfs.PooledClientSecurityConfig(cfg.Security)}, s.dn.NameNodeClientAddresses)
+		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()}, s.dn.NameNodeClientAddresses)
 	files := webhdfs.New(webhdfs.Config{Options: cfg.WebHDFS, Clients: s.webHDFS.own, Route: s.webHDFS.clientPoolForRPCAddress,
 		Kerberos: cfg.Security != nil, Refusals: web.NewRefusalLog(s.log, cfg.Registry), Log: s.log})
 	return web.OriginCheck{Hosts: append(hosts, cfg.Hosts...), ClusterOrigins: cfg.Consoles, IsMutating: web.IsLogLevelChange, Log: s.log}, files.Wrap(mux)

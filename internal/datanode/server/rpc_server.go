@@ -13,7 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/datanode"
 	"redoubt/internal/node"
-	"redoubt/internal/wire/authorize"
+	"redoubt/internal/node/authorize"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
 	"redoubt/internal/wire/hadooprpc"

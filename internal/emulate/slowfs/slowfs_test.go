@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/emulate/slowfs"
+	"redoubt/internal/test/vfstest"
 	"redoubt/vfs"
-	"redoubt/vfs/vfstest"
 )
 
 const mb = 1 << 20

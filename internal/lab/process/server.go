@@ -12,9 +12,9 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/config/nnconfig"
-	"redoubt/internal/config/site"
 	datanode "redoubt/internal/datanode/server"
 	namenode "redoubt/internal/namenode/server"
+	"redoubt/internal/site"
 )
 
 // ServerCommand is the hidden subcommand of fs that calls RunServer.

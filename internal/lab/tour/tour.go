@@ -15,8 +15,8 @@ import (
 
 	"redoubt/client"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/commands/manual"
 	"redoubt/internal/lab/process"
-	"redoubt/internal/manual"
 )
 
 // tour holds the state of a running demonstration.

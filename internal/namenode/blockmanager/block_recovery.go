@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // This file has the queries about blocks under construction, and block recovery.

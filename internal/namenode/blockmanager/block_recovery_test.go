@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 func TestOpenBlockKeepsItsLocationUntilDataNodeReports(t *testing.T) {

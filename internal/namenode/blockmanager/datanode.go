@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol/feature"
 )
 
 // storage is one volume of a DataNode, like HDFS's DatanodeStorageInfo.

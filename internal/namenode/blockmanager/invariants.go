@@ -8,7 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
-	"redoubt/internal/replicadigest"
+	"redoubt/internal/protocol/replicadigest"
 )
 
 // CheckInvariants recomputes all of the Manager's counters from its records and returns an error

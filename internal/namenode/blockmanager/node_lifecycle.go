@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol/feature"
 )
 
 // This file handles DataNode registration, heartbeats, decommissioning and death.

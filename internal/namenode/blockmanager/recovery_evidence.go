@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // LoggedBlock is what the edit log says about a file's last block, while that is incomplete.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/replicadigest"
+	"redoubt/internal/protocol/replicadigest"
 )
 
 // The digests of a busy volume rarely match, because reports are in flight. But those cause another

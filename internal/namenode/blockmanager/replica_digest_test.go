@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/replicadigest"
+	"redoubt/internal/protocol/replicadigest"
 )
 
 // runWithDigests runs heartbeat rounds in which the only DataNode sends the digest of its only

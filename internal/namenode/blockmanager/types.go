@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol/feature"
 )
 
 // Source gives the Manager read access to the namespace. It is called with the Manager's lock and

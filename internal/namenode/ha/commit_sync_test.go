@@ -14,8 +14,8 @@ import (
 	"redoubt/editlog"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
-	"redoubt/vfs/faultfs"
 )
 
 // setSyncLatencies makes each edit log sync of peer i take latencies[i], and returns a counter of

@@ -17,9 +17,9 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // A deposed leader has a long uncommitted log suffix, and the other peers have purged their logs.

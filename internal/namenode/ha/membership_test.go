@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/namenode/ha"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/simnet"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // membershipChange is a change that an operator makes to a running group.

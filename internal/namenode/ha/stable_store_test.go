@@ -9,8 +9,8 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 func TestTermAndVoteSurvivePowerFailure(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/protocol/feature"
 )
 
 // UpgradeStatus is what a peer tells the others for a rolling upgrade. It is zero for a peer whose

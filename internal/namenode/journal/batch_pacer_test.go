@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 
 	"github.com/stretchr/testify/require"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"redoubt/dfs"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 
 	"github.com/stretchr/testify/require"
@@ -86,10 +86,10 @@ func openAndCloseJournal(fs vfs.FS, dirs ...string) error {
 }
 
 // newCrashScenario returns a factory for a crash test that opens a journal in dirs and calls work.
-func newCrashScenario(dirs []string, work func(o *durabilityOracle, j *Journal) error) func() crashtest.Scenario {
-	return func() crashtest.Scenario {
+func newCrashScenario(dirs []string, work func(o *durabilityOracle, j *Journal) error) func() powercut.Scenario {
+	return func() powercut.Scenario {
 		o := &durabilityOracle{phase: "start"}
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Phase: o.currentPhase,
 			Setup: func(fs vfs.FS) error { return Format(fs, dirs, cluster, false) },
 			Run: func(fs vfs.FS) error {
@@ -119,7 +119,7 @@ func unwrapPowerOffError(err error) error {
 }
 
 func TestCrashAtAnyStepLosesNoEdits(t *testing.T) {
-	crashtest.ForEachCrashPoint(t, newCrashScenario([]string{"/a"}, func(o *durabilityOracle, j *Journal) error {
+	powercut.ForEachCrashPoint(t, newCrashScenario([]string{"/a"}, func(o *durabilityOracle, j *Journal) error {
 		for _, checkpoint := range []string{"checkpoint", "checkpoint", "checkpoint with purge"} {
 			if err := o.proposeNumberedRecords(j, 4); err != nil {
 				return err
@@ -141,7 +141,7 @@ func TestCrashAtAnyStepLosesNoEdits(t *testing.T) {
 }
 
 func TestCrashWithTwoDirsLosesNoEdits(t *testing.T) {
-	crashtest.ForEachCrashPoint(t, newCrashScenario([]string{"/a", "/b"}, func(o *durabilityOracle, j *Journal) error {
+	powercut.ForEachCrashPoint(t, newCrashScenario([]string{"/a", "/b"}, func(o *durabilityOracle, j *Journal) error {
 		if err := o.proposeNumberedRecords(j, 4); err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func TestCrashedFormatCanBeRepeated(t *testing.T) {
 		if forced {
 			dirs = dirs[:1]
 		}
-		n := crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+		n := powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 			done := false
 			before := cluster
 			before.ClusterID = "CID-before"
@@ -175,7 +175,7 @@ func TestCrashedFormatCanBeRepeated(t *testing.T) {
 				}
 				return err
 			}
-			return crashtest.Scenario{
+			return powercut.Scenario{
 				Setup: func(fs vfs.FS) error {
 					if !forced {
 						return nil
@@ -236,9 +236,9 @@ func TestInterruptedFormatIsReported(t *testing.T) {
 // restart replays the log, truncates a torn tail, finalizes segments and copies files.
 func TestCrashDuringRestartLosesNoEdits(t *testing.T) {
 	dirs := []string{"/a", "/b"}
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		o := new(durabilityOracle)
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Setup: func(fs vfs.FS) error {
 				if err := Format(fs, dirs, cluster, false); err != nil {
 					return err

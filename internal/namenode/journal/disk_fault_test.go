@@ -11,11 +11,11 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/editlog"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/golden"
 	"redoubt/internal/test/long"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 
 	"github.com/stretchr/testify/require"
 )
@@ -126,9 +126,9 @@ func TestRecoveryDoesNotSpreadACorruptEndOfSegment(t *testing.T) {
 
 func TestCrashWhileRestoringFailedDirectory(t *testing.T) {
 	dirs := []string{"/a", "/b"}
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		o := &durabilityOracle{phase: "start"}
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Phase: o.currentPhase,
 			Setup: func(fs vfs.FS) error { return Format(fs, dirs, cluster, false) },
 			Run: func(mem vfs.FS) error {
@@ -830,10 +830,10 @@ func TestSlowDirectoryRepairsCorruptOneAfterKill(t *testing.T) {
 }
 
 func TestCrashWhileFillingBlankDirectory(t *testing.T) {
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		o := &durabilityOracle{phase: "start"}
 		restart := func(fs vfs.FS) error { return unwrapPowerOffError(openAndCloseJournal(fs, "/a", "/b")) }
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Setup: func(fs vfs.FS) error {
 				if err := Format(fs, []string{"/a"}, cluster, false); err != nil {
 					return err
@@ -878,9 +878,9 @@ func TestBatchOfFailedSyncIsDurableAfterRestart(t *testing.T) {
 
 // A directory that lacks only the last batch must stay usable while it is brought up to date.
 func TestCrashWhileReplacingShortSegment(t *testing.T) {
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		o := &durabilityOracle{phase: "start"}
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Setup: func(mem vfs.FS) error {
 				require.NoError(t, Format(mem, []string{"/a", "/b"}, cluster, false))
 				fs := faultfs.New(mem)

@@ -3,7 +3,7 @@ package journal
 import (
 	"testing"
 
-	"redoubt/vfs/faultfs"
+	"redoubt/internal/test/faultfs"
 
 	"github.com/stretchr/testify/require"
 )

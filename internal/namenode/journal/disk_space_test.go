@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"redoubt/fsimage"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 
 	"github.com/stretchr/testify/require"
@@ -97,10 +97,10 @@ func boolToInt(b bool) int {
 // next startup has every acknowledged transaction and enough space to continue.
 func TestCrashOnFullDiskLosesNoEdits(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		o := &durabilityOracle{phase: "start"}
 		open := func(fs vfs.FS) (*Journal, error) { return Open(background, optionsWithSpaceReclaimer(fs, quiet)) }
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Phase: o.currentPhase,
 			Setup: func(fs vfs.FS) error {
 				if err := Format(fs, []string{"/a"}, cluster, false); err != nil {

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/faultfs"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 
 	"github.com/stretchr/testify/require"
 )
@@ -129,12 +129,12 @@ func TestSeparateEditsDirsSurviveDirectoryLoss(t *testing.T) {
 // The power fails at every I/O operation of a journal with separate edits directories.
 func TestSeparateEditsDirsSurviveCrash(t *testing.T) {
 	images, edits := []string{"/a"}, []string{"/c", "/d"}
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		o := &durabilityOracle{phase: "start"}
 		openIt := func(fs vfs.FS, m Machine) (*Journal, error) {
 			return Open(background, separateEditsDirOptions(fs, m, images, edits))
 		}
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Phase: o.currentPhase,
 			Setup: func(fs vfs.FS) error { return FormatWithCallback(fs, images, edits, cluster, nil, false, func() {}) },
 			Run: func(fs vfs.FS) error {
@@ -175,12 +175,12 @@ func TestSeparateEditsDirsSurviveCrash(t *testing.T) {
 // A format that a power failure interrupts at any I/O operation can be repeated without forcing it.
 func TestCrashedFormatWithEditsDirsIsRepeatable(t *testing.T) {
 	images, edits := []string{"/a"}, []string{"/c"}
-	crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		format := func(fs vfs.FS) error {
 			return unwrapPowerOffError(FormatWithCallback(fs, images, edits, cluster, nil, false, func() {}))
 		}
 		done := false
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Run: func(fs vfs.FS) error {
 				return unwrapPowerOffError(FormatWithCallback(fs, images, edits, cluster, nil, false, func() { done = true }))
 			},
@@ -202,7 +202,7 @@ func TestCrashedFormatWithEditsDirsIsRepeatable(t *testing.T) {
 
 func TestCrashDuringTruncateWithSeparateEditsDir(t *testing.T) {
 	dirs := []string{"/a", "/edits"}
-	crashtest.ForEachCrashPoint(t, newRaftCrashScenario(dirs, runTruncationWorkload))
+	powercut.ForEachCrashPoint(t, newRaftCrashScenario(dirs, runTruncationWorkload))
 }
 
 // The image directory is the only witness once the edits directory that was truncated is lost.

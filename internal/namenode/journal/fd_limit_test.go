@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"redoubt/vfs/faultfs"
+	"redoubt/internal/test/faultfs"
 
 	"github.com/stretchr/testify/require"
 )

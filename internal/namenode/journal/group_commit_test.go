@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/vfs/faultfs"
+	"redoubt/internal/test/faultfs"
 )
 
 func TestLoneCallerCommitsOnItsOwnGoroutine(t *testing.T) {

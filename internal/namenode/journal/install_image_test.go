@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"redoubt/vfs/faultfs"
+	"redoubt/internal/test/faultfs"
 
 	"github.com/stretchr/testify/require"
 )

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/property"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"

@@ -11,13 +11,13 @@ import (
 	"testing"
 
 	"redoubt/dfs"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 
 	"github.com/stretchr/testify/require"
 )
 
-func TestMain(m *testing.M) { crashtest.RunTestsWithSummary(m) }
+func TestMain(m *testing.M) { powercut.RunTestsWithSummary(m) }
 
 var (
 	background = context.Background()

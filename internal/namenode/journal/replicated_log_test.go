@@ -15,9 +15,9 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/editlog"
-	"redoubt/internal/test/crashtest"
+	"redoubt/internal/test/faultfs"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // newRecordsEntry returns a KindRecords entry with one record per number.
@@ -242,10 +242,10 @@ func (o *raftLogOracle) verifyRecovery(fs vfs.FS, dirs ...string) error {
 
 // newRaftCrashScenario returns a factory for a crash test that starts a Raft log in dirs and calls
 // work.
-func newRaftCrashScenario(dirs []string, work func(o *raftLogOracle, r *ReplicatedLog) error) func() crashtest.Scenario {
-	return func() crashtest.Scenario {
+func newRaftCrashScenario(dirs []string, work func(o *raftLogOracle, r *ReplicatedLog) error) func() powercut.Scenario {
+	return func() powercut.Scenario {
 		o := &raftLogOracle{phase: "start"}
-		return crashtest.Scenario{
+		return powercut.Scenario{
 			Phase: func() string { return o.phase },
 			Setup: func(fs vfs.FS) error {
 				opt := testOptions(fs, newListMachine(), dirs...)
@@ -328,11 +328,11 @@ func runTruncationWorkload(o *raftLogOracle, r *ReplicatedLog) error {
 }
 
 func TestRaftLogSurvivesCrashAtAnyStep(t *testing.T) {
-	crashtest.ForEachCrashPoint(t, newRaftCrashScenario([]string{"/a"}, runTruncationWorkload))
+	powercut.ForEachCrashPoint(t, newRaftCrashScenario([]string{"/a"}, runTruncationWorkload))
 }
 
 func TestCrashDuringTruncateInTwoDirectories(t *testing.T) {
-	crashtest.ForEachCrashPoint(t, newRaftCrashScenario([]string{"/a", "/b"}, runTruncationWorkload))
+	powercut.ForEachCrashPoint(t, newRaftCrashScenario([]string{"/a", "/b"}, runTruncationWorkload))
 }
 
 // buildImageToInstall returns an image such as a leader would send to a lagging follower.
@@ -376,7 +376,7 @@ func TestInstallImageIsAtomicAcrossCrash(t *testing.T) {
 	image, pos, numbers := buildImageToInstall(t, 3)
 	for had, second := range []string{"/b", "/b", "/b", "/b", "/edits", "/b"} {
 		t.Run(fmt.Sprint(had), func(t *testing.T) {
-			crashtest.ForEachCrashPoint(t, func() crashtest.Scenario {
+			powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 				installed, begun := false, false
 				s := newRaftCrashScenario([]string{"/a", second}, func(o *raftLogOracle, r *ReplicatedLog) error {
 					for i := range uint64(had) {

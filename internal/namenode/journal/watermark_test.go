@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 
 	"github.com/stretchr/testify/require"
 )

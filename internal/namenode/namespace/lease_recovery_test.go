@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 var testPipeline = []blockrecovery.Member{

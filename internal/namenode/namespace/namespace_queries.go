@@ -7,9 +7,9 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // This file holds the queries that the NameNode runs under its read lock. Results are copies, or

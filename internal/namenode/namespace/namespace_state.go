@@ -4,9 +4,9 @@ import (
 	"cmp"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/feature"
 )
 
 // Records refer to each other by slot, never by pointer. Anything that outlives the process

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/feature"
 )
 
 // A rolling upgrade is in progress for as long as the restore point UpgradePoint exists.

@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
 )

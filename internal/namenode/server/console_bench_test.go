@@ -13,12 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/health"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/web/console"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"

@@ -22,7 +22,7 @@ func (s *Server) withFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache, ne
 		return next
 	}
 	s.console.clients = webhdfs.NewClientPool(client.Config{NameNodes: []string{loopbackAddr(s.rpcAddr)}, RetryTimeout: browserFailoverTimeout,
-		Keys: cfg.WebHDFS.PooledClientKMSConfig(cfg.Security), Security: webhdfs.PooledClientSecurityConfig(cfg.Security)})
+		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()})
 	if cfg.Peers != nil {
 		s.console.clients.NameNodes = func() []string { return append([]string{loopbackAddr(s.rpcAddr)}, peerRPCAddrs(cfg)...) }
 	}

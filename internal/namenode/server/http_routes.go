@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"redoubt/dfs"
-	"redoubt/internal/health"
+	"redoubt/internal/node/authorize"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/web"
 	"redoubt/internal/web/console"
 	"redoubt/internal/web/fsck"
 	"redoubt/internal/web/webhdfs"
-	"redoubt/internal/wire/authorize"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 )

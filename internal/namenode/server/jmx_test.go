@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/security/usergroups"
 	"redoubt/internal/test/beans"
-	"redoubt/internal/usergroups"
 	"redoubt/internal/web"
 	"redoubt/vfs"
 )

@@ -10,10 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
-	"redoubt/internal/usergroups"
+	"redoubt/internal/protocol/feature"
+	"redoubt/internal/security/usergroups"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )

@@ -11,11 +11,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"redoubt/internal/health"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/web"
 	"redoubt/internal/wire/hadooprpc"
 )

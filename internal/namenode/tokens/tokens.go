@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hadooprpc"
-	"redoubt/internal/wire/token"
 )
 
 // Config enables delegation tokens and sets their lifetimes. The zero value disables them.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/token"
 )
 
 // fakeHost is an in-memory Host with a manual clock.

@@ -12,7 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
-	"redoubt/internal/wire/kms"
+	"redoubt/internal/security/kms"
 
 	"golang.org/x/sync/errgroup"
 )

@@ -18,7 +18,7 @@ import (
 	"redoubt/fsimage"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
-	"redoubt/internal/usergroups"
+	"redoubt/internal/security/usergroups"
 	"redoubt/vfs"
 )
 

@@ -18,9 +18,9 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/config/site"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/node"
+	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/parallel"
 	"redoubt/internal/test/testbin"

@@ -16,7 +16,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/fsimage"
-	"redoubt/internal/config/site"
+	"redoubt/internal/site"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"

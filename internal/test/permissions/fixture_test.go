@@ -14,9 +14,9 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/token"
 )
 
 type testCluster struct {

@@ -11,7 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
 

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
-	"redoubt/internal/feature"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 	"redoubt/vfs"
 )
 

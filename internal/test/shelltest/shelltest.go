@@ -38,8 +38,8 @@ import (
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/security/usergroups"
 	"redoubt/internal/test/golden"
-	"redoubt/internal/usergroups"
 )
 
 // Commands maps a tool's name, such as "dfsadmin", to Redoubt's implementation of it. The key "" is

@@ -17,13 +17,13 @@ import (
 	"redoubt/internal/datanode"
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/namenode"
+	"redoubt/internal/security/datasasl"
+	"redoubt/internal/security/token"
 	"redoubt/internal/test/deterministic"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
-	"redoubt/internal/wire/datasasl"
 	"redoubt/internal/wire/datatransfer"
-	"redoubt/internal/wire/token"
 )
 
 // tokenCluster is a cluster with block tokens and a superuser client. Its keys roll every three

@@ -23,10 +23,10 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/safemode"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/security/token"
+	"redoubt/internal/security/usergroups"
 	"redoubt/internal/test/simnet"
-	"redoubt/internal/usergroups"
 	"redoubt/internal/wire/control"
-	"redoubt/internal/wire/token"
 )
 
 // Config describes a simulated cluster. The zero value of a field selects its default.

@@ -15,9 +15,9 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // addDiskRule lets rule delay or fail disk operations until the fault ends.

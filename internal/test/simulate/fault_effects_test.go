@@ -22,9 +22,9 @@ import (
 	"redoubt/client"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/deterministic"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // faultLab is a cluster with files and a busy client. It measures what a fault does to the

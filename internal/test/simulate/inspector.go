@@ -13,7 +13,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
-	"redoubt/vfs/faultfs"
+	"redoubt/internal/test/faultfs"
 )
 
 // The names of the inspector's checks.

@@ -10,7 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
-	"redoubt/vfs/faultfs"
+	"redoubt/internal/test/faultfs"
 )
 
 // fsckCaller is the superuser identity with which the Inspector queries NameNodes.

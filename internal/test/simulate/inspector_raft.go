@@ -10,8 +10,8 @@ import (
 
 	"redoubt/editlog"
 	"redoubt/fsimage"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // The checks in this file compare what a Raft peer tells the others with what its disks hold.

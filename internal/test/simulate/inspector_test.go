@@ -19,9 +19,9 @@ import (
 	"redoubt/editlog"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/deterministic"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // The tests in this file break a guarantee behind the cluster's back, and expect the inspector to

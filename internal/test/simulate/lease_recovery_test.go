@@ -19,10 +19,10 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/deterministic"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/web/fsck"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // recoveryFixture is a cluster with one file, /f, for lease recovery tests.

@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/backoff"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/ha"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
-	"redoubt/vfs/faultfs"
 )
 
 // nameDir is the first name directory of every NameNode.

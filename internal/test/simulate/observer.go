@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
-	"redoubt/vfs/faultfs"
 )
 
 // Observer holds callbacks for the events in a simulated cluster. Any of them may be nil.

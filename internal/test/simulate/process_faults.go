@@ -10,9 +10,9 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/test/deterministic"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // killProcess kills a node's process, as SIGKILL does, and restarts it when the fault ends.

@@ -12,8 +12,8 @@ import (
 
 	"redoubt/internal/backoff"
 	"redoubt/internal/test/deterministic"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // sectorSize is the unit that a disk writes atomically.

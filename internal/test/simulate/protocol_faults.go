@@ -10,7 +10,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/namenode"
-	"redoubt/vfs/faultfs"
+	"redoubt/internal/test/faultfs"
 )
 
 // The faults in this file lead a protocol into a state that independent faults rarely produce.

@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/lab/recoveryline"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/deterministic"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
-	"redoubt/vfs/faultfs"
 )
 
 var record = flag.String("simulate.record", "", "write the trace of TestEditLogPreventsRollbackAfterCrash to this file, for fs recoveryline")

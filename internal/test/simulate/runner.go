@@ -17,8 +17,8 @@ import (
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
-	"redoubt/vfs/faultfs"
 )
 
 // MaxRepairTime is the virtual time in which a cluster must restore redundancy after faults end.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"redoubt/internal/feature"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol/feature"
 )
 
 // UpgradeAction is a step that the operator takes in a rolling upgrade.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/feature"
 	"redoubt/internal/lab/workload"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/deterministic"
 )
 

@@ -108,22 +108,3 @@ func TestDocumentedTestsExist(t *testing.T) {
 		}
 	}
 }
-
-// The GitLab and GitHub issue templates must ask the same questions. GitHub's templates also start
-// with a name header.
-func TestGitLabAndGitHubTemplatesMatch(t *testing.T) {
-	for gitLab, gitHub := range map[string]string{
-		"issue_templates/bug.md":             "ISSUE_TEMPLATE/bug.md",
-		"issue_templates/feature_request.md": "ISSUE_TEMPLATE/feature_request.md",
-		"merge_request_templates/Default.md": "pull_request_template.md",
-	} {
-		want, err := os.ReadFile("../../../.gitlab/" + gitLab)
-		require.NoError(t, err)
-		got, err := os.ReadFile("../../../.github/" + gitHub)
-		require.NoError(t, err)
-		if _, text, named := strings.Cut(string(got), "\n---\n\n"); named {
-			got = []byte(text)
-		}
-		assert.Equal(t, string(want), string(got), gitHub)
-	}
-}

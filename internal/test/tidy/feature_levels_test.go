@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/feature"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/golden"
 )
 

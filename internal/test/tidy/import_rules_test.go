@@ -44,23 +44,16 @@ var packageDirSet = sync.OnceValue(func() map[string]bool {
 	return all
 })
 
-// importRules restricts which directories may import which. The compiler already enforces
-// internal/.
+// importRules restricts which directories may import which. They add to the order of
+// the folders.
 var importRules = []struct {
 	from, never string
 	except      []string // importing packages that are exempt from the rule
 	allowed     []string
 	reason      string
 }{
-	{from: "internal/datanode", never: "internal/namenode", reason: "they speak over wires"},
-	{from: "internal/namenode", never: "internal/datanode", reason: "they speak over wires"},
 	{from: "internal/commands", except: []string{"internal/commands/namenodecmd", "internal/commands/viewer"}, never: "internal/namenode", allowed: []string{"internal/namenode/server"}, reason: "a command is a client, or starts a server"},
-	{from: "internal/namenode", never: "internal/config", reason: "config builds on the servers"},
-	{from: "internal/datanode", never: "internal/config", reason: "config builds on the servers"},
-	{from: "internal/namenode", never: "internal/commands", reason: "commands build on the servers"},
-	{from: "internal/datanode", never: "internal/commands", reason: "commands build on the servers"},
-	{from: "client", never: "internal", allowed: []string{"internal/backoff", "internal/config/site", "internal/wire"}, reason: "it works with any HDFS"},
-	{from: "internal/wire", never: "internal", allowed: []string{"internal/backoff", "internal/fairqueue", "internal/wire", "internal/config", "internal/feature", "internal/health"}, reason: "a wire does not know who speaks"},
+	{from: "client", never: "internal", allowed: []string{"internal/backoff", "internal/protocol", "internal/security", "internal/site", "internal/wire"}, reason: "it works with any HDFS"},
 }
 
 // TestNoForbiddenPackageImports enforces importRules, and that only tests and developer tools

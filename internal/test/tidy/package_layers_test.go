@@ -21,22 +21,23 @@ var sameLayerImports = map[string][]string{
 	"fairqueue":            {"fifo"},
 	"feature":              {"dfs"},
 	"health":               {"dfs"},
+	"protocol":             {"dfs"},
 	"raidgroup":            {"planner"},
-	"wire/hadooprpc":       {"wire/hdfspb", "wire/kerberos", "wire/sasl"},
-	"wire/sasl":            {"wire/kerberos"},
-	"wire/kms":             {"wire/token"},
-	"wire/hdfsconv":        {"wire/hdfspb", "wire/token"},
+	"wire/hadooprpc":       {"wire/hdfspb", "security/kerberos", "security/sasl"},
+	"security/sasl":        {"security/kerberos"},
+	"security/kms":         {"security/token"},
+	"wire/hdfsconv":        {"wire/hdfspb", "security/token"},
 	"wire/hdfsrpc":         {"wire/hadooprpc", "wire/hdfspb"},
 	"wire/datatransfer":    {"wire/hdfsconv", "wire/hdfspb"},
 	"wire/shortcircuit":    {"wire/datatransfer"},
-	"wire/datasasl":        {"wire/sasl", "wire/token"},
-	"wire/control":         {"wire/hadooprpc", "wire/hdfspb", "wire/token"},
+	"security/datasasl":    {"security/sasl", "security/token"},
+	"wire/control":         {"wire/hadooprpc", "wire/hdfspb", "security/token"},
 	"ha":                   {"journal"},
 	"namenode":             {"inotify", "ha", "journal", "web"},
 	"namenode/safemode":    {"journal"},
 	"namenode/fencing":     {"journal", "namenode/safemode"},
 	"datanode":             {"wire/datanoderpc"}, // datanoderpc talks to Redoubt and Hadoop DataNodes
-	"node":                 {"web", "web/signin", "wire/authorize"},
+	"node":                 {"client", "web", "web/signin"},
 	"web/console":          {"web"},
 	"web/signin":           {"web"},
 	"web/fsck":             {"web"},
@@ -45,20 +46,20 @@ var sameLayerImports = map[string][]string{
 	"config":               {"web/webhdfs"},
 	"config/nnconfig":      {"config", "namenode/server", "web/webhdfs"},
 	"config/dnconfig":      {"config", "datanode/server", "web/webhdfs"},
-	"config/site":          {"config/number", "manual"},
+	"site":                 {"site/number"},
 	"shell/text":           {"blockcodec"},
-	"hadoopimport":         {"hadoopfmt"},
-	"imagegen":             {"hadoopfmt"},
+	"hadoop/importer":      {"hadoop/format"},
+	"imagegen":             {"hadoop/format"},
 	"replicadigest":        {"dfs"},
 	"vfs":                  {"dfs"},
-	"vfs/faultfs":          {"vfs", "dfs"},
+	"test/faultfs":         {"vfs", "dfs"},
 	"emulate/slowfs":       {"vfs", "emulate/pace"},
 	"emulate/slownet":      {"emulate/pace"},
 	"throttle":             {"backoff"},
 	"test/simnet":          {"backoff"},
 	"internal/minicluster": {"keyserver", "namenode/server", "datanode/server", "config", "config/nnconfig", "config/dnconfig"},
 	"redundancy":           {"internal/minicluster", "datanode/server"},
-	"vfs/vfstest":          {"vfs", "dfs"},
+	"test/vfstest":         {"vfs", "dfs"},
 }
 
 var (
@@ -66,13 +67,17 @@ var (
 	quotedNamePattern = regexp.MustCompile("`([^`]+)`")
 )
 
+func readArchitecturePage(t *testing.T) string {
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "concepts", "architecture.md"))
+	require.NoError(t, err)
+	return string(text)
+}
+
 // readLayerTable returns the layer of each package, from the table in
 // docs/concepts/architecture.md.
 func readLayerTable(t *testing.T) map[string]string {
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "concepts", "architecture.md"))
-	require.NoError(t, err)
 	at := map[string]string{}
-	for _, r := range layerRowPattern.FindAllStringSubmatch(string(text), -1) {
+	for _, r := range layerRowPattern.FindAllStringSubmatch(readArchitecturePage(t), -1) {
 		for _, n := range quotedNamePattern.FindAllStringSubmatch(r[2], -1) {
 			dir := resolvePackageDir(n[1])
 			assert.Empty(t, at[dir], "docs/concepts/architecture.md: %s is in the table twice", n[1])
@@ -133,6 +138,36 @@ func TestImportsRespectLayers(t *testing.T) {
 	}
 }
 
+// findFolder returns the name that docs/concepts/architecture.md uses for a package's folder.
+func findFolder(dir string) string {
+	rest, isInternal := strings.CutPrefix(dir, "internal/")
+	folder, _, _ := strings.Cut(rest, "/")
+	if isInternal {
+		return folder
+	}
+	return "/" + folder
+}
+
+func TestImportsRespectFolderOrder(t *testing.T) {
+	_, text, _ := strings.Cut(readArchitecturePage(t), "| Folders | Contents |\n")
+	table, _, _ := strings.Cut(text, "\n\n")
+	rank := map[string]int{}
+	for i, row := range strings.Split(table, "\n") {
+		for _, name := range quotedNamePattern.FindAllStringSubmatch(row, -1) {
+			rank[name[1]] = i
+		}
+	}
+	for _, s := range loadSources(t) {
+		from := findFolder(s.dir)
+		require.Contains(t, rank, from, "docs/concepts/architecture.md must list every folder")
+		for _, imp := range s.moduleImports() {
+			if to := findFolder(imp); !s.test && to != from {
+				assert.Less(t, rank[to], rank[from], "%s imports %s", s.path, imp)
+			}
+		}
+	}
+}
+
 // Every edit of a server recompiles the packages that import it, and they carry its code.
 func TestClientsAndDataNodeDoNotContainOtherServers(t *testing.T) {
 	imports := map[string][]string{}
@@ -144,7 +179,7 @@ func TestClientsAndDataNodeDoNotContainOtherServers(t *testing.T) {
 	const nameNode, dataNode = "internal/namenode", "internal/datanode"
 	forbidden := map[string][]string{"cmd/datanode": {nameNode}, "cmd/namenode": {dataNode}}
 	for _, name := range []string{
-		"admin", "backup", "balancer", "bench", "fetchdt", "commands/keys", "shell", "web/httpfs",
+		"admin", "backup", "balancer", "bench", "fetchdt", "commands/keys", "shell", "commands/httpfs",
 	} {
 		forbidden[resolvePackageDir(name)] = []string{nameNode, dataNode}
 	}
@@ -170,9 +205,9 @@ func TestPackagesThatReadConfigurationIsolateTheirTests(t *testing.T) {
 	}
 	for dir, direct := range testImports {
 		reached := findTransitiveImports(imports, slices.Concat(direct, imports[dir]))
-		readsEnvironment := slices.Contains(reached, "internal/config/site") ||
+		readsEnvironment := slices.Contains(reached, "internal/site") ||
 			slices.Contains(reached, "internal/test/testbin")
-		if readsEnvironment && dir != "internal/config/site" { // its tests fake the environment
+		if readsEnvironment && dir != "internal/site" { // its tests fake the environment
 			assert.Contains(t, direct, "internal/test/hermetic", "the tests of %s", dir)
 		}
 	}

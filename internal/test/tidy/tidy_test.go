@@ -19,7 +19,7 @@ var bannedImports = []struct {
 	in      func(dir string) bool
 	instead string
 }{
-	{regexp.MustCompile(`^os$`), newNegatedPackageMatcher("vfs/", "wire/kerberos", "wire/shortcircuit", "emulate/", "cli/", "shell/", "admin/", "balancer", "standalone", "commands/hadoop", "commands/container", "commands/keys", "cmd/", "version", "config/", "test/", "internal/minicluster", "namenode", "namenode/server", "namenodecmd", "bench/", "redundancy/comparison", "recoveryline", "lab/crashtest", "lab/process", "tour", "viewer"), "the file system goes through vfs.FS"},
+	{regexp.MustCompile(`^os$`), newNegatedPackageMatcher("vfs/", "security/kerberos", "wire/shortcircuit", "emulate/", "cli/", "shell/", "admin/", "balancer", "miniclustercmd", "commands/hadoop", "commands/container", "commands/keys", "cmd/", "version", "config/", "site/", "security/jceks", "test/", "internal/minicluster", "namenode", "namenode/server", "namenodecmd", "bench/", "redundancy/comparison", "recoveryline", "lab/crashtest", "lab/process", "tour", "viewer"), "the file system goes through vfs.FS"},
 	{regexp.MustCompile(`^(time|math/rand|math/rand/v2|os|sync|sync/atomic|net)$`), newPackageMatcher("namespace/"), "the op carries what Apply needs: no clock, randomness, locks or network in the state machine"},
 }
 

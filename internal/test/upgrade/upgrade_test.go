@@ -24,10 +24,10 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/feature"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/node"
+	"redoubt/internal/protocol/feature"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/testbin"
@@ -77,7 +77,7 @@ func buildRevision(t *testing.T, revision string) string {
 // buildAtLowerLevel returns a directory with the current servers, limited to the feature level
 // below the latest.
 func buildAtLowerLevel(t *testing.T) string {
-	original, err := filepath.Abs(filepath.Join(repository, "internal/feature/feature.go"))
+	original, err := filepath.Abs(filepath.Join(repository, "internal/protocol/feature/feature.go"))
 	require.NoError(t, err)
 	text, err := os.ReadFile(original)
 	require.NoError(t, err)

@@ -20,13 +20,13 @@ import (
 
 	"redoubt/internal/commands/admin"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/commands/httpfs"
 	"redoubt/internal/commands/shell"
-	"redoubt/internal/config/site"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/node"
-	"redoubt/internal/web/httpfs"
+	"redoubt/internal/security/certs"
+	"redoubt/internal/site"
 	"redoubt/internal/web/webhdfs"
-	"redoubt/internal/wire/certs"
 )
 
 type commandFunc func(context.Context, *cli.Env, []string) int

@@ -20,8 +20,8 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/shell"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/security/token"
 	"redoubt/internal/web/webhdfs"
-	"redoubt/internal/wire/token"
 )
 
 // secureCluster is a cluster with Kerberos and HTTPS, in which alice owns the private file

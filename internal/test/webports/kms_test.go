@@ -16,7 +16,7 @@ import (
 	"redoubt/internal/commands/keys"
 	"redoubt/internal/commands/shell"
 	"redoubt/internal/minicluster"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/token"
 )
 
 // TestKMSCommandWithKerberos runs the "fs kms" command with Kerberos and HTTPS.

@@ -19,8 +19,8 @@ import (
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
-	"redoubt/vfs/faultfs"
 )
 
 // countSyncs returns a disk that adds its syncs to count.

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/health"
+	"redoubt/internal/protocol/health"
 )
 
 func newTestConsole(c Config) func(method, target string) *httptest.ResponseRecorder {

@@ -1,6 +1,6 @@
 package console
 
-import "redoubt/internal/health"
+import "redoubt/internal/protocol/health"
 
 // Problem is a health.Problem in the form that static/components.js renders.
 type Problem struct {

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"redoubt/dfs"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/token"
 )
 
 // Credentials authenticate an HTTP client. With nil Credentials, requests are sent unauthenticated.

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hdfsrpc"
-	"redoubt/internal/wire/token"
 )
 
 // rejection describes the response to a request that is denied.

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/token"
 	"redoubt/internal/web"
-	"redoubt/internal/wire/token"
 )
 
 // DefaultValidity is the default lifetime of a cookie, as in Hadoop.

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/token"
 	"redoubt/internal/web"
-	"redoubt/internal/wire/token"
 )
 
 // testConfig returns a Config with fake authentication. It accepts "Negotiate PRINCIPAL" as a

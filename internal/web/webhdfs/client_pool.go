@@ -8,7 +8,6 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/node"
 )
 
 const (
@@ -41,25 +40,6 @@ type idleClient struct {
 // NewClientPool returns a pool that opens clients on demand.
 func NewClientPool(cfg client.Config) *ClientPool {
 	return &ClientPool{cfg: cfg, inUse: map[*client.Client]bool{}}
-}
-
-// PooledClientSecurityConfig returns the RPC and data transfer protection for the pooled clients of
-// a NameNode or DataNode. It never includes the server's own Kerberos login.
-func PooledClientSecurityConfig(s *node.Security) client.SecurityConfig {
-	if s == nil {
-		return client.SecurityConfig{}
-	}
-	return client.SecurityConfig{RPC: s.RPC.Levels, Data: s.Data, NameNodes: s.NameNodes, DataNodes: s.DataNodes}
-}
-
-// PooledClientKMSConfig returns the KMS settings for the HDFS clients that serve WebHDFS requests.
-// With Kerberos, they use the server's login to impersonate the requesting user at the KMS.
-func (o Options) PooledClientKMSConfig(s *node.Security) client.KeyConfig {
-	keys := client.KeyConfig{TLS: o.KeyServerTLS}
-	if s != nil {
-		keys.Proxy = (*client.Login)(s.Login)
-	}
-	return keys
 }
 
 // acquireClient returns a client that acts as c. The caller must pass it to releaseClient.

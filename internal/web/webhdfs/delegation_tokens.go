@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/token"
 	"redoubt/internal/web/signin"
-	"redoubt/internal/wire/token"
 )
 
 // TokenService issues, renews and cancels delegation tokens, like tokens.Manager.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/token"
 )
 
 // fileStatus is the JSON form of a file's status. As in HDFS, the fields of the types in this file

@@ -7,8 +7,8 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hdfsrpc"
-	"redoubt/internal/wire/token"
 )
 
 // NameNode is the service behind the RPC handlers. It covers the whole protocol, and no method is

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
-	"redoubt/internal/health"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/hadooprpc"
 )
 

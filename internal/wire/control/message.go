@@ -8,8 +8,8 @@ import (
 	"context"
 
 	"redoubt/dfs"
-	"redoubt/internal/feature"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/protocol/feature"
+	"redoubt/internal/security/token"
 )
 
 // The protocol name and version in the RPC header.

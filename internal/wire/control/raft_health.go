@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/health"
+	"redoubt/internal/protocol/health"
 )
 
 // Thresholds for warnings about a Raft group.

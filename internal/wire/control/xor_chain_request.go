@@ -2,7 +2,7 @@ package control
 
 import (
 	"redoubt/dfs"
-	"redoubt/internal/wire/token"
+	"redoubt/internal/security/token"
 )
 
 // ChainRequest asks a DataNode for the XOR of a byte range of Sources, each padded with zeros. It

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/kerberos"
+	"redoubt/internal/security/sasl"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/kerberos"
-	"redoubt/internal/wire/sasl"
 )
 
 // Credentials authenticate a client. A token takes precedence over a Kerberos login.

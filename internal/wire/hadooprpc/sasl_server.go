@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/kerberos"
+	"redoubt/internal/security/sasl"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/kerberos"
 	"redoubt/internal/wire/netlimit"
-	"redoubt/internal/wire/sasl"
 )
 
 // The SASL handshake takes place between the preamble and the connection context.

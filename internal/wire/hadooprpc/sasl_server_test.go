@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/kerberos"
 	"redoubt/internal/test/realm"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/kerberos"
 	"redoubt/internal/wire/membudget"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"redoubt/internal/security/sasl"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/sasl"
 )
 
 // With integrity or privacy, frames are carried as the tokens of SASL WRAP messages. This package

@@ -2,8 +2,8 @@ package hdfsconv
 
 import (
 	"redoubt/dfs"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hdfspb"
-	"redoubt/internal/wire/token"
 )
 
 // TokenFromProto converts a token. It returns nil for a nil or empty token.

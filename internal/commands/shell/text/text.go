@@ -13,7 +13,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"redoubt/internal/blockcodec"
+	"redoubt/internal/hadoop/blockcodec"
 )
 
 // Decode detects a file's format from its magic bytes, or else from the extension of name, and

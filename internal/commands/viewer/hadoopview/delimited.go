@@ -9,7 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 )
 
 // DelimitedOptions configures WriteDelimited.
@@ -44,7 +44,7 @@ func WriteDelimited(
 		f.modes[mode] = cli.FormatMode(dfs.Mode(mode))
 	}
 	var row []byte
-	return img.ReadInodes(func(in *hadoopfmt.Inode) error {
+	return img.ReadInodes(func(in *format.Inode) error {
 		path, ok := paths.appendPath(row[:0], in)
 		if !ok {
 			return ctx.Err()
@@ -62,7 +62,7 @@ type rowFormatter struct {
 }
 
 // appendColumns appends the rest of a row after its path.
-func (f *rowFormatter) appendColumns(b []byte, in *hadoopfmt.Inode) []byte {
+func (f *rowFormatter) appendColumns(b []byte, in *format.Inode) []byte {
 	b = f.appendNumber(b, int64(in.Replication))
 	b = f.appendTime(b, in.ModTime)
 	b = f.appendTime(b, in.AccessTime)
@@ -72,7 +72,7 @@ func (f *rowFormatter) appendColumns(b []byte, in *hadoopfmt.Inode) []byte {
 	b = f.appendNumber(b, in.NameQuota)
 	b = f.appendNumber(b, in.SpaceQuota)
 	kind := byte('-')
-	if in.Type == hadoopfmt.Directory {
+	if in.Type == format.Directory {
 		kind = 'd'
 	}
 	b = append(append(f.appendDelimiter(b), kind), f.modes[in.Mode]...)
@@ -83,7 +83,7 @@ func (f *rowFormatter) appendColumns(b []byte, in *hadoopfmt.Inode) []byte {
 	b = f.appendText(b, in.Group)
 	if f.StoragePolicy {
 		policy := in.StoragePolicy
-		if value := findDirectoryXAttr(in, hadoopfmt.StoragePolicyXAttr); len(value) > 0 {
+		if value := findDirectoryXAttr(in, format.StoragePolicyXAttr); len(value) > 0 {
 			policy = value[0]
 		}
 		b = f.appendNumber(b, int64(policy))
@@ -101,9 +101,9 @@ func (f *rowFormatter) appendColumns(b []byte, in *hadoopfmt.Inode) []byte {
 }
 
 // findDirectoryXAttr returns the value of a directory's system attribute, or nil.
-func findDirectoryXAttr(in *hadoopfmt.Inode, name string) []byte {
+func findDirectoryXAttr(in *format.Inode, name string) []byte {
 	for _, a := range in.XAttrs {
-		if in.Type == hadoopfmt.Directory && a.Space == dfs.XAttrSystem && a.Name == name {
+		if in.Type == format.Directory && a.Space == dfs.XAttrSystem && a.Name == name {
 			return a.Value
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 )
 
 // DistributionOptions configures WriteDistribution. The sizes must not be negative.
@@ -27,15 +27,15 @@ func WriteDistribution(
 	lastBucket := cmp.Or(opts.MaxSize, 128<<30) / step
 	counts := map[int64]int64{}
 	var inodes, files, dirs, blocks, space, largest int64
-	err := img.ReadInodes(func(in *hadoopfmt.Inode) error {
+	err := img.ReadInodes(func(in *format.Inode) error {
 		if inodes%(1<<20) == 0 {
 			fmt.Fprintf(w, "Processed %d inodes.\n", inodes)
 		}
 		inodes++
 		switch in.Type {
-		case hadoopfmt.Directory:
+		case format.Directory:
 			dirs++
-		case hadoopfmt.File:
+		case format.File:
 			size := fileSize(in)
 			files++
 			blocks += int64(len(in.Blocks))

@@ -9,24 +9,24 @@ import (
 	"strings"
 
 	"redoubt/dfs"
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 )
 
 // EditSource calls visit for each edit of a segment, and returns the first error.
-type EditSource func(visit func(*hadoopfmt.Edit) error) error
+type EditSource func(visit func(*format.Edit) error) error
 
 // WriteEditStats counts the edits of each type, like "hdfs oev -p stats". If read fails, the output
 // covers the edits until then.
 func WriteEditStats(w *bufio.Writer, layout int32, read EditSource) error {
-	var counts [hadoopfmt.NumOpCodes]int64
-	err := read(func(e *hadoopfmt.Edit) error {
+	var counts [format.NumOpCodes]int64
+	err := read(func(e *format.Edit) error {
 		counts[e.Code]++
 		return nil
 	})
 	const row = "    %-30.30s (%3d): %d\n"
 	fmt.Fprintf(w, "    %-30s      : %d\n", "VERSION", layout)
 	for code, n := range counts {
-		fmt.Fprintf(w, row, hadoopfmt.OpCode(code), code, n)
+		fmt.Fprintf(w, row, format.OpCode(code), code, n)
 	}
 	fmt.Fprintf(w, row, "OP_INVALID", -1, 0)
 	return err
@@ -39,7 +39,7 @@ func WriteEditsXML(w *bufio.Writer, layout int32, read EditSource) error {
 	x.WriteString(`<?xml version="1.0" encoding="UTF-8" standalone="yes"?>` + "\n")
 	x.openElement("EDITS")
 	x.writeNumber("EDITS_VERSION", int64(layout))
-	err := read(func(e *hadoopfmt.Edit) error {
+	err := read(func(e *format.Edit) error {
 		x.openElement("RECORD")
 		x.writeText("OPCODE", e.Code.String())
 		x.openElement("DATA")
@@ -104,9 +104,9 @@ func (x *editsXML) writeText(name, text string) {
 }
 
 // writeFields writes the fields that depend on the operation. LENGTH is a relic, and always 0.
-func (x *editsXML) writeFields(e *hadoopfmt.Edit) {
+func (x *editsXML) writeFields(e *format.Edit) {
 	switch e.Code {
-	case hadoopfmt.OpAdd, hadoopfmt.OpClose:
+	case format.OpAdd, format.OpClose:
 		x.writeNumber("LENGTH", 0)
 		x.writeNumber("INODEID", int64(e.Inode))
 		x.writeText("PATH", e.Path)
@@ -119,36 +119,36 @@ func (x *editsXML) writeFields(e *hadoopfmt.Edit) {
 		x.writeText("OVERWRITE", strconv.FormatBool(e.Overwrite))
 		x.writeBlocks(e.Blocks)
 		x.writePermission(e)
-		if e.Code == hadoopfmt.OpAdd {
+		if e.Code == format.OpAdd {
 			x.writeACL(e.ACL)
 			x.writeNumber("ERASURE_CODING_POLICY_ID", int64(e.ECPolicyID))
 		}
-	case hadoopfmt.OpAppend:
+	case format.OpAppend:
 		x.writeText("PATH", e.Path)
 		x.writeText("CLIENT_NAME", e.ClientName)
 		x.writeText("CLIENT_MACHINE", e.ClientMachine)
 		x.writeText("NEWBLOCK", strconv.FormatBool(e.NewBlock))
-	case hadoopfmt.OpAddBlock, hadoopfmt.OpUpdateBlocks:
+	case format.OpAddBlock, format.OpUpdateBlocks:
 		x.writeText("PATH", e.Path)
 		x.writeBlocks(e.Blocks)
-	case hadoopfmt.OpTruncate:
+	case format.OpTruncate:
 		x.writeText("SRC", e.Path)
 		x.writeText("CLIENTNAME", e.ClientName)
 		x.writeText("CLIENTMACHINE", e.ClientMachine)
 		x.writeNumber("NEWLENGTH", e.Length)
 		x.writeNumber("TIMESTAMP", e.Time)
 		x.writeBlocks(e.Blocks)
-	case hadoopfmt.OpReassignLease:
+	case format.OpReassignLease:
 		x.writeText("LEASEHOLDER", e.ClientName)
 		x.writeText("PATH", e.Path)
 		x.writeText("NEWHOLDER", e.NewName)
-	case hadoopfmt.OpAllocateBlockID:
+	case format.OpAllocateBlockID:
 		x.writeNumber("BLOCK_ID", int64(e.BlockID))
-	case hadoopfmt.OpSetGenStampV1:
+	case format.OpSetGenStampV1:
 		x.writeNumber("GENSTAMP", int64(e.GenStamp))
-	case hadoopfmt.OpSetGenStampV2:
+	case format.OpSetGenStampV2:
 		x.writeNumber("GENSTAMPV2", int64(e.GenStamp))
-	case hadoopfmt.OpMkdir:
+	case format.OpMkdir:
 		x.writeNumber("LENGTH", 0)
 		x.writeNumber("INODEID", int64(e.Inode))
 		x.writeText("PATH", e.Path)
@@ -156,7 +156,7 @@ func (x *editsXML) writeFields(e *hadoopfmt.Edit) {
 		x.writePermission(e)
 		x.writeACL(e.ACL)
 		x.writeXAttrs(e.XAttrs)
-	case hadoopfmt.OpSymlink:
+	case format.OpSymlink:
 		x.writeNumber("LENGTH", 0)
 		x.writeNumber("INODEID", int64(e.Inode))
 		x.writeText("PATH", e.Path)
@@ -164,23 +164,23 @@ func (x *editsXML) writeFields(e *hadoopfmt.Edit) {
 		x.writeNumber("MTIME", e.Time)
 		x.writeNumber("ATIME", e.AccessTime)
 		x.writePermission(e)
-	case hadoopfmt.OpDelete:
+	case format.OpDelete:
 		x.writeNumber("LENGTH", 0)
 		x.writeText("PATH", e.Path)
 		x.writeNumber("TIMESTAMP", e.Time)
-	case hadoopfmt.OpRenameOld, hadoopfmt.OpRename:
+	case format.OpRenameOld, format.OpRename:
 		x.writeNumber("LENGTH", 0)
 		x.writeText("SRC", e.Path)
 		x.writeText("DST", e.Dst)
 		x.writeNumber("TIMESTAMP", e.Time)
-		if e.Code == hadoopfmt.OpRename {
+		if e.Code == format.OpRename {
 			var names []string
 			for _, option := range e.RenameOptions {
 				names = append(names, renameOptions[option])
 			}
 			x.writeText("OPTIONS", strings.Join(names, "|"))
 		}
-	case hadoopfmt.OpConcat:
+	case format.OpConcat:
 		x.writeNumber("LENGTH", 0)
 		x.writeText("TRG", e.Path)
 		x.writeNumber("TIMESTAMP", e.Time)
@@ -189,13 +189,13 @@ func (x *editsXML) writeFields(e *hadoopfmt.Edit) {
 			x.writeText("SOURCE"+strconv.Itoa(i+1), source)
 		}
 		x.closeElement()
-	case hadoopfmt.OpSetReplication:
+	case format.OpSetReplication:
 		x.writeText("PATH", e.Path)
 		x.writeNumber("REPLICATION", int64(e.Replication))
-	case hadoopfmt.OpSetPermissions:
+	case format.OpSetPermissions:
 		x.writeText("SRC", e.Path)
 		x.writeNumber("MODE", int64(e.Mode))
-	case hadoopfmt.OpSetOwner:
+	case format.OpSetOwner:
 		x.writeText("SRC", e.Path)
 		if e.Owner != "" {
 			x.writeText("USERNAME", e.Owner)
@@ -203,50 +203,50 @@ func (x *editsXML) writeFields(e *hadoopfmt.Edit) {
 		if e.Group != "" {
 			x.writeText("GROUPNAME", e.Group)
 		}
-	case hadoopfmt.OpTimes:
+	case format.OpTimes:
 		x.writeNumber("LENGTH", 0)
 		x.writeText("PATH", e.Path)
 		x.writeNumber("MTIME", e.Time)
 		x.writeNumber("ATIME", e.AccessTime)
-	case hadoopfmt.OpSetStoragePolicy:
+	case format.OpSetStoragePolicy:
 		x.writeText("PATH", e.Path)
 		x.writeNumber("POLICYID", int64(e.StoragePolicy))
-	case hadoopfmt.OpClearNSQuota:
+	case format.OpClearNSQuota:
 		x.writeText("SRC", e.Path)
-	case hadoopfmt.OpSetNSQuota:
+	case format.OpSetNSQuota:
 		x.writeText("SRC", e.Path)
 		x.writeNumber("NSQUOTA", e.NameQuota)
-	case hadoopfmt.OpSetQuota:
+	case format.OpSetQuota:
 		x.writeText("SRC", e.Path)
 		x.writeNumber("NSQUOTA", e.NameQuota)
 		x.writeNumber("DSQUOTA", e.SpaceQuota)
-	case hadoopfmt.OpSetTypeQuota:
+	case format.OpSetTypeQuota:
 		x.writeText("SRC", e.Path)
-		x.writeNumber("STORAGETYPE", int64(slices.Index(hadoopfmt.StorageTypes, e.StorageType)))
+		x.writeNumber("STORAGETYPE", int64(slices.Index(format.StorageTypes, e.StorageType)))
 		x.writeNumber("DSQUOTA", e.SpaceQuota)
-	case hadoopfmt.OpSetACL:
+	case format.OpSetACL:
 		x.writeText("SRC", e.Path)
 		x.writeACL(e.ACL)
-	case hadoopfmt.OpSetXAttr, hadoopfmt.OpRemoveXAttr:
+	case format.OpSetXAttr, format.OpRemoveXAttr:
 		x.writeText("SRC", e.Path)
 		x.writeXAttrs(e.XAttrs)
-	case hadoopfmt.OpAllowSnapshot, hadoopfmt.OpDisallowSnapshot:
+	case format.OpAllowSnapshot, format.OpDisallowSnapshot:
 		x.writeText("SNAPSHOTROOT", e.Path)
-	case hadoopfmt.OpCreateSnapshot, hadoopfmt.OpDeleteSnapshot:
+	case format.OpCreateSnapshot, format.OpDeleteSnapshot:
 		x.writeText("SNAPSHOTROOT", e.Path)
 		x.writeText("SNAPSHOTNAME", e.Name)
 		x.writeNumber("MTIME", e.Time)
-	case hadoopfmt.OpRenameSnapshot:
+	case format.OpRenameSnapshot:
 		x.writeText("SNAPSHOTROOT", e.Path)
 		x.writeText("SNAPSHOTOLDNAME", e.Name)
 		x.writeText("SNAPSHOTNEWNAME", e.NewName)
 		x.writeNumber("MTIME", e.Time)
-	case hadoopfmt.OpGetDelegationToken, hadoopfmt.OpRenewDelegationToken:
+	case format.OpGetDelegationToken, format.OpRenewDelegationToken:
 		x.writeToken(&e.Token)
 		x.writeNumber("EXPIRY_TIME", e.Token.Expiry)
-	case hadoopfmt.OpCancelDelegationToken:
+	case format.OpCancelDelegationToken:
 		x.writeToken(&e.Token)
-	case hadoopfmt.OpUpdateMasterKey:
+	case format.OpUpdateMasterKey:
 		x.openElement("DELEGATION_KEY")
 		x.writeNumber("KEY_ID", int64(e.Key.ID))
 		x.writeNumber("EXPIRY_DATE", e.Key.Expiry)
@@ -254,18 +254,18 @@ func (x *editsXML) writeFields(e *hadoopfmt.Edit) {
 			x.writeText("KEY", hex.EncodeToString(e.Key.Secret))
 		}
 		x.closeElement()
-	case hadoopfmt.OpAddCacheDirective, hadoopfmt.OpModifyCacheDirective,
-		hadoopfmt.OpRemoveCacheDirective:
+	case format.OpAddCacheDirective, format.OpModifyCacheDirective,
+		format.OpRemoveCacheDirective:
 		x.writeCacheDirective(&e.Directive)
-	case hadoopfmt.OpAddCachePool, hadoopfmt.OpModifyCachePool, hadoopfmt.OpRemoveCachePool:
+	case format.OpAddCachePool, format.OpModifyCachePool, format.OpRemoveCachePool:
 		x.writeCachePool(&e.Pool)
-	case hadoopfmt.OpAddECPolicy:
+	case format.OpAddECPolicy:
 		x.writeECPolicy(&e.ECPolicy)
-	case hadoopfmt.OpEnableECPolicy, hadoopfmt.OpDisableECPolicy, hadoopfmt.OpRemoveECPolicy:
+	case format.OpEnableECPolicy, format.OpDisableECPolicy, format.OpRemoveECPolicy:
 		x.writeText("POLICYNAME", e.Name)
-	case hadoopfmt.OpRollingUpgradeStart:
+	case format.OpRollingUpgradeStart:
 		x.writeNumber("STARTTIME", e.Time)
-	case hadoopfmt.OpRollingUpgradeFinalize:
+	case format.OpRollingUpgradeFinalize:
 		x.writeNumber("FINALIZETIME", e.Time)
 	}
 }
@@ -295,7 +295,7 @@ func (x *editsXML) writeBlocks(blocks []dfs.Block) {
 	}
 }
 
-func (x *editsXML) writePermission(e *hadoopfmt.Edit) {
+func (x *editsXML) writePermission(e *format.Edit) {
 	x.openElement("PERMISSION_STATUS")
 	x.writeText("USERNAME", e.Owner)
 	x.writeText("GROUPNAME", e.Group)
@@ -328,7 +328,7 @@ func (x *editsXML) writeXAttrs(attrs []dfs.XAttr) {
 	}
 }
 
-func (x *editsXML) writeToken(t *hadoopfmt.DelegationToken) {
+func (x *editsXML) writeToken(t *format.DelegationToken) {
 	x.openElement("DELEGATION_TOKEN_IDENTIFIER")
 	x.writeText("KIND", "HDFS_DELEGATION_TOKEN")
 	x.writeNumber("SEQUENCE_NUMBER", int64(t.Sequence))
@@ -341,7 +341,7 @@ func (x *editsXML) writeToken(t *hadoopfmt.DelegationToken) {
 	x.closeElement()
 }
 
-func (x *editsXML) writeCacheDirective(d *hadoopfmt.CacheDirective) {
+func (x *editsXML) writeCacheDirective(d *format.CacheDirective) {
 	x.writeNumber("ID", d.ID)
 	if d.Path != nil {
 		x.writeText("PATH", *d.Path)
@@ -357,7 +357,7 @@ func (x *editsXML) writeCacheDirective(d *hadoopfmt.CacheDirective) {
 	}
 }
 
-func (x *editsXML) writeCachePool(p *hadoopfmt.CachePool) {
+func (x *editsXML) writeCachePool(p *format.CachePool) {
 	x.writeText("POOLNAME", p.Name)
 	if p.Owner != nil {
 		x.writeText("OWNERNAME", *p.Owner)
@@ -379,7 +379,7 @@ func (x *editsXML) writeCachePool(p *hadoopfmt.CachePool) {
 	}
 }
 
-func (x *editsXML) writeECPolicy(p *hadoopfmt.ECPolicy) {
+func (x *editsXML) writeECPolicy(p *format.ECPolicy) {
 	x.writeText("CODEC", p.Codec)
 	x.writeNumber("DATAUNITS", int64(p.Data))
 	x.writeNumber("PARITYUNITS", int64(p.Parity))

@@ -11,23 +11,23 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 )
 
-// Image is a namespace in Hadoop's terms. See hadoopfmt.Image for the methods.
+// Image is a namespace in Hadoop's terms. See format.Image for the methods.
 type Image interface {
-	Describe() *hadoopfmt.Header
+	Describe() *format.Header
 	HasSection(name string) bool
-	ReadECPolicies() ([]hadoopfmt.ECPolicy, error)
-	ReadInodes(func(*hadoopfmt.Inode) error) error
-	ReadDirectories(func(*hadoopfmt.Inode) error) error
-	ReadReferences(func(*hadoopfmt.Reference) error) error
-	ReadSnapshots() (hadoopfmt.SnapshotTable, error)
-	ReadDirEntries(func(*hadoopfmt.DirEntry) error) error
-	ReadOpenFiles(func(*hadoopfmt.OpenFile) error) error
-	ReadDiffs(func(*hadoopfmt.DiffList) error) error
-	ReadSecrets() (hadoopfmt.Secrets, error)
-	ReadCaches() (hadoopfmt.Caches, error)
+	ReadECPolicies() ([]format.ECPolicy, error)
+	ReadInodes(func(*format.Inode) error) error
+	ReadDirectories(func(*format.Inode) error) error
+	ReadReferences(func(*format.Reference) error) error
+	ReadSnapshots() (format.SnapshotTable, error)
+	ReadDirEntries(func(*format.DirEntry) error) error
+	ReadOpenFiles(func(*format.OpenFile) error) error
+	ReadDiffs(func(*format.DiffList) error) error
+	ReadSecrets() (format.Secrets, error)
+	ReadCaches() (format.Caches, error)
 }
 
 var xattrNamespaces = [...]string{"USER", "TRUSTED", "SECURITY", "SYSTEM", "RAW"}
@@ -56,7 +56,7 @@ func appendXMLRune(b []byte, c rune) []byte {
 	return utf8.AppendRune(b, c)
 }
 
-func fileSize(in *hadoopfmt.Inode) (size int64) {
+func fileSize(in *format.Inode) (size int64) {
 	for _, b := range in.Blocks {
 		size += b.Length
 	}

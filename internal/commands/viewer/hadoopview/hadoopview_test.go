@@ -15,18 +15,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/hadoopfmt"
-	"redoubt/internal/hadoopfmt/imagegen"
+	"redoubt/internal/hadoop/format"
 	_ "redoubt/internal/test/hermetic"
+	"redoubt/internal/test/imagegen"
 	"redoubt/vfs"
 )
 
-const samples = "../../../hadoopfmt/testdata/"
+const samples = "../../../hadoop/format/testdata/"
 
 func TestDelimitedListsEveryFileOfLargeImage(t *testing.T) {
 	fsys := vfs.NewMem()
 	require.NoError(t, imagegen.WriteNameDir(fsys, "/n", 10_000))
-	img, err := hadoopfmt.OpenImage(fsys, "/n/current/"+imagegen.ImageName)
+	img, err := format.OpenImage(fsys, "/n/current/"+imagegen.ImageName)
 	require.NoError(t, err)
 	defer img.Close()
 	var out strings.Builder
@@ -39,7 +39,7 @@ func TestDelimitedListsEveryFileOfLargeImage(t *testing.T) {
 
 func TestInodesBelowCycleHaveNoPath(t *testing.T) {
 	const a, b, inCycle, inRoot = 1, 2, 3, 1<<32 + 3
-	p := &pathIndex{dirs: []directory{{id: a}, {id: b}, {id: hadoopfmt.RootID}}}
+	p := &pathIndex{dirs: []directory{{id: a}, {id: b}, {id: format.RootID}}}
 	var err error
 	p.parents, err = buildParentTable(4, func(add func(int32, []dfs.InodeID)) error {
 		add(0, []dfs.InodeID{b, inCycle})
@@ -51,9 +51,9 @@ func TestInodesBelowCycleHaveNoPath(t *testing.T) {
 	for i := range p.dirs {
 		p.linkAncestors(int32(i), map[dfs.InodeID]string{a: "a", b: "b"})
 	}
-	_, ok := p.appendPath(nil, &hadoopfmt.Inode{ID: inCycle})
+	_, ok := p.appendPath(nil, &format.Inode{ID: inCycle})
 	require.False(t, ok)
-	path, _ := p.appendPath(nil, &hadoopfmt.Inode{ID: inRoot, Name: []byte("f")})
+	path, _ := p.appendPath(nil, &format.Inode{ID: inRoot, Name: []byte("f")})
 	require.Equal(t, "/f", string(path))
 }
 
@@ -80,9 +80,9 @@ func FuzzImage(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		img, err := hadoopfmt.OpenImage(newFSWithFile(t, data), "/file")
+		img, err := format.OpenImage(newFSWithFile(t, data), "/file")
 		if err != nil {
-			require.ErrorAs(t, err, new(*hadoopfmt.Error))
+			require.ErrorAs(t, err, new(*format.Error))
 			return
 		}
 		defer img.Close()
@@ -110,7 +110,7 @@ func FuzzEdit(f *testing.F) {
 		end := 1 + binary.BigEndian.Uint32(data[1:])
 		if !seen[data[0]] {
 			seen[data[0]] = true
-			f.Add(int8(hadoopfmt.NewestLayout), data[0], data[5:end])
+			f.Add(int8(format.NewestLayout), data[0], data[5:end])
 		}
 		data = data[end+crc32.Size:]
 	}
@@ -120,12 +120,12 @@ func FuzzEdit(f *testing.F) {
 		file = binary.BigEndian.AppendUint32(file, crc32.ChecksumIEEE(file[8:]))
 		var out bytes.Buffer
 		w := bufio.NewWriter(&out)
-		err := WriteEditsXML(w, int32(layout), func(visit func(*hadoopfmt.Edit) error) error {
-			_, err := hadoopfmt.ReadSegment(newFSWithFile(t, file), "/file", visit)
+		err := WriteEditsXML(w, int32(layout), func(visit func(*format.Edit) error) error {
+			_, err := format.ReadSegment(newFSWithFile(t, file), "/file", visit)
 			return err
 		})
 		if err != nil {
-			require.ErrorAs(t, err, new(*hadoopfmt.Error))
+			require.ErrorAs(t, err, new(*format.Error))
 		}
 		require.NoError(t, w.Flush())
 		require.NoError(t, xml.Unmarshal(out.Bytes(), new(struct{})))

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"redoubt/dfs"
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 	"redoubt/internal/version"
 )
 
@@ -35,14 +35,14 @@ func WriteImageXML(w *bufio.Writer, img Image) error {
 		section, element, suffix string
 		write                    func() error
 	}{
-		{hadoopfmt.SectionInodes, "INodeSection", "\n", x.writeInodes},
-		{hadoopfmt.SectionReferences, "INodeReferenceSection", "", x.writeReferences},
-		{hadoopfmt.SectionSnapshots, "SnapshotSection", "\n", x.writeSnapshots},
-		{hadoopfmt.SectionDirEntries, "INodeDirectorySection", "\n", x.writeDirEntries},
-		{hadoopfmt.SectionOpenFiles, "FileUnderConstructionSection", "\n", x.writeOpenFiles},
-		{hadoopfmt.SectionDiffs, "SnapshotDiffSection", "\n", x.writeDiffs},
-		{hadoopfmt.SectionSecrets, "SecretManagerSection", "", x.writeSecrets},
-		{hadoopfmt.SectionCaches, "CacheManagerSection", "\n", x.writeCaches},
+		{format.SectionInodes, "INodeSection", "\n", x.writeInodes},
+		{format.SectionReferences, "INodeReferenceSection", "", x.writeReferences},
+		{format.SectionSnapshots, "SnapshotSection", "\n", x.writeSnapshots},
+		{format.SectionDirEntries, "INodeDirectorySection", "\n", x.writeDirEntries},
+		{format.SectionOpenFiles, "FileUnderConstructionSection", "\n", x.writeOpenFiles},
+		{format.SectionDiffs, "SnapshotDiffSection", "\n", x.writeDiffs},
+		{format.SectionSecrets, "SecretManagerSection", "", x.writeSecrets},
+		{format.SectionCaches, "CacheManagerSection", "\n", x.writeCaches},
 	} {
 		if !img.HasSection(s.section) {
 			continue
@@ -131,7 +131,7 @@ func (x imageXML) writeECPolicies() error {
 func (x imageXML) writeInodes() error {
 	x.writeNumber("lastInodeId", int64(x.img.Describe().LastInodeID))
 	x.writeNumber("numInodes", x.img.Describe().NumInodes)
-	return x.img.ReadInodes(func(in *hadoopfmt.Inode) error {
+	return x.img.ReadInodes(func(in *format.Inode) error {
 		x.WriteString("<inode>")
 		x.writeInode(in)
 		x.WriteString("</inode>\n")
@@ -140,19 +140,19 @@ func (x imageXML) writeInodes() error {
 }
 
 var inodeTypes = [...]string{
-	hadoopfmt.File: "FILE", hadoopfmt.Directory: "DIRECTORY", hadoopfmt.Symlink: "SYMLINK",
+	format.File: "FILE", format.Directory: "DIRECTORY", format.Symlink: "SYMLINK",
 }
 
-func (x imageXML) writeInode(in *hadoopfmt.Inode) {
+func (x imageXML) writeInode(in *format.Inode) {
 	x.writeNumber("id", int64(in.ID))
 	x.writeText("type", inodeTypes[in.Type])
 	x.writeText("name", string(in.Name))
 	switch in.Type {
-	case hadoopfmt.File:
+	case format.File:
 		x.writeFile(in)
-	case hadoopfmt.Directory:
+	case format.Directory:
 		x.writeDirectory(in)
-	case hadoopfmt.Symlink:
+	case format.Symlink:
 		x.writeAttributes(in)
 		x.writeText("target", string(in.Target))
 		x.writeNumber("mtime", in.ModTime)
@@ -161,9 +161,9 @@ func (x imageXML) writeInode(in *hadoopfmt.Inode) {
 }
 
 // missingFile is what Hadoop prints for a file diff without a copy of the attributes.
-var missingFile = new(hadoopfmt.Inode)
+var missingFile = new(format.Inode)
 
-func (x imageXML) writeFile(in *hadoopfmt.Inode) {
+func (x imageXML) writeFile(in *format.Inode) {
 	if in.Striped {
 		x.writeNumber("replication", 1)
 	} else {
@@ -204,7 +204,7 @@ func (x imageXML) writeBlocks(blocks []dfs.Block) {
 	x.WriteString("</blocks>\n")
 }
 
-func (x imageXML) writeDirectory(in *hadoopfmt.Inode) {
+func (x imageXML) writeDirectory(in *format.Inode) {
 	x.writeNumber("mtime", in.ModTime)
 	x.writeAttributes(in)
 	x.writeNumber("nsquota", in.NameQuota)
@@ -218,7 +218,7 @@ func (x imageXML) writeDirectory(in *hadoopfmt.Inode) {
 }
 
 // writeAttributes writes the permissions, extended attributes and ACL.
-func (x imageXML) writeAttributes(in *hadoopfmt.Inode) {
+func (x imageXML) writeAttributes(in *format.Inode) {
 	owner, group := cmp.Or(in.Owner, "null"), cmp.Or(in.Group, "null")
 	x.writeText("permission", fmt.Sprintf("%s:%s:%04o", owner, group, uint16(in.Mode)))
 	if in.HasXAttrs {
@@ -246,7 +246,7 @@ func (x imageXML) writeAttributes(in *hadoopfmt.Inode) {
 }
 
 func (x imageXML) writeReferences() error {
-	return x.img.ReadReferences(func(r *hadoopfmt.Reference) error {
+	return x.img.ReadReferences(func(r *format.Reference) error {
 		x.WriteString("<ref>")
 		x.writeNumber("referredId", int64(r.Inode))
 		x.writeText("name", string(r.Name))
@@ -282,7 +282,7 @@ func (x imageXML) writeSnapshots() error {
 }
 
 func (x imageXML) writeDirEntries() error {
-	return x.img.ReadDirEntries(func(e *hadoopfmt.DirEntry) error {
+	return x.img.ReadDirEntries(func(e *format.DirEntry) error {
 		x.WriteString("<directory>")
 		x.writeNumber("parent", int64(e.Parent))
 		for _, id := range e.Children {
@@ -297,7 +297,7 @@ func (x imageXML) writeDirEntries() error {
 }
 
 func (x imageXML) writeOpenFiles() error {
-	return x.img.ReadOpenFiles(func(f *hadoopfmt.OpenFile) error {
+	return x.img.ReadOpenFiles(func(f *format.OpenFile) error {
 		x.WriteString("<inode>")
 		x.writeNumber("id", int64(f.Inode))
 		x.writeText("path", f.Path)
@@ -307,9 +307,9 @@ func (x imageXML) writeOpenFiles() error {
 }
 
 func (x imageXML) writeDiffs() error {
-	return x.img.ReadDiffs(func(list *hadoopfmt.DiffList) error {
+	return x.img.ReadDiffs(func(list *format.DiffList) error {
 		element, writeDiff := "fileDiffEntry", x.writeFileDiff
-		if list.Type == hadoopfmt.Directory {
+		if list.Type == format.Directory {
 			element, writeDiff = "dirDiffEntry", x.writeDirectoryDiff
 		}
 		x.writeTag("<", element)
@@ -323,7 +323,7 @@ func (x imageXML) writeDiffs() error {
 	})
 }
 
-func (x imageXML) writeFileDiff(d *hadoopfmt.Diff) {
+func (x imageXML) writeFileDiff(d *format.Diff) {
 	x.WriteString("<fileDiff>")
 	x.writeNumber("snapshotId", int64(d.Snapshot))
 	x.writeNumber("size", d.FileSize)
@@ -335,7 +335,7 @@ func (x imageXML) writeFileDiff(d *hadoopfmt.Diff) {
 	x.WriteString("</fileDiff>\n")
 }
 
-func (x imageXML) writeDirectoryDiff(d *hadoopfmt.Diff) {
+func (x imageXML) writeDirectoryDiff(d *format.Diff) {
 	x.WriteString("<dirDiff>")
 	x.writeNumber("snapshotId", int64(d.Snapshot))
 	x.writeNumber("childrenSize", int64(d.NumChildren))

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redoubt/dfs"
-	"redoubt/internal/hadoopfmt"
+	"redoubt/internal/hadoop/format"
 )
 
 // pathIndex finds the path of an inode's parent. It is all that the Delimited output keeps in
@@ -35,7 +35,7 @@ func buildPathIndex(ctx context.Context, img Image) (*pathIndex, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return p.readParents(ctx, img) })
 	group.Go(func() error {
-		return img.ReadDirectories(func(in *hadoopfmt.Inode) error {
+		return img.ReadDirectories(func(in *format.Inode) error {
 			names[in.ID] = string(in.Name)
 			return ctx.Err()
 		})
@@ -51,7 +51,7 @@ func buildPathIndex(ctx context.Context, img Image) (*pathIndex, error) {
 
 func (p *pathIndex) readParents(ctx context.Context, img Image) error {
 	var referred []dfs.InodeID
-	err := img.ReadReferences(func(r *hadoopfmt.Reference) error {
+	err := img.ReadReferences(func(r *format.Reference) error {
 		referred = append(referred, r.Inode)
 		return ctx.Err()
 	})
@@ -61,7 +61,7 @@ func (p *pathIndex) readParents(ctx context.Context, img Image) error {
 	listChildren := func(add func(int32, []dfs.InodeID)) error {
 		p.dirs = p.dirs[:0]
 		limit := min(max(img.Describe().NumInodes, img.Describe().Size), math.MaxInt32)
-		return img.ReadDirEntries(func(e *hadoopfmt.DirEntry) error {
+		return img.ReadDirEntries(func(e *format.DirEntry) error {
 			for _, ref := range e.RefChildren {
 				if int64(ref) >= int64(len(referred)) {
 					return fmt.Errorf("directory %d lists the unknown reference %d", e.Parent, ref)
@@ -83,7 +83,7 @@ func (p *pathIndex) readParents(ctx context.Context, img Image) error {
 	}
 	if id, ok := p.parents.findDuplicate(); ok {
 		return fmt.Errorf("%s, section %s: inode %d has two parents",
-			img.Describe().Path, hadoopfmt.SectionDirEntries, id)
+			img.Describe().Path, format.SectionDirEntries, id)
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func (p *pathIndex) linkAncestors(i int32, names map[dfs.InodeID]string) {
 	for !p.dirs[i].visited {
 		d := &p.dirs[i]
 		d.visited = true
-		d.reachable = d.id == hadoopfmt.RootID
+		d.reachable = d.id == format.RootID
 		name, exists := names[d.id]
 		parent, hasParent := p.parents.findParent(d.id)
 		if d.reachable || !exists || !hasParent {
@@ -110,8 +110,8 @@ func (p *pathIndex) linkAncestors(i int32, names map[dfs.InodeID]string) {
 }
 
 // appendPath appends the path of an inode, and reports whether it has one in the current tree.
-func (p *pathIndex) appendPath(b []byte, in *hadoopfmt.Inode) ([]byte, bool) {
-	if in.ID == hadoopfmt.RootID {
+func (p *pathIndex) appendPath(b []byte, in *format.Inode) ([]byte, bool) {
+	if in.ID == format.RootID {
 		return append(b, '/'), true
 	}
 	i, ok := p.parents.findParent(in.ID)
@@ -119,7 +119,7 @@ func (p *pathIndex) appendPath(b []byte, in *hadoopfmt.Inode) ([]byte, bool) {
 		return b, false
 	}
 	p.ancestors = p.ancestors[:0]
-	for ; p.dirs[i].id != hadoopfmt.RootID; i = p.dirs[i].parent {
+	for ; p.dirs[i].id != format.RootID; i = p.dirs[i].parent {
 		p.ancestors = append(p.ancestors, i)
 	}
 	for _, i := range slices.Backward(p.ancestors) {

@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config/number"
 	"redoubt/internal/lab/redundancy"
 	"redoubt/internal/lab/redundancy/report"
 	"redoubt/internal/lab/redundancy/result"
+	"redoubt/internal/site/number"
 	"redoubt/vfs"
 )
 

@@ -11,12 +11,12 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/config/number"
 	"redoubt/internal/lab/redundancy/report"
 	"redoubt/internal/lab/redundancy/result"
 	"redoubt/internal/lab/redundancy/tasks"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/site/number"
 )
 
 const tasksUsage = `Usage: fs redundancy tasks [flags]

@@ -6,7 +6,7 @@ import (
 	"unsafe"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // Inode is the in-memory record of a file or directory, like HDFS's INode: 64 bytes, one cache

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // OpenForWriting marks the file as under construction and adds it to holder's lease.

@@ -1,6 +1,6 @@
 package op
 
-import "redoubt/internal/feature"
+import "redoubt/internal/protocol/feature"
 
 // recordLevels holds the feature level of each record version of each kind, starting with version
 // 1. A record that is not listed can be neither logged nor decoded.

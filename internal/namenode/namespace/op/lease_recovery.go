@@ -2,7 +2,7 @@ package op
 
 import (
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // BeginRecovery fences the writer of an open file by moving the lease from OldHolder to the

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
-	"redoubt/internal/blockrecovery"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // Op is a namespace operation: a pointer to one of the structs in this package. It has unexported

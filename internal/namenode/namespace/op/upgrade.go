@@ -1,6 +1,6 @@
 package op
 
-import "redoubt/internal/feature"
+import "redoubt/internal/protocol/feature"
 
 // Values of Upgrade.Action, which select the step of a rolling upgrade.
 const (

@@ -1,0 +1,173 @@
+package miniclustercmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	programflags "redoubt/internal/commands/program"
+
+	"redoubt/internal/commands/cli"
+	"redoubt/internal/config"
+	"redoubt/internal/minicluster"
+	"redoubt/vfs"
+)
+
+// clusterInfo describes a running minicluster in the --json output and in the file that signals
+// readiness. Other programs parse it, so never remove a field.
+type clusterInfo struct {
+	URI  string `json:"uri"`  // cluster URI; with HA, clients also need the site files
+	Host string `json:"host"` // host of the NameNode's RPC address
+	Port int    `json:"port"`
+	HTTP string `json:"http,omitempty"` // http:// or https:// URL of the first NameNode
+	Conf string `json:"conf"`           // directory with core-site.xml and hdfs-site.xml
+	Dir  string `json:"dir"`            // data directory
+	User string `json:"user"`           // user name of the HDFS superuser
+	PID  int    `json:"pid"`
+
+	NameNodes []string `json:"namenodes"` // RPC host:port of each NameNode
+	DataNodes []string `json:"datanodes"` // data transfer host:port of each DataNode
+	ReadyMS   int64    `json:"ready_ms"`  // startup duration in milliseconds
+
+	// Env holds the environment variables with which a client of a Kerberos cluster authenticates
+	// as the superuser.
+	Env []string `json:"env,omitempty"`
+}
+
+func (o *options) buildClusterInfo(c *minicluster.Cluster, startupTime time.Duration) (d clusterInfo, err error) {
+	host, port, err := net.SplitHostPort(c.RPCAddr())
+	if err != nil {
+		return d, err
+	}
+	d = clusterInfo{URI: c.URI(), Host: host, User: c.User(), PID: os.Getpid(), NameNodes: c.RPCAddrs(), DataNodes: c.DataTransferAddrs(), ReadyMS: startupTime.Milliseconds(), Env: c.Environ()}
+	d.HTTP = c.WebURL()
+	d.Port, err = strconv.Atoi(port)
+	if err != nil {
+		return d, err
+	}
+	conf := cmp.Or(o.writeConf, c.ConfDir())
+	if d.Conf, err = filepath.Abs(conf); err != nil {
+		return d, err
+	}
+	d.Dir, err = filepath.Abs(c.Dir())
+	return d, err
+}
+
+// announceReady reports that the minicluster is ready. It writes any files that the command line
+// requested, and then prints to standard output.
+func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.Cluster, startupTime time.Duration) error {
+	if !o.noHome {
+		if err := c.MakeHome(ctx); err != nil {
+			return err
+		}
+	}
+	for _, name := range o.principals {
+		if _, err := c.Keytab(name); err != nil {
+			return fmt.Errorf("--principal: %w", err)
+		}
+	}
+	if o.writeConf != "" {
+		if err := c.WriteConf(o.writeConf); err != nil {
+			return err
+		}
+	}
+	o.warnIfSecurityFlagsOmitted(e.Stderr, c.Dir())
+	d, err := o.buildClusterInfo(c, startupTime)
+	if err != nil {
+		return err
+	}
+	line, err := json.Marshal(d)
+	if err != nil {
+		return err
+	}
+	line = append(line, '\n')
+	if o.readyFile != "" {
+		err := vfs.OSPerm(0o755).Publish(filepath.ToSlash(o.readyFile), func(w io.Writer) error {
+			_, err := w.Write(line)
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("--ready-file: %w", err)
+		}
+	}
+	switch {
+	case o.json:
+		_, err = e.Stdout.Write(line)
+	// Skip the startup banner if the user gave a command to run, to keep that command's output
+	// clean.
+	case len(o.command) == 0:
+		fmt.Fprintf(e.Stdout, "ready in %d ms: %s %s\n", d.ReadyMS, d.URI, cmp.Or(d.HTTP, "http://-"))
+		o.printExampleCommands(e.Stdout, c, &d)
+	}
+	return err
+}
+
+// warnIfSecurityFlagsOmitted warns if a minicluster is restarted on a data directory without the
+// --secure or --kms flag that it had before. These flags must be repeated at every start.
+func (o *options) warnIfSecurityFlagsOmitted(w io.Writer, dir string) {
+	used := func(name string) bool {
+		_, err := os.Stat(filepath.Join(dir, name))
+		return err == nil
+	}
+	if used("kerberos") && !o.cfg.Secure {
+		fmt.Fprintf(w, "%s was used with --secure before. Without that flag, no client needs a ticket.\n", dir)
+	}
+	if used("kms") && !o.cfg.KMS {
+		fmt.Fprintf(w, "%s was used with --kms before. Without that flag, its encryption zones are unreadable.\n", dir)
+	}
+}
+
+func removeReadyFile(file string) error {
+	if file == "" {
+		return nil
+	}
+	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("--ready-file: %w", err)
+	}
+	return nil
+}
+
+// printExampleCommands prints example commands for using the cluster.
+func (o *options) printExampleCommands(w io.Writer, c *minicluster.Cluster, d *clusterInfo) {
+	program := cli.ProgramName()
+	end := "Ctrl-C stops the cluster. Its files are kept for the next start."
+	if o.temp {
+		end = "Ctrl-C stops the cluster and removes all its files."
+	}
+	if o.cfg.Secure {
+		exports := "HADOOP_CONF_DIR=" + programflags.QuoteForShell(d.Conf)
+		for _, v := range d.Env {
+			name, value, _ := strings.Cut(v, "=")
+			exports += " " + name + "=" + programflags.QuoteForShell(value)
+		}
+		alice, _ := c.Keytab("alice") // cannot fail: the keytab was written at startup
+		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export %s\n  %s -ls /\n", exports, program)
+		fmt.Fprintf(w, "These variables select the superuser's ticket. To act as another user:\n"+
+			"  %[1]s -mkdir -p /user/alice && %[1]s -chown alice /user/alice\n"+
+			"  KRB5KEYTAB=%[2]s KRB5PRINCIPAL=alice %[1]s -touch hello\n%[3]s\n",
+			program, programflags.QuoteForShell(alice), end)
+		return
+	}
+	if o.writeConf != "" {
+		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export HADOOP_CONF_DIR=%s\n  %[2]s -ls /\n", o.writeConf, program)
+		if len(c.RPCAddrs()) > 1 {
+			fmt.Fprintf(w, "  %s haadmin -members\n", program)
+		}
+		fmt.Fprintln(w, end)
+		return
+	}
+	if c.URI() != config.DefaultFS {
+		program += " -fs " + c.URI()
+	}
+	fmt.Fprintf(w, "\nIn another terminal:\n  %[1]s -put README.md .\n  %[1]s -ls\nor with Hadoop's own: hadoop fs -fs %[2]s -ls /\n%[3]s\n", program, c.URI(), end)
+}

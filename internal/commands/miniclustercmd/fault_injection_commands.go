@@ -1,0 +1,144 @@
+package miniclustercmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"redoubt/internal/commands/cli"
+	"redoubt/internal/minicluster"
+)
+
+// faultCommandsHelp lists the fault injection commands that "fs minicluster --commands" reads from
+// standard input, one per line. Each gets a one-line response: "ok", "ok: " and an answer, or
+// "error: " and the reason.
+const faultCommandsHelp = `  kill | stop | start | restart | pause | resume NODE
+  disconnect | reconnect NODE (its network)
+  unplug | plug NODE (its first disk)
+  corrupt PATH [BLOCK]
+  settle (wait until all blocks are repaired)
+  status (show the state of each node) | help
+  NODE is nn1, dn1, dn2, ...`
+
+// serveFaultInjectionCommands executes commands from standard input until EOF. Nothing waits for it
+// to return, so a blocked read does not delay the program's exit.
+func serveFaultInjectionCommands(ctx context.Context, e *cli.Env, c *minicluster.Cluster, o *options) {
+	for lines := bufio.NewScanner(e.Stdin); lines.Scan(); {
+		words := strings.Fields(lines.Text())
+		if len(words) == 0 {
+			continue
+		}
+		response := "ok"
+		if words[0] == "help" {
+			response += ": " + listFaultCommands()
+		} else if words[0] == "status" {
+			response += ": " + o.describeNodes(c)
+		} else if err := o.executeFaultCommand(ctx, c, words); err != nil {
+			response = "error: " + strings.ReplaceAll(strings.TrimPrefix(err.Error(), "minicluster: "), "\n", "; ")
+		}
+		fmt.Fprintln(e.Stdout, response)
+	}
+}
+
+func listFaultCommands() string {
+	return strings.ReplaceAll(strings.TrimSpace(faultCommandsHelp), "\n  ", "; ")
+}
+
+// describeNodes returns the state of each node, such as "nn1 active, dn1 running, dn2 stopped".
+func (o *options) describeNodes(c *minicluster.Cluster) string {
+	var states []string
+	add := func(name string, i int, isRunning bool, n *minicluster.Node, state string) {
+		if !isRunning {
+			state = "stopped"
+		} else if !n.Link().IsReachable() {
+			state = "unreachable"
+		}
+		states = append(states, fmt.Sprint(name, i+1, " ", state))
+	}
+	for i := range o.cfg.NameNodes {
+		state := "standby"
+		if i == c.Leader() {
+			state = "active"
+		}
+		add("nn", i, c.NameNodeAt(i) != nil, c.NameNodeHandle(i), state)
+	}
+	for i := range o.cfg.Datanodes {
+		add("dn", i, c.DataNode(i) != nil, c.DataNodeHandle(i), "running")
+	}
+	return strings.Join(states, ", ")
+}
+
+func (o *options) executeFaultCommand(ctx context.Context, c *minicluster.Cluster, words []string) error {
+	name := words[0]
+	switch name {
+	case "settle":
+		return c.WaitForRedundancy(ctx)
+	case "corrupt":
+		if len(words) < 2 {
+			break
+		}
+		block, err := 0, error(nil)
+		if len(words) > 2 {
+			block, err = strconv.Atoi(words[2])
+		}
+		return errors.Join(err, c.CorruptBlock(ctx, words[1], block))
+	}
+	do := map[string]func(*minicluster.Node) error{
+		"kill": func(n *minicluster.Node) error {
+			n.Kill()
+			return nil
+		},
+		"pause": func(n *minicluster.Node) error {
+			n.Pause()
+			return nil
+		},
+		"resume": func(n *minicluster.Node) error {
+			n.Resume()
+			return nil
+		},
+		"disconnect": func(n *minicluster.Node) error {
+			n.Link().Disconnect()
+			return nil
+		},
+		"reconnect": func(n *minicluster.Node) error {
+			n.Link().Reconnect()
+			return nil
+		},
+		"unplug": func(n *minicluster.Node) error {
+			n.Disk(0).Unplug()
+			return nil
+		},
+		"plug": func(n *minicluster.Node) error {
+			n.Disk(0).Plug()
+			return nil
+		},
+		"stop":    (*minicluster.Node).Stop,
+		"start":   func(n *minicluster.Node) error { return n.Start(ctx) },
+		"restart": func(n *minicluster.Node) error { return n.Restart(ctx) },
+	}[name]
+	if do == nil || len(words) != 2 {
+		return fmt.Errorf("%q is not one of: %s", strings.Join(words, " "), listFaultCommands())
+	}
+	n, err := o.lookupNode(c, words[1])
+	if err != nil {
+		return err
+	}
+	return do(n)
+}
+
+// lookupNode returns the named node: nn1 is the first NameNode, dn1 the first DataNode.
+func (o *options) lookupNode(c *minicluster.Cluster, name string) (*minicluster.Node, error) {
+	for prefix, kind := range map[string]struct {
+		count int
+		node  func(int) *minicluster.Node
+	}{"nn": {o.cfg.NameNodes, c.NameNodeHandle}, "dn": {o.cfg.Datanodes, c.DataNodeHandle}} {
+		number, ok := strings.CutPrefix(name, prefix)
+		if i, err := strconv.Atoi(number); ok && err == nil && 1 <= i && i <= kind.count {
+			return kind.node(i - 1), nil
+		}
+	}
+	return nil, fmt.Errorf("unknown node %s: NameNodes are nn1 to nn%d, DataNodes dn1 to dn%d", name, o.cfg.NameNodes, o.cfg.Datanodes)
+}

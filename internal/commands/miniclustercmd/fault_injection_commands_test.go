@@ -1,0 +1,38 @@
+package miniclustercmd
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/internal/commands/cli"
+	"redoubt/internal/minicluster"
+)
+
+// TestFaultInjectionCommands injects and repairs faults through a minicluster's standard input, and
+// checks that each line gets one response.
+func TestFaultInjectionCommands(t *testing.T) {
+	o := &options{cfg: minicluster.Config{NameNodes: 1, Datanodes: 2}}
+	c := minicluster.Start(t, o.cfg)
+	var out bytes.Buffer
+	serveFaultInjectionCommands(t.Context(), &cli.Env{Stdin: strings.NewReader("kill dn1\nstart dn1\n\ndisconnect dn2\nreconnect dn2\npause dn2\nresume dn2\nrestart nn1\nsettle\nkill dn3\ncorrupt /none\nbreak it\n"), Stdout: &out}, c, o)
+	responses := strings.Split(strings.TrimSpace(out.String()), "\n")
+	require.Len(t, responses, 11)
+	require.Equal(t, strings.Fields("ok ok ok ok ok ok ok ok"), responses[:8])
+	require.Equal(t, "error: unknown node dn3: NameNodes are nn1 to nn1, DataNodes dn1 to dn2", responses[8])
+	require.Contains(t, responses[9], "/none")
+	require.Contains(t, responses[10], `"break it" is not one of: kill`)
+	require.NotNil(t, c.DataNode(0))
+}
+
+func TestRestartedNameNodeIsUsableAtOnce(t *testing.T) {
+	o := &options{cfg: minicluster.Config{NameNodes: 1, Datanodes: 3}}
+	c := minicluster.Start(t, o.cfg)
+	var out strings.Builder
+	e := &cli.Env{Stdin: strings.NewReader("kill dn1\npause dn2\nrestart nn1\nstatus\n"), Stdout: &out}
+	serveFaultInjectionCommands(t.Context(), e, c, o)
+	require.Equal(t, 1, c.NameNode().BlockStats().Nodes.Live)
+	require.Equal(t, "ok\nok\nok\nok: nn1 active, dn1 stopped, dn2 unreachable, dn3 running\n", out.String())
+}

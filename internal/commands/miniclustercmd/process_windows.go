@@ -1,0 +1,25 @@
+package miniclustercmd
+
+import (
+	"context"
+	"os"
+)
+
+// cancelOnParentExit returns a context that is canceled when the parent process exits.
+func cancelOnParentExit(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, stop := context.WithCancel(ctx)
+	parent, err := os.FindProcess(os.Getppid())
+	if err != nil { // the parent has already exited
+		stop()
+		return ctx, stop
+	}
+	go func() { // this goroutine ends when the parent process exits
+		_, _ = parent.Wait() // wait for the parent to exit; its status is irrelevant
+		stop()
+	}()
+	return ctx, stop
+}
+
+func requestTermination(p *os.Process) error { return p.Kill() } // kill it: Windows has no equivalent of SIGTERM
+
+func exitCode(s *os.ProcessState) int { return s.ExitCode() }

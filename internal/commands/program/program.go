@@ -1,0 +1,299 @@
+// Package program implements the command line of the namenode and datanode binaries: a table of
+// subcommands with their flags, and the loading of Hadoop's configuration. Help, the manual page
+// and shell completions are generated from that table.
+package program
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"redoubt/internal/commands/manual"
+	"redoubt/internal/config"
+	"redoubt/internal/site"
+	"redoubt/internal/version"
+	"redoubt/internal/web"
+)
+
+// Exit codes.
+const (
+	ExitOK     = 0
+	ExitFailed = 1
+	ExitUsage  = 2 // invalid command line or configuration
+)
+
+// Command is a subcommand of a program.
+type Command struct {
+	Name    string
+	Summary string
+	// Run executes the command with the arguments after its name and returns the exit code. It
+	// should call App.ParseFlagsAndLoadConfig, which handles --help.
+	Run func(ctx context.Context, a *App, args []string) int
+}
+
+// App is a command-line program together with its process environment.
+type App struct {
+	Name    string // program name, such as "namenode"
+	Arg0    string // the command as invoked (os.Args[0]); defaults to Name
+	Summary string
+	Reads   site.Program // selects which configuration keys this program reads
+	// Load reads and validates the configuration of the program in Reads.
+	Load     func(site.Sources) (*config.Conf, error)
+	Commands []Command
+	RunFlags []string // Hadoop's startup options, in lower case, that imply the command "run"
+
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	LookupEnv      func(string) (string, bool)
+
+	Sources site.Sources // where the configuration is loaded from; flags add more sources
+
+	operands []string // names of the running command's positional arguments
+}
+
+// InvocationName returns what the user types to run this program. Messages use it so that they are
+// correct when the program is not on the PATH or is run through a link.
+func (a *App) InvocationName() string {
+	switch {
+	case a.Arg0 == "":
+		return a.Name
+	case strings.Contains(a.Arg0, "go-build"):
+		return "go run ./cmd/" + a.Name
+	}
+	return a.Arg0
+}
+
+// FormatConfigFlags returns the flags that select the parsed configuration, each after a space, for
+// a hint that names another command.
+func (a *App) FormatConfigFlags() (flags string) {
+	for _, dir := range a.Sources.Dirs {
+		flags += " --conf " + QuoteForShell(dir)
+	}
+	for _, setting := range a.Sources.Set {
+		flags += " -D " + QuoteForShell(setting)
+	}
+	return flags
+}
+
+// QuoteForShell quotes word for a Unix shell if necessary.
+func QuoteForShell(word string) string {
+	if !strings.ContainsAny(word, " \t\n'\"\\$`&|;<>()*?#~") {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+const helpFooter = "\nRun \"%s COMMAND --help\" for the flags of a command, and\n\"%[1]s help settings\" for the configuration properties.\n"
+
+// Run executes a command line and returns the exit code. As in Hadoop, the command name may start
+// with a dash: hdfs namenode -format.
+func (a *App) Run(ctx context.Context, args []string) int {
+	stdout := NewCheckedOutput(a.Stdout)
+	checked := *a
+	checked.Stdout = stdout
+	return stdout.ExitCode(checked.dispatch(ctx, args), a.InvocationName(), a.Stderr)
+}
+
+// dispatch runs the command named by args[0] and returns its exit code.
+func (a *App) dispatch(ctx context.Context, args []string) int {
+	if len(args) == 0 {
+		a.printCommandList(a.Stderr)
+		return ExitUsage
+	}
+	name := strings.TrimLeft(args[0], "-")
+	switch name {
+	case "h", "help":
+		return a.runHelp(ctx, args[1:])
+	case "completion":
+		return a.reportIfFailed("completion", a.Manual(ctx).RunCompletion(ctx, args[1:], a.Stdout, a.Stderr), ExitUsage)
+	case "version":
+		version.Print(a.Stdout, a.Name)
+		return ExitOK
+	}
+	for _, c := range a.Commands {
+		if strings.EqualFold(c.Name, name) || c.Name == "run" && name == "regular" {
+			return c.Run(ctx, a, args[1:])
+		}
+	}
+	if slices.Contains(a.RunFlags, strings.ToLower(args[0])) {
+		return a.dispatch(ctx, append([]string{"run"}, args...))
+	}
+	names := []string{"help"}
+	for _, c := range append(a.Commands, a.builtinCommands()...) {
+		names = append(names, c.Name)
+	}
+	if near := config.ClosestMatch(name, names); near != "" {
+		fmt.Fprintf(a.Stderr, "%s: unknown command %q; did you mean %s?\n%[1]s help lists the commands.\n", a.InvocationName(), args[0], near)
+		return ExitUsage
+	}
+	fmt.Fprintf(a.Stderr, "%s: unknown command %q\n", a.InvocationName(), args[0])
+	a.printCommandList(a.Stderr)
+	return ExitUsage
+}
+
+// builtinCommands returns the commands that every program has.
+func (a *App) builtinCommands() []Command {
+	return []Command{
+		{Name: "completion", Summary: "print a completion script for bash, zsh or fish"},
+		{Name: "version", Summary: "print the version"},
+	}
+}
+
+func (a *App) usage() string { return "Usage: " + a.InvocationName() + " COMMAND [flags]\n" }
+
+func (a *App) printCommandList(w io.Writer) {
+	fmt.Fprintln(w, a.usage())
+	for _, c := range append(a.Commands, a.builtinCommands()...) {
+		fmt.Fprint(w, manual.Wrap(fmt.Sprintf("%-16s  %s", c.Name, c.Summary)))
+	}
+	fmt.Fprintf(w, helpFooter, a.InvocationName())
+}
+
+func (a *App) runHelp(ctx context.Context, args []string) int {
+	switch {
+	case len(args) == 0:
+		a.printCommandList(a.Stdout)
+	case args[0] == "settings":
+		return a.reportIfFailed("help", WriteSettingsHelp(a.Stdout, a.Reads), ExitFailed)
+	case args[0] == "--man":
+		return a.reportIfFailed("help", a.Manual(ctx).WriteManPage(a.Stdout, version.String(), version.BuildDate()), ExitFailed)
+	default:
+		return a.dispatch(ctx, []string{args[0], "--help"})
+	}
+	return ExitOK
+}
+
+// Manual assembles the program's manual from the --help output of its commands.
+func (a *App) Manual(ctx context.Context) *manual.Program {
+	var settings bytes.Buffer
+	_ = WriteSettingsHelp(&settings, a.Reads) // writing to a buffer cannot fail
+	installed := App{Name: a.Name}            // the manual shows the program's name, not os.Args[0]
+	p := &manual.Program{Name: a.Name, Summary: a.Summary, About: installed.usage(), Settings: settings.String()}
+	for _, c := range a.Commands {
+		var text bytes.Buffer
+		c.Run(ctx, &App{Name: a.Name, Reads: a.Reads, Stdout: &text, Stderr: &text, LookupEnv: a.LookupEnv}, []string{"--help"})
+		p.Commands = append(p.Commands, manual.Command{Name: c.Name, Summary: c.Summary, Help: text.String()})
+	}
+	for _, c := range a.builtinCommands() {
+		p.Commands = append(p.Commands, manual.Command{Name: c.Name, Summary: c.Summary, Help: c.Summary + "\n"})
+	}
+	return p
+}
+
+// NewFlagSet returns a command's flag set, with the common flags already defined.
+// operands names the positional arguments that the command requires.
+func (a *App) NewFlagSet(command, helpText string, operands ...string) *pflag.FlagSet {
+	a.operands = operands
+	f := pflag.NewFlagSet(a.InvocationName()+" "+command, pflag.ContinueOnError)
+	f.SetOutput(a.Stderr)
+	f.SortFlags = false
+	f.StringArrayVar(&a.Sources.Dirs, "conf", a.Sources.Dirs, "read core-site.xml and hdfs-site.xml from `DIR` (default $HADOOP_CONF_DIR)")
+	f.StringArrayVarP(&a.Sources.Set, "define", "D", a.Sources.Set, "override a configuration property with `KEY=VALUE`")
+	f.Usage = func() {
+		synopsis := strings.Join(append([]string{command, "[flags]"}, operands...), " ")
+		fmt.Fprintf(a.Stdout, "Usage: %s %s\n\n%s\n\n%s", a.InvocationName(), synopsis, helpText, f.FlagUsagesWrapped(80))
+	}
+	return f
+}
+
+// normalizeHadoopStyleFlags rewrites Hadoop-style flags such as -clusterId to lower case with two
+// dashes.
+func normalizeHadoopStyleFlags(f *pflag.FlagSet, args []string) []string {
+	out := slices.Clone(args)
+	for i, a := range out {
+		name, value, valued := strings.Cut(strings.ToLower(strings.TrimLeft(a, "-")), "=")
+		if !strings.HasPrefix(a, "-") || len(name) < 2 || f.Lookup(name) == nil {
+			continue
+		}
+		out[i] = "--" + name
+		if valued {
+			out[i] += a[len(a)-len(value)-1:]
+		}
+	}
+	return out
+}
+
+// ParseFlagsAndLoadConfig returns the command's configuration. If done is true, the command must
+// exit with the returned code. The optional override function turns flags into settings.
+func (a *App) ParseFlagsAndLoadConfig(f *pflag.FlagSet, args []string, override func() []string) (conf *config.Conf, code int, done bool) {
+	err := f.Parse(normalizeHadoopStyleFlags(f, args))
+	if errors.Is(err, pflag.ErrHelp) {
+		return nil, ExitOK, true
+	}
+	if err == nil && f.NArg() > len(a.operands) {
+		err = fmt.Errorf("unexpected argument %q", f.Arg(len(a.operands)))
+	}
+	if err == nil && f.NArg() < len(a.operands) {
+		err = fmt.Errorf("missing argument %s", a.operands[f.NArg()])
+	}
+	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) {
+		var names []string
+		f.VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
+		if near := config.ClosestMatch(unknown.GetSpecifiedName(), names); near != "" {
+			err = fmt.Errorf("%w; did you mean --%s?", err, near)
+		}
+	}
+	if err != nil {
+		fmt.Fprintf(a.Stderr, "%s: %v\n%[1]s --help lists the flags.\n", f.Name(), err)
+		return nil, ExitUsage, true
+	}
+	if override != nil {
+		a.Sources.Set = append(a.Sources.Set, override()...)
+	}
+	a.Sources.LookupEnv = a.LookupEnv
+	if conf, err = a.Load(a.Sources); err != nil {
+		fmt.Fprintf(a.Stderr, "%s: configuration:\n%v\n", f.Name(), err)
+		return nil, ExitUsage, true
+	}
+	return conf, ExitOK, false
+}
+
+// ReportFailure prints err to stderr, prefixed with the command's name, and returns the given code.
+func (a *App) ReportFailure(command string, err error, code int) int {
+	fmt.Fprintf(a.Stderr, "%s %s: %v\n", a.InvocationName(), command, err)
+	return code
+}
+
+// reportIfFailed calls ReportFailure if err is not nil, and otherwise returns ExitOK.
+func (a *App) reportIfFailed(command string, err error, code int) int {
+	if err != nil {
+		return a.ReportFailure(command, err, code)
+	}
+	return ExitOK
+}
+
+// AddLogFlags defines the flags for a server's log, which goes to standard error. The returned
+// function creates the log after the flags are parsed.
+func (a *App) AddLogFlags(f *pflag.FlagSet) func() (*web.Log, error) {
+	level := f.String("log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error; the /logLevel endpoint changes it at run time")
+	format := f.String("log-format", "text", "log `FORMAT`: text, or json for one object per line")
+	return func() (*web.Log, error) {
+		l, err := web.NewLog(a.Stderr, *format)
+		if err != nil {
+			return nil, fmt.Errorf("--log-format %s: %w", *format, err)
+		}
+		if err := l.SetLevel(*level); err != nil {
+			return nil, fmt.Errorf("--log-level %s: %w", *level, err)
+		}
+		return l, nil
+	}
+}
+
+// WriteSettingsHelp prints the settings that the given programs read, with their defaults and
+// meanings, for a terminal of 80 columns.
+func WriteSettingsHelp(w io.Writer, readers site.Program) error {
+	var b strings.Builder
+	for _, k := range config.SupportedKeys(readers) {
+		value := cmp.Or(k.DefaultText(), "no default")
+		fmt.Fprintf(&b, "%s (%s)\n%s", k.Name, value, manual.Wrap("  "+k.Doc))
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}

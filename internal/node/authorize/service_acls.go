@@ -1,0 +1,153 @@
+package authorize
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"redoubt/dfs"
+	"redoubt/internal/security/kerberos"
+	"redoubt/internal/site"
+	"redoubt/internal/wire/control"
+	"redoubt/internal/wire/hadooprpc"
+	"redoubt/internal/wire/hdfspb"
+)
+
+// policyKeys maps each RPC protocol to its ACL setting in hadoop-policy.xml. Redoubt's own
+// protocols use the ACLs of their Hadoop counterparts.
+var policyKeys = map[string]string{
+	hdfspb.ClientProtocol:                     "security.client.protocol.acl",
+	hdfspb.ClientDatanodeProtocol:             "security.client.datanode.protocol.acl",
+	hdfspb.DatanodeProtocol:                   "security.datanode.protocol.acl",
+	hdfspb.NamenodeProtocol:                   "security.namenode.protocol.acl",
+	hdfspb.HAServiceProtocol:                  "security.ha.service.protocol.acl",
+	hdfspb.RefreshAuthorizationPolicyProtocol: "security.refresh.policy.protocol.acl",
+	hdfspb.RefreshUserMappingsProtocol:        "security.refresh.user.mappings.protocol.acl",
+	hdfspb.GetUserMappingsProtocol:            "security.get.user.mappings.protocol.acl",
+	hdfspb.RefreshCallQueueProtocol:           "security.refresh.callqueue.protocol.acl",
+	hdfspb.GenericRefreshProtocol:             "security.refresh.generic.protocol.acl",
+	hdfspb.ReconfigurationProtocol:            "security.reconfiguration.protocol.acl",
+	hdfspb.InterDatanodeProtocol:              "security.inter.datanode.protocol.acl",
+	hdfspb.DatanodeLifelineProtocol:           "security.datanode.lifeline.protocol.acl",
+	control.NameNodeProtocol:                  "security.datanode.protocol.acl",
+	control.AdminProtocol:                     "security.client.protocol.acl",
+	control.ArrayProtocol:                     "security.client.datanode.protocol.acl",
+}
+
+// ServiceACLKeys returns the distinct keys of all service ACLs.
+func ServiceACLKeys() (keys []string) {
+	seen := map[string]bool{}
+	for _, key := range policyKeys {
+		if !seen[key] {
+			seen[key], keys = true, append(keys, key)
+		}
+	}
+	return append(keys, defaultKey)
+}
+
+const (
+	defaultKey    = "security.service.authorization.default.acl"
+	blockedSuffix = ".blocked"
+)
+
+// serviceACL holds the allowed and blocked users and hosts of one protocol.
+type serviceACL struct {
+	users, blockedUsers acl
+	hosts, blockedHosts hostList
+}
+
+// readServiceACLs returns the ACLs of all protocols by key, and the unresolved host names.
+func readServiceACLs(conf *site.Conf) (map[string]serviceACL, []string, error) {
+	r := &policyReader{conf: conf}
+	services := map[string]serviceACL{}
+	for _, key := range policyKeys {
+		if _, ok := services[key]; ok {
+			continue
+		}
+		hosts, fallback := hostListKeyForACL(key), hostListKeyForACL(defaultKey)
+		services[key] = serviceACL{
+			users:        parseACL(r.lookupWithFallbackKey(key, defaultKey, "*")),
+			blockedUsers: parseACL(r.lookupWithFallbackKey(key+blockedSuffix, defaultKey+blockedSuffix, "")),
+			hosts:        r.readHostList(hosts, fallback, "*"),
+			blockedHosts: r.readHostList(hosts+blockedSuffix, fallback+blockedSuffix, ""),
+		}
+	}
+	return services, r.unresolved, errors.Join(r.errs...)
+}
+
+// hostListKeyForACL returns the key of a service's host list, which ends in .hosts instead of .acl.
+func hostListKeyForACL(key string) string { return strings.TrimSuffix(key, ".acl") + ".hosts" }
+
+// policyReader reads service ACL settings and accumulates their errors.
+type policyReader struct {
+	conf       *site.Conf
+	errs       []error
+	unresolved []string
+}
+
+func (r *policyReader) lookupWithFallbackKey(key, fallbackKey, defaultValue string) string {
+	if v, ok := r.conf.Lookup(key); ok {
+		return v
+	}
+	if v, ok := r.conf.Lookup(fallbackKey); ok {
+		return v
+	}
+	return defaultValue
+}
+
+func (r *policyReader) readHostList(key, fallbackKey, defaultValue string) hostList {
+	if !r.conf.IsSet(key) {
+		key = fallbackKey
+	}
+	m, err := parseHostList(r.lookupWithFallbackKey(key, key, defaultValue), resolveHost)
+	if err != nil {
+		r.errs = append(r.errs, fmt.Errorf("%s: %s: %w", r.conf.Origin(key), key, err))
+	}
+	if strings.HasSuffix(key, blockedSuffix) && len(m.unresolved) > 0 {
+		r.errs = append(r.errs, fmt.Errorf("%s: %s: %s can't be resolved, so they would not be blocked", r.conf.Origin(key), key, strings.Join(m.unresolved, ", ")))
+	}
+	r.unresolved = append(r.unresolved, m.unresolved...)
+	return m
+}
+
+// formatUser formats a peer's user like Hadoop's UserGroupInformation.
+func formatUser(p *hadooprpc.Peer) string {
+	who := cmp.Or(p.RealUser, p.User)
+	if p.Proof != nil && (p.Proof.Method == dfs.AuthKerberos || p.RealUser == "") {
+		who = p.Proof.Principal
+	}
+	who += " (auth:" + p.Proof.MethodName() + ")"
+	if p.RealUser != "" {
+		return p.User + " (auth:PROXY) via " + who
+	}
+	return who
+}
+
+// RequireDataNodePrincipal restricts the DataNode protocols to peers whose Kerberos principal
+// matches the given pattern; see kerberos.MatchesPrincipal. Unlike in Hadoop, the check applies
+// even without hadoop.security.authorization, so ordinary users cannot pose as DataNodes.
+func RequireDataNodePrincipal(principal string, p *hadooprpc.Peer, protocol string) error {
+	if IsDataNodeProtocol(protocol) && (p.Proof == nil || p.Proof.Method != dfs.AuthKerberos || p.RealUser != "" || !kerberos.MatchesPrincipal(principal, p.Proof.Principal)) {
+		return fmt.Errorf("User %s is not authorized for protocol interface %s: this service is only accessible by %s", formatUser(p), protocol, principal)
+	}
+	return nil
+}
+
+// IsDataNodeProtocol reports whether protocol is used only by DataNodes.
+func IsDataNodeProtocol(protocol string) bool {
+	switch protocol {
+	case hdfspb.DatanodeProtocol, hdfspb.DatanodeLifelineProtocol, hdfspb.InterDatanodeProtocol, control.NameNodeProtocol:
+		return true
+	}
+	return false
+}
+
+// ReservedConnectionPredicate returns a function that reports whether a peer may use the RPC
+// connections reserved for DataNodes and administrators. ClientProtocol never qualifies, and
+// DataNode protocols always do. Other protocols require the superuser or simple authentication.
+func ReservedConnectionPredicate(clientProtocol, superuser string) func(*hadooprpc.Peer, string) bool {
+	return func(p *hadooprpc.Peer, protocol string) bool {
+		return protocol != "" && protocol != clientProtocol && (p.Proof == nil || p.User == superuser || IsDataNodeProtocol(protocol))
+	}
+}

@@ -1,0 +1,394 @@
+// Package site reads Hadoop configuration: core-site.xml and hdfs-site.xml in one or more
+// directories, additional files, and KEY=VALUE overrides. It follows the rules of Hadoop's
+// Configuration class: a later file wins unless the earlier value is <final>, ${name} expands to a
+// system property, an environment variable or another key, and deprecated key names still work.
+//
+// Unlike Hadoop, it validates values and reports all errors together, each with its file, line,
+// key, value and allowed values.
+//
+// The package defines no settings. The caller passes a table with one Key per setting, and
+// Bindings name the fields that receive the values. Keys that are not in the table are preserved.
+package site
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"redoubt/internal/site/number"
+)
+
+// Sources lists the origins of settings in increasing order of precedence.
+type Sources struct {
+	// Defaults are KEY=VALUE settings that every other source overrides.
+	Defaults []string
+
+	Dirs  []string // directories with site files; if empty, HADOOP_CONF_DIR is used
+	Files []string // additional configuration files in the core-site.xml format
+	Set   []string // command-line overrides as KEY=VALUE
+
+	ReadFile  func(name string) ([]byte, error)         // usually os.ReadFile; required if any file is to be read
+	LookupEnv func(name string) (value string, ok bool) // usually os.LookupEnv; nil means an empty environment
+	// Properties are the Java system properties that values may reference, such as user.name. They
+	// take precedence over configuration keys.
+	Properties map[string]string
+	// Deprecated maps deprecated names to current names, for settings that have no Key definition.
+	Deprecated map[string]string
+	// RejectBlanks makes a blank numeric value an error, as in Hadoop, instead of "unset".
+	RejectBlanks bool
+	// Lazy reports whether a setting's validation is deferred from Load until Bindings.Fill reads
+	// the setting.
+	Lazy func(*Key) bool
+}
+
+// ConfDirEnv is the environment variable that names the default configuration directory.
+const ConfDirEnv = "HADOOP_CONF_DIR"
+
+// CommandLine is the origin reported for settings given with -D (Sources.Set).
+const CommandLine = "-D"
+
+// Environment is shown in place of a file name as the origin of settings from Sources.Defaults.
+const Environment = "environment"
+
+// siteFiles are read from each directory in this order.
+var siteFiles = []string{"core-site.xml", "hdfs-site.xml"}
+
+// Conf is a loaded configuration. It is immutable and safe for concurrent use.
+type Conf struct {
+	sources      Sources
+	table        []Key
+	keys         map[string]*Key   // known keys by name
+	currentNames map[string]string // maps each deprecated key name to the current one
+	// values holds every setting that was set, including unknown ones. A value set under a
+	// deprecated name is stored under the current name.
+	values   map[string]setting
+	emptyDir string // HADOOP_CONF_DIR, if it contains no site files
+}
+
+// setting holds a configured value, before ${name} expansion, and where it was set.
+type setting struct {
+	raw   string
+	file  string // file that set the value, or "-D" for the command line
+	line  int    // line number in the file; 0 if unknown
+	final bool
+}
+
+// Load reads a configuration and validates it against the setting definitions in table. It returns
+// *Errors if any value is invalid.
+func Load(from Sources, table []Key) (*Conf, error) {
+	c := &Conf{sources: from, table: table, values: map[string]setting{}, keys: map[string]*Key{}, currentNames: map[string]string{}}
+	maps.Copy(c.currentNames, from.Deprecated)
+	for i := range table {
+		c.keys[table[i].Name] = &table[i]
+		for _, old := range table[i].Deprecated {
+			c.currentNames[old] = table[i].Name
+		}
+	}
+	for _, line := range from.Defaults {
+		name, value, _ := strings.Cut(line, "=")
+		c.setUnlessFinal(name, setting{raw: value, file: Environment})
+	}
+	dirs := c.confDirs()
+	for _, dir := range dirs {
+		found, err := c.loadSiteXMLsFromDir(dir)
+		if err == nil && !found {
+			err = c.checkEmptyConfDir(dir)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, file := range from.Files {
+		if err := c.loadXMLFile(file, &parser{read: from.ReadFile}); err != nil {
+			return nil, err
+		}
+	}
+	faults := c.applyCommandLineOverrides(from.Set)
+	if err := c.loadServiceACLs(dirs); err != nil {
+		return nil, err
+	}
+	for i := range table {
+		k := &table[i]
+		if from.Lazy != nil && from.Lazy(k) {
+			continue
+		}
+		if _, f := c.expandAndParseValue(k); f != nil {
+			faults = append(faults, *f)
+		}
+	}
+	if len(faults) > 0 {
+		return nil, &Errors{Faults: faults, Rest: c.resetInvalidKeysToDefaults(faults)}
+	}
+	return c, nil
+}
+
+// resetInvalidKeysToDefaults returns c without the invalid values. It returns nil if c is still
+// invalid, as when a default refers to a key that can't be expanded.
+func (c *Conf) resetInvalidKeysToDefaults(invalid []ValueError) *Conf {
+	for _, f := range invalid {
+		delete(c.values, f.Key)
+	}
+	for i := range c.table {
+		if _, f := c.expandAndParseValue(&c.table[i]); f != nil {
+			return nil
+		}
+	}
+	return c
+}
+
+// ResolvePerNodeKeys returns a copy of c in which per-NameNode settings such as KEY.ns1.nn1
+// override KEY. The suffixes are tried in order. Invalid values yield *Errors.
+func (c *Conf) ResolvePerNodeKeys(suffixes ...string) (*Conf, error) {
+	own := *c
+	own.values = maps.Clone(c.values)
+	var faults []ValueError
+	for i := range c.table {
+		k := &c.table[i]
+		at := slices.IndexFunc(suffixes, func(suffix string) bool { return k.PerNode && c.IsSet(k.Name+suffix) })
+		if at < 0 {
+			continue
+		}
+		own.values[k.Name] = c.values[k.Name+suffixes[at]]
+		if _, f := own.expandAndParseValue(k); f != nil {
+			f.Key += suffixes[at]
+			faults = append(faults, *f)
+		}
+	}
+	if len(faults) > 0 {
+		return nil, &Errors{Faults: faults}
+	}
+	return &own, nil
+}
+
+// Reload reads the same sources again and returns the new configuration.
+func (c *Conf) Reload() (*Conf, error) { return Load(c.sources, c.table) }
+
+// ReloadUnchecked is like Reload, but defers validation to Bindings.FillOne, so that one
+// invalid value does not prevent reading the others.
+func (c *Conf) ReloadUnchecked() (*Conf, error) {
+	from := c.sources
+	from.Lazy = func(*Key) bool { return true }
+	return Load(from, c.table)
+}
+
+func (c *Conf) getenv(name string) (string, bool) {
+	if c.sources.LookupEnv == nil {
+		return "", false
+	}
+	return c.sources.LookupEnv(name)
+}
+
+// checkEmptyConfDir returns an error for a configuration directory without *-site.xml files, since
+// defaults could select the wrong cluster. As in Hadoop, $HADOOP_CONF_DIR may be an empty
+// directory.
+func (c *Conf) checkEmptyConfDir(dir string) error {
+	if len(c.sources.Dirs) > 0 {
+		return fmt.Errorf("site: %s holds neither %s", dir, strings.Join(siteFiles, " nor "))
+	}
+	if _, err := c.sources.ReadFile(dir); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("site: %s: there is no directory %s. Set it to the one with %s, or unset it", ConfDirEnv, dir, strings.Join(siteFiles, " and "))
+	}
+	c.emptyDir = dir
+	return nil
+}
+
+// EmptyConfDir returns the directory in HADOOP_CONF_DIR if it has no site files, and "" otherwise.
+func (c *Conf) EmptyConfDir() string { return c.emptyDir }
+
+func (c *Conf) loadSiteXMLsFromDir(dir string) (found bool, err error) {
+	for _, name := range siteFiles {
+		p := &parser{read: c.sources.ReadFile}
+		err := c.loadXMLFile(path.Join(dir, name), p)
+		if errors.Is(err, fs.ErrNotExist) && !p.included {
+			continue
+		}
+		if err != nil {
+			return found, err
+		}
+		found = true
+	}
+	return found, nil
+}
+
+func (c *Conf) loadXMLFile(name string, p *parser) error {
+	props, err := p.parseSiteXML(name, 0)
+	for _, s := range props {
+		c.setUnlessFinal(s.name, s.setting)
+	}
+	return err
+}
+
+// setUnlessFinal stores a value unless an earlier file marked the key <final>. Command-line
+// overrides do not use it, because they override final values.
+func (c *Conf) setUnlessFinal(name string, s setting) {
+	if !c.values[c.currentKeyName(name)].final {
+		c.setValue(name, s)
+	}
+}
+
+// setValue stores setting s, first translating a deprecated key name to the current one.
+func (c *Conf) setValue(name string, s setting) {
+	c.values[c.currentKeyName(name)] = s
+}
+
+// currentKeyName resolves a possibly deprecated key name to its current name.
+func (c *Conf) currentKeyName(name string) string {
+	if now, ok := c.currentNames[name]; ok {
+		return now
+	}
+	return name
+}
+
+func (c *Conf) applyCommandLineOverrides(overrides []string) (invalid []ValueError) {
+	for _, o := range overrides {
+		name, value, ok := strings.Cut(o, "=")
+		name = strings.TrimSpace(name)
+		if !ok || name == "" {
+			invalid = append(invalid, ValueError{File: CommandLine, Key: o, Reason: "want key=value"})
+			continue
+		}
+		c.setValue(name, setting{raw: value, file: CommandLine})
+	}
+	return invalid
+}
+
+// expandAndParseValue expands and parses the value of k, or its default if it is unset.
+func (c *Conf) expandAndParseValue(k *Key) (parsedValue, *ValueError) {
+	text, err := c.expandVariables(c.unexpandedValue(k))
+	if err != nil {
+		return parsedValue{}, c.newValueError(k, c.values[k.Name].raw, "want "+err.Error())
+	}
+	if text == "" && !c.IsSet(k.Name) {
+		return parsedValue{}, nil
+	}
+	v, ok := k.parseValue(text)
+	if !ok {
+		return v, c.newValueError(k, text, "want "+k.AllowedValues())
+	}
+	return v, nil
+}
+
+func (c *Conf) newValueError(k *Key, value, reason string) *ValueError {
+	s := c.values[k.Name]
+	f := &ValueError{File: s.file, Line: s.line, Key: k.Name, Value: value, Reason: reason}
+	if s.file == "" {
+		f.File = "default"
+	}
+	return f
+}
+
+// unexpandedValue returns the value or default of setting k, without expanding ${name} references.
+func (c *Conf) unexpandedValue(k *Key) string {
+	if c.IsSet(k.Name) {
+		return c.values[k.Name].raw
+	}
+	return k.DefaultText()
+}
+
+// mustGetParsedValue returns a key's value, and panics if the key is unknown or of another Kind.
+func (c *Conf) mustGetParsedValue(name string, kind Kind) parsedValue {
+	k := c.keys[name]
+	if k == nil || k.Kind != kind {
+		panic(fmt.Sprintf("site: the key table has no %s key %s", kind, name))
+	}
+	v, fault := c.expandAndParseValue(k)
+	if fault != nil {
+		panic("site: unchecked value: " + fault.String())
+	}
+	return v
+}
+
+// String returns the value of a String key without surrounding white space.
+func (c *Conf) String(name string) string { return c.mustGetParsedValue(name, String).text }
+
+// Bool returns the value of a Bool key.
+func (c *Conf) Bool(name string) bool { return c.mustGetParsedValue(name, Bool).num != 0 }
+
+// List returns the trimmed, non-empty items of a comma-separated List key.
+func (c *Conf) List(name string) []string { return c.mustGetParsedValue(name, List).list }
+
+// Lookup returns a setting's value with ${name} references expanded, and whether it is set. An
+// unset setting yields its default, if it has one. Deprecated names are accepted.
+func (c *Conf) Lookup(name string) (string, bool) {
+	name = c.currentKeyName(name)
+	s, ok := c.values[name]
+	if !ok {
+		if k := c.keys[name]; k != nil {
+			s.raw = k.defaultWithSizeInBytes()
+		}
+	}
+	text, err := c.expandVariables(s.raw)
+	if err != nil {
+		return s.raw, ok
+	}
+	return text, ok
+}
+
+// IsSet reports whether the key was set explicitly. For most non-string keys, blank means unset.
+func (c *Conf) IsSet(name string) bool {
+	s, ok := c.values[name]
+	k := c.keys[name]
+	if k != nil && len(k.OneOf) > 0 && k.DefaultText() == "" && number.TrimLikeJava(s.raw) == "" {
+		// Treat a blank enum setting without a default as unset, because Hadoop's configuration
+		// files leave such settings blank.
+		return false
+	}
+	return ok && (k == nil || k.Kind == String || number.TrimLikeJava(s.raw) != "" || c.sources.RejectBlanks && k.Kind != Bool && k.Kind != List)
+}
+
+// Origin returns where a setting's value comes from: a file name, "-D" or "default".
+func (c *Conf) Origin(name string) string {
+	if s, ok := c.values[name]; ok {
+		return s.file
+	}
+	return "default"
+}
+
+// NamesWithPrefix returns the sorted names of the set keys that start with prefix. Deprecated names
+// appear as their current names.
+func (c *Conf) NamesWithPrefix(prefix string) (names []string) {
+	for name := range c.values {
+		if strings.HasPrefix(name, prefix) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// ValueError describes one invalid setting.
+type ValueError struct {
+	File   string // source file, or CommandLine for a -D option
+	Line   int    // line number in the file; 0 if unknown
+	Key    string
+	Value  string
+	Reason string // what is wrong with the value, or which values are allowed
+}
+
+func (e ValueError) String() string {
+	at := e.File
+	if e.Line > 0 {
+		at = fmt.Sprintf("%s:%d", e.File, e.Line)
+	}
+	return fmt.Sprintf("%s: %s = %q: %s", at, e.Key, e.Value, e.Reason)
+}
+
+// Errors is a list of invalid settings. Its message has one line for each.
+type Errors struct {
+	Faults []ValueError
+	// Rest, if not nil, is the configuration minus the invalid settings, so that callers can look
+	// for more errors.
+	Rest *Conf
+}
+
+func (e *Errors) Error() string {
+	lines := make([]string, len(e.Faults))
+	for i, f := range e.Faults {
+		lines[i] = f.String()
+	}
+	return strings.Join(lines, "\n")
+}
