@@ -141,7 +141,7 @@ func (k *rollbackImageKeeper) sync() error {
 	if v := pending.view; v.TxID() > max(onDisk.Upgrade, onDisk.Ended) {
 		var state *journal.RaftState
 		if peer != nil {
-			state = peer.RaftState()
+			state = peer.RaftState(v.TxID())
 		}
 		if err := k.images.Save(fsimage.Info{Cluster: cluster, TxID: v.TxID(), Digest: v.Digest()}, v.Sections(), state); err != nil {
 			return err

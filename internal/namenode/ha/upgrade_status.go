@@ -40,10 +40,12 @@ func (co *Controller) QueryOtherPeers(ctx context.Context) []Member {
 	return slices.DeleteFunc(co.node.Members(ctx), isSelf)
 }
 
-// RaftState returns what a rollback image must record about this peer.
-func (n *Node) RaftState() *journal.RaftState {
+// RaftState returns what the rollback image of an upgrade must record about this peer. The
+// membership is that at the start of the upgrade, so that all peers roll back to one position.
+func (n *Node) RaftState(upgrade dfs.TxID) *journal.RaftState {
 	state := n.stable.currentHardState()
-	return &journal.RaftState{Position: n.rep.AppliedPosition(), HardState: state.String()}
+	position := n.rep.AppliedPosition().WithMembersAt(upgrade)
+	return &journal.RaftState{Position: position, HardState: state.String()}
 }
 
 // FindObjectionToRollback asks the running peers whether an upgrade may be rolled back, and returns
