@@ -41,6 +41,7 @@ func (m *Manager) BeginFullReportPart(p ReportPart) error {
 		// report will list them again.
 		m.foreign.clearStorage(s)
 		m.longer.clearStorage(s)
+		r.isAwaited = false
 	}
 	return nil
 }

@@ -41,6 +41,7 @@ type fullReportState struct {
 	earlier     int
 	unconfirmed int64 // number of known replicas that this block report has not listed
 	sweeping    bool  // replicas omitted from the finished block report are being removed
+	isAwaited   bool  // see requestReportOfLongerReplicas
 }
 
 // node is the NameNode's record of a DataNode, like HDFS's DatanodeDescriptor.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // If lease recovery closes a file without proof of its length, a replica that returns later may
@@ -17,6 +18,8 @@ import (
 type UnprovenSource interface {
 	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
 	IsLongerReplica(replica dfs.Block) bool
+	// HasUnprovenLength reports whether the block may have longer replicas.
+	HasUnprovenLength(id dfs.BlockID) bool
 }
 
 // keepIfLonger records a reported replica if it is a longer replica. It reports whether the replica
@@ -37,8 +40,36 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 	}
 	isCurrent := kind == fullBlockReport && !s.node.needsFullReport ||
 		kind == incrementalReport && state == dfs.ReplicaFinalized
-	s.node.needsFullReport = s.node.needsFullReport || !isCurrent
+	if !isCurrent {
+		s.requestReportOfLongerReplicas()
+	}
 	return !isCurrent
+}
+
+// requestReportOfLongerReplicas records that only a new full block report can show whether the
+// storage has a longer replica.
+func (s *storage) requestReportOfLongerReplicas() {
+	s.node.needsFullReport, s.fullReport.isAwaited = true, true
+}
+
+// appendUnreportedLongerReplicas adds a foreign replica of an unproven block for each DataNode
+// whose block report is outstanding. A transfer to it could overwrite a longer replica.
+func (m *Manager) appendUnreportedLongerReplicas(
+	dst []planner.Replica, id dfs.BlockID,
+) []planner.Replica {
+	if src, ok := m.src.Source.(UnprovenSource); !ok || !src.HasUnprovenLength(id) {
+		return dst
+	}
+	for _, n := range m.registry.live {
+		i := slices.IndexFunc(n.storages, func(s *storage) bool {
+			return !s.FullyReported || s.fullReport.inProgress || s.fullReport.isAwaited
+		})
+		isOnNode := func(r planner.Replica) bool { return r.Node == &n.Node }
+		if i >= 0 && !slices.ContainsFunc(dst, isOnNode) {
+			dst = append(dst, planner.Replica{Volume: &n.storages[i].Volume, State: planner.Foreign})
+		}
+	}
+	return dst
 }
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It
@@ -59,7 +90,7 @@ func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID 
 		if !p.reported {
 			p.releaseScheduledSpace()
 		}
-		p.storage.node.needsFullReport = true
+		p.storage.requestReportOfLongerReplicas()
 		return true
 	})
 }

@@ -44,7 +44,7 @@ func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planne
 	for _, s := range append(m.foreign.storagesWithBlock(id), m.longer.storagesWithBlock(id)...) {
 		dst = append(dst, planner.Replica{Volume: &s.Volume, State: planner.Foreign})
 	}
-	return dst
+	return m.appendUnreportedLongerReplicas(dst, id)
 }
 
 // loadPlannerBlock builds the repair planner's input for a block: its stripe and its entry in that

@@ -1,0 +1,47 @@
+package blockmanager
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+)
+
+// sourceWithUnprovenBlock is a namespace in which the length of one block is unproven.
+type sourceWithUnprovenBlock struct {
+	Source
+	block dfs.Block
+}
+
+func (s sourceWithUnprovenBlock) HasUnprovenLength(id dfs.BlockID) bool { return id == s.block.ID }
+
+func (s sourceWithUnprovenBlock) IsLongerReplica(r dfs.Block) bool {
+	return r.ID == s.block.ID && r.GenStamp < s.block.GenStamp && r.Length > s.block.Length
+}
+
+func TestUnprovenBlockIsNotCopiedToDataNodeThatOwesAReport(t *testing.T) {
+	w := newCluster(t, 2)
+	b := w.createBlock(1)
+	w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
+	outdated := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1}
+	for _, n := range w.m.registry.live {
+		if n.storages[0].blocks == 0 {
+			w.m.processReportedReplica(n.storages[0], outdated, dfs.ReplicaRBW, incrementalReport)
+		}
+	}
+	w.ignoreCommands = true
+	w.setReplication(b.ID, 2)
+	w.runHeartbeatRound()
+	require.Nil(t, w.m.repairs[b.ID])
+
+	w.ignoreCommands = false
+	for _, n := range w.m.registry.live {
+		n.needsFullReport = true // the first request was ignored
+	}
+	w.advanceTime(time.Minute)
+	locations, _ := w.m.LocateReplicas(nil, b.ID, netip.Addr{})
+	require.Len(t, locations, 2)
+}
