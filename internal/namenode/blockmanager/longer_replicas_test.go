@@ -24,6 +24,7 @@ func (s sourceWithUnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 
 func TestUnprovenBlockIsNotCopiedToDataNodeThatOwesAReport(t *testing.T) {
 	w := newCluster(t, 2)
+	w.genStamp++ // the outdated replica needs a generation stamp that was issued
 	b := w.createBlock(1)
 	w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
 	outdated := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1}
