@@ -18,10 +18,10 @@ type NameNodeResult struct {
 // ForEachNameNode runs the given function once per NameNode, with a client connected to only that
 // NameNode. Use it for per-NameNode state such as host lists, safe mode and checkpoints. The
 // timeout limits each call, in case a NameNode hangs; 0 means no limit.
-func (c *Client) ForEachNameNode(ctx context.Context, timeout time.Duration, call func(ctx context.Context, one *Client) error) []NameNodeResult {
-	list := make([]NameNodeResult, len(c.cfg.NameNodes))
-	for i, addr := range c.cfg.NameNodes {
-		list[i] = NameNodeResult{addr, c.callNameNodeWithTimeout(ctx, addr, timeout, call)}
+func (a Admin) ForEachNameNode(ctx context.Context, timeout time.Duration, call func(ctx context.Context, one *Client) error) []NameNodeResult {
+	list := make([]NameNodeResult, len(a.c.cfg.NameNodes))
+	for i, addr := range a.c.cfg.NameNodes {
+		list[i] = NameNodeResult{addr, a.c.callNameNodeWithTimeout(ctx, addr, timeout, call)}
 	}
 	return list
 }

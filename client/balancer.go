@@ -11,9 +11,9 @@ import (
 )
 
 // StorageReports returns the DataNodes in the given state, with their volumes.
-func (c *Client) StorageReports(ctx context.Context, kind dfs.DatanodeReportType) ([]dfs.DatanodeStorageReport, error) {
+func (a Admin) StorageReports(ctx context.Context, kind dfs.DatanodeReportType) ([]dfs.DatanodeStorageReport, error) {
 	var resp hdfspb.GetDatanodeStorageReportResponse
-	if err := c.names.callClientProtocol(ctx, "getDatanodeStorageReport", &hdfspb.DatanodeReportRequest{Type: new(uint32(kind))}, &resp); err != nil {
+	if err := a.c.names.callClientProtocol(ctx, "getDatanodeStorageReport", &hdfspb.DatanodeReportRequest{Type: new(uint32(kind))}, &resp); err != nil {
 		return nil, err
 	}
 	out := make([]dfs.DatanodeStorageReport, len(resp.DatanodeStorageReports))
@@ -27,16 +27,16 @@ func (c *Client) StorageReports(ctx context.Context, kind dfs.DatanodeReportType
 }
 
 // ClusterInfo returns the identity of the NameNode's cluster. It requires superuser privilege.
-func (c *Client) ClusterInfo(ctx context.Context) (dfs.ClusterInfo, error) {
+func (a Admin) ClusterInfo(ctx context.Context) (dfs.ClusterInfo, error) {
 	var resp hdfspb.VersionResponse
-	err := c.names.callWithFailover(ctx, hdfspb.NamenodeProtocol, "versionRequest", emptyRequest, &resp)
+	err := a.c.names.callWithFailover(ctx, hdfspb.NamenodeProtocol, "versionRequest", emptyRequest, &resp)
 	s := resp.GetInfo().GetStorageInfo()
 	return dfs.ClusterInfo{ClusterID: s.GetClusterID(), PoolID: resp.GetInfo().GetBlockPoolID(), NamespaceID: s.GetNamespceID(), CTime: int64(s.GetCTime())}, err
 }
 
 // GetBlocks returns blocks on a DataNode that the balancer could move. Results vary between calls,
 // because each starts at a different block. It requires superuser privilege.
-func (c *Client) GetBlocks(ctx context.Context, q *dfs.GetBlocksRequest) ([]dfs.BlockWithLocations, error) {
+func (a Admin) GetBlocks(ctx context.Context, q *dfs.GetBlocksRequest) ([]dfs.BlockWithLocations, error) {
 	req := &hdfspb.GetBlocksRequest{
 		Datanode: hdfsconv.DatanodeIDToProto(&q.Node), Size: new(uint64(q.Size)), MinBlockSize: new(uint64(q.MinSize)), TimeInterval: new(uint64(q.Interval)),
 	}
@@ -44,7 +44,7 @@ func (c *Client) GetBlocks(ctx context.Context, q *dfs.GetBlocksRequest) ([]dfs.
 		req.StorageType = new(hdfspb.StorageType(q.Type))
 	}
 	var resp hdfspb.GetBlocksResponse
-	if err := c.names.callWithFailover(ctx, hdfspb.NamenodeProtocol, "getBlocks", req, &resp); err != nil {
+	if err := a.c.names.callWithFailover(ctx, hdfspb.NamenodeProtocol, "getBlocks", req, &resp); err != nil {
 		return nil, err
 	}
 	list := resp.GetBlocks().GetBlocks()
@@ -73,13 +73,13 @@ type Move struct {
 // reported. The NameNode then deletes the excess replica, usually the one on m.From.
 //
 // Errors and cancellation are harmless, because a move never reduces the number of replicas.
-func (c *Client) MoveReplica(ctx context.Context, m *Move) error {
-	t, err := c.signBlockMoveToken(ctx, m)
+func (a Admin) MoveReplica(ctx context.Context, m *Move) error {
+	t, err := a.c.signBlockMoveToken(ctx, m)
 	if err != nil {
 		return err
 	}
-	if err = c.replaceBlock(ctx, m, t); dfs.Is(err, dfs.InvalidToken) {
-		c.blockKeys.set(nil, time.Time{}) // drop the cached block token keys, so they are fetched again
+	if err = a.c.replaceBlock(ctx, m, t); dfs.Is(err, dfs.InvalidToken) {
+		a.c.blockKeys.set(nil, time.Time{}) // drop the cached block token keys, so they are fetched again
 	}
 	return err
 }

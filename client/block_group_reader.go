@@ -231,7 +231,7 @@ func (r *blockGroupReader) recordFailedInternalBlockReads(errs []error, alreadyR
 		r.tried[failed.Locs[0].Node.UUID] = true
 		r.f.markDatanodeFailed(failed.Locs[0].Node.UUID)
 		if dfs.Is(err, dfs.Corrupt) {
-			_ = r.f.c.ReportBadBlocks(r.ctx, failed, failed.Locs) // keep reading even if reporting the corrupt block fails
+			_ = r.f.c.Admin().ReportBadBlocks(r.ctx, failed, failed.Locs) // keep reading even if reporting the corrupt block fails
 		}
 	}
 	return ok

@@ -136,12 +136,12 @@ func (s *blockStream) drain() {
 // CopyReplica writes to w the verified bytes of b's first replica, from offset to b.Length. It does
 // not ask the NameNode and does not decrypt, so it can read a replica that belongs to no file, such
 // as one of dfs.UnprovenBlock.Longer.
-func (c *Client) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock, offset int64) error {
+func (a Admin) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock, offset int64) error {
 	if len(b.Locs) == 0 {
 		return dfs.Errorf(dfs.IllegalArgument, "%s has no location", b.Block)
 	}
-	s, err := c.openBlockReadStream(ctx, &b.Locs[0].Node.DatanodeID, &datatransfer.ReadRequest{
-		Block: blockRefWithToken(b), Client: c.holder, Offset: offset, Length: b.Length - offset,
+	s, err := a.c.openBlockReadStream(ctx, &b.Locs[0].Node.DatanodeID, &datatransfer.ReadRequest{
+		Block: blockRefWithToken(b), Client: a.c.holder, Offset: offset, Length: b.Length - offset,
 	})
 	if err != nil {
 		return err

@@ -7,8 +7,7 @@ import (
 	"redoubt/internal/wire/hdfspb"
 )
 
-// This file covers centralized caching and rolling upgrades. Only Hadoop servers implement them;
-// Redoubt's servers return empty results.
+// Only Hadoop's servers implement centralized caching. Redoubt's return empty results.
 
 // CachePool limits the bytes that its cache directives may pin in DataNode memory.
 type CachePool struct {
@@ -23,10 +22,10 @@ type CachePool struct {
 const unlimitedCacheThreshold = 1 << 62
 
 // CachePools returns all cache pools.
-func (c *Client) CachePools(ctx context.Context) (list []CachePool, err error) {
+func (a Admin) CachePools(ctx context.Context) (list []CachePool, err error) {
 	for after, more := "", true; more; {
 		var resp hdfspb.ListCachePoolsResponse
-		if err := c.names.callClientProtocol(ctx, "listCachePools", &hdfspb.PathRequest{Src: &after}, &resp); err != nil {
+		if err := a.c.names.callClientProtocol(ctx, "listCachePools", &hdfspb.PathRequest{Src: &after}, &resp); err != nil {
 			return nil, err
 		}
 		for _, e := range resp.Entries {
@@ -53,7 +52,7 @@ type CacheDirective struct {
 }
 
 // CacheDirectives returns the directives that match the non-zero ID, Path and Pool of filter.
-func (c *Client) CacheDirectives(ctx context.Context, filter CacheDirective) (list []CacheDirective, err error) {
+func (a Admin) CacheDirectives(ctx context.Context, filter CacheDirective) (list []CacheDirective, err error) {
 	want := new(hdfspb.CacheDirectiveInfo)
 	if filter.ID != 0 {
 		want.Id = &filter.ID
@@ -66,7 +65,7 @@ func (c *Client) CacheDirectives(ctx context.Context, filter CacheDirective) (li
 	}
 	for after, more := int64(0), true; more; {
 		var resp hdfspb.ListCacheDirectivesResponse
-		if err := c.names.callClientProtocol(ctx, "listCacheDirectives", &hdfspb.ListCacheDirectivesRequest{PrevId: &after, Filter: want}, &resp); err != nil {
+		if err := a.c.names.callClientProtocol(ctx, "listCacheDirectives", &hdfspb.ListCacheDirectivesRequest{PrevId: &after, Filter: want}, &resp); err != nil {
 			return nil, err
 		}
 		for _, e := range resp.Elements {
@@ -82,13 +81,13 @@ func (c *Client) CacheDirectives(ctx context.Context, filter CacheDirective) (li
 }
 
 // RemoveCachePool removes a cache pool with its directives.
-func (c *Client) RemoveCachePool(ctx context.Context, name string) error {
-	return c.names.callClientProtocol(ctx, "removeCachePool", &hdfspb.PathRequest{Src: &name}, nil)
+func (a Admin) RemoveCachePool(ctx context.Context, name string) error {
+	return a.c.names.callClientProtocol(ctx, "removeCachePool", &hdfspb.PathRequest{Src: &name}, nil)
 }
 
 // RemoveCacheDirective removes a cache directive.
-func (c *Client) RemoveCacheDirective(ctx context.Context, id int64) error {
-	return c.names.callClientProtocol(ctx, "removeCacheDirective", &hdfspb.Int64Request{Id: &id}, nil)
+func (a Admin) RemoveCacheDirective(ctx context.Context, id int64) error {
+	return a.c.names.callClientProtocol(ctx, "removeCacheDirective", &hdfspb.Int64Request{Id: &id}, nil)
 }
 
 // RollingAction selects whether RollingUpgrade queries, prepares or finalizes an upgrade. The
@@ -120,9 +119,9 @@ type RollingUpgradeInfo struct {
 }
 
 // RollingUpgrade queries, prepares or finalizes a rolling upgrade, and describes it.
-func (c *Client) RollingUpgrade(ctx context.Context, action RollingAction) (RollingUpgradeInfo, error) {
+func (a Admin) RollingUpgrade(ctx context.Context, action RollingAction) (RollingUpgradeInfo, error) {
 	var resp hdfspb.RollingUpgradeResponse
-	err := c.names.callClientProtocol(ctx, "rollingUpgrade", &hdfspb.RollingUpgradeRequest{Action: new(uint32(action))}, &resp)
+	err := a.c.names.callClientProtocol(ctx, "rollingUpgrade", &hdfspb.RollingUpgradeRequest{Action: new(uint32(action))}, &resp)
 	p := resp.RollingUpgradeInfo
 	if err != nil || p == nil {
 		return RollingUpgradeInfo{}, err

@@ -38,7 +38,7 @@ type Client struct {
 	// dataKey is the key for encrypted DataNode connections. It is fetched on first use, and
 	// fetched again after a DataNode rejects it.
 	dataKey atomic.Pointer[token.DataKey]
-	// smallFiles is set if the server defaults announce the methods that TryWriteSmallFile calls.
+	// smallFiles is set if the server defaults announce the methods that WriteFileAtomic calls.
 	smallFiles atomic.Bool
 
 	localReplicas  replicaCache
@@ -79,6 +79,13 @@ func (c *Client) Close() error {
 	c.closeKMSClient()
 	return c.names.close()
 }
+
+// Admin has the methods that administer a cluster, like HDFS's HdfsAdmin and DFSAdmin. Most require
+// superuser privilege. It is safe for concurrent use.
+type Admin struct{ c *Client }
+
+// Admin returns the administrative methods. They use the client's connections and credentials.
+func (c *Client) Admin() Admin { return Admin{c} }
 
 // LeaseHolder returns the client name under which the client holds leases.
 func (c *Client) LeaseHolder() string { return c.holder }

@@ -64,29 +64,29 @@ type BlockStats struct {
 }
 
 // ReplicatedBlockStats returns the health counts of replicated blocks.
-func (c *Client) ReplicatedBlockStats(ctx context.Context) (BlockStats, error) {
+func (a Admin) ReplicatedBlockStats(ctx context.Context) (BlockStats, error) {
 	var r hdfspb.GetFsReplicatedBlockStatsResponse
-	err := c.names.callClientProtocol(ctx, "getFsReplicatedBlockStats", emptyRequest, &r)
+	err := a.c.names.callClientProtocol(ctx, "getFsReplicatedBlockStats", emptyRequest, &r)
 	return BlockStats{int64(r.GetLowRedundancy()), int64(r.GetCorruptBlocks()), int64(r.GetMissingBlocks()), int64(r.GetMissingReplOneBlocks()),
 		int64(r.GetPendingDeletionBlocks()), int64(r.GetHighestPrioLowRedundancyBlocks())}, err
 }
 
 // BlockGroupStats returns the health counts of erasure-coded block groups.
-func (c *Client) BlockGroupStats(ctx context.Context) (BlockStats, error) {
+func (a Admin) BlockGroupStats(ctx context.Context) (BlockStats, error) {
 	var r hdfspb.GetFsECBlockGroupStatsResponse
-	err := c.names.callClientProtocol(ctx, "getFsECBlockGroupStats", emptyRequest, &r)
+	err := a.c.names.callClientProtocol(ctx, "getFsECBlockGroupStats", emptyRequest, &r)
 	return BlockStats{int64(r.GetLowRedundancy()), int64(r.GetCorruptBlocks()), int64(r.GetMissingBlocks()), 0,
 		int64(r.GetPendingDeletionBlocks()), int64(r.GetHighestPrioLowRedundancyBlocks())}, err
 }
 
 // DatanodeReport returns the DataNodes in the given state.
-func (c *Client) DatanodeReport(ctx context.Context, kind dfs.DatanodeReportType) ([]dfs.DatanodeInfo, error) {
-	return c.listDatanodes(ctx, "getDatanodeReport", &hdfspb.DatanodeReportRequest{Type: new(uint32(kind))})
+func (a Admin) DatanodeReport(ctx context.Context, kind dfs.DatanodeReportType) ([]dfs.DatanodeInfo, error) {
+	return a.c.listDatanodes(ctx, "getDatanodeReport", &hdfspb.DatanodeReportRequest{Type: new(uint32(kind))})
 }
 
 // SlowDatanodes returns the DataNodes that their peers report as slow.
-func (c *Client) SlowDatanodes(ctx context.Context) ([]dfs.DatanodeInfo, error) {
-	return c.listDatanodes(ctx, "getSlowDatanodeReport", emptyRequest)
+func (a Admin) SlowDatanodes(ctx context.Context) ([]dfs.DatanodeInfo, error) {
+	return a.c.listDatanodes(ctx, "getSlowDatanodeReport", emptyRequest)
 }
 
 func (c *Client) listDatanodes(ctx context.Context, method string, req protoRequest) ([]dfs.DatanodeInfo, error) {
@@ -102,57 +102,57 @@ func (c *Client) listDatanodes(ctx context.Context, method string, req protoRequ
 }
 
 // SetSafeMode enters, leaves or queries safe mode, and reports whether it is on.
-func (c *Client) SetSafeMode(ctx context.Context, action dfs.SafeModeAction) (bool, error) {
-	return c.callRPCReturningBool(ctx, "setSafeMode", &hdfspb.SetSafeModeRequest{Action: new(uint32(action)), Checked: new(false)})
+func (a Admin) SetSafeMode(ctx context.Context, action dfs.SafeModeAction) (bool, error) {
+	return a.c.callRPCReturningBool(ctx, "setSafeMode", &hdfspb.SetSafeModeRequest{Action: new(uint32(action)), Checked: new(false)})
 }
 
 // SaveNamespace makes the NameNode write a checkpoint, and reports whether it did. The NameNode
 // skips the checkpoint if the last one is less than timeWindow seconds old and at most txGap
 // transactions behind. Zero for both forces a checkpoint.
-func (c *Client) SaveNamespace(ctx context.Context, timeWindow, txGap int64) (bool, error) {
+func (a Admin) SaveNamespace(ctx context.Context, timeWindow, txGap int64) (bool, error) {
 	var resp hdfspb.SaveNamespaceResponse
-	err := c.names.callClientProtocol(ctx, "saveNamespace", &hdfspb.SaveNamespaceRequest{TimeWindow: new(uint64(timeWindow)), TxGap: new(uint64(txGap))}, &resp)
+	err := a.c.names.callClientProtocol(ctx, "saveNamespace", &hdfspb.SaveNamespaceRequest{TimeWindow: new(uint64(timeWindow)), TxGap: new(uint64(txGap))}, &resp)
 	return resp.GetSaved(), err
 }
 
 // RollEdits finalizes the current edit log segment and returns the next one's first txid.
-func (c *Client) RollEdits(ctx context.Context) (dfs.TxID, error) {
+func (a Admin) RollEdits(ctx context.Context) (dfs.TxID, error) {
 	var resp hdfspb.Uint64Response
-	err := c.names.callClientProtocol(ctx, "rollEdits", emptyRequest, &resp)
+	err := a.c.names.callClientProtocol(ctx, "rollEdits", emptyRequest, &resp)
 	return dfs.TxID(resp.GetValue()), err
 }
 
 // RefreshNodes makes one NameNode reload its include and exclude files. See ForEachNameNode.
-func (c *Client) RefreshNodes(ctx context.Context) error {
-	return c.names.callClientProtocol(ctx, "refreshNodes", emptyRequest, nil)
+func (a Admin) RefreshNodes(ctx context.Context) error {
+	return a.c.names.callClientProtocol(ctx, "refreshNodes", emptyRequest, nil)
 }
 
 // MetaSave makes the NameNode write its block manager's queues to a file in its log directory.
-func (c *Client) MetaSave(ctx context.Context, fileName string) error {
-	return c.names.callClientProtocol(ctx, "metaSave", &hdfspb.PathRequest{Src: &fileName}, nil)
+func (a Admin) MetaSave(ctx context.Context, fileName string) error {
+	return a.c.names.callClientProtocol(ctx, "metaSave", &hdfspb.PathRequest{Src: &fileName}, nil)
 }
 
 // FinalizeUpgrade makes an upgrade permanent.
-func (c *Client) FinalizeUpgrade(ctx context.Context) error {
-	return c.names.callClientProtocol(ctx, "finalizeUpgrade", emptyRequest, nil)
+func (a Admin) FinalizeUpgrade(ctx context.Context) error {
+	return a.c.names.callClientProtocol(ctx, "finalizeUpgrade", emptyRequest, nil)
 }
 
 // UpgradeFinalized reports whether the cluster's last upgrade has been finalized.
-func (c *Client) UpgradeFinalized(ctx context.Context) (bool, error) {
+func (a Admin) UpgradeFinalized(ctx context.Context) (bool, error) {
 	var resp hdfspb.BoolResponse
-	err := c.names.callClientProtocol(ctx, "upgradeStatus", emptyRequest, &resp)
+	err := a.c.names.callClientProtocol(ctx, "upgradeStatus", emptyRequest, &resp)
 	return resp.GetResult(), err
 }
 
 // RefreshNameNodeConfig makes one NameNode reload part of its configuration. The argument is
 // refreshServiceAcl, refreshUserToGroupsMappings, refreshSuperUserGroupsConfiguration or
 // refreshCallQueue. Use ForEachNameNode to reach all NameNodes.
-func (c *Client) RefreshNameNodeConfig(ctx context.Context, rpcMethod string) error {
+func (a Admin) RefreshNameNodeConfig(ctx context.Context, rpcMethod string) error {
 	protocol, ok := refreshProtocols[rpcMethod]
 	if !ok {
 		return &dfs.Error{Op: rpcMethod, Kind: dfs.IllegalArgument, Msg: rpcMethod + " is not known"}
 	}
-	return c.names.callWithFailover(ctx, protocol, rpcMethod, emptyRequest, nil)
+	return a.c.names.callWithFailover(ctx, protocol, rpcMethod, emptyRequest, nil)
 }
 
 var refreshProtocols = map[string]string{
@@ -164,14 +164,14 @@ var refreshProtocols = map[string]string{
 
 // OpenFiles returns one page of the files open for writing, starting after the given inode ID. If
 // blocking is set, it returns only files that hold up decommissioning.
-func (c *Client) OpenFiles(ctx context.Context, after dfs.InodeID, path string, blocking bool) (files []dfs.OpenFile, more bool, err error) {
+func (a Admin) OpenFiles(ctx context.Context, after dfs.InodeID, path string, blocking bool) (files []dfs.OpenFile, more bool, err error) {
 	var resp hdfspb.ListOpenFilesResponse
 	const all, blockingDecommission = 1, 2
 	req := &hdfspb.ListOpenFilesRequest{Id: new(int64(after)), Types: []uint32{all}, Path: &path}
 	if blocking {
 		req.Types = []uint32{blockingDecommission}
 	}
-	if err := c.names.callClientProtocol(ctx, "listOpenFiles", req, &resp); err != nil {
+	if err := a.c.names.callClientProtocol(ctx, "listOpenFiles", req, &resp); err != nil {
 		return nil, false, err
 	}
 	for _, e := range resp.Entries {
@@ -181,26 +181,26 @@ func (c *Client) OpenFiles(ctx context.Context, after dfs.InodeID, path string, 
 }
 
 // SetBalancerBandwidth sets the DataNodes' bandwidth limit for block moves, in bytes per second.
-func (c *Client) SetBalancerBandwidth(ctx context.Context, bytesPerSecond int64) error {
-	return c.names.callClientProtocol(ctx, "setBalancerBandwidth", &hdfspb.Int64Request{Id: &bytesPerSecond}, nil)
+func (a Admin) SetBalancerBandwidth(ctx context.Context, bytesPerSecond int64) error {
+	return a.c.names.callClientProtocol(ctx, "setBalancerBandwidth", &hdfspb.Int64Request{Id: &bytesPerSecond}, nil)
 }
 
 // ReportBadBlocks reports corrupt replicas of b to the NameNode.
-func (c *Client) ReportBadBlocks(ctx context.Context, b *dfs.LocatedBlock, bad []dfs.ReplicaLoc) error {
+func (a Admin) ReportBadBlocks(ctx context.Context, b *dfs.LocatedBlock, bad []dfs.ReplicaLoc) error {
 	report := *b
 	report.Locs = bad
-	return c.names.callClientProtocol(ctx, "reportBadBlocks", &hdfspb.ReportBadBlocksRequest{Blocks: []*hdfspb.LocatedBlock{hdfsconv.LocatedBlockToProto(&report)}}, nil)
+	return a.c.names.callClientProtocol(ctx, "reportBadBlocks", &hdfspb.ReportBadBlocksRequest{Blocks: []*hdfspb.LocatedBlock{hdfsconv.LocatedBlockToProto(&report)}}, nil)
 }
 
 // RestoreFailedStorage enables ("true"), disables ("false") or queries ("check") the automatic
 // restoration of failed name directories.
-func (c *Client) RestoreFailedStorage(ctx context.Context, action string) (bool, error) {
-	return c.callRPCReturningBool(ctx, "restoreFailedStorage", &hdfspb.PathRequest{Src: &action})
+func (a Admin) RestoreFailedStorage(ctx context.Context, action string) (bool, error) {
+	return a.c.callRPCReturningBool(ctx, "restoreFailedStorage", &hdfspb.PathRequest{Src: &action})
 }
 
 // SetTypeQuota sets a directory's quota, in bytes, for one storage type.
-func (c *Client) SetTypeQuota(ctx context.Context, path string, bytes int64, t dfs.StorageType) error {
-	return c.names.callClientProtocol(ctx, "setQuota", &hdfspb.SetQuotaRequest{
+func (a Admin) SetTypeQuota(ctx context.Context, path string, bytes int64, t dfs.StorageType) error {
+	return a.c.names.callClientProtocol(ctx, "setQuota", &hdfspb.SetQuotaRequest{
 		Path: &path, NamespaceQuota: new(uint64(KeepQuota)), StoragespaceQuota: new(uint64(bytes)), StorageType: new(hdfspb.StorageType(t)),
 	}, nil)
 }

@@ -56,28 +56,28 @@ func (c *Client) UnsetECPolicy(ctx context.Context, path string) error {
 
 // ChangeECPolicy enables, disables or removes an erasure coding policy. The rpcMethod is
 // enableErasureCodingPolicy, disableErasureCodingPolicy or removeErasureCodingPolicy.
-func (c *Client) ChangeECPolicy(ctx context.Context, rpcMethod, policy string) error {
-	return c.names.callClientProtocol(ctx, rpcMethod, &hdfspb.PathRequest{Src: &policy}, nil)
+func (a Admin) ChangeECPolicy(ctx context.Context, rpcMethod, policy string) error {
+	return a.c.names.callClientProtocol(ctx, rpcMethod, &hdfspb.PathRequest{Src: &policy}, nil)
 }
 
 // CheckECTopology reports whether the cluster's topology supports the given policies, or all
 // enabled policies if none are given.
-func (c *Client) CheckECTopology(ctx context.Context, policies []string) (ok bool, reason string, err error) {
+func (a Admin) CheckECTopology(ctx context.Context, policies []string) (ok bool, reason string, err error) {
 	var resp hdfspb.ECTopologyResponse
-	err = c.names.callClientProtocol(ctx, "getECTopologyResultForPolicies", &hdfspb.StringsRequest{Policies: policies}, &resp)
+	err = a.c.names.callClientProtocol(ctx, "getECTopologyResultForPolicies", &hdfspb.StringsRequest{Policies: policies}, &resp)
 	return resp.GetResponse().GetIsSupported(), resp.GetResponse().GetResultMessage(), err
 }
 
 // AddECPolicy registers a new erasure coding policy, initially disabled, and returns it with its
 // assigned name and ID. If the NameNode rejects the policy, the error is dfs.IllegalArgument.
-func (c *Client) AddECPolicy(ctx context.Context, p ECPolicy) (*ECPolicy, error) {
+func (a Admin) AddECPolicy(ctx context.Context, p ECPolicy) (*ECPolicy, error) {
 	// The ID 0xff is the byte -1, which Hadoop uses for a policy that has no ID yet.
 	p.Name = dfs.ECPolicyName(p.Codec, p.Data, p.Parity, p.CellSize)
 	p.ID = 0xff
 	p.State = 0
 	req := &hdfspb.GetErasureCodingPoliciesResponse{EcPolicies: []*hdfspb.ErasureCodingPolicy{hdfsconv.ECPolicyToProto(&p)}}
 	var resp hdfspb.AddErasureCodingPoliciesResponse
-	if err := c.names.callClientProtocol(ctx, "addErasureCodingPolicies", req, &resp); err != nil {
+	if err := a.c.names.callClientProtocol(ctx, "addErasureCodingPolicies", req, &resp); err != nil {
 		return nil, err
 	}
 	if len(resp.Responses) != 1 {

@@ -135,8 +135,8 @@ type EncryptionZone = dfs.EncryptionZone
 
 // CreateEncryptionZone makes an empty directory an encryption zone. The key must exist in the KMS.
 // It requires superuser privilege.
-func (c *Client) CreateEncryptionZone(ctx context.Context, path, keyName string) error {
-	return c.names.callClientProtocol(ctx, "createEncryptionZone", &hdfspb.CreateEncryptionZoneRequest{Src: &path, KeyName: &keyName}, nil)
+func (a Admin) CreateEncryptionZone(ctx context.Context, path, keyName string) error {
+	return a.c.names.callClientProtocol(ctx, "createEncryptionZone", &hdfspb.CreateEncryptionZoneRequest{Src: &path, KeyName: &keyName}, nil)
 }
 
 // EncryptionZoneForPath returns the encryption zone that contains path, or nil.
@@ -149,10 +149,10 @@ func (c *Client) EncryptionZoneForPath(ctx context.Context, path string) (*Encry
 }
 
 // EncryptionZones returns all encryption zones.
-func (c *Client) EncryptionZones(ctx context.Context) (list []EncryptionZone, err error) {
+func (a Admin) EncryptionZones(ctx context.Context) (list []EncryptionZone, err error) {
 	for after, more := int64(0), true; more; {
 		var resp hdfspb.ListEncryptionZonesResponse
-		if err := c.names.callClientProtocol(ctx, "listEncryptionZones", &hdfspb.Int64Request{Id: &after}, &resp); err != nil {
+		if err := a.c.names.callClientProtocol(ctx, "listEncryptionZones", &hdfspb.Int64Request{Id: &after}, &resp); err != nil {
 			return nil, err
 		}
 		for _, z := range resp.Zones {
@@ -165,19 +165,19 @@ func (c *Client) EncryptionZones(ctx context.Context) (list []EncryptionZone, er
 
 // Reencrypt starts or cancels re-encrypting a zone's file keys with the latest zone key version.
 // The NameNode works in the background; Reencryptions reports the progress.
-func (c *Client) Reencrypt(ctx context.Context, zone string, cancel bool) error {
+func (a Admin) Reencrypt(ctx context.Context, zone string, cancel bool) error {
 	action := hdfsconv.ReencryptStart
 	if cancel {
 		action = hdfsconv.ReencryptCancel
 	}
-	return c.names.callClientProtocol(ctx, "reencryptEncryptionZone", &hdfspb.ReencryptEncryptionZoneRequest{Action: &action, Zone: &zone}, nil)
+	return a.c.names.callClientProtocol(ctx, "reencryptEncryptionZone", &hdfspb.ReencryptEncryptionZoneRequest{Action: &action, Zone: &zone}, nil)
 }
 
 // Reencryptions returns the status of the latest re-encryption of each zone.
-func (c *Client) Reencryptions(ctx context.Context) (list []dfs.Reencryption, err error) {
+func (a Admin) Reencryptions(ctx context.Context) (list []dfs.Reencryption, err error) {
 	for after, more := int64(0), true; more; {
 		var resp hdfspb.ListReencryptionStatusResponse
-		if err := c.names.callClientProtocol(ctx, "listReencryptionStatus", &hdfspb.Int64Request{Id: &after}, &resp); err != nil {
+		if err := a.c.names.callClientProtocol(ctx, "listReencryptionStatus", &hdfspb.Int64Request{Id: &after}, &resp); err != nil {
 			return nil, err
 		}
 		for _, s := range resp.Statuses {

@@ -90,11 +90,11 @@ func ExampleClient_List() {
 	defer c.Close()
 
 	for _, dir := range []string{"/logs/2026/11", "/logs/2026/12", "/logs/new"} {
-		if _, err := c.Mkdirs(ctx, dir, 0o755, true); err != nil {
+		if err := c.Mkdirs(ctx, dir, client.MkdirsOptions{}); err != nil {
 			log.Fatal(err)
 		}
 	}
-	if err := c.Rename2(ctx, "/logs/new", "/logs/2027", dfs.RenameOptions{}); err != nil {
+	if err := c.Rename(ctx, "/logs/new", "/logs/2027", client.RenameOptions{}); err != nil {
 		log.Fatal(err)
 	}
 	list, err := c.List(ctx, "/logs")

@@ -68,7 +68,7 @@ func TestForEachNameNodeContinuesAfterFailures(t *testing.T) {
 		}})
 		require.NoError(t, err)
 		began := time.Now()
-		list := cl.ForEachNameNode(t.Context(), 10*time.Second, func(ctx context.Context, one *Client) error { return one.RefreshNodes(ctx) })
+		list := cl.Admin().ForEachNameNode(t.Context(), 10*time.Second, func(ctx context.Context, one *Client) error { return one.Admin().RefreshNodes(ctx) })
 		require.Equal(t, 10*time.Second, time.Since(began))
 		require.Equal(t, []string{"nn1:1 refreshNodes", "nn4:1 refreshNodes"}, called)
 		require.Len(t, list, 4)
@@ -119,7 +119,7 @@ func TestRetriedRPCKeepsCallID(t *testing.T) {
 			return near, nil
 		}})
 		require.NoError(t, err)
-		_, err = cl.Mkdirs(t.Context(), "/d", 0o755, false)
+		err = cl.Mkdirs(t.Context(), "/d", MkdirsOptions{NoParents: true})
 		require.NoError(t, err)
 		require.NoError(t, cl.Close())
 		require.NoError(t, server.Close())
@@ -284,9 +284,7 @@ func (n *fakeNameNodes) takeContactedNameNodes() (addrs []string) {
 func measureMkdirsLatency(t *testing.T, cl *Client) time.Duration {
 	t.Helper()
 	start := time.Now()
-	ok, err := cl.Mkdirs(t.Context(), "/d", 0o755, false)
-	require.NoError(t, err)
-	require.True(t, ok)
+	require.NoError(t, cl.Mkdirs(t.Context(), "/d", MkdirsOptions{NoParents: true}))
 	return time.Since(start)
 }
 
@@ -395,7 +393,7 @@ func TestSlowCallDoesNotFailOver(t *testing.T) {
 	runWithFakeNameNodes(t, FailoverConfig{}, []nameNodeBehavior{hangs, standby}, func(t *testing.T, m *fakeNameNodes, cl *Client) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err := cl.Mkdirs(ctx, "/d", 0o755, false)
+		err := cl.Mkdirs(ctx, "/d", MkdirsOptions{NoParents: true})
 		require.True(t, dfs.Is(err, dfs.Canceled), "%v", err)
 		require.Equal(t, []string{"a:1"}, m.takeContactedNameNodes())
 	})

@@ -341,7 +341,7 @@ func (f *File) handleBlockStreamFailure(err error) {
 	if dfs.Is(err, dfs.Corrupt) {
 		for i := range f.loc.Locs {
 			if f.loc.Locs[i].Node.UUID == f.node.UUID {
-				_ = f.c.ReportBadBlocks(f.ctx, f.loc, f.loc.Locs[i:i+1]) // keep reading even if reporting the corrupt replica fails
+				_ = f.c.Admin().ReportBadBlocks(f.ctx, f.loc, f.loc.Locs[i:i+1]) // keep reading even if reporting the corrupt replica fails
 			}
 		}
 	}

@@ -60,10 +60,10 @@ func callAllClientMethods(t *testing.T, body []byte) {
 	_, _ = cl.ListPage(ctx, "/d", "", true)
 	_, _ = cl.ServerDefaults(ctx)
 	_, _ = cl.ContentSummary(ctx, "/f")
-	_, _ = cl.DatanodeReport(ctx, 1)
+	_, _ = cl.Admin().DatanodeReport(ctx, 1)
 	_, _ = cl.FsStats(ctx)
-	_, _, _ = cl.OpenFiles(ctx, 0, "/", true)
-	_, _ = cl.Rename(ctx, "/a", "/b")
+	_, _, _ = cl.Admin().OpenFiles(ctx, 0, "/", true)
+	_ = cl.Rename(ctx, "/a", "/b", RenameOptions{IntoDirectory: true})
 	if file, err := cl.Open(ctx, "/f"); err == nil {
 		buf := make([]byte, 16)
 		_, _ = file.Read(buf)

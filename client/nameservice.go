@@ -52,7 +52,7 @@ type nameService struct {
 
 func newNameService(cfg *Config) *nameService {
 	n := &nameService{cfg: cfg, dialing: make(chan struct{}, 1), opts: hadooprpc.Options{
-		User: cfg.User, RealUser: cfg.RealUser, Auth: cfg.Security.Credentials(false), Protocol: hdfspb.ClientProtocol, Context: cfg.Context,
+		User: cfg.User, RealUser: cfg.RealUser, Auth: cfg.Security.rpcCredentials(false), Protocol: hdfspb.ClientProtocol, Context: cfg.Context,
 		ClientID: hadooprpc.NewClientID(), Dial: cfg.Dial, DialTimeout: cfg.DialTimeout,
 	}}
 	n.ctx, n.stop = context.WithCancel(context.Background())

@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 
@@ -131,15 +133,24 @@ func (c *Client) callRPCReturningBool(ctx context.Context, method string, req pr
 	return resp.GetResult(), err
 }
 
-// Mkdirs creates a directory and, with createParents, its missing parents. It applies no umask.
-func (c *Client) Mkdirs(ctx context.Context, path string, mode dfs.Mode, createParents bool) (bool, error) {
-	return c.MkdirsUnmasked(ctx, path, mode, mode, createParents)
+// MkdirsOptions configures Mkdirs.
+type MkdirsOptions struct {
+	Mode      *dfs.Mode // directory permissions; nil means 0755
+	Unmasked  *dfs.Mode // permissions before the umask, used with default ACLs; nil means Mode
+	NoParents bool      // fail instead of creating missing parent directories
 }
 
-// MkdirsUnmasked is like Mkdirs but also takes the mode before the umask, which is used instead of
-// mode when the parent has a default ACL.
-func (c *Client) MkdirsUnmasked(ctx context.Context, path string, mode, unmasked dfs.Mode, createParents bool) (bool, error) {
-	return c.callRPCReturningBool(ctx, "mkdirs", &hdfspb.MkdirsRequest{Src: &path, Masked: hdfsconv.ModeToProto(mode), CreateParent: &createParents, Unmasked: hdfsconv.ModeToProto(unmasked)})
+// Mkdirs creates a directory and its missing parents. It succeeds if the directory exists.
+func (c *Client) Mkdirs(ctx context.Context, path string, opt MkdirsOptions) error {
+	mode := cmp.Or(opt.Mode, new(dfs.Mode(0o755)))
+	created, err := c.callRPCReturningBool(ctx, "mkdirs", &hdfspb.MkdirsRequest{
+		Src: &path, CreateParent: new(!opt.NoParents),
+		Masked: hdfsconv.ModeToProto(*mode), Unmasked: hdfsconv.ModeToProto(*cmp.Or(opt.Unmasked, mode)),
+	})
+	if err == nil && !created {
+		return &dfs.Error{Op: "mkdirs", Path: path, Kind: dfs.Other, Msg: "Input/output error"}
+	}
+	return err
 }
 
 // Delete deletes a file or directory. It returns false if the path did not exist.
@@ -147,15 +158,34 @@ func (c *Client) Delete(ctx context.Context, path string, recursive bool) (bool,
 	return c.callRPCReturningBool(ctx, "delete", &hdfspb.DeleteRequest{Src: &path, Recursive: &recursive})
 }
 
-// Rename renames src to dst, or moves src into dst if dst is a directory. It reports success.
-func (c *Client) Rename(ctx context.Context, src, dst string) (bool, error) {
-	return c.callRPCReturningBool(ctx, "rename", &hdfspb.RenameRequest{Src: &src, Dst: &dst})
+// RenameOptions configures Rename.
+type RenameOptions struct {
+	Overwrite bool // replace a file or an empty directory at the destination
+	ToTrash   bool // check the permissions of a deletion too
+	// IntoDirectory selects the semantics of Hadoop's FileSystem.rename: if the destination is a
+	// directory, the source moves into it. It excludes the other options.
+	IntoDirectory bool
 }
 
-// Rename2 renames src to exactly dst, like HDFS's rename2 RPC. Unlike Rename, it does not move src
-// into a directory dst, and it reports every failure as an error.
-func (c *Client) Rename2(ctx context.Context, src, dst string, opt dfs.RenameOptions) error {
-	return c.names.callClientProtocol(ctx, "rename2", &hdfspb.Rename2Request{Src: &src, Dst: &dst, OverwriteDest: &opt.Overwrite, MoveToTrash: &opt.ToTrash}, nil)
+// ErrRenameRefused is the cause of a failed rename with IntoDirectory if the NameNode states no
+// reason, as when the source is missing or the destination exists.
+var ErrRenameRefused = errors.New("client: the NameNode refused the rename")
+
+// Rename atomically renames src to dst.
+func (c *Client) Rename(ctx context.Context, src, dst string, opt RenameOptions) error {
+	if !opt.IntoDirectory {
+		return c.names.callClientProtocol(ctx, "rename2", &hdfspb.Rename2Request{
+			Src: &src, Dst: &dst, OverwriteDest: &opt.Overwrite, MoveToTrash: &opt.ToTrash,
+		}, nil)
+	}
+	if opt.Overwrite || opt.ToTrash {
+		return dfs.Errorf(dfs.IllegalArgument, "client: IntoDirectory excludes the other options")
+	}
+	renamed, err := c.callRPCReturningBool(ctx, "rename", &hdfspb.RenameRequest{Src: &src, Dst: &dst})
+	if err == nil && !renamed {
+		return &dfs.Error{Op: "rename", Path: src, Kind: dfs.Other, Err: ErrRenameRefused}
+	}
+	return err
 }
 
 // SetPermission sets the permission bits of a path.
@@ -213,6 +243,6 @@ const (
 )
 
 // SetQuota sets a directory's name quota and its space quota in bytes.
-func (c *Client) SetQuota(ctx context.Context, path string, nameQuota, spaceQuota int64) error {
-	return c.names.callClientProtocol(ctx, "setQuota", &hdfspb.SetQuotaRequest{Path: &path, NamespaceQuota: new(uint64(nameQuota)), StoragespaceQuota: new(uint64(spaceQuota))}, nil)
+func (a Admin) SetQuota(ctx context.Context, path string, nameQuota, spaceQuota int64) error {
+	return a.c.names.callClientProtocol(ctx, "setQuota", &hdfspb.SetQuotaRequest{Path: &path, NamespaceQuota: new(uint64(nameQuota)), StoragespaceQuota: new(uint64(spaceQuota))}, nil)
 }

@@ -18,12 +18,12 @@ type Node struct {
 }
 
 // Node returns a handle for the server at an RPC address.
-func (c *Client) Node(addr string) *Node { return &Node{c: c, addr: addr} }
+func (a Admin) Node(addr string) *Node { return &Node{c: a.c, addr: addr} }
 
 // callRPC dials the server and makes one RPC.
 func (n *Node) callRPC(ctx context.Context, protocol, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler) error {
 	cfg := &n.c.cfg
-	auth := cfg.Security.Credentials(protocol == hdfspb.ClientDatanodeProtocol)
+	auth := cfg.Security.rpcCredentials(protocol == hdfspb.ClientDatanodeProtocol)
 	if auth != nil && n.token != nil {
 		auth.Token = n.token
 	}

@@ -99,7 +99,7 @@ func TestObserverReadsFallBackToActive(t *testing.T) {
 		expect(dfs.ActiveOnly, 0, map[string]int{at: 1, there: 1})
 		expect(dfs.Other, 0, map[string]int{at: 1})
 
-		_, err = cl.Mkdirs(t.Context(), "/d", 0o755, false)
+		err = cl.Mkdirs(t.Context(), "/d", MkdirsOptions{NoParents: true})
 		require.NoError(t, err)
 		expect(dfs.Other, 1, map[string]int{at: 1, there: 1}) // the observer has not applied the mkdir yet, so the active serves the read
 		expect(dfs.Other, 0, map[string]int{there: 1})        // the client then avoids the lagging observer for a while

@@ -150,7 +150,7 @@ func (f *File) readFromFastestReplica(p []byte, off int64, b *dfs.LocatedBlock) 
 			last = a.err
 			f.markDatanodeFailed(a.loc.Node.UUID)
 			if dfs.Is(a.err, dfs.Corrupt) {
-				_ = f.c.ReportBadBlocks(f.ctx, b, []dfs.ReplicaLoc{a.loc}) // keep reading even if reporting the corrupt replica fails
+				_ = f.c.Admin().ReportBadBlocks(f.ctx, b, []dfs.ReplicaLoc{a.loc}) // keep reading even if reporting the corrupt replica fails
 			}
 		case <-timer.C:
 			if len(locs) > 0 {

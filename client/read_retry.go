@@ -64,7 +64,7 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 			f.markDatanodeFailed(locs[0].Node.UUID)
 			if dfs.Is(err, dfs.Corrupt) {
 				// Keep reading even if reporting the corrupt replica fails.
-				_ = f.c.ReportBadBlocks(f.ctx, b, locs[:1])
+				_ = f.c.Admin().ReportBadBlocks(f.ctx, b, locs[:1])
 			}
 		}
 		if round >= f.c.cfg.Read.Attempts && !f.c.shouldAwaitSilentNode(last, began) {

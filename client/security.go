@@ -38,10 +38,9 @@ type SecurityConfig struct {
 	Fallback bool
 }
 
-// Credentials returns the credentials for authenticating an RPC connection, or nil if security is
-// off. If forDataNode is true, they omit the delegation token. It is exported for code that makes
-// RPCs without a Client.
-func (s *SecurityConfig) Credentials(forDataNode bool) *hadooprpc.Credentials {
+// rpcCredentials returns the credentials for authenticating an RPC connection, or nil if security is
+// off. If forDataNode is true, they omit the delegation token.
+func (s *SecurityConfig) rpcCredentials(forDataNode bool) *hadooprpc.Credentials {
 	if s.Login == nil && s.Token == nil {
 		return nil
 	}

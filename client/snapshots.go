@@ -9,13 +9,13 @@ import (
 )
 
 // AllowSnapshot makes a directory snapshottable. It requires superuser privilege.
-func (c *Client) AllowSnapshot(ctx context.Context, path string) error {
-	return c.names.callClientProtocol(ctx, "allowSnapshot", &hdfspb.PathRequest{Src: &path}, nil)
+func (a Admin) AllowSnapshot(ctx context.Context, path string) error {
+	return a.c.names.callClientProtocol(ctx, "allowSnapshot", &hdfspb.PathRequest{Src: &path}, nil)
 }
 
 // DisallowSnapshot makes a directory no longer snapshottable. The directory must have no snapshots.
-func (c *Client) DisallowSnapshot(ctx context.Context, path string) error {
-	return c.names.callClientProtocol(ctx, "disallowSnapshot", &hdfspb.PathRequest{Src: &path}, nil)
+func (a Admin) DisallowSnapshot(ctx context.Context, path string) error {
+	return a.c.names.callClientProtocol(ctx, "disallowSnapshot", &hdfspb.PathRequest{Src: &path}, nil)
 }
 
 // CreateSnapshot creates a snapshot of a directory and returns its path. If name is empty, the

@@ -269,7 +269,7 @@ func TestStripedCorruptionIsDetected(t *testing.T) {
 		verify := func() error {
 			l, err := cl.BlockLocations(t.Context(), "/f", 0, 1)
 			require.NoError(t, err)
-			return cl.VerifyBlockGroup(t.Context(), "/f", l.ECPolicy, &l.Blocks[0])
+			return cl.Admin().VerifyBlockGroup(t.Context(), "/f", l.ECPolicy, &l.Blocks[0])
 		}
 		require.NoError(t, verify())
 		c.replicas[4][id+4][4*testCell+6] ^= 1

@@ -13,12 +13,12 @@ import (
 // VerifyBlockGroup reads all internal blocks of a block group and checks that the parity matches
 // the data. The group and the policy come from BlockLocations. The error has kind dfs.Unavailable
 // if an internal block is missing, and dfs.Corrupt on a mismatch.
-func (c *Client) VerifyBlockGroup(ctx context.Context, path string, policy *dfs.ECPolicy, group *dfs.LocatedBlock) error {
-	ec, err := c.newStripeLayout("verified", path, policy)
+func (a Admin) VerifyBlockGroup(ctx context.Context, path string, policy *dfs.ECPolicy, group *dfs.LocatedBlock) error {
+	ec, err := a.c.newStripeLayout("verified", path, policy)
 	if ec == nil {
 		return cmp.Or(err, unsupportedFileError("verified", path, "it is not erasure-coded"))
 	}
-	r := blockGroupReader{f: &File{c: c, path: path, ec: ec}, ctx: ctx, group: group}
+	r := blockGroupReader{f: &File{c: a.c, path: path, ec: ec}, ctx: ctx, group: group}
 	defer r.close()
 	locations := r.chooseInternalBlockLocations()
 	if len(r.missingBlockIndices(locations)) > 0 {

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/datatransfer"
@@ -10,13 +11,16 @@ import (
 	"redoubt/internal/wire/hdfspb"
 )
 
-// MaxSmallFile is the size in bytes of the largest file that TryWriteSmallFile writes.
+// MaxSmallFile is the size in bytes of the largest file that WriteFileAtomic writes.
 const MaxSmallFile = datatransfer.MaxSmallBlock
 
-// WriteFile creates a file that contains data, and closes it. It uses TryWriteSmallFile if it can,
+// ErrNotAtomic indicates that WriteFileAtomic has changed nothing, and that Create must be used.
+var ErrNotAtomic = errors.New("client: the file cannot be written atomically")
+
+// WriteFile creates a file that contains data, and closes it. It uses WriteFileAtomic if it can,
 // and otherwise Create, in which case an error may leave a partial file.
 func (c *Client) WriteFile(ctx context.Context, path string, data []byte, opt CreateOptions) error {
-	if done, err := c.TryWriteSmallFile(ctx, path, data, opt); done || err != nil {
+	if err := c.WriteFileAtomic(ctx, path, data, opt); !errors.Is(err, ErrNotAtomic) {
 		return err
 	}
 	w, err := c.Create(ctx, path, opt)
@@ -27,13 +31,23 @@ func (c *Client) WriteFile(ctx context.Context, path string, data []byte, opt Cr
 	return cmp.Or(err, w.Close())
 }
 
-// TryWriteSmallFile atomically creates or replaces a file that contains data. The file is as
+// WriteFileAtomic atomically creates or replaces a small file that contains data. The file is as
 // durable as after Writer.Close, but takes one sync of the edit log instead of three.
 //
-// It returns false without an error if it has changed nothing and the caller must use Create. That
-// happens with Hadoop's NameNode, for a file that is empty, too large, encrypted, erasure-coded or
-// under a RAID-5 policy, for most requests that Create would reject, and after some failures.
-func (c *Client) TryWriteSmallFile(
+// It returns ErrNotAtomic with Hadoop's NameNode, for a file that is empty, too large, encrypted,
+// erasure-coded or under a RAID-5 policy, for most requests that Create would reject, and after
+// some failures.
+func (c *Client) WriteFileAtomic(
+	ctx context.Context, path string, data []byte, opt CreateOptions,
+) error {
+	done, err := c.tryWriteSmallFile(ctx, path, data, opt)
+	if !done && err == nil {
+		return ErrNotAtomic
+	}
+	return err
+}
+
+func (c *Client) tryWriteSmallFile(
 	ctx context.Context, path string, data []byte, opt CreateOptions,
 ) (done bool, err error) {
 	if len(data) == 0 || len(data) > c.cfg.Write.SmallBlockSize {

@@ -144,7 +144,15 @@ func (c *Conf) RPCCredentials(forDataNode bool) (*hadooprpc.Credentials, error) 
 	if err := errors.Join(ClientBindings.Fill(c.Conf, &cfg), c.setClientCredentials(&cfg.Security, "")); err != nil {
 		return nil, err
 	}
-	return cfg.Security.Credentials(forDataNode), nil
+	s := &cfg.Security
+	if s.Login == nil && s.Token == nil {
+		return nil, nil
+	}
+	auth := &hadooprpc.Credentials{Login: (*kerberos.Login)(s.Login), Levels: s.RPC, Fallback: s.Fallback}
+	if auth.Server = s.DataNodes; !forDataNode {
+		auth.Server, auth.Token = s.NameNodes, s.Token
+	}
+	return auth, nil
 }
 
 // AuthenticatedUser returns the user of the client's Kerberos ticket, or else of its first

@@ -40,9 +40,9 @@ func startWithEncryptionZone(t *testing.T, cfg minicluster.Config) (*minicluster
 }
 
 func createEncryptionZone(t *testing.T, cl *client.Client, dir string) {
-	_, err := cl.Mkdirs(t.Context(), dir, 0o777, true)
+	err := cl.Mkdirs(t.Context(), dir, client.MkdirsOptions{Mode: new(dfs.Mode(0o777))})
 	require.NoError(t, err)
-	require.NoError(t, cl.CreateEncryptionZone(t.Context(), dir, "k"))
+	require.NoError(t, cl.Admin().CreateEncryptionZone(t.Context(), dir, "k"))
 }
 
 // requireEncrypted checks that readers get the plaintext and that the DataNodes store something
@@ -117,7 +117,7 @@ func TestZoneEncryptsFileData(t *testing.T) {
 	checkClientSideDecryption(t, c, "/z/web")
 	require.Contains(t, string(web("GET", "GETTRASHROOT", nil)), "/z/.Trash/"+c.User())
 	for _, user := range []string{c.User(), "guest"} {
-		_, err := cl.Mkdirs(t.Context(), "/z/.Trash/"+user, 0o700, true)
+		err := cl.Mkdirs(t.Context(), "/z/.Trash/"+user, client.MkdirsOptions{Mode: new(dfs.Mode(0o700))})
 		require.NoError(t, err)
 	}
 	require.Equal(t, 1, bytes.Count(web("GET", "GETTRASHROOTS", nil), []byte(`"path":"/z/.Trash/`)))
@@ -133,7 +133,7 @@ func TestEncryptionZoneRulesAreEnforced(t *testing.T) {
 	}
 	bob, err := c.ClientAs("bob")
 	require.NoError(t, err)
-	move := func(src, dst string) error { return cl.Rename2(ctx, src, dst, dfs.RenameOptions{}) }
+	move := func(src, dst string) error { return cl.Rename(ctx, src, dst, client.RenameOptions{}) }
 	attr := func(path, name string) []byte {
 		list, err := cl.XAttrs(ctx, rawPrefix+path, "raw."+name)
 		require.NoError(t, err)
@@ -145,7 +145,7 @@ func TestEncryptionZoneRulesAreEnforced(t *testing.T) {
 	_, unknowing := c.NameNode().Create(ctx, &dfs.Caller{User: c.User()}, &dfs.CreateRequest{Path: "/z/new/f", Holder: "h", Flags: dfs.CreateFlagCreate,
 		CreateParent: true, Replication: 1, BlockSize: 1 << 20})
 	_, keyless := cl.Append(ctx, "/z/keyless", client.AppendOptions{})
-	_, listing := bob.EncryptionZones(ctx)
+	_, listing := bob.Admin().EncryptionZones(ctx)
 	_, rawWrite := bob.Create(ctx, rawPrefix+"/z/b", client.CreateOptions{})
 	for _, refusal := range []struct {
 		err  error
@@ -156,17 +156,17 @@ func TestEncryptionZoneRulesAreEnforced(t *testing.T) {
 		{move("/plain", "/z/plain"), "/plain can't be moved into an encryption zone."},
 		{move("/z/f", "/z/inner/f"), "/z/f can't be moved from encryption zone /z to encryption zone /z/inner."},
 		{cl.Concat(ctx, "/z/f", []string{"/z/g"}), "concat can not be called for files in an encryption zone."},
-		{cl.CreateEncryptionZone(ctx, "/plain", "k"), "for a non-empty directory."},
-		{cl.CreateEncryptionZone(ctx, "/plain/f", "k"), "for a file."},
-		{cl.CreateEncryptionZone(ctx, "/z/inner", "k"), "Directory /z/inner is already an encryption zone."},
-		{cl.CreateEncryptionZone(ctx, "/none", "k"), "cannot find /none"},
-		{cl.CreateEncryptionZone(ctx, "/none", "other"), "Key other doesn't exist."},
-		{bob.CreateEncryptionZone(ctx, "/none", "k"), "Superuser privilege is required"},
-		{bob.Reencrypt(ctx, "/z", false), "Superuser privilege is required"},
+		{cl.Admin().CreateEncryptionZone(ctx, "/plain", "k"), "for a non-empty directory."},
+		{cl.Admin().CreateEncryptionZone(ctx, "/plain/f", "k"), "for a file."},
+		{cl.Admin().CreateEncryptionZone(ctx, "/z/inner", "k"), "Directory /z/inner is already an encryption zone."},
+		{cl.Admin().CreateEncryptionZone(ctx, "/none", "k"), "cannot find /none"},
+		{cl.Admin().CreateEncryptionZone(ctx, "/none", "other"), "Key other doesn't exist."},
+		{bob.Admin().CreateEncryptionZone(ctx, "/none", "k"), "Superuser privilege is required"},
+		{bob.Admin().Reencrypt(ctx, "/z", false), "Superuser privilege is required"},
 		{listing, "Superuser privilege is required"},
 		{rawWrite, "Superuser privilege is required"},
-		{cl.Reencrypt(ctx, "/plain", false), "is not the root of an encryption zone."},
-		{cl.Reencrypt(ctx, "/z", true), "is not under re-encryption."},
+		{cl.Admin().Reencrypt(ctx, "/plain", false), "is not the root of an encryption zone."},
+		{cl.Admin().Reencrypt(ctx, "/z", true), "is not under re-encryption."},
 		{unknowing, "No crypto protocol versions provided by the client are supported"},
 		{keyless, "has no key"},
 		{cl.RemoveXAttr(ctx, rawPrefix+"/z", "raw."+dfs.ZoneXAttr), "can't be removed"},
@@ -211,10 +211,10 @@ func TestEncryptionZoneRulesAreEnforced(t *testing.T) {
 
 func reencryptZone(t *testing.T, cl *client.Client, keys *kms.Client) dfs.Reencryption {
 	require.NoError(t, keys.RollKey(t.Context(), "k"))
-	require.NoError(t, cl.Reencrypt(t.Context(), "/z", false))
+	require.NoError(t, cl.Admin().Reencrypt(t.Context(), "/z", false))
 	var list []dfs.Reencryption
 	eventually(t, "the re-encryption ends", func() bool {
-		list, _ = cl.Reencryptions(t.Context())
+		list, _ = cl.Admin().Reencryptions(t.Context())
 		return len(list) == 1 && list[0].Completed != 0
 	})
 	return list[0]
@@ -238,12 +238,12 @@ func TestFileEncryptionKeysSurviveRestartAndRestore(t *testing.T) {
 	for _, path := range []string{"/z/f", "/z/d/gone", "/z/inner/f"} {
 		writeFile(t, cl, path, data)
 	}
-	require.NoError(t, cl.AllowSnapshot(ctx, "/z/d"))
+	require.NoError(t, cl.Admin().AllowSnapshot(ctx, "/z/d"))
 	_, err := cl.CreateSnapshot(ctx, "/z/d", "s")
 	require.NoError(t, err)
 	require.NoError(t, c.NameNode().CreateRestorePoint(ctx, root, "p"))
 
-	require.NoError(t, cl.Rename2(ctx, "/z/f", "/z/d/moved", dfs.RenameOptions{}))
+	require.NoError(t, cl.Rename(ctx, "/z/f", "/z/d/moved", client.RenameOptions{}))
 	_, err = cl.Truncate(ctx, "/z/d/moved", 1001)
 	require.NoError(t, err)
 	eventually(t, "the cut ends", func() bool {
@@ -280,7 +280,7 @@ func TestFileEncryptionKeysSurviveRestartAndRestore(t *testing.T) {
 	for _, path := range []string{"/z/f", "/z/d/gone", "/z/inner/f"} {
 		requireEncrypted(t, cl, path, data)
 	}
-	zones, err := cl.EncryptionZones(ctx)
+	zones, err := cl.Admin().EncryptionZones(ctx)
 	require.NoError(t, err)
 	require.Len(t, zones, 2)
 }
@@ -382,9 +382,9 @@ func TestKerberizedKMSRequiresCredentials(t *testing.T) {
 func TestSecureClusterTrustsKMSByDefault(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, minicluster.Config{Datanodes: 1, KMS: true, Secure: true})
-	_, err := c.Client().Mkdirs(t.Context(), "/z", 0o755, true)
+	err := c.Client().Mkdirs(t.Context(), "/z", client.MkdirsOptions{})
 	require.NoError(t, err)
-	require.ErrorContains(t, c.Client().CreateEncryptionZone(t.Context(), "/z", "none"), "Key none doesn't exist")
+	require.ErrorContains(t, c.Client().Admin().CreateEncryptionZone(t.Context(), "/z", "none"), "Key none doesn't exist")
 }
 
 // checkClientSideDecryption reads a file like Hadoop's WebHDFS client, which receives the encrypted
@@ -413,7 +413,7 @@ func TestSnapshotReportsEncryptionZoneRootPath(t *testing.T) {
 	_, cl, _ := startWithEncryptionZone(t, minicluster.Config{})
 	ctx := t.Context()
 	writeFile(t, cl, "/z/f", []byte("x"))
-	require.NoError(t, cl.AllowSnapshot(ctx, "/"))
+	require.NoError(t, cl.Admin().AllowSnapshot(ctx, "/"))
 	_, err := cl.CreateSnapshot(ctx, "/", "s")
 	require.NoError(t, err)
 	named := func() string {
@@ -422,7 +422,7 @@ func TestSnapshotReportsEncryptionZoneRootPath(t *testing.T) {
 		return zone.Path
 	}
 	require.Equal(t, "/z", named())
-	require.NoError(t, cl.Rename2(ctx, "/z", "/moved", dfs.RenameOptions{}))
+	require.NoError(t, cl.Rename(ctx, "/z", "/moved", client.RenameOptions{}))
 	require.Equal(t, "/moved", named())
 	_, err = cl.Delete(ctx, "/moved", true)
 	require.NoError(t, err)

@@ -107,7 +107,7 @@ func TestRollbackHistoryRetainsEveryFileVersion(t *testing.T) {
 	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
 	require.NoError(t, err)
 	caller := &dfs.Caller{User: st.Owner}
-	_, err = d.cl.Mkdirs(t.Context(), "/r", 0o755, true)
+	err = d.cl.Mkdirs(t.Context(), "/r", client.MkdirsOptions{})
 	require.NoError(t, err)
 	require.NoError(t, d.cl.SetStoragePolicy(t.Context(), "/r", "RAID5-2"))
 	eventually(t, "the history begins", func() bool {
@@ -118,7 +118,7 @@ func TestRollbackHistoryRetainsEveryFileVersion(t *testing.T) {
 		eventually(t, "blocks are in parity groups", func() bool { return c.NameNode().NamespaceCounts().Members >= 2 })
 	})
 	c.NameNodeHandle(c.Leader()).Kill()
-	_, err = d.cl.Mkdirs(context.WithoutCancel(t.Context()), "/plain", 0o755, true)
+	err = d.cl.Mkdirs(context.WithoutCancel(t.Context()), "/plain", client.MkdirsOptions{})
 	require.NoError(t, err)
 	d.mutateFiles("/plain", func() {})
 

@@ -68,7 +68,7 @@ func TestDelegationTokensSurviveFailover(t *testing.T) {
 			for i, token := range works {
 				_, err := mustOpenClientAsUser(t, c, "bob").RenewDelegationToken(ctx, token)
 				require.NoError(t, err)
-				_, err = openTokenClient(t, c, token).Mkdirs(ctx, "/made", 0o700, true)
+				err = openTokenClient(t, c, token).Mkdirs(ctx, "/made", client.MkdirsOptions{Mode: new(dfs.Mode(0o700))})
 				require.NoError(t, err)
 				_, err = openTokenClient(t, c, cancelled[i]).Stat(ctx, "/")
 				require.True(t, dfs.Is(err, dfs.InvalidToken), "%v", err)
@@ -87,7 +87,7 @@ func TestAuthorizationUsesKerberosIdentity(t *testing.T) {
 	c := Start(t, Config{Secure: true, Datanodes: 2, Settings: []string{"hadoop.proxyuser.alice.users=bob", "hadoop.proxyuser.alice.hosts=*",
 		"hadoop.security.authorization=true", "security.client.protocol.acl.blocked=mallory"}})
 	require.NoError(t, c.Client().SetPermission(ctx, "/", 0o777))
-	_, err := mustOpenClientAsUser(t, c, "bob").Mkdirs(ctx, "/bob", 0o700, false)
+	err := mustOpenClientAsUser(t, c, "bob").Mkdirs(ctx, "/bob", client.MkdirsOptions{Mode: new(dfs.Mode(0o700)), NoParents: true})
 	require.NoError(t, err)
 	w, err := mustOpenClientAsUser(t, c, "bob").Create(ctx, "/bob/f", client.CreateOptions{})
 	require.NoError(t, err)

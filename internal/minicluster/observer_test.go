@@ -45,7 +45,7 @@ func (a *auditLogs) countEntriesForCommand(name, command string) int {
 
 func mkdir(t *testing.T, cl *client.Client, path string) {
 	t.Helper()
-	_, err := cl.Mkdirs(t.Context(), path, 0o755, false)
+	err := cl.Mkdirs(t.Context(), path, client.MkdirsOptions{NoParents: true})
 	require.NoError(t, err)
 }
 

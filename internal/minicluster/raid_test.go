@@ -83,7 +83,7 @@ func TestRAID5FileLifeCycle(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	c, cl := startRAIDCluster(t, dir, 6)
-	_, err := cl.Mkdirs(t.Context(), "/r", 0o755, true)
+	err := cl.Mkdirs(t.Context(), "/r", client.MkdirsOptions{})
 	require.NoError(t, err)
 	require.NoError(t, cl.SetStoragePolicy(t.Context(), "/r", "RAID5"))
 	data := map[string][]byte{}

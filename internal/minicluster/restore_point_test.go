@@ -33,7 +33,7 @@ func TestRollbackRestoresEveryByte(t *testing.T) {
 	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
 	require.NoError(t, err)
 	caller := &dfs.Caller{User: st.Owner}
-	_, err = cl.Mkdirs(ctx, "/r", 0o755, true)
+	err = cl.Mkdirs(ctx, "/r", client.MkdirsOptions{})
 	require.NoError(t, err)
 	require.NoError(t, cl.SetStoragePolicy(ctx, "/r", "RAID5"))
 	data := map[string][]byte{"/r/gone": randomBytes(2*raidBlock + 1), "/r/stays": randomBytes(raidBlock), "/r/cut": randomBytes(raidBlock - 1), "/grown": randomBytes(100_007), "/over": randomBytes(9)}
@@ -93,7 +93,7 @@ func TestRollbackRestoresEveryByte(t *testing.T) {
 	_, err = cl.Stat(ctx, "/new/f")
 	require.True(t, dfs.Is(err, dfs.NotFound), err)
 	c.NameNodeHandle(c.Leader()).Kill()
-	_, err = cl.Mkdirs(context.WithoutCancel(ctx), "/again", 0o755, true)
+	err = cl.Mkdirs(context.WithoutCancel(ctx), "/again", client.MkdirsOptions{})
 	require.NoError(t, err)
 	back(undo)
 	for path, want := range after {

@@ -19,7 +19,7 @@ import (
 func runUpgradeStep(t *testing.T, cl *client.Client, action client.RollingAction) {
 	t.Helper()
 	eventually(t, "the step of the upgrade succeeds", func() bool {
-		_, err := cl.RollingUpgrade(t.Context(), action)
+		_, err := cl.Admin().RollingUpgrade(t.Context(), action)
 		return err == nil
 	})
 }
@@ -49,7 +49,7 @@ func TestFeatureLevelWaitsForAllServers(t *testing.T) {
 		})
 	}
 	enablePolicy := func() error {
-		return cl.ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k")
+		return cl.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k")
 	}
 	const refusal = "needs feature level 2, but the cluster is at level 1"
 
@@ -85,10 +85,10 @@ func TestUpgradeRollbackRestoresEveryKindOfFile(t *testing.T) {
 	}})
 	cl := openClient(t, c)
 	must := func(_ bool, err error) { require.NoError(t, err) }
-	must(cl.Mkdirs(ctx, "/raid", 0o755, false))
-	must(cl.Mkdirs(ctx, "/ec", 0o755, false))
+	require.NoError(t, cl.Mkdirs(ctx, "/raid", client.MkdirsOptions{NoParents: true}))
+	require.NoError(t, cl.Mkdirs(ctx, "/ec", client.MkdirsOptions{NoParents: true}))
 	require.NoError(t, cl.SetStoragePolicy(ctx, "/raid", "RAID5"))
-	require.NoError(t, cl.ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k"))
+	require.NoError(t, cl.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k"))
 	require.NoError(t, cl.SetECPolicy(ctx, "/ec", "XOR-2-1-1024k"))
 	paths := []string{"/appended", "/truncated", "/ec/f"}
 	for _, name := range "abcdefgh" {
@@ -125,7 +125,7 @@ func TestUpgradeRollbackRestoresEveryKindOfFile(t *testing.T) {
 	rollBack = true
 	require.NoError(t, c.NameNodeHandle(0).Restart(ctx))
 	eventually(t, "the rollback is done", func() bool {
-		on, err := cl.SetSafeMode(ctx, dfs.SafeModeGet)
+		on, err := cl.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
 		return err == nil && !on
 	})
 	for _, path := range paths {
@@ -153,7 +153,7 @@ func TestWriterWaitsForItsOnlyDataNodeToUpgrade(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, w.Flush())
 
-	require.NoError(t, cl.Node(dn.RPCAddr().String()).Shutdown(ctx, true))
+	require.NoError(t, cl.Admin().Node(dn.RPCAddr().String()).Shutdown(ctx, true))
 	<-dn.Done()
 	started := make(chan error, 1)
 	go func() { started <- c.DataNodeHandle(0).Start(ctx) }()

@@ -25,7 +25,7 @@ func TestSnapshotPreservesFileContent(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, w.Sync(true))
 
-	require.NoError(t, cl.AllowSnapshot(ctx, "/a"))
+	require.NoError(t, cl.Admin().AllowSnapshot(ctx, "/a"))
 	_, err = cl.CreateSnapshot(ctx, "/a", "s")
 	require.NoError(t, err)
 	done, err := cl.Truncate(ctx, "/a/cut", 1000)

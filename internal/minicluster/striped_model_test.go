@@ -32,9 +32,9 @@ func TestStripedFilesMatchModel(t *testing.T) {
 	c, err := client.Open(cfg)
 	require.NoError(t, err)
 	defer c.Close()
-	policy, err := c.AddECPolicy(ctx, dfs.ECPolicy{Codec: dfs.CodecRS, Data: k, Parity: m, CellSize: cell})
+	policy, err := c.Admin().AddECPolicy(ctx, dfs.ECPolicy{Codec: dfs.CodecRS, Data: k, Parity: m, CellSize: cell})
 	require.NoError(t, err)
-	require.NoError(t, c.ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name))
+	require.NoError(t, c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name))
 
 	model := map[string][]byte{}
 	write := func(name string, size int, midway func()) {

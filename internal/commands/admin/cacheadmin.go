@@ -39,7 +39,7 @@ func CacheAdmin(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 func listCachePools(ctx context.Context, a *adminSession, in *subcommandArgs) error {
-	list, err := a.c.CachePools(ctx)
+	list, err := a.c.Admin().CachePools(ctx)
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (a *adminSession) findCacheDirectives(ctx context.Context, in *subcommandAr
 		}
 		filter.ID = id
 	}
-	return a.c.CacheDirectives(ctx, filter)
+	return a.c.Admin().CacheDirectives(ctx, filter)
 }
 
 func parseCacheDirectiveID(text string) (int64, error) {
@@ -130,7 +130,7 @@ func removeCacheDirective(ctx context.Context, a *adminSession, in *subcommandAr
 	}
 	id, err := parseCacheDirectiveID(in.operands[0])
 	if err == nil {
-		err = a.c.RemoveCacheDirective(ctx, id)
+		err = a.c.Admin().RemoveCacheDirective(ctx, id)
 	}
 	if err == nil {
 		fmt.Fprintf(a.out, "Removed cached directive %d\n", id)
@@ -141,7 +141,7 @@ func removeCacheDirective(ctx context.Context, a *adminSession, in *subcommandAr
 func removeCacheDirectivesByPath(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	list, err := a.findCacheDirectives(ctx, in)
 	for _, d := range list {
-		if err = a.c.RemoveCacheDirective(ctx, d.ID); err != nil {
+		if err = a.c.Admin().RemoveCacheDirective(ctx, d.ID); err != nil {
 			break
 		}
 		fmt.Fprintf(a.out, "Removed cache directive %d\n", d.ID)
@@ -156,7 +156,7 @@ func removeCachePool(ctx context.Context, a *adminSession, in *subcommandArgs) e
 	if len(in.operands) == 0 {
 		return &exitError{exitToolUsage, "You must specify a name when deleting a cache pool."}
 	}
-	err := a.c.RemoveCachePool(ctx, in.operands[0])
+	err := a.c.Admin().RemoveCachePool(ctx, in.operands[0])
 	if err == nil {
 		fmt.Fprintf(a.out, "Successfully removed cache pool %s.\n", in.operands[0])
 	}

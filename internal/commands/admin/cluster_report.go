@@ -18,7 +18,7 @@ func printClusterReport(ctx context.Context, a *adminSession, args []string) err
 	if err != nil {
 		return err
 	}
-	on, err := a.c.SetSafeMode(ctx, dfs.SafeModeGet)
+	on, err := a.c.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
 	if err != nil {
 		return err
 	}
@@ -102,11 +102,11 @@ func isUnknownRPCError(err error) bool {
 }
 
 func (a *adminSession) printBlockStats(ctx context.Context) error {
-	r, err := a.c.ReplicatedBlockStats(ctx)
+	r, err := a.c.Admin().ReplicatedBlockStats(ctx)
 	if err != nil {
 		return err
 	}
-	g, err := a.c.BlockGroupStats(ctx)
+	g, err := a.c.Admin().BlockGroupStats(ctx)
 	if err != nil {
 		return err
 	}
@@ -149,9 +149,9 @@ func (a *adminSession) printDatanodeReports(ctx context.Context, args []string) 
 		var nodes []dfs.DatanodeInfo
 		var err error
 		if s.kind == 0 {
-			nodes, err = a.c.SlowDatanodes(ctx)
+			nodes, err = a.c.Admin().SlowDatanodes(ctx)
 		} else {
-			nodes, err = a.c.DatanodeReport(ctx, s.kind)
+			nodes, err = a.c.Admin().DatanodeReport(ctx, s.kind)
 		}
 		if err != nil {
 			return err

@@ -21,7 +21,7 @@ func (a *adminSession) newNodeAdminClient(addr string) (*client.Node, error) {
 	i := strings.LastIndexByte(addr, ':')
 	if i > 0 {
 		if _, err := strconv.ParseUint(addr[i+1:], 10, 16); err == nil {
-			return a.c.Node(addr), nil
+			return a.c.Admin().Node(addr), nil
 		}
 	}
 	return nil, cli.Usagef("Does not contain a valid host:port authority: %s", addr)
@@ -32,7 +32,7 @@ func (a *adminSession) newNodeAdminClient(addr string) (*client.Node, error) {
 func (a *adminSession) newDataNodeAdminClient(ctx context.Context, addr string) (*client.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // these commands need no NameNode
 	defer cancel()
-	nodes, _ := a.c.DatanodeReport(ctx, dfs.ReportLive)
+	nodes, _ := a.c.Admin().DatanodeReport(ctx, dfs.ReportLive)
 	for i := range nodes {
 		if n := &nodes[i]; n.TransferAddr() == addr {
 			addr = net.JoinHostPort(n.IP, strconv.Itoa(int(n.IPCPort)))
@@ -195,7 +195,7 @@ func runRollingUpgradeCommand(ctx context.Context, a *adminSession, args []strin
 		return cli.Usagef("Failed to convert %q to RollingUpgradeAction", args[0])
 	}
 	fmt.Fprintf(a.out, "%s rolling upgrade ...\n", strings.ToUpper(word))
-	info, err := a.c.RollingUpgrade(ctx, action)
+	info, err := a.c.Admin().RollingUpgrade(ctx, action)
 	if err != nil {
 		return err
 	}

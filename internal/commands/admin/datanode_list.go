@@ -12,13 +12,13 @@ import (
 
 func refreshNodes(ctx context.Context, a *adminSession, _ []string) error {
 	return a.forEachNameNode(ctx, "Refresh nodes", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		return "Refresh nodes successful" + prefixIfNonEmpty(" for ", at), c.RefreshNodes(ctx)
+		return "Refresh nodes successful" + prefixIfNonEmpty(" for ", at), c.Admin().RefreshNodes(ctx)
 	})
 }
 
 // printTopology prints the DataNodes of each rack, including dead ones, with their admin states.
 func printTopology(ctx context.Context, a *adminSession, _ []string) error {
-	nodes, err := a.c.DatanodeReport(ctx, dfs.ReportAll)
+	nodes, err := a.c.Admin().DatanodeReport(ctx, dfs.ReportAll)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func setBalancerBandwidth(ctx context.Context, a *adminSession, args []string) e
 		fmt.Fprintln(a.Stderr, "Bandwidth should be a non-negative integer")
 		return errReported
 	}
-	if err = a.c.SetBalancerBandwidth(ctx, n); err != nil {
+	if err = a.c.Admin().SetBalancerBandwidth(ctx, n); err != nil {
 		fmt.Fprintln(a.Stderr, "Balancer bandwidth is set failed.")
 		return err
 	}

@@ -135,7 +135,7 @@ func addECPolicies(ctx context.Context, a *adminSession, in *subcommandArgs) err
 		fmt.Fprintln(a.out, "No EC policy parsed out from", name)
 	}
 	for _, p := range list {
-		switch _, err := a.c.AddECPolicy(ctx, p); {
+		switch _, err := a.c.Admin().AddECPolicy(ctx, p); {
 		case err == nil:
 			fmt.Fprintf(a.out, "Add ErasureCodingPolicy %s succeed.\n", p.Name)
 		case dfs.Is(err, dfs.IllegalArgument):

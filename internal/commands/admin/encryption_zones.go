@@ -7,6 +7,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 )
@@ -33,7 +34,7 @@ func Crypto(ctx context.Context, e *cli.Env, args []string) int { return cryptoT
 func createEncryptionZone(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	dir, err := a.resolvePath(in.values["-path"])
 	if err == nil {
-		err = a.c.CreateEncryptionZone(ctx, dir, in.values["-keyName"])
+		err = a.c.Admin().CreateEncryptionZone(ctx, dir, in.values["-keyName"])
 	}
 	if err == nil {
 		err = createEncryptionZoneTrash(ctx, a, dir)
@@ -51,7 +52,7 @@ func createEncryptionZoneTrash(ctx context.Context, a *adminSession, zone string
 	if _, err := a.c.Stat(ctx, trash); err == nil {
 		return fmt.Errorf("FileAlreadyExistsException: Will not provision new trash directory for encryption zone %s. Path already exists.", zone)
 	}
-	if _, err := a.c.Mkdirs(ctx, trash, trashMode, false); err != nil {
+	if err := a.c.Mkdirs(ctx, trash, client.MkdirsOptions{Mode: new(trashMode), NoParents: true}); err != nil {
 		return err
 	}
 	return a.c.SetPermission(ctx, trash, trashMode) // set the mode explicitly, because a default ACL can restrict it
@@ -79,7 +80,7 @@ func runProvisionTrashCommand(ctx context.Context, a *adminSession, in *subcomma
 }
 
 func listEncryptionZones(ctx context.Context, a *adminSession, _ *subcommandArgs) error {
-	zones, err := a.c.EncryptionZones(ctx)
+	zones, err := a.c.Admin().EncryptionZones(ctx)
 	if err != nil {
 		return err
 	}
@@ -128,7 +129,7 @@ func reencryptZone(ctx context.Context, a *adminSession, in *subcommandArgs) err
 	}
 	zone, err := a.resolvePath(in.values["-path"])
 	if err == nil {
-		err = a.c.Reencrypt(ctx, zone, cancel)
+		err = a.c.Admin().Reencrypt(ctx, zone, cancel)
 	}
 	if err == nil {
 		fmt.Fprintf(a.out, "re-encrypt command successfully submitted for zone: %s action: %s\n", in.values["-path"], action)
@@ -137,7 +138,7 @@ func reencryptZone(ctx context.Context, a *adminSession, in *subcommandArgs) err
 }
 
 func listReencryptionStatus(ctx context.Context, a *adminSession, _ *subcommandArgs) error {
-	list, err := a.c.Reencryptions(ctx)
+	list, err := a.c.Admin().Reencryptions(ctx)
 	if err != nil {
 		return err
 	}

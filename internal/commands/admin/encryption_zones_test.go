@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"redoubt/client"
+	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/security/kms"
@@ -22,10 +24,10 @@ func TestCryptoRejectsInvalidUse(t *testing.T) {
 	defer keys.Close()
 	require.NoError(t, keys.CreateKey(t.Context(), kms.NewKey{Metadata: kms.Metadata{Name: "k"}}))
 	for _, dir := range []string{"/zone", "/full/dir"} {
-		_, err := c.Client().Mkdirs(t.Context(), dir, 0o777, true)
+		err := c.Client().Mkdirs(t.Context(), dir, client.MkdirsOptions{Mode: new(dfs.Mode(0o777))})
 		require.NoError(t, err)
 	}
-	require.NoError(t, c.Client().CreateEncryptionZone(t.Context(), "/zone", "k"))
+	require.NoError(t, c.Client().Admin().CreateEncryptionZone(t.Context(), "/zone", "k"))
 	for _, l := range []struct{ user, line, says string }{
 		{c.User(), "-createZone -path /full/dir", "-keyName"},
 		{c.User(), "-createZone -keyName k", "-path"},

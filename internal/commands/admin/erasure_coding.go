@@ -138,7 +138,7 @@ func (a *adminSession) changeDirECPolicy(ctx context.Context, in *subcommandArgs
 func newECPolicyCommand(action string) func(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	return func(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 		name := in.values["-policy"]
-		err := a.c.ChangeECPolicy(ctx, action+"ErasureCodingPolicy", name)
+		err := a.c.Admin().ChangeECPolicy(ctx, action+"ErasureCodingPolicy", name)
 		if err != nil {
 			return err
 		}
@@ -146,7 +146,7 @@ func newECPolicyCommand(action string) func(ctx context.Context, a *adminSession
 		if action != "enable" {
 			return nil
 		}
-		ok, reason, err := a.c.CheckECTopology(ctx, []string{name})
+		ok, reason, err := a.c.Admin().CheckECTopology(ctx, []string{name})
 		if err == nil && !ok {
 			_ = a.out.Flush()
 			fmt.Fprintf(a.Stderr, "Warning: The cluster setup does not support EC policy %s. Reason: %s\n", name, reason)
@@ -162,7 +162,7 @@ func verifyECClusterSetup(ctx context.Context, a *adminSession, in *subcommandAr
 	case !in.given["-policy"] && len(in.operands) > 0:
 		return &exitError{exitToolUsage, "-verifyClusterSetup: Too many arguments"}
 	}
-	ok, reason, err := a.c.CheckECTopology(ctx, in.operands)
+	ok, reason, err := a.c.Admin().CheckECTopology(ctx, in.operands)
 	if dfs.Is(err, dfs.IllegalArgument) {
 		return &exitError{cli.ExitUsage, "HadoopIllegalArgumentException: " + cli.ErrorMessage(err)}
 	}

@@ -32,7 +32,7 @@ func (a *adminSession) forEachNameNode(ctx context.Context, opName string, do fu
 	if untimedCommands[opName] {
 		limit = 0
 	}
-	outcomes := a.c.ForEachNameNode(ctx, limit, func(ctx context.Context, one *client.Client) error {
+	outcomes := a.c.Admin().ForEachNameNode(ctx, limit, func(ctx context.Context, one *client.Client) error {
 		line, err := do(ctx, one, formatJavaSocketAddress(ctx, one.NameNodes()[0]))
 		if err == nil {
 			fmt.Fprintln(a.out, line)

@@ -33,11 +33,11 @@ var haCommands = []haCommand{
 	{"transitionToActive", "[--forceactive] <serviceId>", "Transitions the service into Active state", 1, transitionToActive},
 	{"transitionToObserver", "<serviceId>", "Transitions the service into Observer state", 1,
 		func(ctx context.Context, _ *haSession, n []haNode) error {
-			return n[0].c.TransitionTo(ctx, dfs.HAObserver)
+			return n[0].c.Admin().TransitionTo(ctx, dfs.HAObserver)
 		}},
 	{"transitionToStandby", "<serviceId>", "Transitions the service into Standby state", 1,
 		func(ctx context.Context, _ *haSession, n []haNode) error {
-			return n[0].c.TransitionTo(ctx, dfs.HAStandby)
+			return n[0].c.Admin().TransitionTo(ctx, dfs.HAStandby)
 		}},
 	{"members", "", "Shows the NameNodes of the Raft group, which one is active, and how far the others lag behind", 0, listRaftMembers},
 	{"addMember", "<serviceId>", "Waits until a new NameNode has caught up and is a voter", 1, addRaftMember},
@@ -176,7 +176,7 @@ func (h *haSession) close() {
 var haStateNames = map[dfs.HAState]string{dfs.HAInitializing: "initializing", dfs.HAActive: "active", dfs.HAStandby: "standby", dfs.HAObserver: "observer"}
 
 func getServiceState(ctx context.Context, h *haSession, nodes []haNode) error {
-	s, err := nodes[0].c.HAStatus(ctx)
+	s, err := nodes[0].c.Admin().HAStatus(ctx)
 	if err == nil {
 		fmt.Fprintln(h.Stdout, haStateNames[s.State])
 	}
@@ -189,7 +189,7 @@ func getAllServiceState(ctx context.Context, h *haSession, _ []haNode) error {
 		return &haError{"Failed to get service IDs"}
 	}
 	for _, n := range h.all {
-		s, err := n.c.HAStatus(ctx)
+		s, err := n.c.Admin().HAStatus(ctx)
 		if err != nil {
 			fmt.Fprintf(h.Stdout, "%-50s Failed to connect: %s\n", reverseDNSLookup(ctx, n.addr), cli.ErrorMessage(err))
 			continue
@@ -214,7 +214,7 @@ func reverseDNSLookup(ctx context.Context, addr string) string {
 }
 
 func checkNameNodeHealth(ctx context.Context, _ *haSession, nodes []haNode) error {
-	if err := nodes[0].c.CheckHealth(ctx); err != nil {
+	if err := nodes[0].c.Admin().CheckHealth(ctx); err != nil {
 		return &haError{"Health check failed: " + cli.ErrorMessage(err)}
 	}
 	return nil
@@ -227,11 +227,11 @@ func transitionToActive(ctx context.Context, h *haSession, nodes []haNode) error
 		if h.forced || other.id == nodes[0].id {
 			continue
 		}
-		if s, err := other.c.HAStatus(ctx); err == nil && s.State == dfs.HAActive {
+		if s, err := other.c.Admin().HAStatus(ctx); err == nil && s.State == dfs.HAActive {
 			return &haError{"transitionToActive: Node " + other.id + " is already active\nUsage: haadmin [-ns <nameserviceId>] [-transitionToActive [--forceactive] <serviceId>]"}
 		}
 	}
-	return nodes[0].c.TransitionTo(ctx, dfs.HAActive)
+	return nodes[0].c.Admin().TransitionTo(ctx, dfs.HAActive)
 }
 
 // failover makes the second given NameNode active in place of the first, after the same checks as
@@ -244,7 +244,7 @@ func failover(ctx context.Context, h *haSession, fromAndTo []haNode) error {
 	if from.id == to.id {
 		return failed("Can't failover a service to itself")
 	}
-	s, err := to.c.HAStatus(ctx)
+	s, err := to.c.Admin().HAStatus(ctx)
 	switch {
 	case err != nil:
 		return failed("Unable to get service state for %s: %s", to, cli.ErrorMessage(err))
@@ -254,11 +254,11 @@ func failover(ctx context.Context, h *haSession, fromAndTo []haNode) error {
 		return failed("%s is not ready to become active: %s", to, s.NotReady)
 	}
 	if !h.isRaftPeer(ctx, to) { // without Raft, first make the old active NameNode a standby
-		if err := from.c.TransitionTo(ctx, dfs.HAStandby); err != nil {
+		if err := from.c.Admin().TransitionTo(ctx, dfs.HAStandby); err != nil {
 			return failed("Unable to fence %s. Fencing failed: %s", from, cli.ErrorMessage(err))
 		}
 	}
-	if err := to.c.TransitionTo(ctx, dfs.HAActive); err != nil {
+	if err := to.c.Admin().TransitionTo(ctx, dfs.HAActive); err != nil {
 		return failed("Unable to failover to %s: %s", to, cli.ErrorMessage(err))
 	}
 	fmt.Fprintf(h.Stdout, "Failover from %s to %s successful\n", from.id, to.id)

@@ -20,7 +20,7 @@ func saveNamespace(ctx context.Context, a *adminSession, args []string) error {
 		fmt.Fprintf(a.out, "Do checkpoint if necessary before stopping namenode. The time window is %d seconds, and the transaction gap is %d\n", window, gap)
 	}
 	return a.forEachNameNode(ctx, "Save namespace", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		saved, err := c.SaveNamespace(ctx, window, gap)
+		saved, err := c.Admin().SaveNamespace(ctx, window, gap)
 		switch {
 		case saved:
 			return "Save namespace successful" + prefixIfNonEmpty(" for ", at), err
@@ -34,7 +34,7 @@ func saveNamespace(ctx context.Context, a *adminSession, args []string) error {
 }
 
 func rollEdits(ctx context.Context, a *adminSession, _ []string) error {
-	tx, err := a.c.RollEdits(ctx)
+	tx, err := a.c.Admin().RollEdits(ctx)
 	if err == nil {
 		fmt.Fprintf(a.out, "Successfully rolled edit logs.\nNew segment starts at txid %d\n", tx)
 	}
@@ -48,7 +48,7 @@ func restoreFailedStorage(ctx context.Context, a *adminSession, args []string) e
 		return cli.Usagef("restoreFailedStorage valid args are true|false|check")
 	}
 	return a.forEachNameNode(ctx, "restoreFailedStorage", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		on, err := c.RestoreFailedStorage(ctx, args[0])
+		on, err := c.Admin().RestoreFailedStorage(ctx, args[0])
 		return fmt.Sprintf("restoreFailedStorage is set to %t", on) + prefixIfNonEmpty(" for ", at), err
 	})
 }
@@ -57,7 +57,7 @@ func queryOrFinalizeUpgrade(ctx context.Context, a *adminSession, args []string)
 	switch args[0] {
 	case "query":
 		return a.forEachNameNode(ctx, "Getting upgrade status", func(ctx context.Context, c *client.Client, at string) (string, error) {
-			done, err := c.UpgradeFinalized(ctx)
+			done, err := c.Admin().UpgradeFinalized(ctx)
 			return map[bool]string{true: "Upgrade finalized", false: "Upgrade not finalized"}[done] + prefixIfNonEmpty(" for ", at), err
 		})
 	case "finalize":
@@ -68,13 +68,13 @@ func queryOrFinalizeUpgrade(ctx context.Context, a *adminSession, args []string)
 
 func finalizeUpgrade(ctx context.Context, a *adminSession, _ []string) error {
 	return a.forEachNameNode(ctx, "Finalize upgrade", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		return "Finalize upgrade successful" + prefixIfNonEmpty(" for ", at), c.FinalizeUpgrade(ctx)
+		return "Finalize upgrade successful" + prefixIfNonEmpty(" for ", at), c.Admin().FinalizeUpgrade(ctx)
 	})
 }
 
 func metaSave(ctx context.Context, a *adminSession, args []string) error {
 	return a.forEachNameNode(ctx, "metasave", func(ctx context.Context, c *client.Client, at string) (string, error) {
 		at = cmp.Or(at, a.uri)
-		return fmt.Sprintf("Created metasave file %s in the log directory of namenode %s", args[0], at), c.MetaSave(ctx, args[0])
+		return fmt.Sprintf("Created metasave file %s in the log directory of namenode %s", args[0], at), c.Admin().MetaSave(ctx, args[0])
 	})
 }

@@ -29,7 +29,7 @@ func listOpenFiles(ctx context.Context, a *adminSession, args []string) error {
 	for after, more := dfs.InodeID(0), true; more; {
 		var files []dfs.OpenFile
 		var err error
-		if files, more, err = a.c.OpenFiles(ctx, after, path, slices.Contains(args, "-blockingDecommission")); err != nil {
+		if files, more, err = a.c.Admin().OpenFiles(ctx, after, path, slices.Contains(args, "-blockingDecommission")); err != nil {
 			_ = a.out.Flush()
 			fmt.Fprintln(a.Stderr, "List open files failed.")
 			return err

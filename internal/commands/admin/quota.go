@@ -26,7 +26,7 @@ func setNamespaceQuota(ctx context.Context, a *adminSession, args []string) erro
 	if n <= 0 {
 		return cli.Usagef("Invalid values for quota : %d and %d", n, int64(client.KeepQuota))
 	}
-	return a.forEachGlobMatch(ctx, args[1:], func(p string) error { return a.c.SetQuota(ctx, p, n, client.KeepQuota) })
+	return a.forEachGlobMatch(ctx, args[1:], func(p string) error { return a.c.Admin().SetQuota(ctx, p, n, client.KeepQuota) })
 }
 
 func clearNamespaceQuota(ctx context.Context, a *adminSession, args []string) error {
@@ -34,7 +34,7 @@ func clearNamespaceQuota(ctx context.Context, a *adminSession, args []string) er
 	if err != nil {
 		return err
 	}
-	return a.forEachGlobMatch(ctx, args, func(p string) error { return a.c.SetQuota(ctx, p, client.ClearQuota, client.KeepQuota) })
+	return a.forEachGlobMatch(ctx, args, func(p string) error { return a.c.Admin().SetQuota(ctx, p, client.ClearQuota, client.KeepQuota) })
 }
 
 // Hadoop's error messages for an unknown storage type in -setSpaceQuota and -clrSpaceQuota.
@@ -113,9 +113,9 @@ func (a *adminSession) applySpaceQuota(ctx context.Context, path string, quotaBy
 		if !typ.SupportsQuota() {
 			return cli.Usagef("Don't support Quota for storage type : %s", typ)
 		}
-		return a.c.SetTypeQuota(ctx, path, quotaBytes, typ)
+		return a.c.Admin().SetTypeQuota(ctx, path, quotaBytes, typ)
 	}
-	return a.c.SetQuota(ctx, path, client.KeepQuota, quotaBytes)
+	return a.c.Admin().SetQuota(ctx, path, client.KeepQuota, quotaBytes)
 }
 
 // parseSizeArg parses a quota or a bandwidth argument.

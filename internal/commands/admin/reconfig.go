@@ -53,7 +53,7 @@ func runReconfigCommand(ctx context.Context, a *adminSession, args []string) err
 
 // reconfigLiveNodes runs a reconfiguration operation on all live DataNodes concurrently.
 func (a *adminSession) reconfigLiveNodes(ctx context.Context, operation string, do func(context.Context, *client.Node, string, bool) (string, error)) error {
-	nodes, err := a.c.DatanodeReport(ctx, dfs.ReportLive)
+	nodes, err := a.c.Admin().DatanodeReport(ctx, dfs.ReportLive)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (a *adminSession) reconfigLiveNodes(ctx context.Context, operation string, 
 	for i := range nodes {
 		wg.Go(func() {
 			at := fmt.Sprintf("%s:%d", nodes[i].IP, nodes[i].IPCPort)
-			if texts[i], errs[i] = do(ctx, a.c.Node(at), at, false); errs[i] != nil {
+			if texts[i], errs[i] = do(ctx, a.c.Admin().Node(at), at, false); errs[i] != nil {
 				errs[i] = fmt.Errorf("Node [%s]: %s", at, cli.ErrorMessage(errs[i]))
 			}
 		})

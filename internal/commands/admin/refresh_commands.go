@@ -9,7 +9,7 @@ import (
 // refreshConfigOnAllNameNodes calls a refresh RPC on every NameNode and prints each outcome.
 func (a *adminSession) refreshConfigOnAllNameNodes(ctx context.Context, rpcMethod, opName string) error {
 	return a.forEachNameNode(ctx, opName, func(ctx context.Context, c *client.Client, at string) (string, error) {
-		return opName + " successful" + prefixIfNonEmpty(" for ", at), c.RefreshNameNodeConfig(ctx, rpcMethod)
+		return opName + " successful" + prefixIfNonEmpty(" for ", at), c.Admin().RefreshNameNodeConfig(ctx, rpcMethod)
 	})
 }
 

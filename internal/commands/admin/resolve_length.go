@@ -88,7 +88,7 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, path string, b 
 		return err
 	}
 	replica := &b.Longer[0]
-	if err := errors.Join(a.c.CopyReplica(ctx, w, replica, b.Length), w.Close()); err != nil {
+	if err := errors.Join(a.c.Admin().CopyReplica(ctx, w, replica, b.Length), w.Close()); err != nil {
 		return err
 	}
 	fmt.Fprintf(a.out, "Restored bytes %d to %d of %s to %s.\n", start, b.Offset+replica.Length-1, path, target)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/client"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
 )
@@ -15,7 +16,7 @@ import (
 // back to it.
 func TestRestorePointCommands(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1})
-	_, err := c.Client().Mkdirs(t.Context(), "/a/b", 0o755, true)
+	err := c.Client().Mkdirs(t.Context(), "/a/b", client.MkdirsOptions{})
 	require.NoError(t, err)
 	undo := ""
 	for _, l := range []struct {
@@ -44,7 +45,7 @@ func TestRestorePointCommands(t *testing.T) {
 		{"-checkpoint delete p", 255, `checkpoint: There is no restore point "p".*`},
 	} {
 		if l.line == "-rollback p --dry-run" {
-			_, err := c.Client().Mkdirs(t.Context(), "/new", 0o755, true)
+			err := c.Client().Mkdirs(t.Context(), "/new", client.MkdirsOptions{})
 			require.NoError(t, err)
 		}
 		var out bytes.Buffer

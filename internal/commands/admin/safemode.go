@@ -20,14 +20,14 @@ func setSafeMode(ctx context.Context, a *adminSession, args []string) error {
 		return errShowUsageAndSucceed
 	}
 	return a.forEachNameNode(ctx, "safemode", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		on, err := c.SetSafeMode(ctx, action)
+		on, err := c.Admin().SetSafeMode(ctx, action)
 		for err == nil && on && args[0] == "wait" {
 			select {
 			case <-ctx.Done():
 				return "", ctx.Err()
 			case <-time.After(time.Second):
 			}
-			on, err = c.SetSafeMode(ctx, action)
+			on, err = c.Admin().SetSafeMode(ctx, action)
 		}
 		if err == nil && on && args[0] == "leave" {
 			a.printSafeModeReason(ctx, c.NameNodes())

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 )
@@ -40,7 +41,7 @@ func provisionSnapshotTrash(ctx context.Context, a *adminSession, args []string)
 	var errs []error
 	for _, p := range all {
 		trash := path.Join(p, ".Trash")
-		if _, err := a.c.Mkdirs(ctx, trash, trashMode, false); err != nil {
+		if err := a.c.Mkdirs(ctx, trash, client.MkdirsOptions{Mode: new(trashMode), NoParents: true}); err != nil {
 			errs = append(errs, err)
 			continue
 		}

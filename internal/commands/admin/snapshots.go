@@ -13,11 +13,11 @@ import (
 )
 
 func allowSnapshot(ctx context.Context, a *adminSession, args []string) error {
-	return a.allowOrDisallowSnapshot(args[0], "Allowing snapshot on %s succeeded\n", func(path string) error { return a.c.AllowSnapshot(ctx, path) })
+	return a.allowOrDisallowSnapshot(args[0], "Allowing snapshot on %s succeeded\n", func(path string) error { return a.c.Admin().AllowSnapshot(ctx, path) })
 }
 
 func disallowSnapshot(ctx context.Context, a *adminSession, args []string) error {
-	return a.allowOrDisallowSnapshot(args[0], "Disallowing snapshot on %s succeeded\n", func(path string) error { return a.c.DisallowSnapshot(ctx, path) })
+	return a.allowOrDisallowSnapshot(args[0], "Disallowing snapshot on %s succeeded\n", func(path string) error { return a.c.Admin().DisallowSnapshot(ctx, path) })
 }
 
 func (a *adminSession) allowOrDisallowSnapshot(pathArg, successFormat string, do func(path string) error) error {

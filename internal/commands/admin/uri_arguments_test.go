@@ -24,7 +24,7 @@ func TestCommandsAcceptFullURIs(t *testing.T) {
 		code := tool(t.Context(), e, args)
 		return code, strings.ReplaceAll(out.String(), c.URI(), "")
 	}
-	_, err := c.Client().Mkdirs(t.Context(), "/d", 0o755, true)
+	err := c.Client().Mkdirs(t.Context(), "/d", client.MkdirsOptions{})
 	require.NoError(t, err)
 	w, err := c.Client().Create(t.Context(), "/d/open", client.CreateOptions{})
 	require.NoError(t, err)
@@ -67,7 +67,7 @@ func TestCommandsAcceptFullURIs(t *testing.T) {
 // A quota command rejects a bare path if another argument is the URI of a non-default cluster.
 func TestQuotaRejectsPathsInDifferentClusters(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: -1})
-	_, err := c.Client().Mkdirs(t.Context(), "/d", 0o755, true)
+	err := c.Client().Mkdirs(t.Context(), "/d", client.MkdirsOptions{})
 	require.NoError(t, err)
 	for _, args := range [][]string{
 		{"-fs", "hdfs://127.0.0.1:1", "-setQuota", "9", "/d", c.URI() + "/other"},

@@ -41,7 +41,7 @@ func verifyEC(ctx context.Context, e *cli.Env, opts map[string]string) int {
 		}
 		checked++
 		fmt.Fprintf(e.Stdout, "Checking EC block group: %s\n", group.ID)
-		err := a.c.VerifyBlockGroup(ctx, path, located.ECPolicy, group)
+		err := a.c.Admin().VerifyBlockGroup(ctx, path, located.ECPolicy, group)
 		if ctx.Err() != nil {
 			return cli.ExitInterrupted
 		}

@@ -133,9 +133,9 @@ func (w *randomWriter) applyRandomChange(ctx context.Context) {
 	case 4:
 		_, _ = w.c.Delete(ctx, a, true)
 	case 5:
-		_, _ = w.c.Rename(ctx, a, name())
+		_ = w.c.Rename(ctx, a, name(), client.RenameOptions{IntoDirectory: true})
 	case 6:
-		_, _ = w.c.Rename(ctx, path.Dir(a), path.Dir(name()))
+		_ = w.c.Rename(ctx, path.Dir(a), path.Dir(name()), client.RenameOptions{IntoDirectory: true})
 	case 7:
 		_ = w.c.SetXAttr(ctx, a, "user.n", []byte{byte(w.n), 0, 255}, dfs.XAttrCreate|dfs.XAttrReplace)
 		_ = w.c.SetPermission(ctx, path.Dir(a), dfs.Mode(0o700+w.rnd.IntN(64)))
@@ -157,7 +157,7 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 	r.createEdgeCaseFiles(t)
 	var names, want []string
 	for range 3 {
-		require.NoError(t, r.c.AllowSnapshot(t.Context(), "/")) // so that the backup keeps what it has copied
+		require.NoError(t, r.c.Admin().AllowSnapshot(t.Context(), "/")) // so that the backup keeps what it has copied
 		ctx, stop := context.WithCancel(t.Context())
 		var writing sync.WaitGroup
 		writing.Go(func() {
@@ -181,14 +181,14 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 		require.Equal(t, want[i], dumpTree(t, to.c, "/at/"+name, ""), name)
 	}
 	require.Eventually(t, func() bool { // a file has no checksum while it is being truncated
-		open, _, err := r.c.OpenFiles(t.Context(), 0, "/", false)
+		open, _, err := r.c.Admin().OpenFiles(t.Context(), 0, "/", false)
 		return err == nil && len(open) == 0
 	}, time.Minute, 10*time.Millisecond)
 	// Read all files beforehand, because a first read updates access times.
 	dumpTree(t, r.c, "/", "")
 	before := dropRootFromTreeDump(dumpTree(t, r.c, "/", "/"))
 	r.mustRunBackup(t, "create", "--forget", r.dir)
-	require.NoError(t, r.c.DisallowSnapshot(t.Context(), "/"), "no snapshot is left")
+	require.NoError(t, r.c.Admin().DisallowSnapshot(t.Context(), "/"), "no snapshot is left")
 
 	require.Contains(t, r.mustRunBackup(t, "create", r.dir), "; 0 files copied", "checksums show that nothing has changed")
 	list, err := r.c.SnapshottableDirs(t.Context())
@@ -209,7 +209,7 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 // createEdgeCaseFiles creates paths with odd names and rarely used attributes.
 func (c *testCluster) createEdgeCaseFiles(t *testing.T) {
 	ctx := t.Context()
-	_, err := c.c.Mkdirs(ctx, "/kept/cold", 0o755, true)
+	err := c.c.Mkdirs(ctx, "/kept/cold", client.MkdirsOptions{})
 	require.NoError(t, err)
 	c.writeFile(t, "/kept/empty", "")
 	c.writeFile(t, "/kept/tab\tand\nline", "odd name")
@@ -217,7 +217,7 @@ func (c *testCluster) createEdgeCaseFiles(t *testing.T) {
 	require.NoError(t, err)
 	for _, err := range []error{
 		c.c.SetACL(ctx, "/kept", acl), c.c.SetStoragePolicy(ctx, "/kept/cold", "COLD"), c.c.SetStoragePolicy(ctx, "/kept/empty", "RAID5-2"),
-		c.c.SetQuota(ctx, "/kept", 1000, 1<<40), c.c.SetTypeQuota(ctx, "/kept/cold", 1<<30, dfs.StorageArchive),
+		c.c.Admin().SetQuota(ctx, "/kept", 1000, 1<<40), c.c.Admin().SetTypeQuota(ctx, "/kept/cold", 1<<30, dfs.StorageArchive),
 		c.c.SetOwner(ctx, "/kept/cold", "ada", "engines"), c.c.SetPermission(ctx, "/kept/cold", 0o1777), c.c.SetTimes(ctx, "/kept/empty", 1000, 2000),
 	} {
 		require.NoError(t, err)
@@ -286,7 +286,7 @@ func TestBackupToAnotherCluster(t *testing.T) {
 	r.writeFile(t, "/a/x", "two")
 	r.dir = other.URI() + "/backups/r"
 	r.mustRunBackup(t, "create", r.dir)
-	_, err := r.c.Rename(t.Context(), "/a/b", "/a/moved")
+	err := r.c.Rename(t.Context(), "/a/b", "/a/moved", client.RenameOptions{IntoDirectory: true})
 	require.NoError(t, err)
 	r.writeFile(t, "/a/new", "three")
 	require.Contains(t, r.mustRunBackup(t, "create", r.dir), "; 1 files copied, 5 B")

@@ -201,7 +201,7 @@ func (b *backupCreator) prepareSource(ctx context.Context) (usePoint bool, err e
 		dfs.Is(b.setRestorePoint(ctx, b.meta.Snapshot, false), dfs.NotFound) { // the name is new, so this only probes
 		return true, nil
 	}
-	err = b.c.AllowSnapshot(ctx, dir)
+	err = b.c.Admin().AllowSnapshot(ctx, dir)
 	b.meta.MadeSnapshottable = err == nil
 	return false, err
 }
@@ -381,7 +381,7 @@ func (b *backupCreator) deleteOldSnapshots(ctx context.Context) error {
 		}
 	}
 	if b.meta.MadeSnapshottable && left == 0 {
-		return b.c.DisallowSnapshot(ctx, dir)
+		return b.c.Admin().DisallowSnapshot(ctx, dir)
 	}
 	return nil
 }

@@ -28,9 +28,9 @@ func TestEncryptionZoneIsSavedAsCiphertext(t *testing.T) {
 	defer keys.Close()
 	for _, name := range []string{"one", "two"} {
 		require.NoError(t, keys.CreateKey(ctx, kms.NewKey{Metadata: kms.Metadata{Name: name}}))
-		_, err := hdfs.Mkdirs(ctx, "/"+name, 0o755, true)
+		err := hdfs.Mkdirs(ctx, "/"+name, client.MkdirsOptions{})
 		require.NoError(t, err)
-		require.NoError(t, hdfs.CreateEncryptionZone(ctx, "/"+name, name))
+		require.NoError(t, hdfs.Admin().CreateEncryptionZone(ctx, "/"+name, name))
 	}
 	w, err := hdfs.Create(ctx, "/one/f", client.CreateOptions{})
 	require.NoError(t, err)

@@ -55,7 +55,7 @@ func (s *hdfsStore) listNames(ctx context.Context, dir string) (names []string, 
 
 // mkdir creates directories with mode 0700, since backups may contain secrets.
 func (s *hdfsStore) mkdir(ctx context.Context, dir string) error {
-	_, err := s.c.Mkdirs(ctx, s.fullPath(dir), 0o700, true)
+	err := s.c.Mkdirs(ctx, s.fullPath(dir), client.MkdirsOptions{Mode: new(dfs.Mode(0o700))})
 	return err
 }
 
@@ -135,7 +135,7 @@ func (s *hdfsStore) waitForLeaseRecovery(ctx context.Context, name string) error
 }
 
 func (s *hdfsStore) rename(ctx context.Context, from, to string) error {
-	return s.c.Rename2(ctx, s.fullPath(from), s.fullPath(to), dfs.RenameOptions{Overwrite: true})
+	return s.c.Rename(ctx, s.fullPath(from), s.fullPath(to), client.RenameOptions{Overwrite: true})
 }
 
 func (s *hdfsStore) remove(ctx context.Context, name string) error {

@@ -18,7 +18,7 @@ func TestBackupFallsBackToRestorePoint(t *testing.T) {
 	for _, name := range []string{"/data/a", "/data/b", "/other"} {
 		r.writeFile(t, name, name)
 	}
-	require.NoError(t, r.c.AllowSnapshot(t.Context(), "/data"))
+	require.NoError(t, r.c.Admin().AllowSnapshot(t.Context(), "/data"))
 	_, err := r.c.CreateSnapshot(t.Context(), "/data", "monday")
 	require.NoError(t, err)
 	none := func(after any) {

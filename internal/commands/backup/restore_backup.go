@@ -109,7 +109,7 @@ func (r *restorer) tryRestoreEntry(ctx context.Context, e *manifestEntry, do fun
 }
 
 func (r *restorer) restoreDir(ctx context.Context, e *manifestEntry, dest string) error {
-	if _, err := r.c.Mkdirs(ctx, dest, 0o755, true); err != nil {
+	if err := r.c.Mkdirs(ctx, dest, client.MkdirsOptions{}); err != nil {
 		return err
 	}
 	if zone, ok := e.Extra.XAttrs[zoneXAttr]; ok { // create the encryption zone before restoring its files
@@ -165,7 +165,7 @@ func (r *restorer) restoreFile(ctx context.Context, e *manifestEntry, dest strin
 		_, rmErr := r.c.Delete(context.WithoutCancel(ctx), temp, false)
 		return errors.Join(err, rmErr)
 	}
-	if err := r.c.Rename2(ctx, temp, dest, dfs.RenameOptions{Overwrite: r.overwrite}); err != nil {
+	if err := r.c.Rename(ctx, temp, dest, client.RenameOptions{Overwrite: r.overwrite}); err != nil {
 		return err
 	}
 	r.files.Add(1)
@@ -244,13 +244,13 @@ func (r *restorer) restoreDirAttributes(ctx context.Context, e *manifestEntry, d
 		bytes = *e.Extra.SpaceQuota
 	}
 	if names != client.KeepQuota || bytes != client.KeepQuota {
-		if err := r.c.SetQuota(ctx, dest, names, bytes); err != nil {
+		if err := r.c.Admin().SetQuota(ctx, dest, names, bytes); err != nil {
 			return err
 		}
 	}
 	for _, t := range dfs.QuotaTypes {
 		if bytes, ok := e.Extra.TypeQuotas[t.String()]; ok {
-			if err := r.c.SetTypeQuota(ctx, dest, bytes, t); err != nil {
+			if err := r.c.Admin().SetTypeQuota(ctx, dest, bytes, t); err != nil {
 				return err
 			}
 		}

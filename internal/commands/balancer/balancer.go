@@ -59,7 +59,7 @@ func (o *options) connectAndBalance(ctx context.Context, e *cli.Env) (code int, 
 	}
 	defer c.Close()
 	b := &balancer{options: o, e: e, c: c, uri: "hdfs://" + authority, moved: map[dfs.BlockID]int{}}
-	info, err := c.ClusterInfo(ctx)
+	info, err := c.Admin().ClusterInfo(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -74,7 +74,7 @@ func (o *options) connectAndBalance(ctx context.Context, e *cli.Env) (code int, 
 	}
 	defer unlock()
 	if o.bandwidth > 0 {
-		if err := c.SetBalancerBandwidth(ctx, o.bandwidth); err != nil {
+		if err := c.Admin().SetBalancerBandwidth(ctx, o.bandwidth); err != nil {
 			return 0, err
 		}
 	}
@@ -85,7 +85,7 @@ func (o *options) connectAndBalance(ctx context.Context, e *cli.Env) (code int, 
 func (b *balancer) runIterations(ctx context.Context) (code int, err error) {
 	idle := 0
 	for i := 0; ; i++ {
-		reports, err := b.c.StorageReports(ctx, dfs.ReportLive)
+		reports, err := b.c.Admin().StorageReports(ctx, dfs.ReportLive)
 		if err != nil {
 			return 0, err
 		}
@@ -158,10 +158,10 @@ func formatDuration(d time.Duration) string {
 
 // isUpgradeFinalized reports whether neither a rolling upgrade nor another one is in progress.
 func (b *balancer) isUpgradeFinalized(ctx context.Context) (bool, error) {
-	if done, err := b.c.UpgradeFinalized(ctx); err != nil || !done {
+	if done, err := b.c.Admin().UpgradeFinalized(ctx); err != nil || !done {
 		return false, err
 	}
-	info, err := b.c.RollingUpgrade(ctx, client.RollingQuery)
+	info, err := b.c.Admin().RollingUpgrade(ctx, client.RollingQuery)
 	if dfs.Is(err, dfs.Permission) {
 		return true, nil // the next call reports that the balancer needs the superuser
 	}

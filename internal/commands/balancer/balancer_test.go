@@ -57,7 +57,7 @@ func newUnbalancedCluster(t *testing.T, policy string, racks, filledNodes, total
 	}}
 	cfg.Datanodes = filledNodes
 	r.start(t, cfg)
-	_, err := r.cl.Mkdirs(t.Context(), "/d", 0o755, true)
+	err := r.cl.Mkdirs(t.Context(), "/d", client.MkdirsOptions{})
 	require.NoError(t, err)
 	require.NoError(t, r.cl.SetStoragePolicy(t.Context(), "/d", policy))
 	for i := range 8 {
@@ -140,7 +140,7 @@ func TestBlocksMoveToNewDatanodes(t *testing.T) {
 				require.Zero(t, code, out)
 				require.Contains(t, out, "The cluster is balanced. Exiting...")
 				t.Log(out)
-				reports, err := r.cl.StorageReports(t.Context(), dfs.ReportLive)
+				reports, err := r.cl.Admin().StorageReports(t.Context(), dfs.ReportLive)
 				require.NoError(t, err)
 				p := newBalancingPlan(reports, &options{threshold: float64(c.threshold),
 					BalancerSettings: config.BalancerSettings{MaxMove: 1 << 40, Heartbeat: time.Minute}})

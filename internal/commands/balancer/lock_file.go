@@ -24,7 +24,7 @@ func acquireLock(ctx context.Context, c *client.Client) (unlock func(), err erro
 	if err := removeStaleLock(ctx, c); err != nil {
 		return nil, err
 	}
-	if _, err := c.Mkdirs(ctx, path.Dir(lockPath), 0o755, true); err != nil {
+	if err := c.Mkdirs(ctx, path.Dir(lockPath), client.MkdirsOptions{}); err != nil {
 		return nil, err
 	}
 	// Detach the lock file's writer from ctx, so that the file can still be removed after ctx is

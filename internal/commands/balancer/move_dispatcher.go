@@ -158,7 +158,7 @@ const maxEmptyFetches = 3
 func (it *moveDispatcher) fetchMovableBlocks(ctx context.Context, g *storageGroup) error {
 	// Request twice the bytes needed, since not every block has an eligible target.
 	q := &dfs.GetBlocksRequest{Node: g.node.DatanodeID, Size: min(it.b.PageBytes, 2*g.movableBytes), MinSize: it.b.MinBlock, Interval: it.b.Hot.Milliseconds(), Type: g.storageType}
-	held, err := it.b.c.GetBlocks(ctx, q)
+	held, err := it.b.c.Admin().GetBlocks(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -301,7 +301,7 @@ func (b *balancer) moveReplica(ctx context.Context, move *pendingMove) error {
 		ctx, cancel = context.WithTimeout(ctx, b.Timeout)
 		defer cancel()
 	}
-	err := b.c.MoveReplica(ctx, &client.Move{PoolID: b.pool, Block: move.block.Block, From: move.from.node.UUID,
+	err := b.c.Admin().MoveReplica(ctx, &client.Move{PoolID: b.pool, Block: move.block.Block, From: move.from.node.UUID,
 		Copy: &move.proxy.DatanodeID, To: &move.to.node.DatanodeID, Type: move.to.storageType})
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()

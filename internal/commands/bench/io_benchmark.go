@@ -111,7 +111,7 @@ func (b *ioBench) run(ctx context.Context, e *cli.Env, keepFiles bool) (err erro
 	if err := checkDirIsNew(ctx, b.c, b.dir); err != nil {
 		return err
 	}
-	if _, err := b.c.Mkdirs(ctx, b.dir, 0o755, true); err != nil {
+	if err := b.c.Mkdirs(ctx, b.dir, client.MkdirsOptions{}); err != nil {
 		return err
 	}
 	if !keepFiles {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/client"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/site"
@@ -30,7 +31,7 @@ func TestIOBenchmark(t *testing.T) {
 func TestBenchmarksRefuseExistingDirectory(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1})
 	user := c.Client()
-	_, err := user.Mkdirs(t.Context(), "/data/precious", 0o755, true)
+	err := user.Mkdirs(t.Context(), "/data/precious", client.MkdirsOptions{})
 	require.NoError(t, err)
 	for _, benchmark := range []string{"io", "namenode"} {
 		var stderr strings.Builder

@@ -55,7 +55,7 @@ func TestReconfigureAppliesVolumesAndLimits(t *testing.T) {
 	c, err := client.Open(client.Config{NameNodes: []string{"127.0.0.1:1"}, User: site.User(os.LookupEnv)})
 	require.NoError(t, err)
 	defer c.Close()
-	n := c.Node(s.RPCAddr().String())
+	n := c.Admin().Node(s.RPCAddr().String())
 	names, err := n.ReconfigurableProperties(t.Context(), false)
 	require.NoError(t, err)
 	require.Contains(t, names, "dfs.datanode.data.dir")

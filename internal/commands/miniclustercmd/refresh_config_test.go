@@ -36,12 +36,12 @@ func TestRefreshRereadsConfiguration(t *testing.T) {
 	require.NoError(t, cfg.ApplyHadoopConf([]string{dir}, nil))
 	c := minicluster.Start(t, cfg)
 	everywhere := func(do func(ctx context.Context, one *client.Client) error) (errs []error) {
-		for _, o := range c.Client().ForEachNameNode(t.Context(), time.Minute, do) {
+		for _, o := range c.Client().Admin().ForEachNameNode(t.Context(), time.Minute, do) {
 			errs = append(errs, o.Err)
 		}
 		return errs
 	}
-	nodes := func(ctx context.Context, one *client.Client) error { return one.RefreshNodes(ctx) }
+	nodes := func(ctx context.Context, one *client.Client) error { return one.Admin().RefreshNodes(ctx) }
 	draining := func(i int) (n int) {
 		for _, d := range c.NameNodeAt(i).Datanodes(dfs.ReportAll) {
 			if d.Admin != dfs.AdminNormal {
@@ -70,7 +70,7 @@ func TestRefreshRereadsConfiguration(t *testing.T) {
 
 	set("core-site.xml", "hadoop.user.group.static.mapping.overrides", "zoe=staff")
 	for _, err := range everywhere(func(ctx context.Context, one *client.Client) error {
-		return one.RefreshNameNodeConfig(ctx, "refreshUserToGroupsMappings")
+		return one.Admin().RefreshNameNodeConfig(ctx, "refreshUserToGroupsMappings")
 	}) {
 		require.NoError(t, err)
 	}

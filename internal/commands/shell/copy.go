@@ -420,12 +420,12 @@ func (c *copier) copySmallFile(ctx context.Context, in io.Reader, target *pathIt
 		return err
 	}
 	opt := createOptions{overwrite: c.overwrite, lazyPersist: c.lazyPersist}
-	done, err := hdfs.c.TryWriteSmallFile(ctx, target.path, data, hdfs.convertCreateOptions(opt))
+	err = hdfs.c.WriteFileAtomic(ctx, target.path, data, hdfs.convertCreateOptions(opt))
+	if errors.Is(err, client.ErrNotAtomic) {
+		return c.copyStream(ctx, io.MultiReader(bytes.NewReader(data), in), target)
+	}
 	if err != nil {
 		return err
-	}
-	if !done {
-		return c.copyStream(ctx, io.MultiReader(bytes.NewReader(data), in), target)
 	}
 	c.sh.meter.AddCompleted(0, int64(len(data)))
 	return nil

@@ -130,7 +130,7 @@ func TestDistCpDiffResumesAfterFailure(t *testing.T) {
 			var err error
 			switch a[0] {
 			case "mkdir":
-				_, err = c.Mkdirs(ctx, a[1], 0o755, true)
+				err = c.Mkdirs(ctx, a[1], client.MkdirsOptions{})
 			case "put":
 				var w *client.Writer
 				w, err = c.Create(ctx, a[1], client.CreateOptions{Overwrite: true})
@@ -140,9 +140,9 @@ func TestDistCpDiffResumesAfterFailure(t *testing.T) {
 			case "rm":
 				_, err = c.Delete(ctx, a[1], true)
 			case "mv":
-				err = c.Rename2(ctx, a[1], a[2], dfs.RenameOptions{})
+				err = c.Rename(ctx, a[1], a[2], client.RenameOptions{})
 			case "allow":
-				err = c.AllowSnapshot(ctx, a[1])
+				err = c.Admin().AllowSnapshot(ctx, a[1])
 			case "snap":
 				_, err = c.CreateSnapshot(ctx, a[1], a[2])
 			case "unsnap":

@@ -38,9 +38,9 @@ func TestDistCpDiffSyncsTargetToSnapshot(t *testing.T) {
 		return out
 	}
 	for _, dir := range []string{"/src", "/dst"} {
-		_, err := c.Mkdirs(ctx, dir, 0o755, true)
+		err := c.Mkdirs(ctx, dir, client.MkdirsOptions{})
 		require.NoError(t, err)
-		require.NoError(t, c.AllowSnapshot(ctx, dir))
+		require.NoError(t, c.Admin().AllowSnapshot(ctx, dir))
 	}
 	snapshot := func(dir string, n int) {
 		_, err := c.CreateSnapshot(ctx, dir, fmt.Sprint("s", n))
@@ -125,7 +125,7 @@ func (m *treeMutator) applyRandomChange(t *testing.T) {
 			require.NoError(t, f.Close())
 		}
 	case 3:
-		_, _ = m.Mkdirs(ctx, fresh(), 0o755, true) // ignore errors: a file may be in the new directory's path
+		_ = m.Mkdirs(ctx, fresh(), client.MkdirsOptions{}) // ignore errors: a file may be in the new directory's path
 	case 4:
 		if old != m.root && m.rnd.IntN(2) == 0 {
 			_, err := m.Delete(ctx, old, true)
@@ -133,7 +133,7 @@ func (m *treeMutator) applyRandomChange(t *testing.T) {
 		}
 	case 5, 6:
 		if to := fresh(); old != m.root {
-			_, _ = m.Rename(ctx, old, to) // moving a directory into itself fails harmlessly
+			_ = m.Rename(ctx, old, to, client.RenameOptions{IntoDirectory: true}) // moving a directory into itself fails harmlessly
 		}
 	case 7:
 		if f, err := m.Append(ctx, m.randomPath(t, false), client.AppendOptions{}); err == nil {

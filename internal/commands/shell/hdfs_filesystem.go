@@ -123,11 +123,16 @@ func (f *hdfsFS) mkdirs(ctx context.Context, path string) (bool, error) {
 }
 
 func (f *hdfsFS) mkdirsWithMode(ctx context.Context, path string, mode dfs.Mode) (bool, error) {
-	return f.c.MkdirsUnmasked(ctx, path, mode&^f.umask, mode, true)
+	err := f.c.Mkdirs(ctx, path, client.MkdirsOptions{Mode: new(mode &^ f.umask), Unmasked: &mode})
+	return err == nil, err
 }
 
 func (f *hdfsFS) rename(ctx context.Context, src, dst string) (bool, error) {
-	return f.c.Rename(ctx, src, dst)
+	err := f.c.Rename(ctx, src, dst, client.RenameOptions{IntoDirectory: true})
+	if errors.Is(err, client.ErrRenameRefused) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func (f *hdfsFS) trashRoot(ctx context.Context, path string) (string, error) {
@@ -165,7 +170,7 @@ func (f *hdfsFS) encryptionZoneTrashRoots(ctx context.Context) (roots []string, 
 	if d, err := f.c.ServerDefaults(ctx); err != nil || d.KeyProvider == "" {
 		return nil, err
 	}
-	zones, err := f.c.EncryptionZones(ctx)
+	zones, err := f.c.Admin().EncryptionZones(ctx)
 	if dfs.Is(err, dfs.Permission) { // only the superuser can list encryption zones; others skip them
 		return nil, nil
 	}
@@ -176,7 +181,7 @@ func (f *hdfsFS) encryptionZoneTrashRoots(ctx context.Context) (roots []string, 
 }
 
 func (f *hdfsFS) renameToTrash(ctx context.Context, src, dst string) error {
-	return f.c.Rename2(ctx, src, dst, dfs.RenameOptions{ToTrash: true})
+	return f.c.Rename(ctx, src, dst, client.RenameOptions{ToTrash: true})
 }
 
 func (f *hdfsFS) remove(ctx context.Context, path string, recursive bool) (bool, error) {
@@ -231,7 +236,7 @@ func (f *hdfsFS) compositeCRC(ctx context.Context, path string) (dfs.ChecksumTyp
 
 // renameOverwriting atomically renames src to dst, overwriting dst if it exists.
 func (f *hdfsFS) renameOverwriting(ctx context.Context, src, dst string) error {
-	return f.c.Rename2(ctx, src, dst, dfs.RenameOptions{Overwrite: true})
+	return f.c.Rename(ctx, src, dst, client.RenameOptions{Overwrite: true})
 }
 
 func (f *hdfsFS) checkAccess(ctx context.Context, path string, want dfs.Access) error {

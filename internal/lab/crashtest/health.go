@@ -78,7 +78,7 @@ func (c *cluster) findActiveNameNode(ctx context.Context) (int, map[string]int64
 // checkDataNodesReported returns an error unless every DataNode is live and has sent a block report
 // since it started.
 func (c *cluster) checkDataNodesReported(ctx context.Context) error {
-	live, err := c.admin.DatanodeReport(ctx, dfs.ReportLive)
+	live, err := c.admin.Admin().DatanodeReport(ctx, dfs.ReportLive)
 	if err != nil {
 		return err
 	}

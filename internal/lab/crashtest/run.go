@@ -274,7 +274,7 @@ func (r *runner) countReplayedTransactions(ctx context.Context, round *round) er
 func (r *runner) verifyFiles(ctx context.Context, round *round) error {
 	if r.exceedsTolerance() {
 		// Leave safe mode, where a restarted NameNode would wait forever for the lost blocks.
-		if _, err := r.cluster.admin.SetSafeMode(ctx, dfs.SafeModeLeave); err != nil {
+		if _, err := r.cluster.admin.Admin().SetSafeMode(ctx, dfs.SafeModeLeave); err != nil {
 			return err
 		}
 	} else if err := r.waitForSuccessfulOps(ctx); err != nil {

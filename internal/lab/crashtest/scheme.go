@@ -56,17 +56,17 @@ func (s scheme) tolerates(kind faultKind, numNodes int) bool {
 // redundancy scheme needs.
 func (s scheme) createDir(ctx context.Context, c *client.Client) (workload.Dir, error) {
 	dir := workload.Dir{Path: dataDir, Scheme: string(s.Scheme), Striped: s.Striped}
-	if _, err := c.Mkdirs(ctx, dir.Path, 0o755, true); err != nil {
+	if err := c.Mkdirs(ctx, dir.Path, client.MkdirsOptions{}); err != nil {
 		return dir, err
 	}
 	if s.Striped {
-		policy, err := c.AddECPolicy(ctx, client.ECPolicy{
+		policy, err := c.Admin().AddECPolicy(ctx, client.ECPolicy{
 			Codec: dfs.CodecRS, Data: s.Data, Parity: s.Spare, CellSize: cellSize,
 		})
 		if err != nil {
 			return dir, err
 		}
-		if err := c.ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name); err != nil {
+		if err := c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name); err != nil {
 			return dir, err
 		}
 		return dir, c.SetECPolicy(ctx, dir.Path, policy.Name)

@@ -231,18 +231,18 @@ func (bc *benchCluster) openClients(ctx context.Context) error {
 
 // createDataDir creates the data directory with the scheme's storage or erasure coding policy.
 func (bc *benchCluster) createDataDir(ctx context.Context, c *client.Client) error {
-	if _, err := c.Mkdirs(ctx, dataDir, 0o755, true); err != nil || bc.layout.Data == 1 {
+	if err := c.Mkdirs(ctx, dataDir, client.MkdirsOptions{}); err != nil || bc.layout.Data == 1 {
 		return err
 	}
 	if !bc.layout.Striped {
 		p, _ := dfs.ParityPolicy(bc.layout.Data) // the parity group size has already been validated
 		return c.SetStoragePolicy(ctx, dataDir, p.Name)
 	}
-	p, err := c.AddECPolicy(ctx, client.ECPolicy{Codec: dfs.CodecRS, Data: bc.layout.Data, Parity: bc.layout.Spare, CellSize: result.CellBytes})
+	p, err := c.Admin().AddECPolicy(ctx, client.ECPolicy{Codec: dfs.CodecRS, Data: bc.layout.Data, Parity: bc.layout.Spare, CellSize: result.CellBytes})
 	if err != nil {
 		return err
 	}
-	if err := c.ChangeECPolicy(ctx, "enableErasureCodingPolicy", p.Name); err != nil {
+	if err := c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", p.Name); err != nil {
 		return err
 	}
 	return c.SetECPolicy(ctx, dataDir, p.Name)

@@ -70,11 +70,11 @@ func (t *tour) isFullyRedundant(ctx context.Context) (bool, error) {
 			running++
 		}
 	}
-	live, err := t.c.DatanodeReport(ctx, dfs.ReportLive)
+	live, err := t.c.Admin().DatanodeReport(ctx, dfs.ReportLive)
 	if err != nil || len(live) != running {
 		return false, err
 	}
-	s, err := t.c.ReplicatedBlockStats(ctx)
+	s, err := t.c.Admin().ReplicatedBlockStats(ctx)
 	if err != nil || s != (client.BlockStats{PendingDeletion: s.PendingDeletion}) {
 		return false, err
 	}

@@ -57,20 +57,20 @@ var attacks = []attack{
 		return deletePath(ctx, a.Client, a.victim)
 	}},
 	{name: "move", run: func(a *attacker, ctx context.Context) error {
-		return a.Rename2(ctx, a.victim, a.own, dfs.RenameOptions{})
+		return a.Rename(ctx, a.victim, a.own, client.RenameOptions{})
 	}},
 	{name: "rename a file over", run: func(a *attacker, ctx context.Context) error {
 		if err := a.createOwnFile(ctx, nil); err != nil {
 			return err
 		}
-		return a.Rename2(ctx, a.own, a.victim, dfs.RenameOptions{Overwrite: true})
+		return a.Rename(ctx, a.own, a.victim, client.RenameOptions{Overwrite: true})
 	}},
 	{name: "rename a file next to", run: func(a *attacker, ctx context.Context) error {
 		if err := a.createOwnFile(ctx, nil); err != nil {
 			return err
 		}
-		moved, err := a.Rename(ctx, a.own, path.Dir(a.victim))
-		if err == nil && !moved {
+		err := a.Rename(ctx, a.own, path.Dir(a.victim), client.RenameOptions{IntoDirectory: true})
+		if errors.Is(err, client.ErrRenameRefused) {
 			return errNoEffect
 		}
 		return err
@@ -164,7 +164,7 @@ func (a *attacker) reportCorruption(ctx context.Context) error {
 		return err
 	}
 	b.Token = nil
-	if err := a.ReportBadBlocks(ctx, b, b.Locs); err != nil {
+	if err := a.Admin().ReportBadBlocks(ctx, b, b.Locs); err != nil {
 		return err
 	}
 	after, err := a.owner.BlockLocations(ctx, a.victim, 0, math.MaxInt32)

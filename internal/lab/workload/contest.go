@@ -190,8 +190,8 @@ func (co *contestant) runRandomOp(ctx context.Context) error {
 	case choice == 9:
 		c.verb = verbRename
 		send = func(*call) error {
-			opt := dfs.RenameOptions{Overwrite: true}
-			return co.client.Rename2(ctx, t.path(name), t.path(1-name), opt)
+			opt := client.RenameOptions{Overwrite: true}
+			return co.client.Rename(ctx, t.path(name), t.path(1-name), opt)
 		}
 	case choice == 10:
 		c.verb = verbDelete

@@ -52,8 +52,8 @@ func (r *opRun) renameFile(ctx context.Context) error {
 		dst = r.claimNewFile(src.dir)
 	}
 	dst.replicationUnknown = dst.replicationUnknown || src.replicationUnknown
-	opt := dfs.RenameOptions{Overwrite: dst.state.exists}
-	rename := func() error { return r.client.Rename2(ctx, src.path, dst.path, opt) }
+	opt := client.RenameOptions{Overwrite: dst.state.exists}
+	rename := func() error { return r.client.Rename(ctx, src.path, dst.path, opt) }
 	err = r.applyChange(rename, fileUpdate{file: src}, fileUpdate{dst, src.state})
 	r.closeStaleWriter(ctx, dst)
 	if err != nil {

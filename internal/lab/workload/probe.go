@@ -69,7 +69,7 @@ func (s *session) openClientPerNameNode() error {
 
 // createMarkerDir creates a directory, which Verify expects to find if the call is acknowledged.
 func (w *Workload) createMarkerDir(ctx context.Context, c *client.Client, marker string) error {
-	if _, err := c.Mkdirs(ctx, marker, 0o755, false); err != nil {
+	if err := c.Mkdirs(ctx, marker, client.MkdirsOptions{NoParents: true}); err != nil {
 		return err
 	}
 	w.mu.Lock()

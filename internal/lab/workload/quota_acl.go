@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 
+	"redoubt/client"
 	"redoubt/dfs"
 )
 
@@ -29,7 +30,7 @@ func (r *opRun) createRestrictedDir(ctx context.Context) error {
 	if err := r.client.ModifyACL(ctx, name, []dfs.ACLEntry{readerACLEntry}); err != nil {
 		return err
 	}
-	if err := r.client.SetQuota(ctx, name, 1, largeSpaceQuota); err != nil {
+	if err := r.client.Admin().SetQuota(ctx, name, 1, largeSpaceQuota); err != nil {
 		return err
 	}
 	r.w.mu.Lock()
@@ -48,7 +49,7 @@ func (v *verifier) verifyRestrictedDir(ctx context.Context, dir string) {
 		if !slices.Contains(acl.Entries, readerACLEntry) {
 			v.w.recordViolation(newViolation(Lost, dir, "has the ACL %v", acl.Entries))
 		}
-		_, err = v.client.Mkdirs(ctx, path.Join(dir, "child"), 0o755, false)
+		err = v.client.Mkdirs(ctx, path.Join(dir, "child"), client.MkdirsOptions{NoParents: true})
 		if err == nil {
 			v.w.recordViolation(newViolation(Lost, dir, "its quota is not enforced"))
 		}

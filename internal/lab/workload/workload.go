@@ -124,17 +124,17 @@ func (w *Workload) Setup(ctx context.Context) error {
 
 func createSubdirs(ctx context.Context, c *client.Client, dir string) error {
 	for _, name := range []string{filesDir, contestsDir, markersDir, attackerDir} {
-		if _, err := c.Mkdirs(ctx, path.Join(dir, name), 0o755, false); err != nil {
+		if err := c.Mkdirs(ctx, path.Join(dir, name), client.MkdirsOptions{NoParents: true}); err != nil {
 			return err
 		}
 	}
 	if err := c.SetOwner(ctx, path.Join(dir, attackerDir), attackerName, ""); err != nil {
 		return err
 	}
-	if err := c.SetQuota(ctx, path.Join(dir, filesDir), largeNameQuota, largeSpaceQuota); err != nil {
+	if err := c.Admin().SetQuota(ctx, path.Join(dir, filesDir), largeNameQuota, largeSpaceQuota); err != nil {
 		return err
 	}
-	return c.AllowSnapshot(ctx, path.Join(dir, filesDir))
+	return c.Admin().AllowSnapshot(ctx, path.Join(dir, filesDir))
 }
 
 // acquireSession waits until client i is idle, and returns its session.

@@ -72,7 +72,7 @@ func runWithTestEnv(t *testing.T, cluster simulate.Config, cfg workload.Config, 
 
 func createDir(t *testing.T, c *client.Client, dir workload.Dir) {
 	ctx := t.Context()
-	_, err := c.Mkdirs(ctx, dir.Path, 0o755, false)
+	err := c.Mkdirs(ctx, dir.Path, client.MkdirsOptions{NoParents: true})
 	require.NoError(t, err)
 	switch dir {
 	case raid5:
@@ -80,9 +80,9 @@ func createDir(t *testing.T, c *client.Client, dir workload.Dir) {
 	case striped:
 		policy := client.ECPolicy{Codec: dfs.CodecRS, Data: 3, Parity: 2}
 		policy.CellSize = simulate.CellSize
-		added, err := c.AddECPolicy(ctx, policy)
+		added, err := c.Admin().AddECPolicy(ctx, policy)
 		require.NoError(t, err)
-		require.NoError(t, c.ChangeECPolicy(ctx, "enableErasureCodingPolicy", added.Name))
+		require.NoError(t, c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", added.Name))
 		require.NoError(t, c.SetECPolicy(ctx, dir.Path, added.Name))
 	}
 }

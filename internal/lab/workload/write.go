@@ -3,6 +3,7 @@ package workload
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -102,8 +103,8 @@ func (r *opRun) tryWriteSmallFile(ctx context.Context, f *file, n int) (done boo
 	opt, created := r.planCreate(f)
 	data := generateData(r.rng, r.w.newUniqueName(), n)
 	change := r.w.oracle.beginChange(fileUpdate{f, created.closedWithContent(data)})
-	done, err = r.client.TryWriteSmallFile(ctx, f.path, data, opt)
-	if !done && err == nil {
+	err = r.client.WriteFileAtomic(ctx, f.path, data, opt)
+	if errors.Is(err, client.ErrNotAtomic) {
 		r.w.oracle.endChange(change, Refused)
 		return false, nil
 	}

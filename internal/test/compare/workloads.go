@@ -229,7 +229,7 @@ func checkResult(ok bool, err error) error {
 
 func makeDirs(ctx context.Context, j *job) error {
 	return j.addStoreClients(func(s store, n int) error {
-		return checkResult(s.(hdfsStore).Mkdirs(ctx, j.outputPath(n), 0o755, true))
+		return s.(hdfsStore).Mkdirs(ctx, j.outputPath(n), client.MkdirsOptions{})
 	})
 }
 
@@ -256,7 +256,7 @@ func toggleMode(ctx context.Context, s hdfsStore, dir string, state int) error {
 }
 
 func toggleName(ctx context.Context, s hdfsStore, dir string, state int) error {
-	return checkResult(s.Rename(ctx, fmt.Sprint(dir, "/", state), fmt.Sprint(dir, "/", 1-state)))
+	return s.Rename(ctx, fmt.Sprint(dir, "/", state), fmt.Sprint(dir, "/", 1-state), client.RenameOptions{IntoDirectory: true})
 }
 
 func deleteFiles(ctx context.Context, j *job) error {
@@ -298,8 +298,8 @@ func (l listing) setUp(ctx context.Context, j *job) error {
 		j.prepare = func() error {
 			return runConcurrently(d.dirs, func(n int) error {
 				c, name, other := s.(hdfsStore), d.filePath(n), d.dirPath(n)+"/renamed"
-				return errors.Join(checkResult(c.Rename(ctx, name, other)),
-					checkResult(c.Rename(ctx, other, name)))
+				return errors.Join(c.Rename(ctx, name, other, client.RenameOptions{IntoDirectory: true}),
+					c.Rename(ctx, other, name, client.RenameOptions{IntoDirectory: true}))
 			})
 		}
 	}

@@ -73,10 +73,10 @@ func startStripedCluster(t *testing.T, parityBlocks int, settings ...string) *st
 	c.reader, err = client.Open(cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { c.reader.Close() })
-	p, err := c.Client().AddECPolicy(t.Context(), client.ECPolicy{Codec: dfs.CodecRS, Data: 6 - parityBlocks, Parity: parityBlocks, CellSize: 1024})
+	p, err := c.Client().Admin().AddECPolicy(t.Context(), client.ECPolicy{Codec: dfs.CodecRS, Data: 6 - parityBlocks, Parity: parityBlocks, CellSize: 1024})
 	require.NoError(t, err)
 	c.policy = p.Name
-	require.NoError(t, c.Client().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", p.Name))
+	require.NoError(t, c.Client().Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", p.Name))
 	return c
 }
 
@@ -239,7 +239,7 @@ func TestBlockGroupCorruptionIsDetected(t *testing.T) {
 	degraded, err := c.Client().Checksum(t.Context(), lost)
 	require.NoError(t, err)
 	require.Equal(t, sum, degraded, "a datanode computes the lost unit with the client's tokens")
-	_, err = c.Client().SetSafeMode(t.Context(), dfs.SafeModeLeave)
+	_, err = c.Client().Admin().SetSafeMode(t.Context(), dfs.SafeModeLeave)
 	require.NoError(t, err)
 
 	tb := newResultTable()
@@ -284,7 +284,7 @@ func TestScrubDetectsCorruptInternalBlocks(t *testing.T) {
 				pair.overwriteInternalBlock(t, 1, pair.blockData[5], pair.checksums[5])
 				pair.overwriteInternalBlock(t, 5, pair.blockData[1], pair.checksums[1])
 			})
-			_, err := c.Client().SetSafeMode(t.Context(), dfs.SafeModeLeave)
+			_, err := c.Client().Admin().SetSafeMode(t.Context(), dfs.SafeModeLeave)
 			require.NoError(t, err)
 			alarms := func() int64 {
 				return c.sumReconstructionCounter(func(n *reconstruct.Counters) *atomic.Int64 { return &n.InconsistentGroups })
@@ -310,7 +310,7 @@ func TestScrubDetectsCorruptInternalBlocks(t *testing.T) {
 // withDataNodesStopped stops all DataNodes, calls the given function and restarts them. It enters
 // safe mode first, so that no reconstruction starts, and does not leave it.
 func (c *stripedCluster) withDataNodesStopped(t *testing.T, do func()) {
-	_, err := c.Client().SetSafeMode(t.Context(), dfs.SafeModeEnter)
+	_, err := c.Client().Admin().SetSafeMode(t.Context(), dfs.SafeModeEnter)
 	require.NoError(t, err)
 	for i := range 7 {
 		require.NoError(t, c.DataNodeHandle(i).Stop())

@@ -234,7 +234,7 @@ func (c *testCluster) waitForLiveDataNodes(t *testing.T, cl *client.Client, n in
 				return false, p.Name + " has not registered"
 			}
 		}
-		live, err := cl.DatanodeReport(ctx, dfs.ReportLive)
+		live, err := cl.Admin().DatanodeReport(ctx, dfs.ReportLive)
 		return err == nil && len(live) == n, fmt.Sprintf("%d live, %v", len(live), err)
 	})
 }
@@ -242,7 +242,7 @@ func (c *testCluster) waitForLiveDataNodes(t *testing.T, cl *client.Client, n in
 // waitForFullRedundancy waits until safe mode is off and no block is under-replicated or missing.
 func (c *testCluster) waitForFullRedundancy(t *testing.T, cl *client.Client) {
 	pollUntil(t, 3*time.Minute, "full redundancy", func(ctx context.Context) (bool, string) {
-		on, err := cl.SetSafeMode(ctx, dfs.SafeModeGet)
+		on, err := cl.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
 		if err != nil || on {
 			return false, fmt.Sprintf("safe mode %v, %v", on, err)
 		}

@@ -162,7 +162,7 @@ func (h *haCluster) waitForVoters(t *testing.T, n int) {
 func (h *haCluster) checkAllFSImagesMatch(t *testing.T) {
 	// Keep a pending block recovery from changing the namespace: safe mode prevents new recoveries,
 	// and stopping the DataNodes prevents running ones from finishing.
-	_, err := h.newClient(t).SetSafeMode(t.Context(), dfs.SafeModeEnter)
+	_, err := h.newClient(t).Admin().SetSafeMode(t.Context(), dfs.SafeModeEnter)
 	require.NoError(t, err)
 	for _, p := range h.dataNodes {
 		p.terminate(t)

@@ -197,7 +197,7 @@ func (f *faultInjector) removeVolume() {
 
 // totalCapacity returns the capacity of all live DataNodes, as the NameNode sees it.
 func (f *faultInjector) totalCapacity(ctx context.Context) (sum int64, err error) {
-	live, err := f.admin.DatanodeReport(ctx, dfs.ReportLive)
+	live, err := f.admin.Admin().DatanodeReport(ctx, dfs.ReportLive)
 	for _, d := range live {
 		sum += d.Capacity
 	}
@@ -227,10 +227,10 @@ func (f *faultInjector) removeNameDir() {
 	defer f.l.Resume()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_, err := f.admin.SetSafeMode(ctx, dfs.SafeModeEnter)
+	_, err := f.admin.Admin().SetSafeMode(ctx, dfs.SafeModeEnter)
 	require.NoError(f.t, err)
-	_, err = f.admin.SaveNamespace(ctx, 0, 0)
+	_, err = f.admin.Admin().SaveNamespace(ctx, 0, 0)
 	require.NoError(f.t, err)
-	_, err = f.admin.SetSafeMode(ctx, dfs.SafeModeLeave)
+	_, err = f.admin.Admin().SetSafeMode(ctx, dfs.SafeModeLeave)
 	require.NoError(f.t, err)
 }

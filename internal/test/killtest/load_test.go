@@ -35,7 +35,7 @@ func startLoad(t *testing.T, c *testCluster, policies ...string) *load {
 	}
 	for _, policy := range policies {
 		dir := workload.Dir{Path: "/" + policy, Scheme: policy, Replication: 3}
-		_, err := admin.Mkdirs(t.Context(), dir.Path, 0o755, true)
+		err := admin.Mkdirs(t.Context(), dir.Path, client.MkdirsOptions{})
 		require.NoError(t, err)
 		require.NoError(t, admin.SetStoragePolicy(t.Context(), dir.Path, policy))
 		cfg.Dirs = append(cfg.Dirs, dir)

@@ -190,7 +190,7 @@ func (f *fixture) setECPolicy() {
 }
 
 func (f *fixture) createEncryptionZone() {
-	require.NoError(f.t, f.Client().CreateEncryptionZone(f.t.Context(), f.values["zone"], "key"))
+	require.NoError(f.t, f.Client().Admin().CreateEncryptionZone(f.t.Context(), f.values["zone"], "key"))
 }
 
 func (f *fixture) issueDelegationToken() {

@@ -139,7 +139,7 @@ func (c *cluster) startNameNode(ctx context.Context) error {
 	}
 	c.servers = append(c.servers, p)
 	return c.waitUntil(ctx, "the NameNode has loaded its namespace", func() bool {
-		_, err := c.admin.SetSafeMode(ctx, dfs.SafeModeGet)
+		_, err := c.admin.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
 		return err == nil && c.fetchMetrics(ctx, i)["last_txid"] > 0
 	})
 }

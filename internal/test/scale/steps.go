@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/wire/hadooprpc"
@@ -62,7 +63,7 @@ func (c *cluster) runSteps(ctx context.Context) error {
 	if err := c.measure(ctx, restartStep); err != nil {
 		return err
 	}
-	if _, err := c.bob.Mkdirs(ctx, "/"+bystander, 0o755, true); err != nil {
+	if err := c.bob.Mkdirs(ctx, "/"+bystander, client.MkdirsOptions{}); err != nil {
 		return err
 	}
 	for _, s := range steps {
@@ -94,7 +95,7 @@ func (m *measurement) reportAllBlocks(ctx context.Context) error {
 		if m.reportedVolumes.Load() < int64(m.nodes*volumesPerNode*m.nameNodes) {
 			return false
 		}
-		on, err := m.admin.SetSafeMode(ctx, dfs.SafeModeGet)
+		on, err := m.admin.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
 		return err == nil && !on
 	})
 	m.recordCPUPer("replica", m.replicas)
@@ -262,7 +263,7 @@ func (m *measurement) restartDataNode(ctx context.Context) error {
 // decommissionDataNode measures the rate at which one DataNode's blocks are copied.
 func (m *measurement) decommissionDataNode(ctx context.Context) error {
 	before := m.repaired.Load()
-	if err := errors.Join(os.WriteFile(m.path("exclude"), []byte(m.dataNodes[1].id.IP), 0o600), m.admin.RefreshNodes(ctx)); err != nil {
+	if err := errors.Join(os.WriteFile(m.path("exclude"), []byte(m.dataNodes[1].id.IP), 0o600), m.admin.Admin().RefreshNodes(ctx)); err != nil {
 		return err
 	}
 	err := m.waitUntil(ctx, "the blocks are copied", func() bool { return m.repaired.Load() > before && m.isRepairDone(m.fetchMetrics(ctx, 0)) })
@@ -308,11 +309,11 @@ func (m *measurement) deleteTables(ctx context.Context) error {
 	var renamers []func(context.Context) error
 	for t := range 16 {
 		dir := fmt.Sprint("/", bystander, "/", t, "/")
-		if _, err := m.bob.Mkdirs(ctx, dir+"0", 0o755, true); err != nil {
+		if err := m.bob.Mkdirs(ctx, dir+"0", client.MkdirsOptions{}); err != nil {
 			return err
 		}
 		renamers = append(renamers, repeat(time.Millisecond, nil, func(i int) error {
-			_, err := m.bob.Rename(ctx, fmt.Sprint(dir, i), fmt.Sprint(dir, i+1))
+			err := m.bob.Rename(ctx, fmt.Sprint(dir, i), fmt.Sprint(dir, i+1), client.RenameOptions{IntoDirectory: true})
 			return err
 		}))
 	}

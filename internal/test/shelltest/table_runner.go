@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
+	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 )
 
@@ -171,7 +172,7 @@ func (tt *testTarget) mkdirWithStoragePolicy(t *testing.T, name, path string) {
 	c, err := client.Open(client.Config{NameNodes: []string{tt.rpcAddr}, User: tt.superuser})
 	require.NoError(t, err)
 	defer c.Close()
-	_, err = c.Mkdirs(context.Background(), path, 0o755, true)
+	err = c.Mkdirs(context.Background(), path, client.MkdirsOptions{})
 	require.NoError(t, err)
 	require.NoError(t, c.SetStoragePolicy(context.Background(), path, name))
 }
@@ -191,7 +192,7 @@ func (tt *testTarget) deleteAllFiles(t *testing.T) {
 		for _, s := range list {
 			require.NoError(t, c.DeleteSnapshot(ctx, dir, s.Status.Name))
 		}
-		require.NoError(t, c.DisallowSnapshot(ctx, dir))
+		require.NoError(t, c.Admin().DisallowSnapshot(ctx, dir))
 	}
 	entries, err := c.List(ctx, "/")
 	require.NoError(t, err)
@@ -207,11 +208,11 @@ func (tt *testTarget) deleteAllFiles(t *testing.T) {
 		require.NoError(t, os.RemoveAll(filepath.Join(tt.localDir, e.Name())))
 	}
 	for _, user := range []string{"alice", "bob", tt.superuser} {
-		_, err := c.Mkdirs(ctx, "/user/"+user, 0o755, true)
+		err := c.Mkdirs(ctx, "/user/"+user, client.MkdirsOptions{})
 		require.NoError(t, err)
 		require.NoError(t, c.SetOwner(ctx, "/user/"+user, user, ""))
 	}
-	_, err = c.Mkdirs(ctx, "/tmp", 0o1777, true)
+	err = c.Mkdirs(ctx, "/tmp", client.MkdirsOptions{Mode: new(dfs.Mode(0o1777))})
 	require.NoError(t, err)
 	require.NoError(t, c.SetPermission(ctx, "/tmp", 0o1777))
 }

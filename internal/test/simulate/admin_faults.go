@@ -293,7 +293,7 @@ func moveReplicas(in *injection) {
 			}
 			from := pickOne(in, b.Replicas)
 			to := pickOne(in, nn.Datanodes(dfs.ReportLive))
-			err := cl.MoveReplica(in.ctx, &client.Move{
+			err := cl.Admin().MoveReplica(in.ctx, &client.Move{
 				PoolID: nn.ClusterInfo().PoolID,
 				Block:  storedBlockOfReplica(&b.BlockHealth, from),
 				From:   from.Node.UUID,

@@ -190,7 +190,7 @@ func TestDatanodesSignTheirOwnTokens(t *testing.T) {
 			return p != g.dataNodeHoldingReplica(b.Locs[0]) && p != g.dataNodeHoldingReplica(b.Locs[1])
 		})
 		to, from := g.DataNodes[free].currentIncarnation().dataServer.Load().DataNode().ID(), b.Locs[0].Node
-		require.NoError(t, g.cl.MoveReplica(g.ctx, &client.Move{PoolID: b.PoolID, Block: b.Block, From: from.UUID, Copy: &from.DatanodeID, To: &to, Type: dfs.StorageDisk}))
+		require.NoError(t, g.cl.Admin().MoveReplica(g.ctx, &client.Move{PoolID: b.PoolID, Block: b.Block, From: from.UUID, Copy: &from.DatanodeID, To: &to, Type: dfs.StorageDisk}))
 
 		g.writeFile("/raid", data, client.CreateOptions{BlockSize: size, StoragePolicy: "RAID5"})
 		g.requireEventually("no group is made", func() bool {
@@ -304,16 +304,16 @@ func TestBlockTokensRequirePermission(t *testing.T) {
 		}
 		// The file is now world-writable, but Mallory cannot traverse its parent directory.
 		// Addressing the file by inode ID must not bypass that check.
-		_, err = g.cl.Mkdirs(g.ctx, "/secret", 0o700, false)
+		err = g.cl.Mkdirs(g.ctx, "/secret", client.MkdirsOptions{Mode: new(dfs.Mode(0o700)), NoParents: true})
 		require.NoError(t, err)
 		require.NoError(t, g.cl.SetPermission(g.ctx, "/f", 0o666))
-		require.NoError(t, g.cl.Rename2(g.ctx, "/f", "/secret/f", dfs.RenameOptions{}))
+		require.NoError(t, g.cl.Rename(g.ctx, "/f", "/secret/f", client.RenameOptions{}))
 		hidden := asks()
 		for _, err := range hidden[4:] {
 			require.Equal(t, dfs.Permission, dfs.ErrorKind(err))
 			assert.NotContains(t, err.Error(), "secret")
 		}
-		require.NoError(t, g.cl.Rename2(g.ctx, "/secret/f", "/f", dfs.RenameOptions{}))
+		require.NoError(t, g.cl.Rename(g.ctx, "/secret/f", "/f", client.RenameOptions{}))
 		// The owner may recover the pipeline of a read-only file.
 		require.NoError(t, g.cl.SetOwner(g.ctx, "/f", "mallory", ""))
 		require.NoError(t, g.cl.SetPermission(g.ctx, "/f", 0o400))

@@ -478,7 +478,7 @@ func crashAfterCorruption(in *injection, n *Node) {
 			}
 			located := &dfs.LocatedBlock{PoolID: nn.ClusterInfo().PoolID, Block: b.Block}
 			locs := []dfs.ReplicaLoc{b.Replicas[i].ReplicaLoc}
-			return cl.ReportBadBlocks(in.ctx, located, locs) != nil
+			return cl.Admin().ReportBadBlocks(in.ctx, located, locs) != nil
 		})
 	})
 }

@@ -355,7 +355,7 @@ func cutsLinks(least, most int) faultTest {
 	return func(lab *faultLab, inject func() func()) {
 		lab.connectAllHosts()
 		require.Empty(lab.t, lab.findBadLinks())
-		_, err := lab.client.Mkdirs(lab.ctx, "/dir", 0o755, true)
+		err := lab.client.Mkdirs(lab.ctx, "/dir", client.MkdirsOptions{})
 		require.NoError(lab.t, err)
 		inject()
 		bad := lab.findBadLinks()

@@ -65,13 +65,13 @@ func withInspectedCluster(t *testing.T, cfg Config, fn func(c *inspectedCluster)
 
 func (c *inspectedCluster) writeFiles(ctx context.Context) {
 	for _, dir := range []string{"/plain", "/ec", "/raid"} {
-		_, err := c.client.Mkdirs(ctx, dir, 0o755, true)
+		err := c.client.Mkdirs(ctx, dir, client.MkdirsOptions{})
 		require.NoError(c.t, err)
 	}
-	policy, err := c.client.AddECPolicy(ctx,
+	policy, err := c.client.Admin().AddECPolicy(ctx,
 		client.ECPolicy{Codec: dfs.CodecRS, Data: 2, Parity: 2, CellSize: CellSize})
 	require.NoError(c.t, err)
-	require.NoError(c.t, c.client.ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name))
+	require.NoError(c.t, c.client.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name))
 	require.NoError(c.t, c.client.SetECPolicy(ctx, "/ec", policy.Name))
 	require.NoError(c.t, c.client.SetStoragePolicy(ctx, "/raid", "RAID5-2"))
 
@@ -361,7 +361,7 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.expectViolation(checkDurableEdits, "durable only on []")
 		}},
 		{"edit on a minority", Config{NameNodes: 3}, func(c *inspectedCluster) {
-			_, err := c.client.Mkdirs(c.t.Context(), "/new", 0o755, true)
+			err := c.client.Mkdirs(c.t.Context(), "/new", client.MkdirsOptions{})
 			require.NoError(c.t, err)
 			time.Sleep(time.Second)
 			for i, n := range c.NameNodes[:2] {

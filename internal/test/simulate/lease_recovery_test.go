@@ -313,7 +313,7 @@ func TestRecoveryDropsUnwrittenBlockAfterRestart(t *testing.T) {
 	for _, policy := range []string{"", "XOR-2-1-1024k"} {
 		runRecoveryTest(t, policy, withDefaultTimers(3, 3), func(s *recoveryFixture) {
 			if policy != "" {
-				require.NoError(s.t, s.client.ChangeECPolicy(s.ctx, "enableErasureCodingPolicy", policy))
+				require.NoError(s.t, s.client.Admin().ChangeECPolicy(s.ctx, "enableErasureCodingPolicy", policy))
 				require.NoError(s.t, s.client.SetECPolicy(s.ctx, "/", policy))
 			}
 			root := &dfs.Caller{User: User}
@@ -592,7 +592,7 @@ func TestCopyOnTruncateIsRepeatedAfterLostWrite(t *testing.T) {
 		s.createOrAppendFile()
 		s.write(2000)
 		require.NoError(s.t, s.writer.Close())
-		require.NoError(s.t, s.client.AllowSnapshot(s.ctx, "/"))
+		require.NoError(s.t, s.client.Admin().AllowSnapshot(s.ctx, "/"))
 		_, err := s.client.CreateSnapshot(s.ctx, "/", "s")
 		require.NoError(s.t, err)
 		end := s.addDiskRule(func(_ *Disk, op faultfs.Op) diskOutcome {

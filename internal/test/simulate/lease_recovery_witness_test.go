@@ -144,7 +144,7 @@ func TestLongerReplicaIsKeptAfterUnprovenRecovery(t *testing.T) {
 			unproven, err := s.NameNode().ListUnprovenBlocks(fsckCaller, "/f")
 			require.NoError(s.t, err)
 			var rest bytes.Buffer
-			require.NoError(s.t, s.client.CopyReplica(s.ctx, &rest, &unproven[0].Longer[0], 700))
+			require.NoError(s.t, s.client.Admin().CopyReplica(s.ctx, &rest, &unproven[0].Longer[0], 700))
 			require.Equal(s.t, s.data[700:], rest.Bytes())
 
 			require.NoError(s.t, s.NameNode().AcceptBlockLength(s.ctx, fsckCaller, id))

@@ -146,11 +146,12 @@ func (op operation) executeOnCluster(ctx context.Context, cl *client.Client) (ou
 		}
 		out.ok = err == nil
 	case "mkdir":
-		out.ok, err = cl.Mkdirs(ctx, path, 0o755, false)
+		err = cl.Mkdirs(ctx, path, client.MkdirsOptions{NoParents: true})
+		out.ok = err == nil
 	case "delete":
 		out.ok, err = cl.Delete(ctx, path, true)
 	case "rename":
-		err = cl.Rename2(ctx, path, t.path(op.to), dfs.RenameOptions{})
+		err = cl.Rename(ctx, path, t.path(op.to), client.RenameOptions{})
 		out.ok = err == nil
 	case "stat":
 		var st *dfs.FileStatus
@@ -292,7 +293,7 @@ func TestNamespaceIsLinearizable(t *testing.T) {
 		fault := Fault{Kind: kinds[i%len(kinds)], Pick: cfg.Seed, Duration: 2 * time.Second}
 		history := &operationHistory{}
 		runRecoveryTest(t, fmt.Sprint(fault.Kind, ",seed=", i), cfg, func(s *recoveryFixture) {
-			_, err := s.client.Mkdirs(s.ctx, "/n", 0o755, true)
+			err := s.client.Mkdirs(s.ctx, "/n", client.MkdirsOptions{})
 			require.NoError(s.t, err)
 			cancel := s.injectAtEvent(1+rand.New(rand.NewPCG(cfg.Seed, 0)).IntN(200), fault)
 			history = runContendingClients(s)

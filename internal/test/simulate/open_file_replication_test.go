@@ -27,7 +27,7 @@ func TestOpenFileBlocksAreRereplicated(t *testing.T) {
 			cl, err := c.NewClient(c.Net.NewHost("10.0.1.1"))
 			require.NoError(t, err)
 			defer cl.Close()
-			_, err = cl.Mkdirs(ctx, "/r", 0o755, true)
+			err = cl.Mkdirs(ctx, "/r", client.MkdirsOptions{})
 			require.NoError(t, err)
 			require.NoError(t, cl.SetStoragePolicy(ctx, "/r", "RAID5-2"))
 			w, err := cl.Create(ctx, "/r/log", client.CreateOptions{})

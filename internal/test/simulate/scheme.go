@@ -67,7 +67,7 @@ func (s schemeInfo) createDir(ctx context.Context, cl *client.Client, dataNodes 
 		Replication:    s.replication,
 		MaxReplication: min(s.replication+1, dataNodes),
 	}
-	if _, err := cl.Mkdirs(ctx, dir.Path, 0o755, true); err != nil {
+	if err := cl.Mkdirs(ctx, dir.Path, client.MkdirsOptions{}); err != nil {
 		return dir, err
 	}
 	if s.storagePolicy != "" {
@@ -78,11 +78,11 @@ func (s schemeInfo) createDir(ctx context.Context, cl *client.Client, dataNodes 
 	if s.ecPolicy == nil {
 		return dir, nil
 	}
-	policy, err := cl.AddECPolicy(ctx, *s.ecPolicy)
+	policy, err := cl.Admin().AddECPolicy(ctx, *s.ecPolicy)
 	if err != nil {
 		return dir, fmt.Errorf("add policy for %s: %w", s.name, err)
 	}
-	if err := cl.ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name); err != nil {
+	if err := cl.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name); err != nil {
 		return dir, fmt.Errorf("enable %s: %w", policy.Name, err)
 	}
 	return dir, cl.SetECPolicy(ctx, dir.Path, policy.Name)

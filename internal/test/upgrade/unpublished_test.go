@@ -30,11 +30,11 @@ var unpublished = []struct{ name, revision string }{
 func (c *cluster) writeSampleFiles(root string) {
 	ctx := c.t.Context()
 	for _, dir := range []string{"/replicated", "/raid", "/striped"} {
-		_, err := c.admin.Mkdirs(ctx, root+dir, 0o755, true)
+		err := c.admin.Mkdirs(ctx, root+dir, client.MkdirsOptions{})
 		require.NoError(c.t, err)
 	}
 	require.NoError(c.t, c.admin.SetStoragePolicy(ctx, root+"/raid", "RAID5-2"))
-	require.NoError(c.t, c.admin.ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k"))
+	require.NoError(c.t, c.admin.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k"))
 	require.NoError(c.t, c.admin.SetECPolicy(ctx, root+"/striped", "XOR-2-1-1024k"))
 	for _, dir := range []string{"/replicated", "/raid", "/striped"} {
 		for _, size := range []int{0, 100, 5 << 19} {
@@ -108,7 +108,7 @@ func TestUpgradeFromUnpublishedRelease(t *testing.T) {
 				c.requireRefusal(nn, current)
 				c.start(nn, old, "run") // as the instructions say
 				c.waitUntil("the old release serves again", func() bool {
-					on, err := nn.direct.SetSafeMode(t.Context(), dfs.SafeModeGet)
+					on, err := nn.direct.Admin().SetSafeMode(t.Context(), dfs.SafeModeGet)
 					return err == nil && !on
 				})
 				c.restartAndVerify(current)

@@ -225,7 +225,7 @@ func (c *cluster) waitUntilReady() {
 	ctx := c.t.Context()
 	for _, nn := range c.nameNodes {
 		c.waitUntil(nn.Name+" has all block reports and is not in safe mode", func() bool {
-			live, _ := nn.direct.DatanodeReport(ctx, dfs.ReportLive)
+			live, _ := nn.direct.Admin().DatanodeReport(ctx, dfs.ReportLive)
 			for _, dn := range c.dataNodes {
 				if !slices.ContainsFunc(live, func(d dfs.DatanodeInfo) bool {
 					return strings.HasSuffix(dn.rpcAddr, fmt.Sprint(":", d.IPCPort)) &&
@@ -234,7 +234,7 @@ func (c *cluster) waitUntilReady() {
 					return false
 				}
 			}
-			on, err := nn.direct.SetSafeMode(ctx, dfs.SafeModeGet)
+			on, err := nn.direct.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
 			return err == nil && !on
 		})
 	}
@@ -243,7 +243,7 @@ func (c *cluster) waitUntilReady() {
 // runStep repeats dfsadmin -rollingUpgrade until it succeeds, and returns the upgrade's state.
 func (c *cluster) runStep(action client.RollingAction) (state client.RollingState) {
 	c.waitUntil(fmt.Sprint("rollingUpgrade action ", action, " succeeds"), func() bool {
-		info, err := c.admin.RollingUpgrade(c.t.Context(), action)
+		info, err := c.admin.Admin().RollingUpgrade(c.t.Context(), action)
 		state = info.State
 		return err == nil
 	})
@@ -258,7 +258,7 @@ func (c *cluster) install(bin string, servers ...*server) {
 			c.start(s, bin, "-rollingUpgrade", "started")
 		} else {
 			c.waitUntil(s.Name+" accepts the shutdown", func() bool {
-				return !s.IsRunning() || c.admin.Node(s.rpcAddr).Shutdown(c.t.Context(), true) == nil
+				return !s.IsRunning() || c.admin.Admin().Node(s.rpcAddr).Shutdown(c.t.Context(), true) == nil
 			})
 			c.waitUntil(s.Name+" exits", func() bool { return !s.IsRunning() })
 			c.start(s, bin, "run")
@@ -271,7 +271,7 @@ func (c *cluster) install(bin string, servers ...*server) {
 
 // newLoad returns a workload in a new directory.
 func (c *cluster) newLoad(dir string) *workload.Workload {
-	_, err := c.admin.Mkdirs(c.t.Context(), dir, 0o755, false)
+	err := c.admin.Mkdirs(c.t.Context(), dir, client.MkdirsOptions{NoParents: true})
 	require.NoError(c.t, err)
 	w := workload.New(workload.Config{Dirs: []workload.Dir{{Path: dir}}, BlockSize: 16 << 10,
 		Timeout: stepTimeout, ClientConfig: func(int) client.Config { return c.config }})

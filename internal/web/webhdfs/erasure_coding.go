@@ -142,7 +142,7 @@ func (r remoteNamesystem) UnsetECPolicy(ctx context.Context, _ *dfs.Caller, path
 
 func (r remoteNamesystem) SetECPolicyState(ctx context.Context, _ *dfs.Caller, name string, state dfs.ECState) error {
 	if state == dfs.ECEnabled {
-		return r.c.ChangeECPolicy(ctx, "enableErasureCodingPolicy", name)
+		return r.c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", name)
 	}
-	return r.c.ChangeECPolicy(ctx, "disableErasureCodingPolicy", name)
+	return r.c.Admin().ChangeECPolicy(ctx, "disableErasureCodingPolicy", name)
 }

@@ -2,6 +2,7 @@ package webhdfs
 
 import (
 	"context"
+	"errors"
 
 	"redoubt/client"
 	"redoubt/dfs"
@@ -58,7 +59,7 @@ func (r remoteNamesystem) Defaults(ctx context.Context) (dfs.ServerDefaults, err
 }
 
 func (r remoteNamesystem) ListZones(*dfs.Caller, dfs.InodeID) ([]dfs.EncryptionZone, bool, error) {
-	all, err := r.c.EncryptionZones(r.ctx)
+	all, err := r.c.Admin().EncryptionZones(r.ctx)
 	return all, false, err
 }
 
@@ -69,11 +70,12 @@ func (r remoteNamesystem) ZoneForPath(_ *dfs.Caller, _, path string) (*dfs.Encry
 func (r remoteNamesystem) Stats(ctx context.Context) (dfs.FsStats, error) { return r.c.FsStats(ctx) }
 
 func (r remoteNamesystem) Mkdirs(ctx context.Context, _ *dfs.Caller, req *dfs.MkdirsRequest) (bool, error) {
-	unmasked := req.Mode
+	opt := client.MkdirsOptions{Mode: &req.Mode, NoParents: !req.CreateParent}
 	if req.HasUnmasked {
-		unmasked = req.Unmasked
+		opt.Unmasked = &req.Unmasked
 	}
-	return r.c.MkdirsUnmasked(ctx, req.Path, req.Mode, unmasked, req.CreateParent)
+	err := r.c.Mkdirs(ctx, req.Path, opt)
+	return err == nil, err
 }
 
 func (r remoteNamesystem) Delete(ctx context.Context, _ *dfs.Caller, path string, recursive bool) (bool, error) {
@@ -81,11 +83,15 @@ func (r remoteNamesystem) Delete(ctx context.Context, _ *dfs.Caller, path string
 }
 
 func (r remoteNamesystem) Rename(ctx context.Context, _ *dfs.Caller, src, dst string) (bool, error) {
-	return r.c.Rename(ctx, src, dst)
+	err := r.c.Rename(ctx, src, dst, client.RenameOptions{IntoDirectory: true})
+	if errors.Is(err, client.ErrRenameRefused) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func (r remoteNamesystem) Rename2(ctx context.Context, _ *dfs.Caller, src, dst string, opt dfs.RenameOptions) error {
-	return r.c.Rename2(ctx, src, dst, opt)
+	return r.c.Rename(ctx, src, dst, client.RenameOptions{Overwrite: opt.Overwrite, ToTrash: opt.ToTrash})
 }
 
 func (r remoteNamesystem) SetPermission(ctx context.Context, _ *dfs.Caller, path string, mode dfs.Mode) error {
@@ -114,9 +120,9 @@ func (r remoteNamesystem) Truncate(ctx context.Context, _ *dfs.Caller, path stri
 
 func (r remoteNamesystem) SetQuota(ctx context.Context, _ *dfs.Caller, path string, nameQuota, spaceQuota int64, typ dfs.StorageType) error {
 	if typ != 0 {
-		return r.c.SetTypeQuota(ctx, path, spaceQuota, typ)
+		return r.c.Admin().SetTypeQuota(ctx, path, spaceQuota, typ)
 	}
-	return r.c.SetQuota(ctx, path, nameQuota, spaceQuota)
+	return r.c.Admin().SetQuota(ctx, path, nameQuota, spaceQuota)
 }
 
 func (r remoteNamesystem) SetStoragePolicy(ctx context.Context, _ *dfs.Caller, path, policy string) error {
@@ -175,11 +181,11 @@ func (r remoteNamesystem) RemoveXAttr(ctx context.Context, _ *dfs.Caller, path s
 }
 
 func (r remoteNamesystem) AllowSnapshot(ctx context.Context, _ *dfs.Caller, path string) error {
-	return r.c.AllowSnapshot(ctx, path)
+	return r.c.Admin().AllowSnapshot(ctx, path)
 }
 
 func (r remoteNamesystem) DisallowSnapshot(ctx context.Context, _ *dfs.Caller, path string) error {
-	return r.c.DisallowSnapshot(ctx, path)
+	return r.c.Admin().DisallowSnapshot(ctx, path)
 }
 
 func (r remoteNamesystem) CreateSnapshot(ctx context.Context, _ *dfs.Caller, path, name string) (string, error) {

@@ -82,7 +82,7 @@ func TestRackSpreadsMatchNameNode(t *testing.T) {
 			} {
 				if x.layout.Striped {
 					require.NoError(t,
-						c.Client().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", x.options.ECPolicy))
+						c.Client().Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", x.options.ECPolicy))
 				}
 				dir := fmt.Sprint("/", i)
 				for file := range x.files {
