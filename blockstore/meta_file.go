@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/raid"
 )
 
@@ -41,7 +42,7 @@ func newChunkChecksummer(kind dfs.ChecksumType, chunkSize int) (chunkChecksummer
 	case dfs.ChecksumCRC32:
 		c.table = crc32.IEEETable
 	case dfs.ChecksumCRC32C:
-		c.table = dfs.Castagnoli
+		c.table = protocol.Castagnoli
 	default:
 		return c, dfs.Errorf(dfs.Unsupported, "checksum type %d is not supported", kind)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -129,7 +130,7 @@ func (p javaProperties) computeCRC32C() string {
 			rest[k] = v
 		}
 	}
-	return fmt.Sprintf("%08x", crc32.Checksum(rest.encode(), dfs.Castagnoli))
+	return fmt.Sprintf("%08x", crc32.Checksum(rest.encode(), protocol.Castagnoli))
 }
 
 func parseEpochAndTxID(p javaProperties) (s Watermark, err error) {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -42,12 +43,12 @@ const tailSize = 16
 func encodePartialChunkChecksum(chunkIndex int64, crc uint32) (b [tailSize]byte) {
 	binary.BigEndian.PutUint64(b[:], uint64(chunkIndex))
 	binary.BigEndian.PutUint32(b[8:], crc)
-	binary.BigEndian.PutUint32(b[12:], crc32.Checksum(b[:12], dfs.Castagnoli))
+	binary.BigEndian.PutUint32(b[12:], crc32.Checksum(b[:12], protocol.Castagnoli))
 	return b
 }
 
 func decodePartialChunkChecksum(b []byte) (chunkIndex int64, crc uint32, ok bool) {
-	if len(b) != tailSize || crc32.Checksum(b[:12], dfs.Castagnoli) != binary.BigEndian.Uint32(b[12:]) {
+	if len(b) != tailSize || crc32.Checksum(b[:12], protocol.Castagnoli) != binary.BigEndian.Uint32(b[12:]) {
 		return 0, 0, false
 	}
 	return int64(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[8:]), true

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -35,7 +36,7 @@ func (v *volume) saveStoppedReplicas(list []stoppedReplica) error {
 	return v.fs.Publish(v.stoppedFilePath(), func(w io.Writer) error {
 		data, err := binary.Append(nil, binary.BigEndian, list)
 		if err == nil {
-			_, err = w.Write(binary.BigEndian.AppendUint32(data, crc32.Checksum(data, dfs.Castagnoli)))
+			_, err = w.Write(binary.BigEndian.AppendUint32(data, crc32.Checksum(data, protocol.Castagnoli)))
 		}
 		return err
 	})
@@ -46,7 +47,7 @@ func (v *volume) saveStoppedReplicas(list []stoppedReplica) error {
 func (s *Store) restoreStoppedReplicas(v *volume) {
 	data, err := vfs.ReadFile(v.fs, v.stoppedFilePath(), maxStoppedFileSize)
 	end := len(data) - crc32.Size
-	if err != nil || end < 0 || binary.BigEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], dfs.Castagnoli) {
+	if err != nil || end < 0 || binary.BigEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], protocol.Castagnoli) {
 		return
 	}
 	list := make([]stoppedReplica, end/binary.Size(stoppedReplica{}))

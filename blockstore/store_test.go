@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
@@ -59,7 +60,7 @@ func chunkChecksums(b []byte) []byte {
 	var out []byte
 	for len(b) > 0 {
 		n := min(len(b), dfs.BytesPerChecksum)
-		out = binary.BigEndian.AppendUint32(out, crc32.Checksum(b[:n], dfs.Castagnoli))
+		out = binary.BigEndian.AppendUint32(out, crc32.Checksum(b[:n], protocol.Castagnoli))
 		b = b[n:]
 	}
 	return out
@@ -310,7 +311,7 @@ func TestReadWhileWriting(t *testing.T) {
 		require.Equal(t, data[:at], got)
 		sum, err := s.CompositeCRC(context.Background(), testBlock(1, 1), -1, 0)
 		require.NoError(t, err)
-		require.Equal(t, crc32.Checksum(data[:x.Visible], dfs.Castagnoli), binary.BigEndian.Uint32(sum.Sum))
+		require.Equal(t, crc32.Checksum(data[:x.Visible], protocol.Castagnoli), binary.BigEndian.Uint32(sum.Sum))
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -383,13 +384,13 @@ func TestBlockChecksums(t *testing.T) {
 		require.EqualValues(t, (n+511)/512, c.ChecksumsPerBlock)
 		c, err = s.CompositeCRC(ctx, testBlock(1, 1), int64(n), 0)
 		require.NoError(t, err)
-		require.Equal(t, crc32.Checksum(data[:n], dfs.Castagnoli), binary.BigEndian.Uint32(c.Sum))
+		require.Equal(t, crc32.Checksum(data[:n], protocol.Castagnoli), binary.BigEndian.Uint32(c.Sum))
 	}
 	c, err := s.CompositeCRC(ctx, testBlock(1, 1), -1, 4096)
 	require.NoError(t, err)
 	require.Len(t, c.Sum, 12)
-	require.Equal(t, crc32.Checksum(data[4096:8192], dfs.Castagnoli), binary.BigEndian.Uint32(c.Sum[4:]))
-	require.Equal(t, crc32.Checksum(data[8192:], dfs.Castagnoli), binary.BigEndian.Uint32(c.Sum[8:]))
+	require.Equal(t, crc32.Checksum(data[4096:8192], protocol.Castagnoli), binary.BigEndian.Uint32(c.Sum[4:]))
+	require.Equal(t, crc32.Checksum(data[8192:], protocol.Castagnoli), binary.BigEndian.Uint32(c.Sum[8:]))
 	_, err = s.CompositeCRC(ctx, testBlock(1, 1), -1, 100)
 	require.True(t, dfs.Is(err, dfs.IllegalArgument))
 	_, err = s.MD5(ctx, testBlock(9, 1), -1)

@@ -10,6 +10,7 @@ import (
 	"regexp"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // The format of the write-ahead log is specified in docs/contributing/formats/blockstore.md.
@@ -95,7 +96,7 @@ func (rec *walRecord) appendTo(b []byte, salt walSalt, earlier int) []byte {
 
 // computeWALRecordCRC returns the CRC32C of an encoded record, without the field that stores it.
 func computeWALRecordCRC(b []byte) uint32 {
-	return crc32.Update(crc32.Checksum(b[:8], dfs.Castagnoli), dfs.Castagnoli, b[12:])
+	return crc32.Update(crc32.Checksum(b[:8], protocol.Castagnoli), protocol.Castagnoli, b[12:])
 }
 
 // decodeWALRecord decodes the record at the start of b, and reports whether it is valid. The record

@@ -9,7 +9,7 @@ import (
 )
 
 // ACLStatus returns the owner, group, mode and extended ACL entries of a path. Use
-// dfs.ExpandACLWithMode to get the complete ACL.
+// protocol.ExpandACLWithMode to get the complete ACL.
 func (c *Client) ACLStatus(ctx context.Context, path string) (*dfs.ACLStatus, error) {
 	var resp hdfspb.GetAclStatusResponse
 	if err := c.names.callClientProtocol(ctx, "getAclStatus", &hdfspb.PathRequest{Src: &path}, &resp); err != nil {

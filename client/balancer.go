@@ -11,12 +11,12 @@ import (
 )
 
 // StorageReports returns the DataNodes in the given state, with their volumes.
-func (a Admin) StorageReports(ctx context.Context, kind dfs.DatanodeReportType) ([]dfs.DatanodeStorageReport, error) {
+func (a Admin) StorageReports(ctx context.Context, kind dfs.DataNodeReportType) ([]dfs.DataNodeStorageReport, error) {
 	var resp hdfspb.GetDatanodeStorageReportResponse
 	if err := a.c.names.callClientProtocol(ctx, "getDatanodeStorageReport", &hdfspb.DatanodeReportRequest{Type: new(uint32(kind))}, &resp); err != nil {
 		return nil, err
 	}
-	out := make([]dfs.DatanodeStorageReport, len(resp.DatanodeStorageReports))
+	out := make([]dfs.DataNodeStorageReport, len(resp.DatanodeStorageReports))
 	for i, r := range resp.DatanodeStorageReports {
 		out[i].Node = hdfsconv.DatanodeInfoFromProto(r.GetDatanodeInfo())
 		for _, s := range r.StorageReports {
@@ -64,8 +64,8 @@ type Move struct {
 	PoolID string
 	Block  dfs.Block
 	From   string          // UUID of the DataNode whose replica is replaced
-	Copy   *dfs.DatanodeID // DataNode to copy from (the proxy source); need not be From
-	To     *dfs.DatanodeID
+	Copy   *dfs.DataNodeID // DataNode to copy from (the proxy source); need not be From
+	To     *dfs.DataNodeID
 	Type   dfs.StorageType // storage type of the new replica
 }
 

@@ -262,7 +262,7 @@ func (br *internalBlockReader) readRange(r *blockGroupReader, locationIndex int,
 		br.close()
 		br.block, br.remaining = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, locationIndex), streamRange
 		q := &datatransfer.ReadRequest{Block: blockRefWithToken(br.block), Client: r.f.c.holder, Offset: streamRange.from, Length: streamRange.to - streamRange.from, NoChecksums: r.f.opt.NoVerify}
-		if br.stream, err = r.f.openReplicaStream(r.ctx, &br.block.Locs[0].Node.DatanodeID, q); err != nil {
+		if br.stream, err = r.f.openReplicaStream(r.ctx, &br.block.Locs[0].Node.DataNodeID, q); err != nil {
 			return err
 		}
 	}

@@ -24,7 +24,7 @@ type blockGroupWriter struct {
 	pool     string
 	block    dfs.Block           // the block group; Length counts the data written so far
 	writers  []*blockWriter      // internal block writers by block index; nil if unassigned or failed
-	failed   []*dfs.DatanodeInfo // DataNodes of the failed internal blocks
+	failed   []*dfs.DataNodeInfo // DataNodes of the failed internal blocks
 	cause    error               // most recent internal block failure
 }
 
@@ -177,9 +177,9 @@ func (g *blockGroupWriter) updatePipeline(genStamp dfs.GenStamp) error {
 		ClientName: &g.settings.c.holder, OldBlock: hdfsconv.ExtendedBlockToProto(g.pool, g.block), NewBlock: hdfsconv.ExtendedBlockToProto(g.pool, fresh),
 	}
 	for i, u := range g.writers {
-		node, storage := &dfs.DatanodeID{IP: "null", Host: "null", UUID: "null"}, "" // placeholder for a missing internal block, like HDFS's EMPTY_DATANODE_ID
+		node, storage := &dfs.DataNodeID{IP: "null", Host: "null", UUID: "null"}, "" // placeholder for a missing internal block, like HDFS's EMPTY_DATANODE_ID
 		if u != nil && g.internalBlockHasData(i) {
-			node = &u.nodes[0].Node.DatanodeID
+			node = &u.nodes[0].Node.DataNodeID
 			storage = u.nodes[0].Storage
 			u.ref.GenStamp = genStamp
 		}

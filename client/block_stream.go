@@ -32,7 +32,7 @@ type blockStream struct {
 
 // openBlockReadStream starts reading a block range from a DataNode. It tries cached connections
 // first. If they fail, it dials a new one, because they may just have been closed while idle.
-func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DatanodeID, q *datatransfer.ReadRequest) (*blockStream, error) {
+func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DataNodeID, q *datatransfer.ReadRequest) (*blockStream, error) {
 	if c.cfg.ShortCircuit.DataTraffic {
 		if s := c.openDomainSocketStream(ctx, node, q); s != nil {
 			return s, nil
@@ -57,7 +57,7 @@ func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DatanodeID, 
 	return c.startBlockReadOnConn(ctx, conn, node, addr, q)
 }
 
-func (c *Client) startBlockReadOnConn(ctx context.Context, conn *datatransfer.Conn, node *dfs.DatanodeID, addr string, q *datatransfer.ReadRequest) (*blockStream, error) {
+func (c *Client) startBlockReadOnConn(ctx context.Context, conn *datatransfer.Conn, node *dfs.DataNodeID, addr string, q *datatransfer.ReadRequest) (*blockStream, error) {
 	s := &blockStream{peers: &c.peers, addr: addr, conn: conn, timeout: c.cfg.Read.Timeout}
 	s.watchdog = c.startWatchdog(ctx, 1, node)
 	s.stop = context.AfterFunc(s.watchdog.ctx, func() { _ = conn.Close() })
@@ -135,12 +135,12 @@ func (s *blockStream) drain() {
 
 // CopyReplica writes to w the verified bytes of b's first replica, from offset to b.Length. It does
 // not ask the NameNode and does not decrypt, so it can read a replica that belongs to no file, such
-// as one of dfs.UnprovenBlock.Longer.
+// as one of protocol.UnprovenBlock.Longer.
 func (a Admin) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock, offset int64) error {
 	if len(b.Locs) == 0 {
 		return dfs.Errorf(dfs.IllegalArgument, "%s has no location", b.Block)
 	}
-	s, err := a.c.openBlockReadStream(ctx, &b.Locs[0].Node.DatanodeID, &datatransfer.ReadRequest{
+	s, err := a.c.openBlockReadStream(ctx, &b.Locs[0].Node.DataNodeID, &datatransfer.ReadRequest{
 		Block: blockRefWithToken(b), Client: a.c.holder, Offset: offset, Length: b.Length - offset,
 	})
 	if err != nil {

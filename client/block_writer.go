@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -81,7 +82,7 @@ func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Sta
 		}
 	}()
 	ctx := w.ctx
-	conn, err := b.settings.c.dialDatanode(ctx, &b.nodes[0].Node.DatanodeID, b.ref.Token)
+	conn, err := b.settings.c.dialDatanode(ctx, &b.nodes[0].Node.DataNodeID, b.ref.Token)
 	if err != nil {
 		return 0, fmt.Errorf("client: connect to DataNode: %w", err)
 	}
@@ -122,7 +123,7 @@ func (b *blockWriter) newWriteBlockRequest(genStamp dfs.GenStamp, stage datatran
 		q.NewStamp = 0
 	}
 	for _, n := range b.nodes[1:] {
-		q.Targets = append(q.Targets, dfs.Target{Node: n.Node.DatanodeID, Type: n.Type, Storage: n.Storage})
+		q.Targets = append(q.Targets, protocol.Target{Node: n.Node.DataNodeID, Type: n.Type, Storage: n.Storage})
 	}
 	return q
 }

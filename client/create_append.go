@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -80,12 +81,12 @@ func (c *Client) newCreateRequest(
 		return nil, &dfs.Error{Op: "create", Path: path, Kind: dfs.IllegalArgument, Err: ErrUnevenBlock,
 			Msg: fmt.Sprintf("Invalid values: dfs.bytes-per-checksum (=%d) must divide block size (=%d).", n, opt.BlockSize)}
 	}
-	flags := dfs.CreateFlagCreate
+	flags := protocol.CreateFlagCreate
 	if opt.LazyPersist {
-		flags |= dfs.CreateFlagLazyPersist
+		flags |= protocol.CreateFlagLazyPersist
 	}
 	if opt.Replicated {
-		flags |= dfs.CreateFlagShouldReplicate
+		flags |= protocol.CreateFlagShouldReplicate
 	}
 	req := &hdfspb.CreateRequest{
 		Src: &path, Masked: hdfsconv.ModeToProto(*opt.Mode), Unmasked: hdfsconv.ModeToProto(*cmp.Or(opt.Unmasked, opt.Mode)), ClientName: &c.holder,
@@ -155,9 +156,9 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 	if err != nil {
 		return nil, err
 	}
-	flags := dfs.CreateFlagAppend
+	flags := protocol.CreateFlagAppend
 	if opt.NewBlock {
-		flags |= dfs.CreateFlagNewBlock
+		flags |= protocol.CreateFlagNewBlock
 	}
 	var resp hdfspb.AppendResponse
 	if err := c.names.callClientProtocol(ctx, "append", &hdfspb.AppendRequest{Src: &path, ClientName: &c.holder, Flag: &flags}, &resp); err != nil {

@@ -79,22 +79,22 @@ func (a Admin) BlockGroupStats(ctx context.Context) (BlockStats, error) {
 		int64(r.GetPendingDeletionBlocks()), int64(r.GetHighestPrioLowRedundancyBlocks())}, err
 }
 
-// DatanodeReport returns the DataNodes in the given state.
-func (a Admin) DatanodeReport(ctx context.Context, kind dfs.DatanodeReportType) ([]dfs.DatanodeInfo, error) {
+// DataNodeReport returns the DataNodes in the given state.
+func (a Admin) DataNodeReport(ctx context.Context, kind dfs.DataNodeReportType) ([]dfs.DataNodeInfo, error) {
 	return a.c.listDatanodes(ctx, "getDatanodeReport", &hdfspb.DatanodeReportRequest{Type: new(uint32(kind))})
 }
 
-// SlowDatanodes returns the DataNodes that their peers report as slow.
-func (a Admin) SlowDatanodes(ctx context.Context) ([]dfs.DatanodeInfo, error) {
+// SlowDataNodes returns the DataNodes that their peers report as slow.
+func (a Admin) SlowDataNodes(ctx context.Context) ([]dfs.DataNodeInfo, error) {
 	return a.c.listDatanodes(ctx, "getSlowDatanodeReport", emptyRequest)
 }
 
-func (c *Client) listDatanodes(ctx context.Context, method string, req protoRequest) ([]dfs.DatanodeInfo, error) {
+func (c *Client) listDatanodes(ctx context.Context, method string, req protoRequest) ([]dfs.DataNodeInfo, error) {
 	var resp hdfspb.DatanodeInfos
 	if err := c.names.callClientProtocol(ctx, method, req, &resp); err != nil {
 		return nil, err
 	}
-	out := make([]dfs.DatanodeInfo, len(resp.Datanodes))
+	out := make([]dfs.DataNodeInfo, len(resp.Datanodes))
 	for i, d := range resp.Datanodes {
 		out[i] = hdfsconv.DatanodeInfoFromProto(d)
 	}

@@ -13,7 +13,7 @@ import (
 // If it is at either end of the next broken link too, it is therefore blamed instead, and its
 // accusation is withdrawn.
 type failedNodes struct {
-	nodes []*dfs.DatanodeInfo
+	nodes []*dfs.DataNodeInfo
 	// accuser and accused are the ends of the last broken link, or nil.
 	accuser, accused *dfs.ReplicaLoc
 }
@@ -49,7 +49,7 @@ func (f *failedNodes) addBrokenLink(from, to dfs.ReplicaLoc) (acquitted *dfs.Rep
 // blameAccuser lists the sender of the last broken link instead of its receiver, which it returns.
 func (f *failedNodes) blameAccuser() (acquitted *dfs.ReplicaLoc) {
 	acquitted = f.accused
-	f.nodes = slices.DeleteFunc(f.nodes, func(n *dfs.DatanodeInfo) bool { return n == acquitted.Node })
+	f.nodes = slices.DeleteFunc(f.nodes, func(n *dfs.DataNodeInfo) bool { return n == acquitted.Node })
 	f.nodes = append(f.nodes, f.accuser.Node)
 	f.accuser, f.accused = nil, nil
 	return acquitted

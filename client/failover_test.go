@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 )
@@ -93,7 +94,7 @@ func TestForEachNameNodeContinuesAfterFailures(t *testing.T) {
 func TestRetriedRPCKeepsCallID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type sent struct {
-			caller dfs.CallID
+			caller protocol.CallID
 			retry  int32
 		}
 		var mu sync.Mutex
@@ -188,7 +189,7 @@ const (
 
 type receivedCall struct {
 	addr  string
-	call  dfs.CallID
+	call  protocol.CallID
 	retry int32
 	at    time.Duration // when the RPC arrived, relative to the start of the test
 }
@@ -377,7 +378,7 @@ func TestFailoverFromUnresponsiveNameNode(t *testing.T) {
 			callers.Go(func() { require.LessOrEqual(t, measureMkdirsLatency(t, cl), 3*time.Second) })
 		}
 		callers.Wait()
-		addrsByCall := map[dfs.CallID][]string{}
+		addrsByCall := map[protocol.CallID][]string{}
 		for _, c := range m.calls {
 			addrsByCall[c.call] = append(addrsByCall[c.call], c.addr)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
@@ -25,7 +26,7 @@ type fakeCluster struct {
 	wg  sync.WaitGroup
 
 	mu        sync.Mutex
-	nodes     []dfs.DatanodeInfo
+	nodes     []dfs.DataNodeInfo
 	replicas  []map[dfs.BlockID][]byte // replica contents, by DataNode index
 	down      map[int]bool             // DataNodes that refuse connections
 	blocks    []dfs.Block
@@ -58,7 +59,7 @@ const fakeChunk = 512
 func newFakeCluster(t *testing.T, numNodes, replication int, blockSize int64) *fakeCluster {
 	c := &fakeCluster{t: t, repl: replication, size: blockSize, genStamp: dfs.FirstGenStamp, down: map[int]bool{}, locations: map[dfs.BlockID][]int{}, calls: map[string]int{}}
 	for i := range numNodes {
-		c.nodes = append(c.nodes, dfs.DatanodeInfo{DatanodeID: dfs.DatanodeID{UUID: string(rune('a' + i)), IP: "10.0.0.1", Host: "dn", XferPort: uint16(1000 + i)}, Location: "/r"})
+		c.nodes = append(c.nodes, dfs.DataNodeInfo{DataNodeID: dfs.DataNodeID{UUID: string(rune('a' + i)), IP: "10.0.0.1", Host: "dn", XferPort: uint16(1000 + i)}, Location: "/r"})
 		c.replicas = append(c.replicas, map[dfs.BlockID][]byte{})
 	}
 	c.rpc.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(c.serveRPC))
@@ -186,7 +187,7 @@ func (c *fakeCluster) handleNameNodeCall(call *hadooprpc.Call) (protoResponse, e
 		if err := req.UnmarshalVT(call.Body); err != nil {
 			return nil, err
 		}
-		if c.length > 0 && req.GetCreateFlag()&dfs.CreateFlagOverwrite == 0 {
+		if c.length > 0 && req.GetCreateFlag()&protocol.CreateFlagOverwrite == 0 {
 			return nil, &hadooprpc.RemoteError{Class: "org.apache.hadoop.fs.FileAlreadyExistsException", Message: "/f already exists"}
 		}
 		c.blocks = nil
@@ -255,7 +256,7 @@ func (c *fakeCluster) handleNameNodeCall(call *hadooprpc.Call) (protoResponse, e
 }
 
 func (c *fakeCluster) datanodeIndexByUUID(uuid string) int {
-	return slices.IndexFunc(c.nodes, func(n dfs.DatanodeInfo) bool { return n.UUID == uuid })
+	return slices.IndexFunc(c.nodes, func(n dfs.DataNodeInfo) bool { return n.UUID == uuid })
 }
 
 func (c *fakeCluster) commitBlock(last *hdfspb.ExtendedBlock) {

@@ -81,7 +81,7 @@ func (c *Client) fetchBlockChecksum(ctx context.Context, path string, b *dfs.Loc
 			nodes = listNodeIDs(b.Locs...)
 		}
 		w := c.startWatchdog(ctx, len(nodes), nodes...)
-		result, err := c.requestChecksum(w.ctx, &b.Locs[i].Node.DatanodeID, b.Token, newBlockChecksumRequest(b, ec, kind))
+		result, err := c.requestChecksum(w.ctx, &b.Locs[i].Node.DataNodeID, b.Token, newBlockChecksumRequest(b, ec, kind))
 		w.stop()
 		if err == nil {
 			return result, nil
@@ -111,7 +111,7 @@ func omitLocation(group *dfs.LocatedBlock, uuid string) *dfs.LocatedBlock {
 }
 
 // requestChecksum sends a checksum request to one DataNode.
-func (c *Client) requestChecksum(ctx context.Context, node *dfs.DatanodeID, token *dfs.Token, q datatransfer.Request) (*datatransfer.ChecksumResult, error) {
+func (c *Client) requestChecksum(ctx context.Context, node *dfs.DataNodeID, token *dfs.Token, q datatransfer.Request) (*datatransfer.ChecksumResult, error) {
 	conn, err := c.dialDatanode(ctx, node, token)
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func newBlockChecksumRequest(b *dfs.LocatedBlock, ec *dfs.ECPolicy, kind datatra
 	}
 	q := &datatransfer.GroupChecksumRequest{Group: blockRefWithToken(b), Policy: ec, Length: b.Length, Kind: kind}
 	for i := range min(len(b.Indices), len(b.Locs)) {
-		q.Locations = append(q.Locations, datatransfer.InternalBlockLocation{Index: int(b.Indices[i]), Node: b.Locs[i].Node.DatanodeID, Token: internalBlockAtLocation(ec, b, i).Token})
+		q.Locations = append(q.Locations, datatransfer.InternalBlockLocation{Index: int(b.Indices[i]), Node: b.Locs[i].Node.DataNodeID, Token: internalBlockAtLocation(ec, b, i).Token})
 	}
 	return q
 }

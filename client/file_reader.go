@@ -59,7 +59,7 @@ type File struct {
 	pos             int64
 	cur             replicaStream // stream of the current block; nil between blocks
 	loc             *dfs.LocatedBlock
-	node            *dfs.DatanodeID // the DataNode of the current stream
+	node            *dfs.DataNodeID // the DataNode of the current stream
 	buffered        []byte          // bytes received from the DataNode but not yet returned to the caller
 	streamRemaining int64           // bytes left in the current stream
 	// stripeReader serves sequential reads of a striped file, and prefetches the next stripes.
@@ -305,7 +305,7 @@ func (f *File) fillReadBuffer(sizeHint int64) error {
 func (f *File) openBlockStream() error {
 	return f.readWithReplicaFailover(f.pos, func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
 		n := min(b.Offset+b.Length, f.Size()) - f.pos // the block may have grown since Open
-		s, err := f.openReplicaStream(f.ctx, &loc.Node.DatanodeID, f.newReadBlockRequest(b, f.pos, n))
+		s, err := f.openReplicaStream(f.ctx, &loc.Node.DataNodeID, f.newReadBlockRequest(b, f.pos, n))
 		if err != nil {
 			return err
 		}
@@ -317,7 +317,7 @@ func (f *File) openBlockStream() error {
 		}
 		f.decrypt(first, f.pos)
 		f.cur = s
-		f.node = &loc.Node.DatanodeID
+		f.node = &loc.Node.DataNodeID
 		f.loc = b
 		f.buffered = first
 		f.streamRemaining = n - int64(len(first))

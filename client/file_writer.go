@@ -345,7 +345,7 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 
 // allocateBlockWithoutPipeline allocates a block and returns its writer, without opening a
 // pipeline.
-func (w *Writer) allocateBlockWithoutPipeline(exclude []*dfs.DatanodeInfo) (*blockWriter, error) {
+func (w *Writer) allocateBlockWithoutPipeline(exclude []*dfs.DataNodeInfo) (*blockWriter, error) {
 	located, err := w.addBlock(exclude)
 	if err != nil {
 		return nil, err
@@ -357,7 +357,7 @@ func (w *Writer) allocateBlockWithoutPipeline(exclude []*dfs.DatanodeInfo) (*blo
 }
 
 // addBlock calls the addBlock RPC, retrying while the previous block has too few replicas.
-func (w *Writer) addBlock(exclude []*dfs.DatanodeInfo) (*dfs.LocatedBlock, error) {
+func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error) {
 	req := &hdfspb.AddBlockRequest{
 		Src: &w.path, ClientName: &w.c.holder, ExcludeNodes: hdfsconv.DatanodeInfosToProto(exclude), FileId: new(uint64(w.file)), FavoredNodes: w.favored,
 	}

@@ -25,7 +25,7 @@ func FuzzNameNodeResponses(f *testing.F) {
 		require.NoError(f, err)
 		f.Add(b)
 	}
-	c := &fakeCluster{size: 1 << 20, repl: 3, length: 5, nodes: []dfs.DatanodeInfo{{DatanodeID: dfs.DatanodeID{UUID: "u", IP: "10.0.0.1", XferPort: 1}}}, locations: map[dfs.BlockID][]int{7: {0}}}
+	c := &fakeCluster{size: 1 << 20, repl: 3, length: 5, nodes: []dfs.DataNodeInfo{{DataNodeID: dfs.DataNodeID{UUID: "u", IP: "10.0.0.1", XferPort: 1}}}, locations: map[dfs.BlockID][]int{7: {0}}}
 	seed(&hdfspb.FileStatusResponse{Fs: c.fileStatusProto()})
 	seed(&hdfspb.BoolResponse{Result: new(true)})
 	seed(&hdfspb.BlockResponse{Block: c.locatedBlockProto(dfs.Block{ID: 7, GenStamp: 1001, Length: 5}, 0)})
@@ -60,7 +60,7 @@ func callAllClientMethods(t *testing.T, body []byte) {
 	_, _ = cl.ListPage(ctx, "/d", "", true)
 	_, _ = cl.ServerDefaults(ctx)
 	_, _ = cl.ContentSummary(ctx, "/f")
-	_, _ = cl.Admin().DatanodeReport(ctx, 1)
+	_, _ = cl.Admin().DataNodeReport(ctx, 1)
 	_, _ = cl.FsStats(ctx)
 	_, _, _ = cl.Admin().OpenFiles(ctx, 0, "/", true)
 	_ = cl.Rename(ctx, "/a", "/b", RenameOptions{IntoDirectory: true})

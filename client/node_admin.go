@@ -187,16 +187,16 @@ func reconfigurationProtocol(isNameNode bool) string {
 }
 
 // fetchReplicaVisibleLength asks a DataNode for the visible length of its replica.
-func (c *Client) fetchReplicaVisibleLength(ctx context.Context, node *dfs.DatanodeInfo, b *dfs.LocatedBlock) (int64, error) {
+func (c *Client) fetchReplicaVisibleLength(ctx context.Context, node *dfs.DataNodeInfo, b *dfs.LocatedBlock) (int64, error) {
 	w := c.startWatchdog(ctx, 1, listNodeIDs(append([]dfs.ReplicaLoc{{Node: node}}, b.Locs...)...)...)
 	defer w.stop()
 	var resp hdfspb.GetReplicaVisibleLengthResponse
-	err := c.newNodeForID(node.DatanodeID, b.Token).callClientDatanodeProtocol(w.ctx, "getReplicaVisibleLength", &hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(b.PoolID, b.Block)}, &resp)
+	err := c.newNodeForID(node.DataNodeID, b.Token).callClientDatanodeProtocol(w.ctx, "getReplicaVisibleLength", &hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(b.PoolID, b.Block)}, &resp)
 	return int64(resp.GetLength()), w.explain(err)
 }
 
 // newNodeForID returns a client for a DataNode's RPC server. token may be nil.
-func (c *Client) newNodeForID(id dfs.DatanodeID, token *dfs.Token) *Node {
+func (c *Client) newNodeForID(id dfs.DataNodeID, token *dfs.Token) *Node {
 	id.XferPort = id.IPCPort
 	return &Node{c: c, addr: c.peers.dataTransferAddress(&id), token: token}
 }

@@ -16,7 +16,7 @@ type peerCache struct {
 }
 
 // dataTransferAddress returns a DataNode's data transfer address.
-func (p *peerCache) dataTransferAddress(n *dfs.DatanodeID) string {
+func (p *peerCache) dataTransferAddress(n *dfs.DataNodeID) string {
 	host := n.IP
 	if p.cfg.UseHostNames && n.Host != "" {
 		host = n.Host
@@ -26,7 +26,7 @@ func (p *peerCache) dataTransferAddress(n *dfs.DatanodeID) string {
 
 // dial opens a new connection to a DataNode. If the handshake function is not nil, it is run to
 // secure the connection.
-func (p *peerCache) dial(ctx context.Context, n *dfs.DatanodeID, handshake func(net.Conn) (net.Conn, error)) (*datatransfer.Conn, error) {
+func (p *peerCache) dial(ctx context.Context, n *dfs.DataNodeID, handshake func(net.Conn) (net.Conn, error)) (*datatransfer.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.DialTimeout)
 	defer cancel()
 	nc, err := p.cfg.Dial(ctx, p.dataTransferAddress(n))
@@ -49,11 +49,11 @@ func (p *peerCache) dial(ctx context.Context, n *dfs.DatanodeID, handshake func(
 }
 
 // takeIdleConn returns a cached connection to a DataNode, or nil.
-func (p *peerCache) takeIdleConn(n *dfs.DatanodeID) *datatransfer.Conn {
+func (p *peerCache) takeIdleConn(n *dfs.DataNodeID) *datatransfer.Conn {
 	return p.idle.Get(p.dataTransferAddress(n))
 }
 
 // putIdleConn caches a connection that is ready for another operation.
-func (p *peerCache) putIdleConn(n *dfs.DatanodeID, c *datatransfer.Conn) {
+func (p *peerCache) putIdleConn(n *dfs.DataNodeID, c *datatransfer.Conn) {
 	p.idle.Put(p.dataTransferAddress(n), c)
 }

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -285,7 +286,7 @@ func (b *blockWriter) needsReplacementDatanode() bool {
 // addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. Each
 // attempt uses another source. If the copy fails, it excludes a DataNode and asks for a retry.
 func (b *blockWriter) addReplacementDatanode(attempt int) (retry bool, err error) {
-	existing := make([]*dfs.DatanodeInfo, len(b.nodes))
+	existing := make([]*dfs.DataNodeInfo, len(b.nodes))
 	storages := make([]string, len(b.nodes))
 	for i, n := range b.nodes {
 		existing[i], storages[i] = n.Node, n.Storage
@@ -302,7 +303,7 @@ func (b *blockWriter) addReplacementDatanode(attempt int) (retry bool, err error
 	}
 	located := hdfsconv.LocatedBlockFromProto(resp.Block)
 	for i, loc := range located.Locs {
-		if slices.ContainsFunc(existing, func(d *dfs.DatanodeInfo) bool { return d.UUID == loc.Node.UUID }) {
+		if slices.ContainsFunc(existing, func(d *dfs.DataNodeInfo) bool { return d.UUID == loc.Node.UUID }) {
 			continue
 		}
 		from := (max(i-1, 0) + attempt) % len(b.nodes)
@@ -328,14 +329,14 @@ func (b *blockWriter) transferReplica(src, target *dfs.ReplicaLoc, copyToken *df
 	ref.Token, ref.Length = copyToken, b.acked
 	w := b.settings.c.startWatchdog(b.settings.ctx, 2, listNodeIDs(*src, *target)...)
 	defer w.stop()
-	conn, err := b.settings.c.dialDatanode(w.ctx, &src.Node.DatanodeID, copyToken)
+	conn, err := b.settings.c.dialDatanode(w.ctx, &src.Node.DataNodeID, copyToken)
 	if err != nil {
 		return w.explain(err)
 	}
 	defer conn.CloseAndReleaseBuffer()
 	defer context.AfterFunc(w.ctx, func() { _ = conn.Close() })()
 	resp, err := conn.Call(&datatransfer.TransferRequest{Block: ref, Client: b.settings.c.holder,
-		Targets: []dfs.Target{{Node: target.Node.DatanodeID, Type: target.Type, Storage: target.Storage}}})
+		Targets: []protocol.Target{{Node: target.Node.DataNodeID, Type: target.Type, Storage: target.Storage}}})
 	if err != nil {
 		return w.explain(err)
 	}
@@ -363,7 +364,7 @@ func (b *blockWriter) updatePipeline(genStamp dfs.GenStamp) error {
 	fresh.GenStamp = genStamp
 	req := &hdfspb.UpdatePipelineRequest{ClientName: &b.settings.c.holder, OldBlock: hdfsconv.ExtendedBlockToProto(b.ref.PoolID, old), NewBlock: hdfsconv.ExtendedBlockToProto(b.ref.PoolID, fresh)}
 	for _, n := range b.nodes {
-		req.NewNodes = append(req.NewNodes, hdfsconv.DatanodeIDToProto(&n.Node.DatanodeID))
+		req.NewNodes = append(req.NewNodes, hdfsconv.DatanodeIDToProto(&n.Node.DataNodeID))
 		req.StorageIDs = append(req.StorageIDs, n.Storage)
 	}
 	err := b.settings.c.names.callClientProtocol(b.settings.ctx, "updatePipeline", req, nil)

@@ -54,7 +54,7 @@ func (f *File) readRangeWithinBlock(p []byte, off int64) error {
 }
 
 func (f *File) readReplica(p []byte, off int64, b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
-	s, err := f.openReplicaStream(f.ctx, &loc.Node.DatanodeID, f.newReadBlockRequest(b, off, int64(len(p))))
+	s, err := f.openReplicaStream(f.ctx, &loc.Node.DataNodeID, f.newReadBlockRequest(b, off, int64(len(p))))
 	if err != nil {
 		return err
 	}

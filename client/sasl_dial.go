@@ -16,7 +16,7 @@ import (
 // dialDatanode opens a new connection to a DataNode, with the SASL protection or encryption that
 // the NameNode and the configuration require. The handshake uses the block token t; later
 // operations on the connection carry their own tokens.
-func (c *Client) dialDatanode(ctx context.Context, n *dfs.DatanodeID, t *dfs.Token) (*datatransfer.Conn, error) {
+func (c *Client) dialDatanode(ctx context.Context, n *dfs.DataNodeID, t *dfs.Token) (*datatransfer.Conn, error) {
 	want := datasasl.Config{Levels: c.cfg.Security.Data, Encrypt: c.cfg.Security.EncryptData}
 	if t == nil && (want.Encrypt || want.Levels != 0) {
 		return nil, dfs.Errorf(dfs.Authentication, "this client has %s, but the NameNode issues no block tokens (dfs.block.access.token.enable)", want.SettingThatRequiresHandshake())
@@ -43,7 +43,7 @@ func (c *Client) dialDatanode(ctx context.Context, n *dfs.DatanodeID, t *dfs.Tok
 	return c.peers.dial(ctx, n, nil)
 }
 
-func (c *Client) dialEncrypted(ctx context.Context, n *dfs.DatanodeID) (*datatransfer.Conn, error) {
+func (c *Client) dialEncrypted(ctx context.Context, n *dfs.DataNodeID) (*datatransfer.Conn, error) {
 	key := c.dataKey.Load()
 	if key == nil || key.Expiry < time.Now().UnixMilli() {
 		var resp hdfspb.GetDataEncryptionKeyResponse

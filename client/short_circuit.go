@@ -26,7 +26,7 @@ func (f *File) ShortCircuitBytes() int64 { return f.shortCircuitBytes.Load() }
 
 // openReplicaStream starts reading a range of a replica, with a short-circuit read if possible.
 func (f *File) openReplicaStream(
-	ctx context.Context, node *dfs.DatanodeID, q *datatransfer.ReadRequest,
+	ctx context.Context, node *dfs.DataNodeID, q *datatransfer.ReadRequest,
 ) (replicaStream, error) {
 	if f.c.cfg.ShortCircuit.Read && !f.isHedged {
 		if replica := f.c.acquireLocalReplica(ctx, node, q.Block); replica != nil {
@@ -47,7 +47,7 @@ func (f *File) openReplicaStream(
 type localStream struct {
 	f        *File
 	ctx      context.Context
-	node     *dfs.DatanodeID
+	node     *dfs.DataNodeID
 	rest     datatransfer.ReadRequest // the range that has not been returned yet
 	replica  *cachedReplica
 	buf      *[]byte
@@ -96,7 +96,7 @@ func (s *localStream) abort() {
 
 // acquireLocalReplica returns a replica's files, which the caller must release, or nil.
 func (c *Client) acquireLocalReplica(
-	ctx context.Context, node *dfs.DatanodeID, block datatransfer.BlockRef,
+	ctx context.Context, node *dfs.DataNodeID, block datatransfer.BlockRef,
 ) *cachedReplica {
 	key := replicaKey{node: node.UUID, pool: block.PoolID, block: block.Block}
 	cached := c.localReplicas.acquire(key)
@@ -126,7 +126,7 @@ func (c *Client) acquireLocalReplica(
 
 // openDomainSocketStream starts READ_BLOCK on the DataNode's domain socket, or returns nil.
 func (c *Client) openDomainSocketStream(
-	ctx context.Context, node *dfs.DatanodeID, q *datatransfer.ReadRequest,
+	ctx context.Context, node *dfs.DataNodeID, q *datatransfer.ReadRequest,
 ) (s *blockStream) {
 	c.tryDomainSocket(ctx, node, q.Op(), func(conn *datatransfer.Conn, path string) (err error) {
 		s, err = c.startBlockReadOnConn(ctx, conn, node, path, q)
@@ -148,7 +148,7 @@ type socketUse struct {
 // and its socket works. If run fails on a cached connection, it is called again with a new one. If
 // it fails on that too, op avoids the socket for ShortCircuitConfig.DisableInterval.
 func (c *Client) tryDomainSocket(
-	ctx context.Context, node *dfs.DatanodeID, op datatransfer.Op,
+	ctx context.Context, node *dfs.DataNodeID, op datatransfer.Op,
 	run func(conn *datatransfer.Conn, path string) error,
 ) {
 	cfg := &c.cfg.ShortCircuit

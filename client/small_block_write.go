@@ -105,7 +105,7 @@ func (b *blockWriter) sendBlockInOneMessage(data []byte) (badNodeIndex int, err 
 		w.stop()
 		badNodeIndex, err = w.blame(badNodeIndex, err)
 	}()
-	first := &b.nodes[0].Node.DatanodeID
+	first := &b.nodes[0].Node.DataNodeID
 	peers := &b.settings.c.peers
 	for conn := peers.takeIdleConn(first); conn != nil; conn = peers.takeIdleConn(first) {
 		badNodeIndex, err = b.sendWholeBlockOnConn(w.ctx, conn, q, data)
@@ -129,7 +129,7 @@ func (b *blockWriter) sendWholeBlockOnConn(ctx context.Context, conn *datatransf
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // closing the connection aborts pending I/O
 	defer func() {
 		if stop() && reusable && conn.Net.SetDeadline(time.Time{}) == nil {
-			b.settings.c.peers.putIdleConn(&b.nodes[0].Node.DatanodeID, conn)
+			b.settings.c.peers.putIdleConn(&b.nodes[0].Node.DataNodeID, conn)
 		} else {
 			conn.CloseAndReleaseBuffer()
 		}

@@ -33,7 +33,7 @@ type stripeWriter struct {
 	sent chan error
 
 	group    *blockGroupWriter // writer of the current block group; nil between groups
-	excluded []*dfs.DatanodeInfo
+	excluded []*dfs.DataNodeInfo
 	failedAt time.Time // when a failed DataNode was last added to the exclude list
 }
 

@@ -6,6 +6,7 @@ import (
 	"path"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hdfspb"
 )
 
@@ -75,6 +76,6 @@ func (c *Client) createFile(ctx context.Context, req *hdfspb.CreateRequest, over
 	if err := c.checkSafeToOverwrite(ctx, req.GetSrc()); err != nil {
 		return nil, err
 	}
-	*req.CreateFlag |= dfs.CreateFlagOverwrite
+	*req.CreateFlag |= protocol.CreateFlagOverwrite
 	return &resp, c.names.callClientProtocol(ctx, "create", req, &resp)
 }

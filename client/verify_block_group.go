@@ -55,7 +55,7 @@ func (r *blockGroupReader) verifyParityOfStripes(want byteRange, locations []int
 	wg.Wait()
 	for index, err := range errs {
 		if err != nil {
-			return fmt.Errorf("internal block %d on %s: %w", index, r.f.c.peers.dataTransferAddress(&r.group.Locs[locations[index]].Node.DatanodeID), err)
+			return fmt.Errorf("internal block %d on %s: %w", index, r.f.c.peers.dataTransferAddress(&r.group.Locs[locations[index]].Node.DataNodeID), err)
 		}
 	}
 	err := ec.code.Encode(units)

@@ -46,7 +46,7 @@ type watchdog struct {
 	ctx    context.Context // the operation must use this context
 	cancel context.CancelCauseFunc
 	c      *Client
-	nodes  []*dfs.DatanodeID
+	nodes  []*dfs.DataNodeID
 	needed int // the operation depends on the first needed nodes
 	// requests and responses count the waits that have begun and ended.
 	requests, responses atomic.Int64
@@ -61,7 +61,7 @@ type watchdog struct {
 // startWatchdog watches an operation that has just sent its first request, and depends on the first
 // needed nodes. If there are several nodes, one must respond before another is blamed, because
 // otherwise the fault is probably the client's. The caller must call stop.
-func (c *Client) startWatchdog(ctx context.Context, needed int, nodes ...*dfs.DatanodeID) *watchdog {
+func (c *Client) startWatchdog(ctx context.Context, needed int, nodes ...*dfs.DataNodeID) *watchdog {
 	w := &watchdog{c: c, nodes: nodes, needed: needed}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	w.requests.Store(1)
@@ -72,10 +72,10 @@ func (c *Client) startWatchdog(ctx context.Context, needed int, nodes ...*dfs.Da
 }
 
 // listNodeIDs returns the DataNodes of the locations.
-func listNodeIDs(locs ...dfs.ReplicaLoc) []*dfs.DatanodeID {
-	ids := make([]*dfs.DatanodeID, len(locs))
+func listNodeIDs(locs ...dfs.ReplicaLoc) []*dfs.DataNodeID {
+	ids := make([]*dfs.DataNodeID, len(locs))
 	for i := range locs {
-		ids[i] = &locs[i].Node.DatanodeID
+		ids[i] = &locs[i].Node.DataNodeID
 	}
 	return ids
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -62,7 +63,7 @@ func (c *Client) tryWriteSmallFile(
 		return false, nil // Create returns this error too
 	}
 	if opt.Overwrite {
-		*create.CreateFlag |= dfs.CreateFlagOverwrite
+		*create.CreateFlag |= protocol.CreateFlagOverwrite
 	}
 	req := &hdfspb.SmallFileRequest{
 		Create: create, Length: new(uint64(len(data))), FavoredNodes: opt.Favored,

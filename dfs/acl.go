@@ -1,7 +1,6 @@
 package dfs
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 )
@@ -51,17 +50,6 @@ type ACLStatus struct {
 
 var aclTypes = [...]string{ACLUser: "user", ACLGroup: "group", ACLMask: "mask", ACLOther: "other"}
 
-// CompareACL orders entries: access before default, then by type, then by name.
-func CompareACL(a, b ACLEntry) int {
-	if c := cmp.Compare(a.Scope, b.Scope); c != 0 {
-		return c
-	}
-	if c := cmp.Compare(a.Type, b.Type); c != 0 {
-		return c
-	}
-	return strings.Compare(a.Name, b.Name)
-}
-
 // String formats the entry as getfacl does: [default:]TYPE:NAME:rwx.
 func (e ACLEntry) String() string {
 	s := e.Perm.RWXString()
@@ -83,31 +71,6 @@ func (a Access) RWXString() string {
 		}
 	}
 	return string(b)
-}
-
-// SplitACLByScope returns the access and the default entries of a sorted list.
-func SplitACLByScope(acl []ACLEntry) (access, defaults []ACLEntry) {
-	n := len(acl)
-	if i := slices.IndexFunc(acl, func(e ACLEntry) bool { return e.Scope == ACLDefault }); i >= 0 {
-		n = i
-	}
-	return acl[:n], acl[n:]
-}
-
-// ExpandACLWithMode returns the complete ACL of an inode with the given mode and extended entries.
-// The mode's group bits become the mask if there are extended access entries, and the group entry
-// otherwise.
-func ExpandACLWithMode(mode Mode, extended []ACLEntry) []ACLEntry {
-	access, defaults := SplitACLByScope(extended)
-	group := ACLGroup
-	if len(access) > 0 {
-		group = ACLMask
-	}
-	full := make([]ACLEntry, 0, len(extended)+3)
-	full = append(full, ACLEntry{Type: ACLUser, Perm: Access(mode>>6) & 7})
-	full = append(full, access...)
-	full = append(full, ACLEntry{Type: group, Perm: Access(mode>>3) & 7}, ACLEntry{Type: ACLOther, Perm: Access(mode) & 7})
-	return append(full, defaults...)
 }
 
 // ParseACL parses a comma-separated list of entries in setfacl syntax, [default:]TYPE:[NAME]:rwx.

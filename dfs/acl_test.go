@@ -45,21 +45,14 @@ func TestACLEntryString(t *testing.T) {
 	require.Equal(t, "default:group:ops:r-x", ACLEntry{ACLGroup, ACLDefault, 5, "ops"}.String())
 }
 
-func TestExpandACLWithMode(t *testing.T) {
-	require.Equal(t, []ACLEntry{{ACLUser, 0, 7, ""}, {ACLGroup, 0, 5, ""}, {ACLOther, 0, 1, ""}}, ExpandACLWithMode(0o1751, nil))
-	require.Equal(t, []ACLEntry{
-		{ACLUser, 0, 7, ""}, {ACLUser, 0, 6, "bob"}, {ACLGroup, 0, 1, ""}, {ACLMask, 0, 5, ""}, {ACLOther, 0, 0, ""}, {ACLUser, 1, 7, ""},
-	}, ExpandACLWithMode(0o750, []ACLEntry{{ACLUser, 0, 6, "bob"}, {ACLGroup, 0, 1, ""}, {ACLUser, 1, 7, ""}}))
-}
-
 func TestParseAndFormatXAttrNames(t *testing.T) {
 	x, err := ParseXAttrName("USER.a.b")
 	require.NoError(t, err)
 	require.Equal(t, XAttr{Space: XAttrUser, Name: "a.b"}, x)
 	require.Equal(t, "user.a.b", x.FullName())
-	x, err = ParseXAttrName(UnreadableBySuperuser)
+	x, err = ParseXAttrName("security.a.b")
 	require.NoError(t, err)
-	require.Equal(t, UnreadableBySuperuser, x.FullName())
+	require.Equal(t, "security.a.b", x.FullName())
 	for _, bad := range []string{"", "a", "user", ".a", "bogus.a", "users.a"} {
 		_, err := ParseXAttrName(bad)
 		require.ErrorContains(t, err, "must be prefixed with", bad)

@@ -7,12 +7,6 @@ const (
 	CryptoProtocol uint32 = 2
 )
 
-// Extended attributes in the raw namespace that store encryption metadata, as in HDFS.
-const (
-	ZoneXAttr    = "hdfs.crypto.encryption.zone"      // extended attribute on the root directory of an encryption zone
-	FileKeyXAttr = "hdfs.crypto.file.encryption.info" // extended attribute on each file in an encryption zone
-)
-
 // EncryptionZone is a directory whose files are encrypted by clients. Each file has its own key,
 // which is encrypted with the zone key.
 type EncryptionZone struct {

@@ -185,9 +185,3 @@ func (p *ECPolicy) SpaceConsumed(groupLength int64) int64 {
 
 // MinRacks returns how many racks a block group must span to survive the loss of any one rack.
 func (p *ECPolicy) MinRacks() int { return (p.TotalUnits() + p.Parity - 1) / p.Parity }
-
-// Stripe describes the erasure-coded block group that a DataNode command applies to.
-type Stripe struct {
-	Policy ECPolicy
-	Group  Block // the block group; its Length excludes parity
-}

@@ -42,9 +42,9 @@ const (
 	Authorization        Kind = 29 // security.authorize.AuthorizationException
 	NoXAttr              Kind = 30 // hdfs.protocol.XAttrNotFoundException
 	ACL                  Kind = 31 // hdfs.protocol.AclException
-	DisallowedDatanode   Kind = 32 // protocol.DisallowedDatanodeException
+	DisallowedDataNode   Kind = 32 // protocol.DisallowedDatanodeException
 	IncorrectVersion     Kind = 33 // server.common.IncorrectVersionException
-	UnregisteredDatanode Kind = 34 // protocol.UnregisteredNodeException
+	UnregisteredDataNode Kind = 34 // protocol.UnregisteredNodeException
 	Corrupt              Kind = 35 // data failed verification; java.io.IOException on the wire
 	NoSpace              Kind = 36 // DiskChecker$DiskOutOfSpaceException
 	IllegalState         Kind = 37 // java.lang.IllegalStateException

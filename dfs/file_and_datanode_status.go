@@ -185,9 +185,9 @@ const (
 	AdminInMaintenance       AdminState = 4
 )
 
-// DatanodeID holds a DataNode's UUID, host and ports. Its IP field is the numeric address that
+// DataNodeID holds a DataNode's UUID, host and ports. Its IP field is the numeric address that
 // clients connect to.
-type DatanodeID struct {
+type DataNodeID struct {
 	UUID       string
 	IP         string
 	Host       string
@@ -198,19 +198,19 @@ type DatanodeID struct {
 }
 
 // TransferAddr returns the data transfer HOST:PORT, which names the DataNode in reports.
-func (d DatanodeID) TransferAddr() string {
+func (d DataNodeID) TransferAddr() string {
 	return net.JoinHostPort(d.IP, strconv.Itoa(int(d.XferPort)))
 }
 
 // AddrAndUUID formats the DataNode as "IP:PORT (UUID)", with its data transfer port.
-func (d DatanodeID) AddrAndUUID() string {
+func (d DataNodeID) AddrAndUUID() string {
 	return d.IP + ":" + strconv.Itoa(int(d.XferPort)) + " (" + d.UUID + ")"
 }
 
 // MatchesHostName reports whether name, of the form HOST or HOST:PORT, identifies the DataNode.
 // HOST may be its IP address, its host name or the first label of that name. PORT is the data
 // transfer port.
-func (d DatanodeID) MatchesHostName(name string) bool {
+func (d DataNodeID) MatchesHostName(name string) bool {
 	if host, port, err := net.SplitHostPort(name); err == nil {
 		if port != strconv.Itoa(int(d.XferPort)) {
 			return false
@@ -224,9 +224,9 @@ func (d DatanodeID) MatchesHostName(name string) bool {
 	return d.Host != d.IP && strings.EqualFold(name, label)
 }
 
-// DatanodeInfo describes a DataNode in reports and located blocks. Sizes are in bytes.
-type DatanodeInfo struct {
-	DatanodeID
+// DataNodeInfo describes a DataNode in reports and located blocks. Sizes are in bytes.
+type DataNodeInfo struct {
+	DataNodeID
 	Capacity         int64
 	Used             int64
 	NonDFSUsed       int64
@@ -249,7 +249,7 @@ type DatanodeInfo struct {
 
 // ReplicaLoc is the location of one replica of a LocatedBlock.
 type ReplicaLoc struct {
-	Node    *DatanodeInfo // the replica's DataNode; shared, so do not modify it
+	Node    *DataNodeInfo // the replica's DataNode; shared, so do not modify it
 	Storage string        // storage (volume) UUID
 	Type    StorageType
 }

@@ -1,111 +1,5 @@
 package dfs
 
-import "net/netip"
-
-// Caller identifies the user and the RPC behind a request. The RPC or WebHDFS server has already
-// authenticated User or, with simple authentication, accepted the name as given. The NameNode
-// therefore trusts User and only resolves its groups.
-type Caller struct {
-	User     string
-	RealUser string     // the authenticated user, if it impersonates User (proxy user)
-	Addr     netip.Addr // remote address of the connection
-	Protocol string     // "rpc" or "webhdfs", for the audit log
-	Context  string     // the caller context, for the audit log
-	ID       CallID     // retry cache key; zero disables the retry cache
-	Auth     *AuthInfo  // authentication details; nil with simple authentication
-	// IsFirstAttempt is set if the client says that it has not sent the call before.
-	IsFirstAttempt bool
-}
-
-// Create flags, with HDFS's wire values.
-const (
-	CreateFlagCreate          uint32 = 0x01
-	CreateFlagOverwrite       uint32 = 0x02
-	CreateFlagAppend          uint32 = 0x04
-	CreateFlagLazyPersist     uint32 = 0x10
-	CreateFlagNewBlock        uint32 = 0x20
-	CreateFlagNoLocalWrite    uint32 = 0x40
-	CreateFlagShouldReplicate uint32 = 0x80
-)
-
-// AddBlock flags, with HDFS's wire values.
-const (
-	AddBlockNoLocalWrite         uint32 = 1
-	AddBlockIgnoreClientLocality uint32 = 2
-)
-
-// MkdirsRequest is a request to create a directory.
-type MkdirsRequest struct {
-	Path         string
-	Mode         Mode // mode after the client has applied its umask
-	Unmasked     Mode // mode before the umask, used with default ACLs
-	HasUnmasked  bool
-	CreateParent bool
-}
-
-// CreateRequest is a request to create a file and grant its lease to Holder.
-type CreateRequest struct {
-	Path          string
-	Mode          Mode // mode after the client has applied its umask
-	Unmasked      Mode // mode before the umask, used with default ACLs
-	HasUnmasked   bool
-	Holder        string // client name that holds the lease
-	Flags         uint32
-	CreateParent  bool
-	Replication   uint16
-	BlockSize     int64
-	StoragePolicy string // storage policy name; "" inherits the parent's
-	ECPolicy      string
-	CanEncrypt    bool // the client supports encryption zones; required to write in one
-}
-
-// SmallFileRequest is a request to reserve the only block of a new file, or to create the file once
-// that block is written.
-type SmallFileRequest struct {
-	CreateRequest
-	Length  int64 // in bytes
-	Exclude []DatanodeID
-	Favored []string // preferred DataNodes, as host:port or host name
-	Block   BlockID  // the reserved block; 0 before the reservation
-}
-
-// AddBlockRequest is a request to allocate the next block of an open file.
-type AddBlockRequest struct {
-	Path     string
-	File     InodeID // inode ID of the file; 0 means look up by Path
-	Holder   string
-	Previous *Block // the block just written, with its final length; nil for the first block
-	Exclude  []DatanodeID
-	Favored  []string // preferred DataNodes, as host:port or host name
-	Flags    uint32
-}
-
-// AdditionalDatanodeRequest is a request for DataNodes to replace failed ones in a pipeline.
-type AdditionalDatanodeRequest struct {
-	Path     string
-	File     InodeID
-	Block    Block
-	Existing []DatanodeID
-	Storages []string // storage ID of the replica on each DataNode in Existing
-	Exclude  []DatanodeID
-	Count    int
-	Holder   string
-}
-
-// UpdatePipelineRequest records a recovered pipeline on the NameNode.
-type UpdatePipelineRequest struct {
-	Holder   string
-	Old, New Block
-	Nodes    []DatanodeID
-	Storages []string
-}
-
-// RenameOptions holds the options of the rename2 RPC.
-type RenameOptions struct {
-	Overwrite bool
-	ToTrash   bool
-}
-
 // ListEntry is one entry of a directory listing. Blocks is set only if locations were requested.
 type ListEntry struct {
 	FileStatus
@@ -118,47 +12,7 @@ type Listing struct {
 	Remaining int
 }
 
-// ListingView gives access to a page of a directory listing without copying the entries. The view
-// and its strings are valid only during the callback that receives the view.
-type ListingView interface {
-	Len() int
-	Entry(e *ListEntry, i int) // Entry copies the i'th directory entry into e
-	RemainingEntries() int     // number of entries after this page
-}
-
-// ResponseCache is a ListingView that can cache its encoded RPC response until the listing changes.
-type ResponseCache interface {
-	ListingView
-	// CachedResponse returns the encoded RPC response for this page of the listing, or nil if none
-	// is cached. The second result reports whether the page is read often enough to be worth
-	// caching.
-	CachedResponse() (response []byte, hot bool)
-	CacheResponse(response []byte) // CacheResponse caches the encoded response and takes ownership of it
-}
-
-// CopyListing copies a directory listing page out of a ListingView, which is valid only
-// temporarily. The copy may be kept.
-func CopyListing(p ListingView) *Listing {
-	l := &Listing{Entries: make([]ListEntry, p.Len()), Remaining: p.RemainingEntries()}
-	total := 0
-	for i := range l.Entries {
-		p.Entry(&l.Entries[i], i)
-		total += len(l.Entries[i].Name)
-	}
-	names := make([]byte, 0, total) // copy all entry names into a single allocation
-	for i := range l.Entries {
-		names = append(names, l.Entries[i].Name...)
-	}
-	all, at := string(names), 0
-	for i := range l.Entries {
-		n := len(l.Entries[i].Name)
-		l.Entries[i].Name = all[at : at+n]
-		at += n
-	}
-	return l
-}
-
-// Len returns the number of entries. It implements ListingView.
+// Len returns the number of entries.
 func (l *Listing) Len() int { return len(l.Entries) }
 
 // Entry copies entry i into e.
@@ -195,16 +49,16 @@ type GroupStats struct {
 	PendingDeletion int64
 }
 
-// DatanodeReportType selects the DataNodes in a report. The values are HDFS's wire values.
-type DatanodeReportType uint8
+// DataNodeReportType selects the DataNodes in a report. The values are HDFS's wire values.
+type DataNodeReportType uint8
 
 const (
-	ReportAll                 DatanodeReportType = 1
-	ReportLive                DatanodeReportType = 2
-	ReportDead                DatanodeReportType = 3
-	ReportDecommissioning     DatanodeReportType = 4
-	ReportEnteringMaintenance DatanodeReportType = 5
-	ReportInMaintenance       DatanodeReportType = 6
+	ReportAll                 DataNodeReportType = 1
+	ReportLive                DataNodeReportType = 2
+	ReportDead                DataNodeReportType = 3
+	ReportDecommissioning     DataNodeReportType = 4
+	ReportEnteringMaintenance DataNodeReportType = 5
+	ReportInMaintenance       DataNodeReportType = 6
 )
 
 // StorageReport describes one volume of a DataNode. Sizes are in bytes.
@@ -219,9 +73,9 @@ type StorageReport struct {
 	NonDFS    int64
 }
 
-// DatanodeStorageReport is a DataNode with its volumes.
-type DatanodeStorageReport struct {
-	Node     DatanodeInfo
+// DataNodeStorageReport is a DataNode with its volumes.
+type DataNodeStorageReport struct {
+	Node     DataNodeInfo
 	Storages []StorageReport
 }
 
@@ -240,7 +94,7 @@ type BlockWithLocations struct {
 
 // GetBlocksRequest asks for a DataNode's blocks for the balancer, like getBlocks in HDFS.
 type GetBlocksRequest struct {
-	Node     DatanodeID
+	Node     DataNodeID
 	Size     int64       // approximate total size in bytes of the blocks to return
 	MinSize  int64       // blocks smaller than this size are skipped
 	Interval int64       // blocks of files accessed within this many ms are listed last; 0 disables
@@ -263,16 +117,6 @@ type OpenFile struct {
 	Path    string
 	Holder  string
 	Machine string
-}
-
-// BadBlock identifies replicas that a client or DataNode found to be corrupt.
-type BadBlock struct {
-	Block
-	Nodes    []DatanodeID
-	Storages []string
-	// Refuted reports that the replicas failed a parity check, so they are corrupt even if their
-	// own checksums match.
-	Refuted bool
 }
 
 // Digest is a hash of the namespace state. Applying the same edits yields the same digest.

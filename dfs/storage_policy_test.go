@@ -47,10 +47,6 @@ func TestRAID5StoragePolicies(t *testing.T) {
 	require.Equal(t, "RAID5", Policies[8+2].Name)
 }
 
-func TestBlockKindsHaveNames(t *testing.T) {
-	require.Equal(t, []string{"file", "departed", "parity"}, []string{BlockOfFile.String(), BlockOfDeletedFile.String(), BlockOfParity.String()})
-}
-
 func TestParityGroupSize(t *testing.T) {
 	for id := range 256 {
 		p, _ := PolicyByID(uint8(id))

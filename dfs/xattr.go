@@ -35,10 +35,6 @@ const (
 	XAttrReplace uint8 = 2 // the attribute must exist
 )
 
-// UnreadableBySuperuser is the attribute that prevents the superuser from reading a file. It has no
-// value, cannot be removed, and may be set by any user who can access the file.
-const UnreadableBySuperuser = "security.hdfs.unreadable.by.superuser"
-
 // FullName returns the name with its namespace prefix, such as user.NAME.
 func (x *XAttr) FullName() string {
 	if int(x.Space) >= len(xattrNamespaceNames) {

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // DigestMark is a hash of the namespace state after transaction TxID. It is stored in the edit log,
@@ -159,7 +160,7 @@ func (b *Batch) padAndEncodeHeader(p segmentPosition) {
 	h := batchHeader{
 		payload: uint32(b.payload), first: b.first, count: b.count, flags: b.flags | p.flags,
 		syncMarker: p.syncMarker, offset: p.offset,
-		checksum: crc32.Checksum(b.buf[batchHeaderSize:], dfs.Castagnoli),
+		checksum: crc32.Checksum(b.buf[batchHeaderSize:], protocol.Castagnoli),
 	}
 	h.encode(b.buf, p.seed)
 	b.sealed, b.position = true, p

@@ -9,6 +9,7 @@ import (
 	"path"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -135,7 +136,7 @@ func (r *Reader) readNextBatch() (*Records, error) {
 		return nil, err
 	}
 	body := b[batchHeaderSize:]
-	if sum := crc32.Checksum(body, dfs.Castagnoli); sum != h.checksum {
+	if sum := crc32.Checksum(body, protocol.Castagnoli); sum != h.checksum {
 		return nil, r.classifyEndOfLog(fmt.Sprintf("batch checksum is %08x, computed %08x", h.checksum, sum))
 	}
 	// The checksum matches, so any error from here on is corruption rather than a torn write.

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Version is the newest segment format version that this package reads and writes. A non-HA
@@ -107,7 +108,7 @@ func encodeSegmentHeader(h Header) []byte {
 		b[p] = byte(len(id))
 		p += 1 + copy(b[p+1:], id)
 	}
-	le.PutUint32(b[headerCRC:], crc32.Checksum(b[:headerCRC], dfs.Castagnoli))
+	le.PutUint32(b[headerCRC:], crc32.Checksum(b[:headerCRC], protocol.Castagnoli))
 	return b
 }
 
@@ -120,7 +121,7 @@ func matchesChecksumWithKnownVersion(header []byte) bool {
 	b := bytes.Clone(header[:headerCRC])
 	for version := uint32(1); version <= Version; version++ {
 		binary.LittleEndian.PutUint32(b[8:], version)
-		if crc32.Checksum(b, dfs.Castagnoli) == binary.LittleEndian.Uint32(header[headerCRC:]) {
+		if crc32.Checksum(b, protocol.Castagnoli) == binary.LittleEndian.Uint32(header[headerCRC:]) {
 			return true
 		}
 	}
@@ -144,7 +145,7 @@ func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) 
 	if len(b) < headerSize {
 		return h, 0, corruptionErrorf("header is truncated")
 	}
-	headerChecksum = crc32.Checksum(b[:headerCRC], dfs.Castagnoli)
+	headerChecksum = crc32.Checksum(b[:headerCRC], protocol.Castagnoli)
 	if got := le.Uint32(b[headerCRC:]); got != headerChecksum {
 		return h, 0, corruptionErrorf("header checksum is %08x, computed %08x", got, headerChecksum)
 	}
@@ -200,14 +201,14 @@ func (h *batchHeader) encode(b []byte, crcSeed uint32) {
 	le.PutUint64(b[24:], uint64(h.syncMarker))
 	le.PutUint64(b[32:], uint64(h.offset))
 	le.PutUint32(b[40:], h.checksum)
-	le.PutUint32(b[44:], crc32.Update(crcSeed, dfs.Castagnoli, b[:44]))
+	le.PutUint32(b[44:], crc32.Update(crcSeed, protocol.Castagnoli, b[:44]))
 }
 
 // decode decodes a batch header and reports whether it is valid at the given segment offset. It
 // range-checks the length and offsets, so it cannot cause a read outside the file.
 func (h *batchHeader) decode(b []byte, crcSeed uint32, offset int64) bool {
 	le := binary.LittleEndian
-	if le.Uint32(b) != batchMagic || le.Uint32(b[44:]) != crc32.Update(crcSeed, dfs.Castagnoli, b[:44]) {
+	if le.Uint32(b) != batchMagic || le.Uint32(b[44:]) != crc32.Update(crcSeed, protocol.Castagnoli, b[:44]) {
 		return false
 	}
 	h.payload = le.Uint32(b[4:])

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Version is the format version that this package writes. It also reads all earlier versions.
@@ -139,7 +140,7 @@ func corruptionErrorf(format string, args ...any) error {
 
 func encodeImageHeader() []byte {
 	b := binary.LittleEndian.AppendUint32(slices.Clone(imageMagic), Version)
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, dfs.Castagnoli))
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, protocol.Castagnoli))
 }
 
 // decodeImageHeader checks the magic number, then the version, then the checksum. This order keeps
@@ -155,7 +156,7 @@ func decodeImageHeader(b []byte) error {
 	if len(b) < headerSize {
 		return corruptionErrorf("header is truncated")
 	}
-	if want, got := le.Uint32(b[12:]), crc32.Checksum(b[:12], dfs.Castagnoli); want != got {
+	if want, got := le.Uint32(b[12:]), crc32.Checksum(b[:12], protocol.Castagnoli); want != got {
 		return corruptionErrorf("header checksum is %08x, computed %08x", want, got)
 	}
 	return nil
@@ -165,8 +166,8 @@ func encodeImageFooter(indexOffset int64, encodedIndex []byte) []byte {
 	le := binary.LittleEndian
 	b := le.AppendUint64(nil, uint64(indexOffset))
 	b = le.AppendUint64(b, uint64(len(encodedIndex)))
-	b = le.AppendUint32(b, crc32.Checksum(encodedIndex, dfs.Castagnoli))
-	b = le.AppendUint32(b, crc32.Checksum(b, dfs.Castagnoli))
+	b = le.AppendUint32(b, crc32.Checksum(encodedIndex, protocol.Castagnoli))
+	b = le.AppendUint32(b, crc32.Checksum(b, protocol.Castagnoli))
 	return append(b, footerMagic...)
 }
 
@@ -177,7 +178,7 @@ func decodeImageFooter(b []byte, fileSize int64) (indexOffset, indexLength int64
 	if !bytes.Equal(b[24:], footerMagic) {
 		return 0, 0, 0, corruptionErrorf("footer is missing: the file was truncated")
 	}
-	if want, got := le.Uint32(b[20:]), crc32.Checksum(b[:20], dfs.Castagnoli); want != got {
+	if want, got := le.Uint32(b[20:]), crc32.Checksum(b[:20], protocol.Castagnoli); want != got {
 		return 0, 0, 0, corruptionErrorf("footer checksum is %08x, computed %08x", want, got)
 	}
 	indexOffset, indexLength = int64(le.Uint64(b)), int64(le.Uint64(b[8:]))

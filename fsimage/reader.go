@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -93,7 +94,7 @@ func newReader(file io.ReaderAt, size int64, name string) (*Reader, error) {
 	if err := vfs.ReadFull(file, idx, at); err != nil {
 		return nil, r.wrapReadError(at, err)
 	}
-	if got := crc32.Checksum(idx, dfs.Castagnoli); got != sum {
+	if got := crc32.Checksum(idx, protocol.Castagnoli); got != sum {
 		return nil, corruptAt(at, corruptionErrorf("index checksum is %08x, computed %08x", sum, got))
 	}
 	if r.index, err = decodeSectionIndex(idx, at); err != nil {
@@ -227,7 +228,7 @@ func (r *Reader) readAndDecompressChunk(sectionName string, i int, bufs chunkBuf
 	if err := vfs.ReadFull(r.file, *bufs.stored, c.Offset); err != nil {
 		return nil, r.wrapReadError(c.Offset, err)
 	}
-	if got := crc32.Checksum(*bufs.stored, dfs.Castagnoli); got != c.CRC {
+	if got := crc32.Checksum(*bufs.stored, protocol.Castagnoli); got != c.CRC {
 		return nil, corruptChunk(corruptionErrorf("checksum is %08x, computed %08x", c.CRC, got))
 	}
 	if c.How == storedRaw {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -189,7 +190,7 @@ func (w *writer) compressAndWriteChunk(b []byte) (chunk, error) {
 			stored, how = *packed, storedZstd
 		}
 	}
-	c := chunk{Stored: int64(len(stored)), Raw: int64(len(b)), CRC: crc32.Checksum(stored, dfs.Castagnoli), How: how}
+	c := chunk{Stored: int64(len(stored)), Raw: int64(len(b)), CRC: crc32.Checksum(stored, protocol.Castagnoli), How: how}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err != nil {

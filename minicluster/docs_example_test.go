@@ -9,7 +9,7 @@ import (
 
 // TestUpload is the example in docs/guides/testing.md; upload is the code under test.
 func TestUpload(t *testing.T) {
-	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 3})
+	cluster := minicluster.Start(t, minicluster.Config{DataNodes: 3})
 	if err := upload(cluster.URI(), "/greeting"); err != nil {
 		t.Fatal(err)
 	}

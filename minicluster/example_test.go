@@ -16,7 +16,7 @@ import (
 // client.
 func ExampleStart() {
 	_ = func(t *testing.T) { // in a real test, this function is TestUpload(t *testing.T)
-		cluster := minicluster.Start(t, minicluster.Config{Datanodes: 3})
+		cluster := minicluster.Start(t, minicluster.Config{DataNodes: 3})
 
 		if err := upload(cluster.URI(), "/greeting"); err != nil {
 			t.Fatal(err)
@@ -32,7 +32,7 @@ func ExampleStart() {
 // re-replicates its blocks.
 func ExampleNew() {
 	ctx := context.Background()
-	cluster, err := minicluster.New(ctx, minicluster.Config{Datanodes: 4, DeadAfter: 3 * time.Second})
+	cluster, err := minicluster.New(ctx, minicluster.Config{DataNodes: 4, DeadAfter: 3 * time.Second})
 	panicOnError(err)
 	defer cluster.Close()
 	panicOnError(upload(cluster.URI(), "/greeting"))
@@ -49,7 +49,7 @@ func ExampleNew() {
 // replica.
 func ExampleCluster_CorruptReplicas() {
 	ctx := context.Background()
-	cluster, err := minicluster.New(ctx, minicluster.Config{Datanodes: 2})
+	cluster, err := minicluster.New(ctx, minicluster.Config{DataNodes: 2})
 	panicOnError(err)
 	defer cluster.Close()
 	panicOnError(upload(cluster.URI(), "/greeting"))
@@ -62,7 +62,7 @@ func ExampleCluster_CorruptReplicas() {
 
 // Blocks are protected by parity instead of replication.
 func ExampleConfig_parity() {
-	cluster, err := minicluster.New(context.Background(), minicluster.Config{Datanodes: 6, Policy: "RAID5"})
+	cluster, err := minicluster.New(context.Background(), minicluster.Config{DataNodes: 6, Policy: "RAID5"})
 	panicOnError(err)
 	defer cluster.Close()
 	panicOnError(upload(cluster.URI(), "/greeting"))

@@ -62,7 +62,7 @@ type Config struct {
 	DataPort int
 
 	NameNodes int // number of NameNodes: 1 (the default), or 3 or more for HA
-	Datanodes int // number of DataNodes; default 4, negative means none
+	DataNodes int // number of DataNodes; default 4, negative means none
 	Racks     int // number of racks, assigned round-robin; 0 means /default-rack
 	// StorageTypes has one entry per disk of each DataNode; nil means one disk. Capacity is the
 	// number of bytes that each disk may use; 0 means unlimited.
@@ -86,7 +86,7 @@ type Config struct {
 
 func (c Config) toInternalConfig() minicluster.Config {
 	inner := minicluster.Config{Dir: c.Dir, Bind: c.Bind, Advertise: c.Advertise, RPCPort: c.RPCPort, HTTPPort: c.HTTPPort, DataPort: c.DataPort,
-		NameNodes: c.NameNodes, Datanodes: c.Datanodes, Racks: c.Racks, StorageTypes: c.StorageTypes, Capacity: c.Capacity, Array: c.Array,
+		NameNodes: c.NameNodes, Datanodes: c.DataNodes, Racks: c.Racks, StorageTypes: c.StorageTypes, Capacity: c.Capacity, Array: c.Array,
 		Replication: c.Replication, Policy: c.Policy, Secure: c.Secure, KMS: c.KMS, DeadAfter: c.DeadAfter, Log: c.Log}
 	for key, value := range c.Settings {
 		inner.Settings = append(inner.Settings, key+"="+value)

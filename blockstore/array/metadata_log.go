@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -50,9 +50,9 @@ func metadataLogPath(dir string, gen uint64) string {
 }
 
 func logBatchChecksum(arrayID uuid, header, records []byte) uint32 {
-	crc := crc32.Update(0, dfs.Castagnoli, arrayID[:])
-	crc = crc32.Update(crc, dfs.Castagnoli, header[:28])
-	return crc32.Update(crc, dfs.Castagnoli, records)
+	crc := crc32.Update(0, protocol.Castagnoli, arrayID[:])
+	crc = crc32.Update(crc, protocol.Castagnoli, header[:28])
+	return crc32.Update(crc, protocol.Castagnoli, records)
 }
 
 // writeLogBatchHeader fills in the header of a batch of metadata log records. The start of b is

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"syscall"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/raid"
 )
 
@@ -35,9 +35,9 @@ func (a *Array) stripeUnitLength(dataIndex int, stripeLen int64) int64 {
 }
 
 func (a *Array) stripeUnitHeaderChecksum(header []byte, diskIndex int) uint32 {
-	crc := crc32.Update(0, dfs.Castagnoli, a.id[:])
-	crc = crc32.Update(crc, dfs.Castagnoli, []byte{byte(diskIndex)})
-	return crc32.Update(crc, dfs.Castagnoli, header[:28])
+	crc := crc32.Update(0, protocol.Castagnoli, a.id[:])
+	crc = crc32.Update(crc, protocol.Castagnoli, []byte{byte(diskIndex)})
+	return crc32.Update(crc, protocol.Castagnoli, header[:28])
 }
 
 func (a *Array) encodeStripeUnitHeader(header []byte, diskIndex int, crc uint32, stripeLen int64, writeSeq, fileID uint64, stripe int64) {
@@ -160,7 +160,7 @@ func (a *Array) encodeStripe(g *stripeGroup, fileID uint64, row int) error {
 			diskIndex := a.geo.DataMember(col, i)
 			u := a.stripeUnitBuffer(g, row, diskIndex)
 			data := u[unitHeader : unitHeader+n]
-			a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(data, dfs.Castagnoli), fill, writeSeq, fileID, stripe)
+			a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(data, protocol.Castagnoli), fill, writeSeq, fileID, stripe)
 			members = append(members, data)
 		}
 	}
@@ -170,7 +170,7 @@ func (a *Array) encodeStripe(g *stripeGroup, fileID uint64, row int) error {
 	if err := raid.Encode(parity, members...); err != nil {
 		return err
 	}
-	a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(parity, dfs.Castagnoli), fill, writeSeq, fileID, stripe)
+	a.encodeStripeUnitHeader(u, diskIndex, crc32.Checksum(parity, protocol.Castagnoli), fill, writeSeq, fileID, stripe)
 	return nil
 }
 
@@ -200,7 +200,7 @@ func (a *Array) markBadStripeUnits(g *stripeGroup, fileID uint64, row int, resul
 			continue
 		}
 		if u.state == unitGood && (u.writeSeq != result.writeSeq || u.fill != result.fill ||
-			crc32.Checksum(a.stripeUnitBuffer(g, row, p)[unitHeader:unitHeader+n], dfs.Castagnoli) != u.crc) {
+			crc32.Checksum(a.stripeUnitBuffer(g, row, p)[unitHeader:unitHeader+n], protocol.Castagnoli) != u.crc) {
 			u.state = unitBad
 		}
 	}
@@ -242,7 +242,7 @@ func (a *Array) reconstructStripeUnit(g *stripeGroup, fileID uint64, row int, re
 	if err := xorStripeUnitsInto(rebuilt, others); err != nil {
 		return -1, err
 	}
-	crc := crc32.Checksum(rebuilt, dfs.Castagnoli)
+	crc := crc32.Checksum(rebuilt, protocol.Castagnoli)
 	a.encodeStripeUnitHeader(u, missing, crc, result.fill, result.writeSeq, fileID, g.first+int64(row))
 	result.units[missing] = unitInfo{crc: crc, fill: result.fill, writeSeq: result.writeSeq, state: unitGood}
 	return missing, nil

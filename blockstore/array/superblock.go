@@ -9,7 +9,7 @@ import (
 	"io/fs"
 	"path"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -68,7 +68,7 @@ func (s *superblock) encode() []byte {
 		b = appendMsgpackUint(b, t.firstNewID)
 		b = appendMsgpackUint(b, t.rebuiltID)
 	}
-	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, dfs.Castagnoli))
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, protocol.Castagnoli))
 }
 
 func decodeSuperblock(b []byte) (*superblock, error) {
@@ -80,7 +80,7 @@ func decodeSuperblock(b []byte) (*superblock, error) {
 		return nil, fmt.Errorf("unsupported superblock version %d (this program reads %d)", v, superblockVersion)
 	}
 	body := b[:len(b)-4]
-	if crc32.Checksum(body, dfs.Castagnoli) != binary.BigEndian.Uint32(b[len(body):]) {
+	if crc32.Checksum(body, protocol.Castagnoli) != binary.BigEndian.Uint32(b[len(body):]) {
 		return nil, errors.New("superblock checksum mismatch")
 	}
 	d := msgpackDecoder{b: body[head:]}

@@ -67,7 +67,7 @@ func TestSettingsMapToDataNodeConfig(t *testing.T) {
 	require.Equal(t, []string{"127.0.0.1:8020"}, cfg.NameNodes)
 	require.Equal(t, []string{"127.0.0.1:9866", "127.0.0.1:9867", "127.0.0.1:9864"}, []string{ports.Transfer, ports.RPC, ports.HTTP})
 	require.NotEmpty(t, cfg.Address.Host)
-	require.Equal(t, dfs.DatanodeID{Host: cfg.Address.Host}, cfg.Address)
+	require.Equal(t, dfs.DataNodeID{Host: cfg.Address.Host}, cfg.Address)
 	require.Zero(t, cfg.Timeouts.Heartbeat, "the NameNode says")
 	require.Equal(t, 4096, cfg.WithDefaults().Limits.Streams)
 	require.Equal(t, -1, cfg.FailedVolumesTolerated)
@@ -251,7 +251,7 @@ func TestUnsetKeysLeaveMiniclusterConfigUnchanged(t *testing.T) {
 			Files:    namenode.FileConfig{Defaults: dfs.ServerDefaults{Replication: 2}},
 			SafeMode: safemode.Config{Extension: -1},
 			Blocks:   blockmanager.Config{Liveness: blockmanager.Liveness{Heartbeat: time.Second, Recheck: 5 * time.Second, Stale: 5 * time.Second}},
-			Topology: func(dfs.DatanodeID) string { return "/r" }}
+			Topology: func(dfs.DataNodeID) string { return "/r" }}
 	}
 	cfg := made()
 	apply := func(conf *config.Conf, cfg *namenode.Config) error {
@@ -280,10 +280,10 @@ func TestUnsetKeysLeaveMiniclusterConfigUnchanged(t *testing.T) {
 	require.Equal(t, "wheel", cfg.Supergroup)
 	require.Contains(t, fmt.Sprint(mustLoadConf(t, "dfs.checksum.type=NULL").SettingWarnings()), "CRC32C is used")
 
-	dn := server.Config{DataNode: datanode.Config{NameNodes: []string{"nn:1"}, Address: dfs.DatanodeID{Host: "localhost"}}}
+	dn := server.Config{DataNode: datanode.Config{NameNodes: []string{"nn:1"}, Address: dfs.DataNodeID{Host: "localhost"}}}
 	require.NoError(t, dnconfig.ApplySettings(mustLoadConf(t, "dfs.datanode.max.transfer.threads=9", "dfs.datanode.address=0.0.0.0:1"), &dn))
 	require.Equal(t, 9, dn.DataNode.Limits.Streams)
-	require.Equal(t, dfs.DatanodeID{Host: "localhost"}, dn.DataNode.Address)
+	require.Equal(t, dfs.DataNodeID{Host: "localhost"}, dn.DataNode.Address)
 	require.Empty(t, dn.Transfer)
 	require.Equal(t, []string{"nn:1"}, dn.DataNode.NameNodes)
 	require.Empty(t, dn.DataNode.Volumes)

@@ -11,6 +11,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/node"
 	"redoubt/internal/node/authorize"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/kerberos"
 	"redoubt/internal/web/signin"
 	"redoubt/internal/web/webhdfs"
@@ -99,7 +100,7 @@ func (c *Conf) enableHTTPFSKerberos(g *GatewayConfig) error {
 	}
 	g.Client.RealUser, g.Client.Security.Token = user, nil
 	g.Client.Keys.Tokens, g.Client.Keys.Proxy = nil, (*client.Login)(login)
-	g.Gate = signin.Config{Owner: user, Groups: groups, RelayPath: webhdfs.Prefix, AuthorizeProxyUser: func(c *dfs.Caller) error {
+	g.Gate = signin.Config{Owner: user, Groups: groups, RelayPath: webhdfs.Prefix, AuthorizeProxyUser: func(c *protocol.Caller) error {
 		if err := proxies.Authorize(c.RealUser, c.User, c.Addr, groups); err != nil {
 			return dfs.Errorf(dfs.Authorization, "%v", err)
 		}

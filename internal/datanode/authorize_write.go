@@ -59,7 +59,7 @@ func (p *pipeline) checkAuthorizedLength(length int64) error {
 // would get a new replica. Without block tokens every write is allowed.
 //
 // During a failover it retries, but gives up before the writer would time out.
-func (dn *DataNode) authorizeWrite(b datatransfer.BlockRef, kind control.WriteKind, newNodes ...dfs.DatanodeID) (int64, error) {
+func (dn *DataNode) authorizeWrite(b datatransfer.BlockRef, kind control.WriteKind, newNodes ...dfs.DataNodeID) (int64, error) {
 	if dn.portSecurity == nil {
 		return 0, nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/throttle"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -143,14 +144,14 @@ func (dn *DataNode) moveReplicaBetweenVolumes(b dfs.Block, targetType dfs.Storag
 		return err
 	}
 	dn.counters.MovedBytes.Add(int64(x.Block.Length))
-	dn.reportReplicaEvent(dfs.EventReceived, x.Block, x.Storage)
-	dn.reportReplicaEvent(dfs.EventDeleted, x.Block, from)
+	dn.reportReplicaEvent(protocol.EventReceived, x.Block, x.Storage)
+	dn.reportReplicaEvent(protocol.EventDeleted, x.Block, from)
 	return nil
 }
 
 // executeMoveReplicaCommand copies a replica to another DataNode or moves it between local volumes.
 // Both are limited by the balancer bandwidth.
-func (dn *DataNode) executeMoveReplicaCommand(cmd dfs.Command) error {
+func (dn *DataNode) executeMoveReplicaCommand(cmd protocol.Command) error {
 	if len(cmd.Targets) != 1 || cmd.Targets[0].Node.UUID != dn.ID().UUID {
 		return dn.transferReplicaToTargets(cmd, dn.moves.limit)
 	}
@@ -158,7 +159,7 @@ func (dn *DataNode) executeMoveReplicaCommand(cmd dfs.Command) error {
 	start := time.Now()
 	if err := dn.moveReplicaBetweenVolumes(cmd.Block, t.Type, t.Storage, dn.moves.limit.Wait); err != nil {
 		dn.cfg.Log.Warn("move to another volume failed", "block", cmd.Block.String(), "storage", t.Storage, "err", err)
-		dn.reportReplicaEvent(dfs.EventNotCopied, cmd.Block, t.Storage)
+		dn.reportReplicaEvent(protocol.EventNotCopied, cmd.Block, t.Storage)
 		return err
 	}
 	dn.cfg.Log.Info("replica moved to another volume", "block", cmd.Block.String(), "storage", t.Storage, "took", time.Since(start))
@@ -260,7 +261,7 @@ func (r *replaceReceiver) storeReplica(source *datatransfer.Conn, sourceChecksum
 		return err
 	}
 	for _, s := range dn.sessions {
-		s.queueIncrementalReport(dfs.ReplicaEvent{Kind: dfs.EventReceived, Storage: x.Storage, Block: x.Block, DeleteHint: q.DeleteHint})
+		s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: x.Storage, Block: x.Block, DeleteHint: q.DeleteHint})
 	}
 	_ = source.ReadCopyBlockTerminator() // the replica is complete, so a missing end marker is harmless
 	return nil

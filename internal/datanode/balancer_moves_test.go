@@ -10,6 +10,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
 )
@@ -19,7 +20,7 @@ func blockRef(b dfs.Block) datatransfer.BlockRef {
 }
 
 // sendReplaceBlockRequest sends REPLACE_BLOCK like a balancer and returns the final response.
-func sendReplaceBlockRequest(t *testing.T, to *testDataNode, b dfs.Block, from dfs.DatanodeID, deleteHint string, typ dfs.StorageType) *datatransfer.Response {
+func sendReplaceBlockRequest(t *testing.T, to *testDataNode, b dfs.Block, from dfs.DataNodeID, deleteHint string, typ dfs.StorageType) *datatransfer.Response {
 	c := dialDataNode(t, to)
 	require.NoError(t, c.SendRequest(&datatransfer.ReplaceRequest{Block: blockRef(b), DeleteHint: deleteHint, Source: from, Type: typ}))
 	for {
@@ -31,7 +32,7 @@ func sendReplaceBlockRequest(t *testing.T, to *testDataNode, b dfs.Block, from d
 	}
 }
 
-func (nn *fakeNameNode) waitForIncrementalReport(t *testing.T, want dfs.ReplicaEvent) {
+func (nn *fakeNameNode) waitForIncrementalReport(t *testing.T, want protocol.ReplicaEvent) {
 	t.Helper()
 	nn.waitUntil(t, "an event", func() bool {
 		for _, e := range nn.events {
@@ -54,7 +55,7 @@ func TestReplaceBlockCopiesReplica(t *testing.T) {
 		requireBlockData(t, nodes[0], b, data) // the source keeps its replica until the NameNode deletes one
 		x, ok := nodes[1].state.store.Get(b.ID)
 		require.True(t, ok)
-		nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventReceived, Storage: x.Storage, Block: b, DeleteHint: "some-uuid"})
+		nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: x.Storage, Block: b, DeleteHint: "some-uuid"})
 
 		resp = sendReplaceBlockRequest(t, nodes[1], b, nodes[0].ID(), "some-uuid", dfs.StorageDisk)
 		require.Equal(t, datatransfer.StatusError, resp.Status)
@@ -198,26 +199,26 @@ func TestMoveBetweenVolumes(t *testing.T) {
 	x, _ := n.state.store.Get(b.ID)
 	require.Equal(t, archive, x.Storage)
 	requireBlockData(t, n, b, data)
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventReceived, Storage: archive, Block: b})
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventDeleted, Storage: disk, Block: b})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: archive, Block: b})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventDeleted, Storage: disk, Block: b})
 	resp := sendReplaceBlockRequest(t, n, b, n.ID(), n.ID().UUID, dfs.StorageArchive)
 	require.Contains(t, resp.Message, "already exists")
 
-	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdMove, Block: b, NewLength: -1,
-		Targets: []dfs.Target{{Node: n.ID(), Storage: disk, Type: dfs.StorageDisk}}})
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventReceived, Storage: disk, Block: b})
+	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdMove, Block: b, NewLength: -1,
+		Targets: []protocol.Target{{Node: n.ID(), Storage: disk, Type: dfs.StorageDisk}}})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: disk, Block: b})
 	requireBlockData(t, n, b, data)
 	older := b
 	older.GenStamp--
-	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdMove, Block: older, NewLength: -1,
-		Targets: []dfs.Target{{Node: n.ID(), Storage: archive, Type: dfs.StorageArchive}}})
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventNotCopied, Storage: archive, Block: older})
+	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdMove, Block: older, NewLength: -1,
+		Targets: []protocol.Target{{Node: n.ID(), Storage: archive, Type: dfs.StorageArchive}}})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventNotCopied, Storage: archive, Block: older})
 
 	other := startDiskAndArchiveNode(t, nn)
 	to := other.Volumes()[1].Storage
-	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdMove, Block: b, NewLength: -1,
-		Targets: []dfs.Target{{Node: other.ID(), Storage: to, Type: dfs.StorageArchive}}})
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventReceived, Storage: to, Block: b})
+	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdMove, Block: b, NewLength: -1,
+		Targets: []protocol.Target{{Node: other.ID(), Storage: to, Type: dfs.StorageArchive}}})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: to, Block: b})
 	requireBlockData(t, other, b, data)
 	requireBlockData(t, n, b, data)
 }
@@ -227,8 +228,8 @@ func TestBalancerBandwidthChangesImmediately(t *testing.T) {
 	nn, nodes := startCluster(t, 2)
 	for _, n := range nodes {
 		require.EqualValues(t, 100<<20, n.moves.limit.Get())
-		nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdBandwidth, NewLength: -1, Value: 1 << 20})
-		nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdBandwidth, NewLength: -1, Value: 0})
+		nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdBandwidth, NewLength: -1, Value: 1 << 20})
+		nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdBandwidth, NewLength: -1, Value: 0})
 	}
 	for _, n := range nodes {
 		nn.waitUntil(t, "the command", func() bool { return len(nn.commands[n.ID().UUID]) == 0 })

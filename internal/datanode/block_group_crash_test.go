@@ -14,6 +14,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/test/powercut"
 	"redoubt/internal/wire/control"
@@ -32,12 +33,12 @@ type offlineDataNode struct {
 	updateOrder map[int][2]chan struct{}
 }
 
-func (*offlineDataNode) ID() dfs.DatanodeID                        { return dfs.DatanodeID{UUID: "lone"} }
+func (*offlineDataNode) ID() dfs.DataNodeID                        { return dfs.DataNodeID{UUID: "lone"} }
 func (*offlineDataNode) Token(dfs.BlockID, token.Modes) *dfs.Token { return nil }
 
-func (n *offlineDataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*dfs.Replica, error) {
+func (n *offlineDataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*protocol.Replica, error) {
 	r, err := n.store.InitRecovery(q.Block, q.RecoveryID)
-	return &dfs.Replica{Block: r.Block, State: r.State, Cut: r.Cut}, err
+	return &protocol.Replica{Block: r.Block, State: r.State, Cut: r.Cut}, err
 }
 
 func (n *offlineDataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaRequest) (*control.UpdateReplicaReply, error) {
@@ -62,10 +63,10 @@ func (g *blockGroupScenario) openOfflineDataNode(fs vfs.FS) (*offlineDataNode, e
 	return &offlineDataNode{store: s}, err
 }
 
-func (g *blockGroupScenario) internalBlockSources(l *offlineDataNode) (list []dfs.BlockSource) {
+func (g *blockGroupScenario) internalBlockSources(l *offlineDataNode) (list []protocol.BlockSource) {
 	for i := range g.blocks {
 		if g.have[i] || !g.committed {
-			list = append(list, dfs.BlockSource{Block: g.Policy.InternalBlock(g.Group, i), Targets: []dfs.Target{{Node: l.ID()}}})
+			list = append(list, protocol.BlockSource{Block: g.Policy.InternalBlock(g.Group, i), Targets: []protocol.Target{{Node: l.ID()}}})
 		}
 	}
 	return list
@@ -78,8 +79,8 @@ func (g *blockGroupScenario) recoverAndReconstruct(node *offlineDataNode, recove
 	if !g.committed {
 		g.phase = "recovery"
 		commit := control.CommitSyncRequest{NewStamp: recoveryID}
-		cmd := dfs.Command{Block: g.Group, Stripe: &g.Stripe, Sources: g.internalBlockSources(node), RecoveryID: recoveryID}
-		if _, err := truncateBlockGroup(ctx, cmd, func(*dfs.Target) control.DataNode { return node }, &commit, log); err != nil {
+		cmd := protocol.Command{Block: g.Group, Stripe: &g.Stripe, Sources: g.internalBlockSources(node), RecoveryID: recoveryID}
+		if _, err := truncateBlockGroup(ctx, cmd, func(*protocol.Target) control.DataNode { return node }, &commit, log); err != nil {
 			return err
 		}
 		g.committed = true
@@ -94,7 +95,7 @@ func (g *blockGroupScenario) recoverAndReconstruct(node *offlineDataNode, recove
 	m.SetStore(node.store, testCluster.PoolID)
 	for i := 0; i < len(g.have) && g.Group.Length > 0; i++ {
 		if !g.have[i] {
-			if _, err := m.EncodeOrReconstructBlock(ctx, dfs.Command{Block: g.blocks[i], Stripe: &g.Stripe, Sources: g.internalBlockSources(node)}, false); err != nil {
+			if _, err := m.EncodeOrReconstructBlock(ctx, protocol.Command{Block: g.blocks[i], Stripe: &g.Stripe, Sources: g.internalBlockSources(node)}, false); err != nil {
 				return err
 			}
 			g.have[i] = true

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
@@ -16,13 +17,13 @@ import (
 
 // recoveryReplica is a replica that takes part in a block recovery, as reported by its DataNode.
 type recoveryReplica struct {
-	target dfs.Target
+	target protocol.Target
 	peer   control.DataNode
-	info   dfs.Replica
+	info   protocol.Replica
 }
 
 // InitRecovery stops the replica's writer and returns the state of the replica.
-func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*dfs.Replica, error) {
+func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*protocol.Replica, error) {
 	if q.PoolID != dn.state.cluster.PoolID {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s", q.PoolID)
 	}
@@ -36,7 +37,7 @@ func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryReque
 	if err != nil {
 		return nil, err
 	}
-	return &dfs.Replica{Block: r.Block, State: r.State, Cut: r.Cut}, nil
+	return &protocol.Replica{Block: r.Block, State: r.State, Cut: r.Cut}, nil
 }
 
 // UpdateReplica truncates and finalizes a replica under recovery, and reports it to the NameNodes.
@@ -50,7 +51,7 @@ func (dn *DataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaReq
 	if err != nil {
 		return nil, err
 	}
-	dn.reportReplicaEvent(dfs.EventReceived, r.Block, r.Storage)
+	dn.reportReplicaEvent(protocol.EventReceived, r.Block, r.Storage)
 	if err := dn.verifySurvivingReplica(r.Block.ID); err != nil {
 		return nil, err
 	}
@@ -68,7 +69,7 @@ func (dn *DataNode) UpdateReplica(_ context.Context, q *control.UpdateReplicaReq
 // The targets are called in parallel, and a silent one is left behind as soon as the others
 // suffice. If the recovery is interrupted, the NameNode schedules another with a higher generation
 // stamp, which wins in step 1.
-func (dn *DataNode) recoverBlock(s *session, cmd dfs.Command) error {
+func (dn *DataNode) recoverBlock(s *session, cmd protocol.Command) error {
 	dn.state.mu.Lock()
 	if dn.state.recovering[cmd.Block.ID] >= cmd.RecoveryID {
 		dn.state.mu.Unlock()
@@ -94,15 +95,15 @@ func (dn *DataNode) recoverBlock(s *session, cmd dfs.Command) error {
 // copyOnTruncate creates the new last block of a truncated file whose old block is in a snapshot,
 // by copying a prefix of the old block. It then replicates the new block to the other target
 // DataNodes. The NameNode reschedules failed copies.
-func (dn *DataNode) copyOnTruncate(s *session, cmd dfs.Command) error {
+func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
 	b := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: cmd.NewLength}
-	made, err := dn.parity.EncodeOrReconstructBlock(dn.ctx, dfs.Command{Kind: dfs.CmdReconstruct, PoolID: cmd.PoolID, Block: b, Sources: cmd.Sources, NewLength: -1}, false)
+	made, err := dn.parity.EncodeOrReconstructBlock(dn.ctx, protocol.Command{Kind: protocol.CmdReconstruct, PoolID: cmd.PoolID, Block: b, Sources: cmd.Sources, NewLength: -1}, false)
 	if err != nil {
 		return err
 	}
-	dn.reportReplicaEvent(dfs.EventReceived, made.Replica.Block, made.Replica.Storage)
-	have := []dfs.Target{{Node: dn.ID(), Storage: made.Replica.Storage}}
-	others := slices.DeleteFunc(slices.Clone(cmd.Targets), func(t dfs.Target) bool { return t.Node.UUID == dn.ID().UUID })
+	dn.reportReplicaEvent(protocol.EventReceived, made.Replica.Block, made.Replica.Storage)
+	have := []protocol.Target{{Node: dn.ID(), Storage: made.Replica.Storage}}
+	others := slices.DeleteFunc(slices.Clone(cmd.Targets), func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID })
 	have = append(have, dn.replaceTooShortReplicas(dn.ctx, made.Replica.Block, others)...)
 	if own, _ := dn.state.store.Get(b.ID); own.Corrupt { // the NameNode retries, and the old block is still there
 		return dfs.Errorf(dfs.Corrupt, "the truncated copy %s is corrupt", b)
@@ -111,7 +112,7 @@ func (dn *DataNode) copyOnTruncate(s *session, cmd dfs.Command) error {
 		NewLength: cmd.NewLength, Close: true, Targets: have})
 }
 
-func (dn *DataNode) runRecovery(s *session, cmd dfs.Command) error {
+func (dn *DataNode) runRecovery(s *session, cmd protocol.Command) error {
 	if len(cmd.Sources) > 0 && cmd.Stripe == nil {
 		return dn.copyOnTruncate(s, cmd)
 	}
@@ -121,7 +122,7 @@ func (dn *DataNode) runRecovery(s *session, cmd dfs.Command) error {
 			_ = c.Close() // a close error is harmless: no result is awaited any more
 		}
 	}()
-	peer := func(t *dfs.Target) control.DataNode {
+	peer := func(t *protocol.Target) control.DataNode {
 		if t.Node.UUID == dn.ID().UUID {
 			return dn
 		}
@@ -192,7 +193,7 @@ func callInParallel[T any](
 
 // replicaRecovery is the state of the recovery of a replicated block on its primary DataNode.
 type replicaRecovery struct {
-	cmd      dfs.Command
+	cmd      protocol.Command
 	evidence blockrecovery.Evidence // without Replicas
 	found    []recoveryReplica
 	errs     []error // errors of the members that have not responded, or have a corrupt replica
@@ -209,7 +210,7 @@ func (r *replicaRecovery) decide() blockrecovery.Decision {
 
 // newReplicaRecovery evaluates the targets' responses to InitRecovery. primary is the UUID of the
 // primary DataNode.
-func newReplicaRecovery(cmd dfs.Command, primary string, peers []control.DataNode, responses []response[dfs.Replica]) *replicaRecovery {
+func newReplicaRecovery(cmd protocol.Command, primary string, peers []control.DataNode, responses []response[protocol.Replica]) *replicaRecovery {
 	r := &replicaRecovery{cmd: cmd, evidence: blockrecovery.Evidence{
 		Block: cmd.Block, Absent: cmd.Members.Absent, Dead: cmd.Members.Dead, GiveUp: cmd.Members.GiveUp,
 	}}
@@ -220,7 +221,7 @@ func newReplicaRecovery(cmd dfs.Command, primary string, peers []control.DataNod
 		t := cmd.Targets[i]
 		switch missing := dfs.Is(answer.err, dfs.ReplicaNotFound); {
 		case missing && t.Node.UUID == primary && cmd.Members.PrimaryIsWitness:
-			empty := dfs.Replica{Block: dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.Block.GenStamp}, State: dfs.ReplicaRBW}
+			empty := protocol.Replica{Block: dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.Block.GenStamp}, State: dfs.ReplicaRBW}
 			r.found = append(r.found, recoveryReplica{t, peers[i], empty})
 		case answer.err != nil && !missing:
 			r.evidence.Absent++
@@ -236,14 +237,14 @@ func newReplicaRecovery(cmd dfs.Command, primary string, peers []control.DataNod
 
 // recoverReplicas truncates a block's replicas to a common length and stores the outcome in commit.
 // It changes no replica unless one is at least as long as the length recorded by the NameNode.
-func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
+func (dn *DataNode) recoverReplicas(ctx context.Context, cmd protocol.Command, clientFor func(*protocol.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
 	peers := make([]control.DataNode, len(cmd.Targets))
 	for i := range peers {
 		peers[i] = clientFor(&cmd.Targets[i])
 	}
-	responses := callInParallel(ctx, len(peers), func(ctx context.Context, i int) (*dfs.Replica, error) {
+	responses := callInParallel(ctx, len(peers), func(ctx context.Context, i int) (*protocol.Replica, error) {
 		return peers[i].InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: cmd.Block, RecoveryID: cmd.RecoveryID})
-	}, func(responses []response[dfs.Replica]) bool {
+	}, func(responses []response[protocol.Replica]) bool {
 		return newReplicaRecovery(cmd, dn.ID().UUID, peers, responses).decide().Verdict != blockrecovery.Wait
 	})
 	r := newReplicaRecovery(cmd, dn.ID().UUID, peers, responses)
@@ -258,7 +259,7 @@ func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, client
 		log.Warn("replica excluded from recovery", "block", cmd.Block.String(), "err", err)
 	}
 	recovered := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: commit.NewLength}
-	if slices.ContainsFunc(commit.Targets, func(t dfs.Target) bool { return t.Node.UUID == dn.ID().UUID }) {
+	if slices.ContainsFunc(commit.Targets, func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID }) {
 		commit.Targets = append(commit.Targets, dn.replaceTooShortReplicas(ctx, recovered, short)...)
 	}
 	return nil
@@ -269,7 +270,7 @@ func (dn *DataNode) recoverReplicas(ctx context.Context, cmd dfs.Command, client
 //
 // If all replicas of that length are corrupt, it decides again without them. If the others do not
 // suffice, commit has no targets, which closes the file with a corrupt block.
-func (r *replicaRecovery) updateReplicas(ctx context.Context, commit *control.CommitSyncRequest) (short []dfs.Target, err error) {
+func (r *replicaRecovery) updateReplicas(ctx context.Context, commit *control.CommitSyncRequest) (short []protocol.Target, err error) {
 	corruptLength := int64(0)
 	for {
 		d := r.decide()
@@ -341,7 +342,7 @@ const replaceShortReplicasTimeout = 5 * time.Second
 // replaceTooShortReplicas copies the recovered block b to DataNodes that have a short replica or
 // none, and returns the DataNodes that received it. This keeps the block's redundancy.
 // Replicas that are not copied here are re-replicated after the file is closed.
-func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, targets []dfs.Target) (replaced []dfs.Target) {
+func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, targets []protocol.Target) (replaced []protocol.Target) {
 	if own, _ := dn.state.store.Get(b.ID); own.Block != b || own.Corrupt {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -17,14 +18,14 @@ import (
 
 // fakeRecoveryPeer is a DataNode with fixed responses to the calls of a block recovery.
 type fakeRecoveryPeer struct {
-	replica            dfs.Replica
+	replica            protocol.Replica
 	initErr, updateErr error
 	updated            bool
 }
 
 func (p *fakeRecoveryPeer) InitRecovery(
 	context.Context, *control.InitRecoveryRequest,
-) (*dfs.Replica, error) {
+) (*protocol.Replica, error) {
 	return &p.replica, p.initErr
 }
 
@@ -57,7 +58,7 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 	const retry, lost = -2, -1
 	peer := func(state dfs.ReplicaState, length int64) fakeRecoveryPeer {
 		b := dfs.Block{ID: 1, GenStamp: 5, Length: length}
-		return fakeRecoveryPeer{replica: dfs.Replica{Block: b, State: state}}
+		return fakeRecoveryPeer{replica: protocol.Replica{Block: b, State: state}}
 	}
 	rbw := peer(dfs.ReplicaRBW, 20)
 	rwr := peer(dfs.ReplicaRWR, 10)
@@ -101,15 +102,15 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		{"all updates fail", peers{failing, failing}, 0, retry, 0},
 	} {
 		b := dfs.Block{ID: 1, GenStamp: 5, Length: c.logged}
-		cmd := dfs.Command{Block: b, RecoveryID: 6, NewLength: -1}
+		cmd := protocol.Command{Block: b, RecoveryID: 6, NewLength: -1}
 		for i := range c.peers {
-			cmd.Targets = append(cmd.Targets, dfs.Target{Node: dfs.DatanodeID{IPCPort: uint16(i)}})
+			cmd.Targets = append(cmd.Targets, protocol.Target{Node: dfs.DataNodeID{IPCPort: uint16(i)}})
 		}
-		clientFor := func(to *dfs.Target) control.DataNode { return &c.peers[to.Node.IPCPort] }
+		clientFor := func(to *protocol.Target) control.DataNode { return &c.peers[to.Node.IPCPort] }
 		var commit control.CommitSyncRequest
 		log := slog.New(slog.DiscardHandler)
 		err := nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, log)
-		var updated []dfs.Target
+		var updated []protocol.Target
 		for i, p := range c.peers {
 			if p.updated {
 				updated = append(updated, cmd.Targets[i])
@@ -130,14 +131,14 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 func TestShortReplicaDoesNotReplaceCorruptOneWhileAMemberIsAbsent(t *testing.T) {
 	_, nodes := startCluster(t, 1)
 	peers := []fakeRecoveryPeer{
-		{replica: dfs.Replica{Block: dfs.Block{Length: 10}, State: dfs.ReplicaRWR}},
-		{replica: dfs.Replica{Block: dfs.Block{Length: 20}, State: dfs.ReplicaRBW}},
+		{replica: protocol.Replica{Block: dfs.Block{Length: 10}, State: dfs.ReplicaRWR}},
+		{replica: protocol.Replica{Block: dfs.Block{Length: 20}, State: dfs.ReplicaRBW}},
 	}
 	peers[1].updateErr = dfs.Errorf(dfs.Corrupt, "bad")
-	cmd := dfs.Command{Block: dfs.Block{ID: 1}, RecoveryID: 6, NewLength: -1}
+	cmd := protocol.Command{Block: dfs.Block{ID: 1}, RecoveryID: 6, NewLength: -1}
 	cmd.Members.Absent = 1
-	cmd.Targets = []dfs.Target{{}, {Node: dfs.DatanodeID{IPCPort: 1}}}
-	clientFor := func(to *dfs.Target) control.DataNode { return &peers[to.Node.IPCPort] }
+	cmd.Targets = []protocol.Target{{}, {Node: dfs.DataNodeID{IPCPort: 1}}}
+	clientFor := func(to *protocol.Target) control.DataNode { return &peers[to.Node.IPCPort] }
 	log := slog.New(slog.DiscardHandler)
 	err := nodes[0].recoverReplicas(t.Context(), cmd, clientFor, new(control.CommitSyncRequest), log)
 	require.ErrorContains(t, err, "has not responded")
@@ -148,15 +149,15 @@ func TestTruncateUsesOnlyReplicasThatAreLongEnough(t *testing.T) {
 	_, nodes := startCluster(t, 1)
 	for newLength, want := range map[int64]int{5: 2, 10: 2, 11: 1, 20: 1, 21: 0} {
 		peers := []fakeRecoveryPeer{
-			{replica: dfs.Replica{Block: dfs.Block{Length: 10}}},
-			{replica: dfs.Replica{Block: dfs.Block{Length: 20}}},
-			{replica: dfs.Replica{Block: dfs.Block{Length: 30}, State: dfs.ReplicaTemporary}},
+			{replica: protocol.Replica{Block: dfs.Block{Length: 10}}},
+			{replica: protocol.Replica{Block: dfs.Block{Length: 20}}},
+			{replica: protocol.Replica{Block: dfs.Block{Length: 30}, State: dfs.ReplicaTemporary}},
 		}
-		cmd := dfs.Command{Block: dfs.Block{ID: 1, Length: 30}, RecoveryID: 6, NewLength: newLength}
+		cmd := protocol.Command{Block: dfs.Block{ID: 1, Length: 30}, RecoveryID: 6, NewLength: newLength}
 		for i := range peers {
-			cmd.Targets = append(cmd.Targets, dfs.Target{Node: dfs.DatanodeID{IPCPort: uint16(i)}})
+			cmd.Targets = append(cmd.Targets, protocol.Target{Node: dfs.DataNodeID{IPCPort: uint16(i)}})
 		}
-		clientFor := func(to *dfs.Target) control.DataNode { return &peers[to.Node.IPCPort] }
+		clientFor := func(to *protocol.Target) control.DataNode { return &peers[to.Node.IPCPort] }
 		var commit control.CommitSyncRequest
 		log := slog.New(slog.DiscardHandler)
 		require.NoError(t, nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, log))
@@ -172,15 +173,15 @@ func TestRecoveryNamesOnlyDataNodesThatReceivedTheirCopy(t *testing.T) {
 	nn, nodes := startCluster(t, 3)
 	n, data := nodes[0], randomBytes(1000, 1)
 	b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), data)
-	down := dfs.Target{Node: dfs.DatanodeID{IP: "127.0.0.1", XferPort: 1}}
-	targets := []dfs.Target{down, nodes[1].asCommandTarget()}
+	down := protocol.Target{Node: dfs.DataNodeID{IP: "127.0.0.1", XferPort: 1}}
+	targets := []protocol.Target{down, nodes[1].asCommandTarget()}
 	other := dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: b.Length + 1}
 	require.Empty(t, n.replaceTooShortReplicas(t.Context(), other, targets))
 	require.Equal(t, targets[1:], n.replaceTooShortReplicas(t.Context(), b, targets))
 
-	cmd := dfs.Command{
+	cmd := protocol.Command{
 		Block: newBlockWithUniqueID(), RecoveryID: b.GenStamp + 1, NewLength: 700, Targets: targets,
-		Sources: []dfs.BlockSource{{Block: b, Targets: []dfs.Target{n.asCommandTarget()}}},
+		Sources: []protocol.BlockSource{{Block: b, Targets: []protocol.Target{n.asCommandTarget()}}},
 	}
 	n.state.recovering[cmd.Block.ID] = cmd.RecoveryID - 1 // an older recovery hangs
 	require.NoError(t, n.recoverBlock(n.sessions[0], cmd))
@@ -192,7 +193,7 @@ func TestRecoveryNamesOnlyDataNodesThatReceivedTheirCopy(t *testing.T) {
 func TestRecoveryReplacesEmptyReplicaAndReportsBoth(t *testing.T) {
 	nn, nodes := startCluster(t, 2)
 	b, data := newBlockWithUniqueID(), randomBytes(1000, 1)
-	cmd := dfs.Command{PoolID: testCluster.PoolID, Block: b, RecoveryID: 2000, NewLength: -1}
+	cmd := protocol.Command{PoolID: testCluster.PoolID, Block: b, RecoveryID: 2000, NewLength: -1}
 	for i, n := range nodes {
 		alone := nodes[i : i+1]
 		p := openPipeline(t, newWriteRequest(b, datatransfer.StageSetupCreate, alone), alone)
@@ -215,10 +216,10 @@ func TestCopyOnTruncateDoesNotCommitACorruptCopy(t *testing.T) {
 		disk := faultfs.New(newMemFS())
 		n := startTestDataNode(t, newTestDataNodeConfig(disk, nn.addr))
 		b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), randomBytes(1000, 1))
-		cmd := dfs.Command{
+		cmd := protocol.Command{
 			Block: newBlockWithUniqueID(), RecoveryID: b.GenStamp + 1, NewLength: 700,
-			Targets: []dfs.Target{nodes[0].asCommandTarget()},
-			Sources: []dfs.BlockSource{{Block: b, Targets: []dfs.Target{n.asCommandTarget()}}},
+			Targets: []protocol.Target{nodes[0].asCommandTarget()},
+			Sources: []protocol.BlockSource{{Block: b, Targets: []protocol.Target{n.asCommandTarget()}}},
 		}
 		disk.SetHook(func(op faultfs.Op) (fault faultfs.Fault) {
 			if op.Kind == faultfs.Read && strings.HasSuffix(op.Name, cmd.Block.ID.String()) {

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/replicadigest"
 	"redoubt/internal/wire/control"
 )
@@ -44,7 +45,7 @@ func (s *session) sendVolumeBlockReport(ctx context.Context, nodeUUID, poolID, s
 			return err
 		}
 		if !s.isRegistered() {
-			return dfs.Errorf(dfs.UnregisteredDatanode, "NameNode %s is no longer served", s.addr)
+			return dfs.Errorf(dfs.UnregisteredDataNode, "NameNode %s is no longer served", s.addr)
 		}
 		if s.processCommands(reply.Commands, true) {
 			signalWithoutBlocking(s.heartbeatNow)
@@ -54,7 +55,7 @@ func (s *session) sendVolumeBlockReport(ctx context.Context, nodeUUID, poolID, s
 	// NameNode could count one as healthy and delete a good replica as excess.
 	for _, r := range replicas {
 		if r.Corrupt {
-			s.queueBadBlockReport(dfs.BadBlock{Block: r.Block, Storages: []string{storageID}})
+			s.queueBadBlockReport(protocol.BadBlock{Block: r.Block, Storages: []string{storageID}})
 		}
 	}
 	return nil
@@ -63,7 +64,7 @@ func (s *session) sendVolumeBlockReport(ctx context.Context, nodeUUID, poolID, s
 func encodeReplicasForBlockReport(dst []byte, replicas []blockstore.Replica) []byte {
 	var prev dfs.BlockID
 	for _, r := range replicas {
-		dst = control.AppendReplica(dst, prev, dfs.Replica{Block: r.Block, State: r.State})
+		dst = control.AppendReplica(dst, prev, protocol.Replica{Block: r.Block, State: r.State})
 		prev = r.Block.ID
 	}
 	return dst
@@ -71,9 +72,9 @@ func encodeReplicasForBlockReport(dst []byte, replicas []blockstore.Replica) []b
 
 // reportReplica queues an incremental block report of a finalized or unfinished replica.
 func (dn *DataNode) reportReplica(r blockstore.Replica) {
-	kind := dfs.EventReceived
+	kind := protocol.EventReceived
 	if r.State != dfs.ReplicaFinalized {
-		kind = dfs.EventReceiving
+		kind = protocol.EventReceiving
 	}
 	dn.reportReplicaEvent(kind, r.Block, r.Storage)
 }

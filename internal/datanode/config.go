@@ -16,6 +16,7 @@ import (
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hadooprpc"
@@ -24,7 +25,7 @@ import (
 )
 
 // SoftwareVersion is the version that Hadoop's clients see. A DataNode registers with its release.
-const SoftwareVersion = dfs.SoftwareVersion
+const SoftwareVersion = protocol.SoftwareVersion
 
 // Config configures a DataNode. FS, NameNodes, and Volumes or Arrays are required. The zero value
 // of any other field selects its default.
@@ -47,7 +48,7 @@ type Config struct {
 
 	// Address holds the DataNode's ports, host name and IP. By default the IP is the one that the
 	// NameNode sees, and the host name is that IP. The UUID is read from the volumes.
-	Address dfs.DatanodeID
+	Address dfs.DataNodeID
 	// Dial connects to NameNodes and other DataNodes. If it is nil, TCP is used.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Budget limits the memory for large incoming packets. If it is nil, there is no limit.
@@ -75,7 +76,7 @@ type Config struct {
 	// OnCommand is called before each NameNode command is executed. epoch identifies the NameNode
 	// that sent it, and grows with every restart or failover. OnCommand is also called with a zero
 	// command whenever the DataNode sees a newer epoch.
-	OnCommand func(epoch uint64, cmd dfs.Command)
+	OnCommand func(epoch uint64, cmd protocol.Command)
 }
 
 // ShortCircuitConfig configures a DataNode's Unix domain socket.
@@ -161,7 +162,7 @@ func (c Config) WithDefaults() Config {
 		c.OnArray = func(array.EventKind) {}
 	}
 	if c.OnCommand == nil {
-		c.OnCommand = func(uint64, dfs.Command) {}
+		c.OnCommand = func(uint64, protocol.Command) {}
 	}
 	return c
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/datasasl"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
@@ -199,7 +200,7 @@ func (d *dataPortSecurity) Password(identifier []byte) (user string, password []
 }
 
 // AuthorizeVisibleLength returns an error unless the caller has a token to read the block.
-func (d *dataPortSecurity) AuthorizeVisibleLength(c *dfs.Caller, pool string, id dfs.BlockID) error {
+func (d *dataPortSecurity) AuthorizeVisibleLength(c *protocol.Caller, pool string, id dfs.BlockID) error {
 	b := datatransfer.BlockRef{PoolID: pool, Block: dfs.Block{ID: id}}
 	if c.Auth != nil {
 		b.Token = c.Auth.Token

@@ -65,7 +65,7 @@ type sharedState struct {
 	volumeChangeMu sync.Mutex // held while volumes are added or removed
 
 	mu   sync.Mutex
-	self dfs.DatanodeID
+	self dfs.DataNodeID
 	// volumes lists the configured volumes other than RAID arrays. The slice is copy-on-write.
 	volumes []blockstore.VolumeConfig
 	// recovering holds the ID of the newest recovery that is running for each block, so that a
@@ -117,7 +117,7 @@ func (dn *DataNode) stopWithError(err error) {
 }
 
 // ID returns the DataNode's identity. It is zero before the DataNode is ready.
-func (dn *DataNode) ID() dfs.DatanodeID {
+func (dn *DataNode) ID() dfs.DataNodeID {
 	dn.state.mu.Lock()
 	defer dn.state.mu.Unlock()
 	return dn.state.self

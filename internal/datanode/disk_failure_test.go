@@ -12,6 +12,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/datatransfer"
@@ -88,8 +89,8 @@ func TestFailedReplicaDeletionIsReported(t *testing.T) {
 	r, _ := n.state.store.Get(b.ID)
 	disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool { return op.Kind == faultfs.Remove && strings.Contains(op.Name, "blk_") }))
 	nn.waitUntilUpToDate(t, n)
-	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}, NewLength: -1})
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventDeleted, Storage: r.Storage, Block: b})
+	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{b}, NewLength: -1})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventDeleted, Storage: r.Storage, Block: b})
 }
 
 // If the source DataNode's disk fails during a replica copy, the source must abort instead of
@@ -103,8 +104,8 @@ func TestCopyAbortsWhenSourceDiskFails(t *testing.T) {
 		pulled.CompareAndSwap(false, op.Kind == faultfs.Read && op.Off >= 1<<20)
 		return pulled.Load() && op.Kind != faultfs.Usage && op.Kind != faultfs.Close
 	}))
-	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdTransfer, Block: b, NewLength: -1, Targets: []dfs.Target{targets[0].asCommandTarget()}})
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventNotCopied, Block: b})
+	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdTransfer, Block: b, NewLength: -1, Targets: []protocol.Target{targets[0].asCommandTarget()}})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventNotCopied, Block: b})
 }
 
 // If a volume can't return its capacity and is left out of a full block report, its replicas are
@@ -131,7 +132,7 @@ func TestCorruptionIsReportedAgainAfterFullReport(t *testing.T) {
 	corruptReplica(t, n.fs, b.ID, 10)
 	require.Error(t, n.state.store.Verify(t.Context(), b.ID))
 	nn.waitUntil(t, "the damage", func() bool { return len(nn.bad) == 1 })
-	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdRegister})
+	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdRegister})
 	nn.waitUntil(t, "the damage again", func() bool { return len(nn.bad) > 1 && nn.bad[1].Block == b })
 }
 
@@ -158,8 +159,8 @@ func TestVolumeRemovalDropsQueuedReports(t *testing.T) {
 	queued := func() bool {
 		down.mu.Lock()
 		defer down.mu.Unlock()
-		return slices.ContainsFunc(down.events, func(e dfs.ReplicaEvent) bool {
-			return e.Kind == dfs.EventReceived && e.Block == b
+		return slices.ContainsFunc(down.events, func(e protocol.ReplicaEvent) bool {
+			return e.Kind == protocol.EventReceived && e.Block == b
 		})
 	}
 	require.True(t, queued())
@@ -185,7 +186,7 @@ func TestSmallBlockAndCopyFailIfTheirDiskFails(t *testing.T) {
 		require.Error(t, resp.Err(), kind)
 
 		b := storeFinalizedReplica(t, other[0], newBlockWithUniqueID(), data)
-		cmd := dfs.Command{Block: b, Targets: []dfs.Target{startFailingNode().asCommandTarget()}}
+		cmd := protocol.Command{Block: b, Targets: []protocol.Target{startFailingNode().asCommandTarget()}}
 		require.Error(t, other[0].transferReplicaToTargets(cmd, nil), kind)
 	}
 }
@@ -245,7 +246,7 @@ func TestUndeletedUnfinalizedReplicaIsReportedAgain(t *testing.T) {
 
 	require.ErrorIs(t, n.invalidateReplicas([]dfs.Block{w.Block()}), syscall.ENOSPC)
 	nn.waitForIncrementalReport(t,
-		dfs.ReplicaEvent{Kind: dfs.EventReceiving, Storage: w.Storage(), Block: w.Block()})
+		protocol.ReplicaEvent{Kind: protocol.EventReceiving, Storage: w.Storage(), Block: w.Block()})
 }
 
 // A replica that was marked corrupt after a read error is verified again, with a backoff.
@@ -266,6 +267,6 @@ func TestReplicaIsRecheckedAfterReadError(t *testing.T) {
 		<-time.After(2 * recheckInterval)
 		r, _ := n.state.store.Get(b.ID)
 		require.False(t, r.Corrupt)
-		nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventVerified, Storage: r.Storage, Block: b})
+		nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventVerified, Storage: r.Storage, Block: b})
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // A DataNode reports to both NameNodes of an HA pair and executes only the leader's commands. After
@@ -26,8 +27,8 @@ func TestOnlyActiveNameNodeCommandsAreExecuted(t *testing.T) {
 	second.waitUntil(t, "both blocks", func() bool {
 		return second.countReceivedReportsLocked(a) == 1 && second.countReceivedReportsLocked(b) == 1
 	})
-	remove := func(b dfs.Block) dfs.Command {
-		return dfs.Command{Kind: dfs.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}}
+	remove := func(b dfs.Block) protocol.Command {
+		return protocol.Command{Kind: protocol.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}}
 	}
 	second.queueCommand(uuid, remove(a)) // a standby's commands are ignored
 	second.waitUntil(t, "the order was fetched", func() bool { return len(second.commands[uuid]) == 0 })

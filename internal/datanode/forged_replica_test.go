@@ -11,17 +11,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
 // forgeReplica replaces the replica of data block i with different data that has the same CRC32C.
 func (g *testParityGroup) forgeReplica(i int) {
-	delta := binary.LittleEndian.AppendUint32([]byte{8}, ^crc32.Update(^uint32(0), dfs.Castagnoli, []byte{8}))
+	delta := binary.LittleEndian.AppendUint32([]byte{8}, ^crc32.Update(^uint32(0), protocol.Castagnoli, []byte{8}))
 	data := bytes.Clone(g.data[i])
 	for j, b := range delta {
 		data[j] ^= b
 	}
-	require.Equal(g.t, g.crcs[i], crc32.Checksum(data, dfs.Castagnoli))
+	require.Equal(g.t, g.crcs[i], crc32.Checksum(data, protocol.Castagnoli))
 	b := g.blocks[i]
 	g.removeReplicas(g.nodes[i], b)
 	b.Length = 0
@@ -30,12 +31,12 @@ func (g *testParityGroup) forgeReplica(i int) {
 
 // commandWithDigests returns c with the blocks' SHA-256 digests filled in, as the NameNode would
 // do.
-func (g *testParityGroup) commandWithDigests(c dfs.Command) dfs.Command {
-	digest := func(b dfs.Block) dfs.BlockDigest {
+func (g *testParityGroup) commandWithDigests(c protocol.Command) protocol.Command {
+	digest := func(b dfs.Block) protocol.BlockDigest {
 		if i := slices.Index(g.blocks, b); i >= 0 {
 			return sha256.Sum256(g.data[i])
 		}
-		return dfs.BlockDigest{}
+		return protocol.BlockDigest{}
 	}
 	c.Sum.Digest = digest(c.Block)
 	for i := range c.Sources {
@@ -48,7 +49,7 @@ func (g *testParityGroup) commandWithDigests(c dfs.Command) dfs.Command {
 // reconstruction.
 func TestForgedReplicaIsRefused(t *testing.T) {
 	const victim, forged, parity = 0, 1, 2
-	reencode := func(g *testParityGroup) dfs.ReconstructionResult { // re-encodes the parity without the forged block
+	reencode := func(g *testParityGroup) protocol.ReconstructionResult { // re-encodes the parity without the forged block
 		c := g.newReconstructCommand(victim)
 		c.Block = newBlockWithUniqueID()
 		c.Block.Length = g.blocks[victim].Length
@@ -78,12 +79,12 @@ func TestForgedReplicaIsRefused(t *testing.T) {
 		},
 		"scrub": func(t *testing.T, g *testParityGroup) {
 			c := g.commandWithDigests(g.newReconstructCommand(parity))
-			c.Kind = dfs.CmdScrubGroup
+			c.Kind = protocol.CmdScrubGroup
 			g.nn.queueCommand(g.parityNode().ID().UUID, c)
 		},
 		"verification": func(t *testing.T, g *testParityGroup) {
-			verify := func(i int) dfs.ReconstructionResult {
-				return g.runCommandOnDataNode(g.nodes[i], g.commandWithDigests(dfs.Command{Kind: dfs.CmdVerifyDigest, Block: g.blocks[i]}))
+			verify := func(i int) protocol.ReconstructionResult {
+				return g.runCommandOnDataNode(g.nodes[i], g.commandWithDigests(protocol.Command{Kind: protocol.CmdVerifyDigest, Block: g.blocks[i]}))
 			}
 			require.Empty(t, verify(victim).Err)
 			require.Contains(t, verify(forged).Err, "digest")
@@ -114,7 +115,7 @@ func TestForgedReplicaIsRefused(t *testing.T) {
 
 func (g *testParityGroup) requireReportedCorrupt(t *testing.T, blockIndex int) {
 	g.nn.waitUntil(t, "the forged replica is reported", func() bool {
-		return slices.ContainsFunc(g.nn.bad, func(b dfs.BadBlock) bool {
+		return slices.ContainsFunc(g.nn.bad, func(b protocol.BadBlock) bool {
 			return b.Block == g.blocks[blockIndex] && b.Nodes[0].UUID == g.nodes[blockIndex].ID().UUID
 		})
 	})
@@ -147,7 +148,7 @@ func TestExistingReplicaIsComputedAgainIfNoChecksumIsRecorded(t *testing.T) {
 		g.encodeParity()
 		g.forgeReplica(2)
 		cmd := g.newReconstructCommand(2)
-		cmd.Sum = dfs.BlockSum{}
+		cmd.Sum = protocol.BlockSum{}
 		require.Empty(t, g.runCommandOnDataNode(nodes[2], cmd).Err)
 		requireBlockData(t, nodes[2].cloneAfterPowerFailure(t), g.blocks[2], g.data[2])
 	})

@@ -20,6 +20,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
@@ -73,17 +74,17 @@ type fakeNameNode struct {
 	cluster            dfs.ClusterInfo
 	upgrade            *control.UpgradeStatus
 	level              feature.Level // 0 means feature.Latest
-	nodes              map[string]dfs.DatanodeID
+	nodes              map[string]dfs.DataNodeID
 	registered         map[string]int // number of registrations, by DataNode UUID
 	reports            map[string]int // number of full block reports, by DataNode UUID
-	replicas           map[string]map[dfs.BlockID]dfs.Replica
-	events             []dfs.ReplicaEvent
-	results            []dfs.CommandResult
-	bad                []dfs.BadBlock
+	replicas           map[string]map[dfs.BlockID]protocol.Replica
+	events             []protocol.ReplicaEvent
+	results            []protocol.CommandResult
+	bad                []protocol.BadBlock
 	commits            []control.CommitSyncRequest
-	commands           map[string][]dfs.Command
+	commands           map[string][]protocol.Command
 	failed             map[string][]string
-	parityResults      []dfs.ReconstructionResult
+	parityResults      []protocol.ReconstructionResult
 	sources            map[dfs.BlockID]*control.SourcesReply
 	moveErrors         map[dfs.BlockID]error
 	sourceLookups      int   // number of ReconstructionSources calls
@@ -105,8 +106,8 @@ type fakeNameNode struct {
 
 func startFakeNameNode(t testing.TB, addr string) *fakeNameNode {
 	nn := &fakeNameNode{
-		cluster: testCluster, changed: make(chan struct{}), nodes: map[string]dfs.DatanodeID{}, registered: map[string]int{}, reports: map[string]int{},
-		replicas: map[string]map[dfs.BlockID]dfs.Replica{}, commands: map[string][]dfs.Command{}, failed: map[string][]string{}, sources: map[dfs.BlockID]*control.SourcesReply{},
+		cluster: testCluster, changed: make(chan struct{}), nodes: map[string]dfs.DataNodeID{}, registered: map[string]int{}, reports: map[string]int{},
+		replicas: map[string]map[dfs.BlockID]protocol.Replica{}, commands: map[string][]protocol.Command{}, failed: map[string][]string{}, sources: map[dfs.BlockID]*control.SourcesReply{},
 		onReport: func() {},
 	}
 	nn.serve(t, addr)
@@ -194,7 +195,7 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 		nn.settledEpoch = q.SettledEpoch
 		nn.lastHeartbeat = *q
 		if nn.registered[q.UUID] == 0 {
-			reply.Commands = []dfs.Command{{Kind: dfs.CmdRegister}}
+			reply.Commands = []protocol.Command{{Kind: protocol.CmdRegister}}
 			return
 		}
 		nn.failed[q.UUID] = q.FailedVolumes
@@ -205,15 +206,15 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 }
 
 func (nn *fakeNameNode) BlockReport(_ context.Context, q *control.BlockReportRequest) (*control.BlockReportReply, error) {
-	var got []dfs.Replica
-	err := control.DecodeReplicas(q.Blocks, q.Count, func(r dfs.Replica) error {
+	var got []protocol.Replica
+	err := control.DecodeReplicas(q.Blocks, q.Count, func(r protocol.Replica) error {
 		got = append(got, r)
 		return nil
 	})
 	nn.updateStateAndWakeWaiters(func() {
 		nn.onReport()
 		if q.Part == 0 {
-			nn.replicas[q.Storage] = map[dfs.BlockID]dfs.Replica{}
+			nn.replicas[q.Storage] = map[dfs.BlockID]protocol.Replica{}
 		}
 		for _, r := range got {
 			nn.replicas[q.Storage][r.Block.ID] = r
@@ -249,7 +250,7 @@ func (nn *fakeNameNode) CommitBlockSync(_ context.Context, q *control.CommitSync
 	return nil
 }
 
-func (nn *fakeNameNode) ReportParityResult(_ context.Context, q *dfs.ReconstructionResult) error {
+func (nn *fakeNameNode) ReportParityResult(_ context.Context, q *protocol.ReconstructionResult) error {
 	nn.updateStateAndWakeWaiters(func() { nn.parityResults = append(nn.parityResults, *q) })
 	return nil
 }
@@ -275,7 +276,7 @@ func (nn *fakeNameNode) ReconstructionSources(_ context.Context, q *control.Sour
 	return reply, nil
 }
 
-func (nn *fakeNameNode) queueCommand(nodeUUID string, c dfs.Command) {
+func (nn *fakeNameNode) queueCommand(nodeUUID string, c protocol.Command) {
 	nn.updateStateAndWakeWaiters(func() { nn.commands[nodeUUID] = append(nn.commands[nodeUUID], c) })
 }
 
@@ -284,7 +285,7 @@ func (nn *fakeNameNode) queueCommand(nodeUUID string, c dfs.Command) {
 func (nn *fakeNameNode) countReceivedReportsLocked(b dfs.Block) int {
 	n := 0
 	for _, e := range nn.events {
-		if e.Kind == dfs.EventReceived && e.Block == b {
+		if e.Kind == protocol.EventReceived && e.Block == b {
 			n++
 		}
 	}
@@ -336,7 +337,7 @@ func startDataNodeOnListener(t testing.TB, cfg Config, transfer net.Listener) *t
 	t.Helper()
 	rpc, err := listenOn("127.0.0.1:0")
 	require.NoError(t, err)
-	cfg.Address = dfs.DatanodeID{IP: "127.0.0.1", XferPort: listenerPort(transfer), IPCPort: listenerPort(rpc)}
+	cfg.Address = dfs.DataNodeID{IP: "127.0.0.1", XferPort: listenerPort(transfer), IPCPort: listenerPort(rpc)}
 	dn, err := Start(context.Background(), cfg)
 	require.NoError(t, err)
 	n := &testDataNode{DataNode: dn, cfg: cfg, transfer: transfer, rpc: &hadooprpc.Server{}}
@@ -376,7 +377,7 @@ func (n *testDataNode) cloneAfterPowerFailure(t *testing.T) *testDataNode {
 	return startTestDataNode(t, cfg)
 }
 
-func (n *testDataNode) asCommandTarget() dfs.Target { return dfs.Target{Node: n.ID()} }
+func (n *testDataNode) asCommandTarget() protocol.Target { return protocol.Target{Node: n.ID()} }
 
 func startCluster(t *testing.T, numDataNodes int) (*fakeNameNode, []*testDataNode) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")

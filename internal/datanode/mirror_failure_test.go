@@ -7,11 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 )
 
 // startFakeMirror starts a downstream node that reads one request and then calls serve.
-func startFakeMirror(t *testing.T, serve func(c *datatransfer.Conn)) dfs.Target {
+func startFakeMirror(t *testing.T, serve func(c *datatransfer.Conn)) protocol.Target {
 	l, err := listenOn("127.0.0.1:0")
 	require.NoError(t, err)
 	done := make(chan struct{})
@@ -31,7 +32,7 @@ func startFakeMirror(t *testing.T, serve func(c *datatransfer.Conn)) dfs.Target 
 		_ = l.Close()
 		<-done
 	})
-	return dfs.Target{Node: dfs.DatanodeID{UUID: "fake", IP: "127.0.0.1", Host: "localhost", XferPort: listenerPort(l)}}
+	return protocol.Target{Node: dfs.DataNodeID{UUID: "fake", IP: "127.0.0.1", Host: "localhost", XferPort: listenerPort(l)}}
 }
 
 func sendSuccessResponse(c *datatransfer.Conn) { _ = c.SendResponse(&datatransfer.Response{}) }
@@ -77,7 +78,7 @@ func TestPipelineSetupIdentifiesFailedMirror(t *testing.T) {
 					c.want = transferAddr(&mirror.Node)
 				}
 				q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, []*testDataNode{n})
-				q.Targets = []dfs.Target{mirror}
+				q.Targets = []protocol.Target{mirror}
 				resp, err := dialDataNode(t, n).Call(q)
 				require.NoError(t, err)
 				require.Equal(t, datatransfer.StatusError, resp.Status)
@@ -123,7 +124,7 @@ func TestAckReportsMirrorFailureDuringWrite(t *testing.T) {
 				n := startDataNodeWithShortTimeout(t)
 				b := newBlockWithUniqueID()
 				q := newWriteRequest(b, datatransfer.StageSetupCreate, []*testDataNode{n})
-				q.Targets = []dfs.Target{startFakeMirror(t, func(c *datatransfer.Conn) {
+				q.Targets = []protocol.Target{startFakeMirror(t, func(c *datatransfer.Conn) {
 					sendSuccessResponse(c)
 					serve(c)
 				})}
@@ -209,7 +210,7 @@ func TestOutOfBandAckReachesWriter(t *testing.T) {
 	runOnVirtualTime(t, func(t *testing.T) {
 		n := startDataNodeWithShortTimeout(t)
 		q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, []*testDataNode{n})
-		q.Targets = []dfs.Target{startFakeMirror(t, func(c *datatransfer.Conn) {
+		q.Targets = []protocol.Target{startFakeMirror(t, func(c *datatransfer.Conn) {
 			sendSuccessResponse(c)
 			b := datatransfer.AppendAck(nil, &datatransfer.Ack{Seqno: datatransfer.OOBSeqno, Replies: []datatransfer.Status{datatransfer.StatusRestart}})
 			_, _ = c.Write(datatransfer.AppendAck(b, &datatransfer.Ack{Seqno: 0, Replies: []datatransfer.Status{0}}))

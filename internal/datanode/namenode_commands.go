@@ -7,63 +7,64 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/protocol"
 )
 
 // executeCommand runs a command from the active NameNode in the background, unless Close has begun.
 // It must not delay the next heartbeat, or the NameNode would declare the DataNode dead. Commands
 // for another block pool are ignored.
-func (dn *DataNode) executeCommand(s *session, epoch uint64, c dfs.Command) {
+func (dn *DataNode) executeCommand(s *session, epoch uint64, c protocol.Command) {
 	if c.PoolID != "" && c.PoolID != dn.state.cluster.PoolID {
 		dn.cfg.Log.Warn("command for another block pool", "pool", c.PoolID, "kind", c.Kind)
 		return
 	}
 	var refusal error
-	if c.Kind == dfs.CmdInvalidate {
+	if c.Kind == protocol.CmdInvalidate {
 		c.Blocks, refusal = s.refuseOutdatedDeletions(c.Blocks)
 	}
 	dn.cfg.OnCommand(epoch, c)
 	dn.counters.Commands.Add(1)
 	finish := func(err error) { s.queueCommandResult(c.ID, err) }
 	switch c.Kind {
-	case dfs.CmdTransfer:
+	case protocol.CmdTransfer:
 		dn.startRepair(s, c, func() error { return dn.transferReplicaToTargets(c, dn.transferThrottle) })
-	case dfs.CmdMove:
+	case protocol.CmdMove:
 		dn.startRepair(s, c, func() error { return dn.executeMoveReplicaCommand(c) })
-	case dfs.CmdInvalidate:
+	case protocol.CmdInvalidate:
 		end := dn.state.deletions.beginCommand()
 		dn.tasks.trySpawn(func() {
 			defer end()
 			finish(cmp.Or(dn.invalidateReplicas(c.Blocks), refusal))
 		})
-	case dfs.CmdVerify:
+	case protocol.CmdVerify:
 		dn.tasks.trySpawn(func() {
 			dn.verifyReplicas(c.Blocks)
 			finish(nil)
 		})
-	case dfs.CmdMarkCorrupt:
+	case protocol.CmdMarkCorrupt:
 		// Mark the replica now, before a later command can replace it.
 		dn.state.store.MarkCorrupt(c.Block)
 		finish(nil)
-	case dfs.CmdRecover:
+	case protocol.CmdRecover:
 		dn.tasks.trySpawn(func() { finish(dn.recoverBlock(s, c)) })
-	case dfs.CmdReconstruct:
-		dn.parity.SubmitReconstructCommand(c, func(r *dfs.ReconstructionResult) {
+	case protocol.CmdReconstruct:
+		dn.parity.SubmitReconstructCommand(c, func(r *protocol.ReconstructionResult) {
 			if s.queueParityResult(r); r.Err == "" {
 				s.askForMoreRepairs()
 			}
 		})
-	case dfs.CmdVerifyDigest:
+	case protocol.CmdVerifyDigest:
 		dn.parity.VerifyDigest(c, s.queueParityResult)
-	case dfs.CmdScrubGroup:
+	case protocol.CmdScrubGroup:
 		dn.parity.SubmitScrub(c, finish)
-	case dfs.CmdBandwidth:
+	case protocol.CmdBandwidth:
 		if c.Value > 0 { // as in HDFS, a bandwidth of 0 changes nothing
 			dn.moves.limit.Set(c.Value)
 		}
 		finish(nil)
-	case dfs.CmdShutdown:
+	case protocol.CmdShutdown:
 		dn.stopWithError(ErrShutdown)
-	case dfs.CmdNone:
+	case protocol.CmdNone:
 	default:
 		dn.cfg.Log.Warn("unknown command", "kind", c.Kind)
 		finish(fmt.Errorf("unknown command %d", c.Kind))
@@ -79,7 +80,7 @@ const (
 )
 
 // startRepair runs a transfer or a move in the background, and reports its result.
-func (dn *DataNode) startRepair(s *session, c dfs.Command, run func() error) {
+func (dn *DataNode) startRepair(s *session, c protocol.Command, run func() error) {
 	dn.tasks.trySpawn(func() {
 		select {
 		case dn.repairSlots <- struct{}{}:
@@ -105,7 +106,7 @@ func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
 		r, ok := dn.state.store.Get(b.ID)
 		if !ok {
 			// Already deleted; report it again in case the NameNode missed that.
-			dn.reportReplicaEvent(dfs.EventDeleted, b, "")
+			dn.reportReplicaEvent(protocol.EventDeleted, b, "")
 			continue
 		}
 		if err := dn.state.store.Invalidate(b); err != nil {
@@ -124,7 +125,7 @@ func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
 			}
 		}
 		dn.counters.BlocksRemoved.Add(1)
-		dn.reportReplicaEvent(dfs.EventDeleted, r.Block, r.Storage) // any files left behind are deleted by a background retry
+		dn.reportReplicaEvent(protocol.EventDeleted, r.Block, r.Storage) // any files left behind are deleted by a background retry
 	}
 	return failure
 }

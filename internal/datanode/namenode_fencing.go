@@ -8,6 +8,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -76,7 +77,7 @@ func (f *fence) runUnlessFenced(epoch uint64, fn func()) {
 // newNameNodeFencedError returns the error for a NameNode whose epoch is out of date.
 func (s *session) newNameNodeFencedError(epoch uint64) error {
 	return dfs.Errorf(dfs.Fenced, "NameNode %s has the start epoch %s, but this DataNode has served a newer epoch of the same cluster, %s: either two NameNodes run on copies of one directory, or this NameNode runs on an older copy; to accept it, run dfsadmin -safemode forceExit there",
-		s.addr, dfs.FormatEpoch(epoch), dfs.FormatEpoch(s.dn.state.fence.latestEpochAndTxID().Epoch))
+		s.addr, protocol.FormatEpoch(epoch), protocol.FormatEpoch(s.dn.state.fence.latestEpochAndTxID().Epoch))
 }
 
 // fenceOlderNameNodes saves epoch to the volumes, so that the DataNode permanently rejects commands
@@ -101,7 +102,7 @@ func (dn *DataNode) fenceOlderNameNodes(epoch uint64) error {
 	f.served.Epoch = epoch
 	f.savedAt = time.Now()
 	dn.state.deletions.recordNameNodeFailover()
-	dn.cfg.OnCommand(epoch, dfs.Command{})
+	dn.cfg.OnCommand(epoch, protocol.Command{})
 	f.mu.Unlock()
 	for _, s := range dn.sessions {
 		s.triggerHeartbeatIfSuperseded(epoch)

@@ -14,6 +14,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
@@ -38,7 +39,7 @@ func newManualSession(t *testing.T, n *testDataNode, epoch uint64) (*fakeNameNod
 // obeysDeletion reports whether n deletes a replica when nn's next heartbeat response says so.
 func obeysDeletion(t *testing.T, n *testDataNode, nn *fakeNameNode, s *session) bool {
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(10, 1), []*testDataNode{n})
-	cmd := dfs.Command{Kind: dfs.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}}
+	cmd := protocol.Command{Kind: protocol.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}}
 	nn.queueCommand(n.ID().UUID, cmd)
 	s.sendHeartbeat(t.Context(), false)
 	require.NoError(t, n.state.deletions.waitIdle(t.Context()))
@@ -117,7 +118,7 @@ func TestDataNodeIsNotSettledUntilItsReportsAreAcknowledged(t *testing.T) {
 	sendReport(nil)
 	require.EqualValues(t, 5, s.epochIfOldCommandsDone())
 
-	s.events = []dfs.ReplicaEvent{{Kind: dfs.EventDeleted, Block: newBlockWithUniqueID()}}
+	s.events = []protocol.ReplicaEvent{{Kind: protocol.EventDeleted, Block: newBlockWithUniqueID()}}
 	sendReport(errors.New("injected error"))
 	sendReport(nil)
 	require.EqualValues(t, 5, s.epochIfOldCommandsDone())
@@ -180,8 +181,8 @@ func TestResponseInFlightDuringFailoverIsNotObeyed(t *testing.T) {
 	_, s := newManualSession(t, n, 5)
 	require.NoError(t, s.register(t.Context()))
 	require.NoError(t, n.fenceOlderNameNodes(6))
-	for _, kind := range []dfs.CommandKind{dfs.CmdInvalidate, dfs.CmdRecover, dfs.CmdTransfer} {
-		s.processCommands([]dfs.Command{{Kind: kind}}, true)
+	for _, kind := range []protocol.CommandKind{protocol.CmdInvalidate, protocol.CmdRecover, protocol.CmdTransfer} {
+		s.processCommands([]protocol.Command{{Kind: kind}}, true)
 	}
 	require.Zero(t, n.counters.Commands.Load())
 	for _, epoch := range []uint64{0, 5} {
@@ -208,7 +209,7 @@ func TestDataNodeIsNotSettledWhileAnOldDeletionRuns(t *testing.T) {
 		}
 		return fault
 	})
-	s.processCommands([]dfs.Command{{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}}}, true)
+	s.processCommands([]protocol.Command{{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{b}}}, true)
 	require.False(t, n.state.deletions.isIdle())
 	<-started
 	require.NoError(t, n.fenceOlderNameNodes(5))

@@ -11,6 +11,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/batchsize"
+	"redoubt/internal/protocol"
 	"redoubt/internal/version"
 	"redoubt/internal/wire/control"
 )
@@ -53,12 +54,12 @@ type session struct {
 	reportStart    time.Time // when that report began
 	reportOutdated bool      // replaceIncrementalWithFullReport was called since then
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
-	events  []dfs.ReplicaEvent
+	events  []protocol.ReplicaEvent
 	changes changeLog
 	// Command results that the NameNode has not yet acknowledged.
-	results           []dfs.CommandResult
-	badBlocks         []dfs.BadBlock
-	parityResults     []*dfs.ReconstructionResult
+	results           []protocol.CommandResult
+	badBlocks         []protocol.BadBlock
+	parityResults     []*protocol.ReconstructionResult
 	heartbeatInterval time.Duration
 	reportInterval    time.Duration // interval between full block reports
 }
@@ -135,7 +136,7 @@ func (s *session) askForMoreRepairs() { s.refill.Reset(refillDelay) }
 // isFatalRegistrationError reports whether retrying the registration would be useless.
 func isFatalRegistrationError(err error) bool {
 	switch dfs.ErrorKind(err) {
-	case dfs.DisallowedDatanode, dfs.IncorrectVersion:
+	case dfs.DisallowedDataNode, dfs.IncorrectVersion:
 		return true
 	}
 	return false
@@ -245,7 +246,7 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 	s.mu.Unlock()
 	if err != nil {
 		s.logNameNodeOutageOnce("heartbeat failed", err)
-		if dfs.ErrorKind(err) == dfs.UnregisteredDatanode {
+		if dfs.ErrorKind(err) == dfs.UnregisteredDataNode {
 			s.unregister()
 			return 0
 		}
@@ -292,16 +293,16 @@ func (s *session) epochIfOldCommandsDone() uint64 {
 
 // processCommands starts executing a NameNode's commands, and reports whether one of them asks the
 // DataNode to register again.
-func (s *session) processCommands(commands []dfs.Command, fromActive bool) (reregister bool) {
+func (s *session) processCommands(commands []protocol.Command, fromActive bool) (reregister bool) {
 	s.mu.Lock()
 	epoch := s.epoch
 	s.mu.Unlock()
 	for _, c := range commands {
 		switch {
-		case c.Kind == dfs.CmdRegister:
+		case c.Kind == protocol.CmdRegister:
 			s.unregister()
 			reregister = true
-		case c.Kind == dfs.CmdReport:
+		case c.Kind == protocol.CmdReport:
 			s.requestFullReport()
 			s.queueCommandResult(c.ID, nil)
 		case fromActive:
@@ -348,15 +349,15 @@ func (s *session) replaceIncrementalWithFullReport() {
 	s.events = dropReportsOfNewReplicas(s.events)
 }
 
-func dropReportsOfNewReplicas(events []dfs.ReplicaEvent) []dfs.ReplicaEvent {
-	return slices.DeleteFunc(slices.Clone(events), func(e dfs.ReplicaEvent) bool {
-		return e.Kind == dfs.EventReceived || e.Kind == dfs.EventVerified
+func dropReportsOfNewReplicas(events []protocol.ReplicaEvent) []protocol.ReplicaEvent {
+	return slices.DeleteFunc(slices.Clone(events), func(e protocol.ReplicaEvent) bool {
+		return e.Kind == protocol.EventReceived || e.Kind == protocol.EventVerified
 	})
 }
 
-func (s *session) queueIncrementalReport(e dfs.ReplicaEvent) {
+func (s *session) queueIncrementalReport(e protocol.ReplicaEvent) {
 	s.mu.Lock()
-	if e.Kind == dfs.EventReceiving || e.Kind == dfs.EventReceived {
+	if e.Kind == protocol.EventReceiving || e.Kind == protocol.EventReceived {
 		s.changes.addChange(e.Block.ID)
 	}
 	if len(s.events) >= maxQueuedEvents {
@@ -381,7 +382,7 @@ func (s *session) queueCommandResult(id uint64, err error) {
 	if id == 0 {
 		return
 	}
-	result := dfs.CommandResult{ID: id}
+	result := protocol.CommandResult{ID: id}
 	if err != nil {
 		text := err.Error()
 		result.Err = text[:min(len(text), maxResultErrorBytes)]
@@ -396,7 +397,7 @@ func (s *session) queueCommandResult(id uint64, err error) {
 
 // queueParityResult queues the result of a parity encoding or reconstruction, to be sent to the
 // NameNode after all pending block reports.
-func (s *session) queueParityResult(f *dfs.ReconstructionResult) {
+func (s *session) queueParityResult(f *protocol.ReconstructionResult) {
 	s.mu.Lock()
 	if len(s.parityResults) < maxQueuedEvents {
 		s.parityResults = append(s.parityResults, f)
@@ -405,7 +406,7 @@ func (s *session) queueParityResult(f *dfs.ReconstructionResult) {
 	signalWithoutBlocking(s.reportNow)
 }
 
-func (s *session) queueBadBlockReport(b dfs.BadBlock) {
+func (s *session) queueBadBlockReport(b protocol.BadBlock) {
 	s.mu.Lock()
 	if len(s.badBlocks) < maxQueuedEvents {
 		s.badBlocks = append(s.badBlocks, b)
@@ -433,7 +434,7 @@ func (s *session) reportLoop() {
 		for s.isRegistered() && ctx.Err() == nil {
 			more, err := s.sendNextReport(ctx, next)
 			if err != nil {
-				if dfs.ErrorKind(err) == dfs.UnregisteredDatanode {
+				if dfs.ErrorKind(err) == dfs.UnregisteredDataNode {
 					s.unregister()
 					signalWithoutBlocking(s.heartbeatNow)
 				} else if ctx.Err() == nil {
@@ -472,7 +473,7 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	if len(s.events) == 0 {
 		s.events = nil // start a new slice, so that new reports don't overwrite those being sent
 	}
-	var results []dfs.CommandResult
+	var results []protocol.CommandResult
 	reported := s.changes.reported // the last change that is reported if this call succeeds
 	// Send a command's result only after the block reports it caused.
 	if !full && len(s.events) == 0 {
@@ -528,13 +529,13 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 // dropObsoleteBadBlockReports drops the bad block reports for local replicas that have since been
 // replaced. Sending them would make the NameNode mark the new, healthy replica as corrupt. In the
 // remaining reports about local replicas, it fills in this DataNode's ID.
-func (s *session) dropObsoleteBadBlockReports(reports []dfs.BadBlock) (remaining []dfs.BadBlock) {
+func (s *session) dropObsoleteBadBlockReports(reports []protocol.BadBlock) (remaining []protocol.BadBlock) {
 	for _, b := range reports {
 		if len(b.Nodes) == 0 {
 			if r, ok := s.dn.state.store.Get(b.Block.ID); ok && r.State == dfs.ReplicaFinalized && !r.Corrupt {
 				continue
 			}
-			b.Nodes = []dfs.DatanodeID{s.dn.ID()}
+			b.Nodes = []dfs.DataNodeID{s.dn.ID()}
 		}
 		remaining = append(remaining, b)
 	}
@@ -557,7 +558,7 @@ func (s *session) sendParityResult(ctx context.Context) (more bool, err error) {
 	s.mu.Unlock()
 	err = s.nn.ReportParityResult(ctx, f)
 	switch dfs.ErrorKind(err) {
-	case dfs.Unavailable, dfs.Canceled, dfs.UnregisteredDatanode, dfs.Retriable:
+	case dfs.Unavailable, dfs.Canceled, dfs.UnregisteredDataNode, dfs.Retriable:
 		return true, err
 	}
 	if err != nil {
@@ -573,17 +574,17 @@ func (s *session) sendParityResult(ctx context.Context) (more bool, err error) {
 }
 
 // reportReplicaEvent queues an incremental block report for all NameNodes.
-func (dn *DataNode) reportReplicaEvent(kind dfs.EventKind, b dfs.Block, storageID string) {
+func (dn *DataNode) reportReplicaEvent(kind protocol.EventKind, b dfs.Block, storageID string) {
 	for _, s := range dn.sessions {
-		s.queueIncrementalReport(dfs.ReplicaEvent{Kind: kind, Storage: storageID, Block: b})
+		s.queueIncrementalReport(protocol.ReplicaEvent{Kind: kind, Storage: storageID, Block: b})
 	}
-	if kind != dfs.EventReceived {
+	if kind != protocol.EventReceived {
 		return
 	}
 	// An append gives a corrupt replica a new generation stamp, so report the corruption again.
 	if r, ok := dn.state.store.Get(b.ID); ok && r.Corrupt {
 		for _, s := range dn.sessions {
-			s.queueBadBlockReport(dfs.BadBlock{Block: r.Block, Storages: []string{r.Storage}})
+			s.queueBadBlockReport(protocol.BadBlock{Block: r.Block, Storages: []string{r.Storage}})
 		}
 	}
 }

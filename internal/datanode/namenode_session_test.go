@@ -17,6 +17,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
@@ -37,7 +38,7 @@ func TestFullBlockReportIsSentAfterRestart(t *testing.T) {
 	uuid := n.ID().UUID
 	n = n.restart(t)
 	require.Equal(t, uuid, n.ID().UUID, "the identity is on disk")
-	got := map[dfs.BlockID]dfs.Replica{}
+	got := map[dfs.BlockID]protocol.Replica{}
 	nn.mu.Lock()
 	defer nn.mu.Unlock()
 	for _, v := range n.Volumes() {
@@ -47,7 +48,7 @@ func TestFullBlockReportIsSentAfterRestart(t *testing.T) {
 	}
 	require.Len(t, got, 11)
 	for id, b := range want {
-		require.Equal(t, dfs.Replica{Block: b, State: dfs.ReplicaFinalized}, got[id])
+		require.Equal(t, protocol.Replica{Block: b, State: dfs.ReplicaFinalized}, got[id])
 	}
 	require.Equal(t, dfs.ReplicaRBW, got[open.ID].State, "a clean shutdown loses no write")
 	require.Equal(t, int64(600), got[open.ID].Block.Length)
@@ -132,7 +133,7 @@ func TestRejectedBlockReportsAreResent(t *testing.T) {
 	require.EqualValues(t, 1, logCount.Load())
 	var got []dfs.Block
 	for _, e := range nn.events {
-		if e.Kind == dfs.EventReceived {
+		if e.Kind == protocol.EventReceived {
 			got = append(got, e.Block)
 		}
 	}
@@ -145,19 +146,19 @@ func TestNameNodeCommandsAreExecuted(t *testing.T) {
 	uuid := n.ID().UUID
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes)
 	nn.waitUntilUpToDate(t, n)
-	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CmdInvalidate, PoolID: "BP-foreign", Blocks: []dfs.Block{b}})
-	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CommandKind(99)})
-	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CmdReport})
+	nn.queueCommand(uuid, protocol.Command{Kind: protocol.CmdInvalidate, PoolID: "BP-foreign", Blocks: []dfs.Block{b}})
+	nn.queueCommand(uuid, protocol.Command{Kind: protocol.CommandKind(99)})
+	nn.queueCommand(uuid, protocol.Command{Kind: protocol.CmdReport})
 	nn.waitUntil(t, "second report", func() bool { return nn.reports[uuid] >= 4 })
 	requireBlockData(t, n, b, randomBytes(1000, 1))
-	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}})
+	nn.queueCommand(uuid, protocol.Command{Kind: protocol.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}})
 	nn.waitUntil(t, "DELETED", func() bool {
-		return len(nn.events) > 0 && nn.events[len(nn.events)-1].Kind == dfs.EventDeleted && nn.events[len(nn.events)-1].Block.ID == b.ID
+		return len(nn.events) > 0 && nn.events[len(nn.events)-1].Kind == protocol.EventDeleted && nn.events[len(nn.events)-1].Block.ID == b.ID
 	})
 	require.Empty(t, findReplicaFiles(t, n.fs, b.ID))
-	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CmdRegister})
+	nn.queueCommand(uuid, protocol.Command{Kind: protocol.CmdRegister})
 	nn.waitUntil(t, "second registration", func() bool { return nn.registered[uuid] == 2 })
-	nn.queueCommand(uuid, dfs.Command{Kind: dfs.CmdShutdown})
+	nn.queueCommand(uuid, protocol.Command{Kind: protocol.CmdShutdown})
 	<-n.Done()
 	require.ErrorIs(t, n.Err(), ErrShutdown)
 }
@@ -167,16 +168,16 @@ func TestCommandResultsAreRetriedUntilAcknowledged(t *testing.T) {
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes)
 	older := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1}
 	for i, c := range []struct {
-		cmd   dfs.Command
+		cmd   protocol.Command
 		fails bool
 	}{
-		{dfs.Command{Kind: dfs.CmdVerify, Blocks: []dfs.Block{b}}, false},
-		{dfs.Command{Kind: dfs.CmdReport}, false},
-		{dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{older}}, true},
-		{dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}}, false},
-		{dfs.Command{Kind: dfs.CmdTransfer, Block: b, Targets: []dfs.Target{commandTargetForNode(nodes[0])}}, true},
-		{dfs.Command{Kind: dfs.CmdScrubGroup, Block: b}, false},
-		{dfs.Command{Kind: 99}, true},
+		{protocol.Command{Kind: protocol.CmdVerify, Blocks: []dfs.Block{b}}, false},
+		{protocol.Command{Kind: protocol.CmdReport}, false},
+		{protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{older}}, true},
+		{protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{b}}, false},
+		{protocol.Command{Kind: protocol.CmdTransfer, Block: b, Targets: []protocol.Target{commandTargetForNode(nodes[0])}}, true},
+		{protocol.Command{Kind: protocol.CmdScrubGroup, Block: b}, false},
+		{protocol.Command{Kind: 99}, true},
 	} {
 		nn.waitUntilUpToDate(t, nodes[0])
 		nn.updateStateAndWakeWaiters(func() {
@@ -188,7 +189,7 @@ func TestCommandResultsAreRetriedUntilAcknowledged(t *testing.T) {
 		nn.waitUntil(t, "a rejected report", func() bool { return nn.failedIncrementals > 0 })
 		nn.updateStateAndWakeWaiters(func() { nn.incrementalErr = nil })
 		nn.waitUntil(t, "the result", func() bool { return len(nn.results) > i })
-		var got dfs.CommandResult
+		var got protocol.CommandResult
 		nn.updateStateAndWakeWaiters(func() { got = nn.results[i] })
 		require.Equal(t, c.cmd.ID, got.ID)
 		require.Equal(t, c.fails, got.Err != "", "command %d: %s", i, got.Err)
@@ -205,10 +206,10 @@ func TestRefusedDeletionReportsNewerUnfinishedReplica(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
 
-	nn.queueCommand(nodes[0].ID().UUID, dfs.Command{Kind: dfs.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{old}})
+	nn.queueCommand(nodes[0].ID().UUID, protocol.Command{Kind: protocol.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{old}})
 
 	nn.waitUntil(t, "the newer stamp", func() bool {
-		return len(nn.events) > 0 && nn.events[0].Kind == dfs.EventReceiving && nn.events[0].Block == newer
+		return len(nn.events) > 0 && nn.events[0].Kind == protocol.EventReceiving && nn.events[0].Block == newer
 	})
 }
 
@@ -241,7 +242,7 @@ func TestVolumesOfAnotherClusterAreRejected(t *testing.T) {
 
 func TestStopsWhenRegistrationIsRefused(t *testing.T) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")
-	nn.registerErr = dfs.Errorf(dfs.DisallowedDatanode, "Datanode denied communication with namenode")
+	nn.registerErr = dfs.Errorf(dfs.DisallowedDataNode, "Datanode denied communication with namenode")
 	dn, err := Start(t.Context(), newTestDataNodeConfig(newMemFS(), nn.addr))
 	require.NoError(t, err)
 	defer dn.Close()
@@ -285,7 +286,7 @@ func TestCorruptReplicaIsReportedToNameNode(t *testing.T) {
 
 	b = writeBlock(t, newBlockWithUniqueID(), data, nodes)
 	corruptReplica(t, n.fs, b.ID, 150_000)
-	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdVerify, Blocks: []dfs.Block{newBlockWithUniqueID(), b}, NewLength: -1})
+	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdVerify, Blocks: []dfs.Block{newBlockWithUniqueID(), b}, NewLength: -1})
 	nn.waitUntil(t, "report after a client's complaint at the NameNode", reported(b))
 
 	b = writeBlock(t, newBlockWithUniqueID(), data, nodes)
@@ -417,7 +418,7 @@ func TestMalformedRequestsDoNotAffectOtherClients(t *testing.T) {
 }
 
 func TestValidateReportsAllConfigErrors(t *testing.T) {
-	err := (&Config{NameNodes: []string{"nohost"}, Address: dfs.DatanodeID{IP: "name"}, Timeouts: Timeouts{Read: -1}, Reserved: -1}).Validate()
+	err := (&Config{NameNodes: []string{"nohost"}, Address: dfs.DataNodeID{IP: "name"}, Timeouts: Timeouts{Read: -1}, Reserved: -1}).Validate()
 	for _, part := range []string{"no file system", "no volumes", "nohost", "literal", "read timeout", "reserved"} {
 		require.ErrorContains(t, err, part)
 	}
@@ -443,10 +444,10 @@ func TestRefusedDeletionReportsNewerFinalizedReplica(t *testing.T) {
 	_, err = w.Finalize()
 	require.NoError(t, err)
 
-	nn.queueCommand(nodes[0].ID().UUID, dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{old}})
+	nn.queueCommand(nodes[0].ID().UUID, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{old}})
 
 	nn.waitUntil(t, "the newer stamp", func() bool {
-		return len(nn.events) > 0 && nn.events[0].Kind == dfs.EventReceived && nn.events[0].Block == newer
+		return len(nn.events) > 0 && nn.events[0].Kind == protocol.EventReceived && nn.events[0].Block == newer
 	})
 }
 
@@ -464,12 +465,12 @@ func TestReportsAreRepeatedInOrderAfterFailures(t *testing.T) {
 	nn, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
 	require.NoError(t, s.register(t.Context()))
 	for range control.MaxEvents + 1 {
-		s.queueIncrementalReport(dfs.ReplicaEvent{Block: newBlockWithUniqueID()})
+		s.queueIncrementalReport(protocol.ReplicaEvent{Block: newBlockWithUniqueID()})
 	}
 	events := slices.Clone(s.events)
 	s.queueCommandResult(1, nil)
-	s.queueBadBlockReport(dfs.BadBlock{Block: newBlockWithUniqueID()})
-	s.queueParityResult(new(dfs.ReconstructionResult))
+	s.queueBadBlockReport(protocol.BadBlock{Block: newBlockWithUniqueID()})
+	s.queueParityResult(new(protocol.ReconstructionResult))
 	up, down := s.nn, newSession(s.dn, "127.0.0.1:1").nn
 	defer func() { require.NoError(t, down.Close()) }()
 	for _, want := range [][]int{
@@ -493,16 +494,16 @@ func TestReportsAreRepeatedInOrderAfterFailures(t *testing.T) {
 }
 
 func TestDroppedReportsAreReplacedByFullReport(t *testing.T) {
-	s := &session{events: make([]dfs.ReplicaEvent, maxQueuedEvents)}
-	s.queueIncrementalReport(dfs.ReplicaEvent{})
+	s := &session{events: make([]protocol.ReplicaEvent, maxQueuedEvents)}
+	s.queueIncrementalReport(protocol.ReplicaEvent{})
 	require.True(t, s.needFullReport)
 
-	s = &session{events: []dfs.ReplicaEvent{
-		{Kind: dfs.EventReceived}, {Kind: dfs.EventDeleted}, {Kind: dfs.EventVerified},
+	s = &session{events: []protocol.ReplicaEvent{
+		{Kind: protocol.EventReceived}, {Kind: protocol.EventDeleted}, {Kind: protocol.EventVerified},
 	}}
 	s.replaceIncrementalWithFullReport()
 	require.True(t, s.needFullReport)
-	require.Equal(t, []dfs.ReplicaEvent{{Kind: dfs.EventDeleted}}, s.events)
+	require.Equal(t, []protocol.ReplicaEvent{{Kind: protocol.EventDeleted}}, s.events)
 }
 
 func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
@@ -511,7 +512,7 @@ func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
 	store := func() dfs.Block { return storeFinalizedReplica(t, n, newBlockWithUniqueID(), []byte{1}) }
 	intact, corrupt, marked, open, absent := store(), store(), store(), store(), newBlockWithUniqueID()
 	corruptReplica(t, n.fs, corrupt.ID, 0)
-	n.executeCommand(n.sessions[0], 0, dfs.Command{Kind: dfs.CmdMarkCorrupt, Block: marked})
+	n.executeCommand(n.sessions[0], 0, protocol.Command{Kind: protocol.CmdMarkCorrupt, Block: marked})
 	w, err := n.state.store.Append(open, open.GenStamp+1, 1)
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
@@ -519,9 +520,9 @@ func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
 		n.verifyReplicas([]dfs.Block{corrupt, marked, open, absent, intact})
 	}
 	r, _ := n.state.store.Get(intact.ID)
-	want := []dfs.ReplicaEvent{
-		{Kind: dfs.EventDeleted, Block: absent},
-		{Kind: dfs.EventVerified, Block: intact, Storage: r.Storage},
+	want := []protocol.ReplicaEvent{
+		{Kind: protocol.EventDeleted, Block: absent},
+		{Kind: protocol.EventVerified, Block: intact, Storage: r.Storage},
 	}
 	require.Equal(t, slices.Repeat(want, 2), n.sessions[1].events)
 }
@@ -530,7 +531,7 @@ func TestRepeatedDeletionIsReportedAgain(t *testing.T) {
 	nn, nodes := startCluster(t, 1)
 	b := newBlockWithUniqueID()
 	require.NoError(t, nodes[0].invalidateReplicas([]dfs.Block{b}))
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventDeleted, Block: b})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: b})
 }
 
 // A volume can return without a replica while the report of that replica is in flight.
@@ -543,10 +544,10 @@ func TestOutdatedReportIsNotResent(t *testing.T) {
 	}
 	s = newSession(dn, "namenode:8020")
 	s.needFullReport = false
-	deleted := dfs.ReplicaEvent{Kind: dfs.EventDeleted}
-	s.queueIncrementalReport(dfs.ReplicaEvent{Kind: dfs.EventReceived})
+	deleted := protocol.ReplicaEvent{Kind: protocol.EventDeleted}
+	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived})
 	s.queueIncrementalReport(deleted)
 	_, err := s.sendNextReport(t.Context(), nil)
 	require.Error(t, err)
-	require.Equal(t, []dfs.ReplicaEvent{deleted}, s.events)
+	require.Equal(t, []protocol.ReplicaEvent{deleted}, s.events)
 }

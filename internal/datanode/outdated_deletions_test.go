@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // waitUntilUpToDate waits until n will obey the deletion of any replica that it has now.
@@ -26,13 +27,13 @@ func TestDeletionDecidedBeforeTheLastReportIsRefused(t *testing.T) {
 	sendQueuedReports(t, s)
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(10, 1), []*testDataNode{n})
 	survivesDeletion := func() bool {
-		nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}})
+		nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{b}})
 		s.sendHeartbeat(t.Context(), false)
 		require.NoError(t, n.state.deletions.waitIdle(t.Context()))
 		_, exists := n.state.store.Get(b.ID)
 		return exists
 	}
-	s.queueIncrementalReport(dfs.ReplicaEvent{Kind: dfs.EventReceived, Block: b})
+	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived, Block: b})
 	require.True(t, survivesDeletion(), "the report has not been sent")
 
 	s.heartbeatsSent++ // its response is lost

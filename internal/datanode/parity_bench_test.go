@@ -10,6 +10,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
@@ -54,10 +55,10 @@ func BenchmarkEncodeParity(b *testing.B) {
 					cfg.Volumes = []blockstore.VolumeConfig{{Dir: b.TempDir()}}
 				}
 				n := startTestDataNode(b, cfg)
-				cmd := dfs.Command{Kind: dfs.CmdReconstruct}
+				cmd := protocol.Command{Kind: protocol.CmdReconstruct}
 				for i := range k {
 					block := storeFinalizedReplica(b, n, newBlockWithUniqueID(), randomBytes(benchDataBlockSize, uint64(i)))
-					cmd.Sources = append(cmd.Sources, dfs.BlockSource{Block: block, Targets: []dfs.Target{commandTargetForNode(n)}})
+					cmd.Sources = append(cmd.Sources, protocol.BlockSource{Block: block, Targets: []protocol.Target{commandTargetForNode(n)}})
 				}
 				b.SetBytes(benchDataBlockSize)
 				b.ReportAllocs()
@@ -102,7 +103,7 @@ func BenchmarkDegradedRead(b *testing.B) {
 	reply.Block.Length = benchDataBlockSize
 	for i, n := range nodes[1:] {
 		block := storeFinalizedReplica(b, n, newBlockWithUniqueID(), randomBytes(benchDataBlockSize, uint64(i)))
-		reply.Sources = append(reply.Sources, dfs.BlockSource{Block: block, Targets: []dfs.Target{commandTargetForNode(n)}})
+		reply.Sources = append(reply.Sources, protocol.BlockSource{Block: block, Targets: []protocol.Target{commandTargetForNode(n)}})
 	}
 	nn.updateStateAndWakeWaiters(func() { nn.sources[reply.Block.ID] = reply })
 	for _, c := range []struct {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
@@ -113,8 +114,8 @@ func TestEncodeParityIncrementally(t *testing.T) {
 	require.Empty(t, old.Err)
 	next := g.newEncodeParityCommand()
 	next.Sources = append(next.Sources[2:4:4], // add two data blocks to the parity group and remove the first
-		dfs.BlockSource{Block: old.Block, Targets: []dfs.Target{commandTargetForNode(g.parityNode())}, CRC: old.CRC, HasCRC: true},
-		dfs.BlockSource{Block: g.blocks[0], Targets: []dfs.Target{commandTargetForNode(nodes[0])}, CRC: g.crcs[0], HasCRC: true})
+		protocol.BlockSource{Block: old.Block, Targets: []protocol.Target{commandTargetForNode(g.parityNode())}, CRC: old.CRC, HasCRC: true},
+		protocol.BlockSource{Block: g.blocks[0], Targets: []protocol.Target{commandTargetForNode(nodes[0])}, CRC: g.crcs[0], HasCRC: true})
 	done := g.runCommandOnDataNode(g.parityNode(), next)
 	require.Empty(t, done.Err)
 	g.data[0] = nil
@@ -135,45 +136,45 @@ func xorBytes(a, b []byte) []byte {
 func TestEncodeParityWithBadSources(t *testing.T) {
 	for _, c := range []struct {
 		name        string
-		injectFault func(g *testParityGroup, cmd *dfs.Command)
+		injectFault func(g *testParityGroup, cmd *protocol.Command)
 		bad         bool // whether the replica should be reported as corrupt
 		err         string
 	}{
-		{name: "corrupt at P", bad: true, injectFault: func(g *testParityGroup, cmd *dfs.Command) {
+		{name: "corrupt at P", bad: true, injectFault: func(g *testParityGroup, cmd *protocol.Command) {
 			corruptReplica(g.t.(*testing.T), g.parityNode().fs, g.blocks[1].ID, 170_000)
 		}},
-		{name: "missing at P", injectFault: func(g *testParityGroup, cmd *dfs.Command) { g.removeReplicas(g.parityNode(), g.blocks[1]) }},
-		{name: "corrupt everywhere", bad: true, err: "Checksum error", injectFault: func(g *testParityGroup, cmd *dfs.Command) {
+		{name: "missing at P", injectFault: func(g *testParityGroup, cmd *protocol.Command) { g.removeReplicas(g.parityNode(), g.blocks[1]) }},
+		{name: "corrupt everywhere", bad: true, err: "Checksum error", injectFault: func(g *testParityGroup, cmd *protocol.Command) {
 			corruptReplica(g.t.(*testing.T), g.parityNode().fs, g.blocks[1].ID, 170_000)
 			corruptReplica(g.t.(*testing.T), g.nodes[1].fs, g.blocks[1].ID, 169_900)
 		}},
-		{name: "a good half each", bad: true, injectFault: func(g *testParityGroup, cmd *dfs.Command) {
+		{name: "a good half each", bad: true, injectFault: func(g *testParityGroup, cmd *protocol.Command) {
 			corruptReplica(g.t.(*testing.T), g.parityNode().fs, g.blocks[1].ID, 170_000)
 			corruptReplica(g.t.(*testing.T), g.nodes[1].fs, g.blocks[1].ID, 3)
 		}},
-		{name: "corrupt in turn", bad: true, injectFault: func(g *testParityGroup, cmd *dfs.Command) {
+		{name: "corrupt in turn", bad: true, injectFault: func(g *testParityGroup, cmd *protocol.Command) {
 			corruptReplica(g.t.(*testing.T), g.parityNode().fs, g.blocks[1].ID, 170_000)
 			corruptReplica(g.t.(*testing.T), g.parityNode().fs, g.blocks[2].ID, 299_999)
 			corruptReplica(g.t.(*testing.T), g.parityNode().fs, g.blocks[0].ID, 0)
 		}},
-		{name: "not as recorded", bad: true, err: "instead of", injectFault: func(g *testParityGroup, cmd *dfs.Command) {
+		{name: "not as recorded", bad: true, err: "instead of", injectFault: func(g *testParityGroup, cmd *protocol.Command) {
 			cmd.Sources[1].CRC, cmd.Sources[1].HasCRC = g.crcs[1]^1, true
 		}},
-		{name: "gone", err: "Replica not found", injectFault: func(g *testParityGroup, cmd *dfs.Command) {
+		{name: "gone", err: "Replica not found", injectFault: func(g *testParityGroup, cmd *protocol.Command) {
 			g.removeReplicas(g.parityNode(), g.blocks[2])
 			g.removeReplicas(g.nodes[2], g.blocks[2])
 		}},
-		{name: "no places", err: "no known location of", injectFault: func(g *testParityGroup, cmd *dfs.Command) { cmd.Sources[0].Targets = nil }},
-		{name: "no sources", err: "has no sources", injectFault: func(g *testParityGroup, cmd *dfs.Command) { cmd.Sources = nil }},
-		{name: "node is down", err: "refused", injectFault: func(g *testParityGroup, cmd *dfs.Command) {
+		{name: "no places", err: "no known location of", injectFault: func(g *testParityGroup, cmd *protocol.Command) { cmd.Sources[0].Targets = nil }},
+		{name: "no sources", err: "has no sources", injectFault: func(g *testParityGroup, cmd *protocol.Command) { cmd.Sources = nil }},
+		{name: "node is down", err: "refused", injectFault: func(g *testParityGroup, cmd *protocol.Command) {
 			cmd.Sources[0].Targets = cmd.Sources[0].Targets[:1]
 			require.NoError(g.t, g.nodes[0].Close())
 		}},
-		{name: "result not as recorded", err: "instead of", injectFault: func(g *testParityGroup, cmd *dfs.Command) {
-			cmd.Sum = dfs.BlockSum{CRC: 1, HasCRC: true}
+		{name: "result not as recorded", err: "instead of", injectFault: func(g *testParityGroup, cmd *protocol.Command) {
+			cmd.Sum = protocol.BlockSum{CRC: 1, HasCRC: true}
 		}},
-		{name: "unknown checksum", err: "not supported", injectFault: func(g *testParityGroup, cmd *dfs.Command) {
-			cmd.Sum = dfs.BlockSum{Checksum: 7, BytesPer: 512}
+		{name: "unknown checksum", err: "not supported", injectFault: func(g *testParityGroup, cmd *protocol.Command) {
+			cmd.Sum = protocol.BlockSum{Checksum: 7, BytesPer: 512}
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

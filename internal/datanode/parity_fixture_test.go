@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/raid"
@@ -25,7 +26,7 @@ type testParityGroup struct {
 	sums   []datatransfer.Checksum
 }
 
-func commandTargetForNode(n *testDataNode) dfs.Target { return dfs.Target{Node: n.ID()} }
+func commandTargetForNode(n *testDataNode) protocol.Target { return protocol.Target{Node: n.ID()} }
 
 // newTestParityGroup writes data blocks of the given lengths. Each goes to its own DataNode and to
 // the DataNode that will compute the parity block.
@@ -35,7 +36,7 @@ func newTestParityGroup(t *testing.T, nn *fakeNameNode, nodes []*testDataNode, c
 		data := randomBytes(n, uint64(i+1))
 		g.data = append(g.data, data)
 		g.blocks = append(g.blocks, g.writeBlock(newBlockWithUniqueID(), data, g.checksumType(i), nodes[i], g.parityNode()))
-		g.crcs = append(g.crcs, crc32.Checksum(data, dfs.Castagnoli))
+		g.crcs = append(g.crcs, crc32.Checksum(data, protocol.Castagnoli))
 	}
 	return g
 }
@@ -73,30 +74,30 @@ func (g *testParityGroup) writeBlock(b dfs.Block, data []byte, sum datatransfer.
 
 // sourcesExceptBlock returns every block of the parity group, with its location, except the block
 // at the given index.
-func (g *testParityGroup) sourcesExceptBlock(index int) (list []dfs.BlockSource) {
+func (g *testParityGroup) sourcesExceptBlock(index int) (list []protocol.BlockSource) {
 	for i, b := range g.blocks {
 		if i == index {
 			continue
 		}
-		list = append(list, dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(g.nodes[i])}, CRC: g.crcs[i], HasCRC: true})
+		list = append(list, protocol.BlockSource{Block: b, Targets: []protocol.Target{commandTargetForNode(g.nodes[i])}, CRC: g.crcs[i], HasCRC: true})
 	}
 	return list
 }
 
 // newEncodeParityCommand returns the command that encodes the group's parity for the first time,
 // when the NameNode has recorded no CRCs yet.
-func (g *testParityGroup) newEncodeParityCommand() dfs.Command {
-	c := dfs.Command{Kind: dfs.CmdReconstruct, PoolID: testCluster.PoolID, Block: newBlockWithUniqueID(), NewLength: -1}
+func (g *testParityGroup) newEncodeParityCommand() protocol.Command {
+	c := protocol.Command{Kind: protocol.CmdReconstruct, PoolID: testCluster.PoolID, Block: newBlockWithUniqueID(), NewLength: -1}
 	c.Block.Length = -1
 	for i, b := range g.blocks {
-		c.Sources = append(c.Sources, dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(g.nodes[i]), commandTargetForNode(g.parityNode())}})
+		c.Sources = append(c.Sources, protocol.BlockSource{Block: b, Targets: []protocol.Target{commandTargetForNode(g.nodes[i]), commandTargetForNode(g.parityNode())}})
 	}
 	return c
 }
 
 // runCommandOnDataNode sends an encode or reconstruct command to a DataNode and waits for the
 // result.
-func (g *testParityGroup) runCommandOnDataNode(node *testDataNode, c dfs.Command) dfs.ReconstructionResult {
+func (g *testParityGroup) runCommandOnDataNode(node *testDataNode, c protocol.Command) protocol.ReconstructionResult {
 	t := g.t.(*testing.T)
 	g.nn.mu.Lock()
 	before := len(g.nn.parityResults)
@@ -109,17 +110,17 @@ func (g *testParityGroup) runCommandOnDataNode(node *testDataNode, c dfs.Command
 }
 
 // encodeParity encodes the parity block and checks that it is correct.
-func (g *testParityGroup) encodeParity() dfs.ReconstructionResult {
+func (g *testParityGroup) encodeParity() protocol.ReconstructionResult {
 	t := g.t.(*testing.T)
 	done := g.runCommandOnDataNode(g.parityNode(), g.newEncodeParityCommand())
 	require.Empty(t, done.Err)
 	parity := g.expectedParity()
 	require.Equal(t, int64(len(parity)), done.Block.Length)
-	require.Equal(t, crc32.Checksum(parity, dfs.Castagnoli), done.CRC)
+	require.Equal(t, crc32.Checksum(parity, protocol.Castagnoli), done.CRC)
 	require.Equal(t, g.parityNode().ID().UUID, done.UUID)
 	sums := make([]raid.Sum, len(g.blocks))
 	for i, m := range done.Members {
-		require.Equal(t, dfs.ParityMember{Block: g.blocks[i], CRC: g.crcs[i], Checksum: g.checksumType(i).Type, BytesPer: int(g.checksumType(i).BytesPer),
+		require.Equal(t, protocol.ParityMember{Block: g.blocks[i], CRC: g.crcs[i], Checksum: g.checksumType(i).Type, BytesPer: int(g.checksumType(i).BytesPer),
 			Digest: sha256.Sum256(g.data[i])}, m)
 		sums[i] = raid.Sum{CRC: m.CRC, Length: m.Block.Length}
 	}
@@ -164,13 +165,13 @@ func (g *testParityGroup) removeReplicas(n *testDataNode, blocks ...dfs.Block) {
 // setReconstructionSources makes the fake NameNode list the parity group's other blocks when asked
 // how to reconstruct block i.
 func (g *testParityGroup) setReconstructionSources(i int) {
-	sum := dfs.BlockSum{Checksum: g.checksumType(i).Type, BytesPer: int(g.checksumType(i).BytesPer), CRC: g.crcs[i], HasCRC: true}
+	sum := protocol.BlockSum{Checksum: g.checksumType(i).Type, BytesPer: int(g.checksumType(i).BytesPer), CRC: g.crcs[i], HasCRC: true}
 	g.nn.updateStateAndWakeWaiters(func() {
 		g.nn.sources[g.blocks[i].ID] = &control.SourcesReply{Block: g.blocks[i], Sum: sum, Sources: g.sourcesExceptBlock(i)}
 	})
 }
 
-func (g *testParityGroup) newReconstructCommand(blockIndex int) dfs.Command {
-	return dfs.Command{Kind: dfs.CmdReconstruct, PoolID: testCluster.PoolID, Block: g.blocks[blockIndex], NewLength: -1, Sources: g.sourcesExceptBlock(blockIndex),
-		Sum: dfs.BlockSum{Checksum: g.checksumType(blockIndex).Type, BytesPer: int(g.checksumType(blockIndex).BytesPer), CRC: g.crcs[blockIndex], HasCRC: true}}
+func (g *testParityGroup) newReconstructCommand(blockIndex int) protocol.Command {
+	return protocol.Command{Kind: protocol.CmdReconstruct, PoolID: testCluster.PoolID, Block: g.blocks[blockIndex], NewLength: -1, Sources: g.sourcesExceptBlock(blockIndex),
+		Sum: protocol.BlockSum{Checksum: g.checksumType(blockIndex).Type, BytesPer: int(g.checksumType(blockIndex).BytesPer), CRC: g.crcs[blockIndex], HasCRC: true}}
 }

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
 )
@@ -21,8 +22,8 @@ func (g *testParityGroup) scrubAndWait() {
 	m := p.parity.Counters()
 	before := counterValue(&m.Scrubs)
 	i := len(g.blocks) - 1
-	g.nn.queueCommand(p.ID().UUID, dfs.Command{Kind: dfs.CmdScrubGroup, PoolID: testCluster.PoolID, Block: g.blocks[i],
-		Sources: g.sourcesExceptBlock(i), Sum: dfs.BlockSum{CRC: g.crcs[i], HasCRC: true}})
+	g.nn.queueCommand(p.ID().UUID, protocol.Command{Kind: protocol.CmdScrubGroup, PoolID: testCluster.PoolID, Block: g.blocks[i],
+		Sources: g.sourcesExceptBlock(i), Sum: protocol.BlockSum{CRC: g.crcs[i], HasCRC: true}})
 	require.Eventually(t, func() bool { return counterValue(&m.Scrubs) > before && p.parity.PendingJobs() == 0 }, waitTimeout, time.Millisecond)
 }
 
@@ -177,8 +178,8 @@ func TestEncodingResultDoesNotOvertakeItsBlockReport(t *testing.T) {
 	_, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
 	s.needFullReport = false
 	b := newBlockWithUniqueID()
-	s.queueIncrementalReport(dfs.ReplicaEvent{Kind: dfs.EventReceived, Block: b})
-	s.queueParityResult(&dfs.ReconstructionResult{Block: b})
+	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived, Block: b})
+	s.queueParityResult(&protocol.ReconstructionResult{Block: b})
 	more, err := s.sendParityResult(t.Context())
 	require.NoError(t, err)
 	require.True(t, more)

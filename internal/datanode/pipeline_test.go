@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -127,7 +128,7 @@ func TestFlushedBytesAreVisibleToReaders(t *testing.T) {
 	nn, nodes := startCluster(t, 3)
 	b := newBlockWithUniqueID()
 	p := openPipeline(t, newWriteRequest(b, datatransfer.StageSetupCreate, nodes), nodes)
-	nn.waitUntil(t, "RECEIVING from all", func() bool { return len(nn.events) == 3 && nn.events[0].Kind == dfs.EventReceiving })
+	nn.waitUntil(t, "RECEIVING from all", func() bool { return len(nn.events) == 3 && nn.events[0].Kind == protocol.EventReceiving })
 	data := randomBytes(5000, 3)
 	for _, end := range []int64{1, 512, 700, 701, 5000} {
 		// Like the Go client, send only new bytes with their own CRCs, split at chunk boundaries.

@@ -9,6 +9,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -18,7 +19,7 @@ import (
 type reconstructAdapter struct{ dn *DataNode }
 
 // ID returns the DataNode's identity.
-func (a reconstructAdapter) ID() dfs.DatanodeID { return a.dn.ID() }
+func (a reconstructAdapter) ID() dfs.DataNodeID { return a.dn.ID() }
 
 // Dial connects to another DataNode.
 func (a reconstructAdapter) Dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -39,14 +40,14 @@ func (a reconstructAdapter) Background(fn func()) bool { return a.dn.tasks.trySp
 
 // ReportReceived reports a newly computed replica to the NameNodes.
 func (a reconstructAdapter) ReportReceived(r blockstore.Replica) {
-	a.dn.reportReplicaEvent(dfs.EventReceived, r.Block, r.Storage)
+	a.dn.reportReplicaEvent(protocol.EventReceived, r.Block, r.Storage)
 }
 
 // ReportCorrupt reports a corrupt replica, local or remote, to the NameNodes. refuted means that
 // the replica matches its own checksums but holds the wrong data.
-func (a reconstructAdapter) ReportCorrupt(b dfs.Block, location *dfs.Target, refuted bool) {
+func (a reconstructAdapter) ReportCorrupt(b dfs.Block, location *protocol.Target, refuted bool) {
 	for _, s := range a.dn.sessions {
-		s.queueBadBlockReport(dfs.BadBlock{Block: b, Nodes: []dfs.DatanodeID{location.Node}, Storages: []string{location.Storage}, Refuted: refuted})
+		s.queueBadBlockReport(protocol.BadBlock{Block: b, Nodes: []dfs.DataNodeID{location.Node}, Storages: []string{location.Storage}, Refuted: refuted})
 	}
 }
 

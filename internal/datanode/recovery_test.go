@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -207,7 +208,7 @@ func TestReplaceNodeInOpenPipeline(t *testing.T) {
 	require.NoError(t, nodes[1].Close())
 	requireFailedNodeDetected(t, p, 1, data, false)
 	ref := datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: b}
-	resp, err := dialDataNode(t, nodes[0]).Call(&datatransfer.TransferRequest{Block: ref, Client: "test", Targets: []dfs.Target{nodes[2].asCommandTarget()}})
+	resp, err := dialDataNode(t, nodes[0]).Call(&datatransfer.TransferRequest{Block: ref, Client: "test", Targets: []protocol.Target{nodes[2].asCommandTarget()}})
 	require.NoError(t, err)
 	require.NoError(t, resp.Err())
 	pair := []*testDataNode{nodes[0], nodes[2]}
@@ -229,32 +230,32 @@ func TestTransferCopiesOnlyHealthyReplicas(t *testing.T) {
 	nn, nodes := startCluster(t, 3)
 	data := randomBytes(500_000, 1)
 	b := writeBlock(t, newBlockWithUniqueID(), data, nodes[:1])
-	nn.queueCommand(nodes[0].ID().UUID, dfs.Command{Kind: dfs.CmdTransfer, PoolID: testCluster.PoolID, Block: b,
-		Targets: []dfs.Target{{Node: nodes[1].ID()}, {Node: nodes[2].ID()}}})
+	nn.queueCommand(nodes[0].ID().UUID, protocol.Command{Kind: protocol.CmdTransfer, PoolID: testCluster.PoolID, Block: b,
+		Targets: []protocol.Target{{Node: nodes[1].ID()}, {Node: nodes[2].ID()}}})
 	nn.waitUntil(t, "the copies", func() bool { return nn.countReceivedReportsLocked(b) == 3 })
 	for _, n := range nodes {
 		requireBlockData(t, n, b, data)
 	}
 	// A repeated transfer fails because the target has the replica, and the source reports the
 	// failure.
-	nn.queueCommand(nodes[0].ID().UUID, dfs.Command{Kind: dfs.CmdTransfer, PoolID: testCluster.PoolID, Block: b,
-		Targets: []dfs.Target{{Node: nodes[1].ID(), Storage: "the target's"}}})
+	nn.queueCommand(nodes[0].ID().UUID, protocol.Command{Kind: protocol.CmdTransfer, PoolID: testCluster.PoolID, Block: b,
+		Targets: []protocol.Target{{Node: nodes[1].ID(), Storage: "the target's"}}})
 	nn.waitUntil(t, "the failure", func() bool {
-		return slices.ContainsFunc(nn.events, func(e dfs.ReplicaEvent) bool {
-			return e.Kind == dfs.EventNotCopied && e.Block == b && e.Storage == "the target's"
+		return slices.ContainsFunc(nn.events, func(e protocol.ReplicaEvent) bool {
+			return e.Kind == protocol.EventNotCopied && e.Block == b && e.Storage == "the target's"
 		})
 	})
 	// A corrupt replica must be reported instead of copied.
 	bad := writeBlock(t, newBlockWithUniqueID(), data, nodes[:1])
 	corruptReplica(t, nodes[0].fs, bad.ID, 300_000)
 	ref := datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: bad}
-	resp, err := dialDataNode(t, nodes[0]).Call(&datatransfer.TransferRequest{Block: ref, Targets: []dfs.Target{nodes[1].asCommandTarget()}})
+	resp, err := dialDataNode(t, nodes[0]).Call(&datatransfer.TransferRequest{Block: ref, Targets: []protocol.Target{nodes[1].asCommandTarget()}})
 	require.NoError(t, err)
 	require.Error(t, resp.Err())
 	nn.waitUntil(t, "bad block report", func() bool {
 		return len(nn.bad) > 0 && nn.bad[0].Block.ID == bad.ID && nn.bad[0].Nodes[0].UUID == nodes[0].ID().UUID
 	})
-	resp, err = dialDataNode(t, nodes[0]).Call(&datatransfer.TransferRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: newBlockWithUniqueID()}, Targets: []dfs.Target{nodes[1].asCommandTarget()}})
+	resp, err = dialDataNode(t, nodes[0]).Call(&datatransfer.TransferRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: newBlockWithUniqueID()}, Targets: []protocol.Target{nodes[1].asCommandTarget()}})
 	require.NoError(t, err)
 	require.ErrorContains(t, resp.Err(), "Replica not found")
 	require.NoError(t, nodes[1].Close()) // Close waits for the goroutine that receives the transfer
@@ -288,9 +289,9 @@ func TestBlockRecoveryKeepsAckedBytes(t *testing.T) {
 			nn, nodes := startCluster(t, len(c.lengths))
 			data := randomBytes(3000, 5)
 			b := newBlockWithUniqueID()
-			cmd := dfs.Command{Kind: dfs.CmdRecover, PoolID: testCluster.PoolID, Block: b, RecoveryID: b.GenStamp + 7, NewLength: c.newLength}
+			cmd := protocol.Command{Kind: protocol.CmdRecover, PoolID: testCluster.PoolID, Block: b, RecoveryID: b.GenStamp + 7, NewLength: c.newLength}
 			for i, n := range nodes {
-				cmd.Targets = append(cmd.Targets, dfs.Target{Node: n.ID(), Storage: n.state.store.Volumes()[0].Storage})
+				cmd.Targets = append(cmd.Targets, protocol.Target{Node: n.ID(), Storage: n.state.store.Volumes()[0].Storage})
 				if c.lengths[i] < 0 {
 					continue
 				}
@@ -329,9 +330,9 @@ func TestBlockRecoveryKeepsAckedBytes(t *testing.T) {
 func TestBlockRecoveryWithDeadNode(t *testing.T) {
 	nn, nodes := startCluster(t, 3)
 	b := newBlockWithUniqueID()
-	cmd := dfs.Command{Kind: dfs.CmdRecover, PoolID: testCluster.PoolID, Block: b, RecoveryID: b.GenStamp + 1, NewLength: -1}
+	cmd := protocol.Command{Kind: protocol.CmdRecover, PoolID: testCluster.PoolID, Block: b, RecoveryID: b.GenStamp + 1, NewLength: -1}
 	for _, n := range nodes {
-		cmd.Targets = append(cmd.Targets, dfs.Target{Node: n.ID()})
+		cmd.Targets = append(cmd.Targets, protocol.Target{Node: n.ID()})
 	}
 	require.NoError(t, nodes[2].Close())
 	err := nodes[0].runRecovery(nodes[0].sessions[0], cmd)
@@ -375,7 +376,7 @@ func TestFailedPipelineSetupKeepsExistingReplica(t *testing.T) {
 		q := newWriteRequest(b, stage, nodes)
 		b.GenStamp++
 		q.NewStamp, q.MinBytes, q.MaxBytes = b.GenStamp, b.Length, b.Length
-		q.Targets = []dfs.Target{{Node: dfs.DatanodeID{IP: "127.0.0.1", XferPort: 1}}}
+		q.Targets = []protocol.Target{{Node: dfs.DataNodeID{IP: "127.0.0.1", XferPort: 1}}}
 		resp, err := dialDataNode(t, nodes[0]).Call(q)
 		require.NoError(t, err)
 		require.Equal(t, "127.0.0.1:1", resp.FirstBadLink, resp.Message)
@@ -387,7 +388,7 @@ func TestStaleReplicaIsNotTransferred(t *testing.T) {
 	_, nodes := startCluster(t, 2)
 	b := storeFinalizedReplica(t, nodes[0], newBlockWithUniqueID(), []byte{1})
 	b.GenStamp++
-	cmd := dfs.Command{Block: b, Targets: []dfs.Target{nodes[1].asCommandTarget()}}
+	cmd := protocol.Command{Block: b, Targets: []protocol.Target{nodes[1].asCommandTarget()}}
 	require.Error(t, nodes[0].transferReplicaToTargets(cmd, nil))
 }
 
@@ -398,7 +399,7 @@ func TestTransferCommandDoesNotCopyReplicaReopenedForAppend(t *testing.T) {
 	require.NoError(t, err)
 	defer w.Close()
 
-	cmd := dfs.Command{Block: b, Targets: []dfs.Target{nodes[1].asCommandTarget()}}
+	cmd := protocol.Command{Block: b, Targets: []protocol.Target{nodes[1].asCommandTarget()}}
 	require.ErrorContains(t, nodes[0].transferReplicaToTargets(cmd, nil), "not finalized")
 	_, copied := nodes[1].state.store.Get(b.ID)
 	require.False(t, copied)

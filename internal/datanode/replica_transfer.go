@@ -8,6 +8,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/throttle"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -35,7 +36,7 @@ func (dn *DataNode) serveTransferBlock(c *datatransfer.Conn, q *datatransfer.Tra
 // transferReplica copies the visible bytes of a replica to another DataNode. It verifies the data
 // before sending, because the target could not distinguish a corrupt replica from a network error.
 // An unfinished replica is copied only for its writer, clientName.
-func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Target, clientName string, limit *throttle.Rate) error {
+func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protocol.Target, clientName string, limit *throttle.Rate) error {
 	rep, ok := dn.state.store.Get(b.ID)
 	if !ok {
 		return dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v", b)
@@ -68,7 +69,7 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *dfs.Ta
 
 // sendReplica makes another DataNode store the bytes of r as a replica of b.
 func (dn *DataNode) sendReplica(
-	ctx context.Context, b dfs.Block, r blockSource, stage datatransfer.Stage, to *dfs.Target,
+	ctx context.Context, b dfs.Block, r blockSource, stage datatransfer.Stage, to *protocol.Target,
 	clientName string, limit *throttle.Rate,
 ) error {
 	nc, err := dn.dialForRepair(ctx, transferAddr(&to.Node))
@@ -116,7 +117,7 @@ func (dn *DataNode) sendReplica(
 
 // transferReplicaToTargets copies a replica to the command's target DataNodes. It reports each
 // failed target to the NameNode, and returns an error if all of them have failed.
-func (dn *DataNode) transferReplicaToTargets(cmd dfs.Command, limit *throttle.Rate) error {
+func (dn *DataNode) transferReplicaToTargets(cmd protocol.Command, limit *throttle.Rate) error {
 	var failures []error
 	for i := range cmd.Targets {
 		t := &cmd.Targets[i]
@@ -129,13 +130,13 @@ func (dn *DataNode) transferReplicaToTargets(cmd dfs.Command, limit *throttle.Ra
 			// The NameNode wrongly believes that this DataNode has the replica.
 			dn.cfg.Log.Warn("copy refused", "block", cmd.Block.String(), "err", err)
 			if r, ok := dn.state.store.Get(cmd.Block.ID); !ok {
-				dn.reportReplicaEvent(dfs.EventDeleted, cmd.Block, r.Storage)
+				dn.reportReplicaEvent(protocol.EventDeleted, cmd.Block, r.Storage)
 			}
 		default:
 			dn.cfg.Log.Warn("copy failed", "block", cmd.Block.String(), "to", transferAddr(&t.Node), "err", err)
 		}
 		if err != nil {
-			dn.reportReplicaEvent(dfs.EventNotCopied, cmd.Block, t.Storage)
+			dn.reportReplicaEvent(protocol.EventNotCopied, cmd.Block, t.Storage)
 			failures = append(failures, err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/protocol"
 )
 
 const (
@@ -139,10 +140,10 @@ func (dn *DataNode) verifyAndReportReplica(b dfs.Block) {
 	switch {
 	case dn.ctx.Err() != nil:
 	case !stillFound:
-		dn.reportReplicaEvent(dfs.EventDeleted, b, "")
+		dn.reportReplicaEvent(protocol.EventDeleted, b, "")
 	case err != nil:
 		dn.cfg.Log.Info("replica failed verification", "block", b.String(), "err", err)
 	case unchanged && after.State == dfs.ReplicaFinalized && !after.Corrupt:
-		dn.reportReplicaEvent(dfs.EventVerified, after.Block, after.Storage)
+		dn.reportReplicaEvent(protocol.EventVerified, after.Block, after.Storage)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -73,7 +74,7 @@ func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) error {
 	if err != nil {
 		// The NameNode must learn of an unfinished replica to have it deleted.
 		if left, ok := dn.state.store.Get(q.Block.ID); ok && !dfs.Is(err, dfs.AlreadyExists) {
-			dn.reportReplicaEvent(dfs.EventReceiving, left.Block, left.Storage)
+			dn.reportReplicaEvent(protocol.EventReceiving, left.Block, left.Storage)
 		}
 		return err
 	}

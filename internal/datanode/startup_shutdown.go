@@ -84,7 +84,7 @@ func (dn *DataNode) handshakeAndOpenStore() error {
 			cancel()
 			if err != nil {
 				wait = min(wait, max(s.nn.TimeUntilRedial(), 10*time.Millisecond))
-				if k := dfs.ErrorKind(err); k == dfs.IncorrectVersion || k == dfs.DisallowedDatanode {
+				if k := dfs.ErrorKind(err); k == dfs.IncorrectVersion || k == dfs.DisallowedDataNode {
 					return fmt.Errorf("datanode: NameNode %s refuses this DataNode: %w", s.addr, err)
 				}
 				s.logNameNodeOutageOnce("NameNode can't be reached", err)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/raid"
 )
@@ -22,7 +23,7 @@ const testCell = 64 << 10
 // node is a spare.
 type testBlockGroup struct {
 	*testParityGroup
-	dfs.Stripe
+	protocol.Stripe
 }
 
 func smallCellECPolicy(codec string, dataUnits, parityUnits int) dfs.ECPolicy {
@@ -31,7 +32,7 @@ func smallCellECPolicy(codec string, dataUnits, parityUnits int) dfs.ECPolicy {
 
 // encodeBlockGroup stripes and encodes data into internal blocks without storing them.
 func encodeBlockGroup(t testing.TB, nn *fakeNameNode, nodes []*testDataNode, p dfs.ECPolicy, data []byte) *testBlockGroup {
-	g := &testBlockGroup{&testParityGroup{t: t, nn: nn, nodes: nodes, data: make([][]byte, p.TotalUnits())}, dfs.Stripe{Policy: p, Group: newBlockWithUniqueID()}}
+	g := &testBlockGroup{&testParityGroup{t: t, nn: nn, nodes: nodes, data: make([][]byte, p.TotalUnits())}, protocol.Stripe{Policy: p, Group: newBlockWithUniqueID()}}
 	g.Group.ID, g.Group.Length = dfs.StripedBit|g.Group.ID*dfs.MaxBlocksInGroup, int64(len(data))
 	for at := 0; at < len(data); at += p.CellSize {
 		i := at / p.CellSize % p.Data
@@ -62,11 +63,11 @@ func storeBlockGroup(t testing.TB, nn *fakeNameNode, nodes []*testDataNode, p df
 
 // newReconstructCommand returns the command that reconstructs one internal block. The block indexes
 // in without are not offered as sources.
-func (g *testBlockGroup) newReconstructCommand(index int, without ...int) dfs.Command {
-	c := dfs.Command{Kind: dfs.CmdReconstruct, PoolID: testCluster.PoolID, Block: g.blocks[index], Stripe: &g.Stripe}
+func (g *testBlockGroup) newReconstructCommand(index int, without ...int) protocol.Command {
+	c := protocol.Command{Kind: protocol.CmdReconstruct, PoolID: testCluster.PoolID, Block: g.blocks[index], Stripe: &g.Stripe}
 	for i, b := range g.blocks {
 		if i != index && b.Length > 0 && !slices.Contains(without, i) {
-			c.Sources = append(c.Sources, dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(g.nodes[i])}})
+			c.Sources = append(c.Sources, protocol.BlockSource{Block: b, Targets: []protocol.Target{commandTargetForNode(g.nodes[i])}})
 		}
 	}
 	return c
@@ -137,7 +138,7 @@ func TestReconstructInternalBlock(t *testing.T) {
 	done := g.runCommandOnDataNode(g.parityNode(), g.newReconstructCommand(0))
 	require.Empty(t, done.Err)
 	require.Equal(t, g.blocks[0], done.Block)
-	require.Equal(t, crc32.Checksum(g.data[0], dfs.Castagnoli), done.CRC)
+	require.Equal(t, crc32.Checksum(g.data[0], protocol.Castagnoli), done.CRC)
 	for i, n := range nodes {
 		require.LessOrEqual(t, n.parity.Counters().RemoteBytes.Load(), g.blocks[0].Length, "node %d", i)
 	}
@@ -161,11 +162,13 @@ func TestReconstructInternalBlock(t *testing.T) {
 	require.Contains(t, g.runCommandOnDataNode(g.parityNode(), g.newReconstructCommand(0, 7, 8)).Err, "not replacing", "by a unit without a proof")
 	requireBlockData(t, g.parityNode(), done.Block, g.data[0])
 
-	for text, change := range map[string]func(*dfs.Command){
-		"is not an internal block of": func(c *dfs.Command) { c.Block.ID += 9 },
-		"the source":                  func(c *dfs.Command) { c.Sources[0].Block.ID += 16 },
-		"is unknown":                  func(c *dfs.Command) { c.Stripe = &dfs.Stripe{Policy: smallCellECPolicy("lrc", 6, 3), Group: g.Group} },
-		"6 are needed":                func(c *dfs.Command) { c.Sources = append(c.Sources[:5], c.Sources[0]) },
+	for text, change := range map[string]func(*protocol.Command){
+		"is not an internal block of": func(c *protocol.Command) { c.Block.ID += 9 },
+		"the source":                  func(c *protocol.Command) { c.Sources[0].Block.ID += 16 },
+		"is unknown": func(c *protocol.Command) {
+			c.Stripe = &protocol.Stripe{Policy: smallCellECPolicy("lrc", 6, 3), Group: g.Group}
+		},
+		"6 are needed": func(c *protocol.Command) { c.Sources = append(c.Sources[:5], c.Sources[0]) },
 	} {
 		c := g.newReconstructCommand(1)
 		change(&c)
@@ -178,44 +181,44 @@ func TestReconstructInternalBlock(t *testing.T) {
 func TestReconstructWithBadSources(t *testing.T) {
 	nn, nodes := startCluster(t, 10)
 	stopped := startTestDataNode(t, newTestDataNodeConfig(newMemFS(), nn.addr))
-	deadTargets := []dfs.Target{commandTargetForNode(stopped)}
+	deadTargets := []protocol.Target{commandTargetForNode(stopped)}
 	require.NoError(t, stopped.Close())
-	swap := func(g *testBlockGroup, _ *dfs.Command) {
+	swap := func(g *testBlockGroup, _ *protocol.Command) {
 		g.replaceInternalBlockData(2, g.data[4])
 		g.replaceInternalBlockData(4, g.data[2])
 	}
-	wrong := func(g *testBlockGroup, _ *dfs.Command) {
+	wrong := func(g *testBlockGroup, _ *protocol.Command) {
 		g.replaceInternalBlockData(3, g.dataWithBitFlip(3, len(g.data[3])-1))
 	}
 	for _, c := range []struct {
 		name        string
-		injectFault func(*testBlockGroup, *dfs.Command)
+		injectFault func(*testBlockGroup, *protocol.Command)
 		without     []int
 		bad         []int
 		err         string
 	}{
-		{name: "two are down", injectFault: func(_ *testBlockGroup, c *dfs.Command) {
+		{name: "two are down", injectFault: func(_ *testBlockGroup, c *protocol.Command) {
 			c.Sources[0].Targets, c.Sources[3].Targets = deadTargets, deadTargets
 		}},
-		{name: "missing", injectFault: func(g *testBlockGroup, _ *dfs.Command) { g.removeReplicas(nodes[5], g.blocks[5]) }},
-		{name: "short", injectFault: func(g *testBlockGroup, _ *dfs.Command) { g.replaceInternalBlockData(2, g.data[2][:512]) }},
-		{name: "stale", injectFault: func(g *testBlockGroup, _ *dfs.Command) {
+		{name: "missing", injectFault: func(g *testBlockGroup, _ *protocol.Command) { g.removeReplicas(nodes[5], g.blocks[5]) }},
+		{name: "short", injectFault: func(g *testBlockGroup, _ *protocol.Command) { g.replaceInternalBlockData(2, g.data[2][:512]) }},
+		{name: "stale", injectFault: func(g *testBlockGroup, _ *protocol.Command) {
 			g.removeReplicas(nodes[2], g.blocks[2])
 			storeFinalizedReplica(t, nodes[2], dfs.Block{ID: g.blocks[2].ID, GenStamp: g.Group.GenStamp - 1}, g.data[1])
 		}},
-		{name: "rotten", injectFault: func(g *testBlockGroup, _ *dfs.Command) {
+		{name: "rotten", injectFault: func(g *testBlockGroup, _ *protocol.Command) {
 			corruptReplica(t, nodes[4].fs, g.blocks[4].ID, g.blocks[4].Length-9)
 		}, bad: []int{4}},
 		{name: "wrong", injectFault: wrong, bad: []int{3}},
-		{name: "the further one is wrong", injectFault: func(g *testBlockGroup, _ *dfs.Command) { g.replaceInternalBlockData(7, g.dataWithBitFlip(7, 0)) }, bad: []int{7}},
+		{name: "the further one is wrong", injectFault: func(g *testBlockGroup, _ *protocol.Command) { g.replaceInternalBlockData(7, g.dataWithBitFlip(7, 0)) }, bad: []int{7}},
 		{name: "swapped", injectFault: swap, bad: []int{2, 4}},
 		{name: "wrong, one further unit", injectFault: wrong, without: []int{8}, err: "too few to identify the corrupt one"},
 		{name: "swapped, one further unit", injectFault: swap, without: []int{8}, err: "too few to identify the corrupt one"},
-		{name: "two wrong", injectFault: func(g *testBlockGroup, c *dfs.Command) {
+		{name: "two wrong", injectFault: func(g *testBlockGroup, c *protocol.Command) {
 			wrong(g, c)
 			g.replaceInternalBlockData(1, g.dataWithBitFlip(1, 0))
 		}, err: "are inconsistent"},
-		{name: "three are down", injectFault: func(_ *testBlockGroup, c *dfs.Command) { c.Sources[0].Targets = deadTargets }, without: []int{7, 8}, err: "5 internal blocks"},
+		{name: "three are down", injectFault: func(_ *testBlockGroup, c *protocol.Command) { c.Sources[0].Targets = deadTargets }, without: []int{7, 8}, err: "5 internal blocks"},
 	} {
 		// With 6 cells, one DataNode reads every source itself. With 30, the sources are combined
 		// along a chain of DataNodes.
@@ -304,7 +307,7 @@ func TestBlockGroupChecksumOfRange(t *testing.T) {
 		for _, n := range lengths {
 			resp, err := g.requestGroupChecksum(t, datatransfer.ChecksumComposite, n)
 			require.NoError(t, err)
-			require.Equal(t, crc32.Checksum(data[:n], dfs.Castagnoli), binary.BigEndian.Uint32(resp.Checksum.Sum), "%d bytes", n)
+			require.Equal(t, crc32.Checksum(data[:n], protocol.Castagnoli), binary.BigEndian.Uint32(resp.Checksum.Sum), "%d bytes", n)
 			resp, err = g.requestGroupChecksum(t, datatransfer.ChecksumMD5CRC, n)
 			require.NoError(t, err)
 			if lose < 0 {
@@ -360,7 +363,7 @@ func TestReconstructionReplacesIntactReplicaMarkedCorrupt(t *testing.T) {
 	raid5 := newTestParityGroup(t, nn, nodes, nil, 700, 100)
 	raid5.encodeParity()
 	store := nodes[0].state.store
-	for _, cmd := range []dfs.Command{striped.newReconstructCommand(0), raid5.newReconstructCommand(0)} {
+	for _, cmd := range []protocol.Command{striped.newReconstructCommand(0), raid5.newReconstructCommand(0)} {
 		store.MarkCorrupt(cmd.Block)
 		require.Len(t, store.CorruptReplicas(), 1)
 		_, err := nodes[0].parity.EncodeOrReconstructBlock(t.Context(), cmd, false)
@@ -375,7 +378,7 @@ func TestBlockGroupScrubReportsWrongInternalBlock(t *testing.T) {
 		g := storeBlockGroup(t, nn, nodes, smallCellECPolicy("rs", 3, 2), randomBytes(3*testCell, 3))
 		g.replaceInternalBlockData(wrong, g.dataWithBitFlip(wrong, 5))
 		cmd := g.newReconstructCommand(0)
-		cmd.Kind = dfs.CmdScrubGroup
+		cmd.Kind = protocol.CmdScrubGroup
 		nn.queueCommand(nodes[0].ID().UUID, cmd)
 		g.requireBlocksReportedCorrupt(t, wrong)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 )
@@ -40,7 +41,7 @@ type internalBlockState struct {
 
 // recoverBlockGroup truncates the internal blocks to a common group length and fills in commit.
 func (dn *DataNode) recoverBlockGroup(
-	ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode,
+	ctx context.Context, cmd protocol.Command, clientFor func(*protocol.Target) control.DataNode,
 	commit *control.CommitSyncRequest, log *slog.Logger,
 ) error {
 	short, err := truncateBlockGroup(ctx, cmd, clientFor, commit, log)
@@ -58,12 +59,12 @@ func (dn *DataNode) replaceShortInternalBlocks(
 	ctx context.Context, p dfs.ECPolicy, short []*stripedReplica, commit *control.CommitSyncRequest,
 ) {
 	group := dfs.Block{ID: commit.Block.ID, GenStamp: commit.NewStamp, Length: commit.NewLength}
-	stripe := &dfs.Stripe{Policy: p, Group: group}
-	var sources []dfs.BlockSource
+	stripe := &protocol.Stripe{Policy: p, Group: group}
+	var sources []protocol.BlockSource
 	for i, t := range commit.Targets {
 		if t.Node.UUID != "" {
 			b := p.InternalBlock(group, i)
-			sources = append(sources, dfs.BlockSource{Block: b, Targets: []dfs.Target{t}})
+			sources = append(sources, protocol.BlockSource{Block: b, Targets: []protocol.Target{t}})
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
@@ -89,7 +90,7 @@ func (dn *DataNode) replaceShortInternalBlocks(
 // without a full stripe is deleted, unless unreachable DataNodes might complete one. It returns the
 // replicas that reachable DataNodes lack or that are too short.
 func truncateBlockGroup(
-	ctx context.Context, cmd dfs.Command, clientFor func(*dfs.Target) control.DataNode,
+	ctx context.Context, cmd protocol.Command, clientFor func(*protocol.Target) control.DataNode,
 	commit *control.CommitSyncRequest, log *slog.Logger,
 ) (short []*stripedReplica, err error) {
 	p := &cmd.Stripe.Policy
@@ -121,7 +122,7 @@ func truncateBlockGroup(
 		commit.Delete = true
 		return nil, nil
 	}
-	commit.Targets = make([]dfs.Target, len(blocks))
+	commit.Targets = make([]protocol.Target, len(blocks))
 	length, have := stripes*int64(p.CellSize), 0
 	for _, a := range replicas {
 		if dfs.Is(a.err, dfs.ReplicaNotFound) || a.err == nil && a.info.Block.Length < length {
@@ -156,12 +157,12 @@ func truncateBlockGroup(
 
 // initStripedRecovery starts recovery on every replica of a block group, and records each internal
 // block's state in blocks. It returns the usable replicas and the errors of the others.
-func initStripedRecovery(ctx context.Context, cmd dfs.Command, replicas []*stripedReplica, blocks []internalBlockState) (found []*stripedReplica, errs []error) {
-	responses := callInParallel(ctx, len(replicas), func(ctx context.Context, i int) (*dfs.Replica, error) {
+func initStripedRecovery(ctx context.Context, cmd protocol.Command, replicas []*stripedReplica, blocks []internalBlockState) (found []*stripedReplica, errs []error) {
+	responses := callInParallel(ctx, len(replicas), func(ctx context.Context, i int) (*protocol.Replica, error) {
 		unit := dfs.Block{ID: cmd.Block.ID + dfs.BlockID(replicas[i].index), GenStamp: cmd.Block.GenStamp}
 		return replicas[i].peer.InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: unit, RecoveryID: cmd.RecoveryID})
-	}, func(responses []response[dfs.Replica]) bool {
-		answered := slices.DeleteFunc(slices.Clone(responses), func(r response[dfs.Replica]) bool {
+	}, func(responses []response[protocol.Replica]) bool {
+		answered := slices.DeleteFunc(slices.Clone(responses), func(r response[protocol.Replica]) bool {
 			return errors.Is(r.err, errNoResponse)
 		})
 		return len(answered) >= cmd.Stripe.Policy.Data

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 )
@@ -76,9 +77,9 @@ func (g *testBlockGroup) writeInternalBlockPrefixes(t *testing.T, lengths ...int
 // runBlockRecovery runs a block recovery with node 0 as the primary. It returns nil if the recovery
 // fails.
 func (g *testBlockGroup) runBlockRecovery(t *testing.T, recoveryID dfs.GenStamp) *control.CommitSyncRequest {
-	c := dfs.Command{Kind: dfs.CmdRecover, PoolID: testCluster.PoolID, Block: g.Group, Stripe: &g.Stripe, RecoveryID: recoveryID, NewLength: -1}
+	c := protocol.Command{Kind: protocol.CmdRecover, PoolID: testCluster.PoolID, Block: g.Group, Stripe: &g.Stripe, RecoveryID: recoveryID, NewLength: -1}
 	for i, b := range g.blocks {
-		c.Sources = append(c.Sources, dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(g.nodes[i])}})
+		c.Sources = append(c.Sources, protocol.BlockSource{Block: b, Targets: []protocol.Target{commandTargetForNode(g.nodes[i])}})
 	}
 	g.nn.updateStateAndWakeWaiters(func() { g.nn.commits = nil })
 	err := g.nodes[0].recoverBlock(g.nodes[0].sessions[0], c)
@@ -141,7 +142,7 @@ func TestRecoveryTruncatesBlockGroup(t *testing.T) {
 func TestStripedRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 	peer := func(state dfs.ReplicaState, genStamp dfs.GenStamp, cells int64) fakeRecoveryPeer {
 		b := dfs.Block{GenStamp: genStamp, Length: cells * testCell}
-		return fakeRecoveryPeer{replica: dfs.Replica{Block: b, State: state}}
+		return fakeRecoveryPeer{replica: protocol.Replica{Block: b, State: state}}
 	}
 	kinds := map[rune]fakeRecoveryPeer{
 		'1': peer(dfs.ReplicaRBW, 5, 1),
@@ -176,19 +177,19 @@ func TestStripedRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		"n n 1 n n":    {1, 5},
 		"= 2 1 2 2":    {2, 4},
 	} {
-		cmd := dfs.Command{Block: dfs.Block{ID: dfs.StripedBit, GenStamp: 5}, RecoveryID: 7}
-		cmd.Stripe = &dfs.Stripe{Policy: smallCellECPolicy("rs", 3, 2)}
+		cmd := protocol.Command{Block: dfs.Block{ID: dfs.StripedBit, GenStamp: 5}, RecoveryID: 7}
+		cmd.Stripe = &protocol.Stripe{Policy: smallCellECPolicy("rs", 3, 2)}
 		var peers []fakeRecoveryPeer
 		for i, replicas := range strings.Fields(group) {
-			src := dfs.BlockSource{Block: dfs.Block{ID: cmd.Block.ID + dfs.BlockID(i)}}
+			src := protocol.BlockSource{Block: dfs.Block{ID: cmd.Block.ID + dfs.BlockID(i)}}
 			for _, kind := range strings.Trim(replicas, "-") {
-				node := dfs.DatanodeID{UUID: "dn", IPCPort: uint16(len(peers))}
-				src.Targets = append(src.Targets, dfs.Target{Node: node})
+				node := dfs.DataNodeID{UUID: "dn", IPCPort: uint16(len(peers))}
+				src.Targets = append(src.Targets, protocol.Target{Node: node})
 				peers = append(peers, kinds[kind])
 			}
 			cmd.Sources = append(cmd.Sources, src)
 		}
-		clientFor := func(to *dfs.Target) control.DataNode { return &peers[to.Node.IPCPort] }
+		clientFor := func(to *protocol.Target) control.DataNode { return &peers[to.Node.IPCPort] }
 		var commit control.CommitSyncRequest
 		_, err := truncateBlockGroup(t.Context(), cmd, clientFor, &commit, slog.New(slog.DiscardHandler))
 		if want.stripes == retry {
@@ -197,7 +198,7 @@ func TestStripedRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		}
 		require.NoError(t, err, group)
 		require.EqualValues(t, want.stripes*3*testCell, commit.NewLength, group)
-		isEmpty := func(to dfs.Target) bool { return to.Node.UUID == "" }
+		isEmpty := func(to protocol.Target) bool { return to.Node.UUID == "" }
 		require.Len(t, slices.DeleteFunc(commit.Targets, isEmpty), want.targets, group)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
@@ -104,11 +105,11 @@ func TestReplicaVerificationResultsAreReported(t *testing.T) {
 	good := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes)
 	refuted := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 2), nodes)
 	missing := newBlockWithUniqueID()
-	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdMarkCorrupt, Block: refuted})
-	nn.queueCommand(n.ID().UUID, dfs.Command{Kind: dfs.CmdVerify, Blocks: []dfs.Block{good, missing}})
+	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdMarkCorrupt, Block: refuted})
+	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdVerify, Blocks: []dfs.Block{good, missing}})
 	r, _ := n.state.store.Get(good.ID)
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventVerified, Storage: r.Storage, Block: good})
-	nn.waitForIncrementalReport(t, dfs.ReplicaEvent{Kind: dfs.EventDeleted, Block: missing})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventVerified, Storage: r.Storage, Block: good})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: missing})
 
 	n.restart(t)
 	nn.waitUntil(t, "the corruption after a restart", func() bool { return len(nn.bad) > 0 && nn.bad[0].Block == refuted })
@@ -142,7 +143,7 @@ func TestReplicaThatChangesDuringVerificationIsNotReportedIntact(t *testing.T) {
 				require.NoError(t, err)
 			}
 			<-time.After(time.Second)
-			isVerified := func(e dfs.ReplicaEvent) bool { return e.Kind == dfs.EventVerified }
+			isVerified := func(e protocol.ReplicaEvent) bool { return e.Kind == protocol.EventVerified }
 			nn.updateStateAndWakeWaiters(func() {
 				require.Equal(t, change == "none", slices.ContainsFunc(nn.events, isVerified), change)
 			})

@@ -7,6 +7,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Volumes returns the state of the volumes, or nil before the first NameNode handshake.
@@ -127,7 +128,7 @@ func (dn *DataNode) onCorruptReplica(b blockstore.CorruptReplica) {
 	dn.counters.BlocksCorrupt.Add(1)
 	dn.scheduleRecheck(b.Block.ID)
 	for _, s := range dn.sessions {
-		s.queueBadBlockReport(dfs.BadBlock{Block: b.Block, Storages: []string{b.Storage}})
+		s.queueBadBlockReport(protocol.BadBlock{Block: b.Block, Storages: []string{b.Storage}})
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -36,7 +37,7 @@ type pipeline struct {
 	maxLength int64
 }
 
-func transferAddr(id *dfs.DatanodeID) string { return id.TransferAddr() }
+func transferAddr(id *dfs.DataNodeID) string { return id.TransferAddr() }
 
 // serveWriteBlock handles WRITE_BLOCK. The connection is closed afterwards.
 func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteRequest) error {
@@ -126,7 +127,7 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 		err = dfs.Errorf(dfs.IllegalArgument, "stage %v can't begin a write", q.Stage)
 	}
 	if err == nil && p.w != nil && !p.isCopy {
-		p.dn.reportReplicaEvent(dfs.EventReceiving, p.w.Block(), p.w.Storage())
+		p.dn.reportReplicaEvent(protocol.EventReceiving, p.w.Block(), p.w.Storage())
 	}
 	return finalized, err
 }
@@ -213,7 +214,7 @@ func (p *pipeline) deleteReplicaAfterFailedSetup() {
 		p.dn.cfg.Log.Warn("cannot delete abandoned replica", "block", b.String(), "err", err)
 		return
 	}
-	p.dn.reportReplicaEvent(dfs.EventDeleted, b, storage)
+	p.dn.reportReplicaEvent(protocol.EventDeleted, b, storage)
 }
 
 func (p *pipeline) closeWriter() {

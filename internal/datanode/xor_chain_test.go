@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/datanode/reconstruct"
 	"redoubt/internal/emulate/slowfs"
 	"redoubt/internal/emulate/slownet"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hadooprpc"
@@ -194,8 +195,8 @@ func TestReconstructionSurvivesSourceFailure(t *testing.T) {
 func TestInvalidXORChainRequestsAreRejected(t *testing.T) {
 	nn, nodes := startCluster(t, 1)
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), nodes)
-	good := dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(nodes[0])}}
-	elsewhere := dfs.BlockSource{Block: b, Targets: []dfs.Target{{Node: dfs.DatanodeID{UUID: "x"}}}}
+	good := protocol.BlockSource{Block: b, Targets: []protocol.Target{commandTargetForNode(nodes[0])}}
+	elsewhere := protocol.BlockSource{Block: b, Targets: []protocol.Target{{Node: dfs.DataNodeID{UUID: "x"}}}}
 	ask := func(req control.ChainRequest) error {
 		body, err := control.AppendXORChainRequest(nil, &req)
 		require.NoError(t, err)
@@ -203,16 +204,16 @@ func TestInvalidXORChainRequestsAreRejected(t *testing.T) {
 		return err
 	}
 	pool := testCluster.PoolID
-	require.NoError(t, ask(control.ChainRequest{PoolID: pool, End: 1000, Sources: []dfs.BlockSource{good}}))
-	require.NoError(t, ask(control.ChainRequest{PoolID: pool, Offset: 900, End: 1000, Sources: []dfs.BlockSource{good}}))
+	require.NoError(t, ask(control.ChainRequest{PoolID: pool, End: 1000, Sources: []protocol.BlockSource{good}}))
+	require.NoError(t, ask(control.ChainRequest{PoolID: pool, Offset: 900, End: 1000, Sources: []protocol.BlockSource{good}}))
 	for text, req := range map[string]control.ChainRequest{
 		"0 sources":            {PoolID: pool, End: 10},
-		"from 20 to 10":        {PoolID: pool, Offset: 20, End: 10, Sources: []dfs.BlockSource{good}},
-		"to 1001":              {PoolID: pool, End: 1001, Sources: []dfs.BlockSource{good}},
-		"0 of them local":      {PoolID: pool, End: 10, Sources: []dfs.BlockSource{elsewhere}},
-		"unknown block pool":   {PoolID: "other", End: 10, Sources: []dfs.BlockSource{good}},
-		"18 sources":           {PoolID: pool, End: 10, Sources: append(make([]dfs.BlockSource, 17), good)},
-		"no known location of": {PoolID: pool, End: 10, Sources: []dfs.BlockSource{good, {Block: b}, {Block: b}}},
+		"from 20 to 10":        {PoolID: pool, Offset: 20, End: 10, Sources: []protocol.BlockSource{good}},
+		"to 1001":              {PoolID: pool, End: 1001, Sources: []protocol.BlockSource{good}},
+		"0 of them local":      {PoolID: pool, End: 10, Sources: []protocol.BlockSource{elsewhere}},
+		"unknown block pool":   {PoolID: "other", End: 10, Sources: []protocol.BlockSource{good}},
+		"18 sources":           {PoolID: pool, End: 10, Sources: append(make([]protocol.BlockSource, 17), good)},
+		"no known location of": {PoolID: pool, End: 10, Sources: []protocol.BlockSource{good, {Block: b}, {Block: b}}},
 	} {
 		require.ErrorContains(t, ask(req), text)
 	}
@@ -258,7 +259,7 @@ func newThrottledParityGroup(tb testing.TB, k int, bytesPerSecond int64, blockSi
 	// Store k source blocks. The last one is the parity block, on the DataNode that reconstructs.
 	for i := range k {
 		b := storeFinalizedReplica(tb, nodes[i], newBlockWithUniqueID(), randomBytes(blockSize, uint64(i)))
-		reply.Sources = append(reply.Sources, dfs.BlockSource{Block: b, Targets: []dfs.Target{commandTargetForNode(nodes[i])}})
+		reply.Sources = append(reply.Sources, protocol.BlockSource{Block: b, Targets: []protocol.Target{commandTargetForNode(nodes[i])}})
 	}
 	p := nodes[k-1]
 	nn.updateStateAndWakeWaiters(func() { nn.sources[reply.Block.ID] = reply })
@@ -273,7 +274,7 @@ func newThrottledParityGroup(tb testing.TB, k int, bytesPerSecond int64, blockSi
 	}
 	timeReconstruction = func() time.Duration {
 		at := nodes[k+1]
-		cmd := dfs.Command{Kind: dfs.CmdReconstruct, Block: reply.Block, Sources: reply.Sources}
+		cmd := protocol.Command{Kind: protocol.CmdReconstruct, Block: reply.Block, Sources: reply.Sources}
 		start := time.Now()
 		_, err := at.parity.EncodeOrReconstructBlock(tb.Context(), cmd, true)
 		require.NoError(tb, err)

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/kerberos"
 )
 
@@ -78,7 +79,7 @@ func (c *Cluster) MakeHome(ctx context.Context) error {
 	if st, err := c.NameNode().FileInfo(c.superuser(), home, true); err != nil || st != nil {
 		return err
 	}
-	_, err := c.NameNode().Mkdirs(ctx, c.superuser(), &dfs.MkdirsRequest{Path: home, Mode: 0o755, CreateParent: true})
+	_, err := c.NameNode().Mkdirs(ctx, c.superuser(), &protocol.MkdirsRequest{Path: home, Mode: 0o755, CreateParent: true})
 	if dfs.Is(err, dfs.SafeMode) {
 		return nil // in safe mode, leave creating the home directory to the user
 	}

@@ -13,6 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -39,7 +40,7 @@ func TestIsolatedLeaderDoesNotReportNamespaceHealth(t *testing.T) {
 	c.NameNodeHandle((active + 2) % 3).Kill()
 	t.Run("restore points", func(t *testing.T) {
 		t.Parallel()
-		_, err := c.NameNodeAt(active).ListRestorePoints(&dfs.Caller{User: c.User()})
+		_, err := c.NameNodeAt(active).ListRestorePoints(&protocol.Caller{User: c.User()})
 		require.True(t, dfs.Is(err, dfs.Standby), "%v", err)
 	})
 	t.Run("fsck", func(t *testing.T) {
@@ -78,7 +79,7 @@ func TestKillingNameNodeIsNotClusterFailure(t *testing.T) {
 	require.NoError(t, c.NameNodeHandle(0).Start(t.Context()))
 	require.Empty(t, failed)
 	c.NameNodeHandle(0).Disk(0).Unplug()
-	require.Error(t, c.NameNode().CreateRestorePoint(t.Context(), &dfs.Caller{User: c.User()}, "lost"))
+	require.Error(t, c.NameNode().CreateRestorePoint(t.Context(), &protocol.Caller{User: c.User()}, "lost"))
 	require.Error(t, <-failed)
 	c.NameNodeHandle(0).Kill()
 }

@@ -15,6 +15,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/kms"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
@@ -142,7 +143,7 @@ func TestEncryptionZoneRulesAreEnforced(t *testing.T) {
 	set := func(path, name string, value []byte) error {
 		return cl.SetXAttr(ctx, rawPrefix+path, "raw."+name, value, dfs.XAttrCreate|dfs.XAttrReplace)
 	}
-	_, unknowing := c.NameNode().Create(ctx, &dfs.Caller{User: c.User()}, &dfs.CreateRequest{Path: "/z/new/f", Holder: "h", Flags: dfs.CreateFlagCreate,
+	_, unknowing := c.NameNode().Create(ctx, &protocol.Caller{User: c.User()}, &protocol.CreateRequest{Path: "/z/new/f", Holder: "h", Flags: protocol.CreateFlagCreate,
 		CreateParent: true, Replication: 1, BlockSize: 1 << 20})
 	_, keyless := cl.Append(ctx, "/z/keyless", client.AppendOptions{})
 	_, listing := bob.Admin().EncryptionZones(ctx)
@@ -169,11 +170,11 @@ func TestEncryptionZoneRulesAreEnforced(t *testing.T) {
 		{cl.Admin().Reencrypt(ctx, "/z", true), "is not under re-encryption."},
 		{unknowing, "No crypto protocol versions provided by the client are supported"},
 		{keyless, "has no key"},
-		{cl.RemoveXAttr(ctx, rawPrefix+"/z", "raw."+dfs.ZoneXAttr), "can't be removed"},
-		{cl.RemoveXAttr(ctx, rawPrefix+"/z/f", "raw."+dfs.FileKeyXAttr), "can't be removed"},
-		{set("/z/f", dfs.FileKeyXAttr, attr("/z/g", dfs.FileKeyXAttr)), "the key of another file"},
-		{set("/z/f", dfs.FileKeyXAttr, []byte("junk")), "HDFS's format"},
-		{set("/z", dfs.ZoneXAttr, append(attr("/z", dfs.ZoneXAttr), "\x1a\x01x"...)), "the zone has files and the key k"},
+		{cl.RemoveXAttr(ctx, rawPrefix+"/z", "raw."+protocol.ZoneXAttr), "can't be removed"},
+		{cl.RemoveXAttr(ctx, rawPrefix+"/z/f", "raw."+protocol.FileKeyXAttr), "can't be removed"},
+		{set("/z/f", protocol.FileKeyXAttr, attr("/z/g", protocol.FileKeyXAttr)), "the key of another file"},
+		{set("/z/f", protocol.FileKeyXAttr, []byte("junk")), "HDFS's format"},
+		{set("/z", protocol.ZoneXAttr, append(attr("/z", protocol.ZoneXAttr), "\x1a\x01x"...)), "the zone has files and the key k"},
 	} {
 		require.ErrorContains(t, refusal.err, refusal.text)
 	}
@@ -233,7 +234,7 @@ func TestFileEncryptionKeysSurviveRestartAndRestore(t *testing.T) {
 	c, cl, keys := startWithEncryptionZone(t, minicluster.Config{})
 	ctx := t.Context()
 	data := randomBytes(3001)
-	root := &dfs.Caller{User: c.User()}
+	root := &protocol.Caller{User: c.User()}
 	createEncryptionZone(t, cl, "/z/inner")
 	for _, path := range []string{"/z/f", "/z/d/gone", "/z/inner/f"} {
 		writeFile(t, cl, path, data)

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
-	"redoubt/dfs"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/protocol"
 )
 
 // longElectionTimeout keeps a busy machine from deposing the leader, for tests that call it
@@ -21,7 +21,7 @@ const longElectionTimeout = 5 * time.Second
 // openHAClient returns a client that is configured with all NameNodes.
 func openHAClient(t testing.TB, c *minicluster.Cluster) *client.Client {
 	t.Helper()
-	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
+	st, err := c.NameNode().FileInfo(&protocol.Caller{User: "anyone"}, "/", true)
 	require.NoError(t, err)
 	cl, err := client.Open(client.Config{NameNodes: c.RPCAddrs(), User: st.Owner})
 	require.NoError(t, err)

@@ -21,6 +21,7 @@ import (
 	"redoubt/internal/namenode/safemode"
 	nameserver "redoubt/internal/namenode/server"
 	"redoubt/internal/node"
+	"redoubt/internal/protocol"
 	"redoubt/internal/site"
 	"redoubt/vfs"
 )
@@ -117,7 +118,7 @@ func TestNameNodeOnCopiedDirFencesOriginal(t *testing.T) {
 
 	require.True(t, dfs.Is(c.NameNode().CheckNotSuperseded(), dfs.Fenced), "and is not healthy any more")
 	require.NoError(t, nn2.NameNode().CheckNotSuperseded())
-	super := &dfs.Caller{User: site.User(os.LookupEnv)}
+	super := &protocol.Caller{User: site.User(os.LookupEnv)}
 	_, err = c.NameNode().Delete(t.Context(), super, "/common-0", false)
 	require.True(t, dfs.Is(err, dfs.SafeMode), "the older one changes nothing any more: %v", err)
 	eventually(t, func() bool {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // One user writes different data with the same CRC32C to two replicas of a block. This must not
@@ -22,10 +22,10 @@ func TestForgedChecksumCannotChangeAnotherUsersFile(t *testing.T) {
 
 	forged := make([]byte, len(text))
 	forged[4] = '1' ^ '9'
-	binary.LittleEndian.PutUint32(forged[5:], ^crc32.Update(^uint32(0), dfs.Castagnoli, forged[:5]))
+	binary.LittleEndian.PutUint32(forged[5:], ^crc32.Update(^uint32(0), protocol.Castagnoli, forged[:5]))
 	b := bob.allocateBlock("/bob", 2)
-	require.NoError(t, bob.sendReplica(b.Locs[0].Node.DatanodeID, newWriteBlockRequest(b), make([]byte, len(text))))
-	require.NoError(t, bob.sendReplica(b.Locs[1].Node.DatanodeID, newWriteBlockRequest(b), forged))
+	require.NoError(t, bob.sendReplica(b.Locs[0].Node.DataNodeID, newWriteBlockRequest(b), make([]byte, len(text))))
+	require.NoError(t, bob.sendReplica(b.Locs[1].Node.DataNodeID, newWriteBlockRequest(b), forged))
 	bob.completeFile("/bob", b.Block, len(text))
 	eventually(t, "the encoding is refused, or each block is left with one replica", func() bool {
 		groups, _, _, replicas := parityGroupCounts(c)

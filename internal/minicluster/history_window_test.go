@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -104,9 +105,9 @@ func TestRollbackHistoryRetainsEveryFileVersion(t *testing.T) {
 		cfg.Group.ElectionTimeout = longElectionTimeout
 	}})
 	d := &versionRecorder{t: t, c: c, cl: openHAClient(t, c), current: map[string][]byte{}}
-	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
+	st, err := c.NameNode().FileInfo(&protocol.Caller{User: "anyone"}, "/", true)
 	require.NoError(t, err)
-	caller := &dfs.Caller{User: st.Owner}
+	caller := &protocol.Caller{User: st.Owner}
 	err = d.cl.Mkdirs(t.Context(), "/r", client.MkdirsOptions{})
 	require.NoError(t, err)
 	require.NoError(t, d.cl.SetStoragePolicy(t.Context(), "/r", "RAID5-2"))

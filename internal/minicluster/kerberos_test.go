@@ -10,6 +10,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
 	"redoubt/internal/wire/hadooprpc"
@@ -134,7 +135,7 @@ func TestDataNodeProtocolsRejectOtherPrincipals(t *testing.T) {
 	data := &datanoderpc.Peer{
 		User:   c.User(),
 		Auth:   &hadooprpc.Credentials{Login: login},
-		Target: dfs.Target{Node: dfs.DatanodeID{IP: addr.Addr().String(), IPCPort: addr.Port()}},
+		Target: protocol.Target{Node: dfs.DataNodeID{IP: addr.Addr().String(), IPCPort: addr.Port()}},
 	}
 	defer data.Close()
 	_, err = data.InitRecovery(ctx, &control.InitRecoveryRequest{})

@@ -29,6 +29,7 @@ import (
 	"redoubt/internal/emulate/slownet"
 	"redoubt/internal/namenode"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/usergroups"
 	"redoubt/internal/site"
 	"redoubt/vfs"
@@ -203,22 +204,22 @@ func (c *Cluster) start(ctx context.Context) error {
 
 // superuser returns a caller with superuser rights: the user of the NameNode's principal under
 // Kerberos, and otherwise the user who started the cluster.
-func (c *Cluster) superuser() *dfs.Caller {
+func (c *Cluster) superuser() *protocol.Caller {
 	m := c.nameNodes[0]
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &dfs.Caller{User: cmp.Or(m.superuser, c.user)}
+	return &protocol.Caller{User: cmp.Or(m.superuser, c.user)}
 }
 
 // resolveRack returns a DataNode's rack, which is keyed by its data transfer port.
-func (c *Cluster) resolveRack(d dfs.DatanodeID) string {
+func (c *Cluster) resolveRack(d dfs.DataNodeID) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.racks[strconv.Itoa(int(d.XferPort))]
 }
 
 // dataNodeName returns the name by which fault injection commands refer to a DataNode.
-func (c *Cluster) dataNodeName(d dfs.DatanodeID) string {
+func (c *Cluster) dataNodeName(d dfs.DataNodeID) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.names[strconv.Itoa(int(d.XferPort))]
@@ -247,7 +248,7 @@ func (c *Cluster) dataNodeConfig(i int, n *Node) dataserver.Config {
 	at := func(port string) string { return net.JoinHostPort(c.addrs.bind, port) }
 	cfg := dataserver.Config{Transfer: at(port(2 * i)), RPC: at(port(2*i + 1)), HTTP: at("0"), Hosts: []string{c.addrs.advertised}, Consoles: c.HTTPAddrs(), Profiles: c.cfg.Profiles, Listen: n.link.Listen,
 		DataNode: datanode.Config{FS: c.nodeFS(n), Dial: n.link.Dial, NameNodes: c.RPCAddrs(), Log: n.newLogger(c.log).With("datanode", i+1), FailedVolumesTolerated: -1,
-			Address: dfs.DatanodeID{IP: c.addrs.ip, Host: c.addrs.dataNodeHostname()}, Superuser: c.user}}
+			Address: dfs.DataNodeID{IP: c.addrs.ip, Host: c.addrs.dataNodeHostname()}, Superuser: c.user}}
 	if c.cfg.Array {
 		a := datanode.ArrayConfig{Type: c.cfg.StorageTypes[0]}
 		for _, dir := range n.dirs {

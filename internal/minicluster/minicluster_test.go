@@ -19,6 +19,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/parallel"
 )
@@ -43,7 +44,7 @@ func openClient(t testing.TB, c *minicluster.Cluster) *client.Client {
 	t.Helper()
 	// The owner of the root directory is the superuser, so a client with that name passes every
 	// permission check.
-	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
+	st, err := c.NameNode().FileInfo(&protocol.Caller{User: "anyone"}, "/", true)
 	require.NoError(t, err)
 	cl, err := client.Open(client.Config{NameNodes: []string{c.RPCAddr()}, User: st.Owner})
 	require.NoError(t, err)
@@ -144,7 +145,7 @@ func TestReadsAndWritesSurviveDataNodeStop(t *testing.T) {
 func TestDataNodesAreAssignedToRacks(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, minicluster.Config{Datanodes: 4, Racks: 2})
-	nodes, err := c.NameNode().DatanodeReport(&dfs.Caller{User: rootDirOwner(t, c)}, dfs.ReportLive)
+	nodes, err := c.NameNode().DatanodeReport(&protocol.Caller{User: rootDirOwner(t, c)}, dfs.ReportLive)
 	require.NoError(t, err)
 	racks := map[string]int{}
 	for _, n := range nodes {
@@ -154,7 +155,7 @@ func TestDataNodesAreAssignedToRacks(t *testing.T) {
 }
 
 func rootDirOwner(t *testing.T, c *minicluster.Cluster) string {
-	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "x"}, "/", true)
+	st, err := c.NameNode().FileInfo(&protocol.Caller{User: "x"}, "/", true)
 	require.NoError(t, err)
 	return st.Owner
 }

@@ -19,6 +19,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 )
 
 func readFileWithTimeout(t *testing.T, c *minicluster.Cluster, path string, timeout time.Duration) ([]byte, error) {
@@ -117,11 +118,11 @@ func TestWaitForRedundancyIgnoresReservedBlocks(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, NameNode: func(cfg *namenode.Config) {
 		cfg.Leases.Soft, cfg.Leases.Hard = time.Hour, time.Hour
 	}})
-	file := dfs.CreateRequest{
-		Path: "/f", Holder: "gone", Flags: dfs.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20,
+	file := protocol.CreateRequest{
+		Path: "/f", Holder: "gone", Flags: protocol.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20,
 	}
-	_, err := c.NameNode().ReserveSmallFile(t.Context(), &dfs.Caller{User: c.User()},
-		&dfs.SmallFileRequest{CreateRequest: file, Length: 1})
+	_, err := c.NameNode().ReserveSmallFile(t.Context(), &protocol.Caller{User: c.User()},
+		&protocol.SmallFileRequest{CreateRequest: file, Length: 1})
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -13,11 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
-	"redoubt/dfs"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 )
 
 const raidBlock = 1 << 20
@@ -67,7 +67,7 @@ func getHTTPPage(t *testing.T, c *minicluster.Cluster, path string) string {
 
 func runFsck(t *testing.T, c *minicluster.Cluster, path string, flags ...string) string {
 	t.Helper()
-	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
+	st, err := c.NameNode().FileInfo(&protocol.Caller{User: "anyone"}, "/", true)
 	require.NoError(t, err)
 	q := url.Values{"ugi": {st.Owner}, "path": {path}}
 	for _, f := range flags {

@@ -18,6 +18,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/site"
 	"redoubt/internal/test/long"
 )
@@ -202,7 +203,7 @@ func (s *backupSet) restoreClusterAndVerifyFiles(t *testing.T, versions [backupD
 // leaveSafeMode waits for the DataNodes and leaves safe mode, forcing the exit if necessary.
 func leaveSafeMode(t *testing.T, c *Cluster) (neededForceExit bool) {
 	nn := c.NameNode()
-	super := &dfs.Caller{User: site.User(os.LookupEnv)}
+	super := &protocol.Caller{User: site.User(os.LookupEnv)}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for tick := time.NewTicker(5 * time.Millisecond); ; <-tick.C {

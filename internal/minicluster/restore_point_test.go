@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -30,9 +31,9 @@ func TestRollbackRestoresEveryByte(t *testing.T) {
 		cfg.Group.ElectionTimeout = longElectionTimeout
 	}})
 	cl, ctx := openHAClient(t, c), t.Context()
-	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
+	st, err := c.NameNode().FileInfo(&protocol.Caller{User: "anyone"}, "/", true)
 	require.NoError(t, err)
-	caller := &dfs.Caller{User: st.Owner}
+	caller := &protocol.Caller{User: st.Owner}
 	err = cl.Mkdirs(ctx, "/r", client.MkdirsOptions{})
 	require.NoError(t, err)
 	require.NoError(t, cl.SetStoragePolicy(ctx, "/r", "RAID5"))

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/node"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -40,7 +41,7 @@ func TestFeatureLevelWaitsForAllServers(t *testing.T) {
 		}
 		eventually(t, "all NameNodes know the DataNode's process", func() bool {
 			for i := range 3 {
-				live, _ := c.NameNodeAt(i).DatanodeReport(&dfs.Caller{User: c.User()}, dfs.ReportLive)
+				live, _ := c.NameNodeAt(i).DatanodeReport(&protocol.Caller{User: c.User()}, dfs.ReportLive)
 				if len(live) != 1 || live[0].XferPort != c.DataNode(0).DataNode().ID().XferPort {
 					return false
 				}

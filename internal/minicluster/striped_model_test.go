@@ -15,6 +15,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 )
 
@@ -86,5 +87,5 @@ func requireFileContentAndCRC(t *testing.T, c *client.Client, name string, want 
 	require.True(t, bytes.HasPrefix(want[len(want)/3:], got[:len(want)/2]), name)
 	sum, err := c.CompositeChecksum(t.Context(), name)
 	require.NoError(t, err, name)
-	require.Equal(t, crc32.Checksum(want, dfs.Castagnoli), binary.BigEndian.Uint32(sum.Value), name)
+	require.Equal(t, crc32.Checksum(want, protocol.Castagnoli), binary.BigEndian.Uint32(sum.Value), name)
 }

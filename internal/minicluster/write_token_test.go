@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -18,21 +19,21 @@ const rogueBlockSize = 1 << 20
 type rogueWriter struct {
 	*testing.T
 	cluster *minicluster.Cluster
-	caller  *dfs.Caller
+	caller  *protocol.Caller
 }
 
 func newRogueWriter(t *testing.T, c *minicluster.Cluster) rogueWriter {
 	require.NoError(t, c.Client().SetPermission(t.Context(), "/", 0o777))
-	return rogueWriter{T: t, cluster: c, caller: &dfs.Caller{User: "bob"}}
+	return rogueWriter{T: t, cluster: c, caller: &protocol.Caller{User: "bob"}}
 }
 
 // allocateBlock creates a file and returns its first block with the write token.
 func (w rogueWriter) allocateBlock(path string, replication uint16) *dfs.LocatedBlock {
 	nn := w.cluster.NameNode()
-	_, err := nn.Create(w.Context(), w.caller, &dfs.CreateRequest{Path: path, Mode: 0o600, Holder: "bob",
-		Flags: dfs.CreateFlagCreate, Replication: replication, BlockSize: rogueBlockSize})
+	_, err := nn.Create(w.Context(), w.caller, &protocol.CreateRequest{Path: path, Mode: 0o600, Holder: "bob",
+		Flags: protocol.CreateFlagCreate, Replication: replication, BlockSize: rogueBlockSize})
 	require.NoError(w, err)
-	b, err := nn.AddBlock(w.Context(), w.caller, &dfs.AddBlockRequest{Path: path, Holder: "bob"})
+	b, err := nn.AddBlock(w.Context(), w.caller, &protocol.AddBlockRequest{Path: path, Holder: "bob"})
 	require.NoError(w, err)
 	return b
 }
@@ -46,7 +47,7 @@ func (w rogueWriter) completeFile(path string, b dfs.Block, length int) {
 	})
 }
 
-func (w rogueWriter) dialDataNode(node dfs.DatanodeID) *datatransfer.Conn {
+func (w rogueWriter) dialDataNode(node dfs.DataNodeID) *datatransfer.Conn {
 	nc, err := net.Dial("tcp", node.TransferAddr())
 	require.NoError(w, err)
 	w.Cleanup(func() { nc.Close() })
@@ -59,7 +60,7 @@ func newWriteBlockRequest(b *dfs.LocatedBlock) *datatransfer.WriteRequest {
 }
 
 // sendReplica writes a whole replica to one DataNode.
-func (w rogueWriter) sendReplica(node dfs.DatanodeID, q *datatransfer.WriteRequest, data []byte) error {
+func (w rogueWriter) sendReplica(node dfs.DataNodeID, q *datatransfer.WriteRequest, data []byte) error {
 	q.SmallBlock = true
 	conn := w.dialDataNode(node)
 	require.NoError(w, conn.SendSmallBlock(q, func(dst []byte) []byte { return q.Checksum.AppendSmallBlock(dst, data) }))
@@ -69,19 +70,19 @@ func (w rogueWriter) sendReplica(node dfs.DatanodeID, q *datatransfer.WriteReque
 }
 
 // callDataNode sends a request and returns the error in its response.
-func (w rogueWriter) callDataNode(node dfs.DatanodeID, q datatransfer.Request) error {
+func (w rogueWriter) callDataNode(node dfs.DataNodeID, q datatransfer.Request) error {
 	resp, err := w.dialDataNode(node).Call(q)
 	require.NoError(w, err)
 	return resp.Err()
 }
 
 // nodeOutsidePipeline returns a DataNode that is not among b's locations.
-func (w rogueWriter) nodeOutsidePipeline(b *dfs.LocatedBlock) dfs.DatanodeID {
+func (w rogueWriter) nodeOutsidePipeline(b *dfs.LocatedBlock) dfs.DataNodeID {
 	nodes := w.cluster.NameNode().Datanodes(dfs.ReportLive)
-	i := slices.IndexFunc(nodes, func(n dfs.DatanodeInfo) bool {
+	i := slices.IndexFunc(nodes, func(n dfs.DataNodeInfo) bool {
 		return !slices.ContainsFunc(b.Locs, func(l dfs.ReplicaLoc) bool { return l.Node.UUID == n.UUID })
 	})
-	return nodes[i].DatanodeID
+	return nodes[i].DataNodeID
 }
 
 // A write token allows only the write for which the NameNode has issued it.
@@ -94,19 +95,19 @@ func TestWriteTokenCannotBeMisused(t *testing.T) {
 	const closed = "not under construction"
 	const outside = "not in the block's pipeline"
 
-	for name, attack := range map[string]func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DatanodeID){
-		"invented generation stamp": func(w rogueWriter, _ string, b *dfs.LocatedBlock, node dfs.DatanodeID) {
+	for name, attack := range map[string]func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DataNodeID){
+		"invented generation stamp": func(w rogueWriter, _ string, b *dfs.LocatedBlock, node dfs.DataNodeID) {
 			q := newWriteBlockRequest(b)
 			q.NewStamp = b.GenStamp + 1<<30
 			require.ErrorContains(w, w.callDataNode(node, q), "never issued")
 			b.GenStamp += 1 << 30
 			require.ErrorContains(w, w.sendReplica(node, newWriteBlockRequest(b), data), "never issued")
 		},
-		"node outside the pipeline": func(w rogueWriter, _ string, b *dfs.LocatedBlock, _ dfs.DatanodeID) {
+		"node outside the pipeline": func(w rogueWriter, _ string, b *dfs.LocatedBlock, _ dfs.DataNodeID) {
 			require.ErrorContains(w, w.callDataNode(w.nodeOutsidePipeline(b), newWriteBlockRequest(b)), outside)
 			require.ErrorContains(w, w.sendReplica(w.nodeOutsidePipeline(b), newWriteBlockRequest(b), data), outside)
 		},
-		"posing as a DataNode": func(w rogueWriter, _ string, b *dfs.LocatedBlock, node dfs.DatanodeID) {
+		"posing as a DataNode": func(w rogueWriter, _ string, b *dfs.LocatedBlock, node dfs.DataNodeID) {
 			q := newWriteBlockRequest(b)
 			q.Client = ""
 			require.ErrorContains(w, w.callDataNode(node, q), "Only a DataNode")
@@ -114,7 +115,7 @@ func TestWriteTokenCannotBeMisused(t *testing.T) {
 			q.Stage = datatransfer.StageTransferFinalized
 			require.ErrorContains(w, w.callDataNode(node, q), "Only a DataNode")
 		},
-		"longer than the block size": func(w rogueWriter, _ string, b *dfs.LocatedBlock, node dfs.DatanodeID) {
+		"longer than the block size": func(w rogueWriter, _ string, b *dfs.LocatedBlock, node dfs.DataNodeID) {
 			conn := w.dialDataNode(node)
 			q := newWriteBlockRequest(b)
 			resp, err := conn.Call(q)
@@ -124,22 +125,22 @@ func TestWriteTokenCannotBeMisused(t *testing.T) {
 			_, _ = conn.Write(q.Checksum.AppendSmallBlock(nil, make([]byte, rogueBlockSize+512)))
 			require.Error(w, conn.ReadAck(new(datatransfer.Ack)))
 		},
-		"understated length": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DatanodeID) {
+		"understated length": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DataNodeID) {
 			require.NoError(w, w.sendReplica(node, newWriteBlockRequest(b), data))
 			b.Length = 1
-			_, err := nn.AddBlock(ctx, w.caller, &dfs.AddBlockRequest{Path: path, Holder: "bob", Previous: &b.Block})
+			_, err := nn.AddBlock(ctx, w.caller, &protocol.AddBlockRequest{Path: path, Holder: "bob", Previous: &b.Block})
 			require.True(w, dfs.Is(err, dfs.NotReplicatedYet), "%v", err)
 		},
-		"after delete": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DatanodeID) {
+		"after delete": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DataNodeID) {
 			_, err := nn.Delete(ctx, w.caller, path, false)
 			require.NoError(w, err)
 			require.ErrorContains(w, w.sendReplica(node, newWriteBlockRequest(b), data), closed)
 		},
-		"after abandonBlock": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DatanodeID) {
+		"after abandonBlock": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DataNodeID) {
 			require.NoError(w, nn.AbandonBlock(ctx, w.caller, b.Block, path, "bob", 0))
 			require.ErrorContains(w, w.sendReplica(node, newWriteBlockRequest(b), data), closed)
 		},
-		"after close": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DatanodeID) {
+		"after close": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DataNodeID) {
 			require.NoError(w, w.sendReplica(node, newWriteBlockRequest(b), data))
 			spare, err := nn.UpdateBlockForPipeline(ctx, w.caller, b.Block, "bob")
 			require.NoError(w, err)
@@ -158,27 +159,27 @@ func TestWriteTokenCannotBeMisused(t *testing.T) {
 				}
 			}
 		},
-		"after another user has reopened the file": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DatanodeID) {
+		"after another user has reopened the file": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DataNodeID) {
 			require.NoError(w, w.sendReplica(node, newWriteBlockRequest(b), data))
 			w.completeFile(path, b.Block, len(data))
 			require.NoError(w, c.Client().SetOwner(ctx, path, "alice", ""))
-			_, _, err := nn.Append(ctx, &dfs.Caller{User: "alice"}, path, "alice", 0)
+			_, _, err := nn.Append(ctx, &protocol.Caller{User: "alice"}, path, "alice", 0)
 			require.NoError(w, err)
 			q := newWriteBlockRequest(b)
 			q.Stage = datatransfer.StageSetupAppend
 			q.MinBytes = int64(len(data))
 			require.ErrorContains(w, w.callDataNode(node, q), "Permission denied")
 		},
-		"transfer": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DatanodeID) {
+		"transfer": func(w rogueWriter, path string, b *dfs.LocatedBlock, node dfs.DataNodeID) {
 			require.NoError(w, w.sendReplica(node, newWriteBlockRequest(b), data))
-			offer, err := nn.AdditionalDatanode(ctx, w.caller, &dfs.AdditionalDatanodeRequest{
-				Path: path, Block: b.Block, Holder: "bob", Existing: []dfs.DatanodeID{node}, Count: 1})
+			offer, err := nn.AdditionalDatanode(ctx, w.caller, &protocol.AdditionalDatanodeRequest{
+				Path: path, Block: b.Block, Holder: "bob", Existing: []dfs.DataNodeID{node}, Count: 1})
 			require.NoError(w, err)
-			transfer := func(to dfs.DatanodeID) error {
-				return w.callDataNode(node, &datatransfer.TransferRequest{Client: "bob", Targets: []dfs.Target{{Node: to}},
+			transfer := func(to dfs.DataNodeID) error {
+				return w.callDataNode(node, &datatransfer.TransferRequest{Client: "bob", Targets: []protocol.Target{{Node: to}},
 					Block: datatransfer.BlockRef{PoolID: b.PoolID, Block: b.Block, Token: offer.Token}})
 			}
-			offered := offer.Locs[1].Node.DatanodeID
+			offered := offer.Locs[1].Node.DataNodeID
 			ownMachine := offered
 			ownMachine.XferPort = 1
 			require.ErrorContains(w, transfer(ownMachine), "no DataNode with this id")
@@ -192,7 +193,7 @@ func TestWriteTokenCannotBeMisused(t *testing.T) {
 			w := newRogueWriter(t, c)
 			path := "/" + name
 			b := w.allocateBlock(path, 1)
-			attack(w, path, b, b.Locs[0].Node.DatanodeID)
+			attack(w, path, b, b.Locs[0].Node.DataNodeID)
 		})
 	}
 
@@ -204,8 +205,8 @@ func TestWriteTokenCannotBeMisused(t *testing.T) {
 		q := newWriteBlockRequest(group)
 		q.Block.ID++
 		q.Block.Token = group.Tokens[1]
-		require.ErrorContains(t, w.sendReplica(group.Locs[0].Node.DatanodeID, q, data), outside)
-		require.NoError(t, w.sendReplica(group.Locs[1].Node.DatanodeID, q, data))
+		require.ErrorContains(t, w.sendReplica(group.Locs[0].Node.DataNodeID, q, data), outside)
+		require.NoError(t, w.sendReplica(group.Locs[1].Node.DataNodeID, q, data))
 	})
 }
 
@@ -216,5 +217,5 @@ func TestWritesAreAuthorizedAfterFailover(t *testing.T) {
 	w := newRogueWriter(t, c)
 	b := w.allocateBlock("/f", 1)
 	c.NameNodeHandle(c.Leader()).Kill()
-	require.NoError(t, w.sendReplica(b.Locs[0].Node.DatanodeID, newWriteBlockRequest(b), []byte("data")))
+	require.NoError(t, w.sendReplica(b.Locs[0].Node.DataNodeID, newWriteBlockRequest(b), []byte("data")))
 }

@@ -8,10 +8,11 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 )
 
 // ACLStatus returns the owner, group, mode and ACL of path. It requires only traverse permission.
-func (n *NameNode) ACLStatus(c *dfs.Caller, path string) (*dfs.ACLStatus, error) {
+func (n *NameNode) ACLStatus(c *protocol.Caller, path string) (*dfs.ACLStatus, error) {
 	if err := n.checkACLsEnabled(); err != nil {
 		return nil, err
 	}
@@ -32,7 +33,7 @@ func (n *NameNode) ACLStatus(c *dfs.Caller, path string) (*dfs.ACLStatus, error)
 
 // runAuditedRead calls fn under the namespace read lock and records the command cmd in the audit
 // log.
-func (n *NameNode) runAuditedRead(c *dfs.Caller, cmd, path string, fn func(r *request) error) error {
+func (n *NameNode) runAuditedRead(c *protocol.Caller, cmd, path string, fn func(r *request) error) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
@@ -69,31 +70,31 @@ func (n *NameNode) checkACLsEnabled() error {
 }
 
 // ModifyACL adds entries to an ACL, replacing those of the same scope, type and name.
-func (n *NameNode) ModifyACL(ctx context.Context, c *dfs.Caller, path string, spec []dfs.ACLEntry) error {
+func (n *NameNode) ModifyACL(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error {
 	return n.changeACL(ctx, c, "modifyAclEntries", path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) { return permission.MergeACL(have, spec) })
 }
 
 // RemoveACLEntries removes the entries, if any, that match spec by scope, type and name.
-func (n *NameNode) RemoveACLEntries(ctx context.Context, c *dfs.Caller, path string, spec []dfs.ACLEntry) error {
+func (n *NameNode) RemoveACLEntries(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error {
 	return n.changeACL(ctx, c, "removeAclEntries", path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) { return permission.RemoveACLEntries(have, spec) })
 }
 
 // RemoveDefaultACL removes all default entries.
-func (n *NameNode) RemoveDefaultACL(ctx context.Context, c *dfs.Caller, path string) error {
+func (n *NameNode) RemoveDefaultACL(ctx context.Context, c *protocol.Caller, path string) error {
 	return n.changeACL(ctx, c, "removeDefaultAcl", path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
-		access, _ := dfs.SplitACLByScope(have)
+		access, _ := protocol.SplitACLByScope(have)
 		return access, nil
 	})
 }
 
 // RemoveACL removes all but the base entries. The group bits of the mode revert from the mask to
 // the group's own permissions.
-func (n *NameNode) RemoveACL(ctx context.Context, c *dfs.Caller, path string) error {
+func (n *NameNode) RemoveACL(ctx context.Context, c *protocol.Caller, path string) error {
 	return n.changeACL(ctx, c, "removeAcl", path, keepBaseACLEntries)
 }
 
 // SetACL replaces the ACL entries of each scope that occurs in spec. An empty spec removes the ACL.
-func (n *NameNode) SetACL(ctx context.Context, c *dfs.Caller, path string, spec []dfs.ACLEntry) error {
+func (n *NameNode) SetACL(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error {
 	return n.changeACL(ctx, c, "setAcl", path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 		if len(spec) == 0 {
 			return keepBaseACLEntries(have)
@@ -111,7 +112,7 @@ func keepBaseACLEntries(entries []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 
 // changeACL replaces the ACL of path with the result of the edit function. To avoid lost updates,
 // the change applies only if the inode is unchanged since its ACL was read.
-func (n *NameNode) changeACL(ctx context.Context, c *dfs.Caller, auditCmd, path string, edit func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error)) error {
+func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, auditCmd, path string, edit func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error)) error {
 	if err := n.checkACLsEnabled(); err != nil {
 		return err
 	}
@@ -125,9 +126,9 @@ func (n *NameNode) changeACL(ctx context.Context, c *dfs.Caller, auditCmd, path 
 		if err != nil {
 			return nil, nil, err
 		}
-		full, err := edit(dfs.ExpandACLWithMode(ino.Mode, n.ns.ACL(ino.ID)))
+		full, err := edit(protocol.ExpandACLWithMode(ino.Mode, n.ns.ACL(ino.ID)))
 		if err == nil {
-			if _, defaults := dfs.SplitACLByScope(full); len(defaults) > 0 && !ino.IsDir() {
+			if _, defaults := protocol.SplitACLByScope(full); len(defaults) > 0 && !ino.IsDir() {
 				err = permission.InvalidACLError("only directories may have a default ACL. Path: " + path)
 			}
 		}

@@ -13,12 +13,13 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
 )
 
 // Mkdirs creates a directory like a client that has no umask.
-func (tc *testCluster) Mkdirs(ctx context.Context, c *dfs.Caller, path string, mode dfs.Mode, createParent bool) (bool, error) {
-	return tc.NameNode.Mkdirs(ctx, c, &dfs.MkdirsRequest{Path: path, Mode: mode, CreateParent: createParent})
+func (tc *testCluster) Mkdirs(ctx context.Context, c *protocol.Caller, path string, mode dfs.Mode, createParent bool) (bool, error) {
+	return tc.NameNode.Mkdirs(ctx, c, &protocol.MkdirsRequest{Path: path, Mode: mode, CreateParent: createParent})
 }
 
 func mustParseACL(t testing.TB, spec string) []dfs.ACLEntry {
@@ -42,7 +43,7 @@ func (tc *testCluster) getfaclOutput(path string) string {
 	st, err := tc.ACLStatus(asUser("root"), path)
 	require.NoError(tc.t, err)
 	require.Equal(tc.t, len(st.Entries) > 0, tc.stat(path).Flags&dfs.FlagACL != 0, path)
-	return formatACL(dfs.ExpandACLWithMode(st.Mode, st.Entries))
+	return formatACL(protocol.ExpandACLWithMode(st.Mode, st.Entries))
 }
 
 // TestACLEditsMatchHDFS compares the results of ACL edits with those of HDFS.
@@ -102,13 +103,13 @@ func TestACLStorageRoundTrip(t *testing.T) {
 				Perm: dfs.Access(rapid.IntRange(0, 7).Draw(t, "perm")), Name: rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "name"),
 			})
 		}
-		full, err := permission.MergeACL(dfs.ExpandACLWithMode(mode, nil), spec)
+		full, err := permission.MergeACL(protocol.ExpandACLWithMode(mode, nil), spec)
 		if err != nil {
 			return
 		}
 		splitMode, extended := permission.SplitModeFromACL(mode, full)
 		require.Equal(t, mode&dfs.Sticky, splitMode&dfs.Sticky)
-		require.Equal(t, full, dfs.ExpandACLWithMode(splitMode, extended))
+		require.Equal(t, full, protocol.ExpandACLWithMode(splitMode, extended))
 		again, err := permission.MergeACL(full, full)
 		require.NoError(t, err)
 		require.Equal(t, full, again)
@@ -162,7 +163,7 @@ func TestNewInodesInheritDefaultACL(t *testing.T) {
 		r := newTestCluster(t, 3, func(c *Config) { c.Attrs.MaskInherited = !posix })
 		r.mkdir("root", "/d", 0o755)
 		require.NoError(t, r.ModifyACL(ctx, asUser("root"), "/d", mustParseACL(t, "default:user:bob:rwx,default:group::rwx")))
-		_, err := r.NameNode.Mkdirs(ctx, asUser("root"), &dfs.MkdirsRequest{Path: "/d/a/b", Mode: 0o750, Unmasked: 0o777, HasUnmasked: true, CreateParent: true})
+		_, err := r.NameNode.Mkdirs(ctx, asUser("root"), &protocol.MkdirsRequest{Path: "/d/a/b", Mode: 0o750, Unmasked: 0o777, HasUnmasked: true, CreateParent: true})
 		require.NoError(t, err)
 		req := newCreateRequest("/d/f", "w")
 		req.Mode = 0o640

@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // startActive makes this NameNode the active one, in this order:
@@ -90,10 +91,10 @@ func (n *NameNode) rebuildLeasesAndWorkQueues(now time.Time) {
 		for _, f := range page {
 			after = f.ID
 			a.leases.TrackExistingHolder(f.Holder)
-			if b, ok := n.ns.PenultimateBlock(f.ID); ok && b.State == dfs.BlockCommitted {
+			if b, ok := n.ns.PenultimateBlock(f.ID); ok && b.State == protocol.BlockCommitted {
 				a.committed.RecordCommitted(b.ID, false, now)
 			}
-			if b, ok := n.ns.LastBlock(f.ID); ok && b.State == dfs.BlockCommitted {
+			if b, ok := n.ns.LastBlock(f.ID); ok && b.State == protocol.BlockCommitted {
 				a.committed.RecordCommitted(b.ID, false, now)
 			}
 		}

@@ -8,10 +8,11 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // SoftwareVersion is the version reported to DataNodes and clients.
-const SoftwareVersion = dfs.SoftwareVersion
+const SoftwareVersion = protocol.SoftwareVersion
 
 // ClusterInfo returns the identity of the cluster.
 func (n *NameNode) ClusterInfo() dfs.ClusterInfo { return n.cluster }
@@ -34,7 +35,7 @@ func (n *NameNode) FsStats() dfs.FsStats {
 
 // beginSuperuserRequest starts a request that only a superuser may make. cmd names the operation in
 // the audit log.
-func (n *NameNode) beginSuperuserRequest(c *dfs.Caller, cmd string) (*request, error) {
+func (n *NameNode) beginSuperuserRequest(c *protocol.Caller, cmd string) (*request, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -48,7 +49,7 @@ func (n *NameNode) beginSuperuserRequest(c *dfs.Caller, cmd string) (*request, e
 }
 
 // DatanodeReport returns the DataNodes of the given report type. It requires superuser privilege.
-func (n *NameNode) DatanodeReport(c *dfs.Caller, typ dfs.DatanodeReportType) ([]dfs.DatanodeInfo, error) {
+func (n *NameNode) DatanodeReport(c *protocol.Caller, typ dfs.DataNodeReportType) ([]dfs.DataNodeInfo, error) {
 	r, err := n.beginSuperuserRequest(c, "datanodeReport")
 	if err != nil {
 		return nil, err
@@ -60,10 +61,10 @@ func (n *NameNode) DatanodeReport(c *dfs.Caller, typ dfs.DatanodeReportType) ([]
 }
 
 // Datanodes is DatanodeReport without authorization and auditing, for in-process callers.
-func (n *NameNode) Datanodes(typ dfs.DatanodeReportType) []dfs.DatanodeInfo {
+func (n *NameNode) Datanodes(typ dfs.DataNodeReportType) []dfs.DataNodeInfo {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	var out []dfs.DatanodeInfo
+	var out []dfs.DataNodeInfo
 	for _, d := range n.blocks.Nodes(typ) {
 		out = append(out, *d)
 	}
@@ -72,7 +73,7 @@ func (n *NameNode) Datanodes(typ dfs.DatanodeReportType) []dfs.DatanodeInfo {
 
 // DatanodeStorageReport returns the DataNodes of the given report type with their storages. It
 // requires superuser privilege.
-func (n *NameNode) DatanodeStorageReport(c *dfs.Caller, typ dfs.DatanodeReportType) ([]dfs.DatanodeStorageReport, error) {
+func (n *NameNode) DatanodeStorageReport(c *protocol.Caller, typ dfs.DataNodeReportType) ([]dfs.DataNodeStorageReport, error) {
 	r, err := n.beginSuperuserRequest(c, "getDatanodeStorageReport")
 	if err != nil {
 		return nil, err
@@ -85,7 +86,7 @@ func (n *NameNode) DatanodeStorageReport(c *dfs.Caller, typ dfs.DatanodeReportTy
 // SaveNamespace saves a checkpoint and reports whether it did. It requires safe mode. If timeWindow
 // or txGap is positive, the checkpoint is skipped when the previous one is both younger than
 // timeWindow seconds and at most txGap transactions behind.
-func (n *NameNode) SaveNamespace(ctx context.Context, c *dfs.Caller, timeWindow, txGap int64) (bool, error) {
+func (n *NameNode) SaveNamespace(ctx context.Context, c *protocol.Caller, timeWindow, txGap int64) (bool, error) {
 	r, err := n.beginSuperuserRequest(c, "saveNamespace")
 	if err != nil {
 		return false, err
@@ -107,7 +108,7 @@ func (n *NameNode) SaveNamespace(ctx context.Context, c *dfs.Caller, timeWindow,
 }
 
 // RollEdits starts a new edit log segment and returns its first transaction ID.
-func (n *NameNode) RollEdits(ctx context.Context, c *dfs.Caller) (dfs.TxID, error) {
+func (n *NameNode) RollEdits(ctx context.Context, c *protocol.Caller) (dfs.TxID, error) {
 	r, err := n.beginSuperuserRequest(c, "rollEditLog")
 	if err != nil {
 		return 0, err
@@ -123,7 +124,7 @@ func (n *NameNode) RollEdits(ctx context.Context, c *dfs.Caller) (dfs.TxID, erro
 
 // RefreshNodes reloads the include and exclude files, which determine the DataNodes that may
 // register and those to decommission.
-func (n *NameNode) RefreshNodes(ctx context.Context, c *dfs.Caller) error {
+func (n *NameNode) RefreshNodes(ctx context.Context, c *protocol.Caller) error {
 	r, err := n.beginSuperuserRequest(c, "refreshNodes")
 	if err != nil {
 		return err
@@ -146,7 +147,7 @@ func (n *NameNode) BlockDeletionStart() time.Time {
 
 // OpenFiles returns one page of the open files under path, in inode order, starting after the given
 // inode. If blockingOnly is set, it returns only files that delay a DataNode's decommissioning.
-func (n *NameNode) OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, blockingOnly bool) (files []dfs.OpenFile, more bool, err error) {
+func (n *NameNode) OpenFiles(c *protocol.Caller, after dfs.InodeID, path string, blockingOnly bool) (files []dfs.OpenFile, more bool, err error) {
 	r, err := n.beginSuperuserRequest(c, "listOpenFiles")
 	if err != nil {
 		return nil, false, err
@@ -196,7 +197,7 @@ const maxCorruptFiles = 100
 
 // CorruptFiles returns the files under path that have a block without a healthy replica. To get the
 // next page, pass the returned cursor as the cookie argument.
-func (n *NameNode) CorruptFiles(c *dfs.Caller, path, cookie string) (paths []string, next string, err error) {
+func (n *NameNode) CorruptFiles(c *protocol.Caller, path, cookie string) (paths []string, next string, err error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, "", err
@@ -232,7 +233,7 @@ func (n *NameNode) Groups(user string) ([]string, error) { return n.groups.Looku
 
 // RefreshGroups clears the user-to-groups cache and reloads the static mapping. Any user may call
 // it, as in HDFS without service authorization.
-func (n *NameNode) RefreshGroups(*dfs.Caller) error {
+func (n *NameNode) RefreshGroups(*protocol.Caller) error {
 	return n.reloadSettings(func(c *Config) error {
 		n.groups.Refresh(c.Groups)
 		return nil
@@ -240,7 +241,7 @@ func (n *NameNode) RefreshGroups(*dfs.Caller) error {
 }
 
 // CheckSuperuser returns an error unless the caller is a superuser.
-func (n *NameNode) CheckSuperuser(c *dfs.Caller, op string) error {
+func (n *NameNode) CheckSuperuser(c *protocol.Caller, op string) error {
 	r, err := n.beginSuperuserRequest(c, op)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
@@ -40,7 +41,7 @@ func TestRetriedCallGetsOriginalResult(t *testing.T) {
 		a.id = st.ID
 		a.ren, err = r.Rename(ctx, asUserWithCallID("root", 2), "/a", "/b")
 		require.NoError(t, err)
-		require.NoError(t, r.Rename2(ctx, asUserWithCallID("root", 3), "/b", "/d", dfs.RenameOptions{}))
+		require.NoError(t, r.Rename2(ctx, asUserWithCallID("root", 3), "/b", "/d", protocol.RenameOptions{}))
 		a.del, err = r.Delete(ctx, asUserWithCallID("root", 4), "/d", false)
 		require.NoError(t, err)
 		lb, _, err := r.Append(ctx, asUserWithCallID("root", 5), "/app", "w2", 0)
@@ -194,7 +195,7 @@ func TestDeadDataNodeBlocksAreReReplicated(t *testing.T) {
 		transferred := func() bool {
 			for _, d := range r.nodes {
 				for _, c := range d.commands {
-					if c.Kind == dfs.CmdTransfer && c.Block.ID == lb.Blocks[0].ID {
+					if c.Kind == protocol.CmdTransfer && c.Block.ID == lb.Blocks[0].ID {
 						return true
 					}
 				}
@@ -217,7 +218,7 @@ func TestDeadDataNodeBlocksAreReReplicated(t *testing.T) {
 		require.Len(t, dn, 1)
 		reply, err := r.Heartbeat(ctx, &control.HeartbeatRequest{UUID: dead})
 		require.NoError(t, err)
-		require.Equal(t, dfs.CmdRegister, reply.Commands[0].Kind)
+		require.Equal(t, protocol.CmdRegister, reply.Commands[0].Kind)
 	})
 }
 
@@ -227,11 +228,11 @@ func TestDataNodesOfOtherClustersAreRefused(t *testing.T) {
 	other.ClusterID = "CID-other"
 	_, err := r.Register(ctx, &control.RegisterRequest{
 		MaxLevel: feature.Latest,
-		Node:     dfs.DatanodeID{UUID: "x", IP: "10.0.0.9", XferPort: 1}, Cluster: other})
+		Node:     dfs.DataNodeID{UUID: "x", IP: "10.0.0.9", XferPort: 1}, Cluster: other})
 	requireErrorKind(t, err, dfs.IncorrectVersion, "CID-other")
 	_, err = r.Register(ctx, &control.RegisterRequest{
 		MaxLevel: feature.Latest,
-		Node:     dfs.DatanodeID{IP: "10.0.0.9", XferPort: 1}})
+		Node:     dfs.DataNodeID{IP: "10.0.0.9", XferPort: 1}})
 	require.Equal(t, dfs.IllegalArgument, dfs.ErrorKind(err))
 	_, err = r.BlockReport(ctx, &control.BlockReportRequest{UUID: "dn-1", PoolID: "BP-other"})
 	require.Equal(t, dfs.IncorrectVersion, dfs.ErrorKind(err))
@@ -240,7 +241,7 @@ func TestDataNodesOfOtherClustersAreRefused(t *testing.T) {
 	require.Error(t, err)
 	reply, err := r.BlockReport(ctx, &control.BlockReportRequest{UUID: "nobody", PoolID: r.ClusterInfo().PoolID, Storage: "ds-1", Parts: 1})
 	require.NoError(t, err)
-	require.Equal(t, dfs.CmdRegister, reply.Commands[0].Kind)
+	require.Equal(t, protocol.CmdRegister, reply.Commands[0].Kind)
 }
 
 func TestHostsFilesControlRegistration(t *testing.T) {
@@ -255,8 +256,8 @@ func TestHostsFilesControlRegistration(t *testing.T) {
 	})
 	_, err := r.Register(ctx, &control.RegisterRequest{
 		MaxLevel: feature.Latest,
-		Node:     dfs.DatanodeID{UUID: "x", IP: "10.0.0.4", Host: "host4", XferPort: 9866}})
-	require.Equal(t, dfs.DisallowedDatanode, dfs.ErrorKind(err))
+		Node:     dfs.DataNodeID{UUID: "x", IP: "10.0.0.4", Host: "host4", XferPort: 9866}})
+	require.Equal(t, dfs.DisallowedDataNode, dfs.ErrorKind(err))
 	files["/out"] = "host2"
 	require.Error(t, r.RefreshNodes(ctx, asUser("bob")))
 	require.NoError(t, r.RefreshNodes(ctx, asUser("root")))
@@ -274,15 +275,15 @@ func TestHostsFilesControlRegistration(t *testing.T) {
 func TestReportedBadBlocksBecomeCorrupt(t *testing.T) {
 	r := newTestCluster(t, 3)
 	b := r.writeFile("/f", 10)[0]
-	var nodes []dfs.DatanodeID
+	var nodes []dfs.DataNodeID
 	for _, d := range r.nodes {
 		nodes = append(nodes, d.id)
 	}
-	require.NoError(t, r.ReportBadBlocks(ctx, asUser("bob"), []dfs.BadBlock{{Block: b, Nodes: nodes[:1], Storages: []string{"ds-1"}}}))
+	require.NoError(t, r.ReportBadBlocks(ctx, asUser("bob"), []protocol.BadBlock{{Block: b, Nodes: nodes[:1], Storages: []string{"ds-1"}}}))
 	lb, err := r.BlockLocations(asUser("root"), "/f", 0, 10)
 	require.NoError(t, err)
 	require.Len(t, lb.Blocks[0].Locs, 3, "until the DataNode confirms the report")
-	require.NoError(t, r.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: "dn-2", Blocks: []dfs.BadBlock{{Block: b, Nodes: nodes}}}))
+	require.NoError(t, r.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: "dn-2", Blocks: []protocol.BadBlock{{Block: b, Nodes: nodes}}}))
 	lb, err = r.BlockLocations(asUser("root"), "/f", 0, 10)
 	require.NoError(t, err)
 	require.True(t, lb.Blocks[0].Corrupt)
@@ -291,7 +292,7 @@ func TestReportedBadBlocksBecomeCorrupt(t *testing.T) {
 	require.Equal(t, []string{"/f"}, paths)
 	for user, allowed := range map[string]bool{"root": true, "bob": false} { // with Kerberos only the superuser may list corrupt files
 		c := asUser(user)
-		c.Auth = &dfs.AuthInfo{Method: dfs.AuthKerberos, Principal: user + "@EXAMPLE.COM"}
+		c.Auth = &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: user + "@EXAMPLE.COM"}
 		paths, _, err = r.CorruptFiles(c, "/", "")
 		require.Equal(t, allowed, len(paths) == 1)
 		require.Equal(t, !allowed, dfs.Is(err, dfs.Permission))
@@ -306,7 +307,7 @@ func TestBalancerBandwidthReachesDataNodes(t *testing.T) {
 	r.sendHeartbeats()
 	for _, d := range r.nodes {
 		require.Len(t, d.commands, 1)
-		require.Equal(t, dfs.CmdBandwidth, d.commands[0].Kind)
+		require.Equal(t, protocol.CmdBandwidth, d.commands[0].Kind)
 		require.Equal(t, int64(12345), d.commands[0].Value)
 	}
 }
@@ -401,6 +402,6 @@ func TestStartupDelaysBlockDeletion(t *testing.T) {
 		require.Empty(t, r.nodes[0].commands)
 		r.advanceTime(2 * time.Minute)
 		require.Len(t, r.nodes[0].commands, 1)
-		require.Equal(t, dfs.CmdInvalidate, r.nodes[0].commands[0].Kind)
+		require.Equal(t, protocol.CmdInvalidate, r.nodes[0].commands[0].Kind)
 	})
 }

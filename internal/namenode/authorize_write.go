@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -16,7 +17,7 @@ func (n *NameNode) AuthorizeWrite(ctx context.Context, req *control.AuthorizeWri
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return nil, err
 	}
-	r, err := n.beginRequest(&dfs.Caller{User: req.User})
+	r, err := n.beginRequest(&protocol.Caller{User: req.User})
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func (r *request) authorizeReplicaWriteLocked(req *control.AuthorizeWriteRequest
 		return res.Block.Length, nil
 	}
 	stored, ok := n.ns.Block(req.Block.ID.Group())
-	if !ok || stored.State != dfs.BlockUnderConstruction {
+	if !ok || stored.State != protocol.BlockUnderConstruction {
 		return refuse("the block does not exist or is not under construction")
 	}
 	if err := r.checkBlockWriteAccessLocked(stored.File); err != nil {

@@ -6,14 +6,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestReportBadBlocksNeedsReadPermissionAndTheGenerationStamp(t *testing.T) {
 	r := newTestCluster(t, 3)
 	b := r.writeFile("/f", 10)[0]
 	d := r.nodes[0]
-	commands := func(b dfs.Block) []dfs.Command {
-		bad := []dfs.BadBlock{{Block: b, Nodes: []dfs.DatanodeID{d.id}}}
+	commands := func(b dfs.Block) []protocol.Command {
+		bad := []protocol.BadBlock{{Block: b, Nodes: []dfs.DataNodeID{d.id}}}
 		require.NoError(t, r.ReportBadBlocks(ctx, asUser("bob"), bad))
 		d.commands = nil
 		d.sendHeartbeat()
@@ -25,5 +26,5 @@ func TestReportBadBlocksNeedsReadPermissionAndTheGenerationStamp(t *testing.T) {
 	require.Empty(t, commands(dfs.Block{ID: b.ID}))
 	verify := commands(b)
 	require.Len(t, verify, 1)
-	require.Equal(t, dfs.CmdVerify, verify[0].Kind)
+	require.Equal(t, protocol.CmdVerify, verify[0].Kind)
 }

@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -19,7 +20,7 @@ const maxBalancerBlocks = 100_000
 // DatanodeBlocks implements the balancer's getBlocks: it returns blocks stored on a DataNode, up to
 // the requested total size. The scan starts at a random block so that successive results differ.
 // Blocks of recently used files come last.
-func (n *NameNode) DatanodeBlocks(ctx context.Context, c *dfs.Caller, req *dfs.GetBlocksRequest) ([]dfs.BlockWithLocations, error) {
+func (n *NameNode) DatanodeBlocks(ctx context.Context, c *protocol.Caller, req *dfs.GetBlocksRequest) ([]dfs.BlockWithLocations, error) {
 	r, err := n.beginSuperuserRequest(c, "getBlocks")
 	if err != nil {
 		return nil, err

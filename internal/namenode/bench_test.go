@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
@@ -92,7 +93,7 @@ func BenchmarkWriteFile(b *testing.B) {
 		if _, err := r.Create(ctx, c, newCreateRequest(p, "w")); err != nil {
 			return err
 		}
-		lb, err := r.AddBlock(ctx, c, &dfs.AddBlockRequest{Path: p, Holder: "w"})
+		lb, err := r.AddBlock(ctx, c, &protocol.AddBlockRequest{Path: p, Holder: "w"})
 		if err != nil {
 			return err
 		}
@@ -100,7 +101,7 @@ func BenchmarkWriteFile(b *testing.B) {
 		last.Length = 1000
 		for _, loc := range lb.Locs {
 			err := r.IncrementalReport(ctx, &control.IncrementalRequest{UUID: loc.Node.UUID, PoolID: pool,
-				Events: []dfs.ReplicaEvent{{Kind: dfs.EventReceived, Storage: loc.Storage, Block: last}}})
+				Events: []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: loc.Storage, Block: last}}})
 			if err != nil {
 				return err
 			}
@@ -156,7 +157,7 @@ func BenchmarkFsck(b *testing.B) {
 	b.ResetTimer()
 	seen := 0
 	for seen < b.N {
-		require.NoError(b, r.FsckTree(ctx, asUser("root"), "/", func(f *dfs.FileHealth) error {
+		require.NoError(b, r.FsckTree(ctx, asUser("root"), "/", func(f *protocol.FileHealth) error {
 			seen++
 			return nil
 		}))
@@ -167,7 +168,7 @@ func BenchmarkFsck(b *testing.B) {
 // DataNodes that encode instantly.
 func BenchmarkParityGroupFormation(b *testing.B) {
 	r := newTestCluster(b, 8, func(c *Config) {
-		c.Topology = func(d dfs.DatanodeID) string { return "/rack-" + d.UUID }
+		c.Topology = func(d dfs.DataNodeID) string { return "/rack-" + d.UUID }
 		c.Blocks.Parity = raidgroup.Config{Idle: time.Hour, Streams: 1 << 10}
 	})
 	r.mkdir("root", "/r", 0o777)
@@ -184,15 +185,15 @@ func BenchmarkParityGroupFormation(b *testing.B) {
 			commands := d.commands
 			d.commands = nil
 			for _, c := range commands {
-				if c.Kind != dfs.CmdReconstruct {
+				if c.Kind != protocol.CmdReconstruct {
 					continue
 				}
-				done := &dfs.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID}
+				done := &protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID}
 				done.Block.Length = 0
 				for _, s := range c.Sources {
-					done.Members = append(done.Members, dfs.ParityMember{Block: s.Block, Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
+					done.Members = append(done.Members, protocol.ParityMember{Block: s.Block, Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
 				}
-				d.sendIncrementalReport(dfs.EventReceived, done.Block)
+				d.sendIncrementalReport(protocol.EventReceived, done.Block)
 				if err := r.ReportParityResult(ctx, done); err != nil {
 					b.Fatal(err)
 				}

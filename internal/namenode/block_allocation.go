@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/security/token"
 )
@@ -22,7 +23,7 @@ import (
 // AddBlock waits briefly until the second-to-last block has minimum replication. It does not wait
 // for the last block, since that would stall every writer at every block. The exception is with
 // block tokens: a DataNode must then confirm the last block's length, which quotas count.
-func (n *NameNode) AddBlock(ctx context.Context, c *dfs.Caller, req *dfs.AddBlockRequest) (*dfs.LocatedBlock, error) {
+func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest) (*dfs.LocatedBlock, error) {
 	if err := checkPlacementHints(req.Exclude, req.Favored); err != nil {
 		return nil, err
 	}
@@ -50,7 +51,7 @@ func (n *NameNode) AddBlock(ctx context.Context, c *dfs.Caller, req *dfs.AddBloc
 	if !ok {
 		return nil, &dfs.Error{Kind: dfs.NotReplicatedYet, Path: req.Path, Msg: "Not replicated yet: " + req.Path}
 	}
-	var targets []dfs.Target
+	var targets []protocol.Target
 	result, err := n.mutateNamespace(ctx, r, "add block to", req.Path, func(r *request) (o op.Op, result any, err error) {
 		if err := r.checkObjectLimitLocked(); err != nil {
 			return nil, nil, err
@@ -82,7 +83,7 @@ func (n *NameNode) blocksAwaitingMinReplicationLocked(file dfs.InodeID, previous
 		return n.collectIncompleteBlocksLocked(nil, file, previous)
 	}
 	b, ok := n.ns.PenultimateBlock(file)
-	if !ok || b.State == dfs.BlockCompleted {
+	if !ok || b.State == protocol.BlockCompleted {
 		return nil
 	}
 	return []dfs.Block{b.Block}
@@ -90,7 +91,7 @@ func (n *NameNode) blocksAwaitingMinReplicationLocked(file dfs.InodeID, previous
 
 // prepareAddBlockLocked validates an addBlock request and returns its edit and target DataNodes.
 // Targets are chosen before the edit is written, so that a placement failure adds no block.
-func (r *request) prepareAddBlockLocked(req *dfs.AddBlockRequest) (op.Op, []dfs.Target, error) {
+func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, []protocol.Target, error) {
 	n := r.n
 	f, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
 	if err != nil {
@@ -124,7 +125,7 @@ func (r *request) prepareAddBlockLocked(req *dfs.AddBlockRequest) (op.Op, []dfs.
 	}
 	targets := n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
 		Count: count, MinCount: minTargets, Striped: f.EC != nil, Size: f.BlockSize, Policy: policy, Writer: r.clientAddrForPlacement(req.Flags),
-		NoLocal: req.Flags&dfs.AddBlockNoLocalWrite != 0, Exclude: req.Exclude, Favored: req.Favored,
+		NoLocal: req.Flags&protocol.AddBlockNoLocalWrite != 0, Exclude: req.Exclude, Favored: req.Favored,
 	})
 	if len(targets) < minTargets {
 		_, live := n.blocks.SafeModeCounts()
@@ -149,7 +150,7 @@ func (r *request) prepareAddBlockLocked(req *dfs.AddBlockRequest) (op.Op, []dfs.
 
 // recordNewBlockPipeline passes a new block's pipeline to the block manager and returns the located
 // block. A retried call gets the original DataNodes, as the client may be writing to them.
-func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, targets []dfs.Target) *dfs.LocatedBlock {
+func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, targets []protocol.Target) *dfs.LocatedBlock {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	stored, ok := n.ns.Block(added.Block.ID)
@@ -181,7 +182,7 @@ func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, 
 
 // AbandonBlock removes a block whose pipeline could not be set up. As in HDFS, a block group is
 // kept, and its writer continues with the remaining internal blocks.
-func (n *NameNode) AbandonBlock(ctx context.Context, c *dfs.Caller, b dfs.Block, path, holder string, file dfs.InodeID) error {
+func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.Block, path, holder string, file dfs.InodeID) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
@@ -205,7 +206,7 @@ func (r *request) validatePipelineRecoveryLocked(b dfs.Block, holder string) (op
 		return stored, &dfs.Error{Kind: dfs.Other, Msg: b.String() + " does not exist or is not under construction"}
 	}
 	open, ok := r.n.ns.LookupOpenFile(stored.File)
-	if !ok || stored.State == dfs.BlockCompleted {
+	if !ok || stored.State == protocol.BlockCompleted {
 		return stored, &dfs.Error{Kind: dfs.Other, Msg: b.String() + " does not exist or is not under construction"}
 	}
 	if open.Holder != holder {
@@ -216,7 +217,7 @@ func (r *request) validatePipelineRecoveryLocked(b dfs.Block, holder string) (op
 
 // UpdateBlockForPipeline allocates a new generation stamp for pipeline recovery. The block keeps
 // its old stamp until UpdatePipeline, so its replicas stay valid if the client dies in between.
-func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *dfs.Caller, b dfs.Block, holder string) (*dfs.LocatedBlock, error) {
+func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Caller, b dfs.Block, holder string) (*dfs.LocatedBlock, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -253,7 +254,7 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *dfs.Caller, b 
 //	UpdateBlockForPipeline   the client gets 9; the block still has 7
 //	client                   reconnects to A and B; their replicas get 9
 //	UpdatePipeline           the block has 9; C's replica with 7 is stale
-func (n *NameNode) UpdatePipeline(ctx context.Context, c *dfs.Caller, req *dfs.UpdatePipelineRequest) error {
+func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error {
 	if err := checkPipelineLength(len(req.Nodes)); err != nil {
 		return err
 	}
@@ -288,7 +289,7 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *dfs.Caller, req *dfs.U
 
 // AdditionalDatanode chooses replacement DataNodes for a failed pipeline. The returned locations
 // list the surviving nodes, followed by the new ones.
-func (n *NameNode) AdditionalDatanode(ctx context.Context, c *dfs.Caller, req *dfs.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
+func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
 	if err := checkPlacementHints(req.Exclude, nil); err != nil {
 		return nil, err
 	}
@@ -313,11 +314,11 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *dfs.Caller, req *d
 	if !ok {
 		return nil, fileNotFoundError(req.Path)
 	}
-	targets := make([]dfs.Target, len(req.Existing))
+	targets := make([]protocol.Target, len(req.Existing))
 	known := n.blocks.ExpectedLocations(stored.ID)
 	for i, node := range req.Existing {
-		targets[i] = dfs.Target{Node: node, Type: dfs.StorageDisk}
-		if j := slices.IndexFunc(known, func(t dfs.Target) bool { return t.Node.UUID == node.UUID }); j >= 0 {
+		targets[i] = protocol.Target{Node: node, Type: dfs.StorageDisk}
+		if j := slices.IndexFunc(known, func(t protocol.Target) bool { return t.Node.UUID == node.UUID }); j >= 0 {
 			targets[i] = known[j]
 		}
 		if i < len(req.Storages) && req.Storages[i] != "" {
@@ -326,7 +327,7 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *dfs.Caller, req *d
 	}
 	exclude := slices.Clone(req.Exclude)
 	for _, longer := range n.blocks.LocateLongerReplicas(stored.ID) { // a transfer would overwrite it
-		exclude = append(exclude, longer.Locs[0].Node.DatanodeID)
+		exclude = append(exclude, longer.Locs[0].Node.DataNodeID)
 	}
 	chosen := n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
 		Count: max(1, req.Count), Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Writer: r.clientAddrForPlacement(0),
@@ -341,7 +342,7 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *dfs.Caller, req *d
 
 // ReportBadBlocks schedules verification of replicas that a client found corrupt. It ignores blocks
 // that the client may not read. As in HDFS, the result does not reveal whether a block exists.
-func (n *NameNode) ReportBadBlocks(ctx context.Context, c *dfs.Caller, blocks []dfs.BadBlock) error {
+func (n *NameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, blocks []protocol.BadBlock) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
@@ -368,7 +369,7 @@ func (r *request) canAccessBlockLocked(id dfs.BlockID, want dfs.Access) bool {
 	if !ok || r.who.IsSuperuser {
 		return ok
 	}
-	if b.Kind != dfs.BlockOfFile {
+	if b.Kind != protocol.BlockOfFile {
 		return false
 	}
 	path, ok := r.n.health.blockPathLocked(&b)
@@ -378,7 +379,7 @@ func (r *request) canAccessBlockLocked(id dfs.BlockID, want dfs.Access) bool {
 // clientAddrForPlacement returns the client address near which the first replica is placed, or the
 // zero address if the client asked to ignore locality.
 func (r *request) clientAddrForPlacement(flags uint32) netip.Addr {
-	if flags&dfs.AddBlockIgnoreClientLocality != 0 {
+	if flags&protocol.AddBlockIgnoreClientLocality != 0 {
 		return netip.Addr{}
 	}
 	return r.c.Addr.Unmap()

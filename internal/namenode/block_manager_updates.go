@@ -3,6 +3,7 @@ package namenode
 import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // updateBlockManagerLocked passes the effects of an applied edit to the block manager. Every
@@ -47,7 +48,7 @@ func (n *NameNode) updateBlockManagerLocked(o op.Op, result any) {
 		}
 	case *op.BlockChange:
 		n.notifyBlockChangedLocked(o, r)
-	case *dfs.GroupChange:
+	case *protocol.GroupChange:
 		if o.(*op.ParityGroup).Action != op.GroupAllocate {
 			n.notifyParityGroupChangedLocked(r)
 		}
@@ -106,7 +107,7 @@ func (n *NameNode) notifyBlocksRemovedLocked(blocks []dfs.Block, groups []dfs.Bl
 
 // notifyParityGroupChangedLocked notifies the block manager of a changed parity group, and wakes
 // callers that wait for a block to leave that group.
-func (n *NameNode) notifyParityGroupChangedLocked(c *dfs.GroupChange) {
+func (n *NameNode) notifyParityGroupChangedLocked(c *protocol.GroupChange) {
 	n.blocks.ParityGroupChanged(n.now(), c)
 	for _, b := range c.Left {
 		n.active.arrivals.NotifyFinalized(b.ID)
@@ -135,10 +136,10 @@ func (n *NameNode) notifyRollbackLocked(r *op.RollbackResult) {
 // notifyCompletedBlocksLocked notifies the block manager of the file's complete blocks. Only the
 // last two can have just become complete.
 func (n *NameNode) notifyCompletedBlocksLocked(file dfs.InodeID) {
-	if b, ok := n.ns.PenultimateBlock(file); ok && b.State == dfs.BlockCompleted {
+	if b, ok := n.ns.PenultimateBlock(file); ok && b.State == protocol.BlockCompleted {
 		n.blocks.BlockCompleted(n.now(), b.Block)
 	}
-	if b, ok := n.ns.LastBlock(file); ok && b.State == dfs.BlockCompleted {
+	if b, ok := n.ns.LastBlock(file); ok && b.State == protocol.BlockCompleted {
 		n.blocks.BlockCompleted(n.now(), b.Block)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/control"
 )
@@ -102,7 +103,7 @@ func (r *request) checkBlockWriteAccessLocked(file dfs.InodeID) error {
 // requires write access to one of the lease's files; otherwise any user could keep a dead writer's
 // files open. A refused renewal is ignored without an error, because an error would stop Hadoop's
 // client from renewing its other leases.
-func (n *NameNode) canRenewLease(c *dfs.Caller, holder string) (bool, error) {
+func (n *NameNode) canRenewLease(c *protocol.Caller, holder string) (bool, error) {
 	if n.blockTokens == nil {
 		return true, nil
 	}

@@ -3,7 +3,7 @@ package namenode
 import (
 	"sync"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -26,7 +26,7 @@ type heartbeatResponse struct {
 	// Commands from an earlier period are not resent.
 	epoch    uint64
 	number   uint64 // sequence number of the heartbeat
-	commands []dfs.Command
+	commands []protocol.Command
 }
 
 // LockLastResponse locks and returns the last heartbeat response sent to a DataNode. It returns nil
@@ -59,7 +59,7 @@ func (c *heartbeatResponseCache) forgetDataNode(uuid string) {
 
 // unacknowledgedCommands returns the commands to resend to a DataNode. The late result is true if a
 // newer heartbeat has already been answered, so the DataNode will not read this response.
-func (r *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest, epoch uint64) (commands []dfs.Command, late bool) {
+func (r *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest, epoch uint64) (commands []protocol.Command, late bool) {
 	switch {
 	case r == nil || r.epoch != epoch:
 		return nil, false
@@ -72,7 +72,7 @@ func (r *heartbeatResponse) unacknowledgedCommands(req *control.HeartbeatRequest
 }
 
 // RecordCommandsAndUnlock remembers the commands of a heartbeat response and releases the lock.
-func (r *heartbeatResponse) RecordCommandsAndUnlock(req *control.HeartbeatRequest, epoch uint64, commands []dfs.Command) {
+func (r *heartbeatResponse) RecordCommandsAndUnlock(req *control.HeartbeatRequest, epoch uint64, commands []protocol.Command) {
 	if r == nil {
 		return
 	}

@@ -62,7 +62,7 @@ type Config struct {
 	Reread func(apply func(*Config) error, names ...string) error
 
 	// Topology maps a DataNode to its rack. If nil, all DataNodes are in /default-rack.
-	Topology       func(dfs.DatanodeID) string
+	Topology       func(dfs.DataNodeID) string
 	ReportInterval time.Duration // full block report interval (dfs.blockreport.intervalMsec)
 	Log            *slog.Logger  // logger; the default discards all output
 	Audit          io.Writer     // receives one line per operation; nil disables auditing

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestConfigValidateReportsAllErrors(t *testing.T) {
@@ -29,12 +30,12 @@ func TestCorruptReplicaReportSurvivesFailover(t *testing.T) {
 		b := r.writeFile("/f", 10)[0]
 		d := r.nodes[0]
 		for range 2 { // a repeated report schedules no second command
-			require.NoError(t, r.ReportBadBlocks(ctx, asUser("bob"), []dfs.BadBlock{{Block: b, Nodes: []dfs.DatanodeID{d.id}}}))
+			require.NoError(t, r.ReportBadBlocks(ctx, asUser("bob"), []protocol.BadBlock{{Block: b, Nodes: []dfs.DataNodeID{d.id}}}))
 		}
 		d.commands = nil
 		d.sendHeartbeat()
 		require.Len(t, d.commands, 1)
-		require.Equal(t, dfs.CmdVerify, d.commands[0].Kind)
+		require.Equal(t, protocol.CmdVerify, d.commands[0].Kind)
 		require.Equal(t, []dfs.Block{b}, d.commands[0].Blocks)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/protocol"
 )
 
 // DataLossRisk describes the data that would be lost if one DataNode failed now and no stale
@@ -48,7 +49,7 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 		}
 		visited[key] = true
 		if b.EC != nil {
-			forEachNodeCriticalToBlockGroup(&dfs.BlockHealth{Block: b.Block, Complete: true, EC: b.EC, Replicas: v.n.blocks.AppendReplicaHealth(nil, id)}, lost)
+			forEachNodeCriticalToBlockGroup(&protocol.BlockHealth{Block: b.Block, Complete: true, EC: b.EC, Replicas: v.n.blocks.AppendReplicaHealth(nil, id)}, lost)
 		} else if b.Group != 0 {
 			v.forEachNodeCriticalToParityGroupLocked(b.Group, lost)
 		} else if replicas := v.n.blocks.AppendReplicaHealth(nil, id); len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0 {
@@ -115,18 +116,18 @@ func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, 
 
 // soleNonStaleReplicaAddr returns the address of the only non-stale DataNode with a readable
 // replica, or "" if there are several or none.
-func soleNonStaleReplicaAddr(replicas []dfs.ReplicaHealth) string {
+func soleNonStaleReplicaAddr(replicas []protocol.ReplicaHealth) string {
 	replicas = replicasOnNonStaleNodes(replicas)
 	if len(nodesWithReadableReplica(replicas)) != 1 {
 		return ""
 	}
-	return replicas[slices.IndexFunc(replicas, func(r dfs.ReplicaHealth) bool { return r.Condition.IsReadable() })].Node.TransferAddr()
+	return replicas[slices.IndexFunc(replicas, func(r protocol.ReplicaHealth) bool { return r.Condition.IsReadable() })].Node.TransferAddr()
 }
 
 // addDataLossRiskLocked records that a file's block depends on the DataNode at addr alone.
 func (v *healthView) addDataLossRiskLocked(byNode map[string]*DataLossRisk, addr string, id dfs.BlockID) {
 	b, ok := v.n.ns.Block(id)
-	if !ok || b.Kind != dfs.BlockOfFile {
+	if !ok || b.Kind != protocol.BlockOfFile {
 		return
 	}
 	r := byNode[addr]

@@ -12,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -97,7 +98,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 
 // checkAdvertisedAddress rejects a DataNode on another machine that advertises a loopback address.
 // Nobody could read its replicas, and it would displace other DataNodes with the same address.
-func checkAdvertisedAddress(node dfs.DatanodeID, caller netip.Addr) error {
+func checkAdvertisedAddress(node dfs.DataNodeID, caller netip.Addr) error {
 	if caller = caller.Unmap(); !net.ParseIP(node.IP).IsLoopback() || !caller.IsValid() || caller.IsLoopback() {
 		return nil
 	}
@@ -110,7 +111,7 @@ func checkAdvertisedAddress(node dfs.DatanodeID, caller netip.Addr) error {
 }
 
 // resolveRack returns the network location of a DataNode.
-func (n *NameNode) resolveRack(node dfs.DatanodeID) string {
+func (n *NameNode) resolveRack(node dfs.DataNodeID) string {
 	if n.cfg.Topology == nil {
 		return blockmanager.DefaultRack
 	}
@@ -145,7 +146,7 @@ func (n *NameNode) checkBlockPoolID(pool string) error {
 func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest) (*control.HeartbeatReply, error) {
 	now := n.now()
 	if !n.dataNodeProcesses.recordHeartbeat(ctx, req, now) {
-		return &control.HeartbeatReply{Commands: []dfs.Command{{Kind: dfs.CmdRegister, NewLength: -1}}}, nil
+		return &control.HeartbeatReply{Commands: []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}}, nil
 	}
 	n.slowNodes.recordHeartbeatReport(now, req)
 	reply := &control.HeartbeatReply{}
@@ -170,10 +171,10 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		Settled: req.SettledEpoch >= n.ns.CurrentEpoch().Number,
 	})
 	n.nsMu.RUnlock()
-	if dfs.Is(err, dfs.UnregisteredDatanode) {
+	if dfs.Is(err, dfs.UnregisteredDataNode) {
 		// The DataNode must register with the transaction ID that it has, which may be a lost one.
 		reply.TxID = 0
-		reply.Commands = []dfs.Command{{Kind: dfs.CmdRegister, NewLength: -1}}
+		reply.Commands = []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}
 		return reply, nil
 	}
 	if err != nil {
@@ -189,7 +190,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	if !sendCommands {
 		reply.Commands = lost
 		if !reply.Active && !req.Lifeline && n.blocks.TakeStandbyReportRequest(req.UUID) {
-			reply.Commands = []dfs.Command{{Kind: dfs.CmdReport, PoolID: n.cluster.PoolID, NewLength: -1}}
+			reply.Commands = []protocol.Command{{Kind: protocol.CmdReport, PoolID: n.cluster.PoolID, NewLength: -1}}
 		}
 		return reply, nil
 	}
@@ -201,7 +202,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 }
 
 // SetBalancerBandwidth sets each DataNode's bandwidth limit for balancing, at its next heartbeat.
-func (n *NameNode) SetBalancerBandwidth(c *dfs.Caller, bytesPerSecond int64) error {
+func (n *NameNode) SetBalancerBandwidth(c *protocol.Caller, bytesPerSecond int64) error {
 	r, err := n.beginSuperuserRequest(c, "setBalancerBandwidth")
 	if err != nil {
 		return err
@@ -236,13 +237,13 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	if err := locked(func() error { return n.blocks.BeginFullReportPart(part) }); err != nil {
 		return n.newBlockReportResponse(err)
 	}
-	batch := make([]dfs.Replica, 0, min(req.Count, batchsize.Limit(reportBatchSize)))
+	batch := make([]protocol.Replica, 0, min(req.Count, batchsize.Limit(reportBatchSize)))
 	flush := func() error {
 		err := locked(func() error { return n.blocks.ProcessFullReportBatch(now, part, batch) })
 		batch = batch[:0]
 		return err
 	}
-	err := control.DecodeReplicas(req.Blocks, req.Count, func(r dfs.Replica) error {
+	err := control.DecodeReplicas(req.Blocks, req.Count, func(r protocol.Replica) error {
 		batch = append(batch, r)
 		if len(batch) == cap(batch) {
 			return cmp.Or(flush(), read.yield(nil))
@@ -272,8 +273,8 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 // newBlockReportResponse returns the response to a block report that ended with err. An
 // unregistered DataNode gets a register command.
 func (n *NameNode) newBlockReportResponse(err error) (*control.BlockReportReply, error) {
-	if dfs.Is(err, dfs.UnregisteredDatanode) {
-		return &control.BlockReportReply{Commands: []dfs.Command{{Kind: dfs.CmdRegister, NewLength: -1}}}, nil
+	if dfs.Is(err, dfs.UnregisteredDataNode) {
+		return &control.BlockReportReply{Commands: []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}}, nil
 	}
 	return &control.BlockReportReply{}, err
 }

@@ -5,12 +5,13 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol"
 )
 
 // Listing returns one page of directory entries after startAfter, or nil if path does not exist.
-func (n *NameNode) Listing(c *dfs.Caller, path, startAfter string, needLocations bool) (l *dfs.Listing, err error) {
-	err = n.VisitListing(c, path, startAfter, needLocations, func(p dfs.ListingView) {
-		l = dfs.CopyListing(p)
+func (n *NameNode) Listing(c *protocol.Caller, path, startAfter string, needLocations bool) (l *dfs.Listing, err error) {
+	err = n.VisitListing(c, path, startAfter, needLocations, func(p protocol.ListingView) {
+		l = protocol.CopyListing(p)
 		if page, ok := p.(*listingPage); ok {
 			page.arena = locationArena{} // the copy keeps the block locations
 		}
@@ -21,7 +22,7 @@ func (n *NameNode) Listing(c *dfs.Caller, path, startAfter string, needLocations
 // VisitListing calls its callback with one page of directory entries after startAfter, unless path
 // does not exist. Mutations are blocked while the callback runs. The entries and their block
 // locations are valid only until it returns.
-func (n *NameNode) VisitListing(c *dfs.Caller, path, startAfter string, needLocations bool, visit func(dfs.ListingView)) error {
+func (n *NameNode) VisitListing(c *protocol.Caller, path, startAfter string, needLocations bool, visit func(protocol.ListingView)) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
@@ -39,7 +40,7 @@ func (n *NameNode) VisitListing(c *dfs.Caller, path, startAfter string, needLoca
 	return nil
 }
 
-func (r *request) visitListing(path, startAfter string, needLocations bool, visit func(dfs.ListingView)) error {
+func (r *request) visitListing(path, startAfter string, needLocations bool, visit func(protocol.ListingView)) error {
 	r.n.nsMu.RLock()
 	defer r.n.nsMu.RUnlock()
 	page, err := r.listDirectoryLocked(path, startAfter, needLocations)
@@ -54,7 +55,7 @@ func (r *request) visitListing(path, startAfter string, needLocations bool, visi
 // ListedEntryCount returns the number of entries that listings have returned since startup.
 func (n *NameNode) ListedEntryCount() int64 { return n.listedEntries.Load() }
 
-func (r *request) listDirectoryLocked(path, startAfter string, needLocations bool) (dfs.ListingView, error) {
+func (r *request) listDirectoryLocked(path, startAfter string, needLocations bool) (protocol.ListingView, error) {
 	if err := r.resolvePathLocked(&r.walk, path); err != nil {
 		if dfs.Is(err, dfs.NotFound) {
 			return nil, nil

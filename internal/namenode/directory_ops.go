@@ -8,11 +8,12 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol"
 )
 
 // Mkdirs creates a directory and, if req.CreateParent is set, its missing ancestors. If the
 // directory already exists, it succeeds and needs only traverse permission.
-func (n *NameNode) Mkdirs(ctx context.Context, c *dfs.Caller, req *dfs.MkdirsRequest) (bool, error) {
+func (n *NameNode) Mkdirs(ctx context.Context, c *protocol.Caller, req *protocol.MkdirsRequest) (bool, error) {
 	path := req.Path
 	r, err := n.beginRequest(c)
 	if err != nil {
@@ -60,7 +61,7 @@ func (n *NameNode) Mkdirs(ctx context.Context, c *dfs.Caller, req *dfs.MkdirsReq
 }
 
 // Delete deletes a file or directory. It returns false if path does not exist or is the root.
-func (n *NameNode) Delete(ctx context.Context, c *dfs.Caller, path string, recursive bool) (bool, error) {
+func (n *NameNode) Delete(ctx context.Context, c *protocol.Caller, path string, recursive bool) (bool, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return false, err
@@ -111,7 +112,7 @@ func (n *NameNode) Delete(ctx context.Context, c *dfs.Caller, path string, recur
 }
 
 // Concat moves the blocks of sources to the end of target and removes the sources.
-func (n *NameNode) Concat(ctx context.Context, c *dfs.Caller, path string, sources []string) error {
+func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, sources []string) error {
 	if len(sources) == 0 {
 		return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "No sources given"}
 	}

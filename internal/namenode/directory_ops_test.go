@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestMkdirsCreatesDirectories(t *testing.T) {
@@ -152,20 +153,20 @@ func TestLegacyRename(t *testing.T) {
 
 func TestRename2(t *testing.T) {
 	r := newTestCluster(t, 0)
-	rename := func(src, dst string, o dfs.RenameOptions) error {
+	rename := func(src, dst string, o protocol.RenameOptions) error {
 		return r.Rename2(ctx, asUser("root"), src, dst, o)
 	}
 	r.createFile("root", "/f", "w")
 	r.createFile("root", "/g", "w")
 	r.mkdir("root", "/d/full", 0o755)
-	over := dfs.RenameOptions{Overwrite: true}
-	require.Equal(t, dfs.AlreadyExists, dfs.ErrorKind(rename("/f", "/g", dfs.RenameOptions{})))
-	require.Equal(t, dfs.AlreadyExists, dfs.ErrorKind(rename("/f", "/f", dfs.RenameOptions{})))
-	require.Equal(t, dfs.NotFound, dfs.ErrorKind(rename("/none", "/x", dfs.RenameOptions{})))
-	require.Equal(t, dfs.NotFound, dfs.ErrorKind(rename("/f", "/no/x", dfs.RenameOptions{})))
-	require.Equal(t, dfs.ParentNotDirectory, dfs.ErrorKind(rename("/f", "/g/x", dfs.RenameOptions{})))
+	over := protocol.RenameOptions{Overwrite: true}
+	require.Equal(t, dfs.AlreadyExists, dfs.ErrorKind(rename("/f", "/g", protocol.RenameOptions{})))
+	require.Equal(t, dfs.AlreadyExists, dfs.ErrorKind(rename("/f", "/f", protocol.RenameOptions{})))
+	require.Equal(t, dfs.NotFound, dfs.ErrorKind(rename("/none", "/x", protocol.RenameOptions{})))
+	require.Equal(t, dfs.NotFound, dfs.ErrorKind(rename("/f", "/no/x", protocol.RenameOptions{})))
+	require.Equal(t, dfs.ParentNotDirectory, dfs.ErrorKind(rename("/f", "/g/x", protocol.RenameOptions{})))
 	require.Error(t, rename("/f", "/d", over), "types differ")
-	require.Error(t, rename("/d", "/d/full/x", dfs.RenameOptions{}))
+	require.Error(t, rename("/d", "/d/full/x", protocol.RenameOptions{}))
 	r.mkdir("root", "/e", 0o755)
 	require.Error(t, rename("/e", "/d", over), "the target is not empty")
 	id := r.stat("/f").ID
@@ -183,7 +184,7 @@ func TestRenameChecksPermissionsOfSourceAndDestination(t *testing.T) {
 		r.createFile("root", dir+"/f", "w")
 	}
 	alice := asUser("alice")
-	overwrite := dfs.RenameOptions{Overwrite: true}
+	overwrite := protocol.RenameOptions{Overwrite: true}
 	for _, c := range []struct{ src, dst string }{
 		{"/shut/f", "/open/new"},
 		{"/sticky/f", "/open/new"},
@@ -191,7 +192,7 @@ func TestRenameChecksPermissionsOfSourceAndDestination(t *testing.T) {
 	} {
 		_, err := r.Rename(ctx, alice, c.src, c.dst)
 		require.Equal(t, dfs.Permission, dfs.ErrorKind(err), c)
-		err = r.Rename2(ctx, alice, c.src, c.dst, dfs.RenameOptions{})
+		err = r.Rename2(ctx, alice, c.src, c.dst, protocol.RenameOptions{})
 		require.Equal(t, dfs.Permission, dfs.ErrorKind(err), c)
 	}
 	err := r.Rename2(ctx, alice, "/open/f", "/sticky/f", overwrite)
@@ -359,6 +360,6 @@ func TestLocatedListingSurvivesLaterListings(t *testing.T) {
 	r.writeFile("/b/f", 200)
 	kept, err := r.Listing(asUser("root"), "/a", "", true)
 	require.NoError(t, err)
-	require.NoError(t, r.VisitListing(asUser("root"), "/b", "", true, func(dfs.ListingView) {}))
+	require.NoError(t, r.VisitListing(asUser("root"), "/b", "", true, func(protocol.ListingView) {}))
 	require.EqualValues(t, 100, kept.Entries[0].Blocks.Blocks[0].Length)
 }

@@ -66,7 +66,7 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 	p.duplicates[uuid] = r
 	kind := dfs.Fenced // retriable, since the process that holds the UUID might have just died
 	if old.lastHeartbeat.After(r.firstRefused) {
-		kind = dfs.DisallowedDatanode
+		kind = dfs.DisallowedDataNode
 	}
 	return dfs.Errorf(kind, "DataNode %s is alive at %s: two processes have the same UUID; was its directory copied? Remove current/VERSION and the blocks of the copy", uuid, old.addr)
 }

@@ -16,7 +16,7 @@ func TestOnlyOneProcessOwnsADataNodeUUID(t *testing.T) {
 	p := newDataNodeProcessTracker(time.Second, slog.New(slog.DiscardHandler))
 	now := time.Unix(1, 0)
 	register := func(process uint64) error {
-		node := dfs.DatanodeID{UUID: "dn", XferPort: uint16(process)}
+		node := dfs.DataNodeID{UUID: "dn", XferPort: uint16(process)}
 		return p.rejectDuplicateUUID(ctx, &control.RegisterRequest{
 			MaxLevel: feature.Latest,
 			Node:     node, Process: process}, now)
@@ -28,7 +28,7 @@ func TestOnlyOneProcessOwnsADataNodeUUID(t *testing.T) {
 	require.Equal(t, dfs.Fenced, dfs.ErrorKind(register(2)))
 	now = now.Add(time.Hour)
 	require.True(t, acceptsHeartbeat(1))
-	require.Equal(t, dfs.DisallowedDatanode, dfs.ErrorKind(register(2)))
+	require.Equal(t, dfs.DisallowedDataNode, dfs.ErrorKind(register(2)))
 	now = now.Add(time.Hour)
 	require.False(t, acceptsHeartbeat(2))
 	require.NoError(t, register(2))

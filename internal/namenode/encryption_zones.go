@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/kms"
 )
 
@@ -16,7 +17,7 @@ import (
 const zonesPageSize = 100
 
 // CreateZone makes an empty directory an encryption zone. It requires superuser privilege.
-func (n *NameNode) CreateZone(ctx context.Context, c *dfs.Caller, path, keyName string) (err error) {
+func (n *NameNode) CreateZone(ctx context.Context, c *protocol.Caller, path, keyName string) (err error) {
 	if n.zones == nil {
 		return dfs.Errorf(dfs.Other, "Can't create an encryption zone for %s since no key provider is available.", path)
 	}
@@ -52,7 +53,7 @@ func (n *NameNode) CreateZone(ctx context.Context, c *dfs.Caller, path, keyName 
 
 // ZoneForPath returns the encryption zone that contains path, or nil. The path need not exist. cmd
 // is the name for the audit log.
-func (n *NameNode) ZoneForPath(c *dfs.Caller, cmd, path string) (zone *dfs.EncryptionZone, err error) {
+func (n *NameNode) ZoneForPath(c *protocol.Caller, cmd, path string) (zone *dfs.EncryptionZone, err error) {
 	err = n.runAuditedRead(c, cmd, path, func(r *request) error {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
 			return err
@@ -73,7 +74,7 @@ func (n *NameNode) ZoneForPath(c *dfs.Caller, cmd, path string) (zone *dfs.Encry
 
 // forEachZone calls its callback for each encryption zone after the given inode ID, until a page is
 // full. It requires superuser privilege.
-func (n *NameNode) forEachZone(c *dfs.Caller, auditCmd string, after dfs.InodeID, addToPage func(zones.ResolvedZone, *namespace.ResolvedPath) (pageLen int)) (more bool, err error) {
+func (n *NameNode) forEachZone(c *protocol.Caller, auditCmd string, after dfs.InodeID, addToPage func(zones.ResolvedZone, *namespace.ResolvedPath) (pageLen int)) (more bool, err error) {
 	err = n.runAuditedRead(c, auditCmd, "", func(r *request) error {
 		some := n.zones != nil // with no KMS and no zones, any user gets an empty list
 		n.ns.ForEachEncryptionZone(0, func(dfs.InodeID) bool {
@@ -97,7 +98,7 @@ func (n *NameNode) forEachZone(c *dfs.Caller, auditCmd string, after dfs.InodeID
 }
 
 // ListZones returns one page of encryption zones, starting after the given zone ID.
-func (n *NameNode) ListZones(c *dfs.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error) {
+func (n *NameNode) ListZones(c *protocol.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error) {
 	more, err = n.forEachZone(c, "listEncryptionZones", after, func(f zones.ResolvedZone, w *namespace.ResolvedPath) int {
 		list = append(list, f.ToEncryptionZone(w))
 		return len(list)
@@ -106,7 +107,7 @@ func (n *NameNode) ListZones(c *dfs.Caller, after dfs.InodeID) (list []dfs.Encry
 }
 
 // ListReencryptionStatus returns one page of zones' re-encryption statuses, after the given ID.
-func (n *NameNode) ListReencryptionStatus(c *dfs.Caller, after dfs.InodeID) (list []dfs.Reencryption, more bool, err error) {
+func (n *NameNode) ListReencryptionStatus(c *protocol.Caller, after dfs.InodeID) (list []dfs.Reencryption, more bool, err error) {
 	more, err = n.forEachZone(c, "listReencryptionStatus", after, func(f zones.ResolvedZone, w *namespace.ResolvedPath) int {
 		if r := f.Reencryption; r != nil {
 			r.Path = f.ToEncryptionZone(w).Path
@@ -132,7 +133,7 @@ func (n *NameNode) EncryptionZoneStats() (numZones, kmsFailures int64) {
 
 // Reencrypt starts or cancels the re-encryption of a zone's file keys with the latest version of
 // the zone key. It returns once the request is in the edit log.
-func (n *NameNode) Reencrypt(ctx context.Context, c *dfs.Caller, path string, cancel bool) (err error) {
+func (n *NameNode) Reencrypt(ctx context.Context, c *protocol.Caller, path string, cancel bool) (err error) {
 	if n.zones == nil {
 		return dfs.Errorf(dfs.Other, "No key provider configured, re-encryption operation is rejected")
 	}
@@ -196,7 +197,7 @@ func (r *request) runMutationWithKMSLookup(ctx context.Context, fetchFromKMS fun
 }
 
 // newFileEDEKLocked returns the encrypted data key for a new file in an encryption zone.
-func (r *request) newFileEDEKLocked(req *dfs.CreateRequest) (string, error) {
+func (r *request) newFileEDEKLocked(req *protocol.CreateRequest) (string, error) {
 	f := zones.FindZone(r.n.ns, r.walk.Inodes)
 	switch {
 	case f.ID == 0 || isReservedRawPath(req.Path):

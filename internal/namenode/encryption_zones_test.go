@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol"
 )
 
 // While the KMS is down, no file can be created in an encryption zone, and re-encryption waits. The
@@ -32,9 +33,9 @@ func TestKMSOutageBlocksCreateAndReencryption(t *testing.T) {
 			require.NoError(t, r.SetXAttr(ctx, root, "/.reserved/raw"+path, x, dfs.XAttrCreate))
 		}
 		// The file needs its key first, or the re-encryption of its zone could finish without it.
-		setRawXAttr("/z/f", dfs.FileKeyXAttr, "\x0a\x03key\x12\x02iv\x1a\x03k@0")
-		setRawXAttr("/z", dfs.ZoneXAttr, string(zone.Marshal()))
-		setRawXAttr("/empty", dfs.ZoneXAttr, string(zone.Marshal()))
+		setRawXAttr("/z/f", protocol.FileKeyXAttr, "\x0a\x03key\x12\x02iv\x1a\x03k@0")
+		setRawXAttr("/z", protocol.ZoneXAttr, string(zone.Marshal()))
+		setRawXAttr("/empty", protocol.ZoneXAttr, string(zone.Marshal()))
 		req := newCreateRequest("/z/g", "h")
 		req.CanEncrypt = true
 		_, err := r.Create(ctx, root, req)

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 )
 
 // This file implements the operations on the erasure coding policies of the cluster and of
@@ -43,7 +44,7 @@ func (c ErasureConfig) Validate() error {
 
 // ecPolicyCall describes an erasure coding policy operation, for authorization and auditing.
 type ecPolicyCall struct {
-	Caller *dfs.Caller
+	Caller *protocol.Caller
 	Cmd    string // name in the audit log
 	Action string // wording of the operation in the safe mode error
 	Path   string
@@ -103,9 +104,9 @@ func (n *NameNode) findEnabledECPolicyLocked(name string) (*dfs.ECPolicy, error)
 
 // chooseECPolicyLocked returns a new file's erasure coding policy ID, or 0 for replication. dir is
 // the file's deepest existing ancestor. An inherited policy applies even if disabled or removed.
-func (n *NameNode) chooseECPolicyLocked(req *dfs.CreateRequest, dir dfs.InodeID) (id uint8, err error) {
+func (n *NameNode) chooseECPolicyLocked(req *protocol.CreateRequest, dir dfs.InodeID) (id uint8, err error) {
 	var p *dfs.ECPolicy
-	switch replicate := req.Flags&dfs.CreateFlagShouldReplicate != 0; {
+	switch replicate := req.Flags&protocol.CreateFlagShouldReplicate != 0; {
 	case replicate && req.ECPolicy != "":
 		err = newInvalidECPolicyError("SHOULD_REPLICATE flag and ecPolicyName are exclusive parameters. Set both is not allowed!")
 	case req.ECPolicy != "":
@@ -120,7 +121,7 @@ func (n *NameNode) chooseECPolicyLocked(req *dfs.CreateRequest, dir dfs.InodeID)
 }
 
 // ECPolicies lists the policies of the cluster with their states, sorted by name.
-func (n *NameNode) ECPolicies(c *dfs.Caller) (list []dfs.ECPolicy, err error) {
+func (n *NameNode) ECPolicies(c *protocol.Caller) (list []dfs.ECPolicy, err error) {
 	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Cmd: "getErasureCodingPolicies"}, func(*namespace.Inode) error {
 		for _, p := range listECPolicies(n.ns.ECPolicies()) {
 			list = append(list, *p)
@@ -133,7 +134,7 @@ func (n *NameNode) ECPolicies(c *dfs.Caller) (list []dfs.ECPolicy, err error) {
 
 // PathECPolicy returns the policy of a file, or the one that new files in a directory get. It
 // returns nil for replication.
-func (n *NameNode) PathECPolicy(c *dfs.Caller, path string) (p *dfs.ECPolicy, err error) {
+func (n *NameNode) PathECPolicy(c *protocol.Caller, path string) (p *dfs.ECPolicy, err error) {
 	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Cmd: "getErasureCodingPolicy", Path: path, Want: dfs.Read}, func(ino *namespace.Inode) error {
 		switch {
 		case ino != nil:
@@ -159,7 +160,7 @@ func newECPolicyXAttrOp(ino *namespace.Inode, path, fileErrPrefix string) (*op.S
 }
 
 // SetECPolicy sets the policy for new files below a directory; "" selects the default policy.
-func (n *NameNode) SetECPolicy(ctx context.Context, c *dfs.Caller, path, name string) error {
+func (n *NameNode) SetECPolicy(ctx context.Context, c *protocol.Caller, path, name string) error {
 	call := ecPolicyCall{Caller: c, Cmd: "setErasureCodingPolicy", Action: "set erasure coding policy on", Path: path, Want: dfs.Write}
 	_, err := n.runECPolicyMutation(ctx, call, func(ino *namespace.Inode) (op.Op, error) {
 		p, err := n.findEnabledECPolicyLocked(cmp.Or(name, n.cfg.Files.Erasure.Default))
@@ -181,7 +182,7 @@ func (n *NameNode) SetECPolicy(ctx context.Context, c *dfs.Caller, path, name st
 }
 
 // UnsetECPolicy removes a directory's own policy, or returns dfs.NoXAttr if it has none.
-func (n *NameNode) UnsetECPolicy(ctx context.Context, c *dfs.Caller, path string) error {
+func (n *NameNode) UnsetECPolicy(ctx context.Context, c *protocol.Caller, path string) error {
 	call := ecPolicyCall{Caller: c, Cmd: "unsetErasureCodingPolicy", Action: "unset erasure coding policy on", Path: path, Want: dfs.Write}
 	_, err := n.runECPolicyMutation(ctx, call, func(ino *namespace.Inode) (op.Op, error) {
 		o, err := newECPolicyXAttrOp(ino, path, "Cannot unset an erasure coding policy on a file ")
@@ -199,7 +200,7 @@ func (n *NameNode) UnsetECPolicy(ctx context.Context, c *dfs.Caller, path string
 
 // AddECPolicy adds a policy with the codec and parameters of p, and returns it with its name and
 // ID. Adding an existing policy changes nothing. An invalid policy yields dfs.IllegalArgument.
-func (n *NameNode) AddECPolicy(ctx context.Context, c *dfs.Caller, p *dfs.ECPolicy) (*dfs.ECPolicy, error) {
+func (n *NameNode) AddECPolicy(ctx context.Context, c *protocol.Caller, p *dfs.ECPolicy) (*dfs.ECPolicy, error) {
 	call := ecPolicyCall{Caller: c, Cmd: "addErasureCodingPolicies", Action: "add erasure coding policy", Admin: true}
 	result, err := n.runECPolicyMutation(ctx, call, func(*namespace.Inode) (op.Op, error) {
 		switch {
@@ -218,7 +219,7 @@ func (n *NameNode) AddECPolicy(ctx context.Context, c *dfs.Caller, p *dfs.ECPoli
 }
 
 // SetECPolicyState enables, disables or removes a policy. Paths that have the policy keep it.
-func (n *NameNode) SetECPolicyState(ctx context.Context, c *dfs.Caller, name string, state dfs.ECState) error {
+func (n *NameNode) SetECPolicyState(ctx context.Context, c *protocol.Caller, name string, state dfs.ECState) error {
 	verb := strings.TrimSuffix(strings.ToLower(state.String()), "d")
 	call := ecPolicyCall{Caller: c, Cmd: verb + "ErasureCodingPolicy", Action: verb + " erasure coding policy", Admin: true}
 	_, err := n.runECPolicyMutation(ctx, call, func(*namespace.Inode) (op.Op, error) {
@@ -236,7 +237,7 @@ func (n *NameNode) SetECPolicyState(ctx context.Context, c *dfs.Caller, name str
 
 // CheckTopologyForECPolicies reports whether the live DataNodes and their racks are enough for the
 // named policies, or for all enabled ones if none is named.
-func (n *NameNode) CheckTopologyForECPolicies(c *dfs.Caller, policies []string) (ok bool, reason string, err error) {
+func (n *NameNode) CheckTopologyForECPolicies(c *protocol.Caller, policies []string) (ok bool, reason string, err error) {
 	var list []*dfs.ECPolicy
 	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Cmd: "getECTopologyResultForPolicies", Admin: true}, func(*namespace.Inode) error {
 		if len(policies) == 0 {
@@ -262,7 +263,7 @@ func (n *NameNode) CheckTopologyForECPolicies(c *dfs.Caller, policies []string) 
 }
 
 // verifyECTopology reports whether there are enough DataNodes and racks for the policies.
-func verifyECTopology(list []*dfs.ECPolicy, nodes []dfs.DatanodeInfo) (ok bool, reason string) {
+func verifyECTopology(list []*dfs.ECPolicy, nodes []dfs.DataNodeInfo) (ok bool, reason string) {
 	needNodes := 0
 	needRacks := 0
 	racks := map[string]bool{}

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func (tc *testCluster) ecPolicyState(name string) dfs.ECState {
@@ -30,9 +31,9 @@ func TestNewFileGetsExpectedECPolicy(t *testing.T) {
 	}{
 		{path: "/ec/new/f", want: "RS-6-3-1024k"},
 		{path: "/named", policy: "RS-6-3-1024k", want: "RS-6-3-1024k"},
-		{path: "/ec/flag", flags: dfs.CreateFlagShouldReplicate},
+		{path: "/ec/flag", flags: protocol.CreateFlagShouldReplicate},
 		{path: "/ec/word", policy: "Replication"},
-		{path: "/ec/both", policy: "replication", flags: dfs.CreateFlagShouldReplicate, text: "SHOULD_REPLICATE flag and ecPolicyName are exclusive parameters"},
+		{path: "/ec/both", policy: "replication", flags: protocol.CreateFlagShouldReplicate, text: "SHOULD_REPLICATE flag and ecPolicyName are exclusive parameters"},
 		{path: "/no/disabled", policy: "RS-3-2-1024k", text: "Policy 'RS-3-2-1024k' does not match any enabled erasure coding policies: [RS-6-3-1024k]."},
 		{path: "/no/unknown", policy: "x", text: "Policy 'x' does not match"},
 	} {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -135,7 +136,7 @@ func TestNewLeaderDeletesNothingUntilDataNodesSettleInItsEpoch(t *testing.T) {
 					})
 					require.NoError(r.t, err)
 					for _, c := range reply.Commands {
-						if c.Kind == dfs.CmdInvalidate {
+						if c.Kind == protocol.CmdInvalidate {
 							count++
 						}
 					}

@@ -9,11 +9,12 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 )
 
 // setInodeAttributes commits an attribute change for path, whose new values the fill callback sets.
 // The path must exist unless access.Optional is set. It returns the inode's ID, or 0 if unchanged.
-func (n *NameNode) setInodeAttributes(ctx context.Context, c *dfs.Caller, auditCmd, action, path string, access permission.RequiredAccess,
+func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, auditCmd, action, path string, access permission.RequiredAccess,
 	fill func(r *request, ino *namespace.Inode, o *op.SetAttr) error) (dfs.InodeID, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
@@ -55,7 +56,7 @@ func (n *NameNode) setInodeAttributes(ctx context.Context, c *dfs.Caller, auditC
 }
 
 // SetPermission sets the mode of path. Only the owner or a superuser may do so.
-func (n *NameNode) SetPermission(ctx context.Context, c *dfs.Caller, path string, mode dfs.Mode) error {
+func (n *NameNode) SetPermission(ctx context.Context, c *protocol.Caller, path string, mode dfs.Mode) error {
 	_, err := n.setInodeAttributes(ctx, c, "setPermission", "set permission for", path, permission.RequiredAccess{Owner: true}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
 		o.Mask, o.Mode = op.AttrMode, mode&dfs.ModeMask
 		return nil
@@ -65,7 +66,7 @@ func (n *NameNode) SetPermission(ctx context.Context, c *dfs.Caller, path string
 
 // SetOwner sets the owner and group of path; an empty string leaves that value unchanged. An owner
 // may only change the group to one that they belong to. Anything else requires a superuser.
-func (n *NameNode) SetOwner(ctx context.Context, c *dfs.Caller, path, owner, group string) error {
+func (n *NameNode) SetOwner(ctx context.Context, c *protocol.Caller, path, owner, group string) error {
 	_, err := n.setInodeAttributes(ctx, c, "setOwner", "set owner for", path, permission.RequiredAccess{Owner: true}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
 		if !r.who.IsSuperuser {
 			if owner != "" && owner != r.who.User {
@@ -91,7 +92,7 @@ func (r *request) isCallerInGroup(group string) bool {
 }
 
 // SetTimes sets the modification and access times of path; -1 leaves a time unchanged.
-func (n *NameNode) SetTimes(ctx context.Context, c *dfs.Caller, path string, mtime, atime int64) error {
+func (n *NameNode) SetTimes(ctx context.Context, c *protocol.Caller, path string, mtime, atime int64) error {
 	_, err := n.setInodeAttributes(ctx, c, "setTimes", "set times", path, permission.RequiredAccess{Target: dfs.Write}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
 		if mtime != -1 {
 			o.Mask, o.ModTime = o.Mask|op.AttrModTime, mtime
@@ -106,7 +107,7 @@ func (n *NameNode) SetTimes(ctx context.Context, c *dfs.Caller, path string, mti
 
 // SetReplication sets a file's replication factor. It returns false if path is a directory, a
 // striped file or does not exist.
-func (n *NameNode) SetReplication(ctx context.Context, c *dfs.Caller, path string, replication uint16) (bool, error) {
+func (n *NameNode) SetReplication(ctx context.Context, c *protocol.Caller, path string, replication uint16) (bool, error) {
 	if err := n.validateReplicationFactor(path, replication); err != nil {
 		return false, err
 	}
@@ -123,7 +124,7 @@ func (n *NameNode) SetReplication(ctx context.Context, c *dfs.Caller, path strin
 }
 
 // SetStoragePolicy sets the storage policy of path. If policy is "", path inherits its parent's.
-func (n *NameNode) SetStoragePolicy(ctx context.Context, c *dfs.Caller, path, policy string) error {
+func (n *NameNode) SetStoragePolicy(ctx context.Context, c *protocol.Caller, path, policy string) error {
 	var p dfs.Policy // an unset storage policy means: inherit from the parent directory
 	cmd := "unsetStoragePolicy"
 	if policy != "" {
@@ -171,7 +172,7 @@ const minParityNodes = 3
 // SatisfyStoragePolicy schedules the blocks at and below path to be moved to the storage types and
 // redundancy scheme of their current storage policy. It returns once the request is durable. The
 // work runs in the background, at lower priority than re-replication.
-func (n *NameNode) SatisfyStoragePolicy(ctx context.Context, c *dfs.Caller, path string) error {
+func (n *NameNode) SatisfyStoragePolicy(ctx context.Context, c *protocol.Caller, path string) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err

@@ -13,12 +13,13 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 )
 
 // FileInfo returns the status of path, or nil if it does not exist. As in HDFS, a path below a file
 // yields nil for the superuser and a "not a directory" error for other users.
-func (n *NameNode) FileInfo(c *dfs.Caller, path string, followLink bool) (*dfs.FileStatus, error) {
+func (n *NameNode) FileInfo(c *protocol.Caller, path string, followLink bool) (*dfs.FileStatus, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -62,7 +63,7 @@ func (r *request) fileStatusLocked(path string, st *dfs.FileStatus) (found bool,
 }
 
 // LocatedFileInfo is FileInfo with the file's block locations.
-func (n *NameNode) LocatedFileInfo(c *dfs.Caller, path string) (*dfs.ListEntry, error) {
+func (n *NameNode) LocatedFileInfo(c *protocol.Caller, path string) (*dfs.ListEntry, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -88,7 +89,7 @@ func (n *NameNode) LocatedFileInfo(c *dfs.Caller, path string) (*dfs.ListEntry, 
 
 // BlockLocations returns the locations of the blocks that overlap the byte range. It updates the
 // file's access time if that is older than the configured precision.
-func (n *NameNode) BlockLocations(c *dfs.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error) {
+func (n *NameNode) BlockLocations(c *protocol.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error) {
 	if offset < 0 || length < 0 {
 		return nil, &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "Negative offset or length is not supported. File: " + path}
 	}
@@ -172,7 +173,7 @@ func (n *NameNode) isUnreadableBySuperuserLocked(f *namespace.Inode) bool {
 	if !f.HasXAttrs {
 		return false
 	}
-	return slices.ContainsFunc(n.ns.XAttrs(f.ID), func(x dfs.XAttr) bool { return x.FullName() == dfs.UnreadableBySuperuser })
+	return slices.ContainsFunc(n.ns.XAttrs(f.ID), func(x dfs.XAttr) bool { return x.FullName() == protocol.UnreadableBySuperuser })
 }
 
 // updateAccessTime writes an edit with f's new access time, without waiting for the commit. It does
@@ -217,7 +218,7 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 	}
 	// A block under truncate recovery already has its new length. Report the block as complete, so
 	// that readers do not ask the DataNodes for its old, longer length.
-	lb.LastComplete = last.State == dfs.BlockCompleted || last.State == dfs.BlockUnderRecovery || f.ID.InSnapshot()
+	lb.LastComplete = last.State == protocol.BlockCompleted || last.State == protocol.BlockUnderRecovery || f.ID.InSnapshot()
 	lastLength := last.Length
 	if !lb.LastComplete {
 		lb.FileLength -= last.Length
@@ -294,16 +295,16 @@ func (r *request) locateBlockLocked(a *locationArena, b op.BlockInfo) dfs.Locate
 		r.n.blocks.LocateBlockGroup(&lb, b.EC, r.c.Addr)
 		return lb
 	}
-	if b.State == dfs.BlockUnderRecovery {
+	if b.State == protocol.BlockUnderRecovery {
 		// During a copy-on-truncate, readers use the source block.
-		if source, ok := r.n.ns.TruncateSourceBlock(b.File); ok && source.State == dfs.BlockCompleted {
+		if source, ok := r.n.ns.TruncateSourceBlock(b.File); ok && source.State == protocol.BlockCompleted {
 			b.ID = source.ID
 			b.GenStamp = source.GenStamp
 			b.State = source.State
 			lb.Block = b.Block
 		}
 	}
-	if b.State == dfs.BlockCompleted || b.State == dfs.BlockCommitted {
+	if b.State == protocol.BlockCompleted || b.State == protocol.BlockCommitted {
 		first := len(a.locs)
 		a.locs, lb.Corrupt = r.n.blocks.LocateReplicas(a.locs, b.ID, r.c.Addr)
 		lb.Locs = slices.Clip(a.locs[first:])
@@ -318,7 +319,7 @@ func (r *request) locateBlockLocked(a *locationArena, b op.BlockInfo) dfs.Locate
 
 // ContentSummary returns the usage totals of a subtree. It releases the lock periodically, so that
 // a large subtree does not block other calls.
-func (n *NameNode) ContentSummary(ctx context.Context, c *dfs.Caller, path string) (*dfs.ContentSummary, error) {
+func (n *NameNode) ContentSummary(ctx context.Context, c *protocol.Caller, path string) (*dfs.ContentSummary, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -359,7 +360,7 @@ func (n *NameNode) computeContentSummary(ctx context.Context, r *request, path s
 }
 
 // IsFileClosed reports whether the file at path is not under construction.
-func (n *NameNode) IsFileClosed(c *dfs.Caller, path string) (bool, error) {
+func (n *NameNode) IsFileClosed(c *protocol.Caller, path string) (bool, error) {
 	var closed bool
 	err := n.withInodeUnderReadLock(c, "isFileClosed", path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode) error {
 		if !ino.IsFile() {
@@ -372,7 +373,7 @@ func (n *NameNode) IsFileClosed(c *dfs.Caller, path string) (bool, error) {
 }
 
 // CheckAccess returns an error unless the caller has the wanted access to path.
-func (n *NameNode) CheckAccess(c *dfs.Caller, path string, want dfs.Access) error {
+func (n *NameNode) CheckAccess(c *protocol.Caller, path string, want dfs.Access) error {
 	err := n.withInodeUnderReadLock(c, "checkAccess", path, permission.RequiredAccess{Target: want}, func(*request, *namespace.Inode) error { return nil })
 	if dfs.Is(err, dfs.NotFound) {
 		return &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path not found: " + path}
@@ -381,7 +382,7 @@ func (n *NameNode) CheckAccess(c *dfs.Caller, path string, want dfs.Access) erro
 }
 
 // LinkTarget always returns an error, because symbolic links are not supported.
-func (n *NameNode) LinkTarget(c *dfs.Caller, path string) (string, error) {
+func (n *NameNode) LinkTarget(c *protocol.Caller, path string) (string, error) {
 	err := n.withInodeUnderReadLock(c, "getLinkTarget", path, permission.RequiredAccess{}, func(*request, *namespace.Inode) error {
 		return &dfs.Error{Kind: dfs.NotLink, Path: path, Msg: "Path " + path + " is not a symbolic link"}
 	})
@@ -389,7 +390,7 @@ func (n *NameNode) LinkTarget(c *dfs.Caller, path string) (string, error) {
 }
 
 // PreferredBlockSize returns a file's block size in bytes.
-func (n *NameNode) PreferredBlockSize(c *dfs.Caller, path string) (size int64, err error) {
+func (n *NameNode) PreferredBlockSize(c *protocol.Caller, path string) (size int64, err error) {
 	err = n.withInodeUnderReadLock(c, "getPreferredBlockSize", path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode) error {
 		if !ino.IsFile() {
 			return &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path is not a file: " + path}
@@ -401,7 +402,7 @@ func (n *NameNode) PreferredBlockSize(c *dfs.Caller, path string) (size int64, e
 }
 
 // StoragePolicy returns the effective storage policy of path, which may be inherited.
-func (n *NameNode) StoragePolicy(c *dfs.Caller, path string) (p dfs.Policy, err error) {
+func (n *NameNode) StoragePolicy(c *protocol.Caller, path string) (p dfs.Policy, err error) {
 	err = n.withInodeUnderReadLock(c, "getStoragePolicy", path, permission.RequiredAccess{Target: dfs.Read}, func(r *request, ino *namespace.Inode) error {
 		p, _ = dfs.PolicyByID(n.ns.EffectiveStoragePolicy(ino.ID))
 		return nil
@@ -411,7 +412,7 @@ func (n *NameNode) StoragePolicy(c *dfs.Caller, path string) (p dfs.Policy, err 
 
 // withInodeUnderReadLock resolves path, which must exist, checks the caller's access and calls fn
 // with the inode under the namespace read lock.
-func (n *NameNode) withInodeUnderReadLock(c *dfs.Caller, auditCmd, path string, p permission.RequiredAccess, fn func(r *request, ino *namespace.Inode) error) error {
+func (n *NameNode) withInodeUnderReadLock(c *protocol.Caller, auditCmd, path string, p permission.RequiredAccess, fn func(r *request, ino *namespace.Inode) error) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err

@@ -11,11 +11,12 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 )
 
 // Create creates a file and grants its lease to req.Holder.
-func (n *NameNode) Create(ctx context.Context, c *dfs.Caller, req *dfs.CreateRequest) (*dfs.FileStatus, error) {
+func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol.CreateRequest) (*dfs.FileStatus, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -62,7 +63,7 @@ func (n *NameNode) Create(ctx context.Context, c *dfs.Caller, req *dfs.CreateReq
 
 // validateCreateRequest validates the parts of a create request that do not depend on the
 // namespace, and returns the storage policy ID.
-func (n *NameNode) validateCreateRequest(req *dfs.CreateRequest) (policy uint8, err error) {
+func (n *NameNode) validateCreateRequest(req *protocol.CreateRequest) (policy uint8, err error) {
 	f := &n.cfg.Files
 	if err := validateNewInodePath("create", req.Path); err != nil {
 		return 0, err
@@ -87,13 +88,13 @@ func (n *NameNode) validateCreateRequest(req *dfs.CreateRequest) (policy uint8, 
 		}
 		policy = p.ID
 	}
-	if req.Flags&dfs.CreateFlagLazyPersist != 0 {
+	if req.Flags&protocol.CreateFlagLazyPersist != 0 {
 		policy = dfs.PolicyLazyPersist
 	}
 	return policy, nil
 }
 
-func (r *request) prepareCreateLocked(req *dfs.CreateRequest, policy uint8) (op.Op, any, error) {
+func (r *request) prepareCreateLocked(req *protocol.CreateRequest, policy uint8) (op.Op, any, error) {
 	o, err := r.newCreateOpLocked(req, policy)
 	if err != nil {
 		return nil, nil, err
@@ -102,7 +103,7 @@ func (r *request) prepareCreateLocked(req *dfs.CreateRequest, policy uint8) (op.
 	return o, nil, nil
 }
 
-func (r *request) newCreateOpLocked(req *dfs.CreateRequest, policy uint8) (*op.Create, error) {
+func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (*op.Create, error) {
 	if err := r.resolveAndCheckAccessLocked(req.Path, permission.RequiredAccess{Ancestor: dfs.Write, Create: true}); err != nil {
 		return nil, err
 	}
@@ -132,7 +133,7 @@ func (r *request) newCreateOpLocked(req *dfs.CreateRequest, policy uint8) (*op.C
 		if !req.CreateParent && k < len(w.Names) {
 			return nil, parentNotFoundError(w)
 		}
-		if req.Flags&dfs.CreateFlagCreate == 0 {
+		if req.Flags&protocol.CreateFlagCreate == 0 {
 			return nil, &dfs.Error{Kind: dfs.NotFound, Path: req.Path, Msg: "Can't overwrite non-existent " + req.Path + " for client " + r.clientMachine()}
 		}
 		o.Parent, o.Names = w.Inodes[k-1].ID, w.Names[k-1:]
@@ -161,14 +162,14 @@ func (r *request) renewLeaseBeforeGrant(holder string) {
 }
 
 // checkOverwriteAllowedLocked returns an error unless req may overwrite the existing inode old.
-func (r *request) checkOverwriteAllowedLocked(old *namespace.Inode, req *dfs.CreateRequest) error {
+func (r *request) checkOverwriteAllowedLocked(old *namespace.Inode, req *protocol.CreateRequest) error {
 	if old.IsDir() {
 		return &dfs.Error{Kind: dfs.AlreadyExists, Path: req.Path, Msg: req.Path + " already exists as a directory"}
 	}
 	if err := r.who.CheckPermission(&r.walk, permission.RequiredAccess{Target: dfs.Write}); err != nil {
 		return err
 	}
-	if req.Flags&dfs.CreateFlagOverwrite != 0 {
+	if req.Flags&protocol.CreateFlagOverwrite != 0 {
 		return nil
 	}
 	if old.UnderConstruction {
@@ -181,7 +182,7 @@ func (r *request) checkOverwriteAllowedLocked(old *namespace.Inode, req *dfs.Cre
 
 // Append reopens a file and grants its lease to holder. It returns the last block, or nil if that
 // is full or absent. If the block has no locations, the client must start a new block.
-func (n *NameNode) Append(ctx context.Context, c *dfs.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error) {
+func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, nil, err
@@ -215,7 +216,7 @@ func (n *NameNode) Append(ctx context.Context, c *dfs.Caller, path, holder strin
 	r.addEncryptionInfoLocked(path, &a.Status)
 	if a.Last == nil {
 		last, ok := n.ns.LastBlock(a.Status.ID)
-		if flags&dfs.CreateFlagNewBlock == 0 || !ok {
+		if flags&protocol.CreateFlagNewBlock == 0 || !ok {
 			return nil, &a.Status, nil
 		}
 		// Return the last block without locations: the client only passes it back to AddBlock.
@@ -249,13 +250,13 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 	if z := zones.FindZone(r.n.ns, r.walk.Inodes); z.ID != 0 && !isReservedRawPath(path) && z.FileEncryptionInfo(r.n.ns, f.ID) == nil {
 		return nil, nil, dfs.Errorf(dfs.Other, "Cannot append to %s: it is in an encryption zone but has no key, so the bytes would not be encrypted.", path)
 	}
-	if f.EC != nil && flags&dfs.CreateFlagNewBlock == 0 {
+	if f.EC != nil && flags&protocol.CreateFlagNewBlock == 0 {
 		return nil, nil, namespace.ErrStripedAppend()
 	}
 	last, ok := r.n.ns.LastBlock(f.ID)
 	// Clients compute the last block's length as the file length modulo the block size. That is
 	// wrong if an earlier block is short, so start a new block.
-	newBlock := flags&dfs.CreateFlagNewBlock != 0 || ok && last.Offset%f.BlockSize != 0 || r.n.ns.SnapshotRequiresAppendToNewBlock(f.ID)
+	newBlock := flags&protocol.CreateFlagNewBlock != 0 || ok && last.Offset%f.BlockSize != 0 || r.n.ns.SnapshotRequiresAppendToNewBlock(f.ID)
 	if !newBlock {
 		if err := r.checkLastBlockReplicatedLocked(f, path); err != nil {
 			return nil, nil, err
@@ -289,7 +290,7 @@ func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string
 
 // Truncate shortens a file to length. It returns false if the DataNodes must first truncate the
 // last block. The NameNode holds the lease meanwhile, which ensures that the recovery finishes.
-func (n *NameNode) Truncate(ctx context.Context, c *dfs.Caller, path string, length int64, holder string) (bool, error) {
+func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string, length int64, holder string) (bool, error) {
 	if length < 0 {
 		return false, &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "Cannot truncate to a negative file size: " + strconv.FormatInt(length, 10) + "."}
 	}
@@ -396,7 +397,7 @@ func newLeaseConflictError(kind dfs.Kind, op, path, holder, clientMachine, reaso
 
 // Complete closes a file and reports whether it did. The last blocks must have reached minimum
 // replication. Complete waits briefly for that, because many clients do not retry after false.
-func (n *NameNode) Complete(ctx context.Context, c *dfs.Caller, path, holder string, last *dfs.Block, file dfs.InodeID) (bool, error) {
+func (n *NameNode) Complete(ctx context.Context, c *protocol.Caller, path, holder string, last *dfs.Block, file dfs.InodeID) (bool, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return false, err
@@ -465,10 +466,10 @@ func (r *request) resolveOpenFileLocked(path string, file dfs.InodeID, holder st
 // collectIncompleteBlocksLocked appends the file's incomplete blocks to dst, using the length that
 // the writer reported for the last block.
 func (n *NameNode) collectIncompleteBlocksLocked(dst []dfs.Block, file dfs.InodeID, last *dfs.Block) []dfs.Block {
-	if b, ok := n.ns.PenultimateBlock(file); ok && b.State != dfs.BlockCompleted {
+	if b, ok := n.ns.PenultimateBlock(file); ok && b.State != protocol.BlockCompleted {
 		dst = append(dst, b.Block)
 	}
-	if b, ok := n.ns.LastBlock(file); ok && b.State != dfs.BlockCompleted {
+	if b, ok := n.ns.LastBlock(file); ok && b.State != protocol.BlockCompleted {
 		if last != nil && last.ID == b.ID {
 			b.Length = last.Length
 		}
@@ -489,7 +490,7 @@ func (n *NameNode) hasMinReplicationLocked(blocks []dfs.Block) bool {
 
 // Fsync records the length of the block under construction, unless length is -1. All other metadata
 // of the file is already durable.
-func (n *NameNode) Fsync(ctx context.Context, c *dfs.Caller, path, holder string, length int64, file dfs.InodeID) error {
+func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder string, length int64, file dfs.InodeID) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // requireErrorKind asserts that err has the given kind and contains text.
@@ -63,7 +64,7 @@ func TestCompleteWaitsForTheReplica(t *testing.T) {
 			done <- ok && err == nil
 		}()
 		synctest.Wait()
-		r.dataNode(lb.Locs[0].Node.UUID).sendIncrementalReport(dfs.EventReceived, last)
+		r.dataNode(lb.Locs[0].Node.UUID).sendIncrementalReport(protocol.EventReceived, last)
 		require.True(t, <-done)
 	})
 }
@@ -85,7 +86,7 @@ func TestCompleteTimesOutWithoutReplica(t *testing.T) {
 		// A replica of the wrong length does not let the file complete.
 		short := last
 		short.Length = 76
-		r.dataNode(lb.Locs[0].Node.UUID).sendIncrementalReport(dfs.EventReceived, short)
+		r.dataNode(lb.Locs[0].Node.UUID).sendIncrementalReport(protocol.EventReceived, short)
 		ok, err = r.Complete(ctx, asUser("root"), "/f", "w", &last, 0)
 		require.NoError(t, err)
 		require.False(t, ok)
@@ -96,7 +97,7 @@ func TestCompleteTimesOutWithoutReplica(t *testing.T) {
 		b1.Length = 1 << 20
 		b2 := r.addBlock("/g", "w", &b1).Block
 		b2.Length = 1 << 20
-		_, err = r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/g", Holder: "w", Previous: &b2})
+		_, err = r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/g", Holder: "w", Previous: &b2})
 		requireErrorKind(t, err, dfs.NotReplicatedYet, "Not replicated yet: /g")
 	})
 }
@@ -118,8 +119,8 @@ func TestRetriedAddBlockGetsTheSameBlock(t *testing.T) {
 func TestWriterRPCsFindRenamedFileByID(t *testing.T) {
 	r := newTestCluster(t, 3)
 	st := r.createFile("root", "/a/f", "w")
-	require.NoError(t, r.Rename2(ctx, asUser("root"), "/a", "/b", dfs.RenameOptions{}))
-	lb, err := r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/a/f", File: st.ID, Holder: "w"})
+	require.NoError(t, r.Rename2(ctx, asUser("root"), "/a", "/b", protocol.RenameOptions{}))
+	lb, err := r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/a/f", File: st.ID, Holder: "w"})
 	require.NoError(t, err)
 	b := r.reportFinalizedReplicas(lb, 5)
 	require.NoError(t, r.Fsync(ctx, asUser("root"), "/a/f", "w", 5, st.ID))
@@ -132,9 +133,9 @@ func TestWriterRPCsFindRenamedFileByID(t *testing.T) {
 func TestLeaseConflictsReturnErrors(t *testing.T) {
 	r := newTestCluster(t, 3)
 	r.createFile("root", "/f", "w")
-	_, err := r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/f", Holder: "other"})
+	_, err := r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/f", Holder: "other"})
 	require.Equal(t, dfs.LeaseExpired, dfs.ErrorKind(err), "%v", err)
-	_, err = r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/gone", Holder: "w"})
+	_, err = r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/gone", Holder: "w"})
 	requireErrorKind(t, err, dfs.NotFound, "File does not exist: /gone (inode 0) [Lease.  Holder: w, pending creates: 1]")
 	_, err = r.Complete(ctx, asUser("root"), "/f", "other", nil, 0)
 	require.Equal(t, dfs.LeaseExpired, dfs.ErrorKind(err), "%v", err)
@@ -148,10 +149,10 @@ func TestLeaseConflictsReturnErrors(t *testing.T) {
 
 	// Create with the OVERWRITE flag replaces a file even while it is open.
 	req := newCreateRequest("/f", "other")
-	req.Flags |= dfs.CreateFlagOverwrite
+	req.Flags |= protocol.CreateFlagOverwrite
 	_, err = r.Create(ctx, asUser("root"), req)
 	require.NoError(t, err)
-	_, err = r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/f", Holder: "w"})
+	_, err = r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/f", Holder: "w"})
 	require.Equal(t, dfs.LeaseExpired, dfs.ErrorKind(err), "%v", err)
 
 	done, err := r.Complete(ctx, asUser("root"), "/f", "other", nil, 0)
@@ -184,16 +185,16 @@ func TestAppendSupportsEachClientsRPCSequence(t *testing.T) {
 	fresh, err := r.UpdateBlockForPipeline(ctx, asUser("root"), lb.Block, "w2")
 	require.NoError(t, err)
 	require.Greater(t, fresh.GenStamp, lb.GenStamp)
-	var nodes []dfs.DatanodeID
+	var nodes []dfs.DataNodeID
 	var storages []string
 	for _, l := range lb.Locs {
-		nodes, storages = append(nodes, l.Node.DatanodeID), append(storages, l.Storage)
+		nodes, storages = append(nodes, l.Node.DataNodeID), append(storages, l.Storage)
 	}
 	next := fresh.Block
-	require.NoError(t, r.UpdatePipeline(ctx, asUser("root"), &dfs.UpdatePipelineRequest{Holder: "w2", Old: lb.Block, New: next, Nodes: nodes, Storages: storages}))
+	require.NoError(t, r.UpdatePipeline(ctx, asUser("root"), &protocol.UpdatePipelineRequest{Holder: "w2", Old: lb.Block, New: next, Nodes: nodes, Storages: storages}))
 	next.Length = 150
 	for _, n := range nodes {
-		r.dataNode(n.UUID).sendIncrementalReport(dfs.EventReceived, next)
+		r.dataNode(n.UUID).sendIncrementalReport(protocol.EventReceived, next)
 	}
 	done, err := r.Complete(ctx, asUser("root"), "/f", "w2", &next, 0)
 	require.NoError(t, err)
@@ -210,7 +211,7 @@ func TestAppendSupportsEachClientsRPCSequence(t *testing.T) {
 
 	// Append with NEW_BLOCK returns the last block without locations, for the client to pass to
 	// addBlock as the previous block. If the last block is full, Append returns no block.
-	lb, _, err = r.Append(ctx, asUser("root"), "/f", "w4", dfs.CreateFlagAppend|dfs.CreateFlagNewBlock)
+	lb, _, err = r.Append(ctx, asUser("root"), "/f", "w4", protocol.CreateFlagAppend|protocol.CreateFlagNewBlock)
 	require.NoError(t, err)
 	require.Equal(t, next.ID, lb.ID)
 	require.Empty(t, lb.Locs)
@@ -265,9 +266,9 @@ func TestPipelineRecoveryRequiresLease(t *testing.T) {
 	_, err = r.UpdateBlockForPipeline(ctx, asUser("root"), dfs.Block{ID: 5}, "w")
 	requireErrorKind(t, err, dfs.Other, "does not exist or is not under construction")
 
-	existing := []dfs.DatanodeID{lb.Locs[0].Node.DatanodeID, lb.Locs[1].Node.DatanodeID}
-	more, err := r.AdditionalDatanode(ctx, asUser("root"), &dfs.AdditionalDatanodeRequest{Path: "/f", Block: lb.Block, Existing: existing,
-		Storages: []string{lb.Locs[0].Storage, lb.Locs[1].Storage}, Exclude: []dfs.DatanodeID{lb.Locs[2].Node.DatanodeID}, Count: 1, Holder: "w"})
+	existing := []dfs.DataNodeID{lb.Locs[0].Node.DataNodeID, lb.Locs[1].Node.DataNodeID}
+	more, err := r.AdditionalDatanode(ctx, asUser("root"), &protocol.AdditionalDatanodeRequest{Path: "/f", Block: lb.Block, Existing: existing,
+		Storages: []string{lb.Locs[0].Storage, lb.Locs[1].Storage}, Exclude: []dfs.DataNodeID{lb.Locs[2].Node.DataNodeID}, Count: 1, Holder: "w"})
 	require.NoError(t, err)
 	require.Len(t, more.Locs, 3)
 	require.Equal(t, existing[0].UUID, more.Locs[0].Node.UUID)
@@ -284,7 +285,7 @@ func TestPipelineRecoveryRequiresLease(t *testing.T) {
 func TestAddBlockFailsWithoutDataNodes(t *testing.T) {
 	r := newTestCluster(t, 0)
 	r.createFile("root", "/f", "w")
-	_, err := r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/f", Holder: "w"})
+	_, err := r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/f", Holder: "w"})
 	requireErrorKind(t, err, dfs.Other, "File /f could only be written to 0 of the 1 minReplication nodes. There are 0 datanode(s) running and no node(s) are excluded in this operation.")
 	require.Equal(t, int64(0), r.NamespaceCounts().Blocks, "nothing was logged for it")
 }
@@ -334,7 +335,7 @@ func TestBlockLocationsOfOpenFile(t *testing.T) {
 func TestEditsThatFreeReplicasScheduleTheirDeletion(t *testing.T) {
 	root := asUser("root")
 	overwrite := newCreateRequest("/f", "w")
-	overwrite.Flags |= dfs.CreateFlagOverwrite
+	overwrite.Flags |= protocol.CreateFlagOverwrite
 	for i, edit := range []func(r *testCluster) (any, error){
 		func(r *testCluster) (any, error) { return r.SetReplication(ctx, root, "/f", 2) },
 		func(r *testCluster) (any, error) { return r.Truncate(ctx, root, "/f", 0, "w") },
@@ -346,7 +347,7 @@ func TestEditsThatFreeReplicasScheduleTheirDeletion(t *testing.T) {
 			_, err := edit(r)
 			require.NoError(t, err)
 			r.advanceTime(5 * time.Second)
-			require.NotZero(t, r.countCommands(dfs.CmdInvalidate), i)
+			require.NotZero(t, r.countCommands(protocol.CmdInvalidate), i)
 		})
 	}
 }

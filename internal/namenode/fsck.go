@@ -9,10 +9,11 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 )
 
 // FsckTree calls fn with the health of every file and directory at and below path.
-func (n *NameNode) FsckTree(ctx context.Context, c *dfs.Caller, path string, fn func(*dfs.FileHealth) error) error {
+func (n *NameNode) FsckTree(ctx context.Context, c *protocol.Caller, path string, fn func(*protocol.FileHealth) error) error {
 	var who permission.Checker
 	var root namespace.Inode
 	err := n.withInodeUnderReadLock(c, "fsck", path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode) error {
@@ -35,35 +36,35 @@ func isPathWithin(path, ancestor string) bool {
 
 // FsckBlock returns the health of a block and the path of its file. It requires superuser
 // privilege, and returns dfs.NotFound if no file owns the block.
-func (n *NameNode) FsckBlock(c *dfs.Caller, id dfs.BlockID) (dfs.BlockHealth, string, error) {
+func (n *NameNode) FsckBlock(c *protocol.Caller, id dfs.BlockID) (protocol.BlockHealth, string, error) {
 	r, err := n.beginSuperuserRequest(c, "fsck")
 	if err != nil {
-		return dfs.BlockHealth{}, "", err
+		return protocol.BlockHealth{}, "", err
 	}
 	defer n.endRequest(r)
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	b, ok := n.ns.Block(id.Group())
 	if !ok {
-		return dfs.BlockHealth{}, "", dfs.Errorf(dfs.NotFound, "Block %s does not exist", id)
+		return protocol.BlockHealth{}, "", dfs.Errorf(dfs.NotFound, "Block %s does not exist", id)
 	}
 	file, ok := n.health.blockPathLocked(&b)
 	// A parity group also depends on a block that no path leads to, but that is not freed yet.
-	if b.Kind != dfs.BlockOfFile || !ok && b.Group != 0 {
-		h := dfs.BlockHealth{Block: b.Block, Complete: true, Expected: 1, Replicas: n.blocks.AppendReplicaHealth(nil, id)}
+	if b.Kind != protocol.BlockOfFile || !ok && b.Group != 0 {
+		h := protocol.BlockHealth{Block: b.Block, Complete: true, Expected: 1, Replicas: n.blocks.AppendReplicaHealth(nil, id)}
 		h.Group = n.health.parityGroupHealthLocked(b.Group, &h)
 		return h, "", nil
 	}
 	ino, known := n.ns.Inode(b.File)
 	if !ok || !known {
-		return dfs.BlockHealth{}, "", dfs.Errorf(dfs.NotFound, "Block %s does not exist", id)
+		return protocol.BlockHealth{}, "", dfs.Errorf(dfs.NotFound, "Block %s does not exist", id)
 	}
 	return n.health.blockHealthLocked(&b, &ino), file, nil
 }
 
 // LostBlocks returns up to max blocks of the files at and below path that have no healthy replica
 // and cannot be reconstructed. It lists them in ID order, starting after the given ID.
-func (n *NameNode) LostBlocks(c *dfs.Caller, path string, after dfs.BlockID, max int) ([]dfs.LostBlock, error) {
+func (n *NameNode) LostBlocks(c *protocol.Caller, path string, after dfs.BlockID, max int) ([]protocol.LostBlock, error) {
 	r, err := n.beginSuperuserRequest(c, "listCorruptFileBlocks")
 	if err != nil {
 		return nil, err
@@ -77,10 +78,10 @@ func (n *NameNode) LostBlocks(c *dfs.Caller, path string, after dfs.BlockID, max
 	if r.walk.Last() == nil {
 		return nil, fileNotFoundError(path)
 	}
-	var list []dfs.LostBlock
+	var list []protocol.LostBlock
 	n.health.forEachLostBlockLocked(after, func(b *op.BlockInfo, file string) bool {
 		if file != "" && isPathWithin(file, cleanAbsolutePath(path)) {
-			list = append(list, dfs.LostBlock{ID: b.ID, Replication: int(b.Replication), Path: file})
+			list = append(list, protocol.LostBlock{ID: b.ID, Replication: int(b.Replication), Path: file})
 		}
 		return len(list) < max
 	})
@@ -88,9 +89,9 @@ func (n *NameNode) LostBlocks(c *dfs.Caller, path string, after dfs.BlockID, max
 }
 
 // ClusterHealth returns the cluster-wide figures of an fsck report.
-func (n *NameNode) ClusterHealth() dfs.ClusterHealth {
+func (n *NameNode) ClusterHealth() protocol.ClusterHealth {
 	s := n.BlockStats()
-	return dfs.ClusterHealth{
+	return protocol.ClusterHealth{
 		PoolID: n.cluster.PoolID, Datanodes: s.Nodes.Live, Racks: n.blocks.RackCount(),
 		Replication: int(n.cfg.Files.Defaults.Replication), MinReplication: int(n.cfg.Files.MinReplication),
 		Queued: s.Blocks.PendingRepair, Waiting: s.Parity.Waiting, WaitReason: s.Parity.WaitReason,

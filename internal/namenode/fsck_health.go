@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // This file reports the health of files, blocks and parity groups for fsck, and what would be
@@ -29,7 +30,7 @@ const (
 
 // visitTreeHealth calls fn with the health of every inode at and below root, parents first, in name
 // order. As in HDFS, the user must be allowed to list the directories and read the files.
-func (v *healthView) visitTreeHealth(ctx context.Context, checker *permission.Checker, path string, root *namespace.Inode, fn func(*dfs.FileHealth) error) error {
+func (v *healthView) visitTreeHealth(ctx context.Context, checker *permission.Checker, path string, root *namespace.Inode, fn func(*protocol.FileHealth) error) error {
 	enter := func(p string, dir *namespace.Inode) error {
 		if want := dfs.Read | dfs.Execute; !checker.HasAccess(want, dir) {
 			return checker.PermissionDeniedError(want, p, dir)
@@ -58,8 +59,8 @@ func (v *healthView) visitTreeHealth(ctx context.Context, checker *permission.Ch
 
 // visitInodeHealth calls fn with the health of one inode, including a file's blocks. It skips an
 // inode that has been deleted meanwhile.
-func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *visitedInode, fn func(*dfs.FileHealth) error) error {
-	f := &dfs.FileHealth{Path: entry.Path}
+func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *visitedInode, fn func(*protocol.FileHealth) error) error {
+	f := &protocol.FileHealth{Path: entry.Path}
 	for offset, more := int64(0), true; more; {
 		v.n.nsMu.RLock()
 		ino, ok := v.n.ns.Inode(entry.Inode.ID)
@@ -87,7 +88,7 @@ func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *visite
 
 // appendBlockHealthLocked appends the health of one batch of a file's blocks, starting at offset,
 // and returns the offset to continue at.
-func (v *healthView) appendBlockHealthLocked(f *dfs.FileHealth, ino *namespace.Inode, offset int64) (next int64, more bool) {
+func (v *healthView) appendBlockHealthLocked(f *protocol.FileHealth, ino *namespace.Inode, offset int64) (next int64, more bool) {
 	if !ino.IsFile() || ino.Blocks == 0 {
 		return 0, false
 	}
@@ -111,8 +112,8 @@ func (v *healthView) appendBlockHealthLocked(f *dfs.FileHealth, ino *namespace.I
 }
 
 // blockHealthLocked returns the health of a block of the file ino.
-func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) dfs.BlockHealth {
-	h := dfs.BlockHealth{Block: b.Block, Complete: b.State == dfs.BlockCompleted || b.State == dfs.BlockCommitted,
+func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) protocol.BlockHealth {
+	h := protocol.BlockHealth{Block: b.Block, Complete: b.State == protocol.BlockCompleted || b.State == protocol.BlockCommitted,
 		Expected: int(ino.Replication), Replicas: v.n.blocks.AppendReplicaHealth(nil, b.ID), EC: b.EC, Offset: b.Offset}
 	wait := v.n.blocks.RepairWaitReason(b.ID)
 	if wait == planner.NotWaiting && b.Group != 0 {
@@ -122,10 +123,10 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) df
 	if b.EC != nil {
 		return v.fillBlockGroupHealth(h)
 	}
-	if open, ok := v.n.ns.LookupOpenFile(b.File); ok && b.State == dfs.BlockUnderConstruction {
+	if open, ok := v.n.ns.LookupOpenFile(b.File); ok && b.State == protocol.BlockUnderConstruction {
 		h.MayHaveData = v.n.blocks.CollectRecoveryEvidence(v.n.describeLastBlockLocked(&open, *b)).IsUnlocated()
 	}
-	if b.State == dfs.BlockUnderRecovery {
+	if b.State == protocol.BlockUnderRecovery {
 		// During a copy-on-truncate, the source block holds the data.
 		if source, ok := v.n.ns.TruncateSourceBlock(b.File); ok {
 			h.Replicas = v.n.blocks.AppendReplicaHealth(nil, source.ID)
@@ -148,7 +149,7 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) df
 
 // fillCriticalRack records the rack, if any, on which a block's parity group or block group
 // depends. The block counts as misplaced if the cluster has enough racks to avoid that.
-func (v *healthView) fillCriticalRack(h *dfs.BlockHealth, group dfs.BlockID) {
+func (v *healthView) fillCriticalRack(h *protocol.BlockHealth, group dfs.BlockID) {
 	rack, avoidable := v.n.blocks.FindCriticalRack(group)
 	h.CriticalRack = rack
 	if avoidable && h.Misplaced == "" {
@@ -157,7 +158,7 @@ func (v *healthView) fillCriticalRack(h *dfs.BlockHealth, group dfs.BlockID) {
 }
 
 // describeRackMisreplication returns a warning if a block is on one rack of a multi-rack cluster.
-func (v *healthView) describeRackMisreplication(h *dfs.BlockHealth) string {
+func (v *healthView) describeRackMisreplication(h *protocol.BlockHealth) string {
 	racks := v.n.blocks.RackCount()
 	if !h.Complete || h.Expected < 2 || racks < 2 {
 		return ""
@@ -186,14 +187,14 @@ func formatTooFewRacksMessage(missingRacks, totalRacks int) string {
 
 // parityGroupHealthLocked returns the health of a block's parity group. It marks the given block as
 // misplaced if one DataNode has the only replicas of two blocks of the group.
-func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *dfs.BlockHealth) *dfs.GroupHealth {
+func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *protocol.BlockHealth) *protocol.GroupHealth {
 	g, ok := v.n.ns.LookupParityGroup(parity)
 	if !ok {
 		return nil
 	}
-	h := &dfs.GroupHealth{Parity: g.Parity, Data: g.Data, Members: len(g.Members), Replicas: v.n.blocks.AppendReplicaHealth(nil, parity)}
+	h := &protocol.GroupHealth{Parity: g.Parity, Data: g.Data, Members: len(g.Members), Replicas: v.n.blocks.AppendReplicaHealth(nil, parity)}
 	soleCopy := map[string]dfs.BlockID{} // by DataNode: a block whose only replica is there
-	add := func(b dfs.Block, reps []dfs.ReplicaHealth) {
+	add := func(b dfs.Block, reps []protocol.ReplicaHealth) {
 		nodes := nodesWithReadableReplica(reps)
 		if len(nodes) > 0 && len(nodesWithReadableReplica(replicasOnNonStaleNodes(reps))) == 0 {
 			h.StaleOnly++
@@ -229,11 +230,11 @@ func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *dfs.Bloc
 }
 
 // replicasOnNonStaleNodes returns the replicas that are not on stale DataNodes.
-func replicasOnNonStaleNodes(reps []dfs.ReplicaHealth) []dfs.ReplicaHealth {
-	return slices.DeleteFunc(slices.Clone(reps), func(r dfs.ReplicaHealth) bool { return r.NodeStale })
+func replicasOnNonStaleNodes(reps []protocol.ReplicaHealth) []protocol.ReplicaHealth {
+	return slices.DeleteFunc(slices.Clone(reps), func(r protocol.ReplicaHealth) bool { return r.NodeStale })
 }
 
-func nodesWithReadableReplica(reps []dfs.ReplicaHealth) (uuids []string) {
+func nodesWithReadableReplica(reps []protocol.ReplicaHealth) (uuids []string) {
 	for _, r := range reps {
 		if r.Condition.IsReadable() && !slices.Contains(uuids, r.Node.UUID) {
 			uuids = append(uuids, r.Node.UUID)
@@ -327,7 +328,7 @@ func (v *healthView) missingBlocksLocked(limit int) []MissingBlock {
 
 // fillBlockGroupHealth returns h with the block group's expected number of internal blocks and any
 // mis-replication message set.
-func (v *healthView) fillBlockGroupHealth(h dfs.BlockHealth) dfs.BlockHealth {
+func (v *healthView) fillBlockGroupHealth(h protocol.BlockHealth) protocol.BlockHealth {
 	h.Expected = h.EC.RequiredBlocks(h.Length) + h.EC.Parity
 	h.Misplaced = v.describeBlockGroupMisreplication(&h)
 	v.fillCriticalRack(&h, h.ID)
@@ -336,7 +337,7 @@ func (v *healthView) fillBlockGroupHealth(h dfs.BlockHealth) dfs.BlockHealth {
 
 // describeBlockGroupMisreplication returns HDFS's mis-replication message if a block group spans
 // fewer racks than it could, and "" otherwise.
-func (v *healthView) describeBlockGroupMisreplication(h *dfs.BlockHealth) string {
+func (v *healthView) describeBlockGroupMisreplication(h *protocol.BlockHealth) string {
 	racks, indices := map[string]bool{}, map[int]bool{}
 	for _, r := range h.Replicas {
 		if r.Condition.IsLive() {
@@ -352,7 +353,7 @@ func (v *healthView) describeBlockGroupMisreplication(h *dfs.BlockHealth) string
 
 // forEachNodeCriticalToBlockGroup visits each DataNode whose loss would make a block group
 // unrecoverable.
-func forEachNodeCriticalToBlockGroup(h *dfs.BlockHealth, visit func(nodeAddr string, blocks ...dfs.BlockID)) {
+func forEachNodeCriticalToBlockGroup(h *protocol.BlockHealth, visit func(nodeAddr string, blocks ...dfs.BlockID)) {
 	switch {
 	case h.IsLost():
 	case h.ReadableInternalBlocks(true) < h.EC.RequiredBlocks(h.Length):

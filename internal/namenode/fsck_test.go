@@ -8,13 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
 // runFsck returns the results of FsckTree, as paths in visiting order and as a map by path.
-func (tc *testCluster) runFsck(user, path string) (order []string, found map[string]*dfs.FileHealth, err error) {
-	found = map[string]*dfs.FileHealth{}
-	err = tc.FsckTree(ctx, asUser(user), path, func(f *dfs.FileHealth) error {
+func (tc *testCluster) runFsck(user, path string) (order []string, found map[string]*protocol.FileHealth, err error) {
+	found = map[string]*protocol.FileHealth{}
+	err = tc.FsckTree(ctx, asUser(user), path, func(f *protocol.FileHealth) error {
 		order = append(order, f.Path)
 		found[f.Path] = f
 		return nil
@@ -56,7 +57,7 @@ func TestFsckWalksTreeInOrder(t *testing.T) {
 	_, _, err = r.runFsck("root", "/nothing")
 	require.True(t, dfs.Is(err, dfs.NotFound))
 	stop := errors.New("enough")
-	require.ErrorIs(t, r.FsckTree(ctx, asUser("root"), "/", func(*dfs.FileHealth) error { return stop }), stop)
+	require.ErrorIs(t, r.FsckTree(ctx, asUser("root"), "/", func(*protocol.FileHealth) error { return stop }), stop)
 }
 
 func TestFsckEnforcesPermissions(t *testing.T) {
@@ -112,7 +113,7 @@ func TestLostBlocksAreListed(t *testing.T) {
 	require.False(t, found["/d/whole"].Blocks[0].IsLost())
 	list, err := r.LostBlocks(asUser("root"), "/", 0, 10)
 	require.NoError(t, err)
-	require.Equal(t, []dfs.LostBlock{{ID: lostBlock.ID, Replication: 3, Path: "/d/gone"}, {ID: other.ID, Replication: 3, Path: "/e/gone"}}, list)
+	require.Equal(t, []protocol.LostBlock{{ID: lostBlock.ID, Replication: 3, Path: "/d/gone"}, {ID: other.ID, Replication: 3, Path: "/e/gone"}}, list)
 	list, err = r.LostBlocks(asUser("root"), "/d", 0, 10)
 	require.NoError(t, err)
 	require.Len(t, list, 1)
@@ -132,10 +133,10 @@ func TestLostBlocksAreListed(t *testing.T) {
 	_, _, err = r.FsckBlock(asUser("root"), 99)
 	require.True(t, dfs.Is(err, dfs.NotFound))
 	require.NoError(t, r.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: r.nodes[0].id.UUID,
-		Blocks: []dfs.BadBlock{{Block: whole, Nodes: []dfs.DatanodeID{r.nodes[0].id}}}}))
+		Blocks: []protocol.BadBlock{{Block: whole, Nodes: []dfs.DataNodeID{r.nodes[0].id}}}}))
 	b, _, err = r.FsckBlock(asUser("root"), whole.ID)
 	require.NoError(t, err)
-	require.Equal(t, 1, b.CountReplicas(dfs.ReplicaCorrupt))
+	require.Equal(t, 1, b.CountReplicas(protocol.ReplicaCorrupt))
 	require.Equal(t, 2, b.LiveReplicas())
 	c := r.ClusterHealth()
 	require.Equal(t, 3, c.Datanodes)

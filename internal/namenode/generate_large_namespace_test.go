@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -43,7 +44,7 @@ func TestManyFiles(t *testing.T) {
 			parent = dfs.RootInodeID + 1 + dfs.InodeID(i+i/1000)
 		}
 		made := do(&op.Create{Parent: parent, Names: []string{fmt.Sprintf("part-%07d.parquet", i)}, Mode: 0o644, Owner: "me", Holder: "me",
-			Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20})
+			Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20})
 		do(&op.Close{File: made.(*op.CreateResult).Status.ID, Holder: "me"})
 	}
 	require.NoError(t, journal.FormatWithInitialState(vfs.OS(), []string{dir}, NewClusterIdentity("", time.Now()), &privateCheckpointView{state.NewCheckpointView(), state}, *manyDir != ""))

@@ -167,7 +167,7 @@ func (c *haTestCluster) waitForFollowers() {
 func (d *fakeDataNode) callEachNameNode(fn func(n *NameNode) error) {
 	require.NoError(d.cluster.t, fn(d.cluster.NameNode))
 	for _, n := range d.cluster.haCluster.followers() {
-		if err := fn(n); !dfs.Is(err, dfs.UnregisteredDatanode) { // an unregistered DataNode re-registers after its next heartbeat
+		if err := fn(n); !dfs.Is(err, dfs.UnregisteredDataNode) { // an unregistered DataNode re-registers after its next heartbeat
 			require.NoError(d.cluster.t, err)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/security/usergroups"
 	"redoubt/internal/wire/clientrpc"
@@ -50,10 +51,10 @@ type testCluster struct {
 // fakeDataNode simulates the NameNode-facing side of a DataNode.
 type fakeDataNode struct {
 	cluster *testCluster
-	id      dfs.DatanodeID
+	id      dfs.DataNodeID
 	disk    dfs.StorageReport
 	// commands holds the commands received in heartbeat responses.
-	commands []dfs.Command
+	commands []protocol.Command
 }
 
 var ctx = context.Background()
@@ -133,7 +134,7 @@ func (tc *testCluster) restartAndVerifyState() {
 
 func (tc *testCluster) addDataNode() *fakeDataNode {
 	i := len(tc.nodes) + 1
-	d := &fakeDataNode{cluster: tc, id: dfs.DatanodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867},
+	d := &fakeDataNode{cluster: tc, id: dfs.DataNodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867},
 		disk: dfs.StorageReport{UUID: fmt.Sprintf("ds-%d", i), Type: dfs.StorageDisk, Capacity: tc.nodeCapacity, Remaining: tc.nodeCapacity}}
 	tc.nodes = append(tc.nodes, d)
 	d.register()
@@ -173,7 +174,7 @@ func (d *fakeDataNode) sendBlockReportInState(state dfs.ReplicaState, blocks ...
 	req := control.BlockReportRequest{UUID: d.id.UUID, PoolID: d.cluster.ClusterInfo().PoolID, Storage: d.disk.UUID, ReportID: reportID.Add(1), Parts: 1, Count: len(blocks)}
 	var last dfs.BlockID
 	for _, b := range blocks {
-		req.Blocks = control.AppendReplica(req.Blocks, last, dfs.Replica{Block: b, State: state})
+		req.Blocks = control.AppendReplica(req.Blocks, last, protocol.Replica{Block: b, State: state})
 		last = b.ID
 	}
 	d.callEachNameNode(func(n *NameNode) error {
@@ -183,10 +184,10 @@ func (d *fakeDataNode) sendBlockReportInState(state dfs.ReplicaState, blocks ...
 	})
 }
 
-func (d *fakeDataNode) sendIncrementalReport(kind dfs.EventKind, b dfs.Block) {
+func (d *fakeDataNode) sendIncrementalReport(kind protocol.EventKind, b dfs.Block) {
 	d.callEachNameNode(func(n *NameNode) error {
 		return n.IncrementalReport(ctx, &control.IncrementalRequest{UUID: d.id.UUID, PoolID: d.cluster.ClusterInfo().PoolID,
-			Events: []dfs.ReplicaEvent{{Kind: kind, Storage: d.disk.UUID, Block: b}}})
+			Events: []protocol.ReplicaEvent{{Kind: kind, Storage: d.disk.UUID, Block: b}}})
 	})
 }
 
@@ -196,7 +197,7 @@ func (tc *testCluster) reportFinalizedReplicas(lb *dfs.LocatedBlock, length int6
 	b := lb.Block
 	b.Length = length
 	for _, loc := range lb.Locs {
-		tc.dataNode(loc.Node.UUID).sendIncrementalReport(dfs.EventReceived, b)
+		tc.dataNode(loc.Node.UUID).sendIncrementalReport(protocol.EventReceived, b)
 	}
 	return b
 }
@@ -211,20 +212,20 @@ func (tc *testCluster) dataNode(uuid string) *fakeDataNode {
 	return nil
 }
 
-func asUser(user string) *dfs.Caller {
-	return &dfs.Caller{User: user, Addr: netip.MustParseAddr("10.0.0.1"), Protocol: "rpc"}
+func asUser(user string) *protocol.Caller {
+	return &protocol.Caller{User: user, Addr: netip.MustParseAddr("10.0.0.1"), Protocol: "rpc"}
 }
 
 // asUserWithCallID returns a caller with a call ID, so that the retry cache recognizes a repeated
 // call.
-func asUserWithCallID(user string, callID int32) *dfs.Caller {
+func asUserWithCallID(user string, callID int32) *protocol.Caller {
 	c := asUser(user)
-	c.ID = dfs.CallID{Client: [16]byte{1, 2, 3}, Call: callID}
+	c.ID = protocol.CallID{Client: [16]byte{1, 2, 3}, Call: callID}
 	return c
 }
 
-func newCreateRequest(p, holder string) *dfs.CreateRequest {
-	return &dfs.CreateRequest{Path: p, Mode: 0o644, Holder: holder, Flags: dfs.CreateFlagCreate, CreateParent: true, Replication: 3, BlockSize: 1 << 20}
+func newCreateRequest(p, holder string) *protocol.CreateRequest {
+	return &protocol.CreateRequest{Path: p, Mode: 0o644, Holder: holder, Flags: protocol.CreateFlagCreate, CreateParent: true, Replication: 3, BlockSize: 1 << 20}
 }
 
 func (tc *testCluster) createFile(user, p, holder string) *dfs.FileStatus {
@@ -236,7 +237,7 @@ func (tc *testCluster) createFile(user, p, holder string) *dfs.FileStatus {
 
 func (tc *testCluster) addBlock(p, holder string, previous *dfs.Block) *dfs.LocatedBlock {
 	tc.t.Helper()
-	lb, err := tc.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: p, Holder: holder, Previous: previous})
+	lb, err := tc.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: p, Holder: holder, Previous: previous})
 	require.NoError(tc.t, err)
 	return lb
 }
@@ -296,7 +297,7 @@ func runClusterTest(t *testing.T, test func(*testing.T, *testCluster), configure
 }
 
 // countCommands returns how many commands of the given kind the DataNodes have received.
-func (tc *testCluster) countCommands(kind dfs.CommandKind) (count int) {
+func (tc *testCluster) countCommands(kind protocol.CommandKind) (count int) {
 	for _, d := range tc.nodes {
 		for _, c := range d.commands {
 			if c.Kind == kind {

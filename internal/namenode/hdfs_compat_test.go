@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // The expected results in this file were recorded from HDFS 3.4.3 with its own client.
@@ -119,7 +120,7 @@ func TestTooLongPathsAreRejected(t *testing.T) {
 		requireErrorKind(t, err, dfs.Other, "create"+limits)
 		_, err = r.Rename(ctx, asUser("root"), "/f", p)
 		requireErrorKind(t, err, dfs.Other, "rename"+limits)
-		requireErrorKind(t, r.Rename2(ctx, asUser("root"), "/f", p, dfs.RenameOptions{}), dfs.Other, "rename"+limits)
+		requireErrorKind(t, r.Rename2(ctx, asUser("root"), "/f", p, protocol.RenameOptions{}), dfs.Other, "rename"+limits)
 		require.Nil(t, r.stat(p))
 		deleted, err := r.Delete(ctx, asUser("root"), p, true)
 		require.NoError(t, err)

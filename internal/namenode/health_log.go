@@ -98,7 +98,7 @@ func (n *NameNode) logDataNodeChanges(now time.Time) {
 		uuid := state.Info.UUID
 		was, ok := h.nodes[uuid]
 		if !ok { // Register has logged it
-			was.NodeState = blockmanager.NodeState{Info: &dfs.DatanodeInfo{DatanodeID: state.Info.DatanodeID}, Volumes: state.Volumes}
+			was.NodeState = blockmanager.NodeState{Info: &dfs.DataNodeInfo{DataNodeID: state.Info.DataNodeID}, Volumes: state.Volumes}
 		}
 		if log.lines < maxNodeLines {
 			is := loggedNode{state, n.unhealthyVolumes.lookupReport(uuid).listUnhealthyDisks()}
@@ -131,7 +131,7 @@ type countingLog struct {
 	lines int
 }
 
-func (l *countingLog) write(level slog.Level, msg string, node *dfs.DatanodeInfo, attrs ...any) {
+func (l *countingLog) write(level slog.Level, msg string, node *dfs.DataNodeInfo, attrs ...any) {
 	l.lines++
 	attrs = append([]any{"datanode", node.TransferAddr(), "uuid", node.UUID}, attrs...)
 	l.log.Log(context.Background(), level, msg, attrs...)
@@ -157,7 +157,7 @@ func logLivenessChange(log *countingLog, was, is *loggedNode) {
 }
 
 // isExpectedToStop reports whether an administrator has taken a DataNode out of service.
-func isExpectedToStop(node *dfs.DatanodeInfo) bool {
+func isExpectedToStop(node *dfs.DataNodeInfo) bool {
 	return node.Admin == dfs.AdminDecommissioned || node.Admin == dfs.AdminInMaintenance
 }
 

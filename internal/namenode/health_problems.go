@@ -118,7 +118,7 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 	return list
 }
 
-func addVolumeProblems(list *health.Problems, node *dfs.DatanodeInfo, report volumeReport) {
+func addVolumeProblems(list *health.Problems, node *dfs.DataNodeInfo, report volumeReport) {
 	for i := range report.arrays {
 		list.AddRAIDVolume(node.TransferAddr(), &report.arrays[i])
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/control"
 )
@@ -153,7 +154,7 @@ func TestRunningTransferIsUnfinishedRepair(t *testing.T) {
 		repair := r.ClusterStatus(ctx).Repair
 		require.Equal(t, []int64{1, 1}, []int64{repair.Remaining, repair.Running})
 		require.Equal(t, []health.Code{health.BlocksLowRedundancy}, r.problemCodes())
-		target.sendIncrementalReport(dfs.EventReceived, block)
+		target.sendIncrementalReport(protocol.EventReceived, block)
 		require.Empty(t, r.problemCodes())
 	})
 }

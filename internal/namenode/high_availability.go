@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // setDataNodeCommandsEnabled sets whether the block manager schedules commands for DataNodes. It
@@ -19,7 +20,7 @@ func (n *NameNode) setDataNodeCommandsEnabled(enabled bool) {
 }
 
 // RemoveMember removes a NameNode from the Raft group. It requires superuser privilege.
-func (n *NameNode) RemoveMember(ctx context.Context, c *dfs.Caller, name string) error {
+func (n *NameNode) RemoveMember(ctx context.Context, c *protocol.Caller, name string) error {
 	if err := n.CheckSuperuser(c, "removeMember"); err != nil {
 		return err
 	}
@@ -27,7 +28,7 @@ func (n *NameNode) RemoveMember(ctx context.Context, c *dfs.Caller, name string)
 }
 
 // RejoinRaftGroup makes a removed NameNode ask to join the Raft group again.
-func (n *NameNode) RejoinRaftGroup(c *dfs.Caller) error {
+func (n *NameNode) RejoinRaftGroup(c *protocol.Caller) error {
 	if err := n.CheckSuperuser(c, "rejoin"); err != nil {
 		return err
 	}

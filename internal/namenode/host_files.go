@@ -201,10 +201,10 @@ func (h *HostLists) unresolvedNames() []string {
 func (h *HostLists) IncludedHosts() []string { return slices.Sorted(maps.Keys(h.include)) }
 
 // IsAllowed reports whether a DataNode may register.
-func (h *HostLists) IsAllowed(d dfs.DatanodeID) bool { return h.allowAll || h.included.contains(d) }
+func (h *HostLists) IsAllowed(d dfs.DataNodeID) bool { return h.allowAll || h.included.contains(d) }
 
 // adminState returns the admin state that the hosts files prescribe for a DataNode at time now.
-func (h *HostLists) adminState(d dfs.DatanodeID, now time.Time) dfs.AdminState {
+func (h *HostLists) adminState(d dfs.DataNodeID, now time.Time) dfs.AdminState {
 	for _, until := range h.inMaintenance.Lookup(d) {
 		if until.IsZero() || now.Before(until) {
 			return dfs.AdminEnteringMaintenance
@@ -259,10 +259,10 @@ func (n *NameNode) loadHostsAtStartup(c HostsConfig) error {
 }
 
 // admitDataNode returns a registering DataNode's admin state, or an error if dfs.hosts omits it.
-func (n *NameNode) admitDataNode(d dfs.DatanodeID) (dfs.AdminState, error) {
+func (n *NameNode) admitDataNode(d dfs.DataNodeID) (dfs.AdminState, error) {
 	h := n.hosts.Load()
 	if !h.IsAllowed(d) {
-		return 0, dfs.Errorf(dfs.DisallowedDatanode, "Datanode denied communication with namenode because the host is not in the include-list: %s:%d", d.IP, d.XferPort)
+		return 0, dfs.Errorf(dfs.DisallowedDataNode, "Datanode denied communication with namenode because the host is not in the include-list: %s:%d", d.IP, d.XferPort)
 	}
 	return h.adminState(d, n.wallTime(n.now())), nil
 }
@@ -272,8 +272,8 @@ func (n *NameNode) admitDataNode(d dfs.DatanodeID) (dfs.AdminState, error) {
 func (n *NameNode) refreshAdminStates(now time.Time) {
 	h := n.hosts.Load()
 	n.nsMu.RLock()
-	removed := n.blocks.RemoveNodes(now, func(d dfs.DatanodeID) bool { return !h.IsAllowed(d) })
-	n.blocks.SetAdminStates(now, func(d dfs.DatanodeID) dfs.AdminState { return h.adminState(d, n.wallTime(now)) })
+	removed := n.blocks.RemoveNodes(now, func(d dfs.DataNodeID) bool { return !h.IsAllowed(d) })
+	n.blocks.SetAdminStates(now, func(d dfs.DataNodeID) dfs.AdminState { return h.adminState(d, n.wallTime(now)) })
 	n.nsMu.RUnlock()
 	for _, d := range removed {
 		n.log.Warn("removed a DataNode that is not in dfs.hosts", "address", d.TransferAddr(), "host", d.Host)
@@ -285,7 +285,7 @@ func (n *NameNode) warnOfUnusedExcludes() {
 	excluded := n.hosts.Load().excluded
 	unused := maps.Clone(n.hosts.Load().exclude)
 	for _, d := range n.Datanodes(dfs.ReportAll) {
-		for _, entry := range excluded.Lookup(d.DatanodeID) {
+		for _, entry := range excluded.Lookup(d.DataNodeID) {
 			delete(unused, entry)
 		}
 	}

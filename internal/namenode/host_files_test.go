@@ -76,7 +76,7 @@ func TestHostEntriesMatchAnyNameOfMachine(t *testing.T) {
 		{"[2001:DB8:0::1]:9866", "2001:db8::1", "w5", true},
 	} {
 		t.Run(test.entry+" "+test.host, func(t *testing.T) {
-			d := dfs.DatanodeID{IP: test.ip, Host: test.host, XferPort: 9866}
+			d := dfs.DataNodeID{IP: test.ip, Host: test.host, XferPort: 9866}
 			lists := readHostsFromText(t, HostsConfig{Include: "in", Exclude: "out"}, test.entry)
 			require.Equal(t, test.match, lists.IsAllowed(d))
 			require.Equal(t, test.match, lists.adminState(d, time.Time{}) == dfs.AdminDecommissioning)
@@ -99,7 +99,7 @@ func TestUnresolvedHostNamesAreListed(t *testing.T) {
 }
 
 func TestEmptyIncludeFileAdmitsAll(t *testing.T) {
-	d := dfs.DatanodeID{IP: "10.0.0.1", Host: "w1"}
+	d := dfs.DataNodeID{IP: "10.0.0.1", Host: "w1"}
 	for _, text := range []string{"", " \n\n", "# nobody yet\n"} {
 		require.True(t, readHostsFromText(t, HostsConfig{Include: "in"}, text).IsAllowed(d), "%q", text)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
@@ -72,7 +73,7 @@ func TestHostsFileStartsAndEndsMaintenance(t *testing.T) {
 		hosts = `[{"hostName":"host1"}]`
 		require.NoError(t, r.RefreshNodes(ctx, asUser("root")))
 		_, err = r.admitDataNode(r.nodes[3].id)
-		require.True(t, dfs.Is(err, dfs.DisallowedDatanode), "with a NORMAL host the list is complete: %v", err)
+		require.True(t, dfs.Is(err, dfs.DisallowedDataNode), "with a NORMAL host the list is complete: %v", err)
 		_ = b
 	})
 }
@@ -186,11 +187,11 @@ func TestRefreshRemovesDataNodesThatAreNotIncluded(t *testing.T) {
 
 		reply, err := r.Heartbeat(ctx, &control.HeartbeatRequest{UUID: "dn-3"})
 		require.NoError(t, err)
-		require.Equal(t, dfs.CmdRegister, reply.Commands[0].Kind)
+		require.Equal(t, protocol.CmdRegister, reply.Commands[0].Kind)
 		_, err = r.Register(ctx, &control.RegisterRequest{
 			MaxLevel: feature.Latest,
 			Node:     r.nodes[2].id})
-		require.Equal(t, dfs.DisallowedDatanode, dfs.ErrorKind(err))
+		require.Equal(t, dfs.DisallowedDataNode, dfs.ErrorKind(err))
 	})
 }
 

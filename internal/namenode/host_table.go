@@ -107,7 +107,7 @@ func NewHostTable[V any](entries map[string]V, resolve HostResolver) *HostTable[
 }
 
 // Lookup returns the values of the entries that match a DataNode, the most specific one first.
-func (t *HostTable[V]) Lookup(d dfs.DatanodeID) []V {
+func (t *HostTable[V]) Lookup(d dfs.DataNodeID) []V {
 	ip := normalizeHost(d.IP)
 	host := normalizeHost(d.Host)
 	label := host
@@ -130,4 +130,4 @@ func (t *HostTable[V]) Lookup(d dfs.DatanodeID) []V {
 }
 
 // contains reports whether any entry matches a DataNode.
-func (t *HostTable[V]) contains(d dfs.DatanodeID) bool { return len(t.Lookup(d)) > 0 }
+func (t *HostTable[V]) contains(d dfs.DataNodeID) bool { return len(t.Lookup(d)) > 0 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // idleCases are states in which the NameNode has work that it cannot finish.
@@ -81,11 +82,11 @@ var idleCases = []struct {
 	}},
 	{name: "every encoding fails", do: func(r *raidTestCluster) {
 		r.putFile("/r/f", kib, kib, kib, kib, kib, kib)
-		r.intercept = func(d *fakeDataNode, c dfs.Command) bool {
-			if c.Kind == dfs.CmdReconstruct {
-				require.NoError(r.t, r.ReportParityResult(ctx, &dfs.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID, Err: "no room"}))
+		r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
+			if c.Kind == protocol.CmdReconstruct {
+				require.NoError(r.t, r.ReportParityResult(ctx, &protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID, Err: "no room"}))
 			}
-			return c.Kind == dfs.CmdReconstruct
+			return c.Kind == protocol.CmdReconstruct
 		}
 	}, tries: 2},
 }

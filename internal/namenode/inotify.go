@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/namenode/inotify"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/protocol"
 )
 
 // inotifyLog records namespace events for inotify readers. Recording costs a path lookup per edit,
@@ -44,7 +45,7 @@ func (l *inotifyLog) recordEvents(txid dfs.TxID, ns *namespace.State) {
 
 // CurrentEditLogTxID enables inotify if necessary and returns the transaction ID after which events
 // are available. It requires superuser privilege.
-func (n *NameNode) CurrentEditLogTxID(c *dfs.Caller) (dfs.TxID, error) {
+func (n *NameNode) CurrentEditLogTxID(c *protocol.Caller) (dfs.TxID, error) {
 	if err := n.CheckSuperuser(c, "getCurrentEditLogTxid"); err != nil {
 		return 0, err
 	}
@@ -69,21 +70,21 @@ func (n *NameNode) enableInotify() {
 
 // EditsFromTxID returns the inotify events of the transactions with IDs >= from. One call returns
 // up to dfs.namenode.inotify.max.events.per.rpc events, or a few more to finish a transaction.
-func (n *NameNode) EditsFromTxID(c *dfs.Caller, from dfs.TxID) (*dfs.EventList, error) {
+func (n *NameNode) EditsFromTxID(c *protocol.Caller, from dfs.TxID) (*protocol.EventList, error) {
 	if err := n.CheckSuperuser(c, "getEditsFromTxid"); err != nil {
 		return nil, err
 	}
 	n.enableInotify()
-	out := &dfs.EventList{Newest: n.inotify.LastTxID()}
+	out := &protocol.EventList{Newest: n.inotify.LastTxID()}
 	found := 0
 	var err error
 	out.First, out.Last = n.inotify.Read(from, func(tx dfs.TxID, rec []byte) bool {
-		var list []dfs.Event
+		var list []protocol.Event
 		if list, err = namespace.DecodeEvents(rec); err != nil {
 			return false
 		}
 		if len(list) > 0 {
-			out.Batches = append(out.Batches, dfs.EventBatch{TxID: tx, Events: list})
+			out.Batches = append(out.Batches, protocol.EventBatch{TxID: tx, Events: list})
 		}
 		found += len(list)
 		return found < n.cfg.Durable.EventsPerCall

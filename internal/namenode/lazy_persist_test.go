@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // LAZY_PERSIST is set when a file is created, from the create flag or the directory's policy, and
@@ -18,9 +19,9 @@ func TestLazyPersistIsFixedAtCreation(t *testing.T) {
 		require.NoError(t, err)
 		return found.Name
 	}
-	lazy := func(p string) *dfs.CreateRequest {
+	lazy := func(p string) *protocol.CreateRequest {
 		req := newCreateRequest(p, "w")
-		req.Flags |= dfs.CreateFlagLazyPersist
+		req.Flags |= protocol.CreateFlagLazyPersist
 		return req
 	}
 	st, err := r.Create(ctx, asUser("root"), lazy("/d/flag"))

@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/wire/control"
 )
@@ -34,7 +35,7 @@ const recoveryHolder = namespace.RecoveryHolder
 const maxPolledRecoveryBackoff = 80 * time.Second
 
 // RecoverLease revokes a file's lease and reports whether the file is closed yet. Callers poll it.
-func (n *NameNode) RecoverLease(ctx context.Context, c *dfs.Caller, path, holder string) (bool, error) {
+func (n *NameNode) RecoverLease(ctx context.Context, c *protocol.Caller, path, holder string) (bool, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return false, err
@@ -45,7 +46,7 @@ func (n *NameNode) RecoverLease(ctx context.Context, c *dfs.Caller, path, holder
 
 // ForceLeaseRecovery is like RecoverLease, but gives up on the members of the pipeline that do not
 // respond. The file's length may then be unproven. It requires superuser privilege.
-func (n *NameNode) ForceLeaseRecovery(ctx context.Context, c *dfs.Caller, path string) (bool, error) {
+func (n *NameNode) ForceLeaseRecovery(ctx context.Context, c *protocol.Caller, path string) (bool, error) {
 	r, err := n.beginSuperuserRequest(c, "forceLeaseRecovery")
 	if err != nil {
 		return false, err
@@ -66,7 +67,7 @@ func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, gi
 		if err != nil {
 			return nil, nil, err
 		}
-		if last, ok := n.ns.LastBlock(f.ID); giveUp && ok && last.State != dfs.BlockCompleted {
+		if last, ok := n.ns.LastBlock(f.ID); giveUp && ok && last.State != protocol.BlockCompleted {
 			n.active.recoveries.GiveUp(last.ID)
 		}
 		file = f.ID
@@ -154,7 +155,7 @@ func (n *NameNode) planCloseLocked(file dfs.InodeID) (op.Op, error) {
 	last, hasLast := n.ns.LastBlock(file)
 	penultimate, hasPenultimate := n.ns.PenultimateBlock(file)
 	waiting := func(b op.BlockInfo) bool {
-		if b.State != dfs.BlockCommitted {
+		if b.State != protocol.BlockCommitted {
 			return false
 		}
 		replicated, overdue := n.checkCommittedBlockLocked(b, n.now())
@@ -165,9 +166,9 @@ func (n *NameNode) planCloseLocked(file dfs.InodeID) (op.Op, error) {
 		path, _ := n.ns.Path(file)
 		return nil, &dfs.Error{Kind: dfs.BeingCreated, Path: path,
 			Msg: "Failed to release lease for file " + path + ". Committed blocks are waiting to be minimally replicated. Try again later."}
-	case !hasLast || last.State == dfs.BlockCompleted:
+	case !hasLast || last.State == protocol.BlockCompleted:
 		return &op.Close{Head: head, File: file}, nil
-	case last.State == dfs.BlockCommitted && !n.needsRecoveryToFinalizeLocked(last):
+	case last.State == protocol.BlockCommitted && !n.needsRecoveryToFinalizeLocked(last):
 		// A committed block's length is final, so close the file even if its replicas are missing.
 		return &op.Close{Head: head, File: file, Last: last.Block}, nil
 	}
@@ -198,7 +199,7 @@ func (n *NameNode) isUnderRecoveryLocked(b op.BlockInfo) bool {
 // describeLastBlockLocked returns the logged facts about the incomplete last block of an open file.
 func (n *NameNode) describeLastBlockLocked(open *namespace.OpenFile, last op.BlockInfo) blockmanager.LoggedBlock {
 	b := blockmanager.LoggedBlock{
-		Block: last.Block, Pipeline: open.Pipeline, Exact: last.State != dfs.BlockUnderConstruction,
+		Block: last.Block, Pipeline: open.Pipeline, Exact: last.State != protocol.BlockUnderConstruction,
 		Replication: replicationForNewBlock(n.ns.EffectiveStoragePolicy(last.File), last.Replication),
 		GiveUp:      n.active.recoveries.IsGivenUp(last.ID),
 	}
@@ -220,7 +221,7 @@ type recoveryStep struct {
 func (n *NameNode) chooseRecoveryStepLocked(open *namespace.OpenFile, last op.BlockInfo) recoveryStep {
 	if source, copied := n.ns.TruncateSourceBlock(open.ID); copied {
 		// Wait until the block that the truncate copies from is recovered.
-		return recoveryStep{wait: source.State != dfs.BlockCompleted}
+		return recoveryStep{wait: source.State != protocol.BlockCompleted}
 	}
 	if last.EC != nil && n.blocks.CanRecoverBlockGroup(last.Block) {
 		return recoveryStep{}
@@ -270,7 +271,7 @@ func (n *NameNode) continueLeaseRecovery(ctx context.Context, file dfs.InodeID, 
 func (n *NameNode) scheduleTruncateRecovery(t *op.TruncateResult) {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	if b, ok := n.ns.Block(t.Last.ID); ok && b.State == dfs.BlockUnderRecovery && b.GenStamp <= t.GenStamp {
+	if b, ok := n.ns.Block(t.Last.ID); ok && b.State == protocol.BlockUnderRecovery && b.GenStamp <= t.GenStamp {
 		n.scheduleBlockRecoveryLocked(t.File, t.GenStamp, t.Last.Length-t.NewLength, false)
 	}
 }
@@ -330,7 +331,7 @@ func (n *NameNode) CommitBlockSync(ctx context.Context, req *control.CommitSyncR
 		}
 		return dfs.Errorf(dfs.Other, "%s in a block recovery is unknown", req.Block)
 	}
-	if stored.State == dfs.BlockCompleted && stored.GenStamp == req.NewStamp && stored.Length == req.NewLength {
+	if stored.State == protocol.BlockCompleted && stored.GenStamp == req.NewStamp && stored.Length == req.NewLength {
 		return nil // the DataNode has already reported this recovery
 	}
 	scheduled, _ := n.active.recoveries.LastRecovery(req.Block.ID)
@@ -381,7 +382,7 @@ func (n *NameNode) setRecoveredLocations(req *control.CommitSyncRequest) {
 	if n.CheckActive() != nil {
 		return
 	}
-	nodes, storages := make([]dfs.DatanodeID, len(req.Targets)), make([]string, len(req.Targets))
+	nodes, storages := make([]dfs.DataNodeID, len(req.Targets)), make([]string, len(req.Targets))
 	for i, t := range req.Targets {
 		nodes[i], storages[i] = t.Node, t.Storage
 	}
@@ -394,7 +395,7 @@ func (n *NameNode) setRecoveredLocations(req *control.CommitSyncRequest) {
 }
 
 // RenewLease renews holder's lease, which covers all of its open files.
-func (n *NameNode) RenewLease(c *dfs.Caller, holder string) error {
+func (n *NameNode) RenewLease(c *protocol.Caller, holder string) error {
 	allowed, err := n.canRenewLease(c, holder)
 	if allowed {
 		n.active.leases.Renew(holder, n.now())
@@ -448,7 +449,7 @@ func (n *NameNode) completeCommittedBlocks(ctx context.Context, now time.Time) {
 		var replicated, overdue bool
 		n.nsMu.RLock()
 		b, ok := n.ns.Block(id)
-		if ok && b.State == dfs.BlockCommitted {
+		if ok && b.State == protocol.BlockCommitted {
 			replicated, overdue = n.checkCommittedBlockLocked(b, now)
 			overdue = overdue && !n.isUnderRecoveryLocked(b)
 		} else {

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/control"
@@ -33,10 +34,10 @@ func (tc *testCluster) advanceTime(d time.Duration) {
 
 // findRecoveryCommand returns the latest recovery command for a block and the DataNode that
 // received it.
-func (tc *testCluster) findRecoveryCommand(id dfs.BlockID) (primary *fakeDataNode, cmd dfs.Command) {
+func (tc *testCluster) findRecoveryCommand(id dfs.BlockID) (primary *fakeDataNode, cmd protocol.Command) {
 	for _, d := range tc.nodes {
 		for _, c := range d.commands {
-			if c.Kind == dfs.CmdRecover && c.Block.ID == id && (primary == nil || c.RecoveryID > cmd.RecoveryID) {
+			if c.Kind == protocol.CmdRecover && c.Block.ID == id && (primary == nil || c.RecoveryID > cmd.RecoveryID) {
 				primary, cmd = d, c
 			}
 		}
@@ -45,10 +46,10 @@ func (tc *testCluster) findRecoveryCommand(id dfs.BlockID) (primary *fakeDataNod
 }
 
 // commitBlockRecovery finishes a block recovery as its primary DataNode would.
-func (tc *testCluster) commitBlockRecovery(cmd dfs.Command, length int64) error {
+func (tc *testCluster) commitBlockRecovery(cmd protocol.Command, length int64) error {
 	b := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: length}
 	for _, t := range cmd.Targets {
-		tc.dataNode(t.Node.UUID).sendIncrementalReport(dfs.EventReceived, b)
+		tc.dataNode(t.Node.UUID).sendIncrementalReport(protocol.EventReceived, b)
 	}
 	return tc.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: tc.ClusterInfo().PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
 		NewLength: length, Close: true, Targets: cmd.Targets})
@@ -56,7 +57,7 @@ func (tc *testCluster) commitBlockRecovery(cmd dfs.Command, length int64) error 
 
 func (tc *testCluster) reportReplicasBeingWritten(lb *dfs.LocatedBlock) {
 	for _, l := range lb.Locs {
-		tc.dataNode(l.Node.UUID).sendIncrementalReport(dfs.EventReceiving, lb.Block)
+		tc.dataNode(l.Node.UUID).sendIncrementalReport(protocol.EventReceiving, lb.Block)
 	}
 }
 
@@ -79,7 +80,7 @@ func TestSoftLimitLetsAnotherWriterTakeOver(t *testing.T) {
 		r.advanceTime(2 * time.Second)
 		_, _, err = r.Append(ctx, asUser("root"), "/f", "other", 0)
 		requireErrorKind(t, err, dfs.RecoveryInProgress, "because lease recovery is in progress. Try again later.")
-		_, err = r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/f", Holder: "w"})
+		_, err = r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/f", Holder: "w"})
 		require.Equal(t, dfs.LeaseExpired, dfs.ErrorKind(err), "the silent writer has lost the file")
 		r.advanceTime(3 * time.Second)
 		who, order := r.findRecoveryCommand(lb.ID)
@@ -330,7 +331,7 @@ func TestUnreportedOpenBlockIsNotTreatedAsLost(t *testing.T) {
 		r.restart()
 		_, err := r.BlockLocations(asUser("root"), "/f", 0, dfs.MaxFileLength)
 		requireErrorKind(t, err, dfs.SafeMode, "Zero blocklocations for /f. Name node is in safe mode.")
-		r.dataNode(lb.Locs[0].Node.UUID).sendIncrementalReport(dfs.EventReceiving, lb.Block)
+		r.dataNode(lb.Locs[0].Node.UUID).sendIncrementalReport(protocol.EventReceiving, lb.Block)
 		found, err := r.BlockLocations(asUser("root"), "/f", 0, dfs.MaxFileLength)
 		require.NoError(t, err)
 		require.Len(t, found.Last.Locs, 3, "a reader must ask the members that have not reported too")
@@ -430,9 +431,9 @@ func TestRecoveryUsesGenStampOfLastPipeline(t *testing.T) {
 
 		updated, err := r.UpdateBlockForPipeline(ctx, asUser("root"), lb.Block, "w")
 		require.NoError(t, err)
-		req := &dfs.UpdatePipelineRequest{Holder: "w", Old: lb.Block, New: updated.Block}
+		req := &protocol.UpdatePipelineRequest{Holder: "w", Old: lb.Block, New: updated.Block}
 		for _, loc := range lb.Locs {
-			req.Nodes = append(req.Nodes, loc.Node.DatanodeID)
+			req.Nodes = append(req.Nodes, loc.Node.DataNodeID)
 			req.Storages = append(req.Storages, loc.Storage)
 		}
 		require.NoError(t, r.UpdatePipeline(ctx, asUser("root"), req))
@@ -522,7 +523,7 @@ func TestInterruptedRecoveryOfCommittedBlockIsRepeated(t *testing.T) {
 		_, first := r.findRecoveryCommand(lb.ID)
 		require.Len(t, first.Targets, 3)
 		for _, d := range r.nodes {
-			d.sendIncrementalReport(dfs.EventReceived, dfs.Block{ID: lb.ID, GenStamp: first.RecoveryID, Length: 1234})
+			d.sendIncrementalReport(protocol.EventReceived, dfs.Block{ID: lb.ID, GenStamp: first.RecoveryID, Length: 1234})
 		}
 
 		r.advanceTime(time.Minute)
@@ -553,10 +554,10 @@ func TestShortHardLimitDoesNotDropUnreportedBlock(t *testing.T) {
 		r.restart()
 		r.nodes[0].sendBlockReport()
 		r.advanceTime(10 * time.Minute)
-		require.Zero(t, r.countCommands(dfs.CmdRecover))
+		require.Zero(t, r.countCommands(protocol.CmdRecover))
 		r.advanceTime(time.Minute)
 		_, cmd := r.findRecoveryCommand(lb.ID)
-		require.Equal(t, dfs.RecoveryMembers{Dead: 2}, cmd.Members)
+		require.Equal(t, protocol.RecoveryMembers{Dead: 2}, cmd.Members)
 	}, func(c *Config) { c.Leases.Soft, c.Leases.Hard = time.Second, 5*time.Second })
 }
 
@@ -574,7 +575,7 @@ func TestFlushedBlockIsKeptWhileItsWholePipelineIsAbsent(t *testing.T) {
 		}
 		r.advanceTime(25 * time.Minute)
 		require.False(t, r.recoverLease())
-		require.Zero(t, r.countCommands(dfs.CmdRecover))
+		require.Zero(t, r.countCommands(protocol.CmdRecover))
 		require.EqualValues(t, 1, r.NamespaceCounts().Blocks)
 		isWaiting := func(p health.Problem) bool { return p.Code == health.BlocksRecoveryWaiting }
 		require.True(t, slices.ContainsFunc(r.Problems(nil), isWaiting))
@@ -587,7 +588,7 @@ func TestFlushedBlockIsKeptWhileItsWholePipelineIsAbsent(t *testing.T) {
 		for range 2 { // the decision is in the edit log, and then in the image
 			unproven, err := r.ListUnprovenBlocks(asUser("root"), "/f")
 			require.NoError(t, err)
-			require.Equal(t, []dfs.UnprovenBlock{{ID: lb.ID}}, unproven)
+			require.Equal(t, []protocol.UnprovenBlock{{ID: lb.ID}}, unproven)
 			r.restart()
 		}
 	})
@@ -620,7 +621,7 @@ func TestRecoveryNeverShortensSyncedBlock(t *testing.T) {
 				lb := r.beginWrite(100)
 				if absent {
 					r.restart()
-					r.nodes[0].sendIncrementalReport(dfs.EventReceiving, lb.Block)
+					r.nodes[0].sendIncrementalReport(protocol.EventReceiving, lb.Block)
 				}
 				require.False(t, r.recoverLease())
 				_, cmd := r.findRecoveryCommand(lb.ID)
@@ -631,7 +632,7 @@ func TestRecoveryNeverShortensSyncedBlock(t *testing.T) {
 				if absent && length < 100 {
 					require.ErrorContains(t, r.CommitBlockSync(ctx, req), "not abandoning")
 					r.advanceTime(time.Minute)
-					require.Greater(t, r.countCommands(dfs.CmdRecover), 1)
+					require.Greater(t, r.countCommands(protocol.CmdRecover), 1)
 					return
 				}
 				require.NoError(t, r.CommitBlockSync(ctx, req))
@@ -652,7 +653,7 @@ func TestSyncedBlockIsLostOnlyOnceEveryMemberHasReported(t *testing.T) {
 		for _, d := range r.nodes {
 			r.advanceTime(5 * time.Minute)
 			require.False(t, r.recoverLease())
-			require.Zero(t, r.countCommands(dfs.CmdRecover))
+			require.Zero(t, r.countCommands(protocol.CmdRecover))
 			d.sendBlockReport()
 		}
 		require.False(t, r.recoverLease())
@@ -680,15 +681,15 @@ func TestRecoveryWithoutWitnessWaitsForEveryMember(t *testing.T) {
 		for _, d := range r.nodes {
 			r.advanceTime(3 * time.Minute)
 			require.False(t, r.recoverLease())
-			require.Zero(t, r.countCommands(dfs.CmdRecover))
+			require.Zero(t, r.countCommands(protocol.CmdRecover))
 			_, err := r.BlockReport(ctx, &control.BlockReportRequest{
 				UUID: d.id.UUID, PoolID: lb.PoolID, Storage: d.disk.UUID, Parts: 1, Count: 1,
-				Blocks: control.AppendReplica(nil, 0, dfs.Replica{Block: lb.Block, State: dfs.ReplicaRWR}),
+				Blocks: control.AppendReplica(nil, 0, protocol.Replica{Block: lb.Block, State: dfs.ReplicaRWR}),
 			})
 			require.NoError(t, err)
 		}
 		require.False(t, r.recoverLease())
-		require.NotZero(t, r.countCommands(dfs.CmdRecover))
+		require.NotZero(t, r.countCommands(protocol.CmdRecover))
 	}, withShortLeases)
 }
 
@@ -710,13 +711,13 @@ func TestCommittedBlockOfIdleWriterIsCompletedAfterRestart(t *testing.T) {
 		lb.Length = 10
 		r.addBlock("/f", "w", &lb.Block)
 		r.restart()
-		for _, want := range []dfs.BlockState{dfs.BlockCommitted, dfs.BlockCompleted} {
+		for _, want := range []protocol.BlockState{protocol.BlockCommitted, protocol.BlockCompleted} {
 			r.advanceTime(15 * time.Second)
 			r.nsMu.RLock()
 			b, _ := r.ns.Block(lb.ID)
 			r.nsMu.RUnlock()
 			require.Equal(t, want, b.State)
-			if want == dfs.BlockCommitted {
+			if want == protocol.BlockCommitted {
 				r.reportFinalizedReplicas(lb, 10)
 			}
 		}
@@ -750,7 +751,7 @@ func TestNoRecoveryStartsUnlessTheWriterIsFenced(t *testing.T) {
 		_, err = r.executeLeaseRelease(ctx, file, plan)
 		require.Error(t, err)
 		r.advanceTime(5 * time.Second)
-		require.Zero(t, r.countCommands(dfs.CmdRecover))
+		require.Zero(t, r.countCommands(protocol.CmdRecover))
 	})
 }
 
@@ -771,9 +772,9 @@ func TestRecoveryAsksTheDataNodesOfTheLastPipeline(t *testing.T) {
 		lb, d := r.beginWrite(-1), r.nodes[0]
 		updated, err := r.UpdateBlockForPipeline(ctx, asUser("root"), lb.Block, "w")
 		require.NoError(t, err)
-		require.NoError(t, r.UpdatePipeline(ctx, asUser("root"), &dfs.UpdatePipelineRequest{
+		require.NoError(t, r.UpdatePipeline(ctx, asUser("root"), &protocol.UpdatePipelineRequest{
 			Holder: "w", Old: lb.Block, New: updated.Block,
-			Nodes: []dfs.DatanodeID{d.id}, Storages: []string{d.disk.UUID},
+			Nodes: []dfs.DataNodeID{d.id}, Storages: []string{d.disk.UUID},
 		}))
 		require.False(t, r.recoverLease())
 		primary, cmd := r.findRecoveryCommand(lb.ID)
@@ -809,9 +810,9 @@ func TestRecoveredBlockGroupIsDroppedOnlyIfEmpty(t *testing.T) {
 			_, cmd := r.findRecoveryCommand(lb.ID)
 			for i, target := range cmd.Targets[:2] {
 				b := dfs.Block{ID: lb.ID + dfs.BlockID(i), GenStamp: cmd.RecoveryID, Length: length / 2}
-				r.dataNode(target.Node.UUID).sendIncrementalReport(dfs.EventReceived, b)
+				r.dataNode(target.Node.UUID).sendIncrementalReport(protocol.EventReceived, b)
 			}
-			cmd.Targets[2] = dfs.Target{} // it has missed the recovery
+			cmd.Targets[2] = protocol.Target{} // it has missed the recovery
 			require.NoError(t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{
 				PoolID: lb.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
 				NewLength: length, Close: true, Targets: cmd.Targets,
@@ -820,7 +821,7 @@ func TestRecoveredBlockGroupIsDroppedOnlyIfEmpty(t *testing.T) {
 			require.Equal(t, length, r.stat("/f").Length)
 			require.Equal(t, blocks, r.NamespaceCounts().Blocks)
 			r.advanceTime(10 * time.Second)
-			require.EqualValues(t, blocks, r.countCommands(dfs.CmdReconstruct))
+			require.EqualValues(t, blocks, r.countCommands(protocol.CmdReconstruct))
 		}, func(c *Config) { c.Files.Erasure.Default = "XOR-2-1-1024k" })
 	}
 }

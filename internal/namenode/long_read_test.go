@@ -14,6 +14,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/fairqueue"
+	"redoubt/internal/protocol"
 )
 
 // startHeldUp starts call while no long read can get a turn. resume lets it continue, and returns
@@ -47,10 +48,10 @@ func TestLargeDeleteSeesChangesDuringItsPermissionCheck(t *testing.T) {
 		r.makeLargeTree("alice", "/tree")
 		r.mkdir("bob", "/private/x", 0o700)
 		resume := r.startHeldUp(remove)
-		require.NoError(t, r.Rename2(ctx, asUser("root"), "/private", "/tree/private", dfs.RenameOptions{}))
+		require.NoError(t, r.Rename2(ctx, asUser("root"), "/private", "/tree/private", protocol.RenameOptions{}))
 		requireErrorKind(t, resume(), dfs.Permission, "/tree/private")
 
-		require.NoError(t, r.Rename2(ctx, asUser("root"), "/tree/private", "/private", dfs.RenameOptions{}))
+		require.NoError(t, r.Rename2(ctx, asUser("root"), "/tree/private", "/private", protocol.RenameOptions{}))
 		resume = r.startHeldUp(remove)
 		require.NoError(t, r.SetPermission(ctx, asUser("root"), "/", 0o755))
 		requireErrorKind(t, resume(), dfs.Permission, `inode="/"`)
@@ -80,7 +81,7 @@ func TestLongReadEndsWhenItsCallerHasGone(t *testing.T) {
 func TestLaterPagesOfASnapshotDiffAreNotRecomputed(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		r.mkdir("root", "/d", 0o755)
-		kept := &dfs.SnapshotDiff{Changes: []dfs.SnapshotChange{{Kind: dfs.SnapshotCreated}, {Kind: dfs.SnapshotCreated}}}
+		kept := &protocol.SnapshotDiff{Changes: []dfs.SnapshotChange{{Kind: dfs.SnapshotCreated}, {Kind: dfs.SnapshotCreated}}}
 		readPage := func(user string, index int) error {
 			r.pagedDiffs.put(pagedDiffKey{"alice", "/d", "a", "b"}, kept)
 			_, err := r.SnapshotDiffPage(ctx, asUser(user), "/d", "a", "b", "", index)

@@ -4,6 +4,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/protocol"
 )
 
 // MetaSaveReport holds the data of HDFS's metaSave: the block manager's pending work and the
@@ -12,14 +13,14 @@ type MetaSaveReport struct {
 	Counts  namespace.Counts
 	Blocks  blockmanager.Stats
 	Missing []MissingBlock // missing blocks, up to the requested limit
-	Nodes   []*dfs.DatanodeInfo
+	Nodes   []*dfs.DataNodeInfo
 	Live    int
 	Dead    int
 }
 
 // MetaSaveReport returns the metaSave data, listing at most the given number of missing blocks. It
 // requires superuser privilege.
-func (n *NameNode) MetaSaveReport(c *dfs.Caller, maxMissingBlocks int) (*MetaSaveReport, error) {
+func (n *NameNode) MetaSaveReport(c *protocol.Caller, maxMissingBlocks int) (*MetaSaveReport, error) {
 	r, err := n.beginSuperuserRequest(c, "metaSave")
 	if err != nil {
 		return nil, err

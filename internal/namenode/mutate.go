@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // maxConflictRetries is how often a mutation is retried when the namespace changes between
@@ -66,7 +67,7 @@ func (n *NameNode) mutateNamespace(ctx context.Context, r *request, action, path
 // and path. The call ID alone would be unsafe, because clients choose it freely and a cached result
 // skips the permission checks. The key is stored in the edit log and fsimage, so it survives
 // restarts and failovers. Its prefixes let the cache tell users and clients apart.
-func retryCacheKey(id dfs.CallID, user, operation, path string) dfs.CallID {
+func retryCacheKey(id protocol.CallID, user, operation, path string) protocol.CallID {
 	if id.IsZero() {
 		return id
 	}

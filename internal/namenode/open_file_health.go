@@ -4,14 +4,15 @@ import (
 	"sync/atomic"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 )
 
 // checkOpenBlockLocked returns the health of a file's last block, if that is incomplete.
-func (n *NameNode) checkOpenBlockLocked(file dfs.InodeID) (h dfs.OpenBlockHealth) {
+func (n *NameNode) checkOpenBlockLocked(file dfs.InodeID) (h protocol.OpenBlockHealth) {
 	open, isOpen := n.ns.LookupOpenFile(file)
 	last, ok := n.ns.LastBlock(file)
-	if !isOpen || !ok || last.State == dfs.BlockCompleted {
+	if !isOpen || !ok || last.State == protocol.BlockCompleted {
 		return h
 	}
 	b := n.describeLastBlockLocked(&open, last)
@@ -19,7 +20,7 @@ func (n *NameNode) checkOpenBlockLocked(file dfs.InodeID) (h dfs.OpenBlockHealth
 	if open.Holder == recoveryHolder && n.chooseRecoveryStepLocked(&open, last).wait {
 		h.Awaited = describeAwaitedMembers(e)
 	}
-	if last.EC == nil && last.State == dfs.BlockUnderConstruction {
+	if last.EC == nil && last.State == protocol.BlockUnderConstruction {
 		_, live := n.blocks.SafeModeCounts()
 		h.Replicas, h.Expected = len(e.Replicas), min(b.Replication, int(live))
 	}

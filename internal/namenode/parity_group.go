@@ -9,6 +9,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
@@ -98,12 +99,12 @@ func (n *NameNode) executeParityGroupPlan(ctx context.Context, p raidgroup.Plan)
 	return ok, nil
 }
 
-func (n *NameNode) proposeParityGroupOp(ctx context.Context, o *op.ParityGroup) (*dfs.GroupChange, error) {
+func (n *NameNode) proposeParityGroupOp(ctx context.Context, o *op.ParityGroup) (*protocol.GroupChange, error) {
 	result, err := n.Propose(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	c, ok := result.(*dfs.GroupChange)
+	c, ok := result.(*protocol.GroupChange)
 	if !ok {
 		return nil, unexpectedResultError("parityGroup")
 	}
@@ -113,7 +114,7 @@ func (n *NameNode) proposeParityGroupOp(ctx context.Context, o *op.ParityGroup) 
 // ReportParityResult processes a DataNode's result of encoding or reconstructing a block, and
 // commits a newly encoded parity group. The block manager verifies locations and checksums, and
 // Apply verifies that the data blocks are unchanged.
-func (n *NameNode) ReportParityResult(ctx context.Context, req *dfs.ReconstructionResult) error {
+func (n *NameNode) ReportParityResult(ctx context.Context, req *protocol.ReconstructionResult) error {
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return err
 	}
@@ -133,9 +134,9 @@ func (n *NameNode) ReportParityResult(ctx context.Context, req *dfs.Reconstructi
 	}
 	g := &formed.Group
 	if n.FeatureLevel() < feature.ParityDigests {
-		g.Digest = dfs.BlockDigest{}
+		g.Digest = protocol.BlockDigest{}
 		for i := range g.Members {
-			g.Members[i].Digest = dfs.BlockDigest{}
+			g.Members[i].Digest = protocol.BlockDigest{}
 		}
 	}
 	if n.safeMode.IsOn() {
@@ -266,12 +267,12 @@ func (n *NameNode) removeBlockFromParityGroup(ctx context.Context, id dfs.BlockI
 
 // ParityGroups returns all parity groups in unspecified order. It holds the namespace read lock
 // throughout, so it is meant for tools and tests on small clusters.
-func (n *NameNode) ParityGroups() []dfs.ParityGroup {
+func (n *NameNode) ParityGroups() []protocol.ParityGroup {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	var all []dfs.ParityGroup
-	n.ns.ForEachParityGroup(func(g dfs.ParityGroup) bool {
-		g.Members = append([]dfs.ParityMember(nil), g.Members...) // copy the slice, which is valid only during the callback
+	var all []protocol.ParityGroup
+	n.ns.ForEachParityGroup(func(g protocol.ParityGroup) bool {
+		g.Members = append([]protocol.ParityMember(nil), g.Members...) // copy the slice, which is valid only during the callback
 		all = append(all, g)
 		return true
 	})

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -72,39 +73,39 @@ func TestSmallFilesShareParityGroups(t *testing.T) {
 // A failure between any two steps of forming a parity group only delays it, and leaves no orphaned
 // blocks.
 func TestParityGroupsFormDespiteFailures(t *testing.T) {
-	faults := map[string]func(r *raidTestCluster, d *fakeDataNode, c dfs.Command) bool{
-		"the order is lost": func(*raidTestCluster, *fakeDataNode, dfs.Command) bool { return true },
-		"the encoding fails": func(r *raidTestCluster, d *fakeDataNode, c dfs.Command) bool {
-			require.NoError(r.t, r.ReportParityResult(ctx, &dfs.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Err: "no room"}))
+	faults := map[string]func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool{
+		"the order is lost": func(*raidTestCluster, *fakeDataNode, protocol.Command) bool { return true },
+		"the encoding fails": func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool {
+			require.NoError(r.t, r.ReportParityResult(ctx, &protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Err: "no room"}))
 			return true
 		},
-		"the answer is lost": func(r *raidTestCluster, d *fakeDataNode, c dfs.Command) bool {
+		"the answer is lost": func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool {
 			r.storeReplica(d, dfs.Block{ID: c.Block.ID, GenStamp: c.Block.GenStamp, Length: kib}, make([]byte, kib))
 			return true
 		},
-		"the NameNode restarts before the encoding": func(r *raidTestCluster, d *fakeDataNode, c dfs.Command) bool {
+		"the NameNode restarts before the encoding": func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool {
 			r.restartAndSendBlockReports()
 			return true
 		},
-		"the NameNode restarts during the encoding": func(r *raidTestCluster, d *fakeDataNode, c dfs.Command) bool {
+		"the NameNode restarts during the encoding": func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool {
 			r.restartAndSendBlockReports()
 			r.executeEncodeCommand(d, c) // the restarted NameNode does not know this encoding task
 			return true
 		},
-		"the NameNode restarts after the commit": func(r *raidTestCluster, d *fakeDataNode, c dfs.Command) bool {
+		"the NameNode restarts after the commit": func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool {
 			r.executeEncodeCommand(d, c)
 			r.restartAndSendBlockReports()
 			return true
 		},
-		"the datanode restarts": func(r *raidTestCluster, d *fakeDataNode, c dfs.Command) bool {
+		"the datanode restarts": func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool {
 			r.registerAndSendBlockReport(d)
 			return true
 		},
-		"the sums are wrong": func(r *raidTestCluster, d *fakeDataNode, c dfs.Command) bool {
-			done := &dfs.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID, CRC: 1}
+		"the sums are wrong": func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool {
+			done := &protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID, CRC: 1}
 			done.Block.Length = kib
 			for _, s := range c.Sources {
-				done.Members = append(done.Members, dfs.ParityMember{Block: s.Block, CRC: 7, Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
+				done.Members = append(done.Members, protocol.ParityMember{Block: s.Block, CRC: 7, Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
 			}
 			r.storeReplica(d, done.Block, make([]byte, kib))
 			_ = r.ReportParityResult(ctx, done) // a late encoding result must change nothing, whether or not it fails
@@ -116,8 +117,8 @@ func TestParityGroupsFormDespiteFailures(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {
 				left := 2
-				r.intercept = func(d *fakeDataNode, c dfs.Command) bool {
-					if c.Kind != dfs.CmdReconstruct || left == 0 {
+				r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
+					if c.Kind != protocol.CmdReconstruct || left == 0 {
 						return false
 					}
 					left--
@@ -141,7 +142,7 @@ func TestFileChangesDuringParityEncoding(t *testing.T) {
 	}
 	overwrite := func(r *raidTestCluster) {
 		req := newCreateRequest("/r/f", "writer")
-		req.Flags |= dfs.CreateFlagOverwrite
+		req.Flags |= protocol.CreateFlagOverwrite
 		_, err := r.Create(ctx, asUser("root"), req)
 		require.NoError(r.t, err)
 		r.addBlocksAndClose("/r/f", nil, kib)
@@ -158,9 +159,9 @@ func TestFileChangesDuringParityEncoding(t *testing.T) {
 		require.NoError(r.t, err)
 		b := dfs.Block{ID: lb.ID, GenStamp: next.GenStamp, Length: lb.Length + 100}
 		r.expected[b.ID] = append(r.expected[b.ID][:lb.Length:lb.Length], make([]byte, 100)...)
-		req := &dfs.UpdatePipelineRequest{Holder: "writer", Old: lb.Block, New: b}
+		req := &protocol.UpdatePipelineRequest{Holder: "writer", Old: lb.Block, New: b}
 		for _, loc := range lb.Locs {
-			req.Nodes = append(req.Nodes, loc.Node.DatanodeID)
+			req.Nodes = append(req.Nodes, loc.Node.DataNodeID)
 			req.Storages = append(req.Storages, loc.Storage)
 		}
 		require.NoError(r.t, r.UpdatePipeline(ctx, asUser("root"), req))
@@ -176,8 +177,8 @@ func TestFileChangesDuringParityEncoding(t *testing.T) {
 			t.Run(name+" "+when, func(t *testing.T) {
 				runRAIDTest(t, 6, func(t *testing.T, r *raidTestCluster) {
 					once := true
-					r.intercept = func(d *fakeDataNode, c dfs.Command) bool {
-						if c.Kind != dfs.CmdReconstruct || !once {
+					r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
+						if c.Kind != protocol.CmdReconstruct || !once {
 							return false
 						}
 						once = false
@@ -215,12 +216,12 @@ func TestFileChangesDuringParityEncoding(t *testing.T) {
 
 // encodeParityWithDelayedReport encodes a parity block and calls beforeReport before it reports the
 // result.
-func (r *raidTestCluster) encodeParityWithDelayedReport(d *fakeDataNode, c dfs.Command, beforeReport func()) {
+func (r *raidTestCluster) encodeParityWithDelayedReport(d *fakeDataNode, c protocol.Command, beforeReport func()) {
 	all := make([]byte, 0)
-	done := &dfs.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID}
+	done := &protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID}
 	for _, s := range c.Sources {
 		k := r.disks[d.id.UUID][s.Block.ID]
-		done.Members = append(done.Members, dfs.ParityMember{Block: k.block, CRC: crc32c(k.data), Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
+		done.Members = append(done.Members, protocol.ParityMember{Block: k.block, CRC: crc32c(k.data), Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
 		all = append(all, make([]byte, max(0, len(k.data)-len(all)))...)
 		for i, x := range k.data {
 			all[i] ^= x
@@ -258,7 +259,7 @@ func TestAppendToParityProtectedFileStartsNewBlock(t *testing.T) {
 		r.addBlocksAndClose("/r/f", nil, 50) // pass no previous block, as Hadoop's client does
 		require.Len(t, r.fileBlocks("/r/f"), 3)
 		require.EqualValues(t, kib+150, r.stat("/r/f").Length)
-		lb, _, err = r.Append(ctx, asUser("root"), "/r/f", "writer", dfs.CreateFlagNewBlock)
+		lb, _, err = r.Append(ctx, asUser("root"), "/r/f", "writer", protocol.CreateFlagNewBlock)
 		require.NoError(t, err)
 		require.NotNil(t, lb)
 		r.addBlocksAndClose("/r/f", &lb.Block, 60)
@@ -288,12 +289,12 @@ func TestTruncateOfBlockInParityGroup(t *testing.T) {
 			require.NoError(t, err)
 			result <- done
 		}()
-		var cut dfs.Command
-		r.intercept = func(d *fakeDataNode, c dfs.Command) bool {
-			if c.Kind == dfs.CmdRecover {
+		var cut protocol.Command
+		r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
+			if c.Kind == protocol.CmdRecover {
 				cut = c
 			}
-			return c.Kind == dfs.CmdRecover
+			return c.Kind == protocol.CmdRecover
 		}
 		begun := time.Now()
 		r.simulateUntil("the cut is ordered", func() bool { return cut.Kind != 0 })
@@ -311,7 +312,7 @@ func TestTruncateOfBlockInParityGroup(t *testing.T) {
 }
 
 // commitTruncateRecovery finishes a truncate recovery as its primary DataNode would.
-func (r *raidTestCluster) commitTruncateRecovery(c dfs.Command, length int64) {
+func (r *raidTestCluster) commitTruncateRecovery(c protocol.Command, length int64) {
 	r.expected[c.Block.ID] = r.expected[c.Block.ID][:length:length]
 	b := dfs.Block{ID: c.Block.ID, GenStamp: c.RecoveryID, Length: length}
 	for _, t := range c.Targets {
@@ -372,7 +373,7 @@ func TestFsckFindsParityGroupMemberThatAwaitsCleanup(t *testing.T) {
 		require.NoError(t, err)
 		b, exists := r.ns.Block(blocks[0].ID)
 		require.True(t, exists)
-		require.Equal(t, dfs.BlockOfFile, b.Kind)
+		require.Equal(t, protocol.BlockOfFile, b.Kind)
 		health, _, err := r.FsckBlock(asUser("root"), blocks[0].ID)
 		require.NoError(t, err)
 		require.NotEmpty(t, health.Replicas)

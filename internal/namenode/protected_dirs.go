@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/protocol"
 )
 
 // checkProtectedDirsLocked returns an error if deleting or renaming the resolved path would remove
@@ -51,7 +52,7 @@ func (r *request) isNonEmptyDirLocked(path string) bool {
 
 // checkStoragePolicyAccess returns an error if storage policies are disabled, or are restricted to
 // superusers and the caller is not one.
-func (n *NameNode) checkStoragePolicyAccess(c *dfs.Caller, rpcName, action string) error {
+func (n *NameNode) checkStoragePolicyAccess(c *protocol.Caller, rpcName, action string) error {
 	g := &n.cfg.Files.Guards
 	if g.PoliciesOff {
 		return &dfs.Error{Kind: dfs.Other, Msg: "Failed to " + action + " since dfs.storage.policy.enabled is set to false."}

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // The expected errors are those of Hadoop 3.4.3 with the same settings; interop's
@@ -25,7 +26,7 @@ func TestProtectedDirectoriesCannotBeRemoved(t *testing.T) {
 		_, err := r.Rename(ctx, root, src, dst)
 		requireErrorText(t, err, want)
 		if want != "" {
-			requireErrorText(t, r.Rename2(ctx, root, src, dst, dfs.RenameOptions{Overwrite: true}), want)
+			requireErrorText(t, r.Rename2(ctx, root, src, dst, protocol.RenameOptions{Overwrite: true}), want)
 		}
 	}
 	for _, p := range []string{"/keep/x", "/deep/in/side/x", "/sub/a/b", "/free"} {
@@ -60,7 +61,7 @@ func TestMaxObjectsLimitIsEnforced(t *testing.T) {
 		return err
 	}
 	addBlock := func(path string) error {
-		_, err := r.AddBlock(ctx, root, &dfs.AddBlockRequest{Path: path, Holder: "c"})
+		_, err := r.AddBlock(ctx, root, &protocol.AddBlockRequest{Path: path, Holder: "c"})
 		return err
 	}
 	const full = "Exceeded the configured number of objects 5 in the filesystem."

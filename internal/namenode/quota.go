@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 )
 
 // Special quota values for SetQuota: one leaves a quota unchanged, the other clears it.
@@ -18,7 +19,7 @@ const (
 
 // SetQuota sets a directory's namespace and space quotas or, if typ is not zero, its quota for that
 // storage type. math.MaxInt64 leaves a quota unchanged and -1 clears it.
-func (n *NameNode) SetQuota(ctx context.Context, c *dfs.Caller, path string, nsQuota, dsQuota int64, typ dfs.StorageType) error {
+func (n *NameNode) SetQuota(ctx context.Context, c *protocol.Caller, path string, nsQuota, dsQuota int64, typ dfs.StorageType) error {
 	if typ != 0 {
 		return n.setStorageTypeQuota(ctx, c, path, nsQuota, dsQuota, typ)
 	}
@@ -46,7 +47,7 @@ func (n *NameNode) SetQuota(ctx context.Context, c *dfs.Caller, path string, nsQ
 }
 
 // setStorageTypeQuota sets the quota for one storage type. Both -1 and math.MaxInt64 clear it.
-func (n *NameNode) setStorageTypeQuota(ctx context.Context, c *dfs.Caller, path string, nsQuota, quota int64, typ dfs.StorageType) error {
+func (n *NameNode) setStorageTypeQuota(ctx context.Context, c *protocol.Caller, path string, nsQuota, quota int64, typ dfs.StorageType) error {
 	cmd := auditNameForQuotaChange(nsQuota, quota)
 	if err := n.CheckSuperuser(c, cmd); err != nil {
 		return err

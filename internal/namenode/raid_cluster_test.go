@@ -17,6 +17,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -28,7 +29,7 @@ type raidTestCluster struct {
 	disks    map[string]map[dfs.BlockID]storedReplica
 	down     map[string]bool
 	// intercept is called before a DataNode executes a command; returning true drops the command.
-	intercept func(d *fakeDataNode, c dfs.Command) bool
+	intercept func(d *fakeDataNode, c protocol.Command) bool
 	// checkRedundancy makes every step assert that all blocks survive the loss of any one DataNode.
 	checkRedundancy bool
 	lastWrite       time.Time // when blocks last became eligible to join a parity group
@@ -41,14 +42,14 @@ type storedReplica struct {
 	data  []byte
 }
 
-func crc32c(data []byte) uint32 { return crc32.Checksum(data, dfs.Castagnoli) }
+func crc32c(data []byte) uint32 { return crc32.Checksum(data, protocol.Castagnoli) }
 
 // runRAIDTest runs test in virtual time with the given number of DataNodes, one per rack.
 func runRAIDTest(t *testing.T, nodes int, test func(t *testing.T, r *raidTestCluster), change ...func(*Config)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &raidTestCluster{expected: map[dfs.BlockID][]byte{}, disks: map[string]map[dfs.BlockID]storedReplica{}, down: map[string]bool{}, checkRedundancy: true, scrubs: map[dfs.BlockID]int{}}
 		set := func(c *Config) {
-			c.Topology = func(d dfs.DatanodeID) string { return "/rack-" + d.UUID }
+			c.Topology = func(d dfs.DataNodeID) string { return "/rack-" + d.UUID }
 			c.Blocks.Liveness = blockmanager.Liveness{Heartbeat: time.Second, Recheck: time.Second, Stale: 5 * time.Second}
 			c.Blocks.Repair.Interval = time.Second
 			c.Blocks.Repair.PendingTimeout = 30 * time.Second
@@ -81,7 +82,7 @@ func (r *raidTestCluster) putFileTwoBlocksAtATime(p string, lengths ...int64) (b
 		if i == 0 {
 			r.createFile("root", p, "writer")
 		} else {
-			lb, _, err := r.Append(ctx, asUser("root"), p, "writer", dfs.CreateFlagNewBlock)
+			lb, _, err := r.Append(ctx, asUser("root"), p, "writer", protocol.CreateFlagNewBlock)
 			require.NoError(r.t, err)
 			last = &lb.Block
 		}
@@ -97,7 +98,7 @@ func (r *raidTestCluster) addBlocksAndClose(p string, previous *dfs.Block, lengt
 	for _, l := range lengths {
 		c := asUser("root")
 		c.Addr = netip.MustParseAddr("192.168.0.1") // the client is not local to any DataNode
-		lb, err := r.AddBlock(ctx, c, &dfs.AddBlockRequest{Path: p, Holder: "writer", Previous: previous})
+		lb, err := r.AddBlock(ctx, c, &protocol.AddBlockRequest{Path: p, Holder: "writer", Previous: previous})
 		require.NoError(r.t, err)
 		b := lb.Block
 		b.Length = l
@@ -124,7 +125,7 @@ func (r *raidTestCluster) isReplicaIntact(k storedReplica) bool {
 // storeReplica stores a replica on d and reports it.
 func (r *raidTestCluster) storeReplica(d *fakeDataNode, b dfs.Block, data []byte) {
 	r.disks[d.id.UUID][b.ID] = storedReplica{b, slices.Clone(data)}
-	d.sendIncrementalReport(dfs.EventReceived, b)
+	d.sendIncrementalReport(protocol.EventReceived, b)
 }
 
 // simulateOneSecond makes every live DataNode send a heartbeat and execute its commands, then
@@ -176,7 +177,7 @@ func (r *raidTestCluster) describeReplicasAndGroups() (s string) {
 	}
 	r.NameNode.nsMu.RLock()
 	defer r.NameNode.nsMu.RUnlock()
-	r.ns.ForEachParityGroup(func(g dfs.ParityGroup) bool {
+	r.ns.ForEachParityGroup(func(g protocol.ParityGroup) bool {
 		s += fmt.Sprintf("group %d of", g.Parity.ID)
 		for _, m := range g.Members {
 			s += fmt.Sprintf(" %d(%v)", m.Block.ID, m.Departed)
@@ -187,36 +188,36 @@ func (r *raidTestCluster) describeReplicasAndGroups() (s string) {
 	return s
 }
 
-func (r *raidTestCluster) executeCommand(d *fakeDataNode, c dfs.Command) {
+func (r *raidTestCluster) executeCommand(d *fakeDataNode, c protocol.Command) {
 	disk := r.disks[d.id.UUID]
 	switch c.Kind {
-	case dfs.CmdRegister, dfs.CmdReport:
+	case protocol.CmdRegister, protocol.CmdReport:
 		r.registerAndSendBlockReport(d)
-	case dfs.CmdInvalidate:
+	case protocol.CmdInvalidate:
 		for _, b := range c.Blocks {
 			if have, ok := disk[b.ID]; ok && have.block.GenStamp == b.GenStamp {
 				delete(disk, b.ID)
-				d.sendIncrementalReport(dfs.EventDeleted, have.block)
+				d.sendIncrementalReport(protocol.EventDeleted, have.block)
 			}
 		}
-	case dfs.CmdTransfer, dfs.CmdMove:
+	case protocol.CmdTransfer, protocol.CmdMove:
 		have, ok := disk[c.Block.ID]
 		for _, t := range c.Targets {
 			if to := r.dataNode(t.Node.UUID); ok && !r.down[t.Node.UUID] && r.isReplicaIntact(have) {
 				r.storeReplica(to, have.block, have.data)
 			}
 		}
-	case dfs.CmdReconstruct:
+	case protocol.CmdReconstruct:
 		r.executeEncodeCommand(d, c)
-	case dfs.CmdScrubGroup:
+	case protocol.CmdScrubGroup:
 		r.scrubs[c.Block.ID]++
 	}
 }
 
 // executeEncodeCommand encodes or reconstructs the block that a DataNode command names, and reports
 // the result to the NameNode.
-func (r *raidTestCluster) executeEncodeCommand(d *fakeDataNode, c dfs.Command) *dfs.ReconstructionResult {
-	done := &dfs.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID}
+func (r *raidTestCluster) executeEncodeCommand(d *fakeDataNode, c protocol.Command) *protocol.ReconstructionResult {
+	done := &protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID}
 	var out []byte
 	for _, s := range c.Sources {
 		from, ok := r.disks[d.id.UUID][s.Block.ID]
@@ -232,7 +233,7 @@ func (r *raidTestCluster) executeEncodeCommand(d *fakeDataNode, c dfs.Command) *
 		}
 		crc := crc32c(from.data)
 		require.True(r.t, !s.HasCRC || s.CRC == crc, "the NameNode knows another sum of %s", s.Block)
-		done.Members = append(done.Members, dfs.ParityMember{Block: s.Block, CRC: crc, Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
+		done.Members = append(done.Members, protocol.ParityMember{Block: s.Block, CRC: crc, Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
 		out = append(out, make([]byte, max(0, len(from.data)-len(out)))...)
 		for i, x := range from.data {
 			out[i] ^= x
@@ -301,7 +302,7 @@ func (r *raidTestCluster) requireToleratesNodeLoss() {
 	defer n.nsMu.RUnlock()
 	for _, id := range slices.Sorted(maps.Keys(r.expected)) {
 		b, ok := n.ns.Block(id)
-		if !ok || b.Kind != dfs.BlockOfFile || b.State != dfs.BlockCompleted {
+		if !ok || b.Kind != protocol.BlockOfFile || b.State != protocol.BlockCompleted {
 			continue
 		}
 		for _, lost := range r.nodes {
@@ -378,10 +379,10 @@ func (r *raidTestCluster) reconstructBlock(uuid string, b dfs.Block) []byte {
 }
 
 // committedParityGroups returns the parity groups in the namespace.
-func (r *raidTestCluster) committedParityGroups() (list []dfs.ParityGroup) {
+func (r *raidTestCluster) committedParityGroups() (list []protocol.ParityGroup) {
 	r.NameNode.nsMu.RLock()
 	defer r.NameNode.nsMu.RUnlock()
-	r.ns.ForEachParityGroup(func(g dfs.ParityGroup) bool {
+	r.ns.ForEachParityGroup(func(g protocol.ParityGroup) bool {
 		g.Members = slices.Clone(g.Members)
 		list = append(list, g)
 		return true

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/web/fsck"
 	"redoubt/internal/wire/control"
 )
@@ -213,7 +214,7 @@ func TestFsckReportsDegradedParityGroups(t *testing.T) {
 		blocks := r.putFileTwoBlocksAtATime("/r/f", kib, kib, kib, kib)
 		r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
 		r.checkRedundancy = false
-		r.intercept = func(*fakeDataNode, dfs.Command) bool { return true } // drop all DataNode commands, so that nothing is repaired
+		r.intercept = func(*fakeDataNode, protocol.Command) bool { return true } // drop all DataNode commands, so that nothing is repaired
 		dead := func(n int) {
 			r.simulateUntil("dead", func() bool { return r.BlockStats().Nodes.Dead == n })
 		}
@@ -277,8 +278,8 @@ func TestAdditionalDatanodeUnderRAID5(t *testing.T) {
 		r.createFile("root", "/r/f", "writer")
 		lb := r.addBlock("/r/f", "writer", nil)
 		require.Len(t, lb.Locs, 2)
-		next, err := r.AdditionalDatanode(ctx, asUser("root"), &dfs.AdditionalDatanodeRequest{Path: "/r/f", Block: lb.Block, Holder: "writer", Count: 1,
-			Existing: []dfs.DatanodeID{lb.Locs[0].Node.DatanodeID}, Exclude: []dfs.DatanodeID{lb.Locs[1].Node.DatanodeID}})
+		next, err := r.AdditionalDatanode(ctx, asUser("root"), &protocol.AdditionalDatanodeRequest{Path: "/r/f", Block: lb.Block, Holder: "writer", Count: 1,
+			Existing: []dfs.DataNodeID{lb.Locs[0].Node.DataNodeID}, Exclude: []dfs.DataNodeID{lb.Locs[1].Node.DataNodeID}})
 		require.NoError(t, err)
 		require.Len(t, next.Locs, 2)
 		require.Equal(t, lb.Locs[0].Node.UUID, next.Locs[0].Node.UUID)
@@ -328,8 +329,8 @@ func TestNoParityGroupsFormInSafeMode(t *testing.T) {
 	runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {
 		blocks := r.putFileTwoBlocksAtATime("/r/f", kib, kib, kib, kib)
 		entered := false
-		r.intercept = func(d *fakeDataNode, c dfs.Command) bool {
-			if c.Kind == dfs.CmdReconstruct && !entered {
+		r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
+			if c.Kind == protocol.CmdReconstruct && !entered {
 				entered = true
 				_, err := r.SetSafeMode(ctx, asUser("root"), dfs.SafeModeEnter)
 				require.NoError(t, err)
@@ -370,8 +371,8 @@ func TestInvalidReconstructionRequestsAreRejected(t *testing.T) {
 		}
 		_, err := r.ReconstructionSources(ctx, &control.SourcesRequest{PoolID: "BP-other", Block: b})
 		require.True(t, dfs.Is(err, dfs.IncorrectVersion))
-		require.True(t, dfs.Is(r.ReportParityResult(ctx, &dfs.ReconstructionResult{PoolID: "BP-other"}), dfs.IncorrectVersion))
-		require.NoError(t, r.ReportParityResult(ctx, &dfs.ReconstructionResult{PoolID: r.ClusterInfo().PoolID, UUID: "dn-1", Block: dfs.Block{ID: 99}}), "an unsolicited result")
+		require.True(t, dfs.Is(r.ReportParityResult(ctx, &protocol.ReconstructionResult{PoolID: "BP-other"}), dfs.IncorrectVersion))
+		require.NoError(t, r.ReportParityResult(ctx, &protocol.ReconstructionResult{PoolID: r.ClusterInfo().PoolID, UUID: "dn-1", Block: dfs.Block{ID: 99}}), "an unsolicited result")
 		blocks := r.putFileTwoBlocksAtATime("/r/g", kib, kib, kib, kib)
 		r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
 		old := blocks[0]
@@ -396,7 +397,7 @@ func TestRenameConcatDeleteOfRAID5Files(t *testing.T) {
 		require.True(t, r.areBlocksInParityGroups(a, b))
 		r.requireReadable("/r/c")
 		keep := r.putFile("/r/keep", kib)
-		require.NoError(t, r.Rename2(ctx, asUser("root"), "/r/keep", "/r/c", dfs.RenameOptions{Overwrite: true}))
+		require.NoError(t, r.Rename2(ctx, asUser("root"), "/r/keep", "/r/c", protocol.RenameOptions{Overwrite: true}))
 		r.simulateUntil("only what was renamed over it is left", func() bool { return r.areBlocksInParityGroups(keep) || r.usedBytes() == 2*kib })
 		r.requireReadable("/r/c")
 		require.EqualValues(t, 1, r.NamespaceCounts().Blocks)

@@ -7,21 +7,22 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol"
 )
 
 // Rename implements HDFS's legacy rename. If dst is a directory, src is moved into it. Rename
 // returns false if src cannot be moved.
-func (n *NameNode) Rename(ctx context.Context, c *dfs.Caller, src, dst string) (bool, error) {
-	return n.rename(ctx, c, src, dst, true, dfs.RenameOptions{})
+func (n *NameNode) Rename(ctx context.Context, c *protocol.Caller, src, dst string) (bool, error) {
+	return n.rename(ctx, c, src, dst, true, protocol.RenameOptions{})
 }
 
 // Rename2 renames src to exactly dst. Unlike Rename, it reports every failure as an error.
-func (n *NameNode) Rename2(ctx context.Context, c *dfs.Caller, src, dst string, opt dfs.RenameOptions) error {
+func (n *NameNode) Rename2(ctx context.Context, c *protocol.Caller, src, dst string, opt protocol.RenameOptions) error {
 	_, err := n.rename(ctx, c, src, dst, false, opt)
 	return err
 }
 
-func (n *NameNode) rename(ctx context.Context, c *dfs.Caller, src, dst string, legacy bool, opt dfs.RenameOptions) (bool, error) {
+func (n *NameNode) rename(ctx context.Context, c *protocol.Caller, src, dst string, legacy bool, opt protocol.RenameOptions) (bool, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return false, err
@@ -49,7 +50,7 @@ func (n *NameNode) rename(ctx context.Context, c *dfs.Caller, src, dst string, l
 	return res.OK, nil
 }
 
-func formatRenameOptions(o dfs.RenameOptions) string {
+func formatRenameOptions(o protocol.RenameOptions) string {
 	switch {
 	case o.Overwrite && o.ToTrash:
 		return "[OVERWRITE, TO_TRASH]"
@@ -63,7 +64,7 @@ func formatRenameOptions(o dfs.RenameOptions) string {
 
 // prepareRenameLocked validates and authorizes a rename. The caller needs write access to the
 // source's parent and to the destination's nearest existing ancestor.
-func (r *request) prepareRenameLocked(ctx context.Context, src, dst string, legacy bool, opt dfs.RenameOptions) (op.Op, any, error) {
+func (r *request) prepareRenameLocked(ctx context.Context, src, dst string, legacy bool, opt protocol.RenameOptions) (op.Op, any, error) {
 	s, d := &r.walk, &r.dstWalk
 	if err := r.resolveAndCheckAccessLocked(src, permission.RequiredAccess{}); err != nil {
 		return nil, nil, err

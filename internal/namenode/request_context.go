@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 )
 
 // request holds the state of one RPC: the caller, the start time and buffers for path resolution.
@@ -19,7 +20,7 @@ import (
 // edit must therefore copy any data that it takes from a request.
 type request struct {
 	n        *NameNode
-	c        *dfs.Caller
+	c        *protocol.Caller
 	who      permission.Checker
 	now      time.Time
 	names    []string
@@ -32,7 +33,7 @@ type request struct {
 	auditEntries []audit.Entry // audit log entries that endRequest writes
 	key          kmsResult
 	deletable    deletableSubtree
-	retryID      dfs.CallID // this call's key in the retry cache
+	retryID      protocol.CallID // this call's key in the retry cache
 	// cached is set if the result came from the retry cache. The request's arguments were then not
 	// validated and must not be used.
 	cached bool
@@ -61,7 +62,7 @@ type requestPool struct {
 }
 
 // beginRequest identifies the caller and returns a pooled request, to be passed to endRequest.
-func (n *NameNode) beginRequest(c *dfs.Caller) (*request, error) {
+func (n *NameNode) beginRequest(c *protocol.Caller) (*request, error) {
 	r := n.requestPool.Get().(*request)
 	r.n = n
 	r.c = c
@@ -256,7 +257,7 @@ const reservedName = ".reserved"
 const pointsName = ".points"
 
 // LogAuditEntry writes an audit log entry for the caller.
-func (n *NameNode) LogAuditEntry(c *dfs.Caller, cmd, src string, err error) {
+func (n *NameNode) LogAuditEntry(c *protocol.Caller, cmd, src string, err error) {
 	if r, failed := n.beginRequest(c); failed == nil {
 		r.addAuditEntry(err, cmd, src, "", nil)
 		n.endRequest(r)

@@ -36,7 +36,7 @@ func checkListLength(what string, length, limit int) error {
 }
 
 // checkPlacementHints returns an error if a writer excludes or favors too many DataNodes.
-func checkPlacementHints(exclude []dfs.DatanodeID, favored []string) error {
+func checkPlacementHints(exclude []dfs.DataNodeID, favored []string) error {
 	return cmp.Or(checkListLength("excluded DataNodes", len(exclude), maxExcludedNodes),
 		checkListLength("favored DataNodes", len(favored), dfs.MaxReplication))
 }

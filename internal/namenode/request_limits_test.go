@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestOversizedRequestsAreRejected(t *testing.T) {
@@ -16,7 +17,7 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	r.writeFile("/f", 10)
 	r.createFile("root", "/open", "writer")
 	root, long := asUser("root"), strings.Repeat("x", dfs.MaxNameLength+1)
-	nodes := make([]dfs.DatanodeID, maxExcludedNodes+1)
+	nodes := make([]dfs.DataNodeID, maxExcludedNodes+1)
 	before := r.ns.LastAppliedTxID()
 
 	errs := map[string]error{}
@@ -28,13 +29,13 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	errs["ACL"] = r.ModifyACL(ctx, root, "/f", []dfs.ACLEntry{{Type: dfs.ACLUser, Name: long}})
 	errs["concat"] = r.Concat(ctx, root, "/f", make([]string, maxConcatSources+1))
 	_, errs["excluded"] = r.AddBlock(ctx, root,
-		&dfs.AddBlockRequest{Path: "/open", Holder: "writer", Exclude: nodes})
-	_, errs["favored"] = r.AddBlock(ctx, root, &dfs.AddBlockRequest{
+		&protocol.AddBlockRequest{Path: "/open", Holder: "writer", Exclude: nodes})
+	_, errs["favored"] = r.AddBlock(ctx, root, &protocol.AddBlockRequest{
 		Path: "/open", Holder: "writer", Favored: make([]string, dfs.MaxReplication+1),
 	})
-	errs["pipeline"] = r.UpdatePipeline(ctx, root, &dfs.UpdatePipelineRequest{Nodes: nodes})
+	errs["pipeline"] = r.UpdatePipeline(ctx, root, &protocol.UpdatePipelineRequest{Nodes: nodes})
 	_, errs["existing"] = r.AdditionalDatanode(ctx, root,
-		&dfs.AdditionalDatanodeRequest{Existing: nodes})
+		&protocol.AdditionalDatanodeRequest{Existing: nodes})
 	errs["any edit"] = r.SetClusterSetting(ctx, "test", "key", strings.Repeat("x", maxEditSize))
 	for name, err := range errs {
 		assert.True(t, dfs.Is(err, dfs.IllegalArgument), "%s: %v", name, err)

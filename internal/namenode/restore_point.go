@@ -6,12 +6,13 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
 // ListRestorePoints returns the restore points, oldest first. A restore point is a snapshot of the
 // whole namespace to which it can be rolled back. The call requires superuser privilege.
-func (n *NameNode) ListRestorePoints(c *dfs.Caller) ([]dfs.RestorePoint, error) {
+func (n *NameNode) ListRestorePoints(c *protocol.Caller) ([]protocol.RestorePoint, error) {
 	r, err := n.beginSuperuserRequest(c, "listPoints")
 	if err != nil {
 		return nil, err
@@ -27,7 +28,7 @@ func (n *NameNode) ListRestorePoints(c *dfs.Caller) ([]dfs.RestorePoint, error) 
 }
 
 // CreateRestorePoint creates a named restore point of the whole namespace, for a superuser.
-func (n *NameNode) CreateRestorePoint(ctx context.Context, c *dfs.Caller, name string) error {
+func (n *NameNode) CreateRestorePoint(ctx context.Context, c *protocol.Caller, name string) error {
 	if name == "" {
 		return dfs.Errorf(dfs.IllegalArgument, "a restore point needs a name")
 	}
@@ -38,7 +39,7 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *dfs.Caller, name s
 }
 
 // DeleteRestorePoint deletes a restore point and frees the data that nothing else refers to.
-func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *dfs.Caller, name string) error {
+func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *protocol.Caller, name string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
 	_, err := n.commitRestorePointEdit(ctx, c, "deletePoint", o, nil)
 	return err
@@ -48,7 +49,7 @@ func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *dfs.Caller, name s
 const maxDryRunChanges = 1000
 
 // Rollback reverts the whole namespace to a restore point. A dry run only reports the changes.
-func (n *NameNode) Rollback(ctx context.Context, c *dfs.Caller, req *control.RollbackRequest) (*control.RollbackReply, error) {
+func (n *NameNode) Rollback(ctx context.Context, c *protocol.Caller, req *control.RollbackRequest) (*control.RollbackReply, error) {
 	reply, err := n.resolveRollbackTarget(ctx, c, req)
 	if err != nil || req.DryRun {
 		return reply, err
@@ -88,7 +89,7 @@ func (n *NameNode) RollbackTarget() string {
 
 // resolveRollbackTarget finds the restore point for a rollback. For a dry run it also computes the
 // diff against the current namespace.
-func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *dfs.Caller, req *control.RollbackRequest) (*control.RollbackReply, error) {
+func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *protocol.Caller, req *control.RollbackRequest) (*control.RollbackReply, error) {
 	r, err := n.beginSuperuserRequest(c, "rollback")
 	if err != nil {
 		return nil, err
@@ -121,7 +122,7 @@ func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *dfs.Caller, req
 
 // commitRestorePointEdit commits an edit that creates, deletes or rolls back to a restore point. It
 // requires superuser privilege.
-func (n *NameNode) commitRestorePointEdit(ctx context.Context, c *dfs.Caller, cmd string, o *op.DirSnapshot, check func() error) (*op.SnapshotResult, error) {
+func (n *NameNode) commitRestorePointEdit(ctx context.Context, c *protocol.Caller, cmd string, o *op.DirSnapshot, check func() error) (*op.SnapshotResult, error) {
 	r, err := n.beginSuperuserRequest(c, cmd)
 	if err != nil {
 		return nil, err

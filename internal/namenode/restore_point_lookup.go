@@ -11,6 +11,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -75,7 +76,7 @@ func (l *restorePointLRU) markUsedAndEvictExpired(txid dfs.TxID, now time.Time) 
 
 // findOrCreateRestorePoint returns the restore point that req selects by name, time or transaction
 // ID. For a time or transaction, it creates the restore point if necessary.
-func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req *control.RollbackRequest) (p dfs.RestorePoint, err error) {
+func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req *control.RollbackRequest) (p protocol.RestorePoint, err error) {
 	m.n.nsMu.RLock()
 	points := m.n.ns.RestorePoints()
 	begin := m.n.ns.HistoryWindowStart()
@@ -118,14 +119,14 @@ func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req 
 // historyUnavailableError returns the error for a time at which the namespace's state is no longer
 // known. It names the nearest earlier restore point, p. The error is not NotFound, because clients
 // would show that only as "no such file".
-func historyUnavailableError(p dfs.RestorePoint) error {
+func historyUnavailableError(p protocol.RestorePoint) error {
 	return &dfs.Error{Kind: dfs.Other, Msg: "There is no history for that time: there was no history window, another NameNode has the history, or the disk was full. The last restore point before it is " +
 		p.Name + " of " + time.UnixMilli(p.Time).Format(time.DateTime) + ", transaction " + strconv.FormatUint(uint64(p.TxID), 10) + "."}
 }
 
 // txidAtTime returns the ID and time of the last transaction at or before the Unix time ms. It
 // searches forward from restore point p.
-func (m *restorePointManager) txidAtTime(p dfs.RestorePoint, ms int64) (txid dfs.TxID, when int64, err error) {
+func (m *restorePointManager) txidAtTime(p protocol.RestorePoint, ms int64) (txid dfs.TxID, when int64, err error) {
 	txid, when = p.TxID, p.Time
 	first, _ := m.undoLog.Read(p.TxID+1, func(tx dfs.TxID, rec []byte) bool {
 		if len(rec) == 0 {
@@ -149,7 +150,7 @@ func (m *restorePointManager) txidAtTime(p dfs.RestorePoint, ms int64) (txid dfs
 const maxPastPointAttempts = 20
 
 // createRestorePointAtTxID creates a restore point as of txid, given the preceding restore point p.
-func (m *restorePointManager) createRestorePointAtTxID(ctx context.Context, p dfs.RestorePoint, txid dfs.TxID, timeMillis int64) (dfs.RestorePoint, error) {
+func (m *restorePointManager) createRestorePointAtTxID(ctx context.Context, p protocol.RestorePoint, txid dfs.TxID, timeMillis int64) (protocol.RestorePoint, error) {
 	if p.TxID == txid && p.Auto {
 		return p, nil
 	}
@@ -183,14 +184,14 @@ func (m *restorePointManager) createRestorePointAtTxID(ctx context.Context, p df
 		for _, old := range m.requested.markUsedAndEvictExpired(txid, time.Now()) {
 			m.deleteRestorePoint(ctx, "@"+strconv.FormatUint(uint64(old), 10))
 		}
-		return dfs.RestorePoint{Name: d.Name, Time: o.When, TxID: txid, Auto: true}, nil
+		return protocol.RestorePoint{Name: d.Name, Time: o.When, TxID: txid, Auto: true}, nil
 	}
 	return p, &dfs.Error{Kind: dfs.Retriable, Msg: "Restore points keep changing. Try again."}
 }
 
 // buildRestorePointOpFromUndoLog returns the edit that creates a restore point for the past
 // transaction txid. It derives that state from the undo records of later transactions.
-func (m *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint, txid dfs.TxID, timeMillis int64, nextPointTxID dfs.TxID, rollbacks []dfs.TxID) (*op.Recall, error) {
+func (m *restorePointManager) buildRestorePointOpFromUndoLog(p protocol.RestorePoint, txid dfs.TxID, timeMillis int64, nextPointTxID dfs.TxID, rollbacks []dfs.TxID) (*op.Recall, error) {
 	c, size := namespace.NewUndoCollector(txid, timeMillis, nextPointTxID), 0
 	var err error
 	first, last := m.undoLog.Read(txid+1, func(tx dfs.TxID, rec []byte) bool {
@@ -224,14 +225,14 @@ func (m *restorePointManager) buildRestorePointOpFromUndoLog(p dfs.RestorePoint,
 // restore point's name, and returns other names unchanged. It may release the namespace lock to
 // create the restore point, so call it before reading the namespace.
 func (m *restorePointManager) resolveRestorePointNameLocked(name string, requestTime time.Time, forMutation bool) (string, error) {
-	if slices.ContainsFunc(m.n.ns.RestorePoints(), func(p dfs.RestorePoint) bool { return p.Name == name }) {
+	if slices.ContainsFunc(m.n.ns.RestorePoints(), func(p protocol.RestorePoint) bool { return p.Name == name }) {
 		return name, nil
 	}
 	req := &control.RollbackRequest{}
 	now, text := m.n.wallTime(requestTime).In(m.n.cfg.Files.Trash.Zone), name[1:]
-	when, ok := dfs.ParseTime(text, now)
+	when, ok := protocol.ParseTime(text, now)
 	if !ok {
-		when, ok = dfs.ParseTime(strings.ReplaceAll(text, ".", ":"), now)
+		when, ok = protocol.ParseTime(strings.ReplaceAll(text, ".", ":"), now)
 	}
 	if txid, err := strconv.ParseUint(text, 10, 64); err == nil {
 		req.TxID = dfs.TxID(txid)

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/inotify"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // This file manages the history window, the period to which the namespace can be rolled back. It
@@ -94,7 +95,7 @@ func (m *restorePointManager) createAndExpireRestorePoints(ctx context.Context) 
 
 // isRestorePointDue reports whether a new automatic restore point is needed: the namespace has
 // changed, and enough time or transactions separate now from the last automatic restore point.
-func (m *restorePointManager) isRestorePointDue(points []dfs.RestorePoint, nowMillis int64, step time.Duration) bool {
+func (m *restorePointManager) isRestorePointDue(points []protocol.RestorePoint, nowMillis int64, step time.Duration) bool {
 	for _, p := range slices.Backward(points) {
 		if p.Auto {
 			m.n.nsMu.RLock()
@@ -108,8 +109,8 @@ func (m *restorePointManager) isRestorePointDue(points []dfs.RestorePoint, nowMi
 // expiredRestorePoints returns the automatic restore points to delete: those older than c.Window,
 // and any beyond one per c.Step interval. The second rule does not apply to restore points created
 // by a rollback, because nothing else records what the rollback restored.
-func (c *RestorePointConfig) expiredRestorePoints(points []dfs.RestorePoint, rollbacks []dfs.TxID, nowMillis int64) (names []string) {
-	var last dfs.RestorePoint
+func (c *RestorePointConfig) expiredRestorePoints(points []protocol.RestorePoint, rollbacks []dfs.TxID, nowMillis int64) (names []string) {
+	var last protocol.RestorePoint
 	for k, p := range points {
 		if !p.Auto {
 			continue
@@ -248,7 +249,7 @@ func (m *restorePointManager) wouldImagesOverflowNameDir(retainedInodes int64) b
 
 // enforceSpaceLimits drops the oldest automatic restore points while they use too much space. It
 // never drops the newest one, because its replacement would be just as large.
-func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []dfs.RestorePoint) {
+func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []protocol.RestorePoint) {
 	r := &m.limits
 	h := &m.n.cfg.Files.History
 	now := time.Now()
@@ -258,7 +259,7 @@ func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []d
 	busy := m.n.ns.HasPendingDeletes()
 	m.n.nsMu.RUnlock()
 	r.trackPeakCapacity(live.Capacity, now, h.Window)
-	points = slices.DeleteFunc(points, func(p dfs.RestorePoint) bool { return !p.Auto })
+	points = slices.DeleteFunc(points, func(p protocol.RestorePoint) bool { return !p.Auto })
 	if len(points) > 0 && points[0].Time <= now.Add(-h.Window).UnixMilli() {
 		r.warnedShort = false
 	}

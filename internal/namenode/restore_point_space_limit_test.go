@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Restore points are kept while most DataNodes are down and the NameNode restarts. Restore points
@@ -69,9 +70,9 @@ func TestOpenBlockSurvivesPipelineOutage(t *testing.T) {
 			d.sendBlockReportInState(dfs.ReplicaRBW, lb.Block)
 			synctest.Wait() // a block report makes the NameNode check its leases
 		}
-		var order dfs.Command
-		r.intercept = func(_ *fakeDataNode, c dfs.Command) bool {
-			if c.Kind == dfs.CmdRecover {
+		var order protocol.Command
+		r.intercept = func(_ *fakeDataNode, c protocol.Command) bool {
+			if c.Kind == protocol.CmdRecover {
 				order = c
 			}
 			return false

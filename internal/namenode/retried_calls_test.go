@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // A call is retried after other clients have changed its path. The retry returns the original
@@ -29,7 +30,7 @@ func TestRetryAfterOtherClientsChangedPath(t *testing.T) {
 		require.True(t, ok)
 	}
 	make()
-	require.NoError(t, r.Rename2(ctx, asUser("root"), "/d", "/e", dfs.RenameOptions{}))
+	require.NoError(t, r.Rename2(ctx, asUser("root"), "/d", "/e", protocol.RenameOptions{}))
 	make()
 	require.False(t, r.exists("/d"), "made a second time")
 
@@ -66,14 +67,14 @@ func TestAppendRepeatedAfterARestart(t *testing.T) {
 	lb, err := r.UpdateBlockForPipeline(ctx, asUser("root"), again.Block, "w")
 	require.NoError(t, err)
 	next.GenStamp = lb.Block.GenStamp
-	req := &dfs.UpdatePipelineRequest{Old: again.Block, New: next, Holder: "w"}
+	req := &protocol.UpdatePipelineRequest{Old: again.Block, New: next, Holder: "w"}
 	for _, loc := range again.Locs {
-		req.Nodes = append(req.Nodes, loc.Node.DatanodeID)
+		req.Nodes = append(req.Nodes, loc.Node.DataNodeID)
 		req.Storages = append(req.Storages, loc.Storage)
 	}
 	require.NoError(t, r.UpdatePipeline(ctx, asUser("root"), req))
 	for _, d := range r.nodes {
-		d.sendIncrementalReport(dfs.EventReceived, next)
+		d.sendIncrementalReport(protocol.EventReceived, next)
 	}
 	done, err := r.Complete(ctx, asUser("root"), "/f", "w", &next, 0)
 	require.NoError(t, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // A result from the retry cache skips the permission checks, so only the same user, operation and
@@ -17,7 +18,7 @@ func TestRetryCacheIsKeyedByUserAndOperation(t *testing.T) {
 	r.mkdir("root", "/private", 0o700)
 	r.mkdir("root", "/public", 0o777)
 	r.writeFile("/private/f", 10)
-	private := func(c *dfs.Caller) map[string]error {
+	private := func(c *protocol.Caller) map[string]error {
 		errs := map[string]error{}
 		_, errs["mkdirs"] = r.Mkdirs(ctx, c, "/private/d", 0o755, false)
 		_, errs["create"] = r.Create(ctx, c, newCreateRequest("/private/new", "client"))
@@ -68,8 +69,8 @@ func TestRetriedUpdatePipelineHasNoEffect(t *testing.T) {
 	own := r.addBlock("/public/bob", "bob's client", nil)
 	next, err := r.UpdateBlockForPipeline(ctx, asUser("bob"), own.Block, "bob's client")
 	require.NoError(t, err)
-	req := &dfs.UpdatePipelineRequest{Holder: "bob's client", Old: own.Block, New: next.Block,
-		Nodes: []dfs.DatanodeID{r.nodes[0].id}, Storages: []string{r.nodes[0].disk.UUID}}
+	req := &protocol.UpdatePipelineRequest{Holder: "bob's client", Old: own.Block, New: next.Block,
+		Nodes: []dfs.DataNodeID{r.nodes[0].id}, Storages: []string{r.nodes[0].disk.UUID}}
 	require.NoError(t, r.UpdatePipeline(ctx, asUserWithCallID("bob", 1), req))
 
 	req.New = victim.Block

@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/version"
 )
@@ -47,7 +48,7 @@ func (n *NameNode) checkFeatureLevel(o op.Op) error {
 // PrepareUpgrade starts a rolling upgrade unless one is in progress, and returns its start time in
 // Unix ms. As in HDFS, a standalone NameNode then leaves manual safe mode. The call requires
 // superuser privilege.
-func (n *NameNode) PrepareUpgrade(ctx context.Context, c *dfs.Caller) (startTime int64, err error) {
+func (n *NameNode) PrepareUpgrade(ctx context.Context, c *protocol.Caller) (startTime int64, err error) {
 	r, err := n.beginSuperuserRequest(c, "startRollingUpgrade")
 	if err != nil {
 		return 0, err
@@ -88,7 +89,7 @@ func (n *NameNode) PrepareUpgrade(ctx context.Context, c *dfs.Caller) (startTime
 // FinalizeUpgrade ends the rolling upgrade, and raises the feature level as far as all servers
 // allow. It returns the upgrade's start and end in Unix ms, or zeros if none was in progress. The
 // call requires superuser privilege.
-func (n *NameNode) FinalizeUpgrade(ctx context.Context, c *dfs.Caller) (start, end int64, err error) {
+func (n *NameNode) FinalizeUpgrade(ctx context.Context, c *protocol.Caller) (start, end int64, err error) {
 	r, err := n.beginSuperuserRequest(c, "finalizeRollingUpgrade")
 	if err != nil {
 		return 0, 0, err

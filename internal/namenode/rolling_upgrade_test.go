@@ -15,6 +15,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/powercut"
@@ -215,7 +216,7 @@ func TestUpgradeStepsSurviveCrashes(t *testing.T) {
 		if err := prepare(n); err != nil {
 			return err
 		}
-		_, err := n.Mkdirs(ctx, root, &dfs.MkdirsRequest{Path: "/later", Mode: 0o755})
+		_, err := n.Mkdirs(ctx, root, &protocol.MkdirsRequest{Path: "/later", Mode: 0o755})
 		return err
 	}
 	expect := func(allowed ...upgradeOutcome) func(*NameNode) error {

@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/protocol"
 )
 
 // countCompleteBlocksLocked returns the number of complete file blocks. Only the last two blocks of
@@ -19,10 +20,10 @@ func (n *NameNode) countCompleteBlocksLocked() int64 {
 		for page := n.ns.ListOpenFiles(after, size); len(page) > 0; page = n.ns.ListOpenFiles(after, size) {
 			for _, f := range page {
 				after = f.ID
-				if b, ok := n.ns.PenultimateBlock(f.ID); ok && b.State != dfs.BlockCompleted {
+				if b, ok := n.ns.PenultimateBlock(f.ID); ok && b.State != protocol.BlockCompleted {
 					count++
 				}
-				if b, ok := n.ns.LastBlock(f.ID); ok && b.State != dfs.BlockCompleted {
+				if b, ok := n.ns.LastBlock(f.ID); ok && b.State != protocol.BlockCompleted {
 					count++
 				}
 			}
@@ -56,7 +57,7 @@ func (n *NameNode) leaveStartupSafeModeIfReady() {
 }
 
 // SetSafeMode enters, leaves or queries safe mode, and reports whether it is on afterwards.
-func (n *NameNode) SetSafeMode(ctx context.Context, c *dfs.Caller, action dfs.SafeModeAction) (bool, error) {
+func (n *NameNode) SetSafeMode(ctx context.Context, c *protocol.Caller, action dfs.SafeModeAction) (bool, error) {
 	if action == dfs.SafeModeGet {
 		return n.safeMode.IsOn(), nil
 	}

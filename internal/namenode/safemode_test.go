@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
@@ -58,12 +59,12 @@ func TestSafeModeSuspendsDeletionsAndLeaseRecovery(t *testing.T) {
 				require.True(t, r.setSafeMode(dfs.SafeModeEnter))
 			}
 			r.advanceTime(3 * time.Minute)
-			require.Zero(t, r.countCommands(dfs.CmdInvalidate)+r.countCommands(dfs.CmdRecover))
+			require.Zero(t, r.countCommands(protocol.CmdInvalidate)+r.countCommands(protocol.CmdRecover))
 			require.False(t, r.setSafeMode(dfs.SafeModeForceExit))
 			require.NoError(t, r.fence.CheckNotSuperseded())
 			r.advanceTime(5 * time.Second)
-			require.NotZero(t, r.countCommands(dfs.CmdInvalidate))
-			require.NotZero(t, r.countCommands(dfs.CmdRecover))
+			require.NotZero(t, r.countCommands(protocol.CmdInvalidate))
+			require.NotZero(t, r.countCommands(protocol.CmdRecover))
 		}, withShortLeases)
 	}
 }
@@ -93,7 +94,7 @@ func TestForeignReplicaHoldsSafeModeUntilAccepted(t *testing.T) {
 			require.Greater(t, r.NamespaceCounts().NextBlock, foreign.ID)
 			require.Greater(t, r.NamespaceCounts().NextStamp, foreign.GenStamp)
 			require.EqualValues(t, 1, r.BlockStats().Blocks.LowRedundancy)
-			require.Zero(t, r.countCommands(dfs.CmdInvalidate))
+			require.Zero(t, r.countCommands(protocol.CmdInvalidate))
 		}
 	}, func(c *Config) { c.SafeMode.Threshold = 1 })
 }

@@ -43,13 +43,13 @@ func (s *slowNodeTracker) recordHeartbeatReport(now time.Time, req *control.Hear
 
 // SlowNode is a DataNode that its peers report as slow, or that has a slow disk.
 type SlowNode struct {
-	Node       dfs.DatanodeInfo
+	Node       dfs.DataNodeInfo
 	ReportedBy []string // addresses of the peers that report this DataNode as slow
 	Disks      []string // storages that are slower than the DataNode's other storages
 }
 
 // SlowNodes returns those of the given live DataNodes that are slow, sorted by address.
-func (s *slowNodeTracker) SlowNodes(now time.Time, live []*dfs.DatanodeInfo) (out []SlowNode) {
+func (s *slowNodeTracker) SlowNodes(now time.Time, live []*dfs.DataNodeInfo) (out []SlowNode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.expireReportsLocked(now)

@@ -10,6 +10,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/datatransfer"
@@ -33,7 +34,7 @@ const spareBlockCount = 4096
 // ReserveSmallFile returns a block and its pipeline for a file that CommitSmallFile will create
 // within the leases' soft limit. It returns nil if the client must use Create instead.
 func (n *NameNode) ReserveSmallFile(
-	ctx context.Context, c *dfs.Caller, req *dfs.SmallFileRequest,
+	ctx context.Context, c *protocol.Caller, req *protocol.SmallFileRequest,
 ) (*dfs.LocatedBlock, error) {
 	if checkPlacementHints(req.Exclude, req.Favored) != nil {
 		return nil, nil
@@ -43,8 +44,8 @@ func (n *NameNode) ReserveSmallFile(
 		return nil, err
 	}
 	defer n.endRequest(r)
-	var targets []dfs.Target
-	r.retryID = dfs.CallID{} // a retry reserves another block
+	var targets []protocol.Target
+	r.retryID = protocol.CallID{} // a retry reserves another block
 	_, _, err = n.prepareEditOp(r, "create file", req.Path, func(r *request) (op.Op, any, error) {
 		if o, policy := r.prepareSmallFileLocked(req); o != nil {
 			targets = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
@@ -79,7 +80,7 @@ func (n *NameNode) ReserveSmallFile(
 
 // prepareSmallFileLocked returns the edit that creates the file and the file's effective storage
 // policy, or nil to decline the request.
-func (r *request) prepareSmallFileLocked(req *dfs.SmallFileRequest) (*op.Create, uint8) {
+func (r *request) prepareSmallFileLocked(req *protocol.SmallFileRequest) (*op.Create, uint8) {
 	n := r.n
 	if req.Length > datatransfer.MaxSmallBlock || n.ns.FeatureLevel() < feature.SmallFiles {
 		return nil, 0
@@ -129,7 +130,7 @@ func (n *NameNode) takeSpareBlock(ctx context.Context) (dfs.Block, error) {
 // request. If it returns false without an error, no attempt of this call has created the file or
 // ever will, and the client must use Create instead.
 func (n *NameNode) CommitSmallFile(
-	ctx context.Context, c *dfs.Caller, req *dfs.SmallFileRequest,
+	ctx context.Context, c *protocol.Caller, req *protocol.SmallFileRequest,
 ) (bool, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
@@ -174,7 +175,7 @@ func (n *NameNode) CommitSmallFile(
 }
 
 // findReservedBlockLocked returns the request's block, if the caller reserved it for that request.
-func (r *request) findReservedBlockLocked(req *dfs.SmallFileRequest) (dfs.Block, bool) {
+func (r *request) findReservedBlockLocked(req *protocol.SmallFileRequest) (dfs.Block, bool) {
 	res, ok := r.n.blocks.LookupReservation(req.Block)
 	return res.Block,
 		ok && res.User == r.who.User && res.File == req.CreateRequest && res.Block.Length == req.Length

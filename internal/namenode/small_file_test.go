@@ -11,16 +11,17 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
 
-func newSmallFileRequest(path string) *dfs.SmallFileRequest {
-	return &dfs.SmallFileRequest{CreateRequest: *newCreateRequest(path, "writer"), Length: 5}
+func newSmallFileRequest(path string) *protocol.SmallFileRequest {
+	return &protocol.SmallFileRequest{CreateRequest: *newCreateRequest(path, "writer"), Length: 5}
 }
 
 // reserveSmallFile reserves a block and stores its ID in req.
-func (tc *testCluster) reserveSmallFile(user string, req *dfs.SmallFileRequest) *dfs.LocatedBlock {
+func (tc *testCluster) reserveSmallFile(user string, req *protocol.SmallFileRequest) *dfs.LocatedBlock {
 	tc.t.Helper()
 	b, err := tc.ReserveSmallFile(ctx, asUser(user), req)
 	require.NoError(tc.t, err)
@@ -31,11 +32,11 @@ func (tc *testCluster) reserveSmallFile(user string, req *dfs.SmallFileRequest) 
 }
 
 // storeSmallFile reserves a block as root and reports its replicas.
-func (tc *testCluster) storeSmallFile(req *dfs.SmallFileRequest) dfs.Block {
+func (tc *testCluster) storeSmallFile(req *protocol.SmallFileRequest) dfs.Block {
 	return tc.reportFinalizedReplicas(tc.reserveSmallFile("root", req), req.Length)
 }
 
-func (tc *testCluster) commitSmallFile(c *dfs.Caller, req *dfs.SmallFileRequest) bool {
+func (tc *testCluster) commitSmallFile(c *protocol.Caller, req *protocol.SmallFileRequest) bool {
 	tc.t.Helper()
 	done, err := tc.CommitSmallFile(ctx, c, req)
 	require.NoError(tc.t, err)
@@ -53,7 +54,7 @@ func (tc *testCluster) collectDeletions(seconds int) (ids []dfs.BlockID) {
 	}
 	for _, c := range tc.nodes[0].commands {
 		for _, b := range c.Blocks {
-			if c.Kind == dfs.CmdInvalidate && !slices.Contains(ids, b.ID) {
+			if c.Kind == protocol.CmdInvalidate && !slices.Contains(ids, b.ID) {
 				ids = append(ids, b.ID)
 			}
 		}
@@ -68,7 +69,7 @@ func TestSmallFileReplacesOldFileAtomically(t *testing.T) {
 		from, err := r.CurrentEditLogTxID(asUser("root"))
 		require.NoError(t, err)
 		req := newSmallFileRequest("/f")
-		req.Flags |= dfs.CreateFlagOverwrite
+		req.Flags |= protocol.CreateFlagOverwrite
 		b := r.storeSmallFile(req)
 		r.nodes[0].sendBlockReport(old[0], b)
 		require.Empty(t, r.collectDeletions(10))
@@ -142,7 +143,7 @@ func TestReservedBlockCannotBeMisused(t *testing.T) {
 		b := r.storeSmallFile(req)
 		type write = control.AuthorizeWriteRequest
 		valid := write{PoolID: r.cluster.PoolID, Block: b, User: "root", Kind: control.WriteCreate,
-			Nodes: []dfs.DatanodeID{r.nodes[0].id}}
+			Nodes: []dfs.DataNodeID{r.nodes[0].id}}
 		reply, err := r.AuthorizeWrite(ctx, &valid)
 		require.NoError(t, err)
 		require.Equal(t, req.Length, reply.MaxLength)
@@ -150,7 +151,7 @@ func TestReservedBlockCannotBeMisused(t *testing.T) {
 			func(w *write) { w.User = "eve" },
 			func(w *write) { w.Kind = control.WriteReopen },
 			func(w *write) { w.Block.GenStamp++ },
-			func(w *write) { w.Nodes = []dfs.DatanodeID{r.addDataNode().id} },
+			func(w *write) { w.Nodes = []dfs.DataNodeID{r.addDataNode().id} },
 		} {
 			w := valid
 			change(&w)
@@ -179,7 +180,7 @@ func TestFailoverKeepsSmallFilesAndEndsReservations(t *testing.T) {
 		require.True(r.t, r.commitSmallFile(asUserWithCallID("root", 1), committed))
 		require.False(r.t, r.commitSmallFile(asUser("root"), pending))
 		_, err := r.Propose(ctx, &op.CreateClosed{Block: lost, Create: op.Create{
-			Parent: dfs.RootInodeID, Names: []string{"late"}, Flags: dfs.CreateFlagCreate, BlockSize: 512,
+			Parent: dfs.RootInodeID, Names: []string{"late"}, Flags: protocol.CreateFlagCreate, BlockSize: 512,
 		}})
 		require.True(r.t, dfs.Is(err, dfs.Conflict), "%v", err)
 		require.Empty(r.t, r.collectDeletions(10))
@@ -196,7 +197,7 @@ func TestBlockReservedBySuccessorIsNotDeleted(t *testing.T) {
 		require.NoError(t, err)
 		issued, err := r.Propose(ctx, &op.ReserveBlocks{Count: 1})
 		require.NoError(t, err)
-		r.nodes[0].sendIncrementalReport(dfs.EventReceived, issued.(op.BlockRange).First)
+		r.nodes[0].sendIncrementalReport(protocol.EventReceived, issued.(op.BlockRange).First)
 		require.Empty(t, r.collectDeletions(5))
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 )
 
 // SnapshotConfig configures directory snapshots.
@@ -32,7 +33,7 @@ const maxSnapshots = 65536
 var errReadOnlySnapshot = &dfs.Error{Kind: dfs.SnapshotAccess, Msg: "Modification on a read-only snapshot is disallowed"}
 
 // AllowSnapshot makes a directory snapshottable. It requires superuser privilege.
-func (n *NameNode) AllowSnapshot(ctx context.Context, c *dfs.Caller, path string) error {
+func (n *NameNode) AllowSnapshot(ctx context.Context, c *protocol.Caller, path string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotAllow}
 	if n.cfg.Files.Snapshots.Nested {
 		o.Flags = op.SnapshotNested
@@ -42,11 +43,11 @@ func (n *NameNode) AllowSnapshot(ctx context.Context, c *dfs.Caller, path string
 
 // DisallowSnapshot makes a directory non-snapshottable. The directory must have no snapshots. It is
 // not an error if the directory was not snapshottable.
-func (n *NameNode) DisallowSnapshot(ctx context.Context, c *dfs.Caller, path string) error {
+func (n *NameNode) DisallowSnapshot(ctx context.Context, c *protocol.Caller, path string) error {
 	return n.setSnapshottable(ctx, c, "disallowSnapshot", path, &op.DirSnapshot{Action: op.SnapshotDisallow})
 }
 
-func (n *NameNode) setSnapshottable(ctx context.Context, c *dfs.Caller, cmd, path string, o *op.DirSnapshot) error {
+func (n *NameNode) setSnapshottable(ctx context.Context, c *protocol.Caller, cmd, path string, o *op.DirSnapshot) error {
 	if err := n.CheckSuperuser(c, cmd); err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func (n *NameNode) setSnapshottable(ctx context.Context, c *dfs.Caller, cmd, pat
 
 // CreateSnapshot creates a snapshot of a directory and returns its path. An empty name is replaced
 // by one derived from the current time.
-func (n *NameNode) CreateSnapshot(ctx context.Context, c *dfs.Caller, path, name string) (string, error) {
+func (n *NameNode) CreateSnapshot(ctx context.Context, c *protocol.Caller, path, name string) (string, error) {
 	if name == "" {
 		name = time.Now().Format("s20060102-150405.000")
 	}
@@ -77,14 +78,14 @@ func (n *NameNode) CreateSnapshot(ctx context.Context, c *dfs.Caller, path, name
 }
 
 // DeleteSnapshot deletes a snapshot and frees the data that nothing else refers to.
-func (n *NameNode) DeleteSnapshot(ctx context.Context, c *dfs.Caller, path, name string) error {
+func (n *NameNode) DeleteSnapshot(ctx context.Context, c *protocol.Caller, path, name string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
 	_, err := n.commitSnapshotEdit(ctx, c, "deleteSnapshot", path, snapshotPath(path, name), o, nil)
 	return err
 }
 
 // RenameSnapshot renames a snapshot of the directory at path.
-func (n *NameNode) RenameSnapshot(ctx context.Context, c *dfs.Caller, path, from, to string) error {
+func (n *NameNode) RenameSnapshot(ctx context.Context, c *protocol.Caller, path, from, to string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotRename, Name: from, NewName: to}
 	_, err := n.commitSnapshotEdit(ctx, c, "renameSnapshot", path, snapshotPath(path, to), o, func(*namespace.Inode) error {
 		switch {
@@ -127,7 +128,7 @@ func (n *NameNode) checkSnapshotLimitsLocked(dir dfs.InodeID) error {
 
 // commitSnapshotEdit commits a snapshot edit on a directory that the caller owns, and returns the
 // name of the snapshot created, if any. The check callback, if not nil, can reject the edit.
-func (n *NameNode) commitSnapshotEdit(ctx context.Context, c *dfs.Caller, cmd, path, dst string, o *op.DirSnapshot, check func(*namespace.Inode) error) (name string, err error) {
+func (n *NameNode) commitSnapshotEdit(ctx context.Context, c *protocol.Caller, cmd, path, dst string, o *op.DirSnapshot, check func(*namespace.Inode) error) (name string, err error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return "", err
@@ -163,7 +164,7 @@ func (n *NameNode) commitSnapshotEdit(ctx context.Context, c *dfs.Caller, cmd, p
 }
 
 // SnapshottableDirs returns the caller's snapshottable directories, or all for a superuser.
-func (n *NameNode) SnapshottableDirs(c *dfs.Caller) ([]dfs.SnapshottableDir, error) {
+func (n *NameNode) SnapshottableDirs(c *protocol.Caller) ([]dfs.SnapshottableDir, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -184,7 +185,7 @@ func (n *NameNode) SnapshottableDirs(c *dfs.Caller) ([]dfs.SnapshottableDir, err
 }
 
 // SnapshotListing lists the snapshots of a directory.
-func (n *NameNode) SnapshotListing(c *dfs.Caller, path string) (list []dfs.DirSnapshot, err error) {
+func (n *NameNode) SnapshotListing(c *protocol.Caller, path string) (list []dfs.DirSnapshot, err error) {
 	err = n.withInodeUnderReadLock(c, "ListSnapshot", path, permission.RequiredAccess{Target: dfs.Read}, func(_ *request, dir *namespace.Inode) error {
 		if !dir.IsDir() {
 			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 )
@@ -55,7 +56,7 @@ func (s *snapshotScenario) buildSteps() []func() op.Op {
 	create := func(name string) func() op.Op {
 		return func() op.Op {
 			return &op.Create{Parent: s.inodeID("/a/d"), Names: []string{name}, Mode: 0o644, Owner: "u", Holder: "w", Machine: "m",
-				Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20}
+				Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20}
 		}
 	}
 	block := func(path string) func() op.Op {

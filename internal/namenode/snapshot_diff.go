@@ -10,12 +10,13 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 )
 
 // SnapshotDiff returns the differences below path between two snapshots of that directory or of an
 // ancestor. An empty snapshot name means the current state; changes during the call may then be
 // reported or not.
-func (n *NameNode) SnapshotDiff(ctx context.Context, c *dfs.Caller, path, from, to string) (d *dfs.SnapshotDiff, err error) {
+func (n *NameNode) SnapshotDiff(ctx context.Context, c *protocol.Caller, path, from, to string) (d *protocol.SnapshotDiff, err error) {
 	read := n.beginLongRead(ctx, c.User)
 	defer read.end()
 	err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{Target: dfs.Read}, func(r *request, dir *namespace.Inode) error {
@@ -49,7 +50,7 @@ func (r *request) lookupInSnapshotLocked(snapshot string) dfs.InodeID {
 
 // SnapshotDiffPage returns the page of SnapshotDiff that starts at the given change. Only the first
 // page computes the diff. The startPath of HDFS's cursor is not needed.
-func (n *NameNode) SnapshotDiffPage(ctx context.Context, c *dfs.Caller, path, from, to, _ string, index int) (*dfs.SnapshotDiffPage, error) {
+func (n *NameNode) SnapshotDiffPage(ctx context.Context, c *protocol.Caller, path, from, to, _ string, index int) (*dfs.SnapshotDiffPage, error) {
 	key := pagedDiffKey{c.User, path, from, to}
 	d := n.pagedDiffs.take(key)
 	var err error
@@ -78,7 +79,7 @@ type pagedDiffKey struct{ user, path, from, to string }
 
 type pagedDiff struct {
 	key    pagedDiffKey
-	diff   *dfs.SnapshotDiff
+	diff   *protocol.SnapshotDiff
 	expiry *time.Timer
 }
 
@@ -88,13 +89,13 @@ const (
 )
 
 // take removes and returns a diff, or returns nil.
-func (c *pagedDiffCache) take(key pagedDiffKey) *dfs.SnapshotDiff {
+func (c *pagedDiffCache) take(key pagedDiffKey) *protocol.SnapshotDiff {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.removeLocked(slices.IndexFunc(c.diffs, func(d pagedDiff) bool { return d.key == key }))
 }
 
-func (c *pagedDiffCache) removeLocked(i int) *dfs.SnapshotDiff {
+func (c *pagedDiffCache) removeLocked(i int) *protocol.SnapshotDiff {
 	if i < 0 {
 		return nil
 	}
@@ -105,7 +106,7 @@ func (c *pagedDiffCache) removeLocked(i int) *dfs.SnapshotDiff {
 }
 
 // put adds a diff. If the cache is full, it drops the user's oldest one, or else the oldest of all.
-func (c *pagedDiffCache) put(key pagedDiffKey, diff *dfs.SnapshotDiff) {
+func (c *pagedDiffCache) put(key pagedDiffKey, diff *protocol.SnapshotDiff) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.diffs) == maxPagedDiffs {

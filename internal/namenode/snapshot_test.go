@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -36,7 +37,7 @@ func (tc *testCluster) countInvalidations() (n int) {
 	for _, d := range tc.nodes {
 		d.sendHeartbeat()
 		for _, c := range d.commands {
-			if c.Kind == dfs.CmdInvalidate {
+			if c.Kind == protocol.CmdInvalidate {
 				n += len(c.Blocks)
 			}
 		}
@@ -192,9 +193,9 @@ func TestTruncateCopiesSnapshottedBlock(t *testing.T) {
 		require.Equal(t, int64(500), order.NewLength)
 
 		made := dfs.Block{ID: last.ID, GenStamp: order.RecoveryID, Length: 500}
-		who.sendIncrementalReport(dfs.EventReceived, made)
+		who.sendIncrementalReport(protocol.EventReceived, made)
 		require.NoError(t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: r.ClusterInfo().PoolID, Block: order.Block, NewStamp: order.RecoveryID,
-			NewLength: 500, Close: true, Targets: []dfs.Target{{Node: who.id, Storage: who.disk.UUID}}}))
+			NewLength: 500, Close: true, Targets: []protocol.Target{{Node: who.id, Storage: who.disk.UUID}}}))
 		require.Equal(t, int64(500), r.stat("/a/f").Length)
 		closed, err := r.IsFileClosed(asUser("root"), "/a/f")
 		require.NoError(t, err)
@@ -317,14 +318,14 @@ func TestOpenFileDeletedUnderSnapshotIsRecovered(t *testing.T) {
 		require.NoError(t, r.Fsync(ctx, asUser("root"), "/a/f", "w", 70, 0))
 		_, err := r.Delete(ctx, asUser("root"), "/a/f", true)
 		require.NoError(t, err)
-		_, err = r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/a/f", Holder: "w", Previous: &b})
+		_, err = r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/a/f", Holder: "w", Previous: &b})
 		require.Error(t, err, "its writer goes on")
 		r.sendHeartbeats()
 		who, order := r.findRecoveryCommand(b.ID)
 		require.NotNil(t, who)
-		who.sendIncrementalReport(dfs.EventReceived, dfs.Block{ID: b.ID, GenStamp: order.RecoveryID, Length: 70})
+		who.sendIncrementalReport(protocol.EventReceived, dfs.Block{ID: b.ID, GenStamp: order.RecoveryID, Length: 70})
 		require.NoError(t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: r.ClusterInfo().PoolID, Block: order.Block, NewStamp: order.RecoveryID,
-			NewLength: 70, Close: true, Targets: []dfs.Target{{Node: who.id, Storage: who.disk.UUID}}}))
+			NewLength: 70, Close: true, Targets: []protocol.Target{{Node: who.id, Storage: who.disk.UUID}}}))
 		require.Equal(t, int64(1<<20+70), r.stat("/a/.snapshot/s/f").Length)
 		require.Equal(t, []int{3, 1}, r.replicaCounts("/a/.snapshot/s/f"))
 		require.Empty(t, r.ns.ListOpenFiles(0, 10))
@@ -346,7 +347,7 @@ func TestDeletedOpenFileIsRecoveredAfterRestart(t *testing.T) {
 		require.NoError(t, err)
 		r.restart()
 		for _, d := range r.nodes {
-			d.sendIncrementalReport(dfs.EventReceiving, b)
+			d.sendIncrementalReport(protocol.EventReceiving, b)
 		}
 		r.advanceTime(20 * time.Second)
 		who, _ := r.findRecoveryCommand(b.ID)
@@ -376,7 +377,7 @@ func TestFsckListsNoBlockForSnapshotOfEmptyOpenFile(t *testing.T) {
 	r.createFile("root", "/a/f", "w")
 	r.addBlock("/a/f", "w", nil)
 	r.mustCreateSnapshot("/a", "s")
-	err := r.FsckTree(ctx, asUser("root"), "/a/.snapshot/s/f", func(f *dfs.FileHealth) error {
+	err := r.FsckTree(ctx, asUser("root"), "/a/.snapshot/s/f", func(f *protocol.FileHealth) error {
 		require.Empty(t, f.Blocks)
 		return nil
 	})

@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -99,13 +100,13 @@ func (v *checkpointView) Release() {
 type blockSource struct{ n *NameNode }
 
 // Block returns the namespace's metadata for a block.
-func (s blockSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+func (s blockSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	b, ok := s.n.ns.Block(id)
 	if !ok {
-		return dfs.BlockMeta{}, false
+		return protocol.BlockMeta{}, false
 	}
-	f := dfs.BlockMeta{GenStamp: b.GenStamp, Length: b.Length, Replication: b.Replication, Policy: b.Policy, State: b.State, Kind: b.Kind, Group: b.Group, EC: b.EC}
-	if f.Policy == dfs.PolicyUnspecified && f.Kind == dfs.BlockOfFile {
+	f := protocol.BlockMeta{GenStamp: b.GenStamp, Length: b.Length, Replication: b.Replication, Policy: b.Policy, State: b.State, Kind: b.Kind, Group: b.Group, EC: b.EC}
+	if f.Policy == dfs.PolicyUnspecified && f.Kind == protocol.BlockOfFile {
 		f.Policy = dfs.PolicyHot
 	}
 	return f, true
@@ -125,12 +126,12 @@ func (s blockSource) HasUnprovenLength(id dfs.BlockID) bool {
 
 // PrefetchBlocks loads the metadata of the replicas' blocks into the CPU cache, to speed up the
 // lookups that follow. The result is meaningless.
-func (s blockSource) PrefetchBlocks(replicas []dfs.Replica) uint64 {
+func (s blockSource) PrefetchBlocks(replicas []protocol.Replica) uint64 {
 	return s.n.ns.PrefetchBlocks(replicas)
 }
 
 // Group returns the parity group of a parity block.
-func (s blockSource) Group(parity dfs.BlockID) (dfs.ParityGroup, bool) {
+func (s blockSource) Group(parity dfs.BlockID) (protocol.ParityGroup, bool) {
 	return s.n.ns.LookupParityGroup(parity)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -55,13 +56,13 @@ func TestSatisfyStoragePolicySurvivesRestarts(t *testing.T) {
 		r.restartAndSendBlockReports()
 		require.True(t, r.hasSatisfierXAttr("/cold"))
 		failed := map[dfs.BlockID]bool{} // the first move of each block fails
-		r.intercept = func(d *fakeDataNode, c dfs.Command) bool {
-			if c.Kind != dfs.CmdMove || failed[c.Block.ID] {
+		r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
+			if c.Kind != protocol.CmdMove || failed[c.Block.ID] {
 				return false
 			}
 			failed[c.Block.ID] = true
 			require.NoError(t, r.IncrementalReport(ctx, &control.IncrementalRequest{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID,
-				Events: []dfs.ReplicaEvent{{Kind: dfs.EventNotCopied, Storage: c.Targets[0].Storage, Block: c.Block}}}))
+				Events: []protocol.ReplicaEvent{{Kind: protocol.EventNotCopied, Storage: c.Targets[0].Storage, Block: c.Block}}}))
 			return true
 		}
 		moved := func(blocks []dfs.Block) bool {
@@ -77,7 +78,7 @@ func TestSatisfyStoragePolicySurvivesRestarts(t *testing.T) {
 		ok, err := r.Delete(ctx, asUser("root"), "/cold/gone", false)
 		require.NoError(t, err)
 		require.True(t, ok)
-		lb, _, err := r.Append(ctx, asUser("root"), "/cold/b", "writer", dfs.CreateFlagNewBlock)
+		lb, _, err := r.Append(ctx, asUser("root"), "/cold/b", "writer", protocol.CreateFlagNewBlock)
 		require.NoError(t, err)
 		files["/cold/b"] = append(files["/cold/b"], r.addBlocksAndClose("/cold/b", &lb.Block, kib)...)
 		r.simulateUntil("all is on the archive", func() bool {
@@ -157,7 +158,7 @@ func TestGetBlocksForBalancer(t *testing.T) {
 			_, err = r.DatanodeBlocks(ctx, asUser("root"), &q)
 			require.True(t, dfs.Is(err, dfs.RuntimeIllegal))
 		}
-		_, err = r.DatanodeBlocks(ctx, asUser("root"), &dfs.GetBlocksRequest{Node: dfs.DatanodeID{UUID: "nobody"}, Size: 1})
+		_, err = r.DatanodeBlocks(ctx, asUser("root"), &dfs.GetBlocksRequest{Node: dfs.DataNodeID{UUID: "nobody"}, Size: 1})
 		require.EqualError(t, err, "Datanode nobody not found.")
 		_, err = r.SetSafeMode(ctx, asUser("root"), dfs.SafeModeEnter)
 		require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // The expected results are those of Hadoop 3.4.3's NameNode.
@@ -36,7 +37,7 @@ func TestStorageTypeQuotaMatchesHDFS(t *testing.T) {
 
 	require.NoError(t, set("root", "/d", keep, 1000, dfs.StorageSSD))
 	r.createFile("root", "/d/g", "w")
-	_, err = r.AddBlock(ctx, asUser("root"), &dfs.AddBlockRequest{Path: "/d/g", Holder: "w"})
+	_, err = r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/d/g", Holder: "w"})
 	requireErrorKind(t, err, dfs.TypeQuotaExceeded, "Quota by storage type : SSD on path : /d is exceeded. quota = 1000 B but space consumed = ")
 	ok, err := r.SetReplication(ctx, asUser("root"), "/d/f", 4) // the SSD quota is full, but the fourth replica goes on DISK
 	require.NoError(t, err)

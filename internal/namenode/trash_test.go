@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/trash"
+	"redoubt/internal/protocol"
 )
 
 // listNames returns the names in a directory.
@@ -29,7 +30,7 @@ func (tc *testCluster) putInTrash(user, name string) {
 	tc.t.Helper()
 	tc.writeFile("/tmp-"+name, 10)
 	tc.mkdir("root", "/user/"+user+"/.Trash/Current", 0o700)
-	require.NoError(tc.t, tc.Rename2(ctx, asUser("root"), "/tmp-"+name, "/user/"+user+"/.Trash/Current/"+name, dfs.RenameOptions{ToTrash: true}))
+	require.NoError(tc.t, tc.Rename2(ctx, asUser("root"), "/tmp-"+name, "/user/"+user+"/.Trash/Current/"+name, protocol.RenameOptions{ToTrash: true}))
 }
 
 func withTrash(interval, checkpoint time.Duration) func(*Config) {
@@ -136,7 +137,7 @@ func TestTrashInEncryptionZoneIsEmptied(t *testing.T) {
 		r := newTestCluster(t, 1, withTrash(time.Minute, 0))
 		defer r.stop()
 		r.mkdir("root", "/z/.Trash/alice/Current/z/d", 0o700)
-		require.NoError(t, r.SetXAttr(ctx, asUser("root"), "/.reserved/raw/z", newXAttr(t, "raw."+dfs.ZoneXAttr, "\x08\x02\x10\x02\x1a\x01k"), dfs.XAttrCreate))
+		require.NoError(t, r.SetXAttr(ctx, asUser("root"), "/.reserved/raw/z", newXAttr(t, "raw."+protocol.ZoneXAttr, "\x08\x02\x10\x02\x1a\x01k"), dfs.XAttrCreate))
 		r.advanceTime(time.Minute + 2*time.Second)
 		require.Equal(t, []string{"000101000100"}, r.listNames("/z/.Trash/alice"))
 		r.advanceTime(2 * time.Minute)

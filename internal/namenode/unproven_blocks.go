@@ -6,12 +6,13 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 )
 
 // ListUnprovenBlocks returns the blocks of a file whose length lease recovery could not prove, with
 // tokens to read their longer replicas. It requires superuser privilege.
-func (n *NameNode) ListUnprovenBlocks(c *dfs.Caller, path string) ([]dfs.UnprovenBlock, error) {
+func (n *NameNode) ListUnprovenBlocks(c *protocol.Caller, path string) ([]protocol.UnprovenBlock, error) {
 	r, err := n.beginSuperuserRequest(c, "listUnprovenBlocks")
 	if err != nil {
 		return nil, err
@@ -38,20 +39,20 @@ func (n *NameNode) ListUnprovenBlocks(c *dfs.Caller, path string) ([]dfs.Unprove
 	return list, nil
 }
 
-func (n *NameNode) listUnprovenBlocksLocked(file dfs.InodeID) (list []dfs.UnprovenBlock) {
+func (n *NameNode) listUnprovenBlocksLocked(file dfs.InodeID) (list []protocol.UnprovenBlock) {
 	for _, u := range n.ns.ListUnprovenBlocks(file) {
 		longer := n.blocks.LocateLongerReplicas(u.ID)
 		for i := range longer {
 			longer[i].PoolID, longer[i].Offset = n.cluster.PoolID, u.Offset
 		}
-		list = append(list, dfs.UnprovenBlock{ID: u.ID, Offset: u.Offset, Length: u.Length, Longer: longer})
+		list = append(list, protocol.UnprovenBlock{ID: u.ID, Offset: u.Offset, Length: u.Length, Longer: longer})
 	}
 	return list
 }
 
 // AcceptBlockLength accepts the unproven length of a block as final, so that its longer replicas
 // are deleted. It requires superuser privilege.
-func (n *NameNode) AcceptBlockLength(ctx context.Context, c *dfs.Caller, id dfs.BlockID) error {
+func (n *NameNode) AcceptBlockLength(ctx context.Context, c *protocol.Caller, id dfs.BlockID) error {
 	r, err := n.beginSuperuserRequest(c, "acceptBlockLength")
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // failingGroups finds one group and then fails, like a composite mapping whose LDAP server is down.
@@ -20,7 +21,7 @@ func (failingGroups) Groups(string) ([]string, error) {
 // that does not depend on group membership still works.
 func TestFailedGroupLookupGrantsNothing(t *testing.T) {
 	r := newTestCluster(t, 0, func(c *Config) { c.Groups = failingGroups{} })
-	root := &dfs.Caller{User: "root"}
+	root := &protocol.Caller{User: "root"}
 	_, err := r.Mkdirs(ctx, root, "/d", 0o777, true)
 	require.NoError(t, err)
 	for spec, allowed := range map[string]bool{
@@ -33,7 +34,7 @@ func TestFailedGroupLookupGrantsNothing(t *testing.T) {
 		"user::rwx,group::---,group:analysts:---,group:local:rwx,other::---": true,
 	} {
 		require.NoError(t, r.SetACL(ctx, root, "/d", mustParseACL(t, spec)))
-		err := r.CheckAccess(&dfs.Caller{User: "dana"}, "/d", dfs.Write)
+		err := r.CheckAccess(&protocol.Caller{User: "dana"}, "/d", dfs.Write)
 		require.Equal(t, !allowed, dfs.Is(err, dfs.Permission), "%s: %v", spec, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
+	"redoubt/internal/protocol"
 )
 
 // This file provides the data for the web UI and metrics. As in HDFS, anyone who can reach the HTTP
@@ -16,7 +17,7 @@ func (n *NameNode) StartTime() time.Time { return n.started }
 
 // StorageReports returns the storage reports of the DataNodes that typ selects, such as the live or
 // the dead ones, sorted by address.
-func (n *NameNode) StorageReports(typ dfs.DatanodeReportType) []dfs.DatanodeStorageReport {
+func (n *NameNode) StorageReports(typ dfs.DataNodeReportType) []dfs.DataNodeStorageReport {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	return n.blocks.StorageReports(typ)
@@ -70,7 +71,7 @@ func (n *NameNode) SnapshotSummary(limit int) []SnapshottableDirInfo {
 
 // RecentRestorePoints returns up to limit restore points, newest first, and the number of bytes
 // that only restore points retain.
-func (n *NameNode) RecentRestorePoints(limit int) (points []dfs.RestorePoint, retainedBytes int64) {
+func (n *NameNode) RecentRestorePoints(limit int) (points []protocol.RestorePoint, retainedBytes int64) {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	points = n.ns.RestorePoints()
@@ -94,15 +95,15 @@ func (n *NameNode) SlowNodes() []SlowNode {
 	return n.slowNodes.SlowNodes(n.now(), n.liveNodes())
 }
 
-func (n *NameNode) liveNodes() []*dfs.DatanodeInfo {
+func (n *NameNode) liveNodes() []*dfs.DataNodeInfo {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	return n.blocks.Nodes(dfs.ReportLive)
 }
 
 // SlowDatanodes returns the slow DataNodes for dfsadmin -report -slownodes.
-func (n *NameNode) SlowDatanodes() []dfs.DatanodeInfo {
-	var out []dfs.DatanodeInfo
+func (n *NameNode) SlowDatanodes() []dfs.DataNodeInfo {
+	var out []dfs.DataNodeInfo
 	for _, s := range n.SlowNodes() {
 		out = append(out, s.Node)
 	}

@@ -10,11 +10,12 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
+	"redoubt/internal/protocol"
 )
 
 // XAttrs returns the named extended attributes of path, or all that the caller may see if names is
 // empty. It fails if a named attribute does not exist.
-func (n *NameNode) XAttrs(c *dfs.Caller, path string, names []dfs.XAttr) (found []dfs.XAttr, err error) {
+func (n *NameNode) XAttrs(c *protocol.Caller, path string, names []dfs.XAttr) (found []dfs.XAttr, err error) {
 	err = n.withVisibleXAttrs(c, "getXAttrs", path, names, func(visible []dfs.XAttr) error {
 		if len(names) == 0 {
 			found = visible
@@ -33,7 +34,7 @@ func (n *NameNode) XAttrs(c *dfs.Caller, path string, names []dfs.XAttr) (found 
 }
 
 // ListXAttrs returns all extended attributes that the caller may see.
-func (n *NameNode) ListXAttrs(c *dfs.Caller, path string) (found []dfs.XAttr, err error) {
+func (n *NameNode) ListXAttrs(c *protocol.Caller, path string) (found []dfs.XAttr, err error) {
 	err = n.withVisibleXAttrs(c, "listXAttrs", path, nil, func(visible []dfs.XAttr) error {
 		found = visible
 		return nil
@@ -42,7 +43,7 @@ func (n *NameNode) ListXAttrs(c *dfs.Caller, path string) (found []dfs.XAttr, er
 }
 
 // withVisibleXAttrs calls fn with copies of the extended attributes that the caller may see.
-func (n *NameNode) withVisibleXAttrs(c *dfs.Caller, cmd, path string, names []dfs.XAttr, fn func(visible []dfs.XAttr) error) error {
+func (n *NameNode) withVisibleXAttrs(c *protocol.Caller, cmd, path string, names []dfs.XAttr, fn func(visible []dfs.XAttr) error) error {
 	if err := n.checkXAttrsEnabled(); err != nil {
 		return err
 	}
@@ -82,16 +83,16 @@ func (r *request) checkXAttrAccess(x *dfs.XAttr, viaReservedRaw bool) error {
 	switch {
 	case x.Space == dfs.XAttrUser, x.Space == dfs.XAttrTrusted && r.n.isSuperuser(&r.who), x.Space == dfs.XAttrRaw && viaReservedRaw:
 		return nil
-	case x.FullName() != dfs.UnreadableBySuperuser:
+	case x.FullName() != protocol.UnreadableBySuperuser:
 		return &dfs.Error{Kind: dfs.Permission, Msg: "User doesn't have permission for xattr: " + x.FullName()}
 	case x.Value != nil:
-		return &dfs.Error{Kind: dfs.Permission, Msg: "Attempt to set a value for '" + dfs.UnreadableBySuperuser + "'. Values are not allowed for this xattr."}
+		return &dfs.Error{Kind: dfs.Permission, Msg: "Attempt to set a value for '" + protocol.UnreadableBySuperuser + "'. Values are not allowed for this xattr."}
 	}
 	return nil
 }
 
 // SetXAttr sets an extended attribute. flags specifies whether it may be created, replaced or both.
-func (n *NameNode) SetXAttr(ctx context.Context, c *dfs.Caller, path string, x dfs.XAttr, flags uint8) error {
+func (n *NameNode) SetXAttr(ctx context.Context, c *protocol.Caller, path string, x dfs.XAttr, flags uint8) error {
 	if err := n.checkXAttrsEnabled(); err != nil {
 		return err
 	}
@@ -102,8 +103,8 @@ func (n *NameNode) SetXAttr(ctx context.Context, c *dfs.Caller, path string, x d
 		if flags&(dfs.XAttrCreate|dfs.XAttrReplace) == 0 {
 			return nil, dfs.Errorf(dfs.IllegalArgument, "A flag must be specified.")
 		}
-		if x.FullName() == dfs.UnreadableBySuperuser && !ino.IsFile() {
-			return nil, dfs.Errorf(dfs.Other, "Can only set '%s' on a file.", dfs.UnreadableBySuperuser)
+		if x.FullName() == protocol.UnreadableBySuperuser && !ino.IsFile() {
+			return nil, dfs.Errorf(dfs.Other, "Can only set '%s' on a file.", protocol.UnreadableBySuperuser)
 		}
 		o := &op.SetXAttr{Flags: flags & (dfs.XAttrCreate | dfs.XAttrReplace), Value: x.Value}
 		return o, n.checkXAttrLimitLocked(ino.ID, &x)
@@ -128,13 +129,13 @@ func (n *NameNode) checkXAttrLimitLocked(id dfs.InodeID, x *dfs.XAttr) error {
 }
 
 // RemoveXAttr removes an extended attribute. It fails if the attribute does not exist.
-func (n *NameNode) RemoveXAttr(ctx context.Context, c *dfs.Caller, path string, x dfs.XAttr) error {
+func (n *NameNode) RemoveXAttr(ctx context.Context, c *protocol.Caller, path string, x dfs.XAttr) error {
 	if err := n.checkXAttrsEnabled(); err != nil {
 		return err
 	}
 	return n.mutateXAttr(ctx, c, "removeXAttr", path, &x, func(ino *namespace.Inode) (*op.SetXAttr, error) {
-		if x.FullName() == dfs.UnreadableBySuperuser && ino.HasXAttrs {
-			return nil, &dfs.Error{Kind: dfs.Permission, Msg: "The xattr '" + dfs.UnreadableBySuperuser + "' can not be deleted."}
+		if x.FullName() == protocol.UnreadableBySuperuser && ino.HasXAttrs {
+			return nil, &dfs.Error{Kind: dfs.Permission, Msg: "The xattr '" + protocol.UnreadableBySuperuser + "' can not be deleted."}
 		}
 		if !slices.ContainsFunc(n.ns.XAttrs(ino.ID), func(a dfs.XAttr) bool { return a.Space == x.Space && a.Name == x.Name }) {
 			return nil, dfs.Errorf(dfs.Other, "No matching attributes found for remove operation")
@@ -145,7 +146,7 @@ func (n *NameNode) RemoveXAttr(ctx context.Context, c *dfs.Caller, path string, 
 
 // mutateXAttr checks the caller's permissions and applies the op that prepare returns. User
 // attributes require write access or, on a sticky directory, ownership.
-func (n *NameNode) mutateXAttr(ctx context.Context, c *dfs.Caller, cmd, path string, x *dfs.XAttr,
+func (n *NameNode) mutateXAttr(ctx context.Context, c *protocol.Caller, cmd, path string, x *dfs.XAttr,
 	prepare func(ino *namespace.Inode) (*op.SetXAttr, error)) error {
 	r, err := n.beginRequest(c)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func newXAttr(t testing.TB, name, value string) dfs.XAttr {
@@ -96,15 +97,15 @@ func TestXAttrPermissionsAreEnforced(t *testing.T) {
 	requireErrorKind(t, set("bob", "/sticky", "user.a", "1"), dfs.Permission, "Permission denied. user=bob is not the owner of inode=/sticky")
 	require.NoError(t, set("root", "/sticky", "user.a", "1"))
 
-	requireErrorKind(t, set("root", "/f", dfs.UnreadableBySuperuser, "1"), dfs.Permission,
+	requireErrorKind(t, set("root", "/f", protocol.UnreadableBySuperuser, "1"), dfs.Permission,
 		"Attempt to set a value for 'security.hdfs.unreadable.by.superuser'. Values are not allowed for this xattr.")
-	requireErrorKind(t, set("root", "/open", dfs.UnreadableBySuperuser, ""), dfs.Other, "Can only set 'security.hdfs.unreadable.by.superuser' on a file.")
-	require.NoError(t, set("root", "/f", dfs.UnreadableBySuperuser, ""))
+	requireErrorKind(t, set("root", "/open", protocol.UnreadableBySuperuser, ""), dfs.Other, "Can only set 'security.hdfs.unreadable.by.superuser' on a file.")
+	require.NoError(t, set("root", "/f", protocol.UnreadableBySuperuser, ""))
 	_, err = r.BlockLocations(asUser("root"), "/f", 0, 1)
 	requireErrorKind(t, err, dfs.Permission, "Access is denied for root since the superuser is not allowed to perform this operation.")
-	requireErrorKind(t, r.RemoveXAttr(ctx, asUser("root"), "/f", newXAttr(t, dfs.UnreadableBySuperuser, "")), dfs.Permission,
+	requireErrorKind(t, r.RemoveXAttr(ctx, asUser("root"), "/f", newXAttr(t, protocol.UnreadableBySuperuser, "")), dfs.Permission,
 		"The xattr 'security.hdfs.unreadable.by.superuser' can not be deleted.")
-	require.Equal(t, dfs.UnreadableBySuperuser+"=", r.formatXAttrs("root", "/f"))
+	require.Equal(t, protocol.UnreadableBySuperuser+"=", r.formatXAttrs("root", "/f"))
 }
 
 func TestXAttrLimitsAreEnforced(t *testing.T) {
@@ -129,7 +130,7 @@ func TestXAttrLimitsAreEnforced(t *testing.T) {
 func TestRetriedXAttrCallSucceeds(t *testing.T) {
 	r := newTestCluster(t, 0)
 	c := asUser("root")
-	c.ID = dfs.CallID{Client: [16]byte{7}, Call: 1}
+	c.ID = protocol.CallID{Client: [16]byte{7}, Call: 1}
 	for range 2 {
 		require.NoError(t, r.SetXAttr(ctx, c, "/", newXAttr(t, "user.a", "1"), dfs.XAttrCreate))
 	}

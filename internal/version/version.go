@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // linkerVersion is set by make build VERSION=v1.2.3, with the linker's -X flag.
@@ -67,7 +67,7 @@ func BuildDate() time.Time {
 
 // Print writes the output of the version command, including the version that Hadoop clients see.
 func Print(w io.Writer, program string) {
-	fmt.Fprintf(w, "%s, Redoubt %s (Hadoop clients see %s)\n", program, String(), dfs.SoftwareVersion)
+	fmt.Fprintf(w, "%s, Redoubt %s (Hadoop clients see %s)\n", program, String(), protocol.SoftwareVersion)
 	if info, ok := debug.ReadBuildInfo(); ok {
 		revision, modified := "", ""
 		for _, s := range info.Settings {

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"runtime/pprof"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // AdminPages serves diagnostic pages at the same paths as Hadoop. A nil field disables its page.
@@ -14,7 +14,7 @@ type AdminPages struct {
 }
 
 // Register adds the pages to mux. checkSuperuser authorizes changes of the log level.
-func (p AdminPages) Register(mux *http.ServeMux, checkSuperuser func(c *dfs.Caller, op string) error) {
+func (p AdminPages) Register(mux *http.ServeMux, checkSuperuser func(c *protocol.Caller, op string) error) {
 	if p.Settings != nil {
 		mux.HandleFunc("GET /conf", confHandler(p.Settings))
 	}

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // StaticUser is the default of hadoop.http.staticuser.user, the user for anonymous requests.
@@ -30,7 +30,7 @@ func DefaultUserForRequest(r *http.Request) string {
 // AuthenticatedUser is the user of a request to a server with Kerberos. For a page that needs no
 // authentication, the user is StaticUser.
 type AuthenticatedUser struct {
-	dfs.Caller
+	protocol.Caller
 	Admin bool // whether the user was authorized as an administrator for the page
 }
 
@@ -49,13 +49,13 @@ func AuthenticatedUserFromRequest(r *http.Request) *AuthenticatedUser {
 
 // CallerFromRequest returns the user and address behind r. With simple authentication, the user
 // comes unverified from the ugi or user.name query parameter.
-func CallerFromRequest(r *http.Request) dfs.Caller {
+func CallerFromRequest(r *http.Request) protocol.Caller {
 	if v := AuthenticatedUserFromRequest(r); v != nil {
 		c := v.Caller
 		c.Addr, c.Protocol = RemoteAddr(r), "http"
 		return c
 	}
-	c := dfs.Caller{User: DefaultUserForRequest(r), Addr: RemoteAddr(r), Protocol: "http"}
+	c := protocol.Caller{User: DefaultUserForRequest(r), Addr: RemoteAddr(r), Protocol: "http"}
 	q := r.URL.Query()
 	for _, key := range []string{"ugi", "user.name"} { // the ugi parameter takes precedence over user.name
 		if u := q.Get(key); u != "" {

@@ -51,7 +51,7 @@ func TestGoClientAndMiniclusterShareOneBinary(t *testing.T) {
 // TestPublicClientAPI uses package client from outside the module, to check that every type it
 // needs is exported.
 func TestPublicClientAPI(t *testing.T) {
-	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 2, Settings: map[string]string{"dfs.blocksize": "1m"}})
+	cluster := minicluster.Start(t, minicluster.Config{DataNodes: 2, Settings: map[string]string{"dfs.blocksize": "1m"}})
 	c, err := client.Open(client.Config{NameNodes: cluster.RPCAddrs(), User: cluster.User()})
 	if err != nil {
 		t.Fatal(err)

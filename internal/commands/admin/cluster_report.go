@@ -128,7 +128,7 @@ func (a *adminSession) printPendingBlockCounts(s client.BlockStats) {
 func (a *adminSession) printDatanodeReports(ctx context.Context, args []string) error {
 	sections := []struct {
 		flag, title string
-		kind        dfs.DatanodeReportType
+		kind        dfs.DataNodeReportType
 	}{
 		{"-live", "Live datanodes", dfs.ReportLive},
 		{"-dead", "Dead datanodes", dfs.ReportDead},
@@ -146,12 +146,12 @@ func (a *adminSession) printDatanodeReports(ctx context.Context, args []string) 
 		if chosen && !requested || s.kind == 0 && !requested {
 			continue
 		}
-		var nodes []dfs.DatanodeInfo
+		var nodes []dfs.DataNodeInfo
 		var err error
 		if s.kind == 0 {
-			nodes, err = a.c.Admin().SlowDatanodes(ctx)
+			nodes, err = a.c.Admin().SlowDataNodes(ctx)
 		} else {
-			nodes, err = a.c.Admin().DatanodeReport(ctx, s.kind)
+			nodes, err = a.c.Admin().DataNodeReport(ctx, s.kind)
 		}
 		if err != nil {
 			return err
@@ -168,7 +168,7 @@ func (a *adminSession) printDatanodeReports(ctx context.Context, args []string) 
 }
 
 // printDatanodeReport prints one DataNode's section of dfsadmin -report, in Hadoop's format.
-func (a *adminSession) printDatanodeReport(n *dfs.DatanodeInfo) {
+func (a *adminSession) printDatanodeReport(n *dfs.DataNodeInfo) {
 	p := func(format string, args ...any) { fmt.Fprintf(a.out, format, args...) }
 	name := fmt.Sprintf("%s:%d", n.IP, n.XferPort)
 	if n.Host != "" && n.Host != n.IP {

@@ -32,7 +32,7 @@ func (a *adminSession) newNodeAdminClient(addr string) (*client.Node, error) {
 func (a *adminSession) newDataNodeAdminClient(ctx context.Context, addr string) (*client.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // these commands need no NameNode
 	defer cancel()
-	nodes, _ := a.c.Admin().DatanodeReport(ctx, dfs.ReportLive)
+	nodes, _ := a.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 	for i := range nodes {
 		if n := &nodes[i]; n.TransferAddr() == addr {
 			addr = net.JoinHostPort(n.IP, strconv.Itoa(int(n.IPCPort)))

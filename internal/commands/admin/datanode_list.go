@@ -18,7 +18,7 @@ func refreshNodes(ctx context.Context, a *adminSession, _ []string) error {
 
 // printTopology prints the DataNodes of each rack, including dead ones, with their admin states.
 func printTopology(ctx context.Context, a *adminSession, _ []string) error {
-	nodes, err := a.c.Admin().DatanodeReport(ctx, dfs.ReportAll)
+	nodes, err := a.c.Admin().DataNodeReport(ctx, dfs.ReportAll)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ type raidDataNode struct {
 // findRAIDDataNodes returns the live DataNode whose data transfer or RPC address is args[0], or all
 // live DataNodes if args is empty.
 func (a *adminSession) findRAIDDataNodes(ctx context.Context, args []string) ([]raidDataNode, error) {
-	report, err := a.c.Admin().DatanodeReport(ctx, dfs.ReportLive)
+	report, err := a.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 	if err != nil {
 		return nil, err
 	}

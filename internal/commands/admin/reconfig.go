@@ -53,7 +53,7 @@ func runReconfigCommand(ctx context.Context, a *adminSession, args []string) err
 
 // reconfigLiveNodes runs a reconfiguration operation on all live DataNodes concurrently.
 func (a *adminSession) reconfigLiveNodes(ctx context.Context, operation string, do func(context.Context, *client.Node, string, bool) (string, error)) error {
-	nodes, err := a.c.Admin().DatanodeReport(ctx, dfs.ReportLive)
+	nodes, err := a.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 	if err != nil {
 		return err
 	}

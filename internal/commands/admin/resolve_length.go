@@ -8,6 +8,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -38,7 +39,7 @@ func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, 
 	if err != nil {
 		return err
 	}
-	blocks, err := callActiveNameNode(a, func(c *control.AdminClient) ([]dfs.UnprovenBlock, error) {
+	blocks, err := callActiveNameNode(a, func(c *control.AdminClient) ([]protocol.UnprovenBlock, error) {
 		return c.ListUnprovenBlocks(ctx, path)
 	})
 	if err != nil {
@@ -63,7 +64,7 @@ func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, 
 
 // restoreLongerReplica appends the extra bytes of a block's longest replica to its file. If the
 // file no longer ends where those bytes begin, it stores them in a new file beside it.
-func (a *adminSession) restoreLongerReplica(ctx context.Context, path string, b *dfs.UnprovenBlock) error {
+func (a *adminSession) restoreLongerReplica(ctx context.Context, path string, b *protocol.UnprovenBlock) error {
 	if len(b.Longer) == 0 {
 		return fmt.Errorf("no live DataNode has a longer replica of %s. Start the missing DataNodes, "+
 			"or give %s to accept the present length", b.ID, discardFlag)

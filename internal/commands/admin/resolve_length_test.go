@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
-	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/protocol"
 )
 
 // An operator gives up the only DataNode of three open files, and it returns after all.
@@ -23,7 +23,7 @@ func TestResolveLengthRestoresFlushedBytes(t *testing.T) {
 		cfg.Blocks.Liveness = blockmanager.Liveness{Heartbeat: 50 * time.Millisecond, Recheck: time.Hour, Stale: time.Second}
 		cfg.Leases.Retry = 100 * time.Millisecond
 	}})
-	ctx, fs, root := t.Context(), c.Client(), &dfs.Caller{User: c.User()}
+	ctx, fs, root := t.Context(), c.Client(), &protocol.Caller{User: c.User()}
 	debug := func(line string) (int, string) {
 		var out strings.Builder
 		env := &cli.Env{Stdout: &out, Stderr: &out, User: c.User()}
@@ -59,7 +59,7 @@ func TestResolveLengthRestoresFlushedBytes(t *testing.T) {
 	require.Contains(t, says, "no live DataNode has a longer replica")
 
 	require.NoError(t, c.DataNodeHandle(0).Restart(ctx))
-	var changed []dfs.UnprovenBlock
+	var changed []protocol.UnprovenBlock
 	require.Eventually(t, func() bool {
 		changed, _ = c.NameNode().ListUnprovenBlocks(root, "/changed")
 		return len(changed[0].Longer) > 0

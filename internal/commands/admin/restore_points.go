@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -65,7 +66,7 @@ func (a *adminSession) fetchRestorePoints(ctx context.Context) (*control.ListRes
 	return callActiveNameNode(a, func(c *control.AdminClient) (*control.ListRestorePointsReply, error) { return c.ListRestorePoints(ctx) })
 }
 
-func (a *adminSession) formatRestorePointTime(p dfs.RestorePoint) string {
+func (a *adminSession) formatRestorePointTime(p protocol.RestorePoint) string {
 	return time.UnixMilli(p.Time).In(a.zone).Format(time.DateTime)
 }
 
@@ -129,7 +130,7 @@ func (a *adminSession) parseRollbackArgs(args []string, now time.Time) (*control
 		req.TxID = dfs.TxID(txid)
 		return req, nil
 	}
-	when, ok := dfs.ParseTime(to, now.In(a.zone))
+	when, ok := protocol.ParseTime(to, now.In(a.zone))
 	if !ok {
 		return nil, fmt.Errorf("%s is neither a time, such as 2026-12-24T18:00, 18:00 or 90m, nor a transaction", to)
 	}

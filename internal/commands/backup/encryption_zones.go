@@ -9,15 +9,15 @@ import (
 	"strings"
 
 	"redoubt/client"
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Files in encryption zones are saved and restored through /.reserved/raw: as ciphertext, with
 // their encrypted keys as extended attributes. A backup never contacts the KMS.
 const (
 	rawPrefix = "/.reserved/raw"
-	zoneXAttr = "raw." + dfs.ZoneXAttr
-	keyXAttr  = "raw." + dfs.FileKeyXAttr
+	zoneXAttr = "raw." + protocol.ZoneXAttr
+	keyXAttr  = "raw." + protocol.FileKeyXAttr
 )
 
 func reservedRawPath(path string) string { return rawPrefix + strings.TrimPrefix(path, rawPrefix) }
@@ -59,7 +59,7 @@ func computePlaintextCRC(ctx context.Context, c *client.Client, file string) (ui
 		return 0, false
 	}
 	defer in.Close()
-	crc := crc32.New(dfs.Castagnoli)
+	crc := crc32.New(protocol.Castagnoli)
 	_, err = io.Copy(crc, in)
 	return crc.Sum32(), err == nil
 }

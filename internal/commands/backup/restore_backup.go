@@ -13,6 +13,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/protocol"
 )
 
 // restorer restores a backup, or a subtree of it, into a cluster.
@@ -208,7 +209,7 @@ func (r *restorer) restoreAttributes(ctx context.Context, e *manifestEntry, dest
 	if err == nil && e.Extra.ACL != "" {
 		var acl []dfs.ACLEntry
 		if acl, err = dfs.ParseACL(e.Extra.ACL, true); err == nil {
-			err = r.c.SetACL(ctx, dest, dfs.ExpandACLWithMode(e.Mode, acl))
+			err = r.c.SetACL(ctx, dest, protocol.ExpandACLWithMode(e.Mode, acl))
 		}
 	}
 	for name, value := range e.Extra.XAttrs {

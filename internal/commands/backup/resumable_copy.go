@@ -11,7 +11,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // blobCopy is the state of copying one file's contents into the backup.
@@ -34,7 +34,7 @@ type blobCopy struct {
 
 // startCopy starts copying a file's contents into the backup, or resumes an interrupted copy.
 func (b *blobStore) startCopy(ctx context.Context, inodeID uint64, length int64) (*blobCopy, error) {
-	c := &blobCopy{b: b, sha: sha256.New(), crc: crc32.New(dfs.Castagnoli), large: length > b.progressInterval}
+	c := &blobCopy{b: b, sha: sha256.New(), crc: crc32.New(protocol.Castagnoli), large: length > b.progressInterval}
 	if c.large {
 		c.name = fmt.Sprintf("%s/%s%d", unfinishedDir, largeFilePrefix, inodeID)
 		if ok, err := c.tryResume(ctx, length); ok || err != nil {

@@ -22,6 +22,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/usergroups"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/parallel"
@@ -83,7 +84,7 @@ func (c *testCluster) start(t *testing.T, cfg minicluster.Config) {
 	var err error
 	c.Cluster, err = minicluster.New(t.Context(), cfg)
 	require.NoError(t, err)
-	st, err := c.NameNode().FileInfo(&dfs.Caller{User: "anyone"}, "/", true)
+	st, err := c.NameNode().FileInfo(&protocol.Caller{User: "anyone"}, "/", true)
 	require.NoError(t, err)
 	c.user = st.Owner
 	c.cl, err = client.Open(client.Config{NameNodes: []string{c.RPCAddr()}, User: c.user})

@@ -12,7 +12,7 @@ import (
 // storageGroup is all storages of one storage type on a DataNode, like HDFS's StorageGroup. It is
 // balanced against the groups of the same type on other DataNodes.
 type storageGroup struct {
-	node        *dfs.DatanodeInfo
+	node        *dfs.DataNodeInfo
 	storageType dfs.StorageType
 	capacity    int64
 	used        int64
@@ -36,7 +36,7 @@ type storageGroup struct {
 
 // plan lists the storages that should send and receive blocks in one balancer iteration.
 type plan struct {
-	nodes   map[string]*dfs.DatanodeInfo // DataNodes with recent heartbeats, by UUID
+	nodes   map[string]*dfs.DataNodeInfo // DataNodes with recent heartbeats, by UUID
 	sources []*storageGroup              // storage groups above average utilization, fullest first
 	targets []*storageGroup              // storage groups below average utilization, emptiest first
 	// bytesLeftToMove is how many bytes must move for the cluster to be balanced.
@@ -50,9 +50,9 @@ var movableTypes = []dfs.StorageType{dfs.StorageDisk, dfs.StorageSSD, dfs.Storag
 
 // newBalancingPlan picks sources and targets by comparing each DataNode's utilization with the
 // average.
-func newBalancingPlan(reports []dfs.DatanodeStorageReport, o *options) *plan {
+func newBalancingPlan(reports []dfs.DataNodeStorageReport, o *options) *plan {
 	reports = dropStaleDataNodes(reports, o.Heartbeat)
-	p := &plan{nodes: map[string]*dfs.DatanodeInfo{}}
+	p := &plan{nodes: map[string]*dfs.DataNodeInfo{}}
 	for i := range reports {
 		p.nodes[reports[i].Node.UUID] = &reports[i].Node
 	}
@@ -79,19 +79,19 @@ func newBalancingPlan(reports []dfs.DatanodeStorageReport, o *options) *plan {
 const maxMissedHeartbeats = 10
 
 // dropStaleDataNodes removes the reports of DataNodes that are probably dead.
-func dropStaleDataNodes(reports []dfs.DatanodeStorageReport, heartbeat time.Duration) []dfs.DatanodeStorageReport {
+func dropStaleDataNodes(reports []dfs.DataNodeStorageReport, heartbeat time.Duration) []dfs.DataNodeStorageReport {
 	last := int64(0) // latest heartbeat time, by the NameNode's clock
 	for i := range reports {
 		last = max(last, reports[i].Node.LastUpdate)
 	}
-	return slices.DeleteFunc(reports, func(r dfs.DatanodeStorageReport) bool {
+	return slices.DeleteFunc(reports, func(r dfs.DataNodeStorageReport) bool {
 		return last-r.Node.LastUpdate > maxMissedHeartbeats*heartbeat.Milliseconds()
 	})
 }
 
 // newStorageGroup sums a DataNode's storages of one type. It returns nil if they take no part in
 // balancing, for example because the DataNode is excluded or decommissioning.
-func (o *options) newStorageGroup(r *dfs.DatanodeStorageReport, storageType dfs.StorageType) *storageGroup {
+func (o *options) newStorageGroup(r *dfs.DataNodeStorageReport, storageType dfs.StorageType) *storageGroup {
 	if r.Node.Admin != dfs.AdminNormal || o.exclude.contains(&r.Node) || len(o.include) > 0 && !o.include.contains(&r.Node) {
 		return nil
 	}

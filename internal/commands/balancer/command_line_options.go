@@ -160,7 +160,7 @@ func (h *hostList) parse(value string) error {
 	return nil
 }
 
-func (h hostList) contains(n *dfs.DatanodeInfo) bool {
+func (h hostList) contains(n *dfs.DataNodeInfo) bool {
 	return slices.ContainsFunc(h, n.MatchesHostName)
 }
 

@@ -73,7 +73,7 @@ type moveDispatcher struct {
 type pendingMove struct {
 	block    *candidateBlock
 	from, to *storageGroup
-	proxy    *dfs.DatanodeInfo
+	proxy    *dfs.DataNodeInfo
 	err      error
 }
 
@@ -157,7 +157,7 @@ const maxEmptyFetches = 3
 // fetchMovableBlocks requests more blocks of an over-utilized storage group from the NameNode.
 func (it *moveDispatcher) fetchMovableBlocks(ctx context.Context, g *storageGroup) error {
 	// Request twice the bytes needed, since not every block has an eligible target.
-	q := &dfs.GetBlocksRequest{Node: g.node.DatanodeID, Size: min(it.b.PageBytes, 2*g.movableBytes), MinSize: it.b.MinBlock, Interval: it.b.Hot.Milliseconds(), Type: g.storageType}
+	q := &dfs.GetBlocksRequest{Node: g.node.DataNodeID, Size: min(it.b.PageBytes, 2*g.movableBytes), MinSize: it.b.MinBlock, Interval: it.b.Hot.Milliseconds(), Type: g.storageType}
 	held, err := it.b.c.Admin().GetBlocks(ctx, q)
 	if err != nil {
 		return err
@@ -254,7 +254,7 @@ func (it *moveDispatcher) countRacksAfterMove(b *candidateBlock, fromNodeUUID, t
 
 // chooseSendingDataNode picks the DataNode that sends block b: preferably one on the target's rack,
 // then the least loaded. someBusy is true if a DataNode with a replica was too busy.
-func (it *moveDispatcher) chooseSendingDataNode(b *candidateBlock, target *storageGroup) (best *dfs.DatanodeInfo, someBusy bool) {
+func (it *moveDispatcher) chooseSendingDataNode(b *candidateBlock, target *storageGroup) (best *dfs.DataNodeInfo, someBusy bool) {
 	for _, id := range b.holders {
 		n, p := it.plan.nodes[id], it.loads[id]
 		if n == nil || p.unreachable || slices.Contains(b.failedProxies, id) || it.b.exclude.contains(n) {
@@ -302,7 +302,7 @@ func (b *balancer) moveReplica(ctx context.Context, move *pendingMove) error {
 		defer cancel()
 	}
 	err := b.c.Admin().MoveReplica(ctx, &client.Move{PoolID: b.pool, Block: move.block.Block, From: move.from.node.UUID,
-		Copy: &move.proxy.DatanodeID, To: &move.to.node.DatanodeID, Type: move.to.storageType})
+		Copy: &move.proxy.DataNodeID, To: &move.to.node.DataNodeID, Type: move.to.storageType})
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -11,9 +11,9 @@ import (
 // An internal block moves only to a DataNode that holds no block of its block group, and never to a
 // rack that already holds as many blocks of that group as the source's rack.
 func TestInternalBlockMoveRespectsPlacement(t *testing.T) {
-	p := &plan{nodes: map[string]*dfs.DatanodeInfo{}}
+	p := &plan{nodes: map[string]*dfs.DataNodeInfo{}}
 	for _, id := range []string{"a1", "a2", "a3", "b1", "b2", "b3", "c1", "c2"} { // a DataNode's first letter names its rack
-		p.nodes[id] = &dfs.DatanodeInfo{DatanodeID: dfs.DatanodeID{UUID: id}, Location: id[:1]}
+		p.nodes[id] = &dfs.DataNodeInfo{DataNodeID: dfs.DataNodeID{UUID: id}, Location: id[:1]}
 	}
 	at := func(id string) *storageGroup {
 		return &storageGroup{node: p.nodes[id], movableBytes: 1 << 30, free: 1 << 30, overThreshold: true}

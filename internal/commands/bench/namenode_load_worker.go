@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 )
@@ -205,7 +206,7 @@ func appendCreateRequest(b []byte, path []byte) []byte {
 	b = appendBytesField(b, 1, path)
 	b = appendPermissionField(b, 2, 0o644)
 	b = appendStringField(b, 3, holder)
-	b = appendVarintField(b, 4, uint64(dfs.CreateFlagCreate|dfs.CreateFlagOverwrite))
+	b = appendVarintField(b, 4, uint64(protocol.CreateFlagCreate|protocol.CreateFlagOverwrite))
 	b = appendVarintField(b, 5, 1)
 	b = appendVarintField(b, 6, 1)
 	return appendVarintField(b, 7, dfs.DefaultBlockSize)

@@ -17,9 +17,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/container"
+	"redoubt/internal/protocol"
 	"redoubt/internal/site"
 	"redoubt/internal/version"
 )
@@ -209,7 +209,7 @@ func (in *invocation) runSubcommand(ctx context.Context, args []string) int {
 		return in.checkLocalServersHealth(ctx)
 	case "version":
 		// Scripts parse the second word of this output as the Hadoop version.
-		fmt.Fprintf(in.Stdout, "Hadoop %s (the protocols; the program is Redoubt %s)\n", dfs.SoftwareVersion, version.String())
+		fmt.Fprintf(in.Stdout, "Hadoop %s (the protocols; the program is Redoubt %s)\n", protocol.SoftwareVersion, version.String())
 		return 0
 	case "jar", "archive", "classpath", "checknative", "conftest", "credential", "daemonlog", "dtutil", "envvars", "gridmix", "jnipath", "kerbname", "kdiag", "rumenfolder", "trace":
 		return in.delegateToHadoop(ctx, args)

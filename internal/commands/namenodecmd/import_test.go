@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/hadoop/format"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/server"
+	"redoubt/internal/protocol"
 	"redoubt/internal/site"
 	"redoubt/vfs"
 )
@@ -157,7 +158,7 @@ func TestFinalizedImportLooksFormattedAndSurvivesFormat(t *testing.T) {
 	dir := copyHadoopSample(t, "random-3.4.3")
 	hadoopFiles := listTree(t, dir+"/current")
 	imported, _ := runUntilStarted(t, dir, "true", func(nn *namenode.NameNode) {
-		superuser := &dfs.Caller{User: site.User(func(string) (string, bool) { return "", false })}
+		superuser := &protocol.Caller{User: site.User(func(string) (string, bool) { return "", false })}
 		_, err := nn.SetSafeMode(t.Context(), superuser, dfs.SafeModeForceExit)
 		require.NoError(t, err)
 		_, _, err = nn.FinalizeUpgrade(t.Context(), superuser)

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/protocol"
 )
 
 // aclFileSystem is a file system that supports access control lists.
@@ -29,14 +30,14 @@ const (
 // It makes an RPC only if the file status says that there are further entries.
 func (it *pathItem) fetchCompleteACL(ctx context.Context) ([]dfs.ACLEntry, error) {
 	if it.stat.Flags&dfs.FlagACL == 0 {
-		return dfs.ExpandACLWithMode(it.stat.Mode, nil), nil
+		return protocol.ExpandACLWithMode(it.stat.Mode, nil), nil
 	}
 	k, err := requireFileSystemFeature[aclFileSystem](it, "ACLs")
 	if err != nil {
 		return nil, err
 	}
 	extended, err := k.getACL(ctx, it.path)
-	return dfs.ExpandACLWithMode(it.stat.Mode, extended), err
+	return protocol.ExpandACLWithMode(it.stat.Mode, extended), err
 }
 
 // requireExactlyOnePathArg returns a usage error unless args is one path. messageSuffix is "." or
@@ -84,7 +85,7 @@ func (sh *shell) printACL(ctx context.Context, it *pathItem) error {
 	if err != nil {
 		return err
 	}
-	access, defaults := dfs.SplitACLByScope(acl)
+	access, defaults := protocol.SplitACLByScope(acl)
 	for _, scope := range [][]dfs.ACLEntry{access, defaults} {
 		mask := dfs.Access(7)
 		for _, e := range scope {

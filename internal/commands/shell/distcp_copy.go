@@ -14,6 +14,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/protocol"
 	"redoubt/internal/throttle"
 )
 
@@ -408,7 +409,7 @@ func (w *checksumWriter) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := w.out.Write(p)
-	w.castagnoli, w.ieee = crc32.Update(w.castagnoli, dfs.Castagnoli, p[:n]), crc32.Update(w.ieee, crc32.IEEETable, p[:n])
+	w.castagnoli, w.ieee = crc32.Update(w.castagnoli, protocol.Castagnoli, p[:n]), crc32.Update(w.ieee, crc32.IEEETable, p[:n])
 	w.n += int64(n)
 	if w.progress != nil {
 		w.progress.Add(int64(n))

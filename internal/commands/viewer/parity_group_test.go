@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/raid"
 	"redoubt/vfs"
 )
@@ -38,18 +39,18 @@ func writeParityGroupFiles(t *testing.T, checksumDelta uint32, extraOps ...op.Op
 		require.NoError(t, err)
 		return r
 	}
-	var members []dfs.ParityMember
+	var members []protocol.ParityMember
 	var sums []raid.Sum
 	for i, name := range []string{"a", "b"} {
-		do(&op.Create{Parent: dfs.RootInodeID, Names: []string{name}, Owner: "u", Holder: "h", Flags: dfs.CreateFlagCreate, Replication: 2, BlockSize: 1 << 20})
+		do(&op.Create{Parent: dfs.RootInodeID, Names: []string{name}, Owner: "u", Holder: "h", Flags: protocol.CreateFlagCreate, Replication: 2, BlockSize: 1 << 20})
 		file := dfs.RootInodeID + 1 + dfs.InodeID(i)
 		b := do(&op.AddBlock{File: file, Holder: "h"}).(*op.AddBlockResult).Block
 		b.Length = 1000 + int64(i)
 		do(&op.Close{File: file, Holder: "h", Last: b})
-		members = append(members, dfs.ParityMember{Block: b, CRC: uint32(b.Length), Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
+		members = append(members, protocol.ParityMember{Block: b, CRC: uint32(b.Length), Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
 		sums = append(sums, raid.Sum{CRC: uint32(b.Length), Length: b.Length})
 	}
-	parity := do(&op.ParityGroup{Action: op.GroupAllocate}).(*dfs.GroupChange).Parity
+	parity := do(&op.ParityGroup{Action: op.GroupAllocate}).(*protocol.GroupChange).Parity
 	sum := raid.ParityCRC(sums...)
 	parity.Length = sum.Length
 	do(&op.ParityGroup{Action: op.GroupCommit, Parity: parity, CRC: sum.CRC + checksumDelta, Data: 4, Members: members})
@@ -126,7 +127,7 @@ func TestViewersShowStripedFiles(t *testing.T) {
 	file := dfs.RootInodeID + 3
 	group := dfs.Block{ID: dfs.StripedBit | (1<<30 + 16), GenStamp: 1004, Length: 9}
 	image, segment := writeParityGroupFiles(t, 0, &op.ECPolicy{ECPolicyRecord: op.ECPolicyRecord{Codec: "rs", Data: 4, Parity: 2, CellSize: 1024}},
-		&op.Create{Parent: dfs.RootInodeID, Names: []string{"striped"}, Holder: "h", Flags: dfs.CreateFlagCreate, BlockSize: 1 << 20, ECPolicy: 64},
+		&op.Create{Parent: dfs.RootInodeID, Names: []string{"striped"}, Holder: "h", Flags: protocol.CreateFlagCreate, BlockSize: 1 << 20, ECPolicy: 64},
 		&op.AddBlock{File: file, Holder: "h"}, &op.Close{File: file, Holder: "h", Last: group})
 	code, out, errOut := runViewerCommand(t, RunImageViewer, "-i", image)
 	require.Zero(t, code, errOut)

@@ -14,6 +14,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
+	"redoubt/internal/protocol"
 )
 
 // printableValue is an fsimage or edit log value in a form that can be printed as text, JSON or
@@ -97,7 +98,7 @@ func toPrintableByKind(r reflect.Value) printableValue {
 				v.values = append(v.values, inner.values...)
 			case f.Name == "Replication" && x.CanUint() && x.Uint()&uint64(inode.Striped) != 0:
 				v.addField("ECPolicy", uint8(x.Uint()))
-			case f.Type == reflect.TypeFor[dfs.BlockDigest]() && x.IsZero(): // omit an unset SHA-256
+			case f.Type == reflect.TypeFor[protocol.BlockDigest]() && x.IsZero(): // omit an unset SHA-256
 			case f.Name == "ID" && r.Type() == reflect.TypeFor[inode.BlockRecord]():
 				v.addField(f.Name, int64(x.Uint()))
 			default:

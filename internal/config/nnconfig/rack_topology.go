@@ -40,7 +40,7 @@ func configureRackLookupFromTable(c *namenode.Config, file string) error {
 		return nil
 	}
 	log := c.Log
-	c.Topology = func(d dfs.DatanodeID) string {
+	c.Topology = func(d dfs.DataNodeID) string {
 		mu.Lock()
 		defer mu.Unlock()
 		if err := reload(); err != nil {
@@ -66,7 +66,7 @@ func configureRackLookupFromScript(c *namenode.Config, script string) error {
 		log.Warn("cannot run net.topology.script.file.name; DataNodes get the default rack until it works", "err", err)
 	}
 	var cache sync.Map // caches the rack of each address
-	c.Topology = func(d dfs.DatanodeID) string {
+	c.Topology = func(d dfs.DataNodeID) string {
 		if rack, ok := cache.Load(d.IP); ok {
 			return rack.(string)
 		}

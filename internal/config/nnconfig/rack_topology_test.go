@@ -25,7 +25,7 @@ func TestRackTableIsReloaded(t *testing.T) {
 	write("10.0.0.1 /a\n")
 	cfg, err := nnconfig.NameNodeConfig(mustLoadConf(t, "net.topology.table.file.name="+file), log)
 	require.NoError(t, err)
-	rack := func(ip string) string { return cfg.Topology(dfs.DatanodeID{IP: ip}) }
+	rack := func(ip string) string { return cfg.Topology(dfs.DataNodeID{IP: ip}) }
 	require.Equal(t, "/a", rack("10.0.0.1"))
 	require.Equal(t, "/default-rack", rack("10.0.0.2"))
 	write("10.0.0.1 /a\n10.0.0.2 /b\n")
@@ -39,8 +39,8 @@ func TestRackTableResolvesNames(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte("LocalHost /a\n"), 0o600))
 	cfg, err := nnconfig.NameNodeConfig(mustLoadConf(t, "net.topology.table.file.name="+file), log)
 	require.NoError(t, err)
-	require.Equal(t, "/a", cfg.Topology(dfs.DatanodeID{IP: "127.0.0.1", Host: "worker1"}))
-	require.Equal(t, "/default-rack", cfg.Topology(dfs.DatanodeID{IP: "10.0.0.2", Host: "worker2"}))
+	require.Equal(t, "/a", cfg.Topology(dfs.DataNodeID{IP: "127.0.0.1", Host: "worker1"}))
+	require.Equal(t, "/default-rack", cfg.Topology(dfs.DataNodeID{IP: "10.0.0.2", Host: "worker2"}))
 }
 
 func TestHostListsResolveNames(t *testing.T) {
@@ -51,8 +51,8 @@ func TestHostListsResolveNames(t *testing.T) {
 	check := func(c *namenode.Config) error {
 		lists, err := namenode.ReadHostLists(&c.Hosts)
 		require.NoError(t, err)
-		require.True(t, lists.IsAllowed(dfs.DatanodeID{IP: "127.0.0.1", Host: "worker1"}))
-		require.False(t, lists.IsAllowed(dfs.DatanodeID{IP: "10.0.0.2", Host: "worker2"}))
+		require.True(t, lists.IsAllowed(dfs.DataNodeID{IP: "127.0.0.1", Host: "worker1"}))
+		require.False(t, lists.IsAllowed(dfs.DataNodeID{IP: "10.0.0.2", Host: "worker2"}))
 		return nil
 	}
 	require.NoError(t, check(&cfg))

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/raid"
 )
@@ -43,7 +44,7 @@ func (re *Reconstructor) LocalBlockChecksum(ctx context.Context, q *datatransfer
 
 // fetchReplicaChecksum returns the checksum of the replica on one DataNode, local or remote. It
 // fails if the checksum's length does not fit the request.
-func (re *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransfer.ChecksumRequest, location *dfs.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
+func (re *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransfer.ChecksumRequest, location *protocol.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
 	if location.Node.UUID == re.node.ID().UUID {
 		return re.LocalBlockChecksum(ctx, q)
 	}
@@ -83,7 +84,7 @@ func (re *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransf
 }
 
 // fetchChecksumFromAnyReplica tries each location in turn and returns the first checksum it gets.
-func (re *Reconstructor) fetchChecksumFromAnyReplica(ctx context.Context, q *datatransfer.ChecksumRequest, locations []dfs.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
+func (re *Reconstructor) fetchChecksumFromAnyReplica(ctx context.Context, q *datatransfer.ChecksumRequest, locations []protocol.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
 	errs := []error{fmt.Errorf("datanode: no DataNode returned the checksum of %v", q.Block.Block)}
 	for i := range locations {
 		r, err := re.fetchReplicaChecksum(ctx, q, &locations[i], timeout)
@@ -112,7 +113,7 @@ const (
 // BlockGroupChecksum computes the result of BLOCK_GROUP_CHECKSUM. It fetches the checksums of all
 // data blocks concurrently, and reconstructs any block that is unavailable.
 func (re *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer.GroupChecksumRequest) (*datatransfer.ChecksumResult, error) {
-	stripe, p := &dfs.Stripe{Policy: *q.Policy, Group: q.Group.Block}, q.Policy
+	stripe, p := &protocol.Stripe{Policy: *q.Policy, Group: q.Group.Block}, q.Policy
 	requested := dfs.Block{ID: q.Group.ID, GenStamp: q.Group.GenStamp, Length: q.Length}
 	if !requested.ID.IsStriped() || requested.ID.Index() != 0 || q.Length <= 0 || q.Length > q.Group.Length {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "checksum requested for %d bytes of block group %v, which has only %d", q.Length, q.Group.Block, q.Group.Length)
@@ -120,12 +121,12 @@ func (re *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer
 	if cell := int64(p.CellSize); cell%cellAlignment != 0 || q.Kind == datatransfer.ChecksumComposite && p.InternalBlockLength(q.Length, 0)/cell > maxCells {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "checksum requested for %d bytes in cells of %d: a cell is a multiple of %d bytes, and an internal block has at most %d cells", q.Length, cell, cellAlignment, maxCells)
 	}
-	units, tokens := make([]dfs.BlockSource, p.TotalUnits()), make([]*dfs.Token, dfs.MaxBlocksInGroup)
+	units, tokens := make([]protocol.BlockSource, p.TotalUnits()), make([]*dfs.Token, dfs.MaxBlocksInGroup)
 	for i := range units {
 		units[i].Block = p.InternalBlock(stripe.Group, i)
 	}
 	for _, u := range q.Locations {
-		units[u.Index].Targets = append(units[u.Index].Targets, dfs.Target{Node: u.Node})
+		units[u.Index].Targets = append(units[u.Index].Targets, protocol.Target{Node: u.Node})
 		tokens[u.Index] = u.Token
 	}
 	request := func(i int) *datatransfer.ChecksumRequest {
@@ -146,7 +147,7 @@ func (re *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer
 		})
 	}
 	wg.Wait()
-	var sources, unavailable []dfs.BlockSource
+	var sources, unavailable []protocol.BlockSource
 	for i, u := range units {
 		if i < len(sums) && sums[i] == nil {
 			unavailable = append(unavailable, u)
@@ -166,7 +167,7 @@ func (re *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer
 
 // computeLostInternalBlockChecksum computes the checksum of a lost internal block, which it
 // reconstructs and validates but does not store.
-func (re *Reconstructor) computeLostInternalBlockChecksum(ctx context.Context, s *dfs.Stripe, q *datatransfer.ChecksumRequest, sources []dfs.BlockSource, tokens []*dfs.Token) (r *datatransfer.ChecksumResult, err error) {
+func (re *Reconstructor) computeLostInternalBlockChecksum(ctx context.Context, s *protocol.Stripe, q *datatransfer.ChecksumRequest, sources []protocol.BlockSource, tokens []*dfs.Token) (r *datatransfer.ChecksumResult, err error) {
 	g, err := newStripedDecoder(s, q.Block.Block, sources)
 	if err != nil {
 		return nil, err

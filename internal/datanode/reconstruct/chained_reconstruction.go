@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/raid"
@@ -26,7 +27,7 @@ const MinChainLength = 256 << 10
 
 // splitLocalAndRemoteSources separates the source blocks that have a replica on this DataNode from
 // the rest. A local replica is always preferred, to save network traffic.
-func (re *Reconstructor) splitLocalAndRemoteSources(sources []dfs.BlockSource) (local, remote []dfs.BlockSource) {
+func (re *Reconstructor) splitLocalAndRemoteSources(sources []protocol.BlockSource) (local, remote []protocol.BlockSource) {
 	self := re.node.ID().UUID
 next:
 	for _, src := range sources {
@@ -44,8 +45,8 @@ next:
 // newChainReader returns a reader for the XOR (or, with erasure coding, the weighted sum) of
 // several remote blocks. Their DataNodes form a chain: each adds its own block to the stream and
 // forwards it.
-func newChainReader(m *Reconstructor, sources []dfs.BlockSource, off, end int64, pieceSize int, opt *readOptions) *sourceReader {
-	virtual := dfs.BlockSource{Block: sources[0].Block}
+func newChainReader(m *Reconstructor, sources []protocol.BlockSource, off, end int64, pieceSize int, opt *readOptions) *sourceReader {
+	virtual := protocol.BlockSource{Block: sources[0].Block}
 	for _, src := range sources {
 		virtual.Block.Length = max(virtual.Block.Length, src.Block.Length)
 	}
@@ -135,7 +136,7 @@ func (re *Reconstructor) OpenChainedReconstructionStep(body []byte) (*Reader, st
 	}
 	sum := datatransfer.DefaultChecksum
 	x := re.newSourceCombiner(re.ctx, req.Sources, req.Offset, req.End, choosePieceSize(req.End-req.Offset, int64(sum.BytesPer), packetSize), readOptions{client: req.Client, chain: true, strict: true, factors: req.Factors})
-	d := newReader(re, own[0].Block, sum, dfs.BlockSum{}, x)
+	d := newReader(re, own[0].Block, sum, protocol.BlockSum{}, x)
 	d.isChainLink = true
 	if err := d.computeFirstPiece(); err != nil {
 		return nil, "", err

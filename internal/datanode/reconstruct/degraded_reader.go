@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 )
@@ -24,7 +25,7 @@ type Reader struct {
 	sum   datatransfer.Checksum
 	// want holds the block's checksums as recorded by the NameNode. They are checked only if the
 	// whole block is read.
-	want  dfs.BlockSum
+	want  protocol.BlockSum
 	x     *sourceCombiner
 	start int64
 	at    int64
@@ -110,7 +111,7 @@ func (re *Reconstructor) startDegradedReader(sources *control.SourcesReply, off,
 	return d, d.computeFirstPiece()
 }
 
-func newReader(m *Reconstructor, b dfs.Block, sum datatransfer.Checksum, recorded dfs.BlockSum, combiner *sourceCombiner) *Reader {
+func newReader(m *Reconstructor, b dfs.Block, sum datatransfer.Checksum, recorded protocol.BlockSum, combiner *sourceCombiner) *Reader {
 	return &Reader{m: m, block: b, sum: sum, want: recorded, x: combiner, start: combiner.at, at: combiner.at, releaseSlot: func() {}}
 }
 
@@ -144,7 +145,7 @@ func (re *Reader) computePiece(p []byte) error {
 	known := re.want.HasCRC && re.start == 0 && re.x.end == re.block.Length
 	striped := re.x.opt.factors != nil && !re.isChainLink
 	if known || striped {
-		re.crc = crc32.Update(re.crc, dfs.Castagnoli, p)
+		re.crc = crc32.Update(re.crc, protocol.Castagnoli, p)
 	}
 	if re.hash != nil {
 		_, _ = re.hash.Write(p) // writing to a hash never fails
@@ -163,7 +164,7 @@ func (re *Reader) computePiece(p []byte) error {
 		err = dfs.Errorf(dfs.Corrupt, "%v, reconstructed from its parity group, has the CRC %08x instead of %08x", re.block, re.crc, re.want.CRC)
 	}
 	if err != nil {
-		re.m.enqueue(job{jobCheckSources, nil, dfs.Command{Block: re.block, Sources: re.x.sources}})
+		re.m.enqueue(job{jobCheckSources, nil, protocol.Command{Block: re.block, Sources: re.x.sources}})
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/raid"
 )
@@ -35,14 +36,14 @@ import (
 type Result struct {
 	Replica blockstore.Replica
 	CRC     uint32
-	Members []dfs.ParityMember
-	Digest  dfs.BlockDigest
+	Members []protocol.ParityMember
+	Digest  protocol.BlockDigest
 }
 
 // executeReconstructCommand encodes or reconstructs the block that cmd specifies. It returns nil if
 // the DataNode is closing. If other DataNodes combined the source blocks and the result is corrupt,
 // it reads each source block itself to find the corrupt replica, and retries with other replicas.
-func (re *Reconstructor) executeReconstructCommand(cmd dfs.Command) *dfs.ReconstructionResult {
+func (re *Reconstructor) executeReconstructCommand(cmd protocol.Command) *protocol.ReconstructionResult {
 	start := time.Now()
 	// Let other DataNodes XOR the sources only if the result can be verified against a checksum
 	// that the NameNode has recorded. A new parity block has no such checksum, so this DataNode
@@ -92,7 +93,7 @@ func (re *Reconstructor) executeReconstructCommand(cmd dfs.Command) *dfs.Reconst
 
 // dropCorruptLocation removes a corrupt replica from the locations of its source block. It returns
 // false if the block has no other location.
-func dropCorruptLocation(sources []dfs.BlockSource, mismatch *checksumMismatchError) bool {
+func dropCorruptLocation(sources []protocol.BlockSource, mismatch *checksumMismatchError) bool {
 	for i := range sources {
 		t := sources[i].Targets
 		if sources[i].Block.ID != mismatch.source || mismatch.location < 0 || len(t) < 2 {
@@ -104,8 +105,8 @@ func dropCorruptLocation(sources []dfs.BlockSource, mismatch *checksumMismatchEr
 	return false
 }
 
-func (re *Reconstructor) newReconstructionResult(cmd dfs.Command, res Result, err error) *dfs.ReconstructionResult {
-	done := &dfs.ReconstructionResult{UUID: re.node.ID().UUID, PoolID: re.pool, Block: cmd.Block}
+func (re *Reconstructor) newReconstructionResult(cmd protocol.Command, res Result, err error) *protocol.ReconstructionResult {
+	done := &protocol.ReconstructionResult{UUID: re.node.ID().UUID, PoolID: re.pool, Block: cmd.Block}
 	if err != nil {
 		done.Err = err.Error()
 		return done
@@ -121,7 +122,7 @@ func (re *Reconstructor) newReconstructionResult(cmd dfs.Command, res Result, er
 // EncodeOrReconstructBlock computes the replica that cmd specifies, unless it already exists. If
 // allowChain is set, the sources' DataNodes may combine their blocks hop by hop, instead of each
 // sending its block here. For erasure-coded blocks that is always allowed.
-func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.Command, allowChain bool) (Result, error) {
+func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd protocol.Command, allowChain bool) (Result, error) {
 	if len(cmd.Sources) == 0 {
 		return Result{}, dfs.Errorf(dfs.IllegalArgument, "the command to compute %v has no sources", cmd.Block)
 	}
@@ -163,7 +164,7 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd dfs.C
 // writeComputedReplica writes the computed block to a temporary (shadow) replica, verifies it and
 // finalizes it. An existing valid replica, old, is kept if its data is the same and it is not
 // marked as corrupt. If the data differs, old is replaced only if replace is set.
-func (re *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCombiner, cmd *dfs.Command, sum datatransfer.Checksum, replace bool, old *Result) (res Result, err error) {
+func (re *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCombiner, cmd *protocol.Command, sum datatransfer.Checksum, replace bool, old *Result) (res Result, err error) {
 	b := cmd.Block
 	o := blockstore.CreateOptions{Block: b, Shadow: true, Replace: replace, Expected: b.Length, Checksum: sum.Type, BytesPerChecksum: int(sum.BytesPer)}
 	if len(cmd.Targets) > 0 {
@@ -265,7 +266,7 @@ func (a *crcAccumulator) add(data, sums []byte) {
 	if a.stripes != nil {
 		a.stripes.Add(sums, int64(len(data)))
 	} else {
-		a.sum = crc32.Update(a.sum, dfs.Castagnoli, data)
+		a.sum = crc32.Update(a.sum, protocol.Castagnoli, data)
 	}
 }
 
@@ -282,17 +283,17 @@ func (a *crcAccumulator) crc() uint32 {
 // If all source blocks were read in full, it also checks crc against theirs: the CRC of an XOR
 // follows from the CRCs and lengths of its operands. This catches errors in the XOR itself or in
 // memory.
-func (c *sourceCombiner) verifyResultCRC(crc uint32, want dfs.BlockSum) ([]dfs.ParityMember, error) {
+func (c *sourceCombiner) verifyResultCRC(crc uint32, want protocol.BlockSum) ([]protocol.ParityMember, error) {
 	if want.HasCRC && want.CRC != crc {
 		return nil, dfs.Errorf(dfs.Corrupt, "the XOR has the CRC %08x instead of %08x", crc, want.CRC)
 	}
 	if c.opt.factors != nil {
 		return nil, c.validateBlock(crc)
 	}
-	members := make([]dfs.ParityMember, 0, len(c.sources))
+	members := make([]protocol.ParityMember, 0, len(c.sources))
 	sums := make([]raid.Sum, 0, len(c.sources))
 	for i := range c.sources {
-		m := dfs.ParityMember{Block: c.sources[i].Block, CRC: c.sources[i].CRC}
+		m := protocol.ParityMember{Block: c.sources[i].Block, CRC: c.sources[i].CRC}
 		if in := c.findWholeBlockReader(&c.sources[i]); in != nil {
 			m.CRC = in.crc
 			m.Checksum = in.checksum.Type
@@ -314,7 +315,7 @@ func (c *sourceCombiner) verifyResultCRC(crc uint32, want dfs.BlockSum) ([]dfs.P
 // verifyExistingReplica handles a command whose target replica already exists, because the command
 // was repeated or the replica is corrupt. It rereads the whole replica and returns its checksums,
 // or an error if the replica is corrupt.
-func (re *Reconstructor) verifyExistingReplica(ctx context.Context, cmd dfs.Command, replica blockstore.Replica) (Result, error) {
+func (re *Reconstructor) verifyExistingReplica(ctx context.Context, cmd protocol.Command, replica blockstore.Replica) (Result, error) {
 	own, err := re.hashLocalReplica(ctx, replica.Block)
 	res := Result{Replica: replica, CRC: own.CRC, Digest: own.Digest}
 	if err != nil || !hasExpectedBlockChecksum(&cmd) {

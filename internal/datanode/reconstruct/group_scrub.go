@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/raid"
 )
@@ -16,8 +17,8 @@ import (
 // fetchReplicaCRC returns the CRC32C and the checksum type of a replica. If readData is false and
 // the replica has CRC32C checksums, the CRC is derived from them, which for a 128 MiB block reads 1
 // MiB and sends 4 bytes. Otherwise the whole block is read and verified.
-func (re *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSource, location *dfs.Target, readData bool) (dfs.ParityMember, error) {
-	sum := dfs.ParityMember{Block: src.Block}
+func (re *Reconstructor) fetchReplicaCRC(ctx context.Context, src protocol.BlockSource, location *protocol.Target, readData bool) (protocol.ParityMember, error) {
+	sum := protocol.ParityMember{Block: src.Block}
 	if !readData {
 		typ, per, crc, err := re.fetchCompositeCRC(ctx, src.Block, location)
 		if err != nil {
@@ -30,8 +31,8 @@ func (re *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSourc
 			return sum, nil
 		}
 	}
-	src.Targets, src.HasCRC = []dfs.Target{*location}, false
-	x := re.newSourceCombiner(ctx, []dfs.BlockSource{src}, 0, src.Block.Length, maxPieceSize, readOptions{client: ReconstructClient, verifyCRC: true, verifyDigest: readData})
+	src.Targets, src.HasCRC = []protocol.Target{*location}, false
+	x := re.newSourceCombiner(ctx, []protocol.BlockSource{src}, 0, src.Block.Length, maxPieceSize, readOptions{client: ReconstructClient, verifyCRC: true, verifyDigest: readData})
 	defer x.close()
 	buf := getPooledBuffer(maxPieceSize)
 	defer putPooledBuffer(buf)
@@ -58,7 +59,7 @@ func (re *Reconstructor) fetchReplicaCRC(ctx context.Context, src dfs.BlockSourc
 
 // fetchFirstValidReplicaCRC tries the replicas of src in turn, and returns the first CRC that
 // matches the one recorded by the NameNode.
-func (re *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src dfs.BlockSource) (dfs.ParityMember, error) {
+func (re *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src protocol.BlockSource) (protocol.ParityMember, error) {
 	errs := []error{fmt.Errorf("datanode: no good replica of %v was found", src.Block)}
 	for i := range src.Targets {
 		sum, err := re.fetchReplicaCRC(ctx, src, &src.Targets[i], false)
@@ -70,12 +71,12 @@ func (re *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src dfs.
 		}
 		errs = append(errs, err)
 	}
-	return dfs.ParityMember{}, errors.Join(errs...)
+	return protocol.ParityMember{}, errors.Join(errs...)
 }
 
 // fetchCompositeCRC returns a replica's checksum type, its bytes per checksum, and its whole-block
 // CRC, which is composed from the chunk checksums.
-func (re *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, location *dfs.Target) (dfs.ChecksumType, int, uint32, error) {
+func (re *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, location *protocol.Target) (dfs.ChecksumType, int, uint32, error) {
 	if location.Node.UUID == re.node.ID().UUID {
 		x, ok := re.store.Get(b.ID)
 		if !ok || x.Block != b || x.State != dfs.ReplicaFinalized {
@@ -94,20 +95,20 @@ func (re *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, loc
 //
 // If all replicas match their recorded CRCs but the parity CRC does not follow from the data CRCs,
 // the recorded CRCs are wrong. That can't be repaired, so it is only counted and logged.
-func (re *Reconstructor) executeScrubCommand(cmd dfs.Command) {
+func (re *Reconstructor) executeScrubCommand(cmd protocol.Command) {
 	x, ok := re.store.Get(cmd.Block.ID)
 	if !ok || x.Block.GenStamp != cmd.Block.GenStamp {
 		re.cfg.Log.Info("skipping scrub of group: the block is not on this DataNode", "block", cmd.Block.String())
 		return
 	}
-	self := dfs.Target{Node: re.node.ID(), Storage: x.Storage}
+	self := protocol.Target{Node: re.node.ID(), Storage: x.Storage}
 	if cmd.Stripe != nil {
 		if err := re.scrubBlockGroup(cmd, self); err != nil && re.ctx.Err() == nil {
 			re.cfg.Log.Info("cannot scrub block group", "block", cmd.Stripe.Group.String(), "err", err)
 		}
 		return
 	}
-	all := append([]dfs.BlockSource{{Block: x.Block, Targets: []dfs.Target{self}, CRC: cmd.Sum.CRC, HasCRC: cmd.Sum.HasCRC}}, cmd.Sources...)
+	all := append([]protocol.BlockSource{{Block: x.Block, Targets: []protocol.Target{self}, CRC: cmd.Sum.CRC, HasCRC: cmd.Sum.HasCRC}}, cmd.Sources...)
 	var sums []raid.Sum
 	for _, src := range all {
 		if sum, ok := re.verifySourceReplicas(re.ctx, src); ok {
@@ -131,12 +132,12 @@ func (re *Reconstructor) executeScrubCommand(cmd dfs.Command) {
 // misses only a block that was replaced together with its checksums, and such a block is wrong
 // almost everywhere. Comparing CRCs is not possible, as an internal block's CRC is neither recorded
 // nor derivable.
-func (re *Reconstructor) scrubBlockGroup(cmd dfs.Command, self dfs.Target) error {
+func (re *Reconstructor) scrubBlockGroup(cmd protocol.Command, self protocol.Target) error {
 	g, err := newStripedDecoder(cmd.Stripe, cmd.Block, cmd.Sources)
 	if err != nil {
 		return err
 	}
-	g.usable = append(g.usable, dfs.BlockSource{Block: cmd.Block, Targets: []dfs.Target{self}})
+	g.usable = append(g.usable, protocol.BlockSource{Block: cmd.Block, Targets: []protocol.Target{self}})
 	length := cmd.Stripe.Policy.InternalBlockLength(cmd.Stripe.Group.Length, 0) // the first internal block is the longest
 	samples := []int64{0}
 	if further := (length - 1) / maxPieceSize; further > 0 {
@@ -164,7 +165,7 @@ func (re *Reconstructor) scrubBlockGroup(cmd dfs.Command, self dfs.Target) error
 
 // reportSourcesWithWrongCRC reports replicas of the given blocks as corrupt if their CRC differs
 // from the one that the NameNode recorded.
-func (re *Reconstructor) reportSourcesWithWrongCRC(sources []dfs.BlockSource) {
+func (re *Reconstructor) reportSourcesWithWrongCRC(sources []protocol.BlockSource) {
 	for _, src := range sources {
 		re.verifySourceReplicas(re.ctx, src)
 	}
@@ -172,7 +173,7 @@ func (re *Reconstructor) reportSourcesWithWrongCRC(sources []dfs.BlockSource) {
 
 // verifySourceReplicas checks all replicas of the block src and reports the corrupt ones. ok is
 // true if at least one has the CRC and SHA-256 digest that the NameNode recorded.
-func (re *Reconstructor) verifySourceReplicas(ctx context.Context, src dfs.BlockSource) (good dfs.ParityMember, ok bool) {
+func (re *Reconstructor) verifySourceReplicas(ctx context.Context, src protocol.BlockSource) (good protocol.ParityMember, ok bool) {
 	for i := range src.Targets {
 		at := &src.Targets[i]
 		sum, err := re.fetchReplicaCRC(ctx, src, at, false)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/raid"
 )
 
@@ -79,7 +80,7 @@ type stripeSample struct {
 // isConsistent reports whether the sampled internal blocks, except those in ignoreMask, satisfy all
 // parity equations.
 func (s *stripeSample) isConsistent(ignoreMask uint) bool {
-	var rest []dfs.BlockSource
+	var rest []protocol.BlockSource
 	for i, src := range s.g.usable {
 		if ignoreMask>>i&1 == 0 {
 			rest = append(rest, src)

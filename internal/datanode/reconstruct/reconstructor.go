@@ -13,6 +13,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/throttle"
 	"redoubt/internal/wire/control"
@@ -36,7 +37,7 @@ const (
 
 // Node is the DataNode that a Reconstructor works for. Its methods must be safe for concurrent use.
 type Node interface {
-	ID() dfs.DatanodeID
+	ID() dfs.DataNodeID
 	// Dial connects to another DataNode. CloseConn or the DataNode's Close ends the connection.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 	CloseConn(nc net.Conn)
@@ -48,7 +49,7 @@ type Node interface {
 	ReportReceived(r blockstore.Replica)
 	// ReportCorrupt reports a corrupt replica, local or remote, to the NameNodes. refuted means
 	// that the replica matches its own checksums but holds the wrong data.
-	ReportCorrupt(b dfs.Block, at *dfs.Target, refuted bool)
+	ReportCorrupt(b dfs.Block, at *protocol.Target, refuted bool)
 	// Sources asks the NameNodes for the blocks from which b can be reconstructed. It returns nil
 	// if there are none.
 	Sources(ctx context.Context, b dfs.Block) (*control.SourcesReply, error)
@@ -113,12 +114,12 @@ type Reconstructor struct {
 type jobKind uint8
 
 const (
-	jobCompute jobKind = iota // encodes parity or reconstructs a block (dfs.CmdReconstruct)
-	jobScrub                  // scrubs a parity group or block group (dfs.CmdScrubGroup)
+	jobCompute jobKind = iota // encodes parity or reconstructs a block (protocol.CmdReconstruct)
+	jobScrub                  // scrubs a parity group or block group (protocol.CmdScrubGroup)
 	// jobCheckSources looks for the corrupt input block after a computed block had a wrong SHA-256
 	// digest.
 	jobCheckSources
-	jobVerifyDigest // checks a replica's SHA-256 digest (dfs.CmdVerifyDigest)
+	jobVerifyDigest // checks a replica's SHA-256 digest (protocol.CmdVerifyDigest)
 )
 
 type jobKey struct {
@@ -128,8 +129,8 @@ type jobKey struct {
 
 type job struct {
 	kind jobKind
-	done func(*dfs.ReconstructionResult) // result callback; nil for jobs without a result
-	cmd  dfs.Command
+	done func(*protocol.ReconstructionResult) // result callback; nil for jobs without a result
+	cmd  protocol.Command
 }
 
 // New returns a Reconstructor whose work stops when ctx is done. Call SetStore before using it.
@@ -157,7 +158,7 @@ func (re *Reconstructor) blockRefWithReadToken(b dfs.Block, tokens []*dfs.Token)
 	return datatransfer.BlockRef{PoolID: re.pool, Block: b, Token: re.node.Token(b.ID, token.ModeRead)}
 }
 
-func (re *Reconstructor) dial(ctx context.Context, target *dfs.Target, timeout time.Duration) (net.Conn, error) {
+func (re *Reconstructor) dial(ctx context.Context, target *protocol.Target, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	addr := target.Node.TransferAddr()
@@ -168,17 +169,17 @@ func (re *Reconstructor) dial(ctx context.Context, target *dfs.Target, timeout t
 	return nc, nil
 }
 
-// SubmitReconstructCommand queues a dfs.CmdReconstruct, which encodes parity or reconstructs a
+// SubmitReconstructCommand queues a protocol.CmdReconstruct, which encodes parity or reconstructs a
 // block, unless it is already pending. It calls done with the result, unless the DataNode closes
 // first.
-func (re *Reconstructor) SubmitReconstructCommand(cmd dfs.Command, done func(*dfs.ReconstructionResult)) {
+func (re *Reconstructor) SubmitReconstructCommand(cmd protocol.Command, done func(*protocol.ReconstructionResult)) {
 	re.enqueue(job{jobCompute, done, cmd})
 }
 
 // SubmitScrub queues a command to scrub a parity group or block group, unless it is already
 // pending. It calls done when the scrub has ended, or with an error if the queue is full.
-func (re *Reconstructor) SubmitScrub(cmd dfs.Command, done func(error)) {
-	re.enqueue(job{jobScrub, func(result *dfs.ReconstructionResult) {
+func (re *Reconstructor) SubmitScrub(cmd protocol.Command, done func(error)) {
+	re.enqueue(job{jobScrub, func(result *protocol.ReconstructionResult) {
 		if result.Err != "" {
 			done(errors.New(result.Err))
 			return
@@ -228,7 +229,7 @@ func (re *Reconstructor) runWorker() {
 		j := re.queue[0]
 		re.queue = re.queue[1:]
 		re.mu.Unlock()
-		var result *dfs.ReconstructionResult
+		var result *protocol.ReconstructionResult
 		switch j.kind {
 		case jobCompute:
 			result = re.executeReconstructCommand(j.cmd)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // fakeNode is a Node that only runs background functions.
@@ -19,7 +20,7 @@ type fakeNode struct {
 	wg   sync.WaitGroup
 }
 
-func (n *fakeNode) ID() dfs.DatanodeID { return dfs.DatanodeID{UUID: "dn"} }
+func (n *fakeNode) ID() dfs.DataNodeID { return dfs.DataNodeID{UUID: "dn"} }
 func (n *fakeNode) Background(fn func()) bool {
 	n.wg.Go(fn)
 	return true
@@ -32,14 +33,14 @@ func TestQueueDeduplicatesAndRejectsOverflow(t *testing.T) {
 	m := New(t.Context(), h, Config{Workers: 2, Log: slog.New(slog.DiscardHandler)})
 	m.workers = 2 // pretend that all workers are busy, so that jobs stay queued
 	var mu sync.Mutex
-	var results []*dfs.ReconstructionResult
-	done := func(r *dfs.ReconstructionResult) {
+	var results []*protocol.ReconstructionResult
+	done := func(r *protocol.ReconstructionResult) {
 		mu.Lock()
 		defer mu.Unlock()
 		results = append(results, r)
 	}
-	cmd := func(i int) dfs.Command {
-		return dfs.Command{Kind: dfs.CmdReconstruct, Block: dfs.Block{ID: dfs.BlockID(i + 1), GenStamp: 1, Length: -1}}
+	cmd := func(i int) protocol.Command {
+		return protocol.Command{Kind: protocol.CmdReconstruct, Block: dfs.Block{ID: dfs.BlockID(i + 1), GenStamp: 1, Length: -1}}
 	}
 	for i := range maxQueue {
 		m.SubmitReconstructCommand(cmd(i), done)
@@ -103,12 +104,12 @@ func TestStripedReconstructionIsThrottled(t *testing.T) {
 }
 
 func TestRetryDropsOnlyTheCorruptLocation(t *testing.T) {
-	both := []dfs.Target{{Storage: "a"}, {Storage: "b"}}
+	both := []protocol.Target{{Storage: "a"}, {Storage: "b"}}
 	for bad := range both {
-		sources := []dfs.BlockSource{{Targets: both}, {Block: dfs.Block{ID: 1}, Targets: both}}
+		sources := []protocol.BlockSource{{Targets: both}, {Block: dfs.Block{ID: 1}, Targets: both}}
 		require.True(t, dropCorruptLocation(sources, &checksumMismatchError{source: 1, location: bad}))
 		require.Equal(t, both, sources[0].Targets)
-		require.Equal(t, []dfs.Target{both[1-bad]}, sources[1].Targets)
+		require.Equal(t, []protocol.Target{both[1-bad]}, sources[1].Targets)
 		require.False(t, dropCorruptLocation(sources, &checksumMismatchError{source: 1}))
 	}
 }

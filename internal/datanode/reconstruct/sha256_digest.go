@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 )
@@ -19,7 +20,7 @@ import (
 var errWrongDigest = errors.New("SHA-256 digest mismatch")
 
 // digestFromHash returns the digest of a SHA-256 hash, or the zero digest if sha is nil.
-func digestFromHash(sha hash.Hash) (digest dfs.BlockDigest) {
+func digestFromHash(sha hash.Hash) (digest protocol.BlockDigest) {
 	if sha != nil {
 		sha.Sum(digest[:0])
 	}
@@ -28,7 +29,7 @@ func digestFromHash(sha hash.Hash) (digest dfs.BlockDigest) {
 
 // verifyAgainstRecordedDigest returns a dfs.Corrupt error if two SHA-256 digests of block b are
 // both known and differ: the computed one and the one that the NameNode recorded.
-func verifyAgainstRecordedDigest(b dfs.Block, got, recorded dfs.BlockDigest) error {
+func verifyAgainstRecordedDigest(b dfs.Block, got, recorded protocol.BlockDigest) error {
 	if got.Contradicts(recorded) {
 		return &dfs.Error{Kind: dfs.Corrupt, Op: "verify " + b.String(), Err: errWrongDigest}
 	}
@@ -37,28 +38,28 @@ func verifyAgainstRecordedDigest(b dfs.Block, got, recorded dfs.BlockDigest) err
 
 // hasExpectedBlockChecksum reports whether cmd carries a checksum that can verify the computed
 // block. A CRC is enough only if no source block has a SHA-256 digest.
-func hasExpectedBlockChecksum(cmd *dfs.Command) bool {
-	hasDigest := func(s dfs.BlockSource) bool { return !s.Digest.IsZero() }
+func hasExpectedBlockChecksum(cmd *protocol.Command) bool {
+	hasDigest := func(s protocol.BlockSource) bool { return !s.Digest.IsZero() }
 	return !cmd.Sum.Digest.IsZero() || cmd.Sum.HasCRC && !slices.ContainsFunc(cmd.Sources, hasDigest)
 }
 
 // hashLocalReplica reads the local replica of b and returns its CRC and SHA-256 digest.
-func (re *Reconstructor) hashLocalReplica(ctx context.Context, b dfs.Block) (dfs.ParityMember, error) {
-	return re.fetchReplicaCRC(ctx, dfs.BlockSource{Block: b}, &dfs.Target{Node: re.node.ID()}, true)
+func (re *Reconstructor) hashLocalReplica(ctx context.Context, b dfs.Block) (protocol.ParityMember, error) {
+	return re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: b}, &protocol.Target{Node: re.node.ID()}, true)
 }
 
 // fetchDigest returns the digest of the replica on a DataNode. If that DataNode runs Hadoop or an
 // older release, or times out, fetchDigest reads the replica over the network.
-func (re *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location *dfs.Target) (dfs.BlockDigest, error) {
+func (re *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location *protocol.Target) (protocol.BlockDigest, error) {
 	if location.Node.UUID != re.node.ID().UUID {
 		ref := datatransfer.BlockRef{PoolID: re.pool, Block: b, Token: re.node.Token(b.ID, control.ChainModes)}
 		q := &datatransfer.ChecksumRequest{Block: ref, Kind: datatransfer.ChecksumSHA256}
 		result, err := re.fetchReplicaChecksum(ctx, q, location, re.cfg.ReadTimeout)
 		if err == nil {
-			return dfs.BlockDigest(result.Sum), nil
+			return protocol.BlockDigest(result.Sum), nil
 		}
 	}
-	sum, err := re.fetchReplicaCRC(ctx, dfs.BlockSource{Block: b}, location, true)
+	sum, err := re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: b}, location, true)
 	return sum.Digest, err
 }
 
@@ -66,8 +67,8 @@ func (re *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location 
 // has recorded. A new parity block has no digest yet, so the replicas of its source blocks are
 // checked instead: each must match the data that was read, or else its block's recorded digest.
 // Replicas that differ are reported as corrupt.
-func (re *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sourceCombiner, cmd *dfs.Command, result dfs.BlockDigest) error {
-	if cmd.Kind != dfs.CmdReconstruct || cmd.Stripe != nil || hasExpectedBlockChecksum(cmd) {
+func (re *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sourceCombiner, cmd *protocol.Command, result protocol.BlockDigest) error {
+	if cmd.Kind != protocol.CmdReconstruct || cmd.Stripe != nil || hasExpectedBlockChecksum(cmd) {
 		return verifyAgainstRecordedDigest(cmd.Block, result, cmd.Sum.Digest)
 	}
 	var wg sync.WaitGroup
@@ -88,7 +89,7 @@ func (re *Reconstructor) verifyComputedBlockDigest(ctx context.Context, sc *sour
 
 // compareReplicaDigests checks that all replicas of src have the digest want. readFrom lists the
 // replicas from which want was computed.
-func (re *Reconstructor) compareReplicaDigests(ctx context.Context, src *dfs.BlockSource, want dfs.BlockDigest, readFrom []int) error {
+func (re *Reconstructor) compareReplicaDigests(ctx context.Context, src *protocol.BlockSource, want protocol.BlockDigest, readFrom []int) error {
 	for i := range src.Targets {
 		if slices.Equal(readFrom, []int{i}) {
 			continue
@@ -119,18 +120,18 @@ func (re *Reconstructor) compareReplicaDigests(ctx context.Context, src *dfs.Blo
 
 // VerifyDigest queues a job that checks a local replica against the SHA-256 digest in cmd, and
 // calls done with the result.
-func (re *Reconstructor) VerifyDigest(cmd dfs.Command, done func(*dfs.ReconstructionResult)) {
+func (re *Reconstructor) VerifyDigest(cmd protocol.Command, done func(*protocol.ReconstructionResult)) {
 	re.enqueue(job{jobVerifyDigest, done, cmd})
 }
 
-func (re *Reconstructor) executeVerifySHA256Command(cmd dfs.Command) *dfs.ReconstructionResult {
+func (re *Reconstructor) executeVerifySHA256Command(cmd protocol.Command) *protocol.ReconstructionResult {
 	replica, _ := re.store.Get(cmd.Block.ID) // a missing replica makes hashLocalReplica fail below
 	own, err := re.hashLocalReplica(re.ctx, cmd.Block)
 	if err == nil {
 		err = verifyAgainstRecordedDigest(cmd.Block, own.Digest, cmd.Sum.Digest)
 	}
 	if errors.Is(err, errWrongDigest) {
-		re.reportCorruptReplica(cmd.Block, &dfs.Target{Node: re.node.ID(), Storage: replica.Storage}, &checksumMismatchError{source: cmd.Block.ID})
+		re.reportCorruptReplica(cmd.Block, &protocol.Target{Node: re.node.ID(), Storage: replica.Storage}, &checksumMismatchError{source: cmd.Block.ID})
 	}
 	return re.newReconstructionResult(cmd, Result{Replica: replica, CRC: own.CRC, Digest: own.Digest}, err)
 }

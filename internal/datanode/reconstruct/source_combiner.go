@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/raid"
 )
@@ -25,7 +26,7 @@ type sourceCombiner struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	opt     readOptions
-	sources []dfs.BlockSource
+	sources []protocol.BlockSource
 	inputs  []*sourceReader
 	// at and end delimit the byte range that remains to be computed.
 	at, end int64
@@ -70,10 +71,10 @@ type readOptions struct {
 
 // newSourceCombiner starts reading the range [off, end) of the source blocks, to combine them
 // pieceSize bytes at a time. Shorter blocks are padded with zeros.
-func (re *Reconstructor) newSourceCombiner(ctx context.Context, sources []dfs.BlockSource, off, end int64, pieceSize int, opt readOptions) *sourceCombiner {
+func (re *Reconstructor) newSourceCombiner(ctx context.Context, sources []protocol.BlockSource, off, end int64, pieceSize int, opt readOptions) *sourceCombiner {
 	x := &sourceCombiner{m: re, opt: opt, sources: sources, at: off, end: end, piece: int(min(int64(pieceSize), max(1, end-off)))}
 	x.ctx, x.cancel = context.WithCancel(ctx)
-	own, others := sources, []dfs.BlockSource(nil)
+	own, others := sources, []protocol.BlockSource(nil)
 	if opt.chain && (opt.strict || end-off >= MinChainLength) {
 		own, others = re.splitLocalAndRemoteSources(sources)
 	}
@@ -87,7 +88,7 @@ func (re *Reconstructor) newSourceCombiner(ctx context.Context, sources []dfs.Bl
 	return x
 }
 
-func (c *sourceCombiner) startDirectReads(sources []dfs.BlockSource) {
+func (c *sourceCombiner) startDirectReads(sources []protocol.BlockSource) {
 	for _, src := range sources {
 		in := newSourceReader(c.m, src, c.at, c.end, c.piece, &c.opt)
 		in.wantCRC = c.opt.verifyCRC && in.readsWholeBlock()
@@ -191,7 +192,7 @@ func (c *sourceCombiner) waitForSourceCRCs() error {
 }
 
 // findWholeBlockReader returns the sourceReader that read all of the block src, or nil.
-func (c *sourceCombiner) findWholeBlockReader(src *dfs.BlockSource) *sourceReader {
+func (c *sourceCombiner) findWholeBlockReader(src *protocol.BlockSource) *sourceReader {
 	for _, in := range c.inputs {
 		if in.chain == nil && in.src.Block == src.Block && in.wantCRC {
 			return in

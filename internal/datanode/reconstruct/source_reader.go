@@ -15,6 +15,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/raid"
 )
@@ -47,7 +48,7 @@ const (
 // reconstruction. If a replica fails, it continues with the next replica.
 type sourceReader struct {
 	m   *Reconstructor
-	src dfs.BlockSource
+	src protocol.BlockSource
 	opt *readOptions
 	// start is the block offset at which reading began.
 	start   int64
@@ -68,13 +69,13 @@ type sourceReader struct {
 	err           error // read error; valid once the pieces channel is closed
 	// chain, if set, lists source blocks that other DataNodes combine into the one stream read
 	// here.
-	chain []dfs.BlockSource
+	chain []protocol.BlockSource
 	// validationCRC is the CRC32C that a chain of DataNodes sends after erasure-coded data, for
 	// checking the reconstructed block. It is valid once the pieces channel is closed.
 	validationCRC uint32
 }
 
-func newSourceReader(m *Reconstructor, src dfs.BlockSource, off, end int64, pieceSize int, opt *readOptions) *sourceReader {
+func newSourceReader(m *Reconstructor, src protocol.BlockSource, off, end int64, pieceSize int, opt *readOptions) *sourceReader {
 	end = max(0, min(end, src.Block.Length))
 	in := &sourceReader{m: m, src: src, opt: opt, end: end, piece: pieceSize,
 		pieces: make(chan []byte, readAhead), free: make(chan []byte, readAhead)}
@@ -175,7 +176,7 @@ func (in *sourceReader) locationsLocalFirst() (order []int) {
 	return order
 }
 
-func (in *sourceReader) readFrom(ctx context.Context, location *dfs.Target) error {
+func (in *sourceReader) readFrom(ctx context.Context, location *protocol.Target) error {
 	s, err := in.open(ctx, location)
 	if err != nil {
 		return err
@@ -248,7 +249,7 @@ type replicaStream interface {
 	close(complete bool)
 }
 
-func (in *sourceReader) open(ctx context.Context, location *dfs.Target) (replicaStream, error) {
+func (in *sourceReader) open(ctx context.Context, location *protocol.Target) (replicaStream, error) {
 	if in.chain != nil {
 		return in.openChain(ctx)
 	}
@@ -340,7 +341,7 @@ func (l *localStream) fill(p []byte) error {
 
 func (l *localStream) updateCRC(crc uint32, p []byte) uint32 {
 	if !l.direct {
-		return crc32.Update(crc, dfs.Castagnoli, p)
+		return crc32.Update(crc, protocol.Castagnoli, p)
 	}
 	return raid.CombineCRC(crc, l.composer.CRC(), int64(len(p)))
 }
@@ -348,7 +349,7 @@ func (l *localStream) updateCRC(crc uint32, p []byte) uint32 {
 func (l *localStream) close(bool) { _ = l.r.Close() } // closing a read-only replica cannot lose data
 
 // openRemote reads from another DataNode with an ordinary READ_BLOCK request.
-func (in *sourceReader) openRemote(ctx context.Context, location *dfs.Target) (replicaStream, error) {
+func (in *sourceReader) openRemote(ctx context.Context, location *protocol.Target) (replicaStream, error) {
 	return in.openStream(ctx, location, func(c *datatransfer.Conn) (*datatransfer.BlockReader, error) {
 		return c.StartRead(&datatransfer.ReadRequest{
 			Block: in.m.blockRefWithReadToken(in.src.Block, in.opt.tokens), Client: in.opt.client, Offset: in.at, Length: in.end - in.at,
@@ -357,7 +358,7 @@ func (in *sourceReader) openRemote(ctx context.Context, location *dfs.Target) (r
 }
 
 // openStream connects to a DataNode and calls start to begin the read.
-func (in *sourceReader) openStream(ctx context.Context, location *dfs.Target, start func(*datatransfer.Conn) (*datatransfer.BlockReader, error)) (replicaStream, error) {
+func (in *sourceReader) openStream(ctx context.Context, location *protocol.Target, start func(*datatransfer.Conn) (*datatransfer.BlockReader, error)) (replicaStream, error) {
 	timeout := cmp.Or(in.opt.timeout, min(in.m.cfg.ReadTimeout, in.m.cfg.DialTimeout))
 	nc, err := in.m.dial(ctx, location, timeout)
 	if err != nil {
@@ -408,7 +409,7 @@ func (r *remoteStream) fill(p []byte) error {
 }
 
 func (r *remoteStream) updateCRC(crc uint32, p []byte) uint32 {
-	return crc32.Update(crc, dfs.Castagnoli, p)
+	return crc32.Update(crc, protocol.Castagnoli, p)
 }
 
 // handleReadError notifies the other DataNode of a checksum error, so that it verifies its replica.
@@ -435,7 +436,7 @@ func (r *remoteStream) close(complete bool) {
 }
 
 // reportCorruptReplica reports a corrupt replica, local or remote, to the NameNodes.
-func (re *Reconstructor) reportCorruptReplica(b dfs.Block, location *dfs.Target, err error) {
+func (re *Reconstructor) reportCorruptReplica(b dfs.Block, location *protocol.Target, err error) {
 	re.cfg.Log.Error("corrupt replica", "block", b.String(), "node", location.Node.UUID, "storage", location.Storage, "err", err)
 	re.counters.CorruptReplicas.Add(1)
 	re.node.ReportCorrupt(b, location, !dfs.Is(err, dfs.Corrupt)) // dfs.Corrupt means the replica failed its own checksums

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/raid"
@@ -38,15 +39,15 @@ type stripedDecoder struct {
 	// empty lists the indexes of zero-length data blocks, which need not be read.
 	empty []int
 	// usable lists the other internal blocks that have not failed, in order of preference.
-	usable []dfs.BlockSource
+	usable []protocol.BlockSource
 	// actualIndex maps the block index that a source claims to the index of the data it really
 	// contains. The two differ if internal blocks were swapped.
 	actualIndex [dfs.MaxBlocksInGroup]int
 	// validationFailed is set once a reconstruction of this block has failed validation. From then
 	// on, a result that can't be validated is rejected.
 	validationFailed bool
-	corrupt          []dfs.BlockSource // corrupt sources found by locateCorruptSources
-	errs             []error           // errors that caused sources to be dropped
+	corrupt          []protocol.BlockSource // corrupt sources found by locateCorruptSources
+	errs             []error                // errors that caused sources to be dropped
 	// located is set once the sources that caused an inconsistency have been identified. Later
 	// searches no longer consider that two internal blocks might have been swapped.
 	located bool
@@ -54,7 +55,7 @@ type stripedDecoder struct {
 
 // newStripedDecoder returns a decoder that reconstructs the first want.Length bytes of the internal
 // block want. It fails if the arguments don't describe a valid block group.
-func newStripedDecoder(s *dfs.Stripe, want dfs.Block, sources []dfs.BlockSource) (*stripedDecoder, error) {
+func newStripedDecoder(s *protocol.Stripe, want dfs.Block, sources []protocol.BlockSource) (*stripedDecoder, error) {
 	p := &s.Policy
 	if !p.Valid() || !s.Group.ID.IsStriped() || s.Group.ID.Index() != 0 || want.ID.Group() != s.Group.ID || want.ID.Index() >= p.TotalUnits() ||
 		want.Length <= 0 || want.Length > p.InternalBlockLength(s.Group.Length, want.ID.Index()) {
@@ -76,10 +77,10 @@ func newStripedDecoder(s *dfs.Stripe, want dfs.Block, sources []dfs.BlockSource)
 		if id.Group() != s.Group.ID || id.Index() >= p.TotalUnits() {
 			return nil, dfs.Errorf(dfs.IllegalArgument, "the source %v is not an internal block of block group %v in %s", src.Block, s.Group, p)
 		}
-		if at := slices.IndexFunc(g.usable, func(u dfs.BlockSource) bool { return u.Block.ID == id }); at >= 0 {
+		if at := slices.IndexFunc(g.usable, func(u protocol.BlockSource) bool { return u.Block.ID == id }); at >= 0 {
 			g.usable[at].Targets = slices.Concat(g.usable[at].Targets, src.Targets)
 		} else if id != want.ID && len(src.Targets) > 0 && !slices.Contains(g.empty, id.Index()) {
-			g.usable = append(g.usable, dfs.BlockSource{Block: p.InternalBlock(s.Group, id.Index()), Targets: src.Targets})
+			g.usable = append(g.usable, protocol.BlockSource{Block: p.InternalBlock(s.Group, id.Index()), Targets: src.Targets})
 		}
 	}
 	return g, nil
@@ -90,7 +91,7 @@ func (d *stripedDecoder) minSources() int { return d.code.Data() - len(d.empty) 
 
 // decodeCoefficients returns the coefficients, by block index, that compute the internal block
 // targetIndex from sources. There must be exactly minSources of them.
-func (d *stripedDecoder) decodeCoefficients(sources []dfs.BlockSource, targetIndex int) ([]byte, error) {
+func (d *stripedDecoder) decodeCoefficients(sources []protocol.BlockSource, targetIndex int) ([]byte, error) {
 	have := make([]int, 0, d.code.Data())
 	for _, src := range sources {
 		have = append(have, d.actualIndex[src.Block.ID.Index()])
@@ -107,7 +108,7 @@ func (d *stripedDecoder) decodeCoefficients(sources []dfs.BlockSource, targetInd
 }
 
 // parityCheckCoefficients returns the coefficients with which the given blocks sum to zero.
-func (d *stripedDecoder) parityCheckCoefficients(sources []dfs.BlockSource, extra *dfs.BlockSource) ([]byte, error) {
+func (d *stripedDecoder) parityCheckCoefficients(sources []protocol.BlockSource, extra *protocol.BlockSource) ([]byte, error) {
 	i := extra.Block.ID.Index()
 	f, err := d.decodeCoefficients(sources, d.actualIndex[i])
 	if err == nil {
@@ -123,7 +124,7 @@ func (d *stripedDecoder) parityCheckCoefficients(sources []dfs.BlockSource, extr
 // sums to zero) added to the coefficients. If two sources have the same coefficient in that
 // equation, swapping them would go undetected. In that case a second extra block is read, and a
 // multiple of its equation is added to make all coefficients distinct.
-func (d *stripedDecoder) chooseSources() ([]dfs.BlockSource, *control.Factors, error) {
+func (d *stripedDecoder) chooseSources() ([]protocol.BlockSource, *control.Factors, error) {
 	n := d.minSources()
 	switch {
 	case len(d.usable) < n:
@@ -157,7 +158,7 @@ func (d *stripedDecoder) chooseSources() ([]dfs.BlockSource, *control.Factors, e
 
 // hasDistinctCoefficients reports whether factors assigns each source block a different, nonzero
 // erasure coding coefficient.
-func hasDistinctCoefficients(factors []byte, sources []dfs.BlockSource) bool {
+func hasDistinctCoefficients(factors []byte, sources []protocol.BlockSource) bool {
 	seen := [256]bool{0: true}
 	for _, src := range sources {
 		f := factors[src.Block.ID.Index()]
@@ -170,7 +171,7 @@ func hasDistinctCoefficients(factors []byte, sources []dfs.BlockSource) bool {
 }
 
 func (d *stripedDecoder) dropSource(id dfs.BlockID) {
-	d.usable = slices.DeleteFunc(slices.Clone(d.usable), func(u dfs.BlockSource) bool { return u.Block.ID == id })
+	d.usable = slices.DeleteFunc(slices.Clone(d.usable), func(u protocol.BlockSource) bool { return u.Block.ID == id })
 }
 
 // decodeWithRetry calls use with a combiner for the target block until use succeeds. use must read
@@ -219,7 +220,7 @@ func (re *Reconstructor) decodeWithRetry(ctx context.Context, dec *stripedDecode
 // ReadLostInternalBlock calls read with a Reader that reconstructs the internal block b from
 // sources, without storing it. If a source fails, it calls read again with a new Reader.
 func (re *Reconstructor) ReadLostInternalBlock(
-	ctx context.Context, s *dfs.Stripe, b dfs.Block, sources []dfs.BlockSource,
+	ctx context.Context, s *protocol.Stripe, b dfs.Block, sources []protocol.BlockSource,
 	read func(*Reader) error,
 ) error {
 	dec, err := newStripedDecoder(s, b, sources)
@@ -241,7 +242,7 @@ func (re *Reconstructor) decodeToReader(
 	pieceSize := choosePieceSize(dec.target.Length, int64(sum.BytesPer), packetSize)
 	opt := readOptions{client: DegradedReadClient, tokens: tokens}
 	_, err := re.decodeWithRetry(ctx, dec, pieceSize, opt, func(x *sourceCombiner) error {
-		r := newReader(re, dec.target, sum, dfs.BlockSum{}, x)
+		r := newReader(re, dec.target, sum, protocol.BlockSum{}, x)
 		defer r.Close()
 		if err := r.computeFirstPiece(); err != nil {
 			return err
@@ -253,7 +254,7 @@ func (re *Reconstructor) decodeToReader(
 
 // reconstructInternalBlock implements EncodeOrReconstructBlock for an internal block of a block
 // group.
-func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd dfs.Command) (res Result, err error) {
+func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd protocol.Command) (res Result, err error) {
 	if p := &cmd.Stripe.Policy; p.Valid() { // derive the generation stamp and length from the block group
 		unit := p.InternalBlock(cmd.Stripe.Group, cmd.Block.ID.Index())
 		cmd.Block.GenStamp, cmd.Block.Length = unit.GenStamp, unit.Length
@@ -268,8 +269,8 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd dfs.C
 	}
 	var old *Result // replica that already exists, if the command is a repeat or a repair
 	if r, ok := re.store.Get(cmd.Block.ID); ok && r.Block == cmd.Block && r.State == dfs.ReplicaFinalized {
-		self := dfs.Target{Node: re.node.ID(), Storage: r.Storage}
-		if own, err := re.fetchReplicaCRC(ctx, dfs.BlockSource{Block: r.Block}, &self, true); err == nil {
+		self := protocol.Target{Node: re.node.ID(), Storage: r.Storage}
+		if own, err := re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: r.Block}, &self, true); err == nil {
 			old = &Result{Replica: r, CRC: own.CRC}
 		}
 	}
@@ -342,7 +343,7 @@ func (c *sourceCombiner) decodePiece(dst []byte) {
 		s.buf = getPooledBuffer(c.piece)
 	}
 	raid.Combine(s.buf[:own], second[:], c.parts)
-	s.CRC, s.Length = crc32.Update(s.CRC, dfs.Castagnoli, s.buf[:own]), s.Length+int64(own)
+	s.CRC, s.Length = crc32.Update(s.CRC, protocol.Castagnoli, s.buf[:own]), s.Length+int64(own)
 	s.validating = time.Since(start) - s.decoding
 }
 
@@ -377,7 +378,7 @@ func (re *Reconstructor) updateCountersAndThrottle(ctx context.Context, sc *sour
 	self := re.node.ID().UUID
 	for i, in := range sc.from {
 		read += len(sc.parts[i])
-		if !slices.ContainsFunc(in.src.Targets, func(at dfs.Target) bool { return at.Node.UUID == self }) {
+		if !slices.ContainsFunc(in.src.Targets, func(at protocol.Target) bool { return at.Node.UUID == self }) {
 			c.RemoteBytes.Add(int64(len(sc.parts[i])))
 		}
 	}

@@ -6,16 +6,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // newTestDecoder returns a decoder for one internal block of a full RS-6-3 block group. It is
 // offered every internal block, with a stale generation stamp.
 func newTestDecoder(t *testing.T, index int) *stripedDecoder {
 	group := dfs.Block{ID: dfs.StripedBit | 1<<30, GenStamp: 5, Length: 6 << 20}
-	s := &dfs.Stripe{Policy: *dfs.SystemECPolicy(1), Group: group}
-	sources := make([]dfs.BlockSource, s.Policy.TotalUnits())
+	s := &protocol.Stripe{Policy: *dfs.SystemECPolicy(1), Group: group}
+	sources := make([]protocol.BlockSource, s.Policy.TotalUnits())
 	for i := range sources {
-		sources[i].Block, sources[i].Targets = s.Policy.InternalBlock(group, i), []dfs.Target{{}}
+		sources[i].Block, sources[i].Targets = s.Policy.InternalBlock(group, i), []protocol.Target{{}}
 		sources[i].Block.GenStamp--
 	}
 	d, err := newStripedDecoder(s, s.Policy.InternalBlock(group, index), sources)

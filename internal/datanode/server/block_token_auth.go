@@ -2,6 +2,7 @@ package server
 
 import (
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
@@ -18,7 +19,7 @@ func (s *rpcServer) lookupBlockTokenOwner(identifier []byte) (hadooprpc.TokenOwn
 	return hadooprpc.TokenOwner{User: user, Password: password, Kind: token.KindBlock}, err
 }
 
-func isTokenAuth(p *dfs.AuthInfo) bool { return p != nil && p.Method == dfs.AuthToken }
+func isTokenAuth(p *protocol.AuthInfo) bool { return p != nil && p.Method == protocol.AuthToken }
 
 func kerberosRequiredError(operation string) error {
 	return dfs.Errorf(dfs.Permission, "A block token allows only %s: %s needs Kerberos", visibleLengthMethod, operation)

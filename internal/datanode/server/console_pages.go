@@ -25,7 +25,7 @@ type overviewPage struct {
 	Problems  []console.Problem
 	NowMs     int64
 	StartedMs int64
-	Node      dfs.DatanodeID
+	Node      dfs.DataNodeID
 	NameNodes []string
 	Version   string
 	Volumes   []volumeView

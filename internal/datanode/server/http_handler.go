@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redoubt/client"
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/web"
 	"redoubt/internal/web/console"
@@ -30,7 +30,7 @@ func (s *Server) newHTTPHandler(cfg *Config) (web.OriginCheck, http.Handler) {
 	}
 	mux := web.NewMux(web.Config{Health: checkHealth, Metrics: cfg.Registry, Beans: s.newJMXBeanSource(cfg), Profiles: cfg.Profiles})
 	console.Register(mux, console.Config{Server: "datanode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil})
-	cfg.Inside.Register(mux, func(c *dfs.Caller, _ string) error { return s.dn.CheckSuperuser(c.User) })
+	cfg.Inside.Register(mux, func(c *protocol.Caller, _ string) error { return s.dn.CheckSuperuser(c.User) })
 	hosts := append(web.HostNames(cfg.HTTP, cfg.Web.HTTPS, cfg.Transfer, cfg.RPC), cfg.DataNode.Address.Host)
 	s.webHDFS = newWebHDFSRoutes(cfg, client.Config{NameNodes: cfg.DataNode.NameNodes, Dial: s.newLocalDialer(cfg), RetryTimeout: webHDFSNameNodeTimeout,
 		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()}, s.dn.NameNodeClientAddresses)

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"redoubt/blockstore"
-	"redoubt/dfs"
 	"redoubt/internal/datanode"
 	"redoubt/internal/node"
+	"redoubt/internal/protocol"
 	"redoubt/internal/web"
 )
 
@@ -79,7 +79,7 @@ func (s *Server) dataNodeInfoJMXAttrs(started time.Time, inspectVolumes func() m
 		host, _, _ := net.SplitHostPort(addr) // the NameNode address has already been validated
 		names[host] = cluster.PoolID
 	}
-	return web.BeanAttrs("Version", dfs.SoftwareVersion, "SoftwareVersion", dfs.SoftwareVersion, "RpcPort", portString(s.rpcAddr), "HttpPort", portString(s.webAddr), "DataPort", portString(s.transferAddr),
+	return web.BeanAttrs("Version", protocol.SoftwareVersion, "SoftwareVersion", protocol.SoftwareVersion, "RpcPort", portString(s.rpcAddr), "HttpPort", portString(s.webAddr), "DataPort", portString(s.transferAddr),
 		"DatanodeHostname", s.dn.ID().Host, "ClusterId", cluster.ClusterID, "NamenodeAddresses", web.JSONString(names), "VolumeInfo", web.JSONString(volumes), "XceiverCount", s.dn.OpenStreamCount(),
 		"ActiveTransferThreadCount", s.dn.OpenStreamCount(), "DatanodeNetworkCounts", []string{}, "SendPacketDownstreamAvgInfo", nil, "SlowDisks", nil,
 		"DNStartedTimeInMillis", started.UnixMilli(), "SecurityEnabled", s.rpc.srv.Auth != nil)

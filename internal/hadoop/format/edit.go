@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // OpCode is the type of an edit.
@@ -142,7 +143,7 @@ type Edit struct {
 	// HasCall reports whether the operation's format includes Call, its key in the retry cache.
 	// Call.Client is zero if the operation was not cached.
 	HasCall bool
-	Call    dfs.CallID
+	Call    protocol.CallID
 
 	Inode                     dfs.InodeID
 	Path, Dst                 string

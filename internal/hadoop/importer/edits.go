@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/tokens"
+	"redoubt/internal/protocol"
 )
 
 // readEdits calls fn for each edit after the image.
@@ -192,7 +193,7 @@ func setACL(a *namespace.Attrs, acl []dfs.ACLEntry) error {
 		a.ACL = nil
 		return nil
 	}
-	if access, _ := dfs.SplitACLByScope(acl); len(access) < 3 {
+	if access, _ := protocol.SplitACLByScope(acl); len(access) < 3 {
 		return errors.New("the ACL lacks the entry for the owner, the group or others")
 	}
 	a.Mode, a.ACL = permission.SplitModeFromACL(a.Mode, acl)

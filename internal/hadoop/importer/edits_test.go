@@ -16,6 +16,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/hadoop/format"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -90,9 +91,9 @@ func TestSnapshotEditsMayHaveReservedPaths(t *testing.T) {
 }
 
 func TestCallWithoutTimeCanBeRetriedAfterOtherCalls(t *testing.T) {
-	call := dfs.CallID{Client: [16]byte{1}, Call: 1}
+	call := protocol.CallID{Client: [16]byte{1}, Call: 1}
 	s := replay(t, Options{}, []format.Edit{{Code: format.OpRemoveXAttr, Path: "/d", Call: call}}).State
-	later := op.Head{Time: time.Now().UnixMilli(), Call: dfs.CallID{Client: [16]byte{2}, Call: 1}}
+	later := op.Head{Time: time.Now().UnixMilli(), Call: protocol.CallID{Client: [16]byte{2}, Call: 1}}
 	applyAndCleanUp(t, s, &op.DirSnapshot{Head: later, Action: op.SnapshotCreate, Dir: dirID, Name: "s"})
 	_, ok := s.RetryCacheResult(call)
 	require.True(t, ok)

@@ -25,6 +25,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/tokens"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/test/imagegen"
 	"redoubt/internal/test/powercut"
@@ -228,7 +229,7 @@ func TestPoliciesAndZonesAreCarriedOver(t *testing.T) {
 			return true
 		})
 		require.Equal(t, []dfs.InodeID{lookUp(t, r.State, "/all/ez").ID}, zones)
-		require.Equal(t, dfs.FileKeyXAttr, r.State.XAttrs(lookUp(t, r.State, "/all/ez/secret").ID)[0].Name)
+		require.Equal(t, protocol.FileKeyXAttr, r.State.XAttrs(lookUp(t, r.State, "/all/ez/secret").ID)[0].Name)
 	})
 }
 

@@ -78,12 +78,12 @@ func (c *cluster) findActiveNameNode(ctx context.Context) (int, map[string]int64
 // checkDataNodesReported returns an error unless every DataNode is live and has sent a block report
 // since it started.
 func (c *cluster) checkDataNodesReported(ctx context.Context) error {
-	live, err := c.admin.Admin().DatanodeReport(ctx, dfs.ReportLive)
+	live, err := c.admin.Admin().DataNodeReport(ctx, dfs.ReportLive)
 	if err != nil {
 		return err
 	}
 	for _, s := range c.dataNodes {
-		reported := slices.ContainsFunc(live, func(d dfs.DatanodeInfo) bool {
+		reported := slices.ContainsFunc(live, func(d dfs.DataNodeInfo) bool {
 			return strings.HasSuffix(s.rpcAddr, ":"+strconv.Itoa(int(d.IPCPort))) &&
 				d.LastReport >= s.started.UnixMilli()
 		})

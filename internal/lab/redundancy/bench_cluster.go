@@ -22,6 +22,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
@@ -202,7 +203,7 @@ func (m *machine) configureDataNode(l *benchCluster, s *server.Config) {
 // openClients connects the clients and creates the data directory.
 func (bc *benchCluster) openClients(ctx context.Context) error {
 	s := &bc.cfg.Setup
-	st, err := bc.cluster.NameNode().FileInfo(&dfs.Caller{User: "redundancy"}, "/", true)
+	st, err := bc.cluster.NameNode().FileInfo(&protocol.Caller{User: "redundancy"}, "/", true)
 	if err != nil {
 		return fmt.Errorf("redundancy: %w", err)
 	}

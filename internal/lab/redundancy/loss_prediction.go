@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/lab/redundancy/result"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -23,7 +24,7 @@ func (bc *benchCluster) fetchPlacement(ctx context.Context) (*placement, error) 
 	// reconstruct it, so the replicas must come from fsck.
 	fetchBlock := func(id dfs.BlockID, userBytes int64) (placedBlock, error) {
 		block := placedBlock{userBytes: userBytes}
-		health, _, err := nameNode.FsckBlock(&dfs.Caller{User: bc.user}, id)
+		health, _, err := nameNode.FsckBlock(&protocol.Caller{User: bc.user}, id)
 		if err != nil {
 			return block, fmt.Errorf("redundancy: %w", err)
 		}

@@ -70,7 +70,7 @@ func (t *tour) isFullyRedundant(ctx context.Context) (bool, error) {
 			running++
 		}
 	}
-	live, err := t.c.Admin().DatanodeReport(ctx, dfs.ReportLive)
+	live, err := t.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 	if err != nil || len(live) != running {
 		return false, err
 	}

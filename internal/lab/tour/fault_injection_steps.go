@@ -31,7 +31,7 @@ func (t *tour) setUpCluster(ctx context.Context, dir string) error {
 		return err
 	}
 	err = pollUntil(ctx, "the DataNodes", func(ctx context.Context) (bool, error) {
-		live, err := t.c.Admin().DatanodeReport(ctx, dfs.ReportLive)
+		live, err := t.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 		return len(live) == len(t.cl.dataNodes), err
 	})
 	t.printf("hdfs://%s: a NameNode and %d DataNodes, one of them with a RAID-5 volume of 4 disks and a spare, in %s", t.cl.rpc, len(t.cl.dataNodes), formatElapsed(from))
@@ -109,8 +109,8 @@ func (t *tour) killDataNodeDuringRead(ctx context.Context) error {
 		return err
 	}
 	return pollUntil(ctx, victim.Name, func(ctx context.Context) (bool, error) {
-		live, err := t.c.Admin().DatanodeReport(ctx, dfs.ReportLive)
-		return slices.ContainsFunc(live, func(d dfs.DatanodeInfo) bool {
+		live, err := t.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
+		return slices.ContainsFunc(live, func(d dfs.DataNodeInfo) bool {
 			return d.TransferAddr() == victim.addr[0]
 		}), err
 	})

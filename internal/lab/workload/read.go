@@ -8,6 +8,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // readFunc reads some bytes of an open file. It returns their offset, and the bytes that it got
@@ -104,7 +105,7 @@ func (r *opRun) checkFileChecksum(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if want := crc32.Checksum(f.state.data, dfs.Castagnoli); binary.BigEndian.Uint32(sum.Value) != want {
+	if want := crc32.Checksum(f.state.data, protocol.Castagnoli); binary.BigEndian.Uint32(sum.Value) != want {
 		r.w.recordViolation(newViolation(Wrong, f.path, "has the CRC %x, not %08x", sum.Value, want))
 	}
 	return nil

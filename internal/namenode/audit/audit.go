@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Log writes one line per operation in the format of HDFS's FSNamesystem.audit logger. It is safe
@@ -60,7 +60,7 @@ func New(w io.Writer, log *slog.Logger) *Log {
 }
 
 // Add buffers an audit line for caller c's operation. A background goroutine writes it shortly.
-func (l *Log) Add(now time.Time, c *dfs.Caller, e Entry) {
+func (l *Log) Add(now time.Time, c *protocol.Caller, e Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(l.buf) >= maxBuffer && !l.stalled && !l.closed {

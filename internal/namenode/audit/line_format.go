@@ -7,6 +7,7 @@ import (
 	"unicode/utf16"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Entry holds the fields of one audit line. An empty Src or Dst is printed as null.
@@ -30,7 +31,7 @@ type lineFormatter struct {
 	secondText []byte // cached timestamp text for the current second
 	user, real []byte
 	addr       netip.Addr
-	proof      *dfs.AuthInfo
+	proof      *protocol.AuthInfo
 	callerText []byte // cached text of the last caller's fields
 }
 
@@ -49,7 +50,7 @@ func (f *lineFormatter) appendDroppedLinesNotice(b []byte, now time.Time, droppe
 }
 
 // appendLine appends one audit line: tab-separated key=value pairs in HDFS's order.
-func (f *lineFormatter) appendLine(b []byte, now time.Time, c *dfs.Caller, e Entry) []byte {
+func (f *lineFormatter) appendLine(b []byte, now time.Time, c *protocol.Caller, e Entry) []byte {
 	b = f.appendTimestamp(b, now)
 	if e.Allowed {
 		b = append(b, " INFO FSNamesystem.audit: allowed=true"...)
@@ -82,7 +83,7 @@ func (f *lineFormatter) appendLine(b []byte, now time.Time, c *dfs.Caller, e Ent
 	return append(b, '\n')
 }
 
-func (f *lineFormatter) cacheCallerFields(c *dfs.Caller) {
+func (f *lineFormatter) cacheCallerFields(c *protocol.Caller) {
 	f.user = append(f.user[:0], c.User...)
 	f.real = append(f.real[:0], c.RealUser...)
 	f.addr = c.Addr
@@ -91,7 +92,7 @@ func (f *lineFormatter) cacheCallerFields(c *dfs.Caller) {
 	if c.RealUser != "" {
 		b, who = append(appendEscaped(b, c.User), " (auth:PROXY) via "...), c.RealUser
 	}
-	if p := c.Auth; p != nil && (p.Method == dfs.AuthKerberos || c.RealUser == "") {
+	if p := c.Auth; p != nil && (p.Method == protocol.AuthKerberos || c.RealUser == "") {
 		who = p.Principal
 	}
 	b = append(append(append(appendEscaped(b, who), " (auth:"...), c.Auth.MethodName()...), ")\tip=/"...)

@@ -7,12 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestLongFieldsAreTruncated(t *testing.T) {
 	long := strings.Repeat("x", 1<<20)
-	caller := &dfs.Caller{User: "bob", Context: long}
+	caller := &protocol.Caller{User: "bob", Context: long}
 	line := new(lineFormatter).appendLine(nil, time.Now(), caller, Entry{Cmd: "open", Src: long})
 	require.Less(t, len(line), 3*maxFieldBytes)
 	require.Contains(t, string(line), "x...\tdst=null")

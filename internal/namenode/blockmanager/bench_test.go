@@ -10,18 +10,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // uniformSource is a Source with n complete blocks of replication 3.
 type uniformSource struct{ n int }
 
-func (u uniformSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
-	return dfs.BlockMeta{GenStamp: dfs.FirstGenStamp, Length: testBlock, Replication: 3, Policy: dfs.PolicyHot, State: dfs.BlockCompleted},
+func (u uniformSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
+	return protocol.BlockMeta{GenStamp: dfs.FirstGenStamp, Length: testBlock, Replication: 3, Policy: dfs.PolicyHot, State: protocol.BlockCompleted},
 		id >= dfs.FirstBlockID && id < dfs.FirstBlockID+dfs.BlockID(u.n)
 }
-func (u uniformSource) LastBlock() dfs.BlockID                    { return dfs.FirstBlockID + dfs.BlockID(u.n) - 1 }
-func (u uniformSource) Group(dfs.BlockID) (dfs.ParityGroup, bool) { return dfs.ParityGroup{}, false }
-func (u uniformSource) IsGenStampAllocated(s dfs.GenStamp) bool   { return s == dfs.FirstGenStamp }
+func (u uniformSource) LastBlock() dfs.BlockID { return dfs.FirstBlockID + dfs.BlockID(u.n) - 1 }
+func (u uniformSource) Group(dfs.BlockID) (protocol.ParityGroup, bool) {
+	return protocol.ParityGroup{}, false
+}
+func (u uniformSource) IsGenStampAllocated(s dfs.GenStamp) bool { return s == dfs.FirstGenStamp }
 func (u uniformSource) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 	return max(id, dfs.FirstBlockID)
 }
@@ -34,26 +37,26 @@ const benchNodes = 10
 
 // newManagerAndBlockReports returns a Manager for n blocks and the block reports of its ten
 // DataNodes. Block i has replicas on DataNodes i, i+3 and i+6.
-func newManagerAndBlockReports(tb testing.TB, n int) (*Manager, [][]dfs.Replica, time.Time) {
+func newManagerAndBlockReports(tb testing.TB, n int) (*Manager, [][]protocol.Replica, time.Time) {
 	now := time.Unix(1e9, 0)
 	m, err := New(testConfig, uniformSource{n})
 	require.NoError(tb, err)
-	reports := make([][]dfs.Replica, benchNodes)
+	reports := make([][]protocol.Replica, benchNodes)
 	for i := range n {
-		r := dfs.Replica{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(i), GenStamp: dfs.FirstGenStamp, Length: testBlock}}
+		r := protocol.Replica{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(i), GenStamp: dfs.FirstGenStamp, Length: testBlock}}
 		for k := range 3 {
 			d := (i + 3*k) % benchNodes
 			reports[d] = append(reports[d], r)
 		}
 	}
 	for d := range reports {
-		m.RegisterDataNode(now, &Registration{Node: dfs.DatanodeID{UUID: fmt.Sprint(d), IP: fmt.Sprintf("10.0.0.%d", d+1), XferPort: 1},
+		m.RegisterDataNode(now, &Registration{Node: dfs.DataNodeID{UUID: fmt.Sprint(d), IP: fmt.Sprintf("10.0.0.%d", d+1), XferPort: 1},
 			Location: fmt.Sprintf("/r%d", d%3), Storages: []dfs.StorageReport{{UUID: "s", Type: dfs.StorageDisk, Capacity: 1 << 50, Remaining: 1 << 49}}})
 	}
 	return m, reports, now
 }
 
-func sendFullBlockReport(tb testing.TB, m *Manager, now time.Time, d int, id uint64, list []dfs.Replica) {
+func sendFullBlockReport(tb testing.TB, m *Manager, now time.Time, d int, id uint64, list []protocol.Replica) {
 	p := ReportPart{Node: fmt.Sprint(d), Storage: "s", ID: id, Parts: 1}
 	require.NoError(tb, m.BeginFullReportPart(p))
 	for i := 0; i < len(list); i += 1000 {
@@ -91,7 +94,7 @@ func BenchmarkFullBlockReport(b *testing.B) {
 	for _, kind := range []string{"first", "again"} {
 		b.Run(kind, func(b *testing.B) {
 			var m *Manager
-			var reports [][]dfs.Replica
+			var reports [][]protocol.Replica
 			var now time.Time
 			done := 0
 			for id := uint64(1); done < b.N; id++ {
@@ -131,16 +134,16 @@ func BenchmarkCreate(b *testing.B) {
 		w.last++
 		w.genStamp++
 		blk := dfs.Block{ID: w.last, GenStamp: w.genStamp, Length: testBlock}
-		f := dfs.BlockMeta{GenStamp: blk.GenStamp, Replication: 3, Policy: dfs.PolicyHot}
+		f := protocol.BlockMeta{GenStamp: blk.GenStamp, Replication: 3, Policy: dfs.PolicyHot}
 		w.facts[blk.ID] = f
 		targets := w.m.ChooseTargets(&PlaceRequest{Count: 3, Size: 1, Policy: dfs.PolicyHot})
 		w.m.BlockAllocated(w.now, blk, targets)
 		for _, t := range targets {
-			if err := w.m.ProcessIncrementalReport(w.now, t.Node.UUID, []dfs.ReplicaEvent{{Kind: dfs.EventReceived, Storage: t.Storage, Block: blk}}); err != nil {
+			if err := w.m.ProcessIncrementalReport(w.now, t.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: t.Storage, Block: blk}}); err != nil {
 				b.Fatal(err)
 			}
 		}
-		f.State, f.Length = dfs.BlockCompleted, blk.Length
+		f.State, f.Length = protocol.BlockCompleted, blk.Length
 		w.facts[blk.ID] = f
 		w.m.BlockCompleted(w.now, blk)
 	}

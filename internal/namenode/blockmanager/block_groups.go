@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // LocateBlockGroup fills in a block group's Locs, Indices and Corrupt, ordered by block index and
@@ -40,7 +41,7 @@ func (m *Manager) LocateBlockGroup(b *dfs.LocatedBlock, policy *dfs.ECPolicy, re
 func (m *Manager) CanRecoverBlockGroup(group dfs.Block) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	c := dfs.Command{Block: group}
+	c := protocol.Command{Block: group}
 	live := m.prepareStripedRecovery(&c)
 	if len(live) == 0 {
 		return false

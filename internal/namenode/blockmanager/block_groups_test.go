@@ -10,17 +10,18 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
 )
 
 var rs63, rs32, xor21 = dfs.SystemECPolicy(1), dfs.SystemECPolicy(2), dfs.SystemECPolicy(4)
 
 // allocateBlockGroup allocates a block group that will have the given length.
-func (tc *testCluster) allocateBlockGroup(p *dfs.ECPolicy, length int64) (dfs.Block, []dfs.Target) {
+func (tc *testCluster) allocateBlockGroup(p *dfs.ECPolicy, length int64) (dfs.Block, []protocol.Target) {
 	first := (tc.last + dfs.MaxBlocksInGroup) &^ (dfs.MaxBlocksInGroup - 1)
 	tc.last, tc.genStamp = first+dfs.MaxBlocksInGroup-1, tc.genStamp+1
 	g := dfs.Block{ID: first | dfs.StripedBit, GenStamp: tc.genStamp}
-	tc.facts[g.ID] = dfs.BlockMeta{GenStamp: g.GenStamp, Replication: 1, Policy: dfs.PolicyHot, EC: p}
+	tc.facts[g.ID] = protocol.BlockMeta{GenStamp: g.GenStamp, Replication: 1, Policy: dfs.PolicyHot, EC: p}
 	targets := tc.m.ChooseTargets(&PlaceRequest{Count: p.TotalUnits(), Size: testBlock, Policy: dfs.PolicyHot, Striped: true})
 	tc.m.BlockAllocated(tc.now, g, targets)
 	g.Length = length
@@ -46,7 +47,7 @@ func (tc *testCluster) internalBlocks(g dfs.Block) []dfs.Block {
 
 // executeReconstructCommand makes fake DataNode n reconstruct an internal block, if enough of the
 // command's source blocks exist.
-func (tc *testCluster) executeReconstructCommand(n *fakeDataNode, c dfs.Command) {
+func (tc *testCluster) executeReconstructCommand(n *fakeDataNode, c protocol.Command) {
 	require.Equal(tc.t, c.Stripe.Policy.InternalBlock(c.Stripe.Group, c.Block.ID.Index()), c.Block)
 	need := c.Stripe.Policy.RequiredBlocks(c.Stripe.Group.Length)
 	require.GreaterOrEqual(tc.t, len(c.Sources), need)
@@ -56,7 +57,7 @@ func (tc *testCluster) executeReconstructCommand(n *fakeDataNode, c dfs.Command)
 			need--
 		}
 	}
-	result := &dfs.ReconstructionResult{UUID: n.reg.Node.UUID, Block: c.Block, Storage: c.Targets[0].Storage, Err: "too few units"}
+	result := &protocol.ReconstructionResult{UUID: n.reg.Node.UUID, Block: c.Block, Storage: c.Targets[0].Storage, Err: "too few units"}
 	if need <= 0 {
 		tc.storeAndReportReplica(c.Targets[0], c.Block)
 		result.Err = ""
@@ -213,11 +214,11 @@ func TestStaleInternalBlockIsDeletedToAllowReconstruction(t *testing.T) {
 	w := newCluster(t, 5)
 	g, targets := w.allocateBlockGroup(rs32, 3<<20)
 	behind := w.nodeByUUID(targets[1].Node.UUID)
-	behind.disks[targets[1].Storage][g.ID+1] = dfs.Replica{Block: dfs.Block{ID: g.ID + 1, GenStamp: g.GenStamp, Length: 9}, State: dfs.ReplicaRWR}
+	behind.disks[targets[1].Storage][g.ID+1] = protocol.Replica{Block: dfs.Block{ID: g.ID + 1, GenStamp: g.GenStamp, Length: 9}, State: dfs.ReplicaRWR}
 	w.genStamp++
 	g.GenStamp = w.genStamp
-	w.facts[g.ID] = dfs.BlockMeta{GenStamp: g.GenStamp, EC: rs32}
-	nodes, storages := make([]dfs.DatanodeID, 5), make([]string, 5)
+	w.facts[g.ID] = protocol.BlockMeta{GenStamp: g.GenStamp, EC: rs32}
+	nodes, storages := make([]dfs.DataNodeID, 5), make([]string, 5)
 	for _, i := range []int{0, 2, 3, 4} {
 		nodes[i], storages[i] = targets[i].Node, targets[i].Storage
 		w.storeAndReportReplica(targets[i], rs32.InternalBlock(g, i))
@@ -269,7 +270,7 @@ func TestCorruptInternalBlockIsKeptWhileNeeded(t *testing.T) {
 		for i := 0; i < 2 && others == "damaged"; i++ {
 			w.m.MarkReplicaCorrupt(w.now, rs32.InternalBlock(g, i), w.nodeWithInternalBlock(g, i).reg.Node.UUID, "", false)
 		}
-		removed := slices.ContainsFunc(w.sendHeartbeat(holder), func(c dfs.Command) bool { return c.Kind == dfs.CmdInvalidate })
+		removed := slices.ContainsFunc(w.sendHeartbeat(holder), func(c protocol.Command) bool { return c.Kind == protocol.CmdInvalidate })
 		require.Equal(t, others == "well", removed, "the others are %s", others)
 	}
 }
@@ -281,10 +282,10 @@ func TestStaleInternalBlockIsDeletedToAllowDecommission(t *testing.T) {
 	g := w.createBlockGroup(rs32, 3<<20)
 	leaving, back := w.nodeWithInternalBlock(g, 1).reg.Node.UUID, w.addNode("", 1)
 	w.m.SetRepairsPaused(true)
-	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+	w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 		return map[string]dfs.AdminState{leaving: dfs.AdminDecommissioning}[id.UUID]
 	})
-	back.disks[back.reg.Storages[0].UUID][g.ID+1] = dfs.Replica{Block: dfs.Block{ID: g.ID + 1, GenStamp: g.GenStamp, Length: 9}}
+	back.disks[back.reg.Storages[0].UUID][g.ID+1] = protocol.Replica{Block: dfs.Block{ID: g.ID + 1, GenStamp: g.GenStamp, Length: 9}}
 	w.startNode(back)
 	w.m.SetRepairsPaused(false)
 	w.advanceTime(2 * time.Minute)
@@ -297,7 +298,7 @@ func TestBlockGroupRecoversWithoutFirstInternalBlock(t *testing.T) {
 	g, targets := w.allocateBlockGroup(rs32, 0)
 	for i, to := range targets {
 		n := w.nodeByUUID(to.Node.UUID)
-		n.disks[to.Storage][g.ID+dfs.BlockID(i)] = dfs.Replica{Block: rs32.InternalBlock(g, i), State: dfs.ReplicaRBW}
+		n.disks[to.Storage][g.ID+dfs.BlockID(i)] = protocol.Replica{Block: rs32.InternalBlock(g, i), State: dfs.ReplicaRBW}
 		n.up = i > 0
 	}
 	w.m.Reset()
@@ -323,7 +324,7 @@ func TestInternalBlocksOnDecommissioningNodes(t *testing.T) {
 		for i := range c.nodes {
 			leaving[w.nodeWithInternalBlock(g, i).reg.Node.UUID] = c.state
 		}
-		w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState { return leaving[id.UUID] })
+		w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState { return leaving[id.UUID] })
 		w.advanceTime(2 * time.Minute)
 		for uuid := range leaving {
 			require.Equal(t, c.reached, w.m.Node(uuid).Admin, c.name)
@@ -339,10 +340,10 @@ func TestBlockGroupRecoveryNeedsEnoughInternalBlocks(t *testing.T) {
 	g, targets := w.allocateBlockGroup(rs32, 0)
 	w.killNodesWithRepairsPaused(w.nodeByUUID(targets[0].Node.UUID), w.nodeByUUID(targets[3].Node.UUID))
 	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: g}, ID: 2000, NewLength: -1}))
-	c := requireSingleCommand(t, w.m.open[g.ID].candidates[0].commands, dfs.CmdRecover)
-	require.Equal(t, &dfs.Stripe{Policy: *rs32, Group: g}, c.Stripe)
+	c := requireSingleCommand(t, w.m.open[g.ID].candidates[0].commands, protocol.CmdRecover)
+	require.Equal(t, &protocol.Stripe{Policy: *rs32, Group: g}, c.Stripe)
 	for n, i := range []int{1, 2, 4} {
-		require.Equal(t, dfs.BlockSource{Block: rs32.InternalBlock(g, i), Targets: targets[i : i+1]}, c.Sources[n])
+		require.Equal(t, protocol.BlockSource{Block: rs32.InternalBlock(g, i), Targets: targets[i : i+1]}, c.Sources[n])
 	}
 	w.killNodesWithRepairsPaused(w.nodeByUUID(targets[1].Node.UUID))
 	require.False(t, w.m.CanRecoverBlockGroup(g))
@@ -359,7 +360,7 @@ func TestHadoopDataNodesCannotRecoverShortBlockGroup(t *testing.T) {
 		}
 		g, targets := w.allocateBlockGroup(rs32, 0)
 		for i, to := range targets[:2] {
-			w.sendIncrementalReport(w.nodeByUUID(to.Node.UUID), to.Storage, dfs.EventReceiving, rs32.InternalBlock(g, i))
+			w.sendIncrementalReport(w.nodeByUUID(to.Node.UUID), to.Storage, protocol.EventReceiving, rs32.InternalBlock(g, i))
 		}
 		require.True(t, w.m.CanRecoverBlockGroup(g))
 		require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: g}, ID: 2000, NewLength: -1}))
@@ -383,9 +384,9 @@ func TestBalancerMovesInternalBlock(t *testing.T) {
 		}
 		require.NoError(t, w.m.ValidateBalancerMoveTarget(unit, n.reg.Node.UUID))
 		volume := n.reg.Storages[0].UUID
-		n.disks[volume][unit.ID] = dfs.Replica{Block: unit}
+		n.disks[volume][unit.ID] = protocol.Replica{Block: unit}
 		require.NoError(t, w.m.ProcessIncrementalReport(w.now, n.reg.Node.UUID,
-			[]dfs.ReplicaEvent{{Kind: dfs.EventReceived, Storage: volume, Block: unit, DeleteHint: from.reg.Node.UUID}}))
+			[]protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: volume, Block: unit, DeleteHint: from.reg.Node.UUID}}))
 		w.waitForRepairs()
 		require.Equal(t, []*fakeDataNode{n}, w.nodesWithReplica(unit))
 	}
@@ -396,7 +397,7 @@ func TestBalancerMovesInternalBlock(t *testing.T) {
 func TestStripedAndReplicatedIDsAreDistinct(t *testing.T) {
 	w := newCluster(t, 3)
 	g, replicated := w.createBlockGroup(xor21, 2<<20), w.createBlock(3)
-	to := dfs.Target{Node: w.nodes[0].reg.Node, Storage: w.nodes[0].reg.Storages[0].UUID}
+	to := protocol.Target{Node: w.nodes[0].reg.Node, Storage: w.nodes[0].reg.Storages[0].UUID}
 	for _, id := range []dfs.BlockID{g.ID.SequenceNumber(), g.ID + 3, replicated.ID | dfs.StripedBit} {
 		w.storeAndReportReplica(to, dfs.Block{ID: id, GenStamp: g.GenStamp, Length: 1 << 20})
 	}
@@ -451,7 +452,7 @@ func TestScrubVisitsEachBlockGroupOnce(t *testing.T) {
 		}
 		for _, n := range w.m.registry.nodes {
 			for _, c := range n.commands {
-				require.Equal(t, dfs.CmdScrubGroup, c.Kind)
+				require.Equal(t, protocol.CmdScrubGroup, c.Kind)
 				require.Len(t, c.Sources, 2)
 				got = append(got, c.Stripe.Group.ID)
 			}
@@ -592,7 +593,7 @@ func TestOnlyClientsReportCorruptionByBlockGroupID(t *testing.T) {
 	w.m.MarkReplicaCorrupt(w.now, rs32.InternalBlock(g, 0), holder.reg.Node.UUID, "", false)
 	require.Len(t, w.locateBlockGroup(g).Indices, 5)
 	w.m.ReportSuspectReplica(w.now, g, holder.reg.Node.UUID, false)
-	require.Equal(t, g.ID+4, requireSingleCommand(t, w.sendHeartbeat(holder), dfs.CmdVerify).Block.ID)
+	require.Equal(t, g.ID+4, requireSingleCommand(t, w.sendHeartbeat(holder), protocol.CmdVerify).Block.ID)
 }
 
 func TestUnsentReconstructionIsWithdrawnWhenBlockReturns(t *testing.T) {
@@ -605,7 +606,7 @@ func TestUnsentReconstructionIsWithdrawnWhenBlockReturns(t *testing.T) {
 	require.Contains(t, w.m.repairs, g.ID)
 	w.startNode(holder)
 	for _, n := range w.nodes {
-		require.False(t, w.receivesCommand(n, dfs.CmdReconstruct))
+		require.False(t, w.receivesCommand(n, protocol.CmdReconstruct))
 	}
 	require.Empty(t, w.m.repairs)
 	w.tickUntilIdle()

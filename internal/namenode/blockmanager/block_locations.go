@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // randomLiveNodeOnHost returns a random live DataNode with the given IP address, or nil.
@@ -204,7 +205,7 @@ func (m *Manager) LocateAppendPipeline(id dfs.BlockID) []dfs.ReplicaLoc {
 
 // TargetsToLocations converts placement targets to the replica locations that are sent to clients.
 // It omits unregistered DataNodes.
-func (m *Manager) TargetsToLocations(targets []dfs.Target) []dfs.ReplicaLoc {
+func (m *Manager) TargetsToLocations(targets []protocol.Target) []dfs.ReplicaLoc {
 	locs := make([]dfs.ReplicaLoc, 0, len(targets))
 	for _, t := range targets {
 		if node := m.Node(t.Node.UUID); node != nil {

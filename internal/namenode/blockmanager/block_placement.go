@@ -5,6 +5,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // placement chooses targets like HDFS's BlockPlacementPolicyDefault. If a rule cannot be met, it
@@ -46,7 +47,7 @@ func (m *Manager) newPlacement(size int64, policy uint8) *placement {
 }
 
 // ChooseTargets returns up to r.Count storages for new replicas, in pipeline order.
-func (m *Manager) ChooseTargets(r *PlaceRequest) []dfs.Target {
+func (m *Manager) ChooseTargets(r *PlaceRequest) []protocol.Target {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// A writer would wait for a stale DataNode, and then most likely go on without it.
@@ -56,7 +57,7 @@ func (m *Manager) ChooseTargets(r *PlaceRequest) []dfs.Target {
 	return m.chooseTargetsForRequest(r, true)
 }
 
-func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowStale bool) []dfs.Target {
+func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowStale bool) []protocol.Target {
 	p := m.newPlacement(r.Size, r.Policy)
 	p.allowStale = allowStale
 	p.favored, p.noLocal = r.Favored, r.NoLocal

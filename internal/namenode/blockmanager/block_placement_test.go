@@ -59,8 +59,8 @@ func TestPlacementRespectsConstraints(t *testing.T) {
 		require.NotContains(t, got, "uuid-1", "busy")
 		got = chooseTargetNodes(w, PlaceRequest{Count: 2, Favored: []string{"h4", "10.0.0.4:9866", "nobody"}})
 		require.ElementsMatch(t, []string{"uuid-4", "uuid-3"}, got)
-		got = chooseTargetNodes(w, PlaceRequest{Count: 1, Exclude: []dfs.DatanodeID{w.nodes[2].reg.Node, w.nodes[3].reg.Node},
-			Existing: []dfs.DatanodeID{w.nodes[4].reg.Node, {IP: "10.0.0.99"}}})
+		got = chooseTargetNodes(w, PlaceRequest{Count: 1, Exclude: []dfs.DataNodeID{w.nodes[2].reg.Node, w.nodes[3].reg.Node},
+			Existing: []dfs.DataNodeID{w.nodes[4].reg.Node, {IP: "10.0.0.99"}}})
 		require.Equal(t, []string{"uuid-5"}, got)
 	}
 	require.Len(t, chooseTargetNodes(w, PlaceRequest{Count: 5}), 5, "better a busy one than none")
@@ -136,7 +136,7 @@ func TestPipelineGainsLiveNodeOnSameRackRatherThanStaleNode(t *testing.T) {
 	w.m.SetStartupMode(w.now, false)
 	w.nodes[2].up = false
 	w.advanceTime(time.Minute)
-	request := PlaceRequest{Count: 1, Existing: []dfs.DatanodeID{{UUID: "uuid-0"}}}
+	request := PlaceRequest{Count: 1, Existing: []dfs.DataNodeID{{UUID: "uuid-0"}}}
 	require.Equal(t, []string{"uuid-1"}, chooseTargetNodes(w, request))
 }
 

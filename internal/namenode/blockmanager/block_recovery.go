@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 )
 
@@ -133,7 +134,7 @@ func (m *Manager) HasUnfinalizedReplica(id dfs.BlockID) bool {
 }
 
 // ExpectedLocations returns the locations of an open block; for a block group, in index order.
-func (m *Manager) ExpectedLocations(id dfs.BlockID) (list []dfs.Target) {
+func (m *Manager) ExpectedLocations(id dfs.BlockID) (list []protocol.Target) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, o := range m.lookupOpenBlocks(id) {
@@ -169,8 +170,8 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		return false
 	}
 	// A block group's recovery state is kept with internal block 0.
-	o := m.getOrCreateOpenBlock(b.ID, dfs.BlockMeta{GenStamp: b.GenStamp, Length: b.Length})
-	c := dfs.Command{Kind: dfs.CmdRecover, Block: b, RecoveryID: rec.ID, NewLength: rec.NewLength}
+	o := m.getOrCreateOpenBlock(b.ID, protocol.BlockMeta{GenStamp: b.GenStamp, Length: b.Length})
+	c := protocol.Command{Kind: protocol.CmdRecover, Block: b, RecoveryID: rec.ID, NewLength: rec.NewLength}
 	var candidates []recoveryMember
 	switch {
 	case b.ID.IsStriped():
@@ -178,7 +179,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		candidates = preferMembers(candidates, func(x recoveryMember) bool { return !x.storage.node.IsHadoop })
 	case rec.Source.ID != 0:
 		candidates = setRecoveryTargets(&c, storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
-		c.Sources = []dfs.BlockSource{{Block: rec.Source, Targets: c.Targets}}
+		c.Sources = []protocol.BlockSource{{Block: rec.Source, Targets: c.Targets}}
 	default:
 		candidates = prepareReplicatedRecovery(&c, m.collectRecoveryEvidence(rec.Block))
 	}
@@ -212,7 +213,7 @@ func (m *Manager) setRecoveryID(o *openBlock, id dfs.GenStamp) {
 func (m *Manager) withdrawRecoveryOffers(o *openBlock, primary *node) {
 	for _, n := range o.candidates {
 		if n != primary {
-			m.removePendingOperation(m.pending.find(dfs.CmdRecover, n, o.id))
+			m.removePendingOperation(m.pending.find(protocol.CmdRecover, n, o.id))
 		}
 	}
 	o.candidates = nil
@@ -222,7 +223,7 @@ func (m *Manager) withdrawRecoveryOffers(o *openBlock, primary *node) {
 }
 
 // setRecoveryTargets makes the storages the targets of c, and returns them as candidates.
-func setRecoveryTargets(c *dfs.Command, storages []*storage) (candidates []recoveryMember) {
+func setRecoveryTargets(c *protocol.Command, storages []*storage) (candidates []recoveryMember) {
 	c.Targets = storagesToTargets(storages)
 	for _, s := range storages {
 		candidates = append(candidates, recoveryMember{storage: s})
@@ -233,8 +234,8 @@ func setRecoveryTargets(c *dfs.Command, storages []*storage) (candidates []recov
 // prepareReplicatedRecovery adds the members of a pipeline to c, and returns the candidates for the
 // primary. Those with the best replicas come first, because a primary copies its own replica to the
 // members that have a short one.
-func prepareReplicatedRecovery(c *dfs.Command, e *RecoveryEvidence) []recoveryMember {
-	c.Members = dfs.RecoveryMembers{Absent: e.Absent, Dead: e.Dead, GiveUp: e.GiveUp}
+func prepareReplicatedRecovery(c *protocol.Command, e *RecoveryEvidence) []recoveryMember {
+	c.Members = protocol.RecoveryMembers{Absent: e.Absent, Dead: e.Dead, GiveUp: e.GiveUp}
 	length := blockrecovery.Decide(e.Evidence).Length
 	isWitness := func(x recoveryMember) bool { return x.replica != nil && blockrecovery.IsWitness(*x.replica, e.Block) }
 	isLongEnough := func(x recoveryMember) bool { return x.replica != nil && x.replica.Block.Length >= length }
@@ -277,10 +278,10 @@ func (m *Manager) filterResponsiveStorages(list []*storage) []*storage {
 // prepareStripedRecovery adds a block group's policy and internal blocks to a recovery command, and
 // returns their storages. It returns nil if too few internal blocks are available to decode a
 // stripe, since absent DataNodes might have the rest.
-func (m *Manager) prepareStripedRecovery(c *dfs.Command) (live []*storage) {
+func (m *Manager) prepareStripedRecovery(c *protocol.Command) (live []*storage) {
 	for _, o := range m.lookupOpenBlocks(c.Block.ID) {
 		if storages := m.filterResponsiveStorages(m.upToDateReplicaStorages(o)); len(storages) > 0 {
-			c.Sources = append(c.Sources, dfs.BlockSource{Block: dfs.Block{ID: o.id, GenStamp: c.Block.GenStamp}, Targets: storagesToTargets(storages)})
+			c.Sources = append(c.Sources, protocol.BlockSource{Block: dfs.Block{ID: o.id, GenStamp: c.Block.GenStamp}, Targets: storagesToTargets(storages)})
 			live = append(live, storages...)
 		}
 	}
@@ -288,13 +289,13 @@ func (m *Manager) prepareStripedRecovery(c *dfs.Command) (live []*storage) {
 	if f.EC == nil || len(c.Sources) < f.EC.Data {
 		return nil
 	}
-	c.Stripe = &dfs.Stripe{Policy: *f.EC, Group: c.Block}
+	c.Stripe = &protocol.Stripe{Policy: *f.EC, Group: c.Block}
 	return live
 }
 
 // chooseTruncateCopyTargets chooses the targets of a copy-on-truncate block, primary DataNode
 // first. The copy gets full replication immediately, because the file is closed right afterwards.
-func (m *Manager) chooseTruncateCopyTargets(b dfs.Block, primary *node) (targets []dfs.Target) {
+func (m *Manager) chooseTruncateCopyTargets(b dfs.Block, primary *node) (targets []protocol.Target) {
 	f, _ := m.src.Block(b.ID)
 	want := int(f.Replication)
 	if dfs.ParityGroupSize(f.Policy) > 0 {

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 )
 
@@ -40,28 +41,28 @@ func TestRecoveryOfRestartedReplicas(t *testing.T) {
 		for i, n := range w.nodes {
 			replica := b
 			replica.Length = []int64{100, 900, 800}[i]
-			n.disks[n.reg.Storages[0].UUID][b.ID] = dfs.Replica{Block: replica, State: dfs.ReplicaRWR}
+			n.disks[n.reg.Storages[0].UUID][b.ID] = protocol.Replica{Block: replica, State: dfs.ReplicaRWR}
 			n.reg.IsHadoop = c.hadoop[i]
 			w.startNode(n)
 		}
 		require.Equal(t, w.nodes[1].reg.Node.UUID, w.m.ExpectedLocations(b.ID)[0].Node.UUID, "readers ask the longest first")
 		b.Length = 0 // the edit log has no length
 		require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: 5000, NewLength: -1}), c.name)
-		require.Len(t, requireSingleCommand(t, w.sendHeartbeat(w.nodes[c.primary]), dfs.CmdRecover).Targets, c.targets, c.name)
+		require.Len(t, requireSingleCommand(t, w.sendHeartbeat(w.nodes[c.primary]), protocol.CmdRecover).Targets, c.targets, c.name)
 	}
 }
 
 func TestCorruptReplicaOfOpenBlockIsShownAsCorrupt(t *testing.T) {
 	w := newCluster(t, 1)
 	b, targets := w.allocateBlock(1)
-	w.sendIncrementalReport(w.nodes[0], targets[0].Storage, dfs.EventReceiving, b)
-	require.Equal(t, dfs.ReplicaLive, w.m.AppendReplicaHealth(nil, b.ID)[0].Condition)
+	w.sendIncrementalReport(w.nodes[0], targets[0].Storage, protocol.EventReceiving, b)
+	require.Equal(t, protocol.ReplicaLive, w.m.AppendReplicaHealth(nil, b.ID)[0].Condition)
 	w.m.MarkReplicaCorrupt(w.now, b, targets[0].Node.UUID, "", false)
-	require.Equal(t, dfs.ReplicaCorrupt, w.m.AppendReplicaHealth(nil, b.ID)[0].Condition)
+	require.Equal(t, protocol.ReplicaCorrupt, w.m.AppendReplicaHealth(nil, b.ID)[0].Condition)
 }
 
 func TestOpenReplicaCountsOnlyWhileItIsFinalizedAndPresent(t *testing.T) {
-	report := func(kind dfs.EventKind, genStamps int, bytes int64) func(*testCluster, dfs.Block) {
+	report := func(kind protocol.EventKind, genStamps int, bytes int64) func(*testCluster, dfs.Block) {
 		return func(w *testCluster, b dfs.Block) {
 			b.GenStamp += dfs.GenStamp(genStamps)
 			b.Length += bytes
@@ -72,13 +73,13 @@ func TestOpenReplicaCountsOnlyWhileItIsFinalizedAndPresent(t *testing.T) {
 		change func(*testCluster, dfs.Block)
 		want   int
 	}{
-		"late RBW report":   {report(dfs.EventReceiving, 0, 0), 1},
-		"late older report": {report(dfs.EventReceived, -1, 0), 1},
-		"late deletion":     {report(dfs.EventDeleted, -1, 0), 1},
-		"deleted":           {report(dfs.EventDeleted, 0, 0), 0},
-		"newer":             {report(dfs.EventReceived, 1, 0), 0},
-		"longer":            {report(dfs.EventReceived, 0, 1), 0},
-		"shorter":           {report(dfs.EventReceived, 0, -1), 0},
+		"late RBW report":   {report(protocol.EventReceiving, 0, 0), 1},
+		"late older report": {report(protocol.EventReceived, -1, 0), 1},
+		"late deletion":     {report(protocol.EventDeleted, -1, 0), 1},
+		"deleted":           {report(protocol.EventDeleted, 0, 0), 0},
+		"newer":             {report(protocol.EventReceived, 1, 0), 0},
+		"longer":            {report(protocol.EventReceived, 0, 1), 0},
+		"shorter":           {report(protocol.EventReceived, 0, -1), 0},
 		"not in full report": {func(w *testCluster, _ dfs.Block) {
 			clear(w.nodes[0].disks["DS-0-0"])
 			w.sendFullReport(w.nodes[0], "DS-0-0")
@@ -107,13 +108,13 @@ func TestOpenReplicaCountsOnlyWhileItIsFinalizedAndPresent(t *testing.T) {
 }
 
 // allocateLoggedBlock allocates a block on n DataNodes, which report their replicas.
-func (tc *testCluster) allocateLoggedBlock(n int) (LoggedBlock, []dfs.Target) {
+func (tc *testCluster) allocateLoggedBlock(n int) (LoggedBlock, []protocol.Target) {
 	b, targets := tc.allocateBlock(n)
 	b.Length = 0
 	logged := LoggedBlock{Block: b, Replication: n}
 	for _, t := range targets {
 		logged.Pipeline = append(logged.Pipeline, blockrecovery.Member{Node: t.Node.UUID, Storage: t.Storage})
-		tc.sendIncrementalReport(tc.nodeByUUID(t.Node.UUID), t.Storage, dfs.EventReceiving, b)
+		tc.sendIncrementalReport(tc.nodeByUUID(t.Node.UUID), t.Storage, protocol.EventReceiving, b)
 	}
 	return logged, targets
 }
@@ -138,7 +139,7 @@ func TestCorruptReplicaStaysUnusableWhenItsBlockIsReopened(t *testing.T) {
 	b := w.createBlock(2)
 	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
 	meta := w.facts[b.ID]
-	meta.State = dfs.BlockUnderConstruction
+	meta.State = protocol.BlockUnderConstruction
 	w.facts[b.ID] = meta
 	w.m.BlockReopened(w.now, b)
 	require.Len(t, w.m.ExpectedLocations(b.ID), 1)

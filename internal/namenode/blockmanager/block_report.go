@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // A full block report is authoritative for its storage: replicas that it does not list are gone.
@@ -22,7 +23,7 @@ import (
 const maxReportParts = 1 << 16
 
 // BeginFullReportPart starts one part of a full block report; ProcessFullReportBatch calls and
-// EndFullReportPart must follow. It returns dfs.UnregisteredDatanode for an unknown DataNode. A
+// EndFullReportPart must follow. It returns dfs.UnregisteredDataNode for an unknown DataNode. A
 // storage's full and incremental reports never overlap.
 func (m *Manager) BeginFullReportPart(p ReportPart) error {
 	if p.Parts < 1 || p.Parts > maxReportParts || p.Part < 0 || p.Part >= p.Parts {
@@ -76,7 +77,7 @@ func (m *Manager) stopRemovingUnreportedReplicas(s *storage) {
 
 // ProcessFullReportBatch processes a batch of replicas from a full block report, after
 // BeginFullReportPart. Batches of about 1000 keep the lock hold time short.
-func (m *Manager) ProcessFullReportBatch(now time.Time, p ReportPart, replicas []dfs.Replica) error {
+func (m *Manager) ProcessFullReportBatch(now time.Time, p ReportPart, replicas []protocol.Replica) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
@@ -208,7 +209,7 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 	}
 	f, ok := src.Block(b.ID)
 	if !ok && m.reserved[b.ID] != nil {
-		f = dfs.BlockMeta{GenStamp: m.reserved[b.ID].Block.GenStamp, State: dfs.BlockUnderConstruction}
+		f = protocol.BlockMeta{GenStamp: m.reserved[b.ID].Block.GenStamp, State: protocol.BlockUnderConstruction}
 		ok = true
 	}
 	if !ok || !isBlockIDInTableRange(b.ID) {
@@ -228,11 +229,11 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 		m.foreign.remove(s, b.ID) // a deferred report must not be replayed after this one
 	}
 	isOutdated := b.GenStamp < f.GenStamp ||
-		f.State == dfs.BlockCompleted && (state != dfs.ReplicaFinalized || b.Length != f.Length)
+		f.State == protocol.BlockCompleted && (state != dfs.ReplicaFinalized || b.Length != f.Length)
 	if isOutdated && m.keepIfLonger(s, b, state, kind) {
 		return
 	}
-	if f.State != dfs.BlockCompleted {
+	if f.State != protocol.BlockCompleted {
 		m.processOpenBlockReplicaReport(s, b, state, f, kind)
 		return
 	}
@@ -267,7 +268,7 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 
 // ensureBlockCompleted marks a block as complete in the Manager once it is complete in the
 // namespace. A block report can arrive before the call to BlockCompleted.
-func (m *Manager) ensureBlockCompleted(id dfs.BlockID, r *blockRecord, f *dfs.BlockMeta) {
+func (m *Manager) ensureBlockCompleted(id dfs.BlockID, r *blockRecord, f *protocol.BlockMeta) {
 	if r.flags&flagOpen != 0 && !m.open[id].complete {
 		m.completeBlock(dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length})
 	}
@@ -275,7 +276,7 @@ func (m *Manager) ensureBlockCompleted(id dfs.BlockID, r *blockRecord, f *dfs.Bl
 
 // processUpToDateFinalizedReplica processes a finalized replica with the right generation stamp and
 // length.
-func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *blockRecord, f *dfs.BlockMeta, kind reportKind) {
+func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *blockRecord, f *protocol.BlockMeta, kind reportKind) {
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	if sl == nil {
 		m.addNewReplica(b.ID, r, s)
@@ -319,7 +320,7 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 
 // processMismatchedReplica processes a replica of a complete block that has another generation
 // stamp or length, or that was being written when its DataNode stopped.
-func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.ReplicaState, r *blockRecord, f dfs.BlockMeta, kind reportKind) {
+func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.ReplicaState, r *blockRecord, f protocol.BlockMeta, kind reportKind) {
 	bad := corruptReplica{storage: s, genStamp: b.GenStamp, stale: true}
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	late := kind != fullBlockReport && b.GenStamp < f.GenStamp && state != dfs.ReplicaFinalized
@@ -376,7 +377,7 @@ func (m *Manager) processReplicaOfUnknownBlock(s *storage, b dfs.Block, state df
 }
 
 // ProcessIncrementalReport processes an incremental block report from a DataNode.
-func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []dfs.ReplicaEvent) error {
+func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []protocol.ReplicaEvent) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
@@ -385,7 +386,7 @@ func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []
 		return err
 	}
 	for _, e := range events {
-		if e.Kind == dfs.EventNotCopied {
+		if e.Kind == protocol.EventNotCopied {
 			m.processTransferFailure(n, e.Block.ID, e.Storage)
 			continue
 		}
@@ -395,18 +396,18 @@ func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []
 			continue
 		}
 		switch e.Kind {
-		case dfs.EventReceiving:
+		case protocol.EventReceiving:
 			m.processReportedReplica(s, e.Block, dfs.ReplicaRBW, incrementalReport)
-		case dfs.EventReceived:
+		case protocol.EventReceived:
 			m.standby.clearCorruptMarkOfReplacedReplica(s, e.Block)
 			m.processReportedReplica(s, e.Block, dfs.ReplicaFinalized, incrementalReport)
 			m.forgetDuplicateReplicasOnNode(s, e.Block.ID)
 			if e.DeleteHint != "" {
 				m.applyBalancerDeleteHint(e.Block.ID, e.DeleteHint)
 			}
-		case dfs.EventDeleted:
+		case protocol.EventDeleted:
 			m.processDeletedReplica(s, e.Block)
-		case dfs.EventVerified:
+		case protocol.EventVerified:
 			m.processVerifiedReplica(s, e.Block)
 		}
 	}
@@ -415,13 +416,13 @@ func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []
 
 // processReplicaOnUnknownStorage handles an incremental report entry whose storage is unknown or
 // failed. Such a replica counts only once the storage sends a full block report.
-func (m *Manager) processReplicaOnUnknownStorage(n *node, e dfs.ReplicaEvent) {
+func (m *Manager) processReplicaOnUnknownStorage(n *node, e protocol.ReplicaEvent) {
 	switch p := m.repairs[e.Block.ID]; {
-	case e.Kind == dfs.EventDeleted && e.Storage == "": // the DataNode has no replica on any storage
+	case e.Kind == protocol.EventDeleted && e.Storage == "": // the DataNode has no replica on any storage
 		for _, s := range n.storages {
 			m.processDeletedReplica(s, e.Block)
 		}
-	case e.Kind == dfs.EventReceived && p != nil: // the target storage failed right after receiving the replica
+	case e.Kind == protocol.EventReceived && p != nil: // the target storage failed right after receiving the replica
 		m.removeRepairTargets(p, func(t *storage) bool { return t.node == n })
 	}
 }
@@ -465,7 +466,7 @@ func (m *Manager) forgetDuplicateReplicasOnNode(s *storage, id dfs.BlockID) {
 func (m *Manager) processDeletedReplica(s *storage, b dfs.Block) {
 	m.foreign.remove(s, b.ID)
 	m.longer.remove(s, b.ID)
-	m.removePendingOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
+	m.removePendingOperation(m.pending.find(protocol.CmdVerify, s.node, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	if r == nil {
 		return

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestBlockIsCreatedLocatedAndDeleted(t *testing.T) {
@@ -49,11 +50,11 @@ func TestDelayedReceivingBlockReportIsIgnored(t *testing.T) {
 	b, targets := w.allocateBlock(1)
 	w.storeAndReportReplica(targets[0], b)
 	n := w.nodeByUUID(targets[0].Node.UUID)
-	w.sendIncrementalReport(n, targets[0].Storage, dfs.EventReceiving, b)
+	w.sendIncrementalReport(n, targets[0].Storage, protocol.EventReceiving, b)
 	require.Equal(t, 1, w.m.CountFinalizedReplicas(b))
 	w.completeBlock(b)
-	w.sendIncrementalReport(n, targets[0].Storage, dfs.EventReceiving, b)
-	w.sendIncrementalReport(n, targets[0].Storage, dfs.EventReceiving, dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1})
+	w.sendIncrementalReport(n, targets[0].Storage, protocol.EventReceiving, b)
+	w.sendIncrementalReport(n, targets[0].Storage, protocol.EventReceiving, dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1})
 	require.Len(t, w.blockLocationUUIDs(b.ID), 1)
 	require.Zero(t, w.m.Stats(w.now).Blocks.Corrupt)
 	w.checkInvariants()
@@ -67,7 +68,7 @@ func TestUnreportedPipelineReplicasTimeOut(t *testing.T) {
 		b, targets := w.allocateBlock(3)
 		w.storeAndReportReplica(targets[0], b)
 		if begun {
-			w.sendIncrementalReport(w.nodeByUUID(targets[1].Node.UUID), targets[1].Storage, dfs.EventReceiving, b)
+			w.sendIncrementalReport(w.nodeByUUID(targets[1].Node.UUID), targets[1].Storage, protocol.EventReceiving, b)
 		}
 		w.completeBlock(b)
 		w.advanceTime(wait - 5*time.Second)
@@ -83,7 +84,7 @@ func TestPipelineRecoveryMakesOldReplicaStale(t *testing.T) {
 	w := newCluster(t, 4)
 	old, targets := w.allocateBlock(3)
 	for _, tg := range targets {
-		w.sendIncrementalReport(w.nodeByUUID(tg.Node.UUID), tg.Storage, dfs.EventReceiving, old)
+		w.sendIncrementalReport(w.nodeByUUID(tg.Node.UUID), tg.Storage, protocol.EventReceiving, old)
 	}
 	w.genStamp++
 	b := old
@@ -91,11 +92,11 @@ func TestPipelineRecoveryMakesOldReplicaStale(t *testing.T) {
 	f := w.facts[b.ID]
 	f.GenStamp = b.GenStamp
 	w.facts[b.ID] = f
-	w.m.SetPipeline(w.now, b, []dfs.DatanodeID{targets[0].Node, targets[1].Node}, []string{targets[0].Storage, targets[1].Storage})
+	w.m.SetPipeline(w.now, b, []dfs.DataNodeID{targets[0].Node, targets[1].Node}, []string{targets[0].Storage, targets[1].Storage})
 	require.Len(t, w.m.ExpectedLocations(b.ID), 2)
 	// The DataNode that was dropped from the pipeline returns with its old replica.
 	n := w.nodeByUUID(targets[2].Node.UUID)
-	n.disks[targets[2].Storage][b.ID] = dfs.Replica{Block: dfs.Block{ID: b.ID, GenStamp: old.GenStamp, Length: 7}, State: dfs.ReplicaRWR}
+	n.disks[targets[2].Storage][b.ID] = protocol.Replica{Block: dfs.Block{ID: b.ID, GenStamp: old.GenStamp, Length: 7}, State: dfs.ReplicaRWR}
 	w.storeAndReportReplica(targets[0], b)
 	w.storeAndReportReplica(targets[1], b)
 	w.completeBlock(b)
@@ -121,7 +122,7 @@ func TestReplicaOfWrongLengthIsCorrupt(t *testing.T) {
 	v := n.reg.Storages[0].UUID
 	short := b
 	short.Length--
-	n.disks[v][b.ID] = dfs.Replica{Block: short}
+	n.disks[v][b.ID] = protocol.Replica{Block: short}
 	w.sendFullReport(n, v)
 	require.Len(t, w.blockLocationUUIDs(b.ID), 1)
 	require.Equal(t, int64(1), w.m.Stats(w.now).Blocks.Corrupt)
@@ -135,7 +136,7 @@ func TestAppendReopensAndCompletesBlock(t *testing.T) {
 	w := newCluster(t, 3)
 	old := w.createBlock(3)
 	f := w.facts[old.ID]
-	f.State = dfs.BlockUnderConstruction
+	f.State = protocol.BlockUnderConstruction
 	w.facts[old.ID] = f
 	w.m.BlockReopened(w.now, old)
 	require.Len(t, w.m.ExpectedLocations(old.ID), 3)
@@ -146,7 +147,7 @@ func TestAppendReopensAndCompletesBlock(t *testing.T) {
 	b := dfs.Block{ID: old.ID, GenStamp: w.genStamp, Length: old.Length + 5}
 	f.GenStamp = b.GenStamp
 	w.facts[old.ID] = f
-	w.m.SetPipeline(w.now, dfs.Block{ID: old.ID, GenStamp: b.GenStamp, Length: old.Length}, []dfs.DatanodeID{targets[0].Node, targets[1].Node}, nil)
+	w.m.SetPipeline(w.now, dfs.Block{ID: old.ID, GenStamp: b.GenStamp, Length: old.Length}, []dfs.DataNodeID{targets[0].Node, targets[1].Node}, nil)
 	w.storeAndReportReplica(targets[0], b)
 	w.storeAndReportReplica(targets[1], b)
 	w.completeBlock(b)
@@ -156,7 +157,7 @@ func TestAppendReopensAndCompletesBlock(t *testing.T) {
 	w.checkInvariants()
 	// The block is reopened for append and closed without new data.
 	f = w.facts[b.ID]
-	f.State = dfs.BlockUnderConstruction
+	f.State = protocol.BlockUnderConstruction
 	w.facts[b.ID] = f
 	w.m.BlockReopened(w.now, b)
 	w.completeBlock(b)
@@ -170,7 +171,7 @@ func TestBlockReportWithUnknownBlockIDs(t *testing.T) {
 	v := n.reg.Storages[0].UUID
 	w.last, w.genStamp = dfs.FirstBlockID+10, dfs.FirstGenStamp+10
 	for id, stamp := range map[dfs.BlockID]dfs.GenStamp{w.last - 1: w.genStamp, w.last: w.genStamp + 1, w.last + 1: w.genStamp, 5: w.genStamp, 1 << 62: 1} {
-		n.disks[v][id] = dfs.Replica{Block: dfs.Block{ID: id, GenStamp: stamp, Length: 10}}
+		n.disks[v][id] = protocol.Replica{Block: dfs.Block{ID: id, GenStamp: stamp, Length: 10}}
 	}
 	w.sendFullReport(n, v)
 	require.Equal(t, int64(4), w.m.Stats(w.now).Blocks.Future)
@@ -195,7 +196,7 @@ func TestRetainedUnknownBlockIsDeletedOnlyOnceReleased(t *testing.T) {
 	n := w.nodes[0]
 	v := n.reg.Storages[0].UUID
 	w.last, w.genStamp = dfs.FirstBlockID, dfs.FirstGenStamp
-	n.disks[v][w.last] = dfs.Replica{Block: dfs.Block{ID: w.last, GenStamp: w.genStamp, Length: 10}}
+	n.disks[v][w.last] = protocol.Replica{Block: dfs.Block{ID: w.last, GenStamp: w.genStamp, Length: 10}}
 	w.m.src.Source = retainingSource{w}
 	w.sendFullReport(n, v)
 	w.waitForRepairs()
@@ -228,12 +229,12 @@ func TestIncrementalReportOfDeletedReplica(t *testing.T) {
 	b := w.createBlock(2)
 	n := w.nodesWithReplica(b)[0]
 	v := n.reg.Storages[0].UUID
-	w.sendIncrementalReport(n, v, dfs.EventDeleted, dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1})
+	w.sendIncrementalReport(n, v, protocol.EventDeleted, dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1})
 	require.Len(t, w.blockLocationUUIDs(b.ID), 2, "an older one was removed")
-	w.reported[v][b.ID] = dfs.Replica{Block: b}
+	w.reported[v][b.ID] = protocol.Replica{Block: b}
 	delete(n.disks[v], b.ID)
-	w.sendIncrementalReport(n, v, dfs.EventDeleted, b)
-	w.sendIncrementalReport(n, v, dfs.EventDeleted, b)
+	w.sendIncrementalReport(n, v, protocol.EventDeleted, b)
+	w.sendIncrementalReport(n, v, protocol.EventDeleted, b)
 	require.Len(t, w.blockLocationUUIDs(b.ID), 1)
 	w.waitForRepairs()
 	require.Len(t, w.nodesWithReplica(b), 2)
@@ -274,7 +275,7 @@ func TestFullBlockReportInParts(t *testing.T) {
 		p := ReportPart{Node: n.reg.Node.UUID, Storage: v, ID: id, Part: i, Parts: 2}
 		require.NoError(t, w.m.BeginFullReportPart(p))
 		for _, b := range list {
-			require.NoError(t, w.m.ProcessFullReportBatch(w.now, p, []dfs.Replica{{Block: b}}))
+			require.NoError(t, w.m.ProcessFullReportBatch(w.now, p, []protocol.Replica{{Block: b}}))
 		}
 		done, err := w.m.EndFullReportPart(w.now, p)
 		require.NoError(t, err)
@@ -316,10 +317,10 @@ func TestStaleReplicaIsNotLocatedAfterRestart(t *testing.T) {
 	m, err := New(testConfig, w)
 	require.NoError(t, err)
 	w.m = m
-	for i, r := range []dfs.Replica{{Block: old, State: dfs.ReplicaRWR}, {Block: b, State: dfs.ReplicaRWR}} {
+	for i, r := range []protocol.Replica{{Block: old, State: dfs.ReplicaRWR}, {Block: b, State: dfs.ReplicaRWR}} {
 		n := w.nodes[i]
 		volume := n.reg.Storages[0].UUID
-		n.disks[volume] = map[dfs.BlockID]dfs.Replica{b.ID: r}
+		n.disks[volume] = map[dfs.BlockID]protocol.Replica{b.ID: r}
 		w.startNode(n)
 		require.Len(t, w.m.ExpectedLocations(b.ID), i)
 		require.Equal(t, i == 1, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: w.genStamp + 1, NewLength: -1}))
@@ -335,7 +336,7 @@ func TestInvalidateUsesCurrentGenStamp(t *testing.T) {
 		w := newCluster(t, 4)
 		old, targets := w.allocateBlock(3)
 		for _, tg := range targets {
-			w.sendIncrementalReport(w.nodeByUUID(tg.Node.UUID), tg.Storage, dfs.EventReceiving, old)
+			w.sendIncrementalReport(w.nodeByUUID(tg.Node.UUID), tg.Storage, protocol.EventReceiving, old)
 		}
 		w.genStamp++
 		b := old
@@ -343,16 +344,16 @@ func TestInvalidateUsesCurrentGenStamp(t *testing.T) {
 		f := w.facts[b.ID]
 		f.GenStamp = b.GenStamp
 		w.facts[b.ID] = f
-		w.m.SetPipeline(w.now, b, []dfs.DatanodeID{targets[0].Node, targets[1].Node}, []string{targets[0].Storage, targets[1].Storage})
+		w.m.SetPipeline(w.now, b, []dfs.DataNodeID{targets[0].Node, targets[1].Node}, []string{targets[0].Storage, targets[1].Storage})
 		w.storeAndReportReplica(targets[0], b)
 		w.storeAndReportReplica(targets[1], b)
 		n := w.nodeByUUID(targets[2].Node.UUID)
 		n.up = false
-		w.sendIncrementalReport(n, targets[2].Storage, dfs.EventReceived, dfs.Block{ID: b.ID, GenStamp: old.GenStamp, Length: 100})
+		w.sendIncrementalReport(n, targets[2].Storage, protocol.EventReceived, dfs.Block{ID: b.ID, GenStamp: old.GenStamp, Length: 100})
 		w.completeBlock(b)
 		// Long enough to choose the excess replica, too short for a DataNode to expire.
 		w.advanceTime(3 * time.Second)
-		n.disks[targets[2].Storage][b.ID] = dfs.Replica{Block: dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: length}}
+		n.disks[targets[2].Storage][b.ID] = protocol.Replica{Block: dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: length}}
 		n.up = true
 		w.sendFullReport(n, targets[2].Storage)
 		w.waitForRepairs()
@@ -387,7 +388,7 @@ func TestSweepEndsWithTheNextReportOrVolumeFailure(t *testing.T) {
 		w.createBlock(1)
 		p := ReportPart{Node: "uuid-0", Storage: "DS-0-0", ID: 100, Parts: 1}
 		require.NoError(t, w.m.BeginFullReportPart(p))
-		require.NoError(t, w.m.ProcessFullReportBatch(w.now, p, []dfs.Replica{{Block: kept}}))
+		require.NoError(t, w.m.ProcessFullReportBatch(w.now, p, []protocol.Replica{{Block: kept}}))
 		_, err := w.m.EndFullReportPart(w.now, p)
 		require.NoError(t, err)
 		if fails {

@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -57,9 +58,9 @@ type node struct {
 	silentSince  time.Time
 	registration uint64 // number of the DataNode's latest registration, among those of all DataNodes
 	// info describes the node to clients. It is copy-on-write, as responses read it without a lock.
-	info *dfs.DatanodeInfo
+	info *dfs.DataNodeInfo
 	// commands are queued for the next heartbeat response. A lost one is detected by its timeout.
-	commands []dfs.Command
+	commands []protocol.Command
 	// invalidations holds the pending replica deletions, which are rechecked before sending. There
 	// can be millions, so they are stored compactly and not as commands.
 	invalidations fifo.Queue[invalidation]
@@ -71,7 +72,7 @@ type node struct {
 	needsFullReport       bool
 	reportedUnknownBlocks bool // some replica reports were dropped, so a full block report is needed
 	canMoveLocally        bool // the DataNode can move a replica between its own volumes
-	verifications         int  // number of pending dfs.CmdVerify commands
+	verifications         int  // number of pending protocol.CmdVerify commands
 	wasStale              bool // whether the DataNode was stale at the last check
 	bandwidthVersion      int  // the balancerBandwidth.version last sent to the DataNode
 	scan                  nodeScan
@@ -89,7 +90,7 @@ type rack struct{ nodes []*node }
 // addressKey returns the DataNode's data transfer ip:port, its key in nodeRegistry.byAddr.
 func (n *node) addressKey() string { return dataNodeAddressKey(n.ID) }
 
-func dataNodeAddressKey(id dfs.DatanodeID) string {
+func dataNodeAddressKey(id dfs.DataNodeID) string {
 	return id.IP + ":" + strconv.Itoa(int(id.XferPort))
 }
 
@@ -126,8 +127,8 @@ func (s *storage) decScheduledBlocks() {
 	}
 }
 
-func storagesToTargets(list []*storage) []dfs.Target {
-	targets := make([]dfs.Target, len(list))
+func storagesToTargets(list []*storage) []protocol.Target {
+	targets := make([]protocol.Target, len(list))
 	for i, s := range list {
 		targets[i] = s.ToCommandTarget()
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // foreignReplicas tracks replicas whose block ID or generation stamp this namespace never issued,
@@ -13,7 +14,7 @@ import (
 type foreignReplicas struct {
 	// byStorage holds the replicas with never-issued IDs by storage, because each full block report
 	// replaces one storage's set.
-	byStorage    map[*storage]map[dfs.BlockID]dfs.Replica
+	byStorage    map[*storage]map[dfs.BlockID]protocol.Replica
 	copies       map[dfs.BlockID][]*storage // the storages that hold each never-issued block
 	count        int64
 	bytes        int64
@@ -25,13 +26,13 @@ type foreignReplicas struct {
 
 func (f *foreignReplicas) add(s *storage, b dfs.Block, state dfs.ReplicaState) {
 	if f.byStorage == nil {
-		f.byStorage, f.copies = map[*storage]map[dfs.BlockID]dfs.Replica{}, map[dfs.BlockID][]*storage{}
+		f.byStorage, f.copies = map[*storage]map[dfs.BlockID]protocol.Replica{}, map[dfs.BlockID][]*storage{}
 	}
 	if f.byStorage[s] == nil {
-		f.byStorage[s] = map[dfs.BlockID]dfs.Replica{}
+		f.byStorage[s] = map[dfs.BlockID]protocol.Replica{}
 	}
 	f.remove(s, b.ID)
-	f.byStorage[s][b.ID] = dfs.Replica{Block: b, State: state}
+	f.byStorage[s][b.ID] = protocol.Replica{Block: b, State: state}
 	f.copies[b.ID] = append(f.copies[b.ID], s)
 	f.count++
 	f.bytes += max(0, b.Length)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 
 	"github.com/stretchr/testify/require"
 )
@@ -25,8 +26,8 @@ func TestReplicasWithUnissuedIDsAreKeptButHidden(t *testing.T) {
 		replicas, bytes, _, _ := w.m.ForeignReplicaStats()
 		return [2]int64{replicas, bytes}
 	}
-	n.disks[v][foreign.ID] = dfs.Replica{Block: foreign}
-	n.disks[v][b.ID] = dfs.Replica{Block: newer}
+	n.disks[v][foreign.ID] = protocol.Replica{Block: foreign}
+	n.disks[v][b.ID] = protocol.Replica{Block: newer}
 	for range 3 {
 		w.sendFullReport(n, v)
 		w.waitForRepairs()
@@ -39,9 +40,9 @@ func TestReplicasWithUnissuedIDsAreKeptButHidden(t *testing.T) {
 	require.Equal(t, foreign.ID, id)
 	require.Equal(t, newer.GenStamp, stamp)
 	require.Len(t, w.blockLocationUUIDs(b.ID), 2, "a replica of another history is no place of the block")
-	require.NoError(t, w.m.ProcessIncrementalReport(w.now, n.reg.Node.UUID, []dfs.ReplicaEvent{{Kind: dfs.EventDeleted, Storage: v, Block: foreign}}))
+	require.NoError(t, w.m.ProcessIncrementalReport(w.now, n.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventDeleted, Storage: v, Block: foreign}}))
 	require.Equal(t, [2]int64{1, b.Length}, count())
-	require.NoError(t, w.m.ProcessIncrementalReport(w.now, n.reg.Node.UUID, []dfs.ReplicaEvent{{Kind: dfs.EventReceived, Storage: v, Block: foreign}}))
+	require.NoError(t, w.m.ProcessIncrementalReport(w.now, n.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: v, Block: foreign}}))
 	require.Equal(t, [2]int64{2, 10 + b.Length}, count())
 	w.stopNodeUntilDeclaredDead(n)
 	require.Equal(t, [2]int64{}, count(), "its volume is gone")
@@ -70,7 +71,7 @@ func TestRedundancyScanSkipsUnissuedBlockIDs(t *testing.T) {
 
 // ListForeignReplicas returns up to limit replicas whose ID or generation stamp this namespace
 // never issued, with their locations.
-func (m *Manager) ListForeignReplicas(limit int) (list []dfs.BadBlock) {
+func (m *Manager) ListForeignReplicas(limit int) (list []protocol.BadBlock) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for s, blocks := range m.foreign.byStorage {
@@ -78,7 +79,7 @@ func (m *Manager) ListForeignReplicas(limit int) (list []dfs.BadBlock) {
 			if len(list) == limit {
 				return list
 			}
-			list = append(list, dfs.BadBlock{Block: b.Block, Nodes: []dfs.DatanodeID{s.node.ID}, Storages: []string{s.Report.UUID}})
+			list = append(list, protocol.BadBlock{Block: b.Block, Nodes: []dfs.DataNodeID{s.node.ID}, Storages: []string{s.Report.UUID}})
 		}
 	}
 	return list

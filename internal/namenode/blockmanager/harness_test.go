@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // testCluster is a fake namespace and fake DataNodes. It holds the ground truth against which the
@@ -18,14 +19,14 @@ type testCluster struct {
 	t        require.TestingT
 	m        *Manager
 	now      time.Time
-	facts    map[dfs.BlockID]dfs.BlockMeta
-	groups   map[dfs.BlockID]dfs.ParityGroup
+	facts    map[dfs.BlockID]protocol.BlockMeta
+	groups   map[dfs.BlockID]protocol.ParityGroup
 	last     dfs.BlockID
 	genStamp dfs.GenStamp
 	nodes    []*fakeDataNode
 	reportID uint64
 	// reported holds the replicas that each volume has reported.
-	reported map[string]map[dfs.BlockID]dfs.Replica
+	reported map[string]map[dfs.BlockID]protocol.Replica
 	// ignoreCommands stops the DataNodes from executing commands automatically.
 	ignoreCommands bool
 	gaps           [][2]dfs.BlockID // half-open ranges of block IDs that were never issued
@@ -37,18 +38,18 @@ type testCluster struct {
 // fakeDataNode simulates a DataNode and keeps its replicas in memory.
 type fakeDataNode struct {
 	reg       Registration
-	disks     map[string]map[dfs.BlockID]dfs.Replica // replicas by volume UUID and block ID
+	disks     map[string]map[dfs.BlockID]protocol.Replica // replicas by volume UUID and block ID
 	up        bool
 	heartbeat Heartbeat
 	corrupt   map[dfs.BlockID]bool // IDs of the blocks whose replica fails verification on this DataNode
 }
 
-func (tc *testCluster) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+func (tc *testCluster) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	f, ok := tc.facts[id]
 	return f, ok
 }
 func (tc *testCluster) LastBlock() dfs.BlockID { return tc.last }
-func (tc *testCluster) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
+func (tc *testCluster) Group(id dfs.BlockID) (protocol.ParityGroup, bool) {
 	g, ok := tc.groups[id]
 	g.Members = slices.Clone(g.Members)
 	return g, ok
@@ -80,8 +81,8 @@ const testBlock = 1 << 20
 var testConfig = Config{Seed: 1, Liveness: Liveness{MaxPause: time.Hour}}
 
 func newEmptyCluster(t require.TestingT, cfg Config) *testCluster {
-	w := &testCluster{t: t, now: time.Unix(1e9, 0), facts: map[dfs.BlockID]dfs.BlockMeta{}, groups: map[dfs.BlockID]dfs.ParityGroup{}, last: dfs.FirstBlockID - 1,
-		genStamp: dfs.FirstGenStamp - 1, reported: map[string]map[dfs.BlockID]dfs.Replica{}}
+	w := &testCluster{t: t, now: time.Unix(1e9, 0), facts: map[dfs.BlockID]protocol.BlockMeta{}, groups: map[dfs.BlockID]protocol.ParityGroup{}, last: dfs.FirstBlockID - 1,
+		genStamp: dfs.FirstGenStamp - 1, reported: map[string]map[dfs.BlockID]protocol.Replica{}}
 	m, err := New(cfg, w)
 	require.NoError(t, err)
 	w.m = m
@@ -117,12 +118,12 @@ func newMultiVolumeCluster(t require.TestingT, nodes, volumes int) *testCluster 
 
 func (tc *testCluster) addNode(rack string, volumes int) *fakeDataNode {
 	i := len(tc.nodes)
-	n := &fakeDataNode{disks: map[string]map[dfs.BlockID]dfs.Replica{}}
-	n.reg.Node = dfs.DatanodeID{UUID: fmt.Sprintf("uuid-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("h%d", i), XferPort: 9866}
+	n := &fakeDataNode{disks: map[string]map[dfs.BlockID]protocol.Replica{}}
+	n.reg.Node = dfs.DataNodeID{UUID: fmt.Sprintf("uuid-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("h%d", i), XferPort: 9866}
 	n.reg.Location = rack
 	for v := range volumes {
 		uuid := fmt.Sprintf("DS-%d-%d", i, v)
-		n.disks[uuid] = map[dfs.BlockID]dfs.Replica{}
+		n.disks[uuid] = map[dfs.BlockID]protocol.Replica{}
 		n.reg.Storages = append(n.reg.Storages, dfs.StorageReport{UUID: uuid, Type: dfs.StorageDisk, Capacity: 1 << 40, Remaining: 1 << 39})
 	}
 	tc.nodes = append(tc.nodes, n)
@@ -158,31 +159,31 @@ func (tc *testCluster) sendFullReport(n *fakeDataNode, volume string) {
 	tc.reportID++
 	p := ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: tc.reportID, Parts: 1}
 	require.NoError(tc.t, tc.m.BeginFullReportPart(p))
-	var list []dfs.Replica
+	var list []protocol.Replica
 	for _, r := range n.disks[volume] {
 		list = append(list, r)
 	}
-	slices.SortFunc(list, func(a, b dfs.Replica) int { return int(a.Block.ID) - int(b.Block.ID) })
+	slices.SortFunc(list, func(a, b protocol.Replica) int { return int(a.Block.ID) - int(b.Block.ID) })
 	require.NoError(tc.t, tc.m.ProcessFullReportBatch(tc.now, p, list))
 	done, err := tc.m.EndFullReportPart(tc.now, p)
 	require.NoError(tc.t, err)
 	require.True(tc.t, done)
-	tc.reported[volume] = map[dfs.BlockID]dfs.Replica{}
+	tc.reported[volume] = map[dfs.BlockID]protocol.Replica{}
 	for _, r := range list {
 		tc.reported[volume][r.Block.ID] = r
 	}
 	tc.tickUntilIdle()
 }
 
-func (tc *testCluster) sendIncrementalReport(n *fakeDataNode, volume string, kind dfs.EventKind, b dfs.Block) {
-	require.NoError(tc.t, tc.m.ProcessIncrementalReport(tc.now, n.reg.Node.UUID, []dfs.ReplicaEvent{{Kind: kind, Storage: volume, Block: b}}))
+func (tc *testCluster) sendIncrementalReport(n *fakeDataNode, volume string, kind protocol.EventKind, b dfs.Block) {
+	require.NoError(tc.t, tc.m.ProcessIncrementalReport(tc.now, n.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: kind, Storage: volume, Block: b}}))
 	if tc.reported[volume] == nil {
-		tc.reported[volume] = map[dfs.BlockID]dfs.Replica{}
+		tc.reported[volume] = map[dfs.BlockID]protocol.Replica{}
 	}
 	switch kind {
-	case dfs.EventReceived:
-		tc.reported[volume][b.ID] = dfs.Replica{Block: b}
-	case dfs.EventDeleted:
+	case protocol.EventReceived:
+		tc.reported[volume][b.ID] = protocol.Replica{Block: b}
+	case protocol.EventDeleted:
 		delete(tc.reported[volume], b.ID)
 	}
 }
@@ -193,12 +194,12 @@ func (tc *testCluster) tickUntilIdle() {
 }
 
 // sendHeartbeat sends a node's heartbeat and executes the returned commands.
-func (tc *testCluster) sendHeartbeat(n *fakeDataNode) []dfs.Command {
+func (tc *testCluster) sendHeartbeat(n *fakeDataNode) []protocol.Command {
 	h := n.heartbeat
 	h.UUID, h.Storages = n.reg.Node.UUID, n.reg.Storages
 	cmds, err := tc.m.Heartbeat(tc.now, &h)
 	if err != nil {
-		require.True(tc.t, dfs.Is(err, dfs.UnregisteredDatanode), err)
+		require.True(tc.t, dfs.Is(err, dfs.UnregisteredDataNode), err)
 		tc.startNode(n)
 		return nil
 	}
@@ -210,19 +211,19 @@ func (tc *testCluster) sendHeartbeat(n *fakeDataNode) []dfs.Command {
 	return cmds
 }
 
-func (tc *testCluster) executeCommand(n *fakeDataNode, c dfs.Command) {
+func (tc *testCluster) executeCommand(n *fakeDataNode, c protocol.Command) {
 	switch c.Kind {
-	case dfs.CmdInvalidate:
+	case protocol.CmdInvalidate:
 		for _, b := range c.Blocks {
 			for v, disk := range n.disks {
 				if r, ok := disk[b.ID]; ok && r.Block.GenStamp == b.GenStamp {
 					tc.requireDeletionKeepsHealthyReplica(n, b)
 					delete(disk, b.ID)
-					tc.sendIncrementalReport(n, v, dfs.EventDeleted, r.Block)
+					tc.sendIncrementalReport(n, v, protocol.EventDeleted, r.Block)
 				}
 			}
 		}
-	case dfs.CmdTransfer:
+	case protocol.CmdTransfer:
 		var has bool
 		for _, disk := range n.disks {
 			r, ok := disk[c.Block.ID]
@@ -233,19 +234,19 @@ func (tc *testCluster) executeCommand(n *fakeDataNode, c dfs.Command) {
 		}
 		for _, t := range c.Targets {
 			if to := tc.nodeByUUID(t.Node.UUID); to.up {
-				to.disks[t.Storage][c.Block.ID] = dfs.Replica{Block: c.Block}
-				tc.sendIncrementalReport(to, t.Storage, dfs.EventReceived, c.Block)
+				to.disks[t.Storage][c.Block.ID] = protocol.Replica{Block: c.Block}
+				tc.sendIncrementalReport(to, t.Storage, protocol.EventReceived, c.Block)
 			}
 		}
-	case dfs.CmdReconstruct:
+	case protocol.CmdReconstruct:
 		if c.Stripe != nil {
 			tc.executeReconstructCommand(n, c)
 		}
-	case dfs.CmdMove:
+	case protocol.CmdMove:
 		tc.executeReplicaMove(n, c)
-	case dfs.CmdVerify:
+	case protocol.CmdVerify:
 		tc.executeVerifyCommand(n, c.Blocks)
-	case dfs.CmdReport:
+	case protocol.CmdReport:
 		for v := range n.disks {
 			tc.sendFullReport(n, v)
 		}
@@ -253,18 +254,18 @@ func (tc *testCluster) executeCommand(n *fakeDataNode, c dfs.Command) {
 }
 
 // executeReplicaMove moves a replica to another node or to another volume of the same node.
-func (tc *testCluster) executeReplicaMove(n *fakeDataNode, c dfs.Command) {
+func (tc *testCluster) executeReplicaMove(n *fakeDataNode, c protocol.Command) {
 	to := c.Targets[0]
 	for v, disk := range n.disks {
 		if r, ok := disk[c.Block.ID]; ok && r.Block == c.Block && to.Node.UUID == n.reg.Node.UUID {
 			n.disks[to.Storage][c.Block.ID] = r
 			delete(disk, c.Block.ID)
-			tc.sendIncrementalReport(n, to.Storage, dfs.EventReceived, c.Block)
-			tc.sendIncrementalReport(n, v, dfs.EventDeleted, c.Block)
+			tc.sendIncrementalReport(n, to.Storage, protocol.EventReceived, c.Block)
+			tc.sendIncrementalReport(n, v, protocol.EventDeleted, c.Block)
 			return
 		}
 	}
-	c.Kind = dfs.CmdTransfer
+	c.Kind = protocol.CmdTransfer
 	tc.executeCommand(n, c)
 }
 
@@ -272,7 +273,7 @@ func (tc *testCluster) executeReplicaMove(n *fakeDataNode, c dfs.Command) {
 // replica.
 func (tc *testCluster) requireDeletionKeepsHealthyReplica(n *fakeDataNode, b dfs.Block) {
 	f, ok := internalBlockSource{tc}.Block(b.ID)
-	if !ok || f.State != dfs.BlockCompleted || f.GenStamp != b.GenStamp {
+	if !ok || f.State != protocol.BlockCompleted || f.GenStamp != b.GenStamp {
 		return
 	}
 	b.Length = f.Length
@@ -329,25 +330,25 @@ func (tc *testCluster) createBlock(replication int) dfs.Block {
 	return b
 }
 
-func (tc *testCluster) allocateBlock(replication int) (dfs.Block, []dfs.Target) {
+func (tc *testCluster) allocateBlock(replication int) (dfs.Block, []protocol.Target) {
 	tc.last++
 	tc.genStamp++
 	b := dfs.Block{ID: tc.last, GenStamp: tc.genStamp, Length: testBlock}
-	tc.facts[b.ID] = dfs.BlockMeta{GenStamp: b.GenStamp, Replication: uint16(replication), Policy: dfs.PolicyHot, State: dfs.BlockUnderConstruction}
+	tc.facts[b.ID] = protocol.BlockMeta{GenStamp: b.GenStamp, Replication: uint16(replication), Policy: dfs.PolicyHot, State: protocol.BlockUnderConstruction}
 	targets := tc.m.ChooseTargets(&PlaceRequest{Count: replication, Size: testBlock, Policy: dfs.PolicyHot})
 	tc.m.BlockAllocated(tc.now, b, targets)
 	return b, targets
 }
 
-func (tc *testCluster) storeAndReportReplica(t dfs.Target, b dfs.Block) {
+func (tc *testCluster) storeAndReportReplica(t protocol.Target, b dfs.Block) {
 	n := tc.nodeByUUID(t.Node.UUID)
-	n.disks[t.Storage][b.ID] = dfs.Replica{Block: b}
-	tc.sendIncrementalReport(n, t.Storage, dfs.EventReceived, b)
+	n.disks[t.Storage][b.ID] = protocol.Replica{Block: b}
+	tc.sendIncrementalReport(n, t.Storage, protocol.EventReceived, b)
 }
 
 func (tc *testCluster) completeBlock(b dfs.Block) {
 	f := tc.facts[b.ID]
-	f.State = dfs.BlockCompleted
+	f.State = protocol.BlockCompleted
 	f.GenStamp = b.GenStamp
 	f.Length = b.Length
 	tc.facts[b.ID] = f
@@ -394,7 +395,7 @@ func (tc *testCluster) nodesWithReplica(b dfs.Block) (list []*fakeDataNode) {
 
 func (tc *testCluster) checkInvariants() { require.NoError(tc.t, tc.m.CheckInvariants()) }
 
-func requireSingleCommand(t *testing.T, list []dfs.Command, kind dfs.CommandKind) dfs.Command {
+func requireSingleCommand(t *testing.T, list []protocol.Command, kind protocol.CommandKind) protocol.Command {
 	t.Helper()
 	require.Len(t, list, 1)
 	require.Equal(t, kind, list[0].Kind)

@@ -7,11 +7,12 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // NodeState is the state of a DataNode at one moment.
 type NodeState struct {
-	Info     *dfs.DatanodeInfo // must not be modified
+	Info     *dfs.DataNodeInfo // must not be modified
 	Dead     bool
 	Stale    bool // never set together with Dead
 	IsHadoop bool
@@ -68,7 +69,7 @@ func (m *Manager) RepairCounts() RepairCounts {
 	// A block leaves its queue once its transfer is scheduled, but lacks redundancy until that ends.
 	// Block groups stay counted. Moves repair nothing.
 	for id, op := range m.repairs {
-		if op.kind != dfs.CmdMove && !id.IsStriped() &&
+		if op.kind != protocol.CmdMove && !id.IsStriped() &&
 			m.replicas.lookupRecord(id).repairPriority() == planner.PriorityNone {
 			c.LowRedundancy++
 		}

@@ -1,6 +1,9 @@
 package blockmanager
 
-import "redoubt/dfs"
+import (
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+)
 
 // The namespace stores a block group as one block, while the Manager tracks each internal block
 // separately. A block group shares its ID with its internal block 0. In calls from the NameNode
@@ -11,18 +14,18 @@ type internalBlockSource struct{ Source }
 
 // Block returns the metadata of a replicated block or an internal block. Empty internal blocks of a
 // complete block group are reported as nonexistent.
-func (s internalBlockSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+func (s internalBlockSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	if !id.IsStriped() {
 		return s.Source.Block(id)
 	}
 	f, ok := s.Source.Block(id.Group())
 	if !ok || f.EC == nil || id.Index() >= f.EC.TotalUnits() {
-		return dfs.BlockMeta{}, false
+		return protocol.BlockMeta{}, false
 	}
 	f.Length = f.EC.InternalBlockLength(f.Length, id.Index())
 	f.Replication = 1
 	f.Group = id.Group()
-	return f, f.Length > 0 || f.State != dfs.BlockCompleted
+	return f, f.Length > 0 || f.State != protocol.BlockCompleted
 }
 
 // expandToInternalBlocks appends a block group's internal blocks in index order, or b itself if it

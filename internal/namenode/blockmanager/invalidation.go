@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // A replica of an existing block is deleted in three steps:
@@ -140,7 +141,7 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 		if queued.genStamp&knownBlockBit == 0 {
 			// A rollback may have brought the deleted block back.
 			b := dfs.Block{ID: queued.id, GenStamp: dfs.GenStamp(queued.genStamp)}
-			if !exists || f.State == dfs.BlockCompleted && f.GenStamp > b.GenStamp {
+			if !exists || f.State == protocol.BlockCompleted && f.GenStamp > b.GenStamp {
 				blocks = append(blocks, b)
 			}
 			continue
@@ -154,7 +155,7 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 		}
 	}
 	if len(blocks) > 0 {
-		op := m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdInvalidate, Blocks: blocks, NewLength: -1})
+		op := m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: blocks, NewLength: -1})
 		op.deletions = known
 	}
 }

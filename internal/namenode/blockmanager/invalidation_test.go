@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // receivesCommand sends a heartbeat and reports whether the response has a command of the given
 // kind.
-func (tc *testCluster) receivesCommand(n *fakeDataNode, kind dfs.CommandKind) bool {
-	return slices.ContainsFunc(tc.sendHeartbeat(n), func(c dfs.Command) bool { return c.Kind == kind })
+func (tc *testCluster) receivesCommand(n *fakeDataNode, kind protocol.CommandKind) bool {
+	return slices.ContainsFunc(tc.sendHeartbeat(n), func(c protocol.Command) bool { return c.Kind == kind })
 }
 
 func TestCorruptReplicaIsKeptIfNoHealthyReplicaRemains(t *testing.T) {
@@ -25,7 +26,7 @@ func TestCorruptReplicaIsKeptIfNoHealthyReplicaRemains(t *testing.T) {
 	require.EqualValues(t, 1, w.m.Stats(w.now).Blocks.PendingDeletion)
 	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
 	w.tickUntilIdle()
-	require.False(t, w.receivesCommand(w.nodes[1], dfs.CmdInvalidate))
+	require.False(t, w.receivesCommand(w.nodes[1], protocol.CmdInvalidate))
 	w.checkInvariants()
 }
 
@@ -51,9 +52,9 @@ func TestExcessReplicaIsKeptAfterAnotherIsLost(t *testing.T) {
 		retained := w.nodeByUUID(w.blockLocationUUIDs(b.ID)[0])
 		excess := w.nodes[1-slices.Index(w.nodes, retained)]
 		lose(w, retained)
-		require.False(t, w.receivesCommand(excess, dfs.CmdInvalidate), name)
+		require.False(t, w.receivesCommand(excess, protocol.CmdInvalidate), name)
 		w.tickUntilIdle()
-		require.False(t, w.receivesCommand(excess, dfs.CmdInvalidate), name)
+		require.False(t, w.receivesCommand(excess, protocol.CmdInvalidate), name)
 		require.Equal(t, []string{excess.reg.Node.UUID}, w.blockLocationUUIDs(b.ID), name)
 		w.checkInvariants()
 	}
@@ -61,11 +62,11 @@ func TestExcessReplicaIsKeptAfterAnotherIsLost(t *testing.T) {
 
 func TestQueuedDeletionSparesBlockThatRollbackRestored(t *testing.T) {
 	for _, c := range []struct {
-		state     dfs.BlockState
+		state     protocol.BlockState
 		newer     dfs.GenStamp
 		deletions int
 	}{
-		{dfs.BlockCompleted, 0, 0}, {dfs.BlockUnderConstruction, 1, 0}, {dfs.BlockCompleted, 1, 1},
+		{protocol.BlockCompleted, 0, 0}, {protocol.BlockUnderConstruction, 1, 0}, {protocol.BlockCompleted, 1, 1},
 	} {
 		w := newCluster(t, 1)
 		b := w.createBlock(1)

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/replicadigest"
 )
 
@@ -94,7 +95,7 @@ func (c *invariantChecker) checkBlockRecord(id dfs.BlockID, r *blockRecord) {
 		c.waiting[reason]++
 	}
 	if o := m.open[id]; o != nil {
-		c.expectEqual(fmt.Sprint(id, " has a deadline for its pipeline"), m.pending.find(dfs.CmdNone, nil, id) != nil, o.complete)
+		c.expectEqual(fmt.Sprint(id, " has a deadline for its pipeline"), m.pending.find(protocol.CmdNone, nil, id) != nil, o.complete)
 		for _, p := range o.replicas {
 			c.expectEqual("open blocks of a storage", id, p.storage.open.next(id-1))
 		}
@@ -105,13 +106,13 @@ func (c *invariantChecker) checkBlockRecord(id dfs.BlockID, r *blockRecord) {
 	if r.flags&flagSafe != 0 {
 		c.safe++
 		if f, ok := m.src.Block(id); ok { // a block deleted from the namespace may still have a record
-			c.expectEqual(fmt.Sprint("state of ", id, ", which is safe"), f.State, dfs.BlockCompleted)
+			c.expectEqual(fmt.Sprint("state of ", id, ", which is safe"), f.State, protocol.BlockCompleted)
 		}
 	}
 	if level := r.repairPriority(); level >= 0 {
 		c.levels[level]++
 	}
-	if f, ok := m.src.Block(id); ok && f.State == dfs.BlockCompleted && m.isExactlyReplicated(r, &f) {
+	if f, ok := m.src.Block(id); ok && f.State == protocol.BlockCompleted && m.isExactlyReplicated(r, &f) {
 		s, b := m.loadPlannerBlockWithMeta(id, f, nil)
 		plan := s.Plan(b, planner.Options{})
 		empty := reflect.DeepEqual(plan, planner.Plan{Priority: planner.PriorityNone})

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
 )
@@ -23,7 +24,7 @@ type chaosCluster struct {
 	*testCluster
 	t       *rapid.T
 	blocks  []dfs.Block
-	open    map[dfs.BlockID][]dfs.Target
+	open    map[dfs.BlockID][]protocol.Target
 	corrupt map[dfs.BlockID]map[string]bool // corrupt replicas, by block and node
 }
 
@@ -33,7 +34,7 @@ type chaosCluster struct {
 func TestRandomFaultsConvergeToFullRedundancy(t *testing.T) {
 	long.ReducePropertyTestCases(t)
 	property.Check(t, func(t *rapid.T) {
-		c := &chaosCluster{t: t, open: map[dfs.BlockID][]dfs.Target{}, corrupt: map[dfs.BlockID]map[string]bool{}}
+		c := &chaosCluster{t: t, open: map[dfs.BlockID][]protocol.Target{}, corrupt: map[dfs.BlockID]map[string]bool{}}
 		c.testCluster = newEmptyCluster(t, testConfig)
 		racks := []string{"/a", "/b", "/c"}[:rapid.IntRange(1, 3).Draw(t, "racks")]
 		for i := range rapid.IntRange(4, 6).Draw(t, "nodes") {
@@ -86,13 +87,13 @@ func (c *chaosCluster) allocateRandomBlock() {
 	c.open[b.ID] = targets
 	for _, tg := range targets {
 		if rapid.Bool().Draw(c.t, "opened") {
-			c.sendIncrementalReport(c.nodeByUUID(tg.Node.UUID), tg.Storage, dfs.EventReceiving, b)
+			c.sendIncrementalReport(c.nodeByUUID(tg.Node.UUID), tg.Storage, protocol.EventReceiving, b)
 		}
 	}
 }
 
 // openBlockWithLowestID returns the block under construction with the lowest ID, and its targets.
-func (c *chaosCluster) openBlockWithLowestID() (dfs.Block, []dfs.Target, bool) {
+func (c *chaosCluster) openBlockWithLowestID() (dfs.Block, []protocol.Target, bool) {
 	var ids []dfs.BlockID
 	for id := range c.open {
 		ids = append(ids, id)
@@ -112,7 +113,7 @@ func (c *chaosCluster) completeOpenBlock() {
 		return
 	}
 	delete(c.open, b.ID)
-	late := []dfs.Target{}
+	late := []protocol.Target{}
 	for i, tg := range targets {
 		switch {
 		case !c.nodeByUUID(tg.Node.UUID).up:
@@ -144,7 +145,7 @@ func (c *chaosCluster) simulatePipelineRecovery() {
 	}
 	behind := targets[len(targets)-1]
 	if n := c.nodeByUUID(behind.Node.UUID); n.up {
-		n.disks[behind.Storage][b.ID] = dfs.Replica{Block: dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: 3}, State: dfs.ReplicaRWR}
+		n.disks[behind.Storage][b.ID] = protocol.Replica{Block: dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: 3}, State: dfs.ReplicaRWR}
 		c.sendFullReport(n, behind.Storage)
 	}
 	targets = targets[:len(targets)-1]
@@ -153,7 +154,7 @@ func (c *chaosCluster) simulatePipelineRecovery() {
 	f := c.facts[b.ID]
 	f.GenStamp = b.GenStamp
 	c.facts[b.ID] = f
-	var nodes []dfs.DatanodeID
+	var nodes []dfs.DataNodeID
 	var storages []string
 	for _, tg := range targets {
 		nodes, storages = append(nodes, tg.Node), append(storages, tg.Storage)
@@ -267,11 +268,11 @@ func (c *chaosCluster) appendToRandomBlock() {
 		return
 	}
 	f := c.facts[b.ID]
-	f.State = dfs.BlockUnderConstruction
+	f.State = protocol.BlockUnderConstruction
 	c.facts[b.ID] = f
 	c.m.BlockReopened(c.now, b)
 	targets := c.m.ExpectedLocations(b.ID)
-	targets = slices.DeleteFunc(targets, func(tg dfs.Target) bool {
+	targets = slices.DeleteFunc(targets, func(tg protocol.Target) bool {
 		n := c.nodeByUUID(tg.Node.UUID)
 		r, ok := n.disks[tg.Storage][b.ID]
 		return !n.up || !ok || r.Block != b
@@ -284,7 +285,7 @@ func (c *chaosCluster) appendToRandomBlock() {
 	nb := dfs.Block{ID: b.ID, GenStamp: c.genStamp, Length: b.Length + 1}
 	f.GenStamp = nb.GenStamp
 	c.facts[b.ID] = f
-	var nodes []dfs.DatanodeID
+	var nodes []dfs.DataNodeID
 	for _, tg := range targets {
 		nodes = append(nodes, tg.Node)
 	}
@@ -310,10 +311,10 @@ func (c *chaosCluster) resendOutdatedReplicaReports() {
 		for v, disk := range n.disks {
 			if _, ok := disk[b.ID]; ok && c.reported[v] != nil {
 				known := c.reported[v][b.ID]
-				c.sendIncrementalReport(n, v, dfs.EventReceiving, dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1})
-				c.sendIncrementalReport(n, v, dfs.EventReceiving, b)
-				c.sendIncrementalReport(n, v, dfs.EventDeleted, dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1})
-				c.sendIncrementalReport(n, v, dfs.EventReceived, b)
+				c.sendIncrementalReport(n, v, protocol.EventReceiving, dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1})
+				c.sendIncrementalReport(n, v, protocol.EventReceiving, b)
+				c.sendIncrementalReport(n, v, protocol.EventDeleted, dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1})
+				c.sendIncrementalReport(n, v, protocol.EventReceived, b)
 				if known.Block.ID != 0 {
 					c.reported[v][b.ID] = known
 				}
@@ -325,7 +326,7 @@ func (c *chaosCluster) resendOutdatedReplicaReports() {
 func (c *chaosCluster) toggleRandomDecommission() {
 	n := c.pickRandomNode(true)
 	out := rapid.Bool().Draw(c.t, "out")
-	c.m.SetAdminStates(c.now, func(id dfs.DatanodeID) dfs.AdminState {
+	c.m.SetAdminStates(c.now, func(id dfs.DataNodeID) dfs.AdminState {
 		if out && n != nil && id.UUID == n.reg.Node.UUID {
 			return dfs.AdminDecommissioning
 		}
@@ -374,7 +375,7 @@ func (c *chaosCluster) isCorruptOrExcess(id dfs.BlockID, uuid string) bool {
 // endFaultsAndVerifyRedundancy ends all faults and waits. Every block with a healthy replica must
 // reach full replication on distinct nodes and at least two racks, with no other replicas left.
 func (c *chaosCluster) endFaultsAndVerifyRedundancy() {
-	c.m.SetAdminStates(c.now, func(dfs.DatanodeID) dfs.AdminState { return dfs.AdminNormal })
+	c.m.SetAdminStates(c.now, func(dfs.DataNodeID) dfs.AdminState { return dfs.AdminNormal })
 	for range c.open {
 		c.completeOpenBlock()
 	}

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -49,7 +50,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.Unsettled = false
 	n.CanVerify = r.Verifies
 	n.maxLevel = max(r.MaxLevel, feature.Base)
-	n.info = &dfs.DatanodeInfo{SoftwareVersion: r.SoftwareVersion, StartedUnixMilli: now.UnixMilli()}
+	n.info = &dfs.DataNodeInfo{SoftwareVersion: r.SoftwareVersion, StartedUnixMilli: now.UnixMilli()}
 	m.registry.addToAddrIndexes(n)
 	m.addLiveNode(n, r.Location)
 	m.scanAllBlocksIfRackWasAdded(racks)
@@ -216,11 +217,11 @@ func (m *Manager) removeNode(n *node) {
 
 // RemoveNodes removes the DataNodes that match, and returns them. Their replicas no longer count,
 // and their next heartbeat asks them to register again.
-func (m *Manager) RemoveNodes(now time.Time, match func(dfs.DatanodeID) bool) []dfs.DatanodeID {
+func (m *Manager) RemoveNodes(now time.Time, match func(dfs.DataNodeID) bool) []dfs.DataNodeID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	var removed []dfs.DatanodeID
+	var removed []dfs.DataNodeID
 	for _, n := range m.registry.nodes {
 		if match(n.ID) {
 			removed = append(removed, n.ID)
@@ -231,8 +232,8 @@ func (m *Manager) RemoveNodes(now time.Time, match func(dfs.DatanodeID) bool) []
 }
 
 // Heartbeat processes a DataNode's heartbeat and returns its pending commands. It returns
-// dfs.UnregisteredDatanode for an unknown or dead DataNode, which must register again.
-func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]dfs.Command, error) {
+// dfs.UnregisteredDataNode for an unknown or dead DataNode, which must register again.
+func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
@@ -260,7 +261,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]dfs.Command, error) 
 	}
 	n.Unsettled = n.Unsettled && !h.Settled
 	if n.Unsettled && (n.IsHadoop || now.Sub(m.standby.activeSince) > settleTimeout) {
-		return []dfs.Command{{Kind: dfs.CmdRegister, NewLength: -1}}, nil
+		return []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}, nil
 	}
 	m.compareDigests(n, h)
 	m.refillTransfers(n)
@@ -269,9 +270,9 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]dfs.Command, error) 
 
 // refreshDatanodeInfo replaces n.info with an up-to-date copy, since responses read the old value
 // without a lock. The caller may modify the returned copy while it holds mu.
-func (m *Manager) refreshDatanodeInfo(n *node) *dfs.DatanodeInfo {
+func (m *Manager) refreshDatanodeInfo(n *node) *dfs.DataNodeInfo {
 	info := *n.info
-	info.DatanodeID = n.ID
+	info.DataNodeID = n.ID
 	info.Location = n.Rack
 	info.Admin = n.Admin
 	info.Xceivers = n.Xceivers
@@ -303,7 +304,7 @@ func (m *Manager) monotonicMillis(t time.Time) int64 { return t.Sub(m.startTime)
 
 // SetAdminStates sets each DataNode's admin state to what the callback returns. A DataNode that is
 // decommissioning or entering maintenance completes that transition once no block depends on it.
-func (m *Manager) SetAdminStates(now time.Time, want func(dfs.DatanodeID) dfs.AdminState) {
+func (m *Manager) SetAdminStates(now time.Time, want func(dfs.DataNodeID) dfs.AdminState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
@@ -341,11 +342,11 @@ func (m *Manager) setAdminState(n *node, want dfs.AdminState) {
 
 // Nodes returns the DataNodes that typ selects, such as the live ones, sorted by address. The
 // result must not be modified.
-func (m *Manager) Nodes(typ dfs.DatanodeReportType) []*dfs.DatanodeInfo {
+func (m *Manager) Nodes(typ dfs.DataNodeReportType) []*dfs.DataNodeInfo {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	nodes := m.registry.nodesOfReportType(typ)
-	list := make([]*dfs.DatanodeInfo, len(nodes))
+	list := make([]*dfs.DataNodeInfo, len(nodes))
 	for i, n := range nodes {
 		list[i] = n.info
 	}
@@ -353,7 +354,7 @@ func (m *Manager) Nodes(typ dfs.DatanodeReportType) []*dfs.DatanodeInfo {
 }
 
 // Node returns the DataNode with the given UUID, or nil. The result must not be modified.
-func (m *Manager) Node(uuid string) *dfs.DatanodeInfo {
+func (m *Manager) Node(uuid string) *dfs.DataNodeInfo {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if n := m.registry.nodes[uuid]; n != nil {
@@ -363,12 +364,12 @@ func (m *Manager) Node(uuid string) *dfs.DatanodeInfo {
 }
 
 // StorageReports returns the DataNodes of the given report type with their storages.
-func (m *Manager) StorageReports(typ dfs.DatanodeReportType) []dfs.DatanodeStorageReport {
+func (m *Manager) StorageReports(typ dfs.DataNodeReportType) []dfs.DataNodeStorageReport {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	var list []dfs.DatanodeStorageReport
+	var list []dfs.DataNodeStorageReport
 	for _, n := range m.registry.nodesOfReportType(typ) {
-		r := dfs.DatanodeStorageReport{Node: *n.info}
+		r := dfs.DataNodeStorageReport{Node: *n.info}
 		for _, s := range n.storages {
 			r.Storages = append(r.Storages, s.Report)
 		}

@@ -56,7 +56,7 @@ func removeFromIndex[K comparable](index map[K][]*node, key K, n *node) {
 }
 
 // lookupNode returns the DataNode with id's UUID or, failing that, its address, or nil.
-func (r *nodeRegistry) lookupNode(id dfs.DatanodeID) *node {
+func (r *nodeRegistry) lookupNode(id dfs.DataNodeID) *node {
 	if n := r.nodes[id.UUID]; n != nil {
 		return n
 	}
@@ -92,11 +92,11 @@ func (r *nodeRegistry) lookupStorage(node, uuid string) *storage {
 }
 
 // liveNode returns the live DataNode with the given UUID. An unknown or dead node yields
-// dfs.UnregisteredDatanode: it must register and send a full block report first.
+// dfs.UnregisteredDataNode: it must register and send a full block report first.
 func (r *nodeRegistry) liveNode(uuid string) (*node, error) {
 	n := r.nodes[uuid]
 	if n == nil || !n.Alive {
-		return nil, dfs.Errorf(dfs.UnregisteredDatanode, "DataNode %s is not registered", uuid)
+		return nil, dfs.Errorf(dfs.UnregisteredDataNode, "DataNode %s is not registered", uuid)
 	}
 	return n, nil
 }
@@ -108,7 +108,7 @@ func (r *nodeRegistry) storageForBlockReport(uuid, volume string) (*storage, err
 	}
 	s := n.storageByUUID(volume)
 	if s == nil {
-		return nil, dfs.Errorf(dfs.UnregisteredDatanode, "DataNode %s has no volume %s", uuid, volume)
+		return nil, dfs.Errorf(dfs.UnregisteredDataNode, "DataNode %s has no volume %s", uuid, volume)
 	}
 	return s, nil
 }
@@ -119,7 +119,7 @@ func (r *nodeRegistry) storageForBlockReport(uuid, volume string) (*storage, err
 func (r *nodeRegistry) haveAllNodesSentBlockReports() bool { return r.totals.reporting == 0 }
 
 // nodesOfReportType returns the DataNodes of the given report type, sorted by address.
-func (r *nodeRegistry) nodesOfReportType(typ dfs.DatanodeReportType) []*node {
+func (r *nodeRegistry) nodesOfReportType(typ dfs.DataNodeReportType) []*node {
 	var list []*node
 	for _, n := range r.nodes {
 		ok := true

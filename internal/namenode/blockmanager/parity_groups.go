@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 )
 
 // This file has the NameNode's calls about parity groups. Each method takes the Manager's lock and
@@ -40,14 +41,14 @@ func (m *Manager) ScheduleParityEncode(now time.Time, plan raidgroup.Plan, id df
 // ProcessEncodeResult processes a DataNode's report that it has encoded a parity block or
 // reconstructed a lost block. After an encoding it returns the new parity group, which the caller
 // must write to the edit log. After a reconstruction it returns nil.
-func (m *Manager) ProcessEncodeResult(now time.Time, r *dfs.ReconstructionResult) (*raidgroup.EncodedGroup, error) {
+func (m *Manager) ProcessEncodeResult(now time.Time, r *protocol.ReconstructionResult) (*raidgroup.EncodedGroup, error) {
 	g, unlock := m.lockParityGroups(now)
 	defer unlock()
 	n := m.registry.nodes[r.UUID]
 	if n == nil {
 		return nil, nil
 	}
-	op := m.pending.find(dfs.CmdReconstruct, n, r.Block.ID)
+	op := m.pending.find(protocol.CmdReconstruct, n, r.Block.ID)
 	if op == nil || m.repairs[r.Block.ID] == op {
 		m.processDigestVerification(n, r)
 		m.processReconstructionResult(n, op, r)
@@ -62,7 +63,7 @@ func (m *Manager) ProcessEncodeResult(now time.Time, r *dfs.ReconstructionResult
 }
 
 // ParityGroupChanged notifies the Manager of a parity group change that is now in the edit log.
-func (m *Manager) ParityGroupChanged(now time.Time, c *dfs.GroupChange) {
+func (m *Manager) ParityGroupChanged(now time.Time, c *protocol.GroupChange) {
 	g, unlock := m.lockParityGroups(now)
 	defer unlock()
 	m.standby.processDeferredReports(c.Parity.ID)
@@ -112,7 +113,7 @@ func (m *Manager) ScheduleScrub(now time.Time, id dfs.BlockID) bool {
 
 // ReconstructionSources returns the blocks from which a block protected by parity can be
 // reconstructed, and the expected checksum of the result.
-func (m *Manager) ReconstructionSources(id dfs.BlockID) ([]dfs.BlockSource, dfs.BlockSum, bool) {
+func (m *Manager) ReconstructionSources(id dfs.BlockID) ([]protocol.BlockSource, protocol.BlockSum, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.groups.ReconstructionSources(id)

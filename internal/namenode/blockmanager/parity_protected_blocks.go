@@ -4,6 +4,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // groupState holds the Manager's bookkeeping for blocks in parity groups and block groups.
@@ -34,15 +35,15 @@ func (g *groupState) healthCountersForBlock(r *blockRecord) *groupCounters {
 	return &g.blocks
 }
 
-func (m *Manager) updateParityGroupMembershipFlags(id dfs.BlockID, r *blockRecord, f dfs.BlockMeta) {
+func (m *Manager) updateParityGroupMembershipFlags(id dfs.BlockID, r *blockRecord, f protocol.BlockMeta) {
 	var want uint32
 	if f.Group != 0 {
 		want = flagGroup
 	}
-	if f.Kind != dfs.BlockOfFile {
+	if f.Kind != protocol.BlockOfFile {
 		want |= flagNoFile
 	}
-	if f.Kind == dfs.BlockOfParity {
+	if f.Kind == protocol.BlockOfParity {
 		want |= flagParity
 	}
 	was := r.flags & kindFlags
@@ -59,7 +60,7 @@ func (m *Manager) updateParityGroupMembershipFlags(id dfs.BlockID, r *blockRecor
 	if want&flagGroup == 0 {
 		m.grouped.clearHealthFlags(r)
 	}
-	m.recomputeBlockSafeFlag(id, r, f.State == dfs.BlockCompleted)
+	m.recomputeBlockSafeFlag(id, r, f.State == protocol.BlockCompleted)
 }
 
 // adjustNodeParityBlockCount adds delta to the count of parity replicas on the DataNode of s. It
@@ -125,11 +126,11 @@ func (m *Manager) updateGroupHealthFlags(s *planner.Stripe, b *planner.Block, r 
 // updateGroupSafeFlag marks b as part of a parity group or block group, and records whether it
 // counts toward leaving safe mode. In a block group, only the first internal block counts.
 func (m *Manager) updateGroupSafeFlag(s *planner.Stripe, b *planner.Block, r *blockRecord) {
-	m.updateParityGroupMembershipFlags(b.ID, r, dfs.BlockMeta{Group: s.Blocks[0].ID, Kind: b.Kind, State: dfs.BlockCompleted})
+	m.updateParityGroupMembershipFlags(b.ID, r, protocol.BlockMeta{Group: s.Blocks[0].ID, Kind: b.Kind, State: protocol.BlockCompleted})
 	if s.EC != nil {
 		m.setBlockSafeFlag(r, b.ID == s.EC.Group.ID && s.IsRecoverable())
 	} else {
-		m.setBlockSafeFlag(r, b.Kind == dfs.BlockOfFile && (b.Readable || s.IsRecoverable()))
+		m.setBlockSafeFlag(r, b.Kind == protocol.BlockOfFile && (b.Readable || s.IsRecoverable()))
 	}
 }
 
@@ -181,20 +182,20 @@ func (m *Manager) scheduleScrub(id dfs.BlockID) bool {
 		return false
 	}
 	b := s.FindBlock(func(b *planner.Block) bool {
-		return b.Home != nil && !b.Home.Node.IsHadoop && (s.EC != nil || b.Kind == dfs.BlockOfParity)
+		return b.Home != nil && !b.Home.Node.IsHadoop && (s.EC != nil || b.Kind == protocol.BlockOfParity)
 	})
 	if b == nil {
 		return false
 	}
 	c := s.ReconstructCommand(b)
-	c.Kind = dfs.CmdScrubGroup
+	c.Kind = protocol.CmdScrubGroup
 	m.scheduleCommand(m.registry.nodeOf(b.Home.Node), c)
 	return true
 }
 
 // resultMatchesBlockMetadata reports whether a DataNode's reconstruction or verification succeeded
 // and found the length, generation stamp and checksums that the namespace records for the block.
-func (m *Manager) resultMatchesBlockMetadata(res *dfs.ReconstructionResult) bool {
+func (m *Manager) resultMatchesBlockMetadata(res *protocol.ReconstructionResult) bool {
 	s, b := m.loadPlannerBlock(res.Block.ID)
 	if res.Err != "" || b == nil || b.Block != res.Block {
 		return false
@@ -205,7 +206,7 @@ func (m *Manager) resultMatchesBlockMetadata(res *dfs.ReconstructionResult) bool
 
 // processReconstructionResult handles DataNode n's result for the reconstruction op, which is nil
 // if no longer pending. A corrupt replica that was rebuilt in place counts as healthy again.
-func (m *Manager) processReconstructionResult(n *node, op *operation, res *dfs.ReconstructionResult) {
+func (m *Manager) processReconstructionResult(n *node, op *operation, res *protocol.ReconstructionResult) {
 	id := res.Block.ID
 	r := m.replicas.lookupRecord(id)
 	s := n.storageByUUID(res.Storage) // nil if the target storage has failed in the meantime

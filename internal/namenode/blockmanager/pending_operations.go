@@ -9,18 +9,19 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // An operation is something that the Manager waits for: a DataNode command, or the reports of a
 // complete block's write pipeline. It ends with the first of these events:
 //
-//   - Its result arrives: a dfs.CommandResult, a dfs.ReconstructionResult, or the block reports that
+//   - Its result arrives: a protocol.CommandResult, a protocol.ReconstructionResult, or the block reports that
 //     show its effect. Hadoop's DataNodes send only block reports.
 //   - Its DataNode dies or registers again, or its target volumes fail.
 //   - Its deadline passes.
 type operation struct {
 	operationKey
-	id        uint64 // the dfs.Command.ID, or 0 if there is no command
+	id        uint64 // the protocol.Command.ID, or 0 if there is no command
 	deadline  time.Time
 	hasResult bool // the command has finished without success, and is retried at the deadline
 	index     int  // position in operationTable.byDeadline
@@ -29,7 +30,7 @@ type operation struct {
 	weight     int64         // for a repair, its share of planner.Node.TransferBytes
 	nodes      []*node       // the DataNodes whose operations include this one
 	deleteFrom *node         // for a move between DataNodes, the one that gives up its replica
-	deletions  []dfs.BlockID // for dfs.CmdInvalidate, the listed blocks that still belong to files
+	deletions  []dfs.BlockID // for protocol.CmdInvalidate, the listed blocks that still belong to files
 }
 
 func (op *operation) addNode(n *node) {
@@ -52,9 +53,9 @@ func (m *Manager) pendingOperationsOf(n *node) iter.Seq[*operation] {
 
 // operationKey identifies a pending DataNode command by its kind, DataNode and block.
 type operationKey struct {
-	kind  dfs.CommandKind // dfs.CmdNone when awaiting a write pipeline's block reports
-	node  *node           // the DataNode that executes the command
-	block dfs.BlockID     // 0 if the command is not about a single block
+	kind  protocol.CommandKind // protocol.CmdNone when awaiting a write pipeline's block reports
+	node  *node                // the DataNode that executes the command
+	block dfs.BlockID          // 0 if the command is not about a single block
 }
 
 // operationTable tracks the DataNode commands and block reports that the Manager is waiting for,
@@ -67,7 +68,7 @@ type operationTable struct {
 }
 
 // find returns the pending operation of the given kind for a DataNode and a block, or nil.
-func (t *operationTable) find(kind dfs.CommandKind, n *node, block dfs.BlockID) *operation {
+func (t *operationTable) find(kind protocol.CommandKind, n *node, block dfs.BlockID) *operation {
 	return t.byKey[operationKey{kind, n, block}]
 }
 
@@ -114,7 +115,7 @@ func (m *Manager) addPendingOperation(key operationKey, timeout time.Duration) *
 }
 
 // scheduleCommand assigns a command its ID and queues it for n's next heartbeat.
-func (m *Manager) scheduleCommand(n *node, c dfs.Command) *operation {
+func (m *Manager) scheduleCommand(n *node, c protocol.Command) *operation {
 	op := m.addPendingOperation(operationKey{c.Kind, n, c.Block.ID}, m.cfg.Repair.PendingTimeout)
 	// Derive command IDs from the clock, so that they are not reused after a NameNode restart.
 	op.id = max(m.pending.lastID+1, uint64(m.now.UnixNano()))
@@ -134,7 +135,7 @@ func (m *Manager) removePendingOperation(op *operation) {
 	}
 	heap.Remove(&m.pending.byDeadline, op.index)
 	delete(m.pending.byKey, op.operationKey)
-	if op.kind == dfs.CmdNone {
+	if op.kind == protocol.CmdNone {
 		return
 	}
 	delete(m.pending.byID, op.id)
@@ -142,8 +143,8 @@ func (m *Manager) removePendingOperation(op *operation) {
 		delete(n.operations, op)
 	}
 	n := op.node
-	n.commands = slices.DeleteFunc(n.commands, func(c dfs.Command) bool { return c.ID == op.id })
-	if op.kind == dfs.CmdVerify {
+	n.commands = slices.DeleteFunc(n.commands, func(c protocol.Command) bool { return c.ID == op.id })
+	if op.kind == protocol.CmdVerify {
 		n.verifications--
 	}
 	if m.repairs[op.block] == op {
@@ -164,16 +165,16 @@ func (m *Manager) failPendingOperation(op *operation) {
 	m.removePendingOperation(op)
 	switch {
 	case isRepair:
-		if op.kind == dfs.CmdReconstruct {
+		if op.kind == protocol.CmdReconstruct {
 			m.grouped.healthCountersForBlock(m.replicas.lookupRecord(op.block)).failed++
 		}
 		m.evaluateBlockRedundancy(op.block)
 		m.replicas.freeBlockRecordIfEmpty(op.block)
-	case op.kind == dfs.CmdNone:
+	case op.kind == protocol.CmdNone:
 		m.expireUnreportedReplicas(op.block)
-	case op.kind == dfs.CmdReconstruct:
+	case op.kind == protocol.CmdReconstruct:
 		m.groups.AbortEncode(op.block)
-	case op.kind == dfs.CmdInvalidate:
+	case op.kind == protocol.CmdInvalidate:
 		for _, id := range op.deletions {
 			switch sl := m.findReplicaPendingDeletion(op.node, id, slotExcess|slotSent); {
 			case sl == nil:
@@ -202,7 +203,7 @@ func (m *Manager) failPendingCommands(n *node) {
 // parity group from changing until it times out.
 func (m *Manager) failOperationsOnVolume(s *storage) {
 	for op := range m.pendingOperationsOf(s.node) {
-		copiesData := op.kind == dfs.CmdTransfer || op.kind == dfs.CmdReconstruct
+		copiesData := op.kind == protocol.CmdTransfer || op.kind == protocol.CmdReconstruct
 		if copiesData && (op.node == s.node || slices.Contains(op.targets, s)) {
 			m.failPendingOperation(op)
 		}
@@ -214,7 +215,7 @@ func (m *Manager) failOperationsOnVolume(s *storage) {
 func (m *Manager) failOperationsOnStaleNodes(ops ...*operation) {
 	isStale := func(s *storage) bool { return m.cluster.IsStale(&s.node.Node) }
 	for _, op := range ops {
-		if op == nil || op.kind != dfs.CmdTransfer && op.kind != dfs.CmdReconstruct || m.pending.byID[op.id] != op {
+		if op == nil || op.kind != protocol.CmdTransfer && op.kind != protocol.CmdReconstruct || m.pending.byID[op.id] != op {
 			continue
 		}
 		if m.cluster.IsStale(&op.node.Node) || slices.ContainsFunc(op.targets, isStale) {
@@ -242,14 +243,14 @@ func (m *Manager) expirePendingOperations(budget int) bool {
 
 // ProcessCommandResults handles the results of commands that a DataNode has executed. Their block
 // reports must be processed first. It ignores commands that are no longer pending.
-func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results []dfs.CommandResult) {
+func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results []protocol.CommandResult) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 	for _, result := range results {
 		switch op := m.pending.byID[result.ID]; {
 		case op == nil || op.node.ID.UUID != nodeUUID:
-		case op.kind == dfs.CmdVerify, op.kind == dfs.CmdInvalidate && result.Err != "":
+		case op.kind == protocol.CmdVerify, op.kind == protocol.CmdInvalidate && result.Err != "":
 			// The verification had no verdict, or a replica remains. Delay the next attempt.
 			op.hasResult = true
 			m.pending.shortenDeadline(op, m.now.Add(m.cfg.Liveness.Stale))
@@ -265,23 +266,23 @@ func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results 
 }
 
 // takeHeartbeatCommands dequeues the commands for n's heartbeat response.
-func (m *Manager) takeHeartbeatCommands(n *node) (list []dfs.Command) {
+func (m *Manager) takeHeartbeatCommands(n *node) (list []protocol.Command) {
 	if n.needsFullReport && !m.startup {
 		n.needsFullReport = false
-		m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdReport, NewLength: -1})
+		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdReport, NewLength: -1})
 	}
 	if n.bandwidthVersion != m.bandwidth.version {
 		n.bandwidthVersion = m.bandwidth.version
-		m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdBandwidth, NewLength: -1, Value: m.bandwidth.bytesPerSecond})
+		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdBandwidth, NewLength: -1, Value: m.bandwidth.bytesPerSecond})
 	}
 	m.withdrawNeedlessReconstructions(n)
 	m.scheduleQueuedDeletions(n)
-	var held []dfs.Command
+	var held []protocol.Command
 	for _, c := range n.commands {
-		if o := m.open[c.Block.ID]; c.Kind == dfs.CmdRecover && o != nil {
+		if o := m.open[c.Block.ID]; c.Kind == protocol.CmdRecover && o != nil {
 			m.withdrawRecoveryOffers(o, n)
 		}
-		isRepair := c.Kind == dfs.CmdTransfer || c.Kind == dfs.CmdMove || c.Kind == dfs.CmdReconstruct
+		isRepair := c.Kind == protocol.CmdTransfer || c.Kind == protocol.CmdMove || c.Kind == protocol.CmdReconstruct
 		if isRepair && m.areRepairsAndDeletionsSuspended() {
 			held = append(held, c)
 		} else {

@@ -7,15 +7,16 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 func TestTransferEndsByResultOrLossOrDeadline(t *testing.T) {
 	for name, end := range map[string]func(*testCluster, *operation){
 		"failure": func(w *testCluster, op *operation) {
-			w.m.ProcessCommandResults(w.now, op.node.ID.UUID, []dfs.CommandResult{{ID: op.id, Err: "disk error"}})
+			w.m.ProcessCommandResults(w.now, op.node.ID.UUID, []protocol.CommandResult{{ID: op.id, Err: "disk error"}})
 		},
 		"success that the target never reports": func(w *testCluster, op *operation) {
-			w.m.ProcessCommandResults(w.now, op.node.ID.UUID, []dfs.CommandResult{{ID: op.id}})
+			w.m.ProcessCommandResults(w.now, op.node.ID.UUID, []protocol.CommandResult{{ID: op.id}})
 			require.Same(t, op, w.m.repairs[op.block])
 			w.advanceTime(w.m.cfg.Liveness.Stale)
 		},
@@ -28,7 +29,7 @@ func TestTransferEndsByResultOrLossOrDeadline(t *testing.T) {
 		"deadline":         func(w *testCluster, _ *operation) { w.advanceTime(w.m.cfg.Repair.PendingTimeout) },
 	} {
 		w, b, op := newClusterWithPendingTransfer(t, 4, 1)
-		w.m.ProcessCommandResults(w.now, op.targets[0].node.ID.UUID, []dfs.CommandResult{{ID: op.id, Err: "not its command"}})
+		w.m.ProcessCommandResults(w.now, op.targets[0].node.ID.UUID, []protocol.CommandResult{{ID: op.id, Err: "not its command"}})
 		require.Same(t, op, w.m.repairs[b.ID])
 		end(w, op)
 		require.NotSame(t, op, w.m.repairs[b.ID], name)
@@ -48,7 +49,7 @@ func TestUnsuccessfulDeletionIsRepeated(t *testing.T) {
 		w.setReplication(b.ID, 1)
 		for _, n := range w.nodes {
 			if commands := w.sendHeartbeat(n); len(commands) > 0 && hasResult {
-				w.m.ProcessCommandResults(w.now, n.reg.Node.UUID, []dfs.CommandResult{{ID: commands[0].ID, Err: "disk error"}})
+				w.m.ProcessCommandResults(w.now, n.reg.Node.UUID, []protocol.CommandResult{{ID: commands[0].ID, Err: "disk error"}})
 				require.Empty(t, w.sendHeartbeat(n), "the retry is delayed")
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // A low-redundancy block cycles through these steps until it has enough replicas:
@@ -156,9 +157,9 @@ func (m *Manager) markRepairTargetDone(id dfs.BlockID, r *blockRecord, s *storag
 	})
 	if len(p.targets) == 0 {
 		switch p.kind {
-		case dfs.CmdReconstruct:
+		case protocol.CmdReconstruct:
 			m.grouped.healthCountersForBlock(r).reconstructed++
-		case dfs.CmdMove:
+		case protocol.CmdMove:
 			m.mover.moved++
 		default:
 			m.copied++
@@ -205,7 +206,7 @@ func (m *Manager) removeRepairTargets(op *operation, hasFailed func(*storage) bo
 //
 // It reserves space on the targets, because heartbeats report the used space too late to keep one
 // round's transfers from overfilling a storage.
-func (m *Manager) startRepair(n *planner.Node, targets []*planner.Volume, c dfs.Command) *operation {
+func (m *Manager) startRepair(n *planner.Node, targets []*planner.Volume, c protocol.Command) *operation {
 	var storages []*storage
 	for _, v := range targets {
 		s := m.registry.storageOf(v)
@@ -239,7 +240,7 @@ func (m *Manager) cancelRepair(id dfs.BlockID, r *blockRecord) {
 func (m *Manager) withdrawNeedlessReconstructions(n *node) {
 	for _, c := range slices.Clone(n.commands) {
 		id := c.Block.ID
-		if op := m.repairs[id]; c.Kind == dfs.CmdReconstruct && op != nil && op.id == c.ID &&
+		if op := m.repairs[id]; c.Kind == protocol.CmdReconstruct && op != nil && op.id == c.ID &&
 			len(m.filterResponsiveStorages(storagesWithHealthyReplica(&m.replicas, id))) > 0 {
 			delete(m.grouped.inPlace, id)
 			m.removePendingOperation(op)

@@ -13,7 +13,7 @@ func TestRackWithoutDataNodeInServiceDoesNotCount(t *testing.T) {
 	old := w.createBlock(2)
 	w.createBlockGroup(xor21, 2<<20)
 	setRackB := func(state dfs.AdminState) {
-		w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+		w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 			if id.UUID == "uuid-3" {
 				return state
 			}

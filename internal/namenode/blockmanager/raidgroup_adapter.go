@@ -4,6 +4,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 )
 
 // groupAdapter gives raidgroup.Groups access to the Manager's replica state. Its methods are called
@@ -30,7 +31,7 @@ func (a groupAdapter) SetBlockFlag(id dfs.BlockID, flag raidgroup.BlockFlag, on 
 }
 
 // ScheduleEncode queues the command to encode a parity block for a live DataNode's next heartbeat.
-func (a groupAdapter) ScheduleEncode(n *planner.Node, c dfs.Command) {
+func (a groupAdapter) ScheduleEncode(n *planner.Node, c protocol.Command) {
 	a.m.scheduleCommand(a.m.registry.nodeOf(n), c)
 }
 

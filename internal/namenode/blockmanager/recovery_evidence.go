@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 )
 
@@ -32,8 +33,8 @@ type RecoveryEvidence struct {
 // recoveryMember is a member of a pipeline on a DataNode that is sending heartbeats.
 type recoveryMember struct {
 	storage *storage
-	replica *dfs.Replica // nil if the member is not known to have one
-	pending bool         // the DataNode may not have reported its replica yet
+	replica *protocol.Replica // nil if the member is not known to have one
+	pending bool              // the DataNode may not have reported its replica yet
 	// hasRunSinceAllocation is set if the DataNode cannot have lost a replica of the block. If it
 	// has none, it is a witness that no byte was acknowledged.
 	hasRunSinceAllocation bool
@@ -48,7 +49,7 @@ func (e *RecoveryEvidence) IsUnlocated() bool { return len(e.Replicas) == 0 && e
 
 // HasWitness reports whether a member is believed to have every acknowledged byte.
 func (e *RecoveryEvidence) HasWitness() bool {
-	return slices.ContainsFunc(e.Replicas, func(r dfs.Replica) bool { return blockrecovery.IsWitness(r, e.Block) })
+	return slices.ContainsFunc(e.Replicas, func(r protocol.Replica) bool { return blockrecovery.IsWitness(r, e.Block) })
 }
 
 // CollectRecoveryEvidence returns the state of the members of an incomplete block's pipeline. A
@@ -108,7 +109,7 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 			p = other
 		}
 	}
-	replica := dfs.Replica{Block: e.Block, State: dfs.ReplicaRBW}
+	replica := protocol.Replica{Block: e.Block, State: dfs.ReplicaRBW}
 	switch {
 	case p.reported && p.genStamp >= e.Block.GenStamp:
 		replica.State, replica.Block.GenStamp = p.state, p.genStamp
@@ -164,7 +165,7 @@ func (m *Manager) mayAwaitUnknownNodes(id dfs.BlockID) bool {
 
 // ResolvePipeline returns the members of a pipeline that a client has named. It skips the empty
 // entries of a block group. It returns nil, an unknown pipeline, if it cannot identify a DataNode.
-func (m *Manager) ResolvePipeline(nodes []dfs.DatanodeID, storages []string) (pipeline []blockrecovery.Member) {
+func (m *Manager) ResolvePipeline(nodes []dfs.DataNodeID, storages []string) (pipeline []blockrecovery.Member) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for i, id := range nodes {
@@ -196,8 +197,8 @@ func (m *Manager) LocatePipeline(pipeline []blockrecovery.Member) (locs []dfs.Re
 		}
 		addr, _ := netip.ParseAddrPort(member.Addr) // the writer fails on a bad address, and abandons the block
 		ip := addr.Addr().String()
-		id := dfs.DatanodeID{UUID: member.Node, IP: ip, Host: ip, XferPort: addr.Port()}
-		locs = append(locs, dfs.ReplicaLoc{Node: &dfs.DatanodeInfo{DatanodeID: id}, Storage: member.Storage, Type: dfs.StorageDisk})
+		id := dfs.DataNodeID{UUID: member.Node, IP: ip, Host: ip, XferPort: addr.Port()}
+		locs = append(locs, dfs.ReplicaLoc{Node: &dfs.DataNodeInfo{DataNodeID: id}, Storage: member.Storage, Type: dfs.StorageDisk})
 	}
 	return locs
 }

@@ -5,6 +5,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // This file connects the Manager to package planner: it builds the planner's input from the block
@@ -51,7 +52,7 @@ func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planne
 // stripe. Both are nil unless the block exists and is complete. It needs only the read lock.
 func (m *Manager) loadPlannerBlock(id dfs.BlockID) (*planner.Stripe, *planner.Block) {
 	f, ok := m.src.Block(id)
-	if !ok || f.State != dfs.BlockCompleted {
+	if !ok || f.State != protocol.BlockCompleted {
 		return nil, nil
 	}
 	return m.loadPlannerBlockWithMeta(id, f, nil)
@@ -65,7 +66,7 @@ type stripeBuffer struct {
 
 // loadPlannerBlockWithMeta is loadPlannerBlock for a complete block with metadata f. If buf is not
 // nil, the results may point into it.
-func (m *Manager) loadPlannerBlockWithMeta(id dfs.BlockID, f dfs.BlockMeta, buf *stripeBuffer) (*planner.Stripe, *planner.Block) {
+func (m *Manager) loadPlannerBlockWithMeta(id dfs.BlockID, f protocol.BlockMeta, buf *stripeBuffer) (*planner.Stripe, *planner.Block) {
 	if f.Group != 0 {
 		s := m.loadGroupAsStripe(f.Group)
 		if s == nil {
@@ -95,11 +96,11 @@ func (m *Manager) loadGroupAsStripe(id dfs.BlockID) *planner.Stripe {
 		return m.groups.LoadStripe(id)
 	}
 	f, ok := m.src.Source.Block(id)
-	if !ok || f.EC == nil || f.State != dfs.BlockCompleted {
+	if !ok || f.EC == nil || f.State != protocol.BlockCompleted {
 		return nil
 	}
 	group := dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}
-	s := &planner.Stripe{Cluster: &m.cluster, EC: &dfs.Stripe{Policy: *f.EC, Group: group}}
+	s := &planner.Stripe{Cluster: &m.cluster, EC: &protocol.Stripe{Policy: *f.EC, Group: group}}
 	s.Blocks = make([]planner.Block, 0, f.EC.TotalUnits())
 	for i := range f.EC.TotalUnits() {
 		if b := f.EC.InternalBlock(group, i); b.Length > 0 {
@@ -119,7 +120,7 @@ func (m *Manager) evaluateBlockRedundancy(id dfs.BlockID) {
 	}
 	r := m.replicas.lookupRecord(id)
 	f, ok := m.src.Block(id)
-	if !ok || f.State != dfs.BlockCompleted {
+	if !ok || f.State != protocol.BlockCompleted {
 		if r != nil {
 			m.cancelRepair(id, r)
 		}
@@ -134,7 +135,7 @@ func (m *Manager) evaluateBlockRedundancy(id dfs.BlockID) {
 
 // evaluateCompleteBlock is evaluateBlockRedundancy for a complete block whose metadata is f.
 // Its record r may be nil.
-func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, r *blockRecord, f *dfs.BlockMeta) {
+func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, r *blockRecord, f *protocol.BlockMeta) {
 	if m.isExactlyReplicated(r, f) {
 		m.queues.setWaitReason(r, planner.NotWaiting)
 		m.queues.setPriority(id, r, planner.PriorityNone, false)
@@ -161,7 +162,7 @@ func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, r *blockRecord, f *dfs.B
 // isExactlyReplicated reports whether a replicated block has its required live replicas, well
 // placed, and no others. Block reports and scans consist mostly of such blocks, and skipping their
 // empty plans halves the time. CheckInvariants confirms that the planner agrees.
-func (m *Manager) isExactlyReplicated(r *blockRecord, f *dfs.BlockMeta) bool {
+func (m *Manager) isExactlyReplicated(r *blockRecord, f *protocol.BlockMeta) bool {
 	if r == nil || r.flags&(flagRepair|flagOpen) != 0 || f.Group != 0 || dfs.ParityGroupSize(f.Policy) > 0 {
 		return false
 	}
@@ -211,7 +212,7 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 	switch {
 	case len(plan.Targets) == 0:
 	case plan.Source != nil:
-		m.startRepair(plan.Source, plan.Targets, dfs.Command{Kind: dfs.CmdTransfer, Block: b.Block, NewLength: -1})
+		m.startRepair(plan.Source, plan.Targets, protocol.Command{Kind: protocol.CmdTransfer, Block: b.Block, NewLength: -1})
 	default:
 		op := m.startRepair(plan.Targets[0].Node, plan.Targets, s.ReconstructCommand(b))
 		if b.HasReplicaOn(plan.Targets[0].Node) {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestBlocksOfDeadNodeAreReReplicated(t *testing.T) {
@@ -60,7 +61,7 @@ func TestRedundancyScanRunsInBatches(t *testing.T) {
 	w.checkInvariants()
 }
 
-func ignoreHeartbeatCommands(_ []dfs.Command, err error) error { return err }
+func ignoreHeartbeatCommands(_ []protocol.Command, err error) error { return err }
 
 func TestBlocksOfFailedVolumeAreReReplicated(t *testing.T) {
 	w := newEmptyCluster(t, testConfig)
@@ -117,9 +118,9 @@ func TestDeletionAfterNameNodePauseWaitsForHeartbeats(t *testing.T) {
 	}
 	w.now = w.now.Add(2 * testConfig.Liveness.MaxPause)
 	w.tickUntilIdle()
-	require.False(t, w.receivesCommand(excess, dfs.CmdInvalidate))
+	require.False(t, w.receivesCommand(excess, protocol.CmdInvalidate))
 	w.sendHeartbeat(kept)
-	require.True(t, w.receivesCommand(excess, dfs.CmdInvalidate))
+	require.True(t, w.receivesCommand(excess, protocol.CmdInvalidate))
 }
 
 func TestNewNodeReplacesOldAtSameAddress(t *testing.T) {
@@ -127,7 +128,7 @@ func TestNewNodeReplacesOldAtSameAddress(t *testing.T) {
 	b := w.createBlock(2)
 	n := w.nodes[0]
 	n.reg.Node.UUID = "another"
-	n.disks["new"] = map[dfs.BlockID]dfs.Replica{}
+	n.disks["new"] = map[dfs.BlockID]protocol.Replica{}
 	n.reg.Storages = []dfs.StorageReport{{UUID: "new", Type: dfs.StorageDisk, Remaining: 1 << 40}}
 	w.startNode(n)
 	require.Nil(t, w.m.Node("uuid-0"))
@@ -137,7 +138,7 @@ func TestNewNodeReplacesOldAtSameAddress(t *testing.T) {
 	require.Len(t, w.blockLocationUUIDs(b.ID), 2)
 	w.checkInvariants()
 	_, err := w.m.Heartbeat(w.now, &Heartbeat{UUID: "uuid-0"})
-	require.True(t, dfs.Is(err, dfs.UnregisteredDatanode))
+	require.True(t, dfs.Is(err, dfs.UnregisteredDataNode))
 	require.Error(t, w.m.ProcessIncrementalReport(w.now, "uuid-0", nil))
 }
 
@@ -150,7 +151,7 @@ func TestRestartedManagerRebuildsStateFromReports(t *testing.T) {
 	open, targets := w.allocateBlock(3)
 	for _, tg := range targets {
 		n := w.nodeByUUID(tg.Node.UUID)
-		n.disks[tg.Storage][open.ID] = dfs.Replica{Block: dfs.Block{ID: open.ID, GenStamp: open.GenStamp, Length: 5}, State: dfs.ReplicaRBW}
+		n.disks[tg.Storage][open.ID] = protocol.Replica{Block: dfs.Block{ID: open.ID, GenStamp: open.GenStamp, Length: 5}, State: dfs.ReplicaRBW}
 	}
 	lost := w.createBlock(1)
 	holder := w.nodesWithReplica(lost)[0]
@@ -261,8 +262,8 @@ func TestDecommissionWaitsForReReplication(t *testing.T) {
 		blocks = append(blocks, w.createBlock(2))
 	}
 	out := w.nodes[1].reg.Node.UUID
-	want := func(state dfs.AdminState) func(dfs.DatanodeID) dfs.AdminState {
-		return func(id dfs.DatanodeID) dfs.AdminState {
+	want := func(state dfs.AdminState) func(dfs.DataNodeID) dfs.AdminState {
+		return func(id dfs.DataNodeID) dfs.AdminState {
 			if id.UUID == out {
 				return state
 			}
@@ -307,7 +308,7 @@ func TestNodeEntersAndLeavesMaintenance(t *testing.T) {
 	solo := w.createBlock(1)
 	n := w.nodesWithReplica(solo)[0]
 	state := dfs.AdminEnteringMaintenance
-	admin := func(id dfs.DatanodeID) dfs.AdminState {
+	admin := func(id dfs.DataNodeID) dfs.AdminState {
 		if id.UUID == n.reg.Node.UUID {
 			return state
 		}
@@ -333,14 +334,14 @@ func TestBlockRecoveryCommandsAreSent(t *testing.T) {
 	w.ignoreCommands = true
 	b, targets := w.allocateBlock(3)
 	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: 5000, NewLength: -1}))
-	find := func() (string, dfs.Command) {
+	find := func() (string, protocol.Command) {
 		for _, n := range w.nodes {
 			for _, c := range w.sendHeartbeat(n) {
-				require.Equal(t, dfs.CmdRecover, c.Kind)
+				require.Equal(t, protocol.CmdRecover, c.Kind)
 				return n.reg.Node.UUID, c
 			}
 		}
-		return "", dfs.Command{}
+		return "", protocol.Command{}
 	}
 	first, c := find()
 	require.Len(t, c.Targets, 3)
@@ -416,8 +417,8 @@ func TestBalancerMoveDeletesSourceReplica(t *testing.T) {
 		}
 	}
 	v := to.reg.Storages[0].UUID
-	to.disks[v][b.ID] = dfs.Replica{Block: b}
-	require.NoError(t, w.m.ProcessIncrementalReport(w.now, to.reg.Node.UUID, []dfs.ReplicaEvent{{Kind: dfs.EventReceived, Storage: v, Block: b, DeleteHint: from.reg.Node.UUID}}))
+	to.disks[v][b.ID] = protocol.Replica{Block: b}
+	require.NoError(t, w.m.ProcessIncrementalReport(w.now, to.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: v, Block: b, DeleteHint: from.reg.Node.UUID}}))
 	w.waitForRepairs()
 	require.Equal(t, []*fakeDataNode{to}, w.nodesWithReplica(b))
 	w.checkInvariants()
@@ -434,7 +435,7 @@ func TestInvalidationsPerHeartbeatAreLimited(t *testing.T) {
 	}
 	w.ignoreCommands = true
 	for _, want := range []int{10, 10, 5} {
-		require.Len(t, requireSingleCommand(t, w.sendHeartbeat(w.nodes[0]), dfs.CmdInvalidate).Blocks, want)
+		require.Len(t, requireSingleCommand(t, w.sendHeartbeat(w.nodes[0]), protocol.CmdInvalidate).Blocks, want)
 	}
 	require.Empty(t, w.sendHeartbeat(w.nodes[0]))
 }
@@ -465,7 +466,7 @@ func TestReturningDataNodeIsNotDecommissionedWhileNeeded(t *testing.T) {
 		w := newCluster(t, 1)
 		w.createBlock(1)
 		n := w.nodes[0]
-		w.m.SetAdminStates(w.now, func(dfs.DatanodeID) dfs.AdminState { return before })
+		w.m.SetAdminStates(w.now, func(dfs.DataNodeID) dfs.AdminState { return before })
 		w.stopNodeUntilDeclaredDead(n)
 		n.reg.Admin = dfs.AdminDecommissioning
 		w.m.RegisterDataNode(w.now, &n.reg)
@@ -481,7 +482,7 @@ func TestDecommissionAwaitsOpenBlockAndItsPendingCopy(t *testing.T) {
 	w := newCluster(t, 2)
 	b, targets := w.allocateBlock(1)
 	uuid := targets[0].Node.UUID
-	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+	w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 		if id.UUID == uuid {
 			return dfs.AdminDecommissioning
 		}
@@ -505,7 +506,7 @@ func TestDecommissioningWaitsForAnIncomingReplica(t *testing.T) {
 	w.now = w.now.Add(w.m.cfg.Repair.Interval)
 	w.tickUntilIdle()
 	target := w.m.repairs[b.ID].targets[0].node.ID.UUID
-	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+	w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 		return map[string]dfs.AdminState{target: dfs.AdminDecommissioning}[id.UUID]
 	})
 	w.tickUntilIdle()

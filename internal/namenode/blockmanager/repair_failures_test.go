@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // runWithIsolatedNode runs the cluster for d while no data can flow to or from one DataNode, which
 // still sends heartbeats. It returns the number of repairs that have failed.
 func (tc *testCluster) runWithIsolatedNode(isolated *fakeDataNode, d time.Duration) (failed int) {
-	isIsolated := func(t dfs.Target) bool { return t.Node.UUID == isolated.reg.Node.UUID }
+	isIsolated := func(t protocol.Target) bool { return t.Node.UUID == isolated.reg.Node.UUID }
 	tc.ignoreCommands = true
 	for end := tc.now.Add(d); tc.now.Before(end); tc.tickUntilIdle() {
 		tc.now = tc.now.Add(3 * time.Second)
@@ -27,7 +28,7 @@ func (tc *testCluster) runWithIsolatedNode(isolated *fakeDataNode, d time.Durati
 					continue
 				}
 				failed++
-				tc.m.ProcessCommandResults(tc.now, n.reg.Node.UUID, []dfs.CommandResult{{ID: c.ID, Err: "refused"}})
+				tc.m.ProcessCommandResults(tc.now, n.reg.Node.UUID, []protocol.CommandResult{{ID: c.ID, Err: "refused"}})
 			}
 		}
 	}
@@ -57,7 +58,7 @@ func TestRepairTakesAnotherSourceAfterFailure(t *testing.T) {
 	w := newCluster(t, 4)
 	b := w.createBlock(2)
 	preferred := w.nodesWithReplica(b)[0]
-	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+	w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 		if id.UUID == preferred.reg.Node.UUID {
 			return dfs.AdminDecommissioning
 		}
@@ -74,7 +75,7 @@ func TestReconstructionTakesAnotherTargetAfterFailure(t *testing.T) {
 	isolated, holder := w.addNode("/b", 1), w.nodesWithReplica(lost)[0]
 	volume := holder.volumeWithBlock(lost).UUID
 	delete(holder.disks[volume], lost.ID)
-	w.sendIncrementalReport(holder, volume, dfs.EventDeleted, lost)
+	w.sendIncrementalReport(holder, volume, protocol.EventDeleted, lost)
 	require.Positive(t, w.runWithIsolatedNode(isolated, 12*time.Second))
 	require.Len(t, w.nodesWithReplica(lost), 1)
 }

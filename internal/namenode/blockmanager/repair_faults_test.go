@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestNoExcessReplicaChosenBeforeAllBlockReports(t *testing.T) {
@@ -32,13 +33,13 @@ func TestLostInvalidateCommandIsResent(t *testing.T) {
 	for _, o := range w.nodes {
 		if cmds := w.sendHeartbeat(o); len(cmds) > 0 {
 			require.Nil(t, n)
-			require.Len(t, requireSingleCommand(t, cmds, dfs.CmdInvalidate).Blocks, 1)
+			require.Len(t, requireSingleCommand(t, cmds, protocol.CmdInvalidate).Blocks, 1)
 			n = o
 		}
 	}
 	require.Empty(t, w.sendHeartbeat(n))
 	w.sendFullReport(n, n.reg.Storages[0].UUID) // the invalidate command was lost
-	require.Len(t, requireSingleCommand(t, w.sendHeartbeat(n), dfs.CmdInvalidate).Blocks, 1)
+	require.Len(t, requireSingleCommand(t, w.sendHeartbeat(n), protocol.CmdInvalidate).Blocks, 1)
 	w.checkInvariants()
 }
 
@@ -103,8 +104,8 @@ func TestTwoReplicasOnOneNodeCountOnce(t *testing.T) {
 	w.m.SetStartupMode(w.now, false)
 	b, _ := w.allocateBlock(2)
 	for _, s := range n.reg.Storages {
-		n.disks[s.UUID][b.ID] = dfs.Replica{Block: b}
-		w.sendIncrementalReport(n, s.UUID, dfs.EventReceived, b)
+		n.disks[s.UUID][b.ID] = protocol.Replica{Block: b}
+		w.sendIncrementalReport(n, s.UUID, protocol.EventReceived, b)
 	}
 	w.completeBlock(b)
 	w.advanceTime(w.m.cfg.Repair.PendingTimeout)
@@ -127,7 +128,7 @@ func TestOutdatedNamespaceNotificationsAreIgnored(t *testing.T) {
 	w.m.SetPipeline(w.now, b, nil, nil)
 	require.Len(t, w.blockLocationUUIDs(b.ID), 3)
 	f := w.facts[b.ID]
-	f.State = dfs.BlockUnderConstruction
+	f.State = protocol.BlockUnderConstruction
 	w.facts[b.ID] = f
 	w.m.BlockReopened(w.now, b)
 	w.m.BlockCompleted(w.now, old) // notification with an outdated generation stamp
@@ -140,7 +141,7 @@ func TestOutdatedNamespaceNotificationsAreIgnored(t *testing.T) {
 	b, targets := w.allocateBlock(2)
 	w.storeAndReportReplica(targets[0], b)
 	f = w.facts[b.ID]
-	f.State, f.Length = dfs.BlockCompleted, b.Length
+	f.State, f.Length = protocol.BlockCompleted, b.Length
 	w.facts[b.ID] = f
 	w.storeAndReportReplica(targets[1], b)
 	require.Len(t, w.blockLocationUUIDs(b.ID), 2)
@@ -212,7 +213,7 @@ func TestTransferCompletesOnAnyTargetVolume(t *testing.T) {
 	target, chosen := w.nodeByUUID(p.targets[0].node.ID.UUID), p.targets[0].Report.UUID
 	for volume, disk := range target.disks {
 		if volume != chosen {
-			disk[b.ID] = dfs.Replica{Block: b} // the target already had a replica on this volume
+			disk[b.ID] = protocol.Replica{Block: b} // the target already had a replica on this volume
 			w.sendFullReport(target, volume)
 		}
 	}
@@ -231,12 +232,12 @@ func TestFailedTransferIsRetried(t *testing.T) {
 	if p.node.ID.UUID == other.reg.Node.UUID {
 		other = w.nodes[1]
 	}
-	w.sendIncrementalReport(other, volume, dfs.EventNotCopied, b)
+	w.sendIncrementalReport(other, volume, protocol.EventNotCopied, b)
 	require.Same(t, p, w.m.repairs[b.ID], "only the source's word counts")
 	source := w.nodeByUUID(p.node.ID.UUID)
-	w.sendIncrementalReport(source, "DS-other", dfs.EventNotCopied, b)
+	w.sendIncrementalReport(source, "DS-other", protocol.EventNotCopied, b)
 	require.Same(t, p, w.m.repairs[b.ID])
-	w.sendIncrementalReport(source, volume, dfs.EventNotCopied, b)
+	w.sendIncrementalReport(source, volume, protocol.EventNotCopied, b)
 	require.Empty(t, w.m.repairs)
 	w.checkInvariants()
 	w.runHeartbeatRound()

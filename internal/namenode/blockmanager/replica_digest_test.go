@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/replicadigest"
 )
 
@@ -56,7 +57,7 @@ func TestDigestRevealsUnreportedReplicaAndCorruption(t *testing.T) {
 	w := newCluster(t, 1)
 	n := w.nodes[0]
 	b, _ := w.allocateBlock(1)
-	n.disks["DS-0-0"][b.ID] = dfs.Replica{Block: b}
+	n.disks["DS-0-0"][b.ID] = protocol.Replica{Block: b}
 	w.completeBlock(b)
 	require.EqualValues(t, 1, w.runWithDigests(50, nil))
 	require.EqualValues(t, 1, w.m.Stats(w.now).Blocks.Replicas)
@@ -87,7 +88,7 @@ func TestOpenBlocksAndPendingDeletionsAreNoMismatch(t *testing.T) {
 func TestIncurableMismatchBacksOff(t *testing.T) {
 	w := newCluster(t, 1)
 	foreign := dfs.Block{ID: w.last + 100, GenStamp: w.genStamp + 100}
-	w.nodes[0].disks["DS-0-0"][foreign.ID] = dfs.Replica{Block: foreign}
+	w.nodes[0].disks["DS-0-0"][foreign.ID] = protocol.Replica{Block: foreign}
 	const day = int(24 * time.Hour / (3 * time.Second))
 	require.EqualValues(t, 13, w.runWithDigests(day, nil))
 }

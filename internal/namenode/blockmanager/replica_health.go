@@ -3,12 +3,13 @@ package blockmanager
 import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // AppendReplicaHealth appends the state of each replica that live DataNodes hold of a block,
 // including corrupt and excess ones. For a block group it covers all internal blocks. A replica
 // under construction also counts as corrupt if it is shorter than the edit log says.
-func (m *Manager) AppendReplicaHealth(dst []dfs.ReplicaHealth, id dfs.BlockID) []dfs.ReplicaHealth {
+func (m *Manager) AppendReplicaHealth(dst []protocol.ReplicaHealth, id dfs.BlockID) []protocol.ReplicaHealth {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var blockBuf singleBlockBuffer
@@ -20,7 +21,7 @@ func (m *Manager) AppendReplicaHealth(dst []dfs.ReplicaHealth, id dfs.BlockID) [
 		var buf slotBuffer
 		for _, sl := range m.replicas.appendReplicaSlots(buf[:0], m.replicas.lookupRecord(u.ID)) {
 			if s, state := m.replicas.classifyReplica(sl); state != planner.Gone && state != planner.Offline {
-				dst = append(dst, dfs.ReplicaHealth{ReplicaLoc: s.location(), Condition: m.replicaCondition(state, s), NodeStale: m.cluster.IsStale(s.Node), Index: u.ID.Index()})
+				dst = append(dst, protocol.ReplicaHealth{ReplicaLoc: s.location(), Condition: m.replicaCondition(state, s), NodeStale: m.cluster.IsStale(s.Node), Index: u.ID.Index()})
 			}
 		}
 	}
@@ -28,7 +29,7 @@ func (m *Manager) AppendReplicaHealth(dst []dfs.ReplicaHealth, id dfs.BlockID) [
 }
 
 // appendOpenReplicaHealth is AppendReplicaHealth for an incomplete replicated or internal block.
-func (m *Manager) appendOpenReplicaHealth(dst []dfs.ReplicaHealth, o *openBlock) []dfs.ReplicaHealth {
+func (m *Manager) appendOpenReplicaHealth(dst []protocol.ReplicaHealth, o *openBlock) []protocol.ReplicaHealth {
 	f, _ := m.src.Block(o.id)
 	for _, p := range m.upToDateOpenReplicas(o) {
 		s := p.storage
@@ -37,35 +38,35 @@ func (m *Manager) appendOpenReplicaHealth(dst []dfs.ReplicaHealth, o *openBlock)
 		}
 		condition := m.replicaCondition(planner.Live, s)
 		if p.corrupt || p.maxLength() < f.Length && (p.state != dfs.ReplicaFinalized || !p.target) {
-			condition = dfs.ReplicaCorrupt
+			condition = protocol.ReplicaCorrupt
 		}
-		dst = append(dst, dfs.ReplicaHealth{ReplicaLoc: s.location(), Condition: condition, NodeStale: m.cluster.IsStale(s.Node), Index: o.id.Index()})
+		dst = append(dst, protocol.ReplicaHealth{ReplicaLoc: s.location(), Condition: condition, NodeStale: m.cluster.IsStale(s.Node), Index: o.id.Index()})
 	}
 	return dst
 }
 
-// replicaCondition returns the most serious reason why a replica is not live, or dfs.ReplicaLive.
-func (m *Manager) replicaCondition(state planner.State, s *storage) dfs.ReplicaCondition {
+// replicaCondition returns the most serious reason why a replica is not live, or protocol.ReplicaLive.
+func (m *Manager) replicaCondition(state planner.State, s *storage) protocol.ReplicaCondition {
 	n := s.node
 	switch {
 	case state.IsCorrupt():
-		return dfs.ReplicaCorrupt
+		return protocol.ReplicaCorrupt
 	case n.Admin == dfs.AdminDecommissioned:
-		return dfs.ReplicaDecommissioned
+		return protocol.ReplicaDecommissioned
 	case n.Admin == dfs.AdminDecommissioning:
-		return dfs.ReplicaDecommissioning
+		return protocol.ReplicaDecommissioning
 	case n.Admin == dfs.AdminInMaintenance:
-		return dfs.ReplicaInMaintenance
+		return protocol.ReplicaInMaintenance
 	case n.Admin == dfs.AdminEnteringMaintenance:
-		return dfs.ReplicaEnteringMaintenance
+		return protocol.ReplicaEnteringMaintenance
 	case state == planner.Excess, state == planner.Deleting:
-		return dfs.ReplicaExcess
+		return protocol.ReplicaExcess
 	case m.cluster.IsStale(&n.Node):
-		return dfs.ReplicaStaleNode
+		return protocol.ReplicaStaleNode
 	case !s.FullyReported:
-		return dfs.ReplicaStaleContent
+		return protocol.ReplicaStaleContent
 	}
-	return dfs.ReplicaLive
+	return protocol.ReplicaLive
 }
 
 // RackCount returns the number of racks that have a DataNode in service.

@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/batchsize"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // replicaMover moves replicas to the storage types of their policy, like HDFS's
@@ -76,7 +77,7 @@ func (m *Manager) QueueStoragePolicyMoves(now time.Time, id dfs.BlockID, ticket 
 func (rm *replicaMover) enqueueBlock(id dfs.BlockID, ticket uint64) {
 	m := rm.m
 	m.evaluateBlockRedundancy(id)
-	if f, ok := m.src.Block(id); ok && f.Kind == dfs.BlockOfFile && m.mover.blocks[id] == nil {
+	if f, ok := m.src.Block(id); ok && f.Kind == protocol.BlockOfFile && m.mover.blocks[id] == nil {
 		_, b := m.loadPlannerBlock(id)
 		if b == nil || !rm.isPolicySatisfied(b) {
 			m.mover.blocks[id] = &pendingMove{ticket: ticket, remaining: math.MaxInt}
@@ -175,10 +176,10 @@ func (rm *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p 
 	f, ok := rm.m.src.Block(id)
 	r := rm.m.replicas.lookupRecord(id)
 	switch {
-	case !ok || f.Kind != dfs.BlockOfFile:
+	case !ok || f.Kind != protocol.BlockOfFile:
 		rm.dequeueBlock(id)
 		return false
-	case f.State != dfs.BlockCompleted || r == nil || r.flags&(flagRepair|flagOpen) != 0:
+	case f.State != protocol.BlockCompleted || r == nil || r.flags&(flagRepair|flagOpen) != 0:
 		return false // the block is being written or transferred
 	}
 	s, b := rm.m.loadPlannerBlock(id)
@@ -222,7 +223,7 @@ func (rm *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
 	m := rm.m
 	surplus, missing := findMisplacedReplicas(b)
 	missing = slices.Compact(missing)
-	c := dfs.Command{Kind: dfs.CmdMove, Block: b.Block, NewLength: -1}
+	c := protocol.Command{Kind: protocol.CmdMove, Block: b.Block, NewLength: -1}
 	for _, from := range surplus {
 		n := from.Node
 		hasOther := slices.ContainsFunc(b.Replicas, func(r planner.Replica) bool { return r.Node == n && r.Volume != from })
@@ -296,7 +297,7 @@ func (m *Manager) ValidateBalancerMoveTarget(b dfs.Block, uuid string) error {
 		return refuse("it is not in service")
 	case !ok || r == nil || f.GenStamp != b.GenStamp:
 		return refuse("the block does not exist")
-	case f.State != dfs.BlockCompleted || r.flags&flagOpen != 0:
+	case f.State != protocol.BlockCompleted || r.flags&flagOpen != 0:
 		return refuse("the block is under construction")
 	case m.replicas.hasReplicaOnNode(r, n):
 		return refuse("the target already has a replica")

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Storage policy IDs.
@@ -134,8 +135,8 @@ func TestFailedStoragePolicyMoveIsRetried(t *testing.T) {
 	require.Equal(t, TicketProgress{Waiting: 1}, w.m.MoveProgress(1))
 	from := w.nodesWithReplica(b)[0]
 	w.ignoreCommands = true
-	var order dfs.Command
-	for order.Kind != dfs.CmdMove {
+	var order protocol.Command
+	for order.Kind != protocol.CmdMove {
 		w.now = w.now.Add(3 * time.Second)
 		w.tickUntilIdle()
 		for _, c := range w.sendHeartbeat(from) {
@@ -143,7 +144,7 @@ func TestFailedStoragePolicyMoveIsRetried(t *testing.T) {
 		}
 	}
 	require.Equal(t, b, order.Block)
-	w.sendIncrementalReport(from, order.Targets[0].Storage, dfs.EventNotCopied, b)
+	w.sendIncrementalReport(from, order.Targets[0].Storage, protocol.EventNotCopied, b)
 	w.ignoreCommands = false
 	w.waitForRepairs()
 	require.Equal(t, map[dfs.StorageType]int{dfs.StorageArchive: 1}, w.countByStorageType(b))
@@ -177,7 +178,7 @@ func TestStoragePolicyMoveWaitsForBlockReports(t *testing.T) {
 	m, err := New(testConfig, w)
 	require.NoError(t, err)
 	w.m = m
-	w.reported = map[string]map[dfs.BlockID]dfs.Replica{}
+	w.reported = map[string]map[dfs.BlockID]protocol.Replica{}
 	for _, n := range w.nodes {
 		w.m.RegisterDataNode(w.now, &n.reg)
 	}
@@ -260,7 +261,7 @@ func TestReplicaMovedToAnotherVolume(t *testing.T) {
 	disk, archive := n.reg.Storages[0].UUID, n.reg.Storages[1].UUID
 	n.disks[archive][b.ID] = n.disks[disk][b.ID]
 	delete(n.disks[disk], b.ID)
-	w.sendIncrementalReport(n, archive, dfs.EventReceived, b)
+	w.sendIncrementalReport(n, archive, protocol.EventReceived, b)
 	delete(w.reported[disk], b.ID)
 	w.checkInvariants()
 	locs, _ := w.m.LocateReplicas(nil, b.ID, w.m.registry.nodes[n.reg.Node.UUID].addr)

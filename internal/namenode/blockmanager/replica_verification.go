@@ -6,9 +6,10 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
-// Only a DataNode can establish whether a replica is corrupt. The NameNode asks with dfs.CmdVerify
+// Only a DataNode can establish whether a replica is corrupt. The NameNode asks with protocol.CmdVerify
 // in these cases:
 //
 //   - A client has reported the replica. Clients can be wrong or hostile.
@@ -40,7 +41,7 @@ func (m *Manager) MarkReplicaCorrupt(now time.Time, b dfs.Block, uuid, storage s
 }
 
 func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool) {
-	m.removePendingOperation(m.pending.find(dfs.CmdVerify, n, b.ID))
+	m.removePendingOperation(m.pending.find(protocol.CmdVerify, n, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	f, ok := m.src.Block(b.ID)
 	if m.standby.enabled && (!ok || b.GenStamp > f.GenStamp) {
@@ -52,7 +53,7 @@ func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool)
 		return
 	}
 	onVolume := func(s *storage) bool { return volume == "" || volume == s.Report.UUID }
-	if f.State != dfs.BlockCompleted {
+	if f.State != protocol.BlockCompleted {
 		if o := m.open[b.ID]; o != nil {
 			for i, p := range o.replicas {
 				if p.storage.node == n && onVolume(p.storage) && p.genStamp == b.GenStamp {
@@ -84,7 +85,7 @@ func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool)
 // scheduleMarkCorrupt tells a DataNode to record that its replica of b is corrupt.
 func (m *Manager) scheduleMarkCorrupt(n *node, b dfs.Block) {
 	if n.CanVerify && !m.standby.enabled {
-		m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdMarkCorrupt, Block: b, NewLength: -1})
+		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdMarkCorrupt, Block: b, NewLength: -1})
 	}
 }
 
@@ -142,17 +143,17 @@ func (m *Manager) verifyRemainingReplicas(s *planner.Stripe, b *planner.Block) {
 		if r.NeedsVerification() {
 			m.scheduleReplicaVerification(n, b.Block, maxDeletionVerifications)
 		}
-		if r.DigestUnverified && r.Volume == b.Home && !n.IsHadoop && m.pending.find(dfs.CmdVerifyDigest, n, b.ID) == nil {
-			sum := dfs.BlockSum{Digest: s.LoggedChecksums(b).Digest}
-			m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdVerifyDigest, Block: b.Block, NewLength: -1, Sum: sum})
+		if r.DigestUnverified && r.Volume == b.Home && !n.IsHadoop && m.pending.find(protocol.CmdVerifyDigest, n, b.ID) == nil {
+			sum := protocol.BlockSum{Digest: s.LoggedChecksums(b).Digest}
+			m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdVerifyDigest, Block: b.Block, NewLength: -1, Sum: sum})
 		}
 	}
 }
 
-// processDigestVerification handles DataNode n's result for a pending dfs.CmdVerifyDigest command,
+// processDigestVerification handles DataNode n's result for a pending protocol.CmdVerifyDigest command,
 // which checks a replica against its recorded hash.
-func (m *Manager) processDigestVerification(n *node, res *dfs.ReconstructionResult) {
-	switch op := m.pending.find(dfs.CmdVerifyDigest, n, res.Block.ID); {
+func (m *Manager) processDigestVerification(n *node, res *protocol.ReconstructionResult) {
+	switch op := m.pending.find(protocol.CmdVerifyDigest, n, res.Block.ID); {
 	case op == nil:
 	case res.Digest.IsZero() || !m.resultMatchesBlockMetadata(res):
 		// Time out early, so that the verification is retried.
@@ -166,20 +167,20 @@ func (m *Manager) processDigestVerification(n *node, res *dfs.ReconstructionResu
 // scheduleReplicaVerification asks a DataNode to verify its replica of b, unless that is already
 // pending or the DataNode's pending verifications have reached the limit.
 func (m *Manager) scheduleReplicaVerification(n *node, b dfs.Block, limit int) {
-	if n.verifications < limit && !m.standby.enabled && m.pending.find(dfs.CmdVerify, n, b.ID) == nil {
+	if n.verifications < limit && !m.standby.enabled && m.pending.find(protocol.CmdVerify, n, b.ID) == nil {
 		n.verifications++
-		m.scheduleCommand(n, dfs.Command{Kind: dfs.CmdVerify, Block: b, Blocks: []dfs.Block{b}, NewLength: -1})
+		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdVerify, Block: b, Blocks: []dfs.Block{b}, NewLength: -1})
 	}
 }
 
 // processVerifiedReplica handles a DataNode's report that a replica passed verification. This
 // undoes the DataNode's earlier corruption report, such as one after a transient read error.
 func (m *Manager) processVerifiedReplica(s *storage, b dfs.Block) {
-	m.removePendingOperation(m.pending.find(dfs.CmdVerify, s.node, b.ID))
+	m.removePendingOperation(m.pending.find(protocol.CmdVerify, s.node, b.ID))
 	r := m.replicas.lookupRecord(b.ID)
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	f, ok := m.src.Block(b.ID)
-	if sl == nil || !ok || f.State != dfs.BlockCompleted {
+	if sl == nil || !ok || f.State != protocol.BlockCompleted {
 		return
 	}
 	if b.GenStamp != f.GenStamp || b.Length != f.Length {

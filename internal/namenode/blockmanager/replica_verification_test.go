@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 func (tc *testCluster) executeVerifyCommand(n *fakeDataNode, blocks []dfs.Block) {
@@ -19,7 +20,7 @@ func (tc *testCluster) executeVerifyCommand(n *fakeDataNode, blocks []dfs.Block)
 			case ok && n.corrupt[b.ID]:
 				tc.m.MarkReplicaCorrupt(tc.now, r.Block, n.reg.Node.UUID, volume, false)
 			case ok:
-				tc.sendIncrementalReport(n, volume, dfs.EventVerified, r.Block)
+				tc.sendIncrementalReport(n, volume, protocol.EventVerified, r.Block)
 			}
 		}
 	}
@@ -95,7 +96,7 @@ func TestStaleReplicaIsKeptWhileTheOnlyLiveOneMayBeCorrupt(t *testing.T) {
 			w.now = w.now.Add(3 * time.Second)
 			for _, n := range w.nodes {
 				for _, c := range w.sendHeartbeat(n) {
-					if c.Kind != dfs.CmdTransfer { // the copy of a corrupt replica fails
+					if c.Kind != protocol.CmdTransfer { // the copy of a corrupt replica fails
 						w.executeCommand(n, c)
 					}
 				}
@@ -143,7 +144,7 @@ func TestClientBadBlockReportIsVerified(t *testing.T) {
 	}
 	require.Len(t, w.blockLocationUUIDs(b.ID), 3)
 	for _, n := range w.nodes {
-		require.True(t, w.receivesCommand(n, dfs.CmdVerify))
+		require.True(t, w.receivesCommand(n, protocol.CmdVerify))
 	}
 	require.Equal(t, []string{"uuid-1", "uuid-2"}, w.blockLocationUUIDs(b.ID))
 	w.checkInvariants()
@@ -165,7 +166,7 @@ func TestClientBadBlockReportForHadoopDataNode(t *testing.T) {
 			w.m.ReportSuspectReplica(w.now, b, n.reg.Node.UUID, trusted)
 		}
 		for _, r := range w.m.AppendReplicaHealth(nil, b.ID) {
-			if r.Condition == dfs.ReplicaCorrupt {
+			if r.Condition == protocol.ReplicaCorrupt {
 				corrupt++
 			}
 		}
@@ -183,9 +184,9 @@ func TestVerificationDoesNotClearProvenCorruption(t *testing.T) {
 		w := newClusterReportingVerifyResults(t, 1)
 		n, b := w.nodes[0], w.createBlock(1)
 		w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", refuted)
-		require.Equal(t, refuted, w.receivesCommand(n, dfs.CmdMarkCorrupt))
+		require.Equal(t, refuted, w.receivesCommand(n, protocol.CmdMarkCorrupt))
 		w.startNode(n)
-		require.Equal(t, refuted, w.receivesCommand(n, dfs.CmdMarkCorrupt), "after a restart")
+		require.Equal(t, refuted, w.receivesCommand(n, protocol.CmdMarkCorrupt), "after a restart")
 		w.executeVerifyCommand(n, []dfs.Block{b})
 		require.Equal(t, refuted, slices.Contains(w.blockLocationUUIDs(b.ID), "corrupt"))
 		w.checkInvariants()
@@ -209,7 +210,7 @@ func TestFailoverRequestsReportIfStandbyMissedCorruption(t *testing.T) {
 	w.m.SetStandby(w.now, true)
 	w.m.MarkReplicaCorrupt(w.now, dfs.Block{ID: w.last + 1, GenStamp: w.genStamp + 1}, "uuid-0", "", false)
 	w.m.SetStandby(w.now.Add(time.Second), false)
-	require.True(t, w.receivesCommand(w.nodes[0], dfs.CmdReport))
+	require.True(t, w.receivesCommand(w.nodes[0], protocol.CmdReport))
 }
 
 // A replica can rot during a restart that is too short for its DataNode to be declared dead.
@@ -238,7 +239,7 @@ func TestReopeningABlockDoesNotVerifyItsReplicas(t *testing.T) {
 	restarted.reg.Storages[0].Remaining = 1 << 40 // so the healthy replica is chosen as excess
 	w.startNode(restarted)
 	meta := w.facts[b.ID]
-	meta.State = dfs.BlockUnderConstruction
+	meta.State = protocol.BlockUnderConstruction
 	w.facts[b.ID] = meta
 	w.m.BlockReopened(w.now, b)
 	w.completeBlock(b)
@@ -260,7 +261,7 @@ func TestVerdictAppliesOnlyToTheReplicaThatWasChecked(t *testing.T) {
 
 	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
 	for _, other := range []dfs.Block{older, shorter} {
-		w.sendIncrementalReport(n, "DS-0-0", dfs.EventVerified, other)
+		w.sendIncrementalReport(n, "DS-0-0", protocol.EventVerified, other)
 		require.Contains(t, w.blockLocationUUIDs(b.ID), "corrupt")
 	}
 }
@@ -271,7 +272,7 @@ func TestRepeatedReportsDoNotClearCorruption(t *testing.T) {
 	for _, refuted := range []bool{false, true, false} {
 		w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", refuted)
 		w.sendFullReport(n, "DS-0-0")
-		w.sendIncrementalReport(n, "DS-0-0", dfs.EventReceived, b)
+		w.sendIncrementalReport(n, "DS-0-0", protocol.EventReceived, b)
 		require.Contains(t, w.blockLocationUUIDs(b.ID), "corrupt")
 	}
 	w.executeVerifyCommand(n, []dfs.Block{b})
@@ -284,7 +285,7 @@ func TestReplicaDoesNotCountOnceItsDeletionIsSent(t *testing.T) {
 	w.ignoreCommands = true
 	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
 	w.setReplication(b.ID, 1)
-	requireSingleCommand(t, w.sendHeartbeat(n), dfs.CmdInvalidate)
+	requireSingleCommand(t, w.sendHeartbeat(n), protocol.CmdInvalidate)
 	w.executeVerifyCommand(n, []dfs.Block{b})
 	w.setReplication(b.ID, 2)
 	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
@@ -298,7 +299,7 @@ func TestReplicaReportedCorruptDuringItsReconstructionIsVerified(t *testing.T) {
 	w.m.MarkReplicaCorrupt(w.now, b, holder.reg.Node.UUID, "", false)
 	w.runHeartbeatRound()
 	w.m.MarkReplicaCorrupt(w.now, b, holder.reg.Node.UUID, "", false)
-	require.True(t, w.receivesCommand(holder, dfs.CmdReconstruct))
-	require.True(t, w.receivesCommand(holder, dfs.CmdVerify))
+	require.True(t, w.receivesCommand(holder, protocol.CmdReconstruct))
+	require.True(t, w.receivesCommand(holder, protocol.CmdVerify))
 	require.Equal(t, planner.Live, w.m.appendReplicas(nil, b.ID)[0].State)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 type Reservation struct {
 	Block   dfs.Block // with its final length
 	User    string
-	File    dfs.CreateRequest
+	File    protocol.CreateRequest
 	Expires time.Time
 	state   reservationState
 }
@@ -35,7 +36,7 @@ const (
 
 // ReserveBlock records a reservation and its pipeline. It returns false on a standby, and if there
 // are too many, in all or of the user.
-func (m *Manager) ReserveBlock(res Reservation, targets []dfs.Target) bool {
+func (m *Manager) ReserveBlock(res Reservation, targets []protocol.Target) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.standby.enabled || len(m.reserved) >= maxReservations ||
@@ -44,7 +45,7 @@ func (m *Manager) ReserveBlock(res Reservation, targets []dfs.Target) bool {
 	}
 	m.reservedByUser[res.User]++
 	m.reserved[res.Block.ID] = &res
-	o := m.getOrCreateOpenBlock(res.Block.ID, dfs.BlockMeta{})
+	o := m.getOrCreateOpenBlock(res.Block.ID, protocol.BlockMeta{})
 	for _, t := range targets {
 		if s := m.registry.lookupStorage(t.Node.UUID, t.Storage); s != nil {
 			o.addReplica(openReplica{storage: s, target: true, small: true})

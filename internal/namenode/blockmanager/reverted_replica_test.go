@@ -8,26 +8,27 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // earlierStates are the states to which a disk can revert a finalized replica.
-var earlierStates = map[string]func(r *dfs.Replica){
-	"older, being written": func(r *dfs.Replica) {
+var earlierStates = map[string]func(r *protocol.Replica){
+	"older, being written": func(r *protocol.Replica) {
 		r.Block.GenStamp--
 		r.State = dfs.ReplicaRBW
 	},
-	"older, waiting for recovery": func(r *dfs.Replica) {
+	"older, waiting for recovery": func(r *protocol.Replica) {
 		r.Block.GenStamp--
 		r.State = dfs.ReplicaRWR
 	},
-	"older, finalized":     func(r *dfs.Replica) { r.Block.GenStamp-- },
-	"being written":        func(r *dfs.Replica) { r.State = dfs.ReplicaRBW },
-	"waiting for recovery": func(r *dfs.Replica) { r.State = dfs.ReplicaRWR },
-	"shorter":              func(r *dfs.Replica) { r.Block.Length-- },
+	"older, finalized":     func(r *protocol.Replica) { r.Block.GenStamp-- },
+	"being written":        func(r *protocol.Replica) { r.State = dfs.ReplicaRBW },
+	"waiting for recovery": func(r *protocol.Replica) { r.State = dfs.ReplicaRWR },
+	"shorter":              func(r *protocol.Replica) { r.Block.Length-- },
 }
 
 // revertReplica changes a replica on the DataNode's disk and restarts the DataNode.
-func (tc *testCluster) revertReplica(n *fakeDataNode, b dfs.Block, change func(*dfs.Replica)) {
+func (tc *testCluster) revertReplica(n *fakeDataNode, b dfs.Block, change func(*protocol.Replica)) {
 	disk := n.disks[n.volumeWithBlock(b).UUID]
 	r := disk[b.ID]
 	change(&r)
@@ -94,7 +95,7 @@ func TestFullReportOverridesInterruptedReports(t *testing.T) {
 			p := ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: uint64(1000 + i), Parts: 2}
 			require.NoError(t, w.m.BeginFullReportPart(p))
 			if i == 0 {
-				require.NoError(t, w.m.ProcessFullReportBatch(w.now, p, []dfs.Replica{{Block: listed}}))
+				require.NoError(t, w.m.ProcessFullReportBatch(w.now, p, []protocol.Replica{{Block: listed}}))
 			}
 		}
 		delete(n.disks[volume], listed.ID)
@@ -121,13 +122,13 @@ func TestUnfinishedReplicaOfCompleteBlockIsReplaced(t *testing.T) {
 		if knownAsStale {
 			w.revertReplica(n, b, earlierStates["older, being written"])
 		} else {
-			w.sendIncrementalReport(n, volume, dfs.EventDeleted, b)
+			w.sendIncrementalReport(n, volume, protocol.EventDeleted, b)
 		}
-		n.disks[volume][b.ID] = dfs.Replica{Block: b, State: dfs.ReplicaRBW}
-		w.sendIncrementalReport(n, volume, dfs.EventReceiving, b)
+		n.disks[volume][b.ID] = protocol.Replica{Block: b, State: dfs.ReplicaRBW}
+		w.sendIncrementalReport(n, volume, protocol.EventReceiving, b)
 		w.advanceTime(w.m.cfg.Repair.PendingTimeout + time.Minute)
 		w.waitForRepairs()
-		require.Equal(t, dfs.Replica{Block: b}, n.disks[volume][b.ID], "stale: %v", knownAsStale)
+		require.Equal(t, protocol.Replica{Block: b}, n.disks[volume][b.ID], "stale: %v", knownAsStale)
 		require.Len(t, w.blockLocationUUIDs(b.ID), 2)
 		w.checkInvariants()
 	}

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
 )
 
@@ -49,7 +50,7 @@ func TestEventsOfOneDataNodeScanOnlyItsBlocks(t *testing.T) {
 		"restart": (*testCluster).startNode,
 		"death":   (*testCluster).stopNodeUntilDeclaredDead,
 		"decommissioning": func(w *testCluster, n *fakeDataNode) {
-			w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+			w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 				if id == n.reg.Node {
 					return dfs.AdminDecommissioning
 				}
@@ -118,7 +119,7 @@ func TestSlowDataNodeIsAvoidedIfThereIsAChoice(t *testing.T) {
 	w := newCluster(t, 3)
 	b, slow := w.createBlock(3), w.nodes[0].reg.Node
 	w.m.SetSlowNodes([]string{slow.UUID})
-	isSlow := func(t dfs.Target) bool { return t.Node == slow }
+	isSlow := func(t protocol.Target) bool { return t.Node == slow }
 	for range 20 {
 		request := &PlaceRequest{Count: 2, Size: testBlock, Policy: dfs.PolicyHot}
 		require.False(t, slices.ContainsFunc(w.m.ChooseTargets(request), isSlow))

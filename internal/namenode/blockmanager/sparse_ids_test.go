@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 const (
@@ -27,9 +28,9 @@ func (s sparseSource) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
 	return (max(id, 1) + sparseStep - 1) / sparseStep * sparseStep
 }
 
-func (s sparseSource) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
-	meta := dfs.BlockMeta{GenStamp: dfs.FirstGenStamp, Length: 1, Replication: 3,
-		Policy: dfs.PolicyHot, State: dfs.BlockCompleted}
+func (s sparseSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
+	meta := protocol.BlockMeta{GenStamp: dfs.FirstGenStamp, Length: 1, Replication: 3,
+		Policy: dfs.PolicyHot, State: protocol.BlockCompleted}
 	return meta, s.NextBlockInUse(id) == id
 }
 

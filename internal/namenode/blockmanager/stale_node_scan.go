@@ -7,6 +7,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // staleRescanInterval is how often the blocks at risk on stale DataNodes are recounted.
@@ -104,7 +105,7 @@ func (m *Manager) countBlockIfAtRisk(risk *StaleRisk, id dfs.BlockID, hasFresh b
 		risk.Last++
 	case stripe.CountBlocks(isUnavailable) <= stripe.Tolerance():
 		risk.Degraded++
-	case b.Kind != dfs.BlockOfFile:
+	case b.Kind != protocol.BlockOfFile:
 	case stripe.EC != nil && b != stripe.FindBlock(func(o *planner.Block) bool { return o.Readable && isUnavailable(o) }):
 		// A block group counts only once.
 	default:

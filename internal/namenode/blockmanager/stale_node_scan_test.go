@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // makeNodesStale suppresses the nodes' heartbeats until they are stale but not yet dead.
@@ -31,7 +31,7 @@ func (tc *testCluster) requireCorrectAtRiskBlockCounts() {
 			}
 		}
 		switch {
-		case f.State != dfs.BlockCompleted || len(stale) == 0:
+		case f.State != protocol.BlockCompleted || len(stale) == 0:
 		case len(fresh) == 0:
 			want.Lost++
 		case len(fresh) == 1 && f.Replication > 1:

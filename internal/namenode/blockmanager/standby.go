@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // standbyState holds the Manager's state on a standby NameNode.
@@ -67,7 +68,7 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 func (ss *standbyState) cancelRepairsAndCommands() {
 	m := ss.m
 	for _, op := range m.pending.byID {
-		if op.kind == dfs.CmdInvalidate {
+		if op.kind == protocol.CmdInvalidate {
 			op.node.needsFullReport = true // the DataNode may have fenced the command
 		}
 	}

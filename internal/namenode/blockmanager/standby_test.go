@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // The previous leader has invalidated one of two replicas of a block with replication 1. The new
@@ -24,7 +25,7 @@ func TestFailoverDoesNotDeleteLastReplica(t *testing.T) {
 	w.m.SetStandby(w.now, false)
 	w.advanceTime(settleTimeout / 2)
 	require.Len(t, w.nodesWithReplica(b), 2, "nothing relies on datanodes that may still obey the last leader")
-	w.executeCommand(first, dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}}) // a deletion that the previous leader had scheduled
+	w.executeCommand(first, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{b}}) // a deletion that the previous leader had scheduled
 	for _, n := range w.nodes {
 		n.heartbeat.Settled = true
 	}
@@ -42,7 +43,7 @@ func TestNodeNotConfirmingFailoverMustReregister(t *testing.T) {
 	w.m.SetStandby(w.now, false)
 	require.Empty(t, w.sendHeartbeat(w.nodes[0]))
 	w.now = w.now.Add(settleTimeout + time.Second)
-	requireSingleCommand(t, w.sendHeartbeat(w.nodes[0]), dfs.CmdRegister)
+	requireSingleCommand(t, w.sendHeartbeat(w.nodes[0]), protocol.CmdRegister)
 	w.startNode(w.nodes[0])
 	require.Empty(t, w.sendHeartbeat(w.nodes[0]))
 }
@@ -57,15 +58,15 @@ func TestStandbyDefersReportsAheadOfEditLog(t *testing.T) {
 	early := dfs.Block{ID: w.last + 1, GenStamp: w.genStamp + 1, Length: testBlock}
 	deleted := dfs.Block{ID: w.last + 2, GenStamp: w.genStamp + 2, Length: testBlock}
 	for _, b := range []dfs.Block{early, deleted} {
-		n.disks[v][b.ID] = dfs.Replica{Block: b}
-		w.sendIncrementalReport(n, v, dfs.EventReceived, b)
+		n.disks[v][b.ID] = protocol.Replica{Block: b}
+		w.sendIncrementalReport(n, v, protocol.EventReceived, b)
 	}
 	require.Empty(t, w.blockLocationUUIDs(early.ID))
 	replicas, _, _, _ := w.m.ForeignReplicaStats()
 	require.Zero(t, replicas, "it is not yet known to be from another history")
 
 	w.last, w.genStamp = w.last+2, w.genStamp+2
-	w.facts[early.ID] = dfs.BlockMeta{GenStamp: early.GenStamp, Replication: 1, Policy: dfs.PolicyHot, State: dfs.BlockUnderConstruction}
+	w.facts[early.ID] = protocol.BlockMeta{GenStamp: early.GenStamp, Replication: 1, Policy: dfs.PolicyHot, State: protocol.BlockUnderConstruction}
 	w.m.BlockAllocated(w.now, early, nil)
 	w.completeBlock(early)
 	require.Equal(t, []string{n.reg.Node.UUID}, w.blockLocationUUIDs(early.ID))
@@ -91,14 +92,14 @@ func TestDeposedLeaderLocatesBlocksOfItsSuccessor(t *testing.T) {
 		if stage != "foreign" {
 			w.last, w.genStamp = b.ID, b.GenStamp
 		}
-		w.storeAndReportReplica(dfs.Target{Node: n.reg.Node, Storage: volume}, b)
+		w.storeAndReportReplica(protocol.Target{Node: n.reg.Node, Storage: volume}, b)
 		if stage == "deletion sent" {
 			w.ignoreCommands = true
-			requireSingleCommand(t, w.sendHeartbeat(n), dfs.CmdInvalidate)
+			requireSingleCommand(t, w.sendHeartbeat(n), protocol.CmdInvalidate)
 			w.ignoreCommands = false
 		}
 		w.last, w.genStamp = b.ID, b.GenStamp
-		w.facts[b.ID] = dfs.BlockMeta{Replication: 1, Policy: dfs.PolicyHot}
+		w.facts[b.ID] = protocol.BlockMeta{Replication: 1, Policy: dfs.PolicyHot}
 		w.completeBlock(b)
 		w.m.SetStandby(w.now, true)
 		if w.m.TakeStandbyReportRequest(n.reg.Node.UUID) {
@@ -134,7 +135,7 @@ func TestStandbyDoesNotExpectReplicaThatMissedRecovery(t *testing.T) {
 	w.completeBlock(b)
 
 	f := w.facts[b.ID]
-	f.State = dfs.BlockUnderConstruction
+	f.State = protocol.BlockUnderConstruction
 	w.facts[b.ID] = f
 	w.m.BlockReopened(w.now, b)
 	require.Equal(t, targets[:1], w.m.ExpectedLocations(b.ID))
@@ -147,9 +148,9 @@ func TestLateReportDoesNotRevertDeferredReplica(t *testing.T) {
 	n := w.nodes[0]
 	volume := n.reg.Storages[0].UUID
 	b := dfs.Block{ID: w.last + 1, GenStamp: w.genStamp + 1, Length: testBlock}
-	n.disks[volume][b.ID] = dfs.Replica{Block: b}
+	n.disks[volume][b.ID] = protocol.Replica{Block: b}
 	w.sendFullReport(n, volume)
-	w.sendIncrementalReport(n, volume, dfs.EventReceiving, b)
+	w.sendIncrementalReport(n, volume, protocol.EventReceiving, b)
 	w.allocateBlock(1)
 	w.completeBlock(b)
 	require.Len(t, w.blockLocationUUIDs(b.ID), 1)
@@ -160,7 +161,7 @@ func TestDecommissioningWaitsForDeletionsOfPreviousLeader(t *testing.T) {
 	leaving := w.nodesWithReplica(w.createBlock(2))[0].reg.Node.UUID
 	w.m.SetStandby(w.now, true)
 	w.m.SetStandby(w.now, false)
-	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+	w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 		return map[string]dfs.AdminState{leaving: dfs.AdminDecommissioning}[id.UUID]
 	})
 	w.advanceTime(50 * time.Second)
@@ -190,7 +191,7 @@ func TestLaggingStandbyLearnsOfCorruptionAfterFailover(t *testing.T) {
 	b.GenStamp++
 	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
 	w.m.SetStandby(w.now, false)
-	require.True(t, w.receivesCommand(w.nodes[0], dfs.CmdReport))
+	require.True(t, w.receivesCommand(w.nodes[0], protocol.CmdReport))
 }
 
 func TestDeposedLeaderCountsReplacementOfCorruptReplica(t *testing.T) {
@@ -199,7 +200,7 @@ func TestDeposedLeaderCountsReplacementOfCorruptReplica(t *testing.T) {
 		b := w.createBlock(2)
 		w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
 		storage := w.nodes[0].reg.Storages[0].UUID
-		events := []dfs.ReplicaEvent{{Kind: dfs.EventReceived, Storage: storage, Block: b}}
+		events := []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: storage, Block: b}}
 		require.NoError(t, w.m.ProcessIncrementalReport(w.now, "uuid-0", events))
 		if corruptAgain {
 			w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
@@ -263,8 +264,8 @@ func TestLaggingStandbyDoesNotFinishDecommissioning(t *testing.T) {
 	w := newCluster(t, 1)
 	w.m.SetStandby(w.now, true)
 	unknown := dfs.Block{ID: dfs.FirstBlockID + 100, GenStamp: w.genStamp + 1, Length: 1}
-	w.sendIncrementalReport(w.nodes[0], "DS-0-0", dfs.EventReceived, unknown)
-	w.m.SetAdminStates(w.now, func(dfs.DatanodeID) dfs.AdminState { return dfs.AdminDecommissioning })
+	w.sendIncrementalReport(w.nodes[0], "DS-0-0", protocol.EventReceived, unknown)
+	w.m.SetAdminStates(w.now, func(dfs.DataNodeID) dfs.AdminState { return dfs.AdminDecommissioning })
 	w.tickUntilIdle()
 	require.Equal(t, dfs.AdminDecommissioning, w.m.Node("uuid-0").Admin)
 }
@@ -275,7 +276,7 @@ func TestDeposedLeaderDoesNotWaitForDataNodesToSettle(t *testing.T) {
 	for _, standby := range []bool{true, false, true} {
 		w.m.SetStandby(w.now, standby)
 	}
-	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+	w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 		return map[string]dfs.AdminState{leaving: dfs.AdminDecommissioning}[id.UUID]
 	})
 	w.advanceTime(50 * time.Second)
@@ -287,7 +288,7 @@ func TestReplicaFromDeferredFullReportIsUnverified(t *testing.T) {
 	w.m.SetStandby(w.now, true)
 	n := w.nodes[0]
 	b := dfs.Block{ID: w.last + 1, GenStamp: w.genStamp + 1, Length: testBlock}
-	n.disks[n.reg.Storages[0].UUID][b.ID] = dfs.Replica{Block: b}
+	n.disks[n.reg.Storages[0].UUID][b.ID] = protocol.Replica{Block: b}
 	w.startNode(n)
 	w.allocateBlock(1)
 	w.completeBlock(b)
@@ -303,7 +304,7 @@ func TestStandbyRechecksReplicaAfterOvertakenReport(t *testing.T) {
 	older.ID = b.ID
 	w.m.SetStandby(w.now, true)
 	require.False(t, w.m.TakeStandbyReportRequest("uuid-0"))
-	w.sendIncrementalReport(n, volume, dfs.EventReceived, older)
+	w.sendIncrementalReport(n, volume, protocol.EventReceived, older)
 	require.True(t, w.m.TakeStandbyReportRequest("uuid-0"))
 	w.sendFullReport(n, volume)
 	require.Equal(t, planner.Live, w.m.appendReplicas(nil, b.ID)[0].State)

@@ -7,6 +7,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -15,9 +16,9 @@ import (
 type Source interface {
 	// Block returns the metadata of a file's block or block group, a parity block, or a deleted
 	// block that is still in a parity group. It returns false for any other ID.
-	Block(id dfs.BlockID) (dfs.BlockMeta, bool)
+	Block(id dfs.BlockID) (protocol.BlockMeta, bool)
 	// Group returns the parity group of a parity block. The caller owns the result.
-	Group(parity dfs.BlockID) (dfs.ParityGroup, bool)
+	Group(parity dfs.BlockID) (protocol.ParityGroup, bool)
 	// LastBlock returns the highest block ID that this namespace has issued.
 	LastBlock() dfs.BlockID
 	// NextAllocatedBlockID returns the smallest issued block ID that is at least id, or 0 if there
@@ -33,7 +34,7 @@ type Source interface {
 // Prefetcher is optionally implemented by a Source that can load the records of up to
 // PrefetchBatchSize blocks into the CPU cache.
 type Prefetcher interface {
-	PrefetchBlocks(replicas []dfs.Replica) uint64
+	PrefetchBlocks(replicas []protocol.Replica) uint64
 }
 
 // Retainer is optionally implemented by a Source that keeps the replicas of some blocks that it does
@@ -50,7 +51,7 @@ const PrefetchBatchSize = 128
 
 // Registration describes a registering DataNode.
 type Registration struct {
-	Node            dfs.DatanodeID
+	Node            dfs.DataNodeID
 	Location        string // the DataNode's rack; "" means DefaultRack
 	SoftwareVersion string
 	Storages        []dfs.StorageReport
@@ -92,10 +93,10 @@ type PlaceRequest struct {
 	Policy   uint8      // storage policy id
 	Writer   netip.Addr // the client's address; zero if unknown
 	NoLocal  bool       // place no replica on the writer's own DataNode
-	Exclude  []dfs.DatanodeID
+	Exclude  []dfs.DataNodeID
 	// Existing lists the DataNodes that already have the block. They are used only to spread the
 	// new replicas over racks.
-	Existing []dfs.DatanodeID
+	Existing []dfs.DataNodeID
 	Favored  []string // favored DataNodes, as host, host:port, ip or ip:port
 	// Striped requests one storage per internal block of a group, spread evenly over the racks.
 	Striped bool

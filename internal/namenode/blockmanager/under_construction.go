@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // The replicas of a block under construction are tracked here and not in the block table, because
@@ -137,7 +138,7 @@ func (b *openBlock) removeReplica(s *storage) {
 
 // getOrCreateOpenBlock returns the openBlock for id, creating it if needed. If the block was
 // complete, its replicas move from the block table to the openBlock.
-func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f dfs.BlockMeta) *openBlock {
+func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f protocol.BlockMeta) *openBlock {
 	r := m.replicas.getOrCreateRecord(id)
 	b := m.open[id]
 	if b == nil {
@@ -183,7 +184,7 @@ func (m *Manager) removeOpenBlock(id dfs.BlockID, r *blockRecord) {
 
 // BlockAllocated records a new block and its targets. For a block group, target i receives the
 // internal block with index i.
-func (m *Manager) BlockAllocated(now time.Time, b dfs.Block, targets []dfs.Target) {
+func (m *Manager) BlockAllocated(now time.Time, b dfs.Block, targets []protocol.Target) {
 	if !isBlockIDInTableRange(b.ID) {
 		return
 	}
@@ -195,7 +196,7 @@ func (m *Manager) BlockAllocated(now time.Time, b dfs.Block, targets []dfs.Targe
 	}
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
-		o := m.getOrCreateOpenBlock(u.ID, dfs.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
+		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
 		if targets == nil { // the edit is being applied
 			o.pipelineRegistration = m.registry.registrations
 		}
@@ -255,7 +256,7 @@ func (m *Manager) BlockReopened(now time.Time, b dfs.Block) {
 	}
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
-		o := m.getOrCreateOpenBlock(u.ID, dfs.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
+		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
 		o.pipelineRegistration, o.allocatedHere = m.registry.registrations, false
 		m.standby.processDeferredReports(u.ID)
 	}
@@ -281,12 +282,12 @@ func (m *Manager) PipelineChanged(now time.Time, b dfs.Block) {
 // Notifications can be late: the namespace may already have applied a later edit.
 func (m *Manager) isBlockIncomplete(id dfs.BlockID) bool {
 	f, ok := m.src.Block(id)
-	return ok && f.State != dfs.BlockCompleted
+	return ok && f.State != protocol.BlockCompleted
 }
 
 // SetPipeline replaces the expected locations of b with the DataNodes of its new pipeline. For a
 // block group, nodes has one entry per internal block, empty for those that failed.
-func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DatanodeID, storages []string) {
+func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DataNodeID, storages []string) {
 	if !isBlockIDInTableRange(b.ID) {
 		return
 	}
@@ -298,7 +299,7 @@ func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DatanodeID
 	}
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
-		o := m.getOrCreateOpenBlock(u.ID, dfs.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
+		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
 		storages := locationsForBlock(u.ID, storages)
 		o.clearPipelineTargets()
 		for i, id := range locationsForBlock(u.ID, nodes) {
@@ -317,7 +318,7 @@ func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DatanodeID
 
 // processOpenBlockReplicaReport handles a reported replica of a block under construction. It
 // ignores a delayed report of an earlier replica state.
-func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state dfs.ReplicaState, f dfs.BlockMeta, kind reportKind) {
+func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state dfs.ReplicaState, f protocol.BlockMeta, kind reportKind) {
 	o := m.getOrCreateOpenBlock(b.ID, f)
 	if b.GenStamp >= f.GenStamp { // a replica with an older genstamp is not in the current pipeline
 		o.movePipelineTargetToStorage(s)
@@ -358,7 +359,7 @@ func (m *Manager) BlockCompleted(now time.Time, b dfs.Block) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	if f, ok := m.src.Source.Block(b.ID); !ok || f.State != dfs.BlockCompleted || f.GenStamp != b.GenStamp {
+	if f, ok := m.src.Source.Block(b.ID); !ok || f.State != protocol.BlockCompleted || f.GenStamp != b.GenStamp {
 		return
 	}
 	var blockBuf singleBlockBuffer
@@ -441,7 +442,7 @@ func (m *Manager) startPipelineReportTimeout(o *openBlock) {
 func (m *Manager) cancelPipelineReportTimeout(o *openBlock) {
 	if o != nil && o.complete {
 		o.complete = false
-		m.removePendingOperation(m.pending.find(dfs.CmdNone, nil, o.id))
+		m.removePendingOperation(m.pending.find(protocol.CmdNone, nil, o.id))
 	}
 }
 

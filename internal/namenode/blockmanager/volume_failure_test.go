@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // These tests use clusters without a spare DataNode, so a repair has only one possible target.
@@ -20,7 +21,7 @@ func (n *fakeDataNode) volumeWithBlock(b dfs.Block) *dfs.StorageReport {
 }
 
 // otherVolumeOfNode returns the same DataNode's other volume.
-func (tc *testCluster) otherVolumeOfNode(t dfs.Target) dfs.Target {
+func (tc *testCluster) otherVolumeOfNode(t protocol.Target) protocol.Target {
 	volumes := tc.nodeByUUID(t.Node.UUID).reg.Storages
 	t.Storage = volumes[slices.IndexFunc(volumes, func(r dfs.StorageReport) bool { return r.UUID != t.Storage })].UUID
 	return t
@@ -42,7 +43,7 @@ func TestRecoveredVolumeIsAskedForBlockReport(t *testing.T) {
 // A Hadoop DataNode is not asked to report a new volume: it would re-register in an endless loop.
 func TestHadoopDataNodeIsNotAskedToReportNewVolumes(t *testing.T) {
 	w := newMultiVolumeCluster(t, 0, 2)
-	n := &fakeDataNode{reg: Registration{Node: dfs.DatanodeID{UUID: "plain", IP: "10.0.0.1", XferPort: 9866}, IsHadoop: true}}
+	n := &fakeDataNode{reg: Registration{Node: dfs.DataNodeID{UUID: "plain", IP: "10.0.0.1", XferPort: 9866}, IsHadoop: true}}
 	w.startNode(n)
 	n.reg.Storages = []dfs.StorageReport{{UUID: "DS-1", Type: dfs.StorageDisk}}
 	require.Empty(t, w.sendHeartbeat(n))
@@ -72,7 +73,7 @@ func TestCorruptReplicaIsDeletedIfNoSpareNode(t *testing.T) {
 	for _, leaving := range []dfs.AdminState{dfs.AdminDecommissioning, dfs.AdminEnteringMaintenance} {
 		w := newMultiVolumeCluster(t, 2, 2)
 		b := w.createBlock(2)
-		w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+		w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 			return map[string]dfs.AdminState{w.nodes[0].reg.Node.UUID: leaving}[id.UUID]
 		})
 		w.m.MarkReplicaCorrupt(w.now, b, w.nodes[1].reg.Node.UUID, "", false)
@@ -88,7 +89,7 @@ func TestCorruptReplicaIsKeptWhileHealthyOneIsStale(t *testing.T) {
 	b := w.createBlock(2)
 	w.nodes[0].up = false
 	w.waitForRepairs()
-	w.m.SetAdminStates(w.now, func(id dfs.DatanodeID) dfs.AdminState {
+	w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
 		return map[string]dfs.AdminState{w.nodes[0].reg.Node.UUID: dfs.AdminDecommissioning}[id.UUID]
 	})
 	w.m.MarkReplicaCorrupt(w.now, b, w.nodes[1].reg.Node.UUID, "", false)
@@ -100,7 +101,7 @@ func TestDeletionReportWithoutStorageIDTriggersRepair(t *testing.T) {
 	w := newMultiVolumeCluster(t, 3, 2)
 	b := w.createBlock(3)
 	delete(w.nodes[0].disks[w.nodes[0].volumeWithBlock(b).UUID], b.ID)
-	w.sendIncrementalReport(w.nodes[0], "", dfs.EventDeleted, b) // a deletion report that names no storage
+	w.sendIncrementalReport(w.nodes[0], "", protocol.EventDeleted, b) // a deletion report that names no storage
 	w.waitForRepairs()
 	require.Len(t, w.nodesWithReplica(b), 3)
 	w.checkInvariants()
@@ -112,7 +113,7 @@ func TestTransferToFailedVolumeIsRetried(t *testing.T) {
 	n := w.nodeByUUID(to.Node.UUID)
 	n.reg.Storages[slices.IndexFunc(n.reg.Storages, func(r dfs.StorageReport) bool { return r.UUID == to.Storage })].Failed = true
 	w.sendHeartbeat(n) // the heartbeat arrives before the transfer's report
-	w.sendIncrementalReport(n, to.Storage, dfs.EventReceived, b)
+	w.sendIncrementalReport(n, to.Storage, protocol.EventReceived, b)
 	w.ignoreCommands = false
 	w.waitForRepairs()
 	require.Len(t, w.blockLocationUUIDs(b.ID), 3)
@@ -137,7 +138,7 @@ func TestReconstructionOnFailedVolumeIsRetried(t *testing.T) {
 	volume := holder.volumeWithBlock(unit)
 	volume.Failed = true
 	w.sendHeartbeat(holder) // the heartbeat arrives before the reconstruction result
-	_, err := w.m.ProcessEncodeResult(w.now, &dfs.ReconstructionResult{UUID: holder.reg.Node.UUID, Block: unit, Storage: volume.UUID})
+	_, err := w.m.ProcessEncodeResult(w.now, &protocol.ReconstructionResult{UUID: holder.reg.Node.UUID, Block: unit, Storage: volume.UUID})
 	require.NoError(t, err)
 	w.ignoreCommands = false
 	w.waitForRepairs()

@@ -4,10 +4,11 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // RecordPipelineReplacements records the DataNodes given to a writer in place of failed ones.
-func (m *Manager) RecordPipelineReplacements(id dfs.BlockID, targets []dfs.Target) {
+func (m *Manager) RecordPipelineReplacements(id dfs.BlockID, targets []protocol.Target) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	b := m.open[id]
@@ -38,7 +39,7 @@ func (m *Manager) IsNodeInPipeline(id dfs.BlockID, uuid string) bool {
 }
 
 // IsNodeRegistered reports whether a DataNode with this UUID and transfer address is registered.
-func (m *Manager) IsNodeRegistered(id *dfs.DatanodeID) bool {
+func (m *Manager) IsNodeRegistered(id *dfs.DataNodeID) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	n := m.registry.nodes[id.UUID]

@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -147,7 +148,7 @@ func (f *Fence) CheckRegistration(req *control.RegisterRequest) error {
 	if req.ServedEpoch > mine {
 		f.markSupersededByNewerNameNode(req, mine)
 		return dfs.Errorf(dfs.Fenced, "DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one has %s",
-			req.Node.UUID, dfs.FormatEpoch(req.ServedEpoch), dfs.FormatEpoch(mine))
+			req.Node.UUID, protocol.FormatEpoch(req.ServedEpoch), protocol.FormatEpoch(mine))
 	}
 	f.detectLostTransaction(req.Node.UUID, req.Node.AddrAndUUID(), req.TxIDEpoch, req.TxID)
 	return nil
@@ -174,7 +175,7 @@ func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownE
 	f.mu.Unlock()
 	if f.KeepSafeModeIfDiverged() {
 		f.Log.Error("another NameNode of this cluster has taken over, or this is an older copy of its name directory: this NameNode is fenced and accepts no more writes",
-			"epoch", dfs.FormatEpoch(ownEpoch), "newer", dfs.FormatEpoch(req.ServedEpoch), "datanode", req.Node.AddrAndUUID())
+			"epoch", protocol.FormatEpoch(ownEpoch), "newer", protocol.FormatEpoch(req.ServedEpoch), "datanode", req.Node.AddrAndUUID())
 	}
 }
 
@@ -193,7 +194,7 @@ func (f *Fence) detectLostTransaction(uuid, name string, epoch uint64, txid dfs.
 	if known && (end == 0 || txid <= end) {
 		return
 	}
-	reason := fmt.Sprintf("DataNode %s has recorded that transaction %d of start epoch %s is durable", name, txid, dfs.FormatEpoch(epoch))
+	reason := fmt.Sprintf("DataNode %s has recorded that transaction %d of start epoch %s is durable", name, txid, protocol.FormatEpoch(epoch))
 	if known {
 		reason += fmt.Sprintf("; this edit log has that epoch only up to transaction %d", end)
 	} else {
@@ -234,7 +235,7 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 	why := ""
 	switch {
 	case newer != 0:
-		why = fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s. Either that NameNode has taken over, or this one runs on an older copy of the directory.", who, dfs.FormatEpoch(newer))
+		why = fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s. Either that NameNode has taken over, or this one runs on an older copy of the directory.", who, protocol.FormatEpoch(newer))
 	case lost > 0 && f.IsRaftPeer:
 		why = fmt.Sprintf("The Raft group has lost committed edits, as when a NameNode runs on an older copy of its name directory: %s.", reason)
 	case !f.Safe.IsStartupSafeMode():
@@ -406,7 +407,7 @@ func (f *Fence) CheckNotSuperseded() error {
 	if f.newerEpoch == 0 {
 		return nil
 	}
-	return dfs.Errorf(dfs.Fenced, "DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one is fenced and accepts no more writes", f.reportedBy, dfs.FormatEpoch(f.newerEpoch))
+	return dfs.Errorf(dfs.Fenced, "DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one is fenced and accepts no more writes", f.reportedBy, protocol.FormatEpoch(f.newerEpoch))
 }
 
 // DivergenceWarnings returns warnings about replicas, epochs and transactions that DataNodes have
@@ -418,7 +419,7 @@ func (f *Fence) DivergenceWarnings() (list []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.newerEpoch != 0 {
-		list = append(list, fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s", f.reportedBy, dfs.FormatEpoch(f.newerEpoch)))
+		list = append(list, fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s", f.reportedBy, protocol.FormatEpoch(f.newerEpoch)))
 	}
 	for _, reason := range f.lostTxByNode {
 		list = append(list, reason)

@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -173,8 +174,8 @@ func TestEveryIssuedIDIsReserved(t *testing.T) {
 		&op.TruncateResult{GenStamp: stamp},
 		&op.AddBlockResult{Block: dfs.Block{GenStamp: stamp}},
 		&op.AddBlockResult{Block: dfs.Block{ID: id | dfs.StripedBit}},
-		&dfs.GroupChange{Parity: dfs.Block{ID: id}},
-		&dfs.GroupChange{Parity: dfs.Block{GenStamp: stamp}},
+		&protocol.GroupChange{Parity: dfs.Block{ID: id}},
+		&protocol.GroupChange{Parity: dfs.Block{GenStamp: stamp}},
 	} {
 		require.ErrorIs(t, f.EnsureIDsReserved(t.Context(), result), j.floorsErr, i)
 	}

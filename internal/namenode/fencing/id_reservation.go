@@ -7,6 +7,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // reserveIDs durably records, outside the edit log, that IDs up to reserveAhead above the counters
@@ -78,7 +79,7 @@ func (f *Fence) EnsureIDsReserved(ctx context.Context, result any) error {
 			return f.reserveIDsIfNearLimit(ctx, a.Last.ID, a.GenStamp)
 		}
 		return f.reserveIDsIfNearLimit(ctx, 0, a.GenStamp)
-	case *dfs.GroupChange:
+	case *protocol.GroupChange:
 		return f.reserveIDsIfNearLimit(ctx, a.Parity.ID, a.Parity.GenStamp)
 	}
 	return nil

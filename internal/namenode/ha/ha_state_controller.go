@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/protocol"
 )
 
 // This file maps Raft roles to HDFS's HA states. The leader becomes the active NameNode, and the
@@ -123,7 +124,7 @@ func (co *Controller) handleRoleChange(r Role) {
 	for r.IsLeader && co.ctx.Err() == nil {
 		epoch, err := co.service.StartActive(co.ctx)
 		if err == nil {
-			co.log.Info("this NameNode is now active", "term", r.Term, "epoch", dfs.FormatEpoch(epoch))
+			co.log.Info("this NameNode is now active", "term", r.Term, "epoch", protocol.FormatEpoch(epoch))
 			co.recordStateChange()
 			co.publishRole(r)
 			return

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -74,7 +75,7 @@ func (c *chunk) encode(clusterID string) []byte {
 	b = binary.AppendUvarint(b, uint64(c.count))
 	b = binary.AppendUvarint(b, uint64(len(clusterID)))
 	b = append(append(b, clusterID...), c.data...)
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, dfs.Castagnoli))
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, protocol.Castagnoli))
 }
 
 func corruptChunkErrorf(format string, args ...any) error {
@@ -87,7 +88,7 @@ func decodeChunk(b []byte) (c *chunk, cluster string, err error) {
 		return nil, "", corruptChunkErrorf("not an inotify event file (wrong magic)")
 	}
 	body, sum := b[:len(b)-crc32.Size], binary.LittleEndian.Uint32(b[len(b)-crc32.Size:])
-	if got := crc32.Checksum(body, dfs.Castagnoli); got != sum {
+	if got := crc32.Checksum(body, protocol.Castagnoli); got != sum {
 		return nil, "", corruptChunkErrorf("the file's checksum is %08x, computed %08x", sum, got)
 	}
 	body = body[len(magic):]

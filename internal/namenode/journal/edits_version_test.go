@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -17,7 +18,7 @@ import (
 func writeOldVersionFile(t *testing.T, fs vfs.FS) {
 	body, _, _ := strings.Cut(string(encodeVersionFile(cluster)), editsVersionLine)
 	require.NoError(t, fs.Publish("/a/current/VERSION", func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, "%schecksum=%08x\n", body, crc32.Checksum([]byte(body), dfs.Castagnoli))
+		_, err := fmt.Fprintf(w, "%schecksum=%08x\n", body, crc32.Checksum([]byte(body), protocol.Castagnoli))
 		return err
 	}))
 }

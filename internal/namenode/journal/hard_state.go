@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -33,7 +34,7 @@ type hardStateRecord struct {
 
 func (r *hardStateRecord) write(fs vfs.FS, dir string) error {
 	b := fmt.Appendf(nil, "sequence=%d\n%s", r.sequence, r.text)
-	b = fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, dfs.Castagnoli))
+	b = fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, protocol.Castagnoli))
 	err := fs.Publish(path.Join(dir, hardStateFile), func(w io.Writer) error {
 		_, err := w.Write(b)
 		return err
@@ -65,7 +66,7 @@ func readHardState(fs vfs.FS, dir string) (*hardStateRecord, error) {
 	}
 	text := string(b)
 	at := strings.LastIndex(text, "checksum=")
-	if at < 0 || text[at:] != fmt.Sprintf("checksum=%08x\n", crc32.Checksum(b[:at], dfs.Castagnoli)) {
+	if at < 0 || text[at:] != fmt.Sprintf("checksum=%08x\n", crc32.Checksum(b[:at], protocol.Castagnoli)) {
 		return nil, corrupt("checksum mismatch")
 	}
 	line, rest, _ := strings.Cut(text[:at], "\n")

@@ -13,6 +13,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/editlog"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -152,7 +153,7 @@ func encodeVersionFile(c dfs.ClusterInfo) []byte {
 	b := fmt.Appendf(nil, "namespaceID=%d\nclusterID=%s\ncTime=%d\nstorageType=NAME_NODE\nblockpoolID=%s\nlayoutVersion=%d\n",
 		c.NamespaceID, c.ClusterID, c.CTime, c.PoolID, LayoutVersion)
 	b = append(b, editsVersionLine...)
-	return fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, dfs.Castagnoli))
+	return fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, protocol.Castagnoli))
 }
 
 // decodeVersionFile parses a VERSION file. It checks the layout version before the checksum,
@@ -178,7 +179,7 @@ func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
 	if i := strings.LastIndex(string(b), "checksum="); i >= 0 {
 		body = b[:i]
 	}
-	if sum := fmt.Sprintf("%08x", crc32.Checksum(body, dfs.Castagnoli)); values["checksum"] != sum {
+	if sum := fmt.Sprintf("%08x", crc32.Checksum(body, protocol.Castagnoli)); values["checksum"] != sum {
 		return c, dfs.Errorf(dfs.Corrupt, "VERSION's checksum is %q, computed %q", values["checksum"], sum)
 	}
 	ns, err1 := strconv.ParseUint(values["namespaceID"], 10, 32)

@@ -13,6 +13,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/editlog"
+	"redoubt/internal/protocol"
 )
 
 // store is the storage layer shared by Journal and ReplicatedLog: name directories, images, log,
@@ -145,7 +146,7 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 		return err
 	}
 	s.triggerCheckpointIfDue(r.last)
-	s.opt.Logger.Info("journal opened", "txid", r.last, "image", r.image.TxID, "replayed", r.replayedTxns, "epoch", dfs.FormatEpoch(k.epoch))
+	s.opt.Logger.Info("journal opened", "txid", r.last, "image", r.image.TxID, "replayed", r.replayedTxns, "epoch", protocol.FormatEpoch(k.epoch))
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -106,7 +107,7 @@ func (w *watermark) lastEpoch() uint64 {
 // clusterFingerprint returns a hash of a cluster's identity, used to detect another cluster's
 // watermark file.
 func clusterFingerprint(c dfs.ClusterInfo) uint64 {
-	sum := crc32.Checksum(fmt.Appendf(nil, "%s\n%s\n%d", c.ClusterID, c.PoolID, c.CTime), dfs.Castagnoli)
+	sum := crc32.Checksum(fmt.Appendf(nil, "%s\n%s\n%d", c.ClusterID, c.PoolID, c.CTime), protocol.Castagnoli)
 	return uint64(sum)<<32 | uint64(c.NamespaceID)
 }
 
@@ -146,7 +147,7 @@ func (w *watermark) appendEncodedSlot(b []byte, seq, fingerprint uint64) []byte 
 	if version > 1 {
 		b = le.AppendUint64(b, uint64(w.applied))
 	}
-	return le.AppendUint32(b, crc32.Checksum(b, dfs.Castagnoli))
+	return le.AppendUint32(b, crc32.Checksum(b, protocol.Castagnoli))
 }
 
 // decodeWatermarkSlot decodes one of the two records in a watermark file. It returns a
@@ -160,7 +161,7 @@ func decodeWatermarkSlot(b []byte, wantFingerprint uint64) (w watermark, seq uin
 	if used < startsOffset+4 || used > len(b) {
 		return w, 0, dfs.Errorf(dfs.Corrupt, "invalid used length of %d bytes", used)
 	}
-	if sum, want := crc32.Checksum(b[:used-4], dfs.Castagnoli), le.Uint32(b[used-4:]); sum != want {
+	if sum, want := crc32.Checksum(b[:used-4], protocol.Castagnoli), le.Uint32(b[used-4:]); sum != want {
 		return w, 0, dfs.Errorf(dfs.Corrupt, "checksum is %08x, computed %08x", want, sum)
 	}
 	version := le.Uint32(b[8:])

@@ -7,6 +7,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // Hadoop's client may name a block that it has abandoned when it closes a file. The close must
@@ -23,7 +24,7 @@ func TestCloseAcceptsAbandonedLastBlock(t *testing.T) {
 			return result
 		}
 		file := apply(&op.Create{Parent: dfs.RootInodeID, Names: []string{"f"}, Mode: 0o644, Owner: "o", Holder: "h",
-			Flags: dfs.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20}).(*op.CreateResult).Status.ID
+			Flags: protocol.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20}).(*op.CreateResult).Status.ID
 		var last dfs.Block
 		for range before + 1 {
 			last = apply(&op.AddBlock{File: file, Holder: "h", Previous: last}).(*op.AddBlockResult).Block

@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // This file implements append and truncate, which reopen a closed file, and the block recovery that
@@ -125,14 +126,14 @@ func (s *State) reopenFile(i uint32, o *op.Append) *op.AppendResult {
 	in := s.tree.InodeAt(i)
 	if last := s.tree.LastBlockRef(i); last != 0 && !newBlock {
 		if b := s.tree.BlockAt(last); b.Size() < in.BlockSize() && !s.groups.isInParityGroup(b) {
-			e.UpdateBlock(last, b.GenStamp(), b.Size(), dfs.BlockUnderConstruction)
+			e.UpdateBlock(last, b.GenStamp(), b.Size(), protocol.BlockUnderConstruction)
 			info := s.blockInfo(last)
 			info.Offset = in.Size() - info.Length
 			r.Last = &info
 		}
 	}
 	if s.events.isEnabled() {
-		s.events.recordEvent(dfs.Event{Kind: dfs.EventAppend, Path: s.tree.FullPath(i), NewBlock: o.NewBlock})
+		s.events.recordEvent(protocol.Event{Kind: protocol.EventAppend, Path: s.tree.FullPath(i), NewBlock: o.NewBlock})
 	}
 	r.Status = s.fileStatus(i)
 	return r
@@ -276,7 +277,7 @@ func (s *State) truncate(o *op.Truncate) (any, error) {
 	s.truncateBlocks(e, o, r)
 	e.SetModTime(o.Time)
 	if s.events.isEnabled() {
-		s.events.recordEvent(dfs.Event{Kind: dfs.EventTruncate, Path: s.tree.FullPath(i), Size: o.Length, Time: o.Time})
+		s.events.recordEvent(protocol.Event{Kind: protocol.EventTruncate, Path: s.tree.FullPath(i), Size: o.Length, Time: o.Time})
 	}
 	return r, nil
 }
@@ -303,7 +304,7 @@ func (s *State) truncateBlocks(e inode.Editor, o *op.Truncate, r *op.TruncateRes
 		return
 	}
 	e.OpenForWriting(o.Holder, o.Machine, o.Length+1)
-	e.UpdateBlock(s.tree.LastBlockRef(i), uint64(r.Last.GenStamp), r.NewLength, dfs.BlockUnderRecovery)
+	e.UpdateBlock(s.tree.LastBlockRef(i), uint64(r.Last.GenStamp), r.NewLength, protocol.BlockUnderRecovery)
 }
 
 // dropBlocksBeyond removes the blocks that lie entirely beyond the given file length.
@@ -336,7 +337,7 @@ func (s *State) copyOnTruncate(e inode.Editor, o *op.Truncate, r *op.TruncateRes
 	r.Source = r.Last
 	r.Last = dfs.Block{ID: s.tree.NewContiguousBlockID(), GenStamp: r.GenStamp, Length: r.NewLength}
 	e.OpenForWriting(o.Holder, o.Machine, o.Length+1)
-	e.AppendBlock(r.Last, dfs.BlockUnderRecovery)
+	e.AppendBlock(r.Last, protocol.BlockUnderRecovery)
 }
 
 // TruncateSourceBlock returns the block that a file's pending truncate copies from. A truncate
@@ -365,7 +366,7 @@ func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, blockRef uint32, e
 	if s.lookupLiveOrSnapshotFile(dfs.InodeID(in.ID())) == 0 {
 		return 0, 0, dfs.Errorf(dfs.NotFound, "File not found: inode %d, likely due to delayed block removal", in.ID())
 	}
-	if !in.HasFlag(inode.FlagOpen) || have.State() == dfs.BlockCompleted || s.tree.LastBlockRef(file) != blockRef {
+	if !in.HasFlag(inode.FlagOpen) || have.State() == protocol.BlockCompleted || s.tree.LastBlockRef(file) != blockRef {
 		return 0, 0, nil
 	}
 	if err := s.checkRecoveryIsCurrent(in, have, o.Recovery); o.Recovery != 0 && err != nil {
@@ -402,7 +403,7 @@ func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
 	if o.Remove {
 		s.removeEmptyLastBlock(e)
 	} else {
-		e.UpdateBlock(b, uint64(o.Stamp), o.Length, dfs.BlockCommitted)
+		e.UpdateBlock(b, uint64(o.Stamp), o.Length, protocol.BlockCommitted)
 		r.Block = s.tree.BlockAt(b).ToDFSBlock()
 	}
 	time := o.Time

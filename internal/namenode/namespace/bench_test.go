@@ -14,6 +14,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // benchFiles is the number of files in the benchmarks' tree. Published figures use -files 5000000.
@@ -42,7 +43,7 @@ func generateFileWriteOps(s *State, numFiles int, apply func(op op.Op) any) {
 		// Spread consecutive files over 64 directories at a time.
 		d := dirs[(i/(64*benchFilesPerDir)*64+i%64)%len(dirs)]
 		apply(&op.Create{Head: op.Head{Time: time}, Parent: d, Names: []string{string(name)}, Mode: 0o644, Owner: "u", Holder: "holder", Machine: "m",
-			Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20})
+			Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20})
 		id := dfs.InodeID(s.tree.Counters().NextInode - 1)
 		b := apply(&op.AddBlock{Head: op.Head{Time: time}, File: id, Holder: "holder"}).(*op.AddBlockResult).Block
 		b.Length = 1000
@@ -207,7 +208,7 @@ func measureFileLifecycleOps(b *testing.B, s *State) {
 	none := func(int, any) {}
 	step("create-ns", func(i int) op.Op {
 		return &op.Create{Parent: parent(i), Names: names[i : i+1], Mode: 0o644, Owner: "u", Holder: "holder", Machine: "m",
-			Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20}
+			Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20}
 	}, func(i int, r any) { ids[i] = r.(*op.CreateResult).Status.ID })
 	step("addblock-ns", func(i int) op.Op { return &op.AddBlock{File: ids[i], Holder: "holder"} },
 		func(i int, r any) { blocks[i] = r.(*op.AddBlockResult).Block })
@@ -223,7 +224,7 @@ func BenchmarkOpsDuringCheckpoint(b *testing.B) {
 	for i := range min(*benchFiles, 200_000) {
 		d := s.tree.LookupChild(inode.RootSlot, fmt.Sprintf("dir%06d", i%max(*benchFiles/benchFilesPerDir, 1)))
 		o := op.Create{Parent: dfs.InodeID(s.tree.InodeAt(d).ID()), Names: []string{fmt.Sprintf("new%d", i)}, Mode: 0o644, Owner: "u", Holder: "h",
-			Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20}
+			Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20}
 		start := time.Now()
 		if _, err := s.applyWithRetryCache(&o); err != nil {
 			b.Fatal(err)
@@ -250,7 +251,7 @@ func BenchmarkHugeTree(b *testing.B) {
 	for i := range *benchFiles {
 		one := time.Now()
 		_, err := s.applyWithRetryCache(&op.Create{Parent: dir, Names: []string{string(benchFileName(nil, i))}, Mode: 0o644, Owner: "u", Holder: "h",
-			Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20})
+			Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20})
 		if err != nil {
 			b.Fatal(err)
 		}

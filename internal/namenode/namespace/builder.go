@@ -12,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // A Builder constructs a State from the metadata of another file system. Unlike ops, its methods
@@ -137,11 +138,11 @@ func (b *Builder) AddInode(id uint64, name string, a *Attrs, blocks []dfs.Block,
 		}
 		switch {
 		case w != nil && i == len(blocks)-1:
-			e.AppendBlock(block, dfs.BlockUnderConstruction)
+			e.AppendBlock(block, protocol.BlockUnderConstruction)
 		case len(blocks) == 1:
 			e.LoadOnlyBlock(block)
 		default:
-			e.AppendBlock(block, dfs.BlockCompleted)
+			e.AppendBlock(block, protocol.BlockCompleted)
 		}
 	}
 	return nil
@@ -439,7 +440,7 @@ func (b *Builder) retainLostBlocks(id uint64) error {
 			shadow = h.createInodeForTruncatedBlocks(file)
 			h.chargeTruncatedBlocksToQuota(id, shadow)
 		}
-		t.EditInode(shadow, inode.Unversioned).AppendBlock(block, dfs.BlockCompleted)
+		t.EditInode(shadow, inode.Unversioned).AppendBlock(block, protocol.BlockCompleted)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // This file holds the methods of Builder that change a loaded tree. They take the IDs of live
@@ -161,7 +162,7 @@ func (b *Builder) AddBlock(id uint64, previous, next dfs.Block) error {
 		return err
 	}
 	e.CompleteBlock(last)
-	e.AppendBlock(next, dfs.BlockUnderConstruction)
+	e.AppendBlock(next, protocol.BlockUnderConstruction)
 	return nil
 }
 
@@ -239,7 +240,7 @@ func (b *Builder) Truncate(id uint64, length int64, last dfs.Block, w Writer, ti
 	s.history.copyBlockListForSnapshots(slot)
 	if last.ID == old.ID {
 		e.OpenForWriting(w.Holder, w.Machine, length+1)
-		e.UpdateBlock(t.LastBlockRef(slot), uint64(old.GenStamp), last.Length, dfs.BlockUnderRecovery)
+		e.UpdateBlock(t.LastBlockRef(slot), uint64(old.GenStamp), last.Length, protocol.BlockUnderRecovery)
 		return b.admitBlock(last)
 	}
 	if err := b.admitNewBlock(slot, last); err != nil {
@@ -248,7 +249,7 @@ func (b *Builder) Truncate(id uint64, length int64, last dfs.Block, w Writer, ti
 	s.history.setCopyOnTruncateSource(id, uint64(old.ID))
 	s.dropLastBlock(e, new(op.DeleteResult))
 	e.OpenForWriting(w.Holder, w.Machine, length+1)
-	e.AppendBlock(last, dfs.BlockUnderRecovery)
+	e.AppendBlock(last, protocol.BlockUnderRecovery)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // checkConcat validates a concat and returns the inode slots of the target and source files. The
@@ -76,7 +77,7 @@ func (s *State) concatFiles(target uint32, sources []uint32, timeMillis int64) {
 	parent := s.tree.InodeAt(target).Parent()
 	e := s.tree.EditInode(target, inode.Update)
 	path := s.events.pathForEvent(target)
-	s.events.recordEvent(dfs.Event{Kind: dfs.EventAppend, Path: path})
+	s.events.recordEvent(protocol.Event{Kind: protocol.EventAppend, Path: path})
 	for _, i := range sources {
 		s.events.recordUnlinkEvent(i, timeMillis)
 		retain := s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(s.tree.InodeAt(i).ID())
@@ -95,5 +96,5 @@ func (s *State) concatFiles(target uint32, sources []uint32, timeMillis int64) {
 	}
 	e.SetModTime(timeMillis)
 	s.tree.AdvanceModTime(parent, timeMillis)
-	s.events.recordEvent(dfs.Event{Kind: dfs.EventClose, Path: path, Size: -1, Time: timeMillis}) // as in HDFS, a concat's close event has no file size
+	s.events.recordEvent(protocol.Event{Kind: protocol.EventClose, Path: path, Size: -1, Time: timeMillis}) // as in HDFS, a concat's close event has no file size
 }

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
 )
 
@@ -129,7 +130,7 @@ func (m *contentSummaryModel) snapshotOnlyBytes(id dfs.InodeID, except []op.Bloc
 func (m *contentSummaryModel) addLiveInode(sum *dfs.ContentSummary, id dfs.InodeID) {
 	if p := m.now[id]; p != nil && !p.isDir {
 		bytes := p.length()
-		if n := len(p.blocks); n > 0 && p.blocks[n-1].State < dfs.BlockCommitted {
+		if n := len(p.blocks); n > 0 && p.blocks[n-1].State < protocol.BlockCommitted {
 			bytes += 1<<20 - p.blocks[n-1].Length
 		}
 		addToContentSummary(sum, dfs.SnapshotUsage{Files: 1, Length: p.length(), Space: (bytes + m.snapshotOnlyBytes(id, p.blocks)) * p.repl}, false)

@@ -7,6 +7,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // createPlan says where a create or mkdirs adds inodes: the path's deepest existing directory, and
@@ -185,12 +186,12 @@ func (s *State) validateCreateOp(o *op.Create) (createPlan, error) {
 		return d, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: path + " already exists as a directory"}
 	}
 	switch {
-	case d.last != 0 && o.Flags&dfs.CreateFlagOverwrite == 0:
+	case d.last != 0 && o.Flags&protocol.CreateFlagOverwrite == 0:
 		path := s.tree.FullPath(d.last)
 		return d, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: path + " for client " + o.Machine + " already exists"}
 	case d.last == 0 && len(d.names) > 1 && !o.CreateParent:
 		return d, s.missingParentError(d)
-	case d.last == 0 && o.Flags&dfs.CreateFlagCreate == 0:
+	case d.last == 0 && o.Flags&protocol.CreateFlagCreate == 0:
 		path := s.tree.FullPathOfDescendant(d.dir, d.names...)
 		return d, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Can't overwrite non-existent " + path}
 	case o.BlockSize <= 0 || o.BlockSize > inode.MaxBlockLength:
@@ -243,10 +244,10 @@ func (s *State) create(o *op.Create) (any, error) {
 	})
 	i := file.Slot()
 	if len(o.Key) > 0 {
-		file.PutXAttrs([]dfs.XAttr{{Space: dfs.XAttrRaw, Name: dfs.FileKeyXAttr, Value: append([]byte(nil), o.Key...)}})
+		file.PutXAttrs([]dfs.XAttr{{Space: dfs.XAttrRaw, Name: protocol.FileKeyXAttr, Value: append([]byte(nil), o.Key...)}})
 	}
 	file.OpenForWriting(o.Holder, o.Machine, 0)
-	s.events.recordCreateEvent(i, o.Flags&dfs.CreateFlagOverwrite != 0)
+	s.events.recordCreateEvent(i, o.Flags&protocol.CreateFlagOverwrite != 0)
 	r.Status = s.fileStatus(i)
 	return r, nil
 }

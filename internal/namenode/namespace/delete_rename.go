@@ -5,6 +5,7 @@ import (
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // A delete takes effect as soon as the name is removed. A small subtree is freed in the same op. A
@@ -357,7 +358,7 @@ func (s *State) executeRename(o *op.Rename, m renamePlan) *op.RenameResult {
 	s.history.adjustSnapshottableDirCounts(m.dir, roots)
 	s.history.recordRenameForSnapshots(m.src)
 	if source != "" {
-		s.events.recordEvent(dfs.Event{Kind: dfs.EventRename, Path: source, Dst: s.tree.FullPath(m.src), Time: o.Time})
+		s.events.recordEvent(protocol.Event{Kind: protocol.EventRename, Path: source, Dst: s.tree.FullPath(m.src), Time: o.Time})
 	}
 	s.tree.AdvanceModTime(from, o.Time)
 	s.tree.AdvanceModTime(m.dir, o.Time)

@@ -8,14 +8,15 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 func newCreateZoneOp(dir dfs.InodeID) *op.SetXAttr {
-	return &op.SetXAttr{Target: dir, Flags: op.XAttrCreate | op.XAttrZone | op.XAttrRequireEmptyDir, Space: dfs.XAttrRaw, Name: dfs.ZoneXAttr, Value: []byte("\x08\x02\x10\x02\x1a\x01k")}
+	return &op.SetXAttr{Target: dir, Flags: op.XAttrCreate | op.XAttrZone | op.XAttrRequireEmptyDir, Space: dfs.XAttrRaw, Name: protocol.ZoneXAttr, Value: []byte("\x08\x02\x10\x02\x1a\x01k")}
 }
 
 func newEncryptedCreateOp(dir dfs.InodeID, name, key string) *op.Create {
-	return &op.Create{Parent: dir, Names: []string{name}, Mode: 0o644, Owner: "u", Holder: "h", Flags: dfs.CreateFlagCreate | dfs.CreateFlagOverwrite,
+	return &op.Create{Parent: dir, Names: []string{name}, Mode: 0o644, Owner: "u", Holder: "h", Flags: protocol.CreateFlagCreate | protocol.CreateFlagOverwrite,
 		Replication: 1, BlockSize: 1 << 20, Key: []byte(key)}
 }
 
@@ -59,7 +60,7 @@ func TestEncryptionZonesMatchGoldenImage(t *testing.T) {
 	h := buildGoldenEncryptionZoneState(t)
 	checkGoldenLogReplay(t, goldenZones, h)
 	h.s = checkGoldenImageLoads(t, goldenZones, h)
-	key, _ := inode.FindRawXAttr(h.s.XAttrs(h.inodeID("/zone/f")), dfs.FileKeyXAttr)
+	key, _ := inode.FindRawXAttr(h.s.XAttrs(h.inodeID("/zone/f")), protocol.FileKeyXAttr)
 	require.Equal(t, "second", string(key))
 	require.Equal(t, []dfs.InodeID{h.inodeID("/zone")}, h.listEncryptionZones())
 }

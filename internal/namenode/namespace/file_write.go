@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // This file implements a client's operations on a file that it is writing. Each call may arrive
@@ -104,13 +105,13 @@ func (s *State) validateAddBlockOp(o *op.AddBlock) (a addBlockPlan, err error) {
 	b := s.tree.BlockAt(a.last)
 	switch {
 	case !none && hasSameIDAndGenStamp(b, &o.Previous):
-	case none && b.State() == dfs.BlockCompleted:
+	case none && b.State() == protocol.BlockCompleted:
 		a.last = 0 // the file was reopened, and its last block is full or in a parity group
-	case none && b.Size() == 0 && b.State() == dfs.BlockUnderConstruction && in.BlockOrChildCount() > 1 && s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)).State() == dfs.BlockCompleted:
+	case none && b.Size() == 0 && b.State() == protocol.BlockUnderConstruction && in.BlockOrChildCount() > 1 && s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)).State() == protocol.BlockCompleted:
 		a.retry = true
 		return a, nil
 	case none && in.BlockOrChildCount() == 1, !none && in.BlockOrChildCount() > 1 && hasSameIDAndGenStamp(s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)), &o.Previous):
-		if b.Size() != 0 || b.State() == dfs.BlockCompleted {
+		if b.Size() != 0 || b.State() == protocol.BlockCompleted {
 			return a, dfs.Errorf(dfs.Other, "Request looked like a retry to allocate block %s but it already contains %d bytes", b.ToDFSBlock(), b.Size())
 		}
 		a.retry = true
@@ -118,13 +119,13 @@ func (s *State) validateAddBlockOp(o *op.AddBlock) (a addBlockPlan, err error) {
 	default:
 		return a, s.previousBlockMismatchError(a.file, o, b.ToDFSBlock().String())
 	}
-	if b.State() == dfs.BlockUnderRecovery {
+	if b.State() == protocol.BlockUnderRecovery {
 		return a, s.underRecoveryError(b)
 	}
 	// The previous block was charged to quotas at full size while it was being written. Now that it
 	// is committed, charge only its actual length.
 	extraBytes := s.tree.UnderConstructionBlockQuotaBytes(in)
-	if b.State() < dfs.BlockCommitted {
+	if b.State() < protocol.BlockCommitted {
 		if !s.tree.IsValidBlockLength(in, o.Previous.Length) {
 			return a, dfs.Errorf(dfs.Other, "block %s has an invalid length %d", o.Previous, o.Previous.Length)
 		}
@@ -163,17 +164,17 @@ func (s *State) addBlock(o *op.AddBlock) (any, error) {
 	}
 	e := s.tree.EditInode(a.file, inode.WriterUpdate)
 	if a.last != 0 {
-		if b := s.tree.BlockAt(a.last); b.State() < dfs.BlockCommitted {
-			e.UpdateBlock(a.last, b.GenStamp(), o.Previous.Length, dfs.BlockCommitted)
+		if b := s.tree.BlockAt(a.last); b.State() < protocol.BlockCommitted {
+			e.UpdateBlock(a.last, b.GenStamp(), o.Previous.Length, protocol.BlockCommitted)
 		}
 	}
-	if before := s.tree.PenultimateBlockRef(a.file); before != 0 && s.tree.BlockAt(before).State() != dfs.BlockCompleted {
+	if before := s.tree.PenultimateBlockRef(a.file); before != 0 && s.tree.BlockAt(before).State() != protocol.BlockCompleted {
 		e.CompleteBlock(before)
 		r.Completed = s.tree.BlockAt(before).ToDFSBlock()
 	}
 	r.Offset = s.tree.InodeAt(a.file).Size()
 	r.Block = dfs.Block{ID: s.tree.AllocBlockID(s.tree.InodeAt(a.file)), GenStamp: s.tree.NewGenStamp()}
-	e.AppendBlock(r.Block, dfs.BlockUnderConstruction)
+	e.AppendBlock(r.Block, protocol.BlockUnderConstruction)
 	e.SetPipeline(r.Block.ID, o.Pipeline)
 	return r, nil
 }
@@ -193,7 +194,7 @@ func (s *State) abandonBlock(o *op.AbandonBlock) (any, error) {
 	if last == 0 {
 		return r, nil
 	}
-	if b := s.tree.BlockAt(last); hasSameIDAndGenStamp(b, &o.Block) && b.State() == dfs.BlockUnderConstruction {
+	if b := s.tree.BlockAt(last); hasSameIDAndGenStamp(b, &o.Block) && b.State() == protocol.BlockUnderConstruction {
 		r.Block, r.Changed = b.ToDFSBlock(), true
 		s.removeEmptyLastBlock(s.tree.EditInode(file, inode.WriterUpdate))
 	}
@@ -223,14 +224,14 @@ func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, blockRef uint3
 	}
 	switch o.Action {
 	case op.BlockLength, op.BlockCommit:
-		if blockRef != last || have.State() == dfs.BlockUnderRecovery {
+		if blockRef != last || have.State() == protocol.BlockUnderRecovery {
 			return 0, 0, s.underRecoveryError(have)
 		}
 		if o.Action == op.BlockCommit && have.GenStamp() != uint64(o.Block.GenStamp) {
 			return 0, 0, dfs.Errorf(dfs.Other, "Commit block with mismatching GS. NN has %s, client submits %s", have.ToDFSBlock(), o.Block)
 		}
 	case op.BlockPipeline:
-		if blockRef != last || have.State() != dfs.BlockUnderConstruction {
+		if blockRef != last || have.State() != protocol.BlockUnderConstruction {
 			return 0, 0, dfs.Errorf(dfs.Other, "Unexpected BlockUCState: %s is %s but not UNDER_CONSTRUCTION", o.Block, have.State())
 		}
 		if uint64(o.Block.GenStamp) <= have.GenStamp() {
@@ -245,7 +246,7 @@ func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, blockRef uint3
 			return 0, 0, dfs.Errorf(dfs.Other, "generation stamp of %s was never allocated", o.Block)
 		}
 	case op.BlockComplete:
-		if have.State() < dfs.BlockCommitted {
+		if have.State() < protocol.BlockCommitted {
 			return 0, 0, dfs.Errorf(dfs.Other, "block %s is %s and can't be completed", have.ToDFSBlock(), have.State())
 		}
 	default:
@@ -270,19 +271,19 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 	state := b.State()
 	switch o.Action {
 	case op.BlockLength:
-		if state == dfs.BlockUnderConstruction {
+		if state == protocol.BlockUnderConstruction {
 			size = max(size, o.Block.Length)
 		}
 	case op.BlockPipeline:
 		genStamp, size = uint64(o.Block.GenStamp), o.Block.Length
 	case op.BlockCommit:
-		if state < dfs.BlockCommitted {
-			size, state = o.Block.Length, dfs.BlockCommitted
+		if state < protocol.BlockCommitted {
+			size, state = o.Block.Length, protocol.BlockCommitted
 		}
 	case op.BlockComplete:
-		state = dfs.BlockCompleted
+		state = protocol.BlockCompleted
 	}
-	if state < dfs.BlockCommitted && o.Block.ID.IsStriped() {
+	if state < protocol.BlockCommitted && o.Block.ID.IsStriped() {
 		size = 0
 	}
 	r := &op.BlockChange{File: o.File}
@@ -302,7 +303,7 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 // A Hadoop client may abandon its last block and still name it in complete. The file is then closed
 // with its remaining blocks.
 func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err error) {
-	if i := s.lookupSnapshotOnlyFile(o.File); i != 0 && o.Holder == "" && s.tree.InodeAt(i).HasFlag(inode.FlagOpen) && s.tree.LastBlockRef(i) != 0 && s.tree.BlockAt(s.tree.LastBlockRef(i)).State() >= dfs.BlockCommitted {
+	if i := s.lookupSnapshotOnlyFile(o.File); i != 0 && o.Holder == "" && s.tree.InodeAt(i).HasFlag(inode.FlagOpen) && s.tree.LastBlockRef(i) != 0 && s.tree.BlockAt(s.tree.LastBlockRef(i)).State() >= protocol.BlockCommitted {
 		return i, false, nil
 	}
 	if err := s.checkLease("", o.File, o.Holder); err != nil {
@@ -324,20 +325,20 @@ func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err err
 		return file, false, nil // the file has no blocks; the writer may have abandoned its only one
 	}
 	b := s.tree.BlockAt(last)
-	if b.State() == dfs.BlockUnderRecovery {
+	if b.State() == protocol.BlockUnderRecovery {
 		return 0, false, s.underRecoveryError(b)
 	}
-	if o.Holder == "" && o.Last.ID == 0 && b.State() < dfs.BlockCommitted {
+	if o.Holder == "" && o.Last.ID == 0 && b.State() < protocol.BlockCommitted {
 		// Lease recovery saw no block under construction, but a writer has opened one since.
 		return 0, false, dfs.Errorf(dfs.Conflict, "block %s is being written", b.ToDFSBlock())
 	}
 	recovering := s.tree.RecoveryID(s.tree.InodeAt(file)) != 0 && !b.PublicID().IsStriped()
-	if recovering && b.State() == dfs.BlockCommitted {
+	if recovering && b.State() == protocol.BlockCommitted {
 		// The recovery may change the generation stamp of the replicas, so only it may close the
 		// file.
 		return 0, false, dfs.Errorf(dfs.Conflict, "block %s is under recovery", b.ToDFSBlock())
 	}
-	if o.Last.ID != 0 && o.Last.ID != b.PublicID() && b.State() >= dfs.BlockCommitted {
+	if o.Last.ID != 0 && o.Last.ID != b.PublicID() && b.State() >= protocol.BlockCommitted {
 		// The client names a block that it abandoned; the file's last block is already committed.
 		return file, false, nil
 	}
@@ -359,8 +360,8 @@ func (s *State) closeFile(o *op.Close) (any, error) {
 	r := &op.BlockChange{File: o.File, Changed: !done}
 	if !done {
 		e := s.tree.EditInode(file, inode.WriterUpdate)
-		if last := s.tree.LastBlockRef(file); last != 0 && o.Last.ID != 0 && s.tree.BlockAt(last).State() < dfs.BlockCommitted {
-			e.UpdateBlock(last, s.tree.BlockAt(last).GenStamp(), o.Last.Length, dfs.BlockCommitted)
+		if last := s.tree.LastBlockRef(file); last != 0 && o.Last.ID != 0 && s.tree.BlockAt(last).State() < protocol.BlockCommitted {
+			e.UpdateBlock(last, s.tree.BlockAt(last).GenStamp(), o.Last.Length, protocol.BlockCommitted)
 		}
 		s.completeBlocksAndClose(e, o.Time)
 		s.trimDeletedFileAfterClose(file, r)

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/golden"
 )
 
@@ -184,7 +185,7 @@ func requireAllOpKindsCovered(t *testing.T, dir string, kinds map[string]bool) {
 func buildNamespaceWithAllSections(t *testing.T) *testNamespace {
 	h := newTestNamespace(t)
 	call := func(n int32) op.Head {
-		return op.Head{Time: h.time, Call: dfs.CallID{Client: [16]byte{0xc1, 1, 2, 15: 9}, Call: n}}
+		return op.Head{Time: h.time, Call: protocol.CallID{Client: [16]byte{0xc1, 1, 2, 15: 9}, Call: n}}
 	}
 	h.mustApply(&op.Mkdirs{Head: call(1), Parent: dfs.RootInodeID, Names: []string{"user", "alice", "däta"}, Mode: 0o1777, Owner: "alice", CreateParent: true})
 	alice := h.inodeID("/user/alice")
@@ -202,7 +203,7 @@ func buildNamespaceWithAllSections(t *testing.T) *testNamespace {
 		h.mustApply(&op.SetXAttr{Target: h.inodeID("/user/alice/small"), Flags: op.XAttrCreate, Space: space, Name: fmt.Sprintf("name%d", i), Value: bytes.Repeat([]byte{0xff, 0}, i*150)})
 	}
 	h.mustApply(&op.Create{Head: call(2), Parent: alice, Names: []string{"däta", "open"}, Mode: 0o640, Unmasked: 0o666, HasUnmasked: true, Owner: "bob", Holder: "DFSClient_1",
-		Machine: "10.0.0.7", Flags: dfs.CreateFlagCreate, Replication: 2, BlockSize: 1 << 20, Policy: 12})
+		Machine: "10.0.0.7", Flags: protocol.CreateFlagCreate, Replication: 2, BlockSize: 1 << 20, Policy: 12})
 	open := h.inodeID("/user/alice/däta/open")
 	b := h.mustApply(&op.AddBlock{File: open, Holder: "DFSClient_1"}).(*op.AddBlockResult).Block
 	for i := range int64(3) {
@@ -249,9 +250,9 @@ func buildParityGroupWithDigests(t *testing.T) *testNamespace {
 	blocks := h.fileBlocks("/a", "/b", "/c")
 	old := h.createParityGroup(4, 0, blocks[:2]...)
 	commit := h.newCommitParityGroupOp(4, old.Parity.ID, blocks...)
-	commit.Digest = dfs.BlockDigest{1, 31: 2}
-	commit.Members[2].Digest = dfs.BlockDigest{3, 31: 4}
-	group := h.mustApply(commit).(*dfs.GroupChange).Group
+	commit.Digest = protocol.BlockDigest{1, 31: 2}
+	commit.Members[2].Digest = protocol.BlockDigest{3, 31: 4}
+	group := h.mustApply(commit).(*protocol.GroupChange).Group
 	require.Equal(t, commit.Digest, group.Digest)
 	require.Equal(t, commit.Members, group.Members)
 	return h.testNamespace
@@ -314,7 +315,7 @@ func TestGoldenImageRoundTrips(t *testing.T) {
 	require.EqualValues(t, 8, c.Retries)
 	require.EqualValues(t, 4, c.OpenFiles)
 	require.Zero(t, c.Groups)
-	r, ok := s.RetryCacheResult(dfs.CallID{Client: [16]byte{0xc1, 1, 2, 15: 9}, Call: 2})
+	r, ok := s.RetryCacheResult(protocol.CallID{Client: [16]byte{0xc1, 1, 2, 15: 9}, Call: 2})
 	require.True(t, ok)
 	require.EqualValues(t, h.inodeID("/user/alice/däta/open"), r.(*op.CreateResult).Status.ID)
 	require.Len(t, s.Blocks(nil, h.inodeID("/user/alice/long"), 0, 1<<40), 130)

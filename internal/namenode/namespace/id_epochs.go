@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // Epoch is the range of IDs that one NameNode run issued: block IDs in [FirstBlock, EndBlock) and
@@ -91,7 +92,7 @@ func newEpochHistoryFromList(list []Epoch) epochHistory {
 
 func (e *epochHistory) validateBeginEpochOp(o *op.BeginEpoch) error {
 	if o.Number <= e.current.Number {
-		return dfs.Errorf(dfs.IllegalState, "start epoch %s does not come after epoch %s", dfs.FormatEpoch(o.Number), dfs.FormatEpoch(e.current.Number))
+		return dfs.Errorf(dfs.IllegalState, "start epoch %s does not come after epoch %s", protocol.FormatEpoch(o.Number), protocol.FormatEpoch(e.current.Number))
 	}
 	if o.Block > inode.MaxBlockID || o.Stamp > inode.MaxGenStamp {
 		return dfs.Errorf(dfs.IllegalArgument, "ids are exhausted at block id %d, generation stamp %d", o.Block, o.Stamp)

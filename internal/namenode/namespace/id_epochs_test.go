@@ -9,6 +9,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 func buildGoldenEpochState(t *testing.T) *testNamespace {
@@ -53,7 +54,7 @@ func TestIssuedIDsAreTrackedAcrossRestarts(t *testing.T) {
 		number, top := uint64(0), dfs.FirstBlockID
 		for range rng.IntN(12) {
 			for range rng.IntN(4) {
-				b := h.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*dfs.GroupChange).Parity
+				b := h.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*protocol.GroupChange).Parity
 				require.False(t, ids[b.ID], "block id %d is handed out twice", b.ID)
 				require.False(t, stamps[b.GenStamp], "stamp %d is handed out twice", b.GenStamp)
 				ids[b.ID], stamps[b.GenStamp] = true, true

@@ -4,6 +4,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // This file defines the records of an fsimage. Each type's encodeOrDecode method defines its format
@@ -45,7 +46,7 @@ func (m *Meta) encodeOrDecode(c *op.Coder) {
 // RetryRecord is a retry cache entry in an fsimage. ID is the inode ID in the call's result, and
 // Extra its block ID or generation stamp.
 type RetryRecord struct {
-	Call  dfs.CallID
+	Call  protocol.CallID
 	Kind  op.Kind
 	OK    bool
 	Time  int64

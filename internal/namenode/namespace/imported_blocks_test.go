@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
 )
@@ -81,7 +82,7 @@ func TestRandomChangesLeaveImportedBlocksAlone(t *testing.T) {
 		x.mustApply(&op.Upgrade{Action: op.UpgradePrepareImport})
 		var imported []op.BlockInfo
 		for id := dfs.FirstBlockID; id < x.s.Upgrade().NextBlock; id++ {
-			if b, ok := x.s.Block(id); ok && b.State == dfs.BlockCompleted {
+			if b, ok := x.s.Block(id); ok && b.State == protocol.BlockCompleted {
 				imported = append(imported, b)
 			}
 		}
@@ -89,7 +90,7 @@ func TestRandomChangesLeaveImportedBlocksAlone(t *testing.T) {
 			for _, want := range imported {
 				got, _ := x.s.Block(want.ID)
 				require.Equal(rt, want.Block, got.Block)
-				require.Equal(rt, dfs.BlockCompleted, got.State)
+				require.Equal(rt, protocol.BlockCompleted, got.State)
 				require.GreaterOrEqual(rt, got.Replication, want.Replication)
 			}
 		}

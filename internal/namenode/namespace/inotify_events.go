@@ -4,6 +4,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // An inode's path is reliable only at the time of the change, because the next op may rename an
@@ -15,7 +16,7 @@ import (
 type eventLog struct {
 	tree    *inode.Tree
 	enabled bool
-	events  []dfs.Event
+	events  []protocol.Event
 	// rolledBack is set if the last op was a rollback, which changes too much to report as events.
 	rolledBack bool
 }
@@ -51,12 +52,12 @@ func (s *State) AppendEvents(dst []byte) []byte {
 func (s *State) LastOpWasRollback() bool { return s.events.rolledBack }
 
 // DecodeEvents decodes the inotify events that AppendEvents encoded. They share no memory with rec.
-func DecodeEvents(rec []byte) ([]dfs.Event, error) {
+func DecodeEvents(rec []byte) ([]protocol.Event, error) {
 	if len(rec) == 0 {
 		return nil, nil
 	}
 	c := op.Coder{Data: append([]byte(nil), rec...), Decoding: true}
-	var events []dfs.Event
+	var events []protocol.Event
 	encodeOrDecodeEvents(&c, &events)
 	if c.Failed || c.Remaining() > 0 {
 		return nil, dfs.Errorf(dfs.Corrupt, "namespace: corrupt inotify event record")
@@ -65,7 +66,7 @@ func DecodeEvents(rec []byte) ([]dfs.Event, error) {
 }
 
 // recordEvent records an inotify event. Callers check isEnabled first, to avoid computing the path.
-func (l *eventLog) recordEvent(e dfs.Event) {
+func (l *eventLog) recordEvent(e protocol.Event) {
 	if e.Path != "" { // a deleted file that is retained for a snapshot has no path
 		l.events = append(l.events, e)
 	}
@@ -85,7 +86,7 @@ func (l *eventLog) recordCreateEvent(slot uint32, overwrite bool) {
 		return
 	}
 	in := l.tree.InodeAt(slot)
-	e := dfs.Event{Kind: dfs.EventCreate, Path: l.tree.FullPath(slot), Time: in.ModTime(), Type: in.Type(), Mode: in.Perm(),
+	e := protocol.Event{Kind: protocol.EventCreate, Path: l.tree.FullPath(slot), Time: in.ModTime(), Type: in.Type(), Mode: in.Perm(),
 		Owner: l.tree.OwnerName(in), Group: l.tree.GroupName(in), Overwrite: overwrite}
 	if in.IsFile() {
 		e.Replication = in.Replication()
@@ -98,14 +99,14 @@ func (l *eventLog) recordCreateEvent(slot uint32, overwrite bool) {
 func (l *eventLog) recordCloseEvent(slot uint32) {
 	if l.enabled {
 		in := l.tree.InodeAt(slot)
-		l.recordEvent(dfs.Event{Kind: dfs.EventClose, Path: l.tree.FullPath(slot), Size: in.Size(), Time: in.ModTime()})
+		l.recordEvent(protocol.Event{Kind: protocol.EventClose, Path: l.tree.FullPath(slot), Size: in.Size(), Time: in.ModTime()})
 	}
 }
 
 // recordUnlinkEvent records that a file or subtree is about to be deleted, or consumed by a concat.
 func (l *eventLog) recordUnlinkEvent(slot uint32, timeMillis int64) {
 	if l.enabled {
-		l.recordEvent(dfs.Event{Kind: dfs.EventUnlink, Path: l.tree.FullPath(slot), Time: timeMillis})
+		l.recordEvent(protocol.Event{Kind: protocol.EventUnlink, Path: l.tree.FullPath(slot), Time: timeMillis})
 	}
 }
 
@@ -115,12 +116,12 @@ func (l *eventLog) recordMetadataEvents(slot uint32, o *op.SetAttr, isFile bool)
 		return
 	}
 	path := l.tree.FullPath(slot)
-	record := func(e dfs.Event) {
-		e.Kind, e.Path = dfs.EventMetadata, path
+	record := func(e protocol.Event) {
+		e.Kind, e.Path = protocol.EventMetadata, path
 		l.recordEvent(e)
 	}
 	if o.Mask&(op.AttrModTime|op.AttrAccessTime) != 0 {
-		e := dfs.Event{Meta: dfs.MetaTimes, ModTime: -1, AccessTime: -1}
+		e := protocol.Event{Meta: protocol.MetaTimes, ModTime: -1, AccessTime: -1}
 		if o.Mask&op.AttrModTime != 0 {
 			e.ModTime = o.ModTime
 		}
@@ -130,10 +131,10 @@ func (l *eventLog) recordMetadataEvents(slot uint32, o *op.SetAttr, isFile bool)
 		record(e)
 	}
 	if o.Mask&op.AttrReplication != 0 && isFile {
-		record(dfs.Event{Meta: dfs.MetaReplication, Replication: o.Replication})
+		record(protocol.Event{Meta: protocol.MetaReplication, Replication: o.Replication})
 	}
 	if o.Mask&(op.AttrOwner|op.AttrGroup) != 0 {
-		e := dfs.Event{Meta: dfs.MetaOwner}
+		e := protocol.Event{Meta: protocol.MetaOwner}
 		if o.Mask&op.AttrOwner != 0 {
 			e.Owner = o.Owner
 		}
@@ -143,7 +144,7 @@ func (l *eventLog) recordMetadataEvents(slot uint32, o *op.SetAttr, isFile bool)
 		record(e)
 	}
 	if o.Mask&op.AttrMode != 0 {
-		record(dfs.Event{Meta: dfs.MetaPermission, Mode: o.Mode})
+		record(protocol.Event{Meta: protocol.MetaPermission, Mode: o.Mode})
 	}
 }
 
@@ -152,9 +153,9 @@ func (l *eventLog) recordACLEvent(slot uint32, o *op.SetACL) {
 	if !l.enabled {
 		return
 	}
-	e := dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaACL, Path: l.tree.FullPath(slot)}
+	e := protocol.Event{Kind: protocol.EventMetadata, Meta: protocol.MetaACL, Path: l.tree.FullPath(slot)}
 	if len(o.Entries) > 0 {
-		e.ACL = dfs.ExpandACLWithMode(o.Mode, o.Entries)
+		e.ACL = protocol.ExpandACLWithMode(o.Mode, o.Entries)
 	}
 	l.recordEvent(e)
 }
@@ -162,17 +163,17 @@ func (l *eventLog) recordACLEvent(slot uint32, o *op.SetACL) {
 // recordXAttrEvent records that an extended attribute was set or removed.
 func (l *eventLog) recordXAttrEvent(slot uint32, o *op.SetXAttr) {
 	if l.enabled {
-		l.recordEvent(dfs.Event{Kind: dfs.EventMetadata, Meta: dfs.MetaXAttr, Path: l.tree.FullPath(slot), Removed: o.Flags&op.XAttrRemove != 0,
+		l.recordEvent(protocol.Event{Kind: protocol.EventMetadata, Meta: protocol.MetaXAttr, Path: l.tree.FullPath(slot), Removed: o.Flags&op.XAttrRemove != 0,
 			XAttr: dfs.XAttr{Space: o.Space, Name: o.Name, Value: o.Value}})
 	}
 }
 
 // encodeOrDecodeEvents encodes or decodes inotify events, each as an array that starts with its
 // kind and path. Events are stored on disk, so adding a field requires a new event kind.
-func encodeOrDecodeEvents(c *op.Coder, p *[]dfs.Event) {
+func encodeOrDecodeEvents(c *op.Coder, p *[]protocol.Event) {
 	n := c.EncodeOrDecodeArrayLen(len(*p))
 	if c.Decoding {
-		*p = make([]dfs.Event, n)
+		*p = make([]protocol.Event, n)
 	}
 	for i := 0; i < n && !c.Failed; i++ {
 		encodeOrDecodeEvent(c, &(*p)[i])
@@ -182,10 +183,10 @@ func encodeOrDecodeEvents(c *op.Coder, p *[]dfs.Event) {
 // eventFieldCounts holds, for each inotify event kind, the number of fields after its kind and
 // path.
 var eventFieldCounts = [...]int{
-	dfs.EventCreate: 8, dfs.EventClose: 2, dfs.EventAppend: 1, dfs.EventRename: 2, dfs.EventMetadata: 10, dfs.EventUnlink: 1, dfs.EventTruncate: 2,
+	protocol.EventCreate: 8, protocol.EventClose: 2, protocol.EventAppend: 1, protocol.EventRename: 2, protocol.EventMetadata: 10, protocol.EventUnlink: 1, protocol.EventTruncate: 2,
 }
 
-func encodeOrDecodeEvent(c *op.Coder, e *dfs.Event) {
+func encodeOrDecodeEvent(c *op.Coder, e *protocol.Event) {
 	n := 0
 	if !c.Decoding {
 		n = 2 + eventFieldCounts[e.Kind]
@@ -198,7 +199,7 @@ func encodeOrDecodeEvent(c *op.Coder, e *dfs.Event) {
 	}
 	c.String(&e.Path)
 	switch e.Kind {
-	case dfs.EventCreate:
+	case protocol.EventCreate:
 		op.EncodeOrDecodeInt(c, &e.Time)
 		op.EncodeOrDecodeUint(c, &e.Type)
 		c.String(&e.Owner)
@@ -212,22 +213,22 @@ func encodeOrDecodeEvent(c *op.Coder, e *dfs.Event) {
 		e.Replication, e.ErasureCoded = inode.ReplicationFactor(r), r&inode.Striped != 0
 		op.EncodeOrDecodeInt(c, &e.BlockSize)
 		c.EncodeOrDecodeBool(&e.Overwrite)
-	case dfs.EventClose, dfs.EventTruncate:
+	case protocol.EventClose, protocol.EventTruncate:
 		op.EncodeOrDecodeInt(c, &e.Size)
 		op.EncodeOrDecodeInt(c, &e.Time)
-	case dfs.EventAppend:
+	case protocol.EventAppend:
 		c.EncodeOrDecodeBool(&e.NewBlock)
-	case dfs.EventRename:
+	case protocol.EventRename:
 		c.String(&e.Dst)
 		op.EncodeOrDecodeInt(c, &e.Time)
-	case dfs.EventUnlink:
+	case protocol.EventUnlink:
 		op.EncodeOrDecodeInt(c, &e.Time)
-	case dfs.EventMetadata:
+	case protocol.EventMetadata:
 		encodeOrDecodeMetadataEvent(c, e)
 	}
 }
 
-func encodeOrDecodeMetadataEvent(c *op.Coder, e *dfs.Event) {
+func encodeOrDecodeMetadataEvent(c *op.Coder, e *protocol.Event) {
 	op.EncodeOrDecodeUint(c, &e.Meta)
 	op.EncodeOrDecodeInt(c, &e.ModTime)
 	op.EncodeOrDecodeInt(c, &e.AccessTime)
@@ -237,7 +238,7 @@ func encodeOrDecodeMetadataEvent(c *op.Coder, e *dfs.Event) {
 	op.EncodeOrDecodeUint(c, &e.Mode)
 	op.EncodeOrDecodeACL(c, &e.ACL)
 	list := []dfs.XAttr{e.XAttr}
-	if e.Meta != dfs.MetaXAttr {
+	if e.Meta != protocol.MetaXAttr {
 		list = nil
 	}
 	op.EncodeOrDecodeXAttrs(c, &list)

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // treeFromInotifyEvents is a copy of the tree that is built only from inotify events.
@@ -28,28 +29,28 @@ func (m treeFromInotifyEvents) applyEvents(t require.TestingT, rec []byte) {
 	require.NoError(t, err)
 	for _, e := range list {
 		n := m[e.Path]
-		if e.Kind == dfs.EventCreate {
+		if e.Kind == protocol.EventCreate {
 			m[e.Path] = &mirrorNode{dir: e.Type == dfs.TypeDirectory, open: e.Type == dfs.TypeFile, mode: e.Mode, group: e.Group}
 			continue
 		}
 		require.NotNil(t, n, "%v", e)
 		switch e.Kind {
-		case dfs.EventClose:
+		case protocol.EventClose:
 			n.open, n.size = false, e.Size
-		case dfs.EventTruncate:
+		case protocol.EventTruncate:
 			n.size = e.Size
-		case dfs.EventAppend:
+		case protocol.EventAppend:
 			n.open = true
-		case dfs.EventUnlink:
+		case protocol.EventUnlink:
 			m.renameOrRemoveSubtree(e.Path, "")
-		case dfs.EventRename:
+		case protocol.EventRename:
 			m.renameOrRemoveSubtree(e.Dst, "")
 			m.renameOrRemoveSubtree(e.Path, e.Dst)
-		case dfs.EventMetadata:
+		case protocol.EventMetadata:
 			switch {
-			case e.Meta == dfs.MetaPermission:
+			case e.Meta == protocol.MetaPermission:
 				n.mode = e.Mode
-			case e.Meta == dfs.MetaOwner && e.Group != "":
+			case e.Meta == protocol.MetaOwner && e.Group != "":
 				n.group = e.Group
 			}
 		}
@@ -93,15 +94,15 @@ func (m treeFromInotifyEvents) compareWithModel(x *modelTest) {
 
 // The encoding of inotify events must never change, because they are stored on disk.
 func TestEventEncodingIsStable(t *testing.T) {
-	all := []dfs.Event{
-		{Kind: dfs.EventCreate, Path: "/a", Time: 5, Type: dfs.TypeFile, Owner: "o", Group: "g", Mode: 0o644, Replication: 3, BlockSize: 1 << 27, Overwrite: true},
-		{Kind: dfs.EventClose, Path: "/a", Size: 9, Time: 6},
-		{Kind: dfs.EventAppend, Path: "/a", NewBlock: true},
-		{Kind: dfs.EventRename, Path: "/a", Dst: "/b", Time: 7},
-		{Kind: dfs.EventMetadata, Path: "/b", Meta: dfs.MetaXAttr, XAttr: dfs.XAttr{Name: "x", Value: []byte{1}}, Removed: true},
-		{Kind: dfs.EventMetadata, Path: "/b", Meta: dfs.MetaTimes, ModTime: -1, AccessTime: 8, ACL: []dfs.ACLEntry{{Type: dfs.ACLUser, Perm: 7, Name: "bob"}}},
-		{Kind: dfs.EventUnlink, Path: "/b", Time: 9},
-		{Kind: dfs.EventTruncate, Path: "/b", Size: 1, Time: 10},
+	all := []protocol.Event{
+		{Kind: protocol.EventCreate, Path: "/a", Time: 5, Type: dfs.TypeFile, Owner: "o", Group: "g", Mode: 0o644, Replication: 3, BlockSize: 1 << 27, Overwrite: true},
+		{Kind: protocol.EventClose, Path: "/a", Size: 9, Time: 6},
+		{Kind: protocol.EventAppend, Path: "/a", NewBlock: true},
+		{Kind: protocol.EventRename, Path: "/a", Dst: "/b", Time: 7},
+		{Kind: protocol.EventMetadata, Path: "/b", Meta: protocol.MetaXAttr, XAttr: dfs.XAttr{Name: "x", Value: []byte{1}}, Removed: true},
+		{Kind: protocol.EventMetadata, Path: "/b", Meta: protocol.MetaTimes, ModTime: -1, AccessTime: 8, ACL: []dfs.ACLEntry{{Type: dfs.ACLUser, Perm: 7, Name: "bob"}}},
+		{Kind: protocol.EventUnlink, Path: "/b", Time: 9},
+		{Kind: protocol.EventTruncate, Path: "/b", Size: 1, Time: 10},
 	}
 	c := op.Coder{}
 	encodeOrDecodeEvents(&c, &all)

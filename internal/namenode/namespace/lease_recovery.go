@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/ordered"
+	"redoubt/internal/protocol"
 )
 
 // checkBeginRecovery validates the start of a lease recovery and returns the file's inode slot.
@@ -42,7 +43,7 @@ func (s *State) beginRecovery(o *op.BeginRecovery) (any, error) {
 // b. The first recovery of a truncate gets its ID from the truncate, and not from BeginRecovery.
 func (s *State) checkRecoveryIsCurrent(file *inode.Inode, b *inode.Block, id dfs.GenStamp) error {
 	latest := s.tree.RecoveryID(file)
-	truncates := latest == 0 && b.State() == dfs.BlockUnderRecovery && uint64(id) >= b.GenStamp()
+	truncates := latest == 0 && b.State() == protocol.BlockUnderRecovery && uint64(id) >= b.GenStamp()
 	if id == latest || truncates {
 		return nil
 	}

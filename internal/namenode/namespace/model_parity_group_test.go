@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -14,13 +15,13 @@ import (
 // parityGroupModel is the reference model of parity groups: their data blocks, and which of those
 // are deleted.
 type parityGroupModel struct {
-	byParity      map[dfs.BlockID]*dfs.ParityGroup
+	byParity      map[dfs.BlockID]*protocol.ParityGroup
 	parityByBlock map[dfs.BlockID]dfs.BlockID // maps a data block to its group's parity block
 	deleted       map[dfs.BlockID]bool        // data blocks whose file is deleted
 }
 
 func newParityGroupModel() parityGroupModel {
-	return parityGroupModel{byParity: map[dfs.BlockID]*dfs.ParityGroup{}, parityByBlock: map[dfs.BlockID]dfs.BlockID{}, deleted: map[dfs.BlockID]bool{}}
+	return parityGroupModel{byParity: map[dfs.BlockID]*protocol.ParityGroup{}, parityByBlock: map[dfs.BlockID]dfs.BlockID{}, deleted: map[dfs.BlockID]bool{}}
 }
 
 // maybeCreateInitialParityGroup, in half of the test runs, writes two files of two blocks each and
@@ -32,7 +33,7 @@ func (mt *modelTest) maybeCreateInitialParityGroup() {
 	var blocks []dfs.Block
 	for _, path := range []string{"/f", "/g"} {
 		id := mt.mustApply(&op.Create{Parent: dfs.RootInodeID, Names: []string{path[1:]}, Mode: 0o640, Owner: "u", Holder: "h1", Machine: "m",
-			Flags: dfs.CreateFlagCreate, Replication: modelRepl, BlockSize: modelBlock}).(*op.CreateResult).Status.ID
+			Flags: protocol.CreateFlagCreate, Replication: modelRepl, BlockSize: modelBlock}).(*op.CreateResult).Status.ID
 		n := &modelNode{mode: 0o640, group: "supergroup", sizes: []int64{modelBlock, 33}, ns: -1, ds: -1, truncateTo: -1}
 		var last dfs.Block
 		for _, size := range n.sizes {
@@ -47,14 +48,14 @@ func (mt *modelTest) maybeCreateInitialParityGroup() {
 	}
 	o := parityFixture{mt.testNamespace}.newCommitParityGroupOp(3, 0, blocks[0], blocks[2], blocks[3])
 	mt.mustApply(o)
-	mt.g.byParity[o.Parity.ID] = &dfs.ParityGroup{Parity: o.Parity, CRC: o.CRC, Data: int(o.Data), Members: o.Members}
+	mt.g.byParity[o.Parity.ID] = &protocol.ParityGroup{Parity: o.Parity, CRC: o.CRC, Data: int(o.Data), Members: o.Members}
 	for _, m := range o.Members {
 		mt.g.parityByBlock[m.Block.ID] = o.Parity.ID
 	}
 }
 
 // removeGroup removes a parity group from the model and returns its data blocks.
-func (g *parityGroupModel) removeGroup(parity dfs.BlockID) []dfs.ParityMember {
+func (g *parityGroupModel) removeGroup(parity dfs.BlockID) []protocol.ParityMember {
 	members := g.byParity[parity].Members
 	for _, m := range members {
 		delete(g.parityByBlock, m.Block.ID)
@@ -96,7 +97,7 @@ func (mt *modelTest) removeBlocksAndCheckResult(ids []dfs.BlockID, gotFreed []df
 		}
 		touched[parity] = true
 		mt.g.deleted[id] = true
-		if !slices.ContainsFunc(mt.g.byParity[parity].Members, func(m dfs.ParityMember) bool { return !mt.g.deleted[m.Block.ID] }) {
+		if !slices.ContainsFunc(mt.g.byParity[parity].Members, func(m protocol.ParityMember) bool { return !mt.g.deleted[m.Block.ID] }) {
 			for _, m := range mt.g.removeGroup(parity) {
 				free = append(free, m.Block.ID)
 				delete(mt.g.deleted, m.Block.ID)
@@ -147,7 +148,7 @@ func (mt *modelTest) createRandomParityGroup() {
 	ok, living := len(members) <= int(o.Data), 0
 	for _, b := range members {
 		in := mt.g.parityByBlock[b.ID]
-		if info, _ := mt.s.Block(b.ID); info.State != dfs.BlockCompleted {
+		if info, _ := mt.s.Block(b.ID); info.State != protocol.BlockCompleted {
 			ok = false
 		}
 		ok = ok && (in == 0 || in == replaces)
@@ -166,8 +167,8 @@ func (mt *modelTest) createRandomParityGroup() {
 		freed, left = mt.expectedBlocksAfterGroupRemoval(old, members)
 		freed = append(freed, replaces)
 	}
-	mt.checkParityGroupChange(r.(*dfs.GroupChange), freed, left)
-	mt.g.byParity[o.Parity.ID] = &dfs.ParityGroup{Parity: o.Parity, CRC: o.CRC, Data: int(o.Data), Members: o.Members}
+	mt.checkParityGroupChange(r.(*protocol.GroupChange), freed, left)
+	mt.g.byParity[o.Parity.ID] = &protocol.ParityGroup{Parity: o.Parity, CRC: o.CRC, Data: int(o.Data), Members: o.Members}
 	for _, b := range members {
 		mt.g.parityByBlock[b.ID] = o.Parity.ID
 	}
@@ -176,7 +177,7 @@ func (mt *modelTest) createRandomParityGroup() {
 // expectedBlocksAfterGroupRemoval predicts what happens to the data blocks of a removed parity
 // group: those of deleted files are freed, and the others become ungrouped. It skips the blocks
 // listed in the stay argument, which join the replacement group.
-func (mt *modelTest) expectedBlocksAfterGroupRemoval(old []dfs.ParityMember, stay []dfs.Block) (freed, ungrouped []dfs.BlockID) {
+func (mt *modelTest) expectedBlocksAfterGroupRemoval(old []protocol.ParityMember, stay []dfs.Block) (freed, ungrouped []dfs.BlockID) {
 	for _, m := range old {
 		switch id := m.Block.ID; {
 		case slices.Contains(stay, m.Block):
@@ -190,7 +191,7 @@ func (mt *modelTest) expectedBlocksAfterGroupRemoval(old []dfs.ParityMember, sta
 	return freed, ungrouped
 }
 
-func (mt *modelTest) checkParityGroupChange(r *dfs.GroupChange, wantFreed, wantUngrouped []dfs.BlockID) {
+func (mt *modelTest) checkParityGroupChange(r *protocol.GroupChange, wantFreed, wantUngrouped []dfs.BlockID) {
 	require.ElementsMatch(mt.rt, wantFreed, blockIDs(r.Removed))
 	require.ElementsMatch(mt.rt, wantUngrouped, blockIDs(r.Left))
 }
@@ -201,14 +202,14 @@ func (mt *modelTest) dissolveRandomParityGroup() {
 	mt.requireSuccessMatchesModel(err, parity != 0, "dissolve %d", parity)
 	if parity != 0 {
 		freed, left := mt.expectedBlocksAfterGroupRemoval(mt.g.removeGroup(parity), nil)
-		mt.checkParityGroupChange(r.(*dfs.GroupChange), append(freed, parity), left)
+		mt.checkParityGroupChange(r.(*protocol.GroupChange), append(freed, parity), left)
 	}
 }
 
 // compareParityGroups asserts that every query for parity groups agrees with the reference model.
 func (mt *modelTest) compareParityGroups() {
 	seen := 0
-	mt.s.ForEachParityGroup(func(g dfs.ParityGroup) bool {
+	mt.s.ForEachParityGroup(func(g protocol.ParityGroup) bool {
 		want := mt.g.byParity[g.Parity.ID]
 		require.NotNil(mt.rt, want)
 		seen++
@@ -224,7 +225,7 @@ func (mt *modelTest) compareParityGroups() {
 		return true
 	})
 	require.Len(mt.rt, mt.g.byParity, seen)
-	var page []dfs.ParityGroup
+	var page []protocol.ParityGroup
 	for next := uint32(0); ; {
 		page, next = mt.s.AppendParityGroupPage(page, next, 2)
 		if next == 0 {

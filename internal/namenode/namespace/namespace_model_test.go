@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
 )
 
@@ -183,9 +184,9 @@ func (mt *modelTest) addMissingDirsToModel(missing []string, mode, parentMode df
 func (mt *modelTest) createRandomFile() {
 	path := mt.pickRandomPath("file")
 	overwrite := rapid.Bool().Draw(mt.rt, "overwrite")
-	flags := dfs.CreateFlagCreate
+	flags := protocol.CreateFlagCreate
 	if overwrite {
-		flags |= dfs.CreateFlagOverwrite
+		flags |= protocol.CreateFlagOverwrite
 	}
 	holder := rapid.SampledFrom([]string{"h1", "h2"}).Draw(mt.rt, "holder")
 	parent, names, _ := mt.splitAtDeepestExistingDir(path)
@@ -233,7 +234,7 @@ func (mt *modelTest) writeToRandomOpenFile() {
 	size := rapid.Int64Range(1, modelBlock).Draw(mt.rt, "size")
 	last, _ := mt.s.LastBlock(id)
 	open := n.holder != ""
-	if last.State == dfs.BlockCompleted && rapid.Bool().Draw(mt.rt, "none") {
+	if last.State == protocol.BlockCompleted && rapid.Bool().Draw(mt.rt, "none") {
 		// Send no previous block, as a client does when append gave it no block to continue.
 		last.Block = dfs.Block{}
 	}

@@ -9,6 +9,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 )
 
@@ -606,7 +607,7 @@ func (s *State) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
 // PrefetchBlocks loads the records of several blocks into the CPU cache, so that the cache misses
 // overlap instead of stalling each later call to Block. The return value is meaningless; it only
 // keeps the compiler from removing the reads.
-func (s *State) PrefetchBlocks(replicas []dfs.Replica) (sum uint64) {
+func (s *State) PrefetchBlocks(replicas []protocol.Replica) (sum uint64) {
 	var refs [128]uint32
 	replicas = replicas[:min(len(replicas), len(refs))]
 	for i := range replicas {

@@ -11,6 +11,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // memImage is an in-memory fsimage, stored as a list of chunks for each section.
@@ -149,7 +150,7 @@ func (tn *testNamespace) mkdir(path string) {
 func (tn *testNamespace) createOpenFile(path, holder string) dfs.InodeID {
 	names, _ := dfs.PathComponents(path)
 	r := tn.mustApply(&op.Create{Parent: dfs.RootInodeID, Names: names, Mode: 0o644, Owner: "u", Holder: holder, Machine: "host",
-		Flags: dfs.CreateFlagCreate | dfs.CreateFlagOverwrite, CreateParent: true, Replication: 3, BlockSize: 1 << 20})
+		Flags: protocol.CreateFlagCreate | protocol.CreateFlagOverwrite, CreateParent: true, Replication: 3, BlockSize: 1 << 20})
 	return r.(*op.CreateResult).Status.ID
 }
 
@@ -212,7 +213,7 @@ func TestImageKeepsManyBlockAndOpenFiles(t *testing.T) {
 	h.mustApply(&op.SetXAttr{Target: open, Flags: op.XAttrCreate, Name: "k", Value: []byte("v")})
 	h.mustApply(&op.SetACL{Target: open, Mode: 0o640, Entries: []dfs.ACLEntry{{Type: 0, Perm: 7, Name: "bob"}, {Type: 2, Perm: 7}}})
 	h.mustApply(&op.Cluster{Key: "k", Value: "v"})
-	h.mustApply(&op.Mkdirs{Head: op.Head{Call: dfs.CallID{Client: [16]byte{1}, Call: 7}}, Parent: dfs.RootInodeID, Names: []string{"q"}, Mode: 0o755, Owner: "u"})
+	h.mustApply(&op.Mkdirs{Head: op.Head{Call: protocol.CallID{Client: [16]byte{1}, Call: 7}}, Parent: dfs.RootInodeID, Names: []string{"q"}, Mode: 0o755, Owner: "u"})
 	h.mustApply(&op.SetAttr{Target: h.inodeID("/q"), Mask: op.AttrNSQuota | op.AttrDSQuota, NSQuota: 10, DSQuota: 1 << 30})
 	require.NoError(t, h.s.CheckInvariants())
 	s := saveAndReloadImage(t, h.s)
@@ -225,7 +226,7 @@ func TestImageKeepsManyBlockAndOpenFiles(t *testing.T) {
 	for _, st := range []*State{h.s, s} {
 		_, err := st.applyWithRetryCache(&op.Close{Head: op.Head{Time: 5}, File: open, Holder: "c1", Last: dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: 100}})
 		require.NoError(t, err)
-		_, ok = st.RetryCacheResult(dfs.CallID{Client: [16]byte{1}, Call: 7})
+		_, ok = st.RetryCacheResult(protocol.CallID{Client: [16]byte{1}, Call: 7})
 		require.True(t, ok)
 	}
 	require.Equal(t, h.s.Digest(), s.Digest())
@@ -333,7 +334,7 @@ func TestOpConflictsAfterAncestorRename(t *testing.T) {
 	h.mkdir("/a/b")
 	var w ResolvedPath
 	require.NoError(t, h.s.ResolvePath(&w, []string{"a", "b", "new"}))
-	create := &op.Create{Head: op.Head{Auth: h.s.PathPermissionHash(&w.Inodes[2])}, Parent: h.inodeID("/a/b"), Names: []string{"new"}, Holder: "me", Flags: dfs.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20}
+	create := &op.Create{Head: op.Head{Auth: h.s.PathPermissionHash(&w.Inodes[2])}, Parent: h.inodeID("/a/b"), Names: []string{"new"}, Holder: "me", Flags: protocol.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20}
 	h.mustApply(&op.Rename{SrcParent: h.inodeID("/a"), SrcName: "b", DstParent: h.inodeID("/a"), DstName: "c"})
 	_, err := h.apply(create)
 	require.True(t, dfs.Is(err, dfs.Conflict), "%v", err)

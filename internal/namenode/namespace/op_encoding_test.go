@@ -11,11 +11,12 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // sampleOps returns ops of every kind, with distinctive field values.
 func sampleOps() []op.Op {
-	h := op.Head{Time: 1_700_000_000_123, Call: dfs.CallID{Client: [16]byte{1, 2, 3}, Call: -5}, Auth: 1 << 63}
+	h := op.Head{Time: 1_700_000_000_123, Call: protocol.CallID{Client: [16]byte{1, 2, 3}, Call: -5}, Auth: 1 << 63}
 	b := dfs.Block{ID: 1 << 31, GenStamp: 70_000, Length: 1 << 40}
 	long := string(bytes.Repeat([]byte("n"), 300))
 	return []op.Op{
@@ -25,7 +26,7 @@ func sampleOps() []op.Op {
 			Flags: 3, Replication: 300, BlockSize: 128 << 20, Policy: 7, Existing: 70_000},
 		&op.AddBlock{Head: h, File: 5, Holder: "h", Previous: b},
 		&op.Create{Head: h, Parent: 200, Names: []string{"f"}, Owner: "u", Holder: "h", Flags: 1, Replication: 3, BlockSize: 1 << 20, Key: []byte("wrapped")},
-		&op.SetXAttr{Head: h, Target: 200, Flags: op.XAttrCreate | op.XAttrZone | op.XAttrRequireEmptyDir, Space: dfs.XAttrRaw, Name: dfs.ZoneXAttr, Value: []byte("zone")},
+		&op.SetXAttr{Head: h, Target: 200, Flags: op.XAttrCreate | op.XAttrZone | op.XAttrRequireEmptyDir, Space: dfs.XAttrRaw, Name: protocol.ZoneXAttr, Value: []byte("zone")},
 		&op.AddBlock{},
 		&op.AbandonBlock{Head: h, File: 5, Holder: "h", Block: b},
 		&op.UpdateBlocks{Head: h, File: 5, Holder: "h", Action: op.BlockPipeline, Old: 3, Block: b},
@@ -45,7 +46,7 @@ func sampleOps() []op.Op {
 		&op.ReassignLease{Head: h, File: 1, OldHolder: "a", Holder: "b"},
 		&op.CommitSync{Head: h, Block: b, Stamp: 5, Length: -1 << 20, Close: true, Remove: true},
 		&op.ParityGroup{Head: h, Action: op.GroupCommit, Parity: dfs.Block{ID: 9, GenStamp: 8, Length: 1 << 40}, CRC: 0xfedcba98, Data: 16, Replaces: 1 << 39,
-			Members: []dfs.ParityMember{{Block: b, CRC: 1 << 31, Checksum: dfs.ChecksumCRC32C, BytesPer: 512}, {Block: dfs.Block{ID: 1}, BytesPer: 1 << 24, Departed: true}}},
+			Members: []protocol.ParityMember{{Block: b, CRC: 1 << 31, Checksum: dfs.ChecksumCRC32C, BytesPer: 512}, {Block: dfs.Block{ID: 1}, BytesPer: 1 << 24, Departed: true}}},
 		&op.ParityGroup{Action: op.GroupAllocate},
 		&op.DirSnapshot{Head: h, Action: op.SnapshotRename, Dir: 16385, Name: "s20261218-180000.000", NewName: "é", Flags: op.SnapshotNested | op.SnapshotCaptureOpenFiles},
 		&op.DirSnapshot{Head: h, Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: "é", NewName: "undo", Flags: op.SnapshotPoint},

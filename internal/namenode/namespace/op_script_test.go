@@ -12,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/golden"
 )
 
@@ -49,7 +50,7 @@ func TestOpScriptsMatchExpectedOutput(t *testing.T) {
 type scriptRunner struct {
 	*testNamespace
 	auth         uint64 // path permission hash to put in the next op
-	call         dfs.CallID
+	call         protocol.CallID
 	blocks       []dfs.Block // allocated blocks, newest first
 	lastGenStamp dfs.GenStamp
 }
@@ -66,7 +67,7 @@ var errorKindNames = map[dfs.Kind]string{
 func (s *scriptRunner) applyAndFormatResult(o op.Op) string {
 	h := op.CommonHeader(o)
 	h.Auth, h.Call = s.auth, s.call
-	s.auth, s.call = 0, dfs.CallID{}
+	s.auth, s.call = 0, protocol.CallID{}
 	r, err := s.apply(o)
 	if err != nil {
 		return formatError(err)
@@ -217,7 +218,7 @@ func (s *scriptRunner) runModifyCommand(args []string) string {
 		s.auth = s.s.PathPermissionHash(&w.Inodes[len(w.Inodes)-1])
 		return "ok\n"
 	case "call": // set the next op's call ID
-		s.call = dfs.CallID{Client: [16]byte{1}, Call: int32(mustParseInt(args[1]))}
+		s.call = protocol.CallID{Client: [16]byte{1}, Call: int32(mustParseInt(args[1]))}
 		return "ok\n"
 	case "pass": // "pass MS" advances the clock by MS milliseconds
 		s.time += mustParseInt(args[1])

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // putAllBlocksInParityGroups puts all blocks into parity groups of k data blocks each. It groups
@@ -26,9 +27,9 @@ func putAllBlocksInParityGroups(tb testing.TB, s *State, k int) (groups int) {
 		o := op.ParityGroup{Action: op.GroupAllocate}
 		r, err := s.applyWithRetryCache(&o)
 		require.NoError(tb, err)
-		o = op.ParityGroup{Action: op.GroupCommit, Parity: r.(*dfs.GroupChange).Parity, Data: uint8(k)}
+		o = op.ParityGroup{Action: op.GroupCommit, Parity: r.(*protocol.GroupChange).Parity, Data: uint8(k)}
 		for j := i; j < len(blocks); j += stride {
-			o.Members = append(o.Members, dfs.ParityMember{Block: blocks[j], CRC: uint32(j), Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
+			o.Members = append(o.Members, protocol.ParityMember{Block: blocks[j], CRC: uint32(j), Checksum: dfs.ChecksumCRC32C, BytesPer: 512})
 			o.Parity.Length = max(o.Parity.Length, blocks[j].Length)
 		}
 		buf = op.Encode(buf[:0], &o)
@@ -109,7 +110,7 @@ func TestDeleteLargeTreeFreesParityGroups(t *testing.T) {
 	s := New(Options{})
 	_, err := s.applyWithRetryCache(&op.Mkdirs{Parent: dfs.RootInodeID, Names: []string{"keep"}, Mode: 0o755, Owner: "u"})
 	require.NoError(t, err)
-	_, err = s.applyWithRetryCache(&op.Create{Parent: dfs.RootInodeID + 1, Names: []string{"f"}, Owner: "u", Holder: "h", Flags: dfs.CreateFlagCreate, Replication: 2, BlockSize: 10})
+	_, err = s.applyWithRetryCache(&op.Create{Parent: dfs.RootInodeID + 1, Names: []string{"f"}, Owner: "u", Holder: "h", Flags: protocol.CreateFlagCreate, Replication: 2, BlockSize: 10})
 	require.NoError(t, err)
 	last := dfs.Block{}
 	file := dfs.InodeID(s.tree.Counters().NextInode - 1)

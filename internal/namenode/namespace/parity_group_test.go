@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/raid"
 )
 
@@ -17,7 +18,7 @@ import (
 type parityFixture struct{ *testNamespace }
 
 func (f parityFixture) allocateParityBlock(length int64) dfs.Block {
-	b := f.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*dfs.GroupChange).Parity
+	b := f.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*protocol.GroupChange).Parity
 	b.Length = length
 	return b
 }
@@ -27,8 +28,8 @@ func fakeBlockCRC(b dfs.Block) uint32 {
 	return crc32.Checksum([]byte(b.String()), crc32.MakeTable(crc32.Castagnoli))
 }
 
-func newParityDataBlock(b dfs.Block) dfs.ParityMember {
-	return dfs.ParityMember{Block: b, CRC: fakeBlockCRC(b), Checksum: dfs.ChecksumCRC32C, BytesPer: 512}
+func newParityDataBlock(b dfs.Block) protocol.ParityMember {
+	return protocol.ParityMember{Block: b, CRC: fakeBlockCRC(b), Checksum: dfs.ChecksumCRC32C, BytesPer: 512}
 }
 
 // newCommitParityGroupOp returns the op that creates a parity group of the given blocks. k is the
@@ -50,9 +51,9 @@ func (f parityFixture) newCommitParityGroupOp(k int, replaces dfs.BlockID, block
 
 // createParityGroup creates a parity group of the given blocks, with a newly allocated parity
 // block.
-func (f parityFixture) createParityGroup(k int, replaces dfs.BlockID, blocks ...dfs.Block) *dfs.GroupChange {
+func (f parityFixture) createParityGroup(k int, replaces dfs.BlockID, blocks ...dfs.Block) *protocol.GroupChange {
 	f.t.Helper()
-	return f.mustApply(f.newCommitParityGroupOp(k, replaces, blocks...)).(*dfs.GroupChange)
+	return f.mustApply(f.newCommitParityGroupOp(k, replaces, blocks...)).(*protocol.GroupChange)
 }
 
 func (f parityFixture) fileBlocks(paths ...string) (list []dfs.Block) {
@@ -83,7 +84,7 @@ func buildGoldenParityState(t *testing.T) *testNamespace {
 	// Replace the first parity group. Of its two blocks whose files were just deleted, the new
 	// parity drops b[6] but still covers b[2].
 	h.createParityGroup(4, first.Parity.ID, b[9], b[4], b[0], b[2])
-	h.mustApply(&op.ParityGroup{Head: op.Head{Call: dfs.CallID{Client: [16]byte{4}, Call: 3}}, Action: op.GroupDissolve, Parity: dfs.Block{ID: second.Parity.ID}})
+	h.mustApply(&op.ParityGroup{Head: op.Head{Call: protocol.CallID{Client: [16]byte{4}, Call: 3}}, Action: op.GroupDissolve, Parity: dfs.Block{ID: second.Parity.ID}})
 	h.mustApply(&op.Append{File: h.inodeID("/a"), Holder: "h", Machine: "m"})
 	return h.testNamespace
 }
@@ -124,19 +125,19 @@ func TestParityGroupLifecycle(t *testing.T) {
 	g, ok := h.s.LookupParityGroup(r.Parity.ID)
 	require.True(t, ok)
 	require.Equal(t, r.Group, g)
-	require.Equal(t, dfs.ParityGroup{Parity: r.Parity, CRC: r.Group.CRC, Data: 4, Members: []dfs.ParityMember{newParityDataBlock(b[0]), newParityDataBlock(b[1]), newParityDataBlock(b[3])}}, g)
+	require.Equal(t, protocol.ParityGroup{Parity: r.Parity, CRC: r.Group.CRC, Data: 4, Members: []protocol.ParityMember{newParityDataBlock(b[0]), newParityDataBlock(b[1]), newParityDataBlock(b[3])}}, g)
 	require.EqualValues(t, 1<<20, r.Parity.Length)
 	for i, want := range []dfs.BlockID{r.Parity.ID, r.Parity.ID, 0, r.Parity.ID} {
 		require.Equal(t, want, h.s.ParityBlockID(b[i].ID))
 		info, ok := h.s.Block(b[i].ID)
 		require.True(t, ok)
 		require.Equal(t, want, info.Group)
-		require.Equal(t, dfs.BlockOfFile, info.Kind)
+		require.Equal(t, protocol.BlockOfFile, info.Kind)
 	}
 	require.Equal(t, r.Parity.ID, h.s.ParityBlockID(r.Parity.ID))
 	info, ok := h.s.Block(r.Parity.ID)
 	require.True(t, ok)
-	require.Equal(t, op.BlockInfo{Block: r.Parity, State: dfs.BlockCompleted, Replication: 1, Kind: dfs.BlockOfParity, Group: r.Parity.ID}, info)
+	require.Equal(t, op.BlockInfo{Block: r.Parity, State: protocol.BlockCompleted, Replication: 1, Kind: protocol.BlockOfParity, Group: r.Parity.ID}, info)
 	require.EqualValues(t, []int64{4, 1, 3, 0, 1 << 20}, h.blockAndParityGroupCounts())
 
 	// Delete the file of one data block. The block must be kept until its parity group is replaced
@@ -146,10 +147,10 @@ func TestParityGroupLifecycle(t *testing.T) {
 	require.Equal(t, []dfs.BlockID{r.Parity.ID}, d.Groups)
 	info, ok = h.s.Block(b[3].ID)
 	require.True(t, ok)
-	require.Equal(t, op.BlockInfo{Block: b[3], State: dfs.BlockCompleted, Replication: 1, Kind: dfs.BlockOfDeletedFile, Group: r.Parity.ID}, info)
+	require.Equal(t, op.BlockInfo{Block: b[3], State: protocol.BlockCompleted, Replication: 1, Kind: protocol.BlockOfDeletedFile, Group: r.Parity.ID}, info)
 	require.EqualValues(t, []int64{3, 1, 3, 1, 1 << 20}, h.blockAndParityGroupCounts())
 	h.s.ForEachBlock(func(b op.BlockInfo) bool {
-		require.Equal(t, dfs.BlockOfFile, b.Kind)
+		require.Equal(t, protocol.BlockOfFile, b.Kind)
 		return true
 	})
 
@@ -163,7 +164,7 @@ func TestParityGroupLifecycle(t *testing.T) {
 	require.False(t, ok)
 	require.Zero(t, h.s.ParityBlockID(b[1].ID))
 
-	r3 := h.mustApply(&op.ParityGroup{Action: op.GroupDissolve, Parity: dfs.Block{ID: r2.Parity.ID}}).(*dfs.GroupChange)
+	r3 := h.mustApply(&op.ParityGroup{Action: op.GroupDissolve, Parity: dfs.Block{ID: r2.Parity.ID}}).(*protocol.GroupChange)
 	require.Equal(t, r2.Parity, r3.Parity)
 	require.Equal(t, []dfs.Block{r2.Parity}, r3.Removed)
 	require.Equal(t, []dfs.Block{b[2], b[0]}, r3.Left)
@@ -256,7 +257,7 @@ func TestNewParityKeepsOrFreesDeletedBlocks(t *testing.T) {
 	h.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "b"})
 	// A parity block that was being encoded when file /b was deleted still covers /b's block.
 	o := h.newCommitParityGroupOp(4, g.Parity.ID, b[3], b[1], b[2])
-	r := h.mustApply(o).(*dfs.GroupChange)
+	r := h.mustApply(o).(*protocol.GroupChange)
 	require.Equal(t, []dfs.Block{b[0], g.Parity}, r.Removed)
 	require.Equal(t, []bool{false, true, false}, []bool{r.Group.Members[0].Departed, r.Group.Members[1].Departed, r.Group.Members[2].Departed})
 	h.requireOpRejected(dfs.Conflict, h.newCommitParityGroupOp(4, r.Parity.ID, b[1]), "only departed members")
@@ -297,7 +298,7 @@ func TestEveryBlockRemovalUpdatesParityGroups(t *testing.T) {
 			return &op.Delete{Parent: dfs.RootInodeID, Name: "d", Recursive: true}
 		},
 		"overwrite": func(parityFixture) op.Op {
-			return &op.Create{Parent: dfs.RootInodeID, Names: []string{"f"}, Holder: "h", Flags: dfs.CreateFlagOverwrite, Replication: 1, BlockSize: 1 << 20}
+			return &op.Create{Parent: dfs.RootInodeID, Names: []string{"f"}, Holder: "h", Flags: protocol.CreateFlagOverwrite, Replication: 1, BlockSize: 1 << 20}
 		},
 		"rename over": func(h parityFixture) op.Op {
 			h.writeFile("/over", 0)
@@ -322,7 +323,7 @@ func TestEveryBlockRemovalUpdatesParityGroups(t *testing.T) {
 			require.EqualValues(t, []int64{1, 1, 2, 1, 1 << 20}, h.blockAndParityGroupCounts())
 			info, ok := h.s.Block(b[0].ID)
 			require.True(t, ok)
-			require.Equal(t, dfs.BlockOfDeletedFile, info.Kind)
+			require.Equal(t, protocol.BlockOfDeletedFile, info.Kind)
 			require.NoError(t, h.s.CheckInvariants())
 			h.replayAndCompareDigest()
 			saveAndReloadImage(t, h.s)
@@ -352,7 +353,7 @@ func TestParityGroupBlocksAreImmutable(t *testing.T) {
 		require.NoError(t, h.s.CheckInvariants())
 		last, _ := h.s.LastBlock(file.id)
 		require.Equal(t, file.last, last.Block)
-		require.Equal(t, dfs.BlockCompleted, last.State)
+		require.Equal(t, protocol.BlockCompleted, last.State)
 	}
 	b1 := h.mustApply(&op.AddBlock{File: id, Holder: "h"}).(*op.AddBlockResult)
 	require.EqualValues(t, 2<<20+9, b1.Offset)

@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/idtable"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // Parity groups record which blocks each parity block protects. They are hard state: without them
@@ -37,7 +38,7 @@ type parityGroup struct {
 	// deleted counts the group's data blocks whose files were deleted. It never reaches the number
 	// of data blocks, because the group is then removed.
 	deleted uint8
-	digest  dfs.BlockDigest
+	digest  protocol.BlockDigest
 }
 
 // groupDataBlock is the 64-byte in-memory record of a data block in a parity group. A grouped block
@@ -53,12 +54,12 @@ type groupDataBlock struct {
 	group            uint32 // slot of the block's parity group
 	next             uint32 // slot of the parity group's next data block, or 0
 	bytesPerChecksum uint32 // bytes per checksum
-	digest           dfs.BlockDigest
+	digest           protocol.BlockDigest
 }
 
 // dataBlockState packs a data block's checksum type and deleted flag. It reuses the block state
 // bits, because a block in a parity group is always complete.
-type dataBlockState = dfs.BlockState
+type dataBlockState = protocol.BlockState
 
 const dataBlockDeleted dataBlockState = 1 << 7
 
@@ -67,8 +68,8 @@ func (b *groupDataBlock) checksumType() dfs.ChecksumType {
 	return dfs.ChecksumType(b.State() &^ dataBlockDeleted)
 }
 
-func (b *groupDataBlock) toParityMember() dfs.ParityMember {
-	return dfs.ParityMember{Block: b.Block.ToDFSBlock(), CRC: b.crc, Checksum: b.checksumType(), BytesPer: int(b.bytesPerChecksum), Departed: b.isDeleted(),
+func (b *groupDataBlock) toParityMember() protocol.ParityMember {
+	return protocol.ParityMember{Block: b.Block.ToDFSBlock(), CRC: b.crc, Checksum: b.checksumType(), BytesPer: int(b.bytesPerChecksum), Departed: b.isDeleted(),
 		Digest: b.digest}
 }
 
@@ -110,7 +111,7 @@ func (p *parityGroups) countParityGroups() (groups, dataBlocks, deleted, bytes i
 // mixBlockDigestIntoTag combines tag, the hash seed for a type of record, with the hash of a
 // block's contents, so that the namespace digest covers that hash. A zero content hash leaves tag
 // unchanged, which keeps the digests of older releases valid.
-func mixBlockDigestIntoTag(tag uint64, digest *dfs.BlockDigest) uint64 {
+func mixBlockDigestIntoTag(tag uint64, digest *protocol.BlockDigest) uint64 {
 	if digest.IsZero() {
 		return tag
 	}
@@ -153,10 +154,10 @@ func (p *parityGroups) inParityGroupError(b *inode.Block) error {
 
 // insertParityGroup adds a validated parity group; isDeleted reports which data blocks are deleted.
 // The blocks are linked last to first, since each record needs its successor's slot.
-func (p *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest dfs.BlockDigest, fullGroupSize uint8, dataBlocks []dfs.ParityMember, isDeleted func(k int) bool) uint32 {
+func (p *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest protocol.BlockDigest, fullGroupSize uint8, dataBlocks []protocol.ParityMember, isDeleted func(k int) bool) uint32 {
 	slot := p.groups.Alloc()
 	g := p.groups.MutableAt(slot)
-	g.Block = inode.NewBlock(*parity, dfs.BlockCompleted)
+	g.Block = inode.NewBlock(*parity, protocol.BlockCompleted)
 	g.crc = crc
 	g.data = fullGroupSize
 	g.members = uint8(len(dataBlocks))
@@ -290,7 +291,7 @@ func validateParityGroupFields(o *op.ParityGroup) error {
 			return invalid("data block %s has an invalid id, generation stamp or length %d", b, b.Length)
 		case m.Checksum > dfs.ChecksumCRC32C || m.BytesPer < 0 || m.BytesPer > maxBytesPerChecksum:
 			return invalid("data block %s has invalid checksums: type %d over %d bytes", b, m.Checksum, m.BytesPer)
-		case b.ID == o.Parity.ID || slices.ContainsFunc(o.Members[:k], func(e dfs.ParityMember) bool { return e.Block.ID == b.ID }):
+		case b.ID == o.Parity.ID || slices.ContainsFunc(o.Members[:k], func(e protocol.ParityMember) bool { return e.Block.ID == b.ID }):
 			return invalid("%s is listed twice", b)
 		}
 		longest = max(longest, b.Length)
@@ -336,7 +337,7 @@ func (p *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot 
 		if ref == 0 {
 			return conflict(m.Block, "belongs to no file")
 		}
-		if b := p.tree.BlockAt(ref); b.State() != dfs.BlockCompleted || b.ToDFSBlock() != m.Block {
+		if b := p.tree.BlockAt(ref); b.State() != protocol.BlockCompleted || b.ToDFSBlock() != m.Block {
 			return conflict(m.Block, "is not complete, or does not match its file's record")
 		}
 		live++
@@ -355,7 +356,7 @@ func (p *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &dfs.GroupChange{}
+	r := &protocol.GroupChange{}
 	switch o.Action {
 	case op.GroupAllocate:
 		r.Parity = dfs.Block{ID: p.tree.NewContiguousBlockID(), GenStamp: p.tree.NewGenStamp()}
@@ -371,7 +372,7 @@ func (p *parityGroups) applyParityGroupOp(o *op.ParityGroup) (any, error) {
 
 // commitGroup adds a parity group, replacing the one in replacedSlot. It copies the data blocks'
 // deleted flags from the old group, because a file may have been deleted after the op was built.
-func (p *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, r *dfs.GroupChange) {
+func (p *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, r *protocol.GroupChange) {
 	var wasDeleted [dfs.MaxParityData]bool
 	if replacedSlot != 0 {
 		for k := range o.Members {
@@ -390,12 +391,12 @@ func (p *parityGroups) commitGroup(o *op.ParityGroup, replacedSlot uint32, r *df
 // releaseBlocksOfRemovedGroup records in r what happens to the blocks of a removed parity group.
 // The parity block and the blocks of deleted files are freed, and the other blocks become
 // ungrouped. It skips the blocks in carriedOver, which join the replacement group.
-func (p *parityGroups) releaseBlocksOfRemovedGroup(slot uint32, carriedOver []dfs.ParityMember, r *dfs.GroupChange) {
+func (p *parityGroups) releaseBlocksOfRemovedGroup(slot uint32, carriedOver []protocol.ParityMember, r *protocol.GroupChange) {
 	g := p.groups.At(slot)
 	p.forEachDataBlock(g, func(_ uint32, m *groupDataBlock) {
 		b := m.Block.ToDFSBlock()
 		switch {
-		case slices.ContainsFunc(carriedOver, func(e dfs.ParityMember) bool { return e.Block.ID == b.ID }):
+		case slices.ContainsFunc(carriedOver, func(e protocol.ParityMember) bool { return e.Block.ID == b.ID }):
 		case m.isDeleted():
 			r.Removed = append(r.Removed, b)
 		default:
@@ -407,18 +408,18 @@ func (p *parityGroups) releaseBlocksOfRemovedGroup(slot uint32, carriedOver []df
 
 // copyParityGroupInto copies the parity group in the given slot into g, reusing g's slice of data
 // blocks.
-func (p *parityGroups) copyParityGroupInto(g *dfs.ParityGroup, slot uint32) {
+func (p *parityGroups) copyParityGroupInto(g *protocol.ParityGroup, slot uint32) {
 	have := p.groups.At(slot)
 	members := g.Members[:0]
 	if cap(members) < int(have.members) {
-		members = make([]dfs.ParityMember, 0, have.members)
+		members = make([]protocol.ParityMember, 0, have.members)
 	}
 	p.forEachDataBlock(have, func(_ uint32, m *groupDataBlock) { members = append(members, m.toParityMember()) })
-	*g = dfs.ParityGroup{Parity: have.Block.ToDFSBlock(), CRC: have.crc, Data: int(have.data), Members: members, Digest: have.digest}
+	*g = protocol.ParityGroup{Parity: have.Block.ToDFSBlock(), CRC: have.crc, Data: int(have.data), Members: members, Digest: have.digest}
 }
 
 // LookupParityGroup returns a copy of the parity group that has the given parity block.
-func (s *State) LookupParityGroup(parity dfs.BlockID) (g dfs.ParityGroup, ok bool) {
+func (s *State) LookupParityGroup(parity dfs.BlockID) (g protocol.ParityGroup, ok bool) {
 	i := s.groups.byBlock.Get(uint64(parity))
 	if i&parityRefBit == 0 {
 		return g, false
@@ -447,22 +448,22 @@ func (p *parityGroups) parityOrDeletedBlockInfo(id dfs.BlockID) (b op.BlockInfo,
 	if i == 0 {
 		return b, false
 	}
-	b = op.BlockInfo{State: dfs.BlockCompleted, Replication: 1, Kind: dfs.BlockOfParity, Group: id}
+	b = op.BlockInfo{State: protocol.BlockCompleted, Replication: 1, Kind: protocol.BlockOfParity, Group: id}
 	if i&parityRefBit != 0 {
 		b.Block = p.groups.At(i &^ parityRefBit).Block.ToDFSBlock()
 		return b, true
 	}
 	m := p.dataBlocks.At(i)
 	b.Block = m.Block.ToDFSBlock()
-	b.Kind = dfs.BlockOfDeletedFile
+	b.Kind = protocol.BlockOfDeletedFile
 	b.Group = dfs.BlockID(p.groups.At(m.group).ID())
 	return b, true
 }
 
 // ForEachParityGroup calls fn for every group, in no particular order, until fn returns false. The
 // group's Members are valid only during the call.
-func (s *State) ForEachParityGroup(fn func(dfs.ParityGroup) bool) {
-	var g dfs.ParityGroup
+func (s *State) ForEachParityGroup(fn func(protocol.ParityGroup) bool) {
+	var g protocol.ParityGroup
 	for i := uint32(1); i < s.groups.groups.Next; i++ {
 		if s.groups.groups.At(i).ID() == 0 {
 			continue
@@ -477,7 +478,7 @@ func (s *State) ForEachParityGroup(fn func(dfs.ParityGroup) bool) {
 // AppendParityGroupPage appends up to limit parity groups to dst, starting at cursor. A scan starts
 // with cursor 0 and ends when next is 0. A group that exists throughout the scan is returned
 // exactly once. Unused table entries count toward limit, so a page may be short or empty.
-func (s *State) AppendParityGroupPage(dst []dfs.ParityGroup, cursor uint32, limit int) (page []dfs.ParityGroup, next uint32) {
+func (s *State) AppendParityGroupPage(dst []protocol.ParityGroup, cursor uint32, limit int) (page []protocol.ParityGroup, next uint32) {
 	i := cursor
 	if i == 0 {
 		i = 1
@@ -487,7 +488,7 @@ func (s *State) AppendParityGroupPage(dst []dfs.ParityGroup, cursor uint32, limi
 			return dst, 0
 		}
 		if s.groups.groups.At(i).ID() != 0 {
-			dst = append(dst, dfs.ParityGroup{})
+			dst = append(dst, protocol.ParityGroup{})
 			s.groups.copyParityGroupInto(&dst[len(dst)-1], i)
 		}
 		i++
@@ -533,7 +534,7 @@ func (p *parityGroups) validateGroupFromImage(rec *ParityGroupRecord) error {
 		return inode.CorruptImageError("%v", err)
 	}
 	// Deleted data blocks belong to no file, so only the live ones are checked against their files.
-	o.Members = slices.DeleteFunc(slices.Clone(rec.Members), func(m dfs.ParityMember) bool { return m.Departed })
+	o.Members = slices.DeleteFunc(slices.Clone(rec.Members), func(m protocol.ParityMember) bool { return m.Departed })
 	if err := p.checkDataBlocksUnchanged(&o, 0); err != nil {
 		return inode.CorruptImageError("%v", err)
 	}
@@ -573,7 +574,7 @@ func (p *parityGroups) checkInvariants(sum *inode.SetHash) error {
 				deleted++
 			} else if consistent {
 				b := p.tree.BlockAt(ref)
-				consistent = b.ToDFSBlock() == m.Block.ToDFSBlock() && b.State() == dfs.BlockCompleted
+				consistent = b.ToDFSBlock() == m.Block.ToDFSBlock() && b.State() == protocol.BlockCompleted
 			}
 		})
 		if !consistent || n != int(g.members) || deleted != int(g.deleted) || deleted == n || longest != g.Size() || n > int(g.data) {
@@ -593,8 +594,8 @@ type ParityGroupRecord struct {
 	Parity  dfs.Block
 	CRC     uint32 // CRC32C of the parity block
 	Data    uint8  // number of data blocks in a full parity group
-	Members []dfs.ParityMember
-	Digest  dfs.BlockDigest `json:",omitzero"` // digest of the parity block
+	Members []protocol.ParityMember
+	Digest  protocol.BlockDigest `json:",omitzero"` // digest of the parity block
 }
 
 // EncodeOrDecode encodes or decodes the parity group's parity block and data blocks.

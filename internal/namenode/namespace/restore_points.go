@@ -7,6 +7,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // A restore point is a snapshot of the root under its own path, /.points/NAME. Like any snapshot,
@@ -102,14 +103,14 @@ func (s *State) rollBackTree(o *op.DirSnapshot, target *snapshotEntry, r *op.Sna
 }
 
 // RestorePointDiff returns the changes that lead from the current state back to a restore point.
-func (s *State) RestorePointDiff(name string, pause Pause) (*dfs.SnapshotDiff, error) {
+func (s *State) RestorePointDiff(name string, pause Pause) (*protocol.SnapshotDiff, error) {
 	m := s.history.restorePointByName(name)
 	if m == nil {
 		return nil, NoRestorePointError(name)
 	}
 	d := snapshotDiffer{s: s, dir: uint64(dfs.RootInodeID), earlier: m, pause: pause}
 	changes := d.computeChanges()
-	return &dfs.SnapshotDiff{Root: "/", To: name, Reversed: true, Changes: changes}, d.err
+	return &protocol.SnapshotDiff{Root: "/", To: name, Reversed: true, Changes: changes}, d.err
 }
 
 // dotPoints is the name of the virtual directory that lists the restore points.
@@ -163,9 +164,9 @@ func (t *versionedTree) dirHasSnapshots(root snapshottableDir) bool {
 }
 
 // RestorePoints returns all restore points, oldest first.
-func (s *State) RestorePoints() (list []dfs.RestorePoint) {
+func (s *State) RestorePoints() (list []protocol.RestorePoint) {
 	for _, m := range s.history.liveRestorePoints() {
-		list = append(list, dfs.RestorePoint{Name: m.name, Time: m.time, TxID: dfs.TxID(m.pointTxID),
+		list = append(list, protocol.RestorePoint{Name: m.name, Time: m.time, TxID: dfs.TxID(m.pointTxID),
 			Auto: m.name[0] == '@' && m.name != UpgradePoint})
 	}
 	return list

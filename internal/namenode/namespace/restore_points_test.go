@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
 )
@@ -36,7 +37,7 @@ func (s *snapshotModelTest) finishBlockRecoveries() {
 			if f.Holder != RecoveryHolder || !ok {
 				continue
 			}
-			if src, copied := s.s.TruncateSourceBlock(f.ID); copied && src.State != dfs.BlockCompleted {
+			if src, copied := s.s.TruncateSourceBlock(f.ID); copied && src.State != protocol.BlockCompleted {
 				again = true // a copy-on-truncate must wait until its source block is complete
 				continue
 			}

@@ -7,6 +7,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // The retry cache makes non-idempotent RPCs safe to retry, like HDFS's RetryCache. A client whose
@@ -115,7 +116,7 @@ type retryCache struct {
 	sum   inode.SetHash // digest of the retry cache entries
 }
 
-func hashCallID(call *dfs.CallID) uint64 {
+func hashCallID(call *protocol.CallID) uint64 {
 	a, b := binary.LittleEndian.Uint64(call.Client[:8]), binary.LittleEndian.Uint64(call.Client[8:])
 	return inode.MixHashWords(inode.MixHashWords(a^inode.MixA, b^inode.MixB)^inode.MixC, uint64(uint32(call.Call))^inode.MixD)
 }
@@ -123,13 +124,13 @@ func hashCallID(call *dfs.CallID) uint64 {
 // indexHash returns the hash under which the retry cache indexes a call ID. Runs of 16 consecutive
 // calls of a client hash to the same part of the table, which is then likely to be in the CPU
 // cache.
-func (c *retryCache) indexHash(call *dfs.CallID) uint64 {
+func (c *retryCache) indexHash(call *protocol.CallID) uint64 {
 	const shift = 64 - inode.SegmentBits
 	client, number := inode.HashBytes(c.seed, call.Client[:]), uint64(uint32(call.Call))
 	return inode.MixHashWords(client^inode.MixC, number>>4^inode.MixD)>>shift<<shift | inode.MixHashWords(client^inode.MixE, number^inode.MixA)<<inode.SegmentBits>>inode.SegmentBits
 }
 
-func (e *retryEntry) callID() dfs.CallID { return dfs.CallID{Client: e.client, Call: e.call} }
+func (e *retryEntry) callID() protocol.CallID { return protocol.CallID{Client: e.client, Call: e.call} }
 
 func (e *retryEntry) digestHash() inode.SetHash {
 	flags := uint64(e.kind) << 8
@@ -150,8 +151,8 @@ func (e *retryEntry) level() retryLevel {
 func (e *retryEntry) user() uint16 { return binary.BigEndian.Uint16(e.client[:RetryKeyUserBytes]) }
 
 // keyOnLevel returns the key of the entry that stands for a call on a level above levelCall.
-func keyOnLevel(call *dfs.CallID, level retryLevel) dfs.CallID {
-	key := dfs.CallID{Call: -int32(level)}
+func keyOnLevel(call *protocol.CallID, level retryLevel) protocol.CallID {
+	key := protocol.CallID{Call: -int32(level)}
 	key.Client[len(key.Client)-1] = 1 // an image cannot store the call number of a zero ID
 	switch level {
 	case levelClient:
@@ -166,7 +167,7 @@ func keyOnLevel(call *dfs.CallID, level retryLevel) dfs.CallID {
 func isCallAfter(a, b int32) bool { return (a-b)<<1 > 0 }
 
 // findSlot returns the slot of the entry with a key, or 0.
-func (c *retryCache) findSlot(key *dfs.CallID, level retryLevel) uint32 {
+func (c *retryCache) findSlot(key *protocol.CallID, level retryLevel) uint32 {
 	return c.index.Find(c.indexHash(key), func(slot uint32) bool {
 		e := c.entries.At(slot)
 		return e.call == key.Call && e.client == key.Client && e.level() == level
@@ -174,7 +175,7 @@ func (c *retryCache) findSlot(key *dfs.CallID, level retryLevel) uint32 {
 }
 
 // find returns the entry with a call's result, or nil.
-func (c *retryCache) find(call *dfs.CallID) *retryEntry {
+func (c *retryCache) find(call *protocol.CallID) *retryEntry {
 	if slot := c.findSlot(call, levelCall); slot != 0 {
 		return c.entries.At(slot)
 	}
@@ -182,7 +183,7 @@ func (c *retryCache) find(call *dfs.CallID) *retryEntry {
 }
 
 // mayHaveEvicted reports whether an entry on levelClient or levelUser stands for a call.
-func (c *retryCache) mayHaveEvicted(call *dfs.CallID, level retryLevel) bool {
+func (c *retryCache) mayHaveEvicted(call *protocol.CallID, level retryLevel) bool {
 	if c.levels[level].entries == 0 {
 		return false
 	}
@@ -298,7 +299,7 @@ func (c *retryCache) loadEntry(rec *RetryRecord) error {
 // CheckCallNotEvicted returns an error if a call that has no cached result may have been executed
 // before. isFirstAttempt means that the client has not sent the call earlier. That alone proves
 // nothing, because a later attempt can overtake it.
-func (s *State) CheckCallNotEvicted(call dfs.CallID, isFirstAttempt bool) error {
+func (s *State) CheckCallNotEvicted(call protocol.CallID, isFirstAttempt bool) error {
 	c := &s.retry
 	if call.IsZero() ||
 		!c.mayHaveEvicted(&call, levelClient) && (isFirstAttempt || !c.mayHaveEvicted(&call, levelUser)) {
@@ -310,7 +311,7 @@ func (s *State) CheckCallNotEvicted(call dfs.CallID, isFirstAttempt bool) error 
 }
 
 // RetryCacheResult returns the cached result of a call, with the same type as the op's result.
-func (s *State) RetryCacheResult(call dfs.CallID) (result any, ok bool) {
+func (s *State) RetryCacheResult(call protocol.CallID) (result any, ok bool) {
 	if call.IsZero() {
 		return nil, false
 	}
@@ -367,7 +368,7 @@ func (s *State) rebuildCachedResult(e *retryEntry) any {
 	case op.KindParityGroup:
 		b, _ := s.Block(dfs.BlockID(e.extra))
 		b.ID = dfs.BlockID(e.extra)
-		return &dfs.GroupChange{Parity: b.Block}
+		return &protocol.GroupChange{Parity: b.Block}
 	}
 	return nil
 }
@@ -401,7 +402,7 @@ func newRetryEntry(h *op.Head, kind op.Kind, result any) retryEntry {
 		e.extra = uint64(r.Block.ID)
 	case *op.BlockChange:
 		e.id, e.extra = uint64(r.File), uint64(r.Block.ID)
-	case *dfs.GroupChange:
+	case *protocol.GroupChange:
 		e.extra = uint64(r.Parity.ID)
 	case dfs.GenStamp:
 		e.extra = uint64(r)

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // retryCacheFixture applies ops that carry call IDs.
@@ -18,14 +19,14 @@ type retryCacheFixture struct {
 	n   int32
 }
 
-func (c *retryCacheFixture) applyOpWithNewCallID() dfs.CallID {
+func (c *retryCacheFixture) applyOpWithNewCallID() protocol.CallID {
 	c.n++
-	id := dfs.CallID{Client: [16]byte{1}, Call: c.n}
+	id := protocol.CallID{Client: [16]byte{1}, Call: c.n}
 	c.mustApply(&op.SetAttr{Head: op.Head{Time: c.now, Call: id}, Target: dfs.RootInodeID, Mask: op.AttrMode, Mode: 0o755})
 	return id
 }
 
-func (c *retryCacheFixture) isCached(id dfs.CallID) bool {
+func (c *retryCacheFixture) isCached(id protocol.CallID) bool {
 	_, ok := c.s.RetryCacheResult(id)
 	return ok
 }
@@ -112,8 +113,8 @@ func TestImageLoadPreservesRetryCacheExpiry(t *testing.T) {
 }
 
 // applyCall applies a call of a user's client, and returns its key and error.
-func (c *retryCacheFixture) applyCall(user byte, client uint16, number int32) (dfs.CallID, error) {
-	id := dfs.CallID{Client: [16]byte{0, user, byte(client >> 8), byte(client), 15: 7}, Call: number}
+func (c *retryCacheFixture) applyCall(user byte, client uint16, number int32) (protocol.CallID, error) {
+	id := protocol.CallID{Client: [16]byte{0, user, byte(client >> 8), byte(client), 15: 7}, Call: number}
 	_, err := c.s.applyWithRetryCache(&op.NextStamp{Head: op.Head{Time: c.now, Call: id}})
 	return id, err
 }
@@ -141,7 +142,7 @@ func TestFloodEvictsOnlyItsUsersResults(t *testing.T) {
 		require.NoError(t, c.s.CheckCallNotEvicted(quiet, false), "a retry that never arrived before")
 		require.False(t, c.isCached(first))
 		require.Error(t, c.s.CheckCallNotEvicted(first, false))
-		next := dfs.CallID{Client: first.Client, Call: 4 * capacity}
+		next := protocol.CallID{Client: first.Client, Call: 4 * capacity}
 		require.NoError(t, c.s.CheckCallNotEvicted(next, clients > 1))
 		require.NoError(t, c.s.CheckInvariants())
 	}
@@ -168,7 +169,7 @@ func TestRetryCacheRemembersEveryRecentCall(t *testing.T) {
 	c := newSmallRetryCache(t, capacity)
 	other := *c
 	other.testNamespace = newTestNamespace(t)
-	times := map[dfs.CallID]int64{}
+	times := map[protocol.CallID]int64{}
 	for i := range int32(6000) {
 		if i%500 == 0 {
 			other.s = saveAndReloadImage(t, c.s)

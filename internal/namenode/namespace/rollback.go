@@ -7,6 +7,7 @@ import (
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // A rollback restores the tree to a restore point in a single op. It first creates a restore point
@@ -78,12 +79,12 @@ func (s *State) validateFileRollback(snapshot *snapshotEntry) (err error) {
 func (s *State) rejectRollbackDuringRecovery(slot uint32, snapshot *snapshotEntry) error {
 	in := s.tree.InodeAt(slot)
 	last := s.tree.LastBlockRef(slot)
-	if last == 0 || s.tree.BlockAt(last).State() >= dfs.BlockCommitted || !s.history.snapshotContainsInode(in.ID(), snapshot) {
+	if last == 0 || s.tree.BlockAt(last).State() >= protocol.BlockCommitted || !s.history.snapshotContainsInode(in.ID(), snapshot) {
 		return nil
 	}
 	_, copied := s.history.snap.truncateSources.Get(in.ID())
 	shadowID, _ := s.history.snap.shadowFiles.Get(in.ID())
-	if s.history.findFileSharingBlock(in.ID(), s.tree.BlockAt(last).ID()) != 0 || s.tree.BlockAt(last).State() == dfs.BlockUnderRecovery && !copied || shadowID != 0 && !copied && s.tree.InodeAt(s.tree.SlotByID(shadowID)).HasFlag(inode.FlagOpen) {
+	if s.history.findFileSharingBlock(in.ID(), s.tree.BlockAt(last).ID()) != 0 || s.tree.BlockAt(last).State() == protocol.BlockUnderRecovery && !copied || shadowID != 0 && !copied && s.tree.InodeAt(s.tree.SlotByID(shadowID)).HasFlag(inode.FlagOpen) {
 		return &dfs.Error{Kind: dfs.Retriable, Msg: "The last block of " + s.tree.FullPath(slot) + " is being truncated or recovered. Try again in a few seconds."}
 	}
 	return nil
@@ -271,7 +272,7 @@ func (r *rollback) restoreBlocks(e inode.Editor) {
 }
 
 func (r *rollback) completeBlockIfCommitted(e inode.Editor, ref uint32) {
-	if ref != 0 && r.s.tree.BlockAt(ref).State() == dfs.BlockCommitted {
+	if ref != 0 && r.s.tree.BlockAt(ref).State() == protocol.BlockCommitted {
 		e.CompleteBlock(ref)
 		r.result.Completed = append(r.result.Completed, r.s.tree.BlockAt(ref).ToDFSBlock())
 	}
@@ -290,16 +291,16 @@ func (r *rollback) restoreSavedBlockList(e inode.Editor, v *inodeVersion, blockR
 		have := *r.s.tree.BlockAt(k)
 		// Drop an uncommitted striped block group, because DataNodes cannot copy part of one. A
 		// restore point contains such a block group only after a block recovery.
-		if striped := have.PublicID().IsStriped(); striped && have.State() < dfs.BlockCommitted {
+		if striped := have.PublicID().IsStriped(); striped && have.State() < protocol.BlockCommitted {
 			break
-		} else if !striped && (have.Size() > remaining || have.State() < dfs.BlockCommitted) {
+		} else if !striped && (have.Size() > remaining || have.State() < protocol.BlockCommitted) {
 			if remaining == 0 {
 				break // only saveOpenBlock lists a block beyond the file's length
 			}
 			r.s.history.setCopyOnTruncateSource(file, id)
 			copyBlock := dfs.Block{ID: r.s.tree.NewContiguousBlockID(), GenStamp: r.s.tree.NewGenStamp(), Length: remaining}
 			e.OpenForWriting(RecoveryHolder, "", v.size+1|inode.KeepModTimeBit)
-			e.AppendBlock(copyBlock, dfs.BlockUnderRecovery)
+			e.AppendBlock(copyBlock, protocol.BlockUnderRecovery)
 			r.result.Copies = append(r.result.Copies, copyBlock)
 			break
 		}

@@ -7,6 +7,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 func (s *State) reserveBlocks(o *op.ReserveBlocks) (any, error) {
@@ -90,7 +91,7 @@ func (s *State) createClosed(o *op.CreateClosed) (any, error) {
 	}
 	r := result.(*op.CreateResult)
 	file := s.tree.EditInode(s.tree.LookupLiveInode(r.Status.ID), inode.WriterUpdate)
-	file.AppendBlock(o.Block, dfs.BlockCompleted)
+	file.AppendBlock(o.Block, protocol.BlockCompleted)
 	s.completeBlocksAndClose(file, o.Time)
 	r.Status = s.fileStatus(file.Slot())
 	if key := s.epochs.current.formatSpareKey("used"); uint64(o.Block.ID) > s.numericSetting(key) {

@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
+	"redoubt/internal/protocol"
 )
 
 // A snapshot diff visits only the inodes that changed between the two snapshots, so its cost
@@ -41,7 +42,7 @@ type inodeDiff struct {
 
 // SnapshotDiff returns the differences under dir between two snapshots; "" means the current state.
 // dir may be a descendant of the snapshottable directory.
-func (s *State) SnapshotDiff(dir dfs.InodeID, from, to string, pause Pause) (*dfs.SnapshotDiff, error) {
+func (s *State) SnapshotDiff(dir dfs.InodeID, from, to string, pause Pause) (*protocol.SnapshotDiff, error) {
 	path, _ := s.Path(dir)
 	root := s.findSnapshottableAncestor(dir)
 	if root == 0 {
@@ -58,7 +59,7 @@ func (s *State) SnapshotDiff(dir dfs.InodeID, from, to string, pause Pause) (*df
 		}
 	}
 	d := snapshotDiffer{s: s, dir: uint64(dir), earlier: ends[0], later: ends[1], quotas: true, pause: pause}
-	r := &dfs.SnapshotDiff{Root: s.tree.FullPath(root), From: from, To: to, Reversed: snapshotSortKey(d.earlier) > snapshotSortKey(d.later)}
+	r := &protocol.SnapshotDiff{Root: s.tree.FullPath(root), From: from, To: to, Reversed: snapshotSortKey(d.earlier) > snapshotSortKey(d.later)}
 	if r.Reversed {
 		d.earlier, d.later = d.later, d.earlier
 	}

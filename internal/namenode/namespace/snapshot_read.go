@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // Inodes in snapshots are addressed by ID. The upper 16 bits of an inode ID, its prefix, select the
@@ -393,7 +394,7 @@ func (s *State) snapshotFileStatus(n *Inode) dfs.FileStatus {
 		inode.SetFileStatusECPolicy(&st, s.tree.ECPolicies().ByName(s.EffectiveECPolicyName(n.ID)))
 	}
 	if n.HasXAttrs && n.IsDir() {
-		if _, zone := inode.FindRawXAttr(s.XAttrs(n.ID), dfs.ZoneXAttr); zone {
+		if _, zone := inode.FindRawXAttr(s.XAttrs(n.ID), protocol.ZoneXAttr); zone {
 			st.Flags |= dfs.FlagEncrypted
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
 )
@@ -141,7 +142,7 @@ func (s *snapshotModelTest) deletedOpenFiles() (list []dfs.InodeID) {
 	for _, f := range s.s.ListOpenFiles(0, 1000) {
 		_, live := s.s.Path(f.ID)
 		_, retained := s.s.LookupOpenFile(f.ID)
-		if b, any := s.s.LastBlock(f.ID); !live && retained && any && b.State < dfs.BlockCommitted {
+		if b, any := s.s.LastBlock(f.ID); !live && retained && any && b.State < protocol.BlockCommitted {
 			list = append(list, f.ID)
 		}
 	}
@@ -633,7 +634,7 @@ func TestSnapshotsDoNotSlowOtherDirs(t *testing.T) {
 		var ops [][]byte
 		for _, o := range []op.Op{
 			&op.Mkdirs{Parent: d, Names: []string{"x"}, Mode: 0o755, Owner: "u"},
-			&op.Create{Parent: d, Names: []string{"f"}, Mode: 0o644, Owner: "u", Holder: "w", Flags: dfs.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20},
+			&op.Create{Parent: d, Names: []string{"f"}, Mode: 0o644, Owner: "u", Holder: "w", Flags: protocol.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20},
 			&op.SetAttr{Target: d, Mask: op.AttrMode, Mode: 0o700},
 			&op.Rename{SrcParent: free, SrcName: "d", DstParent: free, DstName: "e"},
 			&op.Rename{SrcParent: free, SrcName: "e", DstParent: free, DstName: "d"},

@@ -9,6 +9,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // Replaying a log yields the same state under every hash seed.
@@ -96,12 +97,12 @@ func TestBlocksBecomeCompleteInOrder(t *testing.T) {
 		require.Equal(t, last.ID != 0, ok)
 		before, last = last, r.Block
 		last.Length = 10
-		states := map[dfs.BlockState]int{}
+		states := map[protocol.BlockState]int{}
 		for _, b := range h.s.Blocks(nil, id, 0, 1<<40) {
 			states[b.State]++
 		}
-		require.Equal(t, 1, states[dfs.BlockUnderConstruction])
-		require.Equal(t, min(i, 1), states[dfs.BlockCommitted])
+		require.Equal(t, 1, states[protocol.BlockUnderConstruction])
+		require.Equal(t, min(i, 1), states[protocol.BlockCommitted])
 		require.NoError(t, h.s.CheckInvariants())
 	}
 	// After the last block is abandoned, the file continues from the previous one.

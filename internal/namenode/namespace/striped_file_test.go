@@ -9,6 +9,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 const rs32 = 2 // ID of the policy RS-3-2-1024k
@@ -32,7 +33,7 @@ func newSetECPolicyOp(dir dfs.InodeID, name string) *op.SetXAttr {
 func newStripedCreateOp(path string, policy uint8) *op.Create {
 	names, _ := dfs.PathComponents(path)
 	return &op.Create{Parent: dfs.RootInodeID, Names: names, Mode: 0o644, Owner: "u", Holder: "w", Machine: "host",
-		Flags: dfs.CreateFlagCreate | dfs.CreateFlagOverwrite, CreateParent: true, Replication: 3, BlockSize: 4 << 20, ECPolicy: policy}
+		Flags: protocol.CreateFlagCreate | protocol.CreateFlagOverwrite, CreateParent: true, Replication: 3, BlockSize: 4 << 20, ECPolicy: policy}
 }
 
 // writeStripedFile writes and closes a file with block groups of the given lengths.
@@ -130,8 +131,8 @@ func TestBlockGroupIDAllocation(t *testing.T) {
 		_, ok := h.s.Block(unknown)
 		require.False(t, ok, unknown)
 	}
-	_, err := h.apply(&op.ParityGroup{Action: op.GroupCommit, Data: 2, Parity: h.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*dfs.GroupChange).Parity,
-		Members: []dfs.ParityMember{{Block: groups[1].Block}}})
+	_, err := h.apply(&op.ParityGroup{Action: op.GroupCommit, Data: 2, Parity: h.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*protocol.GroupChange).Parity,
+		Members: []protocol.ParityMember{{Block: groups[1].Block}}})
 	require.Error(t, err, "a block group joins no parity group")
 	deleted := h.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "f"}).(*op.DeleteResult)
 	require.Equal(t, []dfs.Block{groups[0].Block, groups[1].Block}, deleted.Blocks)

@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -188,7 +189,7 @@ func (s *State) saveOpenBlock(fileID uint64) {
 		return
 	}
 	last := s.tree.LastBlockRef(slot)
-	if last == 0 || s.tree.BlockAt(last).State() != dfs.BlockUnderConstruction {
+	if last == 0 || s.tree.BlockAt(last).State() != protocol.BlockUnderConstruction {
 		return
 	}
 	v := s.history.copyInodeForSnapshot(slot, s.history.upgradePointNumber())

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
@@ -43,7 +44,7 @@ func TestUpgradeMatchesSavedTreeCopies(t *testing.T) {
 		x.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
 		var needed []dfs.Block
 		x.s.ForEachBlock(func(b op.BlockInfo) bool {
-			if path, live := x.s.Path(b.File); live && path != "" && b.State == dfs.BlockCompleted {
+			if path, live := x.s.Path(b.File); live && path != "" && b.State == protocol.BlockCompleted {
 				needed = append(needed, b.Block)
 			}
 			return true

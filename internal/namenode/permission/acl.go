@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // This file changes access control lists: it merges, removes or replaces entries of an inode's
@@ -35,7 +36,7 @@ func (b *aclBuilder) add(e dfs.ACLEntry, fromSpec bool) {
 
 // sameACLKeyPredicate returns a predicate for entries with the same scope, type and name as a.
 func sameACLKeyPredicate(a dfs.ACLEntry) func(dfs.ACLEntry) bool {
-	return func(b dfs.ACLEntry) bool { return dfs.CompareACL(a, b) == 0 }
+	return func(b dfs.ACLEntry) bool { return protocol.CompareACL(a, b) == 0 }
 }
 
 // MergeACL adds spec's entries to an ACL, replacing those of equal scope, type and name.
@@ -66,7 +67,7 @@ func MergeACL(existing, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 func binarySearchACLEntry(sorted []dfs.ACLEntry, e dfs.ACLEntry) (at int, found bool) {
 	for low, high := 0, len(sorted)-1; low <= high; {
 		at = (low + high) / 2
-		switch c := dfs.CompareACL(sorted[at], e); {
+		switch c := protocol.CompareACL(sorted[at], e); {
 		case c < 0:
 			low = at + 1
 		case c > 0:
@@ -117,12 +118,12 @@ func ReplaceACL(existing, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 
 func sortAndCheckACLSpec(spec []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 	spec = slices.Clone(spec)
-	slices.SortStableFunc(spec, dfs.CompareACL)
+	slices.SortStableFunc(spec, protocol.CompareACL)
 	return spec, checkACLSize(spec)
 }
 
 func checkACLSize(acl []dfs.ACLEntry) error {
-	access, defaults := dfs.SplitACLByScope(acl)
+	access, defaults := protocol.SplitACLByScope(acl)
 	for _, part := range []struct {
 		name string
 		n    int
@@ -145,10 +146,10 @@ func (b *aclBuilder) buildACL() ([]dfs.ACLEntry, error) {
 	if err := b.addMasks(); err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(b.list, dfs.CompareACL)
+	slices.SortStableFunc(b.list, protocol.CompareACL)
 	base := 0
 	for i, e := range b.list {
-		if i > 0 && dfs.CompareACL(b.list[i-1], e) == 0 {
+		if i > 0 && protocol.CompareACL(b.list[i-1], e) == 0 {
 			return nil, InvalidACLError("multiple entries with same scope, type and name.")
 		}
 		if e.Name != "" && (e.Type == dfs.ACLMask || e.Type == dfs.ACLOther) {
@@ -212,10 +213,10 @@ func (b *aclBuilder) addMasks() error {
 	return nil
 }
 
-// SplitModeFromACL is the inverse of dfs.ExpandACLWithMode: it returns the mode and the extended
+// SplitModeFromACL is the inverse of protocol.ExpandACLWithMode: it returns the mode and the extended
 // entries that represent a complete ACL. The sticky bit of mode is preserved.
 func SplitModeFromACL(mode dfs.Mode, full []dfs.ACLEntry) (dfs.Mode, []dfs.ACLEntry) {
-	access, extended := dfs.SplitACLByScope(full)
+	access, extended := protocol.SplitACLByScope(full)
 	mode &^= 0o777
 	n := len(access) // the access entries are sorted: owner, ..., group or mask, other
 	mode |= dfs.Mode(access[0].Perm)<<6 | dfs.Mode(access[n-2].Perm)<<3 | dfs.Mode(access[n-1].Perm)

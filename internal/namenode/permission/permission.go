@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/protocol"
 )
 
 // Checker checks permissions for one user, like HDFS's FSPermissionChecker. Groups are looked up
@@ -188,7 +189,7 @@ func (c *Checker) hasAccessByACL(want dfs.Access, ino *namespace.Inode) bool {
 	if ino.Owner == c.User {
 		return dfs.Access(ino.Mode>>6)&want == want
 	}
-	access, _ := dfs.SplitACLByScope(c.Tree.ACL(ino.ID))
+	access, _ := protocol.SplitACLByScope(c.Tree.ACL(ino.ID))
 	if len(access) == 0 { // the inode has only a default ACL
 		return c.hasAccessByMode(want, ino)
 	}

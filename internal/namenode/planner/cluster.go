@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Cluster holds the live DataNodes and the settings needed to plan block repairs and replica
@@ -36,7 +37,7 @@ type Settings struct {
 
 // Node is the state of a DataNode. The block manager embeds it in its own record.
 type Node struct {
-	ID            dfs.DatanodeID
+	ID            dfs.DataNodeID
 	Rack          string
 	Volumes       []*Volume // volumes that have not failed
 	Alive         bool
@@ -75,8 +76,8 @@ type Volume struct {
 }
 
 // ToCommandTarget returns the volume as the target of a DataNode command.
-func (v *Volume) ToCommandTarget() dfs.Target {
-	return dfs.Target{Node: v.Node.ID, Storage: v.Report.UUID, Type: v.Report.Type}
+func (v *Volume) ToCommandTarget() protocol.Target {
+	return protocol.Target{Node: v.Node.ID, Storage: v.Report.UUID, Type: v.Report.Type}
 }
 
 // Membership says how a DataNode counts in a Cluster. The zero value is a DataNode out of service.

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 )
 
@@ -63,12 +64,12 @@ func newReplicatedStripe(replication int) *testStripe {
 }
 
 func newParityStripe(subject int) *testStripe {
-	blocks := []Block{{Replication: 1, Kind: dfs.BlockOfParity}, {Replication: 1}, {Replication: 1}}
-	return newTestStripe(Stripe{Parity: &dfs.ParityGroup{}, Blocks: blocks}, subject)
+	blocks := []Block{{Replication: 1, Kind: protocol.BlockOfParity}, {Replication: 1}, {Replication: 1}}
+	return newTestStripe(Stripe{Parity: &protocol.ParityGroup{}, Blocks: blocks}, subject)
 }
 
 func newECStripe(data, parity int) *testStripe {
-	ec := &dfs.Stripe{Policy: dfs.ECPolicy{Data: data, Parity: parity}}
+	ec := &protocol.Stripe{Policy: dfs.ECPolicy{Data: data, Parity: parity}}
 	return newTestStripe(Stripe{EC: ec, Blocks: slices.Repeat([]Block{{Replication: 1}}, data+parity)}, 1)
 }
 

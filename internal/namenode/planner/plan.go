@@ -3,7 +3,7 @@ package planner
 import (
 	"math/rand/v2"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // The repair priorities, most urgent first, as in HDFS's LowRedundancyBlocks.
@@ -170,7 +170,7 @@ func (s *Stripe) priorityOfLostBlock(b *Block) int {
 		if b != s.FindBlock(func(o *Block) bool { return !o.Readable }) {
 			return PriorityNone
 		}
-	case b.Kind != dfs.BlockOfFile:
+	case b.Kind != protocol.BlockOfFile:
 		return PriorityNone
 	case b.Count(Offline) > 0:
 		return PriorityHighest

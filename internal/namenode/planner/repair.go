@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // repair holds the working state for choosing the source and target DataNodes of a block's new
@@ -60,7 +61,7 @@ func (r *repair) chooseActions(count int) WaitReason {
 		return wait
 	}
 	r.plan.ShrinkGroup = !b.Leaving
-	if b.Readable || b.Kind != dfs.BlockOfFile {
+	if b.Readable || b.Kind != protocol.BlockOfFile {
 		return wait
 	}
 	r.mayShareNode = true
@@ -191,7 +192,7 @@ func (r *repair) costOfTargetNode(n *Node, kept []*Volume) (cost targetCost) {
 	if n.IsSlow || c.MaxLoad > 0 && float64(n.Xceivers) > c.MaxLoad {
 		cost[4] = 1
 	}
-	if r.b.Kind == dfs.BlockOfParity {
+	if r.b.Kind == protocol.BlockOfParity {
 		cost[5] = n.Parities
 	}
 	cost[6] = n.Transfers
@@ -214,7 +215,7 @@ func (r *repair) planReplacingBadReplica() WaitReason {
 		case replica.State == Deleting, replica.State == Invalidated, slices.Contains(r.plan.Delete, replica.Volume):
 			wait = WaitDeletion
 		case replica.State != Corrupt:
-		case replica.Stale && r.s.Parity != nil && b.Kind == dfs.BlockOfFile && !b.Readable && !r.mayShareNode:
+		case replica.Stale && r.s.Parity != nil && b.Kind == protocol.BlockOfFile && !b.Readable && !r.mayShareNode:
 			// Shrinking the group is safer: the data is reconstructed before anything is deleted.
 		case b.Readable || replica.Stale || n.IsHadoop:
 			// The corrupt replica must be deleted before n can get a new one.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // State classifies a replica, like HDFS's StoredReplicaState.
@@ -56,7 +57,7 @@ type Replica struct {
 // Block is a complete block with its replicas, excluding those on failed volumes or dead DataNodes.
 type Block struct {
 	dfs.Block
-	Kind        dfs.BlockKind
+	Kind        protocol.BlockKind
 	Policy      uint8 // storage policy ID
 	Leaving     bool  // the block is being replicated so that it can leave its parity group
 	Replication int   // number of replicas that the block needs now
@@ -84,7 +85,7 @@ func (b *Block) CountReadable() (count int) {
 
 // IsDeleted reports whether the block's file is gone. RAID-5 keeps such a block until the parity
 // has been encoded without it.
-func (b *Block) IsDeleted() bool { return b.Kind == dfs.BlockOfDeletedFile }
+func (b *Block) IsDeleted() bool { return b.Kind == protocol.BlockOfDeletedFile }
 
 // HasReplicaOn reports whether n has a replica of the block, in any state.
 func (b *Block) HasReplicaOn(n *Node) bool {
@@ -112,8 +113,8 @@ func (b *Block) IsReadableFrom(match func(*Volume) bool) bool {
 // group, or a single replicated block. Call Analyze after filling it in, before any other method.
 type Stripe struct {
 	Cluster *Cluster
-	Parity  *dfs.ParityGroup // set for RAID-5; Blocks holds the parity block, then the data blocks
-	EC      *dfs.Stripe      // set for erasure coding; Blocks holds the non-empty internal blocks
+	Parity  *protocol.ParityGroup // set for RAID-5; Blocks holds the parity block, then the data blocks
+	EC      *protocol.Stripe      // set for erasure coding; Blocks holds the non-empty internal blocks
 	Blocks  []Block
 
 	Lost                 int  // number of blocks without a readable replica; set by Analyze
@@ -273,14 +274,14 @@ func (s *Stripe) assignDistinctNodeToBlock(b *Block, visited *[]*Node) bool {
 //
 // All readable blocks are listed, so that a DataNode can tolerate a failed source and verify the
 // result. Internal blocks that only stale DataNodes have come last.
-func (s *Stripe) ReconstructCommand(b *Block) dfs.Command {
-	c := dfs.Command{Kind: dfs.CmdReconstruct, Block: b.Block, NewLength: -1, Stripe: s.EC}
+func (s *Stripe) ReconstructCommand(b *Block) protocol.Command {
+	c := protocol.Command{Kind: protocol.CmdReconstruct, Block: b.Block, NewLength: -1, Stripe: s.EC}
 	isFresh := func(v *Volume) bool { return !s.Cluster.IsStale(v.Node) }
-	var last []dfs.BlockSource
+	var last []protocol.BlockSource
 	for i := range s.Blocks {
 		other := &s.Blocks[i]
 		sum := s.LoggedChecksums(other)
-		source := dfs.BlockSource{Block: other.Block, CRC: sum.CRC, HasCRC: sum.HasCRC, Digest: sum.Digest}
+		source := protocol.BlockSource{Block: other.Block, CRC: sum.CRC, HasCRC: sum.HasCRC, Digest: sum.Digest}
 		source.Targets = ReadableLocations(other.Replicas, func(v *Volume) bool { return v == other.Home })
 		switch {
 		case other == b:
@@ -298,22 +299,22 @@ func (s *Stripe) ReconstructCommand(b *Block) dfs.Command {
 
 // LoggedChecksums returns the checksums that the edit log records for a block of a parity group,
 // and the zero value for any other block.
-func (s *Stripe) LoggedChecksums(b *Block) dfs.BlockSum {
+func (s *Stripe) LoggedChecksums(b *Block) protocol.BlockSum {
 	g := s.Parity
 	if g == nil {
-		return dfs.BlockSum{}
+		return protocol.BlockSum{}
 	}
-	p := dfs.ParityMember{CRC: g.CRC, Checksum: dfs.ChecksumCRC32C, BytesPer: 512, Digest: g.Digest}
+	p := protocol.ParityMember{CRC: g.CRC, Checksum: dfs.ChecksumCRC32C, BytesPer: 512, Digest: g.Digest}
 	for _, member := range g.Members {
 		if member.Block.ID == b.ID {
 			p = member
 		}
 	}
-	return dfs.BlockSum{Checksum: p.Checksum, BytesPer: p.BytesPer, CRC: p.CRC, HasCRC: true, Digest: p.Digest}
+	return protocol.BlockSum{Checksum: p.Checksum, BytesPer: p.BytesPer, CRC: p.CRC, HasCRC: true, Digest: p.Digest}
 }
 
 // ReadableLocations returns the locations of the readable replicas, the preferred ones first.
-func ReadableLocations(replicas []Replica, isPreferred func(*Volume) bool) (list []dfs.Target) {
+func ReadableLocations(replicas []Replica, isPreferred func(*Volume) bool) (list []protocol.Target) {
 	for _, r := range replicas {
 		switch {
 		case !r.State.IsReadable():

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/protocol"
 	"redoubt/raid"
 )
 
@@ -22,17 +23,17 @@ const (
 	benchNodes      = 10
 )
 
-func (n groupedNamespace) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+func (n groupedNamespace) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	i := int(id - dfs.FirstBlockID)
-	f := dfs.BlockMeta{GenStamp: dfs.FirstGenStamp, Length: testBlockSize, Replication: 3, Policy: raid5Policy(benchDataBlocks), State: dfs.BlockCompleted}
+	f := protocol.BlockMeta{GenStamp: dfs.FirstGenStamp, Length: testBlockSize, Replication: 3, Policy: raid5Policy(benchDataBlocks), State: protocol.BlockCompleted}
 	switch {
 	case i < 0 || i >= n.n+n.n/benchDataBlocks:
-		return dfs.BlockMeta{}, false
+		return protocol.BlockMeta{}, false
 	case i < n.n:
 		f.Group = n.parityBlockID(i / benchDataBlocks)
 	default:
 		f.Group = id
-		f.Kind = dfs.BlockOfParity
+		f.Kind = protocol.BlockOfParity
 		f.Policy = 0
 	}
 	return f, true
@@ -42,15 +43,15 @@ func (n groupedNamespace) parityBlockID(group int) dfs.BlockID {
 	return dfs.FirstBlockID + dfs.BlockID(n.n+group)
 }
 
-func (n groupedNamespace) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
+func (n groupedNamespace) Group(id dfs.BlockID) (protocol.ParityGroup, bool) {
 	group := int(id-dfs.FirstBlockID) - n.n
 	if group < 0 || group >= n.n/benchDataBlocks {
-		return dfs.ParityGroup{}, false
+		return protocol.ParityGroup{}, false
 	}
 	block := func(id dfs.BlockID) dfs.Block {
 		return dfs.Block{ID: id, GenStamp: dfs.FirstGenStamp, Length: testBlockSize}
 	}
-	g := dfs.ParityGroup{Parity: block(id), Data: benchDataBlocks, Members: make([]dfs.ParityMember, benchDataBlocks)}
+	g := protocol.ParityGroup{Parity: block(id), Data: benchDataBlocks, Members: make([]protocol.ParityMember, benchDataBlocks)}
 	for i := range g.Members {
 		g.Members[i].Block = block(dfs.FirstBlockID + dfs.BlockID(group*benchDataBlocks+i))
 	}
@@ -69,14 +70,14 @@ func (n groupedNamespace) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
 
 // newBlockManagerWithParityGroups returns a running block manager with ten DataNodes and n blocks
 // in parity groups.
-func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manager, [][]dfs.Replica, time.Time) {
+func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manager, [][]protocol.Replica, time.Time) {
 	now := time.Unix(1e9, 0)
 	src := groupedNamespace{n}
 	m, err := blockmanager.New(blockmanager.Config{Seed: 1, Liveness: blockmanager.Liveness{MaxPause: time.Hour}}, src)
 	require.NoError(tb, err)
-	reports := make([][]dfs.Replica, benchNodes)
+	reports := make([][]protocol.Replica, benchNodes)
 	add := func(id dfs.BlockID, node int) {
-		reports[node%benchNodes] = append(reports[node%benchNodes], dfs.Replica{Block: dfs.Block{ID: id, GenStamp: dfs.FirstGenStamp, Length: testBlockSize}})
+		reports[node%benchNodes] = append(reports[node%benchNodes], protocol.Replica{Block: dfs.Block{ID: id, GenStamp: dfs.FirstGenStamp, Length: testBlockSize}})
 	}
 	for i := range n {
 		add(dfs.FirstBlockID+dfs.BlockID(i), i/benchDataBlocks+i%benchDataBlocks)
@@ -85,7 +86,7 @@ func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manage
 		add(src.parityBlockID(g), g+benchDataBlocks)
 	}
 	for d := range reports {
-		m.RegisterDataNode(now, &blockmanager.Registration{Node: dfs.DatanodeID{UUID: fmt.Sprint(d), IP: fmt.Sprintf("10.0.0.%d", d+1), XferPort: 1},
+		m.RegisterDataNode(now, &blockmanager.Registration{Node: dfs.DataNodeID{UUID: fmt.Sprint(d), IP: fmt.Sprintf("10.0.0.%d", d+1), XferPort: 1},
 			Storages: []dfs.StorageReport{{UUID: "s", Type: dfs.StorageDisk, Capacity: 1 << 50, Remaining: 1 << 49}}})
 	}
 	sendFullReports(tb, m, now, reports, 1, nil)
@@ -99,7 +100,7 @@ func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manage
 
 // sendFullReports sends a full block report from every DataNode in chunks of 1000 replicas. It
 // calls onChunk with the time for which each chunk held the block manager's lock.
-func sendFullReports(tb testing.TB, m *blockmanager.Manager, now time.Time, reports [][]dfs.Replica, reportID uint64, onChunk func(time.Duration)) {
+func sendFullReports(tb testing.TB, m *blockmanager.Manager, now time.Time, reports [][]protocol.Replica, reportID uint64, onChunk func(time.Duration)) {
 	for d, list := range reports {
 		p := blockmanager.ReportPart{Node: fmt.Sprint(d), Storage: "s", ID: reportID, Parts: 1}
 		require.NoError(tb, m.BeginFullReportPart(p))
@@ -173,14 +174,14 @@ func BenchmarkFormGroups(b *testing.B) {
 		w.lastBlockID++
 		w.lastGenStamp++
 		blk := dfs.Block{ID: w.lastBlockID, GenStamp: w.lastGenStamp, Length: testBlockSize}
-		f := dfs.BlockMeta{GenStamp: blk.GenStamp, Replication: 3, Policy: raid5Policy(4)}
+		f := protocol.BlockMeta{GenStamp: blk.GenStamp, Replication: 3, Policy: raid5Policy(4)}
 		w.facts[blk.ID] = f
 		targets := w.m.ChooseTargets(&blockmanager.PlaceRequest{Count: 2, Size: 1, Policy: f.Policy})
 		w.m.BlockAllocated(w.now, blk, targets)
 		for _, t := range targets {
-			require.NoError(b, w.m.ProcessIncrementalReport(w.now, t.Node.UUID, []dfs.ReplicaEvent{{Kind: dfs.EventReceived, Storage: t.Storage, Block: blk}}))
+			require.NoError(b, w.m.ProcessIncrementalReport(w.now, t.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: t.Storage, Block: blk}}))
 		}
-		f.State, f.Length = dfs.BlockCompleted, blk.Length
+		f.State, f.Length = protocol.BlockCompleted, blk.Length
 		w.facts[blk.ID] = f
 		w.m.BlockCompleted(w.now, blk)
 		plans++
@@ -199,15 +200,15 @@ func (pc *parityCluster) encodeAllPlannedGroups(b *testing.B) (groups int) {
 		pc.lastGenStamp++
 		id := dfs.Block{ID: pc.lastBlockID, GenStamp: pc.lastGenStamp}
 		require.True(b, pc.m.ScheduleParityEncode(pc.now, p, id))
-		var c dfs.Command
+		var c protocol.Command
 		for c.Block.ID != id.ID {
 			list := pc.sendHeartbeat(pc.nodeByUUID(p.Host))
-			c = list[slices.IndexFunc(list, func(c dfs.Command) bool { return c.Kind == dfs.CmdReconstruct })]
+			c = list[slices.IndexFunc(list, func(c protocol.Command) bool { return c.Kind == protocol.CmdReconstruct })]
 		}
-		r := &dfs.ReconstructionResult{UUID: p.Host, Block: c.Block, Storage: c.Targets[0].Storage}
+		r := &protocol.ReconstructionResult{UUID: p.Host, Block: c.Block, Storage: c.Targets[0].Storage}
 		var sums []raid.Sum
 		for _, s := range c.Sources {
-			r.Members = append(r.Members, dfs.ParityMember{Block: s.Block})
+			r.Members = append(r.Members, protocol.ParityMember{Block: s.Block})
 			sums = append(sums, raid.Sum{Length: s.Block.Length})
 		}
 		r.CRC = raid.ParityCRC(sums...).CRC

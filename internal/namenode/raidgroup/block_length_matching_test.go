@@ -9,17 +9,18 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // lengthOnlyNamespace is a fake namespace that knows only block lengths.
 type lengthOnlyNamespace map[dfs.BlockID]int64
 
-func (l lengthOnlyNamespace) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+func (l lengthOnlyNamespace) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	n, ok := l[id]
-	return dfs.BlockMeta{Length: n}, ok
+	return protocol.BlockMeta{Length: n}, ok
 }
-func (lengthOnlyNamespace) Group(dfs.BlockID) (dfs.ParityGroup, bool) {
-	return dfs.ParityGroup{}, false
+func (lengthOnlyNamespace) Group(dfs.BlockID) (protocol.ParityGroup, bool) {
+	return protocol.ParityGroup{}, false
 }
 
 // Of the blocks waiting for a parity group, the one closest to the target length is taken first,

@@ -3,6 +3,7 @@ package raidgroup
 import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // Replicas is the part of the block manager that this package uses. Its methods may call back into
@@ -19,7 +20,7 @@ type Replicas interface {
 	SetBlockFlag(id dfs.BlockID, flag BlockFlag, on bool) (changed bool)
 	// ScheduleEncode sends a DataNode the command to encode a parity block. The block manager later
 	// calls either ProcessEncodeResult or AbortEncode.
-	ScheduleEncode(n *planner.Node, c dfs.Command)
+	ScheduleEncode(n *planner.Node, c protocol.Command)
 	// AddReplica processes a replica as if a DataNode had just reported it. A replica of an unknown
 	// block is invalidated. If good is false, the replica is marked corrupt.
 	AddReplica(v *planner.Volume, b dfs.Block, good bool)
@@ -31,9 +32,9 @@ type Replicas interface {
 type Namespace interface {
 	// Block returns the metadata of a file's block, a deleted data block of a parity group, or a
 	// parity block. It returns false for any other ID.
-	Block(id dfs.BlockID) (dfs.BlockMeta, bool)
+	Block(id dfs.BlockID) (protocol.BlockMeta, bool)
 	// Group returns a copy of the parity group with the given parity block.
-	Group(parity dfs.BlockID) (dfs.ParityGroup, bool)
+	Group(parity dfs.BlockID) (protocol.ParityGroup, bool)
 }
 
 // BlockFlag is a bit that the block manager stores in a block's record, so that this package needs

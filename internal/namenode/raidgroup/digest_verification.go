@@ -5,6 +5,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // A writer can send different bytes with the same CRC32C to each DataNode of its pipeline. If the
@@ -19,12 +20,12 @@ import (
 // verifiesReplicaOnNode reports whether n's replica of a data block is among the inputs of this
 // parity computation, which verifies the contents of its inputs.
 func (e *encodeTask) verifiesReplicaOnNode(id dfs.BlockID, n *planner.Node) bool {
-	return slices.ContainsFunc(e.sources, func(s dfs.BlockSource) bool {
-		return s.Block.ID == id && slices.ContainsFunc(s.Targets, func(t dfs.Target) bool { return t.Node.UUID == n.ID.UUID })
+	return slices.ContainsFunc(e.sources, func(s protocol.BlockSource) bool {
+		return s.Block.ID == id && slices.ContainsFunc(s.Targets, func(t protocol.Target) bool { return t.Node.UUID == n.ID.UUID })
 	})
 }
 
-func (g *Groups) markComparedReplicasVerified(task *encodeTask, group *dfs.ParityGroup) {
+func (g *Groups) markComparedReplicasVerified(task *encodeTask, group *protocol.ParityGroup) {
 	if group.Digest.IsZero() {
 		return
 	}

@@ -7,19 +7,20 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 func TestEncodingVerifiesOnlyTheReplicasThatItCompared(t *testing.T) {
 	g := New(Config{}, new(planner.Cluster), 1, nil, nil)
 	g.MarkDigestVerified(1, "absent")
-	targets := []dfs.Target{{Node: dfs.DatanodeID{UUID: "compared"}}}
-	g.markComparedReplicasVerified(&encodeTask{sources: []dfs.BlockSource{
+	targets := []protocol.Target{{Node: dfs.DataNodeID{UUID: "compared"}}}
+	g.markComparedReplicasVerified(&encodeTask{sources: []protocol.BlockSource{
 		{Block: dfs.Block{ID: 1}, Targets: targets},
 		{Block: dfs.Block{ID: 2}, Targets: targets, HasCRC: true},
-	}}, &dfs.ParityGroup{Digest: dfs.BlockDigest{1}})
+	}}, &protocol.ParityGroup{Digest: protocol.BlockDigest{1}})
 	require.Equal(t, map[dfs.BlockID][]string{1: {"compared"}}, g.digestVerified)
 
-	s := &planner.Stripe{Parity: new(dfs.ParityGroup), Blocks: make([]planner.Block, 2)}
+	s := &planner.Stripe{Parity: new(protocol.ParityGroup), Blocks: make([]planner.Block, 2)}
 	s.Blocks[1].ID, s.Blocks[1].Replicas = 1, []planner.Replica{{State: planner.Live}}
 	g.QueueChangeIfNeeded(s)
 	require.Empty(t, g.digestVerified, "a later replica on that DataNode may differ")

@@ -10,6 +10,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 )
 
 // fakeCluster simulates a namespace and DataNodes with maps. It is the ground truth against which
@@ -18,8 +19,8 @@ type fakeCluster struct {
 	t            require.TestingT
 	m            *blockmanager.Manager
 	now          time.Time
-	facts        map[dfs.BlockID]dfs.BlockMeta
-	groups       map[dfs.BlockID]dfs.ParityGroup
+	facts        map[dfs.BlockID]protocol.BlockMeta
+	groups       map[dfs.BlockID]protocol.ParityGroup
 	lastBlockID  dfs.BlockID
 	lastGenStamp dfs.GenStamp
 	nodes        []*fakeNode
@@ -32,17 +33,17 @@ type fakeCluster struct {
 // fakeNode is a DataNode with one volume.
 type fakeNode struct {
 	reg   blockmanager.Registration
-	disks map[string]map[dfs.BlockID]dfs.Replica // replicas on each volume
+	disks map[string]map[dfs.BlockID]protocol.Replica // replicas on each volume
 	up    bool
 }
 
-func (c *fakeCluster) Block(id dfs.BlockID) (dfs.BlockMeta, bool) {
+func (c *fakeCluster) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	f, ok := c.facts[id]
 	return f, ok
 }
 func (c *fakeCluster) LastBlock() dfs.BlockID { return c.lastBlockID }
 
-func (c *fakeCluster) Group(id dfs.BlockID) (dfs.ParityGroup, bool) {
+func (c *fakeCluster) Group(id dfs.BlockID) (protocol.ParityGroup, bool) {
 	g, ok := c.groups[id]
 	g.Members = slices.Clone(g.Members)
 	return g, ok
@@ -64,7 +65,7 @@ func (c *fakeCluster) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
 const testBlockSize = 1 << 20
 
 func newFakeCluster(t require.TestingT, cfg blockmanager.Config) *fakeCluster {
-	w := &fakeCluster{t: t, now: time.Unix(1e9, 0), facts: map[dfs.BlockID]dfs.BlockMeta{}, groups: map[dfs.BlockID]dfs.ParityGroup{},
+	w := &fakeCluster{t: t, now: time.Unix(1e9, 0), facts: map[dfs.BlockID]protocol.BlockMeta{}, groups: map[dfs.BlockID]protocol.ParityGroup{},
 		lastBlockID: dfs.FirstBlockID - 1, lastGenStamp: dfs.FirstGenStamp - 1}
 	m, err := blockmanager.New(cfg, w)
 	require.NoError(t, err)
@@ -75,8 +76,8 @@ func newFakeCluster(t require.TestingT, cfg blockmanager.Config) *fakeCluster {
 func (c *fakeCluster) addNode(rack string) *fakeNode {
 	i := len(c.nodes)
 	uuid := fmt.Sprintf("DS-%d", i)
-	n := &fakeNode{disks: map[string]map[dfs.BlockID]dfs.Replica{uuid: {}}}
-	n.reg.Node = dfs.DatanodeID{UUID: fmt.Sprintf("uuid-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("h%d", i), XferPort: 9866}
+	n := &fakeNode{disks: map[string]map[dfs.BlockID]protocol.Replica{uuid: {}}}
+	n.reg.Node = dfs.DataNodeID{UUID: fmt.Sprintf("uuid-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("h%d", i), XferPort: 9866}
 	n.reg.Location = rack
 	n.reg.Storages = []dfs.StorageReport{{UUID: uuid, Type: dfs.StorageDisk, Capacity: 1 << 40, Remaining: 1 << 39}}
 	c.nodes = append(c.nodes, n)
@@ -103,11 +104,11 @@ func (c *fakeCluster) sendFullReport(n *fakeNode, volume string) {
 	c.lastReportID++
 	p := blockmanager.ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: c.lastReportID, Parts: 1}
 	require.NoError(c.t, c.m.BeginFullReportPart(p))
-	var list []dfs.Replica
+	var list []protocol.Replica
 	for _, r := range n.disks[volume] {
 		list = append(list, r)
 	}
-	slices.SortFunc(list, func(a, b dfs.Replica) int { return int(a.Block.ID) - int(b.Block.ID) })
+	slices.SortFunc(list, func(a, b protocol.Replica) int { return int(a.Block.ID) - int(b.Block.ID) })
 	require.NoError(c.t, c.m.ProcessFullReportBatch(c.now, p, list))
 	done, err := c.m.EndFullReportPart(c.now, p)
 	require.NoError(c.t, err)
@@ -121,10 +122,10 @@ func (c *fakeCluster) tickUntilIdle() {
 }
 
 // sendHeartbeat sends a DataNode's heartbeat and returns its commands.
-func (c *fakeCluster) sendHeartbeat(n *fakeNode) []dfs.Command {
+func (c *fakeCluster) sendHeartbeat(n *fakeNode) []protocol.Command {
 	cmds, err := c.m.Heartbeat(c.now, &blockmanager.Heartbeat{UUID: n.reg.Node.UUID, Storages: n.reg.Storages})
 	if err != nil {
-		require.True(c.t, dfs.Is(err, dfs.UnregisteredDatanode), err)
+		require.True(c.t, dfs.Is(err, dfs.UnregisteredDataNode), err)
 		c.startNode(n)
 		return nil
 	}
@@ -142,7 +143,7 @@ func (c *fakeCluster) nodeByUUID(uuid string) *fakeNode {
 
 func (c *fakeCluster) completeBlock(b dfs.Block) {
 	f := c.facts[b.ID]
-	f.State = dfs.BlockCompleted
+	f.State = protocol.BlockCompleted
 	f.GenStamp = b.GenStamp
 	f.Length = b.Length
 	c.facts[b.ID] = f

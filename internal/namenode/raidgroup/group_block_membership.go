@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // leaveReason records why a data block must leave its parity group.
@@ -70,7 +71,7 @@ func (g *Groups) QueueChangeIfNeeded(s *planner.Stripe) {
 // If b is the parity block, all data blocks leave. They become replicated blocks.
 func (g *Groups) ShrinkGroup(s *planner.Stripe, b *planner.Block) {
 	for _, other := range s.Blocks[1:] {
-		if !other.IsDeleted() && (other.ID == b.ID || b.Kind == dfs.BlockOfParity) {
+		if !other.IsDeleted() && (other.ID == b.ID || b.Kind == protocol.BlockOfParity) {
 			g.evictBlockFromGroup(other.ID)
 		}
 	}
@@ -83,7 +84,7 @@ func (g *Groups) ShrinkGroup(s *planner.Stripe, b *planner.Block) {
 // ungrouped for the period Config.Hold.
 func (g *Groups) RequestRemovalFromGroup(id dfs.BlockID) bool {
 	f, ok := g.log.Block(id)
-	if !ok || f.Kind != dfs.BlockOfFile {
+	if !ok || f.Kind != protocol.BlockOfFile {
 		return true
 	}
 	g.excludeBlockFromGrouping(id)

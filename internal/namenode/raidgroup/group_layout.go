@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // LoadStripe returns the blocks and replicas of the parity group with the given parity block, or
@@ -38,7 +39,7 @@ func (g *Groups) LoadStripe(parity dfs.BlockID) *planner.Stripe {
 }
 
 // isAwaitedByClient reports whether a client waits for a block to leave its parity group.
-func (g *Groups) isAwaitedByClient(member dfs.ParityMember) bool {
+func (g *Groups) isAwaitedByClient(member protocol.ParityMember) bool {
 	reason, ok := g.leavers.reasons[member.Block.ID]
 	return ok && reason.cause == leavesForClient
 }
@@ -50,7 +51,7 @@ func (g *Groups) loadBlock(id dfs.BlockID) planner.Block {
 		Block:       dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length},
 		Kind:        f.Kind,
 		Policy:      f.Policy,
-		Leaving:     f.Kind == dfs.BlockOfFile && (g.mustLeaveGroup(id) || dfs.ParityGroupSize(f.Policy) == 0),
+		Leaving:     f.Kind == protocol.BlockOfFile && (g.mustLeaveGroup(id) || dfs.ParityGroupSize(f.Policy) == 0),
 		Replication: int(g.RequiredReplicas(id, f)),
 		Replicas:    g.replicas.AppendReplicas(nil, id),
 	}
@@ -81,10 +82,10 @@ func (g *Groups) loadGroupForDegradedRead(id dfs.BlockID) (*planner.Stripe, *pla
 // ReconstructionSources returns the other blocks of a block's parity group, and the checksums that
 // the reconstructed block must have. It returns false if the block is in no parity group or another
 // block of the group is unreadable. It is safe for concurrent readers.
-func (g *Groups) ReconstructionSources(id dfs.BlockID) ([]dfs.BlockSource, dfs.BlockSum, bool) {
+func (g *Groups) ReconstructionSources(id dfs.BlockID) ([]protocol.BlockSource, protocol.BlockSum, bool) {
 	s, b := g.loadGroupForDegradedRead(id)
 	if b == nil {
-		return nil, dfs.BlockSum{}, false
+		return nil, protocol.BlockSum{}, false
 	}
 	dropUnverifiedReadSources(s)
 	c := s.ReconstructCommand(b)
@@ -96,7 +97,7 @@ func (g *Groups) ReconstructionSources(id dfs.BlockID) ([]dfs.BlockSource, dfs.B
 // volume's DataNode, which reconstructs the data. It is safe for concurrent readers.
 func (g *Groups) DegradedReadVolume(id dfs.BlockID) *planner.Volume {
 	s, b := g.loadGroupForDegradedRead(id)
-	if b == nil || b.Kind != dfs.BlockOfFile {
+	if b == nil || b.Kind != protocol.BlockOfFile {
 		return nil
 	}
 	parity := &s.Blocks[0]

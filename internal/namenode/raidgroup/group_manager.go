@@ -7,6 +7,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // Config configures the forming of parity groups. The block manager supplies the defaults.
@@ -102,11 +103,11 @@ func (g *Groups) Tick() (more bool) {
 //	waiting for a group   2   protected by replication
 //	in a group            1   protected by the parity block
 //	leaving its group     2   replicated before the parity is re-encoded without it
-func (g *Groups) RequiredReplicas(id dfs.BlockID, meta dfs.BlockMeta) uint16 {
+func (g *Groups) RequiredReplicas(id dfs.BlockID, meta protocol.BlockMeta) uint16 {
 	switch {
 	case meta.Group == 0:
 		return 2
-	case meta.Kind != dfs.BlockOfFile:
+	case meta.Kind != protocol.BlockOfFile:
 		return 1
 	case dfs.ParityGroupSize(meta.Policy) == 0:
 		return meta.Replication

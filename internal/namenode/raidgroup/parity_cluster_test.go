@@ -13,6 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/raid"
 )
 
@@ -25,7 +26,7 @@ type parityCluster struct {
 	acked     map[dfs.BlockID]bool
 	corrupt   map[string]bool // set of corrupt replicas, keyed by replicaKey
 	forged    map[string]bool // replicas with altered data but a matching CRC
-	inbox     map[*fakeNode][]dfs.Command
+	inbox     map[*fakeNode][]protocol.Command
 	steps     []pendingStep // messages and edits in flight, oldest first
 	cfg       blockmanager.Config
 	// repairPending is true from an injected failure until redundancy is restored.
@@ -49,7 +50,7 @@ var parityTestConfig = blockmanager.Config{Seed: 1, Liveness: blockmanager.Liven
 
 func newParityCluster(t require.TestingT, nodes int, racks ...string) *parityCluster {
 	w := &parityCluster{fakeCluster: newFakeCluster(t, parityTestConfig), blockData: map[dfs.BlockID][]byte{}, acked: map[dfs.BlockID]bool{},
-		corrupt: map[string]bool{}, inbox: map[*fakeNode][]dfs.Command{}, cfg: parityTestConfig}
+		corrupt: map[string]bool{}, inbox: map[*fakeNode][]protocol.Command{}, cfg: parityTestConfig}
 	for i := range nodes {
 		rack := ""
 		if len(racks) > 0 {
@@ -66,7 +67,7 @@ func newParityCluster(t require.TestingT, nodes int, racks ...string) *parityClu
 // executePendingInvalidations executes the replica deletions queued for a DataNode. It is called
 // before the DataNode registers, so that its block report lists no replica that is about to vanish.
 func (pc *parityCluster) executePendingInvalidations(n *fakeNode) {
-	pc.inbox[n] = slices.DeleteFunc(pc.inbox[n], func(c dfs.Command) bool {
+	pc.inbox[n] = slices.DeleteFunc(pc.inbox[n], func(c protocol.Command) bool {
 		for _, b := range c.Blocks {
 			for _, disk := range n.disks {
 				if disk[b.ID].Block.GenStamp == b.GenStamp {
@@ -75,7 +76,7 @@ func (pc *parityCluster) executePendingInvalidations(n *fakeNode) {
 				}
 			}
 		}
-		return c.Kind == dfs.CmdInvalidate
+		return c.Kind == protocol.CmdInvalidate
 	})
 }
 
@@ -179,7 +180,7 @@ func (pc *parityCluster) checkInvariantsUnlessSkipped() {
 // hasPendingInvalidations reports whether any invalidation is scheduled but not yet executed.
 func (pc *parityCluster) hasPendingInvalidations() bool {
 	for _, list := range pc.inbox {
-		if slices.ContainsFunc(list, func(c dfs.Command) bool { return c.Kind == dfs.CmdInvalidate }) {
+		if slices.ContainsFunc(list, func(c protocol.Command) bool { return c.Kind == protocol.CmdInvalidate }) {
 			return true
 		}
 	}
@@ -209,10 +210,10 @@ func (pc *parityCluster) writeBlock(policy uint8, replication, size int, writer 
 	pc.lastBlockID++
 	pc.lastGenStamp++
 	b := dfs.Block{ID: pc.lastBlockID, GenStamp: pc.lastGenStamp, Length: int64(size)}
-	if len(targets) < min(2, count) || slices.ContainsFunc(targets, func(t dfs.Target) bool { return !pc.nodeByUUID(t.Node.UUID).up }) {
+	if len(targets) < min(2, count) || slices.ContainsFunc(targets, func(t protocol.Target) bool { return !pc.nodeByUUID(t.Node.UUID).up }) {
 		return 0
 	}
-	pc.facts[b.ID] = dfs.BlockMeta{GenStamp: b.GenStamp, Replication: uint16(replication), Policy: policy, State: dfs.BlockUnderConstruction}
+	pc.facts[b.ID] = protocol.BlockMeta{GenStamp: b.GenStamp, Replication: uint16(replication), Policy: policy, State: protocol.BlockUnderConstruction}
 	pc.m.BlockAllocated(pc.now, b, targets)
 	pc.blockData[b.ID] = make([]byte, size)
 	for i := range pc.blockData[b.ID] {
@@ -220,7 +221,7 @@ func (pc *parityCluster) writeBlock(policy uint8, replication, size int, writer 
 	}
 	for _, t := range targets {
 		pc.storeReplica(pc.nodeByUUID(t.Node.UUID), t.Storage, b)
-		pc.sendIncrementalReport(pc.nodeByUUID(t.Node.UUID), t.Storage, dfs.EventReceived, b)
+		pc.sendIncrementalReport(pc.nodeByUUID(t.Node.UUID), t.Storage, protocol.EventReceived, b)
 	}
 	pc.completeBlock(b)
 	pc.acked[b.ID] = true
@@ -228,7 +229,7 @@ func (pc *parityCluster) writeBlock(policy uint8, replication, size int, writer 
 	return b.ID
 }
 
-func targetUUIDs(targets []dfs.Target) (list []string) {
+func targetUUIDs(targets []protocol.Target) (list []string) {
 	for _, t := range targets {
 		list = append(list, t.Node.UUID)
 	}
@@ -236,16 +237,16 @@ func targetUUIDs(targets []dfs.Target) (list []string) {
 }
 
 func (pc *parityCluster) storeReplica(n *fakeNode, volume string, b dfs.Block) {
-	n.disks[volume][b.ID] = dfs.Replica{Block: b}
+	n.disks[volume][b.ID] = protocol.Replica{Block: b}
 	delete(pc.corrupt, replicaKey(n, b.ID))
 }
 
 // sendIncrementalReport sends an incremental block report for one replica. If the NameNode does not
 // know the DataNode, the DataNode registers instead.
-func (pc *parityCluster) sendIncrementalReport(n *fakeNode, volume string, kind dfs.EventKind, b dfs.Block) {
-	err := pc.m.ProcessIncrementalReport(pc.now, n.reg.Node.UUID, []dfs.ReplicaEvent{{Kind: kind, Storage: volume, Block: b}})
+func (pc *parityCluster) sendIncrementalReport(n *fakeNode, volume string, kind protocol.EventKind, b dfs.Block) {
+	err := pc.m.ProcessIncrementalReport(pc.now, n.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: kind, Storage: volume, Block: b}})
 	if err != nil {
-		require.True(pc.t, dfs.Is(err, dfs.UnregisteredDatanode))
+		require.True(pc.t, dfs.Is(err, dfs.UnregisteredDataNode))
 		pc.startNode(n)
 	}
 }
@@ -276,24 +277,24 @@ func (pc *parityCluster) executeNextCommand(n *fakeNode) {
 	c := pc.inbox[n][0]
 	pc.inbox[n] = pc.inbox[n][1:]
 	switch c.Kind {
-	case dfs.CmdInvalidate:
+	case protocol.CmdInvalidate:
 		for _, b := range c.Blocks {
 			for v, disk := range n.disks {
 				if r, ok := disk[b.ID]; ok && r.Block.GenStamp == b.GenStamp {
 					pc.tracef("%s removes %d", n.reg.Node.UUID, b.ID)
 					delete(disk, b.ID)
 					delete(pc.corrupt, replicaKey(n, b.ID))
-					pc.sendIncrementalReport(n, v, dfs.EventDeleted, r.Block)
+					pc.sendIncrementalReport(n, v, protocol.EventDeleted, r.Block)
 				}
 			}
 		}
-	case dfs.CmdTransfer:
+	case protocol.CmdTransfer:
 		pc.executeCopyCommand(n, c)
-	case dfs.CmdReconstruct:
+	case protocol.CmdReconstruct:
 		pc.executeEncodeCommand(n, c)
-	case dfs.CmdVerifyDigest:
+	case protocol.CmdVerifyDigest:
 		pc.executeVerifyDigestCommand(n, c)
-	case dfs.CmdReport:
+	case protocol.CmdReport:
 		for v := range n.disks {
 			pc.sendFullReport(n, v)
 		}
@@ -304,28 +305,28 @@ func (pc *parityCluster) executeNextCommand(n *fakeNode) {
 	pc.checkInvariantsUnlessSkipped()
 }
 
-func (pc *parityCluster) executeCopyCommand(n *fakeNode, c dfs.Command) {
+func (pc *parityCluster) executeCopyCommand(n *fakeNode, c protocol.Command) {
 	pc.copiedBytes += c.Block.Length
 	for _, t := range c.Targets {
 		to := pc.nodeByUUID(t.Node.UUID)
 		if !pc.hasGoodReplica(n, c.Block.ID) || !to.up || to.disks[t.Storage][c.Block.ID].Block.ID != 0 {
 			pc.tracef("%s can't copy %d to %s", n.reg.Node.UUID, c.Block.ID, t.Node.UUID)
-			pc.sendIncrementalReport(n, t.Storage, dfs.EventNotCopied, c.Block)
+			pc.sendIncrementalReport(n, t.Storage, protocol.EventNotCopied, c.Block)
 			continue
 		}
 		pc.tracef("%s copies %d to %s", n.reg.Node.UUID, c.Block.ID, t.Node.UUID)
 		pc.storeReplica(to, t.Storage, c.Block)
-		pc.sendIncrementalReport(to, t.Storage, dfs.EventReceived, c.Block)
+		pc.sendIncrementalReport(to, t.Storage, protocol.EventReceived, c.Block)
 	}
 }
 
 // executeEncodeCommand simulates an encoding or reconstruction: it reads the sources, computes the
 // block, reports it and responds.
-func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c dfs.Command) *dfs.ReconstructionResult {
-	r := dfs.ReconstructionResult{UUID: n.reg.Node.UUID, Block: c.Block, Storage: c.Targets[0].Storage}
+func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c protocol.Command) *protocol.ReconstructionResult {
+	r := protocol.ReconstructionResult{UUID: n.reg.Node.UUID, Block: c.Block, Storage: c.Targets[0].Storage}
 	var parts [][]byte
 	for _, s := range c.Sources {
-		place := slices.IndexFunc(s.Targets, func(t dfs.Target) bool { return pc.hasGoodReplica(pc.nodeByUUID(t.Node.UUID), s.Block.ID) })
+		place := slices.IndexFunc(s.Targets, func(t protocol.Target) bool { return pc.hasGoodReplica(pc.nodeByUUID(t.Node.UUID), s.Block.ID) })
 		if place < 0 {
 			r.Err = "no source of " + s.Block.String()
 			break
@@ -334,12 +335,12 @@ func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c dfs.Command) *dfs.R
 			pc.tracef("  reads %d from %s", s.Block.ID, s.Targets[place].Node.UUID)
 		}
 		data := pc.blockData[s.Block.ID]
-		crc := crc32.Checksum(data, dfs.Castagnoli)
+		crc := crc32.Checksum(data, protocol.Castagnoli)
 		if s.HasCRC {
 			require.Equal(pc.t, s.CRC, crc)
 		}
 		parts = append(parts, data)
-		r.Members = append(r.Members, dfs.ParityMember{Block: s.Block, CRC: crc, Checksum: dfs.ChecksumCRC32C, BytesPer: 512,
+		r.Members = append(r.Members, protocol.ParityMember{Block: s.Block, CRC: crc, Checksum: dfs.ChecksumCRC32C, BytesPer: 512,
 			Digest: sha256.Sum256(data)})
 	}
 	if has, ok := n.disks[r.Storage][c.Block.ID]; ok && !pc.corrupt[replicaKey(n, c.Block.ID)] && r.Err == "" && has.Block != c.Block {
@@ -354,7 +355,7 @@ func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c dfs.Command) *dfs.R
 		require.NoError(pc.t, raid.Encode(full, parts...))
 		out := make([]byte, c.Block.Length)
 		copy(out, full)
-		r.CRC = crc32.Checksum(out, dfs.Castagnoli)
+		r.CRC = crc32.Checksum(out, protocol.Castagnoli)
 		r.Digest = sha256.Sum256(out)
 		if c.Sum.HasCRC {
 			require.Equal(pc.t, c.Sum.CRC, r.CRC, "%v made of %v", c.Block, c.Sources)
@@ -365,7 +366,7 @@ func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c dfs.Command) *dfs.R
 		pc.blockData[c.Block.ID] = out
 		pc.tracef("%s makes %d of %d", n.reg.Node.UUID, c.Block.ID, len(parts))
 		pc.storeReplica(n, r.Storage, c.Block)
-		pc.sendIncrementalReport(n, r.Storage, dfs.EventReceived, c.Block)
+		pc.sendIncrementalReport(n, r.Storage, protocol.EventReceived, c.Block)
 	} else {
 		pc.tracef("%s can't make %d: %s", n.reg.Node.UUID, c.Block.ID, r.Err)
 	}
@@ -384,15 +385,15 @@ func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c dfs.Command) *dfs.R
 	return &r
 }
 
-func (pc *parityCluster) executeVerifyDigestCommand(n *fakeNode, c dfs.Command) {
+func (pc *parityCluster) executeVerifyDigestCommand(n *fakeNode, c protocol.Command) {
 	data := pc.blockData[c.Block.ID]
-	r := dfs.ReconstructionResult{UUID: n.reg.Node.UUID, Block: c.Block, CRC: crc32.Checksum(data, dfs.Castagnoli), Digest: sha256.Sum256(data)}
+	r := protocol.ReconstructionResult{UUID: n.reg.Node.UUID, Block: c.Block, CRC: crc32.Checksum(data, protocol.Castagnoli), Digest: sha256.Sum256(data)}
 	if pc.forged[replicaKey(n, c.Block.ID)] {
 		pc.corrupt[replicaKey(n, c.Block.ID)] = true
 		pc.reportCorruptReplicas(n)
 	}
 	if !pc.hasGoodReplica(n, c.Block.ID) {
-		r = dfs.ReconstructionResult{UUID: r.UUID, Block: c.Block, Err: "no good replica"}
+		r = protocol.ReconstructionResult{UUID: r.UUID, Block: c.Block, Err: "no good replica"}
 	}
 	pc.queueInFlightMessage(fmt.Sprintf("%s has verified %d", r.UUID, c.Block.ID), func() {
 		_, err := pc.m.ProcessEncodeResult(pc.now, &r)
@@ -409,7 +410,7 @@ func (pc *parityCluster) commitGroup(m *blockmanager.Manager, formed *raidgroup.
 	stale := pc.rejectEdit != nil && pc.rejectEdit()
 	for _, p := range g.Members {
 		f, ok := pc.facts[p.Block.ID]
-		if !ok || f.State != dfs.BlockCompleted || f.GenStamp != p.Block.GenStamp || f.Length != p.Block.Length || f.Kind != dfs.BlockOfFile || f.Group != 0 && f.Group != formed.Replaces {
+		if !ok || f.State != protocol.BlockCompleted || f.GenStamp != p.Block.GenStamp || f.Length != p.Block.Length || f.Kind != protocol.BlockOfFile || f.Group != 0 && f.Group != formed.Replaces {
 			stale = true
 		}
 	}
@@ -419,7 +420,7 @@ func (pc *parityCluster) commitGroup(m *blockmanager.Manager, formed *raidgroup.
 		pc.m.AbortParityEncode(pc.now, g.Parity.ID)
 		return
 	}
-	c := &dfs.GroupChange{Group: g}
+	c := &protocol.GroupChange{Group: g}
 	if replaces {
 		pc.removeGroup(old, g.Members, c)
 	}
@@ -429,11 +430,11 @@ func (pc *parityCluster) commitGroup(m *blockmanager.Manager, formed *raidgroup.
 		pc.facts[p.Block.ID] = f
 	}
 	pc.groups[g.Parity.ID] = g
-	pc.facts[g.Parity.ID] = dfs.BlockMeta{GenStamp: g.Parity.GenStamp, Length: g.Parity.Length, State: dfs.BlockCompleted, Kind: dfs.BlockOfParity, Group: g.Parity.ID}
+	pc.facts[g.Parity.ID] = protocol.BlockMeta{GenStamp: g.Parity.GenStamp, Length: g.Parity.Length, State: protocol.BlockCompleted, Kind: protocol.BlockOfParity, Group: g.Parity.ID}
 	pc.notifyGroupChange(m, c)
 }
 
-func (pc *parityCluster) notifyGroupChange(m *blockmanager.Manager, c *dfs.GroupChange) {
+func (pc *parityCluster) notifyGroupChange(m *blockmanager.Manager, c *protocol.GroupChange) {
 	pc.queueInFlightMessage(fmt.Sprintf("group %d is reported, left %v", c.Group.Parity.ID, c.Left), func() {
 		if m == pc.m {
 			pc.m.ParityGroupChanged(pc.now, c)
@@ -443,9 +444,9 @@ func (pc *parityCluster) notifyGroupChange(m *blockmanager.Manager, c *dfs.Group
 
 // removeGroup removes a parity group from the fake namespace. The stay argument lists the data
 // blocks that move to its replacement.
-func (pc *parityCluster) removeGroup(old dfs.ParityGroup, stay []dfs.ParityMember, c *dfs.GroupChange) {
+func (pc *parityCluster) removeGroup(old protocol.ParityGroup, stay []protocol.ParityMember, c *protocol.GroupChange) {
 	for _, p := range old.Members {
-		if slices.ContainsFunc(stay, func(s dfs.ParityMember) bool { return s.Block.ID == p.Block.ID }) {
+		if slices.ContainsFunc(stay, func(s protocol.ParityMember) bool { return s.Block.ID == p.Block.ID }) {
 			continue
 		}
 		if p.Departed {
@@ -474,7 +475,7 @@ func (pc *parityCluster) schedulePlannedGroupChanges() {
 		}
 		if p.Dissolve {
 			if old, ok := pc.groups[p.Replaces]; ok {
-				c := &dfs.GroupChange{}
+				c := &protocol.GroupChange{}
 				pc.removeGroup(old, nil, c)
 				pc.notifyGroupChange(m, c)
 				pc.checkInvariantsUnlessSkipped()
@@ -499,7 +500,7 @@ func (pc *parityCluster) removeFile(id dfs.BlockID) {
 		pc.removeBlock(b)
 		return
 	}
-	f.Kind = dfs.BlockOfDeletedFile
+	f.Kind = protocol.BlockOfDeletedFile
 	pc.facts[id] = f
 	departed := 0
 	g.Members = slices.Clone(g.Members)
@@ -514,7 +515,7 @@ func (pc *parityCluster) removeFile(id dfs.BlockID) {
 	pc.groups[f.Group] = g
 	var deleted []dfs.Block
 	if departed == len(g.Members) {
-		c := &dfs.GroupChange{}
+		c := &protocol.GroupChange{}
 		pc.removeGroup(g, nil, c)
 		deleted = c.Removed
 	}
@@ -564,7 +565,7 @@ func (pc *parityCluster) restartNode(n *fakeNode, wipeDisk bool) {
 	pc.tracef("%s is back, empty %v", n.reg.Node.UUID, wipeDisk)
 	if wipeDisk {
 		for v := range n.disks {
-			n.disks[v] = map[dfs.BlockID]dfs.Replica{}
+			n.disks[v] = map[dfs.BlockID]protocol.Replica{}
 		}
 	}
 	pc.startNode(n)
@@ -581,7 +582,7 @@ func (pc *parityCluster) runFor(d time.Duration) {
 		}
 		for _, n := range pc.nodes {
 			for n.up && len(pc.inbox[n]) > 0 {
-				if pc.holdTransfers && pc.inbox[n][0].Kind == dfs.CmdTransfer {
+				if pc.holdTransfers && pc.inbox[n][0].Kind == protocol.CmdTransfer {
 					break
 				}
 				pc.executeNextCommand(n)
@@ -607,7 +608,7 @@ func (pc *parityCluster) goodReplicaNodeIndexes(id dfs.BlockID) (list []int) {
 }
 
 // describeGroup formats a group's replica locations and the block manager's statistics.
-func (pc *parityCluster) describeGroup(g dfs.ParityGroup) string {
+func (pc *parityCluster) describeGroup(g protocol.ParityGroup) string {
 	text := fmt.Sprintf("parity %d on %v", g.Parity.ID, pc.goodReplicaNodeIndexes(g.Parity.ID))
 	for _, p := range g.Members {
 		text += fmt.Sprintf(", %d on %v departed %v", p.Block.ID, pc.goodReplicaNodeIndexes(p.Block.ID), p.Departed)
@@ -679,14 +680,14 @@ func (pc *parityCluster) requireSteadyStateReplicaLayout() {
 
 // takeNextResult advances time until a DataNode has encoded or reconstructed a block, and returns
 // the result, which the NameNode has not seen. It drops all other commands.
-func (pc *parityCluster) takeNextResult() *dfs.ReconstructionResult {
+func (pc *parityCluster) takeNextResult() *protocol.ReconstructionResult {
 	for range 30 {
 		pc.now = pc.now.Add(time.Second)
 		pc.tickUntilIdle()
 		pc.schedulePlannedGroupChanges()
 		for _, n := range pc.nodes {
 			for _, c := range pc.sendHeartbeat(n) {
-				if c.Kind == dfs.CmdReconstruct {
+				if c.Kind == protocol.CmdReconstruct {
 					return pc.executeEncodeCommand(n, c)
 				}
 			}

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 	"redoubt/raid"
 )
 
@@ -25,9 +26,9 @@ type encodeTask struct {
 	parity     dfs.Block
 	plan       Plan
 	parityNode *planner.Node
-	sources    []dfs.BlockSource
-	old        dfs.ParityGroup // the parity group being replaced
-	volume     *planner.Volume // location of the parity block, once known
+	sources    []protocol.BlockSource
+	old        protocol.ParityGroup // the parity group being replaced
+	volume     *planner.Volume      // location of the parity block, once known
 	// corrupt is set if the new parity block was found corrupt before its group was committed to
 	// the edit log. After the commit, the parity block is reconstructed as if it were lost.
 	corrupt bool
@@ -36,7 +37,7 @@ type encodeTask struct {
 // EncodedGroup is a parity group whose parity block is on disk, ready to be committed to the edit
 // log.
 type EncodedGroup struct {
-	Group    dfs.ParityGroup
+	Group    protocol.ParityGroup
 	Replaces dfs.BlockID // parity block of the replaced group, or 0
 }
 
@@ -63,8 +64,8 @@ func (g *Groups) ScheduleEncode(plan Plan, parity dfs.Block) bool {
 	g.encodings[parity.ID] = f
 	g.stats.Forming++
 	g.nodes.stateOf(f.parityNode).encodings++
-	c := dfs.Command{Kind: dfs.CmdReconstruct, Block: f.parity, NewLength: -1, Targets: []dfs.Target{target.ToCommandTarget()}, Sources: f.sources,
-		Sum: dfs.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512}}
+	c := protocol.Command{Kind: protocol.CmdReconstruct, Block: f.parity, NewLength: -1, Targets: []protocol.Target{target.ToCommandTarget()}, Sources: f.sources,
+		Sum: protocol.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512}}
 	c.Sum.CRC, c.Sum.HasCRC = f.expectedParityCRC()
 	g.replicas.ScheduleEncode(f.parityNode, c)
 	return true
@@ -103,9 +104,9 @@ func (g *Groups) chooseParityVolume(task *encodeTask) *planner.Volume {
 //	C was deleted:                          old parity and C: one block is read
 //	old parity unreadable:                  A and B: two blocks are read
 func (g *Groups) chooseEncodeSources(task *encodeTask) bool {
-	var full, delta []dfs.BlockSource
-	recorded := func(p dfs.ParityMember) dfs.BlockSource {
-		return dfs.BlockSource{Block: p.Block, CRC: p.CRC, HasCRC: true, Digest: p.Digest, Targets: g.readableLocations(p.Block.ID, task.parityNode)}
+	var full, delta []protocol.BlockSource
+	recorded := func(p protocol.ParityMember) protocol.BlockSource {
+		return protocol.BlockSource{Block: p.Block, CRC: p.CRC, HasCRC: true, Digest: p.Digest, Targets: g.readableLocations(p.Block.ID, task.parityNode)}
 	}
 	if task.plan.Replaces != 0 {
 		var ok bool
@@ -113,14 +114,14 @@ func (g *Groups) chooseEncodeSources(task *encodeTask) bool {
 		if !ok {
 			return false
 		}
-		delta = append(delta, recorded(dfs.ParityMember{Block: task.old.Parity, CRC: task.old.CRC, Digest: task.old.Digest}))
+		delta = append(delta, recorded(protocol.ParityMember{Block: task.old.Parity, CRC: task.old.CRC, Digest: task.old.Digest}))
 	}
 	for _, b := range task.plan.Members {
-		if i := slices.IndexFunc(task.old.Members, func(p dfs.ParityMember) bool { return p.Block.ID == b.ID }); i >= 0 {
+		if i := slices.IndexFunc(task.old.Members, func(p protocol.ParityMember) bool { return p.Block.ID == b.ID }); i >= 0 {
 			full = append(full, recorded(task.old.Members[i]))
 			continue
 		}
-		added := dfs.BlockSource{Block: b, Targets: g.readableLocations(b.ID, task.parityNode)}
+		added := protocol.BlockSource{Block: b, Targets: g.readableLocations(b.ID, task.parityNode)}
 		full, delta = append(full, added), append(delta, added)
 	}
 	for _, p := range task.old.Members {
@@ -141,7 +142,7 @@ func (g *Groups) chooseEncodeSources(task *encodeTask) bool {
 
 // remoteReadBytes returns the bytes that the given DataNode must read over the network. ok is false
 // if a source has no location.
-func remoteReadBytes(sources []dfs.BlockSource, readerUUID string) (bytes int64, ok bool) {
+func remoteReadBytes(sources []protocol.BlockSource, readerUUID string) (bytes int64, ok bool) {
 	for _, s := range sources {
 		if len(s.Targets) == 0 {
 			return 0, false
@@ -157,7 +158,7 @@ func remoteReadBytes(sources []dfs.BlockSource, readerUUID string) (bytes int64,
 // DataNode, if there is one, comes first. Excess replicas are omitted if there is a live one: an
 // encoding compares all listed replicas, and fails if one is deleted meanwhile. For the same
 // reason, replicas on stale DataNodes are omitted if there is another.
-func (g *Groups) readableLocations(id dfs.BlockID, preferred *planner.Node) []dfs.Target {
+func (g *Groups) readableLocations(id dfs.BlockID, preferred *planner.Node) []protocol.Target {
 	replicas := g.replicas.AppendReplicas(nil, id)
 	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Live }) {
 		replicas = slices.DeleteFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Excess })
@@ -174,7 +175,7 @@ func (g *Groups) readableLocations(id dfs.BlockID, preferred *planner.Node) []df
 func (e *encodeTask) expectedParityCRC() (uint32, bool) {
 	var sums []raid.Sum
 	for _, b := range e.plan.Members {
-		i := slices.IndexFunc(e.old.Members, func(p dfs.ParityMember) bool { return p.Block.ID == b.ID })
+		i := slices.IndexFunc(e.old.Members, func(p protocol.ParityMember) bool { return p.Block.ID == b.ID })
 		if i < 0 {
 			return 0, false
 		}
@@ -211,7 +212,7 @@ func (g *Groups) MarkPendingParityCorrupt(n *planner.Node, id dfs.BlockID) {
 // faulty parity before any replica is deleted.
 //
 // The caller writes the group to the edit log and calls GroupChanged, or AbortEncode if that fails.
-func (g *Groups) ProcessEncodeResult(r *dfs.ReconstructionResult, volume *planner.Volume) (*EncodedGroup, error) {
+func (g *Groups) ProcessEncodeResult(r *protocol.ReconstructionResult, volume *planner.Volume) (*EncodedGroup, error) {
 	f := g.encodings[r.Block.ID]
 	if f == nil || f.parityNode.ID.UUID != r.UUID {
 		return nil, nil
@@ -236,7 +237,7 @@ func (g *Groups) ProcessEncodeResult(r *dfs.ReconstructionResult, volume *planne
 
 // buildParityGroupRecord validates a DataNode's result of computing a parity block, and returns the
 // parity group to write to the edit log.
-func (e *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group dfs.ParityGroup, err error) {
+func (e *encodeTask) buildParityGroupRecord(r *protocol.ReconstructionResult) (group protocol.ParityGroup, err error) {
 	if r.Err != "" {
 		return group, dfs.Errorf(dfs.Other, "parity %v was not encoded: %s", e.parity, r.Err)
 	}
@@ -249,10 +250,10 @@ func (e *encodeTask) buildParityGroupRecord(r *dfs.ReconstructionResult) (group 
 			return group, dfs.Errorf(dfs.Corrupt, "parity %v was encoded from %v with CRC32C %08x instead of %v with %08x", e.parity, m.Block, m.CRC, s.Block, s.CRC)
 		}
 	}
-	group = dfs.ParityGroup{Parity: e.parity, CRC: r.CRC, Data: e.plan.Data, Digest: r.Digest}
+	group = protocol.ParityGroup{Parity: e.parity, CRC: r.CRC, Data: e.plan.Data, Digest: r.Digest}
 	var sums []raid.Sum
 	for _, b := range e.plan.Members {
-		same := func(p dfs.ParityMember) bool { return p.Block == b }
+		same := func(p protocol.ParityMember) bool { return p.Block == b }
 		// Take the block's checksum from the old parity group if possible. The DataNode's result
 		// lacks it if the DataNode received the block only XORed with others.
 		i := slices.IndexFunc(e.old.Members, same)
@@ -283,7 +284,7 @@ func (g *Groups) canCommitEncodedGroup(task *encodeTask) bool {
 	s := planner.Stripe{Cluster: g.cluster}
 	for _, b := range task.plan.Members {
 		facts, ok := g.log.Block(b.ID)
-		if !ok || facts.State != dfs.BlockCompleted || facts.Kind != dfs.BlockOfFile || facts.GenStamp != b.GenStamp || facts.Length != b.Length ||
+		if !ok || facts.State != protocol.BlockCompleted || facts.Kind != protocol.BlockOfFile || facts.GenStamp != b.GenStamp || facts.Length != b.Length ||
 			facts.Group != 0 && facts.Group != task.plan.Replaces || facts.Group == 0 && g.mustLeaveGroup(b.ID) {
 			return false
 		}
@@ -305,7 +306,7 @@ func (g *Groups) canCommitEncodedGroup(task *encodeTask) bool {
 
 // GroupChanged updates the in-memory state after an edit has created, replaced or dissolved a
 // parity group.
-func (g *Groups) GroupChanged(c *dfs.GroupChange) {
+func (g *Groups) GroupChanged(c *protocol.GroupChange) {
 	if c.Group.Parity.ID != 0 {
 		g.trackCommittedGroup(&c.Group)
 	} else {
@@ -328,7 +329,7 @@ func (g *Groups) GroupChanged(c *dfs.GroupChange) {
 }
 
 // trackCommittedGroup starts tracking a parity group that was just committed to the edit log.
-func (g *Groups) trackCommittedGroup(group *dfs.ParityGroup) {
+func (g *Groups) trackCommittedGroup(group *protocol.ParityGroup) {
 	g.stats.Encodings++
 	g.regrouper.trackGroup(group, g.cluster.Now)
 	parity := group.Parity.ID

@@ -11,6 +11,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 )
 
 func raid5Policy(dataPerGroup int) uint8 {
@@ -19,7 +20,7 @@ func raid5Policy(dataPerGroup int) uint8 {
 }
 
 // newClusterWithGroup returns a cluster with one full parity group of k blocks.
-func newClusterWithGroup(t *testing.T, nodes, k int, racks ...string) (*parityCluster, dfs.ParityGroup) {
+func newClusterWithGroup(t *testing.T, nodes, k int, racks ...string) (*parityCluster, protocol.ParityGroup) {
 	w := newParityCluster(t, nodes, racks...)
 	for i := range k {
 		require.NotZero(t, w.writeBlock(raid5Policy(k), 3, 20+i, nil))
@@ -30,12 +31,12 @@ func newClusterWithGroup(t *testing.T, nodes, k int, racks ...string) (*parityCl
 }
 
 // requireSingleParityGroup returns the cluster's only parity group.
-func (pc *parityCluster) requireSingleParityGroup() dfs.ParityGroup {
+func (pc *parityCluster) requireSingleParityGroup() protocol.ParityGroup {
 	require.Len(pc.t, pc.groups, 1)
 	for _, g := range pc.groups {
 		return g
 	}
-	return dfs.ParityGroup{}
+	return protocol.ParityGroup{}
 }
 
 func (pc *parityCluster) replicaLocationUUIDs(id dfs.BlockID) (list []string) {
@@ -151,7 +152,7 @@ func TestLocateFallsBackToParityNode(t *testing.T) {
 	require.Equal(t, []string{p}, w.replicaLocationUUIDs(id))
 	list, sum, ok := w.m.ReconstructionSources(id)
 	require.True(t, ok)
-	require.Equal(t, dfs.BlockSum{Checksum: g.Members[2].Checksum, BytesPer: g.Members[2].BytesPer, CRC: g.Members[2].CRC, HasCRC: true,
+	require.Equal(t, protocol.BlockSum{Checksum: g.Members[2].Checksum, BytesPer: g.Members[2].BytesPer, CRC: g.Members[2].CRC, HasCRC: true,
 		Digest: g.Members[2].Digest}, sum)
 	require.Len(t, list, 4)
 	require.Equal(t, g.Parity, list[0].Block)
@@ -268,12 +269,12 @@ func TestBlocksOnDisjointNodesGetGrouped(t *testing.T) {
 		w.lastBlockID++
 		w.lastGenStamp++
 		b := dfs.Block{ID: w.lastBlockID, GenStamp: w.lastGenStamp, Length: 12}
-		w.facts[b.ID] = dfs.BlockMeta{GenStamp: b.GenStamp, Replication: 2, Policy: raid5Policy(4), State: dfs.BlockCompleted, Length: 12}
+		w.facts[b.ID] = protocol.BlockMeta{GenStamp: b.GenStamp, Replication: 2, Policy: raid5Policy(4), State: protocol.BlockCompleted, Length: 12}
 		w.blockData[b.ID], w.acked[b.ID] = []byte("twelve bytes"), true
 		for _, i := range pair {
 			n := w.nodes[i]
 			w.storeReplica(n, n.reg.Storages[0].UUID, b)
-			w.sendIncrementalReport(n, n.reg.Storages[0].UUID, dfs.EventReceived, b)
+			w.sendIncrementalReport(n, n.reg.Storages[0].UUID, protocol.EventReceived, b)
 		}
 	}
 	w.runFor(3 * time.Minute)
@@ -332,7 +333,7 @@ func TestDecommissioningMovesGroupBlocks(t *testing.T) {
 			}
 			n := w.requireSingleReplicaHolder(id)
 			admin := func(state dfs.AdminState) {
-				w.m.SetAdminStates(w.now, func(d dfs.DatanodeID) dfs.AdminState {
+				w.m.SetAdminStates(w.now, func(d dfs.DataNodeID) dfs.AdminState {
 					if d.UUID == n.reg.Node.UUID {
 						return state
 					}
@@ -387,7 +388,7 @@ func TestFailedEncodingIsRetried(t *testing.T) {
 	parity := dfs.Block{ID: w.lastBlockID, GenStamp: w.lastGenStamp}
 	require.True(t, w.m.ScheduleParityEncode(w.now, plans[0], parity))
 	host := w.fakeCluster.nodeByUUID(plans[0].Host)
-	formed, err := w.m.ProcessEncodeResult(w.now, &dfs.ReconstructionResult{UUID: "uuid-x", Block: parity})
+	formed, err := w.m.ProcessEncodeResult(w.now, &protocol.ReconstructionResult{UUID: "uuid-x", Block: parity})
 	require.NoError(t, err)
 	require.Nil(t, formed, "of another DataNode")
 	require.Empty(t, w.m.PlanParityGroupChanges(w.now, 8))
@@ -482,11 +483,11 @@ func TestScrubCommandIsScheduled(t *testing.T) {
 	list := w.sendHeartbeat(w.requireSingleReplicaHolder(g.Parity.ID))
 	require.Len(t, list, 1)
 	c := list[0]
-	require.Equal(t, dfs.CmdScrubGroup, c.Kind)
+	require.Equal(t, protocol.CmdScrubGroup, c.Kind)
 	require.Equal(t, g.Parity, c.Block)
-	require.Equal(t, dfs.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512, CRC: g.CRC, HasCRC: true, Digest: g.Digest}, c.Sum)
+	require.Equal(t, protocol.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512, CRC: g.CRC, HasCRC: true, Digest: g.Digest}, c.Sum)
 	require.Len(t, c.Sources, 4)
-	require.True(t, slices.IsSortedFunc(c.Sources, func(a, b dfs.BlockSource) int { return int(a.Block.ID) - int(b.Block.ID) }))
+	require.True(t, slices.IsSortedFunc(c.Sources, func(a, b protocol.BlockSource) int { return int(a.Block.ID) - int(b.Block.ID) }))
 	require.False(t, w.m.ScheduleScrub(w.now, 99))
 }
 
@@ -549,7 +550,7 @@ func TestRolledBackBlockOfAGroupIsReconstructed(t *testing.T) {
 		n := w.requireSingleReplicaHolder(b.ID)
 		for _, disk := range n.disks {
 			if _, ok := disk[b.ID]; ok {
-				disk[b.ID] = dfs.Replica{Block: b, State: dfs.ReplicaRBW}
+				disk[b.ID] = protocol.Replica{Block: b, State: dfs.ReplicaRBW}
 			}
 		}
 		w.repairPending = true
@@ -573,7 +574,7 @@ func TestDigestVerificationIsRepeatedAfterDataNodeRestart(t *testing.T) {
 	holders := []*fakeNode{original, w.requireSingleReplicaHolder(id)}
 	w.startNode(original)
 
-	isVerification := func(c dfs.Command) bool { return c.Kind == dfs.CmdVerifyDigest }
+	isVerification := func(c protocol.Command) bool { return c.Kind == protocol.CmdVerifyDigest }
 	var asked *fakeNode
 	for seconds := 0; asked == nil; seconds++ {
 		require.Less(t, seconds, 25, "no DataNode is asked to verify its replica")
@@ -593,14 +594,14 @@ func TestDigestVerificationIsRepeatedAfterDataNodeRestart(t *testing.T) {
 
 // Parity protects a leaving block until its copies exist. Scheduling them is not enough.
 func TestBlockStaysInItsGroupWhileItsCopyIsPending(t *testing.T) {
-	for name, leave := range map[string]func(*parityCluster, []dfs.ParityMember){
-		"removal": func(w *parityCluster, members []dfs.ParityMember) {
+	for name, leave := range map[string]func(*parityCluster, []protocol.ParityMember){
+		"removal": func(w *parityCluster, members []protocol.ParityMember) {
 			w.m.RequestRemovalFromParityGroup(w.now, members[0].Block.ID)
 		},
-		"policy change": func(w *parityCluster, members []dfs.ParityMember) {
+		"policy change": func(w *parityCluster, members []protocol.ParityMember) {
 			w.setStoragePolicy(members[0].Block.ID, dfs.PolicyHot)
 		},
-		"dissolution": func(w *parityCluster, members []dfs.ParityMember) {
+		"dissolution": func(w *parityCluster, members []protocol.ParityMember) {
 			for _, m := range members {
 				w.setStoragePolicy(m.Block.ID, dfs.PolicyHot)
 			}
@@ -639,8 +640,8 @@ func TestBlockStaysInItsGroupUntilItsReplicasAreConfirmed(t *testing.T) {
 }
 
 func TestParityIsDiscardedIfItsInputsOrResultAreOff(t *testing.T) {
-	type result = dfs.ReconstructionResult
-	changeBlock := func(change func(*dfs.BlockMeta)) func(*parityCluster, *result) {
+	type result = protocol.ReconstructionResult
+	changeBlock := func(change func(*protocol.BlockMeta)) func(*parityCluster, *result) {
 		return func(w *parityCluster, r *result) {
 			meta := w.facts[r.Members[0].Block.ID]
 			change(&meta)
@@ -653,9 +654,9 @@ func TestParityIsDiscardedIfItsInputsOrResultAreOff(t *testing.T) {
 		"wrong parity": func(_ *parityCluster, r *result) { r.Block.GenStamp++ },
 		"stale source": func(_ *parityCluster, r *result) { r.Members[0].Block.GenStamp-- },
 		"too few":      func(_ *parityCluster, r *result) { r.Members = r.Members[:1] },
-		"reopened":     changeBlock(func(b *dfs.BlockMeta) { b.State = dfs.BlockUnderConstruction }),
-		"recovered":    changeBlock(func(b *dfs.BlockMeta) { b.GenStamp++ }),
-		"truncated":    changeBlock(func(b *dfs.BlockMeta) { b.Length-- }),
+		"reopened":     changeBlock(func(b *protocol.BlockMeta) { b.State = protocol.BlockUnderConstruction }),
+		"recovered":    changeBlock(func(b *protocol.BlockMeta) { b.GenStamp++ }),
+		"truncated":    changeBlock(func(b *protocol.BlockMeta) { b.Length-- }),
 		"leaving": func(w *parityCluster, r *result) {
 			w.m.RequestRemovalFromParityGroup(w.now, r.Members[0].Block.ID)
 		},
@@ -686,7 +687,7 @@ func TestParityIsDiscardedIfItsInputsOrResultAreOff(t *testing.T) {
 }
 
 func TestCorruptReplicaCountsAgainOnlyAfterACorrectReconstruction(t *testing.T) {
-	type result = dfs.ReconstructionResult
+	type result = protocol.ReconstructionResult
 	for name, change := range map[string]func(*parityCluster, *result){
 		"":             func(*parityCluster, *result) {},
 		"failed":       func(_ *parityCluster, r *result) { r.Err = "injected error" },
@@ -732,13 +733,13 @@ func TestGroupIsEncodedAgainAtOnceIfItsDeletedBlockIsLost(t *testing.T) {
 
 // encodeWithoutFirstBlock makes a data block leave its group, and returns the result of encoding
 // the new parity block, which the NameNode has not received yet.
-func encodeWithoutFirstBlock(t *testing.T) (*parityCluster, dfs.Block, *dfs.ReconstructionResult) {
+func encodeWithoutFirstBlock(t *testing.T) (*parityCluster, dfs.Block, *protocol.ReconstructionResult) {
 	w, g := newClusterWithGroup(t, 6, 3)
 	b := g.Members[0].Block
 	w.m.RequestRemovalFromParityGroup(w.now, b.ID)
 	n := w.addNode("")
 	w.storeReplica(n, n.reg.Storages[0].UUID, b)
-	w.sendIncrementalReport(n, n.reg.Storages[0].UUID, dfs.EventReceived, b)
+	w.sendIncrementalReport(n, n.reg.Storages[0].UUID, protocol.EventReceived, b)
 	return w, b, w.takeNextResult()
 }
 
@@ -774,11 +775,11 @@ func TestGroupDoesNotRelyOnAReplicaThatWasNotCompared(t *testing.T) {
 	b := r.Members[0].Block
 	for _, n := range w.nodes {
 		if n.reg.Node.UUID != r.UUID {
-			w.sendIncrementalReport(n, n.reg.Storages[0].UUID, dfs.EventDeleted, b)
+			w.sendIncrementalReport(n, n.reg.Storages[0].UUID, protocol.EventDeleted, b)
 		}
 	}
 	n := w.addNode("")
-	w.sendIncrementalReport(n, n.reg.Storages[0].UUID, dfs.EventReceived, b)
+	w.sendIncrementalReport(n, n.reg.Storages[0].UUID, protocol.EventReceived, b)
 	_, err := w.m.ProcessEncodeResult(w.now, r)
 	require.Equal(t, dfs.Conflict, dfs.ErrorKind(err))
 }

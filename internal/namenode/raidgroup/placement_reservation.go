@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // placementReservation records the two DataNodes chosen for a block that is still being written:
@@ -187,13 +188,13 @@ func (r *placementReservation) cancel() {
 
 // BindReservationToBlock links a newly allocated block to the two DataNodes that ReservePlacement
 // recorded for it. It finds that reservation by the block's pipeline targets.
-func (g *Groups) BindReservationToBlock(id dfs.BlockID, targets []dfs.Target) {
+func (g *Groups) BindReservationToBlock(id dfs.BlockID, targets []protocol.Target) {
 	f, ok := g.log.Block(id)
 	if _, known := g.reservations.bound[id]; !ok || known || dfs.ParityGroupSize(f.Policy) == 0 {
 		return
 	}
 	has := func(n *planner.Node) bool {
-		return slices.ContainsFunc(targets, func(t dfs.Target) bool { return t.Node.UUID == n.ID.UUID })
+		return slices.ContainsFunc(targets, func(t protocol.Target) bool { return t.Node.UUID == n.ID.UUID })
 	}
 	i := slices.IndexFunc(g.reservations.unbound, func(r placementReservation) bool { return has(r.host) && has(r.data) })
 	if i < 0 {

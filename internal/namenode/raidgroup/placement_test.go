@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/protocol"
 )
 
 // Hadoop DataNodes cannot compute parity, so they get no blocks of parity groups. If there are too
@@ -94,8 +95,8 @@ func TestReplicaAbsentDuringEncodingIsVerified(t *testing.T) {
 		w.forged = map[string]bool{replicaKey(node, id): forged}
 		// The delete hint asks the NameNode to delete the original replica and keep the newly
 		// reported one.
-		require.NoError(t, w.m.ProcessIncrementalReport(w.now, node.reg.Node.UUID, []dfs.ReplicaEvent{
-			{Kind: dfs.EventReceived, Storage: volume, Block: b, DeleteHint: w.nodes[original].reg.Node.UUID}}))
+		require.NoError(t, w.m.ProcessIncrementalReport(w.now, node.reg.Node.UUID, []protocol.ReplicaEvent{
+			{Kind: protocol.EventReceived, Storage: volume, Block: b, DeleteHint: w.nodes[original].reg.Node.UUID}}))
 
 		sources, _, ok := w.m.ReconstructionSources(other)
 		require.True(t, ok)

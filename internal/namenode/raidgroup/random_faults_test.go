@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
 )
@@ -195,7 +196,7 @@ func (c *chaosDriver) applyAdminState() {
 		return
 	}
 	c.tracef("%s is %v", c.adminNode.reg.Node.UUID, c.adminState)
-	c.m.SetAdminStates(c.now, func(id dfs.DatanodeID) dfs.AdminState {
+	c.m.SetAdminStates(c.now, func(id dfs.DataNodeID) dfs.AdminState {
 		if id.UUID == c.adminNode.reg.Node.UUID {
 			return c.adminState
 		}
@@ -222,7 +223,7 @@ func (c *chaosDriver) moveRandomReplica() {
 	}
 	id := rapid.SampledFrom(ids).Draw(c.t, "moved")
 	f, at := c.facts[id], c.goodReplicaNodeIndexes(id)
-	if len(at) == 0 || f.State != dfs.BlockCompleted {
+	if len(at) == 0 || f.State != protocol.BlockCompleted {
 		return
 	}
 	from := c.nodes[at[rapid.IntRange(0, len(at)-1).Draw(c.t, "from")]]
@@ -241,7 +242,7 @@ func (c *chaosDriver) moveRandomReplica() {
 		if to.disks[volume][id].Block != b {
 			return // the replica was removed meanwhile, so the move has no effect
 		}
-		if err := c.m.ProcessIncrementalReport(c.now, to.reg.Node.UUID, []dfs.ReplicaEvent{{Kind: dfs.EventReceived, Storage: volume, Block: b, DeleteHint: from.reg.Node.UUID}}); err != nil && to.up {
+		if err := c.m.ProcessIncrementalReport(c.now, to.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: volume, Block: b, DeleteHint: from.reg.Node.UUID}}); err != nil && to.up {
 			c.startNode(to)
 		}
 		if c.corrupt[replicaKey(to, id)] { // the replica was corrupted before its report; a scrub will find it
@@ -261,16 +262,16 @@ func (c *chaosDriver) ungroupAndModifyRandomBlock() {
 	if !c.m.RequestRemovalFromParityGroup(c.now, id) {
 		return
 	}
-	if at := c.goodReplicaNodeIndexes(id); c.facts[id].State == dfs.BlockCompleted && len(at) > 1 && c.facts[id].Group == 0 {
+	if at := c.goodReplicaNodeIndexes(id); c.facts[id].State == protocol.BlockCompleted && len(at) > 1 && c.facts[id].Group == 0 {
 		c.tracef("%d changes", id)
 		f := c.facts[id]
-		f.State = dfs.BlockUnderConstruction
+		f.State = protocol.BlockUnderConstruction
 		c.facts[id] = f
 		c.m.BlockReopened(c.now, dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length})
 		c.lastGenStamp++
 		f.GenStamp = c.lastGenStamp
 		c.facts[id] = f
-		var nodes []dfs.DatanodeID
+		var nodes []dfs.DataNodeID
 		for _, i := range at {
 			nodes = append(nodes, c.nodes[i].reg.Node)
 		}
@@ -279,7 +280,7 @@ func (c *chaosDriver) ungroupAndModifyRandomBlock() {
 		for _, i := range at {
 			n := c.nodes[i]
 			c.storeReplica(n, n.reg.Storages[0].UUID, b)
-			c.sendIncrementalReport(n, n.reg.Storages[0].UUID, dfs.EventReceived, b)
+			c.sendIncrementalReport(n, n.reg.Storages[0].UUID, protocol.EventReceived, b)
 		}
 		c.completeBlock(b)
 	}
@@ -310,7 +311,7 @@ func (c *chaosDriver) sendRandomNodeBlockReport() {
 
 // isDataNodeLive reports whether the block manager considers a DataNode alive.
 func (c *chaosDriver) isDataNodeLive(n *fakeNode) bool {
-	return slices.ContainsFunc(c.m.Nodes(dfs.ReportLive), func(d *dfs.DatanodeInfo) bool { return d.UUID == n.reg.Node.UUID })
+	return slices.ContainsFunc(c.m.Nodes(dfs.ReportLive), func(d *dfs.DataNodeInfo) bool { return d.UUID == n.reg.Node.UUID })
 }
 
 // clearFaultsAndSettle ends all faults and waits for the cluster to settle.

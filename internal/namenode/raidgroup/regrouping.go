@@ -10,6 +10,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // Blocks that arrive slowly are grouped with whatever is at hand, and deletions leave gaps. Such
@@ -60,7 +61,7 @@ func (r *regrouper) forgetBlock(id dfs.BlockID) {
 }
 
 // trackGroup remembers a group if it is wasteful. It may be called repeatedly for the same group.
-func (r *regrouper) trackGroup(group *dfs.ParityGroup, now time.Time) {
+func (r *regrouper) trackGroup(group *protocol.ParityGroup, now time.Time) {
 	parity := group.Parity.ID
 	if _, known := r.isFresh[parity]; known {
 		return

@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // Candidates are blocks that wait for a parity group. Each has two replicas: one on its parity
@@ -151,7 +152,7 @@ func (g *Groups) setAwaitingGroupFlag(id dfs.BlockID, on bool) bool {
 
 // QueueBlockForGrouping queues a fully replicated block with a parity policy to join a parity
 // group. It ignores a block that is already queued or temporarily excluded from groups.
-func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta dfs.BlockMeta) {
+func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta protocol.BlockMeta) {
 	if g.mustLeaveGroup(id) || !g.setAwaitingGroupFlag(id, true) {
 		return
 	}
@@ -260,8 +261,8 @@ func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parit
 }
 
 // isGroupable reports whether a block may join a parity group of the given size.
-func (g *Groups) isGroupable(id dfs.BlockID, f dfs.BlockMeta, dataPerGroup int) bool {
-	return f.State == dfs.BlockCompleted && f.Kind == dfs.BlockOfFile && f.Group == 0 &&
+func (g *Groups) isGroupable(id dfs.BlockID, f protocol.BlockMeta, dataPerGroup int) bool {
+	return f.State == protocol.BlockCompleted && f.Kind == protocol.BlockOfFile && f.Group == 0 &&
 		dfs.ParityGroupSize(f.Policy) == dataPerGroup && !g.mustLeaveGroup(id)
 }
 

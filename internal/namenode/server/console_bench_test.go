@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
@@ -110,7 +111,7 @@ func formatLargeNamespace(b *testing.B, dir string, n int) []dfs.Block {
 			parent = small
 		}
 		apply(&op.Create{Head: now, Parent: parent, Names: []string{fmt.Sprintf("f%08x", uint32(i)*0x9e3779b1)}, Mode: 0o644, Owner: "root", Holder: "holder",
-			Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20})
+			Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20})
 		next++
 		block := apply(&op.AddBlock{Head: now, File: next, Holder: "holder"}).(*op.AddBlockResult).Block
 		block.Length = 1000
@@ -131,7 +132,7 @@ func (checkpointViewAdapter) Release() {}
 // blocks with one replica or none. It returns a function that sends their heartbeats.
 func registerFakeDatanodes(b *testing.B, n *namenode.NameNode, blocks []dfs.Block) (sendHeartbeats func()) {
 	type node struct {
-		id     dfs.DatanodeID
+		id     dfs.DataNodeID
 		disks  []dfs.StorageReport
 		report control.BlockReportRequest
 		last   dfs.BlockID
@@ -139,7 +140,7 @@ func registerFakeDatanodes(b *testing.B, n *namenode.NameNode, blocks []dfs.Bloc
 	nodes := make([]node, scaleNodes)
 	for i := range nodes {
 		d := &nodes[i]
-		d.id = dfs.DatanodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867, InfoPort: 9864}
+		d.id = dfs.DataNodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867, InfoPort: 9864}
 		d.disks = []dfs.StorageReport{{UUID: fmt.Sprintf("ds-%d", i), Type: dfs.StorageDisk, Capacity: 1 << 40, Used: 1 << 38, Remaining: 3 << 38}}
 		d.report = control.BlockReportRequest{UUID: d.id.UUID, PoolID: n.ClusterInfo().PoolID, Storage: d.disks[0].UUID, ReportID: 1, Parts: 1}
 		_, err := n.Register(b.Context(), &control.RegisterRequest{
@@ -157,7 +158,7 @@ func registerFakeDatanodes(b *testing.B, n *namenode.NameNode, blocks []dfs.Bloc
 		}
 		for k := range replicas {
 			d := &nodes[(i+k*33)%scaleNodes]
-			d.report.Blocks = control.AppendReplica(d.report.Blocks, d.last, dfs.Replica{Block: block})
+			d.report.Blocks = control.AppendReplica(d.report.Blocks, d.last, protocol.Replica{Block: block})
 			d.last = block.ID
 			d.report.Count++
 		}

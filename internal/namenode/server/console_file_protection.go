@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/web"
 	"redoubt/internal/web/fsck"
 )
@@ -32,7 +33,7 @@ type shownBlock struct {
 func (s *Server) fileProtectionData(r *http.Request) (any, error) {
 	caller := web.CallerFromRequest(r)
 	var shown fileProtection
-	err := s.nn.FsckTree(r.Context(), &caller, r.URL.Query().Get("path"), func(f *dfs.FileHealth) error {
+	err := s.nn.FsckTree(r.Context(), &caller, r.URL.Query().Get("path"), func(f *protocol.FileHealth) error {
 		if f.Type != dfs.TypeFile {
 			return dfs.Errorf(dfs.IllegalArgument, "%s is not a file", f.Path)
 		}
@@ -54,7 +55,7 @@ func (s *Server) fileProtectionData(r *http.Request) (any, error) {
 	return shown, err
 }
 
-func locateReadableReplicas(replicas []dfs.ReplicaHealth) (nodes, racks []string) {
+func locateReadableReplicas(replicas []protocol.ReplicaHealth) (nodes, racks []string) {
 	for _, r := range replicas {
 		if r.Condition.IsReadable() {
 			nodes, racks = append(nodes, r.Node.TransferAddr()), append(racks, r.Node.Location)

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 	"redoubt/internal/version"
 	"redoubt/internal/web/console"
 	"redoubt/internal/web/webhdfs"
@@ -48,7 +49,7 @@ type consoleState struct {
 	audit        console.LogTail
 	auditEnabled bool                        // whether an audit log is configured
 	kerberos     bool                        // whether Kerberos authentication is enabled
-	dataNodeName func(dfs.DatanodeID) string // returns a DataNode's display name; may be nil
+	dataNodeName func(dfs.DataNodeID) string // returns a DataNode's display name; may be nil
 	clients      *webhdfs.ClientPool         // HDFS clients used by the console's file browser
 }
 
@@ -116,13 +117,13 @@ func (s *Server) datanodesPageData(*http.Request) (any, error) {
 	names := map[string]string{}
 	if name := s.console.dataNodeName; name != nil {
 		for _, r := range slices.Concat(live, dead) {
-			names[r.Node.UUID] = name(r.Node.DatanodeID)
+			names[r.Node.UUID] = name(r.Node.DataNodeID)
 		}
 	}
 	return struct {
 		NowMs        int64
 		StaleAfterMs int64
-		Live, Dead   []dfs.DatanodeStorageReport
+		Live, Dead   []dfs.DataNodeStorageReport
 		Names        map[string]string // display names of the DataNodes, keyed by UUID
 	}{time.Now().UnixMilli(), s.nn.DataNodeStaleInterval().Milliseconds(), live, dead, names}, nil
 }
@@ -167,7 +168,7 @@ func (s *Server) snapshotsPageData(*http.Request) (any, error) {
 	return struct {
 		NowMs  int64
 		Dirs   []namenode.SnapshottableDirInfo
-		Points []dfs.RestorePoint
+		Points []protocol.RestorePoint
 		// Held is the size in bytes of the blocks that are kept only for restore points, the saved
 		// namespace states to which an administrator can roll back.
 		Held int64

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/node/authorize"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/web"
 	"redoubt/internal/web/console"
@@ -64,8 +65,8 @@ func (s *Server) newOriginCheck(cfg *Config) web.OriginCheck {
 
 func (s *Server) newWebHDFSHandler(cfg *Config, tokenCache *webhdfs.TokenCache) *webhdfs.Handler {
 	c := webhdfs.Config{Options: cfg.WebHDFS, Namesystem: webhdfs.NewLocalNamesystem(newAdminService(s.nn, &cfg.NameNode)), RPCAddr: cfg.NameNode.ClientAddress, Kerberos: cfg.Security != nil, Tokens: tokenCache, Log: s.log,
-		Datanodes: func() []dfs.DatanodeInfo { return s.nn.Datanodes(dfs.ReportLive) },
-		Authorize: func(c *dfs.Caller) error { return authorizeProxyUser(cfg, c, s.nn.Groups) }}
+		Datanodes: func() []dfs.DataNodeInfo { return s.nn.Datanodes(dfs.ReportLive) },
+		Authorize: func(c *protocol.Caller) error { return authorizeProxyUser(cfg, c, s.nn.Groups) }}
 	if tokens := s.nn.DelegationTokenManager(); tokens != nil && cfg.Security == nil {
 		c.Tokens = &webhdfs.TokenCache{LocalTokenService: tokens}
 	}
@@ -76,7 +77,7 @@ func (s *Server) newWebHDFSHandler(cfg *Config, tokenCache *webhdfs.TokenCache) 
 }
 
 // authorizeProxyUser returns an error unless the real user may impersonate the effective user.
-func authorizeProxyUser(cfg *Config, c *dfs.Caller, groups authorize.Groups) error {
+func authorizeProxyUser(cfg *Config, c *protocol.Caller, groups authorize.Groups) error {
 	peer := &hadooprpc.Peer{User: c.User, RealUser: c.RealUser, Addr: c.Addr, Proof: c.Auth}
 	if err := cfg.Access.Authorize(peer, hdfspb.ClientProtocol, groups); err != nil {
 		return dfs.Errorf(dfs.Authorization, "%v", err)

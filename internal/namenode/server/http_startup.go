@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/node"
+	"redoubt/internal/protocol"
 	"redoubt/internal/web/console"
 	"redoubt/internal/web/signin"
 	"redoubt/internal/wire/netlimit"
@@ -61,12 +62,12 @@ func (hh *switchableHTTPHandler) authenticationConfig(cfg *Config) signin.Config
 		}
 		return nil, errStarting
 	}
-	return signin.Config{Owner: cfg.NameNode.Superuser, Groups: groups, AuthorizeProxyUser: func(c *dfs.Caller) error { return authorizeProxyUser(cfg, c, groups) },
-		Verify: func(_ context.Context, t *dfs.Token) (dfs.Caller, error) {
+	return signin.Config{Owner: cfg.NameNode.Superuser, Groups: groups, AuthorizeProxyUser: func(c *protocol.Caller) error { return authorizeProxyUser(cfg, c, groups) },
+		Verify: func(_ context.Context, t *dfs.Token) (protocol.Caller, error) {
 			if nn := hh.nn.Load(); nn != nil {
 				return nn.DelegationTokenManager().Verify(t)
 			}
-			return dfs.Caller{}, errStarting
+			return protocol.Caller{}, errStarting
 		}}
 }
 

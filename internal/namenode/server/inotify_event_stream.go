@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/web"
 )
 
@@ -52,35 +53,35 @@ type eventJSON struct {
 	Removed     string            `json:"removedXAttr,omitempty"`
 }
 
-func newEventJSON(tx dfs.TxID, e *dfs.Event) eventJSON {
+func newEventJSON(tx dfs.TxID, e *protocol.Event) eventJSON {
 	c := eventJSON{TxID: tx, Type: e.Kind.String(), Path: e.Path, Dst: e.Dst, Time: e.Time, Owner: e.Owner, Group: e.Group,
 		Replication: e.Replication, BlockSize: e.BlockSize, Overwrite: e.Overwrite, NewBlock: e.NewBlock}
 	mode := func() { c.Permission = strconv.FormatUint(uint64(e.Mode), 8) }
 	switch {
-	case e.Kind == dfs.EventClose || e.Kind == dfs.EventTruncate:
+	case e.Kind == protocol.EventClose || e.Kind == protocol.EventTruncate:
 		if e.Size >= 0 {
 			c.Size = &e.Size
 		}
-	case e.Kind == dfs.EventCreate:
+	case e.Kind == protocol.EventCreate:
 		c.INodeType = map[dfs.FileType]string{dfs.TypeFile: "FILE", dfs.TypeDirectory: "DIRECTORY"}[e.Type]
 		mode()
-	case e.Kind == dfs.EventMetadata:
+	case e.Kind == protocol.EventMetadata:
 		c.Metadata = e.Meta.String()
 		switch e.Meta {
-		case dfs.MetaPermission:
+		case protocol.MetaPermission:
 			mode()
-		case dfs.MetaTimes:
+		case protocol.MetaTimes:
 			if e.ModTime >= 0 {
 				c.ModTime = &e.ModTime
 			}
 			if e.AccessTime >= 0 {
 				c.AccessTime = &e.AccessTime
 			}
-		case dfs.MetaACL:
+		case protocol.MetaACL:
 			for _, a := range e.ACL {
 				c.ACL = append(c.ACL, a.String())
 			}
-		case dfs.MetaXAttr:
+		case protocol.MetaXAttr:
 			if e.Removed {
 				c.Removed = e.XAttr.FullName()
 			} else {
@@ -130,15 +131,15 @@ func parseStreamCursor(s string) (streamCursor, error) {
 
 // eventSource is the part of the NameNode that an event stream needs.
 type eventSource interface {
-	EditsFromTxID(c *dfs.Caller, from dfs.TxID) (*dfs.EventList, error)
+	EditsFromTxID(c *protocol.Caller, from dfs.TxID) (*protocol.EventList, error)
 	AwaitEdits(ctx context.Context, after dfs.TxID) error
-	CurrentEditLogTxID(c *dfs.Caller) (dfs.TxID, error)
+	CurrentEditLogTxID(c *protocol.Caller) (dfs.TxID, error)
 }
 
 // eventStream serves one client of /changes.
 type eventStream struct {
 	nn         eventSource
-	caller     dfs.Caller
+	caller     protocol.Caller
 	pathPrefix string // only events under this path are sent; "" sends all
 	cursor     streamCursor
 	out        bytes.Buffer
@@ -240,7 +241,7 @@ func (s *eventStream) flush() error {
 	return err
 }
 
-func (s *eventStream) writeEvents(list *dfs.EventList) {
+func (s *eventStream) writeEvents(list *protocol.EventList) {
 	if from := s.cursor.nextTxID(); list.First > from {
 		s.writeServerSentEvent(streamCursor{list.First - 1, -1}, "missing", map[string]dfs.TxID{"from": from, "to": list.First - 1})
 		s.cursor = streamCursor{list.First - 1, -1}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // A client streams inotify events from /changes, disconnects, and resumes from its last event ID.
@@ -21,7 +22,7 @@ func TestEventStreamResumesAfterDisconnect(t *testing.T) {
 	srv := httptest.NewServer(eventStreamHandler(nn))
 	defer srv.Close()
 	mkdir := func(path string) {
-		_, err := nn.Mkdirs(t.Context(), rootCaller, &dfs.MkdirsRequest{Path: path, Mode: 0o755, CreateParent: true})
+		_, err := nn.Mkdirs(t.Context(), rootCaller, &protocol.MkdirsRequest{Path: path, Mode: 0o755, CreateParent: true})
 		require.NoError(t, err)
 	}
 	get := func(ctx context.Context, query, last string) *http.Response {
@@ -84,9 +85,9 @@ func (purgedEventSource) AwaitEdits(ctx context.Context, _ dfs.TxID) error {
 	<-ctx.Done()
 	return ctx.Err()
 }
-func (purgedEventSource) CurrentEditLogTxID(*dfs.Caller) (dfs.TxID, error) { return 12, nil }
-func (purgedEventSource) EditsFromTxID(_ *dfs.Caller, from dfs.TxID) (*dfs.EventList, error) {
-	l := &dfs.EventList{Newest: 12}
+func (purgedEventSource) CurrentEditLogTxID(*protocol.Caller) (dfs.TxID, error) { return 12, nil }
+func (purgedEventSource) EditsFromTxID(_ *protocol.Caller, from dfs.TxID) (*protocol.EventList, error) {
+	l := &protocol.EventList{Newest: 12}
 	if from <= 12 {
 		l.First, l.Last = max(from, 10), 12
 	}

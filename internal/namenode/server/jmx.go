@@ -33,7 +33,7 @@ type jmxBeanBuilder struct {
 	b             blockmanager.Stats
 	j             journal.Stats
 	m             web.MetricValues
-	live, dead    []dfs.DatanodeInfo
+	live, dead    []dfs.DataNodeInfo
 	now           time.Time
 	maxObjects    int64            // maximum number of namespace objects; 0 means no limit
 	initialCounts namespace.Counts // namespace counts at startup
@@ -80,7 +80,7 @@ func (bb *jmxBeanBuilder) buildBeans() []web.Bean {
 		MeanLatency: time.Duration(bb.m.MeanMillis(rpcSeconds) * float64(time.Millisecond))}))
 }
 
-func countDatanodesInAdminState(nodes []dfs.DatanodeInfo, state dfs.AdminState) (n int) {
+func countDatanodesInAdminState(nodes []dfs.DataNodeInfo, state dfs.AdminState) (n int) {
 	for i := range nodes {
 		if nodes[i].Admin == state {
 			n++
@@ -179,7 +179,7 @@ func percentOf(part, total int64) float32 { return 100 * float32(part) / float32
 // capacityAttrs returns the capacity attributes of the NameNodeInfo bean.
 func (bb *jmxBeanBuilder) capacityAttrs() []web.Attr {
 	b := &bb.b
-	used := func(n *dfs.DatanodeInfo) float64 { return float64(percentOf(n.Used, n.Capacity)) }
+	used := func(n *dfs.DataNodeInfo) float64 { return float64(percentOf(n.Used, n.Capacity)) }
 	low, high, median, spread := datanodeUsageStats(bb.live, used)
 	p := func(v float64) string { return fmt.Sprintf("%.2f%%", v) }
 	return web.BeanAttrs("Total", b.Capacity, "Used", b.Used, "Free", b.Remaining, "NonDfsUsedSpace", b.NonDFSUsed, "ProvidedCapacity", 0,

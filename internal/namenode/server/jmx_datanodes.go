@@ -12,12 +12,12 @@ import (
 )
 
 // secondsSinceContact returns the age of a DataNode's last heartbeat in seconds.
-func (bb *jmxBeanBuilder) secondsSinceContact(d *dfs.DatanodeInfo) int64 {
+func (bb *jmxBeanBuilder) secondsSinceContact(d *dfs.DataNodeInfo) int64 {
 	return max(0, bb.now.UnixMilli()/1000-d.LastUpdate/1000)
 }
 
 // datanodeHostPort returns the key under which HDFS lists a DataNode: host:port.
-func datanodeHostPort(d *dfs.DatanodeInfo) string {
+func datanodeHostPort(d *dfs.DataNodeInfo) string {
 	return fmt.Sprintf("%s:%d", cmp.Or(d.Host, d.IP), d.XferPort)
 }
 
@@ -62,7 +62,7 @@ func (bb *jmxBeanBuilder) nodesInAdminState(state dfs.AdminState) map[string]any
 }
 
 // datanodeUsageStats returns the min, max, median and standard deviation of a per-DataNode metric.
-func datanodeUsageStats(nodes []dfs.DatanodeInfo, metric func(*dfs.DatanodeInfo) float64) (low, high, median, stdDev float64) {
+func datanodeUsageStats(nodes []dfs.DataNodeInfo, metric func(*dfs.DataNodeInfo) float64) (low, high, median, stdDev float64) {
 	if len(nodes) == 0 {
 		return 0, 0, 0, 0
 	}

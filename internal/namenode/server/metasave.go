@@ -13,6 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -41,7 +42,7 @@ const maxMetaSaveMissing = 10_000
 // MetaSave writes a report on pending block work and on the DataNodes to the named file in the log
 // directory. Unlike HDFS, it rejects a name that contains a directory, and it overwrites an
 // existing file only if that file is an earlier report.
-func (a *adminService) MetaSave(c *dfs.Caller, name string) error {
+func (a *adminService) MetaSave(c *protocol.Caller, name string) error {
 	report, err := a.MetaSaveReport(c, maxMetaSaveMissing)
 	if err != nil {
 		return err

@@ -12,13 +12,14 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/security/usergroups"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
 
-var rootCaller = &dfs.Caller{User: "root"}
+var rootCaller = &protocol.Caller{User: "root"}
 
 // startTestNameNode starts a NameNode on an in-memory disk, with the given number of registered
 // DataNodes.
@@ -31,7 +32,7 @@ func startTestNameNode(t *testing.T, datanodes int) (*namenode.NameNode, *adminS
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, nn.Close()) })
 	for i := range datanodes {
-		id := dfs.DatanodeID{UUID: fmt.Sprint("dn-", i), IP: fmt.Sprint("10.0.0.", i+1), XferPort: 9866}
+		id := dfs.DataNodeID{UUID: fmt.Sprint("dn-", i), IP: fmt.Sprint("10.0.0.", i+1), XferPort: 9866}
 		disk := dfs.StorageReport{UUID: fmt.Sprint("ds-", i), Type: dfs.StorageDisk, Capacity: 1 << 40, Remaining: 1 << 40}
 		_, err := nn.Register(t.Context(), &control.RegisterRequest{
 			MaxLevel: feature.Latest,
@@ -45,11 +46,11 @@ func startTestNameNode(t *testing.T, datanodes int) (*namenode.NameNode, *adminS
 
 func TestMetaSaveWritesReport(t *testing.T) {
 	nn, a := startTestNameNode(t, 3)
-	open, err := nn.Create(t.Context(), rootCaller, &dfs.CreateRequest{Path: "/f", Holder: "w", Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20})
+	open, err := nn.Create(t.Context(), rootCaller, &protocol.CreateRequest{Path: "/f", Holder: "w", Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20})
 	require.NoError(t, err)
-	_, err = nn.AddBlock(t.Context(), rootCaller, &dfs.AddBlockRequest{Path: "/f", File: open.ID, Holder: "w"})
+	_, err = nn.AddBlock(t.Context(), rootCaller, &protocol.AddBlockRequest{Path: "/f", File: open.ID, Holder: "w"})
 	require.NoError(t, err)
-	err = a.MetaSave(&dfs.Caller{User: "bob"}, "m.txt")
+	err = a.MetaSave(&protocol.Caller{User: "bob"}, "m.txt")
 	require.Equal(t, dfs.Permission, dfs.ErrorKind(err))
 	require.ErrorContains(t, err, "Access denied for user bob. Superuser privilege is required for operation metaSave")
 	for _, name := range []string{"", "..", "a/b", "../x"} {

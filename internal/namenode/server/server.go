@@ -63,7 +63,7 @@ type Config struct {
 	// because NameNodes in one process get their ports only as they start.
 	Peers func() []Peer
 	// DataNodeName, if not nil, returns the name under which the console lists a DataNode.
-	DataNodeName func(dfs.DatanodeID) string
+	DataNodeName func(dfs.DataNodeID) string
 	// Live, if not nil, returns the settings that can be reconfigured at run time.
 	Live func(*namenode.NameNode) *node.LiveSettings
 	// Intercept, if not nil, returns the service that DataNodes call in place of the NameNode.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hadooprpc"
 )
@@ -60,7 +61,7 @@ type Host interface {
 	// NowMillis returns the current time in Unix milliseconds.
 	NowMillis() int64
 	// LogAuditEntry records a call in the audit log.
-	LogAuditEntry(c *dfs.Caller, cmd, src string, err error)
+	LogAuditEntry(c *protocol.Caller, cmd, src string, err error)
 }
 
 // Name prefixes of the namespace settings that store tokens and master keys. Each value starts with
@@ -189,8 +190,8 @@ func TokenSetting(d *token.Delegation, expiryMillis int64) (key, value string) {
 // requireKerberos rejects a caller who did not authenticate with Kerberos, if that is enabled, so
 // that a token cannot be used to renew itself. pastParticiple, such as "issued", goes into the
 // error message.
-func (m *Manager) requireKerberos(c *dfs.Caller, pastParticiple string) error {
-	if m.cfg.Kerberos && (c.Auth == nil || c.Auth.Method != dfs.AuthKerberos) {
+func (m *Manager) requireKerberos(c *protocol.Caller, pastParticiple string) error {
+	if m.cfg.Kerberos && (c.Auth == nil || c.Auth.Method != protocol.AuthKerberos) {
 		return dfs.Errorf(dfs.Other, "Delegation Token can be %s only with kerberos or web authentication", pastParticiple)
 	}
 	return nil
@@ -201,7 +202,7 @@ const maxRenewerNameLen = 1024
 
 // Issue durably creates a delegation token for the caller, leaving its service field empty. renewer
 // is the user who may renew the token, or "". A nil Manager returns nil, nil.
-func (m *Manager) Issue(ctx context.Context, c *dfs.Caller, renewer string) (_ *dfs.Token, err error) {
+func (m *Manager) Issue(ctx context.Context, c *protocol.Caller, renewer string) (_ *dfs.Token, err error) {
 	if m == nil {
 		return nil, nil
 	}
@@ -212,7 +213,7 @@ func (m *Manager) Issue(ctx context.Context, c *dfs.Caller, renewer string) (_ *
 	}
 	if c.Auth != nil && c.RealUser == "" {
 		d.Owner = c.Auth.Principal
-	} else if c.Auth != nil && c.Auth.Method == dfs.AuthKerberos {
+	} else if c.Auth != nil && c.Auth.Method == protocol.AuthKerberos {
 		d.RealUser = c.Auth.Principal
 	}
 	if len(renewer) > maxRenewerNameLen {
@@ -259,7 +260,7 @@ func (m *Manager) parseTokenToRenewOrCancel(t *dfs.Token) (*token.Delegation, er
 
 // Renew extends a token by the renew interval and returns its new expiry in Unix milliseconds. Only
 // the token's renewer may call it.
-func (m *Manager) Renew(ctx context.Context, c *dfs.Caller, t *dfs.Token) (expiryMillis int64, err error) {
+func (m *Manager) Renew(ctx context.Context, c *protocol.Caller, t *dfs.Token) (expiryMillis int64, err error) {
 	d, err := m.parseTokenToRenewOrCancel(t)
 	if err != nil {
 		return 0, err
@@ -290,7 +291,7 @@ func (m *Manager) Renew(ctx context.Context, c *dfs.Caller, t *dfs.Token) (expir
 
 // Cancel revokes a token. Only its owner and its renewer may call it. As in HDFS, connections that
 // were opened with the token stay open.
-func (m *Manager) Cancel(ctx context.Context, c *dfs.Caller, t *dfs.Token) (err error) {
+func (m *Manager) Cancel(ctx context.Context, c *protocol.Caller, t *dfs.Token) (err error) {
 	d, err := m.parseTokenToRenewOrCancel(t)
 	if err != nil {
 		return err
@@ -339,7 +340,7 @@ func (m *Manager) LookupTokenOwner(identifier []byte) (none hadooprpc.TokenOwner
 
 // Verify checks a token and its password, and returns the caller that it identifies. It returns the
 // same errors as LookupTokenOwner.
-func (m *Manager) Verify(t *dfs.Token) (c dfs.Caller, err error) {
+func (m *Manager) Verify(t *dfs.Token) (c protocol.Caller, err error) {
 	owner, err := m.LookupTokenOwner(t.Identifier)
 	if err != nil {
 		return c, err
@@ -347,7 +348,7 @@ func (m *Manager) Verify(t *dfs.Token) (c dfs.Caller, err error) {
 	if !hmac.Equal(t.Password, owner.Password) {
 		return c, dfs.Errorf(dfs.InvalidToken, "token can't be verified: its password doesn't match")
 	}
-	c.Auth = &dfs.AuthInfo{Method: dfs.AuthToken, Principal: owner.User, Token: t}
+	c.Auth = &protocol.AuthInfo{Method: protocol.AuthToken, Principal: owner.User, Token: t}
 	if c.User, err = m.cfg.ShortName(owner.User); err == nil && owner.RealUser != "" {
 		c.RealUser, err = m.cfg.ShortName(owner.RealUser)
 	}

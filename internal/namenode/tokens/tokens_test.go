@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 )
 
@@ -56,8 +57,8 @@ func (h *fakeHost) CheckActive() error {
 	return nil
 }
 
-func (h *fakeHost) NowMillis() int64                                 { return 1e12 + h.now.Milliseconds() }
-func (h *fakeHost) LogAuditEntry(*dfs.Caller, string, string, error) {}
+func (h *fakeHost) NowMillis() int64                                      { return 1e12 + h.now.Milliseconds() }
+func (h *fakeHost) LogAuditEntry(*protocol.Caller, string, string, error) {}
 
 const day = 24 * time.Hour
 
@@ -66,8 +67,8 @@ func newTestManager() (*Manager, *fakeHost) {
 	return New(Config{Kerberos: true}, n), n
 }
 
-func kerberosCaller(user string) *dfs.Caller {
-	return &dfs.Caller{User: user, Auth: &dfs.AuthInfo{Method: dfs.AuthKerberos, Principal: user + "@EXAMPLE.COM"}}
+func kerberosCaller(user string) *protocol.Caller {
+	return &protocol.Caller{User: user, Auth: &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: user + "@EXAMPLE.COM"}}
 }
 
 func mustIssueToken(t *testing.T, m *Manager, renewer string) *dfs.Token {
@@ -138,7 +139,7 @@ func TestForgedTokensAreRejected(t *testing.T) {
 	ctx := t.Context()
 	issued := mustIssueToken(t, m, "bob")
 	other := mustIssueToken(t, m, "")
-	renew := func(c *dfs.Caller, t *dfs.Token) error {
+	renew := func(c *protocol.Caller, t *dfs.Token) error {
 		_, err := m.Renew(ctx, c, t)
 		return err
 	}
@@ -149,7 +150,7 @@ func TestForgedTokensAreRejected(t *testing.T) {
 	holder, err := m.Verify(issued)
 	require.NoError(t, err)
 
-	for _, c := range []*dfs.Caller{&holder, {User: "alice"}} {
+	for _, c := range []*protocol.Caller{&holder, {User: "alice"}} {
 		_, err = m.Issue(ctx, c, "alice")
 		requireErrorKind(t, err, dfs.Other, "Delegation Token can be issued only with kerberos or web authentication")
 		requireErrorKind(t, renew(c, issued), dfs.Other, "can be renewed only with kerberos")

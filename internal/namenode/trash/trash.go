@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Directory names in a user's trash, time formats of trash checkpoint names, and the emptier's
@@ -38,15 +39,15 @@ type Config struct {
 
 // Tree is the file system whose trash is emptied.
 type Tree interface {
-	Listing(c *dfs.Caller, path, startAfter string, located bool) (*dfs.Listing, error)
-	FileInfo(c *dfs.Caller, path string, followLink bool) (*dfs.FileStatus, error)
-	SnapshottableDirs(c *dfs.Caller) ([]dfs.SnapshottableDir, error)
-	Delete(ctx context.Context, c *dfs.Caller, path string, recursive bool) (bool, error)
-	Rename2(ctx context.Context, c *dfs.Caller, src, dst string, opt dfs.RenameOptions) error
+	Listing(c *protocol.Caller, path, startAfter string, located bool) (*dfs.Listing, error)
+	FileInfo(c *protocol.Caller, path string, followLink bool) (*dfs.FileStatus, error)
+	SnapshottableDirs(c *protocol.Caller) ([]dfs.SnapshottableDir, error)
+	Delete(ctx context.Context, c *protocol.Caller, path string, recursive bool) (bool, error)
+	Rename2(ctx context.Context, c *protocol.Caller, src, dst string, opt protocol.RenameOptions) error
 }
 
 // ListZonesFunc returns the next page of encryption zones, each of which has its own trash.
-type ListZonesFunc func(c *dfs.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error)
+type ListZonesFunc func(c *protocol.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error)
 
 // Emptier deletes expired trash. At every multiple of the checkpoint interval, it deletes each
 // user's expired checkpoints and turns the current trash into a new one. Deleted files thus stay
@@ -58,7 +59,7 @@ type Emptier struct {
 	cfg       Config
 	tree      Tree
 	zones     ListZonesFunc
-	caller    *dfs.Caller
+	caller    *protocol.Caller
 	log       *slog.Logger
 	nextRound time.Time // when the next pass over all trash directories begins
 	roundTime time.Time // start time of the running pass over the trash, or zero
@@ -70,7 +71,7 @@ func New(cfg Config, tree Tree, zones ListZonesFunc, superuser string, log *slog
 	if cfg.Checkpoint <= 0 || cfg.Checkpoint > cfg.Interval {
 		cfg.Checkpoint = cfg.Interval
 	}
-	e := &Emptier{cfg: cfg, tree: tree, zones: zones, caller: &dfs.Caller{User: superuser, Context: "trash emptier"}, log: log}
+	e := &Emptier{cfg: cfg, tree: tree, zones: zones, caller: &protocol.Caller{User: superuser, Context: "trash emptier"}, log: log}
 	if cfg.Interval > 0 {
 		e.nextRound = e.nextCheckpointTime(now)
 	}
@@ -217,7 +218,7 @@ func (e *Emptier) createCheckpoint(ctx context.Context, root string) error {
 	name := e.roundTime.In(e.cfg.Zone).Format(checkpointLayout)
 	target := path.Join(root, name)
 	for try := 1; ; try++ {
-		err := e.tree.Rename2(ctx, e.caller, path.Join(root, currentDirName), target, dfs.RenameOptions{})
+		err := e.tree.Rename2(ctx, e.caller, path.Join(root, currentDirName), target, protocol.RenameOptions{})
 		if err == nil {
 			e.log.Info("trash: checkpoint created", "path", target)
 			return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // fakeTree is a Tree of directories. It lists at most two entries per call.
@@ -38,7 +39,7 @@ func newFakeTree(paths ...string) *fakeTree {
 
 func (f *fakeTree) childNames(dir string) []string { return slices.Sorted(maps.Keys(f.children[dir])) }
 
-func (f *fakeTree) Listing(_ *dfs.Caller, dir, after string, _ bool) (*dfs.Listing, error) {
+func (f *fakeTree) Listing(_ *protocol.Caller, dir, after string, _ bool) (*dfs.Listing, error) {
 	names := slices.DeleteFunc(f.childNames(dir), func(name string) bool { return name <= after })
 	page := &dfs.Listing{Entries: make([]dfs.ListEntry, min(2, len(names)))}
 	for i := range page.Entries {
@@ -48,15 +49,15 @@ func (f *fakeTree) Listing(_ *dfs.Caller, dir, after string, _ bool) (*dfs.Listi
 	return page, nil
 }
 
-func (f *fakeTree) FileInfo(*dfs.Caller, string, bool) (*dfs.FileStatus, error) {
+func (f *fakeTree) FileInfo(*protocol.Caller, string, bool) (*dfs.FileStatus, error) {
 	return &dfs.FileStatus{Type: dfs.TypeDirectory}, nil
 }
 
-func (f *fakeTree) SnapshottableDirs(*dfs.Caller) ([]dfs.SnapshottableDir, error) {
+func (f *fakeTree) SnapshottableDirs(*protocol.Caller) ([]dfs.SnapshottableDir, error) {
 	return f.snapshottable, nil
 }
 
-func (f *fakeTree) Delete(_ context.Context, _ *dfs.Caller, p string, _ bool) (bool, error) {
+func (f *fakeTree) Delete(_ context.Context, _ *protocol.Caller, p string, _ bool) (bool, error) {
 	if p == f.undeletable {
 		return false, errors.New("injected error")
 	}
@@ -64,7 +65,7 @@ func (f *fakeTree) Delete(_ context.Context, _ *dfs.Caller, p string, _ bool) (b
 	return true, nil
 }
 
-func (f *fakeTree) Rename2(_ context.Context, _ *dfs.Caller, src, dst string, _ dfs.RenameOptions) error {
+func (f *fakeTree) Rename2(_ context.Context, _ *protocol.Caller, src, dst string, _ protocol.RenameOptions) error {
 	siblings := f.children[path.Dir(src)]
 	if siblings[path.Base(dst)] {
 		return dfs.Errorf(dfs.AlreadyExists, "%s exists", dst)
@@ -80,7 +81,7 @@ func emptyTrashAtFixedTime(t *testing.T, tree Tree, cfg Config) int {
 	cfg.Interval = time.Hour
 	cfg.Homes = "/user"
 	cfg.Zone = time.UTC
-	noZones := func(*dfs.Caller, dfs.InodeID) ([]dfs.EncryptionZone, bool, error) {
+	noZones := func(*protocol.Caller, dfs.InodeID) ([]dfs.EncryptionZone, bool, error) {
 		return nil, false, nil
 	}
 	wallClock := func(_ context.Context, now time.Time) time.Time { return now }

@@ -96,7 +96,7 @@ func (k *KeyManager) NewZone(ctx context.Context, keyName string) (Zone, error) 
 	return Zone{Suite: suite, Protocol: dfs.CryptoProtocol, Key: keyName}, err
 }
 
-// NextFileEDEK returns a never-used encrypted key for a new file, encoded for dfs.FileKeyXAttr.
+// NextFileEDEK returns a never-used encrypted key for a new file, encoded for protocol.FileKeyXAttr.
 func (k *KeyManager) NextFileEDEK(ctx context.Context, keyName string) (string, error) {
 	for {
 		if w, ok := k.popCachedEDEK(keyName); ok {

@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/kms"
 
 	"golang.org/x/sync/errgroup"
@@ -123,7 +124,7 @@ func (k *KeyManager) collectFilesToReencrypt(p *reencryptionPass) {
 			p.nextID, p.done = id, false
 			return false
 		}
-		value, _ := inode.FindRawXAttr(list, dfs.FileKeyXAttr)
+		value, _ := inode.FindRawXAttr(list, protocol.FileKeyXAttr)
 		key, err := parseFileKey(value)
 		if err == nil && key.version != p.Reencryption.KeyVersion && k.Tree.ResolveID(&w, dfs.InodeID(id)) && FindZone(k.Tree, w.Inodes).ID == p.ID {
 			p.files = append(p.files, dfs.InodeID(id))
@@ -153,7 +154,7 @@ func (k *KeyManager) reencryptBatch(ctx context.Context, p *reencryptionPass) (n
 	for i, w := range keys {
 		group.Go(func() error {
 			_, err := k.Propose(ctx, &op.SetXAttr{Head: op.Head{Time: k.NowMillis()}, Target: p.files[i], Flags: op.XAttrReplace,
-				Space: dfs.XAttrRaw, Name: dfs.FileKeyXAttr, Value: fileKey{w.Key.Material, w.IV, w.Version}.marshal()})
+				Space: dfs.XAttrRaw, Name: protocol.FileKeyXAttr, Value: fileKey{w.Key.Material, w.IV, w.Version}.marshal()})
 			if dfs.Is(err, dfs.Conflict) { // the file was deleted meanwhile, so skip it
 				return nil
 			}

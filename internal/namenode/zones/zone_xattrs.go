@@ -15,7 +15,7 @@ import (
 	"redoubt/dfs"
 )
 
-// Zone is the decoded value of the dfs.ZoneXAttr attribute on the root of an encryption zone.
+// Zone is the decoded value of the protocol.ZoneXAttr attribute on the root of an encryption zone.
 type Zone struct {
 	Suite, Protocol uint32
 	Key             string
@@ -92,7 +92,7 @@ func (z Zone) isReencryptionPending() bool {
 	return z.Reencryption != nil && z.Reencryption.Completed == 0
 }
 
-// fileKey is the decoded value of dfs.FileKeyXAttr, HDFS's PerFileEncryptionInfoProto.
+// fileKey is the decoded value of protocol.FileKeyXAttr, HDFS's PerFileEncryptionInfoProto.
 type fileKey struct {
 	wrapped, iv []byte
 	version     string

@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // ResolvedZone is the encryption zone that contains a path. The zero value means no zone.
@@ -21,7 +22,7 @@ type ResolvedZone struct {
 // zoneRootedAt returns the zone whose root is dir, if any. A malformed attribute still defines a
 // zone, in which no file can be created or read.
 func zoneRootedAt(t *namespace.State, dir *namespace.Inode) (f ResolvedZone) {
-	if value, ok := inode.FindRawXAttr(t.XAttrs(dir.ID), dfs.ZoneXAttr); ok && dir.IsDir() {
+	if value, ok := inode.FindRawXAttr(t.XAttrs(dir.ID), protocol.ZoneXAttr); ok && dir.IsDir() {
 		f.Zone, _ = ParseZone(value)
 		f.ID = dir.ID.WithoutSnapshot()
 	}
@@ -72,7 +73,7 @@ func (z ResolvedZone) FileEncryptionInfo(t *namespace.State, file dfs.InodeID) *
 	if z.ID == 0 {
 		return nil
 	}
-	value, ok := inode.FindRawXAttr(t.XAttrs(file), dfs.FileKeyXAttr)
+	value, ok := inode.FindRawXAttr(t.XAttrs(file), protocol.FileKeyXAttr)
 	if !ok {
 		return nil
 	}
@@ -113,7 +114,7 @@ func CheckRename(t *namespace.State, src, dst *namespace.ResolvedPath) error {
 // a zone. Setting these attributes is allowed, because copying /.reserved/raw requires it. A change
 // that would lose a file's encryption key is rejected.
 func CheckXAttrChange(t *namespace.State, ino *namespace.Inode, o *op.SetXAttr) error {
-	if o.Space != dfs.XAttrRaw || o.Name != dfs.ZoneXAttr && o.Name != dfs.FileKeyXAttr {
+	if o.Space != dfs.XAttrRaw || o.Name != protocol.ZoneXAttr && o.Name != protocol.FileKeyXAttr {
 		return nil
 	}
 	refuse := func(reason string) error { return dfs.Errorf(dfs.Other, "The xattr raw.%s %s.", o.Name, reason) }
@@ -121,7 +122,7 @@ func CheckXAttrChange(t *namespace.State, ino *namespace.Inode, o *op.SetXAttr) 
 	switch {
 	case o.Flags&op.XAttrRemove != 0:
 		return refuse("can't be removed, because encrypted files can't be read without it")
-	case o.Name == dfs.FileKeyXAttr:
+	case o.Name == protocol.FileKeyXAttr:
 		old, _ := parseFileKey(before)
 		k, err := parseFileKey(o.Value)
 		if err != nil || !ino.IsFile() {
@@ -145,7 +146,7 @@ func CheckXAttrChange(t *namespace.State, ino *namespace.Inode, o *op.SetXAttr) 
 
 // NewSetXAttrOp returns the edit that stores z as the zone attribute of dir.
 func (z Zone) NewSetXAttrOp(h op.Head, dir dfs.InodeID) *op.SetXAttr {
-	return &op.SetXAttr{Head: h, Target: dir, Flags: op.XAttrCreate | op.XAttrReplace | op.XAttrZone, Space: dfs.XAttrRaw, Name: dfs.ZoneXAttr, Value: z.Marshal()}
+	return &op.SetXAttr{Head: h, Target: dir, Flags: op.XAttrCreate | op.XAttrReplace | op.XAttrZone, Space: dfs.XAttrRaw, Name: protocol.ZoneXAttr, Value: z.Marshal()}
 }
 
 // ForEachZone calls fn, in ID order, for each zone whose ID exceeds after, until fn returns false.

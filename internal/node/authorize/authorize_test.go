@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/control"
@@ -179,7 +179,7 @@ func TestInvalidHostListsAreRejected(t *testing.T) {
 // With Kerberos, an ordinary user cannot take the connections reserved for DataNodes by naming
 // another protocol.
 func TestOrdinaryUsersCannotUseReservedConnections(t *testing.T) {
-	vital, proof := ReservedConnectionPredicate(hdfspb.ClientProtocol, "hdfs"), &dfs.AuthInfo{Method: dfs.AuthKerberos}
+	vital, proof := ReservedConnectionPredicate(hdfspb.ClientProtocol, "hdfs"), &protocol.AuthInfo{Method: protocol.AuthKerberos}
 	require.True(t, vital(&hadooprpc.Peer{User: "alice"}, hdfspb.HAServiceProtocol))
 	require.True(t, vital(&hadooprpc.Peer{User: "dn", Proof: proof}, hdfspb.DatanodeProtocol))
 	require.True(t, vital(&hadooprpc.Peer{User: "hdfs", Proof: proof}, hdfspb.HAServiceProtocol))

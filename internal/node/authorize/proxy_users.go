@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/site"
 	"redoubt/internal/wire/hadooprpc"
 )
@@ -74,7 +74,7 @@ func cutLastDot(s string) (before, after string, ok bool) {
 // checkImpersonation returns an error if the peer's real user may not impersonate its effective
 // user. Peers with a delegation token pass, as they were checked when the token was issued.
 func checkImpersonation(proxies map[string]*proxyRule, peer *hadooprpc.Peer, groups Groups) error {
-	if peer.RealUser == "" || peer.Proof != nil && peer.Proof.Method == dfs.AuthToken {
+	if peer.RealUser == "" || peer.Proof != nil && peer.Proof.Method == protocol.AuthToken {
 		return nil
 	}
 	real := peer.RealUser

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/kerberos"
 	"redoubt/internal/site"
 	"redoubt/internal/wire/control"
@@ -114,7 +114,7 @@ func (r *policyReader) readHostList(key, fallbackKey, defaultValue string) hostL
 // formatUser formats a peer's user like Hadoop's UserGroupInformation.
 func formatUser(p *hadooprpc.Peer) string {
 	who := cmp.Or(p.RealUser, p.User)
-	if p.Proof != nil && (p.Proof.Method == dfs.AuthKerberos || p.RealUser == "") {
+	if p.Proof != nil && (p.Proof.Method == protocol.AuthKerberos || p.RealUser == "") {
 		who = p.Proof.Principal
 	}
 	who += " (auth:" + p.Proof.MethodName() + ")"
@@ -127,9 +127,9 @@ func formatUser(p *hadooprpc.Peer) string {
 // RequireDataNodePrincipal restricts the DataNode protocols to peers whose Kerberos principal
 // matches the given pattern; see kerberos.MatchesPrincipal. Unlike in Hadoop, the check applies
 // even without hadoop.security.authorization, so ordinary users cannot pose as DataNodes.
-func RequireDataNodePrincipal(principal string, p *hadooprpc.Peer, protocol string) error {
-	if IsDataNodeProtocol(protocol) && (p.Proof == nil || p.Proof.Method != dfs.AuthKerberos || p.RealUser != "" || !kerberos.MatchesPrincipal(principal, p.Proof.Principal)) {
-		return fmt.Errorf("User %s is not authorized for protocol interface %s: this service is only accessible by %s", formatUser(p), protocol, principal)
+func RequireDataNodePrincipal(principal string, p *hadooprpc.Peer, service string) error {
+	if IsDataNodeProtocol(service) && (p.Proof == nil || p.Proof.Method != protocol.AuthKerberos || p.RealUser != "" || !kerberos.MatchesPrincipal(principal, p.Proof.Principal)) {
+		return fmt.Errorf("User %s is not authorized for protocol interface %s: this service is only accessible by %s", formatUser(p), service, principal)
 	}
 	return nil
 }

@@ -9,7 +9,10 @@
 // with older contents. Without a witness, only the longest replica of all members is safe.
 package blockrecovery
 
-import "redoubt/dfs"
+import (
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+)
 
 // Member identifies a member of a write pipeline in the edit log.
 type Member struct {
@@ -26,7 +29,7 @@ type Evidence struct {
 	Exact bool
 	// Replicas holds the replicas of the members that have responded. None may have an older
 	// generation stamp than Block.
-	Replicas []dfs.Replica
+	Replicas []protocol.Replica
 
 	Empty  int // members that have responded without a replica
 	Absent int // members that have not responded, but may do so soon
@@ -106,6 +109,6 @@ func Decide(e Evidence) Decision {
 // A replica stays in state RBW only while its DataNode runs without an I/O error, or across a clean
 // shutdown. A finalized replica with a newer generation stamp proves nothing, because an unproven
 // recovery may have finalized it and then failed to commit.
-func IsWitness(r dfs.Replica, b dfs.Block) bool {
+func IsWitness(r protocol.Replica, b dfs.Block) bool {
 	return r.State == dfs.ReplicaRBW || r.State == dfs.ReplicaFinalized && r.Block.GenStamp == b.GenStamp
 }

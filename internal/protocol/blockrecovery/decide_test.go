@@ -6,12 +6,13 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestDecide(t *testing.T) {
-	type replicas = []dfs.Replica
-	replica := func(state dfs.ReplicaState) func(int64) dfs.Replica {
-		return func(n int64) dfs.Replica { return dfs.Replica{Block: dfs.Block{Length: n}, State: state} }
+	type replicas = []protocol.Replica
+	replica := func(state dfs.ReplicaState) func(int64) protocol.Replica {
+		return func(n int64) protocol.Replica { return protocol.Replica{Block: dfs.Block{Length: n}, State: state} }
 	}
 	fin, rbw, rwr := replica(dfs.ReplicaFinalized), replica(dfs.ReplicaRBW), replica(dfs.ReplicaRWR)
 	recovered := fin(5)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 )
 
@@ -164,7 +165,7 @@ func (c *checker) stepRecovery(m model, r uint8) {
 			e.Absent++
 		} else {
 			b := dfs.Block{GenStamp: dfs.GenStamp(a.stamp), Length: int64(a.length)}
-			e.Replicas = append(e.Replicas, dfs.Replica{Block: b, State: a.state})
+			e.Replicas = append(e.Replicas, protocol.Replica{Block: b, State: a.state})
 		}
 		switch next := m; {
 		case !recovery.isDecided && n.answers[r].stamp == 0 && max(n.promise, n.stamp) < id:

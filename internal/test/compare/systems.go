@@ -202,7 +202,7 @@ func (r *runner) waitForDataNodes(ctx context.Context, s *system, port int) erro
 	}
 	defer c.Close()
 	return s.waitUntilReady(ctx, func() error {
-		nodes, err := c.Admin().DatanodeReport(ctx, dfs.ReportLive)
+		nodes, err := c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 		if err == nil && len(nodes) < r.replicas {
 			return fmt.Errorf("only %d DataNodes are live", len(nodes))
 		}

@@ -13,16 +13,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/dfs"
 	"redoubt/editlog"
 	"redoubt/fsimage"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/usergroups"
 	"redoubt/vfs"
 )
 
-var root = &dfs.Caller{User: "root"}
+var root = &protocol.Caller{User: "root"}
 
 // warningLog captures log output at level WARN and above.
 type warningLog struct {
@@ -95,7 +95,7 @@ func newNameDirFixture(t *testing.T) *nameDirFixture {
 	mkdirs := func(count int) {
 		for range count {
 			next++
-			_, err := n.Mkdirs(t.Context(), root, &dfs.MkdirsRequest{Path: fmt.Sprintf("/dir%03d/sub", next), Mode: 0o755, CreateParent: true})
+			_, err := n.Mkdirs(t.Context(), root, &protocol.MkdirsRequest{Path: fmt.Sprintf("/dir%03d/sub", next), Mode: 0o755, CreateParent: true})
 			require.NoError(t, err)
 		}
 	}
@@ -224,7 +224,7 @@ func (df *nameDirFixture) corruptFileThenStartNameNode(t *testing.T, target targ
 		return refused, err.Error()
 	}
 	found, logText := dumpNamespace(t, n), log.String()
-	_, err = n.Mkdirs(t.Context(), root, &dfs.MkdirsRequest{Path: "/after", Mode: 0o755, CreateParent: true})
+	_, err = n.Mkdirs(t.Context(), root, &protocol.MkdirsRequest{Path: "/after", Mode: 0o755, CreateParent: true})
 	require.NoError(t, err)
 	after := dumpNamespace(t, n)
 	require.NoError(t, n.Close())

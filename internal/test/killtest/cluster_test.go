@@ -234,7 +234,7 @@ func (c *testCluster) waitForLiveDataNodes(t *testing.T, cl *client.Client, n in
 				return false, p.Name + " has not registered"
 			}
 		}
-		live, err := cl.Admin().DatanodeReport(ctx, dfs.ReportLive)
+		live, err := cl.Admin().DataNodeReport(ctx, dfs.ReportLive)
 		return err == nil && len(live) == n, fmt.Sprintf("%d live, %v", len(live), err)
 	})
 }

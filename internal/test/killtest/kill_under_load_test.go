@@ -197,7 +197,7 @@ func (f *faultInjector) removeVolume() {
 
 // totalCapacity returns the capacity of all live DataNodes, as the NameNode sees it.
 func (f *faultInjector) totalCapacity(ctx context.Context) (sum int64, err error) {
-	live, err := f.admin.Admin().DatanodeReport(ctx, dfs.ReportLive)
+	live, err := f.admin.Admin().DataNodeReport(ctx, dfs.ReportLive)
 	for _, d := range live {
 		sum += d.Capacity
 	}

@@ -14,6 +14,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
@@ -77,8 +78,8 @@ type fixture struct {
 }
 
 var (
-	asAlice     = &dfs.Caller{User: alice}
-	asSuperuser = &dfs.Caller{User: superuser}
+	asAlice     = &protocol.Caller{User: alice}
+	asSuperuser = &protocol.Caller{User: superuser}
 )
 
 func (c *testCluster) newFixture(t *testing.T, request string, setup func(*fixture)) *fixture {
@@ -115,13 +116,13 @@ func (f *fixture) requestVariableValue(variable string) string {
 }
 
 func (f *fixture) mkdir(p string) {
-	_, err := f.nn.Mkdirs(f.t.Context(), asAlice, &dfs.MkdirsRequest{Path: p, Mode: 0o777})
+	_, err := f.nn.Mkdirs(f.t.Context(), asAlice, &protocol.MkdirsRequest{Path: p, Mode: 0o777})
 	require.NoError(f.t, err)
 }
 
 func (f *fixture) create(p string) dfs.InodeID {
-	status, err := f.nn.Create(f.t.Context(), asAlice, &dfs.CreateRequest{Path: p, Mode: 0o777,
-		Holder: f.values["writer"], Flags: dfs.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20})
+	status, err := f.nn.Create(f.t.Context(), asAlice, &protocol.CreateRequest{Path: p, Mode: 0o777,
+		Holder: f.values["writer"], Flags: protocol.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20})
 	require.NoError(f.t, err)
 	return status.ID
 }
@@ -137,7 +138,7 @@ func (f *fixture) openFileForAppend() {
 
 func (f *fixture) addBlockToOpenFile() {
 	f.openFileForAppend()
-	b, err := f.nn.AddBlock(f.t.Context(), asAlice, &dfs.AddBlockRequest{Path: f.values["file"], Holder: f.values["writer"]})
+	b, err := f.nn.AddBlock(f.t.Context(), asAlice, &protocol.AddBlockRequest{Path: f.values["file"], Holder: f.values["writer"]})
 	require.NoError(f.t, err)
 	next, err := f.nn.UpdateBlockForPipeline(f.t.Context(), asAlice, b.Block, f.values["writer"])
 	require.NoError(f.t, err)

@@ -17,6 +17,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/protocol"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/web/webhdfs"
 	"redoubt/internal/wire/clientrpc"
@@ -70,7 +71,7 @@ func TestOperationsRequireHDFSPermissions(t *testing.T) {
 // directories.
 func TestKerberosRestrictsListCorruptFileBlocks(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: -1})
-	_, _, err := c.NameNode().CorruptFiles(&dfs.Caller{User: eve, Auth: &dfs.AuthInfo{Method: dfs.AuthKerberos}}, "/", "")
+	_, _, err := c.NameNode().CorruptFiles(&protocol.Caller{User: eve, Auth: &protocol.AuthInfo{Method: protocol.AuthKerberos}}, "/", "")
 	require.True(t, dfs.Is(err, dfs.Permission), "%v", err)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
@@ -22,7 +23,7 @@ const volumesPerNode = 12
 type dataNode struct {
 	c        *cluster
 	index    int
-	id       dfs.DatanodeID
+	id       dfs.DataNodeID
 	storages []dfs.StorageReport
 	sessions []*control.NameNodeClient // one for each NameNode
 
@@ -30,7 +31,7 @@ type dataNode struct {
 
 	mu      sync.Mutex
 	initial [volumesPerNode][]compactReplica
-	changes map[dfs.BlockID]dfs.ReplicaEvent // overrides initial
+	changes map[dfs.BlockID]protocol.ReplicaEvent // overrides initial
 }
 
 // compactReplica is a generated replica, with offsets from the first ID and generation stamp.
@@ -41,8 +42,8 @@ type compactReplica struct {
 
 func (c *cluster) newDataNode(i int) *dataNode {
 	ip := fmt.Sprintf("127.1.%d.%d", i/250, i%250+1) // nothing connects to it
-	n := &dataNode{c: c, index: i, changes: map[dfs.BlockID]dfs.ReplicaEvent{},
-		id: dfs.DatanodeID{UUID: fmt.Sprintf("%08d-0000-4000-8000-000000000000", i), IP: ip, Host: ip, XferPort: 9866}}
+	n := &dataNode{c: c, index: i, changes: map[dfs.BlockID]protocol.ReplicaEvent{},
+		id: dfs.DataNodeID{UUID: fmt.Sprintf("%08d-0000-4000-8000-000000000000", i), IP: ip, Host: ip, XferPort: 9866}}
 	for v := range volumesPerNode {
 		n.storages = append(n.storages, dfs.StorageReport{UUID: fmt.Sprintf("DS-%08d-%04d-4000-8000-000000000000", i, v),
 			Type: dfs.StorageDisk, Capacity: 1 << 44, Remaining: 1 << 43})
@@ -63,8 +64,8 @@ func (n *dataNode) addInitialReplica(b dfs.Block, isOpen bool) {
 	n.c.replicas++
 }
 
-func (r compactReplica) expand() dfs.Replica {
-	x := dfs.Replica{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(r.id), GenStamp: dfs.FirstGenStamp + dfs.GenStamp(r.genStamp), Length: blockLength}}
+func (r compactReplica) expand() protocol.Replica {
+	x := protocol.Replica{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(r.id), GenStamp: dfs.FirstGenStamp + dfs.GenStamp(r.genStamp), Length: blockLength}}
 	if r.striped {
 		x.Block.ID |= dfs.StripedBit
 	}
@@ -97,7 +98,7 @@ func (n *dataNode) serve(ctx context.Context, nn *control.NameNodeClient) {
 		}
 		c.heartbeats.add(time.Since(begun))
 		epoch = max(epoch, reply.Epoch)
-		if registered = len(reply.Commands) == 0 || reply.Commands[0].Kind != dfs.CmdRegister; registered && len(reply.Commands) > 0 {
+		if registered = len(reply.Commands) == 0 || reply.Commands[0].Kind != protocol.CmdRegister; registered && len(reply.Commands) > 0 {
 			c.tasks.Go(func() { n.executeCommands(ctx, nn, reply.Commands) })
 		}
 	}
@@ -108,7 +109,7 @@ func (n *dataNode) sendFullReport(ctx context.Context, nn *control.NameNodeClien
 	for v, s := range n.storages {
 		req := &control.BlockReportRequest{UUID: n.id.UUID, PoolID: n.c.identity.PoolID, Storage: s.UUID, ReportID: reportID, Parts: 1}
 		var last dfs.BlockID
-		add := func(r dfs.Replica) {
+		add := func(r protocol.Replica) {
 			req.Blocks, last = control.AppendReplica(req.Blocks, last, r), r.Block.ID
 			req.Count++
 		}
@@ -119,8 +120,8 @@ func (n *dataNode) sendFullReport(ctx context.Context, nn *control.NameNodeClien
 			}
 		}
 		for _, e := range n.changes {
-			if e.Kind == dfs.EventReceived && e.Storage == s.UUID {
-				add(dfs.Replica{Block: e.Block})
+			if e.Kind == protocol.EventReceived && e.Storage == s.UUID {
+				add(protocol.Replica{Block: e.Block})
 			}
 		}
 		n.mu.Unlock()
@@ -132,13 +133,13 @@ func (n *dataNode) sendFullReport(ctx context.Context, nn *control.NameNodeClien
 
 // reportChange records a change of replicas, and reports it to every NameNode. An empty storage
 // means the one that has the replica.
-func (n *dataNode) reportChange(ctx context.Context, kind dfs.EventKind, storage string, blocks ...dfs.Block) {
+func (n *dataNode) reportChange(ctx context.Context, kind protocol.EventKind, storage string, blocks ...dfs.Block) {
 	req := &control.IncrementalRequest{UUID: n.id.UUID, PoolID: n.c.identity.PoolID}
 	n.mu.Lock()
 	for _, b := range blocks {
 		b.Length = blockLength
-		e := dfs.ReplicaEvent{Kind: kind, Storage: cmp.Or(storage, n.changes[b.ID].Storage, n.storages[n.volumeOf(b.ID)].UUID), Block: b}
-		if req.Events = append(req.Events, e); kind != dfs.EventVerified {
+		e := protocol.ReplicaEvent{Kind: kind, Storage: cmp.Or(storage, n.changes[b.ID].Storage, n.storages[n.volumeOf(b.ID)].UUID), Block: b}
+		if req.Events = append(req.Events, e); kind != protocol.EventVerified {
 			n.changes[b.ID] = e
 		}
 	}
@@ -148,37 +149,37 @@ func (n *dataNode) reportChange(ctx context.Context, kind dfs.EventKind, storage
 	}
 }
 
-func (n *dataNode) executeCommands(ctx context.Context, nn *control.NameNodeClient, commands []dfs.Command) {
+func (n *dataNode) executeCommands(ctx context.Context, nn *control.NameNodeClient, commands []protocol.Command) {
 	c := n.c
 	done := &control.IncrementalRequest{UUID: n.id.UUID, PoolID: c.identity.PoolID}
 	for _, cmd := range commands {
 		switch cmd.Kind {
-		case dfs.CmdReport:
+		case protocol.CmdReport:
 			n.sendFullReport(ctx, nn)
-		case dfs.CmdTransfer, dfs.CmdMove:
+		case protocol.CmdTransfer, protocol.CmdMove:
 			for _, t := range cmd.Targets {
 				if to := c.byUUID[t.Node.UUID]; !to.isDown.Load() {
-					to.reportChange(ctx, dfs.EventReceived, t.Storage, cmd.Block)
+					to.reportChange(ctx, protocol.EventReceived, t.Storage, cmd.Block)
 					c.repaired.Add(1)
 				}
 			}
-		case dfs.CmdInvalidate:
-			n.reportChange(ctx, dfs.EventDeleted, "", cmd.Blocks...)
-		case dfs.CmdVerify:
-			n.reportChange(ctx, dfs.EventVerified, "", cmd.Blocks...)
-		case dfs.CmdReconstruct, dfs.CmdVerifyDigest:
+		case protocol.CmdInvalidate:
+			n.reportChange(ctx, protocol.EventDeleted, "", cmd.Blocks...)
+		case protocol.CmdVerify:
+			n.reportChange(ctx, protocol.EventVerified, "", cmd.Blocks...)
+		case protocol.CmdReconstruct, protocol.CmdVerifyDigest:
 			_ = nn.ReportParityResult(ctx, n.reconstructBlock(ctx, &cmd))
 			continue
-		case dfs.CmdRecover:
+		case protocol.CmdRecover:
 			for _, t := range cmd.Targets {
-				c.byUUID[t.Node.UUID].reportChange(ctx, dfs.EventReceived, "", dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID})
+				c.byUUID[t.Node.UUID].reportChange(ctx, protocol.EventReceived, "", dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID})
 			}
 			if nn.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: c.identity.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
 				NewLength: blockLength, Close: true, Targets: cmd.Targets}) == nil {
 				c.recovered.Add(1)
 			}
 		}
-		done.Results = append(done.Results, dfs.CommandResult{ID: cmd.ID})
+		done.Results = append(done.Results, protocol.CommandResult{ID: cmd.ID})
 	}
 	if len(done.Results) > 0 {
 		_ = nn.IncrementalReport(ctx, done)
@@ -186,16 +187,16 @@ func (n *dataNode) executeCommands(ctx context.Context, nn *control.NameNodeClie
 }
 
 // reconstructBlock executes a command to encode, reconstruct or verify a block.
-func (n *dataNode) reconstructBlock(ctx context.Context, cmd *dfs.Command) *dfs.ReconstructionResult {
-	result := &dfs.ReconstructionResult{UUID: n.id.UUID, PoolID: n.c.identity.PoolID, Block: cmd.Block, CRC: zeroCRC, Digest: zeroDigest}
-	if cmd.Kind == dfs.CmdVerifyDigest {
+func (n *dataNode) reconstructBlock(ctx context.Context, cmd *protocol.Command) *protocol.ReconstructionResult {
+	result := &protocol.ReconstructionResult{UUID: n.id.UUID, PoolID: n.c.identity.PoolID, Block: cmd.Block, CRC: zeroCRC, Digest: zeroDigest}
+	if cmd.Kind == protocol.CmdVerifyDigest {
 		return result
 	}
 	result.Storage = cmd.Targets[0].Storage
 	for _, source := range cmd.Sources {
 		result.Members = append(result.Members, describeParityMember(source.Block))
 	}
-	n.reportChange(ctx, dfs.EventReceived, result.Storage, cmd.Block)
+	n.reportChange(ctx, protocol.EventReceived, result.Storage, cmd.Block)
 	n.c.repaired.Add(1)
 	return result
 }

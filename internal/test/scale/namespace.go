@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 	"redoubt/vfs"
@@ -34,13 +35,13 @@ const (
 
 // Every block holds zeros, and so does every parity block.
 var (
-	zeroCRC    = crc32.Checksum(make([]byte, blockLength), dfs.Castagnoli)
-	zeroDigest = dfs.BlockDigest(sha256.Sum256(make([]byte, blockLength)))
+	zeroCRC    = crc32.Checksum(make([]byte, blockLength), protocol.Castagnoli)
+	zeroDigest = protocol.BlockDigest(sha256.Sum256(make([]byte, blockLength)))
 	ecPolicy   = dfs.SystemECPolicy(1)
 )
 
-func describeParityMember(b dfs.Block) dfs.ParityMember {
-	return dfs.ParityMember{Block: b, CRC: zeroCRC, Checksum: dfs.ChecksumCRC32C, BytesPer: dfs.BytesPerChecksum, Digest: zeroDigest}
+func describeParityMember(b dfs.Block) protocol.ParityMember {
+	return protocol.ParityMember{Block: b, CRC: zeroCRC, Checksum: dfs.ChecksumCRC32C, BytesPer: dfs.BytesPerChecksum, Digest: zeroDigest}
 }
 
 func fileName(i int) string { return fmt.Sprintf("part-%012x", uint64(i)*0x9e3779b97f4a7c15>>16) }
@@ -56,7 +57,7 @@ type generator struct {
 	head      op.Head
 	record    []byte
 	lastInode dfs.InodeID
-	members   []dfs.ParityMember // the data blocks of the next parity group
+	members   []protocol.ParityMember // the data blocks of the next parity group
 }
 
 // formatNameDir writes the namespace to dir as an fsimage.
@@ -105,7 +106,7 @@ func (g *generator) fillTree(root dfs.InodeID, files int, add func(*op.Create)) 
 			dir = g.mkdir(root, fmt.Sprint("p", i/filesPerDir))
 		}
 		add(&op.Create{Head: g.head, Parent: dir, Names: []string{fileName(i)}, Mode: 0o644, Owner: owner, Holder: fmt.Sprint("writer", dir),
-			Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: dfs.DefaultBlockSize})
+			Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: dfs.DefaultBlockSize})
 	}
 }
 
@@ -166,7 +167,7 @@ func (g *generator) addRAIDFile(create *op.Create) {
 	if g.members = append(g.members, describeParityMember(g.createClosedFile(create))); len(g.members) < groupSize {
 		return
 	}
-	parity := g.apply(&op.ParityGroup{Head: g.head, Action: op.GroupAllocate}).(*dfs.GroupChange).Parity
+	parity := g.apply(&op.ParityGroup{Head: g.head, Action: op.GroupAllocate}).(*protocol.GroupChange).Parity
 	parity.Length = blockLength
 	g.apply(&op.ParityGroup{Head: g.head, Action: op.GroupCommit, Parity: parity, CRC: zeroCRC, Data: groupSize, Members: g.members, Digest: zeroDigest})
 	nodes := g.chooseNodes(groupSize + 1)

@@ -14,6 +14,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -202,7 +203,7 @@ func (c *cluster) writeFile(ctx context.Context, conn *hadooprpc.Conn) (path str
 	path, holder := fmt.Sprint("/written/", i%100, "/", i), new("scale")
 	var added hdfspb.BlockResponse
 	err = call(ctx, conn, "create", &hdfspb.CreateRequest{Src: &path, Masked: hdfsconv.ModeToProto(0o644), ClientName: holder,
-		CreateFlag: new(uint32(dfs.CreateFlagCreate)), CreateParent: new(true), Replication: new(uint32(3)), BlockSize: new(uint64(dfs.DefaultBlockSize))})
+		CreateFlag: new(uint32(protocol.CreateFlagCreate)), CreateParent: new(true), Replication: new(uint32(3)), BlockSize: new(uint64(dfs.DefaultBlockSize))})
 	if err == nil {
 		err = conn.Call(ctx, clientMethod("addBlock"), &hdfspb.AddBlockRequest{Src: &path, ClientName: holder}, &added)
 	}
@@ -211,7 +212,7 @@ func (c *cluster) writeFile(ctx context.Context, conn *hadooprpc.Conn) (path str
 	}
 	b := hdfsconv.LocatedBlockFromProto(added.Block)
 	for _, l := range b.Locs {
-		c.byUUID[l.Node.UUID].reportChange(ctx, dfs.EventReceived, l.Storage, b.Block)
+		c.byUUID[l.Node.UUID].reportChange(ctx, protocol.EventReceived, l.Storage, b.Block)
 	}
 	b.Length = blockLength
 	return path, call(ctx, conn, "complete", &hdfspb.CompleteRequest{Src: &path, ClientName: holder, Last: hdfsconv.ExtendedBlockToProto(c.identity.PoolID, b.Block)})

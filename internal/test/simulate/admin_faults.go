@@ -13,6 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/simnet"
 )
 
@@ -89,7 +90,7 @@ func removeRaftPeer(in *injection, n *Node) {
 	c := in.c
 	c.runTask(func() {
 		remove := func(ctx context.Context, nn *namenode.NameNode) error {
-			return nn.RemoveMember(ctx, &dfs.Caller{User: User}, n.Name)
+			return nn.RemoveMember(ctx, &protocol.Caller{User: User}, n.Name)
 		}
 		// A removal that returns an error may still take effect, so retry until the outcome is
 		// known, even after the fault has ended.
@@ -169,7 +170,7 @@ func (c *Cluster) refreshNodes() {
 		c.runTask(func() {
 			// The command fails only if the NameNode is down.
 			_ = runAdminCommand(n, func(ctx context.Context, nn *namenode.NameNode) error {
-				return nn.RefreshNodes(ctx, &dfs.Caller{User: User})
+				return nn.RefreshNodes(ctx, &protocol.Caller{User: User})
 			})
 		})
 	}
@@ -248,7 +249,7 @@ func (c *Cluster) hasAdminState(n *Node, state dfs.AdminState) bool {
 	if nn == nil {
 		return false
 	}
-	return slices.ContainsFunc(nn.Datanodes(dfs.ReportLive), func(d dfs.DatanodeInfo) bool {
+	return slices.ContainsFunc(nn.Datanodes(dfs.ReportLive), func(d dfs.DataNodeInfo) bool {
 		return d.IP == n.IP && d.Admin == state
 	})
 }
@@ -297,8 +298,8 @@ func moveReplicas(in *injection) {
 				PoolID: nn.ClusterInfo().PoolID,
 				Block:  storedBlockOfReplica(&b.BlockHealth, from),
 				From:   from.Node.UUID,
-				Copy:   &from.Node.DatanodeID,
-				To:     &to.DatanodeID,
+				Copy:   &from.Node.DataNodeID,
+				To:     &to.DataNodeID,
 				Type:   dfs.StorageDisk,
 			})
 			if err == nil { // the target may have a replica, and other faults may prevent it
@@ -332,10 +333,10 @@ func convertRAID5(in *injection) {
 func (c *Cluster) changeStoragePolicy(dir, policy string) bool {
 	for {
 		err := c.runOnLeader(func(ctx context.Context, nn *namenode.NameNode) error {
-			if err := nn.SetStoragePolicy(ctx, &dfs.Caller{User: User}, dir, policy); err != nil {
+			if err := nn.SetStoragePolicy(ctx, &protocol.Caller{User: User}, dir, policy); err != nil {
 				return err
 			}
-			return nn.SatisfyStoragePolicy(ctx, &dfs.Caller{User: User}, dir)
+			return nn.SatisfyStoragePolicy(ctx, &protocol.Caller{User: User}, dir)
 		})
 		if err == nil || dfs.Is(err, dfs.NotFound) || backoff.Sleep(c.ctx, time.Second) != nil {
 			return err == nil

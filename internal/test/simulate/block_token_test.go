@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/datanode"
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/datasasl"
 	"redoubt/internal/security/token"
 	"redoubt/internal/test/deterministic"
@@ -190,7 +191,7 @@ func TestDatanodesSignTheirOwnTokens(t *testing.T) {
 			return p != g.dataNodeHoldingReplica(b.Locs[0]) && p != g.dataNodeHoldingReplica(b.Locs[1])
 		})
 		to, from := g.DataNodes[free].currentIncarnation().dataServer.Load().DataNode().ID(), b.Locs[0].Node
-		require.NoError(t, g.cl.Admin().MoveReplica(g.ctx, &client.Move{PoolID: b.PoolID, Block: b.Block, From: from.UUID, Copy: &from.DatanodeID, To: &to, Type: dfs.StorageDisk}))
+		require.NoError(t, g.cl.Admin().MoveReplica(g.ctx, &client.Move{PoolID: b.PoolID, Block: b.Block, From: from.UUID, Copy: &from.DataNodeID, To: &to, Type: dfs.StorageDisk}))
 
 		g.writeFile("/raid", data, client.CreateOptions{BlockSize: size, StoragePolicy: "RAID5"})
 		g.requireEventually("no group is made", func() bool {
@@ -221,7 +222,7 @@ func TestEveryDataNodeOperationRequiresBlockToken(t *testing.T) {
 		t := g.t
 		g.writeFile("/secret", pseudoRandomBytes(100), client.CreateOptions{})
 		b := g.lastBlock("/secret")
-		node := b.Locs[0].Node.DatanodeID
+		node := b.Locs[0].Node.DataNodeID
 		sign := func(id dfs.BlockID, modes token.Modes) *dfs.Token {
 			return g.NameNode().BlockTokenIssuer().Keys(time.Now()).Sign(token.Block{Pool: b.PoolID, ID: id, Modes: modes}, time.Now(), false)
 		}
@@ -245,7 +246,7 @@ func TestEveryDataNodeOperationRequiresBlockToken(t *testing.T) {
 			// A request to XOR blocks from several DataNodes needs a copy token for every block.
 			{token.ModeCopy, func(r ref) datatransfer.Request {
 				body, err := control.AppendXORChainRequest(nil, &control.ChainRequest{PoolID: r.PoolID, End: 1,
-					Sources: []dfs.BlockSource{{Block: dfs.Block{ID: 1}}, {Block: r.Block}}, Tokens: []*dfs.Token{sign(1, control.ChainModes), r.Token}})
+					Sources: []protocol.BlockSource{{Block: dfs.Block{ID: 1}}, {Block: r.Block}}, Tokens: []*dfs.Token{sign(1, control.ChainModes), r.Token}})
 				require.NoError(t, err)
 				return &datatransfer.CustomRequest{Body: body}
 			}},
@@ -272,7 +273,7 @@ func TestBlockTokensRequirePermission(t *testing.T) {
 	runWithBlockTokens(t, Config{Datanodes: 1}, false, func(g *tokenCluster) {
 		nn := g.NameNode()
 		t := g.t
-		mallory := &dfs.Caller{User: "mallory"}
+		mallory := &protocol.Caller{User: "mallory"}
 		w, err := g.cl.Create(g.ctx, "/f", client.CreateOptions{Mode: new(dfs.Mode(0o600))})
 		require.NoError(t, err)
 		_, err = w.Write(pseudoRandomBytes(100))
@@ -292,8 +293,8 @@ func TestBlockTokensRequirePermission(t *testing.T) {
 		asks := func() (errs [7]error) {
 			_, errs[0] = nn.BlockLocations(mallory, "/f", 0, 1)
 			_, errs[1] = nn.UpdateBlockForPipeline(g.ctx, mallory, b.Block, holder)
-			_, errs[2] = nn.AdditionalDatanode(g.ctx, mallory, &dfs.AdditionalDatanodeRequest{Path: "/f", Block: b.Block, Holder: holder})
-			_, errs[3] = nn.AddBlock(g.ctx, mallory, &dfs.AddBlockRequest{Path: "/f", Holder: holder, Previous: &b.Block})
+			_, errs[2] = nn.AdditionalDatanode(g.ctx, mallory, &protocol.AdditionalDatanodeRequest{Path: "/f", Block: b.Block, Holder: holder})
+			_, errs[3] = nn.AddBlock(g.ctx, mallory, &protocol.AddBlockRequest{Path: "/f", Holder: holder, Previous: &b.Block})
 			errs[4] = nn.AbandonBlock(g.ctx, mallory, b.Block, "/", holder, e.ID)
 			errs[5] = nn.Fsync(g.ctx, mallory, "/", "", -1, e.ID)
 			_, errs[6] = nn.Complete(g.ctx, mallory, "/", "", &b.Block, e.ID)

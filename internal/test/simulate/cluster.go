@@ -23,6 +23,7 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/safemode"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/security/usergroups"
 	"redoubt/internal/test/simnet"
@@ -275,11 +276,11 @@ func (c *Cluster) dataNodeConfig(proc *incarnation) dataserver.Config {
 		NameNodes: c.nameNodeAddrs(),
 		Superuser: User,
 		Log:       c.log.With("node", p.Name),
-		Address:   dfs.DatanodeID{Host: p.Name},
+		Address:   dfs.DataNodeID{Host: p.Name},
 		Dial:      proc.host.Dial,
 		Data:      datanode.SecurityConfig{Tokens: c.cfg.BlockTokens},
 		Limits:    datanode.Limits{ScrubPeriod: c.cfg.ScrubPeriod, WALSegmentSize: walSegmentSize},
-		OnCommand: func(epoch uint64, cmd dfs.Command) { c.beforeCommand(proc, epoch, cmd) },
+		OnCommand: func(epoch uint64, cmd protocol.Command) { c.beforeCommand(proc, epoch, cmd) },
 
 		FailedVolumesTolerated: -1,
 		MaxFeatureLevel:        c.maxFeatureLevel(p),
@@ -320,7 +321,7 @@ func (c *Cluster) readHostsFile(string) ([]byte, error) {
 	return json.Marshal(append([]*hostEntry{}, c.hosts...))
 }
 
-func (c *Cluster) resolveRack(d dfs.DatanodeID) string {
+func (c *Cluster) resolveRack(d dfs.DataNodeID) string {
 	i := slices.IndexFunc(c.DataNodes, func(n *Node) bool { return n.IP == d.IP })
 	if i < 0 || c.cfg.Racks == 0 {
 		return "/default-rack"
@@ -328,7 +329,7 @@ func (c *Cluster) resolveRack(d dfs.DatanodeID) string {
 	return fmt.Sprintf("/rack%d", i%c.cfg.Racks+1)
 }
 
-func (c *Cluster) rackOf(n *Node) string { return c.resolveRack(dfs.DatanodeID{IP: n.IP}) }
+func (c *Cluster) rackOf(n *Node) string { return c.resolveRack(dfs.DataNodeID{IP: n.IP}) }
 
 // hasEnoughRacks reports whether the DataNodes can hold the given number of blocks, one each, with
 // at most perRack of them on any rack.
@@ -402,7 +403,7 @@ func (c *Cluster) beforeMessageSend(h *simnet.Host, to string) {
 	}
 }
 
-func (c *Cluster) beforeCommand(proc *incarnation, epoch uint64, cmd dfs.Command) {
+func (c *Cluster) beforeCommand(proc *incarnation, epoch uint64, cmd protocol.Command) {
 	if proc.dead.Load() {
 		return
 	}

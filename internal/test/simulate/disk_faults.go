@@ -15,6 +15,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/vfs"
@@ -469,7 +470,7 @@ func crashAfterCorruption(in *injection, n *Node) {
 		// The fault may end first, and the scrub then finds the replica.
 		_ = c.waitUntil(in.ctx, "", func() bool {
 			b, _, _ := nn.FsckBlock(fsckCaller, file.id)
-			i := slices.IndexFunc(b.Replicas, func(r dfs.ReplicaHealth) bool {
+			i := slices.IndexFunc(b.Replicas, func(r protocol.ReplicaHealth) bool {
 				return r.Node.IP == n.IP
 			})
 			if i < 0 || !b.Replicas[i].Condition.IsReadable() {
@@ -487,7 +488,7 @@ func crashAfterCorruption(in *injection, n *Node) {
 // takes part in it loses power until the fault ends.
 func failSourceDuringRepair(in *injection, n *Node) {
 	in.c.destroyMachine(n)
-	in.beforeNextCommand(func(worker *Node, _ dfs.Command) {
+	in.beforeNextCommand(func(worker *Node, _ protocol.Command) {
 		isDue := in.newRandomCountdown(4)
 		in.observe(Observer{Message: func(from, to string) {
 			peer := slices.IndexFunc(in.c.DataNodes, func(p *Node) bool { return p.IP == to })
@@ -495,7 +496,7 @@ func failSourceDuringRepair(in *injection, n *Node) {
 				failPower(in, pickOne(in, []*Node{worker, in.c.DataNodes[peer]}))
 			}
 		}})
-	}, dfs.CmdTransfer, dfs.CmdReconstruct)
+	}, protocol.CmdTransfer, protocol.CmdReconstruct)
 }
 
 // triggerRAID5WriteHole cuts the power when a disk array has written part of a stripe. It also

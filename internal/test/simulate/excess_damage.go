@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
@@ -115,11 +116,11 @@ func (r *runner) checkLostBlockIsKept(ctx context.Context) error {
 	for _, replica := range r.inspector.readAllReplicas(pickOne(in, cloneWithout(stripe, lost)).ID) {
 		errs = append(errs, corruptFirstChunk(replica, forge))
 	}
-	suspect := dfs.BadBlock{Block: b.Block}
+	suspect := protocol.BadBlock{Block: b.Block}
 	for _, replica := range b.Replicas {
-		suspect.Nodes = append(suspect.Nodes, replica.Node.DatanodeID)
+		suspect.Nodes = append(suspect.Nodes, replica.Node.DataNodeID)
 	}
-	errs = append(errs, nn.BadBlocks(ctx, &control.BadBlocksRequest{Blocks: []dfs.BadBlock{suspect}}))
+	errs = append(errs, nn.BadBlocks(ctx, &control.BadBlocksRequest{Blocks: []protocol.BadBlock{suspect}}))
 	time.Sleep(repairTime)
 	after := r.inspector.readAllReplicas(lost.ID)
 	if len(after) == 0 {
@@ -150,7 +151,7 @@ func corruptFirstChunk(r diskReplica, forge bool) error {
 		return err
 	}
 	forged := bytes.Clone(meta)
-	sum := crc32.Checksum(data[:min(len(data), sectorSize)], dfs.Castagnoli)
+	sum := crc32.Checksum(data[:min(len(data), sectorSize)], protocol.Castagnoli)
 	binary.BigEndian.PutUint32(forged[metaHeaderSize:], sum)
 	return rewriteChangedSectors(disk, r.metaFile, meta, forged)
 }

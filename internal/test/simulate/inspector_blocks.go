@@ -10,15 +10,16 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 )
 
 // fsckCaller is the superuser identity with which the Inspector queries NameNodes.
-var fsckCaller = &dfs.Caller{User: User}
+var fsckCaller = &protocol.Caller{User: User}
 
 // listStoredBlocks returns the blocks that DataNodes store for b: b itself, or the internal blocks
 // of a block group that are not empty.
-func listStoredBlocks(b *dfs.BlockHealth) (blocks []dfs.Block) {
+func listStoredBlocks(b *protocol.BlockHealth) (blocks []dfs.Block) {
 	if b.EC == nil {
 		return []dfs.Block{b.Block}
 	}
@@ -31,7 +32,7 @@ func listStoredBlocks(b *dfs.BlockHealth) (blocks []dfs.Block) {
 }
 
 // listParityGroupBlocks returns the data blocks of g, followed by its parity block.
-func listParityGroupBlocks(g *dfs.ParityGroup) (blocks []dfs.Block) {
+func listParityGroupBlocks(g *protocol.ParityGroup) (blocks []dfs.Block) {
 	for _, m := range g.Members {
 		blocks = append(blocks, m.Block)
 	}
@@ -39,9 +40,9 @@ func listParityGroupBlocks(g *dfs.ParityGroup) (blocks []dfs.Block) {
 }
 
 // findParityGroup returns the parity group that has the given data block or parity block, or nil.
-func findParityGroup(groups []dfs.ParityGroup, id dfs.BlockID) *dfs.ParityGroup {
+func findParityGroup(groups []protocol.ParityGroup, id dfs.BlockID) *protocol.ParityGroup {
 	for i, g := range groups {
-		isBlock := func(m dfs.ParityMember) bool { return m.Block.ID == id }
+		isBlock := func(m protocol.ParityMember) bool { return m.Block.ID == id }
 		if g.Parity.ID == id || slices.ContainsFunc(g.Members, isBlock) {
 			return &groups[i]
 		}
@@ -61,7 +62,7 @@ func countFunc[E any](list []E, f func(E) bool) (n int) {
 
 // isReadable reports whether b can be read or reconstructed. The callback reports whether a block
 // or internal block is available. g is b's parity group, or nil.
-func isReadable(b *dfs.BlockHealth, g *dfs.ParityGroup, has func(dfs.Block) bool) bool {
+func isReadable(b *protocol.BlockHealth, g *protocol.ParityGroup, has func(dfs.Block) bool) bool {
 	switch {
 	case b.EC != nil:
 		return countFunc(listStoredBlocks(b), has) >= b.EC.RequiredBlocks(b.Length)
@@ -73,7 +74,7 @@ func isReadable(b *dfs.BlockHealth, g *dfs.ParityGroup, has func(dfs.Block) bool
 
 // splitIntoStoredBlocks stripes the given data over the internal data blocks of b, and returns each
 // one's contents. If b is not erasure-coded, it gets all of the data.
-func splitIntoStoredBlocks(b *dfs.BlockHealth, data []byte) map[dfs.BlockID][]byte {
+func splitIntoStoredBlocks(b *protocol.BlockHealth, data []byte) map[dfs.BlockID][]byte {
 	if b.EC == nil {
 		return map[dfs.BlockID][]byte{b.ID: data}
 	}
@@ -90,8 +91,8 @@ func splitIntoStoredBlocks(b *dfs.BlockHealth, data []byte) map[dfs.BlockID][]by
 // hsync or a close is acknowledged.
 func (in *Inspector) CheckDurableData(path string, data []byte) {
 	nn := in.lastActiveNameNode()
-	var blocks []dfs.BlockHealth
-	err := nn.FsckTree(context.Background(), fsckCaller, path, func(f *dfs.FileHealth) error {
+	var blocks []protocol.BlockHealth
+	err := nn.FsckTree(context.Background(), fsckCaller, path, func(f *protocol.FileHealth) error {
 		blocks = f.Blocks
 		return nil
 	})
@@ -120,7 +121,7 @@ func (in *Inspector) CheckDurableData(path string, data []byte) {
 
 // checkDurableBlockLocked checks that one block of a file durably holds the acknowledged data.
 func (in *Inspector) checkDurableBlockLocked(
-	path string, b *dfs.BlockHealth, g *dfs.ParityGroup, data []byte,
+	path string, b *protocol.BlockHealth, g *protocol.ParityGroup, data []byte,
 ) {
 	if !b.Complete {
 		in.synced[b.ID] = b.Block
@@ -161,7 +162,7 @@ func (in *Inspector) checkDurableBlockLocked(
 }
 
 // storedBlockOfReplica returns the block or internal block of which r is a replica.
-func storedBlockOfReplica(b *dfs.BlockHealth, r dfs.ReplicaHealth) dfs.Block {
+func storedBlockOfReplica(b *protocol.BlockHealth, r protocol.ReplicaHealth) dfs.Block {
 	if b.EC != nil {
 		return b.EC.InternalBlock(b.Block, r.Index)
 	}
@@ -193,7 +194,7 @@ func (in *Inspector) hasUnsyncedReplicaLocked(n *Node, b dfs.Block) bool {
 }
 
 // describeReplicasLocked formats the replicas of a block or block group for error messages.
-func (in *Inspector) describeReplicasLocked(b *dfs.BlockHealth, state diskState) string {
+func (in *Inspector) describeReplicasLocked(b *protocol.BlockHealth, state diskState) string {
 	var parts []string
 	for _, stored := range listStoredBlocks(b) {
 		replicas := in.readAllReplicasLocked(in.c.DataNodes, stored.ID, state)
@@ -224,7 +225,7 @@ func (in *Inspector) checkNewReplicas(n *Node) {
 			continue // fsck may still list failed targets; see auditFsck
 		}
 		in.withLock(func() {
-			i := slices.IndexFunc(b.Replicas, func(r dfs.ReplicaHealth) bool {
+			i := slices.IndexFunc(b.Replicas, func(r protocol.ReplicaHealth) bool {
 				return r.Node.IP == n.IP && r.Index == id.Index() && r.Condition.IsReadable()
 			})
 			if err != nil || b.Complete && i >= 0 {
@@ -239,7 +240,7 @@ func (in *Inspector) checkNewReplicas(n *Node) {
 
 // isFileOpen reports whether a file exists and is under construction.
 func isFileOpen(nn *namenode.NameNode, path string) (open bool) {
-	err := nn.FsckTree(context.Background(), fsckCaller, path, func(f *dfs.FileHealth) error {
+	err := nn.FsckTree(context.Background(), fsckCaller, path, func(f *protocol.FileHealth) error {
 		open = f.Open
 		return nil
 	})
@@ -275,12 +276,12 @@ func (in *Inspector) checkFileRemoval(d *Disk, op faultfs.Op) {
 
 // checkCommand runs before a DataNode executes cmd, and checks that its fencing epoch is durable.
 // On RAID-5 arrays, whose file removals cannot be observed, it also checks that deletions are safe.
-func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd dfs.Command) {
+func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd protocol.Command) {
 	in.withLock(func() {
-		if cmd.Kind == dfs.CmdRecover && cmd.Stripe == nil && len(cmd.Sources) > 0 {
+		if cmd.Kind == protocol.CmdRecover && cmd.Stripe == nil && len(cmd.Sources) > 0 {
 			in.copies[cmd.Block] = true
 		}
-		if cmd.Kind == dfs.CmdInvalidate && !n.hasArray {
+		if cmd.Kind == protocol.CmdInvalidate && !n.hasArray {
 			for _, b := range cmd.Blocks {
 				in.recordDeletionLocked(n, epoch, b)
 			}
@@ -289,11 +290,11 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd dfs.Command) {
 		case epoch > state.epoch:
 			state.epoch = epoch
 			in.checkDurableEpochLocked(n)
-		case cmd.Kind == dfs.CmdNone && !state.faulty:
-			in.addViolationLocked(checkEpoch, "%v had forgotten epoch %s", n, dfs.FormatEpoch(state.epoch))
+		case cmd.Kind == protocol.CmdNone && !state.faulty:
+			in.addViolationLocked(checkEpoch, "%v had forgotten epoch %s", n, protocol.FormatEpoch(state.epoch))
 		}
 	})
-	if cmd.Kind != dfs.CmdInvalidate || !in.hasArrays() {
+	if cmd.Kind != protocol.CmdInvalidate || !in.hasArrays() {
 		return
 	}
 	for _, b := range cmd.Blocks {
@@ -314,7 +315,7 @@ func (in *Inspector) checkDurableEpochLocked(n *Node) {
 	}
 	if durable < state.epoch {
 		in.addViolationLocked(checkEpoch, "%s has accepted epoch %s, but would have %s after a power "+
-			"failure", n.Name, dfs.FormatEpoch(state.epoch), dfs.FormatEpoch(durable))
+			"failure", n.Name, protocol.FormatEpoch(state.epoch), protocol.FormatEpoch(durable))
 	}
 }
 
@@ -323,11 +324,11 @@ func (in *Inspector) checkDurableEpochLocked(n *Node) {
 func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskReplica) bool) {
 	nn := in.lastActiveNameNode()
 	g := findParityGroup(nn.ParityGroups(), id)
-	var affected []dfs.BlockHealth
+	var affected []protocol.BlockHealth
 	if g != nil {
 		for _, m := range g.Members {
 			if !m.Departed {
-				affected = append(affected, dfs.BlockHealth{Block: m.Block, Complete: true})
+				affected = append(affected, protocol.BlockHealth{Block: m.Block, Complete: true})
 			}
 		}
 	} else if b, path, err := nn.FsckBlock(fsckCaller, id); err == nil && path != "" {
@@ -464,7 +465,7 @@ func (in *Inspector) auditReplicaLocked(m miscountedReplica, firstSeen map[misco
 
 // namespaceBlock is a block of a file or of a parity group.
 type namespaceBlock struct {
-	dfs.BlockHealth
+	protocol.BlockHealth
 	path string // path of the block's file; "" if only a parity group refers to the block
 	file dfs.InodeID
 	// replication is the number of replicas required while the block is in no parity group.
@@ -493,7 +494,7 @@ func listBlocks(ctx context.Context, nn *namenode.NameNode) ([]namespaceBlock, e
 		blocks = append(blocks, b)
 	}
 	for _, root := range append([]string{"/"}, roots...) {
-		err := nn.FsckTree(ctx, fsckCaller, root, func(f *dfs.FileHealth) error {
+		err := nn.FsckTree(ctx, fsckCaller, root, func(f *protocol.FileHealth) error {
 			replication := int(f.Replication)
 			if policy, _ := dfs.PolicyByID(f.StoragePolicy); policy.ParityGroupSize() > 0 {
 				replication = 2

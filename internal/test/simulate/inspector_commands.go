@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/wire/control"
 )
@@ -30,9 +31,9 @@ type session struct {
 // commandHistory is what the inspector has learned from the calls of all DataNodes.
 type commandHistory struct {
 	epochOwners map[uint64]*namenode.NameNode
-	processes   map[uint64]bool           // the DataNode processes that have called a NameNode
-	moved       map[dfs.BlockID]bool      // the blocks of which a replica was moved
-	recoveries  map[dfs.Block]dfs.Command // the newest recovery that was sent for each block
+	processes   map[uint64]bool                // the DataNode processes that have called a NameNode
+	moved       map[dfs.BlockID]bool           // the blocks of which a replica was moved
+	recoveries  map[dfs.Block]protocol.Command // the newest recovery that was sent for each block
 	// tooFewRacks holds the blocks of which a replica was to be deleted while the DataNodes in
 	// service were on too few racks for the block's group.
 	tooFewRacks map[dfs.BlockID]bool
@@ -43,7 +44,7 @@ func newCommandHistory() commandHistory {
 		epochOwners: map[uint64]*namenode.NameNode{},
 		processes:   map[uint64]bool{},
 		moved:       map[dfs.BlockID]bool{},
-		recoveries:  map[dfs.Block]dfs.Command{},
+		recoveries:  map[dfs.Block]protocol.Command{},
 		tooFewRacks: map[dfs.BlockID]bool{},
 	}
 }
@@ -123,7 +124,7 @@ func (in *Inspector) checkRegistrationLocked(call RPC, req *control.RegisterRequ
 	hadDiskError := n.currentIncarnation().hadDiskError.Load()
 	if req.ServedEpoch < stored && !in.commands.processes[req.Process] && !hadDiskError {
 		in.addViolationLocked(checkEpoch, "%v starts with epoch %s, but a volume has %s",
-			n, dfs.FormatEpoch(req.ServedEpoch), dfs.FormatEpoch(stored))
+			n, protocol.FormatEpoch(req.ServedEpoch), protocol.FormatEpoch(stored))
 	}
 	in.commands.processes[req.Process] = true
 }
@@ -141,7 +142,7 @@ func (in *Inspector) recordBlockReport(call RPC, req *control.BlockReportRequest
 		return
 	}
 	// The NameNode has decoded the same report without an error.
-	_ = control.DecodeReplicas(req.Blocks, req.Count, func(r dfs.Replica) error {
+	_ = control.DecodeReplicas(req.Blocks, req.Count, func(r protocol.Replica) error {
 		b, _, _ := call.NameNode.FsckBlock(fsckCaller, r.Block.ID) // an unknown block is incomplete
 		if b.Complete && b.GenStamp == r.Block.GenStamp {
 			in.withLock(func() { s.unverified[r.Block] = true })
@@ -151,16 +152,16 @@ func (in *Inspector) recordBlockReport(call RPC, req *control.BlockReportRequest
 }
 
 // checkReplicaEventsLocked checks that no command has deleted a newer replica than it named.
-func (in *Inspector) checkReplicaEventsLocked(call RPC, events []dfs.ReplicaEvent) {
+func (in *Inspector) checkReplicaEventsLocked(call RPC, events []protocol.ReplicaEvent) {
 	n, state := call.Caller, in.nodeStateLocked(call.Caller)
 	for _, e := range events {
 		if e.DeleteHint != "" {
 			in.commands.moved[e.Block.ID] = true
 		}
-		if e.Kind == dfs.EventReceived || e.Kind == dfs.EventVerified {
+		if e.Kind == protocol.EventReceived || e.Kind == protocol.EventVerified {
 			delete(in.sessionLocked(call.Server, n).unverified, e.Block)
 		}
-		if e.Kind == dfs.EventDeleted && e.Storage != "" && !state.faulty &&
+		if e.Kind == protocol.EventDeleted && e.Storage != "" && !state.faulty &&
 			state.newerReplicas[e.Block.ID] == e.Block.GenStamp &&
 			state.deletedStamps[e.Block.ID] < e.Block.GenStamp {
 			in.addViolationLocked(checkDeletion, "%v deletes %v on a command for stamp %d",
@@ -188,7 +189,7 @@ func (in *Inspector) checkHeartbeat(
 	call RPC, req *control.HeartbeatRequest, resp *control.HeartbeatReply,
 ) {
 	role, _ := call.NameNode.Role()
-	var commands []dfs.Command
+	var commands []protocol.Command
 	in.withLock(func() {
 		s, state := in.sessionLocked(call.Server, call.Caller), in.nodeStateLocked(call.Caller)
 		s.lastContact = time.Now()
@@ -212,11 +213,11 @@ func (in *Inspector) checkHeartbeat(
 		}
 		if owner := in.commands.epochOwners[resp.Epoch]; owner != nil && owner != call.NameNode {
 			in.addViolationLocked(checkOneActive, "%v is active in another NameNode's epoch, %s",
-				call.Server, dfs.FormatEpoch(resp.Epoch))
+				call.Server, protocol.FormatEpoch(resp.Epoch))
 		}
 		in.commands.epochOwners[resp.Epoch] = call.NameNode
 		for _, cmd := range resp.Commands {
-			if cmd.Kind == dfs.CmdMove {
+			if cmd.Kind == protocol.CmdMove {
 				in.commands.moved[cmd.Block.ID] = true
 			}
 			if !s.commands[cmd.ID] {
@@ -227,11 +228,11 @@ func (in *Inspector) checkHeartbeat(
 	})
 	for _, cmd := range commands {
 		switch cmd.Kind {
-		case dfs.CmdTransfer:
+		case protocol.CmdTransfer:
 			in.checkTransferCommand(call.NameNode, cmd.Block.ID)
-		case dfs.CmdRecover:
+		case protocol.CmdRecover:
 			in.checkRecoveryCommand(call.NameNode, cmd)
-		case dfs.CmdInvalidate:
+		case protocol.CmdInvalidate:
 			for _, b := range cmd.Blocks {
 				in.checkDeletionCommand(call, role.Term, b)
 				in.recordRackShortage(call.NameNode, b.ID)
@@ -253,8 +254,8 @@ func (in *Inspector) checkTransferCommand(nn *namenode.NameNode, id dfs.BlockID)
 // trust the remaining replicas, and the other blocks of the stripe.
 func (in *Inspector) checkDeletionCommand(call RPC, term uint64, deleted dfs.Block) {
 	b, path, err := call.NameNode.FsckBlock(fsckCaller, deleted.ID)
-	isExcess := func(r dfs.ReplicaHealth) bool {
-		return r.Node.IP == call.Caller.IP && r.Condition == dfs.ReplicaExcess &&
+	isExcess := func(r protocol.ReplicaHealth) bool {
+		return r.Node.IP == call.Caller.IP && r.Condition == protocol.ReplicaExcess &&
 			r.Index == deleted.ID.Index()
 	}
 	if err != nil || path == "" || !b.Complete || b.GenStamp != deleted.GenStamp ||
@@ -273,7 +274,7 @@ func (in *Inspector) checkDeletionCommand(call RPC, term uint64, deleted dfs.Blo
 		in.withLock(func() {
 			in.counts[checkDeletionCommand]++
 			needsVerification := stored.ID == deleted.ID && !in.commands.moved[stored.ID]
-			trusted := countFunc(health.Replicas, func(r dfs.ReplicaHealth) bool {
+			trusted := countFunc(health.Replicas, func(r protocol.ReplicaHealth) bool {
 				s := in.sessionLocked(call.Server, findNode(in.c.DataNodes, r.Node.IP))
 				return r.Condition.IsLive() && r.Index == stored.ID.Index() &&
 					time.Since(s.lastContact) <= in.c.cfg.chooseTimer(staleInterval, defaultStaleInterval) && s.settledTerm == term &&
@@ -289,7 +290,7 @@ func (in *Inspector) checkDeletionCommand(call RPC, term uint64, deleted dfs.Blo
 
 // checkRecoveryCommand checks that a recovery starts from the block's generation stamp. From an
 // older one, it would accept stale replicas or give the recovered ones another stamp.
-func (in *Inspector) checkRecoveryCommand(nn *namenode.NameNode, cmd dfs.Command) {
+func (in *Inspector) checkRecoveryCommand(nn *namenode.NameNode, cmd protocol.Command) {
 	b, _, err := nn.FsckBlock(fsckCaller, cmd.Block.ID)
 	in.withLock(func() {
 		in.counts[checkRecovery]++
@@ -325,7 +326,7 @@ func (in *Inspector) checkRecoveryResultLocked(req *control.CommitSyncRequest) {
 
 // checkRecoveredLengthLocked checks that n, if it has restarted and may have lost writes, has not
 // alone decided on a length that all other replicas exceed.
-func (in *Inspector) checkRecoveredLengthLocked(n *Node, cmd dfs.Command, length int64) {
+func (in *Inspector) checkRecoveredLengthLocked(n *Node, cmd protocol.Command, length int64) {
 	b := cmd.Block
 	isReplica := func(f replicaFile) bool { return f.id == b.ID && f.genStamp == b.GenStamp }
 	if cmd.NewLength >= 0 || !slices.ContainsFunc(in.nodeStateLocked(n).openAtStart, isReplica) {
@@ -334,7 +335,7 @@ func (in *Inspector) checkRecoveredLengthLocked(n *Node, cmd dfs.Command, length
 	isLonger := func(r diskReplica) bool {
 		return r.genStamp == b.GenStamp && int64(len(r.data)) > length && !r.corrupt
 	}
-	longer := countFunc(cmd.Targets, func(t dfs.Target) bool {
+	longer := countFunc(cmd.Targets, func(t protocol.Target) bool {
 		other := findNode(in.c.DataNodes, t.Node.IP)
 		return !in.nodeStateLocked(other).faulty &&
 			slices.ContainsFunc(in.readReplicasLocked(other, b.ID, currentState), isLonger)

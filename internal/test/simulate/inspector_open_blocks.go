@@ -12,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
 
@@ -51,11 +52,11 @@ type openBlockHistory struct {
 func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 	b := &ackedBlock{began: ack.Began, waiver: ack.Waiver}
 	// If the file has gone, the oracle does not need the waiver.
-	_ = in.lastActiveNameNode().FsckTree(context.Background(), fsckCaller, ack.Path, func(f *dfs.FileHealth) error {
+	_ = in.lastActiveNameNode().FsckTree(context.Background(), fsckCaller, ack.Path, func(f *protocol.FileHealth) error {
 		for _, h := range f.Blocks {
 			if h.Offset < int64(len(ack.Data)) {
 				b.Block, b.offset = h.Block, h.Offset
-				b.extendsUnproven = slices.ContainsFunc(f.Unproven, func(u dfs.UnprovenBlock) bool { return u.ID == h.ID })
+				b.extendsUnproven = slices.ContainsFunc(f.Unproven, func(u protocol.UnprovenBlock) bool { return u.ID == h.ID })
 			}
 		}
 		return nil
@@ -171,11 +172,11 @@ func (in *Inspector) recordRecoveryResult(req *control.CommitSyncRequest) {
 }
 
 // walkFiles calls fn for every file, including those in snapshots.
-func walkFiles(ctx context.Context, nn *namenode.NameNode, fn func(*dfs.FileHealth)) error {
+func walkFiles(ctx context.Context, nn *namenode.NameNode, fn func(*protocol.FileHealth)) error {
 	roots, err := listSnapshotRoots(nn)
 	for _, root := range append([]string{"/"}, roots...) {
 		if err == nil {
-			err = nn.FsckTree(ctx, fsckCaller, root, func(f *dfs.FileHealth) error {
+			err = nn.FsckTree(ctx, fsckCaller, root, func(f *protocol.FileHealth) error {
 				fn(f)
 				return nil
 			})
@@ -186,7 +187,7 @@ func walkFiles(ctx context.Context, nn *namenode.NameNode, fn func(*dfs.FileHeal
 
 // checkUnprovenBlocks returns the unproven blocks of f for which fsck shows every acknowledged byte
 // that still exists. It records a violation if fsck conceals that a recovery was unproven.
-func (in *Inspector) checkUnprovenBlocks(f *dfs.FileHealth) (settled []dfs.BlockID) {
+func (in *Inspector) checkUnprovenBlocks(f *protocol.FileHealth) (settled []dfs.BlockID) {
 	in.withLock(func() {
 		for _, u := range f.Unproven {
 			length := u.Length
@@ -205,7 +206,7 @@ func (in *Inspector) checkUnprovenBlocks(f *dfs.FileHealth) (settled []dfs.Block
 			}
 		}
 		for _, h := range f.Blocks {
-			isReported := slices.ContainsFunc(f.Unproven, func(u dfs.UnprovenBlock) bool { return u.ID == h.ID })
+			isReported := slices.ContainsFunc(f.Unproven, func(u protocol.UnprovenBlock) bool { return u.ID == h.ID })
 			if b := in.open.acked[h.ID]; b != nil && b.unprovenBy == h.GenStamp && !isReported {
 				in.addViolationLocked(checkFlushedData, "%s: fsck does not show %v as unproven", f.Path, h.Block)
 			}
@@ -229,7 +230,7 @@ func (in *Inspector) haveAllLostDisks(addrs string) bool {
 }
 
 // describeUnprovenBlock compares what fsck shows of an unproven block with the disks.
-func (in *Inspector) describeUnprovenBlock(path string, u dfs.UnprovenBlock) string {
+func (in *Inspector) describeUnprovenBlock(path string, u protocol.UnprovenBlock) string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	var acked int64

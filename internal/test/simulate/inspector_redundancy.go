@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 )
 
 // The checks in this file notice a loss of redundancy when it happens. A repair would soon hide it,
@@ -44,7 +45,7 @@ func (in *Inspector) ForgetFaults() {
 // checkProtectionLocked checks that a block of a file is as well protected as it has been, if the
 // replicas for which isGone returns true do not count. g is the block's parity group, or nil.
 func (in *Inspector) checkProtectionLocked(
-	b *dfs.BlockHealth, g *dfs.ParityGroup, isGone func(diskReplica) bool,
+	b *protocol.BlockHealth, g *protocol.ParityGroup, isGone func(diskReplica) bool,
 ) {
 	if in.tolerance == 0 {
 		return
@@ -77,7 +78,7 @@ func (in *Inspector) checkProtectionLocked(
 // that it survived before a replica of the given block was deleted. isGone selects that replica. g
 // is b's parity group, or nil. For replicated blocks, checkProtectionLocked covers racks.
 func (in *Inspector) checkRackToleranceLocked(
-	b *dfs.BlockHealth, g *dfs.ParityGroup, deleted dfs.BlockID, isGone func(diskReplica) bool,
+	b *protocol.BlockHealth, g *protocol.ParityGroup, deleted dfs.BlockID, isGone func(diskReplica) bool,
 ) {
 	stripe, spares := listStripe(b, g)
 	if in.tolerance == 0 || !b.Complete || b.Length == 0 || in.commands.tooFewRacks[deleted] ||
@@ -116,7 +117,7 @@ func (in *Inspector) checkRackToleranceLocked(
 
 // listStripe returns the blocks that protect b, including its own, and how many of them may be
 // lost. g is b's parity group, or nil.
-func listStripe(b *dfs.BlockHealth, g *dfs.ParityGroup) (blocks []dfs.Block, spares int) {
+func listStripe(b *protocol.BlockHealth, g *protocol.ParityGroup) (blocks []dfs.Block, spares int) {
 	switch {
 	case g != nil:
 		return listParityGroupBlocks(g), 1
@@ -161,7 +162,7 @@ func (in *Inspector) mayBeDamagedLocked(b dfs.Block) bool {
 
 // measureProtection returns a block's protection, but no more than its scheme promises.
 func (in *Inspector) measureProtection(
-	b *dfs.BlockHealth, g *dfs.ParityGroup, listHolders func(dfs.Block) []*Node,
+	b *protocol.BlockHealth, g *protocol.ParityGroup, listHolders func(dfs.Block) []*Node,
 ) protection {
 	exists := func(stored dfs.Block) bool { return len(listHolders(stored)) > 0 }
 	if b.EC != nil {
@@ -183,12 +184,12 @@ func (in *Inspector) measureProtection(
 // the NameNode calls decommissioned, since the operator may now switch them off.
 func (in *Inspector) checkDecommissionedLocked(b *namespaceBlock) {
 	p, ok := in.protections[b.Block]
-	if !ok || b.Group != nil || b.CountReplicas(dfs.ReplicaDecommissioned) == 0 {
+	if !ok || b.Group != nil || b.CountReplicas(protocol.ReplicaDecommissioned) == 0 {
 		return
 	}
 	others := in.c.DataNodes
 	for _, r := range b.Replicas {
-		if r.Condition == dfs.ReplicaDecommissioned {
+		if r.Condition == protocol.ReplicaDecommissioned {
 			others = cloneWithout(others, findNode(others, r.Node.IP))
 		}
 	}
@@ -217,7 +218,7 @@ func (in *Inspector) recordCorruptReplicaLocked(n *Node, b dfs.Block) {
 
 // checkNoCorruptReplicaCountsLocked checks that an intact replica of b is not being deleted in
 // favor of one whose corruption the cluster has known and forgotten.
-func (in *Inspector) checkNoCorruptReplicaCountsLocked(b *dfs.BlockHealth, deleted diskReplica) {
+func (in *Inspector) checkNoCorruptReplicaCountsLocked(b *protocol.BlockHealth, deleted diskReplica) {
 	for _, counted := range b.Replicas {
 		n := findNode(in.c.DataNodes, counted.Node.IP)
 		stored := storedBlockOfReplica(b, counted)
@@ -243,9 +244,9 @@ func (in *Inspector) checkNoCorruptReplicaCountsLocked(b *dfs.BlockHealth, delet
 // generation stamp. No delay of a report excuses that, so it also holds for open blocks and on a
 // standby, which may become active at any time.
 func (in *Inspector) auditGenStamps(owner *Node, nn *namenode.NameNode) {
-	var blocks []dfs.BlockHealth
+	var blocks []protocol.BlockHealth
 	// The walk fails only if the NameNode has stopped.
-	_ = nn.FsckTree(context.Background(), fsckCaller, "/", func(f *dfs.FileHealth) error {
+	_ = nn.FsckTree(context.Background(), fsckCaller, "/", func(f *protocol.FileHealth) error {
 		for _, b := range f.Blocks {
 			if b.EC == nil || !f.Open { // fsck lists the failed targets of an open block group
 				blocks = append(blocks, b)
@@ -287,7 +288,7 @@ func (in *Inspector) isExpendable(n *Node) (ok bool) {
 		state := in.nodeStateLocked(n)
 		ok = len(state.unchecked) == 0 && !slices.ContainsFunc(blocks, func(b namespaceBlock) bool {
 			if !b.Complete || b.fileIsOpen {
-				return slices.ContainsFunc(b.Replicas, func(r dfs.ReplicaHealth) bool { return r.Node.IP == n.IP }) ||
+				return slices.ContainsFunc(b.Replicas, func(r protocol.ReplicaHealth) bool { return r.Node.IP == n.IP }) ||
 					len(in.readReplicasLocked(n, b.ID, currentState)) > 0
 			}
 			isSafe := func(stored dfs.Block) bool { return in.hasSafeReplicaLocked(stored, isOnNode) }

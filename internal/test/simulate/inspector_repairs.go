@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/raid"
 )
 
@@ -80,7 +81,7 @@ func (s *repairChecker) checkNodeStates(active *namenode.NameNode) {
 			continue
 		}
 		s.running = append(s.running, n)
-		i := slices.IndexFunc(live, func(d dfs.DatanodeInfo) bool { return d.IP == n.IP })
+		i := slices.IndexFunc(live, func(d dfs.DataNodeInfo) bool { return d.IP == n.IP })
 		if i < 0 {
 			s.addPending("%s runs, but is not live", n.Name)
 		} else if live[i].Admin == dfs.AdminNormal {
@@ -119,8 +120,8 @@ func (s *repairChecker) surveyStandbys(active *namenode.NameNode) {
 // reportOpenFiles adds a pending repair for each file that is open although all its blocks are
 // complete.
 func (s *repairChecker) reportOpenFiles(nn *namenode.NameNode) {
-	isOpen := func(b dfs.BlockHealth) bool { return !b.Complete }
-	err := nn.FsckTree(s.ctx, fsckCaller, "/", func(f *dfs.FileHealth) error {
+	isOpen := func(b protocol.BlockHealth) bool { return !b.Complete }
+	err := nn.FsckTree(s.ctx, fsckCaller, "/", func(f *protocol.FileHealth) error {
 		if f.Open && !slices.ContainsFunc(f.Blocks, isOpen) {
 			s.addPending("%s is open", f.Path)
 		}
@@ -189,7 +190,7 @@ func listNodeNames(nodes []*Node) (names []string) {
 
 // checkBlockRedundancy records the repairs that a block or block group still needs. g is the
 // block's parity group, or nil.
-func (s *repairChecker) checkBlockRedundancy(b *namespaceBlock, g *dfs.ParityGroup) {
+func (s *repairChecker) checkBlockRedundancy(b *namespaceBlock, g *protocol.ParityGroup) {
 	s.known[b.ID] = true
 	for _, stored := range listStoredBlocks(&b.BlockHealth) {
 		s.known[stored.ID] = true
@@ -330,7 +331,7 @@ func chooseDistinctNodes(chosen []*Node, candidates [][]*Node) []*Node {
 
 // checkParityGroupHealth checks the placement and contents of g. A group with more blocks than
 // there are DataNodes counts as a pending repair until the NameNode dissolves it.
-func (s *repairChecker) checkParityGroupHealth(g *dfs.ParityGroup) {
+func (s *repairChecker) checkParityGroupHealth(g *protocol.ParityGroup) {
 	const owner = "parity group"
 	blocks := listParityGroupBlocks(g)
 	if countFunc(blocks, s.hasGoodReplica) < len(g.Members) {
@@ -349,7 +350,7 @@ func (s *repairChecker) checkParityGroupHealth(g *dfs.ParityGroup) {
 	sum := make([]byte, g.Parity.Length)
 	for _, m := range g.Members {
 		data := s.readGoodData(m.Block)
-		if crc32.Checksum(data, dfs.Castagnoli) != m.CRC {
+		if crc32.Checksum(data, protocol.Castagnoli) != m.CRC {
 			s.addPending("%s %v: %v does not have its logged checksum", owner, g.Parity, m.Block)
 		}
 		subtle.XORBytes(sum, sum, data)

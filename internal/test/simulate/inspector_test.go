@@ -18,6 +18,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/editlog"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
@@ -207,7 +208,7 @@ func TestInspectorFindsViolations(t *testing.T) {
 		{"recovery from an old stamp", Config{}, func(c *inspectedCluster) {
 			r := c.replicas(c.firstBlock("/plain/f"))[0]
 			old := dfs.Block{ID: r.id, GenStamp: r.genStamp - 1}
-			c.in.checkRecoveryCommand(c.NameNode(), dfs.Command{Block: old, RecoveryID: r.genStamp + 1})
+			c.in.checkRecoveryCommand(c.NameNode(), protocol.Command{Block: old, RecoveryID: r.genStamp + 1})
 			c.expectViolation(checkRecovery, "starts from")
 		}},
 		{"other bytes than acknowledged", Config{}, func(c *inspectedCluster) {
@@ -279,7 +280,7 @@ func TestInspectorFindsViolations(t *testing.T) {
 				d.Current().SyncAll()
 			}
 			b := g.Members[0].Block
-			cmd := dfs.Command{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{b}}
+			cmd := protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{b}}
 			c.in.checkCommand(c.replicas(b.ID)[0].node, 0, cmd)
 			c.expectViolation(checkDeletion, b.ID.String())
 		}},
@@ -393,7 +394,7 @@ func TestInspectorFindsViolations(t *testing.T) {
 		}},
 		{"unsynced epoch", Config{}, func(c *inspectedCluster) {
 			n := c.DataNodes[0]
-			c.in.checkCommand(n, 1<<63, dfs.Command{})
+			c.in.checkCommand(n, 1<<63, protocol.Command{})
 			c.expectViolation(checkEpoch, n.Name)
 		}},
 		{"different digest", Config{}, func(c *inspectedCluster) {

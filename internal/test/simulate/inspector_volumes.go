@@ -13,6 +13,7 @@ import (
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
 	"redoubt/internal/datanode"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -289,7 +290,7 @@ func countVerifiedBytes(data, meta, tail []byte) int {
 	case dfs.ChecksumCRC32:
 		table = crc32.IEEETable
 	case dfs.ChecksumCRC32C:
-		table = dfs.Castagnoli
+		table = protocol.Castagnoli
 	default:
 		return 0
 	}

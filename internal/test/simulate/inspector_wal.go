@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -84,8 +85,8 @@ func parseLoggedWrites(writes map[dfs.BlockID][]loggedWrite, b, salt []byte) {
 		b = b[start:]
 		dataEnd := headerSize + int(order.Uint32(b[48:]))
 		end := dataEnd + int(order.Uint32(b[52:]))
-		crc := crc32.Checksum(salt, dfs.Castagnoli)
-		if end > len(b) || crc32.Update(crc, dfs.Castagnoli, b[12:end]) != order.Uint32(b[8:]) {
+		crc := crc32.Checksum(salt, protocol.Castagnoli)
+		if end > len(b) || crc32.Update(crc, protocol.Castagnoli, b[12:end]) != order.Uint32(b[8:]) {
 			continue
 		}
 		id := dfs.BlockID(order.Uint64(b[24:]))

@@ -18,6 +18,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
@@ -316,11 +317,11 @@ func TestRecoveryDropsUnwrittenBlockAfterRestart(t *testing.T) {
 				require.NoError(s.t, s.client.Admin().ChangeECPolicy(s.ctx, "enableErasureCodingPolicy", policy))
 				require.NoError(s.t, s.client.SetECPolicy(s.ctx, "/", policy))
 			}
-			root := &dfs.Caller{User: User}
-			_, err := s.NameNode().Create(s.ctx, root, &dfs.CreateRequest{
-				Path: "/f", Holder: "writer", Flags: dfs.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20})
+			root := &protocol.Caller{User: User}
+			_, err := s.NameNode().Create(s.ctx, root, &protocol.CreateRequest{
+				Path: "/f", Holder: "writer", Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20})
 			require.NoError(s.t, err)
-			_, err = s.NameNode().AddBlock(s.ctx, root, &dfs.AddBlockRequest{Path: "/f", Holder: "writer"})
+			_, err = s.NameNode().AddBlock(s.ctx, root, &protocol.AddBlockRequest{Path: "/f", Holder: "writer"})
 			require.NoError(s.t, err)
 			s.killNodes(s.NameNodes[0], s.DataNodes[0])
 			s.restartNodes(s.NameNodes[0])
@@ -442,11 +443,11 @@ func TestUnwrittenBlockIsDroppedAfterLossOfDataNode(t *testing.T) {
 		nn.Leases.Hard = 10 * time.Second
 	}}
 	runRecoveryTest(t, "", cfg, func(s *recoveryFixture) {
-		root := &dfs.Caller{User: User}
-		_, err := s.NameNode().Create(s.ctx, root, &dfs.CreateRequest{
-			Path: "/f", Holder: "writer", Flags: dfs.CreateFlagCreate, Replication: 2, BlockSize: BlockSize})
+		root := &protocol.Caller{User: User}
+		_, err := s.NameNode().Create(s.ctx, root, &protocol.CreateRequest{
+			Path: "/f", Holder: "writer", Flags: protocol.CreateFlagCreate, Replication: 2, BlockSize: BlockSize})
 		require.NoError(s.t, err)
-		_, err = s.NameNode().AddBlock(s.ctx, root, &dfs.AddBlockRequest{Path: "/f", Holder: "writer"})
+		_, err = s.NameNode().AddBlock(s.ctx, root, &protocol.AddBlockRequest{Path: "/f", Holder: "writer"})
 		require.NoError(s.t, err)
 		s.killNodes(s.DataNodes[0])
 		require.True(s.t, s.recoverLease(5*time.Second))

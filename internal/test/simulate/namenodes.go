@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/backoff"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/ha"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 )
@@ -249,11 +250,11 @@ func (c *Cluster) checkOneActiveNameNodePerTerm(sender *Node, to string) {
 
 // checkCommandEpochNotStale records a violation if a DataNode executes a command from a superseded
 // NameNode, that is, one whose epoch (fencing number) is below the highest the DataNode has seen.
-func (c *Cluster) checkCommandEpochNotStale(dataNode *Node, epoch uint64, cmd dfs.Command) {
+func (c *Cluster) checkCommandEpochNotStale(dataNode *Node, epoch uint64, cmd protocol.Command) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if epoch < dataNode.highestEpoch {
-		c.violations = append(c.violations, fmt.Errorf("%s obeys %v of epoch %s, and has met %s", dataNode.Name, cmd.Kind, dfs.FormatEpoch(epoch), dfs.FormatEpoch(dataNode.highestEpoch)))
+		c.violations = append(c.violations, fmt.Errorf("%s obeys %v of epoch %s, and has met %s", dataNode.Name, cmd.Kind, protocol.FormatEpoch(epoch), protocol.FormatEpoch(dataNode.highestEpoch)))
 	}
 	dataNode.highestEpoch = max(dataNode.highestEpoch, epoch)
 }

@@ -3,7 +3,7 @@ package simulate
 import (
 	"slices"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 )
@@ -24,7 +24,7 @@ type Observer struct {
 	Message func(from, to string)
 	// Command is called before a DataNode executes a command of the NameNode with the given epoch.
 	// It is also called with a zero command when the DataNode sees a newer epoch.
-	Command func(n *Node, epoch uint64, cmd dfs.Command)
+	Command func(n *Node, epoch uint64, cmd protocol.Command)
 	// RPC is called before a NameNode responds to a DataNode or a Raft peer. It may query that
 	// NameNode.
 	RPC func(RPC)

@@ -10,6 +10,7 @@ import (
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 )
@@ -303,7 +304,7 @@ func (c *Cluster) checkArray(ctx context.Context, n *Node, verify bool) error {
 
 // restoreFailedNameDirs saves the namespace, which returns failed name directories to service.
 func restoreFailedNameDirs(ctx context.Context, nn *namenode.NameNode) error {
-	caller := &dfs.Caller{User: User}
+	caller := &protocol.Caller{User: User}
 	if _, err := nn.SetSafeMode(ctx, caller, dfs.SafeModeEnter); err != nil {
 		return err
 	}

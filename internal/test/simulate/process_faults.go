@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
@@ -155,9 +155,9 @@ func crashDuringStartup(in *injection, n *Node) {
 
 // beforeNextCommand calls strike once, just before any DataNode next executes a command of one of
 // the given kinds.
-func (in *injection) beforeNextCommand(inject func(*Node, dfs.Command), kinds ...dfs.CommandKind) {
+func (in *injection) beforeNextCommand(inject func(*Node, protocol.Command), kinds ...protocol.CommandKind) {
 	isDue := in.newRandomCountdown(1)
-	in.observe(Observer{Command: func(n *Node, _ uint64, cmd dfs.Command) {
+	in.observe(Observer{Command: func(n *Node, _ uint64, cmd protocol.Command) {
 		if slices.Contains(kinds, cmd.Kind) && isDue() {
 			inject(n, cmd)
 		}
@@ -167,7 +167,7 @@ func (in *injection) beforeNextCommand(inject func(*Node, dfs.Command), kinds ..
 // crashDuringBlockRecovery cuts the power of the primary DataNode, of another DataNode or of the
 // active NameNode while the replicas of a block are being recovered.
 func crashDuringBlockRecovery(in *injection) {
-	in.beforeNextCommand(func(primary *Node, _ dfs.Command) {
+	in.beforeNextCommand(func(primary *Node, _ protocol.Command) {
 		in.afterDiskOp(6, func(d *Disk, op faultfs.Op) bool {
 			return op.IsMutation() && in.c.hasRole(d.Node, roleDataNode)
 		}, func(d *Disk) {
@@ -175,26 +175,26 @@ func crashDuringBlockRecovery(in *injection) {
 				failPower(in, victim)
 			}
 		})
-	}, dfs.CmdRecover)
+	}, protocol.CmdRecover)
 }
 
 // pauseDuringBlockRecovery pauses the primary DataNode of a block recovery, so that a later
 // recovery can overtake it.
 func pauseDuringBlockRecovery(in *injection) {
-	in.beforeNextCommand(func(primary *Node, _ dfs.Command) {
+	in.beforeNextCommand(func(primary *Node, _ protocol.Command) {
 		isDue := in.newRandomCountdown(6)
 		in.observe(Observer{Message: func(from, _ string) {
 			if from == primary.IP && isDue() {
 				pauseProcess(in, primary)
 			}
 		}})
-	}, dfs.CmdRecover)
+	}, protocol.CmdRecover)
 }
 
 // crashDuringReconstruction cuts the power of a DataNode while it writes a parity block or a
 // reconstructed block.
 func crashDuringReconstruction(in *injection) {
-	in.beforeNextCommand(func(n *Node, _ dfs.Command) { in.failPowerSoon(n, 10) }, dfs.CmdReconstruct)
+	in.beforeNextCommand(func(n *Node, _ protocol.Command) { in.failPowerSoon(n, 10) }, protocol.CmdReconstruct)
 }
 
 // crashDuringStripeWrite cuts the power of all DataNodes during a write to an erasure-coded file,

@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"time"
 
-	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 )
 
@@ -17,8 +17,8 @@ import (
 
 // logEdit makes a NameNode log an edit that the workload does not notice.
 func logEdit(ctx context.Context, nn *namenode.NameNode) error {
-	req := &dfs.MkdirsRequest{Path: fmt.Sprint("/edit-", time.Now().UnixNano())}
-	_, err := nn.Mkdirs(ctx, &dfs.Caller{User: User}, req)
+	req := &protocol.MkdirsRequest{Path: fmt.Sprint("/edit-", time.Now().UnixNano())}
+	_, err := nn.Mkdirs(ctx, &protocol.Caller{User: User}, req)
 	return err
 }
 
@@ -35,7 +35,7 @@ func failPreallocation(in *injection, full *Disk) {
 	in.c.runTask(func() {
 		// If the roll fails, the log soon reaches the end of its zeros anyway.
 		_ = runAdminCommand(full.Node, func(ctx context.Context, nn *namenode.NameNode) error {
-			_, err := nn.RollEdits(ctx, &dfs.Caller{User: User})
+			_, err := nn.RollEdits(ctx, &protocol.Caller{User: User})
 			return err
 		})
 	})
@@ -97,7 +97,7 @@ func killLeaderDuringLogRepair(in *injection) {
 // another NameNode process takes over, which must not count that replica.
 func failOverDuringDeletion(in *injection) {
 	c := in.c
-	in.beforeNextCommand(func(n *Node, _ dfs.Command) {
+	in.beforeNextCommand(func(n *Node, _ protocol.Command) {
 		in.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
 			if d.Node != n || op.Kind != faultfs.Remove {
 				return diskOutcome{}
@@ -109,7 +109,7 @@ func failOverDuringDeletion(in *injection) {
 		} else {
 			c.restartProcess(c.NameNodes[0])
 		}
-	}, dfs.CmdInvalidate)
+	}, protocol.CmdInvalidate)
 	moveReplicas(in)
 }
 
@@ -117,7 +117,7 @@ func failOverDuringDeletion(in *injection) {
 // and returns without reaching the others, which stop sending heartbeats. As the primary of the
 // next attempt, it finds only its own replica, which has lost writes.
 func failPowerThenPartition(in *injection) {
-	in.beforeNextCommand(func(primary *Node, cmd dfs.Command) {
+	in.beforeNextCommand(func(primary *Node, cmd protocol.Command) {
 		partitionFromDataNodes(in, primary)
 		for _, target := range cmd.Targets {
 			if other := findNode(in.c.DataNodes, target.Node.IP); other != primary {
@@ -125,7 +125,7 @@ func failPowerThenPartition(in *injection) {
 			}
 		}
 		in.powerOff(primary)()
-	}, dfs.CmdRecover)
+	}, protocol.CmdRecover)
 }
 
 // holdBackPackets delays what a client is sending to a DataNode. The packets of its pipeline,

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
-	"redoubt/dfs"
 	"redoubt/internal/lab/workload"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/wire/control"
 )
@@ -59,7 +59,7 @@ func TestReplicaDigestsMismatchOnlyIfTheNameNodeIsWrong(t *testing.T) {
 		require.NoError(t, nn.IncrementalReport(ctx, &control.IncrementalRequest{
 			UUID:   located.Last.Locs[0].Node.UUID,
 			PoolID: c.DataNodes[0].DataNode().PoolID(),
-			Events: []dfs.ReplicaEvent{{Kind: dfs.EventDeleted, Block: located.Last.Block}},
+			Events: []protocol.ReplicaEvent{{Kind: protocol.EventDeleted, Block: located.Last.Block}},
 		}))
 		require.EqualValues(t, 1, nn.BlockStats().Blocks.Missing)
 		runLoad(2, 15*time.Second)

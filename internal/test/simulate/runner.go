@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"redoubt/client"
-	"redoubt/dfs"
 	"redoubt/internal/batchsize"
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/lab/workload"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 )
@@ -395,7 +395,7 @@ func (r *runner) startFault(step Step) {
 func (r *runner) waitForCommand() {
 	executed := make(chan struct{})
 	signal := sync.OnceFunc(func() { close(executed) })
-	defer r.cluster.addObserver(Observer{Command: func(*Node, uint64, dfs.Command) { signal() }})()
+	defer r.cluster.addObserver(Observer{Command: func(*Node, uint64, protocol.Command) { signal() }})()
 	waitForClose(executed, commandWait)
 }
 
@@ -495,9 +495,9 @@ func (r *runner) settleLeaseRecoveries(ctx context.Context) (pending []string) {
 	if nn == nil {
 		return nil
 	}
-	var files []*dfs.FileHealth
+	var files []*protocol.FileHealth
 	// After any error, DescribePendingRepairs reports what is left, and the next call retries.
-	_ = walkFiles(ctx, nn, func(f *dfs.FileHealth) { files = append(files, f) })
+	_ = walkFiles(ctx, nn, func(f *protocol.FileHealth) { files = append(files, f) })
 	for _, f := range files {
 		if r.inspector.haveAllLostDisks(f.LastBlock.Awaited) {
 			_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)

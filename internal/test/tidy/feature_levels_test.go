@@ -25,7 +25,8 @@ var formatDeclarations = map[string]string{
 	"internal/namenode/journal":         `(Version|Section)$`,
 	"internal/namenode/ha":              `^(control(Request|Response)|handshake|hardState)$|^(req|stream)[A-Z]`,
 	"internal/wire/control":             `(Request|Reply|Version)$|^(NameNode|DataNode)$|^Write[A-Z]`,
-	"dfs":                               `^(Cmd|Event)[A-Z]|^ReconstructionResult$`,
+	"internal/protocol":                 `^(Cmd|Event)[A-Z]|^ReconstructionResult$`,
+	"dfs":                               `^$`, // only the types of fields
 	"blockstore":                        `(File|Suffix|Version|Property)$`,
 	"blockstore/array":                  `[vV]ersion|^superblock$`,
 	"editlog":                           `[vV]ersion`,

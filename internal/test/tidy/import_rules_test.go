@@ -1,6 +1,8 @@
 package tidy
 
 import (
+	"go/ast"
+	"go/types"
 	"path"
 	"slices"
 	"strings"
@@ -80,4 +82,50 @@ func TestNoForbiddenPackageImports(t *testing.T) {
 	for _, rule := range importRules {
 		require.True(t, seen[rule.from], "no package imports anything in %s", rule.from)
 	}
+}
+
+// An application cannot name a type of an internal package.
+func TestPublicSignaturesHaveNoInternalTypes(t *testing.T) {
+	for _, s := range loadSources(t) {
+		if s.test || strings.HasPrefix(s.dir, "internal/") || strings.HasPrefix(s.dir, "cmd/") {
+			continue
+		}
+		var internal []string
+		for _, imp := range s.moduleImports() {
+			if strings.HasPrefix(imp, "internal/") {
+				internal = append(internal, path.Base(imp))
+			}
+		}
+		var visit func(ast.Node) bool
+		visit = func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.FuncDecl:
+				if n.Name.IsExported() && (n.Recv == nil || hasExportedReceiver(n)) {
+					ast.Inspect(n.Type, visit)
+				}
+				return false
+			case *ast.ValueSpec:
+				return false
+			case *ast.TypeSpec:
+				_, isOpaque := n.Type.(*ast.SelectorExpr) // a new type with unexported fields
+				return n.Name.IsExported() && (!isOpaque || n.Assign.IsValid())
+			case *ast.StructType:
+				for _, f := range n.Fields.List {
+					if len(f.Names) == 0 || slices.ContainsFunc(f.Names, (*ast.Ident).IsExported) {
+						ast.Inspect(f.Type, visit)
+					}
+				}
+				return false
+			case *ast.SelectorExpr:
+				pkg, _ := n.X.(*ast.Ident)
+				assert.False(t, pkg != nil && slices.Contains(internal, pkg.Name), "%s", s.fset.Position(n.Pos()))
+			}
+			return true
+		}
+		ast.Inspect(s.ast, visit)
+	}
+}
+
+func hasExportedReceiver(f *ast.FuncDecl) bool {
+	return ast.IsExported(strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*"))
 }

@@ -17,7 +17,7 @@ import (
 var sameLayerImports = map[string][]string{
 	"namespace/inode":      {"namespace/op"},
 	"blockmanager":         {"planner", "raidgroup"}, // both are parts of the block manager
-	"blockrecovery":        {"dfs"},
+	"blockrecovery":        {"dfs", "protocol"},
 	"fairqueue":            {"fifo"},
 	"feature":              {"dfs"},
 	"health":               {"dfs"},

@@ -225,9 +225,9 @@ func (c *cluster) waitUntilReady() {
 	ctx := c.t.Context()
 	for _, nn := range c.nameNodes {
 		c.waitUntil(nn.Name+" has all block reports and is not in safe mode", func() bool {
-			live, _ := nn.direct.Admin().DatanodeReport(ctx, dfs.ReportLive)
+			live, _ := nn.direct.Admin().DataNodeReport(ctx, dfs.ReportLive)
 			for _, dn := range c.dataNodes {
-				if !slices.ContainsFunc(live, func(d dfs.DatanodeInfo) bool {
+				if !slices.ContainsFunc(live, func(d dfs.DataNodeInfo) bool {
 					return strings.HasSuffix(dn.rpcAddr, fmt.Sprint(":", d.IPCPort)) &&
 						d.LastReport >= dn.started.UnixMilli()
 				}) {

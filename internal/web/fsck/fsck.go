@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/web"
 )
 
@@ -24,18 +25,18 @@ type Source interface {
 	// FsckTree calls fn for path and everything below it, parents first, and stops if fn returns an
 	// error. It fails with dfs.NotFound if path does not exist, and with dfs.Permission if the
 	// caller may not list or read an entry.
-	FsckTree(ctx context.Context, c *dfs.Caller, path string, fn func(*dfs.FileHealth) error) error
+	FsckTree(ctx context.Context, c *protocol.Caller, path string, fn func(*protocol.FileHealth) error) error
 	// FsckBlock returns a block's health and the path of its file, which is "" if only a parity
 	// group references it. It fails with dfs.NotFound for an unknown block.
-	FsckBlock(c *dfs.Caller, id dfs.BlockID) (dfs.BlockHealth, string, error)
+	FsckBlock(c *protocol.Caller, id dfs.BlockID) (protocol.BlockHealth, string, error)
 	// LostBlocks returns up to limit unrecoverable blocks in ID order, starting after the given ID.
-	LostBlocks(c *dfs.Caller, path string, after dfs.BlockID, limit int) ([]dfs.LostBlock, error)
+	LostBlocks(c *protocol.Caller, path string, after dfs.BlockID, limit int) ([]protocol.LostBlock, error)
 	// ClusterHealth returns cluster-wide statistics.
-	ClusterHealth() dfs.ClusterHealth
+	ClusterHealth() protocol.ClusterHealth
 	// Warnings returns cluster-wide problems, one sentence each.
 	Warnings() []string
 	// Delete removes a file with lost blocks, for fsck -delete.
-	Delete(ctx context.Context, c *dfs.Caller, path string, recursive bool) (bool, error)
+	Delete(ctx context.Context, c *protocol.Caller, path string, recursive bool) (bool, error)
 }
 
 // Config configures the fsck handler.
@@ -72,7 +73,7 @@ func Handler(cfg Config) http.Handler {
 // checker holds the state of one fsck request.
 type checker struct {
 	cfg        *Config
-	caller     dfs.Caller
+	caller     protocol.Caller
 	path       string
 	opts       options
 	blockIDs   string // value of the -blockId option

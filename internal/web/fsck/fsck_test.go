@@ -14,21 +14,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/golden"
 )
 
 // fakeSource is a Source with a fixed list of files.
 type fakeSource struct {
-	files   []*dfs.FileHealth
+	files   []*protocol.FileHealth
 	err     error
-	lost    []dfs.LostBlock
+	lost    []protocol.LostBlock
 	deleted []string
-	cluster dfs.ClusterHealth
+	cluster protocol.ClusterHealth
 
 	warnings []string
 }
 
-func (s *fakeSource) FsckTree(_ context.Context, c *dfs.Caller, path string, fn func(*dfs.FileHealth) error) error {
+func (s *fakeSource) FsckTree(_ context.Context, c *protocol.Caller, path string, fn func(*protocol.FileHealth) error) error {
 	if s.err != nil {
 		return s.err
 	}
@@ -47,9 +48,9 @@ func (s *fakeSource) FsckTree(_ context.Context, c *dfs.Caller, path string, fn 
 	return nil
 }
 
-func (s *fakeSource) FsckBlock(c *dfs.Caller, id dfs.BlockID) (dfs.BlockHealth, string, error) {
+func (s *fakeSource) FsckBlock(c *protocol.Caller, id dfs.BlockID) (protocol.BlockHealth, string, error) {
 	if c.User != "root" {
-		return dfs.BlockHealth{}, "", dfs.Errorf(dfs.Permission, "Access denied for user %s. Superuser privilege is required for operation fsck", c.User)
+		return protocol.BlockHealth{}, "", dfs.Errorf(dfs.Permission, "Access denied for user %s. Superuser privilege is required for operation fsck", c.User)
 	}
 	for _, f := range s.files {
 		for _, b := range f.Blocks {
@@ -58,10 +59,10 @@ func (s *fakeSource) FsckBlock(c *dfs.Caller, id dfs.BlockID) (dfs.BlockHealth, 
 			}
 		}
 	}
-	return dfs.BlockHealth{}, "", dfs.Errorf(dfs.NotFound, "no such block")
+	return protocol.BlockHealth{}, "", dfs.Errorf(dfs.NotFound, "no such block")
 }
 
-func (s *fakeSource) LostBlocks(c *dfs.Caller, path string, after dfs.BlockID, limit int) (list []dfs.LostBlock, err error) {
+func (s *fakeSource) LostBlocks(c *protocol.Caller, path string, after dfs.BlockID, limit int) (list []protocol.LostBlock, err error) {
 	for _, b := range s.lost {
 		if b.ID.SequenceNumber() > after && len(list) < limit {
 			list = append(list, b)
@@ -70,37 +71,37 @@ func (s *fakeSource) LostBlocks(c *dfs.Caller, path string, after dfs.BlockID, l
 	return list, s.err
 }
 
-func (s *fakeSource) ClusterHealth() dfs.ClusterHealth { return s.cluster }
-func (s *fakeSource) Warnings() []string               { return s.warnings }
+func (s *fakeSource) ClusterHealth() protocol.ClusterHealth { return s.cluster }
+func (s *fakeSource) Warnings() []string                    { return s.warnings }
 
-func (s *fakeSource) Delete(_ context.Context, _ *dfs.Caller, path string, _ bool) (bool, error) {
+func (s *fakeSource) Delete(_ context.Context, _ *protocol.Caller, path string, _ bool) (bool, error) {
 	s.deleted = append(s.deleted, path)
 	return true, nil
 }
 
-func newReplicaHealth(node int, condition dfs.ReplicaCondition) dfs.ReplicaHealth {
-	info := &dfs.DatanodeInfo{Location: fmt.Sprintf("/rack%d", node%3+1)}
+func newReplicaHealth(node int, condition protocol.ReplicaCondition) protocol.ReplicaHealth {
+	info := &dfs.DataNodeInfo{Location: fmt.Sprintf("/rack%d", node%3+1)}
 	info.UUID = fmt.Sprintf("dn-%d", node)
 	info.IP = fmt.Sprintf("10.0.0.%d", node)
 	info.Host = fmt.Sprintf("host%d", node)
 	info.XferPort = 9866
-	return dfs.ReplicaHealth{ReplicaLoc: dfs.ReplicaLoc{Node: info, Storage: fmt.Sprintf("ds-%d", node), Type: dfs.StorageDisk}, Condition: condition}
+	return protocol.ReplicaHealth{ReplicaLoc: dfs.ReplicaLoc{Node: info, Storage: fmt.Sprintf("ds-%d", node), Type: dfs.StorageDisk}, Condition: condition}
 }
 
-func liveReplicas(nodes ...int) (list []dfs.ReplicaHealth) {
+func liveReplicas(nodes ...int) (list []protocol.ReplicaHealth) {
 	for _, n := range nodes {
-		list = append(list, newReplicaHealth(n, dfs.ReplicaLive))
+		list = append(list, newReplicaHealth(n, protocol.ReplicaLive))
 	}
 	return list
 }
 
-func newBlockHealth(id int, length int64, expectedReplicas int, replicas []dfs.ReplicaHealth) dfs.BlockHealth {
-	return dfs.BlockHealth{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(id), GenStamp: 1001 + dfs.GenStamp(id), Length: length},
+func newBlockHealth(id int, length int64, expectedReplicas int, replicas []protocol.ReplicaHealth) protocol.BlockHealth {
+	return protocol.BlockHealth{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(id), GenStamp: 1001 + dfs.GenStamp(id), Length: length},
 		Complete: true, Expected: expectedReplicas, Replicas: replicas}
 }
 
-func newFileHealth(path string, storagePolicyID uint8, blocks ...dfs.BlockHealth) *dfs.FileHealth {
-	f := &dfs.FileHealth{Path: path, Blocks: blocks}
+func newFileHealth(path string, storagePolicyID uint8, blocks ...protocol.BlockHealth) *protocol.FileHealth {
+	f := &protocol.FileHealth{Path: path, Blocks: blocks}
 	f.Type = dfs.TypeFile
 	f.Replication = 3
 	f.StoragePolicy = storagePolicyID
@@ -110,14 +111,14 @@ func newFileHealth(path string, storagePolicyID uint8, blocks ...dfs.BlockHealth
 	return f
 }
 
-func newDirHealth(path string) *dfs.FileHealth {
-	f := &dfs.FileHealth{Path: path}
+func newDirHealth(path string) *protocol.FileHealth {
+	f := &protocol.FileHealth{Path: path}
 	f.Type, f.StoragePolicy = dfs.TypeDirectory, dfs.PolicyHot
 	return f
 }
 
-func newParityGroupHealth(parityID, missingBlocks int, replicas []dfs.ReplicaHealth) *dfs.GroupHealth {
-	return &dfs.GroupHealth{Parity: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(parityID), GenStamp: 1001 + dfs.GenStamp(parityID), Length: 1000},
+func newParityGroupHealth(parityID, missingBlocks int, replicas []protocol.ReplicaHealth) *protocol.GroupHealth {
+	return &protocol.GroupHealth{Parity: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(parityID), GenStamp: 1001 + dfs.GenStamp(parityID), Length: 1000},
 		Data: 4, Members: 3, DeletedBlocks: 1, Missing: missingBlocks, Replicas: replicas}
 }
 
@@ -125,12 +126,12 @@ const raid5 = 36
 
 // newSampleSource returns a source with one file of each kind, optionally including unhealthy ones.
 func newSampleSource(withFaults bool) *fakeSource {
-	in := func(b dfs.BlockHealth, g *dfs.GroupHealth) dfs.BlockHealth {
+	in := func(b protocol.BlockHealth, g *protocol.GroupHealth) protocol.BlockHealth {
 		b.Group = g
 		return b
 	}
-	s := &fakeSource{cluster: dfs.ClusterHealth{PoolID: "BP-1-10.0.0.1-2", Datanodes: 5, Racks: 3, Replication: 3, MinReplication: 1}}
-	s.files = []*dfs.FileHealth{newDirHealth("/"), newDirHealth("/a"),
+	s := &fakeSource{cluster: protocol.ClusterHealth{PoolID: "BP-1-10.0.0.1-2", Datanodes: 5, Racks: 3, Replication: 3, MinReplication: 1}}
+	s.files = []*protocol.FileHealth{newDirHealth("/"), newDirHealth("/a"),
 		newFileHealth("/a/three", dfs.PolicyHot, newBlockHealth(0, 1000, 3, liveReplicas(1, 2, 3)), newBlockHealth(1, 500, 3, liveReplicas(3, 4, 5))),
 		newFileHealth("/a/empty", dfs.PolicyHot),
 		newFileHealth("/a/parity", raid5, in(newBlockHealth(2, 1000, 1, liveReplicas(1)), newParityGroupHealth(9, 0, liveReplicas(5))), in(newBlockHealth(3, 900, 1, liveReplicas(2)), newParityGroupHealth(9, 0, liveReplicas(5))), newBlockHealth(4, 10, 2, liveReplicas(1, 2))),
@@ -143,9 +144,9 @@ func newSampleSource(withFaults bool) *fakeSource {
 	one := newBlockHealth(8, 40, 2, liveReplicas(1, 4))
 	one.Misplaced = "Block should be additionally replicated on 1 more rack(s). Total number of racks in the cluster: 3"
 	s.files = append(s.files, open,
-		newFileHealth("/ill/short", dfs.PolicyHot, newBlockHealth(5, 100, 3, []dfs.ReplicaHealth{newReplicaHealth(1, dfs.ReplicaLive), newReplicaHealth(2, dfs.ReplicaDecommissioning)})),
+		newFileHealth("/ill/short", dfs.PolicyHot, newBlockHealth(5, 100, 3, []protocol.ReplicaHealth{newReplicaHealth(1, protocol.ReplicaLive), newReplicaHealth(2, protocol.ReplicaDecommissioning)})),
 		newFileHealth("/ill/missing", dfs.PolicyHot, newBlockHealth(6, 200, 3, nil)),
-		newFileHealth("/ill/corrupt", dfs.PolicyHot, newBlockHealth(7, 300, 3, []dfs.ReplicaHealth{newReplicaHealth(1, dfs.ReplicaCorrupt)})),
+		newFileHealth("/ill/corrupt", dfs.PolicyHot, newBlockHealth(7, 300, 3, []protocol.ReplicaHealth{newReplicaHealth(1, protocol.ReplicaCorrupt)})),
 		newFileHealth("/ill/rack", dfs.PolicyHot, one),
 		newFileHealth("/ill/degraded", raid5, in(newBlockHealth(11, 100, 1, nil), newParityGroupHealth(15, 1, liveReplicas(5))), in(newBlockHealth(12, 110, 1, liveReplicas(2)), newParityGroupHealth(15, 1, liveReplicas(5)))),
 		newFileHealth("/ill/lost", raid5, in(newBlockHealth(13, 120, 1, nil), newParityGroupHealth(16, 2, nil))),
@@ -196,19 +197,19 @@ func TestReportsMatchGoldenFiles(t *testing.T) {
 // Block groups have their own section, and a lost one is reported with its byte range.
 func TestReportHasSectionForErasureCodedFiles(t *testing.T) {
 	rs32 := dfs.SystemECPolicy(2)
-	group := func(n int, offset, length int64, indices ...int) dfs.BlockHealth {
+	group := func(n int, offset, length int64, indices ...int) protocol.BlockHealth {
 		b := newBlockHealth(16*n-1, length, rs32.RequiredBlocks(length)+2, nil)
 		b.ID |= dfs.StripedBit
 		b.EC = rs32
 		b.Offset = offset
 		for node, i := range indices {
-			b.Replicas = append(b.Replicas, newReplicaHealth(node, dfs.ReplicaLive))
+			b.Replicas = append(b.Replicas, newReplicaHealth(node, protocol.ReplicaLive))
 			b.Replicas[node].Index = i
 		}
 		return b
 	}
 	s := newSampleSource(false)
-	s.files = []*dfs.FileHealth{newFileHealth("/one", dfs.PolicyHot, group(1, 0, 1, 0, 3, 4)), newFileHealth("/short", dfs.PolicyHot, group(2, 0, 3<<20, 0, 1, 1, 4)),
+	s.files = []*protocol.FileHealth{newFileHealth("/one", dfs.PolicyHot, group(1, 0, 1, 0, 3, 4)), newFileHealth("/short", dfs.PolicyHot, group(2, 0, 3<<20, 0, 1, 1, 4)),
 		newFileHealth("/lost", dfs.PolicyHot, group(3, 0, 3<<20, 0, 1, 2, 3, 4), group(4, 3<<20, 3<<20, 0, 3))}
 	for _, f := range s.files {
 		f.ECPolicy = rs32
@@ -217,7 +218,7 @@ func TestReportHasSectionForErasureCodedFiles(t *testing.T) {
 	require.Equal(t, string(golden.ReadOrUpdateFile(t, filepath.Join("testdata", "striped.txt"), []byte(got))), got)
 	id := s.files[0].Blocks[0].ID
 	require.Contains(t, runFsck(s, "ugi=root&blockId="+id.String()), "Block belongs to: /one")
-	s.lost = []dfs.LostBlock{{ID: id, Path: "/one"}}
+	s.lost = []protocol.LostBlock{{ID: id, Path: "/one"}}
 	require.Contains(t, runFsck(s, "listcorruptfileblocks=1"), "Cookie:\t31\n"+id.String())
 }
 
@@ -241,7 +242,7 @@ type recordingSource struct {
 	paths []string
 }
 
-func (s *recordingSource) FsckTree(ctx context.Context, c *dfs.Caller, path string, fn func(*dfs.FileHealth) error) error {
+func (s *recordingSource) FsckTree(ctx context.Context, c *protocol.Caller, path string, fn func(*protocol.FileHealth) error) error {
 	s.paths = append(s.paths, path)
 	return s.fakeSource.FsckTree(ctx, c, path, fn)
 }
@@ -267,7 +268,7 @@ func TestLostBlocksAreListedInPages(t *testing.T) {
 	s := newSampleSource(false)
 	require.Contains(t, runFsck(s, "listcorruptfileblocks=1"), "Cookie:\t0\n\n\nThe filesystem under path '/' has no CORRUPT files\n")
 	for i := range 250 {
-		s.lost = append(s.lost, dfs.LostBlock{ID: dfs.FirstBlockID + dfs.BlockID(3*i), Replication: 1, Path: fmt.Sprint("/f", i)})
+		s.lost = append(s.lost, protocol.LostBlock{ID: dfs.FirstBlockID + dfs.BlockID(3*i), Replication: 1, Path: fmt.Sprint("/f", i)})
 	}
 	seen, cookie := 0, ""
 	for pages := 0; ; pages++ {
@@ -298,7 +299,7 @@ func TestLostBlocksWithIDsBeyondTheCookieAreListed(t *testing.T) {
 	for _, first := range []dfs.BlockID{dfs.StripedBit + 16, 1 << 35} {
 		s := newSampleSource(false)
 		for i := range dfs.BlockID(250) {
-			s.lost = append(s.lost, dfs.LostBlock{ID: first + 16*i, Replication: 1, Path: "/f"})
+			s.lost = append(s.lost, protocol.LostBlock{ID: first + 16*i, Replication: 1, Path: "/f"})
 		}
 		page := runFsck(s, "listcorruptfileblocks=1")
 		require.Equal(t, 250, strings.Count(page, "blk_"))
@@ -353,7 +354,7 @@ func TestReportCountsGroupsThatDependOnOneRack(t *testing.T) {
 		if i == 0 {
 			b.EC = dfs.SystemECPolicy(4)
 		} else {
-			b.Group = &dfs.GroupHealth{Parity: dfs.Block{ID: dfs.FirstBlockID + 900}}
+			b.Group = &protocol.GroupHealth{Parity: dfs.Block{ID: dfs.FirstBlockID + 900}}
 		}
 		s.files = append(s.files, newFileHealth("/crowded", dfs.PolicyHot, b))
 	}

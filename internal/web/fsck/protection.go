@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Protection describes how a file is protected now, as opposed to what its replication factor
@@ -25,7 +26,7 @@ type Protection struct {
 }
 
 // MeasureProtection returns the protection of a file in a cluster with the given number of racks.
-func MeasureProtection(f *dfs.FileHealth, racks int) Protection {
+func MeasureProtection(f *protocol.FileHealth, racks int) Protection {
 	p := Protection{Scheme: formatCount(int(f.Replication), "replica"), SurvivesRack: racks > 1}
 	if policy, ok := dfs.PolicyByID(f.StoragePolicy); f.ECPolicy != nil {
 		p.Scheme = "erasure coding (" + f.ECPolicy.Name + ")"
@@ -54,7 +55,7 @@ func MeasureProtection(f *dfs.FileHealth, racks int) Protection {
 }
 
 // measureTolerance returns how many DataNodes a block can lose, and whether it can lose any one rack.
-func measureTolerance(b *dfs.BlockHealth) (nodeFailures int, survivesRack bool) {
+func measureTolerance(b *protocol.BlockHealth) (nodeFailures int, survivesRack bool) {
 	// Each internal block of a block group counts once; the replicas of other blocks all count.
 	perNode, perRack, seen := map[string]int{}, map[string]int{}, map[int]bool{}
 	spare := -1
@@ -90,7 +91,7 @@ func measureTolerance(b *dfs.BlockHealth) (nodeFailures int, survivesRack bool) 
 	return nodeFailures, survivesRack
 }
 
-func countStoredBytes(b *dfs.BlockHealth) (stored int64) {
+func countStoredBytes(b *protocol.BlockHealth) (stored int64) {
 	for _, r := range b.Replicas {
 		if b.EC != nil {
 			stored += b.EC.InternalBlockLength(b.Length, r.Index)

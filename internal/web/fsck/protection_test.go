@@ -6,23 +6,24 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestProtectionFollowsFromReplicas(t *testing.T) {
 	// Each name is a rack's letter and a node's digit.
-	locate := func(nodes ...string) (replicas []dfs.ReplicaHealth) {
+	locate := func(nodes ...string) (replicas []protocol.ReplicaHealth) {
 		for i, node := range nodes {
-			r := dfs.ReplicaHealth{Index: i}
-			r.Node = &dfs.DatanodeInfo{DatanodeID: dfs.DatanodeID{UUID: node}, Location: node[:1]}
+			r := protocol.ReplicaHealth{Index: i}
+			r.Node = &dfs.DataNodeInfo{DataNodeID: dfs.DataNodeID{UUID: node}, Location: node[:1]}
 			replicas = append(replicas, r)
 		}
 		return replicas
 	}
-	group := func(missing int) *dfs.GroupHealth {
-		return &dfs.GroupHealth{Parity: dfs.Block{Length: 1200}, Replicas: locate("e1"), Missing: missing, FileBytes: 4800}
+	group := func(missing int) *protocol.GroupHealth {
+		return &protocol.GroupHealth{Parity: dfs.Block{Length: 1200}, Replicas: locate("e1"), Missing: missing, FileBytes: 4800}
 	}
 	rs := &dfs.ECPolicy{Name: "RS-3-2", Data: 3, Parity: 2, CellSize: 100}
-	for want, b := range map[string]dfs.BlockHealth{
+	for want, b := range map[string]protocol.BlockHealth{
 		"3 replicas; survives 2 DataNodes or a rack; 3600 B on disk (3.00x)": {Replicas: locate("a1", "b1", "b2")},
 		"3 replicas; survives 1 DataNode; 2400 B on disk (2.00x)":            {Replicas: locate("b1", "b2")},
 		"3 replicas; has unreadable blocks":                                  {},
@@ -37,7 +38,7 @@ func TestProtectionFollowsFromReplicas(t *testing.T) {
 		"(RS-3-2); survives 1 DataNode; 2000 B on disk (1.67x)": {EC: rs, Replicas: locate("a1", "a1", "a2", "b2", "c1")},
 	} {
 		b.Length, b.Complete = 1200, true
-		f := &dfs.FileHealth{FileStatus: dfs.FileStatus{Replication: 3, ECPolicy: b.EC}, Blocks: []dfs.BlockHealth{b}}
+		f := &protocol.FileHealth{FileStatus: dfs.FileStatus{Replication: 3, ECPolicy: b.EC}, Blocks: []protocol.BlockHealth{b}}
 		if b.Group != nil {
 			policy, _ := dfs.PolicyByName("RAID5")
 			f.StoragePolicy = policy.ID

@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // totals accumulates the statistics of one fsck run.
 type totals struct {
-	cluster dfs.ClusterHealth
+	cluster protocol.ClusterHealth
 
 	dirs                int64
 	replicated, striped sectionCounts
@@ -78,11 +79,11 @@ func (s blockIDSet) add(id dfs.BlockID) bool {
 
 func (t *totals) isHealthy() bool { return t.replicated.corruptFiles+t.striped.corruptFiles == 0 }
 
-func (t *totals) countBlock(b *dfs.BlockHealth, storagePolicyID uint8) {
+func (t *totals) countBlock(b *protocol.BlockHealth, storagePolicyID uint8) {
 	live := b.LiveReplicas()
-	decommissioned := b.CountReplicas(dfs.ReplicaDecommissioned)
-	decommissioning := b.CountReplicas(dfs.ReplicaDecommissioning)
-	entering, maintained := b.CountReplicas(dfs.ReplicaEnteringMaintenance), b.CountReplicas(dfs.ReplicaInMaintenance)
+	decommissioned := b.CountReplicas(protocol.ReplicaDecommissioned)
+	decommissioning := b.CountReplicas(protocol.ReplicaDecommissioning)
+	entering, maintained := b.CountReplicas(protocol.ReplicaEnteringMaintenance), b.CountReplicas(protocol.ReplicaInMaintenance)
 	found := live + decommissioned + decommissioning + entering + maintained
 	t.replicas += int64(found)
 	t.expected += int64(b.Expected)
@@ -102,7 +103,7 @@ func (t *totals) countBlock(b *dfs.BlockHealth, storagePolicyID uint8) {
 	t.countBlockByStorageTypes(b, storagePolicyID)
 }
 
-func (t *totals) countParityGroup(b *dfs.BlockHealth, storagePolicyID uint8) {
+func (t *totals) countParityGroup(b *protocol.BlockHealth, storagePolicyID uint8) {
 	g := b.Group
 	if g == nil {
 		if p, ok := dfs.PolicyByID(storagePolicyID); ok && p.ParityGroupSize() > 0 {
@@ -128,7 +129,7 @@ func (t *totals) countParityGroup(b *dfs.BlockHealth, storagePolicyID uint8) {
 }
 
 // countBlockByStorageTypes counts a block by its storage types and policy, for -storagepolicies.
-func (t *totals) countBlockByStorageTypes(b *dfs.BlockHealth, storagePolicyID uint8) {
+func (t *totals) countBlockByStorageTypes(b *protocol.BlockHealth, storagePolicyID uint8) {
 	p, ok := dfs.PolicyByID(storagePolicyID)
 	if !ok || len(b.Replicas) == 0 {
 		return

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // formatPercent returns " (p %)" in Java's float format, or "" if whole is 0.
@@ -207,7 +208,7 @@ func lastIDInRange(id dfs.BlockID) dfs.BlockID {
 
 // readLostBlocksPage returns the lost blocks that follow a cookie, and the next cookie. It extends
 // the page until it ends with a block that has a cookie.
-func (c *checker) readLostBlocksPage(cookie uint64) (list []dfs.LostBlock, next uint64, err error) {
+func (c *checker) readLostBlocksPage(cookie uint64) (list []protocol.LostBlock, next uint64, err error) {
 	if cookie == endCookie {
 		return nil, cookie, nil
 	}
@@ -259,10 +260,10 @@ func (c *checker) listLostBlocks() error {
 
 // replicaStatusNames maps replica states to the status words in "fsck -blockId" output. Hadoop's
 // client derives its exit code from the word on the last line.
-var replicaStatusNames = map[dfs.ReplicaCondition]string{
-	dfs.ReplicaLive: "HEALTHY", dfs.ReplicaStaleContent: "HEALTHY", dfs.ReplicaStaleNode: "STALE", dfs.ReplicaExcess: "EXCESS",
-	dfs.ReplicaDecommissioning: "DECOMMISSIONING", dfs.ReplicaDecommissioned: "DECOMMISSIONED",
-	dfs.ReplicaEnteringMaintenance: "ENTERING MAINTENANCE", dfs.ReplicaInMaintenance: "IN MAINTENANCE", dfs.ReplicaCorrupt: "CORRUPT",
+var replicaStatusNames = map[protocol.ReplicaCondition]string{
+	protocol.ReplicaLive: "HEALTHY", protocol.ReplicaStaleContent: "HEALTHY", protocol.ReplicaStaleNode: "STALE", protocol.ReplicaExcess: "EXCESS",
+	protocol.ReplicaDecommissioning: "DECOMMISSIONING", protocol.ReplicaDecommissioned: "DECOMMISSIONED",
+	protocol.ReplicaEnteringMaintenance: "ENTERING MAINTENANCE", protocol.ReplicaInMaintenance: "IN MAINTENANCE", protocol.ReplicaCorrupt: "CORRUPT",
 }
 
 // checkBlocksByID prints the details of the blocks named with the -blockId option.
@@ -297,19 +298,19 @@ func parseBlockID(name string) (dfs.BlockID, bool) {
 	return dfs.BlockID(id), err == nil
 }
 
-func (c *checker) printBlockDetails(name, file string, b *dfs.BlockHealth) {
+func (c *checker) printBlockDetails(name, file string, b *protocol.BlockHealth) {
 	file = cmp.Or(file, "no file, but a parity group")
 	c.printf("\nBlock Id: %s\nBlock belongs to: %s\nNo. of Expected Replica: %d\nNo. of live Replica: %d\n", name, file, b.Expected, b.LiveReplicas())
 	for _, l := range []struct {
 		name string
-		cond dfs.ReplicaCondition
-	}{{"excess", dfs.ReplicaExcess}, {"stale", dfs.ReplicaStaleNode}, {"decommissioned", dfs.ReplicaDecommissioned}, {"decommissioning", dfs.ReplicaDecommissioning}} {
+		cond protocol.ReplicaCondition
+	}{{"excess", protocol.ReplicaExcess}, {"stale", protocol.ReplicaStaleNode}, {"decommissioned", protocol.ReplicaDecommissioned}, {"decommissioning", protocol.ReplicaDecommissioning}} {
 		c.printf("No. of %s Replica: %d\n", l.name, b.CountReplicas(l.cond))
 	}
 	if c.opts.maintenance {
-		c.printf("No. of entering maintenance Replica: %d\nNo. of in maintenance Replica: %d\n", b.CountReplicas(dfs.ReplicaEnteringMaintenance), b.CountReplicas(dfs.ReplicaInMaintenance))
+		c.printf("No. of entering maintenance Replica: %d\nNo. of in maintenance Replica: %d\n", b.CountReplicas(protocol.ReplicaEnteringMaintenance), b.CountReplicas(protocol.ReplicaInMaintenance))
 	}
-	c.printf("No. of corrupted Replica: %d\n", b.CountReplicas(dfs.ReplicaCorrupt))
+	c.printf("No. of corrupted Replica: %d\n", b.CountReplicas(protocol.ReplicaCorrupt))
 	if b.WaitReason != "" {
 		c.printf("Waiting for repair: %s\n", b.WaitReason)
 	}

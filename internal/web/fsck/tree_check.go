@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // checkTree checks the path and everything below it, and prints the report.
@@ -14,7 +15,7 @@ func (c *checker) checkTree(ctx context.Context) error {
 	c.total.seen = blockIDSet{}
 	c.printf("\n")
 	var toDelete, snapshotDirs []string
-	err := c.cfg.Source.FsckTree(ctx, &c.caller, c.path, func(f *dfs.FileHealth) error {
+	err := c.cfg.Source.FsckTree(ctx, &c.caller, c.path, func(f *protocol.FileHealth) error {
 		c.checkFileOrDir(f)
 		if c.opts.remove && !f.Open && f.Type == dfs.TypeFile && hasLostBlocks(f) {
 			toDelete = append(toDelete, f.Path)
@@ -25,7 +26,7 @@ func (c *checker) checkTree(ctx context.Context) error {
 		return nil
 	})
 	for k := 0; k < len(snapshotDirs) && err == nil; k++ { // snapshots are read-only, so -delete does not apply to them
-		err = c.cfg.Source.FsckTree(ctx, &c.caller, snapshotDirs[k], func(f *dfs.FileHealth) error {
+		err = c.cfg.Source.FsckTree(ctx, &c.caller, snapshotDirs[k], func(f *protocol.FileHealth) error {
 			c.checkFileOrDir(f)
 			return nil
 		})
@@ -53,7 +54,7 @@ func (c *checker) checkTree(ctx context.Context) error {
 }
 
 // checkFileOrDir adds a file or directory to the fsck totals and prints its part of the report.
-func (c *checker) checkFileOrDir(f *dfs.FileHealth) {
+func (c *checker) checkFileOrDir(f *protocol.FileHealth) {
 	t := &c.total
 	if f.Type != dfs.TypeFile {
 		t.dirs++
@@ -116,7 +117,7 @@ func (c *checker) checkFileOrDir(f *dfs.FileHealth) {
 
 // reportWritePipeline reports an open file that has too few replicas, and a lease recovery that is
 // waiting for DataNodes or has closed the file without them.
-func (c *checker) reportWritePipeline(f *dfs.FileHealth) {
+func (c *checker) reportWritePipeline(f *protocol.FileHealth) {
 	if b := &f.LastBlock; b.Awaited != "" {
 		c.printWarning("%s: lease recovery is WAITING for %s. To close the file without the bytes that "+
 			"only they have, run: fs debug forceRecoverLease -path %s\n", f.Path, b.Awaited, f.Path)
@@ -136,7 +137,7 @@ func (c *checker) reportWritePipeline(f *dfs.FileHealth) {
 }
 
 // describeFileRedundancyPolicy describes a file's replication factor, or its EC or parity policy.
-func describeFileRedundancyPolicy(f *dfs.FileHealth) string {
+func describeFileRedundancyPolicy(f *protocol.FileHealth) string {
 	if f.ECPolicy != nil {
 		return "erasure-coded: policy=" + f.ECPolicy.Name
 	}
@@ -160,7 +161,7 @@ type fileFaults struct {
 
 // printAtRiskFile reports a file that would lose data with one more failure. Files with replication
 // factor 1 are always at risk, so they are reported only when fsck lists files anyway.
-func (c *checker) printAtRiskFile(f *dfs.FileHealth, faults *fileFaults, pathPrinted bool) {
+func (c *checker) printAtRiskFile(f *protocol.FileHealth, faults *fileFaults, pathPrinted bool) {
 	if pathPrinted || faults.underReplicated+faults.degraded+faults.stale > 0 {
 		c.printWarning("%s: AT RISK %d blocks of total size %d B: one more failure could lose them.\n", f.Path, faults.atRisk, faults.atRiskSize)
 	}
@@ -173,7 +174,7 @@ func (c *checker) printWarning(format string, args ...any) {
 }
 
 // reportBlockProblems counts and prints the problems of one block.
-func (c *checker) reportBlockProblems(f *dfs.FileHealth, b *dfs.BlockHealth, faults *fileFaults, pathPrinted bool) {
+func (c *checker) reportBlockProblems(f *protocol.FileHealth, b *protocol.BlockHealth, faults *fileFaults, pathPrinted bool) {
 	t := &c.total
 	printPath := func() {
 		if !pathPrinted {
@@ -181,10 +182,10 @@ func (c *checker) reportBlockProblems(f *dfs.FileHealth, b *dfs.BlockHealth, fau
 		}
 	}
 	live := b.LiveReplicas()
-	left := b.CountReplicas(dfs.ReplicaDecommissioned)
-	draining := b.CountReplicas(dfs.ReplicaDecommissioning)
-	entering := b.CountReplicas(dfs.ReplicaEnteringMaintenance)
-	found := live + left + draining + entering + b.CountReplicas(dfs.ReplicaInMaintenance)
+	left := b.CountReplicas(protocol.ReplicaDecommissioned)
+	draining := b.CountReplicas(protocol.ReplicaDecommissioning)
+	entering := b.CountReplicas(protocol.ReplicaEnteringMaintenance)
+	found := live + left + draining + entering + b.CountReplicas(protocol.ReplicaInMaintenance)
 	if b.EC != nil {
 		found = b.ReadableInternalBlocks(false) // a duplicate of one internal block cannot replace a different, lost one
 	}
@@ -224,7 +225,7 @@ func (c *checker) reportBlockProblems(f *dfs.FileHealth, b *dfs.BlockHealth, fau
 		c.printf(" Under replicated %s:%s. Target Replicas is %d but found %d live replica(s), %d decommissioned replica(s), %d decommissioning replica(s)",
 			t.cluster.PoolID, b.Block, b.Expected, live, left, draining)
 		if c.opts.maintenance {
-			c.printf(", %d entering maintenance replica(s) and %d in maintenance replica(s)", entering, b.CountReplicas(dfs.ReplicaInMaintenance))
+			c.printf(", %d entering maintenance replica(s) and %d in maintenance replica(s)", entering, b.CountReplicas(protocol.ReplicaInMaintenance))
 		}
 		if found == 0 {
 			c.printf("; its parity group can reconstruct it")
@@ -244,12 +245,12 @@ func (c *checker) reportBlockProblems(f *dfs.FileHealth, b *dfs.BlockHealth, fau
 }
 
 // isLostToCorruption reports whether a lost block has corrupt replicas, rather than none at all.
-func isLostToCorruption(b *dfs.BlockHealth) bool {
-	return b.IsLost() && b.CountReplicas(dfs.ReplicaCorrupt) > 0
+func isLostToCorruption(b *protocol.BlockHealth) bool {
+	return b.IsLost() && b.CountReplicas(protocol.ReplicaCorrupt) > 0
 }
 
 // reportMissingAndCorruptBlocks counts and prints a file's missing and corrupt blocks.
-func (c *checker) reportMissingAndCorruptBlocks(f *dfs.FileHealth, faults *fileFaults, pathPrinted bool) {
+func (c *checker) reportMissingAndCorruptBlocks(f *protocol.FileHealth, faults *fileFaults, pathPrinted bool) {
 	t := &c.total
 	t.missing += faults.missing
 	t.missingSize += faults.missingSize
@@ -268,7 +269,7 @@ func (c *checker) reportMissingAndCorruptBlocks(f *dfs.FileHealth, faults *fileF
 	line("CORRUPT", faults.corrupt, faults.corruptSize)
 }
 
-func hasLostBlocks(f *dfs.FileHealth) bool {
+func hasLostBlocks(f *protocol.FileHealth) bool {
 	for i := range f.Blocks {
 		if f.Blocks[i].IsLost() {
 			return true
@@ -278,7 +279,7 @@ func hasLostBlocks(f *dfs.FileHealth) bool {
 }
 
 // writeBlockLine writes one block's line of output for the -blocks option.
-func (c *checker) writeBlockLine(w *strings.Builder, indexInFile int, b *dfs.BlockHealth) {
+func (c *checker) writeBlockLine(w *strings.Builder, indexInFile int, b *protocol.BlockHealth) {
 	pool := c.total.cluster.PoolID
 	fmt.Fprintf(w, "%d. %s:%s len=%d", indexInFile, pool, b.Block, b.Length)
 	if b.IsLost() && !isLostToCorruption(b) {
@@ -307,14 +308,14 @@ func (c *checker) writeBlockLine(w *strings.Builder, indexInFile int, b *dfs.Blo
 }
 
 // replicaStateNames maps replica states to their names in -replicaDetails.
-var replicaStateNames = map[dfs.ReplicaCondition]string{
-	dfs.ReplicaLive: "LIVE", dfs.ReplicaStaleContent: "STALE_BLOCK_CONTENT", dfs.ReplicaStaleNode: "STALE_NODE", dfs.ReplicaExcess: "EXCESS",
-	dfs.ReplicaDecommissioning: "DECOMMISSIONING", dfs.ReplicaDecommissioned: "DECOMMISSIONED", dfs.ReplicaEnteringMaintenance: "ENTERING MAINTENANCE",
-	dfs.ReplicaInMaintenance: "IN MAINTENANCE", dfs.ReplicaCorrupt: "CORRUPT",
+var replicaStateNames = map[protocol.ReplicaCondition]string{
+	protocol.ReplicaLive: "LIVE", protocol.ReplicaStaleContent: "STALE_BLOCK_CONTENT", protocol.ReplicaStaleNode: "STALE_NODE", protocol.ReplicaExcess: "EXCESS",
+	protocol.ReplicaDecommissioning: "DECOMMISSIONING", protocol.ReplicaDecommissioned: "DECOMMISSIONED", protocol.ReplicaEnteringMaintenance: "ENTERING MAINTENANCE",
+	protocol.ReplicaInMaintenance: "IN MAINTENANCE", protocol.ReplicaCorrupt: "CORRUPT",
 }
 
 // writeReplicaLocations writes a block's replica locations if an fsck option requests them.
-func (c *checker) writeReplicaLocations(w *strings.Builder, id dfs.BlockID, replicas []dfs.ReplicaHealth) {
+func (c *checker) writeReplicaLocations(w *strings.Builder, id dfs.BlockID, replicas []protocol.ReplicaHealth) {
 	s := &c.opts
 	if !s.locations && !s.racks && !s.details && !s.domains {
 		return

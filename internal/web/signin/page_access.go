@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // accessLevel is the authorization that a page requires.
@@ -83,7 +83,7 @@ func (f *Filter) requiredAccessLevel(path string) accessLevel {
 }
 
 // requireAdmin rejects a caller who lacks the administrator access that a page needs.
-func (f *Filter) requireAdmin(c *dfs.Caller, required accessLevel, path string) *rejection {
+func (f *Filter) requireAdmin(c *protocol.Caller, required accessLevel, path string) *rejection {
 	ok := c.User == f.cfg.Owner
 	reason := fmt.Errorf("%s is not in dfs.cluster.administrators", c.User)
 	if !ok && f.cfg.IsAdmin != nil {
@@ -92,7 +92,7 @@ func (f *Filter) requireAdmin(c *dfs.Caller, required accessLevel, path string) 
 			ok, reason = false, fmt.Errorf("the groups of %s are not known: %w", c.User, err)
 		}
 	}
-	if ok && required == accessAdminTicket && (c.Auth.Method != dfs.AuthKerberos || c.RealUser != "") {
+	if ok && required == accessAdminTicket && (c.Auth.Method != protocol.AuthKerberos || c.RealUser != "") {
 		ok = false
 		reason = fmt.Errorf("%s requires an administrator's own ticket, not a token or doas", path)
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/web"
 )
@@ -55,13 +56,13 @@ type Config struct {
 	Groups func(user string) ([]string, error)
 	// Verify checks a delegation token and returns its owner. It is nil if tokens can't be
 	// verified.
-	Verify func(ctx context.Context, t *dfs.Token) (dfs.Caller, error)
+	Verify func(ctx context.Context, t *dfs.Token) (protocol.Caller, error)
 	// RelayPath, if not empty, is the URL prefix of pages whose handlers pass the delegation token
 	// on to a NameNode, which verifies it. The filter does not call Verify for these pages.
 	RelayPath string
 	// AuthorizeProxyUser returns an error unless c.RealUser may impersonate c.User. If it is nil,
 	// all impersonation is rejected.
-	AuthorizeProxyUser func(c *dfs.Caller) error
+	AuthorizeProxyUser func(c *protocol.Caller) error
 	Refusals           *web.RefusalLog
 }
 
@@ -83,7 +84,7 @@ func (f *Filter) Wrap(next http.Handler) http.Handler {
 		need := f.requiredAccessLevel(r.URL.Path)
 		switch {
 		case need == accessPublic:
-			next.ServeHTTP(w, web.WithAuthenticatedUser(r, &web.AuthenticatedUser{Caller: dfs.Caller{User: web.StaticUser}}))
+			next.ServeHTTP(w, web.WithAuthenticatedUser(r, &web.AuthenticatedUser{Caller: protocol.Caller{User: web.StaticUser}}))
 			return
 		case r.Method == http.MethodPost && (r.URL.Path == signInPath || r.URL.Path == signOutPath):
 			f.handleSignInForm(w, r)
@@ -114,7 +115,7 @@ func (f *Filter) Wrap(next http.Handler) http.Handler {
 
 // Authenticate returns the user who sent the request, without applying impersonation (the doas
 // parameter). If ok is false, it has already written an error response.
-func (f *Filter) Authenticate(w http.ResponseWriter, r *http.Request) (c dfs.Caller, ok bool) {
+func (f *Filter) Authenticate(w http.ResponseWriter, r *http.Request) (c protocol.Caller, ok bool) {
 	var rej *rejection
 	if text := queryParam(r, "delegation"); text != "" {
 		c, rej = f.authenticateDelegationToken(r, text)
@@ -125,7 +126,7 @@ func (f *Filter) Authenticate(w http.ResponseWriter, r *http.Request) (c dfs.Cal
 	}
 	if rej != nil {
 		f.reject(w, r, rej)
-		return dfs.Caller{}, false
+		return protocol.Caller{}, false
 	}
 	c.Addr = web.RemoteAddr(r)
 	return c, true
@@ -149,10 +150,10 @@ func queryParam(r *http.Request, name string) (value string) {
 	return value
 }
 
-func (f *Filter) authenticateKerberosTicket(w http.ResponseWriter, r *http.Request, header string) (dfs.Caller, *rejection) {
+func (f *Filter) authenticateKerberosTicket(w http.ResponseWriter, r *http.Request, header string) (protocol.Caller, *rejection) {
 	principal, reply, err := f.cfg.Accept(header)
 	if err != nil {
-		return dfs.Caller{}, &rejection{cause: "ticket", reason: err, status: http.StatusForbidden, message: "GSS initiate failed"}
+		return protocol.Caller{}, &rejection{cause: "ticket", reason: err, status: http.StatusForbidden, message: "GSS initiate failed"}
 	}
 	if reply != "" {
 		w.Header().Set("WWW-Authenticate", reply)
@@ -164,17 +165,17 @@ func (f *Filter) authenticateKerberosTicket(w http.ResponseWriter, r *http.Reque
 	return c, rej
 }
 
-func (f *Filter) kerberosCaller(principal string) (dfs.Caller, *rejection) {
+func (f *Filter) kerberosCaller(principal string) (protocol.Caller, *rejection) {
 	name, err := f.cfg.ShortName(principal)
 	if err != nil {
-		return dfs.Caller{}, &rejection{cause: "name", reason: err, status: http.StatusForbidden, message: err.Error()}
+		return protocol.Caller{}, &rejection{cause: "name", reason: err, status: http.StatusForbidden, message: err.Error()}
 	}
-	return dfs.Caller{User: name, Auth: &dfs.AuthInfo{Method: dfs.AuthKerberos, Principal: principal}}, nil
+	return protocol.Caller{User: name, Auth: &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: principal}}, nil
 }
 
 // authenticateCookie tries the delegation token cookie, then the Kerberos cookie. If neither is
 // valid, the rejection asks the client to authenticate again.
-func (f *Filter) authenticateCookie(r *http.Request) (dfs.Caller, *rejection) {
+func (f *Filter) authenticateCookie(r *http.Request) (protocol.Caller, *rejection) {
 	rej := &rejection{status: http.StatusUnauthorized, message: "Authentication required"}
 	if cookie, err := r.Cookie(tokenCookieName); err == nil && cookie.Value != "" && f.cfg.Verify != nil {
 		c, bad := f.authenticateDelegationToken(r, cookie.Value)
@@ -193,10 +194,10 @@ func (f *Filter) authenticateCookie(r *http.Request) (dfs.Caller, *rejection) {
 		}
 		rej.cause, rej.reason = "cookie", err
 	}
-	return dfs.Caller{}, rej
+	return protocol.Caller{}, rej
 }
 
-func (f *Filter) authenticateDelegationToken(r *http.Request, encodedToken string) (c dfs.Caller, _ *rejection) {
+func (f *Filter) authenticateDelegationToken(r *http.Request, encodedToken string) (c protocol.Caller, _ *rejection) {
 	t, err := token.ParseURLString(encodedToken)
 	switch {
 	case err != nil:
@@ -217,24 +218,24 @@ func (f *Filter) authenticateDelegationToken(r *http.Request, encodedToken strin
 }
 
 // unverifiedTokenOwner returns the owner named in a token, without verifying the token.
-func (f *Filter) unverifiedTokenOwner(t *dfs.Token) (dfs.Caller, error) {
+func (f *Filter) unverifiedTokenOwner(t *dfs.Token) (protocol.Caller, error) {
 	id, err := token.ParseDelegationIdentifier(t.Identifier)
 	if err != nil {
-		return dfs.Caller{}, err
+		return protocol.Caller{}, err
 	}
 	name, err := f.cfg.ShortName(id.Owner)
-	return dfs.Caller{User: name, Auth: &dfs.AuthInfo{Method: dfs.AuthToken, Principal: id.Owner, Token: t}}, err
+	return protocol.Caller{User: name, Auth: &protocol.AuthInfo{Method: protocol.AuthToken, Principal: id.Owner, Token: t}}, err
 }
 
 // impersonateDoAsUser switches c to the user in the request's doas parameter, if permitted. A
 // caller with a delegation token may never impersonate.
-func (f *Filter) impersonateDoAsUser(r *http.Request, c *dfs.Caller) *rejection {
+func (f *Filter) impersonateDoAsUser(r *http.Request, c *protocol.Caller) *rejection {
 	as := queryParam(r, "doas")
 	if as == "" || as == c.User {
 		return nil
 	}
 	err := error(dfs.Errorf(dfs.Authorization, "User: %s is not allowed to impersonate %s", c.Auth.Principal, as))
-	if c.Auth.Method == dfs.AuthKerberos && f.cfg.AuthorizeProxyUser != nil {
+	if c.Auth.Method == protocol.AuthKerberos && f.cfg.AuthorizeProxyUser != nil {
 		c.RealUser = c.User
 		if c.User, err = f.cfg.ShortName(as); err == nil { // map the doas principal to a user name before authorizing it
 			err = f.cfg.AuthorizeProxyUser(c)

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/web"
 )
@@ -41,20 +42,20 @@ func testConfig() Config {
 			return "", errors.New("No rules applied to " + principal)
 		},
 		IsAdmin: func(user string, _ func(string) ([]string, error)) (bool, error) { return user == "ops", nil }},
-		AuthorizeProxyUser: func(c *dfs.Caller) error {
+		AuthorizeProxyUser: func(c *protocol.Caller) error {
 			if c.RealUser != "hue" {
 				return dfs.Errorf(dfs.Authorization, "may not")
 			}
 			return nil
 		},
-		Verify: func(_ context.Context, t *dfs.Token) (dfs.Caller, error) {
+		Verify: func(_ context.Context, t *dfs.Token) (protocol.Caller, error) {
 			switch string(t.Password) {
 			case "right":
-				return dfs.Caller{User: string(t.Identifier), Auth: &dfs.AuthInfo{Method: dfs.AuthToken, Token: t}}, nil
+				return protocol.Caller{User: string(t.Identifier), Auth: &protocol.AuthInfo{Method: protocol.AuthToken, Token: t}}, nil
 			case "new":
-				return dfs.Caller{}, dfs.Errorf(dfs.Standby, "ask the leader")
+				return protocol.Caller{}, dfs.Errorf(dfs.Standby, "ask the leader")
 			}
-			return dfs.Caller{}, dfs.Errorf(dfs.InvalidToken, "its password doesn't match")
+			return protocol.Caller{}, dfs.Errorf(dfs.InvalidToken, "its password doesn't match")
 		}}
 }
 
@@ -195,7 +196,9 @@ func testRejectionLoggingIsRateLimited(t *testing.T) {
 func FuzzRequest(f *testing.F) {
 	f.Add("delegation="+encodeTestToken("bob", "wrong")+"&doas=x", `hadoop.auth="u=a&p=a@HERE&t=kerberos&e=9999999999999&s=AAAA"; redoubt.token=AAAAAA`)
 	cfg := testConfig()
-	cfg.Verify = func(context.Context, *dfs.Token) (dfs.Caller, error) { return dfs.Caller{}, errors.New("unknown") }
+	cfg.Verify = func(context.Context, *dfs.Token) (protocol.Caller, error) {
+		return protocol.Caller{}, errors.New("unknown")
+	}
 	g := New(cfg)
 	pages := g.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("passed") }))
 	f.Fuzz(func(t *testing.T, query, cookie string) {

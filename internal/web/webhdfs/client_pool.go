@@ -8,6 +8,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 const (
@@ -43,7 +44,7 @@ func NewClientPool(cfg client.Config) *ClientPool {
 }
 
 // acquireClient returns a client that acts as c. The caller must pass it to releaseClient.
-func (p *ClientPool) acquireClient(c *dfs.Caller) (*client.Client, error) {
+func (p *ClientPool) acquireClient(c *protocol.Caller) (*client.Client, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -81,7 +82,7 @@ func (p *ClientPool) acquireClient(c *dfs.Caller) (*client.Client, error) {
 
 // hasDelegationToken reports whether the caller authenticated with a token. Such callers need a new
 // client, because a NameNode verifies a token only when a connection opens.
-func hasDelegationToken(c *dfs.Caller) bool { return c.Auth != nil && c.Auth.Token != nil }
+func hasDelegationToken(c *protocol.Caller) bool { return c.Auth != nil && c.Auth.Token != nil }
 
 func (p *ClientPool) markInUseLocked(c *client.Client) {
 	p.inUse[c] = true
@@ -89,7 +90,7 @@ func (p *ClientPool) markInUseLocked(c *client.Client) {
 }
 
 // releaseClient returns a client to the pool, or closes it if it must not be reused.
-func (p *ClientPool) releaseClient(c *dfs.Caller, cl *client.Client, reuse bool) {
+func (p *ClientPool) releaseClient(c *protocol.Caller, cl *client.Client, reuse bool) {
 	defer p.busy.Done()
 	p.mu.Lock()
 	delete(p.inUse, cl)

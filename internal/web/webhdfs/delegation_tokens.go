@@ -7,21 +7,22 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/web/signin"
 )
 
 // TokenService issues, renews and cancels delegation tokens, like tokens.Manager.
 type TokenService interface {
-	Issue(ctx context.Context, c *dfs.Caller, renewer string) (*dfs.Token, error)
-	Renew(ctx context.Context, c *dfs.Caller, t *dfs.Token) (int64, error)
-	Cancel(ctx context.Context, c *dfs.Caller, t *dfs.Token) error
+	Issue(ctx context.Context, c *protocol.Caller, renewer string) (*dfs.Token, error)
+	Renew(ctx context.Context, c *protocol.Caller, t *dfs.Token) (int64, error)
+	Cancel(ctx context.Context, c *protocol.Caller, t *dfs.Token) error
 }
 
 // LocalTokenService is the TokenService of an in-process NameNode, which can also verify tokens.
 type LocalTokenService interface {
 	TokenService
-	Verify(t *dfs.Token) (dfs.Caller, error)
+	Verify(t *dfs.Token) (protocol.Caller, error)
 }
 
 const (
@@ -45,7 +46,7 @@ type tokenOwner struct{ user, principal string }
 
 // getOrIssueToken returns the delegation token that c authenticated with, or else a cached or newly
 // issued one.
-func (t *TokenCache) getOrIssueToken(ctx context.Context, c *dfs.Caller) (*dfs.Token, error) {
+func (t *TokenCache) getOrIssueToken(ctx context.Context, c *protocol.Caller) (*dfs.Token, error) {
 	if c.Auth.Token != nil {
 		return c.Auth.Token, nil
 	}
@@ -158,7 +159,7 @@ func (re *request) attachDelegationTokenIfNeeded() error {
 		return dfs.Errorf(dfs.Permission, "A DataNode needs the parameter delegation. Send the request to the NameNode, whose redirect has a token.")
 	}
 	t, err := re.h.Tokens.getOrIssueToken(re.ctx, &re.caller)
-	re.caller.Auth = &dfs.AuthInfo{Method: dfs.AuthToken, Principal: re.caller.Auth.Principal, Token: t}
+	re.caller.Auth = &protocol.AuthInfo{Method: protocol.AuthToken, Principal: re.caller.Auth.Principal, Token: t}
 	return err
 }
 
@@ -176,15 +177,15 @@ func (re *request) verifyTokenAtNameNode() error {
 	return err
 }
 
-func (r remoteNamesystem) Issue(ctx context.Context, _ *dfs.Caller, renewer string) (*dfs.Token, error) {
+func (r remoteNamesystem) Issue(ctx context.Context, _ *protocol.Caller, renewer string) (*dfs.Token, error) {
 	return r.c.DelegationToken(ctx, renewer)
 }
 
-func (r remoteNamesystem) Renew(ctx context.Context, _ *dfs.Caller, t *dfs.Token) (int64, error) {
+func (r remoteNamesystem) Renew(ctx context.Context, _ *protocol.Caller, t *dfs.Token) (int64, error) {
 	end, err := r.c.RenewDelegationToken(ctx, t)
 	return end.UnixMilli(), err
 }
 
-func (r remoteNamesystem) Cancel(ctx context.Context, _ *dfs.Caller, t *dfs.Token) error {
+func (r remoteNamesystem) Cancel(ctx context.Context, _ *protocol.Caller, t *dfs.Token) error {
 	return r.c.CancelDelegationToken(ctx, t)
 }

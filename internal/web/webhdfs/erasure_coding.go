@@ -7,17 +7,18 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsrpc"
 )
 
 // ErasureCodingOps is the part of Namesystem that manages erasure coding policies.
 type ErasureCodingOps interface {
-	ECPolicies(c *dfs.Caller) ([]dfs.ECPolicy, error)
-	PathECPolicy(c *dfs.Caller, path string) (*dfs.ECPolicy, error)
-	SetECPolicy(ctx context.Context, c *dfs.Caller, path, name string) error
-	UnsetECPolicy(ctx context.Context, c *dfs.Caller, path string) error
-	SetECPolicyState(ctx context.Context, c *dfs.Caller, name string, state dfs.ECState) error
+	ECPolicies(c *protocol.Caller) ([]dfs.ECPolicy, error)
+	PathECPolicy(c *protocol.Caller, path string) (*dfs.ECPolicy, error)
+	SetECPolicy(ctx context.Context, c *protocol.Caller, path, name string) error
+	UnsetECPolicy(ctx context.Context, c *protocol.Caller, path string) error
+	SetECPolicyState(ctx context.Context, c *protocol.Caller, name string, state dfs.ECState) error
 }
 
 // ecSchema holds the fields common to all JSON forms of an erasure coding policy.
@@ -120,19 +121,19 @@ func (r remoteNamesystem) ECCodecs(ctx context.Context) (map[string]string, erro
 	return r.c.ECCodecs(ctx)
 }
 
-func (r remoteNamesystem) ECPolicies(*dfs.Caller) ([]dfs.ECPolicy, error) {
+func (r remoteNamesystem) ECPolicies(*protocol.Caller) ([]dfs.ECPolicy, error) {
 	return r.c.ECPolicies(r.ctx)
 }
 
-func (r remoteNamesystem) PathECPolicy(_ *dfs.Caller, path string) (*dfs.ECPolicy, error) {
+func (r remoteNamesystem) PathECPolicy(_ *protocol.Caller, path string) (*dfs.ECPolicy, error) {
 	return r.c.ECPolicy(r.ctx, path)
 }
 
-func (r remoteNamesystem) SetECPolicy(ctx context.Context, _ *dfs.Caller, path, name string) error {
+func (r remoteNamesystem) SetECPolicy(ctx context.Context, _ *protocol.Caller, path, name string) error {
 	return r.c.SetECPolicy(ctx, path, name)
 }
 
-func (r remoteNamesystem) UnsetECPolicy(ctx context.Context, _ *dfs.Caller, path string) error {
+func (r remoteNamesystem) UnsetECPolicy(ctx context.Context, _ *protocol.Caller, path string) error {
 	err := r.c.UnsetECPolicy(ctx, path)
 	if e, ok := errors.AsType[*hadooprpc.RemoteError](err); ok && strings.HasSuffix(e.Class, ".NoECPolicySetException") {
 		return &dfs.Error{Kind: dfs.NoXAttr, Path: path, Msg: e.Message}
@@ -140,7 +141,7 @@ func (r remoteNamesystem) UnsetECPolicy(ctx context.Context, _ *dfs.Caller, path
 	return err
 }
 
-func (r remoteNamesystem) SetECPolicyState(ctx context.Context, _ *dfs.Caller, name string, state dfs.ECState) error {
+func (r remoteNamesystem) SetECPolicyState(ctx context.Context, _ *protocol.Caller, name string, state dfs.ECState) error {
 	if state == dfs.ECEnabled {
 		return r.c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", name)
 	}

@@ -166,7 +166,7 @@ type dataNodeJSON struct {
 var adminStates = map[dfs.AdminState]string{dfs.AdminNormal: "NORMAL", dfs.AdminDecommissioning: "DECOMMISSION_INPROGRESS",
 	dfs.AdminDecommissioned: "DECOMMISSIONED", dfs.AdminEnteringMaintenance: "ENTERING_MAINTENANCE", dfs.AdminInMaintenance: "IN_MAINTENANCE"}
 
-func toDataNodeJSON(d *dfs.DatanodeInfo) dataNodeJSON {
+func toDataNodeJSON(d *dfs.DataNodeInfo) dataNodeJSON {
 	return dataNodeJSON{Admin: adminStates[d.Admin], PoolUsed: d.PoolUsed, CacheCapacity: d.CacheCapacity, CacheUsed: d.CacheUsed, Capacity: d.Capacity,
 		Used: d.Used, Host: d.Host, InfoPort: d.InfoPort, SecurePort: d.SecurePort, IP: d.IP, IPCPort: d.IPCPort,
 		LastReport: d.LastReport, LastReportMono: d.LastReportMono, LastUpdate: d.LastUpdate, LastUpdateMono: d.LastUpdateMono,

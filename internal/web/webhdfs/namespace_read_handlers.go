@@ -9,6 +9,7 @@ import (
 	"path"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/clientrpc"
 )
 
@@ -300,8 +301,8 @@ type NameNode interface {
 	ErasureCodingOps
 	ServerDefaults() dfs.ServerDefaults
 	FsStats() dfs.FsStats
-	ZoneForPath(c *dfs.Caller, cmd, path string) (*dfs.EncryptionZone, error)
-	ListZones(c *dfs.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error)
+	ZoneForPath(c *protocol.Caller, cmd, path string) (*dfs.EncryptionZone, error)
+	ListZones(c *protocol.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error)
 }
 
 type localNamesystem struct{ NameNode }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // permissionParam returns the named permission parameter, or nil if it is missing.
@@ -23,12 +24,12 @@ func (re *request) permissionParam(name string) *dfs.Mode {
 const defaultDirMode dfs.Mode = 0o755
 
 // newPathOnlyWriteHandler returns the handler for a write operation that takes only a path.
-func newPathOnlyWriteHandler(change func(Namesystem, context.Context, *dfs.Caller, string) error) func(*request) error {
+func newPathOnlyWriteHandler(change func(Namesystem, context.Context, *protocol.Caller, string) error) func(*request) error {
 	return func(q *request) error { return q.replyOK(change(q.namesystem, q.ctx, &q.caller, q.path)) }
 }
 
 func (re *request) handleMkdirs() error {
-	req := &dfs.MkdirsRequest{Path: re.path, Mode: *cmp.Or(re.permissionParam("permission"), new(defaultDirMode)), CreateParent: true}
+	req := &protocol.MkdirsRequest{Path: re.path, Mode: *cmp.Or(re.permissionParam("permission"), new(defaultDirMode)), CreateParent: true}
 	if unmasked := re.permissionParam("unmaskedpermission"); unmasked != nil {
 		req.Unmasked, req.HasUnmasked = *unmasked, true
 	}
@@ -50,7 +51,7 @@ func (re *request) handleRename() error {
 	if len(options) == 0 {
 		return re.replyBool(re.namesystem.Rename(re.ctx, &re.caller, re.path, to))
 	}
-	var opt dfs.RenameOptions
+	var opt protocol.RenameOptions
 	for _, o := range options {
 		opt.Overwrite = opt.Overwrite || o == "OVERWRITE"
 		opt.ToTrash = opt.ToTrash || o == "TO_TRASH"
@@ -130,7 +131,7 @@ func (re *request) handleUnsetStoragePolicy() error {
 
 // newACLChangeHandler returns the handler for an operation that changes an ACL. If withPermissions
 // is set, the entries in the request's aclspec parameter include permission bits.
-func newACLChangeHandler(withPermissions bool, change func(Namesystem, context.Context, *dfs.Caller, string, []dfs.ACLEntry) error) func(*request) error {
+func newACLChangeHandler(withPermissions bool, change func(Namesystem, context.Context, *protocol.Caller, string, []dfs.ACLEntry) error) func(*request) error {
 	return func(q *request) error {
 		spec, err := dfs.ParseACL(q.args.getString("aclspec"), withPermissions)
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/clientrpc"
 )
 
@@ -127,16 +128,16 @@ type ClusterInfoOps interface {
 	Defaults(ctx context.Context) (dfs.ServerDefaults, error)
 	Stats(ctx context.Context) (dfs.FsStats, error)
 	ECCodecs(ctx context.Context) (map[string]string, error)
-	ZoneForPath(c *dfs.Caller, cmd, path string) (*dfs.EncryptionZone, error)
-	ListZones(c *dfs.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error)
+	ZoneForPath(c *protocol.Caller, cmd, path string) (*dfs.EncryptionZone, error)
+	ListZones(c *protocol.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error)
 }
 
 // ReadOps is the part of Namesystem that reads the namespace.
 type ReadOps interface {
-	FileInfo(c *dfs.Caller, path string, followLink bool) (*dfs.FileStatus, error)
-	Listing(c *dfs.Caller, path, startAfter string, located bool) (*dfs.Listing, error)
-	BlockLocations(c *dfs.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error)
-	ContentSummary(ctx context.Context, c *dfs.Caller, path string) (*dfs.ContentSummary, error)
-	CheckAccess(c *dfs.Caller, path string, want dfs.Access) error
-	StoragePolicy(c *dfs.Caller, path string) (dfs.Policy, error)
+	FileInfo(c *protocol.Caller, path string, followLink bool) (*dfs.FileStatus, error)
+	Listing(c *protocol.Caller, path, startAfter string, located bool) (*dfs.Listing, error)
+	BlockLocations(c *protocol.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error)
+	ContentSummary(ctx context.Context, c *protocol.Caller, path string) (*dfs.ContentSummary, error)
+	CheckAccess(c *protocol.Caller, path string, want dfs.Access) error
+	StoragePolicy(c *protocol.Caller, path string) (dfs.Policy, error)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 func TestAllOperationParamsAreDefined(t *testing.T) {
@@ -29,8 +30,8 @@ func FuzzQuery(f *testing.F) {
 		f.Add("PUT", "/x", q)
 	}
 	f.Add("PUT", "", "op=CREATE")
-	h := New(Config{Namesystem: stubNamesystem{}, RPCAddr: "nn:8020", Datanodes: func() []dfs.DatanodeInfo {
-		return []dfs.DatanodeInfo{{DatanodeID: dfs.DatanodeID{IP: "10.0.0.1", Host: "dn", XferPort: 1, InfoPort: 2}}}
+	h := New(Config{Namesystem: stubNamesystem{}, RPCAddr: "nn:8020", Datanodes: func() []dfs.DataNodeInfo {
+		return []dfs.DataNodeInfo{{DataNodeID: dfs.DataNodeID{IP: "10.0.0.1", Host: "dn", XferPort: 1, InfoPort: 2}}}
 	}})
 	f.Fuzz(func(t *testing.T, method, path, query string) {
 		args, err := parseQuery(method, query)
@@ -69,6 +70,6 @@ func FuzzQuery(f *testing.F) {
 // stubNamesystem reports every path as an existing file.
 type stubNamesystem struct{ Namesystem }
 
-func (stubNamesystem) FileInfo(_ *dfs.Caller, path string, _ bool) (*dfs.FileStatus, error) {
+func (stubNamesystem) FileInfo(_ *protocol.Caller, path string, _ bool) (*dfs.FileStatus, error) {
 	return &dfs.FileStatus{Type: dfs.TypeFile, Owner: path}, nil
 }

@@ -122,7 +122,7 @@ func isUnspecifiedHost(host string) bool {
 
 // chooseDataNode returns the DataNode to redirect to, or nil if there is none, and the file's
 // status, which is nil for CREATE.
-func (re *request) chooseDataNode() (*dfs.DatanodeInfo, *dfs.FileStatus, error) {
+func (re *request) chooseDataNode() (*dfs.DataNodeInfo, *dfs.FileStatus, error) {
 	if re.op.name == "CREATE" {
 		return re.chooseLocalOrRandomNode(), nil, nil
 	}
@@ -158,13 +158,13 @@ func (re *request) chooseDataNode() (*dfs.DatanodeInfo, *dfs.FileStatus, error) 
 }
 
 // chooseLocalOrRandomNode prefers a usable DataNode on the client's host. It may return nil.
-func (re *request) chooseLocalOrRandomNode() *dfs.DatanodeInfo {
-	nodes := slices.DeleteFunc(slices.Clone(re.h.Datanodes()), func(d dfs.DatanodeInfo) bool { return !re.canRedirectToNode(&d) })
+func (re *request) chooseLocalOrRandomNode() *dfs.DataNodeInfo {
+	nodes := slices.DeleteFunc(slices.Clone(re.h.Datanodes()), func(d dfs.DataNodeInfo) bool { return !re.canRedirectToNode(&d) })
 	if len(nodes) == 0 {
 		return nil
 	}
 	from := re.caller.Addr.String()
-	if i := slices.IndexFunc(nodes, func(d dfs.DatanodeInfo) bool { return d.IP == from }); i >= 0 && !re.caller.Addr.IsLoopback() {
+	if i := slices.IndexFunc(nodes, func(d dfs.DataNodeInfo) bool { return d.IP == from }); i >= 0 && !re.caller.Addr.IsLoopback() {
 		return &nodes[i]
 	}
 	return &nodes[rand.IntN(len(nodes))]
@@ -172,7 +172,7 @@ func (re *request) chooseLocalOrRandomNode() *dfs.DatanodeInfo {
 
 // dataNodeWebPort returns the DataNode's port for the request's scheme, or 0 if it has none. An
 // HTTPS request is never redirected to HTTP.
-func (re *request) dataNodeWebPort(d *dfs.DatanodeInfo) uint16 {
+func (re *request) dataNodeWebPort(d *dfs.DataNodeInfo) uint16 {
 	if re.r.TLS != nil {
 		return d.SecurePort
 	}
@@ -180,7 +180,7 @@ func (re *request) dataNodeWebPort(d *dfs.DatanodeInfo) uint16 {
 }
 
 // canRedirectToNode reports whether d is in service, not excluded and serves this URL scheme.
-func (re *request) canRedirectToNode(d *dfs.DatanodeInfo) bool {
+func (re *request) canRedirectToNode(d *dfs.DataNodeInfo) bool {
 	if re.dataNodeWebPort(d) == 0 || d.Admin == dfs.AdminDecommissioned || d.Admin == dfs.AdminInMaintenance {
 		return false
 	}

@@ -25,6 +25,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/fairqueue"
+	"redoubt/internal/protocol"
 	"redoubt/internal/web"
 	"redoubt/internal/wire/hdfsrpc"
 )
@@ -57,12 +58,12 @@ type Config struct {
 	Route func(address string) (*ClientPool, error)
 
 	// Datanodes returns the live DataNodes, to which a NameNode redirects data operations.
-	Datanodes func() []dfs.DatanodeInfo
+	Datanodes func() []dfs.DataNodeInfo
 	// RPCAddr is the NameNode's host:port, which redirects pass to DataNodes.
 	RPCAddr string
 	// Authorize checks a proxy user's request; nil rejects all such requests. DataNodes and
 	// gateways leave the check to the NameNode.
-	Authorize func(c *dfs.Caller) error
+	Authorize func(c *protocol.Caller) error
 	// BeginRead returns an error unless this NameNode is active. The returned function checks that
 	// again, and must be called before a result is sent. BeginRead is nil without HA.
 	BeginRead func(ctx context.Context) (confirm func() error, err error)
@@ -129,7 +130,7 @@ type request struct {
 	r          *http.Request
 	op         *operation
 	path       string
-	caller     dfs.Caller
+	caller     protocol.Caller
 	args       queryArguments
 	namesystem Namesystem
 	client     *client.Client
@@ -265,7 +266,7 @@ func (re *request) identifyCaller() error {
 	if user == "" {
 		user = web.DefaultUserForRequest(re.r)
 	}
-	re.caller = dfs.Caller{User: user, Addr: web.RemoteAddr(re.r), Protocol: "webhdfs"}
+	re.caller = protocol.Caller{User: user, Addr: web.RemoteAddr(re.r), Protocol: "webhdfs"}
 	if as == "" || as == user {
 		return nil
 	}

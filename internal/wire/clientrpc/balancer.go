@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -45,7 +46,7 @@ func (s *server) getBlockKeys(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Mar
 		return nil, err
 	}
 	// Block keys would stay usable after a delegation token expires.
-	if p := c.Caller.Auth; p != nil && p.Method == dfs.AuthToken {
+	if p := c.Caller.Auth; p != nil && p.Method == protocol.AuthToken {
 		return nil, dfs.Errorf(dfs.Permission, "getBlockKeys needs a Kerberos ticket, and not a delegation token")
 	}
 	s.movers.markCallerAsMover(c)

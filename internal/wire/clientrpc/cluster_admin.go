@@ -99,11 +99,11 @@ func (s *server) getECBlockGroupStats(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc
 
 // parseReportType validates the type of a DataNode report. Like HDFS, it treats an unknown enum
 // value as a missing required field.
-func parseReportType(r *hdfspb.DatanodeReportRequest) (dfs.DatanodeReportType, error) {
+func parseReportType(r *hdfspb.DatanodeReportRequest) (dfs.DataNodeReportType, error) {
 	if t := r.GetType(); t < uint32(dfs.ReportAll) || t > uint32(dfs.ReportInMaintenance) {
 		return 0, hdfsrpc.NewException(hdfsrpc.ClassBadRequest, "Message missing required fields: type")
 	}
-	return dfs.DatanodeReportType(r.GetType()), nil
+	return dfs.DataNodeReportType(r.GetType()), nil
 }
 
 func (s *server) getDatanodeReport(c *hadooprpc.Call, r *hdfspb.DatanodeReportRequest) (hadooprpc.Marshaler, error) {
@@ -118,7 +118,7 @@ func (s *server) getDatanodeReport(c *hadooprpc.Call, r *hdfspb.DatanodeReportRe
 	return encodeDatanodeInfos(c, nodes), nil
 }
 
-func encodeDatanodeInfos(c *hadooprpc.Call, nodes []dfs.DatanodeInfo) hadooprpc.Marshaler {
+func encodeDatanodeInfos(c *hadooprpc.Call, nodes []dfs.DataNodeInfo) hadooprpc.Marshaler {
 	e := newEncoder(c.ResponseBuffer())
 	for i := len(nodes) - 1; i >= 0; i-- {
 		e.writeDatanodeInfo(1, &nodes[i])

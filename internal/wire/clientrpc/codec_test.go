@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
@@ -57,7 +58,7 @@ func randomLocatedBlock(t *rapid.T) *dfs.LocatedBlock {
 
 // testNodes are DataNodes that appear repeatedly in a response, to exercise the encoder's cache of
 // encoded DataNodes.
-var testNodes = func() (all []*dfs.DatanodeInfo) {
+var testNodes = func() (all []*dfs.DataNodeInfo) {
 	for i := range 4 {
 		n := *testNode
 		n.UUID, n.Used = fmt.Sprint(i%3, n.UUID), int64(i) // two DataNodes share a UUID but differ in their usage
@@ -147,7 +148,7 @@ var decoders = []struct {
 		return *r == listingRequest{g.GetSrc(), string(g.StartAfter), g.GetNeedLocation()}
 	}),
 	newDecoderComparisonCase("mkdirs", func(r *mkdirsRequest, g *pb.MkdirsRequest) bool {
-		return r.MkdirsRequest == dfs.MkdirsRequest{Path: g.GetSrc(), Mode: dfs.Mode(g.Masked.GetPerm()) & dfs.ModeMask, CreateParent: g.GetCreateParent(),
+		return r.MkdirsRequest == protocol.MkdirsRequest{Path: g.GetSrc(), Mode: dfs.Mode(g.Masked.GetPerm()) & dfs.ModeMask, CreateParent: g.GetCreateParent(),
 			Unmasked: dfs.Mode(g.Unmasked.GetPerm()) & dfs.ModeMask, HasUnmasked: g.Unmasked != nil}
 	}),
 	newDecoderComparisonCase("delete", func(r *deleteRequest, g *pb.DeleteRequest) bool {
@@ -155,10 +156,10 @@ var decoders = []struct {
 	}),
 	newDecoderComparisonCase("rename", func(r *renameRequest, g *pb.RenameRequest) bool { return *r == renameRequest{g.GetSrc(), g.GetDst()} }),
 	newDecoderComparisonCase("rename2", func(r *rename2Request, g *pb.Rename2Request) bool {
-		return *r == rename2Request{g.GetSrc(), g.GetDst(), dfs.RenameOptions{Overwrite: g.GetOverwriteDest(), ToTrash: g.GetMoveToTrash()}}
+		return *r == rename2Request{g.GetSrc(), g.GetDst(), protocol.RenameOptions{Overwrite: g.GetOverwriteDest(), ToTrash: g.GetMoveToTrash()}}
 	}),
 	newDecoderComparisonCase("create", func(r *createRequest, g *pb.CreateRequest) bool {
-		return r.CreateRequest == dfs.CreateRequest{CanEncrypt: slices.Contains(g.CryptoProtocolVersion, 2), Path: g.GetSrc(), Mode: dfs.Mode(g.Masked.GetPerm()) & dfs.ModeMask,
+		return r.CreateRequest == protocol.CreateRequest{CanEncrypt: slices.Contains(g.CryptoProtocolVersion, 2), Path: g.GetSrc(), Mode: dfs.Mode(g.Masked.GetPerm()) & dfs.ModeMask,
 			Unmasked: dfs.Mode(g.Unmasked.GetPerm()) & dfs.ModeMask, HasUnmasked: g.Unmasked != nil, Holder: g.GetClientName(),
 			Flags: g.GetCreateFlag(), CreateParent: g.GetCreateParent(), Replication: clampReplication(g.GetReplication()),
 			BlockSize: int64(g.GetBlockSize()), StoragePolicy: g.GetStoragePolicy(), ECPolicy: g.GetEcPolicyName()}
@@ -264,23 +265,23 @@ func newBenchNameNode() *benchNameNode {
 	return q
 }
 
-func (n *benchNameNode) FileInfo(*dfs.Caller, string, bool) (*dfs.FileStatus, error) {
+func (n *benchNameNode) FileInfo(*protocol.Caller, string, bool) (*dfs.FileStatus, error) {
 	return &n.status, nil
 }
-func (n *benchNameNode) Listing(*dfs.Caller, string, string, bool) (*dfs.Listing, error) {
+func (n *benchNameNode) Listing(*protocol.Caller, string, string, bool) (*dfs.Listing, error) {
 	return &n.list, nil
 }
-func (n *benchNameNode) VisitListing(_ *dfs.Caller, _, _ string, _ bool, visit func(dfs.ListingView)) error {
+func (n *benchNameNode) VisitListing(_ *protocol.Caller, _, _ string, _ bool, visit func(protocol.ListingView)) error {
 	visit(&n.list)
 	return nil
 }
-func (n *benchNameNode) BlockLocations(*dfs.Caller, string, int64, int64) (*dfs.LocatedBlocks, error) {
+func (n *benchNameNode) BlockLocations(*protocol.Caller, string, int64, int64) (*dfs.LocatedBlocks, error) {
 	return n.blocks, nil
 }
-func (n *benchNameNode) Mkdirs(context.Context, *dfs.Caller, *dfs.MkdirsRequest) (bool, error) {
+func (n *benchNameNode) Mkdirs(context.Context, *protocol.Caller, *protocol.MkdirsRequest) (bool, error) {
 	return true, nil
 }
-func (n *benchNameNode) Create(context.Context, *dfs.Caller, *dfs.CreateRequest) (*dfs.FileStatus, error) {
+func (n *benchNameNode) Create(context.Context, *protocol.Caller, *protocol.CreateRequest) (*dfs.FileStatus, error) {
 	return &n.status, nil
 }
 
@@ -347,9 +348,9 @@ func BenchmarkListing(b *testing.B) {
 			ModTime: 1_790_000_000_000, AccessTime: 1_790_000_000_000, Replication: 3, BlockSize: 128 << 20, ID: dfs.InodeID(16386 + i)}
 	}
 	located := &dfs.Listing{Entries: slices.Clone(l.Entries[:334])}
-	nodes := make([]dfs.DatanodeInfo, 10)
+	nodes := make([]dfs.DataNodeInfo, 10)
 	for i := range nodes {
-		nodes[i] = dfs.DatanodeInfo{DatanodeID: dfs.DatanodeID{UUID: fmt.Sprintf("%x50be00b-eb3d-4009-a738-dd3b167bd18%x", i, i), IP: "10.0.0.1", Host: "node1.example.com", XferPort: 9866,
+		nodes[i] = dfs.DataNodeInfo{DataNodeID: dfs.DataNodeID{UUID: fmt.Sprintf("%x50be00b-eb3d-4009-a738-dd3b167bd18%x", i, i), IP: "10.0.0.1", Host: "node1.example.com", XferPort: 9866,
 			InfoPort: 9864, IPCPort: 9867}, Capacity: 1 << 43, Used: 1 << 41, Remaining: 1 << 42, PoolUsed: 1 << 41, LastUpdate: 1_790_000_000_000, LastUpdateMono: 1 << 30,
 			Location: "/default-rack", Blocks: 100_000}
 	}

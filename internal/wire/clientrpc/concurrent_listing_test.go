@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	pb "redoubt/internal/wire/hdfspb"
 )
@@ -23,7 +23,7 @@ type barrierNameNode struct {
 	longest    atomic.Int32
 }
 
-func (b *barrierNameNode) VisitListing(c *dfs.Caller, path, after string, withLocations bool, visit func(dfs.ListingView)) error {
+func (b *barrierNameNode) VisitListing(c *protocol.Caller, path, after string, withLocations bool, visit func(protocol.ListingView)) error {
 	if n := b.running.Add(1); n == 2 && b.longest.CompareAndSwap(0, 2) {
 		close(b.twoRunning)
 	}

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // The most frequent requests have hand-written decoders, because generated code allocates for every
@@ -145,7 +146,7 @@ func (r *listingRequest) UnmarshalVT(b []byte) error {
 }
 
 // mkdirsRequest is the hand-decoded form of hdfspb.MkdirsRequest.
-type mkdirsRequest struct{ dfs.MkdirsRequest }
+type mkdirsRequest struct{ protocol.MkdirsRequest }
 
 // UnmarshalVT decodes the request.
 func (r *mkdirsRequest) UnmarshalVT(b []byte) error {
@@ -179,7 +180,7 @@ func (r *renameRequest) UnmarshalVT(b []byte) error {
 // rename2Request is the hand-decoded form of hdfspb.Rename2Request.
 type rename2Request struct {
 	src, dst string
-	dfs.RenameOptions
+	protocol.RenameOptions
 }
 
 // UnmarshalVT decodes the request.
@@ -188,7 +189,7 @@ func (r *rename2Request) UnmarshalVT(b []byte) error {
 }
 
 // createRequest is the hand-decoded form of hdfspb.CreateRequest.
-type createRequest struct{ dfs.CreateRequest }
+type createRequest struct{ protocol.CreateRequest }
 
 // UnmarshalVT decodes the request.
 func (r *createRequest) UnmarshalVT(b []byte) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -13,10 +14,10 @@ import (
 // Delegation issues delegation tokens.
 type Delegation interface {
 	// Issue returns a delegation token for c with the given renewer, or nil if tokens are disabled.
-	Issue(ctx context.Context, c *dfs.Caller, renewer string) (*dfs.Token, error)
+	Issue(ctx context.Context, c *protocol.Caller, renewer string) (*dfs.Token, error)
 	// Renew extends a token and returns its new expiry time in Unix milliseconds.
-	Renew(ctx context.Context, c *dfs.Caller, t *dfs.Token) (int64, error)
-	Cancel(ctx context.Context, c *dfs.Caller, t *dfs.Token) error
+	Renew(ctx context.Context, c *protocol.Caller, t *dfs.Token) (int64, error)
+	Cancel(ctx context.Context, c *protocol.Caller, t *dfs.Token) error
 }
 
 var errNoToken = dfs.Errorf(dfs.InvalidToken, "delegation tokens are not issued with simple authentication")

@@ -1,6 +1,9 @@
 package clientrpc
 
-import "redoubt/dfs"
+import (
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+)
 
 // listingOptions controls how the entries of a listing are encoded.
 type listingOptions struct {
@@ -11,7 +14,7 @@ type listingOptions struct {
 var noBlocks dfs.LocatedBlocks
 
 // writeListing writes a DirectoryListing field.
-func (e *encoder) writeListing(fieldNum uint64, p dfs.ListingView, opts listingOptions) {
+func (e *encoder) writeListing(fieldNum uint64, p protocol.ListingView, opts listingOptions) {
 	at := e.beginNestedMessage()
 	e.writeUint(2, uint64(p.RemainingEntries()))
 	e.writeListingEntries(1, p, opts)
@@ -19,7 +22,7 @@ func (e *encoder) writeListing(fieldNum uint64, p dfs.ListingView, opts listingO
 }
 
 // writeListingEntries writes a listing's entries as a repeated HdfsFileStatus field.
-func (e *encoder) writeListingEntries(fieldNum uint64, p dfs.ListingView, opts listingOptions) {
+func (e *encoder) writeListingEntries(fieldNum uint64, p protocol.ListingView, opts listingOptions) {
 	if opts.located {
 		e.nodeCache = new([64]encodedNode)
 	}

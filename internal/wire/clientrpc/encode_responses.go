@@ -28,7 +28,7 @@ type encoder struct {
 
 // encodedNode locates a DataNode's encoded field in the buffer.
 type encodedNode struct {
-	node          *dfs.DatanodeInfo
+	node          *dfs.DataNodeInfo
 	offsetFromEnd int // distance of the encoded DataNode's start from the buffer's end
 	size          int
 }
@@ -386,7 +386,7 @@ func isSameLocatedBlock(a, b *dfs.LocatedBlock) bool {
 
 // writeReplicaLocation writes one DataNode of a LocatedBlock. A DataNode's 17 fields are the same
 // for all blocks of a response, so their encoding is cached.
-func (e *encoder) writeReplicaLocation(d *dfs.DatanodeInfo) {
+func (e *encoder) writeReplicaLocation(d *dfs.DataNodeInfo) {
 	if e.nodeCache == nil {
 		e.writeDatanodeInfo(3, d)
 		return
@@ -473,7 +473,7 @@ func (e *encoder) writeExtendedBlock(fieldNum uint64, pool string, b dfs.Block) 
 	e.endNestedMessage(fieldNum, at)
 }
 
-func (e *encoder) writeDatanodeInfo(fieldNum uint64, d *dfs.DatanodeInfo) {
+func (e *encoder) writeDatanodeInfo(fieldNum uint64, d *dfs.DataNodeInfo) {
 	at := e.beginNestedMessage()
 	e.writeUint(17, uint64(d.Blocks))
 	e.writeUint(16, uint64(d.LastReportMono))

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -12,14 +13,14 @@ import (
 
 // Zones manages encryption zones. Its methods follow the conventions of the NameNode interface.
 type Zones interface {
-	CreateZone(ctx context.Context, c *dfs.Caller, path, key string) error
+	CreateZone(ctx context.Context, c *protocol.Caller, path, key string) error
 	// ZoneForPath returns the zone that contains a path, or nil. cmd names the RPC in the audit
 	// log.
-	ZoneForPath(c *dfs.Caller, cmd, path string) (*dfs.EncryptionZone, error)
+	ZoneForPath(c *protocol.Caller, cmd, path string) (*dfs.EncryptionZone, error)
 	// ListZones and ListReencryptionStatus return one page of zones, starting after the given ID.
-	ListZones(c *dfs.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error)
-	ListReencryptionStatus(c *dfs.Caller, after dfs.InodeID) (list []dfs.Reencryption, more bool, err error)
-	Reencrypt(ctx context.Context, c *dfs.Caller, path string, cancel bool) error
+	ListZones(c *protocol.Caller, after dfs.InodeID) (list []dfs.EncryptionZone, more bool, err error)
+	ListReencryptionStatus(c *protocol.Caller, after dfs.InodeID) (list []dfs.Reencryption, more bool, err error)
+	Reencrypt(ctx context.Context, c *protocol.Caller, path string, cancel bool) error
 }
 
 func (s *server) encryptionZoneMethods() hdfsrpc.Methods {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -13,20 +14,20 @@ import (
 // Erasure manages erasure coding policies, with the same contract as the NameNode interface.
 type Erasure interface {
 	// ECPolicies lists all erasure coding policies with their states.
-	ECPolicies(c *dfs.Caller) ([]dfs.ECPolicy, error)
+	ECPolicies(c *protocol.Caller) ([]dfs.ECPolicy, error)
 	// PathECPolicy returns the policy in effect for a path, or nil if the path is replicated.
-	PathECPolicy(c *dfs.Caller, path string) (*dfs.ECPolicy, error)
+	PathECPolicy(c *protocol.Caller, path string) (*dfs.ECPolicy, error)
 	// SetECPolicy sets a directory's erasure coding policy. An empty name selects the default.
-	SetECPolicy(ctx context.Context, c *dfs.Caller, path, name string) error
+	SetECPolicy(ctx context.Context, c *protocol.Caller, path, name string) error
 	// UnsetECPolicy fails with dfs.NoXAttr if the directory has no policy of its own.
-	UnsetECPolicy(ctx context.Context, c *dfs.Caller, path string) error
+	UnsetECPolicy(ctx context.Context, c *protocol.Caller, path string) error
 	// AddECPolicy adds a user-defined policy and returns it with its name and ID. It fails with
 	// dfs.IllegalArgument if the policy can't be added.
-	AddECPolicy(ctx context.Context, c *dfs.Caller, p *dfs.ECPolicy) (*dfs.ECPolicy, error)
-	SetECPolicyState(ctx context.Context, c *dfs.Caller, name string, state dfs.ECState) error
+	AddECPolicy(ctx context.Context, c *protocol.Caller, p *dfs.ECPolicy) (*dfs.ECPolicy, error)
+	SetECPolicyState(ctx context.Context, c *protocol.Caller, name string, state dfs.ECState) error
 	// CheckTopologyForECPolicies reports whether there are enough DataNodes and racks for the given
 	// policies, or for the enabled ones if none are given.
-	CheckTopologyForECPolicies(c *dfs.Caller, policies []string) (ok bool, reason string, err error)
+	CheckTopologyForECPolicies(c *protocol.Caller, policies []string) (ok bool, reason string, err error)
 }
 
 func (s *server) erasureCodingMethods() hdfsrpc.Methods {

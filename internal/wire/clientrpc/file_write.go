@@ -2,6 +2,7 @@ package clientrpc
 
 import (
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -68,7 +69,7 @@ func checkBlockPoolID[T string | []byte](s *server, pool T) error {
 // addBlock allocates a file's next block. The request carries the previous block's final length,
 // which saves a separate RPC.
 func (s *server) addBlock(c *hadooprpc.Call, r *hdfspb.AddBlockRequest) (hadooprpc.Marshaler, error) {
-	req := dfs.AddBlockRequest{
+	req := protocol.AddBlockRequest{
 		Path:    r.GetSrc(),
 		File:    dfs.InodeID(r.GetFileId()),
 		Holder:  r.GetClientName(),
@@ -102,7 +103,7 @@ func (s *server) getAdditionalDatanode(c *hadooprpc.Call, r *hdfspb.GetAdditiona
 	if err != nil {
 		return nil, err
 	}
-	lb, err := s.nn.AdditionalDatanode(c.Context(), &c.Caller, &dfs.AdditionalDatanodeRequest{
+	lb, err := s.nn.AdditionalDatanode(c.Context(), &c.Caller, &protocol.AdditionalDatanodeRequest{
 		Path:     r.GetSrc(),
 		File:     dfs.InodeID(r.GetFileId()),
 		Block:    b,
@@ -133,7 +134,7 @@ func (s *server) updatePipeline(c *hadooprpc.Call, r *hdfspb.UpdatePipelineReque
 	if err != nil {
 		return nil, err
 	}
-	req := dfs.UpdatePipelineRequest{Holder: r.GetClientName(), Old: before, New: after, Storages: r.StorageIDs}
+	req := protocol.UpdatePipelineRequest{Holder: r.GetClientName(), Old: before, New: after, Storages: r.StorageIDs}
 	for _, d := range r.NewNodes {
 		req.Nodes = append(req.Nodes, hdfsconv.DatanodeIDFromProto(d))
 	}
@@ -168,13 +169,13 @@ func (s *server) recoverLease(c *hadooprpc.Call, r *hdfspb.RecoverLeaseRequest) 
 }
 
 func (s *server) reportBadBlocks(c *hadooprpc.Call, r *hdfspb.ReportBadBlocksRequest) (hadooprpc.Marshaler, error) {
-	var bad []dfs.BadBlock
+	var bad []protocol.BadBlock
 	for _, lb := range r.Blocks {
 		b, err := s.parseExtendedBlock(lb.B)
 		if err != nil {
 			return nil, err
 		}
-		bad = append(bad, dfs.BadBlock{Block: b, Nodes: hdfsconv.DatanodeIDsFromProto(lb.Locs), Storages: lb.StorageIDs})
+		bad = append(bad, protocol.BadBlock{Block: b, Nodes: hdfsconv.DatanodeIDsFromProto(lb.Locs), Storages: lb.StorageIDs})
 	}
 	if len(bad) == 0 {
 		return hdfsrpc.Empty, nil

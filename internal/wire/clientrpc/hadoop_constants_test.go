@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -93,9 +94,9 @@ func redoubtConstantsByHadoopName() map[string]any {
 	add("ChecksumTypeProto", map[string]any{"CHECKSUM_NULL": dfs.ChecksumNull, "CHECKSUM_CRC32": dfs.ChecksumCRC32, "CHECKSUM_CRC32C": dfs.ChecksumCRC32C})
 	add("HdfsFileStatusProto.FileType", map[string]any{"IS_DIR": dfs.TypeDirectory, "IS_FILE": dfs.TypeFile, "IS_SYMLINK": dfs.TypeSymlink})
 	add("HdfsFileStatusProto.Flags", map[string]any{"HAS_ACL": dfs.FlagACL, "HAS_CRYPT": dfs.FlagEncrypted, "HAS_EC": dfs.FlagErasureCoded, "SNAPSHOT_ENABLED": dfs.FlagSnapshotEnabled})
-	add("CreateFlag", map[string]any{"CREATE": dfs.CreateFlagCreate, "OVERWRITE": dfs.CreateFlagOverwrite, "APPEND": dfs.CreateFlagAppend,
-		"LAZY_PERSIST": dfs.CreateFlagLazyPersist, "NEW_BLOCK": dfs.CreateFlagNewBlock, "NO_LOCAL_WRITE": dfs.CreateFlagNoLocalWrite, "SHOULD_REPLICATE": dfs.CreateFlagShouldReplicate})
-	add("AddBlockFlagProto", map[string]any{"NO_LOCAL_WRITE": dfs.AddBlockNoLocalWrite, "IGNORE_CLIENT_LOCALITY": dfs.AddBlockIgnoreClientLocality})
+	add("CreateFlag", map[string]any{"CREATE": protocol.CreateFlagCreate, "OVERWRITE": protocol.CreateFlagOverwrite, "APPEND": protocol.CreateFlagAppend,
+		"LAZY_PERSIST": protocol.CreateFlagLazyPersist, "NEW_BLOCK": protocol.CreateFlagNewBlock, "NO_LOCAL_WRITE": protocol.CreateFlagNoLocalWrite, "SHOULD_REPLICATE": protocol.CreateFlagShouldReplicate})
+	add("AddBlockFlagProto", map[string]any{"NO_LOCAL_WRITE": protocol.AddBlockNoLocalWrite, "IGNORE_CLIENT_LOCALITY": protocol.AddBlockIgnoreClientLocality})
 	add("SafeModeActionProto", map[string]any{"SAFEMODE_LEAVE": dfs.SafeModeLeave, "SAFEMODE_ENTER": dfs.SafeModeEnter, "SAFEMODE_GET": dfs.SafeModeGet, "SAFEMODE_FORCE_EXIT": dfs.SafeModeForceExit})
 	add("DatanodeReportTypeProto", map[string]any{"ALL": dfs.ReportAll, "LIVE": dfs.ReportLive, "DEAD": dfs.ReportDead, "DECOMMISSIONING": dfs.ReportDecommissioning,
 		"ENTERING_MAINTENANCE": dfs.ReportEnteringMaintenance, "IN_MAINTENANCE": dfs.ReportInMaintenance})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -38,7 +39,7 @@ func (s *server) getEditsFromTxid(c *hadooprpc.Call, r *hdfspb.Int64Request) (ha
 	return &hdfspb.GetEditsFromTxidResponse{EventsList: out}, nil
 }
 
-func eventToProto(e *dfs.Event) (*hdfspb.Event, error) {
+func eventToProto(e *protocol.Event) (*hdfspb.Event, error) {
 	contents, err := eventPayloadToProto(e).MarshalVT()
 	if err != nil {
 		return nil, fmt.Errorf("clientrpc: event: %w", err)
@@ -46,9 +47,9 @@ func eventToProto(e *dfs.Event) (*hdfspb.Event, error) {
 	return &hdfspb.Event{Type: new(uint32(e.Kind)), Contents: contents}, nil
 }
 
-func eventPayloadToProto(e *dfs.Event) interface{ MarshalVT() ([]byte, error) } {
+func eventPayloadToProto(e *protocol.Event) interface{ MarshalVT() ([]byte, error) } {
 	switch e.Kind {
-	case dfs.EventCreate:
+	case protocol.EventCreate:
 		what := uint32(0)
 		if e.Type == dfs.TypeDirectory {
 			what = 1
@@ -59,13 +60,13 @@ func eventPayloadToProto(e *dfs.Event) interface{ MarshalVT() ([]byte, error) } 
 			m.ErasureCoded = &e.ErasureCoded
 		}
 		return m
-	case dfs.EventAppend:
+	case protocol.EventAppend:
 		return &hdfspb.AppendEvent{Path: &e.Path, NewBlock: &e.NewBlock}
-	case dfs.EventRename:
+	case protocol.EventRename:
 		return &hdfspb.RenameEvent{SrcPath: &e.Path, DestPath: &e.Dst, Timestamp: &e.Time}
-	case dfs.EventMetadata:
+	case protocol.EventMetadata:
 		return metadataEventToProto(e)
-	case dfs.EventUnlink:
+	case protocol.EventUnlink:
 		return &hdfspb.UnlinkEvent{Path: &e.Path, Timestamp: &e.Time}
 	}
 	return &hdfspb.SizeEvent{Path: &e.Path, FileSize: &e.Size, Timestamp: &e.Time}
@@ -73,13 +74,13 @@ func eventPayloadToProto(e *dfs.Event) interface{ MarshalVT() ([]byte, error) } 
 
 // metadataEventToProto converts an inotify metadata event. As in HDFS, every field except the
 // permission is set even if it did not change.
-func metadataEventToProto(e *dfs.Event) *hdfspb.MetadataEvent {
+func metadataEventToProto(e *protocol.Event) *hdfspb.MetadataEvent {
 	m := &hdfspb.MetadataEvent{Path: &e.Path, Type: new(uint32(e.Meta)), Mtime: &e.ModTime, Atime: &e.AccessTime, Replication: new(int32(e.Replication)),
 		OwnerName: &e.Owner, GroupName: &e.Group, Acls: hdfsconv.ACLToProto(e.ACL), XAttrsRemoved: &e.Removed}
 	switch e.Meta {
-	case dfs.MetaPermission:
+	case protocol.MetaPermission:
 		m.Perms = hdfsconv.ModeToProto(e.Mode)
-	case dfs.MetaXAttr:
+	case protocol.MetaXAttr:
 		m.XAttrs = []*hdfspb.XAttr{hdfsconv.XAttrToProto(e.XAttr)}
 	}
 	return m

@@ -7,6 +7,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/hdfsrpc"
 )
@@ -15,7 +16,7 @@ import (
 // optional, because an access check has no safe default.
 //
 // Its methods must be safe for concurrent use. Results belong to the caller. Errors are of type
-// *dfs.Error wherever a client can distinguish them. The *dfs.Caller is valid only during the call;
+// *dfs.Error wherever a client can distinguish them. The *protocol.Caller is valid only during the call;
 // its strings may be retained.
 //
 // A method with a context may wait for a disk or other nodes, and returns only when its change is
@@ -37,51 +38,51 @@ type NameNode interface {
 type Reader interface {
 	// FileInfo returns a path's status. FileInfo, LocatedFileInfo and Listing all return nil if the
 	// path does not exist.
-	FileInfo(c *dfs.Caller, path string, followLink bool) (*dfs.FileStatus, error)
-	LocatedFileInfo(c *dfs.Caller, path string) (*dfs.ListEntry, error)
+	FileInfo(c *protocol.Caller, path string, followLink bool) (*dfs.FileStatus, error)
+	LocatedFileInfo(c *protocol.Caller, path string) (*dfs.ListEntry, error)
 	// Listing returns one page of a directory's entries, following the name startAfter. For a file,
 	// it returns a single entry with an empty name.
-	Listing(c *dfs.Caller, path, startAfter string, located bool) (*dfs.Listing, error)
+	Listing(c *protocol.Caller, path, startAfter string, located bool) (*dfs.Listing, error)
 	// VisitListing is like Listing, but passes the page to visit, which must not retain it. visit
 	// is not called if the path does not exist.
-	VisitListing(c *dfs.Caller, path, startAfter string, located bool, visit func(dfs.ListingView)) error
+	VisitListing(c *protocol.Caller, path, startAfter string, located bool, visit func(protocol.ListingView)) error
 	// BlockLocations returns the blocks that cover length bytes starting at offset. The caller
 	// ensures that offset and length are non-negative and that their sum does not overflow.
-	BlockLocations(c *dfs.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error)
-	ContentSummary(ctx context.Context, c *dfs.Caller, path string) (*dfs.ContentSummary, error)
-	IsFileClosed(c *dfs.Caller, path string) (bool, error)
+	BlockLocations(c *protocol.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error)
+	ContentSummary(ctx context.Context, c *protocol.Caller, path string) (*dfs.ContentSummary, error)
+	IsFileClosed(c *protocol.Caller, path string) (bool, error)
 	// CheckAccess fails with dfs.Permission unless the caller has all of the requested permissions.
-	CheckAccess(c *dfs.Caller, path string, want dfs.Access) error
-	LinkTarget(c *dfs.Caller, path string) (string, error)
-	PreferredBlockSize(c *dfs.Caller, path string) (int64, error)
+	CheckAccess(c *protocol.Caller, path string, want dfs.Access) error
+	LinkTarget(c *protocol.Caller, path string) (string, error)
+	PreferredBlockSize(c *protocol.Caller, path string) (int64, error)
 	// StoragePolicy returns a path's effective storage policy, which can be inherited.
-	StoragePolicy(c *dfs.Caller, path string) (dfs.Policy, error)
+	StoragePolicy(c *protocol.Caller, path string) (dfs.Policy, error)
 }
 
 // Writer modifies the namespace and file attributes. A retry of a non-idempotent call, recognized
 // by its call ID, is served from the retry cache.
 type Writer interface {
 	// Mkdirs creates a directory. It also returns true if the directory already exists.
-	Mkdirs(ctx context.Context, c *dfs.Caller, req *dfs.MkdirsRequest) (bool, error)
+	Mkdirs(ctx context.Context, c *protocol.Caller, req *protocol.MkdirsRequest) (bool, error)
 	// Delete removes a path. It returns false if the path does not exist.
-	Delete(ctx context.Context, c *dfs.Caller, path string, recursive bool) (bool, error)
+	Delete(ctx context.Context, c *protocol.Caller, path string, recursive bool) (bool, error)
 	// Rename moves src into dst if dst is a directory, and returns false on failure. Rename2 moves
 	// src to exactly dst, and returns an error on failure.
-	Rename(ctx context.Context, c *dfs.Caller, src, dst string) (bool, error)
-	Rename2(ctx context.Context, c *dfs.Caller, src, dst string, opt dfs.RenameOptions) error
-	SetPermission(ctx context.Context, c *dfs.Caller, path string, mode dfs.Mode) error
+	Rename(ctx context.Context, c *protocol.Caller, src, dst string) (bool, error)
+	Rename2(ctx context.Context, c *protocol.Caller, src, dst string, opt protocol.RenameOptions) error
+	SetPermission(ctx context.Context, c *protocol.Caller, path string, mode dfs.Mode) error
 	// SetOwner changes a path's owner and group. An empty string keeps the current one.
-	SetOwner(ctx context.Context, c *dfs.Caller, path, owner, group string) error
+	SetOwner(ctx context.Context, c *protocol.Caller, path, owner, group string) error
 	// SetTimes sets the modification and access times, in Unix ms. A time of -1 is left unchanged.
-	SetTimes(ctx context.Context, c *dfs.Caller, path string, mtime, atime int64) error
+	SetTimes(ctx context.Context, c *protocol.Caller, path string, mtime, atime int64) error
 	// SetReplication changes a file's replication factor. It returns false for a directory.
-	SetReplication(ctx context.Context, c *dfs.Caller, path string, replication uint16) (bool, error)
-	Concat(ctx context.Context, c *dfs.Caller, target string, sources []string) error
+	SetReplication(ctx context.Context, c *protocol.Caller, path string, replication uint16) (bool, error)
+	Concat(ctx context.Context, c *protocol.Caller, target string, sources []string) error
 	// Truncate shortens a file. It returns false if the last block still awaits block recovery.
-	Truncate(ctx context.Context, c *dfs.Caller, path string, length int64, holder string) (bool, error)
+	Truncate(ctx context.Context, c *protocol.Caller, path string, length int64, holder string) (bool, error)
 	// SetQuota changes a directory's quotas. A value of 2^63-1 leaves that quota unchanged, and -1
 	// clears it. A typ of 0 means all storage types.
-	SetQuota(ctx context.Context, c *dfs.Caller, path string, nsQuota, dsQuota int64, typ dfs.StorageType) error
+	SetQuota(ctx context.Context, c *protocol.Caller, path string, nsQuota, dsQuota int64, typ dfs.StorageType) error
 }
 
 // FileWriter covers the life cycle of a file that is open for writing:
@@ -97,53 +98,53 @@ type Writer interface {
 // The calls for one file are sequential, but a client that lost a response retries, possibly on
 // another NameNode.
 type FileWriter interface {
-	Create(ctx context.Context, c *dfs.Caller, req *dfs.CreateRequest) (*dfs.FileStatus, error)
+	Create(ctx context.Context, c *protocol.Caller, req *protocol.CreateRequest) (*dfs.FileStatus, error)
 	// ReserveSmallFile and CommitSmallFile write a whole file with one edit. They return nil and
 	// false if the client must use Create instead.
-	ReserveSmallFile(context.Context, *dfs.Caller, *dfs.SmallFileRequest) (*dfs.LocatedBlock, error)
-	CommitSmallFile(context.Context, *dfs.Caller, *dfs.SmallFileRequest) (bool, error)
+	ReserveSmallFile(context.Context, *protocol.Caller, *protocol.SmallFileRequest) (*dfs.LocatedBlock, error)
+	CommitSmallFile(context.Context, *protocol.Caller, *protocol.SmallFileRequest) (bool, error)
 	// Append reopens a file and returns its last block, or nil if that block is full or absent. If
 	// the client requests a new block, the last block is returned without locations.
-	Append(ctx context.Context, c *dfs.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error)
-	AddBlock(ctx context.Context, c *dfs.Caller, req *dfs.AddBlockRequest) (*dfs.LocatedBlock, error)
+	Append(ctx context.Context, c *protocol.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error)
+	AddBlock(ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest) (*dfs.LocatedBlock, error)
 	// AbandonBlock removes a block whose pipeline could not be set up.
-	AbandonBlock(ctx context.Context, c *dfs.Caller, b dfs.Block, path, holder string, file dfs.InodeID) error
-	AdditionalDatanode(ctx context.Context, c *dfs.Caller, req *dfs.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error)
+	AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.Block, path, holder string, file dfs.InodeID) error
+	AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error)
 	// UpdateBlockForPipeline returns the block with a new generation stamp for UpdatePipeline.
-	UpdateBlockForPipeline(ctx context.Context, c *dfs.Caller, b dfs.Block, holder string) (*dfs.LocatedBlock, error)
-	UpdatePipeline(ctx context.Context, c *dfs.Caller, req *dfs.UpdatePipelineRequest) error
+	UpdateBlockForPipeline(ctx context.Context, c *protocol.Caller, b dfs.Block, holder string) (*dfs.LocatedBlock, error)
+	UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error
 	// Complete closes the file. It returns false while the last block has too few replicas.
-	Complete(ctx context.Context, c *dfs.Caller, path, holder string, last *dfs.Block, file dfs.InodeID) (bool, error)
+	Complete(ctx context.Context, c *protocol.Caller, path, holder string, last *dfs.Block, file dfs.InodeID) (bool, error)
 	// Fsync persists the length of an open file's last block. A length of -1 is not recorded.
-	Fsync(ctx context.Context, c *dfs.Caller, path, holder string, length int64, file dfs.InodeID) error
-	RenewLease(c *dfs.Caller, holder string) error
+	Fsync(ctx context.Context, c *protocol.Caller, path, holder string, length int64, file dfs.InodeID) error
+	RenewLease(c *protocol.Caller, holder string) error
 	// RecoverLease starts lease recovery and reports whether the file is closed.
-	RecoverLease(ctx context.Context, c *dfs.Caller, path, holder string) (bool, error)
-	ReportBadBlocks(ctx context.Context, c *dfs.Caller, blocks []dfs.BadBlock) error
+	RecoverLease(ctx context.Context, c *protocol.Caller, path, holder string) (bool, error)
+	ReportBadBlocks(ctx context.Context, c *protocol.Caller, blocks []protocol.BadBlock) error
 }
 
 // Attributes manages storage policies, access control lists and extended attributes.
 type Attributes interface {
 	// SetStoragePolicy sets a path's storage policy, or unsets it if the policy name is empty.
-	SetStoragePolicy(ctx context.Context, c *dfs.Caller, path, policy string) error
+	SetStoragePolicy(ctx context.Context, c *protocol.Caller, path, policy string) error
 	// SatisfyStoragePolicy schedules the blocks at and below a path to be moved according to their
 	// policy. It returns once the request is recorded.
-	SatisfyStoragePolicy(ctx context.Context, c *dfs.Caller, path string) error
+	SatisfyStoragePolicy(ctx context.Context, c *protocol.Caller, path string) error
 
 	// ACLStatus returns a path's ACL entries, other than the three implied by its mode.
-	ACLStatus(c *dfs.Caller, path string) (*dfs.ACLStatus, error)
-	ModifyACL(ctx context.Context, c *dfs.Caller, path string, spec []dfs.ACLEntry) error
+	ACLStatus(c *protocol.Caller, path string) (*dfs.ACLStatus, error)
+	ModifyACL(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error
 	// RemoveACLEntries removes the entries in spec, ignoring their permissions.
-	RemoveACLEntries(ctx context.Context, c *dfs.Caller, path string, spec []dfs.ACLEntry) error
-	RemoveDefaultACL(ctx context.Context, c *dfs.Caller, path string) error
-	RemoveACL(ctx context.Context, c *dfs.Caller, path string) error
-	SetACL(ctx context.Context, c *dfs.Caller, path string, spec []dfs.ACLEntry) error
+	RemoveACLEntries(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error
+	RemoveDefaultACL(ctx context.Context, c *protocol.Caller, path string) error
+	RemoveACL(ctx context.Context, c *protocol.Caller, path string) error
+	SetACL(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error
 
 	// XAttrs returns the named extended attributes, or all visible ones if names is empty.
-	XAttrs(c *dfs.Caller, path string, names []dfs.XAttr) ([]dfs.XAttr, error)
-	ListXAttrs(c *dfs.Caller, path string) ([]dfs.XAttr, error)
-	SetXAttr(ctx context.Context, c *dfs.Caller, path string, x dfs.XAttr, flags uint8) error
-	RemoveXAttr(ctx context.Context, c *dfs.Caller, path string, x dfs.XAttr) error
+	XAttrs(c *protocol.Caller, path string, names []dfs.XAttr) ([]dfs.XAttr, error)
+	ListXAttrs(c *protocol.Caller, path string) ([]dfs.XAttr, error)
+	SetXAttr(ctx context.Context, c *protocol.Caller, path string, x dfs.XAttr, flags uint8) error
+	RemoveXAttr(ctx context.Context, c *protocol.Caller, path string, x dfs.XAttr) error
 }
 
 // Cluster provides cluster-wide information.
@@ -151,13 +152,13 @@ type Cluster interface {
 	ClusterInfo() dfs.ClusterInfo
 	ServerDefaults() dfs.ServerDefaults
 	FsStats() dfs.FsStats
-	DatanodeReport(c *dfs.Caller, typ dfs.DatanodeReportType) ([]dfs.DatanodeInfo, error)
+	DatanodeReport(c *protocol.Caller, typ dfs.DataNodeReportType) ([]dfs.DataNodeInfo, error)
 	// SlowDatanodes returns the DataNodes that peers report as slow or that have a slow disk.
-	SlowDatanodes() []dfs.DatanodeInfo
-	DatanodeStorageReport(c *dfs.Caller, typ dfs.DatanodeReportType) ([]dfs.DatanodeStorageReport, error)
+	SlowDatanodes() []dfs.DataNodeInfo
+	DatanodeStorageReport(c *protocol.Caller, typ dfs.DataNodeReportType) ([]dfs.DataNodeStorageReport, error)
 	// OpenFiles returns a page of open files, optionally only those that block decommissioning.
-	OpenFiles(c *dfs.Caller, after dfs.InodeID, path string, blocking bool) (files []dfs.OpenFile, more bool, err error)
-	CorruptFiles(c *dfs.Caller, path, cookie string) (paths []string, next string, err error)
+	OpenFiles(c *protocol.Caller, after dfs.InodeID, path string, blocking bool) (files []dfs.OpenFile, more bool, err error)
+	CorruptFiles(c *protocol.Caller, path, cookie string) (paths []string, next string, err error)
 	// Groups returns a user's groups. It fails with dfs.NotFound for an unknown user.
 	Groups(user string) ([]string, error)
 }
@@ -166,40 +167,40 @@ type Cluster interface {
 type Admin interface {
 	// CheckSuperuser fails with dfs.Permission unless the caller is a superuser. It guards the
 	// admin calls that this package handles itself. op names the operation in the error message.
-	CheckSuperuser(c *dfs.Caller, op string) error
+	CheckSuperuser(c *protocol.Caller, op string) error
 	// SetSafeMode performs a safe mode action and reports whether safe mode is on afterwards.
-	SetSafeMode(ctx context.Context, c *dfs.Caller, action dfs.SafeModeAction) (bool, error)
+	SetSafeMode(ctx context.Context, c *protocol.Caller, action dfs.SafeModeAction) (bool, error)
 	// SaveNamespace writes a checkpoint. It skips that and returns false if the last checkpoint is
 	// at most timeWindow ms old and at most txGap transactions behind.
-	SaveNamespace(ctx context.Context, c *dfs.Caller, timeWindow, txGap int64) (bool, error)
-	RollEdits(ctx context.Context, c *dfs.Caller) (dfs.TxID, error)
+	SaveNamespace(ctx context.Context, c *protocol.Caller, timeWindow, txGap int64) (bool, error)
+	RollEdits(ctx context.Context, c *protocol.Caller) (dfs.TxID, error)
 	// UpgradeStartTime returns when the rolling upgrade began, in Unix ms, or 0 if there is none.
 	UpgradeStartTime() int64
 	IsSavingRollbackImage() bool
 	// PrepareUpgrade starts a rolling upgrade unless one is in progress, and returns its start time.
-	PrepareUpgrade(ctx context.Context, c *dfs.Caller) (startTime int64, err error)
+	PrepareUpgrade(ctx context.Context, c *protocol.Caller) (startTime int64, err error)
 	// FinalizeUpgrade ends the rolling upgrade and returns its times, or zeros if there is none.
-	FinalizeUpgrade(ctx context.Context, c *dfs.Caller) (start, end int64, err error)
+	FinalizeUpgrade(ctx context.Context, c *protocol.Caller) (start, end int64, err error)
 	// CurrentEditLogTxID returns the last applied transaction ID. It also makes the NameNode start
 	// recording inotify events, if it has not already.
-	CurrentEditLogTxID(c *dfs.Caller) (dfs.TxID, error)
+	CurrentEditLogTxID(c *protocol.Caller) (dfs.TxID, error)
 	// EditsFromTxID returns a possibly empty page of inotify events, starting at a transaction ID.
-	EditsFromTxID(c *dfs.Caller, from dfs.TxID) (*dfs.EventList, error)
+	EditsFromTxID(c *protocol.Caller, from dfs.TxID) (*protocol.EventList, error)
 	// RefreshNodes reloads the include and exclude lists of DataNodes.
-	RefreshNodes(ctx context.Context, c *dfs.Caller) error
+	RefreshNodes(ctx context.Context, c *protocol.Caller) error
 	// RefreshGroups clears the cache of user-to-group mappings.
-	RefreshGroups(c *dfs.Caller) error
+	RefreshGroups(c *protocol.Caller) error
 	// MetaSave writes a report on blocks and DataNodes to the named file in a fixed directory.
-	MetaSave(c *dfs.Caller, name string) error
+	MetaSave(c *protocol.Caller, name string) error
 	// SetBalancerBandwidth sets the balancer bandwidth on all DataNodes.
-	SetBalancerBandwidth(c *dfs.Caller, bytesPerSecond int64) error
+	SetBalancerBandwidth(c *protocol.Caller, bytesPerSecond int64) error
 	// DatanodeBlocks returns a DataNode's blocks that a balancer could move, with all locations.
-	DatanodeBlocks(ctx context.Context, c *dfs.Caller, req *dfs.GetBlocksRequest) ([]dfs.BlockWithLocations, error)
+	DatanodeBlocks(ctx context.Context, c *protocol.Caller, req *dfs.GetBlocksRequest) ([]dfs.BlockWithLocations, error)
 }
 
 // Options configures the NameNode's RPC handlers. The zero value is valid.
 type Options struct {
-	// SoftwareVersion is returned by versionRequest. It defaults to dfs.SoftwareVersion.
+	// SoftwareVersion is returned by versionRequest. It defaults to protocol.SoftwareVersion.
 	SoftwareVersion string
 	// Access is the authorization policy that the refresh RPCs reload. It can be nil.
 	Access Access

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -140,8 +141,8 @@ func (s *server) sendListingPage(c *hadooprpc.Call, r *listingRequest) {
 	e := newEncoder(*buf)
 	v := listingOptions{forMover: s.movers.isMover(c), located: r.located}
 	var cached []byte
-	err := s.nn.VisitListing(&c.Caller, r.src, r.startAfter, r.located, func(p dfs.ListingView) {
-		k, cacheable := p.(dfs.ResponseCache)
+	err := s.nn.VisitListing(&c.Caller, r.src, r.startAfter, r.located, func(p protocol.ListingView) {
+		k, cacheable := p.(protocol.ResponseCache)
 		cacheable = cacheable && v == (listingOptions{})
 		if cacheable {
 			cached, cacheable = k.CachedResponse()

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"slices"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 	"redoubt/internal/wire/hdfsrpc"
@@ -18,7 +18,7 @@ import (
 // In an HA cluster a standby rejects only ClientProtocol calls. The other protocols concern the
 // NameNode that receives them.
 func Register(srv *hadooprpc.Server, nn NameNode, opt Options) {
-	opt.SoftwareVersion = cmp.Or(opt.SoftwareVersion, dfs.SoftwareVersion)
+	opt.SoftwareVersion = cmp.Or(opt.SoftwareVersion, protocol.SoftwareVersion)
 	s := &server{nn: nn, opt: opt, listingSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0))}
 	methods := s.clientMethods()
 	maps.Copy(methods, s.smallFileMethods())

@@ -2,6 +2,7 @@ package clientrpc
 
 import (
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
@@ -31,7 +32,7 @@ func (s *server) commitSmallFile(
 }
 
 // smallFileRequest is the decoded form of hdfspb.SmallFileRequest.
-type smallFileRequest struct{ dfs.SmallFileRequest }
+type smallFileRequest struct{ protocol.SmallFileRequest }
 
 // UnmarshalVT decodes the request, using the create method's decoder for the part that they share.
 func (r *smallFileRequest) UnmarshalVT(b []byte) error {
@@ -47,7 +48,7 @@ func (r *smallFileRequest) UnmarshalVT(b []byte) error {
 	if err := create.UnmarshalVT(encoded); err != nil {
 		return err
 	}
-	r.SmallFileRequest = dfs.SmallFileRequest{
+	r.SmallFileRequest = protocol.SmallFileRequest{
 		CreateRequest: create.CreateRequest,
 		Length:        int64(m.GetLength()),
 		Exclude:       hdfsconv.DatanodeIDsFromProto(m.ExcludeNodes),

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 	"redoubt/internal/wire/hdfsrpc"
@@ -13,18 +14,18 @@ import (
 // Snapshots manages directory snapshots.
 type Snapshots interface {
 	// AllowSnapshot makes a directory snapshottable, and DisallowSnapshot reverts that.
-	AllowSnapshot(ctx context.Context, c *dfs.Caller, path string) error
-	DisallowSnapshot(ctx context.Context, c *dfs.Caller, path string) error
+	AllowSnapshot(ctx context.Context, c *protocol.Caller, path string) error
+	DisallowSnapshot(ctx context.Context, c *protocol.Caller, path string) error
 	// CreateSnapshot creates a snapshot and returns its path. If name is empty, one is generated.
-	CreateSnapshot(ctx context.Context, c *dfs.Caller, path, name string) (string, error)
-	DeleteSnapshot(ctx context.Context, c *dfs.Caller, path, name string) error
-	RenameSnapshot(ctx context.Context, c *dfs.Caller, path, from, to string) error
+	CreateSnapshot(ctx context.Context, c *protocol.Caller, path, name string) (string, error)
+	DeleteSnapshot(ctx context.Context, c *protocol.Caller, path, name string) error
+	RenameSnapshot(ctx context.Context, c *protocol.Caller, path, from, to string) error
 	// SnapshottableDirs lists the snapshottable directories that the caller owns (superuser: all).
-	SnapshottableDirs(c *dfs.Caller) ([]dfs.SnapshottableDir, error)
-	SnapshotListing(c *dfs.Caller, path string) ([]dfs.DirSnapshot, error)
+	SnapshottableDirs(c *protocol.Caller) ([]dfs.SnapshottableDir, error)
+	SnapshotListing(c *protocol.Caller, path string) ([]dfs.DirSnapshot, error)
 	// SnapshotDiff compares two snapshots. An empty snapshot name means the current directory tree.
-	SnapshotDiff(ctx context.Context, c *dfs.Caller, path, from, to string) (*dfs.SnapshotDiff, error)
-	SnapshotDiffPage(ctx context.Context, c *dfs.Caller, path, from, to, startPath string, index int) (*dfs.SnapshotDiffPage, error)
+	SnapshotDiff(ctx context.Context, c *protocol.Caller, path, from, to string) (*protocol.SnapshotDiff, error)
+	SnapshotDiffPage(ctx context.Context, c *protocol.Caller, path, from, to, startPath string, index int) (*dfs.SnapshotDiffPage, error)
 }
 
 func (s *server) snapshotMethods() hdfsrpc.Methods {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/hadooprpc"
 )
@@ -59,7 +60,7 @@ type ListRestorePointsRequest struct{}
 // ListRestorePointsReply lists the restore points, oldest first. A restore point is a saved state
 // of the whole namespace. Held is the disk space in bytes that deleting all of them would free.
 type ListRestorePointsReply struct {
-	Points []dfs.RestorePoint
+	Points []protocol.RestorePoint
 	Held   int64
 }
 
@@ -78,7 +79,7 @@ type RollbackRequest struct {
 
 // RollbackReply describes a rollback of the namespace to an earlier state (a restore point).
 type RollbackReply struct {
-	Point dfs.RestorePoint
+	Point protocol.RestorePoint
 	// Undo names the restore point that holds the namespace as it was before the rollback.
 	Undo string
 	// Copies is the number of files that the rollback truncates in the middle of a block. They
@@ -91,11 +92,11 @@ type RollbackReply struct {
 // Points manages restore points, the saved states to which the namespace can be rolled back. Its
 // operations require the superuser and the active NameNode.
 type Points interface {
-	ListRestorePoints(c *dfs.Caller) ([]dfs.RestorePoint, error)
+	ListRestorePoints(c *protocol.Caller) ([]protocol.RestorePoint, error)
 	RestorePointBytes() int64
-	CreateRestorePoint(ctx context.Context, c *dfs.Caller, name string) error
-	DeleteRestorePoint(ctx context.Context, c *dfs.Caller, name string) error
-	Rollback(ctx context.Context, c *dfs.Caller, req *RollbackRequest) (*RollbackReply, error)
+	CreateRestorePoint(ctx context.Context, c *protocol.Caller, name string) error
+	DeleteRestorePoint(ctx context.Context, c *protocol.Caller, name string) error
+	Rollback(ctx context.Context, c *protocol.Caller, req *RollbackRequest) (*RollbackReply, error)
 }
 
 // Admin is the service behind AdminProtocol.
@@ -105,10 +106,10 @@ type Admin interface {
 	// PeerStatuses returns the status of the Raft group's NameNodes, or nil without HA.
 	PeerStatuses(ctx context.Context) []Member
 	// RemoveMember removes a NameNode from the Raft group. It requires the superuser.
-	RemoveMember(ctx context.Context, c *dfs.Caller, name string) error
+	RemoveMember(ctx context.Context, c *protocol.Caller, name string) error
 	// RejoinRaftGroup makes a removed NameNode join the Raft group again. It requires the
 	// superuser.
-	RejoinRaftGroup(c *dfs.Caller) error
+	RejoinRaftGroup(c *protocol.Caller) error
 	Points
 	LeaseRecovery
 }

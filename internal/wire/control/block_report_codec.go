@@ -4,11 +4,12 @@ import (
 	"encoding/binary"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // AppendReplica appends one encoded replica to a block report. Block IDs are delta-encoded:
 // previous is the preceding replica's block ID, or 0 for the first.
-func AppendReplica(dst []byte, previous dfs.BlockID, r dfs.Replica) []byte {
+func AppendReplica(dst []byte, previous dfs.BlockID, r protocol.Replica) []byte {
 	dst = binary.AppendVarint(dst, int64(r.Block.ID-previous))
 	dst = binary.AppendUvarint(dst, uint64(r.Block.GenStamp))
 	dst = binary.AppendUvarint(dst, uint64(r.Block.Length))
@@ -18,7 +19,7 @@ func AppendReplica(dst []byte, previous dfs.BlockID, r dfs.Replica) []byte {
 // DecodeReplicas calls fn for each replica in the encoded block report b, without allocating. It
 // stops at the first error from fn and returns it. If b is malformed or the number of replicas
 // differs from count, it returns dfs.IllegalArgument after calling fn for the valid prefix.
-func DecodeReplicas(b []byte, count int, fn func(dfs.Replica) error) error {
+func DecodeReplicas(b []byte, count int, fn func(protocol.Replica) error) error {
 	if count < 0 || count > len(b)/4 {
 		return dfs.Errorf(dfs.IllegalArgument, "block report: %d replicas in %d bytes", count, len(b))
 	}
@@ -43,7 +44,7 @@ func DecodeReplicas(b []byte, count int, fn func(dfs.Replica) error) error {
 		}
 		rest = rest[n0+n1+n2+n3:]
 		id += dfs.BlockID(delta)
-		err := fn(dfs.Replica{
+		err := fn(protocol.Replica{
 			Block: dfs.Block{ID: id, GenStamp: dfs.GenStamp(stamp), Length: int64(length)},
 			State: dfs.ReplicaState(state),
 		})

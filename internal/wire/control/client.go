@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 )
 
@@ -224,7 +225,7 @@ func (c *NameNodeClient) CommitBlockSync(ctx context.Context, req *CommitSyncReq
 }
 
 // ReportParityResult sends the NameNode the result of a parity encoding or block reconstruction.
-func (c *NameNodeClient) ReportParityResult(ctx context.Context, req *dfs.ReconstructionResult) error {
+func (c *NameNodeClient) ReportParityResult(ctx context.Context, req *protocol.ReconstructionResult) error {
 	_, err := callRPC[emptyReply](ctx, c.client, "foldDone", req)
 	return err
 }

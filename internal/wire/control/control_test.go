@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
 	"redoubt/internal/wire/hadooprpc"
 )
@@ -41,7 +42,7 @@ func (s *fakeControlService) Register(ctx context.Context, r *RegisterRequest) (
 	return &RegisterReply{Node: r.Node, Location: "/rack"}, s.recordRequest(ctx, r)
 }
 func (s *fakeControlService) Heartbeat(ctx context.Context, r *HeartbeatRequest) (*HeartbeatReply, error) {
-	return &HeartbeatReply{Active: true, Commands: []dfs.Command{{Kind: dfs.CmdTransfer, NewLength: -1, Targets: []dfs.Target{{Storage: "s"}}}}}, s.recordRequest(ctx, r)
+	return &HeartbeatReply{Active: true, Commands: []protocol.Command{{Kind: protocol.CmdTransfer, NewLength: -1, Targets: []protocol.Target{{Storage: "s"}}}}}, s.recordRequest(ctx, r)
 }
 func (s *fakeControlService) BlockReport(ctx context.Context, r *BlockReportRequest) (*BlockReportReply, error) {
 	return &BlockReportReply{}, s.recordRequest(ctx, r)
@@ -55,7 +56,7 @@ func (s *fakeControlService) BadBlocks(ctx context.Context, r *BadBlocksRequest)
 func (s *fakeControlService) CommitBlockSync(ctx context.Context, r *CommitSyncRequest) error {
 	return s.recordRequest(ctx, r)
 }
-func (s *fakeControlService) ReportParityResult(ctx context.Context, r *dfs.ReconstructionResult) error {
+func (s *fakeControlService) ReportParityResult(ctx context.Context, r *protocol.ReconstructionResult) error {
 	return s.recordRequest(ctx, r)
 }
 func (s *fakeControlService) CheckReplicaMove(ctx context.Context, r *CheckMoveRequest) error {
@@ -65,7 +66,7 @@ func (s *fakeControlService) AuthorizeWrite(ctx context.Context, r *AuthorizeWri
 	return &AuthorizeWriteReply{MaxLength: r.Block.Length}, s.recordRequest(ctx, r)
 }
 func (s *fakeControlService) ReconstructionSources(ctx context.Context, r *SourcesRequest) (*SourcesReply, error) {
-	return &SourcesReply{Block: r.Block, Sum: dfs.BlockSum{CRC: 9, HasCRC: true}, Sources: []dfs.BlockSource{{Block: r.Block, Targets: []dfs.Target{{Storage: "s"}}}}}, s.recordRequest(ctx, r)
+	return &SourcesReply{Block: r.Block, Sum: protocol.BlockSum{CRC: 9, HasCRC: true}, Sources: []protocol.BlockSource{{Block: r.Block, Targets: []protocol.Target{{Storage: "s"}}}}}, s.recordRequest(ctx, r)
 }
 
 // startFakeControlServer serves NameNodeProtocol on addr. It returns the bound address and a
@@ -96,7 +97,7 @@ func TestEveryRPCRoundTrips(t *testing.T) {
 	defer nn.Close()
 	ctx := t.Context()
 	block := dfs.Block{ID: 1, GenStamp: 2, Length: 3}
-	node := dfs.DatanodeID{UUID: "u", IP: "10.0.0.1", XferPort: 9866}
+	node := dfs.DataNodeID{UUID: "u", IP: "10.0.0.1", XferPort: 9866}
 
 	hs, err := nn.Handshake(ctx, &HandshakeRequest{SoftwareVersion: "v"})
 	require.NoError(t, err)
@@ -109,12 +110,12 @@ func TestEveryRPCRoundTrips(t *testing.T) {
 	}{
 		{&RegisterRequest{Node: node, Storages: []dfs.StorageReport{{UUID: "DS", Capacity: 1 << 40, Failed: true}}}, nil},
 		{&HeartbeatRequest{UUID: "u", Xceivers: 4, FailedVolumes: []string{"/d1"}}, nil},
-		{&BlockReportRequest{UUID: "u", Count: 1, Blocks: AppendReplica(nil, 0, dfs.Replica{Block: block}), Parts: 1}, nil},
-		{&IncrementalRequest{UUID: "u", Events: []dfs.ReplicaEvent{{Kind: dfs.EventReceived, Block: block}}}, nil},
-		{&BadBlocksRequest{Reporter: "u", Blocks: []dfs.BadBlock{{Block: block, Nodes: []dfs.DatanodeID{node}, Storages: []string{"DS"}}}}, nil},
-		{&CommitSyncRequest{Block: block, NewLength: -1, Targets: []dfs.Target{{Node: node, Type: dfs.StorageSSD}}}, nil},
-		{&dfs.ReconstructionResult{UUID: "u", PoolID: "p", Block: block, Storage: "DS", CRC: 1 << 31, Err: "e",
-			Members: []dfs.ParityMember{{Block: block, CRC: 1<<32 - 1, Checksum: dfs.ChecksumCRC32, BytesPer: 512, Departed: true}}}, nil},
+		{&BlockReportRequest{UUID: "u", Count: 1, Blocks: AppendReplica(nil, 0, protocol.Replica{Block: block}), Parts: 1}, nil},
+		{&IncrementalRequest{UUID: "u", Events: []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Block: block}}}, nil},
+		{&BadBlocksRequest{Reporter: "u", Blocks: []protocol.BadBlock{{Block: block, Nodes: []dfs.DataNodeID{node}, Storages: []string{"DS"}}}}, nil},
+		{&CommitSyncRequest{Block: block, NewLength: -1, Targets: []protocol.Target{{Node: node, Type: dfs.StorageSSD}}}, nil},
+		{&protocol.ReconstructionResult{UUID: "u", PoolID: "p", Block: block, Storage: "DS", CRC: 1 << 31, Err: "e",
+			Members: []protocol.ParityMember{{Block: block, CRC: 1<<32 - 1, Checksum: dfs.ChecksumCRC32, BytesPer: 512, Departed: true}}}, nil},
 		{&SourcesRequest{UUID: "u", PoolID: "p", Block: block}, nil},
 	} {
 		var err error
@@ -133,12 +134,12 @@ func TestEveryRPCRoundTrips(t *testing.T) {
 			err = nn.BadBlocks(ctx, r)
 		case *CommitSyncRequest:
 			err = nn.CommitBlockSync(ctx, r)
-		case *dfs.ReconstructionResult:
+		case *protocol.ReconstructionResult:
 			err = nn.ReportParityResult(ctx, r)
 		case *SourcesRequest:
 			var reply *SourcesReply
 			reply, err = nn.ReconstructionSources(ctx, r)
-			require.Equal(t, &SourcesReply{Block: block, Sum: dfs.BlockSum{CRC: 9, HasCRC: true}, Sources: []dfs.BlockSource{{Block: block, Targets: []dfs.Target{{Storage: "s"}}}}}, reply)
+			require.Equal(t, &SourcesReply{Block: block, Sum: protocol.BlockSum{CRC: 9, HasCRC: true}, Sources: []protocol.BlockSource{{Block: block, Targets: []protocol.Target{{Storage: "s"}}}}}, reply)
 		}
 		require.NoError(t, err)
 		require.Equal(t, c.req, e.got)
@@ -200,8 +201,8 @@ func TestCallsFailFastDuringBackoff(t *testing.T) {
 }
 
 func TestReplicaListsRoundTrip(t *testing.T) {
-	gen := rapid.Custom(func(t *rapid.T) dfs.Replica {
-		return dfs.Replica{
+	gen := rapid.Custom(func(t *rapid.T) protocol.Replica {
+		return protocol.Replica{
 			Block: dfs.Block{ID: dfs.BlockID(rapid.Uint64().Draw(t, "id")), GenStamp: dfs.GenStamp(rapid.Uint64().Draw(t, "gs")), Length: rapid.Int64Min(0).Draw(t, "len")},
 			State: dfs.ReplicaState(rapid.IntRange(0, 4).Draw(t, "state")),
 		}
@@ -214,8 +215,8 @@ func TestReplicaListsRoundTrip(t *testing.T) {
 			b = AppendReplica(b, prev, r)
 			prev = r.Block.ID
 		}
-		var got []dfs.Replica
-		add := func(r dfs.Replica) error {
+		var got []protocol.Replica
+		add := func(r protocol.Replica) error {
 			got = append(got, r)
 			return nil
 		}
@@ -229,19 +230,19 @@ func TestReplicaListsRoundTrip(t *testing.T) {
 		}
 	})
 	stop := errors.New("stop")
-	require.Equal(t, stop, DecodeReplicas(AppendReplica(nil, 0, dfs.Replica{}), 1, func(dfs.Replica) error { return stop }))
+	require.Equal(t, stop, DecodeReplicas(AppendReplica(nil, 0, protocol.Replica{}), 1, func(protocol.Replica) error { return stop }))
 }
 
 // A command to reconstruct a block survives encoding and decoding. The decoder of an older release,
 // which lacks the command's newer fields, still reads the fields that it knows.
 func TestReconstructCommandRoundTrips(t *testing.T) {
 	block := dfs.Block{ID: 1, GenStamp: 2, Length: -1}
-	want := HeartbeatReply{Active: true, Commands: []dfs.Command{
-		{Kind: dfs.CmdReconstruct, PoolID: "p", Block: block, NewLength: -1, Sources: []dfs.BlockSource{
-			{Block: block, CRC: 7, HasCRC: true, Targets: []dfs.Target{{Node: dfs.DatanodeID{UUID: "u"}, Storage: "s", Type: dfs.StorageDisk}}},
+	want := HeartbeatReply{Active: true, Commands: []protocol.Command{
+		{Kind: protocol.CmdReconstruct, PoolID: "p", Block: block, NewLength: -1, Sources: []protocol.BlockSource{
+			{Block: block, CRC: 7, HasCRC: true, Targets: []protocol.Target{{Node: dfs.DataNodeID{UUID: "u"}, Storage: "s", Type: dfs.StorageDisk}}},
 			{Block: dfs.Block{ID: 9}}},
-			Sum: dfs.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512, CRC: 5, HasCRC: true}},
-		{Kind: dfs.CmdScrubGroup, Block: block}}}
+			Sum: protocol.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512, CRC: 5, HasCRC: true}},
+		{Kind: protocol.CmdScrubGroup, Block: block}}}
 	body, err := encodeBody(&want)
 	require.NoError(t, err)
 	var got HeartbeatReply
@@ -249,7 +250,7 @@ func TestReconstructCommandRoundTrips(t *testing.T) {
 	require.Equal(t, want, got)
 	var before struct {
 		Commands []struct {
-			Kind   dfs.CommandKind
+			Kind   protocol.CommandKind
 			PoolID string
 			Block  dfs.Block
 		}
@@ -262,8 +263,8 @@ func TestReconstructCommandRoundTrips(t *testing.T) {
 
 func TestInvalidXORChainRequestsAreRejected(t *testing.T) {
 	for _, req := range []ChainRequest{
-		{End: 10}, {Offset: -1, Sources: make([]dfs.BlockSource, 1)}, {Offset: 2, End: 1, Sources: make([]dfs.BlockSource, 1)},
-		{Sources: []dfs.BlockSource{{Block: dfs.Block{Length: -1}}}}, {Sources: []dfs.BlockSource{{Targets: []dfs.Target{{Storage: string(make([]byte, maxXORChainRequestSize))}}}}},
+		{End: 10}, {Offset: -1, Sources: make([]protocol.BlockSource, 1)}, {Offset: 2, End: 1, Sources: make([]protocol.BlockSource, 1)},
+		{Sources: []protocol.BlockSource{{Block: dfs.Block{Length: -1}}}}, {Sources: []protocol.BlockSource{{Targets: []protocol.Target{{Storage: string(make([]byte, maxXORChainRequestSize))}}}}},
 	} {
 		body, err := AppendXORChainRequest([]byte("x"), &req)
 		require.NoError(t, err)

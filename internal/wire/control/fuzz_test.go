@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 const (
@@ -26,7 +27,7 @@ func FuzzDecode(f *testing.F) {
 		func() any { return new(IncrementalRequest) }, func() any { return new(BadBlocksRequest) },
 		func() any { return new(CommitSyncRequest) }, func() any { return new(InitRecoveryRequest) },
 		func() any { return new(UpdateReplicaRequest) }, func() any { return new(UpdateReplicaReply) },
-		func() any { return new(dfs.Replica) }, func() any { return new(dfs.ReconstructionResult) },
+		func() any { return new(protocol.Replica) }, func() any { return new(protocol.ReconstructionResult) },
 		func() any { return new(CheckMoveRequest) }, func() any { return new(SourcesRequest) }, func() any { return new(SourcesReply) },
 		func() any { return new(AuthorizeWriteRequest) }, func() any { return new(AuthorizeWriteReply) },
 	}
@@ -35,13 +36,13 @@ func FuzzDecode(f *testing.F) {
 		require.NoError(f, err)
 		f.Add(body)
 	}
-	body, _ := encodeBody(&HeartbeatReply{Commands: []dfs.Command{{Kind: dfs.CmdInvalidate, Blocks: []dfs.Block{{ID: 1}}}}})
+	body, _ := encodeBody(&HeartbeatReply{Commands: []protocol.Command{{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{{ID: 1}}}}})
 	f.Add(body)
-	sources := []dfs.BlockSource{{Block: dfs.Block{ID: 1}, Targets: []dfs.Target{{Storage: "s"}}, CRC: 1 << 31, HasCRC: true}}
+	sources := []protocol.BlockSource{{Block: dfs.Block{ID: 1}, Targets: []protocol.Target{{Storage: "s"}}, CRC: 1 << 31, HasCRC: true}}
 	for _, m := range []any{
-		&HeartbeatReply{Commands: []dfs.Command{{Kind: dfs.CmdReconstruct, Block: dfs.Block{ID: 2, Length: -1}, Sources: sources, Sum: dfs.BlockSum{BytesPer: 512}}}},
-		&SourcesReply{Sources: sources, Sum: dfs.BlockSum{CRC: 7, HasCRC: true}},
-		&dfs.ReconstructionResult{UUID: "u", Members: []dfs.ParityMember{{Block: dfs.Block{ID: 3}, CRC: 9}}, Err: "e"},
+		&HeartbeatReply{Commands: []protocol.Command{{Kind: protocol.CmdReconstruct, Block: dfs.Block{ID: 2, Length: -1}, Sources: sources, Sum: protocol.BlockSum{BytesPer: 512}}}},
+		&SourcesReply{Sources: sources, Sum: protocol.BlockSum{CRC: 7, HasCRC: true}},
+		&protocol.ReconstructionResult{UUID: "u", Members: []protocol.ParityMember{{Block: dfs.Block{ID: 3}, CRC: 9}}, Err: "e"},
 	} {
 		body, err := encodeBody(m)
 		require.NoError(f, err)
@@ -69,8 +70,8 @@ func FuzzDecode(f *testing.F) {
 // FuzzDecodeXORChainRequest checks that DecodeXORChainRequest accepts only valid requests, whatever
 // its input.
 func FuzzDecodeXORChainRequest(f *testing.F) {
-	source := dfs.BlockSource{Block: dfs.Block{ID: 1, Length: 9}, Targets: []dfs.Target{{Storage: "s"}}, CRC: 1 << 31, HasCRC: true}
-	body, err := AppendXORChainRequest(nil, &ChainRequest{PoolID: "p", Client: "c", End: 10, Sources: []dfs.BlockSource{source, {}}})
+	source := protocol.BlockSource{Block: dfs.Block{ID: 1, Length: 9}, Targets: []protocol.Target{{Storage: "s"}}, CRC: 1 << 31, HasCRC: true}
+	body, err := AppendXORChainRequest(nil, &ChainRequest{PoolID: "p", Client: "c", End: 10, Sources: []protocol.BlockSource{source, {}}})
 	require.NoError(f, err)
 	f.Add(body)
 	f.Add(body[:len(body)-1])
@@ -93,13 +94,13 @@ func FuzzDecodeXORChainRequest(f *testing.F) {
 // FuzzDecodeReplicas checks that DecodeReplicas neither panics nor yields more replicas than the
 // input can hold.
 func FuzzDecodeReplicas(f *testing.F) {
-	f.Add(AppendReplica(nil, 0, dfs.Replica{Block: dfs.Block{ID: dfs.FirstBlockID, GenStamp: 1001, Length: 1 << 27}}), 1)
+	f.Add(AppendReplica(nil, 0, protocol.Replica{Block: dfs.Block{ID: dfs.FirstBlockID, GenStamp: 1001, Length: 1 << 27}}), 1)
 	f.Add([]byte{0, 0, 0, 9}, 1)
 	f.Fuzz(func(t *testing.T, in []byte, count int) {
 		n := 0
 		var out []byte
 		var prev dfs.BlockID
-		err := DecodeReplicas(in, count, func(r dfs.Replica) error {
+		err := DecodeReplicas(in, count, func(r protocol.Replica) error {
 			n++
 			require.GreaterOrEqual(t, r.Block.Length, int64(0))
 			out = AppendReplica(out, prev, r)
@@ -108,7 +109,7 @@ func FuzzDecodeReplicas(f *testing.F) {
 		})
 		require.LessOrEqual(t, n, len(in)/4)
 		if err == nil {
-			require.NoError(t, DecodeReplicas(out, n, func(dfs.Replica) error { return nil }))
+			require.NoError(t, DecodeReplicas(out, n, func(protocol.Replica) error { return nil }))
 		}
 	})
 }
@@ -132,14 +133,14 @@ func BenchmarkDecodeReplicas(b *testing.B) {
 	var blocks []byte
 	var prev dfs.BlockID
 	for i := range 10_000 {
-		r := dfs.Replica{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(i), GenStamp: 1001 + dfs.GenStamp(i), Length: 1 << 27}}
+		r := protocol.Replica{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(i), GenStamp: 1001 + dfs.GenStamp(i), Length: 1 << 27}}
 		blocks = AppendReplica(blocks, prev, r)
 		prev = r.Block.ID
 	}
 	b.SetBytes(int64(len(blocks)))
 	b.ReportAllocs()
 	for b.Loop() {
-		if err := DecodeReplicas(blocks, 10_000, func(dfs.Replica) error { return nil }); err != nil {
+		if err := DecodeReplicas(blocks, 10_000, func(protocol.Replica) error { return nil }); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -159,7 +160,7 @@ func TestHugeDeclaredLengthsAllocateLittle(t *testing.T) {
 		"\x97\xa1x\xc6\x7f\xff\xff\xffabc", // a byte string that claims 2^31 - 1 bytes
 		"\x97\xa1x\xdf\x7f\xff\xff\xff",    // a map that claims 2^31 - 1 entries
 	} {
-		for _, msg := range []any{new(RegisterRequest), new(HeartbeatRequest), new(HeartbeatReply), new(BlockReportRequest), new(IncrementalRequest), new(dfs.ReconstructionResult), new(SourcesReply)} {
+		for _, msg := range []any{new(RegisterRequest), new(HeartbeatRequest), new(HeartbeatReply), new(BlockReportRequest), new(IncrementalRequest), new(protocol.ReconstructionResult), new(SourcesReply)} {
 			before := allocated()
 			require.Error(t, decodeBody(append([]byte{bodyVersion}, body...), msg), "%x as %T", body, msg)
 			require.Less(t, allocated()-before, uint64(1<<20), "%x as %T", body, msg)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 )
 
@@ -14,7 +15,7 @@ type PathRequest struct{ Path string }
 type ForceLeaseRecoveryReply struct{ Closed bool }
 
 // UnprovenBlocksReply lists the blocks of a file whose length is unproven.
-type UnprovenBlocksReply struct{ Blocks []dfs.UnprovenBlock }
+type UnprovenBlocksReply struct{ Blocks []protocol.UnprovenBlock }
 
 // AcceptBlockLengthRequest names a block whose unproven length is to be final.
 type AcceptBlockLengthRequest struct{ Block dfs.BlockID }
@@ -22,9 +23,9 @@ type AcceptBlockLengthRequest struct{ Block dfs.BlockID }
 // LeaseRecovery has an operator's decisions about lease recoveries. They require the superuser and
 // the active NameNode.
 type LeaseRecovery interface {
-	ForceLeaseRecovery(ctx context.Context, c *dfs.Caller, path string) (closed bool, err error)
-	ListUnprovenBlocks(c *dfs.Caller, path string) ([]dfs.UnprovenBlock, error)
-	AcceptBlockLength(ctx context.Context, c *dfs.Caller, id dfs.BlockID) error
+	ForceLeaseRecovery(ctx context.Context, c *protocol.Caller, path string) (closed bool, err error)
+	ListUnprovenBlocks(c *protocol.Caller, path string) ([]protocol.UnprovenBlock, error)
+	AcceptBlockLength(ctx context.Context, c *protocol.Caller, id dfs.BlockID) error
 }
 
 // serveLeaseRecoveryCall serves a method of LeaseRecovery, and rejects any other.
@@ -60,7 +61,7 @@ func (c *AdminClient) ForceLeaseRecovery(ctx context.Context, path string) (bool
 }
 
 // ListUnprovenBlocks returns the blocks of a file whose length lease recovery could not prove.
-func (c *AdminClient) ListUnprovenBlocks(ctx context.Context, path string) ([]dfs.UnprovenBlock, error) {
+func (c *AdminClient) ListUnprovenBlocks(ctx context.Context, path string) ([]protocol.UnprovenBlock, error) {
 	reply, err := callRPC[UnprovenBlocksReply](ctx, c.client, "listUnprovenBlocks", &PathRequest{path})
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"context"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/security/token"
 )
@@ -24,11 +25,11 @@ type NameNode interface {
 	// Handshake returns the cluster's identity. It is called before Register.
 	Handshake(ctx context.Context, req *HandshakeRequest) (*HandshakeReply, error)
 	// Register registers a DataNode. It fails with dfs.Fenced if the DataNode has served a newer
-	// NameNode, or if another process uses its UUID. It can also fail with dfs.DisallowedDatanode
+	// NameNode, or if another process uses its UUID. It can also fail with dfs.DisallowedDataNode
 	// or dfs.IncorrectVersion.
 	Register(ctx context.Context, req *RegisterRequest) (*RegisterReply, error)
 	// Heartbeat reports liveness and volume usage, and returns commands. A DataNode that is unknown
-	// or was declared dead receives dfs.CmdRegister.
+	// or was declared dead receives protocol.CmdRegister.
 	Heartbeat(ctx context.Context, req *HeartbeatRequest) (*HeartbeatReply, error)
 	// BlockReport sends one part of a full block report for one volume.
 	BlockReport(ctx context.Context, req *BlockReportRequest) (*BlockReportReply, error)
@@ -42,7 +43,7 @@ type NameNode interface {
 	CommitBlockSync(ctx context.Context, req *CommitSyncRequest) error
 	// ReportParityResult reports the result of a command to encode a parity block or reconstruct a
 	// lost block. On success the new replica has already been reported with IncrementalReport.
-	ReportParityResult(ctx context.Context, req *dfs.ReconstructionResult) error
+	ReportParityResult(ctx context.Context, req *protocol.ReconstructionResult) error
 	// ReconstructionSources returns the blocks from which a degraded read can rebuild a block. It
 	// fails with dfs.ReplicaNotFound if the block has no parity group or can't be rebuilt now.
 	ReconstructionSources(ctx context.Context, req *SourcesRequest) (*SourcesReply, error)
@@ -60,7 +61,7 @@ type DataNode interface {
 	// InitRecovery stops any write to a replica and returns the replica's state, or
 	// dfs.ReplicaNotFound. RecoveryID must exceed the replica's generation stamp and all earlier
 	// recovery IDs; otherwise the error is dfs.RecoveryInProgress.
-	InitRecovery(ctx context.Context, req *InitRecoveryRequest) (*dfs.Replica, error)
+	InitRecovery(ctx context.Context, req *InitRecoveryRequest) (*protocol.Replica, error)
 	// UpdateReplica truncates the replica, sets its new generation stamp and finalizes it.
 	UpdateReplica(ctx context.Context, req *UpdateReplicaRequest) (*UpdateReplicaReply, error)
 }
@@ -85,7 +86,7 @@ type HandshakeReply struct {
 
 // RegisterRequest describes a DataNode: its addresses, cluster and volumes.
 type RegisterRequest struct {
-	Node dfs.DatanodeID
+	Node dfs.DataNodeID
 	// Cluster identifies the DataNode's cluster. It is zero if the DataNode has never joined one.
 	Cluster         dfs.ClusterInfo
 	SoftwareVersion string
@@ -97,21 +98,21 @@ type RegisterRequest struct {
 	ServedEpoch  uint64
 	TxIDEpoch    uint64
 	TxID         dfs.TxID
-	SupportsMove bool // whether the DataNode can execute dfs.CmdMove
+	SupportsMove bool // whether the DataNode can execute protocol.CmdMove
 	// IsHadoop marks a Hadoop DataNode, which speaks HDFS's protocol and cannot take part in
 	// Redoubt's RAID-5 parity groups.
 	IsHadoop bool
 	Data     DataSecurity // data transfer security settings; unset for a Hadoop DataNode
 	// SupportsVerify means that the DataNode can report a replica as having passed checksum
-	// verification (dfs.EventVerified), and can mark one as corrupt on command
-	// (dfs.CmdMarkCorrupt).
+	// verification (protocol.EventVerified), and can mark one as corrupt on command
+	// (protocol.CmdMarkCorrupt).
 	SupportsVerify bool
 	MaxLevel       feature.Level // the highest feature level that the DataNode supports
 }
 
 // RegisterReply holds the NameNode's view of a newly registered DataNode.
 type RegisterReply struct {
-	Node     dfs.DatanodeID   // the DataNode's ID, with its IP as the NameNode sees it
+	Node     dfs.DataNodeID   // the DataNode's ID, with its IP as the NameNode sees it
 	Location string           // the DataNode's rack
 	Keys     *token.BlockKeys // nil if block tokens are disabled
 }
@@ -149,7 +150,7 @@ type HeartbeatRequest struct {
 
 // HeartbeatReply carries commands for the DataNode.
 type HeartbeatReply struct {
-	Commands []dfs.Command
+	Commands []protocol.Command
 	Active   bool     // DataNodes execute commands only from the active NameNode
 	TxID     dfs.TxID // ID of the last durable transaction; set by the active NameNode
 	// Epoch is the NameNode's fencing number, which increases each time a NameNode becomes active.
@@ -184,22 +185,22 @@ type BlockReportRequest struct {
 }
 
 // BlockReportReply is the response to a block report, and can carry DataNode commands.
-type BlockReportReply struct{ Commands []dfs.Command }
+type BlockReportReply struct{ Commands []protocol.Command }
 
 // IncrementalRequest is an incremental block report: a list of replica events in order.
 type IncrementalRequest struct {
 	UUID   string
 	PoolID string
-	Events []dfs.ReplicaEvent
+	Events []protocol.ReplicaEvent
 	// Results lists the commands that the DataNode has finished. The replica changes that they
 	// caused are in this block report or an earlier one.
-	Results []dfs.CommandResult
+	Results []protocol.CommandResult
 }
 
 // BadBlocksRequest reports corrupt replicas.
 type BadBlocksRequest struct {
 	Reporter string // UUID of the DataNode that found the corrupt replicas
-	Blocks   []dfs.BadBlock
+	Blocks   []protocol.BadBlock
 }
 
 // CommitSyncRequest is the result of a block recovery.
@@ -214,7 +215,7 @@ type CommitSyncRequest struct {
 	Delete    bool // no replica has data: delete the block
 	// Targets lists the recovered replicas. For an erasure-coded block group it has one entry per
 	// block index, and the entry of a missing internal block is the zero value.
-	Targets []dfs.Target
+	Targets []protocol.Target
 	// Unproven is set if a member of the pipeline that did not respond may have more bytes.
 	Unproven bool
 }
@@ -257,8 +258,8 @@ type CheckMoveRequest struct {
 // lost block is their XOR, truncated to its own length.
 type SourcesReply struct {
 	Block   dfs.Block
-	Sum     dfs.BlockSum
-	Sources []dfs.BlockSource
+	Sum     protocol.BlockSum
+	Sources []protocol.BlockSource
 }
 
 // WriteKind says whether a write creates, reopens or copies a replica. It is sent on the wire.
@@ -280,7 +281,7 @@ type AuthorizeWriteRequest struct {
 	Block  dfs.Block // the block to write, with the replica's new generation stamp
 	User   string    // user named in the block token
 	Kind   WriteKind
-	Nodes  []dfs.DatanodeID // the DataNodes that will get a new replica
+	Nodes  []dfs.DataNodeID // the DataNodes that will get a new replica
 }
 
 // AuthorizeWriteReply is the NameNode's permission for a DataNode to write a replica.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/golden"
 )
 
@@ -20,8 +20,8 @@ func TestMessageEncodingIsStable(t *testing.T) {
 	messages := []any{
 		new(HandshakeRequest), new(HandshakeReply), new(RegisterRequest), new(RegisterReply), new(HeartbeatRequest),
 		new(HeartbeatReply), new(BlockReportRequest), new(BlockReportReply), new(IncrementalRequest), new(BadBlocksRequest),
-		new(CommitSyncRequest), new(InitRecoveryRequest), new(UpdateReplicaRequest), new(UpdateReplicaReply), new(dfs.ReconstructionResult),
-		new(SourcesRequest), new(CheckMoveRequest), new(SourcesReply), new(dfs.Replica), new(ChainRequest),
+		new(CommitSyncRequest), new(InitRecoveryRequest), new(UpdateReplicaRequest), new(UpdateReplicaReply), new(protocol.ReconstructionResult),
+		new(SourcesRequest), new(CheckMoveRequest), new(SourcesReply), new(protocol.Replica), new(ChainRequest),
 		new(ArrayStatusReply), new(ArrayReplaceRequest), new(ArrayReplaceReply), new(ArrayVerifyReply),
 	}
 	old := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/messages.hex", nil)))

@@ -2,6 +2,7 @@ package control
 
 import (
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 )
 
@@ -14,7 +15,7 @@ type ChainRequest struct {
 	Client  string // client name; opaque to this protocol
 	Offset  int64
 	End     int64
-	Sources []dfs.BlockSource
+	Sources []protocol.BlockSource
 	Tokens  []*dfs.Token // a block token per source; empty if block tokens are disabled
 	// Factors holds the decoding coefficients if the sources are erasure-coded. The lost block is
 	// then computed in two ways, and the response ends with the CRC of the second result, so that

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
@@ -148,7 +149,7 @@ func (s *server) handleIncrementalBlockReport(c *hadooprpc.Call, r *hdfspb.Block
 		return hdfsrpc.Empty, nil
 	}
 	var named []*hdfspb.DatanodeStorage
-	var events []dfs.ReplicaEvent
+	var events []protocol.ReplicaEvent
 	for _, volume := range r.Blocks {
 		st := volume.Storage
 		if st == nil {
@@ -157,8 +158,8 @@ func (s *server) handleIncrementalBlockReport(c *hadooprpc.Call, r *hdfspb.Block
 		}
 		named = append(named, st)
 		for _, b := range volume.Blocks {
-			events = append(events, dfs.ReplicaEvent{
-				Kind: dfs.EventKind(b.GetStatus()), Storage: st.GetStorageUuid(),
+			events = append(events, protocol.ReplicaEvent{
+				Kind: protocol.EventKind(b.GetStatus()), Storage: st.GetStorageUuid(),
 				Block: hdfsconv.BlockFromProto(b.GetBlock()), DeleteHint: b.GetDeleteHint(),
 			})
 		}
@@ -167,7 +168,7 @@ func (s *server) handleIncrementalBlockReport(c *hadooprpc.Call, r *hdfspb.Block
 		return nil, err
 	}
 	err = s.nn.IncrementalReport(c.Context(), &control.IncrementalRequest{UUID: uuid, PoolID: r.GetBlockPoolId(), Events: events})
-	if dfs.Is(err, dfs.UnregisteredDatanode) {
+	if dfs.Is(err, dfs.UnregisteredDataNode) {
 		err = nil
 	}
 	return hdfsrpc.Empty, err
@@ -177,7 +178,7 @@ func (s *server) handleIncrementalBlockReport(c *hadooprpc.Call, r *hdfspb.Block
 func (s *server) handleReportBadBlocks(c *hadooprpc.Call, r *hdfspb.ReportBadBlocksRequest) (hadooprpc.Marshaler, error) {
 	req := &control.BadBlocksRequest{}
 	for _, lb := range r.Blocks {
-		req.Blocks = append(req.Blocks, dfs.BadBlock{Block: hdfsconv.ExtendedBlockFromProto(lb.GetB()), Nodes: hdfsconv.DatanodeIDsFromProto(lb.Locs), Storages: lb.StorageIDs})
+		req.Blocks = append(req.Blocks, protocol.BadBlock{Block: hdfsconv.ExtendedBlockFromProto(lb.GetB()), Nodes: hdfsconv.DatanodeIDsFromProto(lb.Locs), Storages: lb.StorageIDs})
 	}
 	return hdfsrpc.Empty, s.nn.BadBlocks(c.Context(), req)
 }
@@ -193,10 +194,10 @@ func (s *server) handleCommitBlockSync(c *hadooprpc.Call, r *hdfspb.CommitBlockS
 		Close: r.GetCloseFile(), Delete: r.GetDeleteBlock(),
 	}
 	for i, d := range r.NewTargets {
-		at := dfs.Target{Node: hdfsconv.DatanodeIDFromProto(d), Storage: r.NewTargetStorages[i]}
+		at := protocol.Target{Node: hdfsconv.DatanodeIDFromProto(d), Storage: r.NewTargetStorages[i]}
 		// Hadoop represents a missing internal block by a dummy DataNode named "null", with port 0.
 		if req.Block.ID.IsStriped() && at.Node.XferPort == 0 {
-			at = dfs.Target{}
+			at = protocol.Target{}
 		}
 		req.Targets = append(req.Targets, at)
 	}

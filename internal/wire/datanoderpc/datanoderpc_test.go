@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
 	"redoubt/internal/wire/hadooprpc"
@@ -19,10 +20,10 @@ import (
 type fakeNameNode struct {
 	registered []control.RegisterRequest
 	reports    []control.BlockReportRequest
-	events     []dfs.ReplicaEvent
-	bad        []dfs.BadBlock
+	events     []protocol.ReplicaEvent
+	bad        []protocol.BadBlock
 	sync       *control.CommitSyncRequest
-	commands   []dfs.Command
+	commands   []protocol.Command
 	err        error
 }
 
@@ -59,7 +60,7 @@ func (f *fakeNameNode) CommitBlockSync(_ context.Context, r *control.CommitSyncR
 	return f.err
 }
 
-func (f *fakeNameNode) CheckSuperuser(c *dfs.Caller, op string) error {
+func (f *fakeNameNode) CheckSuperuser(c *protocol.Caller, op string) error {
 	if c.User != "hdfs" {
 		return dfs.Errorf(dfs.Permission, "Access denied for user %s. Superuser privilege is required for operation %s", c.User, op)
 	}
@@ -67,7 +68,7 @@ func (f *fakeNameNode) CheckSuperuser(c *dfs.Caller, op string) error {
 }
 
 func (f *fakeNameNode) CheckReplicaMove(context.Context, *control.CheckMoveRequest) error { return nil }
-func (f *fakeNameNode) ReportParityResult(context.Context, *dfs.ReconstructionResult) error {
+func (f *fakeNameNode) ReportParityResult(context.Context, *protocol.ReconstructionResult) error {
 	return nil
 }
 
@@ -129,7 +130,7 @@ func storageUUIDs(r control.RegisterRequest) (uuids []string) {
 	return uuids
 }
 
-var threeReplicas = []dfs.Replica{
+var threeReplicas = []protocol.Replica{
 	{Block: dfs.Block{ID: 1073741830, GenStamp: 1001, Length: 5}},
 	{Block: dfs.Block{ID: 1073741825, GenStamp: 1002, Length: 0}, State: dfs.ReplicaRBW},
 	{Block: dfs.Block{ID: 9, GenStamp: 0, Length: 1 << 40}, State: dfs.ReplicaRUR},
@@ -137,7 +138,7 @@ var threeReplicas = []dfs.Replica{
 
 // encodeBlockReportAsLongs and encodeBlockReportAsVarints produce HDFS's two encodings of a block
 // report.
-func encodeBlockReportAsLongs(list []dfs.Replica) []uint64 {
+func encodeBlockReportAsLongs(list []protocol.Replica) []uint64 {
 	var finalized, others []uint64
 	var n, m uint64
 	for _, r := range list {
@@ -154,7 +155,7 @@ func encodeBlockReportAsLongs(list []dfs.Replica) []uint64 {
 	return append(append(append([]uint64{n, m}, finalized...), end, end, end), others...)
 }
 
-func encodeBlockReportAsVarints(list []dfs.Replica) (b []byte) {
+func encodeBlockReportAsVarints(list []protocol.Replica) (b []byte) {
 	for _, r := range list {
 		b = binary.AppendVarint(b, int64(r.Block.ID))
 		b = binary.AppendUvarint(b, uint64(r.Block.Length))
@@ -164,8 +165,8 @@ func encodeBlockReportAsVarints(list []dfs.Replica) (b []byte) {
 	return b
 }
 
-func decodeBlockReport(t *testing.T, r control.BlockReportRequest) (list []dfs.Replica) {
-	require.NoError(t, control.DecodeReplicas(r.Blocks, r.Count, func(i dfs.Replica) error {
+func decodeBlockReport(t *testing.T, r control.BlockReportRequest) (list []protocol.Replica) {
+	require.NoError(t, control.DecodeReplicas(r.Blocks, r.Count, func(i protocol.Replica) error {
 		list = append(list, i)
 		return nil
 	}))
@@ -282,14 +283,14 @@ func TestDataNodeCallsReachNameNode(t *testing.T) {
 	require.Empty(t, f.events)
 	require.NoError(t, call("registerDatanode", &hdfspb.RegisterDatanode{Registration: newDatanodeRegistration("u")}, &hdfspb.RegisterDatanode{}))
 	require.NoError(t, call("blockReceivedAndDeleted", event, &hdfspb.Empty{}))
-	f.err = dfs.Errorf(dfs.UnregisteredDatanode, "dead")
+	f.err = dfs.Errorf(dfs.UnregisteredDataNode, "dead")
 	require.NoError(t, call("blockReceivedAndDeleted", event, &hdfspb.Empty{}))
 	f.err, f.events = nil, nil
 
 	require.NoError(t, call("blockReceivedAndDeleted", event, &hdfspb.Empty{}))
-	require.Equal(t, []dfs.ReplicaEvent{
-		{Kind: dfs.EventReceived, Storage: "DS-1", Block: dfs.Block{ID: 5, GenStamp: 6, Length: 7}, DeleteHint: "other"},
-		{Kind: dfs.EventDeleted, Storage: "DS-1", Block: dfs.Block{ID: 8, GenStamp: 9}},
+	require.Equal(t, []protocol.ReplicaEvent{
+		{Kind: protocol.EventReceived, Storage: "DS-1", Block: dfs.Block{ID: 5, GenStamp: 6, Length: 7}, DeleteHint: "other"},
+		{Kind: protocol.EventDeleted, Storage: "DS-1", Block: dfs.Block{ID: 8, GenStamp: 9}},
 	}, f.events)
 
 	b := &hdfspb.ExtendedBlock{PoolId: pointerTo("BP-1"), BlockId: pointerTo(uint64(5)), GenerationStamp: pointerTo(uint64(6)), NumBytes: pointerTo(uint64(7))}
@@ -317,15 +318,15 @@ func TestDataNodeCallsReachNameNode(t *testing.T) {
 }
 
 func TestCommandsAreTranslatedForHadoop(t *testing.T) {
-	target := dfs.Target{Node: dfs.DatanodeID{UUID: "t", IP: "10.0.0.2", XferPort: 50010}, Storage: "DS-9", Type: dfs.StorageSSD}
+	target := protocol.Target{Node: dfs.DataNodeID{UUID: "t", IP: "10.0.0.2", XferPort: 50010}, Storage: "DS-9", Type: dfs.StorageSSD}
 	blk := dfs.Block{ID: 5, GenStamp: 6, Length: 7}
-	f := &fakeNameNode{commands: []dfs.Command{
-		{Kind: dfs.CmdTransfer, PoolID: "BP-1", Block: blk, Targets: []dfs.Target{target}, NewLength: -1},
-		{Kind: dfs.CmdInvalidate, PoolID: "BP-1", Blocks: []dfs.Block{blk, blk}},
-		{Kind: dfs.CmdRecover, PoolID: "BP-1", Block: blk, Targets: []dfs.Target{target}, RecoveryID: 11, NewLength: 3},
-		{Kind: dfs.CmdReport},
-		{Kind: dfs.CmdBandwidth, Value: 1 << 20},
-		{Kind: dfs.CmdReconstruct},
+	f := &fakeNameNode{commands: []protocol.Command{
+		{Kind: protocol.CmdTransfer, PoolID: "BP-1", Block: blk, Targets: []protocol.Target{target}, NewLength: -1},
+		{Kind: protocol.CmdInvalidate, PoolID: "BP-1", Blocks: []dfs.Block{blk, blk}},
+		{Kind: protocol.CmdRecover, PoolID: "BP-1", Block: blk, Targets: []protocol.Target{target}, RecoveryID: 11, NewLength: 3},
+		{Kind: protocol.CmdReport},
+		{Kind: protocol.CmdBandwidth, Value: 1 << 20},
+		{Kind: protocol.CmdReconstruct},
 	}}
 	call := serveFakeNameNode(t, f)
 	var beat hdfspb.HeartbeatResponse
@@ -356,16 +357,16 @@ func TestCommandsAreTranslatedForHadoop(t *testing.T) {
 // A Hadoop DataNode reconstructs the first internal block that its command lists as neither live
 // nor excluded. The translated command must therefore list every block index but the wanted one.
 func TestReconstructionCommandSelectsBlockIndex(t *testing.T) {
-	stripe := &dfs.Stripe{Policy: *dfs.SystemECPolicy(1), Group: dfs.Block{ID: dfs.StripedBit + 32, GenStamp: 6, Length: 5<<20 - 1}}
-	at := dfs.Target{Node: dfs.DatanodeID{UUID: "t", IP: "10.0.0.2", XferPort: 50010}, Storage: "DS-9", Type: dfs.StorageDisk}
-	var units []dfs.BlockSource
+	stripe := &protocol.Stripe{Policy: *dfs.SystemECPolicy(1), Group: dfs.Block{ID: dfs.StripedBit + 32, GenStamp: 6, Length: 5<<20 - 1}}
+	at := protocol.Target{Node: dfs.DataNodeID{UUID: "t", IP: "10.0.0.2", XferPort: 50010}, Storage: "DS-9", Type: dfs.StorageDisk}
+	var units []protocol.BlockSource
 	for _, i := range []int{8, 1, 2, 4, 5, 6} { // internal block 5 is empty
-		units = append(units, dfs.BlockSource{Block: stripe.Policy.InternalBlock(stripe.Group, i), Targets: []dfs.Target{at}})
+		units = append(units, protocol.BlockSource{Block: stripe.Policy.InternalBlock(stripe.Group, i), Targets: []protocol.Target{at}})
 	}
-	units[0].Targets = []dfs.Target{at, at}
-	f := &fakeNameNode{commands: []dfs.Command{
-		{Kind: dfs.CmdReconstruct, PoolID: "BP-1", Block: stripe.Policy.InternalBlock(stripe.Group, 3), Stripe: stripe, Sources: units, Targets: []dfs.Target{at}},
-		{Kind: dfs.CmdRecover, PoolID: "BP-1", Block: stripe.Group, Stripe: stripe, Sources: units, RecoveryID: 11},
+	units[0].Targets = []protocol.Target{at, at}
+	f := &fakeNameNode{commands: []protocol.Command{
+		{Kind: protocol.CmdReconstruct, PoolID: "BP-1", Block: stripe.Policy.InternalBlock(stripe.Group, 3), Stripe: stripe, Sources: units, Targets: []protocol.Target{at}},
+		{Kind: protocol.CmdRecover, PoolID: "BP-1", Block: stripe.Group, Stripe: stripe, Sources: units, RecoveryID: 11},
 	}}
 	call := serveFakeNameNode(t, f)
 	require.NoError(t, call("registerDatanode", &hdfspb.RegisterDatanode{Registration: newDatanodeRegistration("u")}, &hdfspb.RegisterDatanode{}))

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
@@ -89,27 +90,27 @@ func haStatusToProto(active bool, tx dfs.TxID) *hdfspb.NNHAStatusHeartbeat {
 
 // commandToProto converts a DataNode command to HDFS's message, or returns nil if there is none. To
 // get a full block report, it tells the DataNode to register again.
-func commandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
+func commandToProto(c *protocol.Command) *hdfspb.DatanodeCommand {
 	switch c.Kind {
-	case dfs.CmdRegister, dfs.CmdReport:
+	case protocol.CmdRegister, protocol.CmdReport:
 		return newRegisterCommand()
-	case dfs.CmdTransfer, dfs.CmdMove:
+	case protocol.CmdTransfer, protocol.CmdMove:
 		return transferCommandToProto(c)
-	case dfs.CmdInvalidate:
+	case protocol.CmdInvalidate:
 		cmd := newBlockCommand(hdfspb.BlockCommand_INVALIDATE, c.PoolID)
 		for _, b := range c.Blocks {
 			cmd.BlkCmd.Blocks = append(cmd.BlkCmd.Blocks, hdfsconv.BlockToProto(b))
 		}
 		return cmd
-	case dfs.CmdShutdown:
+	case protocol.CmdShutdown:
 		return newBlockCommand(hdfspb.BlockCommand_SHUTDOWN, c.PoolID)
-	case dfs.CmdRecover:
+	case protocol.CmdRecover:
 		return recoveryCommandToProto(c)
-	case dfs.CmdReconstruct:
+	case protocol.CmdReconstruct:
 		if c.Stripe != nil && len(c.Targets) > 0 {
 			return reconstructionCommandToProto(c)
 		}
-	case dfs.CmdBandwidth:
+	case protocol.CmdBandwidth:
 		return &hdfspb.DatanodeCommand{
 			CmdType:     hdfspb.DatanodeCommand_BALANCER_BANDWIDTH.Enum(),
 			BalancerCmd: &hdfspb.BalancerBandwidthCommand{Bandwidth: new(uint64(c.Value))},
@@ -129,7 +130,7 @@ func newBlockCommand(action hdfspb.BlockCommand_Action, pool string) *hdfspb.Dat
 	}
 }
 
-func transferCommandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
+func transferCommandToProto(c *protocol.Command) *hdfspb.DatanodeCommand {
 	cmd := newBlockCommand(hdfspb.BlockCommand_TRANSFER, c.PoolID)
 	nodes, types, volumes := hdfsconv.TargetsToProto(c.Targets)
 	cmd.BlkCmd.Blocks = []*hdfspb.Block{hdfsconv.BlockToProto(c.Block)}
@@ -140,7 +141,7 @@ func transferCommandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
 }
 
 // recoveryCommandToProto converts a command to recover or truncate a block to HDFS's message.
-func recoveryCommandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
+func recoveryCommandToProto(c *protocol.Command) *hdfspb.DatanodeCommand {
 	rb := &hdfspb.RecoveringBlock{NewGenStamp: new(uint64(c.RecoveryID)), Block: newLocatedBlockProto(c.PoolID, c.Block, c.Targets)}
 	if c.Stripe != nil {
 		locations, indices := internalBlockLocations(c.Sources, false)
@@ -163,7 +164,7 @@ func recoveryCommandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
 // command cannot name that block: the DataNode picks the first index that is listed as neither live
 // nor excluded. All other missing indexes are therefore listed as excluded. A Hadoop DataNode
 // responds only by reporting the new block.
-func reconstructionCommandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
+func reconstructionCommandToProto(c *protocol.Command) *hdfspb.DatanodeCommand {
 	locations, live := internalBlockLocations(c.Sources, true)
 	excluded := []byte{}
 	for i := range byte(c.Stripe.Policy.TotalUnits()) {
@@ -187,7 +188,7 @@ func reconstructionCommandToProto(c *dfs.Command) *hdfspb.DatanodeCommand {
 // internalBlockLocations returns the locations of a block group's internal blocks, and their block
 // indexes. If toRead is set, it returns only one location per non-empty block, because a Hadoop
 // DataNode would mistake a second location for another internal block.
-func internalBlockLocations(blocks []dfs.BlockSource, toRead bool) (locations []dfs.Target, indices []byte) {
+func internalBlockLocations(blocks []protocol.BlockSource, toRead bool) (locations []protocol.Target, indices []byte) {
 	indices = []byte{}
 	for _, u := range blocks {
 		for i, at := range u.Targets {
@@ -200,7 +201,7 @@ func internalBlockLocations(blocks []dfs.BlockSource, toRead bool) (locations []
 }
 
 // newLocatedBlockProto returns a LocatedBlock for b at the given locations.
-func newLocatedBlockProto(pool string, b dfs.Block, locations []dfs.Target) *hdfspb.LocatedBlock {
+func newLocatedBlockProto(pool string, b dfs.Block, locations []protocol.Target) *hdfspb.LocatedBlock {
 	p := hdfsconv.LocatedBlockToProto(&dfs.LocatedBlock{PoolID: pool, Block: b})
 	p.Locs, p.StorageTypes, p.StorageIDs = hdfsconv.TargetsToProto(locations)
 	return p

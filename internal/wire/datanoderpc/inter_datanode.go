@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
@@ -73,7 +74,7 @@ type Peer struct {
 	User string
 	Auth *hadooprpc.Credentials // nil for simple authentication
 	// The DataNode to call, and the volume that should hold the replica.
-	Target      dfs.Target
+	Target      protocol.Target
 	Dial        func(ctx context.Context, addr string) (net.Conn, error)
 	DialTimeout time.Duration
 
@@ -123,10 +124,10 @@ func (p *Peer) callRPC(ctx context.Context, method string, req hadooprpc.Marshal
 }
 
 // InitRecovery starts recovering the peer's replica, with HDFS's initReplicaRecovery RPC.
-func (p *Peer) InitRecovery(ctx context.Context, q *control.InitRecoveryRequest) (*dfs.Replica, error) {
+func (p *Peer) InitRecovery(ctx context.Context, q *control.InitRecoveryRequest) (*protocol.Replica, error) {
 	var resp hdfspb.InitReplicaRecoveryResponse
 	err := p.callRPC(ctx, "initReplicaRecovery", &hdfspb.InitReplicaRecoveryRequest{
-		Block: &hdfspb.RecoveringBlock{NewGenStamp: new(uint64(q.RecoveryID)), Block: newLocatedBlockProto(q.PoolID, q.Block, []dfs.Target{p.Target})},
+		Block: &hdfspb.RecoveringBlock{NewGenStamp: new(uint64(q.RecoveryID)), Block: newLocatedBlockProto(q.PoolID, q.Block, []protocol.Target{p.Target})},
 	}, &resp)
 	switch {
 	case err != nil:
@@ -136,7 +137,7 @@ func (p *Peer) InitRecovery(ctx context.Context, q *control.InitRecoveryRequest)
 	case resp.Block == nil || resp.State == nil || resp.Block.GetBlockId() != uint64(q.Block.ID):
 		return nil, dfs.Errorf(dfs.Other, "%s returned no replica information for %v", p.Target.Node.UUID, q.Block)
 	}
-	return &dfs.Replica{Block: hdfsconv.BlockFromProto(resp.Block), State: dfs.ReplicaState(resp.GetState()), Cut: resp.GetCut()}, nil
+	return &protocol.Replica{Block: hdfsconv.BlockFromProto(resp.Block), State: dfs.ReplicaState(resp.GetState()), Cut: resp.GetCut()}, nil
 }
 
 // UpdateReplica finalizes the peer's recovered replica, with HDFS's updateReplicaUnderRecovery RPC.

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
 	"redoubt/internal/wire/hadooprpc"
@@ -17,12 +18,12 @@ import (
 
 // fakeDataNode is a DataNode with one replica.
 type fakeDataNode struct {
-	info dfs.Replica
+	info protocol.Replica
 	init control.InitRecoveryRequest
 	last control.UpdateReplicaRequest
 }
 
-func (n *fakeDataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*dfs.Replica, error) {
+func (n *fakeDataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*protocol.Replica, error) {
 	n.init = *q
 	switch {
 	case q.Block.ID != n.info.Block.ID:
@@ -40,7 +41,7 @@ func (n *fakeDataNode) UpdateReplica(_ context.Context, q *control.UpdateReplica
 
 // One DataNode recovers another's replica over InterDatanodeProtocol.
 func TestInterDatanodeRecovery(t *testing.T) {
-	dn := &fakeDataNode{info: dfs.Replica{Block: dfs.Block{ID: 7, GenStamp: 1001, Length: 50}, State: dfs.ReplicaRWR, Cut: true}}
+	dn := &fakeDataNode{info: protocol.Replica{Block: dfs.Block{ID: 7, GenStamp: 1001, Length: 50}, State: dfs.ReplicaRWR, Cut: true}}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	srv := &hadooprpc.Server{}
@@ -53,7 +54,7 @@ func TestInterDatanodeRecovery(t *testing.T) {
 	})
 	addr := netip.MustParseAddrPort(l.Addr().String())
 
-	p := &datanoderpc.Peer{User: "hdfs", Target: dfs.Target{Node: dfs.DatanodeID{UUID: "u", IP: addr.Addr().String(), IPCPort: addr.Port()}, Storage: "DS-1"}}
+	p := &datanoderpc.Peer{User: "hdfs", Target: protocol.Target{Node: dfs.DataNodeID{UUID: "u", IP: addr.Addr().String(), IPCPort: addr.Port()}, Storage: "DS-1"}}
 	defer p.Close()
 	info, err := p.InitRecovery(t.Context(), &control.InitRecoveryRequest{PoolID: "BP-1", Block: dfs.Block{ID: 7, GenStamp: 1000, Length: 9}, RecoveryID: 1005})
 	require.NoError(t, err)

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsconv"
@@ -27,7 +28,7 @@ import (
 
 // Options configures the DatanodeProtocol server. The zero value is valid.
 type Options struct {
-	// SoftwareVersion is returned by versionRequest. It defaults to dfs.SoftwareVersion.
+	// SoftwareVersion is returned by versionRequest. It defaults to protocol.SoftwareVersion.
 	SoftwareVersion string
 }
 
@@ -35,12 +36,12 @@ type Options struct {
 type NameNode interface {
 	control.NameNode
 	// CheckSuperuser fails with dfs.Permission unless the caller is a superuser. op names the RPC.
-	CheckSuperuser(c *dfs.Caller, op string) error
+	CheckSuperuser(c *protocol.Caller, op string) error
 }
 
 // RegisterProtocols makes srv serve DatanodeProtocol and DatanodeLifelineProtocol with nn.
 func RegisterProtocols(srv *hadooprpc.Server, nn NameNode, opt Options) {
-	s := &server{nn: nn, softwareVersion: cmp.Or(opt.SoftwareVersion, dfs.SoftwareVersion), nodes: map[string]*nodeState{}}
+	s := &server{nn: nn, softwareVersion: cmp.Or(opt.SoftwareVersion, protocol.SoftwareVersion), nodes: map[string]*nodeState{}}
 	srv.Handle(hdfspb.DatanodeProtocol, hdfsrpc.Version, hdfsrpc.Methods{
 		"versionRequest":             hdfsrpc.WorkerMethod(s.handleVersionRequest),
 		"registerDatanode":           hdfsrpc.WorkerMethod(s.handleRegister),
@@ -68,7 +69,7 @@ type server struct {
 type nodeState struct {
 	// mu serializes registrations, so concurrent reports of two new volumes register both.
 	mu       sync.Mutex
-	id       dfs.DatanodeID
+	id       dfs.DataNodeID
 	version  string
 	storages []dfs.StorageReport // the DataNode's storages, in the order first reported
 
@@ -132,7 +133,7 @@ func (s *server) getOrCreateDataNodeState(uuid string) *nodeState {
 	return n
 }
 
-// lookupRegisteredDataNode returns a DataNode's record, or dfs.UnregisteredDatanode if there is
+// lookupRegisteredDataNode returns a DataNode's record, or dfs.UnregisteredDataNode if there is
 // none.
 func (s *server) lookupRegisteredDataNode(uuid string) (*nodeState, error) {
 	s.mu.Lock()
@@ -140,7 +141,7 @@ func (s *server) lookupRegisteredDataNode(uuid string) (*nodeState, error) {
 	if n := s.nodes[uuid]; n != nil {
 		return n, nil
 	}
-	return nil, dfs.Errorf(dfs.UnregisteredDatanode, "Data node %s has not registered", uuid)
+	return nil, dfs.Errorf(dfs.UnregisteredDataNode, "Data node %s has not registered", uuid)
 }
 
 // registerNewVolumes re-registers a DataNode whose block report names an unknown volume.

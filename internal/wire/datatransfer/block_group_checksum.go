@@ -21,7 +21,7 @@ type GroupChecksumRequest struct {
 // InternalBlockLocation is a DataNode that stores an internal block of a block group.
 type InternalBlockLocation struct {
 	Index int
-	Node  dfs.DatanodeID
+	Node  dfs.DataNodeID
 	Token *dfs.Token // read token; nil without block tokens
 }
 

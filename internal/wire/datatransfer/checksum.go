@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Checksum describes a stream's checksums: one big-endian CRC for each chunk of BytesPer bytes.
@@ -45,7 +46,7 @@ func (c Checksum) Sum(chunk []byte) uint32 {
 	if c.Type == dfs.ChecksumCRC32 {
 		return crc32.ChecksumIEEE(chunk)
 	}
-	return crc32.Update(0, dfs.Castagnoli, chunk)
+	return crc32.Update(0, protocol.Castagnoli, chunk)
 }
 
 // ComputeSums writes the checksums of data to sums, which must have Size(len(data)) bytes. data
@@ -73,7 +74,7 @@ func (c Checksum) Verify(sums, data []byte) (corruptOffset int) {
 	at := 0
 	if c.Type == dfs.ChecksumCRC32C {
 		for ; len(data)-at >= per; at += per { // fast path that checks the checksum type once, not per chunk
-			if crc32.Update(0, dfs.Castagnoli, data[at:at+per]) != binary.BigEndian.Uint32(sums) {
+			if crc32.Update(0, protocol.Castagnoli, data[at:at+per]) != binary.BigEndian.Uint32(sums) {
 				return at
 			}
 			sums = sums[checksumBytes:]

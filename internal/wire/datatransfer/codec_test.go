@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
 	"redoubt/internal/wire/hdfspb"
 )
@@ -59,9 +60,9 @@ func TestResponsesAreAtLeastFiveBytes(t *testing.T) {
 }
 
 func TestRequestsRoundTrip(t *testing.T) {
-	node := func(t *rapid.T) dfs.DatanodeID {
+	node := func(t *rapid.T) dfs.DataNodeID {
 		port := rapid.Uint16()
-		return dfs.DatanodeID{UUID: rapid.String().Draw(t, "uuid"), IP: rapid.String().Draw(t, "ip"), Host: rapid.String().Draw(t, "host"),
+		return dfs.DataNodeID{UUID: rapid.String().Draw(t, "uuid"), IP: rapid.String().Draw(t, "ip"), Host: rapid.String().Draw(t, "host"),
 			XferPort: port.Draw(t, "x"), InfoPort: port.Draw(t, "i"), SecurePort: port.Draw(t, "s"), IPCPort: port.Draw(t, "p")}
 	}
 	length := rapid.Int64Range(0, maxOffset)
@@ -69,9 +70,9 @@ func TestRequestsRoundTrip(t *testing.T) {
 		block := BlockRef{PoolID: rapid.String().Draw(t, "pool"), Block: dfs.Block{
 			ID: dfs.BlockID(rapid.Uint64().Draw(t, "id")), GenStamp: dfs.GenStamp(rapid.Uint64().Draw(t, "gs")), Length: length.Draw(t, "len")}}
 		client := rapid.String().Draw(t, "client")
-		var ts []dfs.Target
+		var ts []protocol.Target
 		for range rapid.IntRange(0, 3).Draw(t, "targets") {
-			ts = append(ts, dfs.Target{Node: node(t), Type: dfs.StorageSSD, Storage: rapid.String().Draw(t, "storage")})
+			ts = append(ts, protocol.Target{Node: node(t), Type: dfs.StorageSSD, Storage: rapid.String().Draw(t, "storage")})
 		}
 		src := node(t)
 		requests := []Request{

@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // FuzzReader feeds arbitrary bytes to every decoder. None may panic, buffer more than twice the
 // input, or accept a packet with inconsistent lengths.
 func FuzzReader(f *testing.F) {
-	q, _ := AppendRequest(nil, &WriteRequest{Targets: []dfs.Target{{}}, Checksum: DefaultChecksum})
+	q, _ := AppendRequest(nil, &WriteRequest{Targets: []protocol.Target{{}}, Checksum: DefaultChecksum})
 	f.Add(q)
 	q, _ = AppendRequest(nil, &ReadRequest{Length: 5})
 	f.Add(q)

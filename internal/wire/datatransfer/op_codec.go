@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
 )
@@ -171,7 +172,7 @@ func blockRefFromProto(h *hdfspb.BaseHeader) BlockRef {
 	return BlockRef{PoolID: h.Block.GetPoolId(), Block: hdfsconv.ExtendedBlockFromProto(h.Block), Token: hdfsconv.TokenFromProto(h.Token)}
 }
 
-func decodeTargets(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) ([]dfs.Target, error) {
+func decodeTargets(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) ([]protocol.Target, error) {
 	if len(nodes) > maxTargets {
 		return nil, fmt.Errorf("%d targets", len(nodes))
 	}

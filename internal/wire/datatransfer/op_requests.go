@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Version is the protocol version that precedes every operation.
@@ -102,8 +103,8 @@ type Request interface {
 type WriteRequest struct {
 	Block   BlockRef // the block to write; its Length is unreliable
 	Client  string   // client name; empty if a DataNode is the sender
-	Targets []dfs.Target
-	Source  *dfs.DatanodeID // the sending DataNode, if any
+	Targets []protocol.Target
+	Source  *dfs.DataNodeID // the sending DataNode, if any
 	Stage   Stage
 	// PipelineSize is the number of DataNodes in the pipeline according to the client. Receivers
 	// cannot rely on it.
@@ -138,7 +139,7 @@ type ReadRequest struct {
 type TransferRequest struct {
 	Block   BlockRef
 	Client  string
-	Targets []dfs.Target
+	Targets []protocol.Target
 }
 
 // ChecksumKind selects what BLOCK_CHECKSUM computes. Its values are HDFS's wire numbers.
@@ -166,7 +167,7 @@ type ChecksumRequest struct {
 type ReplaceRequest struct {
 	Block      BlockRef
 	DeleteHint string         // UUID of the DataNode whose replica should be deleted
-	Source     dfs.DatanodeID // the DataNode to copy from
+	Source     dfs.DataNodeID // the DataNode to copy from
 	Type       dfs.StorageType
 	StorageID  string // target storage; empty if unspecified
 }

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // Handler serves the calls of one protocol. It must be safe for concurrent use.
@@ -36,7 +36,7 @@ type Call struct {
 	// Body is the encoded request, valid until ServeRPC or the function passed to Go returns.
 	Body []byte
 	// Caller identifies the client. Its ID is zero unless the client sent a 16-byte client ID.
-	Caller dfs.Caller
+	Caller protocol.Caller
 	// Retry is the number of earlier attempts of this call, or -1 if the client did not send it.
 	Retry int32
 
@@ -240,7 +240,7 @@ func (c *Call) dropReference() {
 	c.Protocol = ""
 	c.Method = ""
 	c.Body = nil
-	c.Caller = dfs.Caller{}
+	c.Caller = protocol.Caller{}
 	c.conn = nil
 	c.clientID = id
 	c.bodyCopy = own[:0]

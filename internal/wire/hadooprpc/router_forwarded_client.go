@@ -8,13 +8,13 @@ import (
 	"strconv"
 	"strings"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // applyRouterForwardedIdentity sets c's address and call ID to those of the original client, if the
 // call came through a trusted HDFS router (see IPProxyUsers). The router sends them in the caller
 // context: "clientIp:10.0.0.1,clientPort:42950,clientId:HEX,clientCallId:155".
-func (s *Server) applyRouterForwardedIdentity(c *dfs.Caller) {
+func (s *Server) applyRouterForwardedIdentity(c *protocol.Caller) {
 	if !slices.Contains(s.IPProxyUsers, cmp.Or(c.RealUser, c.User)) {
 		return
 	}
@@ -24,7 +24,7 @@ func (s *Server) applyRouterForwardedIdentity(c *dfs.Caller) {
 	client, clientErr := hex.DecodeString(lookupCallerContextField(c.Context, "clientId"))
 	call, callErr := strconv.ParseInt(lookupCallerContextField(c.Context, "clientCallId"), 10, 32)
 	if clientErr == nil && callErr == nil && len(client) == len(c.ID.Client) {
-		c.ID = dfs.CallID{Client: [16]byte(client), Call: int32(call)}
+		c.ID = protocol.CallID{Client: [16]byte(client), Call: int32(call)}
 		c.IsFirstAttempt = false // the router does not forward the client's retry count
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/kerberos"
 	"redoubt/internal/security/sasl"
 	"redoubt/internal/wire/hdfspb"
@@ -233,9 +234,9 @@ func (ss *saslServer) handleSASLToken(token []byte) (done bool, err error) {
 
 // setCallerIdentity records the authenticated user on the connection.
 func (ss *saslServer) setCallerIdentity(s *sasl.Session) (err error) {
-	proof := &dfs.AuthInfo{Method: dfs.AuthKerberos, Principal: s.Peer}
+	proof := &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: s.Peer}
 	if ss.method == methodToken {
-		proof = &dfs.AuthInfo{Method: dfs.AuthToken, Principal: ss.owner.User, Token: &dfs.Token{Identifier: slices.Clone(ss.ownerID), Password: ss.owner.Password, Kind: ss.owner.Kind}}
+		proof = &protocol.AuthInfo{Method: protocol.AuthToken, Principal: ss.owner.User, Token: &dfs.Token{Identifier: slices.Clone(ss.ownerID), Password: ss.owner.Password, Kind: ss.owner.Kind}}
 	}
 	ss.conn.caller.Auth = proof
 	if ss.conn.caller.User, err = ss.auth.ShortName(proof.Principal); err == nil && ss.owner.RealUser != "" {
@@ -283,7 +284,7 @@ func (c *serverConn) setEffectiveUser(connCtx connContext) error {
 		return nil
 	}
 	user, err := c.server.Auth.ShortName(cmp.Or(connCtx.effective, c.caller.User))
-	if err == nil && user != c.caller.User && proof.Method == dfs.AuthToken {
+	if err == nil && user != c.caller.User && proof.Method == protocol.AuthToken {
 		err = dfs.Errorf(dfs.Permission, "Authenticated user (%s (auth:TOKEN)) doesn't match what the client claims to be (%s (auth:SIMPLE))", proof.Principal, connCtx.effective)
 	}
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/kerberos"
 	"redoubt/internal/test/realm"
 	"redoubt/internal/wire/hdfspb"
@@ -188,7 +189,7 @@ func TestRealUserComesFromKerberosTicket(t *testing.T) {
 	who, err := dialAndCall(t.Context(), startTestServer(t, server, newEchoHandler()), Options{User: "dave", RealUser: "hdfs", Auth: &Credentials{Login: s.alice}}, "who")
 	require.NoError(t, err)
 	require.Equal(t, "dave,ali,", who)
-	require.Equal(t, &dfs.AuthInfo{Method: dfs.AuthKerberos, Principal: "alice@EXAMPLE.COM"}, (<-peers).Proof)
+	require.Equal(t, &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: "alice@EXAMPLE.COM"}, (<-peers).Proof)
 }
 
 // rawClient is an authenticated client that can send arbitrary frames.

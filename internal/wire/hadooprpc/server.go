@@ -14,6 +14,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/membudget"
 	"redoubt/internal/wire/netlimit"
 )
@@ -99,7 +100,7 @@ type Peer struct {
 	User     string // the effective user
 	RealUser string // the impersonating user; empty without impersonation
 	Addr     netip.Addr
-	Proof    *dfs.AuthInfo // nil with simple authentication
+	Proof    *protocol.AuthInfo // nil with simple authentication
 }
 
 type protocolEntry struct {

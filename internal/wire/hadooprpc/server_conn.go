@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/netlimit"
 )
 
@@ -29,9 +29,9 @@ type serverConn struct {
 	out                batchWriter
 	watchdog           readerWatchdog
 	accounts           userAccounts
-	caller             dfs.Caller // caller identity shared by all calls on the connection
-	peer               Peer       // the client's identity, with the user names as it sent them
-	authorizedProtocol string     // the last protocol authorized
+	caller             protocol.Caller // caller identity shared by all calls on the connection
+	peer               Peer            // the client's identity, with the user names as it sent them
+	authorizedProtocol string          // the last protocol authorized
 
 	inflight  atomic.Int32
 	loneCalls atomic.Uint32 // consecutive calls that used Call.Go and overlapped with no other

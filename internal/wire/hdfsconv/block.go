@@ -57,7 +57,7 @@ func LocatedBlockToProto(b *dfs.LocatedBlock) *hdfspb.LocatedBlock {
 		B: ExtendedBlockToProto(b.PoolID, b.Block), Offset: new(uint64(b.Offset)), Corrupt: new(b.Corrupt), BlockToken: TokenToProto(b.Token),
 	}
 	for _, l := range b.Locs {
-		p.Locs = append(p.Locs, DatanodeInfoToProto(&l.Node.DatanodeID, l.Node.Location))
+		p.Locs = append(p.Locs, DatanodeInfoToProto(&l.Node.DataNodeID, l.Node.Location))
 		p.StorageIDs = append(p.StorageIDs, l.Storage)
 		p.StorageTypes = append(p.StorageTypes, storageTypeToProto(l.Type))
 	}

@@ -4,19 +4,20 @@ import (
 	"cmp"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hdfspb"
 )
 
 // DatanodeIDFromProto converts a DataNode's identity and addresses.
-func DatanodeIDFromProto(p *hdfspb.DatanodeID) dfs.DatanodeID {
-	return dfs.DatanodeID{
+func DatanodeIDFromProto(p *hdfspb.DatanodeID) dfs.DataNodeID {
+	return dfs.DataNodeID{
 		UUID: p.GetDatanodeUuid(), IP: p.GetIpAddr(), Host: p.GetHostName(), XferPort: uint16(p.GetXferPort()),
 		InfoPort: uint16(p.GetInfoPort()), SecurePort: uint16(p.GetInfoSecurePort()), IPCPort: uint16(p.GetIpcPort()),
 	}
 }
 
 // DatanodeIDToProto converts a DataNode's identity and addresses to a message.
-func DatanodeIDToProto(d *dfs.DatanodeID) *hdfspb.DatanodeID {
+func DatanodeIDToProto(d *dfs.DataNodeID) *hdfspb.DatanodeID {
 	return &hdfspb.DatanodeID{
 		DatanodeUuid: new(d.UUID), IpAddr: new(d.IP), HostName: new(d.Host), XferPort: new(uint32(d.XferPort)),
 		InfoPort: new(uint32(d.InfoPort)), InfoSecurePort: new(uint32(d.SecurePort)), IpcPort: new(uint32(d.IPCPort)),
@@ -24,8 +25,8 @@ func DatanodeIDToProto(d *dfs.DatanodeID) *hdfspb.DatanodeID {
 }
 
 // DatanodeIDsFromProto returns the identities of a list of DataNodes.
-func DatanodeIDsFromProto(list []*hdfspb.DatanodeInfo) []dfs.DatanodeID {
-	var ids []dfs.DatanodeID
+func DatanodeIDsFromProto(list []*hdfspb.DatanodeInfo) []dfs.DataNodeID {
+	var ids []dfs.DataNodeID
 	for _, p := range list {
 		ids = append(ids, DatanodeIDFromProto(p.GetId()))
 	}
@@ -33,9 +34,9 @@ func DatanodeIDsFromProto(list []*hdfspb.DatanodeInfo) []dfs.DatanodeID {
 }
 
 // DatanodeInfoFromProto converts a DataNode's description from a report or a located block.
-func DatanodeInfoFromProto(p *hdfspb.DatanodeInfo) dfs.DatanodeInfo {
-	return dfs.DatanodeInfo{
-		DatanodeID:     DatanodeIDFromProto(p.GetId()),
+func DatanodeInfoFromProto(p *hdfspb.DatanodeInfo) dfs.DataNodeInfo {
+	return dfs.DataNodeInfo{
+		DataNodeID:     DatanodeIDFromProto(p.GetId()),
 		Capacity:       int64(p.GetCapacity()),
 		Used:           int64(p.GetDfsUsed()),
 		NonDFSUsed:     nonDFSUsed(p),
@@ -64,26 +65,26 @@ func nonDFSUsed(p *hdfspb.DatanodeInfo) int64 {
 
 // DatanodeInfoToProto returns a DatanodeInfo with only an identity and a rack. An empty rack
 // becomes the default rack, because Hadoop's NameNode fails without this optional field.
-func DatanodeInfoToProto(d *dfs.DatanodeID, rack string) *hdfspb.DatanodeInfo {
+func DatanodeInfoToProto(d *dfs.DataNodeID, rack string) *hdfspb.DatanodeInfo {
 	rack = cmp.Or(rack, "/default-rack")
 	return &hdfspb.DatanodeInfo{Id: DatanodeIDToProto(d), Location: &rack}
 }
 
 // DatanodeInfosToProto applies DatanodeInfoToProto to a list of DataNodes.
-func DatanodeInfosToProto(list []*dfs.DatanodeInfo) []*hdfspb.DatanodeInfo {
+func DatanodeInfosToProto(list []*dfs.DataNodeInfo) []*hdfspb.DatanodeInfo {
 	out := make([]*hdfspb.DatanodeInfo, len(list))
 	for i, d := range list {
-		out[i] = DatanodeInfoToProto(&d.DatanodeID, d.Location)
+		out[i] = DatanodeInfoToProto(&d.DataNodeID, d.Location)
 	}
 	return out
 }
 
 // TargetsFromProto merges parallel lists of DataNodes, storage types and storage IDs. The types and
 // IDs may be missing, because old peers do not send them.
-func TargetsFromProto(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) []dfs.Target {
-	var out []dfs.Target
+func TargetsFromProto(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) []protocol.Target {
+	var out []protocol.Target
 	for i, n := range nodes {
-		t := dfs.Target{Node: DatanodeIDFromProto(n.GetId())}
+		t := protocol.Target{Node: DatanodeIDFromProto(n.GetId())}
 		if i < len(types) {
 			t.Type = dfs.StorageType(types[i])
 		}
@@ -96,7 +97,7 @@ func TargetsFromProto(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, 
 }
 
 // TargetsToProto splits targets into parallel lists of DataNodes, storage types and storage IDs.
-func TargetsToProto(targets []dfs.Target) (nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) {
+func TargetsToProto(targets []protocol.Target) (nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) {
 	for i := range targets {
 		t := &targets[i]
 		nodes = append(nodes, DatanodeInfoToProto(&t.Node, ""))

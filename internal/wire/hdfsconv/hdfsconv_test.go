@@ -7,12 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hdfspb"
 )
 
 var (
 	block = dfs.Block{ID: 1 << 40, GenStamp: 1001, Length: 77}
-	node  = dfs.DatanodeID{UUID: "u", IP: "10.0.0.1", Host: "dn", XferPort: 1, InfoPort: 2, SecurePort: 3, IPCPort: 4}
+	node  = dfs.DataNodeID{UUID: "u", IP: "10.0.0.1", Host: "dn", XferPort: 1, InfoPort: 2, SecurePort: 3, IPCPort: 4}
 )
 
 // marshalAndUnmarshal marshals and unmarshals a message, which also detects missing required
@@ -36,13 +37,13 @@ func TestConversionsRoundTrip(t *testing.T) {
 	require.Equal(t, node, DatanodeIDFromProto(marshalAndUnmarshal(t, DatanodeIDToProto(&node))))
 
 	located := dfs.LocatedBlock{Block: block, PoolID: "BP-1", Offset: 9, Corrupt: true, Locs: []dfs.ReplicaLoc{
-		{Node: &dfs.DatanodeInfo{DatanodeID: node, Location: "/r"}, Storage: "DS-1", Type: dfs.StorageSSD},
+		{Node: &dfs.DataNodeInfo{DataNodeID: node, Location: "/r"}, Storage: "DS-1", Type: dfs.StorageSSD},
 	}}
 	require.Equal(t, located, LocatedBlockFromProto(marshalAndUnmarshal(t, LocatedBlockToProto(&located))))
 
-	targets := []dfs.Target{{Node: node, Storage: "DS-1", Type: dfs.StorageArchive}, {Node: node, Type: dfs.StorageDisk}}
+	targets := []protocol.Target{{Node: node, Storage: "DS-1", Type: dfs.StorageArchive}, {Node: node, Type: dfs.StorageDisk}}
 	require.Equal(t, targets, TargetsFromProto(TargetsToProto(targets)))
-	require.Equal(t, []dfs.Target{{Node: node}}, TargetsFromProto([]*hdfspb.DatanodeInfo{DatanodeInfoToProto(&node, "")}, nil, nil), "an old peer's")
+	require.Equal(t, []protocol.Target{{Node: node}}, TargetsFromProto([]*hdfspb.DatanodeInfo{DatanodeInfoToProto(&node, "")}, nil, nil), "an old peer's")
 
 	acl := []dfs.ACLEntry{{Type: dfs.ACLGroup, Scope: dfs.ACLDefault, Perm: dfs.Read, Name: "g"}, {Type: dfs.ACLOther, Perm: 7}}
 	back, err := ACLFromProto(ACLToProto(acl))

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/hadoop/format"
+	"redoubt/internal/protocol"
 )
 
 // EditSource calls visit for each edit of a segment, and returns the first error.
@@ -276,7 +277,7 @@ var (
 	aclTypes      = [...]string{"USER", "GROUP", "MASK", "OTHER"}
 )
 
-func (x *editsXML) writeCall(call dfs.CallID) {
+func (x *editsXML) writeCall(call protocol.CallID) {
 	var uuid string
 	if c := call.Client; c != [16]byte{} {
 		uuid = fmt.Sprintf("%x-%x-%x-%x-%x", c[:4], c[4:6], c[6:8], c[8:10], c[10:])

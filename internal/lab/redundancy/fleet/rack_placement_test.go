@@ -16,12 +16,13 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 )
 
 // countReplicasPerRack returns the number of replicas on each rack, in descending order.
-func countReplicasPerRack(replicas []dfs.ReplicaHealth) []int {
+func countReplicasPerRack(replicas []protocol.ReplicaHealth) []int {
 	perRack := map[string]int{}
 	for _, r := range replicas {
 		perRack[r.Node.Location]++
@@ -31,9 +32,9 @@ func countReplicasPerRack(replicas []dfs.ReplicaHealth) []int {
 
 // fetchReplicasByGroup returns the replicas of each block, parity group or block group below dir.
 // It omits those that don't have exactly groupSize replicas.
-func fetchReplicasByGroup(t require.TestingT, c *minicluster.Cluster, dir string, groupSize int) [][]dfs.ReplicaHealth {
-	groups := map[dfs.BlockID][]dfs.ReplicaHealth{}
-	require.NoError(t, c.NameNode().FsckTree(context.Background(), &dfs.Caller{User: c.User()}, dir, func(f *dfs.FileHealth) error {
+func fetchReplicasByGroup(t require.TestingT, c *minicluster.Cluster, dir string, groupSize int) [][]protocol.ReplicaHealth {
+	groups := map[dfs.BlockID][]protocol.ReplicaHealth{}
+	require.NoError(t, c.NameNode().FsckTree(context.Background(), &protocol.Caller{User: c.User()}, dir, func(f *protocol.FileHealth) error {
 		for _, b := range f.Blocks {
 			id := b.ID
 			if b.Group != nil {
@@ -46,7 +47,7 @@ func fetchReplicasByGroup(t require.TestingT, c *minicluster.Cluster, dir string
 		}
 		return nil
 	}))
-	return slices.DeleteFunc(slices.Collect(maps.Values(groups)), func(g []dfs.ReplicaHealth) bool {
+	return slices.DeleteFunc(slices.Collect(maps.Values(groups)), func(g []protocol.ReplicaHealth) bool {
 		return len(g) != groupSize
 	})
 }

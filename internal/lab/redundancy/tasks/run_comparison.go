@@ -13,6 +13,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/lab/redundancy/result"
+	"redoubt/internal/protocol"
 )
 
 // Config selects the process groups and faults to compare, and the cluster to use.
@@ -117,7 +118,7 @@ func (c *Config) writeInputFiles(ctx context.Context) (checksums []uint32, err e
 		for i := range data {
 			data[i] = byte(src.Uint32())
 		}
-		checksums = append(checksums, crc32.Checksum(data, dfs.Castagnoli))
+		checksums = append(checksums, crc32.Checksum(data, protocol.Castagnoli))
 		w, err := cl.Create(ctx, blockPath(block), client.CreateOptions{BlockSize: c.Setup.BlockBytes, Overwrite: true})
 		if err != nil {
 			return nil, err

@@ -11,8 +11,8 @@ import (
 	"sync"
 
 	"redoubt/client"
-	"redoubt/dfs"
 	"redoubt/internal/emulate/slownet"
+	"redoubt/internal/protocol"
 )
 
 // readSize is the number of bytes that a node reads per call.
@@ -149,7 +149,7 @@ func (m *machine) sendRequest(ctx context.Context, to *machine, q message) (a me
 func (m *machine) processBlock(ctx context.Context, block int) (sum uint32, err error) {
 	a, before := m.j.beginAttempt(m.n, block), m.link.Counters().Received
 	if m.byzantine {
-		sum = crc32.Checksum([]byte{byte(block), byte(block >> 8)}, dfs.Castagnoli)
+		sum = crc32.Checksum([]byte{byte(block), byte(block >> 8)}, protocol.Castagnoli)
 	} else {
 		sum, err = m.readBlockAndComputeChecksum(ctx, block)
 	}
@@ -173,7 +173,7 @@ func (m *machine) readBlockAndComputeChecksum(ctx context.Context, block int) (s
 	middle := m.j.cfg.Setup.BlockBytes / 3
 	for {
 		n, err := f.Read(buf)
-		sum = crc32.Update(sum, dfs.Castagnoli, buf[:n])
+		sum = crc32.Update(sum, protocol.Castagnoli, buf[:n])
 		done += int64(n)
 		if done >= middle && done-int64(n) < middle {
 			m.j.maybeInjectCrash(m)

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // PutXAttrs replaces an inode's extended attributes and updates the namespace digest.
@@ -132,7 +133,7 @@ func (tr *Tree) inheritDefaultACL(dir, child uint32, mode, unmasked dfs.Mode) {
 		return
 	}
 	parent, _ := tr.features.acls.Get(tr.inodes.At(dir).id)
-	_, defaults := dfs.SplitACLByScope(parent)
+	_, defaults := protocol.SplitACLByScope(parent)
 	if len(defaults) == 0 {
 		return
 	}

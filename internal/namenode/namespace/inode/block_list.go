@@ -1,6 +1,9 @@
 package inode
 
-import "redoubt/dfs"
+import (
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+)
 
 // Layout of a file's blocks. Most files have one block, so a closed file stores its only block
 // inline in the inode (flagInlineBlock). Otherwise the blocks are records in a circular list, and
@@ -108,7 +111,7 @@ func (e Editor) InlineSingleBlock() {
 }
 
 // AppendBlock adds a new last block to a file.
-func (e Editor) AppendBlock(b dfs.Block, state dfs.BlockState) {
+func (e Editor) AppendBlock(b dfs.Block, state protocol.BlockState) {
 	e.LinkBlocks(e.tree.allocBlock(NewBlock(b, state)))
 }
 
@@ -138,7 +141,7 @@ func (e Editor) LinkBlocks(refs ...uint32) {
 
 // blockQuotaBytes returns the space quota that one replica of a block uses.
 func (tr *Tree) blockQuotaBytes(in *Inode, b *Block, isLastBlock bool) int64 {
-	if b.State() < dfs.BlockCommitted && (isLastBlock || in.IsStriped()) {
+	if b.State() < protocol.BlockCommitted && (isLastBlock || in.IsStriped()) {
 		return tr.UnderConstructionBlockQuotaBytes(in)
 	}
 	return tr.BlockBytesIncludingParity(in, b.Size())
@@ -173,7 +176,7 @@ func (tr *Tree) linkBlock(fileSlot, blockSlot uint32) (bytes int64) {
 }
 
 // UpdateBlock sets the generation stamp, length and state of one of an open file's last two blocks.
-func (e Editor) UpdateBlock(ref uint32, genStamp uint64, size int64, state dfs.BlockState) {
+func (e Editor) UpdateBlock(ref uint32, genStamp uint64, size int64, state protocol.BlockState) {
 	s, file := e.tree, e.slot
 	b := s.linkedBlocks.MutableAt(ref)
 	last := s.LastBlockRef(file) == ref
@@ -194,8 +197,8 @@ func (e Editor) CompleteBlock(ref uint32) {
 	if ref == 0 {
 		return
 	}
-	if b := e.tree.BlockAt(ref); b.State() != dfs.BlockCompleted {
-		e.UpdateBlock(ref, b.GenStamp(), b.Size(), dfs.BlockCompleted)
+	if b := e.tree.BlockAt(ref); b.State() != protocol.BlockCompleted {
+		e.UpdateBlock(ref, b.GenStamp(), b.Size(), protocol.BlockCompleted)
 	}
 }
 
@@ -235,7 +238,7 @@ func (tr *Tree) FileBytesPerReplica(fileSlot uint32) int64 {
 	}
 	size := in.Size()
 	if last := tr.LastBlockRef(fileSlot); last != 0 {
-		if b := tr.BlockAt(last); b.State() < dfs.BlockCommitted {
+		if b := tr.BlockAt(last); b.State() < protocol.BlockCommitted {
 			size += in.BlockSize() - b.Size()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // A tree with only a root can be filled with inodes that already have IDs, in any order:
@@ -45,7 +46,7 @@ func (e Editor) LoadName(name string) {
 func (e Editor) LoadOnlyBlock(b dfs.Block) {
 	tr := e.tree
 	in := tr.inodes.mutableInode(e.slot)
-	in.body = NewBlock(b, dfs.BlockCompleted)
+	in.body = NewBlock(b, protocol.BlockCompleted)
 	in.setFlag(flagInlineBlock, true)
 	tr.counters.InlineBlocks++
 	tr.byBlock.Set(in.body.ID(), e.slot|InlineRefBit)

@@ -6,9 +6,10 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
-// An encryption zone is a directory with the xattr dfs.ZoneXAttr. The op that sets it also
+// An encryption zone is a directory with the xattr protocol.ZoneXAttr. The op that sets it also
 // registers the directory in the cluster settings until the inode is freed. The registration has
 // two uses:
 //
@@ -43,7 +44,7 @@ func (tr *Tree) encryptionZoneXAttr(in *Inode) (value []byte, ok bool) {
 		return nil, false
 	}
 	list, _ := tr.features.xattrs.Get(in.id)
-	return FindRawXAttr(list, dfs.ZoneXAttr)
+	return FindRawXAttr(list, protocol.ZoneXAttr)
 }
 
 // RegisterEncryptionZone registers a directory as an encryption zone.

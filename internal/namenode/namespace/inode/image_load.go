@@ -3,6 +3,7 @@ package inode
 import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // An empty tree is loaded in this order: LoadIDCounters, LoadInternedString, PutECPolicy,
@@ -153,7 +154,7 @@ func (c *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecor
 			return err
 		}
 		in.body.initID(list[0].ID)
-		in.body.setGenStampLengthState(list[0].Stamp, list[0].Size, dfs.BlockState(list[0].State))
+		in.body.setGenStampLengthState(list[0].Stamp, list[0].Size, protocol.BlockState(list[0].State))
 		in.setFlag(flagInlineBlock, true)
 		c.inlineBlockCount++
 		c.sum.Add(hashBlockFields(&in.body, in.id, 0))
@@ -171,7 +172,7 @@ func (c *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecor
 		b := &c.blocks[c.blockSlots>>pageBits].rec[c.blockSlots&(PageSize-1)]
 		b.initID(r.ID)
 		b.file, b.next = fileSlot, c.blockSlots+1
-		b.setGenStampLengthState(r.Stamp, r.Size, dfs.BlockState(r.State))
+		b.setGenStampLengthState(r.Stamp, r.Size, protocol.BlockState(r.State))
 		in.body.low += uint64(r.Size)
 		in.body.high++
 		next := uint64(0)
@@ -188,7 +189,7 @@ func (c *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecor
 }
 
 func (r *BlockRecord) validate() error {
-	if id := dfs.BlockID(r.ID); id.SequenceNumber() == 0 || id.SequenceNumber() > MaxBlockID || id.Index() != 0 || r.Stamp > MaxGenStamp || r.Size < 0 || r.Size > MaxBlockLength || r.State > uint8(dfs.BlockCompleted) {
+	if id := dfs.BlockID(r.ID); id.SequenceNumber() == 0 || id.SequenceNumber() > MaxBlockID || id.Index() != 0 || r.Stamp > MaxGenStamp || r.Size < 0 || r.Size > MaxBlockLength || r.State > uint8(protocol.BlockCompleted) {
 		return CorruptImageError("block %d has invalid fields", r.ID)
 	}
 	return nil
@@ -391,7 +392,7 @@ func (tr *Tree) loadOverflowBlocks(rec *BlocksRecord) error {
 			return CorruptImageError("block %d twice, or never allocated", b.ID)
 		}
 		block := dfs.Block{ID: dfs.BlockID(b.ID), GenStamp: dfs.GenStamp(b.Stamp), Length: b.Size}
-		tr.linkBlock(file, tr.allocBlock(NewBlock(block, dfs.BlockState(b.State))))
+		tr.linkBlock(file, tr.allocBlock(NewBlock(block, protocol.BlockState(b.State))))
 	}
 	return nil
 }
@@ -575,7 +576,7 @@ func (tr *Tree) checkBlockStates(slot uint32, in *Inode) (err error) {
 			err = CorruptImageError("block %d does not have the layout of inode %d", tr.BlockAt(ref).ID(), in.id)
 		}
 		at++
-		if at+mayBeIncomplete <= in.BlockOrChildCount() && tr.BlockAt(ref).State() != dfs.BlockCompleted {
+		if at+mayBeIncomplete <= in.BlockOrChildCount() && tr.BlockAt(ref).State() != protocol.BlockCompleted {
 			err = CorruptImageError("block %d of inode %d is %s", tr.BlockAt(ref).ID(), in.id, tr.BlockAt(ref).State())
 		}
 		return err == nil

@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 )
 
@@ -224,7 +225,7 @@ const (
 const stripedBlock = 1 << 46
 
 // NewBlock packs b and its state into the 16-byte in-memory form.
-func NewBlock(b dfs.Block, state dfs.BlockState) Block {
+func NewBlock(b dfs.Block, state protocol.BlockState) Block {
 	var packed Block
 	packed.initID(uint64(b.ID))
 	packed.setGenStampLengthState(uint64(b.GenStamp), b.Length, state)
@@ -246,7 +247,7 @@ func (b *Block) PublicID() dfs.BlockID { return dfs.BlockID(b.ID() | b.high&stri
 func (b *Block) initID(id uint64) { b.low, b.high = id&MaxBlockID, id>>17&stripedBlock }
 
 // State returns the block's construction state, like HDFS's BlockUCState.
-func (b *Block) State() dfs.BlockState { return dfs.BlockState(b.high &^ stripedBlock >> 40) }
+func (b *Block) State() protocol.BlockState { return protocol.BlockState(b.high &^ stripedBlock >> 40) }
 
 // GenStamp returns the generation stamp.
 func (b *Block) GenStamp() uint64 { return b.low>>40 | b.high>>48<<24 }
@@ -254,7 +255,7 @@ func (b *Block) GenStamp() uint64 { return b.low>>40 | b.high>>48<<24 }
 // Size returns the block's length in bytes.
 func (b *Block) Size() int64 { return int64(b.high & MaxBlockLength) }
 
-func (b *Block) setGenStampLengthState(genStamp uint64, size int64, state dfs.BlockState) {
+func (b *Block) setGenStampLengthState(genStamp uint64, size int64, state protocol.BlockState) {
 	b.low = b.low&MaxBlockID | genStamp<<40
 	b.high = b.high&stripedBlock | genStamp>>24<<48 | uint64(state)<<40 | uint64(size)
 }

@@ -3,6 +3,7 @@ package inode
 import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 )
 
 // inodeDeltaCodec encodes or decodes the inodes in a chunk of SectionTree, each as a delta from the
@@ -168,7 +169,7 @@ func (dc *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) 
 		last.Stamp++
 		var head uint64
 		if !c.Decoding {
-			head = uint64(b.Size)<<2 | uint64(flagOrZero(b.ID != last.ID, 1)|flagOrZero(b.Stamp-b.ID != last.Stamp-last.ID || b.State != uint8(dfs.BlockCompleted), 2))
+			head = uint64(b.Size)<<2 | uint64(flagOrZero(b.ID != last.ID, 1)|flagOrZero(b.Stamp-b.ID != last.Stamp-last.ID || b.State != uint8(protocol.BlockCompleted), 2))
 		}
 		op.EncodeOrDecodeUint(c, &head)
 		if head&1 != 0 {
@@ -177,7 +178,7 @@ func (dc *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) 
 			last.Stamp += id - last.ID
 			last.ID = id
 		}
-		last.State = uint8(dfs.BlockCompleted)
+		last.State = uint8(protocol.BlockCompleted)
 		if head&2 != 0 {
 			encodeOrDecodeDelta(c, &last.Stamp, b.Stamp)
 			last.State = b.State

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // CheckInvariants recomputes the digest, counters, quota usage, indexes and reference counts, and
@@ -153,10 +154,10 @@ func (c *invariantChecker) checkFile(slot uint32, in *Inode) error {
 			err = fmt.Errorf("block %d belongs to another file or is not indexed", bl.ID())
 			return false
 		}
-		if !in.HasFlag(FlagOpen) && bl.State() != dfs.BlockCompleted {
+		if !in.HasFlag(FlagOpen) && bl.State() != protocol.BlockCompleted {
 			err = fmt.Errorf("closed, but block %d is %s", bl.ID(), bl.State())
 		}
-		if n+2 <= in.BlockOrChildCount() && bl.State() != dfs.BlockCompleted {
+		if n+2 <= in.BlockOrChildCount() && bl.State() != protocol.BlockCompleted {
 			err = fmt.Errorf("block %d before the last two is %s", bl.ID(), bl.State())
 		}
 		if n+1 == in.BlockOrChildCount() && b != s.PenultimateBlockRef(slot) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // A striped file stores its erasure coding policy in place of the replication factor, so no extra
@@ -226,7 +227,7 @@ func (tr *Tree) stripedFileQuotaBytes(fileSlot uint32) (bytes int64) {
 	in := tr.inodes.At(fileSlot)
 	p := tr.ec.PolicyForRedundancy(in.Redundancy())
 	tr.WalkBlocks(fileSlot, func(ref uint32) bool {
-		if b := tr.BlockAt(ref); b.State() < dfs.BlockCommitted {
+		if b := tr.BlockAt(ref); b.State() < protocol.BlockCommitted {
 			bytes += tr.UnderConstructionBlockQuotaBytes(in)
 		} else {
 			bytes += p.SpaceConsumed(b.Size())

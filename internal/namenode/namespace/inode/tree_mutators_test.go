@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
 )
 
@@ -35,7 +36,7 @@ func createFile(tree *Tree, dir uint32, name string, r Redundancy) Editor {
 // addBlock appends a block that is under construction to an open file, and returns its reference.
 func addBlock(tree *Tree, file Editor) uint32 {
 	b := dfs.Block{ID: tree.AllocBlockID(tree.InodeAt(file.Slot())), GenStamp: tree.NewGenStamp()}
-	file.AppendBlock(b, dfs.BlockUnderConstruction)
+	file.AppendBlock(b, protocol.BlockUnderConstruction)
 	return tree.LastBlockRef(file.Slot())
 }
 
@@ -87,9 +88,9 @@ func (r *randomEditor) editRandomInode(match func(uint32, *Inode) bool) Editor {
 // completeLastBlock completes the last block of an open file with a random length.
 func (r *randomEditor) completeLastBlock(file Editor) {
 	last := r.tree.LastBlockRef(file.Slot())
-	if last != 0 && r.tree.BlockAt(last).State() != dfs.BlockCompleted {
+	if last != 0 && r.tree.BlockAt(last).State() != protocol.BlockCompleted {
 		size := rapid.Int64Range(1, testBlockSize).Draw(r.T, "size")
-		file.UpdateBlock(last, uint64(r.tree.NewGenStamp()), size, dfs.BlockCommitted)
+		file.UpdateBlock(last, uint64(r.tree.NewGenStamp()), size, protocol.BlockCommitted)
 		file.CompleteBlock(last)
 	}
 }
@@ -249,7 +250,7 @@ func TestQuotaChargesFullSizeForOpenBlock(t *testing.T) {
 	require.EqualValues(t, 3*testBlockSize, used())
 	require.True(t, dfs.Is(tree.VerifyQuotaForFileGrowth(file.Slot(), testBlockSize), dfs.DSQuotaExceeded))
 
-	file.UpdateBlock(ref, tree.BlockAt(ref).GenStamp(), 10, dfs.BlockCommitted)
+	file.UpdateBlock(ref, tree.BlockAt(ref).GenStamp(), 10, protocol.BlockCommitted)
 	require.EqualValues(t, 30, used())
 	require.NoError(t, tree.VerifyQuotaForFileGrowth(file.Slot(), testBlockSize))
 

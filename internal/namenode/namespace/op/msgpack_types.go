@@ -1,6 +1,9 @@
 package op
 
-import "redoubt/dfs"
+import (
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+)
 
 // EncodeOrDecodeACL encodes or decodes an ACL as an array of (type, scope, permission, name).
 func EncodeOrDecodeACL(c *Coder, p *[]dfs.ACLEntry) {
@@ -23,14 +26,14 @@ func EncodeOrDecodeACL(c *Coder, p *[]dfs.ACLEntry) {
 
 // EncodeOrDecodeDataBlocks encodes or decodes a parity group's data blocks as an array of (block,
 // CRC, checksum type, bytes per checksum, deleted flag, optional content hash).
-func EncodeOrDecodeDataBlocks(c *Coder, p *[]dfs.ParityMember) {
+func EncodeOrDecodeDataBlocks(c *Coder, p *[]protocol.ParityMember) {
 	n := c.EncodeOrDecodeArrayLen(len(*p))
 	if c.Decoding {
 		*p = (*p)[:0]
 	}
 	for i := 0; i < n && !c.Failed; i++ {
 		if c.Decoding {
-			*p = append(*p, dfs.ParityMember{})
+			*p = append(*p, protocol.ParityMember{})
 		}
 		m := &(*p)[i]
 		hasDigest := c.EncodeOrDecodeLenWithOptional(5, !m.Digest.IsZero())
@@ -64,7 +67,7 @@ func (c *Coder) EncodeOrDecodeLenWithOptional(n int, present bool) bool {
 
 // EncodeOrDecodeBlockDigest encodes or decodes the hash of a block's contents, which must not be
 // zero.
-func (c *Coder) EncodeOrDecodeBlockDigest(p *dfs.BlockDigest) {
+func (c *Coder) EncodeOrDecodeBlockDigest(p *protocol.BlockDigest) {
 	raw := p[:]
 	c.EncodeOrDecodeBytes(&raw)
 	if !c.Decoding {
@@ -137,10 +140,10 @@ func (c *Coder) EncodeOrDecodeBlock(p *dfs.Block) {
 
 // EncodeOrDecodeCallID encodes or decodes a call ID as (client ID, call number), or as nil if it is
 // zero.
-func (c *Coder) EncodeOrDecodeCallID(p *dfs.CallID) {
+func (c *Coder) EncodeOrDecodeCallID(p *protocol.CallID) {
 	if c.encodeOrDecodeNil(p.IsZero()) {
 		if c.Decoding {
-			*p = dfs.CallID{}
+			*p = protocol.CallID{}
 		}
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 )
 
@@ -21,7 +22,7 @@ type Head struct {
 	// time.
 	Time int64
 	// Call identifies the client's RPC for the retry cache, or is zero. Only successes are cached.
-	Call dfs.CallID
+	Call protocol.CallID
 	// Auth is a hash of the target's path and permissions when the caller checked access; see
 	// State.PathPermissionHash. It covers the IDs, names, owners, groups, modes and ACLs from the
 	// root down. The op fails if they have changed since. Internal ops use 0, which is not checked.
@@ -72,7 +73,7 @@ type Create struct {
 	// Existing is the file that the caller expects to overwrite, or 0. If another file has the name
 	// by now, the op fails with dfs.Conflict.
 	Existing dfs.InodeID
-	// Key is the file's encryption info (dfs.FileKeyXAttr), if it is created in an encryption zone.
+	// Key is the file's encryption info (protocol.FileKeyXAttr), if it is created in an encryption zone.
 	Key []byte `json:",omitempty" xml:",omitempty"`
 }
 
@@ -335,7 +336,7 @@ const (
 	XAttrReplace               = dfs.XAttrReplace
 	XAttrStriped         uint8 = 16  // the attribute names an erasure coding policy, which is marked as in use
 	XAttrRequireEmptyDir uint8 = 32  // the new encryption zone's directory must be empty
-	XAttrZone            uint8 = 64  // the attribute is dfs.ZoneXAttr and creates an encryption zone
+	XAttrZone            uint8 = 64  // the attribute is protocol.ZoneXAttr and creates an encryption zone
 	XAttrRemove          uint8 = 128 // remove the extended attribute instead of setting it
 )
 
@@ -390,7 +391,7 @@ const (
 	GroupDissolve uint8 = 3 // remove the parity group, whose blocks are now fully replicated
 )
 
-// ParityGroup creates, replaces or dissolves a parity group. The result is a *dfs.GroupChange.
+// ParityGroup creates, replaces or dissolves a parity group. The result is a *protocol.GroupChange.
 //
 // GroupAllocate uses no other field. The ID and generation stamp that it returns are neither
 // recorded nor reissued, so nothing needs cleanup if the parity is never encoded.
@@ -412,8 +413,8 @@ type ParityGroup struct {
 	CRC      uint32 // CRC32C of the parity block
 	Data     uint8  // number of data blocks in a full parity group
 	Replaces dfs.BlockID
-	Members  []dfs.ParityMember
-	Digest   dfs.BlockDigest `json:",omitzero"` // digest of the parity block
+	Members  []protocol.ParityMember
+	Digest   protocol.BlockDigest `json:",omitzero"` // digest of the parity block
 }
 
 // Cluster is the op that stores a cluster-wide setting, or removes it if Value is empty. Its result
@@ -438,16 +439,16 @@ type BeginEpoch struct {
 // BlockInfo describes a block and the file or parity group that it belongs to.
 type BlockInfo struct {
 	dfs.Block
-	State       dfs.BlockState
+	State       protocol.BlockState
 	File        dfs.InodeID
 	Replication uint16 // the file's replication factor
 	// Policy is the storage policy set on the file itself. State.Block also fills in an inherited
 	// one.
 	Policy uint8
-	Kind   dfs.BlockKind // whether it is a file's block, a deleted data block or a parity block
-	Group  dfs.BlockID   // parity block ID of the block's parity group, or 0
-	EC     *dfs.ECPolicy // set for a striped block group; its length omits parity
-	Offset int64         // offset in the file; set only by Blocks and LastBlock
+	Kind   protocol.BlockKind // whether it is a file's block, a deleted data block or a parity block
+	Group  dfs.BlockID        // parity block ID of the block's parity group, or 0
+	EC     *dfs.ECPolicy      // set for a striped block group; its length omits parity
+	Offset int64              // offset in the file; set only by Blocks and LastBlock
 }
 
 // DedupParityGroups sorts r.Groups and removes duplicates.

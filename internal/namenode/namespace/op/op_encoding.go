@@ -1,6 +1,9 @@
 package op
 
-import "redoubt/dfs"
+import (
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+)
 
 // Record versions. An op has opVersion unless it uses a newer feature, so that older software
 // rejects the log instead of misreading it:
@@ -436,7 +439,7 @@ func (g *ParityGroup) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &g.Replaces)
 	EncodeOrDecodeDataBlocks(c, &g.Members)
 	if c.Decoding {
-		g.Digest = dfs.BlockDigest{}
+		g.Digest = protocol.BlockDigest{}
 	}
 	if c.Version == digestVersion || !g.Digest.IsZero() {
 		c.EncodeOrDecodeBlockDigest(&g.Digest)

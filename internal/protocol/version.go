@@ -1,4 +1,4 @@
-package dfs
+package protocol
 
 // SoftwareVersion is the version that NameNodes and DataNodes report. It begins with the Hadoop
 // version whose protocols they implement, because Hadoop DataNodes reject a NameNode whose version

@@ -1,4 +1,6 @@
-package dfs
+package protocol
+
+import "redoubt/dfs"
 
 // ChangeKind is the type of an inotify Event. The values are HDFS's wire values.
 type ChangeKind uint8
@@ -61,9 +63,9 @@ type Event struct {
 
 	// The following fields are set for EventCreate. EventMetadata also uses Owner, Group, Mode and
 	// Replication; an empty owner or group means unchanged.
-	Type         FileType
+	Type         dfs.FileType
 	Owner, Group string
-	Mode         Mode
+	Mode         dfs.Mode
 	Replication  uint16
 	BlockSize    int64
 	ErasureCoded bool // the file is striped
@@ -74,14 +76,14 @@ type Event struct {
 	// The following fields are set for EventMetadata.
 	Meta                MetadataKind
 	ModTime, AccessTime int64 // new modification and access times; -1 means unchanged
-	ACL                 []ACLEntry
-	XAttr               XAttr
+	ACL                 []dfs.ACLEntry
+	XAttr               dfs.XAttr
 	Removed             bool // the extended attribute was removed
 }
 
 // EventBatch holds the events of one transaction.
 type EventBatch struct {
-	TxID   TxID
+	TxID   dfs.TxID
 	Events []Event
 }
 
@@ -89,7 +91,7 @@ type EventBatch struct {
 // are 0 if there are none. If First is above the requested transaction ID, the client has missed
 // events.
 type EventList struct {
-	First, Last TxID
-	Newest      TxID // last transaction applied by the NameNode
+	First, Last dfs.TxID
+	Newest      dfs.TxID // last transaction applied by the NameNode
 	Batches     []EventBatch
 }

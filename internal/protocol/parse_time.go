@@ -1,4 +1,4 @@
-package dfs
+package protocol
 
 import "time"
 

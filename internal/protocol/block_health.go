@@ -1,8 +1,10 @@
-package dfs
+package protocol
 
 import (
 	"math/bits"
 	"slices"
+
+	"redoubt/dfs"
 )
 
 // ReplicaCondition is the health of a complete block's replica (StoredReplicaState in HDFS).
@@ -30,7 +32,7 @@ func (c ReplicaCondition) IsReadable() bool { return c != ReplicaCorrupt }
 
 // ReplicaHealth is the location and condition of one replica.
 type ReplicaHealth struct {
-	ReplicaLoc
+	dfs.ReplicaLoc
 	Condition ReplicaCondition
 	// NodeStale reports that the replica's DataNode has not sent a heartbeat recently, so the
 	// replica might no longer exist. It is set independently of Condition.
@@ -41,7 +43,7 @@ type ReplicaHealth struct {
 // BlockHealth describes the redundancy of one block, which is either a file's block or a RAID-5
 // parity block.
 type BlockHealth struct {
-	Block
+	dfs.Block
 	Complete  bool // false while the block is under construction
 	Expected  int  // expected number of replicas
 	Replicas  []ReplicaHealth
@@ -50,7 +52,7 @@ type BlockHealth struct {
 	// EC is the erasure coding policy if the block is a striped block group, and nil otherwise. For
 	// a block group, Replicas covers all internal blocks, and Expected is the number of internal
 	// blocks.
-	EC     *ECPolicy
+	EC     *dfs.ECPolicy
 	Offset int64 // offset of the block in the file
 	// WaitReason explains why the block, or its RAID-5 parity block, is still waiting to be
 	// repaired. It is "" if no repair is needed.
@@ -147,7 +149,7 @@ func (b *BlockHealth) IsAtRisk() bool {
 // GroupHealth describes the redundancy of a RAID-5 parity group: several data blocks and a parity
 // block that is their XOR.
 type GroupHealth struct {
-	Parity Block
+	Parity dfs.Block
 	Data   int // maximum number of data blocks in the parity group
 	// Data blocks in the parity group, including those kept after their file's deletion.
 	Members       int
@@ -167,7 +169,7 @@ type GroupHealth struct {
 
 // FileHealth is the fsck result for a file or directory.
 type FileHealth struct {
-	FileStatus
+	dfs.FileStatus
 	Path   string
 	Open   bool // the file is open for writing
 	Blocks []BlockHealth
@@ -191,12 +193,12 @@ func (b *OpenBlockHealth) IsUnderReplicated() bool { return 0 < b.Replicas && b.
 // UnprovenBlock describes a block that lease recovery closed without hearing from a DataNode that
 // may have more acknowledged bytes.
 type UnprovenBlock struct {
-	ID     BlockID
+	ID     dfs.BlockID
 	Offset int64 // the block's offset in the file at the time of the recovery
 	Length int64 // bytes of the block that the recovery found
 	// Longer lists the longer replicas that have returned since, longest first. Each has one
 	// location.
-	Longer []LocatedBlock
+	Longer []dfs.LocatedBlock
 }
 
 // ClusterHealth holds the cluster-wide information that fsck reports.
@@ -216,7 +218,7 @@ type ClusterHealth struct {
 
 // LostBlock identifies a block with no readable replica and the file it belongs to.
 type LostBlock struct {
-	ID          BlockID
+	ID          dfs.BlockID
 	Replication int
 	Path        string
 }

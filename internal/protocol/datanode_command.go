@@ -1,4 +1,6 @@
-package dfs
+package protocol
+
+import "redoubt/dfs"
 
 // CommandKind identifies a DataNode command. The values are part of the control protocol.
 type CommandKind uint8
@@ -40,10 +42,10 @@ const (
 type Command struct {
 	Kind       CommandKind
 	PoolID     string
-	Block      Block
-	Blocks     []Block
+	Block      dfs.Block
+	Blocks     []dfs.Block
 	Targets    []Target
-	RecoveryID GenStamp
+	RecoveryID dfs.GenStamp
 	NewLength  int64 // new block length if the recovery is for a truncate; otherwise -1
 	Value      int64 // see CmdBandwidth
 	// Sources lists the blocks to read for CmdReconstruct and CmdScrubGroup. For CmdRecover, a
@@ -86,16 +88,16 @@ type CommandResult struct {
 
 // Target identifies a DataNode and one of its volumes, such as the destination of a block transfer.
 type Target struct {
-	Node    DatanodeID
+	Node    dfs.DataNodeID
 	Storage string // UUID of the DataNode's volume
-	Type    StorageType
+	Type    dfs.StorageType
 }
 
 // BlockSource is a block that a DataNode reads to compute parity or to reconstruct a lost block. It
 // lists the block's healthy replicas, best first. A DataNode prefers its own replica regardless of
 // the order.
 type BlockSource struct {
-	Block   Block
+	Block   dfs.Block
 	Targets []Target
 	CRC     uint32      // CRC32C of the block's data
 	HasCRC  bool        // whether CRC is known; source replicas with another CRC are skipped
@@ -105,7 +107,7 @@ type BlockSource struct {
 // BlockSum describes a replica that a DataNode computes from other blocks: the checksum format to
 // write it with, and the checksums that its data must have.
 type BlockSum struct {
-	Checksum ChecksumType
+	Checksum dfs.ChecksumType
 	// BytesPer is the checksum chunk size in bytes. If it is 0, the Checksum field is ignored and
 	// the replica gets one CRC32C per 512 bytes.
 	BytesPer int
@@ -118,9 +120,9 @@ type BlockSum struct {
 type ReconstructionResult struct {
 	UUID    string // UUID of the DataNode that executed the command
 	PoolID  string
-	Block   Block  // the block that was created, with its actual length on success
-	Storage string // volume UUID of the new replica
-	CRC     uint32 // CRC32C of the new replica's data
+	Block   dfs.Block // the block that was created, with its actual length on success
+	Storage string    // volume UUID of the new replica
+	CRC     uint32    // CRC32C of the new replica's data
 	// Members describes each source block that was read, in the order of the command's Sources: its
 	// length, its checksum format and the CRC32C of its data.
 	Members []ParityMember
@@ -130,8 +132,8 @@ type ReconstructionResult struct {
 
 // Replica describes a replica as reported by its DataNode.
 type Replica struct {
-	Block Block
-	State ReplicaState
+	Block dfs.Block
+	State dfs.ReplicaState
 	// Cut reports that DataNode startup shortened the replica, because its last bytes failed their
 	// checksums. Block recovery must then assume that the replica may lack acknowledged data.
 	Cut bool
@@ -154,7 +156,13 @@ const (
 type ReplicaEvent struct {
 	Kind    EventKind
 	Storage string // UUID of the replica's volume
-	Block   Block
+	Block   dfs.Block
 	// DeleteHint names the source DataNode of a balancer move, whose replica should be deleted.
 	DeleteHint string
+}
+
+// Stripe describes the erasure-coded block group that a DataNode command applies to.
+type Stripe struct {
+	Policy dfs.ECPolicy
+	Group  dfs.Block // the block group; its Length excludes parity
 }

@@ -1,8 +1,10 @@
-package dfs
+package protocol
 
 import (
 	"crypto/sha256"
 	"encoding/hex"
+
+	"redoubt/dfs"
 )
 
 // BlockDigest is the SHA-256 of a block's data, used to verify RAID-5 reconstruction. A CRC32C is
@@ -35,9 +37,9 @@ func (d BlockDigest) MarshalText() ([]byte, error) { return []byte(d.String()), 
 // block's checksum format, so that a reconstructed replica gets the same block checksum as the lost
 // one.
 type ParityMember struct {
-	Block    Block
+	Block    dfs.Block
 	CRC      uint32 // CRC32C of the block's data, whatever its chunk checksum type
-	Checksum ChecksumType
+	Checksum dfs.ChecksumType
 	BytesPer int
 	// Departed means that the block's file was deleted. The block is kept, because reconstructing
 	// the parity group's other blocks requires it. The "fs oiv" command prints this field's name.
@@ -48,7 +50,7 @@ type ParityMember struct {
 // ParityGroup is a RAID-5 group: data blocks (Members) and a parity block that is their XOR. The ID
 // of the parity block identifies the group.
 type ParityGroup struct {
-	Parity  Block
+	Parity  dfs.Block
 	CRC     uint32 // CRC32C of the parity block
 	Data    int    // maximum number of data blocks in the parity group
 	Members []ParityMember
@@ -58,22 +60,22 @@ type ParityGroup struct {
 // GroupChange describes how one edit log transaction changes RAID-5 parity groups (see
 // ParityGroup).
 type GroupChange struct {
-	Parity  Block       // the parity block that the edit allocated or refers to
+	Parity  dfs.Block   // the parity block that the edit allocated or refers to
 	Group   ParityGroup // the parity group after the edit; its Parity.ID is 0 if there is none
-	Removed []Block     // blocks that the edit made obsolete, such as the old parity block
-	Left    []Block     // file blocks that the edit removed from their parity group
+	Removed []dfs.Block // blocks that the edit made obsolete, such as the old parity block
+	Left    []dfs.Block // file blocks that the edit removed from their parity group
 }
 
 // BlockMeta is the information about a block that the block manager needs from the namespace.
 type BlockMeta struct {
-	GenStamp    GenStamp
+	GenStamp    dfs.GenStamp
 	Length      int64 // block length; final only once the block is committed or complete
 	Replication uint16
 	Policy      uint8 // effective storage policy ID
 	State       BlockState
-	Kind        BlockKind // whether this is a file block, a parity block or a deleted file's block
-	Group       BlockID   // ID of the parity block that protects this block; 0 if none
-	EC          *ECPolicy // erasure coding policy; nil unless the block is striped
+	Kind        BlockKind     // whether this is a file block, a parity block or a deleted file's block
+	Group       dfs.BlockID   // ID of the parity block that protects this block; 0 if none
+	EC          *dfs.ECPolicy // erasure coding policy; nil unless the block is striped
 }
 
 // BlockKind is the role of a block in the namespace. The zero value is a file block.
