@@ -351,8 +351,13 @@ func (s *Store) bumpGenStampLocked(r *replica, genStamp dfs.GenStamp) error {
 			return s.markReplicaUnusableLocked(r, "restamp", err)
 		}
 		r.mu.Lock()
-		r.genStamp = genStamp
+		r.durableGenStamp, r.genStamp = r.genStamp, genStamp
 		r.mu.Unlock()
+		defer func() {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.durableGenStamp = 0
+		}()
 	}
 	if err := v.syncReplicaDir(r.id, r.dir); err != nil {
 		r.dirSynced = false

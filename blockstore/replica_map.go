@@ -117,7 +117,9 @@ type onDisk struct {
 // Invariant: acked <= received.
 type status struct {
 	genStamp dfs.GenStamp
-	state    dfs.ReplicaState
+	// durableGenStamp, if not 0, is the previous generation stamp while the change is being synced.
+	durableGenStamp dfs.GenStamp
+	state           dfs.ReplicaState
 	// received is the number of bytes written. It can be read without waiting for the io lock.
 	received int64
 	// acked is the number of bytes that the downstream DataNodes have acknowledged. Readers see no

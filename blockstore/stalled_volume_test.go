@@ -130,3 +130,21 @@ func TestScrubVerifiesTheParityOfAWatchedArray(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 2, a.verified)
 }
+
+func TestBlockReportShowsNewGenStampOnlyOnceItIsDurable(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	s := openTestStore(t, testConfig(faults, "/a"))
+	old := writeBlockToDiskTier(t, s, 1, 10, make([]byte, 100)).Block
+	var duringSync Replica
+	faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+		if op.Kind == faultfs.SyncDir {
+			duringSync, _ = s.GetAsReported(old.ID)
+		}
+		return faultfs.Fault{}
+	})
+	_, err := s.RecoverClose(old, old.GenStamp+1, old.Length)
+	require.NoError(t, err)
+	require.Equal(t, old, duringSync.Block)
+	after, _ := s.GetAsReported(old.ID)
+	require.Equal(t, old.GenStamp+1, after.Block.GenStamp)
+}

@@ -391,6 +391,7 @@ func (r *replica) blockReportEntry() (Replica, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	x := r.infoLocked()
+	x.Block.GenStamp = cmp.Or(r.durableGenStamp, x.Block.GenStamp)
 	if x.State == dfs.ReplicaRUR {
 		x.State = r.stateBeforeRecovery
 	}
