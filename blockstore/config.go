@@ -106,7 +106,7 @@ type VolumeState struct {
 	Free        int64 // bytes available for new replicas
 	NonDFS      int64 // bytes used by files outside the store
 	Replicas    int
-	Quarantined int `json:"Aside"` // number of files quarantined since startup
+	Quarantined int // number of files quarantined since startup
 }
 
 // Report converts the volume's state to the storage report that heartbeats carry.

@@ -14,7 +14,7 @@ type ArrayStatus struct {
 	Free           int64
 	Files          int
 	Repaired       int64 // stripe units repaired since startup
-	CorruptStripes int64 `json:"Damaged"` // unrepairable stripes found since startup
+	CorruptStripes int64 // unrepairable stripes found since startup
 }
 
 // IsHealthy reports whether the RAID-5 array needs no repair.

@@ -90,7 +90,7 @@ func TestAdminCommandsMatchHadoop(t *testing.T) {
 	c := startRedoubt(t, "--datanodes", "2", "--conf", conf, "--data-port", fmt.Sprint(port), "-D", "dfs.namenode.fs-limits.min-block-size=0")
 	require.Zero(t, c.runRedoubtTool(t, "root", "", "fs", "-mkdir", "/d").code)
 	sum := c.putFile(t, "/d/f", 2, 3000, 1)
-	for _, args := range []string{"fs -mkdir /back", "fs -cp /d/f /d/gone", "dfsadmin -checkpoint create p", "fs -rm -skipTrash /d/gone"} {
+	for _, args := range []string{"fs -mkdir /back", "fs -cp /d/f /d/gone", "dfsadmin -restorePoint create p", "fs -rm -skipTrash /d/gone"} {
 		words := strings.Fields(args)
 		r := c.runRedoubtTool(t, "root", "", words[0], words[1:]...)
 		require.Zero(t, r.code, "%s: %s", args, r.err)

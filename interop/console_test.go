@@ -324,7 +324,7 @@ func (b *browser) checkRAIDRebuildConsolePage() {
 			const d = await (await real(...args)).json();
 			if (d.Volumes) {
 				d.Volumes[0].Dir = 'raid5:' + disks.join(',');
-				d.Arrays = [{ ID: 'cb4323b4f097af82a654cc01c1bf7704', Degraded: true, Files: 1, Repaired: 0, Damaged: 0,
+				d.Arrays = [{ ID: 'cb4323b4f097af82a654cc01c1bf7704', Degraded: true, Files: 1, Repaired: 0, CorruptStripes: 0,
 					Members: disks.map((Dir, i) => ({ Dir, State: i ? 'active' : 'rebuilding' })),
 					Rebuild: { Dir: disks[0], Bytes: 2 ** 30, TotalBytes: 2 ** 32, StartedMS: d.NowMs - 60000 } }];
 			}

@@ -80,7 +80,7 @@ func checkBackupRoundTrip(t *testing.T, hadoop, redoubt cluster) {
 		require.Equal(t, tool(hadoop, line+"/sums"), strings.ReplaceAll(tool(redoubt, line+"/restored"), "/restored", "/sums"))
 	}
 	tool(hadoop, "fs -mv /sums/511 /sums/moved")
-	require.Contains(t, run(hadoop, "create", "--forget", dir), "; 0 files copied")
+	require.Contains(t, run(hadoop, "create", "--delete-snapshot", dir), "; 0 files copied")
 
 	run(redoubt, "create", "--path", "/restored", hadoop.uri+"/backups")
 	require.Contains(t, run(redoubt, "verify", hadoop.uri+"/backups"), "; 0 corrupt")

@@ -161,7 +161,7 @@ func (s hadoopFsShell) requireFileContents(want []byte, path string) {
 func (s hadoopFsShell) waitForBlocksInParityGroups(n int64) {
 	s.t.Helper()
 	waitForCondition(s.t, fmt.Sprintf("%d blocks in parity groups", n), 30*time.Second, func() bool {
-		return s.c.nameNodeMetric(s.t, "parity_members") >= n && s.c.nameNodeMetric(s.t, "parity_forming") == 0 && s.c.nameNodeMetric(s.t, `blocks{state="excess replicas"}`) == 0
+		return s.c.nameNodeMetric(s.t, "parity_members") >= n && s.c.nameNodeMetric(s.t, "parity_forming") == 0 && s.c.nameNodeMetric(s.t, `blocks{state="excess_replicas"}`) == 0
 	})
 }
 
@@ -213,7 +213,7 @@ func TestRAID5WorksWithHadoopShell(t *testing.T) {
 		s.mustRun("storagepolicies", "-unsetStoragePolicy", "-path", "/r")
 		s.mustRun("storagepolicies", "-satisfyStoragePolicy", "-path", "/r")
 		waitForCondition(t, "no groups", 60*time.Second, func() bool {
-			return c.nameNodeMetric(t, "parity_groups") == 0 && c.nameNodeMetric(t, `blocks{state="low redundancy"}`) == 0
+			return c.nameNodeMetric(t, "parity_groups") == 0 && c.nameNodeMetric(t, `blocks{state="low_redundancy"}`) == 0
 		})
 		s.requireFileContents(data, "/r/g")
 		require.Contains(t, s.mustRun("fsck", "/r/g", "-files", "-blocks"), "Live_repl=2")
@@ -287,7 +287,7 @@ func TestRAID5ReadableWithDataNodeDown(t *testing.T) {
 	p.killDataNode(t, 0)
 	t.Run("AtOnce", readAll)
 	waitForCondition(t, "rebuild", 60*time.Second, func() bool {
-		return p.nameNodeMetric(t, `datanodes{state="dead"}`) == 1 && p.nameNodeMetric(t, "parity_degraded") == 0 && p.nameNodeMetric(t, `blocks{state="low redundancy"}`) == 0
+		return p.nameNodeMetric(t, `datanodes{state="dead"}`) == 1 && p.nameNodeMetric(t, "parity_degraded") == 0 && p.nameNodeMetric(t, `blocks{state="low_redundancy"}`) == 0
 	})
 	require.Positive(t, p.nameNodeMetric(t, "parity_rebuilds_total"))
 	groups := s.fsckParityGroupReport()
@@ -299,7 +299,7 @@ func TestRAID5ReadableWithDataNodeDown(t *testing.T) {
 	p.startDatanode(t, 0)
 	p.startDatanode(t, 1)
 	waitForCondition(t, "all back", 60*time.Second, func() bool {
-		return p.nameNodeMetric(t, `datanodes{state="live"}`) == 6 && p.nameNodeMetric(t, "parity_degraded") == 0 && p.nameNodeMetric(t, `blocks{state="excess replicas"}`) == 0
+		return p.nameNodeMetric(t, `datanodes{state="live"}`) == 6 && p.nameNodeMetric(t, "parity_degraded") == 0 && p.nameNodeMetric(t, `blocks{state="excess_replicas"}`) == 0
 	})
 	t.Run("Back", readAll)
 }

@@ -63,7 +63,7 @@ func subcommandsByCategory() []commandGroup {
 			{Name: "balancer", Summary: "move blocks from full DataNodes to emptier ones", Run: balancer.Run},
 			{Name: "storagepolicies", Summary: "manage storage policies, including RAID-5", Run: admin.StoragePolicies},
 			{Name: "ec", Summary: "manage erasure coding policies", Run: admin.EC},
-			{Name: "cacheadmin", Summary: "list or remove cache directives on a Hadoop cluster", Run: admin.CacheAdmin},
+			{Name: "cacheadmin", Run: admin.CacheAdmin}, // unlisted, because only Hadoop has a cache
 			{Name: "getconf", Summary: "print configuration values", Run: admin.GetConf},
 		}},
 		{"Security", []cli.Command{

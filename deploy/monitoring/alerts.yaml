@@ -12,7 +12,7 @@ groups:
           summary: "{{ $value }} blocks can't be read"
           description: No DataNode has a good replica. "fs fsck / -list-corruptfileblocks" lists the files. Start the DataNodes that are down before anything is deleted.
       - alert: HDFSDataInDoubt
-        expr: sum by (job) (redoubt_namenode_blocks{state="doubtful"} * on (instance) group_left () redoubt_namenode_active) > 0
+        expr: sum by (job) (redoubt_namenode_blocks{state="stale_missing"} * on (instance) group_left () redoubt_namenode_active) > 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -60,14 +60,14 @@ groups:
           summary: "{{ $value }} DataNodes are dead"
           description: Their blocks are being re-replicated. "fs dfsadmin -report -dead" lists them.
       - alert: HDFSSafetyInDoubt
-        expr: sum by (job) (redoubt_namenode_blocks{state=~"doubtful, .*"} * on (instance) group_left () redoubt_namenode_active) > 0
+        expr: sum by (job) (redoubt_namenode_blocks{state=~"stale_.*_left"} * on (instance) group_left () redoubt_namenode_active) > 0
         for: 3m
         labels: {severity: warning}
         annotations:
           summary: "DataNodes are stale, and {{ $value }} blocks would not survive another failure"
           description: The blocks are re-replicated once the DataNodes are marked dead. "fs dfsadmin -report" shows how many are stale, and "fs fsck /" lists the files.
       - alert: HDFSUnderReplicated
-        expr: sum by (job) (redoubt_namenode_blocks{state="low redundancy"} * on (instance) group_left () redoubt_namenode_active) > 0
+        expr: sum by (job) (redoubt_namenode_blocks{state="low_redundancy"} * on (instance) group_left () redoubt_namenode_active) > 0
         for: 6h
         labels: {severity: warning}
         annotations:

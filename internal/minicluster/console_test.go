@@ -108,7 +108,7 @@ func requireDegradedRAIDReported(t *testing.T, addr, nodeDescription string) {
 		return len(found) > 0
 	})
 	require.Contains(t, lookupJSONValue(t, found, 0, "Text"), "A RAID-5 volume"+nodeDescription+" has lost ")
-	require.Contains(t, lookupJSONValue(t, found, 0, "Do"), "Replace the disk")
+	require.Contains(t, lookupJSONValue(t, found, 0, "Remedy"), "Replace the disk")
 }
 
 // getConsoleView fetches /console/v1/<view> and returns the decoded JSON and the HTTP status code.

@@ -310,7 +310,7 @@ func (n *NameNode) abandonLastBlock(b op.BlockInfo, recoveryID dfs.GenStamp, unp
 	}
 	if !o.Remove {
 		n.log.Error("closing a file whose last block has lost acknowledged data", "inode", b.File, "block", b.Block.String(), "length", b.Length)
-		o.Stamp, o.Length = b.GenStamp, b.Length
+		o.GenStamp, o.Length = b.GenStamp, b.Length
 	}
 	return o
 }
@@ -344,7 +344,7 @@ func (n *NameNode) CommitBlockSync(ctx context.Context, req *control.CommitSyncR
 		req.Delete = req.Delete || req.NewLength == 0
 	}
 	o := &op.CommitSync{
-		Head: op.Head{Time: n.NowMillis()}, Block: req.Block, Stamp: req.NewStamp, Length: req.NewLength,
+		Head: op.Head{Time: n.NowMillis()}, Block: req.Block, GenStamp: req.NewStamp, Length: req.NewLength,
 		Close: req.Close, Remove: req.Delete, Recovery: req.NewStamp, Unproven: req.Unproven || scheduled.Unproven,
 	}
 	switch {

@@ -32,7 +32,7 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *protocol.Caller, n
 	if name == "" {
 		return dfs.Errorf(dfs.IllegalArgument, "a restore point needs a name")
 	}
-	_, err := n.commitRestorePointEdit(ctx, c, "createPoint", &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}, func() error {
+	_, err := n.commitRestorePointEdit(ctx, c, "createRestorePoint", &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}, func() error {
 		return n.checkSnapshotName("/.points", name)
 	})
 	return err
@@ -41,7 +41,7 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *protocol.Caller, n
 // DeleteRestorePoint deletes a restore point and frees the data that nothing else refers to.
 func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *protocol.Caller, name string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
-	_, err := n.commitRestorePointEdit(ctx, c, "deletePoint", o, nil)
+	_, err := n.commitRestorePointEdit(ctx, c, "deleteRestorePoint", o, nil)
 	return err
 }
 
@@ -128,7 +128,7 @@ func (n *NameNode) commitRestorePointEdit(ctx context.Context, c *protocol.Calle
 		return nil, err
 	}
 	defer n.endRequest(r)
-	what := map[string]string{"createPoint": "create a restore point of", "deletePoint": "delete a restore point of", "rollback": "roll back"}[cmd]
+	what := map[string]string{"createRestorePoint": "create a restore point of", "deleteRestorePoint": "delete a restore point of", "rollback": "roll back"}[cmd]
 	result, err := n.mutateNamespace(ctx, r, what, "/", func(r *request) (op.Op, any, error) {
 		if check != nil {
 			if err := check(); err != nil {

@@ -101,7 +101,7 @@ func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req 
 	}
 	switch {
 	case p.Name == "":
-		return p, &dfs.Error{Kind: dfs.Other, Msg: "There is no restore point that old. fs dfsadmin -checkpoint list shows all restore points."}
+		return p, &dfs.Error{Kind: dfs.Other, Msg: "There is no restore point that old. fs dfsadmin -restorePoint list shows all restore points."}
 	case req.TxID > last:
 		return p, dfs.Errorf(dfs.IllegalArgument, "The last transaction is %d.", last)
 	case begin == 0 || p.TxID < begin:

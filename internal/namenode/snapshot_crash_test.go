@@ -84,7 +84,7 @@ func (s *snapshotScenario) buildSteps() []func() op.Op {
 		nil,
 		func() op.Op {
 			b := s.lastBlock("/a/d/cut", 0)
-			return &op.CommitSync{Block: b, Stamp: b.GenStamp + 1, Length: 5, Close: true}
+			return &op.CommitSync{Block: b, GenStamp: b.GenStamp + 1, Length: 5, Close: true}
 		},
 		snapshot(op.SnapshotCreate, "two", ""),
 		func() op.Op {

@@ -40,7 +40,7 @@ var adminCommands = []adminCommand{
 	{"allowSnapshot", "<snapshotDir>", 1, 1, "Allows snapshots of a directory: fs -createSnapshot.", allowSnapshot},
 	{"disallowSnapshot", "<snapshotDir>", 1, 1, "Disallows snapshots of a directory, once its snapshots are deleted.", disallowSnapshot},
 	{"provisionSnapshotTrash", "<snapshotDir> | -all", 1, 1, "Creates the trash inside a snapshottable directory, or inside all of them.", provisionSnapshotTrash},
-	{"checkpoint", "<create | delete> <name> | list", 1, 2,
+	{"restorePoint", "<create | delete> <name> | list", 1, 2,
 		"Creates, deletes or lists restore points. A restore point preserves the whole namespace and its files; it can be read at /.points/NAME.", runRestorePointCommand},
 	{"rollback", "<name> | --to <time | txid> [--dry-run]", 1, 3,
 		"Rolls the whole namespace back to a restore point. With a history window, --to also takes " +

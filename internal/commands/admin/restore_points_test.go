@@ -24,12 +24,12 @@ func TestRestorePointCommands(t *testing.T) {
 		code int
 		want string // regular expression for the expected output
 	}{
-		{"-checkpoint list", 0, "No restore points."},
-		{"-checkpoint create p", 0, "Created restore point p. It can be read at /.points/p"},
-		{"-checkpoint create p", 255, `checkpoint: There is already a restore point "p".`},
-		{"-checkpoint create a/b", 255, `checkpoint: Invalid restore point name: "a/b".*`},
-		{"-checkpoint create", 255, "Usage: .*"},
-		{"-checkpoint list", 0, `TIME +TXID +NAME\n[-\d]+ [:\d]+ +\d+ +p\nReplicas retained only by restore points: 0 B`},
+		{"-restorePoint list", 0, "No restore points."},
+		{"-restorePoint create p", 0, "Created restore point p. It can be read at /.points/p"},
+		{"-restorePoint create p", 255, `restorePoint: There is already a restore point "p".`},
+		{"-restorePoint create a/b", 255, `restorePoint: Invalid restore point name: "a/b".*`},
+		{"-restorePoint create", 255, "Usage: .*"},
+		{"-restorePoint list", 0, `TIME +TXID +NAME\n[-\d]+ [:\d]+ +\d+ +p\nReplicas retained only by restore points: 0 B`},
 		{"-rollback p --dry-run", 0, `A rollback to restore point p \([-\d]+ [:\d]+, transaction \d+\) would make 2 changes:\nM\t/\n-\t/new`},
 		{"-report", 0, `(?s:.*)Retained only by 1 restore points: 0 \(0 B\)(?s:.*)`},
 		{"-rollback nosuch", 255, `rollback: There is no restore point "nosuch", or it was deleted.`},
@@ -41,8 +41,8 @@ func TestRestorePointCommands(t *testing.T) {
 		{"-rollback --to 0s", 255, "rollback: There is no history for that time: .* The last restore point before it is p of .*"},
 		{"-rollback p", 0, `Rolled the namespace back to restore point p \(.*\)\nTo undo it: fs dfsadmin -rollback before-rollback-\S+`},
 		{"-rollback UNDO", 0, `Rolled the namespace back to restore point before-rollback-(?s:.*)`},
-		{"-checkpoint delete p", 0, "Deleted restore point p"},
-		{"-checkpoint delete p", 255, `checkpoint: There is no restore point "p".*`},
+		{"-restorePoint delete p", 0, "Deleted restore point p"},
+		{"-restorePoint delete p", 255, `restorePoint: There is no restore point "p".*`},
 	} {
 		if l.line == "-rollback p --dry-run" {
 			err := c.Client().Mkdirs(t.Context(), "/new", client.MkdirsOptions{})

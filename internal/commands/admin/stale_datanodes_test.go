@@ -58,7 +58,7 @@ func TestReportsWarnOfStaleDatanodes(t *testing.T) {
 	}
 	require.Contains(t, get("/fsck?path=%2F&ugi="+c.User()), "/f: AT RISK 1 blocks")
 	require.Contains(t, get("/console/v1/redundancy"), `"Risks":[{"Node":"`+c.DataNode(2).TransferAddr().String()+`","Blocks":1,`)
-	require.Contains(t, get("/metrics"), `redoubt_namenode_blocks{state="doubtful, one replica left"} 1`)
+	require.Contains(t, get("/metrics"), `redoubt_namenode_blocks{state="stale_one_replica_left"} 1`)
 
 	c.DataNodeHandle(0).Resume()
 	c.DataNodeHandle(1).Resume()

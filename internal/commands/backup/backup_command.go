@@ -34,21 +34,22 @@ func writeReadmeIfMissing(ctx context.Context, s store) error {
 	return err
 }
 
-const usage = `Usage: fs backup create  [--path <dir>] [--forget] [--frozen <tree>] <backup>
-       fs backup list    <backup> [<point> [<path>]]
-       fs backup verify  <backup> [<point>]
+const usage = `Usage: fs backup create  [--path <dir>] [--delete-snapshot]
+                         [--from-snapshot <tree>] <location>
+       fs backup list    <location> [<backup-id> [<path>]]
+       fs backup verify  <location> [<backup-id>]
        fs backup restore [--path <path>] [--to <path>] [--overwrite]
-                         <backup> [<point>]
-       fs backup delete  <backup> <point>
+                         <location> [<backup-id>]
+       fs backup delete  <location> <backup-id>
 
 create copies the current state of the cluster or of a directory. Clients may
 keep writing. The first backup copies everything, and later backups copy only
 changes. After an interruption, run the same command again. restore restores a
-point (default: the newest) with owners, permissions, times, ACLs, attributes,
+backup (default: the newest) with owners, permissions, times, ACLs, attributes,
 policies and quotas. verify reads all files and lists the corrupt ones. delete
-removes a point, and the data that no other point needs.
+removes a backup, and the data that no other backup needs.
 
-<backup> is a local directory, or hdfs://HOST:PORT/DIRECTORY. -fs names the
+<location> is a local directory, or hdfs://HOST:PORT/DIRECTORY. -fs names the
 cluster to save or to restore.
 
 `
@@ -84,8 +85,8 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	set.StringVar(&c.path, "path", "/", "save or restore only this `path`")
 	set.StringVar(&c.to, "to", "", "restore to this `path` instead of the original location")
 	set.BoolVar(&c.overwrite, "overwrite", false, "replace existing files whose contents differ")
-	set.BoolVar(&c.dropSnapshot, "forget", false, "delete the snapshot after the backup; the next backup then compares checksums")
-	set.StringVar(&c.frozen, "frozen", "", "copy this `tree`, an existing snapshot of --path, instead of creating a snapshot")
+	set.BoolVar(&c.dropSnapshot, "delete-snapshot", false, "delete the snapshot after the backup; the next backup then compares checksums")
+	set.StringVar(&c.frozen, "from-snapshot", "", "copy this `tree`, an existing snapshot of --path, instead of creating a snapshot")
 	set.IntVar(&c.workers, "workers", 16, "number of files to copy concurrently")
 	if err == nil {
 		err = set.Parse(args)
@@ -158,7 +159,7 @@ func (c *backupCommand) validateArgs(set *pflag.FlagSet) error {
 		}
 	}
 	if len(c.args) > 1 && !isBackupName(c.args[1]) {
-		return cli.Usagef("unknown point %q: fs backup list shows the points, such as %s", c.args[1], backupNameLayout)
+		return cli.Usagef("unknown backup ID %q: fs backup list shows the IDs, such as %s", c.args[1], backupNameLayout)
 	}
 	return invalid
 }
@@ -239,7 +240,7 @@ func (c *backupCommand) openSelectedBackup(ctx context.Context) (*storedBackup, 
 	if len(c.args) > 1 {
 		p, err := openBackup(ctx, c.store, c.args[1])
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s has no point %s", c.store, c.args[1])
+			return nil, fmt.Errorf("%s has no backup %s", c.store, c.args[1])
 		}
 		return p, err
 	}
@@ -265,7 +266,7 @@ func (c *backupCommand) listBackupsOrFiles(ctx context.Context) error {
 		return err
 	}
 	w := tabwriter.NewWriter(c.e.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "POINT\tFILES\tSIZE\tOF")
+	fmt.Fprintln(w, "BACKUP ID\tFILES\tSIZE\tOF")
 	for _, name := range names {
 		p, err := openBackup(ctx, c.store, name)
 		if err != nil {
@@ -329,7 +330,7 @@ func (c *backupCommand) verifyBackups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.e.Stdout, "%d points, %d files, %s read; %d corrupt\n", len(names), v.files, cli.FormatBinarySize(v.bytes, "B", 1), len(v.corruptBlobs)+v.corruptParts)
+	fmt.Fprintf(c.e.Stdout, "%d backups, %d files, %s read; %d corrupt\n", len(names), v.files, cli.FormatBinarySize(v.bytes, "B", 1), len(v.corruptBlobs)+v.corruptParts)
 	if len(v.corruptBlobs)+v.corruptParts > 0 {
 		return errReported
 	}
@@ -379,6 +380,6 @@ func (c *backupCommand) deleteSelectedBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.e.Stdout, "deleted %s and %d files that no other point needs\n", p.name, n)
+	fmt.Fprintf(c.e.Stdout, "deleted %s and %d files that no other backup needs\n", p.name, n)
 	return nil
 }

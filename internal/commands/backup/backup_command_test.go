@@ -39,31 +39,31 @@ func TestCommandExitCodesAndOutput(t *testing.T) {
 		{"create @ x", 255, "backup: create: unexpected argument \"x\"\n.*"},
 		{"create --workers 0 @", 255, "backup: --workers 0: want 1 to 1000\n.*"},
 		{"create --to /x @", 255, "backup: create has no --to\n.*"},
-		{"create --froget @", 255, "backup: unknown flag: --froget; did you mean --forget\\?\n.*"},
+		{"create --delete-snapshop @", 255, "backup: unknown flag: --delete-snapshop; did you mean --delete-snapshot\\?\n.*"},
 		{"create --path d @", 255, "backup: d: want an absolute path\n.*"},
 		{"create --path hdfs://other:1/d @", 255, "backup: hdfs://other:1/d is not in the cluster hdfs://\\S+: select its cluster with -fs\n.*"},
 		{"create http://h/x", 255, "backup: http://h/x: the backup must be a local directory or a directory in HDFS\n.*"},
 		{"create hdfs://h:1/", 255, "backup: hdfs://h:1/: want hdfs://HOST:PORT/DIRECTORY\n.*"},
 		{"create BUSY", 1, "backup: \\S+: another fs backup is using it"},
-		{"create --path /nosuch @", 1, "backup: cannot create a snapshot of /nosuch; --frozen copies an existing snapshot or restore point: .*"},
+		{"create --path /nosuch @", 1, "backup: cannot create a snapshot of /nosuch; --from-snapshot copies an existing snapshot or restore point: .*"},
 		{"create --path /d/f @", 1, "backup: cannot create a snapshot of /d/f; .*"},
 		{"list @", 1, "backup: \\S+ has no completed backup"},
 		{"verify @", 1, "backup: \\S+ has no completed backup"},
 		{"restore @", 1, "backup: \\S+ has no completed backup"},
 		{"create --path /d @", 0, `\d{8}-\d{6}: 2 files and 2 directories, 8 B; 2 files copied, 8 B in .* s`},
-		{"list @", 0, `POINT +FILES +SIZE +OF\n\d{8}-\d{6} +2 +8 B +hdfs://\S+/d`},
-		{"list @ yesterday", 255, `backup: unknown point "yesterday": fs backup list shows the points, such as 20060102-150405\n.*`},
-		{"list @ 20010203-040506", 1, "backup: \\S+ has no point 20010203-040506"},
+		{"list @", 0, `BACKUP ID +FILES +SIZE +OF\n\d{8}-\d{6} +2 +8 B +hdfs://\S+/d`},
+		{"list @ yesterday", 255, `backup: unknown backup ID "yesterday": fs backup list shows the IDs, such as 20060102-150405\n.*`},
+		{"list @ 20010203-040506", 1, "backup: \\S+ has no backup 20010203-040506"},
 		{"list @ WHEN", 0, `drwxr-xr-x \S+ \S+ 0 \S+ \S+ /d\n-rw-r--r-- \S+ \S+ 4 \S+ \S+ /d/f\ndrwxr-xr-x \S+ \S+ 0 \S+ \S+ /d/sub\n-rw-r--r-- \S+ \S+ 4 \S+ \S+ /d/sub/g`},
 		{"list @ WHEN /d/sub", 0, `drwx\S+ .* /d/sub\n-rw-\S+ .* /d/sub/g`},
 		{"list @ WHEN /d/su", 1, `backup: WHEN has no /d/su`},
-		{"verify @ WHEN", 0, "1 points, 2 files, 8 B read; 0 corrupt"},
-		{"verify @ 20010203-040506", 1, "backup: \\S+ has no point 20010203-040506"},
+		{"verify @ WHEN", 0, "1 backups, 2 files, 8 B read; 0 corrupt"},
+		{"verify @ 20010203-040506", 1, "backup: \\S+ has no backup 20010203-040506"},
 		{"restore --path /x @", 1, "backup: WHEN has no /x"},
 		{"restore --to /new @ WHEN", 0, `WHEN: 2 files restored, 8 B in .* s`},
 		{"restore --path /d/f --to /new/f @ WHEN", 0, `WHEN: 0 files restored, 0 B in .* s; 1 already present`},
 		{"delete @", 255, "backup: delete: an argument is missing\n.*"},
-		{"delete @ WHEN", 0, "deleted WHEN and 2 files that no other point needs"},
+		{"delete @ WHEN", 0, "deleted WHEN and 2 files that no other backup needs"},
 		{"list @", 1, "backup: \\S+ has no completed backup"},
 	} {
 		line := strings.NewReplacer("@", r.dir, "WHEN", name, "BUSY", other.root).Replace(l.line)
@@ -89,7 +89,7 @@ func TestUnreadableFileIsSkippedAndReported(t *testing.T) {
 	require.Contains(t, errOut, "/lost can't be read: ")
 	require.Contains(t, errOut, "1 files could not be read and are not in the backup")
 	require.Contains(t, r.mustRunBackup(t, "list", r.dir), ", without 1 files that could not be read")
-	require.Contains(t, r.mustRunBackup(t, "verify", r.dir), "1 points, 1 files, 4 B read; 0 corrupt")
+	require.Contains(t, r.mustRunBackup(t, "verify", r.dir), "1 backups, 1 files, 4 B read; 0 corrupt")
 	code, out, errOut := newTestCluster(t).runBackup(t, "restore", r.dir)
 	require.Equal(t, 1, code)
 	require.Contains(t, out, ": 1 files restored, 4 B")

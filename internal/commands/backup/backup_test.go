@@ -174,7 +174,7 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 		require.Len(t, snapshots, 1, "that of the last backup")
 		want = append(want, dumpTree(t, r.c, "/.snapshot/"+snapshots[0].Status.Name, ""))
 	}
-	require.Contains(t, r.mustRunBackup(t, "verify", r.dir), "3 points, ")
+	require.Contains(t, r.mustRunBackup(t, "verify", r.dir), "3 backups, ")
 	to := newTestCluster(t)
 	for i, name := range names {
 		to.mustRunBackup(t, "restore", "--to", "/at/"+name, r.dir, name)
@@ -187,7 +187,7 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 	// Read all files beforehand, because a first read updates access times.
 	dumpTree(t, r.c, "/", "")
 	before := dropRootFromTreeDump(dumpTree(t, r.c, "/", "/"))
-	r.mustRunBackup(t, "create", "--forget", r.dir)
+	r.mustRunBackup(t, "create", "--delete-snapshot", r.dir)
 	require.NoError(t, r.c.Admin().DisallowSnapshot(t.Context(), "/"), "no snapshot is left")
 
 	require.Contains(t, r.mustRunBackup(t, "create", r.dir), "; 0 files copied", "checksums show that nothing has changed")
@@ -198,11 +198,11 @@ func TestBackupIsConsistentWhileClientsWrite(t *testing.T) {
 		r.mustRunBackup(t, "delete", r.dir, name)
 	}
 	r.mustRunBackup(t, "delete", r.dir, backupNameRE.FindString(r.mustRunBackup(t, "create", r.dir)))
-	r.mustRunBackup(t, "create", "--forget", r.dir)
+	r.mustRunBackup(t, "create", "--delete-snapshot", r.dir)
 	list, err = r.c.SnapshottableDirs(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, list, "snapshots of deleted points don't stay")
-	require.Contains(t, r.mustRunBackup(t, "verify", r.dir), "3 points, ")
+	require.Contains(t, r.mustRunBackup(t, "verify", r.dir), "3 backups, ")
 	require.Equal(t, before, dropRootFromTreeDump(r.restoreAndDumpTree(t, "/")))
 }
 
@@ -290,7 +290,7 @@ func TestBackupToAnotherCluster(t *testing.T) {
 	require.NoError(t, err)
 	r.writeFile(t, "/a/new", "three")
 	require.Contains(t, r.mustRunBackup(t, "create", r.dir), "; 1 files copied, 5 B")
-	require.Contains(t, r.mustRunBackup(t, "verify", r.dir), "2 points, 3 files, 11 B read; 0 corrupt")
+	require.Contains(t, r.mustRunBackup(t, "verify", r.dir), "2 backups, 3 files, 11 B read; 0 corrupt")
 	require.Equal(t, dropRootFromTreeDump(dumpTree(t, r.c, "/", "/")), dropRootFromTreeDump(r.restoreAndDumpTree(t, "/")))
 	_, err = r.c.Delete(t.Context(), "/a/moved", true)
 	require.NoError(t, err)

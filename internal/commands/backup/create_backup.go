@@ -185,7 +185,7 @@ func (b *backupCreator) deleteLeftoverRestorePoints(ctx context.Context) {
 }
 
 func (b *backupCreator) wrapSnapshotError(err error) error {
-	return fmt.Errorf("cannot create a snapshot of %s; --frozen copies an existing snapshot or restore point: %s", b.request.Path, cli.ErrorMessage(err))
+	return fmt.Errorf("cannot create a snapshot of %s; --from-snapshot copies an existing snapshot or restore point: %s", b.request.Path, cli.ErrorMessage(err))
 }
 
 // prepareSource reports whether the backup needs a restore point instead of a snapshot. It makes

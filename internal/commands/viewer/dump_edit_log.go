@@ -66,14 +66,14 @@ func (d *fileDumper) dumpEditBatch(recs *editlog.Records) error {
 		v.addField("Offset", recs.Offset)
 		v.addField("Bytes", recs.Bytes)
 		v.addField("Records", recs.Count)
-		v.addField("Promised", recs.AfterSync)
+		v.addField("AfterSync", recs.AfterSync)
 		text.printRecord("batch", v)
 	}
 	if e := recs.Entry; e != nil {
 		if err := d.printOrCountRecord("entry", 0, func() (v printableValue) {
 			v.addField("Index", e.Index)
 			v.addField("Term", e.Term)
-			v.addField("What", journal.EntryKindName(e.Kind))
+			v.addField("Kind", journal.EntryKindName(e.Kind))
 			return v
 		}); err != nil || e.Kind != journal.KindRecords {
 			return err // Raft control entries contain no namespace edits

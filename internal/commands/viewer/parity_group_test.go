@@ -107,7 +107,7 @@ func TestViewersShowParityGroups(t *testing.T) {
 	code, out, errOut = runViewerCommand(t, RunEditsViewer, "-i", segment)
 	require.Zero(t, code, errOut)
 	require.Contains(t, out, "ParityGroup TxID=7")
-	require.Contains(t, out, "Action=2 Parity={ID=1073741827 GenStamp=1003 Length=1001}")
+	require.Contains(t, out, `Action="commit" Parity={ID=1073741827 GenStamp=1003 Length=1001}`)
 	code, out, errOut = runViewerCommand(t, RunEditsViewer, "-i", segment, "-p", "stats")
 	require.Zero(t, code, errOut)
 	require.Regexp(t, `(?m)^ *2 ParityGroup +\d+ bytes$`, out)

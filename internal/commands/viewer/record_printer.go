@@ -2,6 +2,7 @@ package viewer
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"encoding/xml"
@@ -14,6 +15,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
+	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 )
 
@@ -101,6 +103,10 @@ func toPrintableByKind(r reflect.Value) printableValue {
 			case f.Type == reflect.TypeFor[protocol.BlockDigest]() && x.IsZero(): // omit an unset SHA-256
 			case f.Name == "ID" && r.Type() == reflect.TypeFor[inode.BlockRecord]():
 				v.addField(f.Name, int64(x.Uint()))
+			case f.Name == "Action" && actionNames[r.Type()] != nil:
+				v.addField(f.Name, cmp.Or(actionNames[r.Type()][uint8(x.Uint())], fmt.Sprint(x.Uint())))
+			case f.Name == "Mask" && r.Type() == reflect.TypeFor[op.SetAttr]():
+				v.addField("Changes", listAttrNames(uint32(x.Uint())))
 			default:
 				v.addNamedValue(f.Name, newPrintableValue(x))
 			}

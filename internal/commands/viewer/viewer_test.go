@@ -106,7 +106,7 @@ func TestTextOutputIsHumanReadable(t *testing.T) {
 	image, segment := writeFSImageAndEditLog(t)
 	code, out, errOut := runViewerCommand(t, RunEditsViewer, "-i", segment)
 	require.Zero(t, code, errOut)
-	require.Regexp(t, `batch Offset=512 Bytes=\d+ Records=1 Promised=true\n`, out)
+	require.Regexp(t, `batch Offset=512 Bytes=\d+ Records=1 AfterSync=true\n`, out)
 	require.Contains(t, out, `Mkdirs TxID=1 Time=1970-01-01T00:00:02.000Z Parent=16385 Names=["plain"] Mode=0755 Owner="me"`+"\n")
 	code, out, errOut = runViewerCommand(t, RunImageViewer, "-i", image)
 	require.Zero(t, code, errOut)

@@ -100,7 +100,7 @@ var pendingRepairMetrics = []string{
 	`members{state="silent"}`,
 	`blocks{state="missing"}`,
 	`blocks{state="corrupt"}`,
-	`blocks{state="low redundancy"}`,
+	`blocks{state="low_redundancy"}`,
 	"parity_degraded",
 	"parity_lost",
 	"striped_groups_low",

@@ -34,7 +34,7 @@ func Run(_ context.Context, e *cli.Env, args []string) int {
 	set.SortFlags = false
 	set.StringVar(&o.example, "example", "", "use a built-in trace: "+strings.Join(exampleTraceNames(), ", "))
 	set.StringVar(&o.failed, "fails", "", "analyze only a failure of `PROCESS`")
-	set.StringVar(&o.page, "page", "", "write an HTML page with diagrams to this `FILE`")
+	set.StringVar(&o.page, "html", "", "write an HTML page with diagrams to this `FILE`")
 	set.BoolVar(&o.json, "json", false, "print JSON")
 	set.Usage = func() {
 		fmt.Fprintf(e.Stderr, `Usage: fs recoveryline [flags] [TRACE]

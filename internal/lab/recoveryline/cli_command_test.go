@@ -52,7 +52,7 @@ func TestParseErrorsIncludeLineAndReason(t *testing.T) {
 // TestNamesAreHTMLEscaped checks that a trace cannot inject markup into the HTML report.
 func TestNamesAreHTMLEscaped(t *testing.T) {
 	page := filepath.Join(t.TempDir(), "page.html")
-	code, _, errOut := runCommand(t, "<script>A sends <b> to \"B\nB works", "-", "--page", page)
+	code, _, errOut := runCommand(t, "<script>A sends <b> to \"B\nB works", "-", "--html", page)
 	require.Zero(t, code, errOut)
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)

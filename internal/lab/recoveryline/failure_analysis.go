@@ -26,12 +26,12 @@ type Analysis struct {
 type Failure struct {
 	Process            string         `json:"process"`
 	Line               []RestartPoint `json:"line"`
-	Explanations       []string       `json:"why"`
+	Explanations       []string       `json:"explanations"`
 	EventsLost         int            `json:"eventsLost"`
-	OthersRolledBack   int            `json:"othersThatGoBack"`
+	OthersRolledBack   int            `json:"othersRolledBack"`
 	UselessCheckpoints int            `json:"uselessCheckpoints"`
-	DominoEffect       bool           `json:"backToTheBeginning"`
-	MessagesToResend   int            `json:"messagesToSendAgain"`
+	DominoEffect       bool           `json:"dominoEffect"`
+	MessagesToResend   int            `json:"messagesToResend"`
 }
 
 // RestartPoint is the state from which a process resumes.
@@ -44,7 +44,7 @@ type RestartPoint struct {
 type CutResult struct {
 	Checkpoints []int  `json:"checkpoints"` // one checkpoint per process
 	Consistent  bool   `json:"consistent"`
-	Why         string `json:"why,omitempty"`
+	Why         string `json:"reason,omitempty"`
 }
 
 // ProtocolResult summarizes a checkpointing protocol's cost, and the work lost in failures.
@@ -53,8 +53,8 @@ type ProtocolResult struct {
 	About         string  `json:"about"`
 	Cost          Cost    `json:"cost"`
 	MeanLost      float64 `json:"meanEventsLost"` // events lost per failure, averaged over processes
-	MaxLost       int     `json:"mostEventsLost"`
-	MaxRolledBack int     `json:"mostOthersThatGoBack"`
+	MaxLost       int     `json:"maxEventsLost"`
+	MaxRolledBack int     `json:"maxOthersRolledBack"`
 }
 
 // Analyze computes how far all processes must roll back when the named process fails. If the name

@@ -183,9 +183,9 @@ type Stats struct {
 	Waiting [planner.NumWaitReasons]int64 `json:"-"`
 	// Unfinished DataNode commands plus blocks awaiting replica reports.
 	PendingOperations int
-	Scans             int       `json:"-"`      // running and queued scans of a storage, a DataNode or all blocks
-	ScannedBlocks     int64     `json:"-"`      // blocks that they have evaluated since startup
-	StaleRisk         StaleRisk `json:"Silent"` // blocks at risk because their replicas are on stale DataNodes
+	Scans             int       `json:"-"` // running and queued scans of a storage, a DataNode or all blocks
+	ScannedBlocks     int64     `json:"-"` // blocks that they have evaluated since startup
+	StaleRisk         StaleRisk // blocks at risk because their replicas are on stale DataNodes
 
 	Capacity, Used, NonDFSUsed, Remaining, PoolUsed int64
 	Xceivers                                        int64
@@ -203,7 +203,7 @@ type StripeStats struct {
 // NodeStats counts DataNodes.
 type NodeStats struct {
 	Live, Dead, Stale       int
-	Healthy                 int `json:"Well"` // DataNodes that are live, in service and not stale
+	Healthy                 int // DataNodes that are live, in service and not stale
 	Decommissioning         int
 	Decommissioned          int
 	EnteringMaintenance     int
@@ -223,19 +223,19 @@ type BlockStats struct {
 	Safe              int64 // complete blocks with at least MinReplication replicas
 	Tracked           int64 // blocks with at least one replica
 	Replicas          int64
-	UnderConstruction int64                        `json:"Building"` // blocks being written or awaiting their pipeline's reports
-	Reserved          int64                        `json:"-"`        // the subset without a file
-	LowRedundancy     int64                        // blocks that need repair, excluding missing ones
-	ByPriority        [planner.NumPriorities]int64 `json:"ByDanger"`
-	Missing           int64                        // complete blocks with no healthy replica
-	MissingReplOne    int64                        // missing blocks with replication 1
-	Corrupt           int64                        // blocks with at least one corrupt replica
-	Excess            int64                        // replicas chosen for deletion
-	PendingRepair     int64                        // repairs in progress
-	Copied            int64                        // re-replications completed since startup
-	Timeouts          int64                        // repairs that timed out
-	Capacity          int64                        `json:"Room"` // capacity of the block table, in blocks
-	PendingDeletion   int64                        // invalidations not yet sent
+	UnderConstruction int64 // blocks being written or awaiting their pipeline's reports
+	Reserved          int64 `json:"-"` // the subset without a file
+	LowRedundancy     int64 // blocks that need repair, excluding missing ones
+	ByPriority        [planner.NumPriorities]int64
+	Missing           int64 // complete blocks with no healthy replica
+	MissingReplOne    int64 // missing blocks with replication 1
+	Corrupt           int64 // blocks with at least one corrupt replica
+	Excess            int64 // replicas chosen for deletion
+	PendingRepair     int64 // repairs in progress
+	Copied            int64 // re-replications completed since startup
+	Timeouts          int64 // repairs that timed out
+	Capacity          int64 // capacity of the block table, in blocks
+	PendingDeletion   int64 // invalidations not yet sent
 	PendingRecovery   int64
 	Future            int64 // replicas whose ID or genstamp this namespace never issued
 	FutureBytes       int64

@@ -121,8 +121,8 @@ func (f *Fence) BeginEpoch(ctx context.Context, epoch uint64) error {
 	_, _, block, stamp := f.Blocks.ForeignReplicaStats()
 	floors := f.Journal.Floors()
 	o := &op.BeginEpoch{Head: op.Head{Time: f.Journal.NowMillis()}, Number: epoch,
-		Block: max(advanceIDCounterPast(c.NextBlock, block), dfs.BlockID(floors.BlockID)) + gapBlocks + dfs.BlockID(rand.Uint32N(gapBlocks)),
-		Stamp: max(advanceIDCounterPast(c.NextStamp, stamp), dfs.GenStamp(floors.GenStamp)) + gapStamps + dfs.GenStamp(rand.Uint32N(gapStamps))}
+		Block:    max(advanceIDCounterPast(c.NextBlock, block), dfs.BlockID(floors.BlockID)) + gapBlocks + dfs.BlockID(rand.Uint32N(gapBlocks)),
+		GenStamp: max(advanceIDCounterPast(c.NextStamp, stamp), dfs.GenStamp(floors.GenStamp)) + gapStamps + dfs.GenStamp(rand.Uint32N(gapStamps))}
 	f.ownEpochs.Store(epoch, nil)
 	if _, err := f.Journal.Propose(ctx, o); err != nil {
 		return err

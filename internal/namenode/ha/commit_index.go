@@ -100,7 +100,7 @@ func (n *Node) fetchCommitIndexFrom(r *raft.Raft, conn net.Conn, addr raft.Serve
 		req := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: index, PrevLogTerm: entryTerm, LeaderCommitIndex: index, RPCHeader: raft.RPCHeader{
 			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: n.transport.EncodePeer(id, addr)}}
 		if err := n.transport.AppendEntries(n.id, raft.ServerAddress(n.opt.Addr), req, new(raft.AppendEntriesResponse)); err != nil {
-			n.opt.Logger.Debug("cannot pass the commit index to Raft", "error", err)
+			n.opt.Logger.Debug("cannot pass the commit index to Raft", "err", err)
 		}
 	}
 }

@@ -159,7 +159,7 @@ func (n *Node) hasVotedAfterTerm(ctx context.Context, term uint64) bool {
 func (n *Node) startElection() {
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	if err := n.transport.TimeoutNow(n.id, raft.ServerAddress(n.opt.Addr), req, new(raft.TimeoutNowResponse)); err != nil {
-		n.opt.Logger.Debug("cannot start an immediate election", "error", err)
+		n.opt.Logger.Debug("cannot start an immediate election", "err", err)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // Role describes a peer's current role in its Raft group.
 type Role struct {
 	// IsLeader is set if this peer accepts proposals and has applied all earlier terms' entries.
-	IsLeader bool `json:"Leads"`
+	IsLeader bool
 	Term     uint64
 	// Leader and Addr are the name and address of the leader, or empty if none is known.
 	Leader, Addr string

@@ -20,7 +20,7 @@ func (n *Node) openReplicatedLog(ctx context.Context, journalOpts journal.Option
 	if err == nil || !journal.IsSalvageable(err) || !n.hasPeers() {
 		return rep, err
 	}
-	n.opt.Logger.Error("this NameNode's edit log or image is corrupt; it will fetch the missing part from the active NameNode", "error", err)
+	n.opt.Logger.Error("this NameNode's edit log or image is corrupt; it will fetch the missing part from the active NameNode", "err", err)
 	if lerr := n.waitForOtherLeader(ctx, journalOpts); lerr != nil {
 		return nil, errors.Join(err, lerr)
 	}
@@ -48,7 +48,7 @@ func (n *Node) saveImageOnDemandLoop() {
 			return
 		}
 		err := n.rep.SaveFreshImage(n.ctx)
-		n.opt.Logger.Warn("cannot send another NameNode the entries that it is missing; wrote a new image for it", "txid", n.AppliedTxID(), "error", err)
+		n.opt.Logger.Warn("cannot send another NameNode the entries that it is missing; wrote a new image for it", "txid", n.AppliedTxID(), "err", err)
 	}
 }
 

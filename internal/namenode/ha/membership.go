@@ -47,10 +47,10 @@ func (n *Node) becomeVoter() {
 			return
 		case err == nil:
 		case errors.Is(err, errNoLeader) || err.Error() == logged:
-			n.opt.Logger.Debug("not in the Raft group yet", "error", err)
+			n.opt.Logger.Debug("not in the Raft group yet", "err", err)
 		default:
 			logged = err.Error()
-			n.opt.Logger.Warn("the Raft group has not accepted this NameNode yet", "error", err)
+			n.opt.Logger.Warn("the Raft group has not accepted this NameNode yet", "err", err)
 		}
 		if backoff.Sleep(n.ctx, delays.NextBackOff()) != nil {
 			return

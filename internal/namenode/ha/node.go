@@ -190,7 +190,7 @@ func (n *Node) initServerID(ctx context.Context) error {
 		_, term := n.rep.LastEntry()
 		return n.startNewGroup(ctx, hardState{ID: newServerID(n.opt.Name), Term: max(term, at.Term)}, false)
 	}
-	n.opt.Logger.Warn("this NameNode has lost its Raft hard state; rejoining the group", "error", err)
+	n.opt.Logger.Warn("this NameNode has lost its Raft hard state; rejoining the group", "err", err)
 	p = hardState{ID: newServerID(n.opt.Name), State: stateJoining}
 	n.id = raft.ServerID(p.ID)
 	return n.stable.updateHardState(func(b *hardState) { *b = p })

@@ -154,7 +154,7 @@ func (n *peerNetwork) handleConn(raw net.Conn, slot *netlimit.Slot) {
 		if isPeerDisconnect(err) || !n.refusals.Allow() {
 			log = n.opt.Logger.Debug
 		}
-		log("Raft connection refused", "from", raw.RemoteAddr(), "error", netlimit.TruncateForLog(err.Error()))
+		log("Raft connection refused", "from", raw.RemoteAddr(), "err", netlimit.TruncateForLog(err.Error()))
 		_ = conn.Close()
 		return
 	}

@@ -74,7 +74,7 @@ func (s *store) runCheckpointer() {
 		}
 		if _, err := s.checkpoint(); err != nil {
 			failed = time.Now()
-			s.opt.Logger.Error("checkpoint failed", "error", err)
+			s.opt.Logger.Error("checkpoint failed", "err", err)
 		}
 	}
 }
@@ -119,12 +119,12 @@ func (s *store) checkpoint() (dfs.TxID, error) {
 	active, failed := s.activeAndFailedDirs()
 	for _, d := range active {
 		if err := s.purgeOldImagesAndSegments(d, active, s.opt.Retain); err != nil {
-			s.opt.Logger.Warn("cannot purge old checkpoints and edit log segments", "dir", d.path, "error", err)
+			s.opt.Logger.Warn("cannot purge old checkpoints and edit log segments", "dir", d.path, "err", err)
 		}
 	}
 	for _, d := range failed {
 		if err := s.restoreFailedDir(d, active); err != nil {
-			s.opt.Logger.Warn("cannot restore failed name directory", "dir", d.path, "error", err)
+			s.opt.Logger.Warn("cannot restore failed name directory", "dir", d.path, "err", err)
 		}
 	}
 	return at.txid, nil
@@ -173,7 +173,7 @@ func (s *store) writeImages(view checkpointView) (fsimage.Result, error) {
 		switch {
 		case err != nil:
 			errs = append(errs, err)
-			s.opt.Logger.Error("cannot write image", "dir", d.path, "txid", view.txid, "error", err)
+			s.opt.Logger.Error("cannot write image", "dir", d.path, "txid", view.txid, "err", err)
 		case from == nil:
 			from = d
 		}

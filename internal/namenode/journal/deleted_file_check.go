@@ -111,7 +111,7 @@ func (w *logWriter) saveEmergencyImage(dirs []*nameDir) {
 			err = w.restoreMissingWatermark(d)
 		}
 		if err != nil {
-			w.s.opt.Logger.Error("cannot save the namespace", "dir", d.path, "error", err)
+			w.s.opt.Logger.Error("cannot save the namespace", "dir", d.path, "err", err)
 			continue
 		}
 		w.s.opt.Logger.Error("saved the namespace as an image; no acknowledged edit is lost", "dir", d.path, "txid", txid)

@@ -124,7 +124,7 @@ func (s *store) purgeImagesIfDiskFull() {
 			err = s.purgeOldImagesAndSegments(d, in, 1)
 		}
 		if err != nil {
-			s.opt.Logger.Warn("older images can't be deleted", "dir", d.path, "error", err)
+			s.opt.Logger.Warn("older images can't be deleted", "dir", d.path, "err", err)
 		}
 	}
 }

@@ -311,7 +311,7 @@ func (r *ReplicatedLog) SaveFreshImage(ctx context.Context) error {
 			continue
 		}
 		to, aerr := fsimage.Quarantine(r.opt.FS, d.cur, images[0].Name)
-		r.opt.Logger.Error("quarantined a corrupt image", "dir", d.path, "as", to, "error", errors.Join(err, aerr))
+		r.opt.Logger.Error("quarantined a corrupt image", "dir", d.path, "as", to, "err", errors.Join(err, aerr))
 		r.checkpoints.lastImageTxID.Store(noImageTxID)
 	}
 	_, err := r.Checkpoint(ctx)

@@ -330,5 +330,5 @@ func (s *store) dropDir(d *nameDir, err error) {
 		_ = d.releaseLock() // the lock file was deleted, so the lock protects nothing
 	}
 	s.stats.recordDirStatus(d.path, false, err)
-	s.opt.Logger.Error("name directory failed and was taken out of service", "dir", d.path, "error", err)
+	s.opt.Logger.Error("name directory failed and was taken out of service", "dir", d.path, "err", err)
 }

@@ -162,7 +162,7 @@ func (s *store) checkActiveDirs() error {
 			logs++
 		}
 		if d.err != nil {
-			s.opt.Logger.Error("name directory failed and was taken out of service", "dir", d.path, "error", d.err)
+			s.opt.Logger.Error("name directory failed and was taken out of service", "dir", d.path, "err", d.err)
 		}
 		s.stats.recordDirStatus(d.path, d.err == nil, d.err)
 	}
@@ -344,7 +344,7 @@ func (s *store) stopWithFatalError(err error) {
 		return
 	}
 	s.queue.close(err)
-	s.opt.Logger.Error("journal stopped", "error", err)
+	s.opt.Logger.Error("journal stopped", "err", err)
 	if s.opt.OnFatal != nil {
 		go s.opt.OnFatal(err)
 	}

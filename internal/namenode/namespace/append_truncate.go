@@ -373,8 +373,8 @@ func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, blockRef uint32, e
 		return 0, 0, err
 	}
 	if !o.Remove {
-		if uint64(o.Stamp) < have.GenStamp() || uint64(o.Stamp) >= s.tree.Counters().NextGenStamp || !s.tree.IsValidBlockLength(in, o.Length) {
-			return 0, 0, dfs.Errorf(dfs.Other, "recovery of %s returned an invalid generation stamp %d or length %d", have.ToDFSBlock(), o.Stamp, o.Length)
+		if uint64(o.GenStamp) < have.GenStamp() || uint64(o.GenStamp) >= s.tree.Counters().NextGenStamp || !s.tree.IsValidBlockLength(in, o.Length) {
+			return 0, 0, dfs.Errorf(dfs.Other, "recovery of %s returned an invalid generation stamp %d or length %d", have.ToDFSBlock(), o.GenStamp, o.Length)
 		}
 	}
 	return file, blockRef, nil
@@ -403,7 +403,7 @@ func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
 	if o.Remove {
 		s.removeEmptyLastBlock(e)
 	} else {
-		e.UpdateBlock(b, uint64(o.Stamp), o.Length, protocol.BlockCommitted)
+		e.UpdateBlock(b, uint64(o.GenStamp), o.Length, protocol.BlockCommitted)
 		r.Block = s.tree.BlockAt(b).ToDFSBlock()
 	}
 	time := o.Time

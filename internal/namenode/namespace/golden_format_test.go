@@ -231,7 +231,7 @@ func buildNamespaceWithAllSections(t *testing.T) *testNamespace {
 	b = h.mustApply(&op.AddBlock{File: late, Holder: "DFSClient_3"}).(*op.AddBlockResult).Block
 	h.mustApply(&op.AbandonBlock{File: late, Holder: "DFSClient_3", Block: b})
 	b = h.mustApply(&op.AddBlock{File: late, Holder: "DFSClient_3"}).(*op.AddBlockResult).Block
-	h.mustApply(&op.CommitSync{Block: b, Stamp: h.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: 44, Close: true})
+	h.mustApply(&op.CommitSync{Block: b, GenStamp: h.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: 44, Close: true})
 	h.mustApply(&op.SetXAttr{Target: late, Flags: op.XAttrCreate, Name: "short"})
 	h.mustApply(&op.SetXAttr{Target: late, Flags: op.XAttrRemove, Name: "short"})
 	h.mustApply(&op.Cluster{Key: "setting", Value: "value"})

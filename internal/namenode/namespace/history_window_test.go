@@ -193,7 +193,7 @@ func TestHistoryKeepsOpenFilesOfDeletedDirs(t *testing.T) {
 		tx := dfs.TxID(len(x.recs))
 		x.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "a", Recursive: true})
 		x.createAutoRestorePoint()
-		x.mustApply(&op.CommitSync{Block: block, Stamp: x.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: 5, Close: true})
+		x.mustApply(&op.CommitSync{Block: block, GenStamp: x.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: 5, Close: true})
 		name := x.mustApply(x.collectUndoRecords(t, tx, x.time).RetroactiveRestorePointOp()).(*op.SnapshotResult).Name
 		page, _ := x.s.ListDir(nil, x.inodeID("/.points/"+name+"/a/b"), "", 10)
 		require.Len(t, page, 1)

@@ -62,7 +62,7 @@ func (s *State) beginEpoch(o *op.BeginEpoch) error {
 		return err
 	}
 	before := s.tree.Counters()
-	s.tree.AdvanceIDCounters(o.Block, o.Stamp)
+	s.tree.AdvanceIDCounters(o.Block, o.GenStamp)
 	s.epochs.startNextEpoch(o.Number, s.history.txID, before, s.tree.Counters())
 	return nil
 }
@@ -94,8 +94,8 @@ func (e *epochHistory) validateBeginEpochOp(o *op.BeginEpoch) error {
 	if o.Number <= e.current.Number {
 		return dfs.Errorf(dfs.IllegalState, "start epoch %s does not come after epoch %s", protocol.FormatEpoch(o.Number), protocol.FormatEpoch(e.current.Number))
 	}
-	if o.Block > inode.MaxBlockID || o.Stamp > inode.MaxGenStamp {
-		return dfs.Errorf(dfs.IllegalArgument, "ids are exhausted at block id %d, generation stamp %d", o.Block, o.Stamp)
+	if o.Block > inode.MaxBlockID || o.GenStamp > inode.MaxGenStamp {
+		return dfs.Errorf(dfs.IllegalArgument, "ids are exhausted at block id %d, generation stamp %d", o.Block, o.GenStamp)
 	}
 	return nil
 }

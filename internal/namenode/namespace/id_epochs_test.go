@@ -15,12 +15,12 @@ import (
 func buildGoldenEpochState(t *testing.T) *testNamespace {
 	h := newTestNamespace(t)
 	h.writeFile("/before", 3<<20)
-	h.mustApply(&op.BeginEpoch{Number: 1<<32 | 77, Block: dfs.FirstBlockID + 1000, Stamp: 5000})
+	h.mustApply(&op.BeginEpoch{Number: 1<<32 | 77, Block: dfs.FirstBlockID + 1000, GenStamp: 5000})
 	h.writeFile("/first", 2<<20)
 	// Simulate a NameNode restart that leaves no gap in the block IDs.
 	h.mustApply(&op.BeginEpoch{Number: 2<<32 | 1})
 	// Simulate another NameNode restart before any ID was issued.
-	h.mustApply(&op.BeginEpoch{Number: 2<<32 | 2, Block: dfs.FirstBlockID + 1<<20, Stamp: 1 << 22})
+	h.mustApply(&op.BeginEpoch{Number: 2<<32 | 2, Block: dfs.FirstBlockID + 1<<20, GenStamp: 1 << 22})
 	h.writeFile("/second", 1)
 	return h
 }
@@ -64,7 +64,7 @@ func TestIssuedIDsAreTrackedAcrossRestarts(t *testing.T) {
 			}
 			number += 1 + rng.Uint64N(3)
 			c := h.s.Counts()
-			h.mustApply(&op.BeginEpoch{Number: number, Block: c.NextBlock + dfs.BlockID(rng.IntN(5)), Stamp: c.NextStamp + dfs.GenStamp(rng.IntN(5))})
+			h.mustApply(&op.BeginEpoch{Number: number, Block: c.NextBlock + dfs.BlockID(rng.IntN(5)), GenStamp: c.NextStamp + dfs.GenStamp(rng.IntN(5))})
 			top = h.s.Counts().NextBlock
 		}
 		require.NoError(t, h.s.CheckInvariants())
@@ -90,7 +90,7 @@ func TestIssuedIDsAreTrackedAcrossRestarts(t *testing.T) {
 func TestEpochNumbersMustIncrease(t *testing.T) {
 	h := newTestNamespace(t)
 	h.mustApply(&op.BeginEpoch{Number: 9})
-	for _, bad := range []*op.BeginEpoch{{Number: 9}, {Number: 8}, {}, {Number: 10, Block: inode.MaxBlockID + 1}, {Number: 10, Stamp: inode.MaxGenStamp + 1}} {
+	for _, bad := range []*op.BeginEpoch{{Number: 9}, {Number: 8}, {}, {Number: 10, Block: inode.MaxBlockID + 1}, {Number: 10, GenStamp: inode.MaxGenStamp + 1}} {
 		before := h.s.Digest()
 		require.Error(t, h.s.Precheck(bad))
 		_, err := h.s.Apply(h.s.LastAppliedTxID()+1, op.Encode(nil, bad))
@@ -111,7 +111,7 @@ func TestCorruptEpochsInImageAreRejected(t *testing.T) {
 		"it begins behind the counters": func(e []Epoch) { e[1].FirstBlock = 1 << 32 },
 	} {
 		h := newTestNamespace(t)
-		h.mustApply(&op.BeginEpoch{Number: 4, Block: 1<<30 + 1, Stamp: 1001})
+		h.mustApply(&op.BeginEpoch{Number: 4, Block: 1<<30 + 1, GenStamp: 1001})
 		list := append([]Epoch(nil), good...)
 		corrupt(list)
 		img := saveToMemImage(t, h.s.NewCheckpointView())

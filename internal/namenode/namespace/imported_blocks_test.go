@@ -17,7 +17,7 @@ func TestImportedBlocksStayUsableUntilFinalize(t *testing.T) {
 	tn := newTestNamespace(t)
 	before, after := tn.writeFile("/before", 100), tn.writeFile("/after", 100)
 	tn.mustApply(&op.Upgrade{Action: op.UpgradePrepareImport})
-	tn.mustApply(&op.BeginEpoch{Number: 1, Block: dfs.FirstBlockID + 100, Stamp: 5000})
+	tn.mustApply(&op.BeginEpoch{Number: 1, Block: dfs.FirstBlockID + 100, GenStamp: 5000})
 	reopensBlock := func(file dfs.InodeID) bool {
 		return tn.mustApply(&op.Append{File: file, Holder: "w"}).(*op.AppendResult).Last != nil
 	}

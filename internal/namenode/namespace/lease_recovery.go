@@ -131,7 +131,7 @@ func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.Com
 		ID: b.PublicID(), File: dfs.InodeID(file.ID()), Offset: file.Size() - b.Size(),
 		GenStamp: dfs.GenStamp(b.GenStamp()), RecoveryID: o.Recovery,
 	}
-	if !o.Remove && o.Stamp == o.Recovery { // otherwise no replica took part in the recovery
+	if !o.Remove && o.GenStamp == o.Recovery { // otherwise no replica took part in the recovery
 		u.Length = o.Length
 	}
 	if earlier, ok := s.unproven.byID.Get(u.ID); ok {

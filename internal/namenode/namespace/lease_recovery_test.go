@@ -30,7 +30,7 @@ func buildGoldenRecoveryState(t *testing.T) *testNamespace {
 	h.beginRecovery("/recovering")
 	for _, path := range []string{"/unproven", "/accepted"} {
 		b, id := h.beginRecovery(path)
-		h.mustApply(&op.CommitSync{Block: b, Stamp: id, Length: 700, Close: true, Recovery: id, Unproven: true})
+		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: 700, Close: true, Recovery: id, Unproven: true})
 		if path == "/accepted" {
 			h.mustApply(&op.AcceptLength{Block: b.ID})
 		}
@@ -59,7 +59,7 @@ func TestOnlyTheLatestRecoveryCanCloseItsFile(t *testing.T) {
 	_, err := h.apply(&op.Close{File: file, Holder: "w", Last: b})
 	require.Equal(t, dfs.LeaseExpired, dfs.ErrorKind(err), "the writer is fenced")
 	second := h.mustApply(&op.BeginRecovery{File: file, OldHolder: RecoveryHolder}).(dfs.GenStamp)
-	_, err = h.apply(&op.CommitSync{Block: b, Stamp: first, Length: 1, Close: true, Recovery: first})
+	_, err = h.apply(&op.CommitSync{Block: b, GenStamp: first, Length: 1, Close: true, Recovery: first})
 	require.ErrorContains(t, err, "not the most recent one")
-	h.mustApply(&op.CommitSync{Block: b, Stamp: second, Length: 1, Close: true, Recovery: second})
+	h.mustApply(&op.CommitSync{Block: b, GenStamp: second, Length: 1, Close: true, Recovery: second})
 }

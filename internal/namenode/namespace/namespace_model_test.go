@@ -327,7 +327,7 @@ func (mt *modelTest) truncateRandomFile() {
 	n.holder, n.truncateTo = "t", to
 	if rapid.Bool().Draw(mt.rt, "recover") {
 		tr := r.(*op.TruncateResult)
-		_, err := mt.apply(&op.CommitSync{Block: tr.Last, Stamp: tr.GenStamp, Length: tr.NewLength, Close: true})
+		_, err := mt.apply(&op.CommitSync{Block: tr.Last, GenStamp: tr.GenStamp, Length: tr.NewLength, Close: true})
 		mt.requireSuccessMatchesModel(err, true, "recovery of %s", path)
 		n.holder = ""
 		n.truncateTo = -1

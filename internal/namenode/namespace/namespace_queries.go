@@ -112,16 +112,16 @@ type Counts struct {
 	OpenFiles     int64
 	Leases        int64
 	Retries       int64
-	RetriesCached int64 `json:"Remembered"` // calls added to the retry cache since the state was loaded
+	RetriesCached int64 // calls added to the retry cache since the state was loaded
 	Detached      int64 // roots of deleted subtrees that are not yet freed
 	Groups        int64 // number of parity groups
 	Members       int64 // data blocks in parity groups, including deleted ones
 	// Blocks of deleted files that parity groups still keep; not in Blocks.
-	DeletedDataBlocks int64 `json:"Departed"`
+	DeletedDataBlocks int64
 	ParityBytes       int64 // total length of the parity blocks
 	Snapshots         int64 // number of directory snapshots
 	Points            int64 // number of restore points
-	SnapshottableDirs int64 `json:"Snapped"` // number of snapshottable directories
+	SnapshottableDirs int64 // number of snapshottable directories
 	NextInode         dfs.InodeID
 	NextBlock         dfs.BlockID
 	NextStamp         dfs.GenStamp

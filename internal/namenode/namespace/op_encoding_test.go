@@ -20,7 +20,7 @@ func sampleOps() []op.Op {
 	b := dfs.Block{ID: 1 << 31, GenStamp: 70_000, Length: 1 << 40}
 	long := string(bytes.Repeat([]byte("n"), 300))
 	return []op.Op{
-		&op.BeginEpoch{Head: h, Number: 7<<32 | 5, Block: 1 << 31, Stamp: 70_000},
+		&op.BeginEpoch{Head: h, Number: 7<<32 | 5, Block: 1 << 31, GenStamp: 70_000},
 		&op.Mkdirs{Head: h, Parent: 16385, Names: []string{"a", "é", long}, Mode: 0o1777, Unmasked: 0o777, HasUnmasked: true, Owner: "u", CreateParent: true},
 		&op.Create{Head: op.Head{Time: -1}, Parent: 200, Names: []string{"f"}, Mode: 0o644, Owner: "u", Holder: "DFSClient_NONMAPREDUCE_1234567_1", Machine: "127.0.0.1",
 			Flags: 3, Replication: 300, BlockSize: 128 << 20, Policy: 7, Existing: 70_000},
@@ -44,7 +44,7 @@ func sampleOps() []op.Op {
 		&op.SetXAttr{Head: h, Target: 1, Flags: 128, Name: "n"},
 		&op.NextStamp{Head: h},
 		&op.ReassignLease{Head: h, File: 1, OldHolder: "a", Holder: "b"},
-		&op.CommitSync{Head: h, Block: b, Stamp: 5, Length: -1 << 20, Close: true, Remove: true},
+		&op.CommitSync{Head: h, Block: b, GenStamp: 5, Length: -1 << 20, Close: true, Remove: true},
 		&op.ParityGroup{Head: h, Action: op.GroupCommit, Parity: dfs.Block{ID: 9, GenStamp: 8, Length: 1 << 40}, CRC: 0xfedcba98, Data: 16, Replaces: 1 << 39,
 			Members: []protocol.ParityMember{{Block: b, CRC: 1 << 31, Checksum: dfs.ChecksumCRC32C, BytesPer: 512}, {Block: dfs.Block{ID: 1}, BytesPer: 1 << 24, Departed: true}}},
 		&op.ParityGroup{Action: op.GroupAllocate},
@@ -61,7 +61,7 @@ func sampleOps() []op.Op {
 		&op.AddBlock{Head: h, File: 5, Holder: "h", Previous: b, Pipeline: testPipeline},
 		&op.UpdateBlocks{Head: h, File: 5, Holder: "h", Action: op.BlockPipeline, Old: 3, Block: b, Pipeline: testPipeline[1:]},
 		&op.BeginRecovery{Head: h, File: 5, OldHolder: "h"},
-		&op.CommitSync{Head: h, Block: b, Stamp: 5, Length: 7, Close: true, Recovery: 5, Unproven: true},
+		&op.CommitSync{Head: h, Block: b, GenStamp: 5, Length: 7, Close: true, Recovery: 5, Unproven: true},
 		&op.AcceptLength{Head: h, Block: b.ID},
 		&op.Cluster{Head: h, Key: "k", Value: "v"},
 		&op.DirSnapshot{Head: h, Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow},

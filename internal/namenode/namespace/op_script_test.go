@@ -179,7 +179,7 @@ func (s *scriptRunner) runModifyCommand(args []string) string {
 	case "truncate":
 		return s.applyAndFormatResult(&op.Truncate{File: s.inodeID(args[1]), Length: mustParseInt(args[2]), Holder: args[3], Machine: "host2"})
 	case "commitsync": // script command syntax: commitsync PATH LENGTH
-		return s.applyAndFormatResult(&op.CommitSync{Block: s.blocks[0], Stamp: s.lastGenStamp, Length: mustParseInt(args[2]), Close: true})
+		return s.applyAndFormatResult(&op.CommitSync{Block: s.blocks[0], GenStamp: s.lastGenStamp, Length: mustParseInt(args[2]), Close: true})
 	case "rm", "rm-r":
 		parent, names, w := s.resolvePath(args[1])
 		o := &op.Delete{Parent: parent, Name: names[0], Recursive: args[0] == "rm-r"}

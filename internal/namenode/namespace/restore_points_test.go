@@ -41,7 +41,7 @@ func (s *snapshotModelTest) finishBlockRecoveries() {
 				again = true // a copy-on-truncate must wait until its source block is complete
 				continue
 			}
-			s.mustApply(&op.CommitSync{Block: b.Block, Stamp: s.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: b.Length, Close: true})
+			s.mustApply(&op.CommitSync{Block: b.Block, GenStamp: s.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: b.Length, Close: true})
 		}
 	}
 }

@@ -155,7 +155,7 @@ func (s *snapshotModelTest) finishRecoveriesAndDeletes() {
 		b, ok := s.s.LastBlock(f)
 		require.True(s.rt, ok)
 		s.mustApply(&op.ReassignLease{File: f, OldHolder: "w", Holder: "n"})
-		s.mustApply(&op.CommitSync{Block: b.Block, Stamp: s.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: b.Length, Close: true, Remove: b.Length == 0})
+		s.mustApply(&op.CommitSync{Block: b.Block, GenStamp: s.mustApply(&op.NextStamp{}).(dfs.GenStamp), Length: b.Length, Close: true, Remove: b.Length == 0})
 	}
 	for s.s.HasPendingDeletes() {
 		s.mustApply(&op.Delete{Reap: uint32(rapid.IntRange(1, 5).Draw(s.rt, "slice"))})
@@ -246,7 +246,7 @@ func (s *snapshotModelTest) randomActionsByName() map[string]func(*rapid.T) {
 				if treeCopy {
 					s.copiedFrom[r.Last.ID] = r.Source.ID
 				}
-				s.mustApply(&op.CommitSync{Block: r.Last, Stamp: r.GenStamp, Length: r.NewLength, Close: true})
+				s.mustApply(&op.CommitSync{Block: r.Last, GenStamp: r.GenStamp, Length: r.NewLength, Close: true})
 			}
 		},
 		"chmod": func(*rapid.T) {

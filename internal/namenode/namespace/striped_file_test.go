@@ -191,7 +191,7 @@ func TestUnsupportedOpsOnStripedFiles(t *testing.T) {
 		{&op.SetAttr{Target: replicated, Mask: op.AttrReplication, Replication: inode.Striped | rs32}, "out of range"},
 		{&op.Close{File: open, Holder: "w", Last: long}, "invalid length"},
 		{&op.AddBlock{File: open, Holder: "w", Previous: long}, "invalid length"},
-		{&op.CommitSync{Block: long, Stamp: long.GenStamp, Length: long.Length}, "invalid generation stamp"},
+		{&op.CommitSync{Block: long, GenStamp: long.GenStamp, Length: long.Length}, "invalid generation stamp"},
 		{&op.Close{File: open, Holder: "w", Last: unit}, "mismatching"},
 		{newAddECPolicyOp("lrc", 3, 2, 1024), "Codec name lrc is not supported"},
 		{newAddECPolicyOp("rs", 14, 3, 1024), "Number of data and parity blocks in an EC group 17 should not exceed maximum 16"},

@@ -136,7 +136,7 @@ func TestRollbackFinishesAfterLastRestorePointIsDeleted(t *testing.T) {
 	target, _ := tn.s.LastBlock(file)
 	for _, b := range []dfs.Block{source.Block, target.Block} {
 		stamp := tn.mustApply(&op.NextStamp{}).(dfs.GenStamp)
-		tn.mustApply(&op.CommitSync{Block: b, Stamp: stamp, Length: 7, Close: true})
+		tn.mustApply(&op.CommitSync{Block: b, GenStamp: stamp, Length: 7, Close: true})
 	}
 	require.Empty(t, tn.s.ListOpenFiles(0, 10))
 	_, exists := tn.s.Block(source.ID)

@@ -139,11 +139,11 @@ type Stats struct {
 	// Waiting counts the blocks that cannot be grouped or placed properly until the cluster has
 	// more suitable DataNodes.
 	Waiting    int64
-	WaitReason string `json:"Why"`
-	Rebuilds   int64  // total blocks reconstructed
-	Encodings  int64  `json:"Folds"` // total parity blocks computed and committed to the edit log
-	Failed     int64  // total failed encodings and reconstructions
-	Dissolved  int64  // total parity groups dissolved
+	WaitReason string
+	Rebuilds   int64 // total blocks reconstructed
+	Encodings  int64 // total parity blocks computed and committed to the edit log
+	Failed     int64 // total failed encodings and reconstructions
+	Dissolved  int64 // total parity groups dissolved
 }
 
 // ParityReplicaCount returns the number of replicas of parity blocks.

@@ -189,7 +189,7 @@ func (bb *jmxBeanBuilder) createdAndDeletedFileCountAttrs() []web.Attr {
 
 func (bb *jmxBeanBuilder) parityGroupBeanAttrs() []web.Attr {
 	n, p := &bb.n, &bb.b.Parity
-	return web.BeanAttrs("Groups", n.Groups, "Members", n.Members, "DepartedMembers", n.DeletedDataBlocks, "ParityBytes", n.ParityBytes,
+	return web.BeanAttrs("Groups", n.Groups, "Members", n.Members, "DeletedMembers", n.DeletedDataBlocks, "ParityBytes", n.ParityBytes,
 		"ParityReplicas", p.Parities, "Candidates", p.Candidates, "Forming", p.Forming, "DegradedBlocks", p.Degraded, "LostBlocks", p.Lost, "Leaving", p.Leaving,
-		"WaitingForNodes", p.Waiting, "WaitingWhy", p.WaitReason, "Folds", p.Encodings, "FailedFolds", p.Failed, "Rebuilds", p.Rebuilds, "Scrubs", bb.s.nn.ScheduledScrubCount())
+		"WaitingForNodes", p.Waiting, "WaitReason", p.WaitReason, "Encodings", p.Encodings, "FailedEncodings", p.Failed, "Rebuilds", p.Rebuilds, "Scrubs", bb.s.nn.ScheduledScrubCount())
 }

@@ -111,7 +111,7 @@ var (
 	descCheckpoint        = newMetricDesc("checkpoint_seconds", "Duration of the last checkpoint.")
 	descImage             = newMetricDesc("checkpoint_bytes", "Size of the fsimage that the last checkpoint wrote.")
 	descDir               = newMetricDesc("name_directory_up", "1 while a name directory is in service, 0 once it has failed.", "dir")
-	descObjects           = newMetricDesc("objects", "Objects in the namespace, by kind: file, directory, block, open file, lease, snapshot, encryption zone, retry cache entry, or point in time (a restore point).", "kind")
+	descObjects           = newMetricDesc("objects", "Objects in the namespace, by kind: file, directory, block, open_file, lease, snapshot, encryption_zone, retry_cache_entry or restore_point.", "kind")
 	descAuditLost         = newMetricDesc("audit_lines_lost_total", "Audit log lines dropped because the file, disk or pipe failed or blocked.")
 	descRetriedCalls      = newMetricDesc("retry_cache_hits_total", "Retried RPCs that were answered from the retry cache.")
 	descDigestMismatches  = newMetricDesc("replica_digest_mismatches_total", "Times that a volume's replicas differed from the NameNode's record, so that a full block report was requested.")
@@ -120,8 +120,8 @@ var (
 	descSafeMode          = newMetricDesc("safe_mode", "1 while safe mode is on.")
 	descWarnings          = newMetricDesc("warnings", "Number of warnings in dfsadmin -report and fsck. fs status lists them among the problems.")
 	descHealth            = newMetricDesc("health", "Severity of each kind of problem that fs status reports: 0 for none, 1 for a warning, 2 if it is critical.", "code")
-	descNodes             = newMetricDesc("datanodes", "DataNodes by state: live, stale, dead, decommissioning, decommissioned or in maintenance.", "state")
-	descBlocks            = newMetricDesc("blocks", "Blocks and replicas by state, such as missing, corrupt, low redundancy or pending deletion. The three \"doubtful\" states count blocks that would be missing, have one replica left, or depend on parity if all stale DataNodes were dead.", "state")
+	descNodes             = newMetricDesc("datanodes", "DataNodes by state: live, stale, dead, decommissioning, decommissioned or in_maintenance.", "state")
+	descBlocks            = newMetricDesc("blocks", "Blocks and replicas by state, such as missing, corrupt, low_redundancy or pending_deletion. The three stale_ states count blocks that would be missing, have one replica left, or depend on parity if all stale DataNodes were dead.", "state")
 	descBytes             = newMetricDesc("capacity_bytes", "Storage of the DataNodes, by kind: capacity, used or remaining.", "kind")
 	descAwaitingRepair    = newMetricDesc("blocks_awaiting_repair", "Blocks and internal blocks that lack redundancy, by what they wait for.", "reason")
 	descPendingOperations = newMetricDesc("pending_operations", "Unfinished DataNode commands, and complete blocks whose pipeline has not fully reported.")
@@ -153,8 +153,8 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	n := c.nn.NamespaceCounts()
 	zones, failures := c.nn.EncryptionZoneStats()
 	ch <- prometheus.MustNewConstMetric(descKeyServer, prometheus.CounterValue, float64(failures))
-	for kind, v := range map[string]int64{"encryption zone": zones, "file": n.Files, "directory": n.Directories, "block": n.Blocks, "open file": n.OpenFiles,
-		"lease": n.Leases, "retry cache entry": n.Retries, "snapshot": n.Snapshots, "point in time": n.Points} {
+	for kind, v := range map[string]int64{"encryption_zone": zones, "file": n.Files, "directory": n.Directories, "block": n.Blocks, "open_file": n.OpenFiles,
+		"lease": n.Leases, "retry_cache_entry": n.Retries, "snapshot": n.Snapshots, "restore_point": n.Points} {
 		gauge(descObjects, float64(v), kind)
 	}
 	ch <- prometheus.MustNewConstMetric(descAuditLost, prometheus.CounterValue, float64(c.nn.DroppedAuditLines()))
@@ -189,13 +189,13 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descWarnings, float64(len(c.nn.Warnings())))
 	for state, v := range map[string]int{"live": b.Nodes.Live, "dead": b.Nodes.Dead, "stale": b.Nodes.Stale,
 		"decommissioning": b.Nodes.Decommissioning, "decommissioned": b.Nodes.Decommissioned,
-		"in maintenance": b.Nodes.InMaintenance + b.Nodes.EnteringMaintenance} {
+		"in_maintenance": b.Nodes.InMaintenance + b.Nodes.EnteringMaintenance} {
 		gauge(descNodes, float64(v), state)
 	}
-	for state, v := range map[string]int64{"safe": b.Blocks.Safe, "low redundancy": b.Blocks.LowRedundancy, "missing": b.Blocks.Missing,
-		"corrupt": b.Blocks.Corrupt, "pending repair": b.Blocks.PendingRepair, "pending deletion": b.Blocks.PendingDeletion,
-		"pending recovery": b.Blocks.PendingRecovery, "replicas": b.Blocks.Replicas, "excess replicas": b.Blocks.Excess, "foreign replicas": b.Blocks.Future,
-		"doubtful": b.StaleRisk.Lost, "doubtful, one replica left": b.StaleRisk.Last, "doubtful, parity left": b.StaleRisk.Degraded} {
+	for state, v := range map[string]int64{"safe": b.Blocks.Safe, "low_redundancy": b.Blocks.LowRedundancy, "missing": b.Blocks.Missing,
+		"corrupt": b.Blocks.Corrupt, "pending_repair": b.Blocks.PendingRepair, "pending_deletion": b.Blocks.PendingDeletion,
+		"pending_recovery": b.Blocks.PendingRecovery, "replicas": b.Blocks.Replicas, "excess_replicas": b.Blocks.Excess, "foreign_replicas": b.Blocks.Future,
+		"stale_missing": b.StaleRisk.Lost, "stale_one_replica_left": b.StaleRisk.Last, "stale_parity_left": b.StaleRisk.Degraded} {
 		gauge(descBlocks, float64(v), state)
 	}
 	for kind, v := range map[string]int64{"capacity": b.Capacity, "used": b.Used, "remaining": b.Remaining} {

@@ -273,7 +273,7 @@ func (m *measurement) decommissionDataNode(ctx context.Context) error {
 }
 
 func (*cluster) isRepairDone(metrics map[string]int64) bool {
-	return metrics != nil && metrics["block_scans"]+metrics[`blocks{state="low redundancy"}`]+metrics[`blocks{state="pending repair"}`] == 0
+	return metrics != nil && metrics["block_scans"]+metrics[`blocks{state="low_redundancy"}`]+metrics[`blocks{state="pending_repair"}`] == 0
 }
 
 // loseRack stops a rack's DataNodes, and waits until their blocks are repaired.

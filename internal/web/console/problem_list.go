@@ -6,7 +6,7 @@ import "redoubt/internal/protocol/health"
 type Problem struct {
 	Level  string // CSS class: "bad" or "warn"
 	Text   string
-	Remedy string `json:"Do"`
+	Remedy string
 	Page   string // page with details, which is linked if the server has it; "" for none
 }
 

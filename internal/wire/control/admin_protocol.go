@@ -40,7 +40,7 @@ type MembersReply struct{ Members []Member }
 type Member struct {
 	Name, Addr string
 	Votes      bool
-	IsLeader   bool `json:"Leads"`
+	IsLeader   bool
 	Term       uint64
 	Applied    dfs.TxID // ID of the last transaction that this NameNode has applied
 	ClockMs    int64    // offset of this NameNode's clock from the responding NameNode's
@@ -126,7 +126,7 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
 			serveCallOnWorker(c, func(ctx context.Context, _ *ClusterStatusRequest) (*ClusterStatusReply, error) {
 				return &ClusterStatusReply{*nn.ClusterStatus(ctx)}, nil
 			})
-		case "pages":
+		case "webPort":
 			serveCallOnWorker(c, func(context.Context, *WebPortRequest) (*WebPortReply, error) { return &WebPortReply{webPort}, nil })
 		case "members":
 			serveCallOnWorker(c, func(ctx context.Context, _ *MembersRequest) (*MembersReply, error) {
@@ -138,16 +138,16 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
 			}))
 		case "rejoin":
 			serveCallOnWorker(c, withEmptyReply(func(context.Context, *RejoinRequest) error { return nn.RejoinRaftGroup(&c.Caller) }))
-		case "points":
+		case "listRestorePoints":
 			serveCallOnWorker(c, func(context.Context, *ListRestorePointsRequest) (*ListRestorePointsReply, error) {
 				list, err := nn.ListRestorePoints(&c.Caller)
 				return &ListRestorePointsReply{list, nn.RestorePointBytes()}, err
 			})
-		case "createPoint":
+		case "createRestorePoint":
 			serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
 				return nn.CreateRestorePoint(ctx, &c.Caller, r.Name)
 			}))
-		case "deletePoint":
+		case "deleteRestorePoint":
 			serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
 				return nn.DeleteRestorePoint(ctx, &c.Caller, r.Name)
 			}))
@@ -189,7 +189,7 @@ func (c *AdminClient) ClusterStatus(ctx context.Context) (*health.Status, error)
 
 // WebPort returns the port of the NameNode's web UI, or "" if there is none.
 func (c *AdminClient) WebPort(ctx context.Context) (port string, err error) {
-	reply, err := callRPC[WebPortReply](ctx, c.client, "pages", &WebPortRequest{})
+	reply, err := callRPC[WebPortReply](ctx, c.client, "webPort", &WebPortRequest{})
 	if err != nil {
 		return "", err
 	}
@@ -219,19 +219,19 @@ func (c *AdminClient) RemoveMember(ctx context.Context, name string) error {
 
 // ListRestorePoints returns the restore points, oldest first.
 func (c *AdminClient) ListRestorePoints(ctx context.Context) (*ListRestorePointsReply, error) {
-	return callRPC[ListRestorePointsReply](ctx, c.client, "points", &ListRestorePointsRequest{})
+	return callRPC[ListRestorePointsReply](ctx, c.client, "listRestorePoints", &ListRestorePointsRequest{})
 }
 
 // CreateRestorePoint creates a restore point of the whole namespace.
 func (c *AdminClient) CreateRestorePoint(ctx context.Context, name string) error {
-	_, err := callRPC[emptyReply](ctx, c.client, "createPoint", &RestorePointRequest{name})
+	_, err := callRPC[emptyReply](ctx, c.client, "createRestorePoint", &RestorePointRequest{name})
 	return err
 }
 
 // DeleteRestorePoint deletes a restore point (a saved state of the namespace), and frees the data
 // that nothing else refers to.
 func (c *AdminClient) DeleteRestorePoint(ctx context.Context, name string) error {
-	_, err := callRPC[emptyReply](ctx, c.client, "deletePoint", &RestorePointRequest{name})
+	_, err := callRPC[emptyReply](ctx, c.client, "deleteRestorePoint", &RestorePointRequest{name})
 	return err
 }
 

@@ -208,7 +208,7 @@ func (c *NameNodeClient) BlockReport(ctx context.Context, req *BlockReportReques
 
 // IncrementalReport sends an incremental block report, and waits until the NameNode has applied it.
 func (c *NameNodeClient) IncrementalReport(ctx context.Context, req *IncrementalRequest) error {
-	_, err := callRPC[emptyReply](ctx, c.client, "incremental", req)
+	_, err := callRPC[emptyReply](ctx, c.client, "incrementalReport", req)
 	return err
 }
 
@@ -220,19 +220,19 @@ func (c *NameNodeClient) BadBlocks(ctx context.Context, req *BadBlocksRequest) e
 
 // CommitBlockSync reports a recovered block's new generation stamp and length to the NameNode.
 func (c *NameNodeClient) CommitBlockSync(ctx context.Context, req *CommitSyncRequest) error {
-	_, err := callRPC[emptyReply](ctx, c.client, "commitSync", req)
+	_, err := callRPC[emptyReply](ctx, c.client, "commitBlockSync", req)
 	return err
 }
 
 // ReportParityResult sends the NameNode the result of a parity encoding or block reconstruction.
 func (c *NameNodeClient) ReportParityResult(ctx context.Context, req *protocol.ReconstructionResult) error {
-	_, err := callRPC[emptyReply](ctx, c.client, "foldDone", req)
+	_, err := callRPC[emptyReply](ctx, c.client, "reportParityResult", req)
 	return err
 }
 
 // CheckReplicaMove returns an error if the NameNode forbids a balancer's move of a replica.
 func (c *NameNodeClient) CheckReplicaMove(ctx context.Context, req *CheckMoveRequest) error {
-	_, err := callRPC[emptyReply](ctx, c.client, "mayTake", req)
+	_, err := callRPC[emptyReply](ctx, c.client, "checkReplicaMove", req)
 	return err
 }
 
@@ -243,7 +243,7 @@ func (c *NameNodeClient) AuthorizeWrite(ctx context.Context, req *AuthorizeWrite
 
 // ReconstructionSources asks the NameNode for the blocks from which a lost block can be rebuilt.
 func (c *NameNodeClient) ReconstructionSources(ctx context.Context, req *SourcesRequest) (*SourcesReply, error) {
-	return callRPC[SourcesReply](ctx, c.client, "sources", req)
+	return callRPC[SourcesReply](ctx, c.client, "reconstructionSources", req)
 }
 
 var _ NameNode = (*NameNodeClient)(nil)

@@ -20,19 +20,19 @@ func HandleNameNodeProtocol(srv *hadooprpc.Server, nn NameNode) {
 			serveCallOnWorker(c, nn.Heartbeat)
 		case "blockReport":
 			serveCallOnWorker(c, nn.BlockReport)
-		case "incremental":
+		case "incrementalReport":
 			serveCallOnWorker(c, withEmptyReply(nn.IncrementalReport))
 		case "badBlocks":
 			serveCallOnWorker(c, withEmptyReply(nn.BadBlocks))
-		case "commitSync":
+		case "commitBlockSync":
 			serveCallOnWorker(c, withEmptyReply(nn.CommitBlockSync))
-		case "foldDone":
+		case "reportParityResult":
 			serveCallOnWorker(c, withEmptyReply(nn.ReportParityResult))
-		case "sources":
+		case "reconstructionSources":
 			serveCallOnWorker(c, nn.ReconstructionSources)
 		case "authorizeWrite":
 			serveCallOnWorker(c, nn.AuthorizeWrite)
-		case "mayTake":
+		case "checkReplicaMove":
 			serveCallOnWorker(c, withEmptyReply(nn.CheckReplicaMove))
 		default:
 			c.FailNoSuchMethod()

@@ -364,18 +364,18 @@ type ReassignLease struct {
 }
 
 // CommitSync ends the recovery of an open file's last block, as in HDFS's
-// commitBlockSynchronization. Block, as of the start of the recovery, gets Stamp and Length, or is
+// commitBlockSynchronization. Block, as of the start of the recovery, gets GenStamp and Length, or is
 // dropped if Remove is set. Close also closes the file. The result is a *BlockChange.
 //
 // The primary DataNode retries this call until it gets a response, so it succeeds for a recovery
 // that has already ended.
 type CommitSync struct {
 	Head
-	Block  dfs.Block
-	Stamp  dfs.GenStamp
-	Length int64
-	Close  bool
-	Remove bool
+	Block    dfs.Block
+	GenStamp dfs.GenStamp
+	Length   int64
+	Close    bool
+	Remove   bool
 	// Recovery is the ID of the recovery. The op fails if BeginRecovery has issued a later one.
 	Recovery dfs.GenStamp
 	// Unproven records that a member of the pipeline that did not respond may have more bytes.
@@ -426,14 +426,14 @@ type Cluster struct {
 }
 
 // BeginEpoch is the op that a NameNode writes at every startup, before it issues any ID. It
-// advances the next block ID and generation stamp to at least Block and Stamp. This skips any IDs
+// advances the next block ID and generation stamp to at least Block and GenStamp. This skips any IDs
 // that were issued by edits lost from the end of the log. Number must exceed that of the previous
 // BeginEpoch. The result is nil.
 type BeginEpoch struct {
 	Head
-	Number uint64
-	Block  dfs.BlockID
-	Stamp  dfs.GenStamp
+	Number   uint64
+	Block    dfs.BlockID
+	GenStamp dfs.GenStamp
 }
 
 // BlockInfo describes a block and the file or parity group that it belongs to.

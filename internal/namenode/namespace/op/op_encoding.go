@@ -417,7 +417,7 @@ func (l *ReassignLease) encodeOrDecodeFields(c *Coder) {
 
 func (s *CommitSync) encodeOrDecodeFields(c *Coder) {
 	c.EncodeOrDecodeBlock(&s.Block)
-	EncodeOrDecodeUint(c, &s.Stamp)
+	EncodeOrDecodeUint(c, &s.GenStamp)
 	EncodeOrDecodeInt(c, &s.Length)
 	c.EncodeOrDecodeBool(&s.Close)
 	c.EncodeOrDecodeBool(&s.Remove)
@@ -449,7 +449,7 @@ func (g *ParityGroup) encodeOrDecodeFields(c *Coder) {
 func (e *BeginEpoch) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &e.Number)
 	EncodeOrDecodeUint(c, &e.Block)
-	EncodeOrDecodeUint(c, &e.Stamp)
+	EncodeOrDecodeUint(c, &e.GenStamp)
 }
 
 func (cl *Cluster) encodeOrDecodeFields(c *Coder) {

@@ -29,7 +29,7 @@ export const searchField = (route, placeholder) => h('label', { class: 'find' },
 
 /** Renders the list of problems, which the server has sorted by severity. */
 export const problemList = (list, route) => list.length > 0 && h('ul', { class: 'problems' }, list.map((p) =>
-  h('li', { class: p.Level }, h('span', null, h('span', { class: 'aside' }, p.Level === 'bad' ? 'Critical: ' : 'Warning: '), safeName(p.Text), p.Do && h('span', { class: 'do' }, safeName(p.Do))),
+  h('li', { class: p.Level }, h('span', null, h('span', { class: 'aside' }, p.Level === 'bad' ? 'Critical: ' : 'Warning: '), safeName(p.Text), p.Remedy && h('span', { class: 'do' }, safeName(p.Remedy))),
     route.hasPage(p.Page) && h('a', { href: `#/${p.Page}` }, `Show ${p.Page.replace('namen', 'NameN').replace('datan', 'DataN')}`))));
 
 /** Returns the headline for a non-empty list of problems. */

@@ -26,7 +26,7 @@ export function render(d, route) {
       { id: 'used', label: 'DFS used', num: true, by: (v) => v.Used, cell: (v) => formatBytes(v.Used) },
       { id: 'remaining', label: 'Remaining', num: true, by: (v) => v.Free, cell: (v) => formatBytes(v.Free) },
       { id: 'replicas', label: 'Replicas', num: true, by: (v) => v.Replicas, cell: (v) => formatCount(v.Replicas) },
-      { id: 'quarantined', label: 'Quarantined', num: true, by: (v) => v.Aside, cell: (v) => formatCount(v.Aside) },
+      { id: 'quarantined', label: 'Quarantined', num: true, by: (v) => v.Quarantined, cell: (v) => formatCount(v.Quarantined) },
     ], volumes) : mutedNote('The DataNode opens its volumes after it connects to a NameNode.')),
     (d.Arrays ?? []).map((a) => renderArray(a, d, route)),
     h('div', { class: 'columns' },
@@ -50,5 +50,5 @@ function renderArray(a, d, route) {
       { id: 'mstate', label: 'State', cell: (m) => statusBadge({ active: 'ok', rebuilding: 'warn' }[m.State] ?? 'bad', m.State) },
       { id: 'why', label: 'Error', cell: (m) => (m.Err ? safeName(m.Err) : '–') },
     ], a.Members ?? []),
-    h('div', { class: 'columns' }, definitionList(['Files', formatCount(a.Files)], ['Spares', safeName((a.Spares ?? []).join(', ') || 'none')], ['Stripe units repaired', formatCount(a.Repaired)], ['Unrecoverable stripes', formatCount(a.Damaged), a.Damaged && 'bad'])));
+    h('div', { class: 'columns' }, definitionList(['Files', formatCount(a.Files)], ['Spares', safeName((a.Spares ?? []).join(', ') || 'none')], ['Stripe units repaired', formatCount(a.Repaired)], ['Unrecoverable stripes', formatCount(a.CorruptStripes), a.CorruptStripes && 'bad'])));
 }

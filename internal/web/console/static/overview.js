@@ -32,13 +32,13 @@ export function render(d, route) {
         ['Erasure-coded block groups', formatCount(b.Groups)], n.Groups > 0 && ['RAID-5 parity groups', formatCount(n.Groups)],
         ['Open files', formatCount(n.OpenFiles)], ['Snapshots', formatCount(n.Snapshots)])),
       section('Block health', definitionList(
-        ['Missing', formatRange(b.Blocks.Missing, b.Silent.Lost), (b.Blocks.Missing || b.Silent.Lost) && 'bad'],
-        ['No redundancy left', formatRange(b.Blocks.ByDanger[0], b.Silent.Last), (b.Blocks.ByDanger[0] || b.Silent.Last) && 'warn'],
+        ['Missing', formatRange(b.Blocks.Missing, b.StaleRisk.Lost), (b.Blocks.Missing || b.StaleRisk.Lost) && 'bad'],
+        ['No redundancy left', formatRange(b.Blocks.ByPriority[0], b.StaleRisk.Last), (b.Blocks.ByPriority[0] || b.StaleRisk.Last) && 'warn'],
         ['Under-replicated', formatCount(b.Blocks.LowRedundancy), b.Blocks.LowRedundancy && 'warn'],
         ['With corrupt replicas', formatCount(b.Blocks.Corrupt), b.Blocks.Corrupt && 'warn'],
         ['Pending reconstruction', formatCount(b.Blocks.PendingRepair)], ['Pending deletion', formatCount(b.Blocks.PendingDeletion)])),
       section('DataNodes', definitionList(
-        ['In service', formatCount(b.Nodes.Well)], ['Stale', formatCount(b.Nodes.Stale), b.Nodes.Stale && 'warn'], ['Dead', formatCount(b.Nodes.Dead), b.Nodes.Dead && 'warn'],
+        ['In service', formatCount(b.Nodes.Healthy)], ['Stale', formatCount(b.Nodes.Stale), b.Nodes.Stale && 'warn'], ['Dead', formatCount(b.Nodes.Dead), b.Nodes.Dead && 'warn'],
         ['Decommissioning', formatCount(b.Nodes.Decommissioning)], ['Decommissioned', formatCount(b.Nodes.Decommissioned)],
         ['Maintenance', formatCount(b.Nodes.EnteringMaintenance + b.Nodes.InMaintenance)],
         ['Failed volumes', formatCount(b.Nodes.FailedVolumes), b.Nodes.FailedVolumes && 'warn'])),

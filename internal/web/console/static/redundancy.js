@@ -10,7 +10,7 @@ export function render(d, route) {
   const { Parity: p, Blocks: b, Stripes: s } = d.Blocks;
   const stale = d.Risks.find((r) => !r.Node); // blocks held only by stale DataNodes
   const most = d.Risks.find((r) => r.Node);
-  const grouped = d.Counts.Groups + p.Candidates + p.Folds > 0; // whether RAID-5 is in use
+  const grouped = d.Counts.Groups + p.Candidates + p.Encodings > 0; // whether RAID-5 is in use
   const headline = b.Missing ? `${pluralize(b.Missing, 'block')} ${b.Missing === 1 ? 'is' : 'are'} missing`
     : stale ? `${pluralize(stale.Blocks, 'block is', 'blocks are')} only on stale DataNodes`
     : most ? `One more failure could lose ${pluralize(most.Blocks, 'block')}` : 'No single DataNode failure would lose data';
@@ -50,7 +50,7 @@ export function render(d, route) {
         ['Internal blocks reconstructed', formatCount(s.Rebuilds)], ['Failed reconstructions', formatCount(s.Failed)])),
       grouped && section('RAID-5 parity encoding', definitionList(
         ['Blocks waiting for a group', formatCount(p.Candidates)], ['Encodings in progress', formatCount(p.Forming)], ['Blocks leaving a group', formatCount(p.Leaving)],
-        ['Encodings completed', formatCount(p.Folds)], ['Blocks reconstructed', formatCount(p.Rebuilds)], ['Failed tasks', formatCount(p.Failed)]))),
-    p.Why && h('p', { class: 'nothing' }, p.Why),
+        ['Encodings completed', formatCount(p.Encodings)], ['Blocks reconstructed', formatCount(p.Rebuilds)], ['Failed tasks', formatCount(p.Failed)]))),
+    p.WaitReason && h('p', { class: 'nothing' }, p.WaitReason),
   ];
 }
