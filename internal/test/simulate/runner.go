@@ -285,6 +285,9 @@ func (r *runner) createSchemeDirs(ctx context.Context) ([]workload.Dir, error) {
 		if err != nil {
 			return nil, err
 		}
+		if shape := &r.plan.Shape; shape.DefaultTimers { // a writer needs a spare DataNode
+			dir.MaxReplication = min(dir.MaxReplication, shape.DataNodes-1)
+		}
 		dirs = append(dirs, dir)
 	}
 	return dirs, nil
