@@ -16,6 +16,8 @@ updates:
     ignore:
       # The interoperability tests pin an old and a new release of this client on purpose.
       - dependency-name: github.com/colinmarc/hdfs/v2
+      # See "Workarounds for hashicorp/raft" in internal/namenode/ha/doc.go.
+      - dependency-name: github.com/hashicorp/raft
   - package-ecosystem: github-actions
     directories:
       - /

@@ -14,19 +14,45 @@
 //
 // # Workarounds for hashicorp/raft
 //
-// This package avoids five defects of the library:
+// The following depend on behavior that the library does not document, so its version is pinned by
+// TestRaftVersionIsPinned. Before an update, check each against the library's changes. The tests in
+// parentheses cover them.
+//
+// Six avoid defects:
 //
 //   - raft handles heartbeats on the transport's goroutine, which can change the term while the
 //     main goroutine votes or appends (issue 695). Our transport passes all messages to the main
-//     goroutine.
+//     goroutine (TestRandomFaultsLoseNoAcknowledgedWrite).
 //   - raft writes a vote's term and candidate separately (issue 661). After a crash in between, the
-//     old candidate has a vote in the new term. Here both are in one file (stable_store.go).
+//     old candidate has a vote in the new term. Here both are in one file
+//     (TestTermAndVoteSurvivePowerFailure).
 //   - If a snapshot has replaced a log with conflicting entries, raft requests it again and again
 //     (issue 697). Our log pretends that the old entries still exist until raft deletes them
-//     (log_store.go).
-//   - After a rejection, raft's request pipeline can stall permanently (transport.go).
+//     (TestSnapshotReplacesLongerUncommittedLog).
+//   - After a rejection, raft's request pipeline can stall permanently, so it is turned off
+//     (TestLaggingPeerInstallsSnapshot).
 //   - VerifyLeader also counts responses sent before the request, which a paused leader could find
-//     in its socket. ConfirmLeadership numbers its requests (read_index.go).
+//     in its socket. ConfirmLeadership numbers its requests
+//     (TestDelayedProbeResponseConfirmsNoLaterRead).
+//   - raft abandons the futures of queued entries when it stops. We set their ShutdownCh field
+//     (TestRaftFuturesHaveShutdownChannel).
+//
+// Two fit the library to the journal:
+//
+//   - raft panics after some storage errors, so the store ends raft's goroutine instead
+//     (TestLeaderWithFailedDiskIsReplaced).
+//   - FirstIndex returns the last index, which leaves the log's compaction to the checkpointer
+//     (TestLaggingPeerInstallsSnapshot).
+//
+// Three save time:
+//
+//   - A leader's StoreLogs returns before the sync, and outgoing commit indexes are capped instead.
+//     A commit then waits for one sync, not for two in sequence (TestCommitWaitsForOneDiskSync).
+//   - A follower fetches the commit index, and sends itself an AppendEntries in the leader's name.
+//     An observer's read then does not wait for raft's commit timeout
+//     (TestFollowerFetchesCommitIndex).
+//   - A peer that sees the leader exit sends itself TimeoutNow. A failover then does not wait for
+//     the election timeout (TestFastFailoverWithStalePooledConnections).
 //
 // # Fencing
 //
