@@ -21,7 +21,7 @@ func writeFile(t *testing.T, dir, name, content string) string {
 // credentialProviderURI returns the URI of a credential store written by Hadoop. Its password is
 // open-sesame.
 func credentialProviderURI(t *testing.T, prefix string) string {
-	file, err := filepath.Abs("jceks/testdata/mixed.jceks")
+	file, err := filepath.Abs("../security/jceks/testdata/mixed.jceks")
 	require.NoError(t, err)
 	return prefix + "/" + strings.TrimPrefix(filepath.ToSlash(file), "/")
 }

@@ -72,7 +72,7 @@ var subcommands = map[string]struct {
 	minArgs, maxArgs int
 	flags            string
 }{
-	"create": {1, 1, "path forget frozen"}, "list": {1, 3, ""}, "verify": {1, 2, ""}, "restore": {1, 2, "path to overwrite"}, "delete": {2, 2, ""},
+	"create": {1, 1, "path delete-snapshot from-snapshot"}, "list": {1, 3, ""}, "verify": {1, 2, ""}, "restore": {1, 2, "path to overwrite"}, "delete": {2, 2, ""},
 }
 
 // Run runs the "fs backup" command and returns its exit code.

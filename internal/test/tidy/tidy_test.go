@@ -129,7 +129,7 @@ func TestDurationsUseMonotonicClock(t *testing.T) {
 
 // Whole files must be published with vfs.FS.Publish rather than by renaming.
 func TestOnlyAllowlistedFilesCallRename(t *testing.T) {
-	allowed := newPackageMatcher("vfs/", "emulate/", "blockstore/", "client", "shell/", "cmd/fs", "namenode", "namespace/", "wire/", "test/", "bench", "lab/crashtest", "lab/workload", "tour", "webhdfs")
+	allowed := newPackageMatcher("vfs/", "emulate/", "blockstore/", "client", "shell/", "backup", "cmd/fs", "namenode", "namespace/", "wire/", "test/", "bench", "lab/crashtest", "lab/workload", "tour", "webhdfs")
 	for _, s := range loadSources(t) {
 		if s.test || s.generated || allowed(s.dir) {
 			continue

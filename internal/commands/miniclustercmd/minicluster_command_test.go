@@ -59,7 +59,7 @@ func TestChildCommandRunsAgainstCluster(t *testing.T) {
 	require.NoFileExists(t, ready)
 	require.NoDirExists(t, d.Dir)
 
-	code, out, errOut = runMinicluster(t, "--", "sh", "-c", "command -v standalone.test")
+	code, out, errOut = runMinicluster(t, "--", "sh", "-c", "command -v miniclustercmd.test")
 	require.Zero(t, code, "the command doesn't find this program on its PATH: %s%s", out, errOut)
 
 	code, out, errOut = runMinicluster(t, "--", "standalone.test", "-test.list", "^TestChildCommandRunsAgainstCluster$")
