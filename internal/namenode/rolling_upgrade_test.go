@@ -126,6 +126,34 @@ func TestUpgradeRollbackNeedsOnlyItsImage(t *testing.T) {
 	})
 }
 
+func TestNameDirFromBeforeUpgradeRollbackIsOutdated(t *testing.T) {
+	for _, restarts := range []int{0, 100} { // enough for the first epochs to be forgotten
+		synctest.Test(t, func(t *testing.T) {
+			tc := newTestCluster(t, 0, func(cfg *Config) { cfg.NameDirs = []string{"/a", "/b"} })
+			for range restarts {
+				tc.stop()
+				tc.start()
+			}
+			_, err := tc.PrepareUpgrade(ctx, asUser("root"))
+			require.NoError(t, err)
+			tc.mkdir("root", "/discarded", 0o755)
+			tc.stop()
+			require.NoError(t, tc.fs.Rename("/b", "/unplugged"))
+
+			tc.cfg.NameDirs, tc.cfg.RollBackUpgrade = []string{"/a"}, true
+			tc.start()
+			tc.mkdir("root", "/kept", 0o755)
+			tc.stop()
+
+			require.NoError(t, tc.fs.Rename("/unplugged", "/b"))
+			tc.cfg.NameDirs, tc.cfg.RollBackUpgrade = []string{"/a", "/b"}, false
+			tc.start()
+			require.True(t, tc.exists("/kept"))
+			require.False(t, tc.exists("/discarded"))
+		})
+	}
+}
+
 func TestUpgradeRollbackNeedsOnlyItsImagesInRaftGroup(t *testing.T) {
 	runHATest(t, 0, func(tc *testCluster) {
 		group := tc.haCluster

@@ -133,7 +133,7 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	k := &s.log
 	k.next = r.last + 1
 	k.first = r.last + 1
-	k.epoch = NextEpoch(r.hist.newestEpoch())
+	k.epoch = NextEpoch(max(r.hist.newestEpoch(), computeEpochFloor(r.last)))
 	k.mark = r.hist.newWatermark(r.last, epochStart{epoch: k.epoch, first: k.first})
 	k.mark.applied = r.raft.committedTxID(r)
 	k.hardState = r.hist.newestHardState()
@@ -206,6 +206,11 @@ func (s *store) activateAllDirs() {
 		}
 	}
 }
+
+// computeEpochFloor returns the lowest epoch that may continue a log. The rollback of an upgrade
+// skips 2^40 transactions without reading the later epochs, so each one also skips 65,536 startups.
+// A directory that has missed the rollback then counts as outdated, not as newer or diverged.
+func computeEpochFloor(last dfs.TxID) uint64 { return uint64(last) >> 40 << 48 }
 
 // NextEpoch returns an epoch greater than the given one. Its low bits are random, so that two
 // copies of a name directory that are started separately get different epochs.
