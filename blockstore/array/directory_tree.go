@@ -81,69 +81,50 @@ func newDirTree() *dirTree {
 	return &dirTree{root: &dirent{}, files: map[uint64]*inode{}, nextID: 1}
 }
 
-func (r *logRecord) appendTo(b []byte) []byte {
+// fields returns pointers to the fields that the record's kind stores, or nil for an unknown kind.
+func (r *logRecord) fields() []any {
 	switch r.kind {
 	case recMkdir, recRemove:
-		b = appendMsgpackString(appendMsgpackUint(appendMsgpackArrayHeader(b, 3), uint64(r.kind)), r.path)
-		return appendMsgpackUint(b, uint64(r.time))
+		return []any{&r.kind, &r.path, &r.time}
 	case recCreate:
-		b = appendMsgpackString(appendMsgpackUint(appendMsgpackArrayHeader(b, 4), uint64(r.kind)), r.path)
-		return appendMsgpackUint(appendMsgpackUint(b, r.id), uint64(r.time))
+		return []any{&r.kind, &r.path, &r.id, &r.time}
 	case recRename, recLink:
-		b = appendMsgpackString(appendMsgpackUint(appendMsgpackArrayHeader(b, 4), uint64(r.kind)), r.path)
-		return appendMsgpackUint(appendMsgpackString(b, r.to), uint64(r.time))
+		return []any{&r.kind, &r.path, &r.to, &r.time}
 	case recFileSync:
-		b = appendMsgpackUint(appendMsgpackUint(appendMsgpackArrayHeader(b, 5), uint64(r.kind)), r.id)
-		b = appendMsgpackUint(appendMsgpackUint(b, uint64(r.size)), uint64(r.time))
-		b = appendMsgpackArrayHeader(b, len(r.moves))
-		for i := 0; i < len(r.moves); i += 2 {
-			b = appendMsgpackUint(appendMsgpackUint(b, uint64(r.moves[i])), uint64(r.moves[i+1]+1))
-		}
-		return b
+		return []any{&r.kind, &r.id, &r.size, &r.time, &r.moves}
+	case recNextID:
+		return []any{&r.kind, &r.id}
 	}
-	return appendMsgpackUint(appendMsgpackUint(appendMsgpackArrayHeader(b, 2), uint64(r.kind)), r.id)
+	return nil
 }
 
-// readRecord decodes one record. Each kind has a fixed number of fields, so a record with extra
-// fields is rejected rather than misread.
-func (d *msgpackDecoder) readRecord() (r logRecord) {
-	n := d.readArrayLen()
-	r.kind = recordKind(d.readUint())
-	want := 0
-	switch r.kind {
-	case recMkdir, recRemove:
-		r.path = d.readString()
-		r.time = d.readInt()
-		want = 3
-	case recCreate:
-		r.path = d.readString()
-		r.id = d.readUint()
-		r.time = d.readInt()
-		want = 4
-	case recRename, recLink:
-		r.path = d.readString()
-		r.to = d.readString()
-		r.time = d.readInt()
-		want = 4
-	case recFileSync:
-		r.id = d.readUint()
-		r.size = d.readInt()
-		r.time = d.readInt()
-		want = 5
-		moves := d.readArrayLen()
-		for i := 0; i+1 < moves && d.err == nil; i += 2 {
-			r.moves = append(r.moves, d.readInt(), d.readInt()-1)
-		}
-		if moves%2 != 0 {
-			d.err = errDecode
-		}
-	case recNextID:
-		r.id, want = d.readUint(), 2
+func (r *logRecord) appendTo(b []byte) []byte {
+	stored := *r
+	stored.moves = append([]int64{}, r.moves...)
+	stored.addToSlots(-homeSlot)
+	return appendArray(b, stored.fields()...)
+}
+
+// addToSlots converts the slots in moves to or from the log's numbering, in which homeSlot is 0.
+func (r *logRecord) addToSlots(n int64) {
+	for i := 1; i < len(r.moves); i += 2 {
+		r.moves[i] += n
 	}
-	if n != want {
-		d.err = errDecode
+}
+
+// decodeRecord decodes the record at the start of b, and returns the rest of b.
+func decodeRecord(b []byte) (r logRecord, rest []byte, err error) {
+	elements, rest, err := splitArray(b)
+	if err != nil || len(elements) == 0 || decodeElements(elements[:1], &r.kind) != nil ||
+		decodeElements(elements, r.fields()...) != nil {
+		return r, nil, errDecode
 	}
-	return r
+	isInvalid := func(n int64) bool { return n < 0 || n > 1<<62 }
+	if isInvalid(r.size) || isInvalid(r.time) || len(r.moves)%2 != 0 || slices.ContainsFunc(r.moves, isInvalid) {
+		return r, nil, errDecode
+	}
+	r.addToSlots(homeSlot)
+	return r, rest, nil
 }
 
 // applyRecord applies a log record atomically. It returns the file that was unlinked, if any.

@@ -171,11 +171,12 @@ func parseLogFileGeneration(name string) (uint64, bool) {
 func (l *diskLog) replay() (*dirTree, error) {
 	t := newDirTree()
 	for _, x := range l.batches {
-		for d := (msgpackDecoder{b: x.records}); len(d.b) > 0; {
-			r := d.readRecord()
-			if d.err != nil {
-				return nil, fmt.Errorf("array: log batch %d: %w", x.seq, d.err)
+		for b := x.records; len(b) > 0; {
+			r, rest, err := decodeRecord(b)
+			if err != nil {
+				return nil, fmt.Errorf("array: log batch %d: %w", x.seq, err)
 			}
+			b = rest
 			if _, err := t.applyRecord(&r); err != nil {
 				return nil, fmt.Errorf("array: log batch %d: record of kind %d for %q: %w", x.seq, r.kind, r.path, err)
 			}

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/hashicorp/go-msgpack/v2/codec"
+
 	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
@@ -52,22 +54,12 @@ type diskEntry struct {
 }
 
 func (s *superblock) encode() []byte {
-	b := append([]byte(superblockMagic), superblockVersion)
-	b = appendMsgpackArrayHeader(b, 6)
-	b = appendMsgpackString(b, string(s.array[:]))
-	b = appendMsgpackString(b, string(s.self[:]))
-	b = appendMsgpackUint(b, uint64(s.diskIndex))
-	b = appendMsgpackUint(b, uint64(s.unit))
-	b = appendMsgpackUint(b, s.events)
-	b = appendMsgpackArrayHeader(b, len(s.table))
+	table := [][]any{}
 	for _, t := range s.table {
-		b = appendMsgpackArrayHeader(b, 5)
-		b = appendMsgpackString(b, string(t.id[:]))
-		b = appendMsgpackString(b, t.dir)
-		b = appendMsgpackUint(b, uint64(t.state))
-		b = appendMsgpackUint(b, t.firstNewID)
-		b = appendMsgpackUint(b, t.rebuiltID)
+		table = append(table, []any{string(t.id[:]), t.dir, uint64(t.state), t.firstNewID, t.rebuiltID})
 	}
+	b := append([]byte(superblockMagic), superblockVersion)
+	b = appendArray(b, string(s.array[:]), string(s.self[:]), s.diskIndex, s.unit, s.events, table)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, protocol.Castagnoli))
 }
 
@@ -83,43 +75,40 @@ func decodeSuperblock(b []byte) (*superblock, error) {
 	if crc32.Checksum(body, protocol.Castagnoli) != binary.BigEndian.Uint32(b[len(body):]) {
 		return nil, errors.New("superblock checksum mismatch")
 	}
-	d := msgpackDecoder{b: body[head:]}
 	s := &superblock{}
-	d.expectArrayLen(6)
-	d.readUUID(&s.array)
-	d.readUUID(&s.self)
-	s.diskIndex = int(d.readInt())
-	s.unit = d.readInt()
-	s.events = d.readUint()
-	n := d.readArrayLen()
-	if d.err == nil && (n < MinMembers || n > MaxMembers) {
-		d.err = errDecode
-	}
-	for i := 0; i < n && d.err == nil; i++ {
-		var t diskEntry
-		d.expectArrayLen(5)
-		d.readUUID(&t.id)
-		t.dir = d.readString()
-		t.state = State(d.readUint())
-		t.firstNewID = d.readUint()
-		t.rebuiltID = d.readUint()
-		s.table = append(s.table, t)
-	}
-	if d.err == nil && (len(d.b) != 0 || s.diskIndex < 0 || s.diskIndex >= n || s.unit <= 0 || s.unit > maxUnit || s.unit%512 != 0) {
-		d.err = errDecode
-	}
-	if d.err != nil {
-		return nil, fmt.Errorf("superblock: %w", d.err)
+	if !s.decodeFields(body[head:]) || len(s.table) < MinMembers || len(s.table) > MaxMembers ||
+		s.diskIndex < 0 || s.diskIndex >= len(s.table) || s.unit <= 0 || s.unit > maxUnit || s.unit%512 != 0 {
+		return nil, fmt.Errorf("superblock: %w", errDecode)
 	}
 	return s, nil
 }
 
-func (d *msgpackDecoder) readUUID(id *uuid) {
-	if s := d.readString(); len(s) == len(id) {
-		copy(id[:], s)
-	} else {
-		d.err = errDecode
+// decodeFields decodes the superblock's msgpack array, and reports whether it is well-formed.
+func (s *superblock) decodeFields(b []byte) bool {
+	var array, self string
+	var table [][]codec.Raw
+	elements, rest, err := splitArray(b)
+	if err != nil || len(rest) > 0 ||
+		decodeElements(elements, &array, &self, &s.diskIndex, &s.unit, &s.events, &table) != nil {
+		return false
 	}
+	for _, entry := range table {
+		var t diskEntry
+		var id string
+		var state uint64
+		if decodeElements(entry, &id, &t.dir, &state, &t.firstNewID, &t.rebuiltID) != nil || !t.id.set(id) {
+			return false
+		}
+		t.state = State(state)
+		s.table = append(s.table, t)
+	}
+	return s.array.set(array) && s.self.set(self)
+}
+
+// set copies raw to id, and reports whether it has the right length.
+func (id *uuid) set(raw string) bool {
+	copy(id[:], raw)
+	return len(raw) == len(id)
 }
 
 // haveSameMemberDisks reports whether two superblocks have the same membership change count and the
