@@ -92,7 +92,7 @@ lint:                ## format, golangci-lint, go.mod, generated code
 vulncheck:           ## known vulnerabilities in the code that the programs call; needs the network
 	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
 
-generate:            ## the Go code of internal/wire/hdfspb's .proto files
+generate:            ## the Go code of the .proto files
 	go generate ./...
 
 docs:                ## build the documentation site into bin/site; needs Python 3; a broken link fails

@@ -7,12 +7,10 @@
 package zones
 
 import (
-	"bytes"
 	"errors"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"redoubt/dfs"
+	"redoubt/internal/security/securitypb"
 )
 
 // Zone is the decoded value of the protocol.ZoneXAttr attribute on the root of an encryption zone.
@@ -22,69 +20,38 @@ type Zone struct {
 	Reencryption    *dfs.Reencryption // most recent re-encryption, or nil
 }
 
-// protoFields holds the varint and bytes values of a protobuf message, indexed by field number.
-type protoFields [8]struct {
-	number uint64
-	bytes  []byte // aliases the encoded message's buffer
-}
-
 var errMalformed = errors.New("it is not in HDFS's format")
-
-func parseProtoFields(b []byte) (f protoFields, err error) {
-	for len(b) > 0 {
-		num, typ, size := protowire.ConsumeField(b)
-		if size < 0 {
-			return protoFields{}, errMalformed
-		}
-		_, _, tag := protowire.ConsumeTag(b)
-		switch {
-		case int(num) >= len(f):
-		case typ == protowire.VarintType:
-			f[num].number, _ = protowire.ConsumeVarint(b[tag:])
-		case typ == protowire.BytesType:
-			f[num].bytes, _ = protowire.ConsumeBytes(b[tag:])
-		}
-		b = b[size:]
-	}
-	return f, nil
-}
-
-func appendVarintField(b []byte, num protowire.Number, v uint64) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.VarintType), v)
-}
-
-func appendBytesField(b []byte, num protowire.Number, v []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(b, num, protowire.BytesType), v)
-}
 
 // ParseZone decodes HDFS's ZoneEncryptionInfoProto. It returns an error if the value is malformed.
 func ParseZone(value []byte) (Zone, error) {
-	f, err := parseProtoFields(value)
-	z := Zone{Suite: uint32(f[1].number), Protocol: uint32(f[2].number), Key: string(f[3].bytes)}
-	if err != nil || z.Suite == 0 || z.Protocol == 0 || z.Key == "" {
+	var m securitypb.Zone
+	if m.UnmarshalVT(value) != nil || m.GetSuite() == 0 || m.GetProtocol() == 0 || m.GetKey() == "" {
 		return Zone{}, errMalformed
 	}
-	if f[4].bytes != nil {
-		f, err = parseProtoFields(f[4].bytes)
-		z.Reencryption = &dfs.Reencryption{KeyVersion: string(f[1].bytes), Submitted: int64(f[2].number), Canceled: f[3].number != 0,
-			Files: int64(f[4].number), Failures: int64(f[5].number), Completed: int64(f[6].number)}
+	z := Zone{Suite: m.GetSuite(), Protocol: m.GetProtocol(), Key: m.GetKey()}
+	if r := m.Reencryption; r != nil {
+		z.Reencryption = &dfs.Reencryption{
+			KeyVersion: r.GetKeyVersion(), Submitted: r.GetSubmitted(), Canceled: r.GetCanceled(),
+			Files: r.GetFiles(), Failures: r.GetFailures(), Completed: r.GetCompleted(),
+		}
 	}
-	return z, err
+	return z, nil
 }
 
 // Marshal encodes z as HDFS's ZoneEncryptionInfoProto.
 func (z Zone) Marshal() []byte {
-	b := appendBytesField(appendVarintField(appendVarintField(nil, 1, uint64(z.Suite)), 2, uint64(z.Protocol)), 3, []byte(z.Key))
-	r := z.Reencryption
-	if r == nil {
-		return b
+	m := securitypb.Zone{Suite: &z.Suite, Protocol: &z.Protocol, Key: &z.Key}
+	if r := z.Reencryption; r != nil {
+		m.Reencryption = &securitypb.Zone_Reencryption{
+			KeyVersion: &r.KeyVersion, Submitted: &r.Submitted, Canceled: &r.Canceled,
+			Files: &r.Files, Failures: &r.Failures,
+		}
+		if r.Completed != 0 {
+			m.Reencryption.Completed = &r.Completed
+		}
 	}
-	status := appendVarintField(appendBytesField(nil, 1, []byte(r.KeyVersion)), 2, uint64(r.Submitted))
-	status = appendVarintField(appendVarintField(appendVarintField(status, 3, protowire.EncodeBool(r.Canceled)), 4, uint64(r.Files)), 5, uint64(r.Failures))
-	if r.Completed != 0 {
-		status = appendVarintField(status, 6, uint64(r.Completed))
-	}
-	return appendBytesField(b, 4, status)
+	b, _ := m.MarshalVT() // fails only for a missing required field
+	return b
 }
 
 // isReencryptionPending reports whether a re-encryption was requested and has not completed.
@@ -99,13 +66,15 @@ type fileKey struct {
 }
 
 func parseFileKey(value []byte) (fileKey, error) {
-	f, err := parseProtoFields(bytes.Clone(value))
-	if err != nil || len(f[1].bytes) == 0 || len(f[2].bytes) == 0 || len(f[3].bytes) == 0 {
+	var m securitypb.FileKey
+	if m.UnmarshalVT(value) != nil || len(m.Wrapped) == 0 || len(m.Iv) == 0 || m.GetKeyVersion() == "" {
 		return fileKey{}, errMalformed
 	}
-	return fileKey{f[1].bytes, f[2].bytes, string(f[3].bytes)}, nil
+	return fileKey{m.Wrapped, m.Iv, m.GetKeyVersion()}, nil
 }
 
 func (k fileKey) marshal() []byte {
-	return appendBytesField(appendBytesField(appendBytesField(nil, 1, k.wrapped), 2, k.iv), 3, []byte(k.version))
+	m := securitypb.FileKey{Wrapped: k.wrapped, Iv: k.iv, KeyVersion: &k.version}
+	b, _ := m.MarshalVT() // fails only for a missing required field
+	return b
 }

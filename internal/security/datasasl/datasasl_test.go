@@ -145,7 +145,7 @@ func TestHostileClientsAreRejected(t *testing.T) {
 			return nil, err
 		}
 	}
-	asksForAuth := appendBytesField(appendVarintField(nil, 1, 0), 5, appendBytesField(appendBytesField(nil, 1, []byte("auth")), 2, []byte("BP")))
+	asksForAuth := []byte("\x08\x00" + "\x2a\x0a" + "\x0a\x04auth" + "\x12\x02BP") // field 5 is a secret
 	for name, c := range map[string]struct {
 		cfg            Config
 		open           clientHandshakeFunc

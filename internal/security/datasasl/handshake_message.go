@@ -8,15 +8,16 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/securitypb"
 )
 
 // message is a DataTransferEncryptorMessageProto. On the wire it has a length prefix.
 type message struct {
-	status   uint64   // handshake status (protobuf field 1)
-	payload  []byte   // SASL token (protobuf field 2)
-	text     string   // error message (protobuf field 3)
-	aes      *aesKeys // AES cipher option (protobuf field 4); a client's offer has no keys
-	badToken bool     // whether the block token was rejected (protobuf field 6)
+	status   uint64   // handshake status
+	payload  []byte   // SASL token
+	text     string   // error message
+	aes      *aesKeys // AES cipher option; a client's offer has no keys
+	badToken bool     // whether the block token was rejected
 }
 
 // aesKeys holds the AES keys and IVs for both directions of a connection. "in" is the direction
@@ -37,31 +38,20 @@ const (
 	maxErrorTextLen = 500
 )
 
-func appendVarintField(b []byte, num protowire.Number, v uint64) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.VarintType), v)
-}
-
-func appendBytesField(b []byte, num protowire.Number, v []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(b, num, protowire.BytesType), v)
-}
-
 func (m *message) appendTo(dst []byte) []byte {
-	b := appendBytesField(appendVarintField(nil, 1, m.status), 2, m.payload)
+	h := securitypb.Handshake{Status: &m.status, Payload: append([]byte{}, m.payload...)}
 	if m.text != "" {
-		b = appendBytesField(b, 3, []byte(m.text))
+		h.Text = &m.text
 	}
 	if k := m.aes; k != nil {
-		option := appendVarintField(nil, 1, suiteAES)
-		for i, v := range [][]byte{k.inKey, k.inIV, k.outKey, k.outIV} {
-			if v != nil {
-				option = appendBytesField(option, protowire.Number(2+i), v)
-			}
+		h.Ciphers = []*securitypb.Handshake_Cipher{
+			{Suite: new(uint32(suiteAES)), InKey: k.inKey, InIv: k.inIV, OutKey: k.outKey, OutIv: k.outIV},
 		}
-		b = appendBytesField(b, 4, option)
 	}
 	if m.badToken {
-		b = appendVarintField(b, 6, 1)
+		h.BadToken = &m.badToken
 	}
+	b, _ := h.MarshalVT() // fails only for a missing required field
 	return protowire.AppendBytes(dst, b)
 }
 
@@ -81,62 +71,16 @@ func readMessage(in *bufio.Reader) (*message, error) {
 	if _, err := io.ReadFull(in, b); err != nil {
 		return nil, err
 	}
-	m, options := new(message), true
-	valid := forEachProtobufField(b, func(num protowire.Number, number uint64, bytes []byte) {
-		switch num {
-		case 1:
-			m.status = number
-		case 2:
-			m.payload = bytes
-		case 3:
-			m.text = string(bytes[:min(len(bytes), maxErrorTextLen)])
-		case 4:
-			options = m.parseCipherOption(bytes) && options
-		case 6:
-			m.badToken = number != 0
-		}
-	})
-	if !valid || !options {
+	var h securitypb.Handshake
+	if h.UnmarshalVT(b) != nil {
 		return nil, malformedMessageError()
 	}
+	m := &message{status: h.GetStatus(), payload: h.Payload, badToken: h.GetBadToken()}
+	m.text = h.GetText()[:min(len(h.GetText()), maxErrorTextLen)]
+	for _, c := range h.Ciphers {
+		if c.GetSuite() == suiteAES {
+			m.aes = &aesKeys{c.InKey, c.InIv, c.OutKey, c.OutIv}
+		}
+	}
 	return m, nil
-}
-
-// parseCipherOption decodes a CipherOptionProto into m, ignoring ciphers other than AES. It reports
-// whether b is well-formed.
-func (m *message) parseCipherOption(b []byte) bool {
-	var suite uint64
-	var parts [4][]byte
-	valid := forEachProtobufField(b, func(num protowire.Number, number uint64, bytes []byte) {
-		if num == 1 {
-			suite = number
-		} else if num <= 5 {
-			parts[num-2] = bytes
-		}
-	})
-	if suite == suiteAES {
-		m.aes = &aesKeys{parts[0], parts[1], parts[2], parts[3]}
-	}
-	return valid
-}
-
-// forEachProtobufField calls fn for each field of the message b, and reports whether b is valid.
-func forEachProtobufField(b []byte, fn func(num protowire.Number, number uint64, bytes []byte)) bool {
-	for len(b) > 0 {
-		num, typ, n := protowire.ConsumeField(b)
-		if n < 0 {
-			return false
-		}
-		_, _, tag := protowire.ConsumeTag(b)
-		switch typ {
-		case protowire.VarintType:
-			v, _ := protowire.ConsumeVarint(b[tag:])
-			fn(num, v, nil)
-		case protowire.BytesType:
-			v, _ := protowire.ConsumeBytes(b[tag:])
-			fn(num, 0, v)
-		}
-		b = b[n:]
-	}
-	return true
 }

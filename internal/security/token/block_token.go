@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"redoubt/dfs"
+	"redoubt/internal/security/securitypb"
 )
 
 // KindBlock is the kind of block tokens.
@@ -57,10 +56,10 @@ const maxBlockIdentifier = 8 << 10
 
 // Encode returns the identifier as protobuf, or in the legacy format that is Hadoop's default.
 func (b *Block) Encode(useProtobuf bool) []byte {
-	out := make([]byte, 0, 48+len(b.User)+len(b.Pool)+56*len(b.Storages))
 	if useProtobuf {
-		return b.appendProtobuf(out)
+		return b.encodeProtobuf()
 	}
+	out := make([]byte, 0, 48+len(b.User)+len(b.Pool)+56*len(b.Storages))
 	out = appendVLong(appendVLong(out, b.Expiry), int64(b.KeyID))
 	out = appendVLong(appendString(appendString(out, b.User), b.Pool), int64(b.ID))
 	modes := b.Modes.names()
@@ -79,29 +78,20 @@ func (b *Block) Encode(useProtobuf bool) []byte {
 	return out
 }
 
-func (b *Block) appendProtobuf(out []byte) []byte {
-	number := func(num protowire.Number, v uint64) {
-		out = protowire.AppendVarint(protowire.AppendTag(out, num, protowire.VarintType), v)
+func (b *Block) encodeProtobuf() []byte {
+	m := securitypb.BlockTokenIdentifier{
+		Expiry: new(uint64(b.Expiry)), KeyId: new(uint32(b.KeyID)), User: &b.User, Pool: &b.Pool,
+		BlockId: new(uint64(b.ID)), Storages: b.Storages,
 	}
-	text := func(num protowire.Number, s string) {
-		out = protowire.AppendString(protowire.AppendTag(out, num, protowire.BytesType), s)
-	}
-	number(1, uint64(b.Expiry))
-	number(2, uint64(uint32(b.KeyID)))
-	text(3, b.User)
-	text(4, b.Pool)
-	number(5, uint64(b.ID))
 	for bit := range modeNames {
 		if b.Modes&(1<<bit) != 0 {
-			number(6, uint64(bit+1))
+			m.Modes = append(m.Modes, uint32(bit+1))
 		}
 	}
 	for _, t := range b.Types {
-		number(7, uint64(t))
+		m.StorageTypes = append(m.StorageTypes, uint32(t))
 	}
-	for _, s := range b.Storages {
-		text(8, s)
-	}
+	out, _ := m.MarshalVT() // fails only for a missing required field
 	return out
 }
 
@@ -162,49 +152,19 @@ func (r *writableReader) readLegacyBlockIdentifier(b *Block) {
 }
 
 func (r *writableReader) readProtobufBlockIdentifier(b *Block) {
-	for len(r.b) > 0 && !r.failed {
-		num, typ, n := protowire.ConsumeField(r.b)
-		field := r.readN(int64(n))
-		if r.failed {
-			return
-		}
-		_, _, tag := protowire.ConsumeTag(field)
-		switch typ {
-		case protowire.VarintType:
-			v, _ := protowire.ConsumeVarint(field[tag:])
-			b.setProtobufVarintField(num, v)
-		case protowire.BytesType:
-			s, _ := protowire.ConsumeString(field[tag:])
-			b.setProtobufStringField(num, s)
+	var m securitypb.BlockTokenIdentifier
+	r.b, r.failed = nil, m.UnmarshalVT(r.b) != nil
+	*b = Block{
+		Expiry: int64(m.GetExpiry()), KeyID: int32(m.GetKeyId()), User: m.GetUser(), Pool: m.GetPool(),
+		ID: dfs.BlockID(m.GetBlockId()), Storages: m.Storages,
+	}
+	for _, mode := range m.Modes {
+		if 1 <= mode && mode <= uint32(len(modeNames)) {
+			b.Modes |= 1 << (mode - 1)
 		}
 	}
-}
-
-func (b *Block) setProtobufVarintField(num protowire.Number, v uint64) {
-	switch num {
-	case 1:
-		b.Expiry = int64(v)
-	case 2:
-		b.KeyID = int32(v)
-	case 5:
-		b.ID = dfs.BlockID(v)
-	case 6:
-		if 1 <= v && v <= uint64(len(modeNames)) {
-			b.Modes |= 1 << (v - 1)
-		}
-	case 7:
-		b.Types = append(b.Types, dfs.StorageType(v))
-	}
-}
-
-func (b *Block) setProtobufStringField(num protowire.Number, s string) {
-	switch num {
-	case 3:
-		b.User = s
-	case 4:
-		b.Pool = s
-	case 8:
-		b.Storages = append(b.Storages, s)
+	for _, t := range m.StorageTypes {
+		b.Types = append(b.Types, dfs.StorageType(t))
 	}
 }
 

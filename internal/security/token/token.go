@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"redoubt/dfs"
+	"redoubt/internal/security/securitypb"
 )
 
 func appendToken(b []byte, t *dfs.Token) []byte {
@@ -71,33 +72,14 @@ func ParseTokenFile(file []byte) (tokens []dfs.Token, err error) {
 // parseProtobufTokenFile returns the tokens in a length-prefixed Hadoop CredentialsProto.
 func parseProtobufTokenFile(b []byte) (tokens []dfs.Token, err error) {
 	message, n := protowire.ConsumeBytes(b)
-	r := writableReader{failed: n != len(b)}
-	for _, entry := range r.parseProtobufBytesFields(message)[1] {
-		for _, encoded := range r.parseProtobufBytesFields(entry)[2] {
-			f := r.parseProtobufBytesFields(encoded)
-			one := func(num protowire.Number) []byte { return bytes.Join(f[num], nil) }
-			tokens = append(tokens, dfs.Token{Identifier: one(1), Password: one(2), Kind: string(one(3)), Service: string(one(4))})
+	var file securitypb.TokenFile
+	r := writableReader{failed: n != len(b) || file.UnmarshalVT(message) != nil}
+	for _, entry := range file.Entries {
+		if t := entry.Token; t != nil {
+			tokens = append(tokens, dfs.Token{
+				Identifier: t.Identifier, Password: t.Password, Kind: t.GetKind(), Service: t.GetService(),
+			})
 		}
 	}
 	return tokens, r.checkFullyDecoded("token file")
-}
-
-// parseProtobufBytesFields returns the length-delimited fields of a protobuf message, by field
-// number.
-func (r *writableReader) parseProtobufBytesFields(message []byte) map[protowire.Number][][]byte {
-	found := map[protowire.Number][][]byte{}
-	for len(message) > 0 && !r.failed {
-		num, typ, n := protowire.ConsumeField(message)
-		r.failed = n < 0
-		if r.failed {
-			break
-		}
-		if typ == protowire.BytesType {
-			_, _, tag := protowire.ConsumeTag(message)
-			value, _ := protowire.ConsumeBytes(message[tag:])
-			found[num] = append(found[num], value)
-		}
-		message = message[n:]
-	}
-	return found
 }
