@@ -5,10 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"redoubt/dfs"
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/op"
-	"redoubt/internal/protocol"
 )
 
 // startActive makes this NameNode the active one, in this order:
@@ -39,8 +37,8 @@ func (n *NameNode) startActive(ctx context.Context) error {
 	n.refreshHostsOnFailover()
 	n.setDataNodeCommandsEnabled(true)
 	s.start = n.now()
-	n.active.leases.Reset(s.start)
-	n.active.recoveries.Reset()
+	n.leases.renewals.Reset(s.start)
+	n.leases.recoveries.Reset()
 	n.active.scrub.lastStep = time.Time{}
 	n.active.lastTick = s.start
 	n.restorePoints.restorePeakClusterCapacity(s.start)
@@ -81,24 +79,9 @@ func (n *NameNode) StopActive() {
 // rebuildLeasesAndWorkQueues scans the namespace to restore the in-memory tracking of leases,
 // committed blocks, storage policy moves and pending deletes. It runs in the background.
 func (n *NameNode) rebuildLeasesAndWorkQueues(now time.Time) {
-	a := &n.active
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	// Only the last two blocks of an open file can be in the committed state.
-	var after dfs.InodeID
-	size := batchsize.Limit(openFilesPageSize)
-	for page := n.ns.ListOpenFiles(after, size); len(page) > 0; page = n.ns.ListOpenFiles(after, size) {
-		for _, f := range page {
-			after = f.ID
-			a.leases.TrackExistingHolder(f.Holder)
-			if b, ok := n.ns.PenultimateBlock(f.ID); ok && b.State == protocol.BlockCommitted {
-				a.committed.RecordCommitted(b.ID, false, now)
-			}
-			if b, ok := n.ns.LastBlock(f.ID); ok && b.State == protocol.BlockCommitted {
-				a.committed.RecordCommitted(b.ID, false, now)
-			}
-		}
-	}
+	n.leases.trackOpenFilesLocked(now)
 	n.satisfier.requeuePendingRequestsLocked(now)
 	if n.ns.HasPendingDeletes() {
 		n.wakeDeletedInodeCleanup()
@@ -131,7 +114,7 @@ func (n *NameNode) runActiveBackgroundLoop(s *activePeriod) {
 		{wake.ids, n.maintainIDCounters},
 		{wake.parity, n.maintainParityGroups},
 		{wake.openFiles, n.maintainOpenFiles},
-		{wake.leases, func(ctx context.Context) { n.checkLeases(ctx, n.now()) }},
+		{wake.leases, func(ctx context.Context) { n.leases.checkLeases(ctx, n.now()) }},
 		{wake.expiry, n.removeExpiredObjects},
 		{wake.reap, n.freeDeletedInodes},
 		{wake.satisfy, n.satisfyStoragePolicies},
@@ -206,7 +189,7 @@ func (n *NameNode) maintainParityGroups(ctx context.Context) {
 }
 
 func (n *NameNode) maintainOpenFiles(ctx context.Context) {
-	n.completeCommittedBlocks(ctx, n.now())
+	n.leases.completeCommittedBlocks(ctx, n.now())
 	n.surveyOpenFiles()
 	n.releaseAbandonedBlocks(ctx)
 }
@@ -243,7 +226,7 @@ func (n *NameNode) freeDeletedInodes(ctx context.Context) {
 		if !ok {
 			return
 		}
-		n.releaseDeletedFileLeases(ctx, d.Files)
+		n.leases.releaseDeletedFileLeases(ctx, d.Files)
 		if !d.Pending {
 			return
 		}

@@ -24,9 +24,6 @@ type activeServices struct {
 	// period holds the state that lasts until this NameNode stops being active. It is nil on a
 	// standby. Every mutation checks it first.
 	period         atomic.Pointer[activePeriod]
-	leases         *lease.RenewalTracker
-	recoveries     lease.BlockRecoveries
-	committed      lease.CommittedBlocks
 	arrivals       lease.ReplicaWaiters
 	scrub          groupScrubber
 	openFiles      openFileSurvey
@@ -54,8 +51,7 @@ type activePeriod struct {
 // wakeups holds the channels that wake the background tasks early. Sends never block.
 type wakeups struct{ blocks, ids, parity, openFiles, leases, expiry, reap, satisfy chan struct{} }
 
-func (a *activeServices) init(cfg *Config, now time.Time) {
-	a.leases = lease.NewRenewalTracker(cfg.Leases.Soft, cfg.Leases.Hard, now)
+func (a *activeServices) init() {
 	a.spareBlocks = make(chan op.BlockRange, 1)
 	a.spareBlocks <- op.BlockRange{}
 	w := &a.wake
@@ -72,6 +68,8 @@ func (a *activeServices) checkAcceptsMutations() error {
 	}
 	return &dfs.Error{Kind: dfs.Standby, Msg: "Operation category WRITE is not supported in state standby"}
 }
+
+func (n *NameNode) checkAcceptsMutations() error { return n.active.checkAcceptsMutations() }
 
 // activeSince returns when this NameNode became active.
 func (a *activeServices) activeSince() time.Time {

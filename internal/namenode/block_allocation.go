@@ -67,7 +67,7 @@ func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protoc
 		return nil, unexpectedResultError("addBlock")
 	}
 	if req.Previous != nil {
-		n.active.committed.RecordCommitted(req.Previous.ID, false, r.now)
+		n.leases.committed.RecordCommitted(req.Previous.ID, false, r.now)
 	}
 	return r.attachBlockToken(n.recordNewBlockPipeline(r, added, targets), token.ModeWrite), nil
 }
@@ -169,7 +169,7 @@ func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, 
 	if ok {
 		n.blocks.BlockAllocated(r.now, added.Block, targets)
 		if added.Completed.ID != 0 {
-			n.active.committed.Remove(added.Completed.ID)
+			n.leases.committed.Remove(added.Completed.ID)
 		}
 	}
 	if stored.EC != nil {

@@ -39,20 +39,20 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 	visited := map[dfs.BlockID]bool{} // parity groups already examined, by parity block ID
 	complete = true
 	seen := func(id dfs.BlockID) bool {
-		v.n.nsMu.RLock()
-		defer v.n.nsMu.RUnlock()
+		v.nsMu.RLock()
+		defer v.nsMu.RUnlock()
 		id = id.Group()
-		b, ok := v.n.ns.Block(id)
+		b, ok := v.ns.Block(id)
 		key := cmp.Or(b.Group, id)
 		if !ok || visited[key] {
 			return true
 		}
 		visited[key] = true
 		if b.EC != nil {
-			forEachNodeCriticalToBlockGroup(&protocol.BlockHealth{Block: b.Block, Complete: true, EC: b.EC, Replicas: v.n.blocks.AppendReplicaHealth(nil, id)}, lost)
+			forEachNodeCriticalToBlockGroup(&protocol.BlockHealth{Block: b.Block, Complete: true, EC: b.EC, Replicas: v.blocks.AppendReplicaHealth(nil, id)}, lost)
 		} else if b.Group != 0 {
 			v.forEachNodeCriticalToParityGroupLocked(b.Group, lost)
-		} else if replicas := v.n.blocks.AppendReplicaHealth(nil, id); len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0 {
+		} else if replicas := v.blocks.AppendReplicaHealth(nil, id); len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0 {
 			lost("", id)
 		} else if at := soleNonStaleReplicaAddr(replicas); at != "" {
 			lost(at, id)
@@ -82,7 +82,7 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 // It calls visit for each DataNode that has the only replica of another block of the group, because
 // losing that node too would make the group unrecoverable.
 func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, visit func(nodeAddr string, blocks ...dfs.BlockID)) {
-	g, ok := v.n.ns.LookupParityGroup(parity)
+	g, ok := v.ns.LookupParityGroup(parity)
 	if !ok {
 		return
 	}
@@ -93,7 +93,7 @@ func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, 
 		blocks = append(blocks, m.Block.ID)
 	}
 	for _, id := range blocks {
-		replicas := v.n.blocks.AppendReplicaHealth(nil, id)
+		replicas := v.blocks.AppendReplicaHealth(nil, id)
 		if len(nodesWithReadableReplica(replicas)) == 0 {
 			unavailable = append(unavailable, id)
 		} else if at := soleNonStaleReplicaAddr(replicas); at != "" {
@@ -126,7 +126,7 @@ func soleNonStaleReplicaAddr(replicas []protocol.ReplicaHealth) string {
 
 // addDataLossRiskLocked records that a file's block depends on the DataNode at addr alone.
 func (v *healthView) addDataLossRiskLocked(byNode map[string]*DataLossRisk, addr string, id dfs.BlockID) {
-	b, ok := v.n.ns.Block(id)
+	b, ok := v.ns.Block(id)
 	if !ok || b.Kind != protocol.BlockOfFile {
 		return
 	}

@@ -91,7 +91,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 		n.refreshAdminStates(n.now())
 	}
 	n.log.Info("DataNode registered", "uuid", node.UUID, "ip", node.IP, "port", node.XferPort, "rack", location, "volumes", len(req.Storages))
-	n.active.recoveries.ResetBackoffs()
+	n.leases.recoveries.ResetBackoffs()
 	n.leaveStartupSafeModeIfReady()
 	return &control.RegisterReply{Node: node, Location: location, Keys: n.blockTokens.Keys(time.Now())}, nil
 }

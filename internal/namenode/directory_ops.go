@@ -104,7 +104,7 @@ func (n *NameNode) Delete(ctx context.Context, c *protocol.Caller, path string, 
 	if err != nil || d == nil {
 		return false, err
 	}
-	n.releaseDeletedFileLeases(ctx, d.Files)
+	n.leases.releaseDeletedFileLeases(ctx, d.Files)
 	if d.Pending {
 		n.wakeDeletedInodeCleanup()
 	}

@@ -17,5 +17,6 @@
 // work, start in startActive and stop in StopActive. Everything else also works on a standby.
 //
 // Larger subsystems have their own packages, listed in docs/concepts/architecture.md. They call
-// the NameNode through small interfaces that they declare.
+// the NameNode through small interfaces that they declare, and so do the services in this package;
+// see service.go.
 package namenode

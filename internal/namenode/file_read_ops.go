@@ -56,7 +56,7 @@ func (r *request) fileStatusLocked(path string, st *dfs.FileStatus) (found bool,
 	zones.FindZone(r.n.ns, r.walk.Inodes).AddEncryptionInfoToStatus(r.n.ns, st, isReservedRawPath(path))
 	st.ID = st.ID.WithoutSnapshot()
 	if ino.UnderConstruction {
-		cut, _ := r.n.active.recoveries.FileRecoveryStatus(ino.ID)
+		cut, _ := r.n.leases.recoveries.FileRecoveryStatus(ino.ID)
 		st.Length += cut
 	}
 	return true, nil
@@ -150,7 +150,7 @@ func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) e
 	if lb.ECPolicy == nil && lb.Last != nil && !lb.LastComplete {
 		last, _ := n.ns.Block(lb.Last.ID)
 		open, _ := n.ns.LookupOpenFile(last.File)
-		e := n.blocks.CollectRecoveryEvidence(n.describeLastBlockLocked(&open, last))
+		e := n.blocks.CollectRecoveryEvidence(n.leases.describeLastBlockLocked(&open, last))
 		unlocated = e.IsUnlocated()
 		if began := n.active.activeSince(); unlocated && !startup && r.now.Sub(began) >= reportGracePeriod {
 			return &dfs.Error{Kind: dfs.Other, Path: path, Msg: "Cannot obtain block length for " + last.Block.String() +
@@ -283,7 +283,7 @@ func (n *NameNode) proveLengthWithoutWitnessLocked(last op.BlockInfo) (length in
 	if !ok || last.EC != nil {
 		return 0, false
 	}
-	e := n.blocks.CollectRecoveryEvidence(n.describeLastBlockLocked(&open, last))
+	e := n.blocks.CollectRecoveryEvidence(n.leases.describeLastBlockLocked(&open, last))
 	d := blockrecovery.Decide(e.Evidence)
 	return d.Length, !e.HasWitness() && d.Verdict == blockrecovery.Recover && !d.Unproven && d.Length > 0
 }

@@ -55,7 +55,7 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 		n.nsMu.RUnlock()
 	}
 	if !r.cached {
-		n.active.leases.RecordOpen(req.Holder, r.now)
+		n.leases.renewals.RecordOpen(req.Holder, r.now)
 	}
 	r.addAuditEntry(nil, "create", req.Path, "", &created.Status)
 	return &created.Status, nil
@@ -158,7 +158,7 @@ func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (
 // renewLeaseBeforeGrant renews holder's lease before the edit that opens a file is applied.
 // Otherwise another client could see the open file first and treat its lease as expired.
 func (r *request) renewLeaseBeforeGrant(holder string) {
-	r.n.active.leases.RecordOpen(holder, r.now)
+	r.n.leases.renewals.RecordOpen(holder, r.now)
 }
 
 // checkOverwriteAllowedLocked returns an error unless req may overwrite the existing inode old.
@@ -209,7 +209,7 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 		return nil, nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Failed to append to file " + path + ": it was deleted concurrently"}
 	}
 	if !r.cached {
-		n.active.leases.RecordOpen(holder, r.now)
+		n.leases.renewals.RecordOpen(holder, r.now)
 	}
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
@@ -333,7 +333,7 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 		return false, unexpectedResultError("truncate")
 	}
 	if !t.Done && t.GenStamp != 0 { // a retried truncate has already scheduled its block recovery
-		n.scheduleTruncateRecovery(t)
+		n.leases.scheduleTruncateRecovery(t)
 	}
 	return t.Done, nil
 }
@@ -357,7 +357,7 @@ func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request,
 		if !errors.As(err, &expired) {
 			return result, err
 		}
-		closed, err := n.releaseLease(ctx, expired.file)
+		closed, err := n.leases.releaseLease(ctx, expired.file)
 		if err != nil {
 			return nil, err
 		}
@@ -379,13 +379,13 @@ func (r *request) leaseConflictErrorLocked(f *namespace.Inode, path, op, holder 
 	if !ok {
 		return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because the file is under construction but no leases found.")
 	}
-	if _, recovering := r.n.active.recoveries.FileRecoveryStatus(f.ID); recovering || open.Holder == recoveryHolder {
+	if _, recovering := r.n.leases.recoveries.FileRecoveryStatus(f.ID); recovering || open.Holder == recoveryHolder {
 		return newLeaseConflictError(dfs.RecoveryInProgress, op, path, holder, r.clientMachine(), "because another recovery is in progress by "+open.Holder+" on "+open.Machine)
 	}
 	if open.Holder == holder {
 		return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because "+holder+" is already the current lease holder.")
 	}
-	if r.n.active.leases.IsSoftExpired(open.Holder, r.now) {
+	if r.n.leases.renewals.IsSoftExpired(open.Holder, r.now) {
 		return &softLimitExpiredError{f.ID}
 	}
 	return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because this file lease is currently owned by "+open.Holder+" on "+open.Machine)

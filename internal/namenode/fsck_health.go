@@ -20,7 +20,17 @@ import (
 
 // healthView computes health reports, like HDFS's NamenodeFsck. Its methods take the namespace lock
 // and release it between batches, except that those ending in Locked require the caller to hold it.
-type healthView struct{ n *NameNode }
+type healthView struct {
+	sharedState
+	host   healthHost
+	leases *leaseManager
+}
+
+// healthHost is what the healthView needs from the NameNode.
+type healthHost interface {
+	beginLongRead(ctx context.Context, user string) *longRead
+	listUnprovenBlocksLocked(file dfs.InodeID) []protocol.UnprovenBlock
+}
 
 // Batch sizes of fsck: inodes and blocks examined per lock acquisition.
 const (
@@ -37,15 +47,15 @@ func (v *healthView) visitTreeHealth(ctx context.Context, checker *permission.Ch
 		}
 		return nil
 	}
-	read := v.n.beginLongRead(ctx, checker.User)
+	read := v.host.beginLongRead(ctx, checker.User)
 	defer read.end()
 	walk := newTreeWalker(path, root)
 	var found []visitedInode
 	for {
 		var walkErr, visitErr error
-		v.n.nsMu.RLock()
-		found, walkErr = walk.appendNextInodes(found[:0], v.n.ns, healthStepInodes, enter)
-		v.n.nsMu.RUnlock()
+		v.nsMu.RLock()
+		found, walkErr = walk.appendNextInodes(found[:0], v.ns, healthStepInodes, enter)
+		v.nsMu.RUnlock()
 		canceled := read.yield(func() { // fn may block on its client
 			for i := 0; i < len(found) && visitErr == nil && ctx.Err() == nil; i++ {
 				visitErr = v.visitInodeHealth(checker, &found[i], fn)
@@ -62,26 +72,26 @@ func (v *healthView) visitTreeHealth(ctx context.Context, checker *permission.Ch
 func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *visitedInode, fn func(*protocol.FileHealth) error) error {
 	f := &protocol.FileHealth{Path: entry.Path}
 	for offset, more := int64(0), true; more; {
-		v.n.nsMu.RLock()
-		ino, ok := v.n.ns.Inode(entry.Inode.ID)
+		v.nsMu.RLock()
+		ino, ok := v.ns.Inode(entry.Inode.ID)
 		if !ok {
-			v.n.nsMu.RUnlock()
+			v.nsMu.RUnlock()
 			return nil
 		}
 		if offset == 0 {
-			f.FileStatus, f.Open = v.n.ns.Status(&ino), ino.UnderConstruction
-			f.StoragePolicy = v.n.ns.EffectiveStoragePolicy(ino.ID)
-			f.Unproven = v.n.listUnprovenBlocksLocked(ino.ID.WithoutSnapshot())
+			f.FileStatus, f.Open = v.ns.Status(&ino), ino.UnderConstruction
+			f.StoragePolicy = v.ns.EffectiveStoragePolicy(ino.ID)
+			f.Unproven = v.host.listUnprovenBlocksLocked(ino.ID.WithoutSnapshot())
 			if f.Open {
-				f.LastBlock = v.n.checkOpenBlockLocked(ino.ID.WithoutSnapshot())
+				f.LastBlock = v.leases.checkOpenBlockLocked(ino.ID.WithoutSnapshot())
 			}
 		}
 		if ino.IsFile() && !checker.HasAccess(dfs.Read, &ino) {
-			v.n.nsMu.RUnlock()
+			v.nsMu.RUnlock()
 			return checker.PermissionDeniedError(dfs.Read, entry.Path, &ino)
 		}
 		offset, more = v.appendBlockHealthLocked(f, &ino, offset)
-		v.n.nsMu.RUnlock()
+		v.nsMu.RUnlock()
 	}
 	return fn(f)
 }
@@ -96,9 +106,9 @@ func (v *healthView) appendBlockHealthLocked(f *protocol.FileHealth, ino *namesp
 	if ino.Length-offset <= span {
 		span = dfs.MaxFileLength - offset
 	}
-	last, hasLast := v.n.ns.LastBlock(ino.ID) // a snapshot has no empty blocks
+	last, hasLast := v.ns.LastBlock(ino.ID) // a snapshot has no empty blocks
 	seen := false
-	for _, b := range v.n.ns.Blocks(nil, ino.ID, offset, span) {
+	for _, b := range v.ns.Blocks(nil, ino.ID, offset, span) {
 		if b.Offset < offset {
 			continue // the previous batch already checked this block
 		}
@@ -114,25 +124,25 @@ func (v *healthView) appendBlockHealthLocked(f *protocol.FileHealth, ino *namesp
 // blockHealthLocked returns the health of a block of the file ino.
 func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) protocol.BlockHealth {
 	h := protocol.BlockHealth{Block: b.Block, Complete: b.State == protocol.BlockCompleted || b.State == protocol.BlockCommitted,
-		Expected: int(ino.Replication), Replicas: v.n.blocks.AppendReplicaHealth(nil, b.ID), EC: b.EC, Offset: b.Offset}
-	wait := v.n.blocks.RepairWaitReason(b.ID)
+		Expected: int(ino.Replication), Replicas: v.blocks.AppendReplicaHealth(nil, b.ID), EC: b.EC, Offset: b.Offset}
+	wait := v.blocks.RepairWaitReason(b.ID)
 	if wait == planner.NotWaiting && b.Group != 0 {
-		wait = v.n.blocks.RepairWaitReason(b.Group)
+		wait = v.blocks.RepairWaitReason(b.Group)
 	}
 	h.WaitReason = wait.Description()
 	if b.EC != nil {
 		return v.fillBlockGroupHealth(h)
 	}
-	if open, ok := v.n.ns.LookupOpenFile(b.File); ok && b.State == protocol.BlockUnderConstruction {
-		h.MayHaveData = v.n.blocks.CollectRecoveryEvidence(v.n.describeLastBlockLocked(&open, *b)).IsUnlocated()
+	if open, ok := v.ns.LookupOpenFile(b.File); ok && b.State == protocol.BlockUnderConstruction {
+		h.MayHaveData = v.blocks.CollectRecoveryEvidence(v.leases.describeLastBlockLocked(&open, *b)).IsUnlocated()
 	}
 	if b.State == protocol.BlockUnderRecovery {
 		// During a copy-on-truncate, the source block holds the data.
-		if source, ok := v.n.ns.TruncateSourceBlock(b.File); ok {
-			h.Replicas = v.n.blocks.AppendReplicaHealth(nil, source.ID)
+		if source, ok := v.ns.TruncateSourceBlock(b.File); ok {
+			h.Replicas = v.blocks.AppendReplicaHealth(nil, source.ID)
 		}
 	}
-	policy, _ := dfs.PolicyByID(v.n.ns.EffectiveStoragePolicy(ino.ID))
+	policy, _ := dfs.PolicyByID(v.ns.EffectiveStoragePolicy(ino.ID))
 	switch {
 	case b.Group != 0:
 		h.Expected = 1
@@ -150,7 +160,7 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) pr
 // fillCriticalRack records the rack, if any, on which a block's parity group or block group
 // depends. The block counts as misplaced if the cluster has enough racks to avoid that.
 func (v *healthView) fillCriticalRack(h *protocol.BlockHealth, group dfs.BlockID) {
-	rack, avoidable := v.n.blocks.FindCriticalRack(group)
+	rack, avoidable := v.blocks.FindCriticalRack(group)
 	h.CriticalRack = rack
 	if avoidable && h.Misplaced == "" {
 		h.Misplaced = "Its group would not survive the loss of rack " + rack
@@ -159,7 +169,7 @@ func (v *healthView) fillCriticalRack(h *protocol.BlockHealth, group dfs.BlockID
 
 // describeRackMisreplication returns a warning if a block is on one rack of a multi-rack cluster.
 func (v *healthView) describeRackMisreplication(h *protocol.BlockHealth) string {
-	racks := v.n.blocks.RackCount()
+	racks := v.blocks.RackCount()
 	if !h.Complete || h.Expected < 2 || racks < 2 {
 		return ""
 	}
@@ -188,11 +198,11 @@ func formatTooFewRacksMessage(missingRacks, totalRacks int) string {
 // parityGroupHealthLocked returns the health of a block's parity group. It marks the given block as
 // misplaced if one DataNode has the only replicas of two blocks of the group.
 func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *protocol.BlockHealth) *protocol.GroupHealth {
-	g, ok := v.n.ns.LookupParityGroup(parity)
+	g, ok := v.ns.LookupParityGroup(parity)
 	if !ok {
 		return nil
 	}
-	h := &protocol.GroupHealth{Parity: g.Parity, Data: g.Data, Members: len(g.Members), Replicas: v.n.blocks.AppendReplicaHealth(nil, parity)}
+	h := &protocol.GroupHealth{Parity: g.Parity, Data: g.Data, Members: len(g.Members), Replicas: v.blocks.AppendReplicaHealth(nil, parity)}
 	soleCopy := map[string]dfs.BlockID{} // by DataNode: a block whose only replica is there
 	add := func(b dfs.Block, reps []protocol.ReplicaHealth) {
 		nodes := nodesWithReadableReplica(reps)
@@ -220,7 +230,7 @@ func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *protocol
 		if m.Block.ID == block.ID {
 			add(m.Block, block.Replicas)
 		} else {
-			add(m.Block, v.n.blocks.AppendReplicaHealth(nil, m.Block.ID))
+			add(m.Block, v.blocks.AppendReplicaHealth(nil, m.Block.ID))
 		}
 	}
 	if h.Shared != "" {
@@ -246,13 +256,13 @@ func nodesWithReadableReplica(reps []protocol.ReplicaHealth) (uuids []string) {
 // blockPathLocked returns the path of the file that owns block b. For a deleted file it returns the
 // path in the newest snapshot with that file, and sets b.File to the snapshot's inode.
 func (v *healthView) blockPathLocked(b *op.BlockInfo) (path string, ok bool) {
-	path, ok = v.n.ns.Path(b.File)
+	path, ok = v.ns.Path(b.File)
 	if ok {
 		return path, true
 	}
-	if id, ok := v.n.ns.SnapshotInodeForBlock(*b); ok {
+	if id, ok := v.ns.SnapshotInodeForBlock(*b); ok {
 		b.File = id
-		return v.n.ns.Path(id)
+		return v.ns.Path(id)
 	}
 	return "", false
 }
@@ -261,7 +271,7 @@ func (v *healthView) blockPathLocked(b *op.BlockInfo) (path string, ok bool) {
 // fn returns false.
 func (v *healthView) forEachBlockMatchingFilter(filter blockmanager.BlockFilter, after dfs.BlockID, fn func(id dfs.BlockID) bool) {
 	for {
-		ids, next := v.n.blocks.ListBlocksByHealth(filter, after, 100)
+		ids, next := v.blocks.ListBlocksByHealth(filter, after, 100)
 		for _, id := range ids {
 			if !fn(id) {
 				return
@@ -281,7 +291,7 @@ func (v *healthView) forEachLostBlockLocked(after dfs.BlockID, fn func(b *op.Blo
 		after = after.Group() + dfs.MaxBlocksInGroup - 1
 	}
 	v.forEachBlockMatchingFilter(blockmanager.FilterMissing, after, func(id dfs.BlockID) bool {
-		b, ok := v.n.ns.Block(id.Group())
+		b, ok := v.ns.Block(id.Group())
 		if !ok {
 			return true
 		}
@@ -302,9 +312,9 @@ type MissingBlock struct {
 func (v *healthView) MissingBlocks(limit int) []MissingBlock {
 	list := []MissingBlock{}
 	v.forEachBlockMatchingFilter(blockmanager.FilterMissing, 0, func(id dfs.BlockID) bool {
-		v.n.nsMu.RLock()
-		defer v.n.nsMu.RUnlock()
-		b, ok := v.n.ns.Block(id.Group())
+		v.nsMu.RLock()
+		defer v.nsMu.RUnlock()
+		b, ok := v.ns.Block(id.Group())
 		if ok && (len(list) == 0 || list[len(list)-1].Block.ID != b.ID) { // list a block group once
 			file, _ := v.blockPathLocked(&b)
 			list = append(list, MissingBlock{file, b.Block, b.ID.String()})
@@ -344,7 +354,7 @@ func (v *healthView) describeBlockGroupMisreplication(h *protocol.BlockHealth) s
 			racks[r.Node.Location], indices[r.Index] = true, true
 		}
 	}
-	all := v.n.blocks.RackCount()
+	all := v.blocks.RackCount()
 	if more := min(all, len(indices)) - len(racks); h.Complete && more > 0 {
 		return formatTooFewRacksMessage(more, all)
 	}

@@ -121,7 +121,7 @@ func (tc *testCluster) restartAndVerifyState() {
 	reader := &NameNode{cfg: tc.cfg, log: tc.cfg.Log, ns: ns, Controller: new(ha.Controller)}
 	reader.rollbackImage = newRollbackImageKeeper(&reader.cfg, ns, &reader.nsMu)
 	reader.inotify.init(&tc.cfg, ns, nil)
-	reader.restorePoints = newRestorePointManager(reader)
+	reader.restorePoints = newRestorePointManager(sharedState{ns: ns, log: reader.log}, reader, &reader.cfg, nil)
 	j, err := journal.Open(ctx, journal.Options{FS: tc.cfg.FS, Dirs: tc.cfg.NameDirs, Machine: stateMachine{reader}, NoFinalCheckpoint: true, FillChunk: -1})
 	require.NoError(tc.t, err)
 	require.Equal(tc.t, digest, ns.Digest())
@@ -283,7 +283,7 @@ func newStateMachineWithoutServices(ns *namespace.State) stateMachine {
 	n := &NameNode{ns: ns, Controller: new(ha.Controller)}
 	n.rollbackImage = newRollbackImageKeeper(&n.cfg, ns, &n.nsMu)
 	n.inotify.Log = inotify.New(inotify.Options{})
-	n.restorePoints = &restorePointManager{n: n, undoLog: inotify.New(inotify.Options{})}
+	n.restorePoints = &restorePointManager{sharedState: sharedState{ns: ns}, undoLog: inotify.New(inotify.Options{})}
 	return stateMachine{n}
 }
 

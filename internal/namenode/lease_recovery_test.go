@@ -125,7 +125,7 @@ func TestHardLimitClosesFiles(t *testing.T) {
 		require.Error(t, r.commitBlockRecovery(order, 1))
 		require.NoError(t, r.commitBlockRecovery(again, 99))
 		require.Equal(t, int64(99), r.stat("/f").Length)
-		require.Empty(t, r.active.leases.SoftExpiredHolders(time.Now().Add(24*time.Hour)), "the clock forgets holders without files")
+		require.Empty(t, r.leases.renewals.SoftExpiredHolders(time.Now().Add(24*time.Hour)), "the clock forgets holders without files")
 	})
 }
 
@@ -425,7 +425,7 @@ func TestRecoveryUsesGenStampOfLastPipeline(t *testing.T) {
 		lb := r.addBlock("/f", "w", nil)
 		r.reportReplicasBeingWritten(lb)
 		r.nsMu.RLock()
-		plan, err := r.planLeaseReleaseLocked(file)
+		plan, err := r.leases.planLeaseReleaseLocked(file)
 		r.nsMu.RUnlock()
 		require.NoError(t, err)
 
@@ -440,7 +440,7 @@ func TestRecoveryUsesGenStampOfLastPipeline(t *testing.T) {
 		lb.GenStamp = updated.GenStamp
 		r.reportReplicasBeingWritten(lb)
 
-		_, err = r.executeLeaseRelease(ctx, file, plan)
+		_, err = r.leases.executeLeaseRelease(ctx, file, plan)
 		require.NoError(t, err)
 		r.advanceTime(5 * time.Second)
 		primary, cmd := r.findRecoveryCommand(lb.ID)
@@ -457,13 +457,13 @@ func TestLeaseReleaseIsPlannedAgainAfterNewBlock(t *testing.T) {
 		defer r.stop()
 		file := r.createFile("root", "/f", "w").ID
 		r.nsMu.RLock()
-		plan, err := r.planLeaseReleaseLocked(file)
+		plan, err := r.leases.planLeaseReleaseLocked(file)
 		r.nsMu.RUnlock()
 		require.NoError(t, err)
 		lb := r.addBlock("/f", "w", nil)
 		r.reportReplicasBeingWritten(lb)
 
-		closed, err := r.executeLeaseRelease(ctx, file, plan)
+		closed, err := r.leases.executeLeaseRelease(ctx, file, plan)
 		require.NoError(t, err)
 		require.False(t, closed)
 		r.advanceTime(5 * time.Second) // the command is sent with a heartbeat response
@@ -744,11 +744,11 @@ func TestNoRecoveryStartsUnlessTheWriterIsFenced(t *testing.T) {
 		r.beginWrite(-1)
 		file := r.stat("/f").ID
 		r.nsMu.RLock()
-		plan, err := r.planLeaseReleaseLocked(file)
+		plan, err := r.leases.planLeaseReleaseLocked(file)
 		r.nsMu.RUnlock()
 		require.NoError(t, err)
 		plan.(*op.BeginRecovery).OldHolder = "the previous writer"
-		_, err = r.executeLeaseRelease(ctx, file, plan)
+		_, err = r.leases.executeLeaseRelease(ctx, file, plan)
 		require.Error(t, err)
 		r.advanceTime(5 * time.Second)
 		require.Zero(t, r.countCommands(protocol.CmdRecover))

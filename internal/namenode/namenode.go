@@ -46,6 +46,7 @@ type NameNode struct {
 	*ha.Controller // HA role: leader, follower or standalone
 
 	fence         *fencing.Fence
+	leases        *leaseManager
 	health        healthView
 	restorePoints *restorePointManager
 	satisfier     *policySatisfier

@@ -9,19 +9,19 @@ import (
 )
 
 // checkOpenBlockLocked returns the health of a file's last block, if that is incomplete.
-func (n *NameNode) checkOpenBlockLocked(file dfs.InodeID) (h protocol.OpenBlockHealth) {
-	open, isOpen := n.ns.LookupOpenFile(file)
-	last, ok := n.ns.LastBlock(file)
+func (m *leaseManager) checkOpenBlockLocked(file dfs.InodeID) (h protocol.OpenBlockHealth) {
+	open, isOpen := m.ns.LookupOpenFile(file)
+	last, ok := m.ns.LastBlock(file)
 	if !isOpen || !ok || last.State == protocol.BlockCompleted {
 		return h
 	}
-	b := n.describeLastBlockLocked(&open, last)
-	e := n.blocks.CollectRecoveryEvidence(b)
-	if open.Holder == recoveryHolder && n.chooseRecoveryStepLocked(&open, last).wait {
+	b := m.describeLastBlockLocked(&open, last)
+	e := m.blocks.CollectRecoveryEvidence(b)
+	if open.Holder == recoveryHolder && m.chooseRecoveryStepLocked(&open, last).wait {
 		h.Awaited = describeAwaitedMembers(e)
 	}
 	if last.EC == nil && last.State == protocol.BlockUnderConstruction {
-		_, live := n.blocks.SafeModeCounts()
+		_, live := m.blocks.SafeModeCounts()
 		h.Replicas, h.Expected = len(e.Replicas), min(b.Replication, int(live))
 	}
 	return h
@@ -44,7 +44,7 @@ func (n *NameNode) surveyOpenFiles() {
 	defer n.nsMu.RUnlock()
 	files := n.ns.ListOpenFiles(s.after, healthStepInodes)
 	for _, f := range files {
-		h := n.checkOpenBlockLocked(f.ID)
+		h := n.leases.checkOpenBlockLocked(f.ID)
 		if h.Awaited != "" {
 			s.partial.waiting++
 		} else if h.IsUnderReplicated() {

@@ -46,7 +46,7 @@ func (n *NameNode) rename(ctx context.Context, c *protocol.Caller, src, dst stri
 	if err != nil || res == nil {
 		return false, err
 	}
-	n.releaseDeletedFileLeases(ctx, res.Files)
+	n.leases.releaseDeletedFileLeases(ctx, res.Files)
 	return res.OK, nil
 }
 

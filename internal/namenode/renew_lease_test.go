@@ -21,7 +21,7 @@ func TestOtherUserCannotRenewLease(t *testing.T) {
 		for user, expired := range map[string]bool{"eve": true, "alice": false} {
 			<-time.After(2 * time.Minute)
 			require.NoError(t, r.RenewLease(asUser(user), "writer"))
-			require.Equal(t, expired, r.active.leases.IsSoftExpired("writer", time.Now()), user)
+			require.Equal(t, expired, r.leases.renewals.IsSoftExpired("writer", time.Now()), user)
 		}
 	})
 }

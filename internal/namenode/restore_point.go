@@ -158,9 +158,9 @@ func (n *NameNode) commitRestorePointEdit(ctx context.Context, c *protocol.Calle
 func (n *NameNode) updateLeasesAfterRestorePointOp(ctx context.Context, d *op.SnapshotResult) {
 	if d.Rollback != nil {
 		// Forget pending block recoveries: the rollback may have moved or deleted their blocks.
-		n.active.recoveries.Reset()
+		n.leases.recoveries.Reset()
 	}
-	n.releaseDeletedFileLeases(ctx, d.Files)
+	n.leases.releaseDeletedFileLeases(ctx, d.Files)
 	if d.Pending {
 		n.wakeDeletedInodeCleanup()
 	}

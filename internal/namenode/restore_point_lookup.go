@@ -35,14 +35,14 @@ const (
 
 // discardUndoLog drops all undo records. It is called when the namespace has been replaced.
 func (m *restorePointManager) discardUndoLog() {
-	m.windowStart = m.n.ns.HistoryWindowStart()
-	m.undoLog.ResetToImageTxID(m.n.ns.LastAppliedTxID())
+	m.windowStart = m.ns.HistoryWindowStart()
+	m.undoLog.ResetToImageTxID(m.ns.LastAppliedTxID())
 }
 
 // storeUndoRecord saves the previous state of the inodes that a transaction has just changed, so
 // that it can be rolled back. The caller must hold the namespace lock.
 func (m *restorePointManager) storeUndoRecord(txid dfs.TxID) {
-	begin := m.n.ns.HistoryWindowStart()
+	begin := m.ns.HistoryWindowStart()
 	if begin == 0 {
 		m.windowStart = 0
 		return
@@ -54,7 +54,7 @@ func (m *restorePointManager) storeUndoRecord(txid dfs.TxID) {
 		m.undoLog.AllowDeletingFilesBefore(begin)
 		m.windowStart = begin
 	}
-	m.rec = m.n.ns.AppendUndoRecord(m.rec[:0])
+	m.rec = m.ns.AppendUndoRecord(m.rec[:0])
 	m.undoLog.Add(txid, m.rec)
 }
 
@@ -77,12 +77,12 @@ func (l *restorePointLRU) markUsedAndEvictExpired(txid dfs.TxID, now time.Time) 
 // findOrCreateRestorePoint returns the restore point that req selects by name, time or transaction
 // ID. For a time or transaction, it creates the restore point if necessary.
 func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req *control.RollbackRequest) (p protocol.RestorePoint, err error) {
-	m.n.nsMu.RLock()
-	points := m.n.ns.RestorePoints()
-	begin := m.n.ns.HistoryWindowStart()
-	last := m.n.ns.LastAppliedTxID()
-	err = m.n.active.checkAcceptsMutations()
-	m.n.nsMu.RUnlock()
+	m.nsMu.RLock()
+	points := m.ns.RestorePoints()
+	begin := m.ns.HistoryWindowStart()
+	last := m.ns.LastAppliedTxID()
+	err = m.host.checkAcceptsMutations()
+	m.nsMu.RUnlock()
 	if err != nil {
 		return p, err
 	}
@@ -154,14 +154,14 @@ func (m *restorePointManager) createRestorePointAtTxID(ctx context.Context, p pr
 	if p.TxID == txid && p.Auto {
 		return p, nil
 	}
-	if err := m.n.safeMode.RejectIfInSafeMode("look up transaction "+strconv.FormatUint(uint64(txid), 10), "", time.Now()); err != nil {
+	if err := m.safeMode.RejectIfInSafeMode("look up transaction "+strconv.FormatUint(uint64(txid), 10), "", time.Now()); err != nil {
 		return p, err // safe mode forbids creating a restore point
 	}
 	for range maxPastPointAttempts {
-		m.n.nsMu.RLock()
-		until := m.n.ns.NextRestorePointTxID(txid)
-		rollbacks := m.n.ns.RollbacksAfter(until)
-		m.n.nsMu.RUnlock()
+		m.nsMu.RLock()
+		until := m.ns.NextRestorePointTxID(txid)
+		rollbacks := m.ns.RollbacksAfter(until)
+		m.nsMu.RUnlock()
 		if until == 0 {
 			if err := m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotInHistoryWindow}); err != nil {
 				return p, err
@@ -172,8 +172,8 @@ func (m *restorePointManager) createRestorePointAtTxID(ctx context.Context, p pr
 		if err != nil {
 			return p, err
 		}
-		o.Head = op.Head{Time: m.n.NowMillis()}
-		result, err := m.n.Propose(ctx, o)
+		o.Head = op.Head{Time: m.host.NowMillis()}
+		result, err := m.host.Propose(ctx, o)
 		if dfs.Is(err, dfs.Conflict) {
 			continue
 		}
@@ -225,11 +225,11 @@ func (m *restorePointManager) buildRestorePointOpFromUndoLog(p protocol.RestoreP
 // restore point's name, and returns other names unchanged. It may release the namespace lock to
 // create the restore point, so call it before reading the namespace.
 func (m *restorePointManager) resolveRestorePointNameLocked(name string, requestTime time.Time, forMutation bool) (string, error) {
-	if slices.ContainsFunc(m.n.ns.RestorePoints(), func(p protocol.RestorePoint) bool { return p.Name == name }) {
+	if slices.ContainsFunc(m.ns.RestorePoints(), func(p protocol.RestorePoint) bool { return p.Name == name }) {
 		return name, nil
 	}
 	req := &control.RollbackRequest{}
-	now, text := m.n.wallTime(requestTime).In(m.n.cfg.Files.Trash.Zone), name[1:]
+	now, text := m.host.wallTime(requestTime).In(m.zone), name[1:]
 	when, ok := protocol.ParseTime(text, now)
 	if !ok {
 		when, ok = protocol.ParseTime(strings.ReplaceAll(text, ".", ":"), now)
@@ -245,8 +245,8 @@ func (m *restorePointManager) resolveRestorePointNameLocked(name string, request
 		// point.
 		return name, nil
 	}
-	m.n.nsMu.RUnlock()
-	defer m.n.nsMu.RLock()
+	m.nsMu.RUnlock()
+	defer m.nsMu.RLock()
 	p, err := m.findOrCreateRestorePoint(context.Background(), req)
 	return p.Name, err
 }

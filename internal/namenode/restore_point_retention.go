@@ -11,6 +11,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/inotify"
+	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 )
@@ -44,7 +45,14 @@ const (
 // whole namespace can be rolled back. It is safe for concurrent use, except for
 // restorePeakClusterCapacity and createAndExpireRestorePoints.
 type restorePointManager struct {
-	n *NameNode
+	sharedState
+	host           restorePointHost
+	cfg            *RestorePointConfig
+	zone           *time.Location // for times that users type or read
+	nameDirs       []string
+	retainedImages int
+	diskSpace      *journal.SpaceReclaimer
+
 	// undoLog records how to undo each transaction. The namespace as of any transaction is obtained
 	// by starting at the next restore point and undoing the transactions in between.
 	undoLog *inotify.Log
@@ -56,13 +64,30 @@ type restorePointManager struct {
 	limits restorePointSpaceLimiter
 }
 
+// restorePointHost is what the restorePointManager needs from the NameNode.
+type restorePointHost interface {
+	editProposer
+	JournalStats() journal.Stats
+	checkAcceptsMutations() error
+	wallTime(now time.Time) time.Time
+	medianWallTime(ctx context.Context, now time.Time) time.Time
+	updateLeasesAfterRestorePointOp(ctx context.Context, result *op.SnapshotResult)
+}
+
 // newRestorePointManager returns a manager that records nothing until it is notified of applied
 // transactions. The undo log is kept in the first name directory.
-func newRestorePointManager(n *NameNode) *restorePointManager {
-	dir := n.cfg.NameDirs[0]
-	undoLog := inotify.New(inotify.Options{FS: n.cfg.FS, Dir: path.Join(dir, "past"), Files: maxUndoLogFiles, Log: n.log,
-		HasSpace: func(size int64) bool { return n.diskSpace.EnsureSpace(dir, size, 1) }})
-	return &restorePointManager{n: n, undoLog: undoLog}
+func newRestorePointManager(
+	shared sharedState, host restorePointHost, cfg *Config, diskSpace *journal.SpaceReclaimer,
+) *restorePointManager {
+	dir := cfg.NameDirs[0]
+	return &restorePointManager{
+		sharedState: shared, host: host, cfg: &cfg.Files.History, zone: cfg.Files.Trash.Zone,
+		nameDirs: cfg.NameDirs, retainedImages: cfg.Durable.Retain, diskSpace: diskSpace,
+		undoLog: inotify.New(inotify.Options{
+			FS: cfg.FS, Dir: path.Join(dir, "past"), Files: maxUndoLogFiles, Log: shared.log,
+			HasSpace: func(size int64) bool { return diskSpace.EnsureSpace(dir, size, 1) },
+		}),
+	}
 }
 
 // maxUndoLogFiles limits the undo log, whose files have 1 MiB each.
@@ -70,13 +95,13 @@ const maxUndoLogFiles = 8192
 
 // createAndExpireRestorePoints creates a restore point if one is due, and deletes the expired ones.
 func (m *restorePointManager) createAndExpireRestorePoints(ctx context.Context) {
-	h, now := &m.n.cfg.Files.History, m.n.NowMillis()
-	if m.n.safeMode.IsOn() {
+	h, now := m.cfg, m.host.NowMillis()
+	if m.safeMode.IsOn() {
 		return
 	}
-	m.n.nsMu.RLock()
-	points, rollbacks := m.n.ns.RestorePoints(), m.n.ns.RollbacksAfter(0)
-	m.n.nsMu.RUnlock()
+	m.nsMu.RLock()
+	points, rollbacks := m.ns.RestorePoints(), m.ns.RollbacksAfter(0)
+	m.nsMu.RUnlock()
 	if h.Window > 0 && m.isRestorePointDue(points, now, h.Step) {
 		m.createAutomaticRestorePoint(ctx)
 		m.persistPeakClusterCapacity(ctx)
@@ -84,7 +109,7 @@ func (m *restorePointManager) createAndExpireRestorePoints(ctx context.Context) 
 	// Check again with the median of the HA NameNodes' clocks, so that one wrong clock cannot
 	// expire all restore points.
 	if expired := h.expiredRestorePoints(points, rollbacks, now); len(expired) > 0 {
-		for _, name := range h.expiredRestorePoints(points, rollbacks, m.n.medianWallTime(ctx, time.Now()).UnixMilli()) {
+		for _, name := range h.expiredRestorePoints(points, rollbacks, m.host.medianWallTime(ctx, time.Now()).UnixMilli()) {
 			m.deleteRestorePoint(ctx, name)
 		}
 	}
@@ -98,9 +123,9 @@ func (m *restorePointManager) createAndExpireRestorePoints(ctx context.Context) 
 func (m *restorePointManager) isRestorePointDue(points []protocol.RestorePoint, nowMillis int64, step time.Duration) bool {
 	for _, p := range slices.Backward(points) {
 		if p.Auto {
-			m.n.nsMu.RLock()
-			defer m.n.nsMu.RUnlock()
-			return (max(nowMillis-p.Time, p.Time-nowMillis) >= step.Milliseconds() || m.n.ns.LastAppliedTxID() >= p.TxID+maxTxnsBetweenPoints) && m.n.ns.HasChangedSinceRestorePoint(p.Name)
+			m.nsMu.RLock()
+			defer m.nsMu.RUnlock()
+			return (max(nowMillis-p.Time, p.Time-nowMillis) >= step.Milliseconds() || m.ns.LastAppliedTxID() >= p.TxID+maxTxnsBetweenPoints) && m.ns.HasChangedSinceRestorePoint(p.Name)
 		}
 	}
 	return true
@@ -147,24 +172,24 @@ func (m *restorePointManager) deleteRestorePoint(ctx context.Context, name strin
 // proposeRestorePointOp commits a restore point edit that the NameNode itself initiates, not a
 // client.
 func (m *restorePointManager) proposeRestorePointOp(ctx context.Context, o *op.DirSnapshot) error {
-	o.Head = op.Head{Time: m.n.NowMillis()}
+	o.Head = op.Head{Time: m.host.NowMillis()}
 	o.Dir = dfs.RootInodeID
 	o.Flags |= op.SnapshotPoint
-	m.n.nsMu.RLock()
+	m.nsMu.RLock()
 	// Check the edit first, so that one that would fail is not written to the edit log on every
 	// retry.
-	err := m.n.ns.Precheck(o)
-	m.n.nsMu.RUnlock()
+	err := m.ns.Precheck(o)
+	m.nsMu.RUnlock()
 	var result any
 	if err == nil {
-		result, err = m.n.Propose(ctx, o)
+		result, err = m.host.Propose(ctx, o)
 	}
 	m.logErrorOnce(err)
 	if err != nil {
 		return err
 	}
 	if d, ok := result.(*op.SnapshotResult); ok {
-		m.n.updateLeasesAfterRestorePointOp(ctx, d)
+		m.host.updateLeasesAfterRestorePointOp(ctx, d)
 	}
 	return nil
 }
@@ -176,21 +201,21 @@ func (m *restorePointManager) logErrorOnce(err error) {
 		text = err.Error()
 	}
 	if old := m.limits.lastError.Swap(&text); err != nil && (old == nil || *old != text) {
-		m.n.log.Warn("cannot create a restore point for the history window", "err", err)
+		m.log.Warn("cannot create a restore point for the history window", "err", err)
 	}
 }
 
 // createRestorePointBeforeDelete creates a restore point just before a non-empty directory is
 // deleted, since users often want to undo that. It calls hasChildren under the namespace read lock.
 func (m *restorePointManager) createRestorePointBeforeDelete(ctx context.Context, hasChildren func() bool) {
-	if m.n.cfg.Files.History.Window == 0 || m.n.active.checkAcceptsMutations() != nil || m.n.safeMode.IsOn() {
+	if m.cfg.Window == 0 || m.host.checkAcceptsMutations() != nil || m.safeMode.IsOn() {
 		return
 	}
-	m.n.nsMu.RLock()
+	m.nsMu.RLock()
 	due := hasChildren()
-	points := m.n.ns.RestorePoints()
-	m.n.nsMu.RUnlock()
-	if due && m.isRestorePointDue(points, m.n.NowMillis(), minRestorePointGap) {
+	points := m.ns.RestorePoints()
+	m.nsMu.RUnlock()
+	if due && m.isRestorePointDue(points, m.host.NowMillis(), minRestorePointGap) {
 		m.createAutomaticRestorePoint(ctx)
 	}
 }
@@ -235,15 +260,15 @@ func (r *restorePointSpaceLimiter) exceedsSpaceLimit(retainedBytes int64, stats 
 // directory. After returning true, it returns false until the existing fsimages have been purged,
 // because dropping a restore point frees no space before then.
 func (m *restorePointManager) wouldImagesOverflowNameDir(retainedInodes int64) bool {
-	r, done := &m.limits, m.n.journal.Stats().Checkpoints
-	m.n.nsMu.RLock()
-	c := m.n.ns.Counts()
-	m.n.nsMu.RUnlock()
+	r, done := &m.limits, m.host.JournalStats().Checkpoints
+	m.nsMu.RLock()
+	c := m.ns.Counts()
+	m.nsMu.RUnlock()
 	if done < r.nextDiskCheck || retainedInodes < (c.Files+c.Directories)/8 ||
-		!slices.ContainsFunc(m.n.cfg.NameDirs, func(dir string) bool { return !m.n.diskSpace.EnsureSpace(dir, 0, -1) }) {
+		!slices.ContainsFunc(m.nameDirs, func(dir string) bool { return !m.diskSpace.EnsureSpace(dir, 0, -1) }) {
 		return false
 	}
-	r.nextDiskCheck = done + uint64(m.n.cfg.Durable.Retain)
+	r.nextDiskCheck = done + uint64(m.retainedImages)
 	return true
 }
 
@@ -251,13 +276,13 @@ func (m *restorePointManager) wouldImagesOverflowNameDir(retainedInodes int64) b
 // never drops the newest one, because its replacement would be just as large.
 func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []protocol.RestorePoint) {
 	r := &m.limits
-	h := &m.n.cfg.Files.History
+	h := m.cfg
 	now := time.Now()
-	m.n.nsMu.RLock()
-	live := m.n.blocks.StatsWithoutNodeCounts()
-	inodes, retainedBytes := m.n.ns.RestorePointUsage()
-	busy := m.n.ns.HasPendingDeletes()
-	m.n.nsMu.RUnlock()
+	m.nsMu.RLock()
+	live := m.blocks.StatsWithoutNodeCounts()
+	inodes, retainedBytes := m.ns.RestorePointUsage()
+	busy := m.ns.HasPendingDeletes()
+	m.nsMu.RUnlock()
 	r.trackPeakCapacity(live.Capacity, now, h.Window)
 	points = slices.DeleteFunc(points, func(p protocol.RestorePoint) bool { return !p.Auto })
 	if len(points) > 0 && points[0].Time <= now.Add(-h.Window).UnixMilli() {
@@ -275,7 +300,7 @@ func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []p
 		return
 	}
 	if !r.warnedShort {
-		m.n.log.Warn("restore points use too much space; deleting the oldest automatic ones. Named restore points are kept until they are deleted explicitly",
+		m.log.Warn("restore points use too much space; deleting the oldest automatic ones. Named restore points are kept until they are deleted explicitly",
 			"retained", retainedBytes, "capacity", r.capacity, "free", live.Remaining, "redoubt.namenode.history.space", h.Space, "inodes", inodes, "first", time.UnixMilli(points[0].Time))
 	}
 	r.warnedShort, r.lastDrop = true, now
@@ -288,7 +313,7 @@ func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []p
 func (m *restorePointManager) persistPeakClusterCapacity(ctx context.Context) {
 	known, now := m.storedPeakClusterCapacity(), m.limits.capacity
 	if now > known/10*11 || now < known/10*9 {
-		_, err := m.n.Propose(ctx, &op.Cluster{Head: op.Head{Time: m.n.NowMillis()}, Key: historyCapacityKey, Value: strconv.FormatInt(now, 10)})
+		_, err := m.host.Propose(ctx, &op.Cluster{Head: op.Head{Time: m.host.NowMillis()}, Key: historyCapacityKey, Value: strconv.FormatInt(now, 10)})
 		m.logErrorOnce(err)
 	}
 }
@@ -300,9 +325,9 @@ func (m *restorePointManager) restorePeakClusterCapacity(now time.Time) {
 }
 
 func (m *restorePointManager) storedPeakClusterCapacity() int64 {
-	m.n.nsMu.RLock()
-	defer m.n.nsMu.RUnlock()
-	text, _ := m.n.ns.ClusterSetting(historyCapacityKey)
+	m.nsMu.RLock()
+	defer m.nsMu.RUnlock()
+	text, _ := m.ns.ClusterSetting(historyCapacityKey)
 	known, _ := strconv.ParseInt(text, 10, 64) // an invalid stored capacity counts as 0
 	return known
 }

@@ -184,7 +184,7 @@ func TestTruncateCopiesSnapshottedBlock(t *testing.T) {
 		last, ok := r.ns.LastBlock(r.stat("/a/f").ID)
 		require.True(t, ok)
 		synctest.Wait() // let the lease check that follows safe mode finish first
-		r.checkLeases(ctx, r.now())
+		r.leases.checkLeases(ctx, r.now())
 		r.sendHeartbeats()
 		who, order := r.findRecoveryCommand(last.ID)
 		require.NotNil(t, who)

@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/namenode/fencing"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/namenode/lease"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
@@ -43,7 +44,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.longReads = newLongReadQueues()
 	n.recordPool.New = func() any { return new([]byte) }
 	n.dataNodeProcesses = newDataNodeProcessTracker(cfg.Blocks.Liveness.Heartbeat, cfg.Log)
-	n.active.init(&cfg, now)
+	n.active.init()
 	cfg.Files.Trash.Snapshots = cfg.Files.Defaults.SnapshotTrash
 	n.active.trash = trash.New(cfg.Files.Trash, n, n.ListZones, cfg.Superuser, cfg.Log, now)
 	n.SetProtectedDirs(cfg.Files.Guards.Protected)
@@ -103,11 +104,16 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 // initComponents creates the NameNode's subsystems without starting them.
 func (n *NameNode) initComponents(cfg *Config) (err error) {
 	n.blockTokens = newBlockTokenIssuer(cfg, n.started)
-	n.health = healthView{n}
+	shared := sharedState{nsMu: &n.nsMu, ns: n.ns, blocks: n.blocks, safeMode: n.safeMode, log: n.log}
+	n.leases = &leaseManager{
+		sharedState: shared, host: n, retry: cfg.Leases.Retry,
+		renewals: lease.NewRenewalTracker(cfg.Leases.Soft, cfg.Leases.Hard, n.started),
+	}
+	n.health = healthView{sharedState: shared, host: n, leases: n.leases}
 	n.fence = fencing.New(fencing.Options{Journal: n, Lock: n.nsMu.RLocker(), Tree: n.ns, Blocks: n.blocks, Safe: n.safeMode, Log: cfg.Log,
 		IsRaftPeer: !n.IsStandalone()})
-	n.restorePoints = newRestorePointManager(n)
-	n.satisfier = &policySatisfier{n: n, gate: semaphore.NewWeighted(gateWeight)}
+	n.restorePoints = newRestorePointManager(shared, n, &n.cfg, n.diskSpace)
+	n.satisfier = &policySatisfier{sharedState: shared, host: n, gate: semaphore.NewWeighted(gateWeight)}
 	n.tokens = tokens.New(cfg.Attrs.Delegation, n)
 	n.zones, err = n.newEncryptionKeyManager()
 	return err

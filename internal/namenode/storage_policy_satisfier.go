@@ -28,7 +28,11 @@ const satisfierXAttr = "hdfs.sps"
 //	background   evaluate each block -> move its replicas -> remove the xattr
 //	startup      queue a request for each xattr found
 type policySatisfier struct {
-	n *NameNode
+	sharedState
+	host interface {
+		editProposer
+		wakeParityEncoder()
+	}
 
 	// gate keeps the xattr that marks a pending request from being removed while an RPC is queuing
 	// a new request. It works like a read-write lock: RPCs share it, and the removal takes it
@@ -82,7 +86,7 @@ func (s *policySatisfier) submitRequest(ctx context.Context, now time.Time, mark
 // satisfyStoragePolicy request, or nil if it is already marked.
 func (s *policySatisfier) newSatisfierXAttrOpLocked(id dfs.InodeID, head op.Head) (op.Op, error) {
 	switch {
-	case slices.ContainsFunc(s.n.ns.XAttrs(id), func(x dfs.XAttr) bool { return x.Space == dfs.XAttrSystem && x.Name == satisfierXAttr }):
+	case slices.ContainsFunc(s.ns.XAttrs(id), func(x dfs.XAttr) bool { return x.Space == dfs.XAttrSystem && x.Name == satisfierXAttr }):
 		return nil, nil
 	case s.pendingCount() >= maxSatisfyRequests:
 		return nil, dfs.Errorf(dfs.Retriable, "%d paths are already waiting for their storage policy to be satisfied. Try again later.", maxSatisfyRequests)
@@ -93,12 +97,12 @@ func (s *policySatisfier) newSatisfierXAttrOpLocked(id dfs.InodeID, head op.Head
 // requeuePendingRequestsLocked queues the satisfyStoragePolicy requests left from before this
 // NameNode started.
 func (s *policySatisfier) requeuePendingRequestsLocked(now time.Time) {
-	s.n.ns.ForEachInodeWithXAttr(dfs.XAttrSystem, satisfierXAttr, func(id dfs.InodeID) bool {
+	s.ns.ForEachInodeWithXAttr(dfs.XAttrSystem, satisfierXAttr, func(id dfs.InodeID) bool {
 		s.requeuePersistedRequest(id, now)
 		return true
 	})
 	if k := s.pendingCount(); k > 0 {
-		s.n.log.Info("resuming pending storage policy satisfaction", "paths", k)
+		s.log.Info("resuming pending storage policy satisfaction", "paths", k)
 	}
 }
 
@@ -162,7 +166,7 @@ func (s *policySatisfier) removeRequest(req *satisfyRequest) {
 // removes the completed ones. It reports whether more work is ready. Do not call it in safe mode.
 func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool) {
 	for _, t := range s.pendingRequests() {
-		progress := s.n.blocks.MoveProgress(uint64(t.id))
+		progress := s.blocks.MoveProgress(uint64(t.id))
 		switch {
 		case t.walked && progress.Waiting == 0:
 			s.finishRequest(ctx, t, progress.Failed)
@@ -176,18 +180,18 @@ func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool
 // scanNextFilesInSubtree checks the next batch of files in req's subtree against their storage
 // policies.
 func (s *policySatisfier) scanNextFilesInSubtree(req *satisfyRequest) (more bool) {
-	s.n.nsMu.RLock()
+	s.nsMu.RLock()
 	if req.walk == nil {
-		if ino, ok := s.n.ns.Inode(req.id); ok {
+		if ino, ok := s.ns.Inode(req.id); ok {
 			req.walk = newTreeWalker("", &ino)
 		}
 	}
 	var found []visitedInode
 	var err error
 	if req.walk != nil {
-		found, err = req.walk.appendNextInodes(nil, s.n.ns, satisfyStepInodes, func(string, *namespace.Inode) error { return nil })
+		found, err = req.walk.appendNextInodes(nil, s.ns, satisfyStepInodes, func(string, *namespace.Inode) error { return nil })
 	}
-	s.n.nsMu.RUnlock()
+	s.nsMu.RUnlock()
 	for i := range found {
 		if found[i].Inode.IsFile() {
 			req.files++
@@ -196,7 +200,7 @@ func (s *policySatisfier) scanNextFilesInSubtree(req *satisfyRequest) (more bool
 	}
 	if len(found) == 0 || err != nil {
 		req.walked = true
-		s.n.wakeParityEncoder() // the visited blocks may now be eligible for a parity group
+		s.host.wakeParityEncoder() // the visited blocks may now be eligible for a parity group
 	}
 	return true
 }
@@ -206,12 +210,12 @@ func (s *policySatisfier) scanNextFilesInSubtree(req *satisfyRequest) (more bool
 func (s *policySatisfier) queueFileBlocksForMoves(root dfs.InodeID, ino *namespace.Inode) {
 	span := int64(satisfyStepBlocks) * max(1, ino.BlockSize)
 	for offset := int64(0); offset <= ino.Length && offset >= 0; offset += span {
-		s.n.nsMu.RLock()
+		s.nsMu.RLock()
 		now := time.Now()
-		for _, b := range s.n.ns.Blocks(nil, ino.ID, offset, span) {
-			s.n.blocks.QueueStoragePolicyMoves(now, b.ID, uint64(root))
+		for _, b := range s.ns.Blocks(nil, ino.ID, offset, span) {
+			s.blocks.QueueStoragePolicyMoves(now, b.ID, uint64(root))
 		}
-		s.n.nsMu.RUnlock()
+		s.nsMu.RUnlock()
 	}
 }
 
@@ -225,20 +229,20 @@ func (s *policySatisfier) finishRequest(ctx context.Context, req *satisfyRequest
 	if s.restartWalkIfResubmitted(req) {
 		return
 	}
-	_, err := s.n.Propose(ctx, &op.SetXAttr{Head: op.Head{Time: s.n.NowMillis()}, Target: req.id,
+	_, err := s.host.Propose(ctx, &op.SetXAttr{Head: op.Head{Time: s.host.NowMillis()}, Target: req.id,
 		Space: dfs.XAttrSystem, Name: satisfierXAttr, Flags: op.XAttrRemove})
 	if err != nil && !dfs.Is(err, dfs.Conflict) && !dfs.Is(err, dfs.NoXAttr) { // Conflict and NoXAttr mean that the inode was deleted
-		s.n.log.Warn("cannot clear the marker of a satisfied storage policy; it remains until the next restart", "inode", uint64(req.id), "err", err)
+		s.log.Warn("cannot clear the marker of a satisfied storage policy; it remains until the next restart", "inode", uint64(req.id), "err", err)
 	}
 	s.removeRequest(req)
-	s.n.blocks.ForgetMoveProgress(uint64(req.id))
-	s.n.nsMu.RLock()
-	path, _ := s.n.ns.Path(req.id)
-	s.n.nsMu.RUnlock()
+	s.blocks.ForgetMoveProgress(uint64(req.id))
+	s.nsMu.RLock()
+	path, _ := s.ns.Path(req.id)
+	s.nsMu.RUnlock()
 	if failedBlocks > 0 {
-		s.n.log.Warn("storage policy could not be satisfied for all blocks: no free space on its storage types, or copies failed",
+		s.log.Warn("storage policy could not be satisfied for all blocks: no free space on its storage types, or copies failed",
 			"path", path, "blocks", failedBlocks, "files", req.files, "after", time.Since(req.since).Round(time.Millisecond))
 		return
 	}
-	s.n.log.Info("storage policy is satisfied", "path", path, "files", req.files, "after", time.Since(req.since).Round(time.Millisecond))
+	s.log.Info("storage policy is satisfied", "path", path, "files", req.files, "after", time.Since(req.since).Round(time.Millisecond))
 }
