@@ -123,3 +123,14 @@ linters:
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
+
+formatters:
+  enable:
+    - golines
+  settings:
+    golines:
+      max-len: 160
+      reformat-tags: false
+      chain-split-dots: false
+  exclusions:
+    generated: strict

@@ -36,7 +36,12 @@ func (s *Store) initRecovery(b dfs.Block, recoveryID dfs.GenStamp) (Replica, err
 	case r.genStamp < b.GenStamp:
 		return Replica{}, dfs.Errorf(dfs.ReplicaNotFound, "Replica %v is older than %v", r.infoLocked().Block, b)
 	case r.genStamp >= recoveryID:
-		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v has a generation stamp that is not below recovery id %d", r.infoLocked().Block, recoveryID)
+		return Replica{}, dfs.Errorf(
+			dfs.RecoveryInProgress,
+			"Replica %v has a generation stamp that is not below recovery id %d",
+			r.infoLocked().Block,
+			recoveryID,
+		)
 	case r.state == dfs.ReplicaRUR && r.recoveryID >= recoveryID:
 		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not below %d", r.infoLocked().Block, r.recoveryID, recoveryID)
 	}

@@ -49,7 +49,12 @@ func ClusterMismatchHint(volumes []string, blocks int) string {
 	if blocks == 0 {
 		return fmt.Sprintf("\n%s: it holds no blocks. Remove %s and restart the DataNode", dirs, remove)
 	}
-	return fmt.Sprintf("\nThe NameNode has probably been reformatted. %d blocks of the old cluster's files are in %s.\n  To recover these files, start the NameNode with its old directory (dfs.namenode.name.dir).\n  To discard them, remove %s and restart the DataNode", blocks, dirs, remove)
+	return fmt.Sprintf(
+		"\nThe NameNode has probably been reformatted. %d blocks of the old cluster's files are in %s.\n  To recover these files, start the NameNode with its old directory (dfs.namenode.name.dir).\n  To discard them, remove %s and restart the DataNode",
+		blocks,
+		dirs,
+		remove,
+	)
 }
 
 // clusterMismatchError returns the error for a volume whose cluster or block pool ID differs from
@@ -59,5 +64,12 @@ func (v *volume) clusterMismatchError(idKind, volumeID, nameNodeID string) error
 	if err != nil {
 		return err
 	}
-	return volumeIdentityErrorf("%s belongs to %s %s, the NameNode to %[2]s %[4]s (Incompatible clusterIDs).%[5]s", v.name, idKind, volumeID, nameNodeID, ClusterMismatchHint([]string{v.name}, blocks))
+	return volumeIdentityErrorf(
+		"%s belongs to %s %s, the NameNode to %[2]s %[4]s (Incompatible clusterIDs).%[5]s",
+		v.name,
+		idKind,
+		volumeID,
+		nameNodeID,
+		ClusterMismatchHint([]string{v.name}, blocks),
+	)
 }

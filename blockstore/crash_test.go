@@ -223,7 +223,12 @@ func (o *crashOracle) expectFinalizedAfterCrash(x Replica, err error) error {
 	if err != nil {
 		return err
 	}
-	*o.getOrCreateBlockExpectation(uint64(x.Block.ID)) = blockExpectation{sent: x.Block.Length, synced: x.Block.Length, genStamp: x.Block.GenStamp, finalized: true}
+	*o.getOrCreateBlockExpectation(uint64(x.Block.ID)) = blockExpectation{
+		sent:      x.Block.Length,
+		synced:    x.Block.Length,
+		genStamp:  x.Block.GenStamp,
+		finalized: true,
+	}
 	return nil
 }
 

@@ -221,7 +221,11 @@ func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.Bloc
 		group := entries[i:run]
 		i = run
 		if v.blockSubdir(p.id) != subdir {
-			s.reportCorruptReplica(v, dfs.Block{ID: p.id}, fmt.Errorf("blockstore: %s/%s is not in its directory %s", subdir, group[0].Name, v.blockSubdir(p.id)))
+			s.reportCorruptReplica(
+				v,
+				dfs.Block{ID: p.id},
+				fmt.Errorf("blockstore: %s/%s is not in its directory %s", subdir, group[0].Name, v.blockSubdir(p.id)),
+			)
 			continue
 		}
 		if s.addReplicaIfMetaSizeMatches(v, group, suspects, suspectsMu) {
@@ -498,8 +502,17 @@ func (s *Store) reportUnverifiedTrailingData(r *replica, dataFileSize, numChecks
 	if s.cfg.OnTruncated == nil || !r.endFailsChecksum {
 		return
 	}
-	bad := CorruptReplica{Block: dfs.Block{ID: r.id, GenStamp: r.genStamp, Length: r.written}, Storage: r.vol.storage,
-		Err: fmt.Errorf("blockstore: %s: only %d bytes match their checksums; the replica has %d bytes and checksums of %d chunks", r.vol.dataPath(r.id, inRBW), r.written, dataFileSize, numChecksums)}
+	bad := CorruptReplica{
+		Block:   dfs.Block{ID: r.id, GenStamp: r.genStamp, Length: r.written},
+		Storage: r.vol.storage,
+		Err: fmt.Errorf(
+			"blockstore: %s: only %d bytes match their checksums; the replica has %d bytes and checksums of %d chunks",
+			r.vol.dataPath(r.id, inRBW),
+			r.written,
+			dataFileSize,
+			numChecksums,
+		),
+	}
 	s.notifier.enqueueCallback(func() { s.cfg.OnTruncated(bad) })
 }
 

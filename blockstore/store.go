@@ -192,7 +192,16 @@ func (s *Store) Close() error {
 }
 
 func (s *Store) newVolume(index int, c VolumeConfig) *volume {
-	v := &volume{index: uint16(index), config: c, fs: c.FS, dir: c.Dir, name: c.Label(), storageType: cmp.Or(c.Type, dfs.StorageDisk), capacity: c.Capacity, err: c.Err}
+	v := &volume{
+		index:       uint16(index),
+		config:      c,
+		fs:          c.FS,
+		dir:         c.Dir,
+		name:        c.Label(),
+		storageType: cmp.Or(c.Type, dfs.StorageDisk),
+		capacity:    c.Capacity,
+		err:         c.Err,
+	}
 	if v.fs == nil {
 		v.fs = s.cfg.FS
 	}

@@ -534,7 +534,11 @@ func TestVolumeIdentityIsChecked(t *testing.T) {
 	c := testConfig(m, "/a")
 	c.Cluster.ClusterID = "CID-2"
 	_, err = Open(c)
-	require.EqualError(t, err, "blockstore: /a belongs to cluster CID-1, the NameNode to cluster CID-2 (Incompatible clusterIDs).\n/a: it holds no blocks. Remove /a/current and restart the DataNode")
+	require.EqualError(
+		t,
+		err,
+		"blockstore: /a belongs to cluster CID-1, the NameNode to cluster CID-2 (Incompatible clusterIDs).\n/a: it holds no blocks. Remove /a/current and restart the DataNode",
+	)
 	c = testConfig(m, "/a")
 	c.Cluster.PoolID = "BP-2"
 	_, err = Open(c)

@@ -31,7 +31,12 @@ func (a Admin) ClusterInfo(ctx context.Context) (dfs.ClusterInfo, error) {
 	var resp hdfspb.VersionResponse
 	err := a.c.names.callWithFailover(ctx, hdfspb.NamenodeProtocol, "versionRequest", emptyRequest, &resp)
 	s := resp.GetInfo().GetStorageInfo()
-	return dfs.ClusterInfo{ClusterID: s.GetClusterID(), PoolID: resp.GetInfo().GetBlockPoolID(), NamespaceID: s.GetNamespceID(), CTime: int64(s.GetCTime())}, err
+	return dfs.ClusterInfo{
+		ClusterID:   s.GetClusterID(),
+		PoolID:      resp.GetInfo().GetBlockPoolID(),
+		NamespaceID: s.GetNamespceID(),
+		CTime:       int64(s.GetCTime()),
+	}, err
 }
 
 // GetBlocks returns blocks on a DataNode that the balancer could move. Results vary between calls,

@@ -116,7 +116,18 @@ func (r *blockGroupReader) tooManyMissingBlocksError(b *stripeBatch) error {
 	}
 	return &dfs.Error{Op: "read", Path: r.f.path, Kind: kind, Err: r.cause, Msg: fmt.Sprintf(
 		"Could not obtain block: %s:%s file=%s: bytes %d to %d are unrecoverable. The block group with bytes %d to %d is missing the internal blocks %v, and %s tolerates the loss of %d%s",
-		g.PoolID, g.Block, r.f.path, b.from, b.to-1, g.Offset, g.Offset+g.Length-1, r.missingBlockIndices(r.chooseInternalBlockLocations()), ec.Name, ec.Parity, cause)}
+		g.PoolID,
+		g.Block,
+		r.f.path,
+		b.from,
+		b.to-1,
+		g.Offset,
+		g.Offset+g.Length-1,
+		r.missingBlockIndices(r.chooseInternalBlockLocations()),
+		ec.Name,
+		ec.Parity,
+		cause,
+	)}
 }
 
 // chooseInternalBlockLocations picks a working DataNode for each internal block. It returns their
@@ -159,7 +170,11 @@ func (r *blockGroupReader) planInternalBlockReads(b *stripeBatch, locations []in
 	for index := 0; index < ec.TotalUnits() && len(p.sources) < ec.Data; index++ {
 		// An internal block that ends before the range to reconstruct counts as zeros and need not
 		// be read.
-		if part := r.clipRangeToInternalBlock(p.repair, index); !slices.Contains(p.lost, index) && (locations[index] >= 0 || part.isWithin(alreadyRead[index])) {
+		if part := r.clipRangeToInternalBlock(
+			p.repair,
+			index,
+		); !slices.Contains(p.lost, index) &&
+			(locations[index] >= 0 || part.isWithin(alreadyRead[index])) {
 			p.sources, p.need[index] = append(p.sources, index), p.need[index].union(part)
 		}
 	}
@@ -261,7 +276,13 @@ func (br *internalBlockReader) readRange(r *blockGroupReader, locationIndex int,
 	if br.stream == nil || br.remaining.from != streamRange.from || br.remaining.to < streamRange.from+int64(len(p)) {
 		br.close()
 		br.block, br.remaining = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, locationIndex), streamRange
-		q := &datatransfer.ReadRequest{Block: blockRefWithToken(br.block), Client: r.f.c.holder, Offset: streamRange.from, Length: streamRange.to - streamRange.from, NoChecksums: r.f.opt.NoVerify}
+		q := &datatransfer.ReadRequest{
+			Block:       blockRefWithToken(br.block),
+			Client:      r.f.c.holder,
+			Offset:      streamRange.from,
+			Length:      streamRange.to - streamRange.from,
+			NoChecksums: r.f.opt.NoVerify,
+		}
 		if br.stream, err = r.f.openReplicaStream(r.ctx, &br.block.Locs[0].Node.DataNodeID, q); err != nil {
 			return err
 		}

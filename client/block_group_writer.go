@@ -33,7 +33,13 @@ func newBlockGroupWriter(settings *writeSettings, ec *stripeLayout, group *dfs.L
 	for i, index := range group.Indices {
 		if i < len(group.Locs) && int(index) < len(g.writers) {
 			block := internalBlockAtLocation(ec.ECPolicy, group, i)
-			g.writers[index] = &blockWriter{settings: settings, ref: blockRefWithToken(block), nodes: block.Locs, groupNodes: group.Locs, stage: datatransfer.StageSetupCreate}
+			g.writers[index] = &blockWriter{
+				settings:   settings,
+				ref:        blockRefWithToken(block),
+				nodes:      block.Locs,
+				groupNodes: group.Locs,
+				stage:      datatransfer.StageSetupCreate,
+			}
 		}
 	}
 	return g

@@ -57,7 +57,13 @@ func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DataNodeID, 
 	return c.startBlockReadOnConn(ctx, conn, node, addr, q)
 }
 
-func (c *Client) startBlockReadOnConn(ctx context.Context, conn *datatransfer.Conn, node *dfs.DataNodeID, addr string, q *datatransfer.ReadRequest) (*blockStream, error) {
+func (c *Client) startBlockReadOnConn(
+	ctx context.Context,
+	conn *datatransfer.Conn,
+	node *dfs.DataNodeID,
+	addr string,
+	q *datatransfer.ReadRequest,
+) (*blockStream, error) {
 	s := &blockStream{peers: &c.peers, addr: addr, conn: conn, timeout: c.cfg.Read.Timeout}
 	s.watchdog = c.startWatchdog(ctx, 1, node)
 	s.stop = context.AfterFunc(s.watchdog.ctx, func() { _ = conn.Close() })

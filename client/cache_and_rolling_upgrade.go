@@ -29,7 +29,14 @@ func (a Admin) CachePools(ctx context.Context) (list []CachePool, err error) {
 			return nil, err
 		}
 		for _, e := range resp.Entries {
-			p := CachePool{Name: e.Info.GetPoolName(), Owner: e.Info.GetOwnerName(), Group: e.Info.GetGroupName(), Mode: uint32(e.Info.GetMode()), Limit: -1, MaxAge: -1}
+			p := CachePool{
+				Name:   e.Info.GetPoolName(),
+				Owner:  e.Info.GetOwnerName(),
+				Group:  e.Info.GetGroupName(),
+				Mode:   uint32(e.Info.GetMode()),
+				Limit:  -1,
+				MaxAge: -1,
+			}
 			if n := e.Info.GetLimit(); e.Info.Limit != nil && n < unlimitedCacheThreshold {
 				p.Limit = n
 			}
@@ -65,7 +72,12 @@ func (a Admin) CacheDirectives(ctx context.Context, filter CacheDirective) (list
 	}
 	for after, more := int64(0), true; more; {
 		var resp hdfspb.ListCacheDirectivesResponse
-		if err := a.c.names.callClientProtocol(ctx, "listCacheDirectives", &hdfspb.ListCacheDirectivesRequest{PrevId: &after, Filter: want}, &resp); err != nil {
+		if err := a.c.names.callClientProtocol(
+			ctx,
+			"listCacheDirectives",
+			&hdfspb.ListCacheDirectivesRequest{PrevId: &after, Filter: want},
+			&resp,
+		); err != nil {
 			return nil, err
 		}
 		for _, e := range resp.Elements {

@@ -116,7 +116,14 @@ func (c *Client) chooseChecksumFormat(d dfs.ServerDefaults, want dfs.ChecksumTyp
 
 func (c *Client) newWriter(ctx context.Context, path string, st *dfs.FileStatus, d dfs.ServerDefaults, opt CreateOptions) (*Writer, error) {
 	w := &Writer{favored: opt.Favored, format: fileFormat{unsupported: c.checkCipherAndECPolicySupported("written", path, st)}}
-	w.writeSettings = writeSettings{c: c, path: path, file: st.ID, sum: c.chooseChecksumFormat(d, opt.Checksum), blockSize: st.BlockSize, replication: int(st.Replication)}
+	w.writeSettings = writeSettings{
+		c:           c,
+		path:        path,
+		file:        st.ID,
+		sum:         c.chooseChecksumFormat(d, opt.Checksum),
+		blockSize:   st.BlockSize,
+		replication: int(st.Replication),
+	}
 	size := cmp.Or(c.cfg.Write.PacketSize, int(d.WritePacketSize))
 	if size <= 0 {
 		size = dfs.DefaultWritePacket

@@ -111,7 +111,12 @@ func (a Admin) SetSafeMode(ctx context.Context, action dfs.SafeModeAction) (bool
 // transactions behind. Zero for both forces a checkpoint.
 func (a Admin) SaveNamespace(ctx context.Context, timeWindow, txGap int64) (bool, error) {
 	var resp hdfspb.SaveNamespaceResponse
-	err := a.c.names.callClientProtocol(ctx, "saveNamespace", &hdfspb.SaveNamespaceRequest{TimeWindow: new(uint64(timeWindow)), TxGap: new(uint64(txGap))}, &resp)
+	err := a.c.names.callClientProtocol(
+		ctx,
+		"saveNamespace",
+		&hdfspb.SaveNamespaceRequest{TimeWindow: new(uint64(timeWindow)), TxGap: new(uint64(txGap))},
+		&resp,
+	)
 	return resp.GetSaved(), err
 }
 
@@ -189,7 +194,12 @@ func (a Admin) SetBalancerBandwidth(ctx context.Context, bytesPerSecond int64) e
 func (a Admin) ReportBadBlocks(ctx context.Context, b *dfs.LocatedBlock, bad []dfs.ReplicaLoc) error {
 	report := *b
 	report.Locs = bad
-	return a.c.names.callClientProtocol(ctx, "reportBadBlocks", &hdfspb.ReportBadBlocksRequest{Blocks: []*hdfspb.LocatedBlock{hdfsconv.LocatedBlockToProto(&report)}}, nil)
+	return a.c.names.callClientProtocol(
+		ctx,
+		"reportBadBlocks",
+		&hdfspb.ReportBadBlocksRequest{Blocks: []*hdfspb.LocatedBlock{hdfsconv.LocatedBlockToProto(&report)}},
+		nil,
+	)
 }
 
 // RestoreFailedStorage enables ("true"), disables ("false") or queries ("check") the automatic

@@ -36,7 +36,14 @@ type KeyConfig struct {
 // kmsOptions returns the options, including credentials, for the KMS at uri.
 func (c *Client) kmsOptions(uri string) kms.Options {
 	cfg := &c.cfg
-	opt := kms.Options{User: cfg.User, RealUser: cfg.RealUser, Timeout: cfg.Keys.Timeout, TLS: cfg.Keys.TLS, Dial: cfg.Dial, Authenticate: kms.TokenAuth(uri, cfg.Keys.Tokens)}
+	opt := kms.Options{
+		User:         cfg.User,
+		RealUser:     cfg.RealUser,
+		Timeout:      cfg.Keys.Timeout,
+		TLS:          cfg.Keys.TLS,
+		Dial:         cfg.Dial,
+		Authenticate: kms.TokenAuth(uri, cfg.Keys.Tokens),
+	}
 	switch {
 	case opt.Authenticate != nil:
 		opt.RealUser = ""

@@ -49,24 +49,26 @@ func TestForEachNameNodeContinuesAfterFailures(t *testing.T) {
 		var called []string
 		var serving sync.WaitGroup
 		var servers []*hadooprpc.Server
-		cl, err := Open(Config{NameNodes: []string{"nn1:1", "dead:1", "stopped:1", "nn4:1"}, User: "hdfs", Dial: func(_ context.Context, addr string) (net.Conn, error) {
-			if addr == "dead:1" {
-				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("refused")}
-			}
-			near, far := net.Pipe()
-			if addr == "stopped:1" {
-				serving.Go(func() { _, _ = io.Copy(io.Discard, far) })
+		cl, err := Open(
+			Config{NameNodes: []string{"nn1:1", "dead:1", "stopped:1", "nn4:1"}, User: "hdfs", Dial: func(_ context.Context, addr string) (net.Conn, error) {
+				if addr == "dead:1" {
+					return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("refused")}
+				}
+				near, far := net.Pipe()
+				if addr == "stopped:1" {
+					serving.Go(func() { _, _ = io.Copy(io.Discard, far) })
+					return near, nil
+				}
+				server := &hadooprpc.Server{}
+				server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(call *hadooprpc.Call) {
+					called = append(called, addr+" "+call.Method)
+					call.Reply(&hdfspb.Empty{})
+				}))
+				serving.Go(func() { server.ServeConn(far) })
+				servers = append(servers, server)
 				return near, nil
-			}
-			server := &hadooprpc.Server{}
-			server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(call *hadooprpc.Call) {
-				called = append(called, addr+" "+call.Method)
-				call.Reply(&hdfspb.Empty{})
-			}))
-			serving.Go(func() { server.ServeConn(far) })
-			servers = append(servers, server)
-			return near, nil
-		}})
+			}},
+		)
 		require.NoError(t, err)
 		began := time.Now()
 		list := cl.Admin().ForEachNameNode(t.Context(), 10*time.Second, func(ctx context.Context, one *Client) error { return one.Admin().RefreshNodes(ctx) })
@@ -158,8 +160,16 @@ func TestRetryTimeout(t *testing.T) {
 // A call is retried during startup safe mode, but not during manual safe mode.
 func TestOnlyStartupSafeModeIsRetried(t *testing.T) {
 	refusal := func(text string) retryAction { return chooseRetryAction(&dfs.Error{Kind: dfs.SafeMode, Msg: text}) }
-	require.Equal(t, actionRetry, refusal("Cannot create file /f. Name node is in safe mode.\n0 of 1 blocks are reported. It ends automatically once that is reached."))
-	require.Equal(t, actionRetry, refusal("The reported blocks 0 needs additional 1 blocks. Safe mode will be turned off automatically once the thresholds have been reached."))
+	require.Equal(
+		t,
+		actionRetry,
+		refusal("Cannot create file /f. Name node is in safe mode.\n0 of 1 blocks are reported. It ends automatically once that is reached."),
+	)
+	require.Equal(
+		t,
+		actionRetry,
+		refusal("The reported blocks 0 needs additional 1 blocks. Safe mode will be turned off automatically once the thresholds have been reached."),
+	)
 	require.Equal(t, actionFail, refusal(`It was turned on manually; "dfsadmin -safemode leave" turns it off.`))
 	require.Equal(t, actionFail, refusal(`It was turned on manually. Use "hdfs dfsadmin -safemode leave" to turn safe mode off.`))
 }

@@ -57,9 +57,20 @@ type fakeCluster struct {
 const fakeChunk = 512
 
 func newFakeCluster(t *testing.T, numNodes, replication int, blockSize int64) *fakeCluster {
-	c := &fakeCluster{t: t, repl: replication, size: blockSize, genStamp: dfs.FirstGenStamp, down: map[int]bool{}, locations: map[dfs.BlockID][]int{}, calls: map[string]int{}}
+	c := &fakeCluster{
+		t:         t,
+		repl:      replication,
+		size:      blockSize,
+		genStamp:  dfs.FirstGenStamp,
+		down:      map[int]bool{},
+		locations: map[dfs.BlockID][]int{},
+		calls:     map[string]int{},
+	}
 	for i := range numNodes {
-		c.nodes = append(c.nodes, dfs.DataNodeInfo{DataNodeID: dfs.DataNodeID{UUID: string(rune('a' + i)), IP: "10.0.0.1", Host: "dn", XferPort: uint16(1000 + i)}, Location: "/r"})
+		c.nodes = append(
+			c.nodes,
+			dfs.DataNodeInfo{DataNodeID: dfs.DataNodeID{UUID: string(rune('a' + i)), IP: "10.0.0.1", Host: "dn", XferPort: uint16(1000 + i)}, Location: "/r"},
+		)
 		c.replicas = append(c.replicas, map[dfs.BlockID][]byte{})
 	}
 	c.rpc.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(c.serveRPC))
@@ -140,9 +151,22 @@ func (c *fakeCluster) locatedBlockProto(b dfs.Block, offset int64) *hdfspb.Locat
 
 func (c *fakeCluster) fileStatusProto() *hdfspb.HdfsFileStatus {
 	return &hdfspb.HdfsFileStatus{
-		FileType: new(hdfspb.HdfsFileStatus_FileType(2)), Path: []byte{}, Length: new(uint64(c.length)), Permission: hdfsconv.ModeToProto(0o644), Owner: new("a"), Group: new("g"),
-		ModificationTime: new(uint64(0)), AccessTime: new(uint64(0)), BlockReplication: new(uint32(c.repl)), Blocksize: new(uint64(c.size)), FileId: new(uint64(17000)),
-		EcPolicy: hdfsconv.ECPolicyToProto(c.ec),
+		FileType: new(
+			hdfspb.HdfsFileStatus_FileType(2),
+		),
+		Path:       []byte{},
+		Length:     new(uint64(c.length)),
+		Permission: hdfsconv.ModeToProto(0o644),
+		Owner:      new("a"),
+		Group:      new("g"),
+		ModificationTime: new(
+			uint64(0),
+		),
+		AccessTime:       new(uint64(0)),
+		BlockReplication: new(uint32(c.repl)),
+		Blocksize:        new(uint64(c.size)),
+		FileId:           new(uint64(17000)),
+		EcPolicy:         hdfsconv.ECPolicyToProto(c.ec),
 	}
 }
 
@@ -232,7 +256,12 @@ func (c *fakeCluster) handleNameNodeCall(call *hadooprpc.Call) (protoResponse, e
 		c.open = false
 		return &hdfspb.BoolResponse{Result: new(true)}, nil
 	case "getBlockLocations":
-		out := &hdfspb.LocatedBlocks{FileLength: new(uint64(c.length)), UnderConstruction: new(c.open), IsLastBlockComplete: new(true), EcPolicy: hdfsconv.ECPolicyToProto(c.ec)}
+		out := &hdfspb.LocatedBlocks{
+			FileLength:          new(uint64(c.length)),
+			UnderConstruction:   new(c.open),
+			IsLastBlockComplete: new(true),
+			EcPolicy:            hdfsconv.ECPolicyToProto(c.ec),
+		}
 		at := int64(0)
 		for _, b := range c.blocks {
 			out.Blocks = append(out.Blocks, c.locatedBlockProto(b, at))

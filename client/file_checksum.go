@@ -50,7 +50,12 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 			return nil, err
 		}
 		if r, first := results[i], results[0]; r.BytesPerCRC != first.BytesPerCRC || r.Type != first.Type {
-			return nil, &dfs.Error{Op: "checksum", Path: path, Kind: dfs.Other, Msg: "Fail to get checksum, since blocks of " + path + " have different checksum types"}
+			return nil, &dfs.Error{
+				Op:   "checksum",
+				Path: path,
+				Kind: dfs.Other,
+				Msg:  "Fail to get checksum, since blocks of " + path + " have different checksum types",
+			}
 		}
 	}
 	var sum *FileChecksum
@@ -66,7 +71,13 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 // fetchBlockChecksum returns a block's checksum from the first DataNode that provides it. For an
 // erasure-coded block group, that one DataNode computes the checksum of the whole group, and
 // reconstructs the internal blocks that the request leaves out.
-func (c *Client) fetchBlockChecksum(ctx context.Context, path string, b *dfs.LocatedBlock, ec *dfs.ECPolicy, kind datatransfer.ChecksumKind) (*datatransfer.ChecksumResult, error) {
+func (c *Client) fetchBlockChecksum(
+	ctx context.Context,
+	path string,
+	b *dfs.LocatedBlock,
+	ec *dfs.ECPolicy,
+	kind datatransfer.ChecksumKind,
+) (*datatransfer.ChecksumResult, error) {
 	var last error
 	if ec != nil {
 		for _, uuid := range listLaggingNodes(b.Locs) {
@@ -91,7 +102,13 @@ func (c *Client) fetchBlockChecksum(ctx context.Context, path string, b *dfs.Loc
 			b, i = omitLocation(b, nodes[silent].UUID), -1
 		}
 	}
-	return nil, &dfs.Error{Op: "checksum", Path: path, Kind: dfs.Unavailable, Msg: fmt.Sprintf("Fail to get block checksum for %s:%s", b.PoolID, b.Block), Err: last}
+	return nil, &dfs.Error{
+		Op:   "checksum",
+		Path: path,
+		Kind: dfs.Unavailable,
+		Msg:  fmt.Sprintf("Fail to get block checksum for %s:%s", b.PoolID, b.Block),
+		Err:  last,
+	}
 }
 
 // omitLocation returns a copy of a block group without the internal blocks on one DataNode.
@@ -137,7 +154,10 @@ func newBlockChecksumRequest(b *dfs.LocatedBlock, ec *dfs.ECPolicy, kind datatra
 	}
 	q := &datatransfer.GroupChecksumRequest{Group: blockRefWithToken(b), Policy: ec, Length: b.Length, Kind: kind}
 	for i := range min(len(b.Indices), len(b.Locs)) {
-		q.Locations = append(q.Locations, datatransfer.InternalBlockLocation{Index: int(b.Indices[i]), Node: b.Locs[i].Node.DataNodeID, Token: internalBlockAtLocation(ec, b, i).Token})
+		q.Locations = append(
+			q.Locations,
+			datatransfer.InternalBlockLocation{Index: int(b.Indices[i]), Node: b.Locs[i].Node.DataNodeID, Token: internalBlockAtLocation(ec, b, i).Token},
+		)
 	}
 	return q
 }

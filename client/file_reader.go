@@ -194,7 +194,13 @@ func (f *File) fetchVisibleLength(b *dfs.LocatedBlock) (int64, error) {
 	if missing == len(b.Locs) && b.Length == 0 {
 		return 0, nil
 	}
-	return 0, &dfs.Error{Op: "open", Path: f.path, Kind: dfs.Unavailable, Msg: fmt.Sprintf("Cannot obtain block length for %s of %s", b.Block, f.path), Err: last}
+	return 0, &dfs.Error{
+		Op:   "open",
+		Path: f.path,
+		Kind: dfs.Unavailable,
+		Msg:  fmt.Sprintf("Cannot obtain block length for %s of %s", b.Block, f.path),
+		Err:  last,
+	}
 }
 
 // locateBlockAtOffset returns the block that contains offset off, asking the NameNode if necessary.
@@ -212,7 +218,12 @@ func (f *File) locateBlockAtOffset(ctx context.Context, off int64) (*dfs.Located
 			return nil, err
 		}
 	}
-	return nil, &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Other, Msg: fmt.Sprintf("%s has no block at %d: the file changed while it was being read", f.path, off)}
+	return nil, &dfs.Error{
+		Op:   "read",
+		Path: f.path,
+		Kind: dfs.Other,
+		Msg:  fmt.Sprintf("%s has no block at %d: the file changed while it was being read", f.path, off),
+	}
 }
 
 // refreshBlockLocations fetches the file's block locations from the NameNode again, starting at

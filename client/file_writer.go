@@ -385,7 +385,12 @@ func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error
 }
 
 func (w *Writer) abandonBlock(b *blockWriter) error {
-	req := &hdfspb.AbandonBlockRequest{B: hdfsconv.ExtendedBlockToProto(b.ref.PoolID, b.ref.Block), Src: &w.path, Holder: &w.c.holder, FileId: new(uint64(w.file))}
+	req := &hdfspb.AbandonBlockRequest{
+		B:      hdfsconv.ExtendedBlockToProto(b.ref.PoolID, b.ref.Block),
+		Src:    &w.path,
+		Holder: &w.c.holder,
+		FileId: new(uint64(w.file)),
+	}
 	return w.c.names.callClientProtocol(w.ctx, "abandonBlock", req, nil)
 }
 

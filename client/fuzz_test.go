@@ -25,7 +25,13 @@ func FuzzNameNodeResponses(f *testing.F) {
 		require.NoError(f, err)
 		f.Add(b)
 	}
-	c := &fakeCluster{size: 1 << 20, repl: 3, length: 5, nodes: []dfs.DataNodeInfo{{DataNodeID: dfs.DataNodeID{UUID: "u", IP: "10.0.0.1", XferPort: 1}}}, locations: map[dfs.BlockID][]int{7: {0}}}
+	c := &fakeCluster{
+		size:      1 << 20,
+		repl:      3,
+		length:    5,
+		nodes:     []dfs.DataNodeInfo{{DataNodeID: dfs.DataNodeID{UUID: "u", IP: "10.0.0.1", XferPort: 1}}},
+		locations: map[dfs.BlockID][]int{7: {0}},
+	}
 	seed(&hdfspb.FileStatusResponse{Fs: c.fileStatusProto()})
 	seed(&hdfspb.BoolResponse{Result: new(true)})
 	seed(&hdfspb.BlockResponse{Block: c.locatedBlockProto(dfs.Block{ID: 7, GenStamp: 1001, Length: 5}, 0)})
@@ -34,7 +40,11 @@ func FuzzNameNodeResponses(f *testing.F) {
 		Blocks:    []*hdfspb.LocatedBlock{c.locatedBlockProto(dfs.Block{ID: 7, GenStamp: 1001, Length: 5}, 0)},
 		LastBlock: c.locatedBlockProto(dfs.Block{ID: 7, GenStamp: 1001, Length: 1 << 63 / 4}, -1<<63),
 	}})
-	seed(&hdfspb.GetListingResponse{DirList: &hdfspb.DirectoryListing{PartialListing: []*hdfspb.HdfsFileStatus{c.fileStatusProto()}, RemainingEntries: new(uint32(1))}})
+	seed(
+		&hdfspb.GetListingResponse{
+			DirList: &hdfspb.DirectoryListing{PartialListing: []*hdfspb.HdfsFileStatus{c.fileStatusProto()}, RemainingEntries: new(uint32(1))},
+		},
+	)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		synctest.Test(t, func(t *testing.T) { callAllClientMethods(t, body) })
 	})

@@ -94,7 +94,10 @@ func (fa *fsAdapter) ReadDir(name string) ([]fs.DirEntry, error) {
 		}
 		out = append(out, fs.FileInfoToDirEntry(&fileInfo{list[i].Name, &list[i]}))
 	}
-	slices.SortFunc(out, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) }) // sort again, because io/fs and HDFS order names differently
+	slices.SortFunc(
+		out,
+		func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) },
+	) // sort again, because io/fs and HDFS order names differently
 	return out, nil
 }
 

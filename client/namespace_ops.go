@@ -244,5 +244,10 @@ const (
 
 // SetQuota sets a directory's name quota and its space quota in bytes.
 func (a Admin) SetQuota(ctx context.Context, path string, nameQuota, spaceQuota int64) error {
-	return a.c.names.callClientProtocol(ctx, "setQuota", &hdfspb.SetQuotaRequest{Path: &path, NamespaceQuota: new(uint64(nameQuota)), StoragespaceQuota: new(uint64(spaceQuota))}, nil)
+	return a.c.names.callClientProtocol(
+		ctx,
+		"setQuota",
+		&hdfspb.SetQuotaRequest{Path: &path, NamespaceQuota: new(uint64(nameQuota)), StoragespaceQuota: new(uint64(spaceQuota))},
+		nil,
+	)
 }

@@ -27,7 +27,11 @@ func (n *Node) callRPC(ctx context.Context, protocol, method string, req hadoopr
 	if auth != nil && n.token != nil {
 		auth.Token = n.token
 	}
-	conn, err := hadooprpc.Dial(ctx, n.addr, hadooprpc.Options{User: cfg.User, RealUser: cfg.RealUser, Auth: auth, Protocol: protocol, Dial: cfg.Dial, DialTimeout: cfg.DialTimeout})
+	conn, err := hadooprpc.Dial(
+		ctx,
+		n.addr,
+		hadooprpc.Options{User: cfg.User, RealUser: cfg.RealUser, Auth: auth, Protocol: protocol, Dial: cfg.Dial, DialTimeout: cfg.DialTimeout},
+	)
 	if err != nil {
 		return wrapDialError(n.addr, err)
 	}
@@ -191,7 +195,15 @@ func (c *Client) fetchReplicaVisibleLength(ctx context.Context, node *dfs.DataNo
 	w := c.startWatchdog(ctx, 1, listNodeIDs(append([]dfs.ReplicaLoc{{Node: node}}, b.Locs...)...)...)
 	defer w.stop()
 	var resp hdfspb.GetReplicaVisibleLengthResponse
-	err := c.newNodeForID(node.DataNodeID, b.Token).callClientDatanodeProtocol(w.ctx, "getReplicaVisibleLength", &hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(b.PoolID, b.Block)}, &resp)
+	err := c.newNodeForID(
+		node.DataNodeID,
+		b.Token,
+	).callClientDatanodeProtocol(
+		w.ctx,
+		"getReplicaVisibleLength",
+		&hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(b.PoolID, b.Block)},
+		&resp,
+	)
 	return int64(resp.GetLength()), w.explain(err)
 }
 

@@ -51,7 +51,16 @@ type pipeline struct {
 }
 
 func newPipeline(w *watchdog, cfg *Config, conn *datatransfer.Conn, numNodes int, ackedBytes int64) *pipeline {
-	p := &pipeline{conn: conn, nodes: numNodes, watchdog: w, acked: ackedBytes, bad: -1, signal: make(chan struct{}, 1), done: make(chan struct{}), sent: time.Now()}
+	p := &pipeline{
+		conn:     conn,
+		nodes:    numNodes,
+		watchdog: w,
+		acked:    ackedBytes,
+		bad:      -1,
+		signal:   make(chan struct{}, 1),
+		done:     make(chan struct{}),
+		sent:     time.Now(),
+	}
 	p.stop = context.AfterFunc(w.ctx, func() {
 		bad, err := w.blame(-1, w.ctx.Err())
 		p.markFailed(err, bad)

@@ -87,7 +87,13 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 		b.recoveries++
 		if b.recoveries > maxPipelineRecoveries {
 			returnPacketsToPool(packets)
-			return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Msg: errTooManyRecoveries.Error() + formatMissingBlockCause(cause), Err: cause}
+			return &dfs.Error{
+				Op:   "write",
+				Path: b.settings.path,
+				Kind: dfs.Unavailable,
+				Msg:  errTooManyRecoveries.Error() + formatMissingBlockCause(cause),
+				Err:  cause,
+			}
 		}
 		setUp := b.trySetupPipeline
 		if errors.Is(cause, errDatanodeRestarting) && b.shouldAwaitRestart(badNodeIndex) {
@@ -294,8 +300,14 @@ func (b *blockWriter) addReplacementDatanode(attempt int) (retry bool, err error
 	block := b.ref.Block
 	block.Length = b.acked
 	req := &hdfspb.GetAdditionalDatanodeRequest{
-		Src: &b.settings.path, Blk: hdfsconv.ExtendedBlockToProto(b.ref.PoolID, block), Existings: hdfsconv.DatanodeInfosToProto(existing), Excludes: hdfsconv.DatanodeInfosToProto(b.failed.nodes),
-		NumAdditionalNodes: new(uint32(1)), ClientName: &b.settings.c.holder, ExistingStorageUuids: storages, FileId: new(uint64(b.settings.file)),
+		Src:                  &b.settings.path,
+		Blk:                  hdfsconv.ExtendedBlockToProto(b.ref.PoolID, block),
+		Existings:            hdfsconv.DatanodeInfosToProto(existing),
+		Excludes:             hdfsconv.DatanodeInfosToProto(b.failed.nodes),
+		NumAdditionalNodes:   new(uint32(1)),
+		ClientName:           &b.settings.c.holder,
+		ExistingStorageUuids: storages,
+		FileId:               new(uint64(b.settings.file)),
 	}
 	var resp hdfspb.BlockResponse
 	if err := b.settings.c.names.callClientProtocol(b.settings.ctx, "getAdditionalDatanode", req, &resp); err != nil {
@@ -362,7 +374,11 @@ func (b *blockWriter) updatePipeline(genStamp dfs.GenStamp) error {
 	old.Length = b.acked
 	fresh := old
 	fresh.GenStamp = genStamp
-	req := &hdfspb.UpdatePipelineRequest{ClientName: &b.settings.c.holder, OldBlock: hdfsconv.ExtendedBlockToProto(b.ref.PoolID, old), NewBlock: hdfsconv.ExtendedBlockToProto(b.ref.PoolID, fresh)}
+	req := &hdfspb.UpdatePipelineRequest{
+		ClientName: &b.settings.c.holder,
+		OldBlock:   hdfsconv.ExtendedBlockToProto(b.ref.PoolID, old),
+		NewBlock:   hdfsconv.ExtendedBlockToProto(b.ref.PoolID, fresh),
+	}
 	for _, n := range b.nodes {
 		req.NewNodes = append(req.NewNodes, hdfsconv.DatanodeIDToProto(&n.Node.DataNodeID))
 		req.StorageIDs = append(req.StorageIDs, n.Storage)

@@ -19,7 +19,11 @@ import (
 func (c *Client) dialDatanode(ctx context.Context, n *dfs.DataNodeID, t *dfs.Token) (*datatransfer.Conn, error) {
 	want := datasasl.Config{Levels: c.cfg.Security.Data, Encrypt: c.cfg.Security.EncryptData}
 	if t == nil && (want.Encrypt || want.Levels != 0) {
-		return nil, dfs.Errorf(dfs.Authentication, "this client has %s, but the NameNode issues no block tokens (dfs.block.access.token.enable)", want.SettingThatRequiresHandshake())
+		return nil, dfs.Errorf(
+			dfs.Authentication,
+			"this client has %s, but the NameNode issues no block tokens (dfs.block.access.token.enable)",
+			want.SettingThatRequiresHandshake(),
+		)
 	}
 	if t == nil { // without block tokens, data transfer is unprotected
 		return c.peers.dial(ctx, n, nil)

@@ -124,7 +124,12 @@ func (b *blockWriter) sendBlockInOneMessage(data []byte) (badNodeIndex int, err 
 }
 
 // sendWholeBlockOnConn sends a block as one message, and then caches or closes the connection.
-func (b *blockWriter) sendWholeBlockOnConn(ctx context.Context, conn *datatransfer.Conn, q *datatransfer.WriteRequest, data []byte) (badNodeIndex int, err error) {
+func (b *blockWriter) sendWholeBlockOnConn(
+	ctx context.Context,
+	conn *datatransfer.Conn,
+	q *datatransfer.WriteRequest,
+	data []byte,
+) (badNodeIndex int, err error) {
 	reusable := false
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // closing the connection aborts pending I/O
 	defer func() {

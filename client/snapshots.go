@@ -37,7 +37,12 @@ func (c *Client) DeleteSnapshot(ctx context.Context, path, name string) error {
 
 // RenameSnapshot renames a snapshot of a directory.
 func (c *Client) RenameSnapshot(ctx context.Context, path, from, to string) error {
-	return c.names.callClientProtocol(ctx, "renameSnapshot", &hdfspb.RenameSnapshotRequest{SnapshotRoot: &path, SnapshotOldName: &from, SnapshotNewName: &to}, nil)
+	return c.names.callClientProtocol(
+		ctx,
+		"renameSnapshot",
+		&hdfspb.RenameSnapshotRequest{SnapshotRoot: &path, SnapshotOldName: &from, SnapshotNewName: &to},
+		nil,
+	)
 }
 
 // SnapshottableDirs returns the user's snapshottable directories, or all for the superuser.
@@ -67,7 +72,12 @@ func (c *Client) Snapshots(ctx context.Context, path string) ([]dfs.DirSnapshot,
 // means the directory's current state.
 func (c *Client) SnapshotDiff(ctx context.Context, path, fromSnapshot, toSnapshot string) ([]dfs.SnapshotChange, error) {
 	var resp hdfspb.GetSnapshotDiffReportResponse
-	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReport", &hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &fromSnapshot, ToSnapshot: &toSnapshot}, &resp)
+	err := c.names.callClientProtocol(
+		ctx,
+		"getSnapshotDiffReport",
+		&hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &fromSnapshot, ToSnapshot: &toSnapshot},
+		&resp,
+	)
 	var list []dfs.SnapshotChange
 	for _, e := range resp.GetDiffReport().GetDiffReportEntries() {
 		if kind := e.GetModificationLabel(); kind != "" {
@@ -81,16 +91,36 @@ func (c *Client) SnapshotDiff(ctx context.Context, path, fromSnapshot, toSnapsho
 // and Index as the cursor.
 func (c *Client) SnapshotDiffPage(ctx context.Context, path, fromSnapshot, toSnapshot, cursorPath string, cursorIndex int) (*dfs.SnapshotDiffPage, error) {
 	var resp hdfspb.GetSnapshotDiffReportListingResponse
-	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReportListing", &hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &fromSnapshot, ToSnapshot: &toSnapshot,
-		Cursor: &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(cursorPath), Index: new(int32(cursorIndex))}}, &resp)
+	err := c.names.callClientProtocol(
+		ctx,
+		"getSnapshotDiffReportListing",
+		&hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &fromSnapshot, ToSnapshot: &toSnapshot,
+			Cursor: &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(cursorPath), Index: new(int32(cursorIndex))}},
+		&resp,
+	)
 	l := resp.GetDiffReport()
-	return &dfs.SnapshotDiffPage{Modified: snapshotDiffEntriesFromProto(l.GetModifiedEntries()), Created: snapshotDiffEntriesFromProto(l.GetCreatedEntries()), Deleted: snapshotDiffEntriesFromProto(l.GetDeletedEntries()),
-		Reversed: !l.GetIsFromEarlier(), Path: string(l.GetCursor().GetStartPath()), Index: int(l.GetCursor().GetIndex())}, err
+	return &dfs.SnapshotDiffPage{
+		Modified: snapshotDiffEntriesFromProto(l.GetModifiedEntries()),
+		Created:  snapshotDiffEntriesFromProto(l.GetCreatedEntries()),
+		Deleted:  snapshotDiffEntriesFromProto(l.GetDeletedEntries()),
+		Reversed: !l.GetIsFromEarlier(),
+		Path:     string(l.GetCursor().GetStartPath()),
+		Index:    int(l.GetCursor().GetIndex()),
+	}, err
 }
 
 func snapshotDiffEntriesFromProto(entries []*hdfspb.SnapshotDiffReportListingEntry) (list []dfs.SnapshotDiffEntry) {
 	for _, e := range entries {
-		list = append(list, dfs.SnapshotDiffEntry{Path: string(e.Fullpath), Target: string(e.TargetPath), Dir: dfs.InodeID(e.GetDirId()), ID: dfs.InodeID(e.GetFileId()), Reference: e.GetIsReference()})
+		list = append(
+			list,
+			dfs.SnapshotDiffEntry{
+				Path:      string(e.Fullpath),
+				Target:    string(e.TargetPath),
+				Dir:       dfs.InodeID(e.GetDirId()),
+				ID:        dfs.InodeID(e.GetFileId()),
+				Reference: e.GetIsReference(),
+			},
+		)
 	}
 	return list
 }

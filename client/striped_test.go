@@ -25,7 +25,14 @@ const testCell = 1024
 func runStripedTest(t *testing.T, codec string, dataUnits, parityUnits int, f func(t *testing.T, c *fakeCluster, cl *Client)) {
 	small := func(cfg *Config) { cfg.StripeBufferSize, cfg.Write.SmallBlockSize = 2*testCell, testCell }
 	runWithClientConfig(t, dataUnits+parityUnits, dataUnits+parityUnits, 5*testCell+fakeChunk, small, func(t *testing.T, c *fakeCluster, cl *Client) {
-		c.ec = &dfs.ECPolicy{ID: 64, Name: dfs.ECPolicyName(codec, dataUnits, parityUnits, testCell), Codec: codec, Data: dataUnits, Parity: parityUnits, CellSize: testCell}
+		c.ec = &dfs.ECPolicy{
+			ID:       64,
+			Name:     dfs.ECPolicyName(codec, dataUnits, parityUnits, testCell),
+			Codec:    codec,
+			Data:     dataUnits,
+			Parity:   parityUnits,
+			CellSize: testCell,
+		}
 		f(t, c, cl)
 	})
 }
@@ -143,7 +150,11 @@ func TestStripedWriteToleratesDatanodeFailures(t *testing.T) {
 					_, _ = w.Write(data) // a write error is checked below, since Close returns it too
 					closeErr := w.Close()
 					if len(units) > 2 {
-						require.ErrorContains(t, closeErr, "the number of failed blocks = 3 > the number of parity blocks = 2. The internal blocks [0 2 4] of blk_-")
+						require.ErrorContains(
+							t,
+							closeErr,
+							"the number of failed blocks = 3 > the number of parity blocks = 2. The internal blocks [0 2 4] of blk_-",
+						)
 						require.True(t, c.open)
 						return
 					}
@@ -151,7 +162,13 @@ func TestStripedWriteToleratesDatanodeFailures(t *testing.T) {
 					c.requireInternalBlocksMatchData(data)
 					for unit, node := range c.locations[c.blocks[0].ID] {
 						require.Equal(t, slices.Contains(units, unit), broken[unit])
-						require.True(t, node == unit && (!broken[unit] || at > 3) || node < 0 && broken[unit], "the NameNode has internal block %d on %d", unit, node)
+						require.True(
+							t,
+							node == unit && (!broken[unit] || at > 3) || node < 0 && broken[unit],
+							"the NameNode has internal block %d on %d",
+							unit,
+							node,
+						)
 					}
 					require.Equal(t, data, readFile(t, cl))
 				})
@@ -218,7 +235,11 @@ func TestStripedReadWithTooManyLostBlocks(t *testing.T) {
 		defer f.Close()
 		got, err := io.ReadAll(f)
 		require.True(t, dfs.Is(err, dfs.Unavailable))
-		require.ErrorContains(t, err, "file=/f: bytes 16384 to 17407 are unrecoverable. The block group with bytes 15360 to 30719 is missing the internal blocks [1 3 4]")
+		require.ErrorContains(
+			t,
+			err,
+			"file=/f: bytes 16384 to 17407 are unrecoverable. The block group with bytes 15360 to 30719 is missing the internal blocks [1 3 4]",
+		)
 		require.Equal(t, data[:group+testCell], got)
 		n, err := f.ReadAt(got, 2000)
 		require.ErrorContains(t, err, "unrecoverable")
@@ -287,21 +308,28 @@ func TestStripedCorruptionIsDetected(t *testing.T) {
 
 // A small Read fetches little data, and continued sequential reads fetch full stripes.
 func TestStripedReadAheadGrows(t *testing.T) {
-	runWithClientConfig(t, 3, 3, 1<<20, func(cfg *Config) { cfg.StripeBufferSize, cfg.Write.PacketSize = 256<<10, 128<<10 }, func(t *testing.T, c *fakeCluster, cl *Client) {
-		c.ec = &dfs.ECPolicy{ID: 64, Name: "XOR-2-1-256k", Codec: "xor", Data: 2, Parity: 1, CellSize: 256 << 10}
-		data := randomBytes(1100 << 10)
-		writeFile(t, cl, data)
-		c.loseInternalBlock(c.blocks[0], 1, 0)
-		f, err := cl.Open(t.Context(), "/f")
-		require.NoError(t, err)
-		defer f.Close()
-		first := make([]byte, 100)
-		_, err = f.Read(first)
-		require.NoError(t, err)
-		require.Equal(t, byteRange{0, initialStripedReadAhead}, f.stripeReader.cur.byteRange)
-		require.Nil(t, f.stripeReader.next)
-		rest, err := io.ReadAll(f)
-		require.NoError(t, err)
-		require.True(t, bytes.Equal(data, append(first, rest...)))
-	})
+	runWithClientConfig(
+		t,
+		3,
+		3,
+		1<<20,
+		func(cfg *Config) { cfg.StripeBufferSize, cfg.Write.PacketSize = 256<<10, 128<<10 },
+		func(t *testing.T, c *fakeCluster, cl *Client) {
+			c.ec = &dfs.ECPolicy{ID: 64, Name: "XOR-2-1-256k", Codec: "xor", Data: 2, Parity: 1, CellSize: 256 << 10}
+			data := randomBytes(1100 << 10)
+			writeFile(t, cl, data)
+			c.loseInternalBlock(c.blocks[0], 1, 0)
+			f, err := cl.Open(t.Context(), "/f")
+			require.NoError(t, err)
+			defer f.Close()
+			first := make([]byte, 100)
+			_, err = f.Read(first)
+			require.NoError(t, err)
+			require.Equal(t, byteRange{0, initialStripedReadAhead}, f.stripeReader.cur.byteRange)
+			require.Nil(t, f.stripeReader.next)
+			rest, err := io.ReadAll(f)
+			require.NoError(t, err)
+			require.True(t, bytes.Equal(data, append(first, rest...)))
+		},
+	)
 }

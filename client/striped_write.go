@@ -45,7 +45,11 @@ func newStripeWriter(w *Writer, policy *dfs.ECPolicy) (*stripeWriter, error) {
 		return nil, err
 	}
 	if ec.CellSize%int(w.sum.BytesPer) != 0 {
-		return nil, unsupportedFileError("written", w.path, fmt.Sprintf("Invalid values: dfs.bytes-per-checksum (=%d) must divide cell size (=%d).", w.sum.BytesPer, ec.CellSize))
+		return nil, unsupportedFileError(
+			"written",
+			w.path,
+			fmt.Sprintf("Invalid values: dfs.bytes-per-checksum (=%d) must divide cell size (=%d).", w.sum.BytesPer, ec.CellSize),
+		)
 	}
 	// Round the block size down to whole cells, because internal blocks hold only whole cells.
 	return &stripeWriter{w: w, ec: ec, groupCapacity: max(1, w.blockSize/int64(ec.CellSize)) * ec.StripeSize()}, nil

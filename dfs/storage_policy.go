@@ -67,14 +67,51 @@ const raid5PolicyIDBase = 32
 
 // Policies lists the HDFS and RAID5 policies in ID order, as getStoragePolicies returns them.
 var Policies = append([]Policy{
-	{ID: 1, Name: "PROVIDED", Creation: []StorageType{StorageProvided, StorageDisk}, CreationFallback: []StorageType{StorageProvided, StorageDisk}, ReplicationFallback: []StorageType{StorageProvided, StorageDisk}},
+	{
+		ID:                  1,
+		Name:                "PROVIDED",
+		Creation:            []StorageType{StorageProvided, StorageDisk},
+		CreationFallback:    []StorageType{StorageProvided, StorageDisk},
+		ReplicationFallback: []StorageType{StorageProvided, StorageDisk},
+	},
 	{ID: 2, Name: "COLD", Creation: []StorageType{StorageArchive}},
-	{ID: 5, Name: "WARM", Creation: []StorageType{StorageDisk, StorageArchive}, CreationFallback: []StorageType{StorageDisk, StorageArchive}, ReplicationFallback: []StorageType{StorageDisk, StorageArchive}},
+	{
+		ID:                  5,
+		Name:                "WARM",
+		Creation:            []StorageType{StorageDisk, StorageArchive},
+		CreationFallback:    []StorageType{StorageDisk, StorageArchive},
+		ReplicationFallback: []StorageType{StorageDisk, StorageArchive},
+	},
 	{ID: 7, Name: "HOT", Creation: []StorageType{StorageDisk}, ReplicationFallback: []StorageType{StorageArchive}},
-	{ID: 10, Name: "ONE_SSD", Creation: []StorageType{StorageSSD, StorageDisk}, CreationFallback: []StorageType{StorageSSD, StorageDisk}, ReplicationFallback: []StorageType{StorageSSD, StorageDisk}},
-	{ID: 12, Name: "ALL_SSD", Creation: []StorageType{StorageSSD}, CreationFallback: []StorageType{StorageDisk}, ReplicationFallback: []StorageType{StorageDisk}},
-	{ID: 14, Name: "ALL_NVDIMM", Creation: []StorageType{StorageNVDIMM}, CreationFallback: []StorageType{StorageDisk}, ReplicationFallback: []StorageType{StorageDisk}},
-	{ID: 15, Name: "LAZY_PERSIST", Creation: []StorageType{StorageRAMDisk, StorageDisk}, CreationFallback: []StorageType{StorageDisk}, ReplicationFallback: []StorageType{StorageDisk}, OnCreate: true},
+	{
+		ID:                  10,
+		Name:                "ONE_SSD",
+		Creation:            []StorageType{StorageSSD, StorageDisk},
+		CreationFallback:    []StorageType{StorageSSD, StorageDisk},
+		ReplicationFallback: []StorageType{StorageSSD, StorageDisk},
+	},
+	{
+		ID:                  12,
+		Name:                "ALL_SSD",
+		Creation:            []StorageType{StorageSSD},
+		CreationFallback:    []StorageType{StorageDisk},
+		ReplicationFallback: []StorageType{StorageDisk},
+	},
+	{
+		ID:                  14,
+		Name:                "ALL_NVDIMM",
+		Creation:            []StorageType{StorageNVDIMM},
+		CreationFallback:    []StorageType{StorageDisk},
+		ReplicationFallback: []StorageType{StorageDisk},
+	},
+	{
+		ID:                  15,
+		Name:                "LAZY_PERSIST",
+		Creation:            []StorageType{StorageRAMDisk, StorageDisk},
+		CreationFallback:    []StorageType{StorageDisk},
+		ReplicationFallback: []StorageType{StorageDisk},
+		OnCreate:            true,
+	},
 }, allRAID5StoragePolicies()...)
 
 // allRAID5StoragePolicies returns one RAID5 storage policy for each allowed parity group size. They

@@ -116,7 +116,12 @@ func TestSegmentCanBeAppendedReadAndFinalized(t *testing.T) {
 	require.NoError(t, w.Finalize())
 	require.ErrorIs(t, appendBatches(w, 1), ErrClosed)
 	seg = requireSingleSegment(t, fs)
-	require.Equal(t, Segment{Name: "edits_0000000000000000001-0000000000000000200", First: 1, Last: 200, Size: w.Size() + batchHeaderSize}, seg, "with the word of its end")
+	require.Equal(
+		t,
+		Segment{Name: "edits_0000000000000000001-0000000000000000200", First: 1, Last: 200, Size: w.Size() + batchHeaderSize},
+		seg,
+		"with the word of its end",
+	)
 	last, _, err = readWholeSegment(fs, seg)
 	require.NoError(t, err)
 	require.EqualValues(t, 200, last)

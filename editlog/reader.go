@@ -221,7 +221,9 @@ func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 		return &CorruptError{Segment: r.seg.Name, Offset: r.offset, TxID: r.next, Durable: marker.first - 1,
 			Err: corruptionErrorf("%s; the batch at offset %d shows that it was durable", whyInvalid, marker.offset)}
 	case r.prealloc.known && r.size < r.prealloc.durable:
-		return r.corruptErrorAtCurrentOffset(corruptionErrorf("the file is truncated: it has %d bytes, but had %d when its last readable batch was started", r.size, r.prealloc.durable))
+		return r.corruptErrorAtCurrentOffset(
+			corruptionErrorf("the file is truncated: it has %d bytes, but had %d when its last readable batch was started", r.size, r.prealloc.durable),
+		)
 	case garbage == 0:
 		return io.EOF
 	}

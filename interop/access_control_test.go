@@ -48,10 +48,22 @@ func TestAccessErrorsMatchHadoop(t *testing.T) {
 	write("ours/core-site.xml", "<configuration/>")
 	hadoop := startHadoopInDir(t, dir, 1, accessSettings...)
 	ours := startRedoubt(t, append([]string{"--datanodes", "1", "--conf", filepath.Join(dir, "ours")}, accessSettings...)...)
-	code, _, errOut := runHadoop(t, hadoop, "HADOOP_USER_NAME="+user, "fs", "-mkdir", "-p", "/user/"+user) // Redoubt creates the home directory at startup; Hadoop does not
+	code, _, errOut := runHadoop(
+		t,
+		hadoop,
+		"HADOOP_USER_NAME="+user,
+		"fs",
+		"-mkdir",
+		"-p",
+		"/user/"+user,
+	) // Redoubt creates the home directory at startup; Hadoop does not
 	require.Zero(t, code, errOut)
 	want := runJavaAccessControlChecks(t, hadoop, user)
-	require.Contains(t, want, "mallory as "+user+": org.apache.hadoop.ipc.RemoteException<org.apache.hadoop.security.authorize.AuthorizationException>: User: mallory is not allowed to impersonate "+user)
+	require.Contains(
+		t,
+		want,
+		"mallory as "+user+": org.apache.hadoop.ipc.RemoteException<org.apache.hadoop.security.authorize.AuthorizationException>: User: mallory is not allowed to impersonate "+user,
+	)
 	require.Equal(t, want, runJavaAccessControlChecks(t, ours, user))
 
 	// Hadoop and Redoubt both apply changed service ACLs after a refresh.
@@ -61,12 +73,20 @@ func TestAccessErrorsMatchHadoop(t *testing.T) {
 	for _, c := range []cluster{hadoop, ours} {
 		code, _, errOut := runHadoop(t, c, "HADOOP_USER_NAME=ann", "dfsadmin", "-refreshServiceAcl")
 		require.NotZero(t, code)
-		require.Contains(t, errOut, "User ann (auth:SIMPLE) is not authorized for protocol interface org.apache.hadoop.security.authorize.RefreshAuthorizationPolicyProtocol: denied by configured ACL")
+		require.Contains(
+			t,
+			errOut,
+			"User ann (auth:SIMPLE) is not authorized for protocol interface org.apache.hadoop.security.authorize.RefreshAuthorizationPolicyProtocol: denied by configured ACL",
+		)
 		code, out, errOut := runHadoop(t, c, "HADOOP_USER_NAME="+user, "dfsadmin", "-refreshServiceAcl")
 		require.Zero(t, code, errOut)
 		require.Contains(t, out, "Refresh service acl successful")
 		_, _, errOut = runHadoop(t, c, "HADOOP_USER_NAME=ann", "fs", "-ls", "/")
-		require.Contains(t, errOut, "User ann (auth:SIMPLE) is not authorized for protocol interface org.apache.hadoop.hdfs.protocol.ClientProtocol: denied by configured ACL")
+		require.Contains(
+			t,
+			errOut,
+			"User ann (auth:SIMPLE) is not authorized for protocol interface org.apache.hadoop.hdfs.protocol.ClientProtocol: denied by configured ACL",
+		)
 	}
 }
 

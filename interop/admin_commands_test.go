@@ -101,7 +101,20 @@ func TestAdminCommandsMatchHadoop(t *testing.T) {
 	dn, dn2 := fmt.Sprintf("127.0.0.1:%d", port+1), fmt.Sprintf("127.0.0.1:%d", port+3)
 	dirs := map[string]string{"hadoop": t.TempDir(), "ours": t.TempDir()}
 	places := func(who string) *strings.Replacer {
-		return strings.NewReplacer("DN", dn, "NN", strings.TrimPrefix(c.uri, "hdfs://"), "WEB", c.http, "DIR", dirs[who], "META", metas[0], "BLOCK", metas[0][:strings.LastIndexByte(metas[0], '_')])
+		return strings.NewReplacer(
+			"DN",
+			dn,
+			"NN",
+			strings.TrimPrefix(c.uri, "hdfs://"),
+			"WEB",
+			c.http,
+			"DIR",
+			dirs[who],
+			"META",
+			metas[0],
+			"BLOCK",
+			metas[0][:strings.LastIndexByte(metas[0], '_')],
+		)
 	}
 	lines := 0
 	for line := range strings.Lines(adminCommandLines) {

@@ -112,7 +112,13 @@ func (b *browser) visitPage(fragment string) string {
 }
 
 // hostileNames are file names with HTML or control characters, which the console must escape.
-var hostileNames = []string{"<script>document.title='owned'</script>", `"><img src=x onerror=document.title='owned'>`, "tab\tand\x07bell", "\u202etxt.exe", "' onclick='x"}
+var hostileNames = []string{
+	"<script>document.title='owned'</script>",
+	`"><img src=x onerror=document.title='owned'>`,
+	"tab\tand\x07bell",
+	"\u202etxt.exe",
+	"' onclick='x",
+}
 
 // TestConsole checks every page of the web console at three screen widths, in light and dark mode.
 // All checks share one cluster and one browser.
@@ -122,7 +128,19 @@ func TestConsole(t *testing.T) {
 	var noAxe error
 	var fetch sync.WaitGroup
 	fetch.Go(func() { axe, noAxe = downloadAccessibilityChecker(dir) })
-	c := startRedoubt(t, "--datanodes", "3", "--namenodes", "3", "--storage-types", "DISK,SSD", "--audit-log", filepath.Join(dir, "audit"), "-D", "dfs.ls.limit="+strconv.Itoa(listingPageSize))
+	c := startRedoubt(
+		t,
+		"--datanodes",
+		"3",
+		"--namenodes",
+		"3",
+		"--storage-types",
+		"DISK,SSD",
+		"--audit-log",
+		filepath.Join(dir, "audit"),
+		"-D",
+		"dfs.ls.limit="+strconv.Itoa(listingPageSize),
+	)
 	mkdir := []string{"-fs", c.uri, "-mkdir", "-p"}
 	for _, name := range hostileNames {
 		mkdir = append(mkdir, "/h/"+name)
@@ -138,7 +156,11 @@ func TestConsole(t *testing.T) {
 		t.Log("accessibility is not checked, for axe-core can't be had here:", noAxe)
 	}
 	b.axe = axe
-	require.Equal(t, []string{"#/", "#/files", "#/datanodes", "#/redundancy", "#/namenodes", "#/snapshots", "#/activity", "#/settings", "#/log", "#/audit"}, b.checkAllConsolePages("http://"+c.http+"/"))
+	require.Equal(
+		t,
+		[]string{"#/", "#/files", "#/datanodes", "#/redundancy", "#/namenodes", "#/snapshots", "#/activity", "#/settings", "#/log", "#/audit"},
+		b.checkAllConsolePages("http://"+c.http+"/"),
+	)
 	text := b.visitPage("#/audit?find=/h/")
 	require.Contains(t, text, "<script>")
 	require.Contains(t, text, `\u202E`) // the audit log escapes the right-to-left override character
@@ -216,7 +238,14 @@ func (b *browser) checkTableSorting() {
 	heads := evalJS[int](b, "document.querySelectorAll('thead a').length")
 	require.NotZero(b.t, heads)
 	for i := range heads {
-		order := evalJS[string](b, fmt.Sprintf("{ document.querySelectorAll('thead a')[%d].click(); %s.then(() => document.querySelector('[aria-sort]').ariaSort) }", i, pageTextPromise))
+		order := evalJS[string](
+			b,
+			fmt.Sprintf(
+				"{ document.querySelectorAll('thead a')[%d].click(); %s.then(() => document.querySelector('[aria-sort]').ariaSort) }",
+				i,
+				pageTextPromise,
+			),
+		)
 		require.Contains(b.t, []string{"ascending", "descending"}, order)
 	}
 }
@@ -286,7 +315,10 @@ func (b *browser) checkErrorPages() {
 		require.Contains(b.t, b.visitPage(page), want, page)
 	}
 	user := evalJS[string](b, "localStorage.getItem('user')")
-	evalJS[bool](b, `fetch('console/webhdfs/v1/h/private?op=MKDIRS&permission=700&user.name=' + localStorage.getItem('user'), { method: 'PUT', headers: { 'X-XSRF-HEADER': 'x' } }).then((r) => r.ok)`)
+	evalJS[bool](
+		b,
+		`fetch('console/webhdfs/v1/h/private?op=MKDIRS&permission=700&user.name=' + localStorage.getItem('user'), { method: 'PUT', headers: { 'X-XSRF-HEADER': 'x' } }).then((r) => r.ok)`,
+	)
 	b.visitPage("#/files/h/private")
 	as := func(name string) {
 		evalJS[int](b, fmt.Sprintf("document.querySelector('.who input').value = %q; document.querySelector('.who').requestSubmit(); 0", name))
@@ -299,7 +331,9 @@ func (b *browser) checkErrorPages() {
 	b.visitPage("#/datanodes")
 	const ask = "document.dispatchEvent(new Event('visibilitychange'))" // a visibilitychange event makes the page refresh immediately
 	evalJS[bool](b, "window.real = fetch; fetch = () => Promise.reject(new TypeError('gone')); "+ask)
-	b.waitForJSCondition("/is not responding: gone. The data shown is out of date/.test(document.querySelector('.trouble')?.textContent) && document.querySelector('tbody tr')")
+	b.waitForJSCondition(
+		"/is not responding: gone. The data shown is out of date/.test(document.querySelector('.trouble')?.textContent) && document.querySelector('tbody tr')",
+	)
 	evalJS[bool](b, "fetch = real; "+ask)
 	b.waitForJSCondition("!document.querySelector('.trouble') && document.querySelector('tbody tr')")
 	b.requireNoErrors("astray")

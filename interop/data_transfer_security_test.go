@@ -52,7 +52,11 @@ func startSecureTransferCluster(t *testing.T, dir string, flags []string, settin
 		p.settings = append(p.settings, "-D", s)
 	}
 	// Redirect the servers' log to a file, so that tests can look for rejections.
-	args := slices.Concat([]string{"-c", `exec "$@" 2> "$0"`, p.log, programPath(t, "fs"), "minicluster", "-v", "--json", "--dir", dir, "--rpc-port", "0", "--http-port", "-1"}, flags, p.settings)
+	args := slices.Concat(
+		[]string{"-c", `exec "$@" 2> "$0"`, p.log, programPath(t, "fs"), "minicluster", "-v", "--json", "--dir", dir, "--rpc-port", "0", "--http-port", "-1"},
+		flags,
+		p.settings,
+	)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(keepLastNBytes(p.readServerLog(), 5000))
@@ -69,7 +73,11 @@ func (s *secureTransferCluster) readServerLog() string {
 
 func (s *secureTransferCluster) newCommand(program, tool string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, slices.Concat([]string{tool}, s.settings, args)...)
-	cmd.Env = slices.Concat(os.Environ(), s.Env, []string{"HADOOP_CONF_DIR=" + s.Conf, "JAVA_OPTS=-Xmx256m -XX:TieredStopAtLevel=1 -Dhadoop.metrics.init.mode=STANDBY"})
+	cmd.Env = slices.Concat(
+		os.Environ(),
+		s.Env,
+		[]string{"HADOOP_CONF_DIR=" + s.Conf, "JAVA_OPTS=-Xmx256m -XX:TieredStopAtLevel=1 -Dhadoop.metrics.init.mode=STANDBY"},
+	)
 	return cmd
 }
 
@@ -186,14 +194,33 @@ func TestOpenFileLengthIsReadWithBlockToken(t *testing.T) {
 func TestHadoopDataNodeReceivesRolledBlockKeys(t *testing.T) {
 	for name, setting := range map[string]string{"privacy": dataLevel + "privacy", "encrypted": encryptData} {
 		t.Run(name, func(t *testing.T) {
-			p := startSecureTransferCluster(t, t.TempDir(), []string{"--datanodes", "1", "--secure"}, setting, blockTokens, aesSuite, "dfs.block.access.key.update.interval=3s", "dfs.heartbeat.interval=1")
+			p := startSecureTransferCluster(
+				t,
+				t.TempDir(),
+				[]string{"--datanodes", "1", "--secure"},
+				setting,
+				blockTokens,
+				aesSuite,
+				"dfs.block.access.key.update.interval=3s",
+				"dfs.heartbeat.interval=1",
+			)
 			data, fs := randomBytes(protectedLen), programPath(t, "fs")
 			p.runRedoubtShell("-D", "dfs.replication=2", "-put", p.writeLocalFile(data), "/copied")
 			port, dir := findFreePorts(t, 3), t.TempDir()
 			datanode := p.newCommand("./hadoop", "java")
-			datanode.Args = slices.Concat([]string{"./hadoop", "java", "org.apache.hadoop.hdfs.server.datanode.DataNode"}, p.settings, []string{"-Ddfs.datanode.data.dir=" + dir,
-				"-Dignore.secure.ports.for.testing=true", "-Ddfs.http.policy=HTTP_ONLY", "-Ddfs.datanode.hostname=localhost", fmt.Sprintf("-Ddfs.datanode.address=127.0.0.1:%d", port),
-				fmt.Sprintf("-Ddfs.datanode.http.address=127.0.0.1:%d", port+1), fmt.Sprintf("-Ddfs.datanode.ipc.address=127.0.0.1:%d", port+2)})
+			datanode.Args = slices.Concat(
+				[]string{"./hadoop", "java", "org.apache.hadoop.hdfs.server.datanode.DataNode"},
+				p.settings,
+				[]string{
+					"-Ddfs.datanode.data.dir=" + dir,
+					"-Dignore.secure.ports.for.testing=true",
+					"-Ddfs.http.policy=HTTP_ONLY",
+					"-Ddfs.datanode.hostname=localhost",
+					fmt.Sprintf("-Ddfs.datanode.address=127.0.0.1:%d", port),
+					fmt.Sprintf("-Ddfs.datanode.http.address=127.0.0.1:%d", port+1),
+					fmt.Sprintf("-Ddfs.datanode.ipc.address=127.0.0.1:%d", port+2),
+				},
+			)
 			startProcess(t, datanode)
 			replicas := func() int {
 				files, _ := filepath.Glob(filepath.Join(dir, "current/BP-*/current/finalized/*/*/*.meta")) // Glob cannot fail: the pattern is valid

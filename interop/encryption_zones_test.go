@@ -40,11 +40,28 @@ func startHadoopKMS(t *testing.T, port string, env []string, settings ...string)
 	require.NoError(t, err)
 	const log = "log4j.rootLogger=WARN,e\nlog4j.appender.e=org.apache.log4j.ConsoleAppender\nlog4j.appender.e.target=System.err\nlog4j.appender.e.layout=org.apache.log4j.SimpleLayout\n"
 	dir := newKMSConfigDir(t)
-	writeSiteXML(t, filepath.Join(dir, "kms-site.xml"), append(settings, "hadoop.kms.key.provider.uri=jceks://file@"+dir+"/keys.jceks", "hadoop.kms.http.host=127.0.0.1",
-		"hadoop.kms.http.port="+port, "hadoop.security.keystore.java-keystore-provider.password-file=password", "hadoop.http.temp.dir="+t.TempDir())...)
+	writeSiteXML(
+		t,
+		filepath.Join(dir, "kms-site.xml"),
+		append(settings, "hadoop.kms.key.provider.uri=jceks://file@"+dir+"/keys.jceks", "hadoop.kms.http.host=127.0.0.1",
+			"hadoop.kms.http.port="+port, "hadoop.security.keystore.java-keystore-provider.password-file=password", "hadoop.http.temp.dir="+t.TempDir())...)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "log4j.properties"), []byte(log), 0o600))
-	startProcess(t, userShell{t, env}.newCommand("java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "--add-opens", "java.base/java.lang=ALL-UNNAMED", "-Dkms.config.dir="+dir, "-Dkms.log.dir="+dir,
-		"-Dlog4j.configuration=file:"+dir+"/log4j.properties", "-cp", dir+":"+strings.TrimSpace(string(jars))+"/*", "org.apache.hadoop.crypto.key.kms.server.KMSWebServer"))
+	startProcess(
+		t,
+		userShell{t, env}.newCommand(
+			"java",
+			"-Xmx256m",
+			"-XX:TieredStopAtLevel=1",
+			"--add-opens",
+			"java.base/java.lang=ALL-UNNAMED",
+			"-Dkms.config.dir="+dir,
+			"-Dkms.log.dir="+dir,
+			"-Dlog4j.configuration=file:"+dir+"/log4j.properties",
+			"-cp",
+			dir+":"+strings.TrimSpace(string(jars))+"/*",
+			"org.apache.hadoop.crypto.key.kms.server.KMSWebServer",
+		),
+	)
 	require.Eventually(t, func() bool {
 		conn, err := net.Dial("tcp", "127.0.0.1:"+port)
 		return err == nil && conn.Close() == nil
@@ -64,7 +81,17 @@ func TestEncryptionZonesInteroperateWithHadoop(t *testing.T) {
 }
 
 func testShellsInEncryptionZone(t *testing.T, provider string) {
-	c := startRedoubt(t, "--datanodes", "1", "-D", "hadoop.security.key.provider.path="+provider, "-D", "dfs.permissions.enabled=false", "-D", "fs.trash.interval=60")
+	c := startRedoubt(
+		t,
+		"--datanodes",
+		"1",
+		"-D",
+		"hadoop.security.key.provider.path="+provider,
+		"-D",
+		"dfs.permissions.enabled=false",
+		"-D",
+		"fs.trash.interval=60",
+	)
 	hadoopShell := func(user, line string) commandResult {
 		words := strings.Fields(line)
 		if words[0] == "key" {

@@ -127,7 +127,13 @@ func (c *haBenchCluster) measureFailovers(t *testing.T, name string, settings []
 
 // measureDowntimePerFault repeatedly injects a fault into the active NameNode, and reports how long
 // the client's calls stalled each time.
-func (c *haBenchCluster) measureDowntimePerFault(t *testing.T, load *loadGenerator, faultName string, logf func(string, ...any), inject func(leader int) (back func())) {
+func (c *haBenchCluster) measureDowntimePerFault(
+	t *testing.T,
+	load *loadGenerator,
+	faultName string,
+	logf func(string, ...any),
+	inject func(leader int) (back func()),
+) {
 	var gaps []string
 	for range c.rounds {
 		load.waitForProgress(t, 500)
@@ -161,7 +167,19 @@ func residentMemoryMB(t testing.TB, pids []int) (sum int) {
 // as text.
 func measureWriteThroughput(t testing.TB, uri string) string {
 	var b strings.Builder
-	out, err := exec.Command(programPath(t, "fs"), "bench", "namenode", "--client", "batch", "--fs", uri, "--n", "20000", "--ops", "mkdirs,create,chmod,rename,delete").CombinedOutput()
+	out, err := exec.Command(
+		programPath(t, "fs"),
+		"bench",
+		"namenode",
+		"--client",
+		"batch",
+		"--fs",
+		uri,
+		"--n",
+		"20000",
+		"--ops",
+		"mkdirs,create,chmod,rename,delete",
+	).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	for _, m := range regexp.MustCompile(`(?m)^\s+([a-z]+)\s+(\d+)\s`).FindAllStringSubmatch(string(out), -1) {
 		fmt.Fprintf(&b, "%s %s/s ", m[1], m[2])
@@ -173,7 +191,15 @@ func startRedoubtHA(t testing.TB) *haBenchCluster {
 	programPath(t, "fs") // build first, to exclude compile time from the measurement
 	begun := time.Now()
 	n := startHACluster(t, 3, 3)
-	c := &haBenchCluster{name: "three NameNodes of ours", rounds: *failoverRounds, conf: n.conf, uri: n.uri, rpc: n.rpcAddrs, web: n.webAddrs, startupTime: time.Since(begun)}
+	c := &haBenchCluster{
+		name:        "three NameNodes of ours",
+		rounds:      *failoverRounds,
+		conf:        n.conf,
+		uri:         n.uri,
+		rpc:         n.rpcAddrs,
+		web:         n.webAddrs,
+		startupTime: time.Since(begun),
+	}
 	c.hostPIDs = func(i int) []int { return []int{n.nameNodes[i].Process.Pid} }
 	c.allPIDs = func() (list []int) {
 		for i := range n.nameNodes {
@@ -194,7 +220,13 @@ func startHadoopHA(t testing.TB) *haBenchCluster {
 	require.NoError(t, err)
 	begun := time.Now()
 	waitForOutputLine(t, startProcess(t, exec.Command(script, dir, strconv.Itoa(port))), regexp.MustCompile(`ready \d+`), 4*time.Minute)
-	c := &haBenchCluster{name: "Hadoop HA", rounds: cmp.Or(*hadoopFailoverRounds, *failoverRounds), conf: filepath.Join(dir, "conf"), uri: "hdfs://ns1", startupTime: time.Since(begun)}
+	c := &haBenchCluster{
+		name:        "Hadoop HA",
+		rounds:      cmp.Or(*hadoopFailoverRounds, *failoverRounds),
+		conf:        filepath.Join(dir, "conf"),
+		uri:         "hdfs://ns1",
+		startupTime: time.Since(begun),
+	}
 	for i := 1; i <= 2; i++ {
 		c.rpc = append(c.rpc, fmt.Sprintf("127.0.0.1:%d", port+40+10*i))
 		c.web = append(c.web, fmt.Sprintf("127.0.0.1:%d", port+41+10*i))

@@ -15,12 +15,24 @@ import (
 func TestFlinkResumesFromCheckpoint(t *testing.T) {
 	skipUnlessEngineTestsEnabled(t)
 	t.Parallel()
-	path := buildComputeEngineClassPath(t, "flink-2.3.0", "apps/flink/Numbers.java", "org.apache.flink:flink-clients:2.3.0", "org.apache.flink:flink-streaming-java:2.3.0",
-		"org.apache.flink:flink-connector-files:2.3.0", "org.apache.flink:flink-connector-datagen:2.3.0", "org.apache.flink:flink-hadoop-fs:2.3.0",
-		"org.apache.hadoop:hadoop-client-api:3.4.3", "org.apache.hadoop:hadoop-client-runtime:3.4.3", "org.slf4j:slf4j-reload4j:1.7.36")
+	path := buildComputeEngineClassPath(
+		t,
+		"flink-2.3.0",
+		"apps/flink/Numbers.java",
+		"org.apache.flink:flink-clients:2.3.0",
+		"org.apache.flink:flink-streaming-java:2.3.0",
+		"org.apache.flink:flink-connector-files:2.3.0",
+		"org.apache.flink:flink-connector-datagen:2.3.0",
+		"org.apache.flink:flink-hadoop-fs:2.3.0",
+		"org.apache.hadoop:hadoop-client-api:3.4.3",
+		"org.apache.hadoop:hadoop-client-runtime:3.4.3",
+		"org.slf4j:slf4j-reload4j:1.7.36",
+	)
 	c := startRedoubt(t)
 	run := func(more ...string) (string, error) {
-		flink := exec.Command("java", append(append(slices.Clone(jvmFlags), "--add-opens=java.base/java.util=ALL-UNNAMED", "-cp", path, "Numbers", c.uri), more...)...)
+		flink := exec.Command(
+			"java",
+			append(append(slices.Clone(jvmFlags), "--add-opens=java.base/java.util=ALL-UNNAMED", "-cp", path, "Numbers", c.uri), more...)...)
 		flink.Dir = t.TempDir()
 		output, err := flink.Output()
 		return string(output), err

@@ -123,7 +123,15 @@ func hadoopInstallSize(t *testing.T) (jarsMB, javaMB int) {
 	require.NoError(t, err)
 	home := regexp.MustCompile(`java\.home = (.+)`).FindSubmatch(out)
 	require.NotNil(t, home, "%s", out)
-	return dirSizeMB(t, dir, `-tests\.jar$|^(junit|hamcrest|mockito|assertj|byte-buddy|objenesis)`), dirSizeMB(t, string(home[1])+"/lib", `^(src\.zip|ct\.sym)$`)
+	return dirSizeMB(
+			t,
+			dir,
+			`-tests\.jar$|^(junit|hamcrest|mockito|assertj|byte-buddy|objenesis)`,
+		), dirSizeMB(
+			t,
+			string(home[1])+"/lib",
+			`^(src\.zip|ct\.sym)$`,
+		)
 }
 
 // dirSizeMB returns the total size in MB of the files below dir, except those whose names match a

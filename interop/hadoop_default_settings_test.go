@@ -48,10 +48,18 @@ var documentedKey = regexp.MustCompile("(?m)^(?:\\| |- )`([^`]+)`(?: \\||$)")
 
 // otherFileSystemKeys matches the keys in core-default.xml for file systems other than HDFS, which
 // are not listed individually.
-var otherFileSystemKeys = regexp.MustCompile(`^(fs\.(s3a|azure|abfss?|wasbs?|adl|gs|obs|ftp|har|viewfs|AbstractFileSystem)\b.*|fs\..*\.impl|adl\..*|ftp\..*|fs\.client\.htrace.*|hadoop\.htrace.*)$`)
+var otherFileSystemKeys = regexp.MustCompile(
+	`^(fs\.(s3a|azure|abfss?|wasbs?|adl|gs|obs|ftp|har|viewfs|AbstractFileSystem)\b.*|fs\..*\.impl|adl\..*|ftp\..*|fs\.client\.htrace.*|hadoop\.htrace.*)$`,
+)
 
 // deprecatedKeys are old keys in Hadoop's defaults that Redoubt documents under their new names.
-var deprecatedKeys = map[string]bool{"dfs.web.ugi": true, "fs.default.name": true, "io.bytes.per.checksum": true, "hadoop.ssl.server.conf": true, "hadoop.ssl.client.conf": true}
+var deprecatedKeys = map[string]bool{
+	"dfs.web.ugi":            true,
+	"fs.default.name":        true,
+	"io.bytes.per.checksum":  true,
+	"hadoop.ssl.server.conf": true,
+	"hadoop.ssl.client.conf": true,
+}
 
 func readConfigKeysFromJar(t *testing.T, dir, jar, file string) map[string]bool {
 	names, err := filepath.Glob(filepath.Join(dir, jar+"-[0-9]*.jar"))

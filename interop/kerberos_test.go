@@ -84,7 +84,10 @@ type secureCluster struct {
 func startSecureCluster(t *testing.T, args ...string) *secureCluster {
 	c := new(secureCluster)
 	args = append([]string{"minicluster", "--secure", "--json", "--dir", t.TempDir(), "--rpc-port", "0", "--http-port", "0"}, args...)
-	require.NoError(t, json.Unmarshal([]byte(waitForOutputLine(t, startProcess(t, exec.Command(programPath(t, "fs"), args...)), regexp.MustCompile(`^\{`), time.Minute)), c))
+	require.NoError(
+		t,
+		json.Unmarshal([]byte(waitForOutputLine(t, startProcess(t, exec.Command(programPath(t, "fs"), args...)), regexp.MustCompile(`^\{`), time.Minute)), c),
+	)
 	c.userShell = userShell{t, append(c.Env, "HADOOP_CONF_DIR="+c.Conf)}
 	return c
 }
@@ -182,7 +185,15 @@ func TestKerberosWithHDFSNative(t *testing.T) {
 	for _, level := range protectionLevels {
 		for _, token := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, token %v", level, token), func(t *testing.T) {
-				c := startSecureCluster(t, "-D", "hadoop.rpc.protection="+level, "-D", "dfs.data.transfer.protection="+level, "-D", "dfs.encrypt.data.transfer.cipher.suites=AES/CTR/NoPadding")
+				c := startSecureCluster(
+					t,
+					"-D",
+					"hadoop.rpc.protection="+level,
+					"-D",
+					"dfs.data.transfer.protection="+level,
+					"-D",
+					"dfs.encrypt.data.transfer.cipher.suites=AES/CTR/NoPadding",
+				)
 				user := c.userShell
 				if file := filepath.Join(t.TempDir(), "token"); token {
 					c.mustRun("fs", "fetchdt", file)
@@ -203,13 +214,36 @@ func TestMapReduceRunsWithDelegationTokens(t *testing.T) {
 		t.Skipf("YARN's jars can't be had here: %v", err)
 	}
 	audit, classes := filepath.Join(t.TempDir(), "audit"), t.TempDir()
-	c := startSecureCluster(t, "--datanodes", "1", "--audit-log", audit, "-D", "hadoop.rpc.protection=privacy", "-D", "dfs.namenode.delegation.token.renew-interval=10000")
+	c := startSecureCluster(
+		t,
+		"--datanodes",
+		"1",
+		"--audit-log",
+		audit,
+		"-D",
+		"hadoop.rpc.protection=privacy",
+		"-D",
+		"dfs.namenode.delegation.token.renew-interval=10000",
+	)
 	c.mustRun("fs", "-mkdir", "/words")
 	c.mustRun("fs", "-chown", "alice", "/words")
 	path := classes + ":" + c.Conf + ":" + strings.TrimSpace(string(jars)) + "/*"
-	c.mustRun("javac", "-nowarn", "-d", classes, "-cp", path, "apps/mapreduce/Speculate.java", "apps/mapreduce/WithTokens.java", "apps/mapreduce/SecureIOUtils.java")
-	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=WARN,err\nlog4j.appender.err=org.apache.log4j.ConsoleAppender\n"+
-		"log4j.appender.err.layout=org.apache.log4j.SimpleLayout\n"), 0o644))
+	c.mustRun(
+		"javac",
+		"-nowarn",
+		"-d",
+		classes,
+		"-cp",
+		path,
+		"apps/mapreduce/Speculate.java",
+		"apps/mapreduce/WithTokens.java",
+		"apps/mapreduce/SecureIOUtils.java",
+	)
+	require.NoError(
+		t,
+		os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=WARN,err\nlog4j.appender.err=org.apache.log4j.ConsoleAppender\n"+
+			"log4j.appender.err.layout=org.apache.log4j.SimpleLayout\n"), 0o644),
+	)
 	job := c.withEnv("KRB5CCNAME=/none").newCommand("java", "-Xmx600m", "--add-opens", "java.base/java.lang=ALL-UNNAMED", "-cp", path, "WithTokens",
 		"nn/localhost@EXAMPLE.COM", c.keytabPath("nn"), "alice@EXAMPLE.COM", c.keytabPath("alice"))
 	job.Dir = t.TempDir()
@@ -226,7 +260,15 @@ func TestMapReduceRunsWithDelegationTokens(t *testing.T) {
 func TestSparkRunsWithDelegationTokens(t *testing.T) {
 	skipUnlessSecureTestsEnabled(t)
 	sparkHome(t)
-	c := startSecureCluster(t, "-D", "hadoop.rpc.protection=privacy", "-D", "dfs.data.transfer.protection=privacy", "-D", "dfs.encrypt.data.transfer.cipher.suites=AES/CTR/NoPadding")
+	c := startSecureCluster(
+		t,
+		"-D",
+		"hadoop.rpc.protection=privacy",
+		"-D",
+		"dfs.data.transfer.protection=privacy",
+		"-D",
+		"dfs.encrypt.data.transfer.cipher.suites=AES/CTR/NoPadding",
+	)
 	c.mustRun("fs", "-mkdir", "/spark")
 	c.mustRun("fs", "-chown", "alice", "/spark")
 	token := filepath.Join(t.TempDir(), "token")
@@ -248,8 +290,13 @@ func startMITKerberosKDC(t *testing.T, dir, keyType string, principals ...string
 			t.Skip("needs Debian's krb5-kdc, krb5-admin-server and krb5-user")
 		}
 	}
-	conf := fmt.Sprintf("[libdefaults]\ndefault_realm = EXAMPLE.COM\n[realms]\nEXAMPLE.COM = {\nkdc = 127.0.0.1:%[1]d\nkdc_listen = 127.0.0.1:%[1]d\nkdc_tcp_listen = 127.0.0.1:%[1]d\n"+
-		"database_name = %[2]s/principal\nkey_stash_file = %[2]s/stash\nsupported_enctypes = %[3]s:normal\ndefault_principal_flags = +preauth\n}\n[logging]\nkdc = STDERR\n", findFreePorts(t, 1), dir, keyType)
+	conf := fmt.Sprintf(
+		"[libdefaults]\ndefault_realm = EXAMPLE.COM\n[realms]\nEXAMPLE.COM = {\nkdc = 127.0.0.1:%[1]d\nkdc_listen = 127.0.0.1:%[1]d\nkdc_tcp_listen = 127.0.0.1:%[1]d\n"+
+			"database_name = %[2]s/principal\nkey_stash_file = %[2]s/stash\nsupported_enctypes = %[3]s:normal\ndefault_principal_flags = +preauth\n}\n[logging]\nkdc = STDERR\n",
+		findFreePorts(t, 1),
+		dir,
+		keyType,
+	)
 	require.NoError(t, os.WriteFile(dir+"/krb5.conf", []byte(conf), 0o644))
 	s := userShell{t, []string{"KRB5_CONFIG=" + dir + "/krb5.conf", "KRB5_KDC_PROFILE=" + dir + "/krb5.conf", "KRB5CCNAME=FILE:" + dir + "/tickets"}}
 	s.mustRun("kdb5_util", "create", "-s", "-P", "master")
@@ -293,7 +340,22 @@ func TestKerberosSetupGuideWorks(t *testing.T) {
 		t.Run(keyType, func(t *testing.T) {
 			dir, port := t.TempDir(), findFreePorts(t, 20)
 			s := startMITKerberosKDC(t, dir, keyType, "nn/localhost", "dn/localhost", "HTTP/localhost", "alice", "hdfs").withEnv("HADOOP_CONF_DIR=" + dir)
-			s.mustRun("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost", "-keyout", dir+"/key.pem", "-out", dir+"/certificate.pem")
+			s.mustRun(
+				"openssl",
+				"req",
+				"-x509",
+				"-newkey",
+				"rsa:2048",
+				"-nodes",
+				"-subj",
+				"/CN=localhost",
+				"-addext",
+				"subjectAltName=DNS:localhost",
+				"-keyout",
+				dir+"/key.pem",
+				"-out",
+				dir+"/certificate.pem",
+			)
 			s.mustRun("cp", dir+"/certificate.pem", dir+"/ca.pem")
 			require.NoError(t, os.WriteFile(dir+"/cookie.secret", randomBytes(32), 0o600))
 			settings := [][]string{{"fs.defaultFS", "hdfs://ns"}, {"dfs.nameservices", "ns"}, {"dfs.ha.namenodes.ns", "0,1,2"}, {"dfs.replication", "1"},

@@ -48,7 +48,16 @@ func TestClientStallDuringLeadershipTransfer(t *testing.T) {
 			stopped = i
 		}},
 		{"Hadoop's haadmin -failover", func(from, to string) {
-			r := hadoop.run(t, currentUser(t), "org.apache.hadoop.hdfs.tools.DFSHAAdmin", "-conf", filepath.Join(n.conf, "hdfs-site.xml"), "-failover", from, to)
+			r := hadoop.run(
+				t,
+				currentUser(t),
+				"org.apache.hadoop.hdfs.tools.DFSHAAdmin",
+				"-conf",
+				filepath.Join(n.conf, "hdfs-site.xml"),
+				"-failover",
+				from,
+				to,
+			)
 			require.Zero(t, r.code, "%s", r.err)
 		}},
 	}
@@ -57,7 +66,11 @@ func TestClientStallDuringLeadershipTransfer(t *testing.T) {
 		settings []string
 		ways     int
 	}{{"written", quick, len(ways)}, {"default", nil, 2}} {
-		load := startLoadGenerator(t, n.conf, client.name, append([]string{"./hadoop", "java", "java/Load.java", n.uri + "/" + client.name, "8"}, client.settings...)...)
+		load := startLoadGenerator(
+			t,
+			n.conf,
+			client.name,
+			append([]string{"./hadoop", "java", "java/Load.java", n.uri + "/" + client.name, "8"}, client.settings...)...)
 		for _, way := range ways[:client.ways] {
 			var gaps, worsts []int
 			for range *handovers {

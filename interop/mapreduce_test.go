@@ -42,7 +42,15 @@ func mapReduceClassPath(t *testing.T) string {
 	}
 	classes := t.TempDir()
 	path := jars + "/*:" + strings.TrimSpace(string(more)) + "/*"
-	out, err := exec.Command("javac", "-nowarn", "-d", classes, "-cp", path, "apps/mapreduce/src/org/apache/hadoop/mapred/SubmitToStaging.java").CombinedOutput()
+	out, err := exec.Command(
+		"javac",
+		"-nowarn",
+		"-d",
+		classes,
+		"-cp",
+		path,
+		"apps/mapreduce/src/org/apache/hadoop/mapred/SubmitToStaging.java",
+	).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	services := filepath.Join(classes, "META-INF", "services")
 	require.NoError(t, os.MkdirAll(services, 0o755))

@@ -66,7 +66,14 @@ func (m *mixedCluster) startHadoopDataNode(t *testing.T, i int) {
 	log, err := os.Create(filepath.Join(m.dir, fmt.Sprintf("hadoop%d.log", i)))
 	require.NoError(t, err)
 	defer log.Close()
-	cmd := exec.Command("./hadoop", "datanode", filepath.Join(m.dir, fmt.Sprintf("hadoop%d", i)), strconv.Itoa(m.port+10*i), m.uri, "-Ddfs.heartbeat.interval=1")
+	cmd := exec.Command(
+		"./hadoop",
+		"datanode",
+		filepath.Join(m.dir, fmt.Sprintf("hadoop%d", i)),
+		strconv.Itoa(m.port+10*i),
+		m.uri,
+		"-Ddfs.heartbeat.interval=1",
+	)
 	cmd.Env = append(os.Environ(), "JAVA_OPTS=-Xmx256m", "HADOOP_USER_NAME="+currentUser(t))
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

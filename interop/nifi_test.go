@@ -22,7 +22,10 @@ func TestNiFiProcessorsWork(t *testing.T) {
 		"commons-lang:commons-lang:2.6", "com.google.guava:guava:27.0-jre") // NiFi expects an older Hadoop to provide commons-lang and Guava
 	c := startRedoubt(t)
 	classes, _, _ := strings.Cut(path, ":")
-	require.NoError(t, os.WriteFile(filepath.Join(classes, "logback.xml"), []byte("<configuration/>"), 0o644)) // an empty logback.xml keeps NiFi's logging out of the output
+	require.NoError(
+		t,
+		os.WriteFile(filepath.Join(classes, "logback.xml"), []byte("<configuration/>"), 0o644),
+	) // an empty logback.xml keeps NiFi's logging out of the output
 	site := filepath.Join(t.TempDir(), "core-site.xml")
 	writeSiteXML(t, site, "fs.defaultFS="+c.uri)
 	require.Equal(t, `put old: 1 passed, 0 failed

@@ -31,7 +31,21 @@ const cpuKeyPrefix = "CPU of "
 // runNameNodeBench runs the "fs bench namenode" command and records its results. pids lists the
 // NameNode processes whose CPU time is measured.
 func (b benchmarkResults) runNameNodeBench(t testing.TB, uri string, pids []int, ops string, args ...string) {
-	args = append([]string{"bench", "namenode", "--client", "batch", "--json", "--fs", uri, "--ops", ops, "--server-pid", strings.Trim(strings.ReplaceAll(fmt.Sprint(pids), " ", ","), "[]")}, args...)
+	args = append(
+		[]string{
+			"bench",
+			"namenode",
+			"--client",
+			"batch",
+			"--json",
+			"--fs",
+			uri,
+			"--ops",
+			ops,
+			"--server-pid",
+			strings.Trim(strings.ReplaceAll(fmt.Sprint(pids), " ", ","), "[]"),
+		},
+		args...)
 	out, err := exec.Command(programPath(t, "fs"), args...).Output()
 	require.NoError(t, err, "%s", out)
 	for line := range strings.Lines(string(out)) {
@@ -60,8 +74,17 @@ func compareWriteThroughput(t testing.TB, rounds int, names, uris [2]string, pid
 		m[i].runNameNodeBench(t, uris[i], pids[i], changing)
 	}
 	for op := range strings.SplitSeq(changing, ",") {
-		t.Logf("%-7s %s %6.0f/s, %s %6.0f/s: %.2f; %4.1f and %4.1f us of CPU each", op, names[0], m[0].medianForOperation(op), names[1], m[1].medianForOperation(op),
-			m[1].medianForOperation(op)/m[0].medianForOperation(op), m[0].medianForOperation(cpuKeyPrefix+op), m[1].medianForOperation(cpuKeyPrefix+op))
+		t.Logf(
+			"%-7s %s %6.0f/s, %s %6.0f/s: %.2f; %4.1f and %4.1f us of CPU each",
+			op,
+			names[0],
+			m[0].medianForOperation(op),
+			names[1],
+			m[1].medianForOperation(op),
+			m[1].medianForOperation(op)/m[0].medianForOperation(op),
+			m[0].medianForOperation(cpuKeyPrefix+op),
+			m[1].medianForOperation(cpuKeyPrefix+op),
+		)
 	}
 }
 
@@ -76,9 +99,19 @@ func TestRaftOverhead(t *testing.T) {
 	begun := time.Now()
 	n := startHACluster(t, 3, 0)
 	n.waitForRaftVoterCount(t, 3)
-	t.Logf("three NameNodes from nothing until all are voters, formats included: %v, %d MB", time.Since(begun).Round(time.Millisecond), residentMemoryMB(t, n.nameNodePIDs()))
+	t.Logf(
+		"three NameNodes from nothing until all are voters, formats included: %v, %d MB",
+		time.Since(begun).Round(time.Millisecond),
+		residentMemoryMB(t, n.nameNodePIDs()),
+	)
 	uri, pid := startStandaloneNameNode(t, programPath(t, "namenode"))
-	compareWriteThroughput(t, *raftBenchRounds, [2]string{"one", "three that vote"}, [2]string{uri, "hdfs://" + n.rpcAddrs[n.waitForLeader(t)]}, [2][]int{{pid}, n.nameNodePIDs()})
+	compareWriteThroughput(
+		t,
+		*raftBenchRounds,
+		[2]string{"one", "three that vote"},
+		[2]string{uri, "hdfs://" + n.rpcAddrs[n.waitForLeader(t)]},
+		[2][]int{{pid}, n.nameNodePIDs()},
+	)
 	n.measureReadScalingWithObservers(t)
 }
 
@@ -130,7 +163,12 @@ func (c *haCluster) measureReadScalingWithObservers(t *testing.T) {
 		}
 	}
 	for i, m := range members {
-		t.Logf("stat with %d of three members answering, a quarter of a processor each: %6.0f/s, %.2f times one", i+1, m.medianForOperation("stat"), m.medianForOperation("stat")/members[0].medianForOperation("stat"))
+		t.Logf(
+			"stat with %d of three members answering, a quarter of a processor each: %6.0f/s, %.2f times one",
+			i+1,
+			m.medianForOperation("stat"),
+			m.medianForOperation("stat")/members[0].medianForOperation("stat"),
+		)
 	}
 }
 
@@ -172,13 +210,38 @@ func TestNewRaftPeerCatchUpSpeed(t *testing.T) {
 		t.Skip("-votes.files N measures, for half a minute with five millions")
 	}
 	n := newHACluster(t, 3)
-	many := exec.Command("go", "test", "./internal/namenode", "-run", "TestManyFiles", "-many.dir", filepath.Join(n.dir, "nn1"), "-many.files", strconv.Itoa(*joinBenchFiles))
+	many := exec.Command(
+		"go",
+		"test",
+		"./internal/namenode",
+		"-run",
+		"TestManyFiles",
+		"-many.dir",
+		filepath.Join(n.dir, "nn1"),
+		"-many.files",
+		strconv.Itoa(*joinBenchFiles),
+	)
 	many.Dir = ".."
 	out, err := many.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	n.startNameNodeOnCPU(t, 0, 0, "this NameNode is now active")
 	load := func() string {
-		cmd := n.newCommand(t, "fs", "bench", "namenode", "--client", "batch", "--fs", "hdfs://"+n.rpcAddrs[0], "--ops", "mkdirs", "--depth", "16", "--n", "50000")
+		cmd := n.newCommand(
+			t,
+			"fs",
+			"bench",
+			"namenode",
+			"--client",
+			"batch",
+			"--fs",
+			"hdfs://"+n.rpcAddrs[0],
+			"--ops",
+			"mkdirs",
+			"--depth",
+			"16",
+			"--n",
+			"50000",
+		)
 		out, err := pinToCPU(0, cmd).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return regexp.MustCompile(`(?m)^ *mkdirs.*`).FindString(string(out))

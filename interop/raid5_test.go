@@ -23,8 +23,13 @@ var raid5All = flag.Bool("raid5", false, "run all suites of the contract under R
 var raid5ContractSuites = []string{"Append", "Concat", "Create", "Delete", "MultipartUploader", "Open", "Rename", "RootDirectory", "VectoredRead"}
 
 // fastEncodingSettings make the cluster encode parity immediately.
-var fastEncodingSettings = []string{"redoubt.raid.encode.delay=1ms", "redoubt.raid.encode.retry.interval=50ms", "dfs.namenode.redundancy.interval.seconds=20ms", "dfs.heartbeat.interval=50ms",
-	"dfs.namenode.fs-limits.min-block-size=0"}
+var fastEncodingSettings = []string{
+	"redoubt.raid.encode.delay=1ms",
+	"redoubt.raid.encode.retry.interval=50ms",
+	"dfs.namenode.redundancy.interval.seconds=20ms",
+	"dfs.heartbeat.interval=50ms",
+	"dfs.namenode.fs-limits.min-block-size=0",
+}
 
 // startRAID5Cluster starts a multi-rack cluster with a storage policy on its root.
 func startRAID5Cluster(t *testing.T, datanodes, racks int, policy string) cluster {
@@ -161,7 +166,8 @@ func (s hadoopFsShell) requireFileContents(want []byte, path string) {
 func (s hadoopFsShell) waitForBlocksInParityGroups(n int64) {
 	s.t.Helper()
 	waitForCondition(s.t, fmt.Sprintf("%d blocks in parity groups", n), 30*time.Second, func() bool {
-		return s.c.nameNodeMetric(s.t, "parity_members") >= n && s.c.nameNodeMetric(s.t, "parity_forming") == 0 && s.c.nameNodeMetric(s.t, `blocks{state="excess_replicas"}`) == 0
+		return s.c.nameNodeMetric(s.t, "parity_members") >= n && s.c.nameNodeMetric(s.t, "parity_forming") == 0 &&
+			s.c.nameNodeMetric(s.t, `blocks{state="excess_replicas"}`) == 0
 	})
 }
 
@@ -244,7 +250,11 @@ func (s hadoopFsShell) checkStoragePolicyCommands() {
 	require.Contains(s.t, s.mustRun("storagepolicies", "-getStoragePolicy", "-path", "/p/q/f"), "{RAID5-16:48,")
 	s.mustRun("storagepolicies", "-unsetStoragePolicy", "-path", "/p/q")
 	require.Contains(s.t, s.mustRun("storagepolicies", "-getStoragePolicy", "-path", "/p/q/f"), raid5)
-	require.Contains(s.t, s.mustRun("storagepolicies", "-satisfyStoragePolicy", "-path", "/p"), "Scheduled blocks to move based on the current storage policy on /p")
+	require.Contains(
+		s.t,
+		s.mustRun("storagepolicies", "-satisfyStoragePolicy", "-path", "/p"),
+		"Scheduled blocks to move based on the current storage policy on /p",
+	)
 	for _, bad := range []string{"RAID5-1", "RAID5-17", "RAID5-x", "RAID6"} {
 		code, out := s.run("storagepolicies", "-setStoragePolicy", "-path", "/p", "-policy", bad)
 		require.Equal(s.t, 2, code, bad)
@@ -287,7 +297,8 @@ func TestRAID5ReadableWithDataNodeDown(t *testing.T) {
 	p.killDataNode(t, 0)
 	t.Run("AtOnce", readAll)
 	waitForCondition(t, "rebuild", 60*time.Second, func() bool {
-		return p.nameNodeMetric(t, `datanodes{state="dead"}`) == 1 && p.nameNodeMetric(t, "parity_degraded") == 0 && p.nameNodeMetric(t, `blocks{state="low_redundancy"}`) == 0
+		return p.nameNodeMetric(t, `datanodes{state="dead"}`) == 1 && p.nameNodeMetric(t, "parity_degraded") == 0 &&
+			p.nameNodeMetric(t, `blocks{state="low_redundancy"}`) == 0
 	})
 	require.Positive(t, p.nameNodeMetric(t, "parity_rebuilds_total"))
 	groups := s.fsckParityGroupReport()
@@ -299,7 +310,8 @@ func TestRAID5ReadableWithDataNodeDown(t *testing.T) {
 	p.startDatanode(t, 0)
 	p.startDatanode(t, 1)
 	waitForCondition(t, "all back", 60*time.Second, func() bool {
-		return p.nameNodeMetric(t, `datanodes{state="live"}`) == 6 && p.nameNodeMetric(t, "parity_degraded") == 0 && p.nameNodeMetric(t, `blocks{state="excess_replicas"}`) == 0
+		return p.nameNodeMetric(t, `datanodes{state="live"}`) == 6 && p.nameNodeMetric(t, "parity_degraded") == 0 &&
+			p.nameNodeMetric(t, `blocks{state="excess_replicas"}`) == 0
 	})
 	t.Run("Back", readAll)
 }

@@ -47,8 +47,13 @@ func TestSecureCost(t *testing.T) {
 	// Rerun the test in a private network namespace, where it can safely throttle the loopback
 	// interface.
 	if os.Getenv(privateNetworkEnv) == "" {
-		again := userShell{t, []string{privateNetworkEnv + "=1"}}.newCommand("unshare", append([]string{"-rn", "sh", "-c", `ip link set lo up && exec "$@"`, "sh", os.Args[0]},
-			"-test.run=^TestSecureCost$", fmt.Sprint("-cost=", *secureCostRounds))...)
+		again := userShell{
+			t,
+			[]string{privateNetworkEnv + "=1"},
+		}.newCommand(
+			"unshare",
+			append([]string{"-rn", "sh", "-c", `ip link set lo up && exec "$@"`, "sh", os.Args[0]},
+				"-test.run=^TestSecureCost$", fmt.Sprint("-cost=", *secureCostRounds))...)
 		again.Stdout, again.Stderr = os.Stdout, os.Stderr
 		require.NoError(t, again.Run(), "the test needs unshare, ip and tc")
 		return
@@ -91,8 +96,13 @@ func TestSecureCost(t *testing.T) {
 
 func (c *secureBenchCluster) writeConfig(t *testing.T, realm *secureCluster) {
 	dir, port := t.TempDir(), findFreePorts(t, 5)
-	settings := []string{fmt.Sprint("fs.defaultFS=hdfs://localhost:", port), "dfs.replication=1", "dfs.namenode.name.dir=" + dir + "/name", "dfs.datanode.data.dir=" + dir + "/data",
-		"dfs.datanode.hostname=localhost"}
+	settings := []string{
+		fmt.Sprint("fs.defaultFS=hdfs://localhost:", port),
+		"dfs.replication=1",
+		"dfs.namenode.name.dir=" + dir + "/name",
+		"dfs.datanode.data.dir=" + dir + "/data",
+		"dfs.datanode.hostname=localhost",
+	}
 	for i, key := range []string{"namenode.http-address", "datanode.address", "datanode.http.address", "datanode.ipc.address"} {
 		settings = append(settings, fmt.Sprintf("dfs.%s=localhost:%d", key, port+1+i))
 	}
@@ -115,7 +125,12 @@ func (c *secureBenchCluster) serverCommand(javaClass, subcommand string) *exec.C
 	if strings.HasPrefix(c.name, "Redoubt") {
 		return c.newCommand(name, subcommand)
 	}
-	return c.newCommand("./hadoop", "java", "org.apache.hadoop.hdfs.server."+name+"."+javaClass, map[string]string{"format": "-format", "run": "-regular"}[subcommand])
+	return c.newCommand(
+		"./hadoop",
+		"java",
+		"org.apache.hadoop.hdfs.server."+name+"."+javaClass,
+		map[string]string{"format": "-format", "run": "-regular"}[subcommand],
+	)
 }
 
 func (c *secureBenchCluster) startServers() {
@@ -149,13 +164,35 @@ func (c *secureBenchCluster) processCPUSeconds(pid int) float64 {
 
 func (c *secureBenchCluster) measureCPUPerGetFileInfo() {
 	var result struct{ ServerCPUNanosPerOp float64 }
-	require.NoError(c.t, json.Unmarshal([]byte(c.mustRun("fs", "bench", "namenode", "--ops", "stat", "--client", "call", "--n", "5000", "--json", "--server-pid", strconv.Itoa(c.nameNode))), &result))
+	require.NoError(
+		c.t,
+		json.Unmarshal(
+			[]byte(
+				c.mustRun("fs", "bench", "namenode", "--ops", "stat", "--client", "call", "--n", "5000", "--json", "--server-pid", strconv.Itoa(c.nameNode)),
+			),
+			&result,
+		),
+	)
 	c.recordMeasurement("1 a stat: NameNode, us", result.ServerCPUNanosPerOp/1e3)
 }
 
 func (c *secureBenchCluster) measureCPUPerConnection() {
 	const n = 400
-	_, client, served := c.timeShellCommand(c.nameNode, "bench", "namenode", "--ops", "mkdirs", "--client", "batch", "--depth", "1", "--conns", strconv.Itoa(n), "--n", strconv.Itoa(n))
+	_, client, served := c.timeShellCommand(
+		c.nameNode,
+		"bench",
+		"namenode",
+		"--ops",
+		"mkdirs",
+		"--client",
+		"batch",
+		"--depth",
+		"1",
+		"--conns",
+		strconv.Itoa(n),
+		"--n",
+		strconv.Itoa(n),
+	)
 	c.recordMeasurement("2 a new connection with one call: NameNode, us", served/n*1e6)
 	c.recordMeasurement("3 a new connection with one call: client, us", client/n*1e6)
 }

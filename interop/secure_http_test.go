@@ -83,8 +83,17 @@ func TestSecureHTTPWithCurlAndHadoop(t *testing.T) {
 	}
 	c.mustRun("./hadoop", "dfsadmin", "-Ddfs.http.policy=HTTPS_ONLY", "-fetchImage", t.TempDir())
 
-	gateway := exec.Command(programPath(t, "fs"), "-D", "redoubt.https.certificate="+c.dir+"/tls/certificate.pem", "-D", "redoubt.https.key="+c.dir+"/tls/key.pem",
-		"httpfs", "--https", "--listen", "127.0.0.1:0")
+	gateway := exec.Command(
+		programPath(t, "fs"),
+		"-D",
+		"redoubt.https.certificate="+c.dir+"/tls/certificate.pem",
+		"-D",
+		"redoubt.https.key="+c.dir+"/tls/key.pem",
+		"httpfs",
+		"--https",
+		"--listen",
+		"127.0.0.1:0",
+	)
 	gateway.Env = c.withoutKerberosTicket("KRB5KEYTAB="+c.dir+"/kerberos/alice.keytab", "KRB5PRINCIPAL=alice").env
 	listens := regexp.MustCompile(`https://127.0.0.1(:\d+)`)
 	at := "swebhdfs://localhost" + listens.FindStringSubmatch(waitForOutputLine(t, startProcess(t, gateway), listens, time.Minute))[1]
@@ -109,7 +118,21 @@ func TestTLSWorksWithJavaKeyStores(t *testing.T) {
 			keytool := func(args ...string) {
 				shell.mustRun("keytool", append(args, "-alias", "here", "-storetype", kind, "-storepass", "of-the-store")...)
 			}
-			keytool("-genkeypair", "-keyalg", "RSA", "-keysize", "2048", "-dname", "CN=localhost", "-ext", "san=dns:localhost", "-keystore", keys, "-keypass", keyPassword)
+			keytool(
+				"-genkeypair",
+				"-keyalg",
+				"RSA",
+				"-keysize",
+				"2048",
+				"-dname",
+				"CN=localhost",
+				"-ext",
+				"san=dns:localhost",
+				"-keystore",
+				keys,
+				"-keypass",
+				keyPassword,
+			)
 			keytool("-exportcert", "-rfc", "-keystore", keys, "-file", own)
 			keytool("-importcert", "-noprompt", "-keystore", trust, "-file", own)
 			ssl := func(dir, side string) string {
@@ -122,7 +145,15 @@ func TestTLSWorksWithJavaKeyStores(t *testing.T) {
 				require.NoError(t, os.WriteFile(file, []byte(text+"</configuration>"), 0o600))
 				return file
 			}
-			c := startSecureWebCluster(t, "-D", "dfs.http.policy=HTTPS_ONLY", "-D", "dfs.client.https.need-auth=true", "-D", "dfs.https.server.keystore.resource="+ssl(dir, "server"))
+			c := startSecureWebCluster(
+				t,
+				"-D",
+				"dfs.http.policy=HTTPS_ONLY",
+				"-D",
+				"dfs.client.https.need-auth=true",
+				"-D",
+				"dfs.https.server.keystore.resource="+ssl(dir, "server"),
+			)
 			ssl(c.conf, "client")
 			at, show := "swebhdfs://"+c.httpsAddr, "-Dhadoop.ssl.require.client.cert=true"
 			c.mustRun("./hadoop", "fs", show, "-put", own, at+"/own")
@@ -142,7 +173,10 @@ func TestSecureConsoleSignInAndOut(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(c.runCurl("--negotiate", "-u", ":", "http://"+c.httpAddr+"/webhdfs/v1/?op=GETDELEGATIONTOKEN")), &issued))
 	shows := func(b *browser, text string) {
 		waitForCondition(t, text, time.Minute, func() bool {
-			page, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string]("document.body.innerText")) // ignore the error: JavaScript evaluation fails during a page load
+			page, _ := chromedp.Run(
+				b.ctx,
+				chromedp.Evaluate[string]("document.body.innerText"),
+			) // ignore the error: JavaScript evaluation fails during a page load
 			return strings.Contains(page, text)
 		})
 	}
@@ -159,8 +193,18 @@ func TestSecureConsoleSignInAndOut(t *testing.T) {
 	_, port, _ := strings.Cut(c.httpAddr, ":")
 	profile, page := t.TempDir(), ""
 	for try := 0; try < 4 && !strings.Contains(page, "Signed in"); try++ {
-		page = c.mustRun(chromium, "--headless", "--no-sandbox", "--user-data-dir="+profile, "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost",
-			"--auth-server-allowlist=localhost", "--virtual-time-budget=3000", "--dump-dom", "http://localhost:"+port+"/")
+		page = c.mustRun(
+			chromium,
+			"--headless",
+			"--no-sandbox",
+			"--user-data-dir="+profile,
+			"--no-proxy-server",
+			"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost",
+			"--auth-server-allowlist=localhost",
+			"--virtual-time-budget=3000",
+			"--dump-dom",
+			"http://localhost:"+port+"/",
+		)
 	}
 	require.Contains(t, regexp.MustCompile("<.*?>").ReplaceAllString(page, ""), "Signed in as "+c.user+" by Kerberos")
 }

@@ -39,10 +39,28 @@ func TestShell(t *testing.T) {
 func runShellCompatibilityCases(t *testing.T, hadoop, redoubt cluster) {
 	oracle, err := filepath.Abs("hadoop")
 	require.NoError(t, err)
-	test := exec.Command("go", "test", "-count=1", "-v", "-p=1", "-timeout=40m", "-run", "^TestParity$", "./internal/commands/shell", "./internal/commands/admin")
+	test := exec.Command(
+		"go",
+		"test",
+		"-count=1",
+		"-v",
+		"-p=1",
+		"-timeout=40m",
+		"-run",
+		"^TestParity$",
+		"./internal/commands/shell",
+		"./internal/commands/admin",
+	)
 	test.Dir = ".."
 	addresses := func(c cluster) string { return strings.TrimPrefix(c.uri, "hdfs://") + " " + c.http + " " + c.data }
-	test.Env = append(os.Environ(), "PARITY_ORACLE="+oracle+" serve", "PARITY_HADOOP="+addresses(hadoop), "PARITY_OURS="+addresses(redoubt), "PARITY_USER=root", "HADOOP_CONF_DIR=")
+	test.Env = append(
+		os.Environ(),
+		"PARITY_ORACLE="+oracle+" serve",
+		"PARITY_HADOOP="+addresses(hadoop),
+		"PARITY_OURS="+addresses(redoubt),
+		"PARITY_USER=root",
+		"HADOOP_CONF_DIR=",
+	)
 	out, err := test.CombinedOutput()
 	passed := regexp.MustCompile(`(?m)^ *(=== RUN|--- PASS).*\n`)
 	require.NoError(t, err, "%s", passed.ReplaceAll(out, nil))

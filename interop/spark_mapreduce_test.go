@@ -13,7 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var runEngines = flag.Bool("engines", false, "run the programs that take half a minute of processor time or more, each: YARN, Flink, Iceberg, Hive, Spark's streams, Airflow, NiFi, Trino")
+var runEngines = flag.Bool(
+	"engines",
+	false,
+	"run the programs that take half a minute of processor time or more, each: YARN, Flink, Iceberg, Hive, Spark's streams, Airflow, NiFi, Trino",
+)
 
 // skipUnlessEngineTestsEnabled skips a slow test of a compute engine, such as Flink or Hive, unless
 // the -engines flag is set.
@@ -89,7 +93,16 @@ func TestPregelResumesFromCheckpoint(t *testing.T) {
 		require.NoError(t, err)
 		needed = append(needed, found...)
 	}
-	out, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-d", classes, "-cp", strings.Join(needed, ":"), "apps/spark/Hops.java").CombinedOutput()
+	out, err := exec.Command(
+		"javac",
+		"-J-XX:TieredStopAtLevel=1",
+		"-nowarn",
+		"-d",
+		classes,
+		"-cp",
+		strings.Join(needed, ":"),
+		"apps/spark/Hops.java",
+	).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j2.properties"), []byte("rootLogger.level = off\n"), 0o644))
 	var links strings.Builder

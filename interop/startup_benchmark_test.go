@@ -16,7 +16,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var startupRounds = flag.Int("starts", 0, "measure so many starts of Redoubt and of Hadoop, in TestStartupTimeComparedWithHadoop and TestSideBySideFootprintWithHadoop; 0: none")
+var startupRounds = flag.Int(
+	"starts",
+	0,
+	"measure so many starts of Redoubt and of Hadoop, in TestStartupTimeComparedWithHadoop and TestSideBySideFootprintWithHadoop; 0: none",
+)
 
 // startupCost is the measured cost of starting a test cluster.
 type startupCost struct {
@@ -42,7 +46,13 @@ func TestStartupTimeComparedWithHadoop(t *testing.T) {
 		first := measureClusterStartup(t, exec.Command(programPath(t, "fs"), "minicluster", "--temp", "--datanodes", "3"))
 		first.secondStart = measureClusterStartup(t, exec.Command(programPath(t, "fs"), "minicluster", "--temp", "--datanodes", "3")).ready
 		ours = append(ours, first)
-		hadoops = append(hadoops, measureClusterStartup(t, exec.Command("java", "--add-opens", "java.base/java.lang=ALL-UNNAMED", "-cp", classes+":"+jars+"/*", "StartMiniDFS", t.TempDir())))
+		hadoops = append(
+			hadoops,
+			measureClusterStartup(
+				t,
+				exec.Command("java", "--add-opens", "java.base/java.lang=ALL-UNNAMED", "-cp", classes+":"+jars+"/*", "StartMiniDFS", t.TempDir()),
+			),
+		)
 	}
 	row := func(what, unit string, of func(startupCost) int) {
 		line := "| " + what

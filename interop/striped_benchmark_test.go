@@ -107,7 +107,13 @@ func startStripedBenchmarks(t *testing.T) (benchmarks []*stripedBenchmark) {
 	require.NoError(t, err)
 	responses := bufio.NewScanner(startProcess(t, java))
 	for i, name := range []string{"Redoubt, its client", "Hadoop, its client", "Redoubt, Hadoop's client", "Hadoop, Redoubt's client"} {
-		r := &stripedBenchmark{name: name, shellPair: newShellPair(t, clusters[i%2]), pids: pids[i%2], speed: map[string][]float64{}, cpu: map[string][]float64{}}
+		r := &stripedBenchmark{
+			name:      name,
+			shellPair: newShellPair(t, clusters[i%2]),
+			pids:      pids[i%2],
+			speed:     map[string][]float64{},
+			cpu:       map[string][]float64{},
+		}
 		r.do = r.runRedoubtClient
 		if i == 1 || i == 2 {
 			r.do = func(op, path string) {

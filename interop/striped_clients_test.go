@@ -203,7 +203,11 @@ func (s shellPair) checkDistCpAndBackup(dir string) {
 	s.requireSuccess(s.runRedoubtShell("fs -cp %s/plain/f %[1]s/below/f", dir))
 	describe := func(root string) string {
 		all := regexp.MustCompile(`\d+-\d+-\d+ \d+:\d+`).ReplaceAllString(s.requireSuccess(s.runRedoubtShell("fs -ls -R -e %s", root)), "")
-		all += s.requireSuccess(s.runRedoubtShell("fs -checksum %s/ours6* %[1]s/*/f", root)) + s.requireSuccess(s.runHadoopShell("ec -getPolicy -path %s", root))
+		all += s.requireSuccess(
+			s.runRedoubtShell("fs -checksum %s/ours6* %[1]s/*/f", root),
+		) + s.requireSuccess(
+			s.runHadoopShell("ec -getPolicy -path %s", root),
+		)
 		return strings.ReplaceAll(all, root+"/", "")
 	}
 	want, store := describe(dir), s.t.TempDir()
@@ -398,7 +402,11 @@ func TestStripedFilesWithTransferTools(t *testing.T) {
 	s.writeFilesWithBothShells(dir, l.boundaryFileSizes())
 	t.Run("Refusals", func(t *testing.T) { s.withTestingT(t).compareStripedCommandErrors(dir) })
 	t.Run("Copies", func(t *testing.T) { s.withTestingT(t).checkDistCpAndBackup(dir) })
-	require.Contains(t, userShell{t, nil}.mustRun(programPath(t, "fs"), "bench", "io", "--fs", s.c.uri, "--mib", "2", "--preads", "20", "--ec-policy", l.String()), l.String())
+	require.Contains(
+		t,
+		userShell{t, nil}.mustRun(programPath(t, "fs"), "bench", "io", "--fs", s.c.uri, "--mib", "2", "--preads", "20", "--ec-policy", l.String()),
+		l.String(),
+	)
 
 	gateway := exec.Command(programPath(t, "fs"), "-fs", s.c.uri, "httpfs", "--listen", "127.0.0.1:0")
 	address := regexp.MustCompile(`127\.0\.0\.1:\d+`)
@@ -466,8 +474,26 @@ func TestStripedBlocksAreBalancedAndMoved(t *testing.T) {
 		s.verifyECParityAndChecksums(l)
 		c.requireHealthyFsck(t)
 	}
-	settings := []string{"--capacity", "64m", "-D", "dfs.blocksize=1m", "-D", "dfs.namenode.redundancy.interval.seconds=20ms", "-D", "dfs.heartbeat.interval=50ms"}
-	options := []string{"-D", "dfs.balancer.getBlocks.min-block-size=1", "-D", "dfs.heartbeat.interval=1s", "-D", "dfs.namenode.redundancy.interval.seconds=1s", "-threshold", "7"}
+	settings := []string{
+		"--capacity",
+		"64m",
+		"-D",
+		"dfs.blocksize=1m",
+		"-D",
+		"dfs.namenode.redundancy.interval.seconds=20ms",
+		"-D",
+		"dfs.heartbeat.interval=50ms",
+	}
+	options := []string{
+		"-D",
+		"dfs.balancer.getBlocks.min-block-size=1",
+		"-D",
+		"dfs.heartbeat.interval=1s",
+		"-D",
+		"dfs.namenode.redundancy.interval.seconds=1s",
+		"-threshold",
+		"7",
+	}
 	for name, balance := range map[string]func(*testing.T, cluster) commandResult{
 		"Hadoop's balancer": func(t *testing.T, c cluster) commandResult { return c.runToolInNewJVM(t, "balancer", options...) },
 		"our balancer": func(t *testing.T, c cluster) commandResult {
@@ -502,8 +528,16 @@ func TestStripedBlocksAreBalancedAndMoved(t *testing.T) {
 
 // stripedContractFailures lists the contract tests that fail with erasure coding even on Hadoop,
 // because striped files support neither hflush nor appending to the last block.
-var stripedContractFailures = []string{"Append.testAppendToEmptyFile", "Append.testAppendToExistingFile", "Append.testBuilderAppendToEmptyFile",
-	"Append.testBuilderAppendToExistingFile", "Append.testRenameFileBeingAppended", "Create.testSyncable", "PathHandle.testChanged", "PathHandle.testChangedAndMoved"}
+var stripedContractFailures = []string{
+	"Append.testAppendToEmptyFile",
+	"Append.testAppendToExistingFile",
+	"Append.testBuilderAppendToEmptyFile",
+	"Append.testBuilderAppendToExistingFile",
+	"Append.testRenameFileBeingAppended",
+	"Create.testSyncable",
+	"PathHandle.testChanged",
+	"PathHandle.testChangedAndMoved",
+}
 
 // TestStripedContractSuiteResultsMatchHadoop runs all contract suites with erasure coding, on
 // Redoubt and on Hadoop. The same tests must fail on both.

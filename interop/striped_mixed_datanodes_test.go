@@ -31,8 +31,10 @@ func TestStripedGroupsSpanHadoopDataNodes(t *testing.T) {
 		t.Skip("needs -striped")
 	}
 	skipWithoutHadoop(t)
-	m := &mixedStripedCluster{mixedCluster: &mixedCluster{processCluster: startProcessCluster(t, 0, "dfs.heartbeat.interval=1", "dfs.namenode.heartbeat.recheck-interval=5000",
-		"dfs.namenode.replication.pending.timeout-sec=20"), t: t, port: findFreePorts(t, 30)}}
+	m := &mixedStripedCluster{
+		mixedCluster: &mixedCluster{processCluster: startProcessCluster(t, 0, "dfs.heartbeat.interval=1", "dfs.namenode.heartbeat.recheck-interval=5000",
+			"dfs.namenode.replication.pending.timeout-sec=20"), t: t, port: findFreePorts(t, 30)},
+	}
 	m.datanodes = make([]*exec.Cmd, 2)
 	m.httpAddrs = make([]string, 2)
 	m.hadoopDataNodes = make([]*exec.Cmd, 3)

@@ -40,8 +40,16 @@ func runConcurrentTableWriters(t *testing.T, newWriter func(name, commits string
 func TestIcebergConcurrentWriters(t *testing.T) {
 	skipUnlessEngineTestsEnabled(t)
 	t.Parallel()
-	path := buildComputeEngineClassPath(t, "iceberg-1.12.0", "apps/iceberg/Commits.java", "org.apache.iceberg:iceberg-core:1.12.0", "org.apache.iceberg:iceberg-data:1.12.0",
-		"org.apache.iceberg:iceberg-parquet:1.12.0", "org.apache.hadoop:hadoop-client-api:3.4.3", "org.apache.hadoop:hadoop-client-runtime:3.4.3")
+	path := buildComputeEngineClassPath(
+		t,
+		"iceberg-1.12.0",
+		"apps/iceberg/Commits.java",
+		"org.apache.iceberg:iceberg-core:1.12.0",
+		"org.apache.iceberg:iceberg-data:1.12.0",
+		"org.apache.iceberg:iceberg-parquet:1.12.0",
+		"org.apache.hadoop:hadoop-client-api:3.4.3",
+		"org.apache.hadoop:hadoop-client-runtime:3.4.3",
+	)
 	c := startRedoubt(t)
 	output, all := runConcurrentTableWriters(t, func(name, commits string) *exec.Cmd {
 		return exec.Command("java", append(slices.Clone(jvmFlags), "-cp", path, "Commits", c.uri+"/table", name, commits)...)

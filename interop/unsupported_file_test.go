@@ -46,7 +46,12 @@ func TestShellRejectsZoneBackedByJavaKeyStore(t *testing.T) {
 	}
 	require.NoFileExists(t, filepath.Join(dir, "got"))
 	require.Equal(t, 1, c.runRedoubtTool(t, "root", "", "fs", "-test", "-e", "/plain/copy").code)
-	require.Equal(t, c.runHadoopTool(t, "root", "fs", "-checksum", path), c.runRedoubtTool(t, "root", "", "fs", "-checksum", path), "of the ciphertext, as Hadoop's")
+	require.Equal(
+		t,
+		c.runHadoopTool(t, "root", "fs", "-checksum", path),
+		c.runRedoubtTool(t, "root", "", "fs", "-checksum", path),
+		"of the ciphertext, as Hadoop's",
+	)
 	require.Equal(t, "/zone/.Trash\n/zone/f\n", c.runHadoopTool(t, "root", "fs", "-ls", "-C", "/zone").out)
 	require.Equal(t, emptyOpenFilesListing, c.runHadoopTool(t, "root", "dfsadmin", "-listOpenFiles").out, "no lease is left behind")
 	for _, line := range [][]string{{"-ls", "-e", "/", "/zone", "/plain"}, {"-count", "-e", "-v", "/", "/plain/f", path}} {

@@ -50,8 +50,16 @@ func TestWebHDFSSpeed(t *testing.T) {
 	}
 	for _, way := range []string{"write", "read"} {
 		web := middle("Redoubt WebHDFS " + way)
-		t.Logf("%s: %.0f MB/s; native %.0f, ratio %.2f; Hadoop %.0f, ratio %.2f; all %v", way, web, middle("Redoubt native "+way), web/middle("Redoubt native "+way),
-			middle("Hadoop WebHDFS "+way), web/middle("Hadoop WebHDFS "+way), speeds)
+		t.Logf(
+			"%s: %.0f MB/s; native %.0f, ratio %.2f; Hadoop %.0f, ratio %.2f; all %v",
+			way,
+			web,
+			middle("Redoubt native "+way),
+			web/middle("Redoubt native "+way),
+			middle("Hadoop WebHDFS "+way),
+			web/middle("Hadoop WebHDFS "+way),
+			speeds,
+		)
 	}
 }
 
@@ -104,7 +112,21 @@ func megabytesPerSecondSince(since time.Time) float64 {
 // measureRedoubtClientThroughput returns the write and read speed, in MB/s, of Redoubt's client
 // running as a separate process.
 func measureRedoubtClientThroughput(t *testing.T, uri string) (write, read float64) {
-	bench := exec.Command(programPath(t, "fs"), "bench", "io", "-fs", uri, "--files", "1", "--mib", strconv.Itoa(webSpeedMiB), "--replication", "1", "--reads", "2")
+	bench := exec.Command(
+		programPath(t, "fs"),
+		"bench",
+		"io",
+		"-fs",
+		uri,
+		"--files",
+		"1",
+		"--mib",
+		strconv.Itoa(webSpeedMiB),
+		"--replication",
+		"1",
+		"--reads",
+		"2",
+	)
 	bench.Stderr = os.Stderr
 	out, err := bench.Output()
 	require.NoError(t, err)

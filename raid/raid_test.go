@@ -176,7 +176,18 @@ func TestLayoutMatchesDocDiagram(t *testing.T) {
 			}
 			require.EqualValues(t, unit*10+3, off, "stripe %d member %d", stripe, member)
 			p := g.Locate(off, 100)
-			require.Equal(t, Location{Stripe: int64(stripe), Index: unit % 3, Member: member, Parity: g.ParityMember(int64(stripe)), Offset: int64(stripe)*10 + 3, Length: 7}, p)
+			require.Equal(
+				t,
+				Location{
+					Stripe: int64(stripe),
+					Index:  unit % 3,
+					Member: member,
+					Parity: g.ParityMember(int64(stripe)),
+					Offset: int64(stripe)*10 + 3,
+					Length: 7,
+				},
+				p,
+			)
 		}
 	}
 	require.Error(t, Geometry{Data: 1, Unit: 10}.Validate())

@@ -256,7 +256,10 @@ func (o osFS) secureDir(dir string) (resolved, warning string, err error) {
 	defer w.close()
 	if !isTrustedUID(w.uid) {
 		return "", "", &fs.PathError{Op: "protect", Path: dir, Err: fmt.Errorf(
-			"it belongs to %s, who could replace its files; this process runs as %s: change the owner, or run as that user", userName(w.uid), userName(os.Geteuid()))}
+			"it belongs to %s, who could replace its files; this process runs as %s: change the owner, or run as that user",
+			userName(w.uid),
+			userName(os.Geteuid()),
+		)}
 	}
 	if have := fs.FileMode(w.mode) & fs.ModePerm; have != o.perm {
 		err := w.withCurrentDirOpen(func(d *os.File) error { return d.Chmod(o.perm) })

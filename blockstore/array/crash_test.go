@@ -431,7 +431,17 @@ func TestDegradedArraySurvivesCrash(t *testing.T) {
 // A disk fails during the workload, at a different point in each run. If that disk comes back after
 // the crash, its stale data must not be used.
 func TestCrashAfterMemberDiskFails(t *testing.T) {
-	crashScenario{n: 3, lose: []int{1}, secondLoss: []int{0, 2}, diskFails: true, setup: writeInitialFiles, run: runFileWorkload, wrap: withFailingDisk(3)}.runCrashTest(t)
+	crashScenario{
+		n:          3,
+		lose:       []int{1},
+		secondLoss: []int{0, 2},
+		diskFails:  true,
+		setup:      writeInitialFiles,
+		run:        runFileWorkload,
+		wrap:       withFailingDisk(3),
+	}.runCrashTest(
+		t,
+	)
 }
 
 // withFailingDisk returns a function that wraps a file system so that disk /m1 fails after 40 to

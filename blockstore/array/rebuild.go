@@ -405,7 +405,14 @@ func (a *Array) rebuildNextStripesOfFile(
 }
 
 // rebuildStripeGroup reconstructs and writes the new disk's part of a group of consecutive stripes.
-func (a *Array) rebuildStripeGroup(n *inode, state *fileState, m *memberDisk, input *survivingStripeUnits, v fileView, bytesToRebuild func(int64) int64) (written int64, corrupt bool, err error) {
+func (a *Array) rebuildStripeGroup(
+	n *inode,
+	state *fileState,
+	m *memberDisk,
+	input *survivingStripeUnits,
+	v fileView,
+	bytesToRebuild func(int64) int64,
+) (written int64, corrupt bool, err error) {
 	var rows [maxRows]bool
 	for r := range a.rows {
 		length := bytesToRebuild(input.g.first + int64(r))

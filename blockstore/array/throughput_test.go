@@ -83,7 +83,14 @@ func TestWriteSpeed(t *testing.T) {
 	for _, n := range []int{3, 4, 5, 9} {
 		spent, c := measureInVirtualTime(t, n, func(*Array, []*slowfs.Disk) {}, func(a *Array, _ []*slowfs.Disk) { writeThroughputTestFile(t, a, 64<<10) })
 		raw := diskBandwidthUtilization(c.BytesWritten, n, spent)
-		t.Logf("%d disks: %v, %.0f %% of the disks, %.0f %% by user bytes, %d seeks", n, spent, 100*raw, 100*diskBandwidthUtilization(speedFile, n, spent), c.Seeks)
+		t.Logf(
+			"%d disks: %v, %.0f %% of the disks, %.0f %% by user bytes, %d seeks",
+			n,
+			spent,
+			100*raw,
+			100*diskBandwidthUtilization(speedFile, n, spent),
+			c.Seeks,
+		)
 		require.Greater(t, raw, 0.7)
 		require.Less(t, spent.Seconds(), 1.1*inPlace[n].Seconds())
 	}
@@ -93,7 +100,12 @@ func TestWriteSpeed(t *testing.T) {
 // written to a temporary location and later again to its final one.
 func TestSyncSpeed(t *testing.T) {
 	for every, inPlace := range map[int64]time.Duration{64 << 10: 2027 * time.Millisecond, 1 << 20: 311 * time.Millisecond, 8 << 20: 181 * time.Millisecond} {
-		spent, _ := measureInVirtualTime(t, 4, func(*Array, []*slowfs.Disk) {}, func(a *Array, _ []*slowfs.Disk) { writeWithPeriodicSyncs(t, a, 64<<10, every) })
+		spent, _ := measureInVirtualTime(
+			t,
+			4,
+			func(*Array, []*slowfs.Disk) {},
+			func(a *Array, _ []*slowfs.Disk) { writeWithPeriodicSyncs(t, a, 64<<10, every) },
+		)
 		t.Logf("a sync every %d KiB: %v; %v in place", every>>10, spent, inPlace)
 		require.Less(t, spent.Seconds(), 1.1*inPlace.Seconds())
 	}

@@ -39,8 +39,23 @@ func newHadoopHome(t *testing.T) *hadoopHome {
 	addr, err := node.FreeAddr()
 	require.NoError(t, err)
 	h.writeSiteXML("core-site.xml", "fs.default.name", "hdfs://"+addr, "hadoop.tmp.dir", dir+"/tmp/data")
-	h.writeSiteXML("hdfs-site.xml", "dfs.replication", "1", "dfs.namenode.safemode.extension", "0", "dfs.namenode.http-address", "127.0.0.1:0", "dfs.datanode.address", "127.0.0.1:0",
-		"dfs.namenode.secondary.http-address", "127.0.0.1:0", "dfs.datanode.ipc.address", "127.0.0.1:0", "dfs.datanode.http.address", "127.0.0.1:0")
+	h.writeSiteXML(
+		"hdfs-site.xml",
+		"dfs.replication",
+		"1",
+		"dfs.namenode.safemode.extension",
+		"0",
+		"dfs.namenode.http-address",
+		"127.0.0.1:0",
+		"dfs.datanode.address",
+		"127.0.0.1:0",
+		"dfs.namenode.secondary.http-address",
+		"127.0.0.1:0",
+		"dfs.datanode.ipc.address",
+		"127.0.0.1:0",
+		"dfs.datanode.http.address",
+		"127.0.0.1:0",
+	)
 	return h
 }
 
@@ -97,12 +112,20 @@ func TestHadoopTutorialCommandsWork(t *testing.T) {
 		{"hdfs namenode -recover -force", 0, `(?s)-force has no effect.*no repair is needed`},
 		{"hdfs namenode -initializeSharedEdits", 0, `nothing to do`},
 		{"hdfs namenode -metadataVersion", 0, `^HDFS Image Version: \d+\nSoftware format version: \d+\n$`},
-		{"start-dfs.sh", 0, `^Starting namenodes on \[localhost\]\nWARNING: namenode: data is stored in the temporary .*/dfs/name .*\nStarting datanodes\nWARNING: datanode: data is stored in the temporary .*/dfs/data .*\n$`},
+		{
+			"start-dfs.sh",
+			0,
+			`^Starting namenodes on \[localhost\]\nWARNING: namenode: data is stored in the temporary .*/dfs/name .*\nStarting datanodes\nWARNING: datanode: data is stored in the temporary .*/dfs/data .*\n$`,
+		},
 		{"hdfs health", 1, `port 0 picks a different port at each start`},
 		{"hdfs --daemon status datanode", 0, `datanode is running as process \d+`},
 		{"hdfs --daemon start datanode", 1, `datanode is running as process \d+.  Stop it first`},
 		{"PATH=$HADOOP_HOME/bin jps", 0, `(?s)\d+ DataNode\n.*\d+ NameNode\n\d+ Jps`},
-		{"mkdir jdk && printf '#!/bin/sh\\necho $@' > jdk/jps && chmod +x jdk/jps && PATH=$HADOOP_HOME/bin:$PWD/jdk jps of Java", 0, `\d+ NameNode\nof Java\n$`},
+		{
+			"mkdir jdk && printf '#!/bin/sh\\necho $@' > jdk/jps && chmod +x jdk/jps && PATH=$HADOOP_HOME/bin:$PWD/jdk jps of Java",
+			0,
+			`\d+ NameNode\nof Java\n$`,
+		},
 		{"hdfs dfsadmin -safemode wait", 0, `Safe mode is OFF`},
 		{"hdfs dfs -mkdir -p /user/$USER", 0, `^$`},
 		{"echo hello > f && hadoop fs -put f /f && hdfs dfs -cat /f", 0, `^hello\n$`},
@@ -162,7 +185,10 @@ func TestRemoteWorkersAreStartedOverSSH(t *testing.T) {
 	}
 	write("bin/ssh", "#!/bin/sh\necho ssh \"$@\"\n")
 	write("etc/hadoop/workers", "localhost\n192.0.2.7 # the second one\n")
-	write("etc/hadoop/hadoop-env.sh", "# export HADOOP_PID_DIR=/none\nexport JAVA_HOME=/jdk\nexport HADOOP_LOG_DIR=${HADOOP_HOME}/my-logs\nHADOOP_PID_DIR=\"${NOBODY:-$HADOOP_HOME}/pids\"\n")
+	write(
+		"etc/hadoop/hadoop-env.sh",
+		"# export HADOOP_PID_DIR=/none\nexport JAVA_HOME=/jdk\nexport HADOOP_LOG_DIR=${HADOOP_HOME}/my-logs\nHADOOP_PID_DIR=\"${NOBODY:-$HADOOP_HOME}/pids\"\n",
+	)
 	require.NoError(t, os.Mkdir(filepath.Join(h.dir, "pids"), 0o700))
 	_, output := h.runShell("hdfs namenode -format")
 	require.Contains(t, output, "formatted")

@@ -45,7 +45,11 @@ var completionArgsByShell = map[string]func(line string) []string{
 source <(fs completion zsh); words=(fs "${(@s: :)1}") CURRENT=$#words; _redoubt_fs`, "zsh", line}
 	},
 	"fish": func(line string) []string {
-		return []string{"--no-config", "-c", "fish_add_path -P " + filepath.SplitList(os.Getenv("PATH"))[0] + "; fs completion fish | source; complete -C 'fs " + line + "'"}
+		return []string{
+			"--no-config",
+			"-c",
+			"fish_add_path -P " + filepath.SplitList(os.Getenv("PATH"))[0] + "; fs completion fish | source; complete -C 'fs " + line + "'",
+		}
 	},
 }
 

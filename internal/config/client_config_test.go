@@ -28,10 +28,18 @@ func TestUnsetClientSettingsKeepDefaults(t *testing.T) {
 	require.Equal(t, client.Config{NameNodes: []string{"nn:8020"}}, cfg)
 
 	service := []string{"dfs.nameservices=ns", "dfs.ha.namenodes.ns=a,b", "dfs.namenode.rpc-address.ns.a=a:1", "dfs.namenode.rpc-address.ns.b=b:2"}
-	cfg, err = loadClientConf(t, append(service, "dfs.client.failover.proxy.provider.ns=org.apache.hadoop.hdfs.server.namenode.ha.RequestHedgingProxyProvider",
-		"dfs.client.socket-timeout=5s", "dfs.checksum.type=crc32", "dfs.bytes-per-checksum=0x200", "dfs.client-write-packet-size=-5",
-		"dfs.client.hedged.read.threadpool.size=4", "dfs.client.hedged.read.threshold.millis=20",
-		"dfs.client.block.write.replace-datanode-on-failure.policy=ALWAYS", "dfs.client.block.write.replace-datanode-on-failure.enable=false")...).ClientConfig("ns")
+	cfg, err = loadClientConf(t, append(
+		service,
+		"dfs.client.failover.proxy.provider.ns=org.apache.hadoop.hdfs.server.namenode.ha.RequestHedgingProxyProvider",
+		"dfs.client.socket-timeout=5s",
+		"dfs.checksum.type=crc32",
+		"dfs.bytes-per-checksum=0x200",
+		"dfs.client-write-packet-size=-5",
+		"dfs.client.hedged.read.threadpool.size=4",
+		"dfs.client.hedged.read.threshold.millis=20",
+		"dfs.client.block.write.replace-datanode-on-failure.policy=ALWAYS",
+		"dfs.client.block.write.replace-datanode-on-failure.enable=false",
+	)...).ClientConfig("ns")
 	require.NoError(t, err)
 	require.Equal(t, []string{"a:1", "b:2"}, cfg.NameNodes)
 	require.True(t, cfg.Failover.Probe)
@@ -39,8 +47,12 @@ func TestUnsetClientSettingsKeepDefaults(t *testing.T) {
 	require.Equal(t, client.WriteConfig{PacketSize: 1, Checksum: 1, BytesPerChecksum: 512, Replace: client.ReplaceNever}, cfg.Write)
 
 	for period, want := range map[string]time.Duration{"-1": 0, "0": -1, "20": 20 * time.Millisecond, "2s": 2 * time.Second} {
-		cfg, err = loadClientConf(t, append(service, "dfs.client.failover.proxy.provider.ns=org.apache.hadoop.hdfs.server.namenode.ha.ObserverReadProxyProvider",
-			"dfs.client.failover.observer.auto-msync-period.ns="+period)...).ClientConfig("ns")
+		cfg, err = loadClientConf(
+			t,
+			append(service, "dfs.client.failover.proxy.provider.ns=org.apache.hadoop.hdfs.server.namenode.ha.ObserverReadProxyProvider",
+				"dfs.client.failover.observer.auto-msync-period.ns="+period)...).ClientConfig(
+			"ns",
+		)
 		require.NoError(t, err)
 		require.Equal(t, client.ObserverConfig{Read: true, Sync: want}, cfg.Observers)
 	}

@@ -62,7 +62,12 @@ func TestSettingsMapToDataNodeConfig(t *testing.T) {
 		ports = cfg
 		return cfg.DataNode
 	}
-	require.Equal(t, read().Data.Transfer, read("dfs.encrypt.data.transfer.algorithm=", "dfs.encrypt.data.transfer.cipher.suites= ").Data.Transfer, "a choice may be left empty")
+	require.Equal(
+		t,
+		read().Data.Transfer,
+		read("dfs.encrypt.data.transfer.algorithm=", "dfs.encrypt.data.transfer.cipher.suites= ").Data.Transfer,
+		"a choice may be left empty",
+	)
 	cfg := read()
 	require.Equal(t, []string{"127.0.0.1:8020"}, cfg.NameNodes)
 	require.Equal(t, []string{"127.0.0.1:9866", "127.0.0.1:9867", "127.0.0.1:9864"}, []string{ports.Transfer, ports.RPC, ports.HTTP})
@@ -84,7 +89,12 @@ func TestSettingsMapToDataNodeConfig(t *testing.T) {
 	require.Equal(t, int64(1<<30), cfg.Reserved)
 	require.Negative(t, cfg.Limits.ScrubBandwidth)
 	require.Equal(t, "me", cfg.Address.Host)
-	cfg = read("fs.defaultFS=hdfs://clients:1", "dfs.namenode.rpc-address=nn:2", "dfs.namenode.servicerpc-address=nn:3", "dfs.datanode.failed.volumes.tolerated=-1")
+	cfg = read(
+		"fs.defaultFS=hdfs://clients:1",
+		"dfs.namenode.rpc-address=nn:2",
+		"dfs.namenode.servicerpc-address=nn:3",
+		"dfs.datanode.failed.volumes.tolerated=-1",
+	)
 	require.Equal(t, []string{"nn:3"}, cfg.NameNodes)
 	require.Equal(t, -1, cfg.FailedVolumesTolerated)
 }

@@ -102,7 +102,11 @@ func (c *Conf) resolveNameNodeID() error {
 	}
 	switch len(local) {
 	case 0:
-		return fmt.Errorf("%s: none of %s has its dfs.namenode.rpc-address on this machine: set dfs.ha.namenode.id to select this NameNode", list, strings.Join(me.AllIDs, ", "))
+		return fmt.Errorf(
+			"%s: none of %s has its dfs.namenode.rpc-address on this machine: set dfs.ha.namenode.id to select this NameNode",
+			list,
+			strings.Join(me.AllIDs, ", "),
+		)
 	case 1:
 		me.ID = local[0]
 		return nil

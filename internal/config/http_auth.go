@@ -115,7 +115,13 @@ func (c *Conf) checkHTTPAuthSettings() error {
 	case kind == "kerberos" && !c.KerberosEnabled():
 		errs = append(errs, errors.New("hadoop.http.authentication.type=kerberos "+needs))
 	case kind != "" && kind != "simple" && kind != "kerberos":
-		errs = append(errs, fmt.Errorf("hadoop.http.authentication.type is %q: want simple or kerberos, because Redoubt can't load a class", c.String("hadoop.http.authentication.type")))
+		errs = append(
+			errs,
+			fmt.Errorf(
+				"hadoop.http.authentication.type is %q: want simple or kerberos, because Redoubt can't load a class",
+				c.String("hadoop.http.authentication.type"),
+			),
+		)
 	}
 	if !c.KerberosEnabled() && c.Bool("hadoop.security.instrumentation.requires.admin") {
 		errs = append(errs, errors.New("hadoop.security.instrumentation.requires.admin=true "+needs))

@@ -34,8 +34,10 @@ func (c *Conf) WebServerConfig(httpsAddr string) (w node.WebConfig, err error) {
 		w.HTTPS = httpsAddr
 		w.Certs, err = c.ServerCertConfig()
 	} else if c.needsClientCertificate() {
-		err = fmt.Errorf("dfs.client.https.need-auth or hadoop.ssl.require.client.cert requires client certificates, but dfs.http.policy is %s: set it to HTTPS_ONLY",
-			c.String("dfs.http.policy"))
+		err = fmt.Errorf(
+			"dfs.client.https.need-auth or hadoop.ssl.require.client.cert requires client certificates, but dfs.http.policy is %s: set it to HTTPS_ONLY",
+			c.String("dfs.http.policy"),
+		)
 	}
 	return w, errors.Join(filterErr, err)
 }

@@ -132,8 +132,11 @@ func (c *Conf) nameNodeKerberosIdentity() (kerberosIdentity, error) {
 
 // loadServerSecurity reads a keytab and returns the RPC, data transfer and HTTP security settings.
 func (c *Conf) loadServerSecurity(id kerberosIdentity) (s *node.Security, err error) {
-	s = &node.Security{NameNodes: id.WithDefaultRealm(c.String("dfs.namenode.kerberos.principal")), DataNodes: id.WithDefaultRealm(c.String("dfs.datanode.kerberos.principal")),
-		RPC: hadooprpc.Auth{Rules: id.rules, Strict: c.Bool("redoubt.rpc.protection.strict")}}
+	s = &node.Security{
+		NameNodes: id.WithDefaultRealm(c.String("dfs.namenode.kerberos.principal")),
+		DataNodes: id.WithDefaultRealm(c.String("dfs.datanode.kerberos.principal")),
+		RPC:       hadooprpc.Auth{Rules: id.rules, Strict: c.Bool("redoubt.rpc.protection.strict")},
+	}
 	if s.DataNodes == "" {
 		return nil, errors.New("dfs.datanode.kerberos.principal is not set: with Kerberos, servers identify the DataNodes by it")
 	}

@@ -55,7 +55,11 @@ func (c *Conf) KMSServerConfig(addr string, forceHTTPS bool) (k KMSConfig, err e
 	c = &own
 	c.realm = sync.OnceValues(c.readKerberosRealm)
 	if c.trimmedSettingValue(kmsStore) != "" {
-		return k, fmt.Errorf("%s is set, but fs kms can't read Hadoop's key stores: remove it from %s. docs/guides/encryption.md says how to move keys", kmsStore, c.Origin(kmsStore))
+		return k, fmt.Errorf(
+			"%s is set, but fs kms can't read Hadoop's key stores: remove it from %s. docs/guides/encryption.md says how to move keys",
+			kmsStore,
+			c.Origin(kmsStore),
+		)
 	}
 	k.Ignored = slices.DeleteFunc(c.NamesWithPrefix("hadoop.kms."), func(key string) bool {
 		return strings.HasPrefix(key, kmsProxies) || slices.Contains([]string{kmsHost, kmsPort, kmsSSL, kmsType, kmsPrincipal, kmsKeytab, kmsRules}, key)

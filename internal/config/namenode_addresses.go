@@ -119,7 +119,10 @@ func (c *Conf) ServiceRPCAddresses() ([]string, error) {
 	}
 	hasDefault := c.IsSet("fs.defaultFS") && strings.HasPrefix(c.DefaultFS(), "hdfs://")
 	if services := c.DataNodeNameservices(); len(services) > 1 && service == "" && !hasDefault {
-		return nil, fmt.Errorf("the nameservices %s are configured, but a DataNode serves only one: name it in dfs.internal.nameservices", strings.Join(services, ", "))
+		return nil, fmt.Errorf(
+			"the nameservices %s are configured, but a DataNode serves only one: name it in dfs.internal.nameservices",
+			strings.Join(services, ", "),
+		)
 	}
 	return c.DefaultFSNameNodeAddresses(keys...)
 }

@@ -223,5 +223,27 @@ func isHDFSKey(key string) bool {
 }
 
 // nonHDFSKeyPrefixes are the prefixes of Hadoop settings for other file systems and services.
-var nonHDFSKeyPrefixes = []string{"fs.s3", "fs.azure.", "fs.abfs", "fs.wasb", "fs.adl.", "fs.gs.", "fs.obs.", "fs.oss.", "fs.cos", "fs.ofs.", "fs.o3fs.", "fs.har.",
-	"fs.ftp.", "fs.sftp.", "fs.viewfs.", "fs.AbstractFileSystem.", "fs.client.htrace.", "hadoop.htrace.", "hadoop.registry.", "hadoop.kms.", "hadoop.proxyuser.kms.", "dfs.federation.router."}
+var nonHDFSKeyPrefixes = []string{
+	"fs.s3",
+	"fs.azure.",
+	"fs.abfs",
+	"fs.wasb",
+	"fs.adl.",
+	"fs.gs.",
+	"fs.obs.",
+	"fs.oss.",
+	"fs.cos",
+	"fs.ofs.",
+	"fs.o3fs.",
+	"fs.har.",
+	"fs.ftp.",
+	"fs.sftp.",
+	"fs.viewfs.",
+	"fs.AbstractFileSystem.",
+	"fs.client.htrace.",
+	"hadoop.htrace.",
+	"hadoop.registry.",
+	"hadoop.kms.",
+	"hadoop.proxyuser.kms.",
+	"dfs.federation.router.",
+}

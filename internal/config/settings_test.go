@@ -42,12 +42,55 @@ func TestEveryKeyIsReadAndListedOnce(t *testing.T) {
 
 func TestConfigurationWarnings(t *testing.T) {
 	files := map[string]string{"/c/hdfs-site.xml": `<configuration>` + formatPropertiesAsXML(
-		"dfs.replicaton", "1", "dfs.namenode.handler.count", "40", "dfs.datanode.handler.count", "9", "dfs.datanode.data.dir", "/d",
-		"yarn.resourcemanager.hostname", "rm", "mapreduce.framework.name", "yarn", "hive.metastore.uris", "x", "io.sort.mb", "1", "fs.s3a.access.key", "k",
-		"fs.hdfs.impl", "org.apache.hadoop.hdfs.DistributedFileSystem", "dfs.nameservices", "ns", "dfs.ha.namenodes.ns", "a", "dfs.namenode.rpc-address.ns.a", "h:1",
-		"dfs.replication.ns.a", "/n", "dfs.client.failover.proxy.provider.ns", "P", "dfs.client.failover.proxy.provide.ns", "P", "hadoop.proxyuser.ann.users", "*", "hadoop.proxyuser.ann.user", "*",
-		"ipc.8020.backoff.enable", "true", "redoubt.raid.encode.dealy", "3", "security.client.protcol.acl", "ann", "security.job.client.protocol.acl", "*",
-		"dfs.encrypt.data.transfer", "false", "hadoop.wholly.made.up", "1") + `</configuration>`}
+		"dfs.replicaton",
+		"1",
+		"dfs.namenode.handler.count",
+		"40",
+		"dfs.datanode.handler.count",
+		"9",
+		"dfs.datanode.data.dir",
+		"/d",
+		"yarn.resourcemanager.hostname",
+		"rm",
+		"mapreduce.framework.name",
+		"yarn",
+		"hive.metastore.uris",
+		"x",
+		"io.sort.mb",
+		"1",
+		"fs.s3a.access.key",
+		"k",
+		"fs.hdfs.impl",
+		"org.apache.hadoop.hdfs.DistributedFileSystem",
+		"dfs.nameservices",
+		"ns",
+		"dfs.ha.namenodes.ns",
+		"a",
+		"dfs.namenode.rpc-address.ns.a",
+		"h:1",
+		"dfs.replication.ns.a",
+		"/n",
+		"dfs.client.failover.proxy.provider.ns",
+		"P",
+		"dfs.client.failover.proxy.provide.ns",
+		"P",
+		"hadoop.proxyuser.ann.users",
+		"*",
+		"hadoop.proxyuser.ann.user",
+		"*",
+		"ipc.8020.backoff.enable",
+		"true",
+		"redoubt.raid.encode.dealy",
+		"3",
+		"security.client.protcol.acl",
+		"ann",
+		"security.job.client.protocol.acl",
+		"*",
+		"dfs.encrypt.data.transfer",
+		"false",
+		"hadoop.wholly.made.up",
+		"1",
+	) + `</configuration>`}
 	read := func(name string) ([]byte, error) {
 		if text, ok := files[name]; ok {
 			return []byte(text), nil
@@ -77,9 +120,29 @@ func TestConfigurationWarnings(t *testing.T) {
 	}, warnings(load(), config.NameNode))
 	require.Contains(t, warnings(load("dfs.datanode.du.reserved=1"), config.NameNode), "dfs.datanode.du.reserved: applies only to the DataNode")
 	require.NotContains(t, strings.Join(warnings(load("dfs.datanode.du.reserved=1"), config.NameNode, config.DataNode), "\n"), "du.reserved")
-	require.Equal(t, []string{"dfs.datanode.address, dfs.namenode.http-bind-host: has no effect on a minicluster, which has its own addresses and directories"},
-		warnings(site.Sources{Set: []string{"dfs.namenode.rpc-bind-host=0.0.0.0", "dfs.namenode.http-bind-host=0.0.0.0", "dfs.datanode.address=h:1", "dfs.replication=1"}, LookupEnv: emptyEnvLookup}, config.NameNode, config.DataNode))
-	require.Contains(t, warnings(load("mapreduce.job.queues=1"), config.DataNode), "hadoop.wholly.made.up, mapreduce.job.queues: unknown property", "what is typed is never passed over")
+	require.Equal(
+		t,
+		[]string{"dfs.datanode.address, dfs.namenode.http-bind-host: has no effect on a minicluster, which has its own addresses and directories"},
+		warnings(
+			site.Sources{
+				Set: []string{
+					"dfs.namenode.rpc-bind-host=0.0.0.0",
+					"dfs.namenode.http-bind-host=0.0.0.0",
+					"dfs.datanode.address=h:1",
+					"dfs.replication=1",
+				},
+				LookupEnv: emptyEnvLookup,
+			},
+			config.NameNode,
+			config.DataNode,
+		),
+	)
+	require.Contains(
+		t,
+		warnings(load("mapreduce.job.queues=1"), config.DataNode),
+		"hadoop.wholly.made.up, mapreduce.job.queues: unknown property",
+		"what is typed is never passed over",
+	)
 }
 
 func formatPropertiesAsXML(list ...string) string {

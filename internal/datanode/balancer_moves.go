@@ -116,10 +116,23 @@ func (dn *DataNode) serveReplaceBlock(c *datatransfer.Conn, q *datatransfer.Repl
 	}
 	dn.moves.releaseMoveSlot()
 	if err == nil {
-		dn.cfg.Log.Info("received a moved replica", "block", q.Block.String(), "from", transferAddr(&q.Source), "instead of", q.DeleteHint, "took", time.Since(start))
+		dn.cfg.Log.Info(
+			"received a moved replica",
+			"block",
+			q.Block.String(),
+			"from",
+			transferAddr(&q.Source),
+			"instead of",
+			q.DeleteHint,
+			"took",
+			time.Since(start),
+		)
 		return dn.sendResponse(c, &datatransfer.Response{})
 	}
-	resp := &datatransfer.Response{Status: datatransfer.StatusError, Message: fmt.Sprintf("opReplaceBlock %v received exception %s", q.Block, errorMessage(err))}
+	resp := &datatransfer.Response{
+		Status:  datatransfer.StatusError,
+		Message: fmt.Sprintf("opReplaceBlock %v received exception %s", q.Block, errorMessage(err)),
+	}
 	var refused *copyRejectedError
 	if errors.As(err, &refused) && refused.resp.Status == datatransfer.StatusPinned {
 		resp.Status = datatransfer.StatusPinned
@@ -138,7 +151,12 @@ func (e *copyRejectedError) Error() string {
 }
 
 // moveReplicaBetweenVolumes moves a local replica to another volume and reports the change.
-func (dn *DataNode) moveReplicaBetweenVolumes(b dfs.Block, targetType dfs.StorageType, targetStorageID string, throttleFn func(context.Context, int) error) error {
+func (dn *DataNode) moveReplicaBetweenVolumes(
+	b dfs.Block,
+	targetType dfs.StorageType,
+	targetStorageID string,
+	throttleFn func(context.Context, int) error,
+) error {
 	x, from, err := dn.state.store.Move(dn.ctx, blockstore.MoveOptions{Block: b, Type: targetType, Storage: targetStorageID, Throttle: throttleFn})
 	if err != nil {
 		return err

@@ -135,7 +135,9 @@ func TestConcurrentMoveLimit(t *testing.T) {
 func TestPinnedReplicaIsNotMoved(t *testing.T) {
 	_, nodes := startCluster(t, 1)
 	source := startFakeMirror(t, func(c *datatransfer.Conn) {
-		_ = c.SendResponse(&datatransfer.Response{Status: datatransfer.StatusPinned, Message: "it's pinned"}) // ignore errors: a failed send makes the later assertions fail
+		_ = c.SendResponse(
+			&datatransfer.Response{Status: datatransfer.StatusPinned, Message: "it's pinned"},
+		) // ignore errors: a failed send makes the later assertions fail
 	})
 	resp := sendReplaceBlockRequest(t, nodes[0], newBlockWithUniqueID(), source.Node, "", dfs.StorageDisk)
 	require.Equal(t, datatransfer.StatusPinned, resp.Status)

@@ -95,7 +95,11 @@ func (g *blockGroupScenario) recoverAndReconstruct(node *offlineDataNode, recove
 	m.SetStore(node.store, testCluster.PoolID)
 	for i := 0; i < len(g.have) && g.Group.Length > 0; i++ {
 		if !g.have[i] {
-			if _, err := m.EncodeOrReconstructBlock(ctx, protocol.Command{Block: g.blocks[i], Stripe: &g.Stripe, Sources: g.internalBlockSources(node)}, false); err != nil {
+			if _, err := m.EncodeOrReconstructBlock(
+				ctx,
+				protocol.Command{Block: g.blocks[i], Stripe: &g.Stripe, Sources: g.internalBlockSources(node)},
+				false,
+			); err != nil {
 				return err
 			}
 			g.have[i] = true
@@ -182,7 +186,13 @@ func TestBlockGroupSurvivesCrashAtEveryStep(t *testing.T) {
 			}
 			return l.store.Close()
 		}
-		return powercut.Scenario{Setup: start, Run: g.writeAndRecoverBlockGroup, Recover: start, Check: g.verifyAfterCrash, Phase: func() string { return g.phase }}
+		return powercut.Scenario{
+			Setup:   start,
+			Run:     g.writeAndRecoverBlockGroup,
+			Recover: start,
+			Check:   g.verifyAfterCrash,
+			Phase:   func() string { return g.phase },
+		}
 	})
 	t.Logf("%d disks judged", n)
 	require.Greater(t, n, int64(50))

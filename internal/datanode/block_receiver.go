@@ -79,7 +79,13 @@ type blockReceiver struct {
 //
 // run waits for the other two goroutines before it returns.
 func (p *pipeline) run() error {
-	s := &blockReceiver{pipeline: p, sum: p.req.Checksum, acks: make(chan pendingAck, ackQueueSize), diskLatency: p.dn.latency.latencyMeterForDisk(p.w.Storage()), localWriter: isLocalConn(p.up.Net)}
+	s := &blockReceiver{
+		pipeline:    p,
+		sum:         p.req.Checksum,
+		acks:        make(chan pendingAck, ackQueueSize),
+		diskLatency: p.dn.latency.latencyMeterForDisk(p.w.Storage()),
+		localWriter: isLocalConn(p.up.Net),
+	}
 	s.upstreamTurn = make(chan struct{}, 1)
 	if !p.isCopy {
 		p.dn.counters.Clients.Writes.Add(1)

@@ -97,7 +97,11 @@ func (dn *DataNode) recoverBlock(s *session, cmd protocol.Command) error {
 // DataNodes. The NameNode reschedules failed copies.
 func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
 	b := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: cmd.NewLength}
-	made, err := dn.parity.EncodeOrReconstructBlock(dn.ctx, protocol.Command{Kind: protocol.CmdReconstruct, PoolID: cmd.PoolID, Block: b, Sources: cmd.Sources, NewLength: -1}, false)
+	made, err := dn.parity.EncodeOrReconstructBlock(
+		dn.ctx,
+		protocol.Command{Kind: protocol.CmdReconstruct, PoolID: cmd.PoolID, Block: b, Sources: cmd.Sources, NewLength: -1},
+		false,
+	)
 	if err != nil {
 		return err
 	}
@@ -237,7 +241,13 @@ func newReplicaRecovery(cmd protocol.Command, primary string, peers []control.Da
 
 // recoverReplicas truncates a block's replicas to a common length and stores the outcome in commit.
 // It changes no replica unless one is at least as long as the length recorded by the NameNode.
-func (dn *DataNode) recoverReplicas(ctx context.Context, cmd protocol.Command, clientFor func(*protocol.Target) control.DataNode, commit *control.CommitSyncRequest, log *slog.Logger) error {
+func (dn *DataNode) recoverReplicas(
+	ctx context.Context,
+	cmd protocol.Command,
+	clientFor func(*protocol.Target) control.DataNode,
+	commit *control.CommitSyncRequest,
+	log *slog.Logger,
+) error {
 	peers := make([]control.DataNode, len(cmd.Targets))
 	for i := range peers {
 		peers[i] = clientFor(&cmd.Targets[i])

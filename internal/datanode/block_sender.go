@@ -59,8 +59,15 @@ func (dn *DataNode) serveReadBlock(c *datatransfer.Conn, q *datatransfer.ReadReq
 	if err != nil {
 		return false, err
 	}
-	out := blockSender{dn: dn, c: c, slot: dn.tasks.connectionLimitSlot(c.Net), forClient: q.Client != reconstruct.ReconstructClient, background: q.Client == reconstruct.ReconstructClient, lastWrite: time.Now(),
-		flushEachPacket: q.Client == reconstruct.ReconstructClient || q.Client == reconstruct.DegradedReadClient}
+	out := blockSender{
+		dn:              dn,
+		c:               c,
+		slot:            dn.tasks.connectionLimitSlot(c.Net),
+		forClient:       q.Client != reconstruct.ReconstructClient,
+		background:      q.Client == reconstruct.ReconstructClient,
+		lastWrite:       time.Now(),
+		flushEachPacket: q.Client == reconstruct.ReconstructClient || q.Client == reconstruct.DegradedReadClient,
+	}
 	n, err := out.sendBlock(head, r, announced)
 	dn.counters.ReadBytes.Add(int64(n))
 	if isLocalConn(c.Net) {
@@ -138,7 +145,8 @@ const degradedReadTimeout = 30 * time.Second
 // parity group. It is false for striped blocks, which clients reconstruct themselves, and for reads
 // that are themselves part of a reconstruction.
 func (dn *DataNode) canServeDegradedRead(b dfs.Block, clientName string, openErr error) bool {
-	if clientName == reconstruct.ReconstructClient || clientName == reconstruct.DegradedReadClient || b.ID.IsStriped() || !dfs.Is(openErr, dfs.ReplicaNotFound) {
+	if clientName == reconstruct.ReconstructClient || clientName == reconstruct.DegradedReadClient || b.ID.IsStriped() ||
+		!dfs.Is(openErr, dfs.ReplicaNotFound) {
 		return false
 	}
 	x, ok := dn.state.store.Get(b.ID)

@@ -82,7 +82,11 @@ func TestTokensUseActiveNameNodeKeys(t *testing.T) {
 func TestUnauthenticatedPeersAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		g := newDataPortSecurity(SecurityConfig{Tokens: true, Transfer: datasasl.Config{Levels: dfs.ProtectPrivacy}}, "dn", slog.New(slog.NewTextHandler(&log, nil)))
+		g := newDataPortSecurity(
+			SecurityConfig{Tokens: true, Transfer: datasasl.Config{Levels: dfs.ProtectPrivacy}},
+			"dn",
+			slog.New(slog.NewTextHandler(&log, nil)),
+		)
 		g.updateBlockKeys("nn", "BP", newBlockKeys(), true)
 		connect := func() net.Conn {
 			near, far := net.Pipe()
@@ -125,8 +129,11 @@ func TestBlockGroupChecksumNeedsAllTokens(t *testing.T) {
 	g.updateBlockKeys("nn", "BP", newBlockKeys(), true)
 	const id = dfs.StripedBit + 32
 	q := &datatransfer.GroupChecksumRequest{
-		Group:     datatransfer.BlockRef{PoolID: "BP", Block: dfs.Block{ID: id}, Token: g.signBlockToken(id, token.ModeRead)},
-		Locations: []datatransfer.InternalBlockLocation{{Index: 0, Token: g.signBlockToken(id, token.ModeRead)}, {Index: 4, Token: g.signBlockToken(id+4, token.ModeRead)}},
+		Group: datatransfer.BlockRef{PoolID: "BP", Block: dfs.Block{ID: id}, Token: g.signBlockToken(id, token.ModeRead)},
+		Locations: []datatransfer.InternalBlockLocation{
+			{Index: 0, Token: g.signBlockToken(id, token.ModeRead)},
+			{Index: 4, Token: g.signBlockToken(id+4, token.ModeRead)},
+		},
 	}
 	require.NoError(t, g.authorizeRequest(q))
 	for _, wrong := range []*dfs.Token{nil, g.signBlockToken(id, token.ModeRead), g.signBlockToken(id+4, token.ModeWrite)} {

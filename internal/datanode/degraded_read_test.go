@@ -36,7 +36,16 @@ func TestDegradedReadMatchesLostReplica(t *testing.T) {
 				b := g.blocks[lost]
 				data := g.data[lost]
 				n := int64(len(data))
-				ranges := [][2]int64{{0, n}, {0, 0}, {n, 0}, {n / 2, n - n/2}, {0, min(n, 1)}, {max(0, n-1), min(n, 1)}, {n / 3, n / 3}, {min(n, 131_000), min(200, n-min(n, 131_000))}}
+				ranges := [][2]int64{
+					{0, n},
+					{0, 0},
+					{n, 0},
+					{n / 2, n - n/2},
+					{0, min(n, 1)},
+					{max(0, n-1), min(n, 1)},
+					{n / 3, n / 3},
+					{min(n, 131_000), min(200, n-min(n, 131_000))},
+				}
 				rng := rand.New(rand.NewPCG(uint64(lost), 1))
 				for range 6 {
 					if n > 0 {
@@ -46,7 +55,13 @@ func TestDegradedReadMatchesLostReplica(t *testing.T) {
 				}
 				for _, r := range ranges {
 					for _, noChecksums := range []bool{false, true} {
-						require.Equal(t, readAndConcatenatePackets(t, own, b, r[0], r[1], noChecksums), readAndConcatenatePackets(t, p, b, r[0], r[1], noChecksums), "range %v", r)
+						require.Equal(
+							t,
+							readAndConcatenatePackets(t, own, b, r[0], r[1], noChecksums),
+							readAndConcatenatePackets(t, p, b, r[0], r[1], noChecksums),
+							"range %v",
+							r,
+						)
 					}
 					got, err := tryReadBlock(t, p, b, r[0], r[1], false)
 					require.NoError(t, err)
@@ -79,7 +94,15 @@ func readAndConcatenatePackets(t *testing.T, n *testDataNode, b dfs.Block, off, 
 	t.Helper()
 	c := dialDataNode(t, n)
 	defer c.Close()
-	resp, err := c.Call(&datatransfer.ReadRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: b}, Client: "test", Offset: off, Length: length, NoChecksums: noChecksums})
+	resp, err := c.Call(
+		&datatransfer.ReadRequest{
+			Block:       datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: b},
+			Client:      "test",
+			Offset:      off,
+			Length:      length,
+			NoChecksums: noChecksums,
+		},
+	)
 	require.NoError(t, err)
 	require.NoError(t, resp.Err())
 	var sums, data []byte
@@ -103,7 +126,13 @@ func requireSameCompositeCRCs(t *testing.T, replicaNode, parityNode *testDataNod
 		b.Length = length
 		c := dialDataNode(t, n)
 		defer c.Close()
-		resp, err := c.Call(&datatransfer.ChecksumRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: b}, Kind: datatransfer.ChecksumComposite, StripeLength: stripe})
+		resp, err := c.Call(
+			&datatransfer.ChecksumRequest{
+				Block:        datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: b},
+				Kind:         datatransfer.ChecksumComposite,
+				StripeLength: stripe,
+			},
+		)
 		if err != nil {
 			return nil // the DataNode disconnects if the stripe length is unaligned
 		}
@@ -234,7 +263,9 @@ func TestDegradedReadSlotsAreLimitedAndFreed(t *testing.T) {
 	p := g.parityNode()
 	for range 5 {
 		c := dialDataNode(t, p)
-		br, err := c.StartRead(&datatransfer.ReadRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: g.blocks[0]}, Client: "test", Length: 3_000_000})
+		br, err := c.StartRead(
+			&datatransfer.ReadRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: g.blocks[0]}, Client: "test", Length: 3_000_000},
+		)
 		require.NoError(t, err)
 		_, err = br.Next()
 		require.NoError(t, err)

@@ -104,7 +104,10 @@ func TestCopyAbortsWhenSourceDiskFails(t *testing.T) {
 		pulled.CompareAndSwap(false, op.Kind == faultfs.Read && op.Off >= 1<<20)
 		return pulled.Load() && op.Kind != faultfs.Usage && op.Kind != faultfs.Close
 	}))
-	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdTransfer, Block: b, NewLength: -1, Targets: []protocol.Target{targets[0].asCommandTarget()}})
+	nn.queueCommand(
+		n.ID().UUID,
+		protocol.Command{Kind: protocol.CmdTransfer, Block: b, NewLength: -1, Targets: []protocol.Target{targets[0].asCommandTarget()}},
+	)
 	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventNotCopied, Block: b})
 }
 

@@ -106,9 +106,16 @@ type fakeNameNode struct {
 
 func startFakeNameNode(t testing.TB, addr string) *fakeNameNode {
 	nn := &fakeNameNode{
-		cluster: testCluster, changed: make(chan struct{}), nodes: map[string]dfs.DataNodeID{}, registered: map[string]int{}, reports: map[string]int{},
-		replicas: map[string]map[dfs.BlockID]protocol.Replica{}, commands: map[string][]protocol.Command{}, failed: map[string][]string{}, sources: map[dfs.BlockID]*control.SourcesReply{},
-		onReport: func() {},
+		cluster:    testCluster,
+		changed:    make(chan struct{}),
+		nodes:      map[string]dfs.DataNodeID{},
+		registered: map[string]int{},
+		reports:    map[string]int{},
+		replicas:   map[string]map[dfs.BlockID]protocol.Replica{},
+		commands:   map[string][]protocol.Command{},
+		failed:     map[string][]string{},
+		sources:    map[dfs.BlockID]*control.SourcesReply{},
+		onReport:   func() {},
 	}
 	nn.serve(t, addr)
 	return nn

@@ -76,8 +76,13 @@ func (f *fence) runUnlessFenced(epoch uint64, fn func()) {
 
 // newNameNodeFencedError returns the error for a NameNode whose epoch is out of date.
 func (s *session) newNameNodeFencedError(epoch uint64) error {
-	return dfs.Errorf(dfs.Fenced, "NameNode %s has the start epoch %s, but this DataNode has served a newer epoch of the same cluster, %s: either two NameNodes run on copies of one directory, or this NameNode runs on an older copy; to accept it, run dfsadmin -safemode forceExit there",
-		s.addr, protocol.FormatEpoch(epoch), protocol.FormatEpoch(s.dn.state.fence.latestEpochAndTxID().Epoch))
+	return dfs.Errorf(
+		dfs.Fenced,
+		"NameNode %s has the start epoch %s, but this DataNode has served a newer epoch of the same cluster, %s: either two NameNodes run on copies of one directory, or this NameNode runs on an older copy; to accept it, run dfsadmin -safemode forceExit there",
+		s.addr,
+		protocol.FormatEpoch(epoch),
+		protocol.FormatEpoch(s.dn.state.fence.latestEpochAndTxID().Epoch),
+	)
 }
 
 // fenceOlderNameNodes saves epoch to the volumes, so that the DataNode permanently rejects commands

@@ -154,8 +154,16 @@ func (s *session) register(ctx context.Context) error {
 		return err
 	}
 	if mine := s.dn.state.cluster; hs.Cluster.ClusterID != mine.ClusterID || hs.Cluster.PoolID != mine.PoolID {
-		return dfs.Errorf(dfs.IncorrectVersion, "NameNode %s belongs to cluster %s, pool %s; this DataNode's volumes belong to cluster %s, pool %s (Incompatible clusterIDs).%s",
-			s.addr, hs.Cluster.ClusterID, hs.Cluster.PoolID, mine.ClusterID, mine.PoolID, s.dn.clusterMismatchAdvice())
+		return dfs.Errorf(
+			dfs.IncorrectVersion,
+			"NameNode %s belongs to cluster %s, pool %s; this DataNode's volumes belong to cluster %s, pool %s (Incompatible clusterIDs).%s",
+			s.addr,
+			hs.Cluster.ClusterID,
+			hs.Cluster.PoolID,
+			mine.ClusterID,
+			mine.PoolID,
+			s.dn.clusterMismatchAdvice(),
+		)
 	}
 	if err := hs.Data.CheckMatchesDataNode(s.dn.portSecurity.settingsToReportToNameNode()); err != nil {
 		return err
@@ -168,9 +176,18 @@ func (s *session) register(ctx context.Context) error {
 	}
 	served := s.dn.state.fence.latestEpochAndTxID()
 	reply, err := s.nn.Register(ctx, &control.RegisterRequest{
-		Node: s.dn.ID(), Cluster: s.dn.state.cluster, SoftwareVersion: version.String(), Storages: storageReports(s.dn.Volumes()),
-		Process: s.dn.state.fence.processID, ServedEpoch: served.Epoch, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, SupportsMove: true, Data: s.dn.portSecurity.settingsToReportToNameNode(),
-		SupportsVerify: true, MaxLevel: s.dn.cfg.MaxFeatureLevel,
+		Node:            s.dn.ID(),
+		Cluster:         s.dn.state.cluster,
+		SoftwareVersion: version.String(),
+		Storages:        storageReports(s.dn.Volumes()),
+		Process:         s.dn.state.fence.processID,
+		ServedEpoch:     served.Epoch,
+		TxIDEpoch:       served.TxIDEpoch,
+		TxID:            served.TxID,
+		SupportsMove:    true,
+		Data:            s.dn.portSecurity.settingsToReportToNameNode(),
+		SupportsVerify:  true,
+		MaxLevel:        s.dn.cfg.MaxFeatureLevel,
 	})
 	// A standby NameNode (Raft follower) has epoch 0: it gets reports but issues no commands.
 	if hs.Epoch != 0 && s.dn.state.fence.isFenced(hs.Epoch) {

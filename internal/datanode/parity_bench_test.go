@@ -139,7 +139,9 @@ func readAndDiscardBlockOnConn(nc net.Conn, block dfs.Block) error {
 	defer nc.Close()
 	c := datatransfer.NewConn(nc)
 	defer c.ReleaseBuffer()
-	br, err := c.StartRead(&datatransfer.ReadRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: block}, Client: "bench", Length: block.Length})
+	br, err := c.StartRead(
+		&datatransfer.ReadRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: block}, Client: "bench", Length: block.Length},
+	)
 	for err == nil {
 		_, err = br.Next()
 	}

@@ -90,7 +90,10 @@ func (g *testParityGroup) newEncodeParityCommand() protocol.Command {
 	c := protocol.Command{Kind: protocol.CmdReconstruct, PoolID: testCluster.PoolID, Block: newBlockWithUniqueID(), NewLength: -1}
 	c.Block.Length = -1
 	for i, b := range g.blocks {
-		c.Sources = append(c.Sources, protocol.BlockSource{Block: b, Targets: []protocol.Target{commandTargetForNode(g.nodes[i]), commandTargetForNode(g.parityNode())}})
+		c.Sources = append(
+			c.Sources,
+			protocol.BlockSource{Block: b, Targets: []protocol.Target{commandTargetForNode(g.nodes[i]), commandTargetForNode(g.parityNode())}},
+		)
 	}
 	return c
 }
@@ -172,6 +175,17 @@ func (g *testParityGroup) setReconstructionSources(i int) {
 }
 
 func (g *testParityGroup) newReconstructCommand(blockIndex int) protocol.Command {
-	return protocol.Command{Kind: protocol.CmdReconstruct, PoolID: testCluster.PoolID, Block: g.blocks[blockIndex], NewLength: -1, Sources: g.sourcesExceptBlock(blockIndex),
-		Sum: protocol.BlockSum{Checksum: g.checksumType(blockIndex).Type, BytesPer: int(g.checksumType(blockIndex).BytesPer), CRC: g.crcs[blockIndex], HasCRC: true}}
+	return protocol.Command{
+		Kind:      protocol.CmdReconstruct,
+		PoolID:    testCluster.PoolID,
+		Block:     g.blocks[blockIndex],
+		NewLength: -1,
+		Sources:   g.sourcesExceptBlock(blockIndex),
+		Sum: protocol.BlockSum{
+			Checksum: g.checksumType(blockIndex).Type,
+			BytesPer: int(g.checksumType(blockIndex).BytesPer),
+			CRC:      g.crcs[blockIndex],
+			HasCRC:   true,
+		},
+	}
 }

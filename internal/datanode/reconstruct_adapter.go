@@ -83,7 +83,15 @@ func (dn *DataNode) serveChainedParityRequest(c *datatransfer.Conn, q *datatrans
 	if err != nil {
 		return false, err
 	}
-	out := blockSender{dn: dn, c: c, forClient: client != reconstruct.ReconstructClient, background: client == reconstruct.ReconstructClient, lastWrite: time.Now(), packetSize: int64(r.PieceSize()), flushEachPacket: true}
+	out := blockSender{
+		dn:              dn,
+		c:               c,
+		forClient:       client != reconstruct.ReconstructClient,
+		background:      client == reconstruct.ReconstructClient,
+		lastWrite:       time.Now(),
+		packetSize:      int64(r.PieceSize()),
+		flushEachPacket: true,
+	}
 	if _, err := out.sendBlock(head, r, sum); err != nil {
 		if !out.started {
 			return true, errors.Join(err, dn.sendError(c, err))

@@ -27,12 +27,22 @@ type testBlockGroup struct {
 }
 
 func smallCellECPolicy(codec string, dataUnits, parityUnits int) dfs.ECPolicy {
-	return dfs.ECPolicy{ID: 64, Name: dfs.ECPolicyName(codec, dataUnits, parityUnits, testCell), Codec: codec, Data: dataUnits, Parity: parityUnits, CellSize: testCell}
+	return dfs.ECPolicy{
+		ID:       64,
+		Name:     dfs.ECPolicyName(codec, dataUnits, parityUnits, testCell),
+		Codec:    codec,
+		Data:     dataUnits,
+		Parity:   parityUnits,
+		CellSize: testCell,
+	}
 }
 
 // encodeBlockGroup stripes and encodes data into internal blocks without storing them.
 func encodeBlockGroup(t testing.TB, nn *fakeNameNode, nodes []*testDataNode, p dfs.ECPolicy, data []byte) *testBlockGroup {
-	g := &testBlockGroup{&testParityGroup{t: t, nn: nn, nodes: nodes, data: make([][]byte, p.TotalUnits())}, protocol.Stripe{Policy: p, Group: newBlockWithUniqueID()}}
+	g := &testBlockGroup{
+		&testParityGroup{t: t, nn: nn, nodes: nodes, data: make([][]byte, p.TotalUnits())},
+		protocol.Stripe{Policy: p, Group: newBlockWithUniqueID()},
+	}
 	g.Group.ID, g.Group.Length = dfs.StripedBit|g.Group.ID*dfs.MaxBlocksInGroup, int64(len(data))
 	for at := 0; at < len(data); at += p.CellSize {
 		i := at / p.CellSize % p.Data
@@ -263,7 +273,12 @@ func TestReconstructSkipsUnresponsiveSource(t *testing.T) {
 // requestGroupChecksum asks the DataNode of internal block 1 for the block group's checksum. The
 // request omits the block indexes in without.
 func (g *testBlockGroup) requestGroupChecksum(t *testing.T, kind datatransfer.ChecksumKind, length int64, without ...int) (*datatransfer.Response, error) {
-	q := &datatransfer.GroupChecksumRequest{Group: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: g.Group}, Policy: &g.Policy, Length: length, Kind: kind}
+	q := &datatransfer.GroupChecksumRequest{
+		Group:  datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: g.Group},
+		Policy: &g.Policy,
+		Length: length,
+		Kind:   kind,
+	}
 	for i, b := range g.blocks {
 		if b.Length > 0 && !slices.Contains(without, i) {
 			q.Locations = append(q.Locations, datatransfer.InternalBlockLocation{Index: i, Node: g.nodes[i].ID()})

@@ -157,7 +157,12 @@ func truncateBlockGroup(
 
 // initStripedRecovery starts recovery on every replica of a block group, and records each internal
 // block's state in blocks. It returns the usable replicas and the errors of the others.
-func initStripedRecovery(ctx context.Context, cmd protocol.Command, replicas []*stripedReplica, blocks []internalBlockState) (found []*stripedReplica, errs []error) {
+func initStripedRecovery(
+	ctx context.Context,
+	cmd protocol.Command,
+	replicas []*stripedReplica,
+	blocks []internalBlockState,
+) (found []*stripedReplica, errs []error) {
 	responses := callInParallel(ctx, len(replicas), func(ctx context.Context, i int) (*protocol.Replica, error) {
 		unit := dfs.Block{ID: cmd.Block.ID + dfs.BlockID(replicas[i].index), GenStamp: cmd.Block.GenStamp}
 		return replicas[i].peer.InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: unit, RecoveryID: cmd.RecoveryID})

@@ -50,7 +50,15 @@ func TestStripedRecoveryKeepsFullStripes(t *testing.T) {
 		var states []internalBlockState
 		for word := range strings.FieldsSeq(units) {
 			cells, _ := strconv.ParseFloat(strings.TrimRight(word, "!="), 64)
-			states = append(states, internalBlockState{length: int64(cells * testCell), unreachable: word == "?", finalized: strings.HasSuffix(word, "!"), recovered: strings.HasSuffix(word, "=")})
+			states = append(
+				states,
+				internalBlockState{
+					length:      int64(cells * testCell),
+					unreachable: word == "?",
+					finalized:   strings.HasSuffix(word, "!"),
+					recovered:   strings.HasSuffix(word, "="),
+				},
+			)
 		}
 		got, ok := chooseRecoveredStripeCount(&p, states)
 		if !ok {

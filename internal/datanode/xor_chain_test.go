@@ -249,7 +249,12 @@ func startThrottledNodes(tb testing.TB, n int, bytesPerSecond int64) (nn *fakeNa
 
 // newThrottledParityGroup encodes a parity group of k data blocks on throttled disks and links. It
 // returns functions that time a normal read, a degraded read and a reconstruction.
-func newThrottledParityGroup(tb testing.TB, k int, bytesPerSecond int64, blockSize int) (timeRead, timeDegradedRead func() time.Duration, timeReconstruction func() time.Duration) {
+func newThrottledParityGroup(
+	tb testing.TB,
+	k int,
+	bytesPerSecond int64,
+	blockSize int,
+) (timeRead, timeDegradedRead func() time.Duration, timeReconstruction func() time.Duration) {
 	nn, nodes, links, slow := startThrottledNodes(tb, k+2, bytesPerSecond)
 	defer slow()
 	client := links.AddNode("client", 0, 100*time.Microsecond)

@@ -54,7 +54,14 @@ func (t *tokenManager) issueToken(owner, realUser, renewer string) (*dfs.Token, 
 	}
 	t.sequence++
 	t.expiries[owner][t.sequence] = now.Add(renewInterval)
-	d := token.Delegation{Owner: owner, RealUser: realUser, Renewer: renewer, Issued: now.UnixMilli(), MaxDate: now.Add(maxLifetime).UnixMilli(), Sequence: t.sequence}
+	d := token.Delegation{
+		Owner:    owner,
+		RealUser: realUser,
+		Renewer:  renewer,
+		Issued:   now.UnixMilli(),
+		MaxDate:  now.Add(maxLifetime).UnixMilli(),
+		Sequence: t.sequence,
+	}
 	identifier := d.Encode()
 	return &dfs.Token{Identifier: identifier, Password: token.Sign(t.key, identifier), Kind: kms.TokenKind}, nil
 }

@@ -59,8 +59,10 @@ func Start(listenCfg ListenConfig, storeOpts keystore.Options, cfg Config) (s *S
 			}
 			monitoring.ServeHTTP(w, r)
 		})
-		s.http, err = listenCfg.Ports.Serve(node.HTTPConfig{Handler: pages, Guard: web.OriginCheck{Hosts: listenCfg.Hosts, Log: cfg.Log}, MaxConns: maxConns, Log: cfg.Log,
-			Registry: reg, OnFailure: listenCfg.OnFailure})
+		s.http, err = listenCfg.Ports.Serve(
+			node.HTTPConfig{Handler: pages, Guard: web.OriginCheck{Hosts: listenCfg.Hosts, Log: cfg.Log}, MaxConns: maxConns, Log: cfg.Log,
+				Registry: reg, OnFailure: listenCfg.OnFailure},
+		)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.keys.Close())

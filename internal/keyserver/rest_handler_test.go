@@ -43,13 +43,15 @@ func newTestServer(t testing.TB) *testServer {
 	proxies, err := authorize.ReadProxyUsers(loadConf(t, "p.gate.users=ann", "p.gate.hosts=*", "p.far.users=*", "p.far.hosts=10.9.9.9"), "p.")
 	require.NoError(t, err)
 	r := &testServer{reg: prometheus.NewRegistry()}
-	r.Handler, err = New(Config{Keys: keys, ACLs: func() *ACLs { return acls }, Proxies: proxies, Registry: r.reg, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
-		Groups: func(user string) ([]string, error) {
-			if user == "unknown" {
-				return nil, errors.New("no answer")
-			}
-			return map[string][]string{"eve": {"banned"}}[user], nil
-		}})
+	r.Handler, err = New(
+		Config{Keys: keys, ACLs: func() *ACLs { return acls }, Proxies: proxies, Registry: r.reg, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
+			Groups: func(user string) ([]string, error) {
+				if user == "unknown" {
+					return nil, errors.New("no answer")
+				}
+				return map[string][]string{"eve": {"banned"}}[user], nil
+			}},
+	)
 	require.NoError(t, err)
 	for _, name := range []string{"k", "ann.s"} {
 		require.Equal(t, http.StatusCreated, r.sendRequest("admin POST keys "+`{"name":"`+name+`","material":"`+zeroes+`=="}`).Code)

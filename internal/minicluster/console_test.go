@@ -20,7 +20,10 @@ import (
 // browser, in interop.
 func TestConsole(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, minicluster.Config{Datanodes: 3, Array: true, StorageTypes: []dfs.StorageType{dfs.StorageDisk, dfs.StorageDisk, dfs.StorageDisk}, Audit: io.Discard})
+	c := startCluster(
+		t,
+		minicluster.Config{Datanodes: 3, Array: true, StorageTypes: []dfs.StorageType{dfs.StorageDisk, dfs.StorageDisk, dfs.StorageDisk}, Audit: io.Discard},
+	)
 	writeFile(t, openClient(t, c), "/<script>alert(1)</script>", make([]byte, 1000))
 	ask := func(addr, view string, headers ...string) (map[string]any, int) {
 		return getConsoleView(t, addr, view, headers...)

@@ -31,7 +31,10 @@ func tryReadFile(t testing.TB, cl *client.Client, path string) ([]byte, error) {
 // transfer protection.
 func TestReadWriteAtEveryProtectionLevel(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, minicluster.Config{Secure: true, Datanodes: 2, Settings: []string{"dfs.data.transfer.protection=authentication,integrity,privacy", withAES}})
+	c := startCluster(
+		t,
+		minicluster.Config{Secure: true, Datanodes: 2, Settings: []string{"dfs.data.transfer.protection=authentication,integrity,privacy", withAES}},
+	)
 	with := func(change func(*client.SecurityConfig)) *client.Client {
 		cfg, err := c.ClientConfig(c.User())
 		require.NoError(t, err)

@@ -143,8 +143,12 @@ func TestEncryptionZoneRulesAreEnforced(t *testing.T) {
 	set := func(path, name string, value []byte) error {
 		return cl.SetXAttr(ctx, rawPrefix+path, "raw."+name, value, dfs.XAttrCreate|dfs.XAttrReplace)
 	}
-	_, unknowing := c.NameNode().Create(ctx, &protocol.Caller{User: c.User()}, &protocol.CreateRequest{Path: "/z/new/f", Holder: "h", Flags: protocol.CreateFlagCreate,
-		CreateParent: true, Replication: 1, BlockSize: 1 << 20})
+	_, unknowing := c.NameNode().Create(
+		ctx,
+		&protocol.Caller{User: c.User()},
+		&protocol.CreateRequest{Path: "/z/new/f", Holder: "h", Flags: protocol.CreateFlagCreate,
+			CreateParent: true, Replication: 1, BlockSize: 1 << 20},
+	)
 	_, keyless := cl.Append(ctx, "/z/keyless", client.AppendOptions{})
 	_, listing := bob.Admin().EncryptionZones(ctx)
 	_, rawWrite := bob.Create(ctx, rawPrefix+"/z/b", client.CreateOptions{})
@@ -263,7 +267,11 @@ func TestFileEncryptionKeysSurviveRestartAndRestore(t *testing.T) {
 	}
 	writeFile(t, cl, "/z/new", data)
 	check := func() {
-		require.Equal(t, "k@1 k@1 k@0", fileEncryptionKeyVersion(t, cl, "/z/new")+" "+fileEncryptionKeyVersion(t, cl, "/z/d/moved")+" "+fileEncryptionKeyVersion(t, cl, "/.points/p/z/f"))
+		require.Equal(
+			t,
+			"k@1 k@1 k@0",
+			fileEncryptionKeyVersion(t, cl, "/z/new")+" "+fileEncryptionKeyVersion(t, cl, "/z/d/moved")+" "+fileEncryptionKeyVersion(t, cl, "/.points/p/z/f"),
+		)
 		requireEncrypted(t, cl, "/z/d/moved", slices.Concat(data[:1001], data))
 		for _, path := range []string{"/z/new", "/z/d/.snapshot/s/gone", "/.points/p/z/f", "/.points/p/z/inner/f"} {
 			requireEncrypted(t, cl, path, data)
@@ -369,7 +377,12 @@ func TestKerberizedKMSRequiresCredentials(t *testing.T) {
 	require.NoError(t, opens(*issued))
 	require.ErrorContains(t, opens(), "Kerberos ticket")
 	require.ErrorContains(t, opens(forged), "did not issue the token")
-	require.Equal(t, http.StatusForbidden, status("", "GET", base+"keys/names?delegation="+token.EncodeURLString(task.Security.Token)), "a token of the NameNode")
+	require.Equal(
+		t,
+		http.StatusForbidden,
+		status("", "GET", base+"keys/names?delegation="+token.EncodeURLString(task.Security.Token)),
+		"a token of the NameNode",
+	)
 	require.Equal(t, http.StatusForbidden, status("", "GET", base+"?op=GETDELEGATIONTOKEN&delegation="+text))
 	require.Equal(t, http.StatusForbidden, status("alice", "PUT", base+"?op=RENEWDELEGATIONTOKEN&token="+text))
 	require.Equal(t, http.StatusOK, status("bob", "PUT", base+"?op=RENEWDELEGATIONTOKEN&token="+text))

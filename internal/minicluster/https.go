@@ -52,7 +52,11 @@ func (c *Cluster) Certificate() (certs.Config, error) {
 		}
 		for name, content := range files {
 			if err == nil {
-				err = os.WriteFile(file(name).Path, content, map[bool]os.FileMode{true: 0o600, false: 0o644}[name == certs.KeyFile || name == certs.KeyStoreFile])
+				err = os.WriteFile(
+					file(name).Path,
+					content,
+					map[bool]os.FileMode{true: 0o600, false: 0o644}[name == certs.KeyFile || name == certs.KeyStoreFile],
+				)
 			}
 		}
 		if err != nil {

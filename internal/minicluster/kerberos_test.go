@@ -42,7 +42,15 @@ func TestDelegationTokensSurviveFailover(t *testing.T) {
 	t.Parallel()
 	for _, nameNodes := range []int{1, 3} {
 		ctx := t.Context()
-		c := Start(t, Config{Secure: true, NameNodes: nameNodes, Datanodes: 1, Settings: []string{"hadoop.rpc.protection=privacy", "dfs.namenode.delegation.key.update-interval=1"}})
+		c := Start(
+			t,
+			Config{
+				Secure:    true,
+				NameNodes: nameNodes,
+				Datanodes: 1,
+				Settings:  []string{"hadoop.rpc.protection=privacy", "dfs.namenode.delegation.key.update-interval=1"},
+			},
+		)
 		require.NoError(t, c.Client().SetPermission(ctx, "/", 0o777))
 		var works, cancelled []*dfs.Token
 		for _, fault := range []func(){

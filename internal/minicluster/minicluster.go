@@ -246,9 +246,24 @@ func (c *Cluster) dataNodeConfig(i int, n *Node) dataserver.Config {
 		return "0"
 	}
 	at := func(port string) string { return net.JoinHostPort(c.addrs.bind, port) }
-	cfg := dataserver.Config{Transfer: at(port(2 * i)), RPC: at(port(2*i + 1)), HTTP: at("0"), Hosts: []string{c.addrs.advertised}, Consoles: c.HTTPAddrs(), Profiles: c.cfg.Profiles, Listen: n.link.Listen,
-		DataNode: datanode.Config{FS: c.nodeFS(n), Dial: n.link.Dial, NameNodes: c.RPCAddrs(), Log: n.newLogger(c.log).With("datanode", i+1), FailedVolumesTolerated: -1,
-			Address: dfs.DataNodeID{IP: c.addrs.ip, Host: c.addrs.dataNodeHostname()}, Superuser: c.user}}
+	cfg := dataserver.Config{
+		Transfer: at(port(2 * i)),
+		RPC:      at(port(2*i + 1)),
+		HTTP:     at("0"),
+		Hosts:    []string{c.addrs.advertised},
+		Consoles: c.HTTPAddrs(),
+		Profiles: c.cfg.Profiles,
+		Listen:   n.link.Listen,
+		DataNode: datanode.Config{
+			FS:                     c.nodeFS(n),
+			Dial:                   n.link.Dial,
+			NameNodes:              c.RPCAddrs(),
+			Log:                    n.newLogger(c.log).With("datanode", i+1),
+			FailedVolumesTolerated: -1,
+			Address:                dfs.DataNodeID{IP: c.addrs.ip, Host: c.addrs.dataNodeHostname()},
+			Superuser:              c.user,
+		},
+	}
 	if c.cfg.Array {
 		a := datanode.ArrayConfig{Type: c.cfg.StorageTypes[0]}
 		for _, dir := range n.dirs {

@@ -206,8 +206,11 @@ func TestStartReportsErrors(t *testing.T) {
 	require.ErrorContains(t, err, filepath.Join(dir, "name"))
 	writeFile(t, openClient(t, c), "/f", []byte("x"))
 
-	_, err = minicluster.New(t.Context(), minicluster.Config{Datanodes: 1001, RPCPort: 70000, Replication: 1000, Bind: "0.0.0.0:8020", Advertise: "h:1", DataPort: 65000,
-		Array: true, Capacity: 1})
+	_, err = minicluster.New(
+		t.Context(),
+		minicluster.Config{Datanodes: 1001, RPCPort: 70000, Replication: 1000, Bind: "0.0.0.0:8020", Advertise: "h:1", DataPort: 65000,
+			Array: true, Capacity: 1},
+	)
 	for _, part := range []string{"1001 DataNodes", "70000", "replication 1000", `bind address "0.0.0.0:8020"`, `advertised host "h:1"`, "data port 65000", "array of 0 disks", "a capacity cannot be set"} {
 		require.ErrorContains(t, err, part)
 	}

@@ -184,7 +184,12 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	cfg := nameserver.Config{RPC: net.JoinHostPort(c.addrs.bind, m.rpcPort), HTTP: "-", Hosts: []string{c.addrs.advertised}, Profiles: c.cfg.Profiles, Listen: m.link.Listen,
+	cfg := nameserver.Config{
+		RPC:      net.JoinHostPort(c.addrs.bind, m.rpcPort),
+		HTTP:     "-",
+		Hosts:    []string{c.addrs.advertised},
+		Profiles: c.cfg.Profiles,
+		Listen:   m.link.Listen,
 		NameNode: namenode.Config{
 			FS: c.nodeFS(m.Node), NameDirs: []string{c.nameDir(index)}, Superuser: c.user, Log: log, Audit: c.cfg.Audit, Topology: c.resolveRack,
 			Files:    namenode.FileConfig{Defaults: dfs.ServerDefaults{Replication: uint16(c.cfg.Replication), KeyProvider: c.keys.uri}},
@@ -192,7 +197,8 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 			SafeMode: safemode.Config{Extension: -1},
 			// Detect dead DataNodes quickly enough for interactive use.
 			Blocks: blockmanager.Config{Liveness: blockmanager.Liveness{Heartbeat: time.Second, Recheck: 5 * time.Second, Stale: 5 * time.Second}},
-		}}
+		},
+	}
 	if c.temporary {
 		// Don't preallocate the edit log. That only speeds up syncs, which a temporary cluster
 		// skips.

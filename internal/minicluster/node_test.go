@@ -202,7 +202,10 @@ func TestTemporaryClusterLeavesNoFiles(t *testing.T) {
 // built-in clients connect even if that name resolves to another machine.
 func TestBindToWildcardAddress(t *testing.T) {
 	base := findFreePortRange(t, 5)
-	c := minicluster.Start(t, minicluster.Config{Datanodes: 2, Bind: "0.0.0.0", Advertise: "192.0.2.1", RPCPort: base, DataPort: base + 1}) // advertise an address that no host has
+	c := minicluster.Start(
+		t,
+		minicluster.Config{Datanodes: 2, Bind: "0.0.0.0", Advertise: "192.0.2.1", RPCPort: base, DataPort: base + 1},
+	) // advertise an address that no host has
 	require.Equal(t, fmt.Sprintf("hdfs://192.0.2.1:%d", base), c.URI())
 	writeFile(t, c.Client(), "/f", []byte("x"))
 	blocks, err := c.Client().BlockLocations(t.Context(), "/f", 0, 1)

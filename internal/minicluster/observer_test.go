@@ -117,7 +117,11 @@ func TestObserverResponsesMatchHDFS(t *testing.T) {
 	require.NoError(t, ask(ctx, s, "getFileInfo", root))
 	require.LessOrEqual(t, s.Load(), int64(c.NameNode().AppliedTxID()))
 	require.Positive(t, s.Load())
-	require.ErrorContains(t, ask(ctx, seen(observer.AppliedTxID()+10_000_000), "getFileInfo", root), "RetriableException: Observer Node is too far behind: serverStateId = ")
+	require.ErrorContains(
+		t,
+		ask(ctx, seen(observer.AppliedTxID()+10_000_000), "getFileInfo", root),
+		"RetriableException: Observer Node is too far behind: serverStateId = ",
+	)
 	for _, method := range []string{"msync", "getQuotaUsage", "delete"} {
 		require.ErrorContains(t, ask(ctx, s, method, root), "StandbyException", method)
 	}

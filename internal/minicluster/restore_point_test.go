@@ -37,7 +37,13 @@ func TestRollbackRestoresEveryByte(t *testing.T) {
 	err = cl.Mkdirs(ctx, "/r", client.MkdirsOptions{})
 	require.NoError(t, err)
 	require.NoError(t, cl.SetStoragePolicy(ctx, "/r", "RAID5"))
-	data := map[string][]byte{"/r/gone": randomBytes(2*raidBlock + 1), "/r/stays": randomBytes(raidBlock), "/r/cut": randomBytes(raidBlock - 1), "/grown": randomBytes(100_007), "/over": randomBytes(9)}
+	data := map[string][]byte{
+		"/r/gone":  randomBytes(2*raidBlock + 1),
+		"/r/stays": randomBytes(raidBlock),
+		"/r/cut":   randomBytes(raidBlock - 1),
+		"/grown":   randomBytes(100_007),
+		"/over":    randomBytes(9),
+	}
 	for path, b := range data {
 		writeFile(t, cl, path, b)
 	}

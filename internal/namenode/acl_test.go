@@ -153,7 +153,12 @@ func TestACLGrantsExpectedAccess(t *testing.T) {
 	require.Equal(t, "user::rwx,group::r-x,other::---", r.getfaclOutput("/d"))
 	require.NoError(t, r.ModifyACL(ctx, asUser("alice"), "/d", mustParseACL(t, "default:user:bob:rwx")))
 	require.Equal(t, "r-x", may("bob"), "a default ACL gives no access")
-	requireErrorKind(t, r.ModifyACL(ctx, asUser("bob"), "/d", mustParseACL(t, "user:bob:rwx")), dfs.Permission, "Permission denied. user=bob is not the owner of inode=/d")
+	requireErrorKind(
+		t,
+		r.ModifyACL(ctx, asUser("bob"), "/d", mustParseACL(t, "user:bob:rwx")),
+		dfs.Permission,
+		"Permission denied. user=bob is not the owner of inode=/d",
+	)
 }
 
 // TestNewInodesInheritDefaultACL checks the ACLs that new files and directories inherit, also after
@@ -163,7 +168,11 @@ func TestNewInodesInheritDefaultACL(t *testing.T) {
 		r := newTestCluster(t, 3, func(c *Config) { c.Attrs.MaskInherited = !posix })
 		r.mkdir("root", "/d", 0o755)
 		require.NoError(t, r.ModifyACL(ctx, asUser("root"), "/d", mustParseACL(t, "default:user:bob:rwx,default:group::rwx")))
-		_, err := r.NameNode.Mkdirs(ctx, asUser("root"), &protocol.MkdirsRequest{Path: "/d/a/b", Mode: 0o750, Unmasked: 0o777, HasUnmasked: true, CreateParent: true})
+		_, err := r.NameNode.Mkdirs(
+			ctx,
+			asUser("root"),
+			&protocol.MkdirsRequest{Path: "/d/a/b", Mode: 0o750, Unmasked: 0o777, HasUnmasked: true, CreateParent: true},
+		)
 		require.NoError(t, err)
 		req := newCreateRequest("/d/f", "w")
 		req.Mode = 0o640
@@ -229,7 +238,12 @@ func TestInvalidACLRequestsFail(t *testing.T) {
 
 	off := newTestCluster(t, 0, func(c *Config) { c.Attrs = AttrConfig{NoACLs: true, NoXAttrs: true} })
 	const disabledMsg = "has been disabled by setting dfs.namenode.%s.enabled to false."
-	requireErrorKind(t, off.ModifyACL(ctx, asUser("root"), "/", bob), dfs.ACL, "The ACL operation has been rejected.  Support for ACLs "+fmt.Sprintf(disabledMsg, "acls"))
+	requireErrorKind(
+		t,
+		off.ModifyACL(ctx, asUser("root"), "/", bob),
+		dfs.ACL,
+		"The ACL operation has been rejected.  Support for ACLs "+fmt.Sprintf(disabledMsg, "acls"),
+	)
 	_, err = off.ACLStatus(asUser("root"), "/")
 	require.True(t, dfs.Is(err, dfs.ACL))
 	_, err = off.ListXAttrs(asUser("root"), "/")

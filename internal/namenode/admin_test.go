@@ -237,7 +237,10 @@ func TestDataNodesOfOtherClustersAreRefused(t *testing.T) {
 	_, err = r.BlockReport(ctx, &control.BlockReportRequest{UUID: "dn-1", PoolID: "BP-other"})
 	require.Equal(t, dfs.IncorrectVersion, dfs.ErrorKind(err))
 	require.Equal(t, dfs.IncorrectVersion, dfs.ErrorKind(r.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: "BP-other"})))
-	_, err = r.BlockReport(ctx, &control.BlockReportRequest{UUID: "dn-1", PoolID: r.ClusterInfo().PoolID, Storage: "ds-1", Parts: 1, Count: 1 << 40, Blocks: []byte{1}})
+	_, err = r.BlockReport(
+		ctx,
+		&control.BlockReportRequest{UUID: "dn-1", PoolID: r.ClusterInfo().PoolID, Storage: "ds-1", Parts: 1, Count: 1 << 40, Blocks: []byte{1}},
+	)
 	require.Error(t, err)
 	reply, err := r.BlockReport(ctx, &control.BlockReportRequest{UUID: "nobody", PoolID: r.ClusterInfo().PoolID, Storage: "ds-1", Parts: 1})
 	require.NoError(t, err)

@@ -108,11 +108,19 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 	// group could never be completed.
 	if o.Previous.ID.IsStriped() && n.blocks.IsBlockGroupLengthInvalid(o.Previous) {
 		return nil, nil, &dfs.Error{Kind: dfs.Other, Path: req.Path, Msg: fmt.Sprintf(
-			"Commit length %d of block group %s in %s is wrong: a group can't be empty, or shorter than its internal blocks on the DataNodes", o.Previous.Length, o.Previous, req.Path)}
+			"Commit length %d of block group %s in %s is wrong: a group can't be empty, or shorter than its internal blocks on the DataNodes",
+			o.Previous.Length,
+			o.Previous,
+			req.Path,
+		)}
 	}
 	if f.Blocks >= n.cfg.Files.MaxBlocks {
-		return nil, nil, &dfs.Error{Kind: dfs.Other, Path: req.Path, Msg: "File has reached the limit on maximum number of blocks (dfs.namenode.fs-limits.max-blocks-per-file): " +
-			strconv.Itoa(f.Blocks) + " >= " + strconv.Itoa(n.cfg.Files.MaxBlocks)}
+		return nil, nil, &dfs.Error{
+			Kind: dfs.Other,
+			Path: req.Path,
+			Msg: "File has reached the limit on maximum number of blocks (dfs.namenode.fs-limits.max-blocks-per-file): " +
+				strconv.Itoa(f.Blocks) + " >= " + strconv.Itoa(n.cfg.Files.MaxBlocks),
+		}
 	}
 	policy := n.ns.EffectiveStoragePolicy(f.ID)
 	count := replicationForNewBlock(policy, f.Replication)
@@ -132,7 +140,11 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 		expectsMore := !n.IsStandalone() && live == 0 || n.restarted && r.now.Sub(n.started) < reportGracePeriod
 		if began := n.active.activeSince(); expectsMore && r.now.Sub(began) < reportGracePeriod {
 			// This NameNode became active before the DataNodes re-registered with it.
-			return nil, nil, &dfs.Error{Kind: dfs.Retriable, Path: req.Path, Msg: "Too few DataNodes have registered yet with this NameNode, which has just become active"}
+			return nil, nil, &dfs.Error{
+				Kind: dfs.Retriable,
+				Path: req.Path,
+				Msg:  "Too few DataNodes have registered yet with this NameNode, which has just become active",
+			}
 		}
 		excluded := "no"
 		if len(req.Exclude) > 0 {
@@ -269,8 +281,14 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 			return nil, nil, err
 		}
 		if stored.EC != nil && len(req.Nodes) != stored.EC.TotalUnits() {
-			return nil, nil, dfs.Errorf(dfs.IllegalArgument, "The new pipeline of block group %s has %d entries, but %s needs %d: one for each internal block, and an empty one for each that has failed",
-				req.Old, len(req.Nodes), stored.EC, stored.EC.TotalUnits())
+			return nil, nil, dfs.Errorf(
+				dfs.IllegalArgument,
+				"The new pipeline of block group %s has %d entries, but %s needs %d: one for each internal block, and an empty one for each that has failed",
+				req.Old,
+				len(req.Nodes),
+				stored.EC,
+				stored.EC.TotalUnits(),
+			)
 		}
 		return &op.UpdateBlocks{Head: r.newAtMostOnceOpHeader(0), File: stored.File, Holder: req.Holder,
 			Action: op.BlockPipeline, Old: req.Old.GenStamp, Block: req.New,

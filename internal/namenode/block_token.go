@@ -96,7 +96,12 @@ func (r *request) checkBlockWriteAccessLocked(file dfs.InodeID) error {
 			return nil
 		}
 	}
-	return dfs.Errorf(dfs.Permission, "Permission denied: user=%s, access=WRITE, inode %d: only a user who owns or may write a file can work on its blocks", r.who.User, file)
+	return dfs.Errorf(
+		dfs.Permission,
+		"Permission denied: user=%s, access=WRITE, inode %d: only a user who owns or may write a file can work on its blocks",
+		r.who.User,
+		file,
+	)
 }
 
 // canRenewLease reports whether the caller may renew holder's lease. With block tokens, that

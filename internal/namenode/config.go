@@ -248,8 +248,13 @@ func (c Config) Validate() error {
 	need(f.MinBlockSize > 0, "dfs.namenode.fs-limits.min-block-size %d is not positive", f.MinBlockSize)
 	need(f.Defaults.BytesPerChecksum > 0 && f.Defaults.BlockSize%int64(max(1, f.Defaults.BytesPerChecksum)) == 0,
 		"dfs.blocksize %d is not a multiple of dfs.bytes-per-checksum %d", f.Defaults.BlockSize, f.Defaults.BytesPerChecksum)
-	need(f.MinReplication <= f.Defaults.Replication && f.Defaults.Replication <= f.MaxReplication,
-		"dfs.replication %d is not between dfs.namenode.replication.min %d and dfs.replication.max %d", f.Defaults.Replication, f.MinReplication, f.MaxReplication)
+	need(
+		f.MinReplication <= f.Defaults.Replication && f.Defaults.Replication <= f.MaxReplication,
+		"dfs.replication %d is not between dfs.namenode.replication.min %d and dfs.replication.max %d",
+		f.Defaults.Replication,
+		f.MinReplication,
+		f.MaxReplication,
+	)
 	need(f.MaxReplication <= dfs.MaxReplication, "dfs.replication.max %d is above %d", f.MaxReplication, dfs.MaxReplication)
 	need(f.MaxBlocks > 0, "dfs.namenode.fs-limits.max-blocks-per-file %d is not positive", f.MaxBlocks)
 	need(f.MaxComponent > 0 && f.MaxComponent <= 1<<16-1, "dfs.namenode.fs-limits.max-component-length %d is not between 1 and 65535", f.MaxComponent)
@@ -258,15 +263,27 @@ func (c Config) Validate() error {
 	need(f.Trash.Checkpoint == 0 || f.Trash.Checkpoint >= time.Millisecond, "fs.trash.checkpoint.interval %v is below a millisecond", f.Trash.Checkpoint)
 	need(f.Trash.Homes[0] == '/', "dfs.user.home.dir.prefix %s is not an absolute path", f.Trash.Homes)
 	need(f.Guards.MaxObjects >= 0, "dfs.namenode.max.objects %d is negative", f.Guards.MaxObjects)
-	need(f.History.Window >= 0 && f.History.Step > 0 && f.History.Window/f.History.Step <= maxRestorePointSteps,
-		"redoubt.namenode.history.window %v is not between 0 and %d times redoubt.namenode.history.step %v", f.History.Window, maxRestorePointSteps, f.History.Step)
+	need(
+		f.History.Window >= 0 && f.History.Step > 0 && f.History.Window/f.History.Step <= maxRestorePointSteps,
+		"redoubt.namenode.history.window %v is not between 0 and %d times redoubt.namenode.history.step %v",
+		f.History.Window,
+		maxRestorePointSteps,
+		f.History.Step,
+	)
 	need(c.Durable.RetryCacheCapacity > 0,
 		"redoubt.namenode.retrycache.capacity %d is not positive", c.Durable.RetryCacheCapacity)
 	need(c.Durable.RetryCacheExpiry >= time.Second,
 		"dfs.namenode.retrycache.expirytime.millis %v is less than a second", c.Durable.RetryCacheExpiry)
 	need(f.ListLimit > 0, "dfs.ls.limit %d is not positive", f.ListLimit)
-	need(c.Attrs.MaxXAttrSize > 0 && c.Attrs.MaxXAttrSize <= 32<<10, "dfs.namenode.fs-limits.max-xattr-size %d is not between 1 and 32768", c.Attrs.MaxXAttrSize)
-	need(c.Attrs.BlockTokens.Enable || !f.Defaults.EncryptTransfer, "dfs.encrypt.data.transfer takes its keys from block tokens: set dfs.block.access.token.enable=true")
+	need(
+		c.Attrs.MaxXAttrSize > 0 && c.Attrs.MaxXAttrSize <= 32<<10,
+		"dfs.namenode.fs-limits.max-xattr-size %d is not between 1 and 32768",
+		c.Attrs.MaxXAttrSize,
+	)
+	need(
+		c.Attrs.BlockTokens.Enable || !f.Defaults.EncryptTransfer,
+		"dfs.encrypt.data.transfer takes its keys from block tokens: set dfs.block.access.token.enable=true",
+	)
 	need(c.SafeMode.MinDatanodes >= 0, "dfs.namenode.safemode.min.datanodes %d is negative", c.SafeMode.MinDatanodes)
 	need(c.Leases.Soft > 0 && c.Leases.Hard >= c.Leases.Soft, "lease limits: soft %v, hard %v: want 0 < soft <= hard", c.Leases.Soft, c.Leases.Hard)
 	need(c.Durable.CheckpointTxns > 0, "dfs.namenode.checkpoint.txns %d is not positive", c.Durable.CheckpointTxns)

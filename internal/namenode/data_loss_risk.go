@@ -49,7 +49,10 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 		}
 		visited[key] = true
 		if b.EC != nil {
-			forEachNodeCriticalToBlockGroup(&protocol.BlockHealth{Block: b.Block, Complete: true, EC: b.EC, Replicas: v.blocks.AppendReplicaHealth(nil, id)}, lost)
+			forEachNodeCriticalToBlockGroup(
+				&protocol.BlockHealth{Block: b.Block, Complete: true, EC: b.EC, Replicas: v.blocks.AppendReplicaHealth(nil, id)},
+				lost,
+			)
 		} else if b.Group != 0 {
 			v.forEachNodeCriticalToParityGroupLocked(b.Group, lost)
 		} else if replicas := v.blocks.AppendReplicaHealth(nil, id); len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0 {

@@ -46,7 +46,10 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	if err := n.checkSameCluster(req.Cluster); err != nil {
 		return nil, err
 	}
-	if err := n.cfg.dataTransferSecurity().CheckMatchesDataNode(req.Data); err != nil && !req.IsHadoop { // Hadoop DataNodes do not send their data security settings
+	if err := n.cfg.dataTransferSecurity().CheckMatchesDataNode(
+		req.Data,
+	); err != nil &&
+		!req.IsHadoop { // Hadoop DataNodes do not send their data security settings
 		return nil, err
 	}
 	if err := n.FeatureLevel().CheckSupported(req.MaxLevel, "this DataNode"); err != nil && !req.IsHadoop {
@@ -83,8 +86,15 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	n.heartbeatResponses.forgetDataNode(node.UUID)
 	n.nsMu.RLock()
 	n.blocks.RegisterDataNode(n.now(), &blockmanager.Registration{
-		Node: node, Location: location, SoftwareVersion: req.SoftwareVersion, Storages: req.Storages, Admin: admin, Moves: req.SupportsMove, IsHadoop: req.IsHadoop,
-		Verifies: req.SupportsVerify, MaxLevel: req.MaxLevel,
+		Node:            node,
+		Location:        location,
+		SoftwareVersion: req.SoftwareVersion,
+		Storages:        req.Storages,
+		Admin:           admin,
+		Moves:           req.SupportsMove,
+		IsHadoop:        req.IsHadoop,
+		Verifies:        req.SupportsVerify,
+		MaxLevel:        req.MaxLevel,
 	})
 	n.nsMu.RUnlock()
 	if n.hosts.Load() != lists { // a concurrent -refreshNodes may have missed this DataNode

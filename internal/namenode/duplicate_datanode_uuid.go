@@ -26,7 +26,12 @@ type datanodeProcessTracker struct {
 }
 
 func newDataNodeProcessTracker(heartbeat time.Duration, log *slog.Logger) *datanodeProcessTracker {
-	return &datanodeProcessTracker{log: log, takeoverTimeout: 2*heartbeat + time.Second, current: map[string]*datanodeProcess{}, duplicates: map[string]duplicateProcess{}}
+	return &datanodeProcessTracker{
+		log:             log,
+		takeoverTimeout: 2*heartbeat + time.Second,
+		current:         map[string]*datanodeProcess{},
+		duplicates:      map[string]duplicateProcess{},
+	}
 }
 
 type datanodeProcess struct {
@@ -68,7 +73,12 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 	if old.lastHeartbeat.After(r.firstRefused) {
 		kind = dfs.DisallowedDataNode
 	}
-	return dfs.Errorf(kind, "DataNode %s is alive at %s: two processes have the same UUID; was its directory copied? Remove current/VERSION and the blocks of the copy", uuid, old.addr)
+	return dfs.Errorf(
+		kind,
+		"DataNode %s is alive at %s: two processes have the same UUID; was its directory copied? Remove current/VERSION and the blocks of the copy",
+		uuid,
+		old.addr,
+	)
 }
 
 func (p *datanodeProcess) isDisconnected() bool {

@@ -74,7 +74,12 @@ func (n *NameNode) ZoneForPath(c *protocol.Caller, cmd, path string) (zone *dfs.
 
 // forEachZone calls its callback for each encryption zone after the given inode ID, until a page is
 // full. It requires superuser privilege.
-func (n *NameNode) forEachZone(c *protocol.Caller, auditCmd string, after dfs.InodeID, addToPage func(zones.ResolvedZone, *namespace.ResolvedPath) (pageLen int)) (more bool, err error) {
+func (n *NameNode) forEachZone(
+	c *protocol.Caller,
+	auditCmd string,
+	after dfs.InodeID,
+	addToPage func(zones.ResolvedZone, *namespace.ResolvedPath) (pageLen int),
+) (more bool, err error) {
 	err = n.runAuditedRead(c, auditCmd, "", func(r *request) error {
 		some := n.zones != nil // with no KMS and no zones, any user gets an empty list
 		n.ns.ForEachEncryptionZone(0, func(dfs.InodeID) bool {
@@ -182,7 +187,11 @@ func (r *request) prepareReencryptLocked(path string, cancel bool) (op.Op, any, 
 // runMutationWithKMSLookup runs a mutation that might need a value from the KMS, which must not be
 // called under the namespace lock. If the mutation returns a missingKeyError, the value is fetched
 // without the lock and the mutation runs again.
-func (r *request) runMutationWithKMSLookup(ctx context.Context, fetchFromKMS func(context.Context, string) (string, error), mutation func() (any, error)) (any, error) {
+func (r *request) runMutationWithKMSLookup(
+	ctx context.Context,
+	fetchFromKMS func(context.Context, string) (string, error),
+	mutation func() (any, error),
+) (any, error) {
 	for r.key = (kmsResult{}); ; {
 		result, err := mutation()
 		missing, ok := errors.AsType[missingKeyError](err)
@@ -203,9 +212,18 @@ func (r *request) newFileEDEKLocked(req *protocol.CreateRequest) (string, error)
 	case f.ID == 0 || isReservedRawPath(req.Path):
 		return "", nil
 	case !req.CanEncrypt || f.Protocol != dfs.CryptoProtocol:
-		return "", dfs.Errorf(dfs.UnknownCryptoProtocol, "No crypto protocol versions provided by the client are supported: %s is in an encryption zone, and this client can't encrypt.", req.Path)
+		return "", dfs.Errorf(
+			dfs.UnknownCryptoProtocol,
+			"No crypto protocol versions provided by the client are supported: %s is in an encryption zone, and this client can't encrypt.",
+			req.Path,
+		)
 	case r.n.zones == nil:
-		return "", dfs.Errorf(dfs.Other, "Can't create %s in an encryption zone since no key provider is available: set %s on the NameNode.", req.Path, kms.PathKey)
+		return "", dfs.Errorf(
+			dfs.Other,
+			"Can't create %s in an encryption zone since no key provider is available: set %s on the NameNode.",
+			req.Path,
+			kms.PathKey,
+		)
 	}
 	return r.key.valueForEncryptionKey(f.Key)
 }

@@ -39,7 +39,11 @@ func (c ErasureConfig) Validate() error {
 	if inode.ECPolicyTable(nil).ByName([]byte(c.Default)) != nil {
 		return nil
 	}
-	return fmt.Errorf("namenode: dfs.namenode.ec.system.default.policy %q is not a built-in policy: choose from %s", c.Default, joinECPolicyNames(listECPolicies(nil), ", "))
+	return fmt.Errorf(
+		"namenode: dfs.namenode.ec.system.default.policy %q is not a built-in policy: choose from %s",
+		c.Default,
+		joinECPolicyNames(listECPolicies(nil), ", "),
+	)
 }
 
 // ecPolicyCall describes an erasure coding policy operation, for authorization and auditing.
@@ -98,8 +102,11 @@ func (n *NameNode) findEnabledECPolicyLocked(name string) (*dfs.ECPolicy, error)
 	if p := n.ns.ECPolicies().ByName([]byte(name)); p != nil && n.ecPolicyStateLocked(p) == dfs.ECEnabled {
 		return p, nil
 	}
-	return nil, newInvalidECPolicyError("Policy '%s' does not match any enabled erasure coding policies: [%s]. An erasure coding policy can be enabled by enableErasureCodingPolicy API.",
-		name, joinECPolicyNames(n.enabledECPoliciesLocked(), ", "))
+	return nil, newInvalidECPolicyError(
+		"Policy '%s' does not match any enabled erasure coding policies: [%s]. An erasure coding policy can be enabled by enableErasureCodingPolicy API.",
+		name,
+		joinECPolicyNames(n.enabledECPoliciesLocked(), ", "),
+	)
 }
 
 // chooseECPolicyLocked returns a new file's erasure coding policy ID, or 0 for replication. dir is

@@ -57,33 +57,53 @@ func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, a
 
 // SetPermission sets the mode of path. Only the owner or a superuser may do so.
 func (n *NameNode) SetPermission(ctx context.Context, c *protocol.Caller, path string, mode dfs.Mode) error {
-	_, err := n.setInodeAttributes(ctx, c, "setPermission", "set permission for", path, permission.RequiredAccess{Owner: true}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
-		o.Mask, o.Mode = op.AttrMode, mode&dfs.ModeMask
-		return nil
-	})
+	_, err := n.setInodeAttributes(
+		ctx,
+		c,
+		"setPermission",
+		"set permission for",
+		path,
+		permission.RequiredAccess{Owner: true},
+		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
+			o.Mask, o.Mode = op.AttrMode, mode&dfs.ModeMask
+			return nil
+		},
+	)
 	return err
 }
 
 // SetOwner sets the owner and group of path; an empty string leaves that value unchanged. An owner
 // may only change the group to one that they belong to. Anything else requires a superuser.
 func (n *NameNode) SetOwner(ctx context.Context, c *protocol.Caller, path, owner, group string) error {
-	_, err := n.setInodeAttributes(ctx, c, "setOwner", "set owner for", path, permission.RequiredAccess{Owner: true}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
-		if !r.who.IsSuperuser {
-			if owner != "" && owner != r.who.User {
-				return &dfs.Error{Kind: dfs.Permission, Path: path, Msg: "User " + r.who.User + " is not a super user (non-super user cannot change owner)."}
+	_, err := n.setInodeAttributes(
+		ctx,
+		c,
+		"setOwner",
+		"set owner for",
+		path,
+		permission.RequiredAccess{Owner: true},
+		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
+			if !r.who.IsSuperuser {
+				if owner != "" && owner != r.who.User {
+					return &dfs.Error{
+						Kind: dfs.Permission,
+						Path: path,
+						Msg:  "User " + r.who.User + " is not a super user (non-super user cannot change owner).",
+					}
+				}
+				if group != "" && !r.isCallerInGroup(group) {
+					return &dfs.Error{Kind: dfs.Permission, Path: path, Msg: "User " + r.who.User + " does not belong to " + group}
+				}
 			}
-			if group != "" && !r.isCallerInGroup(group) {
-				return &dfs.Error{Kind: dfs.Permission, Path: path, Msg: "User " + r.who.User + " does not belong to " + group}
+			if owner != "" {
+				o.Mask, o.Owner = o.Mask|op.AttrOwner, owner
 			}
-		}
-		if owner != "" {
-			o.Mask, o.Owner = o.Mask|op.AttrOwner, owner
-		}
-		if group != "" {
-			o.Mask, o.Group = o.Mask|op.AttrGroup, group
-		}
-		return nil
-	})
+			if group != "" {
+				o.Mask, o.Group = o.Mask|op.AttrGroup, group
+			}
+			return nil
+		},
+	)
 	return err
 }
 
@@ -93,15 +113,23 @@ func (r *request) isCallerInGroup(group string) bool {
 
 // SetTimes sets the modification and access times of path; -1 leaves a time unchanged.
 func (n *NameNode) SetTimes(ctx context.Context, c *protocol.Caller, path string, mtime, atime int64) error {
-	_, err := n.setInodeAttributes(ctx, c, "setTimes", "set times", path, permission.RequiredAccess{Target: dfs.Write}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
-		if mtime != -1 {
-			o.Mask, o.ModTime = o.Mask|op.AttrModTime, mtime
-		}
-		if atime != -1 {
-			o.Mask, o.AccessTime = o.Mask|op.AttrAccessTime, atime
-		}
-		return nil
-	})
+	_, err := n.setInodeAttributes(
+		ctx,
+		c,
+		"setTimes",
+		"set times",
+		path,
+		permission.RequiredAccess{Target: dfs.Write},
+		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
+			if mtime != -1 {
+				o.Mask, o.ModTime = o.Mask|op.AttrModTime, mtime
+			}
+			if atime != -1 {
+				o.Mask, o.AccessTime = o.Mask|op.AttrAccessTime, atime
+			}
+			return nil
+		},
+	)
 	return err
 }
 
@@ -111,12 +139,20 @@ func (n *NameNode) SetReplication(ctx context.Context, c *protocol.Caller, path 
 	if err := n.validateReplicationFactor(path, replication); err != nil {
 		return false, err
 	}
-	changed, err := n.setInodeAttributes(ctx, c, "setReplication", "set replication for", path, permission.RequiredAccess{Target: dfs.Write, Optional: true}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
-		if ino.IsFile() && ino.EC == nil {
-			o.Mask, o.Replication = op.AttrReplication, replication
-		}
-		return nil
-	})
+	changed, err := n.setInodeAttributes(
+		ctx,
+		c,
+		"setReplication",
+		"set replication for",
+		path,
+		permission.RequiredAccess{Target: dfs.Write, Optional: true},
+		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
+			if ino.IsFile() && ino.EC == nil {
+				o.Mask, o.Replication = op.AttrReplication, replication
+			}
+			return nil
+		},
+	)
 	if err != nil || changed == 0 {
 		return false, err
 	}
@@ -141,12 +177,30 @@ func (n *NameNode) SetStoragePolicy(ctx context.Context, c *protocol.Caller, pat
 	if err := n.checkStoragePolicyAccess(c, cmd, map[bool]string{true: "set storage policy", false: "unset storage policy"}[policy != ""]); err != nil {
 		return err
 	}
-	_, err := n.setInodeAttributes(ctx, c, cmd, "set storage policy for", path, permission.RequiredAccess{Target: dfs.Write}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
-		o.Mask, o.Policy = op.AttrPolicy, p.ID
-		return rejectCreateOnlyPolicyChange(ino, p)
-	})
+	_, err := n.setInodeAttributes(
+		ctx,
+		c,
+		cmd,
+		"set storage policy for",
+		path,
+		permission.RequiredAccess{Target: dfs.Write},
+		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
+			o.Mask, o.Policy = op.AttrPolicy, p.ID
+			return rejectCreateOnlyPolicyChange(ino, p)
+		},
+	)
 	if live := n.blocks.ParityCapableNodeCount(); err == nil && p.ParityGroupSize() > 0 && live < minParityNodes {
-		n.log.Warn("too few DataNodes for parity groups; blocks keep two replicas until there are more", "path", path, "policy", policy, "live", live, "needed", minParityNodes)
+		n.log.Warn(
+			"too few DataNodes for parity groups; blocks keep two replicas until there are more",
+			"path",
+			path,
+			"policy",
+			policy,
+			"live",
+			live,
+			"needed",
+			minParityNodes,
+		)
 	}
 	return err
 }

@@ -119,7 +119,11 @@ func (r *request) blockLocationsLocked(path string, offset, length int64) (*dfs.
 		return nil, namespace.Inode{}, err
 	}
 	if r.who.IsSuperuser && r.n.isUnreadableBySuperuserLocked(f) {
-		return nil, namespace.Inode{}, &dfs.Error{Kind: dfs.Permission, Path: path, Msg: "Access is denied for " + r.who.User + " since the superuser is not allowed to perform this operation."}
+		return nil, namespace.Inode{}, &dfs.Error{
+			Kind: dfs.Permission,
+			Path: path,
+			Msg:  "Access is denied for " + r.who.User + " since the superuser is not allowed to perform this operation.",
+		}
 	}
 	lb := r.locateBlocksLocked(new(locationArena), f, offset, length)
 	if f.HasXAttrs && !isReservedRawPath(path) {
@@ -163,8 +167,11 @@ func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) e
 	if !unlocated {
 		return nil
 	}
-	return &dfs.Error{Kind: dfs.SafeMode, Path: path,
-		Msg: "Zero blocklocations for " + path + ". Name node is in safe mode.\nIts DataNodes have not reported yet. Safe mode ends automatically once they have."}
+	return &dfs.Error{
+		Kind: dfs.SafeMode,
+		Path: path,
+		Msg:  "Zero blocklocations for " + path + ". Name node is in safe mode.\nIts DataNodes have not reported yet. Safe mode ends automatically once they have.",
+	}
 }
 
 // isUnreadableBySuperuserLocked reports whether f has the extended attribute that denies the
@@ -412,7 +419,12 @@ func (n *NameNode) StoragePolicy(c *protocol.Caller, path string) (p dfs.Policy,
 
 // withInodeUnderReadLock resolves path, which must exist, checks the caller's access and calls fn
 // with the inode under the namespace read lock.
-func (n *NameNode) withInodeUnderReadLock(c *protocol.Caller, auditCmd, path string, p permission.RequiredAccess, fn func(r *request, ino *namespace.Inode) error) error {
+func (n *NameNode) withInodeUnderReadLock(
+	c *protocol.Caller,
+	auditCmd, path string,
+	p permission.RequiredAccess,
+	fn func(r *request, ino *namespace.Inode) error,
+) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err

@@ -69,8 +69,12 @@ func (n *NameNode) validateCreateRequest(req *protocol.CreateRequest) (policy ui
 		return 0, err
 	}
 	if req.BlockSize < f.MinBlockSize {
-		return 0, &dfs.Error{Kind: dfs.Other, Path: req.Path, Msg: "Specified block size is less than configured minimum value (dfs.namenode.fs-limits.min-block-size): " +
-			strconv.FormatInt(req.BlockSize, 10) + " < " + strconv.FormatInt(f.MinBlockSize, 10)}
+		return 0, &dfs.Error{
+			Kind: dfs.Other,
+			Path: req.Path,
+			Msg: "Specified block size is less than configured minimum value (dfs.namenode.fs-limits.min-block-size): " +
+				strconv.FormatInt(req.BlockSize, 10) + " < " + strconv.FormatInt(f.MinBlockSize, 10),
+		}
 	}
 	if req.Holder == "" {
 		return 0, &dfs.Error{Kind: dfs.IllegalArgument, Path: req.Path, Msg: "create without a client name"}
@@ -112,9 +116,17 @@ func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (
 		return nil, &dfs.Error{Kind: dfs.InvalidPath, Path: req.Path, Msg: "Invalid path name " + req.Path}
 	}
 	o := &op.Create{
-		Mode: req.Mode & dfs.ModeMask &^ dfs.Sticky, Unmasked: req.Unmasked & dfs.ModeMask &^ dfs.Sticky, HasUnmasked: req.HasUnmasked && !r.n.cfg.Attrs.MaskInherited,
-		Owner: r.who.User, Holder: req.Holder, Machine: r.clientMachine(), Flags: req.Flags, CreateParent: req.CreateParent,
-		Replication: req.Replication, BlockSize: req.BlockSize, Policy: policy,
+		Mode:         req.Mode & dfs.ModeMask &^ dfs.Sticky,
+		Unmasked:     req.Unmasked & dfs.ModeMask &^ dfs.Sticky,
+		HasUnmasked:  req.HasUnmasked && !r.n.cfg.Attrs.MaskInherited,
+		Owner:        r.who.User,
+		Holder:       req.Holder,
+		Machine:      r.clientMachine(),
+		Flags:        req.Flags,
+		CreateParent: req.CreateParent,
+		Replication:  req.Replication,
+		BlockSize:    req.BlockSize,
+		Policy:       policy,
 	}
 	if old := w.Last(); old != nil {
 		if err := r.checkOverwriteAllowedLocked(old, req); err != nil {
@@ -285,7 +297,11 @@ func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string
 	if !corrupt && len(locs)+len(n.blocks.ExpectedLocations(last.ID)) >= want { // count expected replicas too, whose reports may be in flight
 		return nil
 	}
-	return &dfs.Error{Kind: dfs.Retriable, Path: path, Msg: "append: lastBlock=" + last.Block.String() + " of src=" + path + " is not sufficiently replicated yet."}
+	return &dfs.Error{
+		Kind: dfs.Retriable,
+		Path: path,
+		Msg:  "append: lastBlock=" + last.Block.String() + " of src=" + path + " is not sufficiently replicated yet.",
+	}
 }
 
 // Truncate shortens a file to length. It returns false if the DataNodes must first truncate the
@@ -322,7 +338,13 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 				return nil, nil, err
 			}
 		}
-		return &op.Truncate{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), File: f.ID, Length: length, Holder: recoveryHolder, Machine: r.clientMachine()}, nil, nil
+		return &op.Truncate{
+			Head:    r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
+			File:    f.ID,
+			Length:  length,
+			Holder:  recoveryHolder,
+			Machine: r.clientMachine(),
+		}, nil, nil
 	})
 	r.auditWithStatus(err, "truncate", path)
 	if err != nil {
@@ -362,7 +384,14 @@ func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request,
 			return nil, err
 		}
 		if !closed {
-			return nil, newLeaseConflictError(dfs.RecoveryInProgress, op, path, holder, r.clientMachine(), "because lease recovery is in progress. Try again later.")
+			return nil, newLeaseConflictError(
+				dfs.RecoveryInProgress,
+				op,
+				path,
+				holder,
+				r.clientMachine(),
+				"because lease recovery is in progress. Try again later.",
+			)
 		}
 	}
 }
@@ -380,7 +409,14 @@ func (r *request) leaseConflictErrorLocked(f *namespace.Inode, path, op, holder 
 		return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because the file is under construction but no leases found.")
 	}
 	if _, recovering := r.n.leases.recoveries.FileRecoveryStatus(f.ID); recovering || open.Holder == recoveryHolder {
-		return newLeaseConflictError(dfs.RecoveryInProgress, op, path, holder, r.clientMachine(), "because another recovery is in progress by "+open.Holder+" on "+open.Machine)
+		return newLeaseConflictError(
+			dfs.RecoveryInProgress,
+			op,
+			path,
+			holder,
+			r.clientMachine(),
+			"because another recovery is in progress by "+open.Holder+" on "+open.Machine,
+		)
 	}
 	if open.Holder == holder {
 		return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because "+holder+" is already the current lease holder.")
@@ -388,7 +424,14 @@ func (r *request) leaseConflictErrorLocked(f *namespace.Inode, path, op, holder 
 	if r.n.leases.renewals.IsSoftExpired(open.Holder, r.now) {
 		return &softLimitExpiredError{f.ID}
 	}
-	return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because this file lease is currently owned by "+open.Holder+" on "+open.Machine)
+	return newLeaseConflictError(
+		dfs.BeingCreated,
+		op,
+		path,
+		holder,
+		r.clientMachine(),
+		"because this file lease is currently owned by "+open.Holder+" on "+open.Machine,
+	)
 }
 
 func newLeaseConflictError(kind dfs.Kind, op, path, holder, clientMachine, reason string) error {

@@ -191,7 +191,10 @@ func TestAppendSupportsEachClientsRPCSequence(t *testing.T) {
 		nodes, storages = append(nodes, l.Node.DataNodeID), append(storages, l.Storage)
 	}
 	next := fresh.Block
-	require.NoError(t, r.UpdatePipeline(ctx, asUser("root"), &protocol.UpdatePipelineRequest{Holder: "w2", Old: lb.Block, New: next, Nodes: nodes, Storages: storages}))
+	require.NoError(
+		t,
+		r.UpdatePipeline(ctx, asUser("root"), &protocol.UpdatePipelineRequest{Holder: "w2", Old: lb.Block, New: next, Nodes: nodes, Storages: storages}),
+	)
 	next.Length = 150
 	for _, n := range nodes {
 		r.dataNode(n.UUID).sendIncrementalReport(protocol.EventReceived, next)
@@ -286,7 +289,12 @@ func TestAddBlockFailsWithoutDataNodes(t *testing.T) {
 	r := newTestCluster(t, 0)
 	r.createFile("root", "/f", "w")
 	_, err := r.AddBlock(ctx, asUser("root"), &protocol.AddBlockRequest{Path: "/f", Holder: "w"})
-	requireErrorKind(t, err, dfs.Other, "File /f could only be written to 0 of the 1 minReplication nodes. There are 0 datanode(s) running and no node(s) are excluded in this operation.")
+	requireErrorKind(
+		t,
+		err,
+		dfs.Other,
+		"File /f could only be written to 0 of the 1 minReplication nodes. There are 0 datanode(s) running and no node(s) are excluded in this operation.",
+	)
 	require.Equal(t, int64(0), r.NamespaceCounts().Blocks, "nothing was logged for it")
 }
 

@@ -41,7 +41,15 @@ func format(fs vfs.FS, nameDirs, editsDirs []string, clusterID string, level fea
 	// Store the root directory's timestamps in the fsimage, so that every start sees the same ones.
 	// The root's owner is set at the first start.
 	root := namespace.New(namespace.Options{Mode: 0o755, Time: time.Now().UnixMilli(), FeatureLevel: level})
-	return cluster, journal.FormatWithCallback(fs, nameDirs, editsDirs, cluster, &privateCheckpointView{root.NewCheckpointView(), root}, force, func() { beforeCommit(cluster) })
+	return cluster, journal.FormatWithCallback(
+		fs,
+		nameDirs,
+		editsDirs,
+		cluster,
+		&privateCheckpointView{root.NewCheckpointView(), root},
+		force,
+		func() { beforeCommit(cluster) },
+	)
 }
 
 // FormatWithState initializes empty name directories with an existing cluster's namespace. The edit
@@ -71,8 +79,14 @@ func NewClusterIdentity(clusterID string, now time.Time) dfs.ClusterInfo {
 		clusterID = fmt.Sprintf("CID-%x-%x-%x-%x-%x", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
 	}
 	return dfs.ClusterInfo{
-		ClusterID:   clusterID,
-		PoolID:      "BP-" + strconv.FormatUint(uint64(binary.BigEndian.Uint32(r[16:20])&0x7fffffff), 10) + "-127.0.0.1-" + strconv.FormatInt(now.UnixMilli(), 10),
+		ClusterID: clusterID,
+		PoolID: "BP-" + strconv.FormatUint(
+			uint64(binary.BigEndian.Uint32(r[16:20])&0x7fffffff),
+			10,
+		) + "-127.0.0.1-" + strconv.FormatInt(
+			now.UnixMilli(),
+			10,
+		),
 		NamespaceID: binary.BigEndian.Uint32(r[20:24]) & 0x7fffffff,
 	}
 }

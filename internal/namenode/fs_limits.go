@@ -74,8 +74,11 @@ func (n *NameNode) checkRAID5PolicyAllowed(p dfs.Policy, path string) error {
 // parent directory is full.
 func (r *request) validateNewPathComponents(w *namespace.ResolvedPath, path string) error {
 	if len(w.Names) > 0 && w.Names[0] == ".reserved" {
-		return &dfs.Error{Kind: dfs.Other, Path: path,
-			Msg: `File name ".reserved" is reserved and cannot be created. If this is during upgrade change the name of the existing file or directory to another name before upgrading to the new release.`}
+		return &dfs.Error{
+			Kind: dfs.Other,
+			Path: path,
+			Msg:  `File name ".reserved" is reserved and cannot be created. If this is during upgrade change the name of the existing file or directory to another name before upgrading to the new release.`,
+		}
 	}
 	f := &r.n.cfg.Files
 	for i := len(w.Inodes) - 1; i < len(w.Names); i++ {

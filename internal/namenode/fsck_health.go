@@ -40,7 +40,13 @@ const (
 
 // visitTreeHealth calls fn with the health of every inode at and below root, parents first, in name
 // order. As in HDFS, the user must be allowed to list the directories and read the files.
-func (v *healthView) visitTreeHealth(ctx context.Context, checker *permission.Checker, path string, root *namespace.Inode, fn func(*protocol.FileHealth) error) error {
+func (v *healthView) visitTreeHealth(
+	ctx context.Context,
+	checker *permission.Checker,
+	path string,
+	root *namespace.Inode,
+	fn func(*protocol.FileHealth) error,
+) error {
 	enter := func(p string, dir *namespace.Inode) error {
 		if want := dfs.Read | dfs.Execute; !checker.HasAccess(want, dir) {
 			return checker.PermissionDeniedError(want, p, dir)

@@ -47,5 +47,14 @@ func TestManyFiles(t *testing.T) {
 			Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 128 << 20})
 		do(&op.Close{File: made.(*op.CreateResult).Status.ID, Holder: "me"})
 	}
-	require.NoError(t, journal.FormatWithInitialState(vfs.OS(), []string{dir}, NewClusterIdentity("", time.Now()), &privateCheckpointView{state.NewCheckpointView(), state}, *manyDir != ""))
+	require.NoError(
+		t,
+		journal.FormatWithInitialState(
+			vfs.OS(),
+			[]string{dir},
+			NewClusterIdentity("", time.Now()),
+			&privateCheckpointView{state.NewCheckpointView(), state},
+			*manyDir != "",
+		),
+	)
 }

@@ -61,7 +61,9 @@ var ctx = context.Background()
 
 // groupsForTests maps the test users to groups. alice and bob are ordinary users; carol is in the
 // supergroup.
-var groupsForTests = usergroups.StaticGroups{Table: map[string][]string{"alice": {"staff"}, "bob": {"staff", "dev"}, "carol": {"supergroup"}, "root": {"root"}, "eve": {}}}
+var groupsForTests = usergroups.StaticGroups{
+	Table: map[string][]string{"alice": {"staff"}, "bob": {"staff", "dev"}, "carol": {"supergroup"}, "root": {"root"}, "eve": {}},
+}
 
 // newTestCluster formats and starts a NameNode with the given number of fake DataNodes.
 func newTestCluster(t testing.TB, datanodes int, configure ...func(*Config)) *testCluster {
@@ -134,8 +136,11 @@ func (tc *testCluster) restartAndVerifyState() {
 
 func (tc *testCluster) addDataNode() *fakeDataNode {
 	i := len(tc.nodes) + 1
-	d := &fakeDataNode{cluster: tc, id: dfs.DataNodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867},
-		disk: dfs.StorageReport{UUID: fmt.Sprintf("ds-%d", i), Type: dfs.StorageDisk, Capacity: tc.nodeCapacity, Remaining: tc.nodeCapacity}}
+	d := &fakeDataNode{
+		cluster: tc,
+		id:      dfs.DataNodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867},
+		disk:    dfs.StorageReport{UUID: fmt.Sprintf("ds-%d", i), Type: dfs.StorageDisk, Capacity: tc.nodeCapacity, Remaining: tc.nodeCapacity},
+	}
 	tc.nodes = append(tc.nodes, d)
 	d.register()
 	d.sendBlockReport()
@@ -171,7 +176,14 @@ func (d *fakeDataNode) sendBlockReport(blocks ...dfs.Block) {
 
 // sendBlockReportInState sends a full block report in which all replicas have the given state.
 func (d *fakeDataNode) sendBlockReportInState(state dfs.ReplicaState, blocks ...dfs.Block) {
-	req := control.BlockReportRequest{UUID: d.id.UUID, PoolID: d.cluster.ClusterInfo().PoolID, Storage: d.disk.UUID, ReportID: reportID.Add(1), Parts: 1, Count: len(blocks)}
+	req := control.BlockReportRequest{
+		UUID:     d.id.UUID,
+		PoolID:   d.cluster.ClusterInfo().PoolID,
+		Storage:  d.disk.UUID,
+		ReportID: reportID.Add(1),
+		Parts:    1,
+		Count:    len(blocks),
+	}
 	var last dfs.BlockID
 	for _, b := range blocks {
 		req.Blocks = control.AppendReplica(req.Blocks, last, protocol.Replica{Block: b, State: state})
@@ -225,7 +237,15 @@ func asUserWithCallID(user string, callID int32) *protocol.Caller {
 }
 
 func newCreateRequest(p, holder string) *protocol.CreateRequest {
-	return &protocol.CreateRequest{Path: p, Mode: 0o644, Holder: holder, Flags: protocol.CreateFlagCreate, CreateParent: true, Replication: 3, BlockSize: 1 << 20}
+	return &protocol.CreateRequest{
+		Path:         p,
+		Mode:         0o644,
+		Holder:       holder,
+		Flags:        protocol.CreateFlagCreate,
+		CreateParent: true,
+		Replication:  3,
+		BlockSize:    1 << 20,
+	}
 }
 
 func (tc *testCluster) createFile(user, p, holder string) *dfs.FileStatus {

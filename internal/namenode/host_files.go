@@ -154,7 +154,12 @@ func (c *HostsConfig) readJSONHostsFile() (hostEntries, error) {
 		case "IN_MAINTENANCE":
 			h.maintenance[name] = maintenanceExpiry(e.MaintenanceExpireTimeInMS)
 		default:
-			return hostEntries{}, fmt.Errorf("%s: host %s: adminState is %s: want NORMAL, DECOMMISSIONED or IN_MAINTENANCE", c.Include, e.HostName, e.AdminState)
+			return hostEntries{}, fmt.Errorf(
+				"%s: host %s: adminState is %s: want NORMAL, DECOMMISSIONED or IN_MAINTENANCE",
+				c.Include,
+				e.HostName,
+				e.AdminState,
+			)
 		}
 	}
 	return h, nil
@@ -230,7 +235,12 @@ func (h *HostLists) findHostWithExpiredMaintenance(lastCheck, now time.Time) (ho
 // reloadHostFiles reads the include and exclude files named by the current configuration, which may
 // have changed since startup.
 func (n *NameNode) reloadHostFiles() error {
-	return n.reloadSettings(func(c *Config) error { return n.loadHostFiles(&c.Hosts) }, "dfs.hosts", "dfs.hosts.exclude", "dfs.namenode.hosts.provider.classname")
+	return n.reloadSettings(
+		func(c *Config) error { return n.loadHostFiles(&c.Hosts) },
+		"dfs.hosts",
+		"dfs.hosts.exclude",
+		"dfs.namenode.hosts.provider.classname",
+	)
 }
 
 func (n *NameNode) loadHostFiles(c *HostsConfig) error {
@@ -262,7 +272,12 @@ func (n *NameNode) loadHostsAtStartup(c HostsConfig) error {
 func (n *NameNode) admitDataNode(d dfs.DataNodeID) (dfs.AdminState, error) {
 	h := n.hosts.Load()
 	if !h.IsAllowed(d) {
-		return 0, dfs.Errorf(dfs.DisallowedDataNode, "Datanode denied communication with namenode because the host is not in the include-list: %s:%d", d.IP, d.XferPort)
+		return 0, dfs.Errorf(
+			dfs.DisallowedDataNode,
+			"Datanode denied communication with namenode because the host is not in the include-list: %s:%d",
+			d.IP,
+			d.XferPort,
+		)
 	}
 	return h.adminState(d, n.wallTime(n.now())), nil
 }

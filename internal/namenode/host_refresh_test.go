@@ -64,7 +64,13 @@ func TestHostsFileStartsAndEndsMaintenance(t *testing.T) {
 		r.advanceTime(3 * time.Second)
 		require.Equal(t, dfs.AdminNormal, r.adminStates()[held.id.UUID], "its time is over")
 
-		refresh(fmt.Sprintf(`{"hostName":"%s","port":9866,"adminState":"IN_MAINTENANCE"}`+"\n"+`{"hostName":"%s","adminState":"DECOMMISSIONED"}`, r.nodes[0].id.IP, r.nodes[1].id.Host))
+		refresh(
+			fmt.Sprintf(
+				`{"hostName":"%s","port":9866,"adminState":"IN_MAINTENANCE"}`+"\n"+`{"hostName":"%s","adminState":"DECOMMISSIONED"}`,
+				r.nodes[0].id.IP,
+				r.nodes[1].id.Host,
+			),
+		)
 		require.Equal(t, dfs.AdminInMaintenance, r.adminStates()["dn-1"])
 		require.Contains(t, []dfs.AdminState{dfs.AdminDecommissioning, dfs.AdminDecommissioned}, r.adminStates()["dn-2"])
 		refresh("")

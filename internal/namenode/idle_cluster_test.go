@@ -84,7 +84,13 @@ var idleCases = []struct {
 		r.putFile("/r/f", kib, kib, kib, kib, kib, kib)
 		r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
 			if c.Kind == protocol.CmdReconstruct {
-				require.NoError(r.t, r.ReportParityResult(ctx, &protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID, Err: "no room"}))
+				require.NoError(
+					r.t,
+					r.ReportParityResult(
+						ctx,
+						&protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Storage: d.disk.UUID, Err: "no room"},
+					),
+				)
 			}
 			return c.Kind == protocol.CmdReconstruct
 		}

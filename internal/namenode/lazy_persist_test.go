@@ -46,8 +46,23 @@ func TestLazyPersistIsFixedAtCreation(t *testing.T) {
 		require.Equal(t, want, policy(p), p)
 	}
 	const text = "BlockStoragePolicy{LAZY_PERSIST:15, storageTypes=[RAM_DISK, DISK], creationFallbacks=[DISK], replicationFallbacks=[DISK]}"
-	requireErrorKind(t, r.SetStoragePolicy(ctx, asUser("root"), "/d/flag", "HOT"), dfs.IllegalArgument, "Existing policy LAZY_PERSIST cannot be changed after file creation.")
-	requireErrorKind(t, r.SetStoragePolicy(ctx, asUser("root"), "/d/flag", ""), dfs.IllegalArgument, "Existing policy LAZY_PERSIST cannot be changed after file creation.")
-	requireErrorKind(t, r.SetStoragePolicy(ctx, asUser("root"), "/d/hot", "LAZY_PERSIST"), dfs.IllegalArgument, "Policy "+text+" cannot be set after file creation.")
+	requireErrorKind(
+		t,
+		r.SetStoragePolicy(ctx, asUser("root"), "/d/flag", "HOT"),
+		dfs.IllegalArgument,
+		"Existing policy LAZY_PERSIST cannot be changed after file creation.",
+	)
+	requireErrorKind(
+		t,
+		r.SetStoragePolicy(ctx, asUser("root"), "/d/flag", ""),
+		dfs.IllegalArgument,
+		"Existing policy LAZY_PERSIST cannot be changed after file creation.",
+	)
+	requireErrorKind(
+		t,
+		r.SetStoragePolicy(ctx, asUser("root"), "/d/hot", "LAZY_PERSIST"),
+		dfs.IllegalArgument,
+		"Policy "+text+" cannot be set after file creation.",
+	)
 	require.NoError(t, r.SetStoragePolicy(ctx, asUser("root"), "/d/cold", "WARM"))
 }

@@ -170,7 +170,20 @@ func TestRecoveryOfBlockWithoutReplicas(t *testing.T) {
 		r.advanceTime(3 * time.Second)
 		_, order := r.findRecoveryCommand(lb.ID)
 		require.NotZero(t, order.RecoveryID, "the datanodes it was sent to are asked")
-		require.NoError(t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: r.ClusterInfo().PoolID, Block: order.Block, NewStamp: order.RecoveryID, NewLength: -1, Close: true, Delete: true}))
+		require.NoError(
+			t,
+			r.CommitBlockSync(
+				ctx,
+				&control.CommitSyncRequest{
+					PoolID:    r.ClusterInfo().PoolID,
+					Block:     order.Block,
+					NewStamp:  order.RecoveryID,
+					NewLength: -1,
+					Close:     true,
+					Delete:    true,
+				},
+			),
+		)
 		st := r.stat("/f")
 		require.Equal(t, int64(0), st.Length)
 		closed, err := r.IsFileClosed(asUser("root"), "/f")
@@ -199,7 +212,20 @@ func TestRecoveryCompletesPenultimateBlock(t *testing.T) {
 		require.NoError(t, err)
 		r.advanceTime(3 * time.Second)
 		_, order := r.findRecoveryCommand(last.ID)
-		require.NoError(t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: r.ClusterInfo().PoolID, Block: order.Block, NewStamp: order.RecoveryID, NewLength: -1, Close: true, Delete: true}))
+		require.NoError(
+			t,
+			r.CommitBlockSync(
+				ctx,
+				&control.CommitSyncRequest{
+					PoolID:    r.ClusterInfo().PoolID,
+					Block:     order.Block,
+					NewStamp:  order.RecoveryID,
+					NewLength: -1,
+					Close:     true,
+					Delete:    true,
+				},
+			),
+		)
 		require.Equal(t, int64(10), r.stat("/f").Length)
 		require.Equal(t, int64(0), r.BlockStats().Blocks.UnderConstruction)
 		require.Equal(t, int64(1), r.BlockStats().Blocks.Safe)

@@ -191,7 +191,11 @@ const maxPooledRecordSize = 64 << 10
 // error, which makes clients fail over and does not claim that the edit succeeded or failed:
 // whether the edit reached the disk is unknown.
 func (n *NameNode) journalFailedError() error {
-	return &dfs.Error{Kind: dfs.Standby, Msg: "The NameNode's journal has failed and it is stopping; the outcome of the operation is unknown.", Err: *n.failed.Load()}
+	return &dfs.Error{
+		Kind: dfs.Standby,
+		Msg:  "The NameNode's journal has failed and it is stopping; the outcome of the operation is unknown.",
+		Err:  *n.failed.Load(),
+	}
 }
 
 // opResultToBool converts a mutation's untyped result to a bool.

@@ -230,7 +230,10 @@ func (n *NameNode) removeBlockFromParityGroup(ctx context.Context, id dfs.BlockI
 		_, ok := n.ns.Block(id)
 		return !ok || n.blocks.RequestRemovalFromParityGroup(n.now(), id)
 	}
-	errTimeout := &dfs.Error{Kind: dfs.Retriable, Msg: id.String() + " has to leave its parity group first, which takes longer than expected. The operation continues; try again."}
+	errTimeout := &dfs.Error{
+		Kind: dfs.Retriable,
+		Msg:  id.String() + " has to leave its parity group first, which takes longer than expected. The operation continues; try again.",
+	}
 	defer n.active.ungroupWaiters.Add(-1)
 	if n.active.ungroupWaiters.Add(1) > maxUngroupWaiters {
 		if left() {

@@ -76,7 +76,10 @@ func TestParityGroupsFormDespiteFailures(t *testing.T) {
 	faults := map[string]func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool{
 		"the order is lost": func(*raidTestCluster, *fakeDataNode, protocol.Command) bool { return true },
 		"the encoding fails": func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool {
-			require.NoError(r.t, r.ReportParityResult(ctx, &protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Err: "no room"}))
+			require.NoError(
+				r.t,
+				r.ReportParityResult(ctx, &protocol.ReconstructionResult{UUID: d.id.UUID, PoolID: r.ClusterInfo().PoolID, Block: c.Block, Err: "no room"}),
+			)
 			return true
 		},
 		"the answer is lost": func(r *raidTestCluster, d *fakeDataNode, c protocol.Command) bool {

@@ -87,10 +87,22 @@ func TestStoragePolicyRestrictions(t *testing.T) {
 		c.Attrs.NoPermissions = false
 	})
 	require.NoError(t, r.SetStoragePolicy(ctx, asUser("root"), "/", "COLD"))
-	requireErrorText(t, r.SetStoragePolicy(ctx, asUser("alice"), "/", "HOT"), "Access denied for user alice. Superuser privilege is required for operation setStoragePolicy")
-	requireErrorText(t, r.SetStoragePolicy(ctx, asUser("alice"), "/", ""), "Access denied for user alice. Superuser privilege is required for operation unsetStoragePolicy")
+	requireErrorText(
+		t,
+		r.SetStoragePolicy(ctx, asUser("alice"), "/", "HOT"),
+		"Access denied for user alice. Superuser privilege is required for operation setStoragePolicy",
+	)
+	requireErrorText(
+		t,
+		r.SetStoragePolicy(ctx, asUser("alice"), "/", ""),
+		"Access denied for user alice. Superuser privilege is required for operation unsetStoragePolicy",
+	)
 	off := newTestCluster(t, 0, func(c *Config) { c.Files.Guards.PoliciesOff = true })
-	requireErrorText(t, off.SetStoragePolicy(ctx, asUser("root"), "/", "COLD"), "Failed to set storage policy since dfs.storage.policy.enabled is set to false.")
+	requireErrorText(
+		t,
+		off.SetStoragePolicy(ctx, asUser("root"), "/", "COLD"),
+		"Failed to set storage policy since dfs.storage.policy.enabled is set to false.",
+	)
 	requireErrorText(t, off.SetStoragePolicy(ctx, asUser("root"), "/", ""), "Failed to unset storage policy since dfs.storage.policy.enabled is set to false.")
 }
 

@@ -24,7 +24,11 @@ func (n *NameNode) SetQuota(ctx context.Context, c *protocol.Caller, path string
 		return n.setStorageTypeQuota(ctx, c, path, nsQuota, dsQuota, typ)
 	}
 	if nsQuota < quotaClear || dsQuota < quotaClear {
-		return &dfs.Error{Kind: dfs.RuntimeIllegal, Path: path, Msg: "Invalid values for quota : " + strconv.FormatInt(nsQuota, 10) + " and " + strconv.FormatInt(dsQuota, 10)}
+		return &dfs.Error{
+			Kind: dfs.RuntimeIllegal,
+			Path: path,
+			Msg:  "Invalid values for quota : " + strconv.FormatInt(nsQuota, 10) + " and " + strconv.FormatInt(dsQuota, 10),
+		}
 	}
 	cmd := auditNameForQuotaChange(nsQuota, dsQuota)
 	if err := n.CheckSuperuser(c, cmd); err != nil {
@@ -57,8 +61,12 @@ func (n *NameNode) setStorageTypeQuota(ctx context.Context, c *protocol.Caller, 
 		return &dfs.Error{Kind: dfs.RuntimeIllegal, Path: path,
 			Msg: "Illegal value for nsQuota or ssQuota : " + strconv.FormatInt(nsQuota, 10) + " and " + strconv.FormatInt(quota, 10)}
 	case n.cfg.Attrs.NoTypeQuotas || nsQuota != quotaKeep:
-		return &dfs.Error{Kind: dfs.Unsupported, Path: path, Msg: "Failed to set quota by storage type because either" + // HDFS's message also lacks the space after "either"
-			"dfs.quota.by.storage.type.enabled is set to " + strconv.FormatBool(!n.cfg.Attrs.NoTypeQuotas) + " or nsQuota value is illegal " + strconv.FormatInt(nsQuota, 10)}
+		return &dfs.Error{
+			Kind: dfs.Unsupported,
+			Path: path,
+			Msg: "Failed to set quota by storage type because either" + // HDFS's message also lacks the space after "either"
+				"dfs.quota.by.storage.type.enabled is set to " + strconv.FormatBool(!n.cfg.Attrs.NoTypeQuotas) + " or nsQuota value is illegal " + strconv.FormatInt(nsQuota, 10),
+		}
 	case !typ.SupportsQuota():
 		return &dfs.Error{Kind: dfs.RuntimeIllegal, Path: path, Msg: "Don't support Quota for storage type : " + typ.String()}
 	}

@@ -47,7 +47,13 @@ func crc32c(data []byte) uint32 { return crc32.Checksum(data, protocol.Castagnol
 // runRAIDTest runs test in virtual time with the given number of DataNodes, one per rack.
 func runRAIDTest(t *testing.T, nodes int, test func(t *testing.T, r *raidTestCluster), change ...func(*Config)) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &raidTestCluster{expected: map[dfs.BlockID][]byte{}, disks: map[string]map[dfs.BlockID]storedReplica{}, down: map[string]bool{}, checkRedundancy: true, scrubs: map[dfs.BlockID]int{}}
+		r := &raidTestCluster{
+			expected:        map[dfs.BlockID][]byte{},
+			disks:           map[string]map[dfs.BlockID]storedReplica{},
+			down:            map[string]bool{},
+			checkRedundancy: true,
+			scrubs:          map[dfs.BlockID]int{},
+		}
 		set := func(c *Config) {
 			c.Topology = func(d dfs.DataNodeID) string { return "/rack-" + d.UUID }
 			c.Blocks.Liveness = blockmanager.Liveness{Heartbeat: time.Second, Recheck: time.Second, Stale: 5 * time.Second}

@@ -372,7 +372,11 @@ func TestInvalidReconstructionRequestsAreRejected(t *testing.T) {
 		_, err := r.ReconstructionSources(ctx, &control.SourcesRequest{PoolID: "BP-other", Block: b})
 		require.True(t, dfs.Is(err, dfs.IncorrectVersion))
 		require.True(t, dfs.Is(r.ReportParityResult(ctx, &protocol.ReconstructionResult{PoolID: "BP-other"}), dfs.IncorrectVersion))
-		require.NoError(t, r.ReportParityResult(ctx, &protocol.ReconstructionResult{PoolID: r.ClusterInfo().PoolID, UUID: "dn-1", Block: dfs.Block{ID: 99}}), "an unsolicited result")
+		require.NoError(
+			t,
+			r.ReportParityResult(ctx, &protocol.ReconstructionResult{PoolID: r.ClusterInfo().PoolID, UUID: "dn-1", Block: dfs.Block{ID: 99}}),
+			"an unsolicited result",
+		)
 		blocks := r.putFileTwoBlocksAtATime("/r/g", kib, kib, kib, kib)
 		r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
 		old := blocks[0]

@@ -67,7 +67,17 @@ func (n *NameNode) Rollback(ctx context.Context, c *protocol.Caller, req *contro
 	if err != nil {
 		return nil, err
 	}
-	n.log.Warn("rolled the namespace back to a restore point", "point", reply.Point.Name, "time", time.UnixMilli(reply.Point.Time), "undo", d.Name, "user", c.User)
+	n.log.Warn(
+		"rolled the namespace back to a restore point",
+		"point",
+		reply.Point.Name,
+		"time",
+		time.UnixMilli(reply.Point.Time),
+		"undo",
+		d.Name,
+		"user",
+		c.User,
+	)
 	reply.Undo = d.Name
 	if d.Rollback != nil {
 		reply.Copies = len(d.Rollback.Copies)
@@ -122,7 +132,13 @@ func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *protocol.Caller
 
 // commitRestorePointEdit commits an edit that creates, deletes or rolls back to a restore point. It
 // requires superuser privilege.
-func (n *NameNode) commitRestorePointEdit(ctx context.Context, c *protocol.Caller, cmd string, o *op.DirSnapshot, check func() error) (*op.SnapshotResult, error) {
+func (n *NameNode) commitRestorePointEdit(
+	ctx context.Context,
+	c *protocol.Caller,
+	cmd string,
+	o *op.DirSnapshot,
+	check func() error,
+) (*op.SnapshotResult, error) {
 	r, err := n.beginSuperuserRequest(c, cmd)
 	if err != nil {
 		return nil, err

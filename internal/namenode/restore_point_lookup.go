@@ -120,8 +120,18 @@ func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req 
 // known. It names the nearest earlier restore point, p. The error is not NotFound, because clients
 // would show that only as "no such file".
 func historyUnavailableError(p protocol.RestorePoint) error {
-	return &dfs.Error{Kind: dfs.Other, Msg: "There is no history for that time: there was no history window, another NameNode has the history, or the disk was full. The last restore point before it is " +
-		p.Name + " of " + time.UnixMilli(p.Time).Format(time.DateTime) + ", transaction " + strconv.FormatUint(uint64(p.TxID), 10) + "."}
+	return &dfs.Error{
+		Kind: dfs.Other,
+		Msg: "There is no history for that time: there was no history window, another NameNode has the history, or the disk was full. The last restore point before it is " +
+			p.Name + " of " + time.UnixMilli(
+			p.Time,
+		).Format(
+			time.DateTime,
+		) + ", transaction " + strconv.FormatUint(
+			uint64(p.TxID),
+			10,
+		) + ".",
+	}
 }
 
 // txidAtTime returns the ID and time of the last transaction at or before the Unix time ms. It
@@ -150,7 +160,12 @@ func (m *restorePointManager) txidAtTime(p protocol.RestorePoint, ms int64) (txi
 const maxPastPointAttempts = 20
 
 // createRestorePointAtTxID creates a restore point as of txid, given the preceding restore point p.
-func (m *restorePointManager) createRestorePointAtTxID(ctx context.Context, p protocol.RestorePoint, txid dfs.TxID, timeMillis int64) (protocol.RestorePoint, error) {
+func (m *restorePointManager) createRestorePointAtTxID(
+	ctx context.Context,
+	p protocol.RestorePoint,
+	txid dfs.TxID,
+	timeMillis int64,
+) (protocol.RestorePoint, error) {
 	if p.TxID == txid && p.Auto {
 		return p, nil
 	}
@@ -191,7 +206,13 @@ func (m *restorePointManager) createRestorePointAtTxID(ctx context.Context, p pr
 
 // buildRestorePointOpFromUndoLog returns the edit that creates a restore point for the past
 // transaction txid. It derives that state from the undo records of later transactions.
-func (m *restorePointManager) buildRestorePointOpFromUndoLog(p protocol.RestorePoint, txid dfs.TxID, timeMillis int64, nextPointTxID dfs.TxID, rollbacks []dfs.TxID) (*op.Recall, error) {
+func (m *restorePointManager) buildRestorePointOpFromUndoLog(
+	p protocol.RestorePoint,
+	txid dfs.TxID,
+	timeMillis int64,
+	nextPointTxID dfs.TxID,
+	rollbacks []dfs.TxID,
+) (*op.Recall, error) {
 	c, size := namespace.NewUndoCollector(txid, timeMillis, nextPointTxID), 0
 	var err error
 	first, last := m.undoLog.Read(txid+1, func(tx dfs.TxID, rec []byte) bool {
@@ -216,7 +237,13 @@ func (m *restorePointManager) buildRestorePointOpFromUndoLog(p protocol.RestoreP
 	case first > txid+1 || last < nextPointTxID && size < dfs.MaxRecord/2:
 		return nil, historyUnavailableError(p)
 	case size >= dfs.MaxRecord/2:
-		return nil, dfs.Errorf(dfs.Other, "Too much has changed between transaction %d and the next restore point, %d. The last one before is %s.", txid, nextPointTxID, p.Name)
+		return nil, dfs.Errorf(
+			dfs.Other,
+			"Too much has changed between transaction %d and the next restore point, %d. The last one before is %s.",
+			txid,
+			nextPointTxID,
+			p.Name,
+		)
 	}
 	return c.RetroactiveRestorePointOp(), nil
 }

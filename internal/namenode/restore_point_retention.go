@@ -125,7 +125,8 @@ func (m *restorePointManager) isRestorePointDue(points []protocol.RestorePoint, 
 		if p.Auto {
 			m.nsMu.RLock()
 			defer m.nsMu.RUnlock()
-			return (max(nowMillis-p.Time, p.Time-nowMillis) >= step.Milliseconds() || m.ns.LastAppliedTxID() >= p.TxID+maxTxnsBetweenPoints) && m.ns.HasChangedSinceRestorePoint(p.Name)
+			return (max(nowMillis-p.Time, p.Time-nowMillis) >= step.Milliseconds() || m.ns.LastAppliedTxID() >= p.TxID+maxTxnsBetweenPoints) &&
+				m.ns.HasChangedSinceRestorePoint(p.Name)
 		}
 	}
 	return true
@@ -162,7 +163,10 @@ func (c *RestorePointConfig) expiredRestorePoints(points []protocol.RestorePoint
 }
 
 func (m *restorePointManager) createAutomaticRestorePoint(ctx context.Context) {
-	_ = m.proposeRestorePointOp(ctx, &op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotInHistoryWindow}) // the error was already logged by proposeRestorePointOp
+	_ = m.proposeRestorePointOp(
+		ctx,
+		&op.DirSnapshot{Action: op.SnapshotCreate, Flags: op.SnapshotInHistoryWindow},
+	) // the error was already logged by proposeRestorePointOp
 }
 
 func (m *restorePointManager) deleteRestorePoint(ctx context.Context, name string) {
@@ -300,8 +304,21 @@ func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []p
 		return
 	}
 	if !r.warnedShort {
-		m.log.Warn("restore points use too much space; deleting the oldest automatic ones. Named restore points are kept until they are deleted explicitly",
-			"retained", retainedBytes, "capacity", r.capacity, "free", live.Remaining, "redoubt.namenode.history.space", h.Space, "inodes", inodes, "first", time.UnixMilli(points[0].Time))
+		m.log.Warn(
+			"restore points use too much space; deleting the oldest automatic ones. Named restore points are kept until they are deleted explicitly",
+			"retained",
+			retainedBytes,
+			"capacity",
+			r.capacity,
+			"free",
+			live.Remaining,
+			"redoubt.namenode.history.space",
+			h.Space,
+			"inodes",
+			inodes,
+			"first",
+			time.UnixMilli(points[0].Time),
+		)
 	}
 	r.warnedShort, r.lastDrop = true, now
 	for _, p := range points[:over] {

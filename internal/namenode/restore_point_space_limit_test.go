@@ -133,7 +133,14 @@ func TestRestorePointsAreDroppedToFitCheckpoints(t *testing.T) {
 		rng := rand.New(rand.NewPCG(1, 2))
 		for round := range 60 {
 			for range 200 {
-				r.mkdir("root", fmt.Sprintf("/d/%0200x", fmt.Sprintf("%016x%016x%016x%016x%016x%016x", rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64())), 0o755)
+				r.mkdir(
+					"root",
+					fmt.Sprintf(
+						"/d/%0200x",
+						fmt.Sprintf("%016x%016x%016x%016x%016x%016x", rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64()),
+					),
+					0o755,
+				)
 			}
 			_, err := r.Delete(ctx, asUser("root"), "/d", true)
 			require.NoError(t, err)

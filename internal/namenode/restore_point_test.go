@@ -267,7 +267,10 @@ func TestRestorePointsRespectSpaceLimit(t *testing.T) {
 func TestRollbackIsAtomicAcrossCrashes(t *testing.T) {
 	open := func(fs vfs.FS) (*journal.Journal, *namespace.State, error) {
 		ns := namespace.New(namespace.Options{})
-		j, err := journal.Open(ctx, journal.Options{FS: fs, Dirs: []string{"/name"}, Machine: newStateMachineWithoutServices(ns), NoFinalCheckpoint: true, FillChunk: -1})
+		j, err := journal.Open(
+			ctx,
+			journal.Options{FS: fs, Dirs: []string{"/name"}, Machine: newStateMachineWithoutServices(ns), NoFinalCheckpoint: true, FillChunk: -1},
+		)
 		if errors.Is(err, vfs.ErrPowerOff) {
 			err = vfs.ErrPowerOff
 		}

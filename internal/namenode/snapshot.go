@@ -120,7 +120,13 @@ func (n *NameNode) checkSnapshotLimitsLocked(dir dfs.InodeID) error {
 		what        string
 	}{{total, n.cfg.Files.Snapshots.MaxTotal, "file system"}, {n.ns.SnapshotCount(dir), n.cfg.Files.Snapshots.MaxPerDir, "per directory"}} {
 		if l.have >= l.limit {
-			return dfs.Errorf(dfs.Snapshot, "Failed to create snapshot: there are already %d snapshot(s) and the %s snapshot limit is %d", l.have, l.what, l.limit)
+			return dfs.Errorf(
+				dfs.Snapshot,
+				"Failed to create snapshot: there are already %d snapshot(s) and the %s snapshot limit is %d",
+				l.have,
+				l.what,
+				l.limit,
+			)
 		}
 	}
 	return nil
@@ -128,7 +134,13 @@ func (n *NameNode) checkSnapshotLimitsLocked(dir dfs.InodeID) error {
 
 // commitSnapshotEdit commits a snapshot edit on a directory that the caller owns, and returns the
 // name of the snapshot created, if any. The check callback, if not nil, can reject the edit.
-func (n *NameNode) commitSnapshotEdit(ctx context.Context, c *protocol.Caller, cmd, path, dst string, o *op.DirSnapshot, check func(*namespace.Inode) error) (name string, err error) {
+func (n *NameNode) commitSnapshotEdit(
+	ctx context.Context,
+	c *protocol.Caller,
+	cmd, path, dst string,
+	o *op.DirSnapshot,
+	check func(*namespace.Inode) error,
+) (name string, err error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return "", err

@@ -123,7 +123,13 @@ func (s *snapshotScenario) runSteps() error {
 func TestSnapshotsSurviveCrashes(t *testing.T) {
 	format := func(fs vfs.FS) error {
 		root := namespace.New(namespace.Options{Mode: 0o755, Time: 1})
-		return journal.FormatWithInitialState(fs, []string{"/name"}, dfs.ClusterInfo{ClusterID: "CID", PoolID: "BP", NamespaceID: 1}, &privateCheckpointView{root.NewCheckpointView(), root}, false)
+		return journal.FormatWithInitialState(
+			fs,
+			[]string{"/name"},
+			dfs.ClusterInfo{ClusterID: "CID", PoolID: "BP", NamespaceID: 1},
+			&privateCheckpointView{root.NewCheckpointView(), root},
+			false,
+		)
 	}
 	disk := vfs.NewMem()
 	require.NoError(t, format(disk))

@@ -57,7 +57,13 @@ func (n *NameNode) SnapshotDiffPage(ctx context.Context, c *protocol.Caller, pat
 	if d == nil || index <= 0 {
 		d, err = n.SnapshotDiff(ctx, c, path, from, to)
 	} else {
-		err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{Target: dfs.Read}, func(*request, *namespace.Inode) error { return nil })
+		err = n.withInodeUnderReadLock(
+			c,
+			"computeSnapshotDiff",
+			path,
+			permission.RequiredAccess{Target: dfs.Read},
+			func(*request, *namespace.Inode) error { return nil },
+		)
 	}
 	if err != nil {
 		return nil, err

@@ -39,7 +39,14 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	stalls := journal.NewStallWatcher(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, vfs.DefaultStallTimeout, cfg.Log)
 	cfg.FS = stalls.FS()
 	now := time.Now()
-	n := &NameNode{cfg: cfg, stalls: stalls, log: cfg.Log, started: now, groups: usergroups.NewGroupCache(cfg.Groups, cfg.GroupsTTL), safeMode: safemode.New(cfg.SafeMode)}
+	n := &NameNode{
+		cfg:      cfg,
+		stalls:   stalls,
+		log:      cfg.Log,
+		started:  now,
+		groups:   usergroups.NewGroupCache(cfg.Groups, cfg.GroupsTTL),
+		safeMode: safemode.New(cfg.SafeMode),
+	}
 	n.requestPool.New = func() any { return new(request) }
 	n.longReads = newLongReadQueues()
 	n.recordPool.New = func() any { return new([]byte) }
@@ -131,7 +138,9 @@ func (n *NameNode) newEncryptionKeyManager() (*zones.KeyManager, error) {
 	if err != nil {
 		return nil, fmt.Errorf("namenode: %w", err)
 	}
-	return zones.NewKeyManager(zones.Options{Server: server, Lock: n.nsMu.RLocker(), Tree: n.ns, Log: n.log, Propose: n.Propose, NowMillis: n.NowMillis, Paused: n.safeMode.IsOn}), nil
+	return zones.NewKeyManager(
+		zones.Options{Server: server, Lock: n.nsMu.RLocker(), Tree: n.ns, Log: n.log, Propose: n.Propose, NowMillis: n.NowMillis, Paused: n.safeMode.IsOn},
+	), nil
 }
 
 func (n *NameNode) openJournal(ctx context.Context) error {
@@ -152,10 +161,22 @@ func (n *NameNode) openJournal(ctx context.Context) error {
 
 func (n *NameNode) journalOptions() journal.Options {
 	return journal.Options{
-		FS: n.cfg.FS, Dirs: n.cfg.NameDirs, EditsDirs: n.cfg.Durable.EditsDirs, Machine: stateMachine{n}, Lock: &n.nsMu, Logger: n.log,
-		CheckpointTxns: n.cfg.Durable.CheckpointTxns, CheckpointInterval: n.cfg.Durable.CheckpointPeriod,
-		Retain: n.cfg.Durable.Retain, FillChunk: n.cfg.Durable.FillChunk, Progress: n.cfg.Durable.Startup.RecordLoadProgress, DigestEvery: n.cfg.Durable.DigestEvery,
-		SpaceReclaimer: n.diskSpace, StallWatcher: n.stalls, LeaveGroup: n.cfg.Durable.LeaveGroup, OnFatal: n.onJournalFailure,
+		FS:                 n.cfg.FS,
+		Dirs:               n.cfg.NameDirs,
+		EditsDirs:          n.cfg.Durable.EditsDirs,
+		Machine:            stateMachine{n},
+		Lock:               &n.nsMu,
+		Logger:             n.log,
+		CheckpointTxns:     n.cfg.Durable.CheckpointTxns,
+		CheckpointInterval: n.cfg.Durable.CheckpointPeriod,
+		Retain:             n.cfg.Durable.Retain,
+		FillChunk:          n.cfg.Durable.FillChunk,
+		Progress:           n.cfg.Durable.Startup.RecordLoadProgress,
+		DigestEvery:        n.cfg.Durable.DigestEvery,
+		SpaceReclaimer:     n.diskSpace,
+		StallWatcher:       n.stalls,
+		LeaveGroup:         n.cfg.Durable.LeaveGroup,
+		OnFatal:            n.onJournalFailure,
 	}
 }
 

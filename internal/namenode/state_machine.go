@@ -105,7 +105,16 @@ func (s blockSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	if !ok {
 		return protocol.BlockMeta{}, false
 	}
-	f := protocol.BlockMeta{GenStamp: b.GenStamp, Length: b.Length, Replication: b.Replication, Policy: b.Policy, State: b.State, Kind: b.Kind, Group: b.Group, EC: b.EC}
+	f := protocol.BlockMeta{
+		GenStamp:    b.GenStamp,
+		Length:      b.Length,
+		Replication: b.Replication,
+		Policy:      b.Policy,
+		State:       b.State,
+		Kind:        b.Kind,
+		Group:       b.Group,
+		EC:          b.EC,
+	}
 	if f.Policy == dfs.PolicyUnspecified && f.Kind == protocol.BlockOfFile {
 		f.Policy = dfs.PolicyHot
 	}

@@ -77,7 +77,12 @@ func TestTrashCheckpointNamesAreParsed(t *testing.T) {
 		}
 		r.mkdir("root", "/user/x/.Trash/991231200000", 0o755)
 		r.advanceTime(time.Hour + 2*time.Second)
-		require.Equal(t, []string{now, now + "-1", now + "-2", "991399000000", "notes"}, r.listNames("/home/x/.Trash"), "the old ones go, Current gets a free name, what is no time stays")
+		require.Equal(
+			t,
+			[]string{now, now + "-1", now + "-2", "991399000000", "notes"},
+			r.listNames("/home/x/.Trash"),
+			"the old ones go, Current gets a free name, what is no time stays",
+		)
 		require.Equal(t, []string{"991231200000"}, r.listNames("/user/x/.Trash"), "homes are elsewhere")
 	})
 }
@@ -137,7 +142,10 @@ func TestTrashInEncryptionZoneIsEmptied(t *testing.T) {
 		r := newTestCluster(t, 1, withTrash(time.Minute, 0))
 		defer r.stop()
 		r.mkdir("root", "/z/.Trash/alice/Current/z/d", 0o700)
-		require.NoError(t, r.SetXAttr(ctx, asUser("root"), "/.reserved/raw/z", newXAttr(t, "raw."+protocol.ZoneXAttr, "\x08\x02\x10\x02\x1a\x01k"), dfs.XAttrCreate))
+		require.NoError(
+			t,
+			r.SetXAttr(ctx, asUser("root"), "/.reserved/raw/z", newXAttr(t, "raw."+protocol.ZoneXAttr, "\x08\x02\x10\x02\x1a\x01k"), dfs.XAttrCreate),
+		)
 		r.advanceTime(time.Minute + 2*time.Second)
 		require.Equal(t, []string{"000101000100"}, r.listNames("/z/.Trash/alice"))
 		r.advanceTime(2 * time.Minute)

@@ -40,7 +40,12 @@ func newTreeWalker(path string, ino *namespace.Inode) *treeWalker {
 
 // appendNextInodes appends up to max inodes to dst, and none once the walk is complete. It calls
 // enter before it descends into a directory. The caller must hold the namespace lock.
-func (w *treeWalker) appendNextInodes(dst []visitedInode, ns *namespace.State, max int, enter func(path string, dir *namespace.Inode) error) ([]visitedInode, error) {
+func (w *treeWalker) appendNextInodes(
+	dst []visitedInode,
+	ns *namespace.State,
+	max int,
+	enter func(path string, dir *namespace.Inode) error,
+) ([]visitedInode, error) {
 	visit := func(v visitedInode) error {
 		dst = append(dst, v)
 		if !v.Inode.IsDir() {

@@ -56,7 +56,14 @@ func (n *NameNode) SnapshotSummary(limit int) []SnapshottableDirInfo {
 	defer n.nsMu.RUnlock()
 	list := []SnapshottableDirInfo{}
 	for _, d := range n.ns.SnapshottableDirs("") {
-		dir := SnapshottableDirInfo{Path: d.Path(), Owner: d.Status.Owner, Count: d.Snapshots, Snapshots: []SnapshotInfo{}, Status: d.Status, Quota: n.cfg.Files.Snapshots.MaxPerDir}
+		dir := SnapshottableDirInfo{
+			Path:      d.Path(),
+			Owner:     d.Status.Owner,
+			Count:     d.Snapshots,
+			Snapshots: []SnapshotInfo{},
+			Status:    d.Status,
+			Quota:     n.cfg.Files.Snapshots.MaxPerDir,
+		}
 		for _, s := range slices.Backward(n.ns.Snapshots(d.Status.ID)) {
 			limit--
 			if limit < 0 {

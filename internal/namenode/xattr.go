@@ -71,7 +71,10 @@ func (n *NameNode) withVisibleXAttrs(c *protocol.Caller, cmd, path string, names
 
 func (n *NameNode) checkXAttrsEnabled() error {
 	if n.cfg.Attrs.NoXAttrs {
-		return dfs.Errorf(dfs.Other, "The XAttr operation has been rejected.  Support for XAttrs has been disabled by setting dfs.namenode.xattrs.enabled to false.")
+		return dfs.Errorf(
+			dfs.Other,
+			"The XAttr operation has been rejected.  Support for XAttrs has been disabled by setting dfs.namenode.xattrs.enabled to false.",
+		)
 	}
 	return nil
 }
@@ -86,7 +89,10 @@ func (r *request) checkXAttrAccess(x *dfs.XAttr, viaReservedRaw bool) error {
 	case x.FullName() != protocol.UnreadableBySuperuser:
 		return &dfs.Error{Kind: dfs.Permission, Msg: "User doesn't have permission for xattr: " + x.FullName()}
 	case x.Value != nil:
-		return &dfs.Error{Kind: dfs.Permission, Msg: "Attempt to set a value for '" + protocol.UnreadableBySuperuser + "'. Values are not allowed for this xattr."}
+		return &dfs.Error{
+			Kind: dfs.Permission,
+			Msg:  "Attempt to set a value for '" + protocol.UnreadableBySuperuser + "'. Values are not allowed for this xattr.",
+		}
 	}
 	return nil
 }
@@ -97,7 +103,12 @@ func (n *NameNode) SetXAttr(ctx context.Context, c *protocol.Caller, path string
 		return err
 	}
 	if limit, size := n.cfg.Attrs.MaxXAttrSize, len(x.Name)+len(x.Value); size > limit {
-		return dfs.Errorf(dfs.IllegalArgument, "The XAttr is too big. The maximum combined size of the name and value is %d, but the total size is %d", limit, size)
+		return dfs.Errorf(
+			dfs.IllegalArgument,
+			"The XAttr is too big. The maximum combined size of the name and value is %d, but the total size is %d",
+			limit,
+			size,
+		)
 	}
 	return n.mutateXAttr(ctx, c, "setXAttr", path, &x, func(ino *namespace.Inode) (*op.SetXAttr, error) {
 		if flags&(dfs.XAttrCreate|dfs.XAttrReplace) == 0 {

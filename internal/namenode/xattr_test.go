@@ -87,7 +87,12 @@ func TestXAttrPermissionsAreEnforced(t *testing.T) {
 		requireErrorKind(t, set("root", "/f", name, "1"), dfs.Permission, "User doesn't have permission for xattr: "+name)
 	}
 	requireErrorKind(t, set("bob", "/open", "trusted.t", "1"), dfs.Permission, "User doesn't have permission for xattr: trusted.t")
-	requireErrorKind(t, set("bob", "/.reserved/raw/open", "raw.r", "1"), dfs.Permission, "Access denied for user bob. Superuser privilege is required for operation setXAttr")
+	requireErrorKind(
+		t,
+		set("bob", "/.reserved/raw/open", "raw.r", "1"),
+		dfs.Permission,
+		"Access denied for user bob. Superuser privilege is required for operation setXAttr",
+	)
 	require.ErrorContains(t, set("bob", "/f", "user.a", "1"), "user=bob, access=WRITE")
 	_, err := r.ListXAttrs(asUser("bob"), "/f")
 	require.ErrorContains(t, err, "user=bob, access=READ")
@@ -122,7 +127,12 @@ func TestXAttrLimitsAreEnforced(t *testing.T) {
 	require.NoError(t, set("user.abcd", "1"), "replacing needs no room")
 	require.NoError(t, r.SetXAttr(ctx, asUser("root"), "/.reserved/raw/d", newXAttr(t, "raw.c", ""), 3), "raw ones don't count")
 	none := newTestCluster(t, 0, func(c *Config) { c.Attrs.MaxXAttrs = -1 })
-	requireErrorKind(t, none.SetXAttr(ctx, asUser("root"), "/", newXAttr(t, "user.a", ""), 3), dfs.Other, "Cannot add additional XAttr to inode, would exceed limit of 0")
+	requireErrorKind(
+		t,
+		none.SetXAttr(ctx, asUser("root"), "/", newXAttr(t, "user.a", ""), 3),
+		dfs.Other,
+		"Cannot add additional XAttr to inode, would exceed limit of 0",
+	)
 }
 
 // TestRetriedXAttrCallSucceeds repeats a call with the same call ID, like a client that lost the

@@ -44,8 +44,17 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	httpListener := netlimit.NewHTTPListener(w.Plain, cfg.MaxConns, "the HTTP port", cfg.Log)
 	// HTTPS connections beyond the limit are closed without an error response, because sending one
 	// would require a TLS handshake.
-	secure := &netlimit.Listener{Listener: w.Secure, Slots: httpListener.Slots, Refuser: &netlimit.Refuser{OnReject: netlimit.LogRejections(cfg.Log, "the HTTPS port", cfg.MaxConns)}}
-	if err := RegisterConnMetrics(cfg.Registry, "http", func() int64 { return httpListener.Refuser.RejectedCount() + secure.Refuser.RejectedCount() }, httpListener.Slots.EvictedCount); err != nil {
+	secure := &netlimit.Listener{
+		Listener: w.Secure,
+		Slots:    httpListener.Slots,
+		Refuser:  &netlimit.Refuser{OnReject: netlimit.LogRejections(cfg.Log, "the HTTPS port", cfg.MaxConns)},
+	}
+	if err := RegisterConnMetrics(
+		cfg.Registry,
+		"http",
+		func() int64 { return httpListener.Refuser.RejectedCount() + secure.Refuser.RejectedCount() },
+		httpListener.Slots.EvictedCount,
+	); err != nil {
 		return nil, err
 	}
 	cfg.Guard.CrossOrigin = w.crossOrigin
@@ -53,8 +62,16 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 		cfg.Log.Warn("any web page that a user opens can use this HTTP port as that user: " +
 			"list the sites that need it in hadoop.http.cross-origin.allowed-origins")
 	}
-	h := &HTTPServer{refuser: httpListener.Refuser, srv: &http.Server{Handler: limitConcurrentRequests(cfg.Guard.Wrap(cfg.Handler), httpListener.Refuser), ErrorLog: slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
-		ReadHeaderTimeout: 30 * time.Second, IdleTimeout: time.Minute, ConnContext: contextWithConn}}
+	h := &HTTPServer{
+		refuser: httpListener.Refuser,
+		srv: &http.Server{
+			Handler:           limitConcurrentRequests(cfg.Guard.Wrap(cfg.Handler), httpListener.Refuser),
+			ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
+			ReadHeaderTimeout: 30 * time.Second,
+			IdleTimeout:       time.Minute,
+			ConnContext:       contextWithConn,
+		},
+	}
 	h.srv.BaseContext = func(net.Listener) context.Context {
 		return web.WithStaticUser(context.Background(), w.staticUser)
 	}
@@ -132,8 +149,11 @@ func (h *HTTPServer) Close() error {
 // ServePlaceholderText responds to every request with the same text until ctx is done.
 func (w *WebPorts) ServePlaceholderText(ctx context.Context, text string) error {
 	failed := make(chan error, 2)
-	h := &HTTPServer{refuser: new(netlimit.Refuser), srv: &http.Server{ReadHeaderTimeout: time.Minute, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn),
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, text) })}}
+	h := &HTTPServer{
+		refuser: new(netlimit.Refuser),
+		srv: &http.Server{ReadHeaderTimeout: time.Minute, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn),
+			Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, text) })},
+	}
 	defer h.Close()
 	if w.Secure != nil {
 		h.serve("HTTPS", tls.NewListener(w.Secure, w.tls), func(err error) { failed <- err })
@@ -151,8 +171,10 @@ func (w *WebPorts) ServePlaceholderText(ctx context.Context, text string) error 
 
 // RegisterConnMetrics registers counters for the connections that a port refused or dropped.
 func RegisterConnMetrics(reg prometheus.Registerer, port string, refused, dropped func() int64) error {
-	return errors.Join(registerPortCounter(reg, port, "connections_refused_total", "Connections that were refused because the port was at its connection limit.", refused),
-		registerPortCounter(reg, port, "connections_dropped_total", "Slow or idle connections that were closed to admit new ones.", dropped))
+	return errors.Join(
+		registerPortCounter(reg, port, "connections_refused_total", "Connections that were refused because the port was at its connection limit.", refused),
+		registerPortCounter(reg, port, "connections_dropped_total", "Slow or idle connections that were closed to admit new ones.", dropped),
+	)
 }
 
 func registerPortCounter(reg prometheus.Registerer, port, name, help string, total func() int64) error {

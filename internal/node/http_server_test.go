@@ -59,7 +59,16 @@ func TestHealthCheckIsServedUnderOverload(t *testing.T) {
 		pages := web.NewMux(web.Config{Health: func() (string, error) { return "", nil }, Metrics: prometheus.NewRegistry()})
 		pages.HandleFunc("/slow", func(http.ResponseWriter, *http.Request) { <-leave })
 		l := make(pipeListener)
-		h, err := ServeHTTP(l, HTTPConfig{Handler: pages, MaxConns: 16, Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), OnFailure: func(err error) { t.Error(err) }})
+		h, err := ServeHTTP(
+			l,
+			HTTPConfig{
+				Handler:   pages,
+				MaxConns:  16,
+				Log:       slog.New(slog.DiscardHandler),
+				Registry:  prometheus.NewRegistry(),
+				OnFailure: func(err error) { t.Error(err) },
+			},
+		)
 		require.NoError(t, err)
 		well := func() {
 			code, text := l.get(t, "/healthz")

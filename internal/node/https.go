@@ -86,8 +86,16 @@ func (w *WebPorts) Addrs() (httpAddr, httpsAddr net.Addr) {
 func registerCertMetrics(reg prometheus.Registerer, source *certs.Source) error {
 	expires := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: "redoubt", Subsystem: "http", Name: "certificate_expiry_timestamp_seconds",
 		Help: "Expiry time of the HTTPS certificate, in seconds since the Unix epoch."}, func() float64 { return float64(source.CertificateExpiry().Unix()) })
-	return errors.Join(reg.Register(expires),
-		registerPortCounter(reg, "http", "certificate_reload_failures_total", "Certificate reloads that found no usable certificate.", source.ReloadFailureCount))
+	return errors.Join(
+		reg.Register(expires),
+		registerPortCounter(
+			reg,
+			"http",
+			"certificate_reload_failures_total",
+			"Certificate reloads that found no usable certificate.",
+			source.ReloadFailureCount,
+		),
+	)
 }
 
 // handshakeLogFilter intercepts failed TLS handshakes in an HTTP server's error log, the only place

@@ -87,7 +87,15 @@ func (s *Security) Credentials() (toNameNodes, toDataNodes *hadooprpc.Credential
 	if s == nil {
 		return nil, nil
 	}
-	return &hadooprpc.Credentials{Login: s.Login, Server: s.NameNodes, Levels: s.RPC.Levels}, &hadooprpc.Credentials{Login: s.Login, Server: s.DataNodes, Levels: s.RPC.Levels}
+	return &hadooprpc.Credentials{
+			Login:  s.Login,
+			Server: s.NameNodes,
+			Levels: s.RPC.Levels,
+		}, &hadooprpc.Credentials{
+			Login:  s.Login,
+			Server: s.DataNodes,
+			Levels: s.RPC.Levels,
+		}
 }
 
 // RegisterAuthMetrics registers an RPC server's authentication counters, if it authenticates.
@@ -96,7 +104,26 @@ func RegisterAuthMetrics(reg prometheus.Registerer, s *hadooprpc.Server) error {
 		return nil
 	}
 	return errors.Join(
-		registerPortCounter(reg, "rpc", "authentication_successes_total", "Connections whose clients authenticated successfully.", func() int64 { return s.Traffic().AuthSuccesses }),
-		registerPortCounter(reg, "rpc", "authentication_failures_total", "Connections that were closed because of an invalid ticket, token or signature. The log has the causes.", func() int64 { return s.Traffic().AuthFailures }),
-		registerPortCounter(reg, "rpc", "unprotected_connections_total", "Connections with unprotected requests, although integrity or privacy was negotiated.", func() int64 { return s.Traffic().Unwrapped }))
+		registerPortCounter(
+			reg,
+			"rpc",
+			"authentication_successes_total",
+			"Connections whose clients authenticated successfully.",
+			func() int64 { return s.Traffic().AuthSuccesses },
+		),
+		registerPortCounter(
+			reg,
+			"rpc",
+			"authentication_failures_total",
+			"Connections that were closed because of an invalid ticket, token or signature. The log has the causes.",
+			func() int64 { return s.Traffic().AuthFailures },
+		),
+		registerPortCounter(
+			reg,
+			"rpc",
+			"unprotected_connections_total",
+			"Connections with unprotected requests, although integrity or privacy was negotiated.",
+			func() int64 { return s.Traffic().Unwrapped },
+		),
+	)
 }

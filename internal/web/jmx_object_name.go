@@ -22,7 +22,10 @@ func parseObjectName(text string) (objectName, error) {
 	domain, list, ok := strings.Cut(text, ":")
 	n := objectName{domain: domain, keys: map[string]string{}}
 	if !ok || list == "" {
-		return n, fmt.Errorf("%q is not a valid bean name: want DOMAIN:KEY=VALUE,KEY=VALUE, such as Hadoop:service=NameNode,name=NameNodeInfo, or Hadoop:*", text)
+		return n, fmt.Errorf(
+			"%q is not a valid bean name: want DOMAIN:KEY=VALUE,KEY=VALUE, such as Hadoop:service=NameNode,name=NameNodeInfo, or Hadoop:*",
+			text,
+		)
 	}
 	for item := range strings.SplitSeq(list, ",") {
 		key, value, ok := strings.Cut(item, "=")

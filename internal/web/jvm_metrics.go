@@ -64,9 +64,19 @@ type memoryUsage struct {
 func (jm *JVMMetrics) Beans(values MetricValues, host string) []Bean {
 	var gc debug.GCStats
 	debug.ReadGCStats(&gc)
-	r := readRuntimeMetrics("/memory/classes/heap/objects:bytes", "/memory/classes/total:bytes", "/memory/classes/heap/released:bytes", "/memory/classes/heap/unused:bytes",
-		"/memory/classes/heap/free:bytes", "/gc/cycles/total:gc-cycles", "/sched/goroutines/running:goroutines", "/sched/goroutines/runnable:goroutines",
-		"/sched/goroutines/not-in-go:goroutines", "/sched/goroutines/waiting:goroutines", "/sched/threads/total:threads")
+	r := readRuntimeMetrics(
+		"/memory/classes/heap/objects:bytes",
+		"/memory/classes/total:bytes",
+		"/memory/classes/heap/released:bytes",
+		"/memory/classes/heap/unused:bytes",
+		"/memory/classes/heap/free:bytes",
+		"/gc/cycles/total:gc-cycles",
+		"/sched/goroutines/running:goroutines",
+		"/sched/goroutines/runnable:goroutines",
+		"/sched/goroutines/not-in-go:goroutines",
+		"/sched/goroutines/waiting:goroutines",
+		"/sched/threads/total:threads",
+	)
 	limit := debug.SetMemoryLimit(-1) // -1 reads the memory limit without changing it
 	heap := memoryUsage{Used: r[0], Committed: r[0] + r[3] + r[4], Max: limit}
 	other := r[1] - r[2] - heap.Committed
@@ -74,21 +84,88 @@ func (jm *JVMMetrics) Beans(values MetricValues, host string) []Bean {
 	cycles, pause := r[5], gc.PauseTotal.Milliseconds()
 	long, longer := countLongGCPauses()
 	return []Bean{
-		{"Hadoop:service=" + jm.Service + ",name=JvmMetrics", "JvmMetrics", BeanAttrs("tag.Context", "jvm", "tag.ProcessName", jm.Service, "tag.SessionId", nil, "tag.Hostname", host,
-			"MemHeapUsedM", m(heap.Used), "MemHeapCommittedM", m(heap.Committed), "MemHeapMaxM", m(limit), "MemMaxM", m(limit),
-			"MemNonHeapUsedM", m(other), "MemNonHeapCommittedM", m(other), "MemNonHeapMaxM", -1.0,
-			"GcCount", cycles, "GcTimeMillis", pause, "GcNumInfoThresholdExceeded", long, "GcNumWarnThresholdExceeded", longer, "GcTotalExtraSleepTime", pause,
-			"GcTimePercentage", 100*gc.PauseTotal/max(time.Since(jm.Started), 1),
-			"ThreadsNew", 0, "ThreadsRunnable", r[6]+r[7]+r[8], "ThreadsBlocked", 0, "ThreadsWaiting", r[9], "ThreadsTimedWaiting", 0, "ThreadsTerminated", 0)},
+		{
+			"Hadoop:service=" + jm.Service + ",name=JvmMetrics",
+			"JvmMetrics",
+			BeanAttrs(
+				"tag.Context",
+				"jvm",
+				"tag.ProcessName",
+				jm.Service,
+				"tag.SessionId",
+				nil,
+				"tag.Hostname",
+				host,
+				"MemHeapUsedM",
+				m(heap.Used),
+				"MemHeapCommittedM",
+				m(heap.Committed),
+				"MemHeapMaxM",
+				m(limit),
+				"MemMaxM",
+				m(limit),
+				"MemNonHeapUsedM",
+				m(other),
+				"MemNonHeapCommittedM",
+				m(other),
+				"MemNonHeapMaxM",
+				-1.0,
+				"GcCount",
+				cycles,
+				"GcTimeMillis",
+				pause,
+				"GcNumInfoThresholdExceeded",
+				long,
+				"GcNumWarnThresholdExceeded",
+				longer,
+				"GcTotalExtraSleepTime",
+				pause,
+				"GcTimePercentage",
+				100*gc.PauseTotal/max(time.Since(jm.Started), 1),
+				"ThreadsNew",
+				0,
+				"ThreadsRunnable",
+				r[6]+r[7]+r[8],
+				"ThreadsBlocked",
+				0,
+				"ThreadsWaiting",
+				r[9],
+				"ThreadsTimedWaiting",
+				0,
+				"ThreadsTerminated",
+				0,
+			),
+		},
 		{"java.lang:type=Memory", "runtime", BeanAttrs("HeapMemoryUsage", heap, "NonHeapMemoryUsage", memoryUsage{Used: other, Committed: other, Max: -1},
 			"ObjectPendingFinalizationCount", 0, "Verbose", false)},
 		{"java.lang:type=GarbageCollector,name=Go", "runtime", BeanAttrs("Name", "Go", "CollectionCount", cycles, "CollectionTime", pause)},
 		{"java.lang:type=Threading", "runtime", BeanAttrs("ThreadCount", r[10], "TotalStartedThreadCount", pprof.Lookup("threadcreate").Count())},
-		{"java.lang:type=Runtime", "runtime", BeanAttrs("Name", fmt.Sprintf("%d@%s", syscall.Getpid(), host), "Pid", syscall.Getpid(), "VmName", runtime.Compiler, "VmVersion", runtime.Version(),
-			"StartTime", jm.Started.UnixMilli(), "Uptime", time.Since(jm.Started).Milliseconds())},
-		{"java.lang:type=OperatingSystem", "runtime", append(jm.operatingSystemBeanAttrs(values), BeanAttrs("Name", runtime.GOOS, "Arch", runtime.GOARCH, "AvailableProcessors", runtime.GOMAXPROCS(0),
-			"OpenFileDescriptorCount", values.SumSeriesInt("process_open_fds"), "MaxFileDescriptorCount", values.SumSeriesInt("process_max_fds"),
-			"ProcessCpuTime", 1e9*float64(values.SumSeriesInt("process_cpu_seconds_total")), "CommittedVirtualMemorySize", values.SumSeriesInt("process_virtual_memory_bytes"))...)},
+		{
+			"java.lang:type=Runtime",
+			"runtime",
+			BeanAttrs("Name", fmt.Sprintf("%d@%s", syscall.Getpid(), host), "Pid", syscall.Getpid(), "VmName", runtime.Compiler, "VmVersion", runtime.Version(),
+				"StartTime", jm.Started.UnixMilli(), "Uptime", time.Since(jm.Started).Milliseconds()),
+		},
+		{
+			"java.lang:type=OperatingSystem",
+			"runtime",
+			append(jm.operatingSystemBeanAttrs(values), BeanAttrs(
+				"Name",
+				runtime.GOOS,
+				"Arch",
+				runtime.GOARCH,
+				"AvailableProcessors",
+				runtime.GOMAXPROCS(0),
+				"OpenFileDescriptorCount",
+				values.SumSeriesInt("process_open_fds"),
+				"MaxFileDescriptorCount",
+				values.SumSeriesInt("process_max_fds"),
+				"ProcessCpuTime",
+				1e9*float64(values.SumSeriesInt("process_cpu_seconds_total")),
+				"CommittedVirtualMemorySize",
+				values.SumSeriesInt("process_virtual_memory_bytes"),
+			)...),
+		},
 	}
 }
 
@@ -116,8 +193,28 @@ func (jm *JVMMetrics) operatingSystemBeanAttrs(values MetricValues) []Attr {
 		}
 	}
 	own, busy := jm.cpuLoad(float64(values.SumSeriesInt("process_cpu_seconds_total")), cpu)
-	return BeanAttrs("SystemLoadAverage", average, "TotalPhysicalMemorySize", total, "FreePhysicalMemorySize", free, "TotalMemorySize", total, "FreeMemorySize", free,
-		"TotalSwapSpaceSize", swap, "FreeSwapSpaceSize", swapFree, "SystemCpuLoad", busy, "CpuLoad", busy, "ProcessCpuLoad", own)
+	return BeanAttrs(
+		"SystemLoadAverage",
+		average,
+		"TotalPhysicalMemorySize",
+		total,
+		"FreePhysicalMemorySize",
+		free,
+		"TotalMemorySize",
+		total,
+		"FreeMemorySize",
+		free,
+		"TotalSwapSpaceSize",
+		swap,
+		"FreeSwapSpaceSize",
+		swapFree,
+		"SystemCpuLoad",
+		busy,
+		"CpuLoad",
+		busy,
+		"ProcessCpuLoad",
+		own,
+	)
 }
 
 // readRuntimeMetrics returns the values of the named runtime/metrics.

@@ -159,7 +159,13 @@ func newComposeCluster(t *testing.T, image, composeFile string, clusterIndex int
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &composeCluster{name: fmt.Sprintf("rd%d-%d", os.Getpid()%10000, clusterIndex), image: image, dir: t.TempDir(), project: project, nodes: map[string]*container{}}
+	c := &composeCluster{
+		name:    fmt.Sprintf("rd%d-%d", os.Getpid()%10000, clusterIndex),
+		image:   image,
+		dir:     t.TempDir(),
+		project: project,
+		nodes:   map[string]*container{},
+	}
 	c.stages = readDockerfileStages(t)
 	c.services = slices.Sorted(maps.Keys(project.Services))
 	mustRun(t, "ip", "netns", "add", c.name)

@@ -104,7 +104,8 @@ func checkStatefulSet(t *testing.T, file string, s *apps.StatefulSet, objects ma
 			}
 		}
 		for _, probe := range []*core.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
-			if probe == nil || probe.HTTPGet != nil && (probe.HTTPGet.Path != "/healthz" || !ports[probe.HTTPGet.Port.String()]) || probe.TCPSocket != nil && !ports[probe.TCPSocket.Port.String()] {
+			if probe == nil || probe.HTTPGet != nil && (probe.HTTPGet.Path != "/healthz" || !ports[probe.HTTPGet.Port.String()]) ||
+				probe.TCPSocket != nil && !ports[probe.TCPSocket.Port.String()] {
 				t.Errorf("%s: %s: a probe is missing, or asks nobody: %v", file, s.Name, probe)
 			}
 		}

@@ -19,11 +19,38 @@ import (
 // name or label would never fire.
 func TestMonitoringQueriesMatchRealSeries(t *testing.T) {
 	dir := t.TempDir()
-	name := startServer(t, `ready in .*: hdfs://(\S+) http://(\S+)`, "fs", "minicluster", "--dir", filepath.Join(dir, "nn"), "--rpc-port", "0", "--http-port", "0", "--datanodes", "0")
+	name := startServer(
+		t,
+		`ready in .*: hdfs://(\S+) http://(\S+)`,
+		"fs",
+		"minicluster",
+		"--dir",
+		filepath.Join(dir, "nn"),
+		"--rpc-port",
+		"0",
+		"--http-port",
+		"0",
+		"--datanodes",
+		"0",
+	)
 	// Wait until the DataNode has logged both its registration and its HTTP address, which can come
 	// in either order.
-	data := startServer(t, `(?s)http=(\S+) .*msg=registered|msg=registered.* http=(\S+) `, "datanode", "run", "--name-node", name[1], "--data-dir", filepath.Join(dir, "dn"),
-		"-D", "dfs.datanode.address=127.0.0.1:0", "-D", "dfs.datanode.ipc.address=127.0.0.1:0", "-D", "dfs.datanode.http.address=127.0.0.1:0")
+	data := startServer(
+		t,
+		`(?s)http=(\S+) .*msg=registered|msg=registered.* http=(\S+) `,
+		"datanode",
+		"run",
+		"--name-node",
+		name[1],
+		"--data-dir",
+		filepath.Join(dir, "dn"),
+		"-D",
+		"dfs.datanode.address=127.0.0.1:0",
+		"-D",
+		"dfs.datanode.ipc.address=127.0.0.1:0",
+		"-D",
+		"dfs.datanode.http.address=127.0.0.1:0",
+	)
 	promql := parser.NewParser(parser.Options{})
 	var known []labels.Labels
 	for _, text := range append(scrapeMetrics(t, name[2]), scrapeMetrics(t, data[1]+data[2])...) {

@@ -15,22 +15,45 @@ import (
 
 // cacheTool implements hdfs cacheadmin. Redoubt has no centralized caching and relies on the page
 // cache, but the tool can still list and remove the cache pools and directives of a Hadoop cluster.
-var cacheTool = adminTool{"cacheadmin", []toolCommand{
-	{name: "-listPools", args: "[<name>]", help: "Lists the cache pools.", maxOperands: 1, run: listCachePools},
-	{name: "-listDirectives", args: "[-path <path>] [-pool <pool>] [-id <id>]", help: "Lists the cache directives.", optional: []string{"-path", "-pool", "-id"}, run: listCacheDirectives},
-	{name: "-removeDirective", args: "<id>", help: "Removes a cache directive.", maxOperands: 1, run: removeCacheDirective},
-	{name: "-removeDirectives", args: "-path <path>", help: "Removes every cache directive of a path.",
-		required: [][2]string{{"-path", "You must specify a path with -path."}}, run: removeCacheDirectivesByPath},
-	{name: "-removePool", args: "<name>", help: "Removes a cache pool.", maxOperands: 1, run: removeCachePool},
-	newUnsupportedCacheCommand("-addPool", "<name> ..."), newUnsupportedCacheCommand("-modifyPool", "<name> ..."), newUnsupportedCacheCommand("-addDirective", "-path <path> -pool <pool> ..."), newUnsupportedCacheCommand("-modifyDirective", "-id <id> ..."),
-}}
+var cacheTool = adminTool{
+	"cacheadmin",
+	[]toolCommand{
+		{name: "-listPools", args: "[<name>]", help: "Lists the cache pools.", maxOperands: 1, run: listCachePools},
+		{
+			name:     "-listDirectives",
+			args:     "[-path <path>] [-pool <pool>] [-id <id>]",
+			help:     "Lists the cache directives.",
+			optional: []string{"-path", "-pool", "-id"},
+			run:      listCacheDirectives,
+		},
+		{name: "-removeDirective", args: "<id>", help: "Removes a cache directive.", maxOperands: 1, run: removeCacheDirective},
+		{name: "-removeDirectives", args: "-path <path>", help: "Removes every cache directive of a path.",
+			required: [][2]string{{"-path", "You must specify a path with -path."}}, run: removeCacheDirectivesByPath},
+		{name: "-removePool", args: "<name>", help: "Removes a cache pool.", maxOperands: 1, run: removeCachePool},
+		newUnsupportedCacheCommand(
+			"-addPool",
+			"<name> ...",
+		),
+		newUnsupportedCacheCommand("-modifyPool", "<name> ..."),
+		newUnsupportedCacheCommand("-addDirective", "-path <path> -pool <pool> ..."),
+		newUnsupportedCacheCommand("-modifyDirective", "-id <id> ..."),
+	},
+}
 
 // newUnsupportedCacheCommand returns a command that fails because Redoubt has no cache directives.
 func newUnsupportedCacheCommand(name, argsSynopsis string) toolCommand {
-	return toolCommand{name: name, args: argsSynopsis, help: "Not supported: use Hadoop's hdfs cacheadmin on a cluster with centralized caching.", maxOperands: 1 << 10, rawArgs: true,
+	return toolCommand{
+		name:        name,
+		args:        argsSynopsis,
+		help:        "Not supported: use Hadoop's hdfs cacheadmin on a cluster with centralized caching.",
+		maxOperands: 1 << 10,
+		rawArgs:     true,
 		run: func(context.Context, *adminSession, *subcommandArgs) error {
-			return errors.New(name + ": not supported. Redoubt has no cache directives: the operating system caches files that are read often. For a Hadoop cluster, use Hadoop's hdfs cacheadmin")
-		}}
+			return errors.New(
+				name + ": not supported. Redoubt has no cache directives: the operating system caches files that are read often. For a Hadoop cluster, use Hadoop's hdfs cacheadmin",
+			)
+		},
+	}
 }
 
 // CacheAdmin runs fs cacheadmin, which lists and removes cache pools and directives.

@@ -178,7 +178,10 @@ func (a *adminSession) printDatanodeReport(n *dfs.DataNodeInfo) {
 	if n.Location != "/default-rack" {
 		p("Rack: %s\n", n.Location)
 	}
-	p("Decommission Status : %s\n", [...]string{"Normal", "Decommission in progress", "Decommissioned", "Entering Maintenance", "In Maintenance"}[min(int(n.Admin), 4)])
+	p(
+		"Decommission Status : %s\n",
+		[...]string{"Normal", "Decommission in progress", "Decommissioned", "Entering Maintenance", "In Maintenance"}[min(int(n.Admin), 4)],
+	)
 	size := func(name string, v int64) { p("%s: %d (%s)\n", name, v, formatBytes(v)) }
 	percent := func(part, whole int64, empty float64) float64 {
 		if whole <= 0 {

@@ -44,7 +44,9 @@ func (a *adminSession) newDataNodeAdminClient(ctx context.Context, addr string) 
 
 // newDatanodeCommand returns a dfsadmin command whose first argument is a DataNode's address. The
 // command passes a client for that DataNode to the callback.
-func newDatanodeCommand(do func(ctx context.Context, a *adminSession, n *client.Node, args []string) error) func(context.Context, *adminSession, []string) error {
+func newDatanodeCommand(
+	do func(ctx context.Context, a *adminSession, n *client.Node, args []string) error,
+) func(context.Context, *adminSession, []string) error {
 	return func(ctx context.Context, a *adminSession, args []string) error {
 		n, err := a.newDataNodeAdminClient(ctx, args[0])
 		if err == nil {

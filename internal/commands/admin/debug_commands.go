@@ -34,23 +34,45 @@ type debugCommand struct {
 const discardFlag = "-discard"
 
 var debugCommands = []debugCommand{
-	{"verifyMeta", "-meta <metadata-file> [-block <block-file>]",
-		"Checks the header of a block's checksum file. With -block, also checks the block against its checksums.", []string{"-meta", "-block"}, verifyBlockMetaFile},
+	{
+		"verifyMeta",
+		"-meta <metadata-file> [-block <block-file>]",
+		"Checks the header of a block's checksum file. With -block, also checks the block against its checksums.",
+		[]string{"-meta", "-block"},
+		verifyBlockMetaFile,
+	},
 	{"computeMeta", "-block <block-file> -out <output-metadata-file>",
 		"Writes a new checksum file for a block. Do this only if you know that the block is good, because existing corruption becomes undetectable.",
 		[]string{"-block", "-out"}, computeBlockMetaFile},
-	{"recoverLease", "-path <path> [-retries <num-retries>]",
-		"Recovers the lease of a file whose writer has died, and closes the file. With -retries, it retries every 5 s.", []string{"-path", "-retries"}, recoverLease},
-	{"forceRecoverLease", "-path <path> [-retries <num-retries>]",
+	{
+		"recoverLease",
+		"-path <path> [-retries <num-retries>]",
+		"Recovers the lease of a file whose writer has died, and closes the file. With -retries, it retries every 5 s.",
+		[]string{"-path", "-retries"},
+		recoverLease,
+	},
+	{
+		"forceRecoverLease",
+		"-path <path> [-retries <num-retries>]",
 		"Like recoverLease, but gives up on the DataNodes that do not respond, although they may have bytes that the others lack. Requires superuser privilege.",
-		[]string{"-path", "-retries"}, forceRecoverLease},
-	{"resolveLength", "-path <path> [" + discardFlag + "]",
+		[]string{"-path", "-retries"},
+		forceRecoverLease,
+	},
+	{
+		"resolveLength",
+		"-path <path> [" + discardFlag + "]",
 		"Restores the bytes of a longer replica that has returned after a lease recovery, as reported by fsck. They are appended to the file, or stored beside it if it has changed since. With " +
 			discardFlag + ", it accepts the present length instead, and longer replicas are deleted. Requires superuser privilege.",
-		[]string{"-path"}, resolveLength},
-	{"verifyEC", "-file <file> [-blockId <blk_Id>] [" + skipFailuresFlag + "]",
+		[]string{"-path"},
+		resolveLength,
+	},
+	{
+		"verifyEC",
+		"-file <file> [-blockId <blk_Id>] [" + skipFailuresFlag + "]",
 		"Reads all internal blocks of an erasure-coded file, and checks the parity of each block group. With -blockId, it checks only that group. It stops at the first bad group, unless " + skipFailuresFlag + " is given.",
-		[]string{"-file", "-blockId"}, verifyEC},
+		[]string{"-file", "-blockId"},
+		verifyEC,
+	},
 }
 
 // Debug runs fs debug, whose subcommands inspect and repair individual blocks and files.
@@ -199,7 +221,14 @@ func verifyBlockChecksums(block, sums io.Reader, format datatransfer.Checksum, b
 		}
 		format.ComputeSums(got, chunk[:n])
 		if string(got) != string(want) {
-			return fmt.Errorf("Checksum %s not matched for file %s at position %d: expected=%X but computed=%X, algorithm=%[1]s", checksumNames[format.Type], blockFile, at, want, got)
+			return fmt.Errorf(
+				"Checksum %s not matched for file %s at position %d: expected=%X but computed=%X, algorithm=%[1]s",
+				checksumNames[format.Type],
+				blockFile,
+				at,
+				want,
+				got,
+			)
 		}
 		at += int64(n)
 	}

@@ -16,17 +16,35 @@ var requiredPathOption = [2]string{"-path", "You must specify a path with -path.
 
 // cryptoTool implements hdfs crypto. It manages encryption zones: directories whose files clients
 // encrypt with keys from a KMS.
-var cryptoTool = adminTool{"crypto", []toolCommand{
-	{name: "-createZone", args: "-keyName <keyName> -path <path>", help: "Creates an encryption zone, with its own trash, in an empty directory.",
-		required: [][2]string{requiredPathOption, {"-keyName", "You must specify a key name with -keyName."}}, run: createEncryptionZone},
-	{name: "-listZones", help: "Lists the encryption zones and their keys.", run: listEncryptionZones},
-	{name: "-provisionTrash", args: "-path <path>", help: "Creates the trash directory of an encryption zone.",
-		required: [][2]string{requiredPathOption}, run: runProvisionTrashCommand},
-	{name: "-getFileEncryptionInfo", args: "-path <path>", help: "Shows a file's encryption information.", required: [][2]string{requiredPathOption}, run: getFileEncryptionInfo},
-	{name: "-reencryptZone", args: "-start|-cancel -path <zone>", help: "Re-encrypts the keys of a zone's files with the newest version of the zone key.",
-		required: [][2]string{{"-path", "You must specify a zone directory with [-path]"}}, flags: []string{"-start", "-cancel"}, failureCode: exitReencryptFailed, run: reencryptZone},
-	{name: "-listReencryptionStatus", help: "Shows the re-encryption progress of each zone.", run: listReencryptionStatus},
-}}
+var cryptoTool = adminTool{
+	"crypto",
+	[]toolCommand{
+		{name: "-createZone", args: "-keyName <keyName> -path <path>", help: "Creates an encryption zone, with its own trash, in an empty directory.",
+			required: [][2]string{requiredPathOption, {"-keyName", "You must specify a key name with -keyName."}}, run: createEncryptionZone},
+		{name: "-listZones", help: "Lists the encryption zones and their keys.", run: listEncryptionZones},
+		{name: "-provisionTrash", args: "-path <path>", help: "Creates the trash directory of an encryption zone.",
+			required: [][2]string{requiredPathOption}, run: runProvisionTrashCommand},
+		{
+			name:     "-getFileEncryptionInfo",
+			args:     "-path <path>",
+			help:     "Shows a file's encryption information.",
+			required: [][2]string{requiredPathOption},
+			run:      getFileEncryptionInfo,
+		},
+		{
+			name: "-reencryptZone",
+			args: "-start|-cancel -path <zone>",
+			help: "Re-encrypts the keys of a zone's files with the newest version of the zone key.",
+			required: [][2]string{
+				{"-path", "You must specify a zone directory with [-path]"},
+			},
+			flags:       []string{"-start", "-cancel"},
+			failureCode: exitReencryptFailed,
+			run:         reencryptZone,
+		},
+		{name: "-listReencryptionStatus", help: "Shows the re-encryption progress of each zone.", run: listReencryptionStatus},
+	},
+}
 
 // Crypto runs fs crypto, which manages encryption zones.
 func Crypto(ctx context.Context, e *cli.Env, args []string) int { return cryptoTool.run(ctx, e, args) }

@@ -22,23 +22,48 @@ var requiredPolicyOption = [][2]string{{"-policy", "Please specify the policy na
 
 // ecTool implements hdfs ec, which manages erasure coding policies. It does not cover Redoubt's
 // RAID-5 across DataNodes, which is enabled through a storage policy.
-var ecTool = adminTool{"ec", []toolCommand{
-	{name: "-listPolicies", help: "Lists the erasure coding policies and whether they are enabled.", run: listECPolicies},
-	{name: "-getPolicy", args: "-path <path>", help: "Shows the erasure coding policy of a file or directory.",
-		required: [][2]string{{"-path", "Please specify the path with -path."}}, run: getECPolicy},
-	{name: "-setPolicy", args: "-path <path> [-policy <policy>] [-replicate]", help: "Sets the policy for new files below a directory; with -replicate they are replicated.",
-		required: [][2]string{{"-path", "Please specify the path for setting the EC policy."}}, optional: []string{"-policy"}, flags: []string{"-replicate"}, failureCode: exitSetPolicyFailed, run: setECPolicy},
-	{name: "-unsetPolicy", args: "-path <path>", help: "Unsets a directory's policy, so that it inherits its parent's.",
-		required: [][2]string{{"-path", "Please specify a path."}}, run: unsetECPolicy},
-	{name: "-listCodecs", help: "Lists the codecs, each with its coders.", run: listECCodecs},
-	{name: "-enablePolicy", args: "-policy <policy>", help: "Enables a policy.", required: requiredPolicyOption, run: newECPolicyCommand("enable")},
-	{name: "-disablePolicy", args: "-policy <policy>", help: "Disables a policy.", required: requiredPolicyOption, run: newECPolicyCommand("disable")},
-	{name: "-removePolicy", args: "-policy <policy>", help: "Removes a user-defined policy.", required: requiredPolicyOption, run: newECPolicyCommand("remove")},
-	{name: "-addPolicies", args: "-policyFile <file>", help: "Adds the policies of a local XML file. They are initially disabled.",
-		required: [][2]string{{"-policyFile", "Please specify the path with -policyFile."}}, run: addECPolicies},
-	{name: "-verifyClusterSetup", args: "[-policy <policy>...<policy>]", help: "Checks whether there are enough DataNodes and racks for the enabled policies, or for the given ones.",
-		flags: []string{"-policy"}, maxOperands: 1 << 10, run: verifyECClusterSetup},
-}}
+var ecTool = adminTool{
+	"ec",
+	[]toolCommand{
+		{name: "-listPolicies", help: "Lists the erasure coding policies and whether they are enabled.", run: listECPolicies},
+		{name: "-getPolicy", args: "-path <path>", help: "Shows the erasure coding policy of a file or directory.",
+			required: [][2]string{{"-path", "Please specify the path with -path."}}, run: getECPolicy},
+		{
+			name: "-setPolicy",
+			args: "-path <path> [-policy <policy>] [-replicate]",
+			help: "Sets the policy for new files below a directory; with -replicate they are replicated.",
+			required: [][2]string{
+				{"-path", "Please specify the path for setting the EC policy."},
+			},
+			optional:    []string{"-policy"},
+			flags:       []string{"-replicate"},
+			failureCode: exitSetPolicyFailed,
+			run:         setECPolicy,
+		},
+		{name: "-unsetPolicy", args: "-path <path>", help: "Unsets a directory's policy, so that it inherits its parent's.",
+			required: [][2]string{{"-path", "Please specify a path."}}, run: unsetECPolicy},
+		{name: "-listCodecs", help: "Lists the codecs, each with its coders.", run: listECCodecs},
+		{name: "-enablePolicy", args: "-policy <policy>", help: "Enables a policy.", required: requiredPolicyOption, run: newECPolicyCommand("enable")},
+		{name: "-disablePolicy", args: "-policy <policy>", help: "Disables a policy.", required: requiredPolicyOption, run: newECPolicyCommand("disable")},
+		{
+			name:     "-removePolicy",
+			args:     "-policy <policy>",
+			help:     "Removes a user-defined policy.",
+			required: requiredPolicyOption,
+			run:      newECPolicyCommand("remove"),
+		},
+		{name: "-addPolicies", args: "-policyFile <file>", help: "Adds the policies of a local XML file. They are initially disabled.",
+			required: [][2]string{{"-policyFile", "Please specify the path with -policyFile."}}, run: addECPolicies},
+		{
+			name:        "-verifyClusterSetup",
+			args:        "[-policy <policy>...<policy>]",
+			help:        "Checks whether there are enough DataNodes and racks for the enabled policies, or for the given ones.",
+			flags:       []string{"-policy"},
+			maxOperands: 1 << 10,
+			run:         verifyECClusterSetup,
+		},
+	},
+}
 
 // EC runs fs ec, which lists, sets and manages erasure coding policies.
 func EC(ctx context.Context, e *cli.Env, args []string) int { return ecTool.run(ctx, e, args) }
@@ -110,7 +135,14 @@ func setECPolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error
 // unsetECPolicy runs ec -unsetPolicy. If the directory has no policy of its own, it suggests
 // -setPolicy -replicate.
 func unsetECPolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
-	err := a.changeDirECPolicy(ctx, in, func(path string) error { return a.c.UnsetECPolicy(ctx, path) }, "Unset erasure coding policy from", "unsetting", "replicated data.")
+	err := a.changeDirECPolicy(
+		ctx,
+		in,
+		func(path string) error { return a.c.UnsetECPolicy(ctx, path) },
+		"Unset erasure coding policy from",
+		"unsetting",
+		"replicated data.",
+	)
 	var remote *hadooprpc.RemoteError
 	if errors.As(err, &remote) && strings.HasSuffix(remote.Class, ".NoECPolicySetException") {
 		return &exitError{exitToolFailed, javaExceptionPrefix(err) + cli.ErrorMessage(err) +
@@ -121,7 +153,12 @@ func unsetECPolicy(ctx context.Context, a *adminSession, in *subcommandArgs) err
 
 // changeDirECPolicy sets or unsets the erasure coding policy of the -path directory and prints the
 // result. If the directory is not empty, it warns that existing files are not converted.
-func (a *adminSession) changeDirECPolicy(ctx context.Context, in *subcommandArgs, change func(path string) error, successMsg, warningVerb, newLayout string) error {
+func (a *adminSession) changeDirECPolicy(
+	ctx context.Context,
+	in *subcommandArgs,
+	change func(path string) error,
+	successMsg, warningVerb, newLayout string,
+) error {
 	path := ""
 	if err := a.runOnPathAndPrintSuccess(in.values["-path"], func(p string) error {
 		path = p
@@ -130,7 +167,12 @@ func (a *adminSession) changeDirECPolicy(ctx context.Context, in *subcommandArgs
 		return err
 	}
 	if list, err := a.c.List(ctx, path); err == nil && len(list) > 0 {
-		fmt.Fprintf(a.out, "Warning: %s erasure coding policy on a non-empty directory will not automatically convert existing files to %s\n", warningVerb, newLayout)
+		fmt.Fprintf(
+			a.out,
+			"Warning: %s erasure coding policy on a non-empty directory will not automatically convert existing files to %s\n",
+			warningVerb,
+			newLayout,
+		)
 	}
 	return nil
 }

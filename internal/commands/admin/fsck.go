@@ -35,11 +35,20 @@ var fsckFlags = []struct{ flag, param, help string }{
 }
 
 func printFsckUsage(w io.Writer) {
-	fmt.Fprint(w, "Usage: fs fsck [generic options] <path> [options]\n\nChecks files and their blocks. It lists missing, under-replicated and mis-replicated blocks,\ndegraded parity groups, and blocks that one more failure could lose.\nExit code 0: no block is missing; 1: blocks are missing; 255: the check failed.\n\n")
+	fmt.Fprint(
+		w,
+		"Usage: fs fsck [generic options] <path> [options]\n\nChecks files and their blocks. It lists missing, under-replicated and mis-replicated blocks,\ndegraded parity groups, and blocks that one more failure could lose.\nExit code 0: no block is missing; 1: blocks are missing; 255: the check failed.\n\n",
+	)
 	for _, f := range fsckFlags {
 		fmt.Fprintf(w, "  %-25s %s\n", f.flag, f.help)
 	}
-	fmt.Fprintf(w, "  %-25s %s\n\nThe NameNode's HTTP address is dfs.namenode.http-address, else port %s of its RPC host.\n", "-blockId <blk_ID> ...", "describe blocks", config.DefaultHTTPPort)
+	fmt.Fprintf(
+		w,
+		"  %-25s %s\n\nThe NameNode's HTTP address is dfs.namenode.http-address, else port %s of its RPC host.\n",
+		"-blockId <blk_ID> ...",
+		"describe blocks",
+		config.DefaultHTTPPort,
+	)
 }
 
 // fsckRequest is a parsed fs fsck command line.
@@ -120,7 +129,9 @@ func Fsck(ctx context.Context, e *cli.Env, args []string) int {
 	case ctx.Err() != nil:
 		return cli.ExitInterrupted
 	case cli.IsUsageError(err):
-		return e.ReportUsageError(cli.UsageReport{Prefix: "fsck", Err: err, Synopsis: "fsck <path> [options]", HelpCommand: "help fsck", PrintUsage: printFsckUsage})
+		return e.ReportUsageError(
+			cli.UsageReport{Prefix: "fsck", Err: err, Synopsis: "fsck <path> [options]", HelpCommand: "help fsck", PrintUsage: printFsckUsage},
+		)
 	default:
 		e.PrintError("fsck", err)
 		return cli.ExitUsage

@@ -22,7 +22,12 @@ type getconfOption struct {
 
 var getconfOptions = []getconfOption{
 	{"-namenodes", "The hosts of the NameNodes.", 0, configuredNameNodeHosts},
-	{"-secondaryNameNodes", "The hosts of the Secondary NameNodes, which only Hadoop has.", 0, configuredHostsLookupFunc("dfs.namenode.secondary.http-address")},
+	{
+		"-secondaryNameNodes",
+		"The hosts of the Secondary NameNodes, which only Hadoop has.",
+		0,
+		configuredHostsLookupFunc("dfs.namenode.secondary.http-address"),
+	},
 	{"-backupNodes", "The hosts of the backup nodes, which only Hadoop has.", 0, configuredHostsLookupFunc("dfs.namenode.backup.address")},
 	{"-journalNodes", "The hosts of the JournalNodes.", 0, configuredJournalNodeHosts},
 	{"-includeFile", "The include file: the DataNodes that may register.", 0, configValueLookupFunc("dfs.hosts")},
@@ -72,7 +77,15 @@ func GetConf(ctx context.Context, e *cli.Env, args []string) int {
 		for _, q := range getconfOptions {
 			names = append(names, q.name)
 		}
-		return e.ReportUsageError(cli.UsageReport{Prefix: args[0], Err: errors.New("Unknown command"), Suggestion: cli.ClosestMatch(args[0], names), HelpCommand: "help getconf", PrintUsage: printGetconfUsage})
+		return e.ReportUsageError(
+			cli.UsageReport{
+				Prefix:      args[0],
+				Err:         errors.New("Unknown command"),
+				Suggestion:  cli.ClosestMatch(args[0], names),
+				HelpCommand: "help getconf",
+				PrintUsage:  printGetconfUsage,
+			},
+		)
 	}
 	printGetconfUsage(e.Stderr)
 	return cli.ExitUsage

@@ -25,7 +25,13 @@ type haCommand struct {
 
 // haCommands lists the haadmin commands: first Hadoop's, then those specific to Redoubt.
 var haCommands = []haCommand{
-	{"checkHealth", "<serviceId>", "Requests that the service perform a health check.\nThe HAAdmin tool will exit with a non-zero exit code\nif the check fails.", 1, checkNameNodeHealth},
+	{
+		"checkHealth",
+		"<serviceId>",
+		"Requests that the service perform a health check.\nThe HAAdmin tool will exit with a non-zero exit code\nif the check fails.",
+		1,
+		checkNameNodeHealth,
+	},
 	{"failover", "[--forcefence] [--forceactive] <serviceId> <serviceId>", "Failover from the first service to the second.\n" +
 		"Unconditionally fence services if the --forcefence option is used.\nTry to failover to the target service even if it is not ready if the --forceactive option is used.", 2, failover},
 	{"getAllServiceState", "", "Returns the state of all the services", 0, getAllServiceState},
@@ -105,7 +111,15 @@ func HAAdmin(ctx context.Context, e *cli.Env, args []string) int {
 		for _, c := range haCommands {
 			names = append(names, "-"+c.name)
 		}
-		return e.ReportUsageError(cli.UsageReport{Prefix: name, Err: errors.New("Unknown command"), Suggestion: cli.ClosestMatch(args[0], names), HelpCommand: "help haadmin", PrintUsage: printHAUsage})
+		return e.ReportUsageError(
+			cli.UsageReport{
+				Prefix:      name,
+				Err:         errors.New("Unknown command"),
+				Suggestion:  cli.ClosestMatch(args[0], names),
+				HelpCommand: "help haadmin",
+				PrintUsage:  printHAUsage,
+			},
+		)
 	}
 	c := &haCommands[i]
 	args = args[1:]
@@ -228,7 +242,9 @@ func transitionToActive(ctx context.Context, h *haSession, nodes []haNode) error
 			continue
 		}
 		if s, err := other.c.Admin().HAStatus(ctx); err == nil && s.State == dfs.HAActive {
-			return &haError{"transitionToActive: Node " + other.id + " is already active\nUsage: haadmin [-ns <nameserviceId>] [-transitionToActive [--forceactive] <serviceId>]"}
+			return &haError{
+				"transitionToActive: Node " + other.id + " is already active\nUsage: haadmin [-ns <nameserviceId>] [-transitionToActive [--forceactive] <serviceId>]",
+			}
 		}
 	}
 	return nodes[0].c.Admin().TransitionTo(ctx, dfs.HAActive)

@@ -24,18 +24,69 @@ var hadoopResponses = map[string]hadooprpc.Marshaler{
 	"getECTopologyResultForPolicies": &hdfspb.ECTopologyResponse{Response: &hdfspb.ECTopologyResult{IsSupported: new(false),
 		ResultMessage: new("3 DataNodes are required for the erasure coding policies: XOR-2-1-1024k. The number of DataNodes is only 1.")}},
 	"listCachePools": &hdfspb.ListCachePoolsResponse{HasMore: new(false), Entries: []*hdfspb.CachePoolEntry{
-		{Info: &hdfspb.CachePoolInfo{PoolName: new("p"), OwnerName: new("ada"), GroupName: new("engines"), Mode: new(int32(0o755)), Limit: new(int64(1000)), MaxRelativeExpiry: new(int64(60_000))}},
-		{Info: &hdfspb.CachePoolInfo{PoolName: new("q"), OwnerName: new("ada"), GroupName: new("engines"), Mode: new(int32(0o700)), Limit: new(int64(1<<63 - 1))}}}},
+		{
+			Info: &hdfspb.CachePoolInfo{
+				PoolName:          new("p"),
+				OwnerName:         new("ada"),
+				GroupName:         new("engines"),
+				Mode:              new(int32(0o755)),
+				Limit:             new(int64(1000)),
+				MaxRelativeExpiry: new(int64(60_000)),
+			},
+		},
+		{
+			Info: &hdfspb.CachePoolInfo{
+				PoolName:  new("q"),
+				OwnerName: new("ada"),
+				GroupName: new("engines"),
+				Mode:      new(int32(0o700)),
+				Limit:     new(int64(1<<63 - 1)),
+			},
+		},
+	}},
 	"listCacheDirectives": &hdfspb.ListCacheDirectivesResponse{HasMore: new(false), Elements: []*hdfspb.CacheDirectiveEntry{
-		{Info: &hdfspb.CacheDirectiveInfo{Id: new(int64(1)), Path: new("/d"), Pool: new("p"), Replication: new(uint32(2)), Expiration: &hdfspb.CacheDirectiveExpiration{Millis: new(int64(1_800_000_000_000)), IsRelative: new(false)}}},
-		{Info: &hdfspb.CacheDirectiveInfo{Id: new(int64(2)), Path: new("/d/e"), Pool: new("p"), Replication: new(uint32(1))}}}},
+		{
+			Info: &hdfspb.CacheDirectiveInfo{
+				Id:          new(int64(1)),
+				Path:        new("/d"),
+				Pool:        new("p"),
+				Replication: new(uint32(2)),
+				Expiration:  &hdfspb.CacheDirectiveExpiration{Millis: new(int64(1_800_000_000_000)), IsRelative: new(false)},
+			},
+		},
+		{Info: &hdfspb.CacheDirectiveInfo{Id: new(int64(2)), Path: new("/d/e"), Pool: new("p"), Replication: new(uint32(1))}},
+	}},
 	"removeCacheDirective": &hdfspb.Empty{},
 	"removeCachePool":      &hdfspb.Empty{},
-	"listEncryptionZones":  &hdfspb.ListEncryptionZonesResponse{HasMore: new(false), Zones: []*hdfspb.EncryptionZone{{Id: new(int64(1)), Path: new("/secret"), Suite: new(uint32(2)), CryptoProtocolVersion: new(uint32(2)), KeyName: new("key")}}},
-	"getFileInfo": &hdfspb.FileStatusResponse{Fs: &hdfspb.HdfsFileStatus{FileType: new(hdfspb.HdfsFileStatus_IS_FILE), Path: []byte{}, Length: new(uint64(1)), Owner: new("ada"), Group: new("engines"),
-		Permission: &hdfspb.FsPermission{Perm: new(uint32(0o644))}, ModificationTime: new(uint64(1)), AccessTime: new(uint64(1)), FileEncryptionInfo: &hdfspb.FileEncryptionInfo{KeyName: new("key")}}},
+	"listEncryptionZones": &hdfspb.ListEncryptionZonesResponse{
+		HasMore: new(false),
+		Zones: []*hdfspb.EncryptionZone{
+			{Id: new(int64(1)), Path: new("/secret"), Suite: new(uint32(2)), CryptoProtocolVersion: new(uint32(2)), KeyName: new("key")},
+		},
+	},
+	"getFileInfo": &hdfspb.FileStatusResponse{
+		Fs: &hdfspb.HdfsFileStatus{
+			FileType: new(hdfspb.HdfsFileStatus_IS_FILE),
+			Path:     []byte{},
+			Length:   new(uint64(1)),
+			Owner:    new("ada"),
+			Group:    new("engines"),
+			Permission: &hdfspb.FsPermission{
+				Perm: new(uint32(0o644)),
+			},
+			ModificationTime:   new(uint64(1)),
+			AccessTime:         new(uint64(1)),
+			FileEncryptionInfo: &hdfspb.FileEncryptionInfo{KeyName: new("key")},
+		},
+	},
 	"rollingUpgrade": &hdfspb.RollingUpgradeResponse{RollingUpgradeInfo: &hdfspb.RollingUpgradeInfo{
-		Status: &hdfspb.RollingUpgradeStatus{BlockPoolId: new("BP")}, StartTime: new(uint64(1)), FinalizeTime: new(uint64(0)), CreatedRollbackImages: new(true)}},
+		Status: &hdfspb.RollingUpgradeStatus{
+			BlockPoolId: new("BP"),
+		},
+		StartTime:             new(uint64(1)),
+		FinalizeTime:          new(uint64(0)),
+		CreatedRollbackImages: new(true),
+	}},
 }
 
 func newECPolicyProto(name, codec string, dataUnits, parityUnits, id uint32, state hdfspb.ErasureCodingPolicy_State) *hdfspb.ErasureCodingPolicy {

@@ -150,7 +150,13 @@ func (c *webClient) get(ctx context.Context, target string, headerTimeout time.D
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // if the body is unreadable, report only the HTTP status
-		return nil, fmt.Errorf("%s returned %s: %s%s", c.pageURL(req.URL.Path), resp.Status, strings.TrimSpace(string(body)), signin.HintIfKerberosRequired(resp))
+		return nil, fmt.Errorf(
+			"%s returned %s: %s%s",
+			c.pageURL(req.URL.Path),
+			resp.Status,
+			strings.TrimSpace(string(body)),
+			signin.HintIfKerberosRequired(resp),
+		)
 	}
 	return resp, nil
 }

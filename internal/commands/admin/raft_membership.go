@@ -81,7 +81,11 @@ const joinTimeout = 10 * time.Minute
 
 func addRaftMember(ctx context.Context, h *haSession, nodes []haNode) error {
 	if _, err := nodes[0].c.Admin().HAStatus(ctx); err != nil {
-		return fmt.Errorf("%s\nNameNode %s must be running: initialize its directories with namenode bootstrapStandby, and start it with namenode run", cli.ErrorMessage(err), nodes[0].id)
+		return fmt.Errorf(
+			"%s\nNameNode %s must be running: initialize its directories with namenode bootstrapStandby, and start it with namenode run",
+			cli.ErrorMessage(err),
+			nodes[0].id,
+		)
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()

@@ -17,7 +17,11 @@ func allowSnapshot(ctx context.Context, a *adminSession, args []string) error {
 }
 
 func disallowSnapshot(ctx context.Context, a *adminSession, args []string) error {
-	return a.allowOrDisallowSnapshot(args[0], "Disallowing snapshot on %s succeeded\n", func(path string) error { return a.c.Admin().DisallowSnapshot(ctx, path) })
+	return a.allowOrDisallowSnapshot(
+		args[0],
+		"Disallowing snapshot on %s succeeded\n",
+		func(path string) error { return a.c.Admin().DisallowSnapshot(ctx, path) },
+	)
 }
 
 func (a *adminSession) allowOrDisallowSnapshot(pathArg, successFormat string, do func(path string) error) error {
@@ -118,7 +122,9 @@ func listSnapshots(ctx context.Context, a *adminSession, args []string) error {
 		if s.Deleted {
 			state = "DELETED"
 		}
-		t.addRow(a.formatFileStatusColumns(&s.Status, fmt.Sprint(s.Number), state, dfs.JoinPath(append(splitPathComponents(path), ".snapshot", s.Status.Name)...)))
+		t.addRow(
+			a.formatFileStatusColumns(&s.Status, fmt.Sprint(s.Number), state, dfs.JoinPath(append(splitPathComponents(path), ".snapshot", s.Status.Name)...)),
+		)
 	}
 	t.print(a)
 	return nil

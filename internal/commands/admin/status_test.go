@@ -139,7 +139,11 @@ func TestMergeStatuses(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"NameNode a: dir"}, s.Problems.Summaries(), "a standby is believed only about itself")
 	require.Equal(t, health.Critical, s.Health)
-	require.Equal(t, []health.NameNode{{Name: "a", State: health.StateObserver, Version: "va"}, {Name: "b", State: health.StateActive, Version: "vb"}}, s.NameNodes)
+	require.Equal(
+		t,
+		[]health.NameNode{{Name: "a", State: health.StateObserver, Version: "va"}, {Name: "b", State: health.StateActive, Version: "vb"}},
+		s.NameNodes,
+	)
 
 	s, err = mergeStatuses([]statusResponse{view("a", health.StateActive), down})
 	require.NoError(t, err)
@@ -155,9 +159,18 @@ func TestMergeStatuses(t *testing.T) {
 
 func TestStatusFitsTerminal(t *testing.T) {
 	s := &health.Status{
-		Health: health.Warning, ReportedBy: "nn1", Upgrading: true,
-		NameNodes: []health.NameNode{{Name: "nn1", State: "active", Version: "0.3.0"}, {Name: "nn2", State: "standby", Version: "0.4.0"}},
-		DataNodes: health.DataNodes{Live: 5, Dead: 1, Decommissioning: 1, Volumes: 9, FailedVolumes: 1, Versions: map[string]int{"0.3.0": 4, "Hadoop 3.4.3": 1}},
+		Health:     health.Warning,
+		ReportedBy: "nn1",
+		Upgrading:  true,
+		NameNodes:  []health.NameNode{{Name: "nn1", State: "active", Version: "0.3.0"}, {Name: "nn2", State: "standby", Version: "0.4.0"}},
+		DataNodes: health.DataNodes{
+			Live:            5,
+			Dead:            1,
+			Decommissioning: 1,
+			Volumes:         9,
+			FailedVolumes:   1,
+			Versions:        map[string]int{"0.3.0": 4, "Hadoop 3.4.3": 1},
+		},
 		Capacity:  health.Capacity{Total: 4 << 40, Used: 1 << 40, Remaining: 3 << 40},
 		Namespace: health.Namespace{Files: 1, Directories: 2, Blocks: 300},
 		Repair:    health.Repair{Remaining: 70, Running: 8, Done: 30, Seconds: 90, Blocked: "no space"},

@@ -8,17 +8,28 @@ import (
 	"redoubt/internal/commands/cli"
 )
 
-var policyTool = adminTool{"storagepolicies", []toolCommand{
-	{name: "-listPolicies", help: "Lists the storage policies.", run: listStoragePolicies},
-	{name: "-setStoragePolicy", args: "-path <path> -policy <policy>", help: "Sets the policy of a file or directory.",
-		required: [][2]string{{"-path", "Please specify the path for setting the storage policy."}, {"-policy", "Please specify the policy name."}}, run: setStoragePolicy},
-	{name: "-getStoragePolicy", args: "-path <path>", help: "Shows the effective policy of a file or directory.",
-		required: [][2]string{{"-path", "Please specify the path with -path."}}, run: getStoragePolicy},
-	{name: "-unsetStoragePolicy", args: "-path <path>", help: "Unsets the policy of a file or directory, so that it inherits its parent's.",
-		required: [][2]string{{"-path", "Please specify the path from which the storage policy will be unset."}}, run: unsetStoragePolicy},
-	{name: "-satisfyStoragePolicy", args: "-path <path>", help: "Moves and converts the blocks below a path to satisfy their policy, in the background.",
-		required: [][2]string{{"-path", "Please specify the path for satisfying the storage policy."}}, run: satisfyStoragePolicy},
-}}
+var policyTool = adminTool{
+	"storagepolicies",
+	[]toolCommand{
+		{name: "-listPolicies", help: "Lists the storage policies.", run: listStoragePolicies},
+		{
+			name: "-setStoragePolicy",
+			args: "-path <path> -policy <policy>",
+			help: "Sets the policy of a file or directory.",
+			required: [][2]string{
+				{"-path", "Please specify the path for setting the storage policy."},
+				{"-policy", "Please specify the policy name."},
+			},
+			run: setStoragePolicy,
+		},
+		{name: "-getStoragePolicy", args: "-path <path>", help: "Shows the effective policy of a file or directory.",
+			required: [][2]string{{"-path", "Please specify the path with -path."}}, run: getStoragePolicy},
+		{name: "-unsetStoragePolicy", args: "-path <path>", help: "Unsets the policy of a file or directory, so that it inherits its parent's.",
+			required: [][2]string{{"-path", "Please specify the path from which the storage policy will be unset."}}, run: unsetStoragePolicy},
+		{name: "-satisfyStoragePolicy", args: "-path <path>", help: "Moves and converts the blocks below a path to satisfy their policy, in the background.",
+			required: [][2]string{{"-path", "Please specify the path for satisfying the storage policy."}}, run: satisfyStoragePolicy},
+	},
+}
 
 // StoragePolicies shows and sets storage policies.
 func StoragePolicies(ctx context.Context, e *cli.Env, args []string) int {
@@ -70,7 +81,11 @@ func getStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) 
 
 func setStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	policy := in.values["-policy"]
-	return a.runOnPathAndPrintSuccess(in.values["-path"], func(path string) error { return a.c.SetStoragePolicy(ctx, path, policy) }, "Set storage policy "+policy+" on")
+	return a.runOnPathAndPrintSuccess(
+		in.values["-path"],
+		func(path string) error { return a.c.SetStoragePolicy(ctx, path, policy) },
+		"Set storage policy "+policy+" on",
+	)
 }
 
 func unsetStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {

@@ -77,7 +77,14 @@ func (t *adminTool) run(ctx context.Context, e *cli.Env, args []string) int {
 		for _, c := range t.commands {
 			names = append(names, c.name)
 		}
-		e.ReportUsageError(cli.UsageReport{Err: fmt.Errorf("Can't understand command '%s'", args[0]), Suggestion: cli.ClosestMatch(args[0], names), HelpCommand: "help " + t.name, PrintUsage: t.printUsage})
+		e.ReportUsageError(
+			cli.UsageReport{
+				Err:         fmt.Errorf("Can't understand command '%s'", args[0]),
+				Suggestion:  cli.ClosestMatch(args[0], names),
+				HelpCommand: "help " + t.name,
+				PrintUsage:  t.printUsage,
+			},
+		)
 		return exitToolUsage
 	}
 	c := &t.commands[i]

@@ -72,7 +72,15 @@ var subcommands = map[string]struct {
 	minArgs, maxArgs int
 	flags            string
 }{
-	"create": {1, 1, "path delete-snapshot from-snapshot"}, "list": {1, 3, ""}, "verify": {1, 2, ""}, "restore": {1, 2, "path to overwrite"}, "delete": {2, 2, ""},
+	"create": {
+		1,
+		1,
+		"path delete-snapshot from-snapshot",
+	},
+	"list":    {1, 3, ""},
+	"verify":  {1, 2, ""},
+	"restore": {1, 2, "path to overwrite"},
+	"delete":  {2, 2, ""},
 }
 
 // Run runs the "fs backup" command and returns its exit code.
@@ -171,7 +179,13 @@ func (c *backupCommand) run(ctx context.Context) error {
 	}
 	defer closeStore()
 	c.store = s
-	do := map[string]func(context.Context) error{"create": c.createBackup, "list": c.listBackupsOrFiles, "verify": c.verifyBackups, "restore": c.restoreBackup, "delete": c.deleteSelectedBackup}
+	do := map[string]func(context.Context) error{
+		"create":  c.createBackup,
+		"list":    c.listBackupsOrFiles,
+		"verify":  c.verifyBackups,
+		"restore": c.restoreBackup,
+		"delete":  c.deleteSelectedBackup,
+	}
 	return do[c.verb](ctx)
 }
 
@@ -212,8 +226,17 @@ func (c *backupCommand) createBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.e.Stdout, "%s: %d files and %d directories, %s; %d files copied, %s in %.1f s\n", b.name, b.meta.Files, b.meta.Directories, cli.FormatBinarySize(b.meta.Bytes, "B", 1),
-		b.blobs.files.Load(), cli.FormatBinarySize(b.blobs.bytes.Load(), "B", 1), time.Since(begun).Seconds())
+	fmt.Fprintf(
+		c.e.Stdout,
+		"%s: %d files and %d directories, %s; %d files copied, %s in %.1f s\n",
+		b.name,
+		b.meta.Files,
+		b.meta.Directories,
+		cli.FormatBinarySize(b.meta.Bytes, "B", 1),
+		b.blobs.files.Load(),
+		cli.FormatBinarySize(b.blobs.bytes.Load(), "B", 1),
+		time.Since(begun).Seconds(),
+	)
 	if b.meta.Missing > 0 {
 		c.warnf("%d files could not be read and are not in the backup", b.meta.Missing)
 		return errReported
@@ -302,7 +325,17 @@ func (c *backupCommand) listFiles(ctx context.Context) error {
 			kind = "d"
 		}
 		mode := dfs.Access(e.Mode>>6).RWXString() + dfs.Access(e.Mode>>3).RWXString() + dfs.Access(e.Mode).RWXString()
-		_, err := fmt.Fprintf(c.e.Stdout, "%s%s %s %s %d %s %s\n", kind, mode, e.Owner, e.Group, e.Length, time.UnixMilli(e.ModTime).Format("2006-01-02 15:04"), e.Path)
+		_, err := fmt.Fprintf(
+			c.e.Stdout,
+			"%s%s %s %s %d %s %s\n",
+			kind,
+			mode,
+			e.Owner,
+			e.Group,
+			e.Length,
+			time.UnixMilli(e.ModTime).Format("2006-01-02 15:04"),
+			e.Path,
+		)
 		return err
 	}, func(err error) error { return err })
 	if err == nil && !matched {
@@ -330,7 +363,14 @@ func (c *backupCommand) verifyBackups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.e.Stdout, "%d backups, %d files, %s read; %d corrupt\n", len(names), v.files, cli.FormatBinarySize(v.bytes, "B", 1), len(v.corruptBlobs)+v.corruptParts)
+	fmt.Fprintf(
+		c.e.Stdout,
+		"%d backups, %d files, %s read; %d corrupt\n",
+		len(names),
+		v.files,
+		cli.FormatBinarySize(v.bytes, "B", 1),
+		len(v.corruptBlobs)+v.corruptParts,
+	)
 	if len(v.corruptBlobs)+v.corruptParts > 0 {
 		return errReported
 	}
@@ -359,7 +399,14 @@ func (c *backupCommand) restoreBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.e.Stdout, "%s: %d files restored, %s in %.1f s", p.name, r.files.Load(), cli.FormatBinarySize(r.bytes.Load(), "B", 1), time.Since(begun).Seconds())
+	fmt.Fprintf(
+		c.e.Stdout,
+		"%s: %d files restored, %s in %.1f s",
+		p.name,
+		r.files.Load(),
+		cli.FormatBinarySize(r.bytes.Load(), "B", 1),
+		time.Since(begun).Seconds(),
+	)
 	if n := r.alreadyPresent.Load(); n > 0 {
 		fmt.Fprintf(c.e.Stdout, "; %d already present", n)
 	}

@@ -213,7 +213,10 @@ func (c *testCluster) createEdgeCaseFiles(t *testing.T) {
 	require.NoError(t, err)
 	c.writeFile(t, "/kept/empty", "")
 	c.writeFile(t, "/kept/tab\tand\nline", "odd name")
-	acl, err := dfs.ParseACL("user::rwx,user:bob:r-x,group::r--,mask::r-x,other::---,default:user::rwx,default:user:eve:rwx,default:group::r-x,default:mask::rwx,default:other::r-x", true)
+	acl, err := dfs.ParseACL(
+		"user::rwx,user:bob:r-x,group::r--,mask::r-x,other::---,default:user::rwx,default:user:eve:rwx,default:group::r-x,default:mask::rwx,default:other::r-x",
+		true,
+	)
 	require.NoError(t, err)
 	for _, err := range []error{
 		c.c.SetACL(ctx, "/kept", acl), c.c.SetStoragePolicy(ctx, "/kept/cold", "COLD"), c.c.SetStoragePolicy(ctx, "/kept/empty", "RAID5-2"),

@@ -54,7 +54,14 @@ type backupCreator struct {
 // entries or after copying maxPartBytes bytes.
 func newBackupCreator(c *client.Client, s store, request backupMetadata, maxPartEntries int, maxPartBytes int64) *backupCreator {
 	b := &blobStore{s: s, progressInterval: max(maxPartBytes/4, 1), unsyncedDirs: map[string]bool{}}
-	return &backupCreator{c: c, s: s, request: request, workers: 1, blobs: b, manifest: &manifestWriter{blobs: b, partEntries: maxPartEntries, partBytes: maxPartBytes, lastPublished: time.Now()}}
+	return &backupCreator{
+		c:        c,
+		s:        s,
+		request:  request,
+		workers:  1,
+		blobs:    b,
+		manifest: &manifestWriter{blobs: b, partEntries: maxPartEntries, partBytes: maxPartBytes, lastPublished: time.Now()},
+	}
 }
 
 // run creates a backup, or resumes an unfinished one.
@@ -122,7 +129,8 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err == nil && json.Unmarshal(text, &b.meta) == nil && b.meta.Path == b.request.Path && (b.meta.ReadOnlyPath == b.request.ReadOnlyPath || b.meta.RestorePoint != "" && b.request.ReadOnlyPath == "") {
+	if err == nil && json.Unmarshal(text, &b.meta) == nil && b.meta.Path == b.request.Path &&
+		(b.meta.ReadOnlyPath == b.request.ReadOnlyPath || b.meta.RestorePoint != "" && b.request.ReadOnlyPath == "") {
 		b.tree = b.meta.openSourceTree(b.c)
 		_, err := b.c.Stat(ctx, b.tree.root)
 		if err == nil {

@@ -64,10 +64,21 @@ func TestManifestLineRoundTrip(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		text := rapid.StringOf(rapid.SampledFrom([]rune("a\\\tn\n\rtü \"-")))
 		quota := rapid.Int64().Draw(t, "quota")
-		e := &manifestEntry{Path: "/" + text.Draw(t, "path"), Sum: sumDirectory, Length: rapid.Int64().Draw(t, "length"), CRC: rapid.Uint32().Draw(t, "crc"),
-			Mode: dfs.Mode(rapid.IntRange(0, 0o1777).Draw(t, "mode")), Owner: text.Draw(t, "owner"), Group: text.Draw(t, "group"), ModTime: rapid.Int64().Draw(t, "time"),
-			Replication: rapid.Uint16().Draw(t, "replication"), ID: uint64(rapid.Int64Min(0).Draw(t, "id")),
-			Extra: extraAttrs{Policy: text.Draw(t, "policy"), XAttrs: map[string][]byte{"user.a": []byte(text.Draw(t, "value"))}, NSQuota: &quota}}
+		e := &manifestEntry{
+			Path:   "/" + text.Draw(t, "path"),
+			Sum:    sumDirectory,
+			Length: rapid.Int64().Draw(t, "length"),
+			CRC:    rapid.Uint32().Draw(t, "crc"),
+			Mode: dfs.Mode(
+				rapid.IntRange(0, 0o1777).Draw(t, "mode"),
+			),
+			Owner:       text.Draw(t, "owner"),
+			Group:       text.Draw(t, "group"),
+			ModTime:     rapid.Int64().Draw(t, "time"),
+			Replication: rapid.Uint16().Draw(t, "replication"),
+			ID:          uint64(rapid.Int64Min(0).Draw(t, "id")),
+			Extra:       extraAttrs{Policy: text.Draw(t, "policy"), XAttrs: map[string][]byte{"user.a": []byte(text.Draw(t, "value"))}, NSQuota: &quota},
+		}
 		line, err := e.appendManifestLine(nil)
 		require.NoError(t, err)
 		list, err := parseManifestPart("part", line)

@@ -109,8 +109,18 @@ func (t *sourceTree) newWalkEntry(path string, st, parent *dfs.FileStatus) *walk
 	if st.Flags&dfs.FlagEncrypted != 0 { // never store the plaintext of an encryption zone
 		e.sourcePath = reservedRawPath(e.sourcePath)
 	}
-	e.manifestEntry = manifestEntry{Path: path, Length: st.Length, Mode: st.Mode, Owner: st.Owner, Group: st.Group, ModTime: st.ModTime, AccessTime: st.AccessTime,
-		Replication: st.Replication, BlockSize: st.BlockSize, ID: uint64(st.ID)}
+	e.manifestEntry = manifestEntry{
+		Path:        path,
+		Length:      st.Length,
+		Mode:        st.Mode,
+		Owner:       st.Owner,
+		Group:       st.Group,
+		ModTime:     st.ModTime,
+		AccessTime:  st.AccessTime,
+		Replication: st.Replication,
+		BlockSize:   st.BlockSize,
+		ID:          uint64(st.ID),
+	}
 	if st.Type == dfs.TypeDirectory {
 		e.Sum, e.Length = sumDirectory, 0
 	}

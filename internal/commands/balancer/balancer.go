@@ -110,7 +110,12 @@ func (b *balancer) runIterations(ctx context.Context) (code int, err error) {
 		b.bytesMoved += it.bytesMoved
 		b.printIterationProgress(i, p)
 		if it.failed > 0 {
-			fmt.Fprintf(b.e.Stderr, "balancer: %d moves failed and will be retried in a later iteration; last error: %s\n", it.failed, cli.ErrorMessage(it.lastErr))
+			fmt.Fprintf(
+				b.e.Stderr,
+				"balancer: %d moves failed and will be retried in a later iteration; last error: %s\n",
+				it.failed,
+				cli.ErrorMessage(it.lastErr),
+			)
 		}
 		if err != nil {
 			return 0, err
@@ -138,7 +143,17 @@ func (b *balancer) printIterationProgress(i int, p *plan) {
 		blocks += times
 	}
 	size := func(n int64) string { return cli.FormatBinarySize(n, "B", 2) }
-	fmt.Fprintf(b.e.Stdout, "%-24s %10d  %19s  %18s  %17s  %17d  %s\n", time.Now().Format(timeFormat), i, size(b.bytesMoved), size(p.bytesLeftToMove), size(p.bytesToMove), blocks, b.uri)
+	fmt.Fprintf(
+		b.e.Stdout,
+		"%-24s %10d  %19s  %18s  %17s  %17d  %s\n",
+		time.Now().Format(timeFormat),
+		i,
+		size(b.bytesMoved),
+		size(p.bytesLeftToMove),
+		size(p.bytesToMove),
+		blocks,
+		b.uri,
+	)
 }
 
 // formatDuration formats d as Hadoop's balancer does.

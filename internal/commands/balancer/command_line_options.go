@@ -40,12 +40,17 @@ type optionSpec struct {
 }
 
 var optionSpecs = []optionSpec{
-	{"-threshold", "<percent>", "How far a DataNode's utilization may differ from the average, in percent: 1 to 100. The default is 10.", func(o *options, v string) (err error) {
-		if o.threshold, err = strconv.ParseFloat(v, 64); err != nil || !(o.threshold >= 1 && o.threshold <= 100) {
-			return fmt.Errorf("Expecting a number in the range of [1.0, 100.0]: %s", v)
-		}
-		return nil
-	}},
+	{
+		"-threshold",
+		"<percent>",
+		"How far a DataNode's utilization may differ from the average, in percent: 1 to 100. The default is 10.",
+		func(o *options, v string) (err error) {
+			if o.threshold, err = strconv.ParseFloat(v, 64); err != nil || !(o.threshold >= 1 && o.threshold <= 100) {
+				return fmt.Errorf("Expecting a number in the range of [1.0, 100.0]: %s", v)
+			}
+			return nil
+		},
+	},
 	{"-policy", "datanode|blockpool", "How utilization is measured: all data on the volumes, or only this block pool.", func(o *options, v string) error {
 		o.byPool = strings.EqualFold(v, "blockpool")
 		if !o.byPool && !strings.EqualFold(v, "datanode") {
@@ -60,18 +65,28 @@ var optionSpecs = []optionSpec{
 		o.pools = strings.Split(v, ",")
 		return nil
 	}},
-	{"-idleiterations", "<number>", "Number of iterations without a move after which the balancer exits; -1: never. The default is 5.", func(o *options, v string) (err error) {
-		if o.maxIdleIterations, err = strconv.Atoi(v); err != nil {
-			return fmt.Errorf("-idleiterations %s is not a number", v)
-		}
-		return nil
-	}},
-	{"-bandwidth", "<bytes per second>", "First sets the balancing bandwidth of all DataNodes, as dfsadmin -setBalancerBandwidth does. It stays set afterwards.", func(o *options, v string) (err error) {
-		if o.bandwidth, err = strconv.ParseInt(v, 10, 64); err != nil || o.bandwidth <= 0 {
-			return fmt.Errorf("-bandwidth %s is not a positive number of bytes", v)
-		}
-		return nil
-	}},
+	{
+		"-idleiterations",
+		"<number>",
+		"Number of iterations without a move after which the balancer exits; -1: never. The default is 5.",
+		func(o *options, v string) (err error) {
+			if o.maxIdleIterations, err = strconv.Atoi(v); err != nil {
+				return fmt.Errorf("-idleiterations %s is not a number", v)
+			}
+			return nil
+		},
+	},
+	{
+		"-bandwidth",
+		"<bytes per second>",
+		"First sets the balancing bandwidth of all DataNodes, as dfsadmin -setBalancerBandwidth does. It stays set afterwards.",
+		func(o *options, v string) (err error) {
+			if o.bandwidth, err = strconv.ParseInt(v, 10, 64); err != nil || o.bandwidth <= 0 {
+				return fmt.Errorf("-bandwidth %s is not a positive number of bytes", v)
+			}
+			return nil
+		},
+	},
 	{"-hotBlockTimeInterval", "<ms>", "Blocks of files that were accessed within this time are moved last.", func(o *options, v string) error {
 		ms, err := strconv.ParseInt(v, 10, 64)
 		o.Hot = time.Duration(ms) * time.Millisecond
@@ -189,7 +204,9 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		o, err = parseOptions(args, settings)
 	}
 	if err != nil {
-		return e.ReportUsageError(cli.UsageReport{Prefix: "balancer", Err: err, Synopsis: "balancer [options]", HelpCommand: "help balancer", PrintUsage: printUsage})
+		return e.ReportUsageError(
+			cli.UsageReport{Prefix: "balancer", Err: err, Synopsis: "balancer [options]", HelpCommand: "help balancer", PrintUsage: printUsage},
+		)
 	}
 
 	begun := time.Now()

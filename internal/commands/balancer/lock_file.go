@@ -29,7 +29,11 @@ func acquireLock(ctx context.Context, c *client.Client) (unlock func(), err erro
 	}
 	// Detach the lock file's writer from ctx, so that the file can still be removed after ctx is
 	// canceled.
-	w, err := c.Create(context.WithoutCancel(ctx), lockPath, client.CreateOptions{Replicated: true}) // create a replicated file, as a striped one can't be flushed
+	w, err := c.Create(
+		context.WithoutCancel(ctx),
+		lockPath,
+		client.CreateOptions{Replicated: true},
+	) // create a replicated file, as a striped one can't be flushed
 	switch {
 	case dfs.Is(err, dfs.AlreadyExists), dfs.Is(err, dfs.BeingCreated):
 		return nil, errRunning

@@ -157,7 +157,13 @@ const maxEmptyFetches = 3
 // fetchMovableBlocks requests more blocks of an over-utilized storage group from the NameNode.
 func (it *moveDispatcher) fetchMovableBlocks(ctx context.Context, g *storageGroup) error {
 	// Request twice the bytes needed, since not every block has an eligible target.
-	q := &dfs.GetBlocksRequest{Node: g.node.DataNodeID, Size: min(it.b.PageBytes, 2*g.movableBytes), MinSize: it.b.MinBlock, Interval: it.b.Hot.Milliseconds(), Type: g.storageType}
+	q := &dfs.GetBlocksRequest{
+		Node:     g.node.DataNodeID,
+		Size:     min(it.b.PageBytes, 2*g.movableBytes),
+		MinSize:  it.b.MinBlock,
+		Interval: it.b.Hot.Milliseconds(),
+		Type:     g.storageType,
+	}
 	held, err := it.b.c.Admin().GetBlocks(ctx, q)
 	if err != nil {
 		return err
@@ -265,7 +271,8 @@ func (it *moveDispatcher) chooseSendingDataNode(b *candidateBlock, target *stora
 			continue
 		}
 		near := n.Location == target.node.Location
-		if best == nil || near && best.Location != target.node.Location || near == (best.Location == target.node.Location) && p.activeMoves < it.loads[best.UUID].activeMoves {
+		if best == nil || near && best.Location != target.node.Location ||
+			near == (best.Location == target.node.Location) && p.activeMoves < it.loads[best.UUID].activeMoves {
 			best = n
 		}
 	}

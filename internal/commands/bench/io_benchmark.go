@@ -208,8 +208,16 @@ func (b *ioBench) measureThroughput(ctx context.Context, e *cli.Env, opName stri
 	if len(b.pids) > 0 {
 		server = fmt.Sprintf("%.3f", (after - before).Seconds())
 	}
-	_, err = fmt.Fprintf(e.Stdout, "%8s %10.0f %10.3f %10.2f %14.2f %14s\n", opName, float64(n)/took.Seconds(), float64(bytesPerCall)*float64(n)/1e9/took.Seconds(),
-		took.Seconds(), (cputime.Self() - own).Seconds(), server)
+	_, err = fmt.Fprintf(
+		e.Stdout,
+		"%8s %10.0f %10.3f %10.2f %14.2f %14s\n",
+		opName,
+		float64(n)/took.Seconds(),
+		float64(bytesPerCall)*float64(n)/1e9/took.Seconds(),
+		took.Seconds(),
+		(cputime.Self() - own).Seconds(),
+		server,
+	)
 	return err
 }
 

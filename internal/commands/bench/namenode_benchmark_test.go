@@ -91,7 +91,11 @@ func TestReadsGoOnlyToConfiguredObservers(t *testing.T) {
 	leader, led := startFakeNameNode(t)
 	first, one := startFakeNameNode(t)
 	second, two := startFakeNameNode(t)
-	err := RunNameNodeBenchmark(context.Background(), NameNodeOptions{Addr: leader, Readers: []string{first, second}, User: "u", N: 13, Ops: []string{"stat", "chmod"}}, func(Result) {})
+	err := RunNameNodeBenchmark(
+		context.Background(),
+		NameNodeOptions{Addr: leader, Readers: []string{first, second}, User: "u", N: 13, Ops: []string{"stat", "chmod"}},
+		func(Result) {},
+	)
 	require.NoError(t, err)
 	require.Zero(t, led()["getFileInfo"])
 	require.Equal(t, 13, led()["setPermission"])

@@ -26,10 +26,16 @@ var errorHints = []struct{ pattern, help string }{
 	{`Could not obtain block: .*dial tcp|could only be written to 0 of .* and [1-9]\d* node\(s\) are excluded`,
 		"Can this machine reach the DataNodes? Behind a mapped port, a DataNode needs the same port inside and outside, and a name in\n" +
 			"dfs.datanode.hostname. Then use that name: -D dfs.client.use.datanode.hostname=true"},
-	{`could only be written to \d+ of the \d+ required nodes for`, "FS ec -verifyClusterSetup -policy NAME checks whether there are enough DataNodes for a policy."},
+	{
+		`could only be written to \d+ of the \d+ required nodes for`,
+		"FS ec -verifyClusterSetup -policy NAME checks whether there are enough DataNodes for a policy.",
+	},
 	{`does not match any enabled erasure coding policies`, "FS ec -listPolicies shows the names, and FS ec -enablePolicy -policy NAME enables a policy."},
 	{`(policy name|erasure coding policy) \S+ does not exist`, "FS ec -listPolicies shows the names."},
-	{`Token .*(can't be found in cache|has expired)`, "The delegation token was cancelled or has expired. Unset HADOOP_TOKEN_FILE_LOCATION, and run kinit. FS fetchdt gets a new token."},
+	{
+		`Token .*(can't be found in cache|has expired)`,
+		"The delegation token was cancelled or has expired. Unset HADOOP_TOKEN_FILE_LOCATION, and run kinit. FS fetchdt gets a new token.",
+	},
 }
 
 // PrintHint prints a troubleshooting hint for err, if any, when standard error is a terminal.

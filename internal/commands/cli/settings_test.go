@@ -33,12 +33,19 @@ fs: warning: -D yarn.x: unknown property
 `, errOut.String())
 
 	_, err = options("-D", "dfs.trustedchannel.resolver.class=Mine")
-	require.EqualError(t, err, `-D: dfs.trustedchannel.resolver.class = "Mine": want org.apache.hadoop.hdfs.protocol.datatransfer.TrustedChannelResolver: dfs.data.transfer.protection applies to all peers`)
+	require.EqualError(
+		t,
+		err,
+		`-D: dfs.trustedchannel.resolver.class = "Mine": want org.apache.hadoop.hdfs.protocol.datatransfer.TrustedChannelResolver: dfs.data.transfer.protection applies to all peers`,
+	)
 	_, err = options("-D", "dfs.http.policy=HTTPS_ONLY")
 	require.NoError(t, err, "servers' business")
 
 	file := filepath.Join(t.TempDir(), "site.xml")
-	require.NoError(t, os.WriteFile(file, []byte(`<configuration><property><name>hadoop.security.authentication</name><value>ldap</value></property></configuration>`), 0o600))
+	require.NoError(
+		t,
+		os.WriteFile(file, []byte(`<configuration><property><name>hadoop.security.authentication</name><value>ldap</value></property></configuration>`), 0o600),
+	)
 	_, err = options("-conf", file)
 	require.ErrorContains(t, err, file+`:1: hadoop.security.authentication = "ldap": want`)
 }

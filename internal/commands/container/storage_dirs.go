@@ -110,8 +110,13 @@ func (e *environment) warnIfDataNotOnVolume(conf *config.Conf, server string) {
 		}
 		for _, dir := range configuredStorageDirs(conf, s.key) {
 			if !e.isOnVolume(dir) {
-				fmt.Fprintf(e.log, "warning: %s is not on a volume, so its data is lost when the container is removed. Mount a volume there, or set %s to a directory in %s\n",
-					dir, s.key, strings.Join(volumes, " or "))
+				fmt.Fprintf(
+					e.log,
+					"warning: %s is not on a volume, so its data is lost when the container is removed. Mount a volume there, or set %s to a directory in %s\n",
+					dir,
+					s.key,
+					strings.Join(volumes, " or "),
+				)
 			}
 		}
 	}

@@ -53,8 +53,16 @@ func New(started func(*server.Server)) *program.App {
 func runDataNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
 	f := a.NewFlagSet("run", "Runs the DataNode on the volumes in dfs.datanode.data.dir until Ctrl-C or SIGTERM.")
 	nameNodes := f.StringArray("name-node", nil, "connect to the NameNode at `HOST:PORT` instead of the configured ones; may be repeated")
-	dataDirs := f.StringArray("data-dir", nil, "use `VOLUME` instead of the configured ones; may be repeated. A volume is a directory or raid5:DIR,DIR,DIR[,...][,spare=DIR]")
-	port := f.Uint16("port", 0, "transfer data on `PORT`, or on a free one if it is 0, and use free ports for RPC and HTTP; for several DataNodes on one machine")
+	dataDirs := f.StringArray(
+		"data-dir",
+		nil,
+		"use `VOLUME` instead of the configured ones; may be repeated. A volume is a directory or raid5:DIR,DIR,DIR[,...][,spare=DIR]",
+	)
+	port := f.Uint16(
+		"port",
+		0,
+		"transfer data on `PORT`, or on a free one if it is 0, and use free ports for RPC and HTTP; for several DataNodes on one machine",
+	)
 	f.Bool("rollback", false, "start normally; for scripts that roll back an upgrade, which needs nothing of a DataNode")
 	logs := a.AddLogFlags(f)
 	profiles := f.Bool("pprof", false, "serve /debug/pprof on the HTTP port")
@@ -103,8 +111,10 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 		}
 		return program.ExitFailed
 	}
-	cfg.DataNode.Log.Info("datanode started", slices.Concat([]any{"transfer", dn.TransferAddr(), "rpc", dn.RPCAddr()}, program.WebAddrLogAttrs(dn.HTTPAddr(), dn.HTTPSAddr()),
-		[]any{"namenodes", cfg.DataNode.NameNodes})...)
+	cfg.DataNode.Log.Info(
+		"datanode started",
+		slices.Concat([]any{"transfer", dn.TransferAddr(), "rpc", dn.RPCAddr()}, program.WebAddrLogAttrs(dn.HTTPAddr(), dn.HTTPSAddr()),
+			[]any{"namenodes", cfg.DataNode.NameNodes})...)
 	if onStarted != nil {
 		onStarted(dn)
 	}

@@ -79,7 +79,16 @@ func TestReconfigureAppliesVolumesAndLimits(t *testing.T) {
 	}
 	require.Empty(t, again())
 
-	set("dfs.datanode.data.dir", at("b", "c"), "dfs.datanode.max.transfer.threads", "x", "dfs.datanode.balance.max.concurrent.moves", "7", "dfs.replication", "1")
+	set(
+		"dfs.datanode.data.dir",
+		at("b", "c"),
+		"dfs.datanode.max.transfer.threads",
+		"x",
+		"dfs.datanode.balance.max.concurrent.moves",
+		"7",
+		"dfs.replication",
+		"1",
+	)
 	changes := again()
 	require.Len(t, changes, 3)
 	require.Equal(t, client.ConfigChange{Name: "dfs.datanode.data.dir", Old: at("a", "b"), New: at("b", "c")}, changes[0])

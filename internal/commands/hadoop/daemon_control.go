@@ -73,7 +73,11 @@ func (in *invocation) openServerLog(server string) (f *os.File, err error) {
 	}
 	for _, dir := range dirs {
 		if err = os.MkdirAll(dir, 0o755); err == nil {
-			f, err = os.OpenFile(filepath.Join(dir, "hadoop-"+in.hadoopIdentString(server)+"-"+server+"-"+host+".log"), os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o644)
+			f, err = os.OpenFile(
+				filepath.Join(dir, "hadoop-"+in.hadoopIdentString(server)+"-"+server+"-"+host+".log"),
+				os.O_CREATE|os.O_APPEND|os.O_RDWR,
+				0o644,
+			)
 		}
 		if err == nil {
 			return f, nil
@@ -249,7 +253,12 @@ func (in *invocation) stopDaemon(ctx context.Context, server string, pid int) in
 		case <-ctx.Done():
 			return cli.ExitInterrupted
 		case <-deadline:
-			fmt.Fprintf(in.Stderr, "WARNING: %s did not stop gracefully after %.0f seconds: killing it. No acknowledged data is lost.\n", server, timeout.Seconds())
+			fmt.Fprintf(
+				in.Stderr,
+				"WARNING: %s did not stop gracefully after %.0f seconds: killing it. No acknowledged data is lost.\n",
+				server,
+				timeout.Seconds(),
+			)
 			if err := killProcess(pid); err != nil {
 				fmt.Fprintf(in.Stderr, "%s: process %d: %v\n", server, pid, err)
 				return cli.ExitFailed

@@ -27,7 +27,11 @@ func (in *invocation) delegateToHadoop(ctx context.Context, args []string) int {
 				"Hadoop's image, such as the ResourceManager's.\n", what)
 			return cli.ExitFailed
 		}
-		fmt.Fprintf(in.Stderr, "%s: Redoubt does not include this part of Hadoop. Unpack a Hadoop release, and set HADOOP_HOME to its directory: then this command runs it. It uses this HDFS through fs.defaultFS.\n", what)
+		fmt.Fprintf(
+			in.Stderr,
+			"%s: Redoubt does not include this part of Hadoop. Unpack a Hadoop release, and set HADOOP_HOME to its directory: then this command runs it. It uses this HDFS through fs.defaultFS.\n",
+			what,
+		)
 		return cli.ExitFailed
 	}
 	return in.runChildProcess(exec.CommandContext(ctx, program, slices.Concat(in.confDirArgs(), args)...))

@@ -211,7 +211,21 @@ func (in *invocation) runSubcommand(ctx context.Context, args []string) int {
 		// Scripts parse the second word of this output as the Hadoop version.
 		fmt.Fprintf(in.Stdout, "Hadoop %s (the protocols; the program is Redoubt %s)\n", protocol.SoftwareVersion, version.String())
 		return 0
-	case "jar", "archive", "classpath", "checknative", "conftest", "credential", "daemonlog", "dtutil", "envvars", "gridmix", "jnipath", "kerbname", "kdiag", "rumenfolder", "trace":
+	case "jar",
+		"archive",
+		"classpath",
+		"checknative",
+		"conftest",
+		"credential",
+		"daemonlog",
+		"dtutil",
+		"envvars",
+		"gridmix",
+		"jnipath",
+		"kerbname",
+		"kdiag",
+		"rumenfolder",
+		"trace":
 		return in.delegateToHadoop(ctx, args)
 	}
 	return in.fs(ctx, in.Env, args)

@@ -27,7 +27,11 @@ func serverCommands() []serverCommand {
 	return []serverCommand{
 		{"namenode", "NameNode", (*invocation).runNameNode},
 		{"datanode", "DataNode", (*invocation).runDataNode},
-		{"secondarynamenode", "SecondaryNameNode", newPlaceholderServer("secondarynamenode", "the NameNode writes its own checkpoints", "dfs.namenode.secondary.http-address", "0.0.0.0:9868")},
+		{
+			"secondarynamenode",
+			"SecondaryNameNode",
+			newPlaceholderServer("secondarynamenode", "the NameNode writes its own checkpoints", "dfs.namenode.secondary.http-address", "0.0.0.0:9868"),
+		},
 		{"zkfc", "DFSZKFailoverController", newPlaceholderServer("zkfc", "NameNodes elect the active one with Raft, without ZooKeeper", "", "")},
 		{"journalnode", "JournalNode", (*invocation).runJournalNode},
 	}

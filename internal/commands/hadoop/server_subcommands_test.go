@@ -17,11 +17,19 @@ import (
 // and its output buffer.
 func newTestInvocation(environ string, settings ...string) (*invocation, *bytes.Buffer) {
 	var output bytes.Buffer
-	return &invocation{name: "hdfs", Env: &cli.Env{Stdin: strings.NewReader(""), Stdout: &output, Stderr: &output, Sources: site.Sources{Set: settings, LookupEnv: func(name string) (string, bool) {
-		_, rest, ok := strings.Cut(" "+environ, " "+name+"=")
-		value, _, _ := strings.Cut(rest, " ")
-		return value, ok
-	}}}}, &output
+	return &invocation{
+		name: "hdfs",
+		Env: &cli.Env{
+			Stdin:  strings.NewReader(""),
+			Stdout: &output,
+			Stderr: &output,
+			Sources: site.Sources{Set: settings, LookupEnv: func(name string) (string, bool) {
+				_, rest, ok := strings.Cut(" "+environ, " "+name+"=")
+				value, _, _ := strings.Cut(rest, " ")
+				return value, ok
+			}},
+		},
+	}, &output
 }
 
 // Each of Hadoop's NameNode startup options either works or prints what to do instead.

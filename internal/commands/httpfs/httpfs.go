@@ -85,10 +85,18 @@ func serveGateway(ctx context.Context, e *cli.Env, addr string, secure bool) err
 	defer clients.Close()
 	reg, failed := prometheus.NewRegistry(), make(chan error, 1)
 	server, err := webPorts.Serve(gateway.Security.WithHTTPAuthFilter(node.HTTPConfig{
-		Handler: webhdfs.New(webhdfs.Config{Clients: clients, Gateway: true, Kerberos: gateway.Security != nil, Refusals: web.NewRefusalLog(log, reg), Log: log}).Wrap(web.NewMux(web.Config{
-			Metrics: reg, Health: health})),
-		Guard:    web.OriginCheck{Hosts: append(web.HostNames(addr), e.Config.AllowedHTTPHosts()...), Log: log},
-		MaxConns: maxConns, Log: log, Registry: reg, OnFailure: func(err error) { failed <- err }}, gateway.Gate))
+		Handler: webhdfs.New(
+			webhdfs.Config{Clients: clients, Gateway: true, Kerberos: gateway.Security != nil, Refusals: web.NewRefusalLog(log, reg), Log: log},
+		).Wrap(
+			web.NewMux(web.Config{
+				Metrics: reg, Health: health}),
+		),
+		Guard:     web.OriginCheck{Hosts: append(web.HostNames(addr), e.Config.AllowedHTTPHosts()...), Log: log},
+		MaxConns:  maxConns,
+		Log:       log,
+		Registry:  reg,
+		OnFailure: func(err error) { failed <- err },
+	}, gateway.Gate))
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,11 @@ func RunKeyCommand(ctx context.Context, e *cli.Env, args []string) int {
 		return 0
 	}
 	verbs := map[string]func(*keyCommand, context.Context) error{
-		"create": (*keyCommand).createKey, "list": (*keyCommand).listKeys, "roll": (*keyCommand).rollKeyVersion, "delete": (*keyCommand).deleteKey, "invalidateCache": (*keyCommand).invalidateCache,
+		"create":          (*keyCommand).createKey,
+		"list":            (*keyCommand).listKeys,
+		"roll":            (*keyCommand).rollKeyVersion,
+		"delete":          (*keyCommand).deleteKey,
+		"invalidateCache": (*keyCommand).invalidateCache,
 	}
 	o := new(keyCommand)
 	var err error
@@ -174,8 +178,12 @@ func (kc *keyCommand) createKey(ctx context.Context) error {
 	if k.Attributes != nil {
 		attributes = "{" + strings.Join(formatAttributes(k.Attributes), ", ") + "}"
 	}
-	return kc.printKeyChangeResult(kc.server.CreateKey(ctx, k), "created", fmt.Sprintf(" with options Options{cipher='%s', bitLength=%d, description='%s', attributes=%s}",
-		k.Cipher, k.Length, cmp.Or(k.Description, "null"), attributes))
+	return kc.printKeyChangeResult(
+		kc.server.CreateKey(ctx, k),
+		"created",
+		fmt.Sprintf(" with options Options{cipher='%s', bitLength=%d, description='%s', attributes=%s}",
+			k.Cipher, k.Length, cmp.Or(k.Description, "null"), attributes),
+	)
 }
 
 func formatAttributes(attributes map[string]string) (list []string) {

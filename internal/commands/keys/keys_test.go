@@ -43,7 +43,9 @@ func TestEncryptionZoneCommands(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, KMS: true, Settings: []string{"fs.trash.interval=60"}})
 	dir := t.TempDir()
 	e := cli.Env{User: c.User(), Dir: dir, Sources: site.Sources{Set: []string{"fs.defaultFS=" + c.URI()}, LookupEnv: emptyEnvLookup}}
-	runAndCheckCommands(t, e,
+	runAndCheckCommands(
+		t,
+		e,
 		"key create k -size 256 -attr a=b => k has been successfully created with options Options{cipher='AES/CTR/NoPadding', bitLength=256, description='null', attributes={a=b}}",
 		"key create k => !k has not been created. Key k already exists",
 		"key create other",
@@ -61,7 +63,6 @@ func TestEncryptionZoneCommands(t *testing.T) {
 		"dfs -cat /z/f => ^the secret$",
 		"crypto -getFileEncryptionInfo -path /z/f => edek: [0-9a-f]{64}, iv: [0-9a-f]{32}, keyName: k, ezKeyVersionName: k@0}",
 		"dfs -mv /z/f /f => !can't be moved from an encryption zone",
-
 		// distcp normally re-encrypts files in an encryption zone and compares their bytes. A copy
 		// through /.reserved/raw instead preserves the ciphertext, the keys and the zone.
 		"distcp -update /z /o/copy",
@@ -72,12 +73,10 @@ func TestEncryptionZoneCommands(t *testing.T) {
 		"distcp -update /.reserved/raw/z /.reserved/raw/second",
 		"distcp -update /.reserved/raw/z /.reserved/raw/o => !can't name the key k",
 		"crypto -listZones => /twin +k\n/second +k",
-
 		"dfs -rm /z/g",
 		"dfs -cat /z/.Trash/"+c.User()+"/Current/z/g => ^the secret$",
 		"dfs -expunge -immediate",
 		"dfs -ls /z/.Trash/"+c.User()+" => ^$",
-
 		"key roll k => k has been successfully rolled",
 		"crypto -reencryptZone -path /z => !either",
 		"crypto -reencryptZone -start -path /z => successfully submitted for zone: /z action: START",
@@ -102,7 +101,14 @@ func TestKMSRejectsInvalidSetup(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "wrong.xml"), buildSiteXML("hadoop.kms.acl.READ", "*"), 0o600))
 	const good = "kms --dir keys --password-file password --listen 127.0.0.1:0"
 	e := cli.Env{Dir: dir, Sources: site.Sources{LookupEnv: emptyEnvLookup}}
-	runAndCheckCommands(t, e, "kms => !--dir is required", "kms --dir keys => !need a password", good+" --acls none.xml => !none.xml", good+" --acls wrong.xml => !is not a KMS ACL")
+	runAndCheckCommands(
+		t,
+		e,
+		"kms => !--dir is required",
+		"kms --dir keys => !need a password",
+		good+" --acls none.xml => !none.xml",
+		good+" --acls wrong.xml => !is not a KMS ACL",
+	)
 	for setting, wantErr := range map[string]string{
 		"hadoop.security.authentication=kerberos":    "(?i)kerberos",
 		"hadoop.kms.authentication.type=kerberos":    "(?i)kerberos",

@@ -139,7 +139,11 @@ func (c *kmsCommand) run(ctx context.Context) error {
 	}
 	var ports node.Ports
 	failed := make(chan error, 1)
-	port := keyserver.ListenConfig{Hosts: append(web.HostNames(k.Addr), c.Config.AllowedHTTPHosts()...), SignIn: k.SignIn, OnFailure: func(err error) { failed <- err }}
+	port := keyserver.ListenConfig{
+		Hosts:     append(web.HostNames(k.Addr), c.Config.AllowedHTTPHosts()...),
+		SignIn:    k.SignIn,
+		OnFailure: func(err error) { failed <- err },
+	}
 	port.Ports, err = ports.OpenWebPorts(ctx, "key server's ", k.Addr, &k.Web, c.log)
 	if port.Ports == nil {
 		return cmp.Or(err, errors.New("--listen: want HOST:PORT"))

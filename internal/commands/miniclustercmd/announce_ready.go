@@ -49,7 +49,16 @@ func (o *options) buildClusterInfo(c *minicluster.Cluster, startupTime time.Dura
 	if err != nil {
 		return d, err
 	}
-	d = clusterInfo{URI: c.URI(), Host: host, User: c.User(), PID: os.Getpid(), NameNodes: c.RPCAddrs(), DataNodes: c.DataTransferAddrs(), ReadyMS: startupTime.Milliseconds(), Env: c.Environ()}
+	d = clusterInfo{
+		URI:       c.URI(),
+		Host:      host,
+		User:      c.User(),
+		PID:       os.Getpid(),
+		NameNodes: c.RPCAddrs(),
+		DataNodes: c.DataTransferAddrs(),
+		ReadyMS:   startupTime.Milliseconds(),
+		Env:       c.Environ(),
+	}
 	d.HTTP = c.WebURL()
 	d.Port, err = strconv.Atoi(port)
 	if err != nil {
@@ -169,5 +178,11 @@ func (o *options) printExampleCommands(w io.Writer, c *minicluster.Cluster, d *c
 	if c.URI() != config.DefaultFS {
 		program += " -fs " + c.URI()
 	}
-	fmt.Fprintf(w, "\nIn another terminal:\n  %[1]s -put README.md .\n  %[1]s -ls\nor with Hadoop's own: hadoop fs -fs %[2]s -ls /\n%[3]s\n", program, c.URI(), end)
+	fmt.Fprintf(
+		w,
+		"\nIn another terminal:\n  %[1]s -put README.md .\n  %[1]s -ls\nor with Hadoop's own: hadoop fs -fs %[2]s -ls /\n%[3]s\n",
+		program,
+		c.URI(),
+		end,
+	)
 }

@@ -35,7 +35,13 @@ func (o *options) runChildCommand(ctx context.Context, e *cli.Env, c *minicluste
 	cmd.Stdout = cli.UnfilteredWriter(program.UncheckedOutput(e.Stdout))
 	cmd.Stderr = cli.UnfilteredWriter(e.Stderr)
 	cmd.Stdin = e.Stdin
-	cmd.Env = append(os.Environ(), site.ConfDirEnv+"="+d.Conf, "REDOUBT_URI="+d.URI, "REDOUBT_HTTP="+d.HTTP, "PATH="+appendExecutableDirToPath(os.Getenv("PATH")))
+	cmd.Env = append(
+		os.Environ(),
+		site.ConfDirEnv+"="+d.Conf,
+		"REDOUBT_URI="+d.URI,
+		"REDOUBT_HTTP="+d.HTTP,
+		"PATH="+appendExecutableDirToPath(os.Getenv("PATH")),
+	)
 	cmd.Env = append(cmd.Env, d.Env...)
 	cmd.Cancel = func() error { return requestTermination(cmd.Process) }
 	cmd.WaitDelay = terminationGracePeriod

@@ -52,7 +52,12 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 	flags.IntVar(&o.cfg.Replication, "replication", 0, "default number of replicas of new files (default 3, or as many as there are DataNodes)")
 	flags.BoolVar(&o.noHome, "no-home", false, "don't create your home directory, so that a new cluster is empty")
 	flags.BoolVar(&o.cfg.Secure, "secure", false, "start a KDC too, and require a Kerberos ticket or a delegation token from every client")
-	flags.StringSliceVar(&o.principals, "principal", nil, "with --secure, create keytabs for `NAMES` in addition to alice and bob, such as carol,hive/localhost")
+	flags.StringSliceVar(
+		&o.principals,
+		"principal",
+		nil,
+		"with --secure, create keytabs for `NAMES` in addition to alice and bob, such as carol,hive/localhost",
+	)
 	flags.StringVar(&o.cfg.Policy, "policy", "", "storage policy of all files, such as RAID5 for parity instead of replicas")
 	flags.StringSliceVar(&o.storageTypes, "storage-types", nil, "storage `TYPES` of each DataNode's volumes: DISK,SSD,ARCHIVE (default one DISK)")
 	flags.StringVar(&o.capacity, "capacity", "", "limit each volume to `BYTES`, such as 64m (default: the whole disk)")
@@ -68,7 +73,11 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 	flags.StringVar(&o.audit, "audit-log", "", "write the audit log to `FILE`; - is standard error")
 	flags.BoolVarP(&o.verbose, "verbose", "v", false, "print the logs of the nodes")
 	flags.Usage = func() {
-		fmt.Fprintf(e.Stderr, "Usage: fs minicluster [flags] [-- COMMAND [ARGUMENT ...]]\n\nRuns a NameNode and DataNodes in one process, until Ctrl-C. Files are kept for\nthe next start with the same directory.\n\nWith a command, the cluster runs until the command exits, and returns its exit\ncode. The command finds the cluster by HADOOP_CONF_DIR, REDOUBT_URI and\nREDOUBT_HTTP, and fs on its PATH:\n  fs minicluster --temp -- pytest\n\n%s", flags.FlagUsagesWrapped(80))
+		fmt.Fprintf(
+			e.Stderr,
+			"Usage: fs minicluster [flags] [-- COMMAND [ARGUMENT ...]]\n\nRuns a NameNode and DataNodes in one process, until Ctrl-C. Files are kept for\nthe next start with the same directory.\n\nWith a command, the cluster runs until the command exits, and returns its exit\ncode. The command finds the cluster by HADOOP_CONF_DIR, REDOUBT_URI and\nREDOUBT_HTTP, and fs on its PATH:\n  fs minicluster --temp -- pytest\n\n%s",
+			flags.FlagUsagesWrapped(80),
+		)
 	}
 	return flags
 }

@@ -17,7 +17,17 @@ func TestFaultInjectionCommands(t *testing.T) {
 	o := &options{cfg: minicluster.Config{NameNodes: 1, Datanodes: 2}}
 	c := minicluster.Start(t, o.cfg)
 	var out bytes.Buffer
-	serveFaultInjectionCommands(t.Context(), &cli.Env{Stdin: strings.NewReader("kill dn1\nstart dn1\n\ndisconnect dn2\nreconnect dn2\npause dn2\nresume dn2\nrestart nn1\nsettle\nkill dn3\ncorrupt /none\nbreak it\n"), Stdout: &out}, c, o)
+	serveFaultInjectionCommands(
+		t.Context(),
+		&cli.Env{
+			Stdin: strings.NewReader(
+				"kill dn1\nstart dn1\n\ndisconnect dn2\nreconnect dn2\npause dn2\nresume dn2\nrestart nn1\nsettle\nkill dn3\ncorrupt /none\nbreak it\n",
+			),
+			Stdout: &out,
+		},
+		c,
+		o,
+	)
 	responses := strings.Split(strings.TrimSpace(out.String()), "\n")
 	require.Len(t, responses, 11)
 	require.Equal(t, strings.Fields("ok ok ok ok ok ok ok ok"), responses[:8])

@@ -47,7 +47,18 @@ func runMinicluster(t *testing.T, args ...string) (code int, out, errOut string)
 // file that signals readiness exists while the command runs. All files are removed afterwards.
 func TestChildCommandRunsAgainstCluster(t *testing.T) {
 	ready, conf := filepath.Join(t.TempDir(), "ready"), filepath.Join(t.TempDir(), "conf")
-	code, out, errOut := runMinicluster(t, "--ready-file", ready, "--write-conf", conf, "--", "sh", "-c", `cat "$0"; echo $REDOUBT_URI; cat $HADOOP_CONF_DIR/core-site.xml; exit 7`, ready)
+	code, out, errOut := runMinicluster(
+		t,
+		"--ready-file",
+		ready,
+		"--write-conf",
+		conf,
+		"--",
+		"sh",
+		"-c",
+		`cat "$0"; echo $REDOUBT_URI; cat $HADOOP_CONF_DIR/core-site.xml; exit 7`,
+		ready,
+	)
 	require.Equal(t, 7, code, errOut)
 	lines := strings.SplitN(out, "\n", 3)
 	var d clusterInfo

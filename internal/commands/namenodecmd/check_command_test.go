@@ -38,11 +38,23 @@ func TestCheckReportsSecureSetupProblems(t *testing.T) {
 		{"redoubt.kerberos.conf=" + write(realm.Krb5Conf("127.0.0.1:1")), `FAILED .*KDC`},
 		{"dfs.namenode.rpc-address=" + busy.Addr().String(), `FAILED ports .*` + busy.Addr().String()},
 	} {
-		code, out, errText := runCommand(t, nil, "check", nameDirFlag(t.TempDir()), "-Ddfs.namenode.rpc-address=127.0.0.1:0", "-Ddfs.namenode.http-address=127.0.0.1:0",
-			"-Dhadoop.security.authentication=kerberos", "-Dredoubt.kerberos.conf="+write(realm.Krb5Conf(realm.Addr().String())),
-			"-Ddfs.namenode.kerberos.principal=nn/localhost@EXAMPLE.COM", "-Ddfs.namenode.keytab.file="+keytab, "-Ddfs.datanode.kerberos.principal=dn/_HOST@EXAMPLE.COM",
-			"-Dhadoop.http.authentication.kerberos.principal=HTTP/localhost@EXAMPLE.COM", "-Dhadoop.http.authentication.kerberos.keytab="+keytab,
-			"-Ddfs.block.access.token.enable=true", "-D"+tc.setting)
+		code, out, errText := runCommand(
+			t,
+			nil,
+			"check",
+			nameDirFlag(t.TempDir()),
+			"-Ddfs.namenode.rpc-address=127.0.0.1:0",
+			"-Ddfs.namenode.http-address=127.0.0.1:0",
+			"-Dhadoop.security.authentication=kerberos",
+			"-Dredoubt.kerberos.conf="+write(realm.Krb5Conf(realm.Addr().String())),
+			"-Ddfs.namenode.kerberos.principal=nn/localhost@EXAMPLE.COM",
+			"-Ddfs.namenode.keytab.file="+keytab,
+			"-Ddfs.datanode.kerberos.principal=dn/_HOST@EXAMPLE.COM",
+			"-Dhadoop.http.authentication.kerberos.principal=HTTP/localhost@EXAMPLE.COM",
+			"-Dhadoop.http.authentication.kerberos.keytab="+keytab,
+			"-Ddfs.block.access.token.enable=true",
+			"-D"+tc.setting,
+		)
 		require.Regexp(t, tc.want, out, "%s: %s", tc.setting, errText)
 		require.Equal(t, tc.setting == "dfs.replication=1", code == 0, tc.setting)
 	}
@@ -51,8 +63,15 @@ func TestCheckReportsSecureSetupProblems(t *testing.T) {
 // If hadoop.security.authentication is misspelled, the "namenode check" command reports the typo
 // and says that Kerberos is off.
 func TestCheckReportsMisspelledKey(t *testing.T) {
-	code, out, errText := runCommand(t, nil, "check", nameDirFlag(t.TempDir()), "-Ddfs.namenode.rpc-address=127.0.0.1:0", "-Ddfs.namenode.http-address=127.0.0.1:0",
-		"-Dhadoop.security.authenticaton=kerberos") //nolint:misspell // the test needs a typo
+	code, out, errText := runCommand(
+		t,
+		nil,
+		"check",
+		nameDirFlag(t.TempDir()),
+		"-Ddfs.namenode.rpc-address=127.0.0.1:0",
+		"-Ddfs.namenode.http-address=127.0.0.1:0",
+		"-Dhadoop.security.authenticaton=kerberos",
+	) //nolint:misspell // the test needs a typo
 	require.Zero(t, code, errText)
 	require.Regexp(t, `note +settings .* did you mean hadoop.security.authentication\?\nnote +Kerberos +it is disabled`, out)
 }

@@ -85,5 +85,10 @@ func callRollEdits(ctx context.Context, c *hadooprpc.Conn) error {
 
 func callMkdirs(ctx context.Context, c *hadooprpc.Conn, path string) error {
 	mode, parent := uint32(0o755), false
-	return c.Call(ctx, clientProtocolTarget("mkdirs"), &hdfspb.MkdirsRequest{Src: &path, Masked: &hdfspb.FsPermission{Perm: &mode}, CreateParent: &parent}, &hdfspb.Empty{})
+	return c.Call(
+		ctx,
+		clientProtocolTarget("mkdirs"),
+		&hdfspb.MkdirsRequest{Src: &path, Masked: &hdfspb.FsPermission{Perm: &mode}, CreateParent: &parent},
+		&hdfspb.Empty{},
+	)
 }

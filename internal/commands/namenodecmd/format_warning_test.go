@@ -61,7 +61,11 @@ func TestFormatWarnsOfRunningServers(t *testing.T) {
 	require.NoError(t, err)
 	defer unresponsive.Close()
 	waiting, err := dataserver.Start(t.Context(), dataserver.Config{Transfer: "127.0.0.1:0", RPC: "127.0.0.1:0", HTTP: "127.0.0.1:0", DataNode: datanode.Config{
-		FS: vfs.OS(), Volumes: []blockstore.VolumeConfig{{Dir: volume}}, NameNodes: []string{unresponsive.Addr().String()}, Log: slog.New(slog.DiscardHandler)}})
+		FS:        vfs.OS(),
+		Volumes:   []blockstore.VolumeConfig{{Dir: volume}},
+		NameNodes: []string{unresponsive.Addr().String()},
+		Log:       slog.New(slog.DiscardHandler),
+	}})
 	require.NoError(t, err)
 	defer waiting.Close()
 	require.Contains(t, format(data(waiting.HTTPAddr().String())), holds(waiting.HTTPAddr().String()))
@@ -85,5 +89,9 @@ func TestFormatWarnsOfRunningKerberizedServers(t *testing.T) {
 	stderr := format()
 	require.Contains(t, stderr, "WARNING: a NameNode is still running at "+c.HTTPSAddr())
 	require.Equal(t, 1, strings.Count(stderr, "WARNING: a DataNode is running at "+dn+" and holds 1 blocks"), stderr)
-	require.Regexp(t, "WARNING: a server is running at "+dn+", but its status is unavailable: .*requires a Kerberos ticket", format("-Ddfs.namenode.keytab.file="+t.TempDir()+"/none"))
+	require.Regexp(
+		t,
+		"WARNING: a server is running at "+dn+", but its status is unavailable: .*requires a Kerberos ticket",
+		format("-Ddfs.namenode.keytab.file="+t.TempDir()+"/none"),
+	)
 }

@@ -59,7 +59,14 @@ func (t offlineTool) WarnOfRunningServers(ctx context.Context, send HTTPSender, 
 	for i, r := range send.queryJMXOfAllServers(ctx, nameNodes, "NameNode") {
 		t.warnOfJMXQueryError(nameNodes[i], r)
 		if r.TotalFiles > 1 { // the root directory always counts as one file
-			fmt.Fprintf(t.Out, "WARNING: a NameNode is still running at %s. Its cluster %s has %d files and directories in %d blocks.\n", nameNodes[i], r.ClusterID, r.TotalFiles-1, r.TotalBlocks)
+			fmt.Fprintf(
+				t.Out,
+				"WARNING: a NameNode is still running at %s. Its cluster %s has %d files and directories in %d blocks.\n",
+				nameNodes[i],
+				r.ClusterID,
+				r.TotalFiles-1,
+				r.TotalBlocks,
+			)
 		}
 		for _, h := range parseJMXBlockCounts(r.LiveNodes) {
 			if strings.HasSuffix(h.InfoAddr, ":0") {
@@ -69,7 +76,10 @@ func (t offlineTool) WarnOfRunningServers(ctx context.Context, send HTTPSender, 
 		}
 	}
 	known := slices.Collect(maps.Keys(inventories))
-	maps.Copy(inventories, blockCountsByDataNode(known, send.queryJMXOfAllServers(ctx, known, "DataNode"))) // prefer DataNodes' own block counts, which are more recent
+	maps.Copy(
+		inventories,
+		blockCountsByDataNode(known, send.queryJMXOfAllServers(ctx, known, "DataNode")),
+	) // prefer DataNodes' own block counts, which are more recent
 	wg.Wait()
 	for i, r := range named {
 		t.warnOfJMXQueryError(dataNodes[i], r)
@@ -89,7 +99,13 @@ func (t offlineTool) WarnOfRunningServers(ctx context.Context, send HTTPSender, 
 			fmt.Fprintf(t.Out, "WARNING: %d more DataNodes are running and hold blocks.\n", len(inventories)-i)
 			break
 		}
-		fmt.Fprintf(t.Out, "WARNING: a DataNode is running at %s and holds %d blocks of cluster %s.\n", address, inventories[address].NumBlocks, inventories[address].ClusterID)
+		fmt.Fprintf(
+			t.Out,
+			"WARNING: a DataNode is running at %s and holds %d blocks of cluster %s.\n",
+			address,
+			inventories[address].NumBlocks,
+			inventories[address].ClusterID,
+		)
 	}
 	fmt.Fprint(t.Out, "  A DataNode with such blocks will refuse to serve a new cluster.\n"+keepBlocksHint+
 		"  To discard them, stop each DataNode, and remove the directory current from its directories (dfs.datanode.data.dir).\n")

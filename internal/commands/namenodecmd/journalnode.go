@@ -11,7 +11,10 @@ import (
 // runJournalNode runs a JournalNode. In a cluster with two NameNodes, one JournalNode is the third
 // Raft voter. Any other JournalNode is not needed and stays idle.
 func runJournalNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
-	f := a.NewFlagSet("journalnode", "Runs a JournalNode until Ctrl-C or SIGTERM. In a cluster with two NameNodes, one\nJournalNode is the third Raft voter and stores the edit log in\ndfs.journalnode.edits.dir. Additional JournalNodes stay idle.")
+	f := a.NewFlagSet(
+		"journalnode",
+		"Runs a JournalNode until Ctrl-C or SIGTERM. In a cluster with two NameNodes, one\nJournalNode is the third Raft voter and stores the edit log in\ndfs.journalnode.edits.dir. Additional JournalNodes stay idle.",
+	)
 	logs := a.AddLogFlags(f)
 	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, nnconfig.JournalNodeSettings)
 	if done {

@@ -226,8 +226,17 @@ func TestNameNodeProcessLifeCycle(t *testing.T) {
 // The NameNode accepts DataNodes and clients at both the RPC and the service address.
 func TestBothRPCPortsAcceptClientsAndDataNodes(t *testing.T) {
 	env := map[string]string{"HADOOP_USER_NAME": "hdfs"}
-	args := []string{nameDirFlag(filepath.Join(t.TempDir(), "name")), "-D", "dfs.namenode.rpc-address=127.0.0.1:0", "-D", "dfs.namenode.http-address=127.0.0.1:0",
-		"-D", "dfs.namenode.servicerpc-address=127.0.0.2:0", "-D", "dfs.namenode.servicerpc-bind-host=127.0.0.1"}
+	args := []string{
+		nameDirFlag(filepath.Join(t.TempDir(), "name")),
+		"-D",
+		"dfs.namenode.rpc-address=127.0.0.1:0",
+		"-D",
+		"dfs.namenode.http-address=127.0.0.1:0",
+		"-D",
+		"dfs.namenode.servicerpc-address=127.0.0.2:0",
+		"-D",
+		"dfs.namenode.servicerpc-bind-host=127.0.0.1",
+	}
 	code, _, _ := runCommand(t, env, append([]string{"format"}, args...)...)
 	require.Equal(t, 0, code)
 	ctx, stop := context.WithCancel(t.Context())

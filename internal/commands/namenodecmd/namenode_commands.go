@@ -43,9 +43,13 @@ func New(started func(*server.Server)) *program.App {
 			{Name: "run", Summary: "run the NameNode until it is interrupted", Run: func(ctx context.Context, a *program.App, args []string) int {
 				return runNameNode(ctx, a, args, started)
 			}},
-			{Name: "journalnode", Summary: "run a JournalNode, the third Raft voter in a cluster with two NameNodes", Run: func(ctx context.Context, a *program.App, args []string) int {
-				return runJournalNode(ctx, a, args, started)
-			}},
+			{
+				Name:    "journalnode",
+				Summary: "run a JournalNode, the third Raft voter in a cluster with two NameNodes",
+				Run: func(ctx context.Context, a *program.App, args []string) int {
+					return runJournalNode(ctx, a, args, started)
+				},
+			},
 			program.NewCheckCommand(func(c *config.Conf) (program.Requirements, error) {
 				cfg, err := nnconfig.ServerConfig(c, slog.New(slog.DiscardHandler))
 				if err != nil {

@@ -157,7 +157,8 @@ func checkNameDirsUnused(cfg *namenode.Config) error {
 		for _, e := range entries {
 			ours := slices.ContainsFunc(dirs, func(d string) bool { return strings.HasPrefix(path.Clean(d)+"/", path.Join(dir, e.Name)+"/") })
 			ours = ours || strings.HasPrefix(e.Name, journal.DiscardedName+".")
-			if !ours && !strings.HasPrefix(e.Name, ".") && !slices.Contains([]string{"current", "in_use.lock", "logs", "lost+found", importer.MarkerFile}, e.Name) {
+			if !ours && !strings.HasPrefix(e.Name, ".") &&
+				!slices.Contains([]string{"current", "in_use.lock", "logs", "lost+found", importer.MarkerFile}, e.Name) {
 				return fmt.Errorf("name directory %s is not empty: it holds %s. It was left unchanged: choose an empty directory", dir, e.Name)
 			}
 		}
@@ -255,6 +256,11 @@ func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice st
 	if err := t.Checkpoint(ctx, cfg); err != nil {
 		return errors.Join(errors.New("the NameNode did not leave the Raft group"), err)
 	}
-	fmt.Fprintf(t.Out, "%s: done. This NameNode bootstraps a new Raft group when it starts; reinitialize the others with: %s bootstrapStandby --force\n", leaveGroupChoice, t.Program)
+	fmt.Fprintf(
+		t.Out,
+		"%s: done. This NameNode bootstraps a new Raft group when it starts; reinitialize the others with: %s bootstrapStandby --force\n",
+		leaveGroupChoice,
+		t.Program,
+	)
 	return nil
 }

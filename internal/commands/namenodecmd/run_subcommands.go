@@ -24,7 +24,10 @@ func newOfflineTool(a *program.App, out io.Writer) offlineTool {
 }
 
 func runFormat(ctx context.Context, a *program.App, args []string) int {
-	f := a.NewFlagSet("format", "Formats the directories of dfs.namenode.name.dir for a new, empty cluster.\nIf a directory already holds a namespace, the command asks before it moves that aside.")
+	f := a.NewFlagSet(
+		"format",
+		"Formats the directories of dfs.namenode.name.dir for a new, empty cluster.\nIf a directory already holds a namespace, the command asks before it moves that aside.",
+	)
 	force := f.Bool("force", false, "move an existing namespace aside without asking")
 	cluster := f.String("clusterid", "", "use this cluster `ID` (default: a random one)")
 	nonInteractive := f.Bool("noninteractive", false, "never prompt: fail if a directory holds a namespace")
@@ -79,15 +82,23 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	f := a.NewFlagSet("run", "Runs the NameNode. On Ctrl-C or SIGTERM, it writes a checkpoint and exits.")
 	nameDirSettings := addNameDirFlag(f)
 	formatIfEmpty := f.Bool("format-if-empty", false, "format the name directories if all of them are empty; directories with data are never touched")
-	audit := f.String("audit-log", "", "write the audit log to `FILE`; - is standard error, and none disables the log (default: hdfs-audit.log in hadoop.log.dir, or else in logs/ of the first name directory)")
+	audit := f.String(
+		"audit-log",
+		"",
+		"write the audit log to `FILE`; - is standard error, and none disables the log (default: hdfs-audit.log in hadoop.log.dir, or else in logs/ of the first name directory)",
+	)
 	logs := a.AddLogFlags(f)
 	profiles := f.Bool("pprof", false, "serve profiles at /debug/pprof/ on the HTTP port")
 	observer := f.Bool("observer", false, "run as an observer, which serves reads; same as redoubt.ha.observer=true")
 	rollBack := false
-	f.Func("rollingupgrade", "the `STEP` of a rolling upgrade: started, which is a normal start, or rollback, which discards all changes since dfsadmin -rollingUpgrade prepare", func(step string) (err error) {
-		rollBack, err = parseRollingUpgradeStep(step)
-		return err
-	})
+	f.Func(
+		"rollingupgrade",
+		"the `STEP` of a rolling upgrade: started, which is a normal start, or rollback, which discards all changes since dfsadmin -rollingUpgrade prepare",
+		func(step string) (err error) {
+			rollBack, err = parseRollingUpgradeStep(step)
+			return err
+		},
+	)
 	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, func() []string {
 		if !*observer {
 			return nameDirSettings()
@@ -228,7 +239,10 @@ func runCheckpoint(ctx context.Context, a *program.App, args []string) int {
 
 // runBootstrapStandby initializes the directories of an additional NameNode.
 func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int {
-	f := a.NewFlagSet("bootstrapStandby", "Initializes the directories of dfs.namenode.name.dir for an additional NameNode\nof an HA cluster. Another NameNode must be active. The new NameNode copies the\nnamespace when it starts.")
+	f := a.NewFlagSet(
+		"bootstrapStandby",
+		"Initializes the directories of dfs.namenode.name.dir for an additional NameNode\nof an HA cluster. Another NameNode must be active. The new NameNode copies the\nnamespace when it starts.",
+	)
 	force := f.Bool("force", false, "move an existing namespace aside")
 	f.Bool("noninteractive", false, "ignored, because the command never prompts")
 	conf, cfg, code, done := parseFormatCommandArgs(a, f, args)
@@ -247,7 +261,10 @@ func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int
 // runRecover reports corruption in the name directories and the possible repairs. It performs only
 // the repair chosen with --choice or at the prompt.
 func runRecover(ctx context.Context, a *program.App, args []string) int {
-	f := a.NewFlagSet("recover", "Reads every file of the name directories, lists the corrupt ones, and offers repairs. It changes\nnothing until you choose a repair, and never deletes a file: discarded files are quarantined.")
+	f := a.NewFlagSet(
+		"recover",
+		"Reads every file of the name directories, lists the corrupt ones, and offers repairs. It changes\nnothing until you choose a repair, and never deletes a file: discarded files are quarantined.",
+	)
 	choice := f.String("choice", "", "apply the repair `NAME` without asking")
 	_, cfg, code, done := parseOfflineCommandArgs(a, f, args)
 	if done {

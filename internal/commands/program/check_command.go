@@ -31,64 +31,68 @@ type Requirements struct {
 
 // NewCheckCommand returns the "check" command, which verifies a server's requirements.
 func NewCheckCommand(requirements func(*config.Conf) (Requirements, error)) Command {
-	return Command{Name: "check", Summary: "check the configuration and environment before starting the server", Run: func(ctx context.Context, a *App, args []string) int {
-		f := a.NewFlagSet("check", "Checks the configuration, ports and certificate of the "+string(a.Reads)+" on this host.\n"+
-			"With Kerberos, it also checks the keytab, the clock and the host name. It\n"+
-			"changes nothing. The exit code is 0 if all checks pass.")
-		conf, code, done := a.ParseFlagsAndLoadConfig(f, args, nil)
-		if done {
-			return code
-		}
-		printCheck := func(status, what, found string) { fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", status, what, found) }
-		report := func(what, found string, err error) bool {
-			status := "ok"
-			if err != nil {
-				status = "FAILED"
-				found = err.Error()
-				code = ExitFailed
+	return Command{
+		Name:    "check",
+		Summary: "check the configuration and environment before starting the server",
+		Run: func(ctx context.Context, a *App, args []string) int {
+			f := a.NewFlagSet("check", "Checks the configuration, ports and certificate of the "+string(a.Reads)+" on this host.\n"+
+				"With Kerberos, it also checks the keytab, the clock and the host name. It\n"+
+				"changes nothing. The exit code is 0 if all checks pass.")
+			conf, code, done := a.ParseFlagsAndLoadConfig(f, args, nil)
+			if done {
+				return code
 			}
-			printCheck(status, what, found)
-			return err == nil
-		}
-		n, err := requirements(conf)
-		if !report("settings", "they are consistent", err) {
-			return code
-		}
-		for _, r := range conf.SettingWarnings() {
-			printCheck("note", "settings", r.String())
-		}
-		for _, warning := range conf.KerberosWarnings() {
-			printCheck("note", "Kerberos", warning)
-		}
-		if n.Warning != "" {
-			printCheck("note", "settings", n.Warning)
-		}
-		if n.Unreachable != nil {
-			report("addresses", "", n.Unreachable)
-		}
-		if s := n.Security; s == nil {
-			printCheck("note", "Kerberos", "it is disabled, so clients are not authenticated: see hadoop.security.authentication")
-		} else {
-			ahead, err := s.Login.ClockSkew()
-			if report("KDC", s.Login.Principal()+" has logged in", err) {
-				report("keytab", "it has the KDC's newest key", checkKeytab(s))
-				report("clock", fmt.Sprintf("it differs from the KDC's by %v", ahead.Abs()), checkClockSkew(ahead))
+			printCheck := func(status, what, found string) { fmt.Fprintf(a.Stdout, "%-7s%-10s%s\n", status, what, found) }
+			report := func(what, found string, err error) bool {
+				status := "ok"
+				if err != nil {
+					status = "FAILED"
+					found = err.Error()
+					code = ExitFailed
+				}
+				printCheck(status, what, found)
+				return err == nil
 			}
-			_, host := kerberos.ServiceAndHost(s.Login.Principal())
-			report("name", host+" and its address resolve to each other", checkReverseDNS(ctx, host))
-		}
-		found := "they are free"
-		if n.Web.Policy != node.HTTPOnly {
-			found += ", and the certificate is valid"
-		}
-		err = n.checkPortsAreFree(ctx)
-		if port, inUse := node.IsAddrInUse(err); inUse && n.ReplacesHadoop {
-			printCheck("note", "ports", port.Addr+" is in use, presumably by Hadoop, which must stop first")
-		} else {
-			report("ports", found, AddPortInUseHint(err))
-		}
-		return code
-	}}
+			n, err := requirements(conf)
+			if !report("settings", "they are consistent", err) {
+				return code
+			}
+			for _, r := range conf.SettingWarnings() {
+				printCheck("note", "settings", r.String())
+			}
+			for _, warning := range conf.KerberosWarnings() {
+				printCheck("note", "Kerberos", warning)
+			}
+			if n.Warning != "" {
+				printCheck("note", "settings", n.Warning)
+			}
+			if n.Unreachable != nil {
+				report("addresses", "", n.Unreachable)
+			}
+			if s := n.Security; s == nil {
+				printCheck("note", "Kerberos", "it is disabled, so clients are not authenticated: see hadoop.security.authentication")
+			} else {
+				ahead, err := s.Login.ClockSkew()
+				if report("KDC", s.Login.Principal()+" has logged in", err) {
+					report("keytab", "it has the KDC's newest key", checkKeytab(s))
+					report("clock", fmt.Sprintf("it differs from the KDC's by %v", ahead.Abs()), checkClockSkew(ahead))
+				}
+				_, host := kerberos.ServiceAndHost(s.Login.Principal())
+				report("name", host+" and its address resolve to each other", checkReverseDNS(ctx, host))
+			}
+			found := "they are free"
+			if n.Web.Policy != node.HTTPOnly {
+				found += ", and the certificate is valid"
+			}
+			err = n.checkPortsAreFree(ctx)
+			if port, inUse := node.IsAddrInUse(err); inUse && n.ReplacesHadoop {
+				printCheck("note", "ports", port.Addr+" is in use, presumably by Hadoop, which must stop first")
+			} else {
+				report("ports", found, AddPortInUseHint(err))
+			}
+			return code
+		},
+	}
 }
 
 // checkKeytab verifies that the server's keytab is current. It requests a ticket for the server's
@@ -126,7 +130,10 @@ func checkReverseDNS(ctx context.Context, host string) error {
 	if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }) {
 		return nil
 	}
-	return errors.Join(fmt.Errorf("%s has the addresses %v, and their names are %v: correct DNS or /etc/hosts, or else clients ask for another principal", host, addrs, names), err)
+	return errors.Join(
+		fmt.Errorf("%s has the addresses %v, and their names are %v: correct DNS or /etc/hosts, or else clients ask for another principal", host, addrs, names),
+		err,
+	)
 }
 
 func (r *Requirements) checkPortsAreFree(ctx context.Context) error {

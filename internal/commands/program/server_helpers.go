@@ -13,7 +13,10 @@ import (
 // extracts that server's HTTP address and web settings from the configuration.
 func NewHealthCommand(address func(*config.Conf) (string, node.WebConfig, error)) Command {
 	return Command{Name: "health", Summary: "check the health of the server on this machine", Run: func(ctx context.Context, a *App, args []string) int {
-		f := a.NewFlagSet("health", "Queries the HTTP port of the "+string(a.Reads)+" on this host. The exit code is 0 if it is\nhealthy, and 1 if it is unhealthy or not running.")
+		f := a.NewFlagSet(
+			"health",
+			"Queries the HTTP port of the "+string(a.Reads)+" on this host. The exit code is 0 if it is\nhealthy, and 1 if it is unhealthy or not running.",
+		)
 		conf, code, done := a.ParseFlagsAndLoadConfig(f, args, nil)
 		if done {
 			return code

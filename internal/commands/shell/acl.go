@@ -106,7 +106,8 @@ func (sh *shell) printACL(ctx context.Context, it *pathItem) error {
 }
 
 var setfaclCommand = &command{
-	name: "setfacl", args: "[-R] [{-b|-k} {-m|-x <acl_spec>} <path>]|[--set <acl_spec> <path>]",
+	name: "setfacl",
+	args: "[-R] [{-b|-k} {-m|-x <acl_spec>} <path>]|[--set <acl_spec> <path>]",
 	help: "Changes the access control list of a file or directory. An acl_spec is a comma-separated list of entries: [default:]user|group|mask|other:[NAME]:rwx, for -x without the permissions.\n" +
 		"  -b  remove all but the entries of owner, group and others\n" +
 		"  -k  remove the default ACL\n" +

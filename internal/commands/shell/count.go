@@ -47,7 +47,13 @@ var (
 	snapshotColumn = countColumn{"   SNAPSHOT_LENGTH      SNAPSHOT_FILE_COUNT       SNAPSHOT_DIR_COUNT      SNAPSHOT_SPACE_CONSUMED ",
 		func(_ *pathItem, s *dfs.ContentSummary, human bool) string {
 			x := &s.Snapshot
-			return fmt.Sprintf("%18s %24s %24s %28s ", formatCountOrSize(x.Length, human), formatCountOrSize(x.Files, human), formatCountOrSize(x.Directories, human), formatCountOrSize(x.Space, human))
+			return fmt.Sprintf(
+				"%18s %24s %24s %28s ",
+				formatCountOrSize(x.Length, human),
+				formatCountOrSize(x.Files, human),
+				formatCountOrSize(x.Directories, human),
+				formatCountOrSize(x.Space, human),
+			)
 		}}
 )
 

@@ -194,7 +194,10 @@ func snapshotPath(dir, name string) string {
 // outOfSyncError returns the error for a distcp -diff target that does not match its snapshot. The
 // message suggests a full distcp -update -delete.
 func (d *distcp) outOfSyncError(reason string, snapshotRoot *pathItem) error {
-	return &abortError{exitNotCopied, fmt.Sprintf("%s\nDistCp sync failed; this compares everything: fs distcp -update -delete %s %s", reason, snapshotRoot, d.target)}
+	return &abortError{
+		exitNotCopied,
+		fmt.Sprintf("%s\nDistCp sync failed; this compares everything: fs distcp -update -delete %s %s", reason, snapshotRoot, d.target),
+	}
 }
 
 // checkTargetUnchanged verifies that the target of distcp -diff still matches the starting
@@ -211,7 +214,10 @@ func (d *distcp) checkTargetUnchanged(ctx context.Context, temp, snapshotRoot *p
 	}
 	since, err := d.target.fs.(snapshotDiffer).snapshotDiff(ctx, d.target.path, from, "")
 	if err != nil {
-		return nil, d.outOfSyncError(fmt.Sprintf("Failed to compute snapshot diff on %s at snapshot %s: %s", d.target.qualifiedPath(), from, errorMessage(err)), snapshotRoot)
+		return nil, d.outOfSyncError(
+			fmt.Sprintf("Failed to compute snapshot diff on %s at snapshot %s: %s", d.target.qualifiedPath(), from, errorMessage(err)),
+			snapshotRoot,
+		)
 	}
 	if len(since) > 0 && temp.stat == nil {
 		return nil, d.outOfSyncError("The target has been modified since snapshot "+from, snapshotRoot)

@@ -318,7 +318,12 @@ func (d *distcp) markExtraneousTopLevelEntries(ctx context.Context, pairs []copy
 // the directory's entries are copied but not the directory itself.
 func (d *distcp) walkSource(ctx context.Context, p copyPair, contentsOnly bool) error {
 	if p.dst.stat != nil && p.dst.isDir() != p.src.isDir() {
-		d.reportCopyFailure(ctx, p.src, "Can't replace "+p.dst.qualifiedPath()+": ", fmt.Errorf("Target is %s, Source is %s", fileTypeName(p.dst), fileTypeName(p.src)))
+		d.reportCopyFailure(
+			ctx,
+			p.src,
+			"Can't replace "+p.dst.qualifiedPath()+": ",
+			fmt.Errorf("Target is %s, Source is %s", fileTypeName(p.dst), fileTypeName(p.src)),
+		)
 		return ctx.Err()
 	}
 	if !p.src.isDir() {
@@ -479,7 +484,14 @@ func (d *distcp) tempPathForAtomicCopy(ctx context.Context) (*pathItem, error) {
 
 // formatSummary returns the line that distcp prints at the end.
 func (d *distcp) formatSummary(took time.Duration) string {
-	s := fmt.Sprintf("%d files copied, %sB in %.1f s; %d skipped, %d directories created", d.stats.copied.Load(), cli.FormatShortSize(d.stats.bytes.Load()), took.Seconds(), d.stats.skipped.Load(), d.stats.dirsCreated)
+	s := fmt.Sprintf(
+		"%d files copied, %sB in %.1f s; %d skipped, %d directories created",
+		d.stats.copied.Load(),
+		cli.FormatShortSize(d.stats.bytes.Load()),
+		took.Seconds(),
+		d.stats.skipped.Load(),
+		d.stats.dirsCreated,
+	)
 	if n := d.stats.deleted.Load(); n > 0 {
 		s += fmt.Sprintf(", %d deleted", n)
 	}

@@ -26,9 +26,22 @@ import (
 // writeDistCpFixture creates the file tree that each test case in testdata/distcp.txt starts from.
 func writeDistCpFixture(t testing.TB, dir string) {
 	writeLocalFileTree(t, dir, map[string]string{
-		"S/a/f1": "a1", "S/a/d/f2": "a-two", "S/a/empty/": "", "S/b/f1": "from-b", "S/b/g": "b", "S/c/h": "c", "S/one": "one",
-		"S/list": "file://" + dir + "/S/one\nfile://" + dir + "/S/c\n", "S/filters": ".*/f2\n.*/x\n",
-		"T/old/f1": "a1", "T/old/d/f2": "other-old", "T/old/x": "extra", "T/old/xd/y": "extra too", "T/file": "file", "T/clash/f1/in": "the way", "T/clash/x": "extra",
+		"S/a/f1":        "a1",
+		"S/a/d/f2":      "a-two",
+		"S/a/empty/":    "",
+		"S/b/f1":        "from-b",
+		"S/b/g":         "b",
+		"S/c/h":         "c",
+		"S/one":         "one",
+		"S/list":        "file://" + dir + "/S/one\nfile://" + dir + "/S/c\n",
+		"S/filters":     ".*/f2\n.*/x\n",
+		"T/old/f1":      "a1",
+		"T/old/d/f2":    "other-old",
+		"T/old/x":       "extra",
+		"T/old/xd/y":    "extra too",
+		"T/file":        "file",
+		"T/clash/f1/in": "the way",
+		"T/clash/x":     "extra",
 	})
 }
 
@@ -137,7 +150,11 @@ func TestDistCpResumesAfterInterruption(t *testing.T) {
 	require.Equal(t, cli.ExitInterrupted, code)
 	require.Empty(t, errOut)
 	// Add the temporary files that kill -9 would have left.
-	writeLocalFileTree(t, dir, map[string]string{"T/0/" + tempFileName("0", 1): "half", "T/0/" + tempFileName("4", 2): "half", "T/0/" + tempFileName("else", 1): "of another run"})
+	writeLocalFileTree(
+		t,
+		dir,
+		map[string]string{"T/0/" + tempFileName("0", 1): "half", "T/0/" + tempFileName("4", 2): "half", "T/0/" + tempFileName("else", 1): "of another run"},
+	)
 	done := 0
 	require.NoError(t, filepath.WalkDir(dir+"/T", func(p string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() && !strings.HasPrefix(e.Name(), ".distcp.tmp.") {

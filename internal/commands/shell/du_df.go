@@ -112,7 +112,13 @@ func runDf(ctx context.Context, sh *shell, args []string) error {
 		if name == "file:" {
 			name = "file:///"
 		}
-		t.addRow(name, formatCountOrSize(s.Capacity, human), formatCountOrSize(s.Used, human), formatCountOrSize(s.Remaining, human), fmt.Sprintf("%.0f%%", percent))
+		t.addRow(
+			name,
+			formatCountOrSize(s.Capacity, human),
+			formatCountOrSize(s.Used, human),
+			formatCountOrSize(s.Remaining, human),
+			fmt.Sprintf("%.0f%%", percent),
+		)
 		return nil
 	})
 	if len(t.rows) > 1 {

@@ -39,7 +39,15 @@ func openHDFS(e *cli.Env, authority string) (fileSystem, error) {
 	if err != nil {
 		return nil, cli.ConfigError(err)
 	}
-	r := &hdfsFS{c: c, name: "hdfs://" + authority, homeDir: e.HomeDir(), user: e.User, repl: files.Replication, blockSize: files.BlockSize, combineMode: files.CombineMode}
+	r := &hdfsFS{
+		c:           c,
+		name:        "hdfs://" + authority,
+		homeDir:     e.HomeDir(),
+		user:        e.User,
+		repl:        files.Replication,
+		blockSize:   files.BlockSize,
+		combineMode: files.CombineMode,
+	}
 	r.umask, err = parseUmask(files.Umask)
 	return r, err
 }

@@ -14,8 +14,9 @@ import (
 )
 
 var lsCommand = &command{
-	name: "ls", rawOutput: true,
-	args: "[-C] [-d] [-h] [-q] [-R] [-t] [-S] [-r] [-u] [-e] [<path> ...]",
+	name:      "ls",
+	rawOutput: true,
+	args:      "[-C] [-d] [-h] [-q] [-R] [-t] [-S] [-r] [-u] [-e] [<path> ...]",
 	help: "Lists files and the contents of directories, /user/NAME when no path is given. A line has permissions, replication (- for a directory), owner, group, length, modification time and path.\n" +
 		"  -C  paths only\n" +
 		"  -d  directories themselves, not their contents\n" +

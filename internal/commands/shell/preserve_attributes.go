@@ -47,9 +47,15 @@ func isReservedRawCopy(src, target *pathItem) (bool, error) {
 	const reason = ". Either both source and target must be in '" + rawPrefix + "' or neither."
 	switch {
 	case from && !to:
-		return false, &pathError{path: "'" + src.qualifiedPath() + "' copy from '" + rawPrefix + "' to non '" + rawPrefix + "'" + reason, reason: "Operation not supported"}
+		return false, &pathError{
+			path:   "'" + src.qualifiedPath() + "' copy from '" + rawPrefix + "' to non '" + rawPrefix + "'" + reason,
+			reason: "Operation not supported",
+		}
 	case to && !from:
-		return false, &pathError{path: "'" + target.String() + "' copy from non '" + rawPrefix + "' to '" + rawPrefix + "'" + reason, reason: "Operation not supported"}
+		return false, &pathError{
+			path:   "'" + target.String() + "' copy from non '" + rawPrefix + "' to '" + rawPrefix + "'" + reason,
+			reason: "Operation not supported",
+		}
 	}
 	return from, nil
 }

@@ -73,12 +73,14 @@ func (sh *shell) reportUnknownCommand(name string, missingDash bool) int {
 	if c := cli.ClosestMatch(strings.TrimPrefix(name, "-"), CommandNames()); c != "" && !missingDash {
 		near = "-" + c
 	}
-	return sh.ReportUsageError(cli.UsageReport{Prefix: name, Err: errors.New("Unknown command"), Suggestion: near, HelpCommand: "help", PrintUsage: func(w io.Writer) {
-		if missingDash {
-			fmt.Fprintf(w, "Did you mean -%s?  This command begins with a dash.\n", name)
-		}
-		writeUsage(w)
-	}})
+	return sh.ReportUsageError(
+		cli.UsageReport{Prefix: name, Err: errors.New("Unknown command"), Suggestion: near, HelpCommand: "help", PrintUsage: func(w io.Writer) {
+			if missingDash {
+				fmt.Fprintf(w, "Did you mean -%s?  This command begins with a dash.\n", name)
+			}
+			writeUsage(w)
+		}},
+	)
 }
 
 func (sh *shell) runCommand(ctx context.Context, c *command, args []string) int {
@@ -98,10 +100,12 @@ func (sh *shell) runCommand(ctx context.Context, c *command, args []string) int 
 	}
 	if cli.IsUsageError(err) {
 		_ = sh.out.Flush()
-		return sh.ReportUsageError(cli.UsageReport{Prefix: "-" + c.name, Err: err, Synopsis: c.synopsis(), HelpCommand: "help " + c.name, PrintUsage: func(w io.Writer) {
-			writeUsage(w)
-			fmt.Fprintf(w, "Usage: fs [generic options] -%s %s\n", c.name, c.args)
-		}})
+		return sh.ReportUsageError(
+			cli.UsageReport{Prefix: "-" + c.name, Err: err, Synopsis: c.synopsis(), HelpCommand: "help " + c.name, PrintUsage: func(w io.Writer) {
+				writeUsage(w)
+				fmt.Fprintf(w, "Usage: fs [generic options] -%s %s\n", c.name, c.args)
+			}},
+		)
 	}
 	if err != nil {
 		sh.reportError(ctx, err)

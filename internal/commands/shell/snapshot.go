@@ -60,7 +60,12 @@ var renameSnapshotCommand = &command{
 
 // runSnapshotCommand checks the argument count, resolves the first argument as a directory, and
 // calls f with the remaining arguments.
-func (sh *shell) runSnapshotCommand(ctx context.Context, args []string, minArgs, maxArgs int, f func(s snapshotter, dir *pathItem, names []string) error) error {
+func (sh *shell) runSnapshotCommand(
+	ctx context.Context,
+	args []string,
+	minArgs, maxArgs int,
+	f func(s snapshotter, dir *pathItem, names []string) error,
+) error {
 	switch {
 	case minArgs < maxArgs && len(args) < minArgs:
 		return cli.Usagef("<snapshotDir> is missing.")

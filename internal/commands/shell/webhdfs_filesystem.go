@@ -92,7 +92,11 @@ func (w *webHDFSFileSystem) contentSummary(ctx context.Context, path string) (*d
 func formatOctalPermission(m dfs.Mode) []string { return []string{strconv.FormatUint(uint64(m), 8)} }
 
 func (w *webHDFSFileSystem) create(ctx context.Context, path string, opt createOptions) (io.WriteCloser, error) {
-	params := url.Values{"overwrite": {strconv.FormatBool(opt.overwrite)}, "permission": formatOctalPermission(0o666 &^ w.umask), "unmaskedpermission": formatOctalPermission(0o666)}
+	params := url.Values{
+		"overwrite":          {strconv.FormatBool(opt.overwrite)},
+		"permission":         formatOctalPermission(0o666 &^ w.umask),
+		"unmaskedpermission": formatOctalPermission(0o666),
+	}
 	if opt.replication > 0 {
 		params.Set("replication", strconv.Itoa(int(opt.replication)))
 	}
@@ -113,7 +117,13 @@ func (w *webHDFSFileSystem) appendTo(ctx context.Context, path string, newBlock 
 }
 
 func (w *webHDFSFileSystem) mkdirs(ctx context.Context, path string) (bool, error) {
-	return w.c.CallBooleanOp(ctx, "PUT", path, "MKDIRS", url.Values{"permission": formatOctalPermission(0o777 &^ w.umask), "unmaskedpermission": formatOctalPermission(0o777)})
+	return w.c.CallBooleanOp(
+		ctx,
+		"PUT",
+		path,
+		"MKDIRS",
+		url.Values{"permission": formatOctalPermission(0o777 &^ w.umask), "unmaskedpermission": formatOctalPermission(0o777)},
+	)
 }
 
 func (w *webHDFSFileSystem) rename(ctx context.Context, src, dst string) (bool, error) {
@@ -133,7 +143,13 @@ func (w *webHDFSFileSystem) chown(ctx context.Context, path, owner, group string
 }
 
 func (w *webHDFSFileSystem) setTimes(ctx context.Context, path string, mtime, atime int64) error {
-	return w.c.CallOpWithoutResult(ctx, "PUT", path, "SETTIMES", url.Values{"modificationtime": {fmt.Sprint(max(mtime, -1))}, "accesstime": {fmt.Sprint(max(atime, -1))}})
+	return w.c.CallOpWithoutResult(
+		ctx,
+		"PUT",
+		path,
+		"SETTIMES",
+		url.Values{"modificationtime": {fmt.Sprint(max(mtime, -1))}, "accesstime": {fmt.Sprint(max(atime, -1))}},
+	)
 }
 
 // webHDFSFile reads a file over WebHDFS. Sequential reads share one HTTP request until a Seek.

@@ -113,7 +113,13 @@ func (w *webHDFSFileSystem) encryptionZoneTrashRoots(context.Context) ([]string,
 }
 
 func (w *webHDFSFileSystem) mkdirsWithMode(ctx context.Context, path string, mode dfs.Mode) (bool, error) {
-	return w.c.CallBooleanOp(ctx, "PUT", path, "MKDIRS", url.Values{"permission": formatOctalPermission(mode &^ w.umask), "unmaskedpermission": formatOctalPermission(mode)})
+	return w.c.CallBooleanOp(
+		ctx,
+		"PUT",
+		path,
+		"MKDIRS",
+		url.Values{"permission": formatOctalPermission(mode &^ w.umask), "unmaskedpermission": formatOctalPermission(mode)},
+	)
 }
 
 func (w *webHDFSFileSystem) renameToTrash(ctx context.Context, src, dst string) error {
@@ -169,7 +175,13 @@ func (w *webHDFSFileSystem) getXAttrs(ctx context.Context, path string, names ..
 }
 
 func (w *webHDFSFileSystem) setXAttr(ctx context.Context, path, name string, value []byte) error {
-	return w.c.CallOpWithoutResult(ctx, "PUT", path, "SETXATTR", url.Values{"xattr.name": {name}, "xattr.value": {"0x" + hex.EncodeToString(value)}, "flag": {"CREATE,REPLACE"}})
+	return w.c.CallOpWithoutResult(
+		ctx,
+		"PUT",
+		path,
+		"SETXATTR",
+		url.Values{"xattr.name": {name}, "xattr.value": {"0x" + hex.EncodeToString(value)}, "flag": {"CREATE,REPLACE"}},
+	)
 }
 
 func (w *webHDFSFileSystem) removeXAttr(ctx context.Context, path, name string) error {

@@ -57,7 +57,11 @@ func (d *fileDumper) dumpImage() error {
 				if name, ok := rec.(string); ok {
 					d.strings = append(d.strings, strings.Clone(name)) // copy the string, since the image reader reuses its buffer
 				}
-				return d.printOrCountRecord(recordKindName(rec, name), 0, func() printableValue { return d.resolveOwnerNames(newPrintableValue(reflect.ValueOf(rec))) })
+				return d.printOrCountRecord(
+					recordKindName(rec, name),
+					0,
+					func() printableValue { return d.resolveOwnerNames(newPrintableValue(reflect.ValueOf(rec))) },
+				)
 			})
 		})
 		if err != nil {

@@ -42,7 +42,17 @@ func writeParityGroupFiles(t *testing.T, checksumDelta uint32, extraOps ...op.Op
 	var members []protocol.ParityMember
 	var sums []raid.Sum
 	for i, name := range []string{"a", "b"} {
-		do(&op.Create{Parent: dfs.RootInodeID, Names: []string{name}, Owner: "u", Holder: "h", Flags: protocol.CreateFlagCreate, Replication: 2, BlockSize: 1 << 20})
+		do(
+			&op.Create{
+				Parent:      dfs.RootInodeID,
+				Names:       []string{name},
+				Owner:       "u",
+				Holder:      "h",
+				Flags:       protocol.CreateFlagCreate,
+				Replication: 2,
+				BlockSize:   1 << 20,
+			},
+		)
 		file := dfs.RootInodeID + 1 + dfs.InodeID(i)
 		b := do(&op.AddBlock{File: file, Holder: "h"}).(*op.AddBlockResult).Block
 		b.Length = 1000 + int64(i)

@@ -45,5 +45,9 @@ func FederationWarning(c *config.Conf, cfg *server.Config) string {
 	if service := c.DefaultNameservice(); cfg.NameNodes != nil && slices.Contains(services, service) {
 		served = service + " (" + served + ")"
 	}
-	return fmt.Sprintf("the nameservices %s are configured, but a DataNode serves only one, and this one serves %s: run separate DataNodes for each nameservice, and name theirs in dfs.internal.nameservices", strings.Join(services, ", "), served)
+	return fmt.Sprintf(
+		"the nameservices %s are configured, but a DataNode serves only one, and this one serves %s: run separate DataNodes for each nameservice, and name theirs in dfs.internal.nameservices",
+		strings.Join(services, ", "),
+		served,
+	)
 }

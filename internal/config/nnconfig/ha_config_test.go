@@ -21,7 +21,10 @@ var threeNameNodes = []string{"dfs.nameservices=ns1", "dfs.ha.namenodes.ns1=nn1,
 	"dfs.namenode.http-address.ns1.nn2=127.0.0.1:9871", "dfs.namenode.name.dir.ns1.nn2=/second", "dfs.namenode.edits.dir.ns1=/log"}
 
 func loadThreeNameNodeConfig(overrides ...string) (*config.Conf, error) {
-	return config.Load(site.Sources{Set: append(threeNameNodes[:len(threeNameNodes):len(threeNameNodes)], overrides...), LookupEnv: emptyEnvLookup}, config.NameNode)
+	return config.Load(
+		site.Sources{Set: append(threeNameNodes[:len(threeNameNodes):len(threeNameNodes)], overrides...), LookupEnv: emptyEnvLookup},
+		config.NameNode,
+	)
 }
 
 func loadHAOptions(overrides ...string) (*ha.Options, error) {
@@ -49,7 +52,12 @@ func TestNameNodeFindsItselfInNameservice(t *testing.T) {
 
 	secret := filepath.Join(t.TempDir(), "secret")
 	require.NoError(t, os.WriteFile(secret, []byte("0123456789abcdef\n"), 0o600))
-	g, err = loadHAOptions("dfs.ha.namenode.id=nn3", "redoubt.ha.address.ns1.nn3=198.51.100.33:1", "redoubt.ha.secret.file="+secret, "redoubt.ha.election.timeout=2s")
+	g, err = loadHAOptions(
+		"dfs.ha.namenode.id=nn3",
+		"redoubt.ha.address.ns1.nn3=198.51.100.33:1",
+		"redoubt.ha.secret.file="+secret,
+		"redoubt.ha.election.timeout=2s",
+	)
 	require.NoError(t, err)
 	require.Equal(t, []any{"nn3", "198.51.100.33:1", 2 * time.Second, "0123456789abcdef"}, []any{g.Name, g.Addr, g.ElectionTimeout, string(g.Secret)})
 

@@ -65,7 +65,9 @@ func votingJournalNodeAddr(c *config.Conf) (string, error) {
 		return "", nil
 	}
 	if n == 0 {
-		return "", errors.New("the configuration lists no NameNodes in dfs.ha.namenodes.NAME: give the JournalNode the configuration of the two NameNodes in its Raft group")
+		return "", errors.New(
+			"the configuration lists no NameNodes in dfs.ha.namenodes.NAME: give the JournalNode the configuration of the two NameNodes in its Raft group",
+		)
 	}
 	names, list := nameNodeHosts(c), journalNodeAddrs(c)
 	for _, addr := range list {
@@ -79,9 +81,17 @@ func votingJournalNodeAddr(c *config.Conf) (string, error) {
 		reason = "a third Raft voter is missing: " + reason
 	}
 	if len(list) > 0 {
-		return "", fmt.Errorf("%s, and all JournalNodes of dfs.namenode.shared.edits.dir are on their machines: run a JournalNode on another machine, and add it there", reason)
+		return "", fmt.Errorf(
+			"%s, and all JournalNodes of dfs.namenode.shared.edits.dir are on their machines: run a JournalNode on another machine, and add it there",
+			reason,
+		)
 	}
-	return "", fmt.Errorf("%s: list 3 or 5, or run a JournalNode on another machine and name it in dfs.namenode.shared.edits.dir, as qjournal://HOST:%s/%s", reason, config.DefaultRaftPort, c.HAIdentity().Service)
+	return "", fmt.Errorf(
+		"%s: list 3 or 5, or run a JournalNode on another machine and name it in dfs.namenode.shared.edits.dir, as qjournal://HOST:%s/%s",
+		reason,
+		config.DefaultRaftPort,
+		c.HAIdentity().Service,
+	)
 }
 
 func isSameHost(a, b string) bool {

@@ -73,7 +73,13 @@ func TestMissingThirdVoterIsReported(t *testing.T) {
 		"file:///mnt/shared": "run a JournalNode on another machine and name it in dfs.namenode.shared.edits.dir, as qjournal://HOST:8485/ns1",
 	} {
 		for _, own := range [][]string{{"dfs.ha.namenode.id=nn1"}, nnconfig.JournalNodeSettings()} {
-			c, err := config.Load(site.Sources{Set: append(append(twoNameNodes[:len(twoNameNodes):len(twoNameNodes)], "dfs.namenode.shared.edits.dir="+edits), own...), LookupEnv: emptyEnvLookup}, config.NameNode)
+			c, err := config.Load(
+				site.Sources{
+					Set:       append(append(twoNameNodes[:len(twoNameNodes):len(twoNameNodes)], "dfs.namenode.shared.edits.dir="+edits), own...),
+					LookupEnv: emptyEnvLookup,
+				},
+				config.NameNode,
+			)
 			require.NoError(t, err)
 			_, err = nnconfig.HAOptions(c, log)
 			require.ErrorContains(t, err, want)

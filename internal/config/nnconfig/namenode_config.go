@@ -47,7 +47,9 @@ func ServerConfig(c *config.Conf, log *slog.Logger) (server.Config, error) {
 func fillServerConfig(c *config.Conf, cfg *server.Config) error {
 	var webErr, securityErr, accessErr error
 	fillErr := Bindings.Fill(c.Conf, cfg)
-	cfg.Web, webErr = c.WebServerConfig(applyBindHost(config.WithDefaultPort(c.String("dfs.namenode.https-address"), config.DefaultHTTPSPort), c.String("dfs.namenode.https-bind-host")))
+	cfg.Web, webErr = c.WebServerConfig(
+		applyBindHost(config.WithDefaultPort(c.String("dfs.namenode.https-address"), config.DefaultHTTPSPort), c.String("dfs.namenode.https-bind-host")),
+	)
 	cfg.Hosts, cfg.WebHDFS.KeyServerTLS = append(cfg.Hosts, c.AllowedHTTPHosts()...), c.ClientTLSConfig
 	cfg.Live = NewReconfigurer(c)
 	cfg.Inside.Settings = c.EffectiveSettings

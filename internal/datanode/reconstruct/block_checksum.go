@@ -44,7 +44,12 @@ func (re *Reconstructor) LocalBlockChecksum(ctx context.Context, q *datatransfer
 
 // fetchReplicaChecksum returns the checksum of the replica on one DataNode, local or remote. It
 // fails if the checksum's length does not fit the request.
-func (re *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransfer.ChecksumRequest, location *protocol.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
+func (re *Reconstructor) fetchReplicaChecksum(
+	ctx context.Context,
+	q *datatransfer.ChecksumRequest,
+	location *protocol.Target,
+	timeout time.Duration,
+) (*datatransfer.ChecksumResult, error) {
 	if location.Node.UUID == re.node.ID().UUID {
 		return re.LocalBlockChecksum(ctx, q)
 	}
@@ -84,7 +89,12 @@ func (re *Reconstructor) fetchReplicaChecksum(ctx context.Context, q *datatransf
 }
 
 // fetchChecksumFromAnyReplica tries each location in turn and returns the first checksum it gets.
-func (re *Reconstructor) fetchChecksumFromAnyReplica(ctx context.Context, q *datatransfer.ChecksumRequest, locations []protocol.Target, timeout time.Duration) (*datatransfer.ChecksumResult, error) {
+func (re *Reconstructor) fetchChecksumFromAnyReplica(
+	ctx context.Context,
+	q *datatransfer.ChecksumRequest,
+	locations []protocol.Target,
+	timeout time.Duration,
+) (*datatransfer.ChecksumResult, error) {
 	errs := []error{fmt.Errorf("datanode: no DataNode returned the checksum of %v", q.Block.Block)}
 	for i := range locations {
 		r, err := re.fetchReplicaChecksum(ctx, q, &locations[i], timeout)
@@ -116,10 +126,23 @@ func (re *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer
 	stripe, p := &protocol.Stripe{Policy: *q.Policy, Group: q.Group.Block}, q.Policy
 	requested := dfs.Block{ID: q.Group.ID, GenStamp: q.Group.GenStamp, Length: q.Length}
 	if !requested.ID.IsStriped() || requested.ID.Index() != 0 || q.Length <= 0 || q.Length > q.Group.Length {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "checksum requested for %d bytes of block group %v, which has only %d", q.Length, q.Group.Block, q.Group.Length)
+		return nil, dfs.Errorf(
+			dfs.IllegalArgument,
+			"checksum requested for %d bytes of block group %v, which has only %d",
+			q.Length,
+			q.Group.Block,
+			q.Group.Length,
+		)
 	}
 	if cell := int64(p.CellSize); cell%cellAlignment != 0 || q.Kind == datatransfer.ChecksumComposite && p.InternalBlockLength(q.Length, 0)/cell > maxCells {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "checksum requested for %d bytes in cells of %d: a cell is a multiple of %d bytes, and an internal block has at most %d cells", q.Length, cell, cellAlignment, maxCells)
+		return nil, dfs.Errorf(
+			dfs.IllegalArgument,
+			"checksum requested for %d bytes in cells of %d: a cell is a multiple of %d bytes, and an internal block has at most %d cells",
+			q.Length,
+			cell,
+			cellAlignment,
+			maxCells,
+		)
 	}
 	units, tokens := make([]protocol.BlockSource, p.TotalUnits()), make([]*dfs.Token, dfs.MaxBlocksInGroup)
 	for i := range units {
@@ -167,7 +190,13 @@ func (re *Reconstructor) BlockGroupChecksum(ctx context.Context, q *datatransfer
 
 // computeLostInternalBlockChecksum computes the checksum of a lost internal block, which it
 // reconstructs and validates but does not store.
-func (re *Reconstructor) computeLostInternalBlockChecksum(ctx context.Context, s *protocol.Stripe, q *datatransfer.ChecksumRequest, sources []protocol.BlockSource, tokens []*dfs.Token) (r *datatransfer.ChecksumResult, err error) {
+func (re *Reconstructor) computeLostInternalBlockChecksum(
+	ctx context.Context,
+	s *protocol.Stripe,
+	q *datatransfer.ChecksumRequest,
+	sources []protocol.BlockSource,
+	tokens []*dfs.Token,
+) (r *datatransfer.ChecksumResult, err error) {
 	g, err := newStripedDecoder(s, q.Block.Block, sources)
 	if err != nil {
 		return nil, err

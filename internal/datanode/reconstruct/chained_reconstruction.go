@@ -135,7 +135,14 @@ func (re *Reconstructor) OpenChainedReconstructionStep(body []byte) (*Reader, st
 		return nil, "", dfs.Errorf(dfs.IllegalArgument, "invalid reconstruction chain of %d sources, %d of them local", len(req.Sources), len(own))
 	}
 	sum := datatransfer.DefaultChecksum
-	x := re.newSourceCombiner(re.ctx, req.Sources, req.Offset, req.End, choosePieceSize(req.End-req.Offset, int64(sum.BytesPer), packetSize), readOptions{client: req.Client, chain: true, strict: true, factors: req.Factors})
+	x := re.newSourceCombiner(
+		re.ctx,
+		req.Sources,
+		req.Offset,
+		req.End,
+		choosePieceSize(req.End-req.Offset, int64(sum.BytesPer), packetSize),
+		readOptions{client: req.Client, chain: true, strict: true, factors: req.Factors},
+	)
 	d := newReader(re, own[0].Block, sum, protocol.BlockSum{}, x)
 	d.isChainLink = true
 	if err := d.computeFirstPiece(); err != nil {

@@ -103,7 +103,14 @@ func (re *Reconstructor) startDegradedReader(sources *control.SourcesReply, off,
 	if !exactEnd {
 		end = min(b.Length, (end+per-1)/per*per)
 	}
-	x := re.newSourceCombiner(re.ctx, sources.Sources, start, end, choosePieceSize(end-start, per, packetSize), readOptions{client: DegradedReadClient, chain: true})
+	x := re.newSourceCombiner(
+		re.ctx,
+		sources.Sources,
+		start,
+		end,
+		choosePieceSize(end-start, per, packetSize),
+		readOptions{client: DegradedReadClient, chain: true},
+	)
 	d := newReader(re, b, sum, sources.Sum, x)
 	if start == 0 && end == b.Length && !sources.Sum.Digest.IsZero() {
 		d.hash = sha256.New()
@@ -268,7 +275,13 @@ func (re *Reader) computeChecksum(q *datatransfer.ChecksumRequest) (*datatransfe
 		_, _ = hash.Write(covers) // writing to a hash never fails
 		stripes.Add(covers, int64(n))
 	}
-	r := &datatransfer.ChecksumResult{BytesPerCRC: re.sum.BytesPer, CRCPerBlock: uint64((length + per - 1) / per), Type: re.sum.Type, Kind: q.Kind, StripeLength: q.StripeLength}
+	r := &datatransfer.ChecksumResult{
+		BytesPerCRC:  re.sum.BytesPer,
+		CRCPerBlock:  uint64((length + per - 1) / per),
+		Type:         re.sum.Type,
+		Kind:         q.Kind,
+		StripeLength: q.StripeLength,
+	}
 	r.Sum = hash.Sum(nil)
 	if q.Kind == datatransfer.ChecksumComposite {
 		r.Sum = stripes.Sum()

@@ -85,7 +85,17 @@ func (re *Reconstructor) executeReconstructCommand(cmd protocol.Command) *protoc
 		re.counters.Encodings.Add(1)
 	}
 	if err == nil {
-		re.cfg.Log.Info("parity encoded or block reconstructed", "block", res.Replica.Block.String(), "sources", len(cmd.Sources), "bytes", res.Replica.Block.Length, "took", time.Since(start))
+		re.cfg.Log.Info(
+			"parity encoded or block reconstructed",
+			"block",
+			res.Replica.Block.String(),
+			"sources",
+			len(cmd.Sources),
+			"bytes",
+			res.Replica.Block.Length,
+			"took",
+			time.Since(start),
+		)
 		re.node.ReportReceived(res.Replica)
 	}
 	return re.newReconstructionResult(cmd, res, err)
@@ -155,7 +165,14 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd proto
 	if sum.BytesPer == 0 {
 		sum = datatransfer.DefaultChecksum
 	}
-	x := re.newSourceCombiner(ctx, cmd.Sources, 0, b.Length, choosePieceSize(b.Length, int64(sum.BytesPer), maxPieceSize), readOptions{client: ReconstructClient, chain: allowChain, verifyCRC: true, verifyDigest: !allowChain})
+	x := re.newSourceCombiner(
+		ctx,
+		cmd.Sources,
+		0,
+		b.Length,
+		choosePieceSize(b.Length, int64(sum.BytesPer), maxPieceSize),
+		readOptions{client: ReconstructClient, chain: allowChain, verifyCRC: true, verifyDigest: !allowChain},
+	)
 	defer x.close()
 	cmd.Block = b
 	return re.writeComputedReplica(ctx, x, &cmd, sum, replace, old)
@@ -164,7 +181,14 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd proto
 // writeComputedReplica writes the computed block to a temporary (shadow) replica, verifies it and
 // finalizes it. An existing valid replica, old, is kept if its data is the same and it is not
 // marked as corrupt. If the data differs, old is replaced only if replace is set.
-func (re *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCombiner, cmd *protocol.Command, sum datatransfer.Checksum, replace bool, old *Result) (res Result, err error) {
+func (re *Reconstructor) writeComputedReplica(
+	ctx context.Context,
+	sc *sourceCombiner,
+	cmd *protocol.Command,
+	sum datatransfer.Checksum,
+	replace bool,
+	old *Result,
+) (res Result, err error) {
 	b := cmd.Block
 	o := blockstore.CreateOptions{Block: b, Shadow: true, Replace: replace, Expected: b.Length, Checksum: sum.Type, BytesPerChecksum: int(sum.BytesPer)}
 	if len(cmd.Targets) > 0 {
@@ -203,7 +227,13 @@ func (re *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCom
 		return res, nil
 	}
 	if old != nil && !same && !replace {
-		return res, dfs.Errorf(dfs.Corrupt, "not replacing %v: the local replica has CRC %08x, its sources yield %08x, and no spare internal block is available to decide which is correct", b, old.CRC, res.CRC)
+		return res, dfs.Errorf(
+			dfs.Corrupt,
+			"not replacing %v: the local replica has CRC %08x, its sources yield %08x, and no spare internal block is available to decide which is correct",
+			b,
+			old.CRC,
+			res.CRC,
+		)
 	}
 	res.Replica, err = w.Finalize()
 	return res, err
@@ -211,7 +241,14 @@ func (re *Reconstructor) writeComputedReplica(ctx context.Context, sc *sourceCom
 
 // writeComputedBlockData writes the computed block to w, and also to sha unless sha is nil. It
 // returns the block's CRC32C.
-func (re *Reconstructor) writeComputedBlockData(ctx context.Context, w *blockstore.Writer, sc *sourceCombiner, sum datatransfer.Checksum, sha hash.Hash, pauseFactor int) (uint32, error) {
+func (re *Reconstructor) writeComputedBlockData(
+	ctx context.Context,
+	w *blockstore.Writer,
+	sc *sourceCombiner,
+	sum datatransfer.Checksum,
+	sha hash.Hash,
+	pauseFactor int,
+) (uint32, error) {
 	buf := getPooledBuffer(sc.piece)
 	defer putPooledBuffer(buf)
 	sums := make([]byte, sum.Size(len(buf)))

@@ -17,7 +17,12 @@ import (
 // fetchReplicaCRC returns the CRC32C and the checksum type of a replica. If readData is false and
 // the replica has CRC32C checksums, the CRC is derived from them, which for a 128 MiB block reads 1
 // MiB and sends 4 bytes. Otherwise the whole block is read and verified.
-func (re *Reconstructor) fetchReplicaCRC(ctx context.Context, src protocol.BlockSource, location *protocol.Target, readData bool) (protocol.ParityMember, error) {
+func (re *Reconstructor) fetchReplicaCRC(
+	ctx context.Context,
+	src protocol.BlockSource,
+	location *protocol.Target,
+	readData bool,
+) (protocol.ParityMember, error) {
 	sum := protocol.ParityMember{Block: src.Block}
 	if !readData {
 		typ, per, crc, err := re.fetchCompositeCRC(ctx, src.Block, location)
@@ -32,7 +37,14 @@ func (re *Reconstructor) fetchReplicaCRC(ctx context.Context, src protocol.Block
 		}
 	}
 	src.Targets, src.HasCRC = []protocol.Target{*location}, false
-	x := re.newSourceCombiner(ctx, []protocol.BlockSource{src}, 0, src.Block.Length, maxPieceSize, readOptions{client: ReconstructClient, verifyCRC: true, verifyDigest: readData})
+	x := re.newSourceCombiner(
+		ctx,
+		[]protocol.BlockSource{src},
+		0,
+		src.Block.Length,
+		maxPieceSize,
+		readOptions{client: ReconstructClient, verifyCRC: true, verifyDigest: readData},
+	)
 	defer x.close()
 	buf := getPooledBuffer(maxPieceSize)
 	defer putPooledBuffer(buf)
@@ -83,7 +95,12 @@ func (re *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, loc
 			return 0, 0, 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v of %d bytes", b, b.Length)
 		}
 	}
-	r, err := re.fetchReplicaChecksum(ctx, &datatransfer.ChecksumRequest{Block: re.blockRefWithReadToken(b, nil), Kind: datatransfer.ChecksumComposite}, location, re.cfg.ReadTimeout)
+	r, err := re.fetchReplicaChecksum(
+		ctx,
+		&datatransfer.ChecksumRequest{Block: re.blockRefWithReadToken(b, nil), Kind: datatransfer.ChecksumComposite},
+		location,
+		re.cfg.ReadTimeout,
+	)
 	if err != nil {
 		return 0, 0, 0, err
 	}

@@ -29,7 +29,13 @@ func (re *Reconstructor) locateCorruptSources(ctx context.Context, dec *stripedD
 			return failed, err
 		}
 	}
-	return nil, dfs.Errorf(dfs.Corrupt, "cannot reconstruct %v: %v, and its %d readable internal blocks are too few to identify the corrupt one", dec.target, errValidationFailed, len(dec.usable))
+	return nil, dfs.Errorf(
+		dfs.Corrupt,
+		"cannot reconstruct %v: %v, and its %d readable internal blocks are too few to identify the corrupt one",
+		dec.target,
+		errValidationFailed,
+		len(dec.usable),
+	)
 }
 
 func (d *stripedDecoder) canLocateCorruption() bool { return len(d.usable) >= d.minSources()+2 }
@@ -37,7 +43,12 @@ func (d *stripedDecoder) canLocateCorruption() bool { return len(d.usable) >= d.
 // findInconsistentStripe reads a range of all usable internal blocks until their data and parity
 // disagree, and then tries to identify the corrupt blocks. If reading a block fails, it returns
 // that block's reader as failed.
-func (re *Reconstructor) findInconsistentStripe(ctx context.Context, dec *stripedDecoder, off, end int64, opt readOptions) (inconsistent, located bool, failed *sourceReader, err error) {
+func (re *Reconstructor) findInconsistentStripe(
+	ctx context.Context,
+	dec *stripedDecoder,
+	off, end int64,
+	opt readOptions,
+) (inconsistent, located bool, failed *sourceReader, err error) {
 	opt.chain, opt.factors = false, nil
 	x := re.newSourceCombiner(ctx, dec.usable, off, end, maxPieceSize, opt)
 	defer x.close()

@@ -136,9 +136,20 @@ type job struct {
 // New returns a Reconstructor whose work stops when ctx is done. Call SetStore before using it.
 func New(ctx context.Context, node Node, cfg Config) *Reconstructor {
 	m := &Reconstructor{
-		ctx: ctx, node: node, cfg: cfg, createdAt: time.Now(), limit: throttle.New(cfg.Bandwidth), readSlots: make(chan struct{}, cfg.MaxReaders),
-		checksumSlots: make(chan struct{}, cfg.MaxReaders), stripedReadLimit: throttle.New(cfg.Striped.ReadBandwidth), stripedWriteLimit: throttle.New(cfg.Striped.WriteBandwidth),
-		sourceCache: sourceCache{entries: map[dfs.BlockID]sourceCacheEntry{}, inFlight: map[dfs.BlockID]*sourceLookup{}}, busy: map[jobKey]bool{},
+		ctx:       ctx,
+		node:      node,
+		cfg:       cfg,
+		createdAt: time.Now(),
+		limit:     throttle.New(cfg.Bandwidth),
+		readSlots: make(chan struct{}, cfg.MaxReaders),
+		checksumSlots: make(
+			chan struct{},
+			cfg.MaxReaders,
+		),
+		stripedReadLimit:  throttle.New(cfg.Striped.ReadBandwidth),
+		stripedWriteLimit: throttle.New(cfg.Striped.WriteBandwidth),
+		sourceCache:       sourceCache{entries: map[dfs.BlockID]sourceCacheEntry{}, inFlight: map[dfs.BlockID]*sourceLookup{}},
+		busy:              map[jobKey]bool{},
 	}
 	m.lastClientActivity.Store(int64(-clientIdleAfter))
 	return m

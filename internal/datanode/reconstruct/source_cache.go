@@ -72,7 +72,12 @@ func (re *Reconstructor) lookupSources(ctx context.Context, b dfs.Block) (reply 
 			return nil, false, &dfs.Error{Kind: dfs.Canceled, Op: "sources", Err: ctx.Err()}
 		}
 		if q.err != nil {
-			return nil, false, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v, and no NameNode returned sources to reconstruct it from: %v", b, q.err)
+			return nil, false, dfs.Errorf(
+				dfs.ReplicaNotFound,
+				"Replica not found for %v, and no NameNode returned sources to reconstruct it from: %v",
+				b,
+				q.err,
+			)
 		}
 		reply = q.reply
 	}

@@ -71,7 +71,13 @@ type readOptions struct {
 
 // newSourceCombiner starts reading the range [off, end) of the source blocks, to combine them
 // pieceSize bytes at a time. Shorter blocks are padded with zeros.
-func (re *Reconstructor) newSourceCombiner(ctx context.Context, sources []protocol.BlockSource, off, end int64, pieceSize int, opt readOptions) *sourceCombiner {
+func (re *Reconstructor) newSourceCombiner(
+	ctx context.Context,
+	sources []protocol.BlockSource,
+	off, end int64,
+	pieceSize int,
+	opt readOptions,
+) *sourceCombiner {
 	x := &sourceCombiner{m: re, opt: opt, sources: sources, at: off, end: end, piece: int(min(int64(pieceSize), max(1, end-off)))}
 	x.ctx, x.cancel = context.WithCancel(ctx)
 	own, others := sources, []protocol.BlockSource(nil)

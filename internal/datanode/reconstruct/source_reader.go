@@ -149,7 +149,8 @@ func (in *sourceReader) readWithRetry(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return &dfs.Error{Kind: dfs.Canceled, Op: "read " + in.src.Block.String(), Err: context.Cause(ctx)}
 			}
-			if at := &in.src.Targets[i]; in.opt.reportCorrupt && dfs.Is(err, dfs.Corrupt) && at.Node.UUID != in.m.node.ID().UUID && !slices.Contains(reported, i) {
+			if at := &in.src.Targets[i]; in.opt.reportCorrupt && dfs.Is(err, dfs.Corrupt) && at.Node.UUID != in.m.node.ID().UUID &&
+				!slices.Contains(reported, i) {
 				reported = append(reported, i)
 				in.m.reportCorruptReplica(in.src.Block, at, err)
 			}
@@ -358,7 +359,11 @@ func (in *sourceReader) openRemote(ctx context.Context, location *protocol.Targe
 }
 
 // openStream connects to a DataNode and calls start to begin the read.
-func (in *sourceReader) openStream(ctx context.Context, location *protocol.Target, start func(*datatransfer.Conn) (*datatransfer.BlockReader, error)) (replicaStream, error) {
+func (in *sourceReader) openStream(
+	ctx context.Context,
+	location *protocol.Target,
+	start func(*datatransfer.Conn) (*datatransfer.BlockReader, error),
+) (replicaStream, error) {
 	timeout := cmp.Or(in.opt.timeout, min(in.m.cfg.ReadTimeout, in.m.cfg.DialTimeout))
 	nc, err := in.m.dial(ctx, location, timeout)
 	if err != nil {

@@ -59,7 +59,15 @@ func newStripedDecoder(s *protocol.Stripe, want dfs.Block, sources []protocol.Bl
 	p := &s.Policy
 	if !p.Valid() || !s.Group.ID.IsStriped() || s.Group.ID.Index() != 0 || want.ID.Group() != s.Group.ID || want.ID.Index() >= p.TotalUnits() ||
 		want.Length <= 0 || want.Length > p.InternalBlockLength(s.Group.Length, want.ID.Index()) {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "%v of %d bytes is not an internal block of block group %v of %d bytes in %s", want, want.Length, s.Group, s.Group.Length, p)
+		return nil, dfs.Errorf(
+			dfs.IllegalArgument,
+			"%v of %d bytes is not an internal block of block group %v of %d bytes in %s",
+			want,
+			want.Length,
+			s.Group,
+			s.Group.Length,
+			p,
+		)
 	}
 	code, err := raid.NewCode(p.Codec, p.Data, p.Parity)
 	if err != nil {
@@ -128,9 +136,20 @@ func (d *stripedDecoder) chooseSources() ([]protocol.BlockSource, *control.Facto
 	n := d.minSources()
 	switch {
 	case len(d.usable) < n:
-		return nil, nil, dfs.Errorf(dfs.Unavailable, "cannot reconstruct %v: %d internal blocks of its block group are readable, and %d are needed", d.target, len(d.usable), n)
+		return nil, nil, dfs.Errorf(
+			dfs.Unavailable,
+			"cannot reconstruct %v: %d internal blocks of its block group are readable, and %d are needed",
+			d.target,
+			len(d.usable),
+			n,
+		)
 	case len(d.usable) == n && d.validationFailed:
-		return nil, nil, dfs.Errorf(dfs.Corrupt, "cannot reconstruct %v: %v, and no spare internal block is left for verification", d.target, errValidationFailed)
+		return nil, nil, dfs.Errorf(
+			dfs.Corrupt,
+			"cannot reconstruct %v: %v, and no spare internal block is left for verification",
+			d.target,
+			errValidationFailed,
+		)
 	}
 	first, err := d.decodeCoefficients(d.usable[:n], d.target.ID.Index())
 	if err != nil || len(d.usable) == n {
@@ -180,7 +199,13 @@ func (d *stripedDecoder) dropSource(id dfs.BlockID) {
 //	a chain breaks      read each source directly, to find the failing one
 //	a source fails      replace it with the next internal block
 //	validation fails    call locateCorruptSources
-func (re *Reconstructor) decodeWithRetry(ctx context.Context, dec *stripedDecoder, pieceSize int, opt readOptions, use func(*sourceCombiner) error) (validated bool, err error) {
+func (re *Reconstructor) decodeWithRetry(
+	ctx context.Context,
+	dec *stripedDecoder,
+	pieceSize int,
+	opt readOptions,
+	use func(*sourceCombiner) error,
+) (validated bool, err error) {
 	mayChain := opt.chain
 	for {
 		sources, factors, err := dec.chooseSources()
@@ -275,10 +300,16 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd proto
 		}
 	}
 	opt := readOptions{client: ReconstructClient, chain: true, reportCorrupt: true}
-	validated, err := re.decodeWithRetry(ctx, g, choosePieceSize(cmd.Block.Length, int64(sum.BytesPer), maxPieceSize), opt, func(x *sourceCombiner) (err error) {
-		res, err = re.writeComputedReplica(ctx, x, &cmd, sum, old == nil || len(x.sources) > g.minSources(), old)
-		return err
-	})
+	validated, err := re.decodeWithRetry(
+		ctx,
+		g,
+		choosePieceSize(cmd.Block.Length, int64(sum.BytesPer), maxPieceSize),
+		opt,
+		func(x *sourceCombiner) (err error) {
+			res, err = re.writeComputedReplica(ctx, x, &cmd, sum, old == nil || len(x.sources) > g.minSources(), old)
+			return err
+		},
+	)
 	if err != nil {
 		return res, err
 	}

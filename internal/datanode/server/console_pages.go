@@ -43,8 +43,17 @@ type volumeView struct {
 
 func (s *Server) buildOverviewPage(*http.Request) (any, error) {
 	dn, now := s.dn, time.Now()
-	o := &overviewPage{NowMs: now.UnixMilli(), StartedMs: now.Add(-dn.Uptime()).UnixMilli(), Node: dn.ID(), NameNodes: dn.NameNodes(),
-		Version: version.String(), Arrays: dn.RAIDArrayStatuses(), Streams: dn.OpenStreamCount(), Degraded: dn.DegradedReadCount(), Parity: dn.PendingParityTasks()}
+	o := &overviewPage{
+		NowMs:     now.UnixMilli(),
+		StartedMs: now.Add(-dn.Uptime()).UnixMilli(),
+		Node:      dn.ID(),
+		NameNodes: dn.NameNodes(),
+		Version:   version.String(),
+		Arrays:    dn.RAIDArrayStatuses(),
+		Streams:   dn.OpenStreamCount(),
+		Degraded:  dn.DegradedReadCount(),
+		Parity:    dn.PendingParityTasks(),
+	}
 	var problems health.Problems
 	if err := s.checkRegistered(); err != nil {
 		problems.Add(health.DataNodeUnregistered, health.Critical, "this DataNode is not in service yet: "+err.Error(),

@@ -17,7 +17,18 @@ import (
 const beanService = "Hadoop:service=DataNode,name="
 
 // jmxOperations maps JMX attribute prefixes to the Prometheus labels of the same operations.
-var jmxOperations = []string{"ReadBlockOp", "READ_BLOCK", "WriteBlockOp", "WRITE_BLOCK", "BlockChecksumOp", "BLOCK_CHECKSUM", "CopyBlockOp", "COPY_BLOCK", "ReplaceBlockOp", "REPLACE_BLOCK"}
+var jmxOperations = []string{
+	"ReadBlockOp",
+	"READ_BLOCK",
+	"WriteBlockOp",
+	"WRITE_BLOCK",
+	"BlockChecksumOp",
+	"BLOCK_CHECKSUM",
+	"CopyBlockOp",
+	"COPY_BLOCK",
+	"ReplaceBlockOp",
+	"REPLACE_BLOCK",
+}
 
 // unsupportedAttrs lists JMX attributes that are always zero, such as those for block caching.
 const unsupportedAttrs = `BlocksCached BlocksUncached CacheReportsNumOps CacheReportsAvgTime BlocksGetLocalPathInfo LifelinesNumOps LifelinesAvgTime SumOfActorCommandQueueLength
@@ -42,11 +53,22 @@ func (s *Server) newJMXBeanSource(cfg *Config) func() []web.Bean {
 	return func() []web.Bean {
 		m, host := web.GatherMetrics(cfg.Registry), s.dn.ID().Host
 		data := web.Bean{Name: beanService + "FSDatasetState", Type: "FSDatasetState", Attrs: s.fsDatasetJMXAttrs()}
-		named := web.Bean{Name: data.Name + "-" + s.dn.ID().UUID, Type: "org.apache.hadoop.hdfs.server.datanode.fsdataset.impl.FsDatasetImpl", Attrs: data.Attrs}
+		named := web.Bean{
+			Name:  data.Name + "-" + s.dn.ID().UUID,
+			Type:  "org.apache.hadoop.hdfs.server.datanode.fsdataset.impl.FsDatasetImpl",
+			Attrs: data.Attrs,
+		}
 		name := "DataNodeActivity-" + host + "-" + portString(s.transferAddr)
 		return append([]web.Bean{
-			{Name: beanService + "DataNodeInfo", Type: "org.apache.hadoop.hdfs.server.datanode.DataNode", Attrs: s.dataNodeInfoJMXAttrs(process.Started, stored)},
-			data, named, {Name: beanService + name, Type: name, Attrs: s.activityJMXAttrs(m, host)}, s.rpc.rpcActivityJMXBean(host, portString(s.rpcAddr)),
+			{
+				Name:  beanService + "DataNodeInfo",
+				Type:  "org.apache.hadoop.hdfs.server.datanode.DataNode",
+				Attrs: s.dataNodeInfoJMXAttrs(process.Started, stored),
+			},
+			data,
+			named,
+			{Name: beanService + name, Type: name, Attrs: s.activityJMXAttrs(m, host)},
+			s.rpc.rpcActivityJMXBean(host, portString(s.rpcAddr)),
 		}, process.Beans(m, host)...)
 	}
 }
@@ -79,10 +101,40 @@ func (s *Server) dataNodeInfoJMXAttrs(started time.Time, inspectVolumes func() m
 		host, _, _ := net.SplitHostPort(addr) // the NameNode address has already been validated
 		names[host] = cluster.PoolID
 	}
-	return web.BeanAttrs("Version", protocol.SoftwareVersion, "SoftwareVersion", protocol.SoftwareVersion, "RpcPort", portString(s.rpcAddr), "HttpPort", portString(s.webAddr), "DataPort", portString(s.transferAddr),
-		"DatanodeHostname", s.dn.ID().Host, "ClusterId", cluster.ClusterID, "NamenodeAddresses", web.JSONString(names), "VolumeInfo", web.JSONString(volumes), "XceiverCount", s.dn.OpenStreamCount(),
-		"ActiveTransferThreadCount", s.dn.OpenStreamCount(), "DatanodeNetworkCounts", []string{}, "SendPacketDownstreamAvgInfo", nil, "SlowDisks", nil,
-		"DNStartedTimeInMillis", started.UnixMilli(), "SecurityEnabled", s.rpc.srv.Auth != nil)
+	return web.BeanAttrs(
+		"Version",
+		protocol.SoftwareVersion,
+		"SoftwareVersion",
+		protocol.SoftwareVersion,
+		"RpcPort",
+		portString(s.rpcAddr),
+		"HttpPort",
+		portString(s.webAddr),
+		"DataPort",
+		portString(s.transferAddr),
+		"DatanodeHostname",
+		s.dn.ID().Host,
+		"ClusterId",
+		cluster.ClusterID,
+		"NamenodeAddresses",
+		web.JSONString(names),
+		"VolumeInfo",
+		web.JSONString(volumes),
+		"XceiverCount",
+		s.dn.OpenStreamCount(),
+		"ActiveTransferThreadCount",
+		s.dn.OpenStreamCount(),
+		"DatanodeNetworkCounts",
+		[]string{},
+		"SendPacketDownstreamAvgInfo",
+		nil,
+		"SlowDisks",
+		nil,
+		"DNStartedTimeInMillis",
+		started.UnixMilli(),
+		"SecurityEnabled",
+		s.rpc.srv.Auth != nil,
+	)
 }
 
 func (s *Server) fsDatasetJMXAttrs() []web.Attr {
@@ -111,16 +163,63 @@ func (s *Server) activityJMXAttrs(m web.MetricValues, host string) []web.Attr {
 	const ops = "redoubt_datanode_op_seconds"
 	reads := m.SumSeriesInt(ops, "op", "READ_BLOCK")
 	remoteReads := c.ReadBytes.Load() - c.Clients.LocalReadBytes.Load()
-	attrs := web.BeanAttrs("tag.Context", "dfs", "tag.SessionId", nil, "tag.Hostname", host,
-		"BytesRead", c.ReadBytes.Load(), "BytesWritten", c.WriteBytes.Load(), "BlocksRead", reads, "BlocksWritten", c.BlocksWritten.Load(),
-		"BlocksRemoved", c.BlocksRemoved.Load(), "BlocksReplicated", c.BlocksCopied.Load(), "BlocksVerified", c.BlocksScrubbed.Load(),
-		"BlockVerificationFailures", c.BlocksCorrupt.Load(), "VolumeFailures", c.VolumeFailures.Load(), "DatanodeNetworkErrors", c.Malformed.Load(),
-		"DataNodeActiveXceiversCount", s.dn.OpenStreamCount(), "NumProcessedCommands", c.Commands.Load(),
-		"ReadsFromLocalClient", c.Clients.LocalReads.Load(), "ReadsFromRemoteClient", max(0, reads-c.Clients.LocalReads.Load()), "RemoteBytesRead", remoteReads,
-		"WritesFromLocalClient", c.Clients.LocalWrites.Load(), "WritesFromRemoteClient", c.Clients.Writes.Load()-c.Clients.LocalWrites.Load(), "RemoteBytesWritten", c.WriteBytes.Load()-c.Clients.LocalWriteBytes.Load(),
-		"TotalReadTime", int64(m.MeanMillis(ops, "op", "READ_BLOCK")*float64(reads)), "TotalWriteTime", int64(m.MeanMillis(ops, "op", "WRITE_BLOCK")*float64(m.SumSeriesInt(ops, "op", "WRITE_BLOCK"))))
+	attrs := web.BeanAttrs(
+		"tag.Context",
+		"dfs",
+		"tag.SessionId",
+		nil,
+		"tag.Hostname",
+		host,
+		"BytesRead",
+		c.ReadBytes.Load(),
+		"BytesWritten",
+		c.WriteBytes.Load(),
+		"BlocksRead",
+		reads,
+		"BlocksWritten",
+		c.BlocksWritten.Load(),
+		"BlocksRemoved",
+		c.BlocksRemoved.Load(),
+		"BlocksReplicated",
+		c.BlocksCopied.Load(),
+		"BlocksVerified",
+		c.BlocksScrubbed.Load(),
+		"BlockVerificationFailures",
+		c.BlocksCorrupt.Load(),
+		"VolumeFailures",
+		c.VolumeFailures.Load(),
+		"DatanodeNetworkErrors",
+		c.Malformed.Load(),
+		"DataNodeActiveXceiversCount",
+		s.dn.OpenStreamCount(),
+		"NumProcessedCommands",
+		c.Commands.Load(),
+		"ReadsFromLocalClient",
+		c.Clients.LocalReads.Load(),
+		"ReadsFromRemoteClient",
+		max(0, reads-c.Clients.LocalReads.Load()),
+		"RemoteBytesRead",
+		remoteReads,
+		"WritesFromLocalClient",
+		c.Clients.LocalWrites.Load(),
+		"WritesFromRemoteClient",
+		c.Clients.Writes.Load()-c.Clients.LocalWrites.Load(),
+		"RemoteBytesWritten",
+		c.WriteBytes.Load()-c.Clients.LocalWriteBytes.Load(),
+		"TotalReadTime",
+		int64(m.MeanMillis(ops, "op", "READ_BLOCK")*float64(reads)),
+		"TotalWriteTime",
+		int64(m.MeanMillis(ops, "op", "WRITE_BLOCK")*float64(m.SumSeriesInt(ops, "op", "WRITE_BLOCK"))),
+	)
 	for i := 0; i < len(jmxOperations); i += 2 {
-		attrs = append(attrs, web.BeanAttrs(jmxOperations[i]+"NumOps", m.SumSeriesInt(ops, "op", jmxOperations[i+1]), jmxOperations[i]+"AvgTime", m.MeanMillis(ops, "op", jmxOperations[i+1]))...)
+		attrs = append(
+			attrs,
+			web.BeanAttrs(
+				jmxOperations[i]+"NumOps",
+				m.SumSeriesInt(ops, "op", jmxOperations[i+1]),
+				jmxOperations[i]+"AvgTime",
+				m.MeanMillis(ops, "op", jmxOperations[i+1]),
+			)...)
 	}
 	timing := func(name string, t *datanode.Timing, unit time.Duration) {
 		n, mean := t.Get()

@@ -30,7 +30,10 @@ func newMetrics(reg *prometheus.Registry) (*metrics, error) {
 			Buckets: prometheus.ExponentialBuckets(0.0001, 4, 10),
 		}, []string{"op"}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: "redoubt", Subsystem: "datanode", Name: "op_failures_total", Help: "Data transfer operations that failed. Reads that the client aborted are excluded.",
+			Namespace: "redoubt",
+			Subsystem: "datanode",
+			Name:      "op_failures_total",
+			Help:      "Data transfer operations that failed. Reads that the client aborted are excluded.",
 		}, []string{"op"}),
 		arrays: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "redoubt", Subsystem: "datanode", Name: "array_events_total", Help: "Events in RAID-5 volumes, such as disk failures and rebuilds.",
@@ -65,8 +68,16 @@ var counterMetrics = []struct {
 }{
 	{"read_bytes_total", "Block data sent to readers, in bytes.", func(c *datanode.Counters) int64 { return c.ReadBytes.Load() }},
 	{"written_bytes_total", "Block data received and stored, in bytes.", func(c *datanode.Counters) int64 { return c.WriteBytes.Load() }},
-	{"copied_bytes_total", "Block data sent to other DataNodes for re-replication, in bytes.", func(c *datanode.Counters) int64 { return c.CopiedBytes.Load() }},
-	{"moved_bytes_total", "Block data sent, received or moved between volumes for the balancer and storage policies, in bytes.", func(c *datanode.Counters) int64 { return c.MovedBytes.Load() }},
+	{
+		"copied_bytes_total",
+		"Block data sent to other DataNodes for re-replication, in bytes.",
+		func(c *datanode.Counters) int64 { return c.CopiedBytes.Load() },
+	},
+	{
+		"moved_bytes_total",
+		"Block data sent, received or moved between volumes for the balancer and storage policies, in bytes.",
+		func(c *datanode.Counters) int64 { return c.MovedBytes.Load() },
+	},
 	{"malformed_operations_total", "Connections that sent a malformed operation.", func(c *datanode.Counters) int64 { return c.Malformed.Load() }},
 	{"bad_packets_total", "Received packets that failed checksum verification.", func(c *datanode.Counters) int64 { return c.BadPackets.Load() }},
 	{"mirror_failures_total", "Write pipelines whose downstream DataNode failed.", func(c *datanode.Counters) int64 { return c.MirrorFailures.Load() }},
@@ -104,7 +115,11 @@ func newDataNodeMetricCollectors(dn *datanode.DataNode) []prometheus.Collector {
 	}
 	list := []prometheus.Collector{
 		gauge("streams", "Open data transfer connections.", func() float64 { return float64(dn.OpenStreamCount()) }),
-		gauge("parity_work", "Parity encodings, reconstructions and group scrubs that are queued or running.", func() float64 { return float64(dn.PendingParityTasks()) }),
+		gauge(
+			"parity_work",
+			"Parity encodings, reconstructions and group scrubs that are queued or running.",
+			func() float64 { return float64(dn.PendingParityTasks()) },
+		),
 		gauge("degraded_streams", "Degraded reads in progress.", func() float64 { return float64(dn.DegradedReadCount()) }),
 		&volumeCollector{dn},
 	}
@@ -122,7 +137,12 @@ type volumeCollector struct{ dn *datanode.DataNode }
 
 var volumeDescs = map[string]*prometheus.Desc{
 	"capacity": prometheus.NewDesc("redoubt_datanode_volume_capacity_bytes", "Capacity of a volume.", []string{"dir"}, nil),
-	"used":     prometheus.NewDesc("redoubt_datanode_volume_used_bytes", "Space that replicas and their checksums use on a volume (DFS used).", []string{"dir"}, nil),
+	"used": prometheus.NewDesc(
+		"redoubt_datanode_volume_used_bytes",
+		"Space that replicas and their checksums use on a volume (DFS used).",
+		[]string{"dir"},
+		nil,
+	),
 	"free":     prometheus.NewDesc("redoubt_datanode_volume_free_bytes", "Space available for replicas on a volume (DFS remaining).", []string{"dir"}, nil),
 	"replicas": prometheus.NewDesc("redoubt_datanode_volume_replicas", "Replicas on a volume.", []string{"dir"}, nil),
 	"failed":   prometheus.NewDesc("redoubt_datanode_volume_failed", "1 if the volume has failed.", []string{"dir"}, nil),
@@ -160,9 +180,20 @@ type raidArrayCollector struct {
 }
 
 func newRAIDArrayCollector(dn *datanode.DataNode) *raidArrayCollector {
-	return &raidArrayCollector{dn,
-		prometheus.NewDesc("redoubt_datanode_array_members", "Disks of a RAID-5 volume, by state: active, failed or rebuilding.", []string{"array", "state"}, nil),
-		prometheus.NewDesc("redoubt_datanode_array_rebuild_bytes", "Progress of the running rebuild of a RAID-5 volume, by part: done or total.", []string{"array", "part"}, nil),
+	return &raidArrayCollector{
+		dn,
+		prometheus.NewDesc(
+			"redoubt_datanode_array_members",
+			"Disks of a RAID-5 volume, by state: active, failed or rebuilding.",
+			[]string{"array", "state"},
+			nil,
+		),
+		prometheus.NewDesc(
+			"redoubt_datanode_array_rebuild_bytes",
+			"Progress of the running rebuild of a RAID-5 volume, by part: done or total.",
+			[]string{"array", "part"},
+			nil,
+		),
 	}
 }
 
@@ -199,7 +230,10 @@ type authFailureCollector struct {
 }
 
 func newAuthFailureCollector(dn *datanode.DataNode) *authFailureCollector {
-	return &authFailureCollector{dn, prometheus.NewDesc("redoubt_datanode_access_refused_total", "Block tokens and SASL handshakes that were refused.", []string{"cause"}, nil)}
+	return &authFailureCollector{
+		dn,
+		prometheus.NewDesc("redoubt_datanode_access_refused_total", "Block tokens and SASL handshakes that were refused.", []string{"cause"}, nil),
+	}
 }
 
 // Describe implements prometheus.Collector.

@@ -44,9 +44,17 @@ func newRPCServer(l net.Listener, s *Server, cfg *Config, fdLimit int) *rpcServe
 			p.failed.Add(1)
 		}
 	}
-	p.srv = &hadooprpc.Server{Observe: observe, Log: cfg.DataNode.Log, Budget: cfg.DataNode.Budget, MaxConns: netlimit.PortConnLimit(maxRPCConns, fdLimit, 15, 1),
+	p.srv = &hadooprpc.Server{
+		Observe:    observe,
+		Log:        cfg.DataNode.Log,
+		Budget:     cfg.DataNode.Budget,
+		MaxConns:   netlimit.PortConnLimit(maxRPCConns, fdLimit, 15, 1),
 		IsPriority: authorize.ReservedConnectionPredicate(hdfspb.ClientDatanodeProtocol, ""),
-		Auth:       cfg.Security.RPCAuthConfig(p.lookupBlockTokenOwner), Authorize: restrictBlockTokenProtocols(cfg.Security.NewAuthorizer(cfg.Access, cfg.Groups))}
+		Auth: cfg.Security.RPCAuthConfig(
+			p.lookupBlockTokenOwner,
+		),
+		Authorize: restrictBlockTokenProtocols(cfg.Security.NewAuthorizer(cfg.Access, cfg.Groups)),
+	}
 	p.srv.Handle(hdfspb.ClientDatanodeProtocol, hdfsrpc.Version, p.restrictBlockTokenMethods(p.clientDatanodeMethods(s.reconfig)))
 	datanoderpc.HandleInterDatanodeProtocol(p.srv, dn)
 	control.HandleArrayProtocol(p.srv, dn)
@@ -133,7 +141,12 @@ func (s *rpcServer) refreshNameNodes(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.
 	}
 	now, err := s.cfg.NameNodes()
 	if err == nil && !slices.Equal(now, s.dn.NameNodes()) {
-		err = dfs.Errorf(dfs.Unsupported, "The configuration now lists the NameNodes %s, but this DataNode serves %s. Restart it.", strings.Join(now, ", "), strings.Join(s.dn.NameNodes(), ", "))
+		err = dfs.Errorf(
+			dfs.Unsupported,
+			"The configuration now lists the NameNodes %s, but this DataNode serves %s. Restart it.",
+			strings.Join(now, ", "),
+			strings.Join(s.dn.NameNodes(), ", "),
+		)
 	}
 	return hdfsrpc.Empty, err
 }

@@ -155,13 +155,24 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	}
 	s.reconfig = node.NewReconfigurer(live)
 	s.rpc = newRPCServer(rpc, s, &cfg, descriptors)
-	err = errors.Join(metrics.registerCollectors(s.dn), node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.srv.RefusedConns, s.rpc.srv.EvictedConns),
-		node.RegisterConnMetrics(cfg.Registry, "datanode", s.transfer.refuser.RejectedCount, s.dn.EvictedConnCount), node.RegisterAuthMetrics(cfg.Registry, s.rpc.srv))
+	err = errors.Join(
+		metrics.registerCollectors(s.dn),
+		node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.srv.RefusedConns, s.rpc.srv.EvictedConns),
+		node.RegisterConnMetrics(
+			cfg.Registry,
+			"datanode",
+			s.transfer.refuser.RejectedCount,
+			s.dn.EvictedConnCount,
+		),
+		node.RegisterAuthMetrics(cfg.Registry, s.rpc.srv),
+	)
 	if err == nil && web != nil {
 		s.history = console.StartMetricHistory(cfg.Registry, charts)
 		guard, pages := s.newHTTPHandler(&cfg)
-		s.web, err = web.Serve(cfg.Security.WithHTTPAuthFilter(node.HTTPConfig{Handler: pages, Guard: guard, MaxConns: netlimit.PortConnLimit(maxHTTPConns, descriptors, 5, 1),
-			Log: s.log, Registry: cfg.Registry, OnFailure: func(err error) { s.log.Error("HTTP port failed", "err", err) }}, httpAuthConfig(&cfg)))
+		s.web, err = web.Serve(
+			cfg.Security.WithHTTPAuthFilter(node.HTTPConfig{Handler: pages, Guard: guard, MaxConns: netlimit.PortConnLimit(maxHTTPConns, descriptors, 5, 1),
+				Log: s.log, Registry: cfg.Registry, OnFailure: func(err error) { s.log.Error("HTTP port failed", "err", err) }}, httpAuthConfig(&cfg)),
+		)
 	}
 	if err != nil {
 		s.ports.Close()

@@ -100,8 +100,13 @@ func dialTransferPort(t *testing.T, s *Server) *datatransfer.Conn {
 func TestStreamLimitReservesSlotsForDataNodes(t *testing.T) {
 	s, _ := startTestServer(t, func(c *Config) { c.DataNode.Limits.Streams = 8 })
 	for i := range dfs.BlockID(7) {
-		resp, err := dialTransferPort(t, s).Call(&datatransfer.WriteRequest{Block: datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1<<30 + i, GenStamp: 1000}},
-			Client: "test", Stage: datatransfer.StageSetupCreate, PipelineSize: 1, Checksum: datatransfer.DefaultChecksum})
+		resp, err := dialTransferPort(
+			t,
+			s,
+		).Call(
+			&datatransfer.WriteRequest{Block: datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1<<30 + i, GenStamp: 1000}},
+				Client: "test", Stage: datatransfer.StageSetupCreate, PipelineSize: 1, Checksum: datatransfer.DefaultChecksum},
+		)
 		require.NoError(t, err)
 		require.NoError(t, resp.Err())
 	}
@@ -113,7 +118,16 @@ func TestStreamLimitReservesSlotsForDataNodes(t *testing.T) {
 		for range 20 {
 			dialTransferPort(t, s)
 		}
-		_, err := dialTransferPort(t, s).StartRead(&datatransfer.ReadRequest{Block: datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1 << 20, GenStamp: 1000}}, Client: c.client, Length: 1})
+		_, err := dialTransferPort(
+			t,
+			s,
+		).StartRead(
+			&datatransfer.ReadRequest{
+				Block:  datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1 << 20, GenStamp: 1000}},
+				Client: c.client,
+				Length: 1,
+			},
+		)
 		require.ErrorContains(t, err, c.wantResponse)
 	}
 }
@@ -141,7 +155,11 @@ func TestHadoopAdminRPCsAreServed(t *testing.T) {
 	id := uint64(12345)
 	gs := uint64(1)
 	var remote *hadooprpc.RemoteError
-	err = call("getReplicaVisibleLength", &hdfspb.GetReplicaVisibleLengthRequest{Block: &hdfspb.ExtendedBlock{PoolId: &pool, BlockId: &id, GenerationStamp: &gs}}, nil)
+	err = call(
+		"getReplicaVisibleLength",
+		&hdfspb.GetReplicaVisibleLengthRequest{Block: &hdfspb.ExtendedBlock{PoolId: &pool, BlockId: &id, GenerationStamp: &gs}},
+		nil,
+	)
 	require.ErrorAs(t, err, &remote)
 	require.Equal(t, "org.apache.hadoop.hdfs.server.datanode.ReplicaNotFoundException", remote.Class)
 	require.ErrorAs(t, call("noSuchThing", &hdfspb.Empty{}, nil), &remote)
@@ -237,7 +255,10 @@ func TestStartFailsIfPortIsInUse(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer l.Close()
-	cfg := Config{DataNode: datanode.Config{FS: vfs.NewMem(), NameNodes: []string{"127.0.0.1:1"}, Volumes: []blockstore.VolumeConfig{{Dir: "/d"}}}, HTTP: l.Addr().String()}
+	cfg := Config{
+		DataNode: datanode.Config{FS: vfs.NewMem(), NameNodes: []string{"127.0.0.1:1"}, Volumes: []blockstore.VolumeConfig{{Dir: "/d"}}},
+		HTTP:     l.Addr().String(),
+	}
 	_, err = Start(context.Background(), cfg)
 	require.ErrorContains(t, err, l.Addr().String())
 	cfg.Transfer = "x"

@@ -27,10 +27,17 @@ func newTransferServer(l net.Listener, cfg *Config, fdLimit int) *transferServer
 	if cfg.DataNode.ShortCircuit.UsesSocket() {
 		percent = 56 // the domain socket may have a quarter as many connections again
 	}
-	p := &transferServer{l: l, log: cfg.DataNode.Log, capByFDLimit: func(want int) int { return netlimit.PortConnLimit(want, fdLimit, percent, filesPerStream) }}
+	p := &transferServer{
+		l:            l,
+		log:          cfg.DataNode.Log,
+		capByFDLimit: func(want int) int { return netlimit.PortConnLimit(want, fdLimit, percent, filesPerStream) },
+	}
 	limit := p.capStreamsByFileLimit(cfg.DataNode.WithDefaults().Limits.Streams)
 	cfg.DataNode.Limits.Streams = limit
-	if word, err := datatransfer.AppendResponse(nil, datanode.TooManyStreamsResponse()); err == nil { // if this response can't be encoded, rejected clients get none
+	if word, err := datatransfer.AppendResponse(
+		nil,
+		datanode.TooManyStreamsResponse(),
+	); err == nil { // if this response can't be encoded, rejected clients get none
 		p.refuser.Response = word
 	}
 	p.refuser.OnReject = netlimit.LogRejections(p.log, "the data transfer port", limit)

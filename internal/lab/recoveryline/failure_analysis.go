@@ -86,8 +86,12 @@ func Analyze(t *Trace, failed string) (*Analysis, error) {
 func (a *Analysis) analyzeFailure(failedProcess int) {
 	t, line := a.trace, a.trace.RecoveryLine(failedProcess)
 	f := Failure{
-		Process: t.Processes[failedProcess], EventsLost: line.EventsLost, OthersRolledBack: line.OthersRolledBack, UselessCheckpoints: line.UselessCheckpoints, DominoEffect: line.DominoEffect,
-		MessagesToResend: len(t.InTransitMessages(line.Cut)),
+		Process:            t.Processes[failedProcess],
+		EventsLost:         line.EventsLost,
+		OthersRolledBack:   line.OthersRolledBack,
+		UselessCheckpoints: line.UselessCheckpoints,
+		DominoEffect:       line.DominoEffect,
+		MessagesToResend:   len(t.InTransitMessages(line.Cut)),
 	}
 	for q, at := range line.Cut {
 		place := RestartPoint{t.Processes[q], -1}

@@ -43,7 +43,12 @@ func TestDominoEffectMatchesRandellPaper(t *testing.T) {
 		save("P1")
 	}
 	require.Equal(t, []int{4, -1, -1}, restartCheckpointsAfterFailure(t, trace.String(), "P1"), "the others are not affected")
-	require.Equal(t, []int{3, 4, -1}, restartCheckpointsAfterFailure(t, trace.String(), "P2"), "past an interaction with the first one, which goes back to its third point")
+	require.Equal(
+		t,
+		[]int{3, 4, -1},
+		restartCheckpointsAfterFailure(t, trace.String(), "P2"),
+		"past an interaction with the first one, which goes back to its third point",
+	)
 	require.Equal(t, []int{0, 0, 0}, restartCheckpointsAfterFailure(t, trace.String(), "P3"), "all go back to their starting points")
 }
 

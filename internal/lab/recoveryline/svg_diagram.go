@@ -46,8 +46,18 @@ func (t *Trace) drawDiagram(out *strings.Builder, line *Line, label string) {
 	}
 	d.width = leftX + float64(len(t.Events)-hidden+2)*d.stepX
 	height := d.timelineYCoordinate(len(t.Processes)-1) + topY
-	fmt.Fprintf(out, `<svg width="%.0f" height="%.0f" viewBox="0 0 %.0f %.0f" role="img" aria-label="%s">`, d.width, height, d.width, height, html.EscapeString(label))
-	out.WriteString(`<defs><marker id="head" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto"><path d="M0 0L8 4L0 8z"/></marker></defs>`)
+	fmt.Fprintf(
+		out,
+		`<svg width="%.0f" height="%.0f" viewBox="0 0 %.0f %.0f" role="img" aria-label="%s">`,
+		d.width,
+		height,
+		d.width,
+		height,
+		html.EscapeString(label),
+	)
+	out.WriteString(
+		`<defs><marker id="head" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto"><path d="M0 0L8 4L0 8z"/></marker></defs>`,
+	)
 	for p := range t.Processes {
 		d.drawProcess(p)
 	}

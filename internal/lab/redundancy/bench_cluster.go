@@ -99,8 +99,23 @@ const dataDir = "/data"
 
 // newBenchCluster starts a cluster that uses the given redundancy scheme, with its disks below
 // cfg.Dir.
-func newBenchCluster(ctx context.Context, cfg *Config, scheme result.Scheme, round int, tuning clusterTuning, reportStep func(string, ...any)) (*benchCluster, error) {
-	l := &benchCluster{cfg: cfg, tuning: tuning, scheme: scheme, layout: scheme.Layout(cfg.Setup.Parity), round: round, dir: path.Join(cfg.Dir, string(scheme)), reportStep: reportStep}
+func newBenchCluster(
+	ctx context.Context,
+	cfg *Config,
+	scheme result.Scheme,
+	round int,
+	tuning clusterTuning,
+	reportStep func(string, ...any),
+) (*benchCluster, error) {
+	l := &benchCluster{
+		cfg:        cfg,
+		tuning:     tuning,
+		scheme:     scheme,
+		layout:     scheme.Layout(cfg.Setup.Parity),
+		round:      round,
+		dir:        path.Join(cfg.Dir, string(scheme)),
+		reportStep: reportStep,
+	}
 	for i := range cfg.Setup.Datanodes {
 		m, err := l.newMachine(i)
 		if err != nil {
@@ -136,7 +151,10 @@ func (bc *benchCluster) newMachine(nodeIndex int) (*machine, error) {
 	m.link = bc.net.AddNode("node"+strconv.Itoa(nodeIndex+1), int64(s.LinkRate), secondsToDuration(s.LinkLatency)/2)
 	disks := map[string]*slowfs.Disk{}
 	newSlot := func(name string) (*diskSlot, error) {
-		b := &diskSlot{dir: path.Join(bc.dir, "node"+strconv.Itoa(nodeIndex+1), name), disk: slowfs.NewDisk(int64(s.DiskRate), secondsToDuration(s.DiskLatency))}
+		b := &diskSlot{
+			dir:  path.Join(bc.dir, "node"+strconv.Itoa(nodeIndex+1), name),
+			disk: slowfs.NewDisk(int64(s.DiskRate), secondsToDuration(s.DiskLatency)),
+		}
 		disks[b.dir] = b.disk
 		return b, bc.cfg.FS.MkdirAll(b.dir)
 	}
@@ -172,7 +190,13 @@ func (bc *benchCluster) configureNameNode(c *namenode.Config) {
 		c.Blocks.Liveness.Recheck = time.Hour
 		c.Blocks.Liveness.Stale = time.Hour
 	}
-	c.Blocks.Repair = blockmanager.RepairConfig{Interval: 50 * time.Millisecond, WorkMultiplier: 4, MaxStreams: 4, MaxStreamsHard: 8, PendingTimeout: 20 * time.Second}
+	c.Blocks.Repair = blockmanager.RepairConfig{
+		Interval:       50 * time.Millisecond,
+		WorkMultiplier: 4,
+		MaxStreams:     4,
+		MaxStreamsHard: 8,
+		PendingTimeout: 20 * time.Second,
+	}
 	c.Blocks.Parity = raidgroup.Config{Idle: bc.cfg.parityGroupFillTimeout(), Streams: 2, Retry: 2 * bc.cfg.parityGroupFillTimeout()}
 }
 

@@ -113,10 +113,26 @@ func (c *Config) Validate() error {
 	need(s.LinkRate >= 0, "the links' rate is %.0f bytes/s: want 0 or more", s.LinkRate)
 	need(s.DiskLatency >= 0 && s.DiskLatency <= 10, "the disks' latency is %v s: want 0 to 10", s.DiskLatency)
 	need(s.LinkLatency >= 0 && s.LinkLatency <= 10, "the links' latency is %v s: want 0 to 10", s.LinkLatency)
-	need(s.BlockBytes >= 1<<16 && s.BlockBytes%dfs.BytesPerChecksum == 0, "a block of %d bytes: want at least 65536, in multiples of %d", s.BlockBytes, dfs.BytesPerChecksum)
+	need(
+		s.BlockBytes >= 1<<16 && s.BlockBytes%dfs.BytesPerChecksum == 0,
+		"a block of %d bytes: want at least 65536, in multiples of %d",
+		s.BlockBytes,
+		dfs.BytesPerChecksum,
+	)
 	need(s.FileBytes >= 1 && s.FileBytes <= s.DataBytes, "files of %d bytes: want 1 to all data, %d", s.FileBytes, s.DataBytes)
-	need(s.DataBytes <= 1<<40 && s.DataBytes/max(1, s.FileBytes) <= 100_000, "%d bytes of data in files of %d: want at most 100000 files and 1 TiB", s.DataBytes, s.FileBytes)
-	need(s.Parity == 0 || s.Parity >= dfs.MinParityData && s.Parity <= dfs.MaxParityData, "k is %d: RAID-5 wants %d to %d", s.Parity, dfs.MinParityData, dfs.MaxParityData)
+	need(
+		s.DataBytes <= 1<<40 && s.DataBytes/max(1, s.FileBytes) <= 100_000,
+		"%d bytes of data in files of %d: want at most 100000 files and 1 TiB",
+		s.DataBytes,
+		s.FileBytes,
+	)
+	need(
+		s.Parity == 0 || s.Parity >= dfs.MinParityData && s.Parity <= dfs.MaxParityData,
+		"k is %d: RAID-5 wants %d to %d",
+		s.Parity,
+		dfs.MinParityData,
+		dfs.MaxParityData,
+	)
 	need(s.Repeat >= 1 && s.Repeat <= 100, "%d repetitions: want 1 to 100", s.Repeat)
 	need(c.Hedge >= 0, "Hedge is %v: want 0 or more", c.Hedge)
 	need(c.DeadAfter >= 0, "DeadAfter is %v: want 0 or more", c.DeadAfter)

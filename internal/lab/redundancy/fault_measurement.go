@@ -116,7 +116,14 @@ func (bc *benchCluster) measureRepair(ctx context.Context, survivors []*diskSlot
 }
 
 // recordRepairStats fills in r.Repair from the duration and resource usage of a repair.
-func (bc *benchCluster) recordRepairStats(survivors []*diskSlot, bytesBefore int64, u resourceUsage, took time.Duration, finished bool, r *result.FaultResult) error {
+func (bc *benchCluster) recordRepairStats(
+	survivors []*diskSlot,
+	bytesBefore int64,
+	u resourceUsage,
+	took time.Duration,
+	finished bool,
+	r *result.FaultResult,
+) error {
 	bytesAfter, err := bc.storedBytesOnDisks(survivors)
 	if err != nil {
 		return err
@@ -188,7 +195,12 @@ func (bc *benchCluster) measureDiskFailure(ctx context.Context, r *result.FaultR
 
 // failAndRepairRandomDisk unplugs a random disk that holds data, measures the repair, and plugs the
 // disk back in. It returns how long the failure took to detect.
-func (bc *benchCluster) failAndRepairRandomDisk(ctx context.Context, rng *rand.Rand, r *result.FaultResult, workload func() error) (detection time.Duration, err error) {
+func (bc *benchCluster) failAndRepairRandomDisk(
+	ctx context.Context,
+	rng *rand.Rand,
+	r *result.FaultResult,
+	workload func() error,
+) (detection time.Duration, err error) {
 	h, err := bc.fetchDataDistribution(ctx, bc.allFileNumbers())
 	if err != nil {
 		return 0, err
@@ -213,7 +225,13 @@ func (bc *benchCluster) failAndRepairRandomDisk(ctx context.Context, rng *rand.R
 
 // failAndRepairDisk fails a non-RAID disk, measures the repair, and returns the detection time.
 // workload runs as soon as the disk has failed.
-func (bc *benchCluster) failAndRepairDisk(ctx context.Context, m *machine, diskIndex int, r *result.FaultResult, workload func() error) (detection time.Duration, err error) {
+func (bc *benchCluster) failAndRepairDisk(
+	ctx context.Context,
+	m *machine,
+	diskIndex int,
+	r *result.FaultResult,
+	workload func() error,
+) (detection time.Duration, err error) {
 	out := m.disks[diskIndex]
 	survivors := slices.DeleteFunc(collectDisks(bc.nodes), func(b *diskSlot) bool { return b == out })
 	bytesBefore, err := bc.storedBytesOnDisks(survivors)
@@ -253,17 +271,22 @@ func (bc *benchCluster) reinsertFailedDisk(ctx context.Context, m *machine, disk
 }
 
 func (bc *benchCluster) readOneByteOfEachBlock(ctx context.Context) error {
-	_, _, err := bc.runWorkload(ctx, bc.allFileNumbers(), nil, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
-		f, err := at.client.Open(ctx, fileName(i))
-		if err != nil {
+	_, _, err := bc.runWorkload(
+		ctx,
+		bc.allFileNumbers(),
+		nil,
+		func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
+			f, err := at.client.Open(ctx, fileName(i))
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			for off := int64(0); off < bc.cfg.fileSize(i) && err == nil; off += bc.cfg.Setup.BlockBytes {
+				_, err = f.ReadAt(make([]byte, 1), off)
+			}
 			return err
-		}
-		defer f.Close()
-		for off := int64(0); off < bc.cfg.fileSize(i) && err == nil; off += bc.cfg.Setup.BlockBytes {
-			_, err = f.ReadAt(make([]byte, 1), off)
-		}
-		return err
-	})
+		},
+	)
 	return err
 }
 
@@ -424,15 +447,20 @@ func (bc *benchCluster) restoreClusterAfterFault(ctx context.Context) error {
 	}
 	var mu sync.Mutex
 	var lost []int
-	_, _, err = bc.runWorkload(ctx, bc.allFileNumbers(), nil, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
-		err := bc.readAndVerifyFile(ctx, at.client, i, false, t, took)
-		if err != nil {
-			mu.Lock()
-			lost = append(lost, i)
-			mu.Unlock()
-		}
-		return err
-	})
+	_, _, err = bc.runWorkload(
+		ctx,
+		bc.allFileNumbers(),
+		nil,
+		func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
+			err := bc.readAndVerifyFile(ctx, at.client, i, false, t, took)
+			if err != nil {
+				mu.Lock()
+				lost = append(lost, i)
+				mu.Unlock()
+			}
+			return err
+		},
+	)
 	if err != nil || len(lost) == 0 {
 		return err
 	}

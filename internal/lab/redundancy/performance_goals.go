@@ -92,7 +92,12 @@ func (g *goalChecker) checkWriteThroughputGoal(text string, want float64) {
 func (g *goalChecker) checkStorageOverhead(dataPerParity int) {
 	full := float64(dataPerParity+1) / float64(dataPerParity)
 	// With so little data, partially filled parity groups add noticeable overhead.
-	c := result.Goal{Text: fmt.Sprintf("space of RAID-5 across nodes (k=%d) after encoding; %.2fx if all groups were full", dataPerParity, full), Want: full * 1.03, Unit: "x", UpperBound: true}
+	c := result.Goal{
+		Text:       fmt.Sprintf("space of RAID-5 across nodes (k=%d) after encoding; %.2fx if all groups were full", dataPerParity, full),
+		Want:       full * 1.03,
+		Unit:       "x",
+		UpperBound: true,
+	}
 	x, missing := g.schemeResult(result.RAIDCluster)
 	c.Got = x.Space.Ratio
 	if c.Got > 0 {
@@ -137,7 +142,14 @@ func (g *goalChecker) checkRebuildRate(s result.Scheme, f result.Fault) {
 	if s.Layout(g.r.Setup.Parity).Striped {
 		want = 80
 	}
-	g.addLowerBoundGoal(fmt.Sprintf("%s: rebuilding after %s, relative to the limit of the busiest emulated disk or link", s.Title(), f.Title()), got, want, "%", missing, p.Strain.Busy)
+	g.addLowerBoundGoal(
+		fmt.Sprintf("%s: rebuilding after %s, relative to the limit of the busiest emulated disk or link", s.Title(), f.Title()),
+		got,
+		want,
+		"%",
+		missing,
+		p.Strain.Busy,
+	)
 }
 
 func (g *goalChecker) checkRAIDThroughputGoal(text string, rate func(*result.Array) float64) {

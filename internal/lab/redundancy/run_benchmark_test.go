@@ -72,8 +72,17 @@ var toleratedFaults = map[result.Scheme][]result.Fault{
 }
 
 // wantOverhead is each scheme's expected ratio of stored bytes to user bytes.
-var wantOverhead = map[result.Scheme]float64{result.None: 1, result.Two: 2, result.Three: 3, result.RAIDNode: 1.25, result.RAIDCluster: 1.25, result.RAIDBoth: 1.5625,
-	result.RAIDReplicas: 2.5, result.RS32: 5. / 3, result.RS63: 1.5}
+var wantOverhead = map[result.Scheme]float64{
+	result.None:         1,
+	result.Two:          2,
+	result.Three:        3,
+	result.RAIDNode:     1.25,
+	result.RAIDCluster:  1.25,
+	result.RAIDBoth:     1.5625,
+	result.RAIDReplicas: 2.5,
+	result.RS32:         5. / 3,
+	result.RS63:         1.5,
+}
 
 // wantReplicas is the expected number of replicas or internal blocks of a small file and of a log.
 // Each append to a striped file adds a block group.

@@ -51,7 +51,11 @@ func (bc *benchCluster) measureAppendedFiles(ctx context.Context, writesPerFile 
 		return result.SmallFileCost{}, err
 	}
 	stored, err := bc.storedBytesOnNodes(bc.nodes)
-	got := result.SmallFileCost{Ratio: float64(stored-empty) / float64(load.Bytes), Replicas: float64(bc.blockStats().Blocks.Replicas) / float64(len(files)), NetPerByte: load.NetPerByte}
+	got := result.SmallFileCost{
+		Ratio:      float64(stored-empty) / float64(load.Bytes),
+		Replicas:   float64(bc.blockStats().Blocks.Replicas) / float64(len(files)),
+		NetPerByte: load.NetPerByte,
+	}
 	for _, i := range files {
 		if _, deleteErr := bc.clients[0].client.Delete(ctx, fileName(i), false); deleteErr != nil {
 			return got, errors.Join(err, fmt.Errorf("redundancy: %w", deleteErr))

@@ -60,7 +60,12 @@ type resourceUsage struct {
 }
 
 func (s counterSample) usageSince(before counterSample, cpus int) resourceUsage {
-	u := resourceUsage{seconds: s.at.Sub(before.at).Seconds(), disk: s.disk.Sub(before.disk), link: s.link.Sub(before.link), client: s.client.Sub(before.client)}
+	u := resourceUsage{
+		seconds: s.at.Sub(before.at).Seconds(),
+		disk:    s.disk.Sub(before.disk),
+		link:    s.link.Sub(before.link),
+		client:  s.client.Sub(before.client),
+	}
 	u.busiestDisk = maxDurationIncreaseSeconds(s.diskBusy, before.diskBusy)
 	u.busiestLink = maxDurationIncreaseSeconds(s.linkBusy, before.linkBusy)
 	u.cpuSeconds = (s.cpu - before.cpu).Seconds()
@@ -195,13 +200,18 @@ type readOptions struct {
 }
 
 func (bc *benchCluster) readFiles(ctx context.Context, fileNumbers []int, opts readOptions) (result.Workload, result.ReadBack, error) {
-	r, t, err := bc.runWorkload(ctx, fileNumbers, opts.stop, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
-		c := at.client
-		if opts.hedged {
-			c = at.hedged
-		}
-		return bc.readAndVerifyFile(ctx, c, i, opts.positioned, t, took)
-	})
+	r, t, err := bc.runWorkload(
+		ctx,
+		fileNumbers,
+		opts.stop,
+		func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
+			c := at.client
+			if opts.hedged {
+				c = at.hedged
+			}
+			return bc.readAndVerifyFile(ctx, c, i, opts.positioned, t, took)
+		},
+	)
 	s := result.ReadBack{Files: len(fileNumbers), LostFiles: int(t.lostFiles.Load()), LostBytes: t.lostBytes.Load(), WrongBytes: t.wrongBytes.Load()}
 	for _, i := range fileNumbers {
 		s.Bytes += bc.cfg.fileSize(i)
@@ -211,9 +221,14 @@ func (bc *benchCluster) readFiles(ctx context.Context, fileNumbers []int, opts r
 
 // writeFiles writes the given files from all clients. size returns each file's length.
 func (bc *benchCluster) writeFiles(ctx context.Context, fileNumbers []int, size func(int) int64) (result.Workload, error) {
-	r, t, err := bc.runWorkload(ctx, fileNumbers, nil, func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
-		return bc.writeFile(ctx, at, i, size(i), t, took)
-	})
+	r, t, err := bc.runWorkload(
+		ctx,
+		fileNumbers,
+		nil,
+		func(ctx context.Context, at *clientMachine, i int, t *workloadCounters, took func(time.Duration)) error {
+			return bc.writeFile(ctx, at, i, size(i), t, took)
+		},
+	)
 	if err == nil && int(t.failedFiles.Load()) == len(fileNumbers) {
 		err = errors.New("redundancy: no file could be written")
 	}

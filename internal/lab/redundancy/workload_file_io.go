@@ -41,7 +41,14 @@ type workloadCounters struct {
 }
 
 // writeFile writes a file with generated content and reports the latency of each write.
-func (bc *benchCluster) writeFile(ctx context.Context, host *clientMachine, fileNumber int, size int64, counters *workloadCounters, recordLatency func(time.Duration)) error {
+func (bc *benchCluster) writeFile(
+	ctx context.Context,
+	host *clientMachine,
+	fileNumber int,
+	size int64,
+	counters *workloadCounters,
+	recordLatency func(time.Duration),
+) error {
 	w, err := host.client.Create(ctx, fileName(fileNumber), client.CreateOptions{Replication: bc.replicationFactor(), Overwrite: true})
 	if err != nil {
 		return err
@@ -68,7 +75,14 @@ func (bc *benchCluster) writeFile(ctx context.Context, host *clientMachine, file
 
 // readAndVerifyFile reads a file and compares every byte. As in HDFS, a block or block group counts
 // as lost if any part of it is unreadable, and reading resumes at the next one.
-func (bc *benchCluster) readAndVerifyFile(ctx context.Context, c *client.Client, fileNumber int, useReadAt bool, counters *workloadCounters, recordLatency func(time.Duration)) error {
+func (bc *benchCluster) readAndVerifyFile(
+	ctx context.Context,
+	c *client.Client,
+	fileNumber int,
+	useReadAt bool,
+	counters *workloadCounters,
+	recordLatency func(time.Duration),
+) error {
 	size := bc.cfg.fileSize(fileNumber)
 	f, err := c.Open(ctx, fileName(fileNumber))
 	if err != nil {

@@ -34,7 +34,12 @@ func (t *tour) setUpCluster(ctx context.Context, dir string) error {
 		live, err := t.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 		return len(live) == len(t.cl.dataNodes), err
 	})
-	t.printf("hdfs://%s: a NameNode and %d DataNodes, one of them with a RAID-5 volume of 4 disks and a spare, in %s", t.cl.rpc, len(t.cl.dataNodes), formatElapsed(from))
+	t.printf(
+		"hdfs://%s: a NameNode and %d DataNodes, one of them with a RAID-5 volume of 4 disks and a spare, in %s",
+		t.cl.rpc,
+		len(t.cl.dataNodes),
+		formatElapsed(from),
+	)
 	return err
 }
 

@@ -71,8 +71,13 @@ func startCluster(ctx context.Context, dir string) (*cluster, error) {
 		id := "datanode" + strconv.Itoa(i)
 		volume := filepath.Join(dir, id, "disk")
 		if i == numNonArrayNodes+1 {
-			volume = "[SSD]raid5:" + strings.Join([]string{c.raidArrayDiskDir("disk1"), c.raidArrayDiskDir("disk2"), c.raidArrayDiskDir("disk3"), c.raidArrayDiskDir("disk4")}, ",") +
-				",spare=" + c.raidArrayDiskDir("spare")
+			volume = "[SSD]raid5:" + strings.Join(
+				[]string{c.raidArrayDiskDir("disk1"), c.raidArrayDiskDir("disk2"), c.raidArrayDiskDir("disk3"), c.raidArrayDiskDir("disk4")},
+				",",
+			) +
+				",spare=" + c.raidArrayDiskDir(
+				"spare",
+			)
 		}
 		flags := process.SettingsToFlags(
 			"fs.defaultFS=hdfs://"+c.rpc,

@@ -133,8 +133,16 @@ func (k *KDC) issueTicket(q *messages.KDCReqBody, from *messages.EncTicketPart) 
 	if err != nil {
 		return reply, err
 	}
-	p := messages.EncKDCRepPart{Nonce: q.Nonce, Flags: types.NewKrbFlags(), LastReqs: []messages.LastReq{{LRValue: from.AuthTime}}, SRealm: q.Realm, SName: q.SName,
-		AuthTime: from.AuthTime, StartTime: time.Now().UTC().Truncate(time.Second), EndTime: capRequestedTime(from.EndTime, q.Till)}
+	p := messages.EncKDCRepPart{
+		Nonce:     q.Nonce,
+		Flags:     types.NewKrbFlags(),
+		LastReqs:  []messages.LastReq{{LRValue: from.AuthTime}},
+		SRealm:    q.Realm,
+		SName:     q.SName,
+		AuthTime:  from.AuthTime,
+		StartTime: time.Now().UTC().Truncate(time.Second),
+		EndTime:   capRequestedTime(from.EndTime, q.Till),
+	}
 	for _, flag := range []int{flags.Forwardable, flags.Forwarded, flags.Proxiable, flags.Renewable} { // Java's client requires the ticket flags that it requested
 		if types.IsFlagSet(&q.KDCOptions, flag) {
 			types.SetFlag(&p.Flags, flag)
@@ -144,7 +152,20 @@ func (k *KDC) issueTicket(q *messages.KDCReqBody, from *messages.EncTicketPart) 
 		p.RenewTill = capRequestedTime(from.RenewTill, q.RTime)
 	}
 	reply = messages.KDCRepFields{PVNO: iana.PVNO, CRealm: q.Realm, CName: from.CName}
-	reply.Ticket, p.Key, err = messages.NewTicket(from.CName, q.Realm, q.SName, q.Realm, p.Flags, k.currentKeytab(), service.Key.KeyType, int(service.KVNO), p.AuthTime, p.StartTime, p.EndTime, p.RenewTill)
+	reply.Ticket, p.Key, err = messages.NewTicket(
+		from.CName,
+		q.Realm,
+		q.SName,
+		q.Realm,
+		p.Flags,
+		k.currentKeytab(),
+		service.Key.KeyType,
+		int(service.KVNO),
+		p.AuthTime,
+		p.StartTime,
+		p.EndTime,
+		p.RenewTill,
+	)
 	reply.DecryptedEncPart = p
 	return reply, err
 }
@@ -167,8 +188,13 @@ func encryptKDCReply(reply *messages.KDCRepFields, msgType int, key types.Encryp
 // kinit would write it: MIT's format, version 4.
 func (k *KDC) TicketCache(principal string) ([]byte, error) {
 	k.Keytab(principal)
-	q := messages.KDCReqBody{KDCOptions: types.NewKrbFlags(), CName: types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, principal), Realm: k.cfg.Realm, SName: k.tgsPrincipal(),
-		EType: []int32{etypeID.AES256_CTS_HMAC_SHA1_96}}
+	q := messages.KDCReqBody{
+		KDCOptions: types.NewKrbFlags(),
+		CName:      types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, principal),
+		Realm:      k.cfg.Realm,
+		SName:      k.tgsPrincipal(),
+		EType:      []int32{etypeID.AES256_CTS_HMAC_SHA1_96},
+	}
 	types.SetFlag(&q.KDCOptions, flags.Renewable)
 	reply, err := k.issueInitialTicket(&q)
 	if err != nil {

@@ -162,7 +162,10 @@ func (t *TopCounter) CountsByTimeWindow(now time.Time) []TopWindow {
 			op.Users = op.Users[:min(len(op.Users), maxTopUsers)]
 			out[i].Ops = append(out[i].Ops, *op)
 		}
-		slices.SortFunc(out[i].Ops, func(a, b OpCount) int { return cmp.Or(cmp.Compare(b.Total, a.Total), strings.Compare(a.Op, b.Op)) }) // on a tie, the total of all operations ("*") sorts first
+		slices.SortFunc(
+			out[i].Ops,
+			func(a, b OpCount) int { return cmp.Or(cmp.Compare(b.Total, a.Total), strings.Compare(a.Op, b.Op)) },
+		) // on a tie, the total of all operations ("*") sorts first
 	}
 	return out
 }

@@ -19,7 +19,11 @@ func TestTopCounterRanksOperations(t *testing.T) {
 			x.RecordOperation(at, "delete", "bob")
 		}
 	}
-	want := []OpCount{{"*", []UserCount{{"ann", 30}, {"bob", 20}}, 50}, {"open", []UserCount{{"ann", 30}, {"bob", 10}}, 40}, {"delete", []UserCount{{"bob", 10}}, 10}}
+	want := []OpCount{
+		{"*", []UserCount{{"ann", 30}, {"bob", 20}}, 50},
+		{"open", []UserCount{{"ann", 30}, {"bob", 10}}, 40},
+		{"delete", []UserCount{{"bob", 10}}, 10},
+	}
 	for _, w := range x.CountsByTimeWindow(at) {
 		require.Equal(t, want, w.Ops)
 	}

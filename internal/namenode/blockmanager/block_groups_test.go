@@ -476,7 +476,21 @@ func TestBlockGroupsSurviveRandomFaults(t *testing.T) {
 			c.addNode(racks[i%len(racks)], 1)
 		}
 		c.m.SetStartupMode(c.now, false)
-		ops := []func(){c.writeRandomBlockGroup, c.writeRandomBlockGroup, c.createRandomBlock, c.deleteLastBlockGroup, c.killRandomNode, c.startRandomNode, c.reregisterRandomNode, c.sendRandomBlockReport, c.heartbeatAllNodes, c.heartbeatAllNodes, c.toggleRandomDecommission, c.corruptBlocksOnRandomNode, c.simulateNameNodeRestart}
+		ops := []func(){
+			c.writeRandomBlockGroup,
+			c.writeRandomBlockGroup,
+			c.createRandomBlock,
+			c.deleteLastBlockGroup,
+			c.killRandomNode,
+			c.startRandomNode,
+			c.reregisterRandomNode,
+			c.sendRandomBlockReport,
+			c.heartbeatAllNodes,
+			c.heartbeatAllNodes,
+			c.toggleRandomDecommission,
+			c.corruptBlocksOnRandomNode,
+			c.simulateNameNodeRestart,
+		}
 		for range *modelSteps / 2 {
 			rapid.SampledFrom(ops).Draw(t, "op")()
 			c.tickUntilIdle()

@@ -268,7 +268,8 @@ func (p *placement) chooseRandomTarget(in, notIn *rack) bool {
 // tryNodeAsTarget adds a storage of the DataNode as a target if it is suitable, and reports whether
 // it did.
 func (p *placement) tryNodeAsTarget(n *node) bool {
-	if !n.InService() || p.grouped && n.IsHadoop || slices.Contains(p.exclude, n) || p.noLocal && n == p.writer && p.strict || p.eligible != nil && !p.eligible(&n.Node) {
+	if !n.InService() || p.grouped && n.IsHadoop || slices.Contains(p.exclude, n) || p.noLocal && n == p.writer && p.strict ||
+		p.eligible != nil && !p.eligible(&n.Node) {
 		return false
 	}
 	inRack := 0

@@ -42,7 +42,10 @@ func TestReplicasWithUnissuedIDsAreKeptButHidden(t *testing.T) {
 	require.Len(t, w.blockLocationUUIDs(b.ID), 2, "a replica of another history is no place of the block")
 	require.NoError(t, w.m.ProcessIncrementalReport(w.now, n.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventDeleted, Storage: v, Block: foreign}}))
 	require.Equal(t, [2]int64{1, b.Length}, count())
-	require.NoError(t, w.m.ProcessIncrementalReport(w.now, n.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: v, Block: foreign}}))
+	require.NoError(
+		t,
+		w.m.ProcessIncrementalReport(w.now, n.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: v, Block: foreign}}),
+	)
 	require.Equal(t, [2]int64{2, 10 + b.Length}, count())
 	w.stopNodeUntilDeclaredDead(n)
 	require.Equal(t, [2]int64{}, count(), "its volume is gone")

@@ -81,8 +81,15 @@ const testBlock = 1 << 20
 var testConfig = Config{Seed: 1, Liveness: Liveness{MaxPause: time.Hour}}
 
 func newEmptyCluster(t require.TestingT, cfg Config) *testCluster {
-	w := &testCluster{t: t, now: time.Unix(1e9, 0), facts: map[dfs.BlockID]protocol.BlockMeta{}, groups: map[dfs.BlockID]protocol.ParityGroup{}, last: dfs.FirstBlockID - 1,
-		genStamp: dfs.FirstGenStamp - 1, reported: map[string]map[dfs.BlockID]protocol.Replica{}}
+	w := &testCluster{
+		t:        t,
+		now:      time.Unix(1e9, 0),
+		facts:    map[dfs.BlockID]protocol.BlockMeta{},
+		groups:   map[dfs.BlockID]protocol.ParityGroup{},
+		last:     dfs.FirstBlockID - 1,
+		genStamp: dfs.FirstGenStamp - 1,
+		reported: map[string]map[dfs.BlockID]protocol.Replica{},
+	}
 	m, err := New(cfg, w)
 	require.NoError(t, err)
 	w.m = m

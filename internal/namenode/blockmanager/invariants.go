@@ -28,7 +28,11 @@ func (m *Manager) CheckInvariants() error {
 			c.expectEqual("an unused record", *r, blockRecord{})
 		}
 	}
-	c.expectEqual("replicas, safe blocks, excess replicas, records", [4]int64{m.totalReplicas, m.safe, m.excess, m.replicas.used}, [4]int64{c.total, c.safe, c.excess, c.used})
+	c.expectEqual(
+		"replicas, safe blocks, excess replicas, records",
+		[4]int64{m.totalReplicas, m.safe, m.excess, m.replicas.used},
+		[4]int64{c.total, c.safe, c.excess, c.used},
+	)
 	c.expectEqual("blocks by priority", m.queues.counts, c.levels)
 	c.expectEqual("blocks by wait reason", m.queues.waiting, c.waiting)
 	c.expectEqual("recoveries", m.recoveries, c.recoveries)

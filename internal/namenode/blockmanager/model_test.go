@@ -41,8 +41,27 @@ func TestRandomFaultsConvergeToFullRedundancy(t *testing.T) {
 			c.addNode(racks[i%len(racks)], rapid.IntRange(1, 2).Draw(t, "volumes"))
 		}
 		c.m.SetStartupMode(c.now, false)
-		ops := []func(){c.createRandomBlock, c.createRandomBlock, c.allocateRandomBlock, c.completeOpenBlock, c.deleteRandomBlock, c.stopRandomNode, c.startRandomNode, c.sendRandomBlockReport,
-			c.setRandomReplication, c.corruptRandomReplica, c.loseRandomReplica, c.appendToRandomBlock, c.heartbeatAllNodes, c.heartbeatAllNodes, c.resendOutdatedReplicaReports, c.toggleRandomDecommission, c.reregisterRandomNode, c.simulatePipelineRecovery, c.makeRandomNodeStale}
+		ops := []func(){
+			c.createRandomBlock,
+			c.createRandomBlock,
+			c.allocateRandomBlock,
+			c.completeOpenBlock,
+			c.deleteRandomBlock,
+			c.stopRandomNode,
+			c.startRandomNode,
+			c.sendRandomBlockReport,
+			c.setRandomReplication,
+			c.corruptRandomReplica,
+			c.loseRandomReplica,
+			c.appendToRandomBlock,
+			c.heartbeatAllNodes,
+			c.heartbeatAllNodes,
+			c.resendOutdatedReplicaReports,
+			c.toggleRandomDecommission,
+			c.reregisterRandomNode,
+			c.simulatePipelineRecovery,
+			c.makeRandomNodeStale,
+		}
 		for range *modelSteps {
 			rapid.SampledFrom(ops).Draw(t, "op")()
 			c.tickUntilIdle()

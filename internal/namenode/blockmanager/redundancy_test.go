@@ -418,7 +418,14 @@ func TestBalancerMoveDeletesSourceReplica(t *testing.T) {
 	}
 	v := to.reg.Storages[0].UUID
 	to.disks[v][b.ID] = protocol.Replica{Block: b}
-	require.NoError(t, w.m.ProcessIncrementalReport(w.now, to.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: v, Block: b, DeleteHint: from.reg.Node.UUID}}))
+	require.NoError(
+		t,
+		w.m.ProcessIncrementalReport(
+			w.now,
+			to.reg.Node.UUID,
+			[]protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: v, Block: b, DeleteHint: from.reg.Node.UUID}},
+		),
+	)
 	w.waitForRepairs()
 	require.Equal(t, []*fakeDataNode{to}, w.nodesWithReplica(b))
 	w.checkInvariants()

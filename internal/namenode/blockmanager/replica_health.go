@@ -21,7 +21,15 @@ func (m *Manager) AppendReplicaHealth(dst []protocol.ReplicaHealth, id dfs.Block
 		var buf slotBuffer
 		for _, sl := range m.replicas.appendReplicaSlots(buf[:0], m.replicas.lookupRecord(u.ID)) {
 			if s, state := m.replicas.classifyReplica(sl); state != planner.Gone && state != planner.Offline {
-				dst = append(dst, protocol.ReplicaHealth{ReplicaLoc: s.location(), Condition: m.replicaCondition(state, s), NodeStale: m.cluster.IsStale(s.Node), Index: u.ID.Index()})
+				dst = append(
+					dst,
+					protocol.ReplicaHealth{
+						ReplicaLoc: s.location(),
+						Condition:  m.replicaCondition(state, s),
+						NodeStale:  m.cluster.IsStale(s.Node),
+						Index:      u.ID.Index(),
+					},
+				)
 			}
 		}
 	}

@@ -268,5 +268,9 @@ type staleScanner struct {
 // countBlocksAtRisk returns how many blocks depend on stale DataNodes. Each count is the larger of
 // those from the previous scan and the scan in progress.
 func (s *staleScanner) countBlocksAtRisk() StaleRisk {
-	return StaleRisk{Lost: max(s.previous.Lost, s.current.Lost), Last: max(s.previous.Last, s.current.Last), Degraded: max(s.previous.Degraded, s.current.Degraded)}
+	return StaleRisk{
+		Lost:     max(s.previous.Lost, s.current.Lost),
+		Last:     max(s.previous.Last, s.current.Last),
+		Degraded: max(s.previous.Degraded, s.current.Degraded),
+	}
 }

@@ -174,8 +174,15 @@ func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownE
 	}
 	f.mu.Unlock()
 	if f.KeepSafeModeIfDiverged() {
-		f.Log.Error("another NameNode of this cluster has taken over, or this is an older copy of its name directory: this NameNode is fenced and accepts no more writes",
-			"epoch", protocol.FormatEpoch(ownEpoch), "newer", protocol.FormatEpoch(req.ServedEpoch), "datanode", req.Node.AddrAndUUID())
+		f.Log.Error(
+			"another NameNode of this cluster has taken over, or this is an older copy of its name directory: this NameNode is fenced and accepts no more writes",
+			"epoch",
+			protocol.FormatEpoch(ownEpoch),
+			"newer",
+			protocol.FormatEpoch(req.ServedEpoch),
+			"datanode",
+			req.Node.AddrAndUUID(),
+		)
 	}
 }
 
@@ -235,7 +242,11 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 	why := ""
 	switch {
 	case newer != 0:
-		why = fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s. Either that NameNode has taken over, or this one runs on an older copy of the directory.", who, protocol.FormatEpoch(newer))
+		why = fmt.Sprintf(
+			"DataNode %s has served a NameNode of this cluster with the newer start epoch %s. Either that NameNode has taken over, or this one runs on an older copy of the directory.",
+			who,
+			protocol.FormatEpoch(newer),
+		)
 	case lost > 0 && f.IsRaftPeer:
 		why = fmt.Sprintf("The Raft group has lost committed edits, as when a NameNode runs on an older copy of its name directory: %s.", reason)
 	case !f.Safe.IsStartupSafeMode():
@@ -243,7 +254,10 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 	case lost > 0:
 		why = fmt.Sprintf("The end of the edit log is lost, or this is an older copy of the name directory: %s.", reason)
 	case replicas > 0:
-		why = fmt.Sprintf("DataNodes hold %d replicas with ids or generation stamps that this edit log has never assigned. Either the end of the edit log is lost, or this is an older copy of the name directory. The replicas are kept.", replicas)
+		why = fmt.Sprintf(
+			"DataNodes hold %d replicas with ids or generation stamps that this edit log has never assigned. Either the end of the edit log is lost, or this is an older copy of the name directory. The replicas are kept.",
+			replicas,
+		)
 	}
 	fresh := f.Safe.RequireForceExit(why)
 	if fresh && why != "" && (newer != 0 || lost > 0 && f.IsRaftPeer) {
@@ -407,19 +421,34 @@ func (f *Fence) CheckNotSuperseded() error {
 	if f.newerEpoch == 0 {
 		return nil
 	}
-	return dfs.Errorf(dfs.Fenced, "DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one is fenced and accepts no more writes", f.reportedBy, protocol.FormatEpoch(f.newerEpoch))
+	return dfs.Errorf(
+		dfs.Fenced,
+		"DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one is fenced and accepts no more writes",
+		f.reportedBy,
+		protocol.FormatEpoch(f.newerEpoch),
+	)
 }
 
 // DivergenceWarnings returns warnings about replicas, epochs and transactions that DataNodes have
 // seen but this NameNode's edit log lacks.
 func (f *Fence) DivergenceWarnings() (list []string) {
 	if replicas, bytes, _, _ := f.Blocks.ForeignReplicaStats(); replicas > 0 {
-		list = append(list, fmt.Sprintf("%d replicas (%d bytes) have ids or generation stamps that this edit log has never assigned; they are kept, and never read or deleted", replicas, bytes))
+		list = append(
+			list,
+			fmt.Sprintf(
+				"%d replicas (%d bytes) have ids or generation stamps that this edit log has never assigned; they are kept, and never read or deleted",
+				replicas,
+				bytes,
+			),
+		)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.newerEpoch != 0 {
-		list = append(list, fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s", f.reportedBy, protocol.FormatEpoch(f.newerEpoch)))
+		list = append(
+			list,
+			fmt.Sprintf("DataNode %s has served a NameNode of this cluster with the newer start epoch %s", f.reportedBy, protocol.FormatEpoch(f.newerEpoch)),
+		)
 	}
 	for _, reason := range f.lostTxByNode {
 		list = append(list, reason)

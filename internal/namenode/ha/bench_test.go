@@ -58,7 +58,11 @@ func startBenchRaftGroup(b *testing.B, numPeers int) (all []proposer) {
 			_, err := ha.Bootstrap(background, vfs.OS(), []string{dir}, nil, opt)
 			require.NoError(b, err)
 		}
-		node, err := ha.Open(background, journal.Options{FS: vfs.OS(), Dirs: []string{dir}, Machine: new(countingMachine), NoFinalCheckpoint: true, CheckpointTxns: -1}, opt)
+		node, err := ha.Open(
+			background,
+			journal.Options{FS: vfs.OS(), Dirs: []string{dir}, Machine: new(countingMachine), NoFinalCheckpoint: true, CheckpointTxns: -1},
+			opt,
+		)
 		require.NoError(b, err)
 		all = append(all, node)
 		if i == 0 {
@@ -83,7 +87,10 @@ func startBenchRaftGroup(b *testing.B, numPeers int) (all []proposer) {
 func startBenchJournal(b *testing.B) []proposer {
 	dir := b.TempDir()
 	require.NoError(b, journal.Format(vfs.OS(), []string{dir}, cluster, false))
-	j, err := journal.Open(background, journal.Options{FS: vfs.OS(), Dirs: []string{dir}, Machine: new(countingMachine), NoFinalCheckpoint: true, CheckpointTxns: -1})
+	j, err := journal.Open(
+		background,
+		journal.Options{FS: vfs.OS(), Dirs: []string{dir}, Machine: new(countingMachine), NoFinalCheckpoint: true, CheckpointTxns: -1},
+	)
 	require.NoError(b, err)
 	return []proposer{j}
 }

@@ -81,8 +81,17 @@ func (n *Node) serveNonRaftConnection(kind string, conn net.Conn) {
 
 func (n *Node) handleControlRequest(q *controlRequest) controlResponse {
 	index, term := n.rep.LastEntry()
-	a := controlResponse{ID: string(n.id), Cluster: n.rep.Cluster(), Role: n.Role(), Index: index, LastTerm: term, Applied: n.AppliedTxID(), Now: time.Now().Add(n.opt.ClockOffset()).UnixMilli(),
-		Yields: n.electionDelay.enabled.Load(), Resigned: n.roles.resignation.isPending()}
+	a := controlResponse{
+		ID:       string(n.id),
+		Cluster:  n.rep.Cluster(),
+		Role:     n.Role(),
+		Index:    index,
+		LastTerm: term,
+		Applied:  n.AppliedTxID(),
+		Now:      time.Now().Add(n.opt.ClockOffset()).UnixMilli(),
+		Yields:   n.electionDelay.enabled.Load(),
+		Resigned: n.roles.resignation.isPending(),
+	}
 	a.Group = n.stable.groupID()
 	if r := n.raft.Load(); r != nil {
 		a.Elected = r.State() == raft.Leader

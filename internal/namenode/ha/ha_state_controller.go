@@ -73,7 +73,15 @@ type Controller struct {
 // NewController returns a Controller that manages the HA state of s. The Raft options in group are
 // nil for a standalone NameNode. tick is the interval at which a follower calls s.StandbyTick.
 func NewController(s Service, group *Options, tick time.Duration, log *slog.Logger) *Controller {
-	return &Controller{service: s, group: group, tick: tick, log: log, ready: make(chan struct{}), transitionLock: make(chan struct{}, 1), changed: make(chan struct{})}
+	return &Controller{
+		service:        s,
+		group:          group,
+		tick:           tick,
+		log:            log,
+		ready:          make(chan struct{}),
+		transitionLock: make(chan struct{}, 1),
+		changed:        make(chan struct{}),
+	}
 }
 
 // IsStandalone reports whether the NameNode runs without HA.

@@ -114,7 +114,16 @@ func (co *Controller) PeerStatuses(ctx context.Context) (list []control.Member) 
 		return nil
 	}
 	for _, x := range co.node.Members(ctx) {
-		c := control.Member{Name: x.Name, Addr: x.Addr, Votes: x.Voter, IsLeader: x.Role.IsLeader, Term: x.Role.Term, Applied: x.Applied, ClockMs: x.Clock.Milliseconds(), Version: x.Upgrade.Release}
+		c := control.Member{
+			Name:     x.Name,
+			Addr:     x.Addr,
+			Votes:    x.Voter,
+			IsLeader: x.Role.IsLeader,
+			Term:     x.Role.Term,
+			Applied:  x.Applied,
+			ClockMs:  x.Clock.Milliseconds(),
+			Version:  x.Upgrade.Release,
+		}
 		if x.Err != nil {
 			c.Problem = x.Err.Error()
 		}

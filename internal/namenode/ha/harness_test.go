@@ -160,8 +160,17 @@ func (g *testGroup) peerOptions(m *testPeer) ha.Options {
 	for _, o := range g.peers {
 		peers[o.name] = o.addr
 	}
-	opt := ha.Options{Name: m.name, Addr: m.addr, Peers: peers, ElectionTimeout: g.electionTimeout, Secret: g.secret, Journal: g.journal, Logger: g.log, ClockOffset: func() time.Duration { return m.clockOffset },
-		Net: ha.Network{Listen: m.host.Listen, Dial: m.host.Dial}}
+	opt := ha.Options{
+		Name:            m.name,
+		Addr:            m.addr,
+		Peers:           peers,
+		ElectionTimeout: g.electionTimeout,
+		Secret:          g.secret,
+		Journal:         g.journal,
+		Logger:          g.log,
+		ClockOffset:     func() time.Duration { return m.clockOffset },
+		Net:             ha.Network{Listen: m.host.Listen, Dial: m.host.Dial},
+	}
 	if os.Getenv("HA_LOG") != "" {
 		opt.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("member", m.name)
 	}

@@ -175,8 +175,12 @@ func (n *Node) checkHistoryConflictsLocked() error {
 	if 2*own > len(n.opt.peerNames())+1 && !rival {
 		return nil
 	}
-	return dfs.Errorf(dfs.Standby, "NameNode %s is not serving, because the NameNodes have different histories: %s. Stop those with the wrong history, restart the others, and then replace the wrong directories with: namenode bootstrapStandby --force",
-		n.opt.Name, strings.Join(reasons, "; "))
+	return dfs.Errorf(
+		dfs.Standby,
+		"NameNode %s is not serving, because the NameNodes have different histories: %s. Stop those with the wrong history, restart the others, and then replace the wrong directories with: namenode bootstrapStandby --force",
+		n.opt.Name,
+		strings.Join(reasons, "; "),
+	)
 }
 
 // HistoryConflictError returns an error if this node has stopped serving because its peers belong

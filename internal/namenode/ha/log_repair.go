@@ -66,7 +66,12 @@ func (n *Node) checkServerIDNotInUse(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*n.opt.ElectionTimeout)
 		defer cancel()
 		if a, err := dialer.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus}); err == nil && a.ID == string(n.id) {
-			return dfs.Errorf(dfs.IllegalState, "ha: NameNode %s is alive at %s: was its directory copied? Remove the copy and run bootstrapStandby", n.opt.Name, s.Address)
+			return dfs.Errorf(
+				dfs.IllegalState,
+				"ha: NameNode %s is alive at %s: was its directory copied? Remove the copy and run bootstrapStandby",
+				n.opt.Name,
+				s.Address,
+			)
 		}
 	}
 	return nil

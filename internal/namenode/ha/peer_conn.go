@@ -74,7 +74,15 @@ type peerNetwork struct {
 const maxConns = 512
 
 func listenForPeers(ctx context.Context, opt *Options, id raft.ServerID, history func() historyID, serve func(string, net.Conn)) (*peerNetwork, error) {
-	s := &peerNetwork{opt: opt, id: id, history: history, serve: serve, accepted: make(chan net.Conn), done: make(chan struct{}), conns: map[net.Conn]struct{}{}}
+	s := &peerNetwork{
+		opt:      opt,
+		id:       id,
+		history:  history,
+		serve:    serve,
+		accepted: make(chan net.Conn),
+		done:     make(chan struct{}),
+		conns:    map[net.Conn]struct{}{},
+	}
 	s.foreign = make(chan struct{}, 1)
 	s.connSlots = netlimit.NewSlots(netlimit.PortConnLimit(maxConns, netlimit.FDsAvailableForConns(), 5, 1))
 	var err error

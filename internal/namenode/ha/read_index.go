@@ -50,7 +50,14 @@ type termProber struct {
 }
 
 func (n *Node) newLeadership(term uint64) *leadership {
-	l := &leadership{n: n, term: term, admitLock: make(chan struct{}, 1), acked: map[raft.ServerID]uint64{}, probers: map[raft.ServerID]*termProber{}, changed: make(chan struct{})}
+	l := &leadership{
+		n:         n,
+		term:      term,
+		admitLock: make(chan struct{}, 1),
+		acked:     map[raft.ServerID]uint64{},
+		probers:   map[raft.ServerID]*termProber{},
+		changed:   make(chan struct{}),
+	}
 	l.ctx, l.cancel = context.WithCancel(n.ctx)
 	return l
 }

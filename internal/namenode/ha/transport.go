@@ -30,10 +30,15 @@ const maxRPCsInFlight = 1
 const maxIdleConnsPerPeer = 3 // idle connections kept per peer
 
 func newTransport(s *peerNetwork, stable *stableStore, log *logStore) *transport {
-	return &transport{stable: stable, log: log, diskTimeout: 4 * s.opt.ElectionTimeout, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: raftStreamLayer{s}, Logger: newRaftLogger(s.opt.Logger), MaxPool: maxIdleConnsPerPeer, MaxRPCsInFlight: maxRPCsInFlight,
-		Timeout: max(4*s.opt.ElectionTimeout, 2*time.Second),
-	})}
+	return &transport{
+		stable:      stable,
+		log:         log,
+		diskTimeout: 4 * s.opt.ElectionTimeout,
+		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+			Stream: raftStreamLayer{s}, Logger: newRaftLogger(s.opt.Logger), MaxPool: maxIdleConnsPerPeer, MaxRPCsInFlight: maxRPCsInFlight,
+			Timeout: max(4*s.opt.ElectionTimeout, 2*time.Second),
+		}),
+	}
 }
 
 // progressConn extends the deadline of an RPC while the peer keeps receiving it. raft allows each
@@ -103,7 +108,13 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *
 }
 
 // InstallSnapshot sends an fsimage. If the peer rejects it as unusable, a fresh one is saved.
-func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *transport) InstallSnapshot(
+	id raft.ServerID,
+	to raft.ServerAddress,
+	req *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	err := t.NetworkTransport.InstallSnapshot(id, encodePeerAddress(id, to), req, resp, data)
 	var broken net.Error
 	if err != nil && !errors.As(err, &broken) && !errors.Is(err, io.EOF) {

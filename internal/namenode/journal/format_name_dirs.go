@@ -50,7 +50,16 @@ func FormatAtTxID(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, 
 	return formatDirs(fs, dirs, editsDirs, cluster, state, txid, false, nil, func() {})
 }
 
-func formatDirs(fs vfs.FS, dirs, editsDirs []string, cluster dfs.ClusterInfo, state Snapshot, txid dfs.TxID, force bool, hardState *hardStateRecord, onDurable func()) (err error) {
+func formatDirs(
+	fs vfs.FS,
+	dirs, editsDirs []string,
+	cluster dfs.ClusterInfo,
+	state Snapshot,
+	txid dfs.TxID,
+	force bool,
+	hardState *hardStateRecord,
+	onDurable func(),
+) (err error) {
 	if state != nil {
 		defer state.Release()
 	}

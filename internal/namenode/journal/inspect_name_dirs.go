@@ -189,7 +189,10 @@ func listRepairsForDivergedLogs(hist *logHistory, newDryRun func(*logHistory) *r
 func (h *logHistory) describeDivergedTransactions() string {
 	var parts []string
 	for _, s := range h.diverged {
-		parts = append(parts, fmt.Sprintf("transactions %d to %d as recorded in %s", lastTxIDBeforeDivergence(h.mostCurrent, s)+1, s.lastAcknowledgedTxID(), s.dir.path))
+		parts = append(
+			parts,
+			fmt.Sprintf("transactions %d to %d as recorded in %s", lastTxIDBeforeDivergence(h.mostCurrent, s)+1, s.lastAcknowledgedTxID(), s.dir.path),
+		)
 	}
 	return strings.Join(parts, ", ")
 }

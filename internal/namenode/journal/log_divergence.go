@@ -164,8 +164,12 @@ func (h *logHistory) checkDivergence() error {
 	for _, s := range append([]*dirScan{h.mostCurrent}, h.diverged...) {
 		parts = append(parts, fmt.Sprintf("%s has transactions up to %d", s.dir.path, s.lastAcknowledgedTxID()))
 	}
-	return dfs.Errorf(dfs.Corrupt, "journal: the name directories diverge after transaction %d, and each has acknowledged transactions that another one is missing: %s",
-		h.lastCommonTxID(), strings.Join(parts, "; "))
+	return dfs.Errorf(
+		dfs.Corrupt,
+		"journal: the name directories diverge after transaction %d, and each has acknowledged transactions that another one is missing: %s",
+		h.lastCommonTxID(),
+		strings.Join(parts, "; "),
+	)
 }
 
 // checkEditsVersion returns an error if startup would have to replay edits of a release before
@@ -207,8 +211,12 @@ func (h *logHistory) checkLogDirsConfigured() error {
 			return (o.mark == nil || !o.mark.logElsewhere) && o.newestEpoch() >= s.mark.lastEpoch()
 		})
 		if !found {
-			return dfs.Errorf(dfs.Corrupt, "journal: the previous run stored the edit log separately from the images in %s, and none of the directories has it: %s; list its directories in dfs.namenode.edits.dir",
-				s.dir.path, h.dirPaths())
+			return dfs.Errorf(
+				dfs.Corrupt,
+				"journal: the previous run stored the edit log separately from the images in %s, and none of the directories has it: %s; list its directories in dfs.namenode.edits.dir",
+				s.dir.path,
+				h.dirPaths(),
+			)
 		}
 	}
 	return nil

@@ -185,8 +185,12 @@ func (s *store) adoptRecoveredRaftState(r *recovery) error {
 		g.pos.TxID = r.last
 	}
 	if !s.raft.enabled && g.pos.Voters > 1 && !s.opt.LeaveGroup {
-		return dfs.Errorf(dfs.IllegalState, "journal: the name directories %s belong to an HA cluster of %d NameNodes; start this NameNode with its HA configuration, or first remove the others from the Raft group; if a majority of them is permanently lost, it can leave the group without them",
-			r.hist.dirPaths(), g.pos.Voters)
+		return dfs.Errorf(
+			dfs.IllegalState,
+			"journal: the name directories %s belong to an HA cluster of %d NameNodes; start this NameNode with its HA configuration, or first remove the others from the Raft group; if a majority of them is permanently lost, it can leave the group without them",
+			r.hist.dirPaths(),
+			g.pos.Voters,
+		)
 	}
 	s.raft.recovered = *g
 	return nil

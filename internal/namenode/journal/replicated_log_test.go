@@ -79,7 +79,11 @@ func TestReplicatedLogAppendsAppliesAndRecovers(t *testing.T) {
 		m = newListMachine()
 		r = mustOpenReplicatedLog(t, fs, m, dirs...)
 		require.Equal(t, numbersUpTo(4), m.list, "uncommitted entries are not applied")
-		require.EqualExportedValues(t, RaftPosition{TxID: 6, Index: at + 4, Term: 1, Members: []byte("a b c"), MembersAt: at + 3, Voters: 3}, r.AppliedPosition())
+		require.EqualExportedValues(
+			t,
+			RaftPosition{TxID: 6, Index: at + 4, Term: 1, Members: []byte("a b c"), MembersAt: at + 3, Voters: 3},
+			r.AppliedPosition(),
+		)
 		last, term := r.LastEntry()
 		require.Equal(t, []uint64{at + 5, 2}, []uint64{last, term})
 		for _, e := range entries {

@@ -70,7 +70,11 @@ func (r *recovery) run() error {
 		start := group[0].TxID
 		// If the log after this image has a gap, fail: every older image would hit the same gap.
 		if reach := r.hist.lastContiguousTxID(start + 1); reach < r.hist.lastDurable {
-			err := fmt.Errorf("journal: the edit log ends too early after the image of transaction %d: %w", start, r.hist.missingTransactionsError(reach+1, r.hist.lastDurable))
+			err := fmt.Errorf(
+				"journal: the edit log ends too early after the image of transaction %d: %w",
+				start,
+				r.hist.missingTransactionsError(reach+1, r.hist.lastDurable),
+			)
 			return errors.Join(append(failures, err)...)
 		}
 		err := r.loadFirstUsableImageCopy(group)
@@ -269,7 +273,10 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 	// record differently than the version that logged it, or memory is faulty.
 	if m := recs.Mark; m != nil {
 		if got, ok := r.digests.lookup(m.TxID); ok && got != m.Digest {
-			return corruption(m.TxID, dfs.Errorf(dfs.Corrupt, "replay yields a state with digest %x after transaction %d, but the edit log has %x", got, m.TxID, m.Digest))
+			return corruption(
+				m.TxID,
+				dfs.Errorf(dfs.Corrupt, "replay yields a state with digest %x after transaction %d, but the edit log has %x", got, m.TxID, m.Digest),
+			)
 		}
 	}
 	for tx, rec := range recs.All() {

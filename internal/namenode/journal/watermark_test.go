@@ -34,7 +34,13 @@ func TestWatermarkOfRaftPeerUsesVersion2(t *testing.T) {
 func TestWatermarkSurvivesTornWrite(t *testing.T) {
 	mem := vfs.NewMem()
 	require.NoError(t, mem.MkdirAll("/a"))
-	want := watermark{durable: 70, segment: 61, end: 4000, floors: Floors{5, 6}, starts: []epochStart{{epoch: 1 << 32, first: 1}, {epoch: 2<<32 | 7, first: 50}}}
+	want := watermark{
+		durable: 70,
+		segment: 61,
+		end:     4000,
+		floors:  Floors{5, 6},
+		starts:  []epochStart{{epoch: 1 << 32, first: 1}, {epoch: 2<<32 | 7, first: 50}},
+	}
 	m, err := newWatermarkWriter(mem, "/a", cluster, &want)
 	require.NoError(t, err)
 	read := func(fs vfs.FS) watermark {

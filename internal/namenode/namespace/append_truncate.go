@@ -299,7 +299,8 @@ func (s *State) truncateBlocks(e inode.Editor, o *op.Truncate, r *op.TruncateRes
 	r.NewLength = o.Length - (in.Size() - r.Last.Length)
 	r.GenStamp = s.tree.NewGenStamp()
 	s.history.copyBlockListForSnapshots(i)
-	if s.history.snap.window.startTxID != 0 || s.history.blocksNeededBySnapshots(in.ID())[uint64(r.Last.ID)] || s.history.findFileSharingBlock(in.ID(), uint64(r.Last.ID)) != 0 {
+	if s.history.snap.window.startTxID != 0 || s.history.blocksNeededBySnapshots(in.ID())[uint64(r.Last.ID)] ||
+		s.history.findFileSharingBlock(in.ID(), uint64(r.Last.ID)) != 0 {
 		s.copyOnTruncate(e, o, r)
 		return
 	}

@@ -40,8 +40,13 @@ func (s *State) checkConcat(o *op.Concat) (target uint32, sources []uint32, err 
 		case in.HasFlag(inode.FlagOpen) || in.BlockOrChildCount() == 0:
 			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "concat: source file %s is invalid or empty or underConstruction", src)
 		case in.BlockSize() > t.BlockSize():
-			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "concat: source file %s has preferred block size %d which is greater than the target file's preferred block size %d",
-				src, in.BlockSize(), t.BlockSize())
+			return 0, nil, dfs.Errorf(
+				dfs.IllegalArgument,
+				"concat: source file %s has preferred block size %d which is greater than the target file's preferred block size %d",
+				src,
+				in.BlockSize(),
+				t.BlockSize(),
+			)
 		case s.tree.ECPolicies().PolicyForRedundancy(in.Redundancy()) != s.tree.ECPolicies().PolicyForRedundancy(t.Redundancy()):
 			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "Source file %s and target file %s have different erasure coding policy", src, path)
 		case s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(in.ID()) && (s.history.snap.window.pointCount == 0 || s.history.isInDirSnapshot(i)):
@@ -96,5 +101,7 @@ func (s *State) concatFiles(target uint32, sources []uint32, timeMillis int64) {
 	}
 	e.SetModTime(timeMillis)
 	s.tree.AdvanceModTime(parent, timeMillis)
-	s.events.recordEvent(protocol.Event{Kind: protocol.EventClose, Path: path, Size: -1, Time: timeMillis}) // as in HDFS, a concat's close event has no file size
+	s.events.recordEvent(
+		protocol.Event{Kind: protocol.EventClose, Path: path, Size: -1, Time: timeMillis},
+	) // as in HDFS, a concat's close event has no file size
 }

@@ -159,7 +159,8 @@ func (s *State) freeDeletedInodes(limit int, r *op.DeleteResult) {
 
 // HasPendingDeletes reports whether deleted subtrees or snapshots are still waiting to be freed.
 func (s *State) HasPendingDeletes() bool {
-	return s.tree.NumDeletedSubtrees() > 0 || s.history.nextSnapshotToCleanUp() != 0 || s.history.snap.pruning.Len() > 0 || s.history.snap.sweepCursor != 0 || s.history.hasExpiredDeletedInodes()
+	return s.tree.NumDeletedSubtrees() > 0 || s.history.nextSnapshotToCleanUp() != 0 || s.history.snap.pruning.Len() > 0 || s.history.snap.sweepCursor != 0 ||
+		s.history.hasExpiredDeletedInodes()
 }
 
 func (s *State) freeDetachedSubtrees(limit int, r *op.DeleteResult) int {
@@ -226,7 +227,11 @@ func (s *State) validateRenameOp(o *op.Rename) (m renamePlan, err error) {
 		if o.Legacy {
 			return m, parentNotDirectoryError(s.tree.FullPath(m.dir))
 		}
-		return m, &dfs.Error{Kind: dfs.ParentNotDirectory, Path: path, Msg: "rename destination parent " + s.tree.FullPathOfDescendant(m.dir, o.DstName) + " is a file."}
+		return m, &dfs.Error{
+			Kind: dfs.ParentNotDirectory,
+			Path: path,
+			Msg:  "rename destination parent " + s.tree.FullPathOfDescendant(m.dir, o.DstName) + " is a file.",
+		}
 	}
 	m.src, m.dst = s.tree.LookupChild(from, o.SrcName), s.tree.LookupChild(m.dir, o.DstName)
 	if m.src == 0 {

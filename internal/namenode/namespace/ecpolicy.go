@@ -36,7 +36,11 @@ func buildECPolicy(r *op.ECPolicyRecord) (*dfs.ECPolicy, error) {
 	case r.Data < 1 || r.Parity < 1:
 		return nil, illegalArgumentError("A policy needs at least one data unit and one parity unit, and this one has %d and %d", r.Data, r.Parity)
 	case r.Data > dfs.MaxBlocksInGroup-r.Parity:
-		return nil, illegalArgumentError("Number of data and parity blocks in an EC group %d should not exceed maximum %d", r.Data+r.Parity, dfs.MaxBlocksInGroup)
+		return nil, illegalArgumentError(
+			"Number of data and parity blocks in an EC group %d should not exceed maximum %d",
+			r.Data+r.Parity,
+			dfs.MaxBlocksInGroup,
+		)
 	case r.Codec == dfs.CodecXOR && r.Parity != 1:
 		return nil, illegalArgumentError("Codec xor computes one parity unit and not %d: use codec rs", r.Parity)
 	case r.CellSize < 1 || r.CellSize > math.MaxInt32 || r.CellSize%1024 != 0:
@@ -73,7 +77,10 @@ func validateECPolicyOp(t *inode.Tree, o *op.ECPolicy) (row inode.ECPolicyEntry,
 		p.ID = max(p.ID, t.ECPolicies()[len(t.ECPolicies())-1].Policy.ID+1)
 	}
 	if p.ID > maxECPolicyID {
-		return row, illegalArgumentError("Adding erasure coding policy failed because the number of policies stored in the system already reached the threshold, which is %d", maxECPolicyID)
+		return row, illegalArgumentError(
+			"Adding erasure coding policy failed because the number of policies stored in the system already reached the threshold, which is %d",
+			maxECPolicyID,
+		)
 	}
 	return inode.ECPolicyEntry{Policy: p, State: dfs.ECDisabled}, nil
 }
@@ -104,10 +111,22 @@ func validateNewFileRedundancy(t *inode.Tree, o *op.Create) error {
 	}
 	switch cell := int64(p.CellSize); {
 	case o.BlockSize < cell:
-		return dfs.Errorf(dfs.Other, "Specified block size (%d) is less than the cell size (%d) of the erasure coding policy (%s).", o.BlockSize, cell, describeECPolicy(p))
+		return dfs.Errorf(
+			dfs.Other,
+			"Specified block size (%d) is less than the cell size (%d) of the erasure coding policy (%s).",
+			o.BlockSize,
+			cell,
+			describeECPolicy(p),
+		)
 	case o.BlockSize%cell != 0:
-		return dfs.Errorf(dfs.Other, "Specified block size (%d) is not a multiple of the cell size (%d) of the erasure coding policy (%s). Set dfs.blocksize to a multiple, such as %d.",
-			o.BlockSize, cell, describeECPolicy(p), o.BlockSize/cell*cell)
+		return dfs.Errorf(
+			dfs.Other,
+			"Specified block size (%d) is not a multiple of the cell size (%d) of the erasure coding policy (%s). Set dfs.blocksize to a multiple, such as %d.",
+			o.BlockSize,
+			cell,
+			describeECPolicy(p),
+			o.BlockSize/cell*cell,
+		)
 	case o.BlockSize*int64(p.Data) > inode.MaxBlockLength:
 		return illegalArgumentError("block size %d is too large for %s: a block group holds less than 1 TiB of data", o.BlockSize, p.Name)
 	}

@@ -12,7 +12,13 @@ import (
 )
 
 func newCreateZoneOp(dir dfs.InodeID) *op.SetXAttr {
-	return &op.SetXAttr{Target: dir, Flags: op.XAttrCreate | op.XAttrZone | op.XAttrRequireEmptyDir, Space: dfs.XAttrRaw, Name: protocol.ZoneXAttr, Value: []byte("\x08\x02\x10\x02\x1a\x01k")}
+	return &op.SetXAttr{
+		Target: dir,
+		Flags:  op.XAttrCreate | op.XAttrZone | op.XAttrRequireEmptyDir,
+		Space:  dfs.XAttrRaw,
+		Name:   protocol.ZoneXAttr,
+		Value:  []byte("\x08\x02\x10\x02\x1a\x01k"),
+	}
 }
 
 func newEncryptedCreateOp(dir dfs.InodeID, name, key string) *op.Create {

@@ -90,7 +90,8 @@ func (s *State) validateAddBlockOp(o *op.AddBlock) (a addBlockPlan, err error) {
 	if a.file, err = s.resolveWritableFile(o.File, o.Holder, o.Auth); err != nil {
 		return a, err
 	}
-	if s.tree.Counters().NextBlock > inode.MaxBlockID-2*dfs.MaxBlocksInGroup || s.tree.Counters().NextGenStamp > inode.MaxGenStamp || !s.tree.HasRoomForBlock() {
+	if s.tree.Counters().NextBlock > inode.MaxBlockID-2*dfs.MaxBlocksInGroup || s.tree.Counters().NextGenStamp > inode.MaxGenStamp ||
+		!s.tree.HasRoomForBlock() {
 		return a, dfs.Errorf(dfs.Other, "block ids, generation stamps or block table slots are exhausted")
 	}
 	in := s.tree.InodeAt(a.file)
@@ -110,7 +111,8 @@ func (s *State) validateAddBlockOp(o *op.AddBlock) (a addBlockPlan, err error) {
 	case none && b.Size() == 0 && b.State() == protocol.BlockUnderConstruction && in.BlockOrChildCount() > 1 && s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)).State() == protocol.BlockCompleted:
 		a.retry = true
 		return a, nil
-	case none && in.BlockOrChildCount() == 1, !none && in.BlockOrChildCount() > 1 && hasSameIDAndGenStamp(s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)), &o.Previous):
+	case none && in.BlockOrChildCount() == 1,
+		!none && in.BlockOrChildCount() > 1 && hasSameIDAndGenStamp(s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)), &o.Previous):
 		if b.Size() != 0 || b.State() == protocol.BlockCompleted {
 			return a, dfs.Errorf(dfs.Other, "Request looked like a retry to allocate block %s but it already contains %d bytes", b.ToDFSBlock(), b.Size())
 		}
@@ -303,7 +305,10 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 // A Hadoop client may abandon its last block and still name it in complete. The file is then closed
 // with its remaining blocks.
 func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err error) {
-	if i := s.lookupSnapshotOnlyFile(o.File); i != 0 && o.Holder == "" && s.tree.InodeAt(i).HasFlag(inode.FlagOpen) && s.tree.LastBlockRef(i) != 0 && s.tree.BlockAt(s.tree.LastBlockRef(i)).State() >= protocol.BlockCommitted {
+	if i := s.lookupSnapshotOnlyFile(
+		o.File,
+	); i != 0 && o.Holder == "" && s.tree.InodeAt(i).HasFlag(inode.FlagOpen) && s.tree.LastBlockRef(i) != 0 &&
+		s.tree.BlockAt(s.tree.LastBlockRef(i)).State() >= protocol.BlockCommitted {
 		return i, false, nil
 	}
 	if err := s.checkLease("", o.File, o.Holder); err != nil {

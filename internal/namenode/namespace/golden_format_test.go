@@ -195,15 +195,54 @@ func buildNamespaceWithAllSections(t *testing.T) *testNamespace {
 	h.writeFile("/user/alice/long", 130<<20) // the file has more blocks than fit into an fsimage inode record
 	h.mustApply(&op.SetAttr{Target: alice, Mask: op.AttrNSQuota | op.AttrDSQuota, NSQuota: 100, DSQuota: 1 << 40})
 	h.mustApply(&op.SetAttr{Target: h.inodeID("/user"), Mask: op.AttrDSQuota, DSQuota: 1 << 50})
-	h.mustApply(&op.SetAttr{Target: alice, Mask: op.AttrOwner | op.AttrGroup | op.AttrMode | op.AttrModTime | op.AttrAccessTime | op.AttrPolicy, Owner: "alice", Group: "staff",
-		Mode: 0o2750 & dfs.ModeMask, ModTime: 1234, AccessTime: 1 << 47, Policy: 7})
+	h.mustApply(
+		&op.SetAttr{
+			Target:     alice,
+			Mask:       op.AttrOwner | op.AttrGroup | op.AttrMode | op.AttrModTime | op.AttrAccessTime | op.AttrPolicy,
+			Owner:      "alice",
+			Group:      "staff",
+			Mode:       0o2750 & dfs.ModeMask,
+			ModTime:    1234,
+			AccessTime: 1 << 47,
+			Policy:     7,
+		},
+	)
 	h.mustApply(&op.SetAttr{Target: h.inodeID("/user/alice/two"), Mask: op.AttrReplication, Replication: 5})
-	h.mustApply(&op.SetACL{Target: h.inodeID("/user/alice/däta"), Mode: 0o770, Entries: []dfs.ACLEntry{{Perm: 7, Name: "bob"}, {Type: 2, Perm: 5}, {Scope: 1, Perm: 7}, {Type: 1, Scope: 1, Perm: 5, Name: "staff"}}})
+	h.mustApply(
+		&op.SetACL{
+			Target:  h.inodeID("/user/alice/däta"),
+			Mode:    0o770,
+			Entries: []dfs.ACLEntry{{Perm: 7, Name: "bob"}, {Type: 2, Perm: 5}, {Scope: 1, Perm: 7}, {Type: 1, Scope: 1, Perm: 5, Name: "staff"}},
+		},
+	)
 	for i, space := range []dfs.XAttrNamespace{0, 1, 4} {
-		h.mustApply(&op.SetXAttr{Target: h.inodeID("/user/alice/small"), Flags: op.XAttrCreate, Space: space, Name: fmt.Sprintf("name%d", i), Value: bytes.Repeat([]byte{0xff, 0}, i*150)})
+		h.mustApply(
+			&op.SetXAttr{
+				Target: h.inodeID("/user/alice/small"),
+				Flags:  op.XAttrCreate,
+				Space:  space,
+				Name:   fmt.Sprintf("name%d", i),
+				Value:  bytes.Repeat([]byte{0xff, 0}, i*150),
+			},
+		)
 	}
-	h.mustApply(&op.Create{Head: call(2), Parent: alice, Names: []string{"däta", "open"}, Mode: 0o640, Unmasked: 0o666, HasUnmasked: true, Owner: "bob", Holder: "DFSClient_1",
-		Machine: "10.0.0.7", Flags: protocol.CreateFlagCreate, Replication: 2, BlockSize: 1 << 20, Policy: 12})
+	h.mustApply(
+		&op.Create{
+			Head:        call(2),
+			Parent:      alice,
+			Names:       []string{"däta", "open"},
+			Mode:        0o640,
+			Unmasked:    0o666,
+			HasUnmasked: true,
+			Owner:       "bob",
+			Holder:      "DFSClient_1",
+			Machine:     "10.0.0.7",
+			Flags:       protocol.CreateFlagCreate,
+			Replication: 2,
+			BlockSize:   1 << 20,
+			Policy:      12,
+		},
+	)
 	open := h.inodeID("/user/alice/däta/open")
 	b := h.mustApply(&op.AddBlock{File: open, Holder: "DFSClient_1"}).(*op.AddBlockResult).Block
 	for i := range int64(3) {

@@ -26,7 +26,12 @@ type historyWindowTest struct {
 
 func newHistoryWindowTest(t *testing.T, rt *rapid.T) *historyWindowTest {
 	x := &historyWindowTest{undoRecords: map[int][]byte{}, copies: map[int]treeCopy{}}
-	x.snapshotModelTest = snapshotModelTest{testNamespace: newTestNamespace(t), rt: rt, expected: map[string]treeCopy{}, copiedFrom: map[dfs.BlockID]dfs.BlockID{}}
+	x.snapshotModelTest = snapshotModelTest{
+		testNamespace: newTestNamespace(t),
+		rt:            rt,
+		expected:      map[string]treeCopy{},
+		copiedFrom:    map[dfs.BlockID]dfs.BlockID{},
+	}
 	x.afterOp = func() {
 		n := len(x.recs)
 		x.undoRecords[n] = x.s.AppendUndoRecord(nil)
@@ -93,7 +98,9 @@ func TestPastTransactionsMatchSavedTreeCopies(t *testing.T) {
 		actions["recall"] = func(*rapid.T) { x.readTreeAtRandomTxID() }
 		actions["back"] = func(*rapid.T) {
 			name, want := x.readTreeAtRandomTxID()
-			r, err := x.apply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, NewName: fmt.Sprint("u", len(x.recs)), Flags: op.SnapshotPoint})
+			r, err := x.apply(
+				&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, NewName: fmt.Sprint("u", len(x.recs)), Flags: op.SnapshotPoint},
+			)
 			if err != nil {
 				require.True(x.rt, dfs.Is(err, dfs.Retriable), err)
 				x.rt.Skip("refused")
@@ -220,7 +227,9 @@ func TestRollbackRestoresQuotas(t *testing.T) {
 	set(30)
 	c := x.collectUndoRecords(t, dfs.TxID(first), x.time)
 	back := func(name, undo string) (names, ssd int64) {
-		x.mustApply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, NewName: undo, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow})
+		x.mustApply(
+			&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, NewName: undo, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow},
+		)
 		require.NoError(t, x.s.CheckInvariants())
 		l := x.s.history.currentQuotas(uint64(a))
 		return l.ns, l.types[inode.StorageTypeQuotaIndex(dfs.StorageSSD)] >> 30

@@ -92,7 +92,12 @@ func newEpochHistoryFromList(list []Epoch) epochHistory {
 
 func (e *epochHistory) validateBeginEpochOp(o *op.BeginEpoch) error {
 	if o.Number <= e.current.Number {
-		return dfs.Errorf(dfs.IllegalState, "start epoch %s does not come after epoch %s", protocol.FormatEpoch(o.Number), protocol.FormatEpoch(e.current.Number))
+		return dfs.Errorf(
+			dfs.IllegalState,
+			"start epoch %s does not come after epoch %s",
+			protocol.FormatEpoch(o.Number),
+			protocol.FormatEpoch(e.current.Number),
+		)
 	}
 	if o.Block > inode.MaxBlockID || o.GenStamp > inode.MaxGenStamp {
 		return dfs.Errorf(dfs.IllegalArgument, "ids are exhausted at block id %d, generation stamp %d", o.Block, o.GenStamp)

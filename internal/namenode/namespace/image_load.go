@@ -63,7 +63,14 @@ func (s *State) loadImage(src dfs.SectionSource) error {
 	if err := s.tree.MergeInodeChunks(parts); err != nil {
 		return err
 	}
-	steps := []func(dfs.SectionSource) error{s.loadBlocksAndInodeFeatures, s.loadRetryCache, s.loadSnapshots, s.loadParityGroups, s.loadEpochs, s.loadUnprovenBlocks}
+	steps := []func(dfs.SectionSource) error{
+		s.loadBlocksAndInodeFeatures,
+		s.loadRetryCache,
+		s.loadSnapshots,
+		s.loadParityGroups,
+		s.loadEpochs,
+		s.loadUnprovenBlocks,
+	}
 	for _, step := range steps {
 		if err := step(src); err != nil {
 			return err

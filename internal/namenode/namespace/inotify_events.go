@@ -183,7 +183,13 @@ func encodeOrDecodeEvents(c *op.Coder, p *[]protocol.Event) {
 // eventFieldCounts holds, for each inotify event kind, the number of fields after its kind and
 // path.
 var eventFieldCounts = [...]int{
-	protocol.EventCreate: 8, protocol.EventClose: 2, protocol.EventAppend: 1, protocol.EventRename: 2, protocol.EventMetadata: 10, protocol.EventUnlink: 1, protocol.EventTruncate: 2,
+	protocol.EventCreate:   8,
+	protocol.EventClose:    2,
+	protocol.EventAppend:   1,
+	protocol.EventRename:   2,
+	protocol.EventMetadata: 10,
+	protocol.EventUnlink:   1,
+	protocol.EventTruncate: 2,
 }
 
 func encodeOrDecodeEvent(c *op.Coder, e *protocol.Event) {

@@ -95,12 +95,30 @@ func (m treeFromInotifyEvents) compareWithModel(x *modelTest) {
 // The encoding of inotify events must never change, because they are stored on disk.
 func TestEventEncodingIsStable(t *testing.T) {
 	all := []protocol.Event{
-		{Kind: protocol.EventCreate, Path: "/a", Time: 5, Type: dfs.TypeFile, Owner: "o", Group: "g", Mode: 0o644, Replication: 3, BlockSize: 1 << 27, Overwrite: true},
+		{
+			Kind:        protocol.EventCreate,
+			Path:        "/a",
+			Time:        5,
+			Type:        dfs.TypeFile,
+			Owner:       "o",
+			Group:       "g",
+			Mode:        0o644,
+			Replication: 3,
+			BlockSize:   1 << 27,
+			Overwrite:   true,
+		},
 		{Kind: protocol.EventClose, Path: "/a", Size: 9, Time: 6},
 		{Kind: protocol.EventAppend, Path: "/a", NewBlock: true},
 		{Kind: protocol.EventRename, Path: "/a", Dst: "/b", Time: 7},
 		{Kind: protocol.EventMetadata, Path: "/b", Meta: protocol.MetaXAttr, XAttr: dfs.XAttr{Name: "x", Value: []byte{1}}, Removed: true},
-		{Kind: protocol.EventMetadata, Path: "/b", Meta: protocol.MetaTimes, ModTime: -1, AccessTime: 8, ACL: []dfs.ACLEntry{{Type: dfs.ACLUser, Perm: 7, Name: "bob"}}},
+		{
+			Kind:       protocol.EventMetadata,
+			Path:       "/b",
+			Meta:       protocol.MetaTimes,
+			ModTime:    -1,
+			AccessTime: 8,
+			ACL:        []dfs.ACLEntry{{Type: dfs.ACLUser, Perm: 7, Name: "bob"}},
+		},
 		{Kind: protocol.EventUnlink, Path: "/b", Time: 9},
 		{Kind: protocol.EventTruncate, Path: "/b", Size: 1, Time: 10},
 	}

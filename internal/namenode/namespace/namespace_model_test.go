@@ -277,9 +277,12 @@ func (mt *modelTest) appendToRandomFile() {
 	}
 	last := len(n.sizes) - 1
 	again := !n.striped && last >= 0 && n.sizes[last] < modelBlock && mt.g.parityByBlock[n.ids[last]] == 0 && !rapid.Bool().Draw(mt.rt, "new block")
-	r, err := mt.apply(&op.Append{File: mt.inodeID(path), Holder: "h1", Machine: "m", NewBlock: n.striped || last >= 0 && !again && mt.g.parityByBlock[n.ids[last]] == 0})
+	r, err := mt.apply(
+		&op.Append{File: mt.inodeID(path), Holder: "h1", Machine: "m", NewBlock: n.striped || last >= 0 && !again && mt.g.parityByBlock[n.ids[last]] == 0},
+	)
 	up, _ := dfs.SplitPath(path)
-	ok := n.holder == "" && (!again || mt.m.fitsQuotas(up, 0, (modelBlock-n.sizes[last])*modelRepl, "", mt.m.storageTypeUsage(path, modelBlock-n.sizes[last])...))
+	ok := n.holder == "" &&
+		(!again || mt.m.fitsQuotas(up, 0, (modelBlock-n.sizes[last])*modelRepl, "", mt.m.storageTypeUsage(path, modelBlock-n.sizes[last])...))
 	mt.requireSuccessMatchesModel(err, ok, "append to %s", path)
 	if ok {
 		n.holder, n.reopened = "h1", again
@@ -301,7 +304,9 @@ func (mt *modelTest) truncateRandomFile() {
 	to := rapid.Int64Range(0, size+1).Draw(mt.rt, "to")
 	r, err := mt.apply(&op.Truncate{File: id, Length: to, Holder: "t", Machine: "m"})
 	up, _ := dfs.SplitPath(path)
-	ok := !n.striped && n.holder == "" && to <= size && !mt.g.wouldTruncateParityGroupBlock(n, to) && mt.m.fitsQuotas(up, 0, 0, "", mt.m.storageTypeUsage(path, n.truncateQuotaDelta(to))...) || n.truncateTo == to
+	ok := !n.striped && n.holder == "" && to <= size && !mt.g.wouldTruncateParityGroupBlock(n, to) &&
+		mt.m.fitsQuotas(up, 0, 0, "", mt.m.storageTypeUsage(path, n.truncateQuotaDelta(to))...) ||
+		n.truncateTo == to
 	mt.requireSuccessMatchesModel(err, ok, "truncate %s to %d of %d", path, to, size)
 	if !ok || n.truncateTo >= 0 || to == size {
 		return
@@ -462,7 +467,13 @@ func (mt *modelTest) concatRandomFiles() {
 	up, _ := dfs.SplitPath(target)
 	bears := true
 	if !s.dir {
-		more, less := mt.m.storageTypeUsage(target, s.spaceConsumed()/s.replicationFactor()), mt.m.storageTypeUsage(src, s.spaceConsumed()/s.replicationFactor())
+		more, less := mt.m.storageTypeUsage(
+			target,
+			s.spaceConsumed()/s.replicationFactor(),
+		), mt.m.storageTypeUsage(
+			src,
+			s.spaceConsumed()/s.replicationFactor(),
+		)
 		bears = mt.m.fitsQuotas(up, 0, 0, "", more[0]-less[0], more[1]-less[1])
 	}
 	_, err := mt.apply(&op.Concat{Target: mt.inodeID(target), Sources: []dfs.InodeID{mt.inodeID(src)}})
@@ -533,7 +544,12 @@ func (mt *modelTest) compareTreeWithModel() {
 func TestRandomOpsMatchModel(t *testing.T) {
 	property.Check(t, func(rt *rapid.T) {
 		h := newTestNamespace(t)
-		x := &modelTest{testNamespace: h, rt: rt, g: newParityGroupModel(), m: model{"/": {dir: true, mode: 0o755, group: "supergroup", ns: -1, ds: -1, truncateTo: -1}}}
+		x := &modelTest{
+			testNamespace: h,
+			rt:            rt,
+			g:             newParityGroupModel(),
+			m:             model{"/": {dir: true, mode: 0o755, group: "supergroup", ns: -1, ds: -1, truncateTo: -1}},
+		}
 		x.paths = []string{"/", "/a", "/b", "/a/b", "/a/c", "/a/b/c", "/a/b/d", "/b/a", "/b/a/e", "/f", "/g"}
 		h.s.EnableEvents()
 		h.mirror = treeFromInotifyEvents{"/": {dir: true, mode: 0o755, group: "supergroup"}}

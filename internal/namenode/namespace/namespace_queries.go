@@ -382,12 +382,28 @@ func (s *State) LeaseCount(holder string) int { return s.tree.NumLeasedFiles(hol
 func (s *State) Counts() Counts {
 	groups, members, departed, bytes := s.groups.countParityGroups()
 	return Counts{
-		Files: s.tree.Counters().Files, Directories: s.tree.Counters().DirCount, Blocks: s.tree.NumBlocks(),
-		OpenFiles: int64(s.tree.NumOpenFiles()), Leases: int64(s.tree.NumLeases()),
-		Retries: int64(s.retry.levels[levelCall].entries), RetriesCached: s.retry.added, Detached: int64(s.tree.NumDeletedSubtrees()),
-		Groups: groups, Members: members, DeletedDataBlocks: departed, ParityBytes: bytes,
-		Snapshots: int64(s.history.snap.snapshots.Len() - s.history.snap.window.pointCount), Points: int64(s.history.snap.window.pointCount), SnapshottableDirs: int64(s.history.snap.dirs.Len()),
-		NextInode: dfs.InodeID(s.tree.Counters().NextInode), NextBlock: dfs.BlockID(s.tree.Counters().NextBlock), NextStamp: dfs.GenStamp(s.tree.Counters().NextGenStamp),
+		Files:             s.tree.Counters().Files,
+		Directories:       s.tree.Counters().DirCount,
+		Blocks:            s.tree.NumBlocks(),
+		OpenFiles:         int64(s.tree.NumOpenFiles()),
+		Leases:            int64(s.tree.NumLeases()),
+		Retries:           int64(s.retry.levels[levelCall].entries),
+		RetriesCached:     s.retry.added,
+		Detached:          int64(s.tree.NumDeletedSubtrees()),
+		Groups:            groups,
+		Members:           members,
+		DeletedDataBlocks: departed,
+		ParityBytes:       bytes,
+		Snapshots: int64(
+			s.history.snap.snapshots.Len() - s.history.snap.window.pointCount,
+		),
+		Points:            int64(s.history.snap.window.pointCount),
+		SnapshottableDirs: int64(s.history.snap.dirs.Len()),
+		NextInode: dfs.InodeID(
+			s.tree.Counters().NextInode,
+		),
+		NextBlock: dfs.BlockID(s.tree.Counters().NextBlock),
+		NextStamp: dfs.GenStamp(s.tree.Counters().NextGenStamp),
 	}
 }
 
@@ -445,8 +461,15 @@ func (s *State) ForEachEncryptionZone(after dfs.InodeID, fn func(dfs.InodeID) bo
 func (s *State) blockInfo(ref uint32) op.BlockInfo {
 	b := s.tree.BlockAt(ref)
 	in := s.tree.InodeAt(s.tree.FileSlotOfBlock(ref))
-	info := op.BlockInfo{Block: b.ToDFSBlock(), State: b.State(), File: dfs.InodeID(in.ID()), Replication: in.Replication(), Policy: inode.ApplicableStoragePolicy(in.StoragePolicy(), in.Redundancy()),
-		Group: s.ParityBlockID(dfs.BlockID(b.ID())), EC: s.tree.ECPolicies().PolicyForRedundancy(in.Redundancy())}
+	info := op.BlockInfo{
+		Block:       b.ToDFSBlock(),
+		State:       b.State(),
+		File:        dfs.InodeID(in.ID()),
+		Replication: in.Replication(),
+		Policy:      inode.ApplicableStoragePolicy(in.StoragePolicy(), in.Redundancy()),
+		Group:       s.ParityBlockID(dfs.BlockID(b.ID())),
+		EC:          s.tree.ECPolicies().PolicyForRedundancy(in.Redundancy()),
+	}
 	// Use the highest replication factor that the file has in any snapshot. For a truncated block,
 	// that is the file that it was removed from.
 	if (in.HasFlag(inode.FlagSnapshot) || in.IsDeletedButRetained()) && info.EC == nil {

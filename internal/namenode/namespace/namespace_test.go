@@ -213,7 +213,9 @@ func TestImageKeepsManyBlockAndOpenFiles(t *testing.T) {
 	h.mustApply(&op.SetXAttr{Target: open, Flags: op.XAttrCreate, Name: "k", Value: []byte("v")})
 	h.mustApply(&op.SetACL{Target: open, Mode: 0o640, Entries: []dfs.ACLEntry{{Type: 0, Perm: 7, Name: "bob"}, {Type: 2, Perm: 7}}})
 	h.mustApply(&op.Cluster{Key: "k", Value: "v"})
-	h.mustApply(&op.Mkdirs{Head: op.Head{Call: protocol.CallID{Client: [16]byte{1}, Call: 7}}, Parent: dfs.RootInodeID, Names: []string{"q"}, Mode: 0o755, Owner: "u"})
+	h.mustApply(
+		&op.Mkdirs{Head: op.Head{Call: protocol.CallID{Client: [16]byte{1}, Call: 7}}, Parent: dfs.RootInodeID, Names: []string{"q"}, Mode: 0o755, Owner: "u"},
+	)
 	h.mustApply(&op.SetAttr{Target: h.inodeID("/q"), Mask: op.AttrNSQuota | op.AttrDSQuota, NSQuota: 10, DSQuota: 1 << 30})
 	require.NoError(t, h.s.CheckInvariants())
 	s := saveAndReloadImage(t, h.s)
@@ -224,7 +226,9 @@ func TestImageKeepsManyBlockAndOpenFiles(t *testing.T) {
 	// The original namespace and the one loaded from its fsimage must respond identically to
 	// further ops.
 	for _, st := range []*State{h.s, s} {
-		_, err := st.applyWithRetryCache(&op.Close{Head: op.Head{Time: 5}, File: open, Holder: "c1", Last: dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: 100}})
+		_, err := st.applyWithRetryCache(
+			&op.Close{Head: op.Head{Time: 5}, File: open, Holder: "c1", Last: dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: 100}},
+		)
 		require.NoError(t, err)
 		_, ok = st.RetryCacheResult(protocol.CallID{Client: [16]byte{1}, Call: 7})
 		require.True(t, ok)
@@ -334,7 +338,15 @@ func TestOpConflictsAfterAncestorRename(t *testing.T) {
 	h.mkdir("/a/b")
 	var w ResolvedPath
 	require.NoError(t, h.s.ResolvePath(&w, []string{"a", "b", "new"}))
-	create := &op.Create{Head: op.Head{Auth: h.s.PathPermissionHash(&w.Inodes[2])}, Parent: h.inodeID("/a/b"), Names: []string{"new"}, Holder: "me", Flags: protocol.CreateFlagCreate, Replication: 1, BlockSize: 1 << 20}
+	create := &op.Create{
+		Head:        op.Head{Auth: h.s.PathPermissionHash(&w.Inodes[2])},
+		Parent:      h.inodeID("/a/b"),
+		Names:       []string{"new"},
+		Holder:      "me",
+		Flags:       protocol.CreateFlagCreate,
+		Replication: 1,
+		BlockSize:   1 << 20,
+	}
 	h.mustApply(&op.Rename{SrcParent: h.inodeID("/a"), SrcName: "b", DstParent: h.inodeID("/a"), DstName: "c"})
 	_, err := h.apply(create)
 	require.True(t, dfs.Is(err, dfs.Conflict), "%v", err)

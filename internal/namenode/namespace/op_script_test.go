@@ -56,12 +56,27 @@ type scriptRunner struct {
 }
 
 var errorKindNames = map[dfs.Kind]string{
-	dfs.NotFound: "NotFound", dfs.AlreadyExists: "AlreadyExists", dfs.ParentNotDirectory: "ParentNotDirectory", dfs.NotDirectory: "NotDirectory", dfs.NotEmpty: "NotEmpty",
-	dfs.InvalidPath: "InvalidPath", dfs.IllegalArgument: "IllegalArgument", dfs.BeingCreated: "BeingCreated", dfs.LeaseExpired: "LeaseExpired",
-	dfs.TypeQuotaExceeded: "TypeQuotaExceeded", dfs.Unsupported: "Unsupported",
-	dfs.Conflict: "Stale", dfs.NSQuotaExceeded: "NSQuotaExceeded", dfs.DSQuotaExceeded: "DSQuotaExceeded", dfs.Other: "Other",
-	dfs.RecoveryInProgress: "RecoveryInProgress", dfs.NoXAttr: "NoXAttr", dfs.ACL: "ACL", dfs.RuntimeIllegal: "RuntimeIllegal",
-	dfs.ComponentTooLong: "ComponentTooLong", dfs.DirectoryTooFull: "DirectoryTooFull",
+	dfs.NotFound:           "NotFound",
+	dfs.AlreadyExists:      "AlreadyExists",
+	dfs.ParentNotDirectory: "ParentNotDirectory",
+	dfs.NotDirectory:       "NotDirectory",
+	dfs.NotEmpty:           "NotEmpty",
+	dfs.InvalidPath:        "InvalidPath",
+	dfs.IllegalArgument:    "IllegalArgument",
+	dfs.BeingCreated:       "BeingCreated",
+	dfs.LeaseExpired:       "LeaseExpired",
+	dfs.TypeQuotaExceeded:  "TypeQuotaExceeded",
+	dfs.Unsupported:        "Unsupported",
+	dfs.Conflict:           "Stale",
+	dfs.NSQuotaExceeded:    "NSQuotaExceeded",
+	dfs.DSQuotaExceeded:    "DSQuotaExceeded",
+	dfs.Other:              "Other",
+	dfs.RecoveryInProgress: "RecoveryInProgress",
+	dfs.NoXAttr:            "NoXAttr",
+	dfs.ACL:                "ACL",
+	dfs.RuntimeIllegal:     "RuntimeIllegal",
+	dfs.ComponentTooLong:   "ComponentTooLong",
+	dfs.DirectoryTooFull:   "DirectoryTooFull",
 }
 
 func (s *scriptRunner) applyAndFormatResult(o op.Op) string {
@@ -190,7 +205,9 @@ func (s *scriptRunner) runModifyCommand(args []string) string {
 	case "mv", "rename", "rename-over":
 		sp, sn, _ := s.resolvePath(args[1])
 		dp, dn, _ := s.resolvePath(args[2])
-		return s.applyAndFormatResult(&op.Rename{SrcParent: sp, SrcName: sn[0], DstParent: dp, DstName: dn[0], Legacy: args[0] == "mv", Overwrite: args[0] == "rename-over"})
+		return s.applyAndFormatResult(
+			&op.Rename{SrcParent: sp, SrcName: sn[0], DstParent: dp, DstName: dn[0], Legacy: args[0] == "mv", Overwrite: args[0] == "rename-over"},
+		)
 	case "concat":
 		return s.applyAndFormatResult(&op.Concat{Target: s.inodeID(args[1]), Sources: []dfs.InodeID{s.inodeID(args[2])}})
 	case "chmod":
@@ -202,7 +219,9 @@ func (s *scriptRunner) runModifyCommand(args []string) string {
 	case "policy":
 		return s.applyAndFormatResult(&op.SetAttr{Target: s.inodeID(args[1]), Mask: op.AttrPolicy, Policy: uint8(mustParseInt(args[2]))})
 	case "quota":
-		return s.applyAndFormatResult(&op.SetAttr{Target: s.inodeID(args[1]), Mask: op.AttrNSQuota | op.AttrDSQuota, NSQuota: mustParseInt(args[2]), DSQuota: mustParseInt(args[3])})
+		return s.applyAndFormatResult(
+			&op.SetAttr{Target: s.inodeID(args[1]), Mask: op.AttrNSQuota | op.AttrDSQuota, NSQuota: mustParseInt(args[2]), DSQuota: mustParseInt(args[3])},
+		)
 	case "typequota": // script command syntax: typequota PATH TYPE BYTES
 		t, _ := dfs.ParseStorageType(args[2])
 		return s.applyAndFormatResult(&op.SetAttr{Target: s.inodeID(args[1]), Mask: op.AttrTypeQuota, DSQuota: mustParseInt(args[3]), QuotaType: uint8(t)})
@@ -210,7 +229,13 @@ func (s *scriptRunner) runModifyCommand(args []string) string {
 		return s.applyAndFormatResult(&op.SetXAttr{Target: s.inodeID(args[1]), Flags: uint8(mustParseInt(args[2])), Name: args[3], Value: []byte("v")})
 	case "setacl": // "setacl PATH default|access" grants rwx to user bob
 		scope := map[string]dfs.ACLScope{"access": dfs.ACLAccess, "default": dfs.ACLDefault}[args[2]]
-		return s.applyAndFormatResult(&op.SetACL{Target: s.inodeID(args[1]), Mode: 0o770, Entries: []dfs.ACLEntry{{Type: 0, Scope: scope, Perm: 7, Name: "bob"}, {Type: 2, Scope: scope, Perm: 7}}})
+		return s.applyAndFormatResult(
+			&op.SetACL{
+				Target:  s.inodeID(args[1]),
+				Mode:    0o770,
+				Entries: []dfs.ACLEntry{{Type: 0, Scope: scope, Perm: 7, Name: "bob"}, {Type: 2, Scope: scope, Perm: 7}},
+			},
+		)
 	case "reassign":
 		return s.applyAndFormatResult(&op.ReassignLease{File: s.inodeID(args[1]), OldHolder: args[2], Holder: args[3]})
 	case "as": // "as PATH" puts PATH's current permission hash into the next op

@@ -110,7 +110,9 @@ func TestDeleteLargeTreeFreesParityGroups(t *testing.T) {
 	s := New(Options{})
 	_, err := s.applyWithRetryCache(&op.Mkdirs{Parent: dfs.RootInodeID, Names: []string{"keep"}, Mode: 0o755, Owner: "u"})
 	require.NoError(t, err)
-	_, err = s.applyWithRetryCache(&op.Create{Parent: dfs.RootInodeID + 1, Names: []string{"f"}, Owner: "u", Holder: "h", Flags: protocol.CreateFlagCreate, Replication: 2, BlockSize: 10})
+	_, err = s.applyWithRetryCache(
+		&op.Create{Parent: dfs.RootInodeID + 1, Names: []string{"f"}, Owner: "u", Holder: "h", Flags: protocol.CreateFlagCreate, Replication: 2, BlockSize: 10},
+	)
 	require.NoError(t, err)
 	last := dfs.Block{}
 	file := dfs.InodeID(s.tree.Counters().NextInode - 1)

@@ -84,7 +84,9 @@ func buildGoldenParityState(t *testing.T) *testNamespace {
 	// Replace the first parity group. Of its two blocks whose files were just deleted, the new
 	// parity drops b[6] but still covers b[2].
 	h.createParityGroup(4, first.Parity.ID, b[9], b[4], b[0], b[2])
-	h.mustApply(&op.ParityGroup{Head: op.Head{Call: protocol.CallID{Client: [16]byte{4}, Call: 3}}, Action: op.GroupDissolve, Parity: dfs.Block{ID: second.Parity.ID}})
+	h.mustApply(
+		&op.ParityGroup{Head: op.Head{Call: protocol.CallID{Client: [16]byte{4}, Call: 3}}, Action: op.GroupDissolve, Parity: dfs.Block{ID: second.Parity.ID}},
+	)
 	h.mustApply(&op.Append{File: h.inodeID("/a"), Holder: "h", Machine: "m"})
 	return h.testNamespace
 }
@@ -125,7 +127,16 @@ func TestParityGroupLifecycle(t *testing.T) {
 	g, ok := h.s.LookupParityGroup(r.Parity.ID)
 	require.True(t, ok)
 	require.Equal(t, r.Group, g)
-	require.Equal(t, protocol.ParityGroup{Parity: r.Parity, CRC: r.Group.CRC, Data: 4, Members: []protocol.ParityMember{newParityDataBlock(b[0]), newParityDataBlock(b[1]), newParityDataBlock(b[3])}}, g)
+	require.Equal(
+		t,
+		protocol.ParityGroup{
+			Parity:  r.Parity,
+			CRC:     r.Group.CRC,
+			Data:    4,
+			Members: []protocol.ParityMember{newParityDataBlock(b[0]), newParityDataBlock(b[1]), newParityDataBlock(b[3])},
+		},
+		g,
+	)
 	require.EqualValues(t, 1<<20, r.Parity.Length)
 	for i, want := range []dfs.BlockID{r.Parity.ID, r.Parity.ID, 0, r.Parity.ID} {
 		require.Equal(t, want, h.s.ParityBlockID(b[i].ID))

@@ -69,8 +69,14 @@ func (b *groupDataBlock) checksumType() dfs.ChecksumType {
 }
 
 func (b *groupDataBlock) toParityMember() protocol.ParityMember {
-	return protocol.ParityMember{Block: b.Block.ToDFSBlock(), CRC: b.crc, Checksum: b.checksumType(), BytesPer: int(b.bytesPerChecksum), Departed: b.isDeleted(),
-		Digest: b.digest}
+	return protocol.ParityMember{
+		Block:    b.Block.ToDFSBlock(),
+		CRC:      b.crc,
+		Checksum: b.checksumType(),
+		BytesPer: int(b.bytesPerChecksum),
+		Departed: b.isDeleted(),
+		Digest:   b.digest,
+	}
 }
 
 // parityRefBit marks an entry in the block ID index as a parity block rather than a data block.
@@ -120,7 +126,15 @@ func mixBlockDigestIntoTag(tag uint64, digest *protocol.BlockDigest) uint64 {
 
 // hashGroup returns a parity group's contribution to the state digest, excluding its data blocks.
 func (p *parityGroups) hashGroup(g *parityGroup) inode.SetHash {
-	return inode.HashRecordForDigest(mixBlockDigestIntoTag(inode.TagGroup, &g.digest), g.ID(), g.GenStamp(), g.PackedStateAndLength(), uint64(g.crc)|uint64(g.data)<<32, p.dataBlocks.At(g.first).ID(), 0)
+	return inode.HashRecordForDigest(
+		mixBlockDigestIntoTag(inode.TagGroup, &g.digest),
+		g.ID(),
+		g.GenStamp(),
+		g.PackedStateAndLength(),
+		uint64(g.crc)|uint64(g.data)<<32,
+		p.dataBlocks.At(g.first).ID(),
+		0,
+	)
 }
 
 // hashDataBlock returns a data block's contribution to the namespace digest. It includes the ID of
@@ -130,7 +144,15 @@ func (p *parityGroups) hashDataBlock(m *groupDataBlock) inode.SetHash {
 	if m.next != 0 {
 		next = p.dataBlocks.At(m.next).ID()
 	}
-	return inode.HashRecordForDigest(mixBlockDigestIntoTag(inode.TagGroupDataBlock, &m.digest), m.ID(), p.groups.At(m.group).ID(), m.GenStamp(), m.PackedStateAndLength(), uint64(m.crc)|uint64(m.bytesPerChecksum)<<32, next)
+	return inode.HashRecordForDigest(
+		mixBlockDigestIntoTag(inode.TagGroupDataBlock, &m.digest),
+		m.ID(),
+		p.groups.At(m.group).ID(),
+		m.GenStamp(),
+		m.PackedStateAndLength(),
+		uint64(m.crc)|uint64(m.bytesPerChecksum)<<32,
+		next,
+	)
 }
 
 // forEachDataBlock calls fn for each data block of a parity group, in order. fn may free the
@@ -154,7 +176,14 @@ func (p *parityGroups) inParityGroupError(b *inode.Block) error {
 
 // insertParityGroup adds a validated parity group; isDeleted reports which data blocks are deleted.
 // The blocks are linked last to first, since each record needs its successor's slot.
-func (p *parityGroups) insertParityGroup(parity *dfs.Block, crc uint32, digest protocol.BlockDigest, fullGroupSize uint8, dataBlocks []protocol.ParityMember, isDeleted func(k int) bool) uint32 {
+func (p *parityGroups) insertParityGroup(
+	parity *dfs.Block,
+	crc uint32,
+	digest protocol.BlockDigest,
+	fullGroupSize uint8,
+	dataBlocks []protocol.ParityMember,
+	isDeleted func(k int) bool,
+) uint32 {
 	slot := p.groups.Alloc()
 	g := p.groups.MutableAt(slot)
 	g.Block = inode.NewBlock(*parity, protocol.BlockCompleted)
@@ -311,7 +340,8 @@ func (p *parityGroups) checkDataBlocksUnchanged(o *op.ParityGroup, replacedSlot 
 		return dfs.Errorf(dfs.Conflict, "parity group of %s: %s %s", o.Parity, b, what)
 	}
 	id := uint64(o.Parity.ID)
-	if id == 0 || id >= p.tree.Counters().NextBlock || uint64(o.Parity.GenStamp) >= p.tree.Counters().NextGenStamp || p.tree.BlockRefByInternalID(id) != 0 || p.byBlock.Get(id) != 0 {
+	if id == 0 || id >= p.tree.Counters().NextBlock || uint64(o.Parity.GenStamp) >= p.tree.Counters().NextGenStamp || p.tree.BlockRefByInternalID(id) != 0 ||
+		p.byBlock.Get(id) != 0 {
 		return conflict(o.Parity, "was not allocated for it, or is in use")
 	}
 	if max(p.groups.Len(), p.dataBlocks.Len()) >= parityRefBit-reservedGroupSlots {

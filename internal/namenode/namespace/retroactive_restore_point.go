@@ -30,7 +30,12 @@ type undoKey struct {
 // NewUndoCollector returns an UndoCollector that rebuilds the namespace as of the past transaction
 // txid. The until argument is the transaction ID of the first restore point after txid.
 func NewUndoCollector(txid dfs.TxID, timeMillis int64, until dfs.TxID) *UndoCollector {
-	return &UndoCollector{op: op.Recall{TxID: txid, When: timeMillis, Until: until}, seen: map[undoKey]int{}, blocks: map[undoKey][]uint64{}, quotas: map[uint64]bool{}}
+	return &UndoCollector{
+		op:     op.Recall{TxID: txid, When: timeMillis, Until: until},
+		seen:   map[undoKey]int{},
+		blocks: map[undoKey][]uint64{},
+		quotas: map[uint64]bool{},
+	}
 }
 
 // AddUndoRecord adds a transaction's undo record. Call it in order for each transaction up to the
@@ -146,8 +151,24 @@ func (t *versionedTree) createRetroactiveRestorePoint(o *op.Recall) (any, error)
 	if next == 0 {
 		next = until.nextInodeID
 	}
-	m := &snapshotEntry{number: restorePointNumberAt(o.TxID), root: uint64(dfs.RootInodeID), name: r.Name, time: o.When, nextInodeID: next, captureOpenFiles: true, pointTxID: uint64(o.TxID), inWindow: true}
-	c := restorePointBuilder{s: t, m: m, until: until, versions: map[uint64]*op.VersionRecord{}, inTree: map[uint64]bool{uint64(dfs.RootInodeID): true}, quotas: map[uint64]*dirQuotas{}}
+	m := &snapshotEntry{
+		number:           restorePointNumberAt(o.TxID),
+		root:             uint64(dfs.RootInodeID),
+		name:             r.Name,
+		time:             o.When,
+		nextInodeID:      next,
+		captureOpenFiles: true,
+		pointTxID:        uint64(o.TxID),
+		inWindow:         true,
+	}
+	c := restorePointBuilder{
+		s:        t,
+		m:        m,
+		until:    until,
+		versions: map[uint64]*op.VersionRecord{},
+		inTree:   map[uint64]bool{uint64(dfs.RootInodeID): true},
+		quotas:   map[uint64]*dirQuotas{},
+	}
 	for k := range o.Versions {
 		v := &o.Versions[k]
 		if v.Inode >= next || t.tree.SlotByID(v.Inode) == 0 {

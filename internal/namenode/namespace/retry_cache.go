@@ -127,7 +127,13 @@ func hashCallID(call *protocol.CallID) uint64 {
 func (c *retryCache) indexHash(call *protocol.CallID) uint64 {
 	const shift = 64 - inode.SegmentBits
 	client, number := inode.HashBytes(c.seed, call.Client[:]), uint64(uint32(call.Call))
-	return inode.MixHashWords(client^inode.MixC, number>>4^inode.MixD)>>shift<<shift | inode.MixHashWords(client^inode.MixE, number^inode.MixA)<<inode.SegmentBits>>inode.SegmentBits
+	return inode.MixHashWords(
+		client^inode.MixC,
+		number>>4^inode.MixD,
+	)>>shift<<shift | inode.MixHashWords(
+		client^inode.MixE,
+		number^inode.MixA,
+	)<<inode.SegmentBits>>inode.SegmentBits
 }
 
 func (e *retryEntry) callID() protocol.CallID { return protocol.CallID{Client: e.client, Call: e.call} }

@@ -47,7 +47,10 @@ type rollback struct {
 func (s *State) validateRollbackOp(snapshot *snapshotEntry) (err error) {
 	s.history.snap.dirs.Scan(func(id uint64, root snapshottableDir) bool {
 		if s.history.dirHasSnapshots(root) && !s.history.snapshotContainsInode(id, snapshot) {
-			err = snapshotError("The directory %s has snapshots and did not exist at that restore point. Delete its snapshots first.", s.tree.FullPath(s.tree.SlotByID(id)))
+			err = snapshotError(
+				"The directory %s has snapshots and did not exist at that restore point. Delete its snapshots first.",
+				s.tree.FullPath(s.tree.SlotByID(id)),
+			)
 		}
 		return err == nil
 	})
@@ -84,8 +87,12 @@ func (s *State) rejectRollbackDuringRecovery(slot uint32, snapshot *snapshotEntr
 	}
 	_, copied := s.history.snap.truncateSources.Get(in.ID())
 	shadowID, _ := s.history.snap.shadowFiles.Get(in.ID())
-	if s.history.findFileSharingBlock(in.ID(), s.tree.BlockAt(last).ID()) != 0 || s.tree.BlockAt(last).State() == protocol.BlockUnderRecovery && !copied || shadowID != 0 && !copied && s.tree.InodeAt(s.tree.SlotByID(shadowID)).HasFlag(inode.FlagOpen) {
-		return &dfs.Error{Kind: dfs.Retriable, Msg: "The last block of " + s.tree.FullPath(slot) + " is being truncated or recovered. Try again in a few seconds."}
+	if s.history.findFileSharingBlock(in.ID(), s.tree.BlockAt(last).ID()) != 0 || s.tree.BlockAt(last).State() == protocol.BlockUnderRecovery && !copied ||
+		shadowID != 0 && !copied && s.tree.InodeAt(s.tree.SlotByID(shadowID)).HasFlag(inode.FlagOpen) {
+		return &dfs.Error{
+			Kind: dfs.Retriable,
+			Msg:  "The last block of " + s.tree.FullPath(slot) + " is being truncated or recovered. Try again in a few seconds.",
+		}
 	}
 	return nil
 }

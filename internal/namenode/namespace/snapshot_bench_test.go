@@ -60,7 +60,18 @@ func BenchmarkDirSnapshots(b *testing.B) {
 		snapshot(op.SnapshotCreate, t.of)
 		since := processCPUTime()
 		for i := range names {
-			must(&op.Create{Parent: here, Names: names[i : i+1], Mode: 0o644, Owner: "u", Holder: "h", Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20})
+			must(
+				&op.Create{
+					Parent:      here,
+					Names:       names[i : i+1],
+					Mode:        0o644,
+					Owner:       "u",
+					Holder:      "h",
+					Flags:       protocol.CreateFlagCreate,
+					Replication: 3,
+					BlockSize:   1 << 20,
+				},
+			)
 		}
 		t.took = append(t.took, float64((processCPUTime()-since).Nanoseconds())/float64(len(names)))
 		for _, name := range names {

@@ -118,7 +118,8 @@ func (t *versionedTree) wasDeletedWithoutRename(x snapshotInode, list []*snapsho
 		lo = next.until
 	}
 	dir := snapshotInode{id: v.parent, slot: t.tree.SlotByID(v.parent)}
-	return t.lastSnapshotBeforeChildArrived(snapshotDirEntry{dir.id, v.name, x.id}, dir) == t.normalizeSnapshotNumber(v.since) || t.newestSnapshotWithInodeAmong(list, x.id, lo, math.MaxUint64-1) == nil
+	return t.lastSnapshotBeforeChildArrived(snapshotDirEntry{dir.id, v.name, x.id}, dir) == t.normalizeSnapshotNumber(v.since) ||
+		t.newestSnapshotWithInodeAmong(list, x.id, lo, math.MaxUint64-1) == nil
 }
 
 // truncatedBytesKeptBySnapshots returns the size of the blocks that a file lost to truncates and

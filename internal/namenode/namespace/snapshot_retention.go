@@ -234,7 +234,8 @@ func (s *State) freeInodesPastHistoryWindow(limit int, r *op.DeleteResult) int {
 // snapshotted directory. If inodeSlots lists only part of the subtree, it assumes so whenever any
 // directory is snapshottable.
 func (t *versionedTree) subtreeMayBeInSnapshot(inodeSlots []uint32, listIsComplete bool) bool {
-	return t.snap.dirs.Len() > 0 && (!listIsComplete || slices.ContainsFunc(inodeSlots, func(i uint32) bool { return t.tree.InodeAt(i).HasFlag(inode.FlagSnapshot) }))
+	return t.snap.dirs.Len() > 0 &&
+		(!listIsComplete || slices.ContainsFunc(inodeSlots, func(i uint32) bool { return t.tree.InodeAt(i).HasFlag(inode.FlagSnapshot) }))
 }
 
 // chargeRetainedInodeToQuota charges a deleted inode to the quotas of the directory with its newest

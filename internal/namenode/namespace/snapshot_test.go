@@ -70,7 +70,19 @@ func readTreeIntoCopy(t require.TestingT, s *State, path string) treeCopy {
 		}
 		require.Equal(t, children, n.Children, path)
 		see, _ := s.history.lookupSnapshotInodeByID(n.ID)
-		c.lines[path] = fmt.Sprint(n.ID.WithoutSnapshot(), n.Type, n.Mode, n.Owner, n.Group, n.ModTime, n.Length, n.Replication, n.EC, s.XAttrs(n.ID), s.ACL(n.ID))
+		c.lines[path] = fmt.Sprint(
+			n.ID.WithoutSnapshot(),
+			n.Type,
+			n.Mode,
+			n.Owner,
+			n.Group,
+			n.ModTime,
+			n.Length,
+			n.Replication,
+			n.EC,
+			s.XAttrs(n.ID),
+			s.ACL(n.ID),
+		)
 		c.policies[path] = st.StoragePolicy
 		c.quotas[path] = s.history.quotasAtSnapshot(uint64(n.ID.WithoutSnapshot()), see.snapshot).ns
 	}
@@ -251,7 +263,9 @@ func (s *snapshotModelTest) randomActionsByName() map[string]func(*rapid.T) {
 		},
 		"chmod": func(*rapid.T) {
 			_, n := s.pickRandomInode("of", matchAnyInode)
-			s.mustApply(&op.SetAttr{Target: n.ID, Mask: op.AttrMode | op.AttrModTime, Mode: dfs.Mode(rapid.IntRange(0, 0o777).Draw(s.rt, "mode")), ModTime: s.time})
+			s.mustApply(
+				&op.SetAttr{Target: n.ID, Mask: op.AttrMode | op.AttrModTime, Mode: dfs.Mode(rapid.IntRange(0, 0o777).Draw(s.rt, "mode")), ModTime: s.time},
+			)
 		},
 		"xattr": func(*rapid.T) {
 			_, n := s.pickRandomInode("of", matchAnyInode)
@@ -270,7 +284,13 @@ func (s *snapshotModelTest) randomActionsByName() map[string]func(*rapid.T) {
 		// The model does not track quota usage; CheckInvariants verifies it.
 		"quota": func(*rapid.T) {
 			_, d := s.pickRandomInode("of", isDir)
-			s.mustApply(newStorageTypeQuotaOp(d.ID, dfs.QuotaTypes[rapid.IntRange(0, 1).Draw(s.rt, "medium")], rapid.SampledFrom([]int64{-1, 1 << 40}).Draw(s.rt, "limit")))
+			s.mustApply(
+				newStorageTypeQuotaOp(
+					d.ID,
+					dfs.QuotaTypes[rapid.IntRange(0, 1).Draw(s.rt, "medium")],
+					rapid.SampledFrom([]int64{-1, 1 << 40}).Draw(s.rt, "limit"),
+				),
+			)
 			s.mustApply(newSetNamespaceQuotaOp(d.ID, rapid.SampledFrom([]int64{-1, 1 << 40, 1 << 41}).Draw(s.rt, "names")))
 		},
 		"delete": func(*rapid.T) {

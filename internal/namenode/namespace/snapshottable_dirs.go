@@ -82,7 +82,11 @@ func (t *versionedTree) checkNoSnapshotsBelow(slot uint32) error {
 		return nil
 	}
 	if r := t.findSnapshottableDirInSubtree(slot, t.dirHasSnapshots); r != 0 {
-		return snapshotError("The directory %s cannot be deleted since %s is snapshottable and already has snapshots", t.tree.FullPath(slot), t.tree.FullPath(r))
+		return snapshotError(
+			"The directory %s cannot be deleted since %s is snapshottable and already has snapshots",
+			t.tree.FullPath(slot),
+			t.tree.FullPath(r),
+		)
 	}
 	return nil
 }
@@ -147,7 +151,10 @@ func (t *versionedTree) setSnapshottableDir(inodeID uint64, next snapshottableDi
 		t.sum.Sub(hashSnapshottableDir(inodeID, old))
 	}
 	oldCounts, newCounts := old.snapshottableDirCounts(), next.snapshottableDirCounts()
-	t.adjustSnapshottableDirCounts(t.tree.SlotByID(inodeID), snapshottableCount{newCounts.all - oldCounts.all, newCounts.withSnapshots - oldCounts.withSnapshots})
+	t.adjustSnapshottableDirCounts(
+		t.tree.SlotByID(inodeID),
+		snapshottableCount{newCounts.all - oldCounts.all, newCounts.withSnapshots - oldCounts.withSnapshots},
+	)
 	if newCounts.all > 0 {
 		t.snap.dirs.Set(inodeID, next)
 		t.sum.Add(hashSnapshottableDir(inodeID, next))
@@ -191,7 +198,15 @@ func hashSnapshot(snapshot *snapshotEntry) inode.SetHash {
 	if snapshot.inWindow {
 		bits |= 1 << 62
 	}
-	return inode.HashRecordForDigest(inode.TagSnapshot, snapshot.number, snapshot.root, inode.HashString(snapshot.name), uint64(snapshot.time), snapshot.nextInodeID, bits)
+	return inode.HashRecordForDigest(
+		inode.TagSnapshot,
+		snapshot.number,
+		snapshot.root,
+		inode.HashString(snapshot.name),
+		uint64(snapshot.time),
+		snapshot.nextInodeID,
+		bits,
+	)
 }
 
 // hashSnapshottableDir returns a snapshottable directory's contribution to the digest. Its

@@ -27,7 +27,9 @@ func buildGoldenTypeQuotaState(t *testing.T) *testNamespace {
 	h.mustApply(newStorageTypeQuotaOp(fast, dfs.StorageSSD, 5<<20))
 	h.mustApply(newStorageTypeQuotaOp(fast, dfs.StorageNVDIMM, 0))
 	h.mustApply(newStorageTypeQuotaOp(h.inodeID("/hot/fast/deep"), dfs.StorageArchive, 7))
-	h.mustApply(&op.SetAttr{Target: h.writeFile("/hot/fast/deep/cold", 10), Mask: op.AttrPolicy, Policy: 2}) // the policy change makes the file exceed a type quota
+	h.mustApply(
+		&op.SetAttr{Target: h.writeFile("/hot/fast/deep/cold", 10), Mask: op.AttrPolicy, Policy: 2},
+	) // the policy change makes the file exceed a type quota
 	h.mustApply(&op.SetAttr{Target: h.inodeID("/hot/f"), Mask: op.AttrReplication, Replication: 9})
 	_, err := h.apply(&op.SetAttr{Target: h.inodeID("/hot/fast/deep/cold"), Mask: op.AttrReplication, Replication: 9})
 	require.True(t, dfs.Is(err, dfs.TypeQuotaExceeded), "%v", err)

@@ -131,8 +131,10 @@ func TestBlockGroupIDAllocation(t *testing.T) {
 		_, ok := h.s.Block(unknown)
 		require.False(t, ok, unknown)
 	}
-	_, err := h.apply(&op.ParityGroup{Action: op.GroupCommit, Data: 2, Parity: h.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*protocol.GroupChange).Parity,
-		Members: []protocol.ParityMember{{Block: groups[1].Block}}})
+	_, err := h.apply(
+		&op.ParityGroup{Action: op.GroupCommit, Data: 2, Parity: h.mustApply(&op.ParityGroup{Action: op.GroupAllocate}).(*protocol.GroupChange).Parity,
+			Members: []protocol.ParityMember{{Block: groups[1].Block}}},
+	)
 	require.Error(t, err, "a block group joins no parity group")
 	deleted := h.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "f"}).(*op.DeleteResult)
 	require.Equal(t, []dfs.Block{groups[0].Block, groups[1].Block}, deleted.Blocks)

@@ -129,7 +129,9 @@ func checkACLSize(acl []dfs.ACLEntry) error {
 		n    int
 	}{{"access", len(access)}, {"default", len(defaults)}} {
 		if part.n > dfs.MaxACLEntries {
-			return InvalidACLError("ACL has " + strconv.Itoa(part.n) + " " + part.name + " entries, which exceeds maximum of " + strconv.Itoa(dfs.MaxACLEntries) + ".")
+			return InvalidACLError(
+				"ACL has " + strconv.Itoa(part.n) + " " + part.name + " entries, which exceeds maximum of " + strconv.Itoa(dfs.MaxACLEntries) + ".",
+			)
 		}
 	}
 	return nil

@@ -94,7 +94,10 @@ func TestResolvedPathFindsParentAndAncestor(t *testing.T) {
 }
 
 func TestPermissionCheckAllocatesNothing(t *testing.T) {
-	w := namespace.ResolvedPath{Names: []string{"a", "b"}, Inodes: []namespace.Inode{newDirInode("h", "s", 0o755), newDirInode("h", "s", 0o755), newFileInode("h", "s", 0o644)}}
+	w := namespace.ResolvedPath{
+		Names:  []string{"a", "b"},
+		Inodes: []namespace.Inode{newDirInode("h", "s", 0o755), newDirInode("h", "s", 0o755), newFileInode("h", "s", 0o644)},
+	}
 	who := &Checker{User: "bob", Groups: []string{"x", "y"}}
 	require.Zero(t, testing.AllocsPerRun(100, func() {
 		if who.CheckPermission(&w, RequiredAccess{Target: dfs.Read}) != nil {

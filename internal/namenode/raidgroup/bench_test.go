@@ -25,7 +25,13 @@ const (
 
 func (n groupedNamespace) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	i := int(id - dfs.FirstBlockID)
-	f := protocol.BlockMeta{GenStamp: dfs.FirstGenStamp, Length: testBlockSize, Replication: 3, Policy: raid5Policy(benchDataBlocks), State: protocol.BlockCompleted}
+	f := protocol.BlockMeta{
+		GenStamp:    dfs.FirstGenStamp,
+		Length:      testBlockSize,
+		Replication: 3,
+		Policy:      raid5Policy(benchDataBlocks),
+		State:       protocol.BlockCompleted,
+	}
 	switch {
 	case i < 0 || i >= n.n+n.n/benchDataBlocks:
 		return protocol.BlockMeta{}, false
@@ -77,7 +83,10 @@ func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manage
 	require.NoError(tb, err)
 	reports := make([][]protocol.Replica, benchNodes)
 	add := func(id dfs.BlockID, node int) {
-		reports[node%benchNodes] = append(reports[node%benchNodes], protocol.Replica{Block: dfs.Block{ID: id, GenStamp: dfs.FirstGenStamp, Length: testBlockSize}})
+		reports[node%benchNodes] = append(
+			reports[node%benchNodes],
+			protocol.Replica{Block: dfs.Block{ID: id, GenStamp: dfs.FirstGenStamp, Length: testBlockSize}},
+		)
 	}
 	for i := range n {
 		add(dfs.FirstBlockID+dfs.BlockID(i), i/benchDataBlocks+i%benchDataBlocks)
@@ -161,7 +170,10 @@ func BenchmarkParityTick(b *testing.B) {
 }
 
 func sendBenchHeartbeat(tb testing.TB, m *blockmanager.Manager, now time.Time, uuid string) {
-	_, err := m.Heartbeat(now, &blockmanager.Heartbeat{UUID: uuid, Storages: []dfs.StorageReport{{UUID: "s", Type: dfs.StorageDisk, Capacity: 1 << 50, Remaining: 1 << 49}}})
+	_, err := m.Heartbeat(
+		now,
+		&blockmanager.Heartbeat{UUID: uuid, Storages: []dfs.StorageReport{{UUID: "s", Type: dfs.StorageDisk, Capacity: 1 << 50, Remaining: 1 << 49}}},
+	)
 	require.NoError(tb, err)
 }
 
@@ -179,7 +191,10 @@ func BenchmarkFormGroups(b *testing.B) {
 		targets := w.m.ChooseTargets(&blockmanager.PlaceRequest{Count: 2, Size: 1, Policy: f.Policy})
 		w.m.BlockAllocated(w.now, blk, targets)
 		for _, t := range targets {
-			require.NoError(b, w.m.ProcessIncrementalReport(w.now, t.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: t.Storage, Block: blk}}))
+			require.NoError(
+				b,
+				w.m.ProcessIncrementalReport(w.now, t.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: t.Storage, Block: blk}}),
+			)
 		}
 		f.State, f.Length = protocol.BlockCompleted, blk.Length
 		w.facts[blk.ID] = f

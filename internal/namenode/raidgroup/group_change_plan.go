@@ -217,7 +217,8 @@ func (g *Groups) canEncodeParityOnNode(n *planner.Node) bool {
 			planned++
 		}
 	}
-	return n.InService() && !g.cluster.IsStale(n) && g.nodes.stateOf(n).encodings+planned < g.cfg.Streams && !g.cluster.Now.Before(g.nodes.stateOf(n).retry.notBefore)
+	return n.InService() && !g.cluster.IsStale(n) && g.nodes.stateOf(n).encodings+planned < g.cfg.Streams &&
+		!g.cluster.Now.Before(g.nodes.stateOf(n).retry.notBefore)
 }
 
 // planReplacementGroup plans a parity group to replace an existing one, with its parity on the same
@@ -225,7 +226,11 @@ func (g *Groups) canEncodeParityOnNode(n *planner.Node) bool {
 func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Node, dataBlocks []dfs.Block, usedNodes []*planner.Node) {
 	k := s.Parity.Data
 	if q := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k); q != nil && len(dataBlocks) < k {
-		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: usedNodes, minCount: 1, wantCount: k - len(dataBlocks), groupSize: k + 1, targetLength: s.Parity.Parity.Length})
+		got := g.dequeueBlocksForGroup(
+			parityNode,
+			q,
+			blockSelectionCriteria{usedNodes: usedNodes, minCount: 1, wantCount: k - len(dataBlocks), groupSize: k + 1, targetLength: s.Parity.Parity.Length},
+		)
 		if all := slices.Concat(dataBlocks, toDFSBlocks(got)); haveSimilarBlockLengths(all) || g.hasOnlyFewCandidates(len(got)) {
 			dataBlocks = all
 		} else {
@@ -377,7 +382,8 @@ func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *ung
 			continue
 		}
 		living, stay, departed := countDataBlocks(s)
-		if s.Blocks[0].Home == nil || s.Blocks[0].Home.Node != parityNode || living >= s.Parity.Data || g.changes.byParity[parity] != nil || departed > 0 || stay < living {
+		if s.Blocks[0].Home == nil || s.Blocks[0].Home.Node != parityNode || living >= s.Parity.Data || g.changes.byParity[parity] != nil || departed > 0 ||
+			stay < living {
 			if g.replicas.SetBlockFlag(parity, flagUnfilled, false) {
 				// The parity group was dropped from this DataNode's list of groups with room for
 				// more blocks. Have it rechecked, which adds it to the right DataNode's list if it
@@ -401,7 +407,17 @@ func (g *Groups) planAddingBlocksToPartialGroup(parityNode *planner.Node, q *ung
 		if queueIsIdle {
 			needed = min(1, needed)
 		}
-		got := g.dequeueBlocksForGroup(parityNode, q, blockSelectionCriteria{usedNodes: taken, minCount: max(1, needed), wantCount: q.k - living, groupSize: q.k + 1, targetLength: s.Parity.Parity.Length})
+		got := g.dequeueBlocksForGroup(
+			parityNode,
+			q,
+			blockSelectionCriteria{
+				usedNodes:    taken,
+				minCount:     max(1, needed),
+				wantCount:    q.k - living,
+				groupSize:    q.k + 1,
+				targetLength: s.Parity.Parity.Length,
+			},
+		)
 		members = append(members, toDFSBlocks(got)...)
 		if got != nil && (haveSimilarBlockLengths(members) || g.hasOnlyFewCandidates(len(got))) {
 			g.recordPlannedGroupChange(Plan{Replaces: parity, Members: members, Data: q.k}, parityNode)

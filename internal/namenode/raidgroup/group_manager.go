@@ -165,7 +165,11 @@ func (g *Groups) Stats(numWithoutTarget int64) Stats {
 		st.Waiting += st.Candidates
 		st.WaitReason = fmt.Sprintf("%d blocks stay replicated: a parity group needs 3 DataNodes in service, there are %d", st.Candidates, capable)
 	} else if st.Waiting > 0 {
-		st.WaitReason = fmt.Sprintf("%d blocks of parity groups are waiting for a DataNode that has free space and no block of their group (%d in service)", st.Waiting, capable)
+		st.WaitReason = fmt.Sprintf(
+			"%d blocks of parity groups are waiting for a DataNode that has free space and no block of their group (%d in service)",
+			st.Waiting,
+			capable,
+		)
 	}
 	return st
 }

@@ -45,8 +45,15 @@ type pendingStep struct {
 	run  func()
 }
 
-var parityTestConfig = blockmanager.Config{Seed: 1, Liveness: blockmanager.Liveness{MaxPause: time.Hour, Recheck: time.Second, Stale: 10 * time.Second},
-	Repair: blockmanager.RepairConfig{PendingTimeout: time.Minute, DecommissionInterval: 6 * time.Second}, Parity: raidgroup.Config{Idle: 10 * time.Second, Retry: 5 * time.Second, Hold: 20 * time.Second}}
+var parityTestConfig = blockmanager.Config{
+	Seed:     1,
+	Liveness: blockmanager.Liveness{MaxPause: time.Hour, Recheck: time.Second, Stale: 10 * time.Second},
+	Repair: blockmanager.RepairConfig{
+		PendingTimeout:       time.Minute,
+		DecommissionInterval: 6 * time.Second,
+	},
+	Parity: raidgroup.Config{Idle: 10 * time.Second, Retry: 5 * time.Second, Hold: 20 * time.Second},
+}
 
 func newParityCluster(t require.TestingT, nodes int, racks ...string) *parityCluster {
 	w := &parityCluster{fakeCluster: newFakeCluster(t, parityTestConfig), blockData: map[dfs.BlockID][]byte{}, acked: map[dfs.BlockID]bool{},
@@ -119,7 +126,8 @@ func (pc *parityCluster) nodeMasksByBlock() map[dfs.BlockID]uint64 {
 		for _, disk := range n.disks {
 			for id, r := range disk {
 				f, ok := pc.facts[id]
-				if ok && r.State == dfs.ReplicaFinalized && r.Block.GenStamp == f.GenStamp && r.Block.Length == f.Length && (len(pc.corrupt) == 0 || !pc.corrupt[replicaKey(n, id)]) {
+				if ok && r.State == dfs.ReplicaFinalized && r.Block.GenStamp == f.GenStamp && r.Block.Length == f.Length &&
+					(len(pc.corrupt) == 0 || !pc.corrupt[replicaKey(n, id)]) {
 					all[id] |= 1 << i
 				}
 			}
@@ -410,7 +418,8 @@ func (pc *parityCluster) commitGroup(m *blockmanager.Manager, formed *raidgroup.
 	stale := pc.rejectEdit != nil && pc.rejectEdit()
 	for _, p := range g.Members {
 		f, ok := pc.facts[p.Block.ID]
-		if !ok || f.State != protocol.BlockCompleted || f.GenStamp != p.Block.GenStamp || f.Length != p.Block.Length || f.Kind != protocol.BlockOfFile || f.Group != 0 && f.Group != formed.Replaces {
+		if !ok || f.State != protocol.BlockCompleted || f.GenStamp != p.Block.GenStamp || f.Length != p.Block.Length || f.Kind != protocol.BlockOfFile ||
+			f.Group != 0 && f.Group != formed.Replaces {
 			stale = true
 		}
 	}
@@ -430,7 +439,13 @@ func (pc *parityCluster) commitGroup(m *blockmanager.Manager, formed *raidgroup.
 		pc.facts[p.Block.ID] = f
 	}
 	pc.groups[g.Parity.ID] = g
-	pc.facts[g.Parity.ID] = protocol.BlockMeta{GenStamp: g.Parity.GenStamp, Length: g.Parity.Length, State: protocol.BlockCompleted, Kind: protocol.BlockOfParity, Group: g.Parity.ID}
+	pc.facts[g.Parity.ID] = protocol.BlockMeta{
+		GenStamp: g.Parity.GenStamp,
+		Length:   g.Parity.Length,
+		State:    protocol.BlockCompleted,
+		Kind:     protocol.BlockOfParity,
+		Group:    g.Parity.ID,
+	}
 	pc.notifyGroupChange(m, c)
 }
 

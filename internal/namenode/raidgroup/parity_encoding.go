@@ -64,8 +64,14 @@ func (g *Groups) ScheduleEncode(plan Plan, parity dfs.Block) bool {
 	g.encodings[parity.ID] = f
 	g.stats.Forming++
 	g.nodes.stateOf(f.parityNode).encodings++
-	c := protocol.Command{Kind: protocol.CmdReconstruct, Block: f.parity, NewLength: -1, Targets: []protocol.Target{target.ToCommandTarget()}, Sources: f.sources,
-		Sum: protocol.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512}}
+	c := protocol.Command{
+		Kind:      protocol.CmdReconstruct,
+		Block:     f.parity,
+		NewLength: -1,
+		Targets:   []protocol.Target{target.ToCommandTarget()},
+		Sources:   f.sources,
+		Sum:       protocol.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512},
+	}
 	c.Sum.CRC, c.Sum.HasCRC = f.expectedParityCRC()
 	g.replicas.ScheduleEncode(f.parityNode, c)
 	return true
@@ -247,7 +253,15 @@ func (e *encodeTask) buildParityGroupRecord(r *protocol.ReconstructionResult) (g
 	}
 	for i, s := range e.sources {
 		if m := r.Members[i]; m.Block != s.Block || s.HasCRC && m.CRC != s.CRC {
-			return group, dfs.Errorf(dfs.Corrupt, "parity %v was encoded from %v with CRC32C %08x instead of %v with %08x", e.parity, m.Block, m.CRC, s.Block, s.CRC)
+			return group, dfs.Errorf(
+				dfs.Corrupt,
+				"parity %v was encoded from %v with CRC32C %08x instead of %v with %08x",
+				e.parity,
+				m.Block,
+				m.CRC,
+				s.Block,
+				s.CRC,
+			)
 		}
 	}
 	group = protocol.ParityGroup{Parity: e.parity, CRC: r.CRC, Data: e.plan.Data, Digest: r.Digest}

@@ -42,9 +42,32 @@ func TestBlocksSurviveRandomFaults(t *testing.T) {
 		for range rapid.IntRange(1, 12).Draw(t, "first") {
 			c.writeRandomBlock()
 		}
-		ops := []func(){c.writeRandomBlock, c.writeRandomBlock, c.deleteRandomFile, c.sendRandomNodeHeartbeat, c.sendRandomNodeHeartbeat, c.sendRandomNodeHeartbeat, c.executeCommandsOnRandomNodes, c.executeCommandsOnRandomNodes, c.executeCommandsOnRandomNodes,
-			c.deliverRandomMessage, c.deliverRandomMessage, c.deliverRandomMessage, c.scheduleParityGroupChanges, c.advanceTimeWithHeartbeats, c.runClusterWithoutFaults, c.killRandomDataNode, c.restartRandomDataNode, c.corruptRandomReplica, c.setRandomAdminState,
-			c.ungroupAndModifyRandomBlock, c.setRandomStoragePolicy, c.maybeRestartNameNode, c.sendRandomNodeBlockReport, c.moveRandomReplica}
+		ops := []func(){
+			c.writeRandomBlock,
+			c.writeRandomBlock,
+			c.deleteRandomFile,
+			c.sendRandomNodeHeartbeat,
+			c.sendRandomNodeHeartbeat,
+			c.sendRandomNodeHeartbeat,
+			c.executeCommandsOnRandomNodes,
+			c.executeCommandsOnRandomNodes,
+			c.executeCommandsOnRandomNodes,
+			c.deliverRandomMessage,
+			c.deliverRandomMessage,
+			c.deliverRandomMessage,
+			c.scheduleParityGroupChanges,
+			c.advanceTimeWithHeartbeats,
+			c.runClusterWithoutFaults,
+			c.killRandomDataNode,
+			c.restartRandomDataNode,
+			c.corruptRandomReplica,
+			c.setRandomAdminState,
+			c.ungroupAndModifyRandomBlock,
+			c.setRandomStoragePolicy,
+			c.maybeRestartNameNode,
+			c.sendRandomNodeBlockReport,
+			c.moveRandomReplica,
+		}
 		for range *modelSteps {
 			rapid.SampledFrom(ops).Draw(t, "op")()
 			c.tickUntilIdle()
@@ -187,7 +210,14 @@ func (c *chaosDriver) corruptRandomReplica() {
 }
 
 func (c *chaosDriver) setRandomAdminState() {
-	c.adminNode, c.adminState = c.pickRandomNode(true), rapid.SampledFrom([]dfs.AdminState{dfs.AdminNormal, dfs.AdminDecommissioning, dfs.AdminEnteringMaintenance}).Draw(c.t, "state")
+	c.adminNode, c.adminState = c.pickRandomNode(
+		true,
+	), rapid.SampledFrom(
+		[]dfs.AdminState{dfs.AdminNormal, dfs.AdminDecommissioning, dfs.AdminEnteringMaintenance},
+	).Draw(
+		c.t,
+		"state",
+	)
 	c.applyAdminState()
 }
 
@@ -242,7 +272,12 @@ func (c *chaosDriver) moveRandomReplica() {
 		if to.disks[volume][id].Block != b {
 			return // the replica was removed meanwhile, so the move has no effect
 		}
-		if err := c.m.ProcessIncrementalReport(c.now, to.reg.Node.UUID, []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: volume, Block: b, DeleteHint: from.reg.Node.UUID}}); err != nil && to.up {
+		if err := c.m.ProcessIncrementalReport(
+			c.now,
+			to.reg.Node.UUID,
+			[]protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: volume, Block: b, DeleteHint: from.reg.Node.UUID}},
+		); err != nil &&
+			to.up {
 			c.startNode(to)
 		}
 		if c.corrupt[replicaKey(to, id)] { // the replica was corrupted before its report; a scrub will find it

@@ -341,7 +341,12 @@ func (q *ungroupedBlockQueue) requeueUngroupedBlocks(list []selectedBlock) {
 
 // dequeueGroupableBlock removes and returns the first queued block in a bucket that can still join
 // a parity group.
-func (g *Groups) dequeueGroupableBlock(parityNode *planner.Node, q *ungroupedBlockQueue, b *ungroupedBlockBucket, isNodeUsable func(*planner.Node) bool) (selectedBlock, bool) {
+func (g *Groups) dequeueGroupableBlock(
+	parityNode *planner.Node,
+	q *ungroupedBlockQueue,
+	b *ungroupedBlockBucket,
+	isNodeUsable func(*planner.Node) bool,
+) (selectedBlock, bool) {
 	var buf [8]*planner.Node
 	for n := min(b.ids.Len(), maxBucketProbes); n > 0; n-- {
 		id := q.pop(b)

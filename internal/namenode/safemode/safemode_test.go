@@ -19,7 +19,11 @@ func TestStartupSafeModeLifecycle(t *testing.T) {
 	require.False(t, s.LeaveIfThresholdsMet(Counts{Safe: 0, Total: 10, Live: 0}, at(0)))
 	err := s.RejectIfInSafeMode("create file", "/x", at(0))
 	require.True(t, dfs.Is(err, dfs.SafeMode))
-	require.Equal(t, "Cannot create file/x. Name node is in safe mode.\n0 of 10 blocks are reported, 9 are needed (threshold 0.9990). 0 DataNodes are live, 2 are needed. It ends automatically once that is reached.", err.Error())
+	require.Equal(
+		t,
+		"Cannot create file/x. Name node is in safe mode.\n0 of 10 blocks are reported, 9 are needed (threshold 0.9990). 0 DataNodes are live, 2 are needed. It ends automatically once that is reached.",
+		err.Error(),
+	)
 
 	require.False(t, s.LeaveIfThresholdsMet(Counts{Safe: 9, Total: 10, Live: 1}, at(1)), "one datanode is missing")
 	require.False(t, s.LeaveIfThresholdsMet(Counts{Safe: 9, Total: 10, Live: 2}, at(2)), "the extension begins")

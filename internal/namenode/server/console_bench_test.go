@@ -118,7 +118,16 @@ func formatLargeNamespace(b *testing.B, dir string, n int) []dfs.Block {
 		apply(&op.Close{Head: now, File: next, Holder: "holder", Last: block})
 		blocks[i] = block
 	}
-	require.NoError(b, journal.FormatWithInitialState(vfs.OS(), []string{dir}, namenode.NewClusterIdentity("", time.Now()), checkpointViewAdapter{s.NewCheckpointView()}, false))
+	require.NoError(
+		b,
+		journal.FormatWithInitialState(
+			vfs.OS(),
+			[]string{dir},
+			namenode.NewClusterIdentity("", time.Now()),
+			checkpointViewAdapter{s.NewCheckpointView()},
+			false,
+		),
+	)
 	return blocks
 }
 
@@ -140,7 +149,14 @@ func registerFakeDatanodes(b *testing.B, n *namenode.NameNode, blocks []dfs.Bloc
 	nodes := make([]node, scaleNodes)
 	for i := range nodes {
 		d := &nodes[i]
-		d.id = dfs.DataNodeID{UUID: fmt.Sprintf("dn-%d", i), IP: fmt.Sprintf("10.0.0.%d", i+1), Host: fmt.Sprintf("host%d", i), XferPort: 9866, IPCPort: 9867, InfoPort: 9864}
+		d.id = dfs.DataNodeID{
+			UUID:     fmt.Sprintf("dn-%d", i),
+			IP:       fmt.Sprintf("10.0.0.%d", i+1),
+			Host:     fmt.Sprintf("host%d", i),
+			XferPort: 9866,
+			IPCPort:  9867,
+			InfoPort: 9864,
+		}
 		d.disks = []dfs.StorageReport{{UUID: fmt.Sprintf("ds-%d", i), Type: dfs.StorageDisk, Capacity: 1 << 40, Used: 1 << 38, Remaining: 3 << 38}}
 		d.report = control.BlockReportRequest{UUID: d.id.UUID, PoolID: n.ClusterInfo().PoolID, Storage: d.disks[0].UUID, ReportID: 1, Parts: 1}
 		_, err := n.Register(b.Context(), &control.RegisterRequest{

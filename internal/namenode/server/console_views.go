@@ -22,8 +22,16 @@ import (
 
 // consoleViews returns the functions that supply the data of the web console's pages, by name.
 func (s *Server) consoleViews(cfg *Config) map[string]console.View {
-	all := map[string]console.View{"overview": s.overviewPageData, "datanodes": s.datanodesPageData, "redundancy": s.redundancyPageData, "snapshots": s.snapshotsPageData,
-		"activity": s.console.history.View, "log": s.console.log.View, "audit": s.auditPageData, "protection": s.fileProtectionData}
+	all := map[string]console.View{
+		"overview":   s.overviewPageData,
+		"datanodes":  s.datanodesPageData,
+		"redundancy": s.redundancyPageData,
+		"snapshots":  s.snapshotsPageData,
+		"activity":   s.console.history.View,
+		"log":        s.console.log.View,
+		"audit":      s.auditPageData,
+		"protection": s.fileProtectionData,
+	}
 	if _, member := s.nn.Role(); member {
 		all["namenodes"] = s.nameNodesView(cfg)
 	}
@@ -34,7 +42,11 @@ func (s *Server) consoleViews(cfg *Config) map[string]console.View {
 		all[name] = func(r *http.Request) (any, error) {
 			// Fail fast during a namespace rollback, which would block the page until it ends.
 			if p := s.nn.RollbackTarget(); p != "" {
-				return nil, dfs.Errorf(dfs.Unavailable, "A rollback to the restore point %s is running. The NameNode serves no requests until it is complete.", p)
+				return nil, dfs.Errorf(
+					dfs.Unavailable,
+					"A rollback to the restore point %s is running. The NameNode serves no requests until it is complete.",
+					p,
+				)
 			}
 			return v(r)
 		}
@@ -94,9 +106,22 @@ type overviewPage struct {
 
 func (s *Server) overviewPageData(*http.Request) (any, error) {
 	tx, digest := s.nn.NamespaceDigest()
-	o := &overviewPage{NowMs: time.Now().UnixMilli(), StartedMs: s.nn.StartTime().UnixMilli(), Address: s.advertisedAddr(), State: haStateName(s.nn.State()),
-		SafeMode: s.nn.SafeModeText(), Version: version.String(), Cluster: s.nn.ClusterInfo(), Counts: s.nn.NamespaceCounts(), Blocks: s.nn.BlockStats(), Journal: s.nn.JournalStats(),
-		Digest: fmt.Sprintf("%x", digest), DigestTx: tx, Members: s.peerStatuses(), Start: newStartupStatus(s.nn.StartupPhases(), time.Now())}
+	o := &overviewPage{
+		NowMs:     time.Now().UnixMilli(),
+		StartedMs: s.nn.StartTime().UnixMilli(),
+		Address:   s.advertisedAddr(),
+		State:     haStateName(s.nn.State()),
+		SafeMode:  s.nn.SafeModeText(),
+		Version:   version.String(),
+		Cluster:   s.nn.ClusterInfo(),
+		Counts:    s.nn.NamespaceCounts(),
+		Blocks:    s.nn.BlockStats(),
+		Journal:   s.nn.JournalStats(),
+		Digest:    fmt.Sprintf("%x", digest),
+		DigestTx:  tx,
+		Members:   s.peerStatuses(),
+		Start:     newStartupStatus(s.nn.StartupPhases(), time.Now()),
+	}
 	o.Kerberos, o.UpgradeStartedMs = s.console.kerberos, s.nn.UpgradeStartTime()
 	o.Problems = console.ListProblems(s.nn.Problems(o.Members))
 	return o, nil

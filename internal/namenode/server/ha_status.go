@@ -72,7 +72,13 @@ func (s *Server) raftGroupJMXBean() []web.Bean {
 	}
 	list := queryPeerStatuses(s.nn)
 	return []web.Bean{{Name: "Hadoop:service=NameNode,name=Group", Type: "redoubt.Group", Attrs: []web.Attr{
-		{Name: "Leader", Value: role.Leader}, {Name: "Term", Value: role.Term}, {Name: "Members", Value: list}, {Name: "Problems", Value: control.RaftGroupWarnings(list)},
+		{
+			Name:  "Leader",
+			Value: role.Leader,
+		},
+		{Name: "Term", Value: role.Term},
+		{Name: "Members", Value: list},
+		{Name: "Problems", Value: control.RaftGroupWarnings(list)},
 	}}}
 }
 

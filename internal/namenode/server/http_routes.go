@@ -64,9 +64,16 @@ func (s *Server) newOriginCheck(cfg *Config) web.OriginCheck {
 }
 
 func (s *Server) newWebHDFSHandler(cfg *Config, tokenCache *webhdfs.TokenCache) *webhdfs.Handler {
-	c := webhdfs.Config{Options: cfg.WebHDFS, Namesystem: webhdfs.NewLocalNamesystem(newAdminService(s.nn, &cfg.NameNode)), RPCAddr: cfg.NameNode.ClientAddress, Kerberos: cfg.Security != nil, Tokens: tokenCache, Log: s.log,
-		Datanodes: func() []dfs.DataNodeInfo { return s.nn.Datanodes(dfs.ReportLive) },
-		Authorize: func(c *protocol.Caller) error { return authorizeProxyUser(cfg, c, s.nn.Groups) }}
+	c := webhdfs.Config{
+		Options:    cfg.WebHDFS,
+		Namesystem: webhdfs.NewLocalNamesystem(newAdminService(s.nn, &cfg.NameNode)),
+		RPCAddr:    cfg.NameNode.ClientAddress,
+		Kerberos:   cfg.Security != nil,
+		Tokens:     tokenCache,
+		Log:        s.log,
+		Datanodes:  func() []dfs.DataNodeInfo { return s.nn.Datanodes(dfs.ReportLive) },
+		Authorize:  func(c *protocol.Caller) error { return authorizeProxyUser(cfg, c, s.nn.Groups) },
+	}
 	if tokens := s.nn.DelegationTokenManager(); tokens != nil && cfg.Security == nil {
 		c.Tokens = &webhdfs.TokenCache{LocalTokenService: tokens}
 	}

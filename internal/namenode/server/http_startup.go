@@ -47,8 +47,19 @@ func (s *Server) startHTTP(cfg *Config, ports *node.WebPorts) (err error) {
 		cfg.NameNode.Group = &group
 	}
 	s.front.setHandler(s.front.startupHandler(d.Startup))
-	s.web, err = ports.Serve(cfg.Security.WithHTTPAuthFilter(node.HTTPConfig{Handler: &s.front, Guard: s.newOriginCheck(cfg), MaxConns: netlimit.PortConnLimit(maxHTTPConns, netlimit.FDsAvailableForConns(), 10, 1),
-		Log: s.log, Registry: cfg.Registry, OnFailure: s.end.Signal}, s.front.authenticationConfig(cfg)))
+	s.web, err = ports.Serve(
+		cfg.Security.WithHTTPAuthFilter(
+			node.HTTPConfig{
+				Handler:   &s.front,
+				Guard:     s.newOriginCheck(cfg),
+				MaxConns:  netlimit.PortConnLimit(maxHTTPConns, netlimit.FDsAvailableForConns(), 10, 1),
+				Log:       s.log,
+				Registry:  cfg.Registry,
+				OnFailure: s.end.Signal,
+			},
+			s.front.authenticationConfig(cfg),
+		),
+	)
 	return err
 }
 
@@ -62,13 +73,17 @@ func (hh *switchableHTTPHandler) authenticationConfig(cfg *Config) signin.Config
 		}
 		return nil, errStarting
 	}
-	return signin.Config{Owner: cfg.NameNode.Superuser, Groups: groups, AuthorizeProxyUser: func(c *protocol.Caller) error { return authorizeProxyUser(cfg, c, groups) },
+	return signin.Config{
+		Owner:              cfg.NameNode.Superuser,
+		Groups:             groups,
+		AuthorizeProxyUser: func(c *protocol.Caller) error { return authorizeProxyUser(cfg, c, groups) },
 		Verify: func(_ context.Context, t *dfs.Token) (protocol.Caller, error) {
 			if nn := hh.nn.Load(); nn != nil {
 				return nn.DelegationTokenManager().Verify(t)
 			}
 			return protocol.Caller{}, errStarting
-		}}
+		},
+	}
 }
 
 // startupHandler returns the handler for a NameNode that is still starting.

@@ -21,8 +21,13 @@ func datanodeHostPort(d *dfs.DataNodeInfo) string {
 	return fmt.Sprintf("%s:%d", cmp.Or(d.Host, d.IP), d.XferPort)
 }
 
-var adminStateNames = map[dfs.AdminState]string{dfs.AdminNormal: "In Service", dfs.AdminDecommissioning: "Decommission In Progress", dfs.AdminDecommissioned: "Decommissioned",
-	dfs.AdminEnteringMaintenance: "Entering Maintenance", dfs.AdminInMaintenance: "In Maintenance"}
+var adminStateNames = map[dfs.AdminState]string{
+	dfs.AdminNormal:              "In Service",
+	dfs.AdminDecommissioning:     "Decommission In Progress",
+	dfs.AdminDecommissioned:      "Decommissioned",
+	dfs.AdminEnteringMaintenance: "Entering Maintenance",
+	dfs.AdminInMaintenance:       "In Maintenance",
+}
 
 func (bb *jmxBeanBuilder) liveNodes() map[string]any {
 	out := map[string]any{}
@@ -128,7 +133,9 @@ func (bb *jmxBeanBuilder) rpcDetailAttrs(port string) []web.Attr {
 	attrs := web.BeanAttrs("tag.port", port, "tag.Context", "rpcdetailed", "tag.Hostname", hostname())
 	for _, method := range bb.m.LabelValues(rpcSeconds, "method") {
 		name := strings.ToUpper(method[:1]) + method[1:]
-		attrs = append(attrs, web.BeanAttrs(name+"NumOps", bb.m.SumSeriesInt(rpcSeconds, "method", method), name+"AvgTime", bb.m.MeanMillis(rpcSeconds, "method", method))...)
+		attrs = append(
+			attrs,
+			web.BeanAttrs(name+"NumOps", bb.m.SumSeriesInt(rpcSeconds, "method", method), name+"AvgTime", bb.m.MeanMillis(rpcSeconds, "method", method))...)
 	}
 	return attrs
 }
@@ -161,10 +168,34 @@ func (bb *jmxBeanBuilder) nameNodeActivityAttrs() []web.Attr {
 	mean := func(sum float64, n uint64) float64 { return 1000 * sum / float64(max(n, 1)) }
 	phases := bb.s.nn.StartupPhases()
 	took := func(i int) int64 { return phases[i].Ended.Sub(phases[i].Began).Milliseconds() }
-	attrs = append(attrs, web.BeanAttrs("TotalFileOps", total, "TransactionsNumOps", bb.j.Txns, "TransactionsAvgTime", bb.m.MeanMillis("redoubt_namenode_commit_seconds"),
-		"SyncsNumOps", bb.j.Batches, "SyncsAvgTime", mean(bb.j.SyncTime.Sum.Seconds(), bb.j.Batches), "TransactionsBatchedInSync", bb.j.Txns-bb.j.Batches,
-		"FsImageLoadTime", took(0), "FilesInGetListingOps", bb.s.nn.ListedEntryCount(), "SuccessfulReReplications", bb.b.Blocks.Copied, "TimeoutReReplications", bb.b.Blocks.Timeouts,
-		"PendingDeleteBlocksCount", bb.b.Blocks.PendingDeletion, "PendingEditsCount", bb.j.Waiting)...)
+	attrs = append(
+		attrs,
+		web.BeanAttrs(
+			"TotalFileOps",
+			total,
+			"TransactionsNumOps",
+			bb.j.Txns,
+			"TransactionsAvgTime",
+			bb.m.MeanMillis("redoubt_namenode_commit_seconds"),
+			"SyncsNumOps",
+			bb.j.Batches,
+			"SyncsAvgTime",
+			mean(bb.j.SyncTime.Sum.Seconds(), bb.j.Batches),
+			"TransactionsBatchedInSync",
+			bb.j.Txns-bb.j.Batches,
+			"FsImageLoadTime",
+			took(0),
+			"FilesInGetListingOps",
+			bb.s.nn.ListedEntryCount(),
+			"SuccessfulReReplications",
+			bb.b.Blocks.Copied,
+			"TimeoutReReplications",
+			bb.b.Blocks.Timeouts,
+			"PendingDeleteBlocksCount",
+			bb.b.Blocks.PendingDeletion,
+			"PendingEditsCount",
+			bb.j.Waiting,
+		)...)
 	attrs = append(append(attrs, bb.createdAndDeletedFileCountAttrs()...), web.ZeroBeanAttrs(unsupportedActivityAttrs)...)
 	if !phases[len(phases)-1].Ended.IsZero() {
 		attrs = append(attrs, web.Attr{Name: "SafeModeTime", Value: took(len(phases) - 1)})
@@ -189,7 +220,38 @@ func (bb *jmxBeanBuilder) createdAndDeletedFileCountAttrs() []web.Attr {
 
 func (bb *jmxBeanBuilder) parityGroupBeanAttrs() []web.Attr {
 	n, p := &bb.n, &bb.b.Parity
-	return web.BeanAttrs("Groups", n.Groups, "Members", n.Members, "DeletedMembers", n.DeletedDataBlocks, "ParityBytes", n.ParityBytes,
-		"ParityReplicas", p.Parities, "Candidates", p.Candidates, "Forming", p.Forming, "DegradedBlocks", p.Degraded, "LostBlocks", p.Lost, "Leaving", p.Leaving,
-		"WaitingForNodes", p.Waiting, "WaitReason", p.WaitReason, "Encodings", p.Encodings, "FailedEncodings", p.Failed, "Rebuilds", p.Rebuilds, "Scrubs", bb.s.nn.ScheduledScrubCount())
+	return web.BeanAttrs(
+		"Groups",
+		n.Groups,
+		"Members",
+		n.Members,
+		"DeletedMembers",
+		n.DeletedDataBlocks,
+		"ParityBytes",
+		n.ParityBytes,
+		"ParityReplicas",
+		p.Parities,
+		"Candidates",
+		p.Candidates,
+		"Forming",
+		p.Forming,
+		"DegradedBlocks",
+		p.Degraded,
+		"LostBlocks",
+		p.Lost,
+		"Leaving",
+		p.Leaving,
+		"WaitingForNodes",
+		p.Waiting,
+		"WaitReason",
+		p.WaitReason,
+		"Encodings",
+		p.Encodings,
+		"FailedEncodings",
+		p.Failed,
+		"Rebuilds",
+		p.Rebuilds,
+		"Scrubs",
+		bb.s.nn.ScheduledScrubCount(),
+	)
 }

@@ -46,7 +46,11 @@ func startTestNameNode(t *testing.T, datanodes int) (*namenode.NameNode, *adminS
 
 func TestMetaSaveWritesReport(t *testing.T) {
 	nn, a := startTestNameNode(t, 3)
-	open, err := nn.Create(t.Context(), rootCaller, &protocol.CreateRequest{Path: "/f", Holder: "w", Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20})
+	open, err := nn.Create(
+		t.Context(),
+		rootCaller,
+		&protocol.CreateRequest{Path: "/f", Holder: "w", Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20},
+	)
 	require.NoError(t, err)
 	_, err = nn.AddBlock(t.Context(), rootCaller, &protocol.AddBlockRequest{Path: "/f", File: open.ID, Holder: "w"})
 	require.NoError(t, err)

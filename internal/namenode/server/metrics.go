@@ -111,17 +111,35 @@ var (
 	descCheckpoint        = newMetricDesc("checkpoint_seconds", "Duration of the last checkpoint.")
 	descImage             = newMetricDesc("checkpoint_bytes", "Size of the fsimage that the last checkpoint wrote.")
 	descDir               = newMetricDesc("name_directory_up", "1 while a name directory is in service, 0 once it has failed.", "dir")
-	descObjects           = newMetricDesc("objects", "Objects in the namespace, by kind: file, directory, block, open_file, lease, snapshot, encryption_zone, retry_cache_entry or restore_point.", "kind")
-	descAuditLost         = newMetricDesc("audit_lines_lost_total", "Audit log lines dropped because the file, disk or pipe failed or blocked.")
-	descRetriedCalls      = newMetricDesc("retry_cache_hits_total", "Retried RPCs that were answered from the retry cache.")
-	descDigestMismatches  = newMetricDesc("replica_digest_mismatches_total", "Times that a volume's replicas differed from the NameNode's record, so that a full block report was requested.")
-	descLockHold          = newMetricDesc("longest_lock_hold_seconds", "Longest time for which one holder of the namespace lock kept others waiting, in the last one to two minutes.")
-	descKeyServer         = newMetricDesc("key_server_failures_total", "KMS requests that were refused or got no response.")
-	descSafeMode          = newMetricDesc("safe_mode", "1 while safe mode is on.")
-	descWarnings          = newMetricDesc("warnings", "Number of warnings in dfsadmin -report and fsck. fs status lists them among the problems.")
-	descHealth            = newMetricDesc("health", "Severity of each kind of problem that fs status reports: 0 for none, 1 for a warning, 2 if it is critical.", "code")
-	descNodes             = newMetricDesc("datanodes", "DataNodes by state: live, stale, dead, decommissioning, decommissioned or in_maintenance.", "state")
-	descBlocks            = newMetricDesc("blocks", "Blocks and replicas by state, such as missing, corrupt, low_redundancy or pending_deletion. The three stale_ states count blocks that would be missing, have one replica left, or depend on parity if all stale DataNodes were dead.", "state")
+	descObjects           = newMetricDesc(
+		"objects",
+		"Objects in the namespace, by kind: file, directory, block, open_file, lease, snapshot, encryption_zone, retry_cache_entry or restore_point.",
+		"kind",
+	)
+	descAuditLost        = newMetricDesc("audit_lines_lost_total", "Audit log lines dropped because the file, disk or pipe failed or blocked.")
+	descRetriedCalls     = newMetricDesc("retry_cache_hits_total", "Retried RPCs that were answered from the retry cache.")
+	descDigestMismatches = newMetricDesc(
+		"replica_digest_mismatches_total",
+		"Times that a volume's replicas differed from the NameNode's record, so that a full block report was requested.",
+	)
+	descLockHold = newMetricDesc(
+		"longest_lock_hold_seconds",
+		"Longest time for which one holder of the namespace lock kept others waiting, in the last one to two minutes.",
+	)
+	descKeyServer = newMetricDesc("key_server_failures_total", "KMS requests that were refused or got no response.")
+	descSafeMode  = newMetricDesc("safe_mode", "1 while safe mode is on.")
+	descWarnings  = newMetricDesc("warnings", "Number of warnings in dfsadmin -report and fsck. fs status lists them among the problems.")
+	descHealth    = newMetricDesc(
+		"health",
+		"Severity of each kind of problem that fs status reports: 0 for none, 1 for a warning, 2 if it is critical.",
+		"code",
+	)
+	descNodes  = newMetricDesc("datanodes", "DataNodes by state: live, stale, dead, decommissioning, decommissioned or in_maintenance.", "state")
+	descBlocks = newMetricDesc(
+		"blocks",
+		"Blocks and replicas by state, such as missing, corrupt, low_redundancy or pending_deletion. The three stale_ states count blocks that would be missing, have one replica left, or depend on parity if all stale DataNodes were dead.",
+		"state",
+	)
 	descBytes             = newMetricDesc("capacity_bytes", "Storage of the DataNodes, by kind: capacity, used or remaining.", "kind")
 	descAwaitingRepair    = newMetricDesc("blocks_awaiting_repair", "Blocks and internal blocks that lack redundancy, by what they wait for.", "reason")
 	descPendingOperations = newMetricDesc("pending_operations", "Unfinished DataNode commands, and complete blocks whose pipeline has not fully reported.")
@@ -129,9 +147,20 @@ var (
 	descScanned           = newMetricDesc("scanned_blocks_total", "Blocks whose redundancy those scans have evaluated.")
 	descMoves             = newMetricDesc("policy_moves", "Blocks whose replicas satisfyStoragePolicy still has to move to other storage types.")
 	descMoved             = newMetricDesc("policy_moved_total", "Replicas moved by satisfyStoragePolicy.")
-	descRetainedBytes     = newMetricDesc("restore_point_retained_bytes", "Size of the replicas that are retained only for restore points or snapshots of the root directory.")
-	descUsers             = newMetricDesc("user_operations", "Operations in the last minute, for the ten most active users of each operation.", "operation", "user")
-	descMoveFailures      = newMetricDesc("policy_move_failures_total", "Blocks that satisfyStoragePolicy could not move: no free space on the required storage types, or failed copies.")
+	descRetainedBytes     = newMetricDesc(
+		"restore_point_retained_bytes",
+		"Size of the replicas that are retained only for restore points or snapshots of the root directory.",
+	)
+	descUsers = newMetricDesc(
+		"user_operations",
+		"Operations in the last minute, for the ten most active users of each operation.",
+		"operation",
+		"user",
+	)
+	descMoveFailures = newMetricDesc(
+		"policy_move_failures_total",
+		"Blocks that satisfyStoragePolicy could not move: no free space on the required storage types, or failed copies.",
+	)
 )
 
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {

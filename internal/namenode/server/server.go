@@ -198,17 +198,30 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
 		cfg.Buffered = dfs.MaxBuffered
 	}
 	descriptors := netlimit.FDsAvailableForConns()
-	s.rpc = &hadooprpc.Server{Log: s.log, Budget: membudget.NewWithReserve(cfg.Buffered), MaxConns: netlimit.PortConnLimit(maxRPCConns, descriptors, 80, 1), Observe: metrics.observeCall,
-		IsPriority: authorize.ReservedConnectionPredicate(hdfspb.ClientProtocol, cfg.NameNode.Superuser), Authorize: cfg.Security.NewAuthorizer(cfg.Access, s.nn.Groups)}
+	s.rpc = &hadooprpc.Server{
+		Log:      s.log,
+		Budget:   membudget.NewWithReserve(cfg.Buffered),
+		MaxConns: netlimit.PortConnLimit(maxRPCConns, descriptors, 80, 1),
+		Observe:  metrics.observeCall,
+		IsPriority: authorize.ReservedConnectionPredicate(
+			hdfspb.ClientProtocol,
+			cfg.NameNode.Superuser,
+		),
+		Authorize: cfg.Security.NewAuthorizer(cfg.Access, s.nn.Groups),
+	}
 	s.rpc.IPProxyUsers = cfg.IPProxyUsers
 	var live *node.LiveSettings
 	if cfg.Live != nil {
 		live = cfg.Live(s.nn)
 	}
 	s.reconfig = node.NewReconfigurer(live)
-	opt := clientrpc.Options{SoftwareVersion: namenode.SoftwareVersion, Access: cfg.Access, Reconfiguration: s.reconfig.RPCMethods(func(c *hadooprpc.Call) error {
-		return s.nn.CheckSuperuser(&c.Caller, c.Method)
-	})}
+	opt := clientrpc.Options{
+		SoftwareVersion: namenode.SoftwareVersion,
+		Access:          cfg.Access,
+		Reconfiguration: s.reconfig.RPCMethods(func(c *hadooprpc.Call) error {
+			return s.nn.CheckSuperuser(&c.Caller, c.Method)
+		}),
+	}
 	opt.BlockTokens = s.nn.BlockTokenIssuer()
 	tokens := s.nn.DelegationTokenManager()
 	s.rpc.Auth = cfg.Security.RPCAuthConfig(tokens.LookupTokenOwner)
@@ -233,7 +246,10 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
 	}
 	control.HandleAdminProtocol(s.rpc, s.nn, pages)
 	datanoderpc.RegisterProtocols(s.rpc, s.nn, datanoderpc.Options{SoftwareVersion: namenode.SoftwareVersion})
-	if err := errors.Join(node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.RefusedConns, s.rpc.EvictedConns), node.RegisterAuthMetrics(cfg.Registry, s.rpc)); err != nil {
+	if err := errors.Join(
+		node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.RefusedConns, s.rpc.EvictedConns),
+		node.RegisterAuthMetrics(cfg.Registry, s.rpc),
+	); err != nil {
 		return err
 	}
 	if s.web != nil {

@@ -242,7 +242,13 @@ func describeTokenForAudit(d *token.Delegation) string {
 	return fmt.Sprintf("%s token %d for %s with renewer %s", token.KindDelegation, d.Sequence, hadooprpc.ShortUserName(d.Owner), d.Renewer)
 }
 
-func (m *Manager) storeNewTokenExpiry(ctx context.Context, operation string, t *dfs.Token, d *token.Delegation, nowMillis int64) (expiryMillis int64, err error) {
+func (m *Manager) storeNewTokenExpiry(
+	ctx context.Context,
+	operation string,
+	t *dfs.Token,
+	d *token.Delegation,
+	nowMillis int64,
+) (expiryMillis int64, err error) {
 	expiryMillis = min(d.MaxDate, nowMillis+m.cfg.RenewInterval.Milliseconds())
 	return expiryMillis, m.node.SetClusterSetting(ctx, operation, issuedTokenSettingName(t.Identifier), strconv.FormatInt(expiryMillis, 10))
 }
@@ -274,13 +280,26 @@ func (m *Manager) Renew(ctx context.Context, c *protocol.Caller, t *dfs.Token) (
 	now, key := m.node.NowMillis(), m.newestMasterKeyWithPrefix(masterKeySettingName(d.KeyID))
 	switch {
 	case d.MaxDate < now:
-		return 0, dfs.Errorf(dfs.InvalidToken, "%s tried to renew an expired token (%s) max expiration date: %s currentTime: %s", c.User, d, formatHadoopDate(d.MaxDate), formatHadoopDate(now))
+		return 0, dfs.Errorf(
+			dfs.InvalidToken,
+			"%s tried to renew an expired token (%s) max expiration date: %s currentTime: %s",
+			c.User,
+			d,
+			formatHadoopDate(d.MaxDate),
+			formatHadoopDate(now),
+		)
 	case d.Renewer == "":
 		return 0, dfs.Errorf(dfs.Permission, "%s tried to renew a token (%s) without a renewer", c.User, d)
 	case d.Renewer != c.User:
 		return 0, dfs.Errorf(dfs.Permission, "%s tries to renew a token (%s) with non-matching renewer %s", c.User, d, d.Renewer)
 	case key.secret == nil:
-		return 0, dfs.Errorf(dfs.InvalidToken, "Unable to find master key for keyId=%d from cache. Failed to renew an unexpired token (%s) with sequenceNumber=%d", d.KeyID, d, d.Sequence)
+		return 0, dfs.Errorf(
+			dfs.InvalidToken,
+			"Unable to find master key for keyId=%d from cache. Failed to renew an unexpired token (%s) with sequenceNumber=%d",
+			d.KeyID,
+			d,
+			d.Sequence,
+		)
 	case !hmac.Equal(t.Password, token.Sign(key.secret, t.Identifier)):
 		return 0, dfs.Errorf(dfs.Permission, "%s is trying to renew a token (%s) with wrong password", c.User, d)
 	case m.lookupExpiry(issuedTokenSettingName(t.Identifier)) == 0:
@@ -335,7 +354,13 @@ func (m *Manager) LookupTokenOwner(identifier []byte) (none hadooprpc.TokenOwner
 	case end == 0:
 		return none, dfs.Errorf(dfs.InvalidToken, "Token for real user: %s, can't be found in cache", d.RealUser)
 	}
-	return none, dfs.Errorf(dfs.InvalidToken, "Token %s has expired, current time: %s expected renewal time: %s", d.RealUser, formatHadoopDate(now), formatHadoopDate(end))
+	return none, dfs.Errorf(
+		dfs.InvalidToken,
+		"Token %s has expired, current time: %s expected renewal time: %s",
+		d.RealUser,
+		formatHadoopDate(now),
+		formatHadoopDate(end),
+	)
 }
 
 // Verify checks a token and its password, and returns the caller that it identifies. It returns the

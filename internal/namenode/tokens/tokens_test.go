@@ -102,7 +102,12 @@ func TestRenewalExtendsTokenUpToMaxLifetime(t *testing.T) {
 	_, err := m.Verify(issued)
 	requireErrorKind(t, err, dfs.InvalidToken, "has expired, current time: 2001-09-16 01:46:40,001+0000 expected renewal time: 2001-09-16 01:46:40,000+0000")
 	_, err = m.Renew(t.Context(), kerberosCaller("bob"), issued)
-	requireErrorKind(t, err, dfs.InvalidToken, "bob tried to renew an expired token (token for alice: HDFS_DELEGATION_TOKEN owner=alice@EXAMPLE.COM, renewer=bob, realUser=, issueDate=1000000000000")
+	requireErrorKind(
+		t,
+		err,
+		dfs.InvalidToken,
+		"bob tried to renew an expired token (token for alice: HDFS_DELEGATION_TOKEN owner=alice@EXAMPLE.COM, renewer=bob, realUser=, issueDate=1000000000000",
+	)
 }
 
 // All tokens and master keys are eventually removed, except for a token that is renewed in time.
@@ -167,7 +172,12 @@ func TestForgedTokensAreRejected(t *testing.T) {
 	d.Owner = "hdfs"
 	requireErrorKind(t, verify(&dfs.Token{Identifier: d.Encode(), Password: issued.Password}), dfs.InvalidToken, "can't be found in cache")
 	otherCluster, _ := newTestManager()
-	requireErrorKind(t, verify(mustIssueToken(t, otherCluster, "bob")), dfs.InvalidToken, "password doesn't match") // another cluster's token with the same identifier
+	requireErrorKind(
+		t,
+		verify(mustIssueToken(t, otherCluster, "bob")),
+		dfs.InvalidToken,
+		"password doesn't match",
+	) // another cluster's token with the same identifier
 
 	require.NoError(t, m.Cancel(ctx, &holder, issued))
 	requireErrorKind(t, m.Cancel(ctx, kerberosCaller("bob"), issued), dfs.InvalidToken, "Token not found")

@@ -146,7 +146,14 @@ func CheckXAttrChange(t *namespace.State, ino *namespace.Inode, o *op.SetXAttr) 
 
 // NewSetXAttrOp returns the edit that stores z as the zone attribute of dir.
 func (z Zone) NewSetXAttrOp(h op.Head, dir dfs.InodeID) *op.SetXAttr {
-	return &op.SetXAttr{Head: h, Target: dir, Flags: op.XAttrCreate | op.XAttrReplace | op.XAttrZone, Space: dfs.XAttrRaw, Name: protocol.ZoneXAttr, Value: z.Marshal()}
+	return &op.SetXAttr{
+		Head:   h,
+		Target: dir,
+		Flags:  op.XAttrCreate | op.XAttrReplace | op.XAttrZone,
+		Space:  dfs.XAttrRaw,
+		Name:   protocol.ZoneXAttr,
+		Value:  z.Marshal(),
+	}
 }
 
 // ForEachZone calls fn, in ID order, for each zone whose ID exceeds after, until fn returns false.

@@ -43,7 +43,10 @@ func newTestAuthorizer(t *testing.T, f fakeConfDir, overrides ...string) (*Autho
 		f = fakeConfDir{}
 	}
 	f["/c/hdfs-site.xml"] = "<configuration/>"
-	conf, err := site.Load(site.Sources{ReadFile: f.ReadFile, Dirs: []string{"/c"}, Set: overrides}, []site.Key{{Name: "hadoop.security.authorization", Kind: site.Bool, Default: "false"}})
+	conf, err := site.Load(
+		site.Sources{ReadFile: f.ReadFile, Dirs: []string{"/c"}, Set: overrides},
+		[]site.Key{{Name: "hadoop.security.authorization", Kind: site.Bool, Default: "false"}},
+	)
 	require.NoError(t, err)
 	return New(conf, slog.New(slog.DiscardHandler))
 }
@@ -133,7 +136,10 @@ func TestDefaultsAllowAccessButNotImpersonation(t *testing.T) {
 }
 
 func TestRefreshAppliesOnlyValidFiles(t *testing.T) {
-	f := fakeConfDir{"/c/hadoop-policy.xml": buildSiteXML("security.client.protocol.acl", "ann"), "/c/core-site.xml": buildSiteXML("hadoop.proxyuser.ann.users", "bob", "hadoop.proxyuser.ann.hosts", "*")}
+	f := fakeConfDir{
+		"/c/hadoop-policy.xml": buildSiteXML("security.client.protocol.acl", "ann"),
+		"/c/core-site.xml":     buildSiteXML("hadoop.proxyuser.ann.users", "bob", "hadoop.proxyuser.ann.hosts", "*"),
+	}
 	g, err := newTestAuthorizer(t, f, "hadoop.security.authorization=true")
 	require.NoError(t, err)
 	ann, bob := newPeer("ann", "", "127.0.0.1"), newPeer("bob", "", "127.0.0.1")

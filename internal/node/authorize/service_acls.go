@@ -105,7 +105,10 @@ func (r *policyReader) readHostList(key, fallbackKey, defaultValue string) hostL
 		r.errs = append(r.errs, fmt.Errorf("%s: %s: %w", r.conf.Origin(key), key, err))
 	}
 	if strings.HasSuffix(key, blockedSuffix) && len(m.unresolved) > 0 {
-		r.errs = append(r.errs, fmt.Errorf("%s: %s: %s can't be resolved, so they would not be blocked", r.conf.Origin(key), key, strings.Join(m.unresolved, ", ")))
+		r.errs = append(
+			r.errs,
+			fmt.Errorf("%s: %s: %s can't be resolved, so they would not be blocked", r.conf.Origin(key), key, strings.Join(m.unresolved, ", ")),
+		)
 	}
 	r.unresolved = append(r.unresolved, m.unresolved...)
 	return m
@@ -128,7 +131,8 @@ func formatUser(p *hadooprpc.Peer) string {
 // matches the given pattern; see kerberos.MatchesPrincipal. Unlike in Hadoop, the check applies
 // even without hadoop.security.authorization, so ordinary users cannot pose as DataNodes.
 func RequireDataNodePrincipal(principal string, p *hadooprpc.Peer, service string) error {
-	if IsDataNodeProtocol(service) && (p.Proof == nil || p.Proof.Method != protocol.AuthKerberos || p.RealUser != "" || !kerberos.MatchesPrincipal(principal, p.Proof.Principal)) {
+	if IsDataNodeProtocol(service) &&
+		(p.Proof == nil || p.Proof.Method != protocol.AuthKerberos || p.RealUser != "" || !kerberos.MatchesPrincipal(principal, p.Proof.Principal)) {
 		return fmt.Errorf("User %s is not authorized for protocol interface %s: this service is only accessible by %s", formatUser(p), service, principal)
 	}
 	return nil

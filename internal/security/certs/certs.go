@@ -193,5 +193,13 @@ func (c *Config) checkValidityPeriod(certificates []tls.Certificate) error {
 }
 
 func (c *Config) validityError(leaf *x509.Certificate, problem string, when time.Time, advice string) error {
-	return fmt.Errorf("%s: %s: the certificate of %q %s %s. %s", c.Identity.Setting, c.Identity.Path, leaf.Subject.CommonName, problem, when.UTC().Format(time.RFC3339), advice)
+	return fmt.Errorf(
+		"%s: %s: the certificate of %q %s %s. %s",
+		c.Identity.Setting,
+		c.Identity.Path,
+		leaf.Subject.CommonName,
+		problem,
+		when.UTC().Format(time.RFC3339),
+		advice,
+	)
 }

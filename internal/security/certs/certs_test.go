@@ -36,7 +36,10 @@ func newFakeFiles(t testing.TB, lifetime time.Duration) fakeFiles {
 	keys, trust := keystore.New(), keystore.New()
 	require.NoError(t, keys.SetPrivateKeyEntry("here", keystore.PrivateKeyEntry{PrivateKey: der(KeyFile),
 		CertificateChain: []keystore.Certificate{{Type: "X.509", Content: der(CertificateFile)}}}, []byte("of the key")))
-	require.NoError(t, trust.SetTrustedCertificateEntry("ca", keystore.TrustedCertificateEntry{Certificate: keystore.Certificate{Type: "X.509", Content: der(AuthorityFile)}}))
+	require.NoError(
+		t,
+		trust.SetTrustedCertificateEntry("ca", keystore.TrustedCertificateEntry{Certificate: keystore.Certificate{Type: "X.509", Content: der(AuthorityFile)}}),
+	)
 	for name, store := range map[string]keystore.KeyStore{"keys.jks": keys, "trust.jks": trust} {
 		var b bytes.Buffer
 		require.NoError(t, store.Store(&b, []byte(StorePassword)))
@@ -133,7 +136,10 @@ func TestUntrustedPeersAreRejected(t *testing.T) {
 		d := newFakeFiles(t, time.Hour)
 		other := newFakeFiles(t, time.Hour)
 		d["stranger.pem"], d["other-ca.pem"] = other["both.pem"], other[AuthorityFile]
-		server := d.openCertSource(t, Config{Identity: newTestCertFile("both.pem"), Trust: newTestCertFile(AuthorityFile), RequireClientCert: true, MinVersion: tls.VersionTLS13})
+		server := d.openCertSource(
+			t,
+			Config{Identity: newTestCertFile("both.pem"), Trust: newTestCertFile(AuthorityFile), RequireClientCert: true, MinVersion: tls.VersionTLS13},
+		)
 		for want, cfg := range map[string]Config{
 			"didn't provide a certificate": {Trust: newTestCertFile(AuthorityFile)},
 			"failed to verify certificate": {Identity: newTestCertFile("stranger.pem"), Trust: newTestCertFile(AuthorityFile)},

@@ -30,8 +30,14 @@ const StorePassword = "changeit"
 // expires after the given lifetime. The CA's key is discarded, so it cannot sign anything else.
 func GenerateTestFiles(hosts []string, lifetime time.Duration) (map[string][]byte, error) {
 	now := time.Now()
-	ca := &x509.Certificate{Subject: pkix.Name{CommonName: "Redoubt test authority " + rand.Text()[:8]}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(lifetime),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
+	ca := &x509.Certificate{
+		Subject:               pkix.Name{CommonName: "Redoubt test authority " + rand.Text()[:8]},
+		NotBefore:             now.Add(-time.Hour),
+		NotAfter:              now.Add(lifetime),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageCertSign,
+	}
 	leaf := &x509.Certificate{Subject: pkix.Name{CommonName: hosts[0]}, NotBefore: ca.NotBefore, NotAfter: ca.NotAfter, BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}
 	for _, host := range hosts {

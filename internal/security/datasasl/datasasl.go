@@ -109,7 +109,12 @@ func (c *Config) AcceptHandshake(nc net.Conn, ring *token.BlockKeyRing) (net.Con
 }
 
 func (c *Config) runServerHandshake(d *handshakeConn, ring *token.BlockKeyRing) (net.Conn, error) {
-	server := &sasl.DigestServer{Realm: realm, URI: uri, Levels: c.Levels, Password: func(user string) (string, error) { return passwordFromBlockToken(ring, user) }}
+	server := &sasl.DigestServer{
+		Realm:    realm,
+		URI:      uri,
+		Levels:   c.Levels,
+		Password: func(user string) (string, error) { return passwordFromBlockToken(ring, user) },
+	}
 	if c.Encrypt {
 		server.Levels, server.Cipher = dfs.ProtectPrivacy, c.Cipher
 		server.Password = func(user string) (string, error) { return passwordFromEncryptionKey(ring, user) }
@@ -197,7 +202,10 @@ func runClientHandshake(nc net.Conn, client *sasl.DigestClient) (net.Conn, error
 	d := newHandshakeConn(nc)
 	challenge, err := d.sendAndReceive([]byte(magic), &message{})
 	if err != nil {
-		return nil, fmt.Errorf("the DataNode did not start SASL (do its dfs.data.transfer.protection and dfs.encrypt.data.transfer agree with this end's?): %w", err)
+		return nil, fmt.Errorf(
+			"the DataNode did not start SASL (do its dfs.data.transfer.protection and dfs.encrypt.data.transfer agree with this end's?): %w",
+			err,
+		)
 	}
 	response := new(message)
 	if response.payload, _, err = client.Step(challenge.payload); err != nil {

@@ -174,7 +174,11 @@ func TestHostileClientsAreRejected(t *testing.T) {
 		assert.ErrorContains(t, e.clientErr, c.client, name)
 		assert.ErrorContains(t, e.serverErr, c.server, name)
 	}
-	assert.ErrorIs(t, runHandshake(encrypted, ring, handshakeWithEncryptionKey(foreign.NewDataEncryptionKey("BP", "", time.Now())), nil).clientErr, ErrUnknownKey)
+	assert.ErrorIs(
+		t,
+		runHandshake(encrypted, ring, handshakeWithEncryptionKey(foreign.NewDataEncryptionKey("BP", "", time.Now())), nil).clientErr,
+		ErrUnknownKey,
+	)
 }
 
 // The client must detect a man in the middle who modifies the DataNode's handshake messages.

@@ -86,7 +86,14 @@ func newAESConn(nc net.Conn, readKey, readIV, writeKey, writeIV []byte) (net.Con
 	in, inErr := aes.NewCipher(readKey)
 	out, outErr := aes.NewCipher(writeKey)
 	if inErr != nil || outErr != nil || len(readIV) != ivSize || len(writeIV) != ivSize {
-		return nil, dfs.Errorf(dfs.Authentication, "AES keys of %d and %d bytes, with IVs of %d and %d bytes, can't be used", len(readKey), len(writeKey), len(readIV), len(writeIV))
+		return nil, dfs.Errorf(
+			dfs.Authentication,
+			"AES keys of %d and %d bytes, with IVs of %d and %d bytes, can't be used",
+			len(readKey),
+			len(writeKey),
+			len(readIV),
+			len(writeIV),
+		)
 	}
 	return &securedConn{Conn: &aesConn{nc, cipher.NewCTR(in, readIV), cipher.NewCTR(out, writeIV)}, raw: nc}, nil
 }

@@ -42,7 +42,14 @@ func NewAcceptor(conf *Config, principal, keytabFile string) (*Acceptor, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &Acceptor{principal: principal, file: keytabFile, skew: conf.LibDefaults.Clockskew, keys: keys.Entries, keytabReadAt: time.Now(), ticketCache: map[ticketID]*decryptedTicket{}}, nil
+	return &Acceptor{
+		principal:    principal,
+		file:         keytabFile,
+		skew:         conf.LibDefaults.Clockskew,
+		keys:         keys.Entries,
+		keytabReadAt: time.Now(),
+		ticketCache:  map[ticketID]*decryptedTicket{},
+	}, nil
 }
 
 // Principal returns the service's fully qualified principal.
@@ -134,7 +141,13 @@ func (a *Acceptor) decryptTicket(t *messages.Ticket) (*decryptedTicket, error) {
 	if !MatchesPrincipal(a.principal, id.service) {
 		return nil, fmt.Errorf("the ticket is for %q, and this service is %s", id.service, a.principal)
 	}
-	return nil, fmt.Errorf("no key in %s decrypts the ticket for %q, which has key version %d and type %d: the KDC may have a newer key", a.file, id.service, t.EncPart.KVNO, id.etype)
+	return nil, fmt.Errorf(
+		"no key in %s decrypts the ticket for %q, which has key version %d and type %d: the KDC may have a newer key",
+		a.file,
+		id.service,
+		t.EncPart.KVNO,
+		id.etype,
+	)
 }
 
 // cacheTicket adds a decrypted ticket to the given cache. A keytab reload replaces the cache map,

@@ -65,7 +65,10 @@ func (t *decryptedTicket) decryptAuthenticator(req *messages.APReq) error {
 func (t *decryptedTicket) buildAPRep(auth *types.Authenticator) ([]byte, error) {
 	// The service numbers its own messages starting from the client's initial sequence number, as
 	// it also does when it sends no AP-REP.
-	plaintext, err := asn1.MarshalWithParams(messages.EncAPRepPart{CTime: auth.CTime, Cusec: auth.Cusec, SequenceNumber: auth.SeqNumber}, "application,explicit,tag:27")
+	plaintext, err := asn1.MarshalWithParams(
+		messages.EncAPRepPart{CTime: auth.CTime, Cusec: auth.Cusec, SequenceNumber: auth.SeqNumber},
+		"application,explicit,tag:27",
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -85,7 +85,20 @@ func (r *realmFixture) forgeAPRequest(change func(*forgedRequest)) []byte {
 	change(&f)
 	keys := keytab.New()
 	require.NoError(r.t, keys.Unmarshal(f.keys))
-	ticket, key, err := messages.NewTicket(parsePrincipalName(f.owner), f.realm, parsePrincipalName(f.service), realm.Name, types.NewKrbFlags(), keys, etypeID.AES256_CTS_HMAC_SHA1_96, 1, f.start, f.start, f.end, f.end)
+	ticket, key, err := messages.NewTicket(
+		parsePrincipalName(f.owner),
+		f.realm,
+		parsePrincipalName(f.service),
+		realm.Name,
+		types.NewKrbFlags(),
+		keys,
+		etypeID.AES256_CTS_HMAC_SHA1_96,
+		1,
+		f.start,
+		f.start,
+		f.end,
+		f.end,
+	)
 	require.NoError(r.t, err)
 	if f.otherKey {
 		key.KeyValue[0]++

@@ -57,7 +57,12 @@ func readKeytab(file, pattern string) (*keytab.Keytab, error) {
 	})
 	if len(keys.Entries) == 0 {
 		slices.Sort(others)
-		return nil, fmt.Errorf("the keytab %s has no AES key of %s. It has keys of: %s", file, pattern, cmp.Or(strings.Join(slices.Compact(others), ", "), "no other principal"))
+		return nil, fmt.Errorf(
+			"the keytab %s has no AES key of %s. It has keys of: %s",
+			file,
+			pattern,
+			cmp.Or(strings.Join(slices.Compact(others), ", "), "no other principal"),
+		)
 	}
 	return keys, nil
 }

@@ -89,7 +89,12 @@ func Open(uri string, opt Options) (*Client, error) {
 	}
 	// Never follow redirects, which could leak credentials or a key to another host.
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Client{uri: uri, baseURLs: bases, opt: opt, http: http.Client{Transport: t, CheckRedirect: noRedirect, Timeout: cmp.Or(opt.Timeout, DefaultTimeout)}}, nil
+	return &Client{
+		uri:      uri,
+		baseURLs: bases,
+		opt:      opt,
+		http:     http.Client{Transport: t, CheckRedirect: noRedirect, Timeout: cmp.Or(opt.Timeout, DefaultTimeout)},
+	}, nil
 }
 
 // String returns the URI.

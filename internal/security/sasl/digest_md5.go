@@ -58,7 +58,15 @@ func (s *DigestServer) Step(in []byte) (out []byte, _ *Session, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	d := digestParams{user: directives["username"], realm: s.Realm, nonce: s.nonce, cnonce: directives["cnonce"], uri: directives["digest-uri"], qop: cmp.Or(directives["qop"], "auth"), cipher: directives["cipher"]}
+	d := digestParams{
+		user:   directives["username"],
+		realm:  s.Realm,
+		nonce:  s.nonce,
+		cnonce: directives["cnonce"],
+		uri:    directives["digest-uri"],
+		qop:    cmp.Or(directives["qop"], "auth"),
+		cipher: directives["cipher"],
+	}
 	level := parseQOP(d.qop)
 	switch {
 	case level&s.Levels == 0 || qopNames(level.Strongest()) != d.qop:
@@ -107,8 +115,21 @@ func (c *DigestClient) Step(in []byte) (out []byte, _ *Session, err error) {
 	}
 	d := &digestParams{user: c.User, realm: directives["realm"], nonce: directives["nonce"], cnonce: rand.Text(), uri: c.URI, qop: qopNames(level)}
 	d.deriveSessionSecret(c.Password, "")
-	out = fmt.Appendf(nil, `charset=utf-8,username=%s,realm=%s,nonce=%s,nc=%s,cnonce="%s",digest-uri="%s",maxbuf=%d,response=%s,qop=%s`,
-		quoteDirectiveValue(d.user), quoteDirectiveValue(d.realm), quoteDirectiveValue(d.nonce), nonceCount, d.cnonce, d.uri, MaxBuffer, d.computeResponse("AUTHENTICATE"), d.qop)
+	out = fmt.Appendf(
+		nil,
+		`charset=utf-8,username=%s,realm=%s,nonce=%s,nc=%s,cnonce="%s",digest-uri="%s",maxbuf=%d,response=%s,qop=%s`,
+		quoteDirectiveValue(
+			d.user,
+		),
+		quoteDirectiveValue(d.realm),
+		quoteDirectiveValue(d.nonce),
+		nonceCount,
+		d.cnonce,
+		d.uri,
+		MaxBuffer,
+		d.computeResponse("AUTHENTICATE"),
+		d.qop,
+	)
 	if level == dfs.ProtectPrivacy {
 		ciphers := strings.Split(directives["cipher"], ",")
 		d.cipher = RC4

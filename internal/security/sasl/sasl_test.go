@@ -17,9 +17,17 @@ const allLevels = dfs.ProtectAuthentication | dfs.ProtectIntegrity | dfs.Protect
 
 // The test vector is the example DIGEST-MD5 exchange in RFC 2831, section 4.
 func TestRFC2831Example(t *testing.T) {
-	s := DigestServer{Realm: "elwood.innosoft.com", URI: "imap/elwood.innosoft.com", Levels: allLevels, nonce: "OA6MG9tEQGm2hh", Password: func(string) (string, error) { return "secret", nil }}
-	out, session, err := s.Step([]byte(`charset=utf-8,username="chris",realm="elwood.innosoft.com",nonce="OA6MG9tEQGm2hh",nc=00000001,cnonce="OA6MHXh6VqTrRk",` +
-		`digest-uri="imap/elwood.innosoft.com",response=d388dad90d4bbd760a152321f2143af7,qop=auth`))
+	s := DigestServer{
+		Realm:    "elwood.innosoft.com",
+		URI:      "imap/elwood.innosoft.com",
+		Levels:   allLevels,
+		nonce:    "OA6MG9tEQGm2hh",
+		Password: func(string) (string, error) { return "secret", nil },
+	}
+	out, session, err := s.Step(
+		[]byte(`charset=utf-8,username="chris",realm="elwood.innosoft.com",nonce="OA6MG9tEQGm2hh",nc=00000001,cnonce="OA6MHXh6VqTrRk",` +
+			`digest-uri="imap/elwood.innosoft.com",response=d388dad90d4bbd760a152321f2143af7,qop=auth`),
+	)
 	require.NoError(t, err)
 	require.Equal(t, "rspauth=ea40f60335c427b5527b84dbabcdfffd", string(out))
 	require.Equal(t, &Session{Peer: "chris", Level: dfs.ProtectAuthentication}, session)
@@ -76,13 +84,22 @@ func TestTamperedHandshakesAreRejected(t *testing.T) {
 		{"secret", "nc=", "x=" + strings.Repeat("x", maxDirectivesBytes) + ",nc=", "malformed"},
 		{"secret", "rspauth=", "rspauth=0", "the server failed to authenticate"},
 	} {
-		_, _, err := runHandshake(&DigestServer{Levels: dfs.ProtectIntegrity | dfs.ProtectPrivacy}, &DigestClient{Password: c.password, Levels: allLevels}, c.old, c.new)
+		_, _, err := runHandshake(
+			&DigestServer{Levels: dfs.ProtectIntegrity | dfs.ProtectPrivacy},
+			&DigestClient{Password: c.password, Levels: allLevels},
+			c.old,
+			c.new,
+		)
 		require.ErrorContains(t, err, c.want)
 		require.True(t, dfs.Is(err, dfs.Authentication))
 	}
 }
 
-var layers = map[string]DigestServer{"signed": {Levels: dfs.ProtectIntegrity}, RC4: {Levels: dfs.ProtectPrivacy}, TripleDES: {Levels: dfs.ProtectPrivacy, Cipher: TripleDES}}
+var layers = map[string]DigestServer{
+	"signed":  {Levels: dfs.ProtectIntegrity},
+	RC4:       {Levels: dfs.ProtectPrivacy},
+	TripleDES: {Levels: dfs.ProtectPrivacy, Cipher: TripleDES},
+}
 
 func newClientAndServerLayers(t testing.TB, s DigestServer) (client, server Layer) {
 	c, sv, err := runHandshake(&s, &DigestClient{Password: "secret", Levels: allLevels}, "", "")

@@ -70,7 +70,14 @@ const nonceSize = 8
 // NewDataEncryptionKey returns a new key for encrypted connections.
 func (k *BlockKeys) NewDataEncryptionKey(pool, cipher string, now time.Time) *DataKey {
 	nonce := randomBytes(nonceSize)
-	return &DataKey{KeyID: k.Current.ID, Pool: pool, Nonce: nonce, Secret: Sign(k.Current.Secret, nonce), Expiry: now.UnixMilli() + k.LifetimeMS, Cipher: cipher}
+	return &DataKey{
+		KeyID:  k.Current.ID,
+		Pool:   pool,
+		Nonce:  nonce,
+		Secret: Sign(k.Current.Secret, nonce),
+		Expiry: now.UnixMilli() + k.LifetimeMS,
+		Cipher: cipher,
+	}
 }
 
 func randomBytes(n int) []byte {
@@ -110,7 +117,12 @@ func NewBlockTokenIssuer(cfg BlockConfig, nameNodeIndex, nameNodeCount int, now 
 		return nil
 	}
 	size := int64(math.MaxInt32 / nameNodeCount)
-	is := &BlockTokenIssuer{BlockConfig: cfg.WithDefaults(), first: 1 + int64(nameNodeIndex)*size, size: size, serial: int64(binary.BigEndian.Uint32(randomBytes(4)))}
+	is := &BlockTokenIssuer{
+		BlockConfig: cfg.WithDefaults(),
+		first:       1 + int64(nameNodeIndex)*size,
+		size:        size,
+		serial:      int64(binary.BigEndian.Uint32(randomBytes(4))),
+	}
 	is.rollMu.Lock()
 	defer is.rollMu.Unlock()
 	is.rollKeysLocked([]BlockKey{is.newKeyLocked()}, now)

@@ -16,7 +16,16 @@ import (
 )
 
 func exampleBlockTokenIdentifier() Block {
-	return Block{Expiry: 0x0102030405, KeyID: 7, User: "al", Pool: "BP", ID: 1073741825, Modes: ModeRead | ModeCopy, Types: []dfs.StorageType{dfs.StorageSSD}, Storages: []string{"s"}}
+	return Block{
+		Expiry:   0x0102030405,
+		KeyID:    7,
+		User:     "al",
+		Pool:     "BP",
+		ID:       1073741825,
+		Modes:    ModeRead | ModeCopy,
+		Types:    []dfs.StorageType{dfs.StorageSSD},
+		Storages: []string{"s"},
+	}
 }
 
 func TestBlockIdentifierMatchesGoldenBytes(t *testing.T) {
@@ -115,7 +124,12 @@ func TestInvalidBlockTokensAreRejected(t *testing.T) {
 			changed := slices.Clone(good.Identifier)
 			changed[i] ^= 1
 			assert.NotEmpty(t, rejectionCause(ring.CheckAccess(&dfs.Token{Identifier: changed, Password: good.Password}, want, now)), "byte %d changed", i)
-			assert.NotEmpty(t, rejectionCause(ring.CheckAccess(&dfs.Token{Identifier: good.Identifier[:i], Password: good.Password}, want, now)), "cut at %d", i)
+			assert.NotEmpty(
+				t,
+				rejectionCause(ring.CheckAccess(&dfs.Token{Identifier: good.Identifier[:i], Password: good.Password}, want, now)),
+				"cut at %d",
+				i,
+			)
 		}
 		_, err := ring.DataKeySecret(keys.Current.ID, good.Identifier, now)
 		assert.Equal(t, CauseMalformed, rejectionCause(err), "an identifier as a nonce")

@@ -38,7 +38,15 @@ func ParseDelegationIdentifier(identifier []byte) (*Delegation, error) {
 	if version := r.readVLong(); version != 0 {
 		r.failed = true
 	}
-	d := &Delegation{Owner: r.readText(), Renewer: r.readText(), RealUser: r.readText(), Issued: r.readVLong(), MaxDate: r.readVLong(), Sequence: int32(r.readVLong()), KeyID: int32(r.readVLong())}
+	d := &Delegation{
+		Owner:    r.readText(),
+		Renewer:  r.readText(),
+		RealUser: r.readText(),
+		Issued:   r.readVLong(),
+		MaxDate:  r.readVLong(),
+		Sequence: int32(r.readVLong()),
+		KeyID:    int32(r.readVLong()),
+	}
 	return d, r.checkFullyDecoded("identifier of a delegation token")
 }
 

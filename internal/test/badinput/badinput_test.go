@@ -127,7 +127,20 @@ func newTestEnv(t *testing.T) *testEnv {
 	s.createNameDirsOfKilledNameNode(t)
 	s.createVolumeOfOtherCluster(t)
 	data := filepath.Join(s.dir, "cluster")
-	uri, kill := s.startServer(t, `ready in .*: (hdfs://127.0.0.1:(\d+)) http://(\S+)`, "fs", "minicluster", "--dir", data, "--rpc-port", "0", "--http-port", "0", "--datanodes", "1")
+	uri, kill := s.startServer(
+		t,
+		`ready in .*: (hdfs://127.0.0.1:(\d+)) http://(\S+)`,
+		"fs",
+		"minicluster",
+		"--dir",
+		data,
+		"--rpc-port",
+		"0",
+		"--http-port",
+		"0",
+		"--datanodes",
+		"1",
+	)
 	t.Cleanup(kill)
 	s.setEnv("NN", uri[1])
 	s.setEnv("BUSY", uri[2])
@@ -146,11 +159,26 @@ func (e *testEnv) createNameDirsOfKilledNameNode(t *testing.T) {
 	base := filepath.Join(e.dir, "base")
 	dirs := "dfs.namenode.name.dir=" + base + "/n1," + base + "/n2"
 	e.mustRunShell(t, "namenode format -D "+dirs)
-	addr, kill := e.startServer(t, `msg=serving rpc=(\S+)`, "namenode", "run", "-D", dirs, "-D", "dfs.namenode.rpc-address=127.0.0.1:0", "-D", "dfs.namenode.http-address=127.0.0.1:0",
-		"-D", "dfs.namenode.safemode.extension=0")
+	addr, kill := e.startServer(
+		t,
+		`msg=serving rpc=(\S+)`,
+		"namenode",
+		"run",
+		"-D",
+		dirs,
+		"-D",
+		"dfs.namenode.rpc-address=127.0.0.1:0",
+		"-D",
+		"dfs.namenode.http-address=127.0.0.1:0",
+		"-D",
+		"dfs.namenode.safemode.extension=0",
+	)
 	defer kill()
 	fs := "export HADOOP_CONF_DIR=; nn=hdfs://" + addr[1] + "; "
-	e.mustRunShell(t, fs+"fs -fs $nn -mkdir -p /a/b; fs -fs $nn -touchz /a/1 /a/2; fs dfsadmin -fs $nn -safemode enter; fs dfsadmin -fs $nn -saveNamespace; fs dfsadmin -fs $nn -safemode leave")
+	e.mustRunShell(
+		t,
+		fs+"fs -fs $nn -mkdir -p /a/b; fs -fs $nn -touchz /a/1 /a/2; fs dfsadmin -fs $nn -safemode enter; fs dfsadmin -fs $nn -saveNamespace; fs dfsadmin -fs $nn -safemode leave",
+	)
 	e.mustRunShell(t, fs+"fs -fs $nn -touchz /a/3 /a/4; fs dfsadmin -fs $nn -rollEdits; fs -fs $nn -touchz /a/5 /a/6; fs -fs $nn -mkdir /z")
 	e.setEnv("IMAGE", "fsimage_0000000000000000007")
 	e.setEnv("SEGMENT", "edits_0000000000000000008-0000000000000000011")
@@ -161,7 +189,24 @@ func (e *testEnv) createNameDirsOfKilledNameNode(t *testing.T) {
 // needs to join it.
 func (e *testEnv) startHACluster(t *testing.T) {
 	data, conf := filepath.Join(e.dir, "group"), filepath.Join(e.dir, "groupconf")
-	web, kill := e.startServer(t, `ready in .* http://(\S+)`, "fs", "minicluster", "--dir", data, "--namenodes", "3", "--datanodes", "0", "--rpc-port", "0", "--http-port", "0", "--write-conf", conf)
+	web, kill := e.startServer(
+		t,
+		`ready in .* http://(\S+)`,
+		"fs",
+		"minicluster",
+		"--dir",
+		data,
+		"--namenodes",
+		"3",
+		"--datanodes",
+		"0",
+		"--rpc-port",
+		"0",
+		"--http-port",
+		"0",
+		"--write-conf",
+		conf,
+	)
 	t.Cleanup(kill)
 	text, err := os.ReadFile(filepath.Join(data, "members"))
 	require.NoError(t, err)
@@ -185,7 +230,18 @@ func (e *testEnv) createVolumeOfOtherCluster(t *testing.T) {
 	dir := filepath.Join(e.dir, "foreign")
 	name, volume := "dfs.namenode.name.dir="+dir+"/name", dir+"/data"
 	e.mustRunShell(t, "namenode format --clusterid CID-foreign -D "+name)
-	addr, kill := e.startServer(t, `msg=serving rpc=(\S+)`, "namenode", "run", "-D", name, "-D", "dfs.namenode.rpc-address=127.0.0.1:0", "-D", "dfs.namenode.http-address=127.0.0.1:0")
+	addr, kill := e.startServer(
+		t,
+		`msg=serving rpc=(\S+)`,
+		"namenode",
+		"run",
+		"-D",
+		name,
+		"-D",
+		"dfs.namenode.rpc-address=127.0.0.1:0",
+		"-D",
+		"dfs.namenode.http-address=127.0.0.1:0",
+	)
 	defer kill()
 	_, stop := e.startDataNode(t, `msg=registered`, addr[1], volume)
 	stop()
@@ -194,7 +250,20 @@ func (e *testEnv) createVolumeOfOtherCluster(t *testing.T) {
 
 // createRAID5Arrays creates two disk arrays whose DataNodes have stopped, and one that is in use.
 func (e *testEnv) createRAID5Arrays(t *testing.T, nameNode string) {
-	own, kill := e.startServer(t, `ready in .*: hdfs://(\S+)`, "fs", "minicluster", "--dir", filepath.Join(e.dir, "lonely"), "--rpc-port", "0", "--http-port", "-1", "--datanodes", "0")
+	own, kill := e.startServer(
+		t,
+		`ready in .*: hdfs://(\S+)`,
+		"fs",
+		"minicluster",
+		"--dir",
+		filepath.Join(e.dir, "lonely"),
+		"--rpc-port",
+		"0",
+		"--http-port",
+		"-1",
+		"--datanodes",
+		"0",
+	)
 	t.Cleanup(kill)
 	// A disk array records the paths of its disks, so it cannot be moved after creation.
 	for _, name := range []string{"w/a", "w/b"} {
@@ -210,7 +279,10 @@ func (e *testEnv) createRAID5Arrays(t *testing.T, nameNode string) {
 		e.setEnv("B"+place, filepath.Join(e.dir, "w", "b"+place))
 	}
 	e.setEnv("NODE", node[1])
-	e.setEnv("RUN", "datanode run --name-node "+own[1]+" -D dfs.datanode.address=127.0.0.1:0 -D dfs.datanode.ipc.address=127.0.0.1:0 -D dfs.datanode.http.address=127.0.0.1:0")
+	e.setEnv(
+		"RUN",
+		"datanode run --name-node "+own[1]+" -D dfs.datanode.address=127.0.0.1:0 -D dfs.datanode.ipc.address=127.0.0.1:0 -D dfs.datanode.http.address=127.0.0.1:0",
+	)
 }
 
 // raid5VolumeSpec returns the --data-dir value for a RAID-5 array on the directories <name>1,

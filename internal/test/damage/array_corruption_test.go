@@ -113,7 +113,13 @@ func (vf *volumeFixture) filesOnFirstArrayDisk() (list []targetFile) {
 		for p := 544; p < len(vf.current[name]); p += 544 {
 			marks = append(marks, p)
 		}
-		v := targetFile{kind: "array units", name: name, recordOffsets: append(marks, len(vf.current[name])), olderVersions: older(name), duplicateName: "/m0/o/0/fff"}
+		v := targetFile{
+			kind:          "array units",
+			name:          name,
+			recordOffsets: append(marks, len(vf.current[name])),
+			olderVersions: older(name),
+			duplicateName: "/m0/o/0/fff",
+		}
 		if i > 0 {
 			v.siblings = units[i-1 : i]
 		}

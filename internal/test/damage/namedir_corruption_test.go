@@ -148,14 +148,37 @@ func (df *nameDirFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	require.Len(t, images, 2)
 	require.GreaterOrEqual(t, len(done), 3)
 	segment := func(kind, name, other string) targetFile {
-		return targetFile{kind: kind, name: name, recordOffsets: editLogBatchOffsets(df.current[name]), siblings: []string{other}, olderVersions: df.olderFileVersions(name),
-			duplicateName: "/n1/current/" + editlog.FinalizedSegmentName(9001, 9009)}
+		return targetFile{
+			kind:          kind,
+			name:          name,
+			recordOffsets: editLogBatchOffsets(df.current[name]),
+			siblings:      []string{other},
+			olderVersions: df.olderFileVersions(name),
+			duplicateName: "/n1/current/" + editlog.FinalizedSegmentName(9001, 9009),
+		}
 	}
 	list = []targetFile{
 		{kind: "VERSION", name: "/n1/current/VERSION", recordOffsets: lineStartOffsets(df.current["/n1/current/VERSION"])},
-		{kind: "watermark", name: "/n1/current/watermark", recordOffsets: []int{0, 80, 4096, 4176, 8192}, olderVersions: df.olderFileVersions("/n1/current/watermark")},
-		{kind: "image, newest", name: images[1], siblings: images[:1], recordOffsets: imageSectionOffsets(df.current[images[1]]), duplicateName: "/n1/current/" + fsimage.ImageFileName(9000)},
-		{kind: "image, older", name: images[0], siblings: images[1:], recordOffsets: imageSectionOffsets(df.current[images[0]]), duplicateName: "/n1/current/" + fsimage.ImageFileName(3)},
+		{
+			kind:          "watermark",
+			name:          "/n1/current/watermark",
+			recordOffsets: []int{0, 80, 4096, 4176, 8192},
+			olderVersions: df.olderFileVersions("/n1/current/watermark"),
+		},
+		{
+			kind:          "image, newest",
+			name:          images[1],
+			siblings:      images[:1],
+			recordOffsets: imageSectionOffsets(df.current[images[1]]),
+			duplicateName: "/n1/current/" + fsimage.ImageFileName(9000),
+		},
+		{
+			kind:          "image, older",
+			name:          images[0],
+			siblings:      images[1:],
+			recordOffsets: imageSectionOffsets(df.current[images[0]]),
+			duplicateName: "/n1/current/" + fsimage.ImageFileName(3),
+		},
 		segment("segment behind image", done[len(done)-1], done[0]),
 		segment("segment before image", done[0], done[len(done)-1]),
 		segment("segment in progress", open, done[0]),

@@ -250,7 +250,16 @@ func TestBlockGroupCorruptionIsDetected(t *testing.T) {
 		}
 		if tr.copies == 2 {
 			require.Equal(t, repaired, first, "%s, %s: %s before its repair", tr.kind, tr.class, tr.name)
-			require.Eventually(t, func() bool { return c.allInternalBlocksIntact(t, tr.stripedFile) }, time.Minute, 10*time.Millisecond, "%s, %s: %s", tr.kind, tr.class, tr.name)
+			require.Eventually(
+				t,
+				func() bool { return c.allInternalBlocksIntact(t, tr.stripedFile) },
+				time.Minute,
+				10*time.Millisecond,
+				"%s, %s: %s",
+				tr.kind,
+				tr.class,
+				tr.name,
+			)
 			first, _ = c.readAndClassifyOutcome(t, tr.stripedFile)
 		}
 		tb.add(tr.copies, tr.kind, tr.class, first)
@@ -301,7 +310,12 @@ func TestScrubDetectsCorruptInternalBlocks(t *testing.T) {
 			}
 			if m > 1 {
 				require.Zero(t, alarms())
-				require.EqualValues(t, 6, c.sumReconstructionCounter(func(n *reconstruct.Counters) *atomic.Int64 { return &n.Reconstructions }), "only the wrong units")
+				require.EqualValues(
+					t,
+					6,
+					c.sumReconstructionCounter(func(n *reconstruct.Counters) *atomic.Int64 { return &n.Reconstructions }),
+					"only the wrong units",
+				)
 			}
 		})
 	}

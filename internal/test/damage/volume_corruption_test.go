@@ -230,7 +230,13 @@ func (vf *volumeFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	}
 	data := func(kind, suffix string, others ...string) targetFile {
 		name := at(suffix)
-		return targetFile{kind: kind, name: name, recordOffsets: every(len(vf.current[name]), 512, 0), siblings: others, duplicateName: path.Dir(name) + "/blk_999"}
+		return targetFile{
+			kind:          kind,
+			name:          name,
+			recordOffsets: every(len(vf.current[name]), 512, 0),
+			siblings:      others,
+			duplicateName: path.Dir(name) + "/blk_999",
+		}
 	}
 	sums := func(kind, suffix string, others ...string) targetFile {
 		name := at(suffix)
@@ -246,11 +252,25 @@ func (vf *volumeFixture) filesToCorrupt(t *testing.T) (list []targetFile) {
 	open.olderVersions = [][]byte{vf.earlier[1][open.name]}
 	openSums.olderVersions = [][]byte{vf.earlier[1][openSums.name]}
 	return []targetFile{
-		{kind: "volume VERSION", name: "/v/current/VERSION", recordOffsets: lineStartOffsets(vf.current["/v/current/VERSION"]), siblings: []string{at("/BP-1-127.0.0.1-1/current/VERSION")}},
-		{kind: "pool VERSION", name: at("/BP-1-127.0.0.1-1/current/VERSION"), recordOffsets: lineStartOffsets(vf.current[at("/BP-1-127.0.0.1-1/current/VERSION")])},
-		data("block data", "/blk_1", at("/blk_2"), at("/blk_3")), sums("block checksums", "/blk_1_10.meta", at("/blk_2_10.meta")),
-		appended, appendedSums, open, openSums,
-		data("copy under way", "tmp/blk_5"), sums("copy under way", "tmp/blk_5_10.meta"),
+		{
+			kind:          "volume VERSION",
+			name:          "/v/current/VERSION",
+			recordOffsets: lineStartOffsets(vf.current["/v/current/VERSION"]),
+			siblings:      []string{at("/BP-1-127.0.0.1-1/current/VERSION")},
+		},
+		{
+			kind:          "pool VERSION",
+			name:          at("/BP-1-127.0.0.1-1/current/VERSION"),
+			recordOffsets: lineStartOffsets(vf.current[at("/BP-1-127.0.0.1-1/current/VERSION")]),
+		},
+		data("block data", "/blk_1", at("/blk_2"), at("/blk_3")),
+		sums("block checksums", "/blk_1_10.meta", at("/blk_2_10.meta")),
+		appended,
+		appendedSums,
+		open,
+		openSums,
+		data("copy under way", "tmp/blk_5"),
+		sums("copy under way", "tmp/blk_5_10.meta"),
 		{kind: "in_use.lock", name: "/v/in_use.lock"},
 	}
 }

@@ -64,12 +64,25 @@ func startHACluster(t *testing.T, members, datanodes int) *haCluster {
 	}
 	for i := range datanodes {
 		id := fmt.Sprint("data", i+1)
-		g.dataNodes = append(g.dataNodes, g.newServerProcess(id, append([]string{bin + "datanode", "run", "-D", "dfs.datanode.data.dir=" + g.path(id),
-			"-D", "dfs.datanode.address=" + here + ":0", "-D", "dfs.datanode.ipc.address=" + here + ":0", "-D", "dfs.datanode.http.address=" + here + ":0"}, common...)))
+		g.dataNodes = append(g.dataNodes, g.newServerProcess(id, append([]string{
+			bin + "datanode",
+			"run",
+			"-D",
+			"dfs.datanode.data.dir=" + g.path(id),
+			"-D",
+			"dfs.datanode.address=" + here + ":0",
+			"-D",
+			"dfs.datanode.ipc.address=" + here + ":0",
+			"-D",
+			"dfs.datanode.http.address=" + here + ":0",
+		}, common...)))
 	}
 	killOnCleanup(t, append(g.dataNodes, g.nameNodes...)...)
 	if members == 2 { // as in Hadoop, the JournalNode starts first
-		g.journalNode = g.newServerProcess("journalnode", append(append(g.network.addHost(t, 3), bin+"namenode", "journalnode", "-D", "dfs.journalnode.edits.dir="+g.path("journal")), common...))
+		g.journalNode = g.newServerProcess(
+			"journalnode",
+			append(append(g.network.addHost(t, 3), bin+"namenode", "journalnode", "-D", "dfs.journalnode.edits.dir="+g.path("journal")), common...),
+		)
 		killOnCleanup(t, g.journalNode)
 		g.journalNode.start(t)
 	}
@@ -103,7 +116,12 @@ func (h *haCluster) commonSettings(t *testing.T, members int) (args []string) {
 			return net.JoinHostPort(h.network.hostAddr(i+1), fmt.Sprint(port))
 		}
 		h.rpcAddrs = append(h.rpcAddrs, at(8020))
-		set = append(set, "dfs.namenode.rpc-address.ns1."+id+"="+h.rpcAddrs[i], "dfs.namenode.http-address.ns1."+id+"="+at(9870), "redoubt.ha.address.ns1."+id+"="+at(8485))
+		set = append(
+			set,
+			"dfs.namenode.rpc-address.ns1."+id+"="+h.rpcAddrs[i],
+			"dfs.namenode.http-address.ns1."+id+"="+at(9870),
+			"redoubt.ha.address.ns1."+id+"="+at(8485),
+		)
 		ids = append(ids, id)
 	}
 	if members == 2 {

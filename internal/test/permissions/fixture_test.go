@@ -201,7 +201,11 @@ func (f *fixture) issueDelegationToken() {
 	issued, err := token.ParseURLString(response.Token.URLString)
 	require.NoError(f.t, err, "%s", body)
 	f.values["token"] = response.Token.URLString
-	f.values["tokenMessage"] = fmt.Sprintf(`identifier:"%s" password:"%s" kind:"" service:""`, escapeProtoText(issued.Identifier), escapeProtoText(issued.Password))
+	f.values["tokenMessage"] = fmt.Sprintf(
+		`identifier:"%s" password:"%s" kind:"" service:""`,
+		escapeProtoText(issued.Identifier),
+		escapeProtoText(issued.Password),
+	)
 }
 
 // escapeProtoText escapes raw for use in a protobuf text format string.

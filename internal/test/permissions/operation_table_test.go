@@ -94,8 +94,12 @@ var operations = []operation{
 		needs: traverse + traverseDst + "parent:w dstParent:w", sticky: "parent"},
 	{rpc: `rename2 src:"$file" dst:"$victim" overwriteDest:true`, web: "PUT $file RENAME&destination=$victim&renameoptions=OVERWRITE",
 		needs: traverse + traverseDst + "parent:w dstParent:w", sticky: "dstParent"},
-	{rpc: `rename2 src:"$dir" dst:"$dstParent/new" overwriteDest:false moveToTrash:true`, web: "PUT $dir RENAME&destination=$dstParent/new&renameoptions=TO_TRASH",
-		needs: traverse + traverseDst + "parent:w dstParent:w dir:rwx sub:rwx", sticky: "sub"},
+	{
+		rpc:    `rename2 src:"$dir" dst:"$dstParent/new" overwriteDest:false moveToTrash:true`,
+		web:    "PUT $dir RENAME&destination=$dstParent/new&renameoptions=TO_TRASH",
+		needs:  traverse + traverseDst + "parent:w dstParent:w dir:rwx sub:rwx",
+		sticky: "sub",
+	},
 
 	// Block write operations
 	newLeaseHolderOperation(`addBlock src:"$file" clientName:"$writer"`, (*fixture).openFileForAppend),
@@ -145,7 +149,11 @@ var operations = []operation{
 	{rpc: `setXAttr src:"$dir" xAttr{namespace:RAW name:"a"} flag:1`, onlyUser: nobody},
 	{rpc: `setXAttr src:"$dir" xAttr{namespace:SYSTEM name:"a"} flag:1`, onlyUser: nobody},
 	{rpc: `getBlockLocations src:"$file" offset:0 length:1`, web: "GET $file OPEN", onlyUser: alice, setup: (*fixture).makeUnreadableBySuperuser},
-	{rpc: `removeXAttr src:"$file" xAttr{namespace:SECURITY name:"hdfs.unreadable.by.superuser"}`, onlyUser: nobody, setup: (*fixture).makeUnreadableBySuperuser},
+	{
+		rpc:      `removeXAttr src:"$file" xAttr{namespace:SECURITY name:"hdfs.unreadable.by.superuser"}`,
+		onlyUser: nobody,
+		setup:    (*fixture).makeUnreadableBySuperuser,
+	},
 	{rpc: `removeXAttr src:"$dir" xAttr{namespace:USER name:"a"}`, web: "PUT $dir REMOVEXATTR&xattr.name=user.a",
 		needs: traverse + "dir:w", sticky: "dir", setup: (*fixture).setUserAndTrustedXAttrs},
 	{rpc: `removeXAttr src:"$dir" xAttr{namespace:TRUSTED name:"a"}`, web: "PUT $dir REMOVEXATTR&xattr.name=trusted.a",
@@ -161,8 +169,18 @@ var operations = []operation{
 	{rpc: `renameSnapshot snapshotRoot:"$dir" snapshotOldName:"s" snapshotNewName:"t"`, web: "PUT $dir RENAMESNAPSHOT&oldsnapshotname=s&snapshotname=t",
 		needs: traverse, owner: "dir", setup: (*fixture).createSnapshot},
 	{rpc: `getSnapshotListing src:"$dir"`, web: "GET $dir GETSNAPSHOTLIST", needs: traverse + "dir:r", setup: (*fixture).createSnapshot},
-	{rpc: `getSnapshotDiffReport ` + diff, web: "GET $dir GETSNAPSHOTDIFF&oldsnapshotname=s", needs: traverse + "dir:r sub:r", setup: (*fixture).createSnapshot},
-	{rpc: `getSnapshotDiffReportListing ` + diff, web: "GET $dir GETSNAPSHOTDIFFLISTING&oldsnapshotname=s", needs: traverse + "dir:r sub:r", setup: (*fixture).createSnapshot},
+	{
+		rpc:   `getSnapshotDiffReport ` + diff,
+		web:   "GET $dir GETSNAPSHOTDIFF&oldsnapshotname=s",
+		needs: traverse + "dir:r sub:r",
+		setup: (*fixture).createSnapshot,
+	},
+	{
+		rpc:   `getSnapshotDiffReportListing ` + diff,
+		web:   "GET $dir GETSNAPSHOTDIFFLISTING&oldsnapshotname=s",
+		needs: traverse + "dir:r sub:r",
+		setup: (*fixture).createSnapshot,
+	},
 	{rpc: `getSnapshotDiffReport ` + diff, onlyUser: superuser, setup: (*fixture).createUnreadableDirInSnapshot},
 	{rpc: `getSnapshottableDirListing`, web: "GET / GETSNAPSHOTTABLEDIRECTORYLIST"},
 
@@ -190,7 +208,12 @@ var operations = []operation{
 	// Delegation tokens. Alice owns $token and is its renewer.
 	{rpc: `getDelegationToken src:"alice"`, web: "GET / GETDELEGATIONTOKEN&renewer=alice"},
 	{rpc: `renewDelegationToken token{$tokenMessage}`, web: "PUT / RENEWDELEGATIONTOKEN&token=$token", onlyUser: alice, setup: (*fixture).issueDelegationToken},
-	{rpc: `cancelDelegationToken token{$tokenMessage}`, web: "PUT / CANCELDELEGATIONTOKEN&token=$token", onlyUser: alice, setup: (*fixture).issueDelegationToken},
+	{
+		rpc:      `cancelDelegationToken token{$tokenMessage}`,
+		web:      "PUT / CANCELDELEGATIONTOKEN&token=$token",
+		onlyUser: alice,
+		setup:    (*fixture).issueDelegationToken,
+	},
 
 	// Administrative operations
 	{rpc: `getDatanodeReport type:1`, onlyUser: superuser},

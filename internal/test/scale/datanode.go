@@ -60,12 +60,17 @@ func (n *dataNode) volumeOf(id dfs.BlockID) int {
 
 func (n *dataNode) addInitialReplica(b dfs.Block, isOpen bool) {
 	v := n.volumeOf(b.ID)
-	n.initial[v] = append(n.initial[v], compactReplica{uint32(b.ID.SequenceNumber() - dfs.FirstBlockID), uint32(b.GenStamp - dfs.FirstGenStamp), b.ID.IsStriped(), isOpen})
+	n.initial[v] = append(
+		n.initial[v],
+		compactReplica{uint32(b.ID.SequenceNumber() - dfs.FirstBlockID), uint32(b.GenStamp - dfs.FirstGenStamp), b.ID.IsStriped(), isOpen},
+	)
 	n.c.replicas++
 }
 
 func (r compactReplica) expand() protocol.Replica {
-	x := protocol.Replica{Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(r.id), GenStamp: dfs.FirstGenStamp + dfs.GenStamp(r.genStamp), Length: blockLength}}
+	x := protocol.Replica{
+		Block: dfs.Block{ID: dfs.FirstBlockID + dfs.BlockID(r.id), GenStamp: dfs.FirstGenStamp + dfs.GenStamp(r.genStamp), Length: blockLength},
+	}
 	if r.striped {
 		x.Block.ID |= dfs.StripedBit
 	}

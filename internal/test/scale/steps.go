@@ -215,7 +215,12 @@ func (c *cluster) writeFile(ctx context.Context, conn *hadooprpc.Conn) (path str
 		c.byUUID[l.Node.UUID].reportChange(ctx, protocol.EventReceived, l.Storage, b.Block)
 	}
 	b.Length = blockLength
-	return path, call(ctx, conn, "complete", &hdfspb.CompleteRequest{Src: &path, ClientName: holder, Last: hdfsconv.ExtendedBlockToProto(c.identity.PoolID, b.Block)})
+	return path, call(
+		ctx,
+		conn,
+		"complete",
+		&hdfspb.CompleteRequest{Src: &path, ClientName: holder, Last: hdfsconv.ExtendedBlockToProto(c.identity.PoolID, b.Block)},
+	)
 }
 
 func (m *measurement) writeFiles(ctx context.Context) error {

@@ -63,7 +63,14 @@ func RunCommandTables(t *testing.T, redoubtCommands Commands) {
 	}, DataNode: func(_ int, cfg *dataserver.Config) {
 		cfg.DataNode.Superuser = Superuser
 	}})
-	s := &testTarget{runCommand: redoubtCommands.run, rpcAddr: c.RPCAddr(), httpAddr: c.HTTPAddr(), dataNodeAddr: c.DataNode(0).RPCAddr().String(), superuser: Superuser, localDir: t.TempDir()}
+	s := &testTarget{
+		runCommand:   redoubtCommands.run,
+		rpcAddr:      c.RPCAddr(),
+		httpAddr:     c.HTTPAddr(),
+		dataNodeAddr: c.DataNode(0).RPCAddr().String(),
+		superuser:    Superuser,
+		localDir:     t.TempDir(),
+	}
 	for _, file := range commandTableFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			var at, outputs []string
@@ -113,7 +120,14 @@ func CompareWithHadoop(t *testing.T, redoubtCommands Commands) {
 	local, hadoop := t.TempDir(), StartHadoop(t, oracle)
 	on := func(shell commandRunner, cluster string) *testTarget {
 		addrs := append(strings.Fields(cluster), "", "")
-		return &testTarget{runCommand: shell, rpcAddr: addrs[0], httpAddr: addrs[1], dataNodeAddr: addrs[2], superuser: cmp.Or(os.Getenv("PARITY_USER"), cli.EffectiveUser()), localDir: local}
+		return &testTarget{
+			runCommand:   shell,
+			rpcAddr:      addrs[0],
+			httpAddr:     addrs[1],
+			dataNodeAddr: addrs[2],
+			superuser:    cmp.Or(os.Getenv("PARITY_USER"), cli.EffectiveUser()),
+			localDir:     local,
+		}
 	}
 	sides := []*testTarget{on(hadoop.run, theirs)}
 	if other != "" {

@@ -191,7 +191,13 @@ func TestDatanodesSignTheirOwnTokens(t *testing.T) {
 			return p != g.dataNodeHoldingReplica(b.Locs[0]) && p != g.dataNodeHoldingReplica(b.Locs[1])
 		})
 		to, from := g.DataNodes[free].currentIncarnation().dataServer.Load().DataNode().ID(), b.Locs[0].Node
-		require.NoError(t, g.cl.Admin().MoveReplica(g.ctx, &client.Move{PoolID: b.PoolID, Block: b.Block, From: from.UUID, Copy: &from.DataNodeID, To: &to, Type: dfs.StorageDisk}))
+		require.NoError(
+			t,
+			g.cl.Admin().MoveReplica(
+				g.ctx,
+				&client.Move{PoolID: b.PoolID, Block: b.Block, From: from.UUID, Copy: &from.DataNodeID, To: &to, Type: dfs.StorageDisk},
+			),
+		)
 
 		g.writeFile("/raid", data, client.CreateOptions{BlockSize: size, StoragePolicy: "RAID5"})
 		g.requireEventually("no group is made", func() bool {

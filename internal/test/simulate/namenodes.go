@@ -254,7 +254,16 @@ func (c *Cluster) checkCommandEpochNotStale(dataNode *Node, epoch uint64, cmd pr
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if epoch < dataNode.highestEpoch {
-		c.violations = append(c.violations, fmt.Errorf("%s obeys %v of epoch %s, and has met %s", dataNode.Name, cmd.Kind, protocol.FormatEpoch(epoch), protocol.FormatEpoch(dataNode.highestEpoch)))
+		c.violations = append(
+			c.violations,
+			fmt.Errorf(
+				"%s obeys %v of epoch %s, and has met %s",
+				dataNode.Name,
+				cmd.Kind,
+				protocol.FormatEpoch(epoch),
+				protocol.FormatEpoch(dataNode.highestEpoch),
+			),
+		)
 	}
 	dataNode.highestEpoch = max(dataNode.highestEpoch, epoch)
 }

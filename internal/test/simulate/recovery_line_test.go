@@ -37,7 +37,8 @@ func TestEditLogPreventsRollbackAfterCrash(t *testing.T) {
 				Received: r.RecordReceive,
 			},
 			Observer: Observer{BeforeDiskOp: func(d *Disk, op faultfs.Op) {
-				if op.Kind == faultfs.Rename && (strings.Contains(op.To, "/fsimage_") || strings.Contains(op.To, "/finalized/") && !strings.HasSuffix(op.To, ".meta")) {
+				if op.Kind == faultfs.Rename &&
+					(strings.Contains(op.To, "/fsimage_") || strings.Contains(op.To, "/finalized/") && !strings.HasSuffix(op.To, ".meta")) {
 					r.RecordCheckpoint(d.Node.Name)
 				}
 			}},

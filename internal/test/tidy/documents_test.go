@@ -84,8 +84,10 @@ func TestDocsIndexesAreComplete(t *testing.T) {
 }
 
 var (
-	testReferencePattern = regexp.MustCompile("`[\\w/]*?(\\w+)\\.((?:Test|Fuzz|Benchmark)\\w+)[^\\w*]") // matches package.TestName, but not wildcards such as TestX*
-	testDeclPattern      = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
+	testReferencePattern = regexp.MustCompile(
+		"`[\\w/]*?(\\w+)\\.((?:Test|Fuzz|Benchmark)\\w+)[^\\w*]",
+	) // matches package.TestName, but not wildcards such as TestX*
+	testDeclPattern = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
 )
 
 // Every test that a document names with its package must exist.

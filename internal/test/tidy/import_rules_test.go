@@ -54,8 +54,19 @@ var importRules = []struct {
 	allowed     []string
 	reason      string
 }{
-	{from: "internal/commands", except: []string{"internal/commands/namenodecmd", "internal/commands/viewer"}, never: "internal/namenode", allowed: []string{"internal/namenode/server"}, reason: "a command is a client, or starts a server"},
-	{from: "client", never: "internal", allowed: []string{"internal/backoff", "internal/protocol", "internal/security", "internal/site", "internal/wire"}, reason: "it works with any HDFS"},
+	{
+		from:    "internal/commands",
+		except:  []string{"internal/commands/namenodecmd", "internal/commands/viewer"},
+		never:   "internal/namenode",
+		allowed: []string{"internal/namenode/server"},
+		reason:  "a command is a client, or starts a server",
+	},
+	{
+		from:    "client",
+		never:   "internal",
+		allowed: []string{"internal/backoff", "internal/protocol", "internal/security", "internal/site", "internal/wire"},
+		reason:  "it works with any HDFS",
+	},
 }
 
 // TestNoForbiddenPackageImports enforces importRules, and that only tests and developer tools
@@ -68,7 +79,13 @@ func TestNoForbiddenPackageImports(t *testing.T) {
 			continue
 		}
 		for _, imp := range s.moduleImports() {
-			assert.False(t, below(imp, "internal/test") && !below(s.dir, "internal/test"), "%s imports %s: what is below internal/test is for tests only", s.path, imp)
+			assert.False(
+				t,
+				below(imp, "internal/test") && !below(s.dir, "internal/test"),
+				"%s imports %s: what is below internal/test is for tests only",
+				s.path,
+				imp,
+			)
 			for _, rule := range importRules {
 				if !below(s.dir, rule.from) || slices.Contains(rule.except, s.dir) {
 					continue

@@ -108,7 +108,12 @@ var packageDirs = sync.OnceValue(func() (dirs []string) {
 func TestArchitectureListsAllPackages(t *testing.T) {
 	at, dirs := readLayerTable(t), listPackages(t)
 	for _, dir := range dirs {
-		assert.NotEmpty(t, at[dir], "package %s has no row in the table of docs/concepts/architecture.md: give it one, on the lowest layer above all that it imports", dir)
+		assert.NotEmpty(
+			t,
+			at[dir],
+			"package %s has no row in the table of docs/concepts/architecture.md: give it one, on the lowest layer above all that it imports",
+			dir,
+		)
 	}
 	for dir := range at {
 		assert.Contains(t, dirs, dir, "docs/concepts/architecture.md: the table names %s, which is no package", dir)

@@ -19,8 +19,46 @@ var bannedImports = []struct {
 	in      func(dir string) bool
 	instead string
 }{
-	{regexp.MustCompile(`^os$`), newNegatedPackageMatcher("vfs/", "security/kerberos", "wire/shortcircuit", "emulate/", "cli/", "shell/", "admin/", "balancer", "miniclustercmd", "commands/hadoop", "commands/container", "commands/keys", "cmd/", "version", "config/", "site/", "security/jceks", "test/", "internal/minicluster", "namenode", "namenode/server", "namenodecmd", "bench/", "redundancy/comparison", "recoveryline", "lab/crashtest", "lab/process", "tour", "viewer"), "the file system goes through vfs.FS"},
-	{regexp.MustCompile(`^(time|math/rand|math/rand/v2|os|sync|sync/atomic|net)$`), newPackageMatcher("namespace/"), "the op carries what Apply needs: no clock, randomness, locks or network in the state machine"},
+	{
+		regexp.MustCompile(`^os$`),
+		newNegatedPackageMatcher(
+			"vfs/",
+			"security/kerberos",
+			"wire/shortcircuit",
+			"emulate/",
+			"cli/",
+			"shell/",
+			"admin/",
+			"balancer",
+			"miniclustercmd",
+			"commands/hadoop",
+			"commands/container",
+			"commands/keys",
+			"cmd/",
+			"version",
+			"config/",
+			"site/",
+			"security/jceks",
+			"test/",
+			"internal/minicluster",
+			"namenode",
+			"namenode/server",
+			"namenodecmd",
+			"bench/",
+			"redundancy/comparison",
+			"recoveryline",
+			"lab/crashtest",
+			"lab/process",
+			"tour",
+			"viewer",
+		),
+		"the file system goes through vfs.FS",
+	},
+	{
+		regexp.MustCompile(`^(time|math/rand|math/rand/v2|os|sync|sync/atomic|net)$`),
+		newPackageMatcher("namespace/"),
+		"the op carries what Apply needs: no clock, randomness, locks or network in the state machine",
+	},
 }
 
 // newPackageMatcher returns a predicate that matches the named packages. A name that ends in a
@@ -129,7 +167,24 @@ func TestDurationsUseMonotonicClock(t *testing.T) {
 
 // Whole files must be published with vfs.FS.Publish rather than by renaming.
 func TestOnlyAllowlistedFilesCallRename(t *testing.T) {
-	allowed := newPackageMatcher("vfs/", "emulate/", "blockstore/", "client", "shell/", "backup", "cmd/fs", "namenode", "namespace/", "wire/", "test/", "bench", "lab/crashtest", "lab/workload", "tour", "webhdfs")
+	allowed := newPackageMatcher(
+		"vfs/",
+		"emulate/",
+		"blockstore/",
+		"client",
+		"shell/",
+		"backup",
+		"cmd/fs",
+		"namenode",
+		"namespace/",
+		"wire/",
+		"test/",
+		"bench",
+		"lab/crashtest",
+		"lab/workload",
+		"tour",
+		"webhdfs",
+	)
 	for _, s := range loadSources(t) {
 		if s.test || s.generated || allowed(s.dir) {
 			continue
@@ -140,7 +195,12 @@ func TestOnlyAllowlistedFilesCallRename(t *testing.T) {
 				for name, files := range renameAllowlist {
 					meant = meant || resolvePackageDir(name) == s.dir && slices.Contains(files, filepath.Base(s.path))
 				}
-				assert.True(t, meant, "%s: publish whole files with vfs.FS.Publish; list the file in internal/test/tidy if a rename is meant", s.fset.Position(sel.Pos()))
+				assert.True(
+					t,
+					meant,
+					"%s: publish whole files with vfs.FS.Publish; list the file in internal/test/tidy if a rename is meant",
+					s.fset.Position(sel.Pos()),
+				)
 			}
 			return true
 		})

@@ -111,7 +111,11 @@ func TestClusterWorksWithHTTPSOnly(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, node.CheckHealth(t.Context(), "-", &node.WebConfig{Policy: node.HTTPSOnly, HTTPS: c.HTTPSAddr(), Certs: own}, io.Discard))
 
-	e.Sources.Set = []string{"redoubt.https.certificate=" + own.Identity.Path, "redoubt.https.key=" + own.Key.Path, "redoubt.https.authorities=" + own.Trust.Path}
+	e.Sources.Set = []string{
+		"redoubt.https.certificate=" + own.Identity.Path,
+		"redoubt.https.key=" + own.Key.Path,
+		"redoubt.https.authorities=" + own.Trust.Path,
+	}
 	gateway := strings.Replace(startGateway(t, e), "https:", "swebhdfs:", 1)
 	runCommand(t, e, 0, shell.Run, "-cp", gateway+"/file", gateway+"/copy")
 	assert.Equal(t, "some bytes", runCommand(t, e, 0, shell.Run, "-cat", "/copy"))
@@ -154,7 +158,10 @@ func writeCertificate(t *testing.T, dir string, lifetime time.Duration) *tls.Con
 
 func TestHTTPAndHTTPSWithCertificateReload(t *testing.T) {
 	dir := t.TempDir()
-	cfg := minicluster.Config{Datanodes: 1, Settings: []string{"dfs.http.policy=HTTP_AND_HTTPS", "dfs.https.server.keystore.resource=" + filepath.Join(dir, "ssl-server.xml")}}
+	cfg := minicluster.Config{
+		Datanodes: 1,
+		Settings:  []string{"dfs.http.policy=HTTP_AND_HTTPS", "dfs.https.server.keystore.resource=" + filepath.Join(dir, "ssl-server.xml")},
+	}
 	writeCertificate(t, dir, -time.Minute)
 	_, err := minicluster.New(t.Context(), cfg)
 	require.ErrorContains(t, err, "ssl.server.keystore.location: "+filepath.Join(dir, certs.KeyStoreFile)+`: the certificate of "127.0.0.1" expired on`)

@@ -96,7 +96,10 @@ func (s secureCluster) sendAndExpectResponse(user, method, url string, wantStatu
 // issueToken fetches a delegation token for alice with bob as renewer.
 func (s secureCluster) issueToken(webhdfsURL string) (string, dfs.Token) {
 	var response struct{ Token struct{ URLString string } }
-	require.NoError(s.t, json.Unmarshal([]byte(s.sendAndExpectResponse("alice", "GET", webhdfsURL+"/?op=GETDELEGATIONTOKEN&renewer=bob", 200, "").body), &response))
+	require.NoError(
+		s.t,
+		json.Unmarshal([]byte(s.sendAndExpectResponse("alice", "GET", webhdfsURL+"/?op=GETDELEGATIONTOKEN&renewer=bob", 200, "").body), &response),
+	)
 	t, err := token.ParseURLString(response.Token.URLString)
 	require.NoError(s.t, err)
 	assert.Equal(s.t, token.KindSWebHDFS, t.Kind)
@@ -147,7 +150,15 @@ func (s secureCluster) checkPageAccessControl() {
 		cookie, _, _ := strings.Cut(s.sendAndExpectResponse("", "GET", at+"/conf", 200, "", "Authorization", once).Header.Get("Set-Cookie"), ";")
 		s.sendAndExpectResponse("", "GET", at+"/conf", 403, "GSS initiate failed", "Authorization", once)
 		s.sendAndExpectResponse("", "GET", at+"/console/v1/user", 200, `{"User":"bob","Method":"KERBEROS"}`, "Cookie", cookie)
-		s.sendAndExpectResponse("", "GET", map[string]string{name: data, data: name}[at]+"/conf", 401, "", "Cookie", cookie) // a cookie is invalid at another server, whose secret differs
+		s.sendAndExpectResponse(
+			"",
+			"GET",
+			map[string]string{name: data, data: name}[at]+"/conf",
+			401,
+			"",
+			"Cookie",
+			cookie,
+		) // a cookie is invalid at another server, whose secret differs
 		s.sendAndExpectResponse("", "GET", at+"/metrics", 200, `redoubt_http_refused_total{cause="ticket"} 1`)
 	}
 	s.sendAndExpectResponse("bob", "GET", name+"/webhdfs/v1/home"+claim, 403, "Permission denied: user=bob")
@@ -167,7 +178,12 @@ func (s secureCluster) checkPageAccessControl() {
 func (s secureCluster) checkShellCommands() {
 	t := s.t
 	assert.Equal(t, "some bytes", runCommand(t, s.clientEnvWithKeytab("alice"), 0, shell.Run, "-cat", s.uri()+"/home/file"))
-	assert.Regexp(t, `^-ls: .*hadoop.token.files.*\n$`, runCommand(t, s.clientEnvWithKeytab("bob"), cli.ExitUsage, shell.Run, "-Dhadoop.token.files=kerberos_test.go", "-ls", "/"), "no usage follows")
+	assert.Regexp(
+		t,
+		`^-ls: .*hadoop.token.files.*\n$`,
+		runCommand(t, s.clientEnvWithKeytab("bob"), cli.ExitUsage, shell.Run, "-Dhadoop.token.files=kerberos_test.go", "-ls", "/"),
+		"no usage follows",
+	)
 	assert.Contains(t, runCommand(t, s.clientEnvWithKeytab("bob"), 1, shell.Run, "-cat", s.uri()+"/home/file"), "Permission denied")
 	assert.Contains(t, runCommand(t, s.clientEnvWithKeytab("alice"), 0, admin.Fsck, "/home"), "FSCK started by alice (auth:KERBEROS)")
 	runCommand(t, s.clientEnvWithKeytab("carol"), 0, admin.DFSAdmin, "-fetchImage", "image")
@@ -178,7 +194,12 @@ func (s secureCluster) checkShellCommands() {
 	task := s.clientEnvWithDelegationToken(pass, s.RPCAddr())
 	runCommand(t, task, 0, shell.Run, "-cp", s.uri()+"/home/file", s.uri()+"/home/copy")
 	assert.Contains(t, runCommand(t, task, 0, admin.Fsck, "/home"), "FSCK started by alice (auth:TOKEN)")
-	assert.Contains(t, runCommand(t, s.clientEnvWithDelegationToken(pass, "10.0.0.1:8020"), 1, shell.Run, "-ls", s.uri()+"/"), "there is no Kerberos ticket", "another cluster's token stays here")
+	assert.Contains(
+		t,
+		runCommand(t, s.clientEnvWithDelegationToken(pass, "10.0.0.1:8020"), 1, shell.Run, "-ls", s.uri()+"/"),
+		"there is no Kerberos ticket",
+		"another cluster's token stays here",
+	)
 }
 
 // checkTokenLifecycle tests the life cycle of a delegation token at a NameNode or gateway.
@@ -234,7 +255,13 @@ func (s secureCluster) checkDataNodeRedirect() {
 		other.RawQuery = query.Encode()
 		return other.String()
 	}
-	s.sendAndExpectResponse("", "GET", with("namenoderpcaddress", "127.0.0.1:1"), 200, "some bytes") // the DataNode ignores namenoderpcaddress and uses its configured NameNodes
+	s.sendAndExpectResponse(
+		"",
+		"GET",
+		with("namenoderpcaddress", "127.0.0.1:1"),
+		200,
+		"some bytes",
+	) // the DataNode ignores namenoderpcaddress and uses its configured NameNodes
 	s.sendAndExpectResponse("", "GET", with("doas", s.User()), 403, "not allowed to impersonate")
 	s.sendAndExpectResponse("alice", "GET", with("delegation", ""), 403, "needs the parameter delegation")
 
@@ -243,8 +270,20 @@ func (s secureCluster) checkDataNodeRedirect() {
 	id, err := token.ParseDelegationIdentifier(t.Identifier)
 	require.NoError(s.t, err)
 	id.Owner = s.User()
-	s.sendAndExpectResponse("", "GET", with("delegation", token.EncodeURLString(&dfs.Token{Identifier: id.Encode(), Password: t.Password})), 403, "InvalidToken")
-	s.sendAndExpectResponse("", "GET", with("delegation", token.EncodeURLString(&dfs.Token{Identifier: t.Identifier, Password: []byte("guess")})), 403, "InvalidToken")
+	s.sendAndExpectResponse(
+		"",
+		"GET",
+		with("delegation", token.EncodeURLString(&dfs.Token{Identifier: id.Encode(), Password: t.Password})),
+		403,
+		"InvalidToken",
+	)
+	s.sendAndExpectResponse(
+		"",
+		"GET",
+		with("delegation", token.EncodeURLString(&dfs.Token{Identifier: t.Identifier, Password: []byte("guess")})),
+		403,
+		"InvalidToken",
+	)
 	s.sendAndExpectResponse("", "GET", "https://"+to.Host+"/jmx?delegation="+text, 403, "does not accept delegation tokens")
 
 	s.sendAndExpectResponse("alice", "PUT", s.WebURL()+webhdfs.Prefix+"/?op=CANCELDELEGATIONTOKEN&token="+text, 200, "")
@@ -289,7 +328,11 @@ func (s secureCluster) checkHTTPFSGateway() {
 		<property><name>httpfs.proxyuser.carol.hosts</name><value>*</value></property></configuration>`), 0o600))
 	e := s.clientEnvWithKeytab("hue")
 	e.Sources.Files = []string{site}
-	e.Sources.Set = []string{"redoubt.https.certificate=" + own.Identity.Path, "redoubt.https.key=" + own.Key.Path, "httpfs.authentication.kerberos.keytab=" + port}
+	e.Sources.Set = []string{
+		"redoubt.https.certificate=" + own.Identity.Path,
+		"redoubt.https.key=" + own.Key.Path,
+		"httpfs.authentication.kerberos.keytab=" + port,
+	}
 	at := startGateway(s.t, e)
 	uri := strings.Replace(at, "https:", "swebhdfs:", 1)
 	home := at + webhdfs.Prefix + "/home?op=LISTSTATUS"
@@ -334,7 +377,11 @@ func TestCredentialsSurviveFailover(t *testing.T) {
 	_, err = alice.Stat(t.Context(), "/") // Stat blocks until the failover completes
 	require.NoError(t, err)
 	s.sendAndExpectResponse("", "GET", at(leader+1)+"/console/v1/user", 200, "alice", "Cookie", cookie)
-	assert.Contains(t, runCommand(t, s.clientEnvWithDelegationToken(*pass, "ha-hdfs:"+minicluster.Nameservice), 0, shell.Run, "-ls", s.uri()+"/home"), "/home/file")
+	assert.Contains(
+		t,
+		runCommand(t, s.clientEnvWithDelegationToken(*pass, "ha-hdfs:"+minicluster.Nameservice), 0, shell.Run, "-ls", s.uri()+"/home"),
+		"/home/file",
+	)
 }
 
 func TestInvalidSettingsAreRejected(t *testing.T) {

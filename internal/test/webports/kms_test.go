@@ -25,9 +25,20 @@ func TestKMSCommandWithKerberos(t *testing.T) {
 	e, dir := s.clientEnvWithKeytab("alice"), t.TempDir()
 	writeCertificate(t, dir, time.Hour)
 	authorities := "redoubt.https.authorities=" + filepath.Join(dir, "ca.pem")
-	e.Sources.Set = []string{authorities, "redoubt.https.certificate=" + filepath.Join(dir, "certificate.pem"), "redoubt.https.key=" + filepath.Join(dir, "key.pem")}
+	e.Sources.Set = []string{
+		authorities,
+		"redoubt.https.certificate=" + filepath.Join(dir, "certificate.pem"),
+		"redoubt.https.key=" + filepath.Join(dir, "key.pem"),
+	}
 	require.NoError(t, os.WriteFile(filepath.Join(e.Dir, "password"), []byte("p"), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(e.Dir, "acls"), []byte("<configuration><property><name>default.key.acl.MANAGEMENT</name><value>alice</value></property></configuration>"), 0o600))
+	require.NoError(
+		t,
+		os.WriteFile(
+			filepath.Join(e.Dir, "acls"),
+			[]byte("<configuration><property><name>default.key.acl.MANAGEMENT</name><value>alice</value></property></configuration>"),
+			0o600,
+		),
+	)
 	args := []string{"--dir", "keys", "--password-file", "password", "--https"}
 	assert.Contains(t, runCommand(t, e, cli.ExitFailed, keys.RunKMSCommand, args...), "every user with a Kerberos ticket could read all keys")
 	uri := startServer(t, e, keys.RunKMSCommand, append(args, "--acls", "acls")...)
@@ -36,7 +47,11 @@ func TestKMSCommandWithKerberos(t *testing.T) {
 	assert.Contains(t, runCommand(t, e, 0, keys.RunKeyCommand, "create", "k", "-provider", uri), "successfully created")
 	assert.Contains(t, runCommand(t, s.clientEnvWithKeytab("bob"), cli.ExitFailed, keys.RunKeyCommand, "-D", authorities, "roll", "k", "-provider", uri), "bob")
 	assert.Contains(t, runCommand(t, s.clientEnvWithKeytab("alice"), cli.ExitFailed, keys.RunKeyCommand, "list", "-provider", uri), "certificate")
-	assert.Contains(t, runCommand(t, e, cli.ExitFailed, keys.RunKeyCommand, "-Dhadoop.security.authentication=simple", "list", "-provider", uri), "requires a Kerberos ticket")
+	assert.Contains(
+		t,
+		runCommand(t, e, cli.ExitFailed, keys.RunKeyCommand, "-Dhadoop.security.authentication=simple", "list", "-provider", uri),
+		"requires a Kerberos ticket",
+	)
 }
 
 // The token file written by fetchdt suffices to read an encrypted file.

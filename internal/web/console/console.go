@@ -146,7 +146,12 @@ func readStaticFiles() map[string][]byte {
 	return all
 }
 
-var contentTypes = map[string]string{".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", ".svg": "image/svg+xml"}
+var contentTypes = map[string]string{
+	".html": "text/html; charset=utf-8",
+	".js":   "text/javascript; charset=utf-8",
+	".css":  "text/css; charset=utf-8",
+	".svg":  "image/svg+xml",
+}
 
 // contentHash returns a short hash of data, used as its version.
 func contentHash(data []byte) string { return fmt.Sprintf("%.8x", sha256.Sum256(data)) }

@@ -143,8 +143,20 @@ func TestMetricHistoryKeepsFourHours(t *testing.T) {
 		calls := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "call_seconds"}, []string{"protocol"})
 		level := prometheus.NewGauge(prometheus.GaugeOpts{Name: "level"})
 		reg.MustRegister(calls, level)
-		h := StartMetricHistory(reg, []Chart{{Title: "Calls", Unit: "/s", Lines: []Line{{Label: "a", Metric: "call_seconds_count", Labels: []string{"protocol", "a"}, Rate: true}, {Label: "time", Metric: "call_seconds_sum", Per: "call_seconds_count"}}},
-			{Lines: []Line{{Metric: "level"}, {Metric: "none"}}}})
+		h := StartMetricHistory(
+			reg,
+			[]Chart{
+				{
+					Title: "Calls",
+					Unit:  "/s",
+					Lines: []Line{
+						{Label: "a", Metric: "call_seconds_count", Labels: []string{"protocol", "a"}, Rate: true},
+						{Label: "time", Metric: "call_seconds_sum", Per: "call_seconds_count"},
+					},
+				},
+				{Lines: []Line{{Metric: "level"}, {Metric: "none"}}},
+			},
+		)
 		defer h.Close()
 		ask := newTestConsole(Config{Views: map[string]View{"h": h.View}})
 		shown := func(minutes string) (d struct {

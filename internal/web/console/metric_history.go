@@ -34,8 +34,12 @@ type Line struct {
 
 // Charts common to all servers.
 var (
-	MemoryChart = Chart{Title: "Memory", Unit: "bytes", Lines: []Line{{Label: "Heap", Metric: "go_memstats_heap_inuse_bytes"}, {Label: "Obtained from the OS", Metric: "go_memstats_sys_bytes"}}}
-	CPUChart    = Chart{Title: "CPU usage", Unit: " cores", Lines: []Line{{Label: "Used", Metric: "process_cpu_seconds_total", Rate: true}}}
+	MemoryChart = Chart{
+		Title: "Memory",
+		Unit:  "bytes",
+		Lines: []Line{{Label: "Heap", Metric: "go_memstats_heap_inuse_bytes"}, {Label: "Obtained from the OS", Metric: "go_memstats_sys_bytes"}},
+	}
+	CPUChart = Chart{Title: "CPU usage", Unit: " cores", Lines: []Line{{Label: "Used", Metric: "process_cpu_seconds_total", Rate: true}}}
 )
 
 const (

@@ -123,7 +123,14 @@ func (c *checker) run(ctx context.Context) {
 	if c.blockIDs != "" {
 		subject = ""
 	}
-	c.printf("FSCK started by %s (auth:%s) from /%s%s at %s\n", c.caller.User, c.caller.Auth.MethodName(), c.caller.Addr, subject, c.startTime.Format(javaDateLayout))
+	c.printf(
+		"FSCK started by %s (auth:%s) from /%s%s at %s\n",
+		c.caller.User,
+		c.caller.Auth.MethodName(),
+		c.caller.Addr,
+		subject,
+		c.startTime.Format(javaDateLayout),
+	)
 	var err error
 	c.confirm, err = c.cfg.BeginRead(ctx)
 	if err == nil {

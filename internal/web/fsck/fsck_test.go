@@ -131,10 +131,18 @@ func newSampleSource(withFaults bool) *fakeSource {
 		return b
 	}
 	s := &fakeSource{cluster: protocol.ClusterHealth{PoolID: "BP-1-10.0.0.1-2", Datanodes: 5, Racks: 3, Replication: 3, MinReplication: 1}}
-	s.files = []*protocol.FileHealth{newDirHealth("/"), newDirHealth("/a"),
+	s.files = []*protocol.FileHealth{
+		newDirHealth("/"),
+		newDirHealth("/a"),
 		newFileHealth("/a/three", dfs.PolicyHot, newBlockHealth(0, 1000, 3, liveReplicas(1, 2, 3)), newBlockHealth(1, 500, 3, liveReplicas(3, 4, 5))),
 		newFileHealth("/a/empty", dfs.PolicyHot),
-		newFileHealth("/a/parity", raid5, in(newBlockHealth(2, 1000, 1, liveReplicas(1)), newParityGroupHealth(9, 0, liveReplicas(5))), in(newBlockHealth(3, 900, 1, liveReplicas(2)), newParityGroupHealth(9, 0, liveReplicas(5))), newBlockHealth(4, 10, 2, liveReplicas(1, 2))),
+		newFileHealth(
+			"/a/parity",
+			raid5,
+			in(newBlockHealth(2, 1000, 1, liveReplicas(1)), newParityGroupHealth(9, 0, liveReplicas(5))),
+			in(newBlockHealth(3, 900, 1, liveReplicas(2)), newParityGroupHealth(9, 0, liveReplicas(5))),
+			newBlockHealth(4, 10, 2, liveReplicas(1, 2)),
+		),
 	}
 	if !withFaults {
 		return s
@@ -143,14 +151,31 @@ func newSampleSource(withFaults bool) *fakeSource {
 	open.Open, open.Blocks[0].Complete = true, false
 	one := newBlockHealth(8, 40, 2, liveReplicas(1, 4))
 	one.Misplaced = "Block should be additionally replicated on 1 more rack(s). Total number of racks in the cluster: 3"
-	s.files = append(s.files, open,
-		newFileHealth("/ill/short", dfs.PolicyHot, newBlockHealth(5, 100, 3, []protocol.ReplicaHealth{newReplicaHealth(1, protocol.ReplicaLive), newReplicaHealth(2, protocol.ReplicaDecommissioning)})),
+	s.files = append(
+		s.files,
+		open,
+		newFileHealth(
+			"/ill/short",
+			dfs.PolicyHot,
+			newBlockHealth(
+				5,
+				100,
+				3,
+				[]protocol.ReplicaHealth{newReplicaHealth(1, protocol.ReplicaLive), newReplicaHealth(2, protocol.ReplicaDecommissioning)},
+			),
+		),
 		newFileHealth("/ill/missing", dfs.PolicyHot, newBlockHealth(6, 200, 3, nil)),
 		newFileHealth("/ill/corrupt", dfs.PolicyHot, newBlockHealth(7, 300, 3, []protocol.ReplicaHealth{newReplicaHealth(1, protocol.ReplicaCorrupt)})),
 		newFileHealth("/ill/rack", dfs.PolicyHot, one),
-		newFileHealth("/ill/degraded", raid5, in(newBlockHealth(11, 100, 1, nil), newParityGroupHealth(15, 1, liveReplicas(5))), in(newBlockHealth(12, 110, 1, liveReplicas(2)), newParityGroupHealth(15, 1, liveReplicas(5)))),
+		newFileHealth(
+			"/ill/degraded",
+			raid5,
+			in(newBlockHealth(11, 100, 1, nil), newParityGroupHealth(15, 1, liveReplicas(5))),
+			in(newBlockHealth(12, 110, 1, liveReplicas(2)), newParityGroupHealth(15, 1, liveReplicas(5))),
+		),
 		newFileHealth("/ill/lost", raid5, in(newBlockHealth(13, 120, 1, nil), newParityGroupHealth(16, 2, nil))),
-		newFileHealth("/ill/single", dfs.PolicyHot, newBlockHealth(14, 100, 1, liveReplicas(3))))
+		newFileHealth("/ill/single", dfs.PolicyHot, newBlockHealth(14, 100, 1, liveReplicas(3))),
+	)
 	s.cluster.Waiting, s.cluster.WaitReason = 3, "fewer than 3 datanodes"
 	return s
 }
@@ -209,8 +234,11 @@ func TestReportHasSectionForErasureCodedFiles(t *testing.T) {
 		return b
 	}
 	s := newSampleSource(false)
-	s.files = []*protocol.FileHealth{newFileHealth("/one", dfs.PolicyHot, group(1, 0, 1, 0, 3, 4)), newFileHealth("/short", dfs.PolicyHot, group(2, 0, 3<<20, 0, 1, 1, 4)),
-		newFileHealth("/lost", dfs.PolicyHot, group(3, 0, 3<<20, 0, 1, 2, 3, 4), group(4, 3<<20, 3<<20, 0, 3))}
+	s.files = []*protocol.FileHealth{
+		newFileHealth("/one", dfs.PolicyHot, group(1, 0, 1, 0, 3, 4)),
+		newFileHealth("/short", dfs.PolicyHot, group(2, 0, 3<<20, 0, 1, 1, 4)),
+		newFileHealth("/lost", dfs.PolicyHot, group(3, 0, 3<<20, 0, 1, 2, 3, 4), group(4, 3<<20, 3<<20, 0, 3)),
+	}
 	for _, f := range s.files {
 		f.ECPolicy = rs32
 	}

@@ -44,7 +44,15 @@ func (c *checker) printSummary() {
 	c.printf("\nReplicated Blocks:\n")
 	t.sectionCounts = &t.replicated
 	c.printSizeTotals("block")
-	c.printMissingBlocksBanner("BLOCKS", fmt.Sprintf("UNDER MIN REPL'D BLOCKS:\t%d%s\n  MINIMAL BLOCK REPLICATION:\t%d", t.underMin, formatPercent(t.underMin, t.blocks), t.cluster.MinReplication))
+	c.printMissingBlocksBanner(
+		"BLOCKS",
+		fmt.Sprintf(
+			"UNDER MIN REPL'D BLOCKS:\t%d%s\n  MINIMAL BLOCK REPLICATION:\t%d",
+			t.underMin,
+			formatPercent(t.underMin, t.blocks),
+			t.cluster.MinReplication,
+		),
+	)
 	c.printCountWithPercent("Minimally replicated blocks:", t.blocks-t.underMin)
 	c.printCountWithPercent("Over-replicated blocks:", t.overReplicated)
 	c.printCountWithPercent("Under-replicated blocks:", t.underReplicated)
@@ -308,7 +316,11 @@ func (c *checker) printBlockDetails(name, file string, b *protocol.BlockHealth) 
 		c.printf("No. of %s Replica: %d\n", l.name, b.CountReplicas(l.cond))
 	}
 	if c.opts.maintenance {
-		c.printf("No. of entering maintenance Replica: %d\nNo. of in maintenance Replica: %d\n", b.CountReplicas(protocol.ReplicaEnteringMaintenance), b.CountReplicas(protocol.ReplicaInMaintenance))
+		c.printf(
+			"No. of entering maintenance Replica: %d\nNo. of in maintenance Replica: %d\n",
+			b.CountReplicas(protocol.ReplicaEnteringMaintenance),
+			b.CountReplicas(protocol.ReplicaInMaintenance),
+		)
 	}
 	c.printf("No. of corrupted Replica: %d\n", b.CountReplicas(protocol.ReplicaCorrupt))
 	if b.WaitReason != "" {

@@ -309,9 +309,15 @@ func (c *checker) writeBlockLine(w *strings.Builder, indexInFile int, b *protoco
 
 // replicaStateNames maps replica states to their names in -replicaDetails.
 var replicaStateNames = map[protocol.ReplicaCondition]string{
-	protocol.ReplicaLive: "LIVE", protocol.ReplicaStaleContent: "STALE_BLOCK_CONTENT", protocol.ReplicaStaleNode: "STALE_NODE", protocol.ReplicaExcess: "EXCESS",
-	protocol.ReplicaDecommissioning: "DECOMMISSIONING", protocol.ReplicaDecommissioned: "DECOMMISSIONED", protocol.ReplicaEnteringMaintenance: "ENTERING MAINTENANCE",
-	protocol.ReplicaInMaintenance: "IN MAINTENANCE", protocol.ReplicaCorrupt: "CORRUPT",
+	protocol.ReplicaLive:                "LIVE",
+	protocol.ReplicaStaleContent:        "STALE_BLOCK_CONTENT",
+	protocol.ReplicaStaleNode:           "STALE_NODE",
+	protocol.ReplicaExcess:              "EXCESS",
+	protocol.ReplicaDecommissioning:     "DECOMMISSIONING",
+	protocol.ReplicaDecommissioned:      "DECOMMISSIONED",
+	protocol.ReplicaEnteringMaintenance: "ENTERING MAINTENANCE",
+	protocol.ReplicaInMaintenance:       "IN MAINTENANCE",
+	protocol.ReplicaCorrupt:             "CORRUPT",
 }
 
 // writeReplicaLocations writes a block's replica locations if an fsck option requests them.

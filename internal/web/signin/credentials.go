@@ -32,7 +32,8 @@ func (c *Credentials) Send(transport http.RoundTripper, req *http.Request) (*htt
 	}
 	if !c.challenged.Load() || c.Negotiate == nil {
 		reply, err := transport.RoundTrip(req)
-		if err != nil || reply.StatusCode != http.StatusUnauthorized || !hasNegotiateScheme(reply.Header.Get("WWW-Authenticate")) || c.Negotiate == nil || req.Body != nil {
+		if err != nil || reply.StatusCode != http.StatusUnauthorized || !hasNegotiateScheme(reply.Header.Get("WWW-Authenticate")) || c.Negotiate == nil ||
+			req.Body != nil {
 			return reply, err
 		}
 		_ = reply.Body.Close()

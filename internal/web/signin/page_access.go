@@ -99,5 +99,10 @@ func (f *Filter) requireAdmin(c *protocol.Caller, required accessLevel, path str
 	if ok {
 		return nil
 	}
-	return &rejection{cause: "admin", reason: reason, status: http.StatusForbidden, message: fmt.Sprintf("User %s is unauthorized to access this page. %v.", c.User, reason)}
+	return &rejection{
+		cause:   "admin",
+		reason:  reason,
+		status:  http.StatusForbidden,
+		message: fmt.Sprintf("User %s is unauthorized to access this page. %v.", c.User, reason),
+	}
 }

@@ -177,8 +177,21 @@ var fsErrorsByKind = map[dfs.Kind]error{dfs.NotFound: fs.ErrNotExist, dfs.Alread
 
 // toFileStatus converts the JSON form to a dfs.FileStatus.
 func (s *fileStatus) toFileStatus() dfs.FileStatus {
-	st := dfs.FileStatus{ID: dfs.InodeID(s.ID), Name: s.Path, Length: s.Length, Owner: s.Owner, Group: s.Group, ModTime: s.ModTime, AccessTime: s.AccessTime,
-		Replication: s.Replication, BlockSize: s.BlockSize, Children: s.Children, StoragePolicy: s.StoragePolicy, Symlink: s.Symlink, ECPolicy: dfs.ParseECPolicy(s.ECPolicy)}
+	st := dfs.FileStatus{
+		ID:            dfs.InodeID(s.ID),
+		Name:          s.Path,
+		Length:        s.Length,
+		Owner:         s.Owner,
+		Group:         s.Group,
+		ModTime:       s.ModTime,
+		AccessTime:    s.AccessTime,
+		Replication:   s.Replication,
+		BlockSize:     s.BlockSize,
+		Children:      s.Children,
+		StoragePolicy: s.StoragePolicy,
+		Symlink:       s.Symlink,
+		ECPolicy:      dfs.ParseECPolicy(s.ECPolicy),
+	}
 	mode, _ := strconv.ParseUint(s.Mode, 8, 16) // a missing permission parses as 0
 	st.Mode = dfs.Mode(mode) & dfs.ModeMask
 	for typ, name := range fileTypes {

@@ -62,7 +62,10 @@ func stripRedirects(responses []byte) string {
 func replayRequests(t *testing.T, addr string) []byte {
 	requests, err := os.ReadFile("testdata/requests.txt")
 	require.NoError(t, err)
-	client := &http.Client{Transport: &http.Transport{DisableCompression: true}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := &http.Client{
+		Transport:     &http.Transport{DisableCompression: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	defer client.CloseIdleConnections()
 	var out strings.Builder
 	for line := range strings.Lines(string(requests)) {
@@ -138,7 +141,9 @@ func canonicalizeBody(text []byte) string {
 // Response fields that vary between runs or machines. For times, only their presence is compared.
 var (
 	timeFields     = regexp.MustCompile(`^(accessTime|modificationTime)$`)
-	volatileFields = regexp.MustCompile(`^(fileId|dirId|blockId|generationStamp|blockPoolUsed|dfsUsed|capacity|remaining|used|last[BU].*|.*[pP]ort|xceiverCount)$`)
+	volatileFields = regexp.MustCompile(
+		`^(fileId|dirId|blockId|generationStamp|blockPoolUsed|dfsUsed|capacity|remaining|used|last[BU].*|.*[pP]ort|xceiverCount)$`,
+	)
 )
 
 func maskVolatileFields(key string, v any) any {

@@ -110,9 +110,12 @@ func (re *request) handleGetContentSummary() error {
 	if err != nil {
 		return err
 	}
-	return re.replyJSON("ContentSummary", contentSummary{Directories: s.Directories, Policy: s.ECPolicyLabel(), Files: s.Files, Length: s.Length, Quota: s.NSQuota,
-		SnapshotDirectories: s.Snapshot.Directories, SnapshotFiles: s.Snapshot.Files, SnapshotLength: s.Snapshot.Length, SnapshotSpace: s.Snapshot.Space,
-		Space: s.Space, SpaceQuota: s.DSQuota, TypeQuota: toTypeQuotasJSON(&s.TypeQuota, &s.TypeSpace)})
+	return re.replyJSON(
+		"ContentSummary",
+		contentSummary{Directories: s.Directories, Policy: s.ECPolicyLabel(), Files: s.Files, Length: s.Length, Quota: s.NSQuota,
+			SnapshotDirectories: s.Snapshot.Directories, SnapshotFiles: s.Snapshot.Files, SnapshotLength: s.Snapshot.Length, SnapshotSpace: s.Snapshot.Space,
+			Space: s.Space, SpaceQuota: s.DSQuota, TypeQuota: toTypeQuotasJSON(&s.TypeQuota, &s.TypeSpace)},
+	)
 }
 
 func (re *request) handleGetQuotaUsage() error {
@@ -201,8 +204,11 @@ func (re *request) handleGetTrashRoots() error {
 		st, err := re.namesystem.FileInfo(&re.caller, dir, true)
 		if st != nil {
 			s := toFileStatusJSON(st) // GETTRASHROOTS uses other field names than FileStatus
-			list = append(list, map[string]any{"path": dir, "isdir": st.Type == dfs.TypeDirectory, "length": s.Length, "owner": s.Owner, "group": s.Group, "permission": s.Mode,
-				"modification_time": s.ModTime, "access_time": s.AccessTime, "blocksize": s.BlockSize, "block_replication": s.Replication})
+			list = append(
+				list,
+				map[string]any{"path": dir, "isdir": st.Type == dfs.TypeDirectory, "length": s.Length, "owner": s.Owner, "group": s.Group, "permission": s.Mode,
+					"modification_time": s.ModTime, "access_time": s.AccessTime, "blocksize": s.BlockSize, "block_replication": s.Replication},
+			)
 		}
 		return err
 	}

@@ -45,7 +45,10 @@ func (re *request) handleDelete() error {
 func (re *request) handleRename() error {
 	to := re.args.getString("destination")
 	if !strings.HasPrefix(to, "/") {
-		return illegalArgumentError("Invalid value for webhdfs parameter \"destination\": Invalid parameter value: destination = \"%s\" is not an absolute path.", to)
+		return illegalArgumentError(
+			"Invalid value for webhdfs parameter \"destination\": Invalid parameter value: destination = \"%s\" is not an absolute path.",
+			to,
+		)
 	}
 	options := re.args.getEnumSet("renameoptions")
 	if len(options) == 0 {

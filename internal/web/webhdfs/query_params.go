@@ -40,8 +40,13 @@ const maxMode = int64(dfs.ModeMask)
 
 // paramSpecs describes all parameters. As in HDFS, their names are case-insensitive.
 var paramSpecs = map[string]paramSpec{
-	"user.name": {}, "doas": {}, "delegation": {}, "namenoderpcaddress": {}, "excludedatanodes": {},
-	"noredirect": {kind: kindBool}, "data": {kind: kindBool},
+	"user.name":          {},
+	"doas":               {},
+	"delegation":         {},
+	"namenoderpcaddress": {},
+	"excludedatanodes":   {},
+	"noredirect":         {kind: kindBool},
+	"data":               {kind: kindBool},
 
 	"offset":     {kind: kindLong, max: math.MaxInt64},
 	"length":     {kind: kindLong, max: math.MaxInt64, defaultValue: -1},
@@ -53,8 +58,12 @@ var paramSpecs = map[string]paramSpec{
 	"unmaskedpermission": {kind: kindOctal, max: maxMode, defaultValue: -1},
 	"overwrite":          {kind: kindBool},
 	"createparent":       {kind: kindBool, defaultValue: 1},
-	"createflag": {kind: kindEnumSet, class: "org.apache.hadoop.fs.CreateFlag", enumValues: []string{"CREATE", "OVERWRITE", "APPEND", "SYNC_BLOCK", "LAZY_PERSIST",
-		"NEW_BLOCK", "NO_LOCAL_WRITE", "SHOULD_REPLICATE", "IGNORE_CLIENT_LOCALITY", "NO_LOCAL_RACK"}},
+	"createflag": {
+		kind:  kindEnumSet,
+		class: "org.apache.hadoop.fs.CreateFlag",
+		enumValues: []string{"CREATE", "OVERWRITE", "APPEND", "SYNC_BLOCK", "LAZY_PERSIST",
+			"NEW_BLOCK", "NO_LOCAL_WRITE", "SHOULD_REPLICATE", "IGNORE_CLIENT_LOCALITY", "NO_LOCAL_RACK"},
+	},
 
 	"destination":      {},
 	"renameoptions":    {kind: kindEnumSet, class: "org.apache.hadoop.fs.Options$Rename", enumValues: []string{"NONE", "OVERWRITE", "TO_TRASH"}},
@@ -80,10 +89,16 @@ var paramSpecs = map[string]paramSpec{
 	"namespacequota":    {kind: kindLong, min: -1, max: math.MaxInt64, defaultValue: math.MaxInt64},
 	"storagespacequota": {kind: kindLong, min: -1, max: math.MaxInt64, defaultValue: math.MaxInt64},
 
-	"snapshotname": {}, "oldsnapshotname": {}, "snapshotdiffstartpath": {},
-	"snapshotdiffindex": {kind: kindInt, min: -1, max: math.MaxInt32, defaultValue: -1},
+	"snapshotname":          {},
+	"oldsnapshotname":       {},
+	"snapshotdiffstartpath": {},
+	"snapshotdiffindex":     {kind: kindInt, min: -1, max: math.MaxInt32, defaultValue: -1},
 
-	"token": {}, "renewer": {}, "service": {}, "kind": {}, "allusers": {kind: kindBool},
+	"token":    {},
+	"renewer":  {},
+	"service":  {},
+	"kind":     {},
+	"allusers": {kind: kindBool},
 }
 
 // argument holds a request's values for one parameter.
@@ -144,7 +159,15 @@ var paramsByMethod = func() map[string]map[string]bool {
 	for key, op := range operations {
 		method, _, _ := strings.Cut(key, " ")
 		if all[method] == nil {
-			all[method] = map[string]bool{"op": true, "user.name": true, "doas": true, "delegation": true, "namenoderpcaddress": true, "excludedatanodes": true, "noredirect": true}
+			all[method] = map[string]bool{
+				"op":                 true,
+				"user.name":          true,
+				"doas":               true,
+				"delegation":         true,
+				"namenoderpcaddress": true,
+				"excludedatanodes":   true,
+				"noredirect":         true,
+			}
 		}
 		for name := range strings.FieldsSeq(op.params) {
 			all[method][strings.TrimSuffix(name, "!")] = true
@@ -305,7 +328,11 @@ func (re *request) parseOperation() (err error) {
 		return illegalArgumentError("Invalid value for webhdfs parameter \"op\": %s is not a valid %s operation.", name, method)
 	}
 	if user := re.args.getString("user.name"); user != "" && re.h.Users.FindString(user) != user {
-		return illegalArgumentError("Invalid value for webhdfs parameter \"user.name\": Invalid value: \"%s\" does not belong to the domain %s", user, re.h.Users)
+		return illegalArgumentError(
+			"Invalid value for webhdfs parameter \"user.name\": Invalid value: \"%s\" does not belong to the domain %s",
+			user,
+			re.h.Users,
+		)
 	}
 	for name := range strings.FieldsSeq(re.op.params) {
 		if name, ok := strings.CutSuffix(name, "!"); ok && !re.args.hasParam(name) {

@@ -45,7 +45,12 @@ func (re *request) redirectToDataNode() error {
 	}
 	host := node.Host
 	host = cmp.Or(host, node.IP)
-	to := url.URL{Scheme: web.RequestScheme(re.r), Host: net.JoinHostPort(host, strconv.Itoa(int(re.dataNodeWebPort(node)))), Path: Prefix + path, RawQuery: re.buildRedirectQuery(delegationToken)}
+	to := url.URL{
+		Scheme:   web.RequestScheme(re.r),
+		Host:     net.JoinHostPort(host, strconv.Itoa(int(re.dataNodeWebPort(node)))),
+		Path:     Prefix + path,
+		RawQuery: re.buildRedirectQuery(delegationToken),
+	}
 	return re.writeRedirect(to.String())
 }
 

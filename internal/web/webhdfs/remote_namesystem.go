@@ -213,7 +213,12 @@ func (r remoteNamesystem) SnapshotListing(_ *protocol.Caller, path string) ([]df
 	return list, err
 }
 
-func (r remoteNamesystem) SnapshotDiffPage(ctx context.Context, _ *protocol.Caller, path, fromSnapshot, toSnapshot, startPath string, startIndex int) (*dfs.SnapshotDiffPage, error) {
+func (r remoteNamesystem) SnapshotDiffPage(
+	ctx context.Context,
+	_ *protocol.Caller,
+	path, fromSnapshot, toSnapshot, startPath string,
+	startIndex int,
+) (*dfs.SnapshotDiffPage, error) {
 	return r.c.SnapshotDiffPage(ctx, path, fromSnapshot, toSnapshot, startPath, startIndex)
 }
 

@@ -28,7 +28,10 @@ import (
 
 // TestFileTransfers tests large, slow and interrupted transfers on one shared cluster.
 func TestFileTransfers(t *testing.T) {
-	c := minicluster.Start(t, minicluster.Config{Datanodes: 2, Replication: 1, NameNode: func(cfg *namenode.Config) { cfg.Files.Defaults.SnapshotTrash = true }})
+	c := minicluster.Start(
+		t,
+		minicluster.Config{Datanodes: 2, Replication: 1, NameNode: func(cfg *namenode.Config) { cfg.Files.Defaults.SnapshotTrash = true }},
+	)
 	base := "http://" + c.HTTPAddr() + webhdfs.Prefix
 	me := "&user.name=" + c.User()
 	t.Run("large", func(t *testing.T) { testLargeFile(t, c, base, me) })

@@ -91,8 +91,11 @@ func (re *request) handleGetSnapshotDiffListing() error {
 	if err != nil {
 		return err
 	}
-	return re.replyJSON("SnapshotDiffReportListing", map[string]any{"isFromEarlier": !p.Reversed, "lastIndex": p.Index, "lastPath": strings.TrimPrefix(p.Path, "/"),
-		"createList": toDiffListingJSON(p.Created), "deleteList": toDiffListingJSON(p.Deleted), "modifyList": toDiffListingJSON(p.Modified)})
+	return re.replyJSON(
+		"SnapshotDiffReportListing",
+		map[string]any{"isFromEarlier": !p.Reversed, "lastIndex": p.Index, "lastPath": strings.TrimPrefix(p.Path, "/"),
+			"createList": toDiffListingJSON(p.Created), "deleteList": toDiffListingJSON(p.Deleted), "modifyList": toDiffListingJSON(p.Modified)},
+	)
 }
 
 func toDiffListingJSON(changes []dfs.SnapshotDiffEntry) []diffListingEntryJSON {

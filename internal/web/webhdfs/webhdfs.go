@@ -205,7 +205,9 @@ func (re *request) serve() (err error) {
 		}
 		re.client, re.namesystem = c, remoteNamesystem{re.ctx, c}
 		run := re.op.run
-		if upload := re.r.Method == http.MethodPut || re.r.Method == http.MethodPost; re.h.Gateway && re.op.needsData && (re.args.getBool("noredirect") || upload && !re.args.getBool("data")) {
+		if upload := re.r.Method == http.MethodPut ||
+			re.r.Method == http.MethodPost; re.h.Gateway && re.op.needsData &&
+			(re.args.getBool("noredirect") || upload && !re.args.getBool("data")) {
 			run = (*request).redirectToSameGateway
 		}
 		reuse := false // don't reuse the client after a failure; it may still hold a lease

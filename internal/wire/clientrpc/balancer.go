@@ -61,7 +61,13 @@ func (s *server) getDataEncryptionKey(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc
 		return &hdfspb.GetDataEncryptionKeyResponse{}, nil
 	}
 	k := is.Keys(now).NewDataEncryptionKey(s.nn.ClusterInfo().PoolID, is.Cipher, now)
-	p := &hdfspb.DataEncryptionKey{KeyId: new(uint32(k.KeyID)), BlockPoolId: &k.Pool, Nonce: k.Nonce, EncryptionKey: k.Secret, ExpiryDate: new(uint64(k.Expiry))}
+	p := &hdfspb.DataEncryptionKey{
+		KeyId:         new(uint32(k.KeyID)),
+		BlockPoolId:   &k.Pool,
+		Nonce:         k.Nonce,
+		EncryptionKey: k.Secret,
+		ExpiryDate:    new(uint64(k.Expiry)),
+	}
 	if k.Cipher != "" {
 		p.EncryptionAlgorithm = &k.Cipher
 	}

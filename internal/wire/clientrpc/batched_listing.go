@@ -65,7 +65,12 @@ func (s *server) getBatchedListing(c *hadooprpc.Call, r *hdfspb.GetBatchedListin
 // next is the cursor for the next call, or nil at the end.
 //
 // The limit is checked only between directories, so the result can be almost twice as large.
-func (s *server) listPathsUpToBatchLimit(c *hadooprpc.Call, r *hdfspb.GetBatchedListingRequest, pathIndex int, startAfter string) (entries []batchEntry, next *hdfspb.BatchedListingKey) {
+func (s *server) listPathsUpToBatchLimit(
+	c *hadooprpc.Call,
+	r *hdfspb.GetBatchedListingRequest,
+	pathIndex int,
+	startAfter string,
+) (entries []batchEntry, next *hdfspb.BatchedListingKey) {
 	count := 0
 	for i := pathIndex; i < len(r.Paths); i++ {
 		if count >= maxBatchedNames {

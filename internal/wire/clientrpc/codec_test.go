@@ -51,7 +51,10 @@ func randomLocatedBlock(t *rapid.T) *dfs.LocatedBlock {
 		Corrupt: rapid.Bool().Draw(t, "corrupt"),
 	}
 	for range rapid.IntRange(0, 4).Draw(t, "replicas") {
-		b.Locs = append(b.Locs, dfs.ReplicaLoc{Node: rapid.SampledFrom(testNodes).Draw(t, "node"), Storage: rapid.String().Draw(t, "storage"), Type: dfs.StorageDisk})
+		b.Locs = append(
+			b.Locs,
+			dfs.ReplicaLoc{Node: rapid.SampledFrom(testNodes).Draw(t, "node"), Storage: rapid.String().Draw(t, "storage"), Type: dfs.StorageDisk},
+		)
 	}
 	return b
 }
@@ -159,10 +162,20 @@ var decoders = []struct {
 		return *r == rename2Request{g.GetSrc(), g.GetDst(), protocol.RenameOptions{Overwrite: g.GetOverwriteDest(), ToTrash: g.GetMoveToTrash()}}
 	}),
 	newDecoderComparisonCase("create", func(r *createRequest, g *pb.CreateRequest) bool {
-		return r.CreateRequest == protocol.CreateRequest{CanEncrypt: slices.Contains(g.CryptoProtocolVersion, 2), Path: g.GetSrc(), Mode: dfs.Mode(g.Masked.GetPerm()) & dfs.ModeMask,
-			Unmasked: dfs.Mode(g.Unmasked.GetPerm()) & dfs.ModeMask, HasUnmasked: g.Unmasked != nil, Holder: g.GetClientName(),
-			Flags: g.GetCreateFlag(), CreateParent: g.GetCreateParent(), Replication: clampReplication(g.GetReplication()),
-			BlockSize: int64(g.GetBlockSize()), StoragePolicy: g.GetStoragePolicy(), ECPolicy: g.GetEcPolicyName()}
+		return r.CreateRequest == protocol.CreateRequest{
+			CanEncrypt:    slices.Contains(g.CryptoProtocolVersion, 2),
+			Path:          g.GetSrc(),
+			Mode:          dfs.Mode(g.Masked.GetPerm()) & dfs.ModeMask,
+			Unmasked:      dfs.Mode(g.Unmasked.GetPerm()) & dfs.ModeMask,
+			HasUnmasked:   g.Unmasked != nil,
+			Holder:        g.GetClientName(),
+			Flags:         g.GetCreateFlag(),
+			CreateParent:  g.GetCreateParent(),
+			Replication:   clampReplication(g.GetReplication()),
+			BlockSize:     int64(g.GetBlockSize()),
+			StoragePolicy: g.GetStoragePolicy(),
+			ECPolicy:      g.GetEcPolicyName(),
+		}
 	}),
 	newDecoderComparisonCase("complete", func(r *completeRequest, g *pb.CompleteRequest) bool {
 		if r.src != g.GetSrc() || r.holder != g.GetClientName() || r.file != g.GetFileId() || g.Last == nil {
@@ -350,9 +363,24 @@ func BenchmarkListing(b *testing.B) {
 	located := &dfs.Listing{Entries: slices.Clone(l.Entries[:334])}
 	nodes := make([]dfs.DataNodeInfo, 10)
 	for i := range nodes {
-		nodes[i] = dfs.DataNodeInfo{DataNodeID: dfs.DataNodeID{UUID: fmt.Sprintf("%x50be00b-eb3d-4009-a738-dd3b167bd18%x", i, i), IP: "10.0.0.1", Host: "node1.example.com", XferPort: 9866,
-			InfoPort: 9864, IPCPort: 9867}, Capacity: 1 << 43, Used: 1 << 41, Remaining: 1 << 42, PoolUsed: 1 << 41, LastUpdate: 1_790_000_000_000, LastUpdateMono: 1 << 30,
-			Location: "/default-rack", Blocks: 100_000}
+		nodes[i] = dfs.DataNodeInfo{
+			DataNodeID: dfs.DataNodeID{
+				UUID:     fmt.Sprintf("%x50be00b-eb3d-4009-a738-dd3b167bd18%x", i, i),
+				IP:       "10.0.0.1",
+				Host:     "node1.example.com",
+				XferPort: 9866,
+				InfoPort: 9864,
+				IPCPort:  9867,
+			},
+			Capacity:       1 << 43,
+			Used:           1 << 41,
+			Remaining:      1 << 42,
+			PoolUsed:       1 << 41,
+			LastUpdate:     1_790_000_000_000,
+			LastUpdateMono: 1 << 30,
+			Location:       "/default-rack",
+			Blocks:         100_000,
+		}
 	}
 	for i := range located.Entries {
 		blk := dfs.LocatedBlock{PoolID: "BP-1990993429-127.0.0.1-1798078643188", Block: dfs.Block{ID: 1 << 30, GenStamp: 1001, Length: 1 << 20}}

@@ -24,7 +24,11 @@ var errNoToken = dfs.Errorf(dfs.InvalidToken, "delegation tokens are not issued 
 
 func (s *server) delegationTokenMethods() hdfsrpc.Methods {
 	if s.opt.Delegation == nil {
-		return hdfsrpc.Methods{"getDelegationToken": replyWithEmptyMessage, "renewDelegationToken": hdfsrpc.AlwaysFailingMethod(errNoToken), "cancelDelegationToken": hdfsrpc.AlwaysFailingMethod(errNoToken)}
+		return hdfsrpc.Methods{
+			"getDelegationToken":    replyWithEmptyMessage,
+			"renewDelegationToken":  hdfsrpc.AlwaysFailingMethod(errNoToken),
+			"cancelDelegationToken": hdfsrpc.AlwaysFailingMethod(errNoToken),
+		}
 	}
 	return hdfsrpc.Methods{
 		"getDelegationToken":    hdfsrpc.WorkerMethod(s.issueToken),

@@ -380,8 +380,9 @@ func (e *encoder) writeLocatedBlocks(fieldNum uint64, l *dfs.LocatedBlocks) {
 }
 
 func isSameLocatedBlock(a, b *dfs.LocatedBlock) bool {
-	return a == b || a.Block == b.Block && a.Offset == b.Offset && a.Corrupt == b.Corrupt && a.PoolID == b.PoolID && a.Token == b.Token && slices.Equal(a.Locs, b.Locs) &&
-		slices.Equal(a.Indices, b.Indices)
+	return a == b ||
+		a.Block == b.Block && a.Offset == b.Offset && a.Corrupt == b.Corrupt && a.PoolID == b.PoolID && a.Token == b.Token && slices.Equal(a.Locs, b.Locs) &&
+			slices.Equal(a.Indices, b.Indices)
 }
 
 // writeReplicaLocation writes one DataNode of a LocatedBlock. A DataNode's 17 fields are the same

@@ -78,7 +78,16 @@ func sampleFileStatus(path string) *dfs.FileStatus {
 	case "/nix":
 		return nil
 	case "/d":
-		return &dfs.FileStatus{Type: dfs.TypeDirectory, ID: 16386, Mode: 0o1755, Owner: "alice", Group: "staff", ModTime: 1795378260071, Children: 3, StoragePolicy: 7}
+		return &dfs.FileStatus{
+			Type:          dfs.TypeDirectory,
+			ID:            16386,
+			Mode:          0o1755,
+			Owner:         "alice",
+			Group:         "staff",
+			ModTime:       1795378260071,
+			Children:      3,
+			StoragePolicy: 7,
+		}
 	case "/l":
 		return &dfs.FileStatus{Type: dfs.TypeSymlink, ID: 16388, Mode: 0o777, Owner: "alice", Group: "staff", ModTime: 1, AccessTime: 2, Symlink: "/d/f"}
 	}
@@ -291,7 +300,17 @@ func (f *fakeNameNode) DatanodeReport(c *protocol.Caller, typ dfs.DataNodeReport
 
 func (f *fakeNameNode) DatanodeStorageReport(c *protocol.Caller, typ dfs.DataNodeReportType) ([]dfs.DataNodeStorageReport, error) {
 	return []dfs.DataNodeStorageReport{{Node: *testNode, Storages: []dfs.StorageReport{
-		{UUID: "DS-1", Type: dfs.StorageSSD, Failed: true, Capacity: 1, Used: 2, Remaining: 3, PoolUsed: 4, NonDFS: 5}}}}, f.recordCall(c, "DatanodeStorageReport %d", typ)
+		{
+			UUID:      "DS-1",
+			Type:      dfs.StorageSSD,
+			Failed:    true,
+			Capacity:  1,
+			Used:      2,
+			Remaining: 3,
+			PoolUsed:  4,
+			NonDFS:    5,
+		},
+	}}}, f.recordCall(c, "DatanodeStorageReport %d", typ)
 }
 
 func (f *fakeNameNode) SetSafeMode(_ context.Context, c *protocol.Caller, a dfs.SafeModeAction) (bool, error) {
@@ -344,7 +363,18 @@ func (f *fakeNameNode) EditsFromTxID(c *protocol.Caller, from dfs.TxID) (*protoc
 	if from <= 4711 {
 		l.First, l.Last = max(from, 4700), 4711
 		l.Batches = []protocol.EventBatch{{TxID: 4705, Events: []protocol.Event{
-			{Kind: protocol.EventCreate, Path: "/a", Time: 5, Type: dfs.TypeFile, Owner: "o", Group: "g", Mode: 0o644, Replication: 3, BlockSize: 9, Overwrite: true},
+			{
+				Kind:        protocol.EventCreate,
+				Path:        "/a",
+				Time:        5,
+				Type:        dfs.TypeFile,
+				Owner:       "o",
+				Group:       "g",
+				Mode:        0o644,
+				Replication: 3,
+				BlockSize:   9,
+				Overwrite:   true,
+			},
 			{Kind: protocol.EventClose, Path: "/a", Size: -1, Time: 6},
 		}}}
 	}
@@ -475,8 +505,20 @@ func (f *fakeNameNode) SnapshotDiffPage(ctx context.Context, c *protocol.Caller,
 }
 
 func (f *fakeNameNode) SnapshotDiff(_ context.Context, c *protocol.Caller, path, from, to string) (*protocol.SnapshotDiff, error) {
-	return &protocol.SnapshotDiff{Root: path, From: from, To: to, Reversed: true, Changes: []dfs.SnapshotChange{{Kind: 'M', ID: 5, Dir: 5}, {Kind: '+', Path: "n", ID: 6, Dir: 5},
-		{Kind: 'R', Path: "a", Target: "b/c", ID: 7, Dir: 5}}}, f.recordCall(c, "SnapshotDiff %s %s-%s", path, from, to)
+	return &protocol.SnapshotDiff{
+			Root:     path,
+			From:     from,
+			To:       to,
+			Reversed: true,
+			Changes: []dfs.SnapshotChange{{Kind: 'M', ID: 5, Dir: 5}, {Kind: '+', Path: "n", ID: 6, Dir: 5},
+				{Kind: 'R', Path: "a", Target: "b/c", ID: 7, Dir: 5}},
+		}, f.recordCall(
+			c,
+			"SnapshotDiff %s %s-%s",
+			path,
+			from,
+			to,
+		)
 }
 
 func (f *fakeNameNode) ListXAttrs(c *protocol.Caller, path string) ([]dfs.XAttr, error) {

@@ -17,7 +17,10 @@ func TestMoverSeesOnlyHadoopStoragePolicies(t *testing.T) {
 	addr := serveFakeNameNode(t, &fakeNameNode{})
 	ids := func(c *hadooprpc.Conn) (most uint32) {
 		var r pb.GetStoragePoliciesResponse
-		require.NoError(t, c.Call(context.Background(), hadooprpc.Target{Protocol: pb.ClientProtocol, Version: 1, Method: "getStoragePolicies"}, &pb.Empty{}, &r))
+		require.NoError(
+			t,
+			c.Call(context.Background(), hadooprpc.Target{Protocol: pb.ClientProtocol, Version: 1, Method: "getStoragePolicies"}, &pb.Empty{}, &r),
+		)
 		for _, p := range r.Policies {
 			most = max(most, p.GetPolicyId())
 		}
@@ -25,7 +28,15 @@ func TestMoverSeesOnlyHadoopStoragePolicies(t *testing.T) {
 	}
 	mover, other := dialAsUser(t, addr, "root"), dialAsUser(t, addr, "root")
 	require.Greater(t, ids(mover), uint32(15))
-	require.NoError(t, mover.Call(context.Background(), hadooprpc.Target{Protocol: pb.NamenodeProtocol, Version: 1, Method: "getBlockKeys"}, &pb.Empty{}, &pb.GetBlockKeysResponse{}))
+	require.NoError(
+		t,
+		mover.Call(
+			context.Background(),
+			hadooprpc.Target{Protocol: pb.NamenodeProtocol, Version: 1, Method: "getBlockKeys"},
+			&pb.Empty{},
+			&pb.GetBlockKeysResponse{},
+		),
+	)
 	require.Equal(t, uint32(15), ids(mover))
 	require.Greater(t, ids(other), uint32(15))
 

@@ -77,24 +77,64 @@ var readCases = []methodCase{
 	{"getBlockLocations", `src:"/f" offset:5 length:9223372036854775807`, "BlockLocations /f 5 9223372036854775802", `locations:{` + blocksPB + `}`},
 	{"getBlockLocations", `src:"/f" offset:18446744073709551615 length:1`, "", illegl + "Negative offset is not supported. File: /f"},
 	{"getBlockLocations", `src:"/f" offset:0 length:18446744073709551615`, "", illegl + "Negative length is not supported. File: /f"},
-	{"getListing", `src:"/x" startAfter:"a" needLocation:false`, `Listing /x "a" false`,
-		`dirList:{partialListing:{` + setPathInProtoText(fileStatusProtoText(""), "a") + `} partialListing:{` + setPathInProtoText(dirPB, "b") + `} remainingEntries:0}`},
-	{"getListing", `src:"/more" startAfter:"" needLocation:true`, `Listing /more "" true`,
-		`dirList:{partialListing:{` + setPathInProtoText(fileStatusProtoText(emptyBlocks), "a") + `} partialListing:{` + setPathInProtoText(dirPB, "b") + `} remainingEntries:4}`},
+	{
+		"getListing",
+		`src:"/x" startAfter:"a" needLocation:false`,
+		`Listing /x "a" false`,
+		`dirList:{partialListing:{` + setPathInProtoText(
+			fileStatusProtoText(""),
+			"a",
+		) + `} partialListing:{` + setPathInProtoText(
+			dirPB,
+			"b",
+		) + `} remainingEntries:0}`,
+	},
+	{
+		"getListing",
+		`src:"/more" startAfter:"" needLocation:true`,
+		`Listing /more "" true`,
+		`dirList:{partialListing:{` + setPathInProtoText(
+			fileStatusProtoText(emptyBlocks),
+			"a",
+		) + `} partialListing:{` + setPathInProtoText(
+			dirPB,
+			"b",
+		) + `} remainingEntries:4}`,
+	},
 	{"getListing", `src:"/nix" startAfter:"" needLocation:false`, `Listing /nix "" false`, ``},
 	{"getBatchedListing", `paths:"/nix" startAfter:"" needLocation:false`, `Listing /nix "" false`,
 		`listings:{parentIdx:0 exception:{className:"java.io.FileNotFoundException" message:"Path /nix does not exist"}} hasMore:false startAfter:""`},
-	{"getBatchedListing", `paths:"/x" startAfter:"" needLocation:true`, `Listing /x "" true`,
-		`listings:{partialListing:{` + setPathInProtoText(fileStatusProtoText(emptyBlocks), "a") + `} partialListing:{` + setPathInProtoText(dirPB, "b") + `} parentIdx:0} hasMore:false startAfter:""`},
+	{
+		"getBatchedListing",
+		`paths:"/x" startAfter:"" needLocation:true`,
+		`Listing /x "" true`,
+		`listings:{partialListing:{` + setPathInProtoText(
+			fileStatusProtoText(emptyBlocks),
+			"a",
+		) + `} partialListing:{` + setPathInProtoText(
+			dirPB,
+			"b",
+		) + `} parentIdx:0} hasMore:false startAfter:""`,
+	},
 	{"isFileClosed", `src:"/f"`, "IsFileClosed /f", `result:true`},
 	{"getContentSummary", `src:"/d"`, "ContentSummary /d", `summary:{length:1 fileCount:2 directoryCount:3 quota:18446744073709551615 ` +
 		`spaceConsumed:4 spaceQuota:5 ` + storageTypeQuotasProtoText(1, 2) + ` snapshotLength:0 snapshotFileCount:0 snapshotDirectoryCount:0 snapshotSpaceConsumed:0 erasureCodingPolicy:""}`},
-	{"getQuotaUsage", `src:"/d"`, "ContentSummary /d", `usage:{fileAndDirectoryCount:5 quota:18446744073709551615 spaceConsumed:4 spaceQuota:5 ` + storageTypeQuotasProtoText(0, 6) + `}`},
+	{
+		"getQuotaUsage",
+		`src:"/d"`,
+		"ContentSummary /d",
+		`usage:{fileAndDirectoryCount:5 quota:18446744073709551615 spaceConsumed:4 spaceQuota:5 ` + storageTypeQuotasProtoText(0, 6) + `}`,
+	},
 	{"getPreferredBlockSize", `src:"/f"`, "PreferredBlockSize /f", `value:134217728`},
 	{"getLinkTarget", `src:"/l"`, "LinkTarget /l", `targetPath:"/target"`},
 	{"checkAccess", `path:"/f" mode:6`, "CheckAccess /f 6", ``},
 	{"checkAccess", `path:"/f" mode:8`, "", illegl + "access mode 8 is not a set of rwx bits"},
-	{"getStoragePolicy", `src:"/f"`, "StoragePolicy /f", `storagePolicy:{policyId:7 name:"HOT" creationPolicy:{storageTypes:DISK} replicationFallbackPolicy:{storageTypes:ARCHIVE}}`},
+	{
+		"getStoragePolicy",
+		`src:"/f"`,
+		"StoragePolicy /f",
+		`storagePolicy:{policyId:7 name:"HOT" creationPolicy:{storageTypes:DISK} replicationFallbackPolicy:{storageTypes:ARCHIVE}}`,
+	},
 	{"getStoragePolicies", ``, "", "*"},
 	{"getEnclosingRoot", `src:"/f"`, "ZoneOf /f", `enclosingRootPath:"/"`},
 }
@@ -119,8 +159,12 @@ var writeCases = []methodCase{
 	{"truncate", `src:"/a" newLength:18446744073709551615 clientName:"c"`, "", illegl + "Cannot truncate to a negative file size: -1."},
 	{"setQuota", `path:"/d" namespaceQuota:18446744073709551615 storagespaceQuota:10 storageType:SSD`, "SetQuota /d -1 10 2", ``},
 	{"setQuota", `path:"/d" namespaceQuota:9223372036854775807 storagespaceQuota:10`, "SetQuota /d 9223372036854775807 10 0", ``},
-	{"create", `src:"/f" masked:{perm:420} clientName:"c" createFlag:3 createParent:true replication:3 blockSize:1048576 cryptoProtocolVersion:2 unmasked:{perm:438} storagePolicy:"HOT"`,
-		"Create {Path:/f Mode:420 Unmasked:438 HasUnmasked:true Holder:c Flags:3 CreateParent:true Replication:3 BlockSize:1048576 StoragePolicy:HOT ECPolicy: CanEncrypt:true}", `fs:{` + fileStatusProtoText("") + `}`},
+	{
+		"create",
+		`src:"/f" masked:{perm:420} clientName:"c" createFlag:3 createParent:true replication:3 blockSize:1048576 cryptoProtocolVersion:2 unmasked:{perm:438} storagePolicy:"HOT"`,
+		"Create {Path:/f Mode:420 Unmasked:438 HasUnmasked:true Holder:c Flags:3 CreateParent:true Replication:3 BlockSize:1048576 StoragePolicy:HOT ECPolicy: CanEncrypt:true}",
+		`fs:{` + fileStatusProtoText("") + `}`,
+	},
 	{"append", `src:"/f" clientName:"c" flag:4`, "Append /f c 4", `block:{` + locatedPB + `} stat:{` + fileStatusProtoText("") + `}`},
 	{"append", `src:"/full" clientName:"c"`, "Append /full c 0", `stat:{` + fileStatusProtoText("") + `}`},
 	{"addBlock", `src:"/f" clientName:"c" fileId:9`, "AddBlock /f 9 c none [] [] 0", `block:{` + locatedPB + `}`},
@@ -131,8 +175,12 @@ var writeCases = []methodCase{
 	{"getAdditionalDatanode", `src:"/f" blk:{` + blk + `} existings:{id:{` + dnID + `}} numAdditionalNodes:1 clientName:"c" existingStorageUuids:"s" fileId:9`,
 		"AdditionalDatanode {Path:/f File:9 Block:blk_5_6 Existing:[" + dnText + "] Storages:[s] Exclude:[] Count:1 Holder:c}", `block:{` + locatedPB + `}`},
 	{"updateBlockForPipeline", `block:{` + blk + `} clientName:"c"`, "UpdateBlockForPipeline blk_5_6 c", `block:{` + locatedPB + `}`},
-	{"updatePipeline", `clientName:"c" oldBlock:{` + blk + `} newBlock:{poolId:"` + testPool + `" blockId:5 generationStamp:8} newNodes:{` + dnID + `} storageIDs:"s"`,
-		"UpdatePipeline {Holder:c Old:blk_5_6 New:blk_5_8 Nodes:[" + dnText + "] Storages:[s]}", ``},
+	{
+		"updatePipeline",
+		`clientName:"c" oldBlock:{` + blk + `} newBlock:{poolId:"` + testPool + `" blockId:5 generationStamp:8} newNodes:{` + dnID + `} storageIDs:"s"`,
+		"UpdatePipeline {Holder:c Old:blk_5_6 New:blk_5_8 Nodes:[" + dnText + "] Storages:[s]}",
+		``,
+	},
 	{"updatePipeline", `clientName:"c" oldBlock:{` + badBlk + `} newBlock:{` + blk + `}`, "", ioe + "Unexpected BlockPoolId BP-x - expected " + testPool},
 	{"complete", `src:"/f" clientName:"c"`, "Complete /f c <nil> 0", `result:true`},
 	{"complete", `src:"/f" clientName:"c" last:{` + blk + `} fileId:9`, "Complete /f c blk_5_6 9", `result:true`},
@@ -149,13 +197,33 @@ var writeCases = []methodCase{
 var clusterCases = []methodCase{
 	{"getServerDefaults", ``, "", `serverDefaults:{blockSize:134217728 bytesPerChecksum:512 writePacketSize:65536 replication:3 fileBufferSize:4096 ` +
 		`encryptDataTransfer:false trashInterval:60 checksumType:CHECKSUM_CRC32C keyProviderUri:"" policyId:7 snapshotTrashRootEnabled:false smallFiles:true}`},
-	{"getFsStats", ``, "", `capacity:1 used:2 remaining:3 under_replicated:4 corrupt_blocks:5 missing_blocks:6 missing_repl_one_blocks:7 blocks_in_future:8 pending_deletion_blocks:9`},
-	{"getFsReplicatedBlockStats", ``, "", `low_redundancy:4 corrupt_blocks:5 missing_blocks:6 missing_repl_one_blocks:7 blocks_in_future:6 pending_deletion_blocks:4 highest_prio_low_redundancy_blocks:3`},
-	{"getFsECBlockGroupStats", ``, "", `low_redundancy:0 corrupt_blocks:0 missing_blocks:0 blocks_in_future:2 pending_deletion_blocks:5 highest_prio_low_redundancy_blocks:1`},
+	{
+		"getFsStats",
+		``,
+		"",
+		`capacity:1 used:2 remaining:3 under_replicated:4 corrupt_blocks:5 missing_blocks:6 missing_repl_one_blocks:7 blocks_in_future:8 pending_deletion_blocks:9`,
+	},
+	{
+		"getFsReplicatedBlockStats",
+		``,
+		"",
+		`low_redundancy:4 corrupt_blocks:5 missing_blocks:6 missing_repl_one_blocks:7 blocks_in_future:6 pending_deletion_blocks:4 highest_prio_low_redundancy_blocks:3`,
+	},
+	{
+		"getFsECBlockGroupStats",
+		``,
+		"",
+		`low_redundancy:0 corrupt_blocks:0 missing_blocks:0 blocks_in_future:2 pending_deletion_blocks:5 highest_prio_low_redundancy_blocks:1`,
+	},
 	{"getDatanodeReport", `type:2`, "DatanodeReport 2", `datanodes:{` + nodePB + `} datanodes:{` + nodePB + `}`},
 	{"getDatanodeReport", `type:9`, "", hdfsrpc.ClassBadRequest + ": Message missing required fields: type"},
-	{"getDatanodeStorageReport", `type:1`, "DatanodeStorageReport 1", `datanodeStorageReports:{datanodeInfo:{` + nodePB + `} storageReports:{storageUuid:"DS-1" failed:true ` +
-		`capacity:1 dfsUsed:2 remaining:3 blockPoolUsed:4 storage:{storageUuid:"DS-1" state:NORMAL storageType:SSD} nonDfsUsed:5}}`},
+	{
+		"getDatanodeStorageReport",
+		`type:1`,
+		"DatanodeStorageReport 1",
+		`datanodeStorageReports:{datanodeInfo:{` + nodePB + `} storageReports:{storageUuid:"DS-1" failed:true ` +
+			`capacity:1 dfsUsed:2 remaining:3 blockPoolUsed:4 storage:{storageUuid:"DS-1" state:NORMAL storageType:SSD} nonDfsUsed:5}}`,
+	},
 	{"getSlowDatanodeReport", ``, "", ``},
 	{"setSafeMode", `action:3`, "SetSafeMode 3", `result:false`},
 	{"setSafeMode", `action:7`, "", hdfsrpc.ClassBadRequest + ": Message missing required fields: action"},
@@ -167,8 +235,18 @@ var clusterCases = []methodCase{
 	{"finalizeUpgrade", ``, "", ``},
 	{"upgradeStatus", ``, "", `result:true`},
 	{"rollingUpgrade", `action:1`, "", ``},
-	{"rollingUpgrade", `action:2`, "PrepareUpgrade", `rollingUpgradeInfo{status{blockPoolId:"` + testPool + `" finalized:false} startTime:5 finalizeTime:0 createdRollbackImages:true}`},
-	{"rollingUpgrade", `action:3`, "FinalizeUpgrade", `rollingUpgradeInfo{status{blockPoolId:"` + testPool + `" finalized:true} startTime:5 finalizeTime:7 createdRollbackImages:false}`},
+	{
+		"rollingUpgrade",
+		`action:2`,
+		"PrepareUpgrade",
+		`rollingUpgradeInfo{status{blockPoolId:"` + testPool + `" finalized:false} startTime:5 finalizeTime:0 createdRollbackImages:true}`,
+	},
+	{
+		"rollingUpgrade",
+		`action:3`,
+		"FinalizeUpgrade",
+		`rollingUpgradeInfo{status{blockPoolId:"` + testPool + `" finalized:true} startTime:5 finalizeTime:7 createdRollbackImages:false}`,
+	},
 	{"listCorruptFileBlocks", `path:"/" cookie:"3"`, `CorruptFiles / "3"`, `corrupt:{files:"/c" cookie:"7"}`},
 	{"metaSave", `src:"x"`, `MetaSave x`, ``},
 	{"listOpenFiles", `id:0 types:1 path:"/"`, "OpenFiles 0 / false", `entries:{id:16390 path:"/o" clientName:"h" clientMachine:"m"} hasMore:true types:1`},
@@ -192,7 +270,12 @@ var featureCases = []methodCase{
 	{"removeAcl", `src:"/d"`, "RemoveACL /d", ``},
 	{"removeDefaultAcl", `src:"/d"`, "RemoveDefaultACL /d", ``},
 	{"getXAttrs", `src:"/d"`, "XAttrs /d []", `xAttrs:{namespace:USER name:"a" value:"1"} xAttrs:{namespace:TRUSTED name:"b"}`},
-	{"getXAttrs", `src:"/d" xAttrs:{namespace:RAW name:"a"}`, "XAttrs /d [raw.a]", `xAttrs:{namespace:USER name:"a" value:"1"} xAttrs:{namespace:TRUSTED name:"b"}`},
+	{
+		"getXAttrs",
+		`src:"/d" xAttrs:{namespace:RAW name:"a"}`,
+		"XAttrs /d [raw.a]",
+		`xAttrs:{namespace:USER name:"a" value:"1"} xAttrs:{namespace:TRUSTED name:"b"}`,
+	},
 	{"getXAttrs", `src:"/d" xAttrs:{namespace:USER name:""}`, "", illegl + "an extended attribute has no name, or an unknown namespace"},
 	{"listXAttrs", `src:"/d"`, "ListXAttrs /d", `xAttrs:{namespace:USER name:"a" value:"1"}`},
 	{"setXAttr", `src:"/d" xAttr:{namespace:USER name:"a" value:"v"} flag:3`, `SetXAttr /d user.a="v" 3`, ``},
@@ -200,38 +283,86 @@ var featureCases = []methodCase{
 	{"removeXAttr", `src:"/d" xAttr:{namespace:SECURITY name:"a"}`, "RemoveXAttr /d security.a", ``},
 	{"createSymlink", `target:"/d" link:"/l" dirPerm:{perm:0} createParent:true`, "", uns + "Symlinks not supported"},
 	{"getDelegationToken", `src:"me"`, "", ``},
-	{"renewDelegationToken", `token:{identifier:"" password:"" kind:"" service:""}`, "", "org.apache.hadoop.security.token.SecretManager$InvalidToken: delegation tokens are not issued with simple authentication"},
-	{"cancelDelegationToken", `token:{identifier:"" password:"" kind:"" service:""}`, "", "org.apache.hadoop.security.token.SecretManager$InvalidToken: delegation tokens are not issued with simple authentication"},
+	{
+		"renewDelegationToken",
+		`token:{identifier:"" password:"" kind:"" service:""}`,
+		"",
+		"org.apache.hadoop.security.token.SecretManager$InvalidToken: delegation tokens are not issued with simple authentication",
+	},
+	{
+		"cancelDelegationToken",
+		`token:{identifier:"" password:"" kind:"" service:""}`,
+		"",
+		"org.apache.hadoop.security.token.SecretManager$InvalidToken: delegation tokens are not issued with simple authentication",
+	},
 	{"getDataEncryptionKey", ``, "", ``},
 	{"allowSnapshot", `src:"/d"`, "AllowSnapshot /d", ``},
 	{"disallowSnapshot", `src:"/d"`, "DisallowSnapshot /d", ``},
 	{"createSnapshot", `snapshotRoot:"/d" snapshotName:"s"`, "CreateSnapshot /d s", `snapshotPath:"/d/.snapshot/s"`},
 	{"deleteSnapshot", `snapshotRoot:"/d" snapshotName:"s"`, "DeleteSnapshot /d s", ``},
 	{"renameSnapshot", `snapshotRoot:"/d" snapshotOldName:"s" snapshotNewName:"t"`, "RenameSnapshot /d s t", ``},
-	{"getSnapshotListing", `src:"/d"`, "SnapshotListing /d", `snapshotList:{snapshotListing:{dirStatus:{` + snapDirPB + `} snapshotID:4 parent_fullpath:"/d" isDeleted:false}}`},
-	{"getSnapshottableDirListing", ``, "SnapshottableDirs", `snapshottableDirList:{snapshottableDirListing:{dirStatus:{` + snapDirPB + `} snapshot_quota:9 snapshot_number:2 parent_fullpath:"/"}}`},
-	{"getSnapshotDiffReport", `snapshotRoot:"/d" fromSnapshot:"b" toSnapshot:"a"`, "SnapshotDiff /d b-a", `diffReport:{snapshotRoot:"/d" fromSnapshot:"b" toSnapshot:"a" ` +
-		`diffReportEntries:{fullpath:"" modificationLabel:"M"} diffReportEntries:{fullpath:"n" modificationLabel:"-"} diffReportEntries:{fullpath:"b/c" modificationLabel:"R" targetPath:"a"}}`},
-	{"getSnapshotDiffReportListing", `snapshotRoot:"/d" fromSnapshot:"b" toSnapshot:"a" cursor:{startPath:"" index:-1}`, "SnapshotDiff /d b-a", `diffReport:{modifiedEntries:{fullpath:"" dirId:5 isReference:true fileId:5} ` +
-		`createdEntries:{fullpath:"n" dirId:5 isReference:false fileId:6} deletedEntries:{fullpath:"a" dirId:5 isReference:true targetPath:"b/c" fileId:7} isFromEarlier:false cursor:{startPath:"" index:-1}}`},
+	{
+		"getSnapshotListing",
+		`src:"/d"`,
+		"SnapshotListing /d",
+		`snapshotList:{snapshotListing:{dirStatus:{` + snapDirPB + `} snapshotID:4 parent_fullpath:"/d" isDeleted:false}}`,
+	},
+	{
+		"getSnapshottableDirListing",
+		``,
+		"SnapshottableDirs",
+		`snapshottableDirList:{snapshottableDirListing:{dirStatus:{` + snapDirPB + `} snapshot_quota:9 snapshot_number:2 parent_fullpath:"/"}}`,
+	},
+	{
+		"getSnapshotDiffReport",
+		`snapshotRoot:"/d" fromSnapshot:"b" toSnapshot:"a"`,
+		"SnapshotDiff /d b-a",
+		`diffReport:{snapshotRoot:"/d" fromSnapshot:"b" toSnapshot:"a" ` +
+			`diffReportEntries:{fullpath:"" modificationLabel:"M"} diffReportEntries:{fullpath:"n" modificationLabel:"-"} diffReportEntries:{fullpath:"b/c" modificationLabel:"R" targetPath:"a"}}`,
+	},
+	{
+		"getSnapshotDiffReportListing",
+		`snapshotRoot:"/d" fromSnapshot:"b" toSnapshot:"a" cursor:{startPath:"" index:-1}`,
+		"SnapshotDiff /d b-a",
+		`diffReport:{modifiedEntries:{fullpath:"" dirId:5 isReference:true fileId:5} ` +
+			`createdEntries:{fullpath:"n" dirId:5 isReference:false fileId:6} deletedEntries:{fullpath:"a" dirId:5 isReference:true targetPath:"b/c" fileId:7} isFromEarlier:false cursor:{startPath:"" index:-1}}`,
+	},
 	{"createEncryptionZone", `src:"/d" keyName:"k"`, "CreateZone /d k", ``},
 	{"reencryptEncryptionZone", `action:1 zone:"/d"`, "Reencrypt /d true", ``},
 	{"getEZForPath", `src:"/d"`, "ZoneOf /d", ``},
 	{"getEZForPath", `src:"/z/f"`, "ZoneOf /z/f", `zone:{id:7 path:"/z" suite:2 cryptoProtocolVersion:2 keyName:"k"}`},
 	{"getEnclosingRoot", `src:"/z/f"`, "ZoneOf /z/f", `enclosingRootPath:"/z"`},
 	{"listEncryptionZones", `id:3`, "ListZones 3", `zones:{id:7 path:"/z" suite:2 cryptoProtocolVersion:2 keyName:"k"} hasMore:true`},
-	{"listReencryptionStatus", `id:0`, "Reencryptions 0",
-		`statuses:{id:7 path:"/z" state:3 ezKeyVersionName:"k@1" submissionTime:1 canceled:false numReencrypted:3 numFailures:0 completionTime:2} hasMore:false`},
+	{
+		"listReencryptionStatus",
+		`id:0`,
+		"Reencryptions 0",
+		`statuses:{id:7 path:"/z" state:3 ezKeyVersionName:"k@1" submissionTime:1 canceled:false numReencrypted:3 numFailures:0 completionTime:2} hasMore:false`,
+	},
 	{"getErasureCodingPolicy", `src:"/d"`, "ECPolicyOf /d", ``},
 	{"getErasureCodingPolicy", `src:"/rs"`, "ECPolicyOf /rs", `ecPolicy:{id:1}`},
-	{"getErasureCodingPolicy", `src:"/own"`, "ECPolicyOf /own", `ecPolicy:{name:"RS-4-2-64k" schema:{codecName:"rs" dataUnits:4 parityUnits:2} cellSize:65536 id:64}`},
-	{"getErasureCodingPolicies", ``, "ECPolicies", `ecPolicies:{name:"RS-4-2-64k" schema:{codecName:"rs" dataUnits:4 parityUnits:2} cellSize:65536 id:64 state:REMOVED}`},
+	{
+		"getErasureCodingPolicy",
+		`src:"/own"`,
+		"ECPolicyOf /own",
+		`ecPolicy:{name:"RS-4-2-64k" schema:{codecName:"rs" dataUnits:4 parityUnits:2} cellSize:65536 id:64}`,
+	},
+	{
+		"getErasureCodingPolicies",
+		``,
+		"ECPolicies",
+		`ecPolicies:{name:"RS-4-2-64k" schema:{codecName:"rs" dataUnits:4 parityUnits:2} cellSize:65536 id:64 state:REMOVED}`,
+	},
 	{"getErasureCodingCodecs", ``, "", `codec:{codec:"rs" coders:"rs_go"} codec:{codec:"rs-legacy" coders:"rs-legacy_go"} codec:{codec:"xor" coders:"xor_go"}`},
 	{"setErasureCodingPolicy", `src:"/d" ecPolicyName:"replication"`, "SetECPolicy /d replication", ``},
 	{"unsetErasureCodingPolicy", `src:"/d"`, "UnsetECPolicy /d", ``},
 	{"unsetErasureCodingPolicy", `src:"/none"`, "UnsetECPolicy /none", "org.apache.hadoop.hdfs.protocol.NoECPolicySetException: it has none"},
-	{"addErasureCodingPolicies", `ecPolicies:{id:0 name:"x"} ecPolicies:{name:"RS-4-2-64k" schema:{codecName:"rs" dataUnits:4 parityUnits:2} cellSize:65536 id:64}`, "AddECPolicy  0 0 0;AddECPolicy rs 4 2 65536",
-		`responses:{policy:{name:"x" id:0} succeed:false errorMsg:"no such codec"} responses:{policy:{name:"RS-4-2-64k" schema:{codecName:"rs" dataUnits:4 parityUnits:2} cellSize:65536 id:64} succeed:true}`},
+	{
+		"addErasureCodingPolicies",
+		`ecPolicies:{id:0 name:"x"} ecPolicies:{name:"RS-4-2-64k" schema:{codecName:"rs" dataUnits:4 parityUnits:2} cellSize:65536 id:64}`,
+		"AddECPolicy  0 0 0;AddECPolicy rs 4 2 65536",
+		`responses:{policy:{name:"x" id:0} succeed:false errorMsg:"no such codec"} responses:{policy:{name:"RS-4-2-64k" schema:{codecName:"rs" dataUnits:4 parityUnits:2} cellSize:65536 id:64} succeed:true}`,
+	},
 	{"removeErasureCodingPolicy", `src:"x"`, "SetECState x REMOVED", ``},
 	{"enableErasureCodingPolicy", `src:"x"`, "SetECState x ENABLED", ``},
 	{"disableErasureCodingPolicy", `src:"x"`, "SetECState x DISABLED", ``},
@@ -372,7 +503,12 @@ func TestErrorKindsRoundTrip(t *testing.T) {
 			back := hdfsrpc.FromRemoteError(re)
 			require.Equal(t, hdfsrpc.ExceptionClass(kind), hdfsrpc.ExceptionClass(back.Kind))
 			switch kind {
-			case dfs.Corrupt, dfs.NotLink, dfs.Conflict, dfs.Unavailable, dfs.Canceled, dfs.Fenced: // these kinds share an exception class, so they don't round-trip
+			case dfs.Corrupt,
+				dfs.NotLink,
+				dfs.Conflict,
+				dfs.Unavailable,
+				dfs.Canceled,
+				dfs.Fenced: // these kinds share an exception class, so they don't round-trip
 			default:
 				require.Equal(t, kind, back.Kind)
 			}
@@ -444,7 +580,11 @@ func TestBatchedListingResumesAcrossPages(t *testing.T) {
 	require.NoError(t, c.Call(context.Background(), to, req, &resp))
 	require.False(t, resp.GetHasMore())
 	require.Equal(t, uint32(1), resp.Listings[0].GetParentIdx())
-	require.Equal(t, []string{`root Listing /x "" false`, `root Listing /more "" false`, `root Listing /more "b" false`, `root Listing /y "" false`}, f.takeCalls())
+	require.Equal(
+		t,
+		[]string{`root Listing /x "" false`, `root Listing /more "" false`, `root Listing /more "b" false`, `root Listing /y "" false`},
+		f.takeCalls(),
+	)
 
 	req.Paths = []string{"/other"}
 	require.Error(t, c.Call(context.Background(), to, req, &resp))

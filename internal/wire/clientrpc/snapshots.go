@@ -133,13 +133,24 @@ func (s *server) getSnapshotDiffReportListing(c *hadooprpc.Call, r *hdfspb.Snaps
 		return nil, err
 	}
 	return &hdfspb.GetSnapshotDiffReportListingResponse{DiffReport: &hdfspb.SnapshotDiffReportListing{
-		IsFromEarlier: new(!p.Reversed), Cursor: &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(p.Path), Index: new(int32(p.Index))},
-		ModifiedEntries: snapshotDiffEntriesToProto(p.Modified), CreatedEntries: snapshotDiffEntriesToProto(p.Created), DeletedEntries: snapshotDiffEntriesToProto(p.Deleted)}}, nil
+		IsFromEarlier: new(!p.Reversed),
+		Cursor:        &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(p.Path), Index: new(int32(p.Index))},
+		ModifiedEntries: snapshotDiffEntriesToProto(
+			p.Modified,
+		),
+		CreatedEntries: snapshotDiffEntriesToProto(p.Created),
+		DeletedEntries: snapshotDiffEntriesToProto(p.Deleted),
+	}}, nil
 }
 
 func snapshotDiffEntriesToProto(changes []dfs.SnapshotDiffEntry) (list []*hdfspb.SnapshotDiffReportListingEntry) {
 	for _, x := range changes {
-		e := &hdfspb.SnapshotDiffReportListingEntry{Fullpath: []byte(x.Path), DirId: new(uint64(x.Dir)), FileId: new(uint64(x.ID)), IsReference: new(x.Reference)}
+		e := &hdfspb.SnapshotDiffReportListingEntry{
+			Fullpath:    []byte(x.Path),
+			DirId:       new(uint64(x.Dir)),
+			FileId:      new(uint64(x.ID)),
+			IsReference: new(x.Reference),
+		}
 		if x.Target != "" {
 			e.TargetPath = []byte(x.Target)
 		}

@@ -36,13 +36,26 @@ func (s *fakeControlService) recordRequest(ctx context.Context, req any) error {
 }
 
 func (s *fakeControlService) Handshake(ctx context.Context, r *HandshakeRequest) (*HandshakeReply, error) {
-	return &HandshakeReply{Cluster: dfs.ClusterInfo{ClusterID: "c", PoolID: "p", NamespaceID: 7}, SoftwareVersion: r.SoftwareVersion, HeartbeatMS: 3000}, s.recordRequest(ctx, r)
+	return &HandshakeReply{
+			Cluster:         dfs.ClusterInfo{ClusterID: "c", PoolID: "p", NamespaceID: 7},
+			SoftwareVersion: r.SoftwareVersion,
+			HeartbeatMS:     3000,
+		}, s.recordRequest(
+			ctx,
+			r,
+		)
 }
 func (s *fakeControlService) Register(ctx context.Context, r *RegisterRequest) (*RegisterReply, error) {
 	return &RegisterReply{Node: r.Node, Location: "/rack"}, s.recordRequest(ctx, r)
 }
 func (s *fakeControlService) Heartbeat(ctx context.Context, r *HeartbeatRequest) (*HeartbeatReply, error) {
-	return &HeartbeatReply{Active: true, Commands: []protocol.Command{{Kind: protocol.CmdTransfer, NewLength: -1, Targets: []protocol.Target{{Storage: "s"}}}}}, s.recordRequest(ctx, r)
+	return &HeartbeatReply{
+			Active:   true,
+			Commands: []protocol.Command{{Kind: protocol.CmdTransfer, NewLength: -1, Targets: []protocol.Target{{Storage: "s"}}}},
+		}, s.recordRequest(
+			ctx,
+			r,
+		)
 }
 func (s *fakeControlService) BlockReport(ctx context.Context, r *BlockReportRequest) (*BlockReportReply, error) {
 	return &BlockReportReply{}, s.recordRequest(ctx, r)
@@ -66,7 +79,14 @@ func (s *fakeControlService) AuthorizeWrite(ctx context.Context, r *AuthorizeWri
 	return &AuthorizeWriteReply{MaxLength: r.Block.Length}, s.recordRequest(ctx, r)
 }
 func (s *fakeControlService) ReconstructionSources(ctx context.Context, r *SourcesRequest) (*SourcesReply, error) {
-	return &SourcesReply{Block: r.Block, Sum: protocol.BlockSum{CRC: 9, HasCRC: true}, Sources: []protocol.BlockSource{{Block: r.Block, Targets: []protocol.Target{{Storage: "s"}}}}}, s.recordRequest(ctx, r)
+	return &SourcesReply{
+			Block:   r.Block,
+			Sum:     protocol.BlockSum{CRC: 9, HasCRC: true},
+			Sources: []protocol.BlockSource{{Block: r.Block, Targets: []protocol.Target{{Storage: "s"}}}},
+		}, s.recordRequest(
+			ctx,
+			r,
+		)
 }
 
 // startFakeControlServer serves NameNodeProtocol on addr. It returns the bound address and a
@@ -139,7 +159,15 @@ func TestEveryRPCRoundTrips(t *testing.T) {
 		case *SourcesRequest:
 			var reply *SourcesReply
 			reply, err = nn.ReconstructionSources(ctx, r)
-			require.Equal(t, &SourcesReply{Block: block, Sum: protocol.BlockSum{CRC: 9, HasCRC: true}, Sources: []protocol.BlockSource{{Block: block, Targets: []protocol.Target{{Storage: "s"}}}}}, reply)
+			require.Equal(
+				t,
+				&SourcesReply{
+					Block:   block,
+					Sum:     protocol.BlockSum{CRC: 9, HasCRC: true},
+					Sources: []protocol.BlockSource{{Block: block, Targets: []protocol.Target{{Storage: "s"}}}},
+				},
+				reply,
+			)
 		}
 		require.NoError(t, err)
 		require.Equal(t, c.req, e.got)
@@ -203,7 +231,11 @@ func TestCallsFailFastDuringBackoff(t *testing.T) {
 func TestReplicaListsRoundTrip(t *testing.T) {
 	gen := rapid.Custom(func(t *rapid.T) protocol.Replica {
 		return protocol.Replica{
-			Block: dfs.Block{ID: dfs.BlockID(rapid.Uint64().Draw(t, "id")), GenStamp: dfs.GenStamp(rapid.Uint64().Draw(t, "gs")), Length: rapid.Int64Min(0).Draw(t, "len")},
+			Block: dfs.Block{
+				ID:       dfs.BlockID(rapid.Uint64().Draw(t, "id")),
+				GenStamp: dfs.GenStamp(rapid.Uint64().Draw(t, "gs")),
+				Length:   rapid.Int64Min(0).Draw(t, "len"),
+			},
 			State: dfs.ReplicaState(rapid.IntRange(0, 4).Draw(t, "state")),
 		}
 	})

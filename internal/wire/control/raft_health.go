@@ -54,8 +54,12 @@ func RaftGroupProblems(members []Member) (list health.Problems) {
 	}
 	switch {
 	case voters-unreachable <= voters/2:
-		list.Add(health.HANoActive, health.Critical, fmt.Sprintf("%d of %d voting NameNodes are unreachable: reads and writes fail until a quorum is restored", unreachable, voters),
-			"Start or reconnect the unreachable NameNodes.")
+		list.Add(
+			health.HANoActive,
+			health.Critical,
+			fmt.Sprintf("%d of %d voting NameNodes are unreachable: reads and writes fail until a quorum is restored", unreachable, voters),
+			"Start or reconnect the unreachable NameNodes.",
+		)
 	case !leader:
 		list.Add(health.HANoActive, health.Critical, "no NameNode is active",
 			"An election takes a few seconds. If it does not end, read the logs of the NameNodes.")

@@ -8,7 +8,11 @@ import (
 
 func TestUnhealthyRaftGroupCausesWarnings(t *testing.T) {
 	group := func(change ...func(list []Member)) []Member {
-		list := []Member{{Name: "nn1", Votes: true, IsLeader: true, Applied: 50_000}, {Name: "nn2", Votes: true, Applied: 50_000}, {Name: "nn3", Votes: true, Applied: 49_999}}
+		list := []Member{
+			{Name: "nn1", Votes: true, IsLeader: true, Applied: 50_000},
+			{Name: "nn2", Votes: true, Applied: 50_000},
+			{Name: "nn3", Votes: true, Applied: 49_999},
+		}
 		for _, c := range change {
 			c(list)
 		}

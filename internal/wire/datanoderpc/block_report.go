@@ -178,7 +178,10 @@ func (s *server) handleIncrementalBlockReport(c *hadooprpc.Call, r *hdfspb.Block
 func (s *server) handleReportBadBlocks(c *hadooprpc.Call, r *hdfspb.ReportBadBlocksRequest) (hadooprpc.Marshaler, error) {
 	req := &control.BadBlocksRequest{}
 	for _, lb := range r.Blocks {
-		req.Blocks = append(req.Blocks, protocol.BadBlock{Block: hdfsconv.ExtendedBlockFromProto(lb.GetB()), Nodes: hdfsconv.DatanodeIDsFromProto(lb.Locs), Storages: lb.StorageIDs})
+		req.Blocks = append(
+			req.Blocks,
+			protocol.BadBlock{Block: hdfsconv.ExtendedBlockFromProto(lb.GetB()), Nodes: hdfsconv.DatanodeIDsFromProto(lb.Locs), Storages: lb.StorageIDs},
+		)
 	}
 	return hdfsrpc.Empty, s.nn.BadBlocks(c.Context(), req)
 }

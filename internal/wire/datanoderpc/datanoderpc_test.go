@@ -108,8 +108,18 @@ func newDatanodeRegistration(uuid string) *hdfspb.DatanodeRegistration {
 			IpAddr: pointerTo("10.9.9.9"), HostName: pointerTo("host"), DatanodeUuid: &uuid,
 			XferPort: pointerTo(uint32(1)), InfoPort: pointerTo(uint32(2)), IpcPort: pointerTo(uint32(3)),
 		},
-		StorageInfo:     &hdfspb.StorageInfo{LayoutVersion: pointerTo(uint32(57)), NamespceID: pointerTo(uint32(7)), ClusterID: pointerTo("CID-1"), CTime: pointerTo(uint64(0))},
-		Keys:            &hdfspb.ExportedBlockKeys{IsBlockTokenEnabled: pointerTo(false), KeyUpdateInterval: pointerTo(uint64(0)), TokenLifeTime: pointerTo(uint64(0)), CurrentKey: &hdfspb.BlockKey{KeyId: pointerTo(uint32(0)), ExpiryDate: pointerTo(uint64(0))}},
+		StorageInfo: &hdfspb.StorageInfo{
+			LayoutVersion: pointerTo(uint32(57)),
+			NamespceID:    pointerTo(uint32(7)),
+			ClusterID:     pointerTo("CID-1"),
+			CTime:         pointerTo(uint64(0)),
+		},
+		Keys: &hdfspb.ExportedBlockKeys{
+			IsBlockTokenEnabled: pointerTo(false),
+			KeyUpdateInterval:   pointerTo(uint64(0)),
+			TokenLifeTime:       pointerTo(uint64(0)),
+			CurrentKey:          &hdfspb.BlockKey{KeyId: pointerTo(uint32(0)), ExpiryDate: pointerTo(uint64(0))},
+		},
 		SoftwareVersion: pointerTo("3.4.3"),
 	}
 }
@@ -273,7 +283,11 @@ func TestDataNodeCallsReachNameNode(t *testing.T) {
 		Registration: newDatanodeRegistration("u"), BlockPoolId: pointerTo("BP-1"),
 		Blocks: []*hdfspb.StorageReceivedDeletedBlocks{
 			{StorageUuid: pointerTo("DS-1"), Blocks: []*hdfspb.ReceivedDeletedBlock{
-				{Block: &hdfspb.Block{BlockId: pointerTo(uint64(5)), GenStamp: pointerTo(uint64(6)), NumBytes: pointerTo(uint64(7))}, Status: hdfspb.ReceivedDeletedBlock_RECEIVED.Enum(), DeleteHint: pointerTo("other")},
+				{
+					Block:      &hdfspb.Block{BlockId: pointerTo(uint64(5)), GenStamp: pointerTo(uint64(6)), NumBytes: pointerTo(uint64(7))},
+					Status:     hdfspb.ReceivedDeletedBlock_RECEIVED.Enum(),
+					DeleteHint: pointerTo("other"),
+				},
 				{Block: &hdfspb.Block{BlockId: pointerTo(uint64(8)), GenStamp: pointerTo(uint64(9))}, Status: hdfspb.ReceivedDeletedBlock_DELETED.Enum()},
 			}},
 		},
@@ -365,7 +379,14 @@ func TestReconstructionCommandSelectsBlockIndex(t *testing.T) {
 	}
 	units[0].Targets = []protocol.Target{at, at}
 	f := &fakeNameNode{commands: []protocol.Command{
-		{Kind: protocol.CmdReconstruct, PoolID: "BP-1", Block: stripe.Policy.InternalBlock(stripe.Group, 3), Stripe: stripe, Sources: units, Targets: []protocol.Target{at}},
+		{
+			Kind:    protocol.CmdReconstruct,
+			PoolID:  "BP-1",
+			Block:   stripe.Policy.InternalBlock(stripe.Group, 3),
+			Stripe:  stripe,
+			Sources: units,
+			Targets: []protocol.Target{at},
+		},
 		{Kind: protocol.CmdRecover, PoolID: "BP-1", Block: stripe.Group, Stripe: stripe, Sources: units, RecoveryID: 11},
 	}}
 	call := serveFakeNameNode(t, f)

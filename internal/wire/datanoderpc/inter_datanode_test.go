@@ -54,7 +54,10 @@ func TestInterDatanodeRecovery(t *testing.T) {
 	})
 	addr := netip.MustParseAddrPort(l.Addr().String())
 
-	p := &datanoderpc.Peer{User: "hdfs", Target: protocol.Target{Node: dfs.DataNodeID{UUID: "u", IP: addr.Addr().String(), IPCPort: addr.Port()}, Storage: "DS-1"}}
+	p := &datanoderpc.Peer{
+		User:   "hdfs",
+		Target: protocol.Target{Node: dfs.DataNodeID{UUID: "u", IP: addr.Addr().String(), IPCPort: addr.Port()}, Storage: "DS-1"},
+	}
 	defer p.Close()
 	info, err := p.InitRecovery(t.Context(), &control.InitRecoveryRequest{PoolID: "BP-1", Block: dfs.Block{ID: 7, GenStamp: 1000, Length: 9}, RecoveryID: 1005})
 	require.NoError(t, err)
@@ -76,9 +79,19 @@ func TestInterDatanodeRecovery(t *testing.T) {
 	c, err := hadooprpc.Dial(t.Context(), l.Addr().String(), hadooprpc.Options{User: "hdfs"})
 	require.NoError(t, err)
 	defer c.Close()
-	err = c.Call(t.Context(), hadooprpc.Target{Protocol: hdfspb.InterDatanodeProtocol, Version: 1, Method: "updateReplicaUnderRecovery"},
-		&hdfspb.UpdateReplicaUnderRecoveryRequest{Block: &hdfspb.ExtendedBlock{PoolId: pointerTo("BP-1"), BlockId: pointerTo(uint64(7)), GenerationStamp: pointerTo(uint64(1001))},
-			RecoveryId: pointerTo(uint64(1005)), NewLength: pointerTo(uint64(1)), NewBlockId: pointerTo(uint64(8))}, &hdfspb.UpdateReplicaUnderRecoveryResponse{})
+	err = c.Call(
+		t.Context(),
+		hadooprpc.Target{Protocol: hdfspb.InterDatanodeProtocol, Version: 1, Method: "updateReplicaUnderRecovery"},
+		&hdfspb.UpdateReplicaUnderRecoveryRequest{
+			Block: &hdfspb.ExtendedBlock{PoolId: pointerTo("BP-1"), BlockId: pointerTo(uint64(7)), GenerationStamp: pointerTo(uint64(1001))},
+			RecoveryId: pointerTo(
+				uint64(1005),
+			),
+			NewLength:  pointerTo(uint64(1)),
+			NewBlockId: pointerTo(uint64(8)),
+		},
+		&hdfspb.UpdateReplicaUnderRecoveryResponse{},
+	)
 	require.ErrorContains(t, err, "UnsupportedOperationException")
 	require.Zero(t, dn.last)
 }

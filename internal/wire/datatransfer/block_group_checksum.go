@@ -36,7 +36,12 @@ func decodeBlockGroupChecksumRequest(b []byte) (Request, error) {
 	if err := m.UnmarshalVT(b); err != nil {
 		return nil, err
 	}
-	q := &GroupChecksumRequest{Group: blockRefFromProto(m.Header), Policy: hdfsconv.ECPolicyFromProto(m.EcPolicy), Length: int64(m.GetRequestedNumBytes()), Kind: ChecksumMD5CRC}
+	q := &GroupChecksumRequest{
+		Group:  blockRefFromProto(m.Header),
+		Policy: hdfsconv.ECPolicyFromProto(m.EcPolicy),
+		Length: int64(m.GetRequestedNumBytes()),
+		Kind:   ChecksumMD5CRC,
+	}
 	if m.BlockChecksumOptions.GetBlockChecksumType() == hdfspb.BlockChecksumType_COMPOSITE_CRC {
 		q.Kind = ChecksumComposite
 	}

@@ -225,7 +225,11 @@ func AppendRequest(dst []byte, q Request) ([]byte, error) {
 }
 
 func replaceBlockRequestToProto(q *ReplaceRequest) hdfspb.Message {
-	m := &hdfspb.OpReplaceBlock{Header: newClientOperationHeader(q.Block, "").BaseHeader, DelHint: &q.DeleteHint, Source: hdfsconv.DatanodeInfoToProto(&q.Source, "")}
+	m := &hdfspb.OpReplaceBlock{
+		Header:  newClientOperationHeader(q.Block, "").BaseHeader,
+		DelHint: &q.DeleteHint,
+		Source:  hdfsconv.DatanodeInfoToProto(&q.Source, ""),
+	}
 	if q.Type != 0 {
 		m.StorageType = new(hdfspb.StorageType(q.Type))
 	}

@@ -148,7 +148,9 @@ func FuzzHeaders(f *testing.F) {
 	f.Add(encodeRequestHeader(f, 5, 2, 0))
 	f.Add(buildCallFrame(f, 1, "m", "b")[5:])
 	f.Add((&requestHeader{callID: -33, retry: 3, clientID: []byte("id"), context: []byte("context"), state: optionalStateID{-5, true}}).appendTo(nil)[1:])
-	f.Add(appendErrorFrame(nil, responseHeader{callID: 7, clientID: []byte("id"), state: optionalStateID{1 << 40, true}}, &RemoteError{Class: "c", Message: "m", Detail: 1})[5:])
+	f.Add(
+		appendErrorFrame(nil, responseHeader{callID: 7, clientID: []byte("id"), state: optionalStateID{1 << 40, true}}, &RemoteError{Class: "c", Message: "m", Detail: 1})[5:],
+	)
 	f.Add(buildConnContextFrame(f, user)[5:])
 	f.Add([]byte("\b\x02\x10\x00\x18A\"\x02i@@\x06c\t\n\xa2:onkex\x18\x18\x18\x18\x18\x18\x18\x18t")) // a protobuf group with a mismatched end tag
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -47,7 +47,11 @@ func (f *unconfirmedFrames) replaceWithStandbyErrors(frames []byte, cause error)
 			panic("hadooprpc: cannot decode this server's own response: " + err.Error())
 		}
 		out = append(out, frames[from:at]...)
-		out = appendErrorFrame(out, responseHeader{callID: h.callID, clientID: h.clientID}, &RemoteError{Class: classStandby, Message: cause.Error(), Detail: ErrorApplication})
+		out = appendErrorFrame(
+			out,
+			responseHeader{callID: h.callID, clientID: h.clientID},
+			&RemoteError{Class: classStandby, Message: cause.Error(), Detail: ErrorApplication},
+		)
 		from = end
 	}
 	return append(out, frames[from:]...)

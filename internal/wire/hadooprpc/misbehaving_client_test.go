@@ -61,7 +61,10 @@ func buildConnContextFrame(t testing.TB, user string) []byte {
 	if user != "" {
 		info.EffectiveUser = &user
 	}
-	return buildFrame(encodeRequestHeader(t, callIDConnContext, 2, 0), mustMarshal(t, &hdfspb.IpcConnectionContext{UserInfo: info, Protocol: proto.String(testProtocol)}))
+	return buildFrame(
+		encodeRequestHeader(t, callIDConnContext, 2, 0),
+		mustMarshal(t, &hdfspb.IpcConnectionContext{UserInfo: info, Protocol: proto.String(testProtocol)}),
+	)
 }
 
 // readResponseFrame reads one frame from a server, and returns its header and the remaining bytes.
@@ -203,7 +206,12 @@ func TestSASLClientSwitchesToSimpleAuth(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, want, got)
 	go func() {
-		_, _ = nc.Write(bytes.Join([][]byte{buildConnContextFrame(t, "hdfs/host@REALM"), buildFrame(encodeRequestHeader(t, callIDPing, 2, 0)), buildCallFrame(t, 0, "who", "")}, nil))
+		_, _ = nc.Write(
+			bytes.Join(
+				[][]byte{buildConnContextFrame(t, "hdfs/host@REALM"), buildFrame(encodeRequestHeader(t, callIDPing, 2, 0)), buildCallFrame(t, 0, "who", "")},
+				nil,
+			),
+		)
 	}()
 	h, rest := readResponseFrame(t, nc)
 	require.Equal(t, uint32(0), h.GetCallId())
@@ -232,7 +240,10 @@ func TestServerSurvivesAbruptDisconnects(t *testing.T) {
 	s := &Server{}
 	addr := startTestServer(t, s, e)
 	good := dialTestServer(t, addr)
-	all := bytes.Join([][]byte{[]byte("hrpc\x09\x00\x00"), buildConnContextFrame(t, user), buildCallFrame(t, 1, "block", "x"), buildCallFrame(t, 2, "echo", "hello")}, nil)
+	all := bytes.Join(
+		[][]byte{[]byte("hrpc\x09\x00\x00"), buildConnContextFrame(t, user), buildCallFrame(t, 1, "block", "x"), buildCallFrame(t, 2, "echo", "hello")},
+		nil,
+	)
 	for cut := 0; cut <= len(all); cut += 3 {
 		nc, err := net.Dial("tcp", addr)
 		require.NoError(t, err)

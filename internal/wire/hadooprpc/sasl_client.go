@@ -52,7 +52,11 @@ func runClientHandshake(ctx context.Context, nc net.Conn, in *frameReader, opts 
 		user = c.Login.Principal()
 	}
 	if session != nil && session.Layer != nil {
-		in.wrapped = &frameUnwrapper{layer: session.Layer, fromServer: true, onUnwrapped: func() error { return authErrorf("Server sent non-wrapped response") }}
+		in.wrapped = &frameUnwrapper{
+			layer:       session.Layer,
+			fromServer:  true,
+			onUnwrapped: func() error { return authErrorf("Server sent non-wrapped response") },
+		}
 		wrapper = &frameWrapper{layer: session.Layer, header: saslRequestHeader}
 	}
 	return appendConnContext(nil, user, real, opts.Protocol), wrapper, nil

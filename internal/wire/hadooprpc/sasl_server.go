@@ -225,7 +225,10 @@ func (ss *saslServer) handleSASLToken(token []byte) (done bool, err error) {
 	}
 	ss.conn.server.stats.authSuccesses.Add(1)
 	if session.Layer != nil {
-		ss.conn.in.wrapped = &frameUnwrapper{layer: session.Layer, onUnwrapped: func() error { return ss.conn.checkUnprotectedRequestAllowed(session.OneWay && !ss.auth.Strict) }}
+		ss.conn.in.wrapped = &frameUnwrapper{
+			layer:       session.Layer,
+			onUnwrapped: func() error { return ss.conn.checkUnprotectedRequestAllowed(session.OneWay && !ss.auth.Strict) },
+		}
 		ss.conn.in.wrapped.allowUnwrappedContext = ss.method == methodToken && !ss.auth.Strict
 		ss.conn.out.wrapped = &frameWrapper{layer: session.Layer, header: saslResponseHeader}
 	}
@@ -236,7 +239,11 @@ func (ss *saslServer) handleSASLToken(token []byte) (done bool, err error) {
 func (ss *saslServer) setCallerIdentity(s *sasl.Session) (err error) {
 	proof := &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: s.Peer}
 	if ss.method == methodToken {
-		proof = &protocol.AuthInfo{Method: protocol.AuthToken, Principal: ss.owner.User, Token: &dfs.Token{Identifier: slices.Clone(ss.ownerID), Password: ss.owner.Password, Kind: ss.owner.Kind}}
+		proof = &protocol.AuthInfo{
+			Method:    protocol.AuthToken,
+			Principal: ss.owner.User,
+			Token:     &dfs.Token{Identifier: slices.Clone(ss.ownerID), Password: ss.owner.Password, Kind: ss.owner.Kind},
+		}
 	}
 	ss.conn.caller.Auth = proof
 	if ss.conn.caller.User, err = ss.auth.ShortName(proof.Principal); err == nil && ss.owner.RealUser != "" {
@@ -261,8 +268,13 @@ func (c *serverConn) checkUnprotectedRequestAllowed(allowed bool) error {
 		return c.reportAuthFailure(errors.New(text), callIDConnError, classSASL, text)
 	}
 	if c.server.stats.unwrapped.Add(1) == 1 && c.server.Log != nil {
-		c.server.Log.Warn("a client sends unprotected requests although integrity or privacy was negotiated: redoubt.rpc.protection.strict=true refuses such clients",
-			"addr", c.caller.Addr, "user", c.caller.Auth.Principal)
+		c.server.Log.Warn(
+			"a client sends unprotected requests although integrity or privacy was negotiated: redoubt.rpc.protection.strict=true refuses such clients",
+			"addr",
+			c.caller.Addr,
+			"user",
+			c.caller.Auth.Principal,
+		)
 	}
 	return nil
 }
@@ -285,7 +297,12 @@ func (c *serverConn) setEffectiveUser(connCtx connContext) error {
 	}
 	user, err := c.server.Auth.ShortName(cmp.Or(connCtx.effective, c.caller.User))
 	if err == nil && user != c.caller.User && proof.Method == protocol.AuthToken {
-		err = dfs.Errorf(dfs.Permission, "Authenticated user (%s (auth:TOKEN)) doesn't match what the client claims to be (%s (auth:SIMPLE))", proof.Principal, connCtx.effective)
+		err = dfs.Errorf(
+			dfs.Permission,
+			"Authenticated user (%s (auth:TOKEN)) doesn't match what the client claims to be (%s (auth:SIMPLE))",
+			proof.Principal,
+			connCtx.effective,
+		)
 	}
 	if err != nil {
 		return c.reportAuthFailure(err, callIDConnContext, classAccessControl, err.Error())

@@ -186,7 +186,12 @@ func TestRealUserComesFromKerberosTicket(t *testing.T) {
 		peers <- *p
 		return nil
 	}
-	who, err := dialAndCall(t.Context(), startTestServer(t, server, newEchoHandler()), Options{User: "dave", RealUser: "hdfs", Auth: &Credentials{Login: s.alice}}, "who")
+	who, err := dialAndCall(
+		t.Context(),
+		startTestServer(t, server, newEchoHandler()),
+		Options{User: "dave", RealUser: "hdfs", Auth: &Credentials{Login: s.alice}},
+		"who",
+	)
 	require.NoError(t, err)
 	require.Equal(t, "dave,ali,", who)
 	require.Equal(t, &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: "alice@EXAMPLE.COM"}, (<-peers).Proof)
@@ -268,7 +273,11 @@ func TestOnlySASLWrappedFramesAreAccepted(t *testing.T) {
 		}
 	}
 	h := newRawClient(t, addr, Credentials{Token: bobsToken})
-	require.Contains(t, h.roundTrip(h.wrapFrame(appendConnContext(nil, "hdfs", "", testProtocol))), "Authenticated user (bob@EXAMPLE.COM (auth:TOKEN)) doesn't match what the client claims to be (hdfs")
+	require.Contains(
+		t,
+		h.roundTrip(h.wrapFrame(appendConnContext(nil, "hdfs", "", testProtocol))),
+		"Authenticated user (bob@EXAMPLE.COM (auth:TOKEN)) doesn't match what the client claims to be (hdfs",
+	)
 	require.NoError(t, server.Close())
 	require.NoError(t, server.Budget.Acquire(64<<20), "all memory was given back")
 }
@@ -310,9 +319,20 @@ func TestUnauthenticatedFramesAreRejected(t *testing.T) {
 // FuzzHandshake checks that a secure server executes no call from an unauthenticated client.
 func FuzzHandshake(f *testing.F) {
 	s := newKerberosFixture(f)
-	f.Add(slices.Concat(appendSASLFrame(nil, saslRequestHeader, &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_NEGOTIATE)}), appendSASLFrame(nil, saslRequestHeader, &hdfspb.RpcSasl{
-		State: new(hdfspb.RpcSasl_INITIATE), Token: []byte(`username="Ym9i"`), Auths: []*hdfspb.RpcSasl_Auth{{Method: new(methodToken), Mechanism: new("")}},
-	}), buildConnContextFrame(f, user), buildCallFrame(f, 1, "echo", "x")))
+	f.Add(
+		slices.Concat(
+			appendSASLFrame(nil, saslRequestHeader, &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_NEGOTIATE)}),
+			appendSASLFrame(nil, saslRequestHeader, &hdfspb.RpcSasl{
+				State: new(
+					hdfspb.RpcSasl_INITIATE,
+				),
+				Token: []byte(`username="Ym9i"`),
+				Auths: []*hdfspb.RpcSasl_Auth{{Method: new(methodToken), Mechanism: new("")}},
+			}),
+			buildConnContextFrame(f, user),
+			buildCallFrame(f, 1, "echo", "x"),
+		),
+	)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		server := s.newServer(allLevels)
 		server.Handle(testProtocol, 1, HandlerFunc(func(*Call) { t.Error("a call was carried out") }))

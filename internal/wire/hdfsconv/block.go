@@ -75,8 +75,15 @@ func LocatedBlockToProto(b *dfs.LocatedBlock) *hdfspb.LocatedBlock {
 // LocatedBlocksFromProto converts a file's list of blocks.
 func LocatedBlocksFromProto(p *hdfspb.LocatedBlocks) *dfs.LocatedBlocks {
 	l := &dfs.LocatedBlocks{
-		FileLength: int64(p.GetFileLength()), UnderConstruction: p.GetUnderConstruction(), LastComplete: p.GetIsLastBlockComplete(),
-		Blocks: make([]dfs.LocatedBlock, len(p.GetBlocks())), ECPolicy: ECPolicyFromProto(p.EcPolicy), Encryption: FileEncryptionFromProto(p.FileEncryptionInfo),
+		FileLength:        int64(p.GetFileLength()),
+		UnderConstruction: p.GetUnderConstruction(),
+		LastComplete:      p.GetIsLastBlockComplete(),
+		Blocks: make(
+			[]dfs.LocatedBlock,
+			len(p.GetBlocks()),
+		),
+		ECPolicy:   ECPolicyFromProto(p.EcPolicy),
+		Encryption: FileEncryptionFromProto(p.FileEncryptionInfo),
 	}
 	for i, b := range p.GetBlocks() {
 		l.Blocks[i] = LocatedBlockFromProto(b)

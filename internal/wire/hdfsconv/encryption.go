@@ -17,7 +17,14 @@ func FileEncryptionFromProto(p *hdfspb.FileEncryptionInfo) *dfs.FileEncryption {
 
 // FileEncryptionToProto converts a file's encryption information to a message.
 func FileEncryptionToProto(e *dfs.FileEncryption) *hdfspb.FileEncryptionInfo {
-	return &hdfspb.FileEncryptionInfo{Suite: &e.Suite, CryptoProtocolVersion: &e.Protocol, Key: e.Wrapped, Iv: e.IV, KeyName: &e.Key, EzKeyVersionName: &e.KeyVersion}
+	return &hdfspb.FileEncryptionInfo{
+		Suite:                 &e.Suite,
+		CryptoProtocolVersion: &e.Protocol,
+		Key:                   e.Wrapped,
+		Iv:                    e.IV,
+		KeyName:               &e.Key,
+		EzKeyVersionName:      &e.KeyVersion,
+	}
 }
 
 // EncryptionZoneFromProto converts an encryption zone.
@@ -45,8 +52,17 @@ const (
 
 // ReencryptionStatusFromProto converts the status of a re-encryption.
 func ReencryptionStatusFromProto(p *hdfspb.ZoneReencryptionStatus) dfs.Reencryption {
-	return dfs.Reencryption{Zone: dfs.InodeID(p.GetId()), Path: p.GetPath(), KeyVersion: p.GetEzKeyVersionName(), Running: p.GetState() == reencryptProcessing,
-		Canceled: p.GetCanceled(), Submitted: p.GetSubmissionTime(), Completed: p.GetCompletionTime(), Files: p.GetNumReencrypted(), Failures: p.GetNumFailures()}
+	return dfs.Reencryption{
+		Zone:       dfs.InodeID(p.GetId()),
+		Path:       p.GetPath(),
+		KeyVersion: p.GetEzKeyVersionName(),
+		Running:    p.GetState() == reencryptProcessing,
+		Canceled:   p.GetCanceled(),
+		Submitted:  p.GetSubmissionTime(),
+		Completed:  p.GetCompletionTime(),
+		Files:      p.GetNumReencrypted(),
+		Failures:   p.GetNumFailures(),
+	}
 }
 
 // ReencryptionStatusToProto converts the status of a re-encryption to a message.

@@ -64,7 +64,9 @@ func TestConversionsRoundTrip(t *testing.T) {
 
 // Messages from other implementations may omit optional fields or have out-of-range values.
 func TestConversionsHandleMissingOrInvalidFields(t *testing.T) {
-	info := DatanodeInfoFromProto(&hdfspb.DatanodeInfo{Id: DatanodeIDToProto(&node), Capacity: new(uint64(10)), DfsUsed: new(uint64(3)), Remaining: new(uint64(5))})
+	info := DatanodeInfoFromProto(
+		&hdfspb.DatanodeInfo{Id: DatanodeIDToProto(&node), Capacity: new(uint64(10)), DfsUsed: new(uint64(3)), Remaining: new(uint64(5))},
+	)
 	require.EqualValues(t, 2, info.NonDFSUsed, "an old server leaves it to be computed")
 	require.Equal(t, "/default-rack", DatanodeInfoToProto(&node, "").GetLocation())
 	require.Equal(t, "RS-6-3-1024k", FileStatusFromProto(&hdfspb.HdfsFileStatus{EcPolicy: &hdfspb.ErasureCodingPolicy{Id: new(uint32(1))}}).ECPolicy.Name)

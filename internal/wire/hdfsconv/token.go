@@ -48,7 +48,10 @@ func BlockKeysToProto(keys *token.BlockKeys) *hdfspb.ExportedBlockKeys {
 		return &hdfspb.BlockKey{KeyId: new(uint32(k.ID)), ExpiryDate: new(uint64(k.Expiry)), KeyBytes: k.Secret}
 	}
 	p := &hdfspb.ExportedBlockKeys{
-		IsBlockTokenEnabled: &enabled, KeyUpdateInterval: new(uint64(keys.IntervalMS)), TokenLifeTime: new(uint64(keys.LifetimeMS)), CurrentKey: key(keys.Current),
+		IsBlockTokenEnabled: &enabled,
+		KeyUpdateInterval:   new(uint64(keys.IntervalMS)),
+		TokenLifeTime:       new(uint64(keys.LifetimeMS)),
+		CurrentKey:          key(keys.Current),
 	}
 	for _, k := range keys.All {
 		p.AllKeys = append(p.AllKeys, key(k))

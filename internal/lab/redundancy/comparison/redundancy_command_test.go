@@ -33,8 +33,42 @@ func TestCommandWritesReports(t *testing.T) {
 	out, disks := filepath.Join(t.TempDir(), "a", "b"), t.TempDir()
 	var stdout, stderr bytes.Buffer
 	e := &cli.Env{Stdout: &stdout, Stderr: &stderr}
-	code := Run(t.Context(), e, []string{"--full", "--tables", "--scheme", "none,replicas-2", "--fault", "corruption", "--datanodes", "3", "--racks", "3", "--data", "4m",
-		"--file-size", "512k", "--block-size", "256k", "--disk-speed", "0", "--link-speed", "0", "--disk-latency", "0", "--link-latency", "0", "--repeat", "2", "--out", out, "--dir", disks})
+	code := Run(
+		t.Context(),
+		e,
+		[]string{
+			"--full",
+			"--tables",
+			"--scheme",
+			"none,replicas-2",
+			"--fault",
+			"corruption",
+			"--datanodes",
+			"3",
+			"--racks",
+			"3",
+			"--data",
+			"4m",
+			"--file-size",
+			"512k",
+			"--block-size",
+			"256k",
+			"--disk-speed",
+			"0",
+			"--link-speed",
+			"0",
+			"--disk-latency",
+			"0",
+			"--link-latency",
+			"0",
+			"--repeat",
+			"2",
+			"--out",
+			out,
+			"--dir",
+			disks,
+		},
+	)
 	require.Zero(t, code, stderr.String())
 	for _, want := range []string{"no redundancy", "2 replicas"} {
 		require.Contains(t, stdout.String(), want)
@@ -67,7 +101,22 @@ func TestCommandWritesReports(t *testing.T) {
 }
 
 // unthrottledFlags configure a small cluster without disk or link limits.
-var unthrottledFlags = []string{"--file-size", "64k", "--block-size", "64k", "--disk-speed", "0", "--link-speed", "0", "--disk-latency", "0", "--link-latency", "0", "--repeat", "1"}
+var unthrottledFlags = []string{
+	"--file-size",
+	"64k",
+	"--block-size",
+	"64k",
+	"--disk-speed",
+	"0",
+	"--link-speed",
+	"0",
+	"--disk-latency",
+	"0",
+	"--link-latency",
+	"0",
+	"--repeat",
+	"1",
+}
 
 // The command fails if an injected fault affects no data. With a single block, the two-node fault
 // cannot find two nodes that hold data.
@@ -161,7 +210,9 @@ func TestProgressBarOverwritesItsLine(t *testing.T) {
 	p := newProgressBar(&w)
 	require.False(t, p.tty)
 	p.tty = true
-	p.showStep(redundancy.Step{Scheme: result.Three, Round: 2, Rounds: 3, Doing: "writing " + strings.Repeat("x", 200), Done: 3, Total: 6, Left: 125 * time.Second})
+	p.showStep(
+		redundancy.Step{Scheme: result.Three, Round: 2, Rounds: 3, Doing: "writing " + strings.Repeat("x", 200), Done: 3, Total: 6, Left: 125 * time.Second},
+	)
 	p.showStep(redundancy.Step{Scheme: result.Three, Round: 3, Rounds: 3, Doing: "reading", Done: 6, Total: 6})
 	p.finish()
 	parts := strings.Split(w.String(), "\r")

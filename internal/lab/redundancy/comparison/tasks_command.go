@@ -85,7 +85,10 @@ func runProcessGroupComparison(ctx context.Context, e *cli.Env, cfg tasks.Config
 			return err
 		}
 	}
-	cluster, err := minicluster.New(ctx, minicluster.Config{Datanodes: 3, HTTPPort: -1, NameNode: func(c *namenode.Config) { c.Files.MinBlockSize = dfs.BytesPerChecksum }})
+	cluster, err := minicluster.New(
+		ctx,
+		minicluster.Config{Datanodes: 3, HTTPPort: -1, NameNode: func(c *namenode.Config) { c.Files.MinBlockSize = dfs.BytesPerChecksum }},
+	)
 	if err != nil {
 		return err
 	}

@@ -102,7 +102,14 @@ func TestLayoutOverflowIsDetected(t *testing.T) {
 	if chromium == "" {
 		t.Skip("no Chromium here")
 	}
-	m := overflowResultPattern.FindStringSubmatch(renderInBrowser(t, chromium, `<!doctype html><body><p style="width:600px">wide</p><div style="width:100px;overflow:hidden"><b style="display:inline-block;width:200px">cut</b></div>`, 400))
+	m := overflowResultPattern.FindStringSubmatch(
+		renderInBrowser(
+			t,
+			chromium,
+			`<!doctype html><body><p style="width:600px">wide</p><div style="width:100px;overflow:hidden"><b style="display:inline-block;width:200px">cut</b></div>`,
+			400,
+		),
+	)
 	require.NotNil(t, m)
 	require.Contains(t, m[3], "the page scrolls sideways")
 	require.Contains(t, m[3], "DIV cut is 200 wide in 100")
@@ -123,7 +130,16 @@ func renderInBrowser(t *testing.T, chromium, page string, widths ...int) string 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	run := func(args ...string) string {
-		args = append([]string{"--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--user-data-dir=" + filepath.Join(dir, "profile")}, args...)
+		args = append(
+			[]string{
+				"--headless",
+				"--no-sandbox",
+				"--disable-gpu",
+				"--disable-dev-shm-usage",
+				"--no-first-run",
+				"--user-data-dir=" + filepath.Join(dir, "profile"),
+			},
+			args...)
 		cmd := exec.CommandContext(ctx, chromium, append(args, "file://"+file)...)
 		out, err := cmd.Output()
 		require.NoError(t, err)

@@ -171,7 +171,12 @@ func newScatterChart(name, title, desc, xAxis, yAxis string, legend []legendEntr
 				occupied = c.drawLabelNear(occupied[i].left+7, y(p.y), p.label, plot, occupied)
 			}
 		}
-		fmt.Fprintf(&c.b, `<text transform="translate(13 %.1f) rotate(-90)" text-anchor="middle" class="t s">%s</text>`+"\n", begin+high/2, html.EscapeString(yAxis))
+		fmt.Fprintf(
+			&c.b,
+			`<text transform="translate(13 %.1f) rotate(-90)" text-anchor="middle" class="t s">%s</text>`+"\n",
+			begin+high/2,
+			html.EscapeString(yAxis),
+		)
 		c.drawAxisTitle(left, c.w, begin+high+38, xAxis)
 	})
 }

@@ -222,7 +222,10 @@ func (r *Report) describeBenchmarkSetup() []fact {
 		{"Links", fmt.Sprintf("%s each way, %s", formatRateOrFallback(s.LinkRate, "unlimited"), formatSeconds(s.LinkLatency))},
 		{"Repetitions", fmt.Sprint(s.Repeat)},
 		{"Clients", fmt.Sprintf("%d, each with its own link", s.Clients)},
-		{"Data", fmt.Sprintf("%s in files of %s, blocks of %s", formatBinaryBytes(s.DataBytes), formatBinaryBytes(s.FileBytes), formatBinaryBytes(s.BlockBytes))},
+		{
+			"Data",
+			fmt.Sprintf("%s in files of %s, blocks of %s", formatBinaryBytes(s.DataBytes), formatBinaryBytes(s.FileBytes), formatBinaryBytes(s.BlockBytes)),
+		},
 		{"Parity", fmt.Sprintf("%d data blocks per parity block", s.Parity)},
 		{"Machine", fmt.Sprintf("%d CPUs, at most %s busy", s.CPUs, formatPercent(r.peakCPUUtilization()))},
 		{"Seed", fmt.Sprint(s.Seed)},

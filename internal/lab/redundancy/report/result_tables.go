@@ -64,8 +64,21 @@ func (r *Report) throughputTable() Table {
 		show := func(l workloadSelector) string {
 			return r.formatMetric(s.Scheme, l.toMetric(workloadThroughput), formatRate)
 		}
-		t.Rows = append(t.Rows, []string{s.Title, show(selectHealthyRead), show(selectWorkloadDuringFault(result.Disk, selectDegradedRead)), show(selectWorkloadDuringFault(result.Disk, selectReadDuringRebuild)),
-			r.formatDegradedReadRate(s, result.Node), r.formatDegradedReadRate(s, result.TwoNodes), show(selectWorkloadDuringFault(result.Node, selectDegradedWrite))})
+		t.Rows = append(
+			t.Rows,
+			[]string{
+				s.Title,
+				show(selectHealthyRead),
+				show(selectWorkloadDuringFault(result.Disk, selectDegradedRead)),
+				show(selectWorkloadDuringFault(result.Disk, selectReadDuringRebuild)),
+				r.formatDegradedReadRate(
+					s,
+					result.Node,
+				),
+				r.formatDegradedReadRate(s, result.TwoNodes),
+				show(selectWorkloadDuringFault(result.Node, selectDegradedWrite)),
+			},
+		)
 	}
 	return t
 }
@@ -80,17 +93,28 @@ func (r *Report) formatDegradedReadRate(s *result.SchemeResult, f result.Fault) 
 }
 
 func (r *Report) smallFilesTable() Table {
-	t := Table{Name: "small", Title: "Small files and appends",
-		Head: []string{"scheme", "small file: space", "small file: blocks", "small file: network", "log: space", "log: blocks", "log: network"},
-		Note: fmt.Sprintf("A small file has %s, a quarter of a cell. A log is %d such writes to one file, which is closed after each. ", formatBinaryBytes(result.SmallBytes), result.LogPieces) +
+	t := Table{
+		Name:  "small",
+		Title: "Small files and appends",
+		Head:  []string{"scheme", "small file: space", "small file: blocks", "small file: network", "log: space", "log: blocks", "log: network"},
+		Note: fmt.Sprintf(
+			"A small file has %s, a quarter of a cell. A log is %d such writes to one file, which is closed after each. ",
+			formatBinaryBytes(result.SmallBytes),
+			result.LogPieces,
+		) +
 			"Space and network are per user byte. Blocks counts the replicas, internal blocks and parity " +
 			"blocks that the NameNode tracks per file. The space of an array includes the " +
-			"checksum files."}
+			"checksum files.",
+	}
 	for _, s := range r.Run.Schemes {
 		row := []string{s.Title}
 		for _, kind := range []filesSelector{selectSmallFilesCost, selectAppendedLogsCost} {
-			row = append(row, r.formatMetric(s.Scheme, kind.toMetric(smallFileOverhead), formatRatio), r.formatMetric(s.Scheme, kind.toMetric(replicasPerFile), formatCount),
-				r.formatMetric(s.Scheme, kind.toMetric(func(f *result.SmallFileCost) float64 { return f.NetPerByte }), formatRatio))
+			row = append(
+				row,
+				r.formatMetric(s.Scheme, kind.toMetric(smallFileOverhead), formatRatio),
+				r.formatMetric(s.Scheme, kind.toMetric(replicasPerFile), formatCount),
+				r.formatMetric(s.Scheme, kind.toMetric(func(f *result.SmallFileCost) float64 { return f.NetPerByte }), formatRatio),
+			)
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -98,8 +122,12 @@ func (r *Report) smallFilesTable() Table {
 }
 
 func (r *Report) repairTable() Table {
-	t := Table{Name: "repair", Title: "Restoring full redundancy", Head: []string{"scheme", "fault", "detected after", "rebuilt", "time", "rate", "moved per byte", "efficiency", "CPU per byte"},
-		Note: "The detection time is a setting. Moved is what went over the network and what was read from disks, per byte rebuilt; efficiency is the rate relative to the limit of the busiest emulated disk or link."}
+	t := Table{
+		Name:  "repair",
+		Title: "Restoring full redundancy",
+		Head:  []string{"scheme", "fault", "detected after", "rebuilt", "time", "rate", "moved per byte", "efficiency", "CPU per byte"},
+		Note:  "The detection time is a setting. Moved is what went over the network and what was read from disks, per byte rebuilt; efficiency is the rate relative to the limit of the busiest emulated disk or link.",
+	}
 	for i := range r.Run.Schemes {
 		s := &r.Run.Schemes[i]
 		for _, f := range []result.Fault{result.Corruption, result.Disk, result.Node, result.Rack} {
@@ -139,16 +167,39 @@ func (r *Report) formatRepairTableCells(s result.Scheme, f result.Fault, x *resu
 	count := func(value func(*result.Repair) float64, format func(float64) string) string {
 		return r.formatMetric(s, metricIgnoringHostOverload(newRepairMetric(f, value)), format)
 	}
-	return []string{detect(), count(func(p *result.Repair) float64 { return float64(p.Rebuilt) }, formatBytes), took(), r.formatMetric(s, newRepairMetric(f, func(p *result.Repair) float64 { return p.Rate }), formatRate),
-		count(func(p *result.Repair) float64 { return p.MovedPerByte }, formatNumber), limit, cpu}
+	return []string{
+		detect(),
+		count(func(p *result.Repair) float64 { return float64(p.Rebuilt) }, formatBytes),
+		took(),
+		r.formatMetric(s, newRepairMetric(f, func(p *result.Repair) float64 { return p.Rate }), formatRate),
+		count(func(p *result.Repair) float64 { return p.MovedPerByte }, formatNumber),
+		limit,
+		cpu,
+	}
 }
 
 func (r *Report) resourceCostTable() Table {
-	t := Table{Name: "costs", Title: "Cost per user byte", Head: []string{"scheme", "network, write", "disk, write", "disk, hsync", "CPU, write", "network, read", "disk, read", "CPU, read", "CPU, read, node lost", "stored on disk", "encoding time"},
+	t := Table{
+		Name:  "costs",
+		Title: "Cost per user byte",
+		Head: []string{
+			"scheme",
+			"network, write",
+			"disk, write",
+			"disk, hsync",
+			"CPU, write",
+			"network, read",
+			"disk, read",
+			"CPU, read",
+			"CPU, read, node lost",
+			"stored on disk",
+			"encoding time",
+		},
 		Note: "Per user byte. Network is what entered a DataNode or a client, disk is what was read and " +
 			"written; writing counts everything until the data has its final form. CPU is the CPU time " +
 			"of the whole process: servers, clients that generate and compare the bytes, emulated disks " +
-			"and links."}
+			"and links.",
+	}
 	for i := range r.Run.Schemes {
 		s := &r.Run.Schemes[i]
 		moved := func(l workloadSelector, bytes func(*result.Workload) float64) string {
@@ -159,9 +210,25 @@ func (r *Report) resourceCostTable() Table {
 		encodeTime := func(s *result.SchemeResult) (float64, bool, bool) {
 			return s.Space.EncodeSeconds, false, s.Space.Ratio > 0
 		}
-		t.Rows = append(t.Rows, []string{s.Title, moved(selectHealthyWrite, network), moved(selectHealthyWrite, disk), formatIf(s.Synced.Seconds > 0, formatRatio(s.Synced.DiskPerByte)), r.formatMetric(s.Scheme, workloadSelector(selectHealthyWrite).cpuMetric(), formatNanos),
-			moved(selectHealthyRead, network), moved(selectHealthyRead, disk), r.formatMetric(s.Scheme, workloadSelector(selectHealthyRead).cpuMetric(), formatNanos), r.formatMetric(s.Scheme, selectWorkloadDuringFault(result.Node, selectDegradedRead).cpuMetric(), formatNanos),
-			r.formatMetric(s.Scheme, storageOverheadMetric, formatRatio), r.formatMetric(s.Scheme, encodeTime, formatSeconds)})
+		t.Rows = append(
+			t.Rows,
+			[]string{
+				s.Title,
+				moved(selectHealthyWrite, network),
+				moved(selectHealthyWrite, disk),
+				formatIf(s.Synced.Seconds > 0, formatRatio(s.Synced.DiskPerByte)),
+				r.formatMetric(s.Scheme, workloadSelector(selectHealthyWrite).cpuMetric(), formatNanos),
+				moved(
+					selectHealthyRead,
+					network,
+				),
+				moved(selectHealthyRead, disk),
+				r.formatMetric(s.Scheme, workloadSelector(selectHealthyRead).cpuMetric(), formatNanos),
+				r.formatMetric(s.Scheme, selectWorkloadDuringFault(result.Node, selectDegradedRead).cpuMetric(), formatNanos),
+				r.formatMetric(s.Scheme, storageOverheadMetric, formatRatio),
+				r.formatMetric(s.Scheme, encodeTime, formatSeconds),
+			},
+		)
 	}
 	return t
 }
@@ -177,7 +244,15 @@ func (r *Report) slowNodeTable() Table {
 		show := func(l workloadSelector) string {
 			return r.formatMetric(s.Scheme, l.toMetric(workloadThroughput), formatRate)
 		}
-		t.Rows = append(t.Rows, []string{s.Title, show(selectHealthyRead), show(selectWorkloadDuringFault(result.SlowNode, selectDegradedRead)), show(selectWorkloadDuringFault(result.SlowNode, selectHedgedRead))})
+		t.Rows = append(
+			t.Rows,
+			[]string{
+				s.Title,
+				show(selectHealthyRead),
+				show(selectWorkloadDuringFault(result.SlowNode, selectDegradedRead)),
+				show(selectWorkloadDuringFault(result.SlowNode, selectHedgedRead)),
+			},
+		)
 	}
 	return t
 }

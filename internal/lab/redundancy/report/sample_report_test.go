@@ -42,7 +42,20 @@ func sampleRun() *result.Run {
 		Claims: []result.Goal{{Text: "writing with RAID-5 across nodes (k=4) relative to writing 3 replicas", Got: 1.41, Want: 1.3, Unit: "x", Met: true},
 			{Text: "bytes read incorrectly, in all schemes and faults", Got: 0, Want: 0, Unit: "B", UpperBound: true, Met: true}}}
 	load := func(rate, net, write float64) result.Workload {
-		return result.Workload{Measured: true, Rate: rate * 1e6, Bytes: 128 << 20, Seconds: 134 / rate, NetPerByte: net, DiskWritePerByte: write, DiskReadPerByte: 0.2, CPUPerByte: 4e-9, P50: 0.02, P90: 0.08, P99: 0.31, Max: 1.9}
+		return result.Workload{
+			Measured:         true,
+			Rate:             rate * 1e6,
+			Bytes:            128 << 20,
+			Seconds:          134 / rate,
+			NetPerByte:       net,
+			DiskWritePerByte: write,
+			DiskReadPerByte:  0.2,
+			CPUPerByte:       4e-9,
+			P50:              0.02,
+			P90:              0.08,
+			P99:              0.31,
+			Max:              1.9,
+		}
 	}
 	for _, s := range result.Schemes() {
 		v := sampleValues[s]
@@ -55,11 +68,27 @@ func sampleRun() *result.Run {
 		if s == result.RAIDNode {
 			x.Array = &result.Array{WriteRate: 31e6, ReadRate: 38e6, Degraded: 30e6, SumRate: 40e6}
 		}
-		survives := map[result.Fault]int{result.SlowNode: 0, result.Corruption: 1, result.Disk: 1, result.TwoDisks: 2, result.Node: 2, result.Rack: 2, result.TwoNodes: 4, result.FourNodes: 5}
+		survives := map[result.Fault]int{
+			result.SlowNode:   0,
+			result.Corruption: 1,
+			result.Disk:       1,
+			result.TwoDisks:   2,
+			result.Node:       2,
+			result.Rack:       2,
+			result.TwoNodes:   4,
+			result.FourNodes:  5,
+		}
 		x.Rebuild = result.Repair{Needed: s != result.None, Complete: true, Seconds: 1.2, NetPerByte: v.rebuildTraffic}
 		x.ExpectedLoss = result.ExpectedLoss{Disks: []float64{v.disk}, Nodes: []float64{v.node, v.twoNodes}, Racks: []float64{2 * v.node}}
 		for _, f := range result.Faults() {
-			y := result.FaultResult{Fault: f, Title: f.Title(), Read: load(70, 1.4, 0), Survived: result.ReadBack{Files: 64, Bytes: 128 << 20}, Victims: []string{"node3"}, AtRisk: 11 << 20}
+			y := result.FaultResult{
+				Fault:    f,
+				Title:    f.Title(),
+				Read:     load(70, 1.4, 0),
+				Survived: result.ReadBack{Files: 64, Bytes: 128 << 20},
+				Victims:  []string{"node3"},
+				AtRisk:   11 << 20,
+			}
 			if f == result.SlowNode {
 				y.Hedged = load(76, 1.5, 0)
 			}
@@ -68,7 +97,21 @@ func sampleRun() *result.Run {
 				y.PredictedBytes = y.Survived.LostBytes
 				y.Read.Failed = 5
 			} else if f != result.SlowNode {
-				y.Repair = result.Repair{Needed: true, Complete: f != result.Rack, Detect: 1.2, Seconds: 9, Rebuilt: 11 << 20, Rate: 1.2e6, NetBytes: 44 << 20, DiskRead: 44 << 20, MovedPerByte: 8, NetPerByte: 4, ReadPerByte: 4, Limit: 2e6, CPUPerByte: 9e-9}
+				y.Repair = result.Repair{
+					Needed:       true,
+					Complete:     f != result.Rack,
+					Detect:       1.2,
+					Seconds:      9,
+					Rebuilt:      11 << 20,
+					Rate:         1.2e6,
+					NetBytes:     44 << 20,
+					DiskRead:     44 << 20,
+					MovedPerByte: 8,
+					NetPerByte:   4,
+					ReadPerByte:  4,
+					Limit:        2e6,
+					CPUPerByte:   9e-9,
+				}
 				y.Rebuilding = load(55, 1.6, 0)
 			}
 			if f == result.Corruption {

@@ -47,9 +47,20 @@ func (r *Report) storageOverheadChart() Chart {
 			}
 		}
 	}
-	legend := append(schemeLegend(schemes), legendEntry{class: "c-ink", text: "read", mark: true}, legendEntry{class: "c-ink", text: "write", mark: true, square: true})
-	return newScatterChart("space", "Storage overhead against throughput", "For each scheme two points: bytes on disk per user byte to the right, throughput upward; a circle is reading, a square is writing.",
-		"bytes on disk per user byte", "MB/s, all clients together", legend, points)
+	legend := append(
+		schemeLegend(schemes),
+		legendEntry{class: "c-ink", text: "read", mark: true},
+		legendEntry{class: "c-ink", text: "write", mark: true, square: true},
+	)
+	return newScatterChart(
+		"space",
+		"Storage overhead against throughput",
+		"For each scheme two points: bytes on disk per user byte to the right, throughput upward; a circle is reading, a square is writing.",
+		"bytes on disk per user byte",
+		"MB/s, all clients together",
+		legend,
+		points,
+	)
 }
 
 // throughputBar returns the bar for a workload, or only a label if it was not measured.
@@ -58,8 +69,12 @@ func (r *Report) throughputBar(s result.Scheme, get workloadSelector, cssClass, 
 	if x.Count == 0 {
 		return bar{label: "not measured"}
 	}
-	return bar{label: strings.TrimSuffix(formatMedianAndRange(result.Spread{Median: x.Median, Count: 1, Busy: x.Busy}, formatRate)+", "+labelSuffix, ", "),
-		low: x.Low / 1e6, high: x.High / 1e6, parts: []barSegment{{value: x.Median / 1e6, class: cssClass, tip: tooltip + ": " + formatMedianAndRange(x, formatRate)}}}
+	return bar{
+		label: strings.TrimSuffix(formatMedianAndRange(result.Spread{Median: x.Median, Count: 1, Busy: x.Busy}, formatRate)+", "+labelSuffix, ", "),
+		low:   x.Low / 1e6,
+		high:  x.High / 1e6,
+		parts: []barSegment{{value: x.Median / 1e6, class: cssClass, tip: tooltip + ": " + formatMedianAndRange(x, formatRate)}},
+	}
 }
 
 func (r *Report) readThroughputChart() Chart {
@@ -84,8 +99,14 @@ func (r *Report) readThroughputChart() Chart {
 		}
 		groups = append(groups, g)
 	}
-	return newBarChart("speed", "Read throughput: healthy, degraded and rebuilding", "For each scheme bars for the throughput of reading: healthy, with a node lost (one disk for schemes that can't survive a node), and while that is rebuilt.",
-		"MB/s, all clients together", []legendEntry{{class: "s-1", text: "healthy"}, {class: "s-2", text: "node or disk lost"}, {class: "s-3", text: "rebuilding"}}, groups)
+	return newBarChart(
+		"speed",
+		"Read throughput: healthy, degraded and rebuilding",
+		"For each scheme bars for the throughput of reading: healthy, with a node lost (one disk for schemes that can't survive a node), and while that is rebuilt.",
+		"MB/s, all clients together",
+		[]legendEntry{{class: "s-1", text: "healthy"}, {class: "s-2", text: "node or disk lost"}, {class: "s-3", text: "rebuilding"}},
+		groups,
+	)
 }
 
 func (r *Report) writeCostChart() Chart {
@@ -97,12 +118,26 @@ func (r *Report) writeCostChart() Chart {
 		disk := s.Write.DiskReadPerByte + s.Write.DiskWritePerByte
 		groups = append(groups, barGroup{name: s.Title, bars: []bar{
 			{parts: []barSegment{{s.Write.NetPerByte, "s-1", "network"}}, label: formatRatio(s.Write.NetPerByte)},
-			{parts: []barSegment{{s.Write.DiskWritePerByte, "s-2", "written to disks"}, {s.Write.DiskReadPerByte, "s-2b", "read from disks"}}, label: formatRatio(disk)},
+			{
+				parts: []barSegment{{s.Write.DiskWritePerByte, "s-2", "written to disks"}, {s.Write.DiskReadPerByte, "s-2b", "read from disks"}},
+				label: formatRatio(disk),
+			},
 			{parts: []barSegment{{s.Space.Ratio, "s-3", "kept"}}, label: formatRatio(s.Space.Ratio)},
 		}})
 	}
-	return newBarChart("cost", "Write amplification", "For each scheme bars for the bytes that cross the network, that disks write and read, and that stay on disk, per byte that a user writes.",
-		"bytes per user byte", []legendEntry{{class: "s-1", text: "network"}, {class: "s-2", text: "disk writes"}, {class: "s-2b", text: "disk reads"}, {class: "s-3", text: "stored on disk"}}, groups)
+	return newBarChart(
+		"cost",
+		"Write amplification",
+		"For each scheme bars for the bytes that cross the network, that disks write and read, and that stay on disk, per byte that a user writes.",
+		"bytes per user byte",
+		[]legendEntry{
+			{class: "s-1", text: "network"},
+			{class: "s-2", text: "disk writes"},
+			{class: "s-2b", text: "disk reads"},
+			{class: "s-3", text: "stored on disk"},
+		},
+		groups,
+	)
 }
 
 // buildRepairChartBars returns each scheme's bars for the repairs after a disk and a node failure.
@@ -141,11 +176,22 @@ func (r *Report) repairTrafficChart() Chart {
 		if p.Rebuilt == 0 {
 			return bar{label: what + ": nothing to rebuild"}
 		}
-		return bar{parts: []barSegment{{p.NetPerByte, "s-1", what + ": " + formatNumber(p.NetPerByte) + " over the network"}, {p.ReadPerByte, "s-2", what + ": " + formatNumber(p.ReadPerByte) + " read from disks"}},
-			label: formatNumber(p.NetPerByte+p.ReadPerByte) + ", " + what}
+		return bar{
+			parts: []barSegment{
+				{p.NetPerByte, "s-1", what + ": " + formatNumber(p.NetPerByte) + " over the network"},
+				{p.ReadPerByte, "s-2", what + ": " + formatNumber(p.ReadPerByte) + " read from disks"},
+			},
+			label: formatNumber(p.NetPerByte+p.ReadPerByte) + ", " + what,
+		}
 	})
-	return newBarChart("moved", "Bytes moved per byte rebuilt", "For each scheme bars, after the loss of a disk and of a node, for the bytes sent over the network and read from disks per byte rebuilt.",
-		"bytes per byte rebuilt", []legendEntry{{class: "s-1", text: "over the network"}, {class: "s-2", text: "read from disks"}}, groups)
+	return newBarChart(
+		"moved",
+		"Bytes moved per byte rebuilt",
+		"For each scheme bars, after the loss of a disk and of a node, for the bytes sent over the network and read from disks per byte rebuilt.",
+		"bytes per byte rebuilt",
+		[]legendEntry{{class: "s-1", text: "over the network"}, {class: "s-2", text: "read from disks"}},
+		groups,
+	)
 }
 
 func (r *Report) repairTimeChart() Chart {
@@ -155,10 +201,28 @@ func (r *Report) repairTimeChart() Chart {
 		if x.Busy {
 			label += busyMark
 		}
-		return bar{parts: []barSegment{{p.Detect, "s-wait", "detected after " + formatSeconds(p.Detect)}, {p.Seconds, class, "rebuilt in " + formatSeconds(p.Seconds)}}, low: x.Low, high: x.High, label: label}
+		return bar{
+			parts: []barSegment{
+				{p.Detect, "s-wait", "detected after " + formatSeconds(p.Detect)},
+				{p.Seconds, class, "rebuilt in " + formatSeconds(p.Seconds)},
+			},
+			low:   x.Low,
+			high:  x.High,
+			label: label,
+		}
 	})
-	return newBarChart("time", "Time to full redundancy", "For each scheme bars, after the loss of a disk and of a node, for the time to detect it and the time to rebuild.",
-		"seconds, on the emulated disks and links", []legendEntry{{class: "s-wait", text: "until detected (a setting)"}, {class: "s-1", text: "rebuild, disk lost"}, {class: "s-2", text: "rebuild, node lost"}}, groups)
+	return newBarChart(
+		"time",
+		"Time to full redundancy",
+		"For each scheme bars, after the loss of a disk and of a node, for the time to detect it and the time to rebuild.",
+		"seconds, on the emulated disks and links",
+		[]legendEntry{
+			{class: "s-wait", text: "until detected (a setting)"},
+			{class: "s-1", text: "rebuild, disk lost"},
+			{class: "s-2", text: "rebuild, node lost"},
+		},
+		groups,
+	)
 }
 
 func (r *Report) degradedTimeChart() Chart {
@@ -175,6 +239,12 @@ func (r *Report) degradedTimeChart() Chart {
 		lines = append(lines, dumbbell{e.Scheme.Title(), disk, node, schemeCSSClass(e.Scheme), label,
 			[2]string{"a disk: " + formatSeconds(disk*3600), "a node: " + formatSeconds(node*3600)}})
 	}
-	return newDumbbellChart("danger", "Window of vulnerability", "For each scheme two points on a log scale: the hours from the loss of a disk and of a node until full redundancy is restored.",
-		"hours, log scale", []legendEntry{{class: "hollow c-ink", text: "a disk is lost", mark: true}, {class: "c-ink", text: "a node is lost", mark: true}}, lines)
+	return newDumbbellChart(
+		"danger",
+		"Window of vulnerability",
+		"For each scheme two points on a log scale: the hours from the loss of a disk and of a node until full redundancy is restored.",
+		"hours, log scale",
+		[]legendEntry{{class: "hollow c-ink", text: "a disk is lost", mark: true}, {class: "c-ink", text: "a node is lost", mark: true}},
+		lines,
+	)
 }

@@ -34,13 +34,21 @@ func (t TasksReport) Tables() []Table {
 	}
 	s := &t.Run.Setup
 	return []Table{
-		newTable("tasks-time", "How long the job takes", fmt.Sprintf("%d blocks; a node needs %s for each. The next table shows whether the answers were right.", s.Blocks, formatSeconds(s.BlockTransferSeconds())),
+		newTable(
+			"tasks-time",
+			"How long the job takes",
+			fmt.Sprintf(
+				"%d blocks; a node needs %s for each. The next table shows whether the answers were right.",
+				s.Blocks,
+				formatSeconds(s.BlockTransferSeconds()),
+			),
 			func(j *result.Job) string {
 				if j.Right+j.Wrong == 0 {
 					return "did not finish"
 				}
 				return formatSeconds(j.Seconds)
-			}),
+			},
+		),
 		newTable("tasks-answers", "Correctness of the results", "The nodes are not told which results are wrong.", describeJobOutcome),
 		newTable("tasks-work", "Total work", "What all nodes of the group have read. 1.0x is each block once.",
 			func(j *result.Job) string { return fmt.Sprintf("%.1fx", j.Work) }),
@@ -106,31 +114,36 @@ var attemptStyles = []struct {
 
 func (t TasksReport) timelineChart(fault result.TaskFault, jobs []*result.Job) Chart {
 	title := strings.ToUpper(fault.Title()[:1]) + fault.Title()[1:]
-	return renderChart("tasks-"+string(fault), title, "For each group a line for each of its nodes, with a bar for every block that the node worked on, over time. A cross is a crash, a dot an election.", func(c *canvas) {
-		var legend []legendEntry
-		for _, a := range attemptStyles {
-			legend = append(legend, legendEntry{class: a.class, text: a.text})
-		}
-		c.drawLegend(legend)
-		top := 0.0
-		for _, j := range jobs {
-			top = max(top, j.Seconds)
-		}
-		scale := axisTicks(top)
-		const left = 22.0
-		x := func(s float64) float64 { return left + (c.w-left-16)*min(s/scale[len(scale)-1], 1) }
-		begin, y := c.h, c.h+8
-		body := &canvas{w: c.w}
-		for _, j := range jobs {
-			y = body.drawJobTimeline(j, t.Run.Setup.Nodes, y, x)
-		}
-		for _, v := range scale {
-			c.drawLine(x(v), begin, x(v), y, "grid")
-			c.drawText(x(v), y+14, "middle", "t s", formatTick(v))
-		}
-		c.b.WriteString(body.b.String())
-		c.drawAxisTitle(left, c.w-16, y+32, "seconds")
-	})
+	return renderChart(
+		"tasks-"+string(fault),
+		title,
+		"For each group a line for each of its nodes, with a bar for every block that the node worked on, over time. A cross is a crash, a dot an election.",
+		func(c *canvas) {
+			var legend []legendEntry
+			for _, a := range attemptStyles {
+				legend = append(legend, legendEntry{class: a.class, text: a.text})
+			}
+			c.drawLegend(legend)
+			top := 0.0
+			for _, j := range jobs {
+				top = max(top, j.Seconds)
+			}
+			scale := axisTicks(top)
+			const left = 22.0
+			x := func(s float64) float64 { return left + (c.w-left-16)*min(s/scale[len(scale)-1], 1) }
+			begin, y := c.h, c.h+8
+			body := &canvas{w: c.w}
+			for _, j := range jobs {
+				y = body.drawJobTimeline(j, t.Run.Setup.Nodes, y, x)
+			}
+			for _, v := range scale {
+				c.drawLine(x(v), begin, x(v), y, "grid")
+				c.drawText(x(v), y+14, "middle", "t s", formatTick(v))
+			}
+			c.b.WriteString(body.b.String())
+			c.drawAxisTitle(left, c.w-16, y+32, "seconds")
+		},
+	)
 }
 
 // drawJobTimeline draws one timeline per node at vertical position y, and returns the y below.
@@ -145,7 +158,14 @@ func (c *canvas) drawJobTimeline(j *result.Job, numNodes int, y float64, seconds
 	for _, a := range j.Attempts {
 		for _, kind := range attemptStyles {
 			if kind.outcome == a.Outcome {
-				c.drawRect(secondsToX(a.From), middle(a.Node)-4, max(2, secondsToX(a.To)-secondsToX(a.From)-1), 8, kind.class, fmt.Sprintf("node %d, block %d: %s", a.Node, a.Block+1, kind.text))
+				c.drawRect(
+					secondsToX(a.From),
+					middle(a.Node)-4,
+					max(2, secondsToX(a.To)-secondsToX(a.From)-1),
+					8,
+					kind.class,
+					fmt.Sprintf("node %d, block %d: %s", a.Node, a.Block+1, kind.text),
+				)
 			}
 		}
 	}
@@ -187,18 +207,26 @@ func (t TasksReport) WriteHTML(w io.Writer) error {
 	for _, table := range t.Tables() {
 		glance.Parts = append(glance.Parts, sectionItem{Tables: []Table{table}})
 	}
-	seen := section{ID: "seen", Title: "What each node did", Text: "A line is a node, and a bar a block that it worked on. A cross is a crash, a dot an election."}
+	seen := section{
+		ID:    "seen",
+		Title: "What each node did",
+		Text:  "A line is a node, and a bar a block that it worked on. A cross is a crash, a dot an election.",
+	}
 	for i, m := range t.faultsWithCharts() {
 		c := t.Charts()[i]
 		seen.Parts = append(seen.Parts, sectionItem{Title: c.Title, Text: taskChartGuides[m], Chart: c.inlineSVG()})
 	}
-	how := section{ID: "how", Title: "How it was measured", Text: "The blocks come from the DataNodes of a live cluster. The nodes of a group have emulated links, over which they read and talk to each other.",
+	how := section{
+		ID:    "how",
+		Title: "How it was measured",
+		Text:  "The blocks come from the DataNodes of a live cluster. The nodes of a group have emulated links, over which they read and talk to each other.",
 		Facts: trimZerosFromValues([]fact{
 			{"Group", fmt.Sprintf("%d nodes, a coordinator among them where there is one", s.Nodes)},
 			{"Job", fmt.Sprintf("%d blocks of %s", s.Blocks, formatBinaryBytes(s.BlockBytes))},
 			{"Links", fmt.Sprintf("%s, %s", formatRate(s.LinkRate), formatSeconds(s.LinkLatency))},
 			{"Seed", fmt.Sprint(s.Seed)},
-		})}
+		}),
+	}
 	p.Sections = []section{glance, seen, how}
 	return p.writeHTML(w)
 }

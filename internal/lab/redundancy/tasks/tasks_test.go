@@ -81,7 +81,15 @@ func TestProcessGroupsHandleFaultsAsExpected(t *testing.T) {
 			j := r.Jobs[i]
 			require.Equal(t, w.fault, j.Fault)
 			require.Equal(t, w.group, j.Group)
-			require.InDelta(t, w.time, j.Seconds/r.Setup.BlockTransferSeconds(), 0.1+w.time/50, "%s, %s", w.group, w.fault) // the tolerance allows for checksum bytes on the link
+			require.InDelta(
+				t,
+				w.time,
+				j.Seconds/r.Setup.BlockTransferSeconds(),
+				0.1+w.time/50,
+				"%s, %s",
+				w.group,
+				w.fault,
+			) // the tolerance allows for checksum bytes on the link
 			require.Equal(t, [3]int{w.right, w.wrong, 12 - w.right - w.wrong}, [3]int{j.Right, j.Wrong, j.Missing}, "%s, %s", w.group, w.fault)
 		}
 		for group, work := range map[result.ProcessGroupKind]float64{first: 5, majority: 5, hierarchical: 1, elected: 1, hybrid: 1} {

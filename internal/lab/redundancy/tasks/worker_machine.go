@@ -57,7 +57,9 @@ func (j *job) newMachine(ctx context.Context, nodeNumber int) (*machine, error) 
 	if m.port, err = j.listen(ctx, m.link); err != nil {
 		return nil, err
 	}
-	m.hdfs, err = client.Open(client.Config{NameNodes: j.cfg.NameNodes, User: j.cfg.User, Dial: m.link.Dial, RetryTimeout: -1, Read: client.ReadConfig{Attempts: 1}})
+	m.hdfs, err = client.Open(
+		client.Config{NameNodes: j.cfg.NameNodes, User: j.cfg.User, Dial: m.link.Dial, RetryTimeout: -1, Read: client.ReadConfig{Attempts: 1}},
+	)
 	if err != nil {
 		return nil, errors.Join(err, m.port.Close())
 	}

@@ -103,7 +103,15 @@ func HashXAttrs(list []dfs.XAttr) SetHash {
 
 // hashClusterSetting returns a cluster-wide setting's contribution to the namespace digest.
 func hashClusterSetting(key, value string) SetHash {
-	return HashRecordForDigest(tagSetting, HashString(key), HashString(value), uint64(len(key)), uint64(len(value)), HashBytes(MixD, key), HashBytes(MixC, value))
+	return HashRecordForDigest(
+		tagSetting,
+		HashString(key),
+		HashString(value),
+		uint64(len(key)),
+		uint64(len(value)),
+		HashBytes(MixD, key),
+		HashBytes(MixC, value),
+	)
 }
 
 // hashACL returns the hash of an ACL. It hashes the encoding, so that no field can be missed.

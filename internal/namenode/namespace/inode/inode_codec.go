@@ -69,8 +69,23 @@ func (dc *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 	if !c.Decoding {
 		a = commonAttrs{r.Mode, r.Owner, r.Group, r.Policy, r.Detached, r.Replication, r.BlockSize}
 		fields = flagOrZero(r.Type == uint8(dfs.TypeDirectory), encodedInodeIsDir)
-		fields |= flagOrZero(r.ID != dc.id+1, hasExplicitID) | flagOrZero(r.Parent != dc.parent, hasExplicitParent) | flagOrZero(a != dc.lastAttrs[fields], hasExplicitAttrs) |
-			flagOrZero(r.AccessTime != r.ModTime, hasExplicitAccessTime) | flagOrZero(fields == 0 && len(r.Blocks) != 1, hasExplicitBlockCount)
+		fields |= flagOrZero(
+			r.ID != dc.id+1,
+			hasExplicitID,
+		) | flagOrZero(
+			r.Parent != dc.parent,
+			hasExplicitParent,
+		) | flagOrZero(
+			a != dc.lastAttrs[fields],
+			hasExplicitAttrs,
+		) |
+			flagOrZero(
+				r.AccessTime != r.ModTime,
+				hasExplicitAccessTime,
+			) | flagOrZero(
+			fields == 0 && len(r.Blocks) != 1,
+			hasExplicitBlockCount,
+		)
 	}
 	op.EncodeOrDecodeUint(c, &fields)
 	if fields >= encodedInodeFlagsEnd || fields&encodedInodeIsDir != 0 && fields&hasExplicitBlockCount != 0 {
@@ -97,9 +112,20 @@ func (dc *inodeDeltaCodec) encodeOrDecodeInode(r *InodeRecord) {
 	dc.encodeOrDecodeName(r.Name)
 	if c.Decoding {
 		*r = InodeRecord{
-			ID: dc.id, Parent: dc.parent, Type: uint8(dfs.TypeFile), Name: UnsafeString(dc.name), Mode: lastAttrs.mode, Owner: lastAttrs.owner, Group: lastAttrs.group,
-			ModTime: dc.modTime, AccessTime: accessTime, Policy: lastAttrs.policy, Detached: lastAttrs.detached,
-			Replication: lastAttrs.replication, BlockSize: lastAttrs.blockSize, Blocks: r.Blocks[:0],
+			ID:          dc.id,
+			Parent:      dc.parent,
+			Type:        uint8(dfs.TypeFile),
+			Name:        UnsafeString(dc.name),
+			Mode:        lastAttrs.mode,
+			Owner:       lastAttrs.owner,
+			Group:       lastAttrs.group,
+			ModTime:     dc.modTime,
+			AccessTime:  accessTime,
+			Policy:      lastAttrs.policy,
+			Detached:    lastAttrs.detached,
+			Replication: lastAttrs.replication,
+			BlockSize:   lastAttrs.blockSize,
+			Blocks:      r.Blocks[:0],
 		}
 	}
 	if fields&encodedInodeIsDir != 0 {
@@ -169,7 +195,11 @@ func (dc *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) 
 		last.Stamp++
 		var head uint64
 		if !c.Decoding {
-			head = uint64(b.Size)<<2 | uint64(flagOrZero(b.ID != last.ID, 1)|flagOrZero(b.Stamp-b.ID != last.Stamp-last.ID || b.State != uint8(protocol.BlockCompleted), 2))
+			head = uint64(
+				b.Size,
+			)<<2 | uint64(
+				flagOrZero(b.ID != last.ID, 1)|flagOrZero(b.Stamp-b.ID != last.Stamp-last.ID || b.State != uint8(protocol.BlockCompleted), 2),
+			)
 		}
 		op.EncodeOrDecodeUint(c, &head)
 		if head&1 != 0 {

@@ -17,8 +17,18 @@ func TestInodeDeltaCodecRoundTrip(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		blocks := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) BlockRecord {
 			id := rapid.Uint64Range(1, 4).Draw(t, "block") | rapid.SampledFrom([]uint64{0, 0, MaxBlockID &^ 7}).Draw(t, "far")
-			return BlockRecord{ID: id, Stamp: id + rapid.SampledFrom([]uint64{0, 0, 1, MaxGenStamp - id}).Draw(t, "stamp"),
-				Size: rapid.Int64Range(0, MaxBlockLength).Draw(t, "size"), State: uint8(rapid.SampledFrom([]protocol.BlockState{protocol.BlockCompleted, protocol.BlockCommitted, 0}).Draw(t, "state"))}
+			return BlockRecord{
+				ID:    id,
+				Stamp: id + rapid.SampledFrom([]uint64{0, 0, 1, MaxGenStamp - id}).Draw(t, "stamp"),
+				Size: rapid.Int64Range(
+					0,
+					MaxBlockLength,
+				).Draw(
+					t,
+					"size",
+				),
+				State: uint8(rapid.SampledFrom([]protocol.BlockState{protocol.BlockCompleted, protocol.BlockCommitted, 0}).Draw(t, "state")),
+			}
 		}), 0, 3)
 		number := rapid.SampledFrom([]uint64{0, 1, 2, 3, MaxID})
 		times := rapid.SampledFrom([]int64{0, 1, 2, MaxTime})
