@@ -70,8 +70,8 @@ func TestCheckReportsMisspelledKey(t *testing.T) {
 		nameDirFlag(t.TempDir()),
 		"-Ddfs.namenode.rpc-address=127.0.0.1:0",
 		"-Ddfs.namenode.http-address=127.0.0.1:0",
-		"-Dhadoop.security.authenticaton=kerberos",
-	) //nolint:misspell // the test needs a typo
+		"-Dhadoop.security.authenticaton=kerberos", //nolint:misspell // the test needs a typo
+	)
 	require.Zero(t, code, errText)
 	require.Regexp(t, `note +settings .* did you mean hadoop.security.authentication\?\nnote +Kerberos +it is disabled`, out)
 }
