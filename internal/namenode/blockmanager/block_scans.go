@@ -256,3 +256,17 @@ func (m *Manager) finishLeavingService(n *node) {
 	}
 	m.refreshDatanodeInfo(n)
 }
+
+// resumeLeavingService undoes finishLeavingService for a target of a new block. The DataNode may
+// have left service while the block's edit was being synced.
+func (m *Manager) resumeLeavingService(n *node) {
+	switch {
+	case n.Alive && n.Admin == dfs.AdminDecommissioned:
+		n.Admin = dfs.AdminDecommissioning
+	case n.Alive && n.Admin == dfs.AdminInMaintenance:
+		n.Admin = dfs.AdminEnteringMaintenance
+	default:
+		return
+	}
+	m.refreshDatanodeInfo(n)
+}

@@ -506,6 +506,29 @@ func TestDecommissionAwaitsOpenBlockAndItsPendingCopy(t *testing.T) {
 	require.Equal(t, dfs.AdminDecommissioned, w.m.registry.nodes[uuid].Admin)
 }
 
+func TestDecommissioningResumesForBlockThatWasBeingAllocated(t *testing.T) {
+	w := newCluster(t, 2)
+	targets := w.m.ChooseTargets(&PlaceRequest{Count: 1, Size: testBlock, Policy: dfs.PolicyHot})
+	uuid := targets[0].Node.UUID
+	w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState {
+		if id.UUID == uuid {
+			return dfs.AdminDecommissioning
+		}
+		return dfs.AdminNormal
+	})
+	w.waitForRepairs()
+	require.Equal(t, dfs.AdminDecommissioned, w.m.Node(uuid).Admin)
+
+	b, _ := w.allocateBlock(0)
+	w.m.BlockAllocated(w.now, b, targets)
+	require.Equal(t, dfs.AdminDecommissioning, w.m.Node(uuid).Admin)
+	w.storeAndReportReplica(targets[0], b)
+	w.completeBlock(b)
+	w.setReplication(b.ID, 1)
+	w.advanceTime(10 * time.Minute)
+	require.Equal(t, dfs.AdminDecommissioned, w.m.Node(uuid).Admin)
+}
+
 func TestDecommissioningWaitsForAnIncomingReplica(t *testing.T) {
 	w := newCluster(t, 3)
 	b := w.createBlock(1)

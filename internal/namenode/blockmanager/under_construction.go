@@ -206,7 +206,11 @@ func (m *Manager) BlockAllocated(now time.Time, b dfs.Block, targets []protocol.
 			o.replicas = make([]openReplica, 0, len(targets))
 		}
 		for _, t := range targets {
-			o.addPipelineTarget(m.registry.lookupStorage(t.Node.UUID, t.Storage))
+			s := m.registry.lookupStorage(t.Node.UUID, t.Storage)
+			o.addPipelineTarget(s)
+			if s != nil {
+				m.resumeLeavingService(s.node)
+			}
 		}
 		if !u.ID.IsStriped() {
 			m.groups.BindReservationToBlock(u.ID, targets)
