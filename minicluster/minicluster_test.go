@@ -2,6 +2,7 @@ package minicluster
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,7 +33,8 @@ func TestEveryConfigFieldIsConverted(t *testing.T) {
 		default:
 			continue // this test has no sample value for Config.Log
 		}
-		require.False(t, reflect.ValueOf(cfg.toInternalConfig()).FieldByName(name).IsZero(), name)
+		isSameName := func(other string) bool { return strings.EqualFold(other, name) }
+		require.False(t, reflect.ValueOf(cfg.toInternalConfig()).FieldByNameFunc(isSameName).IsZero(), name)
 	}
 	require.Equal(t, []string{"key=value"}, cfg.toInternalConfig().Settings)
 }

@@ -73,7 +73,7 @@ func TestChildCommandRunsAgainstCluster(t *testing.T) {
 	code, out, errOut = runMinicluster(t, "--", "sh", "-c", "command -v miniclustercmd.test")
 	require.Zero(t, code, "the command doesn't find this program on its PATH: %s%s", out, errOut)
 
-	code, out, errOut = runMinicluster(t, "--", "standalone.test", "-test.list", "^TestChildCommandRunsAgainstCluster$")
+	code, out, errOut = runMinicluster(t, "--", "miniclustercmd.test", "-test.list", "^TestChildCommandRunsAgainstCluster$")
 	require.Zero(t, code, errOut)
 	require.Contains(t, out, "TestChildCommandRunsAgainstCluster")
 
