@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/namenode/journal"
@@ -66,24 +68,25 @@ func (n *NameNode) mutateNamespace(ctx context.Context, r *request, action, path
 // retryCacheKey returns a call's key in the retry cache: a digest of the call ID, user, operation
 // and path. The call ID alone would be unsafe, because clients choose it freely and a cached result
 // skips the permission checks. The key is stored in the edit log and fsimage, so it survives
-// restarts and failovers. Its prefixes let the cache tell users and clients apart.
+// restarts and failovers. Its prefixes let the cache tell users and clients apart. They only
+// group the entries, so a fast hash suffices for them.
 func retryCacheKey(id protocol.CallID, user, operation, path string) protocol.CallID {
 	if id.IsZero() {
 		return id
 	}
 	var buf [256]byte
 	text := append(binary.AppendUvarint(buf[:0], uint64(len(user))), user...)
-	userSum := sha256.Sum256(text)
+	userSum := binary.BigEndian.AppendUint64(make([]byte, 0, 8), xxhash.Sum64(text))
 	text = append(text, id.Client[:]...)
-	clientSum := sha256.Sum256(text)
+	clientSum := binary.BigEndian.AppendUint64(make([]byte, 0, 8), xxhash.Sum64(text))
 	for _, field := range [...]string{operation, path} {
 		text = binary.AppendUvarint(text, uint64(len(field)))
 		text = append(text, field...)
 	}
 	callSum := sha256.Sum256(text)
 	copy(id.Client[:], callSum[:])
-	copy(id.Client[:namespace.RetryKeyClientBytes], clientSum[:])
-	copy(id.Client[:namespace.RetryKeyUserBytes], userSum[:])
+	copy(id.Client[:namespace.RetryKeyClientBytes], clientSum)
+	copy(id.Client[:namespace.RetryKeyUserBytes], userSum)
 	return id
 }
 
