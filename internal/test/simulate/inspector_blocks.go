@@ -281,6 +281,9 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd protocol.Command) {
 		if cmd.Kind == protocol.CmdRecover && cmd.Stripe == nil && len(cmd.Sources) > 0 {
 			in.copies[cmd.Block] = true
 		}
+		if b := in.open.acked[cmd.Block.ID]; b != nil && cmd.Kind == protocol.CmdRecover && cmd.NewLength >= 0 {
+			b.Length = min(b.Length, cmd.NewLength) // a truncate removes acknowledged bytes
+		}
 		if cmd.Kind == protocol.CmdInvalidate && !n.hasArray {
 			for _, b := range cmd.Blocks {
 				in.recordDeletionLocked(n, epoch, b)
