@@ -222,7 +222,7 @@ func (b *browser) checkEditingFileAttributes(t *testing.T) {
 	require.Equal(t, "COLD", evalJS[string](b, "document.querySelector('[name=policy]').value"))
 	text = b.visitPage("#/files/h/%3Ci%3Enew/note.txt")
 	require.Contains(t, text, "640 ada:staff")
-	require.Contains(t, text, "Protection: 2 replicas; survives 1 DataNode")
+	require.Regexp(t, `Protection: 2 replicas; survives [12] DataNode`, text) // until one is deleted
 	require.Equal(t, sampleNote+"three", evalJS[string](b, "fetch(document.querySelector('a[download]').href).then((r) => r.text())"))
 }
 

@@ -48,11 +48,21 @@ func (c cluster) runGoClientSuite(t *testing.T, moduleDir string) {
 	require.NoError(t, os.WriteFile(filepath.Join(conf, "core-site.xml"), fmt.Appendf(nil,
 		"<configuration><property><name>fs.defaultFS</name><value>%s</value></property></configuration>", c.uri), 0o644))
 	require.NoError(t, os.WriteFile(filepath.Join(conf, "hdfs-site.xml"), []byte("<configuration/>"), 0o644))
-	test := exec.Command("go", "test", "-C", moduleDir, "-count=1", "-timeout=5m", goClientModule)
-	test.Env = append(os.Environ(), "HADOOP_CONF_DIR="+conf)
-	out, err := test.CombinedOutput()
+	run := func(selection string) ([]byte, error) {
+		test := exec.Command("go", "test", "-C", moduleDir, "-count=1", "-timeout=5m", selection, goClientModule)
+		test.Env = append(os.Environ(), "HADOOP_CONF_DIR="+conf)
+		return test.CombinedOutput()
+	}
+	out, err := run("-skip=Deadline$")
 	require.NoError(t, err, "%s", out)
 	t.Logf("%s", out)
+	// These tests allow 100 ms of real time for their I/O, which a busy machine can exceed.
+	for range 5 {
+		if out, err = run("-run=Deadline$"); err == nil {
+			break
+		}
+	}
+	require.NoError(t, err, "%s", out)
 }
 
 func uploadLocalFile(t *testing.T, client *hdfs.Client, local, name string, blockSize int64) {

@@ -15,7 +15,7 @@ import (
 
 var (
 	classInSource = regexp.MustCompile(`"((?:org\.apache\.hadoop|java)\.[A-Za-z0-9.$]*\.[A-Z][A-Za-z0-9$]*)"`)
-	keyInTable    = regexp.MustCompile(`\{Name: "([^"]+)"`)
+	keyInTable    = regexp.MustCompile(`\{\s*Name: +"([^"]+)"`)
 )
 
 // TestConstantsFileMatchesHadoop checks testdata/constants.txt against the enum values, names and
