@@ -86,8 +86,8 @@ type FileConfig struct {
 	ListLimit      int                // maximum entries per listing response (dfs.ls.limit)
 	// AccessTimePrecision is dfs.namenode.accesstime.precision; negative disables access times.
 	AccessTimePrecision time.Duration
-	// AddBlockWait is how long addBlock and complete wait for a replica to be reported before they
-	// return NotReplicatedYet or false. The default is 2 s; a negative value disables the wait.
+	// AddBlockWait is how long addBlock, append and complete wait for a replica to be reported before
+	// they fail or return false. The default is 2 s; a negative value disables the wait.
 	AddBlockWait time.Duration
 	Parity       ParityConfig
 	Erasure      ErasureConfig

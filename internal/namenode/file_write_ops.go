@@ -206,9 +206,12 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 	if err := checkNameLength("client", holder); err != nil {
 		return nil, nil, err
 	}
-	result, err := n.mutateFileResolvingConflicts(ctx, r, "append to file", path, "APPEND_FILE", holder, func(r *request) (op.Op, any, error) {
-		return r.prepareAppendLocked(path, holder, flags)
-	})
+	prepare := func(r *request) (op.Op, any, error) { return r.prepareAppendLocked(path, holder, flags) }
+	result, err := n.mutateFileResolvingConflicts(ctx, r, "append to file", path, "APPEND_FILE", holder, prepare)
+	if dfs.Is(err, dfs.Retriable) {
+		r.waitForLastBlockReplicas(ctx, path)
+		result, err = n.mutateFileResolvingConflicts(ctx, r, "append to file", path, "APPEND_FILE", holder, prepare)
+	}
 	r.auditWithStatus(err, "append", path)
 	if err != nil {
 		return nil, nil, err
@@ -277,6 +280,23 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 	r.renewLeaseBeforeGrant(holder)
 	return &op.Append{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), File: f.ID, Holder: holder,
 		Machine: r.clientMachine(), NewBlock: newBlock}, nil, nil
+}
+
+// waitForLastBlockReplicas waits at most Files.AddBlockWait for a file's last block to be ready for
+// an append. Reports may be in flight, and many clients do not retry an append.
+func (r *request) waitForLastBlockReplicas(ctx context.Context, path string) {
+	var last op.BlockInfo
+	_, _ = r.n.waitForReplicas(ctx, func() (bool, error) { // the caller's next attempt finds any error
+		if err := r.resolvePathLocked(&r.walk, path); err != nil {
+			return false, err
+		}
+		f, err := requireFileInode(&r.walk, path)
+		if err != nil {
+			return false, err
+		}
+		last, _ = r.n.ns.LastBlock(f.ID)
+		return r.checkLastBlockReplicatedLocked(f, path) == nil, nil
+	}, func() []dfs.Block { return []dfs.Block{last.Block} })
 }
 
 // checkLastBlockReplicatedLocked returns a Retriable error if the block to append to has no known

@@ -391,6 +391,24 @@ func TestFileIsReadableRightAfterAddBlock(t *testing.T) {
 	require.Len(t, found.Last.Locs, 3)
 }
 
+func TestAppendWaitsForReportsInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 3)
+		b := r.writeFile("/f", 1000)[0]
+		r.restart()
+		r.nodes[0].sendBlockReport(b)
+		r.nodes[1].sendBlockReport(b)
+		appended := make(chan error)
+		go func() {
+			_, _, err := r.Append(ctx, asUser("root"), "/f", "w", 0)
+			appended <- err
+		}()
+		synctest.Wait()
+		r.nodes[2].sendBlockReport(b)
+		require.NoError(t, <-appended)
+	})
+}
+
 // After a restart, an append waits until the last block's DataNodes have reported. Otherwise the
 // appended data could reach only one replica.
 func TestAppendAfterRestartAwaitsBlockReports(t *testing.T) {
