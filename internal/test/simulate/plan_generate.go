@@ -25,6 +25,9 @@ func GeneratePlan(seed uint64) *Plan {
 	for _, info := range randomSubset(g.rng, FaultKinds()) {
 		if info.AppliesTo(g.shape.config()) {
 			weight := max(1, faultHints[info.Kind].weight)
+			if info.Kind == "stray-end-of-log" && g.shape.NameNodes > 1 && g.shape.ArrayDisks > 0 {
+				weight *= 3 // otherwise a thousand plans may not cover this combination
+			}
 			g.faults = append(g.faults, slices.Repeat([]FaultInfo{info}, weight)...)
 		}
 	}
