@@ -108,7 +108,7 @@ func TestRaftOverhead(t *testing.T) {
 	compareWriteThroughput(
 		t,
 		*raftBenchRounds,
-		[2]string{"one", "three that vote"},
+		[2]string{"one", "three voters"},
 		[2]string{uri, "hdfs://" + n.rpcAddrs[n.waitForLeader(t)]},
 		[2][]int{{pid}, n.nameNodePIDs()},
 	)

@@ -216,7 +216,7 @@ func TestReconstructWithBadSources(t *testing.T) {
 			g.removeReplicas(nodes[2], g.blocks[2])
 			storeFinalizedReplica(t, nodes[2], dfs.Block{ID: g.blocks[2].ID, GenStamp: g.Group.GenStamp - 1}, g.data[1])
 		}},
-		{name: "rotten", injectFault: func(g *testBlockGroup, _ *protocol.Command) {
+		{name: "corrupt", injectFault: func(g *testBlockGroup, _ *protocol.Command) {
 			corruptReplica(t, nodes[4].fs, g.blocks[4].ID, g.blocks[4].Length-9)
 		}, bad: []int{4}},
 		{name: "wrong", injectFault: wrong, bad: []int{3}},

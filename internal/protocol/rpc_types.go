@@ -110,7 +110,7 @@ type RenameOptions struct {
 	ToTrash   bool
 }
 
-// ListingView gives access to a page of a directory listing without copying the entries. The view
+// ListingView exposes a page of a directory listing without copying the entries. The view
 // and its strings are valid only during the callback that receives the view.
 type ListingView interface {
 	Len() int
