@@ -138,6 +138,39 @@ func TestBlockGroupSpreadsToNewRacks(t *testing.T) {
 	require.Zero(t, w.m.Stats(w.now).Stripes)
 }
 
+// The number of DataNodes is the same after the replacement as at the last scan of all blocks.
+func TestBlockGroupSpreadsToReplacementOfDeadNode(t *testing.T) {
+	w := newCluster(t, 5, "/a", "/a", "/a", "/a", "/b")
+	g := w.createBlockGroup(rs32, 3<<20)
+	spare := w.addNode("/a", 1)
+	w.waitForRepairs()
+	w.stopNodeUntilDeclaredDead(spare)
+	w.addNode("/b", 1)
+	w.waitForRepairs()
+	require.Equal(t, map[string]int{"/a": 3, "/b": 2}, w.requireOneInternalBlockPerNode(g))
+}
+
+// The cluster is too large for a change of one DataNode to start a scan of all blocks.
+func TestExcessInternalBlockIsDeletedWhenAnotherReturnsFromMaintenance(t *testing.T) {
+	w := newCluster(t, smallClusterSize+2)
+	g := w.createBlockGroup(rs32, 3<<20)
+	states := map[string]dfs.AdminState{w.nodeWithInternalBlock(g, 0).reg.Node.UUID: dfs.AdminEnteringMaintenance}
+	refreshNodes := func() {
+		w.m.SetAdminStates(w.now, func(id dfs.DataNodeID) dfs.AdminState { return states[id.UUID] })
+		w.waitForRepairs()
+	}
+	refreshNodes()
+	spare := w.addNode(w.nodes[0].reg.Location, 1)
+	unit := rs32.InternalBlock(g, 1)
+	w.storeAndReportReplica(protocol.Target{Node: spare.reg.Node, Storage: spare.reg.Storages[0].UUID}, unit)
+	w.waitForRepairs()
+	require.Len(t, w.nodesWithReplica(unit), 2)
+
+	clear(states)
+	refreshNodes()
+	w.requireOneInternalBlockPerNode(g)
+}
+
 // However many internal blocks a group has lost, HDFS's counters and safe mode count it as one
 // block.
 func TestBlockGroupCountsAsOneBlock(t *testing.T) {

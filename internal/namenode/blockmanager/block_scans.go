@@ -14,7 +14,7 @@ import (
 // only the blocks that the event can affect:
 //
 //	a storage is lost, or its report omits replicas    that storage's replicas are removed
-//	a DataNode has reported, or changes its state      that DataNode's blocks are evaluated
+//	a DataNode has reported, or changes its state      that DataNode's blocks and their groups are evaluated
 //	startup ends, or the choice of targets changes     all blocks are evaluated
 //
 // A running evaluation is never reset, because frequent events could then keep it from finishing.
@@ -30,9 +30,9 @@ type blockSweep struct {
 	// evaluateEnd is the block ID before which that scan ends, or 0 if none runs.
 	evaluateEnd uint64
 	again       bool // whether another scan of all blocks follows
-	// nodesAtScan is the number of DataNodes in service when the last one was requested.
-	nodesAtScan int
-	scanned     int64 // blocks that all scans have evaluated
+	// isResized is set if a small cluster has grown or shrunk since the last one was requested.
+	isResized bool
+	scanned   int64 // blocks that all scans have evaluated
 }
 
 // nodeScan is the state of the evaluation of one DataNode's blocks.
@@ -114,7 +114,7 @@ func (m *Manager) removeLostAndUnreportedReplicas(id dfs.BlockID) (changed bool)
 // startRedundancyScan has Tick evaluate all blocks.
 func (m *Manager) startRedundancyScan() {
 	w := &m.sweep
-	w.nodesAtScan = m.cluster.InServiceNodes
+	w.isResized = false
 	if w.cursor > 0 {
 		w.again = true
 		return
@@ -158,8 +158,7 @@ func (m *Manager) scanBlocksAffectedByNode(n *node) {
 	if m.startup {
 		return
 	}
-	now, before := m.cluster.InServiceNodes, m.sweep.nodesAtScan
-	if now != before && min(now, before) <= smallClusterSize {
+	if m.sweep.isResized {
 		m.startRedundancyScan()
 	}
 	m.queueNodeScan(n)
@@ -203,6 +202,9 @@ func (m *Manager) evaluateNextBlockOfNode(n *node) (effort int) {
 	}
 	if id := scan.next(); id != 0 {
 		effort = m.evaluateInScan(id)
+		if effort == groupEffort {
+			m.queueGroupCheck(id) // the plans of the group's other blocks depend on this one
+		}
 		scan.isNeeded = scan.isNeeded || m.dependsOnNode(id, n)
 		return effort
 	}

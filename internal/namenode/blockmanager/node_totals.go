@@ -47,8 +47,12 @@ func (m *Manager) recountNode(n *node) {
 	m.registry.totals.add(&n.counted.nodeTotals, -1)
 	m.registry.totals.add(&share.nodeTotals, 1)
 	if share.Membership != n.counted.Membership {
+		before := m.cluster.InServiceNodes
 		m.cluster.CountMember(n.counted.Membership, -1)
 		m.cluster.CountMember(share.Membership, 1)
+		if now := m.cluster.InServiceNodes; now != before && min(now, before) <= smallClusterSize {
+			m.sweep.isResized = true
+		}
 	}
 	n.counted = share
 }

@@ -294,10 +294,10 @@ func (s *repairChecker) checkOnDistinctNodes(label string, group dfs.Block, bloc
 		nodes := s.checkReplicasIntact(label, b)
 		placement = append(placement, listNodeNames(nodes))
 		candidates = append(candidates, nodes)
-		// A group that cannot have its full redundancy keeps every intact replica.
-		if len(nodes) > 1 && len(s.inService) >= len(blocks) {
-			s.addPending("%s: %v has excess replicas on %v", label, b, listNodeNames(nodes))
-		}
+	}
+	// A group that cannot have its full redundancy keeps every intact replica.
+	if slices.ContainsFunc(candidates, func(nodes []*Node) bool { return len(nodes) > 1 }) && len(s.inService) >= len(blocks) {
+		s.addPending("%s: the blocks of %v have excess replicas: %v", label, group, placement)
 	}
 	holders := chooseDistinctNodes(nil, candidates)
 	if want := min(len(blocks), len(s.inService)); len(holders) < want {
