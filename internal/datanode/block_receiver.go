@@ -88,10 +88,7 @@ func (p *pipeline) run() error {
 	}
 	s.upstreamTurn = make(chan struct{}, 1)
 	if !p.isCopy {
-		p.dn.counters.Clients.Writes.Add(1)
-	}
-	if !p.isCopy && s.localWriter {
-		p.dn.counters.Clients.LocalWrites.Add(1)
+		s.countClientWrite()
 	}
 	if p.down != nil {
 		s.mirrorLatency = p.dn.latency.latencyMeterForPeer(p.req.Targets[0].Node.UUID)
@@ -406,4 +403,11 @@ func (r *blockReceiver) sendOrQueueAck(p pendingAck, moreFollow bool) {
 		return
 	}
 	r.acks <- p
+}
+
+func (r *blockReceiver) countClientWrite() {
+	r.dn.counters.Clients.Writes.Add(1)
+	if r.localWriter {
+		r.dn.counters.Clients.LocalWrites.Add(1)
+	}
 }

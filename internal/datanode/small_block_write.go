@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
@@ -30,7 +29,7 @@ func (dn *DataNode) serveSmallBlockWrite(c *datatransfer.Conn, q *datatransfer.W
 		return false, err
 	}
 	s := &blockReceiver{pipeline: &pipeline{dn: dn, req: q, up: c}, sum: q.Checksum, localWriter: isLocalConn(c.Net)}
-	if err = dn.checkBlockPoolID(q.Block); err == nil {
+	if err = dn.admitWrite(q); err == nil {
 		err = s.verifyPacket(&packets[0])
 	}
 	if errors.Is(err, errBadChecksum) {
@@ -51,8 +50,7 @@ func (dn *DataNode) serveSmallBlockWrite(c *datatransfer.Conn, q *datatransfer.W
 	}
 	replies, errResp := next.awaitResponse()
 	if errResp != nil {
-		dn.counters.MirrorFailures.Add(1)
-		return false, errors.Join(fmt.Errorf("datanode: pipeline to %s: %s", errResp.FirstBadLink, errResp.Message), dn.sendResponse(c, errResp))
+		return false, s.reportMirrorFailure(errResp)
 	}
 	return true, c.SendSmallBlockResponse(append([]datatransfer.Status{datatransfer.StatusSuccess}, replies...))
 }
@@ -67,10 +65,7 @@ func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) error {
 		return err
 	}
 	dn, q, begun := r.dn, r.req, time.Now()
-	replica, err := dn.state.store.WriteReplica(blockstore.CreateOptions{
-		Block: q.Block.Block, Type: q.StorageType, Storage: q.StorageID,
-		Checksum: q.Checksum.Type, BytesPerChecksum: int(q.Checksum.BytesPer),
-	}, p.Data, p.Checksums)
+	replica, err := dn.state.store.WriteReplica(r.createOptions(), p.Data, p.Checksums)
 	if err != nil {
 		// The NameNode must learn of an unfinished replica to have it deleted.
 		if left, ok := dn.state.store.Get(q.Block.ID); ok && !dfs.Is(err, dfs.AlreadyExists) {
@@ -79,15 +74,11 @@ func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) error {
 		return err
 	}
 	took := time.Since(begun)
-	dn.counters.Clients.Writes.Add(1)
-	if r.localWriter {
-		dn.counters.Clients.LocalWrites.Add(1)
-	}
+	r.countClientWrite()
 	r.countStoredPackets(1, int64(len(p.Data)), took)
 	dn.counters.Times.Syncs.Add(1, took)
-	dn.counters.BlocksWritten.Add(1)
 	dn.latency.latencyMeterForDisk(replica.Storage).add(2, took)
-	dn.reportReplica(replica)
+	r.reportWrittenReplica(replica)
 	return nil
 }
 
@@ -108,17 +99,13 @@ func (r *blockReceiver) forwardSmallBlock(packets []byte) *forwardedBlock {
 	}
 	next := &r.req.Targets[0]
 	p := &forwardedBlock{s: r, addr: transferAddr(&next.Node)}
-	fwd := *r.req
-	fwd.Targets = r.req.Targets[1:]
-	fwd.StorageType, fwd.StorageID = next.Type, next.Storage
-	self := r.dn.ID()
-	fwd.Source = &self
+	fwd := r.mirrorRequest()
 	begun := time.Now()
 	send := func() error {
 		if err := p.conn.Net.SetDeadline(begun.Add(r.mirrorTimeout())); err != nil {
 			return err
 		}
-		return p.conn.SendSmallBlock(&fwd, func(dst []byte) []byte { return append(dst, packets...) })
+		return p.conn.SendSmallBlock(fwd, func(dst []byte) []byte { return append(dst, packets...) })
 	}
 	// The next DataNode may have closed a pooled connection, so try another one if sending fails. A
 	// failure after the send is not retried here; the client then abandons the block.
@@ -167,7 +154,7 @@ func (b *forwardedBlock) awaitResponse() ([]datatransfer.Status, *datatransfer.R
 		b.s.dn.mirrorPool.Put(b.addr, b.conn)
 	}
 	if err != nil {
-		return nil, &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: link, Message: fmt.Sprintf("write to %s: %v", link, err)}
+		return nil, newMirrorFailure("write to", link, err)
 	}
 	return ack.Replies, nil
 }

@@ -90,6 +90,13 @@ func TestSmallBlockWriteIdentifiesFailedNode(t *testing.T) {
 	require.Equal(t, "127.0.0.1:1", resp.FirstBadLink)
 }
 
+func TestRestartingDataNodeRejectsSmallBlock(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	close(nodes[0].upgrade.restarting) // as ShutdownForUpgrade does while it waits for other writers
+	resp, _ := sendSmallBlock(t, dialDataNode(t, nodes[0]), newBlockWithUniqueID(), []byte("x"), nodes)
+	require.ErrorContains(t, resp.Err(), "restarting for an upgrade")
+}
+
 // A small block that fails checksum verification is stored on no node.
 func TestCorruptSmallBlockIsRejected(t *testing.T) {
 	_, nodes := startCluster(t, 2)

@@ -44,7 +44,7 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 	p := &pipeline{dn: dn, req: q, up: c}
 	p.isCopy = q.Client == "" || q.Stage == datatransfer.StageTransferRBW || q.Stage == datatransfer.StageTransferFinalized
 	p.isTransfer = p.isCopy && q.Client != ""
-	err := cmp.Or(dn.checkBlockPoolID(q.Block), dn.checkNotRestarting())
+	err := dn.admitWrite(q)
 	if err == nil {
 		err = p.authorizeWrite()
 	}
@@ -62,7 +62,7 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 	}
 	if errResp := p.connectMirror(); errResp != nil {
 		p.deleteReplicaAfterFailedSetup()
-		return errors.Join(fmt.Errorf("datanode: pipeline to %s: %s", errResp.FirstBadLink, errResp.Message), dn.sendResponse(c, errResp))
+		return p.reportMirrorFailure(errResp)
 	}
 	if p.down != nil {
 		defer dn.tasks.closeConn(p.down.Net)
@@ -78,6 +78,40 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 		}
 	}
 	return p.run()
+}
+
+// admitWrite rejects a WRITE_BLOCK that this DataNode must neither store nor forward.
+func (dn *DataNode) admitWrite(q *datatransfer.WriteRequest) error {
+	return cmp.Or(dn.checkBlockPoolID(q.Block), dn.checkNotRestarting())
+}
+
+// mirrorRequest returns the request for the next node, which must exist.
+func (p *pipeline) mirrorRequest() *datatransfer.WriteRequest {
+	next, q := &p.req.Targets[0], *p.req
+	q.Targets = q.Targets[1:]
+	q.StorageType, q.StorageID = next.Type, next.Storage
+	q.Source = new(p.dn.ID())
+	return &q
+}
+
+// reportMirrorFailure sends the writer resp, which names a failed downstream node.
+func (p *pipeline) reportMirrorFailure(resp *datatransfer.Response) error {
+	p.dn.counters.MirrorFailures.Add(1)
+	return errors.Join(fmt.Errorf("datanode: pipeline to %s: %s", resp.FirstBadLink, resp.Message), p.dn.sendResponse(p.up, resp))
+}
+
+// newMirrorFailure returns the response that blames the DataNode at addr for a failed action.
+func newMirrorFailure(action, addr string, err error) *datatransfer.Response {
+	return &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: addr, Message: fmt.Sprintf("%s %s: %v", action, addr, err)}
+}
+
+// createOptions returns the options of a new replica that do not depend on the request's stage.
+func (p *pipeline) createOptions() blockstore.CreateOptions {
+	q := p.req
+	return blockstore.CreateOptions{
+		Block: q.Block.Block, Type: q.StorageType, Storage: q.StorageID,
+		Checksum: q.Checksum.Type, BytesPerChecksum: int(q.Checksum.BytesPer),
+	}
 }
 
 // openReplica prepares the replica for the request's stage. After CLOSE_RECOVERY the replica is
@@ -101,10 +135,8 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	switch {
 	case p.isCopy || q.Stage == datatransfer.StageSetupCreate:
 		p.replicaExisted = false
-		o := blockstore.CreateOptions{
-			Block: q.Block.Block, Temporary: p.isCopy, Replace: p.isTransfer, Type: q.StorageType, Storage: q.StorageID, Expected: q.Block.Length,
-			Checksum: q.Checksum.Type, BytesPerChecksum: int(q.Checksum.BytesPer),
-		}
+		o := p.createOptions()
+		o.Temporary, o.Replace, o.Expected = p.isCopy, p.isTransfer, q.Block.Length
 		o.Block.GenStamp = newStamp
 		if old, ok := store.Get(o.Block.ID); ok && old.State == dfs.ReplicaRUR {
 			// Block recovery left out the existing replica because it was too short. Keep that
@@ -149,35 +181,30 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 	if len(p.req.Targets) == 0 {
 		return nil
 	}
-	next := &p.req.Targets[0]
-	addr := transferAddr(&next.Node)
+	addr := transferAddr(&p.req.Targets[0].Node)
 	fail := func(err error) *datatransfer.Response {
 		if p.down != nil {
 			p.dn.tasks.closeConn(p.down.Net)
 			p.down = nil
 		}
-		return &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: addr, Message: fmt.Sprintf("connect to %s: %v", addr, err)}
+		return newMirrorFailure("connect to", addr, err)
 	}
 	nc, err := p.dn.dial(addr)
 	if err != nil {
 		return fail(err)
 	}
 	p.down = datatransfer.NewConn(nc)
-	fwd := *p.req
-	fwd.Targets = p.req.Targets[1:]
-	fwd.StorageType, fwd.StorageID = next.Type, next.Storage
-	self := p.dn.ID()
-	fwd.Source = &self
+	fwd := p.mirrorRequest()
 	if err := nc.SetDeadline(time.Now().Add(p.mirrorTimeout())); err != nil {
 		return fail(err)
 	}
 	if p.isCopy {
-		if err := p.down.SendRequest(&fwd); err != nil {
+		if err := p.down.SendRequest(fwd); err != nil {
 			return fail(err)
 		}
 		return nil
 	}
-	resp, err := p.down.Call(&fwd)
+	resp, err := p.down.Call(fwd)
 	if err != nil {
 		return fail(err)
 	}
@@ -239,7 +266,12 @@ func (p *pipeline) finalizeReplica() error {
 	if err != nil {
 		return err
 	}
+	p.reportWrittenReplica(r)
+	return nil
+}
+
+// reportWrittenReplica counts a replica whose write has ended, and reports it to the NameNodes.
+func (p *pipeline) reportWrittenReplica(r blockstore.Replica) {
 	p.dn.counters.BlocksWritten.Add(1)
 	p.dn.reportReplica(r)
-	return nil
 }
