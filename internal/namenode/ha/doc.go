@@ -44,15 +44,17 @@
 //   - FirstIndex returns the last index, which leaves the log's compaction to the checkpointer
 //     (TestLaggingPeerInstallsSnapshot).
 //
-// Three save time:
+// Three save time. The figures are from their tests, in virtual time, with and without them:
 //
 //   - A leader's StoreLogs returns before the sync, and outgoing commit indexes are capped instead.
-//     A commit then waits for one sync, not for two in sequence (TestCommitWaitsForOneDiskSync).
+//     A commit then waits for one sync, not for two in sequence: 4.1 ms instead of 8.1 ms if a sync
+//     takes 4 ms (TestCommitWaitsForOneDiskSync).
 //   - A follower fetches the commit index, and sends itself an AppendEntries in the leader's name.
-//     An observer's read then does not wait for raft's commit timeout
-//     (TestFollowerFetchesCommitIndex).
-//   - A peer that sees the leader exit sends itself TimeoutNow. A failover then does not wait for
-//     the election timeout (TestFastFailoverWithStalePooledConnections).
+//     An observer's read after a write then waits for 0.5 ms at most, instead of 20 to 40 ms for
+//     raft's commit timeout (TestFollowerFetchesCommitIndex).
+//   - A peer that sees the leader exit sends itself TimeoutNow. A failover then takes 4 ms instead
+//     of 1.4 to 2.5 election timeouts, which is 1 to 2 s by default
+//     (TestFastFailoverWithStalePooledConnections).
 //
 // # Fencing
 //
