@@ -22,7 +22,7 @@ type activeFault struct {
 // injectFault starts the fault f on the server s.
 func (c *cluster) injectFault(f fault, s *server) (activeFault, error) {
 	rng := rand.New(rand.NewPCG(f.seed, 0))
-	restart := func(context.Context) error { return s.start() }
+	restart := func(context.Context) error { return s.Start("run") }
 	switch f.kind {
 	case kill:
 		s.Kill()
@@ -37,7 +37,7 @@ func (c *cluster) injectFault(f fault, s *server) (activeFault, error) {
 		return c.removeDisk(s, s.disks[rng.IntN(len(s.disks))])
 	case nodeLoss:
 		s.Kill()
-		return activeFault{"lost with all disks", restart}, os.RemoveAll(filepath.Join(c.dir, s.Name))
+		return activeFault{"lost with all disks", restart}, os.RemoveAll(s.Dir)
 	}
 	return activeFault{}, fmt.Errorf("unknown fault %q", f.kind)
 }
@@ -45,7 +45,7 @@ func (c *cluster) injectFault(f fault, s *server) (activeFault, error) {
 // partition starts a random network partition. It cuts s off from all hosts (in one or both
 // directions), from the DataNodes, or from the NameNodes.
 func (c *cluster) partition(s *server, rng *rand.Rand) activeFault {
-	everyone := append(serverNames(c.servers()), clientHost)
+	everyone := append(serverNames(c.Servers()), clientHost)
 	shapes := []struct {
 		description string
 		peers       []string
@@ -54,8 +54,8 @@ func (c *cluster) partition(s *server, rng *rand.Rand) activeFault {
 		{"cut off", everyone, true, true},
 		{"can't receive", everyone, true, false},
 		{"can't send", everyone, false, true},
-		{"cut off from DataNodes", serverNames(c.dataNodes), true, true},
-		{"cut off from NameNodes", serverNames(c.nameNodes), true, true},
+		{"cut off from DataNodes", serverNames(c.DataNodes), true, true},
+		{"cut off from NameNodes", serverNames(c.NameNodes), true, true},
 	}
 	if slices.Equal(c.nameNodes, []*server{s}) {
 		shapes = shapes[:len(shapes)-1]
@@ -77,7 +77,7 @@ func (c *cluster) partition(s *server, rng *rand.Rand) activeFault {
 	}}
 }
 
-func serverNames(servers []*server) (names []string) {
+func serverNames(servers []*process.Server) (names []string) {
 	for _, s := range servers {
 		names = append(names, s.Name)
 	}
@@ -102,7 +102,7 @@ func (c *cluster) removeDisk(s *server, disk string) (activeFault, error) {
 		if err := os.RemoveAll(removed); err != nil {
 			return err
 		}
-		return s.start()
+		return s.Start("run")
 	}
 	return activeFault{filepath.Base(disk) + " lost", replace}, os.Rename(disk, removed)
 }

@@ -2,15 +2,9 @@ package crashtest
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
-	"redoubt/dfs"
-	"redoubt/internal/backoff"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/wire/control"
 )
@@ -29,69 +23,25 @@ type clusterFailure struct{ error }
 // waitUntil polls check until it returns nil. It returns a clusterFailure if that takes too long or
 // a server exits.
 func (c *cluster) waitUntil(ctx context.Context, check func(context.Context) error) error {
-	limited, cancel := context.WithTimeout(ctx, recoveryTimeout)
-	defer cancel()
-	var last error
-	for {
-		if err := c.checkNoServerCrashed(); err != nil {
-			return err
-		}
-		err := check(limited)
-		if err == nil {
-			return nil
-		}
-		if last == nil || limited.Err() == nil {
-			last = err
-		}
-		if backoff.Sleep(limited, pollInterval) != nil {
-			break
-		}
+	err := c.WaitUntil(ctx, recoveryTimeout, check)
+	if err != nil && ctx.Err() == nil {
+		return clusterFailure{err}
 	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return clusterFailure{fmt.Errorf("after %v: %w", recoveryTimeout, last)}
+	return err
 }
 
 // checkNoServerCrashed returns a clusterFailure if a server has exited without being killed.
 func (c *cluster) checkNoServerCrashed() error {
-	for _, s := range c.servers() {
-		if err := s.Err(); err != nil {
-			return clusterFailure{err}
-		}
+	if err := c.Err(); err != nil {
+		return clusterFailure{err}
 	}
 	return nil
-}
-
-// findActiveNameNode returns the index and the metrics of the active NameNode. Don't call it while
-// a NameNode process is suspended.
-func (c *cluster) findActiveNameNode(ctx context.Context) (int, map[string]int64, error) {
-	for i, s := range c.nameNodes {
-		metrics, err := process.FetchMetrics(ctx, "http://"+s.httpAddr)
-		if err == nil && metrics["active"] == 1 {
-			return i, metrics, nil
-		}
-	}
-	return 0, nil, errors.New("no NameNode is active")
 }
 
 // checkDataNodesReported returns an error unless every DataNode is live and has sent a block report
 // since it started.
 func (c *cluster) checkDataNodesReported(ctx context.Context) error {
-	live, err := c.admin.Admin().DataNodeReport(ctx, dfs.ReportLive)
-	if err != nil {
-		return err
-	}
-	for _, s := range c.dataNodes {
-		reported := slices.ContainsFunc(live, func(d dfs.DataNodeInfo) bool {
-			return strings.HasSuffix(s.rpcAddr, ":"+strconv.Itoa(int(d.IPCPort))) &&
-				d.LastReport >= s.started.UnixMilli()
-		})
-		if !reported {
-			return fmt.Errorf("%s has not reported to the active NameNode", s.Name)
-		}
-	}
-	return nil
+	return process.CheckBlockReports(ctx, c.admin, c.DataNodes...)
 }
 
 // pendingRepairMetrics are the NameNode's metrics that are all zero in a healthy cluster.
@@ -121,7 +71,7 @@ func (c *cluster) checkRedundancy(ctx context.Context) error {
 			return err
 		}
 	}
-	_, metrics, err := c.findActiveNameNode(ctx)
+	_, metrics, err := c.FindActiveNameNode(ctx)
 	if err != nil {
 		return err
 	}
@@ -151,5 +101,5 @@ func (c *cluster) checkRAIDArrayHealthy(ctx context.Context, s *server) error {
 }
 
 func (c *cluster) newRAIDAdminClient(s *server) *control.ArrayClient {
-	return control.NewArrayClient(control.ClientConfig{Addr: s.rpcAddr, User: c.user})
+	return control.NewArrayClient(control.ClientConfig{Addr: s.RPCAddr, User: c.user})
 }

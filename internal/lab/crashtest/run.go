@@ -10,7 +10,6 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
-	"redoubt/internal/lab/process"
 	"redoubt/internal/lab/workload"
 )
 
@@ -72,7 +71,7 @@ func runTest(ctx context.Context, o *options, dir, user string, p *progress) (*h
 		return nil, err
 	}
 
-	h := newHistory(serverNames(c.servers()))
+	h := newHistory(serverNames(c.Servers()))
 	p.showStatsFrom(h)
 	r := &runner{options: o, cluster: c, workload: w, history: h, progress: p}
 	r.driver = w.StartDriver(ctx, o.seed, clients, h.recordOp)
@@ -125,7 +124,7 @@ func (r *runner) runRounds(ctx context.Context) error {
 // checkParityGroupsExist returns an error until a parity group has been encoded. Faults injected
 // earlier would test only replication.
 func (r *runner) checkParityGroupsExist(ctx context.Context) error {
-	_, metrics, err := r.cluster.findActiveNameNode(ctx)
+	_, metrics, err := r.cluster.FindActiveNameNode(ctx)
 	if err == nil && metrics["parity_groups"] == 0 {
 		return errors.New("no parity group has been encoded")
 	}
@@ -147,7 +146,7 @@ func (r *runner) waitForSuccessfulOps(ctx context.Context) error {
 func (r *runner) injectFaults(ctx context.Context, faults []fault, round *round) error {
 	var active int
 	err := r.cluster.waitUntil(ctx, func(ctx context.Context) (err error) {
-		active, _, err = r.cluster.findActiveNameNode(ctx)
+		active, _, err = r.cluster.FindActiveNameNode(ctx)
 		return err
 	})
 	if err != nil {
@@ -254,7 +253,7 @@ func (r *runner) recoverAndVerify(ctx context.Context, round *round) error {
 func (r *runner) countReplayedTransactions(ctx context.Context, round *round) error {
 	for _, s := range round.restarted {
 		err := r.cluster.waitUntil(ctx, func(ctx context.Context) error {
-			metrics, err := process.FetchMetrics(ctx, "http://"+s.httpAddr)
+			metrics, err := s.FetchMetrics(ctx)
 			replayed, ok := metrics["replayed_transactions"]
 			if err == nil && !ok {
 				err = fmt.Errorf("%s is still starting", s.Name)

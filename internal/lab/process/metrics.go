@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// FetchMetrics returns the metrics of the NameNode at the given base URL. A key is a metric's name
-// without the prefix "redoubt_namenode_", followed by its labels: blocks{state="missing"}.
-func FetchMetrics(ctx context.Context, url string) (map[string]int64, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/metrics", nil)
+// FetchMetrics returns the metrics of a NameNode. A key is a metric's name without the prefix
+// "redoubt_namenode_", followed by its labels: blocks{state="missing"}.
+func (s *Server) FetchMetrics(ctx context.Context) (map[string]int64, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.HTTPAddr+"/metrics", nil)
 	if err != nil {
 		return nil, err
 	}

@@ -1,14 +1,12 @@
 // Package process runs NameNodes and DataNodes as child processes, for the commands and tests that
 // inject faults into real servers. A child can be killed, paused and cut off from the network, and
-// it does not outlive its parent.
+// it does not outlive its parent. Cluster chooses the servers' addresses, directories and settings,
+// and starts them in order.
 package process
 
 import (
-	"bufio"
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,52 +19,35 @@ import (
 // Process is a child process that can be killed and started again. It is not safe for concurrent
 // use.
 type Process struct {
-	Name string
-	Path string   // the program; empty means the running executable
-	Args []string // the program's arguments
-	Log  string   // file to which the standard error is appended
+	Name    string
+	Command []string // the program and its arguments
+	Log     string   // file to which the output is appended
 
 	child *child // nil before Start and after Kill
 }
 
 // child is one execution of a Process.
 type child struct {
-	cmd     *exec.Cmd
-	printed chan struct{} // closed once the first line of output has been read
-	line    string        // first line of the standard output; empty if there is none
-	exited  chan struct{} // closed when cmd.ProcessState is set
+	cmd    *exec.Cmd
+	exited chan struct{} // closed when cmd.ProcessState is set
 }
 
 // Start starts the process. It does not wait until the server is ready.
-func (p *Process) Start() (err error) {
-	path := p.Path
-	if path == "" {
-		if path, err = os.Executable(); err != nil {
-			return err
-		}
-	}
+func (p *Process) Start() error {
 	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	c := &child{
-		cmd:     exec.Command(path, p.Args...),
-		printed: make(chan struct{}),
-		exited:  make(chan struct{}),
-	}
-	c.cmd.Stderr = log
+	c := &child{cmd: exec.Command(p.Command[0], p.Command[1:]...), exited: make(chan struct{})}
+	c.cmd.Stdout, c.cmd.Stderr = log, log
 	c.cmd.SysProcAttr = childAttributes()
 	// Nothing is written to this pipe. The child reads EOF from it when this process exits.
 	if _, err := c.cmd.StdinPipe(); err != nil {
 		return err
 	}
-	stdout, err := c.cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
 	started := make(chan error)
-	go c.run(stdout, started)
+	go c.run(started)
 	if err := <-started; err != nil {
 		return fmt.Errorf("%s: %w", p.Name, err)
 	}
@@ -75,7 +56,7 @@ func (p *Process) Start() (err error) {
 }
 
 // run starts the child, sends the result to started, and waits until the child exits.
-func (c *child) run(stdout io.Reader, started chan<- error) {
+func (c *child) run(started chan<- error) {
 	// Linux sends the parent-death signal when the thread that started the child exits.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -84,26 +65,17 @@ func (c *child) run(stdout io.Reader, started chan<- error) {
 	if err != nil {
 		return
 	}
-	c.line, _ = bufio.NewReader(stdout).ReadString('\n') // an error means that the child is exiting
-	close(c.printed)
-	_, _ = io.Copy(io.Discard, stdout)
 	_ = c.cmd.Wait() // ProcessState holds the result
 	close(c.exited)
 }
 
-// WaitForAddrs waits until the server is ready and returns its listen addresses, which it prints as
-// its first line of output.
-func (p *Process) WaitForAddrs(ctx context.Context) ([]string, error) {
-	select {
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	case <-p.child.printed:
+// executable returns the path of the running program.
+func executable() string {
+	path, err := os.Executable()
+	if err != nil {
+		return os.Args[0]
 	}
-	if p.child.line == "" {
-		<-p.child.exited
-		return nil, p.Err()
-	}
-	return strings.Fields(p.child.line), nil
+	return path
 }
 
 // Pid returns the process ID. The process must have been started.

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "starting\nport in use")
 		os.Exit(3)
 	case "pause-child":
-		p := &Process{Args: []string{"serve"}, Log: os.DevNull}
+		p := &Process{Command: []string{executable(), "serve"}, Log: os.DevNull}
 		if p.Start() != nil || p.Pause() != nil {
 			os.Exit(1)
 		}
@@ -37,10 +37,20 @@ func TestMain(m *testing.M) {
 }
 
 func startChild(t *testing.T, role string) *Process {
-	p := &Process{Name: "dn1", Args: []string{role}, Log: filepath.Join(t.TempDir(), "log")}
+	p := &Process{Name: "dn1", Command: []string{executable(), role}, Log: filepath.Join(t.TempDir(), "log")}
 	require.NoError(t, p.Start())
 	t.Cleanup(p.Kill)
 	return p
+}
+
+// waitForPid returns the process ID that a child prints.
+func waitForPid(t *testing.T, p *Process) string {
+	var log []byte
+	require.Eventually(t, func() bool {
+		log, _ = os.ReadFile(p.Log)
+		return strings.HasSuffix(string(log), "\n")
+	}, time.Minute, 10*time.Millisecond)
+	return strings.TrimSpace(string(log))
 }
 
 // waitForState waits until a process is in one of the given states of proc(5). A process that is
@@ -61,31 +71,28 @@ func waitForState(t *testing.T, pid, states string) {
 
 func TestPauseResumeAndKill(t *testing.T) {
 	p := startChild(t, "serve")
-	pid, err := p.WaitForAddrs(t.Context())
-	require.NoError(t, err)
+	pid := waitForPid(t, p)
 	require.NoError(t, p.Pause())
-	waitForState(t, pid[0], "T")
+	waitForState(t, pid, "T")
 	assert.True(t, p.IsRunning())
 	require.NoError(t, p.Resume())
-	waitForState(t, pid[0], "S")
+	waitForState(t, pid, "S")
 	p.Kill()
-	assert.NoDirExists(t, "/proc/"+pid[0])
+	assert.NoDirExists(t, "/proc/"+pid)
 	assert.False(t, p.IsRunning())
 	assert.NoError(t, p.Err(), "a process that was killed has not exited by itself")
 }
 
 func TestCrashIsReported(t *testing.T) {
 	p := startChild(t, "crash")
-	_, err := p.WaitForAddrs(t.Context())
-	assert.EqualError(t, err, "dn1 stopped (exit status 3): port in use")
-	assert.Equal(t, err, p.Err())
+	<-p.child.exited
+	assert.EqualError(t, p.Err(), "dn1 stopped (exit status 3): port in use")
 }
 
 func TestPausedChildDiesWithItsParent(t *testing.T) {
 	parent := startChild(t, "pause-child")
-	pid, err := parent.WaitForAddrs(t.Context())
-	require.NoError(t, err)
-	waitForState(t, pid[0], "T")
+	pid := waitForPid(t, parent)
+	waitForState(t, pid, "T")
 	parent.Kill()
-	waitForState(t, pid[0], "XZ")
+	waitForState(t, pid, "XZ")
 }

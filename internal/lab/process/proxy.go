@@ -67,12 +67,6 @@ func (p *Proxy) AddHost(name string, addrs ...string) {
 	}
 }
 
-// ServerFlags returns the command-line flags that make a child server connect through the proxy,
-// under the given host name.
-func (p *Proxy) ServerFlags(name string) []string {
-	return []string{"--proxy", p.listener.Addr().String(), "--name", name}
-}
-
 // Dialer returns a function that connects through p as the named host.
 func (p *Proxy) Dialer(name string) DialFunc {
 	return newProxyDialer(p.listener.Addr().String(), name)

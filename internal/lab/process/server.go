@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/commands/namenodecmd"
 	"redoubt/internal/config/dnconfig"
 	"redoubt/internal/config/nnconfig"
 	datanode "redoubt/internal/datanode/server"
@@ -35,26 +36,26 @@ func FastTimingSettings() []string {
 	}
 }
 
-// SettingsToFlags returns a -D flag for each KEY=VALUE setting.
-func SettingsToFlags(settings ...string) []string {
-	var args []string
-	for _, s := range settings {
-		args = append(args, "-D", s)
-	}
-	return args
-}
-
-// RunServer implements "fs lab-server", which runs one NameNode or DataNode as a child of another
-// fs command. It ignores the machine's Hadoop configuration. A DataNode prints its data transfer
-// and RPC addresses when it is ready. The server stops when the standard input is closed.
+// RunServer implements "fs lab-server namenode|datanode COMMAND", which stands in for those programs
+// in a child of another fs command. It ignores the machine's Hadoop configuration. The command "run"
+// stops when the standard input is closed.
 func RunServer(ctx context.Context, e *cli.Env, args []string) int {
+	noEnv := func(string) (string, bool) { return "", false }
+	if len(args) > 1 && args[0] == "namenode" && args[1] != "run" {
+		app := namenodecmd.New(nil)
+		app.Stdin, app.Stdout, app.Stderr, app.LookupEnv = e.Stdin, e.Stdout, e.Stderr, noEnv
+		return app.Run(ctx, args[1:])
+	}
 	flags := pflag.NewFlagSet("fs "+ServerCommand, pflag.ContinueOnError)
 	flags.SetOutput(e.Stderr)
-	isNameNode := flags.Bool("namenode", false, "run a NameNode instead of a DataNode")
 	proxy := flags.String("proxy", "", "connect to other servers through the proxy at `HOST:PORT`")
 	name := flags.String("name", "", "the `NAME` by which the proxy knows this server")
 	settings := flags.StringArrayP("define", "D", nil, "set a property with `KEY=VALUE`")
-	if code, done := e.ParseFlags(flags, args); done {
+	if len(args) < 2 {
+		fmt.Fprintf(e.Stderr, "usage: %s namenode|datanode run\n", flags.Name())
+		return cli.ExitUsage
+	}
+	if code, done := e.ParseFlags(flags, args[2:]); done {
 		return code
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -68,10 +69,9 @@ func RunServer(ctx context.Context, e *cli.Env, args []string) int {
 		dial = newProxyDialer(*proxy, *name)
 	}
 	start := startDataNode
-	if *isNameNode {
+	if args[0] == "namenode" {
 		start = startNameNode
 	}
-	noEnv := func(string) (string, bool) { return "", false }
 	s, err := start(ctx, e, site.Sources{Set: *settings, LookupEnv: noEnv}, dial)
 	if err == nil {
 		select {
@@ -122,10 +122,5 @@ func startDataNode(ctx context.Context, e *cli.Env, src site.Sources, dial DialF
 	}
 	cfg.DataNode.Superuser = e.User
 	cfg.DataNode.Dial = dial
-	s, err := datanode.Start(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
-	fmt.Fprintln(e.Stdout, s.TransferAddr(), s.RPCAddr())
-	return s, nil
+	return datanode.Start(ctx, cfg)
 }

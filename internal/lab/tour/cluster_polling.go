@@ -8,7 +8,6 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/lab/process"
 )
 
 // pollUntil calls cond until it returns true, for at most 45 seconds.
@@ -39,7 +38,7 @@ type parityStats struct{ groups, members, candidates, forming, degraded, lost, p
 
 // fetchParityStats reads the parity group metrics from the NameNode's /metrics.
 func (t *tour) fetchParityStats(ctx context.Context) (parityStats, error) {
-	metrics, err := process.FetchMetrics(ctx, t.cl.httpAddr())
+	metrics, err := t.cl.nameNode.FetchMetrics(ctx)
 	if err != nil {
 		return parityStats{}, err
 	}
@@ -48,7 +47,7 @@ func (t *tour) fetchParityStats(ctx context.Context) (parityStats, error) {
 		"degraded": &g.degraded, "lost": &g.lost} {
 		v, ok := metrics["parity_"+name]
 		if !ok {
-			return g, fmt.Errorf("%s/metrics has no parity_%s", t.cl.httpAddr(), name)
+			return g, fmt.Errorf("the NameNode has no metric parity_%s", name)
 		}
 		*to = v
 	}
@@ -65,7 +64,7 @@ func (t *tour) isParityEncoded(ctx context.Context) (bool, error) {
 // isFullyRedundant reports whether all dead DataNodes are detected and redundancy is restored.
 func (t *tour) isFullyRedundant(ctx context.Context) (bool, error) {
 	running := 0
-	for _, p := range t.cl.dataNodes {
+	for _, p := range t.cl.DataNodes {
 		if p.IsRunning() {
 			running++
 		}

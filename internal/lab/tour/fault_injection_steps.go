@@ -16,30 +16,23 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/lab/process"
 	"redoubt/internal/wire/control"
 )
 
 func (t *tour) setUpCluster(ctx context.Context, dir string) error {
 	from := time.Now()
 	var err error
-	if t.cl, err = startCluster(ctx, dir); err != nil {
+	if t.cl, err = newCluster(dir); err != nil {
 		return err
 	}
-	t.c, err = client.Open(client.Config{NameNodes: []string{t.cl.rpc}, User: cli.EffectiveUser(), RetryTimeout: 30 * time.Second,
+	if err := t.cl.Start(ctx); err != nil {
+		return err
+	}
+	t.printf("hdfs://%s: a NameNode and %d DataNodes, one of them with a RAID-5 volume of 4 disks and a spare, in %s",
+		t.cl.nameNode.RPCAddr, len(t.cl.DataNodes), formatElapsed(from))
+	t.c, err = client.Open(client.Config{NameNodes: t.cl.NameNodeAddrs(), User: cli.EffectiveUser(), RetryTimeout: 30 * time.Second,
 		Read: client.ReadConfig{Attempts: 10}})
-	if err != nil {
-		return err
-	}
-	err = pollUntil(ctx, "the DataNodes", func(ctx context.Context) (bool, error) {
-		live, err := t.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
-		return len(live) == len(t.cl.dataNodes), err
-	})
-	t.printf(
-		"hdfs://%s: a NameNode and %d DataNodes, one of them with a RAID-5 volume of 4 disks and a spare, in %s",
-		t.cl.rpc,
-		len(t.cl.dataNodes),
-		formatElapsed(from),
-	)
 	return err
 }
 
@@ -110,18 +103,18 @@ func (t *tour) killDataNodeDuringRead(ctx context.Context) error {
 		return err
 	}
 	t.printf("detected and fully re-replicated in %s; restarting %s", formatElapsed(from), victim.Name)
-	if err := victim.start(ctx); err != nil {
+	if err := victim.Start("run"); err != nil {
 		return err
 	}
 	return pollUntil(ctx, victim.Name, func(ctx context.Context) (bool, error) {
 		live, err := t.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 		return slices.ContainsFunc(live, func(d dfs.DataNodeInfo) bool {
-			return d.TransferAddr() == victim.addr[0]
+			return d.TransferAddr() == victim.TransferAddr
 		}), err
 	})
 }
 
-func (t *tour) killDataNode(at dfs.ReplicaLoc) (*server, error) {
+func (t *tour) killDataNode(at dfs.ReplicaLoc) (*process.Server, error) {
 	addr := at.Node.TransferAddr()
 	p := t.cl.findDataNode(addr)
 	if p == nil {
@@ -147,7 +140,7 @@ func (t *tour) failRAIDArrayDisk(ctx context.Context) error {
 		return err
 	}
 	t.printf("a write detects it: the array continues without the disk, and switches to its spare automatically")
-	admin := control.NewArrayClient(control.ClientConfig{Addr: t.cl.dataNodes[numNonArrayNodes].addr[1]})
+	admin := control.NewArrayClient(control.ClientConfig{Addr: t.cl.arrayNode.RPCAddr})
 	defer admin.Close()
 	var events uint64
 	err := pollUntil(ctx, "the rebuild onto the spare", func(ctx context.Context) (bool, error) {
@@ -211,7 +204,7 @@ func (t *tour) findBlockFile(at dfs.ReplicaLoc, b dfs.Block) (string, error) {
 		return "", fmt.Errorf("block %v is on none of the tour's DataNodes", b)
 	}
 	want, found := "blk_"+strconv.FormatInt(int64(b.ID), 10), ""
-	err := filepath.WalkDir(filepath.Join(t.cl.dir, p.Name), func(path string, d os.DirEntry, err error) error {
+	err := filepath.WalkDir(p.Dir, func(path string, d os.DirEntry, err error) error {
 		if err == nil && d.Name() == want {
 			found = path
 		}
@@ -280,7 +273,7 @@ func (t *tour) killNameNode(ctx context.Context) error {
 	t.cl.nameNode.Kill()
 	before := acked.Load()
 	from := time.Now()
-	err := t.cl.nameNode.start(ctx)
+	err := t.cl.nameNode.Start("run")
 	if err == nil {
 		err = pollUntil(ctx, "writes to continue", func(context.Context) (bool, error) { return acked.Load() >= before+100 || len(errs) > 0, nil })
 	}

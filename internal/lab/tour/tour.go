@@ -58,7 +58,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		err = errors.Join(err, t.c.Close())
 	}
 	if t.cl != nil {
-		t.cl.stop()
+		t.cl.Kill()
 	}
 	if err != nil && ctx.Err() != nil {
 		return cli.ExitInterrupted

@@ -15,13 +15,14 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/lab/process"
 )
 
 // RS-3-2 must survive the loss of two real DataNode processes: during a write, and again after a
 // NameNode kill and the reconstruction of the lost internal blocks.
 func TestKillTwoDataNodesWithErasureCoding(t *testing.T) {
 	setUpKillTest(t)
-	c := startClusterWithSettings(t, 7, func(c *testCluster, id string) string { return c.path(id + "/a") }, "dfs.namenode.redundancy.interval.seconds=1s")
+	c := startCluster(t, 7, "$DIR", "dfs.namenode.redundancy.interval.seconds=1s")
 	ctx := t.Context()
 	cl := c.newClient(t)
 	policy := dfs.SystemECPolicy(2)
@@ -36,8 +37,8 @@ func TestKillTwoDataNodesWithErasureCoding(t *testing.T) {
 		located, err := cl.BlockLocations(ctx, "/f", 0, 1)
 		require.NoError(t, err)
 		for _, l := range located.Last.Locs[:2] {
-			c.dataNodes[slices.IndexFunc(c.dataNodes, func(p *serverProcess) bool {
-				version, err := os.ReadFile(c.path(p.Name + "/a/current/VERSION"))
+			c.DataNodes[slices.IndexFunc(c.DataNodes, func(p *process.Server) bool {
+				version, err := os.ReadFile(p.Dir + "/current/VERSION")
 				return err == nil && strings.Contains(string(version), l.Storage)
 			})].Kill()
 		}
@@ -57,7 +58,7 @@ func TestKillTwoDataNodesWithErasureCoding(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
 	c.nameNode.Kill()
-	c.nameNode.start(t)
+	restart(t, c.nameNode)
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, cl, 5)
 	check()

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
+	"redoubt/internal/lab/process"
 	"redoubt/internal/test/long"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
@@ -58,20 +59,20 @@ type leaderFault struct {
 
 var leaderFaults = []leaderFault{
 	{"killed", func(g *haCluster, t *testing.T, i int) func() {
-		g.nameNodes[i].Kill()
-		return func() { g.nameNodes[i].start(t) }
+		g.NameNodes[i].Kill()
+		return func() { restart(t, g.NameNodes[i]) }
 	}, false},
 	{"stopped", func(g *haCluster, t *testing.T, i int) func() {
-		require.NoError(t, g.nameNodes[i].Pause())
-		return func() { require.NoError(t, g.nameNodes[i].Resume()) }
+		require.NoError(t, g.NameNodes[i].Pause())
+		return func() { require.NoError(t, g.NameNodes[i].Resume()) }
 	}, true},
 	{"cut off", func(g *haCluster, t *testing.T, i int) func() {
 		g.network.disconnect(t, i+1)
 		return func() { g.network.reconnect(t, i+1) }
 	}, true},
 	{"ended in order", func(g *haCluster, t *testing.T, i int) func() {
-		g.nameNodes[i].terminate(t)
-		return func() { g.nameNodes[i].start(t) }
+		require.NoError(t, g.NameNodes[i].Terminate())
+		return func() { restart(t, g.NameNodes[i]) }
 	}, false},
 }
 
@@ -136,10 +137,10 @@ func TestFailoverWithJournalNode(t *testing.T) {
 	l := startLoad(t, g.testCluster, "HOT")
 	for range long.CaseCount(1, 2) {
 		l.waitForMoreAckedOps(t, 15)
-		for _, p := range []*serverProcess{g.nameNodes[g.waitForLeader(t)], g.journalNode} {
+		for _, p := range []*process.Process{&g.NameNodes[g.waitForLeader(t)].Process, &g.journalNode.Process} {
 			p.Kill()
 			l.waitForMoreAckedOps(t, 20) // the workload must progress while the node is down
-			p.start(t)
+			require.NoError(t, p.Start())
 			l.waitForMoreAckedOps(t, 10)
 		}
 	}
@@ -162,7 +163,7 @@ func (h *haCluster) newStaleReadProbe(t *testing.T, cl *client.Client, at int, p
 	require.NoError(t, f.Close())
 	w := &staleReadProbe{path: path}
 	for range 8 {
-		c, err := dialNameNode(t.Context(), t, h.rpcAddrs[at])
+		c, err := dialNameNode(t.Context(), t, h.NameNodeAddrs()[at])
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		w.conns = append(w.conns, c)

@@ -48,15 +48,15 @@ func setUpKillTest(t *testing.T) {
 // restarts it on the same directory. No acknowledged change may be lost.
 func TestKillMinicluster(t *testing.T) {
 	setUpKillTest(t)
-	c := startMinicluster(t, 4)
+	c, minicluster := startMinicluster(t, 4)
 	super := c.newClient(t)
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, super, 4)
 	l := startLoad(t, c, "HOT")
 	for range cmp.Or(*restarts, long.CaseCount(1, 2)) {
 		l.waitForMoreAckedOps(t, 30)
-		c.nameNode.Kill()
-		c.nameNode.start(t)
+		minicluster.Kill()
+		require.NoError(t, minicluster.Start())
 	}
 	l.waitForMoreAckedOps(t, 30)
 	l.Pause()
@@ -70,7 +70,7 @@ func TestKillMinicluster(t *testing.T) {
 // cluster must recover by itself.
 func TestKillUnderLoad(t *testing.T) {
 	setUpKillTest(t)
-	c := startCluster(t, 5)
+	c := startCluster(t, 5, "$DIR/a,$DIR/b")
 	k := &faultInjector{t: t, c: c, rng: rand.New(rand.NewPCG(*seed, 0)), admin: c.newClient(t), count: map[string]int{}}
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, k.admin, 5)
@@ -93,7 +93,7 @@ func TestKillUnderLoad(t *testing.T) {
 
 func (f *faultInjector) verifyCluster() {
 	f.c.waitForNameNode(f.t)
-	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
+	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.DataNodes))
 	f.c.waitForFullRedundancy(f.t, f.admin)
 	f.l.verifyAllFiles(f.t)
 }
@@ -124,44 +124,42 @@ func (f *faultInjector) injectRandomFault() {
 
 func (f *faultInjector) killNameNode() {
 	f.c.nameNode.Kill()
-	f.c.nameNode.start(f.t)
+	restart(f.t, f.c.nameNode)
 	if f.rng.IntN(3) > 0 { // sometimes don't wait, so the next fault hits during startup
 		f.c.waitForNameNode(f.t)
 	}
 }
 
-func (f *faultInjector) killOneDataNode() { f.killDataNodes(f.rng.Perm(len(f.c.dataNodes))[:1]) }
+func (f *faultInjector) killOneDataNode() { f.killDataNodes(f.rng.Perm(len(f.c.DataNodes))[:1]) }
 
-func (f *faultInjector) killTwoDataNodes() { f.killDataNodes(f.rng.Perm(len(f.c.dataNodes))[:2]) }
+func (f *faultInjector) killTwoDataNodes() { f.killDataNodes(f.rng.Perm(len(f.c.DataNodes))[:2]) }
 
 func (f *faultInjector) killDataNodes(victims []int) {
 	for _, i := range victims {
-		f.c.dataNodes[i].Kill()
+		f.c.DataNodes[i].Kill()
 	}
 	if f.rng.IntN(2) == 0 {
 		f.l.waitForMoreAckedOps(f.t, 20) // let the workload run without the killed DataNodes
 	}
 	for _, i := range victims {
-		f.c.dataNodes[i].start(f.t)
+		restart(f.t, f.c.DataNodes[i])
 	}
 }
 
 func (f *faultInjector) killAllDataNodes() {
-	for _, p := range f.c.dataNodes {
+	for _, p := range f.c.DataNodes {
 		p.Kill()
 	}
-	for _, p := range f.c.dataNodes {
-		p.start(f.t)
+	for _, p := range f.c.DataNodes {
+		restart(f.t, p)
 	}
 }
 
 func (f *faultInjector) killAllServers() {
-	for _, p := range append(f.c.dataNodes[:len(f.c.dataNodes):len(f.c.dataNodes)], f.c.nameNode) {
-		p.Kill()
-	}
-	f.c.nameNode.start(f.t)
-	for _, p := range f.c.dataNodes {
-		p.start(f.t)
+	f.c.Kill()
+	restart(f.t, f.c.nameNode)
+	for _, p := range f.c.DataNodes {
+		restart(f.t, p)
 	}
 }
 
@@ -174,8 +172,8 @@ func (f *faultInjector) removeVolume() {
 	f.verifyCluster()
 	f.c.waitForFullRedundancy(f.t, f.admin) // of the files that the verification has closed
 	f.l.Resume()
-	i := f.rng.IntN(len(f.c.dataNodes))
-	volume := f.c.path(fmt.Sprintf("data%d/%c", i+1, 'a'+f.rng.IntN(2)))
+	i := f.rng.IntN(len(f.c.DataNodes))
+	volume := f.c.path(fmt.Sprintf("dn%d/%c", i+1, 'a'+f.rng.IntN(2)))
 	before, err := f.totalCapacity(context.Background())
 	require.NoError(f.t, err)
 	require.NoError(f.t, os.Rename(volume, fmt.Sprintf("%s.pulled%d", volume, f.round)))
@@ -185,14 +183,14 @@ func (f *faultInjector) removeVolume() {
 		now, err := f.totalCapacity(ctx)
 		return err == nil && now < before, fmt.Sprint(now, " of ", before, " bytes, ", err)
 	})
-	require.True(f.t, f.c.dataNodes[i].IsRunning(), "the datanode goes on with its other volume")
+	require.True(f.t, f.c.DataNodes[i].IsRunning(), "the datanode goes on with its other volume")
 	f.l.verifyAllFiles(f.t) // closes the open files, whose last blocks are not repaired before that
 	f.c.waitForFullRedundancy(f.t, f.admin)
-	require.True(f.t, f.c.dataNodes[i].IsRunning())
+	require.True(f.t, f.c.DataNodes[i].IsRunning())
 	f.l.Resume()
-	f.c.dataNodes[i].Kill()
-	f.c.dataNodes[i].start(f.t)
-	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
+	f.c.DataNodes[i].Kill()
+	restart(f.t, f.c.DataNodes[i])
+	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.DataNodes))
 }
 
 // totalCapacity returns the capacity of all live DataNodes, as the NameNode sees it.
@@ -219,7 +217,7 @@ func (f *faultInjector) removeNameDir() {
 	} else {
 		require.NoError(f.t, os.Mkdir(dir, 0o755)) // an empty directory simulates a replaced disk
 	}
-	f.c.nameNode.start(f.t)
+	restart(f.t, f.c.nameNode)
 	f.c.waitForNameNode(f.t)
 	f.l.waitForMoreAckedOps(f.t, 20)
 	// A checkpoint brings both directories back into use.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redoubt/internal/lab/process"
 	"redoubt/internal/test/long"
 )
 
@@ -22,23 +21,21 @@ var raidRounds = flag.Int("killtest.raid", 0, "how many times something is kille
 // and reconstruction. Every acknowledged byte of the RAID-5 files must stay readable while the
 // process is down. The next kill waits for full redundancy.
 func TestKillOneNodeWithRAID5(t *testing.T) {
-	runRAID5KillTest(t, func(c *testCluster, id string) string { return c.path(id + "/a") })
+	runRAID5KillTest(t, "$DIR")
 }
 
 // TestKillOneNodeWithRAID5FilesOnDiskArrays repeats TestKillOneNodeWithRAID5 with DataNodes whose
 // volumes are themselves RAID-5 arrays of three disks.
 func TestKillOneNodeWithRAID5FilesOnDiskArrays(t *testing.T) {
-	runRAID5KillTest(t, func(c *testCluster, id string) string {
-		return fmt.Sprintf("raid5:%s,%s,%s", c.path(id+"/a"), c.path(id+"/b"), c.path(id+"/c"))
-	})
+	runRAID5KillTest(t, "raid5:$DIR/a,$DIR/b,$DIR/c")
 }
 
-func runRAID5KillTest(t *testing.T, dirs func(c *testCluster, id string) string) {
+func runRAID5KillTest(t *testing.T, volumes string) {
 	if *raidRounds == 0 {
 		long.SkipUnlessEnabled(t)
 	}
 	setUpKillTest(t)
-	c := startClusterWithSettings(t, 6, dirs, "redoubt.raid.encode.delay=1s", "redoubt.raid.encode.retry.interval=1s",
+	c := startCluster(t, 6, volumes, "redoubt.raid.encode.delay=1s", "redoubt.raid.encode.retry.interval=1s",
 		"redoubt.raid.exclusion.period=5s", "dfs.namenode.redundancy.interval.seconds=1s")
 	k := &faultInjector{t: t, c: c, rng: rand.New(rand.NewPCG(*seed, 7)), admin: c.newClient(t), count: map[string]int{}}
 	ctx := context.Background()
@@ -71,8 +68,8 @@ func (f *faultInjector) waitForParityGroups() {
 // it and waits for full redundancy.
 func (f *faultInjector) killAndRestartOneServer() {
 	p := f.c.nameNode
-	if i := f.rng.IntN(len(f.c.dataNodes) + 2); i < len(f.c.dataNodes) {
-		p = f.c.dataNodes[i]
+	if i := f.rng.IntN(len(f.c.DataNodes) + 2); i < len(f.c.DataNodes) {
+		p = f.c.DataNodes[i]
 	}
 	f.l.waitForMoreAckedOps(f.t, f.rng.IntN(20)) // kill at a random moment
 	p.Kill()
@@ -82,13 +79,13 @@ func (f *faultInjector) killAndRestartOneServer() {
 		require.Empty(f.t, f.l.workload.VerifyReadable(f.t.Context()))
 		f.l.Resume()
 		if f.rng.IntN(2) == 0 { // sometimes wait until the node's blocks are reconstructed
-			f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes)-1)
+			f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.DataNodes)-1)
 			f.l.waitForMoreAckedOps(f.t, 20)
 		}
 	}
-	p.start(f.t)
+	restart(f.t, p)
 	f.c.waitForNameNode(f.t)
-	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
+	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.DataNodes))
 	f.l.Pause()
 	// An open block that has lost one of its two replicas is repaired only once its file is closed,
 	// which the verification does. Until then the next kill would be a second failure.
@@ -101,7 +98,7 @@ func (f *faultInjector) killAndRestartOneServer() {
 // under-replicated.
 func (f *faultInjector) waitForHealthyParityGroups() {
 	f.c.waitForNameNode(f.t)
-	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.dataNodes))
+	f.c.waitForLiveDataNodes(f.t, f.admin, len(f.c.DataNodes))
 	f.c.waitForFullRedundancy(f.t, f.admin)
 	pollUntil(f.t, 3*time.Minute, "whole groups", func(ctx context.Context) (bool, string) {
 		m := f.c.parityMetrics(ctx)
@@ -111,7 +108,7 @@ func (f *faultInjector) waitForHealthyParityGroups() {
 
 // parityMetrics returns the NameNode's parity group metrics, or none if it does not respond.
 func (c *testCluster) parityMetrics(ctx context.Context) map[string]int64 {
-	all, _ := process.FetchMetrics(ctx, "http://"+c.http)
+	all, _ := c.nameNode.FetchMetrics(ctx)
 	metrics := map[string]int64{}
 	for name, value := range all {
 		if short, ok := strings.CutPrefix(name, "parity_"); ok {

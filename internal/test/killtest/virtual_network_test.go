@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redoubt/internal/lab/process"
 )
 
 // virtualNetwork gives each NameNode its own network namespace, with a link that can be taken down.
@@ -54,8 +56,8 @@ func (n *virtualNetwork) hostAddr(i int) string { return fmt.Sprint(n.prefix, i+
 
 func (n *virtualNetwork) linkName(i int) string { return fmt.Sprint(n.bridge, "-", i) }
 
-// addHost creates host i and returns the command prefix that runs a program on it.
-func (n *virtualNetwork) addHost(t *testing.T, i int) []string {
+// addHost creates host i.
+func (n *virtualNetwork) addHost(t *testing.T, i int) process.Host {
 	space, cable := n.linkName(i), n.linkName(i)
 	n.mustRunIPCommand(t, "netns", "add", space)
 	t.Cleanup(func() { _, _ = runIPCommand("netns", "del", space) }) // deleting the namespace also deletes its end of the link
@@ -64,7 +66,7 @@ func (n *virtualNetwork) addHost(t *testing.T, i int) []string {
 	n.mustRunIPCommand(t, "-n", space, "addr", "add", n.hostAddr(i)+"/24", "dev", "eth0")
 	n.mustRunIPCommand(t, "-n", space, "link", "set", "eth0", "up")
 	n.mustRunIPCommand(t, "-n", space, "link", "set", "lo", "up")
-	return []string{"ip", "netns", "exec", space}
+	return process.Host{IP: n.hostAddr(i), Exec: []string{"ip", "netns", "exec", space}}
 }
 
 // disconnect silently takes down the link of host i.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/user"
 	"path/filepath"
 	"runtime/debug"
@@ -18,7 +17,6 @@ import (
 	"redoubt/internal/backoff"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/namenode"
-	"redoubt/internal/node"
 )
 
 // cluster holds the NameNode processes and the simulated DataNodes of one measurement.
@@ -29,11 +27,11 @@ type cluster struct {
 	identity  dfs.ClusterInfo
 	replicas  int // the number that was generated
 
-	rpcAddrs, httpAddrs, raftAddrs []string
-	servers                        []*process.Process // the first is the active NameNode
-	dataNodes                      []*dataNode
-	byUUID                         map[string]*dataNode
-	tasks                          sync.WaitGroup
+	*process.Cluster                   // the NameNodes; the first is active
+	servers          []*process.Server // the NameNodes that have been started
+	dataNodes        []*dataNode
+	byUUID           map[string]*dataNode
+	tasks            sync.WaitGroup
 
 	// Clients of the superuser, of the owner of the data, and of the bystander.
 	admin, alice, bob *client.Client
@@ -83,14 +81,17 @@ func (c *cluster) path(name ...any) string { return filepath.Join(c.workDir, fmt
 
 // prepare creates the DataNodes, the clients, and the files that the NameNodes start from.
 func (c *cluster) prepare() (err error) {
-	for range c.nameNodes {
-		for _, list := range []*[]string{&c.rpcAddrs, &c.httpAddrs, &c.raftAddrs} {
-			addr, err := node.FreeAddr()
-			if err != nil {
-				return err
-			}
-			*list = append(*list, addr)
-		}
+	// The settings only shorten waits: a DataNode is dead after about 40 seconds.
+	c.Cluster, err = process.NewCluster(process.ClusterConfig{
+		Dir: c.workDir, NameNodes: c.nameNodes, Programs: c.programs,
+		Settings: []string{
+			"dfs.hosts.exclude=" + c.path("exclude"), "net.topology.table.file.name=" + c.path("racks"),
+			"dfs.namenode.safemode.extension=0", "dfs.namenode.safemode.threshold-pct=1",
+			"dfs.namenode.heartbeat.recheck-interval=5000", "dfs.namenode.decommission.interval=3",
+		},
+	})
+	if err != nil {
+		return err
 	}
 	var racks []byte
 	for i := range c.nodes {
@@ -99,42 +100,24 @@ func (c *cluster) prepare() (err error) {
 		racks = fmt.Appendf(racks, "%s /rack%d\n", n.id.IP, i%c.rackCount())
 	}
 	for user, to := range map[string]**client.Client{c.superuser: &c.admin, owner: &c.alice, bystander: &c.bob} {
-		if *to, err = client.Open(client.Config{NameNodes: c.rpcAddrs, User: user}); err != nil {
+		if *to, err = client.Open(client.Config{NameNodes: c.NameNodeAddrs(), User: user}); err != nil {
 			return err
 		}
 	}
 	defer debug.FreeOSMemory()
-	return errors.Join(os.WriteFile(c.path("racks"), racks, 0o600), os.WriteFile(c.path("exclude"), nil, 0o600), c.formatNameDir(c.path("name", 0)))
-}
-
-// listSettings returns the flags of NameNode i. Apart from the addresses, they only shorten waits:
-// a DataNode is dead after about 40 seconds.
-func (c *cluster) listSettings(i int) []string {
-	settings := []string{"dfs.namenode.name.dir=" + c.path("name", i), "dfs.hosts.exclude=" + c.path("exclude"),
-		"net.topology.table.file.name=" + c.path("racks"), "dfs.namenode.safemode.extension=0", "dfs.namenode.safemode.threshold-pct=1",
-		"dfs.namenode.heartbeat.recheck-interval=5000", "dfs.namenode.decommission.interval=3"}
-	if c.nameNodes == 1 {
-		return process.SettingsToFlags(append(settings, "fs.defaultFS=hdfs://"+c.rpcAddrs[0], "dfs.namenode.http-address="+c.httpAddrs[0])...)
-	}
-	settings = append(settings, "fs.defaultFS=hdfs://ns", "dfs.nameservices=ns", "dfs.ha.namenodes.ns=nn0,nn1,nn2", fmt.Sprint("dfs.ha.namenode.id=nn", i))
-	for k := range c.nameNodes {
-		settings = append(settings, fmt.Sprintf("dfs.namenode.rpc-address.ns.nn%d=%s", k, c.rpcAddrs[k]),
-			fmt.Sprintf("dfs.namenode.http-address.ns.nn%d=%s", k, c.httpAddrs[k]), fmt.Sprintf("redoubt.ha.address.ns.nn%d=%s", k, c.raftAddrs[k]))
-	}
-	return process.SettingsToFlags(settings...)
+	return errors.Join(os.WriteFile(c.path("racks"), racks, 0o600), os.WriteFile(c.path("exclude"), nil, 0o600), c.formatNameDir(c.NameNodes[0].Dir))
 }
 
 // startNameNode starts the next NameNode, and waits until it has loaded the namespace.
 func (c *cluster) startNameNode(ctx context.Context) error {
 	i := len(c.servers)
+	p := c.NameNodes[i]
 	if i > 0 {
-		if out, err := exec.CommandContext(ctx, c.program, append([]string{"bootstrapStandby"}, c.listSettings(i)...)...).CombinedOutput(); err != nil {
-			return fmt.Errorf("bootstrapStandby: %w: %s", err, out)
+		if err := p.Run(ctx, "bootstrapStandby"); err != nil {
+			return err
 		}
 	}
-	p := &process.Process{Name: fmt.Sprint("NameNode ", i), Path: c.program, Log: c.path("log", i),
-		Args: append([]string{"run", "--pprof", "--audit-log=none"}, c.listSettings(i)...)}
-	if err := p.Start(); err != nil {
+	if err := p.Start("run", "--pprof", "--audit-log=none"); err != nil {
 		return err
 	}
 	c.servers = append(c.servers, p)
@@ -146,7 +129,7 @@ func (c *cluster) startNameNode(ctx context.Context) error {
 
 // fetchMetrics returns the metrics of NameNode i, or nil.
 func (c *cluster) fetchMetrics(ctx context.Context, i int) map[string]int64 {
-	metrics, _ := process.FetchMetrics(ctx, "http://"+c.httpAddrs[i])
+	metrics, _ := c.NameNodes[i].FetchMetrics(ctx)
 	return metrics
 }
 
@@ -155,10 +138,8 @@ func (c *cluster) waitUntil(ctx context.Context, what string, isDone func() bool
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	for !isDone() {
-		for _, p := range c.servers {
-			if err := p.Err(); err != nil {
-				return err
-			}
+		if err := c.Err(); err != nil {
+			return err
 		}
 		if err := backoff.Sleep(ctx, 100*time.Millisecond+time.Duration(c.nodes)*100*time.Microsecond); err != nil {
 			return fmt.Errorf("waiting until %s: %w", what, err)

@@ -48,7 +48,7 @@ func (c *cluster) newDataNode(i int) *dataNode {
 		n.storages = append(n.storages, dfs.StorageReport{UUID: fmt.Sprintf("DS-%08d-%04d-4000-8000-000000000000", i, v),
 			Type: dfs.StorageDisk, Capacity: 1 << 44, Remaining: 1 << 43})
 	}
-	for _, addr := range c.rpcAddrs {
+	for _, addr := range c.NameNodeAddrs() {
 		n.sessions = append(n.sessions, control.NewNameNodeClient(control.ClientConfig{Addr: addr, User: c.superuser}))
 	}
 	return n

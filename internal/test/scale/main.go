@@ -25,7 +25,7 @@ import (
 
 // options describes one cluster and what to do with it.
 type options struct {
-	program   string // the namenode program
+	programs  string // the directory of the namenode program
 	dir       string // parent of the working directory
 	profiles  string // directory for CPU profiles, or ""
 	nameNodes int
@@ -49,7 +49,7 @@ func main() {
 func runCommand(ctx context.Context, args []string) error {
 	var o options
 	flags := pflag.NewFlagSet("scale", pflag.ContinueOnError)
-	flags.StringVar(&o.program, "namenode", "bin/namenode", "the `PROGRAM` to measure")
+	flags.StringVar(&o.programs, "bin", "bin", "`DIR` with the namenode program to measure")
 	flags.StringVar(&o.dir, "dir", "", "`DIRECTORY` on the disk for the edit log; default: a temporary one")
 	flags.StringVar(&o.profiles, "profiles", "", "write a CPU profile of each step's start to `DIRECTORY`")
 	flags.IntVar(&o.nameNodes, "namenodes", 1, "run: 1, or 3 for two standbys")

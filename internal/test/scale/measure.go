@@ -175,7 +175,7 @@ func forEach(n, goroutines int, fn func(i int) error) error {
 
 // fetchPage returns a page of the active NameNode's HTTP server.
 func (c *cluster) fetchPage(ctx context.Context, path string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.httpAddrs[0]+path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.NameNodes[0].HTTPAddr+path, nil)
 	if err != nil {
 		return nil, err
 	}

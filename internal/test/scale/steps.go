@@ -141,7 +141,7 @@ func (m *measurement) diffSnapshot(ctx context.Context) (err error) {
 
 // dial opens a connection of the data's owner that, unlike a client, never retries a call.
 func (c *cluster) dial(ctx context.Context) (*hadooprpc.Conn, error) {
-	return hadooprpc.Dial(ctx, c.rpcAddrs[0], hadooprpc.Options{User: owner, Protocol: hdfspb.ClientProtocol})
+	return hadooprpc.Dial(ctx, c.NameNodes[0].RPCAddr, hadooprpc.Options{User: owner, Protocol: hdfspb.ClientProtocol})
 }
 
 type ignoredResponse struct{}
@@ -181,7 +181,7 @@ func flood(conns int, method string, req hadooprpc.Marshaler) func(*measurement,
 			},
 		}
 		err := forEach(conns, conns, func(int) error {
-			nc, err := new(net.Dialer).DialContext(ctx, "tcp", m.rpcAddrs[0])
+			nc, err := new(net.Dialer).DialContext(ctx, "tcp", m.NameNodes[0].RPCAddr)
 			if err != nil {
 				return err
 			}

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redoubt/internal/lab/process"
 )
 
 // InstallBinaries builds the named programs and puts them into the directory dir. It also makes
@@ -37,6 +39,19 @@ func InstallBinaries(t testing.TB, dir string, names ...string) {
 		out, err := install.CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}
+}
+
+// KillOnCleanup kills the servers of c when the test ends, and prints the ends of their logs if it
+// has failed.
+func KillOnCleanup(t testing.TB, c *process.Cluster) {
+	t.Cleanup(func() {
+		c.Kill()
+		for _, s := range c.Servers() {
+			if log, err := os.ReadFile(s.Log); t.Failed() && err == nil {
+				t.Logf("the end of %s's log:\n%s", s.Name, log[max(0, len(log)-3000):])
+			}
+		}
+	})
 }
 
 // listSources is a template for go list. It prints the go.mod file, the directory and the embedded

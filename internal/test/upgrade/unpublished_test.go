@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -16,6 +15,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/lab/process"
 	"redoubt/internal/test/testbin"
 )
 
@@ -53,10 +53,10 @@ func (c *cluster) writeSampleFiles(root string) {
 // they have all files and accept new ones.
 func (c *cluster) restartAndVerify(bin string) {
 	before := c.describeTree()
-	for _, s := range slices.Concat(c.dataNodes, c.nameNodes) {
+	for _, s := range slices.Concat(c.DataNodes, c.NameNodes) {
 		require.NoError(c.t, s.Terminate())
 	}
-	for _, s := range c.servers() {
+	for _, s := range c.Servers() {
 		c.start(s, bin, "run")
 	}
 	c.waitUntilReady()
@@ -78,15 +78,13 @@ func readFiles(t *testing.T, dir string) map[string][]byte {
 }
 
 // requireRefusal checks that the NameNode in bin exits with instructions, and changes nothing.
-func (c *cluster) requireRefusal(nn *server, bin string) {
-	dir := filepath.Join(c.dir, nn.Name, "current")
+func (c *cluster) requireRefusal(nn *process.Server, bin string) {
+	dir := filepath.Join(nn.Dir, "current")
 	before := readFiles(c.t, dir)
 	ctx, cancel := context.WithTimeout(c.t.Context(), stepTimeout)
 	defer cancel()
-	args := append([]string{"run"}, nn.flags...)
-	out, err := exec.CommandContext(ctx, filepath.Join(bin, nn.program), args...).CombinedOutput()
-	require.Error(c.t, err)
-	require.Contains(c.t, string(out), "To upgrade, start the NameNode with the older release")
+	nn.Programs = bin
+	require.ErrorContains(c.t, nn.Run(ctx, "run"), "To upgrade, start the NameNode with the older release")
 	require.Equal(c.t, before, readFiles(c.t, dir))
 }
 
@@ -101,20 +99,20 @@ func TestUpgradeFromUnpublishedRelease(t *testing.T) {
 			}
 			old := buildRevision(t, release.revision)
 			t.Run("standalone", func(t *testing.T) {
-				c := startCluster(t, old, "nn")
+				c := startCluster(t, old, 1)
 				c.writeSampleFiles("/old")
-				nn := c.nameNodes[0]
+				nn := c.NameNodes[0]
 				nn.Kill()
 				c.requireRefusal(nn, current)
 				c.start(nn, old, "run") // as the instructions say
 				c.waitUntil("the old release serves again", func() bool {
-					on, err := nn.direct.Admin().SetSafeMode(t.Context(), dfs.SafeModeGet)
+					on, err := c.direct[nn].Admin().SetSafeMode(t.Context(), dfs.SafeModeGet)
 					return err == nil && !on
 				})
 				c.restartAndVerify(current)
 			})
 			t.Run("HA", func(t *testing.T) {
-				c := startCluster(t, old, "nn1", "nn2", "nn3")
+				c := startCluster(t, old, 3)
 				c.writeSampleFiles("/old")
 				c.restartAndVerify(current)
 			})

@@ -26,7 +26,6 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/lab/workload"
-	"redoubt/internal/node"
 	"redoubt/internal/protocol/feature"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
@@ -116,89 +115,35 @@ func buildPreviousRelease(t *testing.T) string {
 	return buildRevision(t, revision)
 }
 
-type server struct {
-	process.Process
-	program string
-	flags   []string
-	rpcAddr string
-	started time.Time
-	direct  *client.Client // talks only to this NameNode
-}
-
 type cluster struct {
-	t                    *testing.T
-	dir                  string // has a subdirectory for each server
-	nameNodes, dataNodes []*server
-	config               client.Config
-	admin                *client.Client
-	succeeded            atomic.Int64 // operations of the load
+	*process.Cluster
+	t         *testing.T
+	config    client.Config
+	admin     *client.Client
+	direct    map[*process.Server]*client.Client // each talks to only one NameNode
+	succeeded atomic.Int64                       // operations of the load
 }
 
-// startCluster starts the given NameNodes and four DataNodes from the programs in bin.
-func startCluster(t *testing.T, bin string, nameNodes ...string) *cluster {
-	dir := t.TempDir()
-	c := &cluster{t: t, dir: dir}
-	c.config = client.Config{RetryTimeout: stepTimeout}
+// startCluster starts the given number of NameNodes and four DataNodes from the programs in bin.
+func startCluster(t *testing.T, bin string, nameNodes int) *cluster {
+	servers, err := process.NewCluster(process.ClusterConfig{
+		Dir: t.TempDir(), NameNodes: nameNodes, DataNodes: 4, Programs: bin,
+		Settings: []string{"dfs.heartbeat.interval=300ms", "dfs.namenode.safemode.extension=0",
+			"dfs.namenode.fs-limits.min-block-size=1k", "dfs.namenode.checkpoint.txns=500"},
+	})
+	require.NoError(t, err)
+	testbin.KillOnCleanup(t, servers)
+	c := &cluster{Cluster: servers, t: t, direct: map[*process.Server]*client.Client{}}
+	c.config = client.Config{NameNodes: c.NameNodeAddrs(), RetryTimeout: stepTimeout}
 	c.config.Write.BestEffort = true // a small cluster may have no spare DataNode
-	freeAddr := func() string {
-		addr, err := node.FreeAddr()
-		require.NoError(t, err)
-		return addr
-	}
-	newServer := func(program, name string) *server {
-		s := &server{program: program, rpcAddr: freeAddr()}
-		s.Name, s.Log = name, filepath.Join(dir, name+".log")
-		t.Cleanup(func() {
-			s.Kill()
-			if log, _ := os.ReadFile(s.Log); t.Failed() {
-				t.Logf("%s:\n%s", name, log[max(0, len(log)-3000):])
-			}
-		})
-		return s
-	}
-	shared := []string{"dfs.heartbeat.interval=300ms", "dfs.namenode.safemode.extension=0",
-		"dfs.namenode.fs-limits.min-block-size=1k", "dfs.namenode.checkpoint.txns=500"}
-	if len(nameNodes) > 1 {
-		shared = append(shared, "fs.defaultFS=hdfs://c", "dfs.nameservices=c",
-			"dfs.ha.namenodes.c="+strings.Join(nameNodes, ","))
-	}
-	for _, name := range nameNodes {
-		s := newServer("namenode", name)
-		s.flags = process.SettingsToFlags("dfs.namenode.name.dir=" + filepath.Join(dir, name))
-		if len(nameNodes) > 1 {
-			s.flags = append(s.flags, process.SettingsToFlags("dfs.ha.namenode.id="+name)...)
-			shared = append(shared, "dfs.namenode.rpc-address.c."+name+"="+s.rpcAddr,
-				"dfs.namenode.http-address.c."+name+"="+freeAddr(), "redoubt.ha.address.c."+name+"="+freeAddr())
-		} else {
-			shared = append(shared, "fs.defaultFS=hdfs://"+s.rpcAddr, "dfs.namenode.http-address="+freeAddr())
-		}
-		s.direct = c.openClient(s.rpcAddr)
-		c.nameNodes = append(c.nameNodes, s)
-		c.config.NameNodes = append(c.config.NameNodes, s.rpcAddr)
-	}
-	for _, name := range []string{"dn1", "dn2", "dn3", "dn4"} {
-		s := newServer("datanode", name)
-		s.flags = process.SettingsToFlags("dfs.datanode.ipc.address="+s.rpcAddr,
-			"dfs.datanode.address="+freeAddr(), "dfs.datanode.http.address=127.0.0.1:0",
-			"dfs.datanode.hostname=localhost", "dfs.datanode.data.dir="+filepath.Join(dir, name))
-		c.dataNodes = append(c.dataNodes, s)
-	}
 	c.admin = c.openClient(c.config.NameNodes...)
-	format := "format"
-	for _, s := range c.servers() {
-		s.flags = append(s.flags, process.SettingsToFlags(shared...)...)
-		if s.program == "namenode" {
-			run(t, filepath.Join(bin, s.program), append([]string{format}, s.flags...)...)
-			format = "bootstrapStandby"
-		}
-		c.start(s, bin, "run")
-		c.runStep(client.RollingQuery) // waits for an active NameNode
+	for _, nn := range c.NameNodes {
+		c.direct[nn] = c.openClient(nn.RPCAddr)
 	}
+	require.NoError(t, c.Start(t.Context()))
 	c.waitUntilReady()
 	return c
 }
-
-func (c *cluster) servers() []*server { return slices.Concat(c.nameNodes, c.dataNodes) }
 
 func (c *cluster) openClient(nameNodes ...string) *client.Client {
 	cfg := c.config
@@ -209,10 +154,10 @@ func (c *cluster) openClient(nameNodes ...string) *client.Client {
 	return cl
 }
 
-func (c *cluster) start(s *server, bin string, args ...string) {
-	s.Path, s.Args = filepath.Join(bin, s.program), slices.Concat(args, s.flags)
-	s.started = time.Now()
-	require.NoError(c.t, s.Start())
+// start starts s with the programs in bin.
+func (c *cluster) start(s *process.Server, bin string, args ...string) {
+	s.Programs = bin
+	require.NoError(c.t, s.Start(args...))
 }
 
 func (c *cluster) waitUntil(what string, done func() bool) {
@@ -223,18 +168,12 @@ func (c *cluster) waitUntil(what string, done func() bool) {
 // waitUntilReady waits until any NameNode could take over, and any DataNode could stop.
 func (c *cluster) waitUntilReady() {
 	ctx := c.t.Context()
-	for _, nn := range c.nameNodes {
+	for _, nn := range c.NameNodes {
 		c.waitUntil(nn.Name+" has all block reports and is not in safe mode", func() bool {
-			live, _ := nn.direct.Admin().DataNodeReport(ctx, dfs.ReportLive)
-			for _, dn := range c.dataNodes {
-				if !slices.ContainsFunc(live, func(d dfs.DataNodeInfo) bool {
-					return strings.HasSuffix(dn.rpcAddr, fmt.Sprint(":", d.IPCPort)) &&
-						d.LastReport >= dn.started.UnixMilli()
-				}) {
-					return false
-				}
+			if process.CheckBlockReports(ctx, c.direct[nn], c.DataNodes...) != nil {
+				return false
 			}
-			on, err := nn.direct.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
+			on, err := c.direct[nn].Admin().SetSafeMode(ctx, dfs.SafeModeGet)
 			return err == nil && !on
 		})
 	}
@@ -251,14 +190,14 @@ func (c *cluster) runStep(action client.RollingAction) (state client.RollingStat
 }
 
 // install restarts servers one at a time with the programs in bin. The load must be running.
-func (c *cluster) install(bin string, servers ...*server) {
+func (c *cluster) install(bin string, servers ...*process.Server) {
 	for _, s := range servers {
-		if s.program == "namenode" {
+		if slices.Contains(c.NameNodes, s) {
 			require.NoError(c.t, s.Terminate())
 			c.start(s, bin, "-rollingUpgrade", "started")
 		} else {
 			c.waitUntil(s.Name+" accepts the shutdown", func() bool {
-				return !s.IsRunning() || c.admin.Admin().Node(s.rpcAddr).Shutdown(c.t.Context(), true) == nil
+				return !s.IsRunning() || c.admin.Admin().Node(s.RPCAddr).Shutdown(c.t.Context(), true) == nil
 			})
 			c.waitUntil(s.Name+" exits", func() bool { return !s.IsRunning() })
 			c.start(s, bin, "run")
@@ -336,29 +275,29 @@ func TestUpgradeDowngradeAndRollback(t *testing.T) {
 	skipUnlessLong(t)
 	previous, current := buildPreviousRelease(t), t.TempDir()
 	testbin.InstallBinaries(t, current, "namenode", "datanode")
-	c := startCluster(t, previous, "nn1", "nn2", "nn3")
+	c := startCluster(t, previous, 3)
 	loads := []*workload.Workload{c.newLoad("/a"), c.newLoad("/b")}
 
 	t.Log("upgrade and downgrade")
 	c.runUnderLoad(loads, func() {
 		require.Equal(t, client.RollingReady, c.runStep(client.RollingPrepare))
-		c.install(current, c.servers()...)
-		c.install(previous, slices.Concat(c.dataNodes, c.nameNodes)...)
+		c.install(current, c.Servers()...)
+		c.install(previous, slices.Concat(c.DataNodes, c.NameNodes)...)
 		c.runStep(client.RollingFinalize)
 	})
 
 	t.Log("upgrade and rollback")
 	c.runStep(client.RollingPrepare)
 	prepared := c.describeTree()
-	c.runUnderLoad(loads, func() { c.install(current, c.servers()...) })
+	c.runUnderLoad(loads, func() { c.install(current, c.Servers()...) })
 	require.NotEqual(t, prepared, c.describeTree())
-	for _, s := range c.servers() {
+	for _, s := range c.Servers() {
 		s.Kill()
 	}
-	for _, s := range c.nameNodes {
+	for _, s := range c.NameNodes {
 		c.start(s, previous, "-rollingUpgrade", "rollback")
 	}
-	for _, s := range c.dataNodes {
+	for _, s := range c.DataNodes {
 		c.start(s, previous, "-rollback")
 	}
 	c.waitUntil("the rollback ends", func() bool { return c.runStep(client.RollingQuery) == client.RollingNone })
@@ -368,7 +307,7 @@ func TestUpgradeDowngradeAndRollback(t *testing.T) {
 	t.Log("upgrade and finalize")
 	c.runUnderLoad([]*workload.Workload{c.newLoad("/c")}, func() {
 		c.runStep(client.RollingPrepare)
-		c.install(current, c.servers()...)
+		c.install(current, c.Servers()...)
 		require.Equal(t, client.RollingReady, c.runStep(client.RollingQuery), "no second rollback")
 		c.runStep(client.RollingFinalize)
 		require.Equal(t, client.RollingNone, c.runStep(client.RollingQuery))
