@@ -79,9 +79,7 @@ type node struct {
 	maxLevel              feature.Level
 	livePos               int
 	rackPos               int
-	// suspectedFailures counts the repairs in Failures whose other end had not failed more often.
-	suspectedFailures int
-	lastFailedPeer    *node // the other end of the latest repair in Failures
+	lastFailedPeer        *node // the other end of the latest repair in Failures
 }
 
 // rack holds the live nodes of one network location.

@@ -87,7 +87,7 @@ func (m *Manager) RequestRemovalFromParityGroup(now time.Time, id dfs.BlockID) b
 		return true
 	}
 	f, _ := m.src.Block(id)
-	if s := g.LoadStripe(f.Group); s != nil && s.DisregardsStaleNodes() {
+	if s := g.LoadStripe(f.Group); s != nil && s.DisregardsUnreachableNodes() {
 		for _, b := range s.Blocks {
 			m.failOperationsOnStaleNodes(m.repairs[b.ID])
 		}

@@ -238,10 +238,11 @@ func (m *Manager) cancelRepair(id dfs.BlockID, r *blockRecord) {
 // withdrawNeedlessReconstructions cancels n's unsent reconstructions of blocks that have returned.
 // They would not read the returned replica, and so have one block fewer to validate their result.
 func (m *Manager) withdrawNeedlessReconstructions(n *node) {
+	isReachable := func(s *storage) bool { return !m.cluster.IsUnreachable(&s.node.Node) }
 	for _, c := range slices.Clone(n.commands) {
 		id := c.Block.ID
 		if op := m.repairs[id]; c.Kind == protocol.CmdReconstruct && op != nil && op.id == c.ID &&
-			len(m.filterResponsiveStorages(storagesWithHealthyReplica(&m.replicas, id))) > 0 {
+			slices.ContainsFunc(m.filterResponsiveStorages(storagesWithHealthyReplica(&m.replicas, id)), isReachable) {
 			delete(m.grouped.inPlace, id)
 			m.removePendingOperation(op)
 			m.evaluateBlockRedundancy(id)

@@ -36,13 +36,10 @@ func (m *Manager) recordRepairFailure(op *operation, targets []*storage) {
 // recordFailure counts a failed repair between n and peer. isSuspect says that peer had not failed
 // more often than n before.
 func (n *node) recordFailure(now time.Time, peer *node, isSuspect bool) {
-	if n.Failures.Count == 0 {
-		n.suspectedFailures = 0
-	}
 	n.Failures.Add(now)
 	n.lastFailedPeer = peer
 	if isSuspect {
-		n.suspectedFailures++
+		n.Failures.Suspected++
 	}
 }
 
@@ -71,6 +68,6 @@ func (m *Manager) expireRepairFailures() {
 
 // hasFailingRepairs reports whether n's repairs keep failing, and no peer is more likely at fault.
 func (m *Manager) hasFailingRepairs(n *node, now time.Time) bool {
-	return n.Failures.CountRecent(now) > 0 && n.suspectedFailures >= planner.PersistentFailures &&
+	return n.Failures.CountRecent(now) > 0 && n.Failures.Suspected >= planner.PersistentFailures &&
 		now.Sub(n.lastFailedPeer.LastHeartbeat) <= m.cfg.Liveness.Stale
 }

@@ -6,7 +6,7 @@ import "time"
 // failed copy does not show which end is at fault, so it counts against both. The healthy end soon
 // succeeds with another peer, which clears its count.
 //
-// The counts only rank DataNodes. A repair that has no alternative is still attempted.
+// The counts only steer the choice of DataNodes. A repair that has no alternative is still attempted.
 
 // PersistentFailures is the number of consecutive failures from which a fault counts as persistent.
 const PersistentFailures = 3
@@ -21,6 +21,8 @@ const (
 type FailureStreak struct {
 	Count int
 	Last  time.Time
+	// Suspected counts those failures of a DataNode in which the other end had not failed more often.
+	Suspected int
 }
 
 // Add records a failure.
@@ -37,4 +39,10 @@ func (f FailureStreak) CountRecent(now time.Time) int {
 // isFailing reports whether n's repairs keep failing.
 func (c *Cluster) isFailing(n *Node) bool {
 	return n.Failures.CountRecent(c.Now) >= PersistentFailures
+}
+
+// IsUnreachable reports whether other DataNodes probably cannot exchange data with n: it is stale, or
+// it is the suspect of two failed repairs in a row.
+func (c *Cluster) IsUnreachable(n *Node) bool {
+	return c.IsStale(n) || n.Failures.Suspected >= 2 && n.Failures.CountRecent(c.Now) > 0
 }

@@ -119,21 +119,22 @@ type Stripe struct {
 
 	Lost                 int  // number of blocks without a readable replica; set by Analyze
 	blocksWithoutOwnNode int  // number of blocks with no live replica on a separate DataNode
-	withoutStaleNodes    bool // set by DisregardStaleNodes
+	onlyReachable        bool // set by DisregardUnreachableNodes
 }
 
-// DisregardStaleNodes makes the stripe's plans do without the stale DataNodes, instead of waiting
-// until they return or die. Their replicas become Foreign, so that they are neither read nor
-// deleted. It does nothing if the other DataNodes cannot supply every block. Call it after Analyze.
-func (s *Stripe) DisregardStaleNodes() {
-	isFresh := func(v *Volume) bool { return !s.Cluster.IsStale(v.Node) }
-	if s.CountBlocks(func(b *Block) bool { return !b.IsReadableFrom(isFresh) }) > s.Tolerance() {
+// DisregardUnreachableNodes makes the stripe's plans do without the DataNodes for which
+// Cluster.IsUnreachable holds, instead of waiting until they recover or die. Their replicas become
+// Foreign, so that they are neither read nor deleted. It does nothing if the other DataNodes cannot
+// supply every block. Call it after Analyze.
+func (s *Stripe) DisregardUnreachableNodes() {
+	isReachable := func(v *Volume) bool { return !s.Cluster.IsUnreachable(v.Node) }
+	if s.CountBlocks(func(b *Block) bool { return !b.IsReadableFrom(isReachable) }) > s.Tolerance() {
 		return
 	}
-	s.withoutStaleNodes = true
+	s.onlyReachable = true
 	for _, b := range s.Blocks {
 		for i, r := range b.Replicas {
-			if r.State.IsReadable() && !isFresh(r.Volume) {
+			if r.State.IsReadable() && !isReachable(r.Volume) {
 				b.Replicas[i].State = Foreign
 			}
 		}
@@ -141,8 +142,8 @@ func (s *Stripe) DisregardStaleNodes() {
 	s.Analyze()
 }
 
-// DisregardsStaleNodes reports whether DisregardStaleNodes has taken effect.
-func (s *Stripe) DisregardsStaleNodes() bool { return s.withoutStaleNodes }
+// DisregardsUnreachableNodes reports whether DisregardUnreachableNodes has taken effect.
+func (s *Stripe) DisregardsUnreachableNodes() bool { return s.onlyReachable }
 
 // Tolerance returns how many blocks the stripe can lose without losing data.
 func (s *Stripe) Tolerance() int {

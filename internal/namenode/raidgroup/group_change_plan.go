@@ -81,7 +81,7 @@ func (g *Groups) PlanGroupChanges(limit int) []Plan {
 		if c == nil {
 			continue
 		}
-		if c.busy || g.cluster.Now.Before(c.retry.notBefore) || g.planPendingGroupChange(c) {
+		if c.busy || g.planPendingGroupChange(c) {
 			g.changes.order.Push(id)
 		} else {
 			delete(g.changes.byParity, id)
@@ -161,6 +161,7 @@ func (g *Groups) abandonGroupChangePlan(p *issuedPlan) {
 //	a data block was deleted      replace after Config.Idle, to cover further deletions too
 //	a data block is leaving       replace once that block is re-replicated
 //	fewer than two blocks stay    dissolve once all blocks are re-replicated
+//	an encoding has failed        wait before the next; if a client waits, all blocks leave
 //	a block lacks its own node    wait: it is being copied or reconstructed
 func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 	s := g.LoadStripe(c.parity)
@@ -174,8 +175,22 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 		}
 		return false
 	}
+	isAwaited := slices.ContainsFunc(s.Parity.Members, g.isAwaitedByClient)
+	if isAwaited && slices.ContainsFunc(s.Parity.Members, g.isLeavingToRegroup) {
+		g.abandonRegrouping(c.parity) // it would wait for a second rack, however long that takes
+		return true
+	}
 	if stay < 2 {
 		g.planGroupDissolution(s)
+		return true
+	}
+	if isAwaited && c.retry.delay > 0 {
+		for _, b := range s.Blocks[1:] {
+			g.RequestRemovalFromGroup(b.ID)
+		}
+		return true
+	}
+	if g.cluster.Now.Before(c.retry.notBefore) {
 		return true
 	}
 	var members []dfs.Block
@@ -250,8 +265,8 @@ func (g *Groups) hasEnoughReplicasToUngroup(b *planner.Block) bool {
 	return b.Count(planner.Pending) == 0 && g.cluster.CountConfirmedReplicas(b) >= need
 }
 
-// planGroupDissolution plans to dissolve a parity group that has too few data blocks left, once
-// those blocks have been re-replicated.
+// planGroupDissolution plans to dissolve a parity group, once its remaining data blocks have been
+// re-replicated.
 func (g *Groups) planGroupDissolution(s *planner.Stripe) {
 	ready := true
 	for i := 1; i < len(s.Blocks); i++ {

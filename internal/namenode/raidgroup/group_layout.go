@@ -33,7 +33,7 @@ func (g *Groups) LoadStripe(parity dfs.BlockID) *planner.Stripe {
 	}
 	s.Analyze()
 	if slices.ContainsFunc(group.Members, g.isAwaitedByClient) {
-		s.DisregardStaleNodes()
+		s.DisregardUnreachableNodes()
 	}
 	return s
 }

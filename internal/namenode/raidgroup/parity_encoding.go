@@ -163,15 +163,15 @@ func remoteReadBytes(sources []protocol.BlockSource, readerUUID string) (bytes i
 // readableLocations returns the locations of a block's healthy replicas. A replica on the preferred
 // DataNode, if there is one, comes first. Excess replicas are omitted if there is a live one: an
 // encoding compares all listed replicas, and fails if one is deleted meanwhile. For the same
-// reason, replicas on stale DataNodes are omitted if there is another.
+// reason, replicas on unreachable DataNodes are omitted if there is another.
 func (g *Groups) readableLocations(id dfs.BlockID, preferred *planner.Node) []protocol.Target {
 	replicas := g.replicas.AppendReplicas(nil, id)
 	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Live }) {
 		replicas = slices.DeleteFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Excess })
 	}
-	isStale := func(r planner.Replica) bool { return g.cluster.IsStale(r.Volume.Node) }
-	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State.IsReadable() && !isStale(r) }) {
-		replicas = slices.DeleteFunc(replicas, isStale)
+	isUnreachable := func(r planner.Replica) bool { return g.cluster.IsUnreachable(r.Volume.Node) }
+	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State.IsReadable() && !isUnreachable(r) }) {
+		replicas = slices.DeleteFunc(replicas, isUnreachable)
 	}
 	isLocal := func(v *planner.Volume) bool { return v.Node == preferred }
 	return planner.ReadableLocations(replicas, isLocal)

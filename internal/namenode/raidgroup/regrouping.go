@@ -238,19 +238,27 @@ func (g *Groups) trackRegrouping() {
 		return
 	}
 	for _, parity := range r.dissolving {
-		if g.IsChanging(parity) {
-			continue
+		if !g.IsChanging(parity) {
+			g.abandonRegrouping(parity)
 		}
-		group, _ := g.log.Group(parity)
-		for _, m := range group.Members {
-			delete(r.moved, m.Block.ID)
-			if g.leavers.reasons[m.Block.ID].cause == leavesToRegroup {
-				g.clearGroupingExclusion(m.Block.ID)
-			}
-		}
-		g.replicas.QueueGroupCheck(parity)
 	}
 	r.dissolving = slices.DeleteFunc(r.dissolving, func(parity dfs.BlockID) bool { return !g.IsChanging(parity) })
+}
+
+// abandonRegrouping lets the blocks stay that were to leave a group only to be sorted again.
+func (g *Groups) abandonRegrouping(parity dfs.BlockID) {
+	group, _ := g.log.Group(parity)
+	for _, m := range group.Members {
+		delete(g.regrouper.moved, m.Block.ID)
+		if g.isLeavingToRegroup(m) {
+			g.clearGroupingExclusion(m.Block.ID)
+		}
+	}
+	g.replicas.QueueGroupCheck(parity)
+}
+
+func (g *Groups) isLeavingToRegroup(member protocol.ParityMember) bool {
+	return g.leavers.reasons[member.Block.ID].cause == leavesToRegroup
 }
 
 // spansRacks reports whether a block has live replicas on two racks.

@@ -46,9 +46,6 @@ func (g *planGenerator) drawLastingFaultPlan(seed uint64) *Plan {
 	s.SlowScrub, s.NoScrub, s.ShortDials = false, false, false
 	kinds := append([]FaultKind{"stall-disk-datanode"}, silencingFaults...)
 	kinds = append(kinds, "partition-transfers")
-	if s.hasFamily(familyRAID5) { // a block cannot leave its group without the others' DataNodes
-		kinds = kinds[:len(kinds)-1]
-	}
 	if s.tolerance() == 0 {
 		kinds = kinds[:1]
 	}
