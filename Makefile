@@ -107,7 +107,7 @@ docs-generate:       ## regenerate the pages of docs/reference that are derived 
 	go test ./internal/minicluster -run MetricsDoc -update
 
 compare: build       ## measure against Hadoop, SeaweedFS and MinIO; ARGS=--record updates the docs, ARGS=--help lists options
-	go run ./internal/test/compare $(ARGS)
+	go run ./internal/test/bench $(ARGS)
 
 redundancy:          ## record a new run of fs redundancy for the README and the docs; needs an idle machine
 	go run ./cmd/fs redundancy --repeat 3 --out bin/redundancy

@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/commands/bench"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 )
@@ -99,7 +101,7 @@ func (j *job) writeDataset(ctx context.Context, d dataset) (dataset, error) {
 
 // connect returns a client that is closed with the job.
 func (j *job) connect() (store, error) {
-	s, err := j.system.connect()
+	s, err := j.newStore()
 	if err == nil {
 		j.closers = append(j.closers, s.Close)
 	}
@@ -158,21 +160,52 @@ func writeWithShell(_ context.Context, j *job) error {
 	})
 }
 
-func writeWithWebHDFS(ctx context.Context, j *job) error {
-	s, err := j.connect()
-	if err != nil {
-		return err
+// overWebHDFS returns w with clients that use WebHDFS, as the superuser.
+func overWebHDFS(w workload) workload {
+	return func(ctx context.Context, j *job) error {
+		s, err := j.connect()
+		if err != nil {
+			return err
+		}
+		root, err := s.(hdfsStore).Stat(ctx, "/")
+		if err != nil {
+			return err
+		}
+		j.newStore = func() (store, error) {
+			query := "?user.name=" + root.Owner + "&op="
+			web := newHTTPStore("http://"+j.system.webAddr+"/webhdfs/v1", query+"CREATE&overwrite=true")
+			web.getQuery = query + "OPEN"
+			return web, nil
+		}
+		return w(ctx, j)
 	}
-	root, err := s.(hdfsStore).Stat(ctx, "/")
-	if err != nil {
-		return err
+}
+
+// sendBatches returns a workload that runs one operation of "fs bench namenode". Its client sends
+// many calls per system call, so that the NameNode's own code dominates the CPU time.
+func sendBatches(op string) workload {
+	return func(_ context.Context, j *job) error {
+		count := 10_000
+		if op == "list" || j.runner.smoke {
+			count = 1000
+		}
+		j.measure = func() (sample, error) {
+			cmd := j.runner.newCommand(nil, filepath.Join(j.runner.bin, "fs"), "bench", "namenode", "--json",
+				"--fs", "hdfs://"+j.system.addr, "--client", "batch", "--ops", op,
+				"--n", fmt.Sprint(count), "--server-pid", fmt.Sprint(j.system.pids[0]))
+			cmd.Stderr = os.Stderr
+			out, err := cmd.Output()
+			var result bench.Result
+			if err == nil {
+				err = json.Unmarshal(out, &result)
+			}
+			if err != nil || result.CPU <= 0 {
+				return sample{}, errors.Join(fmt.Errorf("fs bench did not report the cost of %s", op), err)
+			}
+			return sample{Rate: float32(result.PerSecond), Cost: float32(result.CPU) / 1e3}, nil
+		}
+		return nil
 	}
-	return j.addClients(func(int) (operation, error) {
-		s := newHTTPStore("http://"+j.system.webAddr+"/webhdfs/v1",
-			"?op=CREATE&user.name="+root.Owner)
-		j.closers = append(j.closers, s.Close)
-		return func(n int) error { return s.put(ctx, j.outputPath(n), testData()[:smallSize]) }, nil
-	})
 }
 
 func readFiles(ctx context.Context, j *job) error {

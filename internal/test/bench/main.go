@@ -1,7 +1,8 @@
 //go:build linux
 
-// Command compare measures Redoubt against Hadoop, SeaweedFS and MinIO, and generates the tables
-// and charts of docs/concepts/performance.md. It must run in the module's root directory.
+// Command bench measures Redoubt against Hadoop, SeaweedFS and MinIO, and generates the tables and
+// charts of docs/concepts/performance.md. With --baseline, it measures Redoubt against another
+// version instead, and fails if it is slower. It must run in the module's root directory.
 //
 // A benchmark is one workload on several systems. In each of its rounds, every system runs the
 // workload for one short turn. Ratios are computed within a round, so that a change in the
@@ -25,6 +26,7 @@ import (
 // options are the command's flags.
 type options struct {
 	dir, bin, cases     string
+	baselineBin         string
 	rounds              int
 	turn, warmUp        time.Duration
 	list, record, smoke bool
@@ -35,15 +37,16 @@ func main() {
 	err := run(ctx, os.Args[1:])
 	stop()
 	if err != nil && !errors.Is(err, pflag.ErrHelp) {
-		fmt.Fprintln(os.Stderr, "compare:", err)
+		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
 }
 
 func parseFlags(args []string) (o options, err error) {
-	flags := pflag.NewFlagSet("compare", pflag.ContinueOnError)
+	flags := pflag.NewFlagSet("bench", pflag.ContinueOnError)
 	flags.StringVar(&o.dir, "dir", "bin", "store the data in `DIR`, on the disk to measure")
 	flags.StringVar(&o.bin, "bin", "bin", "`DIR` with Redoubt's programs")
+	flags.StringVar(&o.baselineBin, "baseline", "", "check for regressions against the programs in `DIR`")
 	flags.StringVar(&o.cases, "cases", "", "run only the cases whose names match `REGEXP`")
 	flags.IntVar(&o.rounds, "rounds", 7, "number of measured rounds")
 	flags.DurationVar(&o.turn, "turn", 250*time.Millisecond, "time for one system in one round")
@@ -60,6 +63,14 @@ func parseFlags(args []string) (o options, err error) {
 	if o.rounds < 1 || o.turn <= 0 || o.warmUp < 0 {
 		return o, errors.New("--rounds and --turn must be positive, and --warm-up not negative")
 	}
+	if o.baselineBin != "" {
+		if o.record {
+			return o, errors.New("--record can't be used with --baseline, whose results are not published")
+		}
+		if o.baselineBin, err = filepath.Abs(o.baselineBin); err != nil {
+			return o, err
+		}
+	}
 	if o.smoke {
 		o.rounds = 1
 		o.turn = 50 * time.Millisecond
@@ -73,7 +84,7 @@ func parseFlags(args []string) (o options, err error) {
 }
 
 // selectSuites returns the suites, reduced to the benchmarks whose names match pattern.
-func selectSuites(pattern string) ([]suite, error) {
+func selectSuites(suites []suite, pattern string) ([]suite, error) {
 	re, err := regexp.Compile(pattern)
 	if err != nil {
 		return nil, fmt.Errorf("--cases: %w", err)
@@ -105,7 +116,11 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	selected, err := selectSuites(o.cases)
+	all := comparisonSuites
+	if o.baselineBin != "" {
+		all = []suite{regressionSuite}
+	}
+	selected, err := selectSuites(all, o.cases)
 	if err != nil {
 		return err
 	}
@@ -117,6 +132,21 @@ func run(ctx context.Context, args []string) error {
 		}
 		return nil
 	}
+	// The servers and clients must ignore the user's Hadoop configuration.
+	if err := os.Setenv("HADOOP_CONF_DIR", ""); err != nil {
+		return err
+	}
+	if o.baselineBin == "" {
+		return compareSystems(ctx, o, selected)
+	}
+	if o.dir, err = os.MkdirTemp(o.dir, "bench"); err != nil {
+		return fmt.Errorf("--dir: %w", err)
+	}
+	return errors.Join(checkRegressions(ctx, o, selected[0]), os.RemoveAll(o.dir))
+}
+
+// compareSystems runs the suites, prints their tables, and records them if o says so.
+func compareSystems(ctx context.Context, o options, selected []suite) error {
 	stored, err := loadResults(resultsFile)
 	if err != nil {
 		return fmt.Errorf("%w: run this command in the repository's root directory", err)
@@ -130,7 +160,7 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	current.Versions = installed.versions
-	if o.dir, err = os.MkdirTemp(o.dir, "compare"); err != nil {
+	if o.dir, err = os.MkdirTemp(o.dir, "bench"); err != nil {
 		return err
 	}
 	for _, s := range selected {

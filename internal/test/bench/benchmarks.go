@@ -6,13 +6,23 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"redoubt/dfs"
 )
 
 // suite is a list of benchmarks that share running servers.
 type suite struct {
-	replicas   int  // also the number of DataNodes
-	countSyncs bool // run the servers under strace, and measure syncs instead of CPU time
+	replicas   int           // also the number of DataNodes, unless ec is set
+	ec         *dfs.ECPolicy // if set, all files are striped, and there is a DataNode for each unit
+	countSyncs bool          // run the servers under strace, and measure syncs instead of CPU time
 	benchmarks []benchmark
+}
+
+func (s suite) dataNodeCount() int {
+	if s.ec != nil {
+		return s.ec.TotalUnits()
+	}
+	return s.replicas
 }
 
 // benchmark is one case of the comparison, and one row of a table.
@@ -28,6 +38,7 @@ type benchmark struct {
 
 	large        bool // uses the large file, and counts MB instead of operations
 	nameNodeOnly bool // excludes the DataNodes' CPU time
+	degraded     bool // first kills as many DataNodes as the suite's policy tolerates; must come last
 	extraWarmUp  int  // additional shares of the warm-up, for slow operations
 }
 
@@ -64,11 +75,14 @@ var (
 	writePeers = []string{seaweedSync, seaweed, minio}
 )
 
-var suites = []suite{
-	{replicas: 3, benchmarks: slices.Concat(nameNodeBenchmarks, listBenchmarks, javaBenchmarks)},
-	{replicas: 1, benchmarks: peerBenchmarks},
+var comparisonSuites = []suite{
+	{replicas: 3, benchmarks: slices.Concat(nameNodeBenchmarks, listBenchmarks, haBenchmarks, javaBenchmarks)},
+	{replicas: 1, benchmarks: slices.Concat(peerBenchmarks, webBenchmarks)},
 	{replicas: 1, benchmarks: syncBenchmarks, countSyncs: true},
+	{replicas: 1, benchmarks: stripedBenchmarks, ec: dfs.SystemECPolicy(1)},
 }
+
+var regressionSuite = suite{replicas: 3, benchmarks: regressionBenchmarks()}
 
 func withJava(op string, extraWarmUp int, steps ...floorStep) benchmark {
 	return benchmark{others: onlyHadoop, javaOp: op, extraWarmUp: extraWarmUp, floor: steps}
@@ -140,8 +154,47 @@ var syncBenchmarks = slices.Concat(
 	benchmark{others: writePeers, workload: writeSmallFiles}.
 		expand("syncs/write", "4 KiB file, Go client", 1, 16),
 	benchmark{workload: writeWithShell}.expand("syncs/shell", "4 KiB file, `fs -put`", 1),
-	benchmark{others: onlyHadoop, workload: writeWithWebHDFS}.
+	benchmark{others: onlyHadoop, workload: overWebHDFS(writeSmallFiles)}.
 		expand("syncs/webhdfs", "4 KiB file, WebHDFS", 1),
 	withJava("write", 0).expand("syncs/java", "4 KiB file, Hadoop's client", 1),
 	withJava("hsync", 0).expand("syncs/hsync", "hsync, Hadoop's client", 1, 16),
 )
+
+var webBenchmarks = slices.Concat(
+	benchmark{others: onlyHadoop, workload: overWebHDFS(readFiles), large: true}.
+		expand("webhdfs/read-large", "Read 128 MiB over WebHDFS (MB)", 1),
+	benchmark{others: onlyHadoop, workload: overWebHDFS(writeLargeFile), large: true}.
+		expand("webhdfs/write-large", "Write 128 MiB over WebHDFS (MB)", 1),
+)
+
+var stripedBenchmarks = slices.Concat(
+	withJavaLarge("overwrite").expand("striped/java-write", "Striped write, Hadoop's client", 1),
+	benchmark{others: onlyHadoop, workload: writeLargeFile, large: true}.
+		expand("striped/write", "Striped write, Go client", 1),
+	withJavaLarge("read").expand("striped/java-read", "Striped read, Hadoop's client", 1),
+	benchmark{others: onlyHadoop, workload: readFiles, large: true}.
+		expand("striped/read", "Striped read, Go client", 1),
+	benchmark{others: onlyHadoop, javaOp: "read", large: true, degraded: true}.
+		expand("striped/java-degraded", "Degraded read, Hadoop's client", 1),
+	benchmark{others: onlyHadoop, workload: readFiles, large: true, degraded: true}.
+		expand("striped/degraded", "Degraded read, Go client", 1),
+)
+
+var haBenchmarks = slices.Concat(
+	benchmark{others: []string{redoubtHA}, workload: makeDirs, nameNodeOnly: true}.
+		expand("ha/mkdirs", "mkdirs", 1, 64),
+	benchmark{others: []string{redoubtHA}, workload: statFiles, nameNodeOnly: true}.
+		expand("ha/stat", "stat", 1, 64),
+)
+
+func regressionBenchmarks() (all []benchmark) {
+	others := []string{baseline}
+	for _, op := range []string{"mkdirs", "create", "stat", "open", "list", "chmod", "rename", "delete"} {
+		b := benchmark{others: others, workload: sendBatches(op), nameNodeOnly: true}
+		all = append(all, b.expand("batch/"+op, op+", in batches", 1)...)
+	}
+	return slices.Concat(all,
+		benchmark{others: others, workload: writeSmallFiles}.expand("files/write", "Write 4 KiB files", 16),
+		benchmark{others: others, workload: readFiles, large: true}.expand("files/read-large", "Read 128 MiB (MB)", 1),
+		benchmark{others: others, workload: writeLargeFile, large: true}.expand("files/write-large", "Write 128 MiB (MB)", 1))
+}

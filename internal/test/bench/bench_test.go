@@ -53,6 +53,16 @@ func TestTablesCompareWithinRoundsAndShowLosses(t *testing.T) {
 	require.Contains(t, r.formatLosses(), "| stat | MinIO | 0.50x | 0.50 to 4.00 |")
 }
 
+func TestRegressionIsJudgedByTheMedianOfRounds(t *testing.T) {
+	old := []sample{{Cost: 8}, {Cost: 8}, {Cost: 80}}
+	result := &runResult{Cases: map[string]caseResult{
+		"noisy":  {baseline: old, redoubt: {{Cost: 9}, {Cost: 50}, {Cost: 90}}},
+		"slower": {baseline: old, redoubt: {{Cost: 11}, {Cost: 7}, {Cost: 110}}},
+	}}
+	slower := selectSlower([]benchmark{{name: "noisy"}, {name: "slower"}}, result)
+	require.Equal(t, []benchmark{{name: "slower"}}, slower)
+}
+
 func TestEachOperationRunsAndCountsOnce(t *testing.T) {
 	for batch, perRun := range map[int]int{0: 4, 3: 3, 10: 10} {
 		calls := make([]atomic.Int32, 2*perRun)

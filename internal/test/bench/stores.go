@@ -44,14 +44,14 @@ func (s hdfsStore) stat(ctx context.Context, path string) error {
 
 // httpStore accesses a server that maps PUT, GET and HEAD to files.
 type httpStore struct {
-	client         *http.Client
-	base, putQuery string
+	client                   *http.Client
+	base, putQuery, getQuery string
 }
 
 func newHTTPStore(base, putQuery string) httpStore {
 	// The buffers hold a small file with its headers, so that it takes one system call.
 	transport := &http.Transport{WriteBufferSize: 64 << 10, ReadBufferSize: 64 << 10}
-	return httpStore{&http.Client{Transport: transport}, base, putQuery}
+	return httpStore{client: &http.Client{Transport: transport}, base: base, putQuery: putQuery}
 }
 
 // send sends a request and returns the body of a successful response.
@@ -86,7 +86,7 @@ func (s httpStore) put(ctx context.Context, path string, data []byte) error {
 }
 
 func (s httpStore) get(ctx context.Context, path string) (io.ReadCloser, error) {
-	return s.send(ctx, http.MethodGet, path, nil)
+	return s.send(ctx, http.MethodGet, path+s.getQuery, nil)
 }
 
 func (s httpStore) stat(ctx context.Context, path string) error {

@@ -74,7 +74,7 @@ func (r *runner) runSuite(ctx context.Context, out *runResult) (err error) {
 
 func (r *runner) isInstalled(system string) bool {
 	_, ok := r.versions[system]
-	return ok || system == floor
+	return ok || system == floor || system == redoubtHA
 }
 
 func reportProgress(words ...any) {
@@ -93,7 +93,7 @@ func (r *runner) startSystems(ctx context.Context) error {
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			return err
 		}
-		s := &system{name: t.name, dir: dir, datasets: map[string]bool{}}
+		s := &system{name: t.name, dir: dir, nameNodes: 1, datasets: map[string]bool{}}
 		err := t.start(r, ctx, s)
 		if err == nil && s.connect != nil {
 			err = s.waitUntilWritable(ctx)
@@ -123,11 +123,12 @@ func (r *runner) warmUpHadoop(ctx context.Context) error {
 		return nil
 	}
 	reportProgress("warming up Hadoop for", r.warmUp)
+	benchmarks := slices.DeleteFunc(slices.Clone(r.benchmarks), func(b benchmark) bool { return !b.uses(hadoop) })
 	shares := 0
-	for _, b := range r.benchmarks {
+	for _, b := range benchmarks {
 		shares += 1 + b.extraWarmUp
 	}
-	for _, b := range r.benchmarks {
+	for _, b := range benchmarks {
 		j, err := r.newJob(ctx, b, r.systems[i])
 		if err == nil {
 			_, err = j.runTurn(r.warmUp * time.Duration(1+b.extraWarmUp) / time.Duration(shares))
@@ -152,6 +153,9 @@ func (r *runner) runBenchmark(ctx context.Context, b benchmark) (result caseResu
 		if b.uses(s.name) {
 			j, err := r.newJob(ctx, b, s)
 			jobs = append(jobs, j)
+			if err == nil && b.degraded {
+				err = s.degrade(r.ec.Parity)
+			}
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", s.name, err)
 			}
@@ -193,10 +197,11 @@ type operation func(n int) error
 // job is one benchmark on one system.
 type job struct {
 	benchmark
-	runner  *runner
-	system  *system
-	dir     string // a path in the system that only this job uses
-	closers []func() error
+	runner   *runner
+	system   *system
+	dir      string // a path in the system that only this job uses
+	closers  []func() error
+	newStore func() (store, error) // connects a client
 
 	// run runs operations for d, but at least one per client, and returns their number.
 	run func(d time.Duration) (int, error)
@@ -204,6 +209,8 @@ type job struct {
 	// prepare that is not measured.
 	batch   int
 	prepare func() error
+	// If measure is set, it replaces run: a program runs a turn and reports the result.
+	measure func() (sample, error)
 	// units is what one operation counts for in the results, for example its size in MB.
 	units float64
 }
@@ -211,7 +218,7 @@ type job struct {
 // newJob sets up b on s. The caller must close the job, even after an error.
 func (r *runner) newJob(ctx context.Context, b benchmark, s *system) (*job, error) {
 	r.jobCount++
-	j := &job{benchmark: b, runner: r, system: s, dir: fmt.Sprint("/job", r.jobCount), units: 1}
+	j := &job{benchmark: b, runner: r, system: s, dir: fmt.Sprint("/job", r.jobCount), newStore: s.connect, units: 1}
 	if b.large {
 		j.units = float64(j.largeSize()) / 1e6
 	}
@@ -270,6 +277,9 @@ func (j *job) addClients(newClient func(id int) (operation, error)) (err error) 
 
 // runTurn runs the job for at least d.
 func (j *job) runTurn(d time.Duration) (sample, error) {
+	if j.measure != nil {
+		return j.measure()
+	}
 	var units, used float64
 	var elapsed time.Duration
 	for begin := time.Now(); units == 0 || time.Since(begin) < d; {
@@ -313,7 +323,7 @@ func (j *job) readUsage() (total float64, err error) {
 	}
 	pids := j.system.pids
 	if j.nameNodeOnly {
-		pids = pids[:1]
+		pids = pids[:j.system.nameNodes]
 	}
 	for _, pid := range pids {
 		t, err := cputime.Process(pid)

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	packageDir  = "internal/test/compare"
+	packageDir  = "internal/test/bench"
 	resultsFile = packageDir + "/results.json"
 )
 

@@ -11,17 +11,22 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/lab/process"
 	"redoubt/internal/node"
 )
 
 // Names of the systems, as they appear in results and tables.
 const (
 	redoubt     = "Redoubt"
+	redoubtHA   = "Redoubt with three NameNodes"
+	baseline    = "Baseline"
 	hadoop      = "Hadoop"
 	seaweedSync = "SeaweedFS with fsync"
 	seaweed     = "SeaweedFS"
@@ -35,6 +40,8 @@ var systemTypes = []struct {
 	start                   func(*runner, context.Context, *system) error
 }{
 	{redoubt, "No audit log", "Name, data and checksums", (*runner).startRedoubt},
+	{name: redoubtHA, start: (*runner).startRedoubt},
+	{name: baseline, start: (*runner).startRedoubt},
 	{hadoop, "No audit log, `dfs.datanode.synconclose=false` (the default)",
 		"Name only; data only after `hsync`", (*runner).startHadoop},
 	{seaweedSync, "Filer on LevelDB, `fsync=true`", "Data, but not the name or the volume's index",
@@ -51,15 +58,17 @@ const socketPath = "/proc/self/cwd/dn._PORT"
 
 // system is a set of running servers.
 type system struct {
-	name     string
-	dir      string // holds the data, the log and the traces
-	pids     []int  // the NameNode's comes first
-	traces   []string
-	addr     string // the NameNode's RPC address
-	webAddr  string // the NameNode's HTTP address
-	dataAddr string // the first data server of the floor's pipeline
-	connect  func() (store, error)
-	datasets map[string]bool // those that have been written, by name
+	name       string
+	dir        string // holds the data, the log and the traces
+	pids       []int  // the NameNodes' come first
+	nameNodes  int
+	traces     []string
+	addr       string // the NameNode's RPC address
+	webAddr    string // the NameNode's HTTP address
+	dataAddr   string // the first data server of the floor's pipeline
+	connect    func() (store, error)
+	isDegraded bool            // some DataNodes have been killed
+	datasets   map[string]bool // those that have been written, by name
 }
 
 // straceArgs returns a command prefix that logs a program's syncs to file.
@@ -89,11 +98,11 @@ func (r *runner) startServer(s *system, env []string, args ...string) error {
 	return nil
 }
 
-// newCommand returns a command that ignores the user's Hadoop configuration and JVM options.
+// newCommand returns a command that ignores the user's options for Go and the JVM.
 func (r *runner) newCommand(env []string, args ...string) *exec.Cmd {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir = r.workDir
-	cmd.Env = append(os.Environ(), "HADOOP_CONF_DIR=", "GOGC=", "TMPDIR="+r.workDir,
+	cmd.Env = append(os.Environ(), "GOGC=", "TMPDIR="+r.workDir,
 		"JAVA_OPTS=-Xmx2g -XX:-UsePerfData -Djava.io.tmpdir=. -Djava.library.path="+r.nativeDir)
 	cmd.Env = append(cmd.Env, env...)
 	return cmd
@@ -107,11 +116,28 @@ func (s *system) waitUntilReady(ctx context.Context, check func() error) error {
 			return nil
 		}
 		if time.Since(start) > 3*time.Minute {
-			log, logErr := os.ReadFile(s.dir + "/log")
-			return errors.Join(fmt.Errorf("%w\n%s", err, log[max(0, len(log)-2000):]), logErr)
+			return s.addLog(err)
 		}
 	}
 	return ctx.Err()
+}
+
+// addLog appends the end of the system's log to err.
+func (s *system) addLog(err error) error {
+	log, logErr := os.ReadFile(s.dir + "/log")
+	return errors.Join(fmt.Errorf("%w\n%s", err, log[max(0, len(log)-2000):]), logErr)
+}
+
+// degrade kills the last n DataNodes, unless it has done so before.
+func (s *system) degrade(n int) (err error) {
+	if !s.isDegraded {
+		s.isDegraded = true
+		for _, pid := range s.pids[len(s.pids)-n:] {
+			err = errors.Join(err, syscall.Kill(pid, syscall.SIGKILL))
+		}
+		s.pids = s.pids[:len(s.pids)-n]
+	}
+	return err
 }
 
 // findFreePorts returns the first of n consecutive unused ports.
@@ -136,48 +162,59 @@ func loopback(port int) string { return fmt.Sprint("127.0.0.1:", port) }
 
 // hdfsSettings returns the settings that Redoubt and Hadoop have in common.
 func (r *runner) hdfsSettings() []string {
-	settings := []string{fmt.Sprint("-Ddfs.replication=", r.replicas)}
+	settings := []string{fmt.Sprint("dfs.replication=", r.replicas)}
+	if r.ec != nil { // a write needs every DataNode, however busy
+		settings = append(settings, "dfs.namenode.redundancy.considerLoad=false")
+	}
 	if r.nativeDir != "" {
 		settings = append(settings,
-			"-Ddfs.client.read.shortcircuit=true", "-Ddfs.domain.socket.path="+socketPath)
+			"dfs.client.read.shortcircuit=true", "dfs.domain.socket.path="+socketPath)
 	}
 	return settings
 }
 
 func (r *runner) startRedoubt(ctx context.Context, s *system) error {
-	port, err := findFreePorts(2)
+	programs := r.bin
+	switch s.name {
+	case redoubtHA:
+		s.nameNodes = 3
+	case baseline:
+		programs = r.baselineBin
+	}
+	c, err := process.NewCluster(process.ClusterConfig{
+		Dir: s.dir, NameNodes: s.nameNodes, DataNodes: r.dataNodeCount(),
+		Programs: programs, Settings: r.hdfsSettings(),
+	})
 	if err != nil {
 		return err
 	}
-	start := func(program string, args ...string) error {
-		command := append([]string{filepath.Join(r.bin, program), "run", "--log-level=warn",
-			"-Dfs.defaultFS=hdfs://" + loopback(port)}, r.hdfsSettings()...)
-		return r.startServer(s, nil, append(command, args...)...)
-	}
-	err = start("namenode", "--format-if-empty", "--audit-log=none",
-		"-Ddfs.namenode.name.dir="+s.dir+"/name", "-Ddfs.namenode.http-address="+loopback(port+1))
-	for i := range r.replicas {
-		err = errors.Join(err, start("datanode",
-			fmt.Sprintf("-Ddfs.datanode.data.dir=%s/data%d", s.dir, i),
-			"-Ddfs.datanode.address=127.0.0.1:0", "-Ddfs.datanode.http.address=127.0.0.1:0",
-			"-Ddfs.datanode.ipc.address=127.0.0.1:0"))
-	}
+	err = c.StartWith(ctx, func(server *process.Server) error {
+		args := []string{"run", "--log-level=warn"}
+		if slices.Contains(c.NameNodes, server) {
+			args = append(args, "--audit-log=none")
+		}
+		return r.startServer(s, nil, server.CommandLine(args...)...)
+	})
 	if err != nil {
-		return err
+		return s.addLog(err)
 	}
-	return r.waitForDataNodes(ctx, s, port)
+	// The first NameNode was active before the others joined it.
+	return r.waitForDataNodes(ctx, s, c.NameNodes[0].RPCAddr, c.NameNodes[0].HTTPAddr)
 }
 
 func (r *runner) startHadoop(ctx context.Context, s *system) error {
-	port, err := findFreePorts(10 * (r.replicas + 1))
+	port, err := findFreePorts(10 * (r.dataNodeCount() + 1))
 	if err != nil {
 		return err
 	}
-	args := []string{r.hadoopScript, "cluster", s.dir, strconv.Itoa(port), strconv.Itoa(r.replicas)}
-	if err := r.startServer(s, nil, append(args, r.hdfsSettings()...)...); err != nil {
+	args := []string{r.hadoopScript, "cluster", s.dir, strconv.Itoa(port), strconv.Itoa(r.dataNodeCount())}
+	for _, setting := range r.hdfsSettings() {
+		args = append(args, "-D"+setting)
+	}
+	if err := r.startServer(s, nil, args...); err != nil {
 		return err
 	}
-	if err := r.waitForDataNodes(ctx, s, port); err != nil {
+	if err := r.waitForDataNodes(ctx, s, loopback(port), loopback(port+1)); err != nil {
 		return err
 	}
 	pids, err := os.ReadFile(s.dir + "/pids")
@@ -192,9 +229,10 @@ func (r *runner) startHadoop(ctx context.Context, s *system) error {
 	return err
 }
 
-// waitForDataNodes points s at the NameNode on port, and waits until all DataNodes are live.
-func (r *runner) waitForDataNodes(ctx context.Context, s *system, port int) error {
-	s.addr, s.webAddr = loopback(port), loopback(port+1)
+// waitForDataNodes points s at a NameNode, waits until all DataNodes are live, and sets the
+// suite's erasure coding policy.
+func (r *runner) waitForDataNodes(ctx context.Context, s *system, addr, webAddr string) error {
+	s.addr, s.webAddr = addr, webAddr
 	s.connect = func() (store, error) { return connectHDFS(s.addr) }
 	c, err := connectHDFS(s.addr)
 	if err != nil {
@@ -203,8 +241,11 @@ func (r *runner) waitForDataNodes(ctx context.Context, s *system, port int) erro
 	defer c.Close()
 	return s.waitUntilReady(ctx, func() error {
 		nodes, err := c.Admin().DataNodeReport(ctx, dfs.ReportLive)
-		if err == nil && len(nodes) < r.replicas {
+		if err == nil && len(nodes) < r.dataNodeCount() {
 			return fmt.Errorf("only %d DataNodes are live", len(nodes))
+		}
+		if err == nil && r.ec != nil {
+			err = c.SetECPolicy(ctx, "/", r.ec.Name)
 		}
 		return err
 	})

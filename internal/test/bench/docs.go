@@ -32,6 +32,9 @@ func (r results) formatSections() []section {
 			r.formatTable(listBenchmarks, cost, true) + r.formatLocationCost()},
 		{"peers", "One node" + rates, r.formatTable(peerBenchmarks, rate, true)},
 		{"peers cpu", "One node" + cpu, r.formatTable(peerBenchmarks, cost, true)},
+		{"webhdfs", "WebHDFS" + rates, r.formatTable(webBenchmarks, rate, true)},
+		{"striped", "Erasure coding: MB" + rates[1:], r.formatTable(stripedBenchmarks, rate, true)},
+		{"ha", "High availability" + rates, r.formatTable(haBenchmarks, rate, true)},
 		{"syncs", "Syncs per operation", r.formatTable(syncBenchmarks, cost, false)},
 		{"losses", "Where Redoubt is slower", r.formatLosses()},
 	}
@@ -222,7 +225,7 @@ func (r results) compareRates(b benchmark) (all []report.Ratio) {
 // formatLosses lists every case in which another system has the higher throughput.
 func (r results) formatLosses() string {
 	var rows [][]string
-	all := slices.Concat(javaBenchmarks, nameNodeBenchmarks, listBenchmarks, peerBenchmarks)
+	all := slices.Concat(javaBenchmarks, nameNodeBenchmarks, listBenchmarks, peerBenchmarks, webBenchmarks, stripedBenchmarks)
 	for _, b := range all {
 		for _, x := range r.compareRates(b) {
 			if x.Value < 1 {
