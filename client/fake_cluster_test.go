@@ -151,17 +151,13 @@ func (c *fakeCluster) locatedBlockProto(b dfs.Block, offset int64) *hdfspb.Locat
 
 func (c *fakeCluster) fileStatusProto() *hdfspb.HdfsFileStatus {
 	return &hdfspb.HdfsFileStatus{
-		FileType: new(
-			hdfspb.HdfsFileStatus_FileType(2),
-		),
-		Path:       []byte{},
-		Length:     new(uint64(c.length)),
-		Permission: hdfsconv.ModeToProto(0o644),
-		Owner:      new("a"),
-		Group:      new("g"),
-		ModificationTime: new(
-			uint64(0),
-		),
+		FileType:         new(hdfspb.HdfsFileStatus_FileType(2)),
+		Path:             []byte{},
+		Length:           new(uint64(c.length)),
+		Permission:       hdfsconv.ModeToProto(0o644),
+		Owner:            new("a"),
+		Group:            new("g"),
+		ModificationTime: new(uint64(0)),
 		AccessTime:       new(uint64(0)),
 		BlockReplication: new(uint32(c.repl)),
 		Blocksize:        new(uint64(c.size)),

@@ -279,15 +279,10 @@ func (d *dataPortSecurity) Accept(nc net.Conn, port uint16) (net.Conn, error) {
 	}
 	// Send an error response to a client that skipped SASL. The exception is BLOCK_CHECKSUM,
 	// because one known client would mistake the error response for a checksum.
-	if noHandshake, ok := errors.AsType[*datasasl.NoHandshakeError](
-		err,
-	); ok && noHandshake.First[1] == datatransfer.Version &&
-		datatransfer.Op(noHandshake.First[2]) != datatransfer.OpBlockChecksum {
-		_ = datatransfer.NewConn(
-			nc,
-		).SendResponse(
-			&datatransfer.Response{Status: datatransfer.StatusError, Message: err.Error()},
-		) // ignore send errors: the connection is about to be closed
+	skipped, ok := errors.AsType[*datasasl.NoHandshakeError](err)
+	if ok && skipped.First[1] == datatransfer.Version && datatransfer.Op(skipped.First[2]) != datatransfer.OpBlockChecksum {
+		resp := &datatransfer.Response{Status: datatransfer.StatusError, Message: err.Error()}
+		_ = datatransfer.NewConn(nc).SendResponse(resp) // the connection is about to be closed
 	}
 	return nil, err
 }

@@ -73,11 +73,9 @@ func (c *Cluster) startKerberosRealm() (err error) {
 	files := map[string][]byte{
 		r.filePath("krb5.conf"): r.kdc.Krb5Conf(c.addrs.advertisedAddr(addrPort(r.kdc.Addr()))),
 		r.filePath("tickets"):   cache,
-		r.keytabPath("nn"): r.kdc.Keytab(
-			"nn/" + host,
-		),
-		r.keytabPath("dn"):   r.kdc.Keytab("dn/" + host),
-		r.keytabPath("HTTP"): r.kdc.Keytab("HTTP/"+host, "HTTP/"+c.addrs.ip),
+		r.keytabPath("nn"):      r.kdc.Keytab("nn/" + host),
+		r.keytabPath("dn"):      r.kdc.Keytab("dn/" + host),
+		r.keytabPath("HTTP"):    r.kdc.Keytab("HTTP/"+host, "HTTP/"+c.addrs.ip),
 	}
 	for _, user := range []string{c.user, "alice", "bob"} {
 		files[r.keytabPath(user)] = r.kdc.Keytab(user)

@@ -46,10 +46,8 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	if err := n.checkSameCluster(req.Cluster); err != nil {
 		return nil, err
 	}
-	if err := n.cfg.dataTransferSecurity().CheckMatchesDataNode(
-		req.Data,
-	); err != nil &&
-		!req.IsHadoop { // Hadoop DataNodes do not send their data security settings
+	// Hadoop DataNodes do not send their data security settings.
+	if err := n.cfg.dataTransferSecurity().CheckMatchesDataNode(req.Data); err != nil && !req.IsHadoop {
 		return nil, err
 	}
 	if err := n.FeatureLevel().CheckSupported(req.MaxLevel, "this DataNode"); err != nil && !req.IsHadoop {

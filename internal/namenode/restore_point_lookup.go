@@ -120,18 +120,9 @@ func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req 
 // known. It names the nearest earlier restore point, p. The error is not NotFound, because clients
 // would show that only as "no such file".
 func historyUnavailableError(p protocol.RestorePoint) error {
-	return &dfs.Error{
-		Kind: dfs.Other,
-		Msg: "There is no history for that time: there was no history window, another NameNode has the history, or the disk was full. The last restore point before it is " +
-			p.Name + " of " + time.UnixMilli(
-			p.Time,
-		).Format(
-			time.DateTime,
-		) + ", transaction " + strconv.FormatUint(
-			uint64(p.TxID),
-			10,
-		) + ".",
-	}
+	return dfs.Errorf(dfs.Other, "There is no history for that time: there was no history window, another NameNode "+
+		"has the history, or the disk was full. The last restore point before it is %s of %s, transaction %d.",
+		p.Name, time.UnixMilli(p.Time).Format(time.DateTime), p.TxID)
 }
 
 // txidAtTime returns the ID and time of the last transaction at or before the Unix time ms. It

@@ -58,11 +58,9 @@ func (r *Reconfigurer) RPCMethods(allowed func(c *hadooprpc.Call) error) hdfsrpc
 		})
 	}
 	return hdfsrpc.Methods{
-		"listReconfigurableProperties": guard(
-			r.listProperties,
-		),
-		"getReconfigurationStatus": guard(r.getReconfigurationStatus),
-		"startReconfiguration":     guard(r.startReconfiguration),
+		"listReconfigurableProperties": guard(r.listProperties),
+		"getReconfigurationStatus":     guard(r.getReconfigurationStatus),
+		"startReconfiguration":         guard(r.startReconfiguration),
 	}
 }
 

@@ -122,16 +122,14 @@ func captureProcessState(t *testing.T) map[string]any {
 	percent := debug.SetGCPercent(100)
 	debug.SetGCPercent(percent)
 	return map[string]any{
-		"directory":    dir,
-		"environment":  fmt.Sprint(os.Environ()),
-		"processors":   runtime.GOMAXPROCS(0),
-		"collector":    percent,
-		"memory limit": debug.SetMemoryLimit(-1),
-		"log":          fmt.Sprint(log.Prefix(), log.Flags(), log.Writer()),
-		"slog":         slog.Default(),
-		"http.DefaultClient": fmt.Sprint(
-			*http.DefaultClient,
-		),
+		"directory":             dir,
+		"environment":           fmt.Sprint(os.Environ()),
+		"processors":            runtime.GOMAXPROCS(0),
+		"collector":             percent,
+		"memory limit":          debug.SetMemoryLimit(-1),
+		"log":                   fmt.Sprint(log.Prefix(), log.Flags(), log.Writer()),
+		"slog":                  slog.Default(),
+		"http.DefaultClient":    fmt.Sprint(*http.DefaultClient),
 		"http.DefaultTransport": http.DefaultTransport,
 		"mode of new files":     fileModeUnderCurrentUmask(t),
 	}

@@ -65,13 +65,11 @@ func TestManifestLineRoundTrip(t *testing.T) {
 		text := rapid.StringOf(rapid.SampledFrom([]rune("a\\\tn\n\rtü \"-")))
 		quota := rapid.Int64().Draw(t, "quota")
 		e := &manifestEntry{
-			Path:   "/" + text.Draw(t, "path"),
-			Sum:    sumDirectory,
-			Length: rapid.Int64().Draw(t, "length"),
-			CRC:    rapid.Uint32().Draw(t, "crc"),
-			Mode: dfs.Mode(
-				rapid.IntRange(0, 0o1777).Draw(t, "mode"),
-			),
+			Path:        "/" + text.Draw(t, "path"),
+			Sum:         sumDirectory,
+			Length:      rapid.Int64().Draw(t, "length"),
+			CRC:         rapid.Uint32().Draw(t, "crc"),
+			Mode:        dfs.Mode(rapid.IntRange(0, 0o1777).Draw(t, "mode")),
 			Owner:       text.Draw(t, "owner"),
 			Group:       text.Draw(t, "group"),
 			ModTime:     rapid.Int64().Draw(t, "time"),

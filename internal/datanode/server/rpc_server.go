@@ -50,10 +50,8 @@ func newRPCServer(l net.Listener, s *Server, cfg *Config, fdLimit int) *rpcServe
 		Budget:     cfg.DataNode.Budget,
 		MaxConns:   netlimit.PortConnLimit(maxRPCConns, fdLimit, 15, 1),
 		IsPriority: authorize.ReservedConnectionPredicate(hdfspb.ClientDatanodeProtocol, ""),
-		Auth: cfg.Security.RPCAuthConfig(
-			p.lookupBlockTokenOwner,
-		),
-		Authorize: restrictBlockTokenProtocols(cfg.Security.NewAuthorizer(cfg.Access, cfg.Groups)),
+		Auth:       cfg.Security.RPCAuthConfig(p.lookupBlockTokenOwner),
+		Authorize:  restrictBlockTokenProtocols(cfg.Security.NewAuthorizer(cfg.Access, cfg.Groups)),
 	}
 	p.srv.Handle(hdfspb.ClientDatanodeProtocol, hdfsrpc.Version, p.restrictBlockTokenMethods(p.clientDatanodeMethods(s.reconfig)))
 	datanoderpc.HandleInterDatanodeProtocol(p.srv, dn)

@@ -305,9 +305,8 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 // A Hadoop client may abandon its last block and still name it in complete. The file is then closed
 // with its remaining blocks.
 func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err error) {
-	if i := s.lookupSnapshotOnlyFile(
-		o.File,
-	); i != 0 && o.Holder == "" && s.tree.InodeAt(i).HasFlag(inode.FlagOpen) && s.tree.LastBlockRef(i) != 0 &&
+	if i := s.lookupSnapshotOnlyFile(o.File); i != 0 && o.Holder == "" &&
+		s.tree.InodeAt(i).HasFlag(inode.FlagOpen) && s.tree.LastBlockRef(i) != 0 &&
 		s.tree.BlockAt(s.tree.LastBlockRef(i)).State() >= protocol.BlockCommitted {
 		return i, false, nil
 	}

@@ -394,16 +394,12 @@ func (s *State) Counts() Counts {
 		Members:           members,
 		DeletedDataBlocks: departed,
 		ParityBytes:       bytes,
-		Snapshots: int64(
-			s.history.snap.snapshots.Len() - s.history.snap.window.pointCount,
-		),
+		Snapshots:         int64(s.history.snap.snapshots.Len() - s.history.snap.window.pointCount),
 		Points:            int64(s.history.snap.window.pointCount),
 		SnapshottableDirs: int64(s.history.snap.dirs.Len()),
-		NextInode: dfs.InodeID(
-			s.tree.Counters().NextInode,
-		),
-		NextBlock: dfs.BlockID(s.tree.Counters().NextBlock),
-		NextStamp: dfs.GenStamp(s.tree.Counters().NextGenStamp),
+		NextInode:         dfs.InodeID(s.tree.Counters().NextInode),
+		NextBlock:         dfs.BlockID(s.tree.Counters().NextBlock),
+		NextStamp:         dfs.GenStamp(s.tree.Counters().NextGenStamp),
 	}
 }
 

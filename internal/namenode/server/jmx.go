@@ -46,14 +46,12 @@ func (s *Server) newJMXBeanProvider(cfg *Config) func() []web.Bean {
 	begun, process := s.nn.NamespaceCounts(), &web.JVMMetrics{Service: "NameNode", Started: s.nn.StartTime()}
 	return func() []web.Bean {
 		f := &jmxBeanBuilder{
-			s: s,
-			n: s.nn.NamespaceCounts(),
-			b: s.nn.BlockStats(),
-			j: s.nn.JournalStats(),
-			m: web.GatherMetrics(cfg.Registry),
-			live: s.nn.Datanodes(
-				dfs.ReportLive,
-			),
+			s:             s,
+			n:             s.nn.NamespaceCounts(),
+			b:             s.nn.BlockStats(),
+			j:             s.nn.JournalStats(),
+			m:             web.GatherMetrics(cfg.Registry),
+			live:          s.nn.Datanodes(dfs.ReportLive),
 			dead:          s.nn.Datanodes(dfs.ReportDead),
 			now:           time.Now(),
 			maxObjects:    cfg.NameNode.Files.Guards.MaxObjects,

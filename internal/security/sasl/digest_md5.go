@@ -115,21 +115,9 @@ func (c *DigestClient) Step(in []byte) (out []byte, _ *Session, err error) {
 	}
 	d := &digestParams{user: c.User, realm: directives["realm"], nonce: directives["nonce"], cnonce: rand.Text(), uri: c.URI, qop: qopNames(level)}
 	d.deriveSessionSecret(c.Password, "")
-	out = fmt.Appendf(
-		nil,
-		`charset=utf-8,username=%s,realm=%s,nonce=%s,nc=%s,cnonce="%s",digest-uri="%s",maxbuf=%d,response=%s,qop=%s`,
-		quoteDirectiveValue(
-			d.user,
-		),
-		quoteDirectiveValue(d.realm),
-		quoteDirectiveValue(d.nonce),
-		nonceCount,
-		d.cnonce,
-		d.uri,
-		MaxBuffer,
-		d.computeResponse("AUTHENTICATE"),
-		d.qop,
-	)
+	out = fmt.Appendf(nil, `charset=utf-8,username=%s,realm=%s,nonce=%s,nc=%s,cnonce="%s",digest-uri="%s",maxbuf=%d,response=%s,qop=%s`,
+		quoteDirectiveValue(d.user), quoteDirectiveValue(d.realm), quoteDirectiveValue(d.nonce),
+		nonceCount, d.cnonce, d.uri, MaxBuffer, d.computeResponse("AUTHENTICATE"), d.qop)
 	if level == dfs.ProtectPrivacy {
 		ciphers := strings.Split(directives["cipher"], ",")
 		d.cipher = RC4

@@ -171,17 +171,13 @@ func addDataTransferConstants(add func(string, map[string]any)) {
 	add(
 		"Status",
 		map[string]any{
-			"SUCCESS":        int(datatransfer.StatusSuccess),
-			"ERROR":          int(datatransfer.StatusError),
-			"ERROR_CHECKSUM": int(datatransfer.StatusErrorChecksum),
-			"ERROR_INVALID": int(
-				datatransfer.StatusErrorInvalid,
-			),
+			"SUCCESS":            int(datatransfer.StatusSuccess),
+			"ERROR":              int(datatransfer.StatusError),
+			"ERROR_CHECKSUM":     int(datatransfer.StatusErrorChecksum),
+			"ERROR_INVALID":      int(datatransfer.StatusErrorInvalid),
 			"ERROR_EXISTS":       int(datatransfer.StatusErrorExists),
 			"ERROR_ACCESS_TOKEN": int(datatransfer.StatusErrorToken),
-			"CHECKSUM_OK": int(
-				datatransfer.StatusChecksumOK,
-			),
+			"CHECKSUM_OK":        int(datatransfer.StatusChecksumOK),
 			"ERROR_UNSUPPORTED":  int(datatransfer.StatusUnsupported),
 			"OOB_RESTART":        int(datatransfer.StatusRestart),
 			"IN_PROGRESS":        int(datatransfer.StatusInProgress),
@@ -196,22 +192,18 @@ func addDataTransferConstants(add func(string, map[string]any)) {
 	add(
 		"Op",
 		map[string]any{
-			"WRITE_BLOCK":    int(datatransfer.OpWriteBlock),
-			"READ_BLOCK":     int(datatransfer.OpReadBlock),
-			"READ_METADATA":  int(datatransfer.OpReadMetadata),
-			"REPLACE_BLOCK":  int(datatransfer.OpReplaceBlock),
-			"COPY_BLOCK":     int(datatransfer.OpCopyBlock),
-			"BLOCK_CHECKSUM": int(datatransfer.OpBlockChecksum),
-			"TRANSFER_BLOCK": int(
-				datatransfer.OpTransferBlock,
-			),
+			"WRITE_BLOCK":               int(datatransfer.OpWriteBlock),
+			"READ_BLOCK":                int(datatransfer.OpReadBlock),
+			"READ_METADATA":             int(datatransfer.OpReadMetadata),
+			"REPLACE_BLOCK":             int(datatransfer.OpReplaceBlock),
+			"COPY_BLOCK":                int(datatransfer.OpCopyBlock),
+			"BLOCK_CHECKSUM":            int(datatransfer.OpBlockChecksum),
+			"TRANSFER_BLOCK":            int(datatransfer.OpTransferBlock),
 			"REQUEST_SHORT_CIRCUIT_FDS": int(datatransfer.OpRequestFDs),
 			"RELEASE_SHORT_CIRCUIT_FDS": int(datatransfer.OpReleaseFDs),
-			"REQUEST_SHORT_CIRCUIT_SHM": int(
-				datatransfer.OpRequestShm,
-			),
-			"BLOCK_GROUP_CHECKSUM": int(datatransfer.OpBlockGroupChecksum),
-			"CUSTOM":               int(datatransfer.OpCustom),
+			"REQUEST_SHORT_CIRCUIT_SHM": int(datatransfer.OpRequestShm),
+			"BLOCK_GROUP_CHECKSUM":      int(datatransfer.OpBlockGroupChecksum),
+			"CUSTOM":                    int(datatransfer.OpCustom),
 		},
 	)
 }

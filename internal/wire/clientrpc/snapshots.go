@@ -133,13 +133,11 @@ func (s *server) getSnapshotDiffReportListing(c *hadooprpc.Call, r *hdfspb.Snaps
 		return nil, err
 	}
 	return &hdfspb.GetSnapshotDiffReportListingResponse{DiffReport: &hdfspb.SnapshotDiffReportListing{
-		IsFromEarlier: new(!p.Reversed),
-		Cursor:        &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(p.Path), Index: new(int32(p.Index))},
-		ModifiedEntries: snapshotDiffEntriesToProto(
-			p.Modified,
-		),
-		CreatedEntries: snapshotDiffEntriesToProto(p.Created),
-		DeletedEntries: snapshotDiffEntriesToProto(p.Deleted),
+		IsFromEarlier:   new(!p.Reversed),
+		Cursor:          &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(p.Path), Index: new(int32(p.Index))},
+		ModifiedEntries: snapshotDiffEntriesToProto(p.Modified),
+		CreatedEntries:  snapshotDiffEntriesToProto(p.Created),
+		DeletedEntries:  snapshotDiffEntriesToProto(p.Deleted),
 	}}, nil
 }
 

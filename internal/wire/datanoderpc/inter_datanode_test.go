@@ -83,10 +83,8 @@ func TestInterDatanodeRecovery(t *testing.T) {
 		t.Context(),
 		hadooprpc.Target{Protocol: hdfspb.InterDatanodeProtocol, Version: 1, Method: "updateReplicaUnderRecovery"},
 		&hdfspb.UpdateReplicaUnderRecoveryRequest{
-			Block: &hdfspb.ExtendedBlock{PoolId: pointerTo("BP-1"), BlockId: pointerTo(uint64(7)), GenerationStamp: pointerTo(uint64(1001))},
-			RecoveryId: pointerTo(
-				uint64(1005),
-			),
+			Block:      &hdfspb.ExtendedBlock{PoolId: pointerTo("BP-1"), BlockId: pointerTo(uint64(7)), GenerationStamp: pointerTo(uint64(1001))},
+			RecoveryId: pointerTo(uint64(1005)),
 			NewLength:  pointerTo(uint64(1)),
 			NewBlockId: pointerTo(uint64(8)),
 		},

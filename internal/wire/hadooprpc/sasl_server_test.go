@@ -323,9 +323,7 @@ func FuzzHandshake(f *testing.F) {
 		slices.Concat(
 			appendSASLFrame(nil, saslRequestHeader, &hdfspb.RpcSasl{State: new(hdfspb.RpcSasl_NEGOTIATE)}),
 			appendSASLFrame(nil, saslRequestHeader, &hdfspb.RpcSasl{
-				State: new(
-					hdfspb.RpcSasl_INITIATE,
-				),
+				State: new(hdfspb.RpcSasl_INITIATE),
 				Token: []byte(`username="Ym9i"`),
 				Auths: []*hdfspb.RpcSasl_Auth{{Method: new(methodToken), Mechanism: new("")}},
 			}),

@@ -189,10 +189,9 @@ func (c *DecodedChunk) storeBlocks(in *Inode, fileSlot uint32, list []BlockRecor
 }
 
 func (r *BlockRecord) validate() error {
-	if id := dfs.BlockID(
-		r.ID,
-	); id.SequenceNumber() == 0 || id.SequenceNumber() > MaxBlockID || id.Index() != 0 || r.Stamp > MaxGenStamp || r.Size < 0 || r.Size > MaxBlockLength ||
-		r.State > uint8(protocol.BlockCompleted) {
+	id := dfs.BlockID(r.ID)
+	if id.SequenceNumber() == 0 || id.SequenceNumber() > MaxBlockID || id.Index() != 0 ||
+		r.Stamp > MaxGenStamp || r.Size < 0 || r.Size > MaxBlockLength || r.State > uint8(protocol.BlockCompleted) {
 		return CorruptImageError("block %d has invalid fields", r.ID)
 	}
 	return nil

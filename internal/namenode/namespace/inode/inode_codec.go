@@ -195,11 +195,8 @@ func (dc *inodeDeltaCodec) encodeOrDecodeBlocks(r *InodeRecord, withCount bool) 
 		last.Stamp++
 		var head uint64
 		if !c.Decoding {
-			head = uint64(
-				b.Size,
-			)<<2 | uint64(
-				flagOrZero(b.ID != last.ID, 1)|flagOrZero(b.Stamp-b.ID != last.Stamp-last.ID || b.State != uint8(protocol.BlockCompleted), 2),
-			)
+			isUnusual := b.Stamp-b.ID != last.Stamp-last.ID || b.State != uint8(protocol.BlockCompleted)
+			head = uint64(b.Size)<<2 | uint64(flagOrZero(b.ID != last.ID, 1)|flagOrZero(isUnusual, 2))
 		}
 		op.EncodeOrDecodeUint(c, &head)
 		if head&1 != 0 {
