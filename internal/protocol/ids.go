@@ -40,3 +40,10 @@ type CallID struct {
 
 // IsZero reports whether the call ID is unset, in which case the retry cache is bypassed.
 func (c CallID) IsZero() bool { return c.Client == [16]byte{} }
+
+// The rollback of an upgrade skips this many transaction IDs and epochs. The journal and the
+// namespace must agree on both.
+const (
+	RollbackTxIDJump  = 1 << 40
+	RollbackEpochJump = 1 << 48 // 65,536 starts of a NameNode
+)

@@ -212,9 +212,12 @@ func (s *store) activateAllDirs() {
 }
 
 // computeEpochFloor returns the lowest epoch that may continue a log. The rollback of an upgrade
-// skips 2^40 transactions without reading the later epochs, so each one also skips 65,536 startups.
-// A directory that has missed the rollback then counts as outdated, not as newer or diverged.
-func computeEpochFloor(last dfs.TxID) uint64 { return uint64(last) >> 40 << 48 }
+// skips transactions without reading the later epochs, so each one also skips as many epochs as the
+// namespace does. A directory that has missed the rollback then counts as outdated, not as newer or
+// diverged.
+func computeEpochFloor(last dfs.TxID) uint64 {
+	return uint64(last) / protocol.RollbackTxIDJump * protocol.RollbackEpochJump
+}
 
 // NextEpoch returns an epoch greater than the given one. Its low bits are random, so that two
 // copies of a name directory that are started separately get different epochs.

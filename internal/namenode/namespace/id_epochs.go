@@ -170,7 +170,7 @@ func (s *State) LastTxIDOfEpoch(epochNumber uint64) (last dfs.TxID, known bool) 
 		next = past[i]
 	}
 	switch {
-	case i > 0 && epochNumber < next.Number && next.Number-past[i-1].Number == rollbackEpochJump:
+	case i > 0 && epochNumber < next.Number && next.Number-past[i-1].Number == protocol.RollbackEpochJump:
 		return next.Began - 1, true // a rollback has discarded it
 	case i == len(past) || past[i].Number != epochNumber:
 		return 0, false

@@ -40,11 +40,10 @@ const (
 // A rollback cannot know what was issued after prepare, so it skips more of each sequence than an
 // upgrade uses. The skipped values count as issued. DataNodes and clients therefore never see a
 // counter go back, and the replicas of discarded files are deleted like those of any deleted file.
+// Package protocol has the jumps of the transaction ID and the epoch.
 const (
-	RollbackTxIDJump  = 1 << 40
 	rollbackBlockJump = 1 << 28
 	rollbackStampJump = 1 << 31 // about 350 starts of a NameNode
-	rollbackEpochJump = 1 << 48 // 65,536 starts
 )
 
 // UpgradeState describes the rolling upgrade in progress. It is zero if there is none.
@@ -155,7 +154,7 @@ func (s *State) applyUpgradeOp(o *op.Upgrade) (any, error) {
 	case op.UpgradeRollback:
 		c := s.tree.Counters()
 		s.tree.AdvanceIDCounters(dfs.BlockID(c.NextBlock+rollbackBlockJump), dfs.GenStamp(c.NextGenStamp+rollbackStampJump))
-		s.epochs.startNextEpoch(s.epochs.current.Number+rollbackEpochJump, s.history.txID, s.tree.Counters(), s.tree.Counters())
+		s.epochs.startNextEpoch(s.epochs.current.Number+protocol.RollbackEpochJump, s.history.txID, s.tree.Counters(), s.tree.Counters())
 		s.endUpgrade(rolledBackKey, r)
 	}
 	return r, nil
@@ -205,7 +204,7 @@ func (s *State) saveOpenBlock(fileID uint64) {
 // were open are handed to lease recovery.
 func (s *State) RollBackUpgrade() error {
 	u := s.Upgrade()
-	head, txid := op.Head{Time: u.StartTime}, u.TxID+RollbackTxIDJump
+	head, txid := op.Head{Time: u.StartTime}, u.TxID+protocol.RollbackTxIDJump
 	ops := []op.Op{&op.Upgrade{Head: head, Action: op.UpgradeRollback}}
 	for _, f := range s.ListOpenFiles(0, s.tree.NumOpenFiles()) {
 		if f.Holder != RecoveryHolder {
