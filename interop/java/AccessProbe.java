@@ -10,7 +10,7 @@ import org.apache.hadoop.ipc.RemoteException;
 import org.apache.hadoop.security.UserGroupInformation;
 
 /**
- * Attempts operations as various users and prints one outcome per line. See access_control_test.go.
+ * Attempts operations as various users and prints one outcome per line. See security_access_control_test.go.
  */
 public class AccessProbe {
   interface Op { void run(DistributedFileSystem fs) throws Exception; }

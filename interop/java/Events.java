@@ -16,7 +16,7 @@ import org.apache.hadoop.hdfs.DistributedFileSystem;
 import org.apache.hadoop.hdfs.inotify.Event;
 import org.apache.hadoop.hdfs.inotify.EventBatch;
 
-/** Performs many kinds of change and prints the resulting inotify events. See inotify_test.go. */
+/** Performs many kinds of change and prints the resulting inotify events. See client_inotify_test.go. */
 public class Events {
   static final int BLOCK = 1 << 20;
   static DistributedFileSystem fs;

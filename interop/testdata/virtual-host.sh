@@ -1,4 +1,4 @@
-# Stand-ins for the system commands of the guides; see virtual_hosts_test.go. Servers run in the
+# Stand-ins for the system commands of the guides; see harness_virtual_hosts_test.go. Servers run in the
 # background, and every command runs as the user hdfs.
 cd /srv
 export HADOOP_CONF_DIR=/srv/etc/redoubt HADOOP_USER_NAME=hdfs PATH=$REDOUBT_BIN:$PATH
