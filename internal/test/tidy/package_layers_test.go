@@ -184,7 +184,7 @@ func TestClientsAndDataNodeDoNotContainOtherServers(t *testing.T) {
 	const nameNode, dataNode = "internal/namenode", "internal/datanode"
 	forbidden := map[string][]string{"cmd/datanode": {nameNode}, "cmd/namenode": {dataNode}}
 	for _, name := range []string{
-		"admin", "backup", "balancer", "bench", "fetchdt", "commands/keys", "shell", "commands/httpfs",
+		"admin", "backup", "balancer", "commands/bench", "fetchdt", "commands/keys", "shell", "commands/httpfs",
 	} {
 		forbidden[resolvePackageDir(name)] = []string{nameNode, dataNode}
 	}
