@@ -179,7 +179,7 @@ func TestOnlyAllowlistedFilesCallRename(t *testing.T) {
 		"namespace/",
 		"wire/",
 		"test/",
-		"bench",
+		"commands/bench",
 		"lab/crashtest",
 		"lab/workload",
 		"tour",
