@@ -233,7 +233,8 @@ func (m *Manager) dependsOnNode(id dfs.BlockID, n *node) bool {
 		return false
 	}
 	enough := s.Tolerance() == 0 && b.Count(planner.Live) >= min(b.Replication, m.cfg.MaintenanceMin)
-	return slices.ContainsFunc(b.Replicas, func(r planner.Replica) bool {
+	// The stripe may disregard n, whose replica is needed all the same.
+	return slices.ContainsFunc(m.appendReplicas(nil, id), func(r planner.Replica) bool {
 		return r.Node == &n.Node && r.State.IsReadable() && !(enough && r.State == planner.Maintenance)
 	})
 }

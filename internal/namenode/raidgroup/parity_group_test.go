@@ -353,6 +353,33 @@ func TestDecommissioningMovesGroupBlocks(t *testing.T) {
 	}
 }
 
+// While a client waits for the group, its plans disregard the stale DataNode's replica.
+func TestDecommissioningWaitsForDisregardedReplica(t *testing.T) {
+	w, g := newClusterWithGroup(t, 6, 4)
+	leaving := w.requireSingleReplicaHolder(g.Members[0].Block.ID)
+	runWithoutRepairs := func(seconds int) {
+		for range seconds {
+			w.now = w.now.Add(time.Second)
+			w.m.RequestRemovalFromParityGroup(w.now, g.Members[1].Block.ID)
+			for _, n := range w.nodes {
+				if n != leaving {
+					w.sendHeartbeat(n)
+				}
+			}
+			w.tickUntilIdle()
+		}
+	}
+	runWithoutRepairs(12)
+	w.m.SetAdminStates(w.now, func(d dfs.DataNodeID) dfs.AdminState {
+		if d.UUID == leaving.reg.Node.UUID {
+			return dfs.AdminDecommissioning
+		}
+		return dfs.AdminNormal
+	})
+	runWithoutRepairs(12)
+	require.Equal(t, dfs.AdminDecommissioning, w.m.Node(leaving.reg.Node.UUID).Admin)
+}
+
 func TestSafeModeCountsReconstructableBlocks(t *testing.T) {
 	w, g := newClusterWithGroup(t, 5, 4)
 	dead := w.requireSingleReplicaHolder(g.Members[1].Block.ID)
