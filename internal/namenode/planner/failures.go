@@ -6,7 +6,8 @@ import "time"
 // failed copy does not show which end is at fault, so it counts against both. The healthy end soon
 // succeeds with another peer, which clears its count.
 //
-// The counts only steer the choice of DataNodes. A repair that has no alternative is still attempted.
+// The counts rank DataNodes, so a repair that has no alternative is still attempted. Only a stripe
+// that a client waits for does without the suspects; see Stripe.DisregardUnreachableNodes.
 
 // PersistentFailures is the number of consecutive failures from which a fault counts as persistent.
 const PersistentFailures = 3
@@ -42,7 +43,7 @@ func (c *Cluster) isFailing(n *Node) bool {
 }
 
 // IsUnreachable reports whether other DataNodes probably cannot exchange data with n: it is stale, or
-// it is the suspect of two failed repairs in a row.
+// it has failed recently, and is the suspect of two repairs since its last success.
 func (c *Cluster) IsUnreachable(n *Node) bool {
 	return c.IsStale(n) || n.Failures.Suspected >= 2 && n.Failures.CountRecent(c.Now) > 0
 }

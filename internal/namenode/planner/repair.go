@@ -148,7 +148,7 @@ func (r *repair) isEligibleTarget(n *Node) bool {
 	switch {
 	case !n.InService(), r.skipFailing && s.Cluster.isFailing(n):
 		return false
-	case s.onlyReachable && s.Cluster.IsUnreachable(n):
+	case s.isDisregarded != nil && s.isDisregarded(n):
 		return false
 	case s.Parity != nil && n.IsHadoop && !(b.Leaving && b.Readable):
 		return false

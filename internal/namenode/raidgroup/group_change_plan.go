@@ -188,6 +188,7 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 		for _, b := range s.Blocks[1:] {
 			g.RequestRemovalFromGroup(b.ID)
 		}
+		c.retry = backoff{} // if they cannot leave in time, encoding is tried again
 		return true
 	}
 	if g.cluster.Now.Before(c.retry.notBefore) {

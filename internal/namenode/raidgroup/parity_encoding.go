@@ -112,7 +112,7 @@ func (g *Groups) chooseParityVolume(task *encodeTask) *planner.Volume {
 func (g *Groups) chooseEncodeSources(task *encodeTask) bool {
 	var full, delta []protocol.BlockSource
 	recorded := func(p protocol.ParityMember) protocol.BlockSource {
-		return protocol.BlockSource{Block: p.Block, CRC: p.CRC, HasCRC: true, Digest: p.Digest, Targets: g.readableLocations(p.Block.ID, task.parityNode)}
+		return protocol.BlockSource{Block: p.Block, CRC: p.CRC, HasCRC: true, Digest: p.Digest, Targets: g.readableLocations(p.Block.ID, task)}
 	}
 	if task.plan.Replaces != 0 {
 		var ok bool
@@ -127,7 +127,7 @@ func (g *Groups) chooseEncodeSources(task *encodeTask) bool {
 			full = append(full, recorded(task.old.Members[i]))
 			continue
 		}
-		added := protocol.BlockSource{Block: b, Targets: g.readableLocations(b.ID, task.parityNode)}
+		added := protocol.BlockSource{Block: b, Targets: g.readableLocations(b.ID, task)}
 		full, delta = append(full, added), append(delta, added)
 	}
 	for _, p := range task.old.Members {
@@ -160,20 +160,24 @@ func remoteReadBytes(sources []protocol.BlockSource, readerUUID string) (bytes i
 	return bytes, true
 }
 
-// readableLocations returns the locations of a block's healthy replicas. A replica on the preferred
+// readableLocations returns the locations of a block's healthy replicas. A replica on the task's
 // DataNode, if there is one, comes first. Excess replicas are omitted if there is a live one: an
 // encoding compares all listed replicas, and fails if one is deleted meanwhile. For the same
-// reason, replicas on unreachable DataNodes are omitted if there is another.
-func (g *Groups) readableLocations(id dfs.BlockID, preferred *planner.Node) []protocol.Target {
+// reason, replicas on stale DataNodes are omitted if there is another, and if a client waits for the
+// group, those on unreachable ones too.
+func (g *Groups) readableLocations(id dfs.BlockID, task *encodeTask) []protocol.Target {
 	replicas := g.replicas.AppendReplicas(nil, id)
 	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Live }) {
 		replicas = slices.DeleteFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Excess })
 	}
-	isUnreachable := func(r planner.Replica) bool { return g.cluster.IsUnreachable(r.Volume.Node) }
+	isAwaited := slices.ContainsFunc(task.old.Members, g.isAwaitedByClient)
+	isUnreachable := func(r planner.Replica) bool {
+		return g.cluster.IsStale(r.Node) || isAwaited && g.cluster.IsUnreachable(r.Node)
+	}
 	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State.IsReadable() && !isUnreachable(r) }) {
 		replicas = slices.DeleteFunc(replicas, isUnreachable)
 	}
-	isLocal := func(v *planner.Volume) bool { return v.Node == preferred }
+	isLocal := func(v *planner.Volume) bool { return v.Node == task.parityNode }
 	return planner.ReadableLocations(replicas, isLocal)
 }
 
