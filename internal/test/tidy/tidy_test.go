@@ -44,7 +44,7 @@ var bannedImports = []struct {
 			"namenode",
 			"namenode/server",
 			"namenodecmd",
-			"bench/",
+			"commands/bench/",
 			"redundancy/comparison",
 			"recoveryline",
 			"lab/crashtest",
