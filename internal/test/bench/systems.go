@@ -20,6 +20,8 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/lab/process"
 	"redoubt/internal/node"
+	"redoubt/internal/site"
+	"redoubt/internal/wire/control"
 )
 
 // Names of the systems, as they appear in results and tables.
@@ -198,8 +200,27 @@ func (r *runner) startRedoubt(ctx context.Context, s *system) error {
 	if err != nil {
 		return s.addLog(err)
 	}
+	if s.nameNodes > 1 {
+		if err := s.waitForVoters(ctx, c.NameNodes[0].RPCAddr); err != nil {
+			return err
+		}
+	}
 	// The first NameNode was active before the others joined it.
 	return r.waitForDataNodes(ctx, s, c.NameNodes[0].RPCAddr, c.NameNodes[0].HTTPAddr)
+}
+
+// waitForVoters waits until all NameNodes vote in the Raft group of the one at addr.
+func (s *system) waitForVoters(ctx context.Context, addr string) error {
+	admin := control.NewAdminClient(control.ClientConfig{Addr: addr, User: site.CurrentUser()})
+	defer admin.Close()
+	return s.waitUntilReady(ctx, func() error {
+		members, err := admin.RaftMembers(ctx)
+		voters := slices.DeleteFunc(members, func(m control.Member) bool { return !m.Votes })
+		if err == nil && len(voters) < s.nameNodes {
+			return fmt.Errorf("only %d NameNodes vote", len(voters))
+		}
+		return err
+	})
 }
 
 func (r *runner) startHadoop(ctx context.Context, s *system) error {

@@ -64,6 +64,9 @@ func (d dataset) filePath(n int) string {
 
 // input returns the dataset that the job reads.
 func (j *job) input() dataset {
+	if j.degraded { // the files lose different numbers of data units
+		return dataset{"degraded", 1, 8, j.largeSize()}
+	}
 	if j.large {
 		return dataset{"large", 1, 1, j.largeSize()}
 	}
