@@ -123,7 +123,7 @@ func (s *Store) loadVolume(v *volume) error {
 	}
 	// Remove the log only after the verification, so that a crash repeats it.
 	if replayed.wasInUse {
-		if err := s.verifyNewestSmallReplicas(v, subdirs); err != nil {
+		if err := s.recoverNewestSmallReplicas(v, subdirs); err != nil {
 			return err
 		}
 	}

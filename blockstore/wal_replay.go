@@ -54,8 +54,7 @@ func (l *wal) replay() (result replayResult, err error) {
 		return result, err
 	}
 	result.isScanned = true
-	// Volumes replay concurrently, so they share the file descriptors of one batch.
-	batchSize := max(1, batchsize.Limit(syncBatchSize)/len(l.s.configuredVolumes()))
+	batchSize := l.s.startupBatchSize()
 	for err = v.replayReplicas(result.unreplayed, batchSize); isOutOfDescriptors(err) && batchSize > 1; {
 		batchSize /= 2
 		err = v.replayReplicas(result.unreplayed, batchSize)
@@ -311,10 +310,11 @@ func (rec *walRecord) adoptNewerChecksum(data, meta vfs.File) error {
 	return nil
 }
 
-// verifyNewestSmallReplicas verifies the finalized replicas whose records a damaged log may have
-// lost, because their names and sizes can survive a power failure without their bytes. It takes
-// twice as many as the log can hold, since some will have bypassed it.
-func (s *Store) verifyNewestSmallReplicas(v *volume, subdirs []string) error {
+// recoverNewestSmallReplicas syncs and verifies the finalized replicas whose records a damaged log
+// may have lost. After a kill their bytes are only in the page cache, and after a power failure
+// their names and sizes may have survived without the bytes. It takes twice as many as the log can
+// hold, since some will have bypassed it. It also syncs the unfinalized replicas.
+func (s *Store) recoverNewestSmallReplicas(v *volume, subdirs []string) error {
 	const limit = 4 * maxWALSegmentReplicas
 	var newest []vfs.Entry
 	for _, subdir := range subdirs {
@@ -330,9 +330,47 @@ func (s *Store) verifyNewestSmallReplicas(v *volume, subdirs []string) error {
 		slices.SortFunc(newest, func(a, b vfs.Entry) int { return b.ModTime.Compare(a.ModTime) })
 		newest = newest[:min(len(newest), limit)]
 	}
+	var names []string
 	for _, e := range newest {
 		id := parseBlockFileName(e.Name).id
-		_ = s.Verify(context.Background(), id) // marks and reports a corrupt replica
+		if r, ok := s.Get(id); ok && s.Verify(context.Background(), id) == nil { // marks a corrupt replica
+			names = append(names, v.dataPath(id, inFinalized), v.metaPath(id, r.Block.GenStamp, inFinalized))
+		}
 	}
-	return nil
+	err := s.syncWithUnfinalizedReplicas(v, names)
+	if isOutOfResources(err) {
+		return nil // that must not keep the volume's replicas from being read
+	}
+	return err
+}
+
+// syncWithUnfinalizedReplicas syncs the named files, and rbw/ with all its files.
+func (s *Store) syncWithUnfinalizedReplicas(v *volume, names []string) error {
+	dir := v.pool + "/rbw"
+	entries, err := v.fs.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		names = append(names, dir+"/"+e.Name)
+	}
+	for batch := range slices.Chunk(names, s.startupBatchSize()) {
+		syncFailed, err := v.syncExistingFiles(batch)
+		// A file that can't be opened is reported as corrupt, and must not cost the others their sync.
+		for i := 0; err != nil && !syncFailed && i < len(batch); i++ {
+			if failed, fileErr := v.syncExistingFiles(batch[i : i+1]); failed {
+				return fileErr
+			}
+		}
+		if syncFailed {
+			return err
+		}
+	}
+	return v.fs.SyncDir(dir)
+}
+
+// startupBatchSize returns how many replicas a volume may open at once during startup. Volumes load
+// concurrently, so they share the file descriptors of one batch.
+func (s *Store) startupBatchSize() int {
+	return max(1, batchsize.Limit(syncBatchSize)/len(s.configuredVolumes()))
 }

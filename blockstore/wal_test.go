@@ -441,6 +441,25 @@ func TestDamagedWALLosesOnlyTheDamagedRecord(t *testing.T) {
 	})
 }
 
+// After a kill, a replica whose record is damaged is intact, but only in the page cache.
+func TestReplicaThatHasLostItsRecordIsSyncedAtStartup(t *testing.T) {
+	for page := range int64(3) {
+		runWALTest(t, func(t *testing.T, f *walFixture) {
+			f.createAndSync(2, 600)
+			require.NoError(t, f.writeFinalizedBlock(f.s, 3, 10, 1300))
+			name, _ := f.readActiveSegment()
+			corruptByte(t, f.mem, name, page*walPageSize+walHeaderSize)
+			segment, err := f.mem.OpenWrite(name)
+			require.NoError(t, err)
+			require.NoError(t, errors.Join(segment.Sync(), segment.Close()))
+			f.faults.SetHook(faultfs.FailOn(vfs.ErrPowerOff, faultfs.Op.IsMutation))
+			_ = f.s.Close() // fails, like every operation of a killed process
+			openTestStore(t, testConfig(f.mem, "/v"))
+			f.requireSurvivesPowerFailure()
+		})
+	}
+}
+
 func TestOutdatedWALIsNotReplayed(t *testing.T) {
 	runWALTest(t, func(t *testing.T, f *walFixture) {
 		name, old := f.readActiveSegment()
