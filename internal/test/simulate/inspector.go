@@ -114,10 +114,12 @@ type Inspector struct {
 	miscounts   map[miscountedReplica]time.Time // when fsck first listed each bad replica as live
 	tolerance   int                             // see ExpectTolerance
 	protections map[dfs.Block]protection        // as last measured
-	raft        raftHistory
-	commands    commandHistory
-	open        openBlockHistory
-	silent      *Node // a DataNode that runs, but that repairs must do without; or nil
+	// seenInService holds the blocks that fsck has shown without a decommissioned replica.
+	seenInService map[dfs.Block]bool
+	raft          raftHistory
+	commands      commandHistory
+	open          openBlockHistory
+	silent        *Node // a DataNode that runs, but that repairs must do without; or nil
 }
 
 // nodeState is what the inspector knows about one node.
@@ -168,22 +170,23 @@ func (v Violation) Error() string { return v.Check + ": " + v.Detail }
 func NewInspector(c *Cluster) *Inspector {
 	active := c.NameNode()
 	in := &Inspector{
-		c:           c,
-		cluster:     active.ClusterInfo(),
-		stop:        make(chan struct{}),
-		stopped:     make(chan struct{}),
-		counts:      map[string]int{},
-		active:      active,
-		activeTerm:  active.ActiveTerm(),
-		digests:     map[dfs.TxID]dfs.Digest{},
-		synced:      map[dfs.BlockID]dfs.Block{},
-		copies:      map[dfs.Block]bool{},
-		nodes:       map[string]*nodeState{},
-		protections: map[dfs.Block]protection{},
-		began:       time.Now(),
-		firstTerm:   active.ActiveTerm(),
-		raft:        newRaftHistory(),
-		commands:    newCommandHistory(),
+		c:             c,
+		cluster:       active.ClusterInfo(),
+		stop:          make(chan struct{}),
+		stopped:       make(chan struct{}),
+		counts:        map[string]int{},
+		active:        active,
+		activeTerm:    active.ActiveTerm(),
+		digests:       map[dfs.TxID]dfs.Digest{},
+		synced:        map[dfs.BlockID]dfs.Block{},
+		copies:        map[dfs.Block]bool{},
+		nodes:         map[string]*nodeState{},
+		protections:   map[dfs.Block]protection{},
+		seenInService: map[dfs.Block]bool{},
+		began:         time.Now(),
+		firstTerm:     active.ActiveTerm(),
+		raft:          newRaftHistory(),
+		commands:      newCommandHistory(),
 	}
 	in.seenAllReplicas = !in.hasArrays() && active.BlockStats().Blocks.Replicas == 0
 	in.open.acked, in.open.lastLoss = map[dfs.BlockID]*ackedBlock{}, map[*Node]time.Time{}

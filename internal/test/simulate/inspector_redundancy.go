@@ -181,10 +181,16 @@ func (in *Inspector) measureProtection(
 }
 
 // checkDecommissionedLocked checks that a block no longer depends on the DataNodes that
-// the NameNode calls decommissioned, since the operator may now switch them off.
+// the NameNode calls decommissioned, since the operator may now switch them off. A later truncate
+// also updates their replicas, and may have to leave out a silent DataNode; the decommissioning is
+// not to blame for that one's stale replica.
 func (in *Inspector) checkDecommissionedLocked(b *namespaceBlock) {
+	if b.CountReplicas(protocol.ReplicaDecommissioned) == 0 {
+		in.seenInService[b.Block] = true
+		return
+	}
 	p, ok := in.protections[b.Block]
-	if !ok || b.Group != nil || b.CountReplicas(protocol.ReplicaDecommissioned) == 0 {
+	if !ok || b.Group != nil {
 		return
 	}
 	others := in.c.DataNodes
@@ -195,7 +201,7 @@ func (in *Inspector) checkDecommissionedLocked(b *namespaceBlock) {
 	}
 	left := in.measureProtection(&b.BlockHealth, nil, func(stored dfs.Block) (holders []*Node) {
 		for _, r := range in.readAllReplicasLocked(others, stored.ID, currentState) {
-			if r.matches(stored) {
+			if r.matches(stored) || r.genStamp < stored.GenStamp && !in.seenInService[b.Block] {
 				holders = append(holders, r.node)
 			}
 		}
