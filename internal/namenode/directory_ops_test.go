@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/protocol"
 )
 
@@ -122,7 +123,7 @@ func TestDeletedSubtreeIsFreedInBatches(t *testing.T) {
 		_, err := r.Mkdirs(ctx, asUser("root"), "/other", 0o755, true)
 		require.NoError(t, err)
 	}
-	require.NoError(t, r.ns.CheckInvariants())
+	r.readNamespace(func(ns *namespace.State) { require.NoError(t, ns.CheckInvariants()) })
 }
 
 func TestLegacyRename(t *testing.T) {

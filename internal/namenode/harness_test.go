@@ -292,6 +292,13 @@ func (tc *testCluster) stat(p string) *dfs.FileStatus {
 	return st
 }
 
+// readNamespace calls read with the namespace's read lock, which excludes the background tasks.
+func (tc *testCluster) readNamespace(read func(*namespace.State)) {
+	tc.nsMu.RLock()
+	defer tc.nsMu.RUnlock()
+	read(tc.ns)
+}
+
 func (tc *testCluster) exists(p string) bool {
 	tc.t.Helper()
 	return tc.stat(path.Clean(p)) != nil

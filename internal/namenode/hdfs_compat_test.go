@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/protocol"
 )
 
@@ -88,9 +89,11 @@ func TestOpenBlockCountsAsFullSize(t *testing.T) {
 			require.Equal(t, []int64{length, space}, []int64{l, s}, p)
 		}
 		ino := r.stat("/d")
-		q, ok := r.ns.Quota(ino.ID)
-		require.True(t, ok)
-		require.Equal(t, space, q.DSUsed, "what is shown is what the quota counts")
+		r.readNamespace(func(ns *namespace.State) {
+			q, ok := ns.Quota(ino.ID)
+			require.True(t, ok)
+			require.Equal(t, space, q.DSUsed, "what is shown is what the quota counts")
+		})
 	}
 	r.createFile("root", "/d/f", "w")
 	check(0, 0)

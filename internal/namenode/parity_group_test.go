@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
@@ -374,9 +375,11 @@ func TestFsckFindsParityGroupMemberThatAwaitsCleanup(t *testing.T) {
 		}
 		_, err := r.Propose(ctx, &op.Delete{Parent: dfs.RootInodeID, Name: "r", Recursive: true})
 		require.NoError(t, err)
-		b, exists := r.ns.Block(blocks[0].ID)
-		require.True(t, exists)
-		require.Equal(t, protocol.BlockOfFile, b.Kind)
+		r.readNamespace(func(ns *namespace.State) {
+			b, exists := ns.Block(blocks[0].ID)
+			require.True(t, exists)
+			require.Equal(t, protocol.BlockOfFile, b.Kind)
+		})
 		health, _, err := r.FsckBlock(asUser("root"), blocks[0].ID)
 		require.NoError(t, err)
 		require.NotEmpty(t, health.Replicas)

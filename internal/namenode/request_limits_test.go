@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/protocol"
 )
 
@@ -18,7 +19,8 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	r.createFile("root", "/open", "writer")
 	root, long := asUser("root"), strings.Repeat("x", dfs.MaxNameLength+1)
 	nodes := make([]dfs.DataNodeID, maxExcludedNodes+1)
-	before := r.ns.LastAppliedTxID()
+	var before dfs.TxID
+	r.readNamespace(func(ns *namespace.State) { before = ns.LastAppliedTxID() })
 
 	errs := map[string]error{}
 	_, errs["user"] = r.Mkdirs(ctx, asUser(long), "/d", 0o755, false)
@@ -44,7 +46,7 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	small := newSmallFileRequest("/small")
 	small.Holder = long
 	require.Nil(t, r.reserveSmallFile("root", small))
-	require.Equal(t, before, r.ns.LastAppliedTxID())
+	r.readNamespace(func(ns *namespace.State) { require.Equal(t, before, ns.LastAppliedTxID()) })
 
 	r.createFile("root", "/new", long[1:])
 }

@@ -164,7 +164,7 @@ func TestRollbackToAnyTransaction(t *testing.T) {
 		r.advanceTime(time.Second)
 		r.mustRollback(control.RollbackRequest{Name: undo})
 		require.Equal(t, []string{"g"}, r.listNames("/d"))
-		require.NoError(t, r.ns.CheckInvariants())
+		r.readNamespace(func(ns *namespace.State) { require.NoError(t, ns.CheckInvariants()) })
 	})
 }
 
@@ -247,16 +247,19 @@ func TestRestorePointsRespectSpaceLimit(t *testing.T) {
 		for range 3 {
 			r.addDataNode()
 		}
+		heldBytes := func() (held int64) {
+			r.readNamespace(func(ns *namespace.State) { _, held = ns.RestorePointUsage() })
+			return held
+		}
 		for i := range 6 {
 			r.writeFile("/f", 1<<20, 1<<20)
 			r.advanceTime(2 * time.Minute)
 			_, err := r.Delete(ctx, asUser("root"), "/f", false)
 			require.NoError(t, err)
-			_, held := r.ns.RestorePointUsage()
-			require.LessOrEqual(t, held, int64(6*(i+1))<<20)
+			require.LessOrEqual(t, heldBytes(), int64(6*(i+1))<<20)
 		}
 		r.advanceTime(2 * time.Minute)
-		_, held := r.ns.RestorePointUsage()
+		held := heldBytes()
 		require.LessOrEqual(t, held, int64(15<<20))
 		require.Positive(t, held)
 	})

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
@@ -77,7 +78,7 @@ func TestSmallFileReplacesOldFileAtomically(t *testing.T) {
 
 		require.True(t, r.commitSmallFile(asUserWithCallID("root", 1), req))
 		require.EqualValues(t, 5, r.stat("/f").Length)
-		require.Zero(t, r.ns.LeaseCount("writer"))
+		r.readNamespace(func(ns *namespace.State) { require.Zero(t, ns.LeaseCount("writer")) })
 		_, events := readEvents(t, r.NameNode, from+1)
 		require.Len(t, events, 2, "create and close")
 		require.False(t, r.commitSmallFile(asUserWithCallID("root", 2), req), "the block is in use")

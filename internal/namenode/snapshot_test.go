@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
@@ -66,7 +67,7 @@ func TestSnapshotRetainsDeletedFileBlocks(t *testing.T) {
 			d.sendBlockReport(blocks...)
 		}
 		r.advanceTime(time.Minute)
-		require.EqualValues(t, 2, r.ns.Counts().Blocks)
+		r.readNamespace(func(ns *namespace.State) { require.EqualValues(t, 2, ns.Counts().Blocks) })
 		require.Equal(t, []int{3, 3}, r.replicaCounts("/a/.snapshot/s/d/f"))
 
 		_, file, err := r.FsckBlock(asUser("root"), blocks[1].ID)
@@ -77,7 +78,7 @@ func TestSnapshotRetainsDeletedFileBlocks(t *testing.T) {
 		require.NoError(t, r.DeleteSnapshot(ctx, asUser("root"), "/a", "s"))
 		r.advanceTime(10 * time.Second)
 		require.Greater(t, r.countInvalidations(), before+5)
-		require.Zero(t, r.ns.Counts().Blocks)
+		r.readNamespace(func(ns *namespace.State) { require.Zero(t, ns.Counts().Blocks) })
 	})
 }
 
@@ -181,8 +182,13 @@ func TestTruncateCopiesSnapshottedBlock(t *testing.T) {
 		for _, d := range r.nodes {
 			d.sendBlockReport(blocks...)
 		}
-		last, ok := r.ns.LastBlock(r.stat("/a/f").ID)
-		require.True(t, ok)
+		file := r.stat("/a/f")
+		var last dfs.Block
+		r.readNamespace(func(ns *namespace.State) {
+			b, ok := ns.LastBlock(file.ID)
+			require.True(t, ok)
+			last = b.Block
+		})
 		synctest.Wait() // let the lease check that follows safe mode finish first
 		r.leases.checkLeases(ctx, r.now())
 		r.sendHeartbeats()
@@ -203,7 +209,7 @@ func TestTruncateCopiesSnapshottedBlock(t *testing.T) {
 		require.Equal(t, int64(1<<20+1000), r.stat("/a/.snapshot/s/f").Length)
 		require.Equal(t, []int{3, 3}, r.replicaCounts("/a/.snapshot/s/f"))
 		require.NoError(t, r.DeleteSnapshot(ctx, asUser("root"), "/a", "s"))
-		require.EqualValues(t, 1, r.ns.Counts().Blocks)
+		r.readNamespace(func(ns *namespace.State) { require.EqualValues(t, 1, ns.Counts().Blocks) })
 	})
 }
 
@@ -328,7 +334,7 @@ func TestOpenFileDeletedUnderSnapshotIsRecovered(t *testing.T) {
 			NewLength: 70, Close: true, Targets: []protocol.Target{{Node: who.id, Storage: who.disk.UUID}}}))
 		require.Equal(t, int64(1<<20+70), r.stat("/a/.snapshot/s/f").Length)
 		require.Equal(t, []int{3, 1}, r.replicaCounts("/a/.snapshot/s/f"))
-		require.Empty(t, r.ns.ListOpenFiles(0, 10))
+		r.readNamespace(func(ns *namespace.State) { require.Empty(t, ns.ListOpenFiles(0, 10)) })
 	})
 }
 
