@@ -35,6 +35,7 @@ func (m *Manager) BeginFullReportPart(p ReportPart) error {
 	if err != nil {
 		return err
 	}
+	s.node.reportWait.since = m.now
 	if r := &s.fullReport; !r.inProgress || r.id != p.ID || r.parts != p.Parts {
 		s.markAllReplicasUnreported(p)
 		m.stopRemovingUnreportedReplicas(s)
@@ -167,6 +168,23 @@ func (m *Manager) updateAwaitingBlockReportFlag(n *node) {
 	if was && !n.Reporting && n.Alive {
 		m.scanBlocksAffectedByNode(n)
 	}
+}
+
+// fullReportTimeout is how long the NameNode waits for a full block report, or for its next part,
+// before it asks for one. The unit is the heartbeat interval.
+const fullReportTimeout = 20
+
+// takeOverdueReportReminder reports whether n must be asked for a full block report that it may not
+// know it owes, and if so starts a longer wait. A registration or a part of a report that the
+// network has delayed can arrive after the DataNode has repeated it and finished reporting.
+func (m *Manager) takeOverdueReportReminder(n *node) bool {
+	w := &n.reportWait
+	if m.now.Sub(w.since) <= fullReportTimeout*m.cfg.Liveness.Heartbeat<<w.reminders {
+		return false
+	}
+	w.since = m.now
+	w.reminders++
+	return true
 }
 
 // reportKind identifies the source of a replica report, which determines how current it is.

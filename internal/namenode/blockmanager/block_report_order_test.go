@@ -403,3 +403,38 @@ func TestSweepEndsWithTheNextReportOrVolumeFailure(t *testing.T) {
 		require.Equal(t, fails, len(w.blockLocationUUIDs(kept.ID)) == 0)
 	}
 }
+
+func TestOverdueFullReportIsRequested(t *testing.T) {
+	delayed := map[string]func(*testCluster, *fakeDataNode){
+		"registration": func(w *testCluster, n *fakeDataNode) { w.m.RegisterDataNode(w.now, &n.reg) },
+		"part of a report": func(w *testCluster, n *fakeDataNode) {
+			part := ReportPart{Node: n.reg.Node.UUID, Storage: n.reg.Storages[0].UUID, ID: 1, Parts: 2}
+			require.NoError(w.t, w.m.BeginFullReportPart(part))
+		},
+	}
+	for name, arrive := range delayed {
+		for _, role := range []string{"active", "safe mode", "standby"} {
+			t.Run(name+"/"+role, func(t *testing.T) {
+				w := newCluster(t, 1)
+				n := w.nodes[0]
+				w.ignoreCommands, n.heartbeat.Lifeline = true, role == "standby"
+				w.m.startup = role == "safe mode"
+				w.m.SetStandby(w.now, role == "standby")
+				listRequests := func(heartbeats int) (numbers []int) {
+					for i := range heartbeats {
+						w.now = w.now.Add(w.m.cfg.Liveness.Heartbeat)
+						if w.receivesCommand(n, protocol.CmdReport) || w.m.TakeStandbyReportRequest(n.reg.Node.UUID) {
+							numbers = append(numbers, i+1)
+						}
+					}
+					return numbers
+				}
+				require.Empty(t, listRequests(100))
+				arrive(w, n)
+				require.Equal(t, []int{21, 62}, listRequests(100))
+				w.sendFullReport(n, n.reg.Storages[0].UUID)
+				require.Empty(t, listRequests(100))
+			})
+		}
+	}
+}

@@ -45,6 +45,17 @@ type fullReportState struct {
 	isAwaited   bool  // see requestReportOfLongerReplicas
 }
 
+// owesFullReport reports whether the NameNode is waiting for all or part of a full block report.
+func (s *storage) owesFullReport() bool {
+	return !s.FullyReported || s.fullReport.inProgress || s.fullReport.isAwaited
+}
+
+// reportWait measures how long a DataNode has owed a full block report without sending any of it.
+type reportWait struct {
+	since     time.Time
+	reminders int // requests that were repeated in a row; each doubles the next wait
+}
+
 // node is the NameNode's record of a DataNode, like HDFS's DatanodeDescriptor.
 type node struct {
 	planner.Node
@@ -68,6 +79,7 @@ type node struct {
 	operations map[*operation]struct{}
 	backlog    repairBacklog
 	counted    nodeShare // what recountNode has last counted
+	reportWait reportWait
 	// needsFullReport makes the next heartbeat response request a full block report.
 	needsFullReport       bool
 	reportedUnknownBlocks bool // some replica reports were dropped, so a full block report is needed

@@ -61,9 +61,7 @@ func (m *Manager) appendUnreportedLongerReplicas(
 		return dst
 	}
 	for _, n := range m.registry.live {
-		i := slices.IndexFunc(n.storages, func(s *storage) bool {
-			return !s.FullyReported || s.fullReport.inProgress || s.fullReport.isAwaited
-		})
+		i := slices.IndexFunc(n.storages, (*storage).owesFullReport)
 		isOnNode := func(r planner.Replica) bool { return r.Node == &n.Node }
 		if i >= 0 && !slices.ContainsFunc(dst, isOnNode) {
 			dst = append(dst, planner.Replica{Volume: &n.storages[i].Volume, State: planner.Foreign})

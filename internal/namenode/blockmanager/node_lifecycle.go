@@ -41,7 +41,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.ID = r.Node
 	n.canMoveLocally = r.Moves
 	n.IsHadoop = r.IsHadoop
-	n.RegisteredAt = now
+	n.RegisteredAt, n.reportWait.since = now, now
 	m.registry.registrations++
 	n.registration = m.registry.registrations
 	n.addr, _ = netip.ParseAddr(r.Node.IP) // an unparsable IP becomes the zero address, which matches no client
@@ -244,6 +244,9 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 	n.LastHeartbeat, n.silentSince = now, now
 	more, before := h.FailedVolumes > n.failedVolumes, n.info.Capacity
 	n.Xceivers, n.failedVolumes = h.Xceivers, h.FailedVolumes
+	if !slices.ContainsFunc(n.storages, (*storage).owesFullReport) {
+		n.reportWait = reportWait{since: now}
+	}
 	// Request a block report for a new or returned storage, since the DataNode may not know that
 	// the NameNode dropped it. A Hadoop DataNode sends one unprompted.
 	if m.updateStorages(n, h.Storages) && !n.IsHadoop {

@@ -104,7 +104,7 @@ func (m *Manager) TakeStandbyReportRequest(nodeUUID string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.registry.nodes[nodeUUID]
-	if n == nil || !n.needsFullReport || !m.standby.enabled {
+	if n == nil || !m.standby.enabled || !n.needsFullReport && !m.takeOverdueReportReminder(n) {
 		return false
 	}
 	n.needsFullReport = false
