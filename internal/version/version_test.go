@@ -31,3 +31,14 @@ func TestReleaseMatchesChangelog(t *testing.T) {
 	require.NotNil(t, latest)
 	require.Equal(t, string(latest[1]), strings.TrimSpace(release))
 }
+
+// The linker ignores an -X flag that names no variable.
+func TestReleaseBuildSetsExistingVariable(t *testing.T) {
+	script, err := os.ReadFile("../../.ci/programs")
+	require.NoError(t, err)
+	match := regexp.MustCompile(`-X .*/internal/version\.(\w+)=`).FindSubmatch(script)
+	require.NotNil(t, match)
+	source, err := os.ReadFile("version.go")
+	require.NoError(t, err)
+	require.Contains(t, string(source), "\nvar "+string(match[1])+" string\n")
+}
