@@ -173,6 +173,7 @@ var volatilePatterns = []struct {
 	{regexp.MustCompile(`BP-[0-9.-]+`), "POOL"},
 	{regexp.MustCompile(`DS-[0-9a-f-]+|[0-9a-f]{8}-[0-9a-f-]{27}`), "UUID"},
 	{regexp.MustCompile(`\\n\\tat [^"]*`), ""}, // strip Java stack traces
+	{regexp.MustCompile(`ServletContainer-[0-9a-f]+`), "ServletContainer-HASH"},
 	{regexp.MustCompile(`inode \d+`), "inode N"},
 	{regexp.MustCompile(`blk_\d+_\d+`), "BLOCK"},
 }
