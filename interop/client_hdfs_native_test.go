@@ -31,7 +31,7 @@ var pythonInterpreter = sync.OnceValues(func() (string, error) {
 	if err := exec.Command("python3", "-m", "venv", venv).Run(); err != nil {
 		return "", err
 	}
-	return py, exec.Command(py, "-m", "pip", "install", "--quiet", "hdfs-native").Run()
+	return py, exec.Command(py, "-m", "pip", "install", "--quiet", "hdfs-native==0.14.*").Run()
 })
 
 // TestHDFSNativeRustClientWorks runs testdata/native.py: the Rust client through its Python wheel
