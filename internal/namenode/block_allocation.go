@@ -251,6 +251,14 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 	if !ok {
 		return nil, unexpectedResultError("updateBlockForPipeline")
 	}
+	// A lease recovery may have begun just before the edit. The writer must not get a stamp above
+	// that recovery's ID, or the DataNodes would reject the recovery.
+	n.nsMu.RLock()
+	_, err = r.validatePipelineRecoveryLocked(b, holder)
+	n.nsMu.RUnlock()
+	if err != nil {
+		return nil, err
+	}
 	b.GenStamp = genStamp
 	located := &dfs.LocatedBlock{Block: b, PoolID: n.cluster.PoolID}
 	for i := 0; policy != nil && i < policy.TotalUnits(); i++ {

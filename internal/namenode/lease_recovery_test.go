@@ -13,7 +13,9 @@ import (
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/health"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
+	"redoubt/vfs"
 )
 
 // sendHeartbeats sends a heartbeat from every DataNode.
@@ -868,4 +870,32 @@ func TestRecoveredBlockGroupIsDroppedOnlyIfEmpty(t *testing.T) {
 			require.EqualValues(t, blocks, r.countCommands(protocol.CmdReconstruct))
 		}, func(c *Config) { c.Files.Erasure.Default = "XOR-2-1-1024k" })
 	}
+}
+
+func TestFencedWriterGetsNoGenStampAboveTheRecoveryID(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		resume := make(chan struct{})
+		faults.SetHook(faultfs.FailOn(nil, func(op faultfs.Op) bool {
+			if op.IsMutation() {
+				<-resume
+			}
+			return false
+		}))
+		recovery, writer := make(chan error), make(chan error)
+		go func() {
+			_, err := r.RecoverLease(ctx, asUser("root"), "/f", "other")
+			recovery <- err
+		}()
+		synctest.Wait() // the edit that fences the writer is proposed, but not applied
+		go func() {
+			_, err := r.UpdateBlockForPipeline(ctx, asUser("root"), lb.Block, "w")
+			writer <- err
+		}()
+		synctest.Wait()
+		close(resume)
+		require.NoError(t, <-recovery)
+		requireErrorKind(t, <-writer, dfs.LeaseExpired, "Lease mismatch")
+	}, func(c *Config) { c.FS = faults })
 }
