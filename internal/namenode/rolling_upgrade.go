@@ -65,12 +65,6 @@ func (n *NameNode) PrepareUpgrade(ctx context.Context, c *protocol.Caller) (star
 	if n.safeMode.IsOn() && !leavesSafeMode {
 		return 0, n.upgradeSafeModeError("start")
 	}
-	for _, peer := range n.QueryOtherPeers(ctx) {
-		if peer.Err == nil && peer.Upgrade.MaxLevel == 0 {
-			return 0, dfs.Errorf(dfs.Other, "NameNode %s runs a release without rolling upgrades. "+
-				"Restart it with release 0.2.0 or later first.", peer.Name)
-		}
-	}
 	_, err = n.proposeUpgradeStep(ctx, op.Upgrade{Action: op.UpgradePrepare})
 	if err != nil && !dfs.Is(err, dfs.Conflict) { // after a conflict, a concurrent call has done it
 		return 0, err

@@ -10,13 +10,12 @@ import (
 	"redoubt/internal/protocol/feature"
 )
 
-// UpgradeStatus is what a peer tells the others for a rolling upgrade. It is zero for a peer whose
-// release predates rolling upgrades.
+// UpgradeStatus is what a peer tells the others for a rolling upgrade.
 type UpgradeStatus struct {
 	MaxLevel    feature.Level // the highest feature level that the peer supports
 	Upgrading   bool          // the peer serves clients, and an upgrade is in progress
 	SavingImage bool          // the peer has yet to save its rollback image
-	Release     string        // the peer's version; empty for 0.2.0
+	Release     string        // the peer's version
 	Ended       EndedUpgrades
 }
 
