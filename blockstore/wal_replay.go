@@ -355,18 +355,25 @@ func (s *Store) syncWithUnfinalizedReplicas(v *volume, names []string) error {
 		names = append(names, dir+"/"+e.Name)
 	}
 	for batch := range slices.Chunk(names, s.startupBatchSize()) {
-		syncFailed, err := v.syncExistingFiles(batch)
-		// A file that can't be opened is reported as corrupt, and must not cost the others their sync.
-		for i := 0; err != nil && !syncFailed && i < len(batch); i++ {
-			if failed, fileErr := v.syncExistingFiles(batch[i : i+1]); failed {
-				return fileErr
-			}
-		}
-		if syncFailed {
+		if err := v.syncFilesThatOpen(batch); err != nil {
 			return err
 		}
 	}
 	return v.fs.SyncDir(dir)
+}
+
+// syncFilesThatOpen syncs the named files, except those that cannot be opened. Such a file is
+// reported as corrupt, and must not cost the others their sync.
+func (v *volume) syncFilesThatOpen(names []string) error {
+	if syncFailed, err := v.syncExistingFiles(names); err == nil || syncFailed {
+		return err
+	}
+	for _, name := range names {
+		if syncFailed, err := v.syncExistingFiles([]string{name}); syncFailed {
+			return err
+		}
+	}
+	return nil
 }
 
 // startupBatchSize returns how many replicas a volume may open at once during startup. Volumes load
