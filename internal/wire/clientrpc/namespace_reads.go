@@ -61,7 +61,9 @@ func (s *server) getLocatedFileInfo(c *hadooprpc.Call, r *hdfspb.GetLocatedFileI
 		return hdfsrpc.Empty, err
 	}
 	blocks := entry.Blocks
-	if blocks != nil && r.GetNeedBlockToken() && s.opt.BlockTokens != nil { // the response has block tokens, so require read permission
+	// The client is opening the file by its handle. That needs read permission, and must fail if the
+	// length of the last block cannot be found.
+	if blocks != nil && r.GetNeedBlockToken() {
 		if blocks, err = s.nn.BlockLocations(&c.Caller, r.GetSrc(), 0, math.MaxInt64); err != nil {
 			return nil, err
 		}

@@ -70,7 +70,11 @@ var readCases = []methodCase{
 	{"getFileInfo", `src:"/d"`, "FileInfo /d true", `fs:{` + dirPB + `}`},
 	{"getFileInfo", `src:"/nix"`, "FileInfo /nix true", ``},
 	{"getFileLinkInfo", `src:"/l"`, "FileInfo /l false", `fs:{` + linkPB + `}`},
-	{"getLocatedFileInfo", `src:"/f" needBlockToken:true`, "LocatedFileInfo /f", `fs:{` + fileStatusProtoText("locations:{"+blocksPB+"} ") + `}`},
+	{"getLocatedFileInfo", `src:"/f"`, "LocatedFileInfo /f", `fs:{` + fileStatusProtoText("locations:{"+blocksPB+"} ") + `}`},
+	{
+		"getLocatedFileInfo", `src:"/f" needBlockToken:true`, "LocatedFileInfo /f;BlockLocations /f 0 9223372036854775807",
+		`fs:{` + fileStatusProtoText("locations:{"+blocksPB+"} ") + `}`,
+	},
 	{"getLocatedFileInfo", `src:"/d"`, "LocatedFileInfo /d", `fs:{` + dirPB + `}`},
 	{"getLocatedFileInfo", `src:"/nix"`, "LocatedFileInfo /nix", ``},
 	{"getBlockLocations", `src:"/f" offset:0 length:10`, "BlockLocations /f 0 10", `locations:{` + blocksPB + `}`},
