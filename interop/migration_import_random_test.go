@@ -11,15 +11,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
 var (
-	importSeeds  = flag.Int("import.seeds", 6, "number of random namespaces to import")
+	importSeeds  = flag.Int("import.seeds", 8, "number of random namespaces to import")
 	importCorpus = flag.String("import.corpus", "", "directory that keeps them for later runs")
 )
 
@@ -56,14 +54,9 @@ func TestImportMatchesHadoopOnRandomNamespaces(t *testing.T) {
 }
 
 // namespaceTool is a running RandomNamespace.java.
-type namespaceTool struct {
-	mu  sync.Mutex // guards jvm
-	jvm *loadGenerator
-}
+type namespaceTool struct{ jvm *loadGenerator }
 
 func (n *namespaceTool) call(t *testing.T, words ...string) (response string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	_, err := fmt.Fprintln(n.jvm.in, strings.Join(words, "\t"))
 	require.NoError(t, err)
 	return n.jvm.readLine(t)
@@ -86,15 +79,7 @@ func importAndCompare(t *testing.T, tool *namespaceTool, dir string) {
 	runToSuccess(t, exec.Command(programPath(t, "namenode"), args...))
 	_, serving := p.startServer(t, `msg=serving rpc=(\S+)`, "namenode")
 
-	// For 30 s, a NameNode withholds the open blocks that no DataNode has reported. Start the other
-	// NameNodes in the meantime.
-	t.Parallel()
-	var response string
-	require.Eventually(t, func() bool {
-		response = tool.call(t, "dump", "hdfs://"+serving[1], filepath.Join(dir, "redoubt.txt"))
-		return !strings.Contains(response, "SafeModeException")
-	}, 20*time.Minute, 2*time.Second)
-	require.Equal(t, "ok", response)
+	require.Equal(t, "ok", tool.call(t, "dump", "hdfs://"+serving[1], filepath.Join(dir, "redoubt.txt")))
 
 	want, got := readDump(t, dir, "hadoop.txt"), readDump(t, dir, "redoubt.txt")
 	for _, line := range slices.Clone(want) {

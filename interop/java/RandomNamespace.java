@@ -399,7 +399,7 @@ public class RandomNamespace {
       for (var child : list(nn, path)) dumpTree(nn, hadoop, join(path, child.getLocalName()), child, out);
       return;
     }
-    var blocks = nn.getBlockLocations(path, 0, Long.MAX_VALUE);
+    var blocks = locateBlocks(nn, path);
     var byOffset = new TreeMap<Long, ExtendedBlock>();
     if (blocks.isUnderConstruction() && blocks.getLastLocatedBlock() != null) {
       byOffset.put(blocks.getLastLocatedBlock().getStartOffset(), blocks.getLastLocatedBlock().getBlock());
@@ -426,6 +426,16 @@ public class RandomNamespace {
       out.append(quote(path) + " block at " + offset + "\tblock=" + b.getBlockPoolId() + ":" + b.getBlockId()
           + "\tstamp=" + b.getGenerationStamp() + "\tbytes=" + length + "\n");
     });
+  }
+
+  /** Without DataNodes, Redoubt refuses to open a file whose last block may have flushed bytes. */
+  static LocatedBlocks locateBlocks(ClientProtocol nn, String path) throws IOException {
+    try {
+      return nn.getBlockLocations(path, 0, Long.MAX_VALUE);
+    } catch (RemoteException e) {
+      if (!e.getMessage().matches("(?s)(Zero blocklocations|Cannot obtain block length) .*")) throw e;
+      return nn.getLocatedFileInfo(path, false).getLocatedBlocks();
+    }
   }
 
   public static void main(String[] args) throws IOException {
