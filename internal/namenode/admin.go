@@ -115,7 +115,7 @@ func (n *NameNode) RollEdits(ctx context.Context, c *protocol.Caller) (dfs.TxID,
 	}
 	defer n.endRequest(r)
 	if n.safeMode.IsOn() {
-		return 0, &dfs.Error{Kind: dfs.SafeMode, Msg: "Log not rolled. Name node is in safe mode.\n" + n.safeMode.StatusMessage(r.now)}
+		return 0, n.safeMode.NewError("", "Log not rolled", r.now)
 	}
 	txid, err := n.journal.Roll(ctx)
 	r.addAuditEntry(err, "rollEditLog", "", "", nil)

@@ -167,11 +167,8 @@ func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) e
 	if !unlocated {
 		return nil
 	}
-	return &dfs.Error{
-		Kind: dfs.SafeMode,
-		Path: path,
-		Msg:  "Zero blocklocations for " + path + ". Name node is in safe mode.\nIts DataNodes have not reported yet. Safe mode ends automatically once they have.",
-	}
+	return n.safeMode.NewAwaitingReportsError(path, "Zero blocklocations for "+path+
+		". Name node is in safe mode.\nIts DataNodes have not reported yet. Safe mode ends automatically once they have.")
 }
 
 // isUnreadableBySuperuserLocked reports whether f has the extended attribute that denies the

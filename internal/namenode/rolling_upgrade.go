@@ -147,8 +147,7 @@ func (n *NameNode) confirmUpgradeState(ctx context.Context) (namespace.UpgradeSt
 }
 
 func (n *NameNode) upgradeSafeModeError(verb string) error {
-	return dfs.Errorf(dfs.SafeMode, "Failed to %s rolling upgrade. Name node is in safe mode.\n%s",
-		verb, n.SafeModeText())
+	return n.safeMode.NewError("", "Failed to "+verb+" rolling upgrade", n.now())
 }
 
 func (n *NameNode) proposeUpgradeStep(ctx context.Context, o op.Upgrade) (*op.SnapshotResult, error) {

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
+	"redoubt/internal/wire/hdfsrpc"
 )
 
 // A NameNode that restarts while a deleted subtree is being freed does not wait for that subtree's
@@ -97,4 +98,32 @@ func TestForeignReplicaHoldsSafeModeUntilAccepted(t *testing.T) {
 			require.Zero(t, r.countCommands(protocol.CmdInvalidate))
 		}
 	}, func(c *Config) { c.SafeMode.Threshold = 1 })
+}
+
+// Hadoop's client waits for a RetriableException to pass, but not for a SafeModeException.
+func TestStartupSafeModeIsRetriableWithHA(t *testing.T) {
+	const safeMode = "org.apache.hadoop.hdfs.server.namenode.SafeModeException"
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		listExceptions := func() (list []string) {
+			_, write := r.Mkdirs(ctx, asUser("root"), "/d", 0o755, true)
+			_, read := r.BlockLocations(asUser("root"), "/f", 0, 1)
+			for _, err := range []error{write, read} {
+				require.True(t, dfs.Is(err, dfs.SafeMode), "%v", err)
+				class, message := hdfsrpc.ToException(err)
+				list = append(list, class+": "+message)
+			}
+			return list
+		}
+		r.writeFile("/f", 1<<20, 1<<20, 1<<20)
+		r.restart()
+		for _, exception := range listExceptions() {
+			require.Regexp(t, "^"+safeMode, exception)
+		}
+		r.enableHA()
+		for _, exception := range listExceptions() {
+			require.Regexp(t, "^org.apache.hadoop.ipc.RetriableException: "+safeMode, exception)
+		}
+		r.safeMode.Enter()
+		require.Regexp(t, "^"+safeMode, listExceptions()[0])
+	})
 }

@@ -39,6 +39,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	stalls := journal.NewStallWatcher(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, vfs.DefaultStallTimeout, cfg.Log)
 	cfg.FS = stalls.FS()
 	now := time.Now()
+	cfg.SafeMode.Retriable = cfg.Group != nil
 	n := &NameNode{
 		cfg:      cfg,
 		stalls:   stalls,

@@ -17,6 +17,9 @@ type Config struct {
 	Threshold    float64       // dfs.namenode.safemode.threshold-pct; if negative, no blocks are awaited
 	MinDatanodes int           // live DataNodes required (dfs.namenode.safemode.min.datanodes)
 	Extension    time.Duration // dfs.namenode.safemode.extension; if negative, there is none
+	// Retriable makes clients retry the calls that fail for lack of block reports. As in HDFS, the
+	// NameNode sets it if it has high availability.
+	Retriable bool
 }
 
 // Mode is the safe mode state, like HDFS's BlockManagerSafeMode. Safe mode is on while any of three
@@ -31,6 +34,7 @@ type Mode struct {
 	threshold float64 // fraction of complete blocks that must have a replica
 	minNodes  int
 	extension time.Duration
+	retriable bool
 
 	// on is true while safe mode is on, for any reason. It is atomic so that write operations,
 	// which all check it, need not take a lock.
@@ -89,6 +93,7 @@ func (m *Mode) IncompleteBlockCount(at dfs.TxID, count func() int64) int64 {
 // New returns a Mode that is in startup safe mode.
 func New(cfg Config) *Mode {
 	s := &Mode{threshold: max(cfg.Threshold, 0), minNodes: cfg.MinDatanodes, extension: cfg.Extension, startup: true}
+	s.retriable = cfg.Retriable
 	s.on.Store(true)
 	return s
 }
@@ -234,8 +239,29 @@ func (m *Mode) RejectIfInSafeMode(operation string, path string, now time.Time) 
 	case path != "":
 		operation += " " + path
 	}
-	return &dfs.Error{Kind: dfs.SafeMode, Path: path,
-		Msg: "Cannot " + operation + ". Name node is in safe mode.\n" + m.StatusMessage(now)}
+	return m.NewError(path, "Cannot "+operation, now)
+}
+
+// NewError returns the dfs.SafeMode error for a call that safe mode prevents. Its message begins
+// with failure.
+func (m *Mode) NewError(path, failure string, now time.Time) error {
+	msg := failure + ". Name node is in safe mode.\n" + m.StatusMessage(now)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.manual || m.forceExitReason != "" {
+		return &dfs.Error{Kind: dfs.SafeMode, Path: path, Msg: msg}
+	}
+	return m.NewAwaitingReportsError(path, msg)
+}
+
+// NewAwaitingReportsError returns a dfs.SafeMode error for a call that can succeed once the
+// DataNodes have reported. With Config.Retriable, it wraps a dfs.Retriable error.
+func (m *Mode) NewAwaitingReportsError(path, msg string) error {
+	err := &dfs.Error{Kind: dfs.SafeMode, Path: path, Msg: msg}
+	if m.retriable {
+		err.Err = dfs.Errorf(dfs.Retriable, "block reports are outstanding")
+	}
+	return err
 }
 
 // StatusMessage describes why safe mode is on and what will end it.

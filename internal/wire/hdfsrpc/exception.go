@@ -110,10 +110,13 @@ func ToException(err error) (class, message string) {
 		return x.Class, x.Message
 	}
 	var e *dfs.Error
-	if errors.As(err, &e) {
-		return ExceptionClass(e.Kind), e.Message()
+	switch {
+	case !errors.As(err, &e):
+		return exceptionClasses[dfs.Other], err.Error()
+	case e.Kind == dfs.SafeMode && dfs.Is(e.Err, dfs.Retriable): // HDFS wraps them the other way round
+		return ExceptionClass(dfs.Retriable), ExceptionClass(e.Kind) + ": " + e.Message()
 	}
-	return exceptionClasses[dfs.Other], err.Error()
+	return ExceptionClass(e.Kind), e.Message()
 }
 
 // FailCall responds to a call with the exception for err.
