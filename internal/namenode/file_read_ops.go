@@ -62,29 +62,50 @@ func (r *request) fileStatusLocked(path string, st *dfs.FileStatus) (found bool,
 	return true, nil
 }
 
-// LocatedFileInfo is FileInfo with the file's block locations.
-func (n *NameNode) LocatedFileInfo(c *protocol.Caller, path string) (*dfs.ListEntry, error) {
+// LocatedFileInfo is FileInfo with the file's block locations. If open is set, the caller is going
+// to read the file, and the call has the checks, block tokens and effects of BlockLocations.
+func (n *NameNode) LocatedFileInfo(c *protocol.Caller, path string, open bool) (*dfs.ListEntry, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
 	n.nsMu.RLock()
-	defer n.nsMu.RUnlock()
-	e := new(dfs.ListEntry)
-	found, err := r.fileStatusLocked(path, &e.FileStatus)
-	r.addAuditEntry(err, "getfileinfo", path, "", nil)
-	if err != nil || !found {
+	e, file, err := r.locatedFileStatusLocked(path, open)
+	n.nsMu.RUnlock()
+	operation := "getfileinfo"
+	if open {
+		operation = "open"
+	}
+	r.addAuditEntry(err, operation, path, "", nil)
+	if err != nil {
 		return nil, err
 	}
-	if ino := r.walk.Last(); ino != nil && ino.IsFile() {
-		e.Blocks = r.locateBlocksLocked(new(locationArena), ino, 0, dfs.MaxFileLength)
-		e.Blocks.Encryption = e.Encryption
-		if err := r.checkObserverKnowsBlockLocations(path, e.Blocks); err != nil {
-			return nil, err
-		}
+	if open && e != nil && e.Blocks != nil {
+		n.updateAccessTime(r, file)
+		r.attachReadTokens(e.Blocks)
 	}
 	return e, nil
+}
+
+// locatedFileStatusLocked returns a path's status, or nil if it does not exist. For a file, it also
+// returns the inode.
+func (r *request) locatedFileStatusLocked(path string, open bool) (e *dfs.ListEntry, file namespace.Inode, err error) {
+	e = new(dfs.ListEntry)
+	if found, err := r.fileStatusLocked(path, &e.FileStatus); err != nil || !found {
+		return nil, file, err
+	}
+	ino := r.walk.Last()
+	switch {
+	case ino == nil || !ino.IsFile():
+		return e, file, nil
+	case open:
+		e.Blocks, file, err = r.blockLocationsLocked(path, 0, dfs.MaxFileLength)
+		return e, file, err
+	}
+	e.Blocks = r.locateBlocksLocked(new(locationArena), ino, 0, dfs.MaxFileLength)
+	e.Blocks.Encryption = e.Encryption
+	return e, *ino, r.checkObserverKnowsBlockLocations(path, e.Blocks)
 }
 
 // BlockLocations returns the locations of the blocks that overlap the byte range. It updates the

@@ -293,10 +293,10 @@ func TestBlockTokensRequirePermission(t *testing.T) {
 			require.NoError(t, err)
 			assert.Nil(t, l.Entries[0].Blocks.Last.Token)
 		}
-		e, err := nn.LocatedFileInfo(mallory, "/f")
+		e, err := nn.LocatedFileInfo(mallory, "/f", false)
 		require.NoError(t, err)
 		assert.Nil(t, e.Blocks.Last.Token)
-		asks := func() (errs [7]error) {
+		asks := func() (errs [8]error) {
 			_, errs[0] = nn.BlockLocations(mallory, "/f", 0, 1)
 			_, errs[1] = nn.UpdateBlockForPipeline(g.ctx, mallory, b.Block, holder)
 			_, errs[2] = nn.AdditionalDatanode(g.ctx, mallory, &protocol.AdditionalDatanodeRequest{Path: "/f", Block: b.Block, Holder: holder})
@@ -304,6 +304,7 @@ func TestBlockTokensRequirePermission(t *testing.T) {
 			errs[4] = nn.AbandonBlock(g.ctx, mallory, b.Block, "/", holder, e.ID)
 			errs[5] = nn.Fsync(g.ctx, mallory, "/", "", -1, e.ID)
 			_, errs[6] = nn.Complete(g.ctx, mallory, "/", "", &b.Block, e.ID)
+			_, errs[7] = nn.LocatedFileInfo(mallory, "/f", true)
 			return errs
 		}
 		for i, err := range asks() {
@@ -316,7 +317,7 @@ func TestBlockTokensRequirePermission(t *testing.T) {
 		require.NoError(t, g.cl.SetPermission(g.ctx, "/f", 0o666))
 		require.NoError(t, g.cl.Rename(g.ctx, "/f", "/secret/f", client.RenameOptions{}))
 		hidden := asks()
-		for _, err := range hidden[4:] {
+		for _, err := range hidden[4:7] {
 			require.Equal(t, dfs.Permission, dfs.ErrorKind(err))
 			assert.NotContains(t, err.Error(), "secret")
 		}

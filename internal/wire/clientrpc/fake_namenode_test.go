@@ -99,8 +99,8 @@ func (f *fakeNameNode) FileInfo(c *protocol.Caller, path string, followLink bool
 	return sampleFileStatus(path), f.recordCall(c, "FileInfo %s %v", path, followLink)
 }
 
-func (f *fakeNameNode) LocatedFileInfo(c *protocol.Caller, path string) (*dfs.ListEntry, error) {
-	err := f.recordCall(c, "LocatedFileInfo %s", path)
+func (f *fakeNameNode) LocatedFileInfo(c *protocol.Caller, path string, open bool) (*dfs.ListEntry, error) {
+	err := f.recordCall(c, "LocatedFileInfo %s %v", path, open)
 	if st := sampleFileStatus(path); st != nil {
 		return &dfs.ListEntry{FileStatus: *st, Blocks: sampleLocatedBlocks()}, err
 	}

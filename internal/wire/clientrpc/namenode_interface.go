@@ -39,7 +39,8 @@ type Reader interface {
 	// FileInfo returns a path's status. FileInfo, LocatedFileInfo and Listing all return nil if the
 	// path does not exist.
 	FileInfo(c *protocol.Caller, path string, followLink bool) (*dfs.FileStatus, error)
-	LocatedFileInfo(c *protocol.Caller, path string) (*dfs.ListEntry, error)
+	// LocatedFileInfo adds the block locations. With open, they are those of BlockLocations.
+	LocatedFileInfo(c *protocol.Caller, path string, open bool) (*dfs.ListEntry, error)
 	// Listing returns one page of a directory's entries, following the name startAfter. For a file,
 	// it returns a single entry with an empty name.
 	Listing(c *protocol.Caller, path, startAfter string, located bool) (*dfs.Listing, error)

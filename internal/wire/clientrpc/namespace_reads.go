@@ -56,18 +56,11 @@ func (s *server) getFileInfo(c *hadooprpc.Call, followLink bool) {
 }
 
 func (s *server) getLocatedFileInfo(c *hadooprpc.Call, r *hdfspb.GetLocatedFileInfoRequest) (hadooprpc.Marshaler, error) {
-	entry, err := s.nn.LocatedFileInfo(&c.Caller, r.GetSrc())
+	entry, err := s.nn.LocatedFileInfo(&c.Caller, r.GetSrc(), r.GetNeedBlockToken())
 	if err != nil || entry == nil {
 		return hdfsrpc.Empty, err
 	}
 	blocks := entry.Blocks
-	// The client is opening the file by its handle. That needs read permission, and must fail if the
-	// length of the last block cannot be found.
-	if blocks != nil && r.GetNeedBlockToken() {
-		if blocks, err = s.nn.BlockLocations(&c.Caller, r.GetSrc(), 0, math.MaxInt64); err != nil {
-			return nil, err
-		}
-	}
 	if blocks == nil {
 		blocks = new(dfs.LocatedBlocks)
 	}
