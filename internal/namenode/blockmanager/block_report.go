@@ -175,14 +175,17 @@ func (m *Manager) updateAwaitingBlockReportFlag(n *node) {
 const fullReportTimeout = 20
 
 // takeOverdueReportReminder reports whether n must be asked for a full block report that it may not
-// know it owes, and if so starts a longer wait. A registration or a part of a report that the
+// know it owes, and if so doubles the next wait. A registration or a part of a report that the
 // network has delayed can arrive after the DataNode has repeated it and finished reporting.
 func (m *Manager) takeOverdueReportReminder(n *node) bool {
 	w := &n.reportWait
-	if m.now.Sub(w.since) <= fullReportTimeout*m.cfg.Liveness.Heartbeat<<w.reminders {
+	timeout := fullReportTimeout * m.cfg.Liveness.Heartbeat << w.reminders
+	if n.IsHadoop {
+		timeout *= 10 // it may have dfs.blockreport.initialDelay, and would have to register again
+	}
+	if m.now.Sub(w.since) <= timeout {
 		return false
 	}
-	w.since = m.now
 	w.reminders++
 	return true
 }

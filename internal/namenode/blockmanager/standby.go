@@ -107,7 +107,7 @@ func (m *Manager) TakeStandbyReportRequest(nodeUUID string) bool {
 	if n == nil || !m.standby.enabled || !n.needsFullReport && !m.takeOverdueReportReminder(n) {
 		return false
 	}
-	n.needsFullReport = false
+	n.needsFullReport, n.reportWait.since = false, m.now
 	n.reportedUnknownBlocks = true // the request may get lost, so repeat it after a failover
 	return true
 }
