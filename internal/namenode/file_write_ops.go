@@ -508,14 +508,14 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 func (r *request) resolveOpenFileLocked(path string, file dfs.InodeID, holder string) (namespace.Inode, error) {
 	if file != 0 {
 		if f, ok := r.n.ns.Inode(file); ok {
-			return f, r.checkBlockWriteAccessLocked(f.ID)
+			return f, r.checkWriterLocked(f.ID, holder)
 		}
 	} else {
 		if err := r.resolvePathLocked(&r.walk, path); err != nil {
 			return namespace.Inode{}, err
 		}
 		if f := r.walk.Last(); f != nil {
-			return *f, r.checkBlockWriteAccessLocked(f.ID)
+			return *f, r.checkWriterLocked(f.ID, holder)
 		}
 	}
 	files := "Holder " + holder + " does not have any open files."
@@ -524,6 +524,15 @@ func (r *request) resolveOpenFileLocked(path string, file dfs.InodeID, holder st
 	}
 	return namespace.Inode{}, &dfs.Error{Kind: dfs.NotFound, Path: path,
 		Msg: "File does not exist: " + path + " (inode " + strconv.FormatUint(uint64(file), 10) + ") " + files}
+}
+
+// checkWriterLocked checks that the caller may write a file's blocks, and has a client name. In an
+// edit, the empty name matches every lease, because that is how the NameNode closes a file.
+func (r *request) checkWriterLocked(file dfs.InodeID, holder string) error {
+	if err := r.checkBlockWriteAccessLocked(file); err != nil || holder != "" {
+		return err
+	}
+	return dfs.Errorf(dfs.LeaseExpired, "A client without a name is not the lease owner of inode %d", file)
 }
 
 // collectIncompleteBlocksLocked appends the file's incomplete blocks to dst, using the length that

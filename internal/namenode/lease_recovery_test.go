@@ -899,3 +899,26 @@ func TestFencedWriterGetsNoGenStampAboveTheRecoveryID(t *testing.T) {
 		requireErrorKind(t, <-writer, dfs.LeaseExpired, "Lease mismatch")
 	}, func(c *Config) { c.FS = faults })
 }
+
+func TestEmptyClientNameMatchesNoLease(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb, root := r.beginWrite(-1), asUser("root")
+		_, added := r.AddBlock(ctx, root, &protocol.AddBlockRequest{Path: "/f", Previous: &lb.Block})
+		_, completed := r.Complete(ctx, root, "/f", "", &lb.Block, 0)
+		for _, err := range []error{added, completed, r.Fsync(ctx, root, "/f", "", 1, 0), r.AbandonBlock(ctx, root, lb.Block, "/f", "", 0)} {
+			requireErrorKind(t, err, dfs.LeaseExpired, "not the lease owner")
+		}
+	})
+}
+
+func TestOpenByHandleFailsIfLastBlockIsUnlocated(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.beginWrite(10)
+		r.restart()
+		r.advanceTime(reportGracePeriod + time.Second)
+		_, err := r.LocatedFileInfo(asUser("root"), "/f", false)
+		require.NoError(t, err)
+		_, err = r.LocatedFileInfo(asUser("root"), "/f", true)
+		require.ErrorContains(t, err, "Cannot obtain block length")
+	})
+}
