@@ -94,17 +94,23 @@ func (tf targetFile) newOverwriteCorruption(kind, description string, b []byte) 
 	}}
 }
 
+// newByteCorruption returns a corruption that flips the bits of mask in byte at of b. It copies b
+// only when it is applied, because there can be two such corruptions for every byte.
+func (tf targetFile) newByteCorruption(kind string, b []byte, at int, mask byte) corruption {
+	return corruption{kind, fmt.Sprintf("%s at %d", kind, at), func(t *testing.T, mem *vfs.Mem) {
+		flipped := bytes.Clone(b)
+		flipped[at] ^= mask
+		require.NoError(t, mem.Remove(tf.name))
+		writeFile(t, mem, tf.name, flipped)
+	}}
+}
+
 // allCorruptions returns the corruptions to try on the file, whose contents are in f.
 func (tf targetFile) allCorruptions(f diskImage) (list []corruption) {
 	b := f[tf.name]
 	add := func(d ...corruption) { list = append(list, d...) }
 	for _, at := range tf.bitFlipOffsets(b) {
-		c := bytes.Clone(b)
-		c[at] ^= 1 << (at % 8)
-		add(tf.newOverwriteCorruption("bit", fmt.Sprintf("bit at %d", at), c))
-		c = bytes.Clone(b)
-		c[at] = ^c[at]
-		add(tf.newOverwriteCorruption("byte", fmt.Sprintf("byte at %d", at), c))
+		add(tf.newByteCorruption("bit", b, at, 1<<(at%8)), tf.newByteCorruption("byte", b, at, 0xff))
 	}
 	for _, at := range tf.nonZeroSectorOffsets(b) {
 		c := bytes.Clone(b)
