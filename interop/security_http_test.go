@@ -182,7 +182,7 @@ func TestSecureConsoleSignInAndOut(t *testing.T) {
 	}
 	b := openBrowser(t, chromium)
 	b.runActions(chromedp.Navigate("http://" + c.httpAddr + "/"))
-	for _, try := range [][2]string{{"junk", "The token is not accepted"}, {issued.Token.URLString, "Signed in as " + c.user + " by a token"}} {
+	for _, try := range [][2]string{{"junk", "The token is not accepted"}, {issued.Token.URLString, "Signed in as " + c.user + " with a token"}} {
 		evalJS[bool](b, fmt.Sprintf("document.querySelector('[name=token]').value = %q; document.forms[0].requestSubmit(); true", try[0]))
 		shows(b, try[1])
 	}
@@ -206,5 +206,5 @@ func TestSecureConsoleSignInAndOut(t *testing.T) {
 			"http://localhost:"+port+"/",
 		)
 	}
-	require.Contains(t, regexp.MustCompile("<.*?>").ReplaceAllString(page, ""), "Signed in as "+c.user+" by Kerberos")
+	require.Contains(t, regexp.MustCompile("<.*?>").ReplaceAllString(page, ""), "Signed in as "+c.user+" with Kerberos")
 }
