@@ -204,6 +204,31 @@ func TestGroupSurvivesAddressChangeAndLostHardState(t *testing.T) {
 	})
 }
 
+// With a lower term, the peer would follow a deposed leader, and give up committed entries.
+func TestPeerThatLostItsHardStateKeepsTheTermOfItsLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestGroup(t, 3)
+		r.startAllPeers()
+		r.writeNumberedEntries(1, 5)
+		r.waitForPeersToConverge()
+		for _, m := range r.peers {
+			r.killPeer(m, simnet.Reset)
+		}
+		m := r.peers[2]
+		m.removeFilesWithPrefix(t, "vote")
+		require.NoError(t, r.startPeer(m))
+		r.killPeer(m, simnet.Reset)
+		log, err := journal.OpenReplicatedLog(background, r.journalOptions(m, new(raftStateMachine)))
+		require.NoError(t, err)
+		_, term := log.LastEntry()
+		state, _ := log.HardState()
+		require.Positive(t, term)
+		require.Contains(t, state, fmt.Sprintf("\nterm=%d\n", term))
+		require.NoError(t, log.Close())
+		r.close()
+	})
+}
+
 // Invalid operations on a Raft group, such as starting a duplicate peer, fail with an explanation
 // and change nothing.
 func TestInvalidRaftPeerOperationsAreRejected(t *testing.T) {

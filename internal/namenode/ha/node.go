@@ -170,6 +170,10 @@ func (n *Node) raftConfig(notify chan<- bool) *raft.Config {
 //	lost              of several peers   joins with a new ID
 func (n *Node) initServerID(ctx context.Context) error {
 	at := n.rep.AppliedPosition()
+	// The current term is never below the log's, or a deposed leader could overwrite its successor's
+	// entries.
+	_, logTerm := n.rep.LastEntry()
+	logTerm = max(logTerm, at.Term)
 	text, ok := n.rep.HardState()
 	p, err := parseHardState(text)
 	switch {
@@ -181,17 +185,17 @@ func (n *Node) initServerID(ctx context.Context) error {
 	case ok && err == nil && peerName(raft.ServerID(p.ID)) != n.opt.Name:
 		return dfs.Errorf(dfs.IllegalState, "ha: the directories belong to NameNode %s, but this one is %s", peerName(raft.ServerID(p.ID)), n.opt.Name)
 	case ok && err == nil:
+		p.Term = max(p.Term, logTerm)
 		n.stable.state, n.id = p, raft.ServerID(p.ID)
 		n.stable.group.Store(&p.Group)
 		return nil
 	case at.Index == 0:
 		return n.startNewGroup(ctx, hardState{ID: n.opt.Name}, false)
 	case at.Voters == 1 && peerName(toSnapshotMeta(at, 0).Configuration.Servers[0].ID) == n.opt.Name:
-		_, term := n.rep.LastEntry()
-		return n.startNewGroup(ctx, hardState{ID: newServerID(n.opt.Name), Term: max(term, at.Term)}, false)
+		return n.startNewGroup(ctx, hardState{ID: newServerID(n.opt.Name), Term: logTerm}, false)
 	}
 	n.opt.Logger.Warn("this NameNode has lost its Raft hard state; rejoining the group", "err", err)
-	p = hardState{ID: newServerID(n.opt.Name), State: stateJoining}
+	p = hardState{ID: newServerID(n.opt.Name), Term: logTerm, State: stateJoining}
 	n.id = raft.ServerID(p.ID)
 	return n.stable.updateHardState(func(b *hardState) { *b = p })
 }
