@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -126,7 +127,8 @@ type composeProject struct{ command []string }
 func newComposeProject(t *testing.T, file string) *composeProject {
 	p := &composeProject{[]string{"docker", "compose"}}
 	if exec.Command("docker", "compose", "version").Run() != nil {
-		p.command = []string{"docker-compose"}
+		p.command = []string{"docker-compose", "--project-directory", filepath.Dir(file)}
+		file = copyWithoutProjectName(t, file)
 	}
 	// A unique project name keeps the test away from the volumes of real clusters.
 	p.command = append(p.command, "--project-name", fmt.Sprintf("redoubt-test-%d", os.Getpid()), "--file", file)
@@ -138,6 +140,21 @@ func newComposeProject(t *testing.T, file string) *composeProject {
 		p.runCompose(t, "down", "--volumes", "--timeout", "1")
 	})
 	return p
+}
+
+// copyWithoutProjectName returns a copy of a compose file without its top-level name, which
+// Compose 1 rejects.
+func copyWithoutProjectName(t *testing.T, file string) string {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	copied := filepath.Join(t.TempDir(), filepath.Base(file))
+	text = regexp.MustCompile(`(?m)^name: .*\n`).ReplaceAll(text, nil)
+	if err := os.WriteFile(copied, text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return copied
 }
 
 // runCompose runs a Docker Compose command and returns its standard output.
