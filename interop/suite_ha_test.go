@@ -25,7 +25,7 @@ var (
 	}
 	slowHASuites = []string{
 		"TestDFSInotifyEventInputStream+testReadEventsWithTimeout",
-		"TestObserverNode+testStickyActive",
+		"TestObserverNode+testSimpleRead,testStickyActive", // the second needs the first one's client
 		"TestPipelinesFailover+testCompleteFileAfterCrashFailover,testWriteOverGracefulFailoverWithDnFail,testWriteOverGracefulFailover",
 		"TestRetryCacheWithHA+testCreate,testRename,testConcat,testDelete,testSetXAttr,testRemoveXAttr,testCreateSnapshot,testDeleteSnapshot,testRenameSnapshot",
 		"TestLossyRetryInvocationHandler",
