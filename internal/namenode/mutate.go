@@ -114,6 +114,9 @@ func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepar
 	}
 	// Check the retry cache before safe mode, so that a completed call still gets its result.
 	result, cached := n.ns.RetryCacheResult(r.retryID)
+	if !cached && !r.c.IsFirstAttempt && !r.retryID.IsZero() {
+		result, cached = n.ns.RetryCacheResult(namespace.ImportedRetryKey(r.c.ID))
+	}
 	if cached {
 		r.cached = true
 		n.active.retryCacheHits.Add(1)

@@ -6,6 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 )
 
@@ -80,4 +82,18 @@ func TestAppendRepeatedAfterARestart(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, done)
 	require.Equal(t, []int{3}, r.replicaCounts("/f"))
+}
+
+func TestCallThatHadoopExecutedIsNotRepeated(t *testing.T) {
+	r := newTestCluster(t, 1)
+	caller := asUserWithCallID("root", 1)
+	r.mkdir("root", "/d", 0o755)
+	imported := op.Head{Time: r.NowMillis(), Call: namespace.ImportedRetryKey(caller.ID)}
+	_, err := r.Propose(ctx, &op.Delete{Head: imported, Parent: dfs.RootInodeID, Name: "d"})
+	require.NoError(t, err)
+	r.mkdir("root", "/d", 0o755)
+	deleted, err := r.Delete(ctx, caller, "/d", true)
+	require.NoError(t, err)
+	require.True(t, deleted)
+	require.True(t, r.exists("/d"))
 }

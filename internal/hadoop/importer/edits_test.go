@@ -15,6 +15,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/hadoop/format"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 	"redoubt/vfs"
@@ -95,7 +96,7 @@ func TestCallWithoutTimeCanBeRetriedAfterOtherCalls(t *testing.T) {
 	s := replay(t, Options{}, []format.Edit{{Code: format.OpRemoveXAttr, Path: "/d", Call: call}}).State
 	later := op.Head{Time: time.Now().UnixMilli(), Call: protocol.CallID{Client: [16]byte{2}, Call: 1}}
 	applyAndCleanUp(t, s, &op.DirSnapshot{Head: later, Action: op.SnapshotCreate, Dir: dirID, Name: "s"})
-	_, ok := s.RetryCacheResult(call)
+	_, ok := s.RetryCacheResult(namespace.ImportedRetryKey(call))
 	require.True(t, ok)
 }
 

@@ -260,7 +260,7 @@ func TestNoBlockThatHadoopAllocatedIsForeign(t *testing.T) {
 func TestCallsInTheEditLogCanBeRetried(t *testing.T) {
 	s := convertSample(t, "all-3.4.3", true).State
 	forEachEdit(t, func(e *format.Edit) {
-		result, ok := s.RetryCacheResult(e.Call)
+		result, ok := s.RetryCacheResult(namespace.ImportedRetryKey(e.Call))
 		require.True(t, ok, e.TxID)
 		switch e.Code {
 		case format.OpAdd:

@@ -283,8 +283,10 @@ func (b *Builder) ApplySnapshotOp(o *op.DirSnapshot) (result any, err error) {
 	return result, nil
 }
 
-// RememberCall adds a call to the retry cache, with the result that an op of that kind would have.
+// RememberCall adds a call to the retry cache, under its ImportedRetryKey, with the result that an
+// op of that kind would have.
 func (b *Builder) RememberCall(head op.Head, kind op.Kind, result any) {
+	head.Call = ImportedRetryKey(head.Call)
 	if !head.Call.IsZero() && b.s.retry.find(&head.Call) == nil {
 		b.s.retry.add(newRetryEntry(&head, kind, result))
 	}

@@ -1,6 +1,7 @@
 package namespace
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 
@@ -45,6 +46,17 @@ const (
 	RetryKeyUserBytes   = 2
 	RetryKeyClientBytes = 8
 )
+
+// ImportedRetryKey returns the key of a call that Hadoop has executed. Its edit log records neither
+// the user nor the path as the client wrote it, so the key depends on the call ID alone. It is a
+// digest, so that no client can choose an ID that leads to the result of any other call.
+func ImportedRetryKey(id protocol.CallID) protocol.CallID {
+	if !id.IsZero() {
+		sum := sha256.Sum256(append([]byte("imported"), id.Client[:]...))
+		copy(id.Client[:], sum[:])
+	}
+	return id
+}
 
 // RetryCacheLimits are the bounds of the retry cache. They are logged, so that all NameNodes evict
 // the same entries.
