@@ -174,19 +174,26 @@ func (m *Manager) updateAwaitingBlockReportFlag(n *node) {
 // before it asks for one. The unit is the heartbeat interval.
 const fullReportTimeout = 20
 
-// takeOverdueReportReminder reports whether n must be asked for a full block report that it may not
-// know it owes, and if so doubles the next wait. A registration or a part of a report that the
-// network has delayed can arrive after the DataNode has repeated it and finished reporting.
-func (m *Manager) takeOverdueReportReminder(n *node) bool {
+// takeFullReportRequest reports whether the response to n's heartbeat must ask for a full block
+// report, and if so counts the request as sent. During its startup, the active NameNode asks only
+// for overdue reports.
+//
+// A report is overdue if n may not know that it owes one: a registration or a part of a report that
+// the network has delayed can arrive after the DataNode has repeated it and finished reporting.
+func (m *Manager) takeFullReportRequest(n *node) bool {
 	w := &n.reportWait
 	timeout := fullReportTimeout * m.cfg.Liveness.Heartbeat << w.reminders
 	if n.IsHadoop {
 		timeout *= 10 // it may have dfs.blockreport.initialDelay, and would have to register again
 	}
-	if m.now.Sub(w.since) <= timeout {
+	switch {
+	case n.needsFullReport && (m.standby.enabled || !m.startup):
+	case m.now.Sub(w.since) > timeout:
+		w.reminders++
+	default:
 		return false
 	}
-	w.reminders++
+	n.needsFullReport, w.since = false, m.now
 	return true
 }
 

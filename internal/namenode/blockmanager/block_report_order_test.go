@@ -438,3 +438,15 @@ func TestOverdueFullReportIsRequested(t *testing.T) {
 		}
 	}
 }
+
+// A Hadoop DataNode may delay its first report on purpose.
+func TestHadoopDataNodeHasLongerToSendItsFullReport(t *testing.T) {
+	w := newCluster(t, 1)
+	n := w.nodes[0]
+	w.ignoreCommands, n.reg.IsHadoop = true, true
+	w.m.RegisterDataNode(w.now, &n.reg)
+	for heartbeat := 1; heartbeat <= 201; heartbeat++ {
+		w.now = w.now.Add(w.m.cfg.Liveness.Heartbeat)
+		require.Equal(t, heartbeat == 201, w.receivesCommand(n, protocol.CmdReport), heartbeat)
+	}
+}

@@ -267,8 +267,7 @@ func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results 
 
 // takeHeartbeatCommands dequeues the commands for n's heartbeat response.
 func (m *Manager) takeHeartbeatCommands(n *node) (list []protocol.Command) {
-	if n.needsFullReport && !m.startup || m.takeOverdueReportReminder(n) {
-		n.needsFullReport, n.reportWait.since = false, m.now
+	if m.takeFullReportRequest(n) {
 		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdReport, NewLength: -1})
 	}
 	if n.bandwidthVersion != m.bandwidth.version {

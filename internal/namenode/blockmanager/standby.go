@@ -104,10 +104,9 @@ func (m *Manager) TakeStandbyReportRequest(nodeUUID string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.registry.nodes[nodeUUID]
-	if n == nil || !m.standby.enabled || !n.needsFullReport && !m.takeOverdueReportReminder(n) {
+	if n == nil || !m.standby.enabled || !m.takeFullReportRequest(n) {
 		return false
 	}
-	n.needsFullReport, n.reportWait.since = false, m.now
 	n.reportedUnknownBlocks = true // the request may get lost, so repeat it after a failover
 	return true
 }
