@@ -39,14 +39,13 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	stalls := journal.NewStallWatcher(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, vfs.DefaultStallTimeout, cfg.Log)
 	cfg.FS = stalls.FS()
 	now := time.Now()
-	cfg.SafeMode.Retriable = cfg.Group != nil
 	n := &NameNode{
 		cfg:      cfg,
 		stalls:   stalls,
 		log:      cfg.Log,
 		started:  now,
 		groups:   usergroups.NewGroupCache(cfg.Groups, cfg.GroupsTTL),
-		safeMode: safemode.New(cfg.SafeMode),
+		safeMode: safemode.New(cfg.SafeMode, cfg.Group != nil),
 	}
 	n.requestPool.New = func() any { return new(request) }
 	n.longReads = newLongReadQueues()

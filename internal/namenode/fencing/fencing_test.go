@@ -55,7 +55,7 @@ func startFence(t *testing.T, j *fakeJournal, epoch uint64) *Fence {
 		Lock:    new(sync.Mutex),
 		Tree:    j.tree,
 		Blocks:  blocks,
-		Safe:    safemode.New(safemode.Config{}),
+		Safe:    safemode.New(safemode.Config{}, false),
 		Log:     slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, f.BeginEpoch(t.Context(), epoch))

@@ -17,9 +17,6 @@ type Config struct {
 	Threshold    float64       // dfs.namenode.safemode.threshold-pct; if negative, no blocks are awaited
 	MinDatanodes int           // live DataNodes required (dfs.namenode.safemode.min.datanodes)
 	Extension    time.Duration // dfs.namenode.safemode.extension; if negative, there is none
-	// Retriable makes clients retry the calls that fail for lack of block reports. As in HDFS, the
-	// NameNode sets it if it has high availability.
-	Retriable bool
 }
 
 // Mode is the safe mode state, like HDFS's BlockManagerSafeMode. Safe mode is on while any of three
@@ -90,10 +87,11 @@ func (m *Mode) IncompleteBlockCount(at dfs.TxID, count func() int64) int64 {
 	return last.blocks
 }
 
-// New returns a Mode that is in startup safe mode.
-func New(cfg Config) *Mode {
+// New returns a Mode that is in startup safe mode. As in HDFS, the clients of a NameNode with high
+// availability retry the calls that fail for lack of block reports.
+func New(cfg Config, hasHA bool) *Mode {
 	s := &Mode{threshold: max(cfg.Threshold, 0), minNodes: cfg.MinDatanodes, extension: cfg.Extension, startup: true}
-	s.retriable = cfg.Retriable
+	s.retriable = hasHA
 	s.on.Store(true)
 	return s
 }
@@ -255,7 +253,7 @@ func (m *Mode) NewError(path, failure string, now time.Time) error {
 }
 
 // NewAwaitingReportsError returns a dfs.SafeMode error for a call that can succeed once the
-// DataNodes have reported. With Config.Retriable, it wraps a dfs.Retriable error.
+// DataNodes have reported. With high availability, it wraps a dfs.Retriable error.
 func (m *Mode) NewAwaitingReportsError(path, msg string) error {
 	err := &dfs.Error{Kind: dfs.SafeMode, Path: path, Msg: msg}
 	if m.retriable {

@@ -14,7 +14,7 @@ func TestStartupSafeModeLifecycle(t *testing.T) {
 	at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
 	cfg := Config{Threshold: 0.999, MinDatanodes: 2, Extension: 30 * time.Second}
 
-	s := New(cfg)
+	s := New(cfg, false)
 	require.True(t, s.IsStartupSafeMode())
 	require.False(t, s.LeaveIfThresholdsMet(Counts{Safe: 0, Total: 10, Live: 0}, at(0)))
 	err := s.RejectIfInSafeMode("create file", "/x", at(0))
@@ -48,13 +48,13 @@ func TestStartupSafeModeLifecycle(t *testing.T) {
 }
 
 func TestEmptyNamespaceLeavesSafeModeImmediately(t *testing.T) {
-	s := New(Config{Threshold: 0.999, Extension: 30 * time.Second})
+	s := New(Config{Threshold: 0.999, Extension: 30 * time.Second}, false)
 	require.True(t, s.LeaveIfThresholdsMet(Counts{}, time.Unix(1, 0)))
 	require.False(t, s.IsOn())
 }
 
 func TestManualSafeModeOutlastsStartup(t *testing.T) {
-	s := New(Config{Threshold: 1, Extension: -1})
+	s := New(Config{Threshold: 1, Extension: -1}, false)
 	s.Enter()
 	require.False(t, s.LeaveIfThresholdsMet(Counts{Safe: 1, Total: 1}, time.Unix(1, 0)))
 	require.True(t, s.IsOn())
@@ -63,14 +63,14 @@ func TestManualSafeModeOutlastsStartup(t *testing.T) {
 }
 
 func TestNegativeThresholdWaitsForNoBlocks(t *testing.T) {
-	s := New(Config{Threshold: -1, Extension: -1})
+	s := New(Config{Threshold: -1, Extension: -1}, false)
 	require.True(t, s.LeaveIfThresholdsMet(Counts{Safe: 0, Total: 10}, time.Unix(1, 0)))
 	require.False(t, s.IsOn())
 }
 
 // Incomplete blocks are counted only once per transaction.
 func TestIncompleteBlockCountIsCached(t *testing.T) {
-	s, looked := New(Config{}), 0
+	s, looked := New(Config{}, false), 0
 	ask := func(at dfs.TxID) int64 {
 		return s.IncompleteBlockCount(at, func() int64 {
 			looked++
@@ -81,7 +81,7 @@ func TestIncompleteBlockCountIsCached(t *testing.T) {
 }
 
 func TestDivergenceHoldsSafeModeUntilForcedExit(t *testing.T) {
-	s := New(Config{})
+	s := New(Config{}, false)
 	require.True(t, s.RequireForceExit("lost edits"))
 	require.False(t, s.LeaveIfThresholdsMet(Counts{}, time.Unix(1, 0)))
 	require.True(t, s.IsStartupSafeMode())
@@ -92,7 +92,7 @@ func TestDivergenceHoldsSafeModeUntilForcedExit(t *testing.T) {
 }
 
 func TestReenteredSafeModeHasAFullExtension(t *testing.T) {
-	s, counts := New(Config{Extension: time.Second}), Counts{Safe: 1, Total: 1}
+	s, counts := New(Config{Extension: time.Second}, false), Counts{Safe: 1, Total: 1}
 	for i := range int64(2) {
 		require.True(t, s.IsStartupSafeMode())
 		require.False(t, s.LeaveIfThresholdsMet(counts, time.Unix(i, 0)))
