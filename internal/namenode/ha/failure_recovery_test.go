@@ -205,28 +205,42 @@ func TestGroupSurvivesAddressChangeAndLostHardState(t *testing.T) {
 }
 
 // With a lower term, the peer would follow a deposed leader, and give up committed entries.
-func TestPeerThatLostItsHardStateKeepsTheTermOfItsLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newTestGroup(t, 3)
-		r.startAllPeers()
-		r.writeNumberedEntries(1, 5)
-		r.waitForPeersToConverge()
-		for _, m := range r.peers {
-			r.killPeer(m, simnet.Reset)
-		}
-		m := r.peers[2]
-		m.removeFilesWithPrefix(t, "vote")
-		require.NoError(t, r.startPeer(m))
-		r.killPeer(m, simnet.Reset)
-		log, err := journal.OpenReplicatedLog(background, r.journalOptions(m, new(raftStateMachine)))
-		require.NoError(t, err)
-		_, term := log.LastEntry()
-		state, _ := log.HardState()
-		require.Positive(t, term)
-		require.Contains(t, state, fmt.Sprintf("\nterm=%d\n", term))
-		require.NoError(t, log.Close())
-		r.close()
-	})
+func TestPeerKeepsTheTermOfItsLogDespiteItsHardState(t *testing.T) {
+	for _, fault := range []string{"lost", "outdated"} {
+		t.Run(fault, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newTestGroup(t, 3)
+				r.startAllPeers()
+				r.writeNumberedEntries(1, 5)
+				r.waitForPeersToConverge()
+				for _, m := range r.peers {
+					r.killPeer(m, simnet.Reset)
+				}
+				m := r.peers[2]
+				openLog := func() *journal.ReplicatedLog {
+					options := r.journalOptions(m, new(raftStateMachine))
+					log, err := journal.OpenReplicatedLog(background, options)
+					require.NoError(t, err)
+					return log
+				}
+				log := openLog()
+				_, term := log.LastEntry()
+				require.Positive(t, term)
+				termLine := fmt.Sprintf("\nterm=%d\n", term)
+				state, _ := log.HardState()
+				require.Contains(t, state, termLine)
+				require.NoError(t, log.SaveHardState(strings.Replace(state, termLine, "\nterm=1\n", 1)))
+				require.NoError(t, log.Close())
+				if fault == "lost" {
+					m.removeFilesWithPrefix(t, "vote")
+				}
+
+				require.NoError(t, r.startPeer(m))
+				require.Equal(t, term, m.node.Raft().CurrentTerm())
+				r.close()
+			})
+		})
+	}
 }
 
 // Invalid operations on a Raft group, such as starting a duplicate peer, fail with an explanation
