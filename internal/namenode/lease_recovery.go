@@ -140,6 +140,14 @@ func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID
 	if _, isClose := o.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
 		return m.releaseLease(ctx, file) // the writer has opened a block meanwhile, so start over
 	}
+	if _, isBegin := o.(*op.BeginRecovery); isBegin && dfs.Is(err, dfs.LeaseExpired) {
+		m.nsMu.RLock()
+		open, isOpen := m.ns.LookupOpenFile(file)
+		m.nsMu.RUnlock()
+		if !isOpen || open.Holder == recoveryHolder { // the writer's close or another recovery came first
+			return !isOpen, nil
+		}
+	}
 	if err != nil {
 		return false, err
 	}

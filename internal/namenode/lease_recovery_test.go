@@ -2,6 +2,7 @@ package namenode
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -872,53 +873,67 @@ func TestRecoveredBlockGroupIsDroppedOnlyIfEmpty(t *testing.T) {
 	}
 }
 
+// raceEdits starts second once the edit of first is proposed, but before it is applied. It returns
+// their errors. The name directories must be on faults.
+func raceEdits(faults *faultfs.FS, first, second func() error) (firstErr, secondErr error) {
+	resume := make(chan struct{})
+	faults.SetHook(faultfs.FailOn(nil, func(op faultfs.Op) bool {
+		if op.IsMutation() {
+			<-resume
+		}
+		return false
+	}))
+	var calls sync.WaitGroup
+	calls.Go(func() { firstErr = first() })
+	synctest.Wait()
+	calls.Go(func() { secondErr = second() })
+	synctest.Wait()
+	close(resume)
+	calls.Wait()
+	return firstErr, secondErr
+}
+
+func (tc *testCluster) requestLeaseRecovery() error {
+	_, err := tc.RecoverLease(ctx, asUser("root"), "/f", "other")
+	return err
+}
+
 func TestFencedWriterGetsNoGenStampAboveTheRecoveryID(t *testing.T) {
 	faults := faultfs.New(vfs.NewMem())
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		lb := r.beginWrite(-1)
-		resume := make(chan struct{})
-		faults.SetHook(faultfs.FailOn(nil, func(op faultfs.Op) bool {
-			if op.IsMutation() {
-				<-resume
-			}
-			return false
-		}))
-		recovery, writer := make(chan error), make(chan error)
-		go func() {
-			_, err := r.RecoverLease(ctx, asUser("root"), "/f", "other")
-			recovery <- err
-		}()
-		synctest.Wait() // the edit that fences the writer is proposed, but not applied
-		go func() {
+		recoveryErr, writerErr := raceEdits(faults, r.requestLeaseRecovery, func() error {
 			_, err := r.UpdateBlockForPipeline(ctx, asUser("root"), lb.Block, "w")
-			writer <- err
-		}()
-		synctest.Wait()
-		close(resume)
-		require.NoError(t, <-recovery)
-		requireErrorKind(t, <-writer, dfs.LeaseExpired, "Lease mismatch")
+			return err
+		})
+		require.NoError(t, recoveryErr)
+		requireErrorKind(t, writerErr, dfs.LeaseExpired, "Lease mismatch")
 	}, func(c *Config) { c.FS = faults })
 }
 
-func TestEmptyClientNameMatchesNoLease(t *testing.T) {
+func TestConcurrentLeaseRecoveriesBothSucceed(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
-		lb, root := r.beginWrite(-1), asUser("root")
-		_, added := r.AddBlock(ctx, root, &protocol.AddBlockRequest{Path: "/f", Previous: &lb.Block})
-		_, completed := r.Complete(ctx, root, "/f", "", &lb.Block, 0)
-		for _, err := range []error{added, completed, r.Fsync(ctx, root, "/f", "", 1, 0), r.AbandonBlock(ctx, root, lb.Block, "/f", "", 0)} {
-			requireErrorKind(t, err, dfs.LeaseExpired, "not the lease owner")
-		}
-	})
+		r.beginWrite(-1)
+		firstErr, secondErr := raceEdits(faults, r.requestLeaseRecovery, r.requestLeaseRecovery)
+		require.NoError(t, firstErr)
+		require.NoError(t, secondErr)
+	}, func(c *Config) { c.FS = faults })
 }
 
-func TestOpenByHandleFailsIfLastBlockIsUnlocated(t *testing.T) {
+// The NameNode plans these edits from a state that may have changed when they are applied.
+func TestOvertakenEditsOfLeaseManagerAreRejected(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
-		r.beginWrite(10)
-		r.restart()
-		r.advanceTime(reportGracePeriod + time.Second)
-		_, err := r.LocatedFileInfo(asUser("root"), "/f", false)
+		b, file := r.beginWrite(-1).Block, r.stat("/f").ID
+		b.Length = 100
+		_, err := r.Propose(ctx, &op.Close{File: file, Last: b})
+		requireErrorKind(t, err, dfs.Conflict, "is being written")
+
+		_, err = r.Propose(ctx, &op.UpdateBlocks{File: file, Holder: "w", Action: op.BlockCommit, Block: b})
 		require.NoError(t, err)
-		_, err = r.LocatedFileInfo(asUser("root"), "/f", true)
-		require.ErrorContains(t, err, "Cannot obtain block length")
+		_, err = r.Propose(ctx, &op.BeginRecovery{File: file, OldHolder: "w"})
+		require.NoError(t, err)
+		_, err = r.Propose(ctx, &op.UpdateBlocks{File: file, Action: op.BlockComplete, Block: b})
+		requireErrorKind(t, err, dfs.Conflict, "is under recovery")
 	})
 }

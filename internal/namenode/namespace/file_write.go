@@ -251,6 +251,11 @@ func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, blockRef uint3
 		if have.State() < protocol.BlockCommitted {
 			return 0, 0, dfs.Errorf(dfs.Other, "block %s is %s and can't be completed", have.ToDFSBlock(), have.State())
 		}
+		if blockRef == last {
+			if err := s.rejectIfRecoveringCommittedBlock(file, have); err != nil {
+				return 0, 0, err
+			}
+		}
 	default:
 		return 0, 0, dfs.Errorf(dfs.Other, "unknown block action %d", o.Action)
 	}
@@ -332,15 +337,12 @@ func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err err
 	if b.State() == protocol.BlockUnderRecovery {
 		return 0, false, s.underRecoveryError(b)
 	}
-	if o.Holder == "" && o.Last.ID == 0 && b.State() < protocol.BlockCommitted {
+	if o.Holder == "" && b.State() < protocol.BlockCommitted {
 		// Lease recovery saw no block under construction, but a writer has opened one since.
 		return 0, false, dfs.Errorf(dfs.Conflict, "block %s is being written", b.ToDFSBlock())
 	}
-	recovering := s.tree.RecoveryID(s.tree.InodeAt(file)) != 0 && !b.PublicID().IsStriped()
-	if recovering && b.State() == protocol.BlockCommitted {
-		// The recovery may change the generation stamp of the replicas, so only it may close the
-		// file.
-		return 0, false, dfs.Errorf(dfs.Conflict, "block %s is under recovery", b.ToDFSBlock())
+	if err := s.rejectIfRecoveringCommittedBlock(file, b); err != nil {
+		return 0, false, err
 	}
 	if o.Last.ID != 0 && o.Last.ID != b.PublicID() && b.State() >= protocol.BlockCommitted {
 		// The client names a block that it abandoned; the file's last block is already committed.
@@ -353,6 +355,17 @@ func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err err
 		return 0, false, dfs.Errorf(dfs.Other, "block %s has an invalid length %d", o.Last, o.Last.Length)
 	}
 	return file, false, nil
+}
+
+// rejectIfRecoveringCommittedBlock returns dfs.Conflict if a file's last block b is committed and
+// its recovery has begun. The recovery may change the generation stamp of the replicas, so only it
+// may complete the block.
+func (s *State) rejectIfRecoveringCommittedBlock(file uint32, b *inode.Block) error {
+	isRecovering := s.tree.RecoveryID(s.tree.InodeAt(file)) != 0 && !b.PublicID().IsStriped()
+	if isRecovering && b.State() == protocol.BlockCommitted {
+		return dfs.Errorf(dfs.Conflict, "block %s is under recovery", b.ToDFSBlock())
+	}
+	return nil
 }
 
 // closeFile commits the last block and releases the lease. A retry gets the same result.
