@@ -237,6 +237,9 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 		// Return the last block without locations: the client only passes it back to AddBlock.
 		return &dfs.LocatedBlock{Block: last.Block, PoolID: n.cluster.PoolID, Offset: last.Offset}, &a.Status, nil
 	}
+	if !r.cached {
+		n.blocks.RecordOpeningCall(a.Last.ID, c.ID)
+	}
 	lb := r.locateBlockLocked(new(locationArena), *a.Last)
 	lb.Locs = n.blocks.LocateAppendPipeline(a.Last.ID)
 	// Check access before issuing a write token, because a result from the retry cache has skipped
@@ -574,6 +577,10 @@ func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder s
 			return nil, nil, err
 		}
 		last, ok := n.ns.LastBlock(f.ID)
+		// The call names no block. If the network has delayed it, its length is of an earlier one.
+		if length > last.Length && n.blocks.WasOpenedAfter(last.ID, c.ID) {
+			length = -1
+		}
 		o := &op.UpdateBlocks{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Action: op.BlockLength, Block: last.Block}
 		if length > last.Length {
 			o.Block.Length = length

@@ -1,6 +1,7 @@
 package namenode
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"testing"
@@ -935,5 +936,23 @@ func TestOvertakenEditsOfLeaseManagerAreRejected(t *testing.T) {
 		require.NoError(t, err)
 		_, err = r.Propose(ctx, &op.UpdateBlocks{File: file, Action: op.BlockComplete, Block: b})
 		requireErrorKind(t, err, dfs.Conflict, "is under recovery")
+	})
+}
+
+// Lease recovery would find no replica of that length, and close the file with a missing block.
+func TestDelayedFsyncDoesNotSetTheLengthOfTheNextBlock(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		call := func(number int32) *protocol.Caller {
+			return &protocol.Caller{User: "root", ID: protocol.CallID{Client: [16]byte{1}, Call: number}}
+		}
+		first := r.beginWrite(-1).Block
+		first.Length = 100
+		req := &protocol.AddBlockRequest{Path: "/f", Holder: "w", Previous: &first}
+		_, err := r.AddBlock(ctx, call(0), req) // the call numbers have just wrapped around
+		require.NoError(t, err)
+		require.NoError(t, r.Fsync(ctx, call(math.MaxInt32), "/f", "w", 90, 0))
+		require.EqualValues(t, 100, r.stat("/f").Length)
+		require.NoError(t, r.Fsync(ctx, call(1), "/f", "w", 10, 0))
+		require.EqualValues(t, 110, r.stat("/f").Length)
 	})
 }

@@ -1,6 +1,9 @@
 package protocol
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+)
 
 // BlockState is a block's construction state as recorded in the edit log (BlockUCState in HDFS).
 // The values are stored in the fsimage.
@@ -40,6 +43,13 @@ type CallID struct {
 
 // IsZero reports whether the call ID is unset, in which case the retry cache is bypassed.
 func (c CallID) IsZero() bool { return c.Client == [16]byte{} }
+
+// Precedes reports whether the same client began call c before call later. Call numbers have 31
+// bits, and wrap around.
+func (c CallID) Precedes(later CallID) bool {
+	distance := (later.Call - c.Call) & math.MaxInt32
+	return !c.IsZero() && c.Client == later.Client && 0 < distance && distance < 1<<30
+}
 
 // The rollback of an upgrade skips this many transaction IDs and epochs. The journal and the
 // namespace must agree on both.

@@ -36,10 +36,28 @@ type openBlock struct {
 	pipelineRegistration uint64
 	// allocatedHere is set while the block has its first pipeline, if this NameNode chose it.
 	allocatedHere bool
+	openedBy      protocol.CallID // see RecordOpeningCall
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
 	recoveryID dfs.GenStamp
 	candidates []*node // the DataNodes that the recovery is offered to, until one takes it
 	primary    *node   // the DataNode that took the last recovery
+}
+
+// RecordOpeningCall records the client call that has allocated a block or reopened it for an append.
+func (m *Manager) RecordOpeningCall(id dfs.BlockID, call protocol.CallID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if o := m.open[id]; o != nil {
+		o.openedBy = call
+	}
+}
+
+// WasOpenedAfter reports whether the client that made call has opened a block with a later call.
+func (m *Manager) WasOpenedAfter(id dfs.BlockID, call protocol.CallID) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	o := m.open[id]
+	return o != nil && call.Precedes(o.openedBy)
 }
 
 // openReplica is a replica of a block under construction, like HDFS's ReplicaUnderConstruction.
