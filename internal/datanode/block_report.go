@@ -13,15 +13,17 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-// sendFullBlockReport reports all replicas on all healthy volumes.
-func (s *session) sendFullBlockReport(ctx context.Context, nodeUUID, poolID string) error {
-	id := rand.Uint64()
+// sendFullBlockReport reports all replicas on all healthy volumes. head has the fields that
+// describe the DataNode and its session.
+func (s *session) sendFullBlockReport(ctx context.Context, head control.BlockReportRequest) error {
+	head.ReportID = rand.Uint64()
 	volumes, _ := s.dn.checkVolumes() // a failed volume is skipped, and reported once it recovers
 	for _, v := range volumes {
 		if v.Err != nil {
 			continue
 		}
-		if err := s.sendVolumeBlockReport(ctx, nodeUUID, poolID, v.Storage, id); err != nil {
+		head.Storage = v.Storage
+		if err := s.sendVolumeBlockReport(ctx, head); err != nil {
 			return fmt.Errorf("full block report of %s: %w", v.Storage, err)
 		}
 	}
@@ -30,17 +32,17 @@ func (s *session) sendFullBlockReport(ctx context.Context, nodeUUID, poolID stri
 
 // sendVolumeBlockReport reports all replicas of one volume, in several parts if there are many. The
 // NameNode removes unreported replicas only after the last part.
-func (s *session) sendVolumeBlockReport(ctx context.Context, nodeUUID, poolID, storageID string, reportID uint64) error {
-	replicas := s.dn.state.store.Replicas(storageID)
+func (s *session) sendVolumeBlockReport(ctx context.Context, head control.BlockReportRequest) error {
+	replicas := s.dn.state.store.Replicas(head.Storage)
 	partSize := int(s.dn.reportPartSize.Load())
 	parts := max(1, (len(replicas)+partSize-1)/partSize)
 	var buf []byte
 	for part := range parts {
 		batch := replicas[part*partSize : min(len(replicas), (part+1)*partSize)]
 		buf = encodeReplicasForBlockReport(buf[:0], batch)
-		reply, err := s.nn.BlockReport(ctx, &control.BlockReportRequest{
-			UUID: nodeUUID, PoolID: poolID, Storage: storageID, ReportID: reportID, Part: part, Parts: parts, Count: len(batch), Blocks: buf,
-		})
+		req := head
+		req.Part, req.Parts, req.Count, req.Blocks = part, parts, len(batch), buf
+		reply, err := s.nn.BlockReport(ctx, &req)
 		if err != nil {
 			return err
 		}
@@ -55,7 +57,7 @@ func (s *session) sendVolumeBlockReport(ctx context.Context, nodeUUID, poolID, s
 	// NameNode could count one as healthy and delete a good replica as excess.
 	for _, r := range replicas {
 		if r.Corrupt {
-			s.queueBadBlockReport(protocol.BadBlock{Block: r.Block, Storages: []string{storageID}})
+			s.queueBadBlockReport(protocol.BadBlock{Block: r.Block, Storages: []string{head.Storage}})
 		}
 	}
 	return nil

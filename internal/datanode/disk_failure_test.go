@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/faultfs"
+	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/vfs"
 )
@@ -123,7 +124,7 @@ func TestVolumeSkippedInBlockReportIsRetried(t *testing.T) {
 	disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
 		return op.Kind == faultfs.Usage && op.Name == volumes[0].Dir && away.Swap(false)
 	}))
-	require.NoError(t, n.sessions[0].sendFullBlockReport(t.Context(), n.ID().UUID, testCluster.PoolID))
+	require.NoError(t, n.sessions[0].sendFullBlockReport(t.Context(), control.BlockReportRequest{UUID: n.ID().UUID, PoolID: testCluster.PoolID}))
 	nn.waitUntil(t, "a report of each volume", func() bool { return nn.replicas[volumes[0].Storage] != nil })
 }
 

@@ -53,6 +53,7 @@ type session struct {
 	reporting      bool      // a block report is in flight
 	reportStart    time.Time // when that report began
 	reportOutdated bool      // replaceIncrementalWithFullReport was called since then
+	nextReport     uint64    // see control.ReportOrder
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
 	events  []protocol.ReplicaEvent
 	changes changeLog
@@ -170,6 +171,7 @@ func (s *session) register(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	s.clientAddress = cmp.Or(hs.ClientAddress, AnyAddress)
+	nextReport := s.nextReport
 	s.mu.Unlock()
 	if err := s.dn.state.deletions.waitIdle(ctx); err != nil {
 		return err
@@ -188,6 +190,7 @@ func (s *session) register(ctx context.Context) error {
 		Data:            s.dn.portSecurity.settingsToReportToNameNode(),
 		SupportsVerify:  true,
 		MaxLevel:        s.dn.cfg.MaxFeatureLevel,
+		NextReport:      nextReport,
 	})
 	// A standby NameNode (Raft follower) has epoch 0: it gets reports but issues no commands.
 	if hs.Epoch != 0 && s.dn.state.fence.isFenced(hs.Epoch) {
@@ -504,23 +507,26 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	s.reporting = full || len(events) > 0
 	s.reportStart = time.Now()
 	s.reportOutdated = false
+	order := control.ReportOrder{Process: s.dn.state.fence.processID, Number: s.nextReport}
+	s.nextReport++
 	s.mu.Unlock()
 	uuid := s.dn.ID().UUID
 	pool := s.dn.state.cluster.PoolID
 	begun := time.Now()
 	switch {
 	case full:
-		if err = s.sendFullBlockReport(ctx, uuid, pool); err == nil {
+		if err = s.sendFullBlockReport(ctx, control.BlockReportRequest{UUID: uuid, PoolID: pool, Order: order}); err == nil {
 			s.dn.counters.Times.FullReports.Add(1, time.Since(begun))
 			// The jitter spreads out the reports of DataNodes that have started together.
 			fullReportTimer.Reset(interval - rand.N(interval/2+1))
 			s.dn.readyOnce.Do(func() { close(s.dn.ready) })
 		}
 	case len(events) > 0 || len(results) > 0:
-		err = s.nn.IncrementalReport(ctx, &control.IncrementalRequest{UUID: uuid, PoolID: pool, Events: events, Results: results})
+		err = s.nn.IncrementalReport(ctx, &control.IncrementalRequest{UUID: uuid, PoolID: pool, Events: events, Results: results, Order: order})
 		s.dn.counters.Times.Events.Add(1, time.Since(begun))
 	case len(bad) > 0:
-		if err = s.nn.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: uuid, Blocks: s.dropObsoleteBadBlockReports(bad)}); err == nil {
+		req := &control.BadBlocksRequest{Reporter: uuid, Blocks: s.dropObsoleteBadBlockReports(bad), Order: order}
+		if err = s.nn.BadBlocks(ctx, req); err == nil {
 			bad = nil
 		}
 	default:

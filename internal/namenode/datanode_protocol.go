@@ -237,11 +237,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	defer read.end()
 	now := n.now()
 	part := blockmanager.ReportPart{Node: req.UUID, Storage: req.Storage, ID: req.ReportID, Part: req.Part, Parts: req.Parts}
-	locked := func(fn func() error) error {
-		n.nsMu.RLock()
-		defer n.nsMu.RUnlock()
-		return fn()
-	}
+	locked := func(fn func() error) error { return n.applyReport(req.UUID, req.Order, fn) }
 	if err := locked(func() error { return n.blocks.BeginFullReportPart(part) }); err != nil {
 		return n.newBlockReportResponse(err)
 	}
@@ -278,6 +274,13 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	return n.newBlockReportResponse(err)
 }
 
+// applyReport calls apply with the namespace read lock, unless the DataNode's report is outdated.
+func (n *NameNode) applyReport(uuid string, order control.ReportOrder, apply func() error) error {
+	n.nsMu.RLock()
+	defer n.nsMu.RUnlock()
+	return n.dataNodeProcesses.applyReportInOrder(uuid, order, apply)
+}
+
 // newBlockReportResponse returns the response to a block report that ended with err. An
 // unregistered DataNode gets a register command.
 func (n *NameNode) newBlockReportResponse(err error) (*control.BlockReportReply, error) {
@@ -292,12 +295,13 @@ func (n *NameNode) IncrementalReport(ctx context.Context, req *control.Increment
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return err
 	}
-	n.nsMu.RLock()
-	err := n.blocks.ProcessIncrementalReport(n.now(), req.UUID, req.Events)
-	if err == nil && len(req.Results) > 0 {
-		n.blocks.ProcessCommandResults(n.now(), req.UUID, req.Results)
-	}
-	n.nsMu.RUnlock()
+	err := n.applyReport(req.UUID, req.Order, func() error {
+		err := n.blocks.ProcessIncrementalReport(n.now(), req.UUID, req.Events)
+		if err == nil && len(req.Results) > 0 {
+			n.blocks.ProcessCommandResults(n.now(), req.UUID, req.Results)
+		}
+		return err
+	})
 	if n.safeMode.IsOn() {
 		n.leaveStartupSafeModeIfReady()
 	}
@@ -306,8 +310,13 @@ func (n *NameNode) IncrementalReport(ctx context.Context, req *control.Increment
 
 // BadBlocks processes a DataNode's report of corrupt replicas.
 func (n *NameNode) BadBlocks(ctx context.Context, req *control.BadBlocksRequest) error {
-	n.nsMu.RLock()
-	defer n.nsMu.RUnlock()
+	return n.applyReport(req.Reporter, req.Order, func() error {
+		n.processBadBlocksLocked(req)
+		return nil
+	})
+}
+
+func (n *NameNode) processBadBlocksLocked(req *control.BadBlocksRequest) {
 	now := n.now()
 	for _, b := range req.Blocks {
 		for i, node := range b.Nodes {
@@ -328,5 +337,4 @@ func (n *NameNode) BadBlocks(ctx context.Context, req *control.BadBlocksRequest)
 			}
 		}
 	}
-	return nil
 }

@@ -13,7 +13,8 @@ import (
 
 // datanodeProcessTracker tracks which process currently owns each DataNode UUID. Two processes can
 // share a UUID if a volume was copied. Their block reports would alternate, and each report would
-// make the NameNode forget the other process's replicas.
+// make the NameNode forget the other process's replicas. It also keeps each process's reports in
+// order.
 type datanodeProcessTracker struct {
 	log *slog.Logger
 	// takeoverTimeout is the time without heartbeats after which another process may use a
@@ -39,6 +40,9 @@ type datanodeProcess struct {
 	addr          string
 	lastHeartbeat time.Time
 	disconnected  <-chan struct{} // closed when the process's connection closes
+
+	reportMu    sync.Mutex // held while a report is applied
+	firstReport uint64     // reports with a lower number are outdated
 }
 
 // duplicateProcess is a DataNode process that was rejected because its UUID was already in use.
@@ -59,7 +63,14 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 	uuid, addr := req.Node.UUID, req.Node.AddrAndUUID()
 	old := p.current[uuid]
 	if old == nil || req.Process == 0 || old.id == req.Process || old.addr == addr || old.isDisconnected() || now.Sub(old.lastHeartbeat) > p.takeoverTimeout {
-		p.current[uuid] = &datanodeProcess{id: req.Process, addr: addr, lastHeartbeat: now, disconnected: ctx.Done()}
+		if old == nil || old.id != req.Process {
+			p.current[uuid] = &datanodeProcess{id: req.Process}
+		}
+		s := p.current[uuid]
+		s.addr, s.lastHeartbeat, s.disconnected = addr, now, ctx.Done()
+		s.reportMu.Lock()
+		defer s.reportMu.Unlock()
+		s.firstReport = max(s.firstReport, req.NextReport)
 		return nil
 	}
 	r, known := p.duplicates[uuid]
@@ -103,6 +114,28 @@ func (p *datanodeProcessTracker) recordHeartbeat(ctx context.Context, req *contr
 	}
 	s.lastHeartbeat, s.disconnected = now, ctx.Done()
 	return true
+}
+
+// applyReportInOrder calls apply, unless the report is from a former process of the DataNode, or a
+// later report or registration has arrived. It could then bring back a deleted replica, for which
+// the NameNode would give up a real one.
+func (p *datanodeProcessTracker) applyReportInOrder(uuid string, order control.ReportOrder, apply func() error) error {
+	p.mu.Lock()
+	s := p.current[uuid]
+	p.mu.Unlock()
+	if s == nil || order.Process == 0 {
+		return apply()
+	}
+	if s.id != order.Process {
+		return dfs.Errorf(dfs.UnregisteredDataNode, "another process has registered as DataNode %s", uuid)
+	}
+	s.reportMu.Lock()
+	defer s.reportMu.Unlock()
+	if order.Number < s.firstReport {
+		return dfs.Errorf(dfs.Conflict, "report %d of DataNode %s is outdated", order.Number, uuid)
+	}
+	s.firstReport = order.Number
+	return apply()
 }
 
 // duplicateUUIDWarnings returns a warning for each recently rejected process.

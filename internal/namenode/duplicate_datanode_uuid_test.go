@@ -34,3 +34,43 @@ func TestOnlyOneProcessOwnsADataNodeUUID(t *testing.T) {
 	require.NoError(t, register(2))
 	require.False(t, acceptsHeartbeat(1))
 }
+
+func TestOvertakenReportsAreRejected(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		d, pool := r.nodes[0], r.ClusterInfo().PoolID
+		register := func(process, nextReport uint64) {
+			_, err := r.Register(ctx, &control.RegisterRequest{MaxLevel: feature.Latest, Node: d.id,
+				Storages: []dfs.StorageReport{d.disk}, Process: process, NextReport: nextReport})
+			require.NoError(t, err)
+		}
+		kinds := map[string]func(control.ReportOrder) error{
+			"incremental": func(o control.ReportOrder) error {
+				return r.IncrementalReport(ctx, &control.IncrementalRequest{UUID: d.id.UUID, PoolID: pool, Order: o})
+			},
+			"bad blocks": func(o control.ReportOrder) error {
+				return r.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: d.id.UUID, Order: o})
+			},
+			"full": func(o control.ReportOrder) error {
+				reply, err := r.BlockReport(ctx, &control.BlockReportRequest{
+					UUID: d.id.UUID, PoolID: pool, Storage: d.disk.UUID, Parts: 1, Order: o})
+				if err == nil && len(reply.Commands) > 0 {
+					return dfs.Errorf(dfs.UnregisteredDataNode, "register again")
+				}
+				return err
+			},
+		}
+		process := uint64(1)
+		for kind, send := range kinds {
+			process++
+			register(process, 0)
+			require.NoError(t, send(control.ReportOrder{Process: process, Number: 5}), kind)
+			requireErrorKind(t, send(control.ReportOrder{Process: process, Number: 4}), dfs.Conflict, "outdated")
+			register(process, 7)
+			register(process, 0) // a delayed registration
+			requireErrorKind(t, send(control.ReportOrder{Process: process, Number: 6}), dfs.Conflict, "outdated")
+			require.NoError(t, send(control.ReportOrder{Process: process, Number: 7}), kind)
+			err := send(control.ReportOrder{Process: process - 1, Number: 8})
+			require.Equal(t, dfs.UnregisteredDataNode, dfs.ErrorKind(err), kind)
+		}
+	})
+}

@@ -108,6 +108,7 @@ type RegisterRequest struct {
 	// (protocol.CmdMarkCorrupt).
 	SupportsVerify bool
 	MaxLevel       feature.Level // the highest feature level that the DataNode supports
+	NextReport     uint64        // ReportOrder.Number of the DataNode's next report
 }
 
 // RegisterReply holds the NameNode's view of a newly registered DataNode.
@@ -170,6 +171,15 @@ type UpgradeStatus struct {
 	NextBlock                   dfs.BlockID // a rollback needs the blocks with lower IDs
 }
 
+// ReportOrder is the position of a full block report, an incremental one or a report of bad blocks
+// among those that a DataNode sends to one NameNode. A call that has timed out can still arrive,
+// long after its retry, so the NameNode rejects a report that a later one has overtaken. The zero
+// value, which stands for a Hadoop DataNode, is never rejected.
+type ReportOrder struct {
+	Process uint64 // random ID of the DataNode process, as in RegisterRequest
+	Number  uint64 // grows with each attempt; the parts of a full block report share it
+}
+
 // BlockReportRequest is one part of a full block report for one volume.
 type BlockReportRequest struct {
 	UUID     string
@@ -182,6 +192,7 @@ type BlockReportRequest struct {
 	// length and state as uvarints. See AppendReplica and DecodeReplicas.
 	Count  int
 	Blocks []byte
+	Order  ReportOrder
 }
 
 // BlockReportReply is the response to a block report, and can carry DataNode commands.
@@ -195,12 +206,14 @@ type IncrementalRequest struct {
 	// Results lists the commands that the DataNode has finished. The replica changes that they
 	// caused are in this block report or an earlier one.
 	Results []protocol.CommandResult
+	Order   ReportOrder
 }
 
 // BadBlocksRequest reports corrupt replicas.
 type BadBlocksRequest struct {
 	Reporter string // UUID of the DataNode that found the corrupt replicas
 	Blocks   []protocol.BadBlock
+	Order    ReportOrder
 }
 
 // CommitSyncRequest is the result of a block recovery.
