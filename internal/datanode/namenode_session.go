@@ -54,6 +54,7 @@ type session struct {
 	reportStart    time.Time // when that report began
 	reportOutdated bool      // replaceIncrementalWithFullReport was called since then
 	nextReport     uint64    // see control.ReportOrder
+	reportRequest  uint64    // ID of the latest protocol.CmdReport
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
 	events  []protocol.ReplicaEvent
 	changes changeLog
@@ -323,6 +324,9 @@ func (s *session) processCommands(commands []protocol.Command, fromActive bool) 
 			s.unregister()
 			reregister = true
 		case c.Kind == protocol.CmdReport:
+			s.mu.Lock()
+			s.reportRequest = max(s.reportRequest, c.ID)
+			s.mu.Unlock()
 			s.requestFullReport()
 			s.queueCommandResult(c.ID, nil)
 		case fromActive:
@@ -509,13 +513,15 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	s.reportOutdated = false
 	order := control.ReportOrder{Process: s.dn.state.fence.processID, Number: s.nextReport}
 	s.nextReport++
+	request := s.reportRequest
 	s.mu.Unlock()
 	uuid := s.dn.ID().UUID
 	pool := s.dn.state.cluster.PoolID
 	begun := time.Now()
 	switch {
 	case full:
-		if err = s.sendFullBlockReport(ctx, control.BlockReportRequest{UUID: uuid, PoolID: pool, Order: order}); err == nil {
+		head := control.BlockReportRequest{UUID: uuid, PoolID: pool, Order: order, Request: request}
+		if err = s.sendFullBlockReport(ctx, head); err == nil {
 			s.dn.counters.Times.FullReports.Add(1, time.Since(begun))
 			// The jitter spreads out the reports of DataNodes that have started together.
 			fullReportTimer.Reset(interval - rand.N(interval/2+1))

@@ -236,7 +236,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	read := n.beginLongRead(ctx, blockReportUser)
 	defer read.end()
 	now := n.now()
-	part := blockmanager.ReportPart{Node: req.UUID, Storage: req.Storage, ID: req.ReportID, Part: req.Part, Parts: req.Parts}
+	part := blockmanager.ReportPart{Node: req.UUID, Storage: req.Storage, ID: req.ReportID, Part: req.Part, Parts: req.Parts, Request: req.Request}
 	locked := func(fn func() error) error { return n.applyReport(req.UUID, req.Order, fn) }
 	if err := locked(func() error { return n.blocks.BeginFullReportPart(part) }); err != nil {
 		return n.newBlockReportResponse(err)

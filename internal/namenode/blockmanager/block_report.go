@@ -43,7 +43,8 @@ func (m *Manager) BeginFullReportPart(p ReportPart) error {
 		// report will list them again.
 		m.foreign.clearStorage(s)
 		m.longer.clearStorage(s)
-		r.isAwaited = false
+		isAnswer := !s.node.needsFullReport && p.Request >= s.node.reportRequest
+		r.isAwaited = r.isAwaited && !isAnswer
 	}
 	return nil
 }

@@ -80,6 +80,8 @@ type node struct {
 	backlog    repairBacklog
 	counted    nodeShare // what recountNode has last counted
 	reportWait reportWait
+	// reportRequest is the ID of the latest protocol.CmdReport since the registration, or 0.
+	reportRequest uint64
 	// needsFullReport makes the next heartbeat response request a full block report.
 	needsFullReport       bool
 	reportedUnknownBlocks bool // some replica reports were dropped, so a full block report is needed

@@ -42,6 +42,8 @@ type fakeDataNode struct {
 	up        bool
 	heartbeat Heartbeat
 	corrupt   map[dfs.BlockID]bool // IDs of the blocks whose replica fails verification on this DataNode
+
+	reportRequest uint64 // ID of the last protocol.CmdReport
 }
 
 func (tc *testCluster) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
@@ -164,7 +166,7 @@ func (tc *testCluster) stopNodeUntilDeclaredDead(n *fakeDataNode) {
 // sendFullReport sends a volume's full block report in one part.
 func (tc *testCluster) sendFullReport(n *fakeDataNode, volume string) {
 	tc.reportID++
-	p := ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: tc.reportID, Parts: 1}
+	p := ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: tc.reportID, Parts: 1, Request: n.reportRequest}
 	require.NoError(tc.t, tc.m.BeginFullReportPart(p))
 	var list []protocol.Replica
 	for _, r := range n.disks[volume] {
@@ -254,6 +256,7 @@ func (tc *testCluster) executeCommand(n *fakeDataNode, c protocol.Command) {
 	case protocol.CmdVerify:
 		tc.executeVerifyCommand(n, c.Blocks)
 	case protocol.CmdReport:
+		n.reportRequest = c.ID
 		for v := range n.disks {
 			tc.sendFullReport(n, v)
 		}

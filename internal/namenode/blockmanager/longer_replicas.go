@@ -38,6 +38,9 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 		m.longer.add(s, b, state)
 		return true
 	}
+	if kind == fullBlockReport && s.fullReport.isAwaited {
+		return true // this report was begun before the one that has been requested
+	}
 	isCurrent := kind == fullBlockReport && !s.node.needsFullReport ||
 		kind == incrementalReport && state == dfs.ReplicaFinalized
 	if !isCurrent {

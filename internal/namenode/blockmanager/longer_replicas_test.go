@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 )
 
 // sourceWithUnprovenBlock is a namespace in which the length of one block is unproven.
@@ -45,4 +46,32 @@ func TestUnprovenBlockIsNotCopiedToDataNodeThatOwesAReport(t *testing.T) {
 	w.advanceTime(time.Minute)
 	locations, _ := w.m.LocateReplicas(nil, b.ID, netip.Addr{})
 	require.Len(t, locations, 2)
+}
+
+// The replica may have grown since the DataNode began the report that is in flight.
+func TestOnlyTheRequestedReportProvesThatAReplicaIsNotLonger(t *testing.T) {
+	w := newCluster(t, 1)
+	n := w.nodes[0]
+	volume := n.reg.Storages[0].UUID
+	w.genStamp++
+	b := w.createBlock(1)
+	w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
+	w.ignoreCommands = true
+	outdated := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1}
+	n.disks[volume][b.ID] = protocol.Replica{Block: outdated, State: dfs.ReplicaRBW}
+	s := w.m.registry.live[0].storages[0]
+	s.requestReportOfLongerReplicas()
+	commands := w.sendHeartbeat(n)
+	require.Equal(t, protocol.CmdReport, commands[0].Kind)
+
+	w.sendFullReport(n, volume)
+	require.True(t, s.owesFullReport())
+	_, isStale := w.m.replicas.findCorruptReplica(b.ID, s)
+	require.False(t, isStale)
+
+	n.reportRequest = commands[0].ID
+	w.sendFullReport(n, volume)
+	require.False(t, s.owesFullReport())
+	_, isStale = w.m.replicas.findCorruptReplica(b.ID, s)
+	require.True(t, isStale)
 }

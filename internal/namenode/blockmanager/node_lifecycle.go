@@ -46,7 +46,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.registration = m.registry.registrations
 	n.addr, _ = netip.ParseAddr(r.Node.IP) // an unparsable IP becomes the zero address, which matches no client
 	n.LastHeartbeat, n.silentSince = now, now
-	n.reportedUnknownBlocks = false
+	n.reportedUnknownBlocks, n.reportRequest = false, 0
 	n.Unsettled = false
 	n.CanVerify = r.Verifies
 	n.maxLevel = max(r.MaxLevel, feature.Base)

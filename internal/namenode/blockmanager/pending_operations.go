@@ -268,7 +268,7 @@ func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results 
 // takeHeartbeatCommands dequeues the commands for n's heartbeat response.
 func (m *Manager) takeHeartbeatCommands(n *node) (list []protocol.Command) {
 	if m.takeFullReportRequest(n) {
-		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdReport, NewLength: -1})
+		n.reportRequest = m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdReport, NewLength: -1}).id
 	}
 	if n.bandwidthVersion != m.bandwidth.version {
 		n.bandwidthVersion = m.bandwidth.version

@@ -107,6 +107,7 @@ func (m *Manager) TakeStandbyReportRequest(nodeUUID string) bool {
 	if n == nil || !m.standby.enabled || !m.takeFullReportRequest(n) {
 		return false
 	}
+	n.reportRequest = 0            // a standby's command has no ID
 	n.reportedUnknownBlocks = true // the request may get lost, so repeat it after a failover
 	return true
 }

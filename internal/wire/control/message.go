@@ -193,6 +193,9 @@ type BlockReportRequest struct {
 	Count  int
 	Blocks []byte
 	Order  ReportOrder
+	// Request is the ID of the latest protocol.CmdReport that the DataNode had received when it
+	// began the report, or 0.
+	Request uint64
 }
 
 // BlockReportReply is the response to a block report, and can carry DataNode commands.
