@@ -92,23 +92,19 @@ func (dn *DataNode) recoverBlock(s *session, cmd protocol.Command) error {
 	return nil
 }
 
-// copyOnTruncate creates the new last block of a truncated file whose old block is in a snapshot,
-// by copying a prefix of the old block. It then replicates the new block to the other target
-// DataNodes. The NameNode reschedules failed copies.
+// copyOnTruncate creates the new last block of a truncated file whose old block is in a snapshot or
+// a parity group, by copying a prefix of the old block. It then replicates the new block to the
+// other target DataNodes. The NameNode reschedules failed copies.
 func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
 	b := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: cmd.NewLength}
-	made, err := dn.parity.EncodeOrReconstructBlock(
-		dn.ctx,
-		protocol.Command{Kind: protocol.CmdReconstruct, PoolID: cmd.PoolID, Block: b, Sources: cmd.Sources, NewLength: -1},
-		false,
-	)
+	made, err := dn.parity.CopyPrefix(dn.ctx, cmd.Sources[0], b)
 	if err != nil {
 		return err
 	}
-	dn.reportReplicaEvent(protocol.EventReceived, made.Replica.Block, made.Replica.Storage)
-	have := []protocol.Target{{Node: dn.ID(), Storage: made.Replica.Storage}}
+	dn.reportReplicaEvent(protocol.EventReceived, made.Block, made.Storage)
+	have := []protocol.Target{{Node: dn.ID(), Storage: made.Storage}}
 	others := slices.DeleteFunc(slices.Clone(cmd.Targets), func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID })
-	have = append(have, dn.replaceTooShortReplicas(dn.ctx, made.Replica.Block, others)...)
+	have = append(have, dn.replaceTooShortReplicas(dn.ctx, made.Block, others)...)
 	if own, _ := dn.state.store.Get(b.ID); own.Corrupt { // the NameNode retries, and the old block is still there
 		return dfs.Errorf(dfs.Corrupt, "the truncated copy %s is corrupt", b)
 	}

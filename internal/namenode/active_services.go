@@ -29,7 +29,6 @@ type activeServices struct {
 	openFiles      openFileSurvey
 	trash          *trash.Emptier
 	retryCacheHits atomic.Int64 // number of retried calls answered from the retry cache
-	ungroupWaiters atomic.Int32 // callers waiting for a block to leave its parity group
 	lastTick       time.Time    // when checkCluster last ran; owned by its goroutine
 	wake           wakeups
 	// spareBlocks holds the IDs that are left for small files. Receiving its only value locks them.

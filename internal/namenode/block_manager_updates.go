@@ -105,13 +105,9 @@ func (n *NameNode) notifyBlocksRemovedLocked(blocks []dfs.Block, groups []dfs.Bl
 	}
 }
 
-// notifyParityGroupChangedLocked notifies the block manager of a changed parity group, and wakes
-// callers that wait for a block to leave that group.
+// notifyParityGroupChangedLocked notifies the block manager of a changed parity group.
 func (n *NameNode) notifyParityGroupChangedLocked(c *protocol.GroupChange) {
 	n.blocks.ParityGroupChanged(n.now(), c)
-	for _, b := range c.Left {
-		n.active.arrivals.NotifyFinalized(b.ID)
-	}
 	n.wakeParityEncoder()
 }
 

@@ -220,7 +220,6 @@ func (c Config) WithDefaults() Config {
 		time.Duration(retry.ExpiryMS)*time.Millisecond)
 	c.Leases.Retry = cmp.Or(c.Leases.Retry, 10*time.Second)
 	c.Files.Parity.ScrubPeriod = cmp.Or(c.Files.Parity.ScrubPeriod, 7*24*time.Hour)
-	c.Files.Parity.LeaveWait = cmp.Or(c.Files.Parity.LeaveWait, 50*time.Second)
 	c.Blocks.Liveness.Heartbeat = cmp.Or(c.Blocks.Liveness.Heartbeat, 3*time.Second)
 	c.ReportInterval = cmp.Or(c.ReportInterval, 6*time.Hour)
 	return c

@@ -354,13 +354,6 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 			}
 			return nil, nil, r.leaseConflictErrorLocked(f, path, "TRUNCATE_FILE", holder)
 		}
-		// A block that is in a snapshot is copied instead of truncated in place, so it can stay in
-		// its parity group.
-		if !n.ns.TruncateSplitsSnapshotBlock(f.ID, length) {
-			if err := n.rejectTruncateInParityGroupLocked(f.ID, length); err != nil {
-				return nil, nil, err
-			}
-		}
 		return &op.Truncate{
 			Head:    r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
 			File:    f.ID,
@@ -383,21 +376,12 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 	return t.Done, nil
 }
 
-// mutateFileResolvingConflicts is like mutateNamespace, but first clears two obstacles.
-//
-//   - A writer whose lease has passed the soft limit loses the file. If the file cannot be closed
-//     immediately, block recovery starts and the caller is told to retry.
-//   - A block whose content would change is first removed from its parity group.
+// mutateFileResolvingConflicts is like mutateNamespace, but a writer whose lease has passed the soft
+// limit first loses the file. If the file cannot be closed immediately, block recovery starts and
+// the caller must retry.
 func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request, action, path, op, holder string, prepare prepareFunc) (any, error) {
 	for {
 		result, err := n.mutateNamespace(ctx, r, action, path, prepare)
-		var grouped *blockInParityGroupError
-		if errors.As(err, &grouped) {
-			if err := n.removeBlockFromParityGroup(ctx, grouped.id); err != nil {
-				return nil, err
-			}
-			continue
-		}
 		var expired *softLimitExpiredError
 		if !errors.As(err, &expired) {
 			return result, err

@@ -36,9 +36,6 @@ type ParityConfig struct {
 	// ScrubPeriod is the time in which every parity group is verified once
 	// (redoubt.raid.scrub.period). A negative value disables scrubbing.
 	ScrubPeriod time.Duration
-	// LeaveWait is how long a truncate waits for the affected block to be removed from its parity
-	// group, whose parity the change would invalidate. The default is 50 s.
-	LeaveWait time.Duration
 }
 
 // applyPlannedParityGroupChanges creates, changes and dissolves parity groups as the block manager
@@ -196,76 +193,6 @@ func replicationForNewBlock(policy uint8, replication uint16) int {
 		return 2
 	}
 	return int(replication)
-}
-
-// blockInParityGroupError reports that an operation cannot modify a block until the block has been
-// removed from its parity group.
-type blockInParityGroupError struct{ id dfs.BlockID }
-
-func (e *blockInParityGroupError) Error() string {
-	return "namenode: " + e.id.String() + " is in a parity group"
-}
-
-// rejectTruncateInParityGroupLocked returns a *blockInParityGroupError if truncating the file to
-// length would cut a block of a parity group. Such a block must not change while the parity covers
-// it.
-func (n *NameNode) rejectTruncateInParityGroupLocked(file dfs.InodeID, length int64) error {
-	for _, b := range n.ns.Blocks(nil, file, length, 1) {
-		if b.Offset < length && length < b.Offset+b.Length && b.Group != 0 {
-			return &blockInParityGroupError{b.ID}
-		}
-	}
-	return nil
-}
-
-// maxUngroupWaiters limits the RPCs that wait for a block to leave its parity group, so that RPC
-// handlers stay free for DataNodes. Further callers get a Retriable error.
-const maxUngroupWaiters = 256
-
-// removeBlockFromParityGroup requests that a block leave its parity group, and waits until it has.
-func (n *NameNode) removeBlockFromParityGroup(ctx context.Context, id dfs.BlockID) error {
-	left := func() bool {
-		n.nsMu.RLock()
-		defer n.nsMu.RUnlock()
-		_, ok := n.ns.Block(id)
-		return !ok || n.blocks.RequestRemovalFromParityGroup(n.now(), id)
-	}
-	errTimeout := &dfs.Error{
-		Kind: dfs.Retriable,
-		Msg:  id.String() + " has to leave its parity group first, which takes longer than expected. The operation continues; try again.",
-	}
-	defer n.active.ungroupWaiters.Add(-1)
-	if n.active.ungroupWaiters.Add(1) > maxUngroupWaiters {
-		if left() {
-			return nil
-		}
-		return errTimeout
-	}
-	ch, blocks := make(chan struct{}, 1), []dfs.Block{{ID: id}}
-	n.active.arrivals.Subscribe(ch, blocks)
-	defer n.active.arrivals.Unsubscribe(ch, blocks)
-	timer := time.NewTimer(n.cfg.Files.Parity.LeaveWait)
-	defer timer.Stop()
-	// The block manager forgets the request to remove the block from its group unless it is
-	// renewed.
-	renew := time.NewTicker(tickInterval)
-	defer renew.Stop()
-	for {
-		if left() {
-			return nil
-		}
-		n.wakeParityEncoder()
-		select {
-		case <-ch:
-		case <-renew.C:
-		case <-timer.C:
-			return errTimeout
-		case <-n.active.becameStandbyChan():
-			return n.notActiveError()
-		case <-ctx.Done():
-			return &dfs.Error{Kind: dfs.Canceled, Err: ctx.Err()}
-		}
-	}
 }
 
 // ParityGroups returns all parity groups in unspecified order. It holds the namespace read lock

@@ -3,7 +3,6 @@ package namenode
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -287,12 +286,9 @@ func TestTruncateOfBlockInParityGroup(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, done, "at a block's end nothing has to be cut")
 
-		result := make(chan bool, 1)
-		go func() {
-			done, err := r.Truncate(ctx, asUser("root"), "/r/f", 2*kib+100, "x")
-			require.NoError(t, err)
-			result <- done
-		}()
+		done, err = r.Truncate(ctx, asUser("root"), "/r/f", 2*kib+100, "x")
+		require.NoError(t, err)
+		require.False(t, done)
 		var cut protocol.Command
 		r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
 			if c.Kind == protocol.CmdRecover {
@@ -300,13 +296,11 @@ func TestTruncateOfBlockInParityGroup(t *testing.T) {
 			}
 			return c.Kind == protocol.CmdRecover
 		}
-		begun := time.Now()
 		r.simulateUntil("the cut is ordered", func() bool { return cut.Kind != 0 })
-		require.False(t, <-result)
-		require.Less(t, time.Since(begun), 50*time.Second)
-		require.Equal(t, blocks[2].ID, cut.Block.ID)
+		require.Equal(t, blocks[2], cut.Sources[0].Block)
+		require.Equal(t, cut.Sources[0].Targets[0].Node, cut.Targets[0].Node, "the holder makes the copy")
 		require.EqualValues(t, 100, cut.NewLength)
-		require.Zero(t, r.parityGroupID(blocks[2]))
+		require.NotZero(t, r.parityGroupID(blocks[2]), "parity protects the source until then")
 		r.commitTruncateRecovery(cut, 100)
 		require.EqualValues(t, 2*kib+100, r.stat("/r/f").Length)
 		r.simulateUntil("all are grouped again", func() bool { return r.areBlocksInParityGroups(r.fileBlocks("/r/f"), other) })
@@ -317,51 +311,13 @@ func TestTruncateOfBlockInParityGroup(t *testing.T) {
 
 // commitTruncateRecovery finishes a truncate recovery as its primary DataNode would.
 func (r *raidTestCluster) commitTruncateRecovery(c protocol.Command, length int64) {
-	r.expected[c.Block.ID] = r.expected[c.Block.ID][:length:length]
+	r.expected[c.Block.ID] = r.expected[c.Sources[0].Block.ID][:length:length]
 	b := dfs.Block{ID: c.Block.ID, GenStamp: c.RecoveryID, Length: length}
 	for _, t := range c.Targets {
 		r.storeReplica(r.dataNode(t.Node.UUID), b, r.expected[b.ID])
 	}
 	require.NoError(r.t, r.CommitBlockSync(ctx, &control.CommitSyncRequest{PoolID: r.ClusterInfo().PoolID, Block: c.Block, NewStamp: c.RecoveryID,
 		NewLength: length, Close: true, Targets: c.Targets}))
-}
-
-// Only a limited number of truncates can wait for their blocks to leave parity groups. Further
-// truncates are rejected, but their blocks still leave the groups.
-func TestNumberOfWaitingTruncatesIsLimited(t *testing.T) {
-	runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {
-		blocks := r.putFileTwoBlocksAtATime("/r/f", kib, kib, kib, kib)
-		r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
-		r.active.ungroupWaiters.Store(maxUngroupWaiters)
-		begun := time.Now()
-		_, err := r.Truncate(ctx, asUser("root"), "/r/f", 100, "x")
-		require.True(t, dfs.Is(err, dfs.Retriable), err)
-		require.Equal(t, begun, time.Now())
-		r.simulateUntil("the block has left", func() bool { return r.parityGroupID(blocks[0]) == 0 })
-		done, err := r.Truncate(ctx, asUser("root"), "/r/f", 100, "x")
-		require.NoError(t, err)
-		require.False(t, done, "its datanodes have to cut it")
-		r.active.ungroupWaiters.Store(0)
-	})
-}
-
-// A truncate that times out returns an error, and a retry continues where it left off.
-func TestTimedOutTruncateCanBeRetried(t *testing.T) {
-	runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {
-		blocks := r.putFileTwoBlocksAtATime("/r/f", kib, kib, kib, kib)
-		r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
-		begun := time.Now()
-		_, err := r.Truncate(ctx, asUser("root"), "/r/f", 100, "x") // times out, because no DataNode executes its commands
-		require.True(t, dfs.Is(err, dfs.Retriable), err)
-		require.Equal(t, 50*time.Second, time.Since(begun))
-		require.EqualValues(t, 4*kib, r.stat("/r/f").Length)
-		for _, d := range r.nodes {
-			r.registerAndSendBlockReport(d)
-		}
-		r.simulateUntil("the first block has left", func() bool { return r.parityGroupID(blocks[0]) == 0 })
-		_, err = r.Truncate(ctx, asUser("root"), "/r/f", 100, "x")
-		require.NoError(t, err)
-	})
 }
 
 func TestFsckFindsParityGroupMemberThatAwaitsCleanup(t *testing.T) {

@@ -50,6 +50,7 @@ type Command struct {
 	Value      int64 // see CmdBandwidth
 	// Sources lists the blocks to read for CmdReconstruct and CmdScrubGroup. For CmdRecover, a
 	// source requests a copy-on-truncate: Block is created from the source's first NewLength bytes.
+	// A DataNode that is not among the source's locations reconstructs it from its parity group.
 	Sources []BlockSource
 	// Sum holds the expected checksums of Block, for CmdReconstruct, CmdScrubGroup and
 	// CmdVerifyDigest.

@@ -330,9 +330,6 @@ var Bindings = site.Bindings{
 	"redoubt.raid.encode.retry.interval": {
 		bindParityGroupField(func(f *raidgroup.Config) *time.Duration { return &f.Retry }),
 	},
-	"redoubt.raid.exclusion.period": {
-		bindParityGroupField(func(f *raidgroup.Config) *time.Duration { return &f.Hold }),
-	},
 	"redoubt.raid.scrub.period": {
 		site.BindWithZeroSubstitute(-1, func(c *namenode.Config) *time.Duration { return &c.Files.Parity.ScrubPeriod }),
 	},

@@ -22,15 +22,14 @@ func TestParityGroupSettingsAreApplied(t *testing.T) {
 		return cfg
 	}
 	cfg := read()
-	require.Equal(t, raidgroup.Config{Idle: 30 * time.Second, Streams: 2, Retry: 30 * time.Second, Hold: 2 * time.Minute}, cfg.Blocks.Parity)
+	require.Equal(t, raidgroup.Config{Idle: 30 * time.Second, Streams: 2, Retry: 30 * time.Second}, cfg.Blocks.Parity)
 	require.Equal(t, 7*24*time.Hour, cfg.Files.Parity.ScrubPeriod)
 	cfg = read(
 		"redoubt.raid.encode.delay=250ms",
 		"redoubt.raid.encode.streams=5",
 		"redoubt.raid.encode.retry.interval=1",
-		"redoubt.raid.exclusion.period=1m",
 		"redoubt.raid.scrub.period=0",
 	)
-	require.Equal(t, raidgroup.Config{Idle: 250 * time.Millisecond, Streams: 5, Retry: time.Second, Hold: time.Minute}, cfg.Blocks.Parity)
+	require.Equal(t, raidgroup.Config{Idle: 250 * time.Millisecond, Streams: 5, Retry: time.Second}, cfg.Blocks.Parity)
 	require.Negative(t, cfg.Files.Parity.ScrubPeriod, "never")
 }

@@ -56,8 +56,7 @@ func newCluster(dir, user string, o *options) (_ *cluster, err error) {
 			"dfs.namenode.fs-limits.min-block-size=1k",
 			"dfs.namenode.reconstruction.pending.timeout-sec=5",
 			"dfs.namenode.lease-hard-limit-sec=60", // bounds the wait of lease recovery for a lost disk
-			"redoubt.raid.encode.retry.interval=1s",
-			"redoubt.raid.exclusion.period=5s"),
+			"redoubt.raid.encode.retry.interval=1s"),
 	})
 	if err != nil {
 		return nil, err

@@ -173,6 +173,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	o := m.getOrCreateOpenBlock(b.ID, protocol.BlockMeta{GenStamp: b.GenStamp, Length: b.Length})
 	c := protocol.Command{Kind: protocol.CmdRecover, Block: b, RecoveryID: rec.ID, NewLength: rec.NewLength}
 	var candidates []recoveryMember
+	var parityHolder *storage
 	switch {
 	case b.ID.IsStriped():
 		candidates = setRecoveryTargets(&c, m.prepareStripedRecovery(&c))
@@ -180,6 +181,9 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	case rec.Source.ID != 0:
 		candidates = setRecoveryTargets(&c, storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
 		c.Sources = []protocol.BlockSource{{Block: rec.Source, Targets: c.Targets}}
+		if parityHolder = m.findDegradedReadStorage(rec.Source.ID, candidates); parityHolder != nil {
+			candidates = append(candidates, recoveryMember{storage: parityHolder})
+		}
 	default:
 		candidates = prepareReplicatedRecovery(&c, m.collectRecoveryEvidence(rec.Block))
 	}
@@ -187,10 +191,15 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		return false
 	}
 	m.withdrawRecoveryOffers(o, nil)
+	o.reconstructor = nil
 	// The previous primary may be unable to reach the others.
 	for _, x := range preferMembers(candidates, func(x recoveryMember) bool { return x.storage.node != o.primary }) {
-		if rec.Source.ID != 0 {
-			c.Targets = m.chooseTruncateCopyTargets(b, x.storage.node)
+		switch {
+		case x.storage == parityHolder: // it acts only if the holders do not, so they get no copy
+			o.reconstructor = parityHolder.node
+			c.Targets = m.chooseTruncateCopyTargets(b, x.storage.node, candidates)
+		case rec.Source.ID != 0:
+			c.Targets = m.chooseTruncateCopyTargets(b, x.storage.node, nil)
 		}
 		c.Members.PrimaryIsWitness = x.hasRunSinceAllocation
 		m.scheduleCommand(x.storage.node, c)
@@ -198,6 +207,25 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	}
 	m.setRecoveryID(o, rec.ID)
 	return true
+}
+
+// findDegradedReadStorage returns the storage whose DataNode can reconstruct a block from its parity
+// group. It returns nil if there is none, or if that DataNode is among the block's holders.
+func (m *Manager) findDegradedReadStorage(id dfs.BlockID, holders []recoveryMember) *storage {
+	v := m.groups.DegradedReadVolume(id)
+	if v == nil || slices.ContainsFunc(holders, func(x recoveryMember) bool { return x.storage.Node == v.Node }) {
+		return nil
+	}
+	return m.registry.storageOf(v)
+}
+
+// mustDeferRecoveryOffer reports whether n must leave a copy-on-truncate to another candidate for
+// now. It would have to reconstruct the source from its parity group, which is a last resort.
+func (m *Manager) mustDeferRecoveryOffer(o *openBlock, n *node) bool {
+	isPunctual := func(other *node) bool {
+		return other != n && m.now.Sub(other.LastHeartbeat) < m.cfg.Liveness.Heartbeat*3/2
+	}
+	return n == o.reconstructor && slices.ContainsFunc(o.candidates, isPunctual)
 }
 
 // setRecoveryID records a block's scheduled recovery, or its end if id is 0.
@@ -295,7 +323,7 @@ func (m *Manager) prepareStripedRecovery(c *protocol.Command) (live []*storage) 
 
 // chooseTruncateCopyTargets chooses the targets of a copy-on-truncate block, primary DataNode
 // first. The copy gets full replication immediately, because the file is closed right afterwards.
-func (m *Manager) chooseTruncateCopyTargets(b dfs.Block, primary *node) (targets []protocol.Target) {
+func (m *Manager) chooseTruncateCopyTargets(b dfs.Block, primary *node, excluded []recoveryMember) (targets []protocol.Target) {
 	f, _ := m.src.Block(b.ID)
 	want := int(f.Replication)
 	if dfs.ParityGroupSize(f.Policy) > 0 {
@@ -303,6 +331,9 @@ func (m *Manager) chooseTruncateCopyTargets(b dfs.Block, primary *node) (targets
 	}
 	p := m.newPlacement(b.Length, f.Policy)
 	p.writer, p.exclude = primary, []*node{primary}
+	for _, x := range excluded {
+		p.exclude = append(p.exclude, x.storage.node)
+	}
 	if len(primary.storages) > 0 {
 		p.chosen = append(p.chosen, primary.storages[0])
 		targets = append(targets, primary.storages[0].ToCommandTarget())

@@ -118,7 +118,6 @@ func (c Config) Validate() error {
 	need(f.Idle > 0, "redoubt.raid.encode.delay %v is not positive", f.Idle)
 	need(f.Streams > 0, "redoubt.raid.encode.streams %d is not positive", f.Streams)
 	need(f.Retry > 0, "redoubt.raid.encode.retry.interval %v is not positive", f.Retry)
-	need(f.Hold > 0, "redoubt.raid.exclusion.period %v is not positive", f.Hold)
 	return errors.Join(errs...)
 }
 
@@ -147,7 +146,6 @@ func (c Config) WithDefaults() Config {
 	c.Parity.Idle = cmp.Or(c.Parity.Idle, 30*time.Second)
 	c.Parity.Streams = cmp.Or(c.Parity.Streams, 2)
 	c.Parity.Retry = cmp.Or(c.Parity.Retry, 30*time.Second)
-	c.Parity.Hold = cmp.Or(c.Parity.Hold, 2*time.Minute)
 	return c
 }
 

@@ -78,23 +78,6 @@ func (m *Manager) AbortParityEncode(now time.Time, id dfs.BlockID) {
 	g.AbortEncode(id)
 }
 
-// RequestRemovalFromParityGroup requests the removal of a block from its RAID-5 parity group, and
-// reports whether the block is already out of the group.
-func (m *Manager) RequestRemovalFromParityGroup(now time.Time, id dfs.BlockID) bool {
-	g, unlock := m.lockParityGroups(now)
-	defer unlock()
-	if g.RequestRemovalFromGroup(id) {
-		return true
-	}
-	f, _ := m.src.Block(id)
-	if s := g.LoadStripe(f.Group); s != nil && s.DisregardsUnreachableNodes() {
-		for _, b := range s.Blocks {
-			m.failOperationsOnStaleNodes(m.repairs[b.ID])
-		}
-	}
-	return false
-}
-
 // DataBlocksDeleted records that data blocks of these parity groups were deleted with their files.
 func (m *Manager) DataBlocksDeleted(now time.Time, groups []dfs.BlockID) {
 	g, unlock := m.lockParityGroups(now)

@@ -279,6 +279,10 @@ func (m *Manager) takeHeartbeatCommands(n *node) (list []protocol.Command) {
 	var held []protocol.Command
 	for _, c := range n.commands {
 		if o := m.open[c.Block.ID]; c.Kind == protocol.CmdRecover && o != nil {
+			if m.mustDeferRecoveryOffer(o, n) {
+				held = append(held, c)
+				continue
+			}
 			m.withdrawRecoveryOffers(o, n)
 		}
 		isRepair := c.Kind == protocol.CmdTransfer || c.Kind == protocol.CmdMove || c.Kind == protocol.CmdReconstruct

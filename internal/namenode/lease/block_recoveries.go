@@ -22,7 +22,7 @@ type Recovery struct {
 	GenStamp      dfs.GenStamp
 	StartTime     time.Time
 	TruncateBytes int64 // bytes that a truncate removes
-	// Source is the original block if a truncate copies it to preserve a snapshot, and otherwise 0.
+	// Source is the original block if a truncate copies it, and otherwise 0.
 	Source dfs.BlockID
 	// Unproven is set if the block reports could not prove the block's length. A Hadoop DataNode
 	// does not say so in its result.

@@ -190,9 +190,6 @@ func (s *State) checkTruncate(o *op.Truncate) (uint32, error) {
 	if s.tree.Counters().NextBlock > inode.MaxBlockID || s.tree.Counters().NextGenStamp > inode.MaxGenStamp {
 		return 0, dfs.Errorf(dfs.Other, "block ids or generation stamps are exhausted")
 	}
-	if err := s.rejectTruncateInParityGroup(i, o.Length); err != nil {
-		return 0, err
-	}
 	return i, s.tree.VerifyQuotaForFileGrowth(i, s.computeTruncateGrowth(i, o.Length))
 }
 
@@ -232,24 +229,6 @@ func (s *State) TruncateSplitsSnapshotBlock(file dfs.InodeID, length int64) (spl
 		return end < length
 	})
 	return splits
-}
-
-// rejectTruncateInParityGroup fails if a truncate would shorten a block of a RAID-5 parity group.
-func (s *State) rejectTruncateInParityGroup(slot uint32, length int64) (err error) {
-	if !s.groups.hasParityGroups() {
-		return nil
-	}
-	end := int64(0)
-	s.tree.WalkBlocks(slot, func(ref uint32) bool {
-		b := s.tree.BlockAt(ref)
-		start := end
-		end += b.Size()
-		if start < length && length < end && s.groups.isInParityGroup(b) && !s.history.anySnapshotNeedsBlock(slot, b.ID(), start) {
-			err = s.groups.inParityGroupError(b)
-		}
-		return end < length
-	})
-	return err
 }
 
 // truncate shortens a file. At a block boundary it completes immediately. Otherwise the result's
@@ -300,7 +279,8 @@ func (s *State) truncateBlocks(e inode.Editor, o *op.Truncate, r *op.TruncateRes
 	r.GenStamp = s.tree.NewGenStamp()
 	s.history.copyBlockListForSnapshots(i)
 	if s.history.snap.window.startTxID != 0 || s.history.blocksNeededBySnapshots(in.ID())[uint64(r.Last.ID)] ||
-		s.history.findFileSharingBlock(in.ID(), uint64(r.Last.ID)) != 0 {
+		s.history.findFileSharingBlock(in.ID(), uint64(r.Last.ID)) != 0 ||
+		s.groups.isInParityGroup(s.tree.BlockAt(s.tree.LastBlockRef(i))) {
 		s.copyOnTruncate(e, o, r)
 		return
 	}
@@ -329,9 +309,9 @@ func (s *State) dropBlocksBeyond(e inode.Editor, length int64, r *op.TruncateRes
 	}
 }
 
-// copyOnTruncate truncates inside a last block that a snapshot needs intact. It gives the file a
-// new last block, into which DataNodes copy the start of the old one. TruncateSourceBlock finds the
-// old block after a restart.
+// copyOnTruncate truncates inside a last block that a snapshot or a parity group needs intact. The
+// file gets a new last block, into which DataNodes copy the start of the old one. The old block is
+// kept at least until then, and TruncateSourceBlock finds it after a restart.
 func (s *State) copyOnTruncate(e inode.Editor, o *op.Truncate, r *op.TruncateResult) {
 	s.history.setCopyOnTruncateSource(s.tree.InodeAt(e.Slot()).ID(), uint64(r.Last.ID))
 	s.dropLastBlock(e, new(op.DeleteResult))
@@ -342,7 +322,7 @@ func (s *State) copyOnTruncate(e inode.Editor, o *op.Truncate, r *op.TruncateRes
 }
 
 // TruncateSourceBlock returns the block that a file's pending truncate copies from. A truncate
-// copies the last block, instead of shortening it in place, if a snapshot needs it intact.
+// copies the last block, instead of shortening it, if a snapshot or a parity group needs it intact.
 func (s *State) TruncateSourceBlock(file dfs.InodeID) (b op.BlockInfo, ok bool) {
 	source, ok := s.history.snap.truncateSources.Get(uint64(file))
 	if !ok || s.lookupLiveOrSnapshotFile(file) == 0 {

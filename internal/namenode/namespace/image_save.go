@@ -24,7 +24,7 @@ const (
 	// Ranges of issued block IDs and generation stamps; may be omitted.
 	SectionEpochs     = "epochs"
 	SectionTypeQuotas = "typequotas" // storage type quotas; omitted if there are none
-	SectionSnapshots  = "snapshots"  // snapshots and restore points; omitted if never used
+	SectionSnapshots  = "snapshots"  // snapshots, restore points and truncates that copy; omitted if unused
 	SectionUnproven   = "unproven"   // blocks whose length is unproven; omitted if there are none
 	SectionECPolicies = "ecpolicies" // erasure coding policies; omitted until one is used or changed
 	// Each subtree's latest change of permissions; omitted if there are none.

@@ -304,7 +304,7 @@ func (mt *modelTest) truncateRandomFile() {
 	to := rapid.Int64Range(0, size+1).Draw(mt.rt, "to")
 	r, err := mt.apply(&op.Truncate{File: id, Length: to, Holder: "t", Machine: "m"})
 	up, _ := dfs.SplitPath(path)
-	ok := !n.striped && n.holder == "" && to <= size && !mt.g.wouldTruncateParityGroupBlock(n, to) &&
+	ok := !n.striped && n.holder == "" && to <= size &&
 		mt.m.fitsQuotas(up, 0, 0, "", mt.m.storageTypeUsage(path, n.truncateQuotaDelta(to))...) ||
 		n.truncateTo == to
 	mt.requireSuccessMatchesModel(err, ok, "truncate %s to %d of %d", path, to, size)
@@ -312,6 +312,7 @@ func (mt *modelTest) truncateRandomFile() {
 		return
 	}
 	n.mtime = mt.time
+	isCopied := mt.g.wouldTruncateParityGroupBlock(n, to)
 	var sizes []int64
 	end := int64(0)
 	for _, s := range n.sizes {
@@ -330,10 +331,14 @@ func (mt *modelTest) truncateRandomFile() {
 	}
 	sizes[len(sizes)-1] -= end - to
 	n.holder, n.truncateTo = "t", to
-	if rapid.Bool().Draw(mt.rt, "recover") {
+	if isCopied || rapid.Bool().Draw(mt.rt, "recover") { // the model has no place for a copy's source
 		tr := r.(*op.TruncateResult)
-		_, err := mt.apply(&op.CommitSync{Block: tr.Last, GenStamp: tr.GenStamp, Length: tr.NewLength, Close: true})
+		change, err := mt.apply(&op.CommitSync{Block: tr.Last, GenStamp: tr.GenStamp, Length: tr.NewLength, Close: true})
 		mt.requireSuccessMatchesModel(err, true, "recovery of %s", path)
+		if last := len(n.ids) - 1; isCopied {
+			mt.removeBlocksAndCheckResult(n.ids[last:], change.(*op.BlockChange).Removed, change.(*op.BlockChange).Groups)
+			n.ids = append(n.ids[:last:last], tr.Last.ID)
+		}
 		n.holder = ""
 		n.truncateTo = -1
 		n.mtime = mt.time

@@ -342,16 +342,42 @@ func TestEveryBlockRemovalUpdatesParityGroups(t *testing.T) {
 	}
 }
 
-// No op may modify a block that is in a parity group.
-func TestParityGroupBlocksAreImmutable(t *testing.T) {
+func TestTruncateCopiesBlockOfParityGroup(t *testing.T) {
+	for _, end := range []string{"recovery", "delete"} {
+		h := parityFixture{newTestNamespace(t)}
+		id := h.writeFile("/f", 9)
+		h.writeFile("/other", 5)
+		b := h.fileBlocks("/f", "/other")
+		g := h.createParityGroup(4, 0, b...)
+		r := h.mustApply(&op.Truncate{File: id, Length: 7, Holder: "h"}).(*op.TruncateResult)
+		require.Equal(t, b[0], r.Source)
+		require.NoError(t, h.s.CheckInvariants())
+		source, _ := saveAndReloadImage(t, h.s).TruncateSourceBlock(id)
+		require.Equal(t, b[0], source.Block)
+		require.Equal(t, g.Parity.ID, source.Group)
+
+		var changed []dfs.BlockID
+		if end == "recovery" {
+			commit := &op.CommitSync{Block: r.Last, GenStamp: r.GenStamp, Length: 7, Close: true}
+			changed = h.mustApply(commit).(*op.BlockChange).Groups
+		} else {
+			changed = h.mustApply(&op.Delete{Parent: dfs.RootInodeID, Name: "f"}).(*op.DeleteResult).Groups
+		}
+		require.Equal(t, []dfs.BlockID{g.Parity.ID}, changed, end)
+		group, _ := h.s.LookupParityGroup(g.Parity.ID)
+		require.True(t, group.Members[0].Departed, end)
+		require.NoError(t, h.s.CheckInvariants())
+		h.replayAndCompareDigest()
+		saveAndReloadImage(t, h.s)
+	}
+}
+
+func TestAppendDoesNotModifyBlockOfParityGroup(t *testing.T) {
 	h := parityFixture{newTestNamespace(t)}
 	id := h.writeFile("/f", 2<<20+9)
 	one := h.writeFile("/one", 5)
 	b := h.fileBlocks("/f", "/one")
 	g := h.createParityGroup(4, 0, b[0], b[2], b[3])
-	h.requireOpRejected(dfs.Conflict, &op.Truncate{File: id, Length: 7, Holder: "h"}, "truncate inside the first block")
-	h.requireOpRejected(dfs.Conflict, &op.Truncate{File: id, Length: 2<<20 + 1, Holder: "h"}, "truncate inside the last block")
-	h.requireOpRejected(dfs.Conflict, &op.Truncate{File: one, Length: 1, Holder: "h"}, "truncate inside an only block")
 
 	// If a file's last block is in a parity group, an append starts a new block instead of
 	// reopening it. That holds even if the parity group is dissolved before the writer calls

@@ -169,11 +169,6 @@ func (p *parityGroups) forEachDataBlock(g *parityGroup, fn func(slot uint32, m *
 // isInParityGroup reports whether a file's block is in a parity group.
 func (p *parityGroups) isInParityGroup(b *inode.Block) bool { return p.byBlock.Get(b.ID()) != 0 }
 
-// inParityGroupError returns the error for an op that would modify a block in a parity group.
-func (p *parityGroups) inParityGroupError(b *inode.Block) error {
-	return &dfs.Error{Kind: dfs.Conflict, Msg: "block " + b.ToDFSBlock().String() + " is in a parity group"}
-}
-
 // insertParityGroup adds a validated parity group; isDeleted reports which data blocks are deleted.
 // The blocks are linked last to first, since each record needs its successor's slot.
 func (p *parityGroups) insertParityGroup(

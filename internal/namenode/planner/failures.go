@@ -6,8 +6,7 @@ import "time"
 // failed copy does not show which end is at fault, so it counts against both. The healthy end soon
 // succeeds with another peer, which clears its count.
 //
-// The counts rank DataNodes, so a repair that has no alternative is still attempted. Only a stripe
-// that a client waits for does without the suspects; see Stripe.DisregardUnreachableNodes.
+// The counts rank DataNodes, so a repair that has no alternative is still attempted.
 
 // PersistentFailures is the number of consecutive failures from which a fault counts as persistent.
 const PersistentFailures = 3

@@ -315,20 +315,6 @@ func (s *testStripe) placeOnRacks(racks string, holders ...[]int) {
 	s.Analyze()
 }
 
-func TestSuspectIsDisregardedOnlyIfTheStripeCanDoWithoutIt(t *testing.T) {
-	for _, hasStaleNode := range []bool{false, true} {
-		s := newParityStripe(2)
-		s.placeOnRacks("aaa", []int{0}, []int{1}, []int{2})
-		s.nodes[1].Failures = FailureStreak{Count: 2, Suspected: 2, Last: s.Cluster.Now}
-		if hasStaleNode {
-			s.nodes[2].LastHeartbeat = s.Cluster.Now.Add(-time.Hour)
-		}
-		s.DisregardUnreachableNodes()
-		require.Equal(t, hasStaleNode, s.Blocks[1].Readable)
-		require.Equal(t, !hasStaleNode, s.Blocks[2].Readable)
-	}
-}
-
 func TestSpareReplicaIsKeptUntilTheGroupSpansEnoughRacks(t *testing.T) {
 	for _, s := range []*testStripe{newParityStripe(2), newECStripe(2, 1)} {
 		b := &s.Blocks[2]

@@ -148,8 +148,6 @@ func (r *repair) isEligibleTarget(n *Node) bool {
 	switch {
 	case !n.InService(), r.skipFailing && s.Cluster.isFailing(n):
 		return false
-	case s.isDisregarded != nil && s.isDisregarded(n):
-		return false
 	case s.Parity != nil && n.IsHadoop && !(b.Leaving && b.Readable):
 		return false
 	case !r.mayShareNode && s.isNodeUsedByStripe(n):

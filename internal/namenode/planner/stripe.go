@@ -119,37 +119,7 @@ type Stripe struct {
 
 	Lost                 int // number of blocks without a readable replica; set by Analyze
 	blocksWithoutOwnNode int // number of blocks with no live replica on a separate DataNode
-
-	isDisregarded func(*Node) bool // set by DisregardUnreachableNodes
 }
-
-// DisregardUnreachableNodes makes the stripe's plans do without the DataNodes for which
-// Cluster.IsUnreachable holds, instead of waiting until they recover or die. Their replicas become
-// Foreign, so that they are neither read nor deleted. If the other DataNodes cannot supply every
-// block, it disregards only the stale ones, or else none. Call it after Analyze.
-func (s *Stripe) DisregardUnreachableNodes() {
-	for _, isDisregarded := range []func(*Node) bool{s.Cluster.IsUnreachable, s.Cluster.IsStale} {
-		isUsable := func(v *Volume) bool { return !isDisregarded(v.Node) }
-		if s.CountBlocks(func(b *Block) bool { return !b.IsReadableFrom(isUsable) }) <= s.Tolerance() {
-			s.isDisregarded = isDisregarded
-			break
-		}
-	}
-	if s.isDisregarded == nil {
-		return
-	}
-	for _, b := range s.Blocks {
-		for i, r := range b.Replicas {
-			if r.State.IsReadable() && s.isDisregarded(r.Node) {
-				b.Replicas[i].State = Foreign
-			}
-		}
-	}
-	s.Analyze()
-}
-
-// DisregardsUnreachableNodes reports whether DisregardUnreachableNodes has taken effect.
-func (s *Stripe) DisregardsUnreachableNodes() bool { return s.isDisregarded != nil }
 
 // Tolerance returns how many blocks the stripe can lose without losing data.
 func (s *Stripe) Tolerance() int {

@@ -161,7 +161,7 @@ func (g *Groups) abandonGroupChangePlan(p *issuedPlan) {
 //	a data block was deleted      replace after Config.Idle, to cover further deletions too
 //	a data block is leaving       replace once that block is re-replicated
 //	fewer than two blocks stay    dissolve once all blocks are re-replicated
-//	an encoding has failed        wait before the next; if a client waits, all blocks leave
+//	an encoding has failed        wait before the next
 //	a block lacks its own node    wait: it is being copied or reconstructed
 func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 	s := g.LoadStripe(c.parity)
@@ -175,20 +175,8 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 		}
 		return false
 	}
-	isAwaited := slices.ContainsFunc(s.Parity.Members, g.isAwaitedByClient)
-	if isAwaited && slices.ContainsFunc(s.Parity.Members, g.isLeavingToRegroup) {
-		g.abandonRegrouping(c.parity) // it would wait for a second rack, however long that takes
-		return true
-	}
 	if stay < 2 {
 		g.planGroupDissolution(s)
-		return true
-	}
-	if isAwaited && c.retry.delay > 0 {
-		for _, b := range s.Blocks[1:] {
-			g.RequestRemovalFromGroup(b.ID)
-		}
-		c.retry = backoff{} // if they cannot leave in time, encoding is tried again
 		return true
 	}
 	if g.cluster.Now.Before(c.retry.notBefore) {
@@ -260,7 +248,7 @@ func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Nod
 // group.
 func (g *Groups) hasEnoughReplicasToUngroup(b *planner.Block) bool {
 	need := max(1, min(b.Replication, g.cluster.InServiceNodes))
-	if g.leavers.reasons[b.ID].cause == leavesToRegroup && len(g.cluster.Racks) > 1 && !spansRacks(b) {
+	if g.leavers[b.ID] == leavesToRegroup && len(g.cluster.Racks) > 1 && !spansRacks(b) {
 		return false // saving space is no reason to give up rack tolerance
 	}
 	return b.Count(planner.Pending) == 0 && g.cluster.CountConfirmedReplicas(b) >= need

@@ -32,16 +32,7 @@ func (g *Groups) LoadStripe(parity dfs.BlockID) *planner.Stripe {
 		s.Blocks = append(s.Blocks, b)
 	}
 	s.Analyze()
-	if slices.ContainsFunc(group.Members, g.isAwaitedByClient) {
-		s.DisregardUnreachableNodes()
-	}
 	return s
-}
-
-// isAwaitedByClient reports whether a client waits for a block to leave its parity group.
-func (g *Groups) isAwaitedByClient(member protocol.ParityMember) bool {
-	reason, ok := g.leavers.reasons[member.Block.ID]
-	return ok && reason.cause == leavesForClient
 }
 
 // loadBlock returns a block that is in a parity group or waiting for one, with its replicas.

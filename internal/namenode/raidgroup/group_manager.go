@@ -21,9 +21,6 @@ type Config struct {
 	// Retry is the initial delay before a failed parity computation is retried
 	// (redoubt.raid.encode.retry.interval).
 	Retry time.Duration
-	// Hold is how long a block that was asked to leave its parity group stays ungrouped
-	// (redoubt.raid.exclusion.period).
-	Hold time.Duration
 }
 
 // Groups decides which blocks form RAID-5 parity groups, and holds the in-memory state for that. It
@@ -48,7 +45,7 @@ type Groups struct {
 
 	// State of the existing parity groups and of their data blocks.
 	changes   pendingChanges
-	leavers   leavingBlocks
+	leavers   map[dfs.BlockID]leaveCause
 	regrouper regrouper
 	// digestVerified maps a data block to the UUIDs of the DataNodes whose replica is known to
 	// match the block's content hash. It has an entry only while the block has several replicas.
@@ -71,7 +68,7 @@ func New(cfg Config, cluster *planner.Cluster, seed uint64, ns Namespace, replic
 		reservations:   reservationSet{bound: map[dfs.BlockID]placementReservation{}},
 		regrouper:      newRegrouper(),
 		changes:        pendingChanges{byParity: map[dfs.BlockID]*pendingChange{}},
-		leavers:        leavingBlocks{reasons: map[dfs.BlockID]leaveReason{}},
+		leavers:        map[dfs.BlockID]leaveCause{},
 		digestVerified: map[dfs.BlockID][]string{},
 		encodings:      map[dfs.BlockID]*encodeTask{},
 	}
@@ -92,7 +89,6 @@ const requeueBudget = 256
 // Tick does one batch of periodic parity group maintenance, and reports whether more is due now.
 func (g *Groups) Tick() (more bool) {
 	more = g.assignNewParityNodes(requeueBudget)
-	g.expireGroupingExclusions()
 	return more
 }
 
@@ -119,7 +115,7 @@ func (g *Groups) RequiredReplicas(id dfs.BlockID, meta protocol.BlockMeta) uint1
 
 // ForgetBlock discards all state about a deleted block.
 func (g *Groups) ForgetBlock(id dfs.BlockID) {
-	g.clearGroupingExclusion(id)
+	delete(g.leavers, id)
 	g.regrouper.forgetBlock(id)
 	delete(g.digestVerified, id)
 	g.setAwaitingGroupFlag(id, false)
@@ -159,7 +155,7 @@ func (g *Groups) AdjustParityReplicaCount(n *planner.Node, delta int) {
 // block manager found no target DataNode. It is safe for concurrent readers.
 func (g *Groups) Stats(numWithoutTarget int64) Stats {
 	st := g.stats
-	st.Leaving, st.Waiting = int64(len(g.leavers.reasons)), numWithoutTarget
+	st.Leaving, st.Waiting = int64(len(g.leavers)), numWithoutTarget
 	capable := g.ParityCapableNodeCount()
 	if st.Candidates > 0 && capable < 3 {
 		st.Waiting += st.Candidates

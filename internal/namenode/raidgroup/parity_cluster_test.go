@@ -52,7 +52,7 @@ var parityTestConfig = blockmanager.Config{
 		PendingTimeout:       time.Minute,
 		DecommissionInterval: 6 * time.Second,
 	},
-	Parity: raidgroup.Config{Idle: 10 * time.Second, Retry: 5 * time.Second, Hold: 20 * time.Second},
+	Parity: raidgroup.Config{Idle: 10 * time.Second, Retry: 5 * time.Second},
 }
 
 func newParityCluster(t require.TestingT, nodes int, racks ...string) *parityCluster {

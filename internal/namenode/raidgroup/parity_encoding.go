@@ -163,19 +163,15 @@ func remoteReadBytes(sources []protocol.BlockSource, readerUUID string) (bytes i
 // readableLocations returns the locations of a block's healthy replicas. A replica on the task's
 // DataNode, if there is one, comes first. Excess replicas are omitted if there is a live one: an
 // encoding compares all listed replicas, and fails if one is deleted meanwhile. For the same
-// reason, replicas on stale DataNodes are omitted if there is another, and if a client waits for the
-// group, those on unreachable ones too.
+// reason, replicas on stale DataNodes are omitted if there is another.
 func (g *Groups) readableLocations(id dfs.BlockID, task *encodeTask) []protocol.Target {
 	replicas := g.replicas.AppendReplicas(nil, id)
 	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Live }) {
 		replicas = slices.DeleteFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Excess })
 	}
-	isAwaited := slices.ContainsFunc(task.old.Members, g.isAwaitedByClient)
-	isUnreachable := func(r planner.Replica) bool {
-		return g.cluster.IsStale(r.Node) || isAwaited && g.cluster.IsUnreachable(r.Node)
-	}
-	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State.IsReadable() && !isUnreachable(r) }) {
-		replicas = slices.DeleteFunc(replicas, isUnreachable)
+	isStale := func(r planner.Replica) bool { return g.cluster.IsStale(r.Node) }
+	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State.IsReadable() && !isStale(r) }) {
+		replicas = slices.DeleteFunc(replicas, isStale)
 	}
 	isLocal := func(v *planner.Volume) bool { return v.Node == task.parityNode }
 	return planner.ReadableLocations(replicas, isLocal)
@@ -303,7 +299,7 @@ func (g *Groups) canCommitEncodedGroup(task *encodeTask) bool {
 	for _, b := range task.plan.Members {
 		facts, ok := g.log.Block(b.ID)
 		if !ok || facts.State != protocol.BlockCompleted || facts.Kind != protocol.BlockOfFile || facts.GenStamp != b.GenStamp || facts.Length != b.Length ||
-			facts.Group != 0 && facts.Group != task.plan.Replaces || facts.Group == 0 && g.mustLeaveGroup(b.ID) {
+			facts.Group != 0 && facts.Group != task.plan.Replaces {
 			return false
 		}
 		member := g.loadBlock(b.ID)
@@ -336,12 +332,7 @@ func (g *Groups) GroupChanged(c *protocol.GroupChange) {
 	}
 	for _, b := range c.Left {
 		delete(g.digestVerified, b.ID)
-		if l, ok := g.leavers.reasons[b.ID]; ok {
-			g.clearGroupingExclusion(b.ID)
-			if l.cause == leavesForClient {
-				g.excludeBlockFromGrouping(b.ID)
-			}
-		}
+		delete(g.leavers, b.ID)
 		g.replicas.EvaluateRedundancy(b.ID)
 	}
 }

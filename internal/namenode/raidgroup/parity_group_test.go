@@ -295,17 +295,16 @@ func TestWholeGroupIsDeleted(t *testing.T) {
 func TestBlockLeavesItsGroup(t *testing.T) {
 	w, g := newClusterWithGroup(t, 6, 4)
 	id := g.Members[3].Block.ID
-	require.False(t, w.m.RequestRemovalFromParityGroup(w.now, id))
+	policy := w.facts[id].Policy
+	w.setStoragePolicy(id, dfs.PolicyHot)
 	w.runFor(15 * time.Second)
 	require.Zero(t, w.facts[id].Group)
-	require.Len(t, w.goodReplicaNodeIndexes(id), 2)
-	require.True(t, w.m.RequestRemovalFromParityGroup(w.now, id))
-	w.runFor(9 * time.Second)
-	require.Len(t, w.requireSingleParityGroup().Members, 3, "it stays out for a while")
+	require.Len(t, w.goodReplicaNodeIndexes(id), int(w.facts[id].Replication))
+	require.Len(t, w.requireSingleParityGroup().Members, 3)
+	w.setStoragePolicy(id, policy)
 	w.runFor(5 * time.Minute)
 	w.requireSteadyStateReplicaLayout()
-	require.Len(t, w.requireSingleParityGroup().Members, 4, "then it is encoded again")
-	require.True(t, w.m.RequestRemovalFromParityGroup(w.now, 12345))
+	require.Len(t, w.requireSingleParityGroup().Members, 4)
 }
 
 func TestSwitchPolicyToReplicationAndBack(t *testing.T) {
@@ -351,33 +350,6 @@ func TestDecommissioningMovesGroupBlocks(t *testing.T) {
 			w.requireSteadyStateReplicaLayout()
 		}
 	}
-}
-
-// While a client waits for the group, its plans disregard the stale DataNode's replica.
-func TestDecommissioningWaitsForDisregardedReplica(t *testing.T) {
-	w, g := newClusterWithGroup(t, 6, 4)
-	leaving := w.requireSingleReplicaHolder(g.Members[0].Block.ID)
-	runWithoutRepairs := func(seconds int) {
-		for range seconds {
-			w.now = w.now.Add(time.Second)
-			w.m.RequestRemovalFromParityGroup(w.now, g.Members[1].Block.ID)
-			for _, n := range w.nodes {
-				if n != leaving {
-					w.sendHeartbeat(n)
-				}
-			}
-			w.tickUntilIdle()
-		}
-	}
-	runWithoutRepairs(12)
-	w.m.SetAdminStates(w.now, func(d dfs.DataNodeID) dfs.AdminState {
-		if d.UUID == leaving.reg.Node.UUID {
-			return dfs.AdminDecommissioning
-		}
-		return dfs.AdminNormal
-	})
-	runWithoutRepairs(12)
-	require.Equal(t, dfs.AdminDecommissioning, w.m.Node(leaving.reg.Node.UUID).Admin)
 }
 
 func TestSafeModeCountsReconstructableBlocks(t *testing.T) {
@@ -622,9 +594,6 @@ func TestDigestVerificationIsRepeatedAfterDataNodeRestart(t *testing.T) {
 // Parity protects a leaving block until its copies exist. Scheduling them is not enough.
 func TestBlockStaysInItsGroupWhileItsCopyIsPending(t *testing.T) {
 	for name, leave := range map[string]func(*parityCluster, []protocol.ParityMember){
-		"removal": func(w *parityCluster, members []protocol.ParityMember) {
-			w.m.RequestRemovalFromParityGroup(w.now, members[0].Block.ID)
-		},
 		"policy change": func(w *parityCluster, members []protocol.ParityMember) {
 			w.setStoragePolicy(members[0].Block.ID, dfs.PolicyHot)
 		},
@@ -642,7 +611,6 @@ func TestBlockStaysInItsGroupWhileItsCopyIsPending(t *testing.T) {
 		require.NotEmpty(t, w.inbox[w.requireSingleReplicaHolder(id)], name)
 		require.Equal(t, g.Parity.ID, w.facts[id].Group, name)
 		w.holdTransfers = false
-		leave(w, g.Members) // a request for removal expires unless it is repeated
 		w.runFor(15 * time.Second)
 		require.Zero(t, w.facts[id].Group, name)
 	}
@@ -684,9 +652,6 @@ func TestParityIsDiscardedIfItsInputsOrResultAreOff(t *testing.T) {
 		"reopened":     changeBlock(func(b *protocol.BlockMeta) { b.State = protocol.BlockUnderConstruction }),
 		"recovered":    changeBlock(func(b *protocol.BlockMeta) { b.GenStamp++ }),
 		"truncated":    changeBlock(func(b *protocol.BlockMeta) { b.Length-- }),
-		"leaving": func(w *parityCluster, r *result) {
-			w.m.RequestRemovalFromParityGroup(w.now, r.Members[0].Block.ID)
-		},
 		"corrupt parity": func(w *parityCluster, r *result) {
 			w.m.MarkReplicaCorrupt(w.now, r.Block, r.UUID, "", false)
 		},
@@ -763,7 +728,10 @@ func TestGroupIsEncodedAgainAtOnceIfItsDeletedBlockIsLost(t *testing.T) {
 func encodeWithoutFirstBlock(t *testing.T) (*parityCluster, dfs.Block, *protocol.ReconstructionResult) {
 	w, g := newClusterWithGroup(t, 6, 3)
 	b := g.Members[0].Block
-	w.m.RequestRemovalFromParityGroup(w.now, b.ID)
+	meta := w.facts[b.ID]
+	meta.Replication = 2
+	w.facts[b.ID] = meta
+	w.setStoragePolicy(b.ID, dfs.PolicyHot)
 	n := w.addNode("")
 	w.storeReplica(n, n.reg.Storages[0].UUID, b)
 	w.sendIncrementalReport(n, n.reg.Storages[0].UUID, protocol.EventReceived, b)
@@ -771,25 +739,16 @@ func encodeWithoutFirstBlock(t *testing.T) (*parityCluster, dfs.Block, *protocol
 }
 
 func TestGroupIsNotReplacedIfTheLeavingBlockLosesItsCopy(t *testing.T) {
-	for _, change := range []string{"none", "corrupt copy", "wrong source", "expired request"} {
+	for _, change := range []string{"none", "corrupt copy", "wrong source"} {
 		w, b, r := encodeWithoutFirstBlock(t)
 		switch change {
 		case "corrupt copy":
 			w.m.MarkReplicaCorrupt(w.now, b, "uuid-6", "", false)
 		case "wrong source":
 			r.Members[0].CRC++
-		case "expired request":
-			w.now = w.now.Add(w.cfg.Parity.Hold)
-			for _, n := range w.nodes {
-				w.sendHeartbeat(n)
-			}
-			w.tickUntilIdle()
-			require.Zero(t, w.parityStats().Leaving)
-			require.Zero(t, w.m.Stats(w.now).Blocks.Excess)
 		}
 		group, err := w.m.ProcessEncodeResult(w.now, r)
-		accepted := change == "none" || change == "expired request"
-		require.Equal(t, accepted, group != nil, "%s: %v", change, err)
+		require.Equal(t, change == "none", group != nil, "%s: %v", change, err)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestBlocksSurviveRandomFaults(t *testing.T) {
 			c.restartRandomDataNode,
 			c.corruptRandomReplica,
 			c.setRandomAdminState,
-			c.ungroupAndModifyRandomBlock,
+			c.modifyRandomUngroupedBlock,
 			c.setRandomStoragePolicy,
 			c.maybeRestartNameNode,
 			c.sendRandomNodeBlockReport,
@@ -286,15 +286,10 @@ func (c *chaosDriver) moveRandomReplica() {
 	})
 }
 
-// ungroupAndModifyRandomBlock takes a block out of its parity group and changes it, as a truncate
-// does.
-func (c *chaosDriver) ungroupAndModifyRandomBlock() {
+// modifyRandomUngroupedBlock changes a block that is in no parity group, as a truncate does.
+func (c *chaosDriver) modifyRandomUngroupedBlock() {
 	id, ok := c.pickRandomBlock()
 	if !ok {
-		return
-	}
-	c.tracef("%d is to leave group %d", id, c.facts[id].Group)
-	if !c.m.RequestRemovalFromParityGroup(c.now, id) {
 		return
 	}
 	if at := c.goodReplicaNodeIndexes(id); c.facts[id].State == protocol.BlockCompleted && len(at) > 1 && c.facts[id].Group == 0 {

@@ -213,7 +213,7 @@ func (g *Groups) beginRegrouping(parity dfs.BlockID) {
 	for _, m := range group.Members {
 		r.moved[m.Block.ID] = true
 		if !g.mustLeaveGroup(m.Block.ID) {
-			g.leavers.reasons[m.Block.ID] = leaveReason{cause: leavesToRegroup}
+			g.leavers[m.Block.ID] = leavesToRegroup
 		}
 	}
 	r.isFresh[parity] = false
@@ -250,15 +250,11 @@ func (g *Groups) abandonRegrouping(parity dfs.BlockID) {
 	group, _ := g.log.Group(parity)
 	for _, m := range group.Members {
 		delete(g.regrouper.moved, m.Block.ID)
-		if g.isLeavingToRegroup(m) {
-			g.clearGroupingExclusion(m.Block.ID)
+		if g.leavers[m.Block.ID] == leavesToRegroup {
+			delete(g.leavers, m.Block.ID)
 		}
 	}
 	g.replicas.QueueGroupCheck(parity)
-}
-
-func (g *Groups) isLeavingToRegroup(member protocol.ParityMember) bool {
-	return g.leavers.reasons[member.Block.ID].cause == leavesToRegroup
 }
 
 // spansRacks reports whether a block has live replicas on two racks.

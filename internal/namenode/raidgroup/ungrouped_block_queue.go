@@ -151,9 +151,9 @@ func (g *Groups) setAwaitingGroupFlag(id dfs.BlockID, on bool) bool {
 }
 
 // QueueBlockForGrouping queues a fully replicated block with a parity policy to join a parity
-// group. It ignores a block that is already queued or temporarily excluded from groups.
+// group. It ignores a block that is already queued.
 func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta protocol.BlockMeta) {
-	if g.mustLeaveGroup(id) || !g.setAwaitingGroupFlag(id, true) {
+	if !g.setAwaitingGroupFlag(id, true) {
 		return
 	}
 	var buf [8]*planner.Node
@@ -263,7 +263,7 @@ func (g *Groups) lookUpGroupableBlock(dst []*planner.Node, id dfs.BlockID, parit
 // isGroupable reports whether a block may join a parity group of the given size.
 func (g *Groups) isGroupable(id dfs.BlockID, f protocol.BlockMeta, dataPerGroup int) bool {
 	return f.State == protocol.BlockCompleted && f.Kind == protocol.BlockOfFile && f.Group == 0 &&
-		dfs.ParityGroupSize(f.Policy) == dataPerGroup && !g.mustLeaveGroup(id)
+		dfs.ParityGroupSize(f.Policy) == dataPerGroup
 }
 
 // maxBucketProbes limits how many queued blocks per DataNode are examined for one parity group.

@@ -36,7 +36,7 @@ func runRAID5KillTest(t *testing.T, volumes string) {
 	}
 	setUpKillTest(t)
 	c := startCluster(t, 6, volumes, "redoubt.raid.encode.delay=1s", "redoubt.raid.encode.retry.interval=1s",
-		"redoubt.raid.exclusion.period=5s", "dfs.namenode.redundancy.interval.seconds=1s")
+		"dfs.namenode.redundancy.interval.seconds=1s")
 	k := &faultInjector{t: t, c: c, rng: rand.New(rand.NewPCG(*seed, 7)), admin: c.newClient(t), count: map[string]int{}}
 	ctx := context.Background()
 	c.waitForNameNode(t)

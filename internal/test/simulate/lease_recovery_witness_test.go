@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/client"
+	"redoubt/dfs"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/simnet"
 )
@@ -103,6 +105,45 @@ func TestSilentDataNodeDoesNotDelayRecovery(t *testing.T) {
 				time.Sleep(silence)
 				require.True(s.t, s.recoverLease(15*time.Second))
 				s.requireWrittenDataReadable()
+			})
+		}
+	}
+}
+
+// The victim may hold the block's only replica, its parity, the rest of its group, or nothing.
+func TestSilentDataNodeDoesNotDelayTruncateInParityGroup(t *testing.T) {
+	for _, name := range []string{"live", "in a snapshot"} {
+		for victim := range 4 {
+			runRecoveryTest(t, name, withDefaultTimers(4, 3), func(s *recoveryFixture) {
+				s.data = bytes.Repeat([]byte("redoubt"), 300)
+				options := client.CreateOptions{StoragePolicy: "RAID5-2", Checksum: dfs.ChecksumCRC32}
+				for _, path := range []string{"/f", "/g"} {
+					require.NoError(s.t, s.client.WriteFile(s.ctx, path, s.data, options))
+				}
+				time.Sleep(3 * time.Minute)
+				require.Len(s.t, s.NameNode().ParityGroups(), 1)
+				block, _, err := s.NameNode().FsckBlock(fsckCaller, s.lastBlock().ID)
+				require.NoError(s.t, err)
+				require.Len(s.t, block.Replicas, 1)
+				if name == "in a snapshot" {
+					require.NoError(s.t, s.client.Admin().AllowSnapshot(s.ctx, "/"))
+					_, err := s.client.CreateSnapshot(s.ctx, "/", "s")
+					require.NoError(s.t, err)
+				}
+
+				s.Kill(s.DataNodes[victim], simnet.Silent)
+				deadline := time.Now().Add(15 * time.Second)
+				s.data = s.data[:1000]
+				_, err = s.client.Truncate(s.ctx, "/f", 1000)
+				require.NoError(s.t, err)
+				time.Sleep(time.Until(deadline))
+				closed, err := s.client.IsFileClosed(s.ctx, "/f")
+				require.NoError(s.t, err)
+				require.True(s.t, closed)
+				s.requireWrittenDataReadable()
+				sum, err := s.client.Checksum(s.ctx, "/f")
+				require.NoError(s.t, err)
+				require.Equal(s.t, "MD5-of-0MD5-of-512CRC32", sum.Algorithm)
 			})
 		}
 	}

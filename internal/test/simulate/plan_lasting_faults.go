@@ -19,9 +19,6 @@ const (
 	// maxDelayOnceDetected limits later operations. It is less than the time that a client needs to
 	// detect a silent DataNode, but allows for two heartbeats, which a block recovery may wait for.
 	maxDelayOnceDetected = 9 * time.Second
-	// maxDelayOfUngrouping limits the operations that may reopen a block of a parity group. The
-	// block is first copied and the parity encoded again, and each such step waits for a heartbeat.
-	maxDelayOfUngrouping = 30 * time.Second
 	// maxDelayOfBrokenLinks limits an operation beside a DataNode that reaches no other. It
 	// responds to clients, so each of a file's blocks may have to wait for the DataNodes' own
 	// timeouts.
@@ -91,10 +88,6 @@ func (g *planGenerator) appendBoundedOps(round Round, limit time.Duration) Round
 		step := g.randomOpStep(randomChoice(g.rng, lastingFaultOps...))
 		step.Op.Client = 0 // a concurrent change could make a read fail
 		step.Required, step.Within = true, limit
-		if g.shape.hasFamily(familyRAID5) && (step.Op.Kind == workload.Append || step.Op.Kind == workload.Truncate ||
-			step.Op.Kind == workload.Write || step.Op.Kind == workload.Close || step.Op.Kind == workload.RecoverLease) {
-			step.Within = max(limit, maxDelayOfUngrouping)
-		}
 		round = append(round, step)
 	}
 	return round

@@ -245,7 +245,7 @@ func (r *runner) clusterConfig() Config {
 // shortenParityTimers makes a NameNode form parity groups within seconds, and scrub them often.
 func shortenParityTimers(nn *namenode.Config) {
 	nn.Blocks.Parity = raidgroup.Config{
-		Idle: 3 * time.Second, Retry: 2 * time.Second, Hold: 10 * time.Second,
+		Idle: 3 * time.Second, Retry: 2 * time.Second,
 	}
 	nn.Files.Parity.ScrubPeriod = time.Minute
 }

@@ -1,0 +1,63 @@
+package reconstruct
+
+import (
+	"context"
+	"slices"
+
+	"redoubt/blockstore"
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+)
+
+// CopyPrefix stores the first b.Length bytes of source as a finalized replica of b, with the
+// source's kind of checksums. If this DataNode is not among the source's locations, it reconstructs
+// the source from its parity group.
+func (re *Reconstructor) CopyPrefix(ctx context.Context, source protocol.BlockSource, b dfs.Block) (blockstore.Replica, error) {
+	isLocal := func(t protocol.Target) bool { return t.Node.UUID == re.node.ID().UUID }
+	if !slices.ContainsFunc(source.Targets, isLocal) {
+		return re.reconstructPrefix(ctx, source.Block, b)
+	}
+	cmd := protocol.Command{Block: b, Sources: []protocol.BlockSource{source}}
+	if r, err := re.store.OpenReader(ctx, blockstore.ReadOptions{Block: source.Block}); err == nil {
+		cmd.Sum.Checksum, cmd.Sum.BytesPer = r.Checksum()
+		_ = r.Close() // closing a read-only replica cannot lose data
+	}
+	made, err := re.EncodeOrReconstructBlock(ctx, cmd, false)
+	return made.Replica, err
+}
+
+// reconstructPrefix reconstructs all of source, because only the whole block has a recorded CRC.
+func (re *Reconstructor) reconstructPrefix(ctx context.Context, source, b dfs.Block) (blockstore.Replica, error) {
+	r, err := re.OpenDegradedReader(ctx, source, 0, source.Length, true)
+	if err != nil {
+		return blockstore.Replica{}, err
+	}
+	defer r.Close()
+	w, err := re.store.Create(blockstore.CreateOptions{
+		Block: b, Shadow: true, Expected: b.Length, Checksum: r.sum.Type, BytesPerChecksum: int(r.sum.BytesPer),
+	})
+	if err != nil {
+		return blockstore.Replica{}, err
+	}
+	defer func() {
+		if err := w.Close(); err != nil {
+			re.cfg.Log.Warn("cannot close replica writer", "block", b.String(), "err", err)
+		}
+	}()
+	data := make([]byte, r.x.piece)
+	sums := make([]byte, r.sum.Size(len(data)))
+	for at := int64(0); at < source.Length; {
+		n, err := r.Read(data, nil)
+		if err == nil && at < b.Length {
+			kept := data[:min(int64(n), b.Length-at)]
+			covers := sums[:r.sum.Size(len(kept))]
+			r.sum.ComputeSums(covers, kept)
+			err = w.Write(at, kept, covers, true)
+		}
+		if err != nil {
+			return blockstore.Replica{}, err
+		}
+		at += int64(n)
+	}
+	return w.Finalize()
+}
