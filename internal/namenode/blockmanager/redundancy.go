@@ -193,6 +193,10 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 	if plan.Wait != planner.WaitQueued || r.waitReason() < planner.WaitQueued {
 		m.queues.setWaitReason(r, plan.Wait)
 	}
+	if r.repairPriority() == planner.PriorityMisreplicated && plan.Priority == planner.PriorityNone {
+		// A block with a spare replica may have changed its home, and so crowded another one's rack.
+		m.queueGroupCheck(b.ID)
+	}
 	m.queues.setPriority(b.ID, r, plan.Priority, b.Replication == 1 && s.Tolerance() == 0)
 	if s.Tolerance() > 0 {
 		m.updateGroupHealthFlags(s, b, r)
