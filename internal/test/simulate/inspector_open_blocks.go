@@ -28,8 +28,9 @@ type ackedBlock struct {
 	dfs.Block       // Length is reduced when faults destroy every copy
 	offset    int64 // of the block in its file
 	began     time.Time
-	waiver    *workload.Waiver
-	holders   []*Node // the DataNodes with arrays that had the block
+	// waivers belong to all flushes of the block, because a rollback may return to an earlier one.
+	waivers []*workload.Waiver
+	holders []*Node // the DataNodes with arrays that had the block
 	// wasIntact is set while the effect of a fault is unknown, if a copy existed before it.
 	wasIntact bool
 	// unprovenBy is the ID of the last recovery that has left the length unproven, or 0.
@@ -50,7 +51,7 @@ type openBlockHistory struct {
 // TrackOpenFile begins to watch the bytes of an hflush or hsync. Call it when they are
 // acknowledged. It records a violation if fewer than minCopies DataNodes have them.
 func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
-	b := &ackedBlock{began: ack.Began, waiver: ack.Waiver}
+	b := &ackedBlock{began: ack.Began, waivers: []*workload.Waiver{ack.Waiver}}
 	// If the file has gone, the oracle does not need the waiver.
 	_ = in.lastActiveNameNode().FsckTree(context.Background(), fsckCaller, ack.Path, func(f *protocol.FileHealth) error {
 		for _, h := range f.Blocks {
@@ -70,6 +71,9 @@ func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 			if n.hasArray && openedDataNode(n) != nil && !in.isUnknownToDataNode(n, b.Block) {
 				b.holders = append(b.holders, n)
 			}
+		}
+		if earlier := in.open.acked[b.ID]; earlier != nil {
+			b.waivers = append(earlier.waivers, ack.Waiver)
 		}
 		in.open.acked[b.ID] = b
 		copies := countFunc(in.c.DataNodes, func(n *Node) bool {
@@ -116,7 +120,9 @@ func (in *Inspector) measureSurvivingBytesLocked(b *ackedBlock) (length int64) {
 func (in *Inspector) waiveDestroyedBytesLocked(b *ackedBlock) {
 	in.counts[checkFlushedData]++
 	b.Length = in.measureSurvivingBytesLocked(b)
-	b.waiver.WaiveFlushed(int(b.offset + b.Length))
+	for _, w := range b.waivers {
+		w.WaiveFlushed(int(b.offset + b.Length))
+	}
 }
 
 // recordDestructiveFault notes which open blocks are intact before a fault destroys data on n.
@@ -166,7 +172,9 @@ func (in *Inspector) recordRecoveryResult(req *control.CommitSyncRequest) {
 		}
 		if b != nil && req.Unproven {
 			b.unprovenBy = req.NewStamp
-			b.waiver.WaiveAll(int(b.offset + max(req.NewLength, 0)))
+			for _, w := range b.waivers {
+				w.WaiveAll(int(b.offset + max(req.NewLength, 0)))
+			}
 		}
 	})
 }
