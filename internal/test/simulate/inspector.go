@@ -141,7 +141,7 @@ type nodeState struct {
 	genStamps map[dfs.BlockID]dfs.GenStamp
 	// knownCorrupt holds the number of good bytes of each replica that fsck has shown as corrupt.
 	knownCorrupt     map[dfs.Block]int
-	openAtStart      []replicaFile     // the files in rbw/ when the process started
+	openAtStart      []replicaFile     // the files in rbw/ at the first start after a crash
 	epochAtStart     uint64            // highest epoch on the volumes when the process started
 	pendingDeletions map[string]uint64 // meta files to be deleted, with the epoch of the command
 	// deletedStamps holds the highest generation stamp that a command to delete each block has

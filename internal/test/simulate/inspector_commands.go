@@ -70,6 +70,7 @@ func (in *Inspector) recordStart(n *Node) {
 		clear(state.sessions)
 		clear(state.pendingDeletions)
 		clear(state.deleting)
+		before := state.openAtStart
 		state.epochAtStart, state.openAtStart = 0, nil
 		if !in.c.isNameNode(n) && !n.hasArray {
 			for _, v := range in.volumeViewsLocked(n, currentState) {
@@ -82,6 +83,9 @@ func (in *Inspector) recordStart(n *Node) {
 					}
 				}
 			}
+		}
+		if n.currentIncarnation().followsShutdown { // its witnesses remain witnesses
+			state.openAtStart = before
 		}
 	})
 }
@@ -324,7 +328,7 @@ func (in *Inspector) checkRecoveryResultLocked(req *control.CommitSyncRequest) {
 	}
 }
 
-// checkRecoveredLengthLocked checks that n, if it has restarted and may have lost writes, has not
+// checkRecoveredLengthLocked checks that n, if it has crashed and may have lost writes, has not
 // alone decided on a length that all other replicas exceed.
 func (in *Inspector) checkRecoveredLengthLocked(n *Node, cmd protocol.Command, length int64) {
 	b := cmd.Block

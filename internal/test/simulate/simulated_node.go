@@ -119,13 +119,16 @@ func (n *Node) DataNode() *datanode.DataNode {
 type incarnation struct {
 	node    *Node
 	isFirst bool
-	fs      *processFS
-	host    *simnet.Host
-	ctx     context.Context // canceled when the process dies
-	cancel  context.CancelFunc
+	// followsShutdown is set if the node's previous process has shut down without an error.
+	followsShutdown bool
+	fs              *processFS
+	host            *simnet.Host
+	ctx             context.Context // canceled when the process dies
+	cancel          context.CancelFunc
 
 	dead     atomic.Bool
 	stopping atomic.Bool // set during a graceful shutdown
+	shutDown atomic.Bool // set if that shutdown has succeeded
 	mayExit  atomic.Bool // set if an injected fault justifies an exit of the process
 
 	hadDiskError atomic.Bool
@@ -171,10 +174,11 @@ type runningServer interface {
 // newIncarnationLocked creates a node's next process. The caller must start it with Cluster.run.
 func (c *Cluster) newIncarnationLocked(p *Node) *incarnation {
 	l := &incarnation{
-		node:        p,
-		isFirst:     p.incarnation == nil,
-		host:        c.Net.NewHost(p.IP),
-		lifecycleMu: make(chanMutex, 1),
+		node:            p,
+		isFirst:         p.incarnation == nil,
+		followsShutdown: p.incarnation != nil && p.incarnation.shutDown.Load(),
+		host:            c.Net.NewHost(p.IP),
+		lifecycleMu:     make(chanMutex, 1),
 	}
 	l.fs = &processFS{c: c, process: l}
 	l.ctx, l.cancel = context.WithCancel(c.ctx)
@@ -310,6 +314,7 @@ func (c *Cluster) stopGracefully(proc *incarnation) {
 	if err := proc.close(); err != nil || proc.hadDiskError.Load() {
 		c.kill(proc, simnet.Reset) // count as a crash: a RAID-5 array may not have flushed
 	}
+	proc.shutDown.Store(!proc.dead.Load())
 	c.markDead(proc, simnet.Reset)
 }
 
