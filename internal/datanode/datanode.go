@@ -28,8 +28,9 @@ type DataNode struct {
 	counters         Counters
 	ready            chan struct{}
 	readyOnce        sync.Once
-	sessions         []*session   // one session for each NameNode
-	state            *sharedState // state shared by the NameNode sessions
+	sessions         []*session    // one session for each NameNode
+	state            *sharedState  // state shared by the NameNode sessions
+	lastReport       atomic.Uint64 // the latest control.ReportOrder.Number of any session
 	arrays           arraySet
 	transferThrottle *throttle.Rate // throttles re-replication
 	repairSlots      chan struct{}  // semaphore of the running transfers and moves

@@ -53,7 +53,6 @@ type session struct {
 	reporting      bool      // a block report is in flight
 	reportStart    time.Time // when that report began
 	reportOutdated bool      // replaceIncrementalWithFullReport was called since then
-	nextReport     uint64    // see control.ReportOrder
 	reportRequest  uint64    // ID of the latest protocol.CmdReport
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
 	events  []protocol.ReplicaEvent
@@ -172,7 +171,6 @@ func (s *session) register(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	s.clientAddress = cmp.Or(hs.ClientAddress, AnyAddress)
-	nextReport := s.nextReport
 	s.mu.Unlock()
 	if err := s.dn.state.deletions.waitIdle(ctx); err != nil {
 		return err
@@ -191,7 +189,7 @@ func (s *session) register(ctx context.Context) error {
 		Data:            s.dn.portSecurity.settingsToReportToNameNode(),
 		SupportsVerify:  true,
 		MaxLevel:        s.dn.cfg.MaxFeatureLevel,
-		NextReport:      nextReport,
+		NextReport:      s.dn.lastReport.Load() + 1,
 	})
 	// A standby NameNode (Raft follower) has epoch 0: it gets reports but issues no commands.
 	if hs.Epoch != 0 && s.dn.state.fence.isFenced(hs.Epoch) {
@@ -511,8 +509,7 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	s.reporting = full || len(events) > 0
 	s.reportStart = time.Now()
 	s.reportOutdated = false
-	order := control.ReportOrder{Process: s.dn.state.fence.processID, Number: s.nextReport}
-	s.nextReport++
+	order := control.ReportOrder{Process: s.dn.state.fence.processID, Number: s.dn.lastReport.Add(1)}
 	request := s.reportRequest
 	s.mu.Unlock()
 	uuid := s.dn.ID().UUID
