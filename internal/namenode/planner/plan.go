@@ -152,8 +152,7 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 	}
 	spareBlocks := max(0, s.Tolerance()-s.blocksWithoutOwnNode)
 	switch {
-	case live <= 1 && (spareBlocks == 0 || b.Leaving):
-		// a client may be waiting for b to leave its parity group.
+	case live <= 1 && spareBlocks == 0:
 		return PriorityHighest
 	case 3*(live+spareBlocks) < want+s.Tolerance():
 		return PriorityVeryLowRedundancy
