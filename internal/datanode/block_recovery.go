@@ -97,14 +97,22 @@ func (dn *DataNode) recoverBlock(s *session, cmd protocol.Command) error {
 // other target DataNodes. The NameNode reschedules failed copies.
 func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
 	b := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: cmd.NewLength}
-	made, err := dn.parity.CopyPrefix(dn.ctx, cmd.Sources[0], b)
+	made, err := dn.parity.CopyPrefix(dn.ctx, cmd.Sources[0], cmd.Sum, b)
 	if err != nil {
 		return err
 	}
 	dn.reportReplicaEvent(protocol.EventReceived, made.Block, made.Storage)
 	have := []protocol.Target{{Node: dn.ID(), Storage: made.Storage}}
 	others := slices.DeleteFunc(slices.Clone(cmd.Targets), func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID })
-	have = append(have, dn.replaceTooShortReplicas(dn.ctx, made.Block, others)...)
+	if need := min(int(cmd.Value)-1, len(others)); need > 0 {
+		copied := dn.copyRecoveredBlock(dn.ctx, made.Block, others, need)
+		if len(copied) < need {
+			return dfs.Errorf(dfs.Unavailable, "cannot replicate the truncated copy %s", b)
+		}
+		have = append(have, copied...)
+	} else {
+		have = append(have, dn.replaceTooShortReplicas(dn.ctx, made.Block, others)...)
+	}
 	if own, _ := dn.state.store.Get(b.ID); own.Corrupt { // the NameNode retries, and the old block is still there
 		return dfs.Errorf(dfs.Corrupt, "the truncated copy %s is corrupt", b)
 	}
@@ -348,15 +356,24 @@ const replaceShortReplicasTimeout = 5 * time.Second
 // replaceTooShortReplicas copies the recovered block b to DataNodes that have a short replica or
 // none, and returns the DataNodes that received it. This keeps the block's redundancy.
 // Replicas that are not copied here are re-replicated after the file is closed.
-func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, targets []protocol.Target) (replaced []protocol.Target) {
+func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, targets []protocol.Target) []protocol.Target {
+	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
+	defer cancel()
+	return dn.copyRecoveredBlock(ctx, b, targets, len(targets))
+}
+
+// copyRecoveredBlock copies b to the targets, and returns those that received it. Once need of them
+// have, it waits only briefly for the others.
+func (dn *DataNode) copyRecoveredBlock(ctx context.Context, b dfs.Block, targets []protocol.Target, need int) (replaced []protocol.Target) {
 	if own, _ := dn.state.store.Get(b.ID); own.Block != b || own.Corrupt {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
-	defer cancel()
 	responses := callInParallel(ctx, len(targets), func(ctx context.Context, i int) (*struct{}, error) {
 		return nil, dn.transferReplica(ctx, b, &targets[i], "", nil)
-	}, func([]response[struct{}]) bool { return false })
+	}, func(responses []response[struct{}]) bool {
+		hasFailed := func(r response[struct{}]) bool { return r.err != nil }
+		return len(slices.DeleteFunc(slices.Clone(responses), hasFailed)) >= need
+	})
 	for i, t := range targets {
 		if err := responses[i].err; err != nil {
 			dn.cfg.Log.Warn("cannot copy a recovered block to a DataNode", "block", b.String(), "at", transferAddr(&t.Node), "err", err)

@@ -354,6 +354,9 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 			}
 			return nil, nil, r.leaseConflictErrorLocked(f, path, "TRUNCATE_FILE", holder)
 		}
+		if err := n.rejectTruncateOfLostGroupMemberLocked(f.ID, length); err != nil {
+			return nil, nil, err
+		}
 		return &op.Truncate{
 			Head:    r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
 			File:    f.ID,

@@ -142,18 +142,20 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) pr
 	if open, ok := v.ns.LookupOpenFile(b.File); ok && b.State == protocol.BlockUnderConstruction {
 		h.MayHaveData = v.blocks.CollectRecoveryEvidence(v.leases.describeLastBlockLocked(&open, *b)).IsUnlocated()
 	}
+	group := b.Group
 	if b.State == protocol.BlockUnderRecovery {
 		// During a copy-on-truncate, the source block holds the data.
 		if source, ok := v.ns.TruncateSourceBlock(b.File); ok {
 			h.Replicas = v.blocks.AppendReplicaHealth(nil, source.ID)
+			group = source.Group
 		}
 	}
 	policy, _ := dfs.PolicyByID(v.ns.EffectiveStoragePolicy(ino.ID))
 	switch {
-	case b.Group != 0:
+	case group != 0:
 		h.Expected = 1
-		h.Group = v.parityGroupHealthLocked(b.Group, &h)
-		v.fillCriticalRack(&h, b.Group)
+		h.Group = v.parityGroupHealthLocked(group, &h)
+		v.fillCriticalRack(&h, group)
 	case policy.ParityGroupSize() > 0:
 		h.Expected = 2
 	}
@@ -267,6 +269,10 @@ func (v *healthView) blockPathLocked(b *op.BlockInfo) (path string, ok bool) {
 		return path, true
 	}
 	if id, ok := v.ns.SnapshotInodeForBlock(*b); ok {
+		b.File = id
+		return v.ns.Path(id)
+	}
+	if id, ok := v.ns.FileTruncatedFrom(*b); ok {
 		b.File = id
 		return v.ns.Path(id)
 	}

@@ -195,6 +195,19 @@ func replicationForNewBlock(policy uint8, replication uint16) int {
 	return int(replication)
 }
 
+// rejectTruncateOfLostGroupMemberLocked returns an error if truncating the file to length would cut
+// a block of a parity group that can be neither read nor reconstructed. The file would stay open
+// until the block returns, and could not even be truncated to the start of that block.
+func (n *NameNode) rejectTruncateOfLostGroupMemberLocked(file dfs.InodeID, length int64) error {
+	for _, b := range n.ns.Blocks(nil, file, length, 1) {
+		if b.Offset < length && length < b.Offset+b.Length && b.Group != 0 && !n.blocks.CanCopyOrReconstruct(b.ID) {
+			return dfs.Errorf(dfs.Retriable, "Cannot truncate inside %s, which is missing. "+
+				"Try again once its DataNodes are back, or truncate to %d bytes to drop it.", b.Block, b.Offset)
+		}
+	}
+	return nil
+}
+
 // ParityGroups returns all parity groups in unspecified order. It holds the namespace read lock
 // throughout, so it is meant for tools and tests on small clusters.
 func (n *NameNode) ParityGroups() []protocol.ParityGroup {

@@ -309,6 +309,35 @@ func TestTruncateOfBlockInParityGroup(t *testing.T) {
 	})
 }
 
+func TestTruncateOfMissingBlockInParityGroup(t *testing.T) {
+	for lost := 1; lost <= 2; lost++ {
+		runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {
+			blocks := r.putFileTwoBlocksAtATime("/r/f", kib, kib, kib, kib)
+			r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
+			r.simulateSeconds(60)
+			r.intercept = func(*fakeDataNode, protocol.Command) bool { return true }
+			for _, b := range blocks[:lost] {
+				for _, uuid := range r.nodesWithReplica(b) {
+					r.dataNode(uuid).sendIncrementalReport(protocol.EventDeleted, b)
+				}
+			}
+			_, err := r.Truncate(ctx, asUser("root"), "/r/f", 100, "x")
+			if lost > 1 {
+				requireErrorKind(t, err, dfs.Retriable, "truncate to 0 bytes to drop it")
+				return
+			}
+			require.NoError(t, err)
+			require.NoError(t, r.FsckTree(ctx, asUser("root"), "/r/f", func(f *protocol.FileHealth) error {
+				require.False(t, f.Blocks[0].IsLost(), "the source can be reconstructed")
+				return nil
+			}))
+			_, path, err := r.FsckBlock(asUser("root"), blocks[0].ID)
+			require.NoError(t, err)
+			require.Equal(t, "/r/f", path)
+		})
+	}
+}
+
 // commitTruncateRecovery finishes a truncate recovery as its primary DataNode would.
 func (r *raidTestCluster) commitTruncateRecovery(c protocol.Command, length int64) {
 	r.expected[c.Block.ID] = r.expected[c.Sources[0].Block.ID][:length:length]

@@ -47,13 +47,15 @@ type Command struct {
 	Targets    []Target
 	RecoveryID dfs.GenStamp
 	NewLength  int64 // new block length if the recovery is for a truncate; otherwise -1
-	Value      int64 // see CmdBandwidth
+	// Value is the limit of CmdBandwidth. For a copy-on-truncate, it is the number of replicas that
+	// the new block needs before it is committed, as far as there are Targets.
+	Value int64
 	// Sources lists the blocks to read for CmdReconstruct and CmdScrubGroup. For CmdRecover, a
 	// source requests a copy-on-truncate: Block is created from the source's first NewLength bytes.
 	// A DataNode that is not among the source's locations reconstructs it from its parity group.
 	Sources []BlockSource
 	// Sum holds the expected checksums of Block, for CmdReconstruct, CmdScrubGroup and
-	// CmdVerifyDigest.
+	// CmdVerifyDigest. For a copy-on-truncate, it holds those of the source, if they are known.
 	Sum BlockSum
 	// Stripe is set if the command applies to an erasure-coded block group. CmdReconstruct then
 	// rebuilds the internal block Block from the internal blocks in Sources, and CmdScrubGroup

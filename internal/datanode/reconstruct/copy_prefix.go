@@ -10,12 +10,21 @@ import (
 )
 
 // CopyPrefix stores the first b.Length bytes of source as a finalized replica of b, with the
-// source's kind of checksums. If this DataNode is not among the source's locations, it reconstructs
-// the source from its parity group.
-func (re *Reconstructor) CopyPrefix(ctx context.Context, source protocol.BlockSource, b dfs.Block) (blockstore.Replica, error) {
+// source's kind of checksums. It reconstructs the source from its parity group if this DataNode is
+// not among its locations, or if the local replica does not have the checksums in want.
+func (re *Reconstructor) CopyPrefix(
+	ctx context.Context, source protocol.BlockSource, want protocol.BlockSum, b dfs.Block,
+) (blockstore.Replica, error) {
 	isLocal := func(t protocol.Target) bool { return t.Node.UUID == re.node.ID().UUID }
 	if !slices.ContainsFunc(source.Targets, isLocal) {
 		return re.reconstructPrefix(ctx, source.Block, b)
+	}
+	if want.HasCRC {
+		own := blockstore.Replica{Block: source.Block}
+		if _, err := re.verifyExistingReplica(ctx, protocol.Command{Sum: want}, own); err != nil {
+			re.cfg.Log.Warn("reconstructing the source of a truncate", "block", source.Block.String(), "err", err)
+			return re.reconstructPrefix(ctx, source.Block, b)
+		}
 	}
 	cmd := protocol.Command{Block: b, Sources: []protocol.BlockSource{source}}
 	if r, err := re.store.OpenReader(ctx, blockstore.ReadOptions{Block: source.Block}); err == nil {

@@ -181,6 +181,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	case rec.Source.ID != 0:
 		candidates = setRecoveryTargets(&c, storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
 		c.Sources = []protocol.BlockSource{{Block: rec.Source, Targets: c.Targets}}
+		_, c.Sum, _ = m.groups.ReconstructionSources(rec.Source.ID)
 		if parityHolder = m.findDegradedReadStorage(rec.Source.ID, candidates); parityHolder != nil {
 			candidates = append(candidates, recoveryMember{storage: parityHolder})
 		}
@@ -197,9 +198,9 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		switch {
 		case x.storage == parityHolder: // it acts only if the holders do not, so they get no copy
 			o.reconstructor = parityHolder.node
-			c.Targets = m.chooseTruncateCopyTargets(b, x.storage.node, candidates)
+			m.setTruncateCopyTargets(&c, x.storage.node, candidates)
 		case rec.Source.ID != 0:
-			c.Targets = m.chooseTruncateCopyTargets(b, x.storage.node, nil)
+			m.setTruncateCopyTargets(&c, x.storage.node, nil)
 		}
 		c.Members.PrimaryIsWitness = x.hasRunSinceAllocation
 		m.scheduleCommand(x.storage.node, c)
@@ -321,25 +322,38 @@ func (m *Manager) prepareStripedRecovery(c *protocol.Command) (live []*storage) 
 	return live
 }
 
-// chooseTruncateCopyTargets chooses the targets of a copy-on-truncate block, primary DataNode
-// first. The copy gets full replication immediately, because the file is closed right afterwards.
-func (m *Manager) chooseTruncateCopyTargets(b dfs.Block, primary *node, excluded []recoveryMember) (targets []protocol.Target) {
-	f, _ := m.src.Block(b.ID)
+// setTruncateCopyTargets chooses the storages for the new block of the copy-on-truncate c, starting
+// with one on the primary DataNode.
+func (m *Manager) setTruncateCopyTargets(c *protocol.Command, primary *node, excluded []recoveryMember) {
+	f, _ := m.src.Block(c.Block.ID)
 	want := int(f.Replication)
 	if dfs.ParityGroupSize(f.Policy) > 0 {
 		want = 2 // a RAID-5 block has two replicas until parity protects it
 	}
-	p := m.newPlacement(b.Length, f.Policy)
+	// The copy replaces a block that parity protects, so it must survive a failure from the start.
+	// With a spare target, a silent one causes no delay.
+	if source, _ := m.src.Block(c.Sources[0].Block.ID); source.Group != 0 && want > 1 {
+		c.Value, want = 2, max(want, 3)
+	}
+	p := m.newPlacement(c.Block.Length, f.Policy)
 	p.writer, p.exclude = primary, []*node{primary}
 	for _, x := range excluded {
 		p.exclude = append(p.exclude, x.storage.node)
 	}
+	c.Targets = nil
 	if len(primary.storages) > 0 {
 		p.chosen = append(p.chosen, primary.storages[0])
-		targets = append(targets, primary.storages[0].ToCommandTarget())
+		c.Targets = append(c.Targets, primary.storages[0].ToCommandTarget())
 	}
 	for _, s := range p.chooseTargets(want - 1) {
-		targets = append(targets, s.ToCommandTarget())
+		c.Targets = append(c.Targets, s.ToCommandTarget())
 	}
-	return targets
+}
+
+// CanCopyOrReconstruct reports whether a complete block has a healthy replica, or can be
+// reconstructed from its parity group.
+func (m *Manager) CanCopyOrReconstruct(id dfs.BlockID) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return len(storagesWithHealthyReplica(&m.replicas, id)) > 0 || m.groups.DegradedReadVolume(id) != nil
 }

@@ -215,7 +215,7 @@ func (m *Manager) failOperationsOnVolume(s *storage) {
 func (m *Manager) failOperationsOnStaleNodes(ops ...*operation) {
 	isStale := func(s *storage) bool { return m.cluster.IsStale(&s.node.Node) }
 	for _, op := range ops {
-		if op == nil || op.kind != protocol.CmdTransfer && op.kind != protocol.CmdReconstruct || m.pending.byID[op.id] != op {
+		if op.kind != protocol.CmdTransfer && op.kind != protocol.CmdReconstruct || m.pending.byID[op.id] != op {
 			continue
 		}
 		if m.cluster.IsStale(&op.node.Node) || slices.ContainsFunc(op.targets, isStale) {

@@ -331,6 +331,13 @@ func (s *State) TruncateSourceBlock(file dfs.InodeID) (b op.BlockInfo, ok bool) 
 	return s.Block(dfs.BlockID(source))
 }
 
+// FileTruncatedFrom returns the file whose pending truncate copies from block b.
+func (s *State) FileTruncatedFrom(b op.BlockInfo) (file dfs.InodeID, ok bool) {
+	owner := s.history.snap.shadowOwner[uint64(b.File)]
+	source, ok := s.history.snap.truncateSources.Get(owner)
+	return dfs.InodeID(owner), ok && source == uint64(b.ID)
+}
+
 // checkCommitBlockSync validates a commitBlockSynchronization and returns the file's inode slot and
 // a reference to the block. Both are 0 if the block recovery has already finished.
 func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, blockRef uint32, err error) {

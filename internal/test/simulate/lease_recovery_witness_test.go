@@ -110,43 +110,69 @@ func TestSilentDataNodeDoesNotDelayRecovery(t *testing.T) {
 	}
 }
 
+// writeParityGroup writes /f and another file, and waits until only parity protects them.
+func (f *recoveryFixture) writeParityGroup(checksum dfs.ChecksumType) {
+	f.data = bytes.Repeat([]byte("redoubt"), 300)
+	options := client.CreateOptions{StoragePolicy: "RAID5-2", Checksum: checksum}
+	for _, path := range []string{"/f", "/g"} {
+		require.NoError(f.t, f.client.WriteFile(f.ctx, path, f.data, options))
+	}
+	time.Sleep(3 * time.Minute)
+	require.Len(f.t, f.NameNode().ParityGroups(), 1)
+	require.Equal(f.t, 1, f.countReadableReplicas())
+}
+
+func (f *recoveryFixture) countReadableReplicas() int {
+	block, _, err := f.NameNode().FsckBlock(fsckCaller, f.lastBlock().ID)
+	require.NoError(f.t, err)
+	return block.ReadableReplicas()
+}
+
+// truncateInParityGroup truncates /f, which must take at most 15 seconds and leave it redundant.
+func (f *recoveryFixture) truncateInParityGroup() {
+	deadline := time.Now().Add(15 * time.Second)
+	f.data = f.data[:1000]
+	closed, err := f.client.Truncate(f.ctx, "/f", 1000)
+	for ; err == nil && !closed; closed, err = f.client.IsFileClosed(f.ctx, "/f") {
+		time.Sleep(50 * time.Millisecond)
+		require.True(f.t, time.Now().Before(deadline))
+	}
+	require.NoError(f.t, err)
+	time.Sleep(10 * time.Millisecond) // the reports of the copies may still be in flight
+	require.GreaterOrEqual(f.t, f.countReadableReplicas(), 2)
+	f.requireWrittenDataReadable()
+}
+
 // The victim may hold the block's only replica, its parity, the rest of its group, or nothing.
 func TestSilentDataNodeDoesNotDelayTruncateInParityGroup(t *testing.T) {
 	for _, name := range []string{"live", "in a snapshot"} {
 		for victim := range 4 {
 			runRecoveryTest(t, name, withDefaultTimers(4, 3), func(s *recoveryFixture) {
-				s.data = bytes.Repeat([]byte("redoubt"), 300)
-				options := client.CreateOptions{StoragePolicy: "RAID5-2", Checksum: dfs.ChecksumCRC32}
-				for _, path := range []string{"/f", "/g"} {
-					require.NoError(s.t, s.client.WriteFile(s.ctx, path, s.data, options))
-				}
-				time.Sleep(3 * time.Minute)
-				require.Len(s.t, s.NameNode().ParityGroups(), 1)
-				block, _, err := s.NameNode().FsckBlock(fsckCaller, s.lastBlock().ID)
-				require.NoError(s.t, err)
-				require.Len(s.t, block.Replicas, 1)
+				s.writeParityGroup(dfs.ChecksumCRC32)
 				if name == "in a snapshot" {
 					require.NoError(s.t, s.client.Admin().AllowSnapshot(s.ctx, "/"))
 					_, err := s.client.CreateSnapshot(s.ctx, "/", "s")
 					require.NoError(s.t, err)
 				}
-
 				s.Kill(s.DataNodes[victim], simnet.Silent)
-				deadline := time.Now().Add(15 * time.Second)
-				s.data = s.data[:1000]
-				_, err = s.client.Truncate(s.ctx, "/f", 1000)
-				require.NoError(s.t, err)
-				time.Sleep(time.Until(deadline))
-				closed, err := s.client.IsFileClosed(s.ctx, "/f")
-				require.NoError(s.t, err)
-				require.True(s.t, closed)
-				s.requireWrittenDataReadable()
+				s.truncateInParityGroup()
 				sum, err := s.client.Checksum(s.ctx, "/f")
 				require.NoError(s.t, err)
 				require.Equal(s.t, "MD5-of-0MD5-of-512CRC32", sum.Algorithm)
 			})
 		}
 	}
+}
+
+func TestTruncateDoesNotCopyWrongBytesWithValidChecksums(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(4, 3), func(s *recoveryFixture) {
+		s.writeParityGroup(dfs.ChecksumCRC32C)
+		in := NewInspector(s.Cluster)
+		replicas := in.readAllReplicas(s.lastBlock().ID)
+		in.Close()
+		require.NoError(s.t, corruptFirstChunk(replicas[0], true))
+		s.truncateInParityGroup()
+	})
 }
 
 func TestDataNodeRemainsWitnessAcrossCleanShutdown(t *testing.T) {
