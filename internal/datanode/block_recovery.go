@@ -105,7 +105,7 @@ func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
 	have := []protocol.Target{{Node: dn.ID(), Storage: made.Storage}}
 	others := slices.DeleteFunc(slices.Clone(cmd.Targets), func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID })
 	if need := min(int(cmd.Value)-1, len(others)); need > 0 {
-		copied := dn.copyRecoveredBlock(dn.ctx, made.Block, others, need)
+		copied := dn.copyRecoveredBlock(dn.ctx, made.Block, others, need, true)
 		if len(copied) < need {
 			return dfs.Errorf(dfs.Unavailable, "cannot replicate the truncated copy %s", b)
 		}
@@ -359,17 +359,25 @@ const replaceShortReplicasTimeout = 5 * time.Second
 func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, targets []protocol.Target) []protocol.Target {
 	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
 	defer cancel()
-	return dn.copyRecoveredBlock(ctx, b, targets, len(targets))
+	return dn.copyRecoveredBlock(ctx, b, targets, len(targets), false)
 }
 
 // copyRecoveredBlock copies b to the targets, and returns those that received it. Once need of them
-// have, it waits only briefly for the others.
-func (dn *DataNode) copyRecoveredBlock(ctx context.Context, b dfs.Block, targets []protocol.Target, need int) (replaced []protocol.Target) {
+// have, it waits only briefly for the others. With replaceFinalized, the copy also replaces a
+// finalized replica with an older generation stamp, such as an earlier attempt has left.
+func (dn *DataNode) copyRecoveredBlock(
+	ctx context.Context, b dfs.Block, targets []protocol.Target, need int, replaceFinalized bool,
+) (replaced []protocol.Target) {
 	if own, _ := dn.state.store.Get(b.ID); own.Block != b || own.Corrupt {
 		return nil
 	}
 	responses := callInParallel(ctx, len(targets), func(ctx context.Context, i int) (*struct{}, error) {
-		return nil, dn.transferReplica(ctx, b, &targets[i], "", nil)
+		err := dn.transferReplica(ctx, b, &targets[i], "", nil)
+		if replaceFinalized && errors.Is(err, errTargetHasReplica) {
+			// Only a transfer on behalf of a client does that.
+			err = dn.transferReplica(ctx, b, &targets[i], "redoubt-truncate", nil)
+		}
+		return nil, err
 	}, func(responses []response[struct{}]) bool {
 		hasFailed := func(r response[struct{}]) bool { return r.err != nil }
 		return len(slices.DeleteFunc(slices.Clone(responses), hasFailed)) >= need

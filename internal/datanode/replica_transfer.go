@@ -67,6 +67,9 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protoc
 	return dn.sendReplica(ctx, rep.Block, r, stage, to, clientName, limit)
 }
 
+// errTargetHasReplica means that the target of a transfer has a replica that it will not replace.
+var errTargetHasReplica = errors.New("the target has a replica")
+
 // sendReplica makes another DataNode store the bytes of r as a replica of b.
 func (dn *DataNode) sendReplica(
 	ctx context.Context, b dfs.Block, r blockSource, stage datatransfer.Stage, to *protocol.Target,
@@ -106,11 +109,13 @@ func (dn *DataNode) sendReplica(
 	if err != nil {
 		return errors.Join(serr, fmt.Errorf("datanode: copy of %v to %s: %w", b, transferAddr(&to.Node), err))
 	}
-	if resp.Status == datatransfer.StatusErrorChecksum {
-		dn.verifySuspectReplica(b.ID)
-	}
-	if resp.Err() == nil {
+	switch resp.Status {
+	case datatransfer.StatusSuccess:
 		dn.counters.BlocksCopied.Add(1)
+	case datatransfer.StatusErrorChecksum:
+		dn.verifySuspectReplica(b.ID)
+	case datatransfer.StatusErrorExists:
+		return fmt.Errorf("%w: %w", errTargetHasReplica, resp.Err())
 	}
 	return resp.Err()
 }

@@ -3,6 +3,7 @@ package simulate
 import (
 	"bytes"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
 	"redoubt/internal/test/simnet"
+	"redoubt/internal/wire/control"
 )
 
 // withDefaultTimers returns a cluster with the heartbeat interval and timeouts of a real one.
@@ -162,6 +164,28 @@ func TestSilentDataNodeDoesNotDelayTruncateInParityGroup(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Every DataNode has a replica from the first attempt, whose result the NameNode has rejected.
+func TestRetriedTruncateReplacesItsEarlierCopies(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.writeParityGroup(dfs.ChecksumCRC32C)
+		var results atomic.Int32
+		s.Observe(Observer{RecoveryResult: func(req *control.CommitSyncRequest) {
+			if results.Add(1) == 1 {
+				req.NewStamp-- // the NameNode rejects it as outdated
+			}
+		}})
+		s.data = s.data[:1000]
+		_, err := s.client.Truncate(s.ctx, "/f", 1000)
+		require.NoError(s.t, err)
+		time.Sleep(2 * time.Minute)
+		closed, err := s.client.IsFileClosed(s.ctx, "/f")
+		require.NoError(s.t, err)
+		require.True(s.t, closed)
+		require.EqualValues(s.t, 2, results.Load())
+		s.requireWrittenDataReadable()
+	})
 }
 
 func TestTruncateDoesNotCopyWrongBytesWithValidChecksums(t *testing.T) {
