@@ -309,6 +309,42 @@ func TestTruncateOfBlockInParityGroup(t *testing.T) {
 	})
 }
 
+// No DataNode reports a result here, as if it were full or could not reach the targets.
+func TestFailingTruncateInParityGroupTriesOtherWays(t *testing.T) {
+	for _, areOthersSilent := range []bool{false, true} {
+		runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {
+			blocks := r.putFileTwoBlocksAtATime("/r/f", kib, kib, kib, kib)
+			r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
+			r.simulateSeconds(60)
+			holder := r.nodesWithReplica(blocks[0])[0]
+			r.checkRedundancy = !areOthersSilent
+			for _, d := range r.nodes {
+				if areOthersSilent && d.id.UUID != holder {
+					r.killDataNode(d.id.UUID)
+				}
+			}
+			var primaries []string
+			var required []int64
+			r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
+				if c.Kind == protocol.CmdRecover {
+					primaries, required = append(primaries, d.id.UUID), append(required, c.Value)
+				}
+				return true
+			}
+			_, err := r.Truncate(ctx, asUser("root"), "/r/f", 100, "x")
+			require.NoError(t, err)
+			r.simulateSeconds(200)
+			if areOthersSilent {
+				require.Greater(t, len(primaries), 1, "the retries must not wait for a stale DataNode")
+				return
+			}
+			require.Equal(t, holder, primaries[0])
+			require.NotEqual(t, holder, primaries[1])
+			require.Equal(t, []int64{2, 2, 2, 2, 0}, required)
+		})
+	}
+}
+
 func TestTruncateOfMissingBlockInParityGroup(t *testing.T) {
 	for lost := 1; lost <= 2; lost++ {
 		runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {

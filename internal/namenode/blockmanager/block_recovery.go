@@ -173,7 +173,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	o := m.getOrCreateOpenBlock(b.ID, protocol.BlockMeta{GenStamp: b.GenStamp, Length: b.Length})
 	c := protocol.Command{Kind: protocol.CmdRecover, Block: b, RecoveryID: rec.ID, NewLength: rec.NewLength}
 	var candidates []recoveryMember
-	var parityHolder *storage
+	var reconstructor *storage
 	switch {
 	case b.ID.IsStriped():
 		candidates = setRecoveryTargets(&c, m.prepareStripedRecovery(&c))
@@ -182,8 +182,8 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		candidates = setRecoveryTargets(&c, storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
 		c.Sources = []protocol.BlockSource{{Block: rec.Source, Targets: c.Targets}}
 		_, c.Sum, _ = m.groups.ReconstructionSources(rec.Source.ID)
-		if parityHolder = m.findDegradedReadStorage(rec.Source.ID, candidates); parityHolder != nil {
-			candidates = append(candidates, recoveryMember{storage: parityHolder})
+		if reconstructor = m.chooseReconstructor(b, rec.Source.ID, candidates); reconstructor != nil {
+			candidates = append(candidates, recoveryMember{storage: reconstructor})
 		}
 	default:
 		candidates = prepareReplicatedRecovery(&c, m.collectRecoveryEvidence(rec.Block))
@@ -193,14 +193,16 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	}
 	m.withdrawRecoveryOffers(o, nil)
 	o.reconstructor = nil
+	o.recoveryAttempts++
 	// The previous primary may be unable to reach the others.
-	for _, x := range preferMembers(candidates, func(x recoveryMember) bool { return x.storage.node != o.primary }) {
+	isAlternative := func(x recoveryMember) bool { return x.storage.node != o.primary && !m.cluster.IsStale(x.storage.Node) }
+	for _, x := range preferMembers(candidates, isAlternative) {
 		switch {
-		case x.storage == parityHolder: // it acts only if the holders do not, so they get no copy
-			o.reconstructor = parityHolder.node
-			m.setTruncateCopyTargets(&c, x.storage.node, candidates)
+		case x.storage == reconstructor: // it acts only if the holders do not, so they get no copy
+			o.reconstructor = reconstructor.node
+			m.setTruncateCopyTargets(&c, o, x.storage.node, candidates)
 		case rec.Source.ID != 0:
-			m.setTruncateCopyTargets(&c, x.storage.node, nil)
+			m.setTruncateCopyTargets(&c, o, x.storage.node, nil)
 		}
 		c.Members.PrimaryIsWitness = x.hasRunSinceAllocation
 		m.scheduleCommand(x.storage.node, c)
@@ -210,14 +212,23 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	return true
 }
 
-// findDegradedReadStorage returns the storage whose DataNode can reconstruct a block from its parity
-// group. It returns nil if there is none, or if that DataNode is among the block's holders.
-func (m *Manager) findDegradedReadStorage(id dfs.BlockID, holders []recoveryMember) *storage {
-	v := m.groups.DegradedReadVolume(id)
-	if v == nil || slices.ContainsFunc(holders, func(x recoveryMember) bool { return x.storage.Node == v.Node }) {
+// chooseReconstructor returns a storage for block b, whose DataNode is not among the holders of the
+// source and would reconstruct that from its parity group. It returns nil if that is impossible.
+func (m *Manager) chooseReconstructor(b dfs.Block, source dfs.BlockID, holders []recoveryMember) *storage {
+	if m.groups.DegradedReadVolume(source) == nil {
 		return nil
 	}
-	return m.registry.storageOf(v)
+	f, _ := m.src.Block(b.ID)
+	p := m.newPlacement(b.Length, f.Policy)
+	for _, x := range holders {
+		p.exclude = append(p.exclude, x.storage.node)
+	}
+	for _, s := range p.chooseTargets(3) {
+		if !s.node.IsHadoop {
+			return s
+		}
+	}
+	return nil
 }
 
 // mustDeferRecoveryOffer reports whether n must leave a copy-on-truncate to another candidate for
@@ -322,9 +333,13 @@ func (m *Manager) prepareStripedRecovery(c *protocol.Command) (live []*storage) 
 	return live
 }
 
+// maxAttemptsToReplicateCopy is how often a copy-on-truncate insists on a second replica. If the
+// targets stay unreachable, the file is closed with one, and repair looks for other targets.
+const maxAttemptsToReplicateCopy = 4
+
 // setTruncateCopyTargets chooses the storages for the new block of the copy-on-truncate c, starting
 // with one on the primary DataNode.
-func (m *Manager) setTruncateCopyTargets(c *protocol.Command, primary *node, excluded []recoveryMember) {
+func (m *Manager) setTruncateCopyTargets(c *protocol.Command, o *openBlock, primary *node, excluded []recoveryMember) {
 	f, _ := m.src.Block(c.Block.ID)
 	want := int(f.Replication)
 	if dfs.ParityGroupSize(f.Policy) > 0 {
@@ -332,7 +347,8 @@ func (m *Manager) setTruncateCopyTargets(c *protocol.Command, primary *node, exc
 	}
 	// The copy replaces a block that parity protects, so it must survive a failure from the start.
 	// With a spare target, a silent one causes no delay.
-	if source, _ := m.src.Block(c.Sources[0].Block.ID); source.Group != 0 && want > 1 {
+	source, _ := m.src.Block(c.Sources[0].Block.ID)
+	if source.Group != 0 && want > 1 && o.recoveryAttempts <= maxAttemptsToReplicateCopy {
 		c.Value, want = 2, max(want, 3)
 	}
 	p := m.newPlacement(c.Block.Length, f.Policy)

@@ -41,8 +41,9 @@ type openBlock struct {
 	recoveryID dfs.GenStamp
 	candidates []*node // the DataNodes that the recovery is offered to, until one takes it
 	primary    *node   // the DataNode that took the last recovery
-	// reconstructor is the candidate for a copy-on-truncate that has only the parity of its source.
-	reconstructor *node
+	// reconstructor is the candidate for a copy-on-truncate that has no replica of its source.
+	reconstructor    *node
+	recoveryAttempts int // number of recoveries that this NameNode has offered
 }
 
 // RecordOpeningCall records the client call that has allocated a block or reopened it for an append.
