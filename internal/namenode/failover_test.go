@@ -87,6 +87,8 @@ func TestLaggingPeerDoesNotBecomeLeader(t *testing.T) {
 			})
 		}
 		callers.Wait()
+		// The lagging peer compares itself with the only peer that it reaches.
+		r.haCluster.waitForPeers(r.haCluster.followers()[1])
 		require.Regexp(t, `^it is 1\d{4} transactions behind$`, late.NotReadyReason(ctx))
 		require.ErrorContains(t, late.TransitionToActive(ctx), "did not become active")
 		require.Equal(t, dfs.HAActive, old.State())

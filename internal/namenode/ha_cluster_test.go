@@ -152,10 +152,13 @@ func (c *haTestCluster) close() {
 }
 
 // waitForFollowers waits until the followers have applied all of the leader's edits.
-func (c *haTestCluster) waitForFollowers() {
+func (c *haTestCluster) waitForFollowers() { c.waitForPeers(c.followers()...) }
+
+// waitForPeers waits until the peers have applied the leader's last transaction.
+func (c *haTestCluster) waitForPeers(peers ...*NameNode) {
 	last := c.r.LastTxID()
 	for range 10_000 {
-		if !slices.ContainsFunc(c.followers(), func(n *NameNode) bool { return n.LastTxID() < last }) {
+		if !slices.ContainsFunc(peers, func(n *NameNode) bool { return n.LastTxID() < last }) {
 			synctest.Wait()
 			return
 		}
