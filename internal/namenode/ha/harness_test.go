@@ -320,14 +320,14 @@ func (g *testGroup) waitForPeersToConverge() []string {
 	g.t.Helper()
 	var want []string
 	g.waitUntil("the same state everywhere", func() bool {
-		want = nil
+		isFirst := true
 		for _, m := range g.peers {
 			if m.node == nil {
 				continue
 			}
 			got := m.state.copyEntries()
-			if want == nil {
-				want = got
+			if isFirst {
+				want, isFirst = got, false
 			}
 			if !slices.Equal(want, got) {
 				return false
