@@ -404,7 +404,7 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 	// Add DataNodes for any missing replicas, if possible. The NameNode re-replicates only complete
 	// blocks, so a block that is often appended to would otherwise stay under-replicated.
 	for b.wantsReplacementDatanode() {
-		if _, err := b.addReplacementDatanode(0); err != nil {
+		if b.addReplacementDatanode() != nil {
 			break
 		}
 	}

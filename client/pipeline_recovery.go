@@ -245,10 +245,7 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 	if !b.wantsReplacementDatanode() {
 		return nil
 	}
-	var err error
-	for attempt, retry := 0, true; retry && b.settings.ctx.Err() == nil; attempt++ {
-		retry, err = b.addReplacementDatanode(attempt)
-	}
+	err := b.addReplacementDatanode()
 	if b.settings.ctx.Err() != nil {
 		return cmp.Or(err, b.settings.ctx.Err())
 	}
@@ -289,9 +286,30 @@ func (b *blockWriter) needsReplacementDatanode() bool {
 	return b.settings.replication >= 3 && (len(b.nodes) <= b.settings.replication/2 || b.settings.flushedOrAppended && len(b.nodes) < b.settings.replication)
 }
 
-// addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. Each
-// attempt uses another source. If the copy fails, it excludes a DataNode and asks for a retry.
-func (b *blockWriter) addReplacementDatanode(attempt int) (retry bool, err error) {
+// addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. It tries
+// until a copy succeeds, the NameNode has no other DataNode to offer, or no source responds.
+func (b *blockWriter) addReplacementDatanode() error {
+	silentSources := 0
+	for attempt := 0; ; attempt++ {
+		retry, err := b.tryReplacementDatanode(attempt)
+		if isSilentSourceError(err) {
+			silentSources++
+		}
+		if !retry || silentSources == len(b.nodes) || b.settings.ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// isSilentSourceError reports whether transferReplica has failed because its source is silent.
+func isSilentSourceError(err error) bool {
+	silent, ok := errors.AsType[*silentNodeError](err)
+	return ok && silent.index == 0
+}
+
+// tryReplacementDatanode makes one attempt to add a DataNode. Each attempt uses another source. If
+// the copy fails, it asks for a retry, and excludes the target unless the source is to blame.
+func (b *blockWriter) tryReplacementDatanode(attempt int) (retry bool, err error) {
 	existing := make([]*dfs.DataNodeInfo, len(b.nodes))
 	storages := make([]string, len(b.nodes))
 	for i, n := range b.nodes {
@@ -325,7 +343,7 @@ func (b *blockWriter) addReplacementDatanode(attempt int) (retry bool, err error
 			b.nodes = slices.Insert(b.nodes, min(i, len(b.nodes)), loc)
 		case isBrokenLinkError(err) && b.failed.hasAccused(b.nodes[from]):
 			b.nodes[from] = *b.failed.addBrokenLink(b.nodes[from], loc)
-		default:
+		case !isSilentSourceError(err):
 			b.failed.nodes = append(b.failed.nodes, loc.Node)
 		}
 		return err != nil, err

@@ -3,6 +3,7 @@ package simulate
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -301,6 +302,45 @@ func TestWriterDropsDataNodeThatReachesNoOther(t *testing.T) {
 			s.requireWrittenDataReadable()
 		})
 	}
+}
+
+// writeUnderReplicatedFile writes /f with one replica of two, so that an append adds a DataNode.
+func (f *recoveryFixture) writeUnderReplicatedFile() {
+	time.Sleep(time.Minute) // just after its start, the NameNode makes an append wait for replicas
+	f.data = []byte("redoubt")
+	require.NoError(f.t, f.client.WriteFile(f.ctx, "/f", f.data, client.CreateOptions{Replication: 1}))
+	_, err := f.client.SetReplication(f.ctx, "/f", 2)
+	require.NoError(f.t, err)
+}
+
+// Only one of the DataNodes that the writer could add responds, and none is stale yet.
+func TestAppendTriesAnotherDataNodeAfterSilentOne(t *testing.T) {
+	for survivor := range 3 {
+		runRecoveryTest(t, "", withDefaultTimers(4, 3), func(s *recoveryFixture) {
+			s.writeUnderReplicatedFile()
+			holder := s.pipeline()[0]
+			others := slices.DeleteFunc(slices.Clone(s.DataNodes), func(n *Node) bool { return n == holder })
+			for _, n := range slices.Concat(others[:survivor], others[survivor+1:]) {
+				s.Kill(n, simnet.Silent)
+			}
+			s.createOrAppendFile()
+			s.writeAndFlush(100)
+			require.ElementsMatch(s.t, []*Node{holder, others[survivor]}, s.pipeline())
+		})
+	}
+}
+
+// The writer must not wait for the silent source once for each DataNode that it could add.
+func TestAppendToSilentDataNodeFailsSoon(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(12, 3), func(s *recoveryFixture) {
+		s.writeUnderReplicatedFile()
+		s.Kill(s.pipeline()[0], simnet.Silent)
+		start := time.Now()
+		s.createOrAppendFile()
+		_, err := s.writer.Write([]byte("more"))
+		require.ErrorContains(s.t, err, "All datanodes")
+		require.Less(s.t, time.Since(start), time.Minute)
+	})
 }
 
 // The only replica would otherwise be on the DataNode that can copy it nowhere.
