@@ -287,15 +287,32 @@ func (b *blockWriter) needsReplacementDatanode() bool {
 }
 
 // addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. It tries
-// until a copy succeeds, the NameNode has no other DataNode to offer, or no source responds.
+// until a copy succeeds, the NameNode has no other DataNode to offer, or no source responds. Each
+// attempt uses another source.
+//
+// A failed copy does not show which end is at fault, so its target is excluded only during this
+// call. The next pipeline recovery may need it, after dropping the source.
 func (b *blockWriter) addReplacementDatanode() error {
-	silentSources := 0
-	for attempt := 0; ; attempt++ {
-		retry, err := b.tryReplacementDatanode(attempt)
-		if isSilentSourceError(err) {
-			silentSources++
+	var failedTargets []*dfs.DataNodeInfo
+	for attempt, silentSources := 0, 0; ; attempt++ {
+		target, position, token, err := b.fetchAdditionalDatanode(failedTargets)
+		if err != nil {
+			return err
 		}
-		if !retry || silentSources == len(b.nodes) || b.settings.ctx.Err() != nil {
+		source := &b.nodes[(max(position-1, 0)+attempt)%len(b.nodes)]
+		err = b.transferReplica(source, &target, token)
+		switch {
+		case err == nil:
+			b.nodes = slices.Insert(b.nodes, position, target)
+			return nil
+		case isSilentSourceError(err):
+			silentSources++
+		case isBrokenLinkError(err) && b.failed.hasAccused(*source):
+			*source = *b.failed.addBrokenLink(*source, target)
+		default:
+			failedTargets = append(failedTargets, target.Node)
+		}
+		if silentSources == len(b.nodes) || b.settings.ctx.Err() != nil {
 			return err
 		}
 	}
@@ -307,9 +324,9 @@ func isSilentSourceError(err error) bool {
 	return ok && silent.index == 0
 }
 
-// tryReplacementDatanode makes one attempt to add a DataNode. Each attempt uses another source. If
-// the copy fails, it asks for a retry, and excludes the target unless the source is to blame.
-func (b *blockWriter) tryReplacementDatanode(attempt int) (retry bool, err error) {
+// fetchAdditionalDatanode asks the NameNode for a DataNode that is neither failed nor excluded. It
+// also returns the DataNode's position in the pipeline, and a block token for the copy.
+func (b *blockWriter) fetchAdditionalDatanode(excluded []*dfs.DataNodeInfo) (_ dfs.ReplicaLoc, position int, _ *dfs.Token, _ error) {
 	existing := make([]*dfs.DataNodeInfo, len(b.nodes))
 	storages := make([]string, len(b.nodes))
 	for i, n := range b.nodes {
@@ -321,7 +338,7 @@ func (b *blockWriter) tryReplacementDatanode(attempt int) (retry bool, err error
 		Src:                  &b.settings.path,
 		Blk:                  hdfsconv.ExtendedBlockToProto(b.ref.PoolID, block),
 		Existings:            hdfsconv.DatanodeInfosToProto(existing),
-		Excludes:             hdfsconv.DatanodeInfosToProto(b.failed.nodes),
+		Excludes:             hdfsconv.DatanodeInfosToProto(slices.Concat(b.failed.nodes, excluded)),
 		NumAdditionalNodes:   new(uint32(1)),
 		ClientName:           &b.settings.c.holder,
 		ExistingStorageUuids: storages,
@@ -329,26 +346,15 @@ func (b *blockWriter) tryReplacementDatanode(attempt int) (retry bool, err error
 	}
 	var resp hdfspb.BlockResponse
 	if err := b.settings.c.names.callClientProtocol(b.settings.ctx, "getAdditionalDatanode", req, &resp); err != nil {
-		return false, err
+		return dfs.ReplicaLoc{}, 0, nil, err
 	}
 	located := hdfsconv.LocatedBlockFromProto(resp.Block)
 	for i, loc := range located.Locs {
-		if slices.ContainsFunc(existing, func(d *dfs.DataNodeInfo) bool { return d.UUID == loc.Node.UUID }) {
-			continue
+		if !slices.ContainsFunc(existing, func(d *dfs.DataNodeInfo) bool { return d.UUID == loc.Node.UUID }) {
+			return loc, min(i, len(b.nodes)), located.Token, nil
 		}
-		from := (max(i-1, 0) + attempt) % len(b.nodes)
-		err := b.transferReplica(&b.nodes[from], &loc, located.Token)
-		switch {
-		case err == nil:
-			b.nodes = slices.Insert(b.nodes, min(i, len(b.nodes)), loc)
-		case isBrokenLinkError(err) && b.failed.hasAccused(b.nodes[from]):
-			b.nodes[from] = *b.failed.addBrokenLink(b.nodes[from], loc)
-		case !isSilentSourceError(err):
-			b.failed.nodes = append(b.failed.nodes, loc.Node)
-		}
-		return err != nil, err
 	}
-	return false, &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable,
+	return dfs.ReplicaLoc{}, 0, nil, &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable,
 		Msg: "Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try."}
 }
 
