@@ -138,14 +138,12 @@ func hashCallID(call *protocol.CallID) uint64 {
 // cache.
 func (c *retryCache) indexHash(call *protocol.CallID) uint64 {
 	const shift = 64 - inode.SegmentBits
-	client, number := inode.HashBytes(c.seed, call.Client[:]), uint64(uint32(call.Call))
-	return inode.MixHashWords(
-		client^inode.MixC,
-		number>>4^inode.MixD,
-	)>>shift<<shift | inode.MixHashWords(
-		client^inode.MixE,
-		number^inode.MixA,
-	)<<inode.SegmentBits>>inode.SegmentBits
+	number := uint64(uint32(call.Call))
+	client := inode.HashBytes(c.seed, call.Client[:RetryKeyClientBytes])
+	digest := binary.LittleEndian.Uint64(call.Client[RetryKeyClientBytes:]) // differs for each path
+	segment := inode.MixHashWords(client^inode.MixC, number>>4^inode.MixD)
+	position := inode.MixHashWords(client^digest^inode.MixE, number^inode.MixA)
+	return segment>>shift<<shift | position<<inode.SegmentBits>>inode.SegmentBits
 }
 
 func (e *retryEntry) callID() protocol.CallID { return protocol.CallID{Client: e.client, Call: e.call} }
