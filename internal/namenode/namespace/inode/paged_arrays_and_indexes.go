@@ -389,7 +389,8 @@ func (t *NameTable) Remove(hash uint64, inodeSlot uint32) {
 			break
 		}
 		h := g.firstProbeIndex(uint32(e >> 32))
-		if (j-h+n)%n >= (j-i+n)%n {
+		// The unsigned distances wrap around, which orders them as distances modulo n would.
+		if uint(j-h) >= uint(j-i) {
 			g.slot[i], i = e, j
 		}
 	}
