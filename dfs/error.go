@@ -108,8 +108,7 @@ func Errorf(kind Kind, format string, args ...any) *Error {
 
 // ErrorKind returns the kind of the first *Error in err's chain, or Other if there is none.
 func ErrorKind(err error) Kind {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Kind
 	}
 	return Other
@@ -117,6 +116,6 @@ func ErrorKind(err error) Kind {
 
 // Is reports whether the first *Error in err's chain has the given kind.
 func Is(err error, kind Kind) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Kind == kind
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Kind == kind
 }
