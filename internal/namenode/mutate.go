@@ -173,9 +173,9 @@ func (n *NameNode) Propose(ctx context.Context, o op.Op) (any, error) {
 	begun := time.Now()
 	n.commits.beginEdit(begun)
 	result, _, err := n.journal.Propose(context.WithoutCancel(ctx), rec)
-	ended := time.Now()
-	n.commits.endEdit(ended)
-	n.commitTimes.observe(ended.Sub(begun))
+	took := time.Since(begun)
+	n.commits.endEdit(begun.Add(took))
+	n.commitTimes.observe(took)
 	*buf = rec
 	if cap(rec) <= maxPooledRecordSize {
 		n.recordPool.Put(buf)
