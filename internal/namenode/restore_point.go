@@ -54,7 +54,7 @@ func (n *NameNode) Rollback(ctx context.Context, c *protocol.Caller, req *contro
 	if err != nil || req.DryRun {
 		return reply, err
 	}
-	o := &op.DirSnapshot{Action: op.SnapshotRollback, Flags: op.SnapshotInHistoryWindow, Name: reply.Point.Name}
+	o := &op.DirSnapshot{Action: op.SnapshotRollback, Name: reply.Point.Name}
 	n.rollbackTarget.Store(&o.Name)
 	defer n.rollbackTarget.Store(nil)
 	var d *op.SnapshotResult

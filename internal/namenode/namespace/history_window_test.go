@@ -228,7 +228,7 @@ func TestRollbackRestoresQuotas(t *testing.T) {
 	c := x.collectUndoRecords(t, dfs.TxID(first), x.time)
 	back := func(name, undo string) (names, ssd int64) {
 		x.mustApply(
-			&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, NewName: undo, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow},
+			&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: name, NewName: undo, Flags: op.SnapshotPoint},
 		)
 		require.NoError(t, x.s.CheckInvariants())
 		l := x.s.history.currentQuotas(uint64(a))

@@ -91,8 +91,7 @@ func (s *State) applyRestorePointOp(o *op.DirSnapshot, snapshot *snapshotEntry, 
 func (s *State) rollBackTree(o *op.DirSnapshot, target *snapshotEntry, r *op.SnapshotResult) {
 	undo := s.history.createRestorePoint(o, o.NewName)
 	r.Number, r.Name = undo.number, undo.name
-	b := rollback{s: s, target: target, deleted: &r.DeleteResult, result: new(op.RollbackResult),
-		withQuotas: o.Flags&op.SnapshotInHistoryWindow != 0}
+	b := rollback{s: s, target: target, deleted: &r.DeleteResult, result: new(op.RollbackResult)}
 	b.run()
 	if s.history.snap.window.startTxID != 0 {
 		s.history.recordRollback(o.Time)

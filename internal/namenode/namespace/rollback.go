@@ -38,8 +38,6 @@ type rollback struct {
 	target  *snapshotEntry
 	deleted *op.DeleteResult
 	result  *op.RollbackResult
-	// withQuotas is set if the rollback restores directory quotas; older versions did not.
-	withQuotas bool
 }
 
 // validateRollbackOp rejects a rollback that would delete a directory with snapshots or run out of

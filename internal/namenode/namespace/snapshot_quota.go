@@ -17,7 +17,7 @@ import (
 func (r *rollback) quotasAtRestorePoint(ids []uint64) map[uint64]dirQuotas {
 	was := map[uint64]dirQuotas{}
 	for _, id := range ids {
-		if r.withQuotas && r.s.tree.InodeAt(r.s.tree.SlotByID(id)).IsDir() {
+		if r.s.tree.InodeAt(r.s.tree.SlotByID(id)).IsDir() {
 			was[id] = r.s.history.quotasAtSnapshot(id, r.target)
 		}
 	}

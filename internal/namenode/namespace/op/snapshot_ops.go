@@ -18,8 +18,7 @@ const (
 	SnapshotCaptureOpenFiles uint8 = 2 // the new snapshot freezes the length of open files
 	SnapshotPoint            uint8 = 4 // the op is on a restore point, not a directory snapshot
 	// SnapshotInHistoryWindow puts a new restore point into the history window, the period within
-	// which the tree can be rolled back to any transaction. On a rollback, it makes the op restore
-	// quotas too.
+	// which the tree can be rolled back to any transaction.
 	SnapshotInHistoryWindow uint8 = 8
 )
 
