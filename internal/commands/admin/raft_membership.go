@@ -106,7 +106,7 @@ func addRaftMember(ctx context.Context, h *haSession, nodes []haNode) error {
 		}
 		if !requested {
 			// Ask the NameNode to rejoin the Raft group, in case it was removed while running.
-			// Older versions lack this RPC and join at startup.
+			// One that is still starting cannot respond, but joins by itself.
 			_, err := cli.CallNameNode(h.Env, nodes[0].addr, func(c *control.AdminClient) (struct{}, error) {
 				return struct{}{}, c.RejoinRaftGroup(ctx)
 			})

@@ -48,8 +48,8 @@ func (re *Reconstructor) hashLocalReplica(ctx context.Context, b dfs.Block) (pro
 	return re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: b}, &protocol.Target{Node: re.node.ID()}, true)
 }
 
-// fetchDigest returns the digest of the replica on a DataNode. If that DataNode runs Hadoop or an
-// older release, or times out, fetchDigest reads the replica over the network.
+// fetchDigest returns the digest of the replica on a DataNode. If that DataNode runs Hadoop or
+// times out, fetchDigest reads the replica over the network.
 func (re *Reconstructor) fetchDigest(ctx context.Context, b dfs.Block, location *protocol.Target) (protocol.BlockDigest, error) {
 	if location.Node.UUID != re.node.ID().UUID {
 		ref := datatransfer.BlockRef{PoolID: re.pool, Block: b, Token: re.node.Token(b.ID, control.ChainModes)}

@@ -3,7 +3,7 @@ package control
 import "redoubt/dfs"
 
 // DataSecurity holds the data transfer security settings that a NameNode and its DataNodes must
-// share. Older releases don't send it, and are treated as having all these settings off.
+// share.
 type DataSecurity struct {
 	BlockTokens bool // whether block tokens are on (dfs.block.access.token.enable)
 	Encrypt     bool // whether transfers are encrypted (dfs.encrypt.data.transfer)
