@@ -104,7 +104,7 @@ func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
 	dn.reportReplicaEvent(protocol.EventReceived, made.Block, made.Storage)
 	have := []protocol.Target{{Node: dn.ID(), Storage: made.Storage}}
 	others := slices.DeleteFunc(slices.Clone(cmd.Targets), func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID })
-	if need := min(int(cmd.Value)-1, len(others)); need > 0 {
+	if need := min(cmd.MinReplicas-1, len(others)); need > 0 {
 		copied := dn.copyRecoveredBlock(dn.ctx, made.Block, others, need, true)
 		if len(copied) < need {
 			return dfs.Errorf(dfs.Unavailable, "cannot replicate the truncated copy %s", b)

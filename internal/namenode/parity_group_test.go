@@ -324,10 +324,10 @@ func TestFailingTruncateInParityGroupTriesOtherWays(t *testing.T) {
 				}
 			}
 			var primaries []string
-			var required []int64
+			var required []int
 			r.intercept = func(d *fakeDataNode, c protocol.Command) bool {
 				if c.Kind == protocol.CmdRecover {
-					primaries, required = append(primaries, d.id.UUID), append(required, c.Value)
+					primaries, required = append(primaries, d.id.UUID), append(required, c.MinReplicas)
 				}
 				return true
 			}
@@ -340,7 +340,7 @@ func TestFailingTruncateInParityGroupTriesOtherWays(t *testing.T) {
 			}
 			require.Equal(t, holder, primaries[0])
 			require.NotEqual(t, holder, primaries[1])
-			require.Equal(t, []int64{2, 2, 2, 2, 0}, required)
+			require.Equal(t, []int{2, 2, 2, 2, 0}, required)
 		})
 	}
 }

@@ -47,9 +47,7 @@ type Command struct {
 	Targets    []Target
 	RecoveryID dfs.GenStamp
 	NewLength  int64 // new block length if the recovery is for a truncate; otherwise -1
-	// Value is the limit of CmdBandwidth. For a copy-on-truncate, it is the number of replicas that
-	// the new block needs before it is committed, as far as there are Targets.
-	Value int64
+	Value      int64 // the limit of CmdBandwidth
 	// Sources lists the blocks to read for CmdReconstruct and CmdScrubGroup. For CmdRecover, a
 	// source requests a copy-on-truncate: Block is created from the source's first NewLength bytes.
 	// A DataNode that is not among the source's locations reconstructs it from its parity group.
@@ -67,6 +65,9 @@ type Command struct {
 	ID uint64
 	// Members is set for the CmdRecover of a replicated block.
 	Members RecoveryMembers
+	// MinReplicas is the number of replicas that the new block of a copy-on-truncate needs before it
+	// is committed, as far as there are Targets. With 0, the other copies are optional.
+	MinReplicas int
 }
 
 // RecoveryMembers describes, for the primary DataNode of a block recovery, the state of the

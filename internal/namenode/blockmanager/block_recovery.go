@@ -345,11 +345,11 @@ func (m *Manager) setTruncateCopyTargets(c *protocol.Command, o *openBlock, prim
 	if dfs.ParityGroupSize(f.Policy) > 0 {
 		want = 2 // a RAID-5 block has two replicas until parity protects it
 	}
-	// The copy replaces a block that parity protects, so it must survive a failure from the start.
-	// With a spare target, a silent one causes no delay.
+	// A source in a parity group may be deleted once the copy is committed, so the copy must survive
+	// a failure from the start. With a spare target, a silent one causes no delay.
 	source, _ := m.src.Block(c.Sources[0].Block.ID)
 	if source.Group != 0 && want > 1 && o.recoveryAttempts <= maxAttemptsToReplicateCopy {
-		c.Value, want = 2, max(want, 3)
+		c.MinReplicas, want = 2, max(want, 3)
 	}
 	p := m.newPlacement(c.Block.Length, f.Policy)
 	p.writer, p.exclude = primary, []*node{primary}
