@@ -287,41 +287,54 @@ func (b *blockWriter) needsReplacementDatanode() bool {
 }
 
 // addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. It tries
-// until a copy succeeds, the NameNode has no other DataNode to offer, or no source responds. Each
-// attempt uses another source.
+// until a copy succeeds, or no source or no target is left. Each attempt uses another source.
 //
-// A failed copy does not show which end is at fault, so its target is excluded only during this
+// A failed copy rarely shows which end is at fault, so its target is excluded only during this
 // call. The next pipeline recovery may need it, after dropping the source.
-func (b *blockWriter) addReplacementDatanode() error {
+func (b *blockWriter) addReplacementDatanode() (err error) {
+	var sources []*dfs.ReplicaLoc
+	for i := range b.nodes {
+		sources = append(sources, &b.nodes[i])
+	}
 	var failedTargets []*dfs.DataNodeInfo
-	for attempt, silentSources := 0, 0; ; attempt++ {
-		target, position, token, err := b.fetchAdditionalDatanode(failedTargets)
-		if err != nil {
-			return err
+	brokenLinks := map[*dfs.ReplicaLoc]int{}
+	for attempt := 0; len(sources) > 0 && b.settings.ctx.Err() == nil; attempt++ {
+		target, position, token, fetchErr := b.fetchAdditionalDatanode(failedTargets)
+		if fetchErr != nil {
+			return fetchErr
 		}
-		source := &b.nodes[(max(position-1, 0)+attempt)%len(b.nodes)]
+		from := (max(position-1, 0) + attempt) % len(sources)
+		source := sources[from]
 		err = b.transferReplica(source, &target, token)
 		switch {
 		case err == nil:
 			b.nodes = slices.Insert(b.nodes, position, target)
 			return nil
-		case isSilentSourceError(err):
-			silentSources++
 		case isBrokenLinkError(err) && b.failed.hasAccused(*source):
 			*source = *b.failed.addBrokenLink(*source, target)
+		case isUnreachableSourceError(err) || isBrokenLinkError(err) && brokenLinks[source] > 0:
+			sources = slices.Delete(sources, from, from+1)
 		default:
 			failedTargets = append(failedTargets, target.Node)
-		}
-		if silentSources == len(b.nodes) || b.settings.ctx.Err() != nil {
-			return err
+			if isBrokenLinkError(err) {
+				brokenLinks[source]++
+			}
 		}
 	}
+	return cmp.Or(err, b.settings.ctx.Err())
 }
 
-// isSilentSourceError reports whether transferReplica has failed because its source is silent.
-func isSilentSourceError(err error) bool {
-	silent, ok := errors.AsType[*silentNodeError](err)
-	return ok && silent.index == 0
+// dialSourceError is the error of a copy whose source has not accepted the client's connection.
+type dialSourceError struct{ error }
+
+func (e dialSourceError) Unwrap() error { return e.error }
+
+// isUnreachableSourceError reports whether transferReplica has failed because its source is down.
+func isUnreachableSourceError(err error) bool {
+	if silent, ok := errors.AsType[*silentNodeError](err); ok {
+		return silent.index == 0
+	}
+	return errors.As(err, new(dialSourceError))
 }
 
 // fetchAdditionalDatanode asks the NameNode for a DataNode that is neither failed nor excluded. It
@@ -367,7 +380,7 @@ func (b *blockWriter) transferReplica(src, target *dfs.ReplicaLoc, copyToken *df
 	defer w.stop()
 	conn, err := b.settings.c.dialDatanode(w.ctx, &src.Node.DataNodeID, copyToken)
 	if err != nil {
-		return w.explain(err)
+		return w.explain(dialSourceError{err})
 	}
 	defer conn.CloseAndReleaseBuffer()
 	defer context.AfterFunc(w.ctx, func() { _ = conn.Close() })()

@@ -330,6 +330,21 @@ func TestAppendTriesAnotherDataNodeAfterSilentOne(t *testing.T) {
 	}
 }
 
+// The writer must not wait for the broken link once for each DataNode that it could add.
+func TestAppendToDataNodeThatReachesNoOtherEndsSoon(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(12, 3), func(s *recoveryFixture) {
+		s.writeUnderReplicatedFile()
+		holder := s.pipeline()[0]
+		for _, n := range s.DataNodes {
+			s.Net.SetPartitioned(holder.IP, n.IP, n != holder)
+		}
+		start := time.Now()
+		s.createOrAppendFile()
+		s.writeAndFlush(100)
+		require.Less(s.t, time.Since(start), 30*time.Second)
+	})
+}
+
 // The writer must not wait for the silent source once for each DataNode that it could add.
 func TestAppendToSilentDataNodeFailsSoon(t *testing.T) {
 	runRecoveryTest(t, "", withDefaultTimers(12, 3), func(s *recoveryFixture) {
