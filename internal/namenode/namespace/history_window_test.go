@@ -208,6 +208,19 @@ func TestHistoryKeepsOpenFilesOfDeletedDirs(t *testing.T) {
 	}
 }
 
+func TestRollbackKeepsUnchangedStorageTypeQuota(t *testing.T) {
+	x := &historyWindowTest{snapshotModelTest: snapshotModelTest{testNamespace: newTestNamespace(t)}}
+	x.mkdir("/a")
+	a := x.inodeID("/a")
+	x.mustApply(&op.SetAttr{Target: a, Mask: op.AttrTypeQuota, DSQuota: 1 << 30, QuotaType: uint8(dfs.StorageSSD)})
+	before := x.s.history.currentQuotas(uint64(a))
+	point := x.createAutoRestorePoint()
+	x.mkdir("/a/b")
+	x.mustApply(&op.DirSnapshot{Action: op.SnapshotRollback, Dir: dfs.RootInodeID, Name: point, NewName: "undo", Flags: op.SnapshotPoint})
+	require.Equal(t, before, x.s.history.currentQuotas(uint64(a)))
+	require.NoError(t, x.s.CheckInvariants())
+}
+
 // A rollback restores the quotas of the target transaction or restore point. Undoing the rollback
 // restores the newer quotas.
 func TestRollbackRestoresQuotas(t *testing.T) {

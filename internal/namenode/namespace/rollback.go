@@ -96,9 +96,9 @@ func (s *State) rejectRollbackDuringRecovery(slot uint32, snapshot *snapshotEntr
 }
 
 func (r *rollback) run() {
-	types := r.s.tree.SuspendStorageTypeQuotas()
 	ids := r.inodesChangedSinceRestorePoint()
-	oldQuotas := r.quotasAtRestorePoint(ids)
+	oldQuotas := r.quotasAtRestorePoint(ids) // before the suspension hides the unchanged ones
+	types := r.s.tree.SuspendStorageTypeQuotas()
 	for _, id := range ids {
 		i := r.s.tree.SlotByID(id)
 		r.s.history.saveInodeVersion(i)
