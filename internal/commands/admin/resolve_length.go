@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"redoubt/client"
 	"redoubt/dfs"
@@ -33,7 +36,8 @@ func resolveLength(ctx context.Context, e *cli.Env, opts map[string]string) int 
 }
 
 // resolveUnprovenBlocks restores or discards the extra bytes of each unproven block of a file, and
-// then accepts the block's length.
+// then accepts the block's length. That deletes the replicas that return later, so without discard
+// it is left undone while a DataNode is down.
 func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, discard bool) error {
 	path, err := a.resolvePath(typed)
 	if err != nil {
@@ -45,11 +49,20 @@ func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, 
 	if err != nil {
 		return err
 	}
+	var silent []string
+	if !discard && len(blocks) > 0 {
+		if silent, err = a.listSilentDataNodes(ctx); err != nil {
+			return err
+		}
+	}
 	for _, b := range blocks {
 		if !discard {
 			if err := a.restoreLongerReplica(ctx, path, &b); err != nil {
 				return err
 			}
+		}
+		if len(silent) > 0 {
+			continue
 		}
 		_, err := callActiveNameNode(a, func(c *control.AdminClient) (struct{}, error) {
 			return struct{}{}, c.AcceptBlockLength(ctx, b.ID)
@@ -58,8 +71,38 @@ func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, 
 			return err
 		}
 	}
+	if len(silent) > 0 {
+		fmt.Fprintf(a.out, "The length of %s stays unproven, because a DataNode that is down may have more "+
+			"bytes: %s. To accept the length, give %s.\n", typed, strings.Join(silent, ", "), discardFlag)
+		return nil
+	}
 	fmt.Fprintf(a.out, "The length of %s is final.\n", typed)
 	return nil
+}
+
+// maxHeartbeatLag is how far a DataNode's last heartbeat may lag behind the latest one of any
+// DataNode before it counts as silent. It is the default interval after which it is stale.
+const maxHeartbeatLag = 30 * time.Second
+
+// listSilentDataNodes returns the addresses of the DataNodes that are dead or silent.
+func (a *adminSession) listSilentDataNodes(ctx context.Context) (addrs []string, err error) {
+	dead, err := a.c.Admin().DataNodeReport(ctx, dfs.ReportDead)
+	if err != nil {
+		return nil, err
+	}
+	live, err := a.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
+	if err != nil {
+		return nil, err
+	}
+	var latest int64
+	for _, n := range live {
+		latest = max(latest, n.LastUpdate)
+	}
+	isPunctual := func(n dfs.DataNodeInfo) bool { return latest-n.LastUpdate <= maxHeartbeatLag.Milliseconds() }
+	for _, n := range append(dead, slices.DeleteFunc(live, isPunctual)...) {
+		addrs = append(addrs, n.TransferAddr())
+	}
+	return addrs, nil
 }
 
 // restoreLongerReplica appends the extra bytes of a block's longest replica to its file. If the

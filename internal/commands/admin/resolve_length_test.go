@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
+	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
@@ -78,4 +79,54 @@ func TestResolveLengthRestoresFlushedBytes(t *testing.T) {
 	require.Equal(t, "later", read("/changed"))
 	require.Equal(t, "flushed", read("/changed."+changed[0].ID.String()))
 	require.Empty(t, read("/discarded"))
+}
+
+// One of two DataNodes returns with more bytes. The other may have still more.
+func TestResolveLengthKeepsReplicaOfDeadDataNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits until DataNodes are dead")
+	}
+	t.Parallel()
+	c := minicluster.Start(t, minicluster.Config{Datanodes: 2, NameNode: func(cfg *namenode.Config) {
+		cfg.Blocks.Liveness = blockmanager.Liveness{Heartbeat: time.Second, Recheck: time.Second, Stale: 8 * time.Second}
+		cfg.Leases.Retry = 100 * time.Millisecond
+	}})
+	ctx, fs := t.Context(), c.Client()
+	debug := func(args ...string) (int, string) {
+		var out strings.Builder
+		code := Debug(ctx, &cli.Env{Stdout: &out, Stderr: &out, User: c.User()}, append([]string{"-fs", c.URI()}, args...))
+		return code, out.String()
+	}
+	listUnproven := func() []protocol.UnprovenBlock {
+		list, _ := c.NameNode().ListUnprovenBlocks(&protocol.Caller{User: c.User()}, "/f")
+		return list
+	}
+	w, err := fs.Create(ctx, "/f", client.CreateOptions{Replication: 2})
+	require.NoError(t, err)
+	_, err = io.WriteString(w, "flushed")
+	require.NoError(t, err)
+	require.NoError(t, w.Flush())
+	require.NoError(t, w.Abort())
+	c.DataNodeHandle(0).Kill()
+	c.DataNodeHandle(1).Kill()
+	require.Eventually(t, func() bool {
+		dead, _ := fs.Admin().DataNodeReport(ctx, dfs.ReportDead)
+		if len(dead) < 2 {
+			return false
+		}
+		code, _ := debug("forceRecoverLease", "-path", "/f")
+		return code == 0
+	}, time.Minute, 50*time.Millisecond)
+
+	require.NoError(t, c.DataNodeHandle(0).Restart(ctx))
+	require.Eventually(t, func() bool { return len(listUnproven()[0].Longer) > 0 }, time.Minute, 10*time.Millisecond)
+	code, says := debug("resolveLength", "-path", "/f")
+	require.Zero(t, code, says)
+	require.Contains(t, says, "Restored bytes 0 to 6")
+	require.Contains(t, says, "stays unproven")
+	require.Len(t, listUnproven(), 1)
+
+	code, says = debug("resolveLength", "-path", "/f", "-discard")
+	require.Zero(t, code, says)
+	require.Empty(t, listUnproven())
 }
