@@ -276,7 +276,7 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 //	client                   reconnects to A and B; their replicas get 9
 //	UpdatePipeline           the block has 9; C's replica with 7 is stale
 func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error {
-	if err := checkPipelineLength(len(req.Nodes)); err != nil {
+	if err := checkPipeline(req.Nodes, req.Storages); err != nil {
 		return err
 	}
 	r, err := n.beginRequest(c)

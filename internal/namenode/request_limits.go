@@ -46,6 +46,22 @@ func checkPipelineLength(length int) error {
 	return checkListLength("DataNodes in its pipeline", length, dfs.MaxReplication)
 }
 
+// maxPipelineIDLength is the limit in bytes for a UUID, address or storage ID in a pipeline.
+const maxPipelineIDLength = 128
+
+// checkPipeline returns an error if a pipeline, which is logged and kept, is too large.
+func checkPipeline(nodes []dfs.DataNodeID, storages []string) error {
+	longest := 0
+	for _, id := range nodes {
+		longest = max(longest, len(id.UUID), len(id.TransferAddr()))
+	}
+	for _, id := range storages {
+		longest = max(longest, len(id))
+	}
+	return cmp.Or(checkPipelineLength(len(nodes)),
+		checkListLength("bytes in an ID or address of its pipeline", longest, maxPipelineIDLength))
+}
+
 // checkPrincipalNames returns an error if an edit assigns a user or group name that is too long.
 func checkPrincipalNames(o op.Op) (err error) {
 	switch o := o.(type) {

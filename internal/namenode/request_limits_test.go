@@ -36,6 +36,9 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 		Path: "/open", Holder: "writer", Favored: make([]string, dfs.MaxReplication+1),
 	})
 	errs["pipeline"] = r.UpdatePipeline(ctx, root, &protocol.UpdatePipelineRequest{Nodes: nodes})
+	errs["UUID"] = r.UpdatePipeline(ctx, root, &protocol.UpdatePipelineRequest{Nodes: []dfs.DataNodeID{{UUID: long}}})
+	errs["address"] = r.UpdatePipeline(ctx, root, &protocol.UpdatePipelineRequest{Nodes: []dfs.DataNodeID{{IP: long}}})
+	errs["storage"] = r.UpdatePipeline(ctx, root, &protocol.UpdatePipelineRequest{Storages: []string{long}})
 	_, errs["existing"] = r.AdditionalDatanode(ctx, root,
 		&protocol.AdditionalDatanodeRequest{Existing: nodes})
 	errs["any edit"] = r.SetClusterSetting(ctx, "test", "key", strings.Repeat("x", maxEditSize))
