@@ -5,7 +5,9 @@ import (
 	"crypto/md5"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/datatransfer"
@@ -45,8 +47,9 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 		return nil, &dfs.Error{Op: "checksum", Path: path, Kind: dfs.Other, Msg: "Fail to get checksum, since file " + path + " is under construction."}
 	}
 	results := make([]*datatransfer.ChecksumResult, len(located.Blocks))
+	silentNodes := map[string]bool{}
 	for i := range located.Blocks {
-		if results[i], err = c.fetchBlockChecksum(ctx, path, &located.Blocks[i], located.ECPolicy, kind); err != nil {
+		if results[i], err = c.fetchBlockChecksum(ctx, path, &located.Blocks[i], located.ECPolicy, kind, silentNodes); err != nil {
 			return nil, err
 		}
 		if r, first := results[i], results[0]; r.BytesPerCRC != first.BytesPerCRC || r.Type != first.Type {
@@ -71,20 +74,25 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 // fetchBlockChecksum returns a block's checksum from the first DataNode that provides it. For an
 // erasure-coded block group, that one DataNode computes the checksum of the whole group, and
 // reconstructs the internal blocks that the request leaves out.
+//
+// It avoids the DataNodes whose UUIDs are in silentNodes, and adds those that it finds silent.
 func (c *Client) fetchBlockChecksum(
 	ctx context.Context,
 	path string,
 	b *dfs.LocatedBlock,
 	ec *dfs.ECPolicy,
 	kind datatransfer.ChecksumKind,
+	silentNodes map[string]bool,
 ) (*datatransfer.ChecksumResult, error) {
 	var last error
 	if ec != nil {
-		for _, uuid := range listLaggingNodes(b.Locs) {
+		for _, uuid := range append(slices.Sorted(maps.Keys(silentNodes)), listLaggingNodes(b.Locs)...) {
 			if rest := omitLocation(b, uuid); len(rest.Locs) >= ec.RequiredBlocks(b.Length) {
 				b = rest
 			}
 		}
+	} else if i := slices.IndexFunc(b.Locs, func(l dfs.ReplicaLoc) bool { return !silentNodes[l.Node.UUID] }); i > 0 {
+		b.Locs = slices.Concat(b.Locs[i:], b.Locs[:i])
 	}
 	for i := 0; i < len(b.Locs); i++ {
 		nodes := listNodeIDs(b.Locs[i])
@@ -98,7 +106,11 @@ func (c *Client) fetchBlockChecksum(
 			return result, nil
 		}
 		var silent int
-		if silent, last = w.blame(-1, err); ec != nil && silent >= 0 {
+		if silent, last = w.blame(-1, err); silent < 0 {
+			continue
+		}
+		silentNodes[nodes[silent].UUID] = true
+		if ec != nil {
 			b, i = omitLocation(b, nodes[silent].UUID), -1
 		}
 	}
