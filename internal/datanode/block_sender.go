@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -162,6 +163,7 @@ type blockSender struct {
 	c          *datatransfer.Conn
 	slot       *netlimit.Slot
 	limit      *throttle.Rate // bandwidth limit; nil means unthrottled
+	timeout    time.Duration  // time limit of each write; 0 means Timeouts.Write
 	started    bool           // true once any part of the response has been sent
 	forClient  bool           // the reader is a client, not a DataNode
 	background bool           // background transfers yield to client traffic
@@ -277,7 +279,7 @@ func (s *blockSender) flush(b []byte) error {
 		now = time.Now()
 		s.lastWrite = now
 	}
-	if err := s.c.Net.SetWriteDeadline(now.Add(s.dn.cfg.Timeouts.Write)); err != nil {
+	if err := s.c.Net.SetWriteDeadline(now.Add(cmp.Or(s.timeout, s.dn.cfg.Timeouts.Write))); err != nil {
 		return err
 	}
 	s.slot.DeferEviction(readerStallTimeout)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"redoubt/blockstore"
@@ -67,6 +68,13 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protoc
 	return dn.sendReplica(ctx, rep.Block, r, stage, to, clientName, limit)
 }
 
+// A copy fails if its target accepts no data for copyStallTimeout, so that the NameNode can choose
+// other DataNodes. Before it responds, the target gets more time to sync the replica.
+const (
+	copyStallTimeout  = 20 * time.Second
+	minTargetSyncRate = 512 << 10 // bytes per second
+)
+
 // errTargetHasReplica means that the target of a transfer has a replica that it will not replace.
 var errTargetHasReplica = errors.New("the target has a replica")
 
@@ -92,18 +100,24 @@ func (dn *DataNode) sendReplica(
 		Checksum:    datatransfer.Checksum{Type: typ, BytesPer: uint32(per)},
 		StorageType: to.Type, StorageID: to.Storage,
 	}
-	if err := nc.SetDeadline(time.Now().Add(dn.cfg.Timeouts.Write)); err != nil {
+	timeout := min(copyStallTimeout, dn.cfg.Timeouts.Write)
+	if err := nc.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
 	if err := c.SendRequest(q); err != nil {
 		return err
 	}
-	out := blockSender{dn: dn, c: c, limit: limit}
+	out := blockSender{dn: dn, c: c, limit: limit, timeout: timeout}
 	sent, serr := out.sendBlock(nil, r, q.Checksum)
 	dn.counters.CopiedBytes.Add(int64(sent))
 	if own := new(dfs.Error); errors.As(serr, &own) { // the local read failed, so don't wait for the target's response
 		return serr
 	}
+	if e, ok := errors.AsType[net.Error](serr); ok && e.Timeout() {
+		return fmt.Errorf("datanode: copy of %v to %s: %w", b, transferAddr(&to.Node), serr)
+	}
+	syncTime := time.Duration(b.Length/minTargetSyncRate) * time.Second
+	_ = nc.SetReadDeadline(time.Now().Add(timeout + syncTime)) // on a closed connection, the read fails too
 	// A target that rejects the copy responds with the reason and closes the connection.
 	resp, err := c.ReadResponse()
 	if err != nil {
