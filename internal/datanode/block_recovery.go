@@ -265,6 +265,9 @@ func (dn *DataNode) recoverReplicas(
 	if i := slices.IndexFunc(r.errs, func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }); i >= 0 {
 		return r.errs[i] // a recovery with a higher ID has begun
 	}
+	if len(r.found)+r.evidence.Empty < cmd.MinReplicas {
+		return errors.Join(append([]error{errors.New("this DataNode reaches no other member of the pipeline")}, r.errs...)...)
+	}
 	short, err := r.updateReplicas(ctx, commit)
 	if err != nil {
 		return err

@@ -65,8 +65,8 @@ type Command struct {
 	ID uint64
 	// Members is set for the CmdRecover of a replicated block.
 	Members RecoveryMembers
-	// MinReplicas is the number of replicas that the new block of a copy-on-truncate needs before it
-	// is committed, as far as there are Targets. With 0, the other copies are optional.
+	// MinReplicas is set if a CmdRecover must fail rather than leave the block on the primary
+	// DataNode alone. That many Targets must respond or, for a copy-on-truncate, receive the copy.
 	MinReplicas int
 }
 

@@ -187,6 +187,11 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		}
 	default:
 		candidates = prepareReplicatedRecovery(&c, m.collectRecoveryEvidence(rec.Block))
+		// If two other DataNodes do not respond, the primary is the more likely one to be at fault.
+		// Its replica could never be copied, so the first attempt leaves the block to the second.
+		if o.recoveryAttempts == 0 && m.countResponsiveTargets(c.Targets) > 2 {
+			c.MinReplicas = 2
+		}
 	}
 	if len(candidates) == 0 {
 		return false
@@ -210,6 +215,16 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	}
 	m.setRecoveryID(o, rec.ID)
 	return true
+}
+
+// countResponsiveTargets returns the number of targets whose DataNodes are not stale.
+func (m *Manager) countResponsiveTargets(targets []protocol.Target) (count int) {
+	for _, t := range targets {
+		if n := m.registry.lookupNode(t.Node); n != nil && !m.cluster.IsStale(&n.Node) {
+			count++
+		}
+	}
+	return count
 }
 
 // chooseReconstructor returns a storage for block b, whose DataNode is not among the holders of the
