@@ -113,6 +113,55 @@ func TestSilentDataNodeDoesNotDelayRecovery(t *testing.T) {
 	}
 }
 
+// Whichever DataNode becomes the primary, the block must not end up on the isolated one alone.
+func TestRecoveryLeavesOutDataNodeThatReachesNoOther(t *testing.T) {
+	for victim := range 3 {
+		runRecoveryTest(t, "", withDefaultTimers(4, 3), func(s *recoveryFixture) {
+			isolated := s.syncSomeAndFlushMore()[victim]
+			partitionFromDataNodes(s.newInjection(Fault{}), isolated)
+			require.True(s.t, s.recoverLease(20*time.Second))
+			s.Kill(isolated, simnet.Reset)
+			s.requireWrittenDataReadable()
+		})
+	}
+}
+
+func TestChecksumWaitsOnceForSilentDataNode(t *testing.T) {
+	for policy, blockSize := range map[string]int64{"": 4096, "XOR-2-1-1024k": 1 << 20} {
+		runRecoveryTest(t, policy, withDefaultTimers(3, 3), func(s *recoveryFixture) {
+			blocks := int64(60)
+			if policy != "" {
+				require.NoError(s.t, s.client.Admin().ChangeECPolicy(s.ctx, "enableErasureCodingPolicy", policy))
+				blocks = 16
+			}
+			options := client.CreateOptions{BlockSize: blockSize, ECPolicy: policy}
+			require.NoError(s.t, s.client.WriteFile(s.ctx, "/f", make([]byte, blocks*blockSize), options))
+			s.Kill(s.pipeline()[0], simnet.Silent)
+			start := time.Now()
+			_, err := s.client.Checksum(s.ctx, "/f")
+			require.NoError(s.t, err)
+			require.Less(s.t, time.Since(start), 20*time.Second)
+		})
+	}
+}
+
+// The link to the first target breaks after the source has connected.
+func TestRepairTakesAnotherTargetAfterCopyStalls(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(4, 3), func(s *recoveryFixture) {
+		s.writeUnderReplicatedFile()
+		source := s.pipeline()[0]
+		var messages atomic.Int32
+		s.Observe(Observer{Message: func(from, to string) {
+			if from == source.IP && findNode(s.DataNodes, to) != nil && messages.Add(1) == 2 {
+				s.Net.SetPartitioned(from, to, true)
+			}
+		}})
+		time.Sleep(35 * time.Second)
+		require.Greater(s.t, messages.Load(), int32(2))
+		require.Equal(s.t, 2, s.countReadableReplicas())
+	})
+}
+
 // writeParityGroup writes /f and another file, and waits until only parity protects them.
 func (f *recoveryFixture) writeParityGroup(checksum dfs.ChecksumType) {
 	f.data = bytes.Repeat([]byte("redoubt"), 300)
