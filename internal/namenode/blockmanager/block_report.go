@@ -257,9 +257,10 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 	if m.foreign.count > 0 && m.foreign.byStorage[s][b.ID].Block.GenStamp <= b.GenStamp {
 		m.foreign.remove(s, b.ID) // a deferred report must not be replayed after this one
 	}
-	isOutdated := b.GenStamp < f.GenStamp ||
-		f.State == protocol.BlockCompleted && (state != dfs.ReplicaFinalized || b.Length != f.Length)
-	if isOutdated && m.keepIfLonger(s, b, state, kind) {
+	// A recovery that was never committed leaves a replica with a newer generation stamp.
+	isMismatched := b.GenStamp < f.GenStamp || f.State == protocol.BlockCompleted &&
+		(state != dfs.ReplicaFinalized || b.Length != f.Length || b.GenStamp != f.GenStamp)
+	if isMismatched && m.keepIfLonger(s, b, state, kind) {
 		return
 	}
 	if f.State != protocol.BlockCompleted {

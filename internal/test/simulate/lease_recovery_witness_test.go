@@ -320,6 +320,30 @@ func TestLongerReplicaSurvivesItsLateIncrementalReport(t *testing.T) {
 	}
 }
 
+// The replica has the logged length, and the generation stamp of a recovery that was not committed.
+func TestReplicaOfInterruptedRecoveryIsKeptAfterGivingUp(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(1, 1), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndSync(1024, true)
+		s.killWriter()
+		s.Observe(Observer{RecoveryResult: func(req *control.CommitSyncRequest) {
+			req.NewStamp-- // the NameNode rejects it as outdated
+		}})
+		require.False(s.t, s.recoverLease(5*time.Second))
+		s.killNodes(s.DataNodes[0])
+		time.Sleep(time.Minute)
+		closed, err := s.NameNode().ForceLeaseRecovery(s.ctx, fsckCaller, "/f")
+		require.NoError(s.t, err)
+		require.True(s.t, closed)
+
+		s.restartNodes(s.DataNodes[0])
+		time.Sleep(time.Minute)
+		unproven, err := s.NameNode().ListUnprovenBlocks(fsckCaller, "/f")
+		require.NoError(s.t, err)
+		require.Len(s.t, unproven[0].Longer, 1)
+	})
+}
+
 func TestOpenBlockWithTwoReplicasRegainsRedundancy(t *testing.T) {
 	runRecoveryTest(t, "", withDefaultTimers(5, 2), func(s *recoveryFixture) {
 		s.createOrAppendFile()
