@@ -1,9 +1,12 @@
 package admin
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -116,25 +119,57 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, path string, b 
 	if err != nil {
 		return err
 	}
+	raw := "/.reserved/raw" + path // a replica of an encrypted file holds ciphertext
+	replica := &b.Longer[0]
+	restored, err := a.measureRestoredLength(ctx, raw, b, status.Length)
+	if err != nil || restored == replica.Length {
+		return err
+	}
 	var w *client.Writer
 	target, start := path, b.Offset+b.Length
-	switch isUnchanged := status.Length == start; {
-	case isUnchanged: // a replica of an encrypted file holds ciphertext
-		w, err = a.c.Append(ctx, "/.reserved/raw"+path, client.AppendOptions{})
+	switch {
+	case status.Length == b.Offset+restored:
+		start = status.Length
+		w, err = a.c.Append(ctx, raw, client.AppendOptions{})
 	case status.Encryption != nil:
 		err = fmt.Errorf("the encrypted file %s has changed since its recovery. "+
 			"Copy it, truncate it to %d bytes, and try again", path, start)
 	default:
 		target = path + "." + b.ID.String()
-		w, err = a.c.Create(ctx, target, client.CreateOptions{Mode: new(dfs.Mode(0o600))})
+		w, err = a.c.Create(ctx, target, client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true})
 	}
 	if err != nil {
 		return err
 	}
-	replica := &b.Longer[0]
-	if err := errors.Join(a.c.Admin().CopyReplica(ctx, w, replica, b.Length), w.Close()); err != nil {
+	if err := errors.Join(a.c.Admin().CopyReplica(ctx, w, replica, start-b.Offset), w.Close()); err != nil {
 		return err
 	}
 	fmt.Fprintf(a.out, "Restored bytes %d to %d of %s to %s.\n", start, b.Offset+replica.Length-1, path, target)
 	return nil
+}
+
+// measureRestoredLength returns how many bytes of a block's longest replica the file has. That is
+// more than b.Length if an earlier run has appended some.
+func (a *adminSession) measureRestoredLength(ctx context.Context, path string, b *protocol.UnprovenBlock, fileLength int64) (int64, error) {
+	overlap := b.Longer[0]
+	overlap.Length = min(overlap.Length, fileLength-b.Offset)
+	if overlap.Length <= b.Length {
+		return b.Length, nil
+	}
+	f, err := a.c.Open(ctx, path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	inFile, inReplica := sha256.New(), sha256.New()
+	if _, err := io.Copy(inFile, io.NewSectionReader(f, b.Offset+b.Length, overlap.Length-b.Length)); err != nil {
+		return b.Length, nil // the block is missing if no replica took part in its recovery
+	}
+	if err := a.c.Admin().CopyReplica(ctx, inReplica, &overlap, b.Length); err != nil {
+		return 0, err
+	}
+	if !bytes.Equal(inFile.Sum(nil), inReplica.Sum(nil)) {
+		return b.Length, nil
+	}
+	return overlap.Length, nil
 }

@@ -126,7 +126,11 @@ func TestResolveLengthKeepsReplicaOfDeadDataNode(t *testing.T) {
 	require.Contains(t, says, "stays unproven")
 	require.Len(t, listUnproven(), 1)
 
-	code, says = debug("resolveLength", "-path", "/f", "-discard")
+	// The second run finds the bytes in the file, and does not store them again.
+	require.NoError(t, c.DataNodeHandle(1).Restart(ctx))
+	require.Eventually(t, func() bool { return len(listUnproven()[0].Longer) == 2 }, time.Minute, 10*time.Millisecond)
+	code, says = debug("resolveLength", "-path", "/f")
 	require.Zero(t, code, says)
+	require.Equal(t, "The length of /f is final.\n", says)
 	require.Empty(t, listUnproven())
 }
