@@ -189,7 +189,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		candidates = prepareReplicatedRecovery(&c, m.collectRecoveryEvidence(rec.Block))
 		// If two other DataNodes do not respond, the primary is the more likely one to be at fault.
 		// Its replica could never be copied, so the first attempt leaves the block to the second.
-		if o.recoveryAttempts == 0 && m.countResponsiveTargets(c.Targets) > 2 {
+		if o.recoveryAttempts == 0 && !rec.Block.GiveUp && m.countResponsiveTargets(c.Targets) > 2 {
 			c.MinReplicas = 2
 		}
 	}
