@@ -127,7 +127,7 @@ type nodeState struct {
 	damaged      bool            // a fault has destroyed synced data on the node; see ForgetFaults
 	hasLostState bool            // likewise, but more than a replica, an edit log or an fsimage
 	wasDamaged   bool            // like damaged, but never reset: a corrupt file may still exist
-	hasLostDisk  bool            // a fault has destroyed, emptied or reverted a whole disk
+	lostDisks    int             // how often a fault has destroyed, emptied or reverted a whole disk
 	faulty       bool            // a disk was damaged or has returned an error; see ForgetFaults
 	unsynced     map[string]bool // temporary files that were written after their last sync
 
@@ -394,7 +394,9 @@ func (in *Inspector) recordDamage(d *Disk, file string) {
 		state := in.nodeStateLocked(d.Node)
 		state.damaged, state.wasDamaged = true, true
 		state.hasLostState = state.hasLostState || !holdsData(file) || d.Node.hasArray
-		state.hasLostDisk = state.hasLostDisk || file == ""
+		if file == "" {
+			state.lostDisks++
+		}
 		state.epochAtStart = 0
 		state.faulty = true
 	})

@@ -224,13 +224,17 @@ func (in *Inspector) checkUnprovenBlocks(f *protocol.FileHealth) (settled []dfs.
 }
 
 // haveAllLostDisks reports whether faults have destroyed or replaced a disk of each DataNode in a
-// list of addresses from fsck.
+// list of addresses from fsck. An array loses nothing with its first disk.
 func (in *Inspector) haveAllLostDisks(addrs string) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for addr := range strings.SplitSeq(addrs, ", ") {
 		ip, _, _ := strings.Cut(addr, ":")
-		if n := findNode(in.c.DataNodes, ip); n == nil || !in.nodeStateLocked(n).hasLostDisk {
+		n := findNode(in.c.DataNodes, ip)
+		if n == nil {
+			return false
+		}
+		if lost := in.nodeStateLocked(n).lostDisks; lost == 0 || lost == 1 && n.hasArray {
 			return false
 		}
 	}
