@@ -476,7 +476,8 @@ func (r *runner) replaceLost(ctx context.Context) error {
 func (r *runner) waitForRepairs(ctx context.Context) error {
 	began, limit := time.Now(), r.cluster.cfg.chooseTimer(MaxRepairTime, 3*MaxRepairTime)
 	for {
-		pending := append(r.settleLeaseRecoveries(ctx), r.inspector.DescribePendingRepairs(ctx)...)
+		mayGiveUp := time.Since(began) >= limit/5 // a healed DataNode first has to register again
+		pending := append(r.settleLeaseRecoveries(ctx, mayGiveUp), r.inspector.DescribePendingRepairs(ctx)...)
 		elapsed := time.Since(began)
 		if len(pending) == 0 {
 			r.counter.recordSettleTime(elapsed)
@@ -493,7 +494,7 @@ func (r *runner) waitForRepairs(ctx context.Context) error {
 // settleLeaseRecoveries makes the decisions that lease recovery leaves to an operator. It gives up
 // the members of a pipeline that faults have destroyed, and accepts an unproven length once fsck
 // shows the missing bytes. It returns a message for each unproven block that remains.
-func (r *runner) settleLeaseRecoveries(ctx context.Context) (pending []string) {
+func (r *runner) settleLeaseRecoveries(ctx context.Context, mayGiveUp bool) (pending []string) {
 	nn := r.cluster.NameNode()
 	if nn == nil {
 		return nil
@@ -502,7 +503,7 @@ func (r *runner) settleLeaseRecoveries(ctx context.Context) (pending []string) {
 	// After any error, DescribePendingRepairs reports what is left, and the next call retries.
 	_ = walkFiles(ctx, nn, func(f *protocol.FileHealth) { files = append(files, f) })
 	for _, f := range files {
-		if r.inspector.haveAllLostDisks(f.LastBlock.Awaited) {
+		if mayGiveUp && r.inspector.haveAllLostDisks(f.LastBlock.Awaited) {
 			_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)
 		}
 		for _, id := range r.inspector.checkUnprovenBlocks(f) {
