@@ -390,6 +390,9 @@ func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request,
 			return result, err
 		}
 		closed, err := n.leases.releaseLease(ctx, expired.file)
+		if dfs.Is(err, dfs.NotFound) {
+			continue // the file was deleted meanwhile, and the path may name another
+		}
 		if err != nil {
 			return nil, err
 		}

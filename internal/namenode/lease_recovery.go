@@ -114,7 +114,10 @@ func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, gi
 	}))
 	if err == nil && !closed {
 		closed, err = n.leases.releaseLease(ctx, file)
-		if dfs.Is(err, dfs.BeingCreated) {
+		switch {
+		case dfs.Is(err, dfs.NotFound): // the file was deleted meanwhile, and the path may name another
+			return n.recoverLease(ctx, r, path, giveUp)
+		case dfs.Is(err, dfs.BeingCreated):
 			err = nil // committed blocks still await replicas; the caller retries
 		}
 	}

@@ -922,6 +922,36 @@ func TestConcurrentLeaseRecoveriesBothSucceed(t *testing.T) {
 	}, func(c *Config) { c.FS = faults })
 }
 
+// The file is replaced while another client takes its lease. The path exists all the time.
+func TestLeaseRecoveryOfReplacedFileResolvesPathAgain(t *testing.T) {
+	for _, isAppend := range []bool{false, true} {
+		faults := faultfs.New(vfs.NewMem())
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			r.beginWrite(-1)
+			time.Sleep(2 * time.Minute) // the lease passes its soft limit
+			overwrite := func() error {
+				req := newCreateRequest("/f", "next")
+				req.Flags |= protocol.CreateFlagOverwrite
+				_, err := r.Create(ctx, asUser("root"), req)
+				return err
+			}
+			createErr, err := raceEdits(faults, overwrite, func() error {
+				if !isAppend {
+					return r.requestLeaseRecovery()
+				}
+				_, _, err := r.Append(ctx, asUser("root"), "/f", "other", 0)
+				return err
+			})
+			require.NoError(t, createErr)
+			if isAppend {
+				requireErrorKind(t, err, dfs.BeingCreated, "owned by next")
+			} else {
+				require.NoError(t, err)
+			}
+		}, func(c *Config) { c.FS = faults })
+	}
+}
+
 // The NameNode plans these edits from a state that may have changed when they are applied.
 func TestOvertakenEditsOfLeaseManagerAreRejected(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
