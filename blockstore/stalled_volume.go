@@ -72,29 +72,29 @@ func (s *Store) awaitReplica(id dfs.BlockID, f func() (Replica, error)) (Replica
 		stalls = r.vol.stalls
 	}
 	sh.mu.RUnlock()
-	before := s.CheckNotStalled(id) // the volume may return while f runs
+	before := s.CheckNotOnFailedVolume(id) // the volume may return while f runs
 	r, err := vfs.Await(stalls, f)
 	if dfs.Is(err, dfs.ReplicaNotFound) {
-		err = cmp.Or(before, s.CheckNotStalled(id), err)
+		err = cmp.Or(before, s.CheckNotOnFailedVolume(id), err)
 	}
 	return r, err
 }
 
-func (v *volume) addStalledBlock(id dfs.BlockID) {
+func (v *volume) addDroppedBlock(id dfs.BlockID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.stalledBlocks == nil {
-		v.stalledBlocks = map[dfs.BlockID]struct{}{}
+	if v.droppedBlocks == nil {
+		v.droppedBlocks = map[dfs.BlockID]struct{}{}
 	}
-	v.stalledBlocks[id] = struct{}{}
+	v.droppedBlocks[id] = struct{}{}
 }
 
-// CheckNotStalled returns an error if the block has a replica on a volume that is out of service
+// CheckNotOnFailedVolume returns an error if the block has a replica on a volume that is out of service
 // because it stalled.
-func (s *Store) CheckNotStalled(id dfs.BlockID) error {
+func (s *Store) CheckNotOnFailedVolume(id dfs.BlockID) error {
 	for _, v := range s.volumes() {
 		v.mu.Lock()
-		_, found := v.stalledBlocks[id]
+		_, found := v.droppedBlocks[id]
 		err := v.err
 		v.mu.Unlock()
 		if found && v.lifecycle.Load() != volumeRemoved {

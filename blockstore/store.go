@@ -305,7 +305,7 @@ func (s *Store) failVolume(v *volume, err error) {
 func (s *Store) dropVolumeReplicas(v *volume, err error) {
 	remember := func(dfs.BlockID) {}
 	if v.hasStalled() {
-		remember = v.addStalledBlock
+		remember = v.addDroppedBlock
 	}
 	if d := v.deferred.Load(); d != nil {
 		for id := range d.replicas {

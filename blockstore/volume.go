@@ -74,8 +74,8 @@ type volume struct {
 	digest    replicadigest.Digest // the volume's entries of shard.final that are not corrupt
 	// outdatedMarkers lists the blocks whose corruption markers could not be created or removed.
 	outdatedMarkers []dfs.BlockID
-	// stalledBlocks holds the blocks whose replicas were dropped because the volume stalled.
-	stalledBlocks map[dfs.BlockID]struct{}
+	// droppedBlocks holds the blocks whose replicas were dropped because the volume stalled.
+	droppedBlocks map[dfs.BlockID]struct{}
 }
 
 // finalizedDir is the state of one subdirectory of finalized/.

@@ -138,7 +138,7 @@ func (v *volume) markRemoved() {
 	v.lifecycle.Store(volumeRemoved)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.stalledBlocks = nil
+	v.droppedBlocks = nil
 }
 
 // closeVolume drops a volume's replicas and unlocks its directory. Unless unlist is set, the volume

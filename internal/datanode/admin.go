@@ -23,7 +23,7 @@ func (dn *DataNode) CheckSuperuser(user string) error {
 // dfs.Unavailable if the replica may have lost writes.
 func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, error) {
 	r, ok := dn.state.store.GetAsReported(b.ID)
-	if err := dn.state.store.CheckNotStalled(b.ID); !ok && err != nil {
+	if err := dn.state.store.CheckNotOnFailedVolume(b.ID); !ok && err != nil {
 		return 0, err // "not found" would make a reader take the block for empty
 	}
 	switch {
