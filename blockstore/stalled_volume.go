@@ -60,8 +60,8 @@ func (v *volume) runUnlessStalled(f func() error) error {
 }
 
 // awaitReplica returns the result of f, which locks a block's replica, or an error as soon as the
-// replica's volume has stalled. It never reports such a replica as not found, which would tell
-// block recovery that its bytes were never written.
+// replica's volume has stalled. It never reports the replica of a failed volume as not found, which
+// would tell block recovery that its bytes were never written.
 func (s *Store) awaitReplica(id dfs.BlockID, f func() (Replica, error)) (Replica, error) {
 	var stalls *vfs.StallDetector
 	sh := s.shardForBlock(id)
@@ -89,8 +89,8 @@ func (v *volume) addDroppedBlock(id dfs.BlockID) {
 	v.droppedBlocks[id] = struct{}{}
 }
 
-// CheckNotOnFailedVolume returns an error if the block has a replica on a volume that is out of service
-// because it stalled.
+// CheckNotOnFailedVolume returns an error if the block had a replica on a volume that has since
+// failed or stalled. That replica may still be intact.
 func (s *Store) CheckNotOnFailedVolume(id dfs.BlockID) error {
 	for _, v := range s.volumes() {
 		v.mu.Lock()

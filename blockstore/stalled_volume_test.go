@@ -2,6 +2,7 @@ package blockstore
 
 import (
 	"context"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,6 +36,16 @@ func stallDir(faults *faultfs.FS, dir string) (resume func()) {
 		close(gate)
 		synctest.Wait()
 	}
+}
+
+func TestReplicaOfFailedVolumeDoesNotCountAsAbsent(t *testing.T) {
+	s := openTestStore(t, testConfig(vfs.NewMem(), "/d1"))
+	r := writeReplica(t, s, 1, 1, patternBytes(3000))
+	s.failVolume(s.volumes()[0], syscall.EIO)
+	_, err := s.InitRecovery(r.Block, 2)
+	require.ErrorIs(t, err, syscall.EIO)
+	_, err = s.InitRecovery(testBlock(2, 1), 2)
+	require.True(t, dfs.Is(err, dfs.ReplicaNotFound), "%v", err)
 }
 
 func TestStalledVolumeIsBypassedAndReturns(t *testing.T) {

@@ -303,13 +303,9 @@ func (s *Store) failVolume(v *volume, err error) {
 
 // dropVolumeReplicas removes a volume's replicas from the replica map and stops their writers.
 func (s *Store) dropVolumeReplicas(v *volume, err error) {
-	remember := func(dfs.BlockID) {}
-	if v.hasStalled() {
-		remember = v.addDroppedBlock
-	}
 	if d := v.deferred.Load(); d != nil {
 		for id := range d.replicas {
-			remember(id)
+			v.addDroppedBlock(id)
 		}
 	}
 	v.deferred.Store(nil)
@@ -319,7 +315,7 @@ func (s *Store) dropVolumeReplicas(v *volume, err error) {
 		sh.mu.Lock()
 		for id, e := range sh.final {
 			if e.vol == v.index {
-				remember(id)
+				v.addDroppedBlock(id)
 				files = append(files, s.removeFinalizedReplicaLocked(sh, id)...)
 			}
 		}
@@ -327,7 +323,7 @@ func (s *Store) dropVolumeReplicas(v *volume, err error) {
 			if r.vol != v {
 				continue
 			}
-			remember(id)
+			v.addDroppedBlock(id)
 			r.mu.Lock()
 			r.removed = true
 			if r.broken == nil {

@@ -74,7 +74,7 @@ type volume struct {
 	digest    replicadigest.Digest // the volume's entries of shard.final that are not corrupt
 	// outdatedMarkers lists the blocks whose corruption markers could not be created or removed.
 	outdatedMarkers []dfs.BlockID
-	// droppedBlocks holds the blocks whose replicas were dropped because the volume stalled.
+	// droppedBlocks holds the blocks whose replicas were dropped because the volume failed.
 	droppedBlocks map[dfs.BlockID]struct{}
 }
 
