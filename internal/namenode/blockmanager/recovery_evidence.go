@@ -139,16 +139,17 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 }
 
 // addUnknownMemberToEvidence accounts for the members of an unknown pipeline that have not been
-// found. Any DataNode that has not reported may be one.
+// found. Any DataNode that has not reported may be one, and so may any failed volume.
 func (m *Manager) addUnknownMemberToEvidence(e *RecoveryEvidence, o *openBlock) {
 	// This NameNode knew the block while it was complete. That does not suffice to abandon a block
 	// of a known length: its only intact replica may be on a DataNode that has not registered yet.
 	sawReplicas := o.pipelineRegistration != 0 && !e.Exact
 	isSilent := func(n *node) bool { return n.Reporting || n.Unsettled || m.cluster.IsStale(&n.Node) }
+	hasFailedVolume := func(n *node) bool { return n.failedVolumes > 0 }
 	switch {
 	case !sawReplicas && m.mayAwaitUnknownNodes(o.id), slices.ContainsFunc(m.registry.live, isSilent):
 		e.Absent++
-	case !sawReplicas, len(m.registry.live) < len(m.registry.nodes):
+	case !sawReplicas, len(m.registry.live) < len(m.registry.nodes), slices.ContainsFunc(m.registry.live, hasFailedVolume):
 		e.Dead++
 		e.Empty += min(1, len(m.registry.live))
 	}
