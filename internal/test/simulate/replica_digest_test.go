@@ -62,7 +62,12 @@ func TestReplicaDigestsMismatchOnlyIfTheNameNodeIsWrong(t *testing.T) {
 			Events: []protocol.ReplicaEvent{{Kind: protocol.EventDeleted, Block: located.Last.Block}},
 		}))
 		require.EqualValues(t, 1, nn.BlockStats().Blocks.Missing)
-		runLoad(2, 15*time.Second)
+		// A difference counts only once it repeats, so other changes in its bucket can delay that.
+		for seed := uint64(2); seed < 6 && nn.BlockStats().Nodes.DigestMismatches == 0; seed++ {
+			runLoad(seed, 15*time.Second)
+		}
+		require.NotZero(t, nn.BlockStats().Nodes.DigestMismatches, "it must be found under load")
+		time.Sleep(15 * time.Second) // the block reports arrive
 		require.Zero(t, nn.BlockStats().Blocks.Missing)
 		require.EqualValues(t, 1, nn.BlockStats().Nodes.DigestMismatches)
 	})
