@@ -96,7 +96,9 @@ func TestClientsSurviveNameNodeFailoverUnderLoad(t *testing.T) {
 	if py, err := pythonInterpreter(); err != nil {
 		t.Logf("hdfs-native can't be had here: %v", err)
 	} else {
-		all = append(all, startLoadGenerator(t, n.conf, "hdfs-native", py, "testdata/load.py", n.uri, strconv.Itoa(2**failoverCount)))
+		// A killed leader can break off two calls. The client can also repeat one call at each of
+		// the round's other two failovers.
+		all = append(all, startLoadGenerator(t, n.conf, "hdfs-native", py, "testdata/load.py", n.uri, strconv.Itoa(4**failoverCount)))
 	}
 	walker := n.startGoClientLoad(t)
 	for range *failoverCount {

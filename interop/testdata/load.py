@@ -69,5 +69,5 @@ while not over.is_set():
     done += 1
     if done == 3:
         print("ready", flush=True)
-print(f"{done} files written, renamed, read and deleted with hdfs-native, {len(broken)} calls broken off")
+print(f"{done} files written, renamed, read and deleted with hdfs-native, {len(broken)} calls broken off: {broken}")
 sys.exit(len(broken) > int(sys.argv[2]))
