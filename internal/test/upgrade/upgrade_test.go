@@ -95,17 +95,11 @@ func buildAtLowerLevel(t *testing.T) string {
 }
 
 // buildPreviousRelease returns a directory with the servers of the latest release, which is the
-// last commit that changed the VERSION file. Releases before 0.3.0 cannot run beside the current
-// code, so until then, the current code at a lower feature level stands in for it.
+// last commit that changed the VERSION file.
 func buildPreviousRelease(t *testing.T) string {
 	const versionFile = "internal/version/VERSION"
 	revision := os.Getenv("REDOUBT_PREVIOUS_RELEASE")
 	if revision == "" {
-		release, err := os.ReadFile(filepath.Join(repository, versionFile))
-		require.NoError(t, err)
-		if bytes.HasPrefix(release, []byte("0.2.")) {
-			return buildAtLowerLevel(t)
-		}
 		revision = queryGit("log", "-1", "--format=%H", "--", versionFile)
 		if revision == "" || queryGit("rev-parse", "--is-shallow-repository") != "false" {
 			t.Skip("there is no Git history in which to find the previous release")
@@ -273,7 +267,13 @@ func (c *cluster) describeTree() (lines []string) {
 
 func TestUpgradeDowngradeAndRollback(t *testing.T) {
 	skipUnlessLong(t)
-	previous, current := buildPreviousRelease(t), t.TempDir()
+	t.Run("previous release", func(t *testing.T) { testUpgradeFrom(t, buildPreviousRelease(t)) })
+	t.Run("lower feature level", func(t *testing.T) { testUpgradeFrom(t, buildAtLowerLevel(t)) })
+}
+
+// testUpgradeFrom upgrades, downgrades and rolls back a cluster of the servers in previous.
+func testUpgradeFrom(t *testing.T, previous string) {
+	current := t.TempDir()
 	testbin.InstallBinaries(t, current, "namenode", "datanode")
 	c := startCluster(t, previous, 3)
 	loads := []*workload.Workload{c.newLoad("/a"), c.newLoad("/b")}
