@@ -48,6 +48,7 @@ type blockWriter struct {
 
 	failed     failedNodes // DataNodes excluded for the rest of this block
 	stage      datatransfer.Stage
+	minNodes   int  // the fewest DataNodes with which a pipeline recovery may go on
 	recoveries int  // pipeline recoveries since the last acknowledgement
 	reported   bool // the NameNode has been told that this block holds data
 	// lengthLogged is set once an fsync RPC has recorded the block's length in the edit log.

@@ -116,7 +116,7 @@ type WriteConfig struct {
 	// hung DataNode's upstream neighbor times out first and can report which DataNode failed.
 	Timeout time.Duration
 	// Heartbeat is how long a pipeline may be idle before the client sends an empty packet to keep
-	// it open; 0 means 30 seconds.
+	// it open; 0 means 30 seconds. An idle Writer that has flushed checks its pipeline as often.
 	Heartbeat time.Duration
 	// Replace controls when a failed pipeline DataNode is replaced.
 	Replace ReplacePolicy

@@ -189,7 +189,7 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 	if err != nil {
 		return nil, err
 	}
-	w.flushedOrAppended = true
+	w.markDataVisibleLocked()
 	w.format.cipher = cipher
 	w.blockOffset = st.Length
 	if resp.Block != nil {

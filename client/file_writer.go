@@ -47,6 +47,8 @@ type Writer struct {
 	// pipeline to it and clears this field.
 	partial *dfs.LocatedBlock
 	format  fileFormat
+	// idleRecovery is closed when the latest background recovery of block has ended; nil if none.
+	idleRecovery chan struct{}
 }
 
 // fileFormat holds the encryption and striping state of a file being written.
@@ -76,7 +78,7 @@ func (w *Writer) sizeLocked() int64 {
 
 // Write buffers p and sends packets as they fill. Call Flush, Sync or Close to wait for delivery.
 func (w *Writer) Write(p []byte) (int, error) {
-	w.mu.Lock()
+	w.lockAndAwaitRecovery()
 	defer w.mu.Unlock()
 	if err := w.checkNotClosedOrFailed(); err != nil {
 		return 0, err
@@ -163,7 +165,7 @@ func (w *Writer) Flush() error { return w.flush(false, false) }
 func (w *Writer) Sync(updateLength bool) error { return w.flush(true, updateLength) }
 
 func (w *Writer) flush(sync, updateLength bool) error {
-	w.mu.Lock()
+	w.lockAndAwaitRecovery()
 	defer w.mu.Unlock()
 	if err := w.checkNotClosedOrFailed(); err != nil {
 		return err
@@ -182,7 +184,7 @@ func (w *Writer) flush(sync, updateLength bool) error {
 		if err := w.block.flush(sync); err != nil {
 			return w.recordFirstError(err)
 		}
-		w.flushedOrAppended = true
+		w.markDataVisibleLocked()
 		length = w.block.length()
 	}
 	// On a block's first hsync, have the NameNode record the block's length in the edit log. Lease
@@ -228,7 +230,7 @@ func (w *Writer) recordFinishedBlock() {
 // Close completes the file. If it returns nil, all data is stored with at least the cluster's
 // minimum replication or, for a striped file, in enough internal blocks to be read.
 func (w *Writer) Close() error {
-	w.mu.Lock()
+	w.lockAndAwaitRecovery()
 	defer w.mu.Unlock()
 	if w.closed {
 		return w.err
@@ -264,6 +266,8 @@ func (w *Writer) Abort() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.closed {
+		w.cancel()
+		w.awaitRecoveryLocked()
 		w.releaseResources()
 	}
 	return nil

@@ -48,6 +48,8 @@ type pipeline struct {
 	done   chan struct{} // closed to stop the pipeline's ack and heartbeat goroutines
 	wg     sync.WaitGroup
 	stop   func() bool
+
+	closeOnce sync.Once
 }
 
 func newPipeline(w *watchdog, cfg *Config, conn *datatransfer.Conn, numNodes int, ackedBytes int64) *pipeline {
@@ -227,13 +229,15 @@ func (p *pipeline) waitUntilUnackedAtMost(n int) error {
 }
 
 // close shuts down the pipeline, waits for its goroutines, and returns the unacknowledged packets,
-// oldest first. The caller then owns them.
+// oldest first. It may be called again, until a caller has taken ownership of the packets.
 func (p *pipeline) close() []*packet {
-	p.stop()
-	p.watchdog.stop()
-	close(p.done)
-	_ = p.conn.Close() // only acknowledged data matters, so ignore close errors
-	p.wg.Wait()
-	p.conn.ReleaseBuffer()
+	p.closeOnce.Do(func() {
+		p.stop()
+		p.watchdog.stop()
+		close(p.done)
+		_ = p.conn.Close() // only acknowledged data matters, so ignore close errors
+		p.wg.Wait()
+		p.conn.ReleaseBuffer()
+	})
 	return p.unacked
 }

@@ -38,6 +38,8 @@ const maxPipelineRecoveries = 5
 
 var errTooManyRecoveries = errors.New("client: the pipeline failed repeatedly without progress")
 
+var errNoReplacement = errors.New("client: a failed DataNode of the pipeline was not replaced")
+
 // errDatanodeRestarting ends a pipeline in which a DataNode has announced a restart for an upgrade.
 var errDatanodeRestarting = errors.New("client: a DataNode of the pipeline is restarting")
 
@@ -137,6 +139,9 @@ func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIn
 	}
 	if err := b.removeFailedDatanode(badNodeIndex, cause); err != nil {
 		return -1, err
+	}
+	if len(b.nodes) < b.minNodes {
+		return -1, errNoReplacement
 	}
 	fresh, err := b.fetchNewGenStamp()
 	if err != nil {

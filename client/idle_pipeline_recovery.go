@@ -1,0 +1,99 @@
+package client
+
+import (
+	"slices"
+
+	"redoubt/dfs"
+	"redoubt/internal/backoff"
+)
+
+// A file such as a write-ahead log can stay open and idle for days, and the NameNode repairs only
+// complete blocks. Once readers may depend on a file's data, its Writer therefore checks the
+// pipeline periodically, and recovers a failed one in the background.
+//
+// Unlike the recovery that a write starts, this one does not settle for fewer replicas, and its
+// error does not end the Writer. If it cannot replace every failed DataNode, the old members keep
+// their replicas, and the next check or write tries again. An idle Writer thus outlasts an outage.
+
+// markDataVisibleLocked records that the file was flushed or opened for append, and starts the
+// checks of its pipeline.
+func (w *Writer) markDataVisibleLocked() {
+	if !w.flushedOrAppended {
+		w.flushedOrAppended = true
+		go w.monitorPipeline()
+	}
+}
+
+// lockAndAwaitRecovery locks w.mu, and waits until no background recovery uses w.block.
+func (w *Writer) lockAndAwaitRecovery() {
+	w.mu.Lock()
+	w.awaitRecoveryLocked()
+}
+
+func (w *Writer) awaitRecoveryLocked() {
+	if w.idleRecovery != nil {
+		<-w.idleRecovery
+		w.idleRecovery = nil
+	}
+}
+
+// monitorPipeline recovers failed pipelines until the Writer or its client is closed. It backs off
+// while the failures continue, because each attempt makes the DataNodes verify their replicas.
+func (w *Writer) monitorPipeline() {
+	interval := w.c.cfg.Write.Heartbeat
+	for delay := interval; backoff.Sleep(w.ctx, delay) == nil; {
+		b, done := w.claimFailedBlockWriter()
+		if b == nil {
+			delay = interval
+			continue
+		}
+		err := b.recoverIdlePipeline()
+		close(done)
+		if dfs.Is(err, dfs.Canceled) {
+			return
+		}
+		delay = min(2*delay, 10*interval)
+	}
+}
+
+// claimFailedBlockWriter returns the current block's writer if its pipeline has failed and the
+// Writer is idle. The caller owns the block's writer until it closes done.
+func (w *Writer) claimFailedBlockWriter() (b *blockWriter, done chan struct{}) {
+	if !w.mu.TryLock() {
+		return nil, nil
+	}
+	defer w.mu.Unlock()
+	if w.err != nil || w.block == nil || w.block.pipe.failureCause() == nil {
+		return nil, nil
+	}
+	w.idleRecovery = make(chan struct{})
+	return w.block, w.idleRecovery
+}
+
+// recoverIdlePipeline replaces a failed pipeline. It tries all members first, since the failed one
+// may have returned. After an error, b still has the failed pipeline and its unacknowledged packets.
+//
+// The dropped DataNodes are not excluded afterwards, or a rolling restart would use up all of them.
+func (b *blockWriter) recoverIdlePipeline() error {
+	unacked := b.pipe.close()
+	trial := *b
+	trial.pipe, trial.acked = nil, b.pipe.acked
+	trial.minNodes = min(len(b.nodes), max(2, b.settings.replication))
+	trial.failed.nodes = slices.Clone(b.failed.nodes)
+	bad, err := trial.trySetupPipeline(-1, b.pipe.failureCause())
+	for try := 0; bad >= 0 && try < maxPipelineRecoveries; try++ {
+		bad, err = trial.trySetupPipeline(bad, err)
+	}
+	if err == nil {
+		b.ref, b.nodes, b.pipe = trial.ref, trial.nodes, trial.pipe
+		return b.resendPackets(unacked)
+	}
+	trial.abandon()
+	// A DataNode that has received a copy would refuse another, so it joins the next attempt.
+	for _, n := range trial.nodes {
+		if !slices.ContainsFunc(b.nodes, func(old dfs.ReplicaLoc) bool { return old.Node.UUID == n.Node.UUID }) {
+			b.nodes = append(b.nodes, n)
+		}
+	}
+	return err
+}
