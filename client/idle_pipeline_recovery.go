@@ -42,23 +42,30 @@ func (w *Writer) awaitRecoveryLocked() {
 func (w *Writer) monitorPipeline() {
 	interval := w.c.cfg.Write.Heartbeat
 	for delay := interval; backoff.Sleep(w.ctx, delay) == nil; {
-		b, done := w.claimFailedBlockWriter()
-		if b == nil {
+		failed, nodes := w.findFailedPipeline()
+		if failed == nil {
 			delay = interval
 			continue
 		}
-		err := b.recoverIdlePipeline()
-		close(done)
-		if dfs.Is(err, dfs.Canceled) {
-			return
-		}
 		delay = min(2*delay, 10*interval)
+		// A write waits for the recovery but not for the probe, so a silent DataNode cannot delay it.
+		isSilent := w.c.probeNodes(w.ctx, listNodeIDs(nodes...))
+		if !slices.Contains(isSilent, false) {
+			continue
+		}
+		if b, done := w.claimBlockWriter(failed); b != nil {
+			err := b.recoverIdlePipeline(slices.Index(isSilent, true))
+			close(done)
+			if dfs.Is(err, dfs.Canceled) {
+				return
+			}
+		}
 	}
 }
 
-// claimFailedBlockWriter returns the current block's writer if its pipeline has failed and the
-// Writer is idle. The caller owns the block's writer until it closes done.
-func (w *Writer) claimFailedBlockWriter() (b *blockWriter, done chan struct{}) {
+// findFailedPipeline returns the current pipeline and its members, if it has failed and the Writer
+// is idle.
+func (w *Writer) findFailedPipeline() (*pipeline, []dfs.ReplicaLoc) {
 	if !w.mu.TryLock() {
 		return nil, nil
 	}
@@ -66,21 +73,35 @@ func (w *Writer) claimFailedBlockWriter() (b *blockWriter, done chan struct{}) {
 	if w.err != nil || w.block == nil || w.block.pipe.failureCause() == nil {
 		return nil, nil
 	}
+	return w.block.pipe, slices.Clone(w.block.nodes)
+}
+
+// claimBlockWriter returns the current block's writer if it still has the given pipeline and the
+// Writer is idle. The caller owns the block's writer until it closes done.
+func (w *Writer) claimBlockWriter(pipe *pipeline) (b *blockWriter, done chan struct{}) {
+	if !w.mu.TryLock() {
+		return nil, nil
+	}
+	defer w.mu.Unlock()
+	if w.err != nil || w.block == nil || w.block.pipe != pipe {
+		return nil, nil
+	}
 	w.idleRecovery = make(chan struct{})
 	return w.block, w.idleRecovery
 }
 
-// recoverIdlePipeline replaces a failed pipeline. It tries all members first, since the failed one
-// may have returned. After an error, b still has the failed pipeline and its unacknowledged packets.
+// recoverIdlePipeline replaces a failed pipeline. It first drops only the member at silentIndex, or
+// none if that is -1, since the failed one may have returned. After an error, b still has the failed
+// pipeline and its unacknowledged packets.
 //
 // The dropped DataNodes are not excluded afterwards, or a rolling restart would use up all of them.
-func (b *blockWriter) recoverIdlePipeline() error {
+func (b *blockWriter) recoverIdlePipeline(silentIndex int) error {
 	unacked := b.pipe.close()
 	trial := *b
 	trial.pipe, trial.acked = nil, b.pipe.acked
 	trial.minNodes = min(len(b.nodes), max(2, b.settings.replication))
 	trial.failed.nodes = slices.Clone(b.failed.nodes)
-	bad, err := trial.trySetupPipeline(-1, b.pipe.failureCause())
+	bad, err := trial.trySetupPipeline(silentIndex, nil)
 	for try := 0; bad >= 0 && try < maxPipelineRecoveries; try++ {
 		bad, err = trial.trySetupPipeline(bad, err)
 	}
@@ -89,7 +110,7 @@ func (b *blockWriter) recoverIdlePipeline() error {
 		return b.resendPackets(unacked)
 	}
 	trial.abandon()
-	// A DataNode that has received a copy would refuse another, so it joins the next attempt.
+	// A DataNode that has received a copy joins the next attempt, which saves another copy.
 	for _, n := range trial.nodes {
 		if !slices.ContainsFunc(b.nodes, func(old dfs.ReplicaLoc) bool { return old.Node.UUID == n.Node.UUID }) {
 			b.nodes = append(b.nodes, n)

@@ -126,26 +126,32 @@ func (w *watchdog) checkProgress() {
 	}
 }
 
-// findSilentNode probes the DataNodes, and returns the index of the one to blame, or -1. Any
-// response counts, even an error.
+// findSilentNode probes the DataNodes, and returns the index of the one to blame, or -1.
 func (w *watchdog) findSilentNode() int {
-	ctx, cancel := context.WithTimeout(w.ctx, watchdogTimeout)
+	isSilent := w.c.probeNodes(w.ctx, w.nodes)
+	if len(w.nodes) > 1 && !slices.Contains(isSilent, false) {
+		return -1
+	}
+	return slices.Index(isSilent[:w.needed], true)
+}
+
+// probeNodes reports which DataNodes do not respond within watchdogTimeout. Any response counts,
+// even an error.
+func (c *Client) probeNodes(ctx context.Context, nodes []*dfs.DataNodeID) (isSilent []bool) {
+	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
-	isSilent := make([]bool, len(w.nodes))
+	isSilent = make([]bool, len(nodes))
 	var probes sync.WaitGroup
-	for i, id := range w.nodes {
+	for i, id := range nodes {
 		probes.Go(func() {
-			n := w.c.newNodeForID(*id, nil)
+			n := c.newNodeForID(*id, nil)
 			_, err := n.LocalInfo(ctx)
 			deadline, _ := ctx.Deadline()
 			isSilent[i] = err != nil && !time.Now().Before(deadline)
 		})
 	}
 	probes.Wait()
-	if len(w.nodes) > 1 && !slices.Contains(isSilent, false) {
-		return -1
-	}
-	return slices.Index(isSilent[:w.needed], true)
+	return isSilent
 }
 
 // maxHeartbeatLag is how far a DataNode's last heartbeat may lag behind those of the other

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/test/simnet"
 )
 
@@ -40,6 +41,7 @@ func TestIdleWriterWaitsForDataNodeToReturn(t *testing.T) {
 		s.write(1000)
 		time.Sleep(3 * time.Minute)
 		require.Contains(s.t, s.runFsck(), "the block under construction has 1 of 2 replicas")
+		s.requireProblem(health.BlocksOpenLowRedundancy)
 
 		before := s.lastBlock().GenStamp
 		s.restartNodes(p[1])
@@ -49,6 +51,21 @@ func TestIdleWriterWaitsForDataNodeToReturn(t *testing.T) {
 		require.NoError(s.t, s.writer.Close())
 		s.requireWrittenDataReadable()
 	})
+}
+
+// No DataNode can replace the silent one, so the attempts go on. A write may arrive during any.
+func TestIdleRecoveryDoesNotDelayWrite(t *testing.T) {
+	for idle := 2 * time.Minute; idle < 4*time.Minute; idle += 7 * time.Second {
+		runRecoveryTest(t, idle.String(), withDefaultTimers(2, 2), func(s *recoveryFixture) {
+			s.createOrAppendFile()
+			s.writeAndSync(1000, false)
+			s.Kill(s.pipeline()[1], simnet.Silent)
+			time.Sleep(idle)
+			began := time.Now()
+			s.writeAndSync(1000, false)
+			require.Less(s.t, time.Since(began), time.Second)
+		})
+	}
 }
 
 // Each DataNode leaves the pipeline several times, and must be able to join it again.

@@ -13,6 +13,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 )
@@ -282,6 +283,7 @@ func TestLongerReplicaIsKeptAfterUnprovenRecovery(t *testing.T) {
 			s.restartNodes(s.NameNodes[0], p[0])
 			time.Sleep(10 * time.Minute)
 			require.Contains(s.t, s.runFsck(), "has 2000 more")
+			s.requireProblem(health.BlocksUnproven)
 			unproven, err := s.NameNode().ListUnprovenBlocks(fsckCaller, "/f")
 			require.NoError(s.t, err)
 			var rest bytes.Buffer
