@@ -208,14 +208,12 @@ func TestReplaceNodeInOpenPipeline(t *testing.T) {
 	require.NoError(t, nodes[1].Close())
 	requireFailedNodeDetected(t, p, 1, data, false)
 	ref := datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: b}
-	resp, err := dialDataNode(
-		t,
-		nodes[0],
-	).Call(
-		&datatransfer.TransferRequest{Block: ref, Client: "test", Targets: []protocol.Target{nodes[2].asCommandTarget()}},
-	)
-	require.NoError(t, err)
-	require.NoError(t, resp.Err())
+	transfer := &datatransfer.TransferRequest{Block: ref, Client: "test", Targets: []protocol.Target{nodes[2].asCommandTarget()}}
+	for range 2 { // the writer repeats a request whose response it has missed
+		resp, err := dialDataNode(t, nodes[0]).Call(transfer)
+		require.NoError(t, err)
+		require.NoError(t, resp.Err())
+	}
 	pair := []*testDataNode{nodes[0], nodes[2]}
 	q := newWriteRequest(b, datatransfer.StageStreamingRecovery, pair)
 	q.NewStamp = b.GenStamp + 1

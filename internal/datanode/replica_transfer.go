@@ -65,7 +65,13 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protoc
 	}
 	defer r.Close()
 	rep.Block.Length = rep.Visible
-	return dn.sendReplica(ctx, rep.Block, r, stage, to, clientName, limit)
+	err = dn.sendReplica(ctx, rep.Block, r, stage, to, clientName, limit)
+	if stage == datatransfer.StageTransferRBW && errors.Is(err, errTargetHasReplica) {
+		// The writer may have given up on an earlier copy that then succeeded. The setup of its
+		// pipeline checks the generation stamp, the length and the checksums of that replica.
+		return nil
+	}
+	return err
 }
 
 // A copy fails if its target accepts no data for copyStallTimeout, so that the NameNode can choose
