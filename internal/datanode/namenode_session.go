@@ -59,7 +59,7 @@ type session struct {
 	changes changeLog
 	// Command results that the NameNode has not yet acknowledged.
 	results           []protocol.CommandResult
-	badBlocks         []protocol.BadBlock
+	badBlocks         []queuedBadBlock
 	parityResults     []*protocol.ReconstructionResult
 	heartbeatInterval time.Duration
 	reportInterval    time.Duration // interval between full block reports
@@ -428,10 +428,16 @@ func (s *session) queueParityResult(f *protocol.ReconstructionResult) {
 	signalWithoutBlocking(s.reportNow)
 }
 
+// queuedBadBlock is a bad block report that the NameNode has not yet acknowledged.
+type queuedBadBlock struct {
+	protocol.BadBlock
+	found time.Time
+}
+
 func (s *session) queueBadBlockReport(b protocol.BadBlock) {
 	s.mu.Lock()
 	if len(s.badBlocks) < maxQueuedEvents {
-		s.badBlocks = append(s.badBlocks, b)
+		s.badBlocks = append(s.badBlocks, queuedBadBlock{b, time.Now()})
 	}
 	s.mu.Unlock()
 	signalWithoutBlocking(s.reportNow)
@@ -555,15 +561,24 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 // dropObsoleteBadBlockReports drops the bad block reports for local replicas that have since been
 // replaced. Sending them would make the NameNode mark the new, healthy replica as corrupt. In the
 // remaining reports about local replicas, it fills in this DataNode's ID.
-func (s *session) dropObsoleteBadBlockReports(reports []protocol.BadBlock) (remaining []protocol.BadBlock) {
+//
+// Another DataNode's replica may have been replaced too, once the report is a heartbeat old. An
+// active NameNode has the replica verified, but a standby would take it for corrupt from then on.
+func (s *session) dropObsoleteBadBlockReports(reports []queuedBadBlock) (remaining []protocol.BadBlock) {
+	s.mu.Lock()
+	isStandby, maxAge := s.epoch == 0, s.heartbeatInterval
+	s.mu.Unlock()
 	for _, b := range reports {
+		if len(b.Nodes) > 0 && isStandby && time.Since(b.found) > maxAge {
+			continue
+		}
 		if len(b.Nodes) == 0 {
 			if r, ok := s.dn.state.store.Get(b.Block.ID); ok && r.State == dfs.ReplicaFinalized && !r.Corrupt {
 				continue
 			}
 			b.Nodes = []dfs.DataNodeID{s.dn.ID()}
 		}
-		remaining = append(remaining, b)
+		remaining = append(remaining, b.BadBlock)
 	}
 	return remaining
 }

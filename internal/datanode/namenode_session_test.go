@@ -506,6 +506,14 @@ func TestDroppedReportsAreReplacedByFullReport(t *testing.T) {
 	require.Equal(t, []protocol.ReplicaEvent{{Kind: protocol.EventDeleted}}, s.events)
 }
 
+func TestStandbyGetsNoOldReportOfAnotherNodesReplica(t *testing.T) {
+	report := protocol.BadBlock{Nodes: []dfs.DataNodeID{{UUID: "other"}}}
+	queue := []queuedBadBlock{{report, time.Now().Add(-2 * time.Hour)}, {report, time.Now()}}
+	standby, active := &session{heartbeatInterval: time.Hour}, &session{heartbeatInterval: time.Hour, epoch: 1}
+	require.Len(t, standby.dropObsoleteBadBlockReports(queue), 1)
+	require.Len(t, active.dropObsoleteBadBlockReports(queue), 2)
+}
+
 func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")
 	n := startTestDataNode(t, newTestDataNodeConfig(newMemFS(), nn.addr, "127.0.0.1:1"))
