@@ -30,6 +30,7 @@ func (m *Manager) RemoveExpired(ctx context.Context) (more bool) {
 	s, now := &m.sweep, m.node.NowMillis()
 	if len(s.expired) == 0 && now >= s.next {
 		s.next = now + sweepInterval.Milliseconds()
+		m.limits.forgetAllowances()
 		m.node.ForEachSetting(settingPrefix, func(name, value string) bool {
 			if parseExpiry(value) < now {
 				s.expired = append(s.expired, name)

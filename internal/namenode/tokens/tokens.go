@@ -82,6 +82,7 @@ type Manager struct {
 	node     Host
 	sequence atomic.Int32
 	sweep    expiryScanState
+	limits   ownerLimits
 
 	// changeMu is held from the check of a token or key until its change is durable, so that a
 	// renewal cannot revive a canceled token.
@@ -94,7 +95,10 @@ func New(cfg Config, node Host) *Manager {
 	if !cfg.Kerberos && !cfg.Always {
 		return nil
 	}
-	return &Manager{cfg: cfg.WithDefaults(), node: node}
+	return &Manager{
+		cfg: cfg.WithDefaults(), node: node,
+		limits: ownerLimits{maxTokens: maxTokensPerOwner, allowances: map[string]allowance{}},
+	}
 }
 
 var errTokensDisabled = dfs.Errorf(dfs.InvalidToken, "delegation tokens are not issued with simple authentication")
@@ -225,6 +229,9 @@ func (m *Manager) Issue(ctx context.Context, c *protocol.Caller, renewer string)
 	}
 	key, err := m.getOrCreateSigningKey(ctx, d.Issued)
 	if err != nil {
+		return nil, err
+	}
+	if err := m.reserveToken(d.Owner, d.Issued); err != nil {
 		return nil, err
 	}
 	d.MaxDate = min(d.Issued+m.cfg.MaxLifetime.Milliseconds(), key.expiry)

@@ -216,3 +216,22 @@ func TestTokenOfAProxyUser(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"bob", "hive"}, []string{holder.User, holder.RealUser})
 }
+
+func TestOwnerHasLimitedTokens(t *testing.T) {
+	m, host := newTestManager()
+	m.limits.maxTokens = 2
+	first := mustIssueToken(t, m, "")
+	mustIssueToken(t, m, "")
+	for range 2 { // the second time, the tokens are counted in the namespace
+		_, err := m.Issue(t.Context(), kerberosCaller("alice"), "")
+		requireErrorKind(t, err, dfs.Other, "the limit of 2 delegation tokens")
+		host.now += recountInterval
+	}
+	similar := kerberosCaller("alice")
+	similar.Auth.Principal = "alice@EXAMPLE.COX"
+	_, err := m.Issue(t.Context(), similar, "")
+	require.NoError(t, err)
+
+	require.NoError(t, m.Cancel(t.Context(), kerberosCaller("alice"), first))
+	mustIssueToken(t, m, "")
+}
