@@ -229,7 +229,12 @@ func (n *NameNode) CorruptFiles(c *protocol.Caller, path, cookie string) (paths 
 }
 
 // Groups returns the groups that user is mapped to.
-func (n *NameNode) Groups(user string) ([]string, error) { return n.groups.Lookup(user, n.now()) }
+func (n *NameNode) Groups(user string) ([]string, error) {
+	if err := checkNameLength("user", user); err != nil {
+		return nil, err
+	}
+	return n.groups.Lookup(user, n.now())
+}
 
 // RefreshGroups clears the user-to-groups cache and reloads the static mapping. Any user may call
 // it, as in HDFS without service authorization.

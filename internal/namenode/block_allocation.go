@@ -375,15 +375,26 @@ func (n *NameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, bloc
 		return err
 	}
 	defer n.endRequest(r)
+	replicas := 0
+	for _, b := range blocks {
+		replicas += max(1, len(b.Nodes))
+	}
+	if err := checkListLength("corrupt replicas", replicas, maxReportedReplicas); err != nil {
+		return err
+	}
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
+	logged := 0
 	for _, b := range blocks {
 		if !r.canAccessBlockLocked(b.Block.ID, dfs.Read) {
 			continue
 		}
 		trusted := r.canAccessBlockLocked(b.Block.ID, dfs.Write)
 		for _, node := range b.Nodes {
-			n.log.Warn("client reported a corrupt replica", "block", b.Block.String(), "datanode", node.IP, "user", c.User)
+			if logged++; logged <= maxLoggedReplicas {
+				n.log.Warn("client reported a corrupt replica", "block", b.Block.String(),
+					"datanode", fmt.Sprintf("%.64s", node.IP), "user", c.User, "replicas", replicas)
+			}
 			n.blocks.ReportSuspectReplica(n.now(), b.Block, node.UUID, trusted)
 		}
 	}

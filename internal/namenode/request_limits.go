@@ -15,6 +15,9 @@ const (
 	maxEditSize      = 1 << 20
 	maxConcatSources = 1 << 16
 	maxExcludedNodes = 1 << 14
+	// A reportBadBlocks call names at most maxReportedReplicas, of which the first few are logged.
+	maxReportedReplicas = 1 << 14
+	maxLoggedReplicas   = 4
 )
 
 // checkNameLength returns an error if the name of a user, group or client is too long.

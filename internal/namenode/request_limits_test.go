@@ -2,6 +2,7 @@ package namenode
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,6 +42,8 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	errs["storage"] = r.UpdatePipeline(ctx, root, &protocol.UpdatePipelineRequest{Storages: []string{long}})
 	_, errs["existing"] = r.AdditionalDatanode(ctx, root,
 		&protocol.AdditionalDatanodeRequest{Existing: nodes})
+	_, errs["groups"] = r.Groups(long)
+	errs["bad blocks"] = r.ReportBadBlocks(ctx, root, make([]protocol.BadBlock, maxReportedReplicas+1))
 	errs["any edit"] = r.SetClusterSetting(ctx, "test", "key", strings.Repeat("x", maxEditSize))
 	for name, err := range errs {
 		assert.True(t, dfs.Is(err, dfs.IllegalArgument), "%s: %v", name, err)
@@ -52,6 +55,21 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	r.readNamespace(func(ns *namespace.State) { require.Equal(t, before, ns.LastAppliedTxID()) })
 
 	r.createFile("root", "/new", long[1:])
+}
+
+func TestBadBlockReportCannotFloodTheLog(t *testing.T) {
+	var log recordedLog
+	r := newTestCluster(t, 1, log.configure)
+	r.writeFile("/f", 10)
+	located, err := r.BlockLocations(asUser("root"), "/f", 0, 10)
+	require.NoError(t, err)
+	nodes := slices.Repeat([]dfs.DataNodeID{{IP: strings.Repeat("x", 10_000)}}, 1000)
+	log.take()
+	bad := []protocol.BadBlock{{Block: located.Blocks[0].Block, Nodes: nodes}}
+	require.NoError(t, r.ReportBadBlocks(ctx, asUser("root"), bad))
+	text := log.take()
+	require.Contains(t, text, "replicas=1000")
+	require.Less(t, len(text), 2000)
 }
 
 func TestOneUserCannotTakeAllReservations(t *testing.T) {
