@@ -295,7 +295,7 @@ func (in *Inspector) isExpendable(n *Node) (ok bool) {
 		ok = len(state.unchecked) == 0 && !slices.ContainsFunc(blocks, func(b namespaceBlock) bool {
 			if !b.Complete || b.fileIsOpen {
 				return slices.ContainsFunc(b.Replicas, func(r protocol.ReplicaHealth) bool { return r.Node.IP == n.IP }) ||
-					len(in.readReplicasLocked(n, b.ID, currentState)) > 0
+					in.hasPartOfBlockLocked(n, &b.BlockHealth)
 			}
 			isSafe := func(stored dfs.Block) bool { return in.hasSafeReplicaLocked(stored, isOnNode) }
 			return b.Length > 0 && !isReadable(&b.BlockHealth, findParityGroup(groups, b.ID), isSafe)
@@ -305,4 +305,19 @@ func (in *Inspector) isExpendable(n *Node) (ok bool) {
 		}
 	})
 	return ok
+}
+
+// hasPartOfBlockLocked reports whether a DataNode's disks have a replica of b, or of any of its
+// internal blocks.
+func (in *Inspector) hasPartOfBlockLocked(n *Node, b *protocol.BlockHealth) bool {
+	parts := 1
+	if b.EC != nil {
+		parts = b.EC.Data + b.EC.Parity
+	}
+	for i := range parts {
+		if len(in.readReplicasLocked(n, b.ID+dfs.BlockID(i), currentState)) > 0 {
+			return true
+		}
+	}
+	return false
 }
