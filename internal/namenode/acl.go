@@ -135,7 +135,7 @@ func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, auditCmd, 
 		if err != nil {
 			return nil, nil, addPathToACLError(err, path)
 		}
-		o := &op.SetACL{Head: r.newIdempotentOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), Target: ino.ID}
+		o := &op.SetACL{Head: r.newAttributeOpHeaderLocked(), Target: ino.ID}
 		o.Mode, o.Entries = permission.SplitModeFromACL(ino.Mode, full)
 		return o, nil, nil
 	})

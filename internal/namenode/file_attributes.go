@@ -13,17 +13,16 @@ import (
 )
 
 // setInodeAttributes commits an attribute change for path, whose new values the fill callback sets.
-// The path must exist unless access.Optional is set. It returns the inode's ID, or 0 if unchanged.
+// The path must exist unless access.Optional is set. It reports whether there was a change.
 func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, auditCmd, action, path string, access permission.RequiredAccess,
-	fill func(r *request, ino *namespace.Inode, o *op.SetAttr) error) (dfs.InodeID, error) {
+	fill func(r *request, ino *namespace.Inode, o *op.SetAttr) error) (changed bool, _ error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	defer n.endRequest(r)
-	var changed dfs.InodeID
 	_, err = n.mutateNamespace(ctx, r, action, path, func(r *request) (op.Op, any, error) {
-		changed = 0
+		changed = false
 		if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
 			return nil, nil, err
 		}
@@ -34,11 +33,11 @@ func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, a
 		if ino == nil {
 			return nil, nil, fileNotFoundError(path)
 		}
-		o := &op.SetAttr{Head: r.newIdempotentOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), Target: ino.ID}
+		o := &op.SetAttr{Head: r.newAttributeOpHeaderLocked(), Target: ino.ID}
 		if err := fill(r, ino, o); err != nil || o.Mask == 0 {
 			return nil, nil, err
 		}
-		changed = ino.ID
+		changed = true
 		r.resultPerms = audit.Rights{Owner: ino.Owner, Group: ino.Group, Mode: ino.Mode}
 		if o.Mask&op.AttrOwner != 0 {
 			r.resultPerms.Owner = o.Owner
@@ -52,7 +51,7 @@ func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, a
 		return o, nil, nil
 	})
 	r.auditWithStatus(err, auditCmd, path)
-	return changed, err
+	return err == nil && (changed || r.cached), err
 }
 
 // SetPermission sets the mode of path. Only the owner or a superuser may do so.
@@ -139,7 +138,7 @@ func (n *NameNode) SetReplication(ctx context.Context, c *protocol.Caller, path 
 	if err := n.validateReplicationFactor(path, replication); err != nil {
 		return false, err
 	}
-	changed, err := n.setInodeAttributes(
+	return n.setInodeAttributes(
 		ctx,
 		c,
 		"setReplication",
@@ -153,10 +152,6 @@ func (n *NameNode) SetReplication(ctx context.Context, c *protocol.Caller, path 
 			return nil
 		},
 	)
-	if err != nil || changed == 0 {
-		return false, err
-	}
-	return true, nil
 }
 
 // SetStoragePolicy sets the storage policy of path. If policy is "", path inherits its parent's.

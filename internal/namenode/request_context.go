@@ -180,6 +180,17 @@ func (r *request) newAtMostOnceOpHeader(permHash uint64) op.Head {
 	return op.Head{Time: r.startTimeMillis(), Call: r.retryID, Auth: permHash}
 }
 
+// newAttributeOpHeaderLocked returns the header for an op that overwrites attributes. Such an op is
+// safe to repeat at once, but a delayed attempt that arrives after its retry could undo the client's
+// next call. A retry is therefore stored in the retry cache, unless that would refuse it.
+func (r *request) newAttributeOpHeaderLocked() op.Head {
+	permHash := r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))
+	if r.c.IsRetry && r.n.ns.CheckCallNotEvicted(r.retryID, false) == nil {
+		return r.newAtMostOnceOpHeader(permHash)
+	}
+	return r.newIdempotentOpHeader(permHash)
+}
+
 // clientMachine returns the caller's IP address, as recorded for a file under construction.
 func (r *request) clientMachine() string {
 	if !r.c.Addr.IsValid() {

@@ -101,3 +101,31 @@ func TestRetriedDeleteIsNotExecutedAgainAfterEviction(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, deleted)
 }
+
+// The first attempt of a call arrives after its retry, and after the client's next call.
+func TestDelayedAttemptDoesNotUndoLaterAttributeChange(t *testing.T) {
+	r := newTestCluster(t, 1)
+	r.writeFile("/f", 10)
+	root := asUser("root")
+	changes := map[string]func(c *protocol.Caller, value uint16) error{
+		"permission": func(c *protocol.Caller, value uint16) error { return r.SetPermission(ctx, c, "/f", dfs.Mode(value)) },
+		"replication": func(c *protocol.Caller, value uint16) error {
+			isFile, err := r.SetReplication(ctx, c, "/f", value)
+			assert.True(t, isFile)
+			return err
+		},
+		"ACL": func(c *protocol.Caller, value uint16) error {
+			return r.ModifyACL(ctx, c, "/f", []dfs.ACLEntry{{Type: dfs.ACLUser, Name: "bob", Perm: dfs.Access(value)}})
+		},
+	}
+	for name, change := range changes {
+		delayed, retry := asUserWithCallID("root", 1), asUserWithCallID("root", 1)
+		delayed.IsFirstAttempt, retry.IsRetry = true, true
+		require.NoError(t, change(retry, 2))
+		require.NoError(t, change(root, 4))
+		r.restartAndVerifyState()
+		before := r.LastTxID()
+		require.NoError(t, change(delayed, 2))
+		require.Equal(t, before, r.LastTxID(), name)
+	}
+}

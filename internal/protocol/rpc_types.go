@@ -19,6 +19,8 @@ type Caller struct {
 	Auth     *AuthInfo  // authentication details; nil with simple authentication
 	// IsFirstAttempt is set if the client says that it has not sent the call before.
 	IsFirstAttempt bool
+	// IsRetry is set if the client says that it has. Neither is set if it does not count attempts.
+	IsRetry bool
 }
 
 // Create flags, with HDFS's wire values.
