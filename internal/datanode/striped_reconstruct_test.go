@@ -1,11 +1,14 @@
 package datanode
 
 import (
+	"context"
 	"crypto/md5"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -184,6 +187,25 @@ func TestReconstructInternalBlock(t *testing.T) {
 		change(&c)
 		require.Contains(t, g.runCommandOnDataNode(g.parityNode(), c).Err, text)
 	}
+}
+
+// The NameNode has given up on a slow reconstruction, and has had the block copied to its DataNode.
+func TestReconstructionKeepsReplicaThatArrivesMeanwhile(t *testing.T) {
+	nn, nodes := startCluster(t, 3)
+	g := storeBlockGroup(t, nn, nodes, smallCellECPolicy("xor", 2, 1), randomBytes(2*testCell, 3))
+	var spare *testDataNode
+	var dials atomic.Int32
+	cfg := newTestDataNodeConfig(newMemFS(), nn.addr)
+	cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+		if addr != nn.addr && dials.Add(1) == 2 { // the first only asks for the checksum type
+			storeFinalizedReplica(t, spare, g.blocks[0], g.data[0])
+		}
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	}
+	spare = startTestDataNode(t, cfg)
+	_, err := spare.parity.EncodeOrReconstructBlock(t.Context(), g.newReconstructCommand(0), false)
+	require.Equal(t, dfs.AlreadyExists, dfs.ErrorKind(err), "%v", err)
+	require.Len(t, findReplicaFiles(t, spare.fs, g.blocks[0].ID), 2, "nothing is quarantined")
 }
 
 // Block 0 of RS-6-3 is reconstructed while other internal blocks are corrupt. A wrong result is

@@ -293,7 +293,8 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd proto
 		return res, err
 	}
 	var old *Result // replica that already exists, if the command is a repeat or a repair
-	if r, ok := re.store.Get(cmd.Block.ID); ok && r.Block == cmd.Block && r.State == dfs.ReplicaFinalized {
+	r, exists := re.store.Get(cmd.Block.ID)
+	if exists && r.Block == cmd.Block && r.State == dfs.ReplicaFinalized {
 		self := protocol.Target{Node: re.node.ID(), Storage: r.Storage}
 		if own, err := re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: r.Block}, &self, true); err == nil {
 			old = &Result{Replica: r, CRC: own.CRC}
@@ -306,7 +307,9 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd proto
 		choosePieceSize(cmd.Block.Length, int64(sum.BytesPer), maxPieceSize),
 		opt,
 		func(x *sourceCombiner) (err error) {
-			res, err = re.writeComputedReplica(ctx, x, &cmd, sum, old == nil || len(x.sources) > g.minSources(), old)
+			// A replica that arrives during the reconstruction may be the block's only one by now.
+			replace := exists && (old == nil || len(x.sources) > g.minSources())
+			res, err = re.writeComputedReplica(ctx, x, &cmd, sum, replace, old)
 			return err
 		},
 	)
