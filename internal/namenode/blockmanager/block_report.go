@@ -425,6 +425,9 @@ func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []
 			m.processReplicaOnUnknownStorage(n, e)
 			continue
 		}
+		if e.Kind == protocol.EventReceiving || e.Kind == protocol.EventReceived {
+			m.resumeLeavingService(n)
+		}
 		switch e.Kind {
 		case protocol.EventReceiving:
 			m.processReportedReplica(s, e.Block, dfs.ReplicaRBW, incrementalReport)

@@ -260,8 +260,9 @@ func (m *Manager) finishLeavingService(n *node) {
 	m.refreshDatanodeInfo(n)
 }
 
-// resumeLeavingService undoes finishLeavingService for a target of a new block. The DataNode may
-// have left service while the block's edit was being synced.
+// resumeLeavingService undoes finishLeavingService for a DataNode that gets a new replica. It may
+// have left service while the block's edit was being synced, or while this NameNode was a standby
+// and the leader still used it.
 func (m *Manager) resumeLeavingService(n *node) {
 	switch {
 	case n.Alive && n.Admin == dfs.AdminDecommissioned:

@@ -270,6 +270,18 @@ func TestLaggingStandbyDoesNotFinishDecommissioning(t *testing.T) {
 	require.Equal(t, dfs.AdminDecommissioning, w.m.Node("uuid-0").Admin)
 }
 
+// The leader has read the exclude file later than the standby, and has written another block.
+func TestStandbyResumesDecommissioningForNewReplica(t *testing.T) {
+	w := newCluster(t, 1)
+	w.m.SetStandby(w.now, true)
+	w.m.SetAdminStates(w.now, func(dfs.DataNodeID) dfs.AdminState { return dfs.AdminDecommissioning })
+	w.tickUntilIdle()
+	require.Equal(t, dfs.AdminDecommissioned, w.m.Node("uuid-0").Admin)
+	b := dfs.Block{ID: dfs.FirstBlockID + 100, GenStamp: w.genStamp + 1, Length: 1}
+	w.sendIncrementalReport(w.nodes[0], "DS-0-0", protocol.EventReceived, b)
+	require.Equal(t, dfs.AdminDecommissioning, w.m.Node("uuid-0").Admin)
+}
+
 func TestDeposedLeaderDoesNotWaitForDataNodesToSettle(t *testing.T) {
 	w := newCluster(t, 3)
 	leaving := w.nodes[0].reg.Node.UUID
