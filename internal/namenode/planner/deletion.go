@@ -32,8 +32,7 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 		return s.checkCorruptReplicaDeletion(b, r)
 	}
 	c := s.Cluster
-	var remaining []*Volume
-	reliable := 0
+	var remaining, reliable []*Volume
 	verified := true
 	for _, other := range b.Replicas {
 		// Ignore the other replicas on r's DataNode: a delete command names no volume, so it could
@@ -43,7 +42,7 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 		}
 		remaining = append(remaining, other.Volume)
 		if c.hasCurrentReplicaList(other.Volume) {
-			reliable++
+			reliable = append(reliable, other.Volume)
 		}
 		if other.NeedsVerification() && !r.Moved || other.DigestUnverified && other.Volume == b.Home {
 			verified = false
@@ -51,14 +50,17 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 	}
 	need := max(1, b.Replication)
 	grouped := s.Tolerance() > 0
+	// losesRack reports whether the other replicas, of which there are enough, need r's rack.
+	losesRack := func(others []*Volume) bool {
+		return need > 1 && r.Node.InService() && !spansTwoRacks(others, nil) && r.Node.Rack != others[0].Node.Rack
+	}
 	switch {
 	case len(remaining) < need, s.blocksWithoutOwnNode > 0, grouped && b.Home.Node == r.Node:
 		return Unsafe
-	case need > 1 && r.Node.InService() && !spansTwoRacks(remaining, nil) && r.Node.Rack != remaining[0].Node.Rack:
-		return Unsafe // all remaining replicas would be on one rack
-	case grouped && r.Node.Rack != b.Home.Node.Rack && s.needsSpareReplicas():
+	case losesRack(remaining), grouped && r.Node.Rack != b.Home.Node.Rack && s.needsSpareReplicas():
 		return Unsafe
-	case reliable < need, grouped && s.FindBlock(func(o *Block) bool { return !c.hasCurrentReplicaList(o.Home) }) != nil:
+	case len(reliable) < need, losesRack(reliable),
+		grouped && s.FindBlock(func(o *Block) bool { return !c.hasCurrentReplicaList(o.Home) }) != nil:
 		return Unconfirmed
 	case !verified:
 		return Unverified

@@ -171,6 +171,18 @@ func TestDeletionWaitsForTheOtherBlocksOfTheStripe(t *testing.T) {
 	}
 }
 
+// The previous leader may have told the only other DataNode of a second rack to delete its replica.
+func TestDeletionWaitsForTheReplicaOnTheSecondRack(t *testing.T) {
+	s := newReplicatedStripe(2)
+	s.setNodes(0, healthyNode, healthyNode, healthyNode, nodeCase{"normal", "excess"})
+	other, excess := s.subject.Replicas[2], s.subject.Replicas[3]
+	other.Node.Rack, excess.Node.Rack = "/b", "/c"
+	s.Analyze()
+	require.Equal(t, Safe, s.CheckDeletion(s.subject, excess))
+	other.Node.Unsettled = true
+	require.Equal(t, Unconfirmed, s.CheckDeletion(s.subject, excess))
+}
+
 func TestExcessReplicaIsDeletedOnlyIfTheOthersSuffice(t *testing.T) {
 	unverify := func(r *Replica) { r.Verified, r.Node.CanVerify = false, true }
 	for name, c := range map[string]struct {
