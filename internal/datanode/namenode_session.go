@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -360,21 +359,15 @@ func (s *session) requestFullReport() {
 	signalWithoutBlocking(s.reportNow)
 }
 
-// replaceIncrementalWithFullReport drops the queued incremental reports of new replicas and
-// requests a full block report instead. The queued reports could be wrong if a failed volume has
-// come back with older contents.
+// replaceIncrementalWithFullReport drops the queued incremental reports and requests a full block
+// report instead. The queued reports could be wrong if a failed volume has come back with older
+// contents. Deletions are dropped too, because the replica may have been received again since.
 func (s *session) replaceIncrementalWithFullReport() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.needFullReport = true
 	s.reportOutdated = true
-	s.events = dropReportsOfNewReplicas(s.events)
-}
-
-func dropReportsOfNewReplicas(events []protocol.ReplicaEvent) []protocol.ReplicaEvent {
-	return slices.DeleteFunc(slices.Clone(events), func(e protocol.ReplicaEvent) bool {
-		return e.Kind == protocol.EventReceived || e.Kind == protocol.EventVerified
-	})
+	s.events = nil
 }
 
 func (s *session) queueIncrementalReport(e protocol.ReplicaEvent) {
@@ -545,7 +538,7 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	if err != nil {
 		s.needFullReport = s.needFullReport || full
 		if s.reportOutdated {
-			events = dropReportsOfNewReplicas(events)
+			events = nil
 		}
 		s.events = append(events[:len(events):len(events)], s.events...)
 	} else {

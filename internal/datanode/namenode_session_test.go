@@ -503,7 +503,7 @@ func TestDroppedReportsAreReplacedByFullReport(t *testing.T) {
 	}}
 	s.replaceIncrementalWithFullReport()
 	require.True(t, s.needFullReport)
-	require.Equal(t, []protocol.ReplicaEvent{{Kind: protocol.EventDeleted}}, s.events)
+	require.Empty(t, s.events, "a deletion alone would undo the full report")
 }
 
 func TestStandbyGetsNoOldReportOfAnotherNodesReplica(t *testing.T) {
@@ -552,10 +552,9 @@ func TestOutdatedReportIsNotResent(t *testing.T) {
 	}
 	s = newSession(dn, "namenode:8020")
 	s.needFullReport = false
-	deleted := protocol.ReplicaEvent{Kind: protocol.EventDeleted}
+	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventDeleted})
 	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived})
-	s.queueIncrementalReport(deleted)
 	_, err := s.sendNextReport(t.Context(), nil)
 	require.Error(t, err)
-	require.Equal(t, []protocol.ReplicaEvent{deleted}, s.events)
+	require.Empty(t, s.events)
 }
