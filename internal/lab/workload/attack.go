@@ -167,14 +167,22 @@ func (a *attacker) reportCorruption(ctx context.Context) error {
 	if err := a.Admin().ReportBadBlocks(ctx, b, b.Locs); err != nil {
 		return err
 	}
-	after, err := a.owner.BlockLocations(ctx, a.victim, 0, math.MaxInt32)
-	if err != nil {
+	if err := a.checkMarkedCorrupt(ctx); err != nil {
 		return err
 	}
-	if after.UnderConstruction || after.Last == nil || !after.Last.Corrupt {
+	if _, err := observeFile(ctx, a.owner, a.victim, readAll); err != nil {
+		return err
+	}
+	// A restarted NameNode may at first have known only of a stale replica.
+	return a.checkMarkedCorrupt(ctx)
+}
+
+// checkMarkedCorrupt returns an error unless the attacked file's last block is marked as corrupt.
+func (a *attacker) checkMarkedCorrupt(ctx context.Context) error {
+	blocks, err := a.owner.BlockLocations(ctx, a.victim, 0, math.MaxInt32)
+	if err == nil && (blocks.UnderConstruction || blocks.Last == nil || !blocks.Last.Corrupt) {
 		return errNoEffect
 	}
-	_, err = observeFile(ctx, a.owner, a.victim, readAll)
 	return err
 }
 
