@@ -52,7 +52,7 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 	grouped := s.Tolerance() > 0
 	// losesRack reports whether the other replicas, of which there are enough, need r's rack.
 	losesRack := func(others []*Volume) bool {
-		return need > 1 && r.Node.InService() && !spansTwoRacks(others, nil) && r.Node.Rack != others[0].Node.Rack
+		return need > 1 && !spansTwoRacks(others, nil) && r.Node.Rack != others[0].Node.Rack
 	}
 	switch {
 	case len(remaining) < need, s.blocksWithoutOwnNode > 0, grouped && b.Home.Node == r.Node:

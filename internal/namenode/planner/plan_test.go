@@ -189,8 +189,11 @@ func TestExcessReplicaIsDeletedOnlyIfTheOthersSuffice(t *testing.T) {
 		change func(excess, other *Replica)
 		want   DeletionSafety
 	}{
-		"same DataNode":     {func(e, o *Replica) { o.Node = e.Node }, Unsafe},
-		"last on its rack":  {func(e, _ *Replica) { e.Node.Rack = "/b" }, Unsafe},
+		"same DataNode":    {func(e, o *Replica) { o.Node = e.Node }, Unsafe},
+		"last on its rack": {func(e, _ *Replica) { e.Node.Rack = "/b" }, Unsafe},
+		"last on its rack, which it is leaving": {func(e, _ *Replica) {
+			e.Node.Rack, e.Node.Admin = "/b", dfs.AdminDecommissioning
+		}, Unsafe},
 		"two racks remain":  {func(e, o *Replica) { e.Node.Rack, o.Node.Rack = "/b", "/c" }, Safe},
 		"pending":           {func(_, o *Replica) { o.State = Pending }, Unsafe},
 		"awaited":           {func(_, o *Replica) { o.State = Awaited }, Unsafe},
