@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -52,7 +53,9 @@ type session struct {
 	reporting      bool      // a block report is in flight
 	reportStart    time.Time // when that report began
 	reportOutdated bool      // replaceIncrementalWithFullReport was called since then
-	reportRequest  uint64    // ID of the latest protocol.CmdReport
+	// repeatReport requests another full block report once the queued events have been sent.
+	repeatReport  bool
+	reportRequest uint64 // ID of the latest protocol.CmdReport
 	// events are the pending incremental block reports, oldest first. Failed ones are requeued.
 	events  []protocol.ReplicaEvent
 	changes changeLog
@@ -359,15 +362,25 @@ func (s *session) requestFullReport() {
 	signalWithoutBlocking(s.reportNow)
 }
 
-// replaceIncrementalWithFullReport drops the queued incremental reports and requests a full block
-// report instead. The queued reports could be wrong if a failed volume has come back with older
-// contents. Deletions are dropped too, because the replica may have been received again since.
+// replaceIncrementalWithFullReport drops the queued incremental reports of new replicas and
+// requests a full block report instead. The queued reports could be wrong if a failed volume has
+// come back with older contents.
+//
+// The remaining reports follow the full one, and may name a deleted replica that was received again
+// since. A second full report corrects that.
 func (s *session) replaceIncrementalWithFullReport() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.needFullReport = true
 	s.reportOutdated = true
-	s.events = nil
+	s.events = dropReportsOfNewReplicas(s.events)
+	s.repeatReport = len(s.events) > 0 || s.reporting
+}
+
+func dropReportsOfNewReplicas(events []protocol.ReplicaEvent) []protocol.ReplicaEvent {
+	return slices.DeleteFunc(slices.Clone(events), func(e protocol.ReplicaEvent) bool {
+		return e.Kind == protocol.EventReceived || e.Kind == protocol.EventVerified
+	})
 }
 
 func (s *session) queueIncrementalReport(e protocol.ReplicaEvent) {
@@ -494,10 +507,11 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	if len(s.events) == 0 {
 		s.events = nil // start a new slice, so that new reports don't overwrite those being sent
 	}
+	isLastBatch := !full && len(s.events) == 0
 	var results []protocol.CommandResult
 	reported := s.changes.reported // the last change that is reported if this call succeeds
 	// Send a command's result only after the block reports it caused.
-	if !full && len(s.events) == 0 {
+	if isLastBatch {
 		results = s.results[:min(len(s.results), batchsize.Limit(maxResultsPerReport))]
 		reported = s.changes.count
 		if len(events) == 0 {
@@ -538,12 +552,15 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 	if err != nil {
 		s.needFullReport = s.needFullReport || full
 		if s.reportOutdated {
-			events = nil
+			events = dropReportsOfNewReplicas(events)
 		}
 		s.events = append(events[:len(events):len(events)], s.events...)
 	} else {
 		s.results = s.results[len(results):]
 		s.changes.reported = reported
+		if isLastBatch && s.repeatReport && !s.reportOutdated {
+			s.needFullReport, s.repeatReport = true, false
+		}
 	}
 	s.badBlocks = append(bad, s.badBlocks...)
 	s.reporting = false

@@ -493,6 +493,21 @@ func TestReportsAreRepeatedInOrderAfterFailures(t *testing.T) {
 	}
 }
 
+// A replica was deleted and received again while the NameNode was unreachable.
+func TestFullReportIsRepeatedAfterOutdatedDeletion(t *testing.T) {
+	_, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
+	require.NoError(t, s.register(t.Context()))
+	b := newBlockWithUniqueID()
+	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: b})
+	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived, Block: b})
+	s.replaceIncrementalWithFullReport()
+	for _, isFull := range []bool{true, false, true, false} {
+		require.Equal(t, isFull, s.needFullReport)
+		_, err := s.sendNextReport(t.Context(), time.NewTimer(time.Hour))
+		require.NoError(t, err)
+	}
+}
+
 func TestDroppedReportsAreReplacedByFullReport(t *testing.T) {
 	s := &session{events: make([]protocol.ReplicaEvent, maxQueuedEvents)}
 	s.queueIncrementalReport(protocol.ReplicaEvent{})
@@ -503,7 +518,7 @@ func TestDroppedReportsAreReplacedByFullReport(t *testing.T) {
 	}}
 	s.replaceIncrementalWithFullReport()
 	require.True(t, s.needFullReport)
-	require.Empty(t, s.events, "a deletion alone would undo the full report")
+	require.Equal(t, []protocol.ReplicaEvent{{Kind: protocol.EventDeleted}}, s.events)
 }
 
 func TestStandbyGetsNoOldReportOfAnotherNodesReplica(t *testing.T) {
@@ -552,9 +567,10 @@ func TestOutdatedReportIsNotResent(t *testing.T) {
 	}
 	s = newSession(dn, "namenode:8020")
 	s.needFullReport = false
-	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventDeleted})
+	deleted := protocol.ReplicaEvent{Kind: protocol.EventDeleted}
 	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived})
+	s.queueIncrementalReport(deleted)
 	_, err := s.sendNextReport(t.Context(), nil)
 	require.Error(t, err)
-	require.Empty(t, s.events)
+	require.Equal(t, []protocol.ReplicaEvent{deleted}, s.events)
 }
