@@ -252,6 +252,9 @@ func (dn *DataNode) recoverReplicas(
 	commit *control.CommitSyncRequest,
 	log *slog.Logger,
 ) error {
+	if dn.volumesChanged.Load() { // a volume may have returned without the replica
+		cmd.Members.PrimaryIsWitness = false
+	}
 	peers := make([]control.DataNode, len(cmd.Targets))
 	for i := range peers {
 		peers[i] = clientFor(&cmd.Targets[i])

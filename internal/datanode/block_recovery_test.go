@@ -128,6 +128,23 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 	}
 }
 
+func TestMissingReplicaProvesNothingAfterVolumeChange(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	cmd := protocol.Command{
+		Block: dfs.Block{ID: 1}, RecoveryID: 6, NewLength: -1, Targets: []protocol.Target{{Node: nodes[0].ID()}},
+		Members: protocol.RecoveryMembers{Absent: 1, PrimaryIsWitness: true},
+	}
+	clientFor := func(*protocol.Target) control.DataNode {
+		return &fakeRecoveryPeer{initErr: dfs.Errorf(dfs.ReplicaNotFound, "no replica")}
+	}
+	var commit control.CommitSyncRequest
+	log := slog.New(slog.DiscardHandler)
+	require.NoError(t, nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, log))
+	require.True(t, commit.Delete)
+	nodes[0].reportVolumeChange()
+	require.ErrorContains(t, nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, log), "has not responded")
+}
+
 func TestShortReplicaDoesNotReplaceCorruptOneWhileAMemberIsAbsent(t *testing.T) {
 	_, nodes := startCluster(t, 1)
 	peers := []fakeRecoveryPeer{

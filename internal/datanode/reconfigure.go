@@ -103,6 +103,7 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 // reportVolumeChange reports added volumes to the NameNodes in a full block report, and removed
 // ones in a heartbeat.
 func (dn *DataNode) reportVolumeChange() {
+	dn.volumesChanged.Store(true)
 	for _, s := range dn.sessions {
 		s.replaceIncrementalWithFullReport()
 		s.requestFullReport()

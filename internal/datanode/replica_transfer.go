@@ -68,7 +68,7 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protoc
 	err = dn.sendReplica(ctx, rep.Block, r, stage, to, clientName, limit)
 	if stage == datatransfer.StageTransferRBW && errors.Is(err, errTargetHasReplica) {
 		// The writer may have given up on an earlier copy that then succeeded. The setup of its
-		// pipeline checks the generation stamp, the length and the checksums of that replica.
+		// pipeline checks that replica like those of the other members.
 		return nil
 	}
 	return err
