@@ -15,6 +15,7 @@ import (
 // dirScan describes the contents of one name directory, based on file names, headers and a scan of
 // the in-progress segment. Scanning modifies nothing.
 type dirScan struct {
+	fs       vfs.FS
 	dir      *nameDir
 	blank    bool // the directory is unformatted and can be filled from another one
 	outdated bool // only releases before 0.3.0 have used the directory
@@ -62,7 +63,7 @@ type segmentCopy struct {
 
 // scanDir scans a name directory. It returns fs.ErrNotExist if the directory does not exist.
 func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
-	s := &dirScan{dir: d}
+	s := &dirScan{fs: fs, dir: d}
 	var err error
 	s.cluster, err = d.readVersionFile(fs)
 	if errors.Is(err, iofs.ErrNotExist) {

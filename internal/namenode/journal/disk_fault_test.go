@@ -2,6 +2,7 @@ package journal
 
 import (
 	"errors"
+	"io"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/editlog"
+	"redoubt/fsimage"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/golden"
 	"redoubt/internal/test/long"
@@ -647,6 +649,42 @@ func TestDivergedDirsRequireManualRecovery(t *testing.T) {
 			again := newListMachine()
 			require.NoError(t, openAndCloseJournalWithMachine(t, mem, again, alone))
 			require.Equal(t, m, again, "%s, then %s alone", c.choice, alone)
+		}
+	}
+}
+
+// A crash has stopped the restoration of /b just after it received the image. If /b has saved an
+// image of its own at that transaction, the directories have diverged.
+func TestCopiedImageIsNoDivergence(t *testing.T) {
+	for _, isCopy := range []bool{true, false} {
+		mem := newFormattedFS(t, "/a", "/b")
+		run := func(from, to uint64, dirs ...string) {
+			j := mustOpen(t, testOptions(mem, newListMachine(), dirs...))
+			proposeNumberedRecords(t, j, from, to)
+			_, err := j.Checkpoint(background)
+			require.NoError(t, err)
+			require.NoError(t, j.Close())
+		}
+		run(1, 3, "/a", "/b")
+		run(4, 6, "/a")
+		if isCopy {
+			name := "/current/" + fsimage.ImageFileName(6)
+			image, err := vfs.ReadFile(mem, "/a"+name, 1<<20)
+			require.NoError(t, err)
+			require.NoError(t, vfs.PublishWith(mem, "/b"+name, "/b/copy", func(w io.Writer) error {
+				_, err := w.Write(image)
+				return err
+			}))
+		} else {
+			run(54, 56, "/b")
+		}
+		m := newListMachine()
+		err := openAndCloseJournalWithMachine(t, mem, m, "/b", "/a")
+		if isCopy {
+			require.NoError(t, err)
+			require.Equal(t, numbersUpTo(6), m.list)
+		} else {
+			require.ErrorContains(t, err, "diverge after transaction 3")
 		}
 	}
 }

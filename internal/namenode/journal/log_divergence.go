@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/fsimage"
 )
 
 // Two directories can differ after some transaction for two reasons. Either one had failed while
@@ -109,7 +110,28 @@ func lastTxIDBeforeDivergence(a, b *dirScan) dfs.TxID {
 // acknowledged. If so, s has not diverged and can catch up by copying b's files.
 func isLogPrefixOf(s, b *dirScan) bool {
 	at := lastTxIDBeforeDivergence(s, b)
-	return at == noForkPoint || s.lastAcknowledgedTxID() <= at
+	last := s.lastAcknowledgedTxID()
+	return at == noForkPoint || last <= at || haveSameImage(s, b, last)
+}
+
+// haveSameImage reports whether two name directories have images of the same state at a
+// transaction. A lagging directory receives an image before it learns of the epochs that led to it,
+// and a crash in between must not look like a divergence.
+func haveSameImage(a, b *dirScan, txid dfs.TxID) bool {
+	hasTxID := func(image fsimage.Image) bool { return image.TxID == txid }
+	if !slices.ContainsFunc(a.images, hasTxID) || !slices.ContainsFunc(b.images, hasTxID) {
+		return false
+	}
+	var digests [2]dfs.Digest
+	for i, s := range []*dirScan{a, b} {
+		image, err := fsimage.Open(s.fs, s.dir.cur, fsimage.ImageFileName(txid), &s.cluster)
+		if err != nil {
+			return false // without the proof, an operator must choose
+		}
+		digests[i] = image.Info().Digest
+		_ = image.Close() // the file was only read
+	}
+	return digests[0] == digests[1]
 }
 
 // mostCurrentDirs returns the directories whose log is not a prefix of another's: one, or several
