@@ -56,7 +56,7 @@ func (in *Inspector) checkProtectionLocked(
 		return
 	}
 	in.counts[checkProtection]++
-	now := in.measureProtection(b, g, func(stored dfs.Block) (holders []*Node) {
+	listHolders := func(stored dfs.Block) (holders []*Node) {
 		for _, r := range in.readAllReplicasLocked(in.c.DataNodes, stored.ID, currentState) {
 			// A deletion was checked when it began, even if a stalled disk delays it.
 			isDeleting := in.nodeStateLocked(r.node).deleting[r.dataFile]
@@ -65,13 +65,23 @@ func (in *Inspector) checkProtectionLocked(
 			}
 		}
 		return holders
-	})
+	}
+	now := in.measureProtection(b, g, listHolders)
 	before, ok := in.protections[b.Block]
+	if ok && now == before {
+		return
+	}
 	if ok && (now.spares < before.spares || now.racks == 1 && before.racks == 2) {
 		in.addViolationLocked(checkProtection, "without a fault, %v goes from %+v to %+v: %s",
 			b.Block, before, now, in.describeReplicasLocked(b, currentState))
 	}
-	in.protections[b.Block] = now
+	// A power failure may undo a finalization that is still in progress.
+	in.protections[b.Block] = in.measureProtection(b, g, func(stored dfs.Block) []*Node {
+		return slices.DeleteFunc(listHolders(stored), func(n *Node) bool {
+			matches := func(r diskReplica) bool { return r.matches(stored) }
+			return !slices.ContainsFunc(in.readReplicasLocked(n, stored.ID, durableState), matches)
+		})
+	})
 }
 
 // checkRackToleranceLocked checks that a block with parity still survives the failure of each rack

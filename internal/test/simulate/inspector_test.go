@@ -169,6 +169,25 @@ func (c *inspectedCluster) expectPending(text string) {
 	assert.Contains(c.t, strings.Join(c.in.DescribePendingRepairs(c.t.Context()), "\n"), text)
 }
 
+// A power failure may take a copy that was never durable, and so never protected its block.
+func TestInspectorAcceptsLossOfUnsyncedCopy(t *testing.T) {
+	deterministic.SkipUnlessEnabled(t)
+	withInspectedCluster(t, Config{}, func(c *inspectedCluster) {
+		replicas := c.replicas(c.firstBlock("/plain/f"))
+		c.remove(replicas[0])
+		unsynced := replicas[1]
+		c.unsync(unsynced.volume, unsynced.dataFile)
+		b, _, err := c.NameNode().FsckBlock(fsckCaller, unsynced.id)
+		require.NoError(t, err)
+		c.in.ExpectTolerance(1)
+		check := func() { c.in.checkProtectionLocked(&b, nil, func(diskReplica) bool { return false }) }
+		c.in.withLock(check)
+		c.writeFile(unsynced.volume, unsynced.dataFile, nil)
+		c.in.withLock(check)
+		assert.Empty(t, c.in.Violations())
+	})
+}
+
 func TestInspectorFindsViolations(t *testing.T) {
 	deterministic.SkipUnlessEnabled(t)
 	tests := []struct {
