@@ -39,6 +39,12 @@ type ackedBlock struct {
 	extendsUnproven bool
 }
 
+// followsUnprovenRecovery reports whether the bytes were appended after the last unproven recovery
+// of the block. That recovery cannot have lost them, and the oracle checks them like any others.
+func (b *ackedBlock) followsUnprovenRecovery() bool {
+	return b.GenStamp > b.unprovenBy && (b.unprovenBy != 0 || b.extendsUnproven)
+}
+
 // openBlockHistory is what the inspector knows about the acknowledged bytes of open blocks.
 type openBlockHistory struct {
 	acked    map[dfs.BlockID]*ackedBlock
@@ -203,12 +209,7 @@ func (in *Inspector) checkUnprovenBlocks(f *protocol.FileHealth) (settled []dfs.
 				length = u.Longer[0].Length
 			}
 			b := in.open.acked[u.ID]
-			for _, h := range f.Blocks {
-				if h.ID == u.ID && b != nil && b.GenStamp > b.unprovenBy && (b.unprovenBy != 0 || b.extendsUnproven) {
-					length = max(length, h.Length) // the acknowledged bytes are those of a later append
-				}
-			}
-			if b == nil || length >= b.Length {
+			if b == nil || length >= b.Length || b.followsUnprovenRecovery() {
 				delete(in.open.acked, u.ID)
 				settled = append(settled, u.ID)
 			}
