@@ -25,6 +25,10 @@ type Segment struct {
 	Size       int64 // file size in bytes, including preallocated zeros
 }
 
+// HasOnlyHeader reports whether the file ends with its header, as it does until the first append.
+// It relies on the size alone, so it also holds if the header is corrupt.
+func (s Segment) HasOnlyHeader() bool { return s.Size == headerSize }
+
 // InProgressSegmentName returns the file name of a segment that is being written.
 func InProgressSegmentName(first dfs.TxID) string {
 	return fmt.Sprintf("%s%0*d", inProgressPrefix, txDigits, uint64(first))

@@ -366,6 +366,20 @@ func TestStartupFailsOnCorruptSegmentHeader(t *testing.T) {
 	}
 }
 
+// A corrupt header hides no edits if nothing was appended to its segment. That may be the only copy
+// even with several name directories, after a crash during startup.
+func TestCorruptHeaderOfUnusedSegmentIsQuarantined(t *testing.T) {
+	mem, want := newDiskWithCheckpoints(t, "/a")
+	require.NoError(t, mustOpen(t, testOptions(mem, newListMachine(), "/a")).Close())
+	name := editlog.InProgressSegmentName(dfs.TxID(len(want.list) + 1))
+	corruptByte(t, mem, "/a/current/"+name, 120)
+
+	m := newListMachine()
+	require.NoError(t, mustOpen(t, testOptions(mem, m, "/a")).Close())
+	require.Equal(t, want, m)
+	require.Contains(t, listFiles(t, mem, "/a"), name+".corrupt")
+}
+
 // If one directory's segment is corrupt, the journal recovers from another directory's copy,
 // quarantines the corrupt file and replaces it.
 func TestCorruptionIsRepairedFromTheOtherDirectory(t *testing.T) {

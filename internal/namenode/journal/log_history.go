@@ -99,8 +99,9 @@ func (h *logHistory) newestEpoch() (epoch uint64) {
 }
 
 // markBadHeaderSegmentsNonEmpty treats an in-progress segment as holding an acknowledged
-// transaction if its header is corrupt in every copy. Recovery then cannot skip it as empty. A
-// crash cannot tear a header, which is synced before the file gets its name.
+// transaction if its header is corrupt in every copy, unless nothing was ever appended to it.
+// Recovery then cannot skip it as empty. A crash cannot tear a header, which is synced before the
+// file gets its name.
 func markBadHeaderSegmentsNonEmpty(scans []*dirScan) {
 	hasReadableCopy := make(map[dfs.TxID]bool)
 	for _, s := range scans {
@@ -110,7 +111,7 @@ func markBadHeaderSegmentsNonEmpty(scans []*dirScan) {
 	}
 	for _, s := range scans {
 		for _, c := range s.segments {
-			if c.badHeader && c.InProgress && !hasReadableCopy[c.First] {
+			if c.badHeader && c.InProgress && !c.HasOnlyHeader() && !hasReadableCopy[c.First] {
 				c.lastDurable, c.lastAcked = c.First, c.First
 			}
 		}
