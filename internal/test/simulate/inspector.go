@@ -144,6 +144,9 @@ type nodeState struct {
 	openAtStart      []replicaFile     // the files in rbw/ at the first start after a crash
 	epochAtStart     uint64            // highest epoch on the volumes when the process started
 	pendingDeletions map[string]uint64 // meta files to be deleted, with the epoch of the command
+	// arrayDeletions holds the blocks that a DataNode with an array was commanded to delete, until
+	// it reports them again. Their files vanish before the DataNode forgets them.
+	arrayDeletions []dfs.BlockID
 	// deletedStamps holds the highest generation stamp that a command to delete each block has
 	// named, and newerReplicas the stamp of a replica that was too new for such a command.
 	deletedStamps, newerReplicas map[dfs.BlockID]dfs.GenStamp

@@ -250,7 +250,7 @@ func isFileOpen(nn *namenode.NameNode, path string) (open bool) {
 // checkDurableReplicaLocked records a violation if a power failure would lose n's replica of b.
 func (in *Inspector) checkDurableReplicaLocked(n *Node, b dfs.Block) {
 	in.counts[checkDurableReplica]++
-	if in.hasUnsyncedReplicaLocked(n, b) {
+	if in.hasUnsyncedReplicaLocked(n, b) && !slices.Contains(in.nodeStateLocked(n).arrayDeletions, b.ID) {
 		in.addViolationLocked(checkDurableReplica, "the NameNode counts %v on %s, but a power failure "+
 			"would leave %s of %s", b, n.Name,
 			describeDiskReplicas(in.readReplicasLocked(n, b.ID, durableState)),
@@ -284,12 +284,17 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd protocol.Command) {
 		if b := in.open.acked[cmd.Block.ID]; b != nil && cmd.Kind == protocol.CmdRecover && cmd.NewLength >= 0 {
 			b.Length = min(b.Length, cmd.NewLength) // a truncate removes acknowledged bytes
 		}
-		if cmd.Kind == protocol.CmdInvalidate && !n.hasArray {
+		state := in.nodeStateLocked(n)
+		if cmd.Kind == protocol.CmdInvalidate {
 			for _, b := range cmd.Blocks {
-				in.recordDeletionLocked(n, epoch, b)
+				if n.hasArray {
+					state.arrayDeletions = append(state.arrayDeletions, b.ID)
+				} else {
+					in.recordDeletionLocked(n, epoch, b)
+				}
 			}
 		}
-		switch state := in.nodeStateLocked(n); {
+		switch {
 		case epoch > state.epoch:
 			state.epoch = epoch
 			in.checkDurableEpochLocked(n)

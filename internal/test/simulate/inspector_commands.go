@@ -159,6 +159,7 @@ func (in *Inspector) recordBlockReport(call RPC, req *control.BlockReportRequest
 func (in *Inspector) checkReplicaEventsLocked(call RPC, events []protocol.ReplicaEvent) {
 	n, state := call.Caller, in.nodeStateLocked(call.Caller)
 	for _, e := range events {
+		state.arrayDeletions = cloneWithout(state.arrayDeletions, e.Block.ID)
 		if e.DeleteHint != "" {
 			in.commands.moved[e.Block.ID] = true
 		}
