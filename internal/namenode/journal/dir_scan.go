@@ -47,6 +47,9 @@ type segmentCopy struct {
 	end    int64    // for an in-progress segment, file offset after the last readable transaction
 	synced int64    // offset up to which an in-progress segment is known to have been synced
 	torn   *editlog.TornError
+	// recordsEnd is like end, but omits the empty batches that follow the last transaction. Up to
+	// it, a longer copy has the same transactions at the same offsets.
+	recordsEnd int64
 	// lastDurable is the last transaction that this segment copy proves was once durable. After
 	// corruption, it can be later than the last readable transaction.
 	lastDurable dfs.TxID
@@ -138,10 +141,13 @@ func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.Cluster
 	}
 	for err == nil {
 		var recs *editlog.Records
-		offset := r.Offset()
+		offset, next := r.Offset(), r.NextTx()
 		if recs, err = r.Next(); err == nil && recs.AfterSync {
 			c.synced = offset
 			c.lastAcked = recs.First - 1
+		}
+		if r.NextTx() > next {
+			c.recordsEnd = r.Offset()
 		}
 	}
 	c.last, c.end = r.NextTx()-1, r.Offset()

@@ -5,6 +5,7 @@ import (
 	"io"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -951,4 +952,34 @@ func TestCrashWhileReplacingShortSegment(t *testing.T) {
 			Check: func(fs vfs.FS) error { return o.verifyRecovery(fs, "/b") },
 		}
 	})
+}
+
+// Finalizing the longer copy of a segment may damage it. The transactions that the shorter copy has
+// must not be replaced with the damaged ones.
+func TestShortSegmentKeepsItsOwnTransactions(t *testing.T) {
+	const segment = "/current/edits_inprogress_0000000000000000001"
+	mem := newFormattedFS(t, "/a", "/b")
+	fs := faultfs.New(mem)
+	want := newListMachine()
+	j := mustOpen(t, testOptions(fs, want, "/a", "/b"))
+	proposeNumberedRecords(t, j, 1, 3)
+	fs.SetHook(newIOErrorHook(matchWritesUnderDir("/b")))
+	proposeNumberedRecords(t, j, 4, 4)
+	mem = cloneDiskAfterKill(mem)
+	require.NoError(t, j.Close())
+
+	fs = faultfs.New(mem)
+	corrupt := sync.OnceFunc(func() { corruptByte(t, mem, "/a"+segment, 512) })
+	fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
+		if op.Kind == faultfs.Write && op.Name == "/a"+segment {
+			corrupt()
+		}
+		return false
+	}))
+	require.NoError(t, openAndCloseJournal(fs, "/a", "/b"))
+
+	m := newListMachine()
+	require.NoError(t, mustOpen(t, testOptions(mem, m, "/a", "/b")).Close())
+	require.Equal(t, want, m)
+	require.Contains(t, listFiles(t, mem, "/a"), editlog.FinalizedSegmentName(1, 4)+".corrupt")
 }

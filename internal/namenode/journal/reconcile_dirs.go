@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 
 	"redoubt/dfs"
 	"redoubt/editlog"
@@ -220,7 +221,7 @@ func (r *recovery) copyMissingImageAndSegments(s *dirScan, report func(dir, what
 		}
 	}
 	if dir.role.holdsLog() {
-		if err := r.copyReplayedSegmentsToDir(dir, report); err != nil {
+		if err := r.copyReplayedSegmentsToDir(s, report); err != nil {
 			return err
 		}
 	}
@@ -253,7 +254,8 @@ func (r *recovery) copyLoadedImageToDir(dir *nameDir, report func(dir, what stri
 	return nil
 }
 
-func (r *recovery) copyReplayedSegmentsToDir(dir *nameDir, report func(dir, what string)) error {
+func (r *recovery) copyReplayedSegmentsToDir(s *dirScan, report func(dir, what string)) error {
+	dir := s.dir
 	for _, l := range r.replayedSegments {
 		name := editlog.FinalizedSegmentName(l.first, l.last)
 		have, err := fileExists(r.fs, dir.cur, name)
@@ -268,7 +270,17 @@ func (r *recovery) copyReplayedSegmentsToDir(dir *nameDir, report func(dir, what
 		}
 		// Copy only what replay has verified. If the disk has lost an end-of-segment batch that was
 		// written since, all copies would be corrupt. A finalized segment does not need one.
-		if err := copyFilePrefix(r.fs, l.intactCopy.dir.cur, dir.cur, name, l.end); err != nil {
+		ranges := []fileRange{{path: path.Join(l.intactCopy.dir.cur, name), end: l.end}}
+		// Keep the transactions that the directory already has, for the same reason: the source has
+		// been written to since replay, and a misdirected write would spread to both copies.
+		for _, c := range s.shortSegments {
+			if r.findReplayedSegment(c) == l {
+				kept := min(c.recordsEnd, c.synced) // after a failed sync, the rest may not be on the disk
+				ranges[0].start = kept
+				ranges = slices.Insert(ranges, 0, fileRange{path: path.Join(dir.cur, c.Name), end: kept})
+			}
+		}
+		if err := joinFileRanges(r.fs, dir.cur, name, ranges...); err != nil {
 			return err
 		}
 		report(dir.path, "copied "+name+" from "+l.intactCopy.dir.path)
