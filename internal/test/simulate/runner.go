@@ -353,7 +353,7 @@ func (r *runner) isLackOfSpareDataNode(err error) bool {
 // startFault injects the step's fault after the delay in step.Event, and schedules its end.
 func (r *runner) startFault(step Step) {
 	info, _ := findFaultInfo(step.Fault.Kind)
-	if info.Damage != ReplicaDamage || info.ChecksDisks {
+	if info.Damage != ReplicaDamage || info.ChecksDisks || info.StopsDataNodes {
 		r.damage.Wait() // faults that destroy replicas must finish first; see damageBudget
 	}
 	if step.Fault.Kind == "kill-datanode" {
