@@ -24,6 +24,8 @@ type dirScan struct {
 	segments []*segmentCopy
 	// shortSegments lists the segments that recovery replaces with a longer copy.
 	shortSegments []*segmentCopy
+	// fullSegments lists the in-progress segments that recovery has yet to finalize.
+	fullSegments []*segmentCopy
 	// mark is the directory's watermark, which records how far its log reached. It is nil if the
 	// file is missing or corrupt.
 	mark         *watermark

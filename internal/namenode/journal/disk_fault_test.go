@@ -954,7 +954,7 @@ func TestCrashWhileReplacingShortSegment(t *testing.T) {
 	})
 }
 
-// Finalizing the longer copy of a segment may damage it. The transactions that the shorter copy has
+// Syncing the longer copy of a segment may damage it. The transactions that the shorter copy has
 // must not be replaced with the damaged ones.
 func TestShortSegmentKeepsItsOwnTransactions(t *testing.T) {
 	const segment = "/current/edits_inprogress_0000000000000000001"
@@ -982,4 +982,36 @@ func TestShortSegmentKeepsItsOwnTransactions(t *testing.T) {
 	require.NoError(t, mustOpen(t, testOptions(mem, m, "/a", "/b")).Close())
 	require.Equal(t, want, m)
 	require.Contains(t, listFiles(t, mem, "/a"), editlog.FinalizedSegmentName(1, 4)+".corrupt")
+}
+
+// An interrupted startup must not come to depend on an unacknowledged batch that only one directory
+// has, because corruption of that directory would then stop the next startup.
+func TestCrashInStartupLeavesLongerSegmentExpendable(t *testing.T) {
+	mem := newFormattedFS(t, "/a", "/b")
+	fs := faultfs.New(mem)
+	o := &durabilityOracle{phase: "start"}
+	opt := testOptions(fs, newListMachine(), "/a", "/b")
+	opt.SyncMarkerDelay = -1
+	j := mustOpen(t, opt)
+	require.NoError(t, o.proposeNumberedRecords(j, 2))
+	fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
+		return op.Kind == faultfs.Sync || matchWritesUnderDir("/b")(op)
+	}))
+	require.Error(t, o.proposeNumberedRecords(j, 1))
+	_ = j.Close() // the journal has already failed
+
+	var crashed *vfs.Mem
+	fs = faultfs.New(mem)
+	fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
+		if crashed == nil && op.Kind == faultfs.Create && strings.HasPrefix(op.Name, "/b/current/.edits_0") {
+			crashed = cloneDiskAfterKill(mem)
+		}
+		return false
+	}))
+	require.NoError(t, openAndCloseJournal(fs, "/a", "/b"))
+	require.NotNil(t, crashed)
+	segments, err := editlog.ListSegments(crashed, "/a/current")
+	require.NoError(t, err)
+	corruptByte(t, crashed, "/a/current/"+segments[0].Name, 512)
+	require.NoError(t, o.verifyRecovery(crashed, "/a", "/b"))
 }

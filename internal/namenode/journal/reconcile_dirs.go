@@ -14,11 +14,13 @@ import (
 )
 
 // After recovery the directories may still differ: one had failed, one has a torn tail, one is
-// blank. Three passes over all of them make each a complete copy again:
+// blank. Four passes over all of them make each a complete copy again:
 //
 //  1. Temporary files are removed.
-//  2. Torn tails are truncated, segments finalized, and corrupt and stale files quarantined.
+//  2. In-progress segments are synced, and corrupt and stale files quarantined.
 //  3. Missing files are copied from other directories.
+//  4. Torn tails are truncated, and segments finalized. The next startup then insists on their last
+//     batch, even if it was never acknowledged, so every directory must have it by now.
 //
 // Every step is idempotent, so it can be repeated after a crash. VERSION is written last, so a
 // blank directory counts as formatted only once it is complete.
@@ -44,10 +46,13 @@ func (r *recovery) reconcileDirs(scans []*dirScan, report func(dir, what string)
 	if err := step(func(s *dirScan) error { return r.removeLeftoverFiles(s) }); err != nil {
 		return err
 	}
-	if err := step(func(s *dirScan) error { return r.quarantineAndFinalizeFiles(s, report) }); err != nil {
+	if err := step(func(s *dirScan) error { return r.quarantineAndSyncFiles(s, report) }); err != nil {
 		return err
 	}
-	return step(func(s *dirScan) error { return r.copyMissingImageAndSegments(s, report) })
+	if err := step(func(s *dirScan) error { return r.copyMissingImageAndSegments(s, report) }); err != nil {
+		return err
+	}
+	return step(func(s *dirScan) error { return r.finalizeDir(s, report) })
 }
 
 func collectNameDirErrors(scans []*dirScan) (errs []error) {
@@ -71,8 +76,8 @@ func (r *recovery) removeLeftoverFiles(s *dirScan) error {
 	return s.dir.removeFormatMarker(r.fs)
 }
 
-// quarantineAndFinalizeFiles quarantines a directory's corrupt files and finalizes its segments.
-func (r *recovery) quarantineAndFinalizeFiles(s *dirScan, report func(dir, what string)) error {
+// quarantineAndSyncFiles quarantines a directory's corrupt files and syncs its segments.
+func (r *recovery) quarantineAndSyncFiles(s *dirScan, report func(dir, what string)) error {
 	for _, bad := range r.badImages {
 		if bad.dir != s.dir {
 			continue
@@ -96,7 +101,7 @@ func (r *recovery) quarantineAndFinalizeFiles(s *dirScan, report func(dir, what 
 		report(s.dir.path, "corrupt Raft hard state quarantined: "+s.hardStateErr.Error())
 	}
 	for _, c := range s.segments {
-		if err := r.finalizeOrQuarantineSegment(s, c, report); err != nil {
+		if err := r.syncOrQuarantineSegment(s, c, report); err != nil {
 			return err
 		}
 	}
@@ -124,15 +129,15 @@ func (r *recovery) quarantineWatermark(s *dirScan) error {
 	return createLogWatermarkFile(r.fs, s.dir.cur, r.cluster, &watermark{durable: min(r.last, s.lastDurableTxID(s.newestEpoch()))})
 }
 
-// finalizeOrQuarantineSegment handles one segment according to its condition:
+// syncOrQuarantineSegment handles one segment according to its condition:
 //
 //	corrupt                       renamed to .corrupt
 //	of a superseded epoch         renamed to .stale
 //	truncated by Raft             shortened
-//	in progress, fully replayed   torn tail removed, then finalized
+//	in progress, fully replayed   synced, and left for finalizeDir
 //	finalized, fully replayed     kept
 //	shorter than other copies     replaced by copyMissingImageAndSegments, and renamed to .stale
-func (r *recovery) finalizeOrQuarantineSegment(s *dirScan, c *segmentCopy, report func(dir, what string)) error {
+func (r *recovery) syncOrQuarantineSegment(s *dirScan, c *segmentCopy, report func(dir, what string)) error {
 	l := r.findReplayedSegment(c)
 	switch {
 	case c.readErr != nil && dfs.Is(c.readErr, dfs.Corrupt) || errors.Is(c.readErr, editlog.ErrNotEditLog):
@@ -153,15 +158,10 @@ func (r *recovery) finalizeOrQuarantineSegment(s *dirScan, c *segmentCopy, repor
 		}
 		report(s.dir.path, fmt.Sprintf("segment %s truncated: Raft discarded the entries after transaction %d", c.Name, c.last))
 	case l != nil && c.InProgress && c.last == l.last:
-		if c.torn != nil {
-			report(s.dir.path, "torn tail truncated: "+c.torn.Error())
-		}
 		if err := c.rewriteUnsyncedTail(r.fs); err != nil {
 			return fmt.Errorf("journal: sync %s: %w", c, err)
 		}
-		if err := editlog.FinalizeAt(r.fs, s.dir.cur, c.Segment, c.end, c.last); err != nil {
-			return err
-		}
+		s.fullSegments = append(s.fullSegments, c)
 	case l != nil && !c.InProgress && c.Last == l.last:
 		// The segment is finalized and complete.
 	case l != nil && c.InProgress && c.last < l.last && s.dir.role.holdsLog():
@@ -211,8 +211,7 @@ func (r *recovery) findReplayedSegment(c *segmentCopy) *replayedSegment {
 }
 
 // copyMissingImageAndSegments copies the loaded fsimage and the later log segments to a name
-// directory that lacks them. It writes VERSION last, so a partly filled directory stays
-// unformatted.
+// directory that lacks them.
 func (r *recovery) copyMissingImageAndSegments(s *dirScan, report func(dir, what string)) error {
 	dir := s.dir
 	if dir.role.holdsImages() {
@@ -230,11 +229,25 @@ func (r *recovery) copyMissingImageAndSegments(s *dirScan, report func(dir, what
 			return err
 		}
 	}
+	return nil
+}
+
+// finalizeDir finalizes a directory's in-progress segments. It writes VERSION last, so a partly
+// filled directory stays unformatted.
+func (r *recovery) finalizeDir(s *dirScan, report func(dir, what string)) error {
+	for _, c := range s.fullSegments {
+		if c.torn != nil {
+			report(s.dir.path, "torn tail truncated: "+c.torn.Error())
+		}
+		if err := editlog.FinalizeAt(r.fs, s.dir.cur, c.Segment, c.end, c.last); err != nil {
+			return err
+		}
+	}
 	if s.blank {
-		return dir.finishCopy(r.fs)
+		return s.dir.finishCopy(r.fs)
 	}
 	if s.outdated {
-		return dir.writeVersionFile(r.fs, r.cluster)
+		return s.dir.writeVersionFile(r.fs, r.cluster)
 	}
 	return nil
 }
@@ -262,19 +275,23 @@ func (r *recovery) copyReplayedSegmentsToDir(s *dirScan, report func(dir, what s
 		if err != nil {
 			return err
 		}
-		if have {
+		isCopy := func(c *segmentCopy) bool { return r.findReplayedSegment(c) == l }
+		if have || slices.ContainsFunc(s.fullSegments, isCopy) {
 			continue
 		}
 		if l.intactCopy.dir.err != nil {
 			return fmt.Errorf("journal: %s is only in %s: %w", name, l.intactCopy.dir.path, l.intactCopy.dir.err)
 		}
-		// Copy only what replay has verified. If the disk has lost an end-of-segment batch that was
-		// written since, all copies would be corrupt. A finalized segment does not need one.
-		ranges := []fileRange{{path: path.Join(l.intactCopy.dir.cur, name), end: l.end}}
-		// Keep the transactions that the directory already has, for the same reason: the source has
-		// been written to since replay, and a misdirected write would spread to both copies.
+		source := l.intactCopy.Name
+		if l.intactCopy.truncated {
+			source = name // it has been shortened
+		}
+		// Copy only what replay has verified. A finalized segment needs no end-of-segment batch.
+		ranges := []fileRange{{path: path.Join(l.intactCopy.dir.cur, source), end: l.end}}
+		// Keep the transactions that the directory already has. The source has been written to since
+		// replay, and a misdirected write would spread to both copies.
 		for _, c := range s.shortSegments {
-			if r.findReplayedSegment(c) == l {
+			if isCopy(c) {
 				kept := min(c.recordsEnd, c.synced) // after a failed sync, the rest may not be on the disk
 				ranges[0].start = kept
 				ranges = slices.Insert(ranges, 0, fileRange{path: path.Join(dir.cur, c.Name), end: kept})
