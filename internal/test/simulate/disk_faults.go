@@ -394,6 +394,9 @@ func revertDisk(in *injection, d *Disk) {
 	if old == nil || in.randomInt(4) > 0 {
 		old = d.CloneCurrent()
 	}
+	if _, err := old.Stat(d.Dir + "/current/formatting"); err == nil {
+		return // a NameNode rightly refuses a name directory from the middle of a format
+	}
 	in.onEnd(func() {
 		if now, _ := d.history(); now != serial {
 			return // the disk has been lost or replaced
