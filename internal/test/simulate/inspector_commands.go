@@ -70,6 +70,9 @@ func (in *Inspector) recordStart(n *Node) {
 		clear(state.sessions)
 		clear(state.pendingDeletions)
 		clear(state.deleting)
+		if state.hasLostState {
+			state.epoch = 0 // it may learn the epoch again only after ForgetFaults
+		}
 		before := state.openAtStart
 		state.epochAtStart, state.openAtStart = 0, nil
 		if !in.c.isNameNode(n) && !n.hasArray {

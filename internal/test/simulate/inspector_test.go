@@ -416,6 +416,13 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.in.checkCommand(n, 1<<63, protocol.Command{})
 			c.expectViolation(checkEpoch, n.Name)
 		}},
+		{"forgotten epoch", Config{}, func(c *inspectedCluster) {
+			n := c.DataNodes[0]
+			c.in.checkCommand(n, 1, protocol.Command{})
+			c.in.recordStart(n)
+			c.in.checkCommand(n, 1, protocol.Command{})
+			c.expectViolation(checkEpoch, "had forgotten")
+		}},
 		{"different digest", Config{}, func(c *inspectedCluster) {
 			txid := c.NameNode().LastTxID()
 			c.in.withLock(func() { c.in.digests[txid] = dfs.Digest{} })
