@@ -16,8 +16,9 @@ import (
 // and may swap them, so a recorded address may be unused or belong to another peer, whose response
 // would then count twice. Two rules prevent this:
 //
-//   - A connection whose responses count towards a quorum names its intended peer. Any other peer
-//     refuses it.
+//   - A connection whose responses count towards a quorum names its intended peer by server ID. Any
+//     other peer refuses it. That includes a replacement with the same name and address, which does
+//     not know the terms that its predecessor has seen.
 //   - If the recorded address fails, the address in Options.Peers is tried.
 //
 // The peers can therefore elect a leader even if all addresses have changed. The leader then
@@ -60,7 +61,7 @@ func (s raftStreamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net
 // dialPeer connects to a peer at addr, its address in the Raft configuration. After a short delay
 // it also tries the address in Options.Peers, because an outdated one may never respond.
 func (n *peerNetwork) dialPeer(ctx context.Context, kind string, id raft.ServerID, addr string) (net.Conn, error) {
-	g := handshake{Stream: kind, To: peerName(id)}
+	g := handshake{Stream: kind, To: peerName(id), ID: string(id)}
 	configured := n.opt.Peers[g.To]
 	if configured == "" || configured == addr {
 		return n.connectAndHandshake(ctx, g, addr)
@@ -76,8 +77,7 @@ func (n *peerNetwork) dialPeer(ctx context.Context, kind string, id raft.ServerI
 		if second.Err() != nil {
 			return
 		}
-		// Require the exact server ID: a new peer with the same name may be running too.
-		if conn, err := n.connectAndHandshake(second, handshake{Stream: kind, ID: string(id)}, configured); err == nil {
+		if conn, err := n.connectAndHandshake(second, g, configured); err == nil {
 			found <- conn
 			giveUp()
 		}

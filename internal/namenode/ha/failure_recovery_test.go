@@ -460,3 +460,28 @@ func TestSnapshotDescribesAppliedEntriesRatherThanTheWholeLog(t *testing.T) {
 		require.ErrorContains(t, err, "out of date")
 	})
 }
+
+// A peer that has lost its disk may have voted for another leader. If it answered for its former
+// self, a deposed leader would have a majority again.
+func TestNewPeerDoesNotAnswerForItsPredecessor(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		leader, replaced, absent := g.peers[0], g.peers[1], g.peers[2]
+		g.killPeer(replaced, simnet.Reset)
+		g.bootstrapPeer(replaced)
+		g.killPeer(absent, simnet.Reset)
+		results := make(chan error, 2)
+		go func() { results <- leader.node.ConfirmLeadership(background) }()
+		go func() {
+			_, _, err := leader.node.Propose(background, []byte("without a majority"))
+			results <- err
+		}()
+		require.NoError(t, g.startPeer(replaced))
+		require.Error(t, <-results)
+		require.Error(t, <-results)
+
+		require.NoError(t, g.startPeer(absent))
+		g.waitUntil("all vote", g.startLastPeer)
+		g.proposeUntilCommitted("after")
+		require.Subset(t, g.waitForPeersToConverge(), []string{"before", "after"})
+	})
+}

@@ -266,6 +266,9 @@ func TestCorruptPeerIsRestoredFromOtherPeers(t *testing.T) {
 					corruption.do(t, m)
 					require.NoError(t, r.startPeer(m))
 					r.proposeUntilCommitted("after " + m.name)
+					if strings.Contains(corruption.name, "vote") { // m has a new ID, which is not a voter yet
+						r.waitUntil("it votes again", func() bool { return r.countVoters() == 3 && r.allPeersCanVote() })
+					}
 				}
 				r.waitUntil("all vote again", func() bool { return r.countVoters() == 3 && r.allPeersCanVote() })
 				r.killPeer(r.leader(), simnet.Reset)
