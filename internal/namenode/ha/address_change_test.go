@@ -83,3 +83,11 @@ func TestPeerAtOldAddressIsNotCountedTwice(t *testing.T) {
 		r.close()
 	})
 }
+
+func TestVoteDoesNotPassToNextOwnerOfAddress(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		first, second, voter := g.peers[0], g.peers[1], g.peers[2].node
+		require.True(t, voter.RequestVote(t, first.node, first.addr, 100))
+		require.False(t, voter.RequestVote(t, second.node, first.addr, 100))
+	})
+}

@@ -18,7 +18,7 @@
 // TestRaftVersionIsPinned. Before an update, check each against the library's changes. The tests in
 // parentheses cover them.
 //
-// Six avoid defects:
+// Seven avoid defects:
 //
 //   - raft handles heartbeats on the transport's goroutine, which can change the term while the
 //     main goroutine votes or appends (issue 695). Our transport passes all messages to the main
@@ -26,6 +26,8 @@
 //   - raft writes a vote's term and candidate separately (issue 661). After a crash in between, the
 //     old candidate has a vote in the new term. Here both are in one file
 //     (TestTermAndVoteSurvivePowerFailure).
+//   - raft repeats a vote for any candidate at the same address, which may be another peer by then.
+//     Here a vote is granted only once (TestVoteDoesNotPassToNextOwnerOfAddress).
 //   - If a snapshot has replaced a log with conflicting entries, raft requests it again and again
 //     (issue 697). Our log pretends that the old entries still exist until raft deletes them
 //     (TestSnapshotReplacesLongerUncommittedLog).

@@ -65,3 +65,13 @@ func (n *Node) RequestAdmission(id string, applied uint64, votesElsewhere bool) 
 	q := controlRequest{ID: id, Addr: "127.0.0.9:8485", Applied: applied, Voter: votesElsewhere}
 	return n.admitPeer(n.ctx, &q)
 }
+
+// RequestVote asks this node for its vote in term, for a candidate with a longer log that claims to
+// be at addr.
+func (n *Node) RequestVote(t *testing.T, candidate *Node, addr string, term uint64) bool {
+	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate.id), Addr: []byte(addr)}
+	req := &raft.RequestVoteRequest{RPCHeader: header, Term: term, LastLogTerm: term - 1, LeadershipTransfer: true}
+	var resp raft.RequestVoteResponse
+	require.NoError(t, candidate.transport.RequestVote(n.id, raft.ServerAddress(n.opt.Addr), req, &resp))
+	return resp.Granted
+}

@@ -141,10 +141,12 @@ func (s *stableStore) Set(_, candidate []byte) error {
 	return s.updateHardState(func(p *hardState) { p.VotedTerm, p.VotedFor = term, string(candidate) })
 }
 
-// Get returns the candidate of the last vote, or nil.
+// Get returns nil if the peer has never voted, and otherwise a candidate that matches no request.
+// raft identifies a candidate by its address, and would repeat the vote for any peer that has that
+// address now.
 func (s *stableStore) Get([]byte) ([]byte, error) {
-	if p := s.currentHardState(); p.VotedFor != "" {
-		return []byte(p.VotedFor), nil
+	if s.currentHardState().VotedFor != "" {
+		return []byte("another candidate"), nil
 	}
 	return nil, nil
 }
