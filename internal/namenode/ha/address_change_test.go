@@ -91,3 +91,19 @@ func TestVoteDoesNotPassToNextOwnerOfAddress(t *testing.T) {
 		require.False(t, voter.RequestVote(t, second.node, first.addr, 100))
 	})
 }
+
+func TestPeerAtOldAddressDoesNotReportForItsOwner(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		old := g.peers[1]
+		g.killPeer(old, simnet.Reset)
+		g.bootstrapPeer(old)
+		// The replacement listens, but cannot reach the leader to be admitted.
+		opt := g.peerOptions(old)
+		opt.Peers = map[string]string{old.name: old.addr}
+		node, err := ha.Open(background, g.journalOptions(old, new(raftStateMachine)), opt)
+		require.NoError(t, err)
+		defer node.Close()
+		require.ErrorContains(t, g.peers[0].node.RemovePeer(background, "nn3"), "start or remove nn2")
+		g.proposeUntilCommitted("after")
+	})
+}

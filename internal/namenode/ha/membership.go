@@ -228,6 +228,9 @@ func (n *Node) Members(ctx context.Context) []Member {
 			}
 			start := time.Now()
 			a, err := n.streams.sendControlRequest(ctx, m.Addr, controlRequest{What: reqStatus})
+			if err == nil && a.ID != string(s.ID) {
+				a, err = controlResponse{}, errWrongPeer
+			}
 			m.Role = a.Role
 			m.Applied = a.Applied
 			m.Yields = a.Yields
