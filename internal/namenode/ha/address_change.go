@@ -16,9 +16,8 @@ import (
 // and may swap them, so a recorded address may be unused or belong to another peer, whose response
 // would then count twice. Two rules prevent this:
 //
-//   - A connection whose responses count towards a quorum names its intended peer by server ID. Any
-//     other peer refuses it. That includes a replacement with the same name and address, which does
-//     not know the terms that its predecessor has seen.
+//   - A connection whose responses count towards a quorum names its intended peer. Any other peer
+//     refuses it.
 //   - If the recorded address fails, the address in Options.Peers is tried.
 //
 // The peers can therefore elect a leader even if all addresses have changed. The leader then
@@ -30,8 +29,15 @@ const wrongPeerMessage = "another peer now has this address"
 var errWrongPeer = errors.New(wrongPeerMessage)
 
 // isHandshakeForThisPeer reports whether a handshake names this peer, or no peer, as its recipient.
+//
+// A peer that has lost its hard state keeps its name, but has forgotten the current term. Until it
+// has joined again, it must not answer for its former ID, or a deposed leader could regain a
+// majority. By then a majority has removed that ID, and only a rollback brings it back.
 func (n *peerNetwork) isHandshakeForThisPeer(hs *handshake) bool {
-	return (hs.To == "" || hs.To == n.opt.Name) && (hs.ID == "" || hs.ID == string(n.id))
+	if hs.To != "" && hs.To != n.opt.Name {
+		return false
+	}
+	return hs.ID == "" || hs.ID == string(n.id) || hs.To != "" && n.hasJoined()
 }
 
 // encodePeerAddress combines a server ID and address into the key by which raft dials a peer.
@@ -77,7 +83,8 @@ func (n *peerNetwork) dialPeer(ctx context.Context, kind string, id raft.ServerI
 		if second.Err() != nil {
 			return
 		}
-		if conn, err := n.connectAndHandshake(second, g, configured); err == nil {
+		// Require the exact server ID: a new peer with the same name may be running too.
+		if conn, err := n.connectAndHandshake(second, handshake{Stream: kind, ID: string(id)}, configured); err == nil {
 			found <- conn
 			giveUp()
 		}

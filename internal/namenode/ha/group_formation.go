@@ -64,7 +64,8 @@ func (p *founderPromise) allowPeerToStartGroup(opt *Options, founder string) str
 // listenForStatusRequests serves status requests for a NameNode not yet in a Raft group.
 func listenForStatusRequests(ctx context.Context, opt *Options, status func(*controlRequest) controlResponse) (*peerNetwork, error) {
 	unknown := func() historyID { return historyID{} }
-	return listenForPeers(ctx, opt, "", unknown, func(kind string, conn net.Conn) {
+	hasJoined := func() bool { return false }
+	return listenForPeers(ctx, opt, "", unknown, hasJoined, func(kind string, conn net.Conn) {
 		var q controlRequest
 		_ = conn.SetDeadline(time.Now().Add(opt.ElectionTimeout))
 		if kind == streamControl && readJSONFrame(conn, &q) == nil {

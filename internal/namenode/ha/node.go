@@ -115,7 +115,8 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if err := n.checkAcceptedByPeers(peers); err != nil {
 		return err
 	}
-	if n.streams, err = listenForPeers(ctx, &n.opt, n.id, n.historyID, n.serveNonRaftConnection); err != nil {
+	n.streams, err = listenForPeers(ctx, &n.opt, n.id, n.historyID, n.stable.mayVote, n.serveNonRaftConnection)
+	if err != nil {
 		return err
 	}
 	n.transport = newTransport(n.streams, &n.stable, &n.log)
@@ -187,7 +188,7 @@ func (n *Node) initServerID(ctx context.Context) error {
 	case ok && err == nil:
 		p.Term = max(p.Term, logTerm)
 		n.stable.state, n.id = p, raft.ServerID(p.ID)
-		n.stable.group.Store(&p.Group)
+		n.stable.cached.Store(&p)
 		return nil
 	case at.Index == 0:
 		return n.startNewGroup(ctx, hardState{ID: n.opt.Name}, false)

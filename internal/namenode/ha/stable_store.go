@@ -17,9 +17,9 @@ type stableStore struct {
 	rep  *journal.ReplicatedLog
 	exit func(error) // ends raft's goroutine on a write error, before raft can panic
 
-	// group caches the Raft group ID, so that new connections can read it without taking mu. A
-	// write to a hung disk could hold mu indefinitely.
-	group atomic.Pointer[string]
+	// cached is a copy of state that new connections can read without taking mu. A write to a hung
+	// disk could hold mu indefinitely.
+	cached atomic.Pointer[hardState]
 
 	mu    sync.Mutex
 	state hardState
@@ -92,16 +92,22 @@ func (s *stableStore) updateHardState(modify func(*hardState)) error {
 		return err
 	}
 	s.state = p
-	s.group.Store(&p.Group)
+	s.cached.Store(&p)
 	return nil
 }
 
 // groupID returns the ID of the Raft group, or "" if it is unknown.
 func (s *stableStore) groupID() string {
-	if id := s.group.Load(); id != nil {
-		return *id
+	if p := s.cached.Load(); p != nil {
+		return p.Group
 	}
 	return ""
+}
+
+// mayVote reports whether the peer is neither joining nor recovering.
+func (s *stableStore) mayVote() bool {
+	p := s.cached.Load()
+	return p != nil && p.State == ""
 }
 
 func (s *stableStore) currentHardState() hardState {
