@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/protocol"
@@ -182,6 +183,44 @@ func TestPeerWithCorruptRollbackImageFollowsTheOthers(t *testing.T) {
 		group.waitForLeader()
 		require.False(tc.t, tc.exists("/later"))
 	})
+}
+
+// A rollback restores the membership from before the upgrade, and with it the former server IDs of
+// the peers that were replaced meanwhile. Such a peer has a rollback image only if it has replayed
+// the start of the upgrade from the log.
+func TestPeersReplacedDuringUpgradeVoteAfterRollback(t *testing.T) {
+	for _, checkpoints := range []int{0, 3} {
+		runHATest(t, 0, func(tc *testCluster) {
+			group := tc.haCluster
+			require.True(tc.t, group.tryUpgradeStep("prepare"))
+			for i := range checkpoints {
+				tc.mkdir("root", fmt.Sprint("/dir", i), 0o755)
+				_, err := tc.RaftNode().Checkpoint(ctx)
+				require.NoError(tc.t, err)
+			}
+			tc.mkdir("root", "/later", 0o755)
+			for _, peer := range group.peers[1:] {
+				require.NoError(tc.t, peer.nn.Close())
+				peer.fs = vfs.NewMem()
+				cfg := group.peerConfig(peer)
+				_, err := ha.Bootstrap(ctx, cfg.FS, cfg.NameDirs, nil, *cfg.Group)
+				require.NoError(tc.t, err)
+				group.startPeer(peer)
+				hasRejoined := func() bool {
+					isAbsent := func(m ha.Member) bool { return m.Err != nil }
+					return !slices.ContainsFunc(tc.QueryOtherPeers(ctx), isAbsent) && allPeersAreVoters(tc.NameNode)
+				}
+				require.Eventually(tc.t, hasRejoined, time.Minute, 100*time.Millisecond)
+			}
+			require.True(tc.t, group.tryUpgradeStep("rollback"))
+			isRolledBack := func() bool {
+				return !slices.ContainsFunc(group.peers, func(p *haPeer) bool { return p.nn.UpgradeState().InProgress() })
+			}
+			require.Eventually(tc.t, isRolledBack, time.Minute, 100*time.Millisecond)
+			group.waitForLeader()
+			require.False(tc.t, tc.exists("/later"))
+		})
+	}
 }
 
 // A NameNode that was down at finalize still has its rollback image.

@@ -71,8 +71,8 @@ func FindObjectionToRollback(ctx context.Context, opt Options, upgrade dfs.TxID)
 // later leader had compacted its log at the given transaction. A peer that has rolled back thus
 // wins every election against one that has not, and sends that one its image.
 //
-// current lists the peer's present hard states. They matter only if it has already voted in the new
-// terms, so they may be missing.
+// current lists the peer's present hard states. They matter only if it has joined the group during
+// the upgrade, or has already voted in the new terms, so they may be missing.
 func AdvanceForRollback(saved *journal.RaftState, txid dfs.TxID, current []string) error {
 	const termJump, maxMembersOffset = 1 << 20, 1 << 30
 	state, err := parseHardState(saved.HardState)
@@ -85,7 +85,14 @@ func AdvanceForRollback(saved *journal.RaftState, txid dfs.TxID, current []strin
 	at.Term = (at.Term/termJump + 2) * termJump
 	state.Term = at.Term
 	for _, text := range current {
-		if later, err := parseHardState(text); err == nil && later.VotedTerm >= state.VotedTerm {
+		later, err := parseHardState(text)
+		if err != nil {
+			continue
+		}
+		if later.ID == state.ID && later.State == "" {
+			state.State = "" // it saved the image while it was catching up, and has joined since
+		}
+		if later.VotedTerm >= state.VotedTerm {
 			state.Term, state.VotedTerm, state.VotedFor = max(state.Term, later.Term), later.VotedTerm, later.VotedFor
 		}
 	}
