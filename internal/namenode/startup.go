@@ -69,6 +69,11 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	blocks := cfg.Blocks
 	blocks.MinReplication = int(cfg.Files.MinReplication)
 	blocks.OnFinalized = n.active.arrivals.NotifyFinalized
+	if cfg.Group != nil {
+		group := *cfg.Group
+		group.RollsBack = cfg.RollBackUpgrade
+		cfg.Group = &group
+	}
 	n.Controller = ha.NewController(n, cfg.Group, n.periodicTaskInterval(), cfg.Log)
 	var err error
 	if n.blocks, err = blockmanager.New(blocks, blockSource{n}); err != nil {

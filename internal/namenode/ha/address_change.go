@@ -30,14 +30,14 @@ var errWrongPeer = errors.New(wrongPeerMessage)
 
 // isHandshakeForThisPeer reports whether a handshake names this peer, or no peer, as its recipient.
 //
-// A peer that has lost its hard state keeps its name, but has forgotten the current term. Until it
-// has joined again, it must not answer for its former ID, or a deposed leader could regain a
-// majority. By then a majority has removed that ID, and only a rollback brings it back.
+// The name is not enough. A peer that has lost its hard state keeps its name, but has forgotten the
+// current term: if it answered for its former ID, a deposed leader could regain a majority. A peer
+// on old directories likewise lacks the entries that its successor has acknowledged.
 func (n *peerNetwork) isHandshakeForThisPeer(hs *handshake) bool {
 	if hs.To != "" && hs.To != n.opt.Name {
 		return false
 	}
-	return hs.ID == "" || hs.ID == string(n.id) || hs.To != "" && n.hasJoined()
+	return hs.ID == "" || hs.ID == string(n.id) || hs.To != "" && n.opt.RollsBack && n.hasJoined()
 }
 
 // encodePeerAddress combines a server ID and address into the key by which raft dials a peer.
@@ -83,8 +83,7 @@ func (n *peerNetwork) dialPeer(ctx context.Context, kind string, id raft.ServerI
 		if second.Err() != nil {
 			return
 		}
-		// Require the exact server ID: a new peer with the same name may be running too.
-		if conn, err := n.connectAndHandshake(second, handshake{Stream: kind, ID: string(id)}, configured); err == nil {
+		if conn, err := n.connectAndHandshake(second, g, configured); err == nil {
 			found <- conn
 			giveUp()
 		}

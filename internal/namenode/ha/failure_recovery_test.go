@@ -485,3 +485,30 @@ func TestNewPeerDoesNotAnswerForItsPredecessor(t *testing.T) {
 		require.Subset(t, g.waitForPeersToConverge(), []string{"before", "after"})
 	})
 }
+
+// A peer that returns on its old disk lacks the entries that its replacement has acknowledged. Its
+// vote would elect a leader without them.
+func TestOldPeerDoesNotAnswerForItsSuccessor(t *testing.T) {
+	runGroupTest(t, func(t *testing.T, g *testGroup) {
+		leader, lagging, replaced := g.peers[0], g.peers[1], g.peers[2]
+		g.killPeer(replaced, simnet.Reset)
+		oldDisk := replaced.disk
+		g.bootstrapPeer(replaced)
+		g.waitUntil("all vote", g.startLastPeer)
+		g.proposeUntilCommitted("replaced")
+		g.waitForPeersToConverge()
+		g.killPeer(lagging, simnet.Reset)
+		g.proposeUntilCommitted("acknowledged")
+		g.killPeer(leader, simnet.Reset)
+		g.killPeer(replaced, simnet.Reset)
+
+		replaced.disk = oldDisk
+		require.NoError(t, g.startPeer(replaced))
+		require.NoError(t, g.startPeer(lagging))
+		require.Never(t, func() bool { return g.leader() != nil }, 20*testElectionTimeout, testElectionTimeout/10)
+
+		require.NoError(t, g.startPeer(leader))
+		g.proposeUntilCommitted("after")
+		require.Contains(t, g.leader().state.copyEntries(), "acknowledged")
+	})
+}
