@@ -618,10 +618,9 @@ func (s slowRenameFS) Rename(from, to string) error {
 	return s.FS.Rename(from, to)
 }
 
-// Many blocks are finalized concurrently and share syncs of the whole disk. Each block must wait
-// for a sync that includes its data. The test simulates a power failure as each block is finalized,
-// and checks that the block survives.
-func TestCrashDuringSharedWholeDiskSync(t *testing.T) {
+// Many blocks are finalized concurrently and share the syncs of their directory. The test simulates
+// a power failure as each block is finalized, and checks that the block survives.
+func TestCrashDuringConcurrentFinalization(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { powercut.ForEachCrashPoint(t, newConcurrentFinalizeScenario) })
 }
 
@@ -631,11 +630,6 @@ func newConcurrentFinalizeScenario() powercut.Scenario {
 	return powercut.Scenario{
 		Run: func(f vfs.FS) error {
 			disk := f.(*vfs.Mem)
-			disk.ShareSyncs(1, func(sync func() error) error {
-				time.Sleep(1500 * time.Microsecond)
-				defer time.Sleep(1500 * time.Microsecond)
-				return sync()
-			})
 			s, _, err := o.openStore(slowRenameFS{f, new(atomic.Int64)})
 			if err != nil {
 				return err

@@ -394,7 +394,7 @@ func (w *Writer) Sync() error {
 //  4. Sync the directory, if the names are new.
 //
 // If no synced chunk has grown, step 2 does nothing and the order of 1 and 3 does not matter. Both
-// files can then share a sync with other replicas.
+// files are then written back together.
 func (s *Store) syncReplicaLocked(r *replica, syncDir bool) error {
 	if r.dirty || !r.dirSynced {
 		var err error

@@ -2,7 +2,6 @@ package vfs_test
 
 import (
 	"errors"
-	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -42,37 +41,34 @@ func TestCallerArrivingDuringSyncWaitsForNext(t *testing.T) {
 		require.Equal(t, []time.Duration{10 * time.Second, 20 * time.Second, 20 * time.Second, 20 * time.Second}, ended)
 		require.EqualError(t, errs[0], "the first")
 		require.NoError(t, errors.Join(errs[1:]...))
-		require.False(t, f.Busy())
 	})
 }
 
-// Many files are synced concurrently, so that the real file system uses a whole-device sync where
-// it can.
-func TestSyncManyFilesConcurrently(t *testing.T) {
-	dir, disk := t.TempDir(), vfs.OS()
-	var all sync.WaitGroup
-	errs := make([]error, 40)
-	for i := range errs {
-		all.Go(func() {
-			var files []vfs.File
-			for _, name := range []string{"data", "meta"} {
-				f, err := disk.Create(filepath.Join(dir, name+string(rune('A'+i))))
-				if err != nil {
-					errs[i] = err
-					return
-				}
-				defer f.Close()
-				_, err = f.WriteAt([]byte(name), 0)
-				errs[i] = errors.Join(errs[i], err)
-				files = append(files, f)
-			}
-			errs[i] = errors.Join(errs[i], vfs.SyncFiles(files...))
-		})
+// syncedFile counts its syncs, which fail with err.
+type syncedFile struct {
+	vfs.File
+	syncs int
+	err   error
+}
+
+func (f *syncedFile) Sync() error {
+	f.syncs++
+	return f.err
+}
+
+func TestSyncFilesSyncsEachAndReturnsFirstError(t *testing.T) {
+	for count := range 50 {
+		files := make([]vfs.File, count)
+		for i := range files {
+			files[i] = new(syncedFile)
+		}
+		require.NoError(t, vfs.SyncFiles(files...))
+		var first error
+		for i := count - 1; i >= 0; i-- {
+			require.Equal(t, count-i, files[i].(*syncedFile).syncs)
+			first = errors.New("sync failed")
+			files[i].(*syncedFile).err = first
+			require.Same(t, first, vfs.SyncFiles(files...))
+		}
 	}
-	all.Wait()
-	require.NoError(t, errors.Join(errs...))
-	closed, err := disk.Create(filepath.Join(dir, "closed"))
-	require.NoError(t, err)
-	require.NoError(t, closed.Close())
-	require.Error(t, vfs.SyncFiles(closed))
 }

@@ -183,10 +183,6 @@ func (c *unsyncedChange) applyToDirEntries(entriesOf func(dir *memInode) map[str
 func (m *Mem) SyncAll() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.syncAllLocked()
-}
-
-func (m *Mem) syncAllLocked() {
 	for len(m.pending) > 0 {
 		if e := m.pending[0]; e.isDataChange() {
 			m.syncFileLocked(e.node)

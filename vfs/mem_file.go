@@ -125,17 +125,6 @@ func (f *memFile) Sync() error {
 	return nil
 }
 
-// BeginSync returns a function that makes f durable, possibly together with other files; see
-// Mem.ShareSyncs.
-func (f *memFile) BeginSync() func() error {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
-	if f.m.shared == nil || f.checkUsableLocked(false) != nil {
-		return f.Sync // fall back to a plain Sync, which reports any error
-	}
-	return f.m.shared.beginSync(f.Sync, f.m.syncDisk, nil)
-}
-
 // DropUnsynced models a failed fsync, after which Linux marks dirty pages clean. The process still
 // sees its changes and later syncs succeed, but a power failure loses them.
 func (f *memFile) DropUnsynced() {

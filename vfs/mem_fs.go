@@ -29,8 +29,6 @@ type Mem struct {
 	roots    map[string]bool // directories below which symbolic links are forbidden
 	capacity int64           // capacity in bytes; 0 means unlimited
 	used     int64
-	shared   *deviceSyncer // coordinates whole-disk syncs; nil unless ShareSyncs was called
-	wrapSync func(sync func() error) error
 }
 
 // ErrPowerOff is returned by every operation on a Mem after a simulated power failure.
@@ -377,17 +375,6 @@ func (m *Mem) Stat(name string) (Entry, error) {
 
 // SyncDir makes a directory's entries durable.
 func (m *Mem) SyncDir(dir string) error {
-	m.mu.Lock()
-	shared := m.shared
-	m.mu.Unlock()
-	alone := func() error { return m.syncDir(dir) }
-	if shared == nil {
-		return alone()
-	}
-	return shared.beginSync(alone, m.syncDisk, nil)()
-}
-
-func (m *Mem) syncDir(dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	err := m.failIfPowerOffLocked()

@@ -15,8 +15,8 @@ type noSyncFile struct{ osFile }
 // Sync does nothing.
 func (noSyncFile) Sync() error { return nil }
 
-// BeginSync returns a function that does nothing.
-func (f noSyncFile) BeginSync() func() error { return f.Sync }
+// FlushHint does nothing.
+func (noSyncFile) FlushHint(int64, int64) error { return nil }
 
 func wrapNoSyncFile(f File, err error) (File, error) {
 	if err != nil {

@@ -27,7 +27,5 @@ func openNoSymlink(displayName, path string, flags int, perm fs.FileMode, _ bool
 	}
 }
 
-func syncOpenDir(d *os.File) error { return d.Sync() }
-
 // setRecordLock does nothing: on these systems, flock also excludes Hadoop's fcntl locks.
 func setRecordLock(*os.File, int16) error { return nil }

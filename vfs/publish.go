@@ -131,7 +131,8 @@ type FlushHinter interface {
 	FlushHint(off, n int64) error
 }
 
-// FlushHint starts writing n bytes at offset off to disk without waiting, if f supports that.
+// FlushHint starts writing n bytes at offset off to disk without waiting, if f supports that. If
+// n is 0, the range extends to the end of the file.
 func FlushHint(f File, off, n int64) error {
 	if h, ok := f.(FlushHinter); ok {
 		return h.FlushHint(off, n)

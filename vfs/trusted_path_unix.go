@@ -36,7 +36,7 @@ type pathWalker struct {
 // resolveTrustedDir opens dir, and rejects a path that an untrusted local user could have planted.
 // If perm is nonzero, it creates missing directories with that mode.
 func resolveTrustedDir(op, dir string, perm fs.FileMode) (*pathWalker, error) {
-	return resolveTrustedDirWithSync(op, dir, perm, syncOpenDir)
+	return resolveTrustedDirWithSync(op, dir, perm, (*os.File).Sync)
 }
 
 func resolveTrustedDirWithSync(op, dir string, perm fs.FileMode, sync func(*os.File) error) (w *pathWalker, err error) {
@@ -225,7 +225,7 @@ func openAtWithRetry(dirFD int, name string, flags int, perm uint32) (fd int, er
 // mkdirAllOnTrustedPath creates a directory and its missing parents. It rejects a path that an
 // untrusted local user could have created.
 func (o osFS) mkdirAllOnTrustedPath(dir string) error {
-	sync := syncOpenDir
+	sync := (*os.File).Sync
 	if o.volatile {
 		sync = func(*os.File) error { return nil }
 	}

@@ -196,15 +196,6 @@ func (f *watchedFile) WriteAt(p []byte, off int64) (int, error) {
 
 func (f *watchedFile) Sync() error { return f.d.run(opSync, f.inner.Sync) }
 
-func (f *watchedFile) BeginSync() func() error {
-	g, ok := f.inner.(GroupSyncer)
-	if !ok || f.d.Err() != nil {
-		return f.Sync
-	}
-	wait := g.BeginSync()
-	return func() error { return f.d.runOrDefer(opSync, wait) }
-}
-
 func (f *watchedFile) Truncate(size int64) error {
 	return f.d.run(opWrite, func() error { return f.inner.Truncate(size) })
 }

@@ -314,24 +314,6 @@ func (f *file) Sync() error {
 	return f.inner.Sync()
 }
 
-// BeginSync starts syncing the file and returns a function that waits for the sync. Several files
-// can share one sync only if the emulated disk has no latency.
-func (f *file) BeginSync() func() error {
-	inner, ok := f.inner.(vfs.GroupSyncer)
-	if !ok || f.disk.latency.Load() > 0 {
-		return f.Sync
-	}
-	wait := inner.BeginSync()
-	return func() error {
-		err := wait()
-		if diskErr := f.disk.simulateSeekDelay(); diskErr != nil {
-			return pathError("sync", f.name, diskErr)
-		}
-		f.disk.syncs.Add(1)
-		return err
-	}
-}
-
 func (f *file) Truncate(size int64) error {
 	if err := f.disk.simulateSeekDelay(); err != nil {
 		return pathError("truncate", f.name, err)

@@ -242,6 +242,8 @@ func (s *floorServer) createReplica(r *floorReplica) error {
 		r.fds = append(r.fds, fd)
 	}
 	if n%floorDirReplicas == 0 {
+		// This is the cheapest checkpoint. Redoubt syncs each file instead, so that it never waits
+		// for another program's data.
 		go func() { _ = unix.Syncfs(int(s.log.file.Fd())) }() // only its cost matters
 	}
 	return nil
