@@ -252,6 +252,9 @@ type ReplicaLoc struct {
 	Node    *DataNodeInfo // the replica's DataNode; shared, so do not modify it
 	Storage string        // storage (volume) UUID
 	Type    StorageType
+	// Suspect reports that the NameNode doubts that the DataNode or volume responds. Readers use
+	// the replica only if the others do not suffice.
+	Suspect bool `json:",omitempty"`
 }
 
 // LocatedBlock is a block with its file offset and replica locations, nearest first.

@@ -53,7 +53,10 @@ func randomLocatedBlock(t *rapid.T) *dfs.LocatedBlock {
 	for range rapid.IntRange(0, 4).Draw(t, "replicas") {
 		b.Locs = append(
 			b.Locs,
-			dfs.ReplicaLoc{Node: rapid.SampledFrom(testNodes).Draw(t, "node"), Storage: rapid.String().Draw(t, "storage"), Type: dfs.StorageDisk},
+			dfs.ReplicaLoc{
+				Node: rapid.SampledFrom(testNodes).Draw(t, "node"), Storage: rapid.String().Draw(t, "storage"), Type: dfs.StorageDisk,
+				Suspect: rapid.Bool().Draw(t, "suspect"),
+			},
 		)
 	}
 	return b

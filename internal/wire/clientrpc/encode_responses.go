@@ -410,6 +410,11 @@ func (e *encoder) writeReplicaLocation(d *dfs.DataNodeInfo) {
 // numBytes, because some third-party clients require them.
 func (e *encoder) writeLocatedBlock(fieldNum uint64, b *dfs.LocatedBlock) {
 	at := e.beginNestedMessage()
+	for i := len(b.Locs) - 1; i >= 0; i-- {
+		if b.Locs[i].Suspect {
+			e.writeUint(1000, uint64(i))
+		}
+	}
 	if b.Indices != nil {
 		e.writeBlockGroupFields(b)
 	}

@@ -1,6 +1,8 @@
 package hdfsconv
 
 import (
+	"slices"
+
 	"redoubt/dfs"
 	"redoubt/internal/wire/hdfspb"
 )
@@ -47,6 +49,7 @@ func LocatedBlockFromProto(p *hdfspb.LocatedBlock) dfs.LocatedBlock {
 		if i < len(p.StorageTypes) {
 			b.Locs[i].Type = dfs.StorageType(p.StorageTypes[i])
 		}
+		b.Locs[i].Suspect = slices.Contains(p.SuspectLocs, uint32(i))
 	}
 	return b
 }
@@ -56,7 +59,10 @@ func LocatedBlockToProto(b *dfs.LocatedBlock) *hdfspb.LocatedBlock {
 	p := &hdfspb.LocatedBlock{
 		B: ExtendedBlockToProto(b.PoolID, b.Block), Offset: new(uint64(b.Offset)), Corrupt: new(b.Corrupt), BlockToken: TokenToProto(b.Token),
 	}
-	for _, l := range b.Locs {
+	for i, l := range b.Locs {
+		if l.Suspect {
+			p.SuspectLocs = append(p.SuspectLocs, uint32(i))
+		}
 		p.Locs = append(p.Locs, DatanodeInfoToProto(&l.Node.DataNodeID, l.Node.Location))
 		p.StorageIDs = append(p.StorageIDs, l.Storage)
 		p.StorageTypes = append(p.StorageTypes, storageTypeToProto(l.Type))

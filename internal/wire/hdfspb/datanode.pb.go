@@ -321,10 +321,12 @@ func (x *ShutdownDatanodeRequest) GetForUpgrade() bool {
 }
 
 type GetDatanodeInfoResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	LocalInfo     *DatanodeLocalInfo     `protobuf:"bytes,1,req,name=localInfo" json:"localInfo,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	LocalInfo *DatanodeLocalInfo     `protobuf:"bytes,1,req,name=localInfo" json:"localInfo,omitempty"`
+	// Redoubt's extension, which others ignore.
+	BlockedVolumes []*BlockedVolume `protobuf:"bytes,1000,rep,name=blockedVolumes" json:"blockedVolumes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetDatanodeInfoResponse) Reset() {
@@ -364,6 +366,66 @@ func (x *GetDatanodeInfoResponse) GetLocalInfo() *DatanodeLocalInfo {
 	return nil
 }
 
+func (x *GetDatanodeInfoResponse) GetBlockedVolumes() []*BlockedVolume {
+	if x != nil {
+		return x.BlockedVolumes
+	}
+	return nil
+}
+
+// A volume whose disk makes no progress.
+type BlockedVolume struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	StorageID     *string                `protobuf:"bytes,1,req,name=storageID" json:"storageID,omitempty"`
+	Millis        *uint64                `protobuf:"varint,2,req,name=millis" json:"millis,omitempty"` // the time without progress
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlockedVolume) Reset() {
+	*x = BlockedVolume{}
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockedVolume) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockedVolume) ProtoMessage() {}
+
+func (x *BlockedVolume) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockedVolume.ProtoReflect.Descriptor instead.
+func (*BlockedVolume) Descriptor() ([]byte, []int) {
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *BlockedVolume) GetStorageID() string {
+	if x != nil && x.StorageID != nil {
+		return *x.StorageID
+	}
+	return ""
+}
+
+func (x *BlockedVolume) GetMillis() uint64 {
+	if x != nil && x.Millis != nil {
+		return *x.Millis
+	}
+	return 0
+}
+
 type DatanodeLocalInfo struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	SoftwareVersion *string                `protobuf:"bytes,1,req,name=softwareVersion" json:"softwareVersion,omitempty"`
@@ -375,7 +437,7 @@ type DatanodeLocalInfo struct {
 
 func (x *DatanodeLocalInfo) Reset() {
 	*x = DatanodeLocalInfo{}
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[7]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -387,7 +449,7 @@ func (x *DatanodeLocalInfo) String() string {
 func (*DatanodeLocalInfo) ProtoMessage() {}
 
 func (x *DatanodeLocalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[7]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -400,7 +462,7 @@ func (x *DatanodeLocalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatanodeLocalInfo.ProtoReflect.Descriptor instead.
 func (*DatanodeLocalInfo) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{7}
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DatanodeLocalInfo) GetSoftwareVersion() string {
@@ -433,7 +495,7 @@ type GetVolumeReportResponse struct {
 
 func (x *GetVolumeReportResponse) Reset() {
 	*x = GetVolumeReportResponse{}
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[8]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +507,7 @@ func (x *GetVolumeReportResponse) String() string {
 func (*GetVolumeReportResponse) ProtoMessage() {}
 
 func (x *GetVolumeReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[8]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,7 +520,7 @@ func (x *GetVolumeReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeReportResponse.ProtoReflect.Descriptor instead.
 func (*GetVolumeReportResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{8}
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetVolumeReportResponse) GetVolumeInfo() []*DatanodeVolumeInfo {
@@ -483,7 +545,7 @@ type DatanodeVolumeInfo struct {
 
 func (x *DatanodeVolumeInfo) Reset() {
 	*x = DatanodeVolumeInfo{}
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[9]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -495,7 +557,7 @@ func (x *DatanodeVolumeInfo) String() string {
 func (*DatanodeVolumeInfo) ProtoMessage() {}
 
 func (x *DatanodeVolumeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[9]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -508,7 +570,7 @@ func (x *DatanodeVolumeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DatanodeVolumeInfo.ProtoReflect.Descriptor instead.
 func (*DatanodeVolumeInfo) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{9}
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DatanodeVolumeInfo) GetPath() string {
@@ -570,7 +632,7 @@ type TriggerBlockReportRequest struct {
 
 func (x *TriggerBlockReportRequest) Reset() {
 	*x = TriggerBlockReportRequest{}
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[10]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -582,7 +644,7 @@ func (x *TriggerBlockReportRequest) String() string {
 func (*TriggerBlockReportRequest) ProtoMessage() {}
 
 func (x *TriggerBlockReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[10]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -595,7 +657,7 @@ func (x *TriggerBlockReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriggerBlockReportRequest.ProtoReflect.Descriptor instead.
 func (*TriggerBlockReportRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{10}
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TriggerBlockReportRequest) GetIncremental() bool {
@@ -621,7 +683,7 @@ type GetBalancerBandwidthResponse struct {
 
 func (x *GetBalancerBandwidthResponse) Reset() {
 	*x = GetBalancerBandwidthResponse{}
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[11]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -633,7 +695,7 @@ func (x *GetBalancerBandwidthResponse) String() string {
 func (*GetBalancerBandwidthResponse) ProtoMessage() {}
 
 func (x *GetBalancerBandwidthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[11]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -646,7 +708,7 @@ func (x *GetBalancerBandwidthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBalancerBandwidthResponse.ProtoReflect.Descriptor instead.
 func (*GetBalancerBandwidthResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{11}
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetBalancerBandwidthResponse) GetBandwidth() uint64 {
@@ -665,7 +727,7 @@ type SetBalancerBandwidthRequest struct {
 
 func (x *SetBalancerBandwidthRequest) Reset() {
 	*x = SetBalancerBandwidthRequest{}
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[12]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -677,7 +739,7 @@ func (x *SetBalancerBandwidthRequest) String() string {
 func (*SetBalancerBandwidthRequest) ProtoMessage() {}
 
 func (x *SetBalancerBandwidthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[12]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -690,7 +752,7 @@ func (x *SetBalancerBandwidthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBalancerBandwidthRequest.ProtoReflect.Descriptor instead.
 func (*SetBalancerBandwidthRequest) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{12}
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetBalancerBandwidthRequest) GetBandwidth() int64 {
@@ -711,7 +773,7 @@ type GetReconfigurationStatusResponse struct {
 
 func (x *GetReconfigurationStatusResponse) Reset() {
 	*x = GetReconfigurationStatusResponse{}
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[13]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -723,7 +785,7 @@ func (x *GetReconfigurationStatusResponse) String() string {
 func (*GetReconfigurationStatusResponse) ProtoMessage() {}
 
 func (x *GetReconfigurationStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[13]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -736,7 +798,7 @@ func (x *GetReconfigurationStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReconfigurationStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetReconfigurationStatusResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{13}
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetReconfigurationStatusResponse) GetStartTime() int64 {
@@ -772,7 +834,7 @@ type ConfigChange struct {
 
 func (x *ConfigChange) Reset() {
 	*x = ConfigChange{}
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[14]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +846,7 @@ func (x *ConfigChange) String() string {
 func (*ConfigChange) ProtoMessage() {}
 
 func (x *ConfigChange) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[14]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +859,7 @@ func (x *ConfigChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigChange.ProtoReflect.Descriptor instead.
 func (*ConfigChange) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{14}
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConfigChange) GetName() string {
@@ -837,7 +899,7 @@ type ListReconfigurablePropertiesResponse struct {
 
 func (x *ListReconfigurablePropertiesResponse) Reset() {
 	*x = ListReconfigurablePropertiesResponse{}
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[15]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +911,7 @@ func (x *ListReconfigurablePropertiesResponse) String() string {
 func (*ListReconfigurablePropertiesResponse) ProtoMessage() {}
 
 func (x *ListReconfigurablePropertiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[15]
+	mi := &file_internal_wire_hdfspb_datanode_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +924,7 @@ func (x *ListReconfigurablePropertiesResponse) ProtoReflect() protoreflect.Messa
 
 // Deprecated: Use ListReconfigurablePropertiesResponse.ProtoReflect.Descriptor instead.
 func (*ListReconfigurablePropertiesResponse) Descriptor() ([]byte, []int) {
-	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{15}
+	return file_internal_wire_hdfspb_datanode_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListReconfigurablePropertiesResponse) GetName() []string {
@@ -894,9 +956,13 @@ const file_internal_wire_hdfspb_datanode_proto_rawDesc = "" +
 	"\x17ShutdownDatanodeRequest\x12\x1e\n" +
 	"\n" +
 	"forUpgrade\x18\x01 \x02(\bR\n" +
-	"forUpgrade\"X\n" +
+	"forUpgrade\"\x9e\x01\n" +
 	"\x17GetDatanodeInfoResponse\x12=\n" +
-	"\tlocalInfo\x18\x01 \x02(\v2\x1f.redoubt.hdfs.DatanodeLocalInfoR\tlocalInfo\"{\n" +
+	"\tlocalInfo\x18\x01 \x02(\v2\x1f.redoubt.hdfs.DatanodeLocalInfoR\tlocalInfo\x12D\n" +
+	"\x0eblockedVolumes\x18\xe8\a \x03(\v2\x1b.redoubt.hdfs.BlockedVolumeR\x0eblockedVolumes\"E\n" +
+	"\rBlockedVolume\x12\x1c\n" +
+	"\tstorageID\x18\x01 \x02(\tR\tstorageID\x12\x16\n" +
+	"\x06millis\x18\x02 \x02(\x04R\x06millis\"{\n" +
 	"\x11DatanodeLocalInfo\x12(\n" +
 	"\x0fsoftwareVersion\x18\x01 \x02(\tR\x0fsoftwareVersion\x12$\n" +
 	"\rconfigVersion\x18\x02 \x02(\tR\rconfigVersion\x12\x16\n" +
@@ -944,7 +1010,7 @@ func file_internal_wire_hdfspb_datanode_proto_rawDescGZIP() []byte {
 	return file_internal_wire_hdfspb_datanode_proto_rawDescData
 }
 
-var file_internal_wire_hdfspb_datanode_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_internal_wire_hdfspb_datanode_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_internal_wire_hdfspb_datanode_proto_goTypes = []any{
 	(*GetReplicaVisibleLengthRequest)(nil),       // 0: redoubt.hdfs.GetReplicaVisibleLengthRequest
 	(*GetReplicaVisibleLengthResponse)(nil),      // 1: redoubt.hdfs.GetReplicaVisibleLengthResponse
@@ -953,33 +1019,35 @@ var file_internal_wire_hdfspb_datanode_proto_goTypes = []any{
 	(*DeleteBlockPoolRequest)(nil),               // 4: redoubt.hdfs.DeleteBlockPoolRequest
 	(*ShutdownDatanodeRequest)(nil),              // 5: redoubt.hdfs.ShutdownDatanodeRequest
 	(*GetDatanodeInfoResponse)(nil),              // 6: redoubt.hdfs.GetDatanodeInfoResponse
-	(*DatanodeLocalInfo)(nil),                    // 7: redoubt.hdfs.DatanodeLocalInfo
-	(*GetVolumeReportResponse)(nil),              // 8: redoubt.hdfs.GetVolumeReportResponse
-	(*DatanodeVolumeInfo)(nil),                   // 9: redoubt.hdfs.DatanodeVolumeInfo
-	(*TriggerBlockReportRequest)(nil),            // 10: redoubt.hdfs.TriggerBlockReportRequest
-	(*GetBalancerBandwidthResponse)(nil),         // 11: redoubt.hdfs.GetBalancerBandwidthResponse
-	(*SetBalancerBandwidthRequest)(nil),          // 12: redoubt.hdfs.SetBalancerBandwidthRequest
-	(*GetReconfigurationStatusResponse)(nil),     // 13: redoubt.hdfs.GetReconfigurationStatusResponse
-	(*ConfigChange)(nil),                         // 14: redoubt.hdfs.ConfigChange
-	(*ListReconfigurablePropertiesResponse)(nil), // 15: redoubt.hdfs.ListReconfigurablePropertiesResponse
-	(*ExtendedBlock)(nil),                        // 16: redoubt.hdfs.ExtendedBlock
-	(*Token)(nil),                                // 17: redoubt.hdfs.Token
-	(StorageType)(0),                             // 18: redoubt.hdfs.StorageType
+	(*BlockedVolume)(nil),                        // 7: redoubt.hdfs.BlockedVolume
+	(*DatanodeLocalInfo)(nil),                    // 8: redoubt.hdfs.DatanodeLocalInfo
+	(*GetVolumeReportResponse)(nil),              // 9: redoubt.hdfs.GetVolumeReportResponse
+	(*DatanodeVolumeInfo)(nil),                   // 10: redoubt.hdfs.DatanodeVolumeInfo
+	(*TriggerBlockReportRequest)(nil),            // 11: redoubt.hdfs.TriggerBlockReportRequest
+	(*GetBalancerBandwidthResponse)(nil),         // 12: redoubt.hdfs.GetBalancerBandwidthResponse
+	(*SetBalancerBandwidthRequest)(nil),          // 13: redoubt.hdfs.SetBalancerBandwidthRequest
+	(*GetReconfigurationStatusResponse)(nil),     // 14: redoubt.hdfs.GetReconfigurationStatusResponse
+	(*ConfigChange)(nil),                         // 15: redoubt.hdfs.ConfigChange
+	(*ListReconfigurablePropertiesResponse)(nil), // 16: redoubt.hdfs.ListReconfigurablePropertiesResponse
+	(*ExtendedBlock)(nil),                        // 17: redoubt.hdfs.ExtendedBlock
+	(*Token)(nil),                                // 18: redoubt.hdfs.Token
+	(StorageType)(0),                             // 19: redoubt.hdfs.StorageType
 }
 var file_internal_wire_hdfspb_datanode_proto_depIdxs = []int32{
-	16, // 0: redoubt.hdfs.GetReplicaVisibleLengthRequest.block:type_name -> redoubt.hdfs.ExtendedBlock
-	16, // 1: redoubt.hdfs.GetBlockLocalPathInfoRequest.block:type_name -> redoubt.hdfs.ExtendedBlock
-	17, // 2: redoubt.hdfs.GetBlockLocalPathInfoRequest.token:type_name -> redoubt.hdfs.Token
-	16, // 3: redoubt.hdfs.GetBlockLocalPathInfoResponse.block:type_name -> redoubt.hdfs.ExtendedBlock
-	7,  // 4: redoubt.hdfs.GetDatanodeInfoResponse.localInfo:type_name -> redoubt.hdfs.DatanodeLocalInfo
-	9,  // 5: redoubt.hdfs.GetVolumeReportResponse.volumeInfo:type_name -> redoubt.hdfs.DatanodeVolumeInfo
-	18, // 6: redoubt.hdfs.DatanodeVolumeInfo.storageType:type_name -> redoubt.hdfs.StorageType
-	14, // 7: redoubt.hdfs.GetReconfigurationStatusResponse.changes:type_name -> redoubt.hdfs.ConfigChange
-	8,  // [8:8] is the sub-list for method output_type
-	8,  // [8:8] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	17, // 0: redoubt.hdfs.GetReplicaVisibleLengthRequest.block:type_name -> redoubt.hdfs.ExtendedBlock
+	17, // 1: redoubt.hdfs.GetBlockLocalPathInfoRequest.block:type_name -> redoubt.hdfs.ExtendedBlock
+	18, // 2: redoubt.hdfs.GetBlockLocalPathInfoRequest.token:type_name -> redoubt.hdfs.Token
+	17, // 3: redoubt.hdfs.GetBlockLocalPathInfoResponse.block:type_name -> redoubt.hdfs.ExtendedBlock
+	8,  // 4: redoubt.hdfs.GetDatanodeInfoResponse.localInfo:type_name -> redoubt.hdfs.DatanodeLocalInfo
+	7,  // 5: redoubt.hdfs.GetDatanodeInfoResponse.blockedVolumes:type_name -> redoubt.hdfs.BlockedVolume
+	10, // 6: redoubt.hdfs.GetVolumeReportResponse.volumeInfo:type_name -> redoubt.hdfs.DatanodeVolumeInfo
+	19, // 7: redoubt.hdfs.DatanodeVolumeInfo.storageType:type_name -> redoubt.hdfs.StorageType
+	15, // 8: redoubt.hdfs.GetReconfigurationStatusResponse.changes:type_name -> redoubt.hdfs.ConfigChange
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_internal_wire_hdfspb_datanode_proto_init() }
@@ -994,7 +1062,7 @@ func file_internal_wire_hdfspb_datanode_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_wire_hdfspb_datanode_proto_rawDesc), len(file_internal_wire_hdfspb_datanode_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1395,17 +1395,19 @@ func (x *StorageReport) GetMount() string {
 // A block of a file and its replicas. locs, storageTypes and storageIDs have the same
 // length; storageTypes is not packed, isCached is.
 type LocatedBlock struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	B             *ExtendedBlock         `protobuf:"bytes,1,req,name=b" json:"b,omitempty"`
-	Offset        *uint64                `protobuf:"varint,2,req,name=offset" json:"offset,omitempty"` // offset of the block's first byte in the file
-	Locs          []*DatanodeInfo        `protobuf:"bytes,3,rep,name=locs" json:"locs,omitempty"`
-	Corrupt       *bool                  `protobuf:"varint,4,req,name=corrupt" json:"corrupt,omitempty"` // no good replica is known
-	BlockToken    *Token                 `protobuf:"bytes,5,req,name=blockToken" json:"blockToken,omitempty"`
-	IsCached      []bool                 `protobuf:"varint,6,rep,packed,name=isCached" json:"isCached,omitempty"`
-	StorageTypes  []StorageType          `protobuf:"varint,7,rep,name=storageTypes,enum=redoubt.hdfs.StorageType" json:"storageTypes,omitempty"`
-	StorageIDs    []string               `protobuf:"bytes,8,rep,name=storageIDs" json:"storageIDs,omitempty"`
-	BlockIndices  []byte                 `protobuf:"bytes,9,opt,name=blockIndices" json:"blockIndices,omitempty"`
-	BlockTokens   []*Token               `protobuf:"bytes,10,rep,name=blockTokens" json:"blockTokens,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	B            *ExtendedBlock         `protobuf:"bytes,1,req,name=b" json:"b,omitempty"`
+	Offset       *uint64                `protobuf:"varint,2,req,name=offset" json:"offset,omitempty"` // offset of the block's first byte in the file
+	Locs         []*DatanodeInfo        `protobuf:"bytes,3,rep,name=locs" json:"locs,omitempty"`
+	Corrupt      *bool                  `protobuf:"varint,4,req,name=corrupt" json:"corrupt,omitempty"` // no good replica is known
+	BlockToken   *Token                 `protobuf:"bytes,5,req,name=blockToken" json:"blockToken,omitempty"`
+	IsCached     []bool                 `protobuf:"varint,6,rep,packed,name=isCached" json:"isCached,omitempty"`
+	StorageTypes []StorageType          `protobuf:"varint,7,rep,name=storageTypes,enum=redoubt.hdfs.StorageType" json:"storageTypes,omitempty"`
+	StorageIDs   []string               `protobuf:"bytes,8,rep,name=storageIDs" json:"storageIDs,omitempty"`
+	BlockIndices []byte                 `protobuf:"bytes,9,opt,name=blockIndices" json:"blockIndices,omitempty"`
+	BlockTokens  []*Token               `protobuf:"bytes,10,rep,name=blockTokens" json:"blockTokens,omitempty"`
+	// Redoubt's extension, which others ignore: the indices of the locs that readers should avoid.
+	SuspectLocs   []uint32 `protobuf:"varint,1000,rep,name=suspectLocs" json:"suspectLocs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1506,6 +1508,13 @@ func (x *LocatedBlock) GetBlockIndices() []byte {
 func (x *LocatedBlock) GetBlockTokens() []*Token {
 	if x != nil {
 		return x.BlockTokens
+	}
+	return nil
+}
+
+func (x *LocatedBlock) GetSuspectLocs() []uint32 {
+	if x != nil {
+		return x.SuspectLocs
 	}
 	return nil
 }
@@ -3806,7 +3815,7 @@ const file_internal_wire_hdfspb_hdfs_proto_rawDesc = "" +
 	"\n" +
 	"nonDfsUsed\x18\b \x01(\x04R\n" +
 	"nonDfsUsed\x12\x14\n" +
-	"\x05mount\x18\t \x01(\tR\x05mount\"\xaa\x03\n" +
+	"\x05mount\x18\t \x01(\tR\x05mount\"\xcd\x03\n" +
 	"\fLocatedBlock\x12)\n" +
 	"\x01b\x18\x01 \x02(\v2\x1b.redoubt.hdfs.ExtendedBlockR\x01b\x12\x16\n" +
 	"\x06offset\x18\x02 \x02(\x04R\x06offset\x12.\n" +
@@ -3822,7 +3831,8 @@ const file_internal_wire_hdfspb_hdfs_proto_rawDesc = "" +
 	"storageIDs\x12\"\n" +
 	"\fblockIndices\x18\t \x01(\fR\fblockIndices\x125\n" +
 	"\vblockTokens\x18\n" +
-	" \x03(\v2\x13.redoubt.hdfs.TokenR\vblockTokens\"\x8e\x03\n" +
+	" \x03(\v2\x13.redoubt.hdfs.TokenR\vblockTokens\x12!\n" +
+	"\vsuspectLocs\x18\xe8\a \x03(\rR\vsuspectLocs\"\x8e\x03\n" +
 	"\rLocatedBlocks\x12\x1e\n" +
 	"\n" +
 	"fileLength\x18\x01 \x02(\x04R\n" +

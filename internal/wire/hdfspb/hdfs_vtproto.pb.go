@@ -673,6 +673,15 @@ func (m *LocatedBlock) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.SuspectLocs) > 0 {
+		for iNdEx := len(m.SuspectLocs) - 1; iNdEx >= 0; iNdEx-- {
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SuspectLocs[iNdEx]))
+			i--
+			dAtA[i] = 0x3e
+			i--
+			dAtA[i] = 0xc0
+		}
+	}
 	if len(m.BlockTokens) > 0 {
 		for iNdEx := len(m.BlockTokens) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.BlockTokens[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -3188,6 +3197,11 @@ func (m *LocatedBlock) SizeVT() (n int) {
 		for _, e := range m.BlockTokens {
 			l = e.SizeVT()
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if len(m.SuspectLocs) > 0 {
+		for _, e := range m.SuspectLocs {
+			n += 2 + protohelpers.SizeOfVarint(uint64(e))
 		}
 	}
 	n += len(m.unknownFields)
@@ -6128,6 +6142,82 @@ func (m *LocatedBlock) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 1000:
+			if wireType == 0 {
+				var v uint32
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					v |= uint32(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				m.SuspectLocs = append(m.SuspectLocs, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				var count int
+				for _, integer := range dAtA[iNdEx:postIndex] {
+					if integer < 128 {
+						count++
+					}
+				}
+				elementCount = count
+				if elementCount != 0 && len(m.SuspectLocs) == 0 {
+					m.SuspectLocs = make([]uint32, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint32
+					for shift := uint(0); ; shift += 7 {
+						if shift >= 64 {
+							return protohelpers.ErrIntOverflow
+						}
+						if iNdEx >= l {
+							return io.ErrUnexpectedEOF
+						}
+						b := dAtA[iNdEx]
+						iNdEx++
+						v |= uint32(b&0x7F) << shift
+						if b < 0x80 {
+							break
+						}
+					}
+					m.SuspectLocs = append(m.SuspectLocs, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field SuspectLocs", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
