@@ -2,7 +2,6 @@ package fsck
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -76,39 +75,56 @@ func (p *Protection) countReplicas(b *protocol.BlockHealth) {
 
 // measureTolerance returns how many DataNodes a block can lose, and whether it can lose any one rack.
 func measureTolerance(b *protocol.BlockHealth) (nodeFailures int, survivesRack bool) {
-	// Each internal block of a block group counts once; the replicas of other blocks all count.
-	perNode, perRack, seen := map[string]int{}, map[string]int{}, map[int]bool{}
-	spare := -1
-	if b.EC != nil {
-		spare = -b.EC.RequiredBlocks(b.Length)
-	}
-	for _, r := range b.Replicas {
-		if r.Condition.IsReadable() && !r.NodeStale && (b.EC == nil || !seen[r.Index]) {
-			seen[r.Index] = true
-			perNode[r.Node.UUID]++
-			perRack[r.Node.Location]++
-			spare++
-		}
-	}
+	nodes := countFailuresToLose(b, func(n *dfs.DataNodeInfo) string { return n.UUID })
+	racks := countFailuresToLose(b, func(n *dfs.DataNodeInfo) string { return n.Location })
 	if g := b.Group; g != nil {
 		unavailable := g.Missing + g.StaleOnly
 		if unavailable == 0 && g.Shared == "" {
-			return spare + 1, b.CriticalRack == "" || len(perRack) > 1
+			return nodes, b.CriticalRack == "" || racks > 1
 		}
-		if unavailable == 1 && spare < 0 {
+		if unavailable == 1 && nodes == 0 {
 			return 0, false // it is the block that the parity stands in for
 		}
 	}
-	if spare < 0 {
-		return -1, false
-	}
-	survivesRack = slices.Max(slices.Collect(maps.Values(perRack))) <= spare
-	for _, lost := range slices.Backward(slices.Sorted(maps.Values(perNode))) {
-		if spare -= lost; spare >= 0 {
-			nodeFailures++
+	return nodes - 1, racks > 1
+}
+
+// countFailuresToLose returns the least number of failure domains, such as racks, whose loss leaves
+// too few replicas or internal blocks to read b. It ignores b's parity group.
+func countFailuresToLose(b *protocol.BlockHealth, domainOf func(*dfs.DataNodeInfo) string) int {
+	var byIndex [dfs.MaxBlocksInGroup][]string
+	for _, r := range b.Replicas {
+		if b.EC == nil {
+			r.Index = 0
+		}
+		if r.Condition.IsReadable() && !r.NodeStale {
+			byIndex[r.Index] = append(byIndex[r.Index], domainOf(r.Node))
 		}
 	}
-	return nodeFailures, survivesRack
+	parts := slices.DeleteFunc(byIndex[:], func(domains []string) bool { return domains == nil })
+	required := 1
+	if b.EC != nil {
+		required = b.EC.RequiredBlocks(b.Length)
+	}
+	return countSmallestUnion(nil, parts, len(parts)-required+1, len(b.Replicas))
+}
+
+// countSmallestUnion returns the size of the smallest union of base with n of the sets, or limit if
+// that is less.
+func countSmallestUnion(base []string, sets [][]string, n, limit int) int {
+	if n <= 0 || len(base) >= limit {
+		return min(len(base), limit)
+	}
+	for i := 0; i+n <= len(sets); i++ {
+		union := base
+		for _, element := range sets[i] {
+			if !slices.Contains(union, element) {
+				union = append(union, element)
+			}
+		}
+		limit = countSmallestUnion(union, sets[i+1:], n-1, limit)
+	}
+	return limit
 }
 
 func countStoredBytes(b *protocol.BlockHealth) (stored int64) {

@@ -29,6 +29,13 @@ func TestProtectionFollowsFromReplicas(t *testing.T) {
 		}
 		return replicas
 	}
+	// The replicas are of the internal blocks 0, 1, 2, 0, and so on.
+	ofThreeBlocks := func(replicas []protocol.ReplicaHealth) []protocol.ReplicaHealth {
+		for i := range replicas {
+			replicas[i].Index %= 3
+		}
+		return replicas
+	}
 	rs := &dfs.ECPolicy{Name: "RS-3-2", Data: 3, Parity: 2, CellSize: 100}
 	for want, b := range map[string]protocol.BlockHealth{
 		"3 replicas; survives 2 DataNodes or a rack; 3600 B on disk (3.00x)": {Replicas: locate("a1", "b1", "b2")},
@@ -47,6 +54,10 @@ func TestProtectionFollowsFromReplicas(t *testing.T) {
 		"(RAID5); has unreadable blocks":                        {Group: group(2)},
 		"(RS-3-2); survives 2 DataNodes or a rack; 2000 B":      {EC: rs, Replicas: locate("a1", "a2", "b1", "b2", "c1")},
 		"(RS-3-2); survives 1 DataNode; 2000 B on disk (1.67x)": {EC: rs, Replicas: locate("a1", "a1", "a2", "b2", "c1")},
+
+		"(RS-3-2); survives 1 DataNode or a rack; 2400 B": {EC: rs, Replicas: ofThreeBlocks(locate("a1", "b1", "c1", "b1", "c1", "a1"))},
+		"(RS-3-2); survives no DataNode failure; 2000 B":  {EC: rs, Replicas: ofThreeBlocks(locate("a1", "b1", "c1", "b1", "c1"))},
+		"(RAID5); survives 1 DataNode or a rack; 1 par":   {Replicas: locate("a1", "b1"), Group: group(2)},
 	} {
 		b.Length, b.Complete = 1200, true
 		f := &protocol.FileHealth{FileStatus: dfs.FileStatus{Replication: 3, ECPolicy: b.EC}, Blocks: []protocol.BlockHealth{b}}
