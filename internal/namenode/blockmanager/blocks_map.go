@@ -94,17 +94,20 @@ func (rs *blocksMap) hasReplicaOnNode(r *blockRecord, n *node) bool {
 	return false
 }
 
-// findInternalBlockOnNode maps a block group ID to the ID of the internal block on DataNode n, and
-// returns other IDs unchanged. Hadoop clients report corruption by block group ID.
-func (rs *blocksMap) findInternalBlockOnNode(id dfs.BlockID, n *node) dfs.BlockID {
+// findInternalBlocksOnNode maps a block group ID to the IDs of the internal blocks on DataNode n,
+// and returns other IDs unchanged. Hadoop clients report corruption by block group ID.
+func (rs *blocksMap) findInternalBlocksOnNode(id dfs.BlockID, n *node) (found []dfs.BlockID) {
 	if id.IsStriped() && id == id.Group() {
 		for internal := id; internal < id+dfs.MaxBlocksInGroup; internal++ {
 			if rs.hasReplicaOnNode(rs.lookupRecord(internal), n) {
-				return internal
+				found = append(found, internal)
 			}
 		}
 	}
-	return id
+	if found == nil {
+		return []dfs.BlockID{id}
+	}
+	return found
 }
 
 func (rs *blocksMap) freeBlockRecordIfEmpty(id dfs.BlockID) {

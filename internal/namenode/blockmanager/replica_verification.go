@@ -94,7 +94,8 @@ func (m *Manager) scheduleMarkCorrupt(n *node, b dfs.Block) {
 //
 // A Hadoop DataNode cannot be asked to verify. Its replica is marked corrupt immediately in two
 // cases: the block has full redundancy, or the client is trusted. A trusted client is one that
-// could destroy the file anyway.
+// could destroy the file anyway. A report that could mean several internal blocks is left to that
+// DataNode's scanner.
 func (m *Manager) ReportSuspectReplica(now time.Time, b dfs.Block, uuid string, trusted bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -103,20 +104,18 @@ func (m *Manager) ReportSuspectReplica(now time.Time, b dfs.Block, uuid string, 
 	if n == nil {
 		return
 	}
-	b.ID = m.replicas.findInternalBlockOnNode(b.ID, n)
-	r := m.replicas.lookupRecord(b.ID)
-	f, ok := m.src.Block(b.ID)
-	if r == nil || !ok || b.GenStamp != f.GenStamp {
-		return
-	}
-	if !n.IsHadoop {
-		if r.flags&flagOpen != 0 || m.replicas.hasReplicaOnNode(r, n) {
-			m.scheduleReplicaVerification(n, b, maxVerifications)
+	suspects := m.replicas.findInternalBlocksOnNode(b.ID, n)
+	for _, b.ID = range suspects {
+		r := m.replicas.lookupRecord(b.ID)
+		switch f, ok := m.src.Block(b.ID); {
+		case r == nil || !ok || b.GenStamp != f.GenStamp:
+		case !n.IsHadoop:
+			if r.flags&flagOpen != 0 || m.replicas.hasReplicaOnNode(r, n) {
+				m.scheduleReplicaVerification(n, b, maxVerifications)
+			}
+		case len(suspects) == 1 && (trusted || m.hasFullRedundancy(b.ID)):
+			m.markCorrupt(n, b, "", false)
 		}
-		return
-	}
-	if trusted || m.hasFullRedundancy(b.ID) {
-		m.markCorrupt(n, b, "", false)
 	}
 }
 
