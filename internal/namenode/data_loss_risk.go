@@ -64,7 +64,9 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 		complete = limit > 0
 		return complete
 	}
-	for _, lack := range []blockmanager.BlockFilter{blockmanager.FilterStaleRisk, blockmanager.FilterDegraded, blockmanager.FilterHighestPriority} {
+	for _, lack := range []blockmanager.BlockFilter{
+		blockmanager.FilterStaleRisk, blockmanager.FilterDegraded, blockmanager.FilterHighestPriority, blockmanager.FilterRepairing,
+	} {
 		if complete {
 			v.forEachBlockMatchingFilter(lack, 0, seen)
 		}
@@ -81,9 +83,9 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 	return list, complete
 }
 
-// forEachNodeCriticalToParityGroupLocked examines a parity group that has already lost one block.
+// forEachNodeCriticalToParityGroupLocked examines a parity group that has already lost a block.
 // It calls visit for each DataNode that has the only replica of another block of the group, because
-// losing that node too would make the group unrecoverable.
+// the parity could not restore that one.
 func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, visit func(nodeAddr string, blocks ...dfs.BlockID)) {
 	g, ok := v.ns.LookupParityGroup(parity)
 	if !ok {
@@ -106,8 +108,11 @@ func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, 
 		}
 	}
 	switch {
-	case len(unavailable) > 1 || len(unavailable)+len(stale) == 0:
-		return // nothing to report: the parity group is healthy or already lost
+	case len(unavailable)+len(stale) == 0:
+		return
+	case len(unavailable) > 1: // those are lost already
+		visit("", stale...)
+		unavailable, stale = nil, nil
 	case len(unavailable)+len(stale) > 1:
 		visit("", append(stale, unavailable...)...)
 		return

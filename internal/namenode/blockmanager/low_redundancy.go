@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // RedundancyChanged re-evaluates a block whose replication factor or storage policy has changed.
@@ -30,6 +31,7 @@ const (
 	FilterDegraded
 	FilterHighestPriority // blocks in the planner.PriorityHighest queue
 	FilterStaleRisk       // blocks that depend on stale DataNodes (see StaleRisk)
+	FilterRepairing       // blocks that have left their queue, but whose repair has not finished
 )
 
 // listScanLimit is the number of records that one ListBlocksByHealth call examines.
@@ -51,6 +53,8 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 		count = m.grouped.blocks.degraded + m.grouped.internalBlocks.degraded
 	case FilterHighestPriority:
 		want, count = planner.PriorityHighest+1, m.queues.counts[planner.PriorityHighest]
+	case FilterRepairing:
+		mask, want, count = flagRepair, flagRepair, int64(len(m.repairs))
 	case FilterStaleRisk:
 		d := m.staleScan.countBlocksAtRisk()
 		count = d.Lost + d.Last + d.Degraded
@@ -64,7 +68,14 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 		if r == nil {
 			return list, 0
 		}
-		if filter == FilterStaleRisk && m.isAtRisk(id, r) || filter != FilterStaleRisk && r.flags&mask == want {
+		matches := r.flags&mask == want
+		switch filter {
+		case FilterStaleRisk:
+			matches = m.isAtRisk(id, r)
+		case FilterRepairing:
+			matches = matches && m.repairs[id].kind != protocol.CmdMove
+		}
+		if matches {
 			list = append(list, id)
 		}
 	}
