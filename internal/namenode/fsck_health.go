@@ -157,8 +157,7 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) pr
 	policy, _ := dfs.PolicyByID(v.ns.EffectiveStoragePolicy(ino.ID))
 	switch {
 	case group != 0:
-		h.Expected = 1
-		h.Group = v.parityGroupHealthLocked(group, &h)
+		v.fillParityGroupHealthLocked(&h, group)
 		v.fillCriticalRack(&h, group)
 	case policy.ParityGroupSize() > 0:
 		h.Expected = 2
@@ -207,12 +206,13 @@ func formatTooFewRacksMessage(missingRacks, totalRacks int) string {
 	return fmt.Sprintf("Block should be additionally replicated on %d more rack(s). Total number of racks in the cluster: %d", missingRacks, totalRacks)
 }
 
-// parityGroupHealthLocked returns the health of a block's parity group. It marks the given block as
-// misplaced if one DataNode has the only replicas of two blocks of the group.
-func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *protocol.BlockHealth) *protocol.GroupHealth {
+// fillParityGroupHealthLocked sets a block's Group and Expected. It marks the block as misplaced if
+// one DataNode has the only replicas of two blocks of a group that still relies on its parity.
+func (v *healthView) fillParityGroupHealthLocked(block *protocol.BlockHealth, parity dfs.BlockID) {
+	block.Expected = 1
 	g, ok := v.ns.LookupParityGroup(parity)
 	if !ok {
-		return nil
+		return
 	}
 	h := &protocol.GroupHealth{Parity: g.Parity, Data: g.Data, Members: len(g.Members), Replicas: v.blocks.AppendReplicaHealth(nil, parity)}
 	soleCopy := map[string]dfs.BlockID{} // by DataNode: a block whose only replica is there
@@ -245,10 +245,13 @@ func (v *healthView) parityGroupHealthLocked(parity dfs.BlockID, block *protocol
 			add(m.Block, v.blocks.AppendReplicaHealth(nil, m.Block.ID))
 		}
 	}
-	if h.Shared != "" {
+	block.Group = h
+	switch {
+	case h.Missing > 1 && block.ReadableReplicas() > 0:
+		block.Expected = 2 // see planner.Stripe.Unprotected
+	case h.Missing <= 1 && h.Shared != "":
 		block.Misplaced = h.Shared + " of one parity group are on one DataNode"
 	}
-	return h
 }
 
 // replicasOnNonStaleNodes returns the replicas that are not on stale DataNodes.

@@ -3,6 +3,7 @@ package namenode
 import (
 	"fmt"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/health"
 	"redoubt/internal/web/fsck"
 	"redoubt/internal/wire/control"
 )
@@ -260,7 +262,14 @@ func TestFsckReportsDegradedParityGroups(t *testing.T) {
 		require.Equal(t, []DataLossRisk{{Blocks: 2, Bytes: 2 * kib, Files: []string{"/r/f"}}}, risks, "no further failure is needed")
 		dead(2)
 		risks, _ = r.BlockHealthView().DataLossRisks(100)
-		require.Empty(t, risks, "it is lost, not at risk")
+		atRisk := DataLossRisk{Blocks: 1, Bytes: kib, Files: []string{"/r/f"}}
+		require.Len(t, risks, 2, "two blocks are lost, and the parity no longer protects the other two")
+		for _, risk := range risks {
+			atRisk.Node = risk.Node
+			require.Equal(t, atRisk, risk)
+		}
+		require.True(t, slices.ContainsFunc(r.Problems(nil), func(p health.Problem) bool { return p.Code == health.BlocksLowRedundancy }))
+		require.EqualValues(t, 3, r.ClusterStatus(ctx).Repair.Remaining)
 		require.Len(t, r.BlockHealthView().MissingBlocks(100), 2)
 		require.Len(t, r.BlockHealthView().MissingBlocks(1), 1)
 		text = check()
@@ -268,7 +277,53 @@ func TestFsckReportsDegradedParityGroups(t *testing.T) {
 		require.Contains(t, text, " Lost groups:\t\t\t1 (100.0 %)\n")
 		require.Contains(t, text, "Lost to failures:\t\t2 block(s) of 1 file(s)\n")
 		require.True(t, strings.HasSuffix(text, "The filesystem under path '/r' is CORRUPT"))
+		require.Equal(t, 2, strings.Count(text, "Target Replicas is 2 but found 1 live replica(s)"))
+
+		r.intercept = nil
+		r.simulateUntil("copied", func() bool { return r.ClusterStatus(ctx).Repair.Remaining == 0 })
+		risks, _ = r.BlockHealthView().DataLossRisks(100)
+		require.Empty(t, risks)
+		text = check()
+		require.NotContains(t, text, "AT RISK")
+		require.Contains(t, text, " Over-replicated blocks:\t0 ")
+		require.Contains(t, text, " Under-replicated blocks:\t0 ")
 	})
+}
+
+// A snapshot or a restore point keeps the group of a deleted file, and has its survivors protected.
+func TestUnrecoverableGroupOfDeletedFileIsKeptForItsHistory(t *testing.T) {
+	for _, keeper := range []string{"snapshot", "restore point"} {
+		runRAIDTest(t, 7, func(t *testing.T, r *raidTestCluster) {
+			blocks := r.putFileTwoBlocksAtATime("/r/f", kib, kib, kib, kib)
+			r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
+			require.Len(t, r.committedParityGroups(), 1)
+			old := "/.points/p/r/f"
+			if keeper == "snapshot" {
+				old = "/r/.snapshot/s/f"
+				require.NoError(t, r.AllowSnapshot(ctx, asUser("root"), "/r"))
+				_, err := r.CreateSnapshot(ctx, asUser("root"), "/r", "s")
+				require.NoError(t, err)
+			} else {
+				require.NoError(t, r.CreateRestorePoint(ctx, asUser("root"), "p"))
+			}
+			one, two := r.nodesWithReplica(blocks[0])[0], r.nodesWithReplica(blocks[1])[0]
+			r.checkRedundancy = false
+			r.killDataNode(one)
+			r.killDataNode(two)
+			r.simulateUntil("dead", func() bool { return r.BlockStats().Nodes.Dead == 2 })
+			_, err := r.Delete(ctx, asUser("root"), "/r/f", false)
+			require.NoError(t, err)
+			r.simulateSeconds(30)
+			require.Len(t, r.nodesWithReplica(blocks[2]), 2, keeper)
+			require.Len(t, r.nodesWithReplica(blocks[3]), 2, keeper)
+
+			r.reviveDataNode(one)
+			r.simulateUntil("reconstructed", func() bool { return len(r.nodesWithReplica(blocks[1])) > 0 })
+			r.simulateSeconds(60)
+			r.requireToleratesNodeLoss()
+			r.requireReadable(old)
+		})
+	}
 }
 
 // When one of the two DataNodes of a RAID5 write pipeline fails, the writer gets a replacement, as

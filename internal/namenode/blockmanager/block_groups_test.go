@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
@@ -173,9 +174,10 @@ func TestExcessInternalBlockIsDeletedWhenAnotherReturnsFromMaintenance(t *testin
 }
 
 // However many internal blocks a group has lost, HDFS's counters and safe mode count it as one
-// block.
+// block. A missing group also has low redundancy until its remaining blocks have been copied.
 func TestBlockGroupCountsAsOneBlock(t *testing.T) {
-	for lost, want := range []dfs.GroupStats{{}, {Low: 1}, {Low: 1}, {Low: 1, Highest: 1}, {Missing: 1}, {Missing: 1}} {
+	missing := dfs.GroupStats{Low: 1, Highest: 1, Missing: 1}
+	for lost, want := range []dfs.GroupStats{{}, {Low: 1}, {Low: 1}, {Low: 1, Highest: 1}, missing, missing} {
 		w := newCluster(t, 9)
 		g := w.createBlockGroup(rs63, 7<<20)
 		var dead []*fakeDataNode
@@ -281,7 +283,80 @@ func TestCorruptInternalBlocksAreALastResort(t *testing.T) {
 	}
 	w.m.SetRepairsPaused(false)
 	w.waitForRepairs()
-	require.Len(t, w.locateBlockGroup(g).Locs, 5, "nothing is removed from a group that can't be rebuilt")
+	require.Equal(t, []byte{0, 0, 1, 1, 2, 3, 4}, w.locateBlockGroup(g).Indices,
+		"nothing is removed from a group that can't be rebuilt, and its healthy blocks are copied")
+}
+
+// countInternalBlockReplicas returns the number of replicas on running DataNodes, by block index.
+func (tc *testCluster) countInternalBlockReplicas(g dfs.Block) (counts []int) {
+	for _, u := range tc.internalBlocks(g) {
+		counts = append(counts, len(slices.DeleteFunc(tc.nodesWithReplica(u), func(n *fakeDataNode) bool { return !n.up })))
+	}
+	return counts
+}
+
+// The internal blocks that remain are copied, so that another failure takes away neither their
+// cells nor the chance to decode the group when a DataNode returns.
+func TestSurvivorsOfLostBlockGroupAreReplicated(t *testing.T) {
+	w := newCluster(t, 8)
+	g := w.createBlockGroup(rs32, 3<<20)
+	late, another := w.nodeWithInternalBlock(g, 1), w.nodeWithInternalBlock(g, 0)
+	w.killNodesWithRepairsPaused(late, w.nodeWithInternalBlock(g, 2), w.nodeWithInternalBlock(g, 3))
+	require.Equal(t, RepairCounts{LowRedundancy: 1, Missing: 1, Blocked: planner.WaitSuspended}, w.m.RepairCounts())
+	w.m.SetRepairsPaused(false)
+	w.waitForRepairs()
+	require.Equal(t, []int{2, 0, 0, 0, 2}, w.countInternalBlockReplicas(g))
+	require.Equal(t, RepairCounts{Missing: 1, Done: 2}, w.m.RepairCounts())
+
+	w.stopNodeUntilDeclaredDead(another)
+	w.waitForRepairs()
+	require.Equal(t, []int{2, 0, 0, 0, 2}, w.countInternalBlockReplicas(g))
+	w.startNode(late)
+	w.advanceTime(5 * time.Minute)
+	require.Equal(t, []int{1, 1, 1, 1, 1}, w.countInternalBlockReplicas(g))
+	require.Zero(t, w.m.Stats(w.now).Stripes.GroupStats)
+	w.checkInvariants()
+}
+
+func TestBlockGroupThatNeedsEveryDataNodeIsReplicated(t *testing.T) {
+	w := newCluster(t, 5)
+	g := w.createBlockGroup(rs32, 3<<20)
+	first, second := w.nodeWithInternalBlock(g, 0), w.nodeWithInternalBlock(g, 3)
+	w.stopNodeUntilDeclaredDead(first)
+	w.waitForRepairs()
+	require.Equal(t, []int{0, 1, 1, 1, 1}, w.countInternalBlockReplicas(g), "it survives another failure")
+	w.stopNodeUntilDeclaredDead(second)
+	w.waitForRepairs()
+	require.Equal(t, []int{0, 2, 2, 0, 2}, w.countInternalBlockReplicas(g))
+	require.Equal(t, planner.WaitNoTarget, w.m.RepairCounts().Blocked)
+
+	// A client's report names only the group and the DataNode.
+	n := w.nodeWithInternalBlock(g, 4)
+	w.m.ReportSuspectReplica(w.now, g, n.reg.Node.UUID, false)
+	verified := 0
+	for _, c := range w.sendHeartbeat(n) {
+		verified += len(c.Blocks)
+	}
+	require.Equal(t, len(n.disks[n.reg.Storages[0].UUID]), verified)
+
+	w.startNode(first)
+	w.addNode("", 1)
+	w.advanceTime(10 * time.Minute)
+	require.Equal(t, []int{1, 1, 1, 1, 1}, w.countInternalBlockReplicas(g))
+	require.Zero(t, w.m.Stats(w.now).Stripes.GroupStats)
+	w.checkInvariants()
+}
+
+func TestBlockGroupIsReplicatedWhenTheSpareDataNodeFillsUp(t *testing.T) {
+	w := newCluster(t, 3)
+	g := w.createBlockGroup(xor21, 2<<20)
+	spare := w.addNode("", 1)
+	w.killNodesWithRepairsPaused(w.nodeWithInternalBlock(g, 0))
+	spare.reg.Storages[0].Remaining = 0
+	w.runHeartbeatRound()
+	w.m.SetRepairsPaused(false)
+	w.waitForRepairs()
+	require.Equal(t, []int{0, 2, 2}, w.countInternalBlockReplicas(g))
 }
 
 // A Hadoop DataNode cannot replace a corrupt internal block in place, so the block must be deleted

@@ -117,8 +117,8 @@ func (m *Manager) updateGroupHealthFlags(s *planner.Stripe, b *planner.Block, r 
 	}
 	low := s.HasLowRedundancy()
 	hasCorrupt := func(o *planner.Block) bool { return o.Count(planner.Corrupt)+o.Count(planner.Invalidated) > 0 }
-	g.setHealthFlag(r, flagLow, low && s.IsRecoverable())
-	g.setHealthFlag(r, flagHighest, low && s.Lost == s.Tolerance())
+	g.setHealthFlag(r, flagLow, low)
+	g.setHealthFlag(r, flagHighest, low && s.Lost >= s.Tolerance())
 	g.setHealthFlag(r, flagGroupCorrupt, s.FindBlock(hasCorrupt) != nil)
 	g.setHealthFlag(r, flagMissing, !s.IsRecoverable())
 }

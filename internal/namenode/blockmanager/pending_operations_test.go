@@ -64,8 +64,8 @@ func TestUnsuccessfulDeletionIsRepeated(t *testing.T) {
 }
 
 func TestWaitReasonFollowsTheRepair(t *testing.T) {
-	w := newCluster(t, 3)
-	blocks := []dfs.Block{w.createBlock(3), w.createBlockGroup(xor21, 2<<20)}
+	w := newCluster(t, 5)
+	blocks := []dfs.Block{w.createBlock(5), w.createBlockGroup(rs32, 3<<20)}
 	expect := func(reason planner.WaitReason) {
 		t.Helper()
 		var counts [planner.NumWaitReasons]int64

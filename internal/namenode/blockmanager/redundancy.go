@@ -197,6 +197,10 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 		// A block with a spare replica may have changed its home, and so crowded another one's rack.
 		m.queueGroupCheck(b.ID)
 	}
+	if s.Unprotected && plan.Wait == planner.WaitNoTarget && b.Home == nil {
+		// No event announces that the last spare DataNode has filled up.
+		m.queueGroupCheck(b.ID)
+	}
 	m.queues.setPriority(b.ID, r, plan.Priority, b.Replication == 1 && s.Tolerance() == 0)
 	if s.Tolerance() > 0 {
 		m.updateGroupHealthFlags(s, b, r)

@@ -100,9 +100,11 @@ func (m *Manager) countBlockIfAtRisk(risk *StaleRisk, id dfs.BlockID, hasFresh b
 		return !o.IsReadableFrom(func(v *planner.Volume) bool { return !m.registry.nodeOf(v.Node).wasStale })
 	}
 	switch {
-	case b == nil, hasFresh && (stripe.Tolerance() > 0 || b.Replication < 2):
+	case b == nil:
 	case hasFresh:
-		risk.Last++
+		if stripe.RequiredReplicas(b) > 1 && (stripe.Tolerance() == 0 || stripe.Unprotected) {
+			risk.Last++
+		}
 	case stripe.CountBlocks(isUnavailable) <= stripe.Tolerance():
 		risk.Degraded++
 	case b.Kind != protocol.BlockOfFile:

@@ -9,7 +9,8 @@
 //	erasure coding    k+m internal blocks            one                  m blocks
 //
 // A stripe has full redundancy if each block has its required number of live replicas, and one of
-// them, its home, is on a DataNode that is home to no other block of the stripe.
+// them, its home, is on a DataNode that is home to no other block of the stripe. If its
+// parity can no longer protect them, its readable blocks are replicated; see [Stripe.Unprotected].
 //
 // [Stripe.Plan] returns the next actions for a block, or the reason why it must wait.
 // [Stripe.CheckDeletion] decides whether a replica may be deleted. Both are pure functions: they

@@ -147,6 +147,27 @@ func (s *testStripe) nodeHoldsOtherStripeBlock(n *Node) bool {
 	return s.FindBlock(func(b *Block) bool { return b != s.subject && b.HasReplicaOn(n) }) != nil
 }
 
+// countLostBlocks counts the blocks that have no healthy replica.
+func (s *testStripe) countLostBlocks() int {
+	return s.CountBlocks(func(b *Block) bool {
+		return !slices.ContainsFunc(b.Replicas, func(r Replica) bool { return r.State <= Excess })
+	})
+}
+
+// mayNeedSecondReplica reports whether the stripe has lost too much, or is a block group that is on
+// no more DataNodes than a read needs.
+func (s *testStripe) mayNeedSecondReplica() bool {
+	nodes := map[*Node]bool{}
+	for _, b := range s.Blocks {
+		for _, r := range b.Replicas {
+			if r.State == Live {
+				nodes[r.Node] = true
+			}
+		}
+	}
+	return s.countLostBlocks() > s.Tolerance() || s.EC != nil && len(nodes) <= s.EC.Policy.Data
+}
+
 func matchAnyReplica(Replica) bool { return true }
 
 // findUnsafeAction checks p, and every deletion that the planner considers safe, for an action that
@@ -179,7 +200,7 @@ func (s *testStripe) findUnsafeAction(p Plan) string {
 			return "a target is out of service, full or listed twice"
 		case has != "none" && (has != "corrupt" || p.Source != nil):
 			return "a target has a replica that it cannot replace"
-		case s.nodeHoldsOtherStripeBlock(v.Node) && !p.ShrinkGroup:
+		case s.nodeHoldsOtherStripeBlock(v.Node) && !p.ShrinkGroup && (p.Source == nil || !s.mayNeedSecondReplica()):
 			return "a target has another block of the stripe"
 		case p.Source == nil && !s.canReadBlockUnderTest(matchAnyReplica):
 			return "too few blocks remain for the reconstruction"
@@ -193,6 +214,9 @@ func (s *testStripe) findUnsafeAction(p Plan) string {
 // isRepairPossible reports whether the block under test needs another replica or a second rack, and
 // the cluster could provide it.
 func (s *testStripe) isRepairPossible() bool {
+	if s.Tolerance() > 0 && s.countLostBlocks() > s.Tolerance() {
+		return s.isCopyOfSurvivorPossible()
+	}
 	want := s.subject.Replication
 	for _, r := range s.subject.Replicas {
 		if r.State == Maintenance && (want > 1 || s.EC != nil) {
@@ -209,6 +233,19 @@ func (s *testStripe) isRepairPossible() bool {
 	}
 	// Without a spare DataNode, a parity group can still be repaired by removing blocks from it.
 	return s.Parity != nil && lacksReplica && s.canReadBlockUnderTest(matchAnyReplica)
+}
+
+// isCopyOfSurvivorPossible is isRepairPossible for a stripe that has lost more than it tolerates.
+func (s *testStripe) isCopyOfSurvivorPossible() bool {
+	copies, hasRoom := 0, false
+	for _, c := range s.cases {
+		inService := c.condition != "decommissioning" && c.condition != "maintenance"
+		if c.replica == "healthy" && c.condition != "decommissioning" {
+			copies++
+		}
+		hasRoom = hasRoom || inService && c.condition != "full" && c.replica != "healthy"
+	}
+	return copies < 2 && hasRoom && s.canReadBlockUnderTest(matchAnyReplica)
 }
 
 // planAdvancesRepair reports whether a plan starts to repair the block, or waits for a replica
@@ -229,6 +266,10 @@ func (s *testStripe) findRepairPlanError(seed uint64) string {
 	}
 	if p.Priority != PriorityNone && p.Wait == NotWaiting {
 		return "the block needs repair, but has no wait reason"
+	}
+	isLastCopy := s.countLostBlocks() > s.Tolerance() && s.subject.CountReadable() == 1
+	if isLastCopy && s.Tolerance() > 0 && p.Priority != PriorityHighest {
+		return "the last replica of a block of an unrecoverable stripe lacks the highest priority"
 	}
 	if s.planAdvancesRepair(p) || !s.isRepairPossible() {
 		return ""
@@ -275,5 +316,116 @@ func TestAllStatesOfABlock(t *testing.T) {
 			})
 			t.Logf("%d states", states)
 		})
+	}
+}
+
+// executePlans executes the plans of all blocks, one at a time, until none has an action. It reports
+// whether that state is reached.
+func (s *testStripe) executePlans() bool {
+	idle := 0
+	for seed := 0; seed < 100 && idle < len(s.Blocks); seed++ {
+		b := &s.Blocks[seed%len(s.Blocks)]
+		p := s.Plan(b, Options{Repair: true, Seed: uint64(seed)})
+		idle++
+		if len(p.Targets)+len(p.Delete) > 0 {
+			idle = 0
+		}
+		b.Replicas = slices.DeleteFunc(b.Replicas, func(r Replica) bool { return slices.Contains(p.Delete, r.Volume) })
+		for _, v := range p.Targets {
+			b.Replicas = append(b.Replicas, Replica{Volume: v, State: Live, Verified: true})
+		}
+		for i := 1; p.ShrinkGroup && i < len(s.Blocks); i++ {
+			if other := &s.Blocks[i]; !other.Leaving && (other == b || b.Kind == protocol.BlockOfParity) {
+				other.Leaving, other.Replication, idle = true, 2, 0
+			}
+		}
+		if idle == 0 {
+			s.Analyze()
+		}
+	}
+	return idle == len(s.Blocks)
+}
+
+// listReadableBlocks returns the indexes of the blocks that can be read or reconstructed without the
+// given DataNode, which may be nil.
+func (s *testStripe) listReadableBlocks(without *Node) (indexes []int) {
+	isReadable := func(b *Block) bool { return b.IsReadableFrom(func(v *Volume) bool { return v.Node != without }) }
+	isRecoverable := len(s.Blocks)-s.CountBlocks(isReadable) <= s.Tolerance()
+	for i := range s.Blocks {
+		if isRecoverable || isReadable(&s.Blocks[i]) {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+// findRepairOutcomeError executes all repairs, and returns a description of what is still wrong, or
+// "". spacious is the number of DataNodes that have free space.
+func (s *testStripe) findRepairOutcomeError(spacious int) string {
+	readable := s.listReadableBlocks(nil)
+	if !s.executePlans() {
+		return "the repairs never end"
+	}
+	if !slices.Equal(readable, s.listReadableBlocks(nil)) {
+		return "a block was lost"
+	}
+	for _, n := range s.Cluster.Nodes {
+		if spacious > 1 && !slices.Equal(readable, s.listReadableBlocks(n)) {
+			return "a block depends on one DataNode"
+		}
+	}
+	isOff := func(b *Block) bool { return len(b.Replicas) != b.Replication }
+	if spacious >= max(2, len(s.Blocks)) && len(readable) == len(s.Blocks) && s.FindBlock(isOff) != nil {
+		return "a block has too few or too many replicas"
+	}
+	return ""
+}
+
+// forEachPlacement calls fn for every way to give each further block a subset of the DataNodes.
+func forEachPlacement(holders [][]int, blocks, nodes int, fn func([][]int)) {
+	if len(holders) == blocks {
+		fn(holders)
+		return
+	}
+	for set := range 1 << nodes {
+		var subset []int
+		for n := range nodes {
+			if set>>n&1 != 0 {
+				subset = append(subset, n)
+			}
+		}
+		forEachPlacement(append(holders, subset), blocks, nodes, fn)
+	}
+}
+
+// TestEveryReadableBlockRegainsRedundancy starts from every placement of a stripe on a few DataNodes,
+// which covers whatever faults and returning DataNodes leave behind. Once the repairs have ended,
+// every block that could be read survives the loss of any DataNode, if two of them have free space.
+// With a DataNode for each block, a recoverable stripe also has no extra replica.
+func TestEveryReadableBlockRegainsRedundancy(t *testing.T) {
+	clusters := []string{"a", "aa", "ab", "aaa", "aab"} // the racks of the DataNodes
+	if long.Enabled() {
+		clusters = append(clusters, "abc", "aaaa", "aabc")
+	}
+	for name, newStripe := range map[string]func() *testStripe{
+		"2 replicas": func() *testStripe { return newReplicatedStripe(2) },
+		"RAID-5":     func() *testStripe { return newParityStripe(0) },
+		"EC 1+2":     func() *testStripe { return newECStripe(1, 2) },
+		"EC 2+1":     func() *testStripe { return newECStripe(2, 1) },
+		"EC 2+2":     func() *testStripe { return newECStripe(2, 2) },
+	} {
+		for _, racks := range clusters {
+			forEachPlacement(nil, len(newStripe().Blocks), len(racks), func(holders [][]int) {
+				for full := range 2 {
+					s := newStripe()
+					s.placeOnRacks(racks, holders...)
+					s.volumes[0].Report.Remaining -= int64(full)
+					s.Analyze()
+					if problem := s.findRepairOutcomeError(len(racks) - full); problem != "" {
+						require.FailNow(t, problem, "%s on the DataNodes %v in racks %s, %d full", name, holders, racks, full)
+					}
+				}
+			})
+		}
 	}
 }

@@ -119,16 +119,16 @@ func (s *Stripe) Plan(b *Block, opts Options) Plan {
 // are not replaced as long as MaintenanceMin replicas, or enough internal blocks for a read,
 // remain.
 func (s *Stripe) expectedLiveReplicas(b *Block) int {
-	away := b.Count(Maintenance) + b.Count(Offline)
+	required, away := s.RequiredReplicas(b), b.Count(Maintenance)+b.Count(Offline)
 	switch {
 	case away == 0:
-		return b.Replication
-	case s.EC == nil:
-		return max(b.Replication-away, min(b.Replication, s.Cluster.MaintenanceMin))
+		return required
+	case s.EC == nil || required > 1:
+		return max(required-away, min(required, s.Cluster.MaintenanceMin))
 	case b.Count(Live) == 0 && s.blocksWithoutOwnNode <= s.Tolerance():
 		return 0
 	}
-	return b.Replication
+	return required
 }
 
 // repairPriority returns how urgently b needs repair, as one of the Priority constants. want is the
@@ -144,7 +144,7 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 	case live+incoming < want:
 	case incoming > 0 || b.Leaving || b.IsDeleted():
 		return PriorityNone
-	case b.Home == nil: // b shares its DataNode with another block of the stripe
+	case b.Home == nil && s.IsRecoverable(): // b shares its DataNode with another block of the stripe
 	case s.isMisreplicated(b):
 		return PriorityMisreplicated
 	default:
@@ -179,9 +179,12 @@ func (s *Stripe) priorityOfLostBlock(b *Block) int {
 
 // HasLowRedundancy reports whether a block of the stripe has no live replica on a separate
 // DataNode, or should move to another rack. Blocks that the write pipeline has yet to report are
-// ignored.
+// ignored. In an unrecoverable stripe, only the replicas of the readable blocks count.
 func (s *Stripe) HasLowRedundancy() bool {
 	return s.FindBlock(func(b *Block) bool {
+		if !s.IsRecoverable() {
+			return b.Readable && b.Count(Live) < s.expectedLiveReplicas(b)
+		}
 		if b.Home == nil {
 			return b.Count(Awaited)+b.Count(Unfinished) == 0
 		}

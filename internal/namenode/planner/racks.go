@@ -1,24 +1,23 @@
 package planner
 
-import "slices"
-
-// isMisreplicated reports whether b, which must have a Home, needs a replica on another rack:
+// isMisreplicated reports whether b, which must have a live replica, needs a replica on another rack:
 //
-//	replication       the replicas must span two racks
+//	replication       the replicas must span two racks, as must those in an Unprotected stripe
 //	RAID-5            each block needs its own rack, if the cluster has that many
 //	erasure coding    no rack may have two blocks more than a rack that has a spare DataNode
 //
 // Of several blocks on one rack, only the last is reported, so that they move one at a time.
 func (s *Stripe) isMisreplicated(b *Block) bool {
 	racks := s.Cluster.Racks
-	here := b.Home.Node.Rack
 	switch {
-	case len(racks) < 2, s.Parity != nil && len(racks) < len(s.Blocks):
+	case len(racks) < 2:
 		return false
-	case s.Tolerance() == 0:
-		isElsewhere := func(r Replica) bool { return r.State == Live && r.Node.Rack != here }
-		return b.Replication > 1 && !slices.ContainsFunc(b.Replicas, isElsewhere)
+	case s.Tolerance() == 0 || s.Unprotected:
+		return s.RequiredReplicas(b) > 1 && !spansTwoRacks(b.LiveVolumes(), nil)
+	case s.Parity != nil && len(racks) < len(s.Blocks):
+		return false
 	}
+	here := b.Home.Node.Rack
 	for i := len(s.Blocks) - 1; &s.Blocks[i] != b; i-- {
 		later := &s.Blocks[i]
 		if later.Home != nil && later.Home.Node.Rack == here && !later.Leaving && !later.IsDeleted() {

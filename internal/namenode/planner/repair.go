@@ -52,12 +52,13 @@ func (r *repair) chooseActions(count int) WaitReason {
 		if r.plan.Source == nil {
 			return WaitStreamLimit
 		}
-		r.mayShareNode = b.Leaving
+		lacksCopy := b.Count(Live) < s.RequiredReplicas(b) || r.plan.Priority == PriorityMisreplicated
+		r.mayShareNode = b.Leaving || s.Unprotected && lacksCopy
 	} else {
 		count = 1 // further replicas are copied from the reconstructed one
 	}
 	wait := r.chooseTargets(count)
-	if wait != WaitNoTarget || s.Parity == nil || r.plan.Priority == PriorityMisreplicated {
+	if wait != WaitNoTarget || s.Parity == nil || s.Unprotected || r.plan.Priority == PriorityMisreplicated {
 		return wait
 	}
 	r.plan.ShrinkGroup = !b.Leaving
@@ -73,7 +74,7 @@ func (r *repair) chooseActions(count int) WaitReason {
 func (r *repair) chooseTargets(count int) WaitReason {
 	b := r.b
 	kept := b.LiveVolumes()
-	if b.Replication == 1 {
+	if r.s.RequiredReplicas(b) == 1 {
 		kept = nil // the new replica replaces the existing one
 	}
 	total := len(kept) + count
@@ -148,12 +149,14 @@ func (r *repair) isEligibleTarget(n *Node) bool {
 	switch {
 	case !n.InService(), r.skipFailing && s.Cluster.isFailing(n):
 		return false
-	case s.Parity != nil && n.IsHadoop && !(b.Leaving && b.Readable):
+	case s.Parity != nil && n.IsHadoop && !(r.mayShareNode && b.Readable && b.Kind == protocol.BlockOfFile):
 		return false
 	case !r.mayShareNode && s.isNodeUsedByStripe(n):
 		return false
 	case r.plan.Priority != PriorityMisreplicated:
 		return true
+	case s.Unprotected:
+		return countVolumesOnRack(b.LiveVolumes(), n.Rack) == 0
 	}
 	here := b.Home.Node.Rack
 	return n.Rack != here && s.countOtherBlocksOnRack(b, n.Rack) < max(1, s.countOtherBlocksOnRack(b, here))

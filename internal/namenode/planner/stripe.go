@@ -60,7 +60,7 @@ type Block struct {
 	Kind        protocol.BlockKind
 	Policy      uint8 // storage policy ID
 	Leaving     bool  // the block is being replicated so that it can leave its parity group
-	Replication int   // number of replicas that the block needs now
+	Replication int   // number of replicas that the block needs, unless the stripe is Unprotected
 	Replicas    []Replica
 	DeleteHint  *Node // if set, the DataNode whose replica a balancer wants deleted
 
@@ -119,6 +119,11 @@ type Stripe struct {
 
 	Lost                 int // number of blocks without a readable replica; set by Analyze
 	blocksWithoutOwnNode int // number of blocks with no live replica on a separate DataNode
+
+	// Unprotected is set by Analyze if the parity protects none of the readable blocks, and no
+	// reconstruction can change that. Each of them then needs a second replica. That includes the
+	// parity, from which the lost blocks are reconstructed if enough DataNodes return.
+	Unprotected bool
 }
 
 // Tolerance returns how many blocks the stripe can lose without losing data.
@@ -134,6 +139,14 @@ func (s *Stripe) Tolerance() int {
 
 // IsRecoverable reports whether every block is readable or can be reconstructed.
 func (s *Stripe) IsRecoverable() bool { return s.Lost <= s.Tolerance() }
+
+// RequiredReplicas returns the number of replicas that b needs now.
+func (s *Stripe) RequiredReplicas(b *Block) int {
+	if s.Unprotected && b.Readable {
+		return max(2, b.Replication)
+	}
+	return b.Replication
+}
 
 // IsHealthy reports whether every block has a live replica on a DataNode of its own, on a volume
 // that has sent its full block report.
@@ -198,6 +211,28 @@ func (s *Stripe) Analyze() {
 	if s.Tolerance() > 0 {
 		s.moveHomesOffCrowdedRacks()
 	}
+	s.Unprotected = s.Tolerance() > 0 && !s.IsRecoverable() || s.EC != nil && s.isStuckAtTolerance()
+}
+
+// isStuckAtTolerance reports whether a block group is on so few DataNodes that it needs each of
+// them, and no other DataNode can take an internal block. A parity group would shrink instead.
+func (s *Stripe) isStuckAtTolerance() bool {
+	// A block that is on its way, or on a DataNode that an administrator has taken out of service,
+	// is no reason to copy all the others.
+	lacksNode := func(b *Block) bool {
+		away := b.Count(Decommissioning) + b.Count(Maintenance) + b.Count(Offline)
+		return b.Home == nil && away == 0 && (b.Readable || b.Count(Pending)+b.Count(Awaited) == 0)
+	}
+	if s.CountBlocks(lacksNode) < s.Tolerance() {
+		return false
+	}
+	b := s.FindBlock(lacksNode)
+	policy := StoragePolicy(b.Policy)
+	types := slices.Concat(policy.Creation[:1], policy.ReplicationFallback)
+	return !slices.ContainsFunc(s.Cluster.Nodes, func(n *Node) bool {
+		hasSpace := func(t dfs.StorageType) bool { return s.Cluster.ChooseVolume(n, t, b.Length, 0) != nil }
+		return n.InService() && s.BlockAssignedTo(n) == nil && slices.ContainsFunc(types, hasSpace)
+	})
 }
 
 // countReplicas recounts the block's replicas by state. Two live replicas on one DataNode count as

@@ -19,6 +19,9 @@
 //   - Blocks that a plan removes from a group keep their replicas until the plan is logged or
 //     abandoned.
 //
+// A group that loses two blocks protects none of the others, so the planner replicates them. The
+// group is kept while a lost block belongs to a file, because its DataNode may return.
+//
 // docs/contributing/parity-groups.md describes a block's states and why each transition is safe.
 //
 // # Terms

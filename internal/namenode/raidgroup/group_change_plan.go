@@ -7,6 +7,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
 )
 
 // pendingChanges holds the parity groups that must be replaced or dissolved.
@@ -161,6 +162,7 @@ func (g *Groups) abandonGroupChangePlan(p *issuedPlan) {
 //	a data block was deleted      replace after Config.Idle, to cover further deletions too
 //	a data block is leaving       replace once that block is re-replicated
 //	fewer than two blocks stay    dissolve once all blocks are re-replicated
+//	the parity protects nothing   likewise, unless a lost block belongs to a file
 //	an encoding has failed        wait before the next
 //	a block lacks its own node    wait: it is being copied or reconstructed
 func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
@@ -175,7 +177,13 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 		}
 		return false
 	}
-	if stay < 2 {
+	if s.Unprotected && s.FindBlock(isLostBlockOfFile) != nil {
+		return false // the group is queued again when a block returns or is deleted
+	}
+	// Until it is re-encoded without a lost deleted block, the group tolerates no failure.
+	urgent := s.FindBlock(func(b *planner.Block) bool { return b.IsDeleted() && !b.Readable }) != nil
+	host := s.Blocks[0].Home
+	if stay < 2 || s.Unprotected || urgent && g.isEncodingBackingOff(c, host) {
 		g.planGroupDissolution(s)
 		return true
 	}
@@ -184,14 +192,11 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 	}
 	var members []dfs.Block
 	var taken []*planner.Node
-	left, urgent := 0, false
-	host := s.Blocks[0].Home
+	left := 0
 	for i := 1; i < len(s.Blocks); i++ {
 		b := &s.Blocks[i]
 		switch {
 		case b.IsDeleted():
-			// Until re-encoded without this lost block, the group tolerates no failure.
-			urgent = urgent || !b.Readable
 			continue
 		case b.Leaving && g.hasEnoughReplicasToUngroup(b):
 			left++
@@ -211,6 +216,17 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 	}
 	g.planReplacementGroup(s, host.Node, members, append(taken, host.Node))
 	return true
+}
+
+// isLostBlockOfFile reports whether b has no readable replica, and belongs to a file. The file may
+// exist only in a snapshot or a restore point.
+func isLostBlockOfFile(b *planner.Block) bool { return !b.Readable && b.Kind == protocol.BlockOfFile }
+
+// isEncodingBackingOff reports whether a change must wait because an encoding has failed, either its
+// own or another one on the DataNode that stores the parity. parity may be nil.
+func (g *Groups) isEncodingBackingOff(c *pendingChange, parity *planner.Volume) bool {
+	now := g.cluster.Now
+	return now.Before(c.retry.notBefore) || parity != nil && now.Before(g.nodes.stateOf(parity.Node).retry.notBefore)
 }
 
 // canEncodeParityOnNode reports whether a DataNode can take another parity encoding task.

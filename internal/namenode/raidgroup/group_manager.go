@@ -94,7 +94,8 @@ func (g *Groups) Tick() (more bool) {
 
 // RequiredReplicas returns the number of replicas that a block in a group or under a parity policy
 // needs now. A block that leaves its group for a replication policy needs its file's replication
-// factor. It is safe for concurrent readers.
+// factor. The planner raises the result if the group has lost more than one block. It is safe for
+// concurrent readers.
 //
 //	waiting for a group   2   protected by replication
 //	in a group            1   protected by the parity block

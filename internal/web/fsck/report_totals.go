@@ -94,7 +94,8 @@ func (t *totals) countBlock(b *protocol.BlockHealth, storagePolicyID uint8) {
 	if b.EC != nil && b.IsLost() || b.EC == nil && found < t.cluster.MinReplication && (b.Group == nil || b.Group.Missing > 1) {
 		t.underMin++
 	}
-	if live > b.Expected {
+	// A block group that lacks an internal block needs its copies of the others.
+	if live > b.Expected && (b.EC == nil || b.ReadableInternalBlocks(false) >= b.Expected) {
 		t.overReplicated++
 	}
 	if b.EC == nil {
