@@ -107,6 +107,8 @@ type VolumeState struct {
 	NonDFS      int64 // bytes used by files outside the store
 	Replicas    int
 	Quarantined int // number of files quarantined since startup
+	// Blocked is how long a volume that has not failed has made no progress, or 0 if it works.
+	Blocked time.Duration `json:",omitempty"`
 }
 
 // Report converts the volume's state to the storage report that heartbeats carry.

@@ -114,14 +114,17 @@ func (s *Store) scheduleCorruptMarkerUpdate(v *volume, id dfs.BlockID) {
 		if v.failureCause() != nil {
 			return // keep the corruption marker files of a failed volume
 		}
-		err := v.runUnlessStalled(func() error { return v.updateCorruptionMarkerFile(id, want) })
-		if err != nil {
-			_ = s.handleIOError(v, "mark "+id.String(), err) // probes the volume
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			if !slices.Contains(v.outdatedMarkers, id) {
-				v.outdatedMarkers = append(v.outdatedMarkers, id)
+		if !v.isUnresponsive() {
+			err := v.runUnlessStalled(func() error { return v.updateCorruptionMarkerFile(id, want) })
+			if err == nil {
+				return
 			}
+			_ = s.handleIOError(v, "mark "+id.String(), err) // probes the volume
+		}
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		if !slices.Contains(v.outdatedMarkers, id) {
+			v.outdatedMarkers = append(v.outdatedMarkers, id)
 		}
 	})
 }

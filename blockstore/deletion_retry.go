@@ -43,6 +43,9 @@ func (v *volume) queueDeletionRetry(f undeletedFile) {
 // It also repeats the failed updates of corruption markers.
 func (s *Store) RetryDeletions() {
 	for _, v := range s.volumes() {
+		if v.isUnresponsive() {
+			continue
+		}
 		v.mu.Lock()
 		files, markers := v.undeleted, v.outdatedMarkers
 		v.undeleted, v.outdatedMarkers = nil, nil

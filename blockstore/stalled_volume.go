@@ -3,23 +3,31 @@ package blockstore
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/vfs"
 )
 
-// A volume that stalls fails like any other, but can return without an operator. For its files,
-// the stall is like a crash of the process: the blocked operations may still complete, and no later
-// one starts. Once they have all returned, AddVolume loads the directory as a new volume.
+// A volume that blocks its I/O keeps its replicas and writers, since most stalls end by themselves.
+// It only becomes the last choice for new replicas, and VolumeState.Blocked reports it.
+//
+// After its StallTimeout, it fails like any other, but can return without an operator. For its
+// files, that is like a crash of the process: the blocked operations may still complete, and no
+// later one starts. Once they have all returned, AddVolume loads the directory as a new volume.
 //
 // Reads and writes of replicas run on their callers' goroutines, which stay blocked. Work that
 // other volumes or the NameNode depend on uses runUnlessStalled or awaitReplica.
 
+// shortStallTimeout replaces a longer StallTimeout while a volume keeps the others out of service.
+// It leaves a RAID-5 array the time to bypass one of its disks first.
+const shortStallTimeout = vfs.DefaultStallTimeout + vfs.DefaultStallTimeout/4
+
 // watchForStalls routes a new volume's I/O through a stall detector.
 func (s *Store) watchForStalls(v *volume) {
 	v.stalls = vfs.NewStallDetector(vfs.StallOptions{
-		Timeout:   v.config.StallTimeout,
-		CanBypass: s.canBypassStalledVolumes,
+		Timeout:   min(v.config.StallTimeout, vfs.DefaultStallTimeout),
+		CanBypass: func() bool { return s.shouldFailStalledVolume(v) },
 		OnStall:   func(err error) { s.failVolume(v, err) },
 		OnRecover: s.cfg.OnStallEnded,
 	})
@@ -27,24 +35,61 @@ func (s *Store) watchForStalls(v *volume) {
 	v.fs = v.stalls.Watch(v.fs)
 }
 
-// canBypassStalledVolumes reports whether the store can do without the volumes that are blocked. An
-// open store always can. Open waits for them instead if it would have to fail.
-func (s *Store) canBypassStalledVolumes() bool {
-	if s.opened.Load() {
-		return true
-	}
-	var errs []error
-	for _, v := range s.volumes() {
-		if v.failureCause() != nil || v.stalls.IsSuspect() {
-			errs = append(errs, vfs.ErrStalled)
+// shouldFailStalledVolume reports whether the store has waited long enough for a blocked volume.
+// Open waits indefinitely for one without which it would fail.
+func (s *Store) shouldFailStalledVolume(v *volume) bool {
+	var unusable []error
+	hasSubstitute := false
+	for _, o := range s.configuredVolumes() {
+		if o.failureCause() != nil || o.stalls.IsSuspect() {
+			unusable = append(unusable, vfs.ErrStalled)
+		} else {
+			hasSubstitute = true
 		}
 	}
-	return CheckFailedVolumes(errs, len(s.volumes()), s.cfg.FailedVolumesTolerated) == nil
+	if !s.opened.Load() && CheckFailedVolumes(unusable, len(s.volumes()), s.cfg.FailedVolumesTolerated) != nil {
+		return false
+	}
+	timeout := v.config.StallTimeout
+	if hasSubstitute && (!v.isLoaded.Load() || s.stallWaiters.Load() > 0) {
+		timeout = min(timeout, shortStallTimeout)
+	}
+	return v.stalls.BlockedFor() >= timeout
 }
+
+// ShortenStallTimeouts makes a blocked volume fail within half a minute if another one works, until
+// restore is called. It is for a caller that serves no volume while it waits for the blocked one.
+func (s *Store) ShortenStallTimeouts() (restore func()) {
+	s.stallWaiters.Add(1)
+	return func() { s.stallWaiters.Add(-1) }
+}
+
+// BlockedFor returns how long the volume with a block's replica has made no progress. It returns 0
+// if the volume works, or if there is no replica.
+func (s *Store) BlockedFor(id dfs.BlockID) time.Duration { return s.findStallDetector(id).BlockedFor() }
+
+// findStallDetector returns the detector of the volume with a block's replica, or nil.
+func (s *Store) findStallDetector(id dfs.BlockID) *vfs.StallDetector {
+	sh := s.shardForBlock(id)
+	sh.mu.RLock()
+	defer sh.mu.RUnlock()
+	if e, ok := sh.final[id]; ok {
+		return s.volumes()[e.vol].stalls
+	}
+	if r := sh.active[id]; r != nil {
+		return r.vol.stalls
+	}
+	return nil
+}
+
+// isUnresponsive reports whether background work should skip v, so as not to hold up the work on
+// other volumes.
+func (v *volume) isUnresponsive() bool { return v.stalls.BlockedFor() >= vfs.DefaultStallTimeout }
 
 // finishLoading ends the part of a volume's life in which a stall interrupts every operation.
 func (s *Store) finishLoading(v *volume) {
 	v.stalls.SetInterruptible(false)
+	v.isLoaded.Store(true)
 	if err := v.stalls.Err(); err != nil {
 		s.failVolume(v, err)
 		s.dropVolumeReplicas(v, err) // some may have been loaded since the failure
@@ -63,15 +108,7 @@ func (v *volume) runUnlessStalled(f func() error) error {
 // replica's volume has stalled. It never reports the replica of a failed volume as not found, which
 // would tell block recovery that its bytes were never written.
 func (s *Store) awaitReplica(id dfs.BlockID, f func() (Replica, error)) (Replica, error) {
-	var stalls *vfs.StallDetector
-	sh := s.shardForBlock(id)
-	sh.mu.RLock()
-	if e, ok := sh.final[id]; ok {
-		stalls = s.volumes()[e.vol].stalls
-	} else if r := sh.active[id]; r != nil {
-		stalls = r.vol.stalls
-	}
-	sh.mu.RUnlock()
+	stalls := s.findStallDetector(id)
 	before := s.CheckNotOnFailedVolume(id) // the volume may return while f runs
 	r, err := vfs.Await(stalls, f)
 	if dfs.Is(err, dfs.ReplicaNotFound) {

@@ -2,6 +2,7 @@ package blockstore
 
 import (
 	"context"
+	"errors"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -158,4 +159,51 @@ func TestBlockReportShowsNewGenStampOnlyOnceItIsDurable(t *testing.T) {
 	require.Equal(t, old, duringSync.Block)
 	after, _ := s.GetAsReported(old.ID)
 	require.Equal(t, old.GenStamp+1, after.Block.GenStamp)
+}
+
+func TestStalledVolumeKeepsItsReplicasUntilItsTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		c := stallTestConfig(faults)
+		c.Volumes[0].StallTimeout = 10 * time.Minute
+		s := openTestStore(t, c)
+		for id, stall := range []time.Duration{9 * time.Minute, 11 * time.Minute} {
+			b := testBlock(uint64(id+1), 1)
+			w, err := s.Create(CreateOptions{Block: b, Storage: s.Volumes()[0].Storage})
+			require.NoError(t, err)
+			resume, written := stallDir(faults, "/d1"), make(chan error)
+			go func() { written <- errors.Join(writePackets(w, patternBytes(1000), 0, 1000), w.Sync()) }()
+			time.Sleep(stall)
+			v := s.Volumes()[0]
+			blocked := s.BlockedFor(b.ID)
+			resume()
+			if err := <-written; stall < c.Volumes[0].StallTimeout {
+				require.NoError(t, errors.Join(err, v.Err, w.Close()))
+				require.InDelta(t, stall, v.Blocked, float64(2*time.Second))
+				require.Equal(t, v.Blocked, blocked)
+				require.Zero(t, s.Volumes()[0].Blocked)
+			} else {
+				require.ErrorIs(t, v.Err, vfs.ErrStalled)
+			}
+		}
+	})
+}
+
+func TestShortStallTimeoutNeedsAnotherVolume(t *testing.T) {
+	for _, volumes := range []int{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			faults := faultfs.New(vfs.NewMem())
+			c := stallTestConfig(faults)
+			c.Volumes, c.FailedVolumesTolerated = c.Volumes[:volumes], -1
+			c.Volumes[0].StallTimeout = 10 * time.Minute
+			s := openTestStore(t, c)
+			r, err := s.WriteReplica(CreateOptions{Block: testBlock(1, 1), Storage: s.Volumes()[0].Storage}, nil, nil)
+			require.NoError(t, err)
+			resume := stallDir(faults, "/d1")
+			time.AfterFunc(time.Minute, resume)
+			defer s.ShortenStallTimeouts()()
+			require.Equal(t, volumes == 2, errors.Is(s.Invalidate(r.Block), vfs.ErrStalled))
+			time.Sleep(2 * time.Minute)
+		})
+	}
 }

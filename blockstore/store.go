@@ -37,6 +37,8 @@ type Store struct {
 	notifier notifier
 	opened   atomic.Bool // Open has succeeded
 	closed   atomic.Bool
+	// stallWaiters counts the calls of ShortenStallTimeouts that are in effect.
+	stallWaiters atomic.Int32
 	// walSegmentSize is 0 until EnableWAL is called.
 	walSegmentSize atomic.Int64
 	// watermark is the argument of the last call of SetWatermark.

@@ -27,6 +27,7 @@ type volume struct {
 	config      VolumeConfig
 	fs          vfs.FS
 	stalls      *vfs.StallDetector // watches fs; nil without a StallTimeout
+	isLoaded    atomic.Bool        // finishLoading has been called
 	redundant   redundantFS        // the file system below fs, if it has redundancy
 	usage       vfs.UsageCache
 	dir         string
@@ -402,6 +403,7 @@ func (v *volume) state() VolumeState {
 		st.Stalled = v.hasStalled()
 		return st
 	}
+	st.Blocked = v.stalls.BlockedFor()
 	st.Used = v.used.Load()
 	st.Reserved = v.reservation.reservedBytes(u.Capacity)
 	st.Capacity = max(0, u.Capacity-st.Reserved)

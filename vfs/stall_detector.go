@@ -118,6 +118,17 @@ func (d *StallDetector) SetInterruptible(on bool) {
 // a choice should go elsewhere.
 func (d *StallDetector) IsSuspect() bool { return d != nil && d.suspect.Load() }
 
+// BlockedFor returns how long the disk has made no progress, or 0 unless it is suspect. The time
+// for which the process was paused does not count.
+func (d *StallDetector) BlockedFor() time.Duration {
+	if !d.IsSuspect() {
+		return 0
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return time.Duration(d.countBlockedTicksLocked()) * (d.opt.Timeout / ticksPerTimeout)
+}
+
 // Responds reports whether the disk completes a small synced write in dir within a tenth of the
 // timeout. f must be watched by d. Before giving up on one disk, an owner should ask the others:
 // they may seem healthy only because they are idle, while their common controller has stalled.
@@ -273,18 +284,24 @@ func (d *StallDetector) scheduleTickLocked() {
 	}
 }
 
-// isOverdueLocked reports whether an operation has waited for so many ticks without progress.
-func (d *StallDetector) isOverdueLocked(ticks int64) bool {
+// countBlockedTicksLocked returns the longest time for which an operation has waited without
+// progress.
+func (d *StallDetector) countBlockedTicksLocked() (longest int64) {
 	for kind, list := range d.running {
 		if len(list) == 0 {
 			continue
 		}
-		if began := list[0].tick; d.now-max(began, d.progress[kind]) > ticks || d.now-began > maxOpTicks {
-			return true
+		since := list[0].tick
+		if d.now-since <= maxOpTicks {
+			since = max(since, d.progress[kind])
 		}
+		longest = max(longest, d.now-since)
 	}
-	return false
+	return longest
 }
+
+// isOverdueLocked reports whether an operation has waited for so many ticks without progress.
+func (d *StallDetector) isOverdueLocked(ticks int64) bool { return d.countBlockedTicksLocked() > ticks }
 
 // tick advances the detector's time, and gives up on the disk if it is overdue.
 func (d *StallDetector) tick() {

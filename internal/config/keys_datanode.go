@@ -35,8 +35,8 @@ var dataNodeKeys = []site.Key{
 		Max: 1 << 20, Default: "-1",
 		Doc: "number of volumes that may fail before the DataNode stops; -1: all but one"},
 	{Name: "dfs.datanode.disk.check.timeout", ReadBy: dataNode, Kind: site.Duration,
-		Unit: time.Millisecond, Min: 1, StructDefault: "20000",
-		Doc: "how long a disk may block its I/O without progress before its volume or RAID-5 disk is taken out of service (ms)"},
+		Unit: time.Millisecond, Min: 1, StructDefault: "600000",
+		Doc: "how long a disk may block its I/O without progress before its volume fails (ms)"},
 	{
 		Name:          "dfs.datanode.du.reserved",
 		ReadBy:        dataNode,

@@ -104,7 +104,7 @@ type Timeouts struct {
 	Visible   time.Duration // how long a read waits for bytes not yet written; default 3 s
 	Heartbeat time.Duration // heartbeat interval; by default, the NameNode sets it
 	Report    time.Duration // full block report interval; by default, the NameNode sets it
-	Disk      time.Duration // how long a disk's I/O may block without progress; default 20 s
+	Disk      time.Duration // how long a volume may make no progress until it fails; default 10 min
 }
 
 // Limits holds a DataNode's resource limits. Zero selects the default.
@@ -135,7 +135,7 @@ func (c Config) WithDefaults() Config {
 	setDefaultIfZero(&c.Timeouts.KeepAlive, 4*time.Second)
 	setDefaultIfZero(&c.Timeouts.Dial, 20*time.Second)
 	setDefaultIfZero(&c.Timeouts.Visible, 3*time.Second)
-	setDefaultIfZero(&c.Timeouts.Disk, vfs.DefaultStallTimeout)
+	setDefaultIfZero(&c.Timeouts.Disk, 10*time.Minute)
 	setDefaultIfZero(&c.Limits.Streams, 4096)
 	setDefaultIfZero(&c.Limits.BalanceBandwidth, 100<<20)
 	setDefaultIfZero(&c.Limits.BalanceMoves, 100)
@@ -263,7 +263,7 @@ func (a ArrayConfig) Name() string {
 
 func (a ArrayConfig) toRAIDArrayConfig(c *Config) array.Config {
 	return array.Config{FS: c.FS, Members: a.Members, Spares: a.Spares, Unit: a.Unit, RebuildRate: a.RebuildRate,
-		StallTimeout: c.Timeouts.Disk}
+		StallTimeout: min(c.Timeouts.Disk, vfs.DefaultStallTimeout)} // the other disks are its substitute
 }
 
 // validateRAIDArrays returns the errors in the RAID-5 configurations, such as a directory used

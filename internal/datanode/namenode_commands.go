@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
+	"redoubt/vfs"
 )
 
 // executeCommand runs a command from the active NameNode in the background, unless Close has begun.
@@ -107,6 +108,10 @@ func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
 		if !ok {
 			// Already deleted; report it again in case the NameNode missed that.
 			dn.reportReplicaEvent(protocol.EventDeleted, b, "")
+			continue
+		}
+		if dn.state.store.BlockedFor(b.ID) >= vfs.DefaultStallTimeout { // go on with the other volumes
+			failure = vfs.ErrStalled
 			continue
 		}
 		if err := dn.state.store.Invalidate(b); err != nil {

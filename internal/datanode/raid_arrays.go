@@ -42,7 +42,7 @@ func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
 		// An array never overwrites in place, so each commit to a log would rewrite a stripe.
 		v := blockstore.VolumeConfig{Dir: "/", Type: a.Type, Name: name, NoWAL: true}
 		// The whole volume fails only after the array has had its chance to bypass one disk.
-		v.StallTimeout = cfg.StallTimeout + cfg.StallTimeout/4
+		v.StallTimeout = max(dn.cfg.Timeouts.Disk, cfg.StallTimeout+cfg.StallTimeout/4)
 		arr, err := array.Open(cfg)
 		switch {
 		case errors.Is(err, array.ErrLost):
