@@ -8,11 +8,23 @@ import (
 	"redoubt/internal/wire/hdfspb"
 )
 
+// maxIDFieldLength is the length of the longest host name, and exceeds that of any UUID or address.
+const maxIDFieldLength = 255
+
+// clipIDField bounds a field of a DataNode ID, which a client may have made up, and which servers
+// log and report. What is too long names no DataNode, whether it is clipped or not.
+func clipIDField(s string) string {
+	if len(s) <= maxIDFieldLength {
+		return s
+	}
+	return s[:maxIDFieldLength] + "..."
+}
+
 // DatanodeIDFromProto converts a DataNode's identity and addresses.
 func DatanodeIDFromProto(p *hdfspb.DatanodeID) dfs.DataNodeID {
 	return dfs.DataNodeID{
-		UUID: p.GetDatanodeUuid(), IP: p.GetIpAddr(), Host: p.GetHostName(), XferPort: uint16(p.GetXferPort()),
-		InfoPort: uint16(p.GetInfoPort()), SecurePort: uint16(p.GetInfoSecurePort()), IPCPort: uint16(p.GetIpcPort()),
+		UUID: clipIDField(p.GetDatanodeUuid()), IP: clipIDField(p.GetIpAddr()), Host: clipIDField(p.GetHostName()),
+		XferPort: uint16(p.GetXferPort()), InfoPort: uint16(p.GetInfoPort()), SecurePort: uint16(p.GetInfoSecurePort()), IPCPort: uint16(p.GetIpcPort()),
 	}
 }
 

@@ -2,6 +2,7 @@ package hdfsconv
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -78,4 +79,10 @@ func TestConversionsHandleMissingOrInvalidFields(t *testing.T) {
 		_, err := XAttrsFromProto([]*hdfspb.XAttr{p})
 		require.True(t, dfs.Is(err, dfs.IllegalArgument))
 	}
+}
+
+func TestOverlongDataNodeIDIsClipped(t *testing.T) {
+	long := strings.Repeat("x", 600_000)
+	id := DatanodeIDFromProto(DatanodeIDToProto(&dfs.DataNodeID{UUID: long, IP: long, Host: long}))
+	require.Less(t, len(id.UUID+id.IP+id.Host), 1000)
 }
