@@ -231,7 +231,7 @@ func (r *replaceReceiver) fetchReplica() error {
 		return err
 	}
 	addr := transferAddr(&q.Source)
-	nc, err := dn.dial(addr)
+	nc, err := dn.dial(dn.ctx, addr, dn.cfg.Timeouts.Dial)
 	if err != nil {
 		return &dfs.Error{Kind: dfs.Unavailable, Path: addr, Err: err}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -90,8 +91,8 @@ func (p *pipeline) run() error {
 	if !p.isCopy {
 		s.countClientWrite()
 	}
-	if p.down != nil {
-		s.mirrorLatency = p.dn.latency.latencyMeterForPeer(p.req.Targets[0].Node.UUID)
+	if len(p.req.Targets) == 1 { // any other DataNode may only be waiting for its own successor
+		s.mirrorLatency = p.dn.latency.latencyMeterForPeer(transferAddr(&p.req.Targets[0].Node))
 	}
 	finished := make(chan struct{})
 	if p.isCopy || p.down == nil {
@@ -365,7 +366,7 @@ func (r *blockReceiver) forwardPackets(batch []datatransfer.Packet) {
 		r.handleMirrorFailure(err)
 		return
 	}
-	r.mirrorLatency.add(len(batch), time.Since(begun))
+	r.mirrorLatency.add(max(len(batch), n/referencePacketSize), time.Since(begun))
 }
 
 func (r *blockReceiver) handleMirrorFailure(err error) {
@@ -373,6 +374,9 @@ func (r *blockReceiver) handleMirrorFailure(err error) {
 		return
 	}
 	r.dn.counters.MirrorFailures.Add(1)
+	if !errors.Is(err, net.ErrClosed) { // otherwise this DataNode has ended the write
+		r.dn.doubtPeer(transferAddr(&r.req.Targets[0].Node))
+	}
 	r.dn.cfg.Log.Info("downstream DataNode in the pipeline failed", "block", r.req.Block.String(), "node", transferAddr(&r.req.Targets[0].Node), "err", err)
 	_ = r.down.Close() // closing the mirror connection unblocks the responder
 }

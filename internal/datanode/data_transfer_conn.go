@@ -63,30 +63,26 @@ func isDisconnect(err error) bool {
 		errors.Is(err, io.ErrClosedPipe) || errors.As(err, &ne)
 }
 
-// dial opens a connection to another DataNode, secures it, and registers it so that Close can
-// interrupt it. Close it with tasks.closeConn.
-func (dn *DataNode) dial(addr string) (net.Conn, error) { return dn.dialContext(dn.ctx, addr) }
-
 // repairDialTimeout limits the time to connect for a copy or a reconstruction. It is short, because
 // the NameNode chooses other DataNodes only once the attempt has failed.
 const repairDialTimeout = 10 * time.Second
 
-// dialForRepair is like dialContext, but gives up after repairDialTimeout.
+// dialForRepair is like dial, with the timeout of a repair.
 func (dn *DataNode) dialForRepair(ctx context.Context, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, repairDialTimeout)
-	defer cancel()
-	return dn.dialContext(ctx, addr)
+	return dn.dial(ctx, addr, min(repairDialTimeout, dn.cfg.Timeouts.Dial))
 }
 
-// dialContext is like dial, with a context.
-func (dn *DataNode) dialContext(ctx context.Context, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dn.cfg.Timeouts.Dial)
+// dial opens a connection to another DataNode, secures it, and registers it so that Close can
+// interrupt it. Close it with tasks.closeConn.
+func (dn *DataNode) dial(ctx context.Context, addr string, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	endExchange := dn.watchExchange(addr)
 	nc, err := dn.cfg.Dial(ctx, addr)
 	if err == nil {
 		nc, err = dn.portSecurity.clientSASLHandshake(ctx, nc, addr)
 	}
-	if err != nil {
+	if endExchange(err); err != nil {
 		return nil, err
 	}
 	if !dn.tasks.addConn(nc, dn.tasks.slots.AcquireOutbound(nc)) {

@@ -70,31 +70,32 @@ type fakeNameNode struct {
 	addr string
 	stop func()
 
-	mu                 sync.Mutex
-	changed            chan struct{} // closed and replaced on every state change, to wake waiters
-	cluster            dfs.ClusterInfo
-	upgrade            *control.UpgradeStatus
-	level              feature.Level // 0 means feature.Latest
-	nodes              map[string]dfs.DataNodeID
-	registered         map[string]int // number of registrations, by DataNode UUID
-	reports            map[string]int // number of full block reports, by DataNode UUID
-	replicas           map[string]map[dfs.BlockID]protocol.Replica
-	events             []protocol.ReplicaEvent
-	results            []protocol.CommandResult
-	bad                []protocol.BadBlock
-	commits            []control.CommitSyncRequest
-	commands           map[string][]protocol.Command
-	failed             map[string][]string
-	parityResults      []protocol.ReconstructionResult
-	sources            map[dfs.BlockID]*control.SourcesReply
-	moveErrors         map[dfs.BlockID]error
-	sourceLookups      int   // number of ReconstructionSources calls
-	registerErr        error // error that Register returns
-	incrementalErr     error // error that IncrementalReport returns
-	failedIncrementals int
-	onReport           func() // called while a full or incremental block report is in flight
-	lastRegistration   control.RegisterRequest
-	lastHeartbeat      control.HeartbeatRequest
+	mu                    sync.Mutex
+	changed               chan struct{} // closed and replaced on every state change, to wake waiters
+	cluster               dfs.ClusterInfo
+	upgrade               *control.UpgradeStatus
+	level                 feature.Level // 0 means feature.Latest
+	nodes                 map[string]dfs.DataNodeID
+	registered            map[string]int // number of registrations, by DataNode UUID
+	reports               map[string]int // number of full block reports, by DataNode UUID
+	replicas              map[string]map[dfs.BlockID]protocol.Replica
+	events                []protocol.ReplicaEvent
+	results               []protocol.CommandResult
+	bad                   []protocol.BadBlock
+	commits               []control.CommitSyncRequest
+	commands              map[string][]protocol.Command
+	failed                map[string][]string
+	parityResults         []protocol.ReconstructionResult
+	sources               map[dfs.BlockID]*control.SourcesReply
+	moveErrors            map[dfs.BlockID]error
+	sourceLookups         int   // number of ReconstructionSources calls
+	registerErr           error // error that Register returns
+	incrementalErr        error // error that IncrementalReport returns
+	failedIncrementals    int
+	onReport              func() // called while a full or incremental block report is in flight
+	lastRegistration      control.RegisterRequest
+	lastHeartbeat         control.HeartbeatRequest
+	doubted, peersToProbe []string
 
 	epoch      uint64
 	txID       dfs.TxID
@@ -202,6 +203,7 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 		nn.heartbeats++
 		nn.settledEpoch = q.SettledEpoch
 		nn.lastHeartbeat = *q
+		nn.doubted, reply.PeersToProbe = append(nn.doubted, q.Observed.DoubtedPeers...), nn.peersToProbe
 		if nn.registered[q.UUID] == 0 {
 			reply.Commands = []protocol.Command{{Kind: protocol.CmdRegister}}
 			return

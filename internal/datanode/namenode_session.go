@@ -36,6 +36,7 @@ type session struct {
 	reportNow    chan struct{} // capacity 1; signals a pending report
 	// refill triggers an early heartbeat, whose response replaces the repairs that have finished.
 	refill *time.Timer
+	probes peerProbes
 
 	// These fields are owned by heartbeatLoop.
 	outageLogged                       bool
@@ -165,7 +166,9 @@ func (s *session) register(ctx context.Context) error {
 	s.mu.Lock()
 	s.clientAddress = cmp.Or(hs.ClientAddress, AnyAddress)
 	s.mu.Unlock()
-	if err := s.dn.state.deletions.waitIdle(ctx); err != nil {
+	restoreTimeouts := s.dn.state.store.ShortenStallTimeouts() // a deletion may be blocked
+	err = s.dn.state.deletions.waitIdle(ctx)
+	if restoreTimeouts(); err != nil {
 		return err
 	}
 	served := s.dn.state.fence.latestEpochAndTxID()
@@ -266,7 +269,7 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 		UUID: s.dn.ID().UUID, Storages: storages, Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
 		Process: s.dn.state.fence.processID, SettledEpoch: settled, Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
 		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.RAIDArrayStatuses(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
-		Digests: digests, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID,
+		Digests: digests, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, Observed: s.takeObservations(volumes),
 	})
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
 	s.mu.Lock()
@@ -303,6 +306,7 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 	s.dn.enableWALIfAllowed(reply)
 	s.dn.updateUpgradeTrash(reply.Upgrade)
 	s.dn.portSecurity.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)
+	s.startProbes(reply.PeersToProbe)
 	s.processCommands(reply.Commands, reply.Active)
 	return interval
 }

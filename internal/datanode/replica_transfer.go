@@ -74,7 +74,7 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protoc
 	return err
 }
 
-// A copy fails if its target accepts no data for copyStallTimeout, so that the NameNode can choose
+// A repair fails if its target accepts no data for copyStallTimeout, so that the NameNode can choose
 // other DataNodes. Before it responds, the target gets more time to sync the replica.
 const (
 	copyStallTimeout  = 20 * time.Second
@@ -89,7 +89,11 @@ func (dn *DataNode) sendReplica(
 	ctx context.Context, b dfs.Block, r blockSource, stage datatransfer.Stage, to *protocol.Target,
 	clientName string, limit *throttle.Rate,
 ) error {
-	nc, err := dn.dialForRepair(ctx, transferAddr(&to.Node))
+	dialTimeout, timeout := min(repairDialTimeout, dn.cfg.Timeouts.Dial), min(copyStallTimeout, dn.cfg.Timeouts.Write)
+	if clientName != "" { // a writer may have no other DataNode to add to its pipeline
+		dialTimeout, timeout = dn.cfg.Timeouts.Read, dn.cfg.Timeouts.Read
+	}
+	nc, err := dn.dial(ctx, transferAddr(&to.Node), dialTimeout)
 	if err != nil {
 		return &dfs.Error{Kind: dfs.Unavailable, Path: transferAddr(&to.Node), Err: err}
 	}
@@ -106,7 +110,6 @@ func (dn *DataNode) sendReplica(
 		Checksum:    datatransfer.Checksum{Type: typ, BytesPer: uint32(per)},
 		StorageType: to.Type, StorageID: to.Storage,
 	}
-	timeout := min(copyStallTimeout, dn.cfg.Timeouts.Write)
 	if err := nc.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}

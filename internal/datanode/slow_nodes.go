@@ -1,11 +1,13 @@
 package datanode
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"redoubt/internal/protocol"
 )
 
 // This file detects slow DataNodes and slow disks. A failing disk or a degraded link causes no
@@ -22,18 +24,22 @@ const (
 	// minSlowLatency never counts as slow.
 	minOutlierPopulation = 3
 	minSlowLatency       = 5 * time.Millisecond
+	// A writer chooses the size of its packets, so a larger one counts as several of this size.
+	referencePacketSize = 64 << 10
+	// maxLatencyMeters limits the peers that are measured at a time.
+	maxLatencyMeters = 1024
 )
 
 // latencyTracker measures the per-packet latency of each downstream DataNode and each volume.
 type latencyTracker struct {
 	mu          sync.Mutex
-	peers       map[string]*latencyMeter // latency of each peer, by DataNode UUID
+	peers       map[string]*latencyMeter // latency of each peer, by data transfer address
 	disks       map[string]*latencyMeter // latency of each disk, by storage ID
 	evaluatedAt time.Time
 	slow        slowReport
 }
 
-// slowReport lists the IDs of the slow DataNodes and storages.
+// slowReport lists the addresses of the slow DataNodes and the IDs of the slow storages.
 type slowReport struct{ peers, disks []string }
 
 // latencyMeter accumulates the packet latencies of one peer or disk, until the next periodic check
@@ -41,7 +47,8 @@ type slowReport struct{ peers, disks []string }
 type latencyMeter struct {
 	packets, nanos atomic.Int64
 	mean           time.Duration // mean packet latency in the last interval with enough samples
-	updatedAt      time.Time     // time of the last latency estimate; zero if none
+	hasMean        bool
+	updatedAt      time.Time // time of the last latency estimate, or else of the first check
 }
 
 func (m *latencyMeter) add(packets int, took time.Duration) {
@@ -51,18 +58,20 @@ func (m *latencyMeter) add(packets int, took time.Duration) {
 	}
 }
 
-func (t *latencyTracker) latencyMeterForPeer(uuid string) *latencyMeter {
-	return t.getOrCreateMeter(&t.peers, uuid)
+func (t *latencyTracker) latencyMeterForPeer(addr string) *latencyMeter {
+	return t.getOrCreateMeter(&t.peers, addr)
 }
+
 func (t *latencyTracker) latencyMeterForDisk(storageID string) *latencyMeter {
 	return t.getOrCreateMeter(&t.disks, storageID)
 }
 
+// getOrCreateMeter returns nil, which measures nothing, if there are too many meters.
 func (t *latencyTracker) getOrCreateMeter(meters *map[string]*latencyMeter, id string) *latencyMeter {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m := (*meters)[id]
-	if m == nil {
+	if m == nil && len(*meters) < maxLatencyMeters {
 		if *meters == nil {
 			*meters = map[string]*latencyMeter{}
 		}
@@ -84,19 +93,21 @@ func (t *latencyTracker) slowPeersAndDisks(now time.Time) slowReport {
 }
 
 // findLatencyOutliers returns the IDs whose latency exceeds both three times the median and the
-// median plus three median absolute deviations, like OutlierDetector in HDFS.
+// median plus three median absolute deviations, like OutlierDetector in HDFS. It returns only the
+// worst few, slowest first.
 func findLatencyOutliers(now time.Time, meters map[string]*latencyMeter) (slow []string) {
 	var latencies []time.Duration
 	for id, m := range meters {
 		if n := m.packets.Load(); n >= minLatencySamples {
 			m.packets.Add(-n)
-			m.mean, m.updatedAt = time.Duration(m.nanos.Swap(0)/n), now
+			m.mean, m.hasMean, m.updatedAt = time.Duration(m.nanos.Swap(0)/n), true, now
 		}
 		switch {
 		case m.updatedAt.IsZero():
+			m.updatedAt = now
 		case now.Sub(m.updatedAt) > latencyExpiry:
 			delete(meters, id) // forget a peer or disk that has had no recent latency samples
-		default:
+		case m.hasMean:
 			latencies = append(latencies, m.mean)
 		}
 	}
@@ -109,12 +120,14 @@ func findLatencyOutliers(now time.Time, meters map[string]*latencyMeter) (slow [
 	}
 	limit := max(minSlowLatency, 3*middle, middle+3*median(latencies)*14826/10000)
 	for id, m := range meters {
-		if !m.updatedAt.IsZero() && m.mean > limit {
+		if m.mean > limit {
 			slow = append(slow, id)
 		}
 	}
-	slices.SortFunc(slow, strings.Compare)
-	return slow
+	slices.SortFunc(slow, func(a, b string) int {
+		return cmp.Or(cmp.Compare(meters[b].mean, meters[a].mean), cmp.Compare(a, b))
+	})
+	return slow[:min(len(slow), protocol.MaxObservedPeers)]
 }
 
 // median sorts d and returns its median.

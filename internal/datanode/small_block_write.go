@@ -97,8 +97,7 @@ func (r *blockReceiver) forwardSmallBlock(packets []byte) *forwardedBlock {
 	if len(r.req.Targets) == 0 {
 		return nil
 	}
-	next := &r.req.Targets[0]
-	p := &forwardedBlock{s: r, addr: transferAddr(&next.Node)}
+	p := &forwardedBlock{s: r, addr: transferAddr(&r.req.Targets[0].Node)}
 	fwd := r.mirrorRequest()
 	begun := time.Now()
 	send := func() error {
@@ -111,19 +110,17 @@ func (r *blockReceiver) forwardSmallBlock(packets []byte) *forwardedBlock {
 	// failure after the send is not retried here; the client then abandons the block.
 	for p.conn = r.dn.mirrorPool.Get(p.addr); p.conn != nil; p.conn = r.dn.mirrorPool.Get(p.addr) {
 		if send() == nil {
-			r.dn.latency.latencyMeterForPeer(next.Node.UUID).add(1, time.Since(begun))
 			return p
 		}
 		r.dn.closeMirrorConn(p.conn)
 	}
-	nc, err := r.dn.dial(p.addr)
+	nc, err := r.dn.dial(r.dn.ctx, p.addr, r.dn.cfg.Timeouts.Dial)
 	if err != nil {
 		p.err = err
 		return p
 	}
 	p.conn = datatransfer.NewConn(nc)
 	p.err = send()
-	r.dn.latency.latencyMeterForPeer(next.Node.UUID).add(1, time.Since(begun))
 	return p
 }
 
@@ -136,7 +133,9 @@ func (b *forwardedBlock) awaitResponse() ([]datatransfer.Status, *datatransfer.R
 	var resp *datatransfer.Response
 	err := b.err
 	if err == nil {
+		endExchange := b.s.dn.watchExchange(b.addr)
 		resp, err = b.conn.ReadSmallBlockResponse(&ack)
+		endExchange(err)
 	}
 	link := b.addr
 	if err == nil {

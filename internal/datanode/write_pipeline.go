@@ -189,7 +189,13 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 		}
 		return newMirrorFailure("connect to", addr, err)
 	}
-	nc, err := p.dn.dial(addr)
+	// A writer can give up a new block, and go on with any DataNodes. To continue an existing one,
+	// it may need this DataNode, and so waits as long as in HDFS.
+	timeout := p.dn.cfg.Timeouts.Dial
+	if p.replicaExisted {
+		timeout = max(timeout, p.mirrorTimeout())
+	}
+	nc, err := p.dn.dial(p.dn.ctx, addr, timeout)
 	if err != nil {
 		return fail(err)
 	}

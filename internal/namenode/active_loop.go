@@ -153,7 +153,6 @@ func (n *NameNode) checkCluster(ctx context.Context) {
 	now := n.now()
 	n.endExpiredMaintenance(n.active.lastTick, now)
 	n.active.lastTick = now
-	n.blocks.SetSlowNodes(n.slowNodes.listSlowPeers(now))
 	n.wakePeriodicTasks()
 	if n.satisfier.pendingCount() > 0 {
 		n.wakeStoragePolicySatisfier()

@@ -156,7 +156,6 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	if !n.dataNodeProcesses.recordHeartbeat(ctx, req, now) {
 		return &control.HeartbeatReply{Commands: []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}}, nil
 	}
-	n.slowNodes.recordHeartbeatReport(now, req)
 	reply := &control.HeartbeatReply{}
 	last := n.heartbeatResponses.LockLastResponse(req)
 	defer func() { last.RecordCommandsAndUnlock(req, reply.Epoch, reply.Commands) }()
@@ -176,7 +175,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	commands, err := n.blocks.Heartbeat(now, &blockmanager.Heartbeat{
 		UUID: req.UUID, Storages: req.Storages, Digests: req.Digests, Xceivers: req.Xceivers,
 		CacheCapacity: req.CacheCapacity, CacheUsed: req.CacheUsed, FailedVolumes: len(req.FailedVolumes), Lifeline: !sendCommands,
-		Settled: req.SettledEpoch >= n.ns.CurrentEpoch().Number,
+		Settled: req.SettledEpoch >= n.ns.CurrentEpoch().Number, SlowPeers: req.SlowPeers, SlowDisks: req.SlowDisks, Observed: req.Observed,
 	})
 	n.nsMu.RUnlock()
 	if dfs.Is(err, dfs.UnregisteredDataNode) {
@@ -189,6 +188,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		return nil, err
 	}
 	n.volumeReports.recordHeartbeat(req)
+	reply.PeersToProbe = n.blocks.ListPeersToProbe(req.UUID)
 	if reply.Active {
 		n.fence.CheckHeartbeat(req, reply.Epoch)
 	}

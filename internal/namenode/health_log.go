@@ -103,6 +103,7 @@ func (n *NameNode) logDataNodeChanges(now time.Time) {
 		if log.lines < maxNodeLines {
 			is := loggedNode{state, n.volumeReports.lookupReport(uuid).listUnhealthyDisks()}
 			logLivenessChange(log, &was, &is)
+			logSuspicionChanges(log, &was, &is)
 			logAdminStateChange(log, &was, &is)
 			logVolumeChanges(log, &was, &is)
 			was = is
@@ -153,6 +154,29 @@ func logLivenessChange(log *countingLog, was, is *loggedNode) {
 		log.write(level, "DataNode is stale", is.Info, "rack", is.Info.Location, "last_heartbeat", lastHeartbeat)
 	default:
 		log.write(slog.LevelInfo, "DataNode is live again", is.Info)
+	}
+}
+
+func logSuspicionChanges(log *countingLog, was, is *loggedNode) {
+	if is.Dead || is.Stale {
+		return
+	}
+	switch link := is.BrokenLink; {
+	case link != nil && was.BrokenLink == nil:
+		log.write(slog.LevelWarn, "DataNode cannot exchange data with other DataNodes", is.Info, "from", link[0], "to", link[1])
+	case link == nil && was.BrokenLink != nil:
+		log.write(slog.LevelInfo, "DataNode can exchange data again", is.Info)
+	}
+	before, after := listStalledDirs(&was.NodeState), listStalledDirs(&is.NodeState)
+	for _, dir := range after {
+		if !slices.Contains(before, dir) {
+			log.write(slog.LevelWarn, "volume has stalled", is.Info, "dir", dir)
+		}
+	}
+	for _, dir := range before {
+		if _, hasFailed := is.disks[dir]; !hasFailed && !slices.Contains(after, dir) {
+			log.write(slog.LevelInfo, "stalled volume responds again", is.Info, "dir", dir)
+		}
 	}
 }
 

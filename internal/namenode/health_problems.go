@@ -108,14 +108,46 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 		if !node.Dead {
 			addVolumeProblems(&list, node.Info, n.volumeReports.lookupReport(node.Info.UUID))
 		}
-		if node.RepairsFail && !node.Dead && !node.Stale {
-			list.Add(health.DataNodeRepairsFail, health.Warning,
-				"repairs that involve DataNode "+node.Info.TransferAddr()+" keep failing",
-				"Other DataNodes are used where possible. Read this one's log, and check that it and "+
-					"its peers can reach each other's data transfer port.")
-		}
+		addObservedProblems(&list, &node)
+	}
+	if failing := n.blocks.RepairCounts().Failing; failing.Blocks > 0 {
+		last := "; the latest attempt involved " + strings.Join(slices.Compact([]string{failing.Source, failing.Target}), " and ")
+		list.AddCount(health.DataNodeRepairsFail, health.Warning, failing.Blocks,
+			"block's repair keeps failing"+last, "blocks' repairs keep failing"+last,
+			"Other DataNodes are used where possible. The logs of these DataNodes give the cause; fix it. "+
+				"The NameNode keeps retrying.")
 	}
 	return list
+}
+
+// minReportedStall is the length from which the stall of a volume is a problem. Shorter ones are
+// common on busy disks.
+const minReportedStall = 10 * time.Second
+
+// listStalledDirs returns the volumes of a DataNode whose stalls are long enough to report.
+func listStalledDirs(node *blockmanager.NodeState) (dirs []string) {
+	for _, stall := range node.Stalls {
+		if stall.Duration >= minReportedStall {
+			dirs = append(dirs, stall.Dir)
+		}
+	}
+	return dirs
+}
+
+// addObservedProblems adds the reasons for which a DataNode or one of its volumes is avoided.
+func addObservedProblems(list *health.Problems, node *blockmanager.NodeState) {
+	addr := node.Info.TransferAddr()
+	if link := node.BrokenLink; link != nil {
+		list.Add(health.DataNodeUnreachable, health.Warning,
+			fmt.Sprintf("DataNode %s can't exchange data with other DataNodes: %s can't connect to %s", addr, link[0], link[1]),
+			"Check the firewalls and routes: every DataNode must reach the data transfer port of every other. "+
+				"Until then, writes and repairs avoid this one.")
+	}
+	for _, dir := range listStalledDirs(node) {
+		list.Add(health.DataNodeVolumeStalled, health.Warning, "volume "+dir+" of DataNode "+addr+" has stalled",
+			"If the disk is frozen or overloaded, wait until it responds; otherwise check it. It keeps its "+
+				"replicas, but fails if the stall lasts for dfs.datanode.disk.check.timeout.")
+	}
 }
 
 func addVolumeProblems(list *health.Problems, node *dfs.DataNodeInfo, report volumeReport) {

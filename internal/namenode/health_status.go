@@ -89,6 +89,9 @@ func (n *NameNode) countDataNodes(nodes []blockmanager.NodeState) health.DataNod
 			continue
 		case node.Stale:
 			c.Stale++
+		case node.Suspect:
+			c.Suspect++
+			fallthrough
 		default:
 			c.Live++
 		}

@@ -83,7 +83,6 @@ func (n *NameNode) HasEnoughBlockReports() bool {
 func (n *NameNode) StandbyTick(ctx context.Context) {
 	if n.active.period.Load() == nil {
 		n.leaveStartupSafeModeIfReady()
-		n.blocks.SetSlowNodes(n.slowNodes.listSlowPeers(n.now()))
 		n.tickBlockManager(ctx)
 	}
 }

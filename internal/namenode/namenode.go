@@ -61,7 +61,6 @@ type NameNode struct {
 	// Per-DataNode state that is maintained by heartbeats and not logged.
 	dataNodeProcesses  *datanodeProcessTracker
 	heartbeatResponses heartbeatResponseCache
-	slowNodes          slowNodeTracker
 	volumeReports      volumeTracker
 
 	// Other in-memory state, which a restart discards.

@@ -25,7 +25,7 @@ func TestSlowDataNodesAreReported(t *testing.T) {
 		return ips
 	}
 	require.Empty(t, slow())
-	say(0, []string{"dn-2"}, nil)
+	say(0, []string{"10.0.0.2:9866", "10.9.9.9:1"}, nil)
 	say(2, nil, []string{"ds-3"})
 	require.Equal(t, []string{"10.0.0.2", "10.0.0.3"}, slow())
 	require.Equal(t, []string{"10.0.0.1:9866"}, r.SlowNodes()[0].ReportedBy)

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
+	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/protocol"
 )
 
@@ -98,15 +99,7 @@ func (n *NameNode) DroppedAuditLines() int64 {
 func (n *NameNode) TopOperations() []audit.TopWindow { return n.top.CountsByTimeWindow(time.Now()) }
 
 // SlowNodes returns the DataNodes that are reported slow or have a slow disk, sorted by address.
-func (n *NameNode) SlowNodes() []SlowNode {
-	return n.slowNodes.SlowNodes(n.now(), n.liveNodes())
-}
-
-func (n *NameNode) liveNodes() []*dfs.DataNodeInfo {
-	n.nsMu.RLock()
-	defer n.nsMu.RUnlock()
-	return n.blocks.Nodes(dfs.ReportLive)
-}
+func (n *NameNode) SlowNodes() []blockmanager.SlowNode { return n.blocks.SlowNodes() }
 
 // SlowDatanodes returns the slow DataNodes for dfsadmin -report -slownodes.
 func (n *NameNode) SlowDatanodes() []dfs.DataNodeInfo {

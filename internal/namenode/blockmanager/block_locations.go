@@ -1,6 +1,7 @@
 package blockmanager
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -39,7 +40,7 @@ func (m *Manager) nextRandom() uint64 {
 // LocateBlockGroup.
 //
 //	first     the reader's host, then its rack, then others; ties in random order
-//	last      slow, stale and out-of-service nodes, and a node that can reconstruct the block from its parity group
+//	last      suspect, stale and out-of-service ones, and a node that can reconstruct the block from its parity group
 func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader netip.Addr) (locs []dfs.ReplicaLoc, corrupt bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -50,7 +51,7 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 	if r.flags&flagOpen != 0 {
 		if o := m.open[id]; !o.complete {
 			locs = m.appendOpenBlockLocations(dst, o)
-			m.moveStaleLocationsLast(locs[len(dst):])
+			m.sortLocationsByHealth(locs[len(dst):])
 			return locs, false
 		}
 	}
@@ -76,7 +77,7 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 				bad++
 			case state == planner.Excess && pass == 0: // returned only if there is no other replica
 			case state.IsReadable():
-				dst, keys = insertLocationSorted(dst, keys, from, s.location(), m.replicaSortKeyForReader(s, near, rk))
+				dst, keys = insertLocationSorted(dst, keys, from, m.locateForReader(s), m.replicaSortKeyForReader(s, near, rk))
 			}
 		}
 	}
@@ -107,24 +108,19 @@ func (m *Manager) appendOpenBlockLocations(dst []dfs.ReplicaLoc, o *openBlock) [
 		}
 	}
 	for _, s := range storages {
-		dst = append(dst, s.location())
+		dst = append(dst, m.locateForReader(s))
 	}
 	return dst
 }
 
 // replicaSortKeyForReader returns the key by which a replica is sorted for a reader. Bit 63 is set
-// if the node is out of service, bit 62 if it is stale, and bit 61 if it is slow. Bits 56 and 57 hold the network
-// distance. The low bits are random, to spread readers over equivalent replicas.
+// if the node is out of service. Bits 60 and 61 hold the volume's health, and bits 56 and 57 the
+// network distance. The low bits are random, to spread readers over equivalent replicas.
 func (m *Manager) replicaSortKeyForReader(s *storage, near []*node, rk *rack) uint64 {
 	n := s.node
-	key := m.nextRandom() >> 8
-	switch {
-	case n.Admin != dfs.AdminNormal:
+	key := m.nextRandom()>>8 | uint64(m.rateVolume(&s.Volume, !m.cfg.Place.ReadStale))<<60
+	if n.Admin != dfs.AdminNormal {
 		key |= 1 << 63
-	case !m.cfg.Place.ReadStale && m.cluster.IsStale(&n.Node):
-		key |= 1 << 62
-	case n.IsSlow:
-		key |= 1 << 61
 	}
 	switch {
 	case len(near) > 0 && near[0].addr == n.addr:
@@ -161,20 +157,36 @@ func (m *Manager) appendReconstructingDataNode(dst []dfs.ReplicaLoc, from int, i
 			return dst
 		}
 	}
-	dst = append(dst, s.location())
-	m.moveStaleLocationsLast(dst[from:])
+	dst = append(dst, m.locateForReader(s))
+	m.sortLocationsByHealth(dst[from:])
 	return dst
 }
 
-// moveStaleLocationsLast reorders the locations for a reader.
-func (m *Manager) moveStaleLocationsLast(locs []dfs.ReplicaLoc) {
-	rank := func(l dfs.ReplicaLoc) int {
-		if n := m.registry.nodes[l.Node.UUID]; n != nil && !m.cfg.Place.ReadStale && m.cluster.IsStale(&n.Node) {
-			return 1
-		}
-		return 0
+// rateVolume returns the health of a volume for a client's read or write. HDFS has settings by which
+// missed heartbeats don't count; heedsHeartbeats is then false.
+func (m *Manager) rateVolume(v *planner.Volume, heedsHeartbeats bool) planner.Health {
+	if heedsHeartbeats {
+		return m.cluster.VolumeHealth(v)
 	}
-	slices.SortStableFunc(locs, func(a, b dfs.ReplicaLoc) int { return rank(a) - rank(b) })
+	return max(v.Observed, v.Node.Observed)
+}
+
+// locateForReader returns the location of a replica on s, marked as suspect unless s is healthy.
+func (m *Manager) locateForReader(s *storage) dfs.ReplicaLoc {
+	l := s.location()
+	l.Suspect = m.rateVolume(&s.Volume, !m.cfg.Place.ReadStale) != planner.Healthy
+	return l
+}
+
+// sortLocationsByHealth reorders the locations for a reader.
+func (m *Manager) sortLocationsByHealth(locs []dfs.ReplicaLoc) {
+	rate := func(l dfs.ReplicaLoc) planner.Health {
+		if s := m.registry.lookupStorage(l.Node.UUID, l.Storage); s != nil {
+			return m.rateVolume(&s.Volume, !m.cfg.Place.ReadStale)
+		}
+		return planner.Failed
+	}
+	slices.SortStableFunc(locs, func(a, b dfs.ReplicaLoc) int { return cmp.Compare(rate(a), rate(b)) })
 }
 
 // LocateOpenBlock returns the expected locations of a replicated block under construction, in the
@@ -183,24 +195,34 @@ func (m *Manager) LocateOpenBlock(id dfs.BlockID) []dfs.ReplicaLoc {
 	locs := m.TargetsToLocations(m.ExpectedLocations(id))
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	m.moveStaleLocationsLast(locs)
+	m.sortLocationsByHealth(locs)
 	return locs
 }
 
-// LocateAppendPipeline returns the replicas that an append should extend. It leaves out those on
-// stale DataNodes, unless there are no others.
+// LocateAppendPipeline returns the replicas that an append should extend. It leaves out those that
+// would hold the pipeline up, provided that the writer can go on without them. By HDFS's default
+// policy, a writer of three or more replicas fails unless it gets a replacement.
 func (m *Manager) LocateAppendPipeline(id dfs.BlockID) []dfs.ReplicaLoc {
 	locs := m.TargetsToLocations(m.ExpectedLocations(id))
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	responsive := slices.DeleteFunc(slices.Clone(locs), func(l dfs.ReplicaLoc) bool {
-		n := m.registry.nodes[l.Node.UUID]
-		return n != nil && m.shouldAvoidStaleNode(n)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	usable := slices.DeleteFunc(slices.Clone(locs), func(l dfs.ReplicaLoc) bool {
+		s := m.registry.lookupStorage(l.Node.UUID, l.Storage)
+		return s != nil && (s.node.IsIsolated || m.rateVolumeForWrite(&s.Volume) >= planner.Stale)
 	})
-	if len(responsive) == 0 {
+	if len(usable) == 0 || len(usable) == len(locs) {
 		return locs
 	}
-	return responsive
+	if f, _ := m.src.Block(id); f.Replication >= 3 && len(usable) < int(f.Replication) {
+		p := m.newPlacement(f.Length, f.Policy)
+		for _, l := range locs {
+			p.addExistingReplica(l.Node.DataNodeID)
+		}
+		if len(p.chooseTargets(1)) == 0 {
+			return locs
+		}
+	}
+	return usable
 }
 
 // TargetsToLocations converts placement targets to the replica locations that are sent to clients.

@@ -16,9 +16,9 @@ import (
 //	3rd   the rack of the 2nd, to save a cross-rack transfer
 //	more  anywhere, at most maxPerRack on one rack
 //
-// The first, strict pass skips busy, slow and stale nodes. If too few remain, a second pass allows
-// the busy and slow ones: a block on a busy node is better than a failed write. Stale nodes are the
-// last resort of a write that would otherwise fail.
+// The first, strict pass skips busy DataNodes. If too few remain, a second pass allows them, and a
+// third allows suspects. Stale volumes are the last resort of a write that would otherwise fail, and
+// so is a pipeline through an isolated DataNode.
 type placement struct {
 	m          *Manager
 	blockSize  int64 // bytes reserved for each block scheduled to a storage
@@ -29,8 +29,10 @@ type placement struct {
 	chosen     []*storage // storages of the existing replicas and of the targets chosen so far
 	favored    []string
 	types      []dfs.StorageType // storage types that the remaining targets must have
-	strict     bool              // whether busy and stale DataNodes are skipped
-	allowStale bool              // whether the second pass may choose stale DataNodes
+	strict     bool              // whether this pass skips busy DataNodes
+	worst      planner.Health    // the worst health that this pass accepts
+	allowStale bool              // whether the last resorts may be used
+	isStriped  bool              // whether the writer connects to each target itself
 	maxLoad    float64           // load above which a DataNode counts as busy; 0 for no limit
 	maxPerRack int
 	// fellBack is set once the policy's fallback storage types are in use.
@@ -70,12 +72,7 @@ func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowStale bool) []pr
 		}
 	}
 	for _, id := range r.Existing {
-		if n := m.registry.lookupNode(id); n != nil {
-			p.exclude = append(p.exclude, n)
-			if len(n.storages) > 0 {
-				p.chosen = append(p.chosen, n.storages[0])
-			}
-		}
+		p.addExistingReplica(id)
 	}
 	if r.Striped {
 		return storagesToTargets(p.chooseStripedTargets(r.Count))
@@ -94,9 +91,20 @@ func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowStale bool) []pr
 	return storagesToTargets(chosen)
 }
 
+// addExistingReplica makes the placement count a replica on the given DataNode.
+func (p *placement) addExistingReplica(id dfs.DataNodeID) {
+	if n := p.m.registry.lookupNode(id); n != nil {
+		p.exclude = append(p.exclude, n)
+		if len(n.storages) > 0 {
+			p.chosen = append(p.chosen, n.storages[0])
+		}
+	}
+}
+
 // chooseStripedTargets chooses one DataNode for each internal block of a block group, spreading
 // them evenly over the racks.
 func (p *placement) chooseStripedTargets(count int) []*storage {
+	p.isStriped = true
 	perRack := max(1, count/max(1, len(p.m.cluster.Racks)))
 	p.eligible = func(n *planner.Node) bool {
 		sameRack := 0
@@ -159,8 +167,11 @@ func (p *placement) chooseTargets(count int) []*storage {
 	}
 	p.computeLoadAndRackLimits(before + count)
 	for {
-		for _, strict := range []bool{true, false} {
-			p.strict = strict
+		for pass, worst := range []planner.Health{planner.Healthy, planner.Healthy, planner.Suspect, planner.Stale} {
+			if worst == planner.Stale && !p.allowStale {
+				break
+			}
+			p.strict, p.worst = pass == 0, worst
 			p.addTargetsUntilEnough(before + count)
 			if len(p.chosen) == before+count {
 				return p.chosen[before:]
@@ -284,15 +295,15 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 	if inRack >= p.maxPerRack && p.strict {
 		return false
 	}
-	isBusy := n.IsSlow || p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad
-	if p.strict && isBusy || (p.strict || !p.allowStale) && p.m.shouldAvoidStaleNode(n) {
+	isBusy := p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad
+	if p.strict && isBusy || p.worst < planner.Stale && p.wouldBreakPipeline(n) {
 		return false
 	}
 	for i, t := range p.types {
 		if i > 0 && t == p.types[i-1] {
 			continue
 		}
-		if v := p.m.cluster.ChooseVolume(&n.Node, t, p.blockSize, p.m.rng.Uint64()); v != nil {
+		if v := p.m.cluster.ChooseVolume(&n.Node, t, p.blockSize, p.m.rng.Uint64()); v != nil && p.m.rateVolumeForWrite(v) <= p.worst {
 			p.chosen = append(p.chosen, n.storages[slices.Index(n.Volumes, v)])
 			p.types = slices.Delete(p.types, i, i+1)
 			return true
@@ -301,13 +312,17 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 	return false
 }
 
-// shouldAvoidStaleNode reports whether to skip a DataNode because it is stale. Stale DataNodes are
-// used anyway if they make up more than StaleRatio of the cluster.
-func (m *Manager) shouldAvoidStaleNode(n *node) bool {
-	if m.cfg.Place.WriteStale || !m.cluster.IsStale(&n.Node) {
-		return false
-	}
-	return float64(m.staleScan.staleNodes) <= m.cfg.Place.StaleRatio*float64(len(m.registry.live))
+// wouldBreakPipeline reports whether n is isolated, and would have to exchange data with another
+// target. It can still store a block that only the writer sends it.
+func (p *placement) wouldBreakPipeline(n *node) bool {
+	return n.IsIsolated && !p.isStriped && len(p.chosen)+len(p.types) > 1
+}
+
+// rateVolumeForWrite returns the health of a target. Stale DataNodes are not avoided if they make up
+// more than StaleRatio of the cluster.
+func (m *Manager) rateVolumeForWrite(v *planner.Volume) planner.Health {
+	areFewStale := float64(m.staleScan.staleNodes) <= m.cfg.Place.StaleRatio*float64(len(m.registry.live))
+	return m.rateVolume(v, !m.cfg.Place.WriteStale && areFewStale)
 }
 
 // useFallbackStorageTypes replaces the unavailable storage types with the policy's fallback types,

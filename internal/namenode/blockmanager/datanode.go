@@ -2,7 +2,6 @@ package blockmanager
 
 import (
 	"net/netip"
-	"strconv"
 	"time"
 
 	"redoubt/dfs"
@@ -59,6 +58,7 @@ type reportWait struct {
 // node is the NameNode's record of a DataNode, like HDFS's DatanodeDescriptor.
 type node struct {
 	planner.Node
+	observations
 	addr          netip.Addr
 	rack          *rack
 	storages      []*storage // the DataNode's storages, excluding failed ones
@@ -93,7 +93,6 @@ type node struct {
 	maxLevel              feature.Level
 	livePos               int
 	rackPos               int
-	lastFailedPeer        *node // the other end of the latest repair in Failures
 }
 
 // rack holds the live nodes of one network location.
@@ -102,9 +101,7 @@ type rack struct{ nodes []*node }
 // addressKey returns the DataNode's data transfer ip:port, its key in nodeRegistry.byAddr.
 func (n *node) addressKey() string { return dataNodeAddressKey(n.ID) }
 
-func dataNodeAddressKey(id dfs.DataNodeID) string {
-	return id.IP + ":" + strconv.Itoa(int(id.XferPort))
-}
+func dataNodeAddressKey(id dfs.DataNodeID) string { return id.TransferAddr() }
 
 // storageByUUID returns the storage with the given UUID, or nil if it is unknown or has failed.
 func (n *node) storageByUUID(uuid string) *storage {

@@ -17,8 +17,13 @@ type NodeState struct {
 	Stale    bool // never set together with Dead
 	IsHadoop bool
 	Volumes  int // volumes in service
-	// RepairsFail is set if repairs keep failing, and this DataNode seems to be at fault.
-	RepairsFail bool
+	// Suspect is set if the DataNode is slow, isolated, or has only blocked volumes. It is never set
+	// together with Dead or Stale.
+	Suspect bool
+	// BrokenLink holds the source and target addresses of a link for which the DataNode is isolated.
+	// It is nil for any other DataNode.
+	BrokenLink []string
+	Stalls     []protocol.VolumeStall // must not be modified
 }
 
 // NodeStates returns the state of every DataNode, sorted by address.
@@ -27,10 +32,14 @@ func (m *Manager) NodeStates(now time.Time) []NodeState {
 	list := make([]NodeState, 0, len(m.registry.nodes))
 	for _, n := range m.registry.nodes {
 		stale := n.Alive && now.Sub(n.LastHeartbeat) > m.cfg.Liveness.Stale
-		list = append(list, NodeState{
-			Info: n.info, Dead: !n.Alive, Stale: stale, IsHadoop: n.IsHadoop, Volumes: len(n.storages),
-			RepairsFail: m.hasFailingRepairs(n, now),
-		})
+		state := NodeState{Info: n.info, Dead: !n.Alive, Stale: stale, IsHadoop: n.IsHadoop, Volumes: len(n.storages)}
+		if n.Alive && !stale {
+			state.Suspect, state.Stalls = n.Observed != planner.Healthy, n.stalls
+			if l := n.findBlamingLink(); l != nil {
+				state.BrokenLink = []string{l.from.addressKey(), l.to.addressKey()}
+			}
+		}
+		list = append(list, state)
 	}
 	m.mu.RUnlock()
 	slices.SortFunc(list, func(a, b NodeState) int {
@@ -48,6 +57,7 @@ type RepairCounts struct {
 	Done          int64 // those completed since startup
 	// Blocked is why some repairs cannot proceed without an administrator, or planner.NotWaiting.
 	Blocked planner.WaitReason
+	Failing FailingRepairs // as of the latest repair round
 }
 
 // RepairCounts returns the progress of repairs. It takes time in proportion to the transfers in
@@ -57,6 +67,7 @@ func (m *Manager) RepairCounts() RepairCounts {
 	defer m.mu.RUnlock()
 	c := RepairCounts{
 		Running: int64(len(m.repairs)),
+		Failing: m.failingRepairs,
 		Done:    m.copied + m.grouped.blocks.reconstructed + m.grouped.internalBlocks.reconstructed,
 	}
 	for level, n := range m.countBlocksByPriority() {

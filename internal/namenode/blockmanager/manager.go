@@ -70,10 +70,11 @@ type pendingWork struct {
 	queues  lowRedundancyQueues
 	repairs map[dfs.BlockID]*operation // repairs in progress, by block
 	// failedRepairs holds the blocks whose latest repair has recently failed.
-	failedRepairs map[dfs.BlockID]planner.FailureStreak
-	pending       operationTable
-	sweep         blockSweep
-	removals      int64 // total queued invalidations of all nodes
+	failedRepairs  map[dfs.BlockID]failedRepairs
+	failingRepairs FailingRepairs
+	pending        operationTable
+	sweep          blockSweep
+	removals       int64 // total queued invalidations of all nodes
 	// internalRemovals counts those of internal blocks.
 	internalRemovals int64
 	recoveries       int64 // open blocks with a scheduled recovery
@@ -236,7 +237,7 @@ func (m *Manager) Reset() {
 	m.reservedByUser = map[string]int{}
 	m.replicas.corrupt = map[dfs.BlockID][]corruptReplica{}
 	m.repairs = map[dfs.BlockID]*operation{}
-	m.failedRepairs = map[dfs.BlockID]planner.FailureStreak{}
+	m.failedRepairs, m.failingRepairs = map[dfs.BlockID]failedRepairs{}, FailingRepairs{}
 	m.mover.m = m
 	m.mover.blocks = map[dfs.BlockID]*pendingMove{}
 	m.mover.tickets = map[uint64]TicketProgress{}

@@ -55,6 +55,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	m.addLiveNode(n, r.Location)
 	m.scanAllBlocksIfRackWasAdded(racks)
 	m.updateStorages(n, r.Storages)
+	m.recordObservations(n, &Heartbeat{})
 	for _, s := range n.storages {
 		s.FullyReported, s.fullReport.inProgress = false, false
 	}
@@ -80,7 +81,6 @@ func (m *Manager) addLiveNode(n *node, name string) {
 	m.cluster.Nodes = append(m.cluster.Nodes, &n.Node)
 	m.recountNode(n)
 	m.groups.ResetEncodeBackoff(&n.Node)
-	n.Failures = planner.FailureStreak{}
 }
 
 // scanAllBlocksIfRackWasAdded evaluates all blocks if there are more racks than before, and blocks
@@ -100,6 +100,7 @@ func (m *Manager) removeLiveNode(n *node) {
 		return
 	}
 	n.Alive = false
+	m.forgetPeerObservations(n)
 	last := m.registry.live[len(m.registry.live)-1]
 	m.registry.live[n.livePos], last.livePos = last, n.livePos
 	m.registry.live = m.registry.live[:len(m.registry.live)-1]
@@ -252,6 +253,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 	if m.updateStorages(n, h.Storages) && !n.IsHadoop {
 		n.needsFullReport = true
 	}
+	m.recordObservations(n, h)
 	info := m.refreshDatanodeInfo(n)
 	if n.failedVolumes == 0 {
 		n.lostCapacity = 0
@@ -393,21 +395,4 @@ func (m *Manager) LowestFeatureLevel() (level feature.Level, addr string) {
 		}
 	}
 	return level, addr
-}
-
-// SetSlowNodes names the DataNodes that are slow, by UUID. Writers and readers avoid them if they
-// have a choice.
-func (m *Manager) SetSlowNodes(uuids []string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, n := range m.registry.slow {
-		n.IsSlow = false
-	}
-	m.registry.slow = nil
-	for _, uuid := range uuids {
-		if n := m.registry.nodes[uuid]; n != nil {
-			n.IsSlow = true
-			m.registry.slow = append(m.registry.slow, n)
-		}
-	}
 }

@@ -21,7 +21,6 @@ type nodeRegistry struct {
 	byHost map[netip.Addr][]*node
 	byName map[string][]*node // by hostNameKey of the host name
 	live   []*node            // live DataNodes, in the order of planner.Cluster.Nodes
-	slow   []*node
 	totals nodeTotals
 	racks  map[string]*rack // racks that have at least one live DataNode
 	// oldestHeartbeat is a lower bound for silentSince of every live node.

@@ -151,7 +151,7 @@ func (m *Manager) markRepairTargetDone(id dfs.BlockID, r *blockRecord, s *storag
 			t.decScheduledBlocks() // the DataNode used a different storage from the reserved one
 		}
 		if t.node == s.node {
-			m.recordRepairSuccess(p, s.node)
+			delete(m.failedRepairs, id)
 		}
 		return t.node == s.node
 	})

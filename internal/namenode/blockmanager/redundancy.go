@@ -185,7 +185,7 @@ func (m *Manager) isExactlyReplicated(r *blockRecord, f *protocol.BlockMeta) boo
 func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, repair bool) planner.Plan {
 	opts := planner.Options{Repair: repair, NoDeletion: m.areRepairsAndDeletionsSuspended()}
 	if repair {
-		opts.Seed, opts.Failures = m.rng.Uint64(), m.failedRepairs[b.ID].Count
+		opts.Seed, opts.Failures = m.rng.Uint64(), m.failedRepairs[b.ID].FailedRepairs
 	}
 	plan := s.Plan(b, opts)
 	r := m.replicas.getOrCreateRecord(b.ID)

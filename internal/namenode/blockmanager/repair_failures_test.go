@@ -36,15 +36,6 @@ func (tc *testCluster) runWithIsolatedNode(isolated *fakeDataNode, d time.Durati
 	return failed
 }
 
-func (tc *testCluster) listFailingNodes() (uuids []string) {
-	for _, n := range tc.m.NodeStates(tc.now) {
-		if n.RepairsFail {
-			uuids = append(uuids, n.Info.UUID)
-		}
-	}
-	return uuids
-}
-
 func TestRepairTakesWorsePlacedTargetAfterFailure(t *testing.T) {
 	w := newCluster(t, 3, "/a")
 	b := w.createBlock(1)
@@ -86,11 +77,13 @@ func TestRepairWithoutAlternativeBacksOffAndIsReported(t *testing.T) {
 	isolated := w.addNode("", 1)
 	w.setReplication(b.ID, 3)
 	require.InDelta(t, 26, w.runWithIsolatedNode(isolated, 10*time.Minute), 4, "of 200 rounds")
-	require.Equal(t, []string{isolated.reg.Node.UUID}, w.listFailingNodes())
+	failing := w.m.RepairCounts().Failing
+	require.EqualValues(t, 1, failing.Blocks)
+	require.Equal(t, isolated.reg.Node.TransferAddr(), failing.Target)
 
 	w.ignoreCommands = false
 	w.advanceTime(30 * time.Second)
 	require.Len(t, w.nodesWithReplica(b), 3)
-	require.Empty(t, w.listFailingNodes())
+	require.Zero(t, w.m.RepairCounts().Failing)
 	require.Empty(t, w.m.failedRepairs)
 }

@@ -237,7 +237,7 @@ func (rm *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
 			}
 		}
 	}
-	source := s.ChooseSource(b, planner.PriorityLowRedundancy, m.rng.Uint64())
+	source := s.ChooseSource(b, planner.PriorityLowRedundancy, m.failedRepairs[b.ID].FailedRepairs, m.rng.Uint64())
 	if source == nil {
 		return false
 	}
@@ -257,7 +257,7 @@ func (rm *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
 // rack. The move must not leave the block or its group on fewer racks or DataNodes.
 func (rm *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, from *planner.Volume, t dfs.StorageType) (best *planner.Volume) {
 	c := &rm.m.cluster
-	var bestScore [3]int
+	var bestScore [4]int
 	start := rm.m.rng.IntN(len(c.Nodes))
 	for i := range c.Nodes {
 		n := c.Nodes[(start+i)%len(c.Nodes)]
@@ -268,12 +268,9 @@ func (rm *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, fr
 		if to == nil || !s.CanMove(b, from, n) {
 			continue
 		}
-		score := [3]int{0, 0, n.Transfers}
-		if c.IsStale(n) || n.Failures.CountRecent(c.Now) > 0 {
-			score[0] = 1
-		}
+		score := [4]int{int(c.VolumeHealth(to)), rm.m.failedRepairs[b.ID].ByNode[n], 0, n.Transfers}
 		if n.Rack != from.Node.Rack {
-			score[1] = 1
+			score[2] = 1
 		}
 		if best == nil || slices.Compare(score[:], bestScore[:]) < 0 {
 			best, bestScore = to, score

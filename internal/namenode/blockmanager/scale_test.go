@@ -118,7 +118,8 @@ func TestTransfersAreLimitedByBytesAndRefilled(t *testing.T) {
 func TestSlowDataNodeIsAvoidedIfThereIsAChoice(t *testing.T) {
 	w := newCluster(t, 3)
 	b, slow := w.createBlock(3), w.nodes[0].reg.Node
-	w.m.SetSlowNodes([]string{slow.UUID})
+	w.nodes[1].heartbeat.SlowPeers = []string{slow.TransferAddr()}
+	w.runHeartbeatRound()
 	isSlow := func(t protocol.Target) bool { return t.Node == slow }
 	for range 20 {
 		request := &PlaceRequest{Count: 2, Size: testBlock, Policy: dfs.PolicyHot}
@@ -128,7 +129,8 @@ func TestSlowDataNodeIsAvoidedIfThereIsAChoice(t *testing.T) {
 		locs, _ := w.m.LocateReplicas(nil, b.ID, netip.MustParseAddr(slow.IP))
 		require.Equal(t, slow.UUID, locs[2].Node.UUID)
 	}
-	w.m.SetSlowNodes(nil)
+	w.nodes[1].heartbeat.SlowPeers = nil
+	w.runHeartbeatRound()
 	locs, _ := w.m.LocateReplicas(nil, b.ID, netip.MustParseAddr(slow.IP))
 	require.Equal(t, slow.UUID, locs[0].Node.UUID)
 }

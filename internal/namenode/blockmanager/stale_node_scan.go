@@ -26,6 +26,7 @@ func (s *staleScanner) detectStaleNodes(m *Manager, now time.Time) {
 		isStale := m.cluster.IsStale(&n.Node)
 		if isStale && !n.wasStale {
 			m.failOperationsOnStaleNodes(slices.Collect(m.pendingOperationsOf(n))...)
+			m.forgetPeerObservations(n)
 		}
 		if n.wasStale = isStale; isStale {
 			hash += n.LastHeartbeat.UnixNano()

@@ -71,6 +71,9 @@ type Heartbeat struct {
 	CacheCapacity int64
 	CacheUsed     int64
 	FailedVolumes int
+	SlowPeers     []string // data transfer addresses
+	SlowDisks     []string // storage IDs
+	Observed      protocol.Observations
 	Lifeline      bool // the message is a DataNode lifeline, which gets no commands
 	Settled       bool // the DataNode has executed all earlier NameNodes' commands
 }

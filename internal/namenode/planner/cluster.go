@@ -49,13 +49,15 @@ type Node struct {
 	Xceivers      uint32 // number of open data transfer streams
 	Transfers     int    // number of scheduled or running transfers and reconstructions
 	TransferBytes int64  // the sum of their weights; see TransferWeight
-	IsSlow        bool   // other DataNodes report it as slow
 	Parities      int    // number of RAID-5 parity blocks on the DataNode
 	Reporting     bool   // some volume of the DataNode has yet to send its full block report
 	// Unsettled is set while the DataNode may still execute deletions that a previous NameNode
 	// commanded, so its replicas cannot be relied on.
 	Unsettled bool
-	Failures  FailureStreak // of the repairs in which the DataNode was the source or a target
+	// Observed is the health according to the observations in heartbeats; see Cluster.NodeHealth.
+	Observed Health
+	// IsIsolated is set for a suspect to or from which other DataNodes cannot connect.
+	IsIsolated bool
 }
 
 // InService reports whether the DataNode is alive and may receive new replicas.
@@ -69,6 +71,7 @@ type Volume struct {
 	Node          *Node
 	Report        dfs.StorageReport // the volume's report from the latest heartbeat
 	Lost          bool              // the volume has failed, or its DataNode is dead
+	Observed      Health            // according to its stalls; see Cluster.VolumeHealth
 	FullyReported bool              // the volume has sent a full block report since registration
 	// Scheduled counts the blocks assigned to the volume but not yet reported, in the current and
 	// the previous interval. Their space is reserved, so as not to overfill the volume.
@@ -127,10 +130,10 @@ const (
 func TransferWeight(length int64) int64 { return min(max(length, minTransferWeight), StreamBytes) }
 
 // HasFreeStream reports whether n may be given another transfer under a limit on its streams.
-// Hadoop's DataNodes start all transfers at once, and one whose transfers fail should hold few
+// Hadoop's DataNodes start all transfers at once, and an unhealthy DataNode should hold few
 // blocks up, so theirs always count as whole streams.
 func (c *Cluster) HasFreeStream(n *Node, limit int) bool {
-	if c.CountBytes && !n.IsHadoop && n.Failures.CountRecent(c.Now) == 0 {
+	if c.CountBytes && !n.IsHadoop && c.NodeHealth(n) == Healthy {
 		return n.TransferBytes < int64(limit)*StreamBytes
 	}
 	return n.Transfers < limit
@@ -142,13 +145,13 @@ func (c *Cluster) HasFreeStream(n *Node, limit int) bool {
 func (c *Cluster) IsStale(n *Node) bool { return c.Now.Sub(n.LastHeartbeat) > c.Stale }
 
 // hasCurrentReplicaList reports whether the NameNode's list of replicas on v is current enough to
-// rely on when deleting other replicas. The volume must have sent a full block report. Its DataNode
-// must not be stale, and must have had time to report any deletions that a previous NameNode
+// rely on when deleting other replicas. The volume must have sent a full block report, and must
+// not be stale. Its DataNode must have had time to report any deletions that a previous NameNode
 // commanded.
 func (c *Cluster) hasCurrentReplicaList(v *Volume) bool {
 	n := v.Node
 	settled := !n.Unsettled && c.Now.Sub(n.RegisteredAt) >= 2*c.Heartbeat
-	return settled && v.FullyReported && !c.IsStale(n)
+	return settled && v.FullyReported && c.VolumeHealth(v) < Stale
 }
 
 // CountConfirmedReplicas returns the number of b's live replicas that can be relied on when its
@@ -162,15 +165,24 @@ func (c *Cluster) CountConfirmedReplicas(b *Block) (count int) {
 	return count
 }
 
-// ChooseVolume returns a volume of n that has type t and space for a block of length bytes, or nil.
-// If random is uniformly distributed, the choice is weighted by free space, so that a new disk gets
-// more blocks but not all.
+// ChooseVolume returns one of the healthiest volumes of n that have type t and space for a block of
+// length bytes, or nil. If random is uniformly distributed, the choice is weighted by free space, so
+// that a new disk gets more blocks but not all.
 func (c *Cluster) ChooseVolume(n *Node, t dfs.StorageType, length int64, random uint64) *Volume {
+	for health := Healthy; health < Failed; health++ {
+		if v := c.chooseVolumeOfHealth(n, health, t, length, random); v != nil {
+			return v
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) chooseVolumeOfHealth(n *Node, health Health, t dfs.StorageType, length int64, random uint64) *Volume {
 	length = max(1, length)
 	minFree := length * int64(max(1, c.MinFreeBlocks))
 	weight := func(v *Volume) uint64 {
 		free := v.Report.Remaining - (v.Scheduled[0]+v.Scheduled[1])*length
-		if v.Report.Type != t || free < minFree {
+		if v.Observed != health || v.Report.Type != t || free < minFree {
 			return 0
 		}
 		return uint64(free)

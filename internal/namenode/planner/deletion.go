@@ -142,7 +142,7 @@ func (s *Stripe) deletionScore(b *Block, r Replica, live, surplus []*Volume) (sc
 	if r.Node == b.DeleteHint {
 		score += weightHinted
 	}
-	if s.Cluster.IsStale(r.Node) {
+	if s.Cluster.VolumeHealth(r.Volume) >= Stale {
 		score += weightStaleNode
 	}
 	isNeighbor := func(o Replica) bool { return o.State == Live && o.Node.Rack == r.Node.Rack }

@@ -63,7 +63,7 @@ type Options struct {
 	Repair     bool
 	NoDeletion bool   // choose no replica for deletion, as in safe mode
 	Seed       uint64 // seeds the choice among equally good DataNodes
-	Failures   int    // consecutive failed repairs of the block
+	Failures   FailedRepairs
 }
 
 // Plan holds the state of a block and the actions to take for it now.

@@ -107,32 +107,46 @@ func TestRAID5BlockIsReconstructedBeforeItsStaleReplicaIsDeleted(t *testing.T) {
 	require.Empty(t, p.Delete)
 }
 
+// failedWith returns the options of a repair that has kept failing with n.
+func failedWith(n *Node) Options {
+	return Options{Repair: true, Failures: FailedRepairs{PersistentFailures, map[*Node]int{n: PersistentFailures}}}
+}
+
 func TestFailingTargetIsTheLastResort(t *testing.T) {
-	opts := Options{Repair: true, Failures: PersistentFailures}
 	corruptNode := nodeCase{"normal", "corrupt"}
 	s := newReplicatedStripe(2)
-	failing := FailureStreak{Count: PersistentFailures, Last: s.Cluster.Now}
 	s.setNodes(0, healthyNode, emptyNode, corruptNode)
-	s.nodes[1].Failures = failing
-	require.Equal(t, []*Volume{&s.volumes[2]}, s.Plan(s.subject, opts).Delete)
+	require.Equal(t, []*Volume{&s.volumes[2]}, s.Plan(s.subject, failedWith(&s.nodes[1])).Delete)
 	s.setNodes(0, healthyNode, emptyNode)
-	s.nodes[1].Failures = failing
-	require.Equal(t, []*Volume{&s.volumes[1]}, s.Plan(s.subject, opts).Targets)
+	require.Equal(t, []*Volume{&s.volumes[1]}, s.Plan(s.subject, failedWith(&s.nodes[1])).Targets)
 
 	s = newParityStripe(0)
 	s.setNodes(2, emptyNode, emptyNode, emptyNode)
-	s.nodes[2].Failures = failing
-	require.True(t, s.Plan(s.subject, opts).ShrinkGroup)
+	require.True(t, s.Plan(s.subject, failedWith(&s.nodes[2])).ShrinkGroup)
 }
 
 func TestRepairWaitsForBusySourceRatherThanFailingOne(t *testing.T) {
 	s := newReplicatedStripe(3)
 	s.setNodes(0, healthyNode, healthyNode, emptyNode)
 	s.nodes[0].Transfers = s.Cluster.MaxStreamsHard
-	s.nodes[1].Failures = FailureStreak{Count: PersistentFailures, Last: s.Cluster.Now}
-	require.Equal(t, WaitStreamLimit, s.Plan(s.subject, Options{Repair: true}).Wait)
-	s.nodes[1].Failures.Last = s.Cluster.Now.Add(-maxAvoidance)
+	require.Equal(t, WaitStreamLimit, s.Plan(s.subject, failedWith(&s.nodes[1])).Wait)
 	require.Same(t, &s.nodes[1], s.Plan(s.subject, Options{Repair: true}).Source)
+}
+
+func TestRepairUsesSuspectsOnlyWithoutSubstitute(t *testing.T) {
+	for seed := range uint64(20) {
+		s, opts := newReplicatedStripe(3), Options{Repair: true, Seed: seed}
+		s.setNodes(0, healthyNode, healthyNode, emptyNode, emptyNode)
+		s.volumes[0].Observed, s.nodes[2].Observed = Suspect, Suspect
+		p := s.Plan(s.subject, opts)
+		require.Same(t, &s.nodes[1], p.Source)
+		require.Equal(t, []*Volume{&s.volumes[3]}, p.Targets)
+
+		s.volumes[1].Observed, s.volumes[3].Observed = Stale, Stale
+		p = s.Plan(s.subject, opts)
+		require.Same(t, &s.nodes[0], p.Source)
+		require.Equal(t, []*Volume{&s.volumes[2]}, p.Targets)
+	}
 }
 
 func TestRepairAvoidsBusyDataNodesAndFallbackStorage(t *testing.T) {

@@ -19,14 +19,14 @@ type repair struct {
 	// mayShareNode allows a new replica on a DataNode that already holds another block of the
 	// stripe.
 	mayShareNode bool
-	// skipFailing excludes the DataNodes whose repairs keep failing from the targets.
+	// skipFailing excludes the targets with which the repair would probably fail.
 	skipFailing bool
 }
 
 // choosePlan plans up to count new replicas. If the block's repair keeps failing, even the last
 // resorts of chooseActions are better than a target that keeps failing too.
 func (r repair) choosePlan(count int) Plan {
-	if r.opts.Failures >= PersistentFailures {
+	if r.opts.Failures.Count >= PersistentFailures {
 		strict := r
 		strict.skipFailing = true
 		strict.plan.Wait = strict.chooseActions(count)
@@ -48,7 +48,7 @@ func (r repair) choosePlan(count int) Plan {
 func (r *repair) chooseActions(count int) WaitReason {
 	s, b := r.s, r.b
 	if b.Readable {
-		r.plan.Source = s.ChooseSource(b, r.plan.Priority, r.rng.Uint64())
+		r.plan.Source = s.ChooseSource(b, r.plan.Priority, r.opts.Failures, r.rng.Uint64())
 		if r.plan.Source == nil {
 			return WaitStreamLimit
 		}
@@ -128,7 +128,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 				if len(kept) == 0 || len(c.Racks) < 2 || countVolumesOnRack(kept, n.Rack) < len(kept) {
 					probes++
 				}
-				if cost := r.costOfTargetNode(n, kept); best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
+				if cost := r.costOfTarget(v, kept); best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
 					best, bestCost = v, cost
 				}
 			}
@@ -147,7 +147,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 func (r *repair) isEligibleTarget(n *Node) bool {
 	s, b := r.s, r.b
 	switch {
-	case !n.InService(), r.skipFailing && s.Cluster.isFailing(n):
+	case !n.InService(), r.skipFailing && r.opts.Failures.isFailing(n):
 		return false
 	case s.Parity != nil && n.IsHadoop && !(r.mayShareNode && b.Readable && b.Kind == protocol.BlockOfFile):
 		return false
@@ -174,15 +174,13 @@ func (s *Stripe) isNodeUsedByStripe(n *Node) bool {
 // targetCost ranks a target DataNode. Costs compare lexicographically, and the lowest wins.
 type targetCost [7]int
 
-// costOfTargetNode prefers, in this order: a DataNode that is not stale, few failed repairs, a rack
-// with little of the stripe, a DataNode without any of it, one that is neither slow nor busy, few parity blocks
-// if the block is one, and few transfers.
-func (r *repair) costOfTargetNode(n *Node, kept []*Volume) (cost targetCost) {
-	c := r.s.Cluster
-	if c.IsStale(n) {
-		cost[0] = 1
-	}
-	cost[1] = n.Failures.CountRecent(c.Now)
+// costOfTarget prefers, in this order: good health, few failed repairs of the block, a rack with
+// little of the stripe, a DataNode without any of it, one that is not busy, few parity blocks if the
+// block is one, and few transfers.
+func (r *repair) costOfTarget(v *Volume, kept []*Volume) (cost targetCost) {
+	c, n := r.s.Cluster, v.Node
+	cost[0] = c.rankForRepair(v, r.opts.Failures)
+	cost[1] = r.opts.Failures.ByNode[n]
 	cost[2] = countVolumesOnRack(kept, n.Rack)
 	if len(kept) == 0 {
 		cost[2] = r.s.countOtherBlocksOnRack(r.b, n.Rack)
@@ -190,7 +188,7 @@ func (r *repair) costOfTargetNode(n *Node, kept []*Volume) (cost targetCost) {
 	if r.mayShareNode && r.s.isNodeUsedByStripe(n) {
 		cost[3] = 1
 	}
-	if n.IsSlow || c.MaxLoad > 0 && float64(n.Xceivers) > c.MaxLoad {
+	if c.MaxLoad > 0 && float64(n.Xceivers) > c.MaxLoad {
 		cost[4] = 1
 	}
 	if r.b.Kind == protocol.BlockOfParity {
@@ -238,30 +236,36 @@ func (r *repair) planReplacingBadReplica() WaitReason {
 	return wait
 }
 
+// rankForRepair returns the health of a source or target. One with which the block's repair keeps
+// failing ranks as stale, so that a suspect gets its turn.
+func (c *Cluster) rankForRepair(v *Volume, failures FailedRepairs) int {
+	health := c.VolumeHealth(v)
+	if failures.isFailing(v.Node) {
+		health = max(health, Stale)
+	}
+	return int(health)
+}
+
 // ChooseSource returns the DataNode that should copy b, or nil if all are at the stream limit for
-// the repair priority. It prefers DataNodes that are not stale, then those with few failed repairs,
-// and then those that are leaving service, which serve no writes. random breaks ties.
-func (s *Stripe) ChooseSource(b *Block, priority int, random uint64) *Node {
+// the repair priority. It prefers healthy volumes, then DataNodes with few failed repairs of b, and
+// then those that are leaving service, which serve no writes. random breaks ties.
+func (s *Stripe) ChooseSource(b *Block, priority int, failures FailedRepairs, random uint64) *Node {
 	c := s.Cluster
 	limit := c.MaxStreams
 	if priority == PriorityHighest {
 		limit = c.MaxStreamsHard
 	}
 	// A source that fails quickly is never busy, but waiting for a healthy one is better.
-	hasHealthySource := b.IsReadableFrom(func(v *Volume) bool {
-		return !c.IsStale(v.Node) && !c.isFailing(v.Node)
-	})
+	isPromising := func(v *Volume) bool { return c.rankForRepair(v, failures) < int(Stale) }
+	hasPromisingSource := b.IsReadableFrom(isPromising)
 	var best []*Node
 	var bestCost [3]int
 	for _, r := range b.Replicas {
 		n := r.Node
-		if !r.State.IsReadable() || !c.HasFreeStream(n, limit) || hasHealthySource && c.isFailing(n) {
+		if !r.State.IsReadable() || !c.HasFreeStream(n, limit) || hasPromisingSource && !isPromising(r.Volume) {
 			continue
 		}
-		cost := [3]int{1: n.Failures.CountRecent(c.Now)}
-		if c.IsStale(n) {
-			cost[0] = 1
-		}
+		cost := [3]int{c.rankForRepair(r.Volume, failures), failures.ByNode[n]}
 		if n.Admin != dfs.AdminDecommissioning && n.Admin != dfs.AdminEnteringMaintenance {
 			cost[2] = 1
 		}

@@ -285,10 +285,10 @@ func (s *Stripe) assignDistinctNodeToBlock(b *Block, visited *[]*Node) bool {
 // or block group. The caller adds the target.
 //
 // All readable blocks are listed, so that a DataNode can tolerate a failed source and verify the
-// result. Internal blocks that only stale DataNodes have come last.
+// result. Internal blocks that are on no healthy volume come last.
 func (s *Stripe) ReconstructCommand(b *Block) protocol.Command {
 	c := protocol.Command{Kind: protocol.CmdReconstruct, Block: b.Block, NewLength: -1, Stripe: s.EC}
-	isFresh := func(v *Volume) bool { return !s.Cluster.IsStale(v.Node) }
+	isHealthy := func(v *Volume) bool { return s.Cluster.VolumeHealth(v) == Healthy }
 	var last []protocol.BlockSource
 	for i := range s.Blocks {
 		other := &s.Blocks[i]
@@ -299,7 +299,7 @@ func (s *Stripe) ReconstructCommand(b *Block) protocol.Command {
 		case other == b:
 			c.Sum = sum
 		case !other.Readable:
-		case s.EC != nil && !other.IsReadableFrom(isFresh):
+		case s.EC != nil && !other.IsReadableFrom(isHealthy):
 			last = append(last, source)
 		default:
 			c.Sources = append(c.Sources, source)

@@ -176,7 +176,7 @@ func (g *Groups) selectPooledBlocks(blocks []pooledBlock, n int, byRack bool) (m
 			blocks = blocks[1:]
 			continue
 		}
-		holders = slices.DeleteFunc(holders, g.cluster.IsStale)
+		holders = slices.DeleteFunc(holders, g.cluster.IsUnreachable)
 		more := append(members, placedBlock{b, f.GenStamp, holders})
 		if canPlaceApart(more, nil, byRack) {
 			members = more
@@ -194,7 +194,7 @@ func (g *Groups) listParityNodesFor(members []placedBlock, byRack bool) (nodes [
 	}
 	localBytes := map[*planner.Node]int64{}
 	consider := func(n *planner.Node) {
-		if n.AcceptsParityGroups() && !g.cluster.IsStale(n) && !slices.Contains(nodes, n) && canPlaceApart(members, n, byRack) {
+		if n.AcceptsParityGroups() && !g.cluster.IsUnreachable(n) && !slices.Contains(nodes, n) && canPlaceApart(members, n, byRack) {
 			nodes = append(nodes, n)
 		}
 	}

@@ -237,7 +237,7 @@ func (g *Groups) canEncodeParityOnNode(n *planner.Node) bool {
 			planned++
 		}
 	}
-	return n.InService() && !g.cluster.IsStale(n) && g.nodes.stateOf(n).encodings+planned < g.cfg.Streams &&
+	return n.InService() && !g.cluster.IsUnreachable(n) && g.nodes.stateOf(n).encodings+planned < g.cfg.Streams &&
 		!g.cluster.Now.Before(g.nodes.stateOf(n).retry.notBefore)
 }
 

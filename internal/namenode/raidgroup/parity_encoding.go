@@ -163,15 +163,15 @@ func remoteReadBytes(sources []protocol.BlockSource, readerUUID string) (bytes i
 // readableLocations returns the locations of a block's healthy replicas. A replica on the task's
 // DataNode, if there is one, comes first. Excess replicas are omitted if there is a live one: an
 // encoding compares all listed replicas, and fails if one is deleted meanwhile. For the same
-// reason, replicas on stale DataNodes are omitted if there is another.
+// reason, replicas on unhealthy volumes are omitted if there is another.
 func (g *Groups) readableLocations(id dfs.BlockID, task *encodeTask) []protocol.Target {
 	replicas := g.replicas.AppendReplicas(nil, id)
 	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Live }) {
 		replicas = slices.DeleteFunc(replicas, func(r planner.Replica) bool { return r.State == planner.Excess })
 	}
-	isStale := func(r planner.Replica) bool { return g.cluster.IsStale(r.Node) }
-	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State.IsReadable() && !isStale(r) }) {
-		replicas = slices.DeleteFunc(replicas, isStale)
+	isUnhealthy := func(r planner.Replica) bool { return g.cluster.VolumeHealth(r.Volume) != planner.Healthy }
+	if slices.ContainsFunc(replicas, func(r planner.Replica) bool { return r.State.IsReadable() && !isUnhealthy(r) }) {
+		replicas = slices.DeleteFunc(replicas, isUnhealthy)
 	}
 	isLocal := func(v *planner.Volume) bool { return v.Node == task.parityNode }
 	return planner.ReadableLocations(replicas, isLocal)

@@ -288,7 +288,7 @@ type blockSelectionCriteria struct {
 func (g *Groups) dequeueBlocksForGroup(parityNode *planner.Node, q *ungroupedBlockQueue, w blockSelectionCriteria) []selectedBlock {
 	list := slices.Clone(q.buckets)
 	list = slices.DeleteFunc(list, func(b *ungroupedBlockBucket) bool {
-		return b.ids.Len() == 0 || !b.dataNode.InService() || g.cluster.IsStale(b.dataNode) ||
+		return b.ids.Len() == 0 || !b.dataNode.InService() || g.cluster.IsUnreachable(b.dataNode) ||
 			slices.Contains(w.usedNodes, b.dataNode)
 	})
 	if len(list) < w.minCount || w.wantCount == 0 {

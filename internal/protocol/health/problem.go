@@ -51,6 +51,9 @@ const (
 	DataNodeLowSpace     Code = "datanode_low_space"
 	DataNodeRepairsFail  Code = "datanode_repairs_fail"
 
+	DataNodeUnreachable   Code = "datanode_unreachable"
+	DataNodeVolumeStalled Code = "datanode_volume_stalled"
+
 	NameNodeFailed           Code = "namenode_failed"
 	NameNodeDiverged         Code = "namenode_diverged"
 	NameNodeDirectoryFailed  Code = "namenode_directory_failed"
@@ -73,6 +76,7 @@ func Codes() []Code {
 		BlocksOpenLowRedundancy, BlocksRecoveryWaiting, BlocksUnproven,
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeLowSpace, DataNodeRepairsFail,
+		DataNodeUnreachable, DataNodeVolumeStalled,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
 		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled,
 		HANoActive, HAUnreachable, HALagging, HAClockSkew, HAEvenVoters,

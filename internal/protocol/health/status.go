@@ -35,6 +35,7 @@ type NameNode struct {
 // be decommissioning, decommissioned or in maintenance.
 type DataNodes struct {
 	Live            int `json:"live"`
+	Suspect         int `json:"suspect"` // those of the live ones that are used only as a last choice
 	Stale           int `json:"stale"`
 	Dead            int `json:"dead"`
 	Decommissioning int `json:"decommissioning"`

@@ -42,7 +42,7 @@ func TestDataNodeThatReachesNoOtherIsReported(t *testing.T) {
 		isolated := s.pipeline()[0]
 		partitionFromDataNodes(s.newInjection(Fault{}), isolated)
 		time.Sleep(3 * time.Minute)
-		require.Contains(s.t, s.requireProblem(health.DataNodeRepairsFail).Summary, isolated.IP)
-		require.Contains(s.t, s.runFsck(), "repairs that involve DataNode "+isolated.IP)
+		require.Contains(s.t, s.requireProblem(health.DataNodeUnreachable).Summary, "DataNode "+isolated.IP)
+		require.Contains(s.t, s.runFsck(), "DataNode "+isolated.IP)
 	})
 }

@@ -126,7 +126,7 @@ type HeartbeatRequest struct {
 	CacheCapacity int64
 	CacheUsed     int64
 	FailedVolumes []string
-	SlowPeers     []string // UUIDs of slow downstream DataNodes
+	SlowPeers     []string // data transfer addresses of slow downstream DataNodes
 	Process       uint64   // random ID of the DataNode process, as in RegisterRequest
 	Lifeline      bool     // marks a lifeline message, whose response carries no commands
 	// SettledEpoch is the highest epoch (the fencing number of an active NameNode) that the
@@ -147,6 +147,7 @@ type HeartbeatRequest struct {
 	// NameNode's epoch, as in RegisterRequest.
 	TxIDEpoch uint64
 	TxID      dfs.TxID
+	Observed  protocol.Observations
 }
 
 // HeartbeatReply carries commands for the DataNode.
@@ -160,6 +161,8 @@ type HeartbeatReply struct {
 	// Level is the cluster's feature level. A standby may still report an earlier one.
 	Level   feature.Level
 	Upgrade *UpgradeStatus // nil unless the NameNode is active
+	// PeersToProbe lists data transfer addresses to which the DataNode should try to connect.
+	PeersToProbe []string
 }
 
 // UpgradeStatus reports to a DataNode whether a rolling upgrade is in progress.

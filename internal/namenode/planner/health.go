@@ -1,0 +1,57 @@
+package planner
+
+// Health says how far a DataNode or a volume can be relied on. Every choice among DataNodes or
+// volumes prefers a lower value.
+type Health uint8
+
+const (
+	// Healthy means that nothing is known against the DataNode or volume.
+	Healthy Health = iota
+	// Suspect means that it is slow, has been blocked for a few seconds, or can't exchange data with
+	// other DataNodes. It is used only if there is no substitute. Nothing else changes, since the
+	// suspicion may be a false alarm.
+	Suspect
+	// Stale means that it has been silent or blocked for Settings.Stale. Its replicas still count,
+	// but justify no deletion, and a write goes without it if it can.
+	Stale
+	// Failed means that the DataNode is dead or the volume has failed. Its replicas are replaced.
+	Failed
+)
+
+// NodeHealth returns the health of n, which is no better than that of its best volume.
+func (c *Cluster) NodeHealth(n *Node) Health {
+	switch {
+	case !n.Alive:
+		return Failed
+	case c.IsStale(n):
+		return Stale
+	}
+	return n.Observed
+}
+
+// VolumeHealth returns the health of v, which is no better than that of its DataNode.
+func (c *Cluster) VolumeHealth(v *Volume) Health {
+	if v.Lost {
+		return Failed
+	}
+	return max(v.Observed, c.NodeHealth(v.Node))
+}
+
+// IsUnreachable reports whether other DataNodes probably cannot exchange data with n.
+func (c *Cluster) IsUnreachable(n *Node) bool { return n.IsIsolated || c.NodeHealth(n) >= Stale }
+
+// PersistentFailures is the number of consecutive failures from which a fault counts as persistent.
+const PersistentFailures = 3
+
+// FailedRepairs counts the consecutive failed repairs of one block. A failure does not show which
+// end is at fault, and may concern only this block, so it does not affect any DataNode's Health.
+// The block's next repair merely prefers other DataNodes.
+type FailedRepairs struct {
+	Count  int
+	ByNode map[*Node]int // the failures in which each DataNode was the source or a target
+}
+
+// isFailing reports whether another attempt to repair the block with n would probably fail.
+func (f FailedRepairs) isFailing(n *Node) bool {
+	return n.IsIsolated || f.ByNode[n] >= PersistentFailures
+}
