@@ -111,7 +111,7 @@ func (m *Manager) updateGroupHealthFlags(s *planner.Stripe, b *planner.Block, r 
 	awaited := b.Count(planner.Awaited) > 0 && b.Count(planner.Pending) == 0
 	g.setHealthFlag(r, flagDegraded, !b.Readable && s.IsRecoverable() && !awaited)
 	g.setHealthFlag(r, flagLost, r.repairPriority() == planner.PriorityMissing)
-	g.setHealthFlag(r, flagStuck, r.waitReason() == planner.WaitNoTarget)
+	g.setHealthFlag(r, flagStuck, r.waitReason() == planner.WaitNoTarget && s.IsRecoverable())
 	if s.EC == nil || b.ID != s.EC.Group.ID {
 		return
 	}

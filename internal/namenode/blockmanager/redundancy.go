@@ -91,10 +91,24 @@ func (m *Manager) loadPlannerBlockWithMeta(id dfs.BlockID, f protocol.BlockMeta,
 }
 
 // loadGroupAsStripe returns the parity group or the complete block group with the given ID, or nil.
-func (m *Manager) loadGroupAsStripe(id dfs.BlockID) *planner.Stripe {
-	if !id.IsStriped() {
-		return m.groups.LoadStripe(id)
+func (m *Manager) loadGroupAsStripe(id dfs.BlockID) (s *planner.Stripe) {
+	if id.IsStriped() {
+		s = m.loadBlockGroup(id)
+	} else {
+		s = m.groups.LoadStripe(id)
 	}
+	keepsFailing := func(b *planner.Block) bool {
+		return !b.Readable && m.failedRepairs[b.ID].Count >= planner.PersistentFailures
+	}
+	if s != nil && s.FindBlock(keepsFailing) != nil {
+		s.ReconstructionFails = true
+		s.Analyze()
+	}
+	return s
+}
+
+// loadBlockGroup returns the complete block group with the given ID, or nil.
+func (m *Manager) loadBlockGroup(id dfs.BlockID) *planner.Stripe {
 	f, ok := m.src.Source.Block(id)
 	if !ok || f.EC == nil || f.State != protocol.BlockCompleted {
 		return nil
@@ -197,8 +211,8 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 		// A block with a spare replica may have changed its home, and so crowded another one's rack.
 		m.queueGroupCheck(b.ID)
 	}
-	if s.Unprotected && plan.Wait == planner.WaitNoTarget && b.Home == nil {
-		// No event announces that the last spare DataNode has filled up.
+	if repair && s.Unprotected && b.Home == nil {
+		// A failed repair or a full disk can leave the group unprotected, and changes no replica.
 		m.queueGroupCheck(b.ID)
 	}
 	m.queues.setPriority(b.ID, r, plan.Priority, b.Replication == 1 && s.Tolerance() == 0)

@@ -58,7 +58,7 @@ func (r *repair) chooseActions(count int) WaitReason {
 		count = 1 // further replicas are copied from the reconstructed one
 	}
 	wait := r.chooseTargets(count)
-	if wait != WaitNoTarget || s.Parity == nil || s.Unprotected || r.plan.Priority == PriorityMisreplicated {
+	if wait != WaitNoTarget || s.Parity == nil || !s.IsRecoverable() || r.plan.Priority == PriorityMisreplicated {
 		return wait
 	}
 	r.plan.ShrinkGroup = !b.Leaving

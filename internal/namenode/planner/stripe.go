@@ -116,6 +116,9 @@ type Stripe struct {
 	Parity  *protocol.ParityGroup // set for RAID-5; Blocks holds the parity block, then the data blocks
 	EC      *protocol.Stripe      // set for erasure coding; Blocks holds the non-empty internal blocks
 	Blocks  []Block
+	// ReconstructionFails is set if the repair of a lost block keeps failing, as it does while a
+	// DataNode that it needs sends heartbeats but no data.
+	ReconstructionFails bool
 
 	Lost                 int // number of blocks without a readable replica; set by Analyze
 	blocksWithoutOwnNode int // number of blocks with no live replica on a separate DataNode
@@ -211,12 +214,18 @@ func (s *Stripe) Analyze() {
 	if s.Tolerance() > 0 {
 		s.moveHomesOffCrowdedRacks()
 	}
-	s.Unprotected = s.Tolerance() > 0 && !s.IsRecoverable() || s.EC != nil && s.isStuckAtTolerance()
+	s.Unprotected = s.Tolerance() > 0 && (!s.IsRecoverable() || s.isStuckAtTolerance())
 }
 
-// isStuckAtTolerance reports whether a block group is on so few DataNodes that it needs each of
-// them, and no other DataNode can take an internal block. A parity group would shrink instead.
+// isStuckAtTolerance reports whether a recoverable stripe needs each of its DataNodes, and cannot
+// be extended to another one.
 func (s *Stripe) isStuckAtTolerance() bool {
+	if s.Lost == s.Tolerance() && s.ReconstructionFails {
+		return true
+	}
+	if s.EC == nil {
+		return false // a parity group that has no spare DataNode shrinks
+	}
 	// A block that is on its way, or on a DataNode that an administrator has taken out of service,
 	// is no reason to copy all the others.
 	lacksNode := func(b *Block) bool {

@@ -15,8 +15,9 @@ const (
 )
 
 // QueueChangeIfNeeded queues a parity group to be re-encoded or dissolved if data blocks were
-// deleted or must leave it. If all its blocks are on separate DataNodes again, it cancels removals
-// that were due to a shortage of DataNodes. Call it after each check of the group's redundancy.
+// deleted or must leave it. If all its blocks are on separate DataNodes again, or if it must be kept
+// for a lost block, it cancels removals that were due to a shortage of DataNodes. Call it after each
+// check of the group's redundancy.
 func (g *Groups) QueueChangeIfNeeded(s *planner.Stripe) {
 	var evicted []dfs.BlockID
 	for _, b := range s.Blocks[1:] {
@@ -32,7 +33,7 @@ func (g *Groups) QueueChangeIfNeeded(s *planner.Stripe) {
 	living, stay, departed := countDataBlocks(s)
 	switch {
 	case g.IsChanging(parity):
-	case len(evicted) > 0 && stay+len(evicted) > 1 && s.IsHealthy():
+	case len(evicted) > 0 && (stay+len(evicted) > 1 && s.IsHealthy() || awaitsLostBlock(s)):
 		for _, id := range evicted {
 			delete(g.leavers, id)
 		}

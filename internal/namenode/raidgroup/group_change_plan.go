@@ -162,7 +162,7 @@ func (g *Groups) abandonGroupChangePlan(p *issuedPlan) {
 //	a data block was deleted      replace after Config.Idle, to cover further deletions too
 //	a data block is leaving       replace once that block is re-replicated
 //	fewer than two blocks stay    dissolve once all blocks are re-replicated
-//	the parity protects nothing   likewise, unless a lost block belongs to a file
+//	the group is unrecoverable    likewise, unless a lost block belongs to a file
 //	an encoding has failed        wait before the next
 //	a block lacks its own node    wait: it is being copied or reconstructed
 func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
@@ -177,13 +177,13 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 		}
 		return false
 	}
-	if s.Unprotected && s.FindBlock(isLostBlockOfFile) != nil {
+	if awaitsLostBlock(s) {
 		return false // the group is queued again when a block returns or is deleted
 	}
 	// Until it is re-encoded without a lost deleted block, the group tolerates no failure.
 	urgent := s.FindBlock(func(b *planner.Block) bool { return b.IsDeleted() && !b.Readable }) != nil
 	host := s.Blocks[0].Home
-	if stay < 2 || s.Unprotected || urgent && g.isEncodingBackingOff(c, host) {
+	if stay < 2 || !s.IsRecoverable() || urgent && g.isEncodingBackingOff(c, host) {
 		g.planGroupDissolution(s)
 		return true
 	}
@@ -218,9 +218,12 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 	return true
 }
 
-// isLostBlockOfFile reports whether b has no readable replica, and belongs to a file. The file may
-// exist only in a snapshot or a restore point.
-func isLostBlockOfFile(b *planner.Block) bool { return !b.Readable && b.Kind == protocol.BlockOfFile }
+// awaitsLostBlock reports whether a group is unrecoverable, but must be kept because a lost block
+// belongs to a file. The file may exist only in a snapshot or a restore point.
+func awaitsLostBlock(s *planner.Stripe) bool {
+	isLostBlockOfFile := func(b *planner.Block) bool { return !b.Readable && b.Kind == protocol.BlockOfFile }
+	return !s.IsRecoverable() && s.FindBlock(isLostBlockOfFile) != nil
+}
 
 // isEncodingBackingOff reports whether a change must wait because an encoding has failed, either its
 // own or another one on the DataNode that stores the parity. parity may be nil.

@@ -80,6 +80,7 @@ func TestLateDataNodeBringsLostBlocksBack(t *testing.T) {
 		another := w.requireSingleReplicaHolder(survivors[0])
 		dead := w.killHolders(lost...)
 		w.runFor(90 * time.Second)
+		require.Zero(t, w.parityStats().Waiting, "any DataNode can take a second replica")
 		if len(w.nodes)-len(dead) > 1 {
 			w.requireSurvivorsProtected()
 			w.killNode(another)
@@ -158,4 +159,34 @@ func TestGroupIsDissolvedIfItsUrgentEncodingFails(t *testing.T) {
 	w.killHolders(g.Members[0].Block.ID)
 	w.runFor(2 * time.Minute)
 	w.requireSurvivorsProtected()
+}
+
+// The first loss makes all blocks leave the group, which the second one then keeps alive.
+func TestNoBlockIsLeftLeavingAnUnrecoverableGroup(t *testing.T) {
+	w, g := newClusterWithGroup(t, 5, 4)
+	w.killHolders(g.Parity.ID)
+	w.runFor(9 * time.Second)
+	w.killHolders(g.Members[0].Block.ID)
+	w.runFor(3 * time.Minute)
+	w.requireSurvivorsProtected()
+	require.Zero(t, w.parityStats().Leaving)
+}
+
+// The DataNode of the second block keeps sending heartbeats, but the block cannot be read.
+func TestSurvivorsAreReplicatedWhileReconstructionFails(t *testing.T) {
+	w, g := newClusterWithGroup(t, 7, 4)
+	unreadable := g.Members[1].Block.ID
+	key := replicaKey(w.requireSingleReplicaHolder(unreadable), unreadable)
+	w.corrupt[key] = true
+	dead := w.killHolders(g.Members[0].Block.ID)
+	w.runFor(3 * time.Minute)
+	for _, m := range g.Members[2:] {
+		require.Len(t, w.goodReplicaNodeIndexes(m.Block.ID), 2)
+	}
+	delete(w.corrupt, key)
+	w.runFor(3 * time.Minute)
+	w.checkInvariants()
+	w.restartNode(dead[0], false)
+	w.runFor(3 * time.Minute)
+	w.requireSteadyStateReplicaLayout()
 }
