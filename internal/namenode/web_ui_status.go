@@ -7,6 +7,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
 )
 
@@ -97,6 +98,11 @@ func (n *NameNode) DroppedAuditLines() int64 {
 // TopOperations returns the most frequent operations and their users over the last 1, 5 and 25
 // minutes, like HDFS's nntop.
 func (n *NameNode) TopOperations() []audit.TopWindow { return n.top.CountsByTimeWindow(time.Now()) }
+
+// IsDataNodeHealthy reports whether a DataNode is neither suspect, stale nor dead.
+func (n *NameNode) IsDataNodeHealthy(uuid string) bool {
+	return n.blocks.NodeHealth(uuid) == planner.Healthy
+}
 
 // SlowNodes returns the DataNodes that are reported slow or have a slow disk, sorted by address.
 func (n *NameNode) SlowNodes() []blockmanager.SlowNode { return n.blocks.SlowNodes() }

@@ -231,6 +231,16 @@ func (l *link) chooseBlamedEnd() *node {
 	return l.to
 }
 
+// NodeHealth returns the health of a DataNode. An unknown one counts as failed.
+func (m *Manager) NodeHealth(uuid string) planner.Health {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if n := m.registry.nodes[uuid]; n != nil {
+		return m.cluster.NodeHealth(&n.Node)
+	}
+	return planner.Failed
+}
+
 // ListPeersToProbe returns the data transfer addresses that a DataNode should probe.
 func (m *Manager) ListPeersToProbe(uuid string) (addrs []string) {
 	m.mu.RLock()

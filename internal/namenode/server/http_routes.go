@@ -72,6 +72,7 @@ func (s *Server) newWebHDFSHandler(cfg *Config, tokenCache *webhdfs.TokenCache) 
 		Tokens:     tokenCache,
 		Log:        s.log,
 		Datanodes:  func() []dfs.DataNodeInfo { return s.nn.Datanodes(dfs.ReportLive) },
+		IsSuspect:  func(uuid string) bool { return !s.nn.IsDataNodeHealthy(uuid) },
 		Authorize:  func(c *protocol.Caller) error { return authorizeProxyUser(cfg, c, s.nn.Groups) },
 	}
 	if tokens := s.nn.DelegationTokenManager(); tokens != nil && cfg.Security == nil {

@@ -157,18 +157,31 @@ func (re *request) chooseDataNode() (*dfs.DataNodeInfo, *dfs.FileStatus, error) 
 		if len(l.Blocks[0].Locs) == 0 {
 			return nil, nil, dfs.Errorf(dfs.Other, "No active nodes contain this block")
 		}
+		var holders []dfs.DataNodeInfo
 		for _, r := range l.Blocks[0].Locs {
-			if re.canRedirectToNode(r.Node) {
-				return r.Node, st, nil
-			}
+			holders = append(holders, *r.Node)
+		}
+		if holders = re.selectBestNodes(holders); len(holders) > 0 {
+			return &holders[0], st, nil
 		}
 	}
 	return re.chooseLocalOrRandomNode(), st, nil // any DataNode will do: it reads the data remotely or reports the error
 }
 
+// selectBestNodes filters the list in place. It keeps the DataNodes that can serve the request, and
+// of those the suspects only if there is no other.
+func (re *request) selectBestNodes(nodes []dfs.DataNodeInfo) []dfs.DataNodeInfo {
+	nodes = slices.DeleteFunc(nodes, func(d dfs.DataNodeInfo) bool { return !re.canRedirectToNode(&d) })
+	isSuspect := func(d dfs.DataNodeInfo) bool { return re.h.IsSuspect != nil && re.h.IsSuspect(d.UUID) }
+	if slices.ContainsFunc(nodes, func(d dfs.DataNodeInfo) bool { return !isSuspect(d) }) {
+		return slices.DeleteFunc(nodes, isSuspect)
+	}
+	return nodes
+}
+
 // chooseLocalOrRandomNode prefers a usable DataNode on the client's host. It may return nil.
 func (re *request) chooseLocalOrRandomNode() *dfs.DataNodeInfo {
-	nodes := slices.DeleteFunc(slices.Clone(re.h.Datanodes()), func(d dfs.DataNodeInfo) bool { return !re.canRedirectToNode(&d) })
+	nodes := re.selectBestNodes(slices.Clone(re.h.Datanodes()))
 	if len(nodes) == 0 {
 		return nil
 	}

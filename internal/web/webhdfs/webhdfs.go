@@ -59,6 +59,8 @@ type Config struct {
 
 	// Datanodes returns the live DataNodes, to which a NameNode redirects data operations.
 	Datanodes func() []dfs.DataNodeInfo
+	// IsSuspect, if not nil, reports whether a DataNode should get redirects only as a last choice.
+	IsSuspect func(uuid string) bool
 	// RPCAddr is the NameNode's host:port, which redirects pass to DataNodes.
 	RPCAddr string
 	// Authorize checks a proxy user's request; nil rejects all such requests. DataNodes and
