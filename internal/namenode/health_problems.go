@@ -120,14 +120,10 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 	return list
 }
 
-// minReportedStall is the length from which the stall of a volume is a problem. Shorter ones are
-// common on busy disks.
-const minReportedStall = 10 * time.Second
-
 // listStalledDirs returns the volumes of a DataNode whose stalls are long enough to report.
 func listStalledDirs(node *blockmanager.NodeState) (dirs []string) {
 	for _, stall := range node.Stalls {
-		if stall.Duration >= minReportedStall {
+		if stall.Duration >= health.MinReportedStall {
 			dirs = append(dirs, stall.Dir)
 		}
 	}
@@ -144,9 +140,7 @@ func addObservedProblems(list *health.Problems, node *blockmanager.NodeState) {
 				"Until then, writes and repairs avoid this one.")
 	}
 	for _, dir := range listStalledDirs(node) {
-		list.Add(health.DataNodeVolumeStalled, health.Warning, "volume "+dir+" of DataNode "+addr+" has stalled",
-			"If the disk is frozen or overloaded, wait until it responds; otherwise check it. It keeps its "+
-				"replicas, but fails if the stall lasts for dfs.datanode.disk.check.timeout.")
+		list.AddStalledVolume("volume " + dir + " of DataNode " + addr + " has stalled")
 	}
 }
 

@@ -78,10 +78,13 @@ func (s *Server) checkRegistered() error {
 	}
 }
 
-// listVolumeProblems returns the failed volumes and degraded arrays of this DataNode.
+// listVolumeProblems returns this DataNode's failed and stalled volumes, and its degraded arrays.
 func (s *Server) listVolumeProblems() (problems health.Problems) {
 	id := s.dn.ID()
 	for _, v := range s.dn.Volumes() {
+		if v.Blocked >= health.MinReportedStall {
+			problems.AddStalledVolume("volume " + v.Dir + " has stalled")
+		}
 		if v.Err != nil {
 			problems.AddFailedVolume(health.Critical, fmt.Sprintf("volume %s has failed: %v", v.Dir, v.Err),
 				fmt.Sprintf("%s:%d", cmp.Or(id.IP, id.Host), id.IPCPort))

@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"redoubt/dfs"
 )
@@ -50,4 +51,15 @@ func (p *Problems) AddRAIDVolume(node string, a *dfs.ArrayStatus) {
 			"RAID-5 volume "+a.ID+node+" has stripes that can't be repaired",
 			"Run fs dfsadmin -raidVerify to list them.")
 	}
+}
+
+// MinReportedStall is the length from which the stall of a volume is a problem. Shorter ones are
+// common on busy disks.
+const MinReportedStall = 10 * time.Second
+
+// AddStalledVolume appends the problem of a volume that makes no progress, but has not failed.
+func (p *Problems) AddStalledVolume(summary string) {
+	p.Add(DataNodeVolumeStalled, Warning, summary,
+		"If the disk is frozen or overloaded, wait until it responds; otherwise check it. It keeps its "+
+			"replicas, but fails if the stall lasts for dfs.datanode.disk.check.timeout.")
 }

@@ -19,7 +19,7 @@ export function render(d, route) {
     section('Capacity', spaceSummary(sum('Used'), sum('NonDFS'), sum('Free'), sum('Capacity'))),
     section('Volumes', volumes.length ? sortableTable(route, 'Volumes', [
       { id: 'dir', label: 'Directory', by: (v) => v.Dir, cell: (v) => safeName(v.Dir) },
-      { id: 'state', label: 'State', cell: (v) => statusBadge(...describeVolume(v.Err, findArray(d.Arrays, v.Storage))) },
+      { id: 'state', label: 'State', cell: (v) => (v.Blocked ? statusBadge('warn', 'stalled') : statusBadge(...describeVolume(v.Err, findArray(d.Arrays, v.Storage)))) },
       { id: 'type', label: 'Storage type', cell: (v) => storageTypes[v.Type] ?? 'DISK' },
       { id: 'use', label: 'Usage', cell: (v) => usageBar(v.Used, v.NonDFS, v.Capacity) },
       { id: 'capacity', label: 'Capacity', num: true, minor: true, by: (v) => v.Capacity, cell: (v) => formatBytes(v.Capacity) },
