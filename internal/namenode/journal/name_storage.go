@@ -79,21 +79,21 @@ func (s *store) init(opt Options) {
 	idle := time.NewTimer(time.Hour)
 	idle.Stop()
 	s.log = logWriter{s: s, idleTimer: idle, hasSyncMarker: true, unused: make(chan struct{}, 1)}
-	if opt.StallWatcher != nil {
-		opt.StallWatcher.store.Store(s)
-	}
 }
 
 // recoverOrUnlockDirs runs startup recovery, and unlocks the name directories if it fails.
 func (s *store) recoverOrUnlockDirs(ctx context.Context) error {
+	s.opt.StallWatcher.setOpenJournal(nil)
 	err := s.recoverStateAndStartLog(ctx)
 	if err != nil {
 		for _, d := range s.dirs {
 			d.closeLog()
 			_ = d.releaseLock()
 		}
+		return err
 	}
-	return err
+	s.opt.StallWatcher.setOpenJournal(s)
+	return nil
 }
 
 // recoverStateAndStartLog recovers the state and starts the first log segment of this run.

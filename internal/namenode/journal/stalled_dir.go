@@ -13,14 +13,15 @@ import (
 
 // StallWatcher makes the I/O of a stalled name directory fail, so that the journal drops the
 // directory and continues with the others. When the directory responds again, a checkpoint restores
-// it. A directory that the journal can't do without is waited for.
+// it. A directory that the journal can't do without is waited for. During startup, that is every
+// directory, because any one may have edits that the others lack.
 //
 // To the journal, an interrupted operation is one that failed and may have taken effect. The
 // directory stays locked, and refuses new operations, until all those have returned.
 type StallWatcher struct {
 	fs    vfs.FS
 	dirs  []*watchedDir
-	store atomic.Pointer[store] // the journal that was opened last
+	store atomic.Pointer[store] // the journal that was opened last; nil during its startup
 }
 
 type watchedDir struct {
@@ -72,6 +73,13 @@ func NewStallWatcher(fs vfs.FS, dirs, editsDirs []string, timeout time.Duration,
 // name directories, must access them.
 func (w *StallWatcher) FS() vfs.FS { return w.fs }
 
+// setOpenJournal names the journal that can drop a directory, or nil. w may be nil.
+func (w *StallWatcher) setOpenJournal(s *store) {
+	if w != nil {
+		w.store.Store(s)
+	}
+}
+
 func (w *StallWatcher) findDetector(name string) *vfs.StallDetector {
 	name = path.Clean(name)
 	for _, d := range w.dirs {
@@ -82,13 +90,14 @@ func (w *StallWatcher) findDetector(name string) *vfs.StallDetector {
 	return nil
 }
 
-// canContinueWithout reports whether other directories that are in service and respond hold the
-// images and the log.
+// canContinueWithout reports whether the journal is open, and other directories that are in service
+// and respond hold the images and the log.
 func (w *StallWatcher) canContinueWithout(stalled *watchedDir) bool {
-	var status []DirStats
-	if s := w.store.Load(); s != nil {
-		status = s.stats.copyStats().Dirs
+	s := w.store.Load()
+	if s == nil {
+		return false
 	}
+	status := s.stats.copyStats().Dirs
 	hasImages, hasLog := !stalled.role.holdsImages(), !stalled.role.holdsLog()
 	for _, d := range w.dirs {
 		failed := slices.ContainsFunc(status, func(s DirStats) bool { return s.Dir == d.path && !s.Alive })

@@ -3,6 +3,7 @@ package journal
 import (
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,6 +71,32 @@ func TestTimeoutNeverDropsTheLastDir(t *testing.T) {
 			stall(gate, "/a", "/b")
 			proposeNumberedRecords(t, j, 2, 2)
 			synctest.Wait()
+			require.Equal(t, []DirStats{{Dir: "/a", Alive: true}, {Dir: "/b", Alive: true}}, j.Stats().Dirs)
+			require.NoError(t, j.Close())
+		})
+	}
+}
+
+// Whichever operation of the startup stalls, the journal opens with both directories.
+func TestStartupWaitsForStalledDir(t *testing.T) {
+	for step, reached := int32(1), true; reached; step++ {
+		synctest.Test(t, func(t *testing.T) {
+			faults := faultfs.New(newFormattedFS(t, "/a", "/b"))
+			opt := testOptions(nil, newListMachine(), "/a", "/b")
+			opt.StallWatcher = NewStallWatcher(faults, opt.Dirs, nil, vfs.DefaultStallTimeout, slog.New(slog.DiscardHandler))
+			opt.FS = opt.StallWatcher.FS()
+			gate := make(chan struct{})
+			defer time.AfterFunc(50*time.Second, func() { close(gate) }).Stop()
+			var steps atomic.Int32
+			faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+				if faultfs.MatchOpsUnderDir("/b")(op) && steps.Add(1) >= step {
+					return faultfs.Fault{Stall: gate}
+				}
+				return faultfs.Fault{}
+			})
+			j := mustOpen(t, opt)
+			faults.SetHook(nil)
+			reached = steps.Load() >= step
 			require.Equal(t, []DirStats{{Dir: "/a", Alive: true}, {Dir: "/b", Alive: true}}, j.Stats().Dirs)
 			require.NoError(t, j.Close())
 		})
