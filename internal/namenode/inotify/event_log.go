@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/vfs"
@@ -32,6 +33,8 @@ const (
 	// maxTxIDGap is the largest gap between TxIDs that is attributed to Raft's own log entries,
 	// which have no events. A larger gap means that events were lost.
 	maxTxIDGap = 10_000
+	// stallRetryInterval is the time between the attempts to write to a directory that has stalled.
+	stallRetryInterval = time.Second
 )
 
 // Options configures a Log.
@@ -67,6 +70,7 @@ type Log struct {
 	cluster         string        // cluster ID; empty before Open
 	closed          bool
 	writeFailed     bool      // whether writing the last event file failed
+	isStalled       bool      // the first pending chunk waits for a stalled directory
 	changed         sync.Cond // signaled when a chunk of events is queued or written, and on Close
 }
 
@@ -246,6 +250,7 @@ func (l *Log) writeLoop() {
 	defer l.mu.Unlock()
 	for {
 		for len(l.pending) == 0 && !l.closed {
+			l.isStalled = false
 			l.changed.Wait()
 		}
 		if len(l.pending) == 0 {
@@ -255,6 +260,12 @@ func (l *Log) writeLoop() {
 		l.mu.Unlock()
 		err := l.writeChunkFile(c)
 		l.mu.Lock()
+		// A stalled directory may return. Dropping the chunk would also drop all earlier events.
+		if l.isStalled = errors.Is(err, vfs.ErrStalled) && !l.closed; l.isStalled {
+			l.changed.Broadcast()
+			l.waitForChangeLocked(stallRetryInterval)
+			continue
+		}
 		old := l.recordChunkWritten(c, err)
 		l.changed.Broadcast()
 		l.mu.Unlock()
@@ -263,6 +274,16 @@ func (l *Log) writeLoop() {
 		}
 		l.mu.Lock()
 	}
+}
+
+// waitForChangeLocked waits until l.changed is signaled, or for at most the given time.
+func (l *Log) waitForChangeLocked(limit time.Duration) {
+	defer time.AfterFunc(limit, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.changed.Broadcast()
+	}).Stop()
+	l.changed.Wait()
 }
 
 func (l *Log) writeChunkFile(c *chunk) error {
@@ -312,15 +333,15 @@ func (l *Log) AllowDeletingFilesBefore(before dfs.TxID) {
 	l.deletableBefore = before
 }
 
-// Flush waits until the events up to transaction tx are written to files, or the write has failed.
-// EndChunk must have been called after tx was added.
+// Flush waits until the events up to transaction tx are written to files, or the write has failed
+// or stalled. EndChunk must have been called after tx was added.
 func (l *Log) Flush(tx dfs.TxID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.opt.Keep <= 0 || l.cluster == "" {
 		return
 	}
-	for !l.closed && len(l.pending) > 0 && l.pending[0].first <= tx {
+	for !l.closed && !l.isStalled && len(l.pending) > 0 && l.pending[0].first <= tx {
 		l.changed.Wait()
 	}
 }

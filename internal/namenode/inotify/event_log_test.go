@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
 )
 
@@ -236,5 +237,24 @@ func TestDiscardingUnwrittenChunkUnblocksFlush(t *testing.T) {
 		synctest.Wait()
 		l.DiscardEventsThroughTxID(1)
 		<-ended
+	})
+}
+
+// The NameNode goes on without a stalled name directory, and may save a checkpoint meanwhile.
+func TestEventsOutlastStalledDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		l := openTestLog(t, faults, 0, 1000)
+		checkpoint := func(tx dfs.TxID) {
+			addTransactions(l, tx, 0)
+			l.EndChunk()
+			l.Flush(tx)
+		}
+		checkpoint(100)
+		faults.SetHook(func(faultfs.Op) faultfs.Fault { return faultfs.Fault{Err: vfs.ErrStalled} })
+		checkpoint(200)
+		faults.SetHook(nil)
+		time.Sleep(2 * stallRetryInterval)
+		requireReadRange(t, openTestLog(t, faults, 200, 1000), 1, 1, 200)
 	})
 }
