@@ -2,6 +2,7 @@ package array
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -120,6 +121,10 @@ func (r *rebuilder) activateSpare() {
 		a.mu.Unlock()
 		err := a.replaceMemberDisk(failed, spare.Member, spare.fs)
 		if err == nil {
+			return
+		}
+		if errors.Is(err, errSlotFilled) { // a stalled disk has returned first
+			a.restoreSpare(spare.Dir)
 			return
 		}
 		a.emitEvent(Event{Kind: SpareRefused, Dir: spare.Dir, Err: err})

@@ -10,6 +10,8 @@ import (
 	"redoubt/vfs"
 )
 
+var errSlotFilled = errors.New("another disk has filled the slot in the meantime")
+
 // ReplaceWithMember is like Replace, but the new directory may have its own file system. It fails
 // unless all other disks are active, because the rebuild reads all of them.
 func (a *Array) ReplaceWithMember(oldDir string, replacement Member) error {
@@ -122,7 +124,7 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	}
 	before := a.memberDisks()
 	if before[m.diskIndex] != old {
-		return errors.New("another disk has filled the slot in the meantime")
+		return errSlotFilled
 	}
 	set := slices.Clone(before)
 	set[m.diskIndex] = m

@@ -20,7 +20,12 @@ func (a *Array) attachFileSystem(m *memberDisk, f vfs.FS) {
 				_ = a.markDiskFailed(m, err) // fails only for a shortage of resources
 			}
 		},
-		OnRecover: func() { a.rejoinStalledDisk(m.diskIndex) },
+		OnRecover: func() {
+			if m.hasState(Rebuilding) { // it stalled before it became a member, or it would have failed
+				a.restoreSpare(m.dir)
+			}
+			a.rejoinStalledDisk(m.diskIndex)
+		},
 	})
 	m.stalls.SetInterruptible(true)
 	m.baseFS, m.fs = f, m.stalls.Watch(f)
@@ -37,6 +42,20 @@ func (a *Array) canContinueWithout(m *memberDisk) bool {
 		return other != m && (!other.hasState(Active) || !other.stalls.Responds(other.fs, other.dir))
 	}
 	return !slices.ContainsFunc(disks, isSilent) && a.countMembers(Active) == len(disks)
+}
+
+// restoreSpare makes dir available again, if it is a configured spare. It is for a spare that could
+// not join the array only because of a delay.
+func (a *Array) restoreSpare(dir string) {
+	i := slices.IndexFunc(a.cfg.Spares, func(s Member) bool { return s.Dir == dir })
+	if i < 0 {
+		return
+	}
+	spare := a.cfg.Spares[i]
+	a.mu.Lock()
+	a.spares = append(a.spares, &dirInfo{Member: spare, fs: a.cfg.memberDiskFileSystem(spare), spare: true, empty: true})
+	a.mu.Unlock()
+	a.rebuild.scheduleSpareActivation()
 }
 
 // rejoinStalledDisk rebuilds a stalled disk that responds again, unless a spare has replaced it.

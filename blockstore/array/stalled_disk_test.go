@@ -1,6 +1,7 @@
 package array
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -126,5 +127,41 @@ func TestTimeoutNeverLosesTheArray(t *testing.T) {
 				require.Equal(t, oldContents, mustReadFile(t, f, "/renamed"))
 			})
 		})
+	}
+}
+
+// Any of the disks and the spare are frozen, as for a snapshot, and thaw one by one. No operation
+// fails, the array regains its redundancy, and the spare is either in use or still a spare.
+func TestBriefFreezeNeedsNoOperator(t *testing.T) {
+	dirs := []string{"/m0", "/m1", "/m2", "/spare"}
+	for frozen := 1; frozen < 1<<len(dirs); frozen++ {
+		for _, thaw := range [][]time.Duration{{50, 49, 48, 47}, {47, 48, 49, 50}, {30, 30, 30, 35}, {25, 50, 25, 50}} {
+			t.Run(fmt.Sprintf("%04b/%d", frozen, thaw), func(t *testing.T) {
+				runStallTest(t, []Member{{Dir: "/spare"}}, func(t *testing.T, f stallFixture) {
+					gates := map[string]chan struct{}{}
+					for i, dir := range dirs {
+						if frozen>>i&1 != 0 {
+							gates[dir] = make(chan struct{})
+							time.AfterFunc(thaw[i]*time.Second, func() { close(gates[dir]) })
+						}
+					}
+					f.faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+						for dir, gate := range gates {
+							if op.IsMutation() && faultfs.MatchOpsUnderDir(dir)(op) {
+								return faultfs.Fault{Stall: gate}
+							}
+						}
+						return faultfs.Fault{}
+					})
+					mustWriteFile(t, f, "/new", newContents)
+					time.Sleep(time.Minute)
+					status := f.Status()
+					isInUse := slices.ContainsFunc(f.memberDisks(), func(m *memberDisk) bool { return m.dir == "/spare" })
+					require.NotEqual(t, isInUse, slices.Contains(status.Spares, "/spare"))
+					require.False(t, status.Degraded)
+					require.Equal(t, newContents, mustReadFile(t, f, "/new"))
+				})
+			})
+		}
 	}
 }
