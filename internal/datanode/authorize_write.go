@@ -71,7 +71,7 @@ func (dn *DataNode) authorizeWrite(b datatransfer.BlockRef, kind control.WriteKi
 		return 0, nil
 	}
 	req := &control.AuthorizeWriteRequest{PoolID: b.PoolID, Block: b.Block, User: id.User, Kind: kind, Nodes: newNodes}
-	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Read/2)
+	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Read/4*3)
 	defer cancel()
 	for {
 		maxLength, err := dn.askNameNodesToAuthorizeWrite(ctx, req)

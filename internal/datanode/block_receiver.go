@@ -62,8 +62,8 @@ type blockReceiver struct {
 	batch        []datatransfer.Packet
 	sum          datatransfer.Checksum
 	sums         []byte // reusable buffer for the checksums of packets that are stored in one write
-	// readDeadline and mirrorDeadline are extended only once half the timeout has elapsed, because
-	// extending them for every packet would be too expensive.
+	// readDeadline and mirrorDeadline are extended only after part of the timeout has elapsed,
+	// because extending them for every packet would be too expensive.
 	readDeadline   time.Time
 	mirrorDeadline time.Time // write deadline for the downstream DataNode
 
@@ -194,9 +194,11 @@ func (r *blockReceiver) receivePackets() error {
 // a slow disk write is forwarded in one system call. The batch may be non-empty even on error.
 func (r *blockReceiver) readPacketBatch() error {
 	r.batch = r.batch[:0]
+	// An idle writer sends a packet only every 30 s, and a pause of 50 s may follow. By default, at
+	// least 84 s remain.
 	limit := r.dn.cfg.Timeouts.Read
-	if now := time.Now(); now.Add(limit / 2).After(r.readDeadline) {
-		r.readDeadline = now.Add(limit)
+	if now := time.Now(); now.Add(limit + limit/8).After(r.readDeadline) {
+		r.readDeadline = now.Add(limit + limit/4)
 		if err := r.up.Net.SetReadDeadline(r.readDeadline); err != nil {
 			return err
 		}
