@@ -159,6 +159,16 @@ func (r *request) blockLocationsLocked(path string, offset, length int64) (*dfs.
 	return lb, *f, r.checkBlockLocationsKnown(path, lb)
 }
 
+// listsAllDataNodes reports whether addrs is not empty, and b has a location at each of them.
+func listsAllDataNodes(b *dfs.LocatedBlock, addrs []string) bool {
+	for _, addr := range addrs {
+		if !slices.ContainsFunc(b.Locs, func(l dfs.ReplicaLoc) bool { return l.Node.TransferAddr() == addr }) {
+			return false
+		}
+	}
+	return len(addrs) > 0
+}
+
 // reportGracePeriod is how long after startup or failover the NameNode still expects reports for
 // blocks under construction.
 const reportGracePeriod = 30 * time.Second
@@ -167,7 +177,8 @@ const reportGracePeriod = 30 * time.Second
 // have reported yet. A complete block group needs as many locations as it has data units.
 //
 // If a replicated block under construction has no replica, a client takes it for empty. That is
-// therefore an error as long as a member of its pipeline may have flushed bytes.
+// therefore an error as long as a member of its pipeline may have flushed bytes, unless the client
+// is told where that member is. It then waits for the member, which may only be late.
 func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) error {
 	n := r.n
 	startup := n.safeMode.IsStartupSafeMode()
@@ -176,7 +187,7 @@ func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) e
 		last, _ := n.ns.Block(lb.Last.ID)
 		open, _ := n.ns.LookupOpenFile(last.File)
 		e := n.blocks.CollectRecoveryEvidence(n.leases.describeLastBlockLocked(&open, last))
-		unlocated = e.IsUnlocated()
+		unlocated = e.IsUnlocated() && !listsAllDataNodes(lb.Last, e.Awaited)
 		if began := n.active.activeSince(); unlocated && !startup && r.now.Sub(began) >= reportGracePeriod {
 			return &dfs.Error{Kind: dfs.Other, Path: path, Msg: "Cannot obtain block length for " + last.Block.String() +
 				" of " + path + ": no DataNode of its pipeline has reported a replica. Waiting for " + describeAwaitedMembers(e) + "."}
