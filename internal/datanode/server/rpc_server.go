@@ -116,10 +116,18 @@ func (s *rpcServer) requireSuperuser(m hdfsrpc.Method) hdfsrpc.Method {
 	}
 }
 
+// getDatanodeInfo also serves as the probe of the Go client, which must learn whether the disk of
+// an operation hangs.
 func (s *rpcServer) getDatanodeInfo(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	return &hdfspb.GetDatanodeInfoResponse{LocalInfo: &hdfspb.DatanodeLocalInfo{
+	resp := &hdfspb.GetDatanodeInfoResponse{LocalInfo: &hdfspb.DatanodeLocalInfo{
 		SoftwareVersion: new(datanode.SoftwareVersion), ConfigVersion: new("core-3.0.0,hdfs-1"), Uptime: new(uint64(s.dn.Uptime() / time.Second)),
-	}}, nil
+	}}
+	for _, v := range s.dn.Volumes() {
+		if v.Blocked > 0 {
+			resp.BlockedVolumes = append(resp.BlockedVolumes, &hdfspb.BlockedVolume{StorageID: &v.Storage, Millis: new(uint64(v.Blocked.Milliseconds()))})
+		}
+	}
+	return resp, nil
 }
 
 func (s *rpcServer) triggerBlockReport(_ *hadooprpc.Call, q *hdfspb.TriggerBlockReportRequest) (hadooprpc.Marshaler, error) {
