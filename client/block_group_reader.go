@@ -66,10 +66,12 @@ func (r *blockGroupReader) readStripeBatch(want byteRange, readAheadEnd int64) (
 		err = r.readStripesToleratingFailures(b, group, b.to)
 	}
 	delays, began := backoff.New(initialRefreshBackoff, maxRefreshBackoff), time.Now()
+	roundBegan := began
 	for round := 0; err == errTooFewBlocks; round++ {
-		if round > f.c.cfg.Read.Attempts && !f.c.shouldAwaitSilentNode(r.cause, began) {
+		if round > f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, r.cause) {
 			err = r.tooManyMissingBlocksError(b)
 		} else if group, err = r.prepareReadRetry(round, b.from, &delays); err == nil {
+			roundBegan = time.Now()
 			err = r.readStripesToleratingFailures(b, group, b.to)
 		}
 	}
@@ -194,7 +196,7 @@ func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *
 	if r.group == nil || r.group.ID != group.ID {
 		r.close()
 		r.tried, r.cause = map[string]bool{}, nil
-		for _, uuid := range listLaggingNodes(group.Locs) {
+		for _, uuid := range listSuspectNodes(group.Locs) {
 			r.tried[uuid] = true // until prepareReadRetry finds that the others do not suffice
 		}
 	}
@@ -283,7 +285,7 @@ func (br *internalBlockReader) readRange(r *blockGroupReader, locationIndex int,
 			Length:      streamRange.to - streamRange.from,
 			NoChecksums: r.f.opt.NoVerify,
 		}
-		if br.stream, err = r.f.openReplicaStream(r.ctx, &br.block.Locs[0].Node.DataNodeID, q); err != nil {
+		if br.stream, err = r.f.openReplicaStream(r.ctx, br.block.Locs[0], q); err != nil {
 			return err
 		}
 	}

@@ -26,19 +26,29 @@ type blockGroupWriter struct {
 	writers  []*blockWriter      // internal block writers by block index; nil if unassigned or failed
 	failed   []*dfs.DataNodeInfo // DataNodes of the failed internal blocks
 	cause    error               // most recent internal block failure
+	// id and locs never change, so watchdogs may read them.
+	id   dfs.BlockID
+	locs []dfs.ReplicaLoc
+
+	mu sync.Mutex
+	// lost has the DataNodes whose internal blocks have failed, or that a watchdog has given up on.
+	lost []*dfs.DataNodeInfo
 }
 
 func newBlockGroupWriter(settings *writeSettings, ec *stripeLayout, group *dfs.LocatedBlock) *blockGroupWriter {
-	g := &blockGroupWriter{settings: settings, ec: ec, pool: group.PoolID, block: group.Block, writers: make([]*blockWriter, ec.TotalUnits())}
+	g := &blockGroupWriter{
+		settings: settings, ec: ec, pool: group.PoolID, block: group.Block, writers: make([]*blockWriter, ec.TotalUnits()),
+		id: group.ID, locs: group.Locs,
+	}
 	for i, index := range group.Indices {
 		if i < len(group.Locs) && int(index) < len(g.writers) {
 			block := internalBlockAtLocation(ec.ECPolicy, group, i)
 			g.writers[index] = &blockWriter{
-				settings:   settings,
-				ref:        blockRefWithToken(block),
-				nodes:      block.Locs,
-				groupNodes: group.Locs,
-				stage:      datatransfer.StageSetupCreate,
+				settings: settings,
+				ref:      blockRefWithToken(block),
+				nodes:    block.Locs,
+				group:    g,
+				stage:    datatransfer.StageSetupCreate,
 			}
 		}
 	}
@@ -58,7 +68,13 @@ func (g *blockGroupWriter) forEachInternalBlockWriter(step func(index int, u *bl
 	var wg sync.WaitGroup
 	for i, u := range g.writers {
 		if u != nil && g.internalBlockHasData(i) {
-			wg.Go(func() { errs[i] = step(i, u) })
+			wg.Go(func() {
+				if errs[i] = step(i, u); errs[i] != nil {
+					g.mu.Lock()
+					defer g.mu.Unlock()
+					g.lost = append(g.lost, u.nodes[0].Node)
+				}
+			})
 		}
 	}
 	wg.Wait()

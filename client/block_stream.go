@@ -30,17 +30,24 @@ type blockStream struct {
 	deadline time.Time // current read deadline
 }
 
+// readSource is the replica that a stream reads.
+type readSource struct {
+	dfs.ReplicaLoc
+	isRetried bool // see startReadWatchdog
+}
+
 // openBlockReadStream starts reading a block range from a DataNode. It tries cached connections
 // first. If they fail, it dials a new one, because they may just have been closed while idle.
-func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DataNodeID, q *datatransfer.ReadRequest) (*blockStream, error) {
+func (c *Client) openBlockReadStream(ctx context.Context, src readSource, q *datatransfer.ReadRequest) (*blockStream, error) {
+	node := &src.Node.DataNodeID
 	if c.cfg.ShortCircuit.DataTraffic {
-		if s := c.openDomainSocketStream(ctx, node, q); s != nil {
+		if s := c.openDomainSocketStream(ctx, src, q); s != nil {
 			return s, nil
 		}
 	}
 	addr := c.peers.dataTransferAddress(node)
 	for conn := c.peers.takeIdleConn(node); conn != nil; conn = c.peers.takeIdleConn(node) {
-		s, err := c.startBlockReadOnConn(ctx, conn, node, addr, q)
+		s, err := c.startBlockReadOnConn(ctx, conn, src, addr, q)
 		if err == nil || isSilentNodeError(err) || dfs.ErrorKind(err) != dfs.Other || errors.As(err, new(*dfs.Error)) {
 			return s, err
 		}
@@ -48,24 +55,24 @@ func (c *Client) openBlockReadStream(ctx context.Context, node *dfs.DataNodeID, 
 			return nil, ctx.Err()
 		}
 	}
-	w := c.startWatchdog(ctx, 1, node)
+	w := c.startReadWatchdog(ctx, src.isRetried, src.ReplicaLoc)
 	conn, err := c.dialDatanode(w.ctx, node, q.Block.Token)
 	w.stop()
 	if err != nil {
 		return nil, w.explain(err)
 	}
-	return c.startBlockReadOnConn(ctx, conn, node, addr, q)
+	return c.startBlockReadOnConn(ctx, conn, src, addr, q)
 }
 
 func (c *Client) startBlockReadOnConn(
 	ctx context.Context,
 	conn *datatransfer.Conn,
-	node *dfs.DataNodeID,
+	src readSource,
 	addr string,
 	q *datatransfer.ReadRequest,
 ) (*blockStream, error) {
 	s := &blockStream{peers: &c.peers, addr: addr, conn: conn, timeout: c.cfg.Read.Timeout}
-	s.watchdog = c.startWatchdog(ctx, 1, node)
+	s.watchdog = c.startReadWatchdog(ctx, src.isRetried, src.ReplicaLoc)
 	s.stop = context.AfterFunc(s.watchdog.ctx, func() { _ = conn.Close() })
 	err := s.extendDeadline()
 	if err == nil {
@@ -80,13 +87,13 @@ func (c *Client) startBlockReadOnConn(
 }
 
 // extendDeadline renews the DataNode connection's read deadline. To save system calls, it does so
-// only after half of the timeout has passed.
+// at most once per eighth of the timeout.
 func (s *blockStream) extendDeadline() error {
 	now := time.Now()
-	if s.deadline.Sub(now) > s.timeout/2 {
+	if s.deadline.Sub(now) > s.timeout {
 		return nil
 	}
-	s.deadline = now.Add(s.timeout)
+	s.deadline = now.Add(s.timeout + s.timeout/8)
 	return s.conn.Net.SetReadDeadline(s.deadline)
 }
 
@@ -146,7 +153,7 @@ func (a Admin) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock
 	if len(b.Locs) == 0 {
 		return dfs.Errorf(dfs.IllegalArgument, "%s has no location", b.Block)
 	}
-	s, err := a.c.openBlockReadStream(ctx, &b.Locs[0].Node.DataNodeID, &datatransfer.ReadRequest{
+	s, err := a.c.openBlockReadStream(ctx, readSource{ReplicaLoc: b.Locs[0]}, &datatransfer.ReadRequest{
 		Block: blockRefWithToken(b), Client: a.c.holder, Offset: offset, Length: b.Length - offset,
 	})
 	if err != nil {

@@ -3,12 +3,13 @@ package client
 import (
 	"context"
 	"fmt"
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/datatransfer"
+	"redoubt/internal/wire/hdfspb"
 )
 
 // writeSettings holds the state shared by all blocks of a file being written.
@@ -23,7 +24,7 @@ type writeSettings struct {
 	replication    int // requested number of replicas
 	// flushedOrAppended means that readers may already depend on the file's data. ReplaceDefault
 	// then replaces a failed pipeline DataNode even if more than half of the replicas remain.
-	flushedOrAppended bool
+	flushedOrAppended atomic.Bool
 }
 
 // blockWriter writes one block through a pipeline of DataNodes, like DataStreamer in HDFS.
@@ -53,8 +54,13 @@ type blockWriter struct {
 	reported   bool // the NameNode has been told that this block holds data
 	// lengthLogged is set once an fsync RPC has recorded the block's length in the edit log.
 	lengthLogged bool
-	// groupNodes has the DataNodes of the block group, if the block is an internal block.
-	groupNodes []dfs.ReplicaLoc
+	// delay is how long the block has waited for silent DataNodes since the last acknowledgement.
+	delay time.Duration
+	// excluded has the DataNodes on which earlier attempts to allocate this block have failed.
+	excluded []*dfs.DataNodeInfo
+	group    *blockGroupWriter // nil unless the block is an internal block
+	// reservation is the request that has allocated the block, if its file does not exist yet.
+	reservation *hdfspb.SmallFileRequest
 }
 
 func (b *blockWriter) length() int64 {
@@ -62,16 +68,6 @@ func (b *blockWriter) length() int64 {
 		return b.cur.endOffset()
 	}
 	return b.pos
-}
-
-// startWatchdog watches the DataNodes of the pipeline. The only DataNode of a replicated block is
-// never given up early.
-func (b *blockWriter) startWatchdog() *watchdog {
-	nodes, needed := listNodeIDs(slices.Concat(b.nodes, b.groupNodes)...), len(b.nodes)
-	if len(nodes) == 1 {
-		needed = 0
-	}
-	return b.settings.c.startWatchdog(b.settings.ctx, needed, nodes...)
 }
 
 // openPipeline sets up the write pipeline. On failure, it returns the faulty DataNode's index.

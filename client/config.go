@@ -28,13 +28,15 @@ type Config struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// UseHostNames connects to DataNodes by host name instead of IP address.
 	UseHostNames bool
-	// RetryTimeout is how long an RPC is retried while no NameNode can serve it. Zero means 15
-	// seconds, and a negative value disables retries.
+	// RetryTimeout is how long an RPC is retried while no NameNode can serve it. Zero means 35
+	// seconds, or a minute if there are several NameNodes. A negative value disables retries.
 	RetryTimeout time.Duration
 	// FailFast makes an RPC fail after one attempt per NameNode instead of retrying until
-	// RetryTimeout. It applies only until a NameNode has first responded to this client.
+	// RetryTimeout. It applies only until a NameNode has first served this client, and not to an
+	// error that suggests a delay: a timeout, or a standby among several NameNodes.
 	FailFast bool
-	// DialTimeout limits the time to open one connection; 0 means 20 seconds.
+	// DialTimeout limits one attempt to open a connection; 0 means 20 seconds. For a DataNode, the
+	// attempts are repeated until Read.Timeout.
 	DialTimeout time.Duration
 	// StripeBufferSize is the number of bytes per internal block that a striped read or write
 	// transfers at a time. Zero means 1 MiB, and the minimum is one cell. A File or Writer holds
@@ -128,7 +130,8 @@ type WriteConfig struct {
 	BestEffort bool
 	// Retries is how many times to request a new block if pipeline setup fails; 0 means 3.
 	Retries int
-	// CloseRetries is how many times Close retries if the last block lacks replicas; 0 means 10.
+	// CloseRetries is how many times closing a file or adding a block is retried while the last
+	// block lacks replicas. Zero means 23, which takes about 55 seconds.
 	CloseRetries int
 }
 
@@ -136,6 +139,9 @@ type WriteConfig struct {
 func (c *WriteConfig) ackTimeout(pipelineLength int) time.Duration {
 	return c.Timeout + c.Timeout/13*time.Duration(max(0, pipelineLength-1))
 }
+
+// socketTimeout returns ackTimeout without the allowance for any DataNode.
+func (c *WriteConfig) socketTimeout() time.Duration { return c.Timeout - c.Timeout/13 }
 
 // ReplacePolicy controls when a failed pipeline DataNode is replaced (ReplaceDatanodeOnFailure).
 type ReplacePolicy uint8
@@ -188,7 +194,11 @@ func (c *Config) Validate() error {
 // WithDefaults returns a copy of c with all defaults filled in.
 func (c Config) WithDefaults() Config {
 	c.User = cmp.Or(c.User, c.Security.shortUserName(), site.CurrentUser())
-	c.RetryTimeout = cmp.Or(c.RetryTimeout, 15*time.Second)
+	if len(c.NameNodes) > 1 {
+		c.RetryTimeout = cmp.Or(c.RetryTimeout, time.Minute)
+	}
+	// With the DialTimeout that precedes the first failure, this outlasts a pause of 50 seconds.
+	c.RetryTimeout = cmp.Or(c.RetryTimeout, 35*time.Second)
 	c.DialTimeout = cmp.Or(c.DialTimeout, 20*time.Second)
 	c.Failover.ProbeAfter = cmp.Or(c.Failover.ProbeAfter, time.Second)
 	c.Keys.Timeout = cmp.Or(c.Keys.Timeout, kms.DefaultTimeout)
@@ -210,7 +220,7 @@ func (c Config) WithDefaults() Config {
 	positive(&c.Read.Attempts, 3)
 	positive(&c.Write.Window, 80)
 	positive(&c.Write.Retries, 3)
-	positive(&c.Write.CloseRetries, 10)
+	positive(&c.Write.CloseRetries, 23)
 	if c.Dial == nil {
 		c.Dial = hadooprpc.DialTCP
 	}

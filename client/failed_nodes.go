@@ -2,6 +2,7 @@ package client
 
 import (
 	"slices"
+	"time"
 
 	"redoubt/dfs"
 )
@@ -16,6 +17,10 @@ type failedNodes struct {
 	nodes []*dfs.DataNodeInfo
 	// accuser and accused are the ends of the last broken link, or nil.
 	accuser, accused *dfs.ReplicaLoc
+}
+
+func (f *failedNodes) clone() failedNodes {
+	return failedNodes{nodes: slices.Clone(f.nodes), accuser: f.accuser, accused: f.accused}
 }
 
 // addFailure records that a pipeline has failed at the given index, which may be -1. See
@@ -58,4 +63,48 @@ func (f *failedNodes) blameAccuser() (acquitted *dfs.ReplicaLoc) {
 // hasAccused reports whether a DataNode was the sender of the last broken link.
 func (f *failedNodes) hasAccused(loc dfs.ReplicaLoc) bool {
 	return f.accuser != nil && f.accuser.Node.UUID == loc.Node.UUID
+}
+
+// failedNodeExclusionTime is how long a Writer avoids a failed DataNode in new blocks. It is
+// roughly the time that the NameNode needs to declare a DataNode dead.
+const failedNodeExclusionTime = 10 * time.Minute
+
+// recentFailures lists the DataNodes that have failed during a Writer's earlier blocks.
+type recentFailures struct {
+	nodes []*dfs.DataNodeInfo
+	last  time.Time // when one was last added
+	// wasRetried is set once failed DataNodes have had a second chance.
+	wasRetried bool
+}
+
+func (r *recentFailures) add(nodes ...*dfs.DataNodeInfo) {
+	if len(nodes) > 0 {
+		r.nodes, r.last = append(r.nodes, nodes...), time.Now()
+	}
+}
+
+// addBlockAvoidingFailures allocates a block or block group, which should have count locations, on
+// DataNodes other than the excluded ones.
+//
+// It also avoids the DataNodes that have failed recently, if they have substitutes. If they have
+// none, they get a second chance, since they may have recovered. After a second failure, they are
+// used only if no block can be allocated without them, or each block would wait for a timeout.
+func (w *Writer) addBlockAvoidingFailures(exclude []*dfs.DataNodeInfo, count int) (*dfs.LocatedBlock, error) {
+	r := &w.recentFailures
+	if time.Since(r.last) > failedNodeExclusionTime {
+		*r = recentFailures{}
+	}
+	if len(r.nodes) == 0 {
+		return w.addBlock(exclude)
+	}
+	if located, err := w.addBlock(slices.Concat(exclude, r.nodes)); err == nil {
+		if len(located.Locs) >= count || r.wasRetried {
+			return located, nil
+		}
+		if err := w.abandonBlock(blockRefWithToken(located)); err != nil {
+			return nil, err
+		}
+	}
+	r.nodes, r.wasRetried = nil, true
+	return w.addBlock(exclude)
 }

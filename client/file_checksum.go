@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/datatransfer"
@@ -49,8 +50,15 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 	results := make([]*datatransfer.ChecksumResult, len(located.Blocks))
 	silentNodes := map[string]bool{}
 	for i := range located.Blocks {
-		if results[i], err = c.fetchBlockChecksum(ctx, path, &located.Blocks[i], located.ECPolicy, kind, silentNodes); err != nil {
-			return nil, err
+		for began := time.Now(); ; {
+			roundBegan := time.Now()
+			if results[i], err = c.fetchBlockChecksum(ctx, path, &located.Blocks[i], located.ECPolicy, kind, silentNodes); err == nil {
+				break
+			}
+			if !c.shouldOutlastDelay(began, roundBegan, err) {
+				return nil, err
+			}
+			clear(silentNodes)
 		}
 		if r, first := results[i], results[0]; r.BytesPerCRC != first.BytesPerCRC || r.Type != first.Type {
 			return nil, &dfs.Error{
@@ -86,7 +94,7 @@ func (c *Client) fetchBlockChecksum(
 ) (*datatransfer.ChecksumResult, error) {
 	var last error
 	if ec != nil {
-		for _, uuid := range append(slices.Sorted(maps.Keys(silentNodes)), listLaggingNodes(b.Locs)...) {
+		for _, uuid := range append(slices.Sorted(maps.Keys(silentNodes)), listSuspectNodes(b.Locs)...) {
 			if rest := omitLocation(b, uuid); len(rest.Locs) >= ec.RequiredBlocks(b.Length) {
 				b = rest
 			}
@@ -95,11 +103,11 @@ func (c *Client) fetchBlockChecksum(
 		b.Locs = slices.Concat(b.Locs[i:], b.Locs[:i])
 	}
 	for i := 0; i < len(b.Locs); i++ {
-		nodes := listNodeIDs(b.Locs[i])
+		locs := b.Locs[i : i+1]
 		if ec != nil {
-			nodes = listNodeIDs(b.Locs...)
+			locs = b.Locs
 		}
-		w := c.startWatchdog(ctx, len(nodes), nodes...)
+		w := c.startReadWatchdog(ctx, true, locs...)
 		result, err := c.requestChecksum(w.ctx, &b.Locs[i].Node.DataNodeID, b.Token, newBlockChecksumRequest(b, ec, kind))
 		w.stop()
 		if err == nil {
@@ -109,9 +117,9 @@ func (c *Client) fetchBlockChecksum(
 		if silent, last = w.blame(-1, err); silent < 0 {
 			continue
 		}
-		silentNodes[nodes[silent].UUID] = true
+		silentNodes[locs[silent].Node.UUID] = true
 		if ec != nil {
-			b, i = omitLocation(b, nodes[silent].UUID), -1
+			b, i = omitLocation(b, locs[silent].Node.UUID), -1
 		}
 	}
 	return nil, &dfs.Error{

@@ -44,6 +44,8 @@ type File struct {
 	// isHedged rules out short-circuit reads, which can't be canceled while a disk stalls.
 	isHedged          bool
 	shortCircuitBytes atomic.Int64
+	// needsAllReplicas is set if no replica can stand in for another, and reads are not retried.
+	needsAllReplicas bool
 
 	// mu guards size, blocks and failed, which concurrent reads of the file share.
 	mu sync.Mutex
@@ -92,8 +94,10 @@ func (c *Client) Open(ctx context.Context, path string) (*File, error) {
 func (c *Client) OpenFile(ctx context.Context, path string, opt OpenOptions) (*File, error) {
 	f := &File{c: c, path: path, opt: opt, failed: map[string]time.Time{}}
 	f.ctx, f.stop = context.WithCancel(ctx)
+	began := time.Now()
 	for try := 0; ; try++ {
 		located, err := c.BlockLocations(ctx, path, 0, locationPrefetchSize)
+		roundBegan := time.Now()
 		if err == nil {
 			err = f.initFromLocatedBlocks(located)
 		}
@@ -106,7 +110,8 @@ func (c *Client) OpenFile(ctx context.Context, path string, opt OpenOptions) (*F
 			return f, nil
 		}
 		// Retry, because the DataNodes might not have created a newly allocated last block yet.
-		if !dfs.Is(err, dfs.Unavailable) || try >= c.cfg.Read.Attempts || backoff.Sleep(ctx, openRetryDelay) != nil {
+		canRetry := try < c.cfg.Read.Attempts || c.shouldOutlastDelay(began, roundBegan, err)
+		if located == nil || !dfs.Is(err, dfs.Unavailable) || !canRetry || backoff.Sleep(ctx, openRetryDelay) != nil {
 			f.stop()
 			return nil, err
 		}
@@ -179,7 +184,7 @@ func (f *File) fetchVisibleLength(b *dfs.LocatedBlock) (int64, error) {
 	missing := 0
 	var last error
 	for _, loc := range b.Locs {
-		n, err := f.c.fetchReplicaVisibleLength(f.ctx, loc.Node, b)
+		n, err := f.c.fetchReplicaVisibleLength(f.ctx, loc, b)
 		if err == nil && n >= b.Length {
 			return n, nil
 		}
@@ -316,7 +321,7 @@ func (f *File) fillReadBuffer(sizeHint int64) error {
 func (f *File) openBlockStream() error {
 	return f.readWithReplicaFailover(f.pos, func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
 		n := min(b.Offset+b.Length, f.Size()) - f.pos // the block may have grown since Open
-		s, err := f.openReplicaStream(f.ctx, &loc.Node.DataNodeID, f.newReadBlockRequest(b, f.pos, n))
+		s, err := f.openReplicaStream(f.ctx, *loc, f.newReadBlockRequest(b, f.pos, n))
 		if err != nil {
 			return err
 		}

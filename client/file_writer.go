@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,14 +16,11 @@ import (
 	"redoubt/internal/wire/hdfspb"
 )
 
-// Backoff for the addBlock and complete RPCs, which fail until DataNodes report the last block.
+// Backoff for the addBlock and complete RPCs, which fail until DataNodes report the last block. The
+// first delay is shorter than Hadoop's 400 ms, because they usually do within a few milliseconds.
 const (
-	addBlockBackoff     = 400 * time.Millisecond // same initial delay as in Hadoop's client
-	maxAddBlockAttempts = 6
-	// completeBackoff is shorter than Hadoop's 400 ms, because DataNodes report a finished block
-	// within a few milliseconds.
-	completeBackoff    = 50 * time.Millisecond
-	maxCompleteBackoff = 3 * time.Second
+	blockReportBackoff    = 50 * time.Millisecond
+	maxBlockReportBackoff = 3 * time.Second
 )
 
 // Writer writes a file block by block, like DFSOutputStream in HDFS. Its methods are safe for
@@ -47,6 +45,8 @@ type Writer struct {
 	// pipeline to it and clears this field.
 	partial *dfs.LocatedBlock
 	format  fileFormat
+	// recentFailures has the DataNodes that new blocks should avoid.
+	recentFailures recentFailures
 	// idleRecovery is closed when the latest background recovery of block has ended; nil if none.
 	idleRecovery chan struct{}
 }
@@ -224,6 +224,7 @@ func (w *Writer) recordFinishedBlock() {
 	w.blockOffset += w.block.length()
 	b := w.block.ref.Block
 	b.Length = w.block.length()
+	w.recentFailures.add(slices.Concat(w.block.excluded, w.block.failed.nodes)...)
 	w.last, w.block = &b, nil
 }
 
@@ -294,7 +295,7 @@ func (w *Writer) completeFile() error {
 	if w.last != nil {
 		req.Last = hdfsconv.ExtendedBlockToProto(w.blockPoolID(), *w.last)
 	}
-	delays := backoff.New(completeBackoff, maxCompleteBackoff)
+	delays := backoff.New(blockReportBackoff, maxBlockReportBackoff)
 	for try := 0; ; try++ {
 		done, err := w.c.callRPCReturningBool(w.ctx, "complete", req)
 		if err != nil || done {
@@ -324,7 +325,7 @@ func (w *Writer) blockPoolID() string {
 // DataNode excluded too.
 func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 	var last error
-	for range w.c.cfg.Write.Retries + 1 {
+	for failures := 0; failures <= w.c.cfg.Write.Retries; {
 		b, err := w.allocateBlockWithoutPipeline(exclude.nodes)
 		if err != nil {
 			return err
@@ -339,8 +340,11 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 		if w.ctx.Err() != nil {
 			return err
 		}
-		if err := w.abandonBlock(b); err != nil {
+		if err := w.abandonBlock(b.ref); err != nil {
 			return err
+		}
+		if !isBypassError(last) { // leaving a DataNode early must not use up the attempts
+			failures++
 		}
 		exclude.addFailure(b.nodes, bad, last)
 	}
@@ -350,11 +354,11 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 // allocateBlockWithoutPipeline allocates a block and returns its writer, without opening a
 // pipeline.
 func (w *Writer) allocateBlockWithoutPipeline(exclude []*dfs.DataNodeInfo) (*blockWriter, error) {
-	located, err := w.addBlock(exclude)
+	located, err := w.addBlockAvoidingFailures(exclude, w.replication)
 	if err != nil {
 		return nil, err
 	}
-	b := &blockWriter{settings: &w.writeSettings, nodes: located.Locs, stage: datatransfer.StageSetupCreate}
+	b := &blockWriter{settings: &w.writeSettings, nodes: located.Locs, stage: datatransfer.StageSetupCreate, excluded: slices.Clone(exclude)}
 	b.ref = blockRefWithToken(located)
 	w.latestBlock = b
 	return b, nil
@@ -368,8 +372,8 @@ func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error
 	if w.last != nil {
 		req.Previous = hdfsconv.ExtendedBlockToProto(w.blockPoolID(), *w.last)
 	}
-	delays := backoff.New(addBlockBackoff, time.Minute)
-	for try := 1; ; try++ {
+	delays := backoff.New(blockReportBackoff, maxBlockReportBackoff)
+	for try := 0; ; try++ {
 		var resp hdfspb.BlockResponse
 		err := w.c.names.callClientProtocol(w.ctx, "addBlock", req, &resp)
 		if err == nil {
@@ -379,7 +383,7 @@ func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error
 			}
 			return &located, nil
 		}
-		if !dfs.Is(err, dfs.NotReplicatedYet) || try == maxAddBlockAttempts {
+		if !dfs.Is(err, dfs.NotReplicatedYet) || try >= w.c.cfg.Write.CloseRetries {
 			return nil, err
 		}
 		if err := backoff.Sleep(w.ctx, delays.NextBackOff()); err != nil {
@@ -388,9 +392,9 @@ func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error
 	}
 }
 
-func (w *Writer) abandonBlock(b *blockWriter) error {
+func (w *Writer) abandonBlock(ref datatransfer.BlockRef) error {
 	req := &hdfspb.AbandonBlockRequest{
-		B:      hdfsconv.ExtendedBlockToProto(b.ref.PoolID, b.ref.Block),
+		B:      hdfsconv.ExtendedBlockToProto(ref.PoolID, ref.Block),
 		Src:    &w.path,
 		Holder: &w.c.holder,
 		FileId: new(uint64(w.file)),
@@ -408,7 +412,7 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 	// Add DataNodes for any missing replicas, if possible. The NameNode re-replicates only complete
 	// blocks, so a block that is often appended to would otherwise stay under-replicated.
 	for b.wantsReplacementDatanode() {
-		if b.addReplacementDatanode() != nil {
+		if b.addReplacementDatanode(true) != nil {
 			break
 		}
 	}

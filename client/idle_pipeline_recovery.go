@@ -18,8 +18,7 @@ import (
 // markDataVisibleLocked records that the file was flushed or opened for append, and starts the
 // checks of its pipeline.
 func (w *Writer) markDataVisibleLocked() {
-	if !w.flushedOrAppended {
-		w.flushedOrAppended = true
+	if !w.flushedOrAppended.Swap(true) {
 		go w.monitorPipeline()
 	}
 }
@@ -49,12 +48,12 @@ func (w *Writer) monitorPipeline() {
 		}
 		delay = min(2*delay, 10*interval)
 		// A write waits for the recovery but not for the probe, so a silent DataNode cannot delay it.
-		isSilent := w.c.probeNodes(w.ctx, listNodeIDs(nodes...))
-		if !slices.Contains(isSilent, false) {
+		states := w.c.probeNodes(w.ctx, nodes)
+		if !slices.ContainsFunc(states, func(s nodeState) bool { return s != nodeSilent }) {
 			continue
 		}
 		if b, done := w.claimBlockWriter(failed); b != nil {
-			err := b.recoverIdlePipeline(slices.Index(isSilent, true))
+			err := b.recoverIdlePipeline(slices.Index(states, nodeSilent))
 			close(done)
 			if dfs.Is(err, dfs.Canceled) {
 				return
@@ -100,7 +99,7 @@ func (b *blockWriter) recoverIdlePipeline(silentIndex int) error {
 	trial := *b
 	trial.pipe, trial.acked = nil, b.pipe.acked
 	trial.minNodes = min(len(b.nodes), max(2, b.settings.replication))
-	trial.failed.nodes = slices.Clone(b.failed.nodes)
+	trial.failed = b.failed.clone()
 	bad, err := trial.trySetupPipeline(silentIndex, nil)
 	for try := 0; bad >= 0 && try < maxPipelineRecoveries; try++ {
 		bad, err = trial.trySetupPipeline(bad, err)

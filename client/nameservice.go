@@ -92,7 +92,8 @@ func (n *nameService) callWithFailover(ctx context.Context, protocol, method str
 	target := hadooprpc.Target{Protocol: protocol, Version: 1, Method: method}
 	id := n.newCallID()
 	tries := retryState{cfg: n.cfg}
-	standbyAddr := "" // address of a NameNode that responded as a standby, if any
+	standbyAddr := ""     // address of a NameNode that responded as a standby, if any
+	mayBeDelayed := false // a NameNode is running, or may be, but cannot serve yet
 	for try := int32(0); ; try++ {
 		conn, at, err := n.getOrDialNameNode(ctx)
 		if err == nil {
@@ -113,7 +114,8 @@ func (n *nameService) callWithFailover(ctx context.Context, protocol, method str
 				Msg: "no NameNode is active: " + standbyAddr + " is a standby. " + err.Error()}
 		}
 		action := chooseRetryAction(err)
-		if action == actionFail || n.cfg.FailFast && !n.served.Load() && int(try) >= len(n.cfg.NameNodes)-1 {
+		mayBeDelayed = mayBeDelayed || isTimeout(err) || standbyAddr != "" && len(n.cfg.NameNodes) > 1
+		if action == actionFail || n.cfg.FailFast && !n.served.Load() && !mayBeDelayed && int(try) >= len(n.cfg.NameNodes)-1 {
 			return err
 		}
 		if action == actionFailover {

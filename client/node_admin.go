@@ -191,12 +191,12 @@ func reconfigurationProtocol(isNameNode bool) string {
 }
 
 // fetchReplicaVisibleLength asks a DataNode for the visible length of its replica.
-func (c *Client) fetchReplicaVisibleLength(ctx context.Context, node *dfs.DataNodeInfo, b *dfs.LocatedBlock) (int64, error) {
-	w := c.startWatchdog(ctx, 1, listNodeIDs(append([]dfs.ReplicaLoc{{Node: node}}, b.Locs...)...)...)
+func (c *Client) fetchReplicaVisibleLength(ctx context.Context, loc dfs.ReplicaLoc, b *dfs.LocatedBlock) (int64, error) {
+	w := c.startReadWatchdog(ctx, true, loc)
 	defer w.stop()
 	var resp hdfspb.GetReplicaVisibleLengthResponse
 	err := c.newNodeForID(
-		node.DataNodeID,
+		loc.Node.DataNodeID,
 		b.Token,
 	).callClientDatanodeProtocol(
 		w.ctx,

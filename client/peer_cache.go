@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net"
 	"strconv"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/datatransfer"
@@ -29,11 +31,11 @@ func (p *peerCache) dataTransferAddress(n *dfs.DataNodeID) string {
 }
 
 // dial opens a new connection to a DataNode. If the handshake function is not nil, it is run to
-// secure the connection.
+// secure the connection. As in Hadoop's client, the socket timeout limits both.
 func (p *peerCache) dial(ctx context.Context, n *dfs.DataNodeID, handshake func(net.Conn) (net.Conn, error)) (*datatransfer.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.cfg.DialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(p.cfg.DialTimeout, p.cfg.Read.Timeout))
 	defer cancel()
-	nc, err := p.cfg.Dial(ctx, p.dataTransferAddress(n))
+	nc, err := p.dialUntilDone(ctx, p.dataTransferAddress(n))
 	if err != nil {
 		return nil, err
 	}
@@ -50,6 +52,25 @@ func (p *peerCache) dial(ctx context.Context, n *dfs.DataNodeID, handshake func(
 		return nil, err
 	}
 	return datatransfer.NewConn(secured), nil
+}
+
+// dialUntilDone repeats the attempts that run out of time, until ctx is done. A single attempt would
+// miss the end of an outage, because TCP doubles the interval between its retransmissions.
+func (p *peerCache) dialUntilDone(ctx context.Context, addr string) (net.Conn, error) {
+	for {
+		began := time.Now()
+		attempt, cancel := context.WithTimeout(ctx, p.cfg.DialTimeout)
+		nc, err := p.cfg.Dial(attempt, addr)
+		cancel()
+		if !isTimeout(err) || ctx.Err() != nil || time.Since(began) < p.cfg.DialTimeout/2 {
+			return nc, err
+		}
+	}
+}
+
+func isTimeout(err error) bool {
+	netErr, ok := errors.AsType[net.Error](err)
+	return ok && netErr.Timeout()
 }
 
 // takeIdleConn returns a cached connection to a DataNode, or nil.

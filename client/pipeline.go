@@ -118,7 +118,8 @@ func (p *pipeline) readAcks(timeout time.Duration) {
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}
-			p.markFailed(fmt.Errorf("client: no acknowledgement from the DataNode: %w", err), -1)
+			bad, err := p.watchdog.blame(-1, fmt.Errorf("client: no acknowledgement from the DataNode: %w", err))
+			p.markFailed(err, bad)
 			return
 		}
 		p.watchdog.responses.Add(1)

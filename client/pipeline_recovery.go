@@ -59,7 +59,7 @@ func (b *blockWriter) recoverPipeline(cause error, next *packet) error {
 		unacked = append(unacked, next)
 	}
 	if acked > b.acked {
-		b.acked, b.recoveries = acked, 0
+		b.acked, b.recoveries, b.delay = acked, 0, 0
 	}
 	if err := b.settings.ctx.Err(); err != nil {
 		returnPacketsToPool(unacked)
@@ -86,7 +86,9 @@ func returnPacketsToPool(packets []*packet) {
 // packets.
 func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, packets []*packet) error {
 	for {
-		b.recoveries++
+		if !isSilentNodeError(cause) { // the socket timeout limits those; see shouldKeepWaiting
+			b.recoveries++
+		}
 		if b.recoveries > maxPipelineRecoveries {
 			returnPacketsToPool(packets)
 			return &dfs.Error{
@@ -124,7 +126,7 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 		packets = b.pipe.close()
 		badNodeIndex = max(b.pipe.bad, 0)
 		if b.pipe.acked > b.acked {
-			b.acked, b.recoveries = b.pipe.acked, 0
+			b.acked, b.recoveries, b.delay = b.pipe.acked, 0, 0
 		}
 		b.pipe = nil
 	}
@@ -229,10 +231,22 @@ func (b *blockWriter) chooseBlockConstructionStage(cause error) datatransfer.Sta
 }
 
 // removeFailedDatanode drops a DataNode from the pipeline, and replaces it if the policy says so.
+// If that fails and the DataNode may only be late, it leaves the pipeline unchanged.
 func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error {
 	if badNodeIndex < 0 {
 		return nil
 	}
+	nodes, failed, mayBeLate := b.nodes, b.failed.clone(), b.shouldKeepWaiting(cause)
+	err := b.replaceDatanode(badNodeIndex, cause)
+	if err != nil && mayBeLate && b.settings.ctx.Err() == nil {
+		b.nodes, b.failed = nodes, failed
+		return nil
+	}
+	return err
+}
+
+// replaceDatanode does the work of removeFailedDatanode. It fails if too few DataNodes remain.
+func (b *blockWriter) replaceDatanode(badNodeIndex int, cause error) error {
 	b.nodes = slices.Clone(b.nodes)
 	if acquitted := b.failed.addFailure(b.nodes, badNodeIndex, cause); acquitted != nil {
 		b.nodes[badNodeIndex-1] = *acquitted
@@ -250,11 +264,11 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 	if !b.wantsReplacementDatanode() {
 		return nil
 	}
-	err := b.addReplacementDatanode()
+	isOptional := b.settings.c.cfg.Write.BestEffort || !b.needsReplacementDatanode()
+	err := b.addReplacementDatanode(isOptional)
 	if b.settings.ctx.Err() != nil {
 		return cmp.Or(err, b.settings.ctx.Err())
 	}
-	isOptional := b.settings.c.cfg.Write.BestEffort || !b.needsReplacementDatanode()
 	if isOptional {
 		return nil
 	}
@@ -279,24 +293,27 @@ func (b *blockWriter) isPartlySent() bool {
 // pipeline. It returns false if none or all of the block's data has been sent; the NameNode then
 // restores the replication later.
 func (b *blockWriter) needsReplacementDatanode() bool {
-	if !b.isPartlySent() {
-		return false
-	}
-	switch b.settings.c.cfg.Write.Replace {
+	return b.isPartlySent() && b.settings.requiresMoreNodesThan(len(b.nodes))
+}
+
+// requiresMoreNodesThan reports whether the ReplacePolicy forbids going on with count DataNodes.
+func (s *writeSettings) requiresMoreNodesThan(count int) bool {
+	switch s.c.cfg.Write.Replace {
 	case ReplaceAlways:
-		return len(b.nodes) < b.settings.replication
+		return count < s.replication
 	case ReplaceNever:
 		return false
 	}
-	return b.settings.replication >= 3 && (len(b.nodes) <= b.settings.replication/2 || b.settings.flushedOrAppended && len(b.nodes) < b.settings.replication)
+	return s.replication >= 3 && (count <= s.replication/2 || s.flushedOrAppended.Load() && count < s.replication)
 }
 
 // addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. It tries
 // until a copy succeeds, or no source or no target is left. Each attempt uses another source.
+// isOptional means that the write can go on without a replacement.
 //
 // A failed copy rarely shows which end is at fault, so its target is excluded only during this
 // call. The next pipeline recovery may need it, after dropping the source.
-func (b *blockWriter) addReplacementDatanode() (err error) {
+func (b *blockWriter) addReplacementDatanode(isOptional bool) (err error) {
 	var sources []*dfs.ReplicaLoc
 	for i := range b.nodes {
 		sources = append(sources, &b.nodes[i])
@@ -304,17 +321,21 @@ func (b *blockWriter) addReplacementDatanode() (err error) {
 	var failedTargets []*dfs.DataNodeInfo
 	brokenLinks := map[*dfs.ReplicaLoc]int{}
 	for attempt := 0; len(sources) > 0 && b.settings.ctx.Err() == nil; attempt++ {
-		target, position, token, fetchErr := b.fetchAdditionalDatanode(failedTargets)
+		target, position, token, fetchErr := b.fetchAdditionalDatanode(b.settings.ctx, failedTargets)
 		if fetchErr != nil {
 			return fetchErr
 		}
 		from := (max(position-1, 0) + attempt) % len(sources)
 		source := sources[from]
-		err = b.transferReplica(source, &target, token)
+		err = b.transferReplica(replicaTransfer{
+			source: *source, target: target, token: token,
+			isOptional: isOptional, hasOtherSource: len(sources) > 1, failedTargets: failedTargets,
+		})
 		switch {
 		case err == nil:
 			b.nodes = slices.Insert(b.nodes, position, target)
 			return nil
+		case !isBypassError(err) && b.shouldKeepWaiting(err): // try again with the same DataNodes
 		case isBrokenLinkError(err) && b.failed.hasAccused(*source):
 			*source = *b.failed.addBrokenLink(*source, target)
 		case isUnreachableSourceError(err) || isBrokenLinkError(err) && brokenLinks[source] > 0:
@@ -344,7 +365,9 @@ func isUnreachableSourceError(err error) bool {
 
 // fetchAdditionalDatanode asks the NameNode for a DataNode that is neither failed nor excluded. It
 // also returns the DataNode's position in the pipeline, and a block token for the copy.
-func (b *blockWriter) fetchAdditionalDatanode(excluded []*dfs.DataNodeInfo) (_ dfs.ReplicaLoc, position int, _ *dfs.Token, _ error) {
+func (b *blockWriter) fetchAdditionalDatanode(
+	ctx context.Context, excluded []*dfs.DataNodeInfo,
+) (_ dfs.ReplicaLoc, position int, _ *dfs.Token, _ error) {
 	existing := make([]*dfs.DataNodeInfo, len(b.nodes))
 	storages := make([]string, len(b.nodes))
 	for i, n := range b.nodes {
@@ -363,7 +386,7 @@ func (b *blockWriter) fetchAdditionalDatanode(excluded []*dfs.DataNodeInfo) (_ d
 		FileId:               new(uint64(b.settings.file)),
 	}
 	var resp hdfspb.BlockResponse
-	if err := b.settings.c.names.callClientProtocol(b.settings.ctx, "getAdditionalDatanode", req, &resp); err != nil {
+	if err := b.settings.c.names.callClientProtocol(ctx, "getAdditionalDatanode", req, &resp); err != nil {
 		return dfs.ReplicaLoc{}, 0, nil, err
 	}
 	located := hdfsconv.LocatedBlockFromProto(resp.Block)
@@ -376,14 +399,22 @@ func (b *blockWriter) fetchAdditionalDatanode(excluded []*dfs.DataNodeInfo) (_ d
 		Msg: "Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try."}
 }
 
-// transferReplica asks the DataNode src to copy its replica to the DataNode target. The request is
-// authorized by the block token copyToken.
-func (b *blockWriter) transferReplica(src, target *dfs.ReplicaLoc, copyToken *dfs.Token) error {
-	ref := b.ref
-	ref.Token, ref.Length = copyToken, b.acked
-	w := b.settings.c.startWatchdog(b.settings.ctx, 2, listNodeIDs(*src, *target)...)
+// replicaTransfer is one attempt to copy a replica to a replacement DataNode.
+type replicaTransfer struct {
+	source, target dfs.ReplicaLoc
+	token          *dfs.Token // authorizes the copy
+	// The remaining fields describe the alternatives to this attempt.
+	isOptional, hasOtherSource bool
+	failedTargets              []*dfs.DataNodeInfo
+}
+
+// transferReplica asks the source to copy its replica to the target.
+func (b *blockWriter) transferReplica(t replicaTransfer) error {
+	ref, target := b.ref, t.target
+	ref.Token, ref.Length = t.token, b.acked
+	w := b.startTransferWatchdog(t)
 	defer w.stop()
-	conn, err := b.settings.c.dialDatanode(w.ctx, &src.Node.DataNodeID, copyToken)
+	conn, err := b.settings.c.dialDatanode(w.ctx, &t.source.Node.DataNodeID, t.token)
 	if err != nil {
 		return w.explain(dialSourceError{err})
 	}

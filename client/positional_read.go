@@ -54,7 +54,7 @@ func (f *File) readRangeWithinBlock(p []byte, off int64) error {
 }
 
 func (f *File) readReplica(p []byte, off int64, b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
-	s, err := f.openReplicaStream(f.ctx, &loc.Node.DataNodeID, f.newReadBlockRequest(b, off, int64(len(p))))
+	s, err := f.openReplicaStream(f.ctx, *loc, f.newReadBlockRequest(b, off, int64(len(p))))
 	if err != nil {
 		return err
 	}
@@ -80,11 +80,13 @@ type hedgedResult struct {
 // readHedged reads a range of one block with hedged reads. When all replicas have failed, it
 // refreshes the block locations and retries, up to Read.Attempts times.
 func (f *File) readHedged(p []byte, off int64) error {
+	began := time.Now()
 	for round := 0; ; round++ {
 		b, err := f.locateBlockAtOffset(f.ctx, off)
 		if err != nil {
 			return err
 		}
+		roundBegan := time.Now()
 		err = f.readFromFastestReplica(p, off, b)
 		if err == nil {
 			return nil
@@ -92,7 +94,7 @@ func (f *File) readHedged(p []byte, off int64) error {
 		if f.ctx.Err() != nil {
 			return &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Canceled, Err: f.ctx.Err()}
 		}
-		if round >= f.c.cfg.Read.Attempts {
+		if round >= f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, err) {
 			return f.missingBlockError(b, err)
 		}
 		f.clearFailedDatanodes()

@@ -49,6 +49,7 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 		if err != nil {
 			return err
 		}
+		roundBegan := time.Now()
 		for locs := f.untriedReplicas(b, nil); len(locs) > 0; locs = locs[1:] {
 			err := read(b, &locs[0])
 			if err == nil {
@@ -67,7 +68,7 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 				_ = f.c.Admin().ReportBadBlocks(f.ctx, b, locs[:1])
 			}
 		}
-		if round >= f.c.cfg.Read.Attempts && !f.c.shouldAwaitSilentNode(last, began) {
+		if round >= f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, last) {
 			return f.missingBlockError(b, last)
 		}
 		f.clearFailedDatanodes()
@@ -82,10 +83,14 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 	}
 }
 
-// shouldAwaitSilentNode reports whether a read that began at the given time should go on retrying
-// after err. A watchdog must not make a read give up sooner than its timeouts would.
-func (c *Client) shouldAwaitSilentNode(err error, began time.Time) bool {
-	return isSilentNodeError(err) && time.Since(began) < time.Duration(c.cfg.Read.Attempts+1)*c.cfg.Read.Timeout
+// shouldOutlastDelay reports whether a read that has used up its attempts should go on. The read
+// and its last round over the DataNodes began at the given times, and err is the last failure.
+//
+// A slow round has met a timeout, either a watchdog's or that of a DataNode which reads from its
+// peers. Early timeouts must not make a read give up sooner than the socket timeouts would.
+func (c *Client) shouldOutlastDelay(began, roundBegan time.Time, err error) bool {
+	return time.Since(roundBegan) >= watchdogInterval && !dfs.Is(err, dfs.Corrupt) && !dfs.Is(err, dfs.Canceled) &&
+		time.Since(began)/time.Duration(c.cfg.Read.Attempts+1) < c.cfg.Read.Timeout
 }
 
 func (f *File) missingBlockError(b *dfs.LocatedBlock, lastErr error) error {

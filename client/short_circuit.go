@@ -26,16 +26,17 @@ func (f *File) ShortCircuitBytes() int64 { return f.shortCircuitBytes.Load() }
 
 // openReplicaStream starts reading a range of a replica, with a short-circuit read if possible.
 func (f *File) openReplicaStream(
-	ctx context.Context, node *dfs.DataNodeID, q *datatransfer.ReadRequest,
+	ctx context.Context, loc dfs.ReplicaLoc, q *datatransfer.ReadRequest,
 ) (replicaStream, error) {
+	src := readSource{ReplicaLoc: loc, isRetried: !f.needsAllReplicas}
 	if f.c.cfg.ShortCircuit.Read && !f.isHedged {
-		if replica := f.c.acquireLocalReplica(ctx, node, q.Block); replica != nil {
-			s := &localStream{f: f, ctx: ctx, node: node, rest: *q, replica: replica}
+		if replica := f.c.acquireLocalReplica(ctx, &loc.Node.DataNodeID, q.Block); replica != nil {
+			s := &localStream{f: f, ctx: ctx, src: src, rest: *q, replica: replica}
 			s.buf = localReadBuffers.Get().(*[]byte)
 			return s, nil
 		}
 	}
-	s, err := f.c.openBlockReadStream(ctx, node, q)
+	s, err := f.c.openBlockReadStream(ctx, src, q)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +48,7 @@ func (f *File) openReplicaStream(
 type localStream struct {
 	f        *File
 	ctx      context.Context
-	node     *dfs.DataNodeID
+	src      readSource
 	rest     datatransfer.ReadRequest // the range that has not been returned yet
 	replica  *cachedReplica
 	buf      *[]byte
@@ -67,7 +68,7 @@ func (s *localStream) nextPacket() ([]byte, error) {
 	data, err := s.replica.ReadRange(s.buf, s.rest.Offset, n)
 	if err != nil {
 		s.f.c.localReplicas.evict(s.replica)
-		if s.fallback, err = s.f.c.openBlockReadStream(s.ctx, s.node, &s.rest); err != nil {
+		if s.fallback, err = s.f.c.openBlockReadStream(s.ctx, s.src, &s.rest); err != nil {
 			return nil, treatEOFAsUnexpected(err)
 		}
 		return s.fallback.nextPacket()
@@ -126,10 +127,10 @@ func (c *Client) acquireLocalReplica(
 
 // openDomainSocketStream starts READ_BLOCK on the DataNode's domain socket, or returns nil.
 func (c *Client) openDomainSocketStream(
-	ctx context.Context, node *dfs.DataNodeID, q *datatransfer.ReadRequest,
+	ctx context.Context, src readSource, q *datatransfer.ReadRequest,
 ) (s *blockStream) {
-	c.tryDomainSocket(ctx, node, q.Op(), func(conn *datatransfer.Conn, path string) (err error) {
-		s, err = c.startBlockReadOnConn(ctx, conn, node, path, q)
+	c.tryDomainSocket(ctx, &src.Node.DataNodeID, q.Op(), func(conn *datatransfer.Conn, path string) (err error) {
+		s, err = c.startBlockReadOnConn(ctx, conn, src, path, q)
 		if _, isResponse := errors.AsType[*dfs.Error](err); isResponse {
 			return nil // the socket works
 		}

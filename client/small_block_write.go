@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"sync"
 	"time"
 
@@ -84,7 +83,7 @@ func (w *Writer) writeBufferedDataAsBlock() error {
 	if w.ctx.Err() != nil {
 		return err
 	}
-	if aerr := w.abandonBlock(b); aerr != nil {
+	if aerr := w.abandonBlock(b.ref); aerr != nil {
 		return errors.Join(err, aerr)
 	}
 	var exclude failedNodes
@@ -109,8 +108,7 @@ func (b *blockWriter) sendBlockInOneMessage(data []byte) (badNodeIndex int, err 
 	peers := &b.settings.c.peers
 	for conn := peers.takeIdleConn(first); conn != nil; conn = peers.takeIdleConn(first) {
 		badNodeIndex, err = b.sendWholeBlockOnConn(w.ctx, conn, q, data)
-		netErr := net.Error(nil)
-		if err == nil || w.ctx.Err() != nil || badNodeIndex >= 0 || errors.As(err, &netErr) && netErr.Timeout() {
+		if err == nil || w.ctx.Err() != nil || badNodeIndex >= 0 || isTimeout(err) {
 			return badNodeIndex, err
 		}
 		// The cached connection might have been closed while idle, so retry on a new one. If the

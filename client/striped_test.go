@@ -177,16 +177,17 @@ func TestStripedWriteToleratesDatanodeFailures(t *testing.T) {
 	}
 }
 
-// After a DataNode fails, later block groups exclude it, even if that leaves too few DataNodes to
-// store every parity block.
+// After a DataNode has failed twice, later block groups exclude it, even if that leaves too few
+// DataNodes to store every parity block.
 func TestStripedWriteWithTooFewDatanodes(t *testing.T) {
 	runStripedTest(t, "rs", 3, 2, func(t *testing.T, c *fakeCluster, cl *Client) {
 		c.down[1] = true
 		data := randomBytes(2*5*3*testCell + 10)
 		writeFile(t, cl, data)
 		require.Equal(t, []int{0, -1, 2, 3, 4}, c.locations[c.blocks[0].ID])
+		require.Equal(t, []int{0, -1, 2, 3, 4}, c.locations[c.blocks[1].ID])
 		require.Equal(t, []int{0, 2, 3, 4}, c.locations[c.blocks[2].ID])
-		require.Equal(t, 1, c.calls["updatePipeline"])
+		require.Equal(t, 2, c.calls["updatePipeline"])
 		c.requireInternalBlocksMatchData(data)
 	})
 }

@@ -3,7 +3,6 @@ package client
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"redoubt/dfs"
 )
@@ -15,10 +14,6 @@ import (
 // Hadoop's client silently ignores hflush and hsync on such files.
 var ErrStripedFlush = errors.New("client: a striped file can't be flushed")
 
-// failedNodeExclusionTime is how long a failed DataNode is excluded from new block groups. It is
-// roughly the time that the NameNode needs to notice the failure.
-const failedNodeExclusionTime = 10 * time.Minute
-
 // stripeWriter is the part of a Writer that writes a striped file. The caller fills one batch while
 // a goroutine sends the previous one.
 type stripeWriter struct {
@@ -29,12 +24,10 @@ type stripeWriter struct {
 	filling       *stripeBatch // stripes being filled by Write; nil between batches
 	// sent delivers the result of the goroutine that is sending stripes to the DataNodes, and is
 	// nil if none is running. While that goroutine runs, only it may use the fields below,
-	// Writer.last and Writer.latestBlock.
+	// Writer.last, Writer.latestBlock and Writer.recentFailures.
 	sent chan error
 
-	group    *blockGroupWriter // writer of the current block group; nil between groups
-	excluded []*dfs.DataNodeInfo
-	failedAt time.Time // when a failed DataNode was last added to the exclude list
+	group *blockGroupWriter // writer of the current block group; nil between groups
 }
 
 // newStripeWriter returns a stripeWriter, nil for a replicated file, or an error if the client
@@ -111,24 +104,14 @@ func (s *stripeWriter) writeToBlockGroup(b *stripeBatch, endGroup bool) error {
 	if err := g.encodeAndWriteStripes(b, endGroup); err != nil || !endGroup {
 		return err
 	}
-	if len(g.failed) > 0 {
-		s.excluded, s.failedAt = append(s.excluded, g.failed...), time.Now()
-	}
+	s.w.recentFailures.add(g.failed...)
 	s.w.last, s.group = &g.block, nil
 	return nil
 }
 
-// allocateBlockGroup allocates a block group, excluding recently failed DataNodes. If that fails,
-// it retries without the exclusions, because those DataNodes could have recovered.
+// allocateBlockGroup allocates the next block group.
 func (s *stripeWriter) allocateBlockGroup() error {
-	if time.Since(s.failedAt) > failedNodeExclusionTime {
-		s.excluded = nil
-	}
-	located, err := s.w.addBlock(s.excluded)
-	if err != nil && s.excluded != nil {
-		s.excluded = nil
-		located, err = s.w.addBlock(nil)
-	}
+	located, err := s.w.addBlockAvoidingFailures(nil, s.ec.TotalUnits())
 	if err != nil {
 		return err
 	}

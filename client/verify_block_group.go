@@ -18,7 +18,7 @@ func (a Admin) VerifyBlockGroup(ctx context.Context, path string, policy *dfs.EC
 	if ec == nil {
 		return cmp.Or(err, unsupportedFileError("verified", path, "it is not erasure-coded"))
 	}
-	r := blockGroupReader{f: &File{c: a.c, path: path, ec: ec}, ctx: ctx, group: group}
+	r := blockGroupReader{f: &File{c: a.c, path: path, ec: ec, needsAllReplicas: true}, ctx: ctx, group: group}
 	defer r.close()
 	locations := r.chooseInternalBlockLocations()
 	if len(r.missingBlockIndices(locations)) > 0 {

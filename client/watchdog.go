@@ -10,20 +10,47 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/wire/hdfspb"
 )
 
-// The socket timeouts are long, because a busy DataNode may take a minute to respond. A DataNode
-// that is paused or drops packets is detected much sooner: if an operation makes no progress for
-// watchdogInterval, its DataNodes must respond to a trivial RPC within watchdogTimeout.
+// The socket timeouts are long, because a busy DataNode may take a minute to respond. A silent
+// DataNode is detected much sooner: if an operation makes no progress for watchdogInterval, its
+// DataNodes must respond to a trivial RPC within watchdogTimeout. The response names the volumes
+// that are blocked, and a DataNode also counts as silent once the operation's volume has been
+// blocked for minSilence.
 const (
 	watchdogInterval = 3 * time.Second
 	watchdogTimeout  = 7 * time.Second
+	minSilence       = 3 * watchdogInterval
 )
 
-// silentNodeError is the error of an operation that a watchdog has canceled.
+// nodeState is what a probe has found out about a DataNode and one of its volumes.
+type nodeState uint8
+
+const (
+	nodeResponsive nodeState = iota
+	// nodeDoubtful means that the DataNode refuses the probe, or that the volume has only just
+	// blocked. It is neither blamed nor relied on.
+	nodeDoubtful
+	nodeSilent
+)
+
+func countResponsive(states []nodeState) (n int) {
+	for _, s := range states {
+		if s == nodeResponsive {
+			n++
+		}
+	}
+	return n
+}
+
+// silentNodeError is the error of an operation that ended while it waited for a silent DataNode.
 type silentNodeError struct {
-	index int // in the watchdog's list
-	addr  string
+	index  int // in the watchdog's list
+	addr   string
+	waited time.Duration // since the operation's last progress
+	// isBypass is set if the watchdog has canceled the operation in favor of a substitute.
+	isBypass bool
 }
 
 func (e *silentNodeError) Error() string {
@@ -31,6 +58,11 @@ func (e *silentNodeError) Error() string {
 }
 
 func isSilentNodeError(err error) bool { return errors.As(err, new(*silentNodeError)) }
+
+func isBypassError(err error) bool {
+	silent, ok := errors.AsType[*silentNodeError](err)
+	return ok && silent.isBypass
+}
 
 // brokenLinkError is the error of an operation that hung although all its DataNodes responded to
 // the client. The fault is then probably between two of them, and either may be the cause.
@@ -40,29 +72,48 @@ func (e brokenLinkError) Unwrap() error { return e.error }
 
 func isBrokenLinkError(err error) bool { return errors.As(err, new(brokenLinkError)) }
 
+// watchedOp describes an operation to its watchdog.
+type watchedOp struct {
+	locs   []dfs.ReplicaLoc // the DataNodes to probe
+	needed int              // the operation depends on the first needed of locs
+	// canBypass reports whether the operation has a substitute for a silent DataNode, or needs none.
+	// It runs on the watchdog's goroutine. If it returns false, or is nil, the operation waits for
+	// that DataNode until timeout.
+	canBypass func(context.Context, suspicion) bool
+	timeout   time.Duration
+}
+
+// suspicion is what a watchdog knows about an operation that waits for a silent DataNode.
+type suspicion struct {
+	states        []nodeState // by index in watchedOp.locs
+	silent        int         // the index of the silent DataNode
+	hasProgressed bool        // the operation has had a response
+}
+
 // watchdog cancels an operation that is waiting for a silent DataNode. It is safe for concurrent
 // use.
 type watchdog struct {
+	watchedOp
 	ctx    context.Context // the operation must use this context
 	cancel context.CancelCauseFunc
 	c      *Client
-	nodes  []*dfs.DataNodeID
-	needed int // the operation depends on the first needed nodes
 	// requests and responses count the waits that have begun and ended.
 	requests, responses atomic.Int64
 	// stuckWithLiveNodes is set while the operation hangs although its DataNodes respond to probes.
 	stuckWithLiveNodes atomic.Bool
+	// awaited is the silent DataNode that the operation is waiting for, or nil.
+	awaited atomic.Pointer[silentNodeError]
 
-	mu    sync.Mutex
-	timer *time.Timer
-	seen  int64 // responses at the last check
+	mu         sync.Mutex
+	timer      *time.Timer
+	seen       int64     // responses at the last check
+	progressed time.Time // when a check last found that the operation was not stuck
 }
 
-// startWatchdog watches an operation that has just sent its first request, and depends on the first
-// needed nodes. If there are several nodes, one must respond before another is blamed, because
-// otherwise the fault is probably the client's. The caller must call stop.
-func (c *Client) startWatchdog(ctx context.Context, needed int, nodes ...*dfs.DataNodeID) *watchdog {
-	w := &watchdog{c: c, nodes: nodes, needed: needed}
+// startWatchdog watches an operation that has just sent its first request. The caller must call
+// stop.
+func (c *Client) startWatchdog(ctx context.Context, op watchedOp) *watchdog {
+	w := &watchdog{watchedOp: op, c: c, progressed: time.Now()}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	w.requests.Store(1)
 	w.mu.Lock()
@@ -71,13 +122,15 @@ func (c *Client) startWatchdog(ctx context.Context, needed int, nodes ...*dfs.Da
 	return w
 }
 
-// listNodeIDs returns the DataNodes of the locations.
-func listNodeIDs(locs ...dfs.ReplicaLoc) []*dfs.DataNodeID {
-	ids := make([]*dfs.DataNodeID, len(locs))
-	for i := range locs {
-		ids[i] = &locs[i].Node.DataNodeID
+// startReadWatchdog watches a read that depends on all the given DataNodes. If isRetried is set, it
+// leaves a silent one at once. That gives up nothing, because the caller comes back to it unless
+// another has the data; see shouldOutlastDelay.
+func (c *Client) startReadWatchdog(ctx context.Context, isRetried bool, locs ...dfs.ReplicaLoc) *watchdog {
+	op := watchedOp{locs: locs, needed: len(locs), timeout: c.cfg.Read.Timeout}
+	if isRetried {
+		op.canBypass = func(context.Context, suspicion) bool { return true }
 	}
-	return ids
+	return c.startWatchdog(ctx, op)
 }
 
 func (w *watchdog) stop() {
@@ -87,22 +140,37 @@ func (w *watchdog) stop() {
 	w.timer.Stop()
 }
 
-// blame returns the index of the silent DataNode and its error if the watchdog has canceled the
-// operation. Otherwise it returns its arguments, with err wrapped if a link may be broken.
+// blame takes the error of the operation and the index of the DataNode that seems to be at fault,
+// or -1. If the operation has ended because of a silent DataNode, it returns that one's index and a
+// *silentNodeError. Otherwise it returns its arguments, with err wrapped if a link may be broken.
 func (w *watchdog) blame(index int, err error) (int, error) {
-	if silent, ok := errors.AsType[*silentNodeError](context.Cause(w.ctx)); ok && err != nil {
+	if err == nil {
+		return index, nil
+	}
+	if silent, ok := errors.AsType[*silentNodeError](context.Cause(w.ctx)); ok {
 		return silent.index, silent
 	}
-	if err != nil && index > 0 && w.stuckWithLiveNodes.Load() {
+	if awaited := w.awaited.Load(); awaited != nil && (index < 0 || index == awaited.index) {
+		silent := *awaited
+		silent.waited = w.timeSinceProgress()
+		return silent.index, &silent
+	}
+	if index > 0 && w.stuckWithLiveNodes.Load() {
 		return index, brokenLinkError{err}
 	}
 	return index, err
 }
 
-// explain is like blame, for an operation with one DataNode.
+// explain is like blame, for an error of the first DataNode.
 func (w *watchdog) explain(err error) error {
 	_, err = w.blame(0, err)
 	return err
+}
+
+func (w *watchdog) timeSinceProgress() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.progressed)
 }
 
 func (w *watchdog) checkProgress() {
@@ -110,15 +178,22 @@ func (w *watchdog) checkProgress() {
 	responses := w.responses.Load()
 	isStuck := responses == w.seen && responses < w.requests.Load()
 	w.seen = responses
+	if !isStuck {
+		w.progressed = time.Now()
+	}
 	w.mu.Unlock()
-	silent := -1
-	if isStuck && w.needed > 0 {
+	var silent *silentNodeError
+	if isStuck {
 		silent = w.findSilentNode()
 	}
-	if silent >= 0 && w.responses.Load() == responses {
-		w.cancel(&silentNodeError{silent, w.c.peers.dataTransferAddress(w.nodes[silent])})
+	if w.responses.Load() != responses {
+		isStuck, silent = false, nil
 	}
-	w.stuckWithLiveNodes.Store(isStuck && silent < 0)
+	w.awaited.Store(silent)
+	w.stuckWithLiveNodes.Store(isStuck && silent == nil)
+	if silent != nil && (silent.isBypass || silent.waited >= w.timeout) {
+		w.cancel(silent)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.ctx.Err() == nil {
@@ -126,48 +201,57 @@ func (w *watchdog) checkProgress() {
 	}
 }
 
-// findSilentNode probes the DataNodes, and returns the index of the one to blame, or -1.
-func (w *watchdog) findSilentNode() int {
-	isSilent := w.c.probeNodes(w.ctx, w.nodes)
-	if len(w.nodes) > 1 && !slices.Contains(isSilent, false) {
-		return -1
+// findSilentNode probes the DataNodes, and returns the first silent one that the operation needs,
+// or nil.
+func (w *watchdog) findSilentNode() *silentNodeError {
+	states := w.c.probeNodes(w.ctx, w.locs)
+	i := slices.Index(states[:w.needed], nodeSilent)
+	if i < 0 {
+		return nil
 	}
-	return slices.Index(isSilent[:w.needed], true)
+	e := &silentNodeError{index: i, addr: w.c.peers.dataTransferAddress(&w.locs[i].Node.DataNodeID)}
+	if w.canBypass != nil && w.timeSinceProgress() >= minSilence {
+		e.isBypass = w.canBypass(w.ctx, suspicion{states: states, silent: i, hasProgressed: w.responses.Load() > 0})
+	}
+	e.waited = w.timeSinceProgress()
+	return e
 }
 
-// probeNodes reports which DataNodes do not respond within watchdogTimeout. Any response counts,
-// even an error.
-func (c *Client) probeNodes(ctx context.Context, nodes []*dfs.DataNodeID) (isSilent []bool) {
-	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
-	defer cancel()
-	isSilent = make([]bool, len(nodes))
+// probeNodes probes the DataNodes of the locations concurrently.
+func (c *Client) probeNodes(ctx context.Context, locs []dfs.ReplicaLoc) []nodeState {
+	states := make([]nodeState, len(locs))
 	var probes sync.WaitGroup
-	for i, id := range nodes {
-		probes.Go(func() {
-			n := c.newNodeForID(*id, nil)
-			_, err := n.LocalInfo(ctx)
-			deadline, _ := ctx.Deadline()
-			isSilent[i] = err != nil && !time.Now().Before(deadline)
-		})
+	for i, loc := range locs {
+		probes.Go(func() { states[i] = c.probeNode(ctx, loc) })
 	}
 	probes.Wait()
-	return isSilent
+	return states
 }
 
-// maxHeartbeatLag is how far a DataNode's last heartbeat may lag behind those of the other
-// DataNodes of a block group before readers avoid it. By default, the NameNode calls it stale after
-// 30 s.
-const maxHeartbeatLag = 25 * time.Second
-
-// listLaggingNodes returns the UUIDs of the locations whose DataNodes have missed heartbeats. The
-// NameNode sorts the replicas of a block, but cannot rank the internal blocks of a block group.
-func listLaggingNodes(locs []dfs.ReplicaLoc) (uuids []string) {
-	var newest int64
-	for _, l := range locs {
-		newest = max(newest, l.Node.LastUpdate)
+// probeNode returns the state of a location. Any response counts, even an error.
+func (c *Client) probeNode(ctx context.Context, loc dfs.ReplicaLoc) nodeState {
+	deadline := time.Now().Add(watchdogTimeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	var resp hdfspb.GetDatanodeInfoResponse
+	err := c.newNodeForID(loc.Node.DataNodeID, nil).callClientDatanodeProtocol(ctx, "getDatanodeInfo", emptyRequest, &resp)
+	i := slices.IndexFunc(resp.BlockedVolumes, func(v *hdfspb.BlockedVolume) bool { return v.GetStorageID() == loc.Storage })
+	switch {
+	case err != nil && !time.Now().Before(deadline):
+		return nodeSilent
+	case i >= 0 && resp.BlockedVolumes[i].GetMillis() >= uint64(minSilence.Milliseconds()):
+		return nodeSilent
+	case i >= 0 || dfs.Is(err, dfs.Unavailable):
+		return nodeDoubtful
 	}
+	return nodeResponsive
+}
+
+// listSuspectNodes returns the UUIDs of the DataNodes of the suspect locations. The NameNode sorts
+// the replicas of a block, but the internal blocks of a block group have no order of preference.
+func listSuspectNodes(locs []dfs.ReplicaLoc) (uuids []string) {
 	for _, l := range locs {
-		if newest-l.Node.LastUpdate > maxHeartbeatLag.Milliseconds() {
+		if l.Suspect {
 			uuids = append(uuids, l.Node.UUID)
 		}
 	}

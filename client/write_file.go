@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
@@ -82,7 +83,10 @@ func (c *Client) tryWriteSmallFile(
 			return false, err
 		}
 		located := hdfsconv.LocatedBlockFromProto(resp.Block)
-		b := &blockWriter{settings: settings, nodes: located.Locs, ref: blockRefWithToken(&located)}
+		b := &blockWriter{
+			settings: settings, nodes: located.Locs, ref: blockRefWithToken(&located), stage: datatransfer.StageSetupCreate,
+			excluded: slices.Clone(exclude.nodes), reservation: &hdfspb.SmallFileRequest{Create: create, Length: req.Length},
+		}
 		bad, err := b.sendBlockInOneMessage(data)
 		if err == nil {
 			req.BlockId = new(uint64(located.ID))
@@ -96,4 +100,23 @@ func (c *Client) tryWriteSmallFile(
 		exclude.addFailure(b.nodes, bad, err)
 	}
 	return false, nil
+}
+
+// fetchSpareForSmallFile asks the NameNode where it would put a small file, if not on b's DataNodes
+// or the excluded ones. The reservation that this makes expires unused.
+func (b *blockWriter) fetchSpareForSmallFile(ctx context.Context, excluded []*dfs.DataNodeInfo) (dfs.ReplicaLoc, error) {
+	for _, loc := range b.nodes {
+		excluded = append(excluded, loc.Node)
+	}
+	req := &hdfspb.SmallFileRequest{
+		Create: b.reservation.Create, Length: b.reservation.Length, ExcludeNodes: hdfsconv.DatanodeInfosToProto(excluded),
+	}
+	var resp hdfspb.ReserveSmallFileResponse
+	if err := b.settings.c.names.callClientProtocol(ctx, "reserveSmallFile", req, &resp); err != nil {
+		return dfs.ReplicaLoc{}, err
+	}
+	if len(resp.Block.GetLocs()) == 0 {
+		return dfs.ReplicaLoc{}, ErrNotAtomic
+	}
+	return hdfsconv.LocatedBlockFromProto(resp.Block).Locs[0], nil
 }

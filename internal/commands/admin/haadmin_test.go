@@ -136,7 +136,7 @@ func TestHAAdminCommandsOnRaftGroup(t *testing.T) {
 	out, _, code = run("-members")
 	require.Zero(t, code)
 	require.Contains(t, out, "WARNING: 1 of 2 voting NameNodes are unreachable: reads and writes fail until a quorum is restored")
-	cl, err := client.Open(client.Config{NameNodes: []string{c.RPCAddrs()[2], c.RPCAddrs()[1]}, User: c.User(), FailFast: true})
+	cl, err := client.Open(client.Config{NameNodes: []string{c.RPCAddrs()[2], c.RPCAddrs()[1]}, User: c.User(), RetryTimeout: 200 * time.Millisecond})
 	require.NoError(t, err)
 	_, err = cl.Stat(t.Context(), "/")
 	require.ErrorContains(t, err, "no NameNode is active: "+c.RPCAddrs()[2]+" is a standby. ")

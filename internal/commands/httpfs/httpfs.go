@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/pflag"
@@ -83,6 +84,8 @@ func serveGateway(ctx context.Context, e *cli.Env, addr string, secure bool, onR
 	}
 	defer healthClient.Close()
 	health := func() (string, error) {
+		ctx, cancel := context.WithTimeout(ctx, healthCheckTimeout)
+		defer cancel()
 		_, err := healthClient.Stat(ctx, "/")
 		return "", err
 	}
@@ -120,6 +123,9 @@ func baseURL(ports *node.WebPorts) string {
 	}
 	return "http://" + ports.Plain.Addr().String()
 }
+
+// healthCheckTimeout is how long /healthz waits for an active NameNode.
+const healthCheckTimeout = 5 * time.Second
 
 // newHealthCheckClient returns the client that probes the NameNode for /healthz. All probes share
 // it, so that unauthenticated requests cannot trigger a Kerberos login each.

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"time"
 
 	"redoubt/client"
 	"redoubt/internal/protocol"
@@ -32,7 +31,7 @@ func (s *Server) newHTTPHandler(cfg *Config) (web.OriginCheck, http.Handler) {
 	console.Register(mux, console.Config{Server: "datanode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil})
 	cfg.Inside.Register(mux, func(c *protocol.Caller, _ string) error { return s.dn.CheckSuperuser(c.User) })
 	hosts := append(web.HostNames(cfg.HTTP, cfg.Web.HTTPS, cfg.Transfer, cfg.RPC), cfg.DataNode.Address.Host)
-	s.webHDFS = newWebHDFSRoutes(cfg, client.Config{NameNodes: cfg.DataNode.NameNodes, Dial: s.newLocalDialer(cfg), RetryTimeout: webHDFSNameNodeTimeout,
+	s.webHDFS = newWebHDFSRoutes(cfg, client.Config{NameNodes: cfg.DataNode.NameNodes, Dial: s.newLocalDialer(cfg),
 		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()}, s.dn.NameNodeClientAddresses)
 	files := webhdfs.New(webhdfs.Config{Options: cfg.WebHDFS, Clients: s.webHDFS.own, Route: s.webHDFS.clientPoolForRPCAddress,
 		Kerberos: cfg.Security != nil, Refusals: web.NewRefusalLog(s.log, cfg.Registry), Log: s.log})
@@ -64,9 +63,6 @@ func (s *Server) newLocalDialer(cfg *Config) func(context.Context, string) (net.
 		return near, nil
 	}
 }
-
-// webHDFSNameNodeTimeout is how long a WebHDFS request waits for an active NameNode.
-const webHDFSNameNodeTimeout = 10 * time.Second
 
 // checkRegistered returns an error until the DataNode has registered with a NameNode.
 func (s *Server) checkRegistered() error {

@@ -1,0 +1,126 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"redoubt/dfs"
+	"redoubt/internal/wire/datatransfer"
+)
+
+// A writer gives up on a silent DataNode early only if it has a substitute or needs none:
+//
+//   - It has a substitute if the NameNode offers a spare DataNode that responds. The spare replaces
+//     the silent one, either in the pipeline or when the NameNode repairs the finished block.
+//   - It needs none if the DataNodes that respond satisfy the ReplacePolicy, and can lose one more.
+//
+// Otherwise it leaves the pipeline as it is and waits for the socket timeout, as Hadoop's client
+// does. A delay that ends sooner then fails no write, and does not take a block's last redundancy.
+
+// startWatchdog watches the DataNodes of the pipeline.
+func (b *blockWriter) startWatchdog() *watchdog {
+	view := b.copyForWatchdog()
+	op := watchedOp{
+		locs: view.nodes, needed: len(b.nodes), canBypass: view.canBypassMember,
+		timeout: b.settings.c.cfg.Write.ackTimeout(len(b.nodes)),
+	}
+	if b.group != nil {
+		op.locs, op.canBypass = slices.Concat(b.nodes, b.group.locs), view.canBypassInternalBlock
+	}
+	return b.settings.c.startWatchdog(b.settings.ctx, op)
+}
+
+// copyForWatchdog returns a copy of b, which a watchdog can read while b changes.
+func (b *blockWriter) copyForWatchdog() *blockWriter {
+	view := *b
+	view.nodes, view.failed = slices.Clone(b.nodes), b.failed.clone()
+	return &view
+}
+
+// canBypassMember applies the rule to the pipeline of a replicated block.
+func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
+	left := countResponsive(s.states)
+	isEmpty := b.stage == datatransfer.StageSetupCreate && !s.hasProgressed
+	switch {
+	case left == 0 && !isEmpty:
+		return false // a spare would have nobody to get the data from
+	case left >= 2 && (b.settings.c.cfg.Write.BestEffort || !b.settings.requiresMoreNodesThan(left)):
+		return true
+	}
+	return b.hasSpare(ctx)
+}
+
+// canBypassInternalBlock applies the rule to an internal block. If it returns true, it counts the
+// block as lost, because the watchdogs of the group's other blocks decide at the same time.
+func (b *blockWriter) canBypassInternalBlock(ctx context.Context, s suspicion) bool {
+	g, states := b.group, s.states[len(b.nodes):]
+	if g.reserveLoss(b.nodes[0], states, g.ec.Parity-1) {
+		return true
+	}
+	whole := *b
+	whole.nodes, whole.ref.ID = g.locs, g.id
+	return whole.hasSpare(ctx) && g.reserveLoss(b.nodes[0], states, g.ec.Parity)
+}
+
+// reserveLoss records the loss of the internal block at loc, unless more than limit blocks would
+// then be lost or unresponsive. It reports whether it did. states corresponds to g.locs.
+func (g *blockGroupWriter) reserveLoss(loc dfs.ReplicaLoc, states []nodeState, limit int) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	missing := g.ec.TotalUnits()
+	for i, other := range g.locs {
+		if states[i] == nodeResponsive && other.Node != loc.Node && !slices.Contains(g.lost, other.Node) {
+			missing--
+		}
+	}
+	if missing > limit {
+		return false
+	}
+	g.lost = append(g.lost, loc.Node)
+	return true
+}
+
+// hasSpare reports whether the NameNode offers another DataNode for the block, which is not one of
+// the excluded ones and responds.
+func (b *blockWriter) hasSpare(ctx context.Context, excluded ...*dfs.DataNodeInfo) bool {
+	bounded, cancel := context.WithTimeout(ctx, watchdogTimeout)
+	defer cancel()
+	var spare dfs.ReplicaLoc
+	var err error
+	if excluded = slices.Concat(excluded, b.excluded); b.reservation != nil {
+		spare, err = b.fetchSpareForSmallFile(bounded, excluded)
+	} else {
+		spare, _, _, err = b.fetchAdditionalDatanode(bounded, excluded)
+	}
+	return err == nil && b.settings.c.probeNode(ctx, spare) == nodeResponsive
+}
+
+// startTransferWatchdog watches the copy of a replica to a replacement DataNode.
+func (b *blockWriter) startTransferWatchdog(t replicaTransfer) *watchdog {
+	view := b.copyForWatchdog()
+	canBypass := func(ctx context.Context, s suspicion) bool {
+		if s.silent == 0 {
+			return t.isOptional || t.hasOtherSource
+		}
+		return t.isOptional || view.hasSpare(ctx, append(slices.Clip(t.failedTargets), t.target.Node)...)
+	}
+	return b.settings.c.startWatchdog(b.settings.ctx, watchedOp{
+		locs: []dfs.ReplicaLoc{t.source, t.target}, needed: 2, canBypass: canBypass,
+		timeout: b.settings.c.cfg.Write.ackTimeout(2),
+	})
+}
+
+// shouldKeepWaiting reports whether err concerns a silent DataNode, and the block has been delayed
+// for less than the socket timeout. It adds the time that the failed operation has waited to the
+// delay.
+//
+// Such a DataNode is kept if it cannot be replaced. That happens if the spare turns out to be
+// unusable, or if a peer's shorter timeout has ended the operation.
+func (b *blockWriter) shouldKeepWaiting(err error) bool {
+	silent, ok := errors.AsType[*silentNodeError](err)
+	if ok {
+		b.delay += silent.waited
+	}
+	return ok && b.delay < b.settings.c.cfg.Write.socketTimeout()
+}
