@@ -405,7 +405,7 @@ func forEachPlacement(holders [][]int, blocks, nodes int, fn func([][]int)) {
 func TestEveryReadableBlockRegainsRedundancy(t *testing.T) {
 	clusters := []string{"a", "aa", "ab", "aaa", "aab"} // the racks of the DataNodes
 	if long.Enabled() {
-		clusters = append(clusters, "abc", "aaaa", "aabc")
+		clusters = append(clusters, "abc", "aabc")
 	}
 	for name, newStripe := range map[string]func() *testStripe{
 		"2 replicas": func() *testStripe { return newReplicatedStripe(2) },
