@@ -125,6 +125,7 @@ func (s *store) checkpoint() (dfs.TxID, error) {
 	for _, d := range failed {
 		if err := s.restoreFailedDir(d, active); err != nil {
 			s.opt.Logger.Warn("cannot restore failed name directory", "dir", d.path, "err", err)
+			s.unlockFailedDir(d)
 		}
 	}
 	return at.txid, nil
@@ -299,6 +300,17 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 	s.stats.recordDirStatus(d.path, true, nil)
 	s.opt.Logger.Info("name directory restored", "dir", d.path)
 	return nil
+}
+
+// unlockFailedDir releases the lock that an unsuccessful restoreFailedDir has taken.
+func (s *store) unlockFailedDir(d *nameDir) {
+	done := make(chan struct{})
+	if s.queue.runOnCommitter(func() {
+		_ = d.releaseLock() // the directory has already failed
+		close(done)
+	}) {
+		<-done
+	}
 }
 
 // findDirWithRole returns the first name directory whose role (images or log) matches, or nil.

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"time"
@@ -77,6 +78,13 @@ func (d *nameDir) checkLockFileExists() error {
 	return nil
 }
 
+// hasLostLockFile reports whether the directory has failed because its lock file was removed.
+// Another process may have used it since.
+func (d *nameDir) hasLostLockFile() bool {
+	var removed *FileRemovedError
+	return errors.As(d.err, &removed) && removed.Name == path.Join(d.path, lockFile)
+}
+
 // checkOpenFilesExist returns an error if a file that the journal holds open in d was removed or
 // replaced.
 func (d *nameDir) checkOpenFilesExist() error {
@@ -103,10 +111,14 @@ func (d *nameDir) checkOpenFilesExist() error {
 // that a removed segment loses no acknowledged transaction.
 func (w *logWriter) saveEmergencyImage(dirs []*nameDir) {
 	for _, d := range dirs {
-		if cluster, err := d.readVersionFile(w.s.opt.FS); err != nil || cluster != w.s.cluster || d.lock == nil {
+		if cluster, err := d.readVersionFile(w.s.opt.FS); err != nil || cluster != w.s.cluster || d.hasLostLockFile() {
 			continue
 		}
-		txid, err := w.saveEmergencyImageToDir(d)
+		var txid dfs.TxID
+		err := d.acquireLock(w.s.opt.FS)
+		if err == nil {
+			txid, err = w.saveEmergencyImageToDir(d)
+		}
 		if err == nil {
 			err = w.restoreMissingWatermark(d)
 		}

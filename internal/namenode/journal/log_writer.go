@@ -3,7 +3,6 @@ package journal
 import (
 	"errors"
 	"fmt"
-	"path"
 	"sync"
 	"time"
 
@@ -321,15 +320,13 @@ func (s *store) allDirsFailedError() error {
 	return fmt.Errorf("journal: no name directory is left: %w", errors.Join(errs...))
 }
 
-// dropDir takes a directory out of service and leaves its files untouched. Stats.Dirs shows it as
-// failed until a checkpoint restores it.
+// dropDir takes a directory out of service and leaves its files untouched. It closes them all, the
+// lock too, so that the disk can be unmounted. Stats.Dirs shows the directory as failed until a
+// checkpoint restores it.
 func (s *store) dropDir(d *nameDir, err error) {
-	d.closeLog() // a close error is ignored: the directory has already failed
+	d.closeLog()
+	_ = d.releaseLock() // the directory has already failed
 	d.err = err
-	var vanished *FileRemovedError
-	if errors.As(err, &vanished) && vanished.Name == path.Join(d.path, lockFile) {
-		_ = d.releaseLock() // the lock file was deleted, so the lock protects nothing
-	}
 	s.stats.recordDirStatus(d.path, false, err)
 	s.opt.Logger.Error("name directory failed and was taken out of service", "dir", d.path, "err", err)
 }

@@ -209,6 +209,11 @@ func (s *store) activateAllDirs() {
 			return // there is no new log
 		}
 	}
+	for _, d := range s.dirs {
+		if d.err != nil {
+			_ = d.releaseLock() // as in dropDir
+		}
+	}
 }
 
 // computeEpochFloor returns the lowest epoch that may continue a log. The rollback of an upgrade
