@@ -46,6 +46,7 @@ const (
 	batchBytes   = 64 << 10 // buffered bytes that trigger an immediate write
 	flushDelay   = 100 * time.Millisecond
 	writeTimeout = 5 * time.Second
+	retryDelay   = time.Second // after a failed write, the time until the notice of it is written
 )
 
 // New returns a Log that writes to w. It returns nil if w is nil.
@@ -97,8 +98,10 @@ func signalWithoutBlocking(c chan struct{}) {
 func (l *Log) run() {
 	wait := time.NewTimer(flushDelay)
 	defer wait.Stop()
+	var retry <-chan time.Time // lets an idle log notice that its destination has recovered
 	for open := true; open; {
 		select {
+		case <-retry:
 		case <-l.nonEmpty:
 			wait.Reset(flushDelay)
 			select {
@@ -110,8 +113,9 @@ func (l *Log) run() {
 		case <-l.closing:
 			open = false
 		}
-		if lines, reported := l.takeBufferedLines(); len(lines) > 0 {
-			l.writeBatch(lines, reported)
+		retry = nil
+		if lines, reported := l.takeBufferedLines(); len(lines) > 0 && !l.writeBatch(lines, reported) {
+			retry = time.After(retryDelay)
 		}
 	}
 	l.mu.Lock()
@@ -137,22 +141,24 @@ func (l *Log) takeBufferedLines() (lines []byte, droppedCount int64) {
 	return lines, droppedCount
 }
 
-func (l *Log) writeBatch(lines []byte, droppedCount int64) {
+// writeBatch writes lines, and reports whether it has succeeded.
+func (l *Log) writeBatch(lines []byte, droppedCount int64) bool {
 	late := time.AfterFunc(writeTimeout, func() { l.setOutputError("is blocked", true) })
 	n, err := l.w.Write(lines)
 	late.Stop()
 	if err == nil {
 		l.setOutputError("", false)
-		return
+		return true
 	}
 	l.setOutputError("fails: "+err.Error(), false)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	lost := int64(bytes.Count(lines[n:], []byte("\n")))
-	if droppedCount > 0 {
+	if droppedCount > 0 && lost > 0 {
 		lost-- // the notice about dropped lines is not itself an audit line
 	}
 	l.lost, l.unreported = l.lost+lost, l.unreported+droppedCount+lost
+	return false
 }
 
 // setOutputError records why audit lines cannot be written; "" means that writes succeed.

@@ -42,7 +42,7 @@ func OpenAuditLog(name string, stderr io.Writer) (io.WriteCloser, error) {
 		return nopCloser{stderr}, nil
 	}
 	a := &rotatingAuditFile{name: name, limit: maxAuditLogBytes}
-	if err := a.open(); err != nil {
+	if _, err := a.Write(nil); err != nil {
 		return nil, err
 	}
 	return a, nil
@@ -53,78 +53,88 @@ type nopCloser struct{ io.Writer }
 func (nopCloser) Close() error { return nil }
 
 // rotatingAuditFile is a log file that is rotated by size. It is not safe for concurrent use.
+//
+// A regular file is open only during a write, which carries a whole batch of lines. Its disk can
+// therefore be unmounted and replaced, and the next write finds the new one.
 type rotatingAuditFile struct {
-	name        string
-	f           *os.File // current audit file; nil before the first write
-	size, limit int64
+	name  string
+	limit int64
+	pipe  *os.File // the target, if it is a pipe or terminal, which stays open and is never rotated
+	// wasOpened is set once the log's directory has existed.
+	wasOpened bool
+	// postponed is the size of the file when it last could not be rotated.
+	postponed int64
 }
 
-func (a *rotatingAuditFile) open() error {
-	f, err := vfs.OpenLog(a.name, 0o640)
-	if err != nil {
-		return fmt.Errorf("audit log: %w", err)
+// open opens the file for appending. It returns the size of a regular file, and -1 otherwise.
+func (a *rotatingAuditFile) open() (f *os.File, size int64, err error) {
+	if a.wasOpened {
+		// Do not create a name directory on the mount point of its missing disk.
+		if _, err := os.Stat(filepath.Dir(filepath.Dir(a.name))); err != nil {
+			return nil, 0, fmt.Errorf("audit log: %w", err)
+		}
+	}
+	if f, err = vfs.OpenLog(a.name, 0o640); err != nil {
+		return nil, 0, fmt.Errorf("audit log: %w", err)
 	}
 	info, err := f.Stat()
 	if err != nil {
 		_ = f.Close() // nothing was written, so a close error is harmless
-		return fmt.Errorf("audit log: %w", err)
+		return nil, 0, fmt.Errorf("audit log: %w", err)
 	}
-	a.f, a.size = f, 0
-	if info.Mode().IsRegular() { // pipes and terminals are never rotated
-		a.size = info.Size()
+	if !info.Mode().IsRegular() {
+		return f, -1, nil
+	}
+	if !a.wasOpened {
 		if u, err := vfs.OS().Usage(a.name); err == nil {
 			a.limit = min(a.limit, u.Capacity/auditDiskFraction)
 		}
-	} else {
-		a.limit = 0
 	}
-	return nil
+	a.wasOpened = true
+	return f, info.Size(), nil
 }
 
 // Write appends p, which must consist of whole lines.
 func (a *rotatingAuditFile) Write(p []byte) (int, error) {
-	if a.f == nil {
-		if err := a.open(); err != nil {
+	if a.pipe != nil {
+		return a.pipe.Write(p)
+	}
+	f, size, err := a.open()
+	if err != nil {
+		return 0, err
+	}
+	if size < 0 {
+		a.pipe = f
+		return f.Write(p)
+	}
+	if grown := size - min(size, a.postponed); a.limit > 0 && grown > 0 && grown+int64(len(p)) > a.limit {
+		_ = f.Close() // nothing was written; Windows cannot rename an open file
+		a.postponed = 0
+		if a.rotate() != nil {
+			a.postponed = size // logging continues in the same file, so that no lines are lost
+		}
+		if f, _, err = a.open(); err != nil {
 			return 0, err
 		}
 	}
-	if a.limit > 0 && a.size > 0 && a.size+int64(len(p)) > a.limit {
-		if err := a.rotate(); err != nil {
-			return 0, err
-		}
-	}
-	n, err := a.f.Write(p)
-	a.size += int64(n)
-	return n, err
+	n, err := f.Write(p)
+	return n, errors.Join(err, f.Close())
 }
 
-// rotate renames the full file and starts a new one. If renaming fails, logging continues in the
-// same file, so that no lines are lost.
+// rotate renames the full file and its backups.
 func (a *rotatingAuditFile) rotate() error {
 	old := func(i int) string { return fmt.Sprintf("%s.%d", a.name, i) }
-	var err error
-	for i := maxAuditBackups - 1; i > 0 && err == nil; i-- {
-		if err = os.Rename(old(i), old(i+1)); errors.Is(err, fs.ErrNotExist) {
-			err = nil
+	for i := maxAuditBackups - 1; i > 0; i-- {
+		if err := os.Rename(old(i), old(i+1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
-	if err == nil {
-		err = os.Rename(a.name, old(1))
-	}
-	if err != nil {
-		a.size = 0 // try rotating again once the file has grown by the size limit
-		return nil
-	}
-	full := a.f
-	if err := a.open(); err != nil {
-		return err
-	}
-	return full.Close()
+	return os.Rename(a.name, old(1))
 }
 
 func (a *rotatingAuditFile) Close() error {
-	if a.f == nil {
+	if a.pipe == nil {
 		return nil
 	}
-	return a.f.Close()
+	return a.pipe.Close()
 }
