@@ -155,7 +155,7 @@ func (s *Store) Close() error {
 	}
 	var errs []error
 	for _, v := range s.volumes() {
-		errs = append(errs, v.wal.close())
+		errs = append(errs, v.closeWAL())
 	}
 	stopped := map[*volume][]stoppedReplica{}
 	for i := range s.shards {
@@ -183,10 +183,7 @@ func (s *Store) Close() error {
 		if len(stopped[v]) > 0 && v.failureCause() == nil {
 			_ = v.saveStoppedReplicas(stopped[v]) // after a failure, they are loaded as RWR
 		}
-		if v.lock != nil {
-			errs = append(errs, v.lock.Close())
-			v.lock = nil
-		}
+		errs = append(errs, v.unlock())
 	}
 	return errors.Join(errs...)
 }
@@ -295,6 +292,9 @@ func (s *Store) failVolume(v *volume, err error) {
 	v.err = err
 	v.mu.Unlock()
 	s.dropVolumeReplicas(v, err)
+	if !v.hasStalled() { // a stalled volume stays locked until its operations have returned
+		v.closeFilesOfFailedVolume()
+	}
 	if s.cfg.OnVolumeFailed != nil {
 		st := v.state()
 		s.notifier.enqueueCallback(func() { s.cfg.OnVolumeFailed(st) })

@@ -36,9 +36,6 @@ type volume struct {
 	storage     string
 	pool        string // directory that holds the block pool's replicas
 	tmp         string
-	// lock is the held in_use.lock file. It prevents two DataNodes from sharing the volume and
-	// deleting each other's replicas.
-	lock io.Closer
 	// unformatted reports that the volume has no VERSION file yet.
 	unformatted bool
 	// lacksPool reports that the volume is formatted for this cluster, but for other block pools.
@@ -79,6 +76,11 @@ type volume struct {
 	outdatedMarkers []dfs.BlockID
 	// droppedBlocks holds the blocks whose replicas were dropped because the volume failed.
 	droppedBlocks map[dfs.BlockID]struct{}
+	// lock is the held in_use.lock file. It prevents two DataNodes from sharing the volume and
+	// deleting each other's replicas.
+	lock io.Closer
+	// filesClosed is set by closeFilesOfFailedVolume, and closed when that has finished.
+	filesClosed chan struct{}
 }
 
 // finalizedDir is the state of one subdirectory of finalized/.
@@ -117,9 +119,13 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 		return "", err
 	}
 	// Lock the directory, so that no other process can use the volume.
-	if v.lock, err = v.fs.Lock(path.Join(v.dir, lockFile)); err != nil {
+	lock, err := v.fs.Lock(path.Join(v.dir, lockFile))
+	if err != nil {
 		return "", err
 	}
+	v.mu.Lock()
+	v.lock = lock
+	v.mu.Unlock()
 	v.pool = blockPoolDir(v.dir, cluster.PoolID)
 	v.tmp = path.Join(v.dir, "current", cluster.PoolID, "tmp")
 	name := path.Join(v.dir, "current", versionFile)
@@ -146,6 +152,45 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	v.storage = p["storageID"]
 	v.hasFeatureLevel = p[featureLevelProperty] != ""
 	return p["datanodeUuid"], v.openBlockPool(cluster)
+}
+
+// unlock releases the volume's directory, if it is locked.
+func (v *volume) unlock() error {
+	v.mu.Lock()
+	lock := v.lock
+	v.lock = nil
+	v.mu.Unlock()
+	if lock == nil {
+		return nil
+	}
+	return lock.Close()
+}
+
+// closeFilesOfFailedVolume closes the write-ahead log and the lock, so that the disk can be
+// unmounted. Readers and writers close their own files. It works in the background, because the log
+// waits for its users, of which the caller may be one.
+func (v *volume) closeFilesOfFailedVolume() {
+	done := make(chan struct{})
+	v.mu.Lock()
+	v.filesClosed = done
+	v.mu.Unlock()
+	go func() {
+		defer close(done)
+		_ = v.wal.close() // it only closes files, which stay for the next startup
+		_ = v.unlock()    // the volume has already failed
+	}()
+}
+
+// closeWAL closes the write-ahead log, or waits until closeFilesOfFailedVolume has done so.
+func (v *volume) closeWAL() error {
+	err := v.wal.close()
+	v.mu.Lock()
+	done := v.filesClosed
+	v.mu.Unlock()
+	if done != nil {
+		<-done
+	}
+	return err
 }
 
 // checkHasNoBlocks returns an error if an unformatted directory already holds blocks.
@@ -254,7 +299,7 @@ func (v *volume) writeProperties(name string, p javaProperties) error {
 
 // prepareDirectories creates the volume's directories and clears tmp/.
 func (v *volume) prepareDirectories() error {
-	for _, dir := range []string{v.pool + "/finalized", v.pool + "/rbw", v.pool + "/aside", v.tmp} {
+	for _, dir := range []string{v.pool + "/finalized", v.pool + "/rbw", path.Join(v.pool, QuarantineDir), v.tmp} {
 		if err := v.fs.MkdirAll(dir); err != nil {
 			return err
 		}
@@ -326,10 +371,13 @@ func (v *volume) syncFinalizedDir(id dfs.BlockID) error {
 	return v.finalizedDirOf(id).syncs.Join().Wait(func() error { return v.syncReplicaDir(id, inFinalized) })
 }
 
+// QuarantineDir is the base name of the directory in which a volume keeps corrupt files.
+const QuarantineDir = "aside"
+
 // quarantineFile moves a file to the volume's quarantine directory, aside/, without overwriting any
 // file there.
 func (v *volume) quarantineFile(name string) error {
-	to := v.pool + "/aside/" + path.Base(name)
+	to := path.Join(v.pool, QuarantineDir, path.Base(name))
 	for n := 1; ; n++ {
 		_, err := v.fs.Stat(to)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -338,7 +386,7 @@ func (v *volume) quarantineFile(name string) error {
 		if err != nil {
 			return err
 		}
-		to = fmt.Sprintf("%s/aside/%s.%d", v.pool, path.Base(name), n)
+		to = fmt.Sprintf("%s/%s/%s.%d", v.pool, QuarantineDir, path.Base(name), n)
 	}
 	v.quarantined.Add(1)
 	return v.fs.Rename(name, to)

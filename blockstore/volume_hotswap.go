@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"redoubt/dfs"
@@ -77,6 +78,16 @@ func (s *Store) IsVolumeHealthy(name string) bool {
 	return v != nil && v.checkHealth() == nil
 }
 
+// CheckVolume probes the named volume, and fails it if the probe ends in an I/O error. Such a file
+// system works again only after it has been unmounted, which the volume's open files would prevent.
+func (s *Store) CheckVolume(name string) {
+	if v := s.findVolume(name); v != nil {
+		if err := v.checkHealth(); errors.Is(err, syscall.EIO) {
+			s.failVolume(v, err)
+		}
+	}
+}
+
 // checkHealth returns an error if the volume has failed or fails a disk probe now.
 func (v *volume) checkHealth() error {
 	if err := v.failureCause(); err != nil {
@@ -141,12 +152,10 @@ func (v *volume) markRemoved() {
 // closeVolume drops a volume's replicas and unlocks its directory. Unless unlist is set, the volume
 // remains listed as failed. The caller must hold s.reconfigMu.
 func (s *Store) closeVolume(v *volume, cause error, unlist bool) error {
-	lock := v.lock
-	v.lock = nil
 	walClosed := make(chan struct{})
 	go func() {
 		defer close(walClosed)
-		_ = v.wal.close() // after a failure, the log is replayed when the volume is added again
+		_ = v.closeWAL() // after a failure, the log is replayed when the volume is added again
 	}()
 	stalled := false
 	select {
@@ -163,15 +172,12 @@ func (s *Store) closeVolume(v *volume, cause error, unlist bool) error {
 	}
 	v.mu.Unlock()
 	s.dropVolumeReplicas(v, cause)
-	if lock == nil {
-		return nil
-	}
 	if stalled { // the directory stays locked while the checkpoint can still change it
 		go func() {
 			<-walClosed
-			_ = lock.Close() // the caller has returned, and the lock ends with the process
+			_ = v.unlock() // the caller has returned, and the lock ends with the process
 		}()
 		return nil
 	}
-	return lock.Close()
+	return v.unlock()
 }

@@ -112,6 +112,17 @@ func (t *taskTracker) setBlock(nc net.Conn, id dfs.BlockID) {
 	}
 }
 
+// listBlocksOfConns returns the block of each connection's latest operation.
+func (t *taskTracker) listBlocksOfConns() map[net.Conn]dfs.BlockID {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	blocks := make(map[net.Conn]dfs.BlockID, len(t.conns))
+	for c, s := range t.conns {
+		blocks[c] = s.block
+	}
+	return blocks
+}
+
 // closeConnsOfBlocks closes the connections whose latest operation was on a matching block.
 func (t *taskTracker) closeConnsOfBlocks(match func(dfs.BlockID) bool) {
 	t.mu.Lock()

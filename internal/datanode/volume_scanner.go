@@ -1,6 +1,8 @@
 package datanode
 
 import (
+	"cmp"
+	"context"
 	"log/slog"
 	"time"
 
@@ -93,6 +95,12 @@ func (s *volumeScanner) run() {
 
 func (s *volumeScanner) isRunning() bool { return s.dn.ctx.Err() == nil && s.volume.Err() == nil }
 
+// throttle waits until the scanner may read more. It fails once the volume has failed, so that the
+// scanner closes its files.
+func (s *volumeScanner) throttle(ctx context.Context, bytes int) error {
+	return cmp.Or(s.rate.Wait(ctx, bytes), s.volume.Err())
+}
+
 // timeUntilNextPass returns the time until the next volume scan, or 0 if the clock went back.
 func (s *volumeScanner) timeUntilNextPass() time.Duration {
 	elapsed := time.Since(s.cursor.Started)
@@ -127,7 +135,7 @@ func (s *volumeScanner) continueScanPass() {
 			break
 		}
 		s.warnIfScanBehindSchedule()
-		stats, err := s.volume.Verify(s.dn.ctx, id, s.rate.Wait)
+		stats, err := s.volume.Verify(s.dn.ctx, id, s.throttle)
 		s.dn.counters.ScrubbedBytes.Add(stats.Bytes)
 		if err != nil || s.volume.Err() != nil {
 			return

@@ -3,6 +3,7 @@ package datanode
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
 )
 
@@ -75,6 +77,7 @@ func storageReports(volumes []blockstore.VolumeState) (out []dfs.StorageReport) 
 // volume's replicas. When no volume is left, and none can return, it stops the DataNode.
 func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []string) {
 	recovered := false
+	var unusable []string // since the last call
 	volumes = dn.state.store.Volumes()
 	dn.state.mu.Lock()
 	for _, v := range volumes {
@@ -85,12 +88,15 @@ func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []s
 		case !dn.state.failedVolumes[v.Dir]:
 			dn.state.failedVolumes[v.Dir] = true
 			dn.cfg.Log.Error("volume can't be used", "dir", v.Dir, "err", v.Err)
-			failed = append(failed, v.Dir)
+			failed, unusable = append(failed, v.Dir), append(unusable, v.Dir)
 		default:
 			failed = append(failed, v.Dir)
 		}
 	}
 	dn.state.mu.Unlock()
+	for _, dir := range unusable {
+		dn.tasks.trySpawn(func() { dn.state.store.CheckVolume(dir) })
+	}
 	dn.startVolumeScanners(volumes)
 	if recovered {
 		for _, s := range dn.sessions {
@@ -102,6 +108,26 @@ func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []s
 		dn.stopWithError(fmt.Errorf("datanode: no volume is left: %s: %w", volumes[0].Dir, volumes[0].Err))
 	}
 	return volumes, failed
+}
+
+// failedVolumeStreamGrace is how long the streams of a failed volume have to send their errors.
+const failedVolumeStreamGrace = 2 * time.Second
+
+// closeStreamsOfFailedVolumes ends the streams that are now using a failed volume. One whose peer is
+// idle would keep its files open, and the disk could not be unmounted.
+func (dn *DataNode) closeStreamsOfFailedVolumes() {
+	conns := dn.tasks.listBlocksOfConns()
+	maps.DeleteFunc(conns, func(_ net.Conn, id dfs.BlockID) bool { return dn.state.store.CheckNotOnFailedVolume(id) == nil })
+	dn.tasks.trySpawn(func() {
+		if backoff.Sleep(dn.ctx, failedVolumeStreamGrace) != nil {
+			return
+		}
+		for c, id := range dn.tasks.listBlocksOfConns() {
+			if was, ok := conns[c]; ok && was == id {
+				_ = c.Close() // closing makes the peer try another replica
+			}
+		}
+	})
 }
 
 func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {
@@ -124,6 +150,7 @@ func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {
 			return id != 0 && !isOnWorkingVolume
 		})
 	}
+	dn.closeStreamsOfFailedVolumes()
 	if err := dn.state.store.CheckUsable(); err != nil {
 		dn.stopWithError(fmt.Errorf("datanode: %w", err))
 	}
