@@ -14,9 +14,12 @@ type ArrayStatus struct {
 	Free           int64
 	Files          int
 	Repaired       int64 // stripe units repaired since startup
-	CorruptStripes int64 // unrepairable stripes found since startup
+	CorruptStripes int64 // unrepairable stripes found since startup, in files that are still in use
 	// Storage is the storage ID of the volume on the array, or "" if the volume is not open.
 	Storage string
+	// MissingSpares has an entry for each configured spare that is used up or unusable: the
+	// directory whose disk must be replaced.
+	MissingSpares []string
 }
 
 // IsHealthy reports whether the RAID-5 array needs no repair.

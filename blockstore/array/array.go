@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -41,10 +42,10 @@ type Array struct {
 	// writeSeq is the sequence number of the last stripe write. Its upper bits hold the number of
 	// the current metadata log file. Every startup begins a new log file, so writeSeq keeps
 	// increasing across restarts.
-	writeSeq       atomic.Uint64
-	repaired       atomic.Int64
-	corruptStripes atomic.Int64
-	prefetched     atomic.Int64 // number of stripe buffers currently used for read-ahead
+	writeSeq     atomic.Uint64
+	repaired     atomic.Int64
+	corruptFiles sync.Map     // file ID to *atomic.Int64; see recordCorruptStripe
+	prefetched   atomic.Int64 // number of stripe buffers currently used for read-ahead
 	// writeSlots is a semaphore that limits how many stripe buffers are being written to disk at a
 	// time. It bounds the total memory of all writers.
 	writeSlots chan struct{}
@@ -156,7 +157,7 @@ func (a *Array) closeMemberDisks() {
 // Status returns the current state of the array and its disks. It does not wait for a blocked disk.
 func (a *Array) Status() dfs.ArrayStatus {
 	st := dfs.ArrayStatus{ID: a.id.String(), Unit: a.geo.Unit, Lost: a.checkAtMostOneDiskLost() != nil,
-		Repaired: a.repaired.Load(), CorruptStripes: a.corruptStripes.Load(), Rebuild: a.rebuild.progress()}
+		Repaired: a.repaired.Load(), Rebuild: a.rebuild.progress()}
 	for _, m := range a.memberDisks() {
 		x := dfs.ArrayMember{Place: m.diskIndex, Dir: m.dir, State: State(m.state.Load()).String()}
 		if err := m.failureCause(); err != nil {
@@ -175,7 +176,21 @@ func (a *Array) Status() dfs.ArrayStatus {
 	for _, s := range a.spares {
 		st.Spares = append(st.Spares, s.Dir)
 	}
+	st.CorruptStripes = a.countCorruptStripesLocked()
+	st.MissingSpares = a.listMissingSpares(&st)
 	return st
+}
+
+// listMissingSpares returns, for each configured spare that is used up or unusable, a configured
+// directory that is out of service.
+func (a *Array) listMissingSpares(st *dfs.ArrayStatus) (dirs []string) {
+	for _, c := range slices.Concat(a.cfg.Spares, a.cfg.Members) {
+		isMember := slices.ContainsFunc(st.Members, func(m dfs.ArrayMember) bool { return m.Dir == c.Dir })
+		if !isMember && !slices.Contains(st.Spares, c.Dir) && len(st.Spares)+len(dirs) < len(a.cfg.Spares) {
+			dirs = append(dirs, c.Dir)
+		}
+	}
+	return dirs
 }
 
 // diskUsage returns the array's capacity and free space for data. Both are based on the smallest

@@ -45,6 +45,9 @@ type Config struct {
 	// StallTimeout is how long a disk's I/O may block without progress before the array continues
 	// without that disk, if it can; 0 means forever.
 	StallTimeout time.Duration
+	// QuarantineDir, if not empty, is the base name of the directories to which the caller moves
+	// corrupt files. Verify skips them, and Status does not count their corrupt stripes.
+	QuarantineDir string
 	// OnEvent, if not nil, is called for every Event, serially. It must not call into the array.
 	OnEvent func(Event)
 

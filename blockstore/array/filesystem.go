@@ -102,7 +102,15 @@ func (a *Array) Remove(name string) error {
 
 // Rename renames a file or directory, replacing any file at the new name.
 func (a *Array) Rename(oldName, newName string) error {
-	return a.applyMetadataChange("rename", oldName, logRecord{kind: recRename, path: oldName, to: newName})
+	err := a.applyMetadataChange("rename", oldName, logRecord{kind: recRename, path: oldName, to: newName})
+	if err == nil && a.isQuarantined(newName) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if e, err := a.tree.lookup(newName); err == nil && !e.isDir() {
+			a.corruptFiles.Delete(e.file.id)
+		}
+	}
+	return err
 }
 
 // MkdirAll durably creates a directory and any missing parents.

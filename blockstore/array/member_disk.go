@@ -28,7 +28,6 @@ type memberDisk struct {
 	baseFS    vfs.FS // nil if the disk's directory was not found at startup
 	fs        vfs.FS // baseFS, as watched by stalls
 	stalls    *vfs.StallDetector
-	lock      io.Closer
 	// state is the disk's State. Code that changes it must also set Array.superblocksStale, so that
 	// the change is saved in the superblocks.
 	state      atomic.Uint32
@@ -38,7 +37,6 @@ type memberDisk struct {
 	// superblock, so a missing superblock does not mean that it was unplugged.
 	joining atomic.Bool
 
-	log vfs.File // the disk's metadata log file; guarded by Array.logMu
 	// logEnd is the offset at which the next batch is appended to the metadata log. It advances
 	// only when a batch is durable on all disks, so a retry overwrites a failed batch.
 	logEnd int64
@@ -47,6 +45,8 @@ type memberDisk struct {
 	// err is the error that caused the disk to be marked as failed. Later errors are not stored.
 	err       error
 	knownDirs map[string]bool // stripe unit directories that are known to exist
+	lock      io.Closer
+	log       vfs.File // the metadata log file; writing it requires Array.logMu
 }
 
 func (m *memberDisk) hasState(s State) bool { return State(m.state.Load()) == s }
@@ -136,13 +136,15 @@ func (m *memberDisk) checkStillMounted() error {
 }
 
 func (m *memberDisk) close() {
-	if m.log != nil {
-		_ = m.log.Close() // ignore the close error: the log was synced at every flush
-		m.log = nil
+	m.mu.Lock()
+	log, lock := m.log, m.lock
+	m.log, m.lock = nil, nil
+	m.mu.Unlock()
+	if log != nil {
+		_ = log.Close() // ignore the close error: the log was synced at every flush
 	}
-	if m.lock != nil {
-		_ = m.lock.Close() // ignore the close error: the lock file holds no data
-		m.lock = nil
+	if lock != nil {
+		_ = lock.Close() // ignore the close error: the lock file holds no data
 	}
 }
 
@@ -175,9 +177,31 @@ func (a *Array) markDiskFailed(m *memberDisk, err error) error {
 	m.mu.Unlock()
 	if was != Failed {
 		a.emitEvent(Event{Kind: MemberFailed, Dir: m.dir, Err: err})
+		a.rebuild.runInBackground(func() { a.closeFailedDisk(m) })
 		a.rebuild.scheduleSpareActivation()
 	}
 	return nil
+}
+
+// closeFailedDisk closes every file on a failed disk, so that it can be unmounted.
+func (a *Array) closeFailedDisk(m *memberDisk) {
+	var open []*fileState
+	a.mu.Lock()
+	for _, n := range a.tree.files {
+		if n.state != nil {
+			open = append(open, n.state)
+		}
+	}
+	a.mu.Unlock()
+	for _, state := range open {
+		c := &state.unitFiles[m.diskIndex]
+		c.mu.Lock()
+		if c.m == m {
+			c.close()
+		}
+		c.mu.Unlock()
+	}
+	m.close()
 }
 
 // checkAtMostOneDiskLost returns an error wrapping ErrLost if more than one disk is not active. A

@@ -225,10 +225,15 @@ func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error 
 		_ = f.Close() // ignore the close error in favor of the earlier one
 		return err
 	}
-	if m.log != nil {
-		_ = m.log.Close() // ignore the close error: the new log supersedes the old one
+	m.logEnd = int64(len(checkpoint))
+	m.mu.Lock()
+	if !m.hasState(Failed) { // or closeFailedDisk may have missed the file
+		m.log, f = f, m.log
 	}
-	m.log, m.logEnd = f, int64(len(checkpoint))
+	m.mu.Unlock()
+	if f != nil {
+		_ = f.Close() // ignore the close error: this log is no longer needed
+	}
 	return nil
 }
 
@@ -238,13 +243,16 @@ func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error 
 // After a crash, two disks may differ by the last batch, which was then never acknowledged. The
 // next startup uses the longer log.
 func (m *memberDisk) appendToMetadataLog(b []byte) error {
-	if m.log == nil {
+	m.mu.Lock()
+	log := m.log
+	m.mu.Unlock()
+	if log == nil {
 		return io.ErrClosedPipe
 	}
-	if _, err := m.log.WriteAt(b, m.logEnd); err != nil {
+	if _, err := log.WriteAt(b, m.logEnd); err != nil {
 		return err
 	}
-	return m.log.Sync()
+	return log.Sync()
 }
 
 // removeOldMetadataLogs deletes all of the disk's metadata log files except the one numbered

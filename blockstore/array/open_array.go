@@ -189,16 +189,20 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 	return a.persistDiskFailuresLocked()
 }
 
-func (m *memberDisk) createAndLockDir() (err error) {
+func (m *memberDisk) createAndLockDir() error {
 	if err := m.fs.MkdirAll(m.dir); err != nil {
 		return err
 	}
 	if _, err := m.fs.SecureDataDir(m.dir); err != nil {
 		return err
 	}
-	if m.lock, err = m.fs.Lock(path.Join(m.dir, lockFile)); err != nil {
+	lock, err := m.fs.Lock(path.Join(m.dir, lockFile))
+	if err != nil {
 		return err
 	}
+	m.mu.Lock()
+	m.lock = lock
+	m.mu.Unlock()
 	for _, d := range []string{metaDir, objectDir} {
 		if err := m.fs.MkdirAll(path.Join(m.dir, d)); err != nil {
 			return err

@@ -88,6 +88,11 @@ func (r *rebuilder) resumeRebuildOrActivateSpare() {
 	r.a.mu.Lock()
 	r.sparesEnabled = true
 	r.a.mu.Unlock()
+	for _, m := range r.a.memberDisks() {
+		if m.hasState(Failed) {
+			r.a.closeFailedDisk(m) // it may have failed after Open locked it
+		}
+	}
 	// At most one disk is rebuilding, because Replace rejects a second.
 	for _, m := range r.a.memberDisks() {
 		if m.hasState(Rebuilding) {
@@ -133,18 +138,15 @@ func (r *rebuilder) activateSpare() {
 
 // scheduleSpareActivation runs activateSpare after a disk failure. It uses a goroutine because
 // callers hold locks that activateSpare needs.
-func (r *rebuilder) scheduleSpareActivation() {
+func (r *rebuilder) scheduleSpareActivation() { r.runInBackground(r.activateSpare) }
+
+// runInBackground runs f on a goroutine that Close waits for. It does nothing unless the array is
+// open.
+func (r *rebuilder) runInBackground(f func()) {
 	r.a.mu.Lock()
-	needed := r.sparesEnabled && len(r.a.spares) > 0 && r.ctx.Err() == nil
-	if needed {
-		r.wg.Add(1)
-	}
-	r.a.mu.Unlock()
-	if needed {
-		go func() {
-			defer r.wg.Done()
-			r.activateSpare()
-		}()
+	defer r.a.mu.Unlock()
+	if r.sparesEnabled && r.ctx.Err() == nil {
+		r.wg.Go(f)
 	}
 }
 
@@ -427,7 +429,7 @@ func (a *Array) rebuildStripeGroup(
 		a.markBadStripeUnits(input.g, n.id, r, &input.infos[r])
 		if _, err := a.reconstructStripeUnit(input.g, n.id, r, &input.infos[r], length); err != nil {
 			corrupt = true
-			a.corruptStripes.Add(1)
+			a.recordCorruptStripe(n)
 			continue
 		}
 		input.g.fill[r], rows[r] = input.infos[r].fill, true

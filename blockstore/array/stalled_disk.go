@@ -76,9 +76,7 @@ func (a *Array) rejoinStalledDisk(diskIndex int) {
 	if old.stalls.Err() == nil || old.stalls.IsBlocked() || a.countMembers(Active) < a.geo.Members()-1 {
 		return
 	}
-	a.logMu.Lock()
 	old.close()
-	a.logMu.Unlock()
 	err := a.checkHoldsDisk(old)
 	if err == nil {
 		err = a.flushMetadataLog() // only a durable deletion makes stripe units orphans

@@ -452,7 +452,7 @@ func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripe
 	if !complete() {
 		if _, err := a.reconstructStripeUnit(g, n.id, row, x, need); err != nil {
 			x.err = fmt.Errorf("array: file %x: %w: %w", n.id, err, syscall.EIO)
-			a.corruptStripes.Add(1)
+			a.recordCorruptStripe(n)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"sync"
+	"syscall"
 
 	"redoubt/vfs"
 )
@@ -32,6 +33,9 @@ func (s *fileState) openStripeUnitFile(n *inode, m *memberDisk, fileKind int, wr
 	c := &s.unitFiles[m.diskIndex]
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if m.hasState(Failed) { // see closeFailedDisk
+		return nil, fmt.Errorf("array: %s has failed: %w", m.dir, syscall.EIO)
+	}
 	// If the disk was replaced since the last call, close the old disk's files.
 	if c.m != m {
 		c.close()

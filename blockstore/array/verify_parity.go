@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path"
 	"slices"
+	"sync/atomic"
 
 	"redoubt/raid"
 )
@@ -28,10 +30,7 @@ func (a *Array) Verify(ctx context.Context) (Report, error) {
 	if err := a.VerifyMetadata(); err != nil {
 		return rep, err
 	}
-	var ids []uint64
-	a.estimateBytesPerDisk(func(id uint64) { ids = append(ids, id) })
-	slices.Sort(ids)
-	for _, id := range ids {
+	for _, id := range a.listFilesToVerify() {
 		n, w := a.acquireFileReference(id)
 		if n == nil {
 			continue
@@ -46,6 +45,28 @@ func (a *Array) Verify(ctx context.Context) (Report, error) {
 		rep.Files++
 	}
 	return rep, a.flushMetadataLog() // persist any disk failures found during verification
+}
+
+// listFilesToVerify returns the sorted IDs of the files that are not quarantined. It forgets the
+// corruption of the others, which a rebuild may have found again.
+func (a *Array) listFilesToVerify() (ids []uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.tree.walk(a.tree.root, "", func(name string, e *dirent) {
+		switch {
+		case e.isDir():
+		case a.isQuarantined(name):
+			a.corruptFiles.Delete(e.file.id)
+		default:
+			ids = append(ids, e.file.id)
+		}
+	})
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+func (a *Array) isQuarantined(name string) bool {
+	return path.Base(path.Dir(name)) == a.cfg.QuarantineDir
 }
 
 // VerifyMetadata reads each disk's metadata log, which is otherwise read only at startup. If one is
@@ -94,6 +115,7 @@ func (a *Array) VerifyFile(ctx context.Context, name string, throttle func(conte
 }
 
 func (a *Array) verifyFile(ctx context.Context, n *inode, state *fileState, rep *Report, throttle func(context.Context, int) error) error {
+	knownCorrupt := len(rep.Corrupt)
 	for first := int64(0); ; first += int64(a.rows) {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -103,10 +125,36 @@ func (a *Array) verifyFile(ctx context.Context, n *inode, state *fileState, rep 
 		if err == nil && throttle != nil {
 			err = throttle(ctx, int(rep.Bytes-before))
 		}
-		if err != nil || !more {
+		if err != nil {
 			return err
 		}
+		if !more {
+			break
+		}
 	}
+	if len(rep.Corrupt) == knownCorrupt {
+		a.corruptFiles.Delete(n.id) // an earlier error was transient
+	}
+	return nil
+}
+
+// recordCorruptStripe counts an unrecoverable stripe of a file.
+func (a *Array) recordCorruptStripe(n *inode) {
+	count, _ := a.corruptFiles.LoadOrStore(n.id, new(atomic.Int64))
+	count.(*atomic.Int64).Add(1)
+}
+
+// countCorruptStripesLocked returns how often a stripe of a file that still exists was found to be
+// unrecoverable. It forgets the other files. The caller must hold a.mu.
+func (a *Array) countCorruptStripesLocked() (total int64) {
+	for id, count := range a.corruptFiles.Range {
+		if a.tree.files[id.(uint64)] == nil {
+			a.corruptFiles.Delete(id)
+		} else {
+			total += count.(*atomic.Int64).Load()
+		}
+	}
+	return total
 }
 
 // verifyStripeGroup verifies a group of consecutive stripes and reports whether the file has more.
@@ -147,7 +195,7 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 		err = errParityMismatch
 	}
 	if err != nil {
-		a.corruptStripes.Add(1)
+		a.recordCorruptStripe(n)
 		name := a.filePathForMessages(n)
 		rep.Corrupt = append(rep.Corrupt, CorruptStripe{File: name, Stripe: stripe, Offset: stripe * a.geo.StripeBytes(), Err: err})
 		a.emitEvent(Event{Kind: StripeCorrupt, File: name, Err: err})

@@ -38,6 +38,7 @@ func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
 	for _, a := range dn.cfg.Arrays {
 		name := a.Name()
 		cfg := a.toRAIDArrayConfig(&dn.cfg)
+		cfg.QuarantineDir = blockstore.QuarantineDir
 		cfg.OnEvent = func(e array.Event) { dn.handleRAIDArrayEvent(name, e) }
 		// An array never overwrites in place, so each commit to a log would rewrite a stripe.
 		v := blockstore.VolumeConfig{Dir: "/", Type: a.Type, Name: name, NoWAL: true}
@@ -187,7 +188,29 @@ func (dn *DataNode) ArrayVerify(ctx context.Context, _ *control.ArrayVerifyReque
 		for _, d := range r.Corrupt {
 			v.CorruptStripes = append(v.CorruptStripes, fmt.Sprintf("%s, stripe %d at offset %d: %v", d.File, d.Stripe, d.Offset, d.Err))
 		}
+		dn.verifyReplicasOfStripes(r.Corrupt)
 		reply.Arrays = append(reply.Arrays, v)
 	}
 	return reply, nil
+}
+
+// verifyReplicasOfStripes verifies the replicas that contain corrupt stripes, so that the NameNode
+// replaces them.
+func (dn *DataNode) verifyReplicasOfStripes(stripes []array.CorruptStripe) {
+	select {
+	case <-dn.state.opened:
+	default:
+		return
+	}
+	var blocks []dfs.Block
+	for _, s := range stripes {
+		var id dfs.BlockID
+		if _, err := fmt.Sscanf(path.Base(s.File), "blk_%d", &id); err != nil {
+			continue // it is not a replica's file
+		}
+		if r, ok := dn.state.store.Get(id); ok {
+			blocks = append(blocks, r.Block)
+		}
+	}
+	dn.verifyReplicas(blocks)
 }

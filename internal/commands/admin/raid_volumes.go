@@ -124,6 +124,9 @@ func (a *adminSession) printRAIDArrayStatus(node string, s *dfs.ArrayStatus) {
 	for _, dir := range s.Spares {
 		fmt.Fprintf(a.out, "      spare       %s\n", dir)
 	}
+	for _, dir := range s.MissingSpares {
+		fmt.Fprintf(a.out, "      unused      %s  (no spare until its disk is replaced; see fs status)\n", dir)
+	}
 	if r := s.Rebuild; r.Dir != "" {
 		percent := 100.0
 		if r.TotalBytes > 0 {
