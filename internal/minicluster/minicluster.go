@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,7 @@ import (
 	"redoubt/internal/emulate/slownet"
 	"redoubt/internal/namenode"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/node"
 	"redoubt/internal/protocol"
 	"redoubt/internal/security/usergroups"
 	"redoubt/internal/site"
@@ -313,6 +315,7 @@ func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server
 	}
 	c.trustKMSCertificate(&cfg.WebHDFS.KeyServerTLS)
 	cfg.Inside.Settings = c.dataNodeSettings(cfg, n)
+	cfg.Live = func(s *dataserver.Server) *node.LiveSettings { return retryFailedVolumes(s, cfg.DataNode.Volumes) }
 	listen := cfg.Listen
 	// The name and the rack must be known before the DataNode can register.
 	cfg.Listen = func(ctx context.Context, addr string) (net.Listener, error) {
@@ -329,6 +332,19 @@ func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server
 		return l, nil
 	}
 	return dataserver.Start(context.WithoutCancel(ctx), cfg)
+}
+
+// retryFailedVolumes returns a handler for dfsadmin -reconfig. No setting can change, but failed
+// volumes return to service, as fs status says.
+func retryFailedVolumes(s *dataserver.Server, volumes []blockstore.VolumeConfig) *node.LiveSettings {
+	return &node.LiveSettings{Reload: func() []node.SettingChange {
+		failed := s.DataNode().FailedVolumeDirs()
+		if len(failed) == 0 {
+			return nil
+		}
+		err := s.DataNode().SetVolumes(volumes)
+		return []node.SettingChange{{Name: "dfs.datanode.data.dir", New: strings.Join(failed, ","), Err: err}}
+	}}
 }
 
 // waitForDataNode waits until DataNode i, if running, has registered and sent its block report.
