@@ -170,7 +170,7 @@ func TestOnlyStartupSafeModeIsRetried(t *testing.T) {
 		actionRetry,
 		refusal("The reported blocks 0 needs additional 1 blocks. Safe mode will be turned off automatically once the thresholds have been reached."),
 	)
-	require.Equal(t, actionFail, refusal(`It was turned on manually; "dfsadmin -safemode leave" turns it off.`))
+	require.Equal(t, actionFail, refusal(`It was turned on manually. To turn it off, run fs dfsadmin -safemode leave.`))
 	require.Equal(t, actionFail, refusal(`It was turned on manually. Use "hdfs dfsadmin -safemode leave" to turn safe mode off.`))
 }
 

@@ -85,7 +85,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has lost the volume {{ $labels.dir }}"
-          description: Its blocks are being re-replicated. Replace the disk, then run "fs dfsadmin -reconfig datanode HOST:PORT start".
+          description: Mount its disk again, or replace it. Then run "fs dfsadmin -reconfig datanode HOST:PORT start".
       - alert: HDFSSlowCommits
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(redoubt_namenode_commit_seconds_bucket[5m]))) > 1
         for: 10m

@@ -78,7 +78,7 @@ func (f *fence) runUnlessFenced(epoch uint64, fn func()) {
 func (s *session) newNameNodeFencedError(epoch uint64) error {
 	return dfs.Errorf(
 		dfs.Fenced,
-		"NameNode %s has the start epoch %s, but this DataNode has served a newer epoch of the same cluster, %s: either two NameNodes run on copies of one directory, or this NameNode runs on an older copy; to accept it, run dfsadmin -safemode forceExit there",
+		"NameNode %s has the start epoch %s, but this DataNode has served a newer epoch of the same cluster, %s: either two NameNodes run on copies of one directory, or this NameNode runs on an older copy; fs status shows what to do",
 		s.addr,
 		protocol.FormatEpoch(epoch),
 		protocol.FormatEpoch(s.dn.state.fence.latestEpochAndTxID().Epoch),

@@ -62,8 +62,9 @@ func TestConsole(t *testing.T) {
 	require.Len(t, get(d, "Arrays", 0, "Members"), 3)
 	require.Equal(t, "", get(d, "Volumes", 0, "Err"))
 	c.DataNodeHandle(0).Disk(1).Unplug() // this leaves the DataNode's RAID-5 volume degraded
-	requireDegradedRAIDReported(t, dn, "")
-	requireDegradedRAIDReported(t, nn, fmt.Sprintf(" of DataNode 127.0.0.1:%.0f", get(d, "Node", "XferPort")))
+	for _, server := range []string{dn, nn} {
+		requireDegradedRAIDReported(t, server, fmt.Sprintf(" of DataNode 127.0.0.1:%.0f", get(d, "Node", "XferPort")))
+	}
 	storage, uuid := get(d, "Volumes", 0, "Storage"), get(d, "Node", "UUID")
 	require.Equal(t, storage, get(d, "Arrays", 0, "Storage"))
 	d, _ = ask(nn, "datanodes")
@@ -120,7 +121,7 @@ func requireDegradedRAIDReported(t *testing.T, addr, nodeDescription string) {
 		return len(found) > 0
 	})
 	require.Contains(t, lookupJSONValue(t, found, 0, "Text"), "A RAID-5 volume"+nodeDescription+" has lost ")
-	require.Contains(t, lookupJSONValue(t, found, 0, "Remedy"), "Replace the disk")
+	require.Contains(t, lookupJSONValue(t, found, 0, "Remedy"), "-raidReplace")
 }
 
 // getConsoleView fetches /console/v1/<view> and returns the decoded JSON and the HTTP status code.

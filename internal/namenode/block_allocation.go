@@ -131,10 +131,11 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 		minTargets = f.EC.Data
 		what = "required nodes for " + f.EC.Name
 	}
-	targets := n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
+	place := &blockmanager.PlaceRequest{
 		Count: count, MinCount: minTargets, Striped: f.EC != nil, Size: f.BlockSize, Policy: policy, Writer: r.clientAddrForPlacement(req.Flags),
 		NoLocal: req.Flags&protocol.AddBlockNoLocalWrite != 0, Exclude: req.Exclude, Favored: req.Favored,
-	})
+	}
+	targets := n.blocks.ChooseTargets(place)
 	if len(targets) < minTargets {
 		_, live := n.blocks.SafeModeCounts()
 		expectsMore := !n.IsStandalone() && live == 0 || n.restarted && r.now.Sub(n.started) < reportGracePeriod
@@ -151,8 +152,8 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 			excluded = strconv.Itoa(len(req.Exclude))
 		}
 		return nil, nil, &dfs.Error{Kind: dfs.Other, Path: req.Path, Msg: fmt.Sprintf(
-			"File %s could only be written to %d of the %d %s. There are %d datanode(s) running and %s node(s) are excluded in this operation.",
-			req.Path, len(targets), minTargets, what, live, excluded)}
+			"File %s could only be written to %d of the %d %s. There are %d datanode(s) running and %s node(s) are excluded in this operation. %s",
+			req.Path, len(targets), minTargets, what, live, excluded, n.describePlacementFailure(place))}
 	}
 	for _, t := range targets {
 		o.Pipeline = append(o.Pipeline, blockrecovery.Member{Node: t.Node.UUID, Storage: t.Storage, Addr: t.Node.TransferAddr()})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -48,6 +49,7 @@ type datanodeProcess struct {
 // duplicateProcess is a DataNode process that was rejected because its UUID was already in use.
 type duplicateProcess struct {
 	addr, currentAddr         string
+	transferAddr              string // the refused process's
 	firstRefused, lastRefused time.Time
 }
 
@@ -66,6 +68,9 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 		if old == nil || old.id != req.Process {
 			p.current[uuid] = &datanodeProcess{id: req.Process}
 		}
+		maps.DeleteFunc(p.duplicates, func(other string, r duplicateProcess) bool {
+			return other != uuid && r.transferAddr == req.Node.TransferAddr() // it has a UUID of its own now
+		})
 		s := p.current[uuid]
 		s.addr, s.lastHeartbeat, s.disconnected = addr, now, ctx.Done()
 		s.reportMu.Lock()
@@ -75,7 +80,7 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 	}
 	r, known := p.duplicates[uuid]
 	if !known || r.addr != addr {
-		r = duplicateProcess{addr: addr, currentAddr: old.addr, firstRefused: now}
+		r = duplicateProcess{addr: addr, currentAddr: old.addr, transferAddr: req.Node.TransferAddr(), firstRefused: now}
 		p.log.Error("two DataNode processes have the same UUID; refusing the second one", "first", old.addr, "second", addr)
 	}
 	r.lastRefused = now
@@ -86,7 +91,7 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 	}
 	return dfs.Errorf(
 		kind,
-		"DataNode %s is alive at %s: two processes have the same UUID; was its directory copied? Remove current/VERSION and the blocks of the copy",
+		"DataNode %s is alive at %s: two processes have the same UUID; was its directory copied? Give the copy new, empty directories",
 		uuid,
 		old.addr,
 	)

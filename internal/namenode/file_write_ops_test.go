@@ -293,7 +293,8 @@ func TestAddBlockFailsWithoutDataNodes(t *testing.T) {
 		t,
 		err,
 		dfs.Other,
-		"File /f could only be written to 0 of the 1 minReplication nodes. There are 0 datanode(s) running and no node(s) are excluded in this operation.",
+		"File /f could only be written to 0 of the 1 minReplication nodes. There are 0 datanode(s) running and no node(s) are excluded in this operation. "+
+			"No DataNode has registered. Start the DataNodes, or read their logs.",
 	)
 	require.Equal(t, int64(0), r.NamespaceCounts().Blocks, "nothing was logged for it")
 }

@@ -12,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/control"
 )
@@ -47,15 +48,38 @@ func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.Node
 	if reason := n.SafeModeText(); reason != "" {
 		list.Add(health.NameNodeSafeMode, health.Warning, "safe mode is on: the namespace is read-only", reason)
 	}
-	addBlockProblems(&list, s, n.blocks.RepairCounts())
+	if s.Nodes.Live > 0 {
+		n.addPlacementProblem(&list)
+	}
+	mayReturn := n.mayReplicasReturn(s, nodes)
+	addBlockProblems(&list, s, n.blocks.RepairCounts(), mayReturn)
 	n.addOpenFileProblems(&list)
 	list = append(list, n.listWarnings(s, nodes)...)
-	addDataNodeProblems(&list, s, nodes)
+	addDataNodeProblems(&list, s, nodes, mayReturn)
 	if err := n.journal.Stats().CheckpointErr; err != "" {
 		list.Add(health.NameNodeCheckpointFailed, health.Critical, "the last checkpoint failed: "+err,
-			"The NameNode retries automatically. Until it succeeds, the edit log grows, and startup takes longer.")
+			"Until one succeeds, the edit log grows, and startup takes longer. Fix the cause. "+writeCheckpoint)
 	}
 	return list
+}
+
+// writeCheckpoint is the end of the remedies that take effect at the next checkpoint.
+const writeCheckpoint = "Then wait for the next checkpoint, or run fs dfsadmin -safemode enter, " +
+	"fs dfsadmin -saveNamespace and fs dfsadmin -safemode leave."
+
+// mayReplicasReturn reports whether a DataNode or a volume may only be late. No remedy may then
+// suggest giving up data. A NameNode that has restarted does not know which DataNodes it lacks, so
+// it allows them as much time as one that it knows has before it is dead.
+func (n *NameNode) mayReplicasReturn(s *blockmanager.Stats, nodes []blockmanager.NodeState) bool {
+	if n.safeMode.IsStartupSafeMode() || s.Nodes.ReportsPending > 0 || n.restarted && n.now().Sub(n.started) < n.blocks.HeartbeatExpiry() {
+		return true
+	}
+	return slices.ContainsFunc(nodes, func(node blockmanager.NodeState) bool {
+		if node.Dead {
+			return node.Info.Admin != dfs.AdminDecommissioned
+		}
+		return node.Stale || node.Info.FailedVolumes > 0 || len(listStalledDirs(&node)) > 0
+	})
 }
 
 // CheckServing returns an error if this NameNode has stopped serving until it is restarted: its
@@ -69,7 +93,11 @@ func (n *NameNode) CheckServing() error {
 // fsck, dfsadmin -report and JMX add them to their output.
 func (n *NameNode) Warnings() []string {
 	stats := n.BlockStats()
-	return n.listWarnings(&stats, n.blocks.NodeStates(n.now())).Abridge().Summaries()
+	list := n.listWarnings(&stats, n.blocks.NodeStates(n.now())).Abridge().Summaries()
+	if n.fence.IsDivergenceAbandoned() {
+		list = append(list, n.fence.DivergenceWarnings()...) // no longer a problem, but it takes space
+	}
+	return list
 }
 
 func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.NodeState) (list health.Problems) {
@@ -78,17 +106,19 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 			list.Add(code, health.Critical, summary, remedy)
 		}
 	}
-	addEach(health.NameNodeDiverged, n.fence.DivergenceWarnings(),
-		"The name directory may be older than the DataNodes' data. Check that the right disk is "+
-			"mounted, and that no other NameNode of this cluster is running.")
+	if !n.fence.IsDivergenceAbandoned() {
+		addEach(health.NameNodeDiverged, n.fence.DivergenceWarnings(), safemode.ForceExitAdvice)
+	}
 	addEach(health.NameNodeDiverged, n.DescribeDivergedPeers(),
-		"Stop the NameNode that has the wrong history, and initialize it with namenode bootstrapStandby.")
+		"Stop the NameNode that has the wrong history, run namenode bootstrapStandby --force on its host, and start it. "+
+			"Its old namespace is moved aside.")
 	addEach(health.DataNodeDuplicate, n.dataNodeProcesses.duplicateUUIDWarnings(n.now()),
-		"Stop the DataNode that runs on a copy of the other's directories, and give it empty ones.")
+		"Stop the DataNode that runs on a copy of the other's directories, and restart it with new, empty ones. "+
+			"If it stays stopped, this problem ends after 10 minutes.")
 	for _, d := range n.journal.Stats().Dirs {
 		if !d.Alive {
 			list.Add(health.NameNodeDirectoryFailed, health.Critical, "name directory "+d.Dir+" has failed: "+d.Err,
-				"Repair or replace the disk. The next checkpoint restores the directory.")
+				"Repair or replace the disk, and create the directory if it is missing. "+writeCheckpoint)
 		}
 	}
 	if lost, trouble := n.audit.DroppedLinesAndError(); trouble != "" {
@@ -149,21 +179,22 @@ func addVolumeProblems(list *health.Problems, node *dfs.DataNodeInfo, report vol
 		list.AddRAIDVolume(node.TransferAddr(), &report.arrays[i])
 	}
 	for _, dir := range report.failed {
-		list.AddFailedVolume(health.Warning, "volume "+dir+" of DataNode "+node.TransferAddr()+" has failed",
+		list.AddFailedVolume(health.Warning, dir, "volume "+dir+" of DataNode "+node.TransferAddr()+" has failed",
 			net.JoinHostPort(node.IP, strconv.Itoa(int(node.IPCPort))))
 	}
 }
 
-func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs blockmanager.RepairCounts) {
+func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs blockmanager.RepairCounts, mayReturn bool) {
 	b, parity, groups := &s.Blocks, &s.Parity, &s.Stripes
-	restore := "Restore the files from a backup, or delete them."
-	if s.Nodes.Dead > 0 {
-		restore = "Start the dead DataNodes: they may have a healthy replica."
+	restore := "Start every DataNode that is not running, and check that all their disks are mounted. " +
+		"To list the files, run fs fsck / -list-corruptfileblocks."
+	if !mayReturn {
+		restore += " Only if no DataNode or disk can come back, restore the files from a backup, or run fs fsck / -delete."
 	}
 	list.AddCount(health.BlocksMissing, health.Critical, b.Missing,
 		"block is missing: no DataNode has a healthy replica",
 		"blocks are missing: no DataNode has a healthy replica",
-		restore+" To list the files, run fs fsck / -list-corruptfileblocks.")
+		restore)
 
 	repair := "The NameNode repairs them automatically."
 	switch {
@@ -171,6 +202,9 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 		repair = "Nothing is copied, because " + planner.WaitSuspended.Description() + "."
 	case s.Waiting[planner.WaitNoTarget] > 0:
 		repair = "Start or add DataNodes, or free some space: " + planner.WaitNoTarget.Description() + "."
+		if !mayReturn {
+			repair += " If files ask for more replicas than the cluster has DataNodes, lower their number with fs -setrep."
+		}
 	}
 	addLow := func(n int64, singular, plural string) {
 		list.AddCount(health.BlocksLowRedundancy, health.Warning, n, singular, plural, repair)
@@ -188,14 +222,14 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 
 	list.AddCount(health.BlocksCorrupt, health.Warning, b.Corrupt,
 		"block has a corrupt replica", "blocks have a corrupt replica",
-		"A corrupt replica is replaced by a copy of a healthy one, if there is one.")
+		"The NameNode replaces a corrupt replica with a copy of a healthy one. If it has none, start the DataNodes that are down.")
 	if parity.Waiting > 0 {
 		list.Add(health.BlocksUngrouped, health.Warning, parity.WaitReason,
 			"Start or add DataNodes: each block of a parity group needs its own.")
 	}
 }
 
-func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []blockmanager.NodeState) {
+func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []blockmanager.NodeState, mayReturn bool) {
 	var dead, stale []string
 	for _, node := range nodes {
 		switch {
@@ -213,15 +247,18 @@ func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []b
 	names := ": " + joinFirstNames(dead)
 	list.AddCount(health.DataNodeDead, health.Warning, int64(len(dead)),
 		"DataNode is dead"+names, "DataNodes are dead"+names,
-		"Check the host, and restart the DataNode. To retire it, add it to the file in "+
+		"Check the host, and restart the DataNode. If it is lost, add it to the file in "+
 			"dfs.hosts.exclude and run fs dfsadmin -refreshNodes.")
 	names = ": " + joinFirstNames(stale)
 	list.AddCount(health.DataNodeStale, health.Warning, int64(len(stale)),
 		"DataNode is stale, and may soon be marked dead"+names,
 		"DataNodes are stale, and may soon be marked dead"+names, "Check the host and the network.")
 	if s.Remaining < s.Capacity/10 {
-		list.Add(health.DataNodeLowSpace, health.Warning, "less than 10% of the space is free",
-			"Add disks or DataNodes, or delete files. The trash, snapshots and restore points retain deleted files.")
+		remedy := "Add disks or DataNodes, or delete files. The trash, snapshots and restore points retain deleted files."
+		if mayReturn {
+			remedy = "Check that all DataNodes and their volumes are in service, or add some."
+		}
+		list.Add(health.DataNodeLowSpace, health.Warning, "less than 10% of the space is free", remedy)
 	}
 }
 

@@ -94,11 +94,13 @@ func (n *NameNode) SetSafeMode(ctx context.Context, c *protocol.Caller, action d
 // leaveSafeMode leaves safe mode on an administrator's request. As in HDFS, force is required if
 // DataNodes have reported state that this namespace does not know, such as future blocks.
 func (n *NameNode) leaveSafeMode(ctx context.Context, r *request, force bool) error {
-	if n.safeMode.NeedsForceExit() {
-		if !force {
-			n.log.Error("safe mode can only be left with forceExit", "reason", n.safeMode.StatusMessage(r.now), "user", r.who.User)
-			return nil
-		}
+	needsForce := n.safeMode.NeedsForceExit()
+	if needsForce && !force {
+		n.log.Error("safe mode can only be left with forceExit", "reason", n.safeMode.StatusMessage(r.now), "user", r.who.User)
+		return nil
+	}
+	// A DataNode that registers late shows a divergence without turning safe mode on.
+	if needsForce || force && n.CheckActive() == nil && len(n.fence.DivergenceWarnings()) > 0 {
 		if err := n.fence.ForceTakeover(ctx); err != nil {
 			return err
 		}

@@ -47,6 +47,6 @@ func (a *adminSession) printSafeModeReason(ctx context.Context, nodes []string) 
 		for _, w := range warnings {
 			fmt.Fprintf(a.Stderr, "safemode: %s\n", w)
 		}
-		fmt.Fprintln(a.Stderr, "safemode: use forceExit to leave safe mode anyway")
+		fmt.Fprintln(a.Stderr, "safemode: fs status shows how to fix this; forceExit leaves safe mode anyway, and gives up the newer changes")
 	}
 }

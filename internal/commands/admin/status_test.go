@@ -43,6 +43,7 @@ func TestStatusAndOtherReportsAgree(t *testing.T) {
 		Datanodes: 1, StorageTypes: []dfs.StorageType{dfs.StorageDisk, dfs.StorageDisk}, Capacity: 16 << 20,
 		NameNode: func(cfg *namenode.Config) {
 			cfg.Blocks.Liveness = blockmanager.Liveness{Heartbeat: 50 * time.Millisecond, Recheck: time.Hour, Stale: time.Hour}
+			cfg.Files.Defaults.BlockSize = 1 << 20
 		},
 	})
 	conf := writeClusterConf(t, c)
@@ -175,7 +176,7 @@ func TestStatusFitsTerminal(t *testing.T) {
 		Namespace: health.Namespace{Files: 1, Directories: 2, Blocks: 300},
 		Repair:    health.Repair{Remaining: 70, Running: 8, Done: 30, Seconds: 90, Blocked: "no space"},
 	}
-	s.Problems.AddFailedVolume(health.Warning, "volume /d has failed", "h:9867")
+	s.Problems.AddFailedVolume(health.Warning, "/d", "volume /d has failed", "h:9867")
 	var out bytes.Buffer
 	printStatus(&out, s)
 	require.Equal(t, `Health:     WARNING
@@ -189,7 +190,7 @@ Versions:   0.3.0 (nn1, 4 DataNodes); 0.4.0 (nn2); Hadoop 3.4.3 (1 DataNode);
 Repair:     70 blocks left, 8 in progress, 30 done in 1m30s; blocked: no space
 
 WARNING     Volume /d has failed
-            Its blocks are repaired from other DataNodes. Replace the disk, then
-            run fs dfsadmin -reconfig datanode h:9867 start.
+            Mount its disk again, or replace the disk if it is broken. Then run
+            fs dfsadmin -reconfig datanode h:9867 start.
 `, out.String())
 }

@@ -23,6 +23,7 @@ func (e *Env) PrintError(command string, err error) {
 // has no distinct exception classes for these errors. In a hint, "FS" is replaced by the program
 // name.
 var errorHints = []struct{ pattern, help string }{
+	{`could only be written to .* no volume with enough free space`, "FS status shows the free space. A small file fits with -D dfs.blocksize=1m."},
 	{`Could not obtain block: .*dial tcp|could only be written to 0 of .* and [1-9]\d* node\(s\) are excluded`,
 		"Can this machine reach the DataNodes? Behind a mapped port, a DataNode needs the same port inside and outside, and a name in\n" +
 			"dfs.datanode.hostname. Then use that name: -D dfs.client.use.datanode.hostname=true"},

@@ -82,12 +82,12 @@ func (s *Server) listVolumeProblems() (problems health.Problems) {
 			problems.AddStalledVolume("volume " + v.Dir + " has stalled")
 		}
 		if v.Err != nil {
-			problems.AddFailedVolume(health.Critical, fmt.Sprintf("volume %s has failed: %v", v.Dir, v.Err),
+			problems.AddFailedVolume(health.Critical, v.Dir, fmt.Sprintf("volume %s has failed: %v", v.Dir, v.Err),
 				fmt.Sprintf("%s:%d", cmp.Or(id.IP, id.Host), id.IPCPort))
 		}
 	}
 	for _, array := range s.dn.RAIDArrayStatuses() {
-		problems.AddRAIDVolume("", &array)
+		problems.AddRAIDVolume(net.JoinHostPort(cmp.Or(id.IP, id.Host), strconv.Itoa(int(id.XferPort))), &array)
 	}
 	return problems
 }

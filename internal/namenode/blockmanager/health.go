@@ -48,6 +48,13 @@ func (m *Manager) NodeStates(now time.Time) []NodeState {
 	return list
 }
 
+// HeartbeatExpiry returns the time without a heartbeat after which a DataNode is dead.
+func (m *Manager) HeartbeatExpiry() time.Duration {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.cfg.heartbeatExpiry()
+}
+
 // RepairCounts holds the counters that show the progress of repairs. A block group counts as one
 // block.
 type RepairCounts struct {

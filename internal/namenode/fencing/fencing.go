@@ -330,6 +330,9 @@ func (f *Fence) ForceTakeover(ctx context.Context) error {
 	if err := f.acceptDivergedHistories(ctx, newer); err != nil {
 		return err
 	}
+	if _, err := f.Journal.Propose(ctx, &op.Cluster{Head: op.Head{Time: f.Journal.NowMillis()}, Key: forcedKey, Value: "true"}); err != nil {
+		return err
+	}
 	f.mu.Lock()
 	f.newerEpoch = 0
 	f.reportedBy = ""
@@ -375,6 +378,26 @@ type acceptedDivergence struct {
 }
 
 const acceptedKey = "redoubt.accepted"
+
+// forcedKey is a cluster setting that exists once an administrator has forced a takeover.
+const forcedKey = "redoubt.forced"
+
+// IsDivergenceAbandoned reports whether DataNodes hold foreign replicas, and an administrator has
+// given up their history with ForceTakeover. A DataNode that had refused this NameNode reports them
+// only afterwards. Another divergence shows in an epoch, a transaction or safe mode.
+func (f *Fence) IsDivergenceAbandoned() bool {
+	replicas, _, _, _ := f.Blocks.ForeignReplicaStats()
+	f.mu.Lock()
+	hasNewEvidence := f.newerEpoch != 0 || len(f.lostTxByNode) > 0
+	f.mu.Unlock()
+	if replicas == 0 || hasNewEvidence || f.Safe.NeedsForceExit() {
+		return false
+	}
+	f.Lock.Lock()
+	defer f.Lock.Unlock()
+	_, forced := f.Tree.ClusterSetting(forcedKey)
+	return forced
+}
 
 func (a acceptedDivergence) String() string {
 	words := []string{strconv.FormatUint(uint64(a.block), 10), strconv.FormatUint(uint64(a.stamp), 10)}

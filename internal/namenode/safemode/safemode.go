@@ -262,15 +262,19 @@ func (m *Mode) NewAwaitingReportsError(path, msg string) error {
 	return err
 }
 
+// ForceExitAdvice tells an administrator what to do if the DataNodes know more than the edit log.
+const ForceExitAdvice = "Check that no other NameNode of this cluster is running, and that the right disks hold the name directories, " +
+	"then restart the NameNode. Only if the newer directory is lost, give up its changes: run fs dfsadmin -safemode forceExit."
+
 // StatusMessage describes why safe mode is on and what will end it.
 func (m *Mode) StatusMessage(now time.Time) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.forceExitReason != "" {
-		return m.forceExitReason + ` "dfsadmin -safemode forceExit" ends safe mode anyway.`
+		return m.forceExitReason + " " + ForceExitAdvice
 	}
 	if m.manual {
-		return `It was turned on manually; "dfsadmin -safemode leave" turns it off.`
+		return `It was turned on manually. To turn it off, run fs dfsadmin -safemode leave.`
 	}
 	if !m.startup {
 		return "Safe mode is off."
@@ -282,7 +286,8 @@ func (m *Mode) StatusMessage(now time.Time) string {
 		fmt.Fprintf(&b, "%d DataNodes are live, %d are needed. ", m.lastCounts.Live, m.minNodes)
 	}
 	if m.reached.IsZero() {
-		b.WriteString("It ends automatically once that is reached.")
+		b.WriteString("It ends automatically once that is reached. Start every DataNode that is not running, and check that all " +
+			"their disks are mounted. To continue without them, run fs dfsadmin -safemode leave.")
 	} else {
 		left := max(0, m.extension-now.Sub(m.reached))
 		fmt.Fprintf(&b, "It ends automatically in %d seconds.", int64(left.Seconds()))

@@ -21,7 +21,8 @@ func TestStartupSafeModeLifecycle(t *testing.T) {
 	require.True(t, dfs.Is(err, dfs.SafeMode))
 	require.Equal(
 		t,
-		"Cannot create file/x. Name node is in safe mode.\n0 of 10 blocks are reported, 9 are needed (threshold 0.9990). 0 DataNodes are live, 2 are needed. It ends automatically once that is reached.",
+		"Cannot create file/x. Name node is in safe mode.\n0 of 10 blocks are reported, 9 are needed (threshold 0.9990). 0 DataNodes are live, 2 are needed. It ends automatically once that is reached. "+
+			"Start every DataNode that is not running, and check that all their disks are mounted. To continue without them, run fs dfsadmin -safemode leave.",
 		err.Error(),
 	)
 

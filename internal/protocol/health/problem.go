@@ -48,7 +48,9 @@ const (
 	DataNodeUnregistered Code = "datanode_unregistered"
 	DataNodeVolumeFailed Code = "datanode_volume_failed"
 	DataNodeRAIDDegraded Code = "datanode_raid_degraded"
+	DataNodeRAIDNoSpare  Code = "datanode_raid_no_spare"
 	DataNodeLowSpace     Code = "datanode_low_space"
+	DataNodeNoTarget     Code = "datanode_no_target"
 	DataNodeRepairsFail  Code = "datanode_repairs_fail"
 
 	DataNodeUnreachable   Code = "datanode_unreachable"
@@ -75,7 +77,8 @@ func Codes() []Code {
 		BlocksMissing, BlocksAtRisk, BlocksLowRedundancy, BlocksCorrupt, BlocksUngrouped,
 		BlocksOpenLowRedundancy, BlocksRecoveryWaiting, BlocksUnproven,
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
-		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeLowSpace, DataNodeRepairsFail,
+		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare,
+		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail,
 		DataNodeUnreachable, DataNodeVolumeStalled,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
 		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled,

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,47 +11,65 @@ import (
 
 // This file describes the problems that both a DataNode and the NameNode report.
 
-// AddFailedVolume appends the problem of a failed volume. ipcAddr is the RPC address of its
+// restoreRAIDVolume is the remedy for a RAID-5 volume that has lost more than one disk.
+const restoreRAIDVolume = "Check that the volume's disks are connected and mounted, then restart the DataNode. " +
+	"If more than one is broken, configure a new volume in dfs.datanode.data.dir instead."
+
+// AddFailedVolume appends the problem of the failed volume dir. ipcAddr is the RPC address of its
 // DataNode.
-func (p *Problems) AddFailedVolume(severity Severity, summary, ipcAddr string) {
-	p.Add(DataNodeVolumeFailed, severity, summary,
-		"Its blocks are repaired from other DataNodes. Replace the disk, then run "+
-			"fs dfsadmin -reconfig datanode "+ipcAddr+" start.")
+func (p *Problems) AddFailedVolume(severity Severity, dir, summary, ipcAddr string) {
+	remedy := "Mount its disk again, or replace the disk if it is broken. Then run fs dfsadmin -reconfig datanode " + ipcAddr + " start."
+	if strings.HasPrefix(dir, "raid5:") {
+		remedy = restoreRAIDVolume
+	}
+	p.Add(DataNodeVolumeFailed, severity, summary, remedy)
 }
 
-// AddRAIDVolume appends a problem if a RAID-5 volume is unhealthy. If node is not empty, the
-// summary names it as the volume's DataNode.
+// AddRAIDVolume appends the problems of a RAID-5 volume. node is the address of its DataNode.
 func (p *Problems) AddRAIDVolume(node string, a *dfs.ArrayStatus) {
-	if node != "" {
-		node = " of DataNode " + node
-	}
 	var dirs []string
 	for _, m := range a.Members {
 		if m.State != "active" {
 			dirs = append(dirs, m.Dir)
 		}
 	}
-	volume, missing := "a RAID-5 volume"+node, strings.Join(dirs, ", ")
+	volume, missing := "a RAID-5 volume of DataNode "+node, strings.Join(dirs, ", ")
+	replace := "run fs dfsadmin -raidReplace " + node + " " + missing + " " + missing + "."
 	switch {
 	case a.Lost:
-		p.Add(DataNodeRAIDDegraded, Critical, volume+" has lost more than one disk: "+missing,
-			"Restore one of the disks. Blocks with replicas elsewhere are re-replicated from there.")
+		p.Add(DataNodeRAIDDegraded, Critical, volume+" has lost more than one disk: "+missing, restoreRAIDVolume)
 	case a.Degraded && a.Rebuild.Err != "":
 		p.Add(DataNodeRAIDDegraded, Critical,
 			fmt.Sprintf("the rebuild of %s onto %s has stopped: %s", volume, a.Rebuild.Dir, a.Rebuild.Err),
-			"Fix the cause, or put another disk into service with fs dfsadmin -raidReplace.")
+			"If a disk is full, free some space on it. Otherwise, mount an empty disk for "+missing+", and "+replace)
 	case a.Degraded && a.Rebuild.Dir != "":
 		p.Add(DataNodeRAIDDegraded, Warning, volume+" is being rebuilt onto "+a.Rebuild.Dir,
-			"Until the rebuild is complete, the loss of another disk would destroy the volume's data.")
+			"Wait for the rebuild. Until it is complete, the loss of another disk would destroy the volume's data.")
 	case a.Degraded:
 		p.Add(DataNodeRAIDDegraded, Critical, volume+" has lost "+missing+" and has no spare disk",
-			"Replace the disk, because the loss of another one would destroy the volume's data. "+
-				"Then put the new disk into service with fs dfsadmin -raidReplace.")
+			"The loss of another disk would destroy the volume's data. Mount an empty disk for "+missing+", and "+replace)
 	case a.CorruptStripes > 0:
-		p.Add(DataNodeRAIDDegraded, Warning,
-			"RAID-5 volume "+a.ID+node+" has stripes that can't be repaired",
-			"Run fs dfsadmin -raidVerify to list them.")
+		p.Add(DataNodeRAIDDegraded, Warning, "RAID-5 volume "+a.ID+" of DataNode "+node+" has stripes that can't be repaired",
+			"Run fs dfsadmin -raidVerify "+node+". The NameNode then replaces their replicas, if it has others.")
 	}
+	if len(a.MissingSpares) > 0 && !a.Degraded {
+		unused := strings.Join(a.MissingSpares, ", ")
+		p.Add(DataNodeRAIDNoSpare, Warning, volume+" lacks a spare disk: "+unused+" is out of service",
+			"Mount an empty disk for "+unused+". Then list the volume in dfs.datanode.data.dir as "+
+				formatVolumeWithAllSpares(a)+" and restart the DataNode.")
+	}
+}
+
+// formatVolumeWithAllSpares returns the setting of a volume whose missing spares have been replaced.
+func formatVolumeWithAllSpares(a *dfs.ArrayStatus) string {
+	var dirs []string
+	for _, m := range a.Members {
+		dirs = append(dirs, m.Dir)
+	}
+	for _, dir := range slices.Concat(a.Spares, a.MissingSpares) {
+		dirs = append(dirs, "spare="+dir)
+	}
+	return "raid5:" + strings.Join(dirs, ",")
 }
 
 // MinReportedStall is the length from which the stall of a volume is a problem. Shorter ones are

@@ -65,7 +65,8 @@ func RaftGroupProblems(members []Member) (list health.Problems) {
 			"An election takes a few seconds. If it does not end, read the logs of the NameNodes.")
 	case voters%2 == 0:
 		list.Add(health.HAEvenVoters, health.Warning, fmt.Sprintf("the Raft group has %d voters, which tolerate no more failures than %d", voters, voters-1),
-			"Add or remove a NameNode with fs haadmin, so that their number is odd.")
+			"Make their number odd. Add a NameNode, or run fs haadmin -removeMember with the ID of one, stop it, "+
+				"and remove it from the configuration.")
 	}
 	return list
 }

@@ -1,0 +1,68 @@
+package blockmanager
+
+import (
+	"slices"
+
+	"redoubt/internal/namenode/planner"
+)
+
+// PlacementObstacles says why DataNodes cannot take a new block. It counts each DataNode once, in
+// the first field that applies.
+type PlacementObstacles struct {
+	Dead         int
+	OutOfService int // decommissioning, decommissioned or in maintenance
+	NoVolume     int // all volumes have failed, or none is reported yet
+	WrongType    int // no volume has a storage type that the policy allows
+	Full         int // no such volume has room, besides the blocks that are being written
+	Excluded     int // by the writer
+	Stale        int // ChooseTargets uses these as the last resort
+	Stalled      int // and these, whose volumes with room are all stale
+	Usable       int
+
+	// Needed is the free space that a volume must have, in bytes.
+	Needed int64
+}
+
+// FindPlacementObstacles applies the conditions that ChooseTargets never relaxes to every DataNode.
+// Unlike ChooseTargets, it changes nothing.
+func (m *Manager) FindPlacementObstacles(r *PlaceRequest) PlacementObstacles {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	o := PlacementObstacles{Needed: r.Size * int64(max(1, m.cluster.MinFreeBlocks))}
+	types := append(planner.RequiredStorageTypes(r.Policy, r.Count), planner.StoragePolicy(r.Policy).CreationFallback...)
+	types = slices.Compact(types)
+	excluded := map[*node]bool{}
+	for _, id := range r.Exclude {
+		excluded[m.registry.lookupNode(id)] = true
+	}
+	for _, n := range m.registry.nodes {
+		hasType := func(v *planner.Volume) bool { return slices.Contains(types, v.Report.Type) }
+		best := planner.Failed // of the volumes with room
+		for _, t := range types {
+			if v := m.cluster.ChooseVolume(&n.Node, t, r.Size, 0); v != nil {
+				best = min(best, v.Observed)
+			}
+		}
+		switch {
+		case !n.Alive:
+			o.Dead++
+		case !n.InService():
+			o.OutOfService++
+		case len(n.Volumes) == 0:
+			o.NoVolume++
+		case !slices.ContainsFunc(n.Volumes, hasType):
+			o.WrongType++
+		case best == planner.Failed:
+			o.Full++
+		case excluded[n]:
+			o.Excluded++
+		case m.cluster.IsStale(&n.Node):
+			o.Stale++
+		case best == planner.Stale:
+			o.Stalled++
+		default:
+			o.Usable++
+		}
+	}
+	return o
+}
