@@ -21,10 +21,11 @@ func TestPlacementObstaclesAgreeWithPlacement(t *testing.T) {
 		excluded
 		numStates
 	)
-	for _, policy := range []uint8{dfs.PolicyHot, dfs.PolicyCold, dfs.PolicyAllSSD} {
+	for _, name := range []string{"HOT", "WARM", "COLD", "ONE_SSD", "ALL_SSD"} {
+		policy, _ := dfs.PolicyByName(name)
 		for _, storageType := range []dfs.StorageType{dfs.StorageDisk, dfs.StorageSSD, dfs.StorageArchive} {
 			for state := range numStates {
-				r := &PlaceRequest{Count: 3, Size: testBlock, Policy: policy}
+				r := &PlaceRequest{Count: 3, Size: testBlock, Policy: policy.ID}
 				v := volumes[0]
 				n.Admin, n.Volumes = dfs.AdminNormal, volumes[:1]
 				v.Report.Type, v.Report.Remaining, v.Scheduled = storageType, testBlock, [2]int64{}
@@ -44,7 +45,7 @@ func TestPlacementObstaclesAgreeWithPlacement(t *testing.T) {
 					r.Exclude = []dfs.DataNodeID{n.ID}
 				}
 				o := w.m.FindPlacementObstacles(r)
-				require.Len(t, w.m.ChooseTargets(r), o.Usable, "policy %d, %v, state %b: %+v", policy, storageType, state, o)
+				require.Len(t, w.m.ChooseTargets(r), o.Usable, "%s, %v, state %b: %+v", name, storageType, state, o)
 			}
 		}
 	}
