@@ -9,9 +9,10 @@
 //	client     client libraries and protocols; their programs are in java/ and goclient/
 //	console    the web console, in a browser
 //	docs       the commands of the documentation
+//	fault      the same faults on Hadoop and on Redoubt
 //	ha         failover and Raft membership
 //	hadoop     Hadoop's constants and default settings
-//	harness    the clusters and hosts that the tests start
+//	harness    the clusters, hosts and disks that the tests start
 //	migration  the import of Hadoop's files, and clusters with servers of both kinds
 //	package    the released packages and the GitHub Action
 //	security   Kerberos, TLS, encryption and access control

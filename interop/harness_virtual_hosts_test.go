@@ -42,6 +42,7 @@ func rerunInNamespaces(t *testing.T) bool {
 type virtualHost struct {
 	t    *testing.T
 	name string
+	ip   string
 	pid  int    // of a process in its namespaces
 	dir  string // its /srv
 }
@@ -55,14 +56,14 @@ func startVirtualHosts(t *testing.T, names ...string) (hosts []*virtualHost) {
 	require.NoError(t, os.WriteFile(dir+"/hosts", []byte(table), 0o644))
 	runToSuccess(t, exec.Command("sh", "-ec", "mount --bind $0/hosts /etc/hosts; ip link add br0 up type bridge", dir))
 	for i, name := range names {
-		h := &virtualHost{t: t, name: name, dir: filepath.Join(dir, name)}
+		h := &virtualHost{t: t, name: name, ip: fmt.Sprint("10.0.0.", i+1), dir: filepath.Join(dir, name)}
 		require.NoError(t, os.MkdirAll(h.dir+"/etc/redoubt", 0o755))
 		holder := exec.Command("unshare", "--net", "--mount", "--uts", "sh", "-ec",
 			"hostname $0; mount --bind $1 /srv; echo ready; exec sleep infinity", name, h.dir)
 		waitForOutputLine(t, startProcess(t, holder), regexp.MustCompile("ready"), migrationTimeout)
 		h.pid = holder.Process.Pid
 		runToSuccess(t, exec.Command("sh", "-ec", fmt.Sprintf("ip link add veth%d up master br0 type veth peer name eth0 netns %d", i, h.pid)))
-		h.run(fmt.Sprintf("ip link set lo up; ip address add 10.0.0.%d/24 dev eth0; ip link set eth0 up", i+1))
+		h.run("ip link set lo up; ip address add " + h.ip + "/24 dev eth0; ip link set eth0 up")
 		t.Cleanup(h.printLogsAfterFailure)
 		hosts = append(hosts, h)
 	}
