@@ -95,9 +95,10 @@ func (m *mixedStripedCluster) checkFileChecksums(t *testing.T) {
 func (m *mixedStripedCluster) testReconstruction(t *testing.T) {
 	m.checkFileChecksums(t)
 	dirs := []string{"hadoop0/data", "data0"}
+	allDirs := []string{"hadoop0/data", "hadoop1/data", "hadoop2/data", "data0", "data1"}
 	all := func() map[string][]byte {
 		byName := map[string][]byte{}
-		for _, dir := range []string{"hadoop0/data", "hadoop1/data", "hadoop2/data", "data0", "data1"} {
+		for _, dir := range allDirs {
 			for name, b := range m.readInternalBlockFiles(t, dir) {
 				byName[filepath.Base(name)] = b
 			}
@@ -119,6 +120,14 @@ func (m *mixedStripedCluster) testReconstruction(t *testing.T) {
 	m.startHadoopDataNode(m.t, 0)
 	m.startRedoubtDataNode(m.t, 0)
 	waitForCondition(t, "the lost units", 3*time.Minute, func() bool { return len(all()) == len(want) })
+	// If the two DataNodes were dead long enough, the others have copied their internal blocks.
+	waitForCondition(t, "the deletion of the copies", time.Minute, func() bool {
+		files := 0
+		for _, dir := range allDirs {
+			files += len(m.readInternalBlockFiles(t, dir))
+		}
+		return files == len(want)
+	})
 	got := all()
 	for name, b := range want {
 		require.True(t, bytes.Equal(b, got[name]), "%s is not as it was", name)

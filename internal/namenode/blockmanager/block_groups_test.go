@@ -351,11 +351,12 @@ func TestBlockGroupIsReplicatedWhenTheSpareDataNodeFillsUp(t *testing.T) {
 	w := newCluster(t, 3)
 	g := w.createBlockGroup(xor21, 2<<20)
 	spare := w.addNode("", 1)
-	w.killNodesWithRepairsPaused(w.nodeWithInternalBlock(g, 0))
-	spare.reg.Storages[0].Remaining = 0
+	w.ignoreCommands = true
+	w.stopNodeUntilDeclaredDead(w.nodeWithInternalBlock(g, 0))
 	w.runHeartbeatRound()
-	w.m.SetRepairsPaused(false)
-	w.waitForRepairs()
+	spare.reg.Storages[0].Remaining = 0
+	w.ignoreCommands = false
+	w.advanceTime(2 * w.m.cfg.Repair.PendingTimeout)
 	require.Equal(t, []int{0, 2, 2}, w.countInternalBlockReplicas(g))
 }
 
