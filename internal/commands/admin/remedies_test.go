@@ -229,7 +229,8 @@ var blockRemedies = []remedyCase{
 		},
 		follow: func(o *operator) {
 			o.told("Start the").startDataNode(0)
-			o.run("fs debug resolveLength", "-path", "/f")
+			o.see(health.BlocksUnproven, "fs debug resolveLength")
+			o.mustRun("fs debug resolveLength -path /f")
 		},
 	},
 }
