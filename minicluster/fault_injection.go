@@ -33,7 +33,8 @@ func (n *Node) Resume() { n.in.Resume() }
 // Dirs returns the directories that back the node's disks.
 func (n *Node) Dirs() []string { return n.in.Dirs() }
 
-// Disk controls one of a node's emulated disks.
+// Disk controls one of a node's emulated disks. A volume that has failed while its disk was
+// unplugged returns to service when its DataNode restarts, or after dfsadmin -reconfig.
 type Disk interface {
 	Unplug() // Unplug makes every access to the disk fail
 	Plug()   // Plug makes an unplugged disk accessible again
