@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -21,6 +22,10 @@ type recoveryReplica struct {
 	peer   control.DataNode
 	info   protocol.Replica
 }
+
+// renewIncarnation records that the DataNode may have lost replicas, because it has just started or
+// its volumes have changed. See blockrecovery.Member.
+func (dn *DataNode) renewIncarnation() { dn.incarnation.Store(rand.Uint64() | 1) }
 
 // InitRecovery stops the replica's writer and returns the state of the replica.
 func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryRequest) (*protocol.Replica, error) {
@@ -202,7 +207,7 @@ func callInParallel[T any](
 // replicaRecovery is the state of the recovery of a replicated block on its primary DataNode.
 type replicaRecovery struct {
 	cmd      protocol.Command
-	evidence blockrecovery.Evidence // without Replicas
+	evidence blockrecovery.Evidence // decide takes its Replicas from found
 	found    []recoveryReplica
 	errs     []error // errors of the members that have not responded, or have a corrupt replica
 }
@@ -210,34 +215,34 @@ type replicaRecovery struct {
 // decide applies the recovery rule to the responses.
 func (r *replicaRecovery) decide() blockrecovery.Decision {
 	e := r.evidence
+	e.Replicas = nil
 	for _, c := range r.found {
 		e.Replicas = append(e.Replicas, c.info)
 	}
 	return blockrecovery.Decide(e)
 }
 
-// newReplicaRecovery evaluates the targets' responses to InitRecovery. primary is the UUID of the
-// primary DataNode.
-func newReplicaRecovery(cmd protocol.Command, primary string, peers []control.DataNode, responses []response[protocol.Replica]) *replicaRecovery {
+// newReplicaRecovery evaluates the targets' responses to InitRecovery.
+func (dn *DataNode) newReplicaRecovery(cmd protocol.Command, peers []control.DataNode, responses []response[protocol.Replica]) *replicaRecovery {
 	r := &replicaRecovery{cmd: cmd, evidence: blockrecovery.Evidence{
-		Block: cmd.Block, Absent: cmd.Members.Absent, Dead: cmd.Members.Dead, GiveUp: cmd.Members.GiveUp,
+		Block: cmd.Block, Absent: cmd.Members.Absent, Stale: cmd.Members.Stale, GiveUp: cmd.Members.GiveUp, Unlisted: cmd.Members.Unlisted,
 	}}
+	e := &r.evidence
 	if cmd.NewLength >= 0 {
-		r.evidence.Block.Length, r.evidence.Exact = cmd.NewLength, true
+		e.Block.Length, e.Exact = cmd.NewLength, true
 	}
+	hasLostNothing := cmd.Incarnation != 0 && cmd.Incarnation == dn.incarnation.Load()
 	for i, answer := range responses {
 		t := cmd.Targets[i]
-		switch missing := dfs.Is(answer.err, dfs.ReplicaNotFound); {
-		case missing && t.Node.UUID == primary && cmd.Members.PrimaryIsWitness:
-			empty := protocol.Replica{Block: dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.Block.GenStamp}, State: dfs.ReplicaRBW}
-			r.found = append(r.found, recoveryReplica{t, peers[i], empty})
-		case answer.err != nil && !missing:
-			r.evidence.Absent++
+		x := blockrecovery.Response{IsOverdue: i >= len(responses)-cmd.Overdue, HasLostNothing: hasLostNothing && t.Node.UUID == dn.ID().UUID}
+		if answer.err == nil {
+			x.Replica = answer.value
+		} else if !dfs.Is(answer.err, dfs.ReplicaNotFound) {
+			x.IsSilent = true
 			r.errs = append(r.errs, fmt.Errorf("init recovery at %s: %w", transferAddr(&t.Node), answer.err))
-		case !missing && answer.value.Block.GenStamp >= cmd.Block.GenStamp && answer.value.State <= dfs.ReplicaRWR:
-			r.found = append(r.found, recoveryReplica{t, peers[i], *answer.value})
-		default:
-			r.evidence.Empty++
+		}
+		if e.AddResponse(x) {
+			r.found = append(r.found, recoveryReplica{t, peers[i], e.Replicas[len(e.Replicas)-1]})
 		}
 	}
 	return r
@@ -252,9 +257,6 @@ func (dn *DataNode) recoverReplicas(
 	commit *control.CommitSyncRequest,
 	log *slog.Logger,
 ) error {
-	if dn.volumesChanged.Load() { // a volume may have returned without the replica
-		cmd.Members.PrimaryIsWitness = false
-	}
 	peers := make([]control.DataNode, len(cmd.Targets))
 	for i := range peers {
 		peers[i] = clientFor(&cmd.Targets[i])
@@ -262,9 +264,9 @@ func (dn *DataNode) recoverReplicas(
 	responses := callInParallel(ctx, len(peers), func(ctx context.Context, i int) (*protocol.Replica, error) {
 		return peers[i].InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: cmd.Block, RecoveryID: cmd.RecoveryID})
 	}, func(responses []response[protocol.Replica]) bool {
-		return newReplicaRecovery(cmd, dn.ID().UUID, peers, responses).decide().Verdict != blockrecovery.Wait
+		return dn.newReplicaRecovery(cmd, peers, responses).decide().Verdict != blockrecovery.Wait
 	})
-	r := newReplicaRecovery(cmd, dn.ID().UUID, peers, responses)
+	r := dn.newReplicaRecovery(cmd, peers, responses)
 	if i := slices.IndexFunc(r.errs, func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }); i >= 0 {
 		return r.errs[i] // a recovery with a higher ID has begun
 	}

@@ -132,7 +132,7 @@ func TestMissingReplicaProvesNothingAfterVolumeChange(t *testing.T) {
 	_, nodes := startCluster(t, 1)
 	cmd := protocol.Command{
 		Block: dfs.Block{ID: 1}, RecoveryID: 6, NewLength: -1, Targets: []protocol.Target{{Node: nodes[0].ID()}},
-		Members: protocol.RecoveryMembers{Absent: 1, PrimaryIsWitness: true},
+		Members: protocol.RecoveryMembers{Absent: 1}, Incarnation: nodes[0].incarnation.Load(),
 	}
 	clientFor := func(*protocol.Target) control.DataNode {
 		return &fakeRecoveryPeer{initErr: dfs.Errorf(dfs.ReplicaNotFound, "no replica")}
@@ -143,6 +143,23 @@ func TestMissingReplicaProvesNothingAfterVolumeChange(t *testing.T) {
 	require.True(t, commit.Delete)
 	nodes[0].reportVolumeChange()
 	require.ErrorContains(t, nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, log), "has not responded")
+}
+
+func TestOverdueMemberLeavesTheLengthUnproven(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	for overdue, isClosed := range []bool{false, true} {
+		peers := []fakeRecoveryPeer{
+			{replica: protocol.Replica{Block: dfs.Block{Length: 10}, State: dfs.ReplicaRWR}},
+			{initErr: dfs.Errorf(dfs.Unavailable, "no route")},
+		}
+		cmd := protocol.Command{Block: dfs.Block{ID: 1}, RecoveryID: 6, NewLength: -1, Overdue: overdue}
+		cmd.Targets = []protocol.Target{{}, {Node: dfs.DataNodeID{IPCPort: 1}}}
+		clientFor := func(to *protocol.Target) control.DataNode { return &peers[to.Node.IPCPort] }
+		var commit control.CommitSyncRequest
+		err := nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, slog.New(slog.DiscardHandler))
+		require.Equal(t, isClosed, err == nil, err)
+		require.Equal(t, isClosed, commit.Unproven)
+	}
 }
 
 func TestShortReplicaDoesNotReplaceCorruptOneWhileAMemberIsAbsent(t *testing.T) {

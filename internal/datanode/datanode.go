@@ -31,7 +31,7 @@ type DataNode struct {
 	sessions         []*session    // one session for each NameNode
 	state            *sharedState  // state shared by the NameNode sessions
 	lastReport       atomic.Uint64 // the latest control.ReportOrder.Number of any session
-	volumesChanged   atomic.Bool   // a volume was added, restored or removed since the start
+	incarnation      atomic.Uint64 // see renewIncarnation
 	arrays           arraySet
 	transferThrottle *throttle.Rate // throttles re-replication
 	repairSlots      chan struct{}  // semaphore of the running transfers and moves

@@ -186,6 +186,7 @@ func (s *session) register(ctx context.Context) error {
 		SupportsVerify:  true,
 		MaxLevel:        s.dn.cfg.MaxFeatureLevel,
 		NextReport:      s.dn.lastReport.Load() + 1,
+		Incarnation:     s.dn.incarnation.Load(),
 	})
 	// A standby NameNode (Raft follower) has epoch 0: it gets reports but issues no commands.
 	if hs.Epoch != 0 && s.dn.state.fence.isFenced(hs.Epoch) {
@@ -270,6 +271,7 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 		Process: s.dn.state.fence.processID, SettledEpoch: settled, Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
 		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.RAIDArrayStatuses(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
 		Digests: digests, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, Observed: s.takeObservations(volumes),
+		Incarnation: s.dn.incarnation.Load(),
 	})
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
 	s.mu.Lock()

@@ -61,6 +61,7 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 	}
 	dn.state.volumeChangeMu.Lock()
 	defer dn.state.volumeChangeMu.Unlock()
+	dn.incarnation.Store(0) // until reportVolumeChange, replicas may vanish at any moment
 	had := dn.nonRAIDVolumes()
 	same := func(a blockstore.VolumeConfig) func(blockstore.VolumeConfig) bool {
 		return func(b blockstore.VolumeConfig) bool { return path.Clean(a.Dir) == path.Clean(b.Dir) }
@@ -103,7 +104,7 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 // reportVolumeChange reports added volumes to the NameNodes in a full block report, and removed
 // ones in a heartbeat.
 func (dn *DataNode) reportVolumeChange() {
-	dn.volumesChanged.Store(true)
+	dn.renewIncarnation()
 	for _, s := range dn.sessions {
 		s.replaceIncrementalWithFullReport()
 		s.requestFullReport()

@@ -59,6 +59,7 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 	dn.ctx, dn.cancel = context.WithCancelCause(ctx)
 	dn.parity = reconstruct.New(dn.ctx, reconstructAdapter{dn}, reconstruct.Config{Bandwidth: cfg.Limits.GroupBandwidth, MaxReaders: cfg.Limits.DegradedStreams,
 		ReadTimeout: cfg.Timeouts.Read, DialTimeout: cfg.Timeouts.Dial, Workers: cfg.Limits.Rebuilds, Striped: cfg.Striped, Log: cfg.Log})
+	dn.renewIncarnation()
 	for _, addr := range cfg.NameNodes {
 		dn.sessions = append(dn.sessions, newSession(dn, addr))
 	}

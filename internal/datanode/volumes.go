@@ -132,6 +132,7 @@ func (dn *DataNode) closeStreamsOfFailedVolumes() {
 
 func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {
 	dn.cfg.Log.Error("volume failed", "dir", v.Dir, "err", v.Err)
+	dn.renewIncarnation()
 	dn.counters.VolumeFailures.Add(1)
 	dn.counters.VolumeFailedAt.Store(time.Now().UnixMilli())
 	for _, s := range dn.sessions {

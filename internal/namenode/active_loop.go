@@ -190,6 +190,7 @@ func (n *NameNode) maintainParityGroups(ctx context.Context) {
 func (n *NameNode) maintainOpenFiles(ctx context.Context) {
 	n.leases.completeCommittedBlocks(ctx, n.now())
 	n.surveyOpenFiles()
+	n.settleUnprovenLengths(ctx)
 	n.releaseAbandonedBlocks(ctx)
 }
 

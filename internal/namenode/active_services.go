@@ -27,6 +27,7 @@ type activeServices struct {
 	arrivals       lease.ReplicaWaiters
 	scrub          groupScrubber
 	openFiles      openFileSurvey
+	unproven       unprovenBlockSurvey
 	trash          *trash.Emptier
 	retryCacheHits atomic.Int64 // number of retried calls answered from the retry cache
 	lastTick       time.Time    // when checkCluster last ran; owned by its goroutine

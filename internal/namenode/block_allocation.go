@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/security/token"
 )
 
@@ -158,7 +159,37 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 	for _, t := range targets {
 		o.Pipeline = append(o.Pipeline, blockrecovery.Member{Node: t.Node.UUID, Storage: t.Storage, Addr: t.Node.TransferAddr()})
 	}
+	n.setIncarnationsLocked(o.Pipeline)
 	return o, targets, nil
+}
+
+// setIncarnationsLocked adds the incarnations to a pipeline, if the edit log can hold them.
+func (n *NameNode) setIncarnationsLocked(pipeline []blockrecovery.Member) {
+	if n.ns.FeatureLevel() >= feature.RecoveryMembers {
+		n.blocks.SetIncarnations(pipeline)
+	}
+}
+
+// listReopenedPipelineLocked returns the pipeline to log for an append or truncate that reopens the
+// block before offset. It returns nil if there is none, or if the edit log cannot hold the pipeline.
+func (n *NameNode) listReopenedPipelineLocked(file dfs.InodeID, offset int64) []blockrecovery.Member {
+	blocks := n.ns.Blocks(nil, file, max(offset-1, 0), 1)
+	if len(blocks) == 0 || blocks[0].EC != nil || n.ns.FeatureLevel() < feature.RecoveryMembers {
+		return nil
+	}
+	return n.blocks.ListReplicaHolders(blocks[0].ID, replicationForNewBlock(n.ns.EffectiveStoragePolicy(file), blocks[0].Replication))
+}
+
+// resolveNewPipelineLocked returns the pipeline to log for an updatePipeline call.
+func (r *request) resolveNewPipelineLocked(file dfs.InodeID, req *protocol.UpdatePipelineRequest) ([]blockrecovery.Member, error) {
+	n := r.n
+	open, _ := n.ns.LookupOpenFile(file)
+	pipeline, err := n.blocks.ResolvePipeline(open.Pipeline, req.Nodes, req.Storages)
+	if dfs.Is(err, dfs.UnregisteredDataNode) && r.now.Sub(n.active.activeSince()) < reportGracePeriod {
+		return nil, dfs.Errorf(dfs.Retriable, "%v yet with this NameNode, which has just become active", err)
+	}
+	n.setIncarnationsLocked(pipeline)
+	return pipeline, err
 }
 
 // recordNewBlockPipeline passes a new block's pipeline to the block manager and returns the located
@@ -300,9 +331,12 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 				stored.EC.TotalUnits(),
 			)
 		}
+		pipeline, err := r.resolveNewPipelineLocked(stored.File, req)
+		if err != nil {
+			return nil, nil, err
+		}
 		return &op.UpdateBlocks{Head: r.newAtMostOnceOpHeader(0), File: stored.File, Holder: req.Holder,
-			Action: op.BlockPipeline, Old: req.Old.GenStamp, Block: req.New,
-			Pipeline: n.blocks.ResolvePipeline(req.Nodes, req.Storages)}, nil, nil
+			Action: op.BlockPipeline, Old: req.Old.GenStamp, Block: req.New, Pipeline: pipeline}, nil, nil
 	})
 	if err != nil || r.cached {
 		return err

@@ -80,7 +80,7 @@ func (n *NameNode) notifyBlockChangedLocked(o op.Op, r *op.BlockChange) {
 		if o.Unproven && r.Changed {
 			n.log.Warn("closed a file without proof of its length, because a DataNode of its pipeline is missing; see fsck",
 				"inode", r.File, "block", r.Block.String())
-			n.blocks.BlockLengthUnproven(n.now(), o.Block.ID, o.Recovery, !o.Remove && o.GenStamp == o.Recovery)
+			n.blocks.BlockLengthUnproven(n.now(), o.Block.ID, o.Recovery, !o.Remove && o.GenStamp == o.Recovery, o.Awaited)
 		}
 		if o.Remove && r.Changed {
 			n.blocks.BlocksDeleted(n.now(), []dfs.Block{o.Block})

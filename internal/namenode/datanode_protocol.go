@@ -3,6 +3,7 @@ package namenode
 import (
 	"cmp"
 	"context"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
@@ -93,6 +94,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 		IsHadoop:        req.IsHadoop,
 		Verifies:        req.SupportsVerify,
 		MaxLevel:        req.MaxLevel,
+		Incarnation:     cmp.Or(req.Incarnation, rand.Uint64()), // a Hadoop DataNode may have restarted whenever it registers
 	})
 	n.nsMu.RUnlock()
 	if n.hosts.Load() != lists { // a concurrent -refreshNodes may have missed this DataNode
@@ -176,6 +178,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		UUID: req.UUID, Storages: req.Storages, Digests: req.Digests, Xceivers: req.Xceivers,
 		CacheCapacity: req.CacheCapacity, CacheUsed: req.CacheUsed, FailedVolumes: len(req.FailedVolumes), Lifeline: !sendCommands,
 		Settled: req.SettledEpoch >= n.ns.CurrentEpoch().Number, SlowPeers: req.SlowPeers, SlowDisks: req.SlowDisks, Observed: req.Observed,
+		Incarnation: req.Incarnation,
 	})
 	n.nsMu.RUnlock()
 	if dfs.Is(err, dfs.UnregisteredDataNode) {

@@ -495,7 +495,7 @@ func (r *request) auditWithStatus(err error, cmd, path string) {
 	}
 }
 
-// describeAwaitedMembers names the members of a pipeline that are absent or dead.
+// describeAwaitedMembers names the members of a pipeline that are absent or stale.
 func describeAwaitedMembers(e *blockmanager.RecoveryEvidence) string {
 	if len(e.Awaited) == 0 {
 		return "the DataNodes that have not reported"

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/security/token"
 )
 
@@ -272,14 +273,16 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 	// Clients compute the last block's length as the file length modulo the block size. That is
 	// wrong if an earlier block is short, so start a new block.
 	newBlock := flags&protocol.CreateFlagNewBlock != 0 || ok && last.Offset%f.BlockSize != 0 || r.n.ns.SnapshotRequiresAppendToNewBlock(f.ID)
+	var pipeline []blockrecovery.Member
 	if !newBlock {
 		if err := r.checkLastBlockReplicatedLocked(f, path); err != nil {
 			return nil, nil, err
 		}
+		pipeline = r.n.listReopenedPipelineLocked(f.ID, f.Length)
 	}
 	r.renewLeaseBeforeGrant(holder)
 	return &op.Append{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), File: f.ID, Holder: holder,
-		Machine: r.clientMachine(), NewBlock: newBlock}, nil, nil
+		Machine: r.clientMachine(), NewBlock: newBlock, Pipeline: pipeline}, nil, nil
 }
 
 // waitForLastBlockReplicas waits at most Files.AddBlockWait for a file's last block to be ready for
@@ -355,11 +358,12 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 			return nil, nil, err
 		}
 		return &op.Truncate{
-			Head:    r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
-			File:    f.ID,
-			Length:  length,
-			Holder:  recoveryHolder,
-			Machine: r.clientMachine(),
+			Head:     r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
+			File:     f.ID,
+			Length:   length,
+			Holder:   recoveryHolder,
+			Machine:  r.clientMachine(),
+			Pipeline: n.listReopenedPipelineLocked(f.ID, length),
 		}, nil, nil
 	})
 	r.auditWithStatus(err, "truncate", path)

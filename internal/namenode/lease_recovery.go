@@ -2,6 +2,7 @@ package namenode
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"redoubt/dfs"
@@ -13,6 +14,7 @@ import (
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
 
@@ -191,11 +193,20 @@ func (m *leaseManager) planLeaseReleaseLocked(file dfs.InodeID) (op.Op, error) {
 	}
 	last, _ := m.ns.LastBlock(file)
 	isFenced := open.Holder == recoveryHolder
-	if isFenced && (m.recoveries.IsBackingOff(last.ID, time.Now(), m.retry, maxPolledRecoveryBackoff) ||
-		m.chooseRecoveryStepLocked(&open, last).wait) {
+	if isFenced && (m.isBackingOffLocked(file, m.retry, maxPolledRecoveryBackoff) || m.chooseRecoveryStepLocked(&open, last).wait) {
 		return nil, nil
 	}
 	return &op.BeginRecovery{Head: op.Head{Time: m.host.NowMillis()}, File: file, OldHolder: open.Holder}, nil
+}
+
+// isBackingOffLocked reports whether it is too early to retry the recovery of a file's last block.
+// An attempt that relied on a witness is retried as soon as that has become stale.
+func (m *leaseManager) isBackingOffLocked(file dfs.InodeID, minDelay, maxDelay time.Duration) bool {
+	open, _ := m.ns.LookupOpenFile(file)
+	last, _ := m.ns.LastBlock(file)
+	attempt, _ := m.recoveries.LastRecovery(last.ID)
+	return m.recoveries.IsBackingOff(last.ID, time.Now(), minDelay, maxDelay) &&
+		(attempt.Unproven || !m.chooseRecoveryStepLocked(&open, last).unproven)
 }
 
 // planCloseLocked returns the edit that closes an open file, or nil if its last block needs a
@@ -278,7 +289,7 @@ func (m *leaseManager) chooseRecoveryStepLocked(open *namespace.OpenFile, last o
 	}
 	e := m.blocks.CollectRecoveryEvidence(m.describeLastBlockLocked(open, last))
 	if last.EC != nil { // striped files can't be synced, so an open block group has no acknowledged data
-		wait := e.Absent > 0 && !e.GiveUp
+		wait := e.MayMemberReturn() && !e.GiveUp
 		return recoveryStep{wait: wait, abandon: !wait}
 	}
 	d := blockrecovery.Decide(e.Evidence)
@@ -300,7 +311,7 @@ func (m *leaseManager) continueLeaseRecovery(ctx context.Context, file dfs.Inode
 	if o == nil && err == nil {
 		switch step := m.chooseRecoveryStepLocked(&open, last); {
 		case step.abandon:
-			o = m.abandonLastBlock(last, recoveryID, step.unproven)
+			o = m.setAwaitedMembersLocked(m.abandonLastBlock(last, recoveryID, step.unproven), nil)
 		case step.wait:
 			m.log.Warn("lease recovery is waiting for a DataNode of the last block's pipeline",
 				"inode", file, "block", last.Block.String())
@@ -401,17 +412,21 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 		Head: op.Head{Time: m.host.NowMillis()}, Block: req.Block, GenStamp: req.NewStamp, Length: req.NewLength,
 		Close: req.Close, Remove: req.Delete, Recovery: req.NewStamp, Unproven: req.Unproven || scheduled.Unproven,
 	}
+	recovered := req.Targets
 	switch {
 	case req.NewLength < stored.Length, req.Delete && stored.Length > 0:
 		if m.awaitsPipelineMember(stored) { // a Hadoop DataNode ignores the members that do not respond
 			return dfs.Errorf(dfs.Other, "not abandoning %s: DataNodes that may have it are unavailable", req.Block)
 		}
-		o = m.abandonLastBlock(stored, req.NewStamp, o.Unproven)
+		o, recovered = m.abandonLastBlock(stored, req.NewStamp, o.Unproven), nil
 	case stored.EC != nil || !req.Delete:
 		// Set the locations before the edit completes the block, so that only the recovered
 		// replicas count.
 		m.setRecoveredLocations(req)
 	}
+	m.nsMu.RLock()
+	o = m.setAwaitedMembersLocked(o, recovered)
+	m.nsMu.RUnlock()
 	if _, err := m.host.Propose(ctx, o); err != nil {
 		return err
 	}
@@ -419,14 +434,33 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 	return nil
 }
 
+// setAwaitedMembersLocked adds the members that have missed a recovery to its edit o, if that leaves
+// the length unproven, and returns o. recovered lists the replicas that have taken part.
+func (m *leaseManager) setAwaitedMembersLocked(o *op.CommitSync, recovered []protocol.Target) *op.CommitSync {
+	b, ok := m.ns.Block(o.Block.ID)
+	if !ok || !o.Unproven {
+		return o
+	}
+	open, _ := m.ns.LookupOpenFile(b.File)
+	pipeline := m.blocks.CollectRecoveryEvidence(m.describeLastBlockLocked(&open, b)).Pipeline
+	awaited := slices.DeleteFunc(slices.Clone(pipeline), func(x blockrecovery.Member) bool {
+		return slices.ContainsFunc(recovered, func(t protocol.Target) bool { return t.Node.UUID == x.Node })
+	})
+	o.Unproven = len(pipeline) == 0 || len(awaited) > 0 // the stale members may have responded after all
+	if m.ns.FeatureLevel() >= feature.RecoveryMembers {
+		o.Awaited = awaited
+	}
+	return o
+}
+
 // awaitsPipelineMember reports whether a member of an incomplete block's pipeline is absent or
-// dead, and has not been given up.
+// stale, and has not been given up.
 func (m *leaseManager) awaitsPipelineMember(b op.BlockInfo) bool {
 	m.nsMu.RLock()
 	defer m.nsMu.RUnlock()
 	open, _ := m.ns.LookupOpenFile(b.File)
 	e := m.blocks.CollectRecoveryEvidence(m.describeLastBlockLocked(&open, b))
-	return e.Absent+e.Dead > 0 && !e.GiveUp
+	return e.IsIncomplete() && !e.GiveUp
 }
 
 // setRecoveredLocations records the locations of a recovered block with the block manager. It
@@ -483,9 +517,9 @@ func (m *leaseManager) releaseLeasesOfHolder(ctx context.Context, holder string)
 	m.nsMu.RUnlock()
 	for _, f := range files {
 		m.nsMu.RLock()
-		last, _ := m.ns.LastBlock(f)
+		isTooEarly := m.isBackingOffLocked(f, 0, lease.MaxRecoveryBackoff)
 		m.nsMu.RUnlock()
-		if m.recoveries.IsBackingOff(last.ID, time.Now(), 0, lease.MaxRecoveryBackoff) {
+		if isTooEarly {
 			continue
 		}
 		if _, err := m.releaseLease(ctx, f); err != nil && !dfs.Is(err, dfs.BeingCreated) && !dfs.Is(err, dfs.LeaseExpired) {

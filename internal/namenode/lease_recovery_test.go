@@ -373,17 +373,19 @@ func TestUnreportedOpenBlockIsNotTreatedAsLost(t *testing.T) {
 	})
 }
 
-// A newly allocated block whose pipeline is not yet recorded holds no data, so reading the file
-// must succeed.
+// A newly allocated block whose targets the block manager has yet to learn holds no data, so reading
+// the file must succeed.
 func TestFileIsReadableRightAfterAddBlock(t *testing.T) {
 	r := newTestCluster(t, 3)
 	r.createFile("root", "/f", "w")
-	_, err := r.Propose(ctx, &op.AddBlock{File: r.stat("/f").ID, Holder: "w"})
+	pipeline := []blockrecovery.Member{{Node: r.nodes[0].id.UUID, Storage: r.nodes[0].disk.UUID}}
+	r.blocks.SetIncarnations(pipeline)
+	_, err := r.Propose(ctx, &op.AddBlock{File: r.stat("/f").ID, Holder: "w", Pipeline: pipeline})
 	require.NoError(t, err)
 	found, err := r.BlockLocations(asUser("root"), "/f", 0, dfs.MaxFileLength)
 	require.NoError(t, err)
 	require.Zero(t, found.FileLength)
-	require.Empty(t, found.Last.Locs)
+	require.Len(t, found.Last.Locs, 1)
 
 	// A block reopened for append stays readable, because its replicas keep their locations.
 	blocks := r.writeFile("/g", 100)
@@ -601,11 +603,11 @@ func TestShortHardLimitDoesNotDropUnreportedBlock(t *testing.T) {
 		r.nodes = r.nodes[:1]
 		r.restart()
 		r.nodes[0].sendBlockReport()
-		r.advanceTime(10 * time.Minute)
+		r.advanceTime(29 * time.Second)
 		require.Zero(t, r.countCommands(protocol.CmdRecover))
-		r.advanceTime(time.Minute)
+		r.advanceTime(5 * time.Second)
 		_, cmd := r.findRecoveryCommand(lb.ID)
-		require.Equal(t, protocol.RecoveryMembers{Dead: 2}, cmd.Members)
+		require.Equal(t, protocol.RecoveryMembers{Stale: 2}, cmd.Members)
 	}, func(c *Config) { c.Leases.Soft, c.Leases.Hard = time.Second, 5*time.Second })
 }
 
@@ -636,7 +638,9 @@ func TestFlushedBlockIsKeptWhileItsWholePipelineIsAbsent(t *testing.T) {
 		for range 2 { // the decision is in the edit log, and then in the image
 			unproven, err := r.ListUnprovenBlocks(asUser("root"), "/f")
 			require.NoError(t, err)
-			require.Equal(t, []protocol.UnprovenBlock{{ID: lb.ID}}, unproven)
+			require.Len(t, unproven, 1)
+			require.Equal(t, lb.ID, unproven[0].ID)
+			require.Len(t, unproven[0].Awaited, 3)
 			r.restart()
 		}
 	})
@@ -811,7 +815,7 @@ func TestRecoveryCommandLeavesOutStaleMembers(t *testing.T) {
 		require.False(t, r.recoverLease())
 		_, cmd := r.findRecoveryCommand(lb.ID)
 		require.Len(t, cmd.Targets, 2)
-		require.Equal(t, 1, cmd.Members.Absent)
+		require.Equal(t, 1, cmd.Members.Stale)
 	})
 }
 

@@ -27,8 +27,8 @@ func (m *leaseManager) checkOpenBlockLocked(file dfs.InodeID) (h protocol.OpenBl
 	return h
 }
 
-// openFileCounts counts the problems of open files, and of files that lease recovery has closed.
-type openFileCounts struct{ underReplicated, waiting, unproven int64 }
+// openFileCounts counts the problems of open files.
+type openFileCounts struct{ underReplicated, waiting int64 }
 
 // openFileSurvey visits all open files in turn, a batch in each run of the periodic tasks.
 type openFileSurvey struct {
@@ -53,7 +53,6 @@ func (n *NameNode) surveyOpenFiles() {
 		s.after = f.ID
 	}
 	if len(files) < healthStepInodes {
-		s.partial.unproven = n.ns.CountUnprovenBlocks()
 		s.result.Store(new(s.partial))
 		s.after, s.partial = 0, openFileCounts{}
 	}
@@ -69,9 +68,7 @@ func (n *NameNode) addOpenFileProblems(list *health.Problems) {
 		"file stays open, because its lease recovery is waiting for a DataNode",
 		"files stay open, because their lease recoveries are waiting for DataNodes",
 		"Start the DataNodes that fs fsck / names. If they are lost, run fs debug forceRecoverLease.")
-	list.AddCount(health.BlocksUnproven, health.Warning, counts.unproven,
-		"block was closed without proof of its length", "blocks were closed without proof of their length",
-		"Start the dead DataNodes, then run fs debug resolveLength for each file that fs fsck / names.")
+	n.addUnprovenLengthProblem(list)
 	list.AddCount(health.BlocksOpenLowRedundancy, health.Warning, counts.underReplicated,
 		"block is being written to too few DataNodes", "blocks are being written to too few DataNodes",
 		"A block is repaired once it is complete. Close the files that fs fsck / names.")

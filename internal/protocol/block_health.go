@@ -201,6 +201,9 @@ type UnprovenBlock struct {
 	// Longer lists the longer replicas that have returned since, longest first. Each has one
 	// location.
 	Longer []dfs.LocatedBlock
+	// Awaited has the addresses of the DataNodes that have yet to report whether they have more bytes.
+	Awaited []string
+	Path    string // of the file; set only by NameNode.ListUnprovenBlocks
 }
 
 // ClusterHealth holds the cluster-wide information that fsck reports.

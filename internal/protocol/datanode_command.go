@@ -68,19 +68,24 @@ type Command struct {
 	// MinReplicas is set if a CmdRecover must fail rather than leave the block on the primary
 	// DataNode alone. That many Targets must respond or, for a copy-on-truncate, receive the copy.
 	MinReplicas int
+	// Overdue is the number of a CmdRecover's last Targets that have been waited for long enough. If
+	// they do not respond, they count as stale members.
+	Overdue int
+	// Incarnation is what the edit log records for the primary DataNode of a CmdRecover, or 0. See
+	// blockrecovery.Member.
+	Incarnation uint64
 }
 
 // RecoveryMembers describes, for the primary DataNode of a block recovery, the state of the
 // members of the block's write pipeline.
 type RecoveryMembers struct {
-	// Absent and Dead count the members that are not among the command's targets: those that may
-	// respond soon, and those whose DataNode is dead or whose volume has failed.
-	Absent, Dead int
+	// Absent and Stale count the members that are not among the command's targets. See
+	// blockrecovery.Evidence.
+	Absent, Stale int
 	// GiveUp is set if an operator has decided not to wait for members that do not respond.
 	GiveUp bool
-	// PrimaryIsWitness is set if the primary has run without a fault since the block was allocated.
-	// If it has no replica, no byte was acknowledged.
-	PrimaryIsWitness bool
+	// Unlisted is as in blockrecovery.Evidence.
+	Unlisted bool
 }
 
 // CommandResult reports to the NameNode that a DataNode has finished a command. For CmdReconstruct

@@ -61,7 +61,7 @@ var debugCommands = []debugCommand{
 	{
 		"resolveLength",
 		"-path <path> [" + discardFlag + "]",
-		"Restores the bytes of a longer replica that has returned after a lease recovery, as reported by fsck. They are appended to the file, or stored beside it if it has changed since. With " +
+		"Restores the bytes of a longer replica that has returned after a lease recovery, as reported by fsck, for a file or all files below a directory. They are appended to the file, or stored beside it if it has changed since. With " +
 			discardFlag + ", it accepts the present length instead, and longer replicas are deleted. Requires superuser privilege.",
 		[]string{"-path"},
 		resolveLength,

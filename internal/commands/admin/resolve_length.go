@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
-	"time"
 
 	"redoubt/client"
 	"redoubt/dfs"
@@ -38,9 +36,7 @@ func resolveLength(ctx context.Context, e *cli.Env, opts map[string]string) int 
 	return 0
 }
 
-// resolveUnprovenBlocks restores or discards the extra bytes of each unproven block of a file, and
-// then accepts the block's length. That deletes the replicas that return later, so without discard
-// it is left undone while a DataNode is down.
+// resolveUnprovenBlocks resolves each unproven block of a file, or of the files below a directory.
 func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, discard bool) error {
 	path, err := a.resolvePath(typed)
 	if err != nil {
@@ -49,72 +45,45 @@ func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, 
 	blocks, err := callActiveNameNode(a, func(c *control.AdminClient) ([]protocol.UnprovenBlock, error) {
 		return c.ListUnprovenBlocks(ctx, path)
 	})
+	if err == nil && len(blocks) == 0 {
+		fmt.Fprintf(a.out, "No length in %s is unproven.\n", typed)
+	}
+	for _, b := range blocks {
+		err = errors.Join(err, a.resolveUnprovenBlock(ctx, &b, discard))
+	}
+	return err
+}
+
+// resolveUnprovenBlock restores or discards the extra bytes of a block, and then asks the NameNode
+// to accept its length. It fails if it could do neither.
+func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.UnprovenBlock, discard bool) error {
+	req := &control.AcceptBlockLengthRequest{Block: b.ID, Discard: discard}
+	if !discard && len(b.Longer) > 0 {
+		if err := a.restoreLongerReplica(ctx, b.Path, b); err != nil {
+			return err
+		}
+		req.Restored = b.Longer[0].Length
+	}
+	awaited, err := callActiveNameNode(a, func(c *control.AdminClient) ([]string, error) { return c.AcceptBlockLength(ctx, req) })
 	if err != nil {
 		return err
 	}
-	var silent []string
-	if !discard && len(blocks) > 0 {
-		if silent, err = a.listSilentDataNodes(ctx); err != nil {
-			return err
-		}
-	}
-	for _, b := range blocks {
-		if !discard {
-			if err := a.restoreLongerReplica(ctx, path, &b); err != nil {
-				return err
-			}
-		}
-		if len(silent) > 0 {
-			continue
-		}
-		_, err := callActiveNameNode(a, func(c *control.AdminClient) (struct{}, error) {
-			return struct{}{}, c.AcceptBlockLength(ctx, b.ID)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	if len(silent) > 0 {
-		fmt.Fprintf(a.out, "The length of %s stays unproven, because a DataNode that is down may have more "+
-			"bytes: %s. To accept the length, give %s.\n", typed, strings.Join(silent, ", "), discardFlag)
+	if len(awaited) == 0 {
+		fmt.Fprintf(a.out, "The length of %s is final.\n", b.Path)
 		return nil
 	}
-	fmt.Fprintf(a.out, "The length of %s is final.\n", typed)
+	msg := fmt.Sprintf("The length of %s stays unproven until these DataNodes have reported: %s. Start them, "+
+		"or decommission those that are lost. To give up any bytes that only they have, give %s.", b.Path, strings.Join(awaited, ", "), discardFlag)
+	if req.Restored == 0 {
+		return errors.New(msg)
+	}
+	fmt.Fprintln(a.out, msg)
 	return nil
-}
-
-// maxHeartbeatLag is how far a DataNode's last heartbeat may lag behind the latest one of any
-// DataNode before it counts as silent. It is the default interval after which it is stale.
-const maxHeartbeatLag = 30 * time.Second
-
-// listSilentDataNodes returns the addresses of the DataNodes that are dead or silent.
-func (a *adminSession) listSilentDataNodes(ctx context.Context) (addrs []string, err error) {
-	dead, err := a.c.Admin().DataNodeReport(ctx, dfs.ReportDead)
-	if err != nil {
-		return nil, err
-	}
-	live, err := a.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
-	if err != nil {
-		return nil, err
-	}
-	var latest int64
-	for _, n := range live {
-		latest = max(latest, n.LastUpdate)
-	}
-	isPunctual := func(n dfs.DataNodeInfo) bool { return latest-n.LastUpdate <= maxHeartbeatLag.Milliseconds() }
-	for _, n := range append(dead, slices.DeleteFunc(live, isPunctual)...) {
-		addrs = append(addrs, n.TransferAddr())
-	}
-	return addrs, nil
 }
 
 // restoreLongerReplica appends the extra bytes of a block's longest replica to its file. If the
 // file no longer ends where those bytes begin, it stores them in a new file beside it.
 func (a *adminSession) restoreLongerReplica(ctx context.Context, path string, b *protocol.UnprovenBlock) error {
-	if len(b.Longer) == 0 {
-		return fmt.Errorf("no live DataNode has a longer replica of %s. Start the missing DataNodes, "+
-			"or give %s to accept the present length", b.ID, discardFlag)
-	}
 	status, err := a.c.Stat(ctx, path)
 	if err != nil {
 		return err

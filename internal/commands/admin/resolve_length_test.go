@@ -58,13 +58,13 @@ func TestResolveLengthRestoresFlushedBytes(t *testing.T) {
 	}
 	code, says := debug("resolveLength -path /same")
 	require.NotZero(t, code)
-	require.Contains(t, says, "no live DataNode has a longer replica")
+	require.Contains(t, says, "stays unproven until these DataNodes have reported")
 
 	require.NoError(t, c.DataNodeHandle(0).Restart(ctx))
 	var changed []protocol.UnprovenBlock
 	require.Eventually(t, func() bool {
 		changed, _ = c.NameNode().ListUnprovenBlocks(root, "/changed")
-		return len(changed[0].Longer) > 0
+		return len(changed[0].Longer) > 0 && len(changed[0].Awaited) == 0
 	}, time.Minute, 10*time.Millisecond)
 	w, err := fs.Append(ctx, "/changed", client.AppendOptions{})
 	require.NoError(t, err)
@@ -72,7 +72,7 @@ func TestResolveLengthRestoresFlushedBytes(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, w.Close())
 
-	for _, args := range []string{"/same", "/changed", "/discarded -discard", "/same"} {
+	for _, args := range []string{"/same", "/discarded -discard", "/", "/same"} {
 		code, says = debug("resolveLength -path " + args)
 		require.Zero(t, code, says)
 	}
@@ -130,7 +130,7 @@ func TestResolveLengthKeepsReplicaOfDeadDataNode(t *testing.T) {
 
 	// The second run finds the bytes in the file, and does not store them again.
 	require.NoError(t, c.DataNodeHandle(1).Restart(ctx))
-	require.Eventually(t, func() bool { return len(listUnproven()[0].Longer) == 2 }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(listUnproven()[0].Longer) == 2 && len(listUnproven()[0].Awaited) == 0 }, time.Minute, 10*time.Millisecond)
 	code, says = debug("resolveLength", "-path", "/f")
 	require.Zero(t, code, says)
 	require.Equal(t, "The length of /f is final.\n", says)

@@ -172,6 +172,9 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	// A block group's recovery state is kept with internal block 0.
 	o := m.getOrCreateOpenBlock(b.ID, protocol.BlockMeta{GenStamp: b.GenStamp, Length: b.Length})
 	c := protocol.Command{Kind: protocol.CmdRecover, Block: b, RecoveryID: rec.ID, NewLength: rec.NewLength}
+	if o.recoveryAttempts == 0 {
+		o.recoveryBegan = m.now
+	}
 	var candidates []recoveryMember
 	var reconstructor *storage
 	switch {
@@ -187,6 +190,9 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		}
 	default:
 		candidates = prepareReplicatedRecovery(&c, m.collectRecoveryEvidence(rec.Block))
+		if m.now.Sub(o.recoveryBegan) >= m.cfg.Liveness.Stale { // a member may send heartbeats, and yet never answer
+			c.Overdue = len(c.Targets)
+		}
 		// If two other DataNodes do not respond, the primary is the more likely one to be at fault.
 		// Its replica could never be copied, so the first attempt leaves the block to the second.
 		if o.recoveryAttempts == 0 && !rec.Block.GiveUp && m.countResponsiveTargets(c.Targets) > 2 {
@@ -209,7 +215,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		case rec.Source.ID != 0:
 			m.setTruncateCopyTargets(&c, o, x.storage.node, nil)
 		}
-		c.Members.PrimaryIsWitness = x.hasRunSinceAllocation
+		c.Incarnation = x.incarnation
 		m.scheduleCommand(x.storage.node, c)
 		o.candidates = append(o.candidates, x.storage.node)
 	}
@@ -290,10 +296,10 @@ func setRecoveryTargets(c *protocol.Command, storages []*storage) (candidates []
 // primary. Those with the best replicas come first, because a primary copies its own replica to the
 // members that have a short one.
 func prepareReplicatedRecovery(c *protocol.Command, e *RecoveryEvidence) []recoveryMember {
-	c.Members = protocol.RecoveryMembers{Absent: e.Absent, Dead: e.Dead, GiveUp: e.GiveUp}
-	length := blockrecovery.Decide(e.Evidence).Length
+	c.Members = protocol.RecoveryMembers{Absent: e.Absent, Stale: e.Stale, GiveUp: e.GiveUp, Unlisted: e.Unlisted}
+	d := blockrecovery.Decide(e.Evidence)
 	isWitness := func(x recoveryMember) bool { return x.replica != nil && blockrecovery.IsWitness(*x.replica, e.Block) }
-	isLongEnough := func(x recoveryMember) bool { return x.replica != nil && x.replica.Block.Length >= length }
+	isLongEnough := func(x recoveryMember) bool { return x.replica != nil && x.replica.Block.Length >= d.Length }
 	best := preferMembers(preferMembers(e.members, isWitness), isLongEnough)
 
 	// A Hadoop DataNode truncates to the shortest replica that it finds, and ignores the members
@@ -310,6 +316,12 @@ func prepareReplicatedRecovery(c *protocol.Command, e *RecoveryEvidence) []recov
 		if x.pending {
 			c.Members.Absent-- // the primary asks it
 		}
+	}
+	// A stale DataNode may only have lost touch with this NameNode, so it gets a last chance.
+	if d.Unproven && slices.ContainsFunc(targets, isOwn) {
+		c.Targets = append(c.Targets, storagesToTargets(e.stale)...)
+		c.Overdue = len(e.stale)
+		c.Members.Stale -= len(e.stale)
 	}
 	return preferMembers(best, isOwn)
 }

@@ -149,7 +149,7 @@ func TestCorruptReplicaStaysUnusableWhenItsBlockIsReopened(t *testing.T) {
 
 // One DataNode of a pipeline is lost, and a crash has cost the other its unsynced replica. The wait
 // must also end on a NameNode that has not chosen the pipeline, or does not know it.
-func TestWaitForAbsentPipelineMemberEndsWithItsDeath(t *testing.T) {
+func TestWaitForAbsentPipelineMemberEndsOnceItIsStale(t *testing.T) {
 	for _, isLogged := range []bool{true, false} {
 		w := newCluster(t, 2)
 		b, targets := w.allocateLoggedBlock(2)
@@ -161,8 +161,62 @@ func TestWaitForAbsentPipelineMemberEndsWithItsDeath(t *testing.T) {
 		w.startNode(crashed)
 		lost.up = false
 		w.advanceTime(2 * w.m.cfg.Liveness.Stale)
-		require.Equal(t, blockrecovery.Wait, blockrecovery.Decide(w.m.CollectRecoveryEvidence(b).Evidence).Verdict)
-		w.stopNodeUntilDeclaredDead(lost)
 		require.True(t, blockrecovery.Decide(w.m.CollectRecoveryEvidence(b).Evidence).Unproven)
+
+		if isLogged {
+			require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: 5000, NewLength: -1}))
+			cmd := requireSingleCommand(t, w.sendHeartbeat(crashed), protocol.CmdRecover)
+			require.Equal(t, lost.reg.Node, cmd.Targets[1].Node, "the stale member is asked all the same")
+			require.Equal(t, 1, cmd.Overdue)
+			require.Zero(t, cmd.Members)
+		}
 	}
+}
+
+// A member sends heartbeats, but the primary DataNode cannot reach it.
+func TestMembersBecomeOverdueWhileARecoveryKeepsFailing(t *testing.T) {
+	w := newCluster(t, 2)
+	w.ignoreCommands = true
+	b, _ := w.allocateLoggedBlock(2)
+	for i, overdue := range []int{0, 0, 2} {
+		require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: dfs.GenStamp(5000 + i), NewLength: -1}))
+		require.Equal(t, overdue, requireSingleCommand(t, w.sendHeartbeat(w.nodes[i%2]), protocol.CmdRecover).Overdue)
+		w.advanceTime(w.m.cfg.Liveness.Stale * 2 / 3)
+	}
+}
+
+// Only the DataNode knows whether it may have lost a replica that it never got to report.
+func TestUnreportedMemberIsAWitnessWhileItKeepsItsIncarnation(t *testing.T) {
+	w := newCluster(t, 1)
+	n := w.nodes[0]
+	n.reg.Incarnation = 7
+	w.startNode(n)
+	block, _ := w.allocateBlock(1)
+	block.Length = 0
+	b := LoggedBlock{Block: block, Pipeline: []blockrecovery.Member{{Node: n.reg.Node.UUID}}}
+	w.m.SetIncarnations(b.Pipeline)
+	w.startNode(n)
+	require.True(t, w.m.CollectRecoveryEvidence(b).HasWitness())
+	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: b, ID: 5000, NewLength: -1}))
+	require.EqualValues(t, 7, requireSingleCommand(t, w.sendHeartbeat(n), protocol.CmdRecover).Incarnation)
+
+	_, err := w.m.Heartbeat(w.now, &Heartbeat{UUID: n.reg.Node.UUID, Storages: n.reg.Storages, Incarnation: 8})
+	require.NoError(t, err)
+	require.False(t, w.m.CollectRecoveryEvidence(b).HasWitness())
+}
+
+// The member's last report may be older than the bytes that it has.
+func TestAwaitedMemberMustReportAfterTheRecovery(t *testing.T) {
+	w := newCluster(t, 1)
+	w.ignoreCommands = true
+	n := w.nodes[0]
+	members := []blockrecovery.Member{{Node: n.reg.Node.UUID}}
+	isRetired := func(dfs.DataNodeID) bool { return false }
+	w.m.BlockLengthUnproven(w.now, 1, 5000, true, members)
+	request := requireSingleCommand(t, w.sendHeartbeat(n), protocol.CmdReport)
+	w.sendFullReport(n, n.reg.Storages[0].UUID)
+	require.NotEmpty(t, w.m.ListUnreportedMembers(members, isRetired))
+	n.reportRequest = request.ID
+	w.sendFullReport(n, n.reg.Storages[0].UUID)
+	require.Empty(t, w.m.ListUnreportedMembers(members, isRetired))
 }

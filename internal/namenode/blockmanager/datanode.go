@@ -66,8 +66,8 @@ type node struct {
 	lostCapacity  int64      // bytes on failed volumes
 	// silentSince is LastHeartbeat plus the time for which this NameNode has since been paused. It
 	// decides when the DataNode is dead. A pause does not keep it from becoming stale.
-	silentSince  time.Time
-	registration uint64 // number of the DataNode's latest registration, among those of all DataNodes
+	silentSince time.Time
+	incarnation uint64 // the latest that the DataNode has reported; see blockrecovery.Member
 	// info describes the node to clients. It is copy-on-write, as responses read it without a lock.
 	info *dfs.DataNodeInfo
 	// commands are queued for the next heartbeat response. A lost one is detected by its timeout.

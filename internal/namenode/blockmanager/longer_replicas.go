@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // If lease recovery closes a file without proof of its length, a replica that returns later may
@@ -75,11 +76,18 @@ func (m *Manager) appendUnreportedLongerReplicas(
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It
 // forgets the replicas that may have missed the recovery, because their last reports may not show
-// their full length, and has their DataNodes report again.
-func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID dfs.GenStamp, recovered bool) {
+// their full length, and has their DataNodes and the awaited members report again.
+func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID dfs.GenStamp, recovered bool, awaited []blockrecovery.Member) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+	for _, member := range awaited {
+		if n := m.registry.nodes[member.Node]; n != nil {
+			for _, s := range n.storages {
+				s.requestReportOfLongerReplicas()
+			}
+		}
+	}
 	o := m.open[id]
 	if o == nil {
 		return
@@ -94,6 +102,38 @@ func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID 
 		p.storage.requestReportOfLongerReplicas()
 		return true
 	})
+}
+
+// ListUnreportedMembers returns the addresses of the members whose block reports have yet to show
+// whether they have a longer replica. If members is empty, every registered DataNode counts as one.
+//
+// A member that is stale, or whose volume has failed, is left out if it is not expected back: isRetired
+// holds for it, or another DataNode has taken its address, as one does that returns with empty disks.
+func (m *Manager) ListUnreportedMembers(members []blockrecovery.Member, isRetired func(dfs.DataNodeID) bool) (addrs []string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if len(members) == 0 {
+		for uuid := range m.registry.nodes {
+			members = append(members, blockrecovery.Member{Node: uuid})
+		}
+	}
+	for _, member := range members {
+		n, id := m.registry.nodes[member.Node], parseMemberAddr(member)
+		if n != nil {
+			id = n.ID
+		}
+		var isAwaited bool
+		if m.isStale(n) || n != nil && n.failedVolumes > 0 && n.storageByUUID(member.Storage) == nil {
+			isAwaited = !isRetired(id) && m.registry.lookupNode(id) == n
+		} else {
+			isAwaited = n == nil || n.Unsettled || slices.ContainsFunc(n.storages, (*storage).owesFullReport)
+		}
+		if isAwaited {
+			addrs = append(addrs, id.TransferAddr())
+		}
+	}
+	slices.Sort(addrs)
+	return slices.Compact(addrs)
 }
 
 // releaseLongerReplicas stops keeping the longer replicas whose block's length has been accepted,

@@ -42,8 +42,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.canMoveLocally = r.Moves
 	n.IsHadoop = r.IsHadoop
 	n.RegisteredAt, n.reportWait.since = now, now
-	m.registry.registrations++
-	n.registration = m.registry.registrations
+	n.incarnation = r.Incarnation
 	n.addr, _ = netip.ParseAddr(r.Node.IP) // an unparsable IP becomes the zero address, which matches no client
 	n.LastHeartbeat, n.silentSince = now, now
 	n.reportedUnknownBlocks, n.reportRequest = false, 0
@@ -245,6 +244,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 	n.LastHeartbeat, n.silentSince = now, now
 	more, before := h.FailedVolumes > n.failedVolumes, n.info.Capacity
 	n.Xceivers, n.failedVolumes = h.Xceivers, h.FailedVolumes
+	n.incarnation = cmp.Or(h.Incarnation, n.incarnation)
 	if !slices.ContainsFunc(n.storages, (*storage).owesFullReport) {
 		n.reportWait = reportWait{since: now}
 	}

@@ -25,7 +25,6 @@ type nodeRegistry struct {
 	racks  map[string]*rack // racks that have at least one live DataNode
 	// oldestHeartbeat is a lower bound for silentSince of every live node.
 	oldestHeartbeat time.Time
-	registrations   uint64 // number of registrations so far
 }
 
 // hostNameKey returns the first label of a host name, in lower case.

@@ -1,6 +1,7 @@
 package blockmanager
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -12,10 +13,10 @@ import (
 // LoggedBlock is what the edit log says about a file's last block, while that is incomplete.
 type LoggedBlock struct {
 	dfs.Block
-	// Pipeline lists the DataNodes that the block was being written to, or is nil if they are
-	// unknown. There were then at most Replication of them.
+	// Pipeline lists the DataNodes that the block was being written to. It is nil for an imported
+	// file, and for an append below feature.RecoveryMembers.
 	Pipeline    []blockrecovery.Member
-	Replication int
+	Replication int  // the number of replicas that the block should have
 	Exact       bool // the block is committed or being truncated, so its length is final
 	GiveUp      bool // see blockrecovery.Evidence
 }
@@ -23,11 +24,15 @@ type LoggedBlock struct {
 // RecoveryEvidence is what heartbeats and block reports tell about the members of a pipeline.
 type RecoveryEvidence struct {
 	blockrecovery.Evidence
-	// Awaited has the addresses of the absent and dead members, as far as they are known.
+	// Pipeline lists the logged members and those that reports have revealed. It is nil if some are
+	// unknown.
+	Pipeline []blockrecovery.Member
+	// Awaited has the addresses of the absent and stale members, as far as they are known.
 	Awaited []string
 	// members lists the members that a recovery can ask. It overlaps with the absent ones, because
 	// a DataNode can respond before it has sent its block reports.
 	members []recoveryMember
+	stale   []*storage // the volumes of the members whose DataNode is stale, but not dead
 }
 
 // recoveryMember is a member of a pipeline on a DataNode that is sending heartbeats.
@@ -35,17 +40,19 @@ type recoveryMember struct {
 	storage *storage
 	replica *protocol.Replica // nil if the member is not known to have one
 	pending bool              // the DataNode may not have reported its replica yet
-	// hasRunSinceAllocation is set if the DataNode cannot have lost a replica of the block. If it
-	// has none, it is a witness that no byte was acknowledged.
-	hasRunSinceAllocation bool
+	// incarnation is the logged one, if the DataNode has not reported a replica.
+	incarnation uint64
 }
+
+// MayMemberReturn reports whether a member that does not respond has yet to be declared dead.
+func (e *RecoveryEvidence) MayMemberReturn() bool { return e.Absent+len(e.stale) > 0 }
 
 // CanAskMembers reports whether a recovery of the block would find a primary DataNode.
 func (e *RecoveryEvidence) CanAskMembers() bool { return len(e.members) > 0 }
 
 // IsUnlocated reports whether no replica is known, although a member that does not respond may have
 // one.
-func (e *RecoveryEvidence) IsUnlocated() bool { return len(e.Replicas) == 0 && e.Absent+e.Dead > 0 }
+func (e *RecoveryEvidence) IsUnlocated() bool { return len(e.Replicas) == 0 && e.IsIncomplete() }
 
 // HasWitness reports whether a member is believed to have every acknowledged byte.
 func (e *RecoveryEvidence) HasWitness() bool {
@@ -69,45 +76,70 @@ func (m *Manager) collectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
 	if o == nil || b.ID.IsStriped() {
 		o = &openBlock{id: b.ID}
 	}
-	pipeline := slices.Clone(b.Pipeline)
+	e.Pipeline = slices.DeleteFunc(slices.Clone(b.Pipeline), func(x blockrecovery.Member) bool { return x.Node == "" })
+	hasUnlisted := len(e.Pipeline) < len(b.Pipeline)
 	for _, p := range m.upToDateOpenReplicas(o) { // a DataNode may be about to join the pipeline
-		id := &p.storage.node.ID
-		isListed := slices.ContainsFunc(pipeline, func(x blockrecovery.Member) bool { return x.Node == id.UUID })
-		if !isListed && (b.Pipeline == nil || p.reported && p.genStamp >= b.GenStamp) {
-			pipeline = append(pipeline, blockrecovery.Member{Node: id.UUID, Storage: p.storage.Report.UUID, Addr: id.TransferAddr()})
+		if findMember(e.Pipeline, p.storage.node) < 0 && (b.Pipeline == nil || p.reported && p.genStamp >= b.GenStamp) {
+			e.Pipeline = append(e.Pipeline, p.storage.pipelineMember())
 		}
 	}
-	for _, member := range pipeline {
+	for _, member := range e.Pipeline {
 		m.addMemberToEvidence(e, o, member)
 	}
-	if b.Pipeline == nil && len(pipeline) < b.Replication {
-		m.addUnknownMemberToEvidence(e, o)
+	e.Unlisted = hasUnlisted && len(e.Pipeline) < b.Replication
+	if b.Pipeline == nil && len(e.Pipeline) < b.Replication {
+		// The others may be any DataNode, including one that has reported no replica.
+		e.Pipeline = nil
+		e.Empty += min(1, len(m.registry.live))
+		e.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: m.isStale(nil) && m.registry.haveAllNodesSentBlockReports()})
 	}
 	return e
 }
 
+// findMember returns the index of n in a pipeline, or -1.
+func findMember(pipeline []blockrecovery.Member, n *node) int {
+	return slices.IndexFunc(pipeline, func(x blockrecovery.Member) bool { return x.Node == n.ID.UUID })
+}
+
+// pipelineMember returns the storage as a member of a pipeline, without an incarnation.
+func (s *storage) pipelineMember() blockrecovery.Member {
+	return blockrecovery.Member{Node: s.node.ID.UUID, Storage: s.Report.UUID, Addr: s.node.ID.TransferAddr()}
+}
+
+// isStale reports whether a DataNode is stale or dead. If n is nil, the DataNode has not registered,
+// and has been silent since this NameNode started.
+func (m *Manager) isStale(n *node) bool {
+	if n == nil {
+		return m.now.Sub(m.startTime) > m.cfg.Liveness.Stale
+	}
+	return !n.Alive || m.cluster.IsStale(&n.Node)
+}
+
 // addMemberToEvidence classifies one member of a pipeline.
 func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member blockrecovery.Member) {
-	await := func(count *int) {
-		*count++
+	await := func(isOverdue bool) {
+		e.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: isOverdue})
 		e.Awaited = append(e.Awaited, member.Addr)
 	}
 	n := m.registry.nodes[member.Node]
-	switch {
-	case n == nil && m.mayAwaitUnknownNodes(e.Block.ID), n != nil && n.Alive && m.cluster.IsStale(&n.Node):
-		await(&e.Absent)
-		return
-	case n == nil || !n.Alive:
-		await(&e.Dead)
+	x := recoveryMember{storage: m.registry.lookupStorage(member.Node, member.Storage)}
+	if n == nil || m.isStale(n) {
+		if x.storage != nil && n.Alive {
+			e.stale = append(e.stale, x.storage)
+		}
+		await(m.isStale(n))
 		return
 	}
-	x := recoveryMember{storage: m.registry.lookupStorage(member.Node, member.Storage)}
 	// The DataNode may have put the replica on another volume, or may not have reported it yet.
 	var p openReplica
 	for _, other := range o.replicas {
 		if other.storage.node == n && !other.storage.Lost && (p.storage == nil || other.genStamp > p.genStamp) {
 			p = other
 		}
+	}
+	hasLostNothing := member.Incarnation == n.incarnation
+	if member.Incarnation == 0 {
+		hasLostNothing = p.target && !p.reported
 	}
 	replica := protocol.Replica{Block: e.Block, State: dfs.ReplicaRBW}
 	switch {
@@ -120,15 +152,14 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 			replica.Block.Length = p.length
 		}
 		x.storage, x.replica = p.storage, &replica
-	case x.storage != nil && n.registration <= o.pipelineRegistration && !p.missing:
-		x.replica = &replica
-		x.hasRunSinceAllocation = o.allocatedHere && !p.reported && n.failedVolumes == 0
+	case x.storage != nil && hasLostNothing && !p.missing: // its report may be on the way
+		x.replica, x.incarnation = &replica, member.Incarnation
 	case x.storage == nil || n.failedVolumes > 0:
-		await(&e.Dead)
+		await(true)
 		return
 	case n.Reporting || n.Unsettled:
 		x.pending = true
-		await(&e.Absent)
+		await(false)
 	default:
 		e.Empty++
 	}
@@ -138,52 +169,77 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 	e.members = append(e.members, x)
 }
 
-// addUnknownMemberToEvidence accounts for the members of an unknown pipeline that have not been
-// found. Any DataNode that has not reported may be one, and so may any failed volume.
-func (m *Manager) addUnknownMemberToEvidence(e *RecoveryEvidence, o *openBlock) {
-	// This NameNode knew the block while it was complete. That does not suffice to abandon a block
-	// of a known length: its only intact replica may be on a DataNode that has not registered yet.
-	sawReplicas := o.pipelineRegistration != 0 && !e.Exact
-	isSilent := func(n *node) bool { return n.Reporting || n.Unsettled || m.cluster.IsStale(&n.Node) }
-	hasFailedVolume := func(n *node) bool { return n.failedVolumes > 0 }
-	switch {
-	case !sawReplicas && m.mayAwaitUnknownNodes(o.id), slices.ContainsFunc(m.registry.live, isSilent):
-		e.Absent++
-	case !sawReplicas, len(m.registry.live) < len(m.registry.nodes), slices.ContainsFunc(m.registry.live, hasFailedVolume):
-		e.Dead++
-		e.Empty += min(1, len(m.registry.live))
-	}
-}
-
-// mayAwaitUnknownNodes reports whether a DataNode that has never registered is not yet dead. An
-// open block group has no acknowledged data, so it waits only until the DataNode would be stale.
-func (m *Manager) mayAwaitUnknownNodes(id dfs.BlockID) bool {
-	if id.IsStriped() {
-		return m.now.Sub(m.startTime) < m.cfg.Liveness.Stale
-	}
-	return m.now.Sub(m.startTime) < m.cfg.heartbeatExpiry()
-}
-
-// ResolvePipeline returns the members of a pipeline that a client has named. It skips the empty
-// entries of a block group. It returns nil, an unknown pipeline, if it cannot identify a DataNode.
-func (m *Manager) ResolvePipeline(nodes []dfs.DataNodeID, storages []string) (pipeline []blockrecovery.Member) {
+// SetIncarnations sets the incarnation of each member of a pipeline whose DataNode is registered.
+func (m *Manager) SetIncarnations(pipeline []blockrecovery.Member) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	for i, member := range pipeline {
+		if n := m.registry.nodes[member.Node]; n != nil {
+			pipeline[i].Incarnation = n.incarnation
+		}
+	}
+}
+
+// ListReplicaHolders returns the pipeline with which a complete block is reopened: its healthy
+// replicas, and those whose reports are still expected. If they are fewer than the replication
+// factor, a zero member follows.
+func (m *Manager) ListReplicaHolders(id dfs.BlockID, replication int) (pipeline []blockrecovery.Member) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	storages := storagesWithHealthyReplica(&m.replicas, id)
+	if o := m.open[id]; o != nil {
+		storages = append(storages, m.upToDateReplicaStorages(o)...)
+	}
+	for _, s := range storages {
+		if findMember(pipeline, s.node) < 0 {
+			pipeline = append(pipeline, s.pipelineMember())
+		}
+	}
+	if len(pipeline) < replication {
+		pipeline = append(pipeline, blockrecovery.Member{})
+	}
+	return pipeline
+}
+
+// ResolvePipeline returns the members of the pipeline that a client has named in place of the logged
+// one, without incarnations. It skips the empty entries of a block group. Nothing in the result is
+// the client's own text.
+//
+// It returns dfs.UnregisteredDataNode if a DataNode is neither live nor in the logged pipeline,
+// because lease recovery would wait for it.
+func (m *Manager) ResolvePipeline(logged []blockrecovery.Member, nodes []dfs.DataNodeID, storages []string) ([]blockrecovery.Member, error) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	var pipeline []blockrecovery.Member
 	for i, id := range nodes {
 		if n := m.registry.lookupNode(id); id.UUID == "" && n != nil {
 			id = n.ID
-		} else if id.UUID == "" && id.XferPort != 0 {
-			return nil
 		}
-		member := blockrecovery.Member{Node: id.UUID, Addr: id.TransferAddr()}
-		if i < len(storages) {
-			member.Storage = storages[i]
+		isNamed := func(x blockrecovery.Member) bool {
+			return x.Node == id.UUID || id.UUID == "" && x.Addr == id.TransferAddr()
 		}
-		if id.UUID != "" {
+		var member blockrecovery.Member
+		if j := slices.IndexFunc(logged, isNamed); j >= 0 {
+			member = logged[j]
+			member.Incarnation = 0
+		}
+		if n := m.registry.nodes[id.UUID]; n != nil && n.Alive {
+			member.Node, member.Addr = n.ID.UUID, n.ID.TransferAddr()
+			if i < len(storages) && n.storageByUUID(storages[i]) != nil {
+				member.Storage = n.storageByUUID(storages[i]).Report.UUID
+			}
+		}
+		switch {
+		case member.Node == "" && id.XferPort != 0:
+			return nil, dfs.Errorf(dfs.UnregisteredDataNode, "DataNode %q in the new pipeline is not registered", cmp.Or(id.UUID, id.TransferAddr()))
+		case member.Node != "" && !slices.ContainsFunc(pipeline, isNamed):
 			pipeline = append(pipeline, member)
 		}
 	}
-	return pipeline
+	if len(pipeline) == 0 {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "the new pipeline has no DataNode")
+	}
+	return pipeline, nil
 }
 
 // LocatePipeline returns the locations of a pipeline's members, in order. A DataNode that has not
@@ -196,10 +252,15 @@ func (m *Manager) LocatePipeline(pipeline []blockrecovery.Member) (locs []dfs.Re
 			locs = append(locs, s.location())
 			continue
 		}
-		addr, _ := netip.ParseAddrPort(member.Addr) // the writer fails on a bad address, and abandons the block
-		ip := addr.Addr().String()
-		id := dfs.DataNodeID{UUID: member.Node, IP: ip, Host: ip, XferPort: addr.Port()}
+		id := parseMemberAddr(member)
 		locs = append(locs, dfs.ReplicaLoc{Node: &dfs.DataNodeInfo{DataNodeID: id}, Storage: member.Storage, Type: dfs.StorageDisk})
 	}
 	return locs
+}
+
+// parseMemberAddr returns the ID of a member that has not registered, as far as the log has it.
+func parseMemberAddr(member blockrecovery.Member) dfs.DataNodeID {
+	addr, _ := netip.ParseAddrPort(member.Addr) // a bad address reaches and matches no DataNode
+	ip := addr.Addr().String()
+	return dfs.DataNodeID{UUID: member.Node, IP: ip, Host: ip, XferPort: addr.Port()}
 }

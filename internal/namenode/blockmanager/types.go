@@ -60,6 +60,7 @@ type Registration struct {
 	Verifies        bool           // the DataNode reports verification results for healthy replicas too
 	MaxLevel        feature.Level  // the highest feature level that the DataNode supports
 	IsHadoop        bool           // a Hadoop DataNode, which cannot hold blocks of parity groups
+	Incarnation     uint64         // see blockrecovery.Member
 }
 
 // Heartbeat holds the contents of a DataNode's heartbeat.
@@ -74,8 +75,9 @@ type Heartbeat struct {
 	SlowPeers     []string // data transfer addresses
 	SlowDisks     []string // storage IDs
 	Observed      protocol.Observations
-	Lifeline      bool // the message is a DataNode lifeline, which gets no commands
-	Settled       bool // the DataNode has executed all earlier NameNodes' commands
+	Lifeline      bool   // the message is a DataNode lifeline, which gets no commands
+	Settled       bool   // the DataNode has executed all earlier NameNodes' commands
+	Incarnation   uint64 // see blockrecovery.Member; 0 leaves it unchanged
 }
 
 // ReportPart identifies one part of a storage's full block report.

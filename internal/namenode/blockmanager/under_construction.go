@@ -31,19 +31,15 @@ type openBlock struct {
 	offered     []string // UUIDs of the DataNodes offered to the writer in place of failed ones
 	complete    bool
 	completedAt time.Time
-	// pipelineRegistration is the number of the latest DataNode registration at the time when the
-	// pipeline was logged, or 0. A member that has not registered since has not restarted.
-	pipelineRegistration uint64
-	// allocatedHere is set while the block has its first pipeline, if this NameNode chose it.
-	allocatedHere bool
-	openedBy      protocol.CallID // see RecordOpeningCall
+	openedBy    protocol.CallID // see RecordOpeningCall
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
 	recoveryID dfs.GenStamp
 	candidates []*node // the DataNodes that the recovery is offered to, until one takes it
 	primary    *node   // the DataNode that took the last recovery
 	// reconstructor is the candidate for a copy-on-truncate that has no replica of its source.
 	reconstructor    *node
-	recoveryAttempts int // number of recoveries that this NameNode has offered
+	recoveryAttempts int       // number of recoveries that this NameNode has offered
+	recoveryBegan    time.Time // when it offered the first of them
 }
 
 // RecordOpeningCall records the client call that has allocated a block or reopened it for an append.
@@ -218,10 +214,6 @@ func (m *Manager) BlockAllocated(now time.Time, b dfs.Block, targets []protocol.
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
 		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
-		if targets == nil { // the edit is being applied
-			o.pipelineRegistration = m.registry.registrations
-		}
-		o.allocatedHere = targets != nil
 		targets := locationsForBlock(u.ID, targets)
 		if o.replicas == nil {
 			o.replicas = make([]openReplica, 0, len(targets))
@@ -282,7 +274,7 @@ func (m *Manager) BlockReopened(now time.Time, b dfs.Block) {
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
 		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
-		o.pipelineRegistration, o.allocatedHere = m.registry.registrations, false
+		o.recoveryAttempts = 0
 		m.standby.processDeferredReports(u.ID)
 	}
 }

@@ -127,6 +127,7 @@ func (s *State) reopenFile(i uint32, o *op.Append) *op.AppendResult {
 	if last := s.tree.LastBlockRef(i); last != 0 && !newBlock {
 		if b := s.tree.BlockAt(last); b.Size() < in.BlockSize() && !s.groups.isInParityGroup(b) {
 			e.UpdateBlock(last, b.GenStamp(), b.Size(), protocol.BlockUnderConstruction)
+			e.SetPipeline(s.tree.BlockAt(last).PublicID(), o.Pipeline)
 			info := s.blockInfo(last)
 			info.Offset = in.Size() - info.Length
 			r.Last = &info
@@ -286,6 +287,7 @@ func (s *State) truncateBlocks(e inode.Editor, o *op.Truncate, r *op.TruncateRes
 	}
 	e.OpenForWriting(o.Holder, o.Machine, o.Length+1)
 	e.UpdateBlock(s.tree.LastBlockRef(i), uint64(r.Last.GenStamp), r.NewLength, protocol.BlockUnderRecovery)
+	e.SetPipeline(r.Last.ID, o.Pipeline)
 }
 
 // dropBlocksBeyond removes the blocks that lie entirely beyond the given file length.

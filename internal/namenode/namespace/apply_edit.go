@@ -110,7 +110,7 @@ func (s *State) dispatchOp(o op.Op) (any, error) {
 	case *op.BeginRecovery:
 		return s.beginRecovery(o)
 	case *op.AcceptLength:
-		s.unproven.remove(o.Block)
+		s.unproven.acceptLength(o)
 		return nil, nil
 	case *op.CommitSync:
 		return s.commitBlockSynchronization(o)

@@ -13,6 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/golden"
 )
 
@@ -37,10 +38,13 @@ const (
 	goldenSmall    = "v1-small-files"
 	goldenRecovery = "v2-recovery"
 	goldenAccess   = "v2-access-epochs"
+	goldenMembers  = "v3-members"
 )
 
 func goldenDirForOp(o op.Op) string {
 	switch {
+	case op.RequiredLevel(o) == feature.RecoveryMembers:
+		return goldenMembers
 	case op.RecordVersion(o) == 3 && o.Kind() == op.KindDirSnapshot:
 		return goldenWindow
 	case op.RecordVersion(o) == 1:
@@ -145,7 +149,7 @@ func mustDecodeHex(t *testing.T, text string) []byte {
 
 // Every kind of op must encode to the bytes in the golden file, and decode from those bytes.
 func TestOpEncodingMatchesGolden(t *testing.T) {
-	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall, goldenRecovery} {
+	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall, goldenRecovery, goldenMembers} {
 		t.Run(dir, func(t *testing.T) { checkOpsAgainstGolden(t, dir) })
 	}
 }

@@ -2,6 +2,7 @@ package namespace
 
 import (
 	"cmp"
+	"iter"
 	"math/bits"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/ordered"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // checkBeginRecovery validates the start of a lease recovery and returns the file's inode slot.
@@ -60,6 +62,12 @@ type UnprovenBlock struct {
 	// GenStamp is the block's generation stamp before the recovery.
 	GenStamp   dfs.GenStamp
 	RecoveryID dfs.GenStamp
+	// Awaited lists the members that have missed the recovery. It is empty if they are unknown, or
+	// once the length is accepted.
+	Awaited []blockrecovery.Member
+	// Accepted is set once no member is awaited. The record then only protects a longer replica that
+	// returns after all, as from a disk that was thought lost.
+	Accepted bool
 }
 
 // IsLongerReplica reports whether replica r has missed the recovery, and has bytes that the file
@@ -69,21 +77,29 @@ func (u *UnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 }
 
 func (u *UnprovenBlock) encodeOrDecode(c *op.Coder) {
-	c.EncodeOrExpectArrayLen(6)
+	hasMembers := c.EncodeOrDecodeLenWithOptional(6, u.Accepted || len(u.Awaited) > 0)
 	op.EncodeOrDecodeUint(c, &u.ID)
 	op.EncodeOrDecodeUint(c, &u.File)
 	op.EncodeOrDecodeInt(c, &u.Offset)
 	op.EncodeOrDecodeInt(c, &u.Length)
 	op.EncodeOrDecodeUint(c, &u.GenStamp)
 	op.EncodeOrDecodeUint(c, &u.RecoveryID)
+	if hasMembers {
+		op.EncodeOrDecodePipeline(c, &u.Awaited)
+		u.Accepted = len(u.Awaited) == 0
+	}
 }
 
 func (u *UnprovenBlock) digestHash() inode.SetHash {
+	recovery := inode.HashPipeline(uint64(u.RecoveryID), u.Awaited)
+	if u.Accepted {
+		recovery = ^recovery
+	}
 	return inode.HashRecordForDigest(inode.TagUnproven, uint64(u.ID), uint64(u.File), uint64(u.Offset),
-		uint64(u.Length), uint64(u.GenStamp), uint64(u.RecoveryID))
+		uint64(u.Length), uint64(u.GenStamp), recovery)
 }
 
-// unprovenBlocks is the table of blocks whose length is unproven. It is almost always empty, so
+// unprovenBlocks is the table of blocks whose length is unproven. It is small, so
 // deleting a file does not touch it. Queries skip the records of deleted files instead.
 type unprovenBlocks struct {
 	byID   ordered.Map[dfs.BlockID, UnprovenBlock]
@@ -100,6 +116,7 @@ func newUnprovenBlocks() unprovenBlocks {
 
 func (t *unprovenBlocks) put(u UnprovenBlock) {
 	t.remove(u.ID)
+	u.Awaited = inode.ClonePipeline(u.Awaited)
 	t.byID.Set(u.ID, u)
 	t.byFile[u.File] = append(t.byFile[u.File], u.ID)
 	t.sum.Add(u.digestHash())
@@ -117,6 +134,15 @@ func (t *unprovenBlocks) remove(id dfs.BlockID) {
 	}
 }
 
+func (t *unprovenBlocks) acceptLength(o *op.AcceptLength) {
+	if o.Recovery == 0 {
+		t.remove(o.Block)
+	} else if u, ok := t.byID.Get(o.Block); ok && u.RecoveryID == o.Recovery {
+		u.Awaited, u.Accepted = nil, true
+		t.put(u)
+	}
+}
+
 // recordUnprovenBlock records that the recovery o leaves the length of a file's last block b
 // unproven. Whenever the table has doubled, it drops the records of deleted files.
 func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.CommitSync) {
@@ -129,13 +155,17 @@ func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.Com
 	}
 	u := UnprovenBlock{
 		ID: b.PublicID(), File: dfs.InodeID(file.ID()), Offset: file.Size() - b.Size(),
-		GenStamp: dfs.GenStamp(b.GenStamp()), RecoveryID: o.Recovery,
+		GenStamp: dfs.GenStamp(b.GenStamp()), RecoveryID: o.Recovery, Awaited: o.Awaited,
 	}
 	if !o.Remove && o.GenStamp == o.Recovery { // otherwise no replica took part in the recovery
 		u.Length = o.Length
 	}
-	if earlier, ok := s.unproven.byID.Get(u.ID); ok {
+	if earlier, ok := s.unproven.byID.Get(u.ID); ok && !earlier.Accepted {
 		u.GenStamp, u.Length = earlier.GenStamp, min(u.Length, earlier.Length)
+		u.Awaited = slices.Concat(earlier.Awaited, o.Awaited)
+		if len(earlier.Awaited) == 0 || len(o.Awaited) == 0 {
+			u.Awaited = nil
+		}
 	}
 	s.unproven.put(u)
 }
@@ -146,14 +176,14 @@ func (s *State) LookupUnprovenBlock(id dfs.BlockID) (UnprovenBlock, bool) {
 	return u, ok && (s.tree.LookupBlockRef(id) != 0 || s.lookupLiveOrSnapshotFile(u.File) != 0)
 }
 
-// CountUnprovenBlocks returns the number of blocks whose length is unproven.
-func (s *State) CountUnprovenBlocks() (count int64) {
-	for _, id := range s.unproven.byID.Keys() {
-		if _, ok := s.LookupUnprovenBlock(id); ok {
-			count++
-		}
+// UnprovenBlocks returns the records of the blocks whose ID is at least from, in ID order.
+func (s *State) UnprovenBlocks(from dfs.BlockID) iter.Seq[UnprovenBlock] {
+	return func(yield func(UnprovenBlock) bool) {
+		s.unproven.byID.Ascend(from, func(id dfs.BlockID, _ UnprovenBlock) bool {
+			u, ok := s.LookupUnprovenBlock(id)
+			return !ok || yield(u)
+		})
 	}
-	return count
 }
 
 // ListUnprovenBlocks returns the blocks that lease recoveries of a file have left with an unproven

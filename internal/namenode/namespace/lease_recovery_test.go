@@ -15,6 +15,11 @@ var testPipeline = []blockrecovery.Member{
 	{Node: "uuid-2", Storage: "DS-2", Addr: "10.0.0.2:9866"},
 }
 
+var testIncarnations = []blockrecovery.Member{
+	{Node: "uuid-1", Storage: "DS-1", Addr: "10.0.0.1:9866", Incarnation: 1<<63 | 1},
+	{Node: "uuid-3", Storage: "DS-3", Addr: "10.0.0.3:9866"},
+}
+
 // beginRecovery creates a file with one open block, and begins to recover it.
 func (tn *testNamespace) beginRecovery(path string) (dfs.Block, dfs.GenStamp) {
 	file := tn.createOpenFile(path, "w")
@@ -50,6 +55,52 @@ func TestPipelinesAndUnprovenLengthsSurviveReplayAndCheckpoint(t *testing.T) {
 	require.True(t, u.IsLongerReplica(dfs.Block{GenStamp: u.GenStamp, Length: 701}))
 	require.False(t, u.IsLongerReplica(dfs.Block{GenStamp: u.GenStamp, Length: 700}))
 	require.False(t, u.IsLongerReplica(dfs.Block{GenStamp: u.RecoveryID + 1, Length: 701}), "an append")
+}
+
+func TestMembersSurviveReplayAndCheckpoint(t *testing.T) {
+	h := newTestNamespace(t)
+	h.mustApply(&op.AddBlock{File: h.createOpenFile("/new", "w"), Holder: "w", Pipeline: testIncarnations})
+	h.mustApply(&op.Append{File: h.writeFile("/appended", 10), Holder: "w", Pipeline: testPipeline})
+	h.mustApply(&op.Truncate{File: h.writeFile("/truncated", 10), Length: 5, Holder: "w", Pipeline: testPipeline})
+	for _, path := range []string{"/unproven", "/accepted"} {
+		b, id := h.beginRecovery(path)
+		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: 700, Close: true, Recovery: id, Unproven: true, Awaited: testIncarnations})
+		if path == "/unproven" {
+			id-- // the edit is meant for an earlier recovery
+		}
+		h.mustApply(&op.AcceptLength{Block: b.ID, Recovery: id})
+	}
+	checkGoldenLogReplay(t, goldenMembers, h)
+	s := checkGoldenImageLoads(t, goldenMembers, h)
+	for path, want := range map[string][]blockrecovery.Member{"/new": testIncarnations, "/appended": testPipeline, "/truncated": testPipeline} {
+		open, _ := s.LookupOpenFile(h.inodeID(path))
+		require.Equal(t, want, open.Pipeline, path)
+	}
+	unproven, accepted := s.ListUnprovenBlocks(h.inodeID("/unproven"))[0], s.ListUnprovenBlocks(h.inodeID("/accepted"))[0]
+	require.Equal(t, testIncarnations, unproven.Awaited)
+	require.False(t, unproven.Accepted)
+	require.Empty(t, accepted.Awaited)
+	require.True(t, accepted.Accepted)
+}
+
+func TestSecondUnprovenRecoveryStillAwaitsTheMembersOfTheFirst(t *testing.T) {
+	for _, isAccepted := range []bool{false, true} {
+		h := newTestNamespace(t)
+		b, id := h.beginRecovery("/f")
+		file := h.inodeID("/f")
+		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: 700, Close: true, Recovery: id, Unproven: true, Awaited: testPipeline[:1]})
+		awaited, length := testPipeline, int64(700)
+		if isAccepted {
+			h.mustApply(&op.AcceptLength{Block: b.ID, Recovery: id})
+			awaited, length = testPipeline[1:], 900
+		}
+		h.mustApply(&op.Append{File: file, Holder: "w"})
+		id = h.mustApply(&op.BeginRecovery{File: file, OldHolder: "w"}).(dfs.GenStamp)
+		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: 900, Close: true, Recovery: id, Unproven: true, Awaited: testPipeline[1:]})
+		u, _ := h.s.LookupUnprovenBlock(b.ID)
+		require.Equal(t, awaited, u.Awaited)
+		require.Equal(t, length, u.Length)
+	}
 }
 
 func TestOnlyTheLatestRecoveryCanCloseItsFile(t *testing.T) {

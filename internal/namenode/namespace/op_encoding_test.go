@@ -113,6 +113,12 @@ func sampleOps() []op.Op {
 		&op.BeginRecovery{Head: h, File: 5, OldHolder: "h"},
 		&op.CommitSync{Head: h, Block: b, GenStamp: 5, Length: 7, Close: true, Recovery: 5, Unproven: true},
 		&op.AcceptLength{Head: h, Block: b.ID},
+		&op.AddBlock{Head: h, File: 5, Holder: "h", Previous: b, Pipeline: testIncarnations},
+		&op.UpdateBlocks{Head: h, File: 5, Holder: "h", Action: op.BlockPipeline, Old: 3, Block: b, Pipeline: testIncarnations},
+		&op.Append{Head: h, File: 5, Holder: "h", Machine: "m", Pipeline: testPipeline},
+		&op.Truncate{Head: h, File: 1, Length: 5, Holder: "h", Machine: "m", Pipeline: testPipeline},
+		&op.CommitSync{Head: h, Block: b, GenStamp: 5, Length: 7, Close: true, Recovery: 5, Unproven: true, Awaited: testIncarnations},
+		&op.AcceptLength{Head: h, Block: b.ID, Recovery: 5},
 		&op.Cluster{Head: h, Key: "k", Value: "v"},
 		&op.DirSnapshot{Head: h, Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow},
 		&op.Recall{

@@ -7,6 +7,9 @@
 // that cannot have lost anything since, so one witness has every acknowledged byte. The length of
 // any other replica was read from a disk after a crash, which may have lost writes or come back
 // with older contents. Without a witness, only the longest replica of all members is safe.
+//
+// A recovery waits for a silent member only until it is stale. The length is then unproven: every
+// member has the synced bytes, and a longer replica is kept if it returns.
 package blockrecovery
 
 import (
@@ -14,11 +17,16 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// Member identifies a member of a write pipeline in the edit log.
+// Member identifies a member of a write pipeline in the edit log. The zero value stands for the
+// replicas that the NameNode did not know of when it reopened the block; see Evidence.Unlisted.
 type Member struct {
 	Node    string // the DataNode's UUID
 	Storage string // the storage ID of the volume that the NameNode chose
-	Addr    string // the DataNode's data transfer address, for messages
+	Addr    string // the DataNode's data transfer address
+	// Incarnation is the DataNode's incarnation when the pipeline was logged, or 0 if it is unknown.
+	// A DataNode draws a new one when it starts and when its volumes change, which are the only ways
+	// in which it loses a replica unawares.
+	Incarnation uint64
 }
 
 // Evidence is what is known about the replicas of a block.
@@ -33,9 +41,47 @@ type Evidence struct {
 
 	Empty  int // members that have responded without a replica
 	Absent int // members that have not responded, but may do so soon
-	Dead   int // members whose DataNode is dead, or whose volume has failed
+	Stale  int // members that have been silent for too long to wait for, or whose volume has failed
+	// Unlisted is set if replicas from before an append or truncate may exist outside the pipeline.
+	// They have the logged length, but no acknowledged byte beyond it.
+	Unlisted bool
 	// GiveUp is set if an operator has decided not to wait for any member.
 	GiveUp bool
+}
+
+// IsIncomplete reports whether a replica may exist that e lacks.
+func (e *Evidence) IsIncomplete() bool { return e.Absent+e.Stale > 0 || e.Unlisted }
+
+// Response is the outcome of asking a member for its replica in a block recovery.
+type Response struct {
+	Replica *protocol.Replica // nil if the member has none, or is silent
+	// IsSilent is set if the member has not answered, or cannot read its replica. IsOverdue is set if
+	// it has been waited for long enough.
+	IsSilent, IsOverdue bool
+	// HasLostNothing is set if the member says that it still has the incarnation in the edit log.
+	HasLostNothing bool
+}
+
+// AddResponse adds a member's response to e. It reports whether that has added a replica.
+//
+// A member that has lost nothing and has no replica has never received a byte from this pipeline.
+// Unless an earlier pipeline has acknowledged some, it is a witness that the block is empty.
+func (e *Evidence) AddResponse(r Response) bool {
+	switch {
+	case r.IsSilent && r.IsOverdue:
+		e.Stale++
+	case r.IsSilent:
+		e.Absent++
+	case r.Replica != nil && r.Replica.Block.GenStamp >= e.Block.GenStamp && r.Replica.State <= dfs.ReplicaRWR:
+		e.Replicas = append(e.Replicas, *r.Replica)
+		return true
+	case r.HasLostNothing && e.Block.Length == 0:
+		e.Replicas = append(e.Replicas, protocol.Replica{Block: e.Block, State: dfs.ReplicaRBW})
+		return true
+	default:
+		e.Empty++
+	}
+	return false
 }
 
 // Verdict is the kind of a Decision.
@@ -88,12 +134,12 @@ func Decide(e Evidence) Decision {
 	if shortestRBW > 0 {
 		length = max(shortestRBW, finalized, e.Block.Length)
 	}
-	silent := e.Absent+e.Dead > 0
+	silent := e.Absent+e.Stale > 0
 	switch {
-	case longest < e.Block.Length && silent && !e.GiveUp:
+	case longest < e.Block.Length && e.IsIncomplete() && !e.GiveUp:
 		return Decision{Verdict: Wait}
 	case longest < e.Block.Length:
-		return Decision{Verdict: Lost, Unproven: silent}
+		return Decision{Verdict: Lost, Unproven: e.IsIncomplete()}
 	case e.Exact:
 		return Decision{Verdict: Recover, Length: e.Block.Length}
 	case witnessed || !silent:

@@ -188,7 +188,7 @@ func (c *checker) stepRecovery(m model, r uint8) {
 		m.nodes[i].answers[r] = replicaModel{}
 	}
 	dead := e
-	dead.Absent, dead.Dead = 0, e.Absent
+	dead.Absent, dead.Stale = 0, e.Absent
 	for _, e := range []Evidence{e, dead} {
 		if d := c.decide(e); d.Verdict == Recover {
 			m.recoveries[r] = recoveryModel{true, d.Unproven, uint8(d.Length)}
@@ -264,7 +264,7 @@ func TestModelRefutesWeakerRules(t *testing.T) {
 				e.Absent = 0
 			}
 		},
-		"a dead member has nothing": func(e *Evidence) { e.Dead = 0 },
+		"a dead member has nothing": func(e *Evidence) { e.Stale = 0 },
 		"any finalized replica is a witness": func(e *Evidence) {
 			for i := range e.Replicas {
 				e.Replicas[i].Block.GenStamp = e.Block.GenStamp

@@ -27,6 +27,9 @@ const (
 	// ArrayReports adds healthy RAID-5 arrays, and the storage ID of each array, to heartbeats. An
 	// older NameNode ignores both, so DataNodes send them at every level.
 	ArrayReports Level = 4
+	// RecoveryMembers adds the pipelines of appends and truncates, the incarnations of a pipeline's
+	// members, and the members that an unproven length waits for.
+	RecoveryMembers Level = 4
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 4

@@ -20,7 +20,7 @@ import (
 //
 //   - Faults have destroyed every copy of bytes that were flushed, but not synced. The inspector
 //     decides that by reading the disks just before and just after each destructive fault.
-//   - Lease recovery has closed the file without a dead DataNode. fsck must then report the length
+//   - Lease recovery has closed the file without a stale DataNode. fsck must then report the length
 //     as unproven, and the longer replica once it is back.
 
 // ackedBlock is the acknowledged part of a file's last block.
@@ -200,7 +200,7 @@ func walkFiles(ctx context.Context, nn *namenode.NameNode, fn func(*protocol.Fil
 }
 
 // checkUnprovenBlocks returns the unproven blocks of f for which fsck shows every acknowledged byte
-// that still exists. It records a violation if fsck conceals that a recovery was unproven.
+// that still exists. It records a violation if fsck conceals that a recovery has left some out.
 func (in *Inspector) checkUnprovenBlocks(f *protocol.FileHealth) (settled []dfs.BlockID) {
 	in.withLock(func() {
 		for _, u := range f.Unproven {
@@ -216,7 +216,7 @@ func (in *Inspector) checkUnprovenBlocks(f *protocol.FileHealth) (settled []dfs.
 		}
 		for _, h := range f.Blocks {
 			isReported := slices.ContainsFunc(f.Unproven, func(u protocol.UnprovenBlock) bool { return u.ID == h.ID })
-			if b := in.open.acked[h.ID]; b != nil && b.unprovenBy == h.GenStamp && !isReported {
+			if b := in.open.acked[h.ID]; b != nil && b.unprovenBy == h.GenStamp && h.Length < b.Length && !isReported {
 				in.addViolationLocked(checkFlushedData, "%s: fsck does not show %v as unproven", f.Path, h.Block)
 			}
 		}

@@ -207,7 +207,7 @@ func TestOutdatedReplicaDoesNotTruncateFile(t *testing.T) {
 			runRecoveryTest(t, name+"others return late", withDefaultTimers(3, 3), func(s *recoveryFixture) {
 				fail(s, false)
 				for _, n := range s.DataNodes[1:] {
-					require.False(s.t, s.recoverLease(2*time.Minute))
+					require.False(s.t, s.recoverLease(8*time.Second))
 					s.restartNodes(n)
 				}
 				require.True(s.t, s.recoverLease(30*time.Second))
@@ -324,6 +324,7 @@ func TestRecoveryDropsUnwrittenBlockAfterRestart(t *testing.T) {
 			_, err = s.NameNode().AddBlock(s.ctx, root, &protocol.AddBlockRequest{Path: "/f", Holder: "writer"})
 			require.NoError(s.t, err)
 			s.killNodes(s.NameNodes[0], s.DataNodes[0])
+			s.cyclePower(s.DataNodes[1:]...)
 			s.restartNodes(s.NameNodes[0])
 			require.False(s.t, s.recoverLease(15*time.Second), "the absent DataNode may have the block")
 			s.restartNodes(s.DataNodes[0])

@@ -13,6 +13,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
@@ -77,11 +78,79 @@ func TestRecoveryWaitsForTheOnlyWitness(t *testing.T) {
 		p := s.syncSomeAndFlushMore()
 		s.cyclePower(p[1], p[2])
 		reconnect := s.isolate(p[0])
-		require.False(s.t, s.recoverLease(2*time.Minute))
 		_, err := readFile(s.ctx, s.client, "/f")
 		require.ErrorContains(s.t, err, "Cannot obtain block length")
 		reconnect()
+		time.Sleep(time.Minute)
+		reconnect = s.isolate(p[0])
+		require.False(s.t, s.recoverLease(15*time.Second))
+		reconnect()
 		s.requireNothingLost()
+	})
+}
+
+func TestRecoveryAsksWitnessThatOnlyTheNameNodeCannotReach(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		p := s.syncSomeAndFlushMore()
+		s.cyclePower(p[1], p[2])
+		partition := s.newInjection(Fault{})
+		partitionFromNameNodes(partition, p[0])
+		time.Sleep(time.Minute)
+		require.True(s.t, s.recoverLease(15*time.Second))
+		partition.end()
+		time.Sleep(time.Minute)
+		s.requireNothingLost()
+	})
+}
+
+// After a power failure, one DataNode sends heartbeats, but no other can reach it.
+func TestRecoveryWithoutWitnessLeavesOutUnreachableMember(t *testing.T) {
+	for victim := range 3 {
+		runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+			p := s.syncSomeAndFlushMore()
+			s.cyclePower(p...)
+			partitionFromDataNodes(s.newInjection(Fault{}), p[victim])
+			require.True(s.t, s.recoverLease(45*time.Second))
+			require.EqualValues(s.t, 700, s.fileLength())
+			time.Sleep(15 * time.Second)
+			require.NotContains(s.t, s.runFsck(), "UNPROVEN")
+		})
+	}
+}
+
+// The DataNodes have kept running, so one that has no replica proves that nothing was acknowledged.
+func TestEmptyWitnessOutlastsTheNameNode(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		_, err := s.NameNode().Create(s.ctx, fsckCaller, &protocol.CreateRequest{
+			Path: "/f", Holder: "writer", Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 1 << 20})
+		require.NoError(s.t, err)
+		_, err = s.NameNode().AddBlock(s.ctx, fsckCaller, &protocol.AddBlockRequest{Path: "/f", Holder: "writer"})
+		require.NoError(s.t, err)
+		s.killNodes(s.NameNodes[0], s.DataNodes[0])
+		s.restartNodes(s.NameNodes[0])
+		require.True(s.t, s.recoverLease(15*time.Second))
+		require.NotContains(s.t, s.runFsck(), "UNPROVEN")
+	})
+}
+
+// The member returns to another NameNode than the one that has closed the file.
+func TestUnprovenLengthIsAcceptedAfterFailover(t *testing.T) {
+	cfg := withDefaultTimers(3, 3)
+	cfg.NameNodes = 3
+	runRecoveryTest(t, "", cfg, func(s *recoveryFixture) {
+		p := s.syncSomeAndFlushMore()
+		s.cyclePower(p...)
+		s.killNodes(p[0])
+		require.True(s.t, s.recoverLease(45*time.Second))
+		for _, n := range s.NameNodes {
+			s.killNodes(n)
+			s.restartNodes(n)
+			time.Sleep(time.Minute)
+			require.Contains(s.t, s.runFsck(), "Waiting for "+p[0].IP)
+		}
+		s.restartNodes(p[0])
+		time.Sleep(15 * time.Second)
+		require.NotContains(s.t, s.runFsck(), "UNPROVEN")
 	})
 }
 
@@ -263,7 +332,8 @@ func TestDataNodeRemainsWitnessAcrossCleanShutdown(t *testing.T) {
 
 func TestLongerReplicaIsKeptAfterUnprovenRecovery(t *testing.T) {
 	for name, giveUp := range map[string]func(*recoveryFixture){
-		"dead": func(*recoveryFixture) { time.Sleep(defaultDeadInterval + 5*time.Minute) },
+		"stale": func(s *recoveryFixture) { require.False(s.t, s.recoverLease(25*time.Second)) },
+		"dead":  func(*recoveryFixture) { time.Sleep(defaultDeadInterval + 5*time.Minute) },
 		"given up": func(s *recoveryFixture) {
 			time.Sleep(time.Minute)
 			_, err := s.NameNode().ForceLeaseRecovery(s.ctx, fsckCaller, "/f")
@@ -290,7 +360,10 @@ func TestLongerReplicaIsKeptAfterUnprovenRecovery(t *testing.T) {
 			require.NoError(s.t, s.client.Admin().CopyReplica(s.ctx, &rest, &unproven[0].Longer[0], 700))
 			require.Equal(s.t, s.data[700:], rest.Bytes())
 
-			require.NoError(s.t, s.NameNode().AcceptBlockLength(s.ctx, fsckCaller, id))
+			_, err = s.NameNode().AcceptBlockLength(s.ctx, fsckCaller, &control.AcceptBlockLengthRequest{Block: id})
+			require.ErrorContains(s.t, err, "a longer replica")
+			_, err = s.NameNode().AcceptBlockLength(s.ctx, fsckCaller, &control.AcceptBlockLengthRequest{Block: id, Restored: 2700})
+			require.NoError(s.t, err)
 			time.Sleep(time.Minute)
 			require.NotContains(s.t, s.runFsck(), "UNPROVEN")
 			require.Empty(s.t, p[0].Disks[0].listFiles(func(name string) bool {
@@ -310,6 +383,7 @@ func TestLongerReplicaSurvivesItsLateIncrementalReport(t *testing.T) {
 			s.createOrAppendFile()
 			s.writeAndFlush(2700)
 			s.killWriter()
+			partitionFromDataNodes(partition, s.DataNodes[victim])
 			s.cyclePower(s.DataNodes[1-victim])
 			time.Sleep(time.Minute)
 			_, err := s.NameNode().ForceLeaseRecovery(s.ctx, fsckCaller, "/f")

@@ -19,6 +19,7 @@ import (
 	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
+	"redoubt/internal/wire/control"
 )
 
 // MaxRepairTime is the virtual time in which a cluster must restore redundancy after faults end.
@@ -507,7 +508,7 @@ func (r *runner) settleLeaseRecoveries(ctx context.Context, mayGiveUp bool) (pen
 			_, _ = nn.ForceLeaseRecovery(ctx, fsckCaller, f.Path)
 		}
 		for _, id := range r.inspector.checkUnprovenBlocks(f) {
-			_ = nn.AcceptBlockLength(ctx, fsckCaller, id) // after an error, it stays pending
+			_, _ = nn.AcceptBlockLength(ctx, fsckCaller, &control.AcceptBlockLengthRequest{Block: id, Discard: true}) // after an error, it stays pending
 		}
 		for _, u := range f.Unproven {
 			pending = append(pending, r.inspector.describeUnprovenBlock(f.Path, u))

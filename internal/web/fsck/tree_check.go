@@ -131,6 +131,9 @@ func (c *checker) reportWritePipeline(f *protocol.FileHealth) {
 	for _, b := range f.Unproven {
 		c.printWarning("%s: UNPROVEN length: a DataNode that missed lease recovery may have bytes beyond offset %d.",
 			f.Path, b.Offset+b.Length)
+		if len(b.Awaited) > 0 {
+			c.printf(" Waiting for %s.", strings.Join(b.Awaited, ", "))
+		}
 		if len(b.Longer) > 0 {
 			c.printf(" A replica of %s on %s has %d more. To restore them, run: fs debug resolveLength -path %s",
 				b.ID, b.Longer[0].Locs[0].Node.TransferAddr(), b.Longer[0].Length-b.Length, f.Path)

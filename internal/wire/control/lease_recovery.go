@@ -14,18 +14,27 @@ type PathRequest struct{ Path string }
 // ForceLeaseRecoveryReply reports whether the file is closed yet.
 type ForceLeaseRecoveryReply struct{ Closed bool }
 
-// UnprovenBlocksReply lists the blocks of a file whose length is unproven.
+// UnprovenBlocksReply lists the blocks whose length is unproven.
 type UnprovenBlocksReply struct{ Blocks []protocol.UnprovenBlock }
 
 // AcceptBlockLengthRequest names a block whose unproven length is to be final.
-type AcceptBlockLengthRequest struct{ Block dfs.BlockID }
+type AcceptBlockLengthRequest struct {
+	Block dfs.BlockID
+	// Restored is the length of the longer replica whose bytes the caller has saved, or 0.
+	Restored int64
+	// Discard gives up the bytes of all longer replicas, including those that have yet to return.
+	Discard bool
+}
+
+// AcceptBlockLengthReply has the addresses of the DataNodes for which the length stays unproven.
+type AcceptBlockLengthReply struct{ Awaited []string }
 
 // LeaseRecovery has an operator's decisions about lease recoveries. They require the superuser and
 // the active NameNode.
 type LeaseRecovery interface {
 	ForceLeaseRecovery(ctx context.Context, c *protocol.Caller, path string) (closed bool, err error)
 	ListUnprovenBlocks(c *protocol.Caller, path string) ([]protocol.UnprovenBlock, error)
-	AcceptBlockLength(ctx context.Context, c *protocol.Caller, id dfs.BlockID) error
+	AcceptBlockLength(ctx context.Context, c *protocol.Caller, req *AcceptBlockLengthRequest) (awaited []string, err error)
 }
 
 // serveLeaseRecoveryCall serves a method of LeaseRecovery, and rejects any other.
@@ -42,9 +51,10 @@ func serveLeaseRecoveryCall(c *hadooprpc.Call, nn LeaseRecovery) {
 			return &UnprovenBlocksReply{list}, err
 		})
 	case "acceptBlockLength":
-		serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *AcceptBlockLengthRequest) error {
-			return nn.AcceptBlockLength(ctx, &c.Caller, r.Block)
-		}))
+		serveCallOnWorker(c, func(ctx context.Context, r *AcceptBlockLengthRequest) (*AcceptBlockLengthReply, error) {
+			awaited, err := nn.AcceptBlockLength(ctx, &c.Caller, r)
+			return &AcceptBlockLengthReply{awaited}, err
+		})
 	default:
 		c.FailNoSuchMethod()
 	}
@@ -60,7 +70,8 @@ func (c *AdminClient) ForceLeaseRecovery(ctx context.Context, path string) (bool
 	return reply.Closed, nil
 }
 
-// ListUnprovenBlocks returns the blocks of a file whose length lease recovery could not prove.
+// ListUnprovenBlocks returns the blocks of a file, or of the files below a directory, whose length
+// lease recovery could not prove.
 func (c *AdminClient) ListUnprovenBlocks(ctx context.Context, path string) ([]protocol.UnprovenBlock, error) {
 	reply, err := callRPC[UnprovenBlocksReply](ctx, c.client, "listUnprovenBlocks", &PathRequest{path})
 	if err != nil {
@@ -69,8 +80,12 @@ func (c *AdminClient) ListUnprovenBlocks(ctx context.Context, path string) ([]pr
 	return reply.Blocks, nil
 }
 
-// AcceptBlockLength accepts a block's unproven length, so that its longer replicas are deleted.
-func (c *AdminClient) AcceptBlockLength(ctx context.Context, id dfs.BlockID) error {
-	_, err := callRPC[emptyReply](ctx, c.client, "acceptBlockLength", &AcceptBlockLengthRequest{id})
-	return err
+// AcceptBlockLength accepts a block's unproven length, so that its longer replicas are deleted. If
+// DataNodes may still have more bytes, it returns their addresses instead.
+func (c *AdminClient) AcceptBlockLength(ctx context.Context, req *AcceptBlockLengthRequest) (awaited []string, err error) {
+	reply, err := callRPC[AcceptBlockLengthReply](ctx, c.client, "acceptBlockLength", req)
+	if err != nil {
+		return nil, err
+	}
+	return reply.Awaited, nil
 }

@@ -109,6 +109,7 @@ type RegisterRequest struct {
 	SupportsVerify bool
 	MaxLevel       feature.Level // the highest feature level that the DataNode supports
 	NextReport     uint64        // ReportOrder.Number of the DataNode's next report
+	Incarnation    uint64        // see blockrecovery.Member; 0 for a Hadoop DataNode
 }
 
 // RegisterReply holds the NameNode's view of a newly registered DataNode.
@@ -148,6 +149,8 @@ type HeartbeatRequest struct {
 	TxIDEpoch uint64
 	TxID      dfs.TxID
 	Observed  protocol.Observations
+	// Incarnation is as in RegisterRequest. It is 0 while the DataNode is changing its volumes.
+	Incarnation uint64
 }
 
 // HeartbeatReply carries commands for the DataNode.

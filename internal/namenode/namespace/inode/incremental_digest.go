@@ -5,6 +5,7 @@ import (
 	"math/bits"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // SetHash is an incremental hash of a set: the sum of its elements' 128-bit hashes modulo 1<<128.
@@ -175,14 +176,20 @@ func hashBlockFields(b *Block, fileID, nextBlockID uint64) SetHash {
 // hashOpenFileWriter hashes the state of an open file for the namespace digest. It uses the
 // holder's name because lease slots differ between NameNodes.
 func (tr *Tree) hashOpenFileWriter(w *fileWriter) SetHash {
-	pipeline := uint64(w.pipelineBlock)
-	for _, m := range w.pipeline {
-		for _, text := range [...]string{m.Node, m.Storage, m.Addr} {
-			pipeline = pipeline*MixA + HashString(text)
-		}
-	}
+	pipeline := HashPipeline(uint64(w.pipelineBlock), w.pipeline)
 	return HashRecordForDigest(tagWriter, tr.inodes.At(w.file).id, tr.leases.At(w.lease).hash,
 		tr.strings.hash[w.machine], uint64(w.truncate), pipeline, uint64(w.recoveryID))
+}
+
+// HashPipeline adds the members of a pipeline to a hash for the namespace digest.
+func HashPipeline(hash uint64, members []blockrecovery.Member) uint64 {
+	for _, m := range members {
+		for _, text := range [...]string{m.Node, m.Storage, m.Addr} {
+			hash = hash*MixA + HashString(text)
+		}
+		hash += m.Incarnation
+	}
+	return hash
 }
 
 // IncrementalDigest returns the tree's contribution to the namespace digest, in constant time. It

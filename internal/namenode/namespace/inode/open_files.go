@@ -100,18 +100,25 @@ func (e Editor) ReassignLease(holder string) {
 // block.
 func (e Editor) ClearPendingTruncate() { e.updateWriter(func(w *fileWriter) { w.truncate = 0 }) }
 
-// SetPipeline records the DataNodes that an open file's block is being written to. It copies
-// members, whose strings may point into an edit record.
+// SetPipeline records the DataNodes that an open file's block is being written to.
 func (e Editor) SetPipeline(block dfs.BlockID, members []blockrecovery.Member) {
+	if len(members) == 0 {
+		block = 0
+	}
+	e.updateWriter(func(w *fileWriter) { w.pipelineBlock, w.pipeline = block, ClonePipeline(members) })
+}
+
+// ClonePipeline returns a deep copy of members, whose strings may point into a record.
+func ClonePipeline(members []blockrecovery.Member) []blockrecovery.Member {
+	if len(members) == 0 {
+		return nil
+	}
 	pipeline := make([]blockrecovery.Member, len(members))
 	for i, m := range members {
-		pipeline[i].Node, pipeline[i].Storage = strings.Clone(m.Node), strings.Clone(m.Storage)
-		pipeline[i].Addr = strings.Clone(m.Addr)
+		m.Node, m.Storage, m.Addr = strings.Clone(m.Node), strings.Clone(m.Storage), strings.Clone(m.Addr)
+		pipeline[i] = m
 	}
-	if len(members) == 0 {
-		block, pipeline = 0, nil
-	}
-	e.updateWriter(func(w *fileWriter) { w.pipelineBlock, w.pipeline = block, pipeline })
+	return pipeline
 }
 
 // SetRecoveryID records the ID of an open file's latest lease recovery, or 0 once it has ended.

@@ -1,6 +1,8 @@
 package op
 
 import (
+	"slices"
+
 	"redoubt/dfs"
 	"redoubt/internal/protocol/blockrecovery"
 )
@@ -19,6 +21,9 @@ type BeginRecovery struct {
 type AcceptLength struct {
 	Head
 	Block dfs.BlockID
+	// If Recovery is set, the op applies only to the record of that recovery, and only marks it as
+	// accepted. A longer replica that returns against all expectation is then still kept.
+	Recovery dfs.GenStamp
 }
 
 // Kind returns KindBeginRecovery, the op's type in the edit log.
@@ -32,7 +37,29 @@ func (b *BeginRecovery) encodeOrDecodeFields(c *Coder) {
 	c.String(&b.OldHolder)
 }
 
-func (a *AcceptLength) encodeOrDecodeFields(c *Coder) { EncodeOrDecodeUint(c, &a.Block) }
+func (a *AcceptLength) encodeOrDecodeFields(c *Coder) {
+	EncodeOrDecodeUint(c, &a.Block)
+	if c.Decoding {
+		a.Recovery = 0
+	}
+	if a.Recovery != 0 || c.Version == recoveryVersion {
+		EncodeOrDecodeUint(c, &a.Recovery)
+	}
+	if c.Decoding && c.Version != RecordVersion(a) {
+		c.MarkInputInvalid()
+	}
+}
+
+// choosePipelineVersion returns the record version that a pipeline needs.
+func choosePipelineVersion(p []blockrecovery.Member) uint8 {
+	switch {
+	case slices.ContainsFunc(p, func(m blockrecovery.Member) bool { return m.Incarnation != 0 }):
+		return incarnationVersion
+	case len(p) > 0:
+		return pipelineVersion
+	}
+	return opVersion
+}
 
 // EncodeOrDecodePipeline encodes or decodes the members of a write pipeline.
 func EncodeOrDecodePipeline(c *Coder, p *[]blockrecovery.Member) {
@@ -45,20 +72,26 @@ func EncodeOrDecodePipeline(c *Coder, p *[]blockrecovery.Member) {
 			*p = append(*p, blockrecovery.Member{})
 		}
 		m := &(*p)[i]
-		c.EncodeOrExpectArrayLen(3)
+		hasIncarnation := c.EncodeOrDecodeLenWithOptional(3, m.Incarnation != 0)
 		c.String(&m.Node)
 		c.String(&m.Storage)
 		c.String(&m.Addr)
+		if hasIncarnation {
+			EncodeOrDecodeUint(c, &m.Incarnation)
+		}
 	}
 }
 
-// encodeOrDecodeOptionalPipeline encodes or decodes the field that pipelineVersion adds to an op.
-func encodeOrDecodeOptionalPipeline(c *Coder, p *[]blockrecovery.Member) {
-	if len(*p) == 0 && c.Version != pipelineVersion {
-		return
+// encodeOrDecodeOptionalPipeline encodes or decodes the last field p of o, which its records have
+// from the given version on.
+func encodeOrDecodeOptionalPipeline(c *Coder, o Op, p *[]blockrecovery.Member, since uint8) {
+	if c.Decoding {
+		*p = nil
 	}
-	EncodeOrDecodePipeline(c, p)
-	if len(*p) == 0 {
+	if len(*p) > 0 || c.Version >= since {
+		EncodeOrDecodePipeline(c, p)
+	}
+	if c.Decoding && c.Version != RecordVersion(o) {
 		c.MarkInputInvalid()
 	}
 }

@@ -174,6 +174,8 @@ type Append struct {
 	Holder   string
 	Machine  string
 	NewBlock bool
+	// Pipeline lists the DataNodes that have the last block. Only pipelineVersion has this field.
+	Pipeline []blockrecovery.Member
 }
 
 // AppendResult is the result of Append.
@@ -263,6 +265,8 @@ type Truncate struct {
 	Length  int64
 	Holder  string
 	Machine string
+	// Pipeline lists the DataNodes that have the block to shorten. Only pipelineVersion has this field.
+	Pipeline []blockrecovery.Member
 }
 
 // TruncateResult is the result of Truncate.
@@ -380,6 +384,8 @@ type CommitSync struct {
 	Recovery dfs.GenStamp
 	// Unproven records that a member of the pipeline that did not respond may have more bytes.
 	Unproven bool
+	// Awaited lists the members that have missed an unproven recovery, unless they are unknown.
+	Awaited []blockrecovery.Member
 }
 
 // Values of ParityGroup.Action, which say what the op does to a parity group.

@@ -16,8 +16,12 @@ import (
 //   - stripedVersion: Create with an ECPolicy, which always has the Key field, or SetXAttr with
 //     XAttrStriped.
 //   - digestVersion: ParityGroup with a Digest, which is an extra field.
-//   - pipelineVersion: AddBlock or UpdateBlocks with a Pipeline, which is an extra field.
-//   - recoveryVersion: CommitSync with a Recovery, which adds that field and Unproven.
+//   - pipelineVersion: AddBlock, UpdateBlocks, Append or Truncate with a Pipeline, which is an extra
+//     field.
+//   - incarnationVersion: AddBlock or UpdateBlocks with a Pipeline that has an incarnation.
+//   - recoveryVersion: CommitSync with a Recovery, which adds that field and Unproven, or
+//     AcceptLength with a Recovery, which is an extra field.
+//   - awaitedVersion: CommitSync with a Recovery and with Awaited, which is a further field.
 //   - trashVersion: Rename with an Epoch, which is an extra field.
 const (
 	opVersion           = 1
@@ -30,7 +34,9 @@ const (
 	stripedVersion      = 3
 	digestVersion       = 2
 	pipelineVersion     = 2
+	incarnationVersion  = 3
 	recoveryVersion     = 2
+	awaitedVersion      = 3
 	trashVersion        = 2
 )
 
@@ -63,14 +69,21 @@ func RecordVersion(op Op) uint8 {
 			return digestVersion
 		}
 	case *AddBlock:
-		if len(o.Pipeline) > 0 {
-			return pipelineVersion
-		}
+		return choosePipelineVersion(o.Pipeline)
 	case *UpdateBlocks:
-		if len(o.Pipeline) > 0 {
-			return pipelineVersion
-		}
+		return choosePipelineVersion(o.Pipeline)
+	case *Append:
+		return min(choosePipelineVersion(o.Pipeline), pipelineVersion)
+	case *Truncate:
+		return min(choosePipelineVersion(o.Pipeline), pipelineVersion)
 	case *CommitSync:
+		if o.Recovery != 0 && len(o.Awaited) > 0 {
+			return awaitedVersion
+		}
+		if o.Recovery != 0 {
+			return recoveryVersion
+		}
+	case *AcceptLength:
 		if o.Recovery != 0 {
 			return recoveryVersion
 		}
@@ -106,11 +119,13 @@ var opFieldCounts = [KindCount]int{
 func recordFieldCount(kind Kind, version uint8) int {
 	switch {
 	case kind == KindCreate && version >= zoneVersion, kind == KindParityGroup && version == digestVersion,
-		(kind == KindAddBlock || kind == KindUpdateBlocks) && version == pipelineVersion,
-		kind == KindRename && version == trashVersion:
+		(kind == KindAddBlock || kind == KindUpdateBlocks || kind == KindAppend || kind == KindTruncate) && version >= pipelineVersion,
+		kind == KindRename && version == trashVersion, kind == KindAcceptLength && version == recoveryVersion:
 		return opFieldCounts[kind] + 1
 	case kind == KindCommitSync && version == recoveryVersion:
 		return opFieldCounts[kind] + 2
+	case kind == KindCommitSync && version == awaitedVersion:
+		return opFieldCounts[kind] + 3
 	}
 	return opFieldCounts[kind]
 }
@@ -297,7 +312,7 @@ func (b *AddBlock) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &b.File)
 	c.String(&b.Holder)
 	c.EncodeOrDecodeBlock(&b.Previous)
-	encodeOrDecodeOptionalPipeline(c, &b.Pipeline)
+	encodeOrDecodeOptionalPipeline(c, b, &b.Pipeline, pipelineVersion)
 }
 
 func (b *AbandonBlock) encodeOrDecodeFields(c *Coder) {
@@ -312,7 +327,7 @@ func (b *UpdateBlocks) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &b.Action)
 	EncodeOrDecodeUint(c, &b.Old)
 	c.EncodeOrDecodeBlock(&b.Block)
-	encodeOrDecodeOptionalPipeline(c, &b.Pipeline)
+	encodeOrDecodeOptionalPipeline(c, b, &b.Pipeline, pipelineVersion)
 }
 
 func (cl *Close) encodeOrDecodeFields(c *Coder) {
@@ -326,6 +341,7 @@ func (a *Append) encodeOrDecodeFields(c *Coder) {
 	c.String(&a.Holder)
 	c.String(&a.Machine)
 	c.EncodeOrDecodeBool(&a.NewBlock)
+	encodeOrDecodeOptionalPipeline(c, a, &a.Pipeline, pipelineVersion)
 }
 
 func (d *Delete) encodeOrDecodeFields(c *Coder) {
@@ -368,6 +384,7 @@ func (t *Truncate) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeInt(c, &t.Length)
 	c.String(&t.Holder)
 	c.String(&t.Machine)
+	encodeOrDecodeOptionalPipeline(c, t, &t.Pipeline, pipelineVersion)
 }
 
 func (a *SetAttr) encodeOrDecodeFields(c *Coder) {
@@ -421,14 +438,15 @@ func (s *CommitSync) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeInt(c, &s.Length)
 	c.EncodeOrDecodeBool(&s.Close)
 	c.EncodeOrDecodeBool(&s.Remove)
-	if s.Recovery == 0 && c.Version != recoveryVersion {
+	if c.Decoding {
+		s.Recovery, s.Unproven, s.Awaited = 0, false, nil
+	}
+	if s.Recovery == 0 && c.Version < recoveryVersion {
 		return
 	}
 	EncodeOrDecodeUint(c, &s.Recovery)
 	c.EncodeOrDecodeBool(&s.Unproven)
-	if s.Recovery == 0 {
-		c.MarkInputInvalid()
-	}
+	encodeOrDecodeOptionalPipeline(c, s, &s.Awaited, awaitedVersion)
 }
 
 func (g *ParityGroup) encodeOrDecodeFields(c *Coder) {

@@ -1,0 +1,218 @@
+package namenode
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
+	"redoubt/internal/protocol/health"
+	"redoubt/internal/wire/control"
+)
+
+// closeWithoutLastDataNode restarts the cluster without its last DataNode, and recovers /f from the
+// other replicas, which have 100 bytes. It returns that DataNode, and the block before the recovery.
+func (tc *testCluster) closeWithoutLastDataNode() (absent *fakeDataNode, b dfs.Block) {
+	b = tc.beginWrite(-1).Block
+	b.Length = 100
+	absent, tc.nodes = tc.nodes[2], slices.Clip(tc.nodes[:2])
+	tc.restart()
+	for _, d := range tc.nodes {
+		d.sendBlockReportInState(dfs.ReplicaRWR, b)
+	}
+	tc.recoverLease()
+	tc.advanceTime(29 * time.Second)
+	require.Zero(tc.t, tc.countCommands(protocol.CmdRecover))
+	tc.advanceTime(4 * time.Second)
+	_, cmd := tc.findRecoveryCommand(b.ID)
+	require.NoError(tc.t, tc.commitBlockRecovery(cmd, b.Length))
+	require.True(tc.t, tc.recoverLease())
+	return absent, b
+}
+
+// rejoin registers a DataNode, which then reports the given unfinished replicas.
+func (tc *testCluster) rejoin(d *fakeDataNode, replicas ...dfs.Block) {
+	tc.nodes = append(tc.nodes, d)
+	d.register()
+	d.sendBlockReportInState(dfs.ReplicaRWR, replicas...)
+}
+
+// restartAndLeaveSafeMode restarts the NameNode, whose DataNodes report no replicas.
+func (tc *testCluster) restartAndLeaveSafeMode() {
+	tc.restartAndVerifyState()
+	for _, d := range tc.nodes {
+		d.sendBlockReport()
+	}
+	_, err := tc.SetSafeMode(ctx, asUser("root"), dfs.SafeModeLeave)
+	require.NoError(tc.t, err)
+}
+
+// findUnprovenRemedy returns the advice for unproven lengths after a minute, or "" if there are none.
+func (tc *testCluster) findUnprovenRemedy() string {
+	tc.advanceTime(time.Minute)
+	unproven, err := tc.ListUnprovenBlocks(asUser("root"), "/")
+	require.NoError(tc.t, err)
+	for _, p := range tc.Problems(nil) {
+		if p.Code == health.BlocksUnproven {
+			require.NotEmpty(tc.t, unproven)
+			return p.Remedy
+		}
+	}
+	require.Empty(tc.t, unproven)
+	return ""
+}
+
+func TestNameNodeAcceptsLengthOnceNoMemberIsAwaited(t *testing.T) {
+	for name, settle := range map[string]func(*testCluster, fakeDataNode, dfs.Block){
+		"nothing longer": func(r *testCluster, d fakeDataNode, b dfs.Block) { r.rejoin(&d, b) },
+		"no replica":     func(r *testCluster, d fakeDataNode, _ dfs.Block) { r.rejoin(&d) },
+		"a new volume": func(r *testCluster, d fakeDataNode, _ dfs.Block) {
+			d.disk.UUID = "new"
+			r.rejoin(&d)
+		},
+		"a new DataNode at its address": func(r *testCluster, d fakeDataNode, _ dfs.Block) {
+			d.id.UUID, d.disk.UUID = "new", "new"
+			r.rejoin(&d)
+		},
+		"decommissioned": func(r *testCluster, d fakeDataNode, _ dfs.Block) {
+			require.NoError(r.t, r.loadHostFiles(&HostsConfig{Exclude: "exclude", ReadFile: func(string) ([]byte, error) {
+				return []byte(d.id.IP), nil
+			}}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runClusterTest(t, func(t *testing.T, r *testCluster) {
+				absent, b := r.closeWithoutLastDataNode()
+				require.Contains(t, r.findUnprovenRemedy(), absent.id.TransferAddr())
+				r.restartAndLeaveSafeMode()
+				require.Contains(t, r.findUnprovenRemedy(), absent.id.TransferAddr())
+
+				settle(r, *absent, b)
+				require.Empty(t, r.findUnprovenRemedy())
+				r.nodes = r.nodes[:2]
+				r.restartAndLeaveSafeMode()
+				require.Empty(t, r.findUnprovenRemedy())
+
+				b.Length++ // the old disk turns up after all
+				r.rejoin(absent, b)
+				require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
+				require.Zero(t, r.countCommands(protocol.CmdInvalidate))
+			})
+		})
+	}
+}
+
+func TestLengthStaysUnprovenUntilTheMemberHasReportedItsVolume(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		absent, b := r.closeWithoutLastDataNode()
+		r.nodes = append(r.nodes, absent)
+		absent.register()
+		require.Contains(t, r.findUnprovenRemedy(), absent.id.TransferAddr())
+
+		r.nodes = r.nodes[:2]
+		for range 5 {
+			_, err := r.Heartbeat(ctx, &control.HeartbeatRequest{UUID: absent.id.UUID, FailedVolumes: []string{"/data"}, SettledEpoch: alwaysSettled})
+			require.NoError(t, err)
+			r.advanceTime(time.Second)
+		}
+		awaited, err := r.AcceptBlockLength(ctx, asUser("root"), &control.AcceptBlockLengthRequest{Block: b.ID})
+		require.NoError(t, err)
+		require.Equal(t, []string{absent.id.TransferAddr()}, awaited)
+	})
+}
+
+func TestOnlyAnOperatorGivesUpALongerReplica(t *testing.T) {
+	for _, level := range []feature.Level{feature.RecoveryMembers - 1, feature.RecoveryMembers} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			absent, b := r.closeWithoutLastDataNode()
+			b.Length++
+			r.rejoin(absent, b)
+			require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
+			req := &control.AcceptBlockLengthRequest{Block: b.ID, Restored: b.Length - 1}
+			_, err := r.AcceptBlockLength(ctx, asUser("root"), req)
+			require.ErrorContains(t, err, "a longer replica")
+			req.Restored++
+			_, err = r.AcceptBlockLength(ctx, asUser("root"), req)
+			require.NoError(t, err)
+			require.Empty(t, r.findUnprovenRemedy())
+		}, func(c *Config) { c.MaxFeatureLevel = level })
+	}
+}
+
+// Release 0.3.0 did not log whom a length waits for.
+func TestOperatorAcceptsLengthWhoseMembersAreUnknown(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		absent, b := r.closeWithoutLastDataNode()
+		r.rejoin(absent, b)
+		require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
+		awaited, err := r.AcceptBlockLength(ctx, asUser("root"), &control.AcceptBlockLengthRequest{Block: b.ID})
+		require.NoError(t, err)
+		require.Empty(t, awaited)
+		require.Empty(t, r.findUnprovenRemedy())
+	}, func(c *Config) { c.MaxFeatureLevel = feature.RecoveryMembers - 1 })
+}
+
+func TestAppendAndTruncateLogTheirPipeline(t *testing.T) {
+	for _, reopen := range []func(*testCluster) error{
+		func(r *testCluster) error {
+			_, _, err := r.Append(ctx, asUser("root"), "/f", "w", 0)
+			return err
+		},
+		func(r *testCluster) error {
+			_, err := r.Truncate(ctx, asUser("root"), "/f", 1<<20+5, "w")
+			return err
+		},
+	} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			r.writeFile("/f", 1<<20, 100)
+			require.NoError(t, reopen(r))
+			r.nodes = nil
+			r.restartAndLeaveSafeMode()
+			require.False(t, r.recoverLease())
+			require.NoError(t, r.FsckTree(ctx, asUser("root"), "/f", func(f *protocol.FileHealth) error {
+				for _, addr := range []string{"10.0.0.1:9866", "10.0.0.2:9866", "10.0.0.3:9866"} {
+					require.Contains(t, f.LastBlock.Awaited, addr)
+				}
+				return nil
+			}))
+		})
+	}
+}
+
+func TestNewPipelineHasOnlyKnownDataNodes(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		member := r.nodes[0].id
+		r.nodes = r.nodes[1:]
+		r.restart()
+		newcomer := dfs.DataNodeID{UUID: "dn-9", IP: "10.0.0.9", XferPort: 9866}
+		updated, err := r.UpdateBlockForPipeline(ctx, asUser("root"), lb.Block, "w")
+		require.NoError(t, err)
+		update := func(nodes ...dfs.DataNodeID) error {
+			return r.UpdatePipeline(ctx, asUser("root"), &protocol.UpdatePipelineRequest{
+				Holder: "w", Old: lb.Block, New: updated.Block, Nodes: nodes, Storages: slices.Repeat([]string{"forged"}, len(nodes)),
+			})
+		}
+		require.Equal(t, dfs.Retriable, dfs.ErrorKind(update(member, newcomer)))
+		r.advanceTime(reportGracePeriod)
+		require.Equal(t, dfs.UnregisteredDataNode, dfs.ErrorKind(update(member, newcomer)))
+		require.Equal(t, dfs.IllegalArgument, dfs.ErrorKind(update()))
+		require.Equal(t, dfs.IllegalArgument, dfs.ErrorKind(update(dfs.DataNodeID{UUID: "null", IP: "null"})))
+
+		live := r.nodes[0].id
+		member.IP, live.IP = "forged", "forged"
+		require.NoError(t, update(member, live, live))
+		file := r.stat("/f").ID
+		r.nsMu.RLock()
+		defer r.nsMu.RUnlock()
+		open, _ := r.ns.LookupOpenFile(file)
+		require.Len(t, open.Pipeline, 2)
+		for i, m := range open.Pipeline {
+			require.Equal(t, []string{"ds-1 10.0.0.1:9866", "ds-2 10.0.0.2:9866"}[i], m.Storage+" "+m.Addr)
+		}
+	})
+}
