@@ -2,7 +2,6 @@ package blockrecovery
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -14,10 +13,13 @@ import (
 	"redoubt/internal/test/long"
 )
 
-// This file checks the recovery protocol by visiting every state of a model with three DataNodes.
-// The writer may rebuild its pipeline once, DataNodes crash or restart, and two recoveries overlap.
-// A member that has not responded counts as absent or as dead, at will, so the model needs no
-// clock.
+// This file checks the recovery protocol by visiting every state of a model with up to three
+// DataNodes. The writer may rebuild its pipeline once, DataNodes crash, restart or lose their volume,
+// and two recoveries overlap.
+//
+// The evidence is collected as a primary DataNode does it, from responses that are given at
+// different times, and from the incarnations in the edit log. A member that has not responded is
+// overdue or not, at will, so the model needs no clock.
 
 // The generation stamps of the model. The writer uses the first two.
 const (
@@ -25,30 +27,42 @@ const (
 	recoveryCount                          = 2
 )
 
-// replicaModel is a replica in the model.
+// replicaModel is a replica in the model. The zero value means that there is none.
 type replicaModel struct {
 	stamp, length uint8
 	state         dfs.ReplicaState
+}
+
+// answerModel is a DataNode's response to a recovery. It is the zero value until there is one.
+type answerModel struct {
+	replicaModel
+	isGiven, hasLostNothing bool
 }
 
 // nodeModel is a DataNode in the model.
 type nodeModel struct {
 	replicaModel
 	isMember, isWritable bool
-	promise              uint8                       // the recovery that has fenced the replica, or 0
-	answers              [recoveryCount]replicaModel // the zero value until it has responded
+	hasJoined            bool  // it has joined the second pipeline, which is not logged yet
+	hasNewIncarnation    bool  // since the pipeline was logged; it matters only without a replica
+	promise              uint8 // the recovery that has fenced the replica, or 0
+	answers              [recoveryCount]answerModel
+}
+
+func packBits(flags ...bool) (bits byte) {
+	for _, flag := range flags {
+		if bits <<= 1; flag {
+			bits++
+		}
+	}
+	return bits
 }
 
 func (n *nodeModel) sortKey() []byte {
-	key := []byte{n.stamp, n.length, byte(n.state), n.promise, 0, 0}
-	if n.isMember {
-		key[4] = 1
-	}
-	if n.isWritable {
-		key[5] = 1
-	}
+	key := make([]byte, 0, 5+4*recoveryCount)
+	key = append(key, n.stamp, n.length, byte(n.state), n.promise, packBits(n.isMember, n.isWritable, n.hasJoined, n.hasNewIncarnation))
 	for _, a := range n.answers {
-		key = append(key, a.stamp, a.length, byte(a.state))
+		key = append(key, a.stamp, a.length, byte(a.state), packBits(a.isGiven, a.hasLostNothing))
 	}
 	return key
 }
@@ -63,19 +77,27 @@ type recoveryModel struct {
 type model struct {
 	nodes      [3]nodeModel
 	stamp      uint8 // in the edit log
+	logged     uint8 // the length in the edit log
 	acked      uint8
 	owed       uint8 // the acknowledged bytes of which crashes have not destroyed every copy
 	faults     uint8
 	begun      uint8 // number of recoveries in the edit log
 	recoveries [recoveryCount]recoveryModel
 	isClosed   bool
+	// hasSynced is set once the writer's first flush has reached the NameNode. That follows an
+	// acknowledgement by all members, and is refused once a recovery has begun.
+	hasSynced bool
 }
 
-// checker explores the model for one decision function.
+// checker explores the model for one way to collect evidence, and one decision function.
 type checker struct {
+	collect       func(*Evidence, Response) bool
 	decide        func(Evidence) Decision
 	bytes, faults uint8 // upper limits
-	visit         func(step string, next model)
+	members       int
+	// mayLackReplicas lets members begin without a replica, and lose it. That multiplies the states.
+	mayLackReplicas bool
+	visit           func(step string, next model)
 }
 
 func (m *model) longestMember() (length uint8) {
@@ -99,13 +121,17 @@ func (m *model) findViolation() string {
 }
 
 func (c *checker) stepWriter(m model) {
-	isAcknowledged, hasNewPipeline := true, false
+	isAcknowledged, isSetUp, hasNewPipeline := m.hasSynced, true, false
 	for i, n := range m.nodes {
 		isStreaming := n.isWritable && n.stamp == m.stamp
 		isAcknowledged = isAcknowledged && (!n.isMember || isStreaming && n.length > m.acked)
-		hasNewPipeline = hasNewPipeline || n.stamp == secondStamp
+		isSetUp = isSetUp && (!n.isMember || isStreaming)
+		hasNewPipeline = hasNewPipeline || n.hasJoined
 		next := m
 		switch {
+		case n.isWritable && n.stamp == 0:
+			next.nodes[i].replicaModel = replicaModel{firstStamp, 0, dfs.ReplicaRBW}
+			c.visit("create replica", next)
 		case !n.isMember || !isStreaming:
 		case n.length < c.bytes:
 			next.nodes[i].length++
@@ -117,19 +143,25 @@ func (c *checker) stepWriter(m model) {
 		if m.stamp == firstStamp && n.stamp == firstStamp && n.promise == 0 && n.length >= m.acked {
 			next = m
 			next.nodes[i].stamp, next.nodes[i].state = secondStamp, dfs.ReplicaRBW
-			next.nodes[i].isWritable = true
+			next.nodes[i].isWritable, next.nodes[i].hasJoined = true, true
 			c.visit("join new pipeline", next)
 		}
+	}
+	if next := m; isSetUp && m.begun == 0 && !m.hasSynced {
+		next.hasSynced = true
+		c.visit("sync with the NameNode", next)
 	}
 	if next := m; isAcknowledged {
 		next.acked++
 		next.owed = next.acked
 		c.visit("acknowledge", next)
 	}
-	if next := m; hasNewPipeline && m.stamp == firstStamp && m.begun == 0 {
-		next.stamp = secondStamp
+	if next := m; hasNewPipeline && m.begun == 0 {
+		next.stamp, next.logged = secondStamp, m.acked
 		for i, n := range m.nodes {
-			if n.stamp != secondStamp {
+			// The NameNode logs the present incarnation, even if the replica has been lost already.
+			next.nodes[i].hasJoined, next.nodes[i].hasNewIncarnation = false, false
+			if !n.hasJoined {
 				next.nodes[i] = nodeModel{}
 			}
 		}
@@ -141,42 +173,56 @@ func (c *checker) stepWriter(m model) {
 func (c *checker) stepFaults(m model, i int) {
 	n := &m.nodes[i]
 	m.faults++
-	n.promise, n.isWritable = 0, false
+	n.promise, n.isWritable, n.hasNewIncarnation = 0, false, n.stamp == 0
 	c.visit("restart cleanly", m)
-	if n.state == dfs.ReplicaFinalized { // finalizing syncs the replica
-		return
+	if n.stamp != 0 && n.state != dfs.ReplicaFinalized { // finalizing syncs the replica
+		n.state = dfs.ReplicaRWR
+		for range n.length + 1 {
+			m.owed = min(m.owed, m.longestMember())
+			c.visit("crash", m)
+			n.length--
+		}
 	}
-	n.state = dfs.ReplicaRWR
-	for range n.length + 1 {
+	if c.mayLackReplicas {
+		n.replicaModel, n.hasNewIncarnation = replicaModel{}, true
 		m.owed = min(m.owed, m.longestMember())
-		c.visit(fmt.Sprint("crash with length ", n.length), m)
-		n.length--
+		c.visit("lose the volume", m)
 	}
+}
+
+// collectEvidence returns what the primary of recovery r knows.
+func (c *checker) collectEvidence(m *model, r uint8, isOverdue bool) Evidence {
+	e := Evidence{Block: dfs.Block{GenStamp: dfs.GenStamp(m.stamp), Length: int64(m.logged)}}
+	for _, n := range m.nodes {
+		a := n.answers[r]
+		response := Response{IsSilent: !a.isGiven, IsOverdue: isOverdue, HasLostNothing: a.hasLostNothing}
+		if a.stamp != 0 {
+			response.Replica = &protocol.Replica{Block: dfs.Block{GenStamp: dfs.GenStamp(a.stamp), Length: int64(a.length)}, State: a.state}
+		}
+		if n.isMember {
+			c.collect(&e, response)
+		}
+	}
+	return e
 }
 
 func (c *checker) stepRecovery(m model, r uint8) {
 	id, recovery := firstRecovery+r, m.recoveries[r]
-	e := Evidence{Block: dfs.Block{GenStamp: dfs.GenStamp(m.stamp)}}
 	for i, n := range m.nodes {
-		if !n.isMember {
-			continue
-		}
-		if a := n.answers[r]; a.stamp == 0 {
-			e.Absent++
-		} else {
-			b := dfs.Block{GenStamp: dfs.GenStamp(a.stamp), Length: int64(a.length)}
-			e.Replicas = append(e.Replicas, protocol.Replica{Block: b, State: a.state})
-		}
 		switch next := m; {
-		case !recovery.isDecided && n.answers[r].stamp == 0 && max(n.promise, n.stamp) < id:
+		case !n.isMember:
+		case !recovery.isDecided && !n.answers[r].isGiven && n.stamp == 0: // there is nothing to fence
+			next.nodes[i].answers[r] = answerModel{isGiven: true, hasLostNothing: !n.hasNewIncarnation}
+			c.visit("respond without a replica", next)
+		case !recovery.isDecided && !n.answers[r].isGiven && max(n.promise, n.stamp) < id:
 			next.nodes[i].promise, next.nodes[i].isWritable = id, false
-			next.nodes[i].answers[r] = n.replicaModel
-			c.visit(fmt.Sprint("respond with length ", n.length), next)
-		case recovery.isDecided && n.promise == id && n.length >= recovery.length:
+			next.nodes[i].answers[r] = answerModel{replicaModel: n.replicaModel, isGiven: true}
+			c.visit("respond", next)
+		case recovery.isDecided && recovery.length > 0 && n.promise == id && n.length >= recovery.length:
 			next.nodes[i].replicaModel = replicaModel{id, recovery.length, dfs.ReplicaFinalized}
 			next.nodes[i].promise = 0
 			c.visit("truncate", next)
-		case n.stamp == id && r == m.begun-1:
+		case recovery.isDecided && (n.stamp == id || recovery.length == 0) && r == m.begun-1:
 			next.isClosed = true
 			c.visit("log close", next)
 		}
@@ -184,15 +230,14 @@ func (c *checker) stepRecovery(m model, r uint8) {
 	if recovery.isDecided {
 		return
 	}
-	for i := range m.nodes {
-		m.nodes[i].answers[r] = replicaModel{}
-	}
-	dead := e
-	dead.Absent, dead.Stale = 0, e.Absent
-	for _, e := range []Evidence{e, dead} {
-		if d := c.decide(e); d.Verdict == Recover {
-			m.recoveries[r] = recoveryModel{true, d.Unproven, uint8(d.Length)}
-			c.visit(fmt.Sprintf("decide %+v", d), m)
+	for _, isOverdue := range []bool{false, true} {
+		d, next := c.decide(c.collectEvidence(&m, r, isOverdue)), m
+		for i := range next.nodes {
+			next.nodes[i].answers[r] = answerModel{}
+		}
+		if d.Verdict != Wait { // a lost block is closed without any of its replicas
+			next.recoveries[r] = recoveryModel{true, d.Unproven, uint8(d.Length)}
+			c.visit("decide", next)
 		}
 	}
 }
@@ -221,8 +266,14 @@ func (c *checker) explore() (states int, counterexample string) {
 		parent int
 		step   string
 	}
-	n := nodeModel{replicaModel: replicaModel{firstStamp, 0, dfs.ReplicaRBW}, isMember: true, isWritable: true}
-	queue := []entry{{model: model{nodes: [3]nodeModel{n, n, n}, stamp: firstStamp}}}
+	first := model{stamp: firstStamp, hasSynced: !c.mayLackReplicas}
+	for i := range c.members {
+		first.nodes[i] = nodeModel{isMember: true, isWritable: true}
+		if !c.mayLackReplicas {
+			first.nodes[i].replicaModel = replicaModel{firstStamp, 0, dfs.ReplicaRBW}
+		}
+	}
+	queue := []entry{{model: first}}
 	seen := map[model]bool{}
 	for i := 0; i < len(queue); i++ {
 		m := queue[i].model
@@ -249,10 +300,16 @@ func (c *checker) explore() (states int, counterexample string) {
 }
 
 func TestRecoveryKeepsAcknowledgedBytesInEveryHistory(t *testing.T) {
-	c := checker{decide: Decide, bytes: 1, faults: uint8(long.CaseCount(1, 3))}
-	states, counterexample := c.explore()
-	require.Empty(t, counterexample)
-	t.Logf("%d states", states)
+	for _, c := range []checker{
+		{members: 3, faults: uint8(long.CaseCount(1, 3))},
+		{members: 2, faults: uint8(long.CaseCount(1, 3)), mayLackReplicas: true},
+		{members: long.CaseCount(1, 3), faults: 1, mayLackReplicas: true},
+	} {
+		c.collect, c.decide, c.bytes = (*Evidence).AddResponse, Decide, 1
+		states, counterexample := c.explore()
+		require.Empty(t, counterexample)
+		t.Logf("%d states", states)
+	}
 }
 
 // The model must be able to find the faults of plausible rules.
@@ -264,17 +321,42 @@ func TestModelRefutesWeakerRules(t *testing.T) {
 				e.Absent = 0
 			}
 		},
-		"a dead member has nothing": func(e *Evidence) { e.Stale = 0 },
+		"a stale member has nothing": func(e *Evidence) { e.Stale = 0 },
 		"any finalized replica is a witness": func(e *Evidence) {
 			for i := range e.Replicas {
 				e.Replicas[i].Block.GenStamp = e.Block.GenStamp
 			}
 		},
 	} {
-		c := checker{bytes: 1, faults: 2, decide: func(e Evidence) Decision {
+		c := checker{collect: (*Evidence).AddResponse, members: 3, bytes: 1, faults: 2, decide: func(e Evidence) Decision {
 			change(&e)
 			return Decide(e)
 		}}
+		_, counterexample := c.explore()
+		require.NotEmpty(t, counterexample, name)
+	}
+}
+
+func TestModelRefutesWeakerEvidence(t *testing.T) {
+	long.SkipIfSampling(t)
+	for name, collect := range map[string]func(*Evidence, Response) bool{
+		"a member without a replica has never had one": func(e *Evidence, r Response) bool {
+			r.HasLostNothing = true
+			return e.AddResponse(r)
+		},
+		"an overdue member has no replica": func(e *Evidence, r Response) bool {
+			r.IsSilent = r.IsSilent && !r.IsOverdue
+			return e.AddResponse(r)
+		},
+		"the incarnation also speaks for an earlier pipeline": func(e *Evidence, r Response) bool {
+			if r.HasLostNothing {
+				r.Replica = &protocol.Replica{Block: dfs.Block{GenStamp: e.Block.GenStamp}, State: dfs.ReplicaRBW}
+				e.Block.Length = 0
+			}
+			return e.AddResponse(r)
+		},
+	} {
+		c := checker{collect: collect, decide: Decide, members: 2, bytes: 1, faults: 2, mayLackReplicas: true}
 		_, counterexample := c.explore()
 		require.NotEmpty(t, counterexample, name)
 	}
