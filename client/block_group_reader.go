@@ -67,8 +67,9 @@ func (r *blockGroupReader) readStripeBatch(want byteRange, readAheadEnd int64) (
 	}
 	delays, began := backoff.New(initialRefreshBackoff, maxRefreshBackoff), time.Now()
 	roundBegan := began
+	var restart restartWait
 	for round := 0; err == errTooFewBlocks; round++ {
-		if round > f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, r.cause) {
+		if !restart.isPending(&f.c.cfg.Read, r.cause) && round > f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, r.cause) {
 			err = r.tooManyMissingBlocksError(b)
 		} else if group, err = r.prepareReadRetry(round, b.from, &delays); err == nil {
 			roundBegan = time.Now()

@@ -79,7 +79,8 @@ type ReadConfig struct {
 	// Timeout is how long a read waits for a DataNode that sends nothing; 0 means one minute.
 	Timeout time.Duration
 	// Attempts is the number of times that block locations are refreshed before a block is
-	// considered unreadable; 0 means 3.
+	// considered unreadable; 0 means 3. A read goes on for longer if a DataNode is silent, or is
+	// down and may be restarting. With 1, it does not wait for a restart.
 	Attempts int
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/backoff"
 )
 
 // ReadAt implements io.ReaderAt and is safe for concurrent use. If ReadConfig.Hedge is set and a
@@ -80,6 +81,7 @@ type hedgedResult struct {
 // readHedged reads a range of one block with hedged reads. When all replicas have failed, it
 // refreshes the block locations and retries, up to Read.Attempts times.
 func (f *File) readHedged(p []byte, off int64) error {
+	var restart restartWait
 	began := time.Now()
 	for round := 0; ; round++ {
 		b, err := f.locateBlockAtOffset(f.ctx, off)
@@ -94,7 +96,11 @@ func (f *File) readHedged(p []byte, off int64) error {
 		if f.ctx.Err() != nil {
 			return &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Canceled, Err: f.ctx.Err()}
 		}
-		if round >= f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, err) {
+		isRestarting := restart.isPending(&f.c.cfg.Read, err)
+		if !isRestarting && round >= f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, err) {
+			return f.missingBlockError(b, err)
+		}
+		if isRestarting && round > 0 && backoff.Sleep(f.ctx, initialRefreshBackoff) != nil {
 			return f.missingBlockError(b, err)
 		}
 		f.clearFailedDatanodes()

@@ -1,7 +1,10 @@
 package client
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"time"
 
 	"redoubt/dfs"
@@ -42,6 +45,7 @@ func (f *File) clearFailedDatanodes() {
 // failure.
 func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error) error {
 	var last error
+	var restart restartWait
 	began := time.Now()
 	delays := backoff.New(initialRefreshBackoff, maxRefreshBackoff)
 	for round := 0; ; round++ {
@@ -68,7 +72,7 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 				_ = f.c.Admin().ReportBadBlocks(f.ctx, b, locs[:1])
 			}
 		}
-		if round >= f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, last) {
+		if !restart.isPending(&f.c.cfg.Read, last) && round >= f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, last) {
 			return f.missingBlockError(b, last)
 		}
 		f.clearFailedDatanodes()
@@ -91,6 +95,23 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 func (c *Client) shouldOutlastDelay(began, roundBegan time.Time, err error) bool {
 	return time.Since(roundBegan) >= watchdogInterval && !dfs.Is(err, dfs.Corrupt) && !dfs.Is(err, dfs.Canceled) &&
 		time.Since(began)/time.Duration(c.cfg.Read.Attempts+1) < c.cfg.Read.Timeout
+}
+
+// readerRestartTimeout is how long a read waits for a DataNode that is down. Hadoop's client sleeps
+// for at most as long between its attempts.
+const readerRestartTimeout = 27 * time.Second
+
+// restartWait makes a read outlast the restart of a DataNode. The zero value is ready for use.
+type restartWait struct{ deadline time.Time }
+
+// isPending must be called with the last failure of each round. It reports whether a DataNode that
+// was down during this read may still return.
+func (w *restartWait) isPending(cfg *ReadConfig, err error) bool {
+	isDown := errors.As(err, new(*net.OpError)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	if isDown && w.deadline.IsZero() && cfg.Attempts > 1 {
+		w.deadline = time.Now().Add(readerRestartTimeout)
+	}
+	return time.Now().Before(w.deadline)
 }
 
 func (f *File) missingBlockError(b *dfs.LocatedBlock, lastErr error) error {

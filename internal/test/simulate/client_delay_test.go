@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
+	"redoubt/internal/namenode"
+	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/test/faultfs"
 )
@@ -222,6 +225,52 @@ func TestDelayOfNameNodesFailsNoOperation(t *testing.T) {
 				}
 				runDelayedOps(s.t, ops, delay+30*time.Second)
 				checkFiles()
+			})
+		}
+	}
+}
+
+// Hadoop's client may sleep for 27 s between its attempts.
+func TestReadOutlastsRestartOfAllDataNodes(t *testing.T) {
+	for _, scheme := range []Scheme{"replicas-2", "xor-2-1"} {
+		runRecoveryTest(t, string(scheme), withDefaultTimers(3, 3), func(s *recoveryFixture) {
+			ops, _ := s.prepareDelayedOps(scheme)
+			s.killNodes(s.DataNodes...)
+			var restart sync.WaitGroup
+			defer restart.Wait()
+			restart.Go(func() {
+				time.Sleep(25 * time.Second)
+				for _, n := range s.DataNodes {
+					assert.NoError(s.t, s.Restart(s.ctx, n, 0))
+				}
+			})
+			runDelayedOps(s.t, slices.DeleteFunc(ops, func(op delayedOp) bool { return !strings.HasSuffix(op.name, "read") }), time.Minute)
+		})
+	}
+}
+
+// One DataNode of a parity group is lost, and the reconstruction needs both of the others.
+func TestDegradedReadOutlastsDelayOfSource(t *testing.T) {
+	deterministic.SkipUnlessEnabled(t)
+	cfg := Config{Datanodes: 3, DefaultTimers: true, NameNode: func(nn *namenode.Config) {
+		nn.Blocks.Parity = raidgroup.Config{Idle: 3 * time.Second, Retry: 2 * time.Second}
+	}}
+	for _, kind := range delayKinds {
+		for offset := 1; offset <= 2; offset++ {
+			runRecoveryTest(t, fmt.Sprint(offset, " ", kind.name), cfg, func(s *recoveryFixture) {
+				require.NoError(s.t, s.client.SetStoragePolicy(s.ctx, "/", "RAID5-2"))
+				s.createOrAppendFile()
+				s.write(2 * BlockSize)
+				require.NoError(s.t, s.writer.Close())
+				time.Sleep(5 * time.Minute)
+				holders := s.listHolders(s.lastBlock().Block)
+				require.Len(s.t, holders, 1)
+				s.killNodes(holders[0])
+				time.Sleep(time.Minute)
+				end := kind.begin(s, s.DataNodes[(slices.Index(s.DataNodes, holders[0])+offset)%3])
+				defer end()
+				time.AfterFunc(50*time.Second, end)
+				s.requireWrittenDataReadable()
 			})
 		}
 	}
