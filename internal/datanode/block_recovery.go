@@ -270,7 +270,12 @@ func (dn *DataNode) recoverReplicas(
 	if i := slices.IndexFunc(r.errs, func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }); i >= 0 {
 		return r.errs[i] // a recovery with a higher ID has begun
 	}
-	if len(r.found)+r.evidence.Empty < cmd.MinReplicas {
+	for i, answer := range responses {
+		if errors.Is(answer.err, errNoResponse) {
+			dn.doubtPeer(transferAddr(&cmd.Targets[i].Node))
+		}
+	}
+	if len(r.found)+r.evidence.Empty < cmd.MinReplicas && (cmd.Bystander == "" || !dn.probePeer(ctx, cmd.Bystander)) {
 		return errors.Join(append([]error{errors.New("this DataNode reaches no other member of the pipeline")}, r.errs...)...)
 	}
 	short, err := r.updateReplicas(ctx, commit)

@@ -74,6 +74,9 @@ type Command struct {
 	// Incarnation is what the edit log records for the primary DataNode of a CmdRecover, or 0. See
 	// blockrecovery.Member.
 	Incarnation uint64
+	// Bystander, if not empty, is the data transfer address of a DataNode outside a CmdRecover's
+	// Targets. A primary that can connect to it is not isolated, and so ignores MinReplicas.
+	Bystander string
 }
 
 // RecoveryMembers describes, for the primary DataNode of a block recovery, the state of the

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 )
@@ -193,10 +194,8 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		if m.now.Sub(o.recoveryBegan) >= m.cfg.Liveness.Stale { // a member may send heartbeats, and yet never answer
 			c.Overdue = len(c.Targets)
 		}
-		// If two other DataNodes do not respond, the primary is the more likely one to be at fault.
-		// Its replica could never be copied, so the first attempt leaves the block to the second.
-		if o.recoveryAttempts == 0 && !rec.Block.GiveUp && m.countResponsiveTargets(c.Targets) > 2 {
-			c.MinReplicas = 2
+		if o.recoveryAttempts == 0 && !rec.Block.GiveUp {
+			m.guardAgainstIsolatedPrimary(&c)
 		}
 	}
 	if len(candidates) == 0 {
@@ -207,7 +206,8 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	o.recoveryAttempts++
 	// The previous primary may be unable to reach the others.
 	isAlternative := func(x recoveryMember) bool { return x.storage.node != o.primary && !m.cluster.IsStale(x.storage.Node) }
-	for _, x := range preferMembers(candidates, isAlternative) {
+	isHealthy := func(x recoveryMember) bool { return m.cluster.VolumeHealth(&x.storage.Volume) == planner.Healthy }
+	for _, x := range preferMembers(preferMembers(candidates, isAlternative), isHealthy) {
 		switch {
 		case x.storage == reconstructor: // it acts only if the holders do not, so they get no copy
 			o.reconstructor = reconstructor.node
@@ -223,14 +223,27 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	return true
 }
 
-// countResponsiveTargets returns the number of targets whose DataNodes are not stale.
-func (m *Manager) countResponsiveTargets(targets []protocol.Target) (count int) {
-	for _, t := range targets {
-		if n := m.registry.lookupNode(t.Node); n != nil && !m.cluster.IsStale(&n.Node) {
-			count++
+// guardAgainstIsolatedPrimary makes the recovery c fail if its primary reaches neither of two other
+// DataNodes. The primary is then the more likely one to be at fault, and its replica could never be
+// copied. If the pipeline has only one other member, the second DataNode is any healthy one.
+func (m *Manager) guardAgainstIsolatedPrimary(c *protocol.Command) {
+	var members []*node
+	for _, t := range c.Targets {
+		if n := m.registry.lookupNode(t.Node); n != nil && m.cluster.NodeHealth(&n.Node) < planner.Stale {
+			members = append(members, n)
 		}
 	}
-	return count
+	if len(members) == 2 {
+		isBystander := func(n *node) bool {
+			return !slices.Contains(members, n) && m.cluster.NodeHealth(&n.Node) == planner.Healthy
+		}
+		if i := slices.IndexFunc(m.registry.live, isBystander); i >= 0 {
+			c.Bystander = m.registry.live[i].addressKey()
+		}
+	}
+	if len(members) > 2 || c.Bystander != "" {
+		c.MinReplicas = 2
+	}
 }
 
 // chooseReconstructor returns a storage for block b, whose DataNode is not among the holders of the

@@ -221,3 +221,19 @@ func TestAppendKeepsAStaleMemberThatItCannotReplace(t *testing.T) {
 		require.Len(t, w.m.LocateAppendPipeline(b.ID), c.want, "%+v", c)
 	}
 }
+
+func TestSuspectIsPrimaryOnlyIfNoOtherMemberIs(t *testing.T) {
+	for suspects, want := range map[int][]string{2: {"uuid-2"}, 3: {"uuid-0", "uuid-1", "uuid-2"}} {
+		w := newCluster(t, 3)
+		b, _ := w.allocateBlock(3)
+		for i := range suspects {
+			w.stall(i, 0, 5*time.Second)
+		}
+		require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b, Replication: 3}, ID: b.GenStamp + 1, NewLength: -1}))
+		var offered []string
+		for _, n := range w.m.open[b.ID].candidates {
+			offered = append(offered, n.ID.UUID)
+		}
+		require.ElementsMatch(t, want, offered)
+	}
+}

@@ -185,14 +185,16 @@ func TestSilentDataNodeDoesNotDelayRecovery(t *testing.T) {
 
 // Whichever DataNode becomes the primary, the block must not end up on the isolated one alone.
 func TestRecoveryLeavesOutDataNodeThatReachesNoOther(t *testing.T) {
-	for victim := range 3 {
-		runRecoveryTest(t, "", withDefaultTimers(4, 3), func(s *recoveryFixture) {
-			isolated := s.syncSomeAndFlushMore()[victim]
-			partitionFromDataNodes(s.newInjection(Fault{}), isolated)
-			require.True(s.t, s.recoverLease(20*time.Second))
-			s.Kill(isolated, simnet.Reset)
-			s.requireWrittenDataReadable()
-		})
+	for _, replication := range []uint16{2, 3} {
+		for victim := range replication {
+			runRecoveryTest(t, "", withDefaultTimers(4, replication), func(s *recoveryFixture) {
+				isolated := s.syncSomeAndFlushMore()[victim]
+				partitionFromDataNodes(s.newInjection(Fault{}), isolated)
+				require.True(s.t, s.recoverLease(20*time.Second))
+				s.Kill(isolated, simnet.Reset)
+				s.requireWrittenDataReadable()
+			})
+		}
 	}
 }
 
