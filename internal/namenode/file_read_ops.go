@@ -187,8 +187,9 @@ func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) e
 		last, _ := n.ns.Block(lb.Last.ID)
 		open, _ := n.ns.LookupOpenFile(last.File)
 		e := n.blocks.CollectRecoveryEvidence(n.leases.describeLastBlockLocked(&open, last))
-		unlocated = e.IsUnlocated() && !listsAllDataNodes(lb.Last, e.Awaited)
-		if began := n.active.activeSince(); unlocated && !startup && r.now.Sub(began) >= reportGracePeriod {
+		awaitsReports := startup || r.now.Sub(n.active.activeSince()) < reportGracePeriod
+		unlocated = e.IsUnlocated() && (awaitsReports || !listsAllDataNodes(lb.Last, e.Awaited))
+		if unlocated && !awaitsReports {
 			return &dfs.Error{Kind: dfs.Other, Path: path, Msg: "Cannot obtain block length for " + last.Block.String() +
 				" of " + path + ": no DataNode of its pipeline has reported a replica. Waiting for " + describeAwaitedMembers(e) + "."}
 		}
