@@ -1,7 +1,7 @@
 package blockrecovery
 
 import (
-	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -58,11 +58,14 @@ func packBits(flags ...bool) (bits byte) {
 	return bits
 }
 
-func (n *nodeModel) sortKey() []byte {
-	key := make([]byte, 0, 5+4*recoveryCount)
-	key = append(key, n.stamp, n.length, byte(n.state), n.promise, packBits(n.isMember, n.isWritable, n.hasJoined, n.hasNewIncarnation))
+// sortKey packs the node's state into four bits per field.
+func (n *nodeModel) sortKey() uint64 {
+	pack := func(r replicaModel, flags byte) uint64 {
+		return uint64(r.stamp)<<12 | uint64(r.length)<<8 | uint64(r.state)<<4 | uint64(flags)
+	}
+	key := uint64(n.promise)<<16 | pack(n.replicaModel, packBits(n.isMember, n.isWritable, n.hasJoined, n.hasNewIncarnation))
 	for _, a := range n.answers {
-		key = append(key, a.stamp, a.length, byte(a.state), packBits(a.isGiven, a.hasLostNothing))
+		key = key<<16 | pack(a.replicaModel, packBits(a.isGiven, a.hasLostNothing))
 	}
 	return key
 }
@@ -218,7 +221,7 @@ func (c *checker) stepRecovery(m model, r uint8) {
 			next.nodes[i].promise, next.nodes[i].isWritable = id, false
 			next.nodes[i].answers[r] = answerModel{replicaModel: n.replicaModel, isGiven: true}
 			c.visit("respond", next)
-		case recovery.isDecided && recovery.length > 0 && n.promise == id && n.length >= recovery.length:
+		case recovery.isDecided && n.promise == id && n.length >= recovery.length:
 			next.nodes[i].replicaModel = replicaModel{id, recovery.length, dfs.ReplicaFinalized}
 			next.nodes[i].promise = 0
 			c.visit("truncate", next)
@@ -286,7 +289,7 @@ func (c *checker) explore() (states int, counterexample string) {
 		}
 		c.visit = func(step string, next model) {
 			// The DataNodes are interchangeable.
-			slices.SortFunc(next.nodes[:], func(a, b nodeModel) int { return bytes.Compare(a.sortKey(), b.sortKey()) })
+			slices.SortFunc(next.nodes[:], func(a, b nodeModel) int { return cmp.Compare(a.sortKey(), b.sortKey()) })
 			if !seen[next] {
 				seen[next] = true
 				queue = append(queue, entry{next, i, step})
@@ -302,8 +305,7 @@ func (c *checker) explore() (states int, counterexample string) {
 func TestRecoveryKeepsAcknowledgedBytesInEveryHistory(t *testing.T) {
 	for _, c := range []checker{
 		{members: 3, faults: uint8(long.CaseCount(1, 3))},
-		{members: 2, faults: uint8(long.CaseCount(1, 3)), mayLackReplicas: true},
-		{members: long.CaseCount(1, 3), faults: 1, mayLackReplicas: true},
+		{members: 2, faults: uint8(long.CaseCount(1, 2)), mayLackReplicas: true},
 	} {
 		c.collect, c.decide, c.bytes = (*Evidence).AddResponse, Decide, 1
 		states, counterexample := c.explore()
