@@ -136,7 +136,7 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 // failure, it returns the index of the DataNode now at fault, or -1 if a retry is pointless.
 func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIndex int, err error) {
 	isClosing := b.stage == datatransfer.StageClose
-	if isClosing && isBrokenLinkError(cause) {
+	if isClosing && (isBrokenLinkError(cause) || isIsolatedNodeError(cause)) {
 		badNodeIndex = -1 // both ends have all data, and no longer need the link
 	}
 	if err := b.removeFailedDatanode(badNodeIndex, cause); err != nil {
@@ -368,9 +368,26 @@ func isUnreachableSourceError(err error) bool {
 func (b *blockWriter) fetchAdditionalDatanode(
 	ctx context.Context, excluded []*dfs.DataNodeInfo,
 ) (_ dfs.ReplicaLoc, position int, _ *dfs.Token, _ error) {
-	existing := make([]*dfs.DataNodeInfo, len(b.nodes))
-	storages := make([]string, len(b.nodes))
-	for i, n := range b.nodes {
+	located, err := b.fetchExtendedPipeline(ctx, b.nodes, 1, slices.Concat(b.failed.nodes, excluded))
+	if err != nil {
+		return dfs.ReplicaLoc{}, 0, nil, err
+	}
+	for i, loc := range located.Locs {
+		if !slices.ContainsFunc(b.nodes, func(l dfs.ReplicaLoc) bool { return l.Node.UUID == loc.Node.UUID }) {
+			return loc, min(i, len(b.nodes)), located.Token, nil
+		}
+	}
+	return dfs.ReplicaLoc{}, 0, nil, &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable,
+		Msg: "Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try."}
+}
+
+// fetchExtendedPipeline asks the NameNode to add up to count DataNodes to a pipeline of the block.
+func (b *blockWriter) fetchExtendedPipeline(
+	ctx context.Context, nodes []dfs.ReplicaLoc, count uint32, excluded []*dfs.DataNodeInfo,
+) (*dfs.LocatedBlock, error) {
+	existing := make([]*dfs.DataNodeInfo, len(nodes))
+	storages := make([]string, len(nodes))
+	for i, n := range nodes {
 		existing[i], storages[i] = n.Node, n.Storage
 	}
 	block := b.ref.Block
@@ -379,24 +396,17 @@ func (b *blockWriter) fetchAdditionalDatanode(
 		Src:                  &b.settings.path,
 		Blk:                  hdfsconv.ExtendedBlockToProto(b.ref.PoolID, block),
 		Existings:            hdfsconv.DatanodeInfosToProto(existing),
-		Excludes:             hdfsconv.DatanodeInfosToProto(slices.Concat(b.failed.nodes, excluded)),
-		NumAdditionalNodes:   new(uint32(1)),
+		Excludes:             hdfsconv.DatanodeInfosToProto(excluded),
+		NumAdditionalNodes:   &count,
 		ClientName:           &b.settings.c.holder,
 		ExistingStorageUuids: storages,
 		FileId:               new(uint64(b.settings.file)),
 	}
 	var resp hdfspb.BlockResponse
 	if err := b.settings.c.names.callClientProtocol(ctx, "getAdditionalDatanode", req, &resp); err != nil {
-		return dfs.ReplicaLoc{}, 0, nil, err
+		return nil, err
 	}
-	located := hdfsconv.LocatedBlockFromProto(resp.Block)
-	for i, loc := range located.Locs {
-		if !slices.ContainsFunc(existing, func(d *dfs.DataNodeInfo) bool { return d.UUID == loc.Node.UUID }) {
-			return loc, min(i, len(b.nodes)), located.Token, nil
-		}
-	}
-	return dfs.ReplicaLoc{}, 0, nil, &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable,
-		Msg: "Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try."}
+	return new(hdfsconv.LocatedBlockFromProto(resp.Block)), nil
 }
 
 // replicaTransfer is one attempt to copy a replica to a replacement DataNode.

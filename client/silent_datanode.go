@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/datatransfer"
@@ -17,12 +18,15 @@ import (
 //
 // Otherwise it leaves the pipeline as it is and waits for the socket timeout, as Hadoop's client
 // does. A delay that ends sooner then fails no write, and does not take a block's last redundancy.
+//
+// A DataNode that responds to the writer but not to other DataNodes is treated alike. Only the
+// NameNode can tell which end of a broken link that is, so a writer whose pipeline hangs asks it.
 
 // startWatchdog watches the DataNodes of the pipeline.
 func (b *blockWriter) startWatchdog() *watchdog {
 	view := b.copyForWatchdog()
 	op := watchedOp{
-		locs: view.nodes, needed: len(b.nodes), canBypass: view.canBypassMember,
+		locs: view.nodes, needed: len(b.nodes), canBypass: view.canBypassMember, findIsolated: view.findIsolatedNode,
 		timeout: b.settings.c.cfg.Write.ackTimeout(len(b.nodes)),
 	}
 	if b.group != nil {
@@ -49,6 +53,22 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 		return true
 	}
 	return b.hasSpare(ctx)
+}
+
+// findIsolatedNode returns the index of a location that the NameNode suspects, or -1. Hadoop's
+// NameNode suspects none.
+func (b *blockWriter) findIsolatedNode(ctx context.Context, locs []dfs.ReplicaLoc) int {
+	if b.reservation != nil { // the NameNode does not know the block yet
+		return -1
+	}
+	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
+	defer cancel()
+	located, err := b.fetchExtendedPipeline(ctx, locs, 0, nil)
+	if err != nil {
+		return -1
+	}
+	suspects := listSuspectNodes(located.Locs)
+	return slices.IndexFunc(locs, func(l dfs.ReplicaLoc) bool { return slices.Contains(suspects, l.Node.UUID) })
 }
 
 // canBypassInternalBlock applies the rule to an internal block. If it returns true, it counts the
@@ -82,7 +102,8 @@ func (g *blockGroupWriter) reserveLoss(loc dfs.ReplicaLoc, states []nodeState, l
 }
 
 // hasSpare reports whether the NameNode offers another DataNode for the block, which is not one of
-// the excluded ones and responds.
+// the excluded ones and responds. It also returns true if the block is no longer this writer's,
+// since waiting cannot save the write then.
 func (b *blockWriter) hasSpare(ctx context.Context, excluded ...*dfs.DataNodeInfo) bool {
 	bounded, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
@@ -93,7 +114,10 @@ func (b *blockWriter) hasSpare(ctx context.Context, excluded ...*dfs.DataNodeInf
 	} else {
 		spare, _, _, err = b.fetchAdditionalDatanode(bounded, excluded)
 	}
-	return err == nil && b.settings.c.probeNode(ctx, spare) == nodeResponsive
+	if err != nil {
+		return dfs.Is(err, dfs.LeaseExpired) || strings.Contains(err.Error(), "does not exist or is not under construction")
+	}
+	return b.settings.c.probeNode(ctx, spare) == nodeResponsive
 }
 
 // startTransferWatchdog watches the copy of a replica to a replacement DataNode.
@@ -106,7 +130,7 @@ func (b *blockWriter) startTransferWatchdog(t replicaTransfer) *watchdog {
 		return t.isOptional || view.hasSpare(ctx, append(slices.Clip(t.failedTargets), t.target.Node)...)
 	}
 	return b.settings.c.startWatchdog(b.settings.ctx, watchedOp{
-		locs: []dfs.ReplicaLoc{t.source, t.target}, needed: 2, canBypass: canBypass,
+		locs: []dfs.ReplicaLoc{t.source, t.target}, needed: 2, canBypass: canBypass, findIsolated: view.findIsolatedNode,
 		timeout: b.settings.c.cfg.Write.ackTimeout(2),
 	})
 }

@@ -51,9 +51,14 @@ type silentNodeError struct {
 	waited time.Duration // since the operation's last progress
 	// isBypass is set if the watchdog has canceled the operation in favor of a substitute.
 	isBypass bool
+	// isIsolated is set if the DataNode is silent only toward other DataNodes.
+	isIsolated bool
 }
 
 func (e *silentNodeError) Error() string {
+	if e.isIsolated {
+		return fmt.Sprintf("client: DataNode %s cannot exchange data with other DataNodes", e.addr)
+	}
 	return fmt.Sprintf("client: DataNode %s does not respond", e.addr)
 }
 
@@ -62,6 +67,11 @@ func isSilentNodeError(err error) bool { return errors.As(err, new(*silentNodeEr
 func isBypassError(err error) bool {
 	silent, ok := errors.AsType[*silentNodeError](err)
 	return ok && silent.isBypass
+}
+
+func isIsolatedNodeError(err error) bool {
+	silent, ok := errors.AsType[*silentNodeError](err)
+	return ok && silent.isIsolated
 }
 
 // brokenLinkError is the error of an operation that hung although all its DataNodes responded to
@@ -80,7 +90,10 @@ type watchedOp struct {
 	// It runs on the watchdog's goroutine. If it returns false, or is nil, the operation waits for
 	// that DataNode until timeout.
 	canBypass func(context.Context, suspicion) bool
-	timeout   time.Duration
+	// findIsolated, if set, returns the index of a location that is cut off from other DataNodes, or
+	// -1. That one counts as silent if no other does. It runs on the watchdog's goroutine.
+	findIsolated func(context.Context, []dfs.ReplicaLoc) int
+	timeout      time.Duration
 }
 
 // suspicion is what a watchdog knows about an operation that waits for a silent DataNode.
@@ -150,7 +163,7 @@ func (w *watchdog) blame(index int, err error) (int, error) {
 	if silent, ok := errors.AsType[*silentNodeError](context.Cause(w.ctx)); ok {
 		return silent.index, silent
 	}
-	if awaited := w.awaited.Load(); awaited != nil && (index < 0 || index == awaited.index) {
+	if awaited := w.awaited.Load(); awaited != nil && (index < 0 || index == awaited.index || awaited.isIsolated) {
 		silent := *awaited
 		silent.waited = w.timeSinceProgress()
 		return silent.index, &silent
@@ -206,10 +219,15 @@ func (w *watchdog) checkProgress() {
 func (w *watchdog) findSilentNode() *silentNodeError {
 	states := w.c.probeNodes(w.ctx, w.locs)
 	i := slices.Index(states[:w.needed], nodeSilent)
+	mayBeIsolated := i < 0 && w.needed > 1 && w.findIsolated != nil && w.timeSinceProgress() >= minSilence
+	if mayBeIsolated {
+		i = w.findIsolated(w.ctx, w.locs[:w.needed])
+	}
 	if i < 0 {
 		return nil
 	}
-	e := &silentNodeError{index: i, addr: w.c.peers.dataTransferAddress(&w.locs[i].Node.DataNodeID)}
+	states[i] = nodeSilent
+	e := &silentNodeError{index: i, isIsolated: mayBeIsolated, addr: w.c.peers.dataTransferAddress(&w.locs[i].Node.DataNodeID)}
 	if w.canBypass != nil && w.timeSinceProgress() >= minSilence {
 		e.isBypass = w.canBypass(w.ctx, suspicion{states: states, silent: i, hasProgressed: w.responses.Load() > 0})
 	}

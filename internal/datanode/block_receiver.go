@@ -59,6 +59,7 @@ type blockReceiver struct {
 	ackWriter    ackWriter
 	upstreamTurn chan struct{} // held while acks are written; capacity 1
 	mirrorDown   atomic.Bool   // the next DataNode in the pipeline is unreachable
+	mirrorHang   *time.Timer   // runs while the responder waits for the next DataNode; owned by the responder
 	batch        []datatransfer.Packet
 	sum          datatransfer.Checksum
 	sums         []byte // reusable buffer for the checksums of packets that are stored in one write

@@ -68,12 +68,26 @@ func (r *blockReceiver) writeUpstream(acks []byte) error {
 	return err
 }
 
+// readMirrorAck reads an acknowledgement from the next node, and doubts that node if it hangs.
+func (r *blockReceiver) readMirrorAck(ack *datatransfer.Ack) error {
+	if r.down.Buffered() > 0 {
+		return r.down.ReadAck(ack)
+	}
+	if r.mirrorHang == nil {
+		r.mirrorHang = time.AfterFunc(hangThreshold, func() { r.dn.doubtPeer(transferAddr(&r.req.Targets[0].Node)) })
+	} else {
+		r.mirrorHang.Reset(hangThreshold)
+	}
+	defer r.mirrorHang.Stop()
+	return r.down.ReadAck(ack)
+}
+
 // appendMirrorReplies appends the downstream nodes' statuses for a packet in pipeline order, or
 // ERROR if the next node is unreachable. The first failure status identifies the failed node.
 func (r *blockReceiver) appendMirrorReplies(replies []datatransfer.Status, seqno int64, ackBuf *datatransfer.Ack) []datatransfer.Status {
 	for !r.mirrorDown.Load() {
 		_ = r.down.Net.SetReadDeadline(time.Now().Add(r.mirrorTimeout())) // ignore the error: the next read reports a closed connection
-		err := r.down.ReadAck(ackBuf)
+		err := r.readMirrorAck(ackBuf)
 		switch {
 		case err == nil && ackBuf.Seqno == seqno:
 			return append(replies, ackBuf.Replies...)

@@ -350,7 +350,8 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 }
 
 // AdditionalDatanode chooses replacement DataNodes for a failed pipeline. The returned locations
-// list the surviving nodes, followed by the new ones.
+// list the surviving nodes, followed by the new ones. Those that are cut off from other
+// DataNodes are marked as suspect; a writer that asks for no new node learns just that.
 func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
 	if err := checkPlacementHints(req.Exclude, nil); err != nil {
 		return nil, err
@@ -391,14 +392,20 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, r
 	for _, longer := range n.blocks.LocateLongerReplicas(stored.ID) { // a transfer would overwrite it
 		exclude = append(exclude, longer.Locs[0].Node.DataNodeID)
 	}
-	chosen := n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
-		Count: max(1, req.Count), Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Writer: r.clientAddrForPlacement(0),
-		Exclude: exclude, Existing: req.Existing,
-	})
-	n.blocks.RecordPipelineReplacements(stored.ID, chosen)
+	var chosen []protocol.Target
+	if req.Count > 0 {
+		chosen = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
+			Count: req.Count, Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Writer: r.clientAddrForPlacement(0),
+			Exclude: exclude, Existing: req.Existing,
+		})
+		n.blocks.RecordPipelineReplacements(stored.ID, chosen)
+	}
 	b := req.Block
 	b.Length = max(b.Length, stored.Length)
 	locs := n.blocks.TargetsToLocations(append(targets, chosen...))
+	for i := range locs {
+		locs[i].Suspect = n.blocks.IsIsolated(locs[i].Node.UUID)
+	}
 	return r.attachBlockToken(&dfs.LocatedBlock{Block: b, PoolID: n.cluster.PoolID, Offset: stored.Offset, Locs: locs}, token.ModeCopy), nil
 }
 

@@ -241,6 +241,14 @@ func (m *Manager) NodeHealth(uuid string) planner.Health {
 	return planner.Failed
 }
 
+// IsIsolated reports whether a DataNode is to blame for a broken link to another one.
+func (m *Manager) IsIsolated(uuid string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	n := m.registry.nodes[uuid]
+	return n != nil && n.IsIsolated
+}
+
 // ListPeersToProbe returns the data transfer addresses that a DataNode should probe.
 func (m *Manager) ListPeersToProbe(uuid string) (addrs []string) {
 	m.mu.RLock()

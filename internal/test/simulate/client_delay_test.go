@@ -293,6 +293,20 @@ func TestSilentDataNodeWithSubstituteIsLeftEarly(t *testing.T) {
 	}
 }
 
+func TestWriterOfDeletedFileDoesNotWaitForSilentDataNode(t *testing.T) {
+	deterministic.SkipUnlessEnabled(t)
+	runRecoveryTest(t, "", withDefaultTimers(3, 2), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndSync(1000, false)
+		defer s.isolate(s.pipeline()[1])()
+		_, err := s.client.Delete(s.ctx, "/f", false)
+		require.NoError(s.t, err)
+		began := time.Now()
+		require.Error(s.t, s.writer.Close())
+		require.Less(s.t, time.Since(began), 30*time.Second)
+	})
+}
+
 // The writer waits for a DataNode that it needs, and that one keeps its replica.
 func TestDelayWithoutSpareCostsNoReplica(t *testing.T) {
 	deterministic.SkipUnlessEnabled(t)

@@ -435,20 +435,25 @@ func TestOpenBlockWithTwoReplicasRegainsRedundancy(t *testing.T) {
 	})
 }
 
-// The first DataNode of the pipeline blames each peer that it cannot reach.
+// The first DataNode of the pipeline blames each peer that it cannot reach. The writer must not wait
+// for those timeouts.
 func TestWriterDropsDataNodeThatReachesNoOther(t *testing.T) {
-	for _, replication := range []uint16{2, 3} {
-		runRecoveryTest(t, "", withDefaultTimers(4, replication), func(s *recoveryFixture) {
-			s.createOrAppendFile()
-			s.writeAndSync(1000, false)
-			isolated := s.pipeline()[0]
-			partitionFromDataNodes(s.newInjection(Fault{}), isolated)
-			s.writeAndSync(1000, false)
-			require.Len(s.t, s.pipeline(), int(replication))
-			require.NotContains(s.t, s.pipeline(), isolated)
-			require.NoError(s.t, s.writer.Close())
-			s.requireWrittenDataReadable()
-		})
+	for _, replication := range []int{2, 3} {
+		for position := range replication {
+			runRecoveryTest(t, "", withDefaultTimers(4, uint16(replication)), func(s *recoveryFixture) {
+				s.createOrAppendFile()
+				s.writeAndSync(1000, false)
+				isolated := s.pipeline()[position]
+				partitionFromDataNodes(s.newInjection(Fault{}), isolated)
+				began := time.Now()
+				s.writeAndSync(1000, false)
+				require.Less(s.t, time.Since(began), 30*time.Second)
+				require.Len(s.t, s.pipeline(), replication)
+				require.NotContains(s.t, s.pipeline(), isolated)
+				require.NoError(s.t, s.writer.Close())
+				s.requireWrittenDataReadable()
+			})
+		}
 	}
 }
 
