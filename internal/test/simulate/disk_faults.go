@@ -24,6 +24,12 @@ import (
 // addDiskRule lets rule delay or fail disk operations until the fault ends.
 func (in *injection) addDiskRule(rule diskRule) { in.onEnd(in.c.addDiskRule(rule)) }
 
+// isRedundantDisk reports whether d is a member of an array, or a name directory that another one
+// or a Raft peer can stand in for.
+func (c *Cluster) isRedundantDisk(d *Disk) bool {
+	return d.Node.hasArray || c.isNameNode(d.Node) && hasRedundantNamespace(c.cfg)
+}
+
 // claimFaultyDisk reports whether a fault may be injected into d. A RAID-5 array or a pair of name
 // directories tolerates only one bad disk. On such a node, the first call selects the only disk
 // that faults may affect until ReplaceLost restores the node's redundancy.
@@ -192,8 +198,7 @@ func slowDownDisk(in *injection, n *Node) {
 }
 
 // stallDisk blocks a disk's syncs, or all of its operations, until the fault ends.
-func stallDisk(in *injection, n *Node) {
-	stalled := pickOne(in, n.Disks)
+func stallDisk(in *injection, stalled *Disk) {
 	onlySyncs := in.randomInt(2) == 0
 	in.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
 		if d != stalled || onlySyncs && !isSync(op) {
@@ -203,6 +208,21 @@ func stallDisk(in *injection, n *Node) {
 		return diskOutcome{stall: in.ctx.Done()}
 	})
 }
+
+// freezeDisks blocks all changes to the disks of the nodes until the fault ends, as fsfreeze does.
+func freezeDisks(in *injection, nodes ...*Node) {
+	in.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
+		if !op.IsMutation() || !slices.Contains(nodes, d.Node) {
+			return diskOutcome{}
+		}
+		in.reportInjected("%v", nodes)
+		return diskOutcome{stall: in.ctx.Done()}
+	})
+}
+
+func freezeDisksOfNode(in *injection, n *Node) { freezeDisks(in, n) }
+func freezeDisksOfDataNodes(in *injection)     { freezeDisks(in, in.c.DataNodes...) }
+func freezeDisksEverywhere(in *injection)      { freezeDisks(in, in.c.allNodes()...) }
 
 // restartToDetectCorruption restarts n when the fault ends if n is a NameNode, which detects
 // corruption only at startup. DataNodes detect it while reading and scrubbing.

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -17,9 +18,9 @@ import (
 )
 
 // exceedTolerance ends a run with more damage than the cluster tolerates, if the plan asks for it.
-// The cluster must not make it worse. The other checks no longer apply.
+// The cluster must not make it worse.
 func (r *runner) exceedTolerance(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*MaxRepairTime)
+	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
 	defer cancel()
 	var err error
 	switch s := r.plan.Shape; {
@@ -31,10 +32,53 @@ func (r *runner) exceedTolerance(ctx context.Context) {
 		if err = r.waitForRepairs(ctx); err == nil {
 			err = r.checkLostBlockIsKept(ctx)
 		}
+	case s.LoseDataNodes > 0:
+		err = r.checkSurvivorsAreProtected(ctx)
+		r.collectViolations() // nothing was destroyed, so the other checks still apply
 	}
 	if err != nil {
 		r.violations = append(r.violations, Violation{Check: "excess-damage", Detail: err.Error()})
 	}
+}
+
+// checkSurvivorsAreProtected cuts the power of more DataNodes than a scheme tolerates. It returns
+// an error unless every block that is still readable regains its redundancy. The DataNodes then
+// return, and must bring the other blocks back.
+func (r *runner) checkSurvivorsAreProtected(ctx context.Context) error {
+	time.Sleep(2 * parityIdleTime)
+	if err := r.waitForRepairs(ctx); err != nil {
+		return err
+	}
+	in := r.cluster.newInjection(Fault{Pick: r.plan.Seed})
+	victims := r.pickDataNodesOfStripe(in, r.plan.Shape.LoseDataNodes)
+	r.log.Info("PLAN: losing DataNodes", "victims", victims)
+	for _, n := range victims {
+		in.onEnd(in.powerOff(n))
+	}
+	if err := r.waitForRepairs(ctx); err != nil {
+		return fmt.Errorf("without %v: %w", victims, err)
+	}
+	return r.healAndVerify(ctx)
+}
+
+// pickDataNodesOfStripe returns count DataNodes. It prefers those that hold a random block or its
+// stripe, so that their loss exceeds what the block's scheme tolerates.
+func (r *runner) pickDataNodesOfStripe(in *injection, count int) (picked []*Node) {
+	var holders []*Node
+	nn := r.cluster.NameNode()
+	if b := in.pickBlock(nn); b != nil {
+		stripe, _ := listStripe(&b.BlockHealth, findParityGroup(nn.ParityGroups(), b.ID))
+		for _, stored := range stripe {
+			for _, replica := range r.inspector.readAllReplicas(stored.ID) {
+				holders = append(holders, replica.node)
+			}
+		}
+	}
+	for others := r.cluster.DataNodes; len(picked) < count; {
+		n := cmp.Or(pickOne(in, holders), pickOne(in, others))
+		picked, holders, others = append(picked, n), cloneWithout(holders, n), cloneWithout(others, n)
+	}
+	return picked
 }
 
 // checkLostEditsAreDetected restarts a single NameNode on old copies of all its name directories,

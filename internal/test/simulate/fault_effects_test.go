@@ -556,6 +556,10 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return shiftsClock
 	case "slow-disk", "stall-disk":
 		return slowsDownDisk
+	case "freeze", "freeze-all-datanodes", "freeze-cluster":
+		return slowsDownDisk
+	case "pause-all-datanodes":
+		return cutsLinks(nodes*(nodes+1)-2, nodes*(nodes+1)-2)
 	case "write-error":
 		return failsWith([]error{syscall.EIO, syscall.ENOSPC}, anyOp...)
 	case "disk-full", "disk-full-all-datanodes", "log-nearly-full":
@@ -636,6 +640,7 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 // labConfig returns the smallest cluster to which a kind of fault applies.
 func labConfig(info FaultInfo) Config {
 	cfg := Config{NameNodes: 1, Datanodes: 4, NameDirs: 2, Volumes: 2, ScrubPeriod: time.Minute}
+	cfg.DefaultTimers = !info.AppliesTo(Config{}) && info.AppliesTo(Config{DefaultTimers: true})
 	if !info.AppliesTo(cfg) && info.AppliesTo(Config{NameNodes: 3}) {
 		cfg.NameNodes = 3
 		if !info.AppliesTo(cfg) {

@@ -6,6 +6,7 @@ func hasRedundantNamespace(cfg Config) bool { return hasRaftGroup(cfg) || hasTwo
 func hasArrays(cfg Config) bool             { return cfg.ArrayDisks > 0 }
 func hasVolumes(cfg Config) bool            { return !hasArrays(cfg) }
 func hasScrubbing(cfg Config) bool          { return cfg.ScrubPeriod > 0 }
+func hasDefaultTimers(cfg Config) bool      { return cfg.DefaultTimers }
 
 func hasOneLogPerPeer(cfg Config) bool   { return hasRaftGroup(cfg) && !hasTwoNameDirs(cfg) }
 func hasScrubbedVolumes(cfg Config) bool { return hasVolumes(cfg) && hasScrubbing(cfg) }
@@ -95,12 +96,30 @@ var faultKinds = []FaultInfo{
 	},
 	{
 		Kind: "stall-disk-datanode", Classes: []int{16},
-		NeedsOverlay: true, begin: faultOnRandomNode(roleDataNode, stallDisk),
+		NeedsOverlay: true, begin: faultOnRandomDisk(roleDataNode, stallDisk),
 	},
 	{
 		Kind: "stall-disk-namenode", Classes: []int{16},
-		NeedsOverlay: true, begin: faultOnRandomNode(roleNameNode, stallDisk),
+		NeedsOverlay: true, begin: faultOnRandomDisk(roleNameNode, stallDisk),
 	},
+	// These strike all disks of a node, so they are kept out of the plans that damage one.
+	{
+		Kind: "freeze-datanode", Classes: []int{16},
+		NeedsOverlay: true, requires: hasDefaultTimers, begin: faultOnRandomNode(roleDataNode, freezeDisksOfNode),
+	},
+	{
+		Kind: "freeze-namenode", Classes: []int{16},
+		NeedsOverlay: true, requires: hasDefaultTimers, begin: faultOnRandomNode(roleNameNode, freezeDisksOfNode),
+	},
+	{
+		Kind: "freeze-all-datanodes", Classes: []int{16},
+		NeedsOverlay: true, requires: hasDefaultTimers, begin: freezeDisksOfDataNodes,
+	},
+	{
+		Kind: "freeze-cluster", Classes: []int{16},
+		NeedsOverlay: true, requires: hasDefaultTimers, begin: freezeDisksEverywhere,
+	},
+	{Kind: "pause-all-datanodes", Classes: []int{20}, requires: hasDefaultTimers, begin: pauseDataNodes},
 
 	// Disk errors. After a read error, a DataNode treats the replica as corrupt.
 	{Kind: "write-error-datanode", Classes: []int{6}, begin: faultForRole(roleDataNode, failWrite)},

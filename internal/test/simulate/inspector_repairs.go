@@ -19,8 +19,8 @@ import (
 //
 // Every file must be closed. Each block must have correct parity, and as many of its required
 // replicas and racks as the DataNodes in service allow. No DataNode may have a corrupt, stale,
-// excess or orphaned replica, and fsck must list exactly the replicas on the disks. Blocks that the
-// running DataNodes cannot reconstruct are ignored.
+// excess or orphaned replica, and fsck must list exactly the replicas on the disks. Of a group that the
+// running DataNodes cannot reconstruct, every remaining block must be replicated.
 func (in *Inspector) DescribePendingRepairs(ctx context.Context) []string {
 	nn := in.c.NameNode()
 	if nn == nil {
@@ -201,8 +201,11 @@ func (s *repairChecker) checkBlockRedundancy(b *namespaceBlock, g *protocol.Pari
 	}
 	s.checkFsckMatchesDisks(b)
 	switch {
-	case b.Length == 0 || g != nil || !isReadable(&b.BlockHealth, nil, s.hasGoodReplica):
+	case b.Length == 0 || g != nil:
+	case !isReadable(&b.BlockHealth, nil, s.hasGoodReplica):
+		s.checkSurvivorsAreReplicated(b.path, listStoredBlocks(&b.BlockHealth))
 	case b.EC != nil:
+		s.checkSurvivesAnyDataNode(b)
 		s.checkStripedBlockGroup(b)
 	default:
 		holders := s.checkReplicasIntact(b.path, b.Block)
@@ -335,6 +338,7 @@ func (s *repairChecker) checkParityGroupHealth(g *protocol.ParityGroup) {
 	const owner = "parity group"
 	blocks := listParityGroupBlocks(g)
 	if countFunc(blocks, s.hasGoodReplica) < len(g.Members) {
+		s.checkSurvivorsAreReplicated("broken "+owner, blocks)
 		return
 	}
 	holders := s.checkOnDistinctNodes(owner, g.Parity, blocks)
@@ -357,6 +361,29 @@ func (s *repairChecker) checkParityGroupHealth(g *protocol.ParityGroup) {
 	}
 	if !bytes.Equal(sum, s.readGoodData(g.Parity)) {
 		s.addPending("%s %v has wrong parity", owner, g.Parity)
+	}
+}
+
+// checkSurvivorsAreReplicated checks that the intact blocks of a group that has lost too many
+// others are replicated, since parity no longer protects them.
+func (s *repairChecker) checkSurvivorsAreReplicated(label string, blocks []dfs.Block) {
+	for _, b := range blocks {
+		if holders := s.checkReplicasIntact(label, b); s.hasGoodReplica(b) && len(holders) < min(2, len(s.inService)) {
+			s.addPending("%s: the surviving %v is only on %v", label, b, listNodeNames(holders))
+		}
+	}
+}
+
+// checkSurvivesAnyDataNode checks that a readable block group would survive the loss of any one
+// DataNode. If there are fewer DataNodes than internal blocks, that may take replication.
+func (s *repairChecker) checkSurvivesAnyDataNode(b *namespaceBlock) {
+	for _, n := range s.inService {
+		isElsewhere := func(stored dfs.Block) bool {
+			return slices.ContainsFunc(s.readReplicas(stored.ID), func(r diskReplica) bool { return r.node != n && r.matches(stored) })
+		}
+		if len(s.inService) > 1 && !isReadable(&b.BlockHealth, nil, isElsewhere) {
+			s.addPending("%s: %v would not survive the loss of %v", b.path, b.Block, n)
+		}
 	}
 }
 

@@ -38,6 +38,7 @@ type Shape struct {
 	ShortDials       bool // whether DataNodes give up on a connection before most faults end
 	LoseEdits        bool // whether a single NameNode ends the run on old name directories
 	LoseBlock        bool // whether the run ends with a block that is corrupt beyond repair
+	LoseDataNodes    int  // how many DataNodes are dead at once at the end of the run
 
 	Clients     int
 	SmallBlocks bool          // whether clients send a block in one message if they can
@@ -80,6 +81,11 @@ func (p *Plan) StepCount() int {
 		n += len(round)
 	}
 	return n
+}
+
+// listFaults returns the steps of all rounds that inject a fault.
+func (p *Plan) listFaults() []Step {
+	return slices.DeleteFunc(slices.Concat(p.Rounds...), func(s Step) bool { return !s.isFault() })
 }
 
 // Validate returns an error if the plan cannot run, or if its faults could destroy more data than
@@ -145,6 +151,9 @@ func findFaultInfo(kind FaultKind) (FaultInfo, bool) {
 func (s Shape) validate() error {
 	if s.NameNodes < 1 || s.Clients < 1 || len(s.Schemes) == 0 {
 		return errors.New("a plan needs a NameNode, a client and a scheme")
+	}
+	if s.LoseDataNodes < 0 || s.LoseDataNodes >= s.DataNodes {
+		return errors.New("a plan needs a DataNode that it does not lose")
 	}
 	for _, name := range s.Schemes {
 		scheme, ok := lookUpScheme(name)
@@ -229,7 +238,11 @@ type damageBudget struct {
 }
 
 func newDamageBudget(s Shape) *damageBudget {
-	return &damageBudget{replicas: max(1, s.tolerance()), namespaces: 1, onlyDisks: s.tolerance() == 0}
+	b := &damageBudget{replicas: s.tolerance(), namespaces: 1}
+	if b.replicas == 0 && s.ArrayDisks > 0 {
+		b.replicas, b.onlyDisks = 1, true
+	}
+	return b
 }
 
 // allows reports whether the cluster can still tolerate a fault of the given kind.

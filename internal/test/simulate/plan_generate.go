@@ -3,6 +3,7 @@ package simulate
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"redoubt/internal/lab/workload"
@@ -16,7 +17,7 @@ func GeneratePlan(seed uint64) *Plan {
 	g := &planGenerator{rng: rand.New(rand.NewPCG(seed, 0))}
 	g.shape = g.randomClusterShape()
 	if seed%3 == 0 {
-		return g.drawLastingFaultPlan(seed)
+		return g.drawDefaultTimersPlan(seed)
 	}
 	kinds := slices.DeleteFunc(workload.Kinds(), func(k workload.Kind) bool { return k.Weight() == 0 })
 	for _, kind := range randomSubset(g.rng, kinds) {
@@ -180,17 +181,29 @@ func (g *planGenerator) randomClusterShape() Shape {
 		s.Volumes = randomChoice(g.rng, 1, 2)
 	}
 	s.LoseBlock = s.NameNodes == 1 && s.ArrayDisks == 0 && !s.LoseEdits && g.rng.IntN(6) == 0
-	// Use few redundancy schemes, because the weakest one limits how much the faults may destroy.
-	count := randomChoice(g.rng, 1, 2, 2, 3)
-	for _, i := range g.rng.Perm(len(schemes)) {
-		if len(s.Schemes) < count && (schemes[i].family != familyArray || s.ArrayDisks > 0) {
-			s.Schemes = append(s.Schemes, schemes[i].name)
-		}
-	}
-	slices.Sort(s.Schemes)
+	s.Schemes = g.drawSchemes(func(scheme schemeInfo) bool {
+		return scheme.tolerance > 0 || scheme.family == familyArray && s.ArrayDisks > 0
+	})
 	spares := randomChoice(g.rng, 0, 1, 1, 2)
 	s.DataNodes = max(2, s.width()+spares)
+	if !s.LoseEdits && !s.LoseBlock && g.rng.IntN(6) == 0 {
+		s.LoseDataNodes = max(2, s.tolerance()+1)
+		s.DataNodes = max(s.DataNodes, s.LoseDataNodes+2) // the survivors need a place for a copy
+	}
 	return s
+}
+
+// drawSchemes returns some of the redundancy schemes that suit the cluster. They are few, because
+// the weakest one limits how much the faults may destroy.
+func (g *planGenerator) drawSchemes(suits func(schemeInfo) bool) (names []Scheme) {
+	count := randomChoice(g.rng, 1, 2, 2, 3)
+	for _, i := range g.rng.Perm(len(schemes)) {
+		if len(names) < count && suits(schemes[i]) {
+			names = append(names, schemes[i].name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // fileCreationRound returns a round that gives later faults data to damage. It has at most one
@@ -309,6 +322,9 @@ func (g *planGenerator) randomFaultStep(info FaultInfo) Step {
 	duration := randomChoice(g.rng, 50*ms, 300*ms, 300*ms, 2500*ms, 2500*ms, 2500*ms, 6000*ms,
 		6000*ms, 17000*ms)
 	duration = max(duration, faultHints[info.Kind].minDuration)
+	if strings.HasPrefix(string(info.Kind), "stall-disk") && g.rng.IntN(3) == 0 {
+		duration = 30 * time.Second // a disk counts as stalled after 20 s
+	}
 	if info.DelaysDamage {
 		duration = min(duration, 2*time.Second) // keep it short, as later faults wait for this one
 	}

@@ -43,7 +43,7 @@ func TestGeneratedPlansAreValidAndSurviveTheirText(t *testing.T) {
 			}
 		}
 	}
-	assert.GreaterOrEqual(t, faults, 10*seeds*2/3, "a third of the plans have one lasting fault")
+	assert.GreaterOrEqual(t, faults, 10*seeds*2/3, "a third of the plans have few faults")
 }
 
 func TestParsePlanReadsSteps(t *testing.T) {
@@ -76,6 +76,8 @@ func TestParsePlanRejectsInvalidPlans(t *testing.T) {
 		{"round\nupgrade prepare\nupgrade rollback\n" + replica, "step 3: "},
 		{"cluster datanodes=4", "needs 5 DataNodes"},
 		{"cluster schemes=array", "needs arrays"},
+		{"cluster lose-datanodes=5", "a DataNode that it does not lose"},
+		{"cluster schemes=replicas-1\nround\n" + replica, "step 1: "},
 		{"round\n" + replica + replica, "step 2: "},
 		{"round\n" + passing + replica, "step 2: "},
 		{"round\n" + namespace + namespace, "step 2: "},

@@ -134,6 +134,7 @@ func (s *Shape) textFields() []textField {
 		{"short-dials", &s.ShortDials},
 		{"lose-edits", &s.LoseEdits},
 		{"lose-block", &s.LoseBlock},
+		{"lose-datanodes", &s.LoseDataNodes},
 		{"clients", &s.Clients},
 		{"small-blocks", &s.SmallBlocks},
 		{"lease", &s.Lease},

@@ -223,6 +223,14 @@ func pauseProcess(in *injection, n *Node) {
 	}
 }
 
+// pauseDataNodes pauses all DataNodes, while the NameNodes keep running.
+func pauseDataNodes(in *injection) {
+	in.reportInjected("all DataNodes")
+	for _, n := range in.c.DataNodes {
+		pauseProcess(in, n)
+	}
+}
+
 // jumpClock sets a NameNode's wall clock forward or back until the fault ends.
 func jumpClock(in *injection, n *Node) {
 	jump := pickOne(in, []time.Duration{time.Minute, 2 * time.Hour, 365 * 24 * time.Hour})

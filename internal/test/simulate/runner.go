@@ -35,6 +35,8 @@ const (
 	clientWait = time.Second
 	// hangTimeout is the virtual time after which a client operation or a recovery counts as hung.
 	hangTimeout = 30 * time.Minute
+	// parityIdleTime is how long a block waits for others before it joins a smaller parity group.
+	parityIdleTime = 3 * time.Second
 )
 
 // Result is the outcome of running a plan.
@@ -189,7 +191,6 @@ func (r *runner) start(ctx context.Context) (err error) {
 		BlockTokens:     r.plan.Shape.BlockTokens,
 		ClientConfig:    r.clientConfig,
 		LeaseSoftLimit:  r.plan.Shape.Lease / 2,
-		Timeout:         r.cluster.cfg.chooseTimer(0, maxDelayOfBrokenLinks),
 		RecoveryTimeout: r.plan.chooseRecoveryTimeout(),
 		OnAck:           r.checkAckedWrite,
 	})
@@ -246,7 +247,7 @@ func (r *runner) clusterConfig() Config {
 // shortenParityTimers makes a NameNode form parity groups within seconds, and scrub them often.
 func shortenParityTimers(nn *namenode.Config) {
 	nn.Blocks.Parity = raidgroup.Config{
-		Idle: 3 * time.Second, Retry: 2 * time.Second,
+		Idle: parityIdleTime, Retry: 2 * time.Second,
 	}
 	nn.Files.Parity.ScrubPeriod = time.Minute
 }
@@ -303,12 +304,7 @@ func (r *runner) checkAckedWrite(ack workload.Ack) {
 		r.inspector.CheckDurableData(ack.Path, ack.Data)
 	}
 	if ack.Waiver != nil {
-		// Beside a lasting fault there is always a spare DataNode, which the writer must use.
-		copies := 0
-		if r.plan.Shape.DefaultTimers && r.plan.Shape.tolerance() > 0 {
-			copies = 2
-		}
-		r.inspector.TrackOpenFile(ack, copies)
+		r.inspector.TrackOpenFile(ack, r.plan.countRequiredCopies())
 	}
 }
 

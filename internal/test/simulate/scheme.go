@@ -37,6 +37,7 @@ type schemeInfo struct {
 // RAID-5 disk array.
 var schemes = []schemeInfo{
 	{name: "array", family: familyArray, width: 1, tolerance: 0, replication: 1},
+	{name: "replicas-1", family: familyReplicas, width: 1, tolerance: 0, replication: 1},
 	{name: "replicas-2", family: familyReplicas, width: 2, tolerance: 1, replication: 2},
 	{name: "replicas-3", family: familyReplicas, width: 3, tolerance: 2, replication: 3},
 	{name: "raid5-2", family: familyRAID5, width: 3, tolerance: 1, storagePolicy: "RAID5-2"},

@@ -1,0 +1,255 @@
+package simulate
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"redoubt/internal/lab/workload"
+)
+
+// A third of the plans run with the default timeouts. Each is of one of three types:
+//
+//   - One fault lasts for minutes, for an hour or permanently. If other servers can take over,
+//     every operation must succeed in time meanwhile.
+//   - A small cluster meets brief delays, which must fail no operation.
+//   - In a small cluster, such delays overlap with crashes.
+const (
+	// maxRecoveryDelay limits the block recovery of a lease recovery or a truncate.
+	maxRecoveryDelay = 15 * time.Second
+	// maxDetectionDelay is the time in which the cluster must notice a fault that it runs into, or
+	// the end of that fault.
+	maxDetectionDelay = 30 * time.Second
+	// maxDelayAfterFault limits an operation that may run into the fault before it is detected.
+	maxDelayAfterFault = 60 * time.Second
+	// maxDelayOnceDetected limits later operations. It is less than the time that a client needs to
+	// detect a silent DataNode, but allows for two heartbeats, which a block recovery may wait for.
+	maxDelayOnceDetected = 9 * time.Second
+	// maxBriefDelay is the longest pause or stall that must fail no operation, whatever it hits.
+	maxBriefDelay = 50 * time.Second
+)
+
+// silencingFaults make a DataNode silent at once.
+var silencingFaults = []FaultKind{"pause-datanode", "isolate-datanode", "power-datanode", "kill-datanode", "stop-datanode"}
+
+// delayingFaults make servers or disks wait, and do nothing else.
+var delayingFaults = []FaultKind{
+	"pause-datanode", "pause-all-datanodes", "pause-namenode", "stall-disk-datanode", "stall-disk-namenode",
+	"freeze-datanode", "freeze-all-datanodes", "freeze-namenode", "freeze-cluster",
+}
+
+// crashingFaults stop processes or machines.
+var crashingFaults = []FaultKind{
+	"kill-datanode", "kill-namenode", "power-datanode", "power-namenode", "power-all-datanodes", "power-cluster",
+	"kill-then-power-datanode", "kill-then-power-namenode", "crash-in-startup-datanode", "crash-in-startup-namenode",
+}
+
+// outageFaults can leave a client without the servers that it needs, however many there are.
+var outageFaults = []FaultKind{
+	"power-all-datanodes", "power-cluster", "crash-in-stripe-write", "power-then-partition", "pause-all-datanodes",
+	"freeze-all-datanodes", "freeze-cluster", "disk-full-all-datanodes", "partition-client-namenode", "split-cluster",
+}
+
+// The operations that must succeed beside any single fault.
+var (
+	readingOps  = []workload.Kind{workload.Read, workload.Read, workload.ReadAt, workload.Checksum}
+	changingOps = []workload.Kind{
+		workload.Create, workload.CreateSmall, workload.SetReplication, workload.Overwrite, workload.Append, workload.Write, workload.Close,
+		workload.RecoverLease, workload.RecoverLease, workload.Truncate, workload.Truncate, workload.Rename, workload.Delete,
+	}
+)
+
+// drawDefaultTimersPlan returns a plan with the default timeouts. The seed selects its type.
+func (g *planGenerator) drawDefaultTimersPlan(seed uint64) *Plan {
+	s := &g.shape
+	s.DefaultTimers, s.Lease = true, 0
+	s.SlowClock, s.FormationCrashes, s.LoseEdits, s.LoseBlock, s.LoseDataNodes = false, false, false, false, 0
+	s.SlowScrub, s.NoScrub, s.ShortDials = false, false, false
+	var round Round
+	switch seed / 3 % 4 {
+	case 1:
+		g.drawSmallCluster()
+		round = g.drawBriefDelays()
+	case 3:
+		g.drawSmallCluster()
+		round = g.drawDelaysWithCrashes()
+	default:
+		s.DataNodes = max(s.DataNodes, s.width()+1)
+		round = g.drawLastingFault()
+	}
+	first := slices.DeleteFunc(g.fileCreationRound(), Step.isFault)
+	first[len(first)-1].Pause = 30 * time.Second // until then, appends wait for block reports
+	return &Plan{Seed: seed, Shape: *s, Rounds: []Round{first, round}}
+}
+
+// drawSmallCluster changes the cluster to one to three DataNodes, of which usually none is spare.
+func (g *planGenerator) drawSmallCluster() {
+	s := &g.shape
+	s.NameNodes, s.Clients = min(s.NameNodes, 3), 4
+	s.DataNodes = randomChoice(g.rng, 1, 2, 3, 3)
+	s.Schemes = g.drawSchemes(func(scheme schemeInfo) bool {
+		return scheme.width <= s.DataNodes && (scheme.family != familyArray || s.ArrayDisks > 0)
+	})
+}
+
+// drawOpenFiles returns operations that leave some files open.
+func (g *planGenerator) drawOpenFiles() (round Round) {
+	for range 1 + g.rng.IntN(3) {
+		round = append(round, g.randomOpStep(workload.Open))
+	}
+	round[len(round)-1].Pause = randomChoice(g.rng, time.Second, 10*time.Second) // parity groups form
+	return round
+}
+
+// drawDelay returns a brief pause or stall. The durations lie on both sides of the times after
+// which a writer suspects a DataNode (10 s), a disk is stalled (20 s) and a DataNode is stale (30 s).
+func (g *planGenerator) drawDelay() Step {
+	duration := randomChoice(g.rng, 15*time.Second, 25*time.Second, 30*time.Second, 40*time.Second, maxBriefDelay)
+	fault := Fault{Kind: randomChoice(g.rng, delayingFaults...), Pick: g.rng.Uint64(), Duration: duration}
+	return Step{Fault: fault, Event: 1 + g.rng.IntN(1<<g.rng.IntN(7))}
+}
+
+// drawBriefDelays returns a round with two delays, one after the other. Each client begins an
+// operation just before or during each delay, and all must succeed.
+func (g *planGenerator) drawBriefDelays() (round Round) {
+	for range 2 {
+		round = append(round, g.drawOpenFiles()...)
+		delay := g.drawDelay()
+		limit := delay.Fault.Duration + maxDetectionDelay
+		kinds := slices.Concat(changingOps, slices.Repeat([]workload.Kind{workload.Write}, 4))
+		if g.rng.IntN(4) == 0 { // a concurrent change could make a read fail
+			kinds = readingOps
+		}
+		for client := range g.shape.Clients {
+			step := g.randomOpStep(randomChoice(g.rng, kinds...))
+			step.Op.Client, step.Required, step.Within = client, true, limit
+			if client == 0 {
+				round = append(round, step, delay)
+				continue
+			}
+			step.Pause = randomChoice(g.rng, 0, delay.Fault.Duration*2/5)
+			round = append(round, step)
+		}
+		round[len(round)-1].Pause = limit
+	}
+	round[len(round)-1].Pause = 0
+	return round
+}
+
+// drawDelaysWithCrashes returns a round in which nodes crash and start while others, or their own
+// disks, are delayed.
+func (g *planGenerator) drawDelaysWithCrashes() Round {
+	round := g.drawOpenFiles()
+	appendOps := func() {
+		for range 1 + g.rng.IntN(2) {
+			round = append(round, g.randomOpStep(randomChoice(g.rng, slices.Concat(readingOps, changingOps)...)))
+		}
+	}
+	for range 2 + g.rng.IntN(3) {
+		info, _ := findFaultInfo(randomChoice(g.rng, crashingFaults...))
+		crash, delay := g.randomFaultStep(info), g.drawDelay()
+		crash.Fault.Duration = randomChoice(g.rng, crash.Fault.Duration, crash.Fault.Duration, 40*time.Second)
+		delay.Pause = randomChoice(g.rng, 0, time.Second, 12*time.Second, 22*time.Second)
+		faults := randomChoice(g.rng, Round{delay, crash}, Round{delay, crash}, Round{crash, delay})
+		for _, fault := range faults {
+			appendOps()
+			round = append(round, fault)
+		}
+	}
+	appendOps()
+	return round
+}
+
+// drawLastingFault returns a round with one long fault, of any kind that destroys nothing synced.
+func (g *planGenerator) drawLastingFault() Round {
+	// In half of the plans, a server fails without exiting, which only timeouts can reveal.
+	kinds := []FaultKind{
+		"pause-datanode", "isolate-datanode", "power-datanode", "partition-transfers", "stall-disk-datanode", "stall-disk-namenode",
+	}
+	if g.rng.IntN(2) == 0 {
+		kinds = nil
+		for _, info := range FaultKinds() {
+			if info.Damage <= UnsyncedDamage && info.AppliesTo(g.shape.config()) {
+				kinds = append(kinds, info.Kind)
+			}
+		}
+	}
+	kind := randomChoice(g.rng, kinds...)
+	fault := Step{Fault: Fault{Kind: kind, Pick: g.rng.Uint64()}, Event: 1}
+	round := g.drawOpenFiles()
+	if !g.shape.hasSubstituteFor(kind) { // operations may fail, but the cluster must recover
+		fault.Fault.Duration = 2 * time.Minute
+		return g.appendBoundedOps(append(round, fault), 0)
+	}
+	if g.rng.IntN(4) == 0 {
+		fault.Permanent = true
+	} else if fault.Fault.Duration = randomChoice[time.Duration](g.rng, 2, 2, 2, 3, 5, 12) * time.Minute; g.rng.IntN(40) == 0 {
+		fault.Fault.Duration = time.Hour
+	}
+	if g.shape.NameNodes > 1 { // simulating the heartbeats of a Raft group is expensive
+		fault.Fault.Duration = min(fault.Fault.Duration, 3*time.Minute)
+	}
+	round = g.appendBoundedOps(append(round, fault), maxDelayAfterFault)
+	round[len(round)-1].Pause = maxDelayAfterFault
+	if slices.Contains(silencingFaults, kind) {
+		return g.appendBoundedOps(round, maxDelayOnceDetected)
+	}
+	return g.appendBoundedOps(round, maxDelayAfterFault) // other faults are detected only once they are met
+}
+
+// hasSubstituteFor reports whether a cluster with a spare DataNode has another server or disk for
+// whatever one fault of the given kind can hit.
+func (s Shape) hasSubstituteFor(kind FaultKind) bool {
+	switch {
+	case slices.Contains(outageFaults, kind):
+		return false
+	case kind == "stall-disk-namenode":
+		return hasRedundantNamespace(s.config())
+	case kind == "stall-disk-datanode":
+		return s.tolerance() > 0 || s.ArrayDisks > 0
+	case strings.HasSuffix(string(kind), "-namenode") || kind == "power-between-name-dirs":
+		return s.NameNodes > 1
+	case kind == "crash-in-block-recovery":
+		return s.NameNodes > 1 && s.tolerance() > 0
+	}
+	return s.tolerance() > 0
+}
+
+// appendBoundedOps appends operations that must succeed within the limit. If it is 0, they may fail.
+func (g *planGenerator) appendBoundedOps(round Round, limit time.Duration) Round {
+	for range 3 + g.rng.IntN(4) {
+		step := g.randomOpStep(randomChoice(g.rng, slices.Concat(readingOps, changingOps)...))
+		step.Op.Client = 0 // a concurrent change could make a read fail
+		step.Required, step.Within = limit > 0, limit
+		round = append(round, step)
+	}
+	return round
+}
+
+// chooseRecoveryTimeout returns how long an operation waits for a block recovery. With the default
+// timeouts, the recovery may have to sit out a brief delay, or to detect a fault other than silence.
+func (p *Plan) chooseRecoveryTimeout() time.Duration {
+	timeout := maxRecoveryDelay
+	if !p.Shape.DefaultTimers {
+		return timeout
+	}
+	for _, step := range p.listFaults() {
+		switch {
+		case !step.Permanent && step.Fault.Duration <= maxBriefDelay:
+			timeout = max(timeout, step.Fault.Duration+maxDetectionDelay)
+		case !slices.Contains(silencingFaults, step.Fault.Kind):
+			timeout = max(timeout, maxRecoveryDelay+maxDetectionDelay)
+		}
+	}
+	return timeout
+}
+
+// countRequiredCopies returns how many DataNodes must have the bytes of every flush. Beside a single
+// fault, a writer that has the default timeouts must find the spare DataNode and use it.
+func (p *Plan) countRequiredCopies() int {
+	s, faults := p.Shape, p.listFaults()
+	if s.DefaultTimers && s.tolerance() > 0 && s.DataNodes > s.width() && len(faults) == 1 && s.hasSubstituteFor(faults[0].Fault.Kind) {
+		return 2
+	}
+	return 0
+}
