@@ -128,8 +128,11 @@ type nodeState struct {
 	hasLostState bool            // likewise, but more than a replica, an edit log or an fsimage
 	wasDamaged   bool            // like damaged, but never reset: a corrupt file may still exist
 	lostDisks    int             // how often a fault has destroyed, emptied or reverted a whole disk
-	faulty       bool            // a disk was damaged or has returned an error; see ForgetFaults
 	unsynced     map[string]bool // temporary files that were written after their last sync
+	// failedDisks holds the disks that a fault allows the server to take out of service, and
+	// failedReplicas the blocks whose own files have returned EIO. See ForgetFaults.
+	failedDisks    map[*Disk]bool
+	failedReplicas map[dfs.BlockID]bool
 
 	// The following fields apply to DataNodes.
 	current   map[*Disk]*volumeView // views with unsynced data, keyed by each volume's first disk
@@ -193,7 +196,6 @@ func NewInspector(c *Cluster) *Inspector {
 	}
 	in.seenAllReplicas = !in.hasArrays() && active.BlockStats().Blocks.Replicas == 0
 	in.open.acked, in.open.lastLoss = map[dfs.BlockID]*ackedBlock{}, map[*Node]time.Time{}
-	in.open.recoveredAlone = map[dfs.BlockID]bool{}
 	c.Observe(Observer{
 		BeforeDiskOp:   func(*Disk, faultfs.Op) { in.measureLosses() },
 		Message:        func(_, _ string) { in.measureLosses() },
@@ -278,6 +280,8 @@ func (in *Inspector) nodeStateLocked(n *Node) *nodeState {
 			genStamps:    map[dfs.BlockID]dfs.GenStamp{},
 			knownCorrupt: map[dfs.Block]int{},
 
+			failedDisks:      map[*Disk]bool{},
+			failedReplicas:   map[dfs.BlockID]bool{},
 			pendingDeletions: map[string]uint64{},
 			deletedStamps:    map[dfs.BlockID]dfs.GenStamp{},
 			newerReplicas:    map[dfs.BlockID]dfs.GenStamp{},
@@ -336,7 +340,7 @@ func (in *Inspector) observeMessage(from, to string) {
 
 // recordStallTimeout notes that a server may continue without a disk, as after an error.
 func (in *Inspector) recordStallTimeout(d *Disk) {
-	in.withLock(func() { in.nodeStateLocked(d.Node).faulty = true })
+	in.withLock(func() { in.nodeStateLocked(d.Node).failedDisks[d] = true })
 }
 
 // recordDiskOp notes what a disk operation has done to replicas and temporary files.
@@ -351,8 +355,10 @@ func (in *Inspector) recordDiskOp(d *Disk, op faultfs.Op, err error) {
 			delete(state.pendingDeletions, op.Name)
 		}
 		switch {
-		case errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOSPC):
-			state.faulty = true
+		case errors.Is(err, syscall.EIO):
+			state.recordIOError(d, op.Name)
+		case errors.Is(err, syscall.ENOSPC) && in.c.isRedundantDisk(d): // a full volume stays in service
+			state.failedDisks[d] = true
 		case err != nil:
 		case op.Kind == faultfs.Write && strings.HasPrefix(path.Base(op.Name), "."):
 			state.unsynced[op.Name] = true
@@ -366,6 +372,18 @@ func (in *Inspector) recordDiskOp(d *Disk, op faultfs.Op, err error) {
 		}
 	})
 }
+
+// recordIOError notes that an operation on a file has returned EIO.
+func (s *nodeState) recordIOError(d *Disk, name string) {
+	s.failedDisks[d] = true
+	if file, ok := parseReplicaPath(name); ok {
+		s.failedReplicas[file.id] = true
+	}
+}
+
+// mayHaveLostReplica reports whether a fault may have destroyed the node's replica of a block, or
+// has given the node a reason to discard it.
+func (s *nodeState) mayHaveLostReplica(id dfs.BlockID) bool { return s.damaged || s.failedReplicas[id] }
 
 // recordReplicaFile notes a new name on a disk, if it is that of a replica.
 func (s *nodeState) recordReplicaFile(name string) {
@@ -401,7 +419,7 @@ func (in *Inspector) recordDamage(d *Disk, file string) {
 			state.lostDisks++
 		}
 		state.epochAtStart = 0
-		state.faulty = true
+		state.failedDisks[d] = true
 	})
 }
 

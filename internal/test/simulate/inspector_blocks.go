@@ -298,7 +298,7 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd protocol.Command) {
 		case epoch > state.epoch:
 			state.epoch = epoch
 			in.checkDurableEpochLocked(n)
-		case cmd.Kind == protocol.CmdNone && !state.faulty:
+		case cmd.Kind == protocol.CmdNone && len(state.failedDisks) == 0:
 			in.addViolationLocked(checkEpoch, "%v had forgotten epoch %s", n, protocol.FormatEpoch(state.epoch))
 		}
 	})

@@ -169,7 +169,7 @@ func (in *Inspector) checkReplicaEventsLocked(call RPC, events []protocol.Replic
 		if e.Kind == protocol.EventReceived || e.Kind == protocol.EventVerified {
 			delete(in.sessionLocked(call.Server, n).unverified, e.Block)
 		}
-		if e.Kind == protocol.EventDeleted && e.Storage != "" && !state.faulty &&
+		if e.Kind == protocol.EventDeleted && e.Storage != "" && !state.mayHaveLostReplica(e.Block.ID) &&
 			state.newerReplicas[e.Block.ID] == e.Block.GenStamp &&
 			state.deletedStamps[e.Block.ID] < e.Block.GenStamp {
 			in.addViolationLocked(checkDeletion, "%v deletes %v on a command for stamp %d",
@@ -184,7 +184,7 @@ func (in *Inspector) recordDeletionLocked(n *Node, epoch uint64, b dfs.Block) {
 	state.deletedStamps[b.ID] = max(state.deletedStamps[b.ID], b.GenStamp)
 	replicas := in.readReplicasLocked(n, b.ID, currentState)
 	switch {
-	case len(replicas) != 1 || state.faulty:
+	case len(replicas) != 1 || state.mayHaveLostReplica(b.ID):
 	case replicas[0].genStamp > b.GenStamp:
 		state.newerReplicas[b.ID] = replicas[0].genStamp
 	case replicas[0].finalized && !in.isUnknownToDataNode(n, dfs.Block{ID: b.ID}):
@@ -208,7 +208,7 @@ func (in *Inspector) checkHeartbeat(
 			})
 		}
 		for file, epoch := range state.pendingDeletions {
-			if epoch < req.SettledEpoch && !state.faulty {
+			if replica, _ := parseReplicaPath(file); epoch < req.SettledEpoch && !state.mayHaveLostReplica(replica.id) {
 				in.addViolationLocked(checkEpoch, "%v claims to be settled while it deletes %s",
 					call.Caller, file)
 			}
@@ -345,7 +345,7 @@ func (in *Inspector) checkRecoveredLengthLocked(n *Node, cmd protocol.Command, l
 	}
 	longer := countFunc(cmd.Targets, func(t protocol.Target) bool {
 		other := findNode(in.c.DataNodes, t.Node.IP)
-		return !in.nodeStateLocked(other).faulty &&
+		return len(in.nodeStateLocked(other).failedDisks) == 0 &&
 			slices.ContainsFunc(in.readReplicasLocked(other, b.ID, currentState), isLonger)
 	})
 	if longer > 0 && longer == len(cmd.Targets)-1 {

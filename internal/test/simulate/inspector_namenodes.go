@@ -133,22 +133,25 @@ func (s *nodeState) viewNameDir(d *Disk) *nameDirView {
 	return s.nameDirs[d]
 }
 
-// readNameDirsLocked returns the newest durable transaction and hard state of a NameNode. Unless
-// one of its disks has had a fault, a transaction counts only if every name directory has it.
+// readNameDirsLocked returns the newest durable transaction and hard state of a NameNode. A
+// transaction counts only if every name directory that has had no fault has it.
 func (in *Inspector) readNameDirsLocked(n *Node) (last dfs.TxID, newest hardState) {
 	state := in.nodeStateLocked(n)
-	var lasts []dfs.TxID
+	var lasts, required []dfs.TxID
 	for _, d := range n.Disks {
 		v := state.viewNameDir(d)
 		lasts = append(lasts, v.lastTxID)
+		if !state.failedDisks[d] {
+			required = append(required, v.lastTxID)
+		}
 		if v.hardState.sequence > newest.sequence {
 			newest = v.hardState
 		}
 	}
-	if state.faulty {
+	if len(required) == 0 {
 		return slices.Max(lasts), newest
 	}
-	return slices.Min(lasts), newest
+	return slices.Min(required), newest
 }
 
 // findMajorityLocked returns the NameNodes whose last durable transaction and Raft hard state

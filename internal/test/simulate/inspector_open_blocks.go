@@ -49,9 +49,7 @@ func (b *ackedBlock) followsUnprovenRecovery() bool {
 type openBlockHistory struct {
 	acked    map[dfs.BlockID]*ackedBlock
 	lastLoss map[*Node]time.Time // when each DataNode last lost its unsynced writes
-	// recoveredAlone holds the blocks that a recovery has left with a single replica.
-	recoveredAlone map[dfs.BlockID]bool
-	hasFault       atomic.Bool // a destructive fault has begun since measureLosses last ran
+	hasFault atomic.Bool         // a destructive fault has begun since measureLosses last ran
 }
 
 // TrackOpenFile begins to watch the bytes of an hflush or hsync. Call it when they are
@@ -87,7 +85,7 @@ func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 			return minCopies == 0 || slices.Contains(b.holders, n) || in.hasLostWritesLocked(n, b) ||
 				slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), covers)
 		})
-		if copies < minCopies && !in.open.recoveredAlone[b.ID] {
+		if copies < minCopies {
 			in.addViolationLocked(checkProtection, "%s was acknowledged with %d copies of the open %v",
 				ack.Path, copies, b.Block)
 		}
@@ -170,7 +168,6 @@ func (in *Inspector) listAckedBlocksLocked() (list []*ackedBlock) {
 // recordRecoveryResult lets a file be as short as an unproven recovery is about to make it.
 func (in *Inspector) recordRecoveryResult(req *control.CommitSyncRequest) {
 	in.withLock(func() {
-		in.open.recoveredAlone[req.Block.ID] = len(req.Targets) == 1
 		b := in.open.acked[req.Block.ID]
 		if b != nil && req.NewLength < b.Length {
 			in.c.log.Info("PLAN: a recovery shortens a block", "block", b.Block, "acknowledged", b.Length, "length", req.NewLength,

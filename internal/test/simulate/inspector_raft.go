@@ -120,8 +120,9 @@ func (in *Inspector) checkAckLocked(follower *Node, term uint64, e entryID) {
 // fault has destroyed it. Term 0 matches any term.
 func (in *Inspector) lacksEntryLocked(n *Node, e entryID) bool {
 	state := in.nodeStateLocked(n)
-	copies := countFunc(n.Disks, func(d *Disk) bool { return state.viewNameDir(d).hasEntry(e) })
-	return !state.damaged && (copies == 0 || copies < len(n.Disks) && !state.faulty)
+	lacking := slices.DeleteFunc(slices.Clone(n.Disks), func(d *Disk) bool { return state.viewNameDir(d).hasEntry(e) })
+	isWorking := func(d *Disk) bool { return !state.failedDisks[d] }
+	return !state.damaged && (len(lacking) == len(n.Disks) || slices.ContainsFunc(lacking, isWorking))
 }
 
 // checkVoteLocked checks a vote that is being granted.

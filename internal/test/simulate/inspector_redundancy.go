@@ -34,9 +34,9 @@ func (in *Inspector) ForgetFaults() {
 			state.damaged, state.hasLostState = false, false
 			if in.c.isNameNode(n) {
 				_, state.hardState = in.readNameDirsLocked(n)
-			} else {
-				state.faulty = false
 			}
+			clear(state.failedDisks)
+			clear(state.failedReplicas)
 		}
 	})
 	in.auditFsck()
@@ -163,10 +163,10 @@ func (in *Inspector) mayBeDamagedLocked(b dfs.Block) bool {
 	return slices.ContainsFunc(in.c.DataNodes, func(n *Node) bool {
 		state := in.nodeStateLocked(n)
 		if n.hasArray {
-			return state.faulty ||
+			return state.damaged ||
 				slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), isNewer)
 		}
-		return state.genStamps[b.ID] > b.GenStamp || state.genStamps[b.ID] > 0 && state.faulty
+		return state.genStamps[b.ID] > b.GenStamp || state.genStamps[b.ID] > 0 && state.mayHaveLostReplica(b.ID)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"path"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -311,6 +312,16 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.remove(replicas[1])
 			c.expectViolation(checkProtection, "to {spares:0")
 		}},
+		{"deletion of the last spare replica after disk errors", Config{}, func(c *inspectedCluster) {
+			c.in.ExpectTolerance(1)
+			replicas := c.replicas(c.firstBlock("/plain/f"))
+			r := replicas[2]
+			c.in.recordDiskOp(r.volume, faultfs.Op{Kind: faultfs.Write, Name: r.dataFile}, syscall.ENOSPC)
+			c.in.recordDiskOp(r.volume, faultfs.Op{Kind: faultfs.Write, Name: r.volume.Dir + "/other"}, syscall.EIO)
+			c.remove(replicas[0])
+			c.remove(replicas[1])
+			c.expectViolation(checkProtection, "to {spares:0")
+		}},
 		{"deletion of spare parity", Config{}, func(c *inspectedCluster) {
 			c.in.ExpectTolerance(1)
 			c.in.audit()
@@ -363,6 +374,39 @@ func TestInspectorFindsViolations(t *testing.T) {
 			c.unsyncNameDir(c.NameNodes[0], "fsimage")
 			c.in.CheckDurableEdits()
 			c.expectViolation(checkDurableEdits, "durable only on []")
+		}},
+		{"edit only in the name directory that has had a fault", Config{NameDirs: 2}, func(c *inspectedCluster) {
+			n := c.NameNodes[0]
+			c.in.recordStallTimeout(n.Disks[1])
+			c.unsyncNameDir(n, "edits")
+			c.unsyncNameDir(n, "fsimage")
+			c.in.CheckDurableEdits()
+			c.expectViolation(checkDurableEdits, "durable only on []")
+		}},
+		{"edit missing from a name directory whose fault is past", Config{NameDirs: 2}, func(c *inspectedCluster) {
+			n := c.NameNodes[0]
+			c.in.recordStallTimeout(n.Disks[0])
+			c.unsyncNameDir(n, "edits")
+			c.unsyncNameDir(n, "fsimage")
+			c.in.CheckDurableEdits()
+			require.Empty(c.t, c.in.Violations())
+			c.in.ForgetFaults()
+			c.in.CheckDurableEdits()
+			c.expectViolation(checkDurableEdits, "durable only on []")
+		}},
+		{"single copy of the survivor of a parity group", Config{}, func(c *inspectedCluster) {
+			g := c.NameNode().ParityGroups()[0]
+			c.remove(c.replicas(g.Members[0].Block.ID)[0])
+			c.remove(c.replicas(g.Parity.ID)[0])
+			c.expectPending(fmt.Sprintf("the surviving %v is only on", g.Members[1].Block))
+		}},
+		{"too few internal blocks", Config{}, func(c *inspectedCluster) {
+			id := c.firstBlock("/ec/f")
+			c.remove(c.replicas(id)[0])
+			c.remove(c.replicas(id + 1)[0])
+			c.expectPending("would not survive the loss of")
+			c.remove(c.replicas(id + 2)[0])
+			c.expectPending("the surviving " + (id + 3).String())
 		}},
 		{"fsck counts a replica that is marked as corrupt", Config{}, func(c *inspectedCluster) {
 			id := c.firstBlock("/plain/f")

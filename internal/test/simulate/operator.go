@@ -264,11 +264,12 @@ func (c *Cluster) restoreLocalRedundancy(ctx context.Context, n *Node) error {
 	n.mu.Lock()
 	faulty := n.faultyDisk
 	n.mu.Unlock()
+	hadFault := func(d *Disk) bool { return d.hadFault.Load() }
 	var err error
 	switch {
 	case n.hasArray:
 		err = c.checkArray(ctx, n, faulty != nil)
-	case faulty != nil && len(n.Disks) > 1:
+	case c.isNameNode(n) && len(n.Disks) > 1 && (faulty != nil || slices.ContainsFunc(n.Disks, hadFault)):
 		err = runAdminCommand(n, restoreFailedNameDirs)
 	}
 	if err != nil {

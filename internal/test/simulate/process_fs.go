@@ -155,7 +155,7 @@ func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 			_ = backoff.Sleep(ctx, outcome.delay) // the caller notices if the process has died
 		}
 		if outcome.stall != nil {
-			timeout := time.AfterFunc(vfs.DefaultStallTimeout, func() { f.c.reportStallTimeout(d) })
+			timeout := time.AfterFunc(f.c.chooseStallTimeout(d), func() { f.c.reportStallTimeout(d) })
 			select {
 			case <-outcome.stall:
 			case <-ctx.Done():
@@ -167,6 +167,15 @@ func (f *processFS) applyDiskFaults(d *Disk, op faultfs.Op) diskOutcome {
 		}
 	}
 	return diskOutcome{}
+}
+
+// chooseStallTimeout returns how long d must stall before its server may give up on it. Only a
+// disk that has a substitute may be given up during a brief delay.
+func (c *Cluster) chooseStallTimeout(d *Disk) time.Duration {
+	if c.isRedundantDisk(d) {
+		return vfs.DefaultStallTimeout
+	}
+	return maxBriefDelay + time.Second
 }
 
 func (c *Cluster) reportStallTimeout(d *Disk) {
