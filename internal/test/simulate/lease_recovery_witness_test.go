@@ -507,7 +507,7 @@ func TestAppendToSilentDataNodeFailsSoon(t *testing.T) {
 		s.createOrAppendFile()
 		_, err := s.writer.Write([]byte("more"))
 		require.ErrorContains(s.t, err, "All datanodes")
-		require.Less(s.t, time.Since(start), time.Minute)
+		require.Less(s.t, time.Since(start), 85*time.Second) // one socket timeout, since it has no substitute
 	})
 }
 
