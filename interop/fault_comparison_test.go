@@ -152,7 +152,11 @@ func TestFaultsHurtNoMoreThanOnHadoop(t *testing.T) {
 						recordFaultResults(t, measured)
 					}
 				}
-				assert.Empty(t, results.findViolations(f.name, dataNodes))
+				violations, exceptions := results.findViolations(f.name, dataNodes)
+				for _, e := range exceptions {
+					t.Log("exception:", e)
+				}
+				assert.Empty(t, violations)
 			})
 		}
 	}

@@ -92,19 +92,34 @@ func (results faultResults) findOutcome(cell faultCell) (faultOutcome, bool) {
 }
 
 // findViolations returns the ways in which Redoubt does worse than Hadoop in one row. Each client
-// on Redoubt is compared with the same client on Hadoop, and with Hadoop's client on Hadoop.
-func (results faultResults) findViolations(fault string, dataNodes int) (violations []string) {
+// on Redoubt is compared with the same client on Hadoop, and with Hadoop's client on Hadoop. The
+// operations for which isException holds are returned separately.
+func (results faultResults) findViolations(fault string, dataNodes int) (violations, exceptions []string) {
 	for _, clients := range [][2]string{{hadoopSystem, hadoopSystem}, {redoubtSystem, hadoopSystem}, {redoubtSystem, redoubtSystem}} {
-		ours, haveOurs := results.findOutcome(faultCell{fault, dataNodes, redoubtSystem, clients[0]})
+		cell := faultCell{fault, dataNodes, redoubtSystem, clients[0]}
+		ours, haveOurs := results.findOutcome(cell)
 		theirs, haveTheirs := results.findOutcome(faultCell{fault, dataNodes, hadoopSystem, clients[1]})
 		if !haveOurs || !haveTheirs {
-			return []string{"the row has not been measured on both systems"}
+			return []string{"the row has not been measured on both systems"}, nil
 		}
 		for _, v := range compareOutcomes(ours, theirs) {
-			violations = append(violations, fmt.Sprintf("%s's client on Redoubt, against %s's on Hadoop: %s", clients[0], clients[1], v))
+			list := &violations
+			if kind, _, _ := strings.Cut(v, ":"); isException(cell, kind) {
+				list = &exceptions
+			}
+			*list = append(*list, fmt.Sprintf("%s's client on Redoubt, against %s's on Hadoop: %s", clients[0], clients[1], v))
 		}
 	}
-	return violations
+	return violations, exceptions
+}
+
+// isException reports whether Hadoop completes a kind of operation only by breaking a guarantee of
+// Redoubt. The durability page must explain each exception.
+//
+// Hadoop's client logs the length of a block at its first hflush. After a power failure, only the
+// DataNode that stays down may have those bytes, and Hadoop closes the file without them.
+func isException(cell faultCell, kind string) bool {
+	return cell.Fault == "power-failure" && cell.DataNodes > 1 && cell.Client == hadoopSystem && kind == "lease recovery"
 }
 
 // compareOutcomes applies the rule to each kind of operation. Which DataNodes an operation uses is
@@ -150,8 +165,11 @@ func (results faultResults) formatTable() string {
 			table += fmt.Sprintf("| %s | %d |", description, dataNodes)
 			description = ""
 			verdict := "met"
-			if len(results.findViolations(f.name, dataNodes)) > 0 {
+			switch violations, exceptions := results.findViolations(f.name, dataNodes); {
+			case len(violations) > 0:
 				verdict = "**not met**"
+			case len(exceptions) > 0:
+				verdict = "exception"
 			}
 			for _, servers := range bothSystems {
 				for _, client := range bothSystems {
