@@ -2,6 +2,7 @@ package interop
 
 import (
 	"cmp"
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -201,8 +202,14 @@ func measureFault(t *testing.T, f comparedFault, dataNodes int, system, toolDir,
 	for _, client := range bothSystems {
 		workloads = append(workloads, prepareFaultWorkload(t, client))
 	}
-	// The cluster stands for one that has run for a while. Hadoop does not sync closed files, or the
-	// fsimage of a new NameNode, and would not even start after a power failure.
+	// The cluster stands for one that has run for a while. Hadoop gives some new blocks too few
+	// replicas at first. It does not sync closed files, or the fsimage of a new NameNode, and would
+	// not even start after a power failure.
+	ctx, cancel := context.WithTimeout(t.Context(), startupLimit)
+	defer cancel()
+	for _, attribute := range []string{"UnderReplicatedBlocks", "PendingReplicationBlocks"} {
+		require.NoError(t, waitForNameNodeState(ctx, attribute, 0.0))
+	}
 	for _, server := range c.listServers() {
 		runToSuccess(t, exec.Command("sync", "--file-system", server.disk.dir))
 	}
