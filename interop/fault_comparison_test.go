@@ -213,8 +213,12 @@ func measureFault(t *testing.T, f comparedFault, dataNodes int, system, toolDir,
 	for _, server := range c.listServers() {
 		runToSuccess(t, exec.Command("sync", "--file-system", server.disk.dir))
 	}
-	for _, w := range workloads {
-		w.openLogs()
+	// The clients take turns, because Hadoop leaves a DataNode out of new pipelines while it is the
+	// only one to have reported the earlier ones as load.
+	for i := range logCount {
+		for _, w := range workloads {
+			w.openLog(i)
+		}
 	}
 	startOnBothClients := func(step func(*faultWorkload)) *sync.WaitGroup {
 		var running sync.WaitGroup

@@ -74,13 +74,12 @@ func prepareFaultWorkload(t *testing.T, client string) *faultWorkload {
 	return w
 }
 
-// openLogs must be called just before the fault, because a pipeline's timeouts count from its last
+// openLog must be called just before the fault, because a pipeline's timeouts count from its last
 // packet.
-func (w *faultWorkload) openLogs() {
-	for i, log := range w.logs {
-		log.flush = []string{"hflush", "hsync"}[i%2]
-		require.NoError(w.t, w.openAndWrite(w.t.Context(), log, "create", log.flush, 1000))
-	}
+func (w *faultWorkload) openLog(i int) {
+	log := w.logs[i]
+	log.flush = []string{"hflush", "hsync"}[i%2]
+	require.NoError(w.t, w.openAndWrite(w.t.Context(), log, "create", log.flush, 1000))
 }
 
 func (w *faultWorkload) listFiles() []*trackedFile {
