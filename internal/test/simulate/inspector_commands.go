@@ -327,7 +327,9 @@ func (in *Inspector) checkRecoveryResultLocked(req *control.CommitSyncRequest) {
 	for _, target := range req.Targets {
 		if n := findNode(in.c.DataNodes, target.Node.IP); n != nil && !recovered.ID.IsStriped() {
 			in.checkDurableReplicaLocked(n, recovered)
-			in.checkRecoveredLengthLocked(n, cmd, req.NewLength)
+			if !req.Unproven { // otherwise checkUnprovenBlocks requires the longer replicas to be kept
+				in.checkRecoveredLengthLocked(n, cmd, req.NewLength)
+			}
 		}
 	}
 }
