@@ -32,6 +32,7 @@ type DataNode struct {
 	state            *sharedState  // state shared by the NameNode sessions
 	lastReport       atomic.Uint64 // the latest control.ReportOrder.Number of any session
 	incarnation      atomic.Uint64 // see renewIncarnation
+	isIsolated       atomic.Bool   // see control.HeartbeatReply; the active NameNode's latest word
 	arrays           arraySet
 	transferThrottle *throttle.Rate // throttles re-replication
 	repairSlots      chan struct{}  // semaphore of the running transfers and moves

@@ -96,6 +96,7 @@ type fakeNameNode struct {
 	lastRegistration      control.RegisterRequest
 	lastHeartbeat         control.HeartbeatRequest
 	doubted, peersToProbe []string
+	isolated              bool
 
 	epoch      uint64
 	txID       dfs.TxID
@@ -202,7 +203,7 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 		reply.Level = cmp.Or(nn.level, feature.Latest)
 		nn.heartbeats++
 		nn.settledEpoch = q.SettledEpoch
-		nn.lastHeartbeat = *q
+		nn.lastHeartbeat, reply.IsIsolated = *q, nn.isolated
 		nn.doubted, reply.PeersToProbe = append(nn.doubted, q.Observed.DoubtedPeers...), nn.peersToProbe
 		if nn.registered[q.UUID] == 0 {
 			reply.Commands = []protocol.Command{{Kind: protocol.CmdRegister}}

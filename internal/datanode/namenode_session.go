@@ -309,6 +309,9 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 	s.dn.updateUpgradeTrash(reply.Upgrade)
 	s.dn.portSecurity.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)
 	s.startProbes(reply.PeersToProbe)
+	if reply.Active {
+		s.dn.isIsolated.Store(reply.IsIsolated)
+	}
 	s.processCommands(reply.Commands, reply.Active)
 	return interval
 }

@@ -55,3 +55,27 @@ func TestClientsCannotInflateTheObservations(t *testing.T) {
 	require.Zero(t, dn.latency.slowPeersAndDisks(now.Add(2*latencyExpiry)))
 	require.Empty(t, dn.latency.peers, "those with too few samples expire too")
 }
+
+func TestIsolatedDataNodeBlamesItself(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn := startFakeNameNode(t, "127.0.0.1:0")
+		var nodes []*testDataNode
+		for range 2 {
+			nodes = append(nodes, startTestDataNode(t, newTestDataNodeConfig(vfs.NewMem(), nn.addr)))
+		}
+		p := openPipeline(t, newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes), nodes)
+		var heartbeats int
+		nn.updateStateAndWakeWaiters(func() { nn.isolated, heartbeats = true, nn.heartbeats })
+		nn.waitUntil(t, "heartbeats", func() bool { return nn.heartbeats > heartbeats+4 })
+
+		nodes[1].EvictWriters()
+		p.sendPacket(randomBytes(100, 1), datatransfer.Header{})
+		require.Error(t, p.c.ReadAck(new(datatransfer.Ack)), "an ack would blame the second DataNode")
+
+		q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)
+		q.Targets[0].Node.XferPort = 1
+		resp, err := dialDataNode(t, nodes[0]).Call(q)
+		require.NoError(t, err)
+		require.Equal(t, nodes[0].ID().TransferAddr(), resp.FirstBadLink)
+	})
+}

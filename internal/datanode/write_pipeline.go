@@ -94,8 +94,12 @@ func (p *pipeline) mirrorRequest() *datatransfer.WriteRequest {
 	return &q
 }
 
-// reportMirrorFailure sends the writer resp, which names a failed downstream node.
+// reportMirrorFailure sends the writer resp, which names a failed downstream node. An isolated
+// DataNode takes the blame itself, or the writer would drop one healthy DataNode after another.
 func (p *pipeline) reportMirrorFailure(resp *datatransfer.Response) error {
+	if p.dn.isIsolated.Load() {
+		resp.FirstBadLink = p.dn.ID().TransferAddr()
+	}
 	p.dn.counters.MirrorFailures.Add(1)
 	return errors.Join(fmt.Errorf("datanode: pipeline to %s: %s", resp.FirstBadLink, resp.Message), p.dn.sendResponse(p.up, resp))
 }

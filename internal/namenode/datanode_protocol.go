@@ -191,7 +191,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		return nil, err
 	}
 	n.volumeReports.recordHeartbeat(req)
-	reply.PeersToProbe = n.blocks.ListPeersToProbe(req.UUID)
+	reply.PeersToProbe, reply.IsIsolated = n.blocks.ListPeersToProbe(req.UUID)
 	if reply.Active {
 		n.fence.CheckHeartbeat(req, reply.Epoch)
 	}

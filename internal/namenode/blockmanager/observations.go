@@ -249,8 +249,9 @@ func (m *Manager) IsIsolated(uuid string) bool {
 	return n != nil && n.IsIsolated
 }
 
-// ListPeersToProbe returns the data transfer addresses that a DataNode should probe.
-func (m *Manager) ListPeersToProbe(uuid string) (addrs []string) {
+// ListPeersToProbe returns the data transfer addresses that a DataNode should probe, and
+// whether the probes so far have shown that it is isolated.
+func (m *Manager) ListPeersToProbe(uuid string) (addrs []string, isIsolated bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if n := m.registry.nodes[uuid]; n != nil {
@@ -259,8 +260,9 @@ func (m *Manager) ListPeersToProbe(uuid string) (addrs []string) {
 				addrs = append(addrs, l.to.addressKey())
 			}
 		}
+		isIsolated = n.IsIsolated
 	}
-	return addrs
+	return addrs, isIsolated
 }
 
 // SlowNode is a DataNode that its peers report as slow, or that has a slow disk.

@@ -24,7 +24,8 @@ func (tc *testCluster) runProbes(rounds int, isBroken func(from, to int) bool) {
 			}
 			tc.sendHeartbeat(n)
 			n.heartbeat.Observed = protocol.Observations{}
-			for _, addr := range tc.m.ListPeersToProbe(n.reg.Node.UUID) {
+			peers, _ := tc.m.ListPeersToProbe(n.reg.Node.UUID)
+			for _, addr := range peers {
 				to := slices.IndexFunc(tc.nodes, func(o *fakeDataNode) bool { return o.reg.Node.TransferAddr() == addr })
 				result := protocol.ProbeResult{Peer: addr, IsReachable: tc.nodes[to].up && !isBroken(from, to)}
 				n.heartbeat.Observed.Probes = append(n.heartbeat.Observed.Probes, result)
@@ -140,12 +141,15 @@ func TestStoppedDataNodesCastNoSuspicionOnTheOthers(t *testing.T) {
 		w.runProbes(1, func(int, int) bool { return false })
 		require.Empty(t, w.listSuspects())
 	}
-	require.Empty(t, w.m.ListPeersToProbe("uuid-0"), "they are stale")
+	peers, _ := w.m.ListPeersToProbe("uuid-0")
+	require.Empty(t, peers, "they are stale")
 }
 
 func TestIsolatedDataNodeJoinsNoPipeline(t *testing.T) {
 	w := newCluster(t, 3)
 	w.isolate(0)
+	_, isIsolated := w.m.ListPeersToProbe("uuid-0")
+	require.True(t, isIsolated)
 	chosen, fewest := w.listChosenStorages(PlaceRequest{Count: 3})
 	require.Equal(t, []string{"DS-1-0", "DS-2-0"}, chosen)
 	require.Equal(t, 2, fewest)

@@ -166,6 +166,7 @@ type HeartbeatReply struct {
 	Upgrade *UpgradeStatus // nil unless the NameNode is active
 	// PeersToProbe lists data transfer addresses to which the DataNode should try to connect.
 	PeersToProbe []string
+	IsIsolated   bool // the probes have shown that the DataNode is cut off from others
 }
 
 // UpgradeStatus reports to a DataNode whether a rolling upgrade is in progress.
