@@ -3,6 +3,7 @@ package blockstore
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -206,4 +207,34 @@ func TestShortStallTimeoutNeedsAnotherVolume(t *testing.T) {
 			time.Sleep(2 * time.Minute)
 		})
 	}
+}
+
+func TestCheckpointSyncsOpenReplicasTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		s := openTestStore(t, testConfig(faults, "/d1"))
+		s.EnableWAL(0)
+		const replicas = 10
+		for id := range uint64(replicas) {
+			w, err := s.Create(CreateOptions{Block: testBlock(id+1, 1)})
+			require.NoError(t, err)
+			require.NoError(t, errors.Join(writePackets(w, patternBytes(1000), 0, 1000), w.Sync()))
+		}
+		gate := make(chan struct{})
+		var waiting atomic.Int32
+		faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+			if op.Kind != faultfs.Sync {
+				return faultfs.Fault{}
+			}
+			waiting.Add(1)
+			return faultfs.Fault{Stall: gate}
+		})
+		done := make(chan error)
+		go func() { done <- s.volumes()[0].wal.checkpointBlock(1) }()
+		synctest.Wait()
+		concurrent := waiting.Load()
+		close(gate)
+		require.NoError(t, <-done)
+		require.EqualValues(t, replicas, concurrent)
+	})
 }

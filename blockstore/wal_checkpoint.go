@@ -1,11 +1,13 @@
 package blockstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"redoubt/dfs"
@@ -178,19 +180,38 @@ func (l *wal) redoSegment(seg *walSegment) error {
 
 // syncReplicas makes the files and names of the spare segment's replicas durable.
 func (l *wal) syncReplicas(seg *walSegment) error {
-	var finalized []*replica
+	var finalized, unfinalized []*replica
 	for _, id := range slices.Sorted(maps.Keys(seg.replicas)) {
 		r := seg.replicas[id]
-		var err error
 		r.io.Lock() // waits for a commit in progress
 		if r.dir == inFinalized {
 			finalized = append(finalized, r) // it cannot change before the checkpoint ends
 		} else {
-			err = l.syncUnfinalizedReplicaLocked(r)
+			unfinalized = append(unfinalized, r)
 		}
 		r.io.Unlock()
-		if err != nil {
+	}
+	// On a busy disk, each sync takes seconds, but concurrent ones wait together.
+	for batch := range slices.Chunk(unfinalized, batchsize.Limit(syncBatchSize)) {
+		errs, isFinalized := make([]error, len(batch)), make([]bool, len(batch))
+		var syncs sync.WaitGroup
+		for i, r := range batch {
+			syncs.Go(func() {
+				r.io.Lock()
+				defer r.io.Unlock()
+				if isFinalized[i] = r.dir == inFinalized; !isFinalized[i] {
+					errs[i] = l.syncUnfinalizedReplicaLocked(r)
+				}
+			})
+		}
+		syncs.Wait()
+		if err := cmp.Or(errs...); err != nil {
 			return err
+		}
+		for i, r := range batch {
+			if isFinalized[i] {
+				finalized = append(finalized, r)
+			}
 		}
 	}
 	dirs := map[string]bool{}
