@@ -76,6 +76,20 @@ func (r *replica) savePartialChunkChecksumLocked(crc uint32) error {
 	return nil
 }
 
+// replaceSyncedChecksumLocked stands in for savePartialChunkChecksumLocked on a disk without room for
+// a .tail file. It syncs the data, after which the meta file may take the new checksum.
+func (r *replica) replaceSyncedChecksumLocked(crc uint32) error {
+	chunk := r.tail.chunk
+	r.removePartialChunkChecksumFileLocked()
+	r.tail.pinned, r.tail.chunk = true, chunk
+	if err := r.data.Sync(); err != nil {
+		r.syncFailed = true
+		r.vol.wal.recordFailedSync(r.id)
+		return err
+	}
+	return r.writeChunkChecksumLocked(chunk, crc)
+}
+
 // commitPartialChunkChecksumLocked writes the updated checksum of a partly synced chunk to the meta
 // file; until now it was kept in the separate .tail file. The chunk's data must already be synced.
 func (r *replica) commitPartialChunkChecksumLocked() error {

@@ -116,7 +116,8 @@ func (s *Store) replaceReplicaWriter(b dfs.Block, newGenStamp dfs.GenStamp, chec
 		s.unlockReplica(r)
 		return nil, err
 	}
-	if available, err := r.vol.availableSpace(); err != nil || available <= 0 {
+	// As in HDFS, a writer that announces no further bytes may try even a full disk.
+	if available, err := r.vol.availableSpace(); err != nil || available <= 0 && (b.Length > x.Block.Length || r.vol.hasSpaceLimit()) {
 		if err != nil {
 			err = s.handleIOError(r.vol, "query free space", err)
 		} else {

@@ -238,8 +238,8 @@ func TestReplicaStaysRBWOnlyIfItsFirstWriteFails(t *testing.T) {
 		w, err := s.Create(CreateOptions{Block: testBlock(1, 1)})
 		require.NoError(t, err)
 		require.NoError(t, writePackets(w, data[:stored], 0, 1024))
-		isWrite := func(op faultfs.Op) bool { return op.Kind == faultfs.Write }
-		f.SetHook(faultfs.FailOn(syscall.ENOSPC, isWrite))
+		isWriteOrItsUndo := func(op faultfs.Op) bool { return op.Kind == faultfs.Write || op.Kind == faultfs.Truncate }
+		f.SetHook(faultfs.FailOn(syscall.ENOSPC, isWriteOrItsUndo))
 		require.Error(t, writePackets(w, data, stored, 1024))
 		f.SetHook(nil)
 		require.NoError(t, w.Close())

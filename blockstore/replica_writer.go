@@ -52,7 +52,8 @@ type Writer struct {
 	// stopped is closed when a recovery or a new writer preempts this writer. It wakes a DataNode
 	// that is waiting for a packet from a dead client.
 	stopped chan struct{}
-	done    bool // the writer is finalized or closed; Close is a no-op
+	done    bool  // the writer is finalized or closed; Close is a no-op
+	err     error // a write did not fit on the disk, which has left the replica intact
 	scratch [checksumSize]byte
 }
 
@@ -258,7 +259,7 @@ func (w *Writer) checkStillWritableLocked() error {
 	if w.r.writer != w {
 		return illegalStatef("the writer of %s was stopped", w.r.id)
 	}
-	return nil
+	return w.err
 }
 
 // Write stores a packet's data at offset. The slice sums holds a four-byte big-endian checksum per
@@ -292,6 +293,10 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 		return err
 	}
 	if _, err := r.data.WriteAt(fresh, r.written); err != nil {
+		if isDiskFull(err) && r.data.Truncate(r.written) == nil { // the earlier bytes stay readable
+			w.err = w.s.handleIOError(r.vol, "write "+r.id.String(), err)
+			return w.err
+		}
 		return w.s.markReplicaUnusableLocked(r, "write", err)
 	}
 	last := chunkChecksumAt(out, int64(len(out))/checksumSize-1)
@@ -299,7 +304,11 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 	// Part of this chunk is already synced, so its checksum in the meta file must stay valid. Keep
 	// the new checksum in a separate .tail file until the next sync.
 	if r.tail.pinned && first == r.tail.chunk {
-		if err := r.savePartialChunkChecksumLocked(chunkChecksumAt(out, 0)); err != nil {
+		err := r.savePartialChunkChecksumLocked(chunkChecksumAt(out, 0))
+		if isDiskFull(err) {
+			err = r.replaceSyncedChecksumLocked(chunkChecksumAt(out, 0))
+		}
+		if err != nil {
 			return w.s.markReplicaUnusableLocked(r, "write tail of", err)
 		}
 		out, first = out[checksumSize:], first+1

@@ -427,6 +427,9 @@ func (v *volume) availableSpace() (int64, error) {
 	return max(0, u.Free-v.reservation.reservedBytes(u.Capacity)-v.reservedForWrites.Load()), nil
 }
 
+// hasSpaceLimit reports whether a setting keeps the volume from filling its disk.
+func (v *volume) hasSpaceLimit() bool { return v.capacity > 0 || v.reservation != Reservation{} }
+
 // diskUsage returns the capacity and free space of the volume's disk, capped by the volume's
 // configured capacity. In-process clusters set that cap because their volumes share one disk.
 func (v *volume) diskUsage() (vfs.Usage, error) {

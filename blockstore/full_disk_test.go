@@ -1,0 +1,59 @@
+package blockstore
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
+	"redoubt/vfs"
+)
+
+// fullFS reports that it has no free space.
+type fullFS struct {
+	vfs.FS
+	isFull bool
+}
+
+func (f *fullFS) Usage(name string) (vfs.Usage, error) {
+	u, err := f.FS.Usage(name)
+	if f.isFull {
+		u.Free = 0
+	}
+	return u, err
+}
+
+func TestAppendOnFullDisk(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	disk := &fullFS{FS: faults}
+	s := openTestStore(t, testConfig(disk, "/d1"))
+	data := patternBytes(6000)
+	b := writeReplica(t, s, 1, 1, data[:1000]).Block
+	disk.isFull = true
+	failWritesTo := func(suffix string) {
+		faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Write && strings.HasSuffix(op.Name, suffix)
+		}))
+	}
+
+	_, err := s.Append(dfs.Block{ID: b.ID, GenStamp: 1, Length: 1 << 20}, 2, 1000)
+	require.True(t, dfs.Is(err, dfs.NoSpace), "Hadoop's client announces a whole block")
+
+	failWritesTo(".tail")
+	w, err := s.Append(b, 2, 1000)
+	require.NoError(t, err)
+	require.NoError(t, writePackets(w, data[:2048], 1000, 512))
+	w.SetAcked(2048)
+
+	failWritesTo(b.ID.String())
+	require.True(t, dfs.Is(writePackets(w, data, 2048, 512), dfs.NoSpace))
+	require.NoError(t, w.Close())
+	r, _ := s.GetAsReported(b.ID)
+	require.Equal(t, dfs.ReplicaRBW, r.State)
+	got, err := readRange(s, r.Block, 0, 2048)
+	require.NoError(t, err)
+	require.Equal(t, data[:2048], got)
+}
