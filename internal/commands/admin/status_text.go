@@ -27,7 +27,8 @@ func printStatus(w io.Writer, s *health.Status) {
 	printRow(w, "NameNodes:", strings.Join(nameNodes, ", "))
 	if s.ReportedBy != "" {
 		d, c, n := &s.DataNodes, &s.Capacity, &s.Namespace
-		printRow(w, "DataNodes:", fmt.Sprint(d.Live, " live", formatIfAny(d.Suspect, "of them suspect"), formatIfAny(d.Stale, "stale"), formatIfAny(d.Dead, "dead"),
+		printRow(w, "DataNodes:", fmt.Sprint(d.Live, " live", formatIfAny(d.Suspect, "of them suspect"),
+			formatIfAny(d.Stale, "stale"), formatIfAny(d.Dead, "dead"),
 			formatIfAny(d.Decommissioning, "decommissioning"), formatIfAny(d.Decommissioned, "decommissioned"),
 			formatIfAny(d.Maintenance, "in maintenance")))
 		printRow(w, "Volumes:", fmt.Sprint(d.Volumes, " in service", formatIfAny(d.FailedVolumes, "failed")))

@@ -49,8 +49,11 @@ func TestConsoleListsHAProblemBeforeItsCauses(t *testing.T) {
 	require.Empty(t, problems())
 	list := problems(well, control.Member{Name: "b", Votes: true})
 	require.Len(t, list, 1)
-	require.Equal(t, console.Problem{Level: "warn", Text: "The Raft group has 2 voters, which tolerate no more failures than 1",
-		Remedy: "Make their number odd. Add a NameNode, or run fs haadmin -removeMember with the ID of one, stop it, and remove it from the configuration.", Page: "namenodes"}, list[0])
+	require.Equal(t, console.Problem{
+		Level: "warn", Text: "The Raft group has 2 voters, which tolerate no more failures than 1", Page: "namenodes",
+		Remedy: "Make their number odd. Add a NameNode, or run fs haadmin -removeMember with the ID of one, " +
+			"stop it, and remove it from the configuration.",
+	}, list[0])
 	list = problems(well, unreachable, unreachable)
 	require.Len(t, list, 3)
 	require.Contains(t, list[0].Text, "2 of 3 voting NameNodes are unreachable: reads and writes fail")
