@@ -169,6 +169,7 @@ func TestStalledVolumeKeepsItsReplicasUntilItsTimeout(t *testing.T) {
 		c.Volumes[0].StallTimeout = 10 * time.Minute
 		s := openTestStore(t, c)
 		for id, stall := range []time.Duration{9 * time.Minute, 11 * time.Minute} {
+			time.Sleep(time.Minute) // until the volume is no longer suspect, and takes the replica
 			b := testBlock(uint64(id+1), 1)
 			w, err := s.Create(CreateOptions{Block: b, Storage: s.Volumes()[0].Storage})
 			require.NoError(t, err)
