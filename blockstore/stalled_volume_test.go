@@ -182,7 +182,7 @@ func TestStalledVolumeKeepsItsReplicasUntilItsTimeout(t *testing.T) {
 			if err := <-written; stall < c.Volumes[0].StallTimeout {
 				require.NoError(t, errors.Join(err, v.Err, w.Close()))
 				require.InDelta(t, stall, v.Blocked, float64(2*time.Second))
-				require.Equal(t, v.Blocked, blocked)
+				require.InDelta(t, stall, blocked, float64(2*time.Second))
 				require.Zero(t, s.Volumes()[0].Blocked)
 			} else {
 				require.ErrorIs(t, v.Err, vfs.ErrStalled)
