@@ -94,6 +94,7 @@ func (n *nameService) callWithFailover(ctx context.Context, protocol, method str
 	tries := retryState{cfg: n.cfg}
 	standbyAddr := ""     // address of a NameNode that responded as a standby, if any
 	mayBeDelayed := false // a NameNode is running, or may be, but cannot serve yet
+	var noActive error    // the latest error that names both a standby and an unreachable NameNode
 	for try := int32(0); ; try++ {
 		conn, at, err := n.getOrDialNameNode(ctx)
 		if err == nil {
@@ -112,6 +113,7 @@ func (n *nameService) callWithFailover(ctx context.Context, protocol, method str
 		} else if standbyAddr != "" && dfs.Is(err, dfs.Unavailable) {
 			err = &dfs.Error{Op: method, Kind: dfs.Unavailable, Err: err,
 				Msg: "no NameNode is active: " + standbyAddr + " is a standby. " + err.Error()}
+			noActive = err
 		}
 		action := chooseRetryAction(err)
 		mayBeDelayed = mayBeDelayed || isTimeout(err) || standbyAddr != "" && len(n.cfg.NameNodes) > 1
@@ -123,6 +125,9 @@ func (n *nameService) callWithFailover(ctx context.Context, protocol, method str
 		}
 		wait, ok := tries.nextRetryDelay(action)
 		if !ok || wait > 0 && backoff.Sleep(ctx, wait) != nil {
+			if noActive != nil && dfs.Is(err, dfs.Standby) { // whichever NameNode was tried last
+				return noActive
+			}
 			return err
 		}
 	}
