@@ -459,6 +459,18 @@ func TestBlockGroupRecoveryNeedsEnoughInternalBlocks(t *testing.T) {
 	require.False(t, w.m.CanRecoverBlockGroup(g))
 }
 
+func TestBlockGroupRecoveryAsksEachDataNodeOnce(t *testing.T) {
+	w := newMultiVolumeCluster(t, 5, 2)
+	g, targets := w.allocateBlockGroup(rs32, 0)
+	n := w.nodeByUUID(targets[0].Node.UUID)
+	for volume := range n.disks {
+		w.sendIncrementalReport(n, volume, protocol.EventReceiving, rs32.InternalBlock(g, 0))
+	}
+	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: g}, ID: 2000, NewLength: -1}))
+	c := requireSingleCommand(t, w.m.open[g.ID].candidates[0].commands, protocol.CmdRecover)
+	require.Len(t, c.Sources[0].Targets, 1)
+}
+
 // Hadoop DataNodes cannot recover a block group with fewer internal blocks than data units, so the
 // NameNode abandons the block group after one recovery attempt.
 func TestHadoopDataNodesCannotRecoverShortBlockGroup(t *testing.T) {

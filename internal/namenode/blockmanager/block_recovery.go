@@ -355,12 +355,23 @@ func (m *Manager) filterResponsiveStorages(list []*storage) []*storage {
 	return slices.DeleteFunc(list, func(s *storage) bool { return !s.node.Alive || m.cluster.IsStale(&s.node.Node) })
 }
 
+// keepOneStoragePerNode returns the first storage of each DataNode. A DataNode may have reported a
+// replica on several volumes, but it uses only one, and refuses to begin the same recovery twice.
+func keepOneStoragePerNode(list []*storage) (kept []*storage) {
+	for _, s := range list {
+		if !slices.ContainsFunc(kept, func(other *storage) bool { return other.node == s.node }) {
+			kept = append(kept, s)
+		}
+	}
+	return kept
+}
+
 // prepareStripedRecovery adds a block group's policy and internal blocks to a recovery command, and
 // returns their storages. It returns nil if too few internal blocks are available to decode a
 // stripe, since absent DataNodes might have the rest.
 func (m *Manager) prepareStripedRecovery(c *protocol.Command) (live []*storage) {
 	for _, o := range m.lookupOpenBlocks(c.Block.ID) {
-		if storages := m.filterResponsiveStorages(m.upToDateReplicaStorages(o)); len(storages) > 0 {
+		if storages := keepOneStoragePerNode(m.filterResponsiveStorages(m.upToDateReplicaStorages(o))); len(storages) > 0 {
 			c.Sources = append(c.Sources, protocol.BlockSource{Block: dfs.Block{ID: o.id, GenStamp: c.Block.GenStamp}, Targets: storagesToTargets(storages)})
 			live = append(live, storages...)
 		}
