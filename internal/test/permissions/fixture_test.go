@@ -143,6 +143,7 @@ func (f *fixture) addBlockToOpenFile() {
 	next, err := f.nn.UpdateBlockForPipeline(f.t.Context(), asAlice, b.Block, f.values["writer"])
 	require.NoError(f.t, err)
 	f.values["blockID"] = fmt.Sprint(uint64(b.ID))
+	f.values["member"] = b.Locs[0].Node.UUID
 	f.values["genStamp"] = fmt.Sprint(uint64(b.GenStamp))
 	f.values["nextGenStamp"] = fmt.Sprint(uint64(next.GenStamp))
 }

@@ -110,7 +110,8 @@ var operations = []operation{
 	newLeaseHolderOperation(`fsync src:"$file" client:"$writer" lastBlockLength:1`, (*fixture).addBlockToOpenFile),
 	newLeaseHolderOperation(`getAdditionalDatanode src:"$file" clientName:"$writer" numAdditionalNodes:1 blk`+block, (*fixture).addBlockToOpenFile),
 	newLeaseHolderOperation(`updateBlockForPipeline clientName:"$writer" block`+block, (*fixture).addBlockToOpenFile),
-	newLeaseHolderOperation(`updatePipeline clientName:"$writer" oldBlock`+block+` newBlock`+nextBlock, (*fixture).addBlockToOpenFile),
+	newLeaseHolderOperation(`updatePipeline clientName:"$writer" oldBlock`+block+` newBlock`+nextBlock+
+		` newNodes{datanodeUuid:"$member" ipAddr:"" hostName:"" xferPort:0 infoPort:0 ipcPort:0}`, (*fixture).addBlockToOpenFile),
 	{rpc: `renewLease clientName:"$writer"`}, // renewLease has no effect for other users
 	{rpc: `reportBadBlocks`},
 
