@@ -315,7 +315,9 @@ func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server
 	}
 	c.trustKMSCertificate(&cfg.WebHDFS.KeyServerTLS)
 	cfg.Inside.Settings = c.dataNodeSettings(cfg, n)
-	cfg.Live = func(s *dataserver.Server) *node.LiveSettings { return retryFailedVolumes(s, cfg.DataNode.Volumes) }
+	if cfg.Live == nil {
+		cfg.Live = func(s *dataserver.Server) *node.LiveSettings { return retryFailedVolumes(s, cfg.DataNode.Volumes) }
+	}
 	listen := cfg.Listen
 	// The name and the rack must be known before the DataNode can register.
 	cfg.Listen = func(ctx context.Context, addr string) (net.Listener, error) {
