@@ -315,8 +315,15 @@ func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server
 	}
 	c.trustKMSCertificate(&cfg.WebHDFS.KeyServerTLS)
 	cfg.Inside.Settings = c.dataNodeSettings(cfg, n)
-	if cfg.Live == nil {
-		cfg.Live = func(s *dataserver.Server) *node.LiveSettings { return retryFailedVolumes(s, cfg.DataNode.Volumes) }
+	newLiveSettings := cfg.Live
+	cfg.Live = func(s *dataserver.Server) *node.LiveSettings {
+		live := &node.LiveSettings{Reload: func() []node.SettingChange { return nil }}
+		if newLiveSettings != nil {
+			live = newLiveSettings(s)
+		}
+		reload := live.Reload
+		live.Reload = func() []node.SettingChange { return append(reload(), retryFailedVolumes(s, cfg.DataNode.Volumes)...) }
+		return live
 	}
 	listen := cfg.Listen
 	// The name and the rack must be known before the DataNode can register.
@@ -336,17 +343,15 @@ func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server
 	return dataserver.Start(context.WithoutCancel(ctx), cfg)
 }
 
-// retryFailedVolumes returns a handler for dfsadmin -reconfig. No setting can change, but failed
+// retryFailedVolumes is a step of dfsadmin -reconfig. The directories cannot change, but failed
 // volumes return to service, as fs status says.
-func retryFailedVolumes(s *dataserver.Server, volumes []blockstore.VolumeConfig) *node.LiveSettings {
-	return &node.LiveSettings{Reload: func() []node.SettingChange {
-		failed := s.DataNode().FailedVolumeDirs()
-		if len(failed) == 0 {
-			return nil
-		}
-		err := s.DataNode().SetVolumes(volumes)
-		return []node.SettingChange{{Name: "dfs.datanode.data.dir", New: strings.Join(failed, ","), Err: err}}
-	}}
+func retryFailedVolumes(s *dataserver.Server, volumes []blockstore.VolumeConfig) []node.SettingChange {
+	failed := s.DataNode().FailedVolumeDirs()
+	if len(failed) == 0 {
+		return nil
+	}
+	err := s.DataNode().SetVolumes(volumes)
+	return []node.SettingChange{{Name: "dfs.datanode.data.dir", New: strings.Join(failed, ","), Err: err}}
 }
 
 // waitForDataNode waits until DataNode i, if running, has registered and sent its block report.
