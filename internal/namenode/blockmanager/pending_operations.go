@@ -198,7 +198,7 @@ func (m *Manager) failPendingCommands(n *node) {
 	}
 }
 
-// failOperationsOnVolume gives up on the transfers and reconstructions that may use a failed or
+// failOperationsOnVolume cancels the transfers and reconstructions that may use a failed or
 // stale volume. One that is blocked on a stalled disk would have no result, and would keep its block or
 // parity group from changing until it times out.
 func (m *Manager) failOperationsOnVolume(s *storage) {

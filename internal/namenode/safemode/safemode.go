@@ -262,7 +262,7 @@ func (m *Mode) NewAwaitingReportsError(path, msg string) error {
 	return err
 }
 
-// ForceExitAdvice tells an administrator what to do if the DataNodes know more than the edit log.
+// ForceExitAdvice is the remedy if the DataNodes report state that is newer than the edit log.
 const ForceExitAdvice = "Check that no other NameNode of this cluster is running, and that the right disks hold the name directories, " +
 	"then restart the NameNode. Only if the newer directory is lost, give up its changes: run fs dfsadmin -safemode forceExit."
 

@@ -22,7 +22,7 @@ type AcceptBlockLengthRequest struct {
 	Block dfs.BlockID
 	// Restored is the length of the longer replica whose bytes the caller has saved, or 0.
 	Restored int64
-	// Discard gives up the bytes of all longer replicas, including those that have yet to return.
+	// Discard abandons the bytes of all longer replicas, including those that have yet to return.
 	Discard bool
 }
 
