@@ -107,7 +107,7 @@ func (a *Array) Rename(oldName, newName string) error {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		if e, err := a.tree.lookup(newName); err == nil && !e.isDir() {
-			a.corruptFiles.Delete(e.file.id)
+			a.quarantined.Store(e.file.id, true) // a read that is still running may yet count a stripe
 		}
 	}
 	return err

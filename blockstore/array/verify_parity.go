@@ -148,7 +148,7 @@ func (a *Array) recordCorruptStripe(n *inode) {
 // unrecoverable. It forgets the other files. The caller must hold a.mu.
 func (a *Array) countCorruptStripesLocked() (total int64) {
 	for id, count := range a.corruptFiles.Range {
-		if a.tree.files[id.(uint64)] == nil {
+		if _, isQuarantined := a.quarantined.Load(id); isQuarantined || a.tree.files[id.(uint64)] == nil {
 			a.corruptFiles.Delete(id)
 		} else {
 			total += count.(*atomic.Int64).Load()
