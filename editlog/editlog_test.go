@@ -185,9 +185,19 @@ func TestFutureVersionIsNotCorruption(t *testing.T) {
 	require.False(t, dfs.Is(err, dfs.Corrupt))
 }
 
+func TestUnsupportedOldVersionIsNotCorruption(t *testing.T) {
+	fs := vfs.NewMem()
+	require.NoError(t, newTestSegmentWriter(t, fs, -1).Close())
+	seg := requireSingleSegment(t, fs)
+	overwriteSegmentBytes(t, fs, seg, 0, encodeSegmentHeader(Header{Version: 1, First: seg.First, Cluster: cluster}))
+	_, err := OpenReader(fs, dir, seg, &cluster)
+	require.ErrorAs(t, err, new(*VersionError))
+	require.False(t, dfs.Is(err, dfs.Corrupt))
+}
+
 // A NameNode repairs a corrupt segment from another directory, but refuses a newer format.
 func TestCorruptVersionIsNotAFutureVersion(t *testing.T) {
-	for _, damage := range [][]byte{{0x82}, make([]byte, headerSize-8)} {
+	for _, damage := range [][]byte{{0x82}, {1}, make([]byte, headerSize-8)} {
 		fs := vfs.NewMem()
 		require.NoError(t, newTestSegmentWriter(t, fs, -1).Close())
 		seg := requireSingleSegment(t, fs)
@@ -588,7 +598,7 @@ func TestOldFormatVersionsStayReadable(t *testing.T) {
 		newest := golden.ReadOrCreateFrozenFile(t, fmt.Sprintf("testdata/v%d/%s", version, seg.Name), written)
 		require.Equal(t, newest, written, "this program still writes this version as it was")
 	}
-	for version := 1; version <= Version; version++ {
+	for version := versionStandalone; version <= Version; version++ {
 		old, err := os.ReadFile(fmt.Sprintf("testdata/v%d/%s", version, seg.Name))
 		require.NoError(t, err)
 		f, err := fs.OpenWrite(dir + "/" + seg.Name)

@@ -24,7 +24,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(whole[:w.Size()-5], uint64(0))
 	f.Add(whole[:100], uint64(6))
 	f.Add([]byte("RDBTEDIT"), uint64(0))
-	f.Add(encodeSegmentHeader(Header{Version: 1, First: 1 << 63}), uint64(0))
+	f.Add(encodeSegmentHeader(Header{Version: Version, First: 1 << 63}), uint64(0))
 	f.Fuzz(func(t *testing.T, b []byte, last uint64) {
 		seg := Segment{Name: "fuzz", Last: dfs.TxID(last), InProgress: last == 0}
 		r, err := newSegmentReader(bytes.NewReader(b), int64(len(b)), seg, nil)

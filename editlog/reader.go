@@ -88,7 +88,7 @@ func newSegmentReader(file io.ReaderAt, fileSize int64, seg Segment, wantCluster
 			Err: corruptionErrorf("header has first transaction %d", r.header.First)}
 	}
 	r.offset, r.next = headerSize, r.header.First
-	r.prealloc = preallocTracker{chunk: r.header.Fill, size: headerSize, known: r.header.Version >= 2}
+	r.prealloc = preallocTracker{chunk: r.header.Fill, size: headerSize, known: true}
 	return r, nil
 }
 

@@ -9,9 +9,8 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// Version is the newest segment format version that this package reads and writes. A non-HA
-// NameNode writes the older version 2 (versionStandalone), so that older releases can read its edit
-// log.
+// Version is the newest segment format version that this package reads and writes. It adds Raft
+// entries to versionStandalone, which a non-HA NameNode writes and which is the oldest one supported.
 const (
 	Version           = 3
 	versionStandalone = 2
@@ -26,8 +25,7 @@ const (
 //	24   8  epoch: grows with every start of the writing process
 //	32   4  namespace id
 //	36   8  creation time of the namespace, ms
-//	44   8  preallocation chunk size in bytes, 0 if none; not in version 1,
-//	        where the ids begin here
+//	44   8  preallocation chunk size in bytes, 0 if none
 //	52   1+n  cluster id: length, bytes
 //	 .   1+n  block pool id: length, bytes
 //	 .      zeroes
@@ -37,7 +35,6 @@ const (
 	headerCRC    = headerSize - 4
 	fillOffset   = 44
 	idsOffset    = 52
-	idsOffsetV1  = 44                        // offset of the cluster and block pool IDs in a version 1 header
 	maxIDsLength = headerCRC - idsOffset - 2 // maximum combined length of the cluster and pool IDs
 )
 
@@ -87,7 +84,7 @@ type Header struct {
 	First   dfs.TxID
 	Epoch   uint64
 	Cluster dfs.ClusterInfo
-	Fill    int64 // preallocation chunk size in bytes; 0 if none or unknown
+	Fill    int64 // preallocation chunk size in bytes; 0 if none
 }
 
 // encodeSegmentHeader encodes h in headerSize bytes. Its cluster and block pool IDs must have
@@ -119,7 +116,7 @@ func matchesChecksumWithKnownVersion(header []byte) bool {
 		return false
 	}
 	b := bytes.Clone(header[:headerCRC])
-	for version := uint32(1); version <= Version; version++ {
+	for version := uint32(versionStandalone); version <= Version; version++ {
 		binary.LittleEndian.PutUint32(b[8:], version)
 		if crc32.Checksum(b, protocol.Castagnoli) == binary.LittleEndian.Uint32(header[headerCRC:]) {
 			return true
@@ -136,7 +133,7 @@ func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) 
 		return h, 0, ErrNotEditLog
 	}
 	h.Version = le.Uint32(b[8:])
-	if h.Version == 0 || h.Version > Version && matchesChecksumWithKnownVersion(b) {
+	if h.Version > Version && matchesChecksumWithKnownVersion(b) {
 		return h, 0, corruptionErrorf("header has the corrupt version %d", h.Version)
 	}
 	if h.Version > Version {
@@ -149,15 +146,15 @@ func decodeSegmentHeader(b []byte) (h Header, headerChecksum uint32, err error) 
 	if got := le.Uint32(b[headerCRC:]); got != headerChecksum {
 		return h, 0, corruptionErrorf("header checksum is %08x, computed %08x", got, headerChecksum)
 	}
+	if h.Version < versionStandalone {
+		return h, 0, &VersionError{Version: h.Version}
+	}
 	h.First = dfs.TxID(le.Uint64(b[16:]))
 	h.Epoch = le.Uint64(b[24:])
 	h.Cluster.NamespaceID = le.Uint32(b[32:])
 	h.Cluster.CTime = int64(le.Uint64(b[36:]))
-	p := idsOffsetV1
-	if h.Version >= 2 {
-		h.Fill = int64(le.Uint64(b[fillOffset:]))
-		p = idsOffset
-	}
+	h.Fill = int64(le.Uint64(b[fillOffset:]))
+	p := idsOffset
 	for _, id := range []*string{&h.Cluster.ClusterID, &h.Cluster.PoolID} {
 		n := int(b[p])
 		if p+1+n > headerCRC {

@@ -278,17 +278,13 @@ func FinalizeAt(fs vfs.FS, dir string, seg Segment, end int64, last dfs.TxID) er
 	}
 	head := make([]byte, headerSize)
 	err = vfs.ReadFull(file, head, 0)
-	var h Header
 	var seed uint32
 	if err == nil {
-		h, seed, err = decodeSegmentHeader(head)
+		_, seed, err = decodeSegmentHeader(head)
 	}
 	if err != nil {
 		_ = file.Close() // nothing was written, so a close error is harmless
 		return fmt.Errorf("editlog: finalize %s: %w", seg.Name, err)
-	}
-	if h.Version < 2 {
-		seed = 0
 	}
 	return finalizeSegment(fs, dir, seg, file, seed, end, last)
 }
@@ -299,23 +295,18 @@ func FinalizeAt(fs vfs.FS, dir string, seg Segment, end int64, last dfs.TxID) er
 //  2. Truncate the preallocated zeros and sync.
 //  3. Rename the segment after its range and sync the directory.
 //
-// Step 1 lets a reader distinguish this deliberate truncation from data loss. It is skipped if seed
-// is 0, which denotes an old format version without end-of-segment batches. A crash between the
+// Step 1 lets a reader distinguish this deliberate truncation from data loss. A crash between the
 // steps leaves an in-progress segment, which is finalized at the next startup.
 func finalizeSegment(fs vfs.FS, dir string, seg Segment, file vfs.File, seed uint32, end int64, last dfs.TxID) error {
-	var err error
-	if seed != 0 {
-		var b Batch
-		b.Reset(last + 1)
-		b.padAndEncodeHeader(segmentPosition{seed: seed, flags: flagEndOfSegment, offset: end, syncMarker: end})
-		_, err = file.WriteAt(b.buf, end)
-		if err == nil {
-			err = file.Sync()
-		}
-		end += int64(len(b.buf))
+	var b Batch
+	b.Reset(last + 1)
+	b.padAndEncodeHeader(segmentPosition{seed: seed, flags: flagEndOfSegment, offset: end, syncMarker: end})
+	_, err := file.WriteAt(b.buf, end)
+	if err == nil {
+		err = file.Sync()
 	}
 	if err == nil {
-		err = file.Truncate(end)
+		err = file.Truncate(end + int64(len(b.buf)))
 	}
 	if err == nil {
 		err = file.Sync()
