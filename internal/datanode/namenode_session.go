@@ -164,7 +164,7 @@ func (s *session) register(ctx context.Context) error {
 		return err
 	}
 	s.mu.Lock()
-	s.clientAddress = cmp.Or(hs.ClientAddress, AnyAddress)
+	s.clientAddress = hs.ClientAddress
 	s.mu.Unlock()
 	restoreTimeouts := s.dn.state.store.ShortenStallTimeouts() // a deletion may be blocked
 	err = s.dn.state.deletions.waitIdle(ctx)
@@ -667,10 +667,6 @@ func (dn *DataNode) rpcUser() string {
 	}
 	return dn.cfg.Superuser
 }
-
-// AnyAddress is a wildcard that stands for the client RPC address of a NameNode whose release is
-// too old to report that address.
-const AnyAddress = "*"
 
 // NameNodeClientAddresses returns the client RPC addresses that the NameNodes have reported. A
 // NameNode identifies itself by this address when it redirects a WebHDFS request.

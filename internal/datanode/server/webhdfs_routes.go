@@ -8,7 +8,6 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
-	"redoubt/internal/datanode"
 	"redoubt/internal/web/webhdfs"
 )
 
@@ -60,7 +59,7 @@ func (r *webHDFSRoutes) clientPoolForRPCAddress(address string) (*webhdfs.Client
 	}
 	// With Kerberos it is safe to send a request for an unknown address to our own NameNode: the
 	// request carries a token, which the NameNode rejects if another server issued it.
-	if r.kerberos || slices.Contains(nameNodes, datanode.AnyAddress) {
+	if r.kerberos {
 		return r.own, nil
 	}
 	isAlias := func(nameNode string) bool { return isAliasOfNameNode(address, nameNode) }

@@ -6,7 +6,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
-	"redoubt/internal/datanode"
 )
 
 func TestWebHDFSRoutesOnlyToKnownServers(t *testing.T) {
@@ -34,9 +33,4 @@ func TestWebHDFSRoutesOnlyToKnownServers(t *testing.T) {
 		_, err := r.clientPoolForRPCAddress(address)
 		require.ErrorContains(t, err, "redoubt.webhdfs.routers", address)
 	}
-
-	reported = []string{datanode.AnyAddress}
-	clients, err := r.clientPoolForRPCAddress("10.7.7.7:1234")
-	require.NoError(t, err, "the redirects of an old NameNode must still work")
-	require.Same(t, r.own, clients)
 }

@@ -80,7 +80,7 @@ type HandshakeReply struct {
 	Epoch uint64
 	Data  DataSecurity
 	// ClientAddress is the RPC address that the NameNode names in WebHDFS redirects. Its host is
-	// unspecified if the NameNode listens on all addresses. Old NameNodes leave it empty.
+	// unspecified if the NameNode listens on all addresses.
 	ClientAddress string
 }
 
@@ -135,14 +135,13 @@ type HeartbeatRequest struct {
 	// that NameNodes of older epochs commanded.
 	SettledEpoch uint64
 	// Number is this heartbeat's sequence number. LastAcked is the number of the last heartbeat
-	// that got a response; the NameNode uses it to resend lost commands. Older DataNodes leave both
-	// 0.
+	// that got a response; the NameNode uses it to resend lost commands.
 	Number, LastAcked uint64
 	SlowDisks         []string          // IDs of slow storages
 	Arrays            []dfs.ArrayStatus // all RAID-5 volumes
 	BlockKey          int32             // ID of the newest block token key from this NameNode
 	// Digests holds an encoded replicadigest.Digest for each of Storages. It is empty while the
-	// DataNode is behind with reports or deletions, and for Hadoop's and older DataNodes.
+	// DataNode is behind with reports or deletions, and for Hadoop's DataNodes.
 	Digests []byte
 	// TxID is the highest transaction that a NameNode has reported as durable, and TxIDEpoch that
 	// NameNode's epoch, as in RegisterRequest.

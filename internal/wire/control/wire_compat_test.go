@@ -1,21 +1,24 @@
 package control
 
 import (
+	"bytes"
 	"encoding/hex"
 	"fmt"
+	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/golden"
 )
 
-// DataNodes and NameNodes of different releases interoperate, so every message's encoding must
-// match its golden file. Golden files from before a message gained a field must still decode.
+// DataNodes and NameNodes of different releases interoperate, so the messages have a frozen sample
+// for each feature level, and all samples must decode. Until the latest level is released, its
+// sample may change: delete the file, and run the test with -update.
 func TestMessageEncodingIsStable(t *testing.T) {
 	messages := []any{
 		new(HandshakeRequest), new(HandshakeReply), new(RegisterRequest), new(RegisterReply), new(HeartbeatRequest),
@@ -23,47 +26,32 @@ func TestMessageEncodingIsStable(t *testing.T) {
 		new(CommitSyncRequest), new(InitRecoveryRequest), new(UpdateReplicaRequest), new(UpdateReplicaReply), new(protocol.ReconstructionResult),
 		new(SourcesRequest), new(CheckMoveRequest), new(SourcesReply), new(protocol.Replica), new(ChainRequest),
 		new(ArrayStatusReply), new(ArrayReplaceRequest), new(ArrayReplaceReply), new(ArrayVerifyReply),
+		new(AuthorizeWriteRequest), new(AuthorizeWriteReply),
 	}
-	old := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/messages.hex", nil)))
-	require.Len(t, old, len(messages))
-	secured := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/secured.hex", nil)))
-	striped := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/striped.hex", nil)))
-	digests := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/digests.hex", nil)))
-	replicaDigests := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/replica-digests.hex", nil)))
-	levels := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/feature-levels.hex", nil)))
-	watermark := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/heartbeat-watermark.hex", nil)))
-	upgrades := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/upgrade-status.hex", nil)))
-	ordered := strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/report-order.hex", nil)))
-	var grown strings.Builder
-	for i, msg := range messages {
-		n := 0
-		fillFieldsWithDistinctValues(reflect.ValueOf(msg).Elem(), &n)
+	types := map[string]reflect.Type{}
+	var encoded bytes.Buffer
+	for _, msg := range messages {
+		value := reflect.ValueOf(msg).Elem()
+		types[value.Type().String()] = value.Type()
+		fillFieldsWithDistinctValues(value, new(int))
 		body, err := encodeBody(msg)
 		require.NoError(t, err)
-		if text := fmt.Sprintf("%x", body); text != old[i] {
-			fmt.Fprintf(&grown, "%T %s\n", msg, text)
-		}
-		was, err := hex.DecodeString(old[i])
-		require.NoError(t, err)
-		require.NoError(t, decodeBody(was, reflect.New(reflect.TypeOf(msg).Elem()).Interface()), "%T as it was", msg)
-		for _, later := range [][]string{secured, striped, digests, replicaDigests, levels, watermark, upgrades, ordered} {
-			if at := slices.Index(later, fmt.Sprintf("%T", msg)); at >= 0 {
-				was, err = hex.DecodeString(later[at+1])
-				require.NoError(t, err)
-				require.NoError(t, decodeBody(was, reflect.New(reflect.TypeOf(msg).Elem()).Interface()), "%T as it was later", msg)
-			}
-		}
+		fmt.Fprintf(&encoded, "%s %x\n", value.Type(), body)
 	}
-	for _, msg := range []any{new(AuthorizeWriteRequest), new(AuthorizeWriteReply)} {
-		fillFieldsWithDistinctValues(reflect.ValueOf(msg).Elem(), new(int))
-		body, err := encodeBody(msg)
-		require.NoError(t, err)
-		fmt.Fprintf(&grown, "%T %x\n", msg, body)
-	}
-	was, err := hex.DecodeString(strings.Fields(string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/grown.hex", nil)))[1])
+	latest := golden.ReadOrCreateFrozenFile(t, fmt.Sprintf("testdata/level-%d.hex", feature.Latest), encoded.Bytes())
+	require.Equal(t, string(latest), encoded.String())
+
+	samples, err := filepath.Glob("testdata/level-*.hex")
 	require.NoError(t, err)
-	require.NoError(t, decodeBody(was, new(HeartbeatRequest)))
-	require.Equal(t, string(golden.ReadOrCreateFrozenFile(t, "testdata/v1/array-storage.hex", []byte(grown.String()))), grown.String())
+	for _, sample := range samples {
+		for line := range strings.Lines(string(golden.ReadOrCreateFrozenFile(t, sample, nil))) {
+			name, text, _ := strings.Cut(strings.TrimSpace(line), " ")
+			body, err := hex.DecodeString(text)
+			require.NoError(t, err)
+			require.Contains(t, types, name, sample)
+			require.NoError(t, decodeBody(body, reflect.New(types[name]).Interface()), "%s in %s", name, sample)
+		}
+	}
 }
 
 // fillFieldsWithDistinctValues sets every field to a different value, so that swapped fields are
