@@ -66,7 +66,7 @@ func isUnformatted(cfg *namenode.Config) bool {
 }
 
 func rejectNonRedoubtNameDirs(cfg *namenode.Config) error {
-	return journal.RejectHadoopAndDataNodeDirs(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
+	return journal.RejectIncompatibleDirs(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
 }
 
 // confDir returns the configuration directory, or "" if there is none.

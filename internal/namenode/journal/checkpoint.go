@@ -397,10 +397,7 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	if isNew {
 		return d.finishCopy(fs)
 	}
-	if current, err := d.hasEditsVersion(fs); current || err != nil {
-		return err
-	}
-	return d.writeVersionFile(fs, s.cluster)
+	return nil
 }
 
 // copyImages copies the images that d is missing.

@@ -18,7 +18,6 @@ type dirScan struct {
 	fs       vfs.FS
 	dir      *nameDir
 	blank    bool // the directory is unformatted and can be filled from another one
-	outdated bool // only releases before 0.3.0 have used the directory
 	cluster  dfs.ClusterInfo
 	images   []fsimage.Image // the directory's fsimages, newest first
 	segments []*segmentCopy
@@ -84,11 +83,6 @@ func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
 	if err != nil {
 		return nil, err
 	}
-	current, err := d.hasEditsVersion(fs)
-	if err != nil {
-		return nil, err
-	}
-	s.outdated = !current
 	if s.mark, err = readLogWatermarkFile(fs, d.cur, s.cluster); dfs.Is(err, dfs.Corrupt) {
 		s.watermarkErr = err
 	} else if err != nil && !isMissingWatermark(err) {

@@ -65,6 +65,9 @@ func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 	if err := errors.Join(validateDirs(dirs), validateDirList(editsDirs)); err != nil {
 		return nil, err
 	}
+	if err := RejectIncompatibleDirs(fs, dirs, editsDirs); err != nil {
+		return nil, err
+	}
 	rep := new(Report)
 	var scans []*dirScan
 	var cluster dfs.ClusterInfo
@@ -93,10 +96,6 @@ func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 	rep.LastDurable = hist.lastDurable
 	newDryRun := func(h *logHistory) *recovery {
 		return &recovery{ctx: context.Background(), fs: fs, lock: new(sync.Mutex), cluster: cluster, hist: h, dryRun: true}
-	}
-	if err := hist.checkEditsVersion(hist.newestHardState() != nil); err != nil {
-		rep.Problem = err.Error()
-		return rep, nil
 	}
 	err := hist.checkDivergence()
 	if err != nil {

@@ -194,34 +194,6 @@ func (h *logHistory) checkDivergence() error {
 	)
 }
 
-// checkEditsVersion returns an error if startup would have to replay edits of a release before
-// 0.3.0. A clean shutdown leaves none, as it saves an image. A Raft peer may still have entries
-// after that image, which it has not applied yet.
-func (h *logHistory) checkEditsVersion(isPeer bool) error {
-	var image, applied dfs.TxID
-	for _, s := range h.scans {
-		if !s.outdated && !s.blank {
-			return nil
-		}
-		if len(s.images) > 0 {
-			image = max(image, s.images[0].TxID)
-		}
-		if s.mark != nil {
-			applied = max(applied, s.mark.applied)
-		}
-	}
-	if !isPeer || applied == 0 {
-		applied = h.lastDurable
-	}
-	if applied <= image {
-		return nil
-	}
-	return dfs.Errorf(dfs.IncorrectVersion, "journal: an older release wrote transactions %d to %d in "+
-		"%s and was not shut down cleanly. This release cannot replay them, and has changed nothing. "+
-		"To upgrade, start the NameNode with the older release, stop it with SIGTERM so that it saves "+
-		"a checkpoint, and then start this release", image+1, applied, h.dirPaths())
-}
-
 // checkLogDirsConfigured returns an error if the NameNode last wrote its edit log to separate edits
 // directories that are no longer in the configuration.
 func (h *logHistory) checkLogDirsConfigured() error {

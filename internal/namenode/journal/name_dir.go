@@ -14,15 +14,16 @@ import (
 	"redoubt/dfs"
 	"redoubt/editlog"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 	"redoubt/vfs"
 )
 
 // LayoutVersion is the version of the name directory layout that this package reads and writes.
 const LayoutVersion = 1
 
-// editsVersionLine is the line of a VERSION file that says that this program can replay the edit
-// log. Releases before 0.3.0 did not write it, and applied some edits differently.
-const editsVersionLine = "editsVersion=2\n"
+// editsVersion, in a VERSION file, says that this program can replay the edit log. Releases before
+// 0.3.0 did not write it, and applied some edits differently.
+const editsVersion = 2
 
 const (
 	currentDir         = "current"
@@ -152,7 +153,7 @@ func (e *ClusterMismatchError) Error() string {
 func encodeVersionFile(c dfs.ClusterInfo) []byte {
 	b := fmt.Appendf(nil, "namespaceID=%d\nclusterID=%s\ncTime=%d\nstorageType=NAME_NODE\nblockpoolID=%s\nlayoutVersion=%d\n",
 		c.NamespaceID, c.ClusterID, c.CTime, c.PoolID, LayoutVersion)
-	b = append(b, editsVersionLine...)
+	b = fmt.Appendf(b, "editsVersion=%d\n", editsVersion)
 	return fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, protocol.Castagnoli))
 }
 
@@ -170,7 +171,7 @@ func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
 		return c, dfs.Errorf(dfs.Corrupt, "VERSION holds no layoutVersion")
 	}
 	if layout < 0 { // Hadoop's layout versions are negative
-		return c, foreignDirError{dfs.Errorf(dfs.IncorrectVersion, "%s", describeHadoopOrDataNodeDir(values["storageType"], layout))}
+		return c, dfs.Errorf(dfs.IncorrectVersion, "%s", describeHadoopOrDataNodeDir(values["storageType"], layout))
 	}
 	if layout != LayoutVersion {
 		return c, dfs.Errorf(dfs.IncorrectVersion, "unsupported layout version %d (this program reads %d)", layout, LayoutVersion)
@@ -188,13 +189,11 @@ func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
 	if err1 != nil || err2 != nil || c.ClusterID == "" || values["storageType"] != "NAME_NODE" {
 		return c, dfs.Errorf(dfs.Corrupt, "VERSION does not belong to a name directory")
 	}
+	if values["editsVersion"] == "" {
+		return c, feature.TooOldError("the name directory")
+	}
 	return c, nil
 }
-
-// foreignDirError reports a directory that was written by a Hadoop NameNode or by a DataNode.
-type foreignDirError struct{ error }
-
-func (e foreignDirError) Unwrap() error { return e.error }
 
 func describeHadoopOrDataNodeDir(storageType string, layout int) string {
 	if storageType == "DATA_NODE" {
@@ -203,11 +202,11 @@ func describeHadoopOrDataNodeDir(storageType string, layout int) string {
 	return fmt.Sprintf("it was written by a Hadoop NameNode (layout version %d) and was left unchanged: see docs/guides/migration.md to import it", layout)
 }
 
-// RejectHadoopAndDataNodeDirs returns an error if a Hadoop NameNode or a DataNode wrote one of the
-// directories. It only reads, so it can run before locking, which would modify them.
-func RejectHadoopAndDataNodeDirs(fs vfs.FS, dirs, editsDirs []string) error {
+// RejectIncompatibleDirs returns an error if a Hadoop NameNode, a DataNode or an unsupported release
+// wrote one of the directories. It only reads, so it can run before locking, which would modify them.
+func RejectIncompatibleDirs(fs vfs.FS, dirs, editsDirs []string) error {
 	for _, d := range newNameDirs(dirs, editsDirs) {
-		if _, err := d.readVersionFile(fs); errors.As(err, new(foreignDirError)) {
+		if _, err := d.readVersionFile(fs); dfs.Is(err, dfs.IncorrectVersion) {
 			return err
 		}
 	}
@@ -225,12 +224,6 @@ func (d *nameDir) readVersionFile(fs vfs.FS) (dfs.ClusterInfo, error) {
 		return c, fmt.Errorf("journal: %s: %w", name, err)
 	}
 	return c, nil
-}
-
-// hasEditsVersion reports whether the directory's VERSION file has editsVersionLine.
-func (d *nameDir) hasEditsVersion(fs vfs.FS) (bool, error) {
-	b, err := vfs.ReadFile(fs, path.Join(d.cur, versionFile), maxVersionFileSize)
-	return strings.Contains(string(b), "\n"+editsVersionLine), err
 }
 
 func (d *nameDir) writeVersionFile(fs vfs.FS, c dfs.ClusterInfo) error {

@@ -113,9 +113,6 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 		cluster: s.cluster, hist: newLogHistory(scans), raft: raftRecovery{isPeer: s.raft.enabled},
 		progress: s.opt.Progress,
 	}
-	if err := r.hist.checkEditsVersion(s.raft.enabled); err != nil {
-		return err
-	}
 	if err := r.run(); err != nil {
 		return err
 	}
@@ -233,8 +230,8 @@ func NextEpoch(epoch uint64) uint64 {
 
 // lockAndScanDirs locks and scans every directory and checks that all belong to one cluster.
 //
-// It rejects a directory that is in use, belongs to another cluster or has a newer layout. An
-// unreadable directory may hold transactions that the others lack, so it is rejected too unless
+// It rejects a directory that is in use, belongs to another cluster or has an unsupported format.
+// An unreadable directory may hold transactions that the others lack, so it is rejected too unless
 // Options.AllowMissing is set.
 func (s *store) lockAndScanDirs() ([]*dirScan, error) {
 	var scans []*dirScan

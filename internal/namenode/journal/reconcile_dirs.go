@@ -246,9 +246,6 @@ func (r *recovery) finalizeDir(s *dirScan, report func(dir, what string)) error 
 	if s.blank {
 		return s.dir.finishCopy(r.fs)
 	}
-	if s.outdated {
-		return s.dir.writeVersionFile(r.fs, r.cluster)
-	}
 	return nil
 }
 

@@ -46,6 +46,15 @@ func (l Level) Require(needed Level, what string) error {
 		"DataNodes, and run dfsadmin -rollingUpgrade finalize.", what, needed, l)
 }
 
+// TooOldError returns the dfs.IncorrectVersion error for data that is still in a format from before
+// release 0.3.0. The message begins with what, and says how to upgrade the data.
+func TooOldError(what string) error {
+	return dfs.Errorf(dfs.IncorrectVersion, "%s is from before release 0.3.0, and was left unchanged. "+
+		"To upgrade it, build commit 44068d71 and start the whole cluster with that build. Run "+
+		"dfsadmin -rollingUpgrade prepare and dfsadmin -rollingUpgrade finalize, and stop all servers "+
+		"with SIGTERM, so that each NameNode saves a checkpoint. See docs/guides/upgrade.md", what)
+}
+
 // CheckSupported returns a dfs.IncorrectVersion error if software that supports the levels up to
 // highest is too old for a cluster at level l. The message names the software's server.
 func (l Level) CheckSupported(highest Level, server string) error {
