@@ -179,7 +179,7 @@ func TestCorruptionOfAnyByteIsDetected(t *testing.T) {
 		overwriteFileBytes(t, fs, ImageFileName(42), int64(i), []byte{whole[i] ^ 0x10})
 		err := verifyImage(fs, ImageFileName(42))
 		require.Error(t, err, "byte %d", i)
-		if i >= 12 {
+		if i >= len(imageMagic) {
 			var c *CorruptError
 			require.ErrorAs(t, err, &c, "byte %d", i)
 			require.True(t, dfs.Is(err, dfs.Corrupt))
@@ -217,14 +217,19 @@ func TestOpenDistinguishesErrorKinds(t *testing.T) {
 
 	overwriteFileBytes(t, fs, ImageFileName(42), 8, []byte{7})
 	_, err = Open(fs, dir, ImageFileName(42), nil)
+	require.ErrorAs(t, err, new(*CorruptError), "the header has the checksum of this version")
+
+	overwriteFileBytes(t, fs, ImageFileName(42), 12, []byte("next"))
+	_, err = Open(fs, dir, ImageFileName(42), nil)
 	var version *VersionError
 	require.ErrorAs(t, err, &version)
-	require.ErrorContains(t, err, "unsupported version 7")
+	require.ErrorContains(t, err, ImageFileName(42)+": unsupported version 7")
 	require.False(t, dfs.Is(err, dfs.Corrupt), "a future version is not damage")
 
 	overwriteFileBytes(t, fs, ImageFileName(42), 0, []byte{0})
 	_, err = Open(fs, dir, ImageFileName(42), nil)
 	require.ErrorIs(t, err, ErrNotImage)
+	require.NotErrorAs(t, err, new(*CorruptError))
 }
 
 type failingReader struct{ bytes.Reader }

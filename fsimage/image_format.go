@@ -144,13 +144,14 @@ func encodeImageHeader() []byte {
 }
 
 // decodeImageHeader checks the magic number, then the version, then the checksum. This order keeps
-// an image of a newer version from being reported as corrupt and quarantined.
+// an image of a newer version from being reported as corrupt and quarantined. A header that still
+// has this version's checksum is not newer: its version field is corrupt.
 func decodeImageHeader(b []byte) error {
 	le := binary.LittleEndian
 	if len(b) < 12 || !bytes.Equal(b[:8], imageMagic) {
 		return ErrNotImage
 	}
-	if v := le.Uint32(b[8:]); v == 0 || v > Version {
+	if v := le.Uint32(b[8:]); v > Version && !bytes.Equal(b[12:], encodeImageHeader()[12:]) {
 		return &VersionError{Version: v}
 	}
 	if len(b) < headerSize {
