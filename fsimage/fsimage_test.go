@@ -5,15 +5,21 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
+	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/golden"
 	"redoubt/internal/test/long"
@@ -98,6 +104,7 @@ func TestImageRoundTrip(t *testing.T) {
 		require.Equal(t, newTestImageInfo(42), r.Info())
 		require.Equal(t, names, r.Sections())
 		require.Equal(t, result.Bytes, r.Size())
+		require.EqualValues(t, 5205+10*2400+10*2700, result.Raw)
 		got, err := readAllSections(r)
 		require.NoError(t, err)
 		require.Equal(t, want, got)
@@ -191,7 +198,8 @@ func TestCorruptionOfAnyByteIsDetected(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, f.Truncate(int64(n)))
 		require.NoError(t, f.Close())
-		require.Error(t, verifyImage(fs, ImageFileName(42)))
+		err = verifyImage(fs, ImageFileName(42))
+		require.True(t, dfs.Is(err, dfs.Corrupt) || n < headerSize && errors.Is(err, ErrNotImage), "%d bytes: %v", n, err)
 		overwriteFileBytes(t, fs, ImageFileName(42), 0, whole)
 	}
 	require.NoError(t, verifyImage(fs, ImageFileName(42)))
@@ -213,7 +221,9 @@ func TestOpenDistinguishesErrorKinds(t *testing.T) {
 	require.NoError(t, fs.Rename(dir+"/"+ImageFileName(42), dir+"/"+ImageFileName(43)))
 	_, err = Open(fs, dir, ImageFileName(43), nil)
 	require.ErrorContains(t, err, "image of transaction 42")
-	require.NoError(t, fs.Rename(dir+"/"+ImageFileName(43), dir+"/"+ImageFileName(42)))
+	require.NoError(t, fs.Rename(dir+"/"+ImageFileName(43), dir+"/backup"))
+	require.NoError(t, verifyImage(fs, "backup"), "any other name makes no claim about the image")
+	require.NoError(t, fs.Rename(dir+"/backup", dir+"/"+ImageFileName(42)))
 
 	overwriteFileBytes(t, fs, ImageFileName(42), 8, []byte{7})
 	_, err = Open(fs, dir, ImageFileName(42), nil)
@@ -278,8 +288,8 @@ func TestPurgeOldAndQuarantineCorruptImages(t *testing.T) {
 		got, err := Quarantine(fs, dir, ImageFileName(5))
 		require.NoError(t, err)
 		require.Equal(t, name, got)
-		_, err = fs.Stat(dir + "/" + got)
-		require.NoError(t, err, "evidence is kept")
+		_, err = fs.CrashClone(vfs.Choice{}).Stat(dir + "/" + got)
+		require.NoError(t, err, "the quarantined file survives a power failure")
 	}
 	list, err := ListImages(fs, dir)
 	require.NoError(t, err)
@@ -354,28 +364,117 @@ func TestGoldenImageStaysReadable(t *testing.T) {
 	require.NoError(t, r.Close())
 }
 
-// An image that claims huge chunk lengths does not cause large allocations.
-func TestCorruptChunkLengthCausesNoHugeAllocation(t *testing.T) {
-	x := index{Digest: make([]byte, 16), Sections: []section{{Name: "a", Chunks: []chunk{
-		{Offset: headerSize, Stored: 20, Raw: MaxChunk, How: storedZstd}}}}}
-	b := append(encodeImageHeader(), make([]byte, 20)...)
-	at := int64(len(b))
-	idx, err := x.encode()
-	require.NoError(t, err)
-	b = append(append(b, idx...), encodeImageFooter(at, idx)...)
-	r, err := newReader(bytes.NewReader(b), int64(len(b)), "x")
-	require.NoError(t, err)
-	require.Error(t, r.Verify())
-	for _, c := range []chunk{
-		{Offset: headerSize, Stored: 21, Raw: 1}, {Offset: headerSize, Stored: 1 << 62, Raw: 1 << 62},
-		{Offset: headerSize, Stored: 20, Raw: MaxChunk + 1, How: 1}, {Offset: headerSize, Stored: 20, Raw: 20, How: 2},
-		{Offset: headerSize, Stored: 20, Raw: -1, How: 1}, {Offset: -5, Stored: 20, Raw: 20}, {Offset: 15, Stored: 21, Raw: 21},
-	} {
-		x.Sections[0].Chunks[0] = c
-		idx, err := x.encode()
+// assembleImage returns an image of the given chunks and encoded index, with valid checksums.
+func assembleImage(chunks, encodedIndex []byte) []byte {
+	footer := encodeImageFooter(int64(headerSize+len(chunks)), encodedIndex)
+	return slices.Concat(encodeImageHeader(), chunks, encodedIndex, footer)
+}
+
+func openImageBytes(image []byte) (*Reader, error) {
+	return newReader(bytes.NewReader(image), int64(len(image)), "x")
+}
+
+// An index can have a valid checksum and still be wrong. It must account for every byte exactly
+// once, and must not make the reader allocate more than the file justifies.
+func TestInconsistentIndexIsCorrupt(t *testing.T) {
+	data := make([]byte, 20)
+	raw := func(offset, size int64) chunk { return chunk{Offset: headerSize + offset, Stored: size, Raw: size} }
+	compressed := func(size int64, how uint8) chunk { return chunk{Offset: headerSize, Stored: 20, Raw: size, How: how} }
+	encode := func(digestSize int, sections ...section) []byte {
+		encoded, err := (&index{Digest: make([]byte, digestSize), Sections: sections}).encode()
 		require.NoError(t, err)
-		_, err = decodeSectionIndex(idx, at)
-		require.True(t, dfs.Is(err, dfs.Corrupt), "%+v", c)
+		return encoded
+	}
+	indexOf := func(chunks ...chunk) []byte { return encode(16, section{Name: "a", Chunks: chunks}) }
+	for _, valid := range [][]byte{indexOf(raw(5, 15), raw(5, 0), raw(0, 5)), indexOf(compressed(MaxChunk, storedZstd))} {
+		_, err := openImageBytes(assembleImage(data, valid))
+		require.NoError(t, err)
+	}
+	for name, invalid := range map[string][]byte{
+		"trailing byte":         append(indexOf(raw(0, 20)), 0),
+		"short digest":          encode(15, section{Chunks: []chunk{raw(0, 20)}}),
+		"repeated section":      encode(16, section{Chunks: []chunk{raw(0, 20)}}, section{}),
+		"gap before the index":  indexOf(raw(0, 19)),
+		"gap between chunks":    indexOf(raw(0, 10), raw(11, 10)),
+		"overlap with header":   indexOf(raw(-1, 21)),
+		"overlap with index":    indexOf(raw(0, 21)),
+		"lengths that overflow": indexOf(chunk{Offset: headerSize, Stored: math.MaxInt64, How: storedZstd}),
+		"raw size differs":      indexOf(compressed(21, storedRaw)),
+		"raw size too large":    indexOf(compressed(MaxChunk+1, storedZstd)),
+		"raw size negative":     indexOf(compressed(-1, storedZstd)),
+		"unknown compression":   indexOf(compressed(20, storedZstd+1)),
+	} {
+		_, err := openImageBytes(assembleImage(data, invalid))
+		require.ErrorAs(t, err, new(*CorruptError), name)
+	}
+
+	data = newZstdEncoder().(*zstd.Encoder).EncodeAll(make([]byte, 1000), nil)
+	for _, size := range []int64{999, 1000, MaxChunk} {
+		c := chunk{Offset: headerSize, Stored: int64(len(data)), Raw: size, CRC: crc32.Checksum(data, protocol.Castagnoli), How: storedZstd}
+		r, err := openImageBytes(assembleImage(data, indexOf(c)))
+		require.NoError(t, err)
+		require.Equal(t, size != 1000, dfs.Is(r.Verify(), dfs.Corrupt), "a chunk of 1000 bytes that claims %d", size)
+	}
+}
+
+func TestFooterMustEndTheIndex(t *testing.T) {
+	const fileSize = 100
+	for _, c := range []struct {
+		offset, length int64
+		valid          bool
+	}{{16, 52, true}, {68, 0, true}, {15, 53, false}, {69, -1, false}, {16, 51, false}, {16, 53, false}} {
+		footer := encodeImageFooter(c.offset, nil)
+		binary.LittleEndian.PutUint64(footer[8:], uint64(c.length))
+		binary.LittleEndian.PutUint32(footer[20:], crc32.Checksum(footer[:20], protocol.Castagnoli))
+		_, _, _, err := decodeImageFooter(footer, fileSize)
+		require.Equal(t, c.valid, err == nil, "%+v", c)
+	}
+}
+
+// Purging deletes what ListImages returns, so it must return nothing but images.
+func TestOnlyImagesAreListed(t *testing.T) {
+	fs := newMemFS(t)
+	require.NoError(t, fs.MkdirAll(dir+"/"+ImageFileName(9)))
+	for _, name := range []string{
+		ImageFileName(0), ImageFileName(math.MaxUint64), ImageFileName(1) + CorruptSuffix, "0000000000000000002",
+		"fsimage_3", "fsimage_00000000000000000004", "fsimage_+000000000000000005",
+	} {
+		require.NoError(t, fs.Publish(dir+"/"+name, func(io.Writer) error { return nil }))
+	}
+	images, err := ListImages(fs, dir)
+	require.NoError(t, err)
+	require.Equal(t, []Image{{Name: ImageFileName(math.MaxUint64), TxID: math.MaxUint64}, {Name: ImageFileName(0)}}, images)
+}
+
+// syncRecorder is a file that counts its syncs, of which the first returns firstError.
+type syncRecorder struct {
+	bytes.Buffer
+	syncs      int
+	firstError error
+}
+
+func (f *syncRecorder) Sync() error {
+	if f.syncs++; f.syncs == 1 {
+		return f.firstError
+	}
+	return nil
+}
+
+// A large image is synced while it is written. A failed sync may have dropped data, so it fails
+// the image even if later syncs would succeed.
+func TestLargeImageIsSyncedInParts(t *testing.T) {
+	half := make([]byte, syncEvery/2)
+	sections := sectionData{"a": {half, half, half, half, half}}.toSections([]string{"a"})
+	for _, opt := range []WriteOptions{{Raw: true}, {Raw: true, Parallel: 3}} {
+		var healthy syncRecorder
+		_, err := encodeImage(&healthy, newTestImageInfo(1), sections, opt)
+		require.NoError(t, err)
+		require.Equal(t, 2, healthy.syncs)
+
+		failing := syncRecorder{firstError: syscall.EIO}
+		_, err = encodeImage(&failing, newTestImageInfo(1), sections, opt)
+		require.ErrorIs(t, err, syscall.EIO)
+		require.Equal(t, 1, failing.syncs)
 	}
 }
 
@@ -396,10 +495,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte("xx"), []byte{0x97, 1})
 	// Compute valid checksums, so that fuzzed input gets past them to the decoder.
 	f.Fuzz(func(t *testing.T, chunks, idx []byte) {
-		b := append(encodeImageHeader(), chunks...)
-		at := int64(len(b))
-		b = append(append(b, idx...), encodeImageFooter(at, idx)...)
-		r, err := newReader(bytes.NewReader(b), int64(len(b)), "x")
+		r, err := openImageBytes(assembleImage(chunks, idx))
 		if err != nil {
 			require.True(t, dfs.Is(err, dfs.Corrupt), "%v", err)
 			return

@@ -38,7 +38,7 @@ func ImageFileName(txid dfs.TxID) string {
 // ParseImageFileName returns the transaction ID in an fsimage file name, or false for other names.
 func ParseImageFileName(name string) (txid dfs.TxID, ok bool) {
 	s, found := strings.CutPrefix(name, namePrefix)
-	if !found || len(s) < txDigits || (len(s) > txDigits && s[0] == '0') || strings.Trim(s, "0123456789") != "" {
+	if !found || len(s) < txDigits || (len(s) > txDigits && s[0] == '0') {
 		return 0, false
 	}
 	n, err := strconv.ParseUint(s, 10, 64)

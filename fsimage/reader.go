@@ -196,12 +196,7 @@ func (r *Reader) Verify() error {
 }
 
 // Close closes the file.
-func (r *Reader) Close() error {
-	if r.closer == nil {
-		return nil
-	}
-	return r.closer.Close()
-}
+func (r *Reader) Close() error { return r.closer.Close() }
 
 // chunkBuffers holds the buffers that one goroutine uses to load chunks.
 type chunkBuffers struct {
