@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"math"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -169,6 +172,14 @@ func TestOneEncodedBatchAppendsToSeveralLogs(t *testing.T) {
 	wa.EncodeBatches(&batch)
 	require.NoError(t, batch.Add([]byte("y")), "adding after sealing opens the batch again")
 	require.NoError(t, wa.Append(&batch))
+	_, offsets, err := readWholeSegment(b, requireSingleSegment(t, b))
+	require.NoError(t, err)
+	r, err := OpenReader(a, dir, requireSingleSegment(t, a), nil)
+	require.NoError(t, err)
+	recs, err := r.ReadBatchAt(offsets[len(offsets)-1])
+	require.NoError(t, err)
+	require.Equal(t, map[dfs.TxID][]byte{10: []byte("x"), 11: []byte("y")}, maps.Collect(recs.All()))
+	require.Equal(t, recs.AppendContents(nil), batch.AppendContents(nil), "padding is not part of the contents")
 }
 
 // An unknown format version is not reported as corruption.
@@ -181,7 +192,7 @@ func TestFutureVersionIsNotCorruption(t *testing.T) {
 	_, err := OpenReader(fs, dir, seg, &cluster)
 	var version *VersionError
 	require.ErrorAs(t, err, &version)
-	require.ErrorContains(t, err, "unsupported version 9")
+	require.ErrorContains(t, err, seg.Name+": unsupported version 9")
 	require.False(t, dfs.Is(err, dfs.Corrupt))
 }
 
@@ -511,7 +522,8 @@ func TestSegmentFileNameFormat(t *testing.T) {
 		"", "edits_", "edits_1-2", "edits_0000000000000000002-0000000000000000001", "edits_inprogress_",
 		"edits_inprogress_0000000000000000000", "edits_000000000000000000x-0000000000000000002",
 		"edits_0000000000000000001-0000000000000000002.corrupt", "edits_99999999999999999999-99999999999999999999",
-		"edits_00000000000000000001-00000000000000000002",
+		"edits_00000000000000000001-00000000000000000002", "0000000000000000001-0000000000000000002",
+		"edits_0000000000000000001", "edits_0000000000000000001-99999999999999999999", "edits_inprogress_+000000000000000001",
 	} {
 		_, ok := ParseSegmentName(name)
 		require.False(t, ok, name)
@@ -775,4 +787,161 @@ func TestCreateDoesNotOverwriteRecords(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, w.Close())
 	}
+}
+
+func TestSegmentsAreListedInLogOrder(t *testing.T) {
+	fs := vfs.NewMem()
+	require.NoError(t, fs.MkdirAll(dir+"/"+InProgressSegmentName(2)))
+	want := []string{
+		InProgressSegmentName(1), FinalizedSegmentName(3, 3), FinalizedSegmentName(3, 4), InProgressSegmentName(3),
+		FinalizedSegmentName(9e18, 9e18), FinalizedSegmentName(1e19, 1e19),
+	}
+	for _, name := range want {
+		require.NoError(t, fs.Publish(dir+"/"+name, func(io.Writer) error { return nil }))
+	}
+	segments, err := ListSegments(fs, dir)
+	require.NoError(t, err)
+	var got []string
+	for _, seg := range segments {
+		got = append(got, seg.Name)
+	}
+	require.Equal(t, want, got)
+}
+
+// When an operation returns, a power failure that loses every unsynced change cannot undo it. When
+// any of its steps fails, it returns an error.
+func TestSegmentOperationsAreDurableOrFail(t *testing.T) {
+	inProgress := Segment{Name: InProgressSegmentName(1), First: 1, InProgress: true}
+	for name, c := range map[string]struct {
+		run  func(fs vfs.FS, w *Writer) error
+		want Segment
+	}{
+		"Create": {func(fs vfs.FS, _ *Writer) error {
+			_, err := Create(fs, dir, WriterOptions{First: 1, Cluster: cluster, Replace: true})
+			return err
+		}, inProgress},
+		"Finalize": {
+			func(_ vfs.FS, w *Writer) error { return w.Finalize() },
+			Segment{Name: FinalizedSegmentName(1, 4), First: 1, Last: 4},
+		},
+		"FinalizeAt": {
+			func(fs vfs.FS, w *Writer) error { return FinalizeAt(fs, dir, inProgress, w.Size(), 4) },
+			Segment{Name: FinalizedSegmentName(1, 4), First: 1, Last: 4},
+		},
+		"CopySegmentPrefix": {
+			func(fs vfs.FS, _ *Writer) error { return CopySegmentPrefix(fs, dir, inProgress, 2) },
+			Segment{Name: FinalizedSegmentName(1, 2), First: 1, Last: 2},
+		},
+	} {
+		for step := 0; ; step++ {
+			disk := vfs.NewMem()
+			fs := faultfs.New(disk)
+			w := newTestSegmentWriter(t, fs, 1024)
+			require.NoError(t, appendBatches(w, 2))
+			fs.ResetTrace()
+			fs.SetHook(faultfs.FailAt(fs.OpCount()+step, false))
+			err := c.run(fs, w)
+			if trace := fs.Trace(); step < len(trace) {
+				if trace[step].Kind != faultfs.Close {
+					require.ErrorIs(t, err, syscall.EIO, "%s: %v", name, trace[step])
+				}
+				continue
+			}
+			require.NoError(t, err, name)
+			last, _, err := readWholeSegment(disk.CrashClone(vfs.Choice{}), c.want)
+			require.NoError(t, err, name)
+			require.Equal(t, c.want.Last, last, name)
+			break
+		}
+	}
+}
+
+func TestSegmentWithoutRecordsIsNotFinalized(t *testing.T) {
+	fs := vfs.NewMem()
+	w := newTestSegmentWriter(t, fs, 1024)
+	require.NoError(t, w.Finalize())
+	require.ErrorIs(t, appendBatches(w, 1), ErrClosed)
+	require.NoError(t, w.Close())
+	seg := requireSingleSegment(t, fs)
+	require.True(t, seg.HasOnlyHeader())
+	require.Error(t, FinalizeAt(fs, dir, seg, headerSize, 0))
+	require.Error(t, FinalizeAt(fs, dir, seg, headerSize-1, 1))
+	require.Error(t, FinalizeAt(fs, dir, Segment{Name: seg.Name, First: 1, Last: 1}, headerSize, 1))
+	require.Equal(t, seg, requireSingleSegment(t, fs))
+}
+
+func TestLongestClusterIDsRoundTrip(t *testing.T) {
+	for _, c := range []struct {
+		clusterID, poolID int
+		fits              bool
+	}{{255, 198, true}, {198, 255, true}, {255, 199, false}, {256, 0, false}, {0, 256, false}} {
+		fs := vfs.NewMem()
+		want := dfs.ClusterInfo{
+			ClusterID: strings.Repeat("c", c.clusterID), PoolID: strings.Repeat("p", c.poolID), NamespaceID: 1, CTime: 2,
+		}
+		_, err := Create(fs, "/", WriterOptions{First: 5, Cluster: want})
+		if !c.fits {
+			require.Equal(t, dfs.IllegalArgument, dfs.ErrorKind(err), "%+v", c)
+			continue
+		}
+		require.NoError(t, err)
+		r, err := OpenReader(fs, "/", Segment{Name: InProgressSegmentName(5)}, &want)
+		require.NoError(t, err)
+		require.Equal(t, Header{Version: versionStandalone, First: 5, Cluster: want, Fill: DefaultPreallocSize}, r.Header())
+	}
+}
+
+// A batch with valid checksums is still refused if its header contradicts its position or the name
+// of its segment. The Reader then keeps returning that error.
+func TestImpossibleBatchIsCorrupt(t *testing.T) {
+	for name, change := range map[string]func(*batchHeader, *Segment){
+		"none":                  nil,
+		"unknown flag":          func(h *batchHeader, _ *Segment) { h.flags |= knownFlags + 1 },
+		"marker past the batch": func(h *batchHeader, _ *Segment) { h.syncMarker = headerSize + 1 },
+		"marker in the header":  func(h *batchHeader, _ *Segment) { h.syncMarker = headerSize - 1 },
+		"past the name's range": func(_ *batchHeader, seg *Segment) { seg.Last-- },
+	} {
+		fs := vfs.NewMem()
+		w := newTestSegmentWriter(t, fs, -1)
+		require.NoError(t, appendBatches(w, 1))
+		require.NoError(t, w.Finalize())
+		seg := requireSingleSegment(t, fs)
+		encoded := readSegmentFile(t, fs, seg)[headerSize:]
+		var h batchHeader
+		require.True(t, h.decode(encoded, w.seed, headerSize))
+		if change != nil {
+			change(&h, &seg)
+		}
+		h.encode(encoded, w.seed)
+		overwriteSegmentBytes(t, fs, seg, headerSize, encoded)
+
+		r, err := OpenReader(fs, dir, seg, &cluster)
+		require.NoError(t, err)
+		_, err = r.Next()
+		require.Equal(t, change != nil, dfs.Is(err, dfs.Corrupt), "%s: %v", name, err)
+		if err != nil {
+			_, again := r.Next()
+			require.Same(t, err, again, name)
+		}
+		for _, offset := range []int64{-1, 0, seg.Size - batchHeaderSize + 1, math.MaxInt32} {
+			_, err = r.ReadBatchAt(offset)
+			require.ErrorContains(t, err, "there is no batch at offset")
+		}
+	}
+}
+
+// A record may contain the bytes of a batch header. In a torn tail, they must not pass for proof
+// that the tail was synced.
+func TestForgedSyncMarkerInTornTailIsIgnored(t *testing.T) {
+	fs := vfs.NewMem()
+	w := newTestSegmentWriter(t, fs, 1024)
+	require.NoError(t, appendBatches(w, 1))
+	at := w.Size() + 64
+	forged := make([]byte, batchHeaderSize)
+	(&batchHeader{first: 9, offset: at, syncMarker: at + 8}).encode(forged, w.seed)
+	seg := requireSingleSegment(t, fs)
+	overwriteSegmentBytes(t, fs, seg, at, forged)
+	last, _, err := readWholeSegment(fs, seg)
+	require.ErrorIs(t, err, ErrTorn)
+	require.EqualValues(t, 2, last)
 }

@@ -146,7 +146,7 @@ func (r *Reader) readNextBatch() (*Records, error) {
 	if err := r.recs.parseBatchPayload(&h, body[:h.payload]); err != nil {
 		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("%v", err))
 	}
-	if !r.seg.InProgress && r.seg.Last != 0 && r.recs.Last() > r.seg.Last {
+	if r.seg.Last != 0 && r.recs.Last() > r.seg.Last {
 		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("segment continues to transaction %d", r.recs.Last()))
 	}
 	r.offset += size

@@ -50,10 +50,10 @@ func ParseSegmentName(name string) (seg Segment, ok bool) {
 	if !found {
 		return Segment{}, false
 	}
-	a, b, found := strings.Cut(rest, "-")
+	a, b, _ := strings.Cut(rest, "-")
 	first, ok1 := parseTxID(a)
 	last, ok2 := parseTxID(b)
-	if !found || !ok1 || !ok2 || last < first {
+	if !ok1 || !ok2 || last < first {
 		return Segment{}, false
 	}
 	return Segment{Name: name, First: first, Last: last}, true
@@ -62,11 +62,6 @@ func ParseSegmentName(name string) (seg Segment, ok bool) {
 func parseTxID(s string) (dfs.TxID, bool) {
 	if len(s) < txDigits || (len(s) > txDigits && s[0] == '0') {
 		return 0, false
-	}
-	for _, c := range []byte(s) {
-		if c < '0' || c > '9' {
-			return 0, false
-		}
 	}
 	n, err := strconv.ParseUint(s, 10, 64)
 	return dfs.TxID(n), err == nil && n > 0
