@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
@@ -154,8 +153,6 @@ func (s blockSource) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 
 // NextBlockInUse returns the smallest ID of an existing block that is at least id.
 func (s blockSource) NextBlockInUse(id dfs.BlockID) dfs.BlockID { return s.n.ns.NextBlockInUse(id) }
-
-var _ blockmanager.Retainer = blockSource{}
 
 // RetainsUnknownBlock reports whether a block predates an import that is not finalized. Hadoop can
 // hold on to blocks that no path leads to, and after a rollback it would wait for them in safe mode.

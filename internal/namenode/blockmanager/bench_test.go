@@ -14,7 +14,10 @@ import (
 )
 
 // uniformSource is a Source with n complete blocks of replication 3.
-type uniformSource struct{ n int }
+type uniformSource struct {
+	retainsNothing
+	n int
+}
 
 func (u uniformSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	return protocol.BlockMeta{GenStamp: dfs.FirstGenStamp, Length: testBlock, Replication: 3, Policy: dfs.PolicyHot, State: protocol.BlockCompleted},
@@ -39,7 +42,7 @@ const benchNodes = 10
 // DataNodes. Block i has replicas on DataNodes i, i+3 and i+6.
 func newManagerAndBlockReports(tb testing.TB, n int) (*Manager, [][]protocol.Replica, time.Time) {
 	now := time.Unix(1e9, 0)
-	m, err := New(testConfig, uniformSource{n})
+	m, err := New(testConfig, uniformSource{n: n})
 	require.NoError(tb, err)
 	reports := make([][]protocol.Replica, benchNodes)
 	for i := range n {

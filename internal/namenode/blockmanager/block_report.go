@@ -398,8 +398,7 @@ func (m *Manager) processReplicaOfUnknownBlock(s *storage, b dfs.Block, state df
 	if m.groups.RecordParityLocation(&s.Volume, b.ID) {
 		return
 	}
-	retainer, ok := m.src.Source.(Retainer)
-	if m.startup || ok && retainer.MayBelongToLostFile(b.ID) {
+	if m.startup || m.src.MayBelongToLostFile(b.ID) {
 		s.node.reportedUnknownBlocks = true
 		return
 	}

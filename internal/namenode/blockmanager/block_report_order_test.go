@@ -189,8 +189,6 @@ type retainingSource struct{ Source }
 
 func (retainingSource) RetainsUnknownBlock(dfs.BlockID) bool { return true }
 
-func (retainingSource) MayBelongToLostFile(dfs.BlockID) bool { return false }
-
 func TestRetainedUnknownBlockIsDeletedOnlyOnceReleased(t *testing.T) {
 	w := newCluster(t, 1)
 	n := w.nodes[0]

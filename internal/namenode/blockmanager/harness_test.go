@@ -16,6 +16,7 @@ import (
 // testCluster is a fake namespace and fake DataNodes. It holds the ground truth against which the
 // Manager's state and commands are checked.
 type testCluster struct {
+	retainsNothing
 	t        require.TestingT
 	m        *Manager
 	now      time.Time
@@ -77,6 +78,14 @@ func (tc *testCluster) NextAllocatedBlockID(id dfs.BlockID) dfs.BlockID {
 func (tc *testCluster) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
 	return tc.NextAllocatedBlockID(id)
 }
+
+// retainsNothing is the part of a Source that has no reason to keep unwanted replicas.
+type retainsNothing struct{}
+
+func (retainsNothing) RetainsUnknownBlock(dfs.BlockID) bool { return false }
+func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
+func (retainsNothing) HasUnprovenLength(dfs.BlockID) bool   { return false }
+func (retainsNothing) IsLongerReplica(dfs.Block) bool       { return false }
 
 const testBlock = 1 << 20
 

@@ -26,7 +26,7 @@ func (m *Manager) queueInvalidation(s *storage, id dfs.BlockID, genStamp dfs.Gen
 		}
 		return
 	}
-	if retainer, ok := m.src.Source.(Retainer); ok && !known && retainer.RetainsUnknownBlock(id) {
+	if !known && m.src.RetainsUnknownBlock(id) {
 		s.node.reportedUnknownBlocks = true
 		return
 	}

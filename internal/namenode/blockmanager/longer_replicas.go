@@ -15,14 +15,6 @@ import (
 // have acknowledged bytes that the file lacks. Such a longer replica stays out of the block table,
 // like a foreign one, so that it is neither read, deleted nor overwritten.
 
-// UnprovenSource is optionally implemented by a Source that knows of unproven lengths.
-type UnprovenSource interface {
-	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
-	IsLongerReplica(replica dfs.Block) bool
-	// HasUnprovenLength reports whether the block may have longer replicas.
-	HasUnprovenLength(id dfs.BlockID) bool
-}
-
 // keepIfLonger records a reported replica if it is a longer replica. It reports whether the replica
 // must be kept.
 //
@@ -30,11 +22,10 @@ type UnprovenSource interface {
 // incremental report was queued when the replica was created, and may have waited for the end of a
 // partition.
 func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind) bool {
-	src, ok := m.src.Source.(UnprovenSource)
-	if !ok || !src.IsLongerReplica(dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: math.MaxInt64}) {
+	if !m.src.IsLongerReplica(dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: math.MaxInt64}) {
 		return false
 	}
-	if src.IsLongerReplica(b) {
+	if m.src.IsLongerReplica(b) {
 		m.processDeletedReplica(s, dfs.Block{ID: b.ID})
 		m.longer.add(s, b, state)
 		return true
@@ -61,7 +52,7 @@ func (s *storage) requestReportOfLongerReplicas() {
 func (m *Manager) appendUnreportedLongerReplicas(
 	dst []planner.Replica, id dfs.BlockID,
 ) []planner.Replica {
-	if src, ok := m.src.Source.(UnprovenSource); !ok || !src.HasUnprovenLength(id) {
+	if !m.src.HasUnprovenLength(id) {
 		return dst
 	}
 	for _, n := range m.registry.live {
@@ -139,10 +130,9 @@ func (m *Manager) ListUnreportedMembers(members []blockrecovery.Member, isRetire
 // releaseLongerReplicas stops keeping the longer replicas whose block's length has been accepted,
 // or whose file has been deleted. The next block report shows them as stale, and they are deleted.
 func (m *Manager) releaseLongerReplicas() {
-	src, _ := m.src.Source.(UnprovenSource) // without one, there are no longer replicas
 	for s, replicas := range m.longer.byStorage {
 		for id, r := range replicas {
-			if !src.IsLongerReplica(r.Block) {
+			if !m.src.IsLongerReplica(r.Block) {
 				m.longer.remove(s, id)
 				s.node.needsFullReport = true
 			}

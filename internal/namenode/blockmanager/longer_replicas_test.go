@@ -75,3 +75,23 @@ func TestOnlyTheRequestedReportProvesThatAReplicaIsNotLonger(t *testing.T) {
 	_, isStale = w.m.replicas.findCorruptReplica(b.ID, s)
 	require.True(t, isStale)
 }
+
+// A follower that installs an fsimage forgets the DataNodes, so it must forget their replicas too.
+func TestResetForgetsLongerReplicas(t *testing.T) {
+	w := newCluster(t, 1)
+	n := w.nodes[0]
+	volume := n.reg.Storages[0].UUID
+	w.genStamp++
+	b := w.createBlock(1)
+	w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
+	longer := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1, Length: b.Length + 1}
+	n.disks[volume][b.ID] = protocol.Replica{Block: longer, State: dfs.ReplicaRWR}
+	w.sendFullReport(n, volume)
+	require.Len(t, w.m.LocateLongerReplicas(b.ID), 1)
+
+	w.m.SetRepairsPaused(true)
+	w.m.SetStandby(w.now, true)
+	w.m.Reset()
+	require.Empty(t, w.m.LocateLongerReplicas(b.ID))
+	require.True(t, w.m.paused && w.m.standby.enabled && w.m.startup)
+}

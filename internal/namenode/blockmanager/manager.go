@@ -23,7 +23,18 @@ type Manager struct {
 
 	// mu guards all fields below, including m.groups, whose methods run with mu held and call back
 	// into the Manager through groupAdapter.
-	mu       sync.RWMutex
+	mu sync.RWMutex
+	softState
+	paused    bool // whether manual safe mode suspends repairs and invalidations
+	bandwidth balancerBandwidth
+	rng       *rand.Rand
+	// randState is nextRandom's generator state. Unlike rng, it is safe to use under the read lock.
+	randState atomic.Uint64
+}
+
+// softState is everything that the Manager derives from the namespace and from the DataNodes'
+// reports. Reset replaces it as a whole.
+type softState struct {
 	registry nodeRegistry
 	cluster  planner.Cluster // the live DataNodes, as the planner sees them
 	scratch  stripeBuffer    // used only by evaluateBlockRedundancy
@@ -40,12 +51,8 @@ type Manager struct {
 	groups    *raidgroup.Groups
 	grouped   groupState
 	mover     replicaMover
-	bandwidth balancerBandwidth
 	standby   standbyState
 	staleScan staleScanner
-	rng       *rand.Rand
-	// randState is nextRandom's generator state. Unlike rng, it is safe to use under the read lock.
-	randState atomic.Uint64
 }
 
 // blockCounters holds the Manager's running counts of blocks, replicas and repairs.
@@ -66,7 +73,6 @@ type blockCounters struct {
 // pendingWork holds the outstanding repairs and invalidations.
 type pendingWork struct {
 	startup bool // whether startup safe mode suspends repairs and invalidations
-	paused  bool // whether manual safe mode suspends repairs and invalidations
 	queues  lowRedundancyQueues
 	repairs map[dfs.BlockID]*operation // repairs in progress, by block
 	// failedRepairs holds the blocks whose latest repair has recently failed.
@@ -206,42 +212,32 @@ func (m *Manager) LivenessSettings() Liveness {
 	return m.cfg.Liveness
 }
 
-// Reset discards all state, so that every DataNode must register again. A follower calls it after
+// Reset discards the soft state, so that every DataNode must register again. A follower calls it after
 // installing an fsimage from another NameNode, because its records refer to the old namespace.
 func (m *Manager) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := &m.cfg
-	paused := m.paused
-	m.registry = nodeRegistry{}
-	m.replicas = blocksMap{}
-	m.foreign = foreignReplicas{}
-	m.blockCounters = blockCounters{}
-	m.pendingWork = pendingWork{}
-	m.timers = timers{}
-	m.grouped = groupState{}
-	m.mover = replicaMover{}
-	m.staleScan = staleScanner{}
-	m.registry.nodes = map[string]*node{}
-	m.registry.byAddr = map[string]*node{}
-	m.registry.racks = map[string]*rack{}
-	m.registry.byHost = map[netip.Addr][]*node{}
-	m.registry.byName = map[string][]*node{}
-	m.grouped.inPlace = map[dfs.BlockID]*storage{}
-	m.pending = operationTable{byID: map[uint64]*operation{}, byKey: map[operationKey]*operation{}}
-	m.cluster = planner.Cluster{Settings: c.plannerSettings(), Racks: map[string]int{}}
-	m.groups = raidgroup.New(c.Parity, &m.cluster, c.Seed, m.src, groupAdapter{m})
-	m.standby, m.paused = standbyState{m: m, enabled: m.standby.enabled}, paused
-	m.open = map[dfs.BlockID]*openBlock{}
-	m.reserved = map[dfs.BlockID]*Reservation{}
-	m.reservedByUser = map[string]int{}
-	m.replicas.corrupt = map[dfs.BlockID][]corruptReplica{}
-	m.repairs = map[dfs.BlockID]*operation{}
-	m.failedRepairs, m.failingRepairs = map[dfs.BlockID]failedRepairs{}, FailingRepairs{}
-	m.mover.m = m
-	m.mover.blocks = map[dfs.BlockID]*pendingMove{}
-	m.mover.tickets = map[uint64]TicketProgress{}
-	m.startup = true
+	m.softState = softState{
+		registry: nodeRegistry{
+			nodes: map[string]*node{}, byAddr: map[string]*node{}, racks: map[string]*rack{},
+			byHost: map[netip.Addr][]*node{}, byName: map[string][]*node{},
+		},
+		cluster:        planner.Cluster{Settings: m.cfg.plannerSettings(), Racks: map[string]int{}},
+		replicas:       blocksMap{corrupt: map[dfs.BlockID][]corruptReplica{}},
+		open:           map[dfs.BlockID]*openBlock{},
+		reserved:       map[dfs.BlockID]*Reservation{},
+		reservedByUser: map[string]int{},
+		pendingWork: pendingWork{
+			startup:       true,
+			repairs:       map[dfs.BlockID]*operation{},
+			failedRepairs: map[dfs.BlockID]failedRepairs{},
+			pending:       operationTable{byID: map[uint64]*operation{}, byKey: map[operationKey]*operation{}},
+		},
+		grouped: groupState{inPlace: map[dfs.BlockID]*storage{}},
+		mover:   replicaMover{m: m, blocks: map[dfs.BlockID]*pendingMove{}, tickets: map[uint64]TicketProgress{}},
+		standby: standbyState{m: m, enabled: m.standby.enabled},
+	}
+	m.groups = raidgroup.New(m.cfg.Parity, &m.cluster, m.cfg.Seed, m.src, groupAdapter{m})
 }
 
 // advanceClock sets the Manager's current time to now, unless that would move it backwards.

@@ -29,21 +29,22 @@ type Source interface {
 	NextBlockInUse(id dfs.BlockID) dfs.BlockID
 	// IsGenStampAllocated reports whether this namespace has issued a generation stamp.
 	IsGenStampAllocated(stamp dfs.GenStamp) bool
+	// RetainsUnknownBlock reports whether the replicas of a block that belongs to no file must be
+	// kept. When that ends, the Source's owner must call Manager.RecheckUnknownBlocks.
+	RetainsUnknownBlock(id dfs.BlockID) bool
+	// MayBelongToLostFile reports whether the replicas of an unknown block must be kept like
+	// foreign ones, although its ID was issued.
+	MayBelongToLostFile(id dfs.BlockID) bool
+	// HasUnprovenLength reports whether the block may have longer replicas.
+	HasUnprovenLength(id dfs.BlockID) bool
+	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
+	IsLongerReplica(replica dfs.Block) bool
 }
 
 // Prefetcher is optionally implemented by a Source that can load the records of up to
 // PrefetchBatchSize blocks into the CPU cache.
 type Prefetcher interface {
 	PrefetchBlocks(replicas []protocol.Replica) uint64
-}
-
-// Retainer is optionally implemented by a Source that keeps the replicas of some blocks that it does
-// not know. When it stops doing so, it must call Manager.RecheckUnknownBlocks.
-type Retainer interface {
-	RetainsUnknownBlock(id dfs.BlockID) bool
-	// MayBelongToLostFile reports whether the replicas of an unknown block must be kept like
-	// foreign ones, although its ID was issued.
-	MayBelongToLostFile(id dfs.BlockID) bool
 }
 
 // PrefetchBatchSize is the number of block records per prefetch, chosen to fit the L1 cache.

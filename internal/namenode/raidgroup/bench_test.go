@@ -16,7 +16,10 @@ import (
 
 // groupedNamespace is a fake namespace of n blocks in parity groups of four. Block i is in group
 // i/4, and the parity IDs follow all data block IDs.
-type groupedNamespace struct{ n int }
+type groupedNamespace struct {
+	retainsNothing
+	n int
+}
 
 const (
 	benchDataBlocks = 4
@@ -78,7 +81,7 @@ func (n groupedNamespace) NextBlockInUse(id dfs.BlockID) dfs.BlockID {
 // in parity groups.
 func newBlockManagerWithParityGroups(tb testing.TB, n int) (*blockmanager.Manager, [][]protocol.Replica, time.Time) {
 	now := time.Unix(1e9, 0)
-	src := groupedNamespace{n}
+	src := groupedNamespace{n: n}
 	m, err := blockmanager.New(blockmanager.Config{Seed: 1, Liveness: blockmanager.Liveness{MaxPause: time.Hour}}, src)
 	require.NoError(tb, err)
 	reports := make([][]protocol.Replica, benchNodes)

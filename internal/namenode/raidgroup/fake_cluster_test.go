@@ -16,6 +16,7 @@ import (
 // fakeCluster simulates a namespace and DataNodes with maps. It is the ground truth against which
 // the block manager's state and commands are checked.
 type fakeCluster struct {
+	retainsNothing
 	t            require.TestingT
 	m            *blockmanager.Manager
 	now          time.Time
@@ -171,3 +172,11 @@ func (pc *parityCluster) killAndExpireNode(n *fakeNode) {
 	}
 	pc.tickUntilIdle()
 }
+
+// retainsNothing is the part of a Source that has no reason to keep unwanted replicas.
+type retainsNothing struct{}
+
+func (retainsNothing) RetainsUnknownBlock(dfs.BlockID) bool { return false }
+func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
+func (retainsNothing) HasUnprovenLength(dfs.BlockID) bool   { return false }
+func (retainsNothing) IsLongerReplica(dfs.Block) bool       { return false }
