@@ -19,6 +19,9 @@ import (
 //
 // A running evaluation is never reset, because frequent events could then keep it from finishing.
 // It is followed by another one.
+//
+// Besides, a slow sweep evaluates all blocks again and again. If an event fails to start the scan
+// that it needs, a repair is then merely late.
 
 // blockSweep holds the state of the scans.
 type blockSweep struct {
@@ -33,7 +36,19 @@ type blockSweep struct {
 	// isResized is set if a small cluster has grown or shrunk since the last one was requested.
 	isResized bool
 	scanned   int64 // blocks that all scans have evaluated
+
+	slow slowSweep
 }
+
+// slowSweep is the state of the periodic evaluation of all blocks.
+type slowSweep struct {
+	cursor, end         uint64 // like blockSweep.cursor and evaluateEnd
+	nextBatch, nextPass time.Time
+}
+
+// sweepPause is the least time between two batches of the slow sweep. A million replicated blocks
+// then take about half an hour.
+const sweepPause = time.Second
 
 // nodeScan is the state of the evaluation of one DataNode's blocks.
 type nodeScan struct {
@@ -124,7 +139,7 @@ func (m *Manager) startRedundancyScan() {
 
 func (m *Manager) evaluateNextBlock() (effort int) {
 	w := &m.sweep
-	if id := m.advanceSweep(); id != 0 && w.cursor <= w.evaluateEnd {
+	if id := m.advanceCursor(&w.cursor); id != 0 && w.cursor <= w.evaluateEnd {
 		return m.evaluateInScan(id)
 	}
 	w.cursor, w.evaluateEnd = 0, 0
@@ -136,11 +151,11 @@ func (m *Manager) evaluateNextBlock() (effort int) {
 	return 1
 }
 
-// advanceSweep returns the next block that has a record or that the namespace knows, or 0 at the
-// end.
-func (m *Manager) advanceSweep() dfs.BlockID {
-	from := dfs.BlockID(m.sweep.cursor)
-	id, r := m.replicas.nextRecord(&m.sweep.cursor)
+// advanceCursor returns the next block that has a record or that the namespace knows, or 0 at the
+// end, and moves the cursor past it.
+func (m *Manager) advanceCursor(cursor *uint64) dfs.BlockID {
+	from := dfs.BlockID(*cursor)
+	id, r := m.replicas.nextRecord(cursor)
 	if r != nil && id.SequenceNumber() == from {
 		return id
 	}
@@ -148,8 +163,31 @@ func (m *Manager) advanceSweep() dfs.BlockID {
 	if next == 0 || r != nil && next >= id.SequenceNumber() {
 		return id
 	}
-	m.sweep.cursor = uint64(next) + 1
+	*cursor = uint64(next) + 1
 	return m.src.addStripedBitIfInternalBlock(next)
+}
+
+// continueSlowSweep does a batch of the slow sweep, if one is due. The first pass begins one
+// Repair.SweepInterval after the first call, because the end of startup has a scan of its own.
+func (m *Manager) continueSlowSweep(now time.Time) {
+	w, interval := &m.sweep.slow, m.cfg.Repair.SweepInterval
+	if w.nextPass.IsZero() {
+		w.nextPass = now.Add(interval)
+	}
+	if interval < 0 || now.Before(w.nextBatch) {
+		return
+	}
+	if w.end == 0 && !now.Before(w.nextPass) {
+		w.cursor, w.end, w.nextPass = 0, uint64(m.src.LastBlock())+1, now.Add(interval)
+	}
+	for budget := evaluateBudget; budget > 0 && w.end > 0; {
+		w.nextBatch = now.Add(sweepPause)
+		if id := m.advanceCursor(&w.cursor); id != 0 && w.cursor <= w.end {
+			budget -= m.evaluateInScan(id)
+		} else {
+			w.end = 0
+		}
+	}
 }
 
 // scanBlocksAffectedByNode evaluates the blocks of a DataNode that has sent its block reports or

@@ -89,7 +89,8 @@ func (retainsNothing) IsLongerReplica(dfs.Block) bool       { return false }
 
 const testBlock = 1 << 20
 
-var testConfig = Config{Seed: 1, Liveness: Liveness{MaxPause: time.Hour}}
+// testConfig has no slow sweep, which would hide a missed event.
+var testConfig = Config{Seed: 1, Liveness: Liveness{MaxPause: time.Hour}, Repair: RepairConfig{SweepInterval: -1}}
 
 func newEmptyCluster(t require.TestingT, cfg Config) *testCluster {
 	w := &testCluster{

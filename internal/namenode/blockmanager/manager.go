@@ -150,6 +150,7 @@ func (c Config) WithDefaults() Config {
 	r.PendingTimeout = cmp.Or(r.PendingTimeout, 5*time.Minute)
 	r.InvalidateLimit = cmp.Or(r.InvalidateLimit, 1000)
 	r.DecommissionInterval = cmp.Or(r.DecommissionInterval, 30*time.Second)
+	r.SweepInterval = cmp.Or(r.SweepInterval, 10*time.Minute)
 	c.Parity.Idle = cmp.Or(c.Parity.Idle, 30*time.Second)
 	c.Parity.Streams = cmp.Or(c.Parity.Streams, 2)
 	c.Parity.Retry = cmp.Or(c.Parity.Retry, 30*time.Second)

@@ -44,6 +44,7 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 	if m.areRepairsAndDeletionsSuspended() {
 		return more
 	}
+	m.continueSlowSweep(now)
 	if !m.round.active && !now.Before(m.nextRound) && m.cfg.Repair.MaxStreams >= 0 {
 		m.nextRound = now.Add(m.cfg.Repair.Interval)
 		m.cluster.MaxLoad = m.busyThreshold()

@@ -168,6 +168,9 @@ type RepairConfig struct {
 	// DeletionDelay is the time after the NameNode's start during which no replica is deleted:
 	// dfs.namenode.startup.delay.block.deletion.sec.
 	DeletionDelay time.Duration
+	// SweepInterval is the least time between the starts of two passes of the slow sweep over all
+	// blocks. A negative value disables the sweep.
+	SweepInterval time.Duration
 
 	hasNoStreamLimit, hasNoWorkLimit bool // set by WithDefaults
 }

@@ -249,6 +249,7 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 		cfg.Blocks = blockmanager.Config{Seed: c.cfg.Seed}
 		cfg.Attrs.BlockTokens = token.BlockConfig{Enable: c.cfg.BlockTokens}
 	}
+	cfg.Blocks.Repair.SweepInterval = -1 // the slow sweep would hide a missed event
 	if len(c.NameNodes) > 1 {
 		group := c.raftOptions(p, proc.host)
 		if c.cfg.SlowClock && p == c.NameNodes[0] && proc.isFirst {
