@@ -160,7 +160,7 @@ func TestMigrationGuideAcrossHosts(t *testing.T) {
 	client.run("fs -setrep -w 2 /table; fs -cat /copy/_delta_log/0.json")
 	client.requireRemoteAccess("master:9870", "/after")
 	client.run(g.findCode("-rollingUpgrade finalize"))
-	master.runUntil("", "test -d /data/name/hadoop.1 -a -f /data/name/current/VERSION")
+	master.run("mkdir restored; cp -a /data/name/current restored; namenode checkpoint -D dfs.namenode.name.dir=$PWD/restored")
 }
 
 func TestMigrationGuideWithHighAvailabilityAcrossHosts(t *testing.T) {

@@ -117,6 +117,12 @@ func (s hadoopFsShell) waitForAllReplicas(dir string) {
 	})
 }
 
+// restoreHadoopsFiles runs the guide's command for a rollback on a name directory.
+func restoreHadoopsFiles(t *testing.T, dir string) {
+	script := readGuide(t, "migration.md").findCode("mv hadoop.1 current")
+	runToSuccess(t, exec.Command("sh", "-c", regexp.MustCompile(`(/srv)?/data/name`).ReplaceAllLiteralString(script, dir)))
+}
+
 func TestMigrateUnderLoadAndRollBack(t *testing.T) {
 	skipWithoutHadoop(t)
 	m := newMigratingCluster(t)
@@ -200,7 +206,12 @@ func TestMigrateUnderLoadAndRollBack(t *testing.T) {
 	for _, server := range []*exec.Cmd{nameNode, dataNodes[0], dataNodes[1]} {
 		signalAndWait(t, server, syscall.SIGTERM)
 	}
-	require.NoError(t, os.Rename(m.dir+"/name/redoubt", m.dir+"/rolled-back"))
+	for _, args := range [][]string{nil, {"-format", "-nonInteractive"}} {
+		out, err := m.newHadoopServer("namenode.NameNode", args...).CombinedOutput()
+		require.Error(t, err, "Hadoop must refuse Redoubt's directory: %s", out)
+	}
+	runToSuccess(t, m.newCommand(t, "namenode", "checkpoint"))
+	restoreHadoopsFiles(t, m.dir+"/name")
 	nameNode, dataNodes = m.startHadoop(t)
 	hdfs.waitForAllReplicas("/data") // still in safe mode, so Hadoop has repaired nothing
 	hdfs.mustRun("dfsadmin", "-safemode", "forceExit")
@@ -352,7 +363,7 @@ func TestMigrateHAPairUnderLoadAndRollBack(t *testing.T) {
 	}
 	c.stopHadoop(t, "dn.")
 	for _, name := range []string{"nn1", "nn2"} {
-		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, name, "redoubt")))
+		restoreHadoopsFiles(t, filepath.Join(c.dir, name))
 	}
 	for _, role := range []string{"jn2", "jn3", "dn1", "nn1"} {
 		sh.mustRun("./hadoop-ha", "start", c.dir, role)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -30,8 +29,8 @@ const (
 
 const importHelp = `Converts the name directory DIR of a stopped Hadoop NameNode, and saves the
 result in the directories of dfs.namenode.name.dir. Those must be empty, or be
-Hadoop's own: Redoubt then uses their subdirectory "redoubt". Hadoop's files
-are never modified.`
+Hadoop's own: their subdirectory "current" is then renamed to "hadoop.1", and
+kept for a rollback. Hadoop's files are never modified.`
 
 // importCommand is one run of "namenode import".
 type importCommand struct {
@@ -71,7 +70,16 @@ func runImport(ctx context.Context, a *program.App, args []string) int {
 
 func (c *importCommand) run(ctx context.Context) error {
 	start := time.Now()
-	target := importer.ResolveTarget(c.cfg.FS, c.cfg.NameDirs, c.cfg.Durable.EditsDirs)
+	target := resolveImportTarget(&c.cfg)
+	if !c.dryRun {
+		committed, err := target.Commit(c.out)
+		if committed {
+			fmt.Fprintln(c.out, "Completed an earlier import; nothing was imported again.")
+		}
+		if committed || err != nil {
+			return err
+		}
+	}
 	targetErr := checkImportTarget(c.cfg, target)
 	if targetErr != nil && !c.dryRun {
 		return targetErr
@@ -108,9 +116,12 @@ func (c *importCommand) run(ctx context.Context) error {
 	if err := result.Save(target); err != nil {
 		return err
 	}
+	if _, err := target.Commit(c.out); err != nil {
+		return err
+	}
 	fmt.Fprintf(c.out, "Imported into %s in %.1f s.\n"+
 		"You can return to Hadoop until you run: hdfs dfsadmin -rollingUpgrade finalize\n",
-		strings.Join(target.NameDirs, ", "), time.Since(start).Seconds())
+		strings.Join(c.cfg.NameDirs, ", "), time.Since(start).Seconds())
 	return nil
 }
 
@@ -126,7 +137,7 @@ func checkImportTarget(cfg namenode.Config, target *importer.Target) error {
 	}
 	if !empty {
 		return fmt.Errorf("the target %s is not empty, and was left unchanged: "+
-			"move it away, or set dfs.namenode.name.dir to an empty directory",
+			"start the NameNode if it holds an earlier import, or else set dfs.namenode.name.dir to an empty directory",
 			strings.Join(slices.Concat(target.NameDirs, target.EditsDirs), ", "))
 	}
 	return checkNameDirsUnused(&cfg)
@@ -247,61 +258,28 @@ func resolveImportTarget(cfg *namenode.Config) *importer.Target {
 	return importer.ResolveTarget(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs)
 }
 
-// retireHadoopFiles waits until the import is finalized, and then moves Hadoop's files aside. When
-// stop is closed, it checks once more and returns.
-func retireHadoopFiles(target *importer.Target, nn *namenode.NameNode, log *slog.Logger, stop <-chan struct{}) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for isLast := false; len(target.HadoopDirs) > 0 && !isLast; {
-		select {
-		case <-ticker.C:
-		case <-stop:
-			isLast = true
-		}
-		if txid := nn.LastTxID(); !nn.UpgradeState().InProgress() { // in this order: a new standby has no upgrade yet
-			moved, err := target.RetireHadoopFiles(txid)
-			if moved != nil {
-				log.Info("the import is finalized; Hadoop's files were moved and can be deleted", "dirs", moved)
-			}
-			if err != nil {
-				log.Warn("cannot move Hadoop's files aside; the next start tries again", "err", err)
-				return
-			}
-		}
-	}
+// commitImport moves a namespace that an interrupted import, or release 0.3.0, has left in a staging
+// directory. Every command calls it before it opens or formats the name directories.
+func commitImport(a *program.App, cfg *namenode.Config) error {
+	_, err := resolveImportTarget(cfg).Commit(a.Stderr)
+	return err
 }
 
-// resolveNameDirs replaces each configured directory that was imported in place with the
-// subdirectory that holds Redoubt's state. It fails for a directory of another program.
-func resolveNameDirs(a *program.App, cfg *namenode.Config) error {
-	target := resolveImportTarget(cfg)
-	needsImport, err := target.NeedsImport()
-	if err != nil {
-		return err
-	}
-	if needsImport {
+// rejectForeignNameDirs returns an error for a directory of another program.
+func rejectForeignNameDirs(a *program.App, cfg *namenode.Config) error {
+	if dirs := resolveImportTarget(cfg).HadoopDirs; len(dirs) > 0 {
 		return fmt.Errorf("%[1]s was written by a Hadoop NameNode and was left unchanged. To take it over:\n"+
 			"  %[2]s import %[1]s\nIn a container, set %[3]s=true instead. See docs/guides/migration.md",
-			target.HadoopDirs[0], a.InvocationName(), importEnv)
-	}
-	cfg.NameDirs, cfg.Durable.EditsDirs = target.NameDirs, target.EditsDirs
-	if err := target.CheckNotRolledBack(); err != nil {
-		return err
+			dirs[0], a.InvocationName(), importEnv)
 	}
 	return rejectNonRedoubtNameDirs(cfg)
 }
 
-// resolveStandbyDirs is like resolveNameDirs, for a standby that is about to be initialized. Like an
-// import, it leaves Hadoop's files in place.
-func resolveStandbyDirs(a *program.App, cfg *namenode.Config, force bool) error {
-	target := resolveImportTarget(cfg)
-	needsImport, err := target.NeedsImport()
-	if err != nil {
+// resolveNameDirs makes the configured directories ready to be opened. It fails for a directory of
+// another program.
+func resolveNameDirs(a *program.App, cfg *namenode.Config) error {
+	if err := commitImport(a, cfg); err != nil {
 		return err
 	}
-	if cfg.Group == nil || !needsImport && !force {
-		return resolveNameDirs(a, cfg)
-	}
-	cfg.NameDirs, cfg.Durable.EditsDirs = target.NameDirs, target.EditsDirs
-	return target.Prepare()
+	return rejectForeignNameDirs(a, cfg)
 }

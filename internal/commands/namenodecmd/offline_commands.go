@@ -187,9 +187,16 @@ func (t offlineTool) BootstrapStandby(ctx context.Context, cfg *namenode.Config,
 // bootstrapFromActive waits for an active NameNode and initializes a new standby's directories.
 func (t offlineTool) bootstrapFromActive(ctx context.Context, cfg *namenode.Config, opt ha.Options) error {
 	defer t.reportDiscarded(cfg)()
-	cluster, err := ha.Bootstrap(ctx, cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, opt)
+	target := resolveImportTarget(cfg)
+	if err := target.Prepare(); err != nil {
+		return err
+	}
+	cluster, err := ha.Bootstrap(ctx, cfg.FS, target.NameDirs, target.EditsDirs, opt)
 	if dfs.Is(err, dfs.AlreadyExists) {
 		return fmt.Errorf("%w\nNothing was changed. To move the data there aside: %s", err, t.formatCommand("bootstrapStandby --force"))
+	}
+	if err == nil {
+		_, err = target.Commit(t.Out)
 	}
 	if err != nil {
 		return err

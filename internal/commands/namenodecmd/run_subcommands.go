@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
-	"sync"
 
 	"redoubt/internal/commands/program"
 	"redoubt/internal/config"
@@ -35,7 +34,9 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 	if done {
 		return code
 	}
-	dirErr := resolveNameDirs(a, &cfg)
+	if err := commitImport(a, &cfg); err != nil {
+		return a.ReportFailure("format", err, program.ExitFailed)
+	}
 	err := nnconfig.CheckFormatAllowed(conf, *force)
 	if err == nil && (*force || !*nonInteractive || isUnformatted(&cfg)) { // skip the data loss warnings if formatting will be refused
 		newOfflineTool(a, a.Stderr).WarnOfLocalBlocks(cfg.FS, conf.DataNodeDataDirs())
@@ -45,7 +46,7 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 	if err == nil && !*force {
 		// Reject directories with unrelated files before asking for confirmation, because scripts
 		// answer yes to any prompt.
-		err = dirErr
+		err = rejectForeignNameDirs(a, &cfg)
 	}
 	if err == nil && !*force && !*nonInteractive {
 		*force, err = newOfflineTool(a, a.Stderr).ConfirmReformat(&cfg, a.Stdin)
@@ -126,12 +127,8 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	if err := importIfRequested(ctx, a, conf, &cfg.NameNode); err != nil {
 		return a.ReportFailure("import", err, program.ExitFailed)
 	}
-	target := resolveImportTarget(&cfg.NameNode)
 	if err := resolveNameDirs(a, &cfg.NameNode); err != nil {
 		return a.ReportFailure("run", err, program.ExitFailed)
-	}
-	if err := target.MarkFormatted(); err != nil {
-		log.Warn("a name directory may look unformatted to Hadoop's scripts", "err", err)
 	}
 	out, err := server.OpenAuditLog(*audit, a.Stderr)
 	if err != nil {
@@ -144,16 +141,7 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 		cfg.NameNode.Audit = out
 		defer out.Close()
 	}
-	var retiring sync.WaitGroup
-	stopped := make(chan struct{})
-	defer retiring.Wait()
-	defer close(stopped)
-	return serveNameNode(ctx, a, conf, cfg, *formatIfEmpty, func(s *server.Server) {
-		retiring.Go(func() { retireHadoopFiles(target, s.NameNode(), log.Logger, stopped) })
-		if onStarted != nil {
-			onStarted(s)
-		}
-	})
+	return serveNameNode(ctx, a, conf, cfg, *formatIfEmpty, onStarted)
 }
 
 // parseRollingUpgradeStep reports whether the value of -rollingUpgrade asks for a rollback.
@@ -253,7 +241,12 @@ func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int
 	if err := nnconfig.CheckFormatAllowed(conf, *force); err != nil {
 		return a.ReportFailure("bootstrapStandby", err, program.ExitFailed)
 	}
-	if err := resolveStandbyDirs(a, &cfg, *force); err != nil {
+	err := commitImport(a, &cfg)
+	// A standby takes over the directories of a Hadoop NameNode, as an import does.
+	if takesOver := cfg.Group != nil && len(resolveImportTarget(&cfg).HadoopDirs) > 0; err == nil && !takesOver && !*force {
+		err = rejectForeignNameDirs(a, &cfg)
+	}
+	if err != nil {
 		return reportErrorAndGetExitCode(a, "bootstrapStandby", err)
 	}
 	return reportErrorAndGetExitCode(a, "bootstrapStandby", newOfflineTool(a, a.Stdout).BootstrapStandby(ctx, &cfg, *force))

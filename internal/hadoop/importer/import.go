@@ -173,7 +173,7 @@ func (c *converter) collectLosses() {
 }
 
 // Save writes the namespace to the target's directories, which must be empty. If it is interrupted,
-// they either hold the whole namespace, or the import can be repeated.
+// they either hold the whole namespace, or the import can be repeated. Call Target.Commit next.
 func (r *Result) Save(t *Target) error {
 	if err := r.Source.CheckUnchanged(); err != nil {
 		return err

@@ -305,39 +305,49 @@ func TestDelegationTokensStayValidUnlessCanceled(t *testing.T) {
 }
 
 // The import is cut off at each I/O, with every outcome for unsynced writes. One of its two targets
-// is Hadoop's own directory.
+// is Hadoop's own directory. For more layouts, see TestCrashDuringCommit.
 func TestInterruptedImportIsCompleteOrCanBeRepeated(t *testing.T) {
 	source := readSample(t, "all-2.10.2", false)
 	r := convertSample(t, "all-2.10.2", false)
 	resolve := func(fs vfs.FS) *Target { return ResolveTarget(fs, []string{sourceDir, "/other"}, nil) }
+	runImport := func(fs vfs.FS) error {
+		target := resolve(fs)
+		converted, err := convert(fs)
+		if err == nil {
+			err = converted.Save(target)
+		}
+		if err == nil {
+			_, err = target.Commit(io.Discard)
+		}
+		return err
+	}
 	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		done := false
 		return powercut.Scenario{
 			Setup: source.writeTo,
 			Run: func(fs vfs.FS) error {
-				converted, err := convert(fs)
-				if err == nil {
-					err = converted.Save(resolve(fs))
-				}
+				err := runImport(fs)
 				done = err == nil
 				return err
 			},
 			Check: func(fs vfs.FS) error {
-				for name, want := range source {
-					got, err := vfs.ReadFile(fs, path.Join(sourceDir, "current", name), 1<<20)
-					if err != nil || string(got) != string(want) {
-						return fmt.Errorf("the source's %s has changed: %v", name, err)
-					}
+				if _, err := resolve(fs).Commit(io.Discard); err != nil {
+					return err
 				}
-				target := resolve(fs)
-				needed, err := target.NeedsImport()
+				needed, err := resolve(fs).NeedsImport()
 				if needed && done {
 					return errors.New("a finished import was lost")
 				}
 				if needed {
-					err = r.Save(target)
+					err = runImport(fs)
 				}
-				return errors.Join(err, target.CheckNotRolledBack(), checkSavedState(target, r))
+				for name, want := range source {
+					got, err := vfs.ReadFile(fs, path.Join(sourceDir, "hadoop.1", name), 1<<20)
+					if err != nil || string(got) != string(want) {
+						return fmt.Errorf("the source's %s has changed: %v", name, err)
+					}
+				}
+				return errors.Join(err, checkSavedState(&Target{fs: fs, NameDirs: []string{sourceDir, "/other"}}, r))
 			},
 		}
 	})

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -10,52 +11,65 @@ import (
 	"strconv"
 	"strings"
 
-	"redoubt/dfs"
 	"redoubt/internal/hadoop/format"
 	"redoubt/internal/namenode/journal"
 	"redoubt/vfs"
 )
 
-// If a configured name directory is Hadoop's, Redoubt keeps its state in a subdirectory. The
-// configuration can then stay as it is, and Hadoop finds its own files unchanged after a rollback:
+// A configured name directory may be Hadoop's own. The new namespace is then written to a staging
+// directory inside it, and takes the place of Hadoop's once it is complete in all directories:
 //
-//	DIR/current/                Hadoop's until the upgrade is finalized, then only a VERSION file
-//	DIR/hadoop.1/               Hadoop's former current, after that; may be deleted
-//	DIR/redoubt/hadoop_txid     the highest transaction in a name in DIR/current, at the import
-//	DIR/redoubt/current/        Redoubt's
+//	                          staged       committed
+//	DIR/current               Hadoop's     Redoubt's
+//	DIR/hadoop.1              -            Hadoop's, for a rollback
+//	DIR/redoubt/current       Redoubt's    -
+//	DIR/redoubt/hadoop_txid   the marker   -
+//
+// The marker holds the highest transaction in the names of Hadoop's files. It is written first and
+// removed last, and every command calls Commit before it opens a name directory, so a NameNode only
+// ever sees the usual layout. Release 0.3.0 ran in the staging directory, and Commit moves its files
+// in the same way.
 const (
-	subdir = "redoubt"
-	// MarkerFile is the file that marks a name directory inside one of Hadoop's.
-	MarkerFile = "hadoop_txid"
+	stagingDir = "redoubt"
+	// MarkerFile is the file that marks a staging directory.
+	MarkerFile  = "hadoop_txid"
+	currentDir  = "current"
+	versionFile = "VERSION"
+	lockFile    = "in_use.lock"
 )
 
-// Target lists the directories in which a NameNode keeps its state.
+// Target lists the directories to which an import writes.
 type Target struct {
-	NameDirs, EditsDirs []string
+	NameDirs, EditsDirs []string // the configured directories, or their staging directories
 	HadoopDirs          []string // the configured directories that hold Hadoop's files
-	nested              []string // the configured directories whose state is in the subdirectory
+	staged              []string // the configured directories that have or need a staging directory
 	fs                  vfs.FS
 }
 
-// ResolveTarget returns the directories that stand for the configured ones. It writes nothing.
+// ResolveTarget returns the directories that stand for the configured ones until Commit. It writes
+// nothing.
 func ResolveTarget(fsys vfs.FS, nameDirs, editsDirs []string) *Target {
 	t := &Target{NameDirs: slices.Clone(nameDirs), EditsDirs: slices.Clone(editsDirs), fs: fsys}
 	for _, dirs := range [][]string{t.NameDirs, t.EditsDirs} {
 		for i, dir := range dirs {
 			isHadoop := format.IsNameDir(fsys, dir)
-			if isHadoop && !slices.Contains(t.HadoopDirs, dir) {
-				t.HadoopDirs = append(t.HadoopDirs, dir)
+			if _, err := fsys.Stat(markerPath(dir)); !isHadoop && err != nil {
+				continue
 			}
-			if _, err := fsys.Stat(markerPath(dir)); isHadoop || err == nil {
-				dirs[i] = path.Join(dir, subdir)
-				t.nested = append(t.nested, dir)
+			dirs[i] = path.Join(dir, stagingDir)
+			if slices.Contains(t.staged, dir) {
+				continue
+			}
+			t.staged = append(t.staged, dir)
+			if isHadoop {
+				t.HadoopDirs = append(t.HadoopDirs, dir)
 			}
 		}
 	}
 	return t
 }
 
-func markerPath(hadoopDir string) string { return path.Join(hadoopDir, subdir, MarkerFile) }
+func markerPath(dir string) string { return path.Join(dir, stagingDir, MarkerFile) }
 
 // NeedsImport reports whether the directories hold Hadoop's namespace and none of Redoubt's.
 func (t *Target) NeedsImport() (bool, error) {
@@ -65,14 +79,15 @@ func (t *Target) NeedsImport() (bool, error) {
 	return journal.NeedsFormat(t.fs, t.NameDirs, t.EditsDirs)
 }
 
-// Prepare creates the subdirectories of Hadoop's directories. Call it before formatting them.
+// Prepare creates the staging directories. Call it before formatting them, and only if they hold no
+// namespace.
 func (t *Target) Prepare() error {
 	for _, dir := range t.HadoopDirs {
 		txid, err := t.findHighestTxID(dir)
 		if err != nil {
 			return err
 		}
-		if err := t.fs.MkdirAll(path.Join(dir, subdir)); err != nil {
+		if err := t.fs.MkdirAll(path.Join(dir, stagingDir)); err != nil {
 			return err
 		}
 		err = t.fs.Publish(markerPath(dir), func(w io.Writer) error {
@@ -86,93 +101,185 @@ func (t *Target) Prepare() error {
 	return nil
 }
 
-// CheckNotRolledBack returns an error if Hadoop's NameNode has run since Prepare. Redoubt's state is
-// then out of date.
-func (t *Target) CheckNotRolledBack() error {
-	for _, dir := range t.HadoopDirs {
-		then, err := t.readMarker(dir)
-		if err != nil {
+// Commit moves a staged namespace to the configured directories, and reports whether there was one.
+// It deletes none of Hadoop's files, and tells out where they are. If it is interrupted, the next
+// call continues. It moves nothing if a NameNode is running, or if Hadoop's has run since Prepare.
+func (t *Target) Commit(out io.Writer) (committed bool, err error) {
+	if needed, err := t.NeedsImport(); needed || err != nil || len(t.staged) == 0 {
+		return false, err
+	}
+	if err := journal.RejectIncompatibleDirs(t.fs, t.NameDirs, t.EditsDirs); err != nil {
+		return false, err
+	}
+	if err := t.moveStagedFiles(out); err != nil {
+		return false, err
+	}
+	for _, dir := range t.staged {
+		// If a crash brings the marker back, the next call finds nothing to move.
+		if err := t.fs.Remove(markerPath(dir)); err != nil {
+			return false, err
+		}
+		// Without the marker, what remains of the staging directory is ignored.
+		_ = t.fs.Remove(path.Join(dir, stagingDir, lockFile))
+		_ = t.fs.Remove(path.Join(dir, stagingDir))
+	}
+	return true, nil
+}
+
+// moveStagedFiles locks and checks all directories before it changes the first.
+func (t *Target) moveStagedFiles(out io.Writer) error {
+	for _, dir := range t.staged {
+		if _, err := t.fs.Stat(markerPath(dir)); err != nil {
+			return fmt.Errorf("%s holds Hadoop's files, but was not part of the import (%w). To return to Hadoop, roll back "+
+				"all name directories. To continue with Redoubt, rename %[1]s/current", dir, err)
+		}
+		if _, err := t.fs.SecureDataDir(dir); err != nil {
 			return err
 		}
-		now, err := t.findHighestTxID(dir)
-		if err != nil {
+		// Hadoop's NameNode holds the first lock, and that of release 0.3.0 the second.
+		for _, locked := range []string{dir, path.Join(dir, stagingDir)} {
+			lock, err := t.fs.Lock(path.Join(locked, lockFile))
+			if err != nil {
+				return fmt.Errorf("%w; if a NameNode is running on %s, stop it", err, dir)
+			}
+			defer lock.Close()
+		}
+		check := t.checkNoSecondNamespace
+		if slices.Contains(t.HadoopDirs, dir) {
+			check = t.checkHadoopHasNotRun
+		}
+		if err := check(dir); err != nil {
 			return err
 		}
-		if now > then {
-			return fmt.Errorf("Hadoop's NameNode has run on %[1]s since the import. "+
-				"To continue with Hadoop's state, move %[1]s/%[2]s away and import again. "+
-				"To continue with Redoubt's, rename %[1]s/current, and then run namenode run by hand", dir, subdir)
+	}
+	for _, dir := range t.staged {
+		err := t.clearCurrent(dir, out)
+		if err == nil {
+			err = t.moveUp(dir, out)
+		}
+		if err != nil {
+			return fmt.Errorf("move the namespace from %s/%s to %[1]s: %[3]w. Remove the cause and repeat the command", dir, stagingDir, err)
 		}
 	}
 	return nil
 }
 
-func (t *Target) readMarker(dir string) (txid uint64, err error) {
+// checkNoSecondNamespace returns an error if the staged namespace would displace another one, such as
+// a backup that was restored to DIR/current.
+func (t *Target) checkNoSecondNamespace(dir string) error {
+	_, err := t.fs.Stat(path.Join(dir, stagingDir, currentDir))
+	if errors.Is(err, fs.ErrNotExist) || t.isMoved(dir, currentDir) {
+		return nil
+	}
+	if found, err := t.hasPlaceholder(dir); found || err != nil {
+		return err
+	}
+	if empty, err := journal.NeedsFormat(t.fs, []string{dir}, nil); empty || err != nil {
+		return err
+	}
+	return fmt.Errorf("both %[1]s/current and %[1]s/%[2]s/current hold a namespace: rename the one that you don't want to use", dir, stagingDir)
+}
+
+// hasPlaceholder reports whether DIR/current is as release 0.3.0 left it after finalizing an import:
+// it holds only a copy of VERSION, which begins with a comment.
+func (t *Target) hasPlaceholder(dir string) (bool, error) {
+	text, err := vfs.ReadFile(t.fs, path.Join(dir, currentDir, versionFile), 64<<10)
+	return bytes.HasPrefix(text, []byte("# The NameNode's files are in")), ignoreNotExist(err)
+}
+
+// checkHadoopHasNotRun returns an error if Hadoop's NameNode has run since Prepare. The staged
+// namespace is then out of date.
+func (t *Target) checkHadoopHasNotRun(dir string) error {
+	if !format.IsNameDir(t.fs, dir) {
+		return fmt.Errorf("another command has changed %s meanwhile: repeat this one", dir)
+	}
 	text, err := vfs.ReadFile(t.fs, markerPath(dir), 64)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, fmt.Errorf("%s holds Hadoop's files, but was not part of the import: "+
-			"remove it from the configuration", dir)
-	}
 	if err != nil {
-		return 0, err
+		return err
 	}
-	if txid, err = strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err != nil {
-		return 0, fmt.Errorf("%s: %w", markerPath(dir), err)
+	then, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+	if err != nil {
+		return fmt.Errorf("%s: %w", markerPath(dir), err)
 	}
-	return txid, nil
+	now, err := t.findHighestTxID(dir)
+	if now > then {
+		return fmt.Errorf("Hadoop's NameNode has run on %[1]s since the import. "+
+			"To continue with Hadoop's state, move %[1]s/%[2]s away and import again. "+
+			"To continue with Redoubt's, rename %[1]s/current", dir, stagingDir)
+	}
+	return err
 }
 
-// RetireHadoopFiles moves Hadoop's files aside, so that Hadoop's NameNode cannot start on outdated
-// state, and returns where they are. Call it if no upgrade was in progress at the given
-// transaction. It does nothing if that is from before the import.
-func (t *Target) RetireHadoopFiles(applied dfs.TxID) (moved []string, err error) {
-	for len(t.HadoopDirs) > 0 {
-		dir := t.HadoopDirs[0]
-		if imported, err := t.readMarker(dir); err != nil || uint64(applied) <= imported {
-			return moved, err
+// clearCurrent takes away a DIR/current that does not hold a namespace of Redoubt's.
+func (t *Target) clearCurrent(dir string, out io.Writer) error {
+	if !slices.Contains(t.HadoopDirs, dir) {
+		if found, err := t.hasPlaceholder(dir); !found {
+			return err
 		}
-		aside, err := journal.MoveCurrentAside(t.fs, dir, "hadoop")
-		if err != nil {
-			return moved, err
-		}
-		moved, t.HadoopDirs = append(moved, aside), t.HadoopDirs[1:]
-		if err := t.MarkFormatted(); err != nil {
-			return moved, err
+		return errors.Join(t.fs.Remove(path.Join(dir, currentDir, versionFile)), t.fs.Remove(path.Join(dir, currentDir)))
+	}
+	// An earlier import that was rolled back may have left these. They describe another history of
+	// the same transactions.
+	for _, name := range []string{"changes", "past", "rollback"} {
+		if err := t.makeRoom(dir, name); err != nil {
+			return err
 		}
 	}
-	return moved, nil
+	aside, err := journal.MoveAside(t.fs, dir, currentDir, "hadoop")
+	if err == nil {
+		fmt.Fprintf(out, "moved Hadoop's files to %s: a rollback needs them there, and you can delete them after you finalize\n", aside)
+	}
+	return err
 }
 
-// MarkFormatted copies Redoubt's VERSION file to DIR/current if there is none. Many start scripts
-// format a name directory without it. Hadoop's NameNode rejects its layout version.
-func (t *Target) MarkFormatted() error {
-	for _, dir := range t.nested {
-		name := path.Join(dir, "current", "VERSION")
-		if _, err := t.fs.Stat(name); !errors.Is(err, fs.ErrNotExist) {
+// moveUp durably moves the contents of the staging directory to dir.
+func (t *Target) moveUp(dir string, out io.Writer) error {
+	entries, err := t.fs.ReadDir(path.Join(dir, stagingDir))
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if e.Name == MarkerFile || e.Name == lockFile || t.isMoved(dir, e.Name) {
 			continue
 		}
-		version, err := vfs.ReadFile(t.fs, path.Join(dir, subdir, "current", "VERSION"), 64<<10)
-		if err == nil {
-			err = t.fs.MkdirAll(path.Dir(name))
-		}
-		if err != nil {
+		if err := t.makeRoom(dir, e.Name); err != nil {
 			return err
 		}
-		err = t.fs.Publish(name, func(w io.Writer) error {
-			_, err := fmt.Fprintf(w, "# The NameNode's files are in ../%s.\n%s", subdir, version)
-			return err
-		})
-		if err != nil {
+		if err := t.fs.Rename(path.Join(dir, stagingDir, e.Name), path.Join(dir, e.Name)); err != nil {
 			return err
 		}
 	}
-	return nil
+	fmt.Fprintf(out, "the namespace is now in %s\n", path.Join(dir, currentDir))
+	return t.fs.SyncDir(dir)
+}
+
+// makeRoom renames DIR/NAME to DIR/NAME.N, if it exists.
+func (t *Target) makeRoom(dir, name string) error {
+	_, err := journal.MoveAside(t.fs, dir, name, name)
+	return ignoreNotExist(err)
+}
+
+func ignoreNotExist(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// isMoved reports whether dir already has the staged subdirectory of the given name. A power failure
+// during a rename between two directories can leave both names.
+func (t *Target) isMoved(dir, name string) bool {
+	staged, err1 := t.fs.ReadDir(path.Join(dir, stagingDir, name))
+	moved, err2 := t.fs.ReadDir(path.Join(dir, name))
+	return err1 == nil && err2 == nil && slices.EqualFunc(staged, moved, func(a, b vfs.Entry) bool {
+		return a.Name == b.Name && a.Size == b.Size && a.ModTime.Equal(b.ModTime)
+	})
 }
 
 // findHighestTxID returns the highest transaction in the names of Hadoop's images and segments. A
 // NameNode raises it when it becomes active, by starting a new segment.
 func (t *Target) findHighestTxID(dir string) (highest uint64, err error) {
-	entries, err := t.fs.ReadDir(path.Join(dir, "current"))
+	entries, err := t.fs.ReadDir(path.Join(dir, currentDir))
 	for _, e := range entries {
 		if n, err := strconv.ParseUint(e.Name[strings.LastIndexAny(e.Name, "_-")+1:], 10, 64); err == nil {
 			highest = max(highest, n)

@@ -251,15 +251,14 @@ func ListDiscarded(fs vfs.FS, dirs []string) (discarded []string) {
 	return discarded
 }
 
-// MoveCurrentAside durably renames DIR/current to DIR/NAME.N, with the first free N, and returns
-// that path.
-func MoveCurrentAside(fs vfs.FS, dir, name string) (string, error) {
+// MoveAside durably renames DIR/NAME to DIR/PREFIX.N, with the first free N, and returns that path.
+func MoveAside(fs vfs.FS, dir, name, prefix string) (string, error) {
 	for n := 1; ; n++ {
-		numbered := fmt.Sprint(name, ".", n)
+		numbered := fmt.Sprint(prefix, ".", n)
 		if taken, err := fileExists(fs, dir, numbered); err != nil {
 			return "", err
 		} else if !taken {
-			if err := fs.Rename(path.Join(dir, "current"), path.Join(dir, numbered)); err != nil {
+			if err := fs.Rename(path.Join(dir, name), path.Join(dir, numbered)); err != nil {
 				return "", err
 			}
 			return path.Join(dir, numbered), fs.SyncDir(dir)
@@ -271,7 +270,7 @@ func MoveCurrentAside(fs vfs.FS, dir, name string) (string, error) {
 // exists, it is renamed to the marker, which atomically invalidates the old namespace.
 func (f *formatter) markFormatStarted(d *nameDir) error {
 	if slices.Contains(f.used, d) {
-		if _, err := MoveCurrentAside(f.fs, d.path, DiscardedName); err != nil {
+		if _, err := MoveAside(f.fs, d.path, currentDir, DiscardedName); err != nil {
 			return err
 		}
 		if err := f.fs.MkdirAll(d.cur); err != nil {

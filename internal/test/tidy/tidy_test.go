@@ -232,6 +232,7 @@ var renameAllowlist = map[string][]string{
 	"backup":          {"backup_store.go"},
 	"editlog":         {"writer.go"},
 	"fsimage":         {"image_directory.go"},
+	"importer":        {"target.go"},
 	"journal":         {"file_helpers.go", "format_name_dirs.go"},
 	"namenode/server": {"audit_log.go"},
 }
