@@ -8,7 +8,7 @@ import (
 )
 
 // featureLevelProperty, in a volume's VERSION file, is the feature level that is needed to use the
-// volume. A release must set it before it writes a format that is not of the base level.
+// volume. It is set before the first write-ahead log, and raised before any format of a later level.
 const featureLevelProperty = "featureLevel"
 
 // checkFeatureLevel rejects a volume that holds formats of a newer release.

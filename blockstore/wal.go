@@ -46,7 +46,7 @@ const (
 
 // EnableWAL lets each volume use a write-ahead log, whose two files grow to at most segmentSize
 // bytes each; 0 means 16 MiB, which is also the maximum. It does no I/O and may be called
-// repeatedly. Once a volume has used its log, releases without feature level 3 refuse it.
+// repeatedly.
 //
 // Open replays any log that it finds, whether or not EnableWAL is called.
 func (s *Store) EnableWAL(segmentSize int64) {
@@ -228,7 +228,7 @@ func (l *wal) createFiles() (segmentSize int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := v.recordFeatureLevel(feature.VolumeLog); err != nil {
+	if err := v.recordFeatureLevel(feature.Base); err != nil {
 		return 0, err
 	}
 	for _, seg := range []*walSegment{l.active, l.spare} {

@@ -75,7 +75,7 @@ func (c *Client) tryWriteSmallFile(
 		req.ExcludeNodes = hdfsconv.DatanodeInfosToProto(exclude.nodes)
 		var resp hdfspb.ReserveSmallFileResponse
 		err := c.names.callClientProtocol(ctx, "reserveSmallFile", req, &resp)
-		if dfs.Is(err, dfs.NoSuchMethod) { // an older NameNode has become active
+		if dfs.Is(err, dfs.NoSuchMethod) { // Hadoop's NameNode has taken over again
 			c.smallFiles.Store(false)
 			return false, nil
 		}

@@ -13,7 +13,6 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -29,7 +28,7 @@ func startNodeWithFaultyDisks(t *testing.T, nn *fakeNameNode) (*testDataNode, *f
 // disableWAL makes the DataNodes that start from now on sync each replica's own files, so that a
 // single failed sync fails the write.
 func (nn *fakeNameNode) disableWAL() {
-	nn.updateStateAndWakeWaiters(func() { nn.level = feature.VolumeLog - 1 })
+	nn.updateStateAndWakeWaiters(func() { nn.upgrade = &control.UpgradeStatus{StartTime: 1, Imported: true} })
 }
 
 func TestWriteIsNotAckedIfNeitherWALNorFilesCanBeSynced(t *testing.T) {

@@ -297,7 +297,7 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 		s.unregister()
 		return 0
 	}
-	if err := s.dn.raiseFeatureLevel(reply.Level); err != nil {
+	if err := s.dn.raiseFeatureLevel(reply); err != nil {
 		s.dn.stopWithError(err)
 		return 0
 	}

@@ -69,9 +69,13 @@ func (dn *DataNode) FeatureLevel() feature.Level {
 	return max(feature.Base, feature.Level(dn.upgrade.level.Load()))
 }
 
-// raiseFeatureLevel records the level in a heartbeat response. It fails if this DataNode is too old
-// for it.
-func (dn *DataNode) raiseFeatureLevel(level feature.Level) error {
+// raiseFeatureLevel records the level in a heartbeat response. It fails if this DataNode does not
+// support the level. A standby may report too low a level, because it has yet to catch up.
+func (dn *DataNode) raiseFeatureLevel(reply *control.HeartbeatReply) error {
+	level := reply.Level
+	if reply.Active && level < feature.Base {
+		return feature.TooOldError("the cluster's feature level")
+	}
 	if err := level.CheckSupported(dn.cfg.MaxFeatureLevel, "this DataNode"); err != nil {
 		return err
 	}
@@ -84,9 +88,9 @@ func (dn *DataNode) raiseFeatureLevel(level feature.Level) error {
 }
 
 // enableWALIfAllowed turns on the volumes' write-ahead logs once the active NameNode reports that
-// neither an older release nor Hadoop can get the volumes back. They would not replay the logs.
+// Hadoop cannot get the volumes back. It would not replay the logs.
 func (dn *DataNode) enableWALIfAllowed(reply *control.HeartbeatReply) {
-	if reply.Level >= feature.VolumeLog && reply.Upgrade != nil && !reply.Upgrade.Imported {
+	if reply.Upgrade != nil && !reply.Upgrade.Imported {
 		dn.state.store.EnableWAL(dn.cfg.Limits.WALSegmentSize)
 	}
 }

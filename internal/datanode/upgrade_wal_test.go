@@ -15,10 +15,10 @@ import (
 	"redoubt/vfs"
 )
 
-func TestWALWaitsUntilUpgradeOrImportIsFinalized(t *testing.T) {
+func TestWALWaitsUntilImportIsFinalized(t *testing.T) {
 	runOnVirtualTime(t, func(t *testing.T) {
 		nn, _ := startCluster(t, 0)
-		nn.updateStateAndWakeWaiters(func() { nn.level = feature.VolumeLog - 1 })
+		nn.updateStateAndWakeWaiters(func() { nn.upgrade = &control.UpgradeStatus{StartTime: 1, Imported: true} })
 		disk := vfs.NewMem()
 		cfg := newTestDataNodeConfig(disk, nn.addr)
 		cfg.Volumes = cfg.Volumes[:1]
@@ -36,12 +36,18 @@ func TestWALWaitsUntilUpgradeOrImportIsFinalized(t *testing.T) {
 			return strings.Contains(string(version), "featureLevel=3\n")
 		}
 		require.False(t, usesWAL(1))
-		nn.updateStateAndWakeWaiters(func() {
-			nn.level = feature.VolumeLog
-			nn.upgrade = &control.UpgradeStatus{StartTime: 1, Imported: true}
-		})
-		require.False(t, usesWAL(2))
 		nn.updateStateAndWakeWaiters(func() { nn.upgrade = nil })
-		require.True(t, usesWAL(3))
+		require.True(t, usesWAL(2))
 	})
+}
+
+func TestDataNodeRefusesClusterAtUnsupportedLevel(t *testing.T) {
+	dn := &DataNode{cfg: Config{MaxFeatureLevel: feature.Latest}}
+	require.NoError(t, dn.raiseFeatureLevel(&control.HeartbeatReply{Level: feature.Base - 1}))
+	require.NoError(t, dn.raiseFeatureLevel(&control.HeartbeatReply{Level: feature.Base, Active: true}))
+	for _, level := range []feature.Level{feature.Base - 1, feature.Latest + 1} {
+		err := dn.raiseFeatureLevel(&control.HeartbeatReply{Level: level, Active: true})
+		require.True(t, dfs.Is(err, dfs.IncorrectVersion), "level %d: %v", level, err)
+	}
+	require.Equal(t, feature.Base, dn.FeatureLevel())
 }

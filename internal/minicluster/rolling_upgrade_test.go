@@ -11,6 +11,7 @@ import (
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
+	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/node"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
@@ -51,29 +52,33 @@ func TestFeatureLevelWaitsForAllServers(t *testing.T) {
 			return true
 		})
 	}
-	enablePolicy := func() error {
-		return cl.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k")
+	const refusal = "needs feature level 4, but the cluster is at level 3"
+	logNewEdit := func() (err error) {
+		eventually(t, "a NameNode is active", func() bool {
+			_, err = c.NameNode().Propose(ctx, &op.AcceptLength{Block: 1, Recovery: 1})
+			return !dfs.Is(err, dfs.Standby)
+		})
+		return err
 	}
-	const refusal = "needs feature level 2, but the cluster is at level 1"
 
 	runUpgradeStep(t, cl, client.RollingPrepare)
 	install(feature.Latest, c.NameNodeHandle(0), c.DataNodeHandle(0))
 	eventually(t, "the new NameNode leads", func() bool { return c.NameNodeAt(0).TransitionToActive(ctx) == nil })
-	require.ErrorContains(t, enablePolicy(), refusal)
+	require.ErrorContains(t, logNewEdit(), refusal)
 	runUpgradeStep(t, cl, client.RollingFinalize)
-	require.ErrorContains(t, enablePolicy(), refusal, "two NameNodes are old")
+	require.ErrorContains(t, logNewEdit(), refusal, "two NameNodes are old")
 
 	runUpgradeStep(t, cl, client.RollingPrepare)
 	install(feature.Base, c.DataNodeHandle(0))
 	install(feature.Latest, c.NameNodeHandle(0), c.NameNodeHandle(1), c.NameNodeHandle(2))
 	runUpgradeStep(t, cl, client.RollingFinalize)
-	require.ErrorContains(t, enablePolicy(), refusal, "the DataNode is old")
+	require.ErrorContains(t, logNewEdit(), refusal, "the DataNode is old")
 
 	runUpgradeStep(t, cl, client.RollingPrepare)
 	install(feature.Latest, c.DataNodeHandle(0), c.NameNodeHandle(0), c.NameNodeHandle(1), c.NameNodeHandle(2))
-	require.ErrorContains(t, enablePolicy(), refusal, "the upgrade is not finalized")
+	require.ErrorContains(t, logNewEdit(), refusal, "the upgrade is not finalized")
 	runUpgradeStep(t, cl, client.RollingFinalize)
-	require.NoError(t, enablePolicy())
+	require.False(t, dfs.Is(logNewEdit(), dfs.Unsupported))
 	eventually(t, "the DataNode learns the level", func() bool {
 		return c.DataNode(0).DataNode().FeatureLevel() == feature.Latest
 	})

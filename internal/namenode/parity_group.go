@@ -10,7 +10,6 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
 
@@ -130,12 +129,6 @@ func (n *NameNode) ReportParityResult(ctx context.Context, req *protocol.Reconst
 		return nil
 	}
 	g := &formed.Group
-	if n.FeatureLevel() < feature.ParityDigests {
-		g.Digest = protocol.BlockDigest{}
-		for i := range g.Members {
-			g.Members[i].Digest = protocol.BlockDigest{}
-		}
-	}
 	if n.safeMode.IsOn() {
 		err = dfs.Errorf(dfs.SafeMode, "safe mode is on")
 	} else {

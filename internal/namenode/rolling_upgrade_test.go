@@ -48,23 +48,49 @@ func TestUpgradeAndSafeMode(t *testing.T) {
 
 func TestOldSoftwareRefusesHigherLevel(t *testing.T) {
 	tc := newTestCluster(t, 0, func(c *Config) { c.MaxFeatureLevel = feature.Base })
+	_, err := tc.Register(ctx, &control.RegisterRequest{MaxLevel: feature.Base - 1})
+	require.ErrorContains(t, err, "this DataNode supports only levels up to 2")
 	old := tc.cfg
 	tc.cfg.MaxFeatureLevel = feature.Latest
 	tc.restart()
-	_, err := tc.PrepareUpgrade(ctx, asUser("root"))
+	_, err = tc.PrepareUpgrade(ctx, asUser("root"))
 	require.NoError(t, err)
 	_, _, err = tc.FinalizeUpgrade(ctx, asUser("root"))
 	require.NoError(t, err)
 	_, err = tc.Register(ctx, &control.RegisterRequest{MaxLevel: feature.Base})
-	require.ErrorContains(t, err, "this DataNode supports only levels up to 1")
+	require.ErrorContains(t, err, "this DataNode supports only levels up to 3")
 
 	levelInLog := tc.fs.CrashClone(vfs.Choice{})
 	tc.stop() // saves the level in an image
 	for _, old.FS = range []vfs.FS{levelInLog, tc.fs} {
 		_, err = Start(ctx, old)
-		require.ErrorContains(t, err, "this NameNode supports only levels up to 1")
+		require.ErrorContains(t, err, "this NameNode supports only levels up to 3")
 		require.False(t, dfs.Is(err, dfs.Corrupt))
 	}
+}
+
+func TestNamespaceAtUnsupportedLevelIsRefusedUnchanged(t *testing.T) {
+	tc := newTestCluster(t, 0)
+	tc.stop()
+	cfg := tc.cfg
+	cfg.FS = vfs.NewMem()
+	_, err := FormatAtLevel(cfg.FS, cfg.NameDirs, feature.Base-1)
+	require.NoError(t, err)
+	readFiles := func() map[string][]byte {
+		dir, files := cfg.NameDirs[0]+"/current/", map[string][]byte{}
+		entries, err := cfg.FS.ReadDir(dir)
+		require.NoError(t, err)
+		for _, e := range entries {
+			files[e.Name], err = vfs.ReadFile(cfg.FS, dir+e.Name, 1<<20)
+			require.NoError(t, err)
+		}
+		return files
+	}
+	before := readFiles()
+	_, err = Start(ctx, cfg)
+	require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
+	require.ErrorContains(t, err, "commit 44068d71")
+	require.Equal(t, before, readFiles())
 }
 
 func TestImportIsNotRolledBackByNameNode(t *testing.T) {

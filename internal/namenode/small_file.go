@@ -11,7 +11,6 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/feature"
 	"redoubt/internal/security/token"
 	"redoubt/internal/wire/datatransfer"
 )
@@ -82,7 +81,7 @@ func (n *NameNode) ReserveSmallFile(
 // policy, or nil to decline the request.
 func (r *request) prepareSmallFileLocked(req *protocol.SmallFileRequest) (*op.Create, uint8) {
 	n := r.n
-	if req.Length > datatransfer.MaxSmallBlock || n.ns.FeatureLevel() < feature.SmallFiles {
+	if req.Length > datatransfer.MaxSmallBlock {
 		return nil, 0
 	}
 	policy, err := n.validateCreateRequest(&req.CreateRequest)

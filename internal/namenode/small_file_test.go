@@ -122,12 +122,6 @@ func TestSmallFileIsDeclined(t *testing.T) {
 	}
 }
 
-func TestSmallFileNeedsFeatureLevel(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, r *testCluster) {
-		require.Nil(t, r.reserveSmallFile("root", newSmallFileRequest("/f")))
-	}, func(c *Config) { c.MaxFeatureLevel = feature.SmallFiles - 1 })
-}
-
 func TestReservedBlockOfDeadClientIsDeleted(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		req := newSmallFileRequest("/f")

@@ -9,8 +9,8 @@ import (
 
 // BlockDigest is the SHA-256 of a block's data, used to verify RAID-5 reconstruction. A CRC32C is
 // not enough: a malicious writer could change a block without changing its CRC, and so corrupt
-// other users' blocks that share its parity block. The zero value means unknown, as for parity
-// computed by older releases.
+// other users' blocks that share its parity block. The zero value means unknown. Groups that
+// release 0.1.0 formed have no digests, and no upgrade adds them.
 type BlockDigest [sha256.Size]byte
 
 // IsZero reports whether d is the zero value, which means that the block's SHA-256 is unknown.

@@ -48,7 +48,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.reportedUnknownBlocks, n.reportRequest = false, 0
 	n.Unsettled = false
 	n.CanVerify = r.Verifies
-	n.maxLevel = max(r.MaxLevel, feature.Base)
+	n.maxLevel = r.MaxLevel
 	n.info = &dfs.DataNodeInfo{SoftwareVersion: r.SoftwareVersion, StartedUnixMilli: now.UnixMilli()}
 	m.registry.addToAddrIndexes(n)
 	m.addLiveNode(n, r.Location)

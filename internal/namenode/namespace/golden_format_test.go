@@ -88,6 +88,13 @@ func goldenDirForKind(k op.Kind) string {
 	return goldenFirst
 }
 
+// removeFeatureLevel removes the setting that holds the feature level. The golden files omit it, so
+// that they hold at every level.
+func removeFeatureLevel(s *State) *State {
+	s.tree.SetClusterSetting(featureLevelKey, "")
+	return s
+}
+
 // goldenFile builds a golden file: comment lines, followed by lines of space-separated fields.
 type goldenFile struct {
 	t    *testing.T
@@ -284,7 +291,7 @@ func buildNamespaceWithAllSections(t *testing.T) *testNamespace {
 }
 
 // buildParityGroupWithDigests builds a parity group whose blocks have content digests, except for
-// one data block, as if an older release had written it.
+// one data block, as in a group that release 0.1.0 formed.
 func buildParityGroupWithDigests(t *testing.T) *testNamespace {
 	h := parityFixture{newTestNamespace(t)}
 	for _, name := range []string{"/a", "/b", "/c"} {
@@ -322,14 +329,14 @@ func TestGoldenLogReplaysToSameDigests(t *testing.T) {
 
 func checkGoldenLogReplay(t *testing.T, dir string, h *testNamespace) {
 	g := newGoldenFile(t, dir, "log.txt", "Records of a log: the digest after each, kind, bytes. The first state is that of New(Options{}).")
-	s := New(Options{})
+	s := removeFeatureLevel(New(Options{}))
 	for i, rec := range h.recs {
 		o, result, err := s.ApplyOp(dfs.TxID(i+1), rec)
 		require.NoError(t, err, result)
 		d := s.Digest()
 		g.addLine(hex.EncodeToString(d[:]), o.Kind().String(), hex.EncodeToString(rec))
 	}
-	s = New(Options{Seed: 77})
+	s = removeFeatureLevel(New(Options{Seed: 77}))
 	kinds := map[string]bool{}
 	for i, l := range g.requireMatchAndParse() {
 		kinds[l[1]] = true
@@ -372,22 +379,23 @@ func checkGoldenImageLoads(t *testing.T, dir string, h *testNamespace) *State {
 	return loadGoldenImage(t, compareGoldenImage(t, g, h), h)
 }
 
-// Release 0.2.0 formats a name directory with an fsimage of version 3.
-func TestOldestImageVersion(t *testing.T) {
-	restore := func(version uint8) error {
-		view := New(Options{}).NewCheckpointView()
-		view.meta.Version = version
-		return New(Options{}).Restore(saveToMemImage(t, view))
+func TestImageFromBeforeBaseLevelIsNotCalledCorrupt(t *testing.T) {
+	oldFormat := New(Options{}).NewCheckpointView()
+	oldFormat.meta.Version = imageVersion - 1
+	for _, view := range []*CheckpointView{
+		oldFormat,
+		New(Options{FeatureLevel: feature.Base - 1}).NewCheckpointView(),
+		removeFeatureLevel(New(Options{})).NewCheckpointView(),
+	} {
+		err := New(Options{}).Restore(saveToMemImage(t, view))
+		require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
+		require.ErrorContains(t, err, "commit 44068d71")
 	}
-	require.NoError(t, restore(3))
-	err := restore(2)
-	require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
-	require.ErrorContains(t, err, "start the NameNode with release 0.2.0")
 }
 
 // compareGoldenImage compares a state's image with a golden file and returns the file's lines.
 func compareGoldenImage(t *testing.T, g *goldenFile, h *testNamespace) [][]string {
-	snap := h.s.NewCheckpointView()
+	snap := removeFeatureLevel(h.s).NewCheckpointView()
 	img := saveToMemImage(t, snap)
 	h.s.ReleaseCheckpointView(snap)
 	for _, name := range img.names {
@@ -412,7 +420,7 @@ func loadGoldenImage(t *testing.T, lines [][]string, h *testNamespace) *State {
 		frozen.chunks[l[0]] = append(frozen.chunks[l[0]], mustDecodeHex(t, l[1]))
 	}
 	s := New(Options{Seed: 5})
-	require.NoError(t, s.Restore(frozen))
+	require.NoError(t, s.loadImage(frozen))
 	require.NoError(t, s.CheckInvariants())
 	require.Equal(t, h.s.Digest(), s.Digest())
 	again := s.NewCheckpointView()

@@ -20,7 +20,7 @@ import (
 // NameNode that ran on a copy of the name directory.
 type Epoch struct {
 	// Number is the epoch number, which increases each time a NameNode becomes active. It is 0 for
-	// IDs issued by releases that did not record epochs.
+	// IDs issued before the first BeginEpoch op, such as imported ones.
 	Number     uint64
 	Began      dfs.TxID // first transaction of the epoch
 	FirstBlock uint64
@@ -45,7 +45,7 @@ func newEpochHistory() epochHistory {
 }
 
 // hashEpoch returns what an epoch's ID ranges contribute to the namespace digest. The result is
-// zero before the first BeginEpoch op, so that namespaces from older releases keep their digest.
+// zero before the first BeginEpoch op.
 func hashEpoch(e *Epoch) inode.SetHash {
 	if e.Number == 0 && e.EndBlock == 0 {
 		return inode.SetHash{}

@@ -7,6 +7,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/feature"
 )
 
 // Restore replaces the whole state with an fsimage. It decodes chunks through src.Parallel and
@@ -25,6 +26,9 @@ import (
 // After an error the namespace has only an inaccessible root, so that it can still be queried.
 func (s *State) Restore(src dfs.SectionSource) error {
 	err := s.loadImage(src)
+	if err == nil && s.FeatureLevel() < feature.Base {
+		err = feature.TooOldError("the fsimage's feature level")
+	}
 	if err != nil {
 		s.reset()
 		s.tree.Format("hdfs", "supergroup", 0, 0)
@@ -110,11 +114,9 @@ func (s *State) loadIDCounters(src dfs.SectionSource) (meta Meta, err error) {
 		return meta, err
 	case seen != 1:
 		return meta, inode.CorruptImageError("%d meta records", seen)
-	case meta.Version > 0 && meta.Version < minImageVersion:
-		return meta, dfs.Errorf(dfs.IncorrectVersion, "namespace: the fsimage has version %d, which "+
-			"this release cannot read. To upgrade, start the NameNode with release 0.2.0, stop it with "+
-			"SIGTERM so that it saves a checkpoint, and then start this release", meta.Version)
-	case meta.Version == 0 || meta.Version > imageVersion:
+	case meta.Version > 0 && meta.Version < imageVersion:
+		return meta, feature.TooOldError("the fsimage's format")
+	case meta.Version != imageVersion:
 		return meta, inode.CorruptImageError("unsupported version %d", meta.Version)
 	case meta.Chunks == 0 || meta.Chunks > inode.MaxChunks || meta.NextInode > inode.MaxID || meta.NextBlock > inode.MaxBlockID || meta.NextStamp > inode.MaxGenStamp:
 		return meta, inode.CorruptImageError("invalid counters")

@@ -37,11 +37,8 @@ const (
 
 var reservedSections = []string{SectionSymlinks, SectionCache, SectionSecrets}
 
-const (
-	imageVersion = 4 // the fsimage format version that is written
-	// minImageVersion is the oldest version that can be loaded. Its layout is that of imageVersion.
-	minImageVersion = 3
-)
+// imageVersion is the only fsimage format version that is written and loaded.
+const imageVersion = 4
 
 // CheckpointView is an immutable view of the state from which an fsimage is saved, like HDFS's
 // FSImageFormatProtobuf.Saver. It is safe for use by any goroutine while the state changes: pages

@@ -67,9 +67,7 @@ func New(opt Options) *State {
 	opt.Group = cmp.Or(opt.Group, "supergroup")
 	opt.Mode = cmp.Or(opt.Mode, 0o755)
 	s.tree.Format(opt.Owner, opt.Group, opt.Mode, inode.ClampTimestamp(opt.Time))
-	if opt.FeatureLevel > feature.Base {
-		s.raiseFeatureLevel(opt.FeatureLevel)
-	}
+	s.raiseFeatureLevel(cmp.Or(opt.FeatureLevel, feature.Base))
 	return s
 }
 

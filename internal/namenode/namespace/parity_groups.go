@@ -116,7 +116,7 @@ func (p *parityGroups) countParityGroups() (groups, dataBlocks, deleted, bytes i
 
 // mixBlockDigestIntoTag combines tag, the hash seed for a type of record, with the hash of a
 // block's contents, so that the namespace digest covers that hash. A zero content hash leaves tag
-// unchanged, which keeps the digests of older releases valid.
+// unchanged.
 func mixBlockDigestIntoTag(tag uint64, digest *protocol.BlockDigest) uint64 {
 	if digest.IsZero() {
 		return tag

@@ -81,13 +81,7 @@ func (s *State) Upgrade() UpgradeState {
 
 // FeatureLevel returns the cluster's feature level.
 func (s *State) FeatureLevel() feature.Level {
-	if level := s.numericSetting(featureLevelKey); level != 0 {
-		return feature.Level(level)
-	}
-	if len(s.tree.ECPolicies()) > 0 { // erasure coding is older than feature levels
-		return feature.ErasureCoding
-	}
-	return feature.Base
+	return feature.Level(s.numericSetting(featureLevelKey))
 }
 
 // checkImageFeatureLevel fails if an image needs newer software. It must run before the other

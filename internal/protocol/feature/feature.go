@@ -9,21 +9,12 @@ package feature
 
 import "redoubt/dfs"
 
-// Level identifies a set of disk formats and messages. Each level includes all lower ones. In a
-// message, 0 means that the sender predates feature levels.
+// Level identifies a set of disk formats and messages. Each level includes all lower ones.
 type Level uint32
 
 const (
-	// Base is the level of a cluster that release 0.1.0 formatted.
-	Base Level = 1
-	// ErasureCoding adds erasure coding policies and striped files.
-	ErasureCoding Level = 2
-	// ParityDigests adds the SHA-256 digests of the blocks in a parity group.
-	ParityDigests Level = 2
-	// VolumeLog adds the write-ahead log of a DataNode volume.
-	VolumeLog Level = 3
-	// SmallFiles adds the edits with which a whole small file takes one commit.
-	SmallFiles Level = 3
+	// Base is the lowest level that this software supports: that of release 0.3.0.
+	Base Level = 3
 	// ArrayReports adds healthy RAID-5 arrays, and the storage ID of each array, to heartbeats. An
 	// older NameNode ignores both, so DataNodes send them at every level.
 	ArrayReports Level = 4
@@ -49,16 +40,16 @@ func (l Level) Require(needed Level, what string) error {
 // TooOldError returns the dfs.IncorrectVersion error for data that is still in a format from before
 // release 0.3.0. The message begins with what, and says how to upgrade the data.
 func TooOldError(what string) error {
-	return dfs.Errorf(dfs.IncorrectVersion, "%s is from before release 0.3.0, and was left unchanged. "+
-		"To upgrade it, build commit 44068d71 and start the whole cluster with that build. Run "+
-		"dfsadmin -rollingUpgrade prepare and dfsadmin -rollingUpgrade finalize, and stop all servers "+
-		"with SIGTERM, so that each NameNode saves a checkpoint. See docs/guides/upgrade.md", what)
+	return dfs.Errorf(dfs.IncorrectVersion, "%s is from before release 0.3.0. The data was left unchanged. "+
+		"To upgrade it, build commit 44068d71 and start all servers with that build. Run dfsadmin "+
+		"-rollingUpgrade prepare and dfsadmin -rollingUpgrade finalize. Stop the servers with SIGTERM, "+
+		"and start and stop them once more, so that both saved checkpoints have the new format. "+
+		"See docs/guides/upgrade.md", what)
 }
 
 // CheckSupported returns a dfs.IncorrectVersion error if software that supports the levels up to
 // highest is too old for a cluster at level l. The message names the software's server.
 func (l Level) CheckSupported(highest Level, server string) error {
-	highest = max(highest, Base)
 	if l <= highest {
 		return nil
 	}

@@ -47,16 +47,14 @@ func GeneratePlan(seed uint64) *Plan {
 // upgradeInterval divides the seeds whose plans have a rolling upgrade.
 const upgradeInterval = 10
 
-// suitsOldRelease reports whether the cluster can start at the lowest feature level, which has
-// neither erasure coding nor parity digests. To raise the level, a Raft group needs all its peers.
+// suitsOldRelease reports whether the cluster can start at the lowest feature level. To raise the
+// level, a Raft group needs all its peers.
 func (g *planGenerator) suitsOldRelease(upgradeRound Round) bool {
 	mayDestroyPeer := func(step Step) bool {
 		info, _ := findFaultInfo(step.Fault.Kind)
 		return g.shape.NameNodes > 1 && info.Damage == NamespaceDamage
 	}
-	return !g.shape.LoseBlock && !g.shape.FormationCrashes &&
-		!g.shape.hasFamily(familyEC) &&
-		!slices.ContainsFunc(upgradeRound, mayDestroyPeer)
+	return !g.shape.FormationCrashes && !slices.ContainsFunc(upgradeRound, mayDestroyPeer)
 }
 
 // insertUpgrade spreads the steps of an upgrade over a round.

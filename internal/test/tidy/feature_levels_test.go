@@ -105,11 +105,11 @@ func listFormatElements(t *testing.T) map[string]bool {
 	return elements
 }
 
-// Each file in testdata/feature-levels lists what one level has added. The first is that of level
-// 2, and includes level 1. The file of a released level never grows.
+// Each file in testdata/feature-levels lists what one level has added. The first is that of
+// feature.Base, and includes everything older. The file of a released level never grows.
 func TestEveryFormatElementHasFeatureLevel(t *testing.T) {
 	unassigned := listFormatElements(t)
-	for level := feature.Base + 1; level <= feature.Latest; level++ {
+	for level := feature.Base; level <= feature.Latest; level++ {
 		file := fmt.Sprintf("testdata/feature-levels/%d.txt", level)
 		rest := strings.Join(slices.Sorted(maps.Keys(unassigned)), "\n") + "\n"
 		for line := range strings.Lines(string(golden.ReadOrCreateFrozenFile(t, file, []byte(rest)))) {

@@ -14,17 +14,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
-	"redoubt/dfs"
+	"redoubt/fsimage"
 	"redoubt/internal/lab/process"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/test/testbin"
+	"redoubt/vfs"
 )
 
-// unpublished lists the revisions before release 0.3.0 whose clusters must still start after a clean
-// shutdown.
-var unpublished = []struct{ name, revision string }{
-	{"0.2.0", "d8aeaded7d3a5cccb31e1193c7f05f5467f85a23"},
-	{"0.2.0 with feature level 3", "b9ad46cc2323fe26c69d741d849aad97b94652a1"},
-}
+const (
+	// unsupportedRelease is release 0.2.0, whose clusters are at feature level 2.
+	unsupportedRelease = "d8aeaded7d3a5cccb31e1193c7f05f5467f85a23"
+	// upgradingCommit is the commit that feature.TooOldError names.
+	upgradingCommit = "44068d71"
+)
 
 // writeSampleFiles writes empty, small and multi-block files under each redundancy scheme.
 func (c *cluster) writeSampleFiles(root string) {
@@ -49,27 +51,25 @@ func (c *cluster) writeSampleFiles(root string) {
 	}
 }
 
-// restartAndVerify shuts down all servers, starts them from the programs in bin, and checks that
-// they have all files and accept new ones.
-func (c *cluster) restartAndVerify(bin string) {
-	before := c.describeTree()
+func (c *cluster) terminateAll() {
 	for _, s := range slices.Concat(c.DataNodes, c.NameNodes) {
 		require.NoError(c.t, s.Terminate())
 	}
+}
+
+func (c *cluster) startAll(bin string) {
 	for _, s := range c.Servers() {
 		c.start(s, bin, "run")
 	}
 	c.waitUntilReady()
-	require.Equal(c.t, before, c.describeTree())
-	c.runStep(client.RollingPrepare)
-	c.runStep(client.RollingFinalize)
-	c.writeSampleFiles("/new")
 }
 
+// readFiles returns the contents of the files below dir. It omits lock files, which name the last
+// process that has held them.
 func readFiles(t *testing.T, dir string) map[string][]byte {
 	files := map[string][]byte{}
 	require.NoError(t, filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() {
+		if err == nil && !entry.IsDir() && entry.Name() != "in_use.lock" {
 			files[path], err = os.ReadFile(path)
 		}
 		return err
@@ -77,45 +77,70 @@ func readFiles(t *testing.T, dir string) map[string][]byte {
 	return files
 }
 
-// requireRefusal checks that the NameNode in bin exits with instructions, and changes nothing.
-func (c *cluster) requireRefusal(nn *process.Server, bin string) {
-	dir := filepath.Join(nn.Dir, "current")
-	before := readFiles(c.t, dir)
+// requireRefusal checks that a server in bin exits with instructions, and changes nothing.
+func (c *cluster) requireRefusal(s *process.Server, bin string, args ...string) {
+	before := readFiles(c.t, s.Dir)
 	ctx, cancel := context.WithTimeout(c.t.Context(), stepTimeout)
 	defer cancel()
-	nn.Programs = bin
-	require.ErrorContains(c.t, nn.Run(ctx, "run"), "To upgrade, start the NameNode with the older release")
-	require.Equal(c.t, before, readFiles(c.t, dir))
+	s.Programs = bin
+	require.ErrorContains(c.t, s.Run(ctx, args...), "build commit "+upgradingCommit)
+	require.Equal(c.t, before, readFiles(c.t, s.Dir))
 }
 
-func TestUpgradeFromUnpublishedRelease(t *testing.T) {
+// The test follows the steps of feature.TooOldError, and checks that each of them is needed.
+func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 	skipUnlessLong(t)
+	if queryGit("cat-file", "-t", unsupportedRelease) != "commit" {
+		t.Skip("the Git history does not have this release")
+	}
 	current := t.TempDir()
 	testbin.InstallBinaries(t, current, "namenode", "datanode")
-	for _, release := range unpublished {
-		t.Run(release.name, func(t *testing.T) {
-			if queryGit("cat-file", "-t", release.revision) != "commit" {
-				t.Skip("the Git history does not have this release")
+	old, upgrading := buildRevision(t, unsupportedRelease), buildRevision(t, upgradingCommit)
+	for name, nameNodes := range map[string]int{"standalone": 1, "HA": 3} {
+		t.Run(name, func(t *testing.T) {
+			c := startCluster(t, old, nameNodes)
+			c.writeSampleFiles("/old")
+			before := c.describeTree()
+			c.terminateAll()
+			c.requireRefusal(c.NameNodes[0], current, "run")
+			c.requireRefusal(c.NameNodes[0], current, "recover")
+
+			c.startAll(upgrading)
+			c.runStep(client.RollingPrepare)
+			require.NoError(t, c.DataNodes[0].Terminate())
+			c.requireRefusal(c.DataNodes[0], current, "run")
+			c.start(c.DataNodes[0], upgrading, "run")
+			c.terminateAll()
+			c.requireRefusal(c.NameNodes[0], current, "run")
+			c.requireRefusal(c.NameNodes[0], current, "-rollingUpgrade", "rollback")
+
+			c.startAll(upgrading)
+			c.runStep(client.RollingFinalize)
+			c.terminateAll()
+			c.startAll(upgrading)
+			c.terminateAll()
+			for _, nn := range c.NameNodes {
+				requireImagesLoad(t, filepath.Join(nn.Dir, "current"))
 			}
-			old := buildRevision(t, release.revision)
-			t.Run("standalone", func(t *testing.T) {
-				c := startCluster(t, old, 1)
-				c.writeSampleFiles("/old")
-				nn := c.NameNodes[0]
-				nn.Kill()
-				c.requireRefusal(nn, current)
-				c.start(nn, old, "run") // as the instructions say
-				c.waitUntil("the old release serves again", func() bool {
-					on, err := c.direct[nn].Admin().SetSafeMode(t.Context(), dfs.SafeModeGet)
-					return err == nil && !on
-				})
-				c.restartAndVerify(current)
-			})
-			t.Run("HA", func(t *testing.T) {
-				c := startCluster(t, old, 3)
-				c.writeSampleFiles("/old")
-				c.restartAndVerify(current)
-			})
+
+			c.startAll(current)
+			require.Equal(t, before, c.describeTree())
+			c.runStep(client.RollingPrepare)
+			c.runStep(client.RollingFinalize)
+			c.writeSampleFiles("/new")
 		})
+	}
+}
+
+// requireImagesLoad checks that startup can fall back to any fsimage in dir.
+func requireImagesLoad(t *testing.T, dir string) {
+	images, err := fsimage.ListImages(vfs.OS(), dir)
+	require.NoError(t, err)
+	require.NotEmpty(t, images)
+	for _, image := range images {
+		file, err := fsimage.Open(vfs.OS(), dir, image.Name, nil)
+		require.NoError(t, err)
+		require.NoError(t, namespace.New(namespace.Options{}).Restore(file), image.Name)
+		require.NoError(t, file.Close())
 	}
 }

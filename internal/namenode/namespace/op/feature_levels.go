@@ -6,7 +6,7 @@ import "redoubt/internal/protocol/feature"
 // 1. A record that is not listed can be neither logged nor decoded.
 var recordLevels = [KindCount][]feature.Level{
 	KindMkdirs:        {feature.Base},
-	KindCreate:        {feature.Base, feature.Base, feature.ErasureCoding},
+	KindCreate:        {feature.Base, feature.Base, feature.Base},
 	KindAddBlock:      {feature.Base, feature.Base, feature.RecoveryMembers},
 	KindAbandonBlock:  {feature.Base},
 	KindUpdateBlocks:  {feature.Base, feature.Base, feature.RecoveryMembers},
@@ -18,19 +18,19 @@ var recordLevels = [KindCount][]feature.Level{
 	KindTruncate:      {feature.Base, feature.RecoveryMembers},
 	KindSetAttr:       {feature.Base, feature.Base, feature.Base},
 	KindSetACL:        {feature.Base},
-	KindSetXAttr:      {feature.Base, feature.Base, feature.ErasureCoding},
+	KindSetXAttr:      {feature.Base, feature.Base, feature.Base},
 	KindNextStamp:     {feature.Base},
 	KindReassignLease: {feature.Base},
 	KindCommitSync:    {feature.Base, feature.Base, feature.RecoveryMembers},
 	KindDirSnapshot:   {feature.Base, feature.Base, feature.Base},
-	KindParityGroup:   {feature.Base, feature.ParityDigests},
-	KindECPolicy:      {feature.ErasureCoding},
-	KindEpoch:         {0, feature.Base}, // version 1 is no longer read
+	KindParityGroup:   {feature.Base, feature.Base},
+	KindECPolicy:      {feature.Base},
+	KindEpoch:         {0, feature.Base}, // no supported release writes version 1
 	KindCluster:       {feature.Base},
 	KindRecall:        {feature.Base},
-	KindUpgrade:       {feature.Base}, // a cluster needs it to leave that level
-	KindReserveBlocks: {feature.SmallFiles},
-	KindCreateClosed:  {feature.SmallFiles},
+	KindUpgrade:       {feature.Base},
+	KindReserveBlocks: {feature.Base},
+	KindCreateClosed:  {feature.Base},
 	KindBeginRecovery: {feature.Base},
 	KindAcceptLength:  {feature.Base, feature.RecoveryMembers},
 }
