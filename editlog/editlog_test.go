@@ -856,6 +856,23 @@ func TestSegmentOperationsAreDurableOrFail(t *testing.T) {
 	}
 }
 
+// The end-of-segment batch must be durable before the file shrinks. Otherwise a power failure could
+// leave a short file without it, which looks like data loss.
+func TestFinalizeSyncsBeforeItTruncates(t *testing.T) {
+	fs := faultfs.New(vfs.NewMem())
+	w := newTestSegmentWriter(t, fs, 1024)
+	require.NoError(t, appendBatches(w, 1))
+	fs.ResetTrace()
+	require.NoError(t, w.Finalize())
+	var kinds []faultfs.Kind
+	for _, op := range fs.Trace() {
+		if op.IsMutation() {
+			kinds = append(kinds, op.Kind)
+		}
+	}
+	require.Equal(t, []faultfs.Kind{faultfs.Write, faultfs.Sync, faultfs.Truncate, faultfs.Sync, faultfs.Rename, faultfs.SyncDir}, kinds)
+}
+
 func TestSegmentWithoutRecordsIsNotFinalized(t *testing.T) {
 	fs := vfs.NewMem()
 	w := newTestSegmentWriter(t, fs, 1024)
