@@ -3,6 +3,8 @@ package journal
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
+	"hash/crc32"
 	"hash/fnv"
 	"log/slog"
 	"slices"
@@ -11,6 +13,7 @@ import (
 	"testing"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 
@@ -331,11 +334,21 @@ func TestVersionFileRoundTrip(t *testing.T) {
 		b := slices.Clone(whole)
 		b[i] ^= 4
 		_, err := decodeVersionFile(b)
-		require.Error(t, err, "byte %d", i)
+		require.True(t, dfs.Is(err, dfs.Corrupt), "byte %d: %v", i, err)
 	}
-	_, err = decodeVersionFile([]byte(strings.Replace(string(whole), "layoutVersion=1", "layoutVersion=2", 1)))
-	require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
-	require.ErrorContains(t, err, "unsupported layout version 2")
+	for _, c := range []struct{ from, to, want string }{
+		{"layoutVersion=1", "layoutVersion=2", "unsupported layout version 2"},
+		{"layoutVersion=1", "layoutVersion=-66", "written by a Hadoop NameNode"},
+		{"NAME_NODE\nblockpoolID=BP-a\nlayoutVersion=1", "DATA_NODE\nlayoutVersion=-57", "belongs to a DataNode"},
+		{"NAME_NODE", "DATA_NODE", "does not belong to a name directory"},
+		{"CID-a", "", "does not belong to a name directory"},
+		{"cTime=0", "cTime=", "does not belong to a name directory"},
+		{"namespaceID=1", "namespaceID=-1", "does not belong to a name directory"},
+	} {
+		body, _, _ := strings.Cut(strings.Replace(string(whole), c.from, c.to, 1), "checksum=")
+		_, err = decodeVersionFile(fmt.Appendf([]byte(body), "checksum=%08x\n", crc32.Checksum([]byte(body), protocol.Castagnoli)))
+		require.ErrorContains(t, err, c.want)
+	}
 }
 
 func TestConcurrentProposalsAreAllApplied(t *testing.T) {

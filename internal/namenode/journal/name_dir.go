@@ -157,8 +157,8 @@ func encodeVersionFile(c dfs.ClusterInfo) []byte {
 	return fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, protocol.Castagnoli))
 }
 
-// decodeVersionFile parses a VERSION file. It checks the layout version before the checksum,
-// because a later layout may have different keys.
+// decodeVersionFile parses a VERSION file. It checks the checksum before the layout version, so
+// that a corrupt digit is not taken for a later layout. Hadoop's files have no checksum.
 func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
 	values := make(map[string]string)
 	for line := range strings.Lines(string(b)) {
@@ -173,15 +173,15 @@ func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
 	if layout < 0 { // Hadoop's layout versions are negative
 		return c, dfs.Errorf(dfs.IncorrectVersion, "%s", describeHadoopOrDataNodeDir(values["storageType"], layout))
 	}
-	if layout != LayoutVersion {
-		return c, dfs.Errorf(dfs.IncorrectVersion, "unsupported layout version %d (this program reads %d)", layout, LayoutVersion)
-	}
 	body := b
 	if i := strings.LastIndex(string(b), "checksum="); i >= 0 {
 		body = b[:i]
 	}
 	if sum := fmt.Sprintf("%08x", crc32.Checksum(body, protocol.Castagnoli)); values["checksum"] != sum {
 		return c, dfs.Errorf(dfs.Corrupt, "VERSION's checksum is %q, computed %q", values["checksum"], sum)
+	}
+	if layout != LayoutVersion {
+		return c, dfs.Errorf(dfs.IncorrectVersion, "unsupported layout version %d (this program reads %d)", layout, LayoutVersion)
 	}
 	ns, err1 := strconv.ParseUint(values["namespaceID"], 10, 32)
 	ctime, err2 := strconv.ParseInt(values["cTime"], 10, 64)
