@@ -3,6 +3,7 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"redoubt/dfs"
@@ -77,9 +78,12 @@ func (s *segmentOffsets) readEntry(r *ReplicatedLog, index uint64) (Entry, error
 	return Entry{}, err
 }
 
+// editLogDirPaths returns the log directories that are in service. A failed directory may still
+// hold entries that Raft has since truncated.
 func (r *ReplicatedLog) editLogDirPaths() (dirs []string) {
+	status := r.stats.copyStats().Dirs
 	for _, d := range r.dirs {
-		if d.role.holdsLog() {
+		if d.role.holdsLog() && slices.Contains(status, DirStats{Dir: d.path, Alive: true}) {
 			dirs = append(dirs, d.cur)
 		}
 	}

@@ -1,0 +1,68 @@
+package journal
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/editlog"
+	"redoubt/internal/test/faultfs"
+)
+
+// requireEntriesOnDisk checks that the log returns the entries without the help of its cache.
+func requireEntriesOnDisk(t *testing.T, r *ReplicatedLog, entries ...Entry) {
+	t.Helper()
+	r.entries.mu.Lock()
+	cached := r.entries.recent
+	r.entries.recent = nil
+	r.entries.mu.Unlock()
+	for _, want := range entries {
+		got, err := r.Entry(want.Index)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+	r.entries.mu.Lock()
+	r.entries.recent = cached
+	r.entries.mu.Unlock()
+}
+
+func TestEntriesOnDiskFollowAppendsAndTruncations(t *testing.T) {
+	disk := newFormattedFS(t, "/a")
+	r, at := bootstrapReplicatedLog(t, disk, newListMachine(), "/a")
+	first, second, third := newRecordsEntry(at+1, 1, 1), newRecordsEntry(at+2, 1, 2, 3), newRecordsEntry(at+3, 1, 4)
+	require.NoError(t, r.Append(first, second))
+	requireEntriesOnDisk(t, r, first, second)
+	require.NoError(t, r.Append(third))
+	requireEntriesOnDisk(t, r, third, first)
+
+	require.NoError(t, r.TruncateFrom(at+2))
+	require.EqualValues(t, 1, r.DurableTxID())
+	second, third = newControlEntry(at+2, 2, KindMembers, "b"), newRecordsEntry(at+3, 2, 5, 6)
+	require.NoError(t, r.Append(second, third))
+	requireEntriesOnDisk(t, r, third, second, first)
+	_, segments := listImagesAndSegments(t, disk, "/a")
+	require.Equal(t, []string{editlog.FinalizedSegmentName(1, 1), editlog.InProgressSegmentName(2)}, segments)
+
+	_, err := r.Roll(background)
+	require.NoError(t, err)
+	require.NoError(t, r.TruncateFrom(at+2))
+	require.Equal(t, []string{
+		versionFile, editlog.FinalizedSegmentName(1, 1), editlog.FinalizedSegmentName(2, 4) + staleSuffix,
+		editlog.InProgressSegmentName(2), "fsimage_0000000000000000000", watermarkFile,
+	}, listFiles(t, disk, "/a"), "entries are quarantined, and the empty segment is removed")
+	require.NoError(t, r.Close())
+}
+
+// A directory that failed before a truncation still has the old entries under the same indexes. A
+// leader must never send those to a follower.
+func TestTruncatedEntriesInFailedDirAreNeverRead(t *testing.T) {
+	faults := faultfs.New(newFormattedFS(t, "/a", "/b"))
+	r, at := bootstrapReplicatedLog(t, faults, newListMachine(), "/a", "/b")
+	require.NoError(t, r.Append(newRecordsEntry(at+1, 1, 1), newRecordsEntry(at+2, 1, 2)))
+	faults.SetHook(newIOErrorHook(matchWritesUnderDir("/a")))
+	require.NoError(t, r.TruncateFrom(at+1))
+	current := []Entry{newRecordsEntry(at+1, 2, 3), newRecordsEntry(at+2, 2, 4)}
+	require.NoError(t, r.Append(current...))
+	requireEntriesOnDisk(t, r, current...)
+	require.NoError(t, r.Close())
+}
