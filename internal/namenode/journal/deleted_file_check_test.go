@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"redoubt/dfs"
 	"redoubt/vfs"
 
 	"github.com/stretchr/testify/require"
@@ -173,4 +174,66 @@ func TestNameDirOnReplacedDiskIsLockedAgain(t *testing.T) {
 	require.True(t, j.Stats().Dirs[1].Alive)
 	require.FileExists(t, filepath.Join(b, lockFile))
 	require.NoError(t, j.Close())
+}
+
+// A Raft peer that is never idle notices a removed segment too, and acknowledges nothing further.
+// A removed image directory is only dropped.
+func TestBusyPeerNoticesRemovedFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		formatImageAndEditsDirs(t, disk, []string{"/a", "/b"}, []string{"/edits"})
+		r, at := bootstrapReplicatedLog(t, disk, newListMachine(), "/a", "/b", "/edits")
+		appendForASecond := func() (err error) {
+			for i := 0; i < 10 && err == nil; i++ {
+				<-time.After(100 * time.Millisecond)
+				at++
+				err = r.Append(newRecordsEntry(at, 1, at))
+			}
+			return err
+		}
+		removeDirRecursively(t, disk, "/b")
+		require.NoError(t, appendForASecond())
+		require.Contains(t, r.Stats().Dirs[1].Err, "no longer exists")
+		require.NoError(t, disk.Remove("/edits"+firstSegment))
+		require.ErrorAs(t, appendForASecond(), new(*FileRemovedError))
+		require.Error(t, r.Close())
+	})
+}
+
+// The emergency image goes only to a directory that no other NameNode can have used meanwhile.
+func TestEmergencyImageSparesAnotherOwnersDir(t *testing.T) {
+	for name, takeOver := range map[string]func(fs vfs.FS) error{
+		"lock removed": func(fs vfs.FS) error { return fs.Remove("/a/" + lockFile) },
+		"another cluster": func(fs vfs.FS) error {
+			return newNameDir("/a", roleImagesAndLog).writeVersionFile(fs, dfs.ClusterInfo{ClusterID: "CID-b"})
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := newFormattedFS(t, "/a")
+			j := mustOpen(t, testOptions(disk, newListMachine(), "/a"))
+			proposeNumberedRecords(t, j, 1, 2)
+			require.NoError(t, takeOver(disk))
+			require.NoError(t, disk.Remove("/a"+firstSegment))
+			before := readAllFiles(t, disk, "/a")
+			<-time.After(time.Second)
+			require.Error(t, j.Close())
+			require.Equal(t, before, readAllFiles(t, disk, "/a"), name)
+		})
+	}
+}
+
+// With separate edits directories, the emergency image must go where the next startup looks for it.
+func TestEmergencyImageIsFoundWithSeparateEditsDir(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		formatImageAndEditsDirs(t, disk, []string{"/a"}, []string{"/edits"})
+		j := mustOpen(t, testOptions(disk, newListMachine(), "/a", "/edits"))
+		proposeNumberedRecords(t, j, 1, 2)
+		require.NoError(t, disk.Remove("/edits"+firstSegment))
+		<-time.After(time.Second)
+		require.Error(t, j.Close())
+		m := newListMachine()
+		require.NoError(t, mustOpen(t, testOptions(disk, m, "/a", "/edits")).Close())
+		require.Equal(t, numbersUpTo(2), m.list)
+	})
 }

@@ -102,3 +102,37 @@ func TestStartupWaitsForStalledDir(t *testing.T) {
 		})
 	}
 }
+
+// A stalled directory is bypassed only if directories in service remain for the images and the log.
+func TestStalledDirIsBypassedOnlyWithASubstitute(t *testing.T) {
+	for _, c := range []struct {
+		dirs            []string
+		failed, stalled string
+		bypassed        bool
+	}{
+		{[]string{"/a", "/ab"}, "", "/ab", true},
+		{[]string{"/a", "/b"}, "/b", "/a", false},
+		{[]string{"/a", "/b", "/c"}, "/b", "/a", true},
+		{[]string{"/a", "/edits"}, "", "/a", false},
+		{[]string{"/a", "/edits"}, "", "/edits", false},
+		{[]string{"/a", "/b", "/edits"}, "", "/a", true},
+		{[]string{"/a", "/edits", "/edits2"}, "", "/edits", true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			disk, opt := vfs.NewMem(), testOptions(nil, nil, c.dirs...)
+			formatImageAndEditsDirs(t, disk, opt.Dirs, opt.EditsDirs)
+			j, stall := openWatchedJournal(t, disk, c.dirs...)
+			if c.failed != "" {
+				j.stats.recordDirStatus(c.failed, false, vfs.ErrPowerOff)
+			}
+			gate := make(chan struct{})
+			stall(gate, c.stalled)
+			time.AfterFunc(time.Hour, func() { close(gate) })
+			_, err := j.opt.FS.Stat(c.stalled + "/current")
+			require.Equal(t, c.bypassed, err != nil, "%+v", c)
+			<-gate
+			synctest.Wait()
+			require.NoError(t, j.Close())
+		})
+	}
+}
