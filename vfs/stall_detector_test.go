@@ -2,9 +2,12 @@ package vfs_test
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"io"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -82,7 +85,14 @@ func repeatFor(d time.Duration, op func() error) {
 	synctest.Wait()
 }
 
+func errorOf[T any](_ T, err error) error { return err }
+
 func TestWatchedFSConforms(t *testing.T) {
+	t.Run("unwatched disk", func(t *testing.T) {
+		vfstest.Run(t, func(*testing.T) (vfs.FS, string) {
+			return vfs.WatchDisks(vfs.NewMem(), func(string) *vfs.StallDetector { return nil }), "/"
+		})
+	})
 	for name, interruptible := range map[string]bool{"inline": false, "interruptible": true} {
 		t.Run(name, func(t *testing.T) {
 			vfstest.Run(t, func(t *testing.T) (vfs.FS, string) {
@@ -116,9 +126,120 @@ func TestCachedOperationsDoNotHideAStall(t *testing.T) {
 			require.True(t, f.detector.IsBlocked())
 			resume()
 			require.EqualValues(t, 1, f.recoveries.Load())
+			require.False(t, f.detector.IsBlocked())
 			require.ErrorIs(t, ops[1](), vfs.ErrStalled)
 			f.detector.Reset()
+			require.False(t, f.detector.IsSuspect())
 			require.NoError(t, ops[1]())
+		})
+	}
+}
+
+func TestDiskIsSuspectAndThenStalledOnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &stallFixture{faults: faultfs.New(vfs.NewMem())}
+		d := vfs.NewStallDetector(vfs.StallOptions{Timeout: 20 * time.Second})
+		defer f.blockNext(faultfs.SyncDir)()
+		go func() { assert.NoError(t, d.Watch(f.faults).SyncDir("/")) }()
+		for elapsed := time.Second; elapsed <= 21*time.Second; elapsed += time.Second {
+			time.Sleep(time.Second)
+			synctest.Wait()
+			isSuspect := elapsed > 2*time.Second
+			require.Equal(t, isSuspect, d.IsSuspect(), elapsed)
+			require.Equal(t, map[bool]time.Duration{true: elapsed}[isSuspect], d.BlockedFor())
+			require.Equal(t, elapsed > 20*time.Second, d.IsBlocked(), elapsed)
+		}
+	})
+}
+
+func TestZeroTimeoutWatchesNothing(t *testing.T) {
+	d, disk := vfs.NewStallDetector(vfs.StallOptions{}), vfs.NewMem()
+	require.Same(t, disk, d.Watch(disk))
+	require.NoError(t, d.Err())
+	require.False(t, d.IsBlocked())
+	require.NoError(t, errorOf(vfs.Await(d, func() (vfs.Entry, error) { return disk.Stat("/") })))
+}
+
+func TestFinishedOperationsAreNotMistakenForAStall(t *testing.T) {
+	for _, interruptible := range []bool{false, true} {
+		dir := t.TempDir() // only a real file can be read from the page cache
+		runStallTest(t, func(t *testing.T, f *stallFixture) {
+			f.detector.SetInterruptible(interruptible)
+			disk := f.detector.Watch(vfs.OS())
+			require.NoError(t, disk.Publish(dir+"/f", func(w io.Writer) error { return errorOf(io.WriteString(w, "text")) }))
+			require.NoError(t, errorOf(vfs.ReadFile(disk, dir+"/f", 10)))
+			require.Error(t, disk.Remove(dir+"/none"))
+			time.Sleep(time.Hour)
+			require.Zero(t, f.stalls.Load())
+		})
+	}
+}
+
+func TestFailedOperationsAreNoProgress(t *testing.T) {
+	runStallTest(t, func(t *testing.T, f *stallFixture) {
+		defer f.blockNext(faultfs.Sync)()
+		go func() { assert.NoError(t, f.file.Sync()) }()
+		repeatFor(stallTimeout+2*time.Second, func() error { return f.fs.SyncDir("/none") })
+		require.EqualValues(t, 1, f.stalls.Load())
+	})
+}
+
+func TestStalledDiskReceivesNoFurtherOperations(t *testing.T) {
+	runStallTest(t, func(t *testing.T, f *stallFixture) {
+		f.detector.SetInterruptible(true)
+		resume := f.blockNext(faultfs.Create)
+		require.ErrorIs(t, errorOf(f.fs.Create("/late")), vfs.ErrStalled)
+		f.faults.ResetTrace()
+		for i, err := range []error{
+			errorOf(f.fs.Open("/f")), errorOf(f.fs.OpenWrite("/f")), errorOf(f.fs.Create("/g")), errorOf(f.fs.Lock("/f")),
+			errorOf(f.fs.ReadDir("/")), errorOf(f.fs.Stat("/")), errorOf(f.fs.Usage("/")), errorOf(f.fs.SecureDataDir("/")),
+			f.fs.MkdirAll("/d"), f.fs.Remove("/f"), f.fs.Rename("/f", "/g"), f.fs.SyncDir("/"), f.fs.Publish("/f", nil),
+			f.read(), f.write("new"), f.file.Sync(), f.file.Truncate(0), errorOf(f.file.Size()), vfs.FlushHint(f.file, 0, 0),
+			errorOf(vfs.IsLinked(f.file)), errorOf(vfs.Await(f.detector, func() (vfs.Entry, error) { return f.faults.Stat("/") })),
+		} {
+			require.ErrorIs(t, err, vfs.ErrStalled, i)
+		}
+		require.Zero(t, f.recoveries.Load())
+		resume()
+		require.EqualValues(t, 1, f.recoveries.Load())
+		require.NoError(t, f.file.Close())
+		require.Equal(t, "[close /late close /f]", fmt.Sprint(f.faults.Trace()), "no descriptor may leak")
+	})
+}
+
+func TestDiskThatRecoversWhileItsOwnerDecidesIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &stallFixture{faults: faultfs.New(vfs.NewMem())}
+		resume, began := f.blockNext(faultfs.SyncDir), time.Now()
+		decided := make(chan struct{})
+		d := vfs.NewStallDetector(vfs.StallOptions{Timeout: stallTimeout, CanBypass: func() bool {
+			defer close(decided)
+			resume()
+			return true
+		}})
+		require.NoError(t, d.Watch(f.faults).SyncDir("/"))
+		<-decided
+		synctest.Wait()
+		require.NoError(t, d.Err())
+		require.Greater(t, time.Since(began), stallTimeout, "the owner was asked too early")
+	})
+}
+
+func TestDiskRespondsIfItCompletesASyncedWriteInTime(t *testing.T) {
+	for _, kind := range []faultfs.Kind{faultfs.Remove, faultfs.Create, faultfs.Write, faultfs.Sync, faultfs.Close} {
+		runStallTest(t, func(t *testing.T, f *stallFixture) {
+			for err, want := range map[error]bool{nil: true, syscall.ENOSPC: true, syscall.EIO: false} {
+				require.NoError(t, errorOf(f.mem.Create("/.probe")), "a crash can leave this file behind")
+				f.faults.SetHook(faultfs.FailOn(err, func(op faultfs.Op) bool { return op.Kind == kind }))
+				require.Equal(t, want, f.detector.Responds(f.fs, "/"), "%s: %v", kind, err)
+				require.Equal(t, kind == faultfs.Remove && err != nil, f.mem.Remove("/.probe") == nil)
+			}
+			defer f.blockNext(kind)()
+			began := time.Now()
+			require.False(t, f.detector.Responds(f.fs, "/"), kind)
+			require.Equal(t, stallTimeout/10, time.Since(began))
+			time.Sleep(stallTimeout / 10)
+			require.False(t, f.detector.Responds(f.fs, "/"), "a suspect disk is not probed again")
 		})
 	}
 }
@@ -212,6 +333,23 @@ func TestSlowPublisherIsNotAStall(t *testing.T) {
 			return err
 		}))
 	})
+}
+
+func TestFailedPublishReportsEveryErrorAndKeepsAWholeFile(t *testing.T) {
+	for step, want := range []string{"old", "old", "old", "old", "old", "old", "new"} {
+		runStallTest(t, func(t *testing.T, f *stallFixture) {
+			f.faults.SetHook(faultfs.FailAt(f.faults.OpCount()+step, false))
+			require.ErrorIs(t, f.fs.Publish("/f", func(w io.Writer) error {
+				return errors.Join(errorOf(io.WriteString(w, "new")), w.(interface{ Sync() error }).Sync())
+			}), syscall.EIO, step)
+			got, err := vfs.ReadFile(f.mem, "/f", 10)
+			require.NoError(t, err)
+			require.Equal(t, want, string(got), step)
+			entries, err := f.mem.ReadDir("/")
+			require.NoError(t, err)
+			require.Len(t, entries, 1)
+		})
+	}
 }
 
 func TestUsageCacheDoesNotWaitForABlockedDisk(t *testing.T) {

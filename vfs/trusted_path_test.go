@@ -3,10 +3,12 @@
 package vfs_test
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,16 +38,25 @@ func createDirTreeFromSpec(t *testing.T, dir, tree string) {
 			require.NoError(t, os.Chmod(name, perm))
 		}
 		if who == "other" {
+			skipUnlessChownIsAllowed(t)
 			require.NoError(t, os.Lchown(name, otherUID, otherUID))
 		}
 	}
+}
+
+// appendToLog appends a dot to a log file.
+func appendToLog(name string) error {
+	f, err := vfs.OpenLog(name, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(errorOf(f.WriteString(".")), f.Close())
 }
 
 // A data directory is never reached through entries that another user could have planted. For
 // example, a user who creates /tmp/hadoop-root first could otherwise redirect root's NameNode with
 // symbolic links.
 func TestUntrustedPathsAreRejected(t *testing.T) {
-	skipUnlessChownIsAllowed(t)
 	for name, c := range map[string]struct {
 		tree, dir string
 		refused   string // expected error; "" if the directory is accepted
@@ -63,17 +74,20 @@ func TestUntrustedPathsAreRejected(t *testing.T) {
 		"below a user's home":            {"home own 0755\nhome/u other 0755", "home/u/name", "", "/home/u belongs to user 54321"},
 		"our link in a user's home":      {"disk own 0755\nhome own 0755\nhome/u other 0755\nhome/u/data own -> disk", "home/u/data", "can be replaced, since", ""},
 		"an empty directory of a pod":    {"data own 0777", "data/name", "", "every user may write to"},
+		"a link to itself":               {"loop own -> loop", "loop/name", "too many levels", ""},
 		"which a user was first to fill": {"data own 0777\ndata/name other 0755", "data/name", "/data/name belongs to user 54321", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			createDirTreeFromSpec(t, dir, "victim own 0755\n"+c.tree)
 			at := filepath.Join(dir, c.dir)
-			err := vfs.OS().MkdirAll(at)
-			if c.refused == "" {
-				require.NoError(t, err)
-			} else {
-				require.ErrorContains(t, err, c.refused)
+			t.Chdir(dir)
+			for _, err := range []error{vfs.OS().MkdirAll(c.dir), vfs.CheckTrustedPath(at), errorOf(vfs.MkdirTemp(at, "")), appendToLog(at + "/log")} {
+				if c.refused == "" {
+					require.NoError(t, err)
+				} else {
+					require.ErrorContains(t, err, c.refused)
+				}
 			}
 			warning, err := vfs.OS().SecureDataDir(at)
 			require.Equal(t, fs.FileMode(0o755), filePerm(t, dir+"/victim"))
@@ -109,4 +123,17 @@ func TestEnvVarDisablesOwnershipChecks(t *testing.T) {
 	warning, err := vfs.OS().SecureDataDir(dir)
 	require.NoError(t, err)
 	require.Empty(t, warning)
+}
+
+func TestLogIsAppendedToOnlyThroughTrustedLinks(t *testing.T) {
+	dir := t.TempDir()
+	createDirTreeFromSpec(t, dir, "link own -> logs/log\nopen own 0777\nopen/link own -> logs/log")
+	for _, name := range []string{"/logs/log", "/logs/log", "/link"} {
+		require.NoError(t, appendToLog(dir+name))
+	}
+	require.ErrorContains(t, appendToLog(dir+"/open/link"), "can be replaced")
+	require.ErrorIs(t, appendToLog(dir+"/open"), syscall.EISDIR)
+	text, err := os.ReadFile(dir + "/logs/log")
+	require.NoError(t, err)
+	require.Equal(t, "...", string(text))
 }

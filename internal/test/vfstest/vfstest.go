@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -86,6 +87,8 @@ func testWriteAndReadFile(t *testing.T, f vfs.FS, dir string) {
 	require.NoError(t, file.Close())
 	_, err = file.ReadAt(b, 0)
 	require.ErrorIs(t, err, fs.ErrClosed)
+	_, err = file.Size()
+	require.Error(t, err)
 	require.Error(t, file.Close())
 	st, err := f.Stat(dir + "/a")
 	require.NoError(t, err)
@@ -98,6 +101,7 @@ func testWriteAndReadFile(t *testing.T, f vfs.FS, dir string) {
 	_, err = file.WriteAt([]byte("x"), 0)
 	require.Error(t, err, "opened for reading")
 	require.Error(t, file.Truncate(0))
+	require.Error(t, vfs.ZeroFill(file, 0, 1))
 	require.NoError(t, file.Close())
 	require.NoError(t, f.Remove(dir+"/a"))
 	require.Equal(t, "", listDir(t, f, dir))
@@ -119,6 +123,9 @@ func testIOAtOffsets(t *testing.T, f vfs.FS, dir string) {
 	n, err = file.ReadAt(b[:10], 10003)
 	require.ErrorIs(t, err, io.EOF)
 	require.Zero(t, n)
+	require.ErrorIs(t, vfs.ReadFull(file, b[:10], 9998), io.ErrUnexpectedEOF)
+	_, err = file.ReadAt(b, -1)
+	require.Error(t, err)
 	_, err = file.WriteAt(b, -1)
 	require.Error(t, err)
 	_, err = file.WriteAt(nil, 0)
@@ -151,6 +158,8 @@ func testErrorKinds(t *testing.T, f vfs.FS, dir string) {
 	require.ErrorAs(t, err, &pe)
 	_, err = f.OpenWrite(dir + "/none")
 	require.ErrorIs(t, err, fs.ErrNotExist)
+	_, err = f.OpenWrite(dir + "/")
+	require.Error(t, err)
 	_, err = f.Create(dir + "/a")
 	require.ErrorIs(t, err, fs.ErrExist)
 	_, err = f.Create(dir + "/none/a")
@@ -210,6 +219,15 @@ func testRename(t *testing.T, f vfs.FS, dir string) {
 	require.Error(t, f.Rename(dir+"/d", dir+"/e"), "over a directory that is not empty")
 	require.NoError(t, f.Rename(dir+"/d", dir+"/moved"))
 	require.Equal(t, "a", readFile(t, f, dir+"/moved/c"))
+	if runtime.GOOS != "windows" {
+		require.Error(t, f.Rename(dir+"/moved/c", dir+"/e/full"), "a file over an empty directory")
+		require.ErrorIs(t, f.Rename(dir+"/e", dir+"/moved/c"), syscall.ENOTDIR)
+		require.NoError(t, f.Rename(dir+"/moved", dir+"/e/full"))
+		require.NoError(t, f.Rename(dir+"/e", dir+"/e"))
+		require.Equal(t, "a", readFile(t, f, dir+"/e/full/c"))
+		_, err := f.Stat(dir + "/e/full/c/below")
+		require.ErrorIs(t, err, syscall.ENOTDIR)
+	}
 }
 
 func testAtomicFileReplace(t *testing.T, f vfs.FS, dir string) {
@@ -339,6 +357,7 @@ func testSecureDataDir(t *testing.T, f vfs.FS, dir string) {
 		return err
 	}))
 	require.Equal(t, "p", readFile(t, f, dir+"/vol/current/p"))
+	require.ErrorIs(t, f.MkdirAll(dir+"/vol/current/p"), syscall.ENOTDIR)
 	require.Equal(t, "p sub/", listDir(t, f, dir+"/vol/current"))
 	require.NoError(t, f.SyncDir(dir+"/vol/current"))
 	l, err := f.Lock(dir + "/vol/in_use.lock")
@@ -448,6 +467,10 @@ func testSymlinkedDirs(t *testing.T, f vfs.FS, dir string, link Linker) {
 	} {
 		require.ErrorIs(t, do(), syscall.ELOOP, what)
 	}
+	require.NoError(t, f.MkdirAll(dir+"/vol/sub"))
+	require.NoError(t, link(dir+"/elsewhere", dir+"/vol/sub/link"))
+	_, err = f.Open(dir + "/vol/sub/link/deep/a")
+	require.ErrorIs(t, err, vfs.ErrLink)
 	require.Equal(t, "a", listDir(t, f, dir+"/elsewhere/deep"))
 	require.Equal(t, "deep/", listDir(t, f, dir+"/elsewhere"))
 }
@@ -457,6 +480,10 @@ func testDataDirCanBeSymlink(t *testing.T, f vfs.FS, dir string, link Linker) {
 	require.NoError(t, f.MkdirAll(dir+"/disk"))
 	require.NoError(t, link(dir+"/disk", dir+"/vol"))
 	require.NoError(t, f.MkdirAll(dir+"/vol"))
+	require.NoError(t, f.MkdirAll(dir+"/other"))
+	require.NoError(t, link(dir+"/other", dir+"/alias"))
+	writeFile(t, f, dir+"/other/plain", "text")
+	require.Equal(t, "text", readFile(t, f, dir+"/alias/plain"), "links are followed outside of secured directories")
 	_, err := f.SecureDataDir(dir + "/vol")
 	require.NoError(t, err)
 	checkSecuredDirIsUsable(t, f, dir+"/vol")
