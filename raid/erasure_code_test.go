@@ -122,6 +122,9 @@ func TestCodesRejectInvalidArguments(t *testing.T) {
 	require.ErrorContains(t, c.Reconstruct(units, []int{0, 1, 1}, []int{2}), "twice")
 	require.ErrorContains(t, c.Reconstruct(units, []int{0, 1, 2}, []int{2}), "both")
 	require.ErrorContains(t, c.Reconstruct(units, []int{0, 1, 2}, []int{5}), "no unit 5")
+	require.ErrorContains(t, c.Reconstruct(units, []int{0, 1, -1}, []int{2}), "no unit -1")
+	require.ErrorContains(t, c.Reconstruct(units[:4], []int{0, 1, 2}, []int{3}), "4 units")
+	require.ErrorContains(t, c.Reconstruct(units, []int{0, 1, 2}, make([]int, 6)), "6 of them wanted")
 	require.Error(t, c.Encode(units[:4]))
 	units[4] = units[4][:9]
 	require.Error(t, c.Encode(units))

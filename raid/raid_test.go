@@ -134,6 +134,8 @@ func TestCRCComposer(t *testing.T) {
 		if stripe >= len(data) {
 			require.Equal(t, crc32.Checksum(data[:half*chunk], castagnoli), s.CRC())
 		}
+		s.Add(crcs(chunk)[4*half:], int64(len(data)-half*chunk))
+		require.Equal(t, want, s.Sum(), "after Reset")
 	})
 }
 
@@ -239,6 +241,22 @@ func FuzzGeometry(f *testing.F) {
 		}
 		checkGeometryInvariants(t, g, size)
 	})
+}
+
+func TestGeometryLimits(t *testing.T) {
+	for g, isValid := range map[Geometry]bool{
+		{MinData, 1}: true, {MaxData, maxUnit}: true,
+		{MinData - 1, 1}: false, {MaxData + 1, 1}: false, {MinData, 0}: false, {MinData, maxUnit + 1}: false,
+	} {
+		require.Equal(t, isValid, g.Validate() == nil, g)
+	}
+}
+
+// The last stripe of a file may have a single data unit.
+func TestParityOfOneUnitIsItsCopy(t *testing.T) {
+	parity := []byte("old")
+	require.NoError(t, Encode(parity, []byte("new")))
+	require.Equal(t, "new", string(parity))
 }
 
 func TestEncodeRejectsWrongLengths(t *testing.T) {
