@@ -243,6 +243,11 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 			}
 		}
 		delete(byID, t.id)
+		// Complete a membership change that a crash has interrupted. Otherwise, losing the disks
+		// that record it would undo it, or make the array look as if it had never been created.
+		if x != nil && t.state != Failed && !haveSameMemberDisks(best, x.super) {
+			a.superblocksStale.Store(true)
+		}
 		if err := a.assignDirToDisk(m, x, dirInfos); err != nil {
 			return err
 		}
@@ -336,7 +341,7 @@ func describeUnusableDirs(dirInfos []*dirInfo) string {
 //
 //  1. Lock the disks.
 //  2. Read the logs and replay the longest.
-//  3. Record missing disks in the superblocks.
+//  3. Record missing disks and interrupted membership changes in the superblocks.
 //  4. Start a new log generation on all disks.
 //  5. Delete the stripe units of files that are not in the tree.
 func (a *Array) recoverMetadataAndMount() error {
