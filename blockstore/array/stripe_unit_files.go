@@ -126,8 +126,9 @@ func (s *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []
 // The caller must hold fileState.io.
 //
 // The dirty flags are read before the sync and cleared after it. No write can intervene, because
-// writers either hold fileState.io or are background writes that have been waited for.
+// writers either hold fileState.io or are background writes, which it waits for first.
 func (s *fileState) syncStripeUnitsOnDiskLocked(n *inode, m *memberDisk) error {
+	s.pendingWrites.Wait()
 	c := &s.unitFiles[m.diskIndex]
 	c.mu.Lock()
 	same := c.m == m
