@@ -45,7 +45,6 @@ type Array struct {
 	writeSeq     atomic.Uint64
 	repaired     atomic.Int64
 	corruptFiles sync.Map     // file ID to *atomic.Int64; see recordCorruptStripe
-	quarantined  sync.Map     // IDs of the files that were moved to Config.QuarantineDir
 	prefetched   atomic.Int64 // number of stripe buffers currently used for read-ahead
 	// writeSlots is a semaphore that limits how many stripe buffers are being written to disk at a
 	// time. It bounds the total memory of all writers.

@@ -48,6 +48,8 @@ type inode struct {
 	// data is not deleted from disk while refs is positive.
 	refs  int32
 	state *fileState // write state; nil unless the file is open or has unsynced changes
+	// isQuarantined reports whether the file is in Config.QuarantineDir. It is guarded by Array.mu.
+	isQuarantined bool
 }
 
 type recordKind uint64

@@ -103,11 +103,11 @@ func (a *Array) Remove(name string) error {
 // Rename renames a file or directory, replacing any file at the new name.
 func (a *Array) Rename(oldName, newName string) error {
 	err := a.applyMetadataChange("rename", oldName, logRecord{kind: recRename, path: oldName, to: newName})
-	if err == nil && a.isQuarantined(newName) {
+	if err == nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		if e, err := a.tree.lookup(newName); err == nil && !e.isDir() {
-			a.quarantined.Store(e.file.id, true) // a read that is still running may yet count a stripe
+			e.file.isQuarantined = a.isQuarantined(newName)
 		}
 	}
 	return err

@@ -427,6 +427,11 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 	if err != nil {
 		return err
 	}
+	t.walk(t.root, "", func(name string, e *dirent) {
+		if !e.isDir() {
+			e.file.isQuarantined = a.isQuarantined(name)
+		}
+	})
 	a.tree, a.seq = t, best.seq
 	return nil
 }

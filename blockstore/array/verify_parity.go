@@ -47,22 +47,17 @@ func (a *Array) Verify(ctx context.Context) (Report, error) {
 	return rep, a.flushMetadataLog() // persist any disk failures found during verification
 }
 
-// listFilesToVerify returns the sorted IDs of the files that are not quarantined. It forgets the
-// corruption of the others, which a rebuild may have found again.
+// listFilesToVerify returns the sorted IDs of the files that are not quarantined.
 func (a *Array) listFilesToVerify() (ids []uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.tree.walk(a.tree.root, "", func(name string, e *dirent) {
-		switch {
-		case e.isDir():
-		case a.isQuarantined(name):
-			a.corruptFiles.Delete(e.file.id)
-		default:
-			ids = append(ids, e.file.id)
+	for id, n := range a.tree.files {
+		if !n.isQuarantined {
+			ids = append(ids, id)
 		}
-	})
+	}
 	slices.Sort(ids)
-	return slices.Compact(ids)
+	return ids
 }
 
 func (a *Array) isQuarantined(name string) bool {
@@ -144,11 +139,11 @@ func (a *Array) recordCorruptStripe(n *inode) {
 	count.(*atomic.Int64).Add(1)
 }
 
-// countCorruptStripesLocked returns how often a stripe of a file that still exists was found to be
-// unrecoverable. It forgets the other files. The caller must hold a.mu.
+// countCorruptStripesLocked returns how often a stripe was found to be unrecoverable. It forgets
+// the files that are removed or quarantined. The caller must hold a.mu.
 func (a *Array) countCorruptStripesLocked() (total int64) {
 	for id, count := range a.corruptFiles.Range {
-		if _, isQuarantined := a.quarantined.Load(id); isQuarantined || a.tree.files[id.(uint64)] == nil {
+		if n := a.tree.files[id.(uint64)]; n == nil || n.isQuarantined {
 			a.corruptFiles.Delete(id)
 		} else {
 			total += count.(*atomic.Int64).Load()
