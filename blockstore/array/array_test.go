@@ -5,15 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/powercut"
 	"redoubt/internal/test/vfstest"
 	"redoubt/vfs"
 )
+
+// unitStride is the distance on a disk between stripe units of 512 bytes.
+const unitStride = unitHeader + 512
 
 func TestMain(m *testing.M) { powercut.RunTestsWithSummary(m) }
 
@@ -25,6 +35,9 @@ func configWithDisksOnOneFS(f vfs.FS, n int) Config {
 	}
 	return c
 }
+
+// configWithSmallUnits returns the configuration of three disks with stripes of 1,024 bytes.
+func configWithSmallUnits(f vfs.FS) Config { return crashScenario{n: 3}.arrayConfig(f) }
 
 // configWithOneFSPerDisk returns the configuration of an array with one disk per file system.
 func configWithOneFSPerDisk(fs ...vfs.FS) Config {
@@ -69,6 +82,31 @@ func mustWriteFile(t testing.TB, f vfs.FS, name string, data []byte) {
 	require.NoError(t, file.Sync())
 	require.NoError(t, file.Close())
 	require.NoError(t, f.SyncDir("/"))
+}
+
+func mustOpenWrite(t testing.TB, f vfs.FS, name string) vfs.File {
+	t.Helper()
+	file, err := f.OpenWrite(name)
+	require.NoError(t, err)
+	return file
+}
+
+func mustWriteAt(t testing.TB, f vfs.File, data []byte, off int) {
+	t.Helper()
+	_, err := f.WriteAt(data, int64(off))
+	require.NoError(t, err)
+}
+
+// listNames returns the entries of a directory, separated by spaces.
+func listNames(t testing.TB, f vfs.FS, dir string) string {
+	t.Helper()
+	entries, err := f.ReadDir(dir)
+	require.NoError(t, err)
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.Name)
+	}
+	return strings.Join(names, " ")
 }
 
 func mustReadFile(t testing.TB, f vfs.FS, name string) []byte {
@@ -366,4 +404,228 @@ func TestSmallReadSeesOverwriteOfCachedUnit(t *testing.T) {
 		require.NoError(t, errors.Join(err, f.Sync(), vfs.ReadFull(f, got, 0)))
 		require.Equal(t, data[:8], got)
 	}
+}
+
+func TestReadAheadNeverReturnsStaleOrCorruptData(t *testing.T) {
+	const group = 8 * 1024
+	disk := vfs.NewMem()
+	a := mustOpen(t, configWithSmallUnits(disk))
+	want := randomBytes(1, readAheadThreshold+8*group)
+	mustWriteFile(t, a, "/a", want)
+	for _, dir := range []string{"/m0", "/m1", "/m2"} { // destroy the last stripe
+		corruptByte(t, disk, stripeUnitPath(dir, 1, 0), int64(len(want)/1024-1)*unitStride)
+	}
+	f, got := mustOpenWrite(t, a, "/a"), make([]byte, 1024)
+	for off := 0; off < len(want)-1024; off += 1024 {
+		switch off - readAheadThreshold {
+		case group:
+			require.Greater(t, a.prefetched.Load(), int64(1))
+			copy(want[off+group:], randomBytes(2, group))
+			mustWriteAt(t, f, want[off+group:][:group], off+group)
+			require.NoError(t, f.Sync())
+		case 4 * group: // this write stays buffered
+			want[off+1024]++
+			mustWriteAt(t, f, want[off+1024:][:1], off+1024)
+		case 5 * group:
+			require.NoError(t, f.Sync())
+		}
+		require.NoError(t, vfs.ReadFull(f, got, int64(off)))
+		require.Equal(t, want[off:off+1024], got, off)
+	}
+	require.ErrorIs(t, vfs.ReadFull(f, got, int64(len(want)-1024)), syscall.EIO)
+	require.NoError(t, f.Close())
+	require.Zero(t, a.prefetched.Load())
+
+	a.prefetched.Store(maxTotalReadAheadGroups) // other readers hold all buffers
+	got = make([]byte, 2*group)
+	require.NoError(t, vfs.ReadFull(mustOpenWrite(t, a, "/a"), got, 0))
+	require.Equal(t, want[:2*group], got)
+	require.EqualValues(t, maxTotalReadAheadGroups, a.prefetched.Load())
+}
+
+// There is no write hole: whatever reaches the disks before a sync, a crash restores the last one.
+func TestUnsyncedWritesNeverOverwriteSyncedStripes(t *testing.T) {
+	for seed := range uint64(12) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		disk := vfs.NewMem()
+		a := mustOpen(t, configWithSmallUnits(disk))
+		mustWriteFile(t, a, "/a", nil)
+		var live, synced []byte
+		for range 25 {
+			f := mustOpenWrite(t, a, "/a")
+			off := min(len(live), max(0, 512*rng.IntN(10)+rng.IntN(3)-1))
+			if rng.IntN(5) == 0 {
+				live = live[:off]
+				require.NoError(t, f.Truncate(int64(off)))
+			} else {
+				data := randomBytes(rng.Uint64(), []int{1, 1024, 3000}[rng.IntN(3)])
+				live = slices.Concat(live[:off], data, live[min(len(live), off+len(data)):])
+				mustWriteAt(t, f, data, off)
+			}
+			if rng.IntN(3) == 0 {
+				require.NoError(t, f.Sync())
+				synced = live
+			}
+			require.NoError(t, f.Close()) // writes all buffered stripes
+			require.Equal(t, string(live), string(mustReadFile(t, a, "/a")))
+			disk.SyncAll()
+			after := mustOpen(t, configWithSmallUnits(disk.CrashClone(vfs.Choice{})))
+			require.Equal(t, string(synced), string(mustReadFile(t, after, "/a")))
+		}
+	}
+}
+
+func TestRewritesReuseTheirSlots(t *testing.T) {
+	disk := vfs.NewMem()
+	a := mustOpen(t, configWithSmallUnits(disk))
+	mustWriteFile(t, a, "/a", randomBytes(1, 1000))
+	require.Equal(t, "1", listNames(t, disk, "/m0/o/0"), "a file that is written once needs none")
+	f := mustOpenWrite(t, a, "/a")
+	for i := range 10 {
+		mustWriteAt(t, f, []byte{1}, i)
+		require.NoError(t, f.Sync())
+	}
+	require.Greater(t, 2*unitStride, len(mustReadFile(t, disk, "/m0/o/0/1.s")))
+}
+
+func TestScatteredWritesAreFlushedBeforeTheirBuffersAreReused(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	a := mustOpen(t, configWithSmallUnits(faults))
+	want := randomBytes(1, (maxBufferedGroups+1)*maxRows*1024)
+	mustWriteFile(t, a, "/a", want)
+	f := mustOpenWrite(t, a, "/a")
+	faults.ResetTrace()
+	for off := 0; off < len(want); off += maxRows * 1024 {
+		require.Empty(t, faults.TraceText())
+		want[off]++
+		mustWriteAt(t, f, want[off:off+1], off)
+	}
+	require.NotEmpty(t, faults.TraceText())
+	require.Equal(t, want, mustReadFile(t, a, "/a"))
+}
+
+func TestStripesAreNotChangedWhileTheyAreWritten(t *testing.T) {
+	runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+		f.memberDisks()[1].stalls.SetInterruptible(false) // or the disk would get a copy of the buffer
+		file, want := mustOpenWrite(t, f, "/old"), slices.Clone(newContents)
+		for off, change := range map[int]func() error{
+			0: func() error {
+				want[0]++
+				_, err := file.WriteAt(want[:1], 0)
+				return err
+			},
+			8192: func() error { return file.Truncate(10_000) },
+		} {
+			resume := f.stall("/m1/o")
+			mustWriteAt(t, file, want[off:off+8192], off)
+			done := make(chan error, 1)
+			go func() { done <- change() }()
+			synctest.Wait()
+			require.Empty(t, done)
+			resume()
+			require.NoError(t, <-done)
+		}
+		require.NoError(t, file.Sync())
+		f.requireRedundant(t, map[string][]byte{"/old": want[:10_000]})
+	})
+}
+
+func TestStripeUnitsAreDeletedOnceTheFileIsClosedAndItsRemovalIsDurable(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	faults := faultfs.New(disk)
+	a := mustOpen(t, configWithSmallUnits(faults))
+	mustWriteFile(t, a, "/b", randomBytes(2, 3000))
+	f := mustOpenWrite(t, a, "/b")
+	mustWriteAt(t, f, []byte{1}, 0)
+	require.NoError(t, errors.Join(a.Remove("/b"), f.Sync()))
+	require.Equal(t, "1 2 2.s", listNames(t, disk, "/m0/o/0"))
+	require.NoError(t, f.Close())
+
+	var once sync.Once
+	faults.SetHook(func(faultfs.Op) (none faultfs.Fault) {
+		once.Do(func() { assert.NoError(t, a.Remove("/a")) }) // too late for the running flush
+		return none
+	})
+	require.NoError(t, a.MkdirAll("/d"))
+	require.Equal(t, "1", listNames(t, disk, "/m0/o/0"))
+	requireDurableFile(t, disk, "/a", randomBytes(1, 10_000))
+	_, err := a.Usage("/")
+	require.NoError(t, err)
+	require.Empty(t, listNames(t, disk, "/m0/o/0"), "deleted files count as free space")
+
+	for i := range reclaimThreshold {
+		mustWriteFile(t, a, fmt.Sprint("/", i), randomBytes(1, 1024))
+	}
+	for i := range reclaimThreshold {
+		require.Len(t, strings.Fields(listNames(t, disk, "/m0/o/0")), reclaimThreshold)
+		require.NoError(t, a.Remove(fmt.Sprint("/", i)))
+	}
+	require.Empty(t, listNames(t, disk, "/m0/o/0"), "they do not pile up without a sync")
+}
+
+func TestSyncOfAnUnchangedFileMakesItsNameDurable(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	a := mustOpen(t, configWithSmallUnits(disk))
+	require.NoError(t, errors.Join(a.Rename("/a", "/b"), mustOpenWrite(t, a, "/b").Sync()))
+	requireDurableFile(t, disk, "/b", randomBytes(1, 10_000))
+}
+
+func TestCloseLosesNothingAndAcknowledgesNothingLater(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	faults := faultfs.New(disk)
+	a := mustOpen(t, configWithSmallUnits(faults))
+	f := mustOpenWrite(t, a, "/a")
+	mustWriteAt(t, f, newContents, 0)
+	require.NoError(t, errors.Join(f.Close(), a.Close()))
+	require.Error(t, f.Sync())
+	requireDurableFile(t, disk, "/a", newContents)
+	require.Zero(t, countOpenFiles(faults, "/"))
+
+	_, err := a.Open("/a")
+	for _, err := range []error{err, a.Remove("/a"), a.MkdirAll("/d"), a.VerifyMetadata()} {
+		require.ErrorIs(t, err, errClosed)
+	}
+}
+
+// countOpenFiles returns how many files below dir were read or written, and not closed since.
+func countOpenFiles(faults *faultfs.FS, dir string) int {
+	isOpen := map[string]bool{}
+	for _, op := range faults.Trace() {
+		switch {
+		case !faultfs.MatchOpsUnderDir(dir)(op):
+		case op.Kind == faultfs.Close:
+			delete(isOpen, op.Name)
+		case op.Kind == faultfs.Read || op.Kind == faultfs.Write:
+			isOpen[op.Name] = true
+		}
+	}
+	return len(isOpen)
+}
+
+func TestModificationTimesSurviveARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := configWithSmallUnits(vfs.NewMem())
+		a, want := mustOpen(t, c), map[string]time.Time{}
+		for _, name := range []string{"/created", "/written", "/truncated"} {
+			mustWriteFile(t, a, name, nil)
+			time.Sleep(time.Second)
+			want[name] = time.Now()
+			switch f := mustOpenWrite(t, a, name); name {
+			case "/created":
+				want[name] = want[name].Add(-time.Second)
+			case "/written":
+				mustWriteAt(t, f, []byte{1}, 0)
+				require.NoError(t, f.Sync())
+			case "/truncated":
+				require.NoError(t, errors.Join(f.Truncate(0), f.Sync()))
+			}
+		}
+		require.NoError(t, a.Close())
+		a = mustOpen(t, c)
+		for name, want := range want {
+			entry, err := a.Stat(name)
+			require.NoError(t, err)
+			require.Equal(t, want.UnixNano(), entry.ModTime.UnixNano(), name)
+		}
+	})
 }

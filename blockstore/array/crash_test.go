@@ -578,3 +578,36 @@ func TestCrashDuringArrayCreation(t *testing.T) {
 		}
 	})
 }
+
+// The power fails while only some superblocks record that the array exists, that a disk has failed
+// or that it is rebuilt. What is acknowledged after the restart must not depend on those disks.
+func TestRestartCompletesAnInterruptedMembershipChange(t *testing.T) {
+	for step := 0; ; step++ {
+		disk := vfs.NewMem()
+		disk.StopAfter(step)
+		if a, err := Open(configWithSmallUnits(disk)); err == nil { // any call may fail for lack of power
+			_ = a.markDiskFailed(a.memberDisks()[1], syscall.EIO)
+			_ = errors.Join(a.Replace("/m1", "/new"), a.WaitRebuild(t.Context()), a.Close())
+		}
+		restarted := disk.CrashClone(vfs.Choice{})
+		a := mustOpen(t, configWithSmallUnits(restarted))
+		require.NoError(t, a.WaitRebuild(t.Context()))
+		mustWriteFile(t, a, "/a", oldContents[:2000])
+		status := a.Status()
+		for _, lost := range status.Members {
+			after := restarted.CrashClone(vfs.Choice{})
+			require.NoError(t, simulateDiskLoss(after, lost.Dir))
+			if status.Degraded && lost.State == Active.String() {
+				requireOpenFails(t, configWithSmallUnits(after), ErrLost.Error())
+				continue
+			}
+			b, err := Open(configWithSmallUnits(after))
+			require.NoError(t, err, "step %d, without %s", step, lost.Dir)
+			require.Equal(t, oldContents[:2000], mustReadFile(t, b, "/a"), "step %d, without %s", step, lost.Dir)
+			require.NoError(t, b.Close())
+		}
+		if !disk.Stopped() {
+			return
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"errors"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -181,4 +182,52 @@ func TestWritesAreDurableAfterFailedReplacement(t *testing.T) {
 	require.ErrorIs(t, a.ReplaceWithMember("/m0", Member{Dir: "/new"}), syscall.ENOSPC)
 	mustWriteFile(t, a, "/b", randomBytes(2, 3000))
 	requireDurableFile(t, m, "/b", randomBytes(2, 3000))
+}
+
+func TestBackgroundWriteErrorReachesTheWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := newFSWithArrayAndOneFile(t, 3)
+		faults := faultfs.New(disk)
+		f := mustOpenWrite(t, mustOpen(t, configWithSmallUnits(faults)), "/a")
+		injectDiskFullErrors(faults, "/m0/o")
+		mustWriteAt(t, f, newContents[:8192], 0)
+		synctest.Wait()
+		_, err := f.WriteAt(newContents[8192:], 8192)
+		require.ErrorIs(t, err, syscall.ENOSPC)
+		require.ErrorIs(t, f.Truncate(8192), syscall.ENOSPC)
+
+		faults.SetHook(nil)
+		require.NoError(t, errors.Join(f.Truncate(8192), f.Sync()))
+		requireDurableFile(t, disk, "/a", newContents[:8192])
+	})
+}
+
+func TestReservedSpaceIsReleasedAndRestored(t *testing.T) {
+	for _, needCheckpoint := range []bool{false, true} {
+		disk := vfs.NewMem()
+		a := mustOpen(t, configWithSmallUnits(disk))
+		for _, name := range []string{"/a", "/b"} {
+			mustWriteFile(t, a, name, oldContents)
+			u, err := disk.Usage("/")
+			require.NoError(t, err)
+			disk.SetCapacity(u.Capacity - u.Free)
+			a.needCheckpoint = needCheckpoint
+			require.NoError(t, errors.Join(a.Remove(name), a.SyncDir("/")))
+			require.Len(t, mustReadFile(t, disk, "/m0/"+reservedSpaceFile), int(a.cfg.reservedSpace))
+			disk.SetCapacity(0)
+		}
+	}
+}
+
+func TestStatusShowsTheSpaceOfTheSmallestDisk(t *testing.T) {
+	small := vfs.NewMem()
+	small.SetCapacity(64 * 100 * unitStride)
+	c := configWithOneFSPerDisk(vfs.NewMem(), small, vfs.NewMem())
+	c.Unit = 512
+	a := mustOpen(t, c)
+	before := a.Status()
+	require.EqualValues(t, 63*100*1024, before.Capacity, "one part in 64 is reserved")
+	mustWriteFile(t, a, "/a", make([]byte, 10*1024))
+	require.InDelta(t, before.Free-10*1024, a.Status().Free, 1024)
+	require.Equal(t, 1, a.Status().Files)
 }

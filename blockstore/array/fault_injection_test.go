@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -88,6 +89,96 @@ func TestSingleDiskErrorsAreMasked(t *testing.T) {
 		}
 	}
 	t.Logf("%d failing operations judged", checked)
+}
+
+// Each write or sync of one disk in turn is the first to fail, and failed syncs lose their data.
+// The power fails after the next acknowledgement or error, and again after a later write.
+func TestNoDiskErrorBreaksAnAcknowledgement(t *testing.T) {
+	for name, c := range map[string]struct {
+		errs map[string]error // by disk
+		once bool
+		want error // what callers may see
+	}{
+		"one error":          {map[string]error{"/m1": syscall.EIO}, true, nil},
+		"briefly full":       {map[string]error{"/m1": syscall.ENOSPC}, true, syscall.ENOSPC},
+		"full":               {map[string]error{"/m1": syscall.ENOSPC}, false, syscall.ENOSPC},
+		"one dead, one full": {map[string]error{"/m1": syscall.EIO, "/m0": syscall.ENOSPC}, false, syscall.ENOSPC},
+		"two dead":           {map[string]error{"/m1": syscall.EIO, "/m2": syscall.EIO}, false, ErrLost},
+	} {
+		for first := int64(1); ; first++ {
+			disk, p := vfs.NewMem(), newCrashOracle()
+			faults := faultfs.New(disk)
+			var count atomic.Int64
+			faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+				if !op.IsMutation() || op.Name[:3] == "/m1" && count.Add(1) < first || count.Load() < first || c.once && count.Load() > first {
+					return faultfs.Fault{}
+				}
+				return faultfs.Fault{Err: c.errs[op.Name[:3]], DropData: true}
+			})
+			var a *Array
+			open := func() (err error) {
+				if a, err = Open(configWithSmallUnits(faults)); err == nil {
+					p.f, a.checkpointAfter = a, 0
+				}
+				return err
+			}
+			overwrite := func(off int) func() error {
+				return func() error {
+					return runSteps(
+						func() error { return p.writeFile("/a", off, randomBytes(uint64(off), 400)) },
+						func() error { return p.syncFile("/a") },
+						func() error { return p.closeFile("/a") })
+				}
+			}
+			for i, step := range []func() error{
+				open,
+				func() error { return errors.Join(p.createFile("/b"), p.createFile("/a"), overwrite(0)()) },
+				overwrite(900),
+				func() error { return errors.Join(p.closeFile("/b"), a.Close()) },
+				open,
+				overwrite(800),
+				overwrite(700),
+				overwrite(600),
+				func() error { return errors.Join(p.removeFile("/b"), p.syncDir()) },
+			} {
+				err := step()
+				if err != nil && (i > 0 || !errors.Is(err, syscall.EIO)) { // an array is created only on healthy disks
+					require.ErrorIs(t, err, c.want, "%s from operation %d", name, first)
+				}
+				if err != nil || count.Load() >= first {
+					break
+				}
+			}
+			faults.SetHook(nil)
+			requireAcknowledgedState := func(later string) {
+				for _, lost := range []string{"/none", "/m0", "/m1", "/m2"} {
+					after := disk.CrashClone(vfs.Choice{})
+					_ = simulateDiskLoss(after, lost) // it may not have been created
+					b, err := Open(configWithSmallUnits(after))
+					if errors.Is(err, ErrLost) && c.errs["/m1"] == syscall.EIO && (lost == "/m0" || lost == "/m2") {
+						continue
+					}
+					require.NoError(t, err, "%s from operation %d, without %s", name, first, lost)
+					require.NoError(t, crashScenario{}.verifyRecoveredArray(p, b, false), "%s from operation %d, without %s", name, first, lost)
+					text, _ := vfs.ReadFile(b, "/.later", 100)
+					require.Equal(t, later, string(text), "%s from operation %d, without %s", name, first, lost)
+					require.NoError(t, b.Close())
+				}
+			}
+			requireAcknowledgedState("")
+			if a == nil || a.closed {
+				require.NoError(t, open())
+			}
+			if !a.Status().Lost {
+				mustWriteFile(t, a, "/.later", []byte("later"))
+				requireAcknowledgedState("later")
+			}
+			_ = a.Close()
+			if count.Load() < first {
+				break
+			}
+		}
+	}
 }
 
 // A full disk is not a failure: the writer gets an error, the array stays healthy, and existing
@@ -350,19 +441,21 @@ func TestArrayMatchesInMemoryModel(t *testing.T) {
 	})
 }
 
-func TestLackOfDescriptorsIsNotAFailure(t *testing.T) {
-	faults := faultfs.New(newFSWithArrayAndOneFile(t, 3))
-	a := mustOpen(t, configWithDisksOnOneFS(faults, 3))
-	f, err := a.Create("/b")
-	require.NoError(t, err)
-	faults.SetHook(faultfs.FailOn(syscall.EMFILE, func(op faultfs.Op) bool { return op.Kind == faultfs.Create }))
-	if _, err = f.WriteAt(randomBytes(2, 5000), 0); err == nil {
-		err = f.Sync()
+func TestLackOfDescriptorsOrQuotaIsNotAFailure(t *testing.T) {
+	for _, shortage := range []error{syscall.EMFILE, syscall.ENFILE, syscall.EDQUOT} {
+		faults := faultfs.New(newFSWithArrayAndOneFile(t, 3))
+		a := mustOpen(t, configWithDisksOnOneFS(faults, 3))
+		f, err := a.Create("/b")
+		require.NoError(t, err)
+		faults.SetHook(faultfs.FailOn(shortage, func(op faultfs.Op) bool { return op.Kind == faultfs.Create }))
+		if _, err = f.WriteAt(randomBytes(2, 5000), 0); err == nil {
+			err = f.Sync()
+		}
+		require.ErrorIs(t, err, shortage)
+		faults.SetHook(nil)
+		_ = f.Close()
+		require.False(t, a.Status().Degraded)
+		mustWriteFile(t, a, "/c", randomBytes(3, 9000))
+		require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"))
 	}
-	require.ErrorIs(t, err, syscall.EMFILE)
-	faults.SetHook(nil)
-	_ = f.Close()
-	require.False(t, a.Status().Degraded)
-	mustWriteFile(t, a, "/c", randomBytes(3, 9000))
-	require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"))
 }

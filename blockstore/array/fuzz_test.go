@@ -1,11 +1,17 @@
 package array
 
 import (
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
 
@@ -135,6 +141,74 @@ func TestCorruptSuperblockIsRejected(t *testing.T) {
 	b[len(superblockMagic)] = 2
 	_, err := decodeSuperblock(b)
 	require.ErrorContains(t, err, "version 2")
+}
+
+func TestMalformedSuperblockIsRejectedDespiteItsChecksum(t *testing.T) {
+	id := strings.Repeat("i", 16)
+	disks := func(n int, id string) [][]any { return slices.Repeat([][]any{{id, "/d", 1, 0, 0}}, n) }
+	isAccepted := func(trailer string, fields ...any) bool {
+		b := append(appendArray(append([]byte(superblockMagic), superblockVersion), fields...), trailer...)
+		_, err := decodeSuperblock(binary.BigEndian.AppendUint32(b, crc32.Checksum(b, protocol.Castagnoli)))
+		return err == nil
+	}
+	require.True(t, isAccepted("", id, id, 0, 512, 1, disks(MinMembers, id)))
+	require.True(t, isAccepted("", id, id, MaxMembers-1, maxUnit, 1, disks(MaxMembers, id)))
+	require.False(t, isAccepted("x", id, id, 0, 512, 1, disks(3, id)))
+	for i, fields := range [][]any{
+		{id[1:], id, 0, 512, 1, disks(3, id)},
+		{id, id[1:], 0, 512, 1, disks(3, id)},
+		{id, id, -1, 512, 1, disks(3, id)},
+		{id, id, 3, 512, 1, disks(3, id)},
+		{id, id, 0, 0, 1, disks(3, id)},
+		{id, id, 0, 513, 1, disks(3, id)},
+		{id, id, 0, maxUnit + 512, 1, disks(3, id)},
+		{id, id, 0, 512, "one", disks(3, id)},
+		{id, id, 0, 512, 1, disks(MinMembers-1, id)},
+		{id, id, 0, 512, 1, disks(MaxMembers+1, id)},
+		{id, id, 0, 512, 1, disks(3, id[1:])},
+		{id, id, 0, 512, 1, append(disks(2, id), []any{id, "/d", "active", 0, 0})},
+		{id, id, 0, 512, 1, disks(3, id), "a field of a later release"},
+	} {
+		require.False(t, isAccepted("", fields...), i)
+	}
+}
+
+func TestMalformedOrImpossibleRecordStopsTheReplay(t *testing.T) {
+	replay := func(record []byte) error {
+		log, err := parseMetadataLog(sampleTree(t).encodeCheckpoint(uuid{}, 5, 3), uuid{}, 3)
+		require.NoError(t, err)
+		log.batches = append(log.batches, logBatch{records: record})
+		_, err = log.replay()
+		return err
+	}
+	require.NoError(t, replay(appendArray(nil, recFileSync, 9, 1, 1, []int{})), "a sync may follow the removal of its file")
+	require.Error(t, replay([]byte{0x93, 1}))
+	for _, fields := range [][]any{
+		{}, {"mkdir", "/n", 1}, {8, "/n", 1}, {recMkdir, "/n"}, {recMkdir, "/n", 1, 1}, {recMkdir, "/n", "now"}, {recMkdir, "/n", -1},
+		{recFileSync, 1, -1, 1, []int{}}, {recFileSync, 1, int64(1<<62 + 1), 1, []int{}},
+		{recFileSync, 1, 1, 1, []int{0}}, {recFileSync, 1, 1, 1, []int{0, -1}},
+		{recMkdir, "/d", 1}, {recRemove, "/", 1}, {recCreate, "/n", 0, 1}, {recCreate, "/n", 1, 1},
+		{recLink, "/d", "/n", 1}, {recLink, "/b", "/d/c", 1},
+	} {
+		require.Error(t, replay(appendArray(nil, fields...)), fields)
+	}
+}
+
+func TestCheckpointOfSeveralBatchesCountsOnlyIfComplete(t *testing.T) {
+	tree := sampleTree(t)
+	for i := range 3 {
+		_, err := tree.applyRecord(&logRecord{kind: recMkdir, path: fmt.Sprint("/", i, strings.Repeat("x", checkpointBatchSize/2))})
+		require.NoError(t, err)
+	}
+	b := tree.encodeCheckpoint(uuid{}, 5, 3)
+	log, err := parseMetadataLog(b, uuid{}, 3)
+	require.NoError(t, err)
+	require.Len(t, log.batches, 2)
+	replayed, err := log.replay()
+	require.NoError(t, err)
+	require.True(t, maps.Equal(dumpTree(tree), dumpTree(replayed)))
+	_, err = parseMetadataLog(b[:len(b)-1], uuid{}, 3)
+	require.Error(t, err)
 }
 
 // FuzzCorruptStripeUnit overwrites stripe units on one disk with arbitrary bytes and checks that

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -88,4 +89,33 @@ func TestDiskIOOrderMatchesFormatDoc(t *testing.T) {
 	}
 	got := strings.Join(lines, "")
 	require.NoError(t, faultfs.CompareTrace(got, golden.ReadOrUpdateFile(t, "testdata/file.trace", []byte(got))))
+}
+
+// TestMembershipIOOrder pins one disk's I/O while an array is created, restarted and has that disk
+// replaced. A restart syncs what a killed process may have left unsynced, which no power failure of
+// the crash tests can show.
+func TestMembershipIOOrder(t *testing.T) {
+	x := faultfs.New(vfs.NewMem())
+	var got strings.Builder
+	record := func(step, dir string, do func()) {
+		x.ResetTrace()
+		do()
+		got.WriteString("# " + step + "\n")
+		for _, op := range x.Trace() {
+			if op.IsMutation() && faultfs.MatchOpsUnderDir(dir)(op) {
+				got.WriteString(strings.Join(strings.Fields(op.String())[:2], " ") + "\n")
+			}
+		}
+	}
+	var a *Array
+	open := func() { a = mustOpen(t, configWithSmallUnits(x)) }
+	record("create", "/m1", open)
+	mustWriteFile(t, a, "/a", randomBytes(1, 1024))
+	require.NoError(t, errors.Join(a.Close(), x.MkdirAll("/m1/o/1"), x.Remove("/m1/"+reservedSpaceFile)))
+	for _, leftover := range []string{".array7", "o/0/2", "o/0/2.s", "o/0/notes", "o/1/1000"} {
+		mustWriteFile(t, x, "/m1/"+leftover, nil)
+	}
+	record("restart after a crash", "/m1", open)
+	record("replace", "/new", func() { require.NoError(t, errors.Join(a.Replace("/m1", "/new"), a.WaitRebuild(t.Context()))) })
+	require.NoError(t, faultfs.CompareTrace(got.String(), golden.ReadOrUpdateFile(t, "testdata/membership.trace", []byte(got.String()))))
 }

@@ -4,14 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
 )
@@ -89,11 +96,15 @@ func TestInvalidConfigurationsAreRejected(t *testing.T) {
 	requireOpenFails(t, configWithDisksOnOneFS(m, 18), "18 disks")
 	requireOpenFails(t, Config{FS: m, Members: []Member{{Dir: "/a"}, {Dir: "/b"}, {Dir: "/a/"}}}, "/a/ is listed twice")
 	requireOpenFails(t, Config{FS: m, Members: []Member{{Dir: "/a"}, {Dir: "/b"}, {Dir: "/a/c"}}}, "one of /a and /a/c is inside the other")
+	requireOpenFails(t, Config{FS: m, Members: []Member{{Dir: "/a/c"}, {Dir: "/a"}, {Dir: "/b"}}}, "one of /a/c and /a is inside the other")
+	requireOpenFails(t, Config{FS: m, Members: []Member{{Dir: "/a"}, {Dir: "/"}, {Dir: "/b"}}}, "one of /a and / is", "one of / and /b is")
 	requireOpenFails(t, Config{FS: m, Members: []Member{{Dir: "/a"}, {Dir: "/b"}, {Dir: "/c"}}, Spares: []Member{{Dir: "/b"}}}, "/b is listed twice")
 	requireOpenFails(t, Config{Members: []Member{{Dir: "/a"}, {Dir: "/b"}, {Dir: ""}}}, "has no directory", "no file system for /a")
 	c := configWithDisksOnOneFS(m, 3)
-	c.Unit = 1000
-	requireOpenFails(t, c, "multiple of 512")
+	c.RebuildRate, c.Spares = -1, make([]Member, maxSpares+1)
+	for _, c.Unit = range []int64{-512, 1000, maxUnit + 512} {
+		requireOpenFails(t, c, "multiple of 512", "RebuildRate", "17 spares")
+	}
 	require.Zero(t, m.Steps(), "nothing was touched")
 
 	require.NoError(t, m.MkdirAll("/m1/precious"))
@@ -185,7 +196,9 @@ func TestOpenWithMissingDisks(t *testing.T) {
 	require.Equal(t, randomBytes(2, 5000), mustReadFile(t, a, "/b"))
 	require.NoError(t, a.Close())
 	require.NoError(t, m.Rename("/m2", "/x2"))
-	requireOpenFails(t, configWithDisksOnOneFS(m, 4), ErrLost.Error(), "/m1", "/m2")
+	steps := m.Steps()
+	requireOpenFails(t, configWithDisksOnOneFS(m, 4), ErrLost.Error(), "/m1", "/m2 is missing or empty")
+	require.Equal(t, steps, m.Steps(), "nothing was touched")
 
 	// The array refuses to open with only the stale disk and one up-to-date disk.
 	m = newFSWithArrayAndOneFile(t, 3)
@@ -209,6 +222,137 @@ func TestConflictingSuperblocksAreRejected(t *testing.T) {
 	require.NoError(t, mustOpen(t, configWithDisksOnOneFS(d, 3)).Close())
 	_, err := Open(Config{Members: []Member{{Dir: "/m0", FS: d}, {Dir: "/gone", FS: m}, {Dir: "/m2", FS: m}}})
 	require.ErrorContains(t, err, "each record the other as failed")
+}
+
+// Each superblock is written as its own disk, its event count and its table. A minus marks a failed
+// disk, and a plus one that is being rebuilt. The first superblock must win, in any order.
+func TestChooseAuthoritativeSuperblock(t *testing.T) {
+	for name, c := range map[string]struct {
+		superblocks string
+		want        error
+	}{
+		"failed disk returns":            {"a 5 a b- c, b 4 a b c", nil},
+		"change in progress":             {"a 5 a b- c, b 4 a b c, c 4 a b c", nil},
+		"superseded change":              {"b 5 a- b c, a 9 a b- c, c 5 a- b c", nil},
+		"only the states differ":         {"b 5 a- b c, a 5 a b- c, c 5 a- b c", nil},
+		"only the IDs differ":            {"b 5 y b c, a 5 a x c, c 5 y b c", nil},
+		"replaced disk returns":          {"b 7 x b c, a 5 a b- c", nil},
+		"replacement was abandoned":      {"a 7 a b- c, b 5 x b c", nil},
+		"only a new disk knows of it":    {"a 5 a b c, x 6 a x+ c", nil},
+		"a new disk does not contradict": {"a 6 a x+ c, x 5 a x+ c, b 9 a b c", nil},
+		"creation in progress":           {"a 1 a b c, b 0 a b c", nil},
+		"each blames the other":          {"a 5 a b- c, b 7 a- b c", ErrLost},
+		"only a new disk is left":        {"x 6 a x+ c", ErrLost},
+	} {
+		var all []*superblock
+		for text := range strings.SplitSeq(c.superblocks, ", ") {
+			word := strings.Fields(text)
+			s := &superblock{self: uuid{text[0]}, events: uint64(word[1][0] - '0')}
+			for _, disk := range word[2:] {
+				s.table = append(s.table, diskEntry{id: uuid{disk[0]}, state: map[string]State{"": Active, "-": Failed, "+": Rebuilding}[disk[1:]]})
+			}
+			all = append(all, s)
+		}
+		for i := range all {
+			best, err := chooseAuthoritativeSuperblock(slices.Concat(all[i:], all[:i]))
+			require.ErrorIs(t, err, c.want, name)
+			require.True(t, err != nil || haveSameMemberDisks(all[0], best) && slices.Equal(all[0].table, best.table), name)
+		}
+	}
+}
+
+// A missing disk may have recorded changes that no other disk knows of.
+func TestDegradedStartOutranksAnInterruptedChange(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	require.NoError(t, simulateDiskLoss(disk, "/m0"))
+	require.Greater(t, mustOpen(t, configWithSmallUnits(disk)).Status().Events, uint64(degradedStartCountIncrement))
+}
+
+func TestUnreadableDirectoryIsNotTakenForEmpty(t *testing.T) {
+	for _, kind := range []faultfs.Kind{faultfs.Open, faultfs.ReadDir} {
+		faults := faultfs.New(vfs.NewMem())
+		faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool { return op.Kind == kind }))
+		requireOpenFails(t, configWithSmallUnits(faults), syscall.EIO.Error())
+		require.Empty(t, faults.TraceText())
+	}
+}
+
+func TestStrangerAtThePathOfAReplacementIsNotAdopted(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	a := mustOpen(t, configWithSmallUnits(disk))
+	require.NoError(t, errors.Join(a.Replace("/m1", "/new"), a.WaitRebuild(t.Context()), a.Close()))
+	require.NoError(t, errors.Join(simulateDiskLoss(disk, "/new"), disk.Rename("/m1", "/new")))
+	require.True(t, mustOpen(t, configWithSmallUnits(disk)).Status().Degraded)
+}
+
+// The end of one disk's log is lost. Startup uses another log, and a scrub writes new ones.
+func TestAcknowledgedChangeSurvivesTheLossOfOneLogTail(t *testing.T) {
+	for _, dir := range []string{"/m0", "/m1", "/m2"} {
+		disk := vfs.NewMem()
+		a := mustOpen(t, configWithSmallUnits(disk))
+		mustWriteFile(t, a, "/a", oldContents)
+		name := metadataLogPath(dir, 1)
+		corruptByte(t, disk, name, int64(len(mustReadFile(t, disk, name))-1))
+		disk.SyncAll()
+		require.Equal(t, oldContents, mustReadFile(t, mustOpen(t, configWithSmallUnits(disk.CrashClone(vfs.Choice{}))), "/a"))
+		for range 2 {
+			require.NoError(t, a.VerifyMetadata())
+			require.Equal(t, "ballast log.2", listNames(t, disk, dir+"/meta"))
+		}
+	}
+}
+
+func TestDiskWithoutALogCountsAsLost(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	for i, dir := range []string{"/m0", "/m1", "/m2"} {
+		require.NoError(t, errors.Join(disk.Remove(metadataLogPath(dir, 1)), disk.SyncDir(dir+"/meta")))
+		after := disk.CrashClone(vfs.Choice{})
+		if i == 0 {
+			require.Equal(t, Failed.String(), mustOpen(t, configWithSmallUnits(after)).Status().Members[0].State)
+			continue
+		}
+		for range 2 { // the first attempt must release its locks
+			requireOpenFails(t, configWithSmallUnits(after), ErrLost.Error(), "no log in /m0/meta")
+		}
+	}
+}
+
+func TestMetadataLogDoesNotGrowForever(t *testing.T) {
+	disk := vfs.NewMem()
+	a := mustOpen(t, configWithSmallUnits(disk))
+	a.checkpointAfter = 1000
+	for range 50 {
+		require.NoError(t, errors.Join(a.MkdirAll("/d"), a.Remove("/d")))
+	}
+	require.Equal(t, "ballast log.3", listNames(t, disk, "/m0/meta"))
+}
+
+func TestReadErrorFailsADiskOnlyIfItsSuperblockIsGoneToo(t *testing.T) {
+	for dir, want := range map[string]State{"/m1/o": Active, "/m1": Failed} {
+		synctest.Test(t, func(t *testing.T) {
+			faults := faultfs.New(newFSWithArrayAndOneFile(t, 3))
+			a := mustOpen(t, configWithSmallUnits(faults))
+			f := mustOpenWrite(t, a, "/a")
+			require.NoError(t, vfs.ReadFull(f, make([]byte, 10_000), 0))
+			faults.SetHook(faultfs.FailOn(syscall.EIO, faultfs.MatchOpsUnderDir(dir)))
+			require.Equal(t, oldContents, mustReadFile(t, a, "/a"))
+			require.Equal(t, want.String(), a.Status().Members[1].State)
+			synctest.Wait()
+			require.Equal(t, want == Failed, countOpenFiles(faults, "/m1") == 0, "a failed disk can be unmounted")
+		})
+	}
+}
+
+func TestVerifyNoticesThatADiskWasExchanged(t *testing.T) {
+	disk := vfs.NewMem()
+	a := mustOpen(t, configWithSmallUnits(disk))
+	own := inspectDiskDir(disk, Member{Dir: "/m1"}, false).super
+	require.NoError(t, writeSuperblock(disk, "/m1", inspectDiskDir(disk, Member{Dir: "/m0"}, false).super))
+	_, err := a.Verify(t.Context())
+	require.NoError(t, err)
+	require.Contains(t, a.Status().Members[1].Err, "holds a different disk")
+	require.NoError(t, writeSuperblock(disk, "/m1", own))
+	require.True(t, mustOpen(t, configWithSmallUnits(disk.CrashClone(vfs.Choice{}))).Status().Degraded, "the failure is durable")
 }
 
 func TestArraySurvivesCorruptSuperblockOrLog(t *testing.T) {
@@ -318,6 +462,7 @@ func TestUnsuitableReplacementDiskIsRefused(t *testing.T) {
 	require.NoError(t, m.MkdirAll("/full/of"))
 	a := mustOpen(t, configWithDisksOnOneFS(m, 3))
 	require.ErrorContains(t, a.Replace("/m7", "/new"), "/m7 is not a disk")
+	require.ErrorContains(t, a.Replace("/m1", ""), "is not a directory")
 	require.ErrorContains(t, a.Replace("/m1", "/m2"), "/m2")
 	require.ErrorContains(t, a.Replace("/m1", "/m2/x"), "is inside the other")
 	require.ErrorContains(t, a.Replace("/m1", "/m1/x"), "is inside the other")
@@ -340,6 +485,8 @@ func TestReplaceDiskAtSamePath(t *testing.T) {
 	a := mustOpen(t, configWithDisksOnOneFS(m, 3))
 	require.True(t, a.Status().Degraded)
 	require.Equal(t, Failed.String(), a.Status().Members[1].State)
+	require.ErrorContains(t, a.Replace("/m0", "/new"), "while /m1 is failed")
+	require.NoError(t, m.MkdirAll("/m1/lost+found"))
 	require.NoError(t, a.Replace("/m1", "/m1"))
 	require.NoError(t, a.WaitRebuild(context.Background()))
 	require.False(t, a.Status().Degraded)
@@ -389,6 +536,7 @@ func TestSpareIsActivatedAtStartup(t *testing.T) {
 	require.Equal(t, "/small", e.waitForEvent(t, SpareRefused).Dir)
 	require.Equal(t, "/good", e.waitForEvent(t, RebuildFinished).Dir)
 	require.False(t, a.Status().Degraded)
+	require.Equal(t, []string{"/small", "/full", "/m0"}, a.Status().MissingSpares)
 	require.NoError(t, a.Close())
 	require.NoError(t, m.Rename("/m1", "/y"))
 	c.Spares = c.Spares[2:]
@@ -596,13 +744,15 @@ func TestDisksWithoutSuperblocksAreNotFormatted(t *testing.T) {
 }
 
 func TestMetadataLogEndsAtABatchOutOfSequence(t *testing.T) {
-	for seq, want := range map[uint64]int{5: 1, 6: 2, 7: 1} {
+	for next, want := range map[[2]uint64]int{{5, batchFlush}: 1, {6, batchFlush}: 2, {7, batchFlush}: 1, {6, batchCheckpointEnd}: 1} {
 		batch := make([]byte, batchHeaderSize)
-		writeLogBatchHeader(batch, uuid{}, seq, 1, batchFlush)
+		writeLogBatchHeader(batch, uuid{}, next[0], 1, uint32(next[1]))
 		checkpoint := newDirTree().encodeCheckpoint(uuid{}, 5, 1)
 		log, err := parseMetadataLog(append(checkpoint, batch...), uuid{}, 1)
 		require.NoError(t, err)
 		require.Len(t, log.batches, want)
+		_, err = parseMetadataLog(append(batch, checkpoint...), uuid{}, 1)
+		require.Equal(t, next[1] == batchFlush, err != nil, "a log starts with a checkpoint")
 	}
 }
 
@@ -637,5 +787,252 @@ func TestSavedRebuildProgressSurvivesPowerFailure(t *testing.T) {
 		for i := files - 6; i < files; i++ {
 			require.Equal(t, contents(i), mustReadFile(t, degraded, fmt.Sprint("/", i)))
 		}
+	})
+}
+
+// Each of these units has valid checksums, but is not the one that belongs there.
+func TestMisdirectedOrTruncatedUnitIsDetected(t *testing.T) {
+	newDisk := func(seed uint64) *vfs.Mem {
+		disk := vfs.NewMem()
+		a := mustOpen(t, configWithSmallUnits(disk))
+		mustWriteFile(t, a, "/a", randomBytes(seed, 10_000))
+		mustWriteFile(t, a, "/b", newContents)
+		return disk
+	}
+	const victim = "/m2/o/0/1" // starts with the first unit of /a
+	disk := newDisk(1)
+	for name, unit := range map[string][]byte{
+		"of another stripe": mustReadFile(t, disk, victim)[unitStride:],
+		"of another file":   mustReadFile(t, disk, "/m2/o/0/2"),
+		"of another disk":   mustReadFile(t, disk, "/m0/o/0/1"),
+		"of another array":  mustReadFile(t, newDisk(3), victim),
+	} {
+		damaged := disk.CrashClone(vfs.Choice{})
+		mustWriteAt(t, mustOpenWrite(t, damaged, victim), unit[:unitStride], 0)
+		a, got := mustOpen(t, configWithSmallUnits(damaged)), make([]byte, 512)
+		require.NoError(t, vfs.ReadFull(mustOpenWrite(t, a, "/a"), got, 0), name)
+		require.Equal(t, oldContents[:512], got, name)
+		requireVerifyRepairs(t, a, 1)
+		require.Equal(t, mustReadFile(t, disk, victim), mustReadFile(t, damaged.CrashClone(vfs.Choice{}), victim), name)
+	}
+	// A reused buffer may still hold the bytes that are missing.
+	for _, size := range []int64{unitHeader - 1, unitStride - 1} {
+		a := mustOpen(t, configWithSmallUnits(vfs.NewMem()))
+		mustWriteFile(t, a, "/a", oldContents[:1024])
+		require.NoError(t, mustOpenWrite(t, a.cfg.FS, victim).Truncate(size))
+		requireVerifyRepairs(t, a, 1)
+	}
+}
+
+func requireVerifyRepairs(t *testing.T, a *Array, want int64) {
+	t.Helper()
+	report, err := a.Verify(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, report.Corrupt)
+	require.Equal(t, want, report.Repaired)
+	require.Equal(t, want, a.Status().Repaired)
+}
+
+// rewriteAndLoseWrites syncs data at the start of /a. The given files then lose that write.
+func rewriteAndLoseWrites(t *testing.T, a *Array, data []byte, files ...string) {
+	for _, name := range files {
+		defer mustWriteAt(t, mustOpenWrite(t, a.cfg.FS, name), mustReadFile(t, a.cfg.FS, name), 0)
+	}
+	f := mustOpenWrite(t, a, "/a")
+	mustWriteAt(t, f, data, 0)
+	require.NoError(t, errors.Join(f.Sync(), f.Close()))
+}
+
+func TestLostWriteToASlotIsDetectedAfterARestart(t *testing.T) {
+	a := mustOpen(t, configWithSmallUnits(newFSWithArrayAndOneFile(t, 3)))
+	for range 4 { // to the slot and back home, twice
+		rewriteAndLoseWrites(t, a, oldContents[:1024])
+	}
+	require.NoError(t, a.Close())
+	a = mustOpen(t, a.cfg)
+	rewriteAndLoseWrites(t, a, newContents[:1024], "/m2/o/0/1.s")
+	got := make([]byte, 10)
+	require.NoError(t, vfs.ReadFull(mustOpenWrite(t, a, "/a"), got, 0))
+	require.Equal(t, newContents[:10], got)
+}
+
+func TestStripeThatIsShorterThanItsFileIsNotServed(t *testing.T) {
+	a := mustOpen(t, configWithSmallUnits(vfs.NewMem()))
+	mustWriteFile(t, a, "/a", oldContents[:1023])
+	rewriteAndLoseWrites(t, a, oldContents[:1023])
+	rewriteAndLoseWrites(t, a, newContents[:1024], "/m0/o/0/1", "/m1/o/0/1", "/m2/o/0/1")
+	_, err := vfs.ReadFile(a, "/a", 1024)
+	require.ErrorIs(t, err, syscall.EIO)
+}
+
+func TestVerifyReportsWrongParityWithAValidChecksum(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	c, events := withEventRecorder(configWithSmallUnits(disk))
+	a := mustOpen(t, c)
+	unit := mustReadFile(t, disk, "/m0/o/0/1")[unitStride : 2*unitStride] // the parity of stripe 1
+	header := a.decodeStripeUnitHeader(unit, unitStride, 0, 1, 1)
+	unit[unitHeader]++
+	a.encodeStripeUnitHeader(unit, 0, crc32.Checksum(unit[unitHeader:], protocol.Castagnoli), header.fill, header.writeSeq, 1, 1)
+	mustWriteAt(t, mustOpenWrite(t, disk, "/m0/o/0/1"), unit, unitStride)
+	report, err := a.Verify(t.Context())
+	require.NoError(t, err)
+	const size = 10_000 + 10*512 + 30*unitHeader // data, parity and headers
+	require.Equal(t, Report{Files: 1, Stripes: 10, Bytes: size, Corrupt: []CorruptStripe{{"/a", 1, 1024, errParityMismatch}}}, report)
+	require.Equal(t, []EventKind{StripeCorrupt}, events.kinds())
+
+	throttled := 0
+	require.NoError(t, a.VerifyFile(t.Context(), "/a", func(_ context.Context, n int) error {
+		throttled += n
+		return nil
+	}))
+	require.Equal(t, size, throttled)
+	require.ErrorIs(t, a.VerifyFile(t.Context(), "/a", func(context.Context, int) error { return errClosed }), errClosed)
+	require.EqualValues(t, 3, a.Status().CorruptStripes)
+}
+
+// newArrayWithCorruptStripe returns an array in which the first stripe of /a is unreadable.
+func newArrayWithCorruptStripe(t *testing.T) *Array {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	corruptByte(t, disk, "/m0/o/0/1", 50)
+	corruptByte(t, disk, "/m2/o/0/1", 50)
+	c := configWithSmallUnits(disk)
+	c.QuarantineDir = "aside"
+	a := mustOpen(t, c)
+	require.NoError(t, a.MkdirAll("/aside"))
+	return a
+}
+
+func TestStatusCountsCorruptStripesUntilTheyAreGone(t *testing.T) {
+	for name, remedy := range map[string]func(*Array) error{
+		"removed":     func(a *Array) error { return a.Remove("/b") },
+		"quarantined": func(a *Array) error { return a.Rename("/b", "/aside/b") },
+		"transient": func(a *Array) error {
+			corruptByte(t, a.cfg.FS, "/m0/o/0/1", 50) // restores the byte
+			return a.VerifyFile(t.Context(), "/b", nil)
+		},
+	} {
+		a := newArrayWithCorruptStripe(t)
+		require.NoError(t, errors.Join(a.VerifyFile(t.Context(), "/a", nil), a.Rename("/a", "/b")))
+		require.EqualValues(t, 1, a.Status().CorruptStripes)
+		require.NoError(t, remedy(a))
+		require.Zero(t, a.Status().CorruptStripes, name)
+	}
+}
+
+// No remedy would end the warning about a file that is already in quarantine.
+func TestCorruptStripesOfAQuarantinedFileAreNeverCounted(t *testing.T) {
+	a := newArrayWithCorruptStripe(t)
+	f := mustOpenWrite(t, a, "/a")
+	require.NoError(t, a.Rename("/a", "/aside/a"))
+	require.ErrorIs(t, vfs.ReadFull(f, make([]byte, 1024), 0), syscall.EIO)
+	require.Zero(t, a.Status().CorruptStripes, "a read overlaps with the quarantine")
+	report, err := a.Verify(t.Context())
+	require.NoError(t, err)
+	require.Zero(t, report)
+
+	require.NoError(t, a.Close())
+	a = mustOpen(t, a.cfg)
+	require.NoError(t, errors.Join(a.Replace("/m1", "/new"), a.WaitRebuild(t.Context())))
+	require.Zero(t, a.Status().CorruptStripes, "a rebuild follows a restart")
+}
+
+func TestRebuildReportsCorruptStripesAndRebuildsTheRest(t *testing.T) {
+	disk := vfs.NewMem()
+	c, events := withEventRecorder(configWithSmallUnits(disk))
+	a := mustOpen(t, c)
+	want := randomBytes(1, 100_000)
+	mustWriteFile(t, a, "/a", want)
+	corruptByte(t, disk, "/m0/o/0/1", 50)
+	require.NoError(t, errors.Join(a.Replace("/m1", "/new"), a.WaitRebuild(t.Context())))
+	require.Equal(t, []EventKind{RebuildStarted, StripeCorrupt, RebuildFinished}, events.kinds())
+	require.EqualValues(t, 1, a.Status().CorruptStripes)
+	require.NoError(t, a.markDiskFailed(a.memberDisks()[2], syscall.EIO))
+	f, got := mustOpenWrite(t, a, "/a"), make([]byte, len(want)-1024)
+	require.NoError(t, vfs.ReadFull(f, got, 1024))
+	require.Equal(t, want[1024:], got)
+	require.ErrorIs(t, vfs.ReadFull(f, got[:1024], 0), syscall.EIO, "no wrong unit was made valid")
+}
+
+// runSlowRebuildTest calls test while /new, which replaces /m1, has received the file /a and the
+// first 64 stripes of /b, but nothing of /c. The rebuild continues after a minute.
+func runSlowRebuildTest(t *testing.T, test func(*testing.T, stallFixture, *eventRecorder)) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		faults := faultfs.New(disk)
+		c, events := withEventRecorder(configWithSmallUnits(faults))
+		c.RebuildRate, c.Spares = 65*unitStride/60, []Member{{Dir: "/spare"}}
+		a := mustOpen(t, c)
+		mustWriteFile(t, a, "/a", oldContents[:1024])
+		mustWriteFile(t, a, "/b", make([]byte, 65*1024))
+		mustWriteFile(t, a, "/c", oldContents[:100])
+		require.NoError(t, a.Replace("/m1", "/new"))
+		synctest.Wait()
+		test(t, stallFixture{a, disk, faults}, events)
+	})
+}
+
+func TestRebuildKeepsItsRateAndShowsItsProgress(t *testing.T) {
+	runSlowRebuildTest(t, func(t *testing.T, f stallFixture, _ *eventRecorder) {
+		began := time.Now()
+		require.Equal(t, dfs.ArrayRebuild{
+			Dir: "/new", Place: 1, Files: 1, TotalFiles: 3, Bytes: 65 * unitStride, TotalBytes: 66*unitStride + unitHeader + 100, StartedMS: began.UnixMilli(),
+		}, f.Status().Rebuild)
+		require.Empty(t, f.Status().MissingSpares)
+		require.NoError(t, errors.Join(f.Remove("/c"), f.WaitRebuild(t.Context())))
+		require.Equal(t, time.Minute, time.Since(began).Round(time.Second))
+		require.Zero(t, f.Status().Rebuild)
+		require.Zero(t, countOpenFiles(f.faults, "/new/o"))
+		require.False(t, mustOpen(t, configWithSmallUnits(f.disk.CrashClone(vfs.Choice{}))).Status().Degraded, "the end is durable")
+	})
+}
+
+func TestSecondFailureStopsTheRebuildButRebuiltFilesSurvive(t *testing.T) {
+	runSlowRebuildTest(t, func(t *testing.T, f stallFixture, events *eventRecorder) {
+		mustWriteFile(t, f, "/d", newContents)
+		require.NoError(t, f.markDiskFailed(f.memberDisks()[2], syscall.EIO))
+		require.ErrorIs(t, f.WaitRebuild(t.Context()), ErrLost)
+		require.Equal(t, []EventKind{RebuildStarted, MemberFailed, RebuildStopped}, events.kinds())
+		status := f.Status()
+		require.Equal(t, Rebuilding.String(), status.Members[1].State)
+		require.Contains(t, status.Rebuild.Err, ErrLost.Error())
+		require.Zero(t, status.CorruptStripes)
+		require.Equal(t, []string{"/spare"}, status.Spares)
+		require.Equal(t, oldContents[:1024], mustReadFile(t, f, "/a"))
+		require.Equal(t, newContents, mustReadFile(t, f, "/d"))
+	})
+}
+
+func TestFailureOfTheNewDiskActivatesASpare(t *testing.T) {
+	runSlowRebuildTest(t, func(t *testing.T, f stallFixture, _ *eventRecorder) {
+		f.faults.SetHook(faultfs.FailOn(syscall.EIO, faultfs.MatchOpsUnderDir("/new")))
+		time.Sleep(time.Hour)
+		require.Equal(t, "/spare", f.Status().Members[1].Dir)
+		f.requireRedundant(t, map[string][]byte{"/a": oldContents[:1024], "/b": make([]byte, 65*1024)})
+	})
+}
+
+// A rebuild syncs the new disk's units of a file whose writer may just have started a write.
+func TestSyncOfOneDiskDoesNotForgetARunningWrite(t *testing.T) {
+	runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+		file := mustOpenWrite(t, f, "/old").(*fileHandle)
+		gate := make(chan struct{})
+		f.faults.SetHook(func(op faultfs.Op) (fault faultfs.Fault) {
+			if op.Kind == faultfs.Write {
+				fault.Stall = gate
+			}
+			return fault
+		})
+		mustWriteAt(t, file, newContents[:8192], 0)
+		synctest.Wait()
+		go func() {
+			file.w.io.Lock()
+			defer file.w.io.Unlock()
+			assert.NoError(t, file.w.syncStripeUnitsOnDiskLocked(file.n, f.memberDisks()[1]))
+		}()
+		synctest.Wait()
+		close(gate)
+		synctest.Wait()
+		require.NoError(t, file.Sync())
+		requireDurableFile(t, f.disk, "/old", slices.Concat(newContents[:8192], oldContents[8192:]))
 	})
 }

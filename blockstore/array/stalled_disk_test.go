@@ -1,6 +1,7 @@
 package array
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -17,6 +18,7 @@ import (
 // stallFixture is an array of three disks that holds the file /old.
 type stallFixture struct {
 	*Array
+	disk   *vfs.Mem
 	faults *faultfs.FS
 }
 
@@ -24,12 +26,13 @@ var oldContents, newContents = randomBytes(1, 10_000), randomBytes(2, 20_000)
 
 func runStallTest(t *testing.T, spares []Member, test func(*testing.T, stallFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		faults := faultfs.New(vfs.NewMem())
+		disk := vfs.NewMem()
+		faults := faultfs.New(disk)
 		c := configWithDisksOnOneFS(faults, 3)
 		c.Unit, c.Spares, c.StallTimeout = 512, spares, vfs.DefaultStallTimeout
 		a := mustOpen(t, c)
 		mustWriteFile(t, a, "/old", oldContents)
-		test(t, stallFixture{a, faults})
+		test(t, stallFixture{a, disk, faults})
 	})
 }
 
@@ -97,6 +100,35 @@ func TestStalledDiskRejoinsWhenItResponds(t *testing.T) {
 		require.Len(t, got, len(want), "the stripe units of the deleted file are gone")
 		f.requireRedundant(t, map[string][]byte{"/old": newContents, "/new": newContents})
 	})
+}
+
+// The removal of /old cannot be made durable, so its stripe units are not orphans yet.
+func TestRejoiningDiskKeepsWhatACrashWouldRestore(t *testing.T) {
+	runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+		resume := f.stall("/m1")
+		require.NoError(t, errors.Join(f.MkdirAll("/d"), f.Remove("/old")))
+		injectDiskFullErrors(f.faults, "/m0")
+		resume()
+		require.Equal(t, "1", listNames(t, f.disk, "/m1/o/0"))
+		f.faults.SetHook(nil)
+	})
+}
+
+func TestStalledDiskDoesNotRejoinIfItWasExchanged(t *testing.T) {
+	for name, exchange := range map[string]func(*superblock){
+		"another array": func(s *superblock) { s.array[0]++ },
+		"another slot":  func(s *superblock) { s.diskIndex = 2 },
+	} {
+		runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+			resume := f.stall("/m1")
+			require.NoError(t, f.MkdirAll("/d"))
+			s := inspectDiskDir(f.disk, Member{Dir: "/m1"}, false).super
+			exchange(s)
+			require.NoError(t, writeSuperblock(f.disk, "/m1", s))
+			resume()
+			require.Equal(t, Failed.String(), f.Status().Members[1].State, name)
+		})
+	}
 }
 
 func TestIdleDisksAreProbedBeforeOneIsBlamed(t *testing.T) {
