@@ -80,14 +80,17 @@ func (r *replica) savePartialChunkChecksumLocked(crc uint32) error {
 // a .tail file. It syncs the data, after which the meta file may take the new checksum.
 func (r *replica) replaceSyncedChecksumLocked(crc uint32) error {
 	chunk := r.tail.chunk
-	r.removePartialChunkChecksumFileLocked()
-	r.tail.pinned, r.tail.chunk = true, chunk
 	if err := r.data.Sync(); err != nil {
 		r.syncFailed = true
 		r.vol.wal.recordFailedSync(r.id)
 		return err
 	}
-	return r.writeChunkChecksumLocked(chunk, crc)
+	if err := r.writeChunkChecksumLocked(chunk, crc); err != nil {
+		return err
+	}
+	r.removePartialChunkChecksumFileLocked() // until now, it had the only checksum of flushed bytes
+	r.tail.pinned, r.tail.chunk = true, chunk
+	return nil
 }
 
 // commitPartialChunkChecksumLocked writes the updated checksum of a partly synced chunk to the meta
