@@ -228,10 +228,13 @@ func (s *Store) openDataAndMetaFilesLocked(r *replica) error {
 	return nil
 }
 
-// markLockedReplicaCorrupt marks a replica as corrupt and reports it to Config.OnCorrupt. It
-// returns err wrapped in a *dfs.Error. The caller must hold r.io.
+// markLockedReplicaCorrupt marks a replica as corrupt and reports it to Config.OnCorrupt, unless err
+// is not the replica's fault. It returns err wrapped in a *dfs.Error. The caller must hold r.io.
 func (s *Store) markLockedReplicaCorrupt(r *replica, err error) error {
 	err = s.handleIOError(r.vol, "open "+r.id.String(), err)
+	if !s.isReplicaAtFault(r.vol, err) {
+		return err
+	}
 	r.mu.Lock()
 	r.corrupt = true
 	x := r.infoLocked()
@@ -271,13 +274,11 @@ func (s *Store) checksumAfterTruncationLocked(r *replica, length int64) (uint32,
 	return r.sum.computeCRC(buf[:in]), nil
 }
 
+// truncateReplicaLocked truncates a replica to length, which must not exceed its received bytes.
 func (s *Store) truncateReplicaLocked(r *replica, length int64) error {
 	r.mu.Lock()
 	received := r.received
 	r.mu.Unlock()
-	if length > received {
-		return illegalStatef("%s has %d bytes, fewer than %d", r.id, received, length)
-	}
 	crc, err := s.checksumAfterTruncationLocked(r, length)
 	if err != nil {
 		return err

@@ -193,7 +193,7 @@ func (r *Reader) checkGenStampAndRange(o ReadOptions) error {
 	if b.GenStamp < o.Block.GenStamp {
 		return dfs.Errorf(dfs.ReplicaNotFound, "Replica gen stamp < block genstamp, block=%v, replica=%v", o.Block, b)
 	}
-	if o.Offset < 0 || o.Length < 0 || o.Offset > b.Length || o.Length > b.Length-o.Offset {
+	if o.Offset < 0 || o.Length < 0 || o.Length > b.Length-o.Offset {
 		return illegalStatef(" Offset %d and length %d don't match block %v ( blockLen %d )", o.Offset, o.Length, o.Block, b.Length)
 	}
 	return nil
@@ -344,7 +344,7 @@ func (r *Reader) classifyReadError(err error) error {
 	hasCurrentFiles := !r.mayHaveOldMetaFile()
 	r.cacheKey = finalizedEntry{} // do not cache the descriptors of files that failed to read
 	err = r.s.handleIOError(r.vol, "read "+r.replica.Block.String(), err)
-	if r.vol.failureCause() != nil || r.s.closed.Load() || isOutOfResources(err) || errors.Is(err, vfs.ErrStalled) {
+	if !r.s.isReplicaAtFault(r.vol, err) {
 		return err
 	}
 	switch {
@@ -355,6 +355,11 @@ func (r *Reader) classifyReadError(err error) error {
 		return illegalStatef("Replica %v was truncated or deleted while it was being read", r.replica.Block)
 	}
 	return err
+}
+
+// isReplicaAtFault reports whether a failed access to a replica on v is evidence of corruption.
+func (s *Store) isReplicaAtFault(v *volume, err error) bool {
+	return v.failureCause() == nil && !s.closed.Load() && !isOutOfResources(err) && !errors.Is(err, vfs.ErrStalled)
 }
 
 // hasReplicaChangedSinceOpen reports whether the open replica was deleted, truncated or given a new
