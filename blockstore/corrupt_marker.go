@@ -201,6 +201,9 @@ func (s *Store) loadCorruptionMarkerFiles(v *volume) error {
 			continue
 		}
 		id := dfs.BlockID(number)
+		if _, err := s.findDeferredReplica(id); err != nil {
+			continue // resumeLoad applies the marker
+		}
 		if r, err := s.lookupAndLockReplica(id); err == nil {
 			if r.vol == v {
 				r.mu.Lock()

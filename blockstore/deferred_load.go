@@ -123,5 +123,5 @@ func (s *Store) resumeLoad(v *volume, d *deferredLoad) (err error) {
 		return err
 	}
 	s.removeReplayedSegments(v, replayed)
-	return nil
+	return s.loadCorruptionMarkerFiles(v)
 }
