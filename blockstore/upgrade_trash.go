@@ -120,14 +120,11 @@ func (s *Store) restoreTrashedReplicas(v *volume, dir string, entries []vfs.Entr
 		indexFileByBlockID(blocks, e, inFinalized)
 	}
 	for _, id := range slices.Sorted(maps.Keys(blocks)) {
-		f := blocks[id]
-		newest := f.indexOfNewestMetaFile()
-		if _, exists := s.Get(id); exists || newest < 0 || f.data[inFinalized] < 0 {
+		if _, exists := s.Get(id); exists {
 			continue
 		}
-		f.metas = f.metas[newest : newest+1]
-		data, meta := v.dataPath(id, inFinalized), v.metaPath(id, f.metas[0].genStamp, inFinalized)
-		if err := v.moveReplicaFiles(path.Join(dir, path.Base(data)), path.Join(dir, path.Base(meta)), path.Dir(data)); err != nil {
+		f, err := v.moveFromUpgradeTrash(dir, blocks[id])
+		if err != nil {
 			return err
 		}
 		if err := s.recoverReplicaFromFiles(v, f); err != nil {
@@ -138,4 +135,19 @@ func (s *Store) restoreTrashedReplicas(v *volume, dir string, entries []vfs.Entr
 		}
 	}
 	return nil
+}
+
+// moveFromUpgradeTrash durably moves a block's files from dir to finalized/, and returns the files
+// that the block then has.
+func (v *volume) moveFromUpgradeTrash(dir string, f *blockFiles) (*blockFiles, error) {
+	to := v.replicaDirPath(f.id, inFinalized)
+	newest := f.indexOfNewestMetaFile()
+	if newest < 0 || f.data[inFinalized] < 0 { // an earlier call may have moved them and then failed
+		if err := v.syncExistingDirs(map[string]bool{to: true}); err != nil {
+			return nil, err
+		}
+		return v.findBlockFiles(f.id)
+	}
+	f.metas = f.metas[newest : newest+1]
+	return f, v.moveReplicaFiles(path.Join(dir, f.id.String()), path.Join(dir, metaFileName(f.id, f.metas[0].genStamp)), to)
 }
