@@ -208,10 +208,14 @@ func (v *volume) checkHasNoBlocks() error {
 }
 
 func (v *volume) checkPoolHasNoBlocks(pool string) error {
-	if _, err := v.fs.Stat(blockPoolDir(v.dir, pool) + "/finalized"); err == nil {
+	_, err := v.fs.Stat(blockPoolDir(v.dir, pool) + "/finalized")
+	if err == nil {
 		return volumeIdentityErrorf("%s holds blocks of pool %s but no %s: it is corrupt or not a Redoubt volume", v.name, pool, versionFile)
 	}
-	return nil
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 func (v *volume) listBlockPools() ([]string, error) {
