@@ -230,6 +230,14 @@ func TestAppendAndRecoveryPreconditions(t *testing.T) {
 			_, err := s.Create(CreateOptions{})
 			return err
 		}},
+		{"create with the id of a replacement", dfs.IllegalArgument, func() error {
+			_, err := s.Create(CreateOptions{Block: testBlock(3|replacementIDBit, 1)})
+			return err
+		}},
+		{"negative chunk size", dfs.IllegalArgument, func() error {
+			_, err := s.Create(CreateOptions{Block: testBlock(3, 1), BytesPerChecksum: -1})
+			return err
+		}},
 		{"checksum type", dfs.Unsupported, func() error {
 			_, err := s.Create(CreateOptions{Block: testBlock(3, 1), Checksum: 9})
 			return err

@@ -64,3 +64,17 @@ func TestReadersShareCachedFiles(t *testing.T) {
 	require.NoError(t, s.Close())
 	require.Zero(t, countCached())
 }
+
+func TestCachedFilesServeOnlyTheirOwnReplica(t *testing.T) {
+	s := openTestStore(t, testConfig(vfs.NewMem(), "/v"))
+	neighbor := dfs.BlockID(2)
+	for s.shardForBlock(neighbor) != s.shardForBlock(1) {
+		neighbor++
+	}
+	for _, id := range []dfs.BlockID{1, neighbor} {
+		data := sourceData[id : id+100]
+		got, err := readRange(s, writeReplica(t, s, uint64(id), 1, data).Block, 0, 100)
+		require.NoError(t, err)
+		require.Equal(t, data, got)
+	}
+}

@@ -57,3 +57,37 @@ func TestAppendOnFullDisk(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, data[:2048], got)
 }
+
+func TestAppendRespectsTheVolumesSpaceLimit(t *testing.T) {
+	for _, limit := range []func(*Config){
+		func(c *Config) { c.Reserved = 1 },
+		func(c *Config) { c.Volumes[0].Capacity = 1 << 20 },
+	} {
+		disk := &fullFS{FS: vfs.NewMem()}
+		c := testConfig(disk, "/v")
+		limit(&c)
+		s := openTestStore(t, c)
+		b := writeReplica(t, s, 1, 1, sourceData[:1000]).Block
+		disk.isFull = true
+		_, err := s.Append(b, 2, 1000)
+		require.Equal(t, dfs.NoSpace, dfs.ErrorKind(err))
+	}
+}
+
+func TestLastingShortageFailsNoVolume(t *testing.T) {
+	for shortage, kind := range map[error]dfs.Kind{
+		syscall.ENOSPC: dfs.NoSpace, syscall.EDQUOT: dfs.NoSpace, syscall.EMFILE: dfs.Other, syscall.ENFILE: dfs.Other,
+	} {
+		faults := faultfs.New(vfs.NewMem())
+		s := openTestStore(t, testConfig(faults, "/v"))
+		faults.SetHook(faultfs.FailOn(shortage, isOp(faultfs.Create, "")))
+		_, err := s.Create(CreateOptions{Block: testBlock(1, 1)})
+		require.Equal(t, kind, dfs.ErrorKind(err))
+		require.NoError(t, s.CheckUsable())
+		if kind == dfs.Other {
+			faults.SetHook(faultfs.FailOn(shortage, isOp(faultfs.Open, "/b/current/VERSION")))
+			_, err = Open(testConfig(faults, "/a", "/b"))
+			require.ErrorContains(t, err, "ulimit -n")
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -101,10 +102,12 @@ func TestInvalidReplicaMovesAreRefused(t *testing.T) {
 		o    MoveOptions
 		kind dfs.Kind
 	}{
-		"unknown":      {optionsForMoveToArchive(testBlock(9, 1)), dfs.ReplicaNotFound},
-		"other stamp":  {optionsForMoveToArchive(older), dfs.IllegalState},
-		"same medium":  {MoveOptions{Block: was.Block, Type: dfs.StorageDisk}, dfs.AlreadyExists},
-		"no such disk": {MoveOptions{Block: was.Block, Type: dfs.StorageSSD}, dfs.NoSpace},
+		"unknown":       {optionsForMoveToArchive(testBlock(9, 1)), dfs.ReplicaNotFound},
+		"other stamp":   {optionsForMoveToArchive(older), dfs.IllegalState},
+		"same medium":   {MoveOptions{Block: was.Block, Type: dfs.StorageDisk}, dfs.AlreadyExists},
+		"same volume":   {MoveOptions{Block: was.Block, Type: dfs.StorageDisk, Storage: was.Storage}, dfs.AlreadyExists},
+		"no other disk": {MoveOptions{Block: was.Block, Type: dfs.StorageDisk, Storage: "DS-gone"}, dfs.NoSpace},
+		"no such disk":  {MoveOptions{Block: was.Block, Type: dfs.StorageSSD}, dfs.NoSpace},
 	} {
 		_, _, err := s.Move(ctx, c.o)
 		require.Equal(t, c.kind, dfs.ErrorKind(err), "%s: %v", name, err)
@@ -234,4 +237,22 @@ func TestCrashDuringReplicaMove(t *testing.T) {
 		}
 		return o.finalizeReplica(w)
 	})
+}
+
+func TestMoveKeepsOriginalIfTargetVolumeFails(t *testing.T) {
+	for _, kind := range []faultfs.Kind{faultfs.Write, faultfs.SyncDir} {
+		faults := faultfs.New(vfs.NewMem())
+		s := openTieredStore(t, faults)
+		was := writeBlockToDiskTier(t, s, 1, 7, sourceData[:700])
+		faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+			if op.Kind == kind && (kind == faultfs.SyncDir || op.Off == metaHeaderSize) {
+				s.failVolume(s.volumes()[1], syscall.EIO)
+			}
+			return faultfs.Fault{}
+		})
+		_, _, err := s.Move(t.Context(), optionsForMoveToArchive(was.Block))
+		require.ErrorIs(t, err, syscall.EIO)
+		require.Equal(t, []Replica{was}, s.Replicas(was.Storage))
+		require.NoError(t, s.Verify(t.Context(), 1))
+	}
 }

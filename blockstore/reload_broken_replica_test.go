@@ -249,3 +249,58 @@ func TestReplicaStaysRBWOnlyIfItsFirstWriteFails(t *testing.T) {
 		require.EqualValues(t, stored, r.Block.Length)
 	}
 }
+
+// The files may be the block's last copy, and their state is unknown.
+func TestCorruptReplicaThatCannotBeReloadedIsNotDeleted(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	s, w := openStoreWithRBW(t, faults)
+	corruptByte(t, faults, w.r.dataPath(), 600)
+	require.Equal(t, dfs.Corrupt, dfs.ErrorKind(recoveries["streaming"](s, 700)))
+	faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool { return op.Kind == faultfs.SyncDir || op.Kind == faultfs.ReadDir }))
+	require.Error(t, recoverReplicaToLength(s, 3, 512))
+	require.ErrorIs(t, s.Invalidate(testBlock(1, 3)), syscall.ENOSPC)
+	faults.SetHook(nil)
+	require.NoError(t, s.Invalidate(testBlock(1, 3)))
+	require.Contains(t, listBlockFiles(s.volumes()[0]), "aside/blk_1 aside/blk_1_3.meta")
+}
+
+func TestReplicaIsUnusableUntilItsFailedWriterHasClosed(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	s, w := openStoreWithRBW(t, faults)
+	failOnce(faults, 0)
+	require.ErrorIs(t, w.Sync(), syscall.EIO)
+	_, err := readRange(s, testBlock(1, 1), 0, 1001) // it must not wait for the writer
+	require.ErrorIs(t, err, syscall.EIO)
+	require.ErrorIs(t, recoverReplicaToLength(s, 2, 1000), syscall.EIO)
+	require.NoError(t, w.Close())
+	x, _ := s.Get(1)
+	require.Equal(t, Replica{Block: dfs.Block{ID: 1, GenStamp: 1, Length: 1000}, State: dfs.ReplicaRWR, Storage: w.Storage(), Visible: 700}, x)
+}
+
+func TestFailedGenStampChangeKeepsReplicaFinalizedOnlyIfItsNameIsDurable(t *testing.T) {
+	for kind, want := range map[faultfs.Kind][]any{
+		faultfs.Rename: {dfs.ReplicaFinalized, dfs.GenStamp(1)}, faultfs.SyncDir: {dfs.ReplicaRWR, dfs.GenStamp(2)},
+	} {
+		faults := faultfs.New(vfs.NewMem())
+		s := openTestStore(t, testConfig(faults, "/v"))
+		writeReplica(t, s, 1, 1, sourceData[:1000])
+		faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool { return op.Kind == kind && strings.Contains(op.Name, "subdir") }))
+		require.Error(t, recoveries["close"](s, 1000))
+		x, _ := s.GetAsReported(1)
+		require.Equal(t, want, []any{x.State, x.Block.GenStamp})
+	}
+}
+
+func TestReplicaWhoseFilesHaveVanishedCanBeDeleted(t *testing.T) {
+	for _, corrupt := range []bool{false, true} {
+		s := openTestStore(t, testConfig(vfs.NewMem(), "/v"))
+		v, b := s.volumes()[0], writeReplica(t, s, 1, 1, sourceData[:100]).Block
+		if corrupt {
+			s.MarkCorrupt(b)
+		}
+		require.NoError(t, v.fs.Remove(v.metaPath(1, 1, inFinalized)))
+		require.NoError(t, s.Invalidate(b))
+		require.Empty(t, s.Replicas(v.storage))
+		require.Equal(t, corrupt, strings.Contains(listBlockFiles(v), "aside/blk_1"))
+	}
+}

@@ -32,6 +32,9 @@ func TestSendfileReturnsSameBytesAsRead(t *testing.T) {
 				got := captureSentBytes(t, func(to net.Conn) {
 					first := int64(len(want)) / 1024 * 512 // send the block in two parts
 					require.NoError(t, rd.Send(to, first))
+					if int64(len(want))-first > 1 {
+						require.Error(t, rd.Send(to, 1), "a partial chunk before the end")
+					}
 					require.Error(t, rd.Send(to, int64(len(want))+512), "beyond the end")
 					require.NoError(t, rd.Send(to, int64(len(want))-first))
 				})
@@ -80,4 +83,13 @@ func captureSentBytes(t *testing.T, send func(to net.Conn)) []byte {
 	send(to)
 	_ = to.Close() // the connection may already be closed
 	return <-all
+}
+
+func TestReaderThatVerifiesDoesNotUseSendfile(t *testing.T) {
+	s := openTestStore(t, testConfig(vfs.NoSync(), t.TempDir()))
+	b := writeReplica(t, s, 1, 1, sourceData[:100]).Block
+	rd, err := s.OpenReader(t.Context(), ReadOptions{Block: b, Length: 100, Verify: true})
+	require.NoError(t, err)
+	defer rd.Close()
+	captureSentBytes(t, func(to net.Conn) { require.False(t, rd.CanSendDirect(to)) })
 }

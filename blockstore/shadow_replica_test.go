@@ -214,3 +214,21 @@ func TestDelayedCopyDoesNotReplaceReplicaInUse(t *testing.T) {
 	require.Error(t, replace(2), "newer")
 	require.Error(t, create(4, false))
 }
+
+// Unlike an abandoned one, a finalized internal block has the protection of any other replica.
+func TestInternalBlockThatIsNotAbandonedStays(t *testing.T) {
+	const id = uint64(dfs.StripedBit) + 16
+	for _, finalized := range []bool{false, true} {
+		s := openTestStore(t, testConfig(vfs.NewMem(), "/v"))
+		old, err := s.Create(CreateOptions{Block: testBlock(id, 10), Temporary: true})
+		require.NoError(t, err)
+		if finalized {
+			_, err = old.Finalize()
+			require.NoError(t, err)
+		}
+		w, err := createReplacementReplica(s, id, 10, false)
+		require.NoError(t, err)
+		_, err = w.Finalize()
+		require.Equal(t, dfs.AlreadyExists, dfs.ErrorKind(err))
+	}
+}

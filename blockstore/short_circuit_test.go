@@ -139,3 +139,15 @@ func TestTruncateWithoutSpaceToUnshareMetaFile(t *testing.T) {
 		require.Equal(t, data[:700], got)
 	}
 }
+
+func TestOnlyACompleteReplicaInPlainFilesIsShared(t *testing.T) {
+	s := openTestStore(t, testConfig(vfs.NoSync(), t.TempDir()))
+	b := writeReplica(t, s, 1, 1, sourceData[:1300]).Block
+	b.Length++
+	_, err := s.OpenSharedFiles(b)
+	require.ErrorContains(t, err, "has been truncated")
+
+	s = openTestStore(t, testConfig(vfs.NewMem(), "/v"))
+	_, err = s.OpenSharedFiles(writeReplica(t, s, 1, 1, sourceData[:1300]).Block)
+	require.ErrorContains(t, err, "plain files")
+}

@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -561,4 +562,194 @@ func TestVolumeIdentityIsChecked(t *testing.T) {
 	c = testConfig(m, "/b")
 	_, err = Open(c)
 	require.ErrorContains(t, err, `unsupported layout version "-99"`)
+}
+
+func TestWhichStaleReplicasANewOneReplaces(t *testing.T) {
+	options := []CreateOptions{{}, {Replace: true}, {Temporary: true}, {Temporary: true, Replace: true}}
+	for state, want := range map[dfs.ReplicaState][]bool{
+		dfs.ReplicaTemporary: {true, true, true, true},
+		dfs.ReplicaRBW:       {false, false, true, true},
+		dfs.ReplicaRWR:       {false, false, false, true},
+		dfs.ReplicaFinalized: {false, false, false, true},
+		dfs.ReplicaRUR:       {false, false, false, false},
+	} {
+		for i, o := range options {
+			require.Equal(t, want[i], canReplaceStaleReplica(state, o), "%v, %+v", state, o)
+		}
+	}
+}
+
+func TestTransferredReplicaIsHiddenUntilItBecomesRBW(t *testing.T) {
+	s := openTieredStore(t, vfs.NewMem())
+	b := dfs.Block{ID: 1, GenStamp: 1, Length: 700}
+	w, err := s.Create(CreateOptions{Block: b, Temporary: true, Type: dfs.StorageDisk, Expected: 5000})
+	require.NoError(t, err)
+	require.NoError(t, writePackets(w, sourceData[:700], 0, 512))
+	require.Empty(t, s.Replicas(w.Storage()))
+	_, err = readRange(s, b, 0, 700)
+	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(err))
+
+	x, err := w.ToRBW()
+	require.NoError(t, err)
+	require.Equal(t, Replica{Block: b, State: dfs.ReplicaRBW, Storage: w.Storage(), Visible: 700}, x)
+	require.Zero(t, s.volumes()[0].reservedForWrites.Load())
+	require.Equal(t, dfs.IllegalState, dfs.ErrorKind(w.Sync()))
+	require.NoError(t, w.Close())
+	require.Equal(t, []Replica{x}, s.Replicas(w.Storage()))
+
+	w, err = s.RecoverWriter(b, 2, 700, 700)
+	require.NoError(t, err)
+	_, err = w.ToRBW()
+	require.Equal(t, dfs.IllegalState, dfs.ErrorKind(err))
+}
+
+func TestOnlyAcknowledgedBytesAreVisible(t *testing.T) {
+	s, w := openStoreWithRBW(t, vfs.NewMem())
+	for _, c := range [][2]int64{{600, 700}, {701, 701}, {1001, 1000}} {
+		w.SetAcked(c[0])
+		x, _ := s.Get(1)
+		require.Equal(t, c[1], x.Visible)
+	}
+	_, err := s.InitRecovery(testBlock(1, 1), 2)
+	require.NoError(t, err)
+	x, _ := s.GetAsReported(1)
+	require.Equal(t, dfs.ReplicaRBW, x.State, "a recovery may never finish")
+}
+
+func TestCloseStopsWriters(t *testing.T) {
+	s, w := openStoreWithRBW(t, vfs.NewMem())
+	require.NoError(t, s.Close())
+	<-w.Stopped()
+	require.Equal(t, dfs.IllegalState, dfs.ErrorKind(w.Sync()))
+	if w, err := s.Create(CreateOptions{Block: testBlock(2, 1)}); err == nil {
+		require.Equal(t, dfs.IllegalState, dfs.ErrorKind(w.Sync()))
+	}
+}
+
+func TestReadRangeIsCheckedAndRoundedToChunks(t *testing.T) {
+	s, _ := openStoreWithRBW(t, vfs.NewMem())
+	writeReplica(t, s, 2, 1, sourceData[:1300])
+	for _, c := range []struct {
+		id                         uint64
+		offset, length, start, end int64 // end is -1 if the range is invalid
+	}{
+		{2, 0, 1300, 0, 1300}, {2, 511, 1, 0, 512}, {2, 512, 1, 512, 1024}, {2, 1300, 0, 1024, 1300},
+		{2, 0, 1301, 0, -1}, {2, 1, 1300, 0, -1}, {2, 1301, 0, 0, -1}, {2, -1, 1, 0, -1}, {2, 1, -1, 0, -1},
+		{1, 0, 600, 0, 700}, {1, 0, 800, 0, 800}, // unacknowledged bytes are sent only on request
+	} {
+		r, err := s.OpenReader(t.Context(), ReadOptions{Block: testBlock(c.id, 1), Offset: c.offset, Length: c.length})
+		if c.end < 0 {
+			require.Equal(t, dfs.IllegalState, dfs.ErrorKind(err), "%+v", c)
+			continue
+		}
+		require.NoError(t, err, "%+v", c)
+		require.Equal(t, []int64{c.start, c.end}, []int64{r.StartOffset(), r.EndOffset()})
+		for _, size := range []int{0, 513} {
+			_, err = r.Read(make([]byte, size), nil)
+			require.Equal(t, dfs.IllegalArgument, dfs.ErrorKind(err))
+		}
+		require.NoError(t, r.Close())
+	}
+}
+
+func TestNewReplicasGoToVolumesWithAmpleSpace(t *testing.T) {
+	const length = 1000
+	need := dataAndMetaFileSize(length)
+	for _, c := range []struct {
+		capacities [3]int64
+		preferred  int   // the index of a volume, or -1
+		want       []int // the volumes that are chosen in turn
+	}{
+		{[3]int64{4000, 2000, 1999}, -1, []int{0, 1}},
+		{[3]int64{4000, 2000, need}, 2, []int{2}},
+		{[3]int64{4000, 1500, need - 1}, 2, []int{0}},
+		{[3]int64{need - 1, need - 1, need - 1}, -1, nil},
+	} {
+		cfg := testConfig(vfs.NewMem(), "/a", "/b", "/c")
+		for i := range cfg.Volumes {
+			cfg.Volumes[i].Capacity = c.capacities[i]
+		}
+		s := openTestStore(t, cfg)
+		o := CreateOptions{Block: testBlock(1, 1), Temporary: true, Expected: length}
+		if c.preferred >= 0 {
+			o.Storage = s.Volumes()[c.preferred].Storage
+		}
+		var got []int
+		for range 3 {
+			if w, err := s.Create(o); err == nil {
+				got = append(got, int(w.r.vol.index))
+				require.NoError(t, w.Close())
+			}
+		}
+		slices.Sort(got)
+		require.Equal(t, c.want, slices.Compact(got), "%+v", c)
+	}
+}
+
+func TestVolumeReportsItsSpace(t *testing.T) {
+	disk := vfs.NewMem()
+	disk.SetCapacity(100_000)
+	for capacity, want := range map[int64]int64{10_000: 10_000, 200_000: 100_000} {
+		c := testConfig(disk, fmt.Sprint("/", capacity))
+		c.Reserved, c.Volumes[0].Capacity, c.Volumes[0].Name = 1000, capacity, "name"
+		s := openTestStore(t, c)
+		w, err := s.Create(CreateOptions{Block: testBlock(1, 1), Expected: 2048})
+		require.NoError(t, err)
+		require.NoError(t, writePackets(w, sourceData[:512], 0, 512))
+		got := s.Volumes()[0]
+		require.Equal(t, want == capacity, got.NonDFS == 0)
+		require.Equal(t, VolumeState{
+			Dir: "name", Storage: w.Storage(), Type: dfs.StorageDisk, Replicas: 1, Capacity: want - 1000, Reserved: 1000,
+			Used: dataAndMetaFileSize(512), Free: want - 1000 - got.NonDFS - dataAndMetaFileSize(2048), NonDFS: got.NonDFS,
+		}, got)
+	}
+}
+
+func TestNumberOfToleratedVolumeFailures(t *testing.T) {
+	for tolerated, most := range map[int]int{-1: 2, 0: 0, 1: 1} {
+		for failed := range 4 {
+			c := testConfig(vfs.NewMem(), "/a", "/b", "/c")
+			c.FailedVolumesTolerated = tolerated
+			running := openTestStore(t, c)
+			c.FS, c.Volumes = vfs.NewMem(), slices.Clone(c.Volumes)
+			for i := range failed {
+				c.Volumes[i].Err = syscall.EIO
+				running.failVolume(running.volumes()[i], syscall.EIO)
+			}
+			require.Equal(t, failed <= most, running.CheckUsable() == nil)
+			s, err := Open(c)
+			require.Equal(t, failed <= most, err == nil, "%d of %d", failed, tolerated)
+			if err == nil {
+				require.NoError(t, s.Close())
+			}
+			_, err = c.FS.Stat("/a")
+			require.Equal(t, failed == 0, err == nil, "a failed volume is left alone")
+		}
+	}
+}
+
+// Unlike a disk failure, a misconfiguration is never tolerated, and changes no volume.
+func TestVolumeWithWrongIdentityIsRefused(t *testing.T) {
+	for _, c := range []struct{ file, key, value, want string }{
+		{"/b/current/VERSION", "storageID", "DS-a", "one is a copy of the other"},
+		{"/b/current/VERSION", "storageID", "", "lacks datanodeUuid or storageID"},
+		{"/b/current/VERSION", "datanodeUuid", "", "lacks datanodeUuid or storageID"},
+		{blockPoolDir("/b", cluster.PoolID) + "/VERSION", "blockpoolID", "BP-2", "holds block pool BP-2"},
+	} {
+		disk := vfs.NewMem()
+		require.NoError(t, openTestStore(t, testConfig(disk, "/a", "/b")).Close())
+		set := func(file, key, value string) {
+			p, err := readPropertiesFile(disk, file)
+			require.NoError(t, err)
+			p[key] = value
+			publishBytes(t, disk, file, p.encode())
+		}
+		set("/a/current/VERSION", "storageID", "DS-a")
+		set(c.file, c.key, c.value)
+		_, err := Open(testConfig(disk, "/new", "/a", "/b"))
+		require.ErrorContains(t, err, c.want)
+		_, err = disk.Stat("/new/current")
+		require.Error(t, err)
+		require.ErrorContains(t, openTestStore(t, testConfig(disk, "/a")).AddVolume(VolumeConfig{Dir: "/b"}), c.want)
+	}
 }

@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,5 +39,42 @@ func TestUpgradeTrashIsRestoredOnlyByRollback(t *testing.T) {
 		data, err := readRange(s, testBlock(1, 1001), 0, 4)
 		require.NoError(t, err)
 		require.Equal(t, "data", string(data))
+	}
+}
+
+func TestRollbackRestoresTheLastFinalizedVersionOfMissingBlocks(t *testing.T) {
+	s, _ := openStoreWithRBW(t, vfs.NewMem())
+	v := s.volumes()[0]
+	s.KeepForRollback(7, 100)
+	require.NoError(t, s.Invalidate(testBlock(1, 1)))
+	for _, b := range []dfs.Block{{ID: 2, GenStamp: 9, Length: 10}, {ID: 2, GenStamp: 10, Length: 600}, {ID: 3, GenStamp: 1}} {
+		writeReplica(t, s, uint64(b.ID), uint64(b.GenStamp), sourceData[:b.Length])
+		require.NoError(t, s.Invalidate(b))
+	}
+	writeReplica(t, s, 3, 2, sourceData[:100])
+	writeBlockFiles(t, v, map[string]string{"upgrade-trash/7/blk_4_1.meta": metaFileOf(1), "upgrade-trash/7/blk_5": dataFileOf(1), "upgrade-trash/notes": ""})
+
+	restored, err := s.EmptyUpgradeTrash(7, 7)
+	require.NoError(t, err)
+	require.Equal(t, []Replica{{Block: dfs.Block{ID: 2, GenStamp: 10, Length: 600}, Storage: v.storage, Visible: 600}}, restored)
+	require.Equal(t, "finalized/blk_2 finalized/blk_2_10.meta finalized/blk_3 finalized/blk_3_2.meta", listBlockFiles(v))
+	require.NoError(t, errors.Join(s.Verify(t.Context(), 2), s.Verify(t.Context(), 3)))
+	writeReplica(t, s, 6, 1, nil)
+}
+
+func TestUpgradeTrashStaysUntilItsUpgradeHasEnded(t *testing.T) {
+	s := openTestStore(t, testConfig(vfs.NewMem(), "/v"))
+	for upgrade := range uint64(3) {
+		s.KeepForRollback(dfs.TxID(upgrade+1), 100)
+		require.NoError(t, s.Invalidate(writeReplica(t, s, upgrade+1, 1, nil).Block))
+	}
+	for _, c := range []struct {
+		finalized, rolledBack dfs.TxID
+		want                  dfs.BlockID
+	}{{2, 1, 1}, {2, 3, 3}} {
+		restored, err := s.EmptyUpgradeTrash(c.finalized, c.rolledBack)
+		require.NoError(t, err)
+		require.Len(t, restored, 1)
+		require.Equal(t, c.want, restored[0].Block.ID)
 	}
 }

@@ -3,11 +3,15 @@ package blockstore
 import (
 	"context"
 	"errors"
+	"slices"
+	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
 )
 
@@ -136,4 +140,121 @@ func TestBestOfTwoReplicasWinsOnEitherVolume(t *testing.T) {
 			require.EqualValues(t, ranked[min(i, j)].length, got.Block.Length)
 		}
 	}
+}
+
+func TestWhichOfTwoEqualReplicasStays(t *testing.T) {
+	for _, c := range []struct {
+		corrupt   string // the volume whose replica is marked as corrupt
+		atStartup bool
+		want      string
+	}{
+		{"", true, "/new"}, {"/new", true, "/old"}, {"/old", true, "/new"},
+		{"", false, "/old"}, {"/new", false, "/old"}, {"/old", false, "/new"},
+	} {
+		disk := vfs.NewMem()
+		require.NoError(t, openTestStore(t, testConfig(disk, "/old", "/new")).Close())
+		for _, dir := range []string{"/old", "/new"} {
+			s := openTestStore(t, testConfig(disk, dir))
+			if b := writeReplica(t, s, 1, 5, sourceData[:1000]).Block; dir == c.corrupt {
+				s.MarkCorrupt(b)
+			}
+			require.NoError(t, s.Close())
+		}
+		cfg := testConfig(disk, "/old", "/new")
+		if !c.atStartup {
+			cfg = testConfig(disk, "/old")
+		}
+		s := openTestStore(t, cfg)
+		if !c.atStartup {
+			require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/new"}))
+		}
+		require.Empty(t, s.CorruptReplicas(), "%+v", c)
+		for _, v := range s.Volumes() {
+			want := []int{0, 2}
+			if v.Dir == c.want {
+				want = []int{1, 0}
+			}
+			require.Equal(t, want, []int{v.Replicas, v.Quarantined}, "%+v", c)
+		}
+	}
+}
+
+func TestAddedVolumeReplacesOnlyFinalizedReplicas(t *testing.T) {
+	for _, finalized := range []bool{false, true} {
+		disk := vfs.NewMem()
+		s, w := openStoreWithRBW(t, disk)
+		require.NoError(t, errors.Join(s.AddVolume(VolumeConfig{Dir: "/w"}), s.RemoveVolume("/w")))
+		added := s.volumes()[1]
+		writeBlockFiles(t, added, map[string]string{"rbw/blk_1": dataFileOf(900), "rbw/blk_1_2.meta": metaFileOf(900)})
+		loser, want := added, "aside/blk_1 aside/blk_1_2.meta"
+		if finalized {
+			_, err := w.Finalize()
+			require.NoError(t, err)
+			loser, want = s.volumes()[0], "aside/blk_1 aside/blk_1_1.meta"
+		}
+		require.NoError(t, s.AddVolume(added.config))
+		require.Equal(t, want, listBlockFiles(loser))
+		x, _ := s.Get(1)
+		require.NotEqual(t, loser.storage, x.Storage)
+	}
+}
+
+func TestVolumeTakesNoReplicasWhileItIsLoaded(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	s := openTestStore(t, testConfig(faults, "/v"))
+	var createErr error
+	faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+		if isOp(faultfs.ReadDir, "/rbw")(op) {
+			_, createErr = s.Create(CreateOptions{Block: testBlock(1, 1), Type: dfs.StorageSSD})
+		}
+		return faultfs.Fault{}
+	})
+	require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/w", Type: dfs.StorageSSD}))
+	require.Equal(t, dfs.NoSpace, dfs.ErrorKind(createErr))
+}
+
+func TestFailedVolumeIsLeftAloneUntilItIsAddedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		s, w := openStoreWithRBW(t, faults)
+		require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/w"}))
+		require.True(t, s.IsVolumeHealthy("/v"))
+		require.False(t, s.IsVolumeHealthy("/unknown"))
+		s.CheckVolume("/unknown")
+		for _, cause := range []error{syscall.EACCES, syscall.EIO} {
+			faults.SetHook(faultfs.FailOn(cause, faultfs.MatchOpsUnderDir("/v")))
+			require.False(t, s.IsVolumeHealthy("/v"))
+			require.NoError(t, s.volumes()[0].failureCause())
+			s.CheckVolume("/v")
+		}
+		require.ErrorIs(t, w.Sync(), syscall.EIO)
+		require.NoError(t, w.Close())
+		synctest.Wait()
+
+		faults.SetHook(nil)
+		faults.ResetTrace()
+		_, watermarkErr := s.Watermark()
+		_, poolsErr := s.ListUnusedPools()
+		_, trashErr := s.EmptyUpgradeTrash(7, 0)
+		require.NoError(t, errors.Join(watermarkErr, poolsErr, trashErr, s.SetWatermark(Watermark{}), s.DeleteUnusedPool("BP-2", true)))
+		require.False(t, slices.ContainsFunc(faults.Trace(), faultfs.MatchOpsUnderDir("/v")))
+		require.NoError(t, openTestStore(t, testConfig(faults, "/v")).Close(), "it is unlocked")
+
+		require.Error(t, s.CheckNotOnFailedVolume(1))
+		require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/v"}))
+		require.NoError(t, s.CheckNotOnFailedVolume(1))
+		require.Len(t, s.Replicas(w.Storage()), 1)
+		require.NoError(t, s.RemoveVolume("/v"))
+		require.NoError(t, s.CheckNotOnFailedVolume(1), "the operator has given it up")
+	})
+}
+
+// The DataNode's heartbeats can report a failed disk before the store has used it again.
+func TestReplicaOnDeadVolumeDoesNotBlockItsSuccessor(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	s := openTieredStore(t, faults)
+	writeBlockToDiskTier(t, s, 1, 1, sourceData[:100])
+	faults.SetHook(faultfs.FailOn(syscall.EIO, faultfs.MatchOpsUnderDir("/v")))
+	_, err := s.WriteReplica(CreateOptions{Block: testBlock(1, 1), Type: dfs.StorageArchive}, sourceData[:100], nil)
+	require.NoError(t, err)
 }

@@ -588,3 +588,159 @@ func runDurableWrites(b *testing.B, s *Store, writers int, hsync bool) {
 	}
 	all.Wait()
 }
+
+func TestBusyWALIsCheckpointedWithinTenIntervals(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		time.Sleep(walIdleInterval / 2)
+		for i := range uint64(maxWALBusyIntervals) {
+			require.True(t, f.v.wal.holds(1), "after %d intervals", i)
+			writeReplica(t, f.s, 2+i, 10, sourceData[:100])
+			time.Sleep(walIdleInterval)
+		}
+		require.False(t, f.v.wal.holds(1))
+	})
+}
+
+func TestIdleCheckpointIsRepeatedWhileTheDiskIsFull(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		f.faults.SetHook(faultfs.FailOn(syscall.ENOSPC, isOp(faultfs.Rename, "")))
+		waitForIdleCheckpoint()
+		require.ErrorIs(t, f.s.Invalidate(testBlock(1, 10)), syscall.ENOSPC, "a replay would undo the deletion")
+		f.faults.SetHook(nil)
+		waitForIdleCheckpoint()
+		require.Equal(t, []int64{0, 0}, f.listSegmentSizes())
+	})
+}
+
+// Replay would overwrite the new replica with the record of the discarded one.
+func TestBlockIsNotCreatedWhileTheWALHasItsOldRecord(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		f.faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool { return op.Kind == faultfs.Rename || isWriteTo("blk_2")(op) }))
+		require.Error(t, f.writeWholeReplica(f.s, 2, 10, 600))
+		_, err := f.s.Create(CreateOptions{Block: testBlock(2, 10)})
+		require.ErrorIs(t, err, syscall.ENOSPC)
+		require.Len(t, f.s.Replicas(f.v.storage), 1)
+	})
+}
+
+// Startup verifies only as many replicas as the log can hold.
+func TestWALHoldsALimitedNumberOfReplicas(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		f.faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool { return op.Kind == faultfs.Rename && strings.Contains(op.Name, "wal_") }))
+		const last = maxWALSegmentReplicas/2 + maxWALSegmentReplicas
+		for id := uint64(2); id <= last+1; id++ {
+			require.NoError(t, f.writeWholeReplica(f.s, id, 10, 1))
+			if id == maxWALSegmentReplicas/2 { // the checkpoint switches segments, and then fails
+				synctest.Wait()
+				f.v.wal.checkpointSlot <- struct{}{}
+				defer func() { <-f.v.wal.checkpointSlot }()
+			}
+		}
+		require.True(t, f.v.wal.holds(last))
+		require.False(t, f.v.wal.holds(last+1))
+	})
+}
+
+func TestCreationOfWALIsRetriedAfterAPause(t *testing.T) {
+	for _, failing := range []string{"/v/current", "/current/" + cluster.PoolID + "/current"} {
+		runWALTest(t, func(t *testing.T, f *walFixture) {
+			require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/w/v", Type: dfs.StorageSSD}))
+			v := f.s.volumes()[1]
+			isLogged := func(id dfs.BlockID) bool {
+				_, err := f.s.WriteReplica(CreateOptions{Block: dfs.Block{ID: id}, Type: dfs.StorageSSD}, sourceData[:100], nil)
+				require.NoError(t, err)
+				return v.wal.holds(id)
+			}
+			f.faults.SetHook(faultfs.FailOn(syscall.EIO, isOp(faultfs.SyncDir, failing)))
+			require.False(t, isLogged(2))
+			f.faults.SetHook(nil)
+			require.False(t, isLogged(3))
+			time.Sleep(walOpenRetryInterval)
+			require.True(t, isLogged(4))
+
+			disk := f.mem.CrashClone(vfs.Choice{})
+			version, err := readPropertiesFile(disk, "/w/v/current/VERSION")
+			require.NoError(t, err)
+			require.NotEmpty(t, version[featureLevelProperty])
+			require.NoError(t, openTestStore(t, testConfig(disk, "/w/v")).Verify(t.Context(), 4))
+		})
+	}
+}
+
+func TestWALIsNotUsedByCopiesOrWhenDisabled(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/w", Type: dfs.StorageSSD, NoWAL: true}))
+		for _, o := range []CreateOptions{
+			{Block: testBlock(2, 10), Type: dfs.StorageSSD}, {Block: testBlock(3, 10), Type: dfs.StorageDisk, Temporary: true},
+		} {
+			_, err := f.s.WriteReplica(o, sourceData[:100], nil)
+			require.NoError(t, err)
+		}
+		require.NotContains(t, f.faults.TraceText(), "wal_")
+	})
+}
+
+// After a failed sync, the log has the only durable copy of the bytes.
+func TestCheckpointFailsVolumeIfItCannotRedoEveryRecord(t *testing.T) {
+	for page := range int64(2) {
+		runWALTest(t, func(t *testing.T, f *walFixture) {
+			require.NoError(t, f.writeFinalizedBlock(f.s, 2, 10, 900))
+			name, _ := f.readActiveSegment()
+			corruptByte(t, f.mem, name, page*walPageSize+walHeaderSize)
+			failOnce(f.faults, 0)
+			require.ErrorContains(t, f.v.wal.checkpointBlock(1), "is corrupt")
+			require.Error(t, f.v.failureCause())
+		})
+	}
+}
+
+func TestCheckpointRestoresSyncedBytesThatThePageCacheHasLost(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		w := f.createAndSync(2, 600)
+		failOnce(f.faults, 0)
+		require.Error(t, f.writeReplicaToLength(w, 700))
+		truncateFile(t, f.mem, w.r.dataPath(), 599)
+		require.NoError(t, w.Close())
+		x, err := f.s.InitRecovery(testBlock(2, 10), 11)
+		require.NoError(t, err)
+		require.EqualValues(t, 600, x.Block.Length)
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+// The kernel may also have dropped bytes that are not in the log.
+func TestFailedSyncOfCheckpointFailsTheWriter(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		w := f.createAndSync(2, 600)
+		require.NoError(t, f.writeReplicaToLength(w, 10_000))
+		failOnce(f.faults, 0)
+		require.NoError(t, f.v.wal.checkpointBlock(2))
+		require.ErrorIs(t, w.Sync(), syscall.EIO)
+		require.NoError(t, w.Close())
+		x, err := f.s.InitRecovery(testBlock(2, 10), 11)
+		require.NoError(t, err)
+		require.NoError(t, f.expectFinalizedAfterCrash(f.s.UpdateReplica(x.Block, 11, 10_000)))
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+func TestMalformedWALRecordIsIgnored(t *testing.T) {
+	salt := walSalt{1, 2, 3, 4, 5, 6, 7, 8}
+	sum, err := newChunkChecksummer(dfs.ChecksumCRC32C, 512)
+	require.NoError(t, err)
+	for name, change := range map[string]func(*walRecord){
+		"valid":           func(*walRecord) {},
+		"checksum type":   func(r *walRecord) { r.sum.kind = 9 },
+		"chunk size":      func(r *walRecord) { r.sum.chunk = 0 },
+		"negative offset": func(r *walRecord) { r.offset = -1 },
+		"checksum count":  func(r *walRecord) { r.offset = 500 },
+	} {
+		rec := walRecord{id: 1, sum: sum, data: sourceData[:100], sums: chunkChecksums(sourceData[:100])}
+		change(&rec)
+		b := rec.appendTo(nil, salt, 0)
+		require.Equal(t, name == "valid", len(scanWALSegment(b, salt).records) == 1, name)
+		for n := range b {
+			require.Empty(t, scanWALSegment(b[:n:n], salt).records)
+		}
+	}
+}
