@@ -8,6 +8,7 @@ import (
 	"path"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -221,7 +222,7 @@ func TestCommitContinuesAfterAnIOError(t *testing.T) {
 func TestCommitRefusesAndMovesNothing(t *testing.T) {
 	fresh := formatStandby(t)
 	staged := merge(hadoopFiles.under("current"), marker, fresh.under("redoubt"))
-	backup := merge(fresh, tree{"current/watermark": "of another time"})
+	backup := merge(fresh, tree{"current/edits_inprogress_1": "later edits"})
 	for want, obstacle := range map[string]tree{
 		"Hadoop's NameNode has run on /c since the import":        merge(staged, tree{"current/edits_inprogress_0000000008": ""}),
 		"/c holds Hadoop's files, but was not part of the import": hadoopFiles.under("current"),
@@ -268,15 +269,52 @@ func TestCommitDoesNotMistakeMovedFilesForHadoops(t *testing.T) {
 func TestIncompleteNamespaceIsNotCommitted(t *testing.T) {
 	staged := merge(hadoopFiles.under("current"), marker, formatStandby(t).under("redoubt"))
 	before := merge(staged.under("/a"), staged.under("/c"), tree{"/c/redoubt/current/formatting": ""})
-	disk := before.newDisk(t)
-	committed, err := resolveABC(disk).Commit(io.Discard)
-	require.NoError(t, err)
-	require.False(t, committed)
-	require.Equal(t, before, readTree(t, disk, "/"))
+	forEachFailedOp(t, before, func(disk *vfs.Mem, failed faultfs.Op, err error) {
+		require.Equal(t, failed.Kind != "", err != nil, "%v: %v", failed, err)
+		require.Equal(t, before, readTree(t, disk, "/"), failed)
+	})
 }
 
-func TestPrepareRecordsHadoopsHighestTransaction(t *testing.T) {
-	disk := hadoopFiles.under("/b/current").newDisk(t)
-	require.NoError(t, resolveABC(disk).Prepare())
-	require.Equal(t, merge(hadoopFiles.under("current"), marker).under("/b"), readTree(t, disk, "/"))
+// An empty directory "changes" records that inotify is enabled.
+func TestCommitMovesEmptyDirectories(t *testing.T) {
+	disk := merge(marker, formatStandby(t).under("redoubt")).under("/a").newDisk(t)
+	require.NoError(t, disk.MkdirAll("/a/redoubt/changes"))
+	require.NoError(t, commitABC(disk))
+	_, err := disk.Stat("/a/changes")
+	require.NoError(t, err)
+}
+
+// listings is a file system whose directories have one entry each.
+type listings struct {
+	vfs.FS
+	entries map[string]vfs.Entry
+}
+
+func (l listings) ReadDir(dir string) ([]vfs.Entry, error) { return []vfs.Entry{l.entries[dir]}, nil }
+
+func TestOnlyAnEqualListingCountsAsMoved(t *testing.T) {
+	staged := vfs.Entry{Name: "edits_1", Size: 1, ModTime: time.Unix(1, 0)}
+	for _, other := range []vfs.Entry{
+		staged,
+		{Name: "edits_2", Size: 1, ModTime: time.Unix(1, 0)},
+		{Name: "edits_1", Size: 2, ModTime: time.Unix(1, 0)},
+		{Name: "edits_1", Size: 1, ModTime: time.Unix(2, 0)},
+	} {
+		target := &Target{fs: listings{entries: map[string]vfs.Entry{"/a/redoubt/current": staged, "/a/current": other}}}
+		require.Equal(t, other == staged, target.isMoved("/a", "current"), other)
+	}
+}
+
+func TestPrepareRecordsHadoopsHighestTransactionOrFails(t *testing.T) {
+	for i := 0; ; i++ {
+		fs := faultfs.New(hadoopFiles.under("/b/current").newDisk(t))
+		target := resolveABC(fs)
+		fs.SetHook(faultfs.FailAt(fs.OpCount()+i, true))
+		if target.Prepare() == nil {
+			fs.SetHook(nil)
+			require.Equal(t, merge(hadoopFiles.under("current"), marker).under("/b"), readTree(t, fs, "/"))
+			return
+		}
+		require.Less(t, i, 100)
+	}
 }
