@@ -373,6 +373,19 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	if err := removeTempFiles(fs, d.cur); err != nil {
 		return err
 	}
+	// As at startup, the directory learns the epochs before it gets their files.
+	var mark watermark
+	var hardState *hardStateRecord
+	err = s.runOnLogWriter(func() error {
+		mark, hardState = s.log.mark, s.log.hardState
+		return s.fatalError()
+	})
+	if err == nil {
+		err = d.recordEpoch(fs, s.cluster, mark, hardState)
+	}
+	if err != nil {
+		return err
+	}
 	segs, err := editlog.ListSegments(fs, d.cur)
 	if err != nil {
 		return err

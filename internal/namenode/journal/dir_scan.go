@@ -13,24 +13,28 @@ import (
 )
 
 // dirScan describes the contents of one name directory, based on file names, headers and a scan of
-// the in-progress segment. Scanning modifies nothing.
+// the in-progress segment. Whoever finds a fault in another file adds it to the description.
 type dirScan struct {
-	fs       vfs.FS
 	dir      *nameDir
 	blank    bool // the directory is unformatted and can be filled from another one
 	cluster  dfs.ClusterInfo
-	images   []fsimage.Image // the directory's fsimages, newest first
+	images   []*imageCopy // the directory's fsimages, newest first
 	segments []*segmentCopy
-	// shortSegments lists the segments that recovery replaces with a longer copy.
-	shortSegments []*segmentCopy
-	// fullSegments lists the in-progress segments that recovery has yet to finalize.
-	fullSegments []*segmentCopy
 	// mark is the directory's watermark, which records how far its log reached. It is nil if the
 	// file is missing or corrupt.
 	mark         *watermark
 	watermarkErr error            // why the watermark file is corrupt; nil if it is not
 	hardState    *hardStateRecord // the Raft hard state; nil if missing or corrupt
 	hardStateErr error
+}
+
+// imageCopy is one directory's copy of an image.
+type imageCopy struct {
+	fsimage.Image
+	dir     *nameDir
+	readErr error // why the copy cannot be loaded
+	// supersedesLog means that the log does not continue this image; see errLogDiverged.
+	supersedesLog bool
 }
 
 // segmentCopy is one directory's copy of a segment.
@@ -43,31 +47,28 @@ type dirScan struct {
 type segmentCopy struct {
 	editlog.Segment
 	dir    *nameDir
-	epoch  uint64
-	last   dfs.TxID // last readable transaction; from the file name if the segment is finalized
+	epoch  uint64   // 0 if unknown
+	last   dfs.TxID // last readable transaction; from the file name until a finalized segment is read
 	end    int64    // for an in-progress segment, file offset after the last readable transaction
 	synced int64    // offset up to which an in-progress segment is known to have been synced
 	torn   *editlog.TornError
-	// recordsEnd is like end, but omits the empty batches that follow the last transaction. Up to
-	// it, a longer copy has the same transactions at the same offsets.
-	recordsEnd int64
 	// lastDurable is the last transaction that this segment copy proves was once durable. After
 	// corruption, it can be later than the last readable transaction.
 	lastDurable dfs.TxID
 	// lastAcked is the last transaction presumed to have been acknowledged to a client. The final
 	// batch of an in-progress segment counts only if a marker after it shows that it was synced.
-	lastAcked      dfs.TxID
-	readErr        error // an *editlog.CorruptError or a read error, if any
-	stale          bool  // superseded by a segment written after a later NameNode restart
-	fullyTruncated bool  // the segment was entirely removed by a Raft truncation
-	// truncated means that Raft has cut the segment short, so the rest of the file is invalid.
+	lastAcked dfs.TxID
+	readErr   error // an *editlog.CorruptError or a read error, if any
+	badHeader bool  // the header is corrupt, so the contents are unknown
+
+	// newLogHistory sets these if a later epoch has replaced all or some of the transactions.
+	stale     bool
 	truncated bool
-	badHeader bool // the header is corrupt, so the contents are unknown
 }
 
 // scanDir scans a name directory. It returns fs.ErrNotExist if the directory does not exist.
 func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
-	s := &dirScan{fs: fs, dir: d}
+	s := &dirScan{dir: d}
 	var err error
 	s.cluster, err = d.readVersionFile(fs)
 	if errors.Is(err, iofs.ErrNotExist) {
@@ -93,8 +94,12 @@ func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if s.images, err = fsimage.ListImages(fs, d.cur); err != nil {
+	images, err := fsimage.ListImages(fs, d.cur)
+	if err != nil {
 		return nil, err
+	}
+	for _, image := range images {
+		s.images = append(s.images, &imageCopy{Image: image, dir: d})
 	}
 	segs, err := editlog.ListSegments(fs, d.cur)
 	if err != nil {
@@ -105,8 +110,14 @@ func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
 		if err != nil {
 			return nil, err
 		}
-		if n := len(s.segments); c.epoch == 0 && n > 0 {
-			c.epoch = s.segments[n-1].epoch // unreadable header: assume the previous segment's epoch
+		if c.badHeader && s.mark != nil {
+			// Of the segments that the watermark does not cover, only the one that was being written
+			// can have acknowledged transactions. Any other may belong to an abandoned epoch.
+			if s.mark.segment == c.First && s.mark.end > 0 {
+				c.epoch = s.mark.lastEpoch()
+			} else {
+				c.lastDurable, c.lastAcked = 0, 0
+			}
 		}
 		s.segments = append(s.segments, c)
 	}
@@ -124,7 +135,7 @@ func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.Cluster
 	}
 	r, err := editlog.OpenReader(fs, d.cur, seg, &cluster)
 	if dfs.Is(err, dfs.Corrupt) || errors.Is(err, editlog.ErrNotEditLog) {
-		c.readErr, c.badHeader = err, true
+		c.readErr, c.badHeader, c.last = err, true, seg.First-1
 		return c, nil
 	}
 	if err != nil {
@@ -137,13 +148,10 @@ func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.Cluster
 	}
 	for err == nil {
 		var recs *editlog.Records
-		offset, next := r.Offset(), r.NextTx()
+		offset := r.Offset()
 		if recs, err = r.Next(); err == nil && recs.AfterSync {
 			c.synced = offset
 			c.lastAcked = recs.First - 1
-		}
-		if r.NextTx() > next {
-			c.recordsEnd = r.Offset()
 		}
 	}
 	c.last, c.end = r.NextTx()-1, r.Offset()
@@ -160,6 +168,21 @@ func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.Cluster
 		return nil, err
 	}
 	return c, nil
+}
+
+// clone returns a copy of s whose watermark and segments can be modified.
+func (s *dirScan) clone() *dirScan {
+	clone := *s
+	if s.mark != nil {
+		mark := *s.mark
+		clone.mark = &mark
+	}
+	clone.segments = make([]*segmentCopy, len(s.segments))
+	for i, c := range s.segments {
+		segment := *c
+		clone.segments[i] = &segment
+	}
+	return &clone
 }
 
 // newestEpoch returns the highest epoch recorded in the directory, or 0.
@@ -184,3 +207,26 @@ func (s *dirScan) recordsEndOfLog() bool {
 }
 
 func (c *segmentCopy) String() string { return fmt.Sprintf("%s/%s", c.dir.cur, c.Name) }
+
+// isUsable reports whether the copy belongs to the log and has no known fault.
+func (c *segmentCopy) isUsable() bool { return !c.stale && c.readErr == nil }
+
+// isFinal reports whether the file has the name and length that it will keep.
+func (c *segmentCopy) isFinal() bool { return !c.InProgress && !c.truncated }
+
+// isBetterThan reports whether c reaches further than other, or as far with less left to do. other
+// may be nil.
+func (c *segmentCopy) isBetterThan(other *segmentCopy) bool {
+	return other == nil || c.last > other.last || c.last == other.last && c.isFinal() && !other.isFinal()
+}
+
+// describeDiscardedTail says what finalizing the copy removes, if anything.
+func (c *segmentCopy) describeDiscardedTail() string {
+	switch {
+	case c.truncated:
+		return fmt.Sprintf("segment %s truncated: the edit log continued without its transactions after %d", c.Name, c.last)
+	case c.torn != nil:
+		return "torn tail truncated: " + c.torn.Error()
+	}
+	return ""
+}

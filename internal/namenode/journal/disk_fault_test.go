@@ -2,7 +2,6 @@ package journal
 
 import (
 	"errors"
-	"io"
 	"runtime"
 	"strings"
 	"sync"
@@ -13,7 +12,6 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/editlog"
-	"redoubt/fsimage"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/golden"
 	"redoubt/internal/test/long"
@@ -668,39 +666,27 @@ func TestDivergedDirsRequireManualRecovery(t *testing.T) {
 	}
 }
 
-// A crash has stopped the restoration of /b just after it received the image. If /b has saved an
-// image of its own at that transaction, the directories have diverged.
-func TestCopiedImageIsNoDivergence(t *testing.T) {
-	for _, isCopy := range []bool{true, false} {
-		mem := newFormattedFS(t, "/a", "/b")
-		run := func(from, to uint64, dirs ...string) {
-			j := mustOpen(t, testOptions(mem, newListMachine(), dirs...))
-			proposeNumberedRecords(t, j, from, to)
-			_, err := j.Checkpoint(background)
-			require.NoError(t, err)
-			require.NoError(t, j.Close())
+// A directory that has missed the start of an epoch must learn of it before it receives an image.
+// After a crash, the image would otherwise look like a divergence.
+func TestCrashWhileRestoringDirOfOlderEpoch(t *testing.T) {
+	mem, _ := newDiskWithCheckpoints(t, "/a", "/b")
+	fs := faultfs.New(mem)
+	fs.SetHook(newIOErrorHook(matchWritesUnderDir("/b")))
+	j := mustOpen(t, testOptions(fs, newListMachine(), "/a", "/b"))
+	proposeNumberedRecords(t, j, 14, 15)
+	var crashes []*vfs.Mem
+	fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
+		if op.Kind == faultfs.Rename && matchWritesUnderDir("/b")(op) {
+			crashes = append(crashes, mem.CrashClone(vfs.Choice{}))
 		}
-		run(1, 3, "/a", "/b")
-		run(4, 6, "/a")
-		if isCopy {
-			name := "/current/" + fsimage.ImageFileName(6)
-			image, err := vfs.ReadFile(mem, "/a"+name, 1<<20)
-			require.NoError(t, err)
-			require.NoError(t, vfs.PublishWith(mem, "/b"+name, "/b/copy", func(w io.Writer) error {
-				_, err := w.Write(image)
-				return err
-			}))
-		} else {
-			run(54, 56, "/b")
-		}
-		m := newListMachine()
-		err := openAndCloseJournalWithMachine(t, mem, m, "/b", "/a")
-		if isCopy {
-			require.NoError(t, err)
-			require.Equal(t, numbersUpTo(6), m.list)
-		} else {
-			require.ErrorContains(t, err, "diverge after transaction 3")
-		}
+		return false
+	}))
+	_, err := j.Checkpoint(background)
+	require.NoError(t, err)
+	require.True(t, j.Stats().Dirs[1].Alive)
+	require.NoError(t, j.Close())
+	for _, disk := range crashes {
+		require.NoError(t, (&durabilityOracle{sent: 15, acked: 15}).verifyRecovery(disk, "/b", "/a"))
 	}
 }
 
@@ -1003,7 +989,7 @@ func TestCrashInStartupLeavesLongerSegmentExpendable(t *testing.T) {
 	var crashed *vfs.Mem
 	fs = faultfs.New(mem)
 	fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
-		if crashed == nil && op.Kind == faultfs.Create && strings.HasPrefix(op.Name, "/b/current/.edits_0") {
+		if crashed == nil && op.Kind == faultfs.Create && strings.HasPrefix(op.Name, "/b/current/.edits_") {
 			crashed = cloneDiskAfterKill(mem)
 		}
 		return false

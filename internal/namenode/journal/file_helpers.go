@@ -47,44 +47,25 @@ func quarantineFile(fs vfs.FS, dir, name, suffix string) error {
 
 // copyFile atomically copies an immutable file to another directory.
 func copyFile(fs vfs.FS, fromDir, toDir, name string) error {
-	return joinFileRanges(fs, toDir, name, fileRange{path: path.Join(fromDir, name), end: math.MaxInt64})
+	return copyFilePrefix(fs, path.Join(fromDir, name), path.Join(toDir, name), math.MaxInt64)
 }
 
-// fileRange is the part of a file from offset start up to end, or up to the end of the file.
-type fileRange struct {
-	path       string
-	start, end int64
-}
-
-// joinFileRanges atomically creates a file from parts of other files.
-func joinFileRanges(fs vfs.FS, toDir, name string, ranges ...fileRange) error {
-	var parts []io.Reader
-	var total int64
-	for _, r := range ranges {
-		file, err := fs.Open(r.path)
-		if err != nil {
-			return fmt.Errorf("journal: copy: %w", err)
-		}
-		defer file.Close()
-		size, err := file.Size()
-		if err != nil {
-			return fmt.Errorf("journal: copy: %w", err)
-		}
-		length := max(0, min(size, r.end)-r.start)
-		parts = append(parts, io.NewSectionReader(file, r.start, length))
-		total += length
-	}
-	err := fs.Publish(path.Join(toDir, name), func(w io.Writer) error {
-		buf := make([]byte, min(total+1, 1<<20))
-		for _, part := range parts {
-			if _, err := io.CopyBuffer(onlyWriter{w}, part, buf); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+// copyFilePrefix atomically replaces the file named to with at most limit bytes of another file.
+func copyFilePrefix(fs vfs.FS, from, to string, limit int64) error {
+	file, err := fs.Open(from)
 	if err != nil {
-		return fmt.Errorf("journal: copy %s to %s: %w", name, toDir, err)
+		return fmt.Errorf("journal: copy: %w", err)
+	}
+	defer file.Close()
+	size, err := file.Size()
+	if err == nil {
+		err = fs.Publish(to, func(w io.Writer) error {
+			_, err := io.CopyBuffer(onlyWriter{w}, io.NewSectionReader(file, 0, min(size, limit)), make([]byte, min(size+1, 1<<20)))
+			return err
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("journal: copy %s to %s: %w", from, to, err)
 	}
 	return nil
 }

@@ -1,14 +1,12 @@
 package journal
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"path"
+	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 
 	"redoubt/dfs"
 	"redoubt/editlog"
@@ -52,15 +50,14 @@ type RecoveryChoice struct {
 	ID    string // passed to Recover to select this repair
 	What  string
 	Loses string
-	keep  dfs.TxID
-	run   *recovery
+	plan  *recoveryPlan
 }
 
 // Inspect reads every file in the name directories and reports what it finds; editsDirs is
 // Options.EditsDirs. It modifies nothing and takes no lock, so the directories should not be in
 // use.
 //
-// It performs a dry run of recovery, so its report matches what startup will do.
+// It asks the same function as startup, so its report matches what startup will do.
 func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 	if err := errors.Join(validateDirs(dirs), validateDirList(editsDirs)); err != nil {
 		return nil, err
@@ -91,19 +88,12 @@ func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 		rep.Problem = "no name directory is formatted and readable"
 		return rep, nil
 	}
-	unusable := rep.unusableDirsError()
-	hist := newLogHistory(scans)
-	rep.LastDurable = hist.lastDurable
-	newDryRun := func(h *logHistory) *recovery {
-		return &recovery{ctx: context.Background(), fs: fs, lock: new(sync.Mutex), cluster: cluster, hist: h, dryRun: true}
-	}
-	err := hist.checkDivergence()
+	rep.LastDurable = newLogHistory(scans, 0).lastDurable
+	_, err := planRecovery(scans, 0)
 	if err != nil {
-		rep.Choices = listRepairsForDivergedLogs(hist, newDryRun)
-	} else if err = newDryRun(hist).run(); err != nil {
-		rep.Choices = listRepairsForCorruptLog(hist, newDryRun)
+		rep.Choices = listRepairs(scans, rand.Uint32())
 	}
-	if err = errors.Join(unusable, err); err != nil {
+	if err = errors.Join(rep.unusableDirsError(), err); err != nil {
 		rep.Problem = err.Error()
 	}
 	rep.Recoverable = err == nil
@@ -124,64 +114,97 @@ func (r *Report) unusableDirsError() error {
 	return errors.Join(errs...)
 }
 
-// If recovery fails, an administrator can choose a lossy repair. Each choice comes from a dry run,
-// so its stated loss is exact. Abandoned files are quarantined, never deleted.
+// listRepairs returns the repairs for directories that planRecovery refuses. All their files must
+// have been verified. Like planRecovery, it is a pure function. If the logs have diverged, each
+// repair keeps one of them. Abandoned files are quarantined, never deleted.
+func listRepairs(scans []*dirScan, random uint32) (list []RecoveryChoice) {
+	h := newLogHistory(scans, 0)
+	if len(h.diverged) == 0 {
+		return listRepairsForCorruptLog(h, random)
+	}
+	for chosen := range len(h.diverged) + 1 {
+		h := newLogHistory(scans, chosen)
+		dir, lost := h.mostCurrent.dir.path, h.describeDivergedTransactions()
+		for _, c := range listRepairsForCorruptLog(h, random) {
+			if c.plan.last < h.lastDurable || h.checkLogDirsConfigured() != nil || h.checkEndOfLogKnown() != nil {
+				c.ID, c.Loses = "take-"+dir+"-"+c.ID, c.Loses+"; "+lost
+			} else {
+				c.ID, c.Loses = "take-"+dir, lost
+				c.What = fmt.Sprintf("continue from transaction %d of %s; quarantine what only the other directories have", c.plan.last, dir)
+			}
+			list = append(list, c)
+		}
+	}
+	return list
+}
 
 // listRepairsForCorruptLog offers, for every image, to keep the readable part of the log after it.
 //
 //	image 710 intact, segment 711 - 900 corrupt at 803   keep-802: loses 803 to 900
 //	image 710 corrupt, image 400 intact                  the same from 400, if its log exists
-func listRepairsForCorruptLog(hist *logHistory, newDryRun func(*logHistory) *recovery) (list []RecoveryChoice) {
-	for _, group := range hist.imageCopies() {
-		r := newDryRun(hist)
-		if r.loadFirstUsableImageCopy(group) != nil {
+func listRepairsForCorruptLog(h *logHistory, random uint32) (list []RecoveryChoice) {
+	for _, image := range h.listImages() {
+		if image.readErr != nil {
 			continue
 		}
-		_ = r.replayLog(group[0].TxID) // errors are expected; only the last replayed TxID matters
-		keep := r.last
-		if r.failedSegment != nil {
-			keep = max(keep, r.failedSegment.last)
-		}
-		if len(list) > 0 && list[0].keep >= keep {
+		p := planRepair(h, image, random)
+		if len(list) > 0 && list[0].plan.last >= p.last {
 			continue // skip an older fsimage whose replay gets no further
 		}
-		loses := fmt.Sprintf("any transactions after %d", keep)
-		if keep < hist.lastDurable {
-			loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones",
-				keep+1, hist.lastDurable)
+		loses := fmt.Sprintf("any transactions after %d", p.last)
+		if p.last < h.lastDurable {
+			loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones", p.last+1, h.lastDurable)
 		}
-		list = append([]RecoveryChoice{{
-			ID:    fmt.Sprintf("keep-%d", keep),
-			What:  fmt.Sprintf("continue from transaction %d (image of %d and the edit log after it); quarantine everything later", keep, group[0].TxID),
-			Loses: loses, keep: keep, run: r,
-		}}, list...)
+		list = slices.Insert(list, 0, RecoveryChoice{
+			ID:    fmt.Sprintf("keep-%d", p.last),
+			What:  fmt.Sprintf("continue from transaction %d (image of %d and the edit log after it); quarantine everything later", p.last, image.TxID),
+			Loses: loses, plan: p,
+		})
 	}
 	return list
 }
 
-// listRepairsForDivergedLogs returns the repairs that keep one of the diverged edit logs and
-// discard the others. If the kept log is corrupt, only its readable prefix survives.
-func listRepairsForDivergedLogs(hist *logHistory, newDryRun func(*logHistory) *recovery) (list []RecoveryChoice) {
-	heads := append([]*dirScan{hist.mostCurrent}, hist.diverged...)
-	for n := range heads {
-		h := newLogHistoryFromDir(heads, n, hist.all)
-		name := "take-" + h.mostCurrent.dir.path
-		lost := h.describeDivergedTransactions()
-		if r := newDryRun(h); r.run() == nil {
-			list = append(list, RecoveryChoice{
-				ID:    name,
-				What:  fmt.Sprintf("continue from transaction %d of %s; quarantine what only the other directories have", r.last, h.mostCurrent.dir.path),
-				Loses: lost, keep: r.last, run: r,
-			})
+// planRepair returns the steps that keep an image and the readable log after it, and quarantine the
+// rest. The next startup copies what each directory then lacks.
+//
+// The new epoch is recorded last, so an interrupted repair is offered again. A directory that is
+// reattached later with the discarded transactions counts as diverged.
+func planRepair(h *logHistory, image *imageCopy, random uint32) *recoveryPlan {
+	log, last := h.findLogAfter(image.TxID, func(*segmentCopy) bool { return true })
+	p := newRecoveryPlan(h, image, log, last, random)
+	var salvaged []string
+	for _, c := range log {
+		if c.isUsable() {
 			continue
 		}
-		for _, c := range listRepairsForCorruptLog(h, newDryRun) {
-			c.ID = name + "-" + c.ID
-			c.Loses += "; " + lost
-			list = append(list, c)
+		name := editlog.FinalizedSegmentName(c.First, c.last)
+		salvaged = append(salvaged, name)
+		for _, s := range h.scans {
+			if s.dir.role.holdsLog() {
+				p.addStep(s, recoveryStep{action: stepSalvage, name: name, segment: c})
+			}
 		}
 	}
-	return list
+	for _, s := range h.all {
+		isDiverged, suffix := !slices.Contains(h.scans, s), corruptSuffix
+		if isDiverged {
+			suffix = staleSuffix
+		}
+		for _, image := range s.images {
+			if image.TxID > last || isDiverged && image.TxID > lastTxIDBeforeDivergence(h.mostCurrent, s) {
+				p.addStep(s, recoveryStep{action: stepQuarantine, name: image.Name, suffix: suffix})
+			}
+		}
+		for _, c := range s.segments {
+			if isDiverged || !slices.Contains(salvaged, c.Name) && (!c.isUsable() || c.First > last) {
+				p.addStep(s, recoveryStep{action: stepQuarantine, name: c.Name, suffix: suffix})
+			}
+		}
+	}
+	for _, s := range p.sortDirs() {
+		p.planEpochRecord(s)
+	}
+	return p
 }
 
 // describeDivergedTransactions lists the TxID ranges that only the diverged directories have.
@@ -196,6 +219,7 @@ func (h *logHistory) describeDivergedTransactions() string {
 	return strings.Join(parts, ", ")
 }
 
+// inspectDir reads all files of a directory, and adds their faults to its description.
 func inspectDir(fs vfs.FS, s *dirScan) DirReport {
 	rep := DirReport{Dir: s.dir.path, Cluster: s.cluster}
 	if s.blank {
@@ -204,26 +228,21 @@ func inspectDir(fs vfs.FS, s *dirScan) DirReport {
 	}
 	for _, img := range s.images {
 		f := FileReport{Name: img.Name, First: img.TxID, Last: img.TxID}
-		if err := verifyImage(fs, s.dir.cur, img.Name, s.cluster); err != nil {
-			f.Problem = err.Error()
+		if img.readErr = verifyImage(fs, s.dir.cur, img.Name, s.cluster); img.readErr != nil {
+			f.Problem = img.readErr.Error()
 		}
 		rep.Files = append(rep.Files, f)
 	}
 	for _, c := range s.segments {
+		if c.readErr == nil && !c.InProgress {
+			c.readErr = c.readToEnd(fs, s.cluster)
+		}
 		f := FileReport{Name: c.Name, First: c.First, Last: c.last}
 		if c.torn != nil {
 			f.Note = c.torn.Error()
 		}
-		bad := c.readErr
-		if bad == nil && !c.InProgress {
-			bad = verifySegment(fs, c, s.cluster)
-		}
-		if bad != nil {
-			f.Problem = bad.Error()
-			var corruptErr *editlog.CorruptError
-			if errors.As(bad, &corruptErr) {
-				f.Last = corruptErr.TxID - 1
-			}
+		if c.readErr != nil {
+			f.Problem = c.readErr.Error()
 		}
 		rep.Files = append(rep.Files, f)
 	}
@@ -238,7 +257,9 @@ func verifyImage(fs vfs.FS, dir, name string, cluster dfs.ClusterInfo) error {
 	return errors.Join(img.Verify(), img.Close())
 }
 
-func verifySegment(fs vfs.FS, c *segmentCopy, cluster dfs.ClusterInfo) error {
+// readToEnd verifies a finalized segment, and records how far it is readable.
+func (c *segmentCopy) readToEnd(fs vfs.FS, cluster dfs.ClusterInfo) error {
+	c.last = c.First - 1
 	r, err := editlog.OpenReader(fs, c.dir.cur, c.Segment, &cluster)
 	if err != nil {
 		return err
@@ -247,6 +268,7 @@ func verifySegment(fs vfs.FS, c *segmentCopy, cluster dfs.ClusterInfo) error {
 	for err == nil {
 		_, err = r.Next()
 	}
+	c.last, c.end = r.NextTx()-1, r.Offset()
 	if err == io.EOF {
 		return nil
 	}
@@ -290,7 +312,7 @@ func Recover(fs vfs.FS, dirs []string, choiceID string, editsDirs ...string) (er
 // quarantineHardState moves a Raft peer's hard state file aside, so that it rejoins as a new peer.
 // After a lossy repair, the peer may lack entries that it had acknowledged.
 func (c *RecoveryChoice) quarantineHardState(fs vfs.FS) error {
-	for _, s := range c.run.hist.all {
+	for _, s := range c.plan.hist.all {
 		if s.hardState != nil {
 			if err := quarantineFile(fs, s.dir.cur, hardStateFile, staleSuffix); err != nil {
 				return err
@@ -300,112 +322,12 @@ func (c *RecoveryChoice) quarantineHardState(fs vfs.FS) error {
 	return nil
 }
 
-// apply performs the chosen repair. It first writes the salvaged prefix of the corrupt segment to
-// every directory, then quarantines everything beyond it.
-//
-// It can be repeated after an interruption: after each step, Inspect offers the same choice or one
-// with a smaller loss.
+// apply performs the chosen repair.
 func (c *RecoveryChoice) apply(fs vfs.FS) error {
-	salvaged := ""
-	if st := c.run.failedSegment; st != nil && st.last >= st.first && st.last == c.keep {
-		salvaged = editlog.FinalizedSegmentName(st.first, st.last)
-		for _, s := range c.run.hist.scans {
-			if !s.dir.role.holdsLog() {
-				continue
-			}
-			if err := salvageSegmentPrefix(fs, st, s.dir.cur, salvaged); err != nil {
-				return err
-			}
-		}
-	}
-	if err := c.quarantineDivergedDirFiles(fs); err != nil {
-		return err
-	}
-	for _, s := range c.run.hist.scans {
-		for _, img := range s.images {
-			if img.TxID > c.keep {
-				if err := quarantineFile(fs, s.dir.cur, img.Name, corruptSuffix); err != nil {
-					return err
-				}
-			}
-		}
-		for _, seg := range s.segments {
-			l := c.run.findReplayedSegment(seg)
-			whole := l != nil && seg.readErr == nil && seg.last == l.last
-			older := !seg.InProgress && seg.Last <= c.run.image.TxID && seg.readErr == nil
-			if whole || older || seg.Name == salvaged {
-				continue
-			}
-			if err := quarantineFile(fs, s.dir.cur, seg.Name, corruptSuffix); err != nil {
-				return err
-			}
-		}
-	}
-	return c.writeNewEpochToWatermarks(fs)
-}
-
-// quarantineDivergedDirFiles quarantines the files of the diverged directories that the
-// administrator did not choose: all their segments, and the images saved after the logs diverged.
-func (c *RecoveryChoice) quarantineDivergedDirFiles(fs vfs.FS) error {
-	h := c.run.hist
-	for _, s := range h.all {
-		if slices.Contains(h.scans, s) {
-			continue
-		}
-		at := lastTxIDBeforeDivergence(h.mostCurrent, s)
-		var names []string
-		for _, img := range s.images {
-			if img.TxID > at {
-				names = append(names, img.Name)
-			}
-		}
-		for _, seg := range s.segments { // quarantine all segments; shared ones are copied back from the chosen log
-			names = append(names, seg.Name)
-		}
-		for _, name := range names {
-			if err := quarantineFile(fs, s.dir.cur, name, staleSuffix); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// writeNewEpochToWatermarks records in every name directory that the repaired log continues in a
-// new epoch. If a directory with the discarded transactions is reattached later, it is detected as
-// diverged.
-//
-// This is the repair's last step, so startup never sees a partial repair.
-func (c *RecoveryChoice) writeNewEpochToWatermarks(fs vfs.FS) error {
-	hist := c.run.hist
-	mark := hist.newWatermark(c.keep, epochStart{epoch: NextEpoch(hist.newestEpoch()), first: c.keep + 1})
-	for _, s := range hist.all {
-		if s.watermarkErr != nil {
-			if err := quarantineFile(fs, s.dir.cur, watermarkFile, corruptSuffix); err != nil {
-				return err
-			}
-		}
-		mark.logElsewhere = !s.dir.role.holdsLog()
-		if err := createLogWatermarkFile(fs, s.dir.cur, c.run.cluster, &mark); err != nil {
+	for _, step := range c.plan.steps {
+		if err := c.plan.runStep(fs, c.plan.hist.mostCurrent.cluster, step); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// salvageSegmentPrefix saves the readable prefix of a corrupt segment as a finalized segment.
-func salvageSegmentPrefix(fs vfs.FS, from *replayedSegment, dir, name string) error {
-	file, err := fs.Open(path.Join(from.intactCopy.dir.cur, from.intactCopy.Name))
-	if err != nil {
-		return fmt.Errorf("journal: salvage: %w", err)
-	}
-	defer file.Close()
-	err = fs.Publish(path.Join(dir, name), func(w io.Writer) error {
-		_, err := io.Copy(onlyWriter{w}, io.NewSectionReader(file, 0, from.end))
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("journal: salvage: %w", err)
 	}
 	return nil
 }

@@ -225,7 +225,7 @@ func (r *ReplicatedLog) Restore() error {
 			continue
 		}
 		rec := &recovery{fs: r.opt.FS, machine: r.opt.Machine, lock: r.opt.Lock, cluster: r.cluster}
-		if err := rec.loadImageCopy(imageCopy{Image: images[0], dir: d}); err != nil {
+		if err := rec.loadImageCopy(&imageCopy{Image: images[0], dir: d}); err != nil {
 			errs = append(errs, err)
 			continue
 		}

@@ -1,13 +1,13 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"redoubt/dfs"
-	"redoubt/fsimage"
 )
 
 // Two directories can differ after some transaction for two reasons. Either one had failed while
@@ -29,7 +29,7 @@ func (s *dirScan) epochHistory() (starts []epochStart) {
 		known = s.mark.lastEpoch()
 	}
 	for _, c := range s.segments {
-		if c.epoch > known && !c.badHeader {
+		if c.epoch > known {
 			starts = append(starts, epochStart{epoch: c.epoch, first: c.First})
 			known = c.epoch
 		}
@@ -37,22 +37,21 @@ func (s *dirScan) epochHistory() (starts []epochStart) {
 	return starts
 }
 
-// newWatermark returns the initial watermark (the record of how far the log reached) for a new
-// epoch, whose log begins after the given TxID.
-func (h *logHistory) newWatermark(last dfs.TxID, start epochStart) watermark {
-	w := watermark{durable: last, segment: start.first}
-	for _, s := range h.all {
-		if s.mark != nil {
-			w.floors = w.floors.fieldwiseMax(s.mark.floors)
+// lastTxIDOfEpoch returns the last transaction that the log with the given epoch starts has kept of
+// an epoch. That is noForkPoint for the newest epoch, and 0 for one that the log never had.
+func lastTxIDOfEpoch(starts []epochStart, epoch uint64) dfs.TxID {
+	last := noForkPoint
+	isKnown := len(starts) == 0 || startupCountOfEpoch(epoch) < startupCountOfEpoch(starts[0].epoch) // the list is of limited length
+	for _, start := range starts {
+		isKnown = isKnown || start.epoch == epoch
+		if start.epoch > epoch {
+			last = min(last, start.first-1)
 		}
 	}
-	for _, s := range h.scans {
-		if line := s.epochHistory(); s.newestEpoch() == h.epoch && len(line) > len(w.starts) {
-			w.starts = line
-		}
+	if !isKnown {
+		return 0
 	}
-	w.starts = append(w.starts, start)
-	return w
+	return last
 }
 
 // startupCountOfEpoch returns the high 32 bits of an epoch number, which count NameNode startups.
@@ -61,11 +60,11 @@ func startupCountOfEpoch(epoch uint64) uint64 { return epoch >> 32 }
 
 // lastAcknowledgedTxID returns the directory's last transaction that a client may have seen.
 func (s *dirScan) lastAcknowledgedTxID() (last dfs.TxID) {
-	if len(s.images) > 0 {
-		last = s.images[0].TxID
-	}
 	if s.mark != nil {
-		last = max(last, s.mark.durable)
+		last = s.mark.durable
+		if len(s.images) > 0 { // without the watermark's epochs, an image may be another directory's
+			last = max(last, s.images[0].TxID)
+		}
 	}
 	for _, c := range s.segments {
 		last = max(last, c.lastAcked)
@@ -86,16 +85,10 @@ func lastTxIDBeforeDivergence(a, b *dirScan) dfs.TxID {
 	if len(la) == 0 || len(lb) == 0 {
 		return noForkPoint
 	}
-	end := func(line []epochStart, i int) dfs.TxID {
-		if i+1 < len(line) {
-			return line[i+1].first - 1
-		}
-		return noForkPoint
-	}
 	for i := len(la) - 1; i >= 0; i-- {
 		for k := len(lb) - 1; k >= 0; k-- {
 			if la[i].epoch == lb[k].epoch {
-				return min(end(la, i), end(lb, k))
+				return min(lastTxIDOfEpoch(la, la[i].epoch), lastTxIDOfEpoch(lb, la[i].epoch))
 			}
 		}
 	}
@@ -109,44 +102,17 @@ func lastTxIDBeforeDivergence(a, b *dirScan) dfs.TxID {
 // isLogPrefixOf reports whether name directory b has every transaction that s is known to have
 // acknowledged. If so, s has not diverged and can catch up by copying b's files.
 func isLogPrefixOf(s, b *dirScan) bool {
-	at := lastTxIDBeforeDivergence(s, b)
 	last := s.lastAcknowledgedTxID()
-	return at == noForkPoint || last <= at || haveSameImage(s, b, last)
-}
-
-// haveSameImage reports whether two name directories have images of the same state at a
-// transaction. A lagging directory receives an image before it learns of the epochs that led to it,
-// and a crash in between must not look like a divergence.
-func haveSameImage(a, b *dirScan, txid dfs.TxID) bool {
-	hasTxID := func(image fsimage.Image) bool { return image.TxID == txid }
-	if !slices.ContainsFunc(a.images, hasTxID) || !slices.ContainsFunc(b.images, hasTxID) {
-		return false
+	if s.mark == nil && s.newestEpoch() > b.newestEpoch() {
+		last = s.lastDurableTxID() // nothing says that the last batch of the later run was not acknowledged
 	}
-	var digests [2]dfs.Digest
-	for i, s := range []*dirScan{a, b} {
-		image, err := fsimage.Open(s.fs, s.dir.cur, fsimage.ImageFileName(txid), &s.cluster)
-		if err != nil {
-			return false // without the proof, an operator must choose
-		}
-		digests[i] = image.Info().Digest
-		_ = image.Close() // the file was only read
-	}
-	return digests[0] == digests[1]
+	return last <= lastTxIDBeforeDivergence(s, b)
 }
 
 // mostCurrentDirs returns the directories whose log is not a prefix of another's: one, or several
 // if the logs have diverged. Among equal logs, the newest epoch wins.
 func mostCurrentDirs(scans []*dirScan) (heads []*dirScan) {
-	order := slices.Clone(scans)
-	slices.SortStableFunc(order, func(a, b *dirScan) int {
-		switch ea, eb := a.newestEpoch(), b.newestEpoch(); {
-		case ea > eb:
-			return -1
-		case ea < eb:
-			return 1
-		}
-		return 0
-	})
+	order := slices.SortedStableFunc(slices.Values(scans), func(a, b *dirScan) int { return cmp.Compare(b.newestEpoch(), a.newestEpoch()) })
 	for i, s := range order {
 		follows := false
 		for k, other := range order {
@@ -162,19 +128,6 @@ func mostCurrentDirs(scans []*dirScan) (heads []*dirScan) {
 		return order[:min(1, len(order))]
 	}
 	return heads
-}
-
-// markStaleSegments marks a directory's segments as stale if they were written in an epoch (a run
-// of the NameNode) that the most up-to-date directory has no record of.
-func (s *dirScan) markStaleSegments(mostCurrent *dirScan) {
-	line := mostCurrent.epochHistory()
-	known := func(epoch uint64) bool {
-		return len(line) == 0 || startupCountOfEpoch(epoch) < startupCountOfEpoch(line[0].epoch) ||
-			slices.ContainsFunc(line, func(e epochStart) bool { return e.epoch == epoch })
-	}
-	for _, c := range s.segments {
-		c.stale = c.fullyTruncated || s != mostCurrent && !c.badHeader && !known(c.epoch)
-	}
 }
 
 // checkDivergence returns an error if the name directories hold conflicting acknowledged edits.
@@ -224,12 +177,12 @@ func (h *logHistory) checkEndOfLogKnown() error {
 	var errs []error
 	for _, s := range h.scans {
 		if s.recordsEndOfLog() {
-			known, reach = true, max(reach, s.lastDurableTxID(s.newestEpoch()))
+			known, reach = true, max(reach, s.lastDurableTxID())
 		}
 	}
 	var dirs []string
 	for _, s := range h.scans {
-		isAhead := func(c *segmentCopy) bool { return !c.stale && c.lastAcked > reach }
+		isAhead := func(c *segmentCopy) bool { return c.lastAcked > reach }
 		if !known || !s.recordsEndOfLog() && slices.ContainsFunc(s.segments, isAhead) {
 			dirs, errs = append(dirs, s.dir.cur), append(errs, s.watermarkErr)
 		}

@@ -99,9 +99,9 @@ func (s *store) recoverOrUnlockDirs(ctx context.Context) error {
 // recoverStateAndStartLog recovers the state and starts the first log segment of this run.
 //
 //	lockAndScanDirs   lock and scan every directory                 read-only
-//	newLogHistory     find how far the log must reach               read-only
-//	recovery.run      load the newest valid image, replay the log   read-only
-//	reconcileDirs     make every directory a complete copy          idempotent
+//	planRecovery      choose the files to load, and the repairs     no I/O
+//	recovery.run      load the image, replay the log                read-only
+//	reconcileDirs     make every directory a complete copy          safe to interrupt
 //	activateAllDirs   start a segment of a new epoch in each        commits this run
 func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	scans, err := s.lockAndScanDirs()
@@ -110,30 +110,24 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	}
 	r := &recovery{
 		ctx: ctx, fs: s.opt.FS, machine: s.opt.Machine, lock: s.opt.Lock,
-		cluster: s.cluster, hist: newLogHistory(scans), raft: raftRecovery{isPeer: s.raft.enabled},
+		cluster: s.cluster, raft: raftRecovery{isPeer: s.raft.enabled},
 		progress: s.opt.Progress,
 	}
-	if err := r.run(); err != nil {
+	p, err := r.run(scans)
+	if err != nil {
 		return err
 	}
-	if err := s.adoptRecoveredRaftState(r); err != nil {
+	if err := s.adoptRecoveredRaftState(r, p); err != nil {
 		return err
-	}
-	if r.raft.diverged {
-		r.recordLogSupersededByImage()
 	}
 	s.reclaimSpaceInActiveDirs() // free disk space first, as a full disk may have caused this restart
-	report := func(dir, what string) { s.opt.Logger.Warn("recovery: "+what, "dir", dir) }
-	if err := r.reconcileDirs(scans, report); err != nil {
+	if err := s.reconcileDirs(p); err != nil {
 		return err
 	}
 	k := &s.log
-	k.next = r.last + 1
-	k.first = r.last + 1
-	k.epoch = NextEpoch(max(r.hist.newestEpoch(), computeEpochFloor(r.last)))
-	k.mark = r.hist.newWatermark(r.last, epochStart{epoch: k.epoch, first: k.first})
-	k.mark.applied = r.raft.committedTxID(r)
-	k.hardState = r.hist.newestHardState()
+	k.next, k.first = r.last+1, r.last+1
+	k.mark, k.epoch, k.hardState = p.mark, p.mark.lastEpoch(), p.hardState
+	k.mark.durable, k.mark.applied = r.last, r.raft.committedTxID(r)
 	s.durable.txid.Store(uint64(r.last))
 	s.durable.setIDFloors(k.mark.floors)
 	s.checkpoints.lastImageTxID.Store(uint64(r.image.TxID))
@@ -176,7 +170,7 @@ func (s *store) checkActiveDirs() error {
 // adoptRecoveredRaftState stores the Raft state that recovery found. It refuses to open a peer of a
 // multi-peer Raft group as standalone, because edits made alone would be discarded when the peer
 // rejoined.
-func (s *store) adoptRecoveredRaftState(r *recovery) error {
+func (s *store) adoptRecoveredRaftState(r *recovery, p *recoveryPlan) error {
 	g := &r.raft
 	if len(g.tail) == 0 {
 		g.pos.TxID = r.last
@@ -185,7 +179,7 @@ func (s *store) adoptRecoveredRaftState(r *recovery) error {
 		return dfs.Errorf(
 			dfs.IllegalState,
 			"journal: the name directories %s belong to an HA cluster of %d NameNodes; start this NameNode with its HA configuration, or first remove the others from the Raft group; if a majority of them is permanently lost, it can leave the group without them",
-			r.hist.dirPaths(),
+			p.hist.dirPaths(),
 			g.pos.Voters,
 		)
 	}
@@ -223,9 +217,10 @@ func computeEpochFloor(last dfs.TxID) uint64 {
 
 // NextEpoch returns an epoch greater than the given one. Its low bits are random, so that two
 // copies of a name directory that are started separately get different epochs.
-func NextEpoch(epoch uint64) uint64 {
-	const random = 32 // number of random low bits in an epoch
-	return (epoch>>random+1)<<random | uint64(rand.Uint32())
+func NextEpoch(epoch uint64) uint64 { return computeNextEpoch(epoch, rand.Uint32()) }
+
+func computeNextEpoch(epoch uint64, random uint32) uint64 {
+	return (startupCountOfEpoch(epoch)+1)<<32 | uint64(random)
 }
 
 // lockAndScanDirs locks and scans every directory and checks that all belong to one cluster.

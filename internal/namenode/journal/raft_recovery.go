@@ -22,7 +22,6 @@ type raftRecovery struct {
 	last    Entry        // the last Raft entry read from the log
 	// tail holds the entries that were read but not applied, oldest first.
 	tail           []cachedEntry
-	diverged       bool // the edit log diverges from the fsimage and must be ignored
 	hasRaftEntries bool // the log was at some time replicated by Raft
 }
 
@@ -36,16 +35,6 @@ func (rr *raftRecovery) loadPositionFromImage(img *fsimage.Reader) (err error) {
 	rr.last = Entry{Entry: editlog.Entry{Index: rr.pos.Index, Term: rr.pos.Term}}
 	rr.tail = nil
 	return err
-}
-
-// loadCommittedTxID finds the last transaction that any watermark file shows as committed.
-func (rr *raftRecovery) loadCommittedTxID(h *logHistory) {
-	for _, s := range h.scans {
-		if s.mark != nil {
-			rr.applied = max(rr.applied, s.mark.applied)
-			rr.hasRaftEntries = rr.hasRaftEntries || s.mark.applied > 0
-		}
-	}
 }
 
 // replayRaftEntry records a Raft entry read during startup replay. skip is true if the caller must
@@ -103,35 +92,12 @@ func (rr *raftRecovery) committedTxID(r *recovery) dfs.TxID {
 	return rr.applied
 }
 
-// recordLogSupersededByImage durably records that the leader's fsimage has replaced the old edit
-// log. It must run before the old segments are removed, or after a crash they would appear to be
-// lost.
-func (r *recovery) recordLogSupersededByImage() {
-	mark := r.hist.newWatermark(r.last, epochStart{epoch: NextEpoch(r.hist.newestEpoch()), first: r.last + 1, truncation: true})
-	record := func(imageOnly bool) (ok bool) {
-		for _, s := range r.hist.scans {
-			own := mark
-			own.logElsewhere = !s.dir.role.holdsLog()
-			if s.blank || s.dir.err != nil || own.logElsewhere != imageOnly {
-				continue
-			}
-			if s.dir.err = createLogWatermarkFile(r.fs, s.dir.cur, r.cluster, &own); s.dir.err == nil {
-				s.mark, ok = &own, true
-			}
-		}
-		return ok
-	}
-	if record(false) { // an image-only directory must not be ahead of every edits directory
-		record(true)
-	}
-}
-
 // invalidateTxnsAfter marks the edit log after an fsimage's last transaction as stale.
 func (h *logHistory) invalidateTxnsAfter(last dfs.TxID) {
 	h.lastDurable = last
 	for _, s := range h.scans {
 		for _, c := range s.segments {
-			c.stale = c.stale || c.InProgress || c.lastDurable > last
+			c.invalidateTxnsAfter(last)
 		}
 	}
 }

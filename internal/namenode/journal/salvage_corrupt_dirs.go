@@ -36,7 +36,7 @@ func SalvageCorruptDirs(fs vfs.FS, dirs, editsDirs []string, markIncomplete func
 			surveys = append(surveys, s)
 		}
 	}
-	hist := newLogHistory(surveys)
+	hist := newLogHistory(surveys, 0)
 	if m := hist.newestHardState(); m != nil {
 		marked := &hardStateRecord{sequence: m.sequence + 1, text: markIncomplete(m.text)}
 		for _, s := range surveys {
@@ -86,9 +86,7 @@ func quarantineAllImagesAndLogs(fs vfs.FS, scans []*dirScan, hist *logHistory) e
 				return err
 			}
 		}
-		own := mark
-		own.logElsewhere = !s.dir.role.holdsLog()
-		if err := createLogWatermarkFile(fs, s.dir.cur, s.cluster, &own); err != nil {
+		if err := s.dir.recordEpoch(fs, s.cluster, mark, nil); err != nil {
 			return err
 		}
 	}

@@ -1,10 +1,12 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"sync"
 
 	"redoubt/dfs"
@@ -21,8 +23,9 @@ import (
 //	image 4711 ──▶ edits 4700-4799 ──▶ edits 4800-4899 ──▶ in progress 4900 … 4923   last durable: 4923
 //	               (from 4712 on)
 //
-// Every directory has a copy of each file. If one copy is corrupt or unreadable, replay continues
-// in the next at the same transaction. Corruption is an error only if no copy is usable.
+// Every directory has a copy of each file, and planRecovery chooses one. If it turns out to be corrupt
+// or unreadable, that is added to the description of its directory, and recovery plans again. Replay
+// then continues in another copy at the same transaction.
 
 // recovery loads the last durable state at startup, like HDFS's FSImage and FSEditLogLoader. It
 // only reads, so a failed startup changes no disk; files are repaired afterwards.
@@ -32,110 +35,92 @@ type recovery struct {
 	machine Machine
 	lock    sync.Locker
 	cluster dfs.ClusterInfo
-	hist    *logHistory
-	dryRun  bool // only read and verify; leave the state machine untouched
 	// progress, if not nil, receives progress updates, possibly from several goroutines.
 	progress func(Progress)
 
-	image            imageCopy          // the image that was loaded
-	badImages        []imageCopy        // fsimage copies that turned out to be corrupt
-	replayedSegments []*replayedSegment // the replayed log segments after the image, in order
-	last             dfs.TxID           // last replayed transaction; earlier ones are not applied again
-	failedSegment    *replayedSegment   // the segment that could not be read to its end
-	replayedTxns     int64
-	digests          recentStateDigests
-	raft             raftRecovery
+	usedMachine  bool       // the machine is no longer in its initial state
+	image        *imageCopy // the image that was loaded
+	last         dfs.TxID   // last replayed transaction; earlier ones are not applied again
+	goal         dfs.TxID   // the last transaction to replay
+	replayedTxns int64
+	digests      recentStateDigests
+	raft         raftRecovery
 }
 
-// replayedSegment is a log segment with the result of replaying it.
-type replayedSegment struct {
-	*segmentToReplay
-	intactCopy *segmentCopy // a copy of the segment that is intact as far as it was replayed
-	last       dfs.TxID
-	end        int64 // offset in intactCopy after the last replayed transaction
-}
+// errPlanAgain means that loading has added to the description of the directories.
+var errPlanAgain = errors.New("journal: the recovery plan is out of date")
 
-// run loads the newest valid image and replays the log after it. If the image is corrupt in one
-// directory, it uses another copy. If all copies are corrupt, it falls back to an older image whose
-// log is complete. An image that is merely unreadable is an error, since it may be intact.
-func (r *recovery) run() error {
-	if err := r.hist.checkDivergence(); err != nil && !r.dryRun {
-		return err
-	}
-	if err := errors.Join(r.hist.checkLogDirsConfigured(), r.hist.checkEndOfLogKnown()); err != nil {
-		return err
-	}
-	var failures []error
-	for _, group := range r.hist.imageCopies() {
-		start := group[0].TxID
-		// If the log after this image has a gap, fail: every older image would hit the same gap.
-		if reach := r.hist.lastContiguousTxID(start + 1); reach < r.hist.lastDurable {
-			err := fmt.Errorf(
-				"journal: the edit log ends too early after the image of transaction %d: %w",
-				start,
-				r.hist.missingTransactionsError(reach+1, r.hist.lastDurable),
-			)
-			return errors.Join(append(failures, err)...)
-		}
-		err := r.loadFirstUsableImageCopy(group)
-		if err == nil {
-			return r.replayLog(start)
-		}
-		if !dfs.Is(err, dfs.Corrupt) && !errors.Is(err, fsimage.ErrNotImage) {
-			return err
-		}
-		failures = append(failures, err)
-	}
-	if len(failures) == 0 {
-		return dfs.Errorf(dfs.Corrupt, "journal: no name directory holds an image: there is none in %s", r.hist.dirPaths())
-	}
-	return errors.Join(failures...)
-}
-
-// loadFirstUsableImageCopy restores the state machine from an image, trying each directory's copy.
-// The error is of kind dfs.Corrupt only if every copy is corrupt.
-func (r *recovery) loadFirstUsableImageCopy(copies []imageCopy) error {
-	var corrupt, failed []error
-	for _, c := range copies {
+// run loads the state from the described directories, and returns the plan that it has followed.
+func (r *recovery) run(scans []*dirScan) (*recoveryPlan, error) {
+	for {
 		if err := r.ctx.Err(); err != nil {
-			return err
+			return nil, err
 		}
-		err := r.loadImageCopy(c)
+		p, err := planRecovery(scans, rand.Uint32())
+		if err == nil {
+			err = r.loadState(p, scans)
+		}
+		if err != errPlanAgain {
+			return p, err
+		}
+	}
+}
+
+// loadState loads a plan's image and replays its log, except for what an earlier call has done. It
+// ignores failures of individual operations, such as "file exists", which failed in the same way when
+// they were first applied.
+func (r *recovery) loadState(p *recoveryPlan, scans []*dirScan) error {
+	if r.image == nil {
+		if p.image.readErr = r.loadImageCopy(p.image); p.image.readErr != nil {
+			return errPlanAgain
+		}
+		r.image, r.last, r.goal = p.image, p.image.TxID, p.last
+		r.raft.applied, r.raft.hasRaftEntries = p.mark.applied, p.mark.applied > 0
+	}
+	for _, c := range p.log {
+		if c.last < r.last {
+			continue
+		}
+		readErr, err := r.replaySegment(c)
 		switch {
-		case err == nil:
-			r.image = c
-			return nil
-		case dfs.Is(err, dfs.Corrupt) || errors.Is(err, fsimage.ErrNotImage):
-			corrupt = append(corrupt, err)
-			c.loadErr = err
-			r.badImages = append(r.badImages, c)
-		default:
-			failed = append(failed, err)
+		case errors.Is(err, errLogDiverged) && r.last == r.image.TxID:
+			r.image.supersedesLog = true
+			return errPlanAgain
+		case err != nil:
+			return err
+		case readErr != nil:
+			recordSegmentFault(scans, c, readErr)
+			return errPlanAgain
 		}
 	}
-	if len(failed) > 0 {
-		// An unreadable copy may be intact, so do not fall back to an older image.
-		return fmt.Errorf("journal: image of transaction %d: %w", copies[0].TxID, failed[0])
+	return nil
+}
+
+// recordSegmentFault records in scans that a plan's segment cannot be read.
+func recordSegmentFault(scans []*dirScan, faulty *segmentCopy, err error) {
+	for _, s := range scans {
+		for _, c := range s.segments {
+			if c.dir == faulty.dir && c.Name == faulty.Name {
+				c.readErr, c.last = err, c.First-1
+			}
+		}
 	}
-	return errors.Join(corrupt...)
 }
 
 // loadImageCopy restores the machine from one copy of an image. Besides the file's checksums, it
 // verifies the loaded state against the image's digest.
-func (r *recovery) loadImageCopy(c imageCopy) error {
+func (r *recovery) loadImageCopy(c *imageCopy) error {
 	img, err := fsimage.Open(r.progressReportingFS(c.dir.cur+"/"+c.Name, c.Size), c.dir.cur, c.Name, &r.cluster)
 	if err != nil {
 		return err
 	}
 	defer img.Close()
-	if r.dryRun {
-		return img.Verify()
-	}
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	if c.TxID == 0 && len(img.Sections()) == 0 && len(r.badImages) == 0 {
+	if c.TxID == 0 && len(img.Sections()) == 0 && !r.usedMachine {
 		return nil // the empty image written by Format leaves nothing to restore
 	}
+	r.usedMachine = true
 	if err := r.machine.Restore(img); err != nil {
 		return fmt.Errorf("journal: load %s/%s: %w", c.dir.cur, c.Name, err)
 	}
@@ -146,117 +131,33 @@ func (r *recovery) loadImageCopy(c imageCopy) error {
 	return r.raft.loadPositionFromImage(img)
 }
 
-// replayLog applies the edit log after the given TxID. It ignores failures of individual
-// operations, such as "file exists", which failed in the same way when they were first applied.
-func (r *recovery) replayLog(start dfs.TxID) error {
-	r.last = start
-	r.raft.loadCommittedTxID(r.hist)
-	epoch := uint64(0)
-	for {
-		l := r.hist.nextSegmentToReplay(r.last+1, epoch)
-		if l == nil {
-			break
-		}
-		if err := r.replaySegment(l); errors.Is(err, errLogDiverged) && r.last == start {
-			r.hist.invalidateTxnsAfter(start)
-			r.raft.diverged = true
-			break
-		} else if err != nil {
-			return err
-		}
-		epoch = l.copies[0].epoch
-	}
-	if r.last < r.hist.lastDurable {
-		return r.hist.missingTransactionsError(r.last+1, r.hist.lastDurable)
-	}
-	return nil
-}
-
-// replaySegment applies one segment, continuing in the next copy if one is corrupt or unreadable.
-func (r *recovery) replaySegment(l *segmentToReplay) error {
-	var firstErr error
-	from := r.last
-	for _, c := range l.copies {
-		last, end, err := r.replaySegmentCopy(l, c)
-		var stop *fatalReplayError
-		if errors.As(err, &stop) {
-			return stop.err
-		}
-		if err == nil && last == l.last {
-			r.replayedSegments = append(r.replayedSegments, &replayedSegment{segmentToReplay: l, intactCopy: c, last: last, end: end})
-			return nil
-		}
-		if err != nil {
-			if c.readErr == nil {
-				c.readErr = err
-			}
-			if r.failedSegment == nil || r.failedSegment.segmentToReplay != l || last > r.failedSegment.last {
-				r.failedSegment = &replayedSegment{segmentToReplay: l, intactCopy: c, last: last, end: end}
-			}
-			firstErr = errors.Join(firstErr, err)
-		}
-	}
-	if firstErr != nil {
-		return firstErr
-	}
-	return r.hist.missingTransactionsError(max(from, r.last)+1, l.last)
-}
-
-// fatalReplayError wraps a replay error that another directory's copy of the segment would not
-// avoid.
-type fatalReplayError struct{ err error }
-
-func (e *fatalReplayError) Error() string { return e.err.Error() }
-
-// replaySegmentCopy applies the transactions not yet replayed from one copy of a segment. It
-// returns the last TxID and the file offset that it reached.
-//
-// Copies may end at different batches if a directory was dropped or lost power. They agree as far
-// as they go, so replay can continue in the next copy.
-func (r *recovery) replaySegmentCopy(l *segmentToReplay, c *segmentCopy) (last dfs.TxID, end int64, err error) {
+// replaySegment applies the transactions of a segment that are not yet replayed. readErr is a fault
+// of this copy, and err one that another copy would not avoid.
+func (r *recovery) replaySegment(c *segmentCopy) (readErr, err error) {
 	rd, err := editlog.OpenReader(r.fs, c.dir.cur, c.Segment, &r.cluster)
 	if err != nil {
-		return l.first - 1, 0, err
+		return err, nil
 	}
 	defer rd.Close()
-	for {
-		if l.hasExactEnd && rd.NextTx() == l.last+1 {
-			if !c.InProgress && !c.truncated { // a finalized segment must be readable to its end
-				_, err = rd.Next()
-				for err == nil && rd.NextTx() == l.last+1 {
-					_, err = rd.Next()
-				}
-				if err != io.EOF && err != nil {
-					return rd.NextTx() - 1, rd.Offset(), err
-				}
-			}
-			return l.last, rd.Offset(), nil
-		}
+	for rd.NextTx() <= c.last || c.isFinal() { // a final segment must be readable to its end
 		recs, err := rd.Next()
-		if err == io.EOF || errors.Is(err, editlog.ErrTorn) {
-			return rd.NextTx() - 1, rd.Offset(), nil
+		switch {
+		case err == io.EOF && rd.NextTx() > c.last:
+			return nil, nil
+		case err == io.EOF || errors.Is(err, editlog.ErrTorn) || err == nil && recs.Last() > c.last:
+			return dfs.Errorf(dfs.Corrupt, "journal: %s has no batch that ends with transaction %d", c, c.last), nil
+		case err != nil:
+			return err, nil
 		}
-		if err != nil {
-			return rd.NextTx() - 1, rd.Offset(), err
-		}
-		if l.hasExactEnd && recs.Last() > l.last {
-			return 0, 0, dfs.Errorf(dfs.Corrupt, "journal: %s: a batch goes from transaction %d to %d, beyond %d", c, recs.First, recs.Last(), l.last)
-		}
-		if err := r.replayBatch(c, recs); err != nil {
-			return 0, 0, &fatalReplayError{err}
-		}
-		if err := r.ctx.Err(); err != nil {
-			return 0, 0, &fatalReplayError{err}
+		if err := cmp.Or(r.ctx.Err(), r.replayBatch(c, recs)); err != nil {
+			return nil, err
 		}
 	}
+	return nil, nil
 }
 
 // replayBatch applies one batch, skipping transactions that are already applied.
 func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
-	if r.dryRun {
-		r.last = max(r.last, recs.Last())
-		return nil
-	}
 	corruption := func(tx dfs.TxID, err error) error {
 		return &editlog.CorruptError{Segment: c.String(), Offset: recs.Offset, TxID: tx, Durable: recs.Last(), Err: err}
 	}
@@ -295,7 +196,7 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 	if recs.Last() == r.last {
 		r.digests.add(r.last, r.machine.Digest())
 	}
-	r.reportProgress(Progress{Done: int64(r.last - r.image.TxID), Total: int64(r.hist.lastDurable - r.image.TxID)})
+	r.reportProgress(Progress{Done: int64(r.last - r.image.TxID), Total: int64(r.goal - r.image.TxID)})
 	return nil
 }
 

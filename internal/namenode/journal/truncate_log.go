@@ -49,7 +49,7 @@ func (s *dirScan) invalidateTruncatedTxns(olderEpochs []epochStart, last dfs.TxI
 		return slices.ContainsFunc(olderEpochs, func(e epochStart) bool { return e.epoch == epoch })
 	}
 	for _, c := range s.segments {
-		if !c.badHeader && isOlder(c.epoch) {
+		if isOlder(c.epoch) {
 			c.invalidateTxnsAfter(last)
 		}
 	}
@@ -63,20 +63,14 @@ func (s *dirScan) invalidateTruncatedTxns(olderEpochs []epochStart, last dfs.TxI
 func (c *segmentCopy) invalidateTxnsAfter(last dfs.TxID) {
 	switch {
 	case c.First > last:
-		c.fullyTruncated = true
-		c.last = 0
-		c.lastDurable = 0
-		c.lastAcked = 0
-		c.readErr = nil
-		c.torn = nil
-	case c.lastDurable > last || c.last > last || c.torn != nil:
+		c.stale, c.readErr = true, nil
+		c.last, c.lastDurable, c.lastAcked = 0, 0, 0
+	case c.lastDurable > last:
 		if c.last >= last { // ignore corruption, which can only be in the truncated part
-			c.readErr, c.torn = nil, nil
+			c.readErr = nil
 		}
 		c.truncated = true
-		c.lastDurable = min(c.lastDurable, last)
-		c.lastAcked = min(c.lastAcked, last)
-		c.last = min(c.last, last)
+		c.last, c.lastDurable, c.lastAcked = min(c.last, last), last, min(c.lastAcked, last)
 	}
 }
 
