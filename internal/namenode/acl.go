@@ -71,17 +71,17 @@ func (n *NameNode) checkACLsEnabled() error {
 
 // ModifyACL adds entries to an ACL, replacing those of the same scope, type and name.
 func (n *NameNode) ModifyACL(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error {
-	return n.changeACL(ctx, c, "modifyAclEntries", path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) { return permission.MergeACL(have, spec) })
+	return n.changeACL(ctx, c, opModifyACL, path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) { return permission.MergeACL(have, spec) })
 }
 
 // RemoveACLEntries removes the entries, if any, that match spec by scope, type and name.
 func (n *NameNode) RemoveACLEntries(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error {
-	return n.changeACL(ctx, c, "removeAclEntries", path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) { return permission.RemoveACLEntries(have, spec) })
+	return n.changeACL(ctx, c, opRemoveACLEntries, path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) { return permission.RemoveACLEntries(have, spec) })
 }
 
 // RemoveDefaultACL removes all default entries.
 func (n *NameNode) RemoveDefaultACL(ctx context.Context, c *protocol.Caller, path string) error {
-	return n.changeACL(ctx, c, "removeDefaultAcl", path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
+	return n.changeACL(ctx, c, opRemoveDefaultACL, path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 		access, _ := protocol.SplitACLByScope(have)
 		return access, nil
 	})
@@ -90,12 +90,12 @@ func (n *NameNode) RemoveDefaultACL(ctx context.Context, c *protocol.Caller, pat
 // RemoveACL removes all but the base entries. The group bits of the mode revert from the mask to
 // the group's own permissions.
 func (n *NameNode) RemoveACL(ctx context.Context, c *protocol.Caller, path string) error {
-	return n.changeACL(ctx, c, "removeAcl", path, keepBaseACLEntries)
+	return n.changeACL(ctx, c, opRemoveACL, path, keepBaseACLEntries)
 }
 
 // SetACL replaces the ACL entries of each scope that occurs in spec. An empty spec removes the ACL.
 func (n *NameNode) SetACL(ctx context.Context, c *protocol.Caller, path string, spec []dfs.ACLEntry) error {
-	return n.changeACL(ctx, c, "setAcl", path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
+	return n.changeACL(ctx, c, opSetACL, path, func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 		if len(spec) == 0 {
 			return keepBaseACLEntries(have)
 		}
@@ -112,7 +112,8 @@ func keepBaseACLEntries(entries []dfs.ACLEntry) ([]dfs.ACLEntry, error) {
 
 // changeACL replaces the ACL of path with the result of the edit function. To avoid lost updates,
 // the change applies only if the inode is unchanged since its ACL was read.
-func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, auditCmd, path string, edit func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error)) error {
+func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, call operation, path string,
+	edit func(have []dfs.ACLEntry) ([]dfs.ACLEntry, error)) error {
 	if err := n.checkACLsEnabled(); err != nil {
 		return err
 	}
@@ -121,7 +122,7 @@ func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, auditCmd, 
 		return err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, aclSafeModeActions[auditCmd], path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, any, error) {
 		ino, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{Owner: true})
 		if err != nil {
 			return nil, nil, err
@@ -139,14 +140,8 @@ func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, auditCmd, 
 		o.Mode, o.Entries = permission.SplitModeFromACL(ino.Mode, full)
 		return o, nil, nil
 	})
-	r.auditWithStatus(err, auditCmd, path)
+	r.auditWithStatus(err, call.name, path)
 	return err
-}
-
-// aclSafeModeActions maps each ACL command to its wording in the safe mode error.
-var aclSafeModeActions = map[string]string{
-	"modifyAclEntries": "modify ACL entries on", "removeAclEntries": "remove ACL entries on", "removeDefaultAcl": "remove default ACL entries on",
-	"removeAcl": "remove ACL on", "setAcl": "set ACL on",
 }
 
 // addPathToACLError adds path to an ACL error and returns other errors unchanged.

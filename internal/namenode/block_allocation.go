@@ -53,7 +53,7 @@ func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protoc
 		return nil, &dfs.Error{Kind: dfs.NotReplicatedYet, Path: req.Path, Msg: "Not replicated yet: " + req.Path}
 	}
 	var targets []protocol.Target
-	result, err := n.mutateNamespace(ctx, r, "add block to", req.Path, func(r *request) (o op.Op, result any, err error) {
+	result, err := n.mutateNamespace(ctx, r, opAddBlock, req.Path, func(r *request) (o op.Op, result any, err error) {
 		if err := r.checkObjectLimitLocked(); err != nil {
 			return nil, nil, err
 		}
@@ -233,7 +233,7 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 		return err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, "abandon block of", path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opAbandonBlock, path, func(r *request) (op.Op, any, error) {
 		f, err := r.resolveOpenFileLocked(path, file, holder)
 		if err != nil || f.EC != nil {
 			return nil, nil, err
@@ -269,7 +269,7 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 	}
 	defer n.endRequest(r)
 	var policy *dfs.ECPolicy
-	result, err := n.mutateNamespace(ctx, r, "get a new generation stamp for "+b.String(), "", func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, opUpdateBlock.onBlock(b), "", func(r *request) (op.Op, any, error) {
 		stored, err := r.validatePipelineRecoveryLocked(b, holder)
 		if err != nil {
 			return nil, nil, err
@@ -316,7 +316,7 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 		return err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, "update pipeline of "+req.Old.String(), "", func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opUpdatePipeline.onBlock(req.Old), "", func(r *request) (op.Op, any, error) {
 		stored, err := r.validatePipelineRecoveryLocked(req.Old, req.Holder)
 		if err != nil {
 			return nil, nil, err

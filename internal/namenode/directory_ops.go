@@ -23,7 +23,7 @@ func (n *NameNode) Mkdirs(ctx context.Context, c *protocol.Caller, req *protocol
 	if err := validateNewInodePath("mkdirs", path); err != nil {
 		return false, err
 	}
-	ok, err := opResultToBool(n.mutateNamespace(ctx, r, "create directory", path, func(r *request) (op.Op, any, error) {
+	ok, err := opResultToBool(n.mutateNamespace(ctx, r, opMkdirs, path, func(r *request) (op.Op, any, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Create: true}); err != nil {
 			return nil, nil, err
 		}
@@ -56,7 +56,7 @@ func (n *NameNode) Mkdirs(ctx context.Context, c *protocol.Caller, req *protocol
 			Mode: req.Mode & dfs.ModeMask, Owner: r.who.User, CreateParent: req.CreateParent,
 			Unmasked: req.Unmasked & dfs.ModeMask, HasUnmasked: req.HasUnmasked && !n.cfg.Attrs.MaskInherited}, nil, nil
 	}))
-	r.auditWithStatus(err, "mkdirs", path)
+	r.auditWithStatus(err, opMkdirs.name, path)
 	return ok, err
 }
 
@@ -74,7 +74,7 @@ func (n *NameNode) Delete(ctx context.Context, c *protocol.Caller, path string, 
 			return err == nil && dir != nil && dir.IsDir() && dir.Children > 0 && !dir.ID.InSnapshot()
 		})
 	}
-	result, err := n.mutateNamespace(ctx, r, "delete", path, func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, opDelete, path, func(r *request) (op.Op, any, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Parent: dfs.Write}); err != nil {
 			return nil, nil, err
 		}
@@ -99,7 +99,7 @@ func (n *NameNode) Delete(ctx context.Context, c *protocol.Caller, path string, 
 		return &op.Delete{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, len(w.Inodes))), Parent: w.Parent().ID,
 			Name: w.Names[len(w.Names)-1], Target: ino.ID, Recursive: recursive, Epoch: epoch}, nil, nil
 	})
-	r.addAuditEntry(err, "delete", path, "", nil)
+	r.addAuditEntry(err, opDelete.name, path, "", nil)
 	d, _ := result.(*op.DeleteResult)
 	if err != nil || d == nil {
 		return false, err
@@ -124,7 +124,7 @@ func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, 
 		return err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, "concat", path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opConcat, path, func(r *request) (op.Op, any, error) {
 		o := &op.Concat{}
 		for _, src := range sources {
 			if err := r.resolveAndCheckAccessLocked(src, permission.RequiredAccess{Target: dfs.Read, Parent: dfs.Write}); err != nil {
@@ -149,6 +149,6 @@ func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, 
 		o.Head, o.Target = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), f.ID
 		return o, nil, nil
 	})
-	r.addAuditEntry(err, "concat", sources[0], path, nil)
+	r.addAuditEntry(err, opConcat.name, sources[0], path, nil)
 	return err
 }

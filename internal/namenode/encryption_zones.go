@@ -26,15 +26,15 @@ func (n *NameNode) CreateZone(ctx context.Context, c *protocol.Caller, path, key
 		return err
 	}
 	defer n.endRequest(r)
-	defer func() { r.auditWithStatus(err, "createEncryptionZone", path) }()
-	if err := r.requireSuperuser("createEncryptionZone"); err != nil {
+	defer func() { r.auditWithStatus(err, opCreateZone.name, path) }()
+	if err := r.requireSuperuser(opCreateZone.name); err != nil {
 		return err
 	}
 	zone, err := n.zones.NewZone(ctx, keyName)
 	if err != nil {
 		return err
 	}
-	_, err = n.mutateNamespace(ctx, r, "create encryption zone on", path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opCreateZone, path, func(r *request) (op.Op, any, error) {
 		dir, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{})
 		switch {
 		case err != nil:
@@ -147,13 +147,13 @@ func (n *NameNode) Reencrypt(ctx context.Context, c *protocol.Caller, path strin
 		return err
 	}
 	defer n.endRequest(r)
-	defer func() { r.addAuditEntry(err, "reencryptEncryptionZone", path, "", nil) }()
-	if err := r.requireSuperuser("reencryptEncryptionZone"); err != nil {
+	defer func() { r.addAuditEntry(err, opReencryptZone.name, path, "", nil) }()
+	if err := r.requireSuperuser(opReencryptZone.name); err != nil {
 		return err
 	}
 	defer n.zones.NotifyReencryptionRequested()
 	_, err = r.runMutationWithKMSLookup(ctx, n.zones.LatestKeyVersion, func() (any, error) {
-		return n.mutateNamespace(ctx, r, "re-encrypt", path, func(r *request) (op.Op, any, error) { return r.prepareReencryptLocked(path, cancel) })
+		return n.mutateNamespace(ctx, r, opReencryptZone, path, func(r *request) (op.Op, any, error) { return r.prepareReencryptLocked(path, cancel) })
 	})
 	return err
 }

@@ -49,8 +49,7 @@ func (c ErasureConfig) Validate() error {
 // ecPolicyCall describes an erasure coding policy operation, for authorization and auditing.
 type ecPolicyCall struct {
 	Caller *protocol.Caller
-	Cmd    string // name in the audit log
-	Action string // wording of the operation in the safe mode error
+	Op     operation // a query has only a name
 	Path   string
 	Want   dfs.Access // access required at Path; 0 if the call has no path
 	Admin  bool       // requires superuser privilege
@@ -129,7 +128,7 @@ func (n *NameNode) chooseECPolicyLocked(req *protocol.CreateRequest, dir dfs.Ino
 
 // ECPolicies lists the policies of the cluster with their states, sorted by name.
 func (n *NameNode) ECPolicies(c *protocol.Caller) (list []dfs.ECPolicy, err error) {
-	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Cmd: "getErasureCodingPolicies"}, func(*namespace.Inode) error {
+	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Op: operation{name: "getErasureCodingPolicies"}}, func(*namespace.Inode) error {
 		for _, p := range listECPolicies(n.ns.ECPolicies()) {
 			list = append(list, *p)
 			list[len(list)-1].State = n.ecPolicyStateLocked(p)
@@ -142,7 +141,8 @@ func (n *NameNode) ECPolicies(c *protocol.Caller) (list []dfs.ECPolicy, err erro
 // PathECPolicy returns the policy of a file, or the one that new files in a directory get. It
 // returns nil for replication.
 func (n *NameNode) PathECPolicy(c *protocol.Caller, path string) (p *dfs.ECPolicy, err error) {
-	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Cmd: "getErasureCodingPolicy", Path: path, Want: dfs.Read}, func(ino *namespace.Inode) error {
+	call := ecPolicyCall{Caller: c, Op: operation{name: "getErasureCodingPolicy"}, Path: path, Want: dfs.Read}
+	err = n.runECPolicyQuery(call, func(ino *namespace.Inode) error {
 		switch {
 		case ino != nil:
 			p = n.ns.Status(ino).ECPolicy
@@ -168,7 +168,7 @@ func newECPolicyXAttrOp(ino *namespace.Inode, path, fileErrPrefix string) (*op.S
 
 // SetECPolicy sets the policy for new files below a directory; "" selects the default policy.
 func (n *NameNode) SetECPolicy(ctx context.Context, c *protocol.Caller, path, name string) error {
-	call := ecPolicyCall{Caller: c, Cmd: "setErasureCodingPolicy", Action: "set erasure coding policy on", Path: path, Want: dfs.Write}
+	call := ecPolicyCall{Caller: c, Op: opSetECPolicy, Path: path, Want: dfs.Write}
 	_, err := n.runECPolicyMutation(ctx, call, func(ino *namespace.Inode) (op.Op, error) {
 		p, err := n.findEnabledECPolicyLocked(cmp.Or(name, n.cfg.Files.Erasure.Default))
 		if err != nil {
@@ -190,7 +190,7 @@ func (n *NameNode) SetECPolicy(ctx context.Context, c *protocol.Caller, path, na
 
 // UnsetECPolicy removes a directory's own policy, or returns dfs.NoXAttr if it has none.
 func (n *NameNode) UnsetECPolicy(ctx context.Context, c *protocol.Caller, path string) error {
-	call := ecPolicyCall{Caller: c, Cmd: "unsetErasureCodingPolicy", Action: "unset erasure coding policy on", Path: path, Want: dfs.Write}
+	call := ecPolicyCall{Caller: c, Op: opUnsetECPolicy, Path: path, Want: dfs.Write}
 	_, err := n.runECPolicyMutation(ctx, call, func(ino *namespace.Inode) (op.Op, error) {
 		o, err := newECPolicyXAttrOp(ino, path, "Cannot unset an erasure coding policy on a file ")
 		if err != nil {
@@ -208,7 +208,7 @@ func (n *NameNode) UnsetECPolicy(ctx context.Context, c *protocol.Caller, path s
 // AddECPolicy adds a policy with the codec and parameters of p, and returns it with its name and
 // ID. Adding an existing policy changes nothing. An invalid policy yields dfs.IllegalArgument.
 func (n *NameNode) AddECPolicy(ctx context.Context, c *protocol.Caller, p *dfs.ECPolicy) (*dfs.ECPolicy, error) {
-	call := ecPolicyCall{Caller: c, Cmd: "addErasureCodingPolicies", Action: "add erasure coding policy", Admin: true}
+	call := ecPolicyCall{Caller: c, Op: opAddECPolicies, Admin: true}
 	result, err := n.runECPolicyMutation(ctx, call, func(*namespace.Inode) (op.Op, error) {
 		switch {
 		case n.cfg.Files.Erasure.NoUserDefined:
@@ -227,8 +227,8 @@ func (n *NameNode) AddECPolicy(ctx context.Context, c *protocol.Caller, p *dfs.E
 
 // SetECPolicyState enables, disables or removes a policy. Paths that have the policy keep it.
 func (n *NameNode) SetECPolicyState(ctx context.Context, c *protocol.Caller, name string, state dfs.ECState) error {
-	verb := strings.TrimSuffix(strings.ToLower(state.String()), "d")
-	call := ecPolicyCall{Caller: c, Cmd: verb + "ErasureCodingPolicy", Action: verb + " erasure coding policy", Admin: true}
+	ops := map[dfs.ECState]operation{dfs.ECEnabled: opEnableECPolicy, dfs.ECDisabled: opDisableECPolicy, dfs.ECRemoved: opRemoveECPolicy}
+	call := ecPolicyCall{Caller: c, Op: ops[state], Admin: true}
 	_, err := n.runECPolicyMutation(ctx, call, func(*namespace.Inode) (op.Op, error) {
 		p := n.ns.ECPolicies().ByName([]byte(name))
 		if p == nil {
@@ -246,7 +246,7 @@ func (n *NameNode) SetECPolicyState(ctx context.Context, c *protocol.Caller, nam
 // named policies, or for all enabled ones if none is named.
 func (n *NameNode) CheckTopologyForECPolicies(c *protocol.Caller, policies []string) (ok bool, reason string, err error) {
 	var list []*dfs.ECPolicy
-	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Cmd: "getECTopologyResultForPolicies", Admin: true}, func(*namespace.Inode) error {
+	err = n.runECPolicyQuery(ecPolicyCall{Caller: c, Op: operation{name: "getECTopologyResultForPolicies"}, Admin: true}, func(*namespace.Inode) error {
 		if len(policies) == 0 {
 			list = n.enabledECPoliciesLocked()
 		}
@@ -303,7 +303,7 @@ func (n *NameNode) EnabledECPolicyNames() string {
 func (r *request) authorizeECCallLocked(call *ecPolicyCall) (*namespace.Inode, error) {
 	switch {
 	case call.Admin:
-		return nil, r.requireSuperuser(call.Cmd)
+		return nil, r.requireSuperuser(call.Op.name)
 	case call.Want == 0:
 		return nil, nil
 	}
@@ -316,7 +316,7 @@ func (r *request) authorizeECCallLocked(call *ecPolicyCall) (*namespace.Inode, e
 // runECPolicyQuery authorizes an erasure coding RPC and calls fn under the read lock, with the
 // inode at the RPC's path or nil.
 func (n *NameNode) runECPolicyQuery(call ecPolicyCall, fn func(*namespace.Inode) error) error {
-	return n.runAuditedRead(call.Caller, call.Cmd, call.Path, func(r *request) error {
+	return n.runAuditedRead(call.Caller, call.Op.name, call.Path, func(r *request) error {
 		ino, err := r.authorizeECCallLocked(&call)
 		if err != nil {
 			return err
@@ -333,7 +333,7 @@ func (n *NameNode) runECPolicyMutation(ctx context.Context, call ecPolicyCall, f
 		return nil, err
 	}
 	defer n.endRequest(r)
-	result, err := n.mutateNamespace(ctx, r, call.Action, call.Path, func(r *request) (o op.Op, _ any, err error) {
+	result, err := n.mutateNamespace(ctx, r, call.Op, call.Path, func(r *request) (o op.Op, _ any, err error) {
 		ino, err := r.authorizeECCallLocked(&call)
 		if err == nil {
 			o, err = fn(ino)
@@ -347,6 +347,6 @@ func (n *NameNode) runECPolicyMutation(ctx context.Context, call ecPolicyCall, f
 		}
 		return o, nil, err
 	})
-	r.addAuditEntry(err, call.Cmd, call.Path, "", nil)
+	r.addAuditEntry(err, call.Op.name, call.Path, "", nil)
 	return result, err
 }

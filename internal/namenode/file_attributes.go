@@ -14,14 +14,14 @@ import (
 
 // setInodeAttributes commits an attribute change for path, whose new values the fill callback sets.
 // The path must exist unless access.Optional is set. It reports whether there was a change.
-func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, auditCmd, action, path string, access permission.RequiredAccess,
+func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, call operation, path string, access permission.RequiredAccess,
 	fill func(r *request, ino *namespace.Inode, o *op.SetAttr) error) (changed bool, _ error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return false, err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, action, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, any, error) {
 		changed = false
 		if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
 			return nil, nil, err
@@ -50,7 +50,7 @@ func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, a
 		}
 		return o, nil, nil
 	})
-	r.auditWithStatus(err, auditCmd, path)
+	r.auditWithStatus(err, call.name, path)
 	return err == nil && (changed || r.cached), err
 }
 
@@ -59,8 +59,7 @@ func (n *NameNode) SetPermission(ctx context.Context, c *protocol.Caller, path s
 	_, err := n.setInodeAttributes(
 		ctx,
 		c,
-		"setPermission",
-		"set permission for",
+		opSetPermission,
 		path,
 		permission.RequiredAccess{Owner: true},
 		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
@@ -77,8 +76,7 @@ func (n *NameNode) SetOwner(ctx context.Context, c *protocol.Caller, path, owner
 	_, err := n.setInodeAttributes(
 		ctx,
 		c,
-		"setOwner",
-		"set owner for",
+		opSetOwner,
 		path,
 		permission.RequiredAccess{Owner: true},
 		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
@@ -115,8 +113,7 @@ func (n *NameNode) SetTimes(ctx context.Context, c *protocol.Caller, path string
 	_, err := n.setInodeAttributes(
 		ctx,
 		c,
-		"setTimes",
-		"set times",
+		opSetTimes,
 		path,
 		permission.RequiredAccess{Target: dfs.Write},
 		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
@@ -141,8 +138,7 @@ func (n *NameNode) SetReplication(ctx context.Context, c *protocol.Caller, path 
 	return n.setInodeAttributes(
 		ctx,
 		c,
-		"setReplication",
-		"set replication for",
+		opSetReplication,
 		path,
 		permission.RequiredAccess{Target: dfs.Write, Optional: true},
 		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
@@ -157,26 +153,25 @@ func (n *NameNode) SetReplication(ctx context.Context, c *protocol.Caller, path 
 // SetStoragePolicy sets the storage policy of path. If policy is "", path inherits its parent's.
 func (n *NameNode) SetStoragePolicy(ctx context.Context, c *protocol.Caller, path, policy string) error {
 	var p dfs.Policy // an unset storage policy means: inherit from the parent directory
-	cmd := "unsetStoragePolicy"
+	call := opSetStoragePolicy.withName("unsetStoragePolicy")
 	if policy != "" {
 		var ok bool
 		p, ok = dfs.PolicyByName(policy)
 		if !ok {
 			return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "Cannot find a block policy with the name " + policy}
 		}
-		cmd = "setStoragePolicy"
+		call = opSetStoragePolicy
 		if err := n.checkRAID5PolicyAllowed(p, path); err != nil {
 			return err
 		}
 	}
-	if err := n.checkStoragePolicyAccess(c, cmd, map[bool]string{true: "set storage policy", false: "unset storage policy"}[policy != ""]); err != nil {
+	if err := n.checkStoragePolicyAccess(c, call.name, map[bool]string{true: "set storage policy", false: "unset storage policy"}[policy != ""]); err != nil {
 		return err
 	}
 	_, err := n.setInodeAttributes(
 		ctx,
 		c,
-		cmd,
-		"set storage policy for",
+		call,
 		path,
 		permission.RequiredAccess{Target: dfs.Write},
 		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
@@ -228,7 +223,7 @@ func (n *NameNode) SatisfyStoragePolicy(ctx context.Context, c *protocol.Caller,
 	}
 	defer n.endRequest(r)
 	err = n.satisfier.submitRequest(ctx, r.now, func() (root dfs.InodeID, err error) {
-		_, err = n.mutateNamespace(ctx, r, "satisfy storage policy for", path, func(r *request) (o op.Op, _ any, err error) {
+		_, err = n.mutateNamespace(ctx, r, opSatisfyStoragePolicy, path, func(r *request) (o op.Op, _ any, err error) {
 			root = 0
 			if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
 				return nil, nil, err
@@ -249,6 +244,6 @@ func (n *NameNode) SatisfyStoragePolicy(ctx context.Context, c *protocol.Caller,
 	if err == nil {
 		n.wakeStoragePolicySatisfier()
 	}
-	r.addAuditEntry(err, "satisfyStoragePolicy", path, "", nil)
+	r.addAuditEntry(err, opSatisfyStoragePolicy.name, path, "", nil)
 	return err
 }

@@ -28,7 +28,7 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 		return nil, err
 	}
 	result, err := r.runMutationWithKMSLookup(ctx, n.zones.NextFileEDEK, func() (any, error) {
-		return n.mutateFileResolvingConflicts(ctx, r, "create file", req.Path, "CREATE_FILE", req.Holder, func(r *request) (op.Op, any, error) {
+		return n.mutateFileResolvingConflicts(ctx, r, opCreate, req.Path, "CREATE_FILE", req.Holder, func(r *request) (op.Op, any, error) {
 			return r.prepareCreateLocked(req, policy)
 		})
 	})
@@ -37,7 +37,7 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 		err = unexpectedResultError("create")
 	}
 	if err != nil {
-		r.addAuditEntry(err, "create", req.Path, "", nil)
+		r.addAuditEntry(err, opCreate.name, req.Path, "", nil)
 		return nil, err
 	}
 	if created.Status.BlockSize == 0 {
@@ -58,7 +58,7 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 	if !r.cached {
 		n.leases.renewals.RecordOpen(req.Holder, r.now)
 	}
-	r.addAuditEntry(nil, "create", req.Path, "", &created.Status)
+	r.addAuditEntry(nil, opCreate.name, req.Path, "", &created.Status)
 	return &created.Status, nil
 }
 
@@ -205,12 +205,12 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 		return nil, nil, err
 	}
 	prepare := func(r *request) (op.Op, any, error) { return r.prepareAppendLocked(path, holder, flags) }
-	result, err := n.mutateFileResolvingConflicts(ctx, r, "append to file", path, "APPEND_FILE", holder, prepare)
+	result, err := n.mutateFileResolvingConflicts(ctx, r, opAppend, path, "APPEND_FILE", holder, prepare)
 	if dfs.Is(err, dfs.Retriable) {
 		r.waitForLastBlockReplicas(ctx, path)
-		result, err = n.mutateFileResolvingConflicts(ctx, r, "append to file", path, "APPEND_FILE", holder, prepare)
+		result, err = n.mutateFileResolvingConflicts(ctx, r, opAppend, path, "APPEND_FILE", holder, prepare)
 	}
-	r.auditWithStatus(err, "append", path)
+	r.auditWithStatus(err, opAppend.name, path)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -338,7 +338,7 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 		return false, err
 	}
 	defer n.endRequest(r)
-	result, err := n.mutateFileResolvingConflicts(ctx, r, "truncate for", path, "TRUNCATE_FILE", holder, func(r *request) (op.Op, any, error) {
+	result, err := n.mutateFileResolvingConflicts(ctx, r, opTruncate, path, "TRUNCATE_FILE", holder, func(r *request) (op.Op, any, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
 			return nil, nil, err
 		}
@@ -366,7 +366,7 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 			Pipeline: n.listReopenedPipelineLocked(f.ID, length),
 		}, nil, nil
 	})
-	r.auditWithStatus(err, "truncate", path)
+	r.auditWithStatus(err, opTruncate.name, path)
 	if err != nil {
 		return false, err
 	}
@@ -383,9 +383,9 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 // mutateFileResolvingConflicts is like mutateNamespace, but a writer whose lease has passed the soft
 // limit first loses the file. If the file cannot be closed immediately, block recovery starts and
 // the caller must retry.
-func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request, action, path, op, holder string, prepare prepareFunc) (any, error) {
+func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request, call operation, path, op, holder string, prepare prepareFunc) (any, error) {
 	for {
-		result, err := n.mutateNamespace(ctx, r, action, path, prepare)
+		result, err := n.mutateNamespace(ctx, r, call, path, prepare)
 		var expired *softLimitExpiredError
 		if !errors.As(err, &expired) {
 			return result, err
@@ -562,7 +562,7 @@ func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder s
 		return err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, "fsync file", path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opFsync, path, func(r *request) (op.Op, any, error) {
 		f, err := r.resolveOpenFileLocked(path, file, holder)
 		if err != nil {
 			return nil, nil, err

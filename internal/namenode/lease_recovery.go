@@ -100,7 +100,7 @@ func (n *NameNode) ForceLeaseRecovery(ctx context.Context, c *protocol.Caller, p
 
 func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, giveUp bool) (bool, error) {
 	var file dfs.InodeID
-	closed, err := opResultToBool(n.mutateNamespace(ctx, r, "recover the lease of", path, func(r *request) (op.Op, any, error) {
+	closed, err := opResultToBool(n.mutateNamespace(ctx, r, opRecoverLease, path, func(r *request) (op.Op, any, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
 			return nil, nil, err
 		}

@@ -38,14 +38,11 @@ type prepareFunc func(r *request) (o op.Op, result any, err error)
 // fingerprint of the permissions along the path (namespace.State.PathPermissionHash), and Apply
 // returns dfs.Conflict if they have changed. Otherwise the read lock would have to be held across
 // the sync, which would rule out group commit.
-//
-// action and path appear in the safe mode error. They also identify the operation in the retry
-// cache, so each operation needs a distinct action.
-func (n *NameNode) mutateNamespace(ctx context.Context, r *request, action, path string, prepare prepareFunc) (any, error) {
-	r.retryID = retryCacheKey(r.c.ID, r.who.User, action, path)
+func (n *NameNode) mutateNamespace(ctx context.Context, r *request, call operation, path string, prepare prepareFunc) (any, error) {
+	r.retryID = retryCacheKey(r.c.ID, r.who.User, call, path)
 	for range maxConflictRetries {
 		term := n.ActiveTerm()
-		op, result, err := n.prepareEditOp(r, action, path, prepare)
+		op, result, err := n.prepareEditOp(r, call, path, prepare)
 		if errors.Is(err, errLockWasReleased) {
 			continue
 		}
@@ -70,7 +67,7 @@ func (n *NameNode) mutateNamespace(ctx context.Context, r *request, action, path
 // skips the permission checks. The key is stored in the edit log and fsimage, so it survives
 // restarts and failovers. Its prefixes let the cache tell users and clients apart. They only
 // group the entries, so a fast hash suffices for them.
-func retryCacheKey(id protocol.CallID, user, operation, path string) protocol.CallID {
+func retryCacheKey(id protocol.CallID, user string, call operation, path string) protocol.CallID {
 	if id.IsZero() {
 		return id
 	}
@@ -79,7 +76,7 @@ func retryCacheKey(id protocol.CallID, user, operation, path string) protocol.Ca
 	userSum := binary.BigEndian.AppendUint64(make([]byte, 0, 8), xxhash.Sum64(text))
 	text = append(text, id.Client[:]...)
 	clientSum := binary.BigEndian.AppendUint64(make([]byte, 0, 8), xxhash.Sum64(text))
-	for _, field := range [...]string{operation, path} {
+	for _, field := range [...]string{call.retryKey, path} {
 		text = binary.AppendUvarint(text, uint64(len(field)))
 		text = append(text, field...)
 	}
@@ -106,7 +103,7 @@ func (n *NameNode) logRetryCacheLimits(ctx context.Context) error {
 	return err
 }
 
-func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepareFunc) (op.Op, any, error) {
+func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepare prepareFunc) (op.Op, any, error) {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	if err := n.active.checkAcceptsMutations(); err != nil {
@@ -122,14 +119,14 @@ func (n *NameNode) prepareEditOp(r *request, action, path string, prepare prepar
 		n.active.retryCacheHits.Add(1)
 		return nil, result, nil
 	}
-	if err := n.safeMode.RejectIfInSafeMode(action, path, r.now); err != nil {
-		return nil, nil, err
+	if n.safeMode.IsOn() {
+		return nil, nil, n.safeMode.NewError(path, "Cannot "+call.describe(path), r.now)
 	}
-	if path == "/"+reservedName && action != "create directory" {
+	if path == "/"+reservedName && call != opMkdirs {
 		return nil, nil, &dfs.Error{Kind: dfs.InvalidPath, Path: path, Msg: "Invalid path name " + path}
 	}
 	if !r.who.IsSuperuser && isReservedRawPath(path) {
-		return nil, nil, r.reservedRawDeniedError(action)
+		return nil, nil, r.reservedRawDeniedError(call)
 	}
 	r.mutating, r.resultPerms = true, audit.Rights{}
 	o, result, err := prepare(r)

@@ -30,11 +30,11 @@ func (n *NameNode) SetQuota(ctx context.Context, c *protocol.Caller, path string
 			Msg:  "Invalid values for quota : " + strconv.FormatInt(nsQuota, 10) + " and " + strconv.FormatInt(dsQuota, 10),
 		}
 	}
-	cmd := auditNameForQuotaChange(nsQuota, dsQuota)
-	if err := n.CheckSuperuser(c, cmd); err != nil {
+	call := opSetQuota.withName(auditNameForQuotaChange(nsQuota, dsQuota))
+	if err := n.CheckSuperuser(c, call.name); err != nil {
 		return err
 	}
-	_, err := n.setInodeAttributes(ctx, c, cmd, "set quota on", path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
+	_, err := n.setInodeAttributes(ctx, c, call, path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
 		if !ino.IsDir() {
 			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
 		}
@@ -52,8 +52,8 @@ func (n *NameNode) SetQuota(ctx context.Context, c *protocol.Caller, path string
 
 // setStorageTypeQuota sets the quota for one storage type. Both -1 and math.MaxInt64 clear it.
 func (n *NameNode) setStorageTypeQuota(ctx context.Context, c *protocol.Caller, path string, nsQuota, quota int64, typ dfs.StorageType) error {
-	cmd := auditNameForQuotaChange(nsQuota, quota)
-	if err := n.CheckSuperuser(c, cmd); err != nil {
+	call := opSetQuota.withName(auditNameForQuotaChange(nsQuota, quota))
+	if err := n.CheckSuperuser(c, call.name); err != nil {
 		return err
 	}
 	switch {
@@ -73,7 +73,7 @@ func (n *NameNode) setStorageTypeQuota(ctx context.Context, c *protocol.Caller, 
 	if quota == quotaKeep {
 		quota = quotaClear
 	}
-	_, err := n.setInodeAttributes(ctx, c, cmd, "set quota on", path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
+	_, err := n.setInodeAttributes(ctx, c, call, path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
 		if !ino.IsDir() {
 			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
 		}
@@ -95,7 +95,7 @@ func auditNameForQuotaChange(nsQuota, dsQuota int64) string {
 	case nsQuota == quotaKeep:
 		return "setSpaceQuota"
 	}
-	return "setQuota"
+	return opSetQuota.name
 }
 
 func toDirectoryNotFoundError(err error, path string) error {

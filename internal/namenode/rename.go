@@ -31,15 +31,15 @@ func (n *NameNode) rename(ctx context.Context, c *protocol.Caller, src, dst stri
 	if err := checkPathLength("rename", dst); err != nil {
 		return false, err
 	}
-	result, err := n.mutateNamespace(ctx, r, "rename", src, func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, opRename, src, func(r *request) (op.Op, any, error) {
 		if !r.who.IsSuperuser && isReservedRawPath(dst) {
-			return nil, nil, r.reservedRawDeniedError("rename")
+			return nil, nil, r.reservedRawDeniedError(opRename)
 		}
 		return r.prepareRenameLocked(ctx, src, dst, legacy, opt)
 	})
-	cmd := "rename"
+	cmd := opRename.name
 	if !legacy {
-		cmd = "rename (options=" + formatRenameOptions(opt) + ")"
+		cmd += " (options=" + formatRenameOptions(opt) + ")"
 	}
 	r.addAuditEntry(err, cmd, src, dst, nil)
 	res, _ := result.(*op.RenameResult)

@@ -44,7 +44,7 @@ func TestNewLeaseIsNotExpired(t *testing.T) {
 			req, err := r.beginRequest(asUser("root"))
 			require.NoError(t, err)
 			defer r.endRequest(req)
-			_, err = r.mutateNamespace(ctx, req, "open", path, prepare)
+			_, err = r.mutateNamespace(ctx, req, opCreate, path, prepare)
 			require.NoError(t, err)
 
 			_, _, err = r.Append(ctx, asUser("root"), path, "rival", 0)

@@ -1,7 +1,6 @@
 package namenode
 
 import (
-	"cmp"
 	"strings"
 
 	"redoubt/dfs"
@@ -33,18 +32,6 @@ func isReservedRawPath(path string) bool {
 }
 
 // reservedRawDeniedError returns the error for a non-superuser's mutation through /.reserved/raw.
-func (r *request) reservedRawDeniedError(action string) error {
-	op := rawOpNames[action]
-	op = cmp.Or(op, action)
-	return &dfs.Error{Kind: dfs.Permission, Msg: "Access denied for user " + r.who.User + ". Superuser privilege is required for operation " + op}
-}
-
-// rawOpNames maps a mutation's description, such as "create directory", to the HDFS operation name
-// that the permission error for /.reserved/raw quotes.
-var rawOpNames = map[string]string{
-	"create directory": "mkdirs", "create file": "create", "append to file": "append", "truncate for": "truncate",
-	"set permission for": "setPermission", "set owner for": "setOwner", "set times": "setTimes", "set replication for": "setReplication",
-	"set storage policy for": "setStoragePolicy", "set XAttr on": "setXAttr", "remove XAttr entry on": "removeXAttr",
-	"modify ACL entries on": "modifyAclEntries", "remove ACL entries on": "removeAclEntries", "remove default ACL entries on": "removeDefaultAcl",
-	"remove ACL on": "removeAcl", "set ACL on": "setAcl",
+func (r *request) reservedRawDeniedError(call operation) error {
+	return &dfs.Error{Kind: dfs.Permission, Msg: "Access denied for user " + r.who.User + ". Superuser privilege is required for operation " + call.name}
 }

@@ -32,7 +32,7 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *protocol.Caller, n
 	if name == "" {
 		return dfs.Errorf(dfs.IllegalArgument, "a restore point needs a name")
 	}
-	_, err := n.commitRestorePointEdit(ctx, c, "createRestorePoint", &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}, func() error {
+	_, err := n.commitRestorePointEdit(ctx, c, opCreateRestorePoint, &op.DirSnapshot{Action: op.SnapshotCreate, Name: name}, func() error {
 		return n.checkSnapshotName("/.points", name)
 	})
 	return err
@@ -41,7 +41,7 @@ func (n *NameNode) CreateRestorePoint(ctx context.Context, c *protocol.Caller, n
 // DeleteRestorePoint deletes a restore point and frees the data that nothing else refers to.
 func (n *NameNode) DeleteRestorePoint(ctx context.Context, c *protocol.Caller, name string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
-	_, err := n.commitRestorePointEdit(ctx, c, "deleteRestorePoint", o, nil)
+	_, err := n.commitRestorePointEdit(ctx, c, opDeleteRestorePoint, o, nil)
 	return err
 }
 
@@ -61,7 +61,7 @@ func (n *NameNode) Rollback(ctx context.Context, c *protocol.Caller, req *contro
 	// A rollback first saves the current state as a restore point with a unique, timestamped name.
 	for at, taken := time.Now(), true; taken; at = at.Add(time.Millisecond) {
 		o.NewName = undoPointName(at)
-		d, err = n.commitRestorePointEdit(ctx, c, "rollback", o, nil)
+		d, err = n.commitRestorePointEdit(ctx, c, opRollback, o, nil)
 		taken = dfs.Is(err, dfs.AlreadyExists)
 	}
 	if err != nil {
@@ -100,7 +100,7 @@ func (n *NameNode) RollbackTarget() string {
 // resolveRollbackTarget finds the restore point for a rollback. For a dry run it also computes the
 // diff against the current namespace.
 func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *protocol.Caller, req *control.RollbackRequest) (*control.RollbackReply, error) {
-	r, err := n.beginSuperuserRequest(c, "rollback")
+	r, err := n.beginSuperuserRequest(c, opRollback.name)
 	if err != nil {
 		return nil, err
 	}
@@ -135,17 +135,16 @@ func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *protocol.Caller
 func (n *NameNode) commitRestorePointEdit(
 	ctx context.Context,
 	c *protocol.Caller,
-	cmd string,
+	call operation,
 	o *op.DirSnapshot,
 	check func() error,
 ) (*op.SnapshotResult, error) {
-	r, err := n.beginSuperuserRequest(c, cmd)
+	r, err := n.beginSuperuserRequest(c, call.name)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
-	what := map[string]string{"createRestorePoint": "create a restore point of", "deleteRestorePoint": "delete a restore point of", "rollback": "roll back"}[cmd]
-	result, err := n.mutateNamespace(ctx, r, what, "/", func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, call, "/", func(r *request) (op.Op, any, error) {
 		if check != nil {
 			if err := check(); err != nil {
 				return nil, nil, err
@@ -157,13 +156,13 @@ func (n *NameNode) commitRestorePointEdit(
 		next.Flags = o.Flags | op.SnapshotPoint
 		return &next, nil, nil
 	})
-	r.addAuditEntry(err, cmd, "/.points/"+o.Name, "", nil)
+	r.addAuditEntry(err, call.name, "/.points/"+o.Name, "", nil)
 	if err != nil {
 		return nil, err
 	}
 	d, ok := result.(*op.SnapshotResult)
 	if !ok {
-		return nil, unexpectedResultError(cmd)
+		return nil, unexpectedResultError(call.name)
 	}
 	n.updateLeasesAfterRestorePointOp(ctx, d)
 	return d, nil

@@ -45,7 +45,7 @@ func (n *NameNode) ReserveSmallFile(
 	defer n.endRequest(r)
 	var targets []protocol.Target
 	r.retryID = protocol.CallID{} // a retry reserves another block
-	_, _, err = n.prepareEditOp(r, "create file", req.Path, func(r *request) (op.Op, any, error) {
+	_, _, err = n.prepareEditOp(r, opCreate, req.Path, func(r *request) (op.Op, any, error) {
 		if o, policy := r.prepareSmallFileLocked(req); o != nil {
 			targets = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
 				MinCount: int(n.cfg.Files.MinReplication),
@@ -161,7 +161,7 @@ func (n *NameNode) CommitSmallFile(
 		}
 		return &op.CreateClosed{Create: *o, Block: b}, nil, nil
 	}
-	result, err := n.mutateNamespace(ctx, r, "commit file", req.Path, prepare)
+	result, err := n.mutateNamespace(ctx, r, opCommitSmallFile, req.Path, prepare)
 	if claimed {
 		n.blocks.AbandonReservation(req.Block)
 	}
@@ -169,7 +169,7 @@ func (n *NameNode) CommitSmallFile(
 	if err != nil || !ok {
 		return false, err
 	}
-	r.addAuditEntry(nil, "create", req.Path, "", &created.Status)
+	r.addAuditEntry(nil, opCommitSmallFile.name, req.Path, "", &created.Status)
 	return true, nil
 }
 

@@ -38,20 +38,20 @@ func (n *NameNode) AllowSnapshot(ctx context.Context, c *protocol.Caller, path s
 	if n.cfg.Files.Snapshots.Nested {
 		o.Flags = op.SnapshotNested
 	}
-	return n.setSnapshottable(ctx, c, "allowSnapshot", path, o)
+	return n.setSnapshottable(ctx, c, opAllowSnapshot, path, o)
 }
 
 // DisallowSnapshot makes a directory non-snapshottable. The directory must have no snapshots. It is
 // not an error if the directory was not snapshottable.
 func (n *NameNode) DisallowSnapshot(ctx context.Context, c *protocol.Caller, path string) error {
-	return n.setSnapshottable(ctx, c, "disallowSnapshot", path, &op.DirSnapshot{Action: op.SnapshotDisallow})
+	return n.setSnapshottable(ctx, c, opDisallowSnapshot, path, &op.DirSnapshot{Action: op.SnapshotDisallow})
 }
 
-func (n *NameNode) setSnapshottable(ctx context.Context, c *protocol.Caller, cmd, path string, o *op.DirSnapshot) error {
-	if err := n.CheckSuperuser(c, cmd); err != nil {
+func (n *NameNode) setSnapshottable(ctx context.Context, c *protocol.Caller, call operation, path string, o *op.DirSnapshot) error {
+	if err := n.CheckSuperuser(c, call.name); err != nil {
 		return err
 	}
-	_, err := n.commitSnapshotEdit(ctx, c, cmd, path, "", o, nil)
+	_, err := n.commitSnapshotEdit(ctx, c, call, path, "", o, nil)
 	return err
 }
 
@@ -65,7 +65,7 @@ func (n *NameNode) CreateSnapshot(ctx context.Context, c *protocol.Caller, path,
 	if n.cfg.Files.Snapshots.CaptureOpenFiles {
 		o.Flags = op.SnapshotCaptureOpenFiles
 	}
-	made, err := n.commitSnapshotEdit(ctx, c, "createSnapshot", path, snapshotPath(path, name), o, func(dir *namespace.Inode) error {
+	made, err := n.commitSnapshotEdit(ctx, c, opCreateSnapshot, path, snapshotPath(path, name), o, func(dir *namespace.Inode) error {
 		if strings.ContainsAny(name, ":/") || name == "." || name == ".." || name == ".snapshot" || name == reservedName {
 			return &dfs.Error{Kind: dfs.InvalidPath, Path: path, Msg: "Invalid path name Invalid snapshot name: " + name}
 		}
@@ -80,14 +80,14 @@ func (n *NameNode) CreateSnapshot(ctx context.Context, c *protocol.Caller, path,
 // DeleteSnapshot deletes a snapshot and frees the data that nothing else refers to.
 func (n *NameNode) DeleteSnapshot(ctx context.Context, c *protocol.Caller, path, name string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotDelete, Name: name}
-	_, err := n.commitSnapshotEdit(ctx, c, "deleteSnapshot", path, snapshotPath(path, name), o, nil)
+	_, err := n.commitSnapshotEdit(ctx, c, opDeleteSnapshot, path, snapshotPath(path, name), o, nil)
 	return err
 }
 
 // RenameSnapshot renames a snapshot of the directory at path.
 func (n *NameNode) RenameSnapshot(ctx context.Context, c *protocol.Caller, path, from, to string) error {
 	o := &op.DirSnapshot{Action: op.SnapshotRename, Name: from, NewName: to}
-	_, err := n.commitSnapshotEdit(ctx, c, "renameSnapshot", path, snapshotPath(path, to), o, func(*namespace.Inode) error {
+	_, err := n.commitSnapshotEdit(ctx, c, opRenameSnapshot, path, snapshotPath(path, to), o, func(*namespace.Inode) error {
 		switch {
 		case strings.Contains(to, "/"):
 			return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: `Snapshot name cannot contain "/"`}
@@ -137,7 +137,8 @@ func (n *NameNode) checkSnapshotLimitsLocked(dir dfs.InodeID) error {
 func (n *NameNode) commitSnapshotEdit(
 	ctx context.Context,
 	c *protocol.Caller,
-	cmd, path, dst string,
+	call operation,
+	path, dst string,
 	o *op.DirSnapshot,
 	check func(*namespace.Inode) error,
 ) (name string, err error) {
@@ -146,8 +147,7 @@ func (n *NameNode) commitSnapshotEdit(
 		return "", err
 	}
 	defer n.endRequest(r)
-	what := strings.TrimSuffix(cmd, "Snapshot") + " snapshot for"
-	result, err := n.mutateNamespace(ctx, r, what, path, func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, any, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Owner: true}); err != nil {
 			return nil, nil, err
 		}
@@ -164,7 +164,7 @@ func (n *NameNode) commitSnapshotEdit(
 		next.Head, next.Dir = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), dir.ID
 		return &next, nil, nil
 	})
-	r.addAuditEntry(err, cmd, path, dst, nil)
+	r.addAuditEntry(err, call.name, path, dst, nil)
 	d, _ := result.(*op.SnapshotResult)
 	if err != nil || d == nil {
 		return "", err

@@ -97,12 +97,12 @@ func (n *NameNode) ListUnprovenBlocks(c *protocol.Caller, path string) (list []p
 // Unless req.Discard is set, it gives up no bytes: it fails if a replica is longer than req.Restored,
 // and if DataNodes have yet to report, it only returns their addresses.
 func (n *NameNode) AcceptBlockLength(ctx context.Context, c *protocol.Caller, req *control.AcceptBlockLengthRequest) (awaited []string, err error) {
-	r, err := n.beginSuperuserRequest(c, "acceptBlockLength")
+	r, err := n.beginSuperuserRequest(c, opAcceptBlockLength.name)
 	if err != nil {
 		return nil, err
 	}
 	defer n.endRequest(r)
-	result, err := n.mutateNamespace(ctx, r, "accept the length of "+req.Block.String(), "", func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, opAcceptBlockLength.onBlock(req.Block), "", func(r *request) (op.Op, any, error) {
 		o := &op.AcceptLength{Head: r.newIdempotentOpHeader(0), Block: req.Block}
 		u, ok := n.ns.LookupUnprovenBlock(req.Block)
 		if !ok || req.Discard {
@@ -118,7 +118,7 @@ func (n *NameNode) AcceptBlockLength(ctx context.Context, c *protocol.Caller, re
 		}
 		return o, nil, nil
 	})
-	r.addAuditEntry(err, "acceptBlockLength", req.Block.String(), "", nil)
+	r.addAuditEntry(err, opAcceptBlockLength.name, req.Block.String(), "", nil)
 	awaited, _ = result.([]string)
 	return awaited, err
 }

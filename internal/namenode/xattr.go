@@ -110,7 +110,7 @@ func (n *NameNode) SetXAttr(ctx context.Context, c *protocol.Caller, path string
 			size,
 		)
 	}
-	return n.mutateXAttr(ctx, c, "setXAttr", path, &x, func(ino *namespace.Inode) (*op.SetXAttr, error) {
+	return n.mutateXAttr(ctx, c, opSetXAttr, path, &x, func(ino *namespace.Inode) (*op.SetXAttr, error) {
 		if flags&(dfs.XAttrCreate|dfs.XAttrReplace) == 0 {
 			return nil, dfs.Errorf(dfs.IllegalArgument, "A flag must be specified.")
 		}
@@ -144,7 +144,7 @@ func (n *NameNode) RemoveXAttr(ctx context.Context, c *protocol.Caller, path str
 	if err := n.checkXAttrsEnabled(); err != nil {
 		return err
 	}
-	return n.mutateXAttr(ctx, c, "removeXAttr", path, &x, func(ino *namespace.Inode) (*op.SetXAttr, error) {
+	return n.mutateXAttr(ctx, c, opRemoveXAttr, path, &x, func(ino *namespace.Inode) (*op.SetXAttr, error) {
 		if x.FullName() == protocol.UnreadableBySuperuser && ino.HasXAttrs {
 			return nil, &dfs.Error{Kind: dfs.Permission, Msg: "The xattr '" + protocol.UnreadableBySuperuser + "' can not be deleted."}
 		}
@@ -157,15 +157,14 @@ func (n *NameNode) RemoveXAttr(ctx context.Context, c *protocol.Caller, path str
 
 // mutateXAttr checks the caller's permissions and applies the op that prepare returns. User
 // attributes require write access or, on a sticky directory, ownership.
-func (n *NameNode) mutateXAttr(ctx context.Context, c *protocol.Caller, cmd, path string, x *dfs.XAttr,
+func (n *NameNode) mutateXAttr(ctx context.Context, c *protocol.Caller, call operation, path string, x *dfs.XAttr,
 	prepare func(ino *namespace.Inode) (*op.SetXAttr, error)) error {
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err
 	}
 	defer n.endRequest(r)
-	what := map[string]string{"setXAttr": "set XAttr on", "removeXAttr": "remove XAttr entry on"}[cmd]
-	_, err = n.mutateNamespace(ctx, r, what, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, any, error) {
 		if err := r.checkXAttrAccess(x, isReservedRawPath(path)); err != nil {
 			return nil, nil, err
 		}
@@ -190,6 +189,6 @@ func (n *NameNode) mutateXAttr(ctx context.Context, c *protocol.Caller, cmd, pat
 		o.Space, o.Name = x.Space, x.Name
 		return o, nil, zones.CheckXAttrChange(n.ns, ino, o)
 	})
-	r.auditWithStatus(err, cmd, path)
+	r.auditWithStatus(err, call.name, path)
 	return err
 }

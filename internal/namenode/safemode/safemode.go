@@ -225,16 +225,12 @@ func (m *Mode) Leave() {
 }
 
 // RejectIfInSafeMode returns an error if safe mode is on. The error names the rejected operation
-// and its path. As in HDFS, "create file" and "append to file" are followed by the path without a
-// space, because clients match that text.
+// and its path.
 func (m *Mode) RejectIfInSafeMode(operation string, path string, now time.Time) error {
 	if !m.on.Load() {
 		return nil
 	}
-	switch {
-	case operation == "create file" || operation == "append to file":
-		operation += path
-	case path != "":
+	if path != "" {
 		operation += " " + path
 	}
 	return m.NewError(path, "Cannot "+operation, now)

@@ -17,11 +17,11 @@ func TestStartupSafeModeLifecycle(t *testing.T) {
 	s := New(cfg, false)
 	require.True(t, s.IsStartupSafeMode())
 	require.False(t, s.LeaveIfThresholdsMet(Counts{Safe: 0, Total: 10, Live: 0}, at(0)))
-	err := s.RejectIfInSafeMode("create file", "/x", at(0))
+	err := s.RejectIfInSafeMode("complete file", "/x", at(0))
 	require.True(t, dfs.Is(err, dfs.SafeMode))
 	require.Equal(
 		t,
-		"Cannot create file/x. Name node is in safe mode.\n0 of 10 blocks are reported, 9 are needed (threshold 0.9990). 0 DataNodes are live, 2 are needed. It ends automatically once that is reached. "+
+		"Cannot complete file /x. Name node is in safe mode.\n0 of 10 blocks are reported, 9 are needed (threshold 0.9990). 0 DataNodes are live, 2 are needed. It ends automatically once that is reached. "+
 			"Start every DataNode that is not running, and check that all their disks are mounted. To continue without them, run fs dfsadmin -safemode leave.",
 		err.Error(),
 	)
@@ -34,7 +34,7 @@ func TestStartupSafeModeLifecycle(t *testing.T) {
 	require.False(t, s.LeaveIfThresholdsMet(Counts{Safe: 10, Total: 10, Live: 2}, at(59)))
 	require.True(t, s.LeaveIfThresholdsMet(Counts{Safe: 10, Total: 10, Live: 2}, at(60)))
 	require.False(t, s.IsOn())
-	require.NoError(t, s.RejectIfInSafeMode("create file", "/x", at(60)))
+	require.NoError(t, s.RejectIfInSafeMode("complete file", "/x", at(60)))
 	require.False(t, s.LeaveIfThresholdsMet(Counts{}, at(61)), "only a start turns it on by itself")
 	require.False(t, s.IsOn())
 
