@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/wire/hdfspb"
 )
 
-// ACLStatus returns the owner, group, mode and extended ACL entries of a path. Use
-// protocol.ExpandACLWithMode to get the complete ACL.
+// ACLStatus returns the owner, group, mode and extended ACL entries of a path. The mode holds
+// the entries of the owner and of others, and its group bits hold the mask, if there is one.
 func (c *Client) ACLStatus(ctx context.Context, path string) (*dfs.ACLStatus, error) {
 	var resp hdfspb.GetAclStatusResponse
 	if err := c.names.callClientProtocol(ctx, "getAclStatus", &hdfspb.PathRequest{Src: &path}, &resp); err != nil {

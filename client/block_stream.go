@@ -148,7 +148,7 @@ func (s *blockStream) drain() {
 
 // CopyReplica writes to w the verified bytes of b's first replica, from offset to b.Length. It does
 // not ask the NameNode and does not decrypt, so it can read a replica that belongs to no file, such
-// as one of protocol.UnprovenBlock.Longer.
+// as one that is longer than the length that lease recovery has chosen.
 func (a Admin) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock, offset int64) error {
 	if len(b.Locs) == 0 {
 		return dfs.Errorf(dfs.IllegalArgument, "%s has no location", b.Block)

@@ -66,7 +66,10 @@ func (s *SecurityConfig) shortUserName() string {
 
 // Login is a Kerberos principal with its tickets. Several Clients may share a Login; close it only
 // after closing all of them.
-type Login kerberos.Login
+type Login opaqueLogin
+
+// opaqueLogin keeps the internal type out of the documentation. It has no exported fields.
+type opaqueLogin = kerberos.Login
 
 // LoginFromKeytab logs in with a keytab and obtains new tickets as needed. The argument krb5Conf is
 // the path of a krb5.conf; "" means KRB5_CONFIG, or else /etc/krb5.conf.

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/wire/datatransfer"
 )
 
 // A small file's block is sent to the DataNodes in a single message. If any DataNode fails, on the
@@ -52,4 +53,8 @@ func TestWriteFileFallsBackToCreate(t *testing.T) {
 			require.Equal(t, announced, c.calls["reserveSmallFile"] > 0)
 		})
 	}
+}
+
+func TestSmallFileFitsIntoOneMessage(t *testing.T) {
+	require.Equal(t, datatransfer.MaxSmallBlock, MaxSmallFile)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // MaxSmallFile is the size in bytes of the largest file that WriteFileAtomic writes.
-const MaxSmallFile = datatransfer.MaxSmallBlock
+const MaxSmallFile = 128 << 10
 
 // ErrNotAtomic indicates that WriteFileAtomic has changed nothing, and that Create must be used.
 var ErrNotAtomic = errors.New("client: the file cannot be written atomically")

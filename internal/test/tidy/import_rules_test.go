@@ -101,7 +101,7 @@ func TestNoForbiddenPackageImports(t *testing.T) {
 	}
 }
 
-// An application cannot name a type of an internal package.
+// An application cannot name a type or a constant of an internal package.
 func TestPublicSignaturesHaveNoInternalTypes(t *testing.T) {
 	for _, s := range loadSources(t) {
 		if s.test || strings.HasPrefix(s.dir, "internal/") || strings.HasPrefix(s.dir, "cmd/") {
@@ -122,10 +122,9 @@ func TestPublicSignaturesHaveNoInternalTypes(t *testing.T) {
 				}
 				return false
 			case *ast.ValueSpec:
-				return false
+				return slices.ContainsFunc(n.Names, (*ast.Ident).IsExported)
 			case *ast.TypeSpec:
-				_, isOpaque := n.Type.(*ast.SelectorExpr) // a new type with unexported fields
-				return n.Name.IsExported() && (!isOpaque || n.Assign.IsValid())
+				return n.Name.IsExported()
 			case *ast.StructType:
 				for _, f := range n.Fields.List {
 					if len(f.Names) == 0 || slices.ContainsFunc(f.Names, (*ast.Ident).IsExported) {
