@@ -23,6 +23,7 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
+// usage has a placeholder for the list of schemes.
 const usage = `Usage: fs crashtest [flags]
 
 Starts a cluster of real processes, runs a workload while it injects random
@@ -33,15 +34,7 @@ The first round always kills the active NameNode, unless --faults omits kill. It
 then loads its fsimage and replays its edit log.
 
 Schemes, as in fs redundancy:
-  none              one replica
-  raid5-node        one replica, on a RAID-5 array inside a DataNode
-  raid5-replicas-2  two replicas, each on such an array
-  replicas-2, replicas-3
-  raid5-cluster     RAID-5 across nodes
-  raid5-both        RAID-5 across nodes, on arrays
-  rs-3-2, rs-6-3, rs-10-4
-                    erasure coding
-
+%s
 Faults:
   kill         kill -9 and restart a NameNode or DataNode
   pause        suspend a NameNode or DataNode with SIGSTOP
@@ -155,7 +148,7 @@ func parseFlags(e *cli.Env, args []string) (o *options, code int, done bool) {
 	flags.StringVar(&o.out, "out", "crashtest.html", "write the timeline to `FILE`")
 	flags.StringVar(&o.keep, "keep", "",
 		"keep the cluster in `DIR`, which must be empty or missing (default: a temporary directory)")
-	flags.Usage = func() { fmt.Fprint(e.Stderr, usage, flags.FlagUsagesWrapped(80)) }
+	flags.Usage = func() { fmt.Fprintf(e.Stderr, usage+"%s", describeSchemes(), flags.FlagUsagesWrapped(80)) }
 	if code, done := e.ParseFlags(flags, args); done {
 		return nil, code, true
 	}

@@ -2,6 +2,7 @@ package crashtest
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"redoubt/client"
@@ -26,6 +27,15 @@ type scheme struct {
 func parseScheme(name string) (scheme, error) {
 	s, err := result.ParseScheme(name)
 	return scheme{s, s.Layout(dfs.DefaultParityData)}, err
+}
+
+// describeSchemes returns a line of help for each scheme.
+func describeSchemes() string {
+	var lines strings.Builder
+	for _, s := range result.Schemes() {
+		fmt.Fprintf(&lines, "  %-18s%s\n", s, s.Description())
+	}
+	return lines.String()
 }
 
 func joinNames[S ~string](names []S, separator string) string {

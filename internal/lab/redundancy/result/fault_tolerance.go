@@ -27,34 +27,6 @@ type Layout struct {
 // NodesPerStripe returns the number of nodes that hold one stripe's data and redundant blocks.
 func (l Layout) NodesPerStripe() int { return l.Data + l.Spare }
 
-// Layout returns the scheme's layout. dataPerParity is the number of data blocks or disks per
-// RAID-5 parity. It returns the zero Layout for an unknown scheme.
-func (s Scheme) Layout(dataPerParity int) Layout {
-	switch s {
-	case None:
-		return Layout{Data: 1}
-	case Two:
-		return Layout{Data: 1, Spare: 1}
-	case Three:
-		return Layout{Data: 1, Spare: 2}
-	case RAIDNode:
-		return Layout{Data: 1, ArrayData: dataPerParity, ArraySpare: 1}
-	case RAIDReplicas:
-		return Layout{Data: 1, Spare: 1, ArrayData: dataPerParity, ArraySpare: 1}
-	case RAIDCluster:
-		return Layout{Data: dataPerParity, Spare: 1}
-	case RAIDBoth:
-		return Layout{Data: dataPerParity, Spare: 1, ArrayData: dataPerParity, ArraySpare: 1}
-	case RS32:
-		return Layout{Data: 3, Spare: 2, Striped: true}
-	case RS63:
-		return Layout{Data: 6, Spare: 3, Striped: true}
-	case RS104:
-		return Layout{Data: 10, Spare: 4, Striped: true}
-	}
-	return Layout{}
-}
-
 // GuaranteedFaultTolerance returns the failures that scheme always survives with this setup.
 func (s *Setup) GuaranteedFaultTolerance(scheme Scheme) Guarantee {
 	l := scheme.Layout(s.Parity)

@@ -8,80 +8,8 @@
 package result
 
 import (
-	"fmt"
-	"strings"
 	"time"
 )
-
-// Scheme identifies a data protection scheme. Result files contain the values, so they are stable.
-type Scheme string
-
-// The redundancy schemes. Every command uses these names.
-const (
-	None         Scheme = "none"             // a single replica without RAID
-	RAIDNode     Scheme = "raid5-node"       // one replica on a RAID-5 array of the node's own disks
-	RAIDReplicas Scheme = "raid5-replicas-2" // two replicas, each on such an array
-	Two          Scheme = "replicas-2"
-	Three        Scheme = "replicas-3"
-	RAIDCluster  Scheme = "raid5-cluster" // RAID-5 parity across nodes, on plain disks
-	RS32         Scheme = "rs-3-2"        // Reed-Solomon striping with 3 data and 2 parity units
-	RS63         Scheme = "rs-6-3"        // 6 data and 3 parity units, as in HDFS's default policy
-	RS104        Scheme = "rs-10-4"
-	RAIDBoth     Scheme = "raid5-both" // RAID-5 parity across nodes, each with a RAID-5 array
-)
-
-// Schemes returns all schemes in report order.
-func Schemes() []Scheme {
-	return []Scheme{None, RAIDNode, RAIDReplicas, Two, Three, RAIDCluster, RS32, RS63, RS104, RAIDBoth}
-}
-
-// ParseScheme returns the scheme with the given name. Its error lists the valid names.
-func ParseScheme(name string) (Scheme, error) {
-	var names []string
-	for _, s := range Schemes() {
-		if string(s) == name {
-			return s, nil
-		}
-		names = append(names, string(s))
-	}
-	return "", fmt.Errorf("unknown scheme %q: want one of %s", name, strings.Join(names, ", "))
-}
-
-// Title returns the scheme's display name.
-func (s Scheme) Title() string {
-	switch s {
-	case None:
-		return "no redundancy"
-	case RAIDNode:
-		return "RAID-5 inside a node"
-	case RAIDReplicas:
-		return "RAID-5 + 2 replicas"
-	case Two:
-		return "2 replicas"
-	case Three:
-		return "3 replicas"
-	case RAIDCluster:
-		return "RAID-5 across nodes"
-	case RS32, RS63, RS104:
-		return strings.ToUpper(string(s))
-	case RAIDBoth:
-		return "RAID-5 at both levels"
-	}
-	return string(s)
-}
-
-// Family returns the heading under which reports list the scheme, or "" for no redundancy.
-func (s Scheme) Family() string {
-	switch s {
-	case None:
-		return ""
-	case RAIDNode, RAIDReplicas:
-		return "Hardware-style"
-	case RAIDBoth:
-		return "Both"
-	}
-	return "Software"
-}
 
 // Fault identifies an injected fault. The values are stable, because result files contain them.
 type Fault string
