@@ -67,6 +67,28 @@ var importRules = []struct {
 		allowed: []string{"internal/backoff", "internal/protocol", "internal/security", "internal/site", "internal/wire"},
 		reason:  "it works with any HDFS",
 	},
+	{from: "internal/namenode/namespace", never: "vfs", reason: "the namespace performs no disk I/O"},
+	{from: "internal/namenode/namespace", never: "editlog", reason: "the namespace performs no disk I/O"},
+	{from: "internal/namenode/namespace", never: "fsimage", reason: "the namespace performs no disk I/O"},
+	{
+		from:    "internal/namenode/namespace",
+		never:   "internal/namenode",
+		allowed: []string{"internal/namenode/namespace"},
+		reason:  "the namespace depends on nothing but its log",
+	},
+	{
+		from:    "internal/namenode/blockmanager",
+		never:   "internal/namenode",
+		allowed: []string{"internal/namenode/planner", "internal/namenode/raidgroup"},
+		reason:  "the block manager holds only the state that reports rebuild",
+	},
+	{from: "internal/namenode/journal", never: "internal/namenode", reason: "the journal treats edits as opaque bytes"},
+	{
+		from:    "internal/namenode/ha",
+		never:   "internal/namenode",
+		allowed: []string{"internal/namenode/journal"},
+		reason:  "Raft treats edits as opaque bytes",
+	},
 }
 
 // TestNoForbiddenPackageImports enforces importRules, and that only tests and developer tools

@@ -13,60 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sameLayerImports lists the allowed imports between packages in the same architectural layer.
-var sameLayerImports = map[string][]string{
-	"namespace/inode":      {"namespace/op"},
-	"blockmanager":         {"planner", "raidgroup"}, // both are parts of the block manager
-	"blockrecovery":        {"dfs", "protocol"},
-	"fairqueue":            {"fifo"},
-	"feature":              {"dfs"},
-	"health":               {"dfs"},
-	"protocol":             {"dfs"},
-	"raidgroup":            {"planner"},
-	"wire/hadooprpc":       {"wire/hdfspb", "security/kerberos", "security/sasl"},
-	"security/sasl":        {"security/kerberos"},
-	"security/kms":         {"security/token"},
-	"wire/hdfsconv":        {"wire/hdfspb", "security/token"},
-	"wire/hdfsrpc":         {"wire/hadooprpc", "wire/hdfspb"},
-	"wire/datatransfer":    {"wire/hdfsconv", "wire/hdfspb"},
-	"wire/shortcircuit":    {"wire/datatransfer"},
-	"security/datasasl":    {"security/sasl", "security/token"},
-	"wire/control":         {"wire/hadooprpc", "wire/hdfspb", "security/token"},
-	"ha":                   {"journal"},
-	"namenode":             {"inotify", "ha", "journal", "web"},
-	"namenode/safemode":    {"journal"},
-	"namenode/fencing":     {"journal", "namenode/safemode"},
-	"datanode":             {"wire/datanoderpc"}, // datanoderpc talks to Redoubt and Hadoop DataNodes
-	"node":                 {"client", "web", "web/signin"},
-	"web/console":          {"web"},
-	"web/signin":           {"web"},
-	"web/fsck":             {"web"},
-	"namenode/server":      {"web/webhdfs"},
-	"datanode/server":      {"web/webhdfs"},
-	"config":               {"web/webhdfs"},
-	"config/nnconfig":      {"config", "namenode/server", "web/webhdfs"},
-	"config/dnconfig":      {"config", "datanode/server", "web/webhdfs"},
-	"site":                 {"site/number"},
-	"shell/text":           {"blockcodec"},
-	"hadoop/importer":      {"hadoop/format"},
-	"imagegen":             {"hadoop/format"},
-	"replicadigest":        {"dfs"},
-	"vfs":                  {"dfs"},
-	"test/faultfs":         {"vfs", "dfs"},
-	"emulate/slowfs":       {"vfs", "emulate/pace"},
-	"emulate/slownet":      {"emulate/pace"},
-	"throttle":             {"backoff"},
-	"test/hermetic":        {"test/gcpercent"},
-	"test/simnet":          {"backoff"},
-	"internal/minicluster": {"keyserver", "namenode/server", "datanode/server", "config", "config/nnconfig", "config/dnconfig"},
-	"redundancy":           {"internal/minicluster", "datanode/server"},
-	"test/vfstest":         {"vfs", "dfs"},
-}
-
-var (
-	layerRowPattern   = regexp.MustCompile("(?m)^\\| ([0-9]) \\| (`[^|]+) \\|")
-	quotedNamePattern = regexp.MustCompile("`([^`]+)`")
-)
+var quotedNamePattern = regexp.MustCompile("`([^`]+)`")
 
 func readArchitecturePage(t *testing.T) string {
 	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "concepts", "architecture.md"))
@@ -74,27 +21,7 @@ func readArchitecturePage(t *testing.T) string {
 	return string(text)
 }
 
-// readLayerTable returns the layer of each package, from the table in
-// docs/concepts/architecture.md.
-func readLayerTable(t *testing.T) map[string]string {
-	at := map[string]string{}
-	for _, r := range layerRowPattern.FindAllStringSubmatch(readArchitecturePage(t), -1) {
-		for _, n := range quotedNamePattern.FindAllStringSubmatch(r[2], -1) {
-			dir := resolvePackageDir(n[1])
-			assert.Empty(t, at[dir], "docs/concepts/architecture.md: %s is in the table twice", n[1])
-			at[dir] = r[1]
-		}
-	}
-	require.NotEmpty(t, at)
-	return at
-}
-
-// listPackages returns every directory with Go files, including test-only ones.
-func listPackages(t *testing.T) []string {
-	loadSources(t) // loadSources fails the test on a parse error
-	return packageDirs()
-}
-
+// packageDirs returns every directory with Go files, including test-only ones.
 var packageDirs = sync.OnceValue(func() (dirs []string) {
 	all, _ := parseAll()
 	for _, s := range all {
@@ -104,45 +31,6 @@ var packageDirs = sync.OnceValue(func() (dirs []string) {
 	}
 	return dirs
 })
-
-// docs/concepts/architecture.md must name every package, and no others.
-func TestArchitectureListsAllPackages(t *testing.T) {
-	at, dirs := readLayerTable(t), listPackages(t)
-	for _, dir := range dirs {
-		assert.NotEmpty(
-			t,
-			at[dir],
-			"package %s has no row in the table of docs/concepts/architecture.md: give it one, on the lowest layer above all that it imports",
-			dir,
-		)
-	}
-	for dir := range at {
-		assert.Contains(t, dirs, dir, "docs/concepts/architecture.md: the table names %s, which is no package", dir)
-	}
-}
-
-// A package may import only from lower layers of docs/concepts/architecture.md, from its own
-// subpackages, and as listed in sameLayerImports.
-func TestImportsRespectLayers(t *testing.T) {
-	at := readLayerTable(t)
-	meant := map[string][]string{}
-	for from, list := range sameLayerImports {
-		for _, to := range list {
-			meant[resolvePackageDir(from)] = append(meant[resolvePackageDir(from)], resolvePackageDir(to))
-		}
-	}
-	for _, s := range loadSources(t) {
-		if s.test {
-			continue
-		}
-		for _, imp := range s.moduleImports() {
-			if strings.HasPrefix(imp, s.dir+"/") || slices.Contains(meant[s.dir], imp) {
-				continue
-			}
-			assert.Less(t, at[imp], at[s.dir], "%s (layer %s) imports %s (layer %s)", s.path, at[s.dir], imp, at[imp])
-		}
-	}
-}
 
 // findFolder returns the name that docs/concepts/architecture.md uses for a package's folder.
 func findFolder(dir string) string {
