@@ -12,7 +12,7 @@ import (
 // startActive makes this NameNode the active one, in this order:
 //
 //  1. Log a new epoch. ID allocation continues after a gap, and DataNodes stop accepting commands
-//     from the previous active. Then roll back an upgrade, if that was requested.
+//     from the previous active.
 //  2. Accept mutations. This comes second so that no client gets IDs of the old epoch.
 //  3. Start the background tasks, after rebuilding the lease and block state from the
 //     namespace.

@@ -47,7 +47,8 @@ type Config struct {
 	Durable  DurableConfig
 
 	// RollBackUpgrade makes Start return to the rollback image of the rolling upgrade in progress,
-	// if there is one.
+	// if there is one. It has no effect if the previous start had it too. With HA, Start waits for a
+	// majority of the peers to be started with it.
 	RollBackUpgrade bool
 	// MaxFeatureLevel is the highest feature level that the NameNode supports; default
 	// feature.Latest. Tests lower it to stand in for an older release.
@@ -150,6 +151,7 @@ type DurableConfig struct {
 	// the edit log. See journal.Options.DigestEvery.
 	DigestEvery int
 	LeaveGroup  bool // start without the Raft peers, after permanently losing a majority
+	Offline     bool // a tool starts the NameNode, so the absence of RollBackUpgrade means nothing
 	// RetainedEvents is how many past transactions inotify readers can read
 	// (dfs.namenode.num.extra.edits.retained). If negative, only the latest are kept, in memory.
 	RetainedEvents int64

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"redoubt/dfs"
 	"redoubt/fsimage"
@@ -24,7 +24,10 @@ type rollbackImageKeeper struct {
 	log    *slog.Logger
 	nsMu   sync.Locker // the namespace's write lock
 	ns     *namespace.State
+	// hasOption is Config.RollBackUpgrade.
+	hasOption bool
 
+	lacking  atomic.Uint64 // the upgrade whose image the last sync found to be missing, or 0
 	status   atomic.Pointer[upgradeProgress]
 	diskSlot chan struct{} // a semaphore, held while the directories are accessed
 	workers  sync.WaitGroup
@@ -32,13 +35,12 @@ type rollbackImageKeeper struct {
 	mu       sync.Mutex
 	pending  *pendingRollbackImage
 	cluster  dfs.ClusterInfo
-	peer     *ha.Node // nil for a standalone NameNode
-	isActive bool     // between start and stop
+	isActive bool // between start and stop
 }
 
 // upgradeProgress is what can be read about upgrades without the namespace lock.
 type upgradeProgress struct {
-	current dfs.TxID // the upgrade in progress, or 0
+	current dfs.TxID // the upgrade in progress, or 0 if there is none or an import began it
 	ended   ha.EndedUpgrades
 }
 
@@ -52,6 +54,7 @@ type pendingRollbackImage struct {
 
 func newRollbackImageKeeper(cfg *Config, ns *namespace.State, nsMu sync.Locker) *rollbackImageKeeper {
 	k := &rollbackImageKeeper{images: cfg.rollbackImages(), log: cfg.Log, nsMu: nsMu, ns: ns, diskSlot: make(chan struct{}, 1)}
+	k.hasOption = cfg.RollBackUpgrade
 	k.status.Store(new(upgradeProgress))
 	return k
 }
@@ -82,7 +85,10 @@ func (k *rollbackImageKeeper) noteRestoreLocked() {
 
 // publishLocked needs both locks.
 func (k *rollbackImageKeeper) publishLocked() {
-	next := upgradeProgress{current: k.ns.Upgrade().TxID}
+	var next upgradeProgress
+	if u := k.ns.Upgrade(); !u.Imported {
+		next.current = u.TxID
+	}
 	next.ended.Finalized, next.ended.RolledBack = k.ns.EndedUpgrades()
 	if *k.status.Swap(&next) != next && k.isActive {
 		k.workers.Go(k.syncOrWarn)
@@ -90,9 +96,9 @@ func (k *rollbackImageKeeper) publishLocked() {
 }
 
 // start lets the keeper write, once the journal is open.
-func (k *rollbackImageKeeper) start(cluster dfs.ClusterInfo, peer *ha.Node) {
+func (k *rollbackImageKeeper) start(cluster dfs.ClusterInfo) {
 	k.mu.Lock()
-	k.cluster, k.peer, k.isActive = cluster, peer, true
+	k.cluster, k.isActive = cluster, true
 	k.mu.Unlock()
 	k.syncOrWarn()
 }
@@ -111,6 +117,12 @@ func (k *rollbackImageKeeper) isSaving() bool {
 	return k.pending != nil
 }
 
+// lacksImage reports whether this NameNode could not roll back the upgrade in progress.
+func (k *rollbackImageKeeper) lacksImage() bool {
+	current := k.status.Load().current
+	return current != 0 && uint64(current) == k.lacking.Load()
+}
+
 func (k *rollbackImageKeeper) syncOrWarn() {
 	if err := k.sync(); err != nil {
 		k.log.Error("cannot update the rollback image; the next checkpoint tries again", "err", err)
@@ -122,33 +134,48 @@ func (k *rollbackImageKeeper) sync() error {
 	k.diskSlot <- struct{}{}
 	defer func() { <-k.diskSlot }()
 	k.mu.Lock()
-	pending, cluster, peer, status := k.pending, k.cluster, k.peer, *k.status.Load()
+	pending, cluster, status := k.pending, k.cluster, *k.status.Load()
 	k.mu.Unlock()
-	if cluster.ClusterID == "" || status == (upgradeProgress{}) && pending == nil {
+	if cluster.ClusterID == "" {
 		return nil
 	}
-	onDisk := k.images.Inspect()
-	if ended := max(status.ended.Finalized, status.ended.RolledBack); ended > onDisk.Ended {
+	if k.hasOption { // first, so that the option cannot undo an upgrade that begins in this run
+		if err := k.images.MarkOptionUsed(); err != nil {
+			return err
+		}
+	}
+	if status == (upgradeProgress{}) {
+		return nil
+	}
+	// A marker that exists may be unsynced, or missing from a directory that would then roll back.
+	if ended := max(status.ended.Finalized, status.ended.RolledBack); ended != 0 {
 		if err := k.images.End(ended); err != nil {
 			return err
 		}
-		onDisk.Ended = ended
 	}
-	if pending == nil {
-		return nil
-	}
+	onDisk := k.images.Inspect()
 	// An image that exists must stay, because the previous release may have written it.
-	if v := pending.view; v.TxID() > max(onDisk.Upgrade, onDisk.Ended) {
-		var state *journal.RaftState
-		if peer != nil {
-			state = peer.RaftState(v.TxID())
-		}
-		if err := k.images.Save(fsimage.Info{Cluster: cluster, TxID: v.TxID(), Digest: v.Digest()}, v.Sections(), state); err != nil {
+	switch hasImage := onDisk.Upgrade == status.current && onDisk.HasImage; {
+	case status.current == 0 || hasImage:
+	case status.current <= onDisk.Ended: // finalize was interrupted
+		k.lacking.Store(uint64(status.current))
+	case pending != nil && pending.view.TxID() == status.current:
+		v := pending.view
+		if err := k.images.Save(fsimage.Info{Cluster: cluster, TxID: v.TxID(), Digest: v.Digest()}, v.Sections()); err != nil {
+			k.lacking.Store(uint64(status.current))
 			return err
 		}
+		k.lacking.Store(0)
 		k.log.Info("rollback image saved", "txid", v.TxID())
+	default: // this peer has received the namespace during the upgrade
+		k.lacking.Store(uint64(status.current))
+		if err := k.images.Begin(status.current); err != nil {
+			return err
+		}
 	}
-	k.release(pending)
+	if pending != nil {
+		k.release(pending)
+	}
 	return nil
 }
 
@@ -180,59 +207,117 @@ func (k *rollbackImageKeeper) giveUp(upgrade dfs.TxID) error {
 
 // rollBackUpgradeIfRequested runs before the journal is opened. It also completes a rollback that was
 // interrupted.
+//
+// The option acts only at the first start that has it. If it is left in a script, it therefore
+// cannot undo a later upgrade.
 func rollBackUpgradeIfRequested(ctx context.Context, cfg *Config) error {
 	images := cfg.rollbackImages()
-	found := images.Inspect()
-	if !found.Decided && (!cfg.RollBackUpgrade || found.Upgrade == 0) {
-		return nil
-	}
-	if cfg.Group != nil && !found.Decided {
-		if err := ha.FindObjectionToRollback(ctx, *cfg.Group, found.Upgrade); err != nil {
-			cfg.Log.Error("the upgrade is NOT rolled back", "reason", err)
-			return nil
+	if !cfg.RollBackUpgrade && !cfg.Durable.Offline {
+		if err := images.ClearOptionUsed(); err != nil {
+			cfg.Log.Warn("the next start may ignore the rollback option", "err", err)
 		}
 	}
-	ns := namespace.New(namespace.Options{Seed: rand.Uint64()})
-	cluster, peer, err := images.Load(found.Upgrade, func(src dfs.SectionSource) (dfs.Digest, error) {
-		err := ns.Restore(src)
-		return ns.Digest(), err
-	})
-	if err != nil && cfg.Group != nil && !found.Decided {
-		cfg.Log.Error("cannot read the rollback image; another NameNode must roll the upgrade back", "err", err)
+	found := images.Inspect()
+	isRequested := cfg.RollBackUpgrade && !found.OptionUsed
+	switch {
+	case found.Decided, cfg.Group == nil && isRequested && found.HasImage:
+		return RollBackAlone(cfg)
+	case cfg.Group == nil, found.Upgrade == 0, !isRequested && found.Vote.Founder == "":
+		return nil
+	case ha.HasJoinedAfterRollback(images, found.Upgrade):
 		return nil
 	}
-	started := ns.Upgrade().StartTime
-	if err == nil {
-		err = ns.RollBackUpgrade()
-	}
-	if err == nil && peer != nil {
-		err = ha.AdvanceForRollback(peer, ns.LastAppliedTxID(), images.ReadCurrentHardStates())
-	}
-	if err == nil {
-		v := ns.NewCheckpointView()
-		err = images.RollBack(found.Upgrade, fsimage.Info{Cluster: cluster, TxID: v.TxID(), Digest: v.Digest()}, v.Sections(), peer)
-	}
+	ns, cluster, err := loadRolledBackNamespace(images, found.Upgrade)
 	if err != nil {
-		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
+		cfg.Log.Warn("this NameNode cannot use a rollback image; another one must roll the upgrade back", "err", err)
 	}
-	cfg.Log.Warn("rolled the upgrade back; the later images and edits were moved aside",
-		"time", time.UnixMilli(started), "dirs", journal.ListDiscarded(cfg.FS, cfg.NameDirs))
+	isElected, err := ha.ElectRollbackFounder(ctx, images, *cfg.Group, err == nil)
+	switch {
+	case errors.Is(err, ha.ErrRollbackRefused):
+		cfg.Log.Error(err.Error())
+		return nil
+	case err != nil:
+		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
+	case isElected:
+		return installRolledBackNamespace(cfg, ns, cluster)
+	}
+	cfg.Log.Warn("another NameNode has rolled the upgrade back; this one's images and edits were moved aside",
+		"dirs", journal.ListDiscarded(cfg.FS, cfg.NameDirs))
 	return nil
 }
 
-// checkRollbackDone fails if Config.RollBackUpgrade was set, but an upgrade is still in progress. A
-// Raft peer only warns, because another peer's rollback replaces its state.
+// RollBackAlone returns a stopped NameNode to its rollback image, without asking its peers. With
+// HA, it founds a new Raft group at its next start.
+func RollBackAlone(cfg *Config) error {
+	images := cfg.rollbackImages()
+	found := images.Inspect()
+	if !found.HasImage {
+		return dfs.Errorf(dfs.IllegalState, "namenode: %s has no rollback image", strings.Join(cfg.NameDirs, ", "))
+	}
+	ns, cluster, err := loadRolledBackNamespace(images, found.Upgrade)
+	if err != nil {
+		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
+	}
+	return installRolledBackNamespace(cfg, ns, cluster)
+}
+
+// JoinRollback lets a stopped NameNode take part in a rollback for which another one is waiting,
+// and prepares it for joining the new Raft group. It reports whether there was such a rollback.
+func JoinRollback(ctx context.Context, cfg *Config) (bool, error) {
+	images := cfg.rollbackImages()
+	found := images.Inspect()
+	if found.Upgrade == 0 || found.Decided {
+		return false, nil
+	}
+	if isRequested, err := ha.IsRollbackRequested(ctx, *cfg.Group, found.Upgrade); !isRequested {
+		return false, err
+	}
+	_, err := ha.ElectRollbackFounder(ctx, images, *cfg.Group, false)
+	return true, err
+}
+
+func loadRolledBackNamespace(images journal.RollbackImages, upgrade dfs.TxID) (*namespace.State, dfs.ClusterInfo, error) {
+	ns := namespace.New(namespace.Options{Seed: rand.Uint64()})
+	cluster, err := images.Load(upgrade, func(src dfs.SectionSource) (dfs.Digest, error) {
+		err := ns.Restore(src)
+		return ns.Digest(), err
+	})
+	if err == nil {
+		err = ns.RollBackUpgrade()
+	}
+	return ns, cluster, err
+}
+
+func installRolledBackNamespace(cfg *Config, ns *namespace.State, cluster dfs.ClusterInfo) error {
+	images := cfg.rollbackImages()
+	found, hardState := images.Inspect(), ""
+	if cfg.Group != nil {
+		hardState = ha.NewRollbackFounderState(cfg.Group.Name, found)
+	}
+	v := ns.NewCheckpointView()
+	if err := images.RollBack(found.Upgrade, fsimage.Info{Cluster: cluster, TxID: v.TxID(), Digest: v.Digest()}, v.Sections(), hardState); err != nil {
+		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
+	}
+	cfg.Log.Warn("rolled the upgrade back; the later images and edits were moved aside",
+		"txid", found.Upgrade, "dirs", journal.ListDiscarded(cfg.FS, cfg.NameDirs))
+	return nil
+}
+
+// checkRollbackDone explains why an upgrade is still in progress despite Config.RollBackUpgrade. It
+// must run before the keeper starts. A Raft peer and a forgotten option cause no error, so that the
+// cluster stays available.
 func (n *NameNode) checkRollbackDone() error {
 	switch u := n.UpgradeState(); {
 	case !n.cfg.RollBackUpgrade || !u.InProgress():
 	case u.Imported:
 		return dfs.Errorf(dfs.IllegalArgument, "this upgrade began with an import from Hadoop. To roll "+
 			"it back, stop Redoubt and start Hadoop on its own name directories; see the migration guide")
-	case n.IsStandalone():
+	case n.IsStandalone() && !n.cfg.rollbackImages().Inspect().OptionUsed:
 		return errors.New("namenode: the upgrade has no rollback image, because prepare or finalize was " +
 			"interrupted. Start without the option, and repeat that command")
 	default:
-		n.log.Warn("this NameNode has not rolled the upgrade back, but follows any other that does")
+		n.log.Error("the upgrade is NOT rolled back. The option acts only at the first start that has it: " +
+			"start this NameNode once without it, stop all NameNodes, and start each with the option")
 	}
 	return nil
 }

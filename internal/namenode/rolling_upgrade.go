@@ -174,10 +174,9 @@ func (n *NameNode) proposeUpgradeStep(ctx context.Context, o op.Upgrade) (*op.Sn
 
 // UpgradeStatus returns what the other NameNodes need to know about this one for an upgrade.
 func (n *NameNode) UpgradeStatus() ha.UpgradeStatus {
-	progress := n.rollbackImage.status.Load()
 	return ha.UpgradeStatus{
-		MaxLevel: n.cfg.MaxFeatureLevel, Release: version.String(), Ended: progress.ended,
-		Upgrading: progress.current != 0 && n.CheckActive() == nil, SavingImage: n.IsSavingRollbackImage(),
+		MaxLevel: n.cfg.MaxFeatureLevel, Release: version.String(), Ended: n.rollbackImage.status.Load().ended,
+		SavingImage: n.IsSavingRollbackImage(), LacksImage: n.rollbackImage.lacksImage(),
 	}
 }
 

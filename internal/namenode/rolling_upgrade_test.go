@@ -1,11 +1,14 @@
 package namenode
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,10 +17,12 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/ha"
+	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/powercut"
 	"redoubt/internal/wire/control"
@@ -181,6 +186,33 @@ func TestNameDirFromBeforeUpgradeRollbackIsOutdated(t *testing.T) {
 	}
 }
 
+// The NameNode stops when only its first directory records the end of the rollback. The next start
+// must tell the second one, which would otherwise repeat the rollback once the first is lost.
+func TestEveryNameDirLearnsThatRollbackHasEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestCluster(t, 0, func(cfg *Config) { cfg.NameDirs = []string{"/a", "/b"} })
+		_, err := tc.PrepareUpgrade(ctx, asUser("root"))
+		require.NoError(t, err)
+		tc.stop()
+		faults, cfg := faultfs.New(tc.fs), tc.cfg.WithDefaults()
+		faults.SetHook(func(op faultfs.Op) (fault faultfs.Fault) {
+			if strings.HasPrefix(op.Name, "/b/rollback/") && (strings.Contains(op.Name, "ended") || op.Kind == faultfs.Remove) {
+				fault.Err = syscall.EIO
+			}
+			return fault
+		})
+		cfg.FS = faults
+		require.NoError(t, RollBackAlone(&cfg))
+		require.True(t, journal.RollbackImages{FS: tc.fs, Dirs: []string{"/b"}}.Inspect().Decided)
+		tc.start()
+		tc.mkdir("root", "/kept", 0o755)
+		tc.stop()
+		tc.cfg.NameDirs = []string{"/b"}
+		tc.start()
+		require.True(t, tc.exists("/kept"))
+	})
+}
+
 func TestUpgradeRollbackNeedsOnlyItsImagesInRaftGroup(t *testing.T) {
 	runHATest(t, 0, func(tc *testCluster) {
 		group := tc.haCluster
@@ -211,68 +243,254 @@ func TestPeerWithCorruptRollbackImageFollowsTheOthers(t *testing.T) {
 	})
 }
 
-// A rollback restores the membership from before the upgrade, and with it the former server IDs of
-// the peers that were replaced meanwhile. Such a peer has a rollback image only if it has replayed
-// the start of the upgrade from the log.
-func TestPeersReplacedDuringUpgradeVoteAfterRollback(t *testing.T) {
-	for _, checkpoints := range []int{0, 3} {
-		runHATest(t, 0, func(tc *testCluster) {
-			group := tc.haCluster
-			require.True(tc.t, group.tryUpgradeStep("prepare"))
-			for i := range checkpoints {
-				tc.mkdir("root", fmt.Sprint("/dir", i), 0o755)
-				_, err := tc.RaftNode().Checkpoint(ctx)
-				require.NoError(tc.t, err)
-			}
-			tc.mkdir("root", "/later", 0o755)
-			for _, peer := range group.peers[1:] {
-				require.NoError(tc.t, peer.nn.Close())
-				peer.fs = vfs.NewMem()
-				cfg := group.peerConfig(peer)
-				_, err := ha.Bootstrap(ctx, cfg.FS, cfg.NameDirs, nil, *cfg.Group)
-				require.NoError(tc.t, err)
-				group.startPeer(peer)
-				hasRejoined := func() bool {
-					isAbsent := func(m ha.Member) bool { return m.Err != nil }
-					return !slices.ContainsFunc(tc.QueryOtherPeers(ctx), isAbsent) && allPeersAreVoters(tc.NameNode)
-				}
-				require.Eventually(tc.t, hasRejoined, time.Minute, 100*time.Millisecond)
-			}
-			require.True(tc.t, group.tryUpgradeStep("rollback"))
-			isRolledBack := func() bool {
-				return !slices.ContainsFunc(group.peers, func(p *haPeer) bool { return p.nn.UpgradeState().InProgress() })
-			}
-			require.Eventually(tc.t, isRolledBack, time.Minute, 100*time.Millisecond)
-			group.waitForLeader()
-			require.False(tc.t, tc.exists("/later"))
-		})
+// replacePeer gives a running peer a new disk. It then receives an image from after prepare.
+func (c *haTestCluster) replacePeer(peer *haPeer) {
+	tc := c.r
+	for range 3 {
+		tc.mkdir("root", fmt.Sprint("/dir", tc.LastTxID()), 0o755)
+		_, err := tc.RaftNode().Checkpoint(ctx)
+		require.NoError(tc.t, err)
 	}
+	require.NoError(tc.t, peer.nn.Close())
+	peer.fs = vfs.NewMem()
+	cfg := c.peerConfig(peer)
+	_, err := ha.Bootstrap(ctx, cfg.FS, cfg.NameDirs, nil, *cfg.Group)
+	require.NoError(tc.t, err)
+	c.startPeer(peer)
+	c.waitForAllPeersToVote()
+}
+
+func (c *haTestCluster) waitForAllPeersToVote() {
+	c.r.t.Helper()
+	isAbsent := func(m ha.Member) bool { return m.Err != nil }
+	require.Eventually(c.r.t, func() bool {
+		return !slices.ContainsFunc(c.r.QueryOtherPeers(ctx), isAbsent) && allPeersAreVoters(c.r.NameNode)
+	}, time.Minute, 100*time.Millisecond)
+}
+
+// startWithOption starts the peers at once with the rollback option. It stops those that are still
+// waiting after ten seconds, and returns how many have started.
+func (c *haTestCluster) startWithOption(peers ...*haPeer) (started int) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	var starts sync.WaitGroup
+	for _, peer := range peers {
+		cfg := c.peerConfig(peer)
+		cfg.RollBackUpgrade = true
+		starts.Go(func() { peer.nn, _ = Start(ctx, cfg) })
+	}
+	starts.Wait()
+	for _, peer := range peers {
+		if peer.nn != nil {
+			started++
+		}
+	}
+	return started
+}
+
+// runRollbackTest runs test on a Raft group that has created /later during an upgrade.
+func runRollbackTest(t *testing.T, test func(tc *testCluster, group *haTestCluster)) {
+	runHATest(t, 0, func(tc *testCluster) {
+		require.True(tc.t, tc.haCluster.tryUpgradeStep("prepare"))
+		tc.mkdir("root", "/later", 0o755)
+		test(tc, tc.haCluster)
+	})
+}
+
+func (c *haTestCluster) inspectRollbackFiles(peer *haPeer) journal.RollbackStatus {
+	cfg := c.peerConfig(peer)
+	return cfg.rollbackImages().Inspect()
+}
+
+// Peers without an image vote for one that has it, instead of continuing in the old group.
+func TestPeersReplacedDuringUpgradeJoinRollback(t *testing.T) {
+	runRollbackTest(t, func(tc *testCluster, group *haTestCluster) {
+		require.Empty(tc.t, control.RaftGroupProblems(tc.QueryPeers(ctx)))
+		group.replacePeer(group.peers[1])
+		group.replacePeer(group.peers[2])
+		require.ElementsMatch(tc.t, []string{"NameNode nn2 has no rollback image", "NameNode nn3 has no rollback image"},
+			control.RaftGroupWarnings(tc.QueryPeers(ctx)))
+		group.stopPeers()
+		require.Zero(tc.t, group.startWithOption(group.peers[1:]...))
+		cfg := group.peerConfig(group.peers[1]).WithDefaults()
+		require.ErrorContains(tc.t, RollBackAlone(&cfg), "has no rollback image")
+
+		require.Equal(tc.t, 3, group.startWithOption(group.peers...))
+		group.waitForLeader()
+		group.waitForAllPeersToVote()
+		require.False(tc.t, tc.exists("/later"))
+		require.Empty(tc.t, control.RaftGroupProblems(tc.QueryPeers(ctx)))
+	})
 }
 
 // A NameNode that was down at finalize still has its rollback image.
 func TestStaleRollbackImageDoesNotUndoFinalize(t *testing.T) {
-	long.SkipIfSampling(t)
-	runHATest(t, 0, func(tc *testCluster) {
-		group := tc.haCluster
-		require.True(tc.t, group.tryUpgradeStep("prepare"))
-		tc.mkdir("root", "/later", 0o755)
-		stale := group.peers[slices.IndexFunc(group.peers, func(p *haPeer) bool { return p.nn != tc.NameNode })]
-		require.NoError(tc.t, stale.nn.Close())
+	runRollbackTest(t, func(tc *testCluster, group *haTestCluster) {
+		require.NoError(tc.t, group.peers[1].nn.TransitionToActive(ctx))
+		group.waitForLeader()
+		require.NoError(tc.t, group.peers[0].nn.Close())
 		require.True(tc.t, group.tryUpgradeStep("finalize"))
 		time.Sleep(3 * tickInterval)
 		group.stopPeers()
 
-		tc.cfg.RollBackUpgrade = true
-		group.startPeer(stale)
-		for _, peer := range group.peers {
-			if peer != stale {
-				group.startPeer(peer)
-			}
-		}
-		time.Sleep(time.Minute)
+		require.Zero(tc.t, group.startWithOption(group.peers[0]))
+		require.Equal(tc.t, 2, group.startWithOption(group.peers[:2]...))
 		group.waitForLeader()
 		require.True(tc.t, tc.exists("/later"))
-		require.Error(tc.t, stale.nn.CheckActive())
+		require.Zero(tc.t, tc.UpgradeState())
+	})
+}
+
+// Any two peers can roll back. The third founds no second group, and joins when it meets theirs.
+func TestRollbackOptionOnEveryPeerFoundsOneGroup(t *testing.T) {
+	for absent := range 3 {
+		runRollbackTest(t, func(tc *testCluster, group *haTestCluster) {
+			group.stopPeers()
+			var oldStates []string
+			readHardState := func(p *haPeer) string { return journal.PeekHardState(p.fs, tc.cfg.NameDirs, nil) }
+			for _, peer := range group.peers {
+				oldStates = append(oldStates, readHardState(peer))
+			}
+			late, pair := group.peers[absent], slices.Delete(slices.Clone(group.peers), absent, absent+1)
+			require.Zero(tc.t, group.startWithOption(late))
+			require.Equal(tc.t, 2, group.startWithOption(pair...))
+			group.waitForLeader()
+			tc.mkdir("root", "/acknowledged", 0o755)
+			group.stopPeers()
+			require.Zero(tc.t, group.startWithOption(late))
+
+			require.Equal(tc.t, 3, group.startWithOption(group.peers...))
+			group.waitForLeader()
+			group.waitForAllPeersToVote()
+			require.True(tc.t, tc.exists("/acknowledged"))
+			require.False(tc.t, tc.exists("/later"))
+			for i, peer := range group.peers {
+				serverID, _, _ := strings.Cut(readHardState(peer), "\n")
+				require.NotContains(tc.t, oldStates[i], serverID)
+				require.Zero(tc.t, group.inspectRollbackFiles(peer).Upgrade)
+			}
+		})
+	}
+}
+
+// nn1 is elected, acknowledges an edit, and fails before nn2 has joined it. Whether they have the
+// option or not, nn2 and nn3 must neither found a second group nor continue the old one.
+func TestRollbackVoteIsBinding(t *testing.T) {
+	runRollbackTest(t, func(tc *testCluster, group *haTestCluster) {
+		group.stopPeers()
+		founder, voter, third := group.peers[0], group.peers[1], group.peers[2]
+		var disk *vfs.Mem
+		cfg := group.peerConfig(voter)
+		cfg.RollBackUpgrade = true
+		voting, stop := context.WithCancel(ctx)
+		cfg.Group.OnWait = func(reason string) {
+			if strings.Contains(reason, "has voted") {
+				disk = voter.fs.CrashClone(vfs.Choice{})
+			}
+		}
+		go func() {
+			if n, err := Start(voting, cfg); err == nil {
+				_ = n.Close()
+			}
+		}()
+		require.Equal(tc.t, 1, group.startWithOption(founder))
+		stop()
+		synctest.Wait()
+		voter.fs = disk
+		group.waitForLeader()
+		tc.mkdir("root", "/acknowledged", 0o755)
+		group.stopPeers()
+
+		waiting, stop := context.WithTimeout(ctx, 10*time.Second)
+		defer stop()
+		_, err := Start(waiting, group.peerConfig(voter))
+		require.ErrorIs(tc.t, err, context.DeadlineExceeded)
+		require.Zero(tc.t, group.startWithOption(voter, third))
+		for _, peer := range group.peers {
+			group.startPeer(peer)
+		}
+		group.waitForLeader()
+		group.waitForAllPeersToVote()
+		require.True(tc.t, tc.exists("/acknowledged"))
+	})
+}
+
+// A peer without the option, such as a JournalNode, is told to join the new group.
+func TestPeerThatMissesRollbackIsStopped(t *testing.T) {
+	runRollbackTest(t, func(tc *testCluster, group *haTestCluster) {
+		group.stopPeers()
+		unaware := group.peers[2]
+		group.startPeer(unaware)
+		garbleFiles(t, group.peers[0].fs, tc.cfg.NameDirs[0]+"/current", "vote")
+		require.Equal(tc.t, 2, group.startWithOption(group.peers[:2]...))
+		require.Eventually(tc.t, func() bool { return unaware.nn.Err() != nil }, time.Minute, time.Second)
+		require.ErrorIs(tc.t, unaware.nn.Err(), ha.ErrGroupReplaced)
+		_ = unaware.nn.Close()
+		unaware.nn = nil
+		_, err := Start(ctx, group.peerConfig(unaware))
+		require.ErrorIs(tc.t, err, ha.ErrGroupReplaced)
+		group.waitForLeader()
+		require.False(tc.t, tc.exists("/later"))
+	})
+}
+
+// As in HDFS, one NameNode has the option, and another one runs bootstrapStandby. Then the founder
+// is lost before the other has received its state.
+func TestRollbackWithBootstrapStandbyAndAlone(t *testing.T) {
+	runRollbackTest(t, func(tc *testCluster, group *haTestCluster) {
+		group.stopPeers()
+		cfg := group.peerConfig(group.peers[0]).WithDefaults()
+		joined, err := JoinRollback(ctx, &cfg)
+		require.True(tc.t, !joined && err == nil, "no peer is waiting")
+		var founder sync.WaitGroup
+		founder.Go(func() { group.startWithOption(group.peers[2]) })
+		time.Sleep(time.Second)
+		joined, err = JoinRollback(ctx, &cfg)
+		require.True(tc.t, joined && err == nil, "%v", err)
+		founder.Wait()
+		group.stopPeers()
+
+		group.startPeer(group.peers[0]) // it has joined, so it does not wait for a founder
+		group.stopPeers()
+		require.NoError(tc.t, RollBackAlone(&cfg))
+		group.startPeer(group.peers[0])
+		group.waitForLeader()
+		require.False(tc.t, tc.exists("/later"))
+		require.Zero(tc.t, tc.UpgradeState())
+	})
+}
+
+// The option stays in the start scripts, and all NameNodes restart during the next upgrade.
+func TestForgottenRollbackOptionUndoesNoLaterUpgrade(t *testing.T) {
+	t.Run("HA", func(t *testing.T) {
+		runRollbackTest(t, func(tc *testCluster, group *haTestCluster) {
+			require.True(tc.t, group.tryUpgradeStep("rollback"))
+			group.waitForLeader()
+			group.waitForAllPeersToVote()
+			require.True(tc.t, group.tryUpgradeStep("prepare"))
+			tc.mkdir("root", "/acknowledged", 0o755)
+			require.True(tc.t, group.tryUpgradeStep("rollback"))
+			group.waitForLeader()
+			require.True(tc.t, tc.exists("/acknowledged"))
+		})
+	})
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestCluster(t, 0, func(cfg *Config) { cfg.RollBackUpgrade = true })
+		restart := func(hasOption, isTool bool) {
+			tc.stop()
+			tc.cfg.RollBackUpgrade, tc.cfg.Durable.Offline = hasOption, isTool
+			tc.start()
+		}
+		_, err := tc.PrepareUpgrade(ctx, asUser("root"))
+		require.NoError(t, err)
+		tc.mkdir("root", "/acknowledged", 0o755)
+		restart(true, false)
+		restart(false, true)
+		restart(true, false)
+		require.True(t, tc.exists("/acknowledged"))
+		restart(false, false)
+		restart(true, false)
+		require.False(t, tc.exists("/acknowledged"))
 	})
 }
 
@@ -367,38 +585,19 @@ func TestUpgradeStepsSurviveCrashes(t *testing.T) {
 	}
 }
 
-// One NameNode's rollback takes the others with it, but only in a stopped cluster.
-func TestUpgradeRollbackInRaftGroup(t *testing.T) {
-	for requester := range 3 {
-		runHATest(t, 0, func(tc *testCluster) {
-			group := tc.haCluster
-			start := func(peer *haPeer, rollBack bool) {
-				tc.cfg.RollBackUpgrade = rollBack
-				group.startPeer(peer)
-			}
-			_, err := tc.PrepareUpgrade(ctx, asUser("root"))
-			require.NoError(tc.t, err)
-			tc.mkdir("root", "/later", 0o755)
-
-			standby := group.peers[slices.IndexFunc(group.peers, func(p *haPeer) bool { return p.nn != tc.NameNode })]
-			require.NoError(tc.t, standby.nn.Close())
-			start(standby, true)
-			time.Sleep(3 * tickInterval)
-			require.NoError(tc.t, standby.nn.TransitionToActive(ctx))
-			require.True(tc.t, standby.nn.UpgradeState().InProgress())
-
-			group.close()
-			for i := range 3 {
-				start(group.peers[(requester+i)%3], i == 0)
-			}
+// A rolling restart with the option rolls nothing back, and neither does a later power failure.
+func TestRollbackIsRefusedWhileANameNodeIsActive(t *testing.T) {
+	runRollbackTest(t, func(tc *testCluster, group *haTestCluster) {
+		for _, peer := range group.peers {
+			require.NoError(tc.t, peer.nn.Close())
 			group.waitForLeader()
-			group.waitForFollowers()
-			require.False(tc.t, tc.exists("/later"))
-			for _, peer := range group.peers {
-				require.Zero(tc.t, peer.nn.UpgradeState())
-			}
-		})
-	}
+			require.Equal(tc.t, 1, group.startWithOption(peer))
+			time.Sleep(3 * tickInterval)
+		}
+		require.True(tc.t, group.tryUpgradeStep("rollback"))
+		group.waitForLeader()
+		require.True(tc.t, tc.exists("/later"))
+	})
 }
 
 // The power fails at every I/O of each step, on the first leader or on all NameNodes. Afterwards
@@ -462,6 +661,11 @@ func (c *haTestCluster) crashDuringUpgradeStep(step string, victims, point int) 
 		peer.fs = peer.fs.CrashClone(choices[(point+i)%len(choices)])
 	}
 	c.stopPeers()
+	if step == "rollback" { // the operator repeats it
+		require.Equal(tc.t, len(c.peers), c.startWithOption(c.peers...), "crash point %d", point)
+		requireState(after)
+		return crashed
+	}
 	for _, peer := range c.peers {
 		c.startPeer(peer)
 	}
@@ -482,11 +686,7 @@ func (c *haTestCluster) tryUpgradeStep(step string) bool {
 		return err == nil
 	}
 	c.stopPeers()
-	for _, peer := range c.peers {
-		cfg := c.peerConfig(peer)
-		cfg.RollBackUpgrade = true
-		peer.nn, _ = Start(ctx, cfg) // fails if the disk has stopped
-	}
+	c.startWithOption(c.peers...) // a start fails if the disk has stopped
 	isActive := func(peer *haPeer) bool { return peer.nn != nil && peer.nn.CheckActive() == nil }
 	for range 100 {
 		if slices.ContainsFunc(c.peers, isActive) {

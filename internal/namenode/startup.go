@@ -69,11 +69,6 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	blocks := cfg.Blocks
 	blocks.MinReplication = int(cfg.Files.MinReplication)
 	blocks.OnFinalized = n.active.arrivals.NotifyFinalized
-	if cfg.Group != nil {
-		group := *cfg.Group
-		group.RollsBack = cfg.RollBackUpgrade
-		cfg.Group = &group
-	}
 	n.Controller = ha.NewController(n, cfg.Group, n.periodicTaskInterval(), cfg.Log)
 	var err error
 	if n.blocks, err = blockmanager.New(blocks, blockSource{n}); err != nil {
@@ -95,12 +90,12 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.cfg.Durable.Startup.EnterSafeModePhase(n.safeMode)
 	n.nsMu.forgetHolds() // loading the fsimage has kept no client waiting
 	n.audit = audit.New(cfg.Audit, cfg.Log)
-	n.rollbackImage.start(n.cluster, n.RaftNode())
 	if err := n.checkRollbackDone(); err != nil {
 		n.StopTransitions()
 		n.MarkStartupDone()
 		return nil, errors.Join(err, n.close())
 	}
+	n.rollbackImage.start(n.cluster)
 	if n.IsStandalone() { // in an HA cluster, a NameNode becomes active by election
 		if err := n.startActive(ctx); err != nil {
 			return nil, errors.Join(err, n.close())
@@ -202,7 +197,9 @@ func (n *NameNode) initRootOwner(ctx context.Context) error {
 // onJournalFailure records that the journal has failed permanently and calls Config.OnFailure.
 func (n *NameNode) onJournalFailure(err error) {
 	n.failed.CompareAndSwap(nil, &err)
-	n.log.Error("the edit log has failed; stopping the NameNode", "err", err)
+	if !errors.Is(err, ha.ErrGroupReplaced) {
+		n.log.Error("the edit log has failed; stopping the NameNode", "err", err)
+	}
 	if n.cfg.OnFailure != nil {
 		n.cfg.OnFailure(err)
 	}

@@ -657,6 +657,16 @@ var raftGroupRemedies = []remedyCase{
 		follow: func(o *operator) { o.told("Synchronize the clocks").clockSkew.Store(0) },
 	},
 	{
+		code: health.HANoRollbackImage, slow: true, cluster: threeNameNodes,
+		cause: func(o *operator) {
+			o.mustRun("fs dfsadmin -rollingUpgrade prepare")
+			o.must(o.NameNodeHandle(2).Stop())
+			o.must(os.RemoveAll(o.path("name3/rollback")))
+			o.startNameNode(2)
+		},
+		follow: func(o *operator) { o.run("fs dfsadmin -rollingUpgrade finalize") },
+	},
+	{
 		code: health.HAEvenVoters, slow: true, cluster: remedyCluster{Config: minicluster.Config{NameNodes: 4}},
 		cause: func(*operator) {},
 		follow: func(o *operator) {

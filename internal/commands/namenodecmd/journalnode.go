@@ -16,6 +16,7 @@ func runJournalNode(ctx context.Context, a *program.App, args []string, onStarte
 		"Runs a JournalNode until Ctrl-C or SIGTERM. In a cluster with two NameNodes, one\nJournalNode is the third Raft voter and stores the edit log in\ndfs.journalnode.edits.dir. Additional JournalNodes stay idle.",
 	)
 	logs := a.AddLogFlags(f)
+	rollBack := addRollingUpgradeFlag(f)
 	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, nnconfig.JournalNodeSettings)
 	if done {
 		return code
@@ -45,6 +46,7 @@ func runJournalNode(ctx context.Context, a *program.App, args []string, onStarte
 		return a.ReportFailure("journalnode", err, program.ExitUsage)
 	}
 	cfg.Inside.Log = log
+	cfg.NameNode.RollBackUpgrade = *rollBack
 	conf.LogWarnings(log.Logger)
 	conf.LogDataDirs(log.Logger, "dfs.journalnode.edits.dir")
 	if onStarted == nil || !isUnformatted(&cfg.NameNode) {

@@ -174,6 +174,17 @@ func (t offlineTool) BootstrapStandby(ctx context.Context, cfg *namenode.Config,
 	}
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
+	if force {
+		// In HDFS, one NameNode rolls an upgrade back, and the others run this command.
+		report := t.reportDiscarded(cfg)
+		if isRollback, err := namenode.JoinRollback(ctx, cfg); isRollback || err != nil {
+			report()
+			if err == nil {
+				fmt.Fprintf(t.Out, "The upgrade is rolled back. To join the HA cluster, start this NameNode with: %s\n", t.formatCommand("run"))
+			}
+			return err
+		}
+	}
 	opt := *cfg.Group
 	opt.Overwrite = force
 	opt.OnWait = func(reason string) {
@@ -209,6 +220,7 @@ func (t offlineTool) bootstrapFromActive(ctx context.Context, cfg *namenode.Conf
 // Checkpoint loads the namespace of a stopped NameNode and saves a new fsimage, so that the next
 // startup replays fewer edits. It opens no ports.
 func (t offlineTool) Checkpoint(ctx context.Context, cfg namenode.Config) error {
+	cfg.Durable.Offline = true
 	nn, err := namenode.Start(ctx, cfg)
 	if err != nil {
 		return t.addRecoveryAdvice(err, &cfg)
@@ -221,9 +233,12 @@ func (t offlineTool) Checkpoint(ctx context.Context, cfg namenode.Config) error 
 	return nil
 }
 
-// leaveGroupChoice is the value of "namenode recover --choice" that makes a NameNode leave its Raft
-// group and continue alone.
-const leaveGroupChoice = "leave-group"
+// These values of "namenode recover --choice" make a NameNode found a new Raft group without its
+// peers, from its own state or from its rollback image.
+const (
+	leaveGroupChoice    = "leave-group"
+	rollbackAloneChoice = "rollback-alone"
+)
 
 const leaveGroupPrompt = `
 This NameNode is part of an HA cluster. If a majority of its Raft group is permanently lost, and only then:
@@ -241,7 +256,7 @@ func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice st
 	if cfg.Group == nil {
 		return journal.RunRecoveryTool(dirs, choice, in, t.Out)
 	}
-	if choice != leaveGroupChoice {
+	if choice != leaveGroupChoice && choice != rollbackAloneChoice {
 		if err := journal.RunRecoveryTool(dirs, choice, in, t.Out); err != nil || choice != "" {
 			return err
 		}
@@ -251,6 +266,7 @@ func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice st
 			fmt.Fprintln(t.Out, "Nothing was changed.")
 			return nil
 		}
+		choice = leaveGroupChoice
 	}
 	alive, err := ha.RunningPeers(ctx, *cfg.Group)
 	if err != nil {
@@ -259,15 +275,36 @@ func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice st
 	if len(alive) > 0 {
 		return dfs.Errorf(dfs.IllegalState, "still running: %s. Stop them first: there must never be two Raft groups in one cluster", strings.Join(alive, ", "))
 	}
-	cfg.Group, cfg.Durable.LeaveGroup = nil, true
-	if err := t.Checkpoint(ctx, cfg); err != nil {
+	if choice == rollbackAloneChoice {
+		defer t.reportDiscarded(&cfg)()
+		cfg = cfg.WithDefaults()
+		err = namenode.RollBackAlone(&cfg)
+	} else {
+		err = t.leaveGroup(ctx, cfg)
+	}
+	if err != nil {
 		return errors.Join(errors.New("the NameNode did not leave the Raft group"), err)
 	}
-	fmt.Fprintf(
-		t.Out,
-		"%s: done. This NameNode bootstraps a new Raft group when it starts; reinitialize the others with: %s bootstrapStandby --force\n",
-		leaveGroupChoice,
-		t.Program,
-	)
+	fmt.Fprintf(t.Out, "%s: done. This NameNode bootstraps a new Raft group when it starts; reinitialize the others with: %s bootstrapStandby --force\n",
+		choice, t.Program)
 	return nil
+}
+
+// leaveGroup makes a stopped NameNode the founder of a new Raft group. It then saves an image that
+// belongs to no group, so that the NameNode can also start without HA.
+func (t offlineTool) leaveGroup(ctx context.Context, cfg namenode.Config) error {
+	report, err := journal.Inspect(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs...)
+	switch {
+	case err != nil:
+		return err
+	case !report.Recoverable:
+		return fmt.Errorf("%s\nFirst choose a repair with: %s", report.Problem, t.formatCommand("recover"))
+	case report.LastDurable == 0:
+		return errors.New("it has never received the namespace, so the new group would be empty. Choose another NameNode")
+	}
+	if err := ha.LeaveGroup(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, cfg.Group.Name); err != nil {
+		return err
+	}
+	cfg.Group, cfg.Durable.LeaveGroup = nil, true
+	return t.Checkpoint(ctx, cfg)
 }

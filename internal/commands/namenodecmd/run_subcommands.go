@@ -8,10 +8,13 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"redoubt/internal/commands/program"
 	"redoubt/internal/config"
 	"redoubt/internal/config/nnconfig"
 	"redoubt/internal/namenode"
+	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/server"
 	"redoubt/internal/site"
@@ -91,15 +94,7 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	logs := a.AddLogFlags(f)
 	profiles := f.Bool("pprof", false, "serve profiles at /debug/pprof/ on the HTTP port")
 	observer := f.Bool("observer", false, "run as an observer, which serves reads; same as redoubt.ha.observer=true")
-	rollBack := false
-	f.Func(
-		"rollingupgrade",
-		"the `STEP` of a rolling upgrade: started, which is a normal start, or rollback, which discards all changes since dfsadmin -rollingUpgrade prepare",
-		func(step string) (err error) {
-			rollBack, err = parseRollingUpgradeStep(step)
-			return err
-		},
-	)
+	rollBack := addRollingUpgradeFlag(f)
 	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, func() []string {
 		if !*observer {
 			return nameDirSettings()
@@ -118,7 +113,7 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
 	cfg.Inside.Log = log
-	cfg.NameNode.RollBackUpgrade = rollBack
+	cfg.NameNode.RollBackUpgrade = *rollBack
 	if *profiles {
 		cfg.Profiles = http.DefaultServeMux // net/http/pprof registers its handlers on this mux
 	}
@@ -142,6 +137,20 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 		defer out.Close()
 	}
 	return serveNameNode(ctx, a, conf, cfg, *formatIfEmpty, onStarted)
+}
+
+// addRollingUpgradeFlag adds -rollingUpgrade to f, and returns whether it asks for a rollback.
+func addRollingUpgradeFlag(f *pflag.FlagSet) *bool {
+	rollBack := new(bool)
+	f.Func(
+		"rollingupgrade",
+		"the `STEP` of a rolling upgrade: started, which is a normal start, or rollback, which discards all changes since dfsadmin -rollingUpgrade prepare",
+		func(step string) (err error) {
+			*rollBack, err = parseRollingUpgradeStep(step)
+			return err
+		},
+	)
+	return rollBack
 }
 
 // parseRollingUpgradeStep reports whether the value of -rollingUpgrade asks for a rollback.
@@ -178,10 +187,23 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		}
 	}
 	log := cfg.NameNode.Log
+	// rejoin replaces the state of a peer that has missed the rollback of an upgrade, and restarts it.
+	rejoin := func(reason error, onStarted func(*server.Server)) int {
+		log.Warn("joining the new Raft group", "reason", reason)
+		cfg.Prepare = func(ctx context.Context) error {
+			opt := *cfg.NameNode.Group
+			opt.Overwrite = true
+			return newOfflineTool(a, a.Stderr).bootstrapFromActive(ctx, &cfg.NameNode, opt)
+		}
+		return serveNameNode(ctx, a, conf, cfg, false, onStarted)
+	}
 	s, err := server.Start(ctx, cfg)
 	if ctx.Err() != nil && err != nil {
 		log.Info("stopped before startup was complete", "reason", err)
 		return program.ExitOK
+	}
+	if errors.Is(err, ha.ErrGroupReplaced) {
+		return rejoin(err, onStarted)
 	}
 	if err != nil {
 		err = nameClusterOnBusyPort(ctx, err, &cfg.NameNode)
@@ -200,6 +222,10 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		log.Info("stopping")
 	case <-s.Done():
 		err := s.Err()
+		if errors.Is(err, ha.ErrGroupReplaced) {
+			_ = s.Close() // its state is about to be discarded
+			return rejoin(err, nil)
+		}
 		code = program.ExitFailed
 		if s.NameNode().Err() != nil {
 			code = exitEditLogFailed

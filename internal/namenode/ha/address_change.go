@@ -37,7 +37,7 @@ func (n *peerNetwork) isHandshakeForThisPeer(hs *handshake) bool {
 	if hs.To != "" && hs.To != n.opt.Name {
 		return false
 	}
-	return hs.ID == "" || hs.ID == string(n.id) || hs.To != "" && n.opt.RollsBack && n.hasJoined()
+	return hs.ID == "" || hs.ID == string(n.id)
 }
 
 // encodePeerAddress combines a server ID and address into the key by which raft dials a peer.

@@ -58,7 +58,8 @@ type controlResponse struct {
 	Group   string // ID of the peer's Raft group
 	Elected bool   // the peer is the Raft leader, even if not yet serving clients
 
-	Upgrade UpgradeStatus
+	Upgrade  UpgradeStatus
+	Rollback rollbackBallot `json:",omitzero"` // set while the peer waits for a rollback
 }
 
 func (n *Node) serveNonRaftConnection(kind string, conn net.Conn) {
@@ -97,9 +98,7 @@ func (n *Node) handleControlRequest(q *controlRequest) controlResponse {
 		a.Elected = r.State() == raft.Leader
 	}
 	if q.What == reqStatus {
-		if n.opt.upgradeStatus != nil {
-			a.Upgrade = n.opt.upgradeStatus()
-		}
+		a.Upgrade = n.opt.upgradeStatus()
 		return a
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, 4*n.opt.ElectionTimeout)

@@ -65,5 +65,6 @@
 // does not vote until it has all entries that the leader had when it returned.
 //
 // A NameNode starts a new Raft group only with its peers' agreement (group_formation.go), and stops
-// serving if they turn out to have another history (history_conflict.go).
+// serving if they turn out to have another history (history_conflict.go). Raft's state is never
+// rewound: a rollback (rollback.go) or a restore founds a new group, and no server ID is reused.
 package ha

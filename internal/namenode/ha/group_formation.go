@@ -17,6 +17,8 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/namenode/journal"
+	"redoubt/vfs"
 )
 
 // A NameNode whose directories belong to no Raft group is a founder: it may start a new group. But
@@ -32,6 +34,26 @@ import (
 // Promises from a majority allow a new group: no earlier group can still have a quorum, and no
 // other founder can get one. canStartGroupAlone is the exception, to which a JournalNode must
 // agree.
+//
+// Raft's state is never rewound. To continue from an earlier state, or without a lost majority, one
+// NameNode founds a group with a new ID, and the others join it with new server IDs. LeaveGroup and
+// the rollback of an upgrade (rollback.go) both write that NameNode's hard state in advance, which
+// replaces the promises.
+
+// newGroupID returns a random ID for a Raft group.
+func newGroupID() string { return rand.Text() }
+
+// newFounderState returns the hard state of the first peer of a group.
+func newFounderState(name, group string) hardState {
+	return hardState{ID: newServerID(name), State: stateFounding, Group: group}
+}
+
+// LeaveGroup makes a stopped NameNode found a new Raft group at its next start, from all that its
+// log holds. The other peers must not run again until Bootstrap has replaced their directories.
+func LeaveGroup(fs vfs.FS, nameDirs, editsDirs []string, name string) error {
+	state := newFounderState(name, newGroupID())
+	return journal.ReplaceHardState(fs, nameDirs, editsDirs, state.String())
+}
 
 // founderPromise is a peer's consent that one NameNode, the founder, starts a Raft group. It
 // expires, so that a stopped founder does not block others. It is safe for concurrent use.
@@ -64,8 +86,7 @@ func (p *founderPromise) allowPeerToStartGroup(opt *Options, founder string) str
 // listenForStatusRequests serves status requests for a NameNode not yet in a Raft group.
 func listenForStatusRequests(ctx context.Context, opt *Options, status func(*controlRequest) controlResponse) (*peerNetwork, error) {
 	unknown := func() historyID { return historyID{} }
-	hasJoined := func() bool { return false }
-	return listenForPeers(ctx, opt, "", unknown, hasJoined, func(kind string, conn net.Conn) {
+	return listenForPeers(ctx, opt, "", unknown, func(kind string, conn net.Conn) {
 		var q controlRequest
 		_ = conn.SetDeadline(time.Now().Add(opt.ElectionTimeout))
 		if kind == streamControl && readJSONFrame(conn, &q) == nil {
@@ -127,11 +148,12 @@ func isNotRunningError(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, refusedOnWindows)
 }
 
-// startNewGroup starts a Raft group with this NameNode as its only peer, as soon as that is safe.
-// leftOldGroup means that the operator has removed these directories from an earlier group. The
-// hard state is written before the group's first fsimage, so a peer that has the image always has
-// its hard state.
-func (n *Node) startNewGroup(ctx context.Context, state hardState, leftOldGroup bool) error {
+// foundGroup starts a Raft group with this NameNode as its only peer, as soon as that is safe.
+// isDecided means that state was already on disk, so that no promises are needed.
+//
+// The hard state says "founding" from before the group's first fsimage is saved until afterwards.
+// A crash in between therefore makes the next start repeat the steps.
+func (n *Node) foundGroup(ctx context.Context, state hardState, logTerm uint64, isDecided bool) error {
 	txid := n.AppliedTxID()
 	var own founderPromise
 	s, err := listenForStatusRequests(ctx, &n.opt, func(q *controlRequest) controlResponse {
@@ -148,12 +170,10 @@ func (n *Node) startNewGroup(ctx context.Context, state hardState, leftOldGroup 
 		return err
 	}
 	defer s.close()
-	if err := n.awaitConsentToStartGroup(ctx, s, &own, leftOldGroup); err != nil {
+	if err := n.awaitConsentToStartGroup(ctx, s, &own, state.Group, isDecided); err != nil {
 		return err
 	}
-	state.Term++
-	state.State = ""
-	state.Group = rand.Text()
+	state.Term = logTerm + 1
 	n.id = raft.ServerID(state.ID)
 	if err := n.stable.updateHardState(func(b *hardState) { *b = state }); err != nil {
 		return err
@@ -164,12 +184,12 @@ func (n *Node) startNewGroup(ctx context.Context, state hardState, leftOldGroup 
 		return fmt.Errorf("ha: bootstrap the Raft group: %w", err)
 	}
 	n.opt.Logger.Info("bootstrapping a new Raft group", "name", n.opt.Name, "txid", txid)
-	return nil
+	return n.stable.updateHardState(func(b *hardState) { b.State = "" })
 }
 
 // awaitConsentToStartGroup waits until enough peers agree that this node starts a new Raft group.
 // It fails if a peer already belongs to a group.
-func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own *founderPromise, leftOldGroup bool) error {
+func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own *founderPromise, group string, isDecided bool) error {
 	defer n.opt.OnWait("")
 	for logged := ""; ; {
 		q := controlRequest{What: reqStatus, Applied: uint64(n.AppliedTxID())}
@@ -180,7 +200,8 @@ func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own
 		if ctx.Err() != nil {
 			return fmt.Errorf("ha: no Raft group was started: %w", ctx.Err())
 		}
-		reason, err := n.checkConsentToStartGroup(replies, leftOldGroup)
+		replies = slices.DeleteFunc(replies, func(r peerResponse) bool { return r.willJoin(group) })
+		reason, err := n.checkConsentToStartGroup(replies, isDecided)
 		if err != nil {
 			return err
 		}
@@ -201,7 +222,7 @@ func (n *Node) awaitConsentToStartGroup(ctx context.Context, s *peerNetwork, own
 }
 
 // checkConsentToStartGroup returns why this node cannot start a Raft group yet, or "" if it can.
-func (n *Node) checkConsentToStartGroup(replies []peerResponse, leftOldGroup bool) (string, error) {
+func (n *Node) checkConsentToStartGroup(replies []peerResponse, isDecided bool) (string, error) {
 	var members, rivals, missing []string
 	promises := 1 // this NameNode counts toward the majority too
 	stopped := 0
@@ -240,7 +261,7 @@ func (n *Node) checkConsentToStartGroup(replies []peerResponse, leftOldGroup boo
 	case len(rivals) > 0:
 		return fmt.Sprintf("%s also has its own namespace. Stop the wrong NameNode, and %s",
 			strings.Join(rivals, ", "), advice), nil
-	case leftOldGroup, 2*promises > all, promises+stopped == all && journalAgrees && n.canStartGroupAlone():
+	case isDecided, 2*promises > all, promises+stopped == all && journalAgrees && n.canStartGroupAlone():
 		return "", nil
 	}
 	return fmt.Sprintf("its peers may hold the cluster's data: %s. For a new cluster, start the "+

@@ -2,6 +2,7 @@ package ha_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -163,6 +164,7 @@ func TestTwoRaftGroupsSharingDataNodesStopServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStoppedRaftGroup(t, "")
 		m := r.peers[2]
+		require.NoError(t, ha.LeaveGroup(m.disk, []string{"/name"}, nil, m.name))
 		directories := r.journalOptions(m, new(raftStateMachine))
 		directories.LeaveGroup = true
 		j, err := journal.Open(background, directories)
@@ -192,5 +194,88 @@ func TestTwoRaftGroupsSharingDataNodesStopServing(t *testing.T) {
 		}
 		r.proposeUntilCommitted("word 4")
 		require.Equal(t, numberedEntries(1, 4), r.waitForPeersToConverge())
+	})
+}
+
+// LeaveGroup works whatever hard state it finds, and although the power fails during the next start.
+func TestLeaveGroupFoundsGroupFromAnyState(t *testing.T) {
+	startAndKill := func(g *testGroup, m *testPeer) {
+		require.NoError(g.t, g.startPeer(m))
+		g.killPeer(m, simnet.Reset)
+	}
+	loseHardState := func(g *testGroup, m *testPeer) { m.removeFilesWithPrefix(g.t.(*testing.T), "vote") }
+	leave := func(g *testGroup, m *testPeer) {
+		require.NoError(g.t, ha.LeaveGroup(m.disk, []string{"/name"}, nil, m.name))
+	}
+	runStandalone := func(g *testGroup, m *testPeer) {
+		opt := g.journalOptions(m, new(raftStateMachine))
+		opt.LeaveGroup = true
+		j, err := journal.Open(background, opt)
+		require.NoError(g.t, err)
+		_, _, err = j.Propose(background, []byte("word 1"))
+		require.NoError(g.t, errors.Join(err, j.Close()))
+	}
+	copyFromPeer := func(g *testGroup, m *testPeer) { m.disk = g.peers[0].disk.CrashClone(vfs.Choice{}) }
+	for name, history := range map[string][]func(*testGroup, *testPeer){
+		"voter":            nil,
+		"copy of another":  {copyFromPeer},
+		"lost":             {loseHardState},
+		"joining":          {loseHardState, startAndKill},
+		"founding":         {leave},
+		"standalone":       {runStandalone},
+		"standalone, lost": {runStandalone, loseHardState},
+		"only voter":       {leave, startAndKill},
+		"only voter, lost": {leave, startAndKill, loseHardState},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newStoppedRaftGroup(t, "")
+				m := g.peers[1]
+				for _, event := range history {
+					event(g, m)
+				}
+				before := journal.PeekHardState(m.disk, []string{"/name"}, nil)
+				leave(g, m)
+				left := m.disk
+				for point, crashed := 0, name == "voter"; crashed; point++ {
+					m.disk = left.CrashClone(vfs.Choice{})
+					m.disk.StopAfter(m.disk.Steps() + point)
+					if g.startPeer(m) == nil {
+						crashed = false
+						g.killPeer(m, simnet.Reset)
+					}
+					m.disk = m.disk.CrashClone(vfs.Choice{})
+					require.NoError(t, g.startPeer(m))
+					g.proposeUntilCommitted("word 2")
+					require.Equal(t, numberedEntries(1, 2), m.state.copyEntries(), "crash point %d", point)
+					g.killPeer(m, simnet.Reset)
+				}
+				m.disk = left.CrashClone(vfs.Choice{})
+				require.NoError(t, g.startPeer(m))
+				g.proposeUntilCommitted("word 2")
+				require.NoError(t, g.startPeer(g.bootstrapPeer(g.peers[2])))
+				require.Equal(t, numberedEntries(1, 2), g.waitForPeersToConverge())
+				for line := range strings.Lines(journal.PeekHardState(m.disk, []string{"/name"}, nil)) {
+					if strings.HasPrefix(line, "id=") || strings.HasPrefix(line, "group=") {
+						require.NotContains(t, before, line)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Of several NameNodes that have left their group, only the first to start founds a new one.
+func TestLeaveGroupOnEveryPeerFoundsOneGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newStoppedRaftGroup(t, "")
+		for _, m := range g.peers {
+			require.NoError(t, ha.LeaveGroup(m.disk, []string{"/name"}, nil, m.name))
+		}
+		require.NoError(t, g.startPeer(g.peers[2]))
+		for _, m := range g.peers[:2] {
+			require.ErrorContains(t, g.startPeer(m), "the group of nn3 exists")
+		}
+		g.proposeUntilCommitted("word 2")
 	})
 }

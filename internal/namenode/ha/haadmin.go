@@ -123,6 +123,8 @@ func (co *Controller) PeerStatuses(ctx context.Context) (list []control.Member) 
 			Applied:  x.Applied,
 			ClockMs:  x.Clock.Milliseconds(),
 			Version:  x.Upgrade.Release,
+
+			LacksRollbackImage: x.Upgrade.LacksImage,
 		}
 		if x.Err != nil {
 			c.Problem = x.Err.Error()

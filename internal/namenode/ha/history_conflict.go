@@ -24,21 +24,13 @@ type historyID struct {
 	Pool string `json:",omitempty"`
 	// Group is the Raft group's ID. It distinguishes groups started from the same namespace.
 	Group string `json:",omitempty"`
-	// Ended keeps a peer that has missed the end of an upgrade from rolling the others back.
-	Ended EndedUpgrades `json:",omitzero"`
 }
 
 func newHistoryID(cluster dfs.ClusterInfo, raftGroupID string) historyID {
 	return historyID{Cluster: cluster.ClusterID, Pool: cluster.PoolID, Group: raftGroupID}
 }
 
-func (n *Node) historyID() historyID {
-	h := newHistoryID(n.rep.Cluster(), n.stable.groupID())
-	if n.opt.upgradeStatus != nil {
-		h.Ended = n.opt.upgradeStatus().Ended
-	}
-	return h
-}
+func (n *Node) historyID() historyID { return newHistoryID(n.rep.Cluster(), n.stable.groupID()) }
 
 // describeMismatch returns a message saying that the named NameNode, whose ID is h, differs from
 // other in its cluster, block pool or Raft group. It returns "" if they match.
@@ -52,10 +44,6 @@ func (h historyID) describeMismatch(name string, other historyID) string {
 			name, h.Pool, other.Pool)
 	case differ(h.Group, other.Group):
 		return name + " belongs to another Raft group of this cluster"
-	case h.Ended.undoesFinalized(other.Ended):
-		return name + " has rolled back an upgrade that was finalized"
-	case other.Ended.undoesFinalized(h.Ended):
-		return name + " has finalized an upgrade that was rolled back"
 	}
 	return ""
 }
@@ -102,7 +90,12 @@ func (n *Node) watchForDivergedPeers() {
 		if n.ctx.Err() != nil {
 			return
 		}
-		n.updateHistoryConflicts(n.conflicts.prober.broadcastRequest(n.ctx, n.opt.ElectionTimeout, controlRequest{What: reqStatus}))
+		replies := n.conflicts.prober.broadcastRequest(n.ctx, n.opt.ElectionTimeout, controlRequest{What: reqStatus})
+		if err := n.checkGroupNotReplaced(replies); err != nil {
+			go n.fail(err) // its callback may close the node, which waits for this goroutine
+			return
+		}
+		n.updateHistoryConflicts(replies)
 		_ = backoff.Sleep(n.ctx, n.opt.ElectionTimeout/8)
 	}
 }
@@ -110,9 +103,10 @@ func (n *Node) watchForDivergedPeers() {
 // describePeerDivergence describes how a peer's Raft group or block pool differs from this node's,
 // or returns "".
 func (n *Node) describePeerDivergence(r *peerResponse) string {
-	h := newHistoryID(r.Cluster, r.Group)
-	h.Ended = r.Upgrade.Ended
-	return h.describeMismatch(r.name, n.historyID())
+	if r.willJoin(n.stable.groupID()) {
+		return ""
+	}
+	return newHistoryID(r.Cluster, r.Group).describeMismatch(r.name, n.historyID())
 }
 
 // updateHistoryConflicts records which peers report another Raft group or block pool, and decides

@@ -16,7 +16,6 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/namenode/journal"
-	"redoubt/internal/version"
 	"redoubt/vfs"
 )
 
@@ -205,7 +204,7 @@ type Member struct {
 	Yields     bool          // the peer becomes leader only if no other peer does
 	Applied    dfs.TxID      // last applied transaction
 	Clock      time.Duration // how far the peer's clock is from this node's; used for trash expiry
-	Upgrade    UpgradeStatus // only Release for this node itself
+	Upgrade    UpgradeStatus // for rolling upgrades
 	Err        error         // set if the peer did not respond; Role and Applied are then unknown
 }
 
@@ -222,7 +221,7 @@ func (n *Node) Members(ctx context.Context) []Member {
 			if s.ID == n.id {
 				m.Role = n.Role()
 				m.Applied = n.AppliedTxID()
-				m.Upgrade.Release = version.String()
+				m.Upgrade = n.opt.upgradeStatus()
 				m.Yields = n.electionDelay.enabled.Load()
 				return
 			}

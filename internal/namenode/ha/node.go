@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 // *journal.Journal; proposals succeed only while it is the leader. It is safe for concurrent use.
 type Node struct {
 	opt           Options
-	id            raft.ServerID // Raft server ID: the name, plus a suffix if the hard state was lost
+	id            raft.ServerID // Raft server ID: the name and a random suffix
 	rep           *journal.ReplicatedLog
 	stable        stableStore
 	log           logStore
@@ -32,6 +33,7 @@ type Node struct {
 	conflicts     divergedPeerTracker
 	rejoin        chan struct{} // wakes the loop that rejoins the Raft group; capacity 1
 	raft          atomic.Pointer[raft.Raft]
+	fail          func(error) // stops the node for good, and tells its owner why
 
 	leader  atomic.Pointer[leadership] // state of the current term; nil unless this node is the active leader
 	results chan batchResult           // results of proposed batches, in log order
@@ -73,13 +75,14 @@ func Open(ctx context.Context, journalOpts journal.Options, opt Options) (*Node,
 	n.rejoin = make(chan struct{}, 1)
 	n.SetDeferElections(opt.Observer)
 	onFatal := journalOpts.OnFatal
-	journalOpts.OnFatal = func(err error) {
+	n.fail = func(err error) {
 		n.rep.RejectProposals(err)
 		n.disconnectFromPeers()
 		if onFatal != nil {
 			onFatal(err)
 		}
 	}
+	journalOpts.OnFatal = n.fail
 	var err error
 	if n.rep, err = n.openReplicatedLog(ctx, journalOpts); err != nil {
 		n.cancel()
@@ -112,10 +115,10 @@ func (n *Node) start(ctx context.Context) (err error) {
 	}
 	// Query the peers with a short timeout, so that one that is down does not delay the start.
 	peers := n.conflicts.prober.broadcastRequest(ctx, n.opt.ElectionTimeout/4, controlRequest{What: reqStatus})
-	if err := n.checkAcceptedByPeers(peers); err != nil {
+	if err := cmp.Or(n.checkGroupNotReplaced(peers), n.checkAcceptedByPeers(peers)); err != nil {
 		return err
 	}
-	n.streams, err = listenForPeers(ctx, &n.opt, n.id, n.historyID, n.stable.mayVote, n.serveNonRaftConnection)
+	n.streams, err = listenForPeers(ctx, &n.opt, n.id, n.historyID, n.serveNonRaftConnection)
 	if err != nil {
 		return err
 	}
@@ -163,12 +166,12 @@ func (n *Node) raftConfig(notify chan<- bool) *raft.Config {
 // initServerID determines this node's Raft identity. A node that has lost its hard state may have
 // voted in any term and acknowledged any entry, so it must rejoin under a new server ID.
 //
-//	hard state        log of a group     this node
-//	present           yes, or joining    keeps its ID
-//	present, voter    no                 starts a new group: it left its old one
-//	lost              no                 starts a new group
-//	lost              of itself only     starts a new group with a new ID
-//	lost              of several peers   joins with a new ID
+//	hard state          log of a group     this node
+//	founding            any                founds the group that its hard state names
+//	normal, or lost     no                 founds a group with new IDs, if its peers consent
+//	lost                of itself only     likewise
+//	lost                of several peers   joins with a new ID
+//	any other                              keeps its ID
 func (n *Node) initServerID(ctx context.Context) error {
 	at := n.rep.AppliedPosition()
 	// The current term is never below the log's, or a deposed leader could overwrite its successor's
@@ -177,26 +180,24 @@ func (n *Node) initServerID(ctx context.Context) error {
 	logTerm = max(logTerm, at.Term)
 	text, ok := n.rep.HardState()
 	p, err := parseHardState(text)
+	isLost := !ok || err != nil
 	switch {
-	case ok && err == nil && p.State == "" && at.Index == 0: // this NameNode left its Raft group and ran standalone
-		if peerName(raft.ServerID(p.ID)) != n.opt.Name {
-			p.ID = newServerID(n.opt.Name)
-		}
-		return n.startNewGroup(ctx, p, true)
-	case ok && err == nil && peerName(raft.ServerID(p.ID)) != n.opt.Name:
+	case at.Index == 0 && (isLost || p.State == ""),
+		isLost && at.Voters == 1 && peerName(toSnapshotMeta(at, 0).Configuration.Servers[0].ID) == n.opt.Name:
+		return n.foundGroup(ctx, newFounderState(n.opt.Name, newGroupID()), logTerm, false)
+	case isLost:
+		n.opt.Logger.Warn("this NameNode has lost its Raft hard state, and waits for the active NameNode. If the others "+
+			"are lost for good, stop it and run: namenode recover --choice leave-group", "err", err)
+		p = hardState{ID: newServerID(n.opt.Name), State: stateJoining}
+	case peerName(raft.ServerID(p.ID)) != n.opt.Name:
 		return dfs.Errorf(dfs.IllegalState, "ha: the directories belong to NameNode %s, but this one is %s", peerName(raft.ServerID(p.ID)), n.opt.Name)
-	case ok && err == nil:
-		p.Term = max(p.Term, logTerm)
-		n.stable.state, n.id = p, raft.ServerID(p.ID)
-		n.stable.cached.Store(&p)
-		return nil
-	case at.Index == 0:
-		return n.startNewGroup(ctx, hardState{ID: n.opt.Name}, false)
-	case at.Voters == 1 && peerName(toSnapshotMeta(at, 0).Configuration.Servers[0].ID) == n.opt.Name:
-		return n.startNewGroup(ctx, hardState{ID: newServerID(n.opt.Name), Term: logTerm}, false)
+	case p.State == stateFounding:
+		return n.foundGroup(ctx, p, logTerm, true)
+	default:
+		n.stable.state = p
+		n.stable.cached.Store(new(p))
 	}
-	n.opt.Logger.Warn("this NameNode has lost its Raft hard state; rejoining the group", "err", err)
-	p = hardState{ID: newServerID(n.opt.Name), Term: logTerm, State: stateJoining}
+	p.Term = max(p.Term, logTerm)
 	n.id = raft.ServerID(p.ID)
 	return n.stable.updateHardState(func(b *hardState) { *b = p })
 }

@@ -53,10 +53,6 @@ type Options struct {
 	// Overwrite makes Bootstrap delete the contents of the directories.
 	Overwrite bool
 
-	// RollsBack marks a peer that was started to roll back an upgrade. That restores the membership
-	// from before the upgrade, so a peer that was replaced meanwhile answers for its former ID.
-	RollsBack bool
-
 	// Observer marks a peer that serves reads and leaves leadership to the others.
 	Observer bool
 
@@ -120,6 +116,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.OnWait == nil {
 		o.OnWait = func(string) {}
+	}
+	if o.upgradeStatus == nil {
+		o.upgradeStatus = func() UpgradeStatus { return UpgradeStatus{} }
 	}
 	if o.First == "" {
 		o.First = slices.Min(append(o.peerNames(), o.Name))

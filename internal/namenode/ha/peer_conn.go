@@ -52,8 +52,6 @@ type peerNetwork struct {
 	id      raft.ServerID // this peer's server ID; empty if not listening as a peer
 	history func() historyID
 	tls     *tls.Config
-	// Reports whether this peer has been admitted to the Raft group and may vote.
-	hasJoined func() bool
 	// Handles incoming connections that do not carry Raft RPCs.
 	serve func(kind string, conn net.Conn)
 
@@ -77,17 +75,16 @@ const maxConns = 512
 
 func listenForPeers(
 	ctx context.Context, opt *Options, id raft.ServerID,
-	history func() historyID, hasJoined func() bool, serve func(string, net.Conn),
+	history func() historyID, serve func(string, net.Conn),
 ) (*peerNetwork, error) {
 	s := &peerNetwork{
-		opt:       opt,
-		id:        id,
-		history:   history,
-		hasJoined: hasJoined,
-		serve:     serve,
-		accepted:  make(chan net.Conn),
-		done:      make(chan struct{}),
-		conns:     map[net.Conn]struct{}{},
+		opt:      opt,
+		id:       id,
+		history:  history,
+		serve:    serve,
+		accepted: make(chan net.Conn),
+		done:     make(chan struct{}),
+		conns:    map[net.Conn]struct{}{},
 	}
 	s.foreign = make(chan struct{}, 1)
 	s.connSlots = netlimit.NewSlots(netlimit.PortConnLimit(maxConns, netlimit.FDsAvailableForConns(), 5, 1))

@@ -29,19 +29,21 @@ type stableStore struct {
 
 // hardState is the content of the hard state file.
 type hardState struct {
-	ID        string // Raft server ID: the name, plus a suffix if the hard state was lost
+	ID        string // Raft server ID: the name and a random suffix
 	Term      uint64
 	VotedTerm uint64
 	VotedFor  string
-	// State is "" for a normal peer, stateJoining for one that is new to the Raft group, or
-	// stateRecovering for one that may have lost acknowledged entries. Only a normal peer votes.
+	// State is "" for a normal peer, stateFounding for one that has yet to save its group's first
+	// image, stateJoining for one that is new to the Raft group, or stateRecovering for one that may
+	// have lost acknowledged entries. Only a normal peer votes.
 	State string
-	// Group is the Raft group's random ID. It is empty if an old version started the group, or if
-	// the peer has lost its hard state and not yet rejoined.
+	// Group is the Raft group's random ID; see also newSuccessorID. It is empty if an old version
+	// started the group, or if the peer has lost its hard state and not yet rejoined.
 	Group string
 }
 
 const (
+	stateFounding   = "founding"
 	stateJoining    = "joining"
 	stateRecovering = "recovering"
 )
@@ -102,12 +104,6 @@ func (s *stableStore) groupID() string {
 		return p.Group
 	}
 	return ""
-}
-
-// mayVote reports whether the peer is neither joining nor recovering.
-func (s *stableStore) mayVote() bool {
-	p := s.cached.Load()
-	return p != nil && p.State == ""
 }
 
 func (s *stableStore) currentHardState() hardState {

@@ -88,6 +88,47 @@ func (h *logHistory) newestHardState() (newest *hardStateRecord) {
 	return newest
 }
 
+// findLastHardState returns the readable hard state with the highest sequence number, or a zero
+// record.
+func findLastHardState(fs vfs.FS, dirs []*nameDir) (last hardStateRecord) {
+	for _, d := range dirs {
+		if r, _ := readHardState(fs, d.cur); r != nil && r.sequence > last.sequence {
+			last = *r
+		}
+	}
+	return last
+}
+
+// PeekHardState returns the Raft hard state of a stopped NameNode, or "" if none is readable. It
+// reads no other file, so it cannot tell whether the state is outdated.
+func PeekHardState(fs vfs.FS, dirs, editsDirs []string) string {
+	return findLastHardState(fs, newNameDirs(dirs, editsDirs)).text
+}
+
+// ReplaceHardState gives a stopped NameNode another Raft hard state, whatever it had, and withdraws
+// its vote for a rollback. If the call is interrupted, it must be repeated.
+func ReplaceHardState(fs vfs.FS, dirs, editsDirs []string, text string) (err error) {
+	f := &formatter{fs: fs, dirs: newNameDirs(dirs, editsDirs)}
+	defer func() { err = errors.Join(err, f.releaseLocks()) }()
+	for _, d := range f.dirs {
+		if err := d.acquireLock(fs); err != nil {
+			return err
+		}
+	}
+	record := &hardStateRecord{sequence: findLastHardState(fs, f.dirs).sequence + 1, text: text}
+	for _, d := range f.dirs {
+		// An empty directory must stay so until startup fills it.
+		blank, err := d.isBlank(fs)
+		if err == nil && !blank {
+			err = record.write(fs, d.cur)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return RollbackImages{FS: fs, Dirs: dirs}.removeFiles(func(f rollbackFile) bool { return f.kind == votedMarker })
+}
+
 // HardState returns the Raft hard state last saved by SaveHardState. ok is false if there is none.
 func (r *ReplicatedLog) HardState() (text string, ok bool) {
 	_ = r.runOnLogWriter(func() error {

@@ -20,18 +20,6 @@ type RaftPosition struct {
 	Members   []byte
 	MembersAt uint64
 	Voters    uint16
-
-	// earlier is the position before entry MembersAt, if that entry was applied in this process.
-	earlier *RaftPosition
-}
-
-// WithMembersAt returns p with the Raft configuration under which a transaction was applied. If an
-// image contained the transaction, that is the image's configuration.
-func (p RaftPosition) WithMembersAt(txid dfs.TxID) RaftPosition {
-	for e := p.earlier; e != nil && e.TxID >= txid; e = e.earlier {
-		p.Members, p.MembersAt, p.Voters = e.Members, e.MembersAt, e.Voters
-	}
-	return p
 }
 
 // GroupSection is the name of the fsimage section that stores the Raft position.
@@ -78,7 +66,6 @@ func readImageRaftPosition(img *fsimage.Reader) (p RaftPosition, err error) {
 // advanceToEntry moves the position to the given Raft entry and its last transaction.
 func (p *RaftPosition) advanceToEntry(e *Entry, last dfs.TxID) {
 	if e.Kind == KindMembers {
-		p.earlier = new(*p)
 		p.Members = e.Data
 		p.MembersAt = e.Index
 		p.Voters = e.Voters

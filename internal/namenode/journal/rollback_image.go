@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	iofs "io/fs"
+	"net/url"
 	"path"
 	"slices"
 	"strconv"
@@ -16,18 +17,24 @@ import (
 )
 
 // The subdirectory "rollback" of a name directory has all that a rollback of an upgrade needs. An
-// upgrade is identified by the transaction that started it, N.
+// upgrade is identified by the transaction that started it, N. All files but the image are empty.
 //
-//	fsimage_N    the state after that transaction
-//	vote         the Raft hard state of that time
-//	decided_N    a rollback has begun, and the next start must complete it
-//	ended_N      the upgrades up to N can no longer be rolled back
+//	begun_N        the upgrade is in progress, but this peer has joined too late to save an image
+//	fsimage_N      the state after that transaction
+//	voted_N_G_F    this peer has left Raft group G, and lets NameNode F found the next one
+//	decided_N      the image is replacing the namespace, and the next start must complete that
+//	ended_N        the upgrades up to N can no longer be rolled back
+//	option_used    the rollback option has had its effect, and the NameNode has run with it
 //
 // A marker in one directory counts for all, because the others may have been out of service.
 const (
-	rollbackDir   = "rollback"
-	decidedPrefix = "decided_"
-	endedPrefix   = "ended_"
+	rollbackDir    = "rollback"
+	begunMarker    = "begun"
+	votedMarker    = "voted"
+	decidedMarker  = "decided"
+	endedMarker    = "ended"
+	imageMarker    = "fsimage"
+	optionUsedFile = "option_used"
 )
 
 // RollbackImages manages the rollback images in a NameNode's directories. Its methods must not be
@@ -37,45 +44,73 @@ type RollbackImages struct {
 	Dirs, EditsDirs []string
 }
 
-// RaftState is a peer's place in its Raft group.
-type RaftState struct {
-	Position  RaftPosition
-	HardState string
+// RollbackVote is a Raft peer's irrevocable choice of the NameNode that rolls an upgrade back.
+type RollbackVote struct {
+	Group   string // the Raft group that the rollback replaces, if known; it has no underscore
+	Founder string // empty if the peer has not voted
 }
 
-// RollbackStatus describes the rollback images on disk.
+// RollbackStatus describes the rollback files on disk.
 type RollbackStatus struct {
-	Upgrade dfs.TxID // the upgrade that can be rolled back, or 0
-	Decided bool     // its rollback was interrupted
-	Ended   dfs.TxID // the last upgrade that has ended, or 0
+	Upgrade    dfs.TxID // the upgrade in progress, or 0; the next three fields refer to it
+	HasImage   bool
+	Vote       RollbackVote
+	Decided    bool     // its rollback was interrupted
+	Ended      dfs.TxID // the last upgrade that has ended, or 0
+	OptionUsed bool     // see MarkOptionUsed
+}
+
+// rollbackFile is a parsed name of the form KIND_UPGRADE or KIND_UPGRADE_DETAIL. upgrade is 0 for
+// any other name.
+type rollbackFile struct {
+	name, kind, detail string
+	upgrade            dfs.TxID
+}
+
+// listFiles returns the files of a rollback directory, or none if it cannot be read.
+func (r RollbackImages) listFiles(dir string) (files []rollbackFile) {
+	entries, _ := r.FS.ReadDir(dir)
+	for _, e := range entries {
+		kind, rest, _ := strings.Cut(e.Name, "_")
+		number, detail, _ := strings.Cut(rest, "_")
+		upgrade, _ := strconv.ParseUint(number, 10, 64)
+		files = append(files, rollbackFile{name: e.Name, kind: kind, detail: detail, upgrade: dfs.TxID(upgrade)})
+	}
+	return files
 }
 
 // Inspect returns the status. It skips the directories that it cannot read.
 func (r RollbackImages) Inspect() (s RollbackStatus) {
-	var decided dfs.TxID
+	var files []rollbackFile
 	for _, dir := range r.Dirs {
-		entries, _ := r.FS.ReadDir(path.Join(dir, rollbackDir))
-		for _, e := range entries {
-			if txid, ok := fsimage.ParseImageFileName(e.Name); ok {
-				s.Upgrade = max(s.Upgrade, txid)
-			}
-			decided, s.Ended = max(decided, parseMarker(e.Name, decidedPrefix)), max(s.Ended, parseMarker(e.Name, endedPrefix))
+		files = append(files, r.listFiles(path.Join(dir, rollbackDir))...)
+	}
+	var newest dfs.TxID
+	for _, f := range files {
+		newest = max(newest, f.upgrade)
+		if f.kind == endedMarker {
+			s.Ended = max(s.Ended, f.upgrade)
+		}
+		s.OptionUsed = s.OptionUsed || f.name == optionUsedFile
+	}
+	if newest == s.Ended {
+		return s
+	}
+	s.Upgrade = newest
+	for _, f := range files {
+		switch {
+		case f.upgrade != s.Upgrade:
+		case f.kind == imageMarker:
+			s.HasImage = true
+		case f.kind == decidedMarker:
+			s.Decided = true
+		case f.kind == votedMarker:
+			group, founder, _ := strings.Cut(f.detail, "_")
+			s.Vote.Group = group
+			s.Vote.Founder, _ = url.QueryUnescape(founder) // Vote has escaped it
 		}
 	}
-	if s.Upgrade <= s.Ended {
-		s.Upgrade = 0
-	}
-	s.Decided = s.Upgrade != 0 && s.Upgrade == decided
 	return s
-}
-
-// parseMarker returns the transaction in the name of a marker file, or 0 for another name.
-func parseMarker(name, prefix string) dfs.TxID {
-	number, ok := strings.CutPrefix(name, prefix)
-	if txid, err := strconv.ParseUint(number, 10, 64); ok && err == nil {
-		return dfs.TxID(txid)
-	}
-	return 0
 }
 
 // writeToAllDirs calls write for each rollback directory. It fails only if all calls do.
@@ -97,106 +132,122 @@ func (r RollbackImages) writeToAllDirs(write func(dir string) error) error {
 	return fmt.Errorf("journal: rollback image: %w", errors.Join(errs...))
 }
 
-func (r RollbackImages) writeMarker(dir, prefix string, upgrade dfs.TxID) error {
-	return r.FS.Publish(path.Join(dir, fmt.Sprint(prefix, uint64(upgrade))), func(io.Writer) error { return nil })
+func (r RollbackImages) writeMarker(name string) error {
+	return r.writeToAllDirs(func(dir string) error {
+		return r.FS.Publish(path.Join(dir, name), func(io.Writer) error { return nil })
+	})
 }
 
-// Save writes the state at the start of an upgrade. peer is nil for a standalone NameNode.
-func (r RollbackImages) Save(info fsimage.Info, sections []dfs.Section, peer *RaftState) error {
-	if peer != nil {
-		sections = append(slices.Clip(sections), peer.Position.ImageSection())
-	}
-	return r.writeToAllDirs(func(dir string) error {
-		if peer != nil {
-			if err := (&hardStateRecord{sequence: 1, text: peer.HardState}).write(r.FS, dir); err != nil {
-				return err
+func formatMarker(kind string, upgrade dfs.TxID) string {
+	return fmt.Sprint(kind, "_", uint64(upgrade))
+}
+
+// removeFiles durably removes the matching files from every directory.
+func (r RollbackImages) removeFiles(match func(rollbackFile) bool) (err error) {
+	for _, dir := range r.Dirs {
+		dir = path.Join(dir, rollbackDir)
+		for _, f := range r.listFiles(dir) {
+			if match(f) {
+				err = errors.Join(err, r.FS.Remove(path.Join(dir, f.name)), r.FS.SyncDir(dir))
 			}
 		}
+	}
+	return err
+}
+
+// Begin records that an upgrade is in progress.
+func (r RollbackImages) Begin(upgrade dfs.TxID) error {
+	return r.writeMarker(formatMarker(begunMarker, upgrade))
+}
+
+// Save writes the state at the start of an upgrade.
+func (r RollbackImages) Save(info fsimage.Info, sections []dfs.Section) error {
+	return r.writeToAllDirs(func(dir string) error {
 		_, err := fsimage.Write(r.FS, dir, info, sections, fsimage.WriteOptions{Parallel: 1})
 		return err
 	})
 }
 
+// Vote durably records a vote. It lasts until the upgrade ends, or ReplaceHardState is called.
+func (r RollbackImages) Vote(upgrade dfs.TxID, v RollbackVote) error {
+	return r.writeMarker(formatMarker(votedMarker, upgrade) + "_" + v.Group + "_" + url.QueryEscape(v.Founder))
+}
+
+// MarkOptionUsed records that the NameNode runs although it was started with the rollback option.
+// If the next start has the option too, it was merely left in a script.
+func (r RollbackImages) MarkOptionUsed() error { return r.writeMarker(optionUsedFile) }
+
+// ClearOptionUsed undoes MarkOptionUsed.
+func (r RollbackImages) ClearOptionUsed() error {
+	return r.removeFiles(func(f rollbackFile) bool { return f.name == optionUsedFile })
+}
+
 // End makes a rollback of the given upgrade and of earlier ones impossible, and frees their space.
 func (r RollbackImages) End(upgrade dfs.TxID) error {
-	return r.writeToAllDirs(func(dir string) error {
-		if err := r.writeMarker(dir, endedPrefix, upgrade); err != nil {
-			return err
-		}
-		entries, _ := r.FS.ReadDir(dir) // what remains is harmless
-		for _, e := range entries {
-			txid, _ := fsimage.ParseImageFileName(e.Name)
-			txid = max(txid, parseMarker(e.Name, decidedPrefix))
-			if ended := parseMarker(e.Name, endedPrefix); 0 < txid && txid <= upgrade || 0 < ended && ended < upgrade {
-				_ = r.FS.Remove(path.Join(dir, e.Name))
-			}
-		}
-		return nil
-	})
+	marker := formatMarker(endedMarker, upgrade)
+	if err := r.writeMarker(marker); err != nil {
+		return err
+	}
+	// What remains is harmless.
+	_ = r.removeFiles(func(f rollbackFile) bool { return 0 < f.upgrade && f.upgrade <= upgrade && f.name != marker })
+	return nil
 }
 
 // Load passes the first intact copy of an upgrade's image to restore, which returns the digest of
-// the result. peer is nil if a standalone NameNode has saved the image.
-func (r RollbackImages) Load(upgrade dfs.TxID, restore func(dfs.SectionSource) (dfs.Digest, error)) (cluster dfs.ClusterInfo, peer *RaftState, err error) {
+// the result.
+func (r RollbackImages) Load(upgrade dfs.TxID, restore func(dfs.SectionSource) (dfs.Digest, error)) (cluster dfs.ClusterInfo, err error) {
 	load := func(dir string) error {
 		img, err := fsimage.Open(r.FS, dir, fsimage.ImageFileName(upgrade), nil)
 		if err != nil {
 			return err
 		}
 		defer img.Close()
+		cluster = img.Info().Cluster
 		digest, err := restore(img)
 		if err == nil && digest != img.Info().Digest {
 			err = dfs.Errorf(dfs.Corrupt, "journal: the image in %s loads to another state than was saved", dir)
 		}
-		at, positionErr := readImageRaftPosition(img)
-		if cluster, peer, err = img.Info().Cluster, nil, errors.Join(err, positionErr); err != nil || at.Index == 0 {
-			return err
-		}
-		vote, err := readHardState(r.FS, dir)
-		if vote == nil {
-			return errors.Join(dfs.Errorf(dfs.Corrupt, "journal: %s lacks the Raft hard state", dir), err)
-		}
-		peer = &RaftState{Position: at, HardState: vote.text}
-		return nil
+		return err
 	}
 	var errs []error
 	for _, dir := range r.Dirs {
 		if err = load(path.Join(dir, rollbackDir)); err == nil {
-			return cluster, peer, nil
+			return cluster, nil
 		}
 		errs = append(errs, err)
 	}
-	return cluster, nil, errors.Join(errs...)
-}
-
-// ReadCurrentHardStates returns the Raft hard state of each directory in which it is readable.
-func (r RollbackImages) ReadCurrentHardStates() (texts []string) {
-	for _, d := range newNameDirs(r.Dirs, r.EditsDirs) {
-		if vote, _ := readHardState(r.FS, d.cur); vote != nil {
-			texts = append(texts, vote.text)
-		}
-	}
-	return texts
+	return dfs.ClusterInfo{}, errors.Join(errs...)
 }
 
 // RollBack replaces the namespace of a stopped NameNode with a state that was derived from an
-// upgrade's image. It moves the old files aside without reading them. If it is interrupted, Inspect
-// says so, and it must be called again before the NameNode starts.
-func (r RollbackImages) RollBack(upgrade dfs.TxID, info fsimage.Info, sections []dfs.Section, peer *RaftState) error {
+// upgrade's image. It moves the old files aside without reading them. hardState is empty for a
+// standalone NameNode. If RollBack is interrupted, Inspect says so, and it must be called again
+// before the NameNode starts.
+func (r RollbackImages) RollBack(upgrade dfs.TxID, info fsimage.Info, sections []dfs.Section, hardState string) error {
+	decide := func() error { return r.writeMarker(formatMarker(decidedMarker, upgrade)) }
+	if err := r.replaceNamespace(info, sections, hardState, decide); err != nil {
+		return err
+	}
+	return r.End(upgrade)
+}
+
+// FormatRaftPeer is like the function of that name with force, but keeps the rollback files.
+func (r RollbackImages) FormatRaftPeer(cluster dfs.ClusterInfo, hardState string) error {
+	return r.replaceNamespace(fsimage.Info{Cluster: cluster}, nil, hardState, func() error { return nil })
+}
+
+// replaceNamespace locks the directories, calls onLocked, and formats them with the given state.
+func (r RollbackImages) replaceNamespace(info fsimage.Info, sections []dfs.Section, hardState string, onLocked func() error) error {
 	f := &formatter{fs: r.FS, cluster: info.Cluster, dirs: newNameDirs(r.Dirs, r.EditsDirs), info: info, sections: sections}
-	if peer != nil {
-		f.sections = append(slices.Clip(sections), peer.Position.ImageSection())
-		f.vote = &hardStateRecord{sequence: 1, text: peer.HardState}
+	if hardState != "" {
+		f.vote = &hardStateRecord{sequence: 1, text: hardState}
 	}
 	err := f.lockDirsAndCheckEmpty(true)
 	if err == nil {
-		err = r.writeToAllDirs(func(dir string) error { return r.writeMarker(dir, decidedPrefix, upgrade) })
+		err = onLocked()
 	}
 	if err == nil {
 		err = f.runFormatSteps(f.markFormatStarted, f.writeInitialFiles, f.writeVersionFile, f.markFormatDone)
-	}
-	if err == nil {
-		err = r.End(upgrade)
 	}
 	return errors.Join(err, f.releaseLocks())
 }

@@ -69,6 +69,8 @@ const (
 	HALagging     Code = "ha_lagging"
 	HAClockSkew   Code = "ha_clock_skew"
 	HAEvenVoters  Code = "ha_even_voters"
+
+	HANoRollbackImage Code = "ha_no_rollback_image"
 )
 
 // Codes returns every Code.
@@ -82,7 +84,7 @@ func Codes() []Code {
 		DataNodeUnreachable, DataNodeVolumeStalled,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
 		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled,
-		HANoActive, HAUnreachable, HALagging, HAClockSkew, HAEvenVoters,
+		HANoActive, HAUnreachable, HALagging, HAClockSkew, HAEvenVoters, HANoRollbackImage,
 	}
 }
 

@@ -300,9 +300,7 @@ func (in *Inspector) checkHardStateLocked(n *Node, term uint64) {
 			n.Name, term, now.term)
 	}
 	changedVote := now.votedTerm == old.votedTerm && now.votedFor != old.votedFor
-	// The rollback of an upgrade drops the vote, but also moves past its term.
-	forgotVote := now.votedTerm < old.votedTerm && now.term <= old.votedTerm
-	if now.id == old.id && (now.term < old.term || forgotVote || changedVote) {
+	if now.id == old.id && (now.term < old.term || now.votedTerm < old.votedTerm || changedVote) {
 		in.addViolationLocked(checkHardState, "%s went from %+v to %+v", n.Name, old, now)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/backoff"
 	"redoubt/internal/datanode"
 	dataserver "redoubt/internal/datanode/server"
+	"redoubt/internal/namenode/ha"
 	nameserver "redoubt/internal/namenode/server"
 	"redoubt/internal/test/simnet"
 )
@@ -265,6 +266,10 @@ func (c *Cluster) handleExit(proc *incarnation, err error) {
 		return
 	}
 	c.log.Info("process exited", "node", proc.node.Name, "err", err)
+	if errors.Is(err, ha.ErrGroupReplaced) { // the namenode command bootstraps it again
+		proc.node.setPreparation(prepareByBootstrap)
+		proc.mayExit.Store(true)
+	}
 	if !proc.mayExit.Load() && !proc.node.IsLost() && !proc.hasOnlyFailedDisks() {
 		c.recordFailure(fmt.Errorf("%s exited although no fault forced it to: %w", proc.node, err))
 		c.kill(proc, simnet.Reset)

@@ -185,7 +185,8 @@ func (c *Cluster) stopForUpgrade(proc *incarnation) {
 }
 
 // rollBackUpgrade stops all nodes, starts them with the original release and the rollback option,
-// and waits until the upgrade has ended. It calls onStopped in between.
+// and waits until the upgrade has ended. It calls onStopped in between. Finally, it restarts the
+// NameNodes without the option, which would otherwise not act on the next upgrade.
 func (c *Cluster) rollBackUpgrade(ctx context.Context, onStopped func()) error {
 	var releases []func()
 	for _, n := range slices.Concat(c.NameNodes, c.DataNodes) {
@@ -196,17 +197,26 @@ func (c *Cluster) rollBackUpgrade(ctx context.Context, onStopped func()) error {
 		n.upgraded.Store(false)
 	}
 	onStopped()
+	c.mu.Lock()
+	clear(c.leaderByTerm) // the new Raft group has its own terms
+	clear(c.lastLeaderTerm)
+	c.mu.Unlock()
 	c.rollingBack.Store(true)
-	defer c.rollingBack.Store(false)
 	for _, release := range releases {
 		release()
 	}
-	return c.retryOnLeader(ctx, func(_ context.Context, nn *namenode.NameNode) error {
+	err := c.retryOnLeader(ctx, func(_ context.Context, nn *namenode.NameNode) error {
 		if u := nn.UpgradeState(); u.InProgress() {
 			return fmt.Errorf("the upgrade is not rolled back: %+v", u)
 		}
+		if len(c.NameNodes) > 1 && !c.allNameNodesAreVoters(ctx) {
+			return errors.New("a NameNode has not joined the new Raft group")
+		}
 		return nil
 	})
+	c.rollingBack.Store(false)
+	c.installRelease(c.listStandbysThenLeader(), false)
+	return err
 }
 
 // retryOnLeader repeats a command on the active NameNode until it succeeds.
@@ -225,5 +235,11 @@ func deleteRestorePoints(ctx context.Context, nn *namenode.NameNode) error {
 	return err
 }
 
-// forgetDiscardedState drops what a rollback undoes: parity groups may become replicas again.
-func (in *Inspector) forgetDiscardedState() { in.withLock(func() { clear(in.protections) }) }
+// forgetDiscardedState drops what a rollback undoes. Parity groups may become replicas again, and a
+// new Raft group replaces the old one.
+func (in *Inspector) forgetDiscardedState() {
+	in.withLock(func() {
+		clear(in.protections)
+		in.raft, in.activeTerm = newRaftHistory(), 0
+	})
+}

@@ -46,6 +46,8 @@ type Member struct {
 	ClockMs    int64    // offset of this NameNode's clock from the responding NameNode's
 	Problem    string   // error text if this NameNode could not be reached
 	Version    string   // its release; empty if unknown
+	// LacksRollbackImage is set if an upgrade is in progress that this NameNode cannot roll back.
+	LacksRollbackImage bool
 }
 
 // RemoveMemberRequest removes a NameNode from its Raft group.

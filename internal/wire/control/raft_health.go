@@ -47,6 +47,11 @@ func RaftGroupProblems(members []Member) (list health.Problems) {
 			list.Add(health.HALagging, health.Warning, fmt.Sprintf("NameNode %s is %d transactions behind", m.Name, last-m.Applied),
 				"It catches up automatically. If it does not, check its disk and the network.")
 		}
+		if m.LacksRollbackImage {
+			list.Add(health.HANoRollbackImage, health.Warning, fmt.Sprintf("NameNode %s has no rollback image", m.Name),
+				"A rollback of this upgrade needs a NameNode that has one, so keep the name directories of the others. "+
+					"Once you need no rollback, run fs dfsadmin -rollingUpgrade finalize.")
+		}
 		if off.Abs() > maxClockSkew {
 			list.Add(health.HAClockSkew, health.Warning, fmt.Sprintf("the clock of NameNode %s is off by %s", m.Name, off),
 				"Synchronize the clocks, for example with NTP.")
