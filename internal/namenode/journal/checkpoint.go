@@ -269,33 +269,24 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 	if err := s.resyncFailedDir(d, image, log); err != nil {
 		return err
 	}
-	if !d.role.holdsLog() {
-		return s.reactivateImageOnlyDir(d)
-	}
-	var err error
 	var joined dfs.TxID
-	done := make(chan struct{})
-	if !s.queue.runOnCommitter(func() {
-		defer close(done)
-		k := &s.log
-		if err = k.roll(); err != nil {
-			return
+	err := s.runOnLogWriter(func() error {
+		if err := s.log.roll(); err != nil {
+			return err
 		}
-		if err = k.reactivateFailedDir(d); err == nil {
-			joined = k.first
-		}
-	}) {
-		return errClosed
-	}
-	<-done
+		joined = s.log.first
+		return s.log.reactivateFailedDir(d)
+	})
 	if err != nil {
 		return err
 	}
 	// Copy the segments that were written while the older files were being copied. The restored
 	// directory receives all later segments directly.
-	if err := s.copySegments(d, log, joined); err != nil {
-		s.queue.runOnCommitter(func() { s.dropDir(d, err) })
-		return err
+	if d.role.holdsLog() {
+		if err := s.copySegments(d, log, joined); err != nil {
+			s.queue.runOnCommitter(func() { s.dropDir(d, err) })
+			return err
+		}
 	}
 	s.stats.recordDirStatus(d.path, true, nil)
 	s.opt.Logger.Info("name directory restored", "dir", d.path)
@@ -304,13 +295,7 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 
 // unlockFailedDir releases the lock that an unsuccessful restoreFailedDir has taken.
 func (s *store) unlockFailedDir(d *nameDir) {
-	done := make(chan struct{})
-	if s.queue.runOnCommitter(func() {
-		_ = d.releaseLock() // the directory has already failed
-		close(done)
-	}) {
-		<-done
-	}
+	_ = s.runOnLogWriter(d.releaseLock) // the directory has already failed
 }
 
 // findDirWithRole returns the first name directory whose role (images or log) matches, or nil.
@@ -320,26 +305,6 @@ func findDirWithRole(dirs []*nameDir, match func(dirRole) bool) *nameDir {
 			return d
 		}
 	}
-	return nil
-}
-
-func (s *store) reactivateImageOnlyDir(d *nameDir) error {
-	done := make(chan struct{})
-	var err error
-	if !s.queue.runOnCommitter(func() {
-		defer close(done)
-		if err = s.log.reactivateFailedDir(d); err == nil {
-			d.err = nil
-		}
-	}) {
-		return errClosed
-	}
-	<-done
-	if err != nil {
-		return err
-	}
-	s.stats.recordDirStatus(d.path, true, nil)
-	s.opt.Logger.Info("name directory restored", "dir", d.path)
 	return nil
 }
 

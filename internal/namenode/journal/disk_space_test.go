@@ -8,8 +8,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"redoubt/fsimage"
+	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 
@@ -183,4 +186,36 @@ func TestOlderImagesArePurgedOnFullDisk(t *testing.T) {
 		require.NoError(t, j.Close())
 		require.NoError(t, mustOpen(t, optionsWithSpaceReclaimer(fs, slog.New(slog.DiscardHandler))).Close())
 	}
+}
+
+// While there is room for the next image, the older one remains as a fallback.
+func TestOlderImageIsKeptWhileTheDiskHasRoom(t *testing.T) {
+	faults := faultfs.New(newFormattedFS(t, "/a"))
+	j := mustOpen(t, optionsWithSpaceReclaimer(faults, slog.New(slog.DiscardHandler)))
+	proposeNumberedRecords(t, j, 1, 1)
+	mustCheckpoint(t, &j.store)
+	j.purgeImagesIfDiskFull()
+	images, _ := listImagesAndSegments(t, faults, "/a")
+	require.Len(t, images, 2)
+	require.NoError(t, j.Close())
+}
+
+// A running journal frees space in every directory in service, also in one that had failed.
+func TestSpaceIsReclaimedInRestoredDir(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := newFormattedFS(t, "/a", "/b")
+		faults := faultfs.New(disk)
+		opt := optionsWithSpaceReclaimer(faults, slog.New(slog.DiscardHandler))
+		opt.Dirs = []string{"/a", "/b"}
+		j := mustOpen(t, opt)
+		faults.SetHook(newIOErrorHook(matchWritesUnderDir("/a")))
+		proposeNumberedRecords(t, j, 1, 1)
+		faults.SetHook(nil)
+		mustCheckpoint(t, &j.store)
+		require.NoError(t, fillDisk(disk, "/a", 0))
+		<-time.After(time.Second)
+		require.NotEqual(t, expendableFiles, remainingExpendableFiles(disk))
+		disk.SetCapacity(0)
+		require.NoError(t, j.Close())
+	})
 }

@@ -279,7 +279,8 @@ func (w *logWriter) reactivateFailedDir(d *nameDir) error {
 			return err
 		}
 	}
-	return w.activateDir(d)
+	d.err = w.activateDir(d)
+	return d.err
 }
 
 // activateDir puts a name directory in service and starts a log segment in it. In an image-only
