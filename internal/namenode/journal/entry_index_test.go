@@ -66,3 +66,23 @@ func TestTruncatedEntriesInFailedDirAreNeverRead(t *testing.T) {
 	requireEntriesOnDisk(t, r, current...)
 	require.NoError(t, r.Close())
 }
+
+// The cache evicts applied entries when it exceeds its limit, down to half of it.
+func TestCacheAccountsForItsBytes(t *testing.T) {
+	var c entryCache
+	data := make([]byte, maxCachedEntryBytes/8)
+	addThrough := func(last uint64) (cached int) {
+		for index := c.last.Index + 1; index <= last; index++ {
+			c.add(cachedEntry{Entry: Entry{Entry: editlog.Entry{Index: index}, Data: data}})
+		}
+		return len(c.recent)
+	}
+	c.markApplied(100)
+	require.Equal(t, 8, addThrough(8))
+	c.truncateFrom(7)
+	require.Equal(t, 8, addThrough(8))
+	require.Equal(t, 4, addThrough(9))
+	c.resetTo(&RaftPosition{Index: 20})
+	c.markApplied(100)
+	require.Equal(t, 8, addThrough(28))
+}

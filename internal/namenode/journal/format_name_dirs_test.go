@@ -2,6 +2,7 @@ package journal
 
 import (
 	"io"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/test/faultfs"
+	"redoubt/internal/test/powercut"
 	"redoubt/vfs"
 )
 
@@ -113,4 +115,31 @@ func TestFormatRejectsInvalidArguments(t *testing.T) {
 	require.ErrorContains(t, FormatAtTxID(fs, []string{"/a"}, []string{"/e", "/e"}, cluster, nil, 0), "listed twice")
 	require.Error(t, Format(fs, []string{"/a"}, dfs.ClusterInfo{ClusterID: "CID", PoolID: "BP\nclusterID=other"}, false))
 	require.Zero(t, fs.Steps())
+}
+
+// Whenever the power fails while an unused directory is formatted again, the directory belongs
+// wholly to the old or the new cluster, or says that the format was interrupted.
+func TestCrashedReformatNeverMixesTwoClusters(t *testing.T) {
+	dirs, earlier := []string{"/a"}, dfs.ClusterInfo{ClusterID: "CID-earlier"}
+	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
+		return powercut.Scenario{
+			Setup: func(fs vfs.FS) error { return FormatAtTxID(fs, dirs, nil, earlier, nil, 7) },
+			Run:   func(fs vfs.FS) error { return Format(fs, dirs, cluster, true) },
+			Check: func(fs vfs.FS) error {
+				if err := openAndCloseJournal(fs, dirs...); err != nil && !strings.Contains(err.Error(), "was interrupted") {
+					return err
+				}
+				return nil
+			},
+		}
+	})
+}
+
+func TestMoveAsideIsDurable(t *testing.T) {
+	disk := newFormattedFS(t, "/a")
+	require.NoError(t, disk.MkdirAll("/a/discarded.1"))
+	moved, err := MoveAside(disk, "/a", currentDir, DiscardedName)
+	require.NoError(t, err)
+	require.Equal(t, "/a/discarded.2", moved)
+	require.Equal(t, []string{"/a/discarded.1", moved}, ListDiscarded(disk.CrashClone(vfs.Choice{}), []string{"/a"}))
 }

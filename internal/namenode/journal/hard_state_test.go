@@ -1,10 +1,16 @@
 package journal
 
 import (
+	"fmt"
+	"hash/crc32"
+	"io"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
 )
@@ -82,5 +88,29 @@ func TestRestoredDirGetsNewestHardState(t *testing.T) {
 	require.Len(t, failed, 1)
 	require.NoError(t, r.restoreFailedDir(failed[0], active))
 	requireHardState(t, "term=2\n", disk.CrashClone(vfs.Choice{}), "/b")
+	require.NoError(t, r.Close())
+}
+
+// A damaged vote must never be read as "no vote", with which a peer could vote twice in a term.
+func TestDamagedHardStateIsCorrupt(t *testing.T) {
+	unnumbered := fmt.Sprintf("term=1\nchecksum=%08x\n", crc32.Checksum([]byte("term=1\n"), protocol.Castagnoli))
+	for _, text := range []string{"", "sequence=1\n", "sequence=1\nchecksum=00000000\n", unnumbered, strings.Repeat("x", maxHardStateSize+1)} {
+		disk := vfs.NewMem()
+		require.NoError(t, disk.Publish("/"+hardStateFile, func(w io.Writer) error {
+			_, err := io.WriteString(w, text)
+			return err
+		}))
+		_, err := readHardState(disk, "/")
+		require.True(t, dfs.Is(err, dfs.Corrupt), "%.40q: %v", text, err)
+	}
+}
+
+func TestDirIsNotRestoredWithoutTheHardState(t *testing.T) {
+	faults := faultfs.New(newFormattedFS(t, "/a", "/b"))
+	r, _ := bootstrapReplicatedLog(t, faults, newListMachine(), "/a", "/b")
+	faults.SetHook(newIOErrorHook(func(op faultfs.Op) bool { return strings.HasPrefix(op.Name, "/b/current/."+hardStateFile) }))
+	require.NoError(t, r.SaveHardState("term=1\n"))
+	mustCheckpoint(t, &r.store)
+	require.False(t, r.Stats().Dirs[1].Alive)
 	require.NoError(t, r.Close())
 }

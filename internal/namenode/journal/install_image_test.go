@@ -121,3 +121,18 @@ func TestFreshImageReplacesOnlyACorruptOne(t *testing.T) {
 	}
 	require.NoError(t, r.Close())
 }
+
+// The old log is discarded only once the received image is durable under its name.
+func TestFailedInstallKeepsTheLog(t *testing.T) {
+	image, pos, _ := buildImageToInstall(t, 3)
+	for _, kind := range []faultfs.Kind{faultfs.Sync, faultfs.Close, faultfs.Rename, faultfs.SyncDir} {
+		faults := faultfs.New(newFormattedFS(t, "/a"))
+		r, at := bootstrapReplicatedLog(t, faults, newListMachine(), "/a")
+		require.NoError(t, r.Append(newRecordsEntry(at+1, 1, 1)))
+		var failed atomic.Bool
+		faults.SetHook(newIOErrorHook(func(op faultfs.Op) bool { return op.Kind == kind && !failed.Swap(true) }))
+		require.ErrorIs(t, installImage(r, image, pos), syscall.EIO, kind)
+		require.NoError(t, r.Append(newRecordsEntry(at+2, 1, 2)), kind)
+		require.NoError(t, r.Close())
+	}
+}
