@@ -2,16 +2,202 @@ package datanode
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/protocol/replicadigest"
 	"redoubt/internal/wire/control"
 )
+
+// This file does the I/O of the block report protocol. Package blockreport has its rules.
+
+// updateReports changes the state of the protocol, and wakes reportLoop.
+func (s *session) updateReports(update func(*blockreport.Session)) {
+	s.mu.Lock()
+	update(&s.reports)
+	s.mu.Unlock()
+	signalWithoutBlocking(s.reportNow)
+}
+
+func (s *session) requestFullReport() { s.updateReports((*blockreport.Session).RequestFullReport) }
+
+func (s *session) queueIncrementalReport(e protocol.ReplicaEvent) {
+	s.updateReports(func(r *blockreport.Session) { r.AddEvent(e) })
+}
+
+// reportReplicaEvent has a replica's present state reported to all NameNodes.
+func (dn *DataNode) reportReplicaEvent(kind protocol.EventKind, b dfs.Block, storageID string) {
+	for _, s := range dn.sessions {
+		s.queueIncrementalReport(protocol.ReplicaEvent{Kind: kind, Storage: storageID, Block: b})
+	}
+}
+
+// reportReplica is reportReplicaEvent for a replica that has just been written.
+func (dn *DataNode) reportReplica(r blockstore.Replica) {
+	kind := protocol.EventReceived
+	if r.State != dfs.ReplicaFinalized {
+		kind = protocol.EventReceiving
+	}
+	dn.reportReplicaEvent(kind, r.Block, r.Storage)
+}
+
+// maxResultErrorBytes keeps the command results of a report below the size limit of a message.
+const maxResultErrorBytes = 512
+
+// queueCommandResult queues the outcome of the NameNode command with the given ID. It does nothing
+// if id is 0.
+func (s *session) queueCommandResult(id uint64, err error) {
+	if id == 0 {
+		return
+	}
+	result := protocol.CommandResult{ID: id}
+	if err != nil {
+		text := err.Error()
+		result.Err = text[:min(len(text), maxResultErrorBytes)]
+	}
+	s.updateReports(func(r *blockreport.Session) { r.AddResult(result) })
+}
+
+func (s *session) queueParityResult(result *protocol.ReconstructionResult) {
+	s.updateReports(func(r *blockreport.Session) { r.AddParityResult(result) })
+}
+
+func (s *session) queueBadBlockReport(b protocol.BadBlock) {
+	s.updateReports(func(r *blockreport.Session) { r.AddSuspect(blockreport.Suspect{BadBlock: b, Found: time.Now()}) })
+}
+
+var errOutdatedDeletion = errors.New("a replica has changed since its deletion was decided")
+
+// refusesDeletion reports whether a replica exists, and must survive a command that was decided
+// after the given report.
+func (s *session) refusesDeletion(id dfs.BlockID, lastReport uint64) (refuses bool) {
+	if s.dn.lookupReportedReplica(id).Storage != "" {
+		s.updateReports(func(r *blockreport.Session) { refuses = r.RefusesDeletion(id, lastReport) })
+	}
+	return refuses
+}
+
+// reportLoop sends reports until the DataNode stops.
+func (s *session) reportLoop() {
+	ctx := s.dn.ctx
+	next := time.NewTimer(time.Hour)
+	defer next.Stop()
+	failed := 0 // number of consecutive failed reports
+	delays := backoff.New(100*time.Millisecond, 3200*time.Millisecond)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.reportNow:
+		case <-next.C:
+			s.requestFullReport()
+		}
+		for s.isRegistered() && ctx.Err() == nil {
+			more, err := s.sendNextReport(ctx, next)
+			if err != nil {
+				if dfs.ErrorKind(err) == dfs.UnregisteredDataNode {
+					s.unregister()
+					signalWithoutBlocking(s.heartbeatNow)
+				} else if ctx.Err() == nil {
+					if failed == 0 {
+						s.dn.cfg.Log.Warn("block report failed; retrying until the NameNode accepts it", "namenode", s.addr, "err", err)
+					}
+					_ = backoff.Sleep(ctx, max(s.nn.TimeUntilRedial(), delays.NextBackOff()))
+					failed++
+				}
+				continue
+			}
+			failed = 0
+			delays.Reset()
+			if !more {
+				break
+			}
+		}
+	}
+}
+
+// sendNextReport sends the most urgent pending report; more is false if there was none.
+func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Timer) (more bool, err error) {
+	begun := time.Now()
+	s.mu.Lock()
+	report, interval := s.reports.NextReport(), s.reportInterval
+	if report.Kind == blockreport.None {
+		s.mu.Unlock()
+		return false, nil
+	}
+	s.reportStart = begun
+	order := blockreport.Order{Process: s.dn.state.fence.processID, Number: s.dn.lastReport.Add(1)}
+	s.mu.Unlock()
+	uuid, pool := s.dn.ID().UUID, s.dn.state.cluster.PoolID
+	switch report.Kind {
+	case blockreport.Full:
+		head := control.BlockReportRequest{UUID: uuid, PoolID: pool, Order: order, Request: report.Request}
+		if err = s.sendFullBlockReport(ctx, head); err == nil {
+			s.dn.counters.Times.FullReports.Add(1, time.Since(begun))
+			// The jitter spreads out the reports of DataNodes that have started together.
+			fullReportTimer.Reset(interval - rand.N(interval/2+1))
+			s.dn.readyOnce.Do(func() { close(s.dn.ready) })
+		}
+	case blockreport.Incremental:
+		events := report.BuildEvents(s.dn.lookupReportedReplica)
+		err = s.nn.IncrementalReport(ctx, &control.IncrementalRequest{UUID: uuid, PoolID: pool, Events: events, Results: report.Results, Order: order})
+		s.dn.counters.Times.Events.Add(1, time.Since(begun))
+	case blockreport.BadBlocks:
+		err = s.nn.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: uuid, Blocks: s.dropOldSuspects(report.Suspects), Order: order})
+	case blockreport.Parity:
+		err = s.sendParityResult(ctx, report.ParityResult)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.reportStart = (time.Time{}); err == nil {
+		s.reports.Acknowledge(report, order.Number)
+	}
+	return true, err
+}
+
+// lookupReportedReplica returns a block's replica as a full block report would list it.
+func (dn *DataNode) lookupReportedReplica(id dfs.BlockID) blockreport.Replica {
+	r, ok := dn.state.store.GetAsReported(id)
+	if !ok {
+		return blockreport.Replica{}
+	}
+	return blockreport.Replica{Replica: toReportedReplica(r), Storage: r.Storage}
+}
+
+// dropOldSuspects returns the suspects that are worth reporting. One that is a heartbeat old may
+// have been replaced. An active NameNode has it verified, but a standby would take it for corrupt.
+func (s *session) dropOldSuspects(suspects []blockreport.Suspect) (remaining []protocol.BadBlock) {
+	s.mu.Lock()
+	isActive, maxAge := s.epoch != 0, s.heartbeatInterval
+	s.mu.Unlock()
+	for _, b := range suspects {
+		if isActive || time.Since(b.Found) <= maxAge {
+			remaining = append(remaining, b.BadBlock)
+		}
+	}
+	return remaining
+}
+
+// sendParityResult sends the result of an encoding or a reconstruction. A rejection is no error: the
+// NameNode has restarted since it issued the command, and will schedule a new one.
+func (s *session) sendParityResult(ctx context.Context, result *protocol.ReconstructionResult) error {
+	err := s.nn.ReportParityResult(ctx, result)
+	switch dfs.ErrorKind(err) {
+	case dfs.Unavailable, dfs.Canceled, dfs.UnregisteredDataNode, dfs.Retriable:
+		return err
+	}
+	if err != nil {
+		s.dn.cfg.Log.Info("the NameNode rejected a parity block", "namenode", s.addr, "block", result.Block.String(), "err", err)
+	}
+	return nil
+}
 
 // sendFullBlockReport reports all replicas on all healthy volumes. head has the fields that
 // describe the DataNode and its session.
@@ -53,40 +239,27 @@ func (s *session) sendVolumeBlockReport(ctx context.Context, head control.BlockR
 			signalWithoutBlocking(s.heartbeatNow)
 		}
 	}
-	// Report corrupt replicas separately, as a block report cannot mark them. Otherwise the
-	// NameNode could count one as healthy and delete a good replica as excess.
-	for _, r := range replicas {
-		if r.Corrupt {
-			s.queueBadBlockReport(protocol.BadBlock{Block: r.Block, Storages: []string{head.Storage}})
-		}
-	}
 	return nil
+}
+
+func toReportedReplica(r blockstore.Replica) protocol.Replica {
+	return protocol.Replica{Block: r.Block, State: r.State, Corrupt: r.Corrupt}
 }
 
 func encodeReplicasForBlockReport(dst []byte, replicas []blockstore.Replica) []byte {
 	var prev dfs.BlockID
 	for _, r := range replicas {
-		dst = control.AppendReplica(dst, prev, protocol.Replica{Block: r.Block, State: r.State})
+		dst = control.AppendReplica(dst, prev, toReportedReplica(r))
 		prev = r.Block.ID
 	}
 	return dst
-}
-
-// reportReplica queues an incremental block report of a finalized or unfinished replica.
-func (dn *DataNode) reportReplica(r blockstore.Replica) {
-	kind := protocol.EventReceived
-	if r.State != dfs.ReplicaFinalized {
-		kind = protocol.EventReceiving
-	}
-	dn.reportReplicaEvent(kind, r.Block, r.Storage)
 }
 
 // encodeReplicaDigests returns the volumes' digests for a heartbeat. It returns nil while reports
 // or deletions are behind: the digests would differ, and a full block report would add to the load.
 func (s *session) encodeReplicaDigests(storages []dfs.StorageReport) []byte {
 	s.mu.Lock()
-	behind := s.needFullReport || len(s.events) > control.MaxEvents ||
-		s.reporting && time.Since(s.reportStart) > s.heartbeatInterval
+	behind := s.reports.HasBacklog() || !s.reportStart.IsZero() && time.Since(s.reportStart) > s.heartbeatInterval
 	s.mu.Unlock()
 	if behind || !s.dn.state.deletions.isIdle() {
 		return nil

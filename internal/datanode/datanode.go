@@ -30,7 +30,7 @@ type DataNode struct {
 	readyOnce        sync.Once
 	sessions         []*session    // one session for each NameNode
 	state            *sharedState  // state shared by the NameNode sessions
-	lastReport       atomic.Uint64 // the latest control.ReportOrder.Number of any session
+	lastReport       atomic.Uint64 // the latest blockreport.Order.Number of any session
 	incarnation      atomic.Uint64 // see renewIncarnation
 	isIsolated       atomic.Bool   // see control.HeartbeatReply; the active NameNode's latest word
 	arrays           arraySet

@@ -13,6 +13,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -152,17 +153,20 @@ func TestCorruptionOfReplacedReplicaIsNotReported(t *testing.T) {
 	nn.waitUntil(t, "only the damage that is still there", func() bool { return len(nn.bad) == 1 && nn.bad[0].Block == corrupt })
 }
 
-// Incremental block reports queued for an unreachable NameNode are dropped when their replica's
-// volume is removed.
+// An incremental block report for an unreachable NameNode does not announce a replica whose volume
+// has been removed meanwhile.
 func TestVolumeRemovalDropsQueuedReports(t *testing.T) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")
 	n := startTestDataNode(t, newTestDataNodeConfig(newMemFS(), nn.addr, "127.0.0.1:1"))
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), []*testDataNode{n})
-	down := n.sessions[1]
+	var down blockreport.Session
+	down.Register()
+	down.Acknowledge(down.NextReport(), 1)
+	r, _ := n.state.store.Get(b.ID)
+	down.AddEvent(protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: r.Storage, Block: b})
+	report := down.NextReport()
 	queued := func() bool {
-		down.mu.Lock()
-		defer down.mu.Unlock()
-		return slices.ContainsFunc(down.events, func(e protocol.ReplicaEvent) bool {
+		return slices.ContainsFunc(report.BuildEvents(n.lookupReportedReplica), func(e protocol.ReplicaEvent) bool {
 			return e.Kind == protocol.EventReceived && e.Block == b
 		})
 	}
@@ -247,7 +251,8 @@ func TestUndeletedUnfinalizedReplicaIsReportedAgain(t *testing.T) {
 	require.NoError(t, w.Sync())
 	require.NoError(t, w.Close())
 
-	require.ErrorIs(t, n.invalidateReplicas([]dfs.Block{w.Block()}), syscall.ENOSPC)
+	nn.waitUntilUpToDate(t, n)
+	require.ErrorIs(t, n.invalidateReplicas(n.sessions[0], newInvalidateCommand(w.Block())), syscall.ENOSPC)
 	nn.waitForIncrementalReport(t,
 		protocol.ReplicaEvent{Kind: protocol.EventReceiving, Storage: w.Storage(), Block: w.Block()})
 }

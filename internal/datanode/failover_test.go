@@ -30,6 +30,7 @@ func TestOnlyActiveNameNodeCommandsAreExecuted(t *testing.T) {
 	remove := func(b dfs.Block) protocol.Command {
 		return protocol.Command{Kind: protocol.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}}
 	}
+	second.waitUntilUpToDate(t, n)
 	second.queueCommand(uuid, remove(a)) // a standby's commands are ignored
 	second.waitUntil(t, "the order was fetched", func() bool { return len(second.commands[uuid]) == 0 })
 

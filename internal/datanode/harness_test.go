@@ -82,6 +82,7 @@ type fakeNameNode struct {
 	events                []protocol.ReplicaEvent
 	results               []protocol.CommandResult
 	bad                   []protocol.BadBlock
+	lastFullReport        control.BlockReportRequest
 	commits               []control.CommitSyncRequest
 	commands              map[string][]protocol.Command
 	failed                map[string][]string
@@ -212,6 +213,9 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 		nn.failed[q.UUID] = q.FailedVolumes
 		reply.Commands = nn.commands[q.UUID]
 		nn.commands[q.UUID] = nil
+		for i := range reply.Commands {
+			reply.Commands[i].LastReport = cmp.Or(reply.Commands[i].LastReport, afterAllReports)
+		}
 	})
 	return reply, nil
 }
@@ -224,11 +228,13 @@ func (nn *fakeNameNode) BlockReport(_ context.Context, q *control.BlockReportReq
 	})
 	nn.updateStateAndWakeWaiters(func() {
 		nn.onReport()
-		if q.Part == 0 {
+		if nn.lastFullReport = *q; q.Part == 0 {
 			nn.replicas[q.Storage] = map[dfs.BlockID]protocol.Replica{}
 		}
 		for _, r := range got {
-			nn.replicas[q.Storage][r.Block.ID] = r
+			if nn.replicas[q.Storage][r.Block.ID] = r; r.Corrupt {
+				nn.recordCorruptionLocked(q.UUID, q.Storage, r.Block)
+			}
 		}
 		if q.Part == q.Parts-1 {
 			nn.reports[q.UUID]++
@@ -246,9 +252,18 @@ func (nn *fakeNameNode) IncrementalReport(_ context.Context, q *control.Incremen
 		} else {
 			nn.events = append(nn.events, q.Events...)
 			nn.results = append(nn.results, q.Results...)
+			for _, e := range q.Events {
+				if e.Kind == protocol.EventCorrupt {
+					nn.recordCorruptionLocked(q.UUID, e.Storage, e.Block)
+				}
+			}
 		}
 	})
 	return err
+}
+
+func (nn *fakeNameNode) recordCorruptionLocked(uuid, storage string, b dfs.Block) {
+	nn.bad = append(nn.bad, protocol.BadBlock{Block: b, Nodes: []dfs.DataNodeID{{UUID: uuid}}, Storages: []string{storage}})
 }
 
 func (nn *fakeNameNode) BadBlocks(_ context.Context, q *control.BadBlocksRequest) error {

@@ -3,6 +3,7 @@ package datanode
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"redoubt/dfs"
@@ -20,8 +21,11 @@ func (dn *DataNode) executeCommand(s *session, epoch uint64, c protocol.Command)
 		return
 	}
 	var refusal error
-	if c.Kind == protocol.CmdInvalidate {
-		c.Blocks, refusal = s.refuseOutdatedDeletions(c.Blocks)
+	if c.Kind == protocol.CmdInvalidate { // so that OnCommand sees only the deletions that may happen
+		allowed := slices.DeleteFunc(slices.Clone(c.Blocks), func(b dfs.Block) bool { return s.refusesDeletion(b.ID, c.LastReport) })
+		if len(allowed) < len(c.Blocks) {
+			c.Blocks, refusal = allowed, errOutdatedDeletion
+		}
 	}
 	dn.cfg.OnCommand(epoch, c)
 	dn.counters.Commands.Add(1)
@@ -35,7 +39,7 @@ func (dn *DataNode) executeCommand(s *session, epoch uint64, c protocol.Command)
 		end := dn.state.deletions.beginCommand()
 		dn.tasks.trySpawn(func() {
 			defer end()
-			finish(cmp.Or(dn.invalidateReplicas(c.Blocks), refusal))
+			finish(cmp.Or(dn.invalidateReplicas(s, c), refusal))
 		})
 	case protocol.CmdVerify:
 		dn.tasks.trySpawn(func() {
@@ -99,8 +103,8 @@ func (dn *DataNode) startRepair(s *session, c protocol.Command, run func() error
 
 // invalidateReplicas deletes replicas on the NameNode's command and reports them as deleted. It
 // returns an error if any of them remains.
-func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
-	for _, b := range blocks {
+func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure error) {
+	for _, b := range c.Blocks {
 		if err := dn.ctx.Err(); err != nil {
 			return err
 		}
@@ -114,6 +118,10 @@ func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
 			failure = vfs.ErrStalled
 			continue
 		}
+		if s.refusesDeletion(b.ID, c.LastReport) { // the earlier deletions may have taken long
+			failure = errOutdatedDeletion
+			continue
+		}
 		if err := dn.state.store.Invalidate(b); err != nil {
 			dn.cfg.Log.Warn("cannot delete replica", "block", b.String(), "err", err)
 			if kept, exists := dn.state.store.Get(b.ID); exists {
@@ -123,7 +131,7 @@ func (dn *DataNode) invalidateReplicas(blocks []dfs.Block) (failure error) {
 				isNewer := kept.Block.GenStamp > b.GenStamp
 				isUnfinalized := kept.State != dfs.ReplicaFinalized && !kept.Corrupt
 				if kept.State != dfs.ReplicaTemporary && (isNewer || isUnfinalized) {
-					dn.reportReplica(kept)
+					dn.reportReplicaEvent(protocol.EventFinalized, kept.Block, kept.Storage)
 				}
 				failure = err
 				continue

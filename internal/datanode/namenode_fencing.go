@@ -120,7 +120,7 @@ func (dn *DataNode) fenceOlderNameNodes(epoch uint64) error {
 // still claims to be active and must be fenced.
 func (s *session) triggerHeartbeatIfSuperseded(epoch uint64) {
 	s.mu.Lock()
-	older := s.registered && s.epoch != 0 && s.epoch < epoch
+	older := s.reports.IsRegistered() && s.epoch != 0 && s.epoch < epoch
 	s.mu.Unlock()
 	if older {
 		signalWithoutBlocking(s.heartbeatNow)

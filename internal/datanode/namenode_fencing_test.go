@@ -39,6 +39,7 @@ func newManualSession(t *testing.T, n *testDataNode, epoch uint64) (*fakeNameNod
 // obeysDeletion reports whether n deletes a replica when nn's next heartbeat response says so.
 func obeysDeletion(t *testing.T, n *testDataNode, nn *fakeNameNode, s *session) bool {
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(10, 1), []*testDataNode{n})
+	sendQueuedReports(t, s)
 	cmd := protocol.Command{Kind: protocol.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}}
 	nn.queueCommand(n.ID().UUID, cmd)
 	s.sendHeartbeat(t.Context(), false)
@@ -118,7 +119,7 @@ func TestDataNodeIsNotSettledUntilItsReportsAreAcknowledged(t *testing.T) {
 	sendReport(nil)
 	require.EqualValues(t, 5, s.epochIfOldCommandsDone())
 
-	s.events = []protocol.ReplicaEvent{{Kind: protocol.EventDeleted, Block: newBlockWithUniqueID()}}
+	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: newBlockWithUniqueID()})
 	sendReport(errors.New("injected error"))
 	sendReport(nil)
 	require.EqualValues(t, 5, s.epochIfOldCommandsDone())
@@ -209,7 +210,7 @@ func TestDataNodeIsNotSettledWhileAnOldDeletionRuns(t *testing.T) {
 		}
 		return fault
 	})
-	s.processCommands([]protocol.Command{{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{b}}}, true)
+	s.processCommands([]protocol.Command{newInvalidateCommand(b)}, true)
 	require.False(t, n.state.deletions.isIdle())
 	<-started
 	require.NoError(t, n.fenceOlderNameNodes(5))

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/test/long"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -94,7 +94,8 @@ func TestRegistrationWaitsForPendingReplicaDeletions(t *testing.T) {
 		}
 		require.Eventually(t, waits, waitTimeout, time.Millisecond)
 		fresh.updateStateAndWakeWaiters(func() { require.Zero(t, fresh.registered[uuid]) })
-		require.NoError(t, n.invalidateReplicas([]dfs.Block{b}))
+		require.NoError(t, n.state.store.Invalidate(b))
+		n.reportReplicaEvent(protocol.EventDeleted, b, "")
 		end()
 		fresh.waitUntil(t, "registration and report", func() bool { return fresh.registered[uuid] == 1 && fresh.reports[uuid] >= 1 })
 		fresh.updateStateAndWakeWaiters(func() {
@@ -131,7 +132,7 @@ func TestRejectedBlockReportsAreResent(t *testing.T) {
 	}
 	nn.waitUntil(t, "some tries", func() bool { return nn.failedIncrementals > 3 })
 	nn.updateStateAndWakeWaiters(func() { nn.incrementalErr = nil })
-	nn.waitUntil(t, "all events", func() bool { return len(nn.events) == 10 })
+	nn.waitUntilUpToDate(t, nodes[0])
 	require.EqualValues(t, 1, logCount.Load())
 	var got []dfs.Block
 	for _, e := range nn.events {
@@ -153,6 +154,7 @@ func TestNameNodeCommandsAreExecuted(t *testing.T) {
 	nn.queueCommand(uuid, protocol.Command{Kind: protocol.CmdReport})
 	nn.waitUntil(t, "second report", func() bool { return nn.reports[uuid] >= 4 })
 	requireBlockData(t, n, b, randomBytes(1000, 1))
+	nn.waitUntilUpToDate(t, n)
 	nn.queueCommand(uuid, protocol.Command{Kind: protocol.CmdInvalidate, PoolID: testCluster.PoolID, Blocks: []dfs.Block{b}})
 	nn.waitUntil(t, "DELETED", func() bool {
 		return len(nn.events) > 0 && nn.events[len(nn.events)-1].Kind == protocol.EventDeleted && nn.events[len(nn.events)-1].Block.ID == b.ID
@@ -450,7 +452,7 @@ func TestRefusedDeletionReportsNewerFinalizedReplica(t *testing.T) {
 	nn.queueCommand(nodes[0].ID().UUID, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{old}})
 
 	nn.waitUntil(t, "the newer stamp", func() bool {
-		return len(nn.events) > 0 && nn.events[0].Kind == protocol.EventReceived && nn.events[0].Block == newer
+		return len(nn.events) > 0 && nn.events[0].Kind == protocol.EventFinalized && nn.events[0].Block == newer
 	})
 }
 
@@ -467,10 +469,7 @@ func sendQueuedReports(t *testing.T, s *session) {
 func TestReportsAreRepeatedInOrderAfterFailures(t *testing.T) {
 	nn, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
 	require.NoError(t, s.register(t.Context()))
-	for range control.MaxEvents + 1 {
-		s.queueIncrementalReport(protocol.ReplicaEvent{Block: newBlockWithUniqueID()})
-	}
-	events := slices.Clone(s.events)
+	s.queueIncrementalReport(protocol.ReplicaEvent{Block: newBlockWithUniqueID()})
 	s.queueCommandResult(1, nil)
 	s.queueBadBlockReport(protocol.BadBlock{Block: newBlockWithUniqueID()})
 	s.queueParityResult(new(protocol.ReconstructionResult))
@@ -478,10 +477,9 @@ func TestReportsAreRepeatedInOrderAfterFailures(t *testing.T) {
 	defer func() { require.NoError(t, down.Close()) }()
 	for _, want := range [][]int{
 		{2, 0, 0, 0, 0},
-		{2, len(events) - 1, 0, 0, 0},
-		{2, len(events), 1, 0, 0},
-		{2, len(events), 1, 1, 0},
-		{2, len(events), 1, 1, 1},
+		{2, 1, 1, 0, 0},
+		{2, 1, 1, 1, 0},
+		{2, 1, 1, 1, 1},
 	} {
 		for _, s.nn = range []*control.NameNodeClient{down, up} {
 			_, err := s.sendNextReport(t.Context(), time.NewTimer(time.Hour))
@@ -491,45 +489,28 @@ func TestReportsAreRepeatedInOrderAfterFailures(t *testing.T) {
 			require.Equal(t, want, []int{
 				len(nn.replicas), len(nn.events), len(nn.results), len(nn.bad), len(nn.parityResults),
 			})
-			require.True(t, slices.Equal(events[:want[1]], nn.events))
 		})
 	}
 }
 
-// A replica was deleted and received again while the NameNode was unreachable.
-func TestFullReportIsRepeatedAfterOutdatedDeletion(t *testing.T) {
-	_, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
+func TestFullReportNamesTheRequestThatItAnswers(t *testing.T) {
+	nn, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
 	require.NoError(t, s.register(t.Context()))
-	b := newBlockWithUniqueID()
-	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: b})
-	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived, Block: b})
-	s.replaceIncrementalWithFullReport()
-	for _, isFull := range []bool{true, false, true, false} {
-		require.Equal(t, isFull, s.needFullReport)
-		_, err := s.sendNextReport(t.Context(), time.NewTimer(time.Hour))
-		require.NoError(t, err)
-	}
-}
-
-func TestDroppedReportsAreReplacedByFullReport(t *testing.T) {
-	s := &session{events: make([]protocol.ReplicaEvent, maxQueuedEvents)}
-	s.queueIncrementalReport(protocol.ReplicaEvent{})
-	require.True(t, s.needFullReport)
-
-	s = &session{events: []protocol.ReplicaEvent{
-		{Kind: protocol.EventReceived}, {Kind: protocol.EventDeleted}, {Kind: protocol.EventVerified},
-	}}
-	s.replaceIncrementalWithFullReport()
-	require.True(t, s.needFullReport)
-	require.Equal(t, []protocol.ReplicaEvent{{Kind: protocol.EventDeleted}}, s.events)
+	s.processCommands([]protocol.Command{{Kind: protocol.CmdReport, Value: 7}}, false)
+	sendQueuedReports(t, s)
+	nn.updateStateAndWakeWaiters(func() {
+		require.EqualValues(t, 7, nn.lastFullReport.Request)
+		require.Equal(t, nn.lastRegistration.Process, nn.lastFullReport.Order.Process)
+		require.Greater(t, nn.lastFullReport.Order.Number, nn.lastRegistration.Number)
+	})
 }
 
 func TestStandbyGetsNoOldReportOfAnotherNodesReplica(t *testing.T) {
 	report := protocol.BadBlock{Nodes: []dfs.DataNodeID{{UUID: "other"}}}
-	queue := []queuedBadBlock{{report, time.Now().Add(-2 * time.Hour)}, {report, time.Now()}}
+	queue := []blockreport.Suspect{{BadBlock: report, Found: time.Now().Add(-2 * time.Hour)}, {BadBlock: report, Found: time.Now()}}
 	standby, active := &session{heartbeatInterval: time.Hour}, &session{heartbeatInterval: time.Hour, epoch: 1}
-	require.Len(t, standby.dropObsoleteBadBlockReports(queue), 1)
-	require.Len(t, active.dropObsoleteBadBlockReports(queue), 2)
+	require.Len(t, standby.dropOldSuspects(queue), 1)
+	require.Len(t, active.dropOldSuspects(queue), 2)
 }
 
 func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
@@ -545,35 +526,20 @@ func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
 	for range 2 {
 		n.verifyReplicas([]dfs.Block{corrupt, marked, open, absent, intact})
 	}
+	nn.waitUntilUpToDate(t, n)
+	nn.updateStateAndWakeWaiters(func() {
+		for _, e := range nn.events {
+			require.True(t, e.Kind != protocol.EventVerified || e.Block == intact, e)
+		}
+	})
 	r, _ := n.state.store.Get(intact.ID)
-	want := []protocol.ReplicaEvent{
-		{Kind: protocol.EventDeleted, Block: absent},
-		{Kind: protocol.EventVerified, Block: intact, Storage: r.Storage},
-	}
-	require.Equal(t, slices.Repeat(want, 2), n.sessions[1].events)
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: absent})
+	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventVerified, Block: intact, Storage: r.Storage})
 }
 
 func TestRepeatedDeletionIsReportedAgain(t *testing.T) {
 	nn, nodes := startCluster(t, 1)
 	b := newBlockWithUniqueID()
-	require.NoError(t, nodes[0].invalidateReplicas([]dfs.Block{b}))
+	require.NoError(t, nodes[0].invalidateReplicas(nodes[0].sessions[0], newInvalidateCommand(b)))
 	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: b})
-}
-
-// A volume can return without a replica while the report of that replica is in flight.
-func TestOutdatedReportIsNotResent(t *testing.T) {
-	var s *session
-	dn := &DataNode{state: &sharedState{}}
-	dn.cfg.Dial = func(context.Context, string) (net.Conn, error) {
-		s.replaceIncrementalWithFullReport()
-		return nil, net.ErrClosed
-	}
-	s = newSession(dn, "namenode:8020")
-	s.needFullReport = false
-	deleted := protocol.ReplicaEvent{Kind: protocol.EventDeleted}
-	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived})
-	s.queueIncrementalReport(deleted)
-	_, err := s.sendNextReport(t.Context(), nil)
-	require.Error(t, err)
-	require.Equal(t, []protocol.ReplicaEvent{deleted}, s.events)
 }

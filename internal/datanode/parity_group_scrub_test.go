@@ -174,16 +174,3 @@ func TestReplicaFoundCorruptByScannerIsReconstructed(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, stats.Corrupt)
 }
-
-// An encoding can finish just after the report loop has found no block report to send.
-func TestEncodingResultDoesNotOvertakeItsBlockReport(t *testing.T) {
-	_, s := newManualSession(t, startDataNodeWithStandby(t, newMemFS()), 5)
-	s.needFullReport = false
-	b := newBlockWithUniqueID()
-	s.queueIncrementalReport(protocol.ReplicaEvent{Kind: protocol.EventReceived, Block: b})
-	s.queueParityResult(&protocol.ReconstructionResult{Block: b})
-	more, err := s.sendParityResult(t.Context())
-	require.NoError(t, err)
-	require.True(t, more)
-	require.Len(t, s.parityResults, 1)
-}

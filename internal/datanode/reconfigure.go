@@ -106,7 +106,6 @@ func (dn *DataNode) SetVolumes(want []blockstore.VolumeConfig) error {
 func (dn *DataNode) reportVolumeChange() {
 	dn.renewIncarnation()
 	for _, s := range dn.sessions {
-		s.replaceIncrementalWithFullReport()
 		s.requestFullReport()
 		signalWithoutBlocking(s.heartbeatNow)
 	}

@@ -183,9 +183,7 @@ func (dn *DataNode) onCorruptReplica(b blockstore.CorruptReplica) {
 	dn.cfg.Log.Error("corrupt replica", "block", b.Block.String(), "storage", b.Storage, "err", b.Err)
 	dn.counters.BlocksCorrupt.Add(1)
 	dn.scheduleRecheck(b.Block.ID)
-	for _, s := range dn.sessions {
-		s.queueBadBlockReport(protocol.BadBlock{Block: b.Block, Storages: []string{b.Storage}})
-	}
+	dn.reportReplicaEvent(protocol.EventCorrupt, b.Block, b.Storage)
 }
 
 // onReplicaTruncated logs that an unfinished replica was truncated at startup. It is not reported

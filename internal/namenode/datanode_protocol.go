@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/wire/control"
 )
 
@@ -158,6 +159,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	if !n.dataNodeProcesses.recordHeartbeat(ctx, req, now) {
 		return &control.HeartbeatReply{Commands: []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}}, nil
 	}
+	lastReport := n.dataNodeProcesses.lastReport(req.UUID) // before any command is decided
 	reply := &control.HeartbeatReply{}
 	last := n.heartbeatResponses.LockLastResponse(req)
 	defer func() { last.RecordCommandsAndUnlock(req, reply.Epoch, reply.Commands) }()
@@ -198,17 +200,15 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	if keys := n.blockTokens.Keys(time.Now()); keys != nil && keys.Current.ID != req.BlockKey {
 		reply.Keys = keys
 	}
-	if !sendCommands {
-		reply.Commands = lost
-		if !reply.Active && !req.Lifeline && n.blocks.TakeStandbyReportRequest(req.UUID) {
-			reply.Commands = []protocol.Command{{Kind: protocol.CmdReport, PoolID: n.cluster.PoolID, NewLength: -1}}
-		}
-		return reply, nil
+	if !reply.Active && !req.Lifeline {
+		commands = n.blocks.TakeStandbyCommands(req.UUID)
 	}
 	for i := range commands {
-		commands[i].PoolID = n.cluster.PoolID
+		commands[i].PoolID, commands[i].LastReport = n.cluster.PoolID, lastReport
 	}
-	reply.Commands = commands
+	if reply.Commands = commands; len(commands) == 0 {
+		reply.Commands = lost
+	}
 	return reply, nil
 }
 
@@ -278,7 +278,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 }
 
 // applyReport calls apply with the namespace read lock, unless the DataNode's report is outdated.
-func (n *NameNode) applyReport(uuid string, order control.ReportOrder, apply func() error) error {
+func (n *NameNode) applyReport(uuid string, order blockreport.Order, apply func() error) error {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	return n.dataNodeProcesses.applyReportInOrder(uuid, order, apply)
@@ -297,6 +297,11 @@ func (n *NameNode) newBlockReportResponse(err error) (*control.BlockReportReply,
 func (n *NameNode) IncrementalReport(ctx context.Context, req *control.IncrementalRequest) error {
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return err
+	}
+	for _, e := range req.Events {
+		if e.Kind == protocol.EventCorrupt {
+			n.log.Warn("replica reported as corrupt", "block", e.Block.String(), "uuid", req.UUID, "storage", e.Storage)
+		}
 	}
 	err := n.applyReport(req.UUID, req.Order, func() error {
 		err := n.blocks.ProcessIncrementalReport(n.now(), req.UUID, req.Events)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/wire/control"
 )
 
@@ -42,8 +43,8 @@ type datanodeProcess struct {
 	lastHeartbeat time.Time
 	disconnected  <-chan struct{} // closed when the process's connection closes
 
-	reportMu    sync.Mutex // held while a report is applied
-	firstReport uint64     // reports with a lower number are outdated
+	reportMu sync.Mutex // held while a report is applied
+	admitted blockreport.Order
 }
 
 // duplicateProcess is a DataNode process that was rejected because its UUID was already in use.
@@ -58,7 +59,7 @@ const duplicateWarningTTL = 10 * time.Minute
 
 // rejectDuplicateUUID rejects a second process with a DataNode's UUID while the first is alive. A
 // restarted DataNode is accepted if it has the same address, if its old connection is closed, or if
-// the old process has missed two heartbeats.
+// the old process has missed two heartbeats. It also rejects a registration that arrives late.
 func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *control.RegisterRequest, now time.Time) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,8 +76,7 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 		s.addr, s.lastHeartbeat, s.disconnected = addr, now, ctx.Done()
 		s.reportMu.Lock()
 		defer s.reportMu.Unlock()
-		s.firstReport = max(s.firstReport, req.NextReport)
-		return nil
+		return s.admitted.AdmitRegistration(blockreport.Order{Process: req.Process, Number: req.Number})
 	}
 	r, known := p.duplicates[uuid]
 	if !known || r.addr != addr {
@@ -121,26 +121,36 @@ func (p *datanodeProcessTracker) recordHeartbeat(ctx context.Context, req *contr
 	return true
 }
 
-// applyReportInOrder calls apply, unless the report is from a former process of the DataNode, or a
-// later report or registration has arrived. It could then bring back a deleted replica, for which
-// the NameNode would give up a real one.
-func (p *datanodeProcessTracker) applyReportInOrder(uuid string, order control.ReportOrder, apply func() error) error {
+func (p *datanodeProcessTracker) lookupProcess(uuid string) *datanodeProcess {
 	p.mu.Lock()
-	s := p.current[uuid]
-	p.mu.Unlock()
+	defer p.mu.Unlock()
+	return p.current[uuid]
+}
+
+// applyReportInOrder calls apply, unless the report is from a former process of the DataNode, or a
+// later report or registration has arrived.
+func (p *datanodeProcessTracker) applyReportInOrder(uuid string, order blockreport.Order, apply func() error) error {
+	s := p.lookupProcess(uuid)
 	if s == nil || order.Process == 0 {
 		return apply()
 	}
-	if s.id != order.Process {
-		return dfs.Errorf(dfs.UnregisteredDataNode, "another process has registered as DataNode %s", uuid)
+	s.reportMu.Lock()
+	defer s.reportMu.Unlock()
+	if err := s.admitted.AdmitReport(order); err != nil {
+		return err
+	}
+	return apply()
+}
+
+// lastReport returns the number of a DataNode's last report that has been applied, or 0.
+func (p *datanodeProcessTracker) lastReport(uuid string) uint64 {
+	s := p.lookupProcess(uuid)
+	if s == nil {
+		return 0
 	}
 	s.reportMu.Lock()
 	defer s.reportMu.Unlock()
-	if order.Number < s.firstReport {
-		return dfs.Errorf(dfs.Conflict, "report %d of DataNode %s is outdated", order.Number, uuid)
-	}
-	s.firstReport = order.Number
-	return apply()
+	return s.admitted.Number
 }
 
 // duplicateUUIDWarnings returns a warning for each recently rejected process.

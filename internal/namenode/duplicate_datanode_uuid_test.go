@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
@@ -38,19 +39,19 @@ func TestOnlyOneProcessOwnsADataNodeUUID(t *testing.T) {
 func TestOvertakenReportsAreRejected(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		d, pool := r.nodes[0], r.ClusterInfo().PoolID
-		register := func(process, nextReport uint64) {
+		register := func(process, number uint64) error {
 			_, err := r.Register(ctx, &control.RegisterRequest{MaxLevel: feature.Latest, Node: d.id,
-				Storages: []dfs.StorageReport{d.disk}, Process: process, NextReport: nextReport})
-			require.NoError(t, err)
+				Storages: []dfs.StorageReport{d.disk}, Process: process, Number: number})
+			return err
 		}
-		kinds := map[string]func(control.ReportOrder) error{
-			"incremental": func(o control.ReportOrder) error {
+		kinds := map[string]func(blockreport.Order) error{
+			"incremental": func(o blockreport.Order) error {
 				return r.IncrementalReport(ctx, &control.IncrementalRequest{UUID: d.id.UUID, PoolID: pool, Order: o})
 			},
-			"bad blocks": func(o control.ReportOrder) error {
+			"bad blocks": func(o blockreport.Order) error {
 				return r.BadBlocks(ctx, &control.BadBlocksRequest{Reporter: d.id.UUID, Order: o})
 			},
-			"full": func(o control.ReportOrder) error {
+			"full": func(o blockreport.Order) error {
 				reply, err := r.BlockReport(ctx, &control.BlockReportRequest{
 					UUID: d.id.UUID, PoolID: pool, Storage: d.disk.UUID, Parts: 1, Order: o})
 				if err == nil && len(reply.Commands) > 0 {
@@ -62,15 +63,26 @@ func TestOvertakenReportsAreRejected(t *testing.T) {
 		process := uint64(1)
 		for kind, send := range kinds {
 			process++
-			register(process, 0)
-			require.NoError(t, send(control.ReportOrder{Process: process, Number: 5}), kind)
-			requireErrorKind(t, send(control.ReportOrder{Process: process, Number: 4}), dfs.Conflict, "outdated")
-			register(process, 7)
-			register(process, 0) // a delayed registration
-			requireErrorKind(t, send(control.ReportOrder{Process: process, Number: 6}), dfs.Conflict, "outdated")
-			require.NoError(t, send(control.ReportOrder{Process: process, Number: 7}), kind)
-			err := send(control.ReportOrder{Process: process - 1, Number: 8})
+			require.NoError(t, register(process, 0))
+			require.NoError(t, send(blockreport.Order{Process: process, Number: 5}), kind)
+			requireErrorKind(t, send(blockreport.Order{Process: process, Number: 4}), dfs.Conflict, "overtaken")
+			require.NoError(t, register(process, 7))
+			requireErrorKind(t, register(process, 6), dfs.Conflict, "overtaken")
+			requireErrorKind(t, send(blockreport.Order{Process: process, Number: 6}), dfs.Conflict, "overtaken")
+			require.NoError(t, send(blockreport.Order{Process: process, Number: 7}), kind)
+			err := send(blockreport.Order{Process: process - 1, Number: 8})
 			require.Equal(t, dfs.UnregisteredDataNode, dfs.ErrorKind(err), kind)
+		}
+
+		// A command names the last report that was applied before it was decided, even if it is repeated.
+		r.blocks.SetBalancerBandwidth(1)
+		for i := range uint64(2) {
+			reply, err := r.Heartbeat(ctx, &control.HeartbeatRequest{
+				UUID: d.id.UUID, Storages: []dfs.StorageReport{d.disk}, Process: process, Number: i + 1,
+			})
+			require.NoError(t, err)
+			require.EqualValues(t, 7, reply.Commands[0].LastReport)
+			require.NoError(t, kinds["incremental"](blockreport.Order{Process: process, Number: 8 + i}))
 		}
 	})
 }

@@ -47,7 +47,7 @@ type Command struct {
 	Targets    []Target
 	RecoveryID dfs.GenStamp
 	NewLength  int64 // new block length if the recovery is for a truncate; otherwise -1
-	Value      int64 // the limit of CmdBandwidth
+	Value      int64 // the limit of CmdBandwidth, or the number of a CmdReport's request
 	// Sources lists the blocks to read for CmdReconstruct and CmdScrubGroup. For CmdRecover, a
 	// source requests a copy-on-truncate: Block is created from the source's first NewLength bytes.
 	// A DataNode that is not among the source's locations reconstructs it from its parity group.
@@ -77,6 +77,9 @@ type Command struct {
 	// Bystander, if not empty, is the data transfer address of a DataNode outside a CmdRecover's
 	// Targets. A primary that can connect to it is not isolated, and so ignores MinReplicas.
 	Bystander string
+	// LastReport is the number of the DataNode's last report that the NameNode had applied when it
+	// decided on the command. A CmdInvalidate spares the replicas that have changed since.
+	LastReport uint64
 }
 
 // RecoveryMembers describes, for the primary DataNode of a block recovery, the state of the
@@ -149,6 +152,8 @@ type Replica struct {
 	// Cut reports that DataNode startup shortened the replica, because its last bytes failed their
 	// checksums. Block recovery must then assume that the replica may lack acknowledged data.
 	Cut bool
+	// Corrupt is set in a full block report if the DataNode has found the replica to be corrupt.
+	Corrupt bool
 }
 
 // EventKind is the type of an incremental block report entry. The values are wire values.
@@ -156,12 +161,16 @@ type EventKind uint8
 
 const (
 	EventReceiving EventKind = 1 // a client has started writing the replica
-	EventReceived  EventKind = 2 // the replica is finalized
+	EventReceived  EventKind = 2 // the replica has been written and finalized
 	EventDeleted   EventKind = 3
 	// EventNotCopied reports that a replica transfer or move failed. Storage is the target volume.
 	EventNotCopied EventKind = 4
 	// EventVerified reports that a finalized replica was read completely and matches its checksums.
 	EventVerified EventKind = 5
+	// EventFinalized reports a finalized replica that, unlike with EventReceived, may not be new.
+	EventFinalized EventKind = 6
+	// EventCorrupt reports that the DataNode has found its replica to be corrupt.
+	EventCorrupt EventKind = 7
 )
 
 // ReplicaEvent is one entry of an incremental block report, like ReceivedDeletedBlockInfo in HDFS.

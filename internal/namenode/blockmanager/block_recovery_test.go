@@ -216,7 +216,7 @@ func TestAwaitedMemberMustReportAfterTheRecovery(t *testing.T) {
 	request := requireSingleCommand(t, w.sendHeartbeat(n), protocol.CmdReport)
 	w.sendFullReport(n, n.reg.Storages[0].UUID)
 	require.NotEmpty(t, w.m.ListUnreportedMembers(members, isRetired))
-	n.reportRequest = request.ID
+	n.reportRequest = uint64(request.Value)
 	w.sendFullReport(n, n.reg.Storages[0].UUID)
 	require.Empty(t, w.m.ListUnreportedMembers(members, isRetired))
 }

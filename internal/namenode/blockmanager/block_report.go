@@ -35,7 +35,7 @@ func (m *Manager) BeginFullReportPart(p ReportPart) error {
 	if err != nil {
 		return err
 	}
-	s.node.reportWait.since = m.now
+	s.node.requests.since = m.now
 	if r := &s.fullReport; !r.inProgress || r.id != p.ID || r.parts != p.Parts {
 		s.markAllReplicasUnreported(p)
 		m.stopRemovingUnreportedReplicas(s)
@@ -43,8 +43,7 @@ func (m *Manager) BeginFullReportPart(p ReportPart) error {
 		// report will list them again.
 		m.foreign.clearStorage(s)
 		m.longer.clearStorage(s)
-		isAnswer := !s.node.needsFullReport && p.Request >= s.node.reportRequest
-		r.isAwaited = r.isAwaited && !isAnswer
+		r.answered = max(r.answered, p.Request)
 	}
 	return nil
 }
@@ -105,6 +104,9 @@ func (m *Manager) ProcessFullReportBatch(now time.Time, p ReportPart, replicas [
 				records[i] = nil
 			}
 			m.processReplicaWithRecord(s, batch[i].Block, batch[i].State, fullBlockReport, records[i])
+			if batch[i].Corrupt {
+				m.processCorruptReplica(s, batch[i].Block)
+			}
 		}
 	}
 	return nil
@@ -175,40 +177,39 @@ func (m *Manager) updateAwaitingBlockReportFlag(n *node) {
 // before it asks for one. The unit is the heartbeat interval.
 const fullReportTimeout = 20
 
-// takeFullReportRequest reports whether the response to n's heartbeat must ask for a full block
-// report, and if so counts the request as sent. During its startup, the active NameNode asks only
-// for overdue reports.
-//
-// A report is overdue if n may not know that it owes one: a registration or a part of a report that
-// the network has delayed can arrive after the DataNode has repeated it and finished reporting.
-func (m *Manager) takeFullReportRequest(n *node) bool {
-	w := &n.reportWait
-	timeout := fullReportTimeout * m.cfg.Liveness.Heartbeat << w.reminders
+// takeFullReportRequest returns the command with which the response to n's heartbeat must ask for a
+// full block report, if any, and counts it as sent. During its startup, the active NameNode asks only
+// for overdue reports. A report is overdue if n may not know that it owes one, for example because the
+// request was lost.
+func (m *Manager) takeFullReportRequest(n *node) (protocol.Command, bool) {
+	r := &n.requests
+	timeout := fullReportTimeout * m.cfg.Liveness.Heartbeat << r.reminders
 	if n.IsHadoop {
 		timeout *= 10 // it may have dfs.blockreport.initialDelay, and would have to register again
 	}
 	switch {
-	case n.needsFullReport && (m.standby.enabled || !m.startup):
-	case m.now.Sub(w.since) > timeout:
-		w.reminders++
+	case r.wanted > r.sent && (m.standby.enabled || !m.startup):
+	case m.now.Sub(r.since) > timeout:
+		r.reminders++
 	default:
-		return false
+		return protocol.Command{}, false
 	}
-	n.needsFullReport, w.since = false, m.now
-	return true
+	r.sent, r.since = r.wanted, m.now
+	return protocol.Command{Kind: protocol.CmdReport, NewLength: -1, Value: int64(r.sent)}, true
 }
 
 // reportKind identifies the source of a replica report, which determines how current it is.
 type reportKind uint8
 
 const (
-	// An incrementalReport can be older than a full block report that arrived first, so it never
-	// reverts a finalized replica to an unfinished state.
+	// An incrementalReport of a Hadoop DataNode can be older than a report that arrived first, so
+	// it never reverts a finalized replica to an unfinished state.
 	incrementalReport reportKind = iota
 	// A fullBlockReport is newer than all earlier reports. If it shows a replica in an older state,
 	// the disk has really lost the later writes.
 	fullBlockReport
-	// A deferredReport is a block report that a standby held back until its edit log caught up.
+	// A deferredReport is a block report that a standby held back until its edit log caught up, or
+	// one that repeats an earlier report. It does not vouch for the replica's contents.
 	deferredReport
 )
 
@@ -341,10 +342,18 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 	if r.flags&flagCorrupt == 0 {
 		return
 	}
-	if bad, ok := m.replicas.findCorruptReplica(b.ID, s); ok && bad.stale {
+	switch bad, ok := m.replicas.findCorruptReplica(b.ID, s); {
+	case ok && bad.stale:
 		// An up-to-date replica has replaced the stale one, so it is no longer corrupt.
 		m.markReplicaHealthy(b.ID, r, sl)
 		m.evaluateBlockRedundancy(b.ID)
+	case !ok || bad.refuted || !s.node.CanVerify || m.grouped.inPlace[b.ID] == s:
+	case !m.standby.enabled:
+		// The replica may have been replaced or verified. If the report goes on to say that it is
+		// corrupt, markCorrupt withdraws the command.
+		m.scheduleReplicaVerification(s.node, b, maxVerifications)
+	case kind == fullBlockReport:
+		s.node.reportedUnknownBlocks = true // look again after a failover
 	}
 }
 
@@ -363,7 +372,7 @@ func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.Re
 		sl != nil && *sl&slotCorrupt == 0 {
 		// The report may have been overtaken by its retry. The leader finds out when it tries to
 		// delete the replica, but a standby has to ask.
-		s.node.needsFullReport = true
+		s.node.requestFullReport()
 	}
 	if sl != nil && *sl&slotSent != 0 {
 		m.requeueDeletion(b.ID, sl)
@@ -437,6 +446,11 @@ func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []
 			if e.DeleteHint != "" {
 				m.applyBalancerDeleteHint(e.Block.ID, e.DeleteHint)
 			}
+		case protocol.EventFinalized:
+			m.processReportedReplica(s, e.Block, dfs.ReplicaFinalized, deferredReport)
+			m.forgetDuplicateReplicasOnNode(s, e.Block.ID)
+		case protocol.EventCorrupt:
+			m.processCorruptReplica(s, e.Block)
 		case protocol.EventDeleted:
 			m.processDeletedReplica(s, e.Block)
 		case protocol.EventVerified:

@@ -421,7 +421,7 @@ func TestOverdueFullReportIsRequested(t *testing.T) {
 				listRequests := func(heartbeats int) (numbers []int) {
 					for i := range heartbeats {
 						w.now = w.now.Add(w.m.cfg.Liveness.Heartbeat)
-						if w.receivesCommand(n, protocol.CmdReport) || w.m.TakeStandbyReportRequest(n.reg.Node.UUID) {
+						if w.receivesCommand(n, protocol.CmdReport) || w.m.TakeStandbyCommands(n.reg.Node.UUID) != nil {
 							numbers = append(numbers, i+1)
 						}
 					}

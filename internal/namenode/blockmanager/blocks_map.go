@@ -18,6 +18,7 @@ type blocksMap struct {
 // if there is none left.
 func (rs *blocksMap) newStorage(n *node) *storage {
 	s := &storage{node: n, Volume: planner.Volume{Node: &n.Node}}
+	s.fullReport.answered = n.requests.sent
 	if k := len(rs.freeNums); k > 0 {
 		s.num, rs.freeNums = rs.freeNums[k-1], rs.freeNums[:k-1]
 		rs.storages[s.num-1] = s

@@ -39,21 +39,31 @@ type fullReportState struct {
 	// earlier counts the previous block reports whose epoch values the storage's replicas may still
 	// carry. Those values cannot be reused yet.
 	earlier     int
-	unconfirmed int64 // number of known replicas that this block report has not listed
-	sweeping    bool  // replicas omitted from the finished block report are being removed
-	isAwaited   bool  // see requestReportOfLongerReplicas
+	unconfirmed int64  // number of known replicas that this block report has not listed
+	sweeping    bool   // replicas omitted from the finished block report are being removed
+	answered    uint64 // the latest of the DataNode's reportRequests that a report has answered
 }
+
+// hasUnansweredRequest reports whether a full block report was requested after the storage's latest
+// one was begun.
+func (s *storage) hasUnansweredRequest() bool { return s.fullReport.answered < s.node.requests.wanted }
 
 // owesFullReport reports whether the NameNode is waiting for all or part of a full block report.
 func (s *storage) owesFullReport() bool {
-	return !s.FullyReported || s.fullReport.inProgress || s.fullReport.isAwaited
+	return !s.FullyReported || s.fullReport.inProgress || s.hasUnansweredRequest()
 }
 
-// reportWait measures how long a DataNode has owed a full block report without sending any of it.
-type reportWait struct {
+// reportRequests numbers the requests for a DataNode's full block report. A report names the
+// latest request that the DataNode had received when it began.
+type reportRequests struct {
+	wanted, sent uint64
+	// since is the time from which the DataNode has owed a report without sending any of it.
 	since     time.Time
 	reminders int // requests that were repeated in a row; each doubles the next wait
 }
+
+// requestFullReport makes the next heartbeat response ask for a full block report.
+func (n *node) requestFullReport() { n.requests.wanted = n.requests.sent + 1 }
 
 // node is the NameNode's record of a DataNode, like HDFS's DatanodeDescriptor.
 type node struct {
@@ -79,11 +89,8 @@ type node struct {
 	operations map[*operation]struct{}
 	backlog    repairBacklog
 	counted    nodeShare // what recountNode has last counted
-	reportWait reportWait
-	// reportRequest is the ID of the latest protocol.CmdReport since the registration, or 0.
-	reportRequest uint64
-	// needsFullReport makes the next heartbeat response request a full block report.
-	needsFullReport       bool
+	requests   reportRequests
+
 	reportedUnknownBlocks bool // some replica reports were dropped, so a full block report is needed
 	canMoveLocally        bool // the DataNode can move a replica between its own volumes
 	verifications         int  // number of pending protocol.CmdVerify commands

@@ -44,7 +44,7 @@ type fakeDataNode struct {
 	heartbeat Heartbeat
 	corrupt   map[dfs.BlockID]bool // IDs of the blocks whose replica fails verification on this DataNode
 
-	reportRequest uint64 // ID of the last protocol.CmdReport
+	reportRequest uint64 // number of the last protocol.CmdReport
 }
 
 func (tc *testCluster) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
@@ -266,7 +266,7 @@ func (tc *testCluster) executeCommand(n *fakeDataNode, c protocol.Command) {
 	case protocol.CmdVerify:
 		tc.executeVerifyCommand(n, c.Blocks)
 	case protocol.CmdReport:
-		n.reportRequest = c.ID
+		n.reportRequest = uint64(c.Value)
 		for v := range n.disks {
 			tc.sendFullReport(n, v)
 		}

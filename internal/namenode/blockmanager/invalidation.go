@@ -176,6 +176,10 @@ func (m *Manager) confirmDeletion(n *node, id dfs.BlockID) (dfs.Block, bool) {
 	}
 	volume := &m.replicas.storageOfReplica(*sl).Volume
 	r := b.Replicas[slices.IndexFunc(b.Replicas, func(r planner.Replica) bool { return r.Volume == volume })]
+	if r.State.IsCorrupt() && m.pending.find(protocol.CmdVerify, n, id) != nil {
+		m.requeueDeletion(id, sl) // it may turn out to be healthy
+		return dfs.Block{}, false
+	}
 	switch s.CheckDeletion(b, r) {
 	case planner.Safe:
 		*sl |= slotSent

@@ -18,9 +18,8 @@ import (
 // keepIfLonger records a reported replica if it is a longer replica. It reports whether the replica
 // must be kept.
 //
-// Only a current full block report proves that an unfinalized replica is not longer. The
-// incremental report was queued when the replica was created, and may have waited for the end of a
-// partition.
+// Only a current full block report proves that an unfinalized replica is not longer. Any other
+// report may have been built while the replica was still growing.
 func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, kind reportKind) bool {
 	if !m.src.IsLongerReplica(dfs.Block{ID: b.ID, GenStamp: b.GenStamp, Length: math.MaxInt64}) {
 		return false
@@ -30,21 +29,14 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 		m.longer.add(s, b, state)
 		return true
 	}
-	if kind == fullBlockReport && s.fullReport.isAwaited {
-		return true // this report was begun before the one that has been requested
+	switch {
+	case kind == fullBlockReport:
+		return s.hasUnansweredRequest()
+	case kind == incrementalReport && state == dfs.ReplicaFinalized:
+		return false
 	}
-	isCurrent := kind == fullBlockReport && !s.node.needsFullReport ||
-		kind == incrementalReport && state == dfs.ReplicaFinalized
-	if !isCurrent {
-		s.requestReportOfLongerReplicas()
-	}
-	return !isCurrent
-}
-
-// requestReportOfLongerReplicas records that only a new full block report can show whether the
-// storage has a longer replica.
-func (s *storage) requestReportOfLongerReplicas() {
-	s.node.needsFullReport, s.fullReport.isAwaited = true, true
+	s.node.requestFullReport()
+	return true
 }
 
 // appendUnreportedLongerReplicas adds a foreign replica of an unproven block for each DataNode
@@ -74,9 +66,7 @@ func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID 
 	m.advanceClock(now)
 	for _, member := range awaited {
 		if n := m.registry.nodes[member.Node]; n != nil {
-			for _, s := range n.storages {
-				s.requestReportOfLongerReplicas()
-			}
+			n.requestFullReport()
 		}
 	}
 	o := m.open[id]
@@ -90,7 +80,7 @@ func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID 
 		if !p.reported {
 			p.releaseScheduledSpace()
 		}
-		p.storage.requestReportOfLongerReplicas()
+		p.storage.node.requestFullReport()
 		return true
 	})
 }
@@ -134,7 +124,7 @@ func (m *Manager) releaseLongerReplicas() {
 		for id, r := range replicas {
 			if !m.src.IsLongerReplica(r.Block) {
 				m.longer.remove(s, id)
-				s.node.needsFullReport = true
+				s.node.requestFullReport()
 			}
 		}
 	}

@@ -41,7 +41,7 @@ func TestUnprovenBlockIsNotCopiedToDataNodeThatOwesAReport(t *testing.T) {
 
 	w.ignoreCommands = false
 	for _, n := range w.m.registry.live {
-		n.needsFullReport = true // the first request was ignored
+		n.requestFullReport() // the first request was ignored
 	}
 	w.advanceTime(time.Minute)
 	locations, _ := w.m.LocateReplicas(nil, b.ID, netip.Addr{})
@@ -60,7 +60,7 @@ func TestOnlyTheRequestedReportProvesThatAReplicaIsNotLonger(t *testing.T) {
 	outdated := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1}
 	n.disks[volume][b.ID] = protocol.Replica{Block: outdated, State: dfs.ReplicaRBW}
 	s := w.m.registry.live[0].storages[0]
-	s.requestReportOfLongerReplicas()
+	s.node.requestFullReport()
 	commands := w.sendHeartbeat(n)
 	require.Equal(t, protocol.CmdReport, commands[0].Kind)
 
@@ -69,7 +69,7 @@ func TestOnlyTheRequestedReportProvesThatAReplicaIsNotLonger(t *testing.T) {
 	_, isStale := w.m.replicas.findCorruptReplica(b.ID, s)
 	require.False(t, isStale)
 
-	n.reportRequest = commands[0].ID
+	n.reportRequest = uint64(commands[0].Value)
 	w.sendFullReport(n, volume)
 	require.False(t, s.owesFullReport())
 	_, isStale = w.m.replicas.findCorruptReplica(b.ID, s)

@@ -286,8 +286,10 @@ func (m *Manager) RecheckUnknownBlocks() {
 
 func (m *Manager) requestReportsOfUnknownBlocks() {
 	for _, n := range m.registry.nodes {
-		n.needsFullReport = n.needsFullReport || n.reportedUnknownBlocks
-		n.reportedUnknownBlocks = false
+		if n.reportedUnknownBlocks {
+			n.reportedUnknownBlocks = false
+			n.requestFullReport()
+		}
 	}
 }
 

@@ -32,7 +32,6 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	} else {
 		m.registry.removeFromAddrIndexes(n)
 		m.failPendingCommands(n)
-		n.needsFullReport = false // a DataNode always sends a full report after registering
 		if !n.Alive && n.Admin == dfs.AdminDecommissioned {
 			n.Admin = dfs.AdminNormal // it may have died before its blocks were copied, so start over
 		}
@@ -41,11 +40,12 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.ID = r.Node
 	n.canMoveLocally = r.Moves
 	n.IsHadoop = r.IsHadoop
-	n.RegisteredAt, n.reportWait.since = now, now
+	n.RegisteredAt, n.requests.since = now, now
 	n.incarnation = r.Incarnation
 	n.addr, _ = netip.ParseAddr(r.Node.IP) // an unparsable IP becomes the zero address, which matches no client
 	n.LastHeartbeat, n.silentSince = now, now
-	n.reportedUnknownBlocks, n.reportRequest = false, 0
+	// A DataNode always sends a full report after registering, which makes up for all requests.
+	n.reportedUnknownBlocks, n.requests.wanted = false, n.requests.sent
 	n.Unsettled = false
 	n.CanVerify = r.Verifies
 	n.maxLevel = r.MaxLevel
@@ -56,7 +56,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	m.updateStorages(n, r.Storages)
 	m.recordObservations(n, &Heartbeat{})
 	for _, s := range n.storages {
-		s.FullyReported, s.fullReport.inProgress = false, false
+		s.FullyReported, s.fullReport.inProgress, s.fullReport.answered = false, false, n.requests.sent
 	}
 	m.updateAwaitingBlockReportFlag(n)
 	m.setAdminState(n, r.Admin)
@@ -246,12 +246,12 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 	n.Xceivers, n.failedVolumes = h.Xceivers, h.FailedVolumes
 	n.incarnation = cmp.Or(h.Incarnation, n.incarnation)
 	if !slices.ContainsFunc(n.storages, (*storage).owesFullReport) {
-		n.reportWait = reportWait{since: now}
+		n.requests.since, n.requests.reminders = now, 0
 	}
 	// Request a block report for a new or returned storage, since the DataNode may not know that
 	// the NameNode dropped it. A Hadoop DataNode sends one unprompted.
 	if m.updateStorages(n, h.Storages) && !n.IsHadoop {
-		n.needsFullReport = true
+		n.requestFullReport()
 	}
 	m.recordObservations(n, h)
 	info := m.refreshDatanodeInfo(n)

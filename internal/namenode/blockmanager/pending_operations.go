@@ -183,7 +183,7 @@ func (m *Manager) failPendingOperation(op *operation) {
 			case !op.node.IsHadoop: // a Hadoop DataNode would have to register again
 				// The deletion could still be running, so only a block report can show what is
 				// left.
-				op.node.needsFullReport = true
+				op.node.requestFullReport()
 			}
 		}
 	}
@@ -267,8 +267,8 @@ func (m *Manager) ProcessCommandResults(now time.Time, nodeUUID string, results 
 
 // takeHeartbeatCommands dequeues the commands for n's heartbeat response.
 func (m *Manager) takeHeartbeatCommands(n *node) (list []protocol.Command) {
-	if m.takeFullReportRequest(n) {
-		n.reportRequest = m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdReport, NewLength: -1}).id
+	if c, ok := m.takeFullReportRequest(n); ok {
+		m.scheduleCommand(n, c)
 	}
 	if n.bandwidthVersion != m.bandwidth.version {
 		n.bandwidthVersion = m.bandwidth.version

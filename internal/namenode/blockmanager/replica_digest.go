@@ -54,7 +54,7 @@ func (m *Manager) compareDigests(n *node, h *Heartbeat) {
 			d.backoff = max(2*d.backoff, minReportBackoff*m.cfg.Liveness.Heartbeat)
 			d.backoff = min(d.backoff, maxReportBackoff)
 			d.notBefore = m.now.Add(d.backoff)
-			n.needsFullReport = true
+			n.requestFullReport()
 			m.digestMismatches++
 		}
 		clear(d.deleted[:])

@@ -16,6 +16,7 @@ import (
 //   - Another replica is about to be deleted as excess or stale, and this one is known only from a
 //     full block report. It may have become corrupt while its DataNode was down.
 //   - A stale replica is about to be deleted, and this is the only live one.
+//   - The replica is marked as corrupt, but a later block report does not say so.
 
 // Limits on pending replica verifications per DataNode. Verifications before a deletion get the
 // lower limit, to leave capacity for checking clients' corruption reports.
@@ -38,6 +39,12 @@ func (m *Manager) MarkReplicaCorrupt(now time.Time, b dfs.Block, uuid, storage s
 	}
 	m.groups.MarkPendingParityCorrupt(&n.Node, b.ID)
 	m.markCorrupt(n, b, storage, refuted)
+}
+
+// processCorruptReplica handles a block report that lists a replica as corrupt.
+func (m *Manager) processCorruptReplica(s *storage, b dfs.Block) {
+	m.groups.MarkPendingParityCorrupt(&s.node.Node, b.ID)
+	m.markCorrupt(s.node, b, s.Report.UUID, false)
 }
 
 func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool) {
@@ -179,6 +186,11 @@ func (m *Manager) processVerifiedReplica(s *storage, b dfs.Block) {
 	r := m.replicas.lookupRecord(b.ID)
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	f, ok := m.src.Block(b.ID)
+	if o := m.open[b.ID]; o != nil {
+		if p := o.findReplica(s); p != nil {
+			p.corrupt = false
+		}
+	}
 	if sl == nil || !ok || f.State != protocol.BlockCompleted {
 		return
 	}

@@ -303,3 +303,92 @@ func TestReplicaReportedCorruptDuringItsReconstructionIsVerified(t *testing.T) {
 	require.True(t, w.receivesCommand(holder, protocol.CmdVerify))
 	require.Equal(t, planner.Live, w.m.appendReplicas(nil, b.ID)[0].State)
 }
+
+// newClusterWithCorruptReplica returns a cluster of two DataNodes that can verify. The first has
+// reported its replica of the block as corrupt.
+func newClusterWithCorruptReplica(t *testing.T) (w *testCluster, b dfs.Block, volume string) {
+	w = newEmptyCluster(t, testConfig)
+	w.beforeRegister = func(n *fakeDataNode) { n.reg.Verifies = true }
+	volume = w.addNode("", 1).reg.Storages[0].UUID
+	w.addNode("", 1)
+	w.m.SetStartupMode(w.now, false)
+	w.waitForRepairs()
+	b = w.createBlock(2)
+	w.sendIncrementalReport(w.nodes[0], volume, protocol.EventCorrupt, b)
+	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
+	return w, b, volume
+}
+
+func TestFullReportMarksCorruptReplica(t *testing.T) {
+	w, b, volume := newClusterWithCorruptReplica(t)
+	w.nodes[0].disks[volume][b.ID] = protocol.Replica{Block: b, Corrupt: true}
+	w.m.Reset()
+	for _, n := range w.nodes {
+		w.startNode(n)
+	}
+	require.Equal(t, []string{"uuid-1"}, w.blockLocationUUIDs(b.ID))
+	w.sendFullReport(w.nodes[0], volume)
+	require.Empty(t, w.sendHeartbeat(w.nodes[0]), "there is no doubt, so nothing is verified")
+}
+
+// The DataNode may have restarted before it could report that the replica was fine after all.
+func TestCorruptReplicaThatAFullReportListsAsHealthyIsVerified(t *testing.T) {
+	for _, isStandby := range []bool{false, true} {
+		w, b, volume := newClusterWithCorruptReplica(t)
+		w.nodes[0].heartbeat.Settled, w.nodes[1].heartbeat.Settled = true, true
+		w.m.SetStandby(w.now, isStandby)
+		w.sendFullReport(w.nodes[0], volume)
+		w.m.SetStandby(w.now, false)
+		w.ignoreCommands = true
+		if isStandby {
+			w.executeCommand(w.nodes[0], requireSingleCommand(t, w.sendHeartbeat(w.nodes[0]), protocol.CmdReport))
+		}
+		w.runHeartbeatRound()
+		require.NotNil(t, w.m.pending.find(protocol.CmdVerify, w.m.registry.nodes["uuid-0"], b.ID))
+		w.m.markReplicaExcess(b.ID, &w.m.replicas.lookupRecord(b.ID).slots[slices.IndexFunc(
+			w.m.replicas.lookupRecord(b.ID).slots[:], func(sl replicaSlot) bool { return sl&slotCorrupt != 0 })])
+		require.Empty(t, w.sendHeartbeat(w.nodes[0]), "the deletion waits for the verdict")
+		w.sendIncrementalReport(w.nodes[0], volume, protocol.EventVerified, b)
+		require.Len(t, w.blockLocationUUIDs(b.ID), 2)
+		w.checkInvariants()
+	}
+}
+
+func TestMarkOfAnOpenBlocksReplicaLastsUntilItsDataNodeWithdrawsIt(t *testing.T) {
+	for later, want := range map[string][]string{
+		"received": {"uuid-0", "corrupt"}, "verified": {"uuid-0"}, "full report": {"uuid-0"}, "Hadoop's full report": {"uuid-0", "corrupt"},
+	} {
+		w := newCluster(t, 1)
+		w.m.registry.live[0].CanVerify = later != "Hadoop's full report"
+		b, targets := w.allocateBlock(1)
+		n, volume := w.nodes[0], targets[0].Storage
+		w.storeAndReportReplica(targets[0], b)
+		w.sendIncrementalReport(n, volume, protocol.EventCorrupt, b)
+		switch later {
+		case "received":
+			w.sendIncrementalReport(n, volume, protocol.EventReceived, b)
+		case "verified":
+			w.sendIncrementalReport(n, volume, protocol.EventVerified, b)
+		default:
+			w.sendFullReport(n, volume)
+		}
+		w.completeBlock(b)
+		require.ElementsMatch(t, want, w.blockLocationUUIDs(b.ID), later)
+	}
+}
+
+func TestOnlyANewReplicaCountsAsVerified(t *testing.T) {
+	for kind, want := range map[protocol.EventKind]bool{protocol.EventReceived: true, protocol.EventFinalized: false} {
+		w := newMultiVolumeCluster(t, 1, 2)
+		b := w.createBlock(1)
+		for _, s := range w.m.registry.live[0].storages {
+			if s.blocks == 0 {
+				w.sendIncrementalReport(w.nodes[0], s.Report.UUID, kind, b)
+				break
+			}
+		}
+		replicas := w.m.appendReplicas(nil, b.ID)
+		require.Len(t, replicas, 1, "a DataNode has one replica of a block")
+		require.Equal(t, want, replicas[0].Verified)
+	}
+}

@@ -53,9 +53,8 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 		return
 	}
 	m.standby.activeSince = now
+	m.requestReportsOfUnknownBlocks()
 	for _, n := range m.registry.nodes {
-		n.needsFullReport = n.needsFullReport || n.reportedUnknownBlocks
-		n.reportedUnknownBlocks = false
 		n.Unsettled = true
 	}
 	if !m.startup {
@@ -69,7 +68,7 @@ func (ss *standbyState) cancelRepairsAndCommands() {
 	m := ss.m
 	for _, op := range m.pending.byID {
 		if op.kind == protocol.CmdInvalidate {
-			op.node.needsFullReport = true // the DataNode may have fenced the command
+			op.node.requestFullReport() // the DataNode may have fenced the command
 		}
 	}
 	for _, n := range m.registry.nodes {
@@ -78,7 +77,7 @@ func (ss *standbyState) cancelRepairsAndCommands() {
 	for _, n := range m.registry.nodes {
 		for n.invalidations.Len() > 0 {
 			if r := m.popInvalidation(n); r.genStamp&knownBlockBit == 0 {
-				n.needsFullReport = true // nothing else records this replica
+				n.requestFullReport() // nothing else records this replica
 			} else if sl := m.findReplicaPendingDeletion(n, r.id, slotExcess); sl != nil {
 				m.cancelInvalidation(r.id, sl)
 			}
@@ -99,17 +98,17 @@ func (ss *standbyState) acceptReplacedReplicas() {
 	}
 }
 
-// TakeStandbyReportRequest reports, once, that a standby needs a DataNode's full block report.
-func (m *Manager) TakeStandbyReportRequest(nodeUUID string) bool {
+// TakeStandbyCommands returns the commands for a standby's response to a heartbeat. A standby only
+// asks for full block reports.
+func (m *Manager) TakeStandbyCommands(nodeUUID string) []protocol.Command {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n := m.registry.nodes[nodeUUID]
-	if n == nil || !m.standby.enabled || !m.takeFullReportRequest(n) {
-		return false
+	if n := m.registry.nodes[nodeUUID]; n != nil && m.standby.enabled {
+		if c, ok := m.takeFullReportRequest(n); ok {
+			return []protocol.Command{c}
+		}
 	}
-	n.reportRequest = 0            // a standby's command has no ID
-	n.reportedUnknownBlocks = true // the request may get lost, so repeat it after a failover
-	return true
+	return nil
 }
 
 // processDeferredReports processes the deferred reports of a block, once the edit log has created

@@ -102,7 +102,7 @@ func TestDeposedLeaderLocatesBlocksOfItsSuccessor(t *testing.T) {
 		w.facts[b.ID] = protocol.BlockMeta{Replication: 1, Policy: dfs.PolicyHot}
 		w.completeBlock(b)
 		w.m.SetStandby(w.now, true)
-		if w.m.TakeStandbyReportRequest(n.reg.Node.UUID) {
+		if w.m.TakeStandbyCommands(n.reg.Node.UUID) != nil {
 			w.sendFullReport(n, volume)
 		}
 		w.tickUntilIdle()
@@ -315,9 +315,9 @@ func TestStandbyRechecksReplicaAfterOvertakenReport(t *testing.T) {
 	b := w.createBlock(1)
 	older.ID = b.ID
 	w.m.SetStandby(w.now, true)
-	require.False(t, w.m.TakeStandbyReportRequest("uuid-0"))
+	require.Empty(t, w.m.TakeStandbyCommands("uuid-0"))
 	w.sendIncrementalReport(n, volume, protocol.EventReceived, older)
-	require.True(t, w.m.TakeStandbyReportRequest("uuid-0"))
+	require.NotEmpty(t, w.m.TakeStandbyCommands("uuid-0"))
 	w.sendFullReport(n, volume)
 	require.Equal(t, planner.Live, w.m.appendReplicas(nil, b.ID)[0].State)
 }

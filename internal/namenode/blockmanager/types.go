@@ -88,7 +88,7 @@ type ReportPart struct {
 	ID      uint64 // block report ID, shared by all its parts
 	Part    int    // index of this part of the report, from 0 to Parts-1
 	Parts   int
-	Request uint64 // ID of the latest protocol.CmdReport that the report answers, or 0
+	Request uint64 // number of the latest protocol.CmdReport that the report answers, or 0
 }
 
 // PlaceRequest holds the parameters of ChooseTargets.

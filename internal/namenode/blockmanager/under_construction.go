@@ -358,7 +358,8 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	// A deferred report may stem from the first full block report after a restart.
 	p.verified = kind == incrementalReport || kind == fullBlockReport && p.verified && s.FullyReported
 	p.missing = false
-	p.corrupt = p.corrupt && p.genStamp == b.GenStamp
+	// The full report of a DataNode that can verify says itself which replicas are corrupt.
+	p.corrupt = p.corrupt && p.genStamp == b.GenStamp && !(kind == fullBlockReport && s.node.CanVerify)
 	p.reported = true
 	p.state = state
 	p.genStamp = b.GenStamp

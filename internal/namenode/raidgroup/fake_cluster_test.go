@@ -36,6 +36,8 @@ type fakeNode struct {
 	reg   blockmanager.Registration
 	disks map[string]map[dfs.BlockID]protocol.Replica // replicas on each volume
 	up    bool
+
+	reportRequest uint64 // number of the last protocol.CmdReport
 }
 
 func (c *fakeCluster) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
@@ -103,7 +105,7 @@ func (c *fakeCluster) startNode(n *fakeNode) {
 // sendFullReport sends a volume's full block report in one part.
 func (c *fakeCluster) sendFullReport(n *fakeNode, volume string) {
 	c.lastReportID++
-	p := blockmanager.ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: c.lastReportID, Parts: 1}
+	p := blockmanager.ReportPart{Node: n.reg.Node.UUID, Storage: volume, ID: c.lastReportID, Parts: 1, Request: n.reportRequest}
 	require.NoError(c.t, c.m.BeginFullReportPart(p))
 	var list []protocol.Replica
 	for _, r := range n.disks[volume] {

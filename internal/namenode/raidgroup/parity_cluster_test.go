@@ -51,6 +51,7 @@ var parityTestConfig = blockmanager.Config{
 	Repair: blockmanager.RepairConfig{
 		PendingTimeout:       time.Minute,
 		DecommissionInterval: 6 * time.Second,
+		SweepInterval:        -1, // the slow sweep would hide a missed event
 	},
 	Parity: raidgroup.Config{Idle: 10 * time.Second, Retry: 5 * time.Second},
 }
@@ -303,6 +304,7 @@ func (pc *parityCluster) executeNextCommand(n *fakeNode) {
 	case protocol.CmdVerifyDigest:
 		pc.executeVerifyDigestCommand(n, c)
 	case protocol.CmdReport:
+		n.reportRequest = uint64(c.Value)
 		for v := range n.disks {
 			pc.sendFullReport(n, v)
 		}

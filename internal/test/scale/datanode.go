@@ -92,7 +92,7 @@ func (n *dataNode) serve(ctx context.Context, nn *control.NameNodeClient) {
 			_, err := nn.Register(ctx, &control.RegisterRequest{Node: n.id, Cluster: c.identity, Storages: n.storages,
 				MaxLevel: feature.Latest, SupportsMove: true, SupportsVerify: true})
 			if registered = err == nil; registered {
-				c.tasks.Go(func() { n.sendFullReport(ctx, nn) })
+				c.tasks.Go(func() { n.sendFullReport(ctx, nn, 0) })
 			}
 			continue
 		}
@@ -109,10 +109,10 @@ func (n *dataNode) serve(ctx context.Context, nn *control.NameNodeClient) {
 	}
 }
 
-func (n *dataNode) sendFullReport(ctx context.Context, nn *control.NameNodeClient) {
+func (n *dataNode) sendFullReport(ctx context.Context, nn *control.NameNodeClient, request uint64) {
 	reportID := uint64(time.Now().UnixNano())
 	for v, s := range n.storages {
-		req := &control.BlockReportRequest{UUID: n.id.UUID, PoolID: n.c.identity.PoolID, Storage: s.UUID, ReportID: reportID, Parts: 1}
+		req := &control.BlockReportRequest{UUID: n.id.UUID, PoolID: n.c.identity.PoolID, Storage: s.UUID, ReportID: reportID, Parts: 1, Request: request}
 		var last dfs.BlockID
 		add := func(r protocol.Replica) {
 			req.Blocks, last = control.AppendReplica(req.Blocks, last, r), r.Block.ID
@@ -160,7 +160,7 @@ func (n *dataNode) executeCommands(ctx context.Context, nn *control.NameNodeClie
 	for _, cmd := range commands {
 		switch cmd.Kind {
 		case protocol.CmdReport:
-			n.sendFullReport(ctx, nn)
+			n.sendFullReport(ctx, nn, uint64(cmd.Value))
 		case protocol.CmdTransfer, protocol.CmdMove:
 			for _, t := range cmd.Targets {
 				if to := c.byUUID[t.Node.UUID]; !to.isDown.Load() {

@@ -13,8 +13,15 @@ func AppendReplica(dst []byte, previous dfs.BlockID, r protocol.Replica) []byte 
 	dst = binary.AppendVarint(dst, int64(r.Block.ID-previous))
 	dst = binary.AppendUvarint(dst, uint64(r.Block.GenStamp))
 	dst = binary.AppendUvarint(dst, uint64(r.Block.Length))
-	return binary.AppendUvarint(dst, uint64(r.State))
+	state := uint64(r.State)
+	if r.Corrupt {
+		state |= corruptBit
+	}
+	return binary.AppendUvarint(dst, state)
 }
+
+// corruptBit is added to the state of a corrupt replica.
+const corruptBit = 8
 
 // DecodeReplicas calls fn for each replica in the encoded block report b, without allocating. It
 // stops at the first error from fn and returns it. If b is malformed or the number of replicas
@@ -39,14 +46,14 @@ func DecodeReplicas(b []byte, count int, fn func(protocol.Replica) error) error 
 			return malformedReplicaError(i, count, len(b)-len(rest))
 		}
 		state, n3 := binary.Uvarint(rest[n0+n1+n2:])
-		if n3 <= 0 || state > uint64(dfs.ReplicaTemporary) {
+		if n3 <= 0 || state&^corruptBit > uint64(dfs.ReplicaTemporary) {
 			return malformedReplicaError(i, count, len(b)-len(rest))
 		}
 		rest = rest[n0+n1+n2+n3:]
 		id += dfs.BlockID(delta)
 		err := fn(protocol.Replica{
 			Block: dfs.Block{ID: id, GenStamp: dfs.GenStamp(stamp), Length: int64(length)},
-			State: dfs.ReplicaState(state),
+			State: dfs.ReplicaState(state &^ corruptBit), Corrupt: state&corruptBit != 0,
 		})
 		if err != nil {
 			return err

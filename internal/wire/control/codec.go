@@ -23,9 +23,6 @@ const (
 	maxReportBody = 32 << 20
 )
 
-// MaxEvents is the maximum number of replica changes in one incremental block report.
-const MaxEvents = 2048
-
 var msgpackHandle = newMsgpackHandle()
 
 func newMsgpackHandle() *codec.MsgpackHandle {

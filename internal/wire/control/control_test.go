@@ -236,7 +236,8 @@ func TestReplicaListsRoundTrip(t *testing.T) {
 				GenStamp: dfs.GenStamp(rapid.Uint64().Draw(t, "gs")),
 				Length:   rapid.Int64Min(0).Draw(t, "len"),
 			},
-			State: dfs.ReplicaState(rapid.IntRange(0, 4).Draw(t, "state")),
+			State:   dfs.ReplicaState(rapid.IntRange(0, 4).Draw(t, "state")),
+			Corrupt: rapid.Bool().Draw(t, "corrupt"),
 		}
 	})
 	property.Check(t, func(t *rapid.T) {

@@ -95,7 +95,7 @@ func FuzzDecodeXORChainRequest(f *testing.F) {
 // input can hold.
 func FuzzDecodeReplicas(f *testing.F) {
 	f.Add(AppendReplica(nil, 0, protocol.Replica{Block: dfs.Block{ID: dfs.FirstBlockID, GenStamp: 1001, Length: 1 << 27}}), 1)
-	f.Add([]byte{0, 0, 0, 9}, 1)
+	f.Add([]byte{0, 0, 0, 5}, 1)
 	f.Fuzz(func(t *testing.T, in []byte, count int) {
 		n := 0
 		var out []byte

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/security/token"
 )
@@ -36,7 +37,7 @@ type NameNode interface {
 	// IncrementalReport sends an incremental block report, and returns once the block manager has
 	// applied it.
 	IncrementalReport(ctx context.Context, req *IncrementalRequest) error
-	// BadBlocks reports local or remote replicas that failed checksum verification.
+	// BadBlocks reports replicas that have supplied corrupt data, or contradict their parity.
 	BadBlocks(ctx context.Context, req *BadBlocksRequest) error
 	// CommitBlockSync completes a block recovery. The block gets its new generation stamp and
 	// length, and its file may be closed.
@@ -108,7 +109,7 @@ type RegisterRequest struct {
 	// (protocol.CmdMarkCorrupt).
 	SupportsVerify bool
 	MaxLevel       feature.Level // the highest feature level that the DataNode supports
-	NextReport     uint64        // ReportOrder.Number of the DataNode's next report
+	Number         uint64        // the registration's blockreport.Order.Number
 	Incarnation    uint64        // see blockrecovery.Member; 0 for a Hadoop DataNode
 }
 
@@ -177,15 +178,6 @@ type UpgradeStatus struct {
 	NextBlock                   dfs.BlockID // a rollback needs the blocks with lower IDs
 }
 
-// ReportOrder is the position of a full block report, an incremental one or a report of bad blocks
-// among those that a DataNode sends to one NameNode. A call that has timed out can still arrive,
-// long after its retry, so the NameNode rejects a report that a later one has overtaken. The zero
-// value, which stands for a Hadoop DataNode, is never rejected.
-type ReportOrder struct {
-	Process uint64 // random ID of the DataNode process, as in RegisterRequest
-	Number  uint64 // grows with each attempt; the parts of a full block report share it
-}
-
 // BlockReportRequest is one part of a full block report for one volume.
 type BlockReportRequest struct {
 	UUID     string
@@ -198,16 +190,17 @@ type BlockReportRequest struct {
 	// length and state as uvarints. See AppendReplica and DecodeReplicas.
 	Count  int
 	Blocks []byte
-	Order  ReportOrder
-	// Request is the ID of the latest protocol.CmdReport that the DataNode had received when it
-	// began the report, or 0.
+	Order  blockreport.Order
+	// Request is the number of the latest protocol.CmdReport that the DataNode had received when
+	// it began the report, or 0.
 	Request uint64
 }
 
 // BlockReportReply is the response to a block report, and can carry DataNode commands.
 type BlockReportReply struct{ Commands []protocol.Command }
 
-// IncrementalRequest is an incremental block report: a list of replica events in order.
+// IncrementalRequest is an incremental block report. Its events are applied in order and
+// atomically.
 type IncrementalRequest struct {
 	UUID   string
 	PoolID string
@@ -215,14 +208,14 @@ type IncrementalRequest struct {
 	// Results lists the commands that the DataNode has finished. The replica changes that they
 	// caused are in this block report or an earlier one.
 	Results []protocol.CommandResult
-	Order   ReportOrder
+	Order   blockreport.Order
 }
 
 // BadBlocksRequest reports corrupt replicas.
 type BadBlocksRequest struct {
 	Reporter string // UUID of the DataNode that found the corrupt replicas
 	Blocks   []protocol.BadBlock
-	Order    ReportOrder
+	Order    blockreport.Order
 }
 
 // CommitSyncRequest is the result of a block recovery.
