@@ -309,8 +309,8 @@ func findDirWithRole(dirs []*nameDir, match func(dirRole) bool) *nameDir {
 }
 
 // resyncFailedDir copies images and finalized segments to a failed name directory, and quarantines
-// its outdated in-progress segment. The directory may be blank. If it has another cluster's files,
-// the error is a ClusterMismatchError.
+// its outdated segments. The directory may be blank. If it has another cluster's files, the
+// error is a ClusterMismatchError.
 func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	fs := s.opt.FS
 	if err := d.acquireLock(fs); err != nil {
@@ -351,23 +351,15 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	if err != nil {
 		return err
 	}
-	segs, err := editlog.ListSegments(fs, d.cur)
-	if err != nil {
-		return err
-	}
-	for _, seg := range segs {
-		if seg.InProgress {
-			if err := quarantineFile(fs, d.cur, seg.Name, staleSuffix); err != nil {
-				return err
-			}
-		}
-	}
 	if d.role.holdsImages() && imageSource != nil {
 		if err := s.copyImages(d, imageSource); err != nil {
 			return err
 		}
 	}
 	if d.role.holdsLog() && logSource != nil {
+		if err := s.quarantineOutdatedSegments(d, logSource); err != nil {
+			return err
+		}
 		if err := s.copySegments(d, logSource, 1<<63); err != nil {
 			return err
 		}
@@ -376,6 +368,25 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 		return d.finishCopy(fs)
 	}
 	return nil
+}
+
+// quarantineOutdatedSegments keeps only the finalized segments of a failed directory that source
+// has too, from the same epoch. Raft may have discarded the others while the directory was out of
+// service.
+func (s *store) quarantineOutdatedSegments(d, source *nameDir) error {
+	readEpoch := func(dir *nameDir, seg editlog.Segment) uint64 {
+		if c, err := scanSegment(s.opt.FS, dir, seg, s.cluster); err == nil {
+			return c.epoch
+		}
+		return 0
+	}
+	segs, err := editlog.ListSegments(s.opt.FS, d.cur)
+	for _, seg := range segs {
+		if seg.InProgress || readEpoch(d, seg) != readEpoch(source, seg) {
+			err = errors.Join(err, quarantineFile(s.opt.FS, d.cur, seg.Name, staleSuffix))
+		}
+	}
+	return err
 }
 
 // copyImages copies the images that d is missing.
