@@ -111,8 +111,9 @@ func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
 			return nil, err
 		}
 		if c.badHeader && s.mark != nil {
-			// Of the segments that the watermark does not cover, only the one that was being written
-			// can have acknowledged transactions. Any other may belong to an abandoned epoch.
+			// Of the segments that the watermark does not cover, only the one that was being
+			// written can have acknowledged transactions. Any other may belong to an abandoned
+			// epoch.
 			if s.mark.segment == c.First && s.mark.end > 0 {
 				c.epoch = s.mark.lastEpoch()
 			} else {

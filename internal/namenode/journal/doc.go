@@ -25,12 +25,12 @@
 //
 // # Recovery
 //
-// Open describes each directory, and a pure function turns the descriptions into a plan or a refusal
-// (recovery_plan.go). Open then loads the plan's image and replays its log. Nothing on disk changes
-// until that has succeeded. Finally it runs the plan's steps, which make every directory a complete
-// copy (reconcile_dirs.go).
+// Open describes each directory, and a pure function turns the descriptions into a plan or a
+// refusal (recovery_plan.go). Open then loads the plan's image and replays its log. Nothing on disk
+// changes until that has succeeded. Finally it runs the plan's steps, which make every directory a
+// complete copy (reconcile_dirs.go).
 //
-// A torn tail, left when a power failure interrupts an unacknowledged batch, is truncated. If the log
-// is corrupt elsewhere, Open uses the copy in another directory. If no copy is intact, Open fails with
-// the segment, offset and TxID. Inspect and Recover then show the possible repairs.
+// A torn tail, left when a power failure interrupts an unacknowledged batch, is truncated. If the
+// log is corrupt elsewhere, Open uses the copy in another directory. If no copy is intact, Open
+// fails with the segment, offset and TxID. Inspect and Recover then show the possible repairs.
 package journal

@@ -42,6 +42,7 @@ func TestCorruptHardStateIsReadFromOtherDir(t *testing.T) {
 		require.NoError(t, r.Close())
 		corruptByte(t, disk, r.dirs[i].cur+"/"+hardStateFile, int64(len("sequence=1\nterm=")))
 		requireHardState(t, "term=1\n", disk, "/a", "/b")
+		require.Contains(t, listFiles(t, disk, r.dirs[i].path), hardStateFile+corruptSuffix)
 	}
 }
 

@@ -18,8 +18,8 @@ import (
 //	epoch 6:                  101 ────── 180  did not find them and reused their TxIDs
 //
 // The list of epoch starts thus says which epoch wrote each transaction. A directory that failed in
-// epoch 5 is read only up to 100, however long its log is. All copies of what remains agree, and can
-// differ only in length.
+// epoch 5 is read only up to 100, however long its log is. All copies of what remains agree, and
+// can differ only in length.
 
 // logHistory is the combined edit log of a set of name directories that have not diverged.
 type logHistory struct {
@@ -32,9 +32,9 @@ type logHistory struct {
 	lastDurable dfs.TxID     // last transaction proven durable, which recovery must reach
 }
 
-// newLogHistory merges copies of the scans into one view of the edit log, based on the directory that
-// has every acknowledged transaction. If the logs have diverged, there are several candidates for
-// that role; chosen selects one, and the others count as diverged.
+// newLogHistory merges copies of the scans into one view of the edit log, based on the directory
+// that has every acknowledged transaction. If the logs have diverged, there are several candidates
+// for that role; chosen selects one, and the others count as diverged.
 func newLogHistory(scans []*dirScan, chosen int) *logHistory {
 	h := new(logHistory)
 	for _, s := range scans {
@@ -137,8 +137,8 @@ func (h *logHistory) listImages() (images []*imageCopy) {
 	return images
 }
 
-// findLogAfter returns the accepted segments that continue from an image without a gap, and the last
-// transaction that they reach.
+// findLogAfter returns the accepted segments that continue from an image without a gap, and the
+// last transaction that they reach.
 func (h *logHistory) findLogAfter(image dfs.TxID, accept func(*segmentCopy) bool) (log []*segmentCopy, last dfs.TxID) {
 	for last = image; ; {
 		c := h.findLongestCopy(last+1, accept)
@@ -161,8 +161,8 @@ func (h *logHistory) findLongestCopy(tx dfs.TxID, accept func(*segmentCopy) bool
 	return best
 }
 
-// explainGap returns the reason why the log after an image does not reach transaction tx: the faults
-// of the files that hold it, or else the evidence that it existed.
+// explainGap returns the reason why the log after an image does not reach transaction tx: the
+// faults of the files that hold it, or else the evidence that it existed.
 func (h *logHistory) explainGap(image, tx dfs.TxID) error {
 	var faults []error
 	for _, s := range h.scans {

@@ -12,8 +12,8 @@ import (
 	"redoubt/vfs"
 )
 
-// reconcileDirs runs the steps of a plan. It skips the remaining steps of a directory that fails, and
-// sets its err. It stops with an error when no directory is left for the log.
+// reconcileDirs runs the steps of a plan. It skips the remaining steps of a directory that fails,
+// and sets its err. It stops with an error when no directory is left for the log.
 func (s *store) reconcileDirs(p *recoveryPlan) error {
 	for _, step := range p.steps {
 		if !slices.ContainsFunc(s.dirs, func(d *nameDir) bool { return d.err == nil && d.role.holdsLog() }) {

@@ -30,7 +30,8 @@ var modelDirs = [3]*nameDir{
 	newNameDir(modelDir, roleImagesAndLog), newNameDir(modelDir, roleImagesAndLog), newNameDir(modelDir, roleImagesAndLog),
 }
 
-// dirFiles holds the contents of a directory's files by name, without temporary and quarantined ones.
+// dirFiles holds the contents of a directory's files by name, without temporary and quarantined
+// ones.
 type dirFiles map[string]unique.Handle[string]
 
 // dirState is an immutable state of a name directory. Equal states are the same pointer.
@@ -245,8 +246,8 @@ type stepResult struct {
 	err  error
 }
 
-// runStep runs a step with the real executor. If withCuts is set, it also cuts the power before each
-// of the step's I/O operations.
+// runStep runs a step with the real executor. If withCuts is set, it also cuts the power before
+// each of the step's I/O operations.
 func (m *dirStates) runStep(dirs [3]*dirState, p *recoveryPlan, step recoveryStep, withCuts bool) *stepResult {
 	before := dirs[slices.Index(modelDirs[:], step.dir)]
 	if step.action == stepRemoveLeftovers {
@@ -320,7 +321,8 @@ type historyRecorder struct {
 	history []*recordedState
 }
 
-// recordHistory returns a blank directory, followed by the distinct states that a script has caused.
+// recordHistory returns a blank directory, followed by the distinct states that a script has
+// caused.
 func (m *dirStates) recordHistory(script func(*historyRecorder)) []*recordedState {
 	r := &historyRecorder{dirStates: m, history: []*recordedState{{dirState: m.findState(dirFiles{}, nil)}}}
 	r.useDisk(newFormattedFS(m.t, modelDir))

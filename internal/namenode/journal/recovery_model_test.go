@@ -16,16 +16,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The model checks planRecovery and planRepair on every combination of up to three name directories.
-// Each directory is blank, or in a state that a real journal went through (see recordHistory): it was
-// dropped there, or the NameNode crashed. The model runs the plan with the real executor, and cuts
-// the power after every step and within it. It also damages each file in turn: before the startup,
-// by a misdirected write during it, or after the crash. In every state that results:
+// The model checks planRecovery and planRepair on every combination of up to three name
+// directories. Each directory is blank, or in a state that a real journal went through (see
+// recordHistory): it was dropped there, or the NameNode crashed. The model runs the plan with the
+// real executor, and cuts the power after every step and within it. It also damages each file in
+// turn: before the startup, by a misdirected write during it, or after the crash. In every state
+// that results:
 //
-//   - A startup that succeeds has every acknowledged edit.
-//   - If an undamaged directory had all those edits, and at most one directory is damaged, the startup
-//     succeeds.
-//   - Otherwise, given such a directory, the first repair that "namenode recover" offers loses none of them.
+//   - A startup that succeeds has every acknowledged edit, and can be repeated after a crash.
+//   - If an undamaged directory had all those edits, and at most one directory is faulty, the
+//     startup succeeds.
+//   - If more are faulty, the first repair that "namenode recover" offers loses none of them.
 //
 // After a complete plan, each undamaged directory suffices on its own.
 
@@ -37,6 +38,7 @@ type modelWorld struct {
 	faults  int
 	// isUndetectable is set once the faults may have removed all evidence of an acknowledged edit.
 	isUndetectable bool
+	hasStarted     bool // a startup has accepted the directories since the last fault
 }
 
 // modelLimits bounds the exploration.
@@ -57,7 +59,8 @@ type modelVisit struct {
 	left  modelLimits
 }
 
-// modelRun explores the combinations of some number of recorded states that are at most spread apart.
+// modelRun explores the combinations of some number of recorded states that are at most spread
+// apart.
 type modelRun struct {
 	dirs, spread int
 	limits       modelLimits
@@ -71,7 +74,10 @@ func listModelRuns() []modelRun {
 	case *fullModel:
 		return []modelRun{{1, 0, modelLimits{2, 2}}, {2, all, modelLimits{1, 2}}, {3, all, modelLimits{1, 1}}, {3, all, modelLimits{2, 0}}}
 	case long.Enabled():
-		return []modelRun{{1, 0, modelLimits{1, 2}}, {2, all, modelLimits{1, 1}}, {3, all, modelLimits{0, 1}}, {3, 1, modelLimits{1, 1}}, {3, 1, modelLimits{2, 0}}}
+		return []modelRun{
+			{1, 0, modelLimits{1, 2}}, {2, all, modelLimits{1, 1}},
+			{3, all, modelLimits{0, 1}}, {3, 1, modelLimits{1, 1}}, {3, 1, modelLimits{2, 0}},
+		}
 	}
 	return []modelRun{{1, 0, modelLimits{1, 1}}, {2, 1, modelLimits{1, 1}}, {2, all, modelLimits{1, 0}}, {2, all, modelLimits{0, 1}}}
 }
@@ -149,6 +155,7 @@ func (m *recoveryModel) explore(w modelWorld, left modelLimits) {
 	}
 	m.checkEdits(w, p)
 	if left.restarts > 0 {
+		w.hasStarted = true
 		m.runPlan(w, p, p.steps, modelLimits{left.faults, left.restarts - 1})
 	}
 }
@@ -229,6 +236,9 @@ func (m *recoveryModel) checkEdits(w modelWorld, p *recoveryPlan) {
 // checkRefusal checks that a refusal is justified, and that "namenode recover" resolves it.
 func (m *recoveryModel) checkRefusal(w modelWorld, refusal error) {
 	m.refusals++
+	if w.hasStarted {
+		m.failf(w, "an interrupted startup cannot be repeated: %v", refusal)
+	}
 	if w.mustStart() {
 		m.failf(w, "startup is refused despite a good directory: %v", refusal)
 	}
@@ -307,6 +317,7 @@ func (w modelWorld) withDamage(dir int, d dirDamage) modelWorld {
 	w.isUndetectable = w.faults > 0 || d.result.scans[0].blank
 	w.dirs[dir], w.damaged[dir] = d.result, true
 	w.faults++
+	w.hasStarted = false
 	return w
 }
 
@@ -319,8 +330,8 @@ func (w modelWorld) afterPowerFailure() modelWorld {
 	return w
 }
 
-// findNewestOrigin returns the latest recorded state among the directories, and whether an undamaged
-// directory was in that state.
+// findNewestOrigin returns the latest recorded state among the directories, and whether an
+// undamaged directory was in that state.
 func (w modelWorld) findNewestOrigin() (newest *recordedState, isIntact bool) {
 	newest = w.origins[0]
 	for i, origin := range w.origins {

@@ -58,8 +58,8 @@ const (
 )
 
 // planRecovery returns the plan for the described directories, or the reason why the NameNode must
-// not start from them. It is a pure function, and does not modify scans. random becomes the low half
-// of the new epoch.
+// not start from them. It is a pure function, and does not modify scans. random becomes the low
+// half of the new epoch.
 func planRecovery(scans []*dirScan, random uint32) (*recoveryPlan, error) {
 	h := newLogHistory(scans, 0)
 	if err := h.checkDivergence(); err != nil {
@@ -108,9 +108,9 @@ func newRecoveryPlan(h *logHistory, image *imageCopy, log []*segmentCopy, last d
 	return p
 }
 
-// chooseImage returns the newest usable image, or nil, and the errors of the copies that it skipped.
-// It falls back to an older image only if every copy of the newer ones is corrupt. A copy that is
-// merely unreadable may be intact.
+// chooseImage returns the newest usable image, or nil, and the errors of the copies that it
+// skipped. It falls back to an older image only if every copy of the newer ones is corrupt. A copy
+// that is merely unreadable may be intact.
 func (h *logHistory) chooseImage() (chosen *imageCopy, skipped error) {
 	var unreadable *imageCopy
 	for _, image := range h.listImages() {
@@ -130,8 +130,9 @@ func (h *logHistory) chooseImage() (chosen *imageCopy, skipped error) {
 	return nil, cmp.Or(skipped, error(dfs.Errorf(dfs.Corrupt, "journal: no name directory holds an image: there is none in %s", h.dirPaths())))
 }
 
-// sortDirs returns the directories in the order in which they are changed; see rule 2. Those without
-// the log come at the very end, because startup insists on a log that has reached their epoch.
+// sortDirs returns the directories in the order in which they are changed; see rule 2. Those
+// without the log come at the very end, because startup insists on a log that has reached their
+// epoch.
 func (p *recoveryPlan) sortDirs() []*dirScan {
 	source := p.image.dir
 	if len(p.log) > 0 {
@@ -194,8 +195,8 @@ func newSupersededStep(c *segmentCopy) recoveryStep {
 	return recoveryStep{action: stepQuarantine, dir: c.dir, name: c.Name, suffix: staleSuffix, warning: warning}
 }
 
-// planFiles adds the steps that give a directory durable copies of the image and the log. It returns
-// the steps that seal the directory, which must wait until all directories are filled.
+// planFiles adds the steps that give a directory durable copies of the image and the log. It
+// returns the steps that seal the directory, which must wait until all directories are filled.
 func (p *recoveryPlan) planFiles(s *dirScan) (sealSteps []recoveryStep) {
 	copyFrom := func(from *nameDir, name string) {
 		p.addStep(s, recoveryStep{action: stepCopy, from: from, name: name, warning: "copied " + name + " from " + from.path})

@@ -23,9 +23,9 @@ import (
 //	image 4711 ──▶ edits 4700-4799 ──▶ edits 4800-4899 ──▶ in progress 4900 … 4923   last durable: 4923
 //	               (from 4712 on)
 //
-// Every directory has a copy of each file, and planRecovery chooses one. If it turns out to be corrupt
-// or unreadable, that is added to the description of its directory, and recovery plans again. Replay
-// then continues in another copy at the same transaction.
+// Every directory has a copy of each file, and planRecovery chooses one. If it turns out to be
+// corrupt or unreadable, that is added to the description of its directory, and recovery plans
+// again. Replay then continues in another copy at the same transaction.
 
 // recovery loads the last durable state at startup, like HDFS's FSImage and FSEditLogLoader. It
 // only reads, so a failed startup changes no disk; files are repaired afterwards.
@@ -67,8 +67,8 @@ func (r *recovery) run(scans []*dirScan) (*recoveryPlan, error) {
 }
 
 // loadState loads a plan's image and replays its log, except for what an earlier call has done. It
-// ignores failures of individual operations, such as "file exists", which failed in the same way when
-// they were first applied.
+// ignores failures of individual operations, such as "file exists", which failed in the same way
+// when they were first applied.
 func (r *recovery) loadState(p *recoveryPlan, scans []*dirScan) error {
 	if r.image == nil {
 		if p.image.readErr = r.loadImageCopy(p.image); p.image.readErr != nil {
