@@ -232,8 +232,8 @@ func (r *Reader) classifyEndOfLog(whyInvalid string) error {
 
 // scanTailForSyncMarker looks for evidence that the invalid data at r.offset was once synced, and
 // is therefore corrupt rather than torn. The evidence is a later batch header whose synced-up-to
-// offset (its sync marker) is past r.offset. It returns the last such header, or the zero header,
-// and the length of the non-zero data from r.offset on.
+// offset (its sync marker) is past r.offset. It returns the first header with the highest such
+// marker, or the zero header, and the length of the non-zero data from r.offset on.
 //
 // It runs only once, at the end of an in-progress segment.
 func (r *Reader) scanTailForSyncMarker() (nonZeroLen int64, marker batchHeader, err error) {
@@ -252,7 +252,7 @@ func (r *Reader) scanTailForSyncMarker() (nonZeroLen int64, marker batchHeader, 
 			nonZeroLen = at + int64(last) - r.offset
 			for i := 0; i+batchHeaderSize <= len(b); i += batchAlign {
 				if binary.LittleEndian.Uint32(b[i:]) == batchMagic &&
-					h.decode(b[i:], r.seed, at+int64(i)) && h.syncMarker > r.offset {
+					h.decode(b[i:], r.seed, at+int64(i)) && h.syncMarker > max(r.offset, marker.syncMarker) {
 					marker = h
 				}
 			}
