@@ -150,11 +150,11 @@ func (h *logHistory) checkDivergence() error {
 // checkLogDirsConfigured returns an error if the NameNode last wrote its edit log to separate edits
 // directories that are no longer in the configuration.
 func (h *logHistory) checkLogDirsConfigured() error {
-	for _, s := range h.all {
+	for _, s := range h.scans {
 		if s.mark == nil || !s.mark.logElsewhere {
 			continue
 		}
-		found := slices.ContainsFunc(h.all, func(o *dirScan) bool {
+		found := slices.ContainsFunc(h.scans, func(o *dirScan) bool {
 			return (o.mark == nil || !o.mark.logElsewhere) && o.newestEpoch() >= s.mark.lastEpoch()
 		})
 		if !found {

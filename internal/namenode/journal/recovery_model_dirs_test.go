@@ -389,6 +389,7 @@ func runRaftHistory(r *historyRecorder) {
 	log = mustOpenReplicatedLog(r.t, r.fs, newListMachine(), modelDir)
 	r.check(log.Append(newRecordsEntry(at+3, 1, 99)))
 	r.check(log.SaveHardState("term=2\n"))
+	r.check(log.TruncateFrom(at + 3))
 	r.check(log.TruncateFrom(at + 2))
 	r.check(log.Append(newRecordsEntry(at+2, 2, 2)))
 	r.check(log.Close())

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"syscall"
@@ -241,4 +242,243 @@ func TestRestoredDirDropsTruncatedSegments(t *testing.T) {
 		require.True(t, files["/a/"+name] == files["/b/"+name], name)
 		require.Equal(t, tx > 1, files[fmt.Sprint("/b/", name, staleSuffix)] != "", name)
 	}
+}
+
+func newEpochStarts(epochAndFirst ...uint64) (starts []epochStart) {
+	for pair := range slices.Chunk(epochAndFirst, 2) {
+		starts = append(starts, epochStart{epoch: pair[0] << 32, first: dfs.TxID(pair[1])})
+	}
+	return starts
+}
+
+func TestLastTxIDOfEpoch(t *testing.T) {
+	starts := newEpochStarts(3, 10, 5, 40, 6, 30, 8, 50)
+	for epoch, want := range map[uint64]dfs.TxID{2: 9, 3: 29, 4: 0, 5: 29, 6: 49, 7: 0, 8: noForkPoint, 9: 0} {
+		require.Equal(t, want, lastTxIDOfEpoch(starts, epoch<<32), "epoch %d", epoch)
+	}
+	require.Zero(t, lastTxIDOfEpoch(starts, 3<<32+1), "another run with the same startup count")
+	require.Equal(t, noForkPoint, lastTxIDOfEpoch(nil, 1))
+}
+
+// Directories without a common epoch have diverged if they were started at the same time. Otherwise
+// one lags by more epochs than a watermark records.
+func TestDivergenceWithoutCommonEpoch(t *testing.T) {
+	describe := func(epochAndFirst ...uint64) *dirScan {
+		return &dirScan{mark: &watermark{starts: newEpochStarts(epochAndFirst...)}}
+	}
+	a, overlapping, later := describe(3, 10, 5, 40), describe(4, 20, 6, 30), describe(6, 50)
+	require.EqualValues(t, 9, lastTxIDBeforeDivergence(a, overlapping))
+	require.EqualValues(t, 9, lastTxIDBeforeDivergence(overlapping, a))
+	require.Equal(t, noForkPoint, lastTxIDBeforeDivergence(a, later))
+	require.Equal(t, noForkPoint, lastTxIDBeforeDivergence(later, a))
+}
+
+// A batch counts as acknowledged only if a later one was written after its sync.
+func TestScanFindsAcknowledgedBatches(t *testing.T) {
+	disk := newFormattedFS(t, "/a")
+	r, at := bootstrapReplicatedLog(t, disk, newListMachine(), "/a")
+	defer r.Close()
+	require.NoError(t, r.Append(newRecordsEntry(at+1, 1, 1)))
+	_, err := r.Roll(background)
+	require.NoError(t, err)
+	requireScan := func(last, lastAcked, lastDurable dfs.TxID) {
+		t.Helper()
+		s, err := scanDir(disk, newNameDir("/a", roleImagesAndLog))
+		require.NoError(t, err)
+		c := s.segments[1]
+		require.Equal(t, []dfs.TxID{last, lastAcked, lastDurable}, []dfs.TxID{c.last, c.lastAcked, c.lastDurable})
+	}
+	requireScan(1, 1, 1)
+	require.NoError(t, r.Append(newRecordsEntry(at+2, 1, 2)))
+	requireScan(2, 1, 2)
+	require.NoError(t, r.Append(newRecordsEntry(at+3, 1, 3), newRecordsEntry(at+4, 1, 4)))
+	requireScan(4, 2, 4)
+	corruptByte(t, disk, "/a/current/"+editlog.InProgressSegmentName(2), 512+50)
+	requireScan(1, 2, 2)
+}
+
+func writeFile(t *testing.T, fs vfs.FS, name string, content []byte) {
+	t.Helper()
+	require.NoError(t, fs.Publish(name, func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	}))
+}
+
+// A crash can leave the leader's image beside a log that does not continue it. Startup then
+// discards that log, also if it is interrupted.
+func TestLogThatDoesNotContinueImageIsDiscarded(t *testing.T) {
+	image, pos, numbers := buildImageToInstall(t, 3) // three entries of two records
+	for name, c := range map[string]struct {
+		term  uint64
+		sizes []int // the number of records in each entry; 0 rolls the log
+		kept  uint64
+	}{
+		"same entries":           {pos.Term, []int{2, 2, 2, 2}, 1},
+		"other term":             {pos.Term - 1, []int{2, 2, 2, 2}, 0},
+		"entry spans the image":  {pos.Term, []int{2, 2, 1, 3}, 0},
+		"next index is too high": {pos.Term, []int{1, 1, 2, 2, 0, 2}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := newFormattedFS(t, "/a", "/b")
+			r, index := bootstrapReplicatedLog(t, disk, newListMachine(), "/a", "/b")
+			for _, size := range c.sizes {
+				var err error
+				if size == 0 {
+					_, err = r.Roll(background)
+				} else {
+					index++
+					err = r.Append(newRecordsEntry(index, c.term, make([]uint64, size)...))
+				}
+				require.NoError(t, err)
+			}
+			require.NoError(t, r.Close())
+			writeFile(t, disk, "/a/current/"+fsimage.ImageFileName(pos.TxID), image)
+			restart := func(fs vfs.FS) {
+				m := newListMachine()
+				r := mustOpenReplicatedLog(t, fs, m, "/a", "/b")
+				last, _ := r.LastEntry()
+				require.NoError(t, r.Close())
+				require.Equal(t, numbers, m.list)
+				require.Equal(t, pos.Index+c.kept, last)
+			}
+			for _, crash := range collectCrashes(disk, restart) {
+				restart(crash)
+			}
+		})
+	}
+}
+
+// A NameNode that runs alone commits its whole Raft log. Without the watermark's record of that, a
+// peer must not apply the later edits while it holds back the earlier ones.
+func TestStandaloneEditsFollowOnlyCommittedEntries(t *testing.T) {
+	disk := newFormattedFS(t, "/a")
+	r, at := bootstrapReplicatedLog(t, disk, newListMachine(), "/a")
+	require.NoError(t, r.Append(newRecordsEntry(at+1, 1, 1)))
+	require.NoError(t, r.Close())
+	for range 2 { // a peer's restart commits nothing
+		m := newListMachine()
+		require.NoError(t, mustOpenReplicatedLog(t, disk.CrashClone(vfs.Choice{}), m, "/a").Close())
+		require.Empty(t, m.list)
+		r = mustOpenReplicatedLog(t, disk, newListMachine(), "/a")
+		disk = disk.CrashClone(vfs.Choice{})
+		require.NoError(t, r.Close())
+	}
+	j := mustOpen(t, testOptions(disk, newListMachine(), "/a"))
+	proposeNumberedRecords(t, j, 2, 2)
+	disk = cloneDiskAfterKill(disk)
+	require.NoError(t, j.Close())
+
+	m := newListMachine()
+	r = mustOpenReplicatedLog(t, disk, m, "/a")
+	require.Equal(t, numbersUpTo(2), m.list)
+	require.Zero(t, r.AppliedPosition().Index, "it has left its group")
+	require.NoError(t, r.Close())
+	corruptWatermark(t, disk)
+	_, err := OpenReplicatedLog(background, testOptions(disk, newListMachine(), "/a"))
+	require.ErrorContains(t, err, "a batch written outside Raft follows")
+}
+
+// Replay notices if the last batch has vanished or decayed since the scan.
+func TestSegmentThatChangesAfterScanIsNotTrusted(t *testing.T) {
+	for _, fill := range []string{"\x00", "\xee"} {
+		disk, _ := newDiskWithCheckpoints(t, "/a", "/b")
+		s, err := scanDir(disk, newNameDir("/a", roleImagesAndLog))
+		require.NoError(t, err)
+		c := s.segments[len(s.segments)-1]
+		content := readAllFiles(t, disk, "/a")["/a/"+segment11]
+		opt := testOptions(disk, newListMachine(), "/a", "/b")
+		opt.Progress = func(p Progress) {
+			if p.Image != "" && p.Done == 0 {
+				writeFile(t, disk, c.String(), []byte(content[:c.synced]+strings.Repeat(fill, len(content)-int(c.synced))))
+			}
+		}
+		require.NoError(t, mustOpen(t, opt).Close())
+		require.Equal(t, numbersUpTo(13), opt.Machine.(*listMachine).list)
+		requireEdits(t, numbersUpTo(13), disk, "/a")
+	}
+}
+
+// newerFormatMachine cannot apply any record.
+type newerFormatMachine struct{ *listMachine }
+
+func (newerFormatMachine) Apply(dfs.TxID, []byte) (any, error) {
+	return nil, dfs.Errorf(dfs.IncorrectVersion, "too new")
+}
+
+// These faults stop a startup even if it may leave out a directory.
+func TestStartupDoesNotBypassIncompatibleDir(t *testing.T) {
+	disk, _ := newDiskWithCheckpoints(t, "/a", "/b")
+	require.ErrorContains(t, openAndCloseJournalWithMachine(t, disk, newerFormatMachine{newListMachine()}, "/a", "/b"), "transaction 11 can't be applied")
+
+	opt := testOptions(disk, newListMachine(), "/b")
+	opt.Cluster = cluster
+	j := mustOpen(t, opt)
+	require.ErrorAs(t, openAndCloseJournal(disk, "/a", "/b"), new(*DirLockedError))
+	require.ErrorAs(t, Recover(disk, []string{"/a", "/b"}, "keep-13"), new(*DirLockedError))
+	require.NoError(t, j.Close())
+
+	foreign := dfs.ClusterInfo{ClusterID: "CID-other", PoolID: "BP-other"}
+	require.NoError(t, Format(disk, []string{"/c"}, foreign, false))
+	_, err := Inspect(disk, []string{"/a", "/c"})
+	require.ErrorAs(t, err, new(*ClusterMismatchError))
+	log, err := editlog.Create(disk, "/b/current", editlog.WriterOptions{First: 99, Cluster: foreign})
+	require.NoError(t, err)
+	require.NoError(t, log.Close())
+	require.ErrorAs(t, openAndCloseJournal(disk, "/a", "/b"), new(*editlog.ClusterError))
+}
+
+// A directory that cannot get the vote must not join the newest epoch, or it would stand in for it.
+func TestEpochIsNotRecordedWithoutHardState(t *testing.T) {
+	disk := newFormattedFS(t, "/a")
+	fs := faultfs.New(disk)
+	fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool { return strings.Contains(op.Name, hardStateFile) }))
+	before := readAllFiles(t, disk, "/a")
+	err := newNameDir("/a", roleImagesAndLog).recordEpoch(fs, cluster, watermark{durable: 1}, &hardStateRecord{sequence: 1})
+	require.ErrorIs(t, err, syscall.EIO)
+	require.Equal(t, before, readAllFiles(t, disk, "/a"))
+}
+
+// After a repair, a Raft peer may lack entries that it has acknowledged, so it loses its vote.
+func TestRepairQuarantinesHardState(t *testing.T) {
+	disk := newFormattedFS(t, "/a")
+	r, at := bootstrapReplicatedLog(t, disk, newListMachine(), "/a")
+	require.NoError(t, r.SaveHardState("term=1\n"))
+	require.NoError(t, r.Append(newRecordsEntry(at+1, 1, 1)))
+	require.NoError(t, r.Close())
+	corruptByte(t, disk, "/a/current/"+editlog.FinalizedSegmentName(1, 1), 512+50)
+	report, err := Inspect(disk, []string{"/a"})
+	require.NoError(t, err)
+	require.Contains(t, report.Dirs[0].Files[1].Problem, "corrupt at offset 512")
+	require.NoError(t, Recover(disk, []string{"/a"}, "keep-0"))
+	requireHardState(t, "", disk, "/a")
+}
+
+// The images that a diverged directory has saved go with its log. The common ones stay.
+func TestRepairQuarantinesImagesOfDivergedDir(t *testing.T) {
+	disk, _ := newDiskWithCheckpoints(t, "/a", "/b")
+	j := mustOpen(t, testOptions(disk, newListMachine(), "/a"))
+	proposeNumberedRecords(t, j, 14, 15)
+	require.NoError(t, j.Close())
+	j = mustOpen(t, testOptions(disk, newListMachine(), "/b"))
+	proposeNumberedRecords(t, j, 99, 99)
+	_, err := j.Checkpoint(background)
+	require.NoError(t, err)
+	require.NoError(t, j.Close())
+	require.NoError(t, Recover(disk, []string{"/a", "/b"}, "take-/a"))
+	require.Subset(t, listFiles(t, disk, "/b"), []string{image10, fsimage.ImageFileName(14) + staleSuffix})
+	requireEdits(t, numbersUpTo(15), disk, "/a", "/b")
+}
+
+// An image shows that its transactions existed, even if it is corrupt and the watermark is lost.
+func TestCorruptImageIsEvidenceOfItsTransactions(t *testing.T) {
+	disk, _ := newDiskWithCheckpoints(t, "/a")
+	corruptByte(t, disk, "/a/current/"+image10, 30)
+	for _, name := range []string{watermarkFile, segment11, editlog.FinalizedSegmentName(6, 10)} {
+		require.NoError(t, disk.Remove("/a/current/"+name))
+	}
+	report, err := Inspect(disk, []string{"/a"})
+	require.NoError(t, err)
+	require.Contains(t, report.Dirs[0].Files[0].Problem, image10)
+	require.Contains(t, report.Choices[0].Loses, "transactions 6 to 10")
 }

@@ -78,9 +78,6 @@ func (r *recovery) loadState(p *recoveryPlan, scans []*dirScan) error {
 		r.raft.applied, r.raft.hasRaftEntries = p.mark.applied, p.mark.applied > 0
 	}
 	for _, c := range p.log {
-		if c.last < r.last {
-			continue
-		}
 		readErr, err := r.replaySegment(c)
 		switch {
 		case errors.Is(err, errLogDiverged) && r.last == r.image.TxID:
