@@ -177,7 +177,7 @@ func (nn *fakeNameNode) waitUntil(t *testing.T, what string, cond func() bool) {
 func (nn *fakeNameNode) Handshake(context.Context, *control.HandshakeRequest) (*control.HandshakeReply, error) {
 	nn.mu.Lock()
 	defer nn.mu.Unlock()
-	return &control.HandshakeReply{Cluster: nn.cluster, HeartbeatMS: 20, ReportMS: 3_600_000, Epoch: nn.epoch}, nil
+	return &control.HandshakeReply{Cluster: nn.cluster, HeartbeatMS: 20, ReportMS: 3_600_000, Epoch: nn.epoch, MaxLevel: cmp.Or(nn.level, feature.Latest)}, nil
 }
 
 func (nn *fakeNameNode) Register(_ context.Context, q *control.RegisterRequest) (*control.RegisterReply, error) {

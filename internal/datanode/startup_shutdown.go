@@ -12,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/throttle"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/netlimit"
@@ -90,6 +91,11 @@ func (dn *DataNode) handshakeAndOpenStore() error {
 				}
 				s.logNameNodeOutageOnce("NameNode can't be reached", err)
 				continue
+			}
+			if reply.MaxLevel < feature.Base {
+				return dfs.Errorf(dfs.IncorrectVersion, "datanode: NameNode %s runs release 0.3.0 or an older "+
+					"one, so the volumes were left unchanged. Upgrade the NameNodes first. For a cluster from "+
+					"before 0.3.0, build commit 44068d71 and follow docs/guides/upgrade.md", s.addr)
 			}
 			if err := reply.Data.CheckMatchesDataNode(dn.portSecurity.settingsToReportToNameNode()); err != nil {
 				return fmt.Errorf("datanode: NameNode %s: %w", s.addr, err)

@@ -69,13 +69,10 @@ func (dn *DataNode) FeatureLevel() feature.Level {
 	return max(feature.Base, feature.Level(dn.upgrade.level.Load()))
 }
 
-// raiseFeatureLevel records the level in a heartbeat response. It fails if this DataNode does not
-// support the level. A standby may report too low a level, because it has yet to catch up.
+// raiseFeatureLevel records the level in a heartbeat response. It fails if this DataNode is too old
+// for it.
 func (dn *DataNode) raiseFeatureLevel(reply *control.HeartbeatReply) error {
 	level := reply.Level
-	if reply.Active && level < feature.Base {
-		return feature.TooOldError("the cluster's feature level")
-	}
 	if err := level.CheckSupported(dn.cfg.MaxFeatureLevel, "this DataNode"); err != nil {
 		return err
 	}

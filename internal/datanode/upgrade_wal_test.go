@@ -1,6 +1,8 @@
 package datanode
 
 import (
+	"context"
+	"io/fs"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -41,13 +43,25 @@ func TestWALWaitsUntilImportIsFinalized(t *testing.T) {
 	})
 }
 
-func TestDataNodeRefusesClusterAtUnsupportedLevel(t *testing.T) {
+func TestVolumesAreNotOpenedForUnsupportedNameNode(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, _ := startCluster(t, 0)
+		nn.updateStateAndWakeWaiters(func() { nn.level = feature.Base - 1 })
+		disk := vfs.NewMem()
+		cfg := newTestDataNodeConfig(disk, nn.addr)
+		cfg.Address = dfs.DataNodeID{IP: "127.0.0.1", XferPort: 1, IPCPort: 2}
+		dn, err := Start(t.Context(), cfg)
+		require.NoError(t, err)
+		defer dn.Close()
+		<-dn.ctx.Done()
+		require.ErrorContains(t, context.Cause(dn.ctx), "commit 44068d71")
+		_, err = disk.Stat("/d1/current")
+		require.ErrorIs(t, err, fs.ErrNotExist)
+	})
+}
+
+func TestDataNodeRefusesClusterAtHigherLevel(t *testing.T) {
 	dn := &DataNode{cfg: Config{MaxFeatureLevel: feature.Latest}}
-	require.NoError(t, dn.raiseFeatureLevel(&control.HeartbeatReply{Level: feature.Base - 1}))
-	require.NoError(t, dn.raiseFeatureLevel(&control.HeartbeatReply{Level: feature.Base, Active: true}))
-	for _, level := range []feature.Level{feature.Base - 1, feature.Latest + 1} {
-		err := dn.raiseFeatureLevel(&control.HeartbeatReply{Level: level, Active: true})
-		require.True(t, dfs.Is(err, dfs.IncorrectVersion), "level %d: %v", level, err)
-	}
-	require.Equal(t, feature.Base, dn.FeatureLevel())
+	err := dn.raiseFeatureLevel(&control.HeartbeatReply{Level: feature.Latest + 1})
+	require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
 }

@@ -39,7 +39,7 @@ func (n *NameNode) Handshake(ctx context.Context, req *control.HandshakeRequest)
 	return &control.HandshakeReply{
 		Cluster: n.cluster, SoftwareVersion: SoftwareVersion,
 		HeartbeatMS: l.Heartbeat.Milliseconds(), ReportMS: n.cfg.ReportInterval.Milliseconds(), Epoch: n.activeEpoch(), Data: n.cfg.dataTransferSecurity(),
-		ClientAddress: n.cfg.ClientAddress,
+		ClientAddress: n.cfg.ClientAddress, MaxLevel: n.cfg.MaxFeatureLevel,
 	}, nil
 }
 

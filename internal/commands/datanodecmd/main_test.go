@@ -22,6 +22,7 @@ import (
 	"redoubt/internal/config"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/server"
+	"redoubt/internal/protocol/feature"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/hadooprpc"
@@ -140,7 +141,7 @@ type fakeNameNode struct {
 }
 
 func (nn *fakeNameNode) Handshake(context.Context, *control.HandshakeRequest) (*control.HandshakeReply, error) {
-	return &control.HandshakeReply{Cluster: nn.cluster, HeartbeatMS: 1000}, nil
+	return &control.HandshakeReply{Cluster: nn.cluster, HeartbeatMS: 1000, MaxLevel: feature.Latest}, nil
 }
 func (nn *fakeNameNode) Register(_ context.Context, q *control.RegisterRequest) (*control.RegisterReply, error) {
 	return &control.RegisterReply{Node: q.Node}, nil

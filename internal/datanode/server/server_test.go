@@ -16,6 +16,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/datanode"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/protocol/feature"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -36,7 +37,7 @@ type fakeNameNode struct {
 }
 
 func (nn *fakeNameNode) Handshake(context.Context, *control.HandshakeRequest) (*control.HandshakeReply, error) {
-	return &control.HandshakeReply{Cluster: cluster, HeartbeatMS: 20, ReportMS: 3_600_000}, nil
+	return &control.HandshakeReply{Cluster: cluster, HeartbeatMS: 20, ReportMS: 3_600_000, MaxLevel: feature.Latest}, nil
 }
 func (nn *fakeNameNode) Register(_ context.Context, q *control.RegisterRequest) (*control.RegisterReply, error) {
 	return &control.RegisterReply{Node: q.Node}, nil

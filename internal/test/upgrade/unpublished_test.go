@@ -5,6 +5,7 @@ package upgrade
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -53,7 +54,9 @@ func (c *cluster) writeSampleFiles(root string) {
 
 func (c *cluster) terminateAll() {
 	for _, s := range slices.Concat(c.DataNodes, c.NameNodes) {
-		require.NoError(c.t, s.Terminate())
+		if s.IsRunning() {
+			require.NoError(c.t, s.Terminate())
+		}
 	}
 }
 
@@ -64,14 +67,16 @@ func (c *cluster) startAll(bin string) {
 	c.waitUntilReady()
 }
 
-// readFiles returns the contents of the files below dir. It omits lock files, which name the last
-// process that has held them.
-func readFiles(t *testing.T, dir string) map[string][]byte {
-	files := map[string][]byte{}
+// readFiles returns the checksums of the files below dir. It omits lock files, which name their last
+// holder.
+func readFiles(t *testing.T, dir string) map[string][sha256.Size]byte {
+	files := map[string][sha256.Size]byte{}
 	require.NoError(t, filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() && entry.Name() != "in_use.lock" {
-			files[path], err = os.ReadFile(path)
+		if err != nil || entry.IsDir() || entry.Name() == "in_use.lock" {
+			return err
 		}
+		data, err := os.ReadFile(path)
+		files[path] = sha256.Sum256(data)
 		return err
 	}))
 	return files
@@ -87,7 +92,7 @@ func (c *cluster) requireRefusal(s *process.Server, bin string, args ...string) 
 	require.Equal(c.t, before, readFiles(c.t, s.Dir))
 }
 
-// The test follows the steps of feature.TooOldError, and checks that each of them is needed.
+// The test follows the steps of feature.TooOldError, and expects a refusal at each earlier stage.
 func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 	skipUnlessLong(t)
 	if queryGit("cat-file", "-t", unsupportedRelease) != "commit" {
@@ -109,7 +114,6 @@ func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 			c.runStep(client.RollingPrepare)
 			require.NoError(t, c.DataNodes[0].Terminate())
 			c.requireRefusal(c.DataNodes[0], current, "run")
-			c.start(c.DataNodes[0], upgrading, "run")
 			c.terminateAll()
 			c.requireRefusal(c.NameNodes[0], current, "run")
 			c.requireRefusal(c.NameNodes[0], current, "-rollingUpgrade", "rollback")

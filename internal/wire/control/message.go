@@ -83,6 +83,9 @@ type HandshakeReply struct {
 	// ClientAddress is the RPC address that the NameNode names in WebHDFS redirects. Its host is
 	// unspecified if the NameNode listens on all addresses.
 	ClientAddress string
+	// MaxLevel is the highest feature level that the NameNode supports. Releases up to 0.3.0 leave it
+	// 0, and their clusters may be below feature.Base.
+	MaxLevel feature.Level
 }
 
 // RegisterRequest describes a DataNode: its addresses, cluster and volumes.
