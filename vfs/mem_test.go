@@ -98,6 +98,7 @@ func TestCrashMayLoseEveryUnsyncedName(t *testing.T) {
 		"rm a/x; create a/y; sync a":                 "-2-",
 		"mv a/x a/y":                                 "-0- 0--",
 		"mv a/x a/y; sync b":                         "-0- 0--",
+		"create a/y; mv a/x a/y; sync b":             "-0- 0-- 01-",
 		"mv a/x b/x":                                 "--0 0-- 0-0",
 		"mv a/x b/x; sync a":                         "--0",
 		"mv a/x b/x; sync b":                         "--0 0-0",

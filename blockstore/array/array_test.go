@@ -451,8 +451,8 @@ func TestUnsyncedWritesNeverOverwriteSyncedStripes(t *testing.T) {
 		a := mustOpen(t, configWithSmallUnits(disk))
 		mustWriteFile(t, a, "/a", nil)
 		var live, synced []byte
+		f := mustOpenWrite(t, a, "/a")
 		for range 25 {
-			f := mustOpenWrite(t, a, "/a")
 			off := min(len(live), max(0, 512*rng.IntN(10)+rng.IntN(3)-1))
 			if rng.IntN(5) == 0 {
 				live = live[:off]
@@ -466,11 +466,20 @@ func TestUnsyncedWritesNeverOverwriteSyncedStripes(t *testing.T) {
 				require.NoError(t, f.Sync())
 				synced = live
 			}
-			require.NoError(t, f.Close()) // writes all buffered stripes
+			for off := 0; off < len(live); off += 700 {
+				got := make([]byte, min(100, len(live)-off))
+				require.NoError(t, vfs.ReadFull(f, got, int64(off)))
+				require.Equal(t, live[off:][:len(got)], got)
+			}
+			if rng.IntN(2) == 0 {
+				require.NoError(t, f.Close()) // writes all buffered stripes
+				f = mustOpenWrite(t, a, "/a")
+			}
 			require.Equal(t, string(live), string(mustReadFile(t, a, "/a")))
 			disk.SyncAll()
 			after := mustOpen(t, configWithSmallUnits(disk.CrashClone(vfs.Choice{})))
 			require.Equal(t, string(synced), string(mustReadFile(t, after, "/a")))
+			requireVerifyRepairs(t, after, 0)
 		}
 	}
 }
@@ -537,7 +546,8 @@ func TestStripeUnitsAreDeletedOnceTheFileIsClosedAndItsRemovalIsDurable(t *testi
 	mustWriteFile(t, a, "/b", randomBytes(2, 3000))
 	f := mustOpenWrite(t, a, "/b")
 	mustWriteAt(t, f, []byte{1}, 0)
-	require.NoError(t, errors.Join(a.Remove("/b"), f.Sync()))
+	mustWriteFile(t, a, "/c", nil)
+	require.NoError(t, errors.Join(a.VerifyFile(t.Context(), "/a", nil), a.Rename("/c", "/b"), f.Sync()))
 	require.Equal(t, "1 2 2.s", listNames(t, disk, "/m0/o/0"))
 	require.NoError(t, f.Close())
 
@@ -552,6 +562,7 @@ func TestStripeUnitsAreDeletedOnceTheFileIsClosedAndItsRemovalIsDurable(t *testi
 	_, err := a.Usage("/")
 	require.NoError(t, err)
 	require.Empty(t, listNames(t, disk, "/m0/o/0"), "deleted files count as free space")
+	require.Zero(t, countOpenFiles(faults, "/m0/o"), "an open file would keep its space")
 
 	for i := range reclaimThreshold {
 		mustWriteFile(t, a, fmt.Sprint("/", i), randomBytes(1, 1024))

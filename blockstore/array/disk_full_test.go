@@ -175,13 +175,28 @@ func TestPartialRepairOnAFullDiskIsSynced(t *testing.T) {
 }
 
 func TestWritesAreDurableAfterFailedReplacement(t *testing.T) {
-	m := newFSWithArrayAndOneFile(t, 3)
-	x := faultfs.New(m)
-	a := mustOpen(t, configWithDisksOnOneFS(x, 3))
-	injectDiskFullErrors(x, "/new/meta")
-	require.ErrorIs(t, a.ReplaceWithMember("/m0", Member{Dir: "/new"}), syscall.ENOSPC)
-	mustWriteFile(t, a, "/b", randomBytes(2, 3000))
-	requireDurableFile(t, m, "/b", randomBytes(2, 3000))
+	for _, prefix := range []string{"/new/meta/", "/new/." + superblockFile} {
+		m := newFSWithArrayAndOneFile(t, 3)
+		x := faultfs.New(m)
+		a := mustOpen(t, configWithDisksOnOneFS(x, 3))
+		x.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool { return strings.HasPrefix(op.Name, prefix) }))
+		require.ErrorIs(t, a.ReplaceWithMember("/m0", Member{Dir: "/new"}), syscall.ENOSPC)
+		mustWriteFile(t, a, "/b", randomBytes(2, 3000))
+		requireDurableFile(t, m, "/b", randomBytes(2, 3000))
+	}
+}
+
+func TestWritesAreDurableAfterFailedRepairOfTheLog(t *testing.T) {
+	disk := vfs.NewMem()
+	faults := faultfs.New(disk)
+	a := mustOpen(t, configWithSmallUnits(faults))
+	corruptByte(t, disk, metadataLogPath("/m1", 1), 0)
+	injectDiskFullErrors(faults, "/m0")
+	_, err := a.Verify(t.Context())
+	require.ErrorIs(t, err, syscall.ENOSPC)
+	faults.SetHook(nil)
+	mustWriteFile(t, a, "/a", oldContents)
+	requireDurableFile(t, disk, "/a", oldContents)
 }
 
 func TestBackgroundWriteErrorReachesTheWriter(t *testing.T) {
@@ -198,6 +213,8 @@ func TestBackgroundWriteErrorReachesTheWriter(t *testing.T) {
 
 		faults.SetHook(nil)
 		require.NoError(t, errors.Join(f.Truncate(8192), f.Sync()))
+		injectDiskFullErrors(faults, "/m0/o")
+		require.ErrorIs(t, f.Truncate(1<<30), syscall.ENOSPC, "the zeros must not pile up in memory")
 		requireDurableFile(t, disk, "/a", newContents[:8192])
 	})
 }

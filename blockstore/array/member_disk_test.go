@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"slices"
 	"strings"
 	"sync"
@@ -150,6 +151,11 @@ func TestDiskOfAnotherArrayIsRejected(t *testing.T) {
 	m.SyncAll()
 	requireOpenFails(t, duplicate, "same disk of the array")
 
+	lock, err := m.Lock("/m1/" + lockFile)
+	require.NoError(t, err)
+	requireOpenFails(t, configWithDisksOnOneFS(m, 3), "/m1", vfs.ErrLocked.Error())
+	require.NoError(t, lock.Close())
+
 	locked := mustOpen(t, configWithDisksOnOneFS(m, 3))
 	requireOpenFails(t, configWithDisksOnOneFS(m, 3), "/m0", vfs.ErrLocked.Error())
 	require.NoError(t, locked.Close())
@@ -265,7 +271,50 @@ func TestChooseAuthoritativeSuperblock(t *testing.T) {
 func TestDegradedStartOutranksAnInterruptedChange(t *testing.T) {
 	disk := newFSWithArrayAndOneFile(t, 3)
 	require.NoError(t, simulateDiskLoss(disk, "/m0"))
-	require.Greater(t, mustOpen(t, configWithSmallUnits(disk)).Status().Events, uint64(degradedStartCountIncrement))
+	for range 2 {
+		a := mustOpen(t, configWithSmallUnits(disk))
+		require.EqualValues(t, 2+degradedStartCountIncrement, a.Status().Events)
+		require.NoError(t, a.Close())
+	}
+}
+
+func TestOneDiskThatMissedTheCreationDoesNotFormatTheArray(t *testing.T) {
+	for _, dir := range []string{"/m0", "/m2"} {
+		disk := newFSWithArrayAndOneFile(t, 3)
+		changeSuperblock(t, disk, dir, func(s *superblock) { s.events = 0 })
+		require.Equal(t, oldContents, mustReadFile(t, mustOpen(t, configWithSmallUnits(disk)), "/a"))
+	}
+}
+
+func TestDiskThatClaimsAnotherSlotIsRejected(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	changeSuperblock(t, disk, "/m1", func(s *superblock) { s.diskIndex = 2 })
+	requireOpenFails(t, configWithSmallUnits(disk), "/m1 says slot 2")
+}
+
+func changeSuperblock(t *testing.T, f vfs.FS, dir string, change func(*superblock)) {
+	s := inspectDiskDir(f, Member{Dir: dir}, false).super
+	change(s)
+	require.NoError(t, writeSuperblock(f, dir, s))
+}
+
+func TestNothingIsWrittenToTheMountPointOfAnUnpluggedDisk(t *testing.T) {
+	disk := vfs.NewMem()
+	a := mustOpen(t, configWithSmallUnits(disk))
+	require.NoError(t, errors.Join(simulateDiskLoss(disk, "/m1"), disk.MkdirAll("/m1")))
+	mustWriteFile(t, a, "/a", oldContents)
+	require.Empty(t, listNames(t, disk, "/m1"))
+	require.True(t, a.Status().Degraded)
+}
+
+// A writer closes the readers' descriptor when it reopens a file for writing.
+func TestReadIsRepeatedIfItsDescriptorWasClosed(t *testing.T) {
+	faults := faultfs.New(newFSWithArrayAndOneFile(t, 3))
+	require.NoError(t, simulateDiskLoss(faults, "/m1"))
+	a := mustOpen(t, configWithSmallUnits(faults))
+	var failed atomic.Bool
+	faults.SetHook(faultfs.FailOn(fs.ErrClosed, func(op faultfs.Op) bool { return op.Kind == faultfs.Read && !failed.Swap(true) }))
+	require.NoError(t, vfs.ReadFull(mustOpenWrite(t, a, "/a"), make([]byte, 1024), 0))
 }
 
 func TestUnreadableDirectoryIsNotTakenForEmpty(t *testing.T) {
@@ -300,6 +349,27 @@ func TestAcknowledgedChangeSurvivesTheLossOfOneLogTail(t *testing.T) {
 			require.Equal(t, "ballast log.2", listNames(t, disk, dir+"/meta"))
 		}
 	}
+}
+
+// The removal of the old log is not synced, so a disk whose new log is corrupt offers the old one.
+func TestCheckpointOutranksThePreviousLog(t *testing.T) {
+	disk := vfs.NewMem()
+	a := mustOpen(t, configWithSmallUnits(disk))
+	a.needCheckpoint = true
+	require.NoError(t, a.MkdirAll("/d"))
+	after := disk.CrashClone(vfs.Choice{})
+	corruptByte(t, after, metadataLogPath("/m0", 2), 0)
+	require.Equal(t, "d", listNames(t, mustOpen(t, configWithSmallUnits(after)), "/"))
+}
+
+func TestVerifySkipsDataThatIsStillInMemory(t *testing.T) {
+	a := mustOpen(t, configWithSmallUnits(vfs.NewMem()))
+	for _, size := range []int{100, 2000} {
+		f, err := a.Create(fmt.Sprint("/", size))
+		require.NoError(t, err)
+		mustWriteAt(t, f, oldContents[:size], 0)
+	}
+	requireVerifyRepairs(t, a, 0)
 }
 
 func TestDiskWithoutALogCountsAsLost(t *testing.T) {
@@ -346,12 +416,11 @@ func TestReadErrorFailsADiskOnlyIfItsSuperblockIsGoneToo(t *testing.T) {
 func TestVerifyNoticesThatADiskWasExchanged(t *testing.T) {
 	disk := vfs.NewMem()
 	a := mustOpen(t, configWithSmallUnits(disk))
-	own := inspectDiskDir(disk, Member{Dir: "/m1"}, false).super
-	require.NoError(t, writeSuperblock(disk, "/m1", inspectDiskDir(disk, Member{Dir: "/m0"}, false).super))
+	changeSuperblock(t, disk, "/m1", func(s *superblock) { s.self[0]++ })
 	_, err := a.Verify(t.Context())
 	require.NoError(t, err)
 	require.Contains(t, a.Status().Members[1].Err, "holds a different disk")
-	require.NoError(t, writeSuperblock(disk, "/m1", own))
+	changeSuperblock(t, disk, "/m1", func(s *superblock) { s.self[0]-- })
 	require.True(t, mustOpen(t, configWithSmallUnits(disk.CrashClone(vfs.Choice{}))).Status().Degraded, "the failure is durable")
 }
 
@@ -486,7 +555,8 @@ func TestReplaceDiskAtSamePath(t *testing.T) {
 	require.True(t, a.Status().Degraded)
 	require.Equal(t, Failed.String(), a.Status().Members[1].State)
 	require.ErrorContains(t, a.Replace("/m0", "/new"), "while /m1 is failed")
-	require.NoError(t, m.MkdirAll("/m1/lost+found"))
+	require.NoError(t, errors.Join(m.MkdirAll("/m1/lost+found"), m.MkdirAll("/m1/meta")))
+	mustWriteFile(t, m, metadataLogPath("/m1", a.gen+1), []byte("left by an interrupted attempt"))
 	require.NoError(t, a.Replace("/m1", "/m1"))
 	require.NoError(t, a.WaitRebuild(context.Background()))
 	require.False(t, a.Status().Degraded)
@@ -863,6 +933,7 @@ func TestStripeThatIsShorterThanItsFileIsNotServed(t *testing.T) {
 	rewriteAndLoseWrites(t, a, newContents[:1024], "/m0/o/0/1", "/m1/o/0/1", "/m2/o/0/1")
 	_, err := vfs.ReadFile(a, "/a", 1024)
 	require.ErrorIs(t, err, syscall.EIO)
+	require.EqualValues(t, 1, a.Status().CorruptStripes)
 }
 
 func TestVerifyReportsWrongParityWithAValidChecksum(t *testing.T) {
@@ -942,9 +1013,11 @@ func TestRebuildReportsCorruptStripesAndRebuildsTheRest(t *testing.T) {
 	a := mustOpen(t, c)
 	want := randomBytes(1, 100_000)
 	mustWriteFile(t, a, "/a", want)
+	mustWriteFile(t, a, "/0", nil)
 	corruptByte(t, disk, "/m0/o/0/1", 50)
 	require.NoError(t, errors.Join(a.Replace("/m1", "/new"), a.WaitRebuild(t.Context())))
 	require.Equal(t, []EventKind{RebuildStarted, StripeCorrupt, RebuildFinished}, events.kinds())
+	require.Equal(t, "/a", events.waitForEvent(t, StripeCorrupt).File)
 	require.EqualValues(t, 1, a.Status().CorruptStripes)
 	require.NoError(t, a.markDiskFailed(a.memberDisks()[2], syscall.EIO))
 	f, got := mustOpenWrite(t, a, "/a"), make([]byte, len(want)-1024)
@@ -999,6 +1072,18 @@ func TestSecondFailureStopsTheRebuildButRebuiltFilesSurvive(t *testing.T) {
 		require.Equal(t, []string{"/spare"}, status.Spares)
 		require.Equal(t, oldContents[:1024], mustReadFile(t, f, "/a"))
 		require.Equal(t, newContents, mustReadFile(t, f, "/d"))
+	})
+}
+
+func TestReplacedDiskIsNeitherRebuiltNorReplacedAgain(t *testing.T) {
+	runSlowRebuildTest(t, func(t *testing.T, f stallFixture, _ *eventRecorder) {
+		replaced := f.memberDisks()[1]
+		require.NoError(t, f.Replace("/new", "/newer"))
+		require.ErrorIs(t, f.replaceMemberDisk(replaced, Member{Dir: "/late"}, f.faults), errSlotFilled)
+		f.faults.ResetTrace()
+		time.Sleep(time.Hour)
+		require.NotContains(t, f.faults.TraceText(), "/new/")
+		f.requireRedundant(t, map[string][]byte{"/b": make([]byte, 65*1024)})
 	})
 }
 

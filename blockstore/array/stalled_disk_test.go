@@ -122,11 +122,32 @@ func TestStalledDiskDoesNotRejoinIfItWasExchanged(t *testing.T) {
 		runStallTest(t, nil, func(t *testing.T, f stallFixture) {
 			resume := f.stall("/m1")
 			require.NoError(t, f.MkdirAll("/d"))
-			s := inspectDiskDir(f.disk, Member{Dir: "/m1"}, false).super
-			exchange(s)
-			require.NoError(t, writeSuperblock(f.disk, "/m1", s))
+			changeSuperblock(t, f.disk, "/m1", exchange)
 			resume()
 			require.Equal(t, Failed.String(), f.Status().Members[1].State, name)
+		})
+	}
+}
+
+// The recovery of a spare or of a former member also asks the disk in its slot to rejoin.
+func TestOnlyARecoveredDiskOfAWorkingArrayRejoins(t *testing.T) {
+	for name, end := range map[string]func(stallFixture) error{
+		"closed": stallFixture.Close,
+		"lost":   func(f stallFixture) error { return f.markDiskFailed(f.memberDisks()[0], errDecode) },
+	} {
+		runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+			requireNoAccess := func(do func()) {
+				synctest.Wait()
+				f.faults.ResetTrace()
+				do()
+				require.NotContains(t, fmt.Sprint(f.faults.Trace()), "open /m1/", name)
+			}
+			requireNoAccess(func() { f.rejoinStalledDisk(1) })
+			resume := f.stall("/m1/meta")
+			require.NoError(t, f.MkdirAll("/d"))
+			requireNoAccess(func() { f.rejoinStalledDisk(1) })
+			require.NoError(t, end(f))
+			requireNoAccess(resume)
 		})
 	}
 }
