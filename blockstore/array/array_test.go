@@ -484,6 +484,23 @@ func TestUnsyncedWritesNeverOverwriteSyncedStripes(t *testing.T) {
 	}
 }
 
+func TestSmallReadsTouchAsFewDisksAsPossible(t *testing.T) {
+	faults := faultfs.New(newFSWithArrayAndOneFile(t, 4))
+	f := mustOpenWrite(t, mustOpen(t, configWithDisksOnOneFS(faults, 4)), "/a")
+	for _, read := range []struct{ off, length, wantReads int }{
+		{512, 10, 1},
+		{600, 10, 0}, // the unit is cached
+		{512, 512, 1},
+		{511, 2, 2},
+		{9300, 10, 2}, // the parity exposes a lost write in the last stripe
+		{9300, 700, 2},
+	} {
+		faults.ResetTrace()
+		require.NoError(t, vfs.ReadFull(f, make([]byte, read.length), int64(read.off)))
+		require.Equal(t, read.wantReads, strings.Count(fmt.Sprint(faults.Trace()), "read "), read)
+	}
+}
+
 func TestRewritesReuseTheirSlots(t *testing.T) {
 	disk := vfs.NewMem()
 	a := mustOpen(t, configWithSmallUnits(disk))

@@ -197,6 +197,35 @@ func TestWritesAreDurableAfterFailedRepairOfTheLog(t *testing.T) {
 	faults.SetHook(nil)
 	mustWriteFile(t, a, "/a", oldContents)
 	requireDurableFile(t, disk, "/a", oldContents)
+	require.Equal(t, "ballast log.3", listNames(t, disk, "/m0/meta"), "the full disk has caught up")
+}
+
+func TestSmallFileIsWrittenAgainAfterFullDisk(t *testing.T) {
+	disk := vfs.NewMem()
+	faults := faultfs.New(disk)
+	f, err := mustOpen(t, configWithSmallUnits(faults)).Create("/a")
+	require.NoError(t, err)
+	mustWriteAt(t, f, oldContents[:100], 0)
+	injectDiskFullErrors(faults, "/m1")
+	require.ErrorIs(t, f.Sync(), syscall.ENOSPC)
+	faults.SetHook(nil)
+	require.NoError(t, f.Sync())
+	requireDurableFile(t, disk, "/a", oldContents[:100])
+}
+
+// Until the commit is durable, a crash restores stripes that the rebuild no longer knows of.
+func TestRebuildWaitsForACommitThatDoesNotFit(t *testing.T) {
+	runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+		file := mustOpenWrite(t, f, "/old")
+		mustWriteAt(t, file, newContents, 0)
+		injectDiskFullErrors(f.faults, "/m0/meta")
+		require.ErrorIs(t, file.Sync(), syscall.ENOSPC)
+		require.NoError(t, f.Replace("/m1", "/new"))
+		time.Sleep(time.Minute)
+		require.Contains(t, f.Status().Rebuild.Err, syscall.ENOSPC.Error())
+		f.faults.SetHook(nil)
+		f.requireRedundant(t, map[string][]byte{"/old": newContents})
+	})
 }
 
 func TestBackgroundWriteErrorReachesTheWriter(t *testing.T) {
