@@ -123,10 +123,6 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 	full := int64(len(chunk)) == r.sum.chunk
 	if crc == metaFileCRC {
 		r.written += int64(len(chunk))
-		r.partial = 0
-		if !full {
-			r.partial = crc
-		}
 		return full
 	}
 	candidates := []uint32{metaFileCRC}
@@ -137,15 +133,11 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 		r.tail.crc = v.tailCRC
 		if crc == v.tailCRC {
 			r.written += int64(len(chunk))
-			if !full {
-				r.partial = crc
-			}
 			return full
 		}
 	}
 	n, which := longestPrefixMatchingChecksum(r.sum, chunk, candidates)
 	r.written += int64(n)
-	r.partial = r.sum.computeCRC(chunk[:n])
 	if index == v.tailChunk {
 		r.tail.dirty = r.tail.dirty && which == 1 && n > 0
 	}

@@ -88,7 +88,7 @@ func (r *replica) reloadStateFromFilesLocked() error {
 
 	r.updateSpaceUsageLocked(loaded.written, loaded.written)
 	r.onDisk = onDisk{
-		dir: inRBW, mayHaveExcess: true, sum: loaded.sum, tail: loaded.tail, partial: loaded.partial,
+		dir: inRBW, mayHaveExcess: true, sum: loaded.sum, tail: loaded.tail,
 		written: loaded.written, synced: min(r.synced, loaded.written), usedBytes: r.usedBytes,
 		logged: min(r.logged, loaded.written),
 	}

@@ -102,7 +102,7 @@ type onDisk struct {
 	// syncFailed means that an fsync failed, so the kernel might never write the unsynced bytes.
 	syncFailed bool
 	// partial is the checksum of the replica's last chunk, if that chunk is not full. It is updated
-	// with the next packet's bytes, so the chunk need not be reread.
+	// with the next packet's bytes, so the chunk need not be reread. It is valid only for a writer.
 	partial         uint32
 	tail            tail
 	writebackOffset int64 // kernel write-back of the data file has started up to this offset
