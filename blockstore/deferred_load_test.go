@@ -35,7 +35,8 @@ func TestShortageDefersReplay(t *testing.T) {
 
 				reported := s.Replicas(f.v.storage)
 				require.Len(t, reported, 3)
-				for _, r := range reported[1:] {
+				for i, r := range reported[1:] {
+					require.Equal(t, dfs.Block{ID: dfs.BlockID(2 + i), GenStamp: 10, Length: int64(900 - 300*i)}, r.Block)
 					require.Equal(t, dfs.ReplicaRWR, r.State)
 					require.ErrorIs(t, s.Verify(t.Context(), r.Block.ID), shortage)
 					require.ErrorIs(t, s.Invalidate(r.Block), shortage)

@@ -124,17 +124,17 @@ func TestIOOfRecoveries(t *testing.T) {
 			f.start()
 			return f.recoverBlock(1, 11, 700)
 		}},
-		{"recover a replica whose sync has failed", func(f *ioFixture) error {
+		{"reload a replica whose sync has failed", func(f *ioFixture) error {
 			f.openBlock2()
 			f.failDuring(isOp(faultfs.Sync, "blk_2"), f.hsync)
 			f.start()
-			return errors.Join(f.w.Close(), f.recoverBlock(2, 11, 1100))
+			return f.closeAndReload()
 		}},
 		{"reload a replica whose finalization has failed", func(f *ioFixture) error {
 			f.openBlock2()
 			f.failDuring(isOp(faultfs.SyncDir, "subdir0"), f.finalize)
 			f.start()
-			return f.w.Close()
+			return f.closeAndReload()
 		}},
 	})
 }
@@ -249,7 +249,7 @@ func TestIOOfWAL(t *testing.T) {
 		}},
 		{"checkpoint after a failed sync", func(f *ioFixture) error {
 			f.fillWAL()
-			f.must(f.write(maxWALRecordData + 2000)())
+			f.w.r.awaitsCheckpoint = true
 			f.failDuring(isOp(faultfs.Sync, "blk_2"), f.hsync)
 			f.start()
 			return f.checkpoint()
@@ -289,6 +289,7 @@ func TestIOOfStartup(t *testing.T) {
 	checkIO(t, "startup", []ioScenario{
 		{"format a volume", func(f *ioFixture) error {
 			f.dirs = append(f.dirs, "/w")
+			writeFiles(f.t, f.mem, map[string]string{"/w/current/.VERSION1": "", blockPoolDir("/w", cluster.PoolID) + "/.VERSION1": ""})
 			f.start()
 			return f.s.AddVolume(VolumeConfig{Dir: "/w"})
 		}},
@@ -304,13 +305,15 @@ func TestIOOfStartup(t *testing.T) {
 			f.must(err)
 			writeFiles(f.t, f.mem, map[string]string{
 				"/v/current/VERSION": "#date\n" + string(version), "/v/current/adopted": "#earlier date",
+				"/v/current/.served1": "", f.v.pool + "/.scrub1": "",
 				f.v.tmp + "/subdir0/blk_9": "", f.v.metaPath(1, 10, inFinalized): "\x00\x01\x00\x00\x00\x02\x00",
 			})
 			f.start()
 			return f.open()
 		}},
 		{"load what crashes have left", func(f *ioFixture) error {
-			f.must(f.s.Close())
+			f.s.EnableWAL(0)
+			f.must(errors.Join(f.writeFinalizedBlock(f.s, 5, 10, 100), f.s.Close()))
 			f.blocks[2] = &blockExpectation{sent: 600, synced: 600}
 			f.blocks[3] = &blockExpectation{sent: 600, synced: 600}
 			f.blocks[4] = &blockExpectation{mayBeMissing: true}
@@ -646,6 +649,12 @@ func (f *ioFixture) recoverBlock(id uint64, recoveryID dfs.GenStamp, length int6
 		return err
 	}
 	return f.expectFinalizedAfterCrash(f.s.UpdateReplica(x.Block, recoveryID, length))
+}
+
+// closeAndReload closes a writer that has failed. It returns an error if the replica stays unusable.
+func (f *ioFixture) closeAndReload() error {
+	f.must(f.w.Close())
+	return f.w.r.broken
 }
 
 func (f *ioFixture) deleteBlock(id uint64) error {

@@ -88,9 +88,11 @@ func TestStartupBuildsOneReplicaFromTheFilesOfABlock(t *testing.T) {
 		"too few checksums": {files{"finalized/blk_1": data, "finalized/blk_1_7.meta": metaFileOf(512)}, dfs.ReplicaFinalized, true, finalized},
 		"too many checksums": {
 			files{"finalized/blk_1": data, "finalized/blk_1_7.meta": metaFileOf(1025)}, dfs.ReplicaFinalized, true, finalized},
-		"no meta file":   {files{"finalized/blk_1": data, "rbw/blk_1.tail": ""}, none, false, "aside/blk_1"},
-		"no data file":   {files{"finalized/blk_1_6.meta": meta, "finalized/blk_1_7.meta": meta}, none, false, "aside/blk_1_6.meta aside/blk_1_7.meta"},
-		"no meta header": {files{"rbw/blk_1": data, "rbw/blk_1_7.meta": meta[:6]}, none, false, "aside/blk_1 aside/blk_1_7.meta"},
+		"two data files":            {files{"finalized/blk_1": data, "finalized/blk_2": meta}, none, false, "aside/blk_1 aside/blk_2"},
+		"another block's meta file": {files{"finalized/blk_1": data, "finalized/blk_2_7.meta": meta}, none, false, "aside/blk_1 aside/blk_2_7.meta"},
+		"no meta file":              {files{"finalized/blk_1": data, "rbw/blk_1.tail": ""}, none, false, "aside/blk_1"},
+		"no data file":              {files{"finalized/blk_1_6.meta": meta, "finalized/blk_1_7.meta": meta}, none, false, "aside/blk_1_6.meta aside/blk_1_7.meta"},
+		"no meta header":            {files{"rbw/blk_1": data, "rbw/blk_1_7.meta": meta[:6]}, none, false, "aside/blk_1 aside/blk_1_7.meta"},
 		"an earlier file is in quarantine": {
 			files{"rbw/blk_1": "", "aside/blk_1": "", "aside/blk_1.1": ""}, none, false, "aside/blk_1 aside/blk_1.1 aside/blk_1.2"},
 		"the wrong subdirectory": {
@@ -118,6 +120,7 @@ func TestStartupBuildsOneReplicaFromTheFilesOfABlock(t *testing.T) {
 			require.Len(t, replicas, 1)
 			require.Equal(t, dfs.Block{ID: 1, GenStamp: 7, Length: 900}, replicas[0].Block)
 			require.Equal(t, c.state, replicas[0].State)
+			require.Equal(t, dataAndMetaFileSize(900), v.used.Load())
 			require.Equal(t, c.reported, replicas[0].Corrupt)
 		})
 	}

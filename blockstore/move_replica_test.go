@@ -253,6 +253,7 @@ func TestMoveKeepsOriginalIfTargetVolumeFails(t *testing.T) {
 		_, _, err := s.Move(t.Context(), optionsForMoveToArchive(was.Block))
 		require.ErrorIs(t, err, syscall.EIO)
 		require.Equal(t, []Replica{was}, s.Replicas(was.Storage))
+		require.Empty(t, listBlockFiles(s.volumes()[1]))
 		require.NoError(t, s.Verify(t.Context(), 1))
 	}
 }

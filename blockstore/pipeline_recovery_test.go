@@ -2,6 +2,7 @@ package blockstore
 
 import (
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -202,4 +203,34 @@ func TestRecoverySyncsWhatTheWriterDidNot(t *testing.T) {
 			require.NoError(t, err, name)
 		}
 	}
+}
+
+// A DataNode that waits for a dead client's next packet must be woken.
+func TestTakeoverSignalsOldWriter(t *testing.T) {
+	takeovers := maps.Clone(recoveries)
+	takeovers["deletion"] = func(s *Store, _ int64) error { return s.Invalidate(testBlock(1, 1)) }
+	for name, takeOver := range takeovers {
+		s, w := openStoreWithRBW(t, vfs.NewMem())
+		require.NoError(t, takeOver(s, 700))
+		select {
+		case <-w.Stopped():
+		default:
+			t.Errorf("%s has not stopped the writer", name)
+		}
+	}
+}
+
+func TestClosingOldWriterDoesNotDisturbItsSuccessor(t *testing.T) {
+	s, old := openStoreWithRBW(t, vfs.NewMem())
+	for genStamp := range dfs.GenStamp(2) { // the second recovery reopens a finalized replica
+		b := dfs.Block{ID: 1, GenStamp: 1 + genStamp, Length: 1 << 20}
+		w, err := s.RecoverWriter(b, b.GenStamp+1, 700, 1000)
+		require.NoError(t, err)
+		require.NoError(t, old.Close())
+		require.NoError(t, writePackets(w, sourceData[:1000], 700, 512))
+		_, err = w.Finalize()
+		require.NoError(t, err)
+		old = w
+	}
+	require.NoError(t, s.Verify(t.Context(), 1))
 }

@@ -158,6 +158,7 @@ func TestReplicaThatWasUnreadableAtStartupIsNotForgotten(t *testing.T) {
 	}))
 	s = openTestStore(t, testConfig(f, "/v"))
 	require.Len(t, s.Replicas(w.Storage()), 1)
+	require.EqualValues(t, 3000, s.Replicas(w.Storage())[0].Block.Length)
 	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(recoverReplicaToLength(s, 2, 3000)))
 	f.SetHook(nil)
 	require.NoError(t, recoverReplicaToLength(s, 3, 3000))
@@ -256,7 +257,8 @@ func TestCorruptReplicaThatCannotBeReloadedIsNotDeleted(t *testing.T) {
 	s, w := openStoreWithRBW(t, faults)
 	corruptByte(t, faults, w.r.dataPath(), 600)
 	require.Equal(t, dfs.Corrupt, dfs.ErrorKind(recoveries["streaming"](s, 700)))
-	faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool { return op.Kind == faultfs.SyncDir || op.Kind == faultfs.ReadDir }))
+	full := &fs.PathError{Err: syscall.ENOSPC}
+	faults.SetHook(faultfs.FailOn(full, func(op faultfs.Op) bool { return op.Kind == faultfs.SyncDir || op.Kind == faultfs.Size }))
 	require.Error(t, recoverReplicaToLength(s, 3, 512))
 	require.ErrorIs(t, s.Invalidate(testBlock(1, 3)), syscall.ENOSPC)
 	faults.SetHook(nil)
@@ -303,4 +305,17 @@ func TestReplicaWhoseFilesHaveVanishedCanBeDeleted(t *testing.T) {
 		require.Empty(t, s.Replicas(v.storage))
 		require.Equal(t, corrupt, strings.Contains(listBlockFiles(v), "aside/blk_1"))
 	}
+}
+
+// An empty RBW replica would tell block recovery that no byte was acknowledged.
+func TestReplicaThatHasLostAllItsBytesIsReloadedAsRWR(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	s, w := openStoreWithRBW(t, faults)
+	failOnce(faults, 0)
+	require.Error(t, w.Sync())
+	corruptByte(t, faults, w.r.dataPath(), 0)
+	require.NoError(t, w.Close())
+	x, _ := s.Get(1)
+	require.Equal(t, Replica{Block: testBlock(1, 1), State: dfs.ReplicaRWR, Storage: w.Storage()}, x)
+	require.Equal(t, dataAndMetaFileSize(0), s.Volumes()[0].Used)
 }

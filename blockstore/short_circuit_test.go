@@ -61,6 +61,7 @@ func TestChangesRevokeSharedFiles(t *testing.T) {
 			files, err := s.OpenSharedFiles(x.Block)
 			require.NoError(t, err)
 			require.NoError(t, files.Close())
+			require.Error(t, files.Data.Control(func(uintptr) {}), "a shared descriptor must not be cached")
 			require.NoError(t, s.Verify(t.Context(), 1))
 			require.Zero(t, readers.revoked.Load())
 

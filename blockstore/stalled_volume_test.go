@@ -239,3 +239,31 @@ func TestCheckpointSyncsOpenReplicasTogether(t *testing.T) {
 		require.EqualValues(t, replicas, concurrent)
 	})
 }
+
+func TestShortStallTimeoutAppliesOnlyWhileOthersWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		c := stallTestConfig(faults)
+		c.Volumes[0].StallTimeout = 10 * time.Minute
+		resume := stallDir(faults, "/d1")
+		start := time.Now()
+		s := openTestStore(t, c)
+		require.Less(t, time.Since(start), time.Minute)
+		require.NoError(t, errors.Join(s.RemoveVolume("/d1"), s.AddVolume(VolumeConfig{Dir: "/d3"})))
+		resume()
+		require.NoError(t, s.AddVolume(c.Volumes[0]))
+
+		r, err := s.WriteReplica(CreateOptions{Block: testBlock(1, 1), Storage: s.findVolume("/d1").storage}, nil, nil)
+		require.NoError(t, err)
+		s.ShortenStallTimeouts()()
+		resume = stallDir(faults, "/d1")
+		done := make(chan error)
+		go func() { done <- s.Verify(t.Context(), 1) }()
+		time.Sleep(time.Minute)
+		blocked := s.BlockedFor(r.Block.ID)
+		resume()
+		require.NoError(t, <-done)
+		require.Positive(t, blocked)
+		time.Sleep(time.Minute)
+	})
+}

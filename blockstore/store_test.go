@@ -12,6 +12,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -681,6 +682,8 @@ func TestNewReplicasGoToVolumesWithAmpleSpace(t *testing.T) {
 				require.NoError(t, w.Close())
 			}
 		}
+		_, err := s.WriteReplica(CreateOptions{Block: o.Block}, sourceData[:length], nil)
+		require.Equal(t, c.want == nil, dfs.Is(err, dfs.NoSpace))
 		slices.Sort(got)
 		require.Equal(t, c.want, slices.Compact(got), "%+v", c)
 	}
@@ -752,4 +755,62 @@ func TestVolumeWithWrongIdentityIsRefused(t *testing.T) {
 		require.Error(t, err)
 		require.ErrorContains(t, openTestStore(t, testConfig(disk, "/a")).AddVolume(VolumeConfig{Dir: "/b"}), c.want)
 	}
+}
+
+func TestWaitingReaderIsWokenByEachChange(t *testing.T) {
+	for name, change := range map[string]func(*Store, *Writer) error{
+		"write":    func(_ *Store, w *Writer) error { return writePackets(w, sourceData[:1001], 1000, 512) },
+		"close":    func(_ *Store, w *Writer) error { return w.Close() },
+		"deletion": func(s *Store, _ *Writer) error { return s.Invalidate(testBlock(1, 1)) },
+		"recovery": func(s *Store, _ *Writer) error { return recoveries["block"](s, 1000) },
+		"finalize": func(_ *Store, w *Writer) error {
+			_, err := w.Finalize()
+			return err
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, w := openStoreWithRBW(t, vfs.NewMem())
+			_, err := readRange(s, testBlock(1, 2), 0, 1000)
+			require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(err), "it does not wait for bytes that have arrived")
+			done := make(chan error, 2)
+			for range cap(done) {
+				go func() {
+					_, err := readRange(s, testBlock(1, 1), 0, 1001)
+					done <- err
+				}()
+			}
+			synctest.Wait()
+			require.Empty(t, done)
+			require.NoError(t, change(s, w))
+			for range cap(done) {
+				require.Equal(t, name == "write", <-done == nil, name)
+			}
+		})
+	}
+}
+
+func TestVolumeThatFailsAfterItWasChosenTakesNoReplica(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	c := testConfig(faults, "/v")
+	var failures []VolumeState
+	c.OnVolumeFailed = func(v VolumeState) { failures = append(failures, v) }
+	s := openTestStore(t, c)
+	writeReplica(t, s, 1, 1, nil)
+	faults.SetHook(func(faultfs.Op) faultfs.Fault {
+		s.failVolume(s.volumes()[0], syscall.EIO)
+		s.failVolume(s.volumes()[0], syscall.EROFS)
+		return faultfs.Fault{}
+	})
+	_, err := s.Create(CreateOptions{Block: testBlock(2, 1)})
+	require.ErrorIs(t, err, syscall.EIO)
+	require.NoError(t, s.Close())
+	require.Len(t, failures, 1)
+	require.Zero(t, failures[0].Replicas)
+}
+
+func TestLockedVolumeIsNotToleratedAsFailed(t *testing.T) {
+	disk := vfs.NewMem()
+	openTestStore(t, testConfig(disk, "/a"))
+	_, err := Open(testConfig(disk, "/a", "/b"))
+	require.ErrorIs(t, err, vfs.ErrLocked)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -144,12 +145,13 @@ func TestBestOfTwoReplicasWinsOnEitherVolume(t *testing.T) {
 
 func TestWhichOfTwoEqualReplicasStays(t *testing.T) {
 	for _, c := range []struct {
-		corrupt   string // the volume whose replica is marked as corrupt
-		atStartup bool
-		want      string
+		corrupt string // the volume whose replica is marked as corrupt
+		startup string // the volumes at startup; /new is added later if it is missing
+		want    string
 	}{
-		{"", true, "/new"}, {"/new", true, "/old"}, {"/old", true, "/new"},
-		{"", false, "/old"}, {"/new", false, "/old"}, {"/old", false, "/new"},
+		{"", "/old /new", "/new"}, {"/new", "/old /new", "/old"}, {"/old", "/old /new", "/new"},
+		{"", "/new /old", "/new"}, {"/new", "/new /old", "/old"}, {"/old", "/new /old", "/new"},
+		{"", "/old", "/old"}, {"/new", "/old", "/old"}, {"/old", "/old", "/new"},
 	} {
 		disk := vfs.NewMem()
 		require.NoError(t, openTestStore(t, testConfig(disk, "/old", "/new")).Close())
@@ -160,12 +162,8 @@ func TestWhichOfTwoEqualReplicasStays(t *testing.T) {
 			}
 			require.NoError(t, s.Close())
 		}
-		cfg := testConfig(disk, "/old", "/new")
-		if !c.atStartup {
-			cfg = testConfig(disk, "/old")
-		}
-		s := openTestStore(t, cfg)
-		if !c.atStartup {
+		s := openTestStore(t, testConfig(disk, strings.Fields(c.startup)...))
+		if c.startup == "/old" {
 			require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/new"}))
 		}
 		require.Empty(t, s.CorruptReplicas(), "%+v", c)
@@ -227,7 +225,7 @@ func TestFailedVolumeIsLeftAloneUntilItIsAddedAgain(t *testing.T) {
 			require.NoError(t, s.volumes()[0].failureCause())
 			s.CheckVolume("/v")
 		}
-		require.ErrorIs(t, w.Sync(), syscall.EIO)
+		require.ErrorIs(t, s.volumes()[0].failureCause(), syscall.EIO)
 		require.NoError(t, w.Close())
 		synctest.Wait()
 

@@ -2,6 +2,7 @@ package blockstore
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -254,6 +255,8 @@ func TestRecordOfFailedWriteReplicaIsDiscarded(t *testing.T) {
 
 			f.faults.SetHook(nil)
 			f.createAndSync(2, 2000)
+			require.NoError(t, f.writeWholeReplica(f.s, 4, 10, 600))
+			require.NotContains(t, f.faults.TraceText(), "rbw/blk_4", "the volume takes logged replicas again")
 			f.requireSurvivesPowerFailure()
 		})
 	}
@@ -355,7 +358,9 @@ func TestStalledVolumeWithWALCanBeRemoved(t *testing.T) {
 		f.faults.SetHook(func(faultfs.Op) faultfs.Fault { return faultfs.Fault{Stall: release} })
 		require.NoError(t, f.s.RemoveVolume("/v"))
 		f.requireSurvivesPowerFailure()
+		_, err := f.mem.Lock("/v/" + lockFile)
 		close(release)
+		require.ErrorIs(t, err, vfs.ErrLocked, "the checkpoint could still change the volume")
 		synctest.Wait()
 		require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/v"}))
 		require.NoError(t, f.s.Verify(t.Context(), 1))
@@ -742,5 +747,118 @@ func TestMalformedWALRecordIsIgnored(t *testing.T) {
 		for n := range b {
 			require.Empty(t, scanWALSegment(b[:n:n], salt).records)
 		}
+		b[12]++
+		binary.BigEndian.PutUint32(b[8:], computeWALRecordCRC(b))
+		require.Empty(t, scanWALSegment(b, salt).records, "an unknown version")
 	}
+}
+
+func TestBytesThatAreResentAfterATruncationAreSyncedAgain(t *testing.T) {
+	for _, bypassesWAL := range []bool{false, true} {
+		for _, length := range []int64{1600, 1700} {
+			runWALTest(t, func(t *testing.T, f *walFixture) {
+				w := f.createAndSync(2, 300)
+				w.SetAcked(300)
+				w.r.awaitsCheckpoint = bypassesWAL
+				require.NoError(t, errors.Join(f.writeReplicaToLength(w, 1600), f.syncReplica(w)))
+				w, err := f.s.RecoverWriter(testBlock(2, 10), 11, 300, 1600)
+				require.NoError(t, err)
+				require.NoError(t, errors.Join(f.writeReplicaToLength(w, length), f.syncReplica(w)))
+				f.requireSurvivesPowerFailure()
+			})
+		}
+	}
+}
+
+func TestFinalizationAfterHsyncIsDurable(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		require.NoError(t, f.finalizeReplica(f.createAndSync(2, 600)))
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+func TestWALSegmentTakesNoRecordsAfterAFailedSyncUntilItIsEmptied(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		failOnce(f.faults, 0)
+		require.NoError(t, f.writeWholeReplica(f.s, 2, 10, 600))
+		require.NoError(t, f.writeWholeReplica(f.s, 3, 10, 600))
+		require.False(t, f.v.wal.holds(3))
+		require.NoError(t, f.v.wal.checkpointBlock(1))
+		require.Equal(t, []int64{0, 0}, f.listSegmentSizes())
+		require.NoError(t, f.writeWholeReplica(f.s, 4, 10, 600))
+		require.True(t, f.v.wal.holds(4))
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+func TestWALSegmentIsCheckpointedWhenHalfFullAndNeverOverflows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openTestStore(t, testConfig(vfs.NewMem(), "/v"))
+		s.EnableWAL(4 * walPageSize)
+		const fullRecord = 4*walPageSize - walHeaderSize - 32*checksumSize
+		for i, c := range []struct {
+			length        int
+			logged, stays bool
+		}{{fullRecord + 1, false, false}, {fullRecord, true, false}, {1, true, true}, {1, true, true}, {2 * walPageSize, false, false}} {
+			id, wal := dfs.BlockID(i+1), s.volumes()[0].wal
+			wal.checkpointSlot <- struct{}{} // delays the checkpoint
+			_, err := s.WriteReplica(CreateOptions{Block: dfs.Block{ID: id}}, sourceData[:c.length], nil)
+			logged := wal.holds(id)
+			<-wal.checkpointSlot
+			synctest.Wait()
+			require.NoError(t, err)
+			require.Equal(t, []bool{c.logged, c.stays}, []bool{logged, wal.holds(id)}, "replica %d", id)
+		}
+	})
+}
+
+// The kernel reports a failed write-back only once, so the checkpoint's own sync may succeed.
+func TestCheckpointNoticesAFailedSyncOfAWriter(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		f.faults.SetHook(func(op faultfs.Op) faultfs.Fault {
+			f.faults.SetHook(nil)
+			file, err := f.mem.Open(op.Name)
+			require.NoError(t, err)
+			file.(interface{ DropUnsynced() }).DropUnsynced()
+			f.v.wal.recordFailedSync(1)
+			return faultfs.Fault{}
+		})
+		require.NoError(t, f.v.wal.checkpointBlock(1))
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+func TestWALStaysIfItsLastCheckpointFails(t *testing.T) {
+	for _, volumeFails := range []bool{false, true} {
+		runWALTest(t, func(t *testing.T, f *walFixture) {
+			if volumeFails {
+				f.s.failVolume(f.v, syscall.EIO)
+				require.Error(t, f.v.wal.checkpointBlock(1))
+			} else {
+				f.faults.SetHook(faultfs.FailOn(syscall.ENOSPC, isOp(faultfs.Sync, "blk_1")))
+			}
+			require.Equal(t, volumeFails, f.s.Close() == nil)
+			require.Len(t, f.listSegmentSizes(), 2)
+			f.requireSurvivesPowerFailure()
+		})
+	}
+}
+
+func TestReplayKeepsTheChecksumsOfBytesBetweenTwoRecords(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		w := f.createAndSync(2, 600)
+		for _, length := range []int64{2000, 2100} { // only the second hsync uses the log
+			w.r.awaitsCheckpoint = length == 2000
+			require.NoError(t, errors.Join(f.writeReplicaToLength(w, length), f.syncReplica(w)))
+		}
+		f.requireSurvivesPowerFailure()
+	})
+}
+
+// A startup has quarantined the corrupt segment, and then crashed before it verified the replicas.
+func TestLoneWALSegmentCausesVerification(t *testing.T) {
+	cfg := configWithFiles(t, vfs.NewMem(), map[string]string{
+		"wal_0102030405060708": "", "finalized/blk_1": withFlippedByte(dataFileOf(600), 0), "finalized/blk_1_7.meta": metaFileOf(600),
+	})
+	require.Len(t, openTestStore(t, cfg).CorruptReplicas(), 1)
 }
