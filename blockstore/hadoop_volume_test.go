@@ -129,10 +129,12 @@ func TestReplicasWithoutChecksumsGetThem(t *testing.T) {
 		files[name], files[name+"_1001.meta"] = text, withoutChecksums
 	}
 	files[finalized+"blk_3_1001.meta"] = hadoopMetaHeader // it has lost its checksums
+	files[finalized+"blk_4"], files[finalized+"blk_4_1001.meta"] = "", withoutChecksums
 	disk := vfs.NewMem()
 	writeFiles(t, disk, files)
 
 	s := openTestStore(t, testConfig(disk, "/d"))
+	require.NoError(t, s.Verify(t.Context(), 4))
 	data, err := readRange(s, testBlock(1, 1001), 0, int64(len(text)))
 	require.NoError(t, err)
 	require.Equal(t, text, string(data))

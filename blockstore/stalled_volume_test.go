@@ -50,6 +50,21 @@ func TestReplicaOfFailedVolumeDoesNotCountAsAbsent(t *testing.T) {
 	require.True(t, dfs.Is(err, dfs.ReplicaNotFound), "%v", err)
 }
 
+func TestReplicaDoesNotCountAsAbsentWhileItsVolumeFailsOrReturns(t *testing.T) {
+	s := openTestStore(t, testConfig(vfs.NewMem(), "/d1"))
+	b := writeReplica(t, s, 1, 1, nil).Block
+	for _, change := range []func(){
+		func() { s.failVolume(s.volumes()[0], syscall.EIO) },
+		func() { require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/d1"})) },
+	} {
+		_, err := s.awaitReplica(b.ID, func() (Replica, error) {
+			change()
+			return Replica{}, replicaNotFoundError(b)
+		})
+		require.ErrorIs(t, err, syscall.EIO)
+	}
+}
+
 func TestStalledVolumeIsBypassedAndReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := faultfs.New(vfs.NewMem())
@@ -74,6 +89,7 @@ func TestStalledVolumeIsBypassedAndReturns(t *testing.T) {
 		require.ErrorIs(t, err, vfs.ErrStalled)
 		synctest.Wait()
 		require.True(t, s.Volumes()[0].Stalled)
+		require.Empty(t, s.Replicas(stalled))
 		require.NoError(t, s.CheckUsable())
 		_, err = s.InitRecovery(testBlock(1, 1), 3)
 		require.ErrorIs(t, err, vfs.ErrStalled, "the replica must not count as absent")

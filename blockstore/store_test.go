@@ -725,8 +725,9 @@ func TestNumberOfToleratedVolumeFailures(t *testing.T) {
 			if err == nil {
 				require.NoError(t, s.Close())
 			}
-			_, err = c.FS.Stat("/a")
-			require.Equal(t, failed == 0, err == nil, "a failed volume is left alone")
+			dirs, err := c.FS.ReadDir("/")
+			require.NoError(t, err)
+			require.Len(t, dirs, 3-failed, "a failed volume is left alone")
 		}
 	}
 }

@@ -247,6 +247,16 @@ func TestFailedVolumeIsLeftAloneUntilItIsAddedAgain(t *testing.T) {
 	})
 }
 
+func TestNewReplicaAvoidsAVolumeWhoseSpaceIsUnknown(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	s := openTestStore(t, testConfig(faults, "/v", "/w"))
+	faults.SetHook(faultfs.FailOn(syscall.EIO, isOp(faultfs.Usage, "/v")))
+	require.Equal(t, s.volumes()[1].storage, writeReplica(t, s, 1, 1, nil).Storage)
+	faults.SetHook(faultfs.FailOn(syscall.EIO, isOp(faultfs.Usage, "")))
+	_, err := s.Create(CreateOptions{Block: testBlock(2, 1)})
+	require.ErrorIs(t, err, syscall.EIO)
+}
+
 // The DataNode's heartbeats can report a failed disk before the store has used it again.
 func TestReplicaOnDeadVolumeDoesNotBlockItsSuccessor(t *testing.T) {
 	faults := faultfs.New(vfs.NewMem())
