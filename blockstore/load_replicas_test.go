@@ -83,7 +83,8 @@ func TestStartupBuildsOneReplicaFromTheFilesOfABlock(t *testing.T) {
 			files{"finalized/blk_1": "", "finalized/blk_1_6.meta": metaFileOf(0), "rbw/blk_1": data, "rbw/blk_1_7.meta": meta},
 			dfs.ReplicaRWR, false, unfinalized},
 		"an older copy is longer than the verified bytes": {
-			files{"finalized/blk_1": dataFileOf(901), "finalized/blk_1_6.meta": metaFileOf(901), "rbw/blk_1": dataFileOf(1000), "rbw/blk_1_7.meta": meta},
+			files{"finalized/blk_1": dataFileOf(901), "finalized/blk_1_6.meta": metaFileOf(901),
+				"rbw/blk_1": dataFileOf(1000), "rbw/blk_1_7.meta": meta},
 			dfs.ReplicaRWR, false, "aside/blk_1 aside/blk_1_6.meta " + unfinalized},
 		"too few checksums": {files{"finalized/blk_1": data, "finalized/blk_1_7.meta": metaFileOf(512)}, dfs.ReplicaFinalized, true, finalized},
 		"too many checksums": {
@@ -176,7 +177,9 @@ func TestUnfinalizedReplicaEndsWithItsLastVerifiedByte(t *testing.T) {
 			_, err = w.Finalize()
 			require.NoError(t, errors.Join(err, s.Close()))
 			require.Equal(t, "finalized/blk_1 finalized/blk_1_8.meta", listBlockFiles(v))
-			for name, want := range map[string]string{v.dataPath(1, inFinalized): dataFileOf(c.length + 1), v.metaPath(1, 8, inFinalized): metaFileOf(c.length + 1)} {
+			for name, want := range map[string]string{
+				v.dataPath(1, inFinalized): dataFileOf(c.length + 1), v.metaPath(1, 8, inFinalized): metaFileOf(c.length + 1),
+			} {
 				got, err := vfs.ReadFile(v.fs, name, 1<<20)
 				require.NoError(t, err)
 				require.True(t, want == string(got), name)
