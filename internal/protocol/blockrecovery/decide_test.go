@@ -44,8 +44,47 @@ func TestDecide(t *testing.T) {
 		"all too short":                {Evidence{Block: logged, Replicas: replicas{rwr(5)}}, Decision{Verdict: Lost}},
 		"too short, some unlisted":     {Evidence{Block: logged, Empty: 1, Unlisted: true}, wait},
 		"long enough, some unlisted":   {Evidence{Block: logged, Replicas: replicas{rwr(20)}, Unlisted: true}, proven(20)},
+		"the shortest comes first":     {Evidence{Replicas: replicas{rbw(20), rbw(30)}}, proven(20)},
+		"an empty one among witnesses": {Evidence{Replicas: replicas{rbw(20), rbw(0), rbw(30)}}, proven(20)},
+		"the witness responds first":   {Evidence{Replicas: replicas{rbw(10), rwr(5)}, Absent: 1}, proven(10)},
+		"finalized by the writer":      {Evidence{Replicas: replicas{fin(25)}, Absent: 2}, proven(25)},
+		"no replica, one stale":        {Evidence{Empty: 1, Stale: 1}, unproven(0)},
+		"one stale, one absent":        {Evidence{Replicas: replicas{rwr(5)}, Absent: 1, Stale: 1}, wait},
+		"never below the logged":       {Evidence{Block: logged, Replicas: replicas{rbw(10), rbw(20)}}, proven(15)},
+		"just long enough":             {Evidence{Block: logged, Replicas: replicas{rbw(15)}, Absent: 1}, proven(15)},
+		"one byte short":               {Evidence{Block: logged, Replicas: replicas{rbw(14)}}, Decision{Verdict: Lost}},
+		"too short, given up":          {Evidence{Block: logged, Absent: 1, GiveUp: true}, Decision{Verdict: Lost, Unproven: true}},
 		"a truncate needs no witness":  {Evidence{Block: logged, Exact: true, Replicas: replicas{rwr(20)}, Absent: 2}, proven(15)},
 	} {
 		assert.Equal(t, c.want, Decide(c.evidence), name)
+	}
+}
+
+func TestAddResponse(t *testing.T) {
+	replica := func(state dfs.ReplicaState, genStamp dfs.GenStamp) *protocol.Replica {
+		return &protocol.Replica{Block: dfs.Block{GenStamp: genStamp}, State: state}
+	}
+	has := func(r *protocol.Replica) Evidence { return Evidence{Replicas: []protocol.Replica{*r}} }
+	current, newer, witness := replica(dfs.ReplicaRWR, 5), replica(dfs.ReplicaFinalized, 6), replica(dfs.ReplicaRBW, 5)
+
+	for name, c := range map[string]struct {
+		response Response
+		logged   int64
+		want     Evidence
+	}{
+		"silent":                  {Response{IsSilent: true, HasLostNothing: true}, 0, Evidence{Absent: 1}},
+		"silent for too long":     {Response{IsSilent: true, IsOverdue: true}, 0, Evidence{Stale: 1}},
+		"late, but not silent":    {Response{Replica: current, IsOverdue: true}, 0, has(current)},
+		"a newer replica":         {Response{Replica: newer, HasLostNothing: true}, 0, has(newer)},
+		"an older replica":        {Response{Replica: replica(dfs.ReplicaRBW, 4)}, 0, Evidence{Empty: 1}},
+		"a temporary replica":     {Response{Replica: replica(dfs.ReplicaTemporary, 5)}, 0, Evidence{Empty: 1}},
+		"no replica":              {Response{}, 0, Evidence{Empty: 1}},
+		"never had a replica":     {Response{HasLostNothing: true}, 0, has(witness)},
+		"joined a nonempty block": {Response{HasLostNothing: true}, 1, Evidence{Empty: 1}},
+	} {
+		e := Evidence{Block: dfs.Block{GenStamp: 5, Length: c.logged}}
+		c.want.Block = e.Block
+		assert.Equal(t, c.want.Replicas != nil, e.AddResponse(c.response), name)
+		assert.Equal(t, c.want, e, name)
 	}
 }
