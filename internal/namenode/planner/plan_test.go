@@ -52,6 +52,8 @@ func TestDeletionWaitsForTheRemainingReplica(t *testing.T) {
 		"after a failover":  {func(_ *testStripe, r *Replica) { r.Node.Unsettled = true }, Unconfirmed},
 		"just registered":   {func(s *testStripe, r *Replica) { r.Node.RegisteredAt = s.Cluster.Now }, Unconfirmed},
 		"unverified":        {func(_ *testStripe, r *Replica) { r.Verified, r.Node.CanVerify = false, true }, Unverified},
+		"verified":          {func(_ *testStripe, r *Replica) { r.Node.CanVerify = true }, Safe},
+		"unverifiable":      {func(_ *testStripe, r *Replica) { r.Verified = false }, Safe},
 		"unverified digest": {func(_ *testStripe, r *Replica) { r.DigestUnverified = true }, Unverified},
 	} {
 		for _, s := range []*testStripe{newReplicatedStripe(1), newParityStripe(1), newECStripe(2, 1)} {
@@ -249,10 +251,82 @@ func TestCorruptReplicaIsKeptBesideAHealthyOneOfItsGenStamp(t *testing.T) {
 	for genStamp, want := range map[dfs.GenStamp]DeletionSafety{4: Safe, 5: Unsafe} {
 		s := newReplicatedStripe(1)
 		s.setNodes(0, healthyNode, nodeCase{"normal", "corrupt"})
-		r := s.subject.Replicas[1]
+		r := &s.subject.Replicas[1]
 		s.subject.GenStamp, r.GenStamp, r.Node = 5, genStamp, &s.nodes[0]
-		require.Equal(t, want, s.CheckDeletion(s.subject, r))
+		require.Equal(t, want, s.CheckDeletion(s.subject, *r))
+		require.Equal(t, want == Safe, s.Plan(s.subject, Options{}).Delete != nil)
 	}
+}
+
+// A stale replica may be the only intact copy of its bytes.
+func TestStaleReplicaIsKeptUntilALiveOneIsVerified(t *testing.T) {
+	type other struct {
+		state               State
+		verified, canVerify bool
+	}
+	verified, unverified, unverifiable := other{Live, true, true}, other{Live, false, true}, other{Live, false, false}
+	for _, c := range []struct {
+		doomed string
+		others [2]other
+		want   DeletionSafety
+	}{
+		{"outdated", [2]other{unverified, verified}, Safe},
+		{"outdated", [2]other{unverified, unverifiable}, Unverified},
+		{"outdated", [2]other{unverified, {Excess, true, true}}, Unverified},
+		{"outdated", [2]other{unverifiable, {Excess, false, true}}, Safe},
+		{"corrupt", [2]other{unverified, unverified}, Safe},
+	} {
+		s := newReplicatedStripe(2)
+		s.setNodes(0, healthyNode, healthyNode, nodeCase{"normal", c.doomed})
+		for i, o := range c.others {
+			r := &s.subject.Replicas[i]
+			r.State, r.Verified, r.Node.CanVerify = o.state, o.verified, o.canVerify
+		}
+		s.Analyze()
+		require.Equal(t, c.want, s.CheckDeletion(s.subject, s.subject.Replicas[2]), "%+v", c)
+	}
+}
+
+func TestCorruptReplicaOfUnrecoverableStripeNeedsAHealthyCopy(t *testing.T) {
+	for other, want := range map[nodeCase]DeletionSafety{healthyNode: Safe, {"stale", "healthy"}: Unconfirmed, emptyNode: Unsafe} {
+		s := newECStripe(2, 1)
+		s.setNodes(0, nodeCase{"normal", "corrupt"}, other)
+		require.Equal(t, want, s.CheckDeletion(s.subject, s.subject.Replicas[0]), other)
+	}
+}
+
+func TestLeastValuableExcessReplicaIsDeleted(t *testing.T) {
+	flaws := []func(*Block, *Replica){ // each outweighs all that follow
+		func(_ *Block, r *Replica) { r.Report.Type = dfs.StorageArchive },
+		func(b *Block, r *Replica) { b.DeleteHint = r.Node },
+		func(_ *Block, r *Replica) { r.Observed = Stale },
+		func(_ *Block, r *Replica) { r.Verified = false },
+		func(_ *Block, r *Replica) { r.Report.Capacity = 10 },
+	}
+	for i, flaw := range flaws {
+		for worst := range 3 {
+			s := newReplicatedStripe(2)
+			s.setNodes(0, healthyNode, healthyNode, healthyNode)
+			b := s.subject
+			flaw(b, &b.Replicas[worst])
+			for _, lesser := range flaws[i+1:] {
+				lesser(b, &b.Replicas[(worst+1)%3])
+			}
+			require.Equal(t, []*Volume{&s.volumes[worst]}, s.Plan(b, Options{}).Delete, "flaw %d", i)
+
+			s.volumes[(worst+2)%3].FullyReported = false
+			require.Empty(t, s.Plan(b, Options{}).Delete, "the count may be wrong")
+		}
+	}
+}
+
+func TestExcessReplicasAreDeletedFromDifferentRacks(t *testing.T) {
+	s := newReplicatedStripe(2)
+	s.placeOnRacks("aabb", []int{0, 1, 2, 3})
+	for i, capacity := range []int64{4, 5, 2, 3} { // the larger a volume, the fuller it is
+		s.volumes[i].Report.Capacity = capacity
+	}
+	require.Equal(t, []*Volume{&s.volumes[1], &s.volumes[3]}, s.Plan(s.subject, Options{}).Delete)
 }
 
 func TestUnusableReplicaIsKeptUntilItIsReplaced(t *testing.T) {
@@ -361,5 +435,22 @@ func TestSpareReplicaIsKeptUntilTheGroupSpansEnoughRacks(t *testing.T) {
 		require.Equal(t, []*Volume{&s.volumes[0]}, s.Plan(b, Options{}).Delete)
 		s.placeOnRacks("abb", []int{0}, []int{1}, []int{2})
 		require.Equal(t, "/b", s.FindCriticalRack())
+	}
+}
+
+func TestOnlyALiveReplicaCanBeExcess(t *testing.T) {
+	s := newReplicatedStripe(1)
+	s.setNodes(0, nodeCase{"decommissioning", "healthy"}, healthyNode, healthyNode)
+	s.subject.DeleteHint = &s.nodes[0]
+	require.Equal(t, []*Volume{&s.volumes[1]}, s.Plan(s.subject, Options{}).Delete)
+}
+
+func TestRepairWaitsForItsTurnAndForRestoredReplicas(t *testing.T) {
+	for other, opts := range map[nodeCase]Options{emptyNode: {}, {"normal", "excess"}: {Repair: true}} {
+		s := newReplicatedStripe(2)
+		s.setNodes(0, healthyNode, other, emptyNode)
+		p := s.Plan(s.subject, opts)
+		require.Equal(t, WaitQueued, p.Wait)
+		require.Empty(t, p.Targets)
 	}
 }
