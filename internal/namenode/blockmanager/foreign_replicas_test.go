@@ -51,6 +51,20 @@ func TestReplicasWithUnissuedIDsAreKeptButHidden(t *testing.T) {
 	require.Equal(t, [2]int64{}, count(), "its volume is gone")
 }
 
+func TestForeignReplicaIsCountedOncePerStorage(t *testing.T) {
+	var f foreignReplicas
+	first, second := new(storage), new(storage)
+	b := dfs.Block{ID: dfs.StripedBit | 16, Length: 10}
+	for _, s := range []*storage{first, second, first} {
+		f.add(s, b, dfs.ReplicaFinalized)
+	}
+	require.Equal(t, []int64{2, 20, 20}, []int64{f.count, f.bytes, f.stripedBytes})
+	f.clearStorage(first)
+	require.Equal(t, []int64{1, 10, 10}, []int64{f.count, f.bytes, f.stripedBytes})
+	require.Len(t, f.storagesWithBlock(b.ID), 1)
+	require.Same(t, second, f.storagesWithBlock(b.ID)[0])
+}
+
 func TestRedundancyScanSkipsUnissuedBlockIDs(t *testing.T) {
 	w := newCluster(t, 4)
 	a := w.createBlock(3)

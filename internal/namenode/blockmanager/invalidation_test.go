@@ -77,3 +77,83 @@ func TestQueuedDeletionSparesBlockThatRollbackRestored(t *testing.T) {
 		require.Len(t, w.sendHeartbeat(w.nodes[0]), c.deletions, "%+v", c)
 	}
 }
+
+// createExcessReplica writes a block to the first two DataNodes, and queues one replica for deletion.
+func (tc *testCluster) createExcessReplica() (b dfs.Block, excess *fakeDataNode) {
+	b = tc.createBlockOn(tc.nodes[:2]...)
+	tc.setReplication(b.ID, 1)
+	retained := tc.nodeByUUID(tc.blockLocationUUIDs(b.ID)[0])
+	return b, tc.nodes[1-slices.Index(tc.nodes, retained)]
+}
+
+func TestDeletionIsCheckedAgainWhenItIsSent(t *testing.T) {
+	w := newCluster(t, 3)
+	b, excess := w.createExcessReplica()
+	f := w.facts[b.ID]
+	f.Replication = 3 // the Manager has yet to hear of this
+	w.facts[b.ID] = f
+	require.False(t, w.receivesCommand(excess, protocol.CmdInvalidate))
+	require.Len(t, w.blockLocationUUIDs(b.ID), 2)
+	require.EqualValues(t, 1, w.m.Stats(w.now).Blocks.LowRedundancy)
+}
+
+func TestDeletionResumesOnceLostReplicasAreForgotten(t *testing.T) {
+	w := newCluster(t, 3)
+	_, excess := w.createExcessReplica()
+	other := w.nodes[2]
+	w.createBlockOn(other)
+	other.reg.Storages[0].Failed = true
+	w.sendHeartbeat(other)
+	require.False(t, w.receivesCommand(excess, protocol.CmdInvalidate))
+	w.tickUntilIdle()
+	require.True(t, w.receivesCommand(excess, protocol.CmdInvalidate))
+}
+
+func TestNothingIsDeletedDuringTheStartupDelay(t *testing.T) {
+	cfg := testConfig
+	cfg.Repair.DeletionDelay = time.Minute
+	w := newEmptyCluster(t, cfg)
+	n := w.addNode("", 1)
+	w.m.SetStartupMode(w.now, false)
+	w.deleteBlock(w.createBlockOn(n))
+	w.now = w.now.Add(time.Minute - 1)
+	require.False(t, w.receivesCommand(n, protocol.CmdInvalidate))
+	w.now = w.now.Add(1)
+	require.True(t, w.receivesCommand(n, protocol.CmdInvalidate))
+}
+
+func TestDeposedLeaderCountsTheReplicaThatItFailedToDelete(t *testing.T) {
+	w := newCluster(t, 2)
+	w.ignoreCommands = true
+	b, excess := w.createExcessReplica()
+	c := requireSingleCommand(t, w.sendHeartbeat(excess), protocol.CmdInvalidate)
+	w.m.ProcessCommandResults(w.now, excess.reg.Node.UUID, []protocol.CommandResult{{ID: c.ID, Err: "failed"}})
+	w.m.SetStandby(w.now, true)
+	require.Len(t, w.blockLocationUUIDs(b.ID), 2)
+	w.checkInvariants()
+}
+
+func TestStandbyDeletesReplicasOnlyAfterAFailover(t *testing.T) {
+	w := newCluster(t, 1)
+	n := w.nodes[0]
+	b := w.createBlockOn(n)
+	w.m.SetStandby(w.now, true)
+	w.deleteBlock(b)
+	require.Zero(t, w.m.Stats(w.now).Blocks.PendingDeletion)
+
+	w.m.SetStandby(w.now, false)
+	foreign, _, _, _ := w.m.ForeignReplicaStats()
+	require.Zero(t, foreign, "a deferred replica is no sign of a lost edit log")
+	n.heartbeat.Settled = true
+	w.waitForRepairs()
+	require.Empty(t, w.nodesWithReplica(b))
+}
+
+func TestLateBalancerHintOverridesTheChoiceOfTheExcessReplica(t *testing.T) {
+	w := newCluster(t, 2)
+	b, excess := w.createExcessReplica()
+	event := protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: excess.target(0).Storage, Block: b, DeleteHint: w.blockLocationUUIDs(b.ID)[0]}
+	require.NoError(t, w.m.ProcessIncrementalReport(w.now, excess.reg.Node.UUID, []protocol.ReplicaEvent{event}))
+	w.waitForRepairs()
+	require.Equal(t, []*fakeDataNode{excess}, w.nodesWithReplica(b))
+}
