@@ -3,13 +3,16 @@ package datanode
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
@@ -21,17 +24,25 @@ type fakeRecoveryPeer struct {
 	replica            protocol.Replica
 	initErr, updateErr error
 	updated            bool
+
+	initDelay, updateDelay time.Duration
 }
 
 func (p *fakeRecoveryPeer) InitRecovery(
-	context.Context, *control.InitRecoveryRequest,
+	ctx context.Context, _ *control.InitRecoveryRequest,
 ) (*protocol.Replica, error) {
+	if err := backoff.Sleep(ctx, p.initDelay); err != nil {
+		return nil, err
+	}
 	return &p.replica, p.initErr
 }
 
 func (p *fakeRecoveryPeer) UpdateReplica(
-	context.Context, *control.UpdateReplicaRequest,
+	ctx context.Context, _ *control.UpdateReplicaRequest,
 ) (*control.UpdateReplicaReply, error) {
+	if err := backoff.Sleep(ctx, p.updateDelay); err != nil {
+		return nil, err
+	}
 	p.updated = p.updateErr == nil
 	return new(control.UpdateReplicaReply), p.updateErr
 }
@@ -94,6 +105,7 @@ func TestBlockRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		{"one corrupt", peers{corrupt, rbw}, 0, 20, 1},
 		{"one corrupt, one down", peers{corrupt, down}, 0, retry, 0},
 		{"one corrupt, one update fails", peers{corrupt, failing}, 0, retry, 0},
+		{"one update fails, one corrupt", peers{failing, corrupt}, 0, retry, 0},
 		{"one corrupt, one shorter", peers{corrupt, rwr}, 10, 10, 1},
 		{"one corrupt, one too short", peers{corrupt, rwr}, 11, 20, 0},
 		{"one corrupt, one empty RBW", peers{corrupt, peer(dfs.ReplicaRBW, 0)}, 0, 0, 0},
@@ -266,5 +278,146 @@ func TestCopyOnTruncateDoesNotCommitACorruptCopy(t *testing.T) {
 		cmd.RecoveryID++
 		require.NoError(t, n.recoverBlock(n.sessions[0], cmd))
 		nn.updateStateAndWakeWaiters(func() { require.Len(t, nn.commits, 1) })
+	})
+}
+
+// recoverFromPeers runs the recovery cmd of block 1 on n, with the peers as its targets.
+func recoverFromPeers(t *testing.T, n *testDataNode, cmd protocol.Command, peers ...fakeRecoveryPeer) (commit control.CommitSyncRequest, err error) {
+	cmd.Block.ID, cmd.RecoveryID, cmd.NewLength = 1, 6, -1
+	for i := range peers {
+		cmd.Targets = append(cmd.Targets, protocol.Target{Node: dfs.DataNodeID{IP: "10.0.0.1", XferPort: uint16(i)}})
+	}
+	clientFor := func(to *protocol.Target) control.DataNode { return &peers[to.Node.XferPort] }
+	err = n.recoverReplicas(t.Context(), cmd, clientFor, &commit, slog.New(slog.DiscardHandler))
+	return commit, err
+}
+
+func newRecoveryPeer(state dfs.ReplicaState, length int64) fakeRecoveryPeer {
+	return fakeRecoveryPeer{replica: protocol.Replica{Block: dfs.Block{ID: 1, Length: length}, State: state}}
+}
+
+func TestRecoveryWaitsOnlyForTheDataNodesThatItNeeds(t *testing.T) {
+	const slow = 2 * stragglerTimeout
+	witness, restarted := newRecoveryPeer(dfs.ReplicaRBW, 20), newRecoveryPeer(dfs.ReplicaRWR, 10)
+	slowInit, slowUpdate, failing := witness, witness, witness
+	slowInit.initDelay, slowUpdate.updateDelay, failing.updateErr = slow, slow, syscall.EIO
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, nodes := startCluster(t, 1)
+		for name, c := range map[string]struct {
+			fast, slow fakeRecoveryPeer
+			want       time.Duration
+		}{
+			"a witness has responded":  {witness, slowInit, stragglerTimeout},
+			"no witness has responded": {restarted, slowInit, slow},
+			"a replica is updated":     {witness, slowUpdate, stragglerTimeout},
+			"no replica is updated":    {failing, slowUpdate, slow},
+		} {
+			start := time.Now()
+			commit, err := recoverFromPeers(t, nodes[0], protocol.Command{}, c.fast, c.slow)
+			require.NoError(t, err, name)
+			require.Equal(t, c.want, time.Since(start), name)
+			require.EqualValues(t, 20, commit.NewLength, name)
+			require.Len(t, commit.Targets, 1, name)
+		}
+		nn.waitUntil(t, "a doubt about the silent peer", func() bool { return slices.Contains(nn.doubted, "10.0.0.1:1") })
+	})
+}
+
+func TestIsolatedPrimaryLeavesTheRecoveryToAnother(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		_, nodes := startCluster(t, 1)
+		for _, c := range []struct {
+			otherErr  error
+			bystander string
+			succeeds  bool
+		}{
+			{nil, "", true},
+			{dfs.Errorf(dfs.ReplicaNotFound, "no replica"), "", true},
+			{syscall.ECONNREFUSED, "", false},
+			{syscall.ECONNREFUSED, "127.0.0.1:1", false},
+			{syscall.ECONNREFUSED, nodes[0].TransferAddr().String(), true},
+		} {
+			own, other := newRecoveryPeer(dfs.ReplicaRBW, 20), newRecoveryPeer(dfs.ReplicaRBW, 20)
+			other.initErr = c.otherErr
+			_, err := recoverFromPeers(t, nodes[0], protocol.Command{MinReplicas: 2, Bystander: c.bystander}, own, other)
+			require.Equal(t, c.succeeds, err == nil, "%+v", c)
+		}
+	})
+}
+
+func TestRecoveryWithoutAnIntactReplicaWhileAMemberIsSilent(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	n := nodes[0]
+	empty, corrupt := fakeRecoveryPeer{initErr: dfs.Errorf(dfs.ReplicaNotFound, "no replica")}, newRecoveryPeer(dfs.ReplicaRWR, 20)
+	corrupt.updateErr = dfs.Errorf(dfs.Corrupt, "bad")
+	cmd := protocol.Command{Members: protocol.RecoveryMembers{Stale: 1}, Incarnation: n.incarnation.Load()}
+
+	commit, err := recoverFromPeers(t, n, cmd, empty)
+	require.NoError(t, err)
+	require.Equal(t, control.CommitSyncRequest{Delete: true, Unproven: true}, commit, "the incarnation is only the primary's")
+
+	_, err = recoverFromPeers(t, n, cmd, empty, corrupt)
+	require.ErrorContains(t, err, "has not responded")
+
+	cmd.Members.GiveUp = true
+	commit, err = recoverFromPeers(t, n, cmd, empty, corrupt)
+	require.NoError(t, err)
+	require.Equal(t, control.CommitSyncRequest{NewLength: 20, Unproven: true}, commit)
+}
+
+func TestRecoveryCallsOfAnotherBlockPoolAreRefused(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	n := nodes[0]
+	b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), randomBytes(1000, 1))
+	begin := &control.InitRecoveryRequest{PoolID: "BP-other", Block: b, RecoveryID: b.GenStamp + 1}
+	_, err := n.InitRecovery(t.Context(), begin)
+	require.ErrorContains(t, err, "unknown block pool")
+	begin.PoolID = testCluster.PoolID
+	_, err = n.InitRecovery(t.Context(), begin)
+	require.NoError(t, err)
+	_, err = n.UpdateReplica(t.Context(), &control.UpdateReplicaRequest{PoolID: "BP-other", Block: b, RecoveryID: begin.RecoveryID, NewLength: 1})
+	require.ErrorContains(t, err, "unknown block pool")
+}
+
+// Its length is evidence, and the bytes that the recovery keeps may be intact.
+func TestCorruptReplicaTakesPartInRecoveryButIsNotCopied(t *testing.T) {
+	_, nodes := startCluster(t, 2)
+	n := nodes[0]
+	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(2048, 1), nodes[:1])
+	n.state.store.MarkCorrupt(b)
+	require.Empty(t, n.replaceTooShortReplicas(t.Context(), b, []protocol.Target{nodes[1].asCommandTarget()}))
+	corruptReplica(t, n.fs, b.ID, 2000)
+	r, err := n.InitRecovery(t.Context(), &control.InitRecoveryRequest{PoolID: testCluster.PoolID, Block: b, RecoveryID: b.GenStamp + 1})
+	require.NoError(t, err)
+	require.Equal(t, b, r.Block)
+}
+
+func TestCopyOnTruncateIsCommittedOnlyWithEnoughReplicas(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, nodes := startCluster(t, 2)
+		n, data := nodes[0], randomBytes(1000, 1)
+		b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), data)
+		down := protocol.Target{Node: dfs.DataNodeID{IP: "127.0.0.1", XferPort: 1}}
+		cmd := protocol.Command{
+			Block: newBlockWithUniqueID(), RecoveryID: b.GenStamp + 1, NewLength: 700, MinReplicas: 2,
+			Targets: []protocol.Target{n.asCommandTarget(), down},
+			Sources: []protocol.BlockSource{{Block: b, Targets: []protocol.Target{n.asCommandTarget()}}},
+		}
+		require.ErrorContains(t, n.recoverBlock(n.sessions[0], cmd), "cannot replicate")
+
+		cmd.Targets = append(cmd.Targets, nodes[1].asCommandTarget())
+		for attempt := range 2 { // the second replaces the replicas of the first
+			cmd.RecoveryID++
+			require.NoError(t, n.recoverBlock(n.sessions[0], cmd))
+			copied := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: 700}
+			requireBlockData(t, nodes[1], copied, data[:700])
+			nn.waitUntil(t, "both reports", func() bool { return nn.countReceivedReportsLocked(copied) >= 2 })
+			nn.updateStateAndWakeWaiters(func() { require.Equal(t, cmd.Targets[2:], nn.commits[attempt].Targets[1:]) })
+		}
+
+		cmd.RecoveryID++
+		n.state.recovering[cmd.Block.ID] = cmd.RecoveryID // the command is repeated while it runs
+		require.NoError(t, n.recoverBlock(n.sessions[0], cmd))
+		nn.updateStateAndWakeWaiters(func() { require.Len(t, nn.commits, 2) })
 	})
 }

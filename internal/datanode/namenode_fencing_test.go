@@ -267,3 +267,18 @@ func TestHeartbeatOfAnotherClusterChangesNothing(t *testing.T) {
 		require.ErrorContains(t, s.register(t.Context()), "belongs to cluster CID-other")
 	}
 }
+
+func TestEpochThatWaitsForTheDiskDoesNotReplaceANewerOne(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		n := startDataNodeWithStandby(t, newMemFS())
+		n.state.fence.saveSlot <- struct{}{} // a save is running
+		errs := make(chan error, 2)
+		for _, epoch := range []uint64{7, 6} {
+			go func() { errs <- n.fenceOlderNameNodes(epoch) }()
+			synctest.Wait()
+		}
+		<-n.state.fence.saveSlot
+		require.NoError(t, errors.Join(<-errs, <-errs))
+		require.True(t, n.state.fence.isFenced(6))
+	})
+}

@@ -1,12 +1,15 @@
 package datanode
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -45,6 +48,7 @@ func TestStripedRecoveryKeepsFullStripes(t *testing.T) {
 		"2! 2! ? 2! 2!":      waits, // the file's length depends on the unreachable internal block
 		"2.1 1.5 1 2 2":      2,
 		"2= 2= 1.5 2 2":      2,
+		"1= 2 1.5 2 2":       1,
 		"0.1! 0 0 0.1! 0.1!": 0,
 	} {
 		var states []internalBlockState
@@ -155,6 +159,7 @@ func TestStripedRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 	kinds := map[rune]fakeRecoveryPeer{
 		'1': peer(dfs.ReplicaRBW, 5, 1),
 		'2': peer(dfs.ReplicaRBW, 5, 2),
+		'3': peer(dfs.ReplicaRBW, 5, 3),
 		'w': peer(dfs.ReplicaRWR, 5, 2),
 		's': peer(dfs.ReplicaRBW, 4, 2), // stale
 		't': peer(dfs.ReplicaTemporary, 5, 2),
@@ -183,6 +188,7 @@ func TestStripedRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		"! 2 ? 2 2":    {retry, 0},
 		"! ! 1 ! !":    {1, 5},
 		"n n 1 n n":    {1, 5},
+		"= 3 ? 3 3":    {2, 4},
 		"= 2 1 2 2":    {2, 4},
 	} {
 		cmd := protocol.Command{Block: dfs.Block{ID: dfs.StripedBit, GenStamp: 5}, RecoveryID: 7}
@@ -208,5 +214,52 @@ func TestStripedRecoveryCommitsOnlyWhatTheReplicasProve(t *testing.T) {
 		require.EqualValues(t, want.stripes*3*testCell, commit.NewLength, group)
 		isEmpty := func(to protocol.Target) bool { return to.Node.UUID == "" }
 		require.Len(t, slices.DeleteFunc(commit.Targets, isEmpty), want.targets, group)
+	}
+}
+
+func TestMalformedStripedRecoveryIsRefused(t *testing.T) {
+	const group = dfs.StripedBit | dfs.MaxBlocksInGroup
+	valid := smallCellECPolicy("rs", 3, 2)
+	for name, c := range map[string]struct {
+		policy        dfs.ECPolicy
+		block, source dfs.BlockID
+	}{
+		"no policy":                {dfs.ECPolicy{Data: 3}, group, group},
+		"a replicated block":       {valid, dfs.MaxBlocksInGroup, dfs.MaxBlocksInGroup},
+		"a block of another group": {valid, group, group + dfs.MaxBlocksInGroup},
+		"beyond the last parity":   {valid, group, group + 5},
+	} {
+		cmd := protocol.Command{Block: dfs.Block{ID: c.block}, Stripe: &protocol.Stripe{Policy: c.policy}}
+		cmd.Sources = []protocol.BlockSource{{Block: dfs.Block{ID: c.source}}}
+		_, err := truncateBlockGroup(t.Context(), cmd, nil, new(control.CommitSyncRequest), nil)
+		require.Equal(t, dfs.IllegalArgument, dfs.ErrorKind(err), name)
+	}
+}
+
+// If too few DataNodes respond, the recovery times out and must not delete the group.
+func TestStripedRecoveryLeavesSilentDataNodesBehind(t *testing.T) {
+	for silent, succeeds := range map[int]bool{2: true, 3: false} {
+		synctest.Test(t, func(t *testing.T) {
+			cmd := protocol.Command{Block: dfs.Block{ID: dfs.StripedBit}, RecoveryID: 7}
+			cmd.Stripe = &protocol.Stripe{Policy: smallCellECPolicy("rs", 3, 2)}
+			peers := make([]fakeRecoveryPeer, 5)
+			for i := range peers {
+				b := dfs.Block{ID: cmd.Block.ID + dfs.BlockID(i), Length: testCell}
+				peers[i].replica.Block = b
+				if i >= len(peers)-silent {
+					peers[i].initDelay = time.Hour
+				}
+				at := protocol.Target{Node: dfs.DataNodeID{UUID: "dn", IPCPort: uint16(i)}}
+				cmd.Sources = append(cmd.Sources, protocol.BlockSource{Block: b, Targets: []protocol.Target{at}})
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			clientFor := func(to *protocol.Target) control.DataNode { return &peers[to.Node.IPCPort] }
+			var commit control.CommitSyncRequest
+			_, err := truncateBlockGroup(ctx, cmd, clientFor, &commit, slog.New(slog.DiscardHandler))
+			require.Equal(t, succeeds, err == nil, err)
+			require.Equal(t, succeeds, commit.NewLength == 3*testCell)
+			require.False(t, commit.Delete)
+		})
 	}
 }
