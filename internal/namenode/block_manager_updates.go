@@ -40,11 +40,11 @@ func (n *NameNode) updateBlockManagerLocked(o op.Op, result any) {
 	case *op.TruncateResult:
 		n.notifyBlocksRemovedLocked(r.Removed, r.Groups)
 		if r.GenStamp != 0 {
-			n.blocks.BlockReopened(n.now(), r.Last)
+			n.leases.trackReopenedBlock(n.now(), r.Last)
 		}
 	case *op.AppendResult:
 		if r.Last != nil {
-			n.blocks.BlockReopened(n.now(), r.Last.Block)
+			n.leases.trackReopenedBlock(n.now(), r.Last.Block)
 		}
 	case *op.BlockChange:
 		n.notifyBlockChangedLocked(o, r)

@@ -150,8 +150,8 @@ func (tc *testCluster) addDataNode() *fakeDataNode {
 func (d *fakeDataNode) register() {
 	d.callEachNameNode(func(n *NameNode) error {
 		_, err := n.Register(ctx, &control.RegisterRequest{
-			MaxLevel: feature.Latest,
-			Node:     d.id, Cluster: n.ClusterInfo(), Storages: []dfs.StorageReport{d.disk}})
+			MaxLevel: feature.Latest, Data: control.DataSecurity{BlockTokens: n.cfg.Attrs.BlockTokens.Enable},
+			Node: d.id, Cluster: n.ClusterInfo(), Storages: []dfs.StorageReport{d.disk}})
 		return err
 	})
 	d.sendHeartbeat()

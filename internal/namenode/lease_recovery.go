@@ -126,6 +126,13 @@ func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, gi
 	return closed, err
 }
 
+// trackReopenedBlock records that an append or truncate has reopened b. If an operator has given up
+// on its earlier pipeline, that does not apply to the new one.
+func (m *leaseManager) trackReopenedBlock(now time.Time, b dfs.Block) {
+	m.recoveries.ResumeWaiting(b.ID)
+	m.blocks.BlockReopened(now, b)
+}
+
 // releaseLease takes the next step of a file's lease recovery, and reports whether the file is
 // closed. If it has to start a block recovery, CommitBlockSync closes the file a few seconds later.
 func (m *leaseManager) releaseLease(ctx context.Context, file dfs.InodeID) (closed bool, err error) {

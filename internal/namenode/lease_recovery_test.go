@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
@@ -393,6 +394,7 @@ func TestFileIsReadableRightAfterAddBlock(t *testing.T) {
 	require.NoError(t, err)
 	found, err = r.BlockLocations(asUser("root"), "/g", 0, dfs.MaxFileLength)
 	require.NoError(t, err)
+	require.Len(t, r.blocks.ExpectedLocations(blocks[0].ID), 3)
 	require.Equal(t, blocks[0].ID, found.Last.ID)
 	require.Len(t, found.Last.Locs, 3)
 }
@@ -988,5 +990,324 @@ func TestDelayedFsyncDoesNotSetTheLengthOfTheNextBlock(t *testing.T) {
 		require.EqualValues(t, 100, r.stat("/f").Length)
 		require.NoError(t, r.Fsync(ctx, call(1), "/f", "w", 10, 0))
 		require.EqualValues(t, 110, r.stat("/f").Length)
+	})
+}
+
+// commitLastBlock creates /f with one committed block of ten bytes, which no DataNode has reported.
+func (tc *testCluster) commitLastBlock() *dfs.LocatedBlock {
+	tc.createFile("root", "/f", "w")
+	lb := tc.addBlock("/f", "w", nil)
+	lb.Length = 10
+	next := tc.addBlock("/f", "w", &lb.Block)
+	require.NoError(tc.t, tc.AbandonBlock(ctx, asUser("root"), next.Block, "/f", "w", 0))
+	return lb
+}
+
+func (tc *testCluster) lookupBlock(id dfs.BlockID) (b op.BlockInfo) {
+	tc.readNamespace(func(ns *namespace.State) { b, _ = ns.Block(id) })
+	return b
+}
+
+// findRecoveryID returns the ID of the latest recovery of /f in the edit log.
+func (tc *testCluster) findRecoveryID() dfs.GenStamp {
+	var open namespace.OpenFile
+	file := tc.stat("/f").ID
+	tc.readNamespace(func(ns *namespace.State) { open, _ = ns.LookupOpenFile(file) })
+	return open.RecoveryID
+}
+
+// forceLeaseRecovery is like recoverLease, but gives up on the DataNodes that do not respond.
+func (tc *testCluster) forceLeaseRecovery(path string) bool {
+	closed, err := tc.ForceLeaseRecovery(ctx, asUser("root"), path)
+	require.NoError(tc.t, err)
+	tc.sendHeartbeats()
+	return closed
+}
+
+// newCommitRequest returns the result of the recovery cmd, in which all targets have taken part.
+func (tc *testCluster) newCommitRequest(cmd protocol.Command, length int64) *control.CommitSyncRequest {
+	return &control.CommitSyncRequest{
+		PoolID: tc.ClusterInfo().PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID, NewLength: length, Close: true, Targets: cmd.Targets,
+	}
+}
+
+func TestCommittedLastBlockIsRecoveredOnlyToFinalizeItsReplicas(t *testing.T) {
+	type events = []protocol.EventKind
+	for name, c := range map[string]struct {
+		reports         events
+		waits, recovers bool
+	}{
+		"one is finalized":  {events{protocol.EventReceiving, protocol.EventReceived}, false, false},
+		"none is finalized": {events{protocol.EventReceiving}, true, true},
+		"none is reported":  {nil, true, false},
+	} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			lb := r.commitLastBlock()
+			for i, kind := range c.reports {
+				r.nodes[i].sendIncrementalReport(kind, lb.Block)
+			}
+			require.Equal(t, !c.waits, r.recoverLease(), name)
+			r.advanceTime(9 * time.Second)
+			require.Equal(t, !c.waits, r.recoverLease(), name)
+			require.Zero(t, r.findRecoveryID(), name)
+			r.advanceTime(time.Second)
+			require.Equal(t, !c.recovers, r.recoverLease(), name)
+			require.Equal(t, c.recovers, r.countCommands(protocol.CmdRecover) > 0, name)
+			require.EqualValues(t, 10, r.stat("/f").Length, name)
+		})
+	}
+}
+
+func TestRecoveryWaitsForTheReplicasOfThePenultimateBlock(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		first := r.beginWrite(-1)
+		first.Length = 10
+		r.addBlock("/f", "w", &first.Block)
+		require.False(t, r.recoverLease())
+		require.Zero(t, r.findRecoveryID())
+		r.advanceTime(10 * time.Second)
+		require.False(t, r.recoverLease())
+		require.NotZero(t, r.countCommands(protocol.CmdRecover))
+
+		r.reportFinalizedReplicas(first, 10)
+		r.advanceTime(5 * time.Second)
+		require.Equal(t, protocol.BlockCompleted, r.lookupBlock(first.ID).State, "only the last block is under recovery")
+	})
+}
+
+func TestCommittedLastBlockIsCompletedLateAndNotInSafeMode(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.commitLastBlock()
+		r.restart()
+		r.reportFinalizedReplicas(lb, 10)
+		r.advanceTime(9 * time.Second)
+		require.True(t, r.setSafeMode(dfs.SafeModeEnter))
+		r.advanceTime(10 * time.Second)
+		require.Equal(t, protocol.BlockCommitted, r.lookupBlock(lb.ID).State)
+		require.False(t, r.setSafeMode(dfs.SafeModeLeave))
+		r.advanceTime(5 * time.Second)
+		require.Equal(t, protocol.BlockCompleted, r.lookupBlock(lb.ID).State)
+		require.True(t, r.recoverLease())
+	})
+}
+
+func TestRecoveryThatWaitsForAMemberLogsNoFurtherEdits(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.beginWrite(-1)
+		r.restart()
+		require.False(t, r.recoverLease())
+		first := r.findRecoveryID()
+		r.advanceTime(time.Minute)
+		require.False(t, r.recoverLease())
+		require.Equal(t, first, r.findRecoveryID())
+	})
+}
+
+func TestRecoveryBacksOffUnlessItsWitnessBecomesStale(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		for _, d := range r.nodes[:2] {
+			d.sendBlockReportInState(dfs.ReplicaRWR, lb.Block)
+		}
+		require.False(t, r.recoverLease())
+		r.advanceTime(200 * time.Second)
+		last := r.findRecoveryID()
+		r.advanceTime(50 * time.Second)
+		require.Equal(t, last, r.findRecoveryID())
+
+		r.nodes = r.nodes[:2]
+		r.advanceTime(45 * time.Second)
+		require.Equal(t, last+1, r.findRecoveryID())
+	})
+}
+
+func TestOvertakenRecoveryIsNotScheduled(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.beginWrite(-1)
+		synctest.Wait()
+		file := r.stat("/f").ID
+		first, err := r.Propose(ctx, &op.BeginRecovery{File: file, OldHolder: "w"})
+		require.NoError(t, err)
+		_, err = r.Propose(ctx, &op.BeginRecovery{File: file, OldHolder: recoveryHolder})
+		require.NoError(t, err)
+		_, err = r.leases.continueLeaseRecovery(ctx, file, first.(dfs.GenStamp))
+		require.NoError(t, err)
+		r.sendHeartbeats()
+		require.Zero(t, r.countCommands(protocol.CmdRecover))
+	})
+}
+
+func TestResultOfSupersededRecoveryChangesNoLocations(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		file := r.createFile("root", "/f", "w").ID
+		lb := r.addBlock("/f", "w", nil)
+		require.False(t, r.recoverLease())
+		_, cmd := r.findRecoveryCommand(lb.ID)
+		_, err := r.Propose(ctx, &op.BeginRecovery{File: file, OldHolder: recoveryHolder})
+		require.NoError(t, err)
+		cmd.Targets = cmd.Targets[:1]
+		require.Error(t, r.CommitBlockSync(ctx, r.newCommitRequest(cmd, 10)))
+		require.Len(t, r.blocks.ExpectedLocations(lb.ID), 3)
+	})
+}
+
+func TestLeaseRecoveryThatLosesToTheWritersCloseSucceeds(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		b := r.reportFinalizedReplicas(r.beginWrite(-1), 10)
+		var closed bool
+		writerErr, recoveryErr := raceEdits(faults, func() error {
+			_, err := r.Complete(ctx, asUser("root"), "/f", "w", &b, 0)
+			return err
+		}, func() (err error) {
+			closed, err = r.RecoverLease(ctx, asUser("root"), "/f", "other")
+			return err
+		})
+		require.NoError(t, writerErr)
+		require.NoError(t, recoveryErr)
+		require.True(t, closed)
+	}, func(c *Config) { c.FS = faults })
+}
+
+func TestRecoveryOfDeletedBlockCanOnlyDeleteIt(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		req := r.newCommitRequest(protocol.Command{Block: dfs.Block{ID: dfs.FirstBlockID}, RecoveryID: 2000}, 10)
+		require.ErrorContains(t, r.CommitBlockSync(ctx, req), "is unknown")
+		req.Delete = true
+		require.NoError(t, r.CommitBlockSync(ctx, req))
+	})
+}
+
+func TestRequestToDeleteABlockWhileMembersAreAbsent(t *testing.T) {
+	for name, c := range map[string]struct {
+		synced            int64
+		giveUp, isRefused bool
+	}{
+		"an empty block": {0, false, false},
+		"a synced block": {1, false, true},
+		"given up":       {1, true, false},
+	} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			lb := r.beginWrite(c.synced)
+			r.restart()
+			r.nodes[0].sendIncrementalReport(protocol.EventReceiving, lb.Block)
+			require.False(t, r.recoverLease())
+			if c.giveUp {
+				require.False(t, r.forceLeaseRecovery("/f"))
+			}
+			_, cmd := r.findRecoveryCommand(lb.ID)
+			req := r.newCommitRequest(cmd, c.synced)
+			req.Delete = true
+			require.Equal(t, c.isRefused, r.CommitBlockSync(ctx, req) != nil, name)
+			require.Equal(t, c.synced, r.stat("/f").Length, name)
+			require.Equal(t, c.synced, r.NamespaceCounts().Blocks, name)
+		})
+	}
+}
+
+// The block reports show a witness, but the primary DataNode may find none.
+func TestLengthIsUnprovenOnlyIfThePrimarySaysSoAndAMemberIsMissing(t *testing.T) {
+	for _, c := range []struct {
+		unproven     bool
+		missed, want int
+	}{{true, 0, 0}, {true, 1, 1}, {false, 1, 0}} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			lb := r.beginWrite(-1)
+			require.False(t, r.recoverLease())
+			_, cmd := r.findRecoveryCommand(lb.ID)
+			req := r.newCommitRequest(cmd, 10)
+			req.Unproven, req.Targets = c.unproven, cmd.Targets[c.missed:]
+			require.NoError(t, r.CommitBlockSync(ctx, req))
+			require.ElementsMatch(t, req.Targets, r.blocks.ExpectedLocations(lb.ID), "their reports are awaited")
+			unproven, err := r.ListUnprovenBlocks(asUser("root"), "/f")
+			require.NoError(t, err)
+			require.Len(t, unproven, c.want)
+			for _, b := range unproven {
+				require.Equal(t, []string{cmd.Targets[0].Node.TransferAddr()}, b.Awaited)
+			}
+		})
+	}
+}
+
+// An imported file has no pipeline in the edit log.
+func TestGivingUpOnAnUnknownPipelineLeavesTheLengthUnproven(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		_, err := r.Propose(ctx, &op.AddBlock{File: r.createFile("root", "/f", "w").ID, Holder: "w"})
+		require.NoError(t, err)
+		require.False(t, r.recoverLease())
+		require.True(t, r.forceLeaseRecovery("/f"))
+		require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
+	})
+}
+
+func TestLateRetryOfATruncateDoesNotDisturbAnAppend(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		b := r.writeFile("/f", 100)[0]
+		truncate := func() {
+			_, err := r.Truncate(ctx, asUserWithCallID("root", 7), "/f", 30, "t")
+			require.NoError(t, err)
+			r.sendHeartbeats()
+			require.Equal(t, 1, r.countCommands(protocol.CmdRecover))
+		}
+		truncate()
+		_, cmd := r.findRecoveryCommand(b.ID)
+		require.NoError(t, r.commitBlockRecovery(cmd, 30))
+		_, _, err := r.Append(ctx, asUser("root"), "/f", "w", 0)
+		require.NoError(t, err)
+		truncate()
+	})
+}
+
+func TestOperatorCanGiveUpOnAnOpenBlockGroup(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		require.NoError(t, r.SetECPolicy(ctx, asUser("root"), "/", ""))
+		r.createFile("root", "/f", "w")
+		r.addBlock("/f", "w", nil)
+		r.restart()
+		require.False(t, r.recoverLease())
+		require.True(t, r.forceLeaseRecovery("/f"))
+	}, func(c *Config) { c.Files.Erasure.Default = "XOR-2-1-1024k" })
+}
+
+// The operator's decision concerned a block that needed no recovery after all.
+func TestGivingUpDoesNotApplyOnceTheBlockIsReopened(t *testing.T) {
+	for name, reopen := range map[string]func(*testCluster) error{
+		"append": func(r *testCluster) error {
+			_, _, err := r.Append(ctx, asUser("root"), "/f", "w", 0)
+			return err
+		},
+		"truncate": func(r *testCluster) error {
+			_, err := r.Truncate(ctx, asUser("root"), "/f", 5, "w")
+			return err
+		},
+	} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			lb := r.commitLastBlock()
+			require.False(t, r.forceLeaseRecovery("/f"))
+			r.reportFinalizedReplicas(lb, 10)
+			closed, err := r.Complete(ctx, asUser("root"), "/f", "w", &lb.Block, 0)
+			require.NoError(t, err)
+			require.True(t, closed)
+			require.NoError(t, reopen(r))
+			r.nodes = nil
+			r.advanceTime(time.Minute)
+			require.False(t, r.recoverLease(), name)
+		})
+	}
+}
+
+func TestHadoopDataNodeReportsATruncatedCopyUnderTheIDOfItsSource(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		source := r.writeFile("/d/f", 100)[0]
+		r.mustCreateSnapshot("/d", "s")
+		_, err := r.Truncate(ctx, asUser("root"), "/d/f", 30, "t")
+		require.NoError(t, err)
+		r.sendHeartbeats()
+		require.EqualValues(t, 100, r.stat("/d/f").Length)
+		_, cmd := r.findRecoveryCommand(source.ID + 1)
+		cmd.Block = source
+		require.NoError(t, r.CommitBlockSync(ctx, r.newCommitRequest(cmd, 30)))
+		require.EqualValues(t, 30, r.stat("/d/f").Length)
+		require.Equal(t, source, r.lookupBlock(source.ID).Block)
 	})
 }

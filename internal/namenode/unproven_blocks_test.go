@@ -1,6 +1,8 @@
 package namenode
 
 import (
+	"bytes"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -8,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/protocol/health"
@@ -77,6 +80,17 @@ func TestNameNodeAcceptsLengthOnceNoMemberIsAwaited(t *testing.T) {
 		"a new DataNode at its address": func(r *testCluster, d fakeDataNode, _ dfs.Block) {
 			d.id.UUID, d.disk.UUID = "new", "new"
 			r.rejoin(&d)
+		},
+		"no longer allowed": func(r *testCluster, _ fakeDataNode, _ dfs.Block) {
+			require.NoError(r.t, r.loadHostFiles(&HostsConfig{Include: "include", ReadFile: func(string) ([]byte, error) {
+				return []byte("10.0.0.1\n10.0.0.2"), nil
+			}}))
+		},
+		"accepted by an operator": func(r *testCluster, d fakeDataNode, b dfs.Block) {
+			r.rejoin(&d, b)
+			awaited, err := r.AcceptBlockLength(ctx, asUser("root"), &control.AcceptBlockLengthRequest{Block: b.ID})
+			require.NoError(r.t, err)
+			require.Empty(r.t, awaited)
 		},
 		"decommissioned": func(r *testCluster, d fakeDataNode, _ dfs.Block) {
 			require.NoError(r.t, r.loadHostFiles(&HostsConfig{Exclude: "exclude", ReadFile: func(string) ([]byte, error) {
@@ -213,6 +227,102 @@ func TestNewPipelineHasOnlyKnownDataNodes(t *testing.T) {
 		require.Len(t, open.Pipeline, 2)
 		for i, m := range open.Pipeline {
 			require.Equal(t, []string{"ds-1 10.0.0.1:9866", "ds-2 10.0.0.2:9866"}[i], m.Storage+" "+m.Addr)
+		}
+	})
+}
+
+func TestOperatorCanDiscardALongerReplica(t *testing.T) {
+	var audit bytes.Buffer
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		absent, b := r.closeWithoutLastDataNode()
+		b.Length++
+		r.rejoin(absent, b)
+		unproven, err := r.ListUnprovenBlocks(asUser("root"), "/f")
+		require.NoError(t, err)
+		longer := unproven[0].Longer[0]
+		require.Equal(t, []any{"/f", b, r.ClusterInfo().PoolID}, []any{unproven[0].Path, longer.Block, longer.PoolID})
+		require.NotZero(t, longer.Token)
+		countInFsck := func() int {
+			_, found, err := r.runFsck("root", "/f")
+			require.NoError(t, err)
+			return len(found["/f"].Unproven)
+		}
+		require.Equal(t, 1, countInFsck())
+
+		req := &control.AcceptBlockLengthRequest{Block: b.ID, Discard: true}
+		_, err = r.AcceptBlockLength(ctx, asUser("alice"), req)
+		require.Equal(t, dfs.Permission, dfs.ErrorKind(err))
+		_, err = r.AcceptBlockLength(ctx, asUser("root"), req)
+		require.NoError(t, err)
+		require.Zero(t, countInFsck())
+	}, func(c *Config) { c.Attrs.BlockTokens.Enable, c.Audit = true, &audit })
+	require.Regexp(t, "allowed=true.*cmd=acceptBlockLength", audit.String())
+}
+
+// closeWithoutAnyDataNode creates files with one block each, and closes them after all DataNodes
+// have gone.
+func (tc *testCluster) closeWithoutAnyDataNode(paths ...string) {
+	for _, p := range paths {
+		tc.createFile("root", p, "w")
+		tc.addBlock(p, "w", nil)
+	}
+	tc.nodes = nil
+	tc.restart()
+	for _, p := range paths {
+		require.True(tc.t, tc.forceLeaseRecovery(p))
+	}
+}
+
+func TestUnprovenBlocksAreListedOnlyForReadableFilesBelowThePath(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.closeWithoutAnyDataNode("/d/f", "/d/secret", "/d2/f")
+		require.NoError(t, r.SetXAttr(ctx, asUser("root"), "/d/secret", newXAttr(t, protocol.UnreadableBySuperuser, ""), 3))
+		for path, want := range map[string][]string{"/": {"/d/f", "/d2/f"}, "/d": {"/d/f"}, "/d2/f": {"/d2/f"}} {
+			unproven, err := r.ListUnprovenBlocks(asUser("root"), path)
+			require.NoError(t, err)
+			var got []string
+			for _, b := range unproven {
+				got = append(got, b.Path)
+			}
+			require.Equal(t, want, got)
+		}
+		for path, want := range map[string]dfs.Kind{"/d/secret": dfs.Permission, "/none": dfs.NotFound} {
+			_, err := r.ListUnprovenBlocks(asUser("root"), path)
+			require.Equal(t, want, dfs.ErrorKind(err), path)
+		}
+		_, err := r.ListUnprovenBlocks(asUser("alice"), "/")
+		require.Equal(t, dfs.Permission, dfs.ErrorKind(err))
+	})
+}
+
+func TestSurveyCountsEachUnprovenBlockOfAnExistingFileOnce(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		paths := []string{"/d/deleted"}
+		for i := range healthStepInodes + 1 {
+			paths = append(paths, fmt.Sprint("/", i))
+		}
+		r.closeWithoutAnyDataNode(paths...)
+		r.mustCreateSnapshot("/d", "s")
+		_, err := r.Delete(ctx, asUser("root"), paths[0], false)
+		require.NoError(t, err)
+		r.advanceTime(20 * time.Second)
+		problems := r.Problems(nil)
+		i := slices.IndexFunc(problems, func(p health.Problem) bool { return p.Code == health.BlocksUnproven })
+		require.Contains(t, problems[i].Summary, fmt.Sprint(healthStepInodes+1, " blocks"))
+	})
+}
+
+func TestNoLengthIsAcceptedInSafeMode(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		absent, b := r.closeWithoutLastDataNode()
+		r.setSafeMode(dfs.SafeModeEnter)
+		r.rejoin(absent, b)
+		for _, want := range []bool{false, true} {
+			r.advanceTime(10 * time.Second)
+			var u namespace.UnprovenBlock
+			r.readNamespace(func(ns *namespace.State) { u, _ = ns.LookupUnprovenBlock(b.ID) })
+			require.Equal(t, want, u.Accepted)
+			r.setSafeMode(dfs.SafeModeLeave)
 		}
 	})
 }

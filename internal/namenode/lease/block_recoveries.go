@@ -88,7 +88,14 @@ func (r *BlockRecoveries) GiveUp(id dfs.BlockID) {
 	r.givenUp[id] = true
 }
 
-// IsGivenUp reports whether GiveUp has been called for a block.
+// ResumeWaiting revokes GiveUp.
+func (r *BlockRecoveries) ResumeWaiting(id dfs.BlockID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.givenUp, id)
+}
+
+// IsGivenUp reports whether GiveUp is in effect for a block.
 func (r *BlockRecoveries) IsGivenUp(id dfs.BlockID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
