@@ -221,7 +221,7 @@ func TestRebuildWaitsForACommitThatDoesNotFit(t *testing.T) {
 		injectDiskFullErrors(f.faults, "/m0/meta")
 		require.ErrorIs(t, file.Sync(), syscall.ENOSPC)
 		require.NoError(t, f.Replace("/m1", "/new"))
-		time.Sleep(time.Minute)
+		synctest.Wait()
 		require.Contains(t, f.Status().Rebuild.Err, syscall.ENOSPC.Error())
 		f.faults.SetHook(nil)
 		f.requireRedundant(t, map[string][]byte{"/old": newContents})
