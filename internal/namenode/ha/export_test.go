@@ -75,3 +75,9 @@ func (n *Node) RequestVote(t *testing.T, candidate *Node, addr string, term uint
 	require.NoError(t, candidate.transport.RequestVote(n.id, raft.ServerAddress(n.opt.Addr), req, &resp))
 	return resp.Granted
 }
+
+// WithUpgradeStatus returns options for a peer that reports the given status.
+func (o Options) WithUpgradeStatus(s UpgradeStatus) Options {
+	o.upgradeStatus = func() UpgradeStatus { return s }
+	return o
+}

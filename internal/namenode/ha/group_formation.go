@@ -83,10 +83,10 @@ func (p *founderPromise) allowPeerToStartGroup(opt *Options, founder string) str
 	return p.founder
 }
 
-// listenForStatusRequests serves status requests for a NameNode not yet in a Raft group.
-func listenForStatusRequests(ctx context.Context, opt *Options, status func(*controlRequest) controlResponse) (*peerNetwork, error) {
-	unknown := func() historyID { return historyID{} }
-	return listenForPeers(ctx, opt, "", unknown, func(kind string, conn net.Conn) {
+// listenForStatusRequests serves status requests for a NameNode not yet in a Raft group. It refuses
+// the peers that conflict with history.
+func listenForStatusRequests(ctx context.Context, opt *Options, history historyID, status func(*controlRequest) controlResponse) (*peerNetwork, error) {
+	return listenForPeers(ctx, opt, "", func() historyID { return history }, func(kind string, conn net.Conn) {
 		var q controlRequest
 		_ = conn.SetDeadline(time.Now().Add(opt.ElectionTimeout))
 		if kind == streamControl && readJSONFrame(conn, &q) == nil {
@@ -101,7 +101,7 @@ func listenForStatusRequests(ctx context.Context, opt *Options, status func(*con
 // that it has no data, and consents to one peer starting a Raft group.
 func listenAsUnformattedPeer(ctx context.Context, opt *Options) (*peerNetwork, error) {
 	var p founderPromise
-	return listenForStatusRequests(ctx, opt, func(q *controlRequest) controlResponse {
+	return listenForStatusRequests(ctx, opt, historyID{}, func(q *controlRequest) controlResponse {
 		return controlResponse{Blank: true, Promised: p.allowPeerToStartGroup(opt, q.Founder)}
 	})
 }
@@ -156,7 +156,7 @@ func isNotRunningError(err error) bool {
 func (n *Node) foundGroup(ctx context.Context, state hardState, logTerm uint64, isDecided bool) error {
 	txid := n.AppliedTxID()
 	var own founderPromise
-	s, err := listenForStatusRequests(ctx, &n.opt, func(q *controlRequest) controlResponse {
+	s, err := listenForStatusRequests(ctx, &n.opt, historyID{}, func(q *controlRequest) controlResponse {
 		rival := ""
 		// If this NameNode has no edits, let the requester start the Raft group instead, provided
 		// that it has edits or its name sorts first.

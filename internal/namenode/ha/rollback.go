@@ -115,19 +115,15 @@ func ElectRollbackFounder(ctx context.Context, dirs journal.RollbackImages, opt 
 	}
 	var published atomic.Pointer[rollbackBallot]
 	published.Store(new(own))
-	s, err := listenForStatusRequests(ctx, &opt, func(*controlRequest) controlResponse {
+	// Peers of another cluster do not count, unless VERSION is unreadable.
+	cluster, _ := journal.ReadClusterInfo(dirs.FS, dirs.Dirs)
+	s, err := listenForStatusRequests(ctx, &opt, newHistoryID(cluster, ""), func(*controlRequest) controlResponse {
 		return controlResponse{Rollback: *published.Load()}
 	})
 	if err != nil {
 		return false, err
 	}
 	defer s.close()
-	// Peers of another cluster refuse this dialer, unless VERSION is unreadable.
-	cluster, _ := journal.ReadClusterInfo(dirs.FS, dirs.Dirs)
-	dialer, err := newPeerDialer(&opt, newHistoryID(cluster, ""))
-	if err != nil {
-		return false, err
-	}
 	vote := func(founder string, peers []peerResponse) error {
 		if own.Founder != "" {
 			return nil
@@ -144,7 +140,7 @@ func ElectRollbackFounder(ctx context.Context, dirs journal.RollbackImages, opt 
 	}
 	defer opt.OnWait("")
 	for logged := ""; ctx.Err() == nil; {
-		peers := dialer.broadcastRequest(ctx, opt.ElectionTimeout, controlRequest{What: reqStatus})
+		peers := s.broadcastRequest(ctx, opt.ElectionTimeout, controlRequest{What: reqStatus})
 		switch step, detail := chooseRollbackStep(opt.Name, own, peers); step {
 		case stepRefuse:
 			return false, fmt.Errorf("%w, because %s", ErrRollbackRefused, detail)

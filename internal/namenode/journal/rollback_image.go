@@ -61,7 +61,7 @@ type RollbackStatus struct {
 }
 
 // rollbackFile is a parsed name of the form KIND_UPGRADE or KIND_UPGRADE_DETAIL. upgrade is 0 for
-// any other name.
+// any other name, such as that of a temporary file.
 type rollbackFile struct {
 	name, kind, detail string
 	upgrade            dfs.TxID
@@ -73,8 +73,12 @@ func (r RollbackImages) listFiles(dir string) (files []rollbackFile) {
 	for _, e := range entries {
 		kind, rest, _ := strings.Cut(e.Name, "_")
 		number, detail, _ := strings.Cut(rest, "_")
-		upgrade, _ := strconv.ParseUint(number, 10, 64)
-		files = append(files, rollbackFile{name: e.Name, kind: kind, detail: detail, upgrade: dfs.TxID(upgrade)})
+		f := rollbackFile{name: e.Name}
+		upgrade, err := strconv.ParseUint(number, 10, 64)
+		if err == nil && slices.Contains([]string{begunMarker, imageMarker, votedMarker, decidedMarker, endedMarker}, kind) {
+			f.kind, f.detail, f.upgrade = kind, detail, dfs.TxID(upgrade)
+		}
+		files = append(files, f)
 	}
 	return files
 }
