@@ -1240,21 +1240,21 @@ func TestGivingUpOnAnUnknownPipelineLeavesTheLengthUnproven(t *testing.T) {
 	})
 }
 
-func TestLateRetryOfATruncateDoesNotDisturbAnAppend(t *testing.T) {
+// A truncate schedules its recovery after its edit, so the retry of that recovery can overtake it.
+func TestDelayedTruncateDoesNotDisturbAnAppend(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		b := r.writeFile("/f", 100)[0]
-		truncate := func() {
-			_, err := r.Truncate(ctx, asUserWithCallID("root", 7), "/f", 30, "t")
-			require.NoError(t, err)
-			r.sendHeartbeats()
-			require.Equal(t, 1, r.countCommands(protocol.CmdRecover))
-		}
-		truncate()
+		_, err := r.Truncate(ctx, asUser("root"), "/f", 30, "t")
+		require.NoError(t, err)
+		r.sendHeartbeats()
 		_, cmd := r.findRecoveryCommand(b.ID)
 		require.NoError(t, r.commitBlockRecovery(cmd, 30))
-		_, _, err := r.Append(ctx, asUser("root"), "/f", "w", 0)
+		_, _, err = r.Append(ctx, asUser("root"), "/f", "w", 0)
 		require.NoError(t, err)
-		truncate()
+
+		r.leases.scheduleTruncateRecovery(&op.TruncateResult{File: r.stat("/f").ID, Last: b, GenStamp: cmd.RecoveryID, NewLength: 30})
+		r.sendHeartbeats()
+		require.Equal(t, 1, r.countCommands(protocol.CmdRecover))
 	})
 }
 
