@@ -107,22 +107,22 @@ func (h *logHistory) newestEpoch() (epoch uint64) {
 	return epoch
 }
 
-// markBadHeaderSegmentsNonEmpty treats an in-progress segment as holding an acknowledged
+// markBadHeaderSegmentsNonEmpty treats an in-progress segment as holding a durable
 // transaction if its header is corrupt in every copy, unless nothing was ever appended to it.
 // Recovery then cannot skip it as empty. A crash cannot tear a header, which is synced before the
 // file gets its name.
 func markBadHeaderSegmentsNonEmpty(scans []*dirScan) {
-	hasReadableCopy := make(map[dfs.TxID]bool)
-	for _, s := range scans {
-		for _, c := range s.segments {
-			hasReadableCopy[c.First] = hasReadableCopy[c.First] || !c.badHeader
+	hasReadableCopy := func(c *segmentCopy) bool {
+		isCopy := func(o *segmentCopy) bool {
+			return !o.badHeader && o.First == c.First && (c.epoch == 0 || o.epoch == c.epoch)
 		}
+		return slices.ContainsFunc(scans, func(s *dirScan) bool { return slices.ContainsFunc(s.segments, isCopy) })
 	}
 	for _, s := range scans {
 		for _, c := range s.segments {
 			mayBeLast := c.InProgress && (c.epoch != 0 || s.mark == nil) // see scanDir
-			if c.badHeader && mayBeLast && !c.HasOnlyHeader() && !hasReadableCopy[c.First] {
-				c.lastDurable, c.lastAcked = c.First, c.First
+			if c.badHeader && mayBeLast && !c.HasOnlyHeader() && !hasReadableCopy(c) {
+				c.lastDurable = c.First
 			}
 		}
 	}

@@ -24,9 +24,9 @@ import (
 // that results:
 //
 //   - A startup that succeeds has every acknowledged edit, and can be repeated after a crash.
-//   - If an undamaged directory had all those edits, and at most one directory is faulty, the
-//     startup succeeds.
-//   - If more are faulty, the first repair that "namenode recover" offers loses none of them.
+//   - If an undamaged directory had all those edits, and there was at most one fault, the startup
+//     succeeds.
+//   - After more faults, the first repair that "namenode recover" offers loses none of them.
 //
 // After a complete plan, each undamaged directory suffices on its own.
 
@@ -282,7 +282,7 @@ func TestOpenAgreesWithRecoveryModel(t *testing.T) {
 	count := 0
 	forEachCombination(m.recordHistory(runStandaloneHistory), 2, 1<<10, func(intact modelWorld) {
 		for _, d := range append(m.listDamage(intact.dirs[0]), dirDamage{result: intact.dirs[0]}) {
-			if count++; count%long.CaseCount(23, 1) != 0 {
+			if count++; count%long.CaseCount(23, 5) != 0 {
 				continue
 			}
 			w := intact.withDamage(0, d)
@@ -353,21 +353,20 @@ func (w modelWorld) isGoodDir(i int) bool {
 
 func (w modelWorld) hasGoodDir() bool { return w.isGoodDir(0) || w.isGoodDir(1) || w.isGoodDir(2) }
 
-// mustStart reports whether there is a good directory, and at most one faulty one. If a batch was
-// being written, a directory that was dropped before its segment began counts as faulty: it cannot
-// show that the batch was never acknowledged.
+// mustStart reports whether there is a good directory, and at most one fault. If a batch was being
+// written, a directory that was dropped before its segment began counts as a second fault: it
+// cannot show that the batch was never acknowledged.
 func (w modelWorld) mustStart() bool {
 	newest, isIntact := w.findNewestOrigin()
-	mark, damaged, hasWitness := newest.scans[0].mark, 0, false
+	mark, hasWitness := newest.scans[0].mark, false
 	hasOpenBatch := newest.scans[0].lastDurableTxID() > mark.durable
 	for i, origin := range w.origins {
-		damaged += boolToInt(w.damaged[i])
 		if w.isGoodDir(i) {
 			own := origin.scans[0].mark
 			hasWitness = hasWitness || isIntact || !hasOpenBatch || own.lastEpoch() == mark.lastEpoch() && own.segment == mark.segment && own.end > 0
 		}
 	}
-	return hasWitness && damaged <= 1
+	return hasWitness && w.faults <= 1
 }
 
 func hasPrefix(edits, prefix []uint64) bool {

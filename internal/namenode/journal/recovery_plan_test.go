@@ -150,14 +150,15 @@ func TestDivergedImageDirIsRefused(t *testing.T) {
 // A power failure can leave the watermark behind the log. The segment then shows that it had edits,
 // even if its header is corrupt.
 func TestCorruptHeaderIsNoticedAfterPowerFailure(t *testing.T) {
-	disk := newFormattedFS(t, "/a")
+	disk := newFormattedFS(t, "/a", "/b")
+	requireEdits(t, nil, disk, "/a", "/b")
 	j := mustOpen(t, testOptions(disk, newListMachine(), "/a"))
 	proposeNumberedRecords(t, j, 1, 1)
 	crash := disk.CrashClone(vfs.Choice{})
 	require.NoError(t, j.Close())
 	name := "/a/current/" + editlog.InProgressSegmentName(1)
 	corruptByte(t, crash, name, 30)
-	require.ErrorContains(t, openAndCloseJournal(crash, "/a"), name)
+	require.ErrorContains(t, openAndCloseJournal(crash, "/a", "/b"), name, "/b's segment is of another epoch")
 	corruptWatermark(t, crash)
 	require.ErrorContains(t, openAndCloseJournal(crash, "/a"), name)
 }
