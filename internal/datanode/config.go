@@ -77,6 +77,8 @@ type Config struct {
 	// that sent it, and grows with every restart or failover. OnCommand is also called with a zero
 	// command whenever the DataNode sees a newer epoch.
 	OnCommand func(epoch uint64, cmd protocol.Command)
+	// OnRefusal is called if a deletion that OnCommand has announced is refused when its turn comes.
+	OnRefusal func(dfs.BlockID)
 }
 
 // ShortCircuitConfig configures a DataNode's Unix domain socket.
@@ -160,6 +162,9 @@ func (c Config) WithDefaults() Config {
 	}
 	if c.OnArray == nil {
 		c.OnArray = func(array.EventKind) {}
+	}
+	if c.OnRefusal == nil {
+		c.OnRefusal = func(dfs.BlockID) {}
 	}
 	if c.OnCommand == nil {
 		c.OnCommand = func(uint64, protocol.Command) {}

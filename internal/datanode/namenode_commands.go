@@ -115,10 +115,12 @@ func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure 
 			continue
 		}
 		if dn.state.store.BlockedFor(b.ID) >= vfs.DefaultStallTimeout { // go on with the other volumes
+			dn.cfg.OnRefusal(b.ID)
 			failure = vfs.ErrStalled
 			continue
 		}
 		if s.refusesDeletion(b.ID, c.LastReport) { // the earlier deletions may have taken long
+			dn.cfg.OnRefusal(b.ID)
 			failure = errOutdatedDeletion
 			continue
 		}

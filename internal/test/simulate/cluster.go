@@ -282,6 +282,7 @@ func (c *Cluster) dataNodeConfig(proc *incarnation) dataserver.Config {
 		Data:      datanode.SecurityConfig{Tokens: c.cfg.BlockTokens},
 		Limits:    datanode.Limits{ScrubPeriod: c.cfg.ScrubPeriod, WALSegmentSize: walSegmentSize},
 		OnCommand: func(epoch uint64, cmd protocol.Command) { c.beforeCommand(proc, epoch, cmd) },
+		OnRefusal: func(id dfs.BlockID) { c.afterRefusal(proc, id) },
 
 		FailedVolumesTolerated: -1,
 		MaxFeatureLevel:        c.maxFeatureLevel(p),
@@ -412,6 +413,14 @@ func (c *Cluster) beforeCommand(proc *incarnation, epoch uint64, cmd protocol.Co
 	for _, o := range c.currentObservers() {
 		if o.Command != nil {
 			o.Command(proc.node, epoch, cmd)
+		}
+	}
+}
+
+func (c *Cluster) afterRefusal(proc *incarnation, id dfs.BlockID) {
+	for _, o := range c.currentObservers() {
+		if o.Refusal != nil && !proc.dead.Load() {
+			o.Refusal(proc.node, id)
 		}
 	}
 }

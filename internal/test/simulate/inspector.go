@@ -209,6 +209,7 @@ func NewInspector(c *Cluster) *Inspector {
 		StallTimeout: in.recordStallTimeout,
 		Message:      in.observeMessage,
 		Command:      in.checkCommand,
+		Refusal:      in.recordRefusal,
 		Damage:       in.recordDamage,
 		Start:        in.recordStart,
 		RPC:          in.checkRPC,

@@ -192,6 +192,18 @@ func (in *Inspector) recordDeletionLocked(n *Node, epoch uint64, b dfs.Block) {
 	}
 }
 
+// recordRefusal notes that a DataNode is not going to delete its replica of a block after all.
+func (in *Inspector) recordRefusal(n *Node, id dfs.BlockID) {
+	in.withLock(func() {
+		state := in.nodeStateLocked(n)
+		state.arrayDeletions = cloneWithout(state.arrayDeletions, id)
+		maps.DeleteFunc(state.pendingDeletions, func(file string, _ uint64) bool {
+			replica, _ := parseReplicaPath(file)
+			return replica.id == id
+		})
+	})
+}
+
 // checkHeartbeat checks a DataNode's claim to be settled, and the commands in the response.
 func (in *Inspector) checkHeartbeat(
 	call RPC, req *control.HeartbeatRequest, resp *control.HeartbeatReply,

@@ -3,6 +3,7 @@ package simulate
 import (
 	"slices"
 
+	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
@@ -25,6 +26,8 @@ type Observer struct {
 	// Command is called before a DataNode executes a command of the NameNode with the given epoch.
 	// It is also called with a zero command when the DataNode sees a newer epoch.
 	Command func(n *Node, epoch uint64, cmd protocol.Command)
+	// Refusal is called when a DataNode keeps a replica whose deletion Command has announced.
+	Refusal func(n *Node, id dfs.BlockID)
 	// RPC is called before a NameNode responds to a DataNode or a Raft peer. It may query that
 	// NameNode.
 	RPC func(RPC)
