@@ -505,6 +505,12 @@ func TestFullReportNamesTheRequestThatItAnswers(t *testing.T) {
 	})
 }
 
+func TestFullReportIsRepeatedPeriodically(t *testing.T) {
+	nn, nodes := startCluster(t, 1)
+	nodes[0].SetReportInterval(time.Millisecond)
+	nn.waitUntil(t, "many reports", func() bool { return nn.reports[nodes[0].ID().UUID] > 10 })
+}
+
 func TestStandbyGetsNoOldReportOfAnotherNodesReplica(t *testing.T) {
 	report := protocol.BadBlock{Nodes: []dfs.DataNodeID{{UUID: "other"}}}
 	queue := []blockreport.Suspect{{BadBlock: report, Found: time.Now().Add(-2 * time.Hour)}, {BadBlock: report, Found: time.Now()}}

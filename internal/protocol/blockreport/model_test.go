@@ -27,15 +27,18 @@ import (
 //   - no longer replica is deleted or overwritten, and
 //   - once the faults end, the active NameNode comes to know the replica as it is, without the help of
 //     digests or periodic reports, and removes what is not needed.
+//
+// It leaves out reports in several parts, suspects, parity results and Hadoop's DataNodes, and it
+// assumes that the check of a deletion and its execution are one step.
 
 var faultLimit = flag.Int("model.faults", 0, "number of faults in each history of the model; 0 chooses 1 or 2")
 
-// action is a step of a scenario. It has one of its fields.
+// action is a step of a scenario: an edit, or a write by the subject or by its peers.
 type action struct {
 	name  string
 	edit  *namespace
-	write replica // by the subject, which must have the replica that is the previous state
-	over  replica
+	write replica // the subject's replica afterwards
+	over  replica // the subject's replica before
 	peers replica // the peers finalize this replica
 }
 
