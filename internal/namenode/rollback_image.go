@@ -246,6 +246,13 @@ func rollBackUpgradeIfRequested(ctx context.Context, cfg *Config) error {
 	return nil
 }
 
+// IsRollingBack reports whether a stopped NameNode has begun a rollback, or has voted for one. Its
+// directories may then look unformatted, but Start completes the rollback.
+func IsRollingBack(cfg *Config) bool {
+	found := cfg.rollbackImages().Inspect()
+	return found.Decided || found.Vote.Founder != ""
+}
+
 // RollBackAlone returns a stopped NameNode to its rollback image, without asking its peers. With
 // HA, it founds a new Raft group at its next start.
 func RollBackAlone(cfg *Config) error {

@@ -129,7 +129,13 @@ func (t offlineTool) FormatIfEmpty(ctx context.Context, cfg *namenode.Config) er
 	if err != nil || !empty {
 		return err
 	}
+	if namenode.IsRollingBack(cfg) {
+		return nil // startup completes the rollback
+	}
 	if err := checkNameDirsUnused(cfg); err != nil {
+		if cfg.Group != nil && len(journal.ListDiscarded(cfg.FS, cfg.NameDirs)) > 0 {
+			return t.bootstrapFromActive(ctx, cfg, *cfg.Group) // it was interrupted while it joined a new group
+		}
 		return err
 	}
 	if cfg.Group != nil {
