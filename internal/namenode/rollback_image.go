@@ -205,6 +205,18 @@ func (k *rollbackImageKeeper) giveUp(upgrade dfs.TxID) error {
 	return k.images.End(upgrade)
 }
 
+// forgetLostUpgrades removes the files of upgrades that began after the namespace's last transaction,
+// which remain if only "current" was restored from a backup. They would keep the next upgrade from
+// saving its image. Only an active NameNode may call it, because a standby may merely lag behind.
+func (k *rollbackImageKeeper) forgetLostUpgrades() error {
+	k.diskSlot <- struct{}{}
+	defer func() { <-k.diskSlot }()
+	k.nsMu.Lock()
+	last := k.ns.LastAppliedTxID()
+	k.nsMu.Unlock()
+	return k.images.RemoveUpgradesAfter(last)
+}
+
 // rollBackUpgradeIfRequested runs before the journal is opened. It also completes a rollback that was
 // interrupted.
 //

@@ -65,6 +65,9 @@ func (n *NameNode) PrepareUpgrade(ctx context.Context, c *protocol.Caller) (star
 	if n.safeMode.IsOn() && !leavesSafeMode {
 		return 0, n.upgradeSafeModeError("start")
 	}
+	if err := n.rollbackImage.forgetLostUpgrades(); err != nil {
+		return 0, err
+	}
 	_, err = n.proposeUpgradeStep(ctx, op.Upgrade{Action: op.UpgradePrepare})
 	if err != nil && !dfs.Is(err, dfs.Conflict) { // after a conflict, a concurrent call has done it
 		return 0, err

@@ -158,6 +158,21 @@ func TestUpgradeRollbackNeedsOnlyItsImage(t *testing.T) {
 	})
 }
 
+// A backup of "current" is restored next to the marker of an upgrade that it predates.
+func TestUpgradeAfterRestoreCanBeRolledBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestCluster(t, 0)
+		require.NoError(t, tc.cfg.rollbackImages().End(tc.LastTxID()+1))
+		_, err := tc.PrepareUpgrade(ctx, asUser("root"))
+		require.NoError(t, err)
+		tc.mkdir("root", "/discarded", 0o755)
+		tc.stop()
+		tc.cfg.RollBackUpgrade = true
+		tc.start()
+		require.False(t, tc.exists("/discarded"))
+	})
+}
+
 func TestNameDirFromBeforeUpgradeRollbackIsOutdated(t *testing.T) {
 	for _, restarts := range []int{0, 100} { // enough for the first epochs to be forgotten
 		synctest.Test(t, func(t *testing.T) {

@@ -197,6 +197,11 @@ func (r RollbackImages) End(upgrade dfs.TxID) error {
 	return nil
 }
 
+// RemoveUpgradesAfter removes all files of the upgrades that began after the given transaction.
+func (r RollbackImages) RemoveUpgradesAfter(last dfs.TxID) error {
+	return r.removeFiles(func(f rollbackFile) bool { return f.upgrade > last })
+}
+
 // Load passes the first intact copy of an upgrade's image to restore, which returns the digest of
 // the result.
 func (r RollbackImages) Load(upgrade dfs.TxID, restore func(dfs.SectionSource) (dfs.Digest, error)) (cluster dfs.ClusterInfo, err error) {
