@@ -317,6 +317,26 @@ func (c *haTestCluster) inspectRollbackFiles(peer *haPeer) journal.RollbackStatu
 	return cfg.rollbackImages().Inspect()
 }
 
+// Release 0.3.0 founds a Raft group from a rollback image without a Raft position, and rewinds Raft
+// to one that has a hard state next to it.
+func TestPreviousReleaseSkipsRollbackImageOfPeer(t *testing.T) {
+	runHATest(t, 0, func(tc *testCluster) {
+		cfg := tc.haCluster.peerConfig(tc.haCluster.peers[0])
+		dir := cfg.NameDirs[0] + "/rollback"
+		require.NoError(tc.t, cfg.FS.MkdirAll(dir))
+		require.NoError(tc.t, cfg.FS.Publish(dir+"/vote", func(io.Writer) error { return nil }))
+		require.True(tc.t, tc.haCluster.tryUpgradeStep("prepare"))
+		_, err := cfg.FS.Stat(dir + "/vote")
+		require.Error(tc.t, err)
+		var position journal.RaftPosition
+		_, err = cfg.rollbackImages().Load(tc.UpgradeState().TxID, func(src dfs.SectionSource) (dfs.Digest, error) {
+			return dfs.Digest{}, errors.Join(src.Chunks(journal.GroupSection, position.Decode), io.EOF)
+		})
+		require.ErrorIs(tc.t, err, io.EOF)
+		require.NotZero(tc.t, position.Index)
+	})
+}
+
 // Peers without an image vote for one that has it, instead of continuing in the old group.
 func TestPeersReplacedDuringUpgradeJoinRollback(t *testing.T) {
 	runRollbackTest(t, func(tc *testCluster, group *haTestCluster) {
