@@ -404,6 +404,7 @@ func TestCorruptionIsRepairedFromTheOtherDirectory(t *testing.T) {
 			opt.Logger = log.logger()
 			j = mustOpen(t, opt)
 			require.Equal(t, m, again)
+			require.EqualValues(t, len(m.list), j.Stats().Replayed, "the second copy repeats no transaction")
 			require.NoError(t, j.Close())
 			// A corrupt finalized segment in directory /b is not noticed, because the intact copy
 			// in /a is read first.
