@@ -244,6 +244,9 @@ func rollBackUpgradeIfRequested(ctx context.Context, cfg *Config) error {
 		return nil
 	}
 	ns, cluster, err := loadRolledBackNamespace(images, found.Upgrade)
+	if dfs.Is(err, dfs.IncorrectVersion) { // no peer of this release could use its image either
+		return fmt.Errorf("namenode: roll back the upgrade: %w", err)
+	}
 	if err != nil {
 		cfg.Log.Warn("this NameNode cannot use a rollback image; another one must roll the upgrade back", "err", err)
 	}

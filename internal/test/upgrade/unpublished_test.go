@@ -89,6 +89,7 @@ func (c *cluster) requireRefusal(s *process.Server, bin string, args ...string) 
 	defer cancel()
 	s.Programs = bin
 	require.ErrorContains(c.t, s.Run(ctx, args...), "build commit "+upgradingCommit)
+	require.NoError(c.t, ctx.Err(), "the server must exit by itself")
 	require.Equal(c.t, before, readFiles(c.t, s.Dir))
 }
 
