@@ -25,6 +25,7 @@ type segmentOffsets struct {
 	seg     dfs.TxID // the segment's first TxID, as in its name
 	epoch   uint64   // the segment's epoch; segments of diverged logs can share a file name
 	index   uint64   // Raft index of the first entry
+	term    uint64   // Raft term of the last entry
 	offsets []int64  // file offset of each entry in the segment
 }
 
@@ -121,7 +122,7 @@ func (d *diskEntryIndex) indexOlderSegmentLocked(r *ReplicatedLog) bool {
 			if len(s.offsets) == 0 {
 				continue // skip a segment that has no entries
 			}
-			if n > 0 && s.index+uint64(len(s.offsets)) != d.segments[n-1].index {
+			if n > 0 && !s.precedes(r, d.segments[n-1].index) {
 				break
 			}
 			d.segments = append(d.segments, s)
@@ -129,6 +130,16 @@ func (d *diskEntryIndex) indexOlderSegmentLocked(r *ReplicatedLog) bool {
 		}
 	}
 	return false
+}
+
+// precedes reports whether the log continues from s to the entry at the given index. A crash while
+// an image was installed can leave a segment of the log that the image has replaced.
+func (s *segmentOffsets) precedes(r *ReplicatedLog, index uint64) bool {
+	if s.index+uint64(len(s.offsets)) != index {
+		return false
+	}
+	last, err := r.termOnlyEntryFromImage(index - 1)
+	return err != nil || last.Term == s.term
 }
 
 // scanEntryOffsets collects the offsets of a segment's entries, up to the first corruption.
@@ -146,7 +157,7 @@ func scanEntryOffsets(r *ReplicatedLog, dir string, seg editlog.Segment) (s segm
 		if len(s.offsets) == 0 {
 			s.index = recs.Entry.Index
 		}
-		s.offsets = append(s.offsets, recs.Offset)
+		s.term, s.offsets = recs.Entry.Term, append(s.offsets, recs.Offset)
 	}
 	return s, nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/dfs"
 	"redoubt/editlog"
 	"redoubt/internal/test/faultfs"
 )
@@ -85,4 +86,27 @@ func TestCacheAccountsForItsBytes(t *testing.T) {
 	c.resetTo(&RaftPosition{Index: 20})
 	c.markApplied(100)
 	require.Equal(t, 8, addThrough(28))
+}
+
+func TestEntriesThatAnImageHasReplacedAreNeverRead(t *testing.T) {
+	image, pos, _ := buildImageToInstall(t, 3)
+	for _, count := range []uint64{2, 3} { // the old log ends before the image's entry, or with its index
+		disk := newFormattedFS(t, "/a")
+		r, at := bootstrapReplicatedLog(t, disk, newListMachine(), "/a")
+		for i := range count {
+			require.NoError(t, r.Append(newRecordsEntry(at+1+i, 1, i)))
+		}
+		_, err := r.Roll(background)
+		require.NoError(t, err)
+		leftover := editlog.FinalizedSegmentName(1, dfs.TxID(count))
+		require.NoError(t, copyFile(disk, "/a/current", "/a", leftover))
+		require.NoError(t, installImage(r, image, pos))
+		require.NoError(t, copyFile(disk, "/a", "/a/current", leftover))
+		next := newRecordsEntry(pos.Index+1, pos.Term, 9)
+		require.NoError(t, r.Append(next))
+		requireEntriesOnDisk(t, r, next, Entry{Entry: editlog.Entry{Index: pos.Index, Term: pos.Term}})
+		_, err = r.Entry(at + 1)
+		require.Equal(t, ErrNoEntry, err)
+		require.NoError(t, r.Close())
+	}
 }
