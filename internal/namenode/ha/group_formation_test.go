@@ -83,7 +83,9 @@ func TestReformattedNameNodeStartsNoSecondCluster(t *testing.T) {
 					}
 				}
 				r.healPartitions()
-				require.ErrorContains(t, <-done, "can't bootstrap a Raft group")
+				refusal := <-done
+				require.ErrorContains(t, refusal, "can't bootstrap a Raft group")
+				require.False(t, journal.IsUnformattedError(refusal), "the advice would be to format")
 				r.proposeUntilCommitted("word 2")
 				require.NoError(t, r.startPeer(r.bootstrapPeer(m)))
 				require.Equal(t, numberedEntries(1, 2), r.waitForPeersToConverge())

@@ -96,7 +96,7 @@ func printDiagnosis(w io.Writer, r *Report) {
 func IsUnformattedError(err error) bool {
 	var missing *MissingDirError
 	return errors.As(err, &missing) && !missing.Others && errors.Is(err, iofs.ErrNotExist) ||
-		dfs.Is(err, dfs.IllegalState) && strings.Contains(err.Error(), "formatted")
+		dfs.Is(err, dfs.IllegalState) && strings.Contains(err.Error(), "is not formatted")
 }
 
 // IsCorruptionError reports whether a startup failed because of a corrupt file.
