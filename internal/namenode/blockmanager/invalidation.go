@@ -128,6 +128,11 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 	if n.invalidations.Len() == 0 || m.areRepairsAndDeletionsSuspended() || m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay {
 		return
 	}
+	// The DataNode refuses deletions that were decided before its latest full report. A refusal can
+	// call for another report, so the two could alternate forever.
+	if !n.IsHadoop && slices.ContainsFunc(n.storages, (*storage).owesFullReport) {
+		return
+	}
 	var blocks []dfs.Block
 	var known []dfs.BlockID
 	limit := m.cfg.Repair.InvalidateLimit

@@ -109,6 +109,20 @@ func TestDeletionResumesOnceLostReplicasAreForgotten(t *testing.T) {
 	require.True(t, w.receivesCommand(excess, protocol.CmdInvalidate))
 }
 
+// A DataNode would refuse a deletion that arrives with a request for a full report, or before it
+// has answered that request.
+func TestDeletionWaitsForTheRequestedFullReport(t *testing.T) {
+	w := newCluster(t, 1)
+	w.ignoreCommands = true
+	n := w.nodes[0]
+	w.deleteBlock(w.createBlockOn(n))
+	w.m.registry.nodes[n.reg.Node.UUID].requestFullReport()
+	request := requireSingleCommand(t, w.sendHeartbeat(n), protocol.CmdReport)
+	require.Empty(t, w.sendHeartbeat(n))
+	w.executeCommand(n, request)
+	requireSingleCommand(t, w.sendHeartbeat(n), protocol.CmdInvalidate)
+}
+
 func TestNothingIsDeletedDuringTheStartupDelay(t *testing.T) {
 	cfg := testConfig
 	cfg.Repair.DeletionDelay = time.Minute
