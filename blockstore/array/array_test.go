@@ -657,3 +657,15 @@ func TestModificationTimesSurviveARestart(t *testing.T) {
 		}
 	})
 }
+
+// A stripe that is rewritten again before the next sync keeps its new location, so that the
+// copy-on-write area does not grow with each write.
+func TestUnsyncedCopyOfStripeIsOverwritten(t *testing.T) {
+	a := mustOpen(t, configWithSmallUnits(vfs.NewMem()))
+	n := &inode{loggedSize: a.geo.StripeBytes()}
+	state := newFileState(a, n)
+	slot := state.chooseStripeLocationLocked(a, n, 0, false)
+	require.NotEqual(t, int64(homeSlot), slot, "the synced stripe must stay intact")
+	state.slotMap = map[int64]int64{0: slot}
+	require.Equal(t, slot, state.chooseStripeLocationLocked(a, n, 0, false))
+}

@@ -161,6 +161,16 @@ func TestDiskOfAnotherArrayIsRejected(t *testing.T) {
 	require.NoError(t, locked.Close())
 }
 
+func TestDegradedArrayLocksItsRemainingDisks(t *testing.T) {
+	m := newFSWithArrayAndOneFile(t, 3)
+	require.NoError(t, m.Rename("/m0", "/lost"))
+	mustOpen(t, configWithDisksOnOneFS(m, 3))
+	for _, dir := range []string{"/m1", "/m2"} {
+		_, err := m.Lock(dir + "/" + lockFile)
+		require.ErrorIs(t, err, vfs.ErrLocked, dir)
+	}
+}
+
 // The order of the directories does not matter, and a moved disk is recognized.
 func TestSwappedDisksAreRecognized(t *testing.T) {
 	m := newFSWithArrayAndOneFile(t, 3)
