@@ -198,6 +198,7 @@ func TestReopenedPipelineHasEveryDataNodeThatMayHaveTheBlock(t *testing.T) {
 	b.Length = testBlock
 	w.storeAndReportReplica(w.nodes[0].target(0), b)
 	w.storeAndReportReplica(w.nodes[1].target(0), b)
+	require.ElementsMatch(t, members, w.m.ListReplicaHolders(b.ID, 3), "each DataNode is listed once")
 	w.completeBlock(b)
 	require.ElementsMatch(t, members, w.m.ListReplicaHolders(b.ID, 3), "one report is on its way")
 
