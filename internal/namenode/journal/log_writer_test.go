@@ -161,7 +161,7 @@ func TestQueueLimitsItsBytesAndThoseOfABatch(t *testing.T) {
 		for range 2 {
 			synctest.Wait()
 			require.Equal(t, fitting, q.size())
-			q.takeBatch(nil, 1)
+			_, _, _ = q.takeBatch(nil, 1)
 		}
 		q.close(errClosed)
 	})

@@ -206,14 +206,6 @@ func (s Shape) width() int {
 	return width
 }
 
-// hasFamily reports whether one of s.Schemes has the given type of redundancy.
-func (s Shape) hasFamily(family string) bool {
-	return slices.ContainsFunc(s.Schemes, func(name Scheme) bool {
-		scheme, _ := lookUpScheme(name)
-		return scheme.family == family
-	})
-}
-
 // tolerance returns how many lost DataNodes the weakest redundancy scheme in s survives.
 func (s Shape) tolerance() int {
 	tolerance := s.DataNodes
