@@ -336,6 +336,8 @@ func TestVersionFileRoundTrip(t *testing.T) {
 		_, err := decodeVersionFile(b)
 		require.True(t, dfs.Is(err, dfs.Corrupt), "byte %d: %v", i, err)
 	}
+	_, err = decodeVersionFile([]byte("layoutVersion=2\n"))
+	require.ErrorContains(t, err, "unsupported layout version 2")
 	for _, c := range []struct{ from, to, want string }{
 		{"layoutVersion=1", "layoutVersion=2", "unsupported layout version 2"},
 		{"layoutVersion=1", "layoutVersion=-66", "written by a Hadoop NameNode"},

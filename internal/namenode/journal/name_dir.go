@@ -157,8 +157,8 @@ func encodeVersionFile(c dfs.ClusterInfo) []byte {
 	return fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, protocol.Castagnoli))
 }
 
-// decodeVersionFile parses a VERSION file. It checks the checksum before the layout version, so
-// that a corrupt digit is not taken for a later layout. Hadoop's files have no checksum.
+// decodeVersionFile parses a VERSION file. Another layout may have other keys, but if it has a
+// checksum, that must match: a corrupt digit must not pass for a later layout.
 func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
 	values := make(map[string]string)
 	for line := range strings.Lines(string(b)) {
@@ -174,10 +174,11 @@ func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
 		return c, dfs.Errorf(dfs.IncorrectVersion, "%s", describeHadoopOrDataNodeDir(values["storageType"], layout))
 	}
 	body := b
-	if i := strings.LastIndex(string(b), "checksum="); i >= 0 {
+	i := strings.LastIndex(string(b), "checksum=")
+	if i >= 0 {
 		body = b[:i]
 	}
-	if sum := fmt.Sprintf("%08x", crc32.Checksum(body, protocol.Castagnoli)); values["checksum"] != sum {
+	if sum := fmt.Sprintf("%08x", crc32.Checksum(body, protocol.Castagnoli)); values["checksum"] != sum && (i >= 0 || layout == LayoutVersion) {
 		return c, dfs.Errorf(dfs.Corrupt, "VERSION's checksum is %q, computed %q", values["checksum"], sum)
 	}
 	if layout != LayoutVersion {
