@@ -184,6 +184,11 @@ func (d *fakeDataNode) sendBlockReportInState(state dfs.ReplicaState, blocks ...
 		Parts:    1,
 		Count:    len(blocks),
 	}
+	for _, c := range d.commands {
+		if c.Kind == protocol.CmdReport {
+			req.Request = uint64(c.Value)
+		}
+	}
 	var last dfs.BlockID
 	for _, b := range blocks {
 		req.Blocks = control.AppendReplica(req.Blocks, last, protocol.Replica{Block: b, State: state})
