@@ -152,15 +152,20 @@ func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID
 	if _, isClose := o.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
 		return m.releaseLease(ctx, file) // the writer has opened a block meanwhile, so start over
 	}
-	if _, isBegin := o.(*op.BeginRecovery); isBegin && dfs.Is(err, dfs.LeaseExpired) {
+	if err != nil {
 		m.nsMu.RLock()
 		open, isOpen := m.ns.LookupOpenFile(file)
 		m.nsMu.RUnlock()
-		if !isOpen || open.Holder == recoveryHolder { // the writer's close or another recovery came first
+		var isOvertaken bool // the writer's close or another recovery came first
+		switch o := o.(type) {
+		case *op.BeginRecovery:
+			isOvertaken = dfs.Is(err, dfs.LeaseExpired) && (!isOpen || open.Holder == recoveryHolder)
+		case *op.CommitSync:
+			isOvertaken = dfs.Is(err, dfs.Other) && (!isOpen || open.RecoveryID > o.Recovery)
+		}
+		if isOvertaken {
 			return !isOpen, nil
 		}
-	}
-	if err != nil {
 		return false, err
 	}
 	switch result := result.(type) {

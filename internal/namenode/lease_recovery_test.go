@@ -524,6 +524,23 @@ func TestLeaseReleaseIsPlannedAgainAfterNewBlock(t *testing.T) {
 	})
 }
 
+// The lease monitor may begin another recovery while a client's is about to close the file. The
+// client then polls again, and must get no error.
+func TestOvertakenLeaseRecoveryIsNoError(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		file := r.createFile("root", "/f", "w").ID
+		lb := r.addBlock("/f", "w", nil)
+		r.reportReplicasBeingWritten(lb)
+		closed, err := r.RecoverLease(ctx, asUser("root"), "/f", "other")
+		require.NoError(t, err)
+		require.False(t, closed)
+		overtaken := r.leases.abandonLastBlock(r.lookupBlock(lb.ID), r.findRecoveryID()-1, false)
+		closed, err = r.leases.executeLeaseRelease(ctx, file, overtaken)
+		require.NoError(t, err)
+		require.False(t, closed)
+	})
+}
+
 // Lease recovery drops a block that has no replica yet. If that was the file's only block, the
 // writer's first sync must still fail, or it would be acknowledged although its bytes are lost.
 func TestFsyncOfFileWithoutBlocksRequiresLease(t *testing.T) {
@@ -1018,7 +1035,10 @@ func (tc *testCluster) findRecoveryID() dfs.GenStamp {
 
 // forceLeaseRecovery is like recoverLease, but gives up on the DataNodes that do not respond.
 func (tc *testCluster) forceLeaseRecovery(path string) bool {
-	closed, err := tc.ForceLeaseRecovery(ctx, asUser("root"), path)
+	_, err := tc.ForceLeaseRecovery(ctx, asUser("root"), path)
+	require.NoError(tc.t, err)
+	synctest.Wait() // the lease monitor may have taken the recovery over
+	closed, err := tc.IsFileClosed(asUser("root"), path)
 	require.NoError(tc.t, err)
 	tc.sendHeartbeats()
 	return closed
