@@ -450,7 +450,10 @@ func (f *ioFixture) chooseFault(op faultfs.Op) faultfs.Fault {
 	return faultfs.Fault{}
 }
 
-func waitForBackgroundIO() { time.Sleep(time.Millisecond) }
+func waitForBackgroundIO() {
+	time.Sleep(time.Millisecond)
+	synctest.Wait() // unlike virtual time, this orders the memory accesses
+}
 
 // start ends the scenario's preparation.
 func (f *ioFixture) start() {
