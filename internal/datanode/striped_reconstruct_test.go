@@ -214,7 +214,13 @@ func TestReconstructionKeepsReplicaThatArrivesMeanwhile(t *testing.T) {
 // never kept if an extra block is available for validation.
 func TestReconstructWithBadSources(t *testing.T) {
 	long.SkipIfSampling(t)
-	nn, nodes := startCluster(t, 10)
+	nn, nodes := startCluster(t, 0)
+	// Without an epoch, the NameNode would count as a standby, which gets no report of a bad block
+	// that is more than a heartbeat old.
+	nn.updateStateAndWakeWaiters(func() { nn.epoch = 1 })
+	for range 10 {
+		nodes = append(nodes, startTestDataNode(t, newTestDataNodeConfig(newMemFS(), nn.addr)))
+	}
 	stopped := startTestDataNode(t, newTestDataNodeConfig(newMemFS(), nn.addr))
 	deadTargets := []protocol.Target{commandTargetForNode(stopped)}
 	require.NoError(t, stopped.Close())
