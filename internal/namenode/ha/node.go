@@ -33,7 +33,7 @@ type Node struct {
 	conflicts     divergedPeerTracker
 	rejoin        chan struct{} // wakes the loop that rejoins the Raft group; capacity 1
 	raft          atomic.Pointer[raft.Raft]
-	fail          func(error) // stops the node for good, and tells its owner why
+	fail          func(error) // stops the node permanently, and tells its owner why
 
 	leader  atomic.Pointer[leadership] // state of the current term; nil unless this node is the active leader
 	results chan batchResult           // results of proposed batches, in log order
@@ -187,7 +187,7 @@ func (n *Node) initServerID(ctx context.Context) error {
 		return n.foundGroup(ctx, newFounderState(n.opt.Name, newGroupID()), logTerm, false)
 	case isLost:
 		n.opt.Logger.Warn("this NameNode has lost its Raft hard state, and waits for the active NameNode. If the others "+
-			"are lost for good, stop it and run: namenode recover --choice leave-group", "err", err)
+			"are permanently lost, stop it and run: namenode recover --choice leave-group", "err", err)
 		p = hardState{ID: newServerID(n.opt.Name), State: stateJoining}
 	case peerName(raft.ServerID(p.ID)) != n.opt.Name:
 		return dfs.Errorf(dfs.IllegalState, "ha: the directories belong to NameNode %s, but this one is %s", peerName(raft.ServerID(p.ID)), n.opt.Name)

@@ -161,7 +161,7 @@ func ElectRollbackFounder(ctx context.Context, dirs journal.RollbackImages, opt 
 		case stepWait:
 			if detail != logged {
 				logged = detail
-				opt.Logger.Warn("waiting to roll the upgrade back. If the other NameNodes are lost for good, stop this "+
+				opt.Logger.Warn("waiting to roll the upgrade back. If the other NameNodes are permanently lost, stop this "+
 					"one and run: namenode recover --choice rollback-alone", "reason", detail)
 				opt.OnWait(detail)
 			}
