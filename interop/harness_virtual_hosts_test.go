@@ -31,7 +31,8 @@ func rerunInNamespaces(t *testing.T) bool {
 	t.Parallel()
 	args := append(unshare, os.Args[0], "-test.run=^"+t.Name()+"$", fmt.Sprint("-migrate.ha=", *migrateHA))
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
-	cmd.Env = append(os.Environ(), insideNamespacesVar+"=1", "REDOUBT_BIN="+filepath.Dir(programPath(t, "fs")),
+	cmd.Env = append(os.Environ(), insideNamespacesVar+"=1", "TMPDIR="+t.TempDir(),
+		"REDOUBT_BIN="+filepath.Dir(programPath(t, "fs")),
 		// In an ordinary user's namespace, root's directories seem to belong to nobody.
 		"REDOUBT_TRUST_LOCAL_USERS=1", "no_proxy=*")
 	runToSuccess(t, cmd)
@@ -47,9 +48,12 @@ type virtualHost struct {
 	dir  string // its /srv
 }
 
-// startVirtualHosts creates hosts on one network, which know each other's names.
+// startVirtualHosts creates hosts on one network, which know each other's names. Their servers may
+// write until this process has ended, so their files are left for the parent to remove with TMPDIR.
 func startVirtualHosts(t *testing.T, names ...string) (hosts []*virtualHost) {
-	dir, table := t.TempDir(), "127.0.0.1 localhost\n"
+	dir, err := os.MkdirTemp("", "hosts")
+	require.NoError(t, err)
+	table := "127.0.0.1 localhost\n"
 	for i, name := range names {
 		table += fmt.Sprintf("10.0.0.%d %s\n", i+1, name)
 	}
