@@ -60,7 +60,7 @@ func TestForEachNameNodeContinuesAfterFailures(t *testing.T) {
 					return near, nil
 				}
 				server := &hadooprpc.Server{}
-				server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(call *hadooprpc.Call) {
+				server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.ServeAll(hadooprpc.AnyUser, func(call *hadooprpc.Call) {
 					called = append(called, addr+" "+call.Method)
 					call.Reply(&hdfspb.Empty{})
 				}))
@@ -103,7 +103,7 @@ func TestRetriedRPCKeepsCallID(t *testing.T) {
 		var calls []sent
 		var last net.Conn // client side of the latest connection
 		server := &hadooprpc.Server{}
-		server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(call *hadooprpc.Call) {
+		server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.ServeAll(hadooprpc.AnyUser, func(call *hadooprpc.Call) {
 			mu.Lock()
 			defer mu.Unlock()
 			calls = append(calls, sent{call.Caller.ID, call.Retry})
@@ -216,7 +216,9 @@ func runWithFakeNameNodes(t *testing.T, failover FailoverConfig, behaviors []nam
 			cfg.NameNodes = append(cfg.NameNodes, addr)
 			m.behaviors[addr] = how
 			m.servers[addr] = new(hadooprpc.Server)
-			m.servers[addr].Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) { m.serve(addr, time.Since(start), c) }))
+			m.servers[addr].Handle(hdfspb.ClientProtocol, 1, hadooprpc.ServeAll(hadooprpc.AnyUser, func(c *hadooprpc.Call) {
+				m.serve(addr, time.Since(start), c)
+			}))
 		}
 		cl, err := Open(cfg)
 		require.NoError(t, err)

@@ -73,7 +73,7 @@ func newFakeCluster(t *testing.T, numNodes, replication int, blockSize int64) *f
 		)
 		c.replicas = append(c.replicas, map[dfs.BlockID][]byte{})
 	}
-	c.rpc.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(c.serveRPC))
+	c.rpc.Handle(hdfspb.ClientProtocol, 1, hadooprpc.ServeAll(hadooprpc.AnyUser, c.serveRPC))
 	return c
 }
 

@@ -54,7 +54,7 @@ func FuzzNameNodeResponses(f *testing.F) {
 // NameNode returns the given body as the response to every RPC.
 func callAllClientMethods(t *testing.T, body []byte) {
 	server := &hadooprpc.Server{}
-	server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(call *hadooprpc.Call) { call.ReplyBytes(body) }))
+	server.Handle(hdfspb.ClientProtocol, 1, hadooprpc.ServeAll(hadooprpc.AnyUser, func(call *hadooprpc.Call) { call.ReplyBytes(body) }))
 	var serving sync.WaitGroup
 	cl, err := Open(Config{NameNodes: []string{"nn:1"}, User: "u", FailFast: true, Dial: func(_ context.Context, addr string) (net.Conn, error) {
 		if addr != "nn:1" {

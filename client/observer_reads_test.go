@@ -37,7 +37,7 @@ func (o *fakeActiveAndObserver) newServer(observer bool) *hadooprpc.Server {
 		}
 		return o.txid.Load()
 	}}
-	s.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
+	s.Handle(hdfspb.ClientProtocol, 1, hadooprpc.ServeAll(hadooprpc.AnyUser, func(c *hadooprpc.Call) {
 		if c.Method == "getHAServiceState" {
 			c.Reply(&hdfspb.HAServiceStateResponse{State: new(uint32(state))})
 			return

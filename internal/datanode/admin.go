@@ -7,13 +7,15 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/datanode/reconstruct"
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/netlimit"
 )
 
-// CheckSuperuser returns an error unless user is the superuser.
-func (dn *DataNode) CheckSuperuser(user string) error {
-	if s := dn.cfg.Superuser; s == "" || user != s {
-		return fmt.Errorf("Access denied for user %s. Superuser privilege is required", user)
+// CheckSuperuser returns an error unless the caller is the superuser. As in Hadoop, the error does
+// not name the operation.
+func (dn *DataNode) CheckSuperuser(c *protocol.Caller, _ string) error {
+	if s := dn.cfg.Superuser; s == "" || c.User != s {
+		return fmt.Errorf("Access denied for user %s. Superuser privilege is required", c.User)
 	}
 	return nil
 }

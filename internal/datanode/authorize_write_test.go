@@ -17,7 +17,7 @@ func TestUnknownMethodDoesNotAuthorizeWrite(t *testing.T) {
 	require.NoError(t, err)
 	srv := &hadooprpc.Server{}
 	srv.Handle(control.NameNodeProtocol, control.ProtocolVersion,
-		hadooprpc.HandlerFunc((*hadooprpc.Call).FailNoSuchMethod))
+		hadooprpc.ServeAll(hadooprpc.AnyUser, (*hadooprpc.Call).FailNoSuchMethod))
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = srv.Serve(l) })
 	defer serving.Wait()

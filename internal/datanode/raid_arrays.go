@@ -124,12 +124,8 @@ func (dn *DataNode) ArrayStatus(context.Context, *control.ArrayStatusRequest) (*
 	return reply, nil
 }
 
-// ArrayReplace handles the RPC that replaces a disk of a RAID-5 array with a new directory. Only
-// the superuser may call it.
-func (dn *DataNode) ArrayReplace(ctx context.Context, req *control.ArrayReplaceRequest) (*control.ArrayReplaceReply, error) {
-	if err := dn.CheckSuperuser(control.CallerUser(ctx)); err != nil {
-		return nil, dfs.Errorf(dfs.Permission, "%v", err)
-	}
+// ArrayReplace handles the RPC that replaces a disk of a RAID-5 array with a new directory.
+func (dn *DataNode) ArrayReplace(_ context.Context, req *control.ArrayReplaceRequest) (*control.ArrayReplaceReply, error) {
 	if !filepath.IsAbs(req.Old) || !filepath.IsAbs(req.New) {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "want absolute directories, got %q and %q", req.Old, req.New)
 	}
@@ -170,11 +166,8 @@ func (dn *DataNode) checkReplacementDirUnused(oldDir, newDir string) error {
 }
 
 // ArrayVerify handles the RPC that verifies and repairs every stripe of the DataNode's RAID-5
-// arrays. Only the superuser may call it.
+// arrays.
 func (dn *DataNode) ArrayVerify(ctx context.Context, _ *control.ArrayVerifyRequest) (*control.ArrayVerifyReply, error) {
-	if err := dn.CheckSuperuser(control.CallerUser(ctx)); err != nil {
-		return nil, dfs.Errorf(dfs.Permission, "%v", err)
-	}
 	reply := &control.ArrayVerifyReply{}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -327,9 +327,15 @@ func (c *Cluster) waitForActiveNameNode(ctx context.Context) error {
 	return c.waitUntil(ctx, "no NameNode is active", func() bool { return c.Leader() >= 0 })
 }
 
+// NameNodeServer returns the server of NameNode i, or nil while it is stopped.
+func (c *Cluster) NameNodeServer(i int) *nameserver.Server {
+	s, _ := c.nameNodes[i].runningServer().(*nameserver.Server)
+	return s
+}
+
 // NameNodeAt returns NameNode i, or nil while it is stopped.
 func (c *Cluster) NameNodeAt(i int) *namenode.NameNode {
-	if s, ok := c.nameNodes[i].runningServer().(*nameserver.Server); ok {
+	if s := c.NameNodeServer(i); s != nil {
 		return s.NameNode()
 	}
 	return nil

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"redoubt/dfs"
-	"redoubt/internal/protocol"
 )
 
 // setDataNodeCommandsEnabled sets whether the block manager schedules commands for DataNodes. It
@@ -17,22 +16,6 @@ func (n *NameNode) setDataNodeCommandsEnabled(enabled bool) {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	n.blocks.SetStandby(n.now(), !enabled)
-}
-
-// RemoveMember removes a NameNode from the Raft group. It requires superuser privilege.
-func (n *NameNode) RemoveMember(ctx context.Context, c *protocol.Caller, name string) error {
-	if err := n.CheckSuperuser(c, "removeMember"); err != nil {
-		return err
-	}
-	return n.Controller.RemovePeer(ctx, name)
-}
-
-// RejoinRaftGroup makes a removed NameNode ask to join the Raft group again.
-func (n *NameNode) RejoinRaftGroup(c *protocol.Caller) error {
-	if err := n.CheckSuperuser(c, "rejoin"); err != nil {
-		return err
-	}
-	return n.Controller.RejoinGroup()
 }
 
 // IsServingAsObserver reports whether this NameNode serves reads while another one is active.

@@ -46,25 +46,16 @@ func (r *Reconfigurer) Close() {
 	r.wg.Wait()
 }
 
-// RPCMethods returns the handlers of ReconfigurationProtocol. The given function authorizes each
-// call.
-func (r *Reconfigurer) RPCMethods(allowed func(c *hadooprpc.Call) error) hdfsrpc.Methods {
-	guard := func(do func() (hadooprpc.Marshaler, error)) hdfsrpc.Method {
-		return hdfsrpc.InlineMethod(func(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-			if err := allowed(c); err != nil {
-				return nil, err
-			}
-			return do()
-		})
-	}
-	return hdfsrpc.Methods{
-		"listReconfigurableProperties": guard(r.listProperties),
-		"getReconfigurationStatus":     guard(r.getReconfigurationStatus),
-		"startReconfiguration":         guard(r.startReconfiguration),
+// RPCMethods returns the methods of ReconfigurationProtocol.
+func (r *Reconfigurer) RPCMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"listReconfigurableProperties": hdfsrpc.InlineMethod(hadooprpc.Superuser, r.listProperties),
+		"getReconfigurationStatus":     hdfsrpc.InlineMethod(hadooprpc.Superuser, r.getReconfigurationStatus),
+		"startReconfiguration":         hdfsrpc.InlineMethod(hadooprpc.Superuser, r.startReconfiguration),
 	}
 }
 
-func (r *Reconfigurer) listProperties() (hadooprpc.Marshaler, error) {
+func (r *Reconfigurer) listProperties(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	resp := new(hdfspb.ListReconfigurablePropertiesResponse)
 	if r.live != nil {
 		resp.Name = r.live.Names
@@ -72,7 +63,7 @@ func (r *Reconfigurer) listProperties() (hadooprpc.Marshaler, error) {
 	return resp, nil
 }
 
-func (r *Reconfigurer) startReconfiguration() (hadooprpc.Marshaler, error) {
+func (r *Reconfigurer) startReconfiguration(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -95,7 +86,7 @@ func (r *Reconfigurer) startReconfiguration() (hadooprpc.Marshaler, error) {
 	return hdfsrpc.Empty, nil
 }
 
-func (r *Reconfigurer) getReconfigurationStatus() (hadooprpc.Marshaler, error) {
+func (r *Reconfigurer) getReconfigurationStatus(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	resp := &hdfspb.GetReconfigurationStatusResponse{StartTime: new(int64)}

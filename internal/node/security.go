@@ -52,17 +52,25 @@ func (s *Security) RPCAuthConfig(lookupToken func(identifier []byte) (hadooprpc.
 	return &auth
 }
 
-// NewAuthorizer returns a function that authorizes RPC connections by the service ACLs. With
-// Kerberos it also restricts the DataNode protocols to DataNode principals.
+// NewAuthorizer returns a function that authorizes RPC connections by the service ACLs. It also
+// closes the DataNode protocols to other peers, so that they cannot take the reserved connections.
 func (s *Security) NewAuthorizer(serviceACL *authorize.Authorizer, groups authorize.Groups) func(p *hadooprpc.Peer, protocol string) error {
 	return func(p *hadooprpc.Peer, protocol string) error {
-		if s != nil {
-			if err := authorize.RequireDataNodePrincipal(s.DataNodes, p, protocol); err != nil {
+		if authorize.IsDataNodeProtocol(protocol) {
+			if err := s.CheckDataNode(p, protocol); err != nil {
 				return err
 			}
 		}
 		return serviceACL.Authorize(p, protocol, groups)
 	}
+}
+
+// CheckDataNode returns an error unless the peer has a DataNode's principal, or Kerberos is off.
+func (s *Security) CheckDataNode(p *hadooprpc.Peer, protocol string) error {
+	if s == nil {
+		return nil
+	}
+	return authorize.RequireDataNodePrincipal(s.DataNodes, p, protocol)
 }
 
 // maxHeaderBytes bounds the memory that an unauthenticated client can tie up. It fits the largest

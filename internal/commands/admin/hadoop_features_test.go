@@ -97,7 +97,7 @@ func newECPolicyProto(name, codec string, dataUnits, parityUnits, id uint32, sta
 // Commands for features that Redoubt lacks work correctly against a Hadoop cluster.
 func TestHadoopOnlyCommandsWorkAgainstHadoop(t *testing.T) {
 	s := &hadooprpc.Server{}
-	s.Handle(hdfspb.ClientProtocol, 1, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
+	s.Handle(hdfspb.ClientProtocol, 1, hadooprpc.ServeAll(hadooprpc.AnyUser, func(c *hadooprpc.Call) {
 		if a := hadoopResponses[c.Method]; a != nil {
 			c.Reply(a)
 			return

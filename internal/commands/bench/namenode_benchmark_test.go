@@ -24,7 +24,7 @@ func startFakeNameNode(t *testing.T) (addr string, counts func() map[string]int)
 	var mu sync.Mutex
 	n := map[string]int{}
 	s := &hadooprpc.Server{}
-	s.Handle(clientProtocol, 1, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
+	s.Handle(clientProtocol, 1, hadooprpc.ServeAll(hadooprpc.AnyUser, func(c *hadooprpc.Call) {
 		mu.Lock()
 		n[c.Method]++
 		if _, ok := c.StateID(); ok && c.Method == "getFileInfo" {

@@ -38,20 +38,22 @@ func restrictBlockTokenProtocols(next func(*hadooprpc.Peer, string) error) func(
 
 // restrictBlockTokenMethods wraps methods so that block tokens can call only
 // getReplicaVisibleLength.
-func (s *rpcServer) restrictBlockTokenMethods(methods hdfsrpc.Methods) hdfsrpc.Methods {
+func (s *rpcServer) restrictBlockTokenMethods(methods hadooprpc.Methods) hadooprpc.Methods {
 	for name, method := range methods {
 		if name == visibleLengthMethod || s.cfg.Security == nil {
 			continue
 		}
-		methods[name] = func(c *hadooprpc.Call) {
+		serve := method.Serve
+		method.Serve = func(c *hadooprpc.Call) {
 			if !isTokenAuth(c.Caller.Auth) {
-				method(c)
+				serve(c)
 				return
 			}
 			err := kerberosRequiredError(name)
 			s.dn.TokenChecker().RecordRejection(name, c.Caller.Addr, &token.RejectedError{Cause: token.CauseOtherMode, Err: err})
 			hdfsrpc.FailCall(c, err)
 		}
+		methods[name] = method
 	}
 	return methods
 }

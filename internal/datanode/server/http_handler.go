@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"redoubt/client"
-	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/web"
 	"redoubt/internal/web/console"
@@ -29,7 +28,7 @@ func (s *Server) newHTTPHandler(cfg *Config) (web.OriginCheck, http.Handler) {
 	}
 	mux := web.NewMux(web.Config{Health: checkHealth, Metrics: cfg.Registry, Beans: s.newJMXBeanSource(cfg), Profiles: cfg.Profiles})
 	console.Register(mux, console.Config{Server: "datanode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil})
-	cfg.Inside.Register(mux, func(c *protocol.Caller, _ string) error { return s.dn.CheckSuperuser(c.User) })
+	cfg.Inside.Register(mux, s.dn.CheckSuperuser)
 	hosts := append(web.HostNames(cfg.HTTP, cfg.Web.HTTPS, cfg.Transfer, cfg.RPC), cfg.DataNode.Address.Host)
 	s.webHDFS = newWebHDFSRoutes(cfg, client.Config{NameNodes: cfg.DataNode.NameNodes, Dial: s.newLocalDialer(cfg),
 		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()}, s.dn.NameNodeClientAddresses)

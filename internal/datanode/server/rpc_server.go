@@ -45,19 +45,24 @@ func newRPCServer(l net.Listener, s *Server, cfg *Config, fdLimit int) *rpcServe
 		}
 	}
 	p.srv = &hadooprpc.Server{
-		Observe:    observe,
-		Log:        cfg.DataNode.Log,
-		Budget:     cfg.DataNode.Budget,
-		MaxConns:   netlimit.PortConnLimit(maxRPCConns, fdLimit, 15, 1),
-		IsPriority: authorize.ReservedConnectionPredicate(hdfspb.ClientDatanodeProtocol, ""),
-		Auth:       cfg.Security.RPCAuthConfig(p.lookupBlockTokenOwner),
-		Authorize:  restrictBlockTokenProtocols(cfg.Security.NewAuthorizer(cfg.Access, cfg.Groups)),
+		Observe:        observe,
+		Log:            cfg.DataNode.Log,
+		Budget:         cfg.DataNode.Budget,
+		MaxConns:       netlimit.PortConnLimit(maxRPCConns, fdLimit, 15, 1),
+		IsPriority:     authorize.ReservedConnectionPredicate(hdfspb.ClientDatanodeProtocol, ""),
+		Auth:           cfg.Security.RPCAuthConfig(p.lookupBlockTokenOwner),
+		Authorize:      restrictBlockTokenProtocols(cfg.Security.NewAuthorizer(cfg.Access, cfg.Groups)),
+		CheckSuperuser: dn.CheckSuperuser,
+		CheckDataNode:  cfg.Security.CheckDataNode,
 	}
 	p.srv.Handle(hdfspb.ClientDatanodeProtocol, hdfsrpc.Version, p.restrictBlockTokenMethods(p.clientDatanodeMethods(s.reconfig)))
 	datanoderpc.HandleInterDatanodeProtocol(p.srv, dn)
 	control.HandleArrayProtocol(p.srv, dn)
 	return p
 }
+
+// RPCProtocols returns the registered RPC methods by protocol.
+func (s *Server) RPCProtocols() map[string]hadooprpc.Methods { return s.rpc.srv.Protocols() }
 
 // serve handles RPCs until the port is closed.
 func (s *rpcServer) serve(dn *datanode.DataNode) {
@@ -72,14 +77,14 @@ var unsupportedMethods = []string{
 }
 
 // clientDatanodeMethods returns the handlers of ClientDatanodeProtocol.
-func (s *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hdfsrpc.Methods {
-	m := hdfsrpc.Methods{
-		"getReplicaVisibleLength": hdfsrpc.InlineMethod(s.getReplicaVisibleLength),
-		"getDatanodeInfo":         hdfsrpc.InlineMethod(s.getDatanodeInfo),
-		"triggerBlockReport":      s.requireSuperuser(hdfsrpc.InlineMethod(s.triggerBlockReport)),
-		"getVolumeReport":         s.requireSuperuser(hdfsrpc.InlineMethod(s.getVolumeReport)),
-		"getBalancerBandwidth":    s.requireSuperuser(hdfsrpc.InlineMethod(s.getBalancerBandwidth)),
-		"shutdownDatanode": s.requireSuperuser(func(c *hadooprpc.Call) {
+func (s *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hadooprpc.Methods {
+	m := hadooprpc.Methods{
+		"getReplicaVisibleLength": hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getReplicaVisibleLength),
+		"getDatanodeInfo":         hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getDatanodeInfo),
+		"triggerBlockReport":      hdfsrpc.InlineMethod(hadooprpc.Superuser, s.triggerBlockReport),
+		"getVolumeReport":         hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getVolumeReport),
+		"getBalancerBandwidth":    hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getBalancerBandwidth),
+		"shutdownDatanode": {Permission: hadooprpc.Superuser, Serve: func(c *hadooprpc.Call) {
 			var q hdfspb.ShutdownDatanodeRequest
 			forUpgrade := q.UnmarshalVT(c.Body) == nil && q.GetForUpgrade()
 			c.Reply(hdfsrpc.Empty) // respond before the shutdown closes the connection
@@ -88,32 +93,16 @@ func (s *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hdfsrpc.M
 			} else {
 				s.dn.Shutdown()
 			}
-		}),
-		"evictWriters":     s.requireSuperuser(hdfsrpc.InlineMethod(s.evictWriters)),
-		"refreshNamenodes": s.requireSuperuser(hdfsrpc.InlineMethod(s.refreshNameNodes)),
-		"deleteBlockPool":  s.requireSuperuser(hdfsrpc.WorkerMethod(s.deleteBlockPool)),
+		}},
+		"evictWriters":     hdfsrpc.InlineMethod(hadooprpc.Superuser, s.evictWriters),
+		"refreshNamenodes": hdfsrpc.InlineMethod(hadooprpc.Superuser, s.refreshNameNodes),
+		"deleteBlockPool":  hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.deleteBlockPool),
 	}
-	maps.Copy(m, reconfig.RPCMethods(func(c *hadooprpc.Call) error {
-		if err := s.dn.CheckSuperuser(c.Caller.User); err != nil {
-			return dfs.Errorf(dfs.Permission, "%v", err)
-		}
-		return nil
-	}))
+	maps.Copy(m, reconfig.RPCMethods())
 	for _, name := range unsupportedMethods {
 		m[name] = hdfsrpc.AlwaysFailingMethod(dfs.Errorf(dfs.Unsupported, "%s is not supported", name))
 	}
 	return m
-}
-
-// requireSuperuser wraps a method so that only the superuser may call it.
-func (s *rpcServer) requireSuperuser(m hdfsrpc.Method) hdfsrpc.Method {
-	return func(c *hadooprpc.Call) {
-		if err := s.dn.CheckSuperuser(c.Caller.User); err != nil {
-			c.Fail(hdfsrpc.ExceptionClass(dfs.Permission), err.Error())
-			return
-		}
-		m(c)
-	}
 }
 
 // getDatanodeInfo also serves as the probe of the Go client, which must learn whether the disk of

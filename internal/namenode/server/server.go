@@ -207,7 +207,9 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
 			hdfspb.ClientProtocol,
 			cfg.NameNode.Superuser,
 		),
-		Authorize: cfg.Security.NewAuthorizer(cfg.Access, s.nn.Groups),
+		Authorize:      cfg.Security.NewAuthorizer(cfg.Access, s.nn.Groups),
+		CheckSuperuser: s.nn.CheckSuperuser,
+		CheckDataNode:  cfg.Security.CheckDataNode,
 	}
 	s.rpc.IPProxyUsers = cfg.IPProxyUsers
 	var live *node.LiveSettings
@@ -218,9 +220,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
 	opt := clientrpc.Options{
 		SoftwareVersion: namenode.SoftwareVersion,
 		Access:          cfg.Access,
-		Reconfiguration: s.reconfig.RPCMethods(func(c *hadooprpc.Call) error {
-			return s.nn.CheckSuperuser(&c.Caller, c.Method)
-		}),
+		Reconfiguration: s.reconfig.RPCMethods(),
 	}
 	opt.BlockTokens = s.nn.BlockTokenIssuer()
 	tokens := s.nn.DelegationTokenManager()
@@ -277,6 +277,9 @@ func (s *Server) Err() error { return s.end.Err() }
 
 // NameNode returns the NameNode that the server exposes.
 func (s *Server) NameNode() *namenode.NameNode { return s.nn }
+
+// RPCProtocols returns the registered RPC methods by protocol.
+func (s *Server) RPCProtocols() map[string]hadooprpc.Methods { return s.rpc.Protocols() }
 
 // RPCAddr returns the address to which clients and DataNodes connect.
 func (s *Server) RPCAddr() net.Addr { return s.rpcAddr }

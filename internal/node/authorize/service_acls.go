@@ -127,12 +127,11 @@ func formatUser(p *hadooprpc.Peer) string {
 	return who
 }
 
-// RequireDataNodePrincipal restricts the DataNode protocols to peers whose Kerberos principal
+// RequireDataNodePrincipal returns an error unless the Kerberos principal of a service's peer
 // matches the given pattern; see kerberos.MatchesPrincipal. Unlike in Hadoop, the check applies
 // even without hadoop.security.authorization, so ordinary users cannot pose as DataNodes.
 func RequireDataNodePrincipal(principal string, p *hadooprpc.Peer, service string) error {
-	if IsDataNodeProtocol(service) &&
-		(p.Proof == nil || p.Proof.Method != protocol.AuthKerberos || p.RealUser != "" || !kerberos.MatchesPrincipal(principal, p.Proof.Principal)) {
+	if p.Proof == nil || p.Proof.Method != protocol.AuthKerberos || p.RealUser != "" || !kerberos.MatchesPrincipal(principal, p.Proof.Principal) {
 		return fmt.Errorf("User %s is not authorized for protocol interface %s: this service is only accessible by %s", formatUser(p), service, principal)
 	}
 	return nil

@@ -90,7 +90,7 @@ func removeRaftPeer(in *injection, n *Node) {
 	c := in.c
 	c.runTask(func() {
 		remove := func(ctx context.Context, nn *namenode.NameNode) error {
-			return nn.RemoveMember(ctx, &protocol.Caller{User: User}, n.Name)
+			return nn.RemovePeer(ctx, n.Name)
 		}
 		// A removal that returns an error may still take effect, so retry until the outcome is
 		// known, even after the fault has ended.

@@ -8,19 +8,19 @@ import (
 	"redoubt/internal/wire/hdfsrpc"
 )
 
-func (s *server) aclAndXAttrMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"getAclStatus":     hdfsrpc.InlineMethod(s.getACLStatus),
-		"setAcl":           hdfsrpc.WorkerMethod(s.setACL),
-		"modifyAclEntries": hdfsrpc.WorkerMethod(s.modifyACL),
-		"removeAclEntries": hdfsrpc.WorkerMethod(s.removeACLEntries),
-		"removeAcl":        hdfsrpc.WorkerMethod(s.removeACL),
-		"removeDefaultAcl": hdfsrpc.WorkerMethod(s.removeDefaultACL),
+func (s *server) aclAndXAttrMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"getAclStatus":     hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getACLStatus),
+		"setAcl":           hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setACL),
+		"modifyAclEntries": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.modifyACL),
+		"removeAclEntries": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.removeACLEntries),
+		"removeAcl":        hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.removeACL),
+		"removeDefaultAcl": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.removeDefaultACL),
 
-		"getXAttrs":   hdfsrpc.InlineMethod(s.getXAttrs),
-		"listXAttrs":  hdfsrpc.InlineMethod(s.listXAttrs),
-		"setXAttr":    hdfsrpc.WorkerMethod(s.setXAttr),
-		"removeXAttr": hdfsrpc.WorkerMethod(s.removeXAttr),
+		"getXAttrs":   hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getXAttrs),
+		"listXAttrs":  hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.listXAttrs),
+		"setXAttr":    hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setXAttr),
+		"removeXAttr": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.removeXAttr),
 	}
 }
 

@@ -9,32 +9,32 @@ import (
 )
 
 // adminProtocols returns the methods of the protocols other than ClientProtocol.
-func (s *server) adminProtocols() map[string]hdfsrpc.Methods {
-	return map[string]hdfsrpc.Methods{
+func (s *server) adminProtocols() map[string]hadooprpc.Methods {
+	return map[string]hadooprpc.Methods{
 		hdfspb.NamenodeProtocol: {
-			"versionRequest":     hdfsrpc.WorkerMethod(s.versionRequest),
-			"getTransactionId":   hdfsrpc.WorkerMethod(s.getCurrentEditLogTxID),
-			"isUpgradeFinalized": hdfsrpc.WorkerMethod(s.isUpgradeFinalized),
-			"isRollingUpgrade":   hdfsrpc.WorkerMethod(s.isRollingUpgrade),
-			"getBlocks":          hdfsrpc.WorkerMethod(s.getBlocks),
-			"getBlockKeys":       hdfsrpc.WorkerMethod(s.getBlockKeys),
+			"versionRequest":     hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.versionRequest),
+			"getTransactionId":   hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getCurrentEditLogTxID).AuditedAs("getCurrentEditLogTxid"),
+			"isUpgradeFinalized": hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.isUpgradeFinalized),
+			"isRollingUpgrade":   hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.isRollingUpgrade),
+			"getBlocks":          hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getBlocks),
+			"getBlockKeys":       hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getBlockKeys),
 		},
 		hdfspb.HAServiceProtocol: s.haServiceMethods(),
 		hdfspb.GetUserMappingsProtocol: {
-			"getGroupsForUser": hdfsrpc.WorkerMethod(s.getGroupsForUser),
+			"getGroupsForUser": hdfsrpc.WorkerMethod(hadooprpc.AnyUser, s.getGroupsForUser),
 		},
 		hdfspb.RefreshUserMappingsProtocol: {
-			"refreshUserToGroupsMappings":         hdfsrpc.WorkerMethod(s.refreshGroups),
-			"refreshSuperUserGroupsConfiguration": hdfsrpc.WorkerMethod(s.refreshProxyUsers),
+			"refreshUserToGroupsMappings":         hdfsrpc.WorkerMethod(hadooprpc.AnyUser, s.refreshGroups),
+			"refreshSuperUserGroupsConfiguration": hdfsrpc.WorkerMethod(hadooprpc.AnyUser, s.refreshProxyUsers),
 		},
 		hdfspb.RefreshAuthorizationPolicyProtocol: {
-			"refreshServiceAcl": hdfsrpc.WorkerMethod(s.refreshServiceACL),
+			"refreshServiceAcl": hdfsrpc.WorkerMethod(hadooprpc.AnyUser, s.refreshServiceACL),
 		},
 		hdfspb.RefreshCallQueueProtocol: {
-			"refreshCallQueue": replyWithEmptyMessage, // there is nothing to refresh, as Redoubt has no per-user call queue
+			"refreshCallQueue": emptyMessageMethod, // there is nothing to refresh, as Redoubt has no per-user call queue
 		},
 		hdfspb.GenericRefreshProtocol: {
-			"refresh": hdfsrpc.InlineMethod(s.genericRefresh),
+			"refresh": hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.genericRefresh),
 		},
 		hdfspb.ReconfigurationProtocol: s.opt.Reconfiguration,
 	}
@@ -42,10 +42,7 @@ func (s *server) adminProtocols() map[string]hdfsrpc.Methods {
 
 // versionRequest returns HDFS's NamespaceInfo, which identifies the cluster and its software
 // version.
-func (s *server) versionRequest(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	if err := s.checkSuperuser(c, "versionRequest"); err != nil {
-		return nil, err
-	}
+func (s *server) versionRequest(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	return &hdfspb.VersionResponse{Info: hdfsconv.NamespaceInfoToProto(s.nn.ClusterInfo(), s.opt.SoftwareVersion, s.currentHAState())}, nil
 }
 

@@ -10,31 +10,31 @@ import (
 	"redoubt/internal/wire/hdfsrpc"
 )
 
-func (s *server) clusterAdminMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"getServerDefaults":         hdfsrpc.InlineMethod(s.getServerDefaults),
-		"getFsStats":                hdfsrpc.InlineMethod(s.getFsStats),
-		"getFsReplicatedBlockStats": hdfsrpc.InlineMethod(s.getReplicatedBlockStats),
-		"getFsECBlockGroupStats":    hdfsrpc.InlineMethod(s.getECBlockGroupStats),
-		"getDatanodeReport":         hdfsrpc.InlineMethod(s.getDatanodeReport),
-		"getDatanodeStorageReport":  hdfsrpc.InlineMethod(s.getDatanodeStorageReport),
-		"getSlowDatanodeReport":     hdfsrpc.InlineMethod(s.getSlowDatanodeReport),
-		"setSafeMode":               hdfsrpc.WorkerMethod(s.setSafeMode),
-		"saveNamespace":             hdfsrpc.WorkerMethod(s.saveNamespace),
-		"rollEdits":                 hdfsrpc.WorkerMethod(s.rollEdits),
-		"restoreFailedStorage":      hdfsrpc.WorkerMethod(s.restoreFailedStorage),
-		"refreshNodes":              hdfsrpc.WorkerMethod(s.refreshNodes),
-		"finalizeUpgrade":           hdfsrpc.WorkerMethod(s.finalizeUpgrade),
-		"upgradeStatus":             hdfsrpc.WorkerMethod(s.isUpgradeFinalized),
-		"rollingUpgrade":            hdfsrpc.WorkerMethod(s.rollingUpgrade),
-		"listCorruptFileBlocks":     hdfsrpc.WorkerMethod(s.listCorruptFileBlocks),
-		"metaSave":                  hdfsrpc.WorkerMethod(s.metaSave),
-		"listOpenFiles":             hdfsrpc.InlineMethod(s.listOpenFiles),
-		"setBalancerBandwidth":      hdfsrpc.WorkerMethod(s.setBalancerBandwidth),
-		"getCurrentEditLogTxid":     hdfsrpc.WorkerMethod(s.getCurrentEditLogTxID),
-		"getDataEncryptionKey":      hdfsrpc.InlineMethod(s.getDataEncryptionKey),
-		"msync":                     hdfsrpc.InlineMethod(s.msync),
-		"getHAServiceState":         hdfsrpc.InlineMethod(s.getHAServiceState),
+func (s *server) clusterAdminMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"getServerDefaults":         hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getServerDefaults),
+		"getFsStats":                hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getFsStats),
+		"getFsReplicatedBlockStats": hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getReplicatedBlockStats),
+		"getFsECBlockGroupStats":    hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getECBlockGroupStats),
+		"getDatanodeReport":         hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getDatanodeReport).AuditedAs("datanodeReport"),
+		"getDatanodeStorageReport":  hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getDatanodeStorageReport),
+		"getSlowDatanodeReport":     hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getSlowDatanodeReport),
+		"setSafeMode":               hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setSafeMode),
+		"saveNamespace":             hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.saveNamespace),
+		"rollEdits":                 hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.rollEdits).AuditedAs("rollEditLog"),
+		"restoreFailedStorage":      hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.restoreFailedStorage),
+		"refreshNodes":              hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.refreshNodes),
+		"finalizeUpgrade":           hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.finalizeUpgrade),
+		"upgradeStatus":             hdfsrpc.WorkerMethod(hadooprpc.AnyUser, s.isUpgradeFinalized),
+		"rollingUpgrade":            hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.rollingUpgrade),
+		"listCorruptFileBlocks":     hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.listCorruptFileBlocks),
+		"metaSave":                  hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.metaSave),
+		"listOpenFiles":             hdfsrpc.InlineMethod(hadooprpc.Superuser, s.listOpenFiles),
+		"setBalancerBandwidth":      hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.setBalancerBandwidth),
+		"getCurrentEditLogTxid":     hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getCurrentEditLogTxID),
+		"getDataEncryptionKey":      hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getDataEncryptionKey),
+		"msync":                     hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.msync),
+		"getHAServiceState":         hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getHAServiceState),
 	}
 }
 
@@ -165,9 +165,6 @@ func (e *encoder) writeStorageReport(fieldNum uint64, r *dfs.StorageReport) {
 }
 
 func (s *server) getSlowDatanodeReport(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	if err := s.checkSuperuser(c, "getSlowDatanodeReport"); err != nil {
-		return nil, err
-	}
 	return encodeDatanodeInfos(c, s.nn.SlowDatanodes()), nil
 }
 
@@ -193,7 +190,7 @@ func (s *server) rollEdits(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marsha
 func (s *server) restoreFailedStorage(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
 	op := map[string]string{"true": "enableRestoreFailedStorage", "false": "disableRestoreFailedStorage"}[r.GetSrc()]
 	op = cmp.Or(op, "checkRestoreFailedStorage")
-	if err := s.checkSuperuser(c, op); err != nil {
+	if err := s.nn.CheckSuperuser(&c.Caller, op); err != nil {
 		return nil, err
 	}
 	if r.GetSrc() == "false" {
@@ -206,10 +203,9 @@ func (s *server) refreshNodes(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Mar
 	return hdfsrpc.Empty, s.nn.RefreshNodes(c.Context(), &c.Caller)
 }
 
-// finalizeUpgrade only checks permissions, as in HDFS when no upgrade other than a rolling one
-// is in progress.
-func (s *server) finalizeUpgrade(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	return hdfsrpc.Empty, s.checkSuperuser(c, "finalizeUpgrade")
+// finalizeUpgrade does nothing, as in HDFS when no upgrade other than a rolling one is in progress.
+func (s *server) finalizeUpgrade(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
+	return hdfsrpc.Empty, nil
 }
 
 func (s *server) isUpgradeFinalized(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
@@ -229,7 +225,7 @@ func (s *server) rollingUpgrade(c *hadooprpc.Call, r *hdfspb.RollingUpgradeReque
 	var err error
 	switch r.GetAction() {
 	case rollingQuery:
-		start, err = s.nn.UpgradeStartTime(), s.checkSuperuser(c, "queryRollingUpgrade")
+		start, err = s.nn.UpgradeStartTime(), s.nn.CheckSuperuser(&c.Caller, "queryRollingUpgrade")
 	case rollingStart:
 		start, err = s.nn.PrepareUpgrade(c.Context(), &c.Caller)
 	case rollingFinalize:
@@ -253,9 +249,6 @@ func (s *server) listCorruptFileBlocks(c *hadooprpc.Call, r *hdfspb.ListCorruptF
 }
 
 func (s *server) metaSave(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
-	if err := s.checkSuperuser(c, "metaSave"); err != nil {
-		return nil, err
-	}
 	return hdfsrpc.Empty, s.nn.MetaSave(&c.Caller, r.GetSrc())
 }
 
@@ -282,9 +275,6 @@ func (s *server) listOpenFiles(c *hadooprpc.Call, r *hdfspb.ListOpenFilesRequest
 }
 
 func (s *server) setBalancerBandwidth(c *hadooprpc.Call, r *hdfspb.SetBalancerBandwidthRequest) (hadooprpc.Marshaler, error) {
-	if err := s.checkSuperuser(c, "setBalancerBandwidth"); err != nil {
-		return nil, err
-	}
 	return hdfsrpc.Empty, s.nn.SetBalancerBandwidth(&c.Caller, r.GetBandwidth())
 }
 

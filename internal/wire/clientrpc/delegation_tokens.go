@@ -22,18 +22,18 @@ type Delegation interface {
 
 var errNoToken = dfs.Errorf(dfs.InvalidToken, "delegation tokens are not issued with simple authentication")
 
-func (s *server) delegationTokenMethods() hdfsrpc.Methods {
+func (s *server) delegationTokenMethods() hadooprpc.Methods {
 	if s.opt.Delegation == nil {
-		return hdfsrpc.Methods{
-			"getDelegationToken":    replyWithEmptyMessage,
+		return hadooprpc.Methods{
+			"getDelegationToken":    emptyMessageMethod,
 			"renewDelegationToken":  hdfsrpc.AlwaysFailingMethod(errNoToken),
 			"cancelDelegationToken": hdfsrpc.AlwaysFailingMethod(errNoToken),
 		}
 	}
-	return hdfsrpc.Methods{
-		"getDelegationToken":    hdfsrpc.WorkerMethod(s.issueToken),
-		"renewDelegationToken":  hdfsrpc.WorkerMethod(s.renewToken),
-		"cancelDelegationToken": hdfsrpc.WorkerMethod(s.cancelToken),
+	return hadooprpc.Methods{
+		"getDelegationToken":    hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.issueToken),
+		"renewDelegationToken":  hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.renewToken),
+		"cancelDelegationToken": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.cancelToken),
 	}
 }
 

@@ -23,14 +23,14 @@ type Zones interface {
 	Reencrypt(ctx context.Context, c *protocol.Caller, path string, cancel bool) error
 }
 
-func (s *server) encryptionZoneMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"createEncryptionZone":    hdfsrpc.WorkerMethod(s.createZone),
-		"reencryptEncryptionZone": hdfsrpc.WorkerMethod(s.reencryptZone),
-		"getEZForPath":            hdfsrpc.InlineMethod(s.getZoneForPath),
-		"getEnclosingRoot":        hdfsrpc.InlineMethod(s.getEnclosingRoot),
-		"listEncryptionZones":     hdfsrpc.InlineMethod(s.listZones),
-		"listReencryptionStatus":  hdfsrpc.InlineMethod(s.listReencryptionStatus),
+func (s *server) encryptionZoneMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"createEncryptionZone":    hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.createZone),
+		"reencryptEncryptionZone": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.reencryptZone),
+		"getEZForPath":            hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getZoneForPath),
+		"getEnclosingRoot":        hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getEnclosingRoot),
+		"listEncryptionZones":     hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.listZones),
+		"listReencryptionStatus":  hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.listReencryptionStatus),
 	}
 }
 

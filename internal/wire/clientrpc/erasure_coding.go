@@ -30,18 +30,18 @@ type Erasure interface {
 	CheckTopologyForECPolicies(c *protocol.Caller, policies []string) (ok bool, reason string, err error)
 }
 
-func (s *server) erasureCodingMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"getErasureCodingPolicy":         hdfsrpc.InlineMethod(s.getECPolicy),
-		"getErasureCodingPolicies":       hdfsrpc.InlineMethod(s.getECPolicies),
-		"getErasureCodingCodecs":         hdfsrpc.InlineMethod(getECCodecs),
-		"getECTopologyResultForPolicies": hdfsrpc.InlineMethod(s.getECTopologyResult),
-		"setErasureCodingPolicy":         hdfsrpc.WorkerMethod(s.setECPolicy),
-		"unsetErasureCodingPolicy":       hdfsrpc.WorkerMethod(s.unsetECPolicy),
-		"addErasureCodingPolicies":       hdfsrpc.WorkerMethod(s.addECPolicies),
-		"removeErasureCodingPolicy":      hdfsrpc.WorkerMethod(s.newSetECPolicyStateHandler(dfs.ECRemoved)),
-		"enableErasureCodingPolicy":      hdfsrpc.WorkerMethod(s.newSetECPolicyStateHandler(dfs.ECEnabled)),
-		"disableErasureCodingPolicy":     hdfsrpc.WorkerMethod(s.newSetECPolicyStateHandler(dfs.ECDisabled)),
+func (s *server) erasureCodingMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"getErasureCodingPolicy":         hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getECPolicy),
+		"getErasureCodingPolicies":       hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getECPolicies),
+		"getErasureCodingCodecs":         hdfsrpc.InlineMethod(hadooprpc.AnyUser, getECCodecs),
+		"getECTopologyResultForPolicies": hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getECTopologyResult),
+		"setErasureCodingPolicy":         hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setECPolicy),
+		"unsetErasureCodingPolicy":       hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.unsetECPolicy),
+		"addErasureCodingPolicies":       hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.addECPolicies),
+		"removeErasureCodingPolicy":      hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.newSetECPolicyStateHandler(dfs.ECRemoved)),
+		"enableErasureCodingPolicy":      hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.newSetECPolicyStateHandler(dfs.ECEnabled)),
+		"disableErasureCodingPolicy":     hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.newSetECPolicyStateHandler(dfs.ECDisabled)),
 	}
 }
 
@@ -82,9 +82,6 @@ func (s *server) unsetECPolicy(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadoop
 
 // addECPolicies accepts or rejects each policy individually, as HDFS does.
 func (s *server) addECPolicies(c *hadooprpc.Call, r *hdfspb.GetErasureCodingPoliciesResponse) (hadooprpc.Marshaler, error) {
-	if err := s.checkSuperuser(c, "addErasureCodingPolicies"); err != nil {
-		return nil, err
-	}
 	resp := new(hdfspb.AddErasureCodingPoliciesResponse)
 	for _, requested := range r.EcPolicies {
 		var added *dfs.ECPolicy

@@ -408,7 +408,7 @@ func (f *fakeNameNode) FinalizeUpgrade(_ context.Context, c *protocol.Caller) (s
 // serveFakeNameNode serves f on a loopback port and returns the address.
 func serveFakeNameNode(t testing.TB, f *fakeNameNode) string {
 	t.Helper()
-	srv := &hadooprpc.Server{}
+	srv := &hadooprpc.Server{CheckSuperuser: f.CheckSuperuser}
 	Register(srv, f, Options{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

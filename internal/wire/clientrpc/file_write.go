@@ -9,20 +9,20 @@ import (
 	"redoubt/internal/wire/hdfsrpc"
 )
 
-func (s *server) fileWriteMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"create":                 hdfsrpc.WorkerMethod(s.createFile),
-		"append":                 hdfsrpc.WorkerMethod(s.appendFile),
-		"addBlock":               hdfsrpc.WorkerMethod(s.addBlock),
-		"abandonBlock":           hdfsrpc.WorkerMethod(s.abandonBlock),
-		"getAdditionalDatanode":  hdfsrpc.WorkerMethod(s.getAdditionalDatanode),
-		"updateBlockForPipeline": hdfsrpc.WorkerMethod(s.updateBlockForPipeline),
-		"updatePipeline":         hdfsrpc.WorkerMethod(s.updatePipeline),
-		"complete":               hdfsrpc.WorkerMethod(s.completeFile),
-		"fsync":                  hdfsrpc.WorkerMethod(s.fsync),
-		"renewLease":             hdfsrpc.InlineMethod(s.renewLease),
-		"recoverLease":           hdfsrpc.WorkerMethod(s.recoverLease),
-		"reportBadBlocks":        hdfsrpc.WorkerMethod(s.reportBadBlocks),
+func (s *server) fileWriteMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"create":                 hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.createFile),
+		"append":                 hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.appendFile),
+		"addBlock":               hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.addBlock),
+		"abandonBlock":           hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.abandonBlock),
+		"getAdditionalDatanode":  hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getAdditionalDatanode),
+		"updateBlockForPipeline": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.updateBlockForPipeline),
+		"updatePipeline":         hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.updatePipeline),
+		"complete":               hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.completeFile),
+		"fsync":                  hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.fsync),
+		"renewLease":             hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.renewLease),
+		"recoverLease":           hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.recoverLease),
+		"reportBadBlocks":        hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.reportBadBlocks),
 	}
 }
 

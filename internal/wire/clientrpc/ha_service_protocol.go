@@ -22,13 +22,13 @@ type HATransitions interface {
 }
 
 // haServiceMethods returns the handlers of HAServiceProtocol, which haadmin uses.
-func (s *server) haServiceMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"getServiceStatus":     hdfsrpc.WorkerMethod(s.getServiceStatus),
-		"monitorHealth":        hdfsrpc.InlineMethod(s.monitorHealth),
-		"transitionToActive":   s.newHATransitionHandler("transitionToActive", HAService.TransitionToActive),
-		"transitionToStandby":  s.newHATransitionHandler("transitionToStandby", HAService.TransitionToStandby),
-		"transitionToObserver": s.newHATransitionHandler("transitionToObserver", HAService.TransitionToObserver),
+func (s *server) haServiceMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"getServiceStatus":     hdfsrpc.WorkerMethod(hadooprpc.AnyUser, s.getServiceStatus),
+		"monitorHealth":        hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.monitorHealth),
+		"transitionToActive":   s.newHATransitionHandler(HAService.TransitionToActive),
+		"transitionToStandby":  s.newHATransitionHandler(HAService.TransitionToStandby),
+		"transitionToObserver": s.newHATransitionHandler(HAService.TransitionToObserver),
 	}
 }
 
@@ -55,13 +55,10 @@ const classServiceFailed = "org.apache.hadoop.ha.ServiceFailedException"
 
 // newHATransitionHandler returns the handler for an HA state transition. Requests from users and
 // from failover controllers are treated alike, because Raft decides the outcome.
-func (s *server) newHATransitionHandler(op string, change func(HAService, context.Context) error) hdfsrpc.Method {
-	if s.opt.Group == nil {
-		return hdfsrpc.AlwaysFailingMethod(hdfsrpc.NewException(classServiceFailed, "HA for namenode is not enabled"))
-	}
-	return hdfsrpc.WorkerMethod(func(c *hadooprpc.Call, _ *hdfspb.HATransitionRequest) (hadooprpc.Marshaler, error) {
-		if err := s.checkSuperuser(c, op); err != nil {
-			return nil, err
+func (s *server) newHATransitionHandler(change func(HAService, context.Context) error) hadooprpc.Method {
+	return hdfsrpc.WorkerMethod(hadooprpc.Superuser, func(c *hadooprpc.Call, _ *hdfspb.HATransitionRequest) (hadooprpc.Marshaler, error) {
+		if s.opt.Group == nil {
+			return nil, hdfsrpc.NewException(classServiceFailed, "HA for namenode is not enabled")
 		}
 		if err := change(s.opt.Group, c.Context()); err != nil {
 			_, message := hdfsrpc.ToException(err)

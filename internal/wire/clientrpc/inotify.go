@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/wire/hdfsrpc"
 )
 
-func (s *server) inotifyMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{"getEditsFromTxid": hdfsrpc.WorkerMethod(s.getEditsFromTxid)}
+func (s *server) inotifyMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{"getEditsFromTxid": hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getEditsFromTxid)}
 }
 
 // getEditsFromTxid serves HDFS's inotify. The client asks for the transaction after the last one it

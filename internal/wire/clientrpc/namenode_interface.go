@@ -9,7 +9,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
-	"redoubt/internal/wire/hdfsrpc"
+	"redoubt/internal/wire/hadooprpc"
 )
 
 // NameNode is the service behind the RPC handlers. It covers the whole protocol, and no method is
@@ -21,7 +21,7 @@ import (
 //
 // A method with a context may wait for a disk or other nodes, and returns only when its change is
 // durable. Most methods without one run on the goroutine that reads the client's connection. If one
-// of those blocks, later calls proceed after a few milliseconds (see hadooprpc.Handler).
+// of those blocks, later calls proceed after a few milliseconds (see hadooprpc.Method).
 type NameNode interface {
 	Reader
 	Writer
@@ -167,7 +167,7 @@ type Cluster interface {
 // Admin contains the administrative operations and the superuser check.
 type Admin interface {
 	// CheckSuperuser fails with dfs.Permission unless the caller is a superuser. It guards the
-	// admin calls that this package handles itself. op names the operation in the error message.
+	// admin calls whose audit record depends on the request. op names the operation.
 	CheckSuperuser(c *protocol.Caller, op string) error
 	// SetSafeMode performs a safe mode action and reports whether safe mode is on afterwards.
 	SetSafeMode(ctx context.Context, c *protocol.Caller, action dfs.SafeModeAction) (bool, error)
@@ -206,7 +206,7 @@ type Options struct {
 	// Access is the authorization policy that the refresh RPCs reload. It can be nil.
 	Access Access
 	// Reconfiguration, if not nil, handles ReconfigurationProtocol.
-	Reconfiguration hdfsrpc.Methods
+	Reconfiguration hadooprpc.Methods
 	// BlockTokens supplies block keys to balancers and data encryption keys to clients, if enabled.
 	BlockTokens *token.BlockTokenIssuer
 	// Delegation issues delegation tokens. It is nil if they are disabled.

@@ -13,22 +13,22 @@ import (
 	"redoubt/internal/wire/hdfsrpc"
 )
 
-func (s *server) namespaceReadMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"getFileInfo":           func(c *hadooprpc.Call) { s.getFileInfo(c, true) },
-		"getFileLinkInfo":       func(c *hadooprpc.Call) { s.getFileInfo(c, false) },
-		"getLocatedFileInfo":    hdfsrpc.InlineMethod(s.getLocatedFileInfo),
-		"getBlockLocations":     s.getBlockLocations,
-		"getListing":            s.getListing,
-		"getBatchedListing":     hdfsrpc.WorkerMethod(s.getBatchedListing),
-		"isFileClosed":          hdfsrpc.InlineMethod(s.isFileClosed),
-		"getContentSummary":     hdfsrpc.WorkerMethod(s.getContentSummary),
-		"getQuotaUsage":         hdfsrpc.WorkerMethod(s.getQuotaUsage),
-		"getPreferredBlockSize": hdfsrpc.InlineMethod(s.getPreferredBlockSize),
-		"getLinkTarget":         hdfsrpc.InlineMethod(s.getLinkTarget),
-		"checkAccess":           hdfsrpc.InlineMethod(s.checkAccess),
-		"getStoragePolicy":      hdfsrpc.InlineMethod(s.getStoragePolicy),
-		"getStoragePolicies":    hdfsrpc.InlineMethod(s.getStoragePolicies),
+func (s *server) namespaceReadMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"getFileInfo":           {Permission: hadooprpc.CheckedByHandler, Serve: func(c *hadooprpc.Call) { s.getFileInfo(c, true) }},
+		"getFileLinkInfo":       {Permission: hadooprpc.CheckedByHandler, Serve: func(c *hadooprpc.Call) { s.getFileInfo(c, false) }},
+		"getLocatedFileInfo":    hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getLocatedFileInfo),
+		"getBlockLocations":     {Permission: hadooprpc.CheckedByHandler, Serve: s.getBlockLocations},
+		"getListing":            {Permission: hadooprpc.CheckedByHandler, Serve: s.getListing},
+		"getBatchedListing":     hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getBatchedListing),
+		"isFileClosed":          hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.isFileClosed),
+		"getContentSummary":     hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getContentSummary),
+		"getQuotaUsage":         hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getQuotaUsage),
+		"getPreferredBlockSize": hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getPreferredBlockSize),
+		"getLinkTarget":         hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getLinkTarget),
+		"checkAccess":           hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.checkAccess),
+		"getStoragePolicy":      hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getStoragePolicy),
+		"getStoragePolicies":    hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getStoragePolicies),
 	}
 }
 

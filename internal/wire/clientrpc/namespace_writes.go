@@ -8,22 +8,22 @@ import (
 	"redoubt/internal/wire/hdfsrpc"
 )
 
-func (s *server) namespaceWriteMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"mkdirs":               hdfsrpc.WorkerMethod(s.mkdirs),
-		"delete":               hdfsrpc.WorkerMethod(s.deletePath),
-		"rename":               hdfsrpc.WorkerMethod(s.rename),
-		"rename2":              hdfsrpc.WorkerMethod(s.rename2),
-		"setPermission":        hdfsrpc.WorkerMethod(s.setPermission),
-		"setOwner":             hdfsrpc.WorkerMethod(s.setOwner),
-		"setTimes":             hdfsrpc.WorkerMethod(s.setTimes),
-		"setReplication":       hdfsrpc.WorkerMethod(s.setReplication),
-		"setStoragePolicy":     hdfsrpc.WorkerMethod(s.setStoragePolicy),
-		"unsetStoragePolicy":   hdfsrpc.WorkerMethod(s.unsetStoragePolicy),
-		"satisfyStoragePolicy": hdfsrpc.WorkerMethod(s.satisfyStoragePolicy),
-		"concat":               hdfsrpc.WorkerMethod(s.concat),
-		"truncate":             hdfsrpc.WorkerMethod(s.truncate),
-		"setQuota":             hdfsrpc.WorkerMethod(s.setQuota),
+func (s *server) namespaceWriteMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"mkdirs":               hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.mkdirs),
+		"delete":               hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.deletePath),
+		"rename":               hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.rename),
+		"rename2":              hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.rename2),
+		"setPermission":        hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setPermission),
+		"setOwner":             hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setOwner),
+		"setTimes":             hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setTimes),
+		"setReplication":       hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setReplication),
+		"setStoragePolicy":     hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setStoragePolicy),
+		"unsetStoragePolicy":   hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.unsetStoragePolicy),
+		"satisfyStoragePolicy": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.satisfyStoragePolicy),
+		"concat":               hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.concat),
+		"truncate":             hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.truncate),
+		"setQuota":             hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setQuota),
 	}
 }
 

@@ -27,25 +27,26 @@ type Observer interface {
 
 // withObserverReads makes the read RPCs in activeMethods use their handlers from observerMethods
 // while this NameNode is an observer. It modifies and returns activeMethods.
-func withObserverReads(o Observer, observerMethods, activeMethods hdfsrpc.Methods) hdfsrpc.Methods {
-	for name, activeMethod := range activeMethods {
+func withObserverReads(o Observer, observerMethods, activeMethods hadooprpc.Methods) hadooprpc.Methods {
+	for name, method := range activeMethods {
 		if !hdfsrpc.IsObserverRead(name) {
 			continue
 		}
-		method := observerMethods[name]
-		activeMethods[name] = func(c *hadooprpc.Call) {
+		asObserver, asActive := observerMethods[name].Serve, method.Serve
+		method.Serve = func(c *hadooprpc.Call) {
 			if o.IsServingAsObserver() {
-				serveObserverRead(o, c, method)
+				serveObserverRead(o, c, asObserver)
 				return
 			}
-			activeMethod(c)
+			asActive(c)
 		}
+		activeMethods[name] = method
 	}
 	return activeMethods
 }
 
 // serveObserverRead serves a read once this observer has caught up with the client's state ID.
-func serveObserverRead(o Observer, c *hadooprpc.Call, method hdfsrpc.Method) {
+func serveObserverRead(o Observer, c *hadooprpc.Call, method func(*hadooprpc.Call)) {
 	seen, ok := c.StateID()
 	if !ok { // without a state ID the client cannot detect a stale response
 		rejectObserverRead(c, dfs.Standby, "Observer Node received request without stateId. "+

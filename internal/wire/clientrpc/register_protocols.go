@@ -35,9 +35,9 @@ func Register(srv *hadooprpc.Server, nn NameNode, opt Options) {
 func ClientMethodNames() []string { return slices.Sorted(maps.Keys(new(server).clientMethods())) }
 
 // clientMethods returns the handlers of ClientProtocol.
-func (s *server) clientMethods() hdfsrpc.Methods {
-	all := hdfsrpc.Methods{}
-	for _, group := range []hdfsrpc.Methods{
+func (s *server) clientMethods() hadooprpc.Methods {
+	all := hadooprpc.Methods{}
+	for _, group := range []hadooprpc.Methods{
 		s.namespaceReadMethods(), s.namespaceWriteMethods(), s.fileWriteMethods(), s.clusterAdminMethods(), s.aclAndXAttrMethods(), s.snapshotMethods(), s.unsupportedFeatureMethods(), s.inotifyMethods(),
 		s.delegationTokenMethods(),
 		s.encryptionZoneMethods(),

@@ -29,8 +29,8 @@ type HAService interface {
 // A leader may have been deposed without knowing it, so a response that could be stale waits until
 // a quorum confirms the term. That applies to every response to a read, but only to the errors of a
 // write, because a successful write was committed.
-func requireActiveNameNode(ha HAService, methods hdfsrpc.Methods) hdfsrpc.Methods {
-	all := hdfsrpc.Methods{}
+func requireActiveNameNode(ha HAService, methods hadooprpc.Methods) hadooprpc.Methods {
+	all := hadooprpc.Methods{}
 	for name, method := range methods {
 		if hdfsrpc.IsServedInAnyHAState(name) {
 			all[name] = method
@@ -46,10 +46,11 @@ func requireActiveNameNode(ha HAService, methods hdfsrpc.Methods) hdfsrpc.Method
 			check = hadooprpc.CheckAll
 		}
 		reject := newStandbyExceptionHandler(ha, category)
-		all[name] = func(c *hadooprpc.Call) {
+		serve := method.Serve
+		method.Serve = func(c *hadooprpc.Call) {
 			if term := ha.ActiveTerm(); term > 0 {
 				c.RequireLeaderCheck(check, term)
-				method(c)
+				serve(c)
 				return
 			}
 			c.Go(func() {
@@ -59,12 +60,13 @@ func requireActiveNameNode(ha HAService, methods hdfsrpc.Methods) hdfsrpc.Method
 				}
 				if term := ha.ActiveTerm(); term > 0 {
 					c.RequireLeaderCheck(check, term)
-					method(c)
+					serve(c)
 					return
 				}
 				reject(c) // this NameNode lost leadership again right after the election
 			})
 		}
+		all[name] = method
 	}
 	return all
 }

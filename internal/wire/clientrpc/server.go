@@ -2,7 +2,6 @@ package clientrpc
 
 import (
 	"redoubt/dfs"
-	"redoubt/internal/wire/hadooprpc"
 )
 
 // server holds the state shared by the RPC handlers, like NameNodeRpcServer in HDFS.
@@ -20,10 +19,6 @@ func (s *server) currentHAState() dfs.HAState {
 		return dfs.HAActive
 	}
 	return s.opt.Group.State()
-}
-
-func (s *server) checkSuperuser(c *hadooprpc.Call, op string) error {
-	return s.nn.CheckSuperuser(&c.Caller, op)
 }
 
 func unsupportedErrorf(format string, args ...any) error {

@@ -10,10 +10,10 @@ import (
 )
 
 // smallFileMethods returns Redoubt's additions to ClientProtocol. getServerDefaults announces them.
-func (s *server) smallFileMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"reserveSmallFile": hdfsrpc.WorkerMethod(s.reserveSmallFile),
-		"commitSmallFile":  hdfsrpc.WorkerMethod(s.commitSmallFile),
+func (s *server) smallFileMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"reserveSmallFile": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.reserveSmallFile),
+		"commitSmallFile":  hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.commitSmallFile),
 	}
 }
 

@@ -28,18 +28,18 @@ type Snapshots interface {
 	SnapshotDiffPage(ctx context.Context, c *protocol.Caller, path, from, to, startPath string, index int) (*dfs.SnapshotDiffPage, error)
 }
 
-func (s *server) snapshotMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"allowSnapshot":              hdfsrpc.WorkerMethod(s.allowSnapshot),
-		"disallowSnapshot":           hdfsrpc.WorkerMethod(s.disallowSnapshot),
-		"createSnapshot":             hdfsrpc.WorkerMethod(s.createSnapshot),
-		"deleteSnapshot":             hdfsrpc.WorkerMethod(s.deleteSnapshot),
-		"renameSnapshot":             hdfsrpc.WorkerMethod(s.renameSnapshot),
-		"getSnapshotListing":         hdfsrpc.WorkerMethod(s.getSnapshotListing),
-		"getSnapshottableDirListing": hdfsrpc.WorkerMethod(s.getSnapshottableDirs),
-		"getSnapshotDiffReport":      hdfsrpc.WorkerMethod(s.getSnapshotDiffReport),
+func (s *server) snapshotMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"allowSnapshot":              hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.allowSnapshot),
+		"disallowSnapshot":           hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.disallowSnapshot),
+		"createSnapshot":             hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.createSnapshot),
+		"deleteSnapshot":             hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.deleteSnapshot),
+		"renameSnapshot":             hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.renameSnapshot),
+		"getSnapshotListing":         hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getSnapshotListing),
+		"getSnapshottableDirListing": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getSnapshottableDirs),
+		"getSnapshotDiffReport":      hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getSnapshotDiffReport),
 
-		"getSnapshotDiffReportListing": hdfsrpc.WorkerMethod(s.getSnapshotDiffReportListing),
+		"getSnapshotDiffReportListing": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getSnapshotDiffReportListing),
 	}
 }
 

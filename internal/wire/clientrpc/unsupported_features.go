@@ -10,18 +10,18 @@ import (
 // unsupportedFeatureMethods returns the handlers for HDFS features that Redoubt lacks. Queries,
 // which clients send routinely, succeed as if the feature were unused. Modifications fail with the
 // message that HDFS uses when the feature is disabled.
-func (s *server) unsupportedFeatureMethods() hdfsrpc.Methods {
-	return hdfsrpc.Methods{
-		"createSymlink": hdfsrpc.InlineMethod(s.createSymlink),
+func (s *server) unsupportedFeatureMethods() hadooprpc.Methods {
+	return hadooprpc.Methods{
+		"createSymlink": hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.createSymlink),
 
 		"addCachePool":         hdfsrpc.AlwaysFailingMethod(errNoCache),
 		"modifyCachePool":      hdfsrpc.AlwaysFailingMethod(errNoCache),
-		"removeCachePool":      hdfsrpc.InlineMethod(s.removeCachePool),
-		"listCachePools":       replyWithEmptyListing,
+		"removeCachePool":      hdfsrpc.InlineMethod(hadooprpc.Superuser, s.removeCachePool),
+		"listCachePools":       emptyListingMethod,
 		"addCacheDirective":    hdfsrpc.AlwaysFailingMethod(errNoCache),
 		"modifyCacheDirective": hdfsrpc.AlwaysFailingMethod(errNoCache),
-		"removeCacheDirective": hdfsrpc.InlineMethod(s.removeCacheDirective),
-		"listCacheDirectives":  replyWithEmptyListing,
+		"removeCacheDirective": hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.removeCacheDirective),
+		"listCacheDirectives":  emptyListingMethod,
 	}
 }
 
@@ -30,16 +30,13 @@ var errNoCache = unsupportedErrorf("centralized cache management is not supporte
 // classInvalidRequest is a Java exception class that has no corresponding dfs.Kind.
 const classInvalidRequest = "org.apache.hadoop.fs.InvalidRequestException"
 
-// replyWithEmptyMessage sends an empty response, which is valid if all its fields are optional.
-func replyWithEmptyMessage(c *hadooprpc.Call) { c.ReplyBytes(nil) }
+// emptyMessageMethod sends an empty response, which is valid if all its fields are optional.
+var emptyMessageMethod = hadooprpc.Method{Permission: hadooprpc.AnyUser, Serve: func(c *hadooprpc.Call) { c.ReplyBytes(nil) }}
 
-// replyWithEmptyListing sends a listing with no entries and hasMore (field 2) false.
-func replyWithEmptyListing(c *hadooprpc.Call) { c.ReplyBytes([]byte{2 << 3, 0}) }
+// emptyListingMethod sends a listing with no entries and hasMore (field 2) false.
+var emptyListingMethod = hadooprpc.Method{Permission: hadooprpc.AnyUser, Serve: func(c *hadooprpc.Call) { c.ReplyBytes([]byte{2 << 3, 0}) }}
 
-func (s *server) removeCachePool(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
-	if err := s.checkSuperuser(c, "removeCachePool"); err != nil {
-		return nil, err
-	}
+func (s *server) removeCachePool(_ *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
 	return nil, hdfsrpc.NewException(classInvalidRequest, "Cannot remove non-existent cache pool "+r.GetSrc())
 }
 

@@ -107,60 +107,59 @@ type Admin interface {
 	ClusterStatus(ctx context.Context) *health.Status
 	// PeerStatuses returns the status of the Raft group's NameNodes, or nil without HA.
 	PeerStatuses(ctx context.Context) []Member
-	// RemoveMember removes a NameNode from the Raft group. It requires the superuser.
-	RemoveMember(ctx context.Context, c *protocol.Caller, name string) error
-	// RejoinRaftGroup makes a removed NameNode join the Raft group again. It requires the
-	// superuser.
-	RejoinRaftGroup(c *protocol.Caller) error
+	// RemovePeer removes a NameNode from the Raft group.
+	RemovePeer(ctx context.Context, name string) error
+	// RejoinGroup makes a removed NameNode join the Raft group again.
+	RejoinGroup() error
 	Points
 	LeaseRecovery
 }
 
 // HandleAdminProtocol makes srv serve AdminProtocol. webPort is the port of the web UI.
 func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
-	srv.Handle(AdminProtocol, ProtocolVersion, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
-		switch c.Method {
-		case "warnings":
-			serveCallOnWorker(c, func(context.Context, *WarningsRequest) (*WarningsReply, error) {
-				return &WarningsReply{nn.Warnings()}, nil
-			})
-		case "status":
-			serveCallOnWorker(c, func(ctx context.Context, _ *ClusterStatusRequest) (*ClusterStatusReply, error) {
-				return &ClusterStatusReply{*nn.ClusterStatus(ctx)}, nil
-			})
-		case "webPort":
-			serveCallOnWorker(c, func(context.Context, *WebPortRequest) (*WebPortReply, error) { return &WebPortReply{webPort}, nil })
-		case "members":
-			serveCallOnWorker(c, func(ctx context.Context, _ *MembersRequest) (*MembersReply, error) {
-				return &MembersReply{nn.PeerStatuses(ctx)}, nil
-			})
-		case "removeMember":
-			serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *RemoveMemberRequest) error {
-				return nn.RemoveMember(ctx, &c.Caller, r.Name)
-			}))
-		case "rejoin":
-			serveCallOnWorker(c, withEmptyReply(func(context.Context, *RejoinRequest) error { return nn.RejoinRaftGroup(&c.Caller) }))
-		case "listRestorePoints":
-			serveCallOnWorker(c, func(context.Context, *ListRestorePointsRequest) (*ListRestorePointsReply, error) {
-				list, err := nn.ListRestorePoints(&c.Caller)
-				return &ListRestorePointsReply{list, nn.RestorePointBytes()}, err
-			})
-		case "createRestorePoint":
-			serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
-				return nn.CreateRestorePoint(ctx, &c.Caller, r.Name)
-			}))
-		case "deleteRestorePoint":
-			serveCallOnWorker(c, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
-				return nn.DeleteRestorePoint(ctx, &c.Caller, r.Name)
-			}))
-		case "rollback":
-			serveCallOnWorker(c, func(ctx context.Context, r *RollbackRequest) (*RollbackReply, error) {
-				return nn.Rollback(ctx, &c.Caller, r)
-			})
-		default:
-			serveLeaseRecoveryCall(c, nn)
-		}
-	}))
+	srv.Handle(AdminProtocol, ProtocolVersion, hadooprpc.Methods{
+		"warnings": newMethod(hadooprpc.AnyUser, func(context.Context, *WarningsRequest) (*WarningsReply, error) {
+			return &WarningsReply{nn.Warnings()}, nil
+		}),
+		"status": newMethod(hadooprpc.AnyUser, func(ctx context.Context, _ *ClusterStatusRequest) (*ClusterStatusReply, error) {
+			return &ClusterStatusReply{*nn.ClusterStatus(ctx)}, nil
+		}),
+		"webPort": newMethod(hadooprpc.AnyUser, func(context.Context, *WebPortRequest) (*WebPortReply, error) {
+			return &WebPortReply{webPort}, nil
+		}),
+		"members": newMethod(hadooprpc.AnyUser, func(ctx context.Context, _ *MembersRequest) (*MembersReply, error) {
+			return &MembersReply{nn.PeerStatuses(ctx)}, nil
+		}),
+		"removeMember": newMethod(hadooprpc.Superuser, withEmptyReply(func(ctx context.Context, r *RemoveMemberRequest) error {
+			return nn.RemovePeer(ctx, r.Name)
+		})),
+		"rejoin": newMethod(hadooprpc.Superuser, withEmptyReply(func(context.Context, *RejoinRequest) error { return nn.RejoinGroup() })),
+		"listRestorePoints": newMethod(hadooprpc.Superuser, func(ctx context.Context, _ *ListRestorePointsRequest) (*ListRestorePointsReply, error) {
+			list, err := nn.ListRestorePoints(callerFrom(ctx))
+			return &ListRestorePointsReply{list, nn.RestorePointBytes()}, err
+		}).AuditedAs("listPoints"),
+		"createRestorePoint": newMethod(hadooprpc.Superuser, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
+			return nn.CreateRestorePoint(ctx, callerFrom(ctx), r.Name)
+		})),
+		"deleteRestorePoint": newMethod(hadooprpc.Superuser, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
+			return nn.DeleteRestorePoint(ctx, callerFrom(ctx), r.Name)
+		})),
+		"rollback": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *RollbackRequest) (*RollbackReply, error) {
+			return nn.Rollback(ctx, callerFrom(ctx), r)
+		}),
+		"forceLeaseRecovery": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *PathRequest) (*ForceLeaseRecoveryReply, error) {
+			closed, err := nn.ForceLeaseRecovery(ctx, callerFrom(ctx), r.Path)
+			return &ForceLeaseRecoveryReply{closed}, err
+		}),
+		"listUnprovenBlocks": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *PathRequest) (*UnprovenBlocksReply, error) {
+			list, err := nn.ListUnprovenBlocks(callerFrom(ctx), r.Path)
+			return &UnprovenBlocksReply{list}, err
+		}),
+		"acceptBlockLength": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *AcceptBlockLengthRequest) (*AcceptBlockLengthReply, error) {
+			awaited, err := nn.AcceptBlockLength(ctx, callerFrom(ctx), r)
+			return &AcceptBlockLengthReply{awaited}, err
+		}),
+	})
 }
 
 // AdminClient is a client of AdminProtocol. It connects and reports errors like NameNodeClient.

@@ -120,6 +120,8 @@ func exceptionToError(class, message string) *dfs.Error {
 		kind = dfs.NoSuchProtocol
 	case "org.apache.hadoop.ipc.RpcNoSuchMethodException":
 		kind = dfs.NoSuchMethod
+	case "org.apache.hadoop.security.AccessControlException":
+		kind = dfs.Permission
 	}
 	return &dfs.Error{Kind: kind, Msg: message}
 }

@@ -52,18 +52,11 @@ type ArrayAdmin interface {
 
 // HandleArrayProtocol registers the RPCs for administering RAID-5 disk arrays on srv.
 func HandleArrayProtocol(srv *hadooprpc.Server, a ArrayAdmin) {
-	srv.Handle(ArrayProtocol, ProtocolVersion, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
-		switch c.Method {
-		case "arrayStatus":
-			serveCallOnWorker(c, a.ArrayStatus)
-		case "arrayReplace":
-			serveCallOnWorker(c, a.ArrayReplace)
-		case "arrayVerify":
-			serveCallOnWorker(c, a.ArrayVerify)
-		default:
-			c.FailNoSuchMethod()
-		}
-	}))
+	srv.Handle(ArrayProtocol, ProtocolVersion, hadooprpc.Methods{
+		"arrayStatus":  newMethod(hadooprpc.AnyUser, a.ArrayStatus),
+		"arrayReplace": newMethod(hadooprpc.Superuser, a.ArrayReplace),
+		"arrayVerify":  newMethod(hadooprpc.Superuser, a.ArrayVerify),
+	})
 }
 
 // ArrayClient administers a DataNode's RAID-5 disk arrays. It reconnects after a failure.

@@ -5,7 +5,6 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
-	"redoubt/internal/wire/hadooprpc"
 )
 
 // PathRequest names the file of a call.
@@ -35,29 +34,6 @@ type LeaseRecovery interface {
 	ForceLeaseRecovery(ctx context.Context, c *protocol.Caller, path string) (closed bool, err error)
 	ListUnprovenBlocks(c *protocol.Caller, path string) ([]protocol.UnprovenBlock, error)
 	AcceptBlockLength(ctx context.Context, c *protocol.Caller, req *AcceptBlockLengthRequest) (awaited []string, err error)
-}
-
-// serveLeaseRecoveryCall serves a method of LeaseRecovery, and rejects any other.
-func serveLeaseRecoveryCall(c *hadooprpc.Call, nn LeaseRecovery) {
-	switch c.Method {
-	case "forceLeaseRecovery":
-		serveCallOnWorker(c, func(ctx context.Context, r *PathRequest) (*ForceLeaseRecoveryReply, error) {
-			closed, err := nn.ForceLeaseRecovery(ctx, &c.Caller, r.Path)
-			return &ForceLeaseRecoveryReply{closed}, err
-		})
-	case "listUnprovenBlocks":
-		serveCallOnWorker(c, func(_ context.Context, r *PathRequest) (*UnprovenBlocksReply, error) {
-			list, err := nn.ListUnprovenBlocks(&c.Caller, r.Path)
-			return &UnprovenBlocksReply{list}, err
-		})
-	case "acceptBlockLength":
-		serveCallOnWorker(c, func(ctx context.Context, r *AcceptBlockLengthRequest) (*AcceptBlockLengthReply, error) {
-			awaited, err := nn.AcceptBlockLength(ctx, &c.Caller, r)
-			return &AcceptBlockLengthReply{awaited}, err
-		})
-	default:
-		c.FailNoSuchMethod()
-	}
 }
 
 // ForceLeaseRecovery recovers a file's lease without waiting for DataNodes that do not respond, and

@@ -4,40 +4,26 @@ import (
 	"context"
 	"net/netip"
 
+	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 )
 
 // HandleNameNodeProtocol makes srv serve NameNodeProtocol with nn. Each call runs on a worker
 // goroutine, with a context that is canceled when the connection closes. See also CallerAddr.
 func HandleNameNodeProtocol(srv *hadooprpc.Server, nn NameNode) {
-	srv.Handle(NameNodeProtocol, ProtocolVersion, hadooprpc.HandlerFunc(func(c *hadooprpc.Call) {
-		switch c.Method {
-		case "handshake":
-			serveCallOnWorker(c, nn.Handshake)
-		case "register":
-			serveCallOnWorker(c, nn.Register)
-		case "heartbeat":
-			serveCallOnWorker(c, nn.Heartbeat)
-		case "blockReport":
-			serveCallOnWorker(c, nn.BlockReport)
-		case "incrementalReport":
-			serveCallOnWorker(c, withEmptyReply(nn.IncrementalReport))
-		case "badBlocks":
-			serveCallOnWorker(c, withEmptyReply(nn.BadBlocks))
-		case "commitBlockSync":
-			serveCallOnWorker(c, withEmptyReply(nn.CommitBlockSync))
-		case "reportParityResult":
-			serveCallOnWorker(c, withEmptyReply(nn.ReportParityResult))
-		case "reconstructionSources":
-			serveCallOnWorker(c, nn.ReconstructionSources)
-		case "authorizeWrite":
-			serveCallOnWorker(c, nn.AuthorizeWrite)
-		case "checkReplicaMove":
-			serveCallOnWorker(c, withEmptyReply(nn.CheckReplicaMove))
-		default:
-			c.FailNoSuchMethod()
-		}
-	}))
+	srv.Handle(NameNodeProtocol, ProtocolVersion, hadooprpc.Methods{
+		"handshake":             newMethod(hadooprpc.DataNodes, nn.Handshake),
+		"register":              newMethod(hadooprpc.DataNodes, nn.Register),
+		"heartbeat":             newMethod(hadooprpc.DataNodes, nn.Heartbeat),
+		"blockReport":           newMethod(hadooprpc.DataNodes, nn.BlockReport),
+		"incrementalReport":     newMethod(hadooprpc.DataNodes, withEmptyReply(nn.IncrementalReport)),
+		"badBlocks":             newMethod(hadooprpc.DataNodes, withEmptyReply(nn.BadBlocks)),
+		"commitBlockSync":       newMethod(hadooprpc.DataNodes, withEmptyReply(nn.CommitBlockSync)),
+		"reportParityResult":    newMethod(hadooprpc.DataNodes, withEmptyReply(nn.ReportParityResult)),
+		"reconstructionSources": newMethod(hadooprpc.DataNodes, nn.ReconstructionSources),
+		"authorizeWrite":        newMethod(hadooprpc.DataNodes, nn.AuthorizeWrite),
+		"checkReplicaMove":      newMethod(hadooprpc.DataNodes, withEmptyReply(nn.CheckReplicaMove)),
+	})
 }
 
 // emptyReply is the response of a call without a result.
@@ -47,11 +33,14 @@ func withEmptyReply[Req any](fn func(context.Context, *Req) error) func(context.
 	return func(ctx context.Context, req *Req) (*emptyReply, error) { return &emptyReply{}, fn(ctx, req) }
 }
 
-func serveCallOnWorker[Req, Reply any](c *hadooprpc.Call, fn func(context.Context, *Req) (*Reply, error)) {
-	c.Go(func() {
-		req := new(Req)
-		decodeAndRespond(c, req, func(ctx context.Context) (any, error) { return fn(ctx, req) })
-	})
+// newMethod returns a method that decodes its request and calls fn on a worker goroutine.
+func newMethod[Req, Reply any](p hadooprpc.Permission, fn func(context.Context, *Req) (*Reply, error)) hadooprpc.Method {
+	return hadooprpc.Method{Permission: p, NewRequest: func() any { return new(Req) }, Serve: func(c *hadooprpc.Call) {
+		c.Go(func() {
+			req := new(Req)
+			decodeAndRespond(c, req, func(ctx context.Context) (any, error) { return fn(ctx, req) })
+		})
+	}}
 }
 
 // decodeAndRespond decodes a request into req, calls run, and sends its result or error.
@@ -60,7 +49,7 @@ func decodeAndRespond(c *hadooprpc.Call, req any, run func(context.Context) (any
 	var body []byte
 	err := decodeBody(c.Body, req)
 	if err == nil {
-		reply, err = run(contextWithCaller(c.Context(), c.Caller.Addr, c.Caller.User))
+		reply, err = run(context.WithValue(c.Context(), callerKey{}, c.Caller))
 	}
 	if err == nil {
 		body, err = encodeBody(reply)
@@ -74,24 +63,14 @@ func decodeAndRespond(c *hadooprpc.Call, req any, run func(context.Context) (any
 
 type callerKey struct{}
 
-// callerInfo is the address and user of an RPC's caller.
-type callerInfo struct {
-	addr netip.Addr
-	user string
-}
-
-func contextWithCaller(ctx context.Context, addr netip.Addr, user string) context.Context {
-	return context.WithValue(ctx, callerKey{}, callerInfo{addr, user})
+// callerFrom returns the RPC's caller, or an empty Caller outside an RPC.
+func callerFrom(ctx context.Context) *protocol.Caller {
+	c, _ := ctx.Value(callerKey{}).(protocol.Caller)
+	return &c
 }
 
 // CallerAddr returns the address of the RPC's caller, or the zero Addr outside an RPC.
-func CallerAddr(ctx context.Context) netip.Addr {
-	c, _ := ctx.Value(callerKey{}).(callerInfo)
-	return c.addr
-}
+func CallerAddr(ctx context.Context) netip.Addr { return callerFrom(ctx).Addr }
 
 // CallerUser returns the user name that the RPC's caller presented, or "" outside an RPC.
-func CallerUser(ctx context.Context) string {
-	c, _ := ctx.Value(callerKey{}).(callerInfo)
-	return c.user
-}
+func CallerUser(ctx context.Context) string { return callerFrom(ctx).User }

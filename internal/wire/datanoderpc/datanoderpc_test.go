@@ -84,7 +84,7 @@ func (f *fakeNameNode) ReconstructionSources(_ context.Context, r *control.Sourc
 func serveFakeNameNode(t *testing.T, f *fakeNameNode) func(method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	srv := &hadooprpc.Server{}
+	srv := &hadooprpc.Server{CheckSuperuser: f.CheckSuperuser}
 	datanoderpc.RegisterProtocols(srv, f, datanoderpc.Options{})
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(l) }()

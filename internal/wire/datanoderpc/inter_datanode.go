@@ -20,9 +20,9 @@ import (
 // HandleInterDatanodeProtocol makes srv serve the block recovery RPCs for dn's replicas.
 func HandleInterDatanodeProtocol(srv *hadooprpc.Server, dn control.DataNode) {
 	p := interDatanodeServer{dn}
-	srv.Handle(hdfspb.InterDatanodeProtocol, hdfsrpc.Version, hdfsrpc.Methods{
-		"initReplicaRecovery":        hdfsrpc.WorkerMethod(p.initRecovery),
-		"updateReplicaUnderRecovery": hdfsrpc.WorkerMethod(p.updateReplica),
+	srv.Handle(hdfspb.InterDatanodeProtocol, hdfsrpc.Version, hadooprpc.Methods{
+		"initReplicaRecovery":        hdfsrpc.WorkerMethod(hadooprpc.DataNodes, p.initRecovery),
+		"updateReplicaUnderRecovery": hdfsrpc.WorkerMethod(hadooprpc.DataNodes, p.updateReplica),
 	})
 }
 

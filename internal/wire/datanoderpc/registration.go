@@ -32,33 +32,28 @@ type Options struct {
 	SoftwareVersion string
 }
 
-// NameNode is the service behind the DatanodeProtocol handlers.
-type NameNode interface {
-	control.NameNode
-	// CheckSuperuser fails with dfs.Permission unless the caller is a superuser. op names the RPC.
-	CheckSuperuser(c *protocol.Caller, op string) error
-}
-
 // RegisterProtocols makes srv serve DatanodeProtocol and DatanodeLifelineProtocol with nn.
-func RegisterProtocols(srv *hadooprpc.Server, nn NameNode, opt Options) {
+func RegisterProtocols(srv *hadooprpc.Server, nn control.NameNode, opt Options) {
 	s := &server{nn: nn, softwareVersion: cmp.Or(opt.SoftwareVersion, protocol.SoftwareVersion), nodes: map[string]*nodeState{}}
-	srv.Handle(hdfspb.DatanodeProtocol, hdfsrpc.Version, hdfsrpc.Methods{
-		"versionRequest":             hdfsrpc.WorkerMethod(s.handleVersionRequest),
-		"registerDatanode":           hdfsrpc.WorkerMethod(s.handleRegister),
-		"sendHeartbeat":              hdfsrpc.WorkerMethod(s.handleHeartbeat),
-		"blockReport":                hdfsrpc.WorkerMethod(s.handleBlockReport),
-		"blockReceivedAndDeleted":    hdfsrpc.WorkerMethod(s.handleIncrementalBlockReport),
-		"reportBadBlocks":            hdfsrpc.WorkerMethod(s.handleReportBadBlocks),
-		"commitBlockSynchronization": hdfsrpc.WorkerMethod(s.handleCommitBlockSync),
-		"errorReport":                hdfsrpc.WorkerMethod(s.handleErrorReport),
-		"cacheReport":                hdfsrpc.WorkerMethod(s.handleCacheReport),
+	srv.Handle(hdfspb.DatanodeProtocol, hdfsrpc.Version, hadooprpc.Methods{
+		"versionRequest":             hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.handleVersionRequest),
+		"registerDatanode":           hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleRegister),
+		"sendHeartbeat":              hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleHeartbeat),
+		"blockReport":                hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleBlockReport),
+		"blockReceivedAndDeleted":    hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleIncrementalBlockReport),
+		"reportBadBlocks":            hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleReportBadBlocks),
+		"commitBlockSynchronization": hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleCommitBlockSync),
+		"errorReport":                hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleErrorReport),
+		"cacheReport":                hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleCacheReport),
 	})
-	srv.Handle(hdfspb.DatanodeLifelineProtocol, hdfsrpc.Version, hdfsrpc.Methods{"sendLifeline": hdfsrpc.WorkerMethod(s.handleLifeline)})
+	srv.Handle(hdfspb.DatanodeLifelineProtocol, hdfsrpc.Version, hadooprpc.Methods{
+		"sendLifeline": hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleLifeline),
+	})
 }
 
 // server holds the state shared by the RPC handlers.
 type server struct {
-	nn              NameNode
+	nn              control.NameNode
 	softwareVersion string
 
 	mu    sync.Mutex
@@ -79,9 +74,6 @@ type nodeState struct {
 
 // handleVersionRequest returns the cluster's identity.
 func (s *server) handleVersionRequest(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	if err := s.nn.CheckSuperuser(&c.Caller, "versionRequest"); err != nil {
-		return nil, err
-	}
 	reply, err := s.nn.Handshake(c.Context(), &control.HandshakeRequest{})
 	if err != nil {
 		return nil, err

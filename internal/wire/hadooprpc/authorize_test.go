@@ -19,7 +19,7 @@ func TestEachProtocolIsAuthorized(t *testing.T) {
 		}
 		return nil
 	}}
-	s.Handle(other, 1, newEchoHandler())
+	s.Handle(other, 1, ServeAll(AnyUser, newEchoHandler().ServeRPC))
 	addr := startTestServer(t, s, newEchoHandler())
 	call := func(c *Conn, protocol string) error {
 		_, err := c.CallBytes(t.Context(), Target{protocol, 1, "echo"}, []byte("x"))

@@ -11,29 +11,13 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// Handler serves the calls of one protocol. It must be safe for concurrent use.
-//
-// ServeRPC runs on the connection's reader goroutine. It should respond to cheap calls inline and
-// pass the others to Call.Go, because the next call is not read until ServeRPC returns or some
-// milliseconds have passed. If ServeRPC returns without responding or calling Go, the call fails
-// with an error.
-type Handler interface {
-	ServeRPC(c *Call)
-}
-
-// HandlerFunc adapts a function to the Handler interface.
-type HandlerFunc func(c *Call)
-
-// ServeRPC calls f.
-func (f HandlerFunc) ServeRPC(c *Call) { f(c) }
-
 // Call is an RPC being served. Exactly one Reply or Fail method must be called. A Call is reused
 // for another RPC once the response has been sent and both the handler and any function passed to
 // Go have returned.
 type Call struct {
 	Protocol string
 	Method   string
-	// Body is the encoded request, valid until ServeRPC or the function passed to Go returns.
+	// Body is the encoded request, valid until Method.Serve or the function passed to Go returns.
 	Body []byte
 	// Caller identifies the client. Its ID is zero unless the client sent a 16-byte client ID.
 	Caller protocol.Caller
@@ -92,7 +76,7 @@ func (c *Call) newResponseHeader() responseHeader {
 }
 
 // Go runs fn, which must respond to the call and may block, on the server's worker pool. While the
-// user's share of the workers is busy, Go blocks and the connection is not read. It may be called once from ServeRPC,
+// user's share of the workers is busy, Go blocks and the connection is not read. It may be called once from Method.Serve,
 // which must not use the call afterwards.
 //
 // If a function passed to Go calls Go again, the new function runs immediately. So does that of a

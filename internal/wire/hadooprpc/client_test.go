@@ -86,7 +86,7 @@ func TestHighestStateIDIsTracked(t *testing.T) {
 		ok bool
 	}
 	calls := make(chan observedCall, 1)
-	addr := startTestServer(t, &Server{StateID: now.Load}, HandlerFunc(func(c *Call) {
+	addr := startTestServer(t, &Server{StateID: now.Load}, handlerFunc(func(c *Call) {
 		id, ok := c.StateID()
 		calls <- observedCall{id, ok}
 		if c.Method == "fail" {
@@ -204,7 +204,7 @@ func FuzzServer(f *testing.F) {
 		s := &Server{Grace: time.Millisecond}
 		e := newEchoHandler()
 		close(e.release)
-		s.Handle(testProtocol, 1, e)
+		s.Handle(testProtocol, 1, ServeAll(AnyUser, e.ServeRPC))
 		ours, theirs := net.Pipe()
 		done := make(chan struct{})
 		go func() {

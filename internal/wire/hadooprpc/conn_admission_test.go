@@ -19,8 +19,8 @@ func TestClientsCannotLockOutDataNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const client = "test.Client"
 		s := &Server{MaxConns: 16, IsPriority: func(_ *Peer, p string) bool { return p != client }}
-		s.Handle(testProtocol, 1, newEchoHandler())
-		s.Handle(client, 1, newEchoHandler())
+		s.Handle(testProtocol, 1, ServeAll(AnyUser, newEchoHandler().ServeRPC))
+		s.Handle(client, 1, ServeAll(AnyUser, newEchoHandler().ServeRPC))
 		var wg sync.WaitGroup
 		dial := func() net.Conn {
 			time.Sleep(time.Millisecond)

@@ -81,10 +81,17 @@ func (e *echoHandler) ServeRPC(c *Call) {
 	}
 }
 
+// testHandler serves the calls of every method.
+type testHandler interface{ ServeRPC(c *Call) }
+
+type handlerFunc func(c *Call)
+
+func (f handlerFunc) ServeRPC(c *Call) { f(c) }
+
 // startTestServer starts s with handler h and returns its address.
-func startTestServer(t testing.TB, s *Server, h Handler) string {
+func startTestServer(t testing.TB, s *Server, h testHandler) string {
 	t.Helper()
-	s.Handle(testProtocol, 1, h)
+	s.Handle(testProtocol, 1, ServeAll(AnyUser, h.ServeRPC))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	done := make(chan error, 1)

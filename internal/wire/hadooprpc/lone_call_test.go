@@ -17,7 +17,7 @@ func TestSequentialCallsNeedNoWorkerAndDoNotBlockOthers(t *testing.T) {
 func testSequentialCalls(t *testing.T) {
 	e := newEchoHandler()
 	s := &Server{}
-	s.Handle(testProtocol, 1, HandlerFunc(func(c *Call) {
+	s.Handle(testProtocol, 1, ServeAll(AnyUser, func(c *Call) {
 		if c.Method != "onWorker" {
 			e.ServeRPC(c)
 			return

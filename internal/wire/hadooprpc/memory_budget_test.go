@@ -31,7 +31,7 @@ func connectAndSendPartialFrame(t *testing.T, s *Server, wg *sync.WaitGroup, dec
 // so that the other frames can complete.
 func TestFrameOverMemoryBudgetIsRejected(t *testing.T) {
 	s := &Server{Budget: membudget.New(1 << 20)}
-	s.Handle(testProtocol, 1, newEchoHandler())
+	s.Handle(testProtocol, 1, ServeAll(AnyUser, newEchoHandler().ServeRPC))
 	var wg, greedy sync.WaitGroup
 	none := connectAndSendPartialFrame(t, s, &wg, 127<<20, 0)
 	require.Zero(t, s.Budget.Used(), "an announcement costs nothing")
@@ -71,7 +71,7 @@ func TestFrameOverMemoryBudgetIsRejected(t *testing.T) {
 func TestStalledFrameClosesConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{}
-		s.Handle(testProtocol, 1, newEchoHandler())
+		s.Handle(testProtocol, 1, ServeAll(AnyUser, newEchoHandler().ServeRPC))
 		var wg sync.WaitGroup
 		stalled := connectAndSendPartialFrame(t, s, &wg, 1<<20, 60<<10)
 		slow := connectAndSendPartialFrame(t, s, &wg, 1<<20, 60<<10)
@@ -101,7 +101,7 @@ func TestStalledFrameClosesConnection(t *testing.T) {
 func TestCompleteFrameClearsReadDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{}
-		s.Handle(testProtocol, 1, newEchoHandler())
+		s.Handle(testProtocol, 1, ServeAll(AnyUser, newEchoHandler().ServeRPC))
 		var wg sync.WaitGroup
 		ours, theirs := net.Pipe()
 		wg.Go(func() { s.ServeConn(theirs) })

@@ -84,9 +84,9 @@ func readResponseFrame(t testing.TB, r io.Reader) (*hdfspb.RpcResponseHeader, []
 }
 
 // serveOverPipe serves one end of an in-memory connection and returns the other.
-func serveOverPipe(t testing.TB, s *Server, h Handler) net.Conn {
+func serveOverPipe(t testing.TB, s *Server, h testHandler) net.Conn {
 	t.Helper()
-	s.Handle(testProtocol, 1, h)
+	s.Handle(testProtocol, 1, ServeAll(AnyUser, h.ServeRPC))
 	ours, theirs := net.Pipe()
 	var wg sync.WaitGroup
 	wg.Go(func() { s.ServeConn(theirs) })
@@ -308,7 +308,7 @@ func TestCallWaitsForFreeWorker(t *testing.T) {
 func TestNonReadingClientIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{WriteTimeout: 5 * time.Second}
-		s.Handle(testProtocol, 1, newEchoHandler())
+		s.Handle(testProtocol, 1, ServeAll(AnyUser, newEchoHandler().ServeRPC))
 		ours, theirs := net.Pipe()
 		done := make(chan struct{})
 		go func() {
@@ -330,7 +330,7 @@ func TestNonReadingClientIsDisconnected(t *testing.T) {
 func TestSlowHandshakeTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{}
-		s.Handle(testProtocol, 1, newEchoHandler())
+		s.Handle(testProtocol, 1, ServeAll(AnyUser, newEchoHandler().ServeRPC))
 		mute, theirs := net.Pipe()
 		done := make(chan struct{})
 		go func() {
@@ -368,7 +368,7 @@ func TestCloseDrainsCallsWithinGracePeriod(t *testing.T) {
 		if !finish {
 			s.Grace = time.Millisecond
 		}
-		s.Handle(testProtocol, 1, e)
+		s.Handle(testProtocol, 1, ServeAll(AnyUser, e.ServeRPC))
 		ours, theirs := net.Pipe()
 		served := make(chan struct{})
 		go func() {

@@ -204,13 +204,13 @@ func (c *serverConn) countLoneCall() bool {
 // runHandler runs a call's handler. It returns false if the handler blocked for so long that
 // another goroutine took over reading the connection.
 func (c *serverConn) runHandler(call *Call) bool {
-	handler, buffer := c.last.handler, len(c.in.buf)
+	methods, buffer := c.last.methods, len(c.in.buf)
 	loneCalls := c.loneCalls.Load()
 	call.inline.number = c.watchdog.beginCall()
 	if c.watchdog.blocked.Load() > 0 {
-		call.Go(func() { handler.ServeRPC(call) })
+		call.Go(func() { c.server.serveCall(methods, call) })
 	} else {
-		handler.ServeRPC(call)
+		c.server.serveCall(methods, call)
 	}
 	// A call that did not use Go is cheap, and the next such call should not wait for a slow one.
 	c.loneCalls.CompareAndSwap(loneCalls, 0)

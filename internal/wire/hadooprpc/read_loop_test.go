@@ -16,7 +16,7 @@ func TestBlockedHandlerDoesNotStallConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
 		s := &Server{}
-		s.Handle(testProtocol, 1, HandlerFunc(func(c *Call) {
+		s.Handle(testProtocol, 1, ServeAll(AnyUser, func(c *Call) {
 			switch c.Method {
 			case "waits":
 				<-hang

@@ -37,6 +37,12 @@ type Server struct {
 	// protocol that the client names on connecting (possibly ""), and on first use of any other. An
 	// error is sent as an AuthorizationException and closes the connection. Authorize may block.
 	Authorize func(p *Peer, protocol string) error
+	// CheckSuperuser returns an error unless the caller may use a method whose permission is
+	// Superuser. If it is nil, nobody may.
+	CheckSuperuser func(c *protocol.Caller, operation string) error
+	// CheckDataNode returns an error unless the peer may use a method whose permission is DataNodes.
+	// If it is nil, only clients with simple authentication may.
+	CheckDataNode func(p *Peer, protocol string) error
 	// IPProxyUsers are the users, such as routers, whose caller context is trusted to name the
 	// address and call id of the original client.
 	IPProxyUsers []string
@@ -106,7 +112,7 @@ type Peer struct {
 type protocolEntry struct {
 	name    string
 	version uint64
-	handler Handler
+	methods Methods
 }
 
 // Validate returns all errors in the server's settings, joined.
@@ -128,14 +134,6 @@ func (s *Server) Validate() error {
 		errs = append(errs, fmt.Errorf("hadooprpc: MaxFrame is above 1 GiB: %d", s.MaxFrame))
 	}
 	return errors.Join(errs...)
-}
-
-// Handle registers h for a protocol. It must not be called after Serve.
-func (s *Server) Handle(protocol string, version uint64, h Handler) {
-	if s.protocols == nil {
-		s.protocols = make(map[string]protocolEntry)
-	}
-	s.protocols[protocol] = protocolEntry{protocol, version, h}
 }
 
 func (s *Server) init() {

@@ -29,7 +29,10 @@ func TestInlineAndWorkerMethodsBehaveIdentically(t *testing.T) {
 		return BoolResponse(false), nil
 	}
 	srv := &hadooprpc.Server{}
-	srv.Handle("p", Version, Methods{"inline": InlineMethod(exists), "worker": WorkerMethod(exists), "always": AlwaysFailingMethod(errors.New("never"))})
+	srv.Handle("p", Version, hadooprpc.Methods{
+		"inline": InlineMethod(hadooprpc.AnyUser, exists), "worker": WorkerMethod(hadooprpc.AnyUser, exists),
+		"always": AlwaysFailingMethod(errors.New("never")),
+	})
 	near, far := net.Pipe()
 	served := make(chan struct{})
 	go func() {

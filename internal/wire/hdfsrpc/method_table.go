@@ -11,21 +11,6 @@ import (
 // Version is the version of every HDFS protocol since Hadoop 2.
 const Version = 1
 
-// Method serves one RPC like a hadooprpc.Handler, on the connection's reader goroutine.
-type Method func(c *hadooprpc.Call)
-
-// Methods maps a protocol's method names to their handlers.
-type Methods map[string]Method
-
-// ServeRPC dispatches a call to its method.
-func (m Methods) ServeRPC(c *hadooprpc.Call) {
-	if method, ok := m[c.Method]; ok {
-		method(c)
-		return
-	}
-	c.FailNoSuchMethod()
-}
-
 // request is a type constraint for a pointer to a protobuf message that can decode itself.
 type request[T any] interface {
 	*T
@@ -35,16 +20,18 @@ type request[T any] interface {
 // InlineMethod returns a Method that runs fn on the reader goroutine, which saves a goroutine
 // switch. fn should rarely block, because that delays the connection's later calls by some
 // milliseconds.
-func InlineMethod[T any, R request[T]](fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error)) Method {
-	return func(c *hadooprpc.Call) { decodeAndServe(c, fn) }
+func InlineMethod[T any, R request[T]](p hadooprpc.Permission, fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error)) hadooprpc.Method {
+	return hadooprpc.Method{Permission: p, NewRequest: func() any { return new(T) }, Serve: func(c *hadooprpc.Call) { decodeAndServe(c, fn) }}
 }
 
 // WorkerMethod returns a Method that decodes the request and runs fn on the server's worker pool.
 // fn may block, and later calls on the connection may finish first.
-func WorkerMethod[T any, R request[T]](fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error)) Method {
-	return func(c *hadooprpc.Call) {
+func WorkerMethod[T any, R request[T]](p hadooprpc.Permission, fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error)) hadooprpc.Method {
+	m := InlineMethod(p, fn)
+	m.Serve = func(c *hadooprpc.Call) {
 		c.Go(func() { decodeAndServe(c, fn) })
 	}
+	return m
 }
 
 func decodeAndServe[T any, R request[T]](c *hadooprpc.Call, fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error)) {
@@ -62,9 +49,9 @@ func decodeAndServe[T any, R request[T]](c *hadooprpc.Call, fn func(c *hadooprpc
 }
 
 // AlwaysFailingMethod returns a Method that fails every call with err.
-func AlwaysFailingMethod(err error) Method {
+func AlwaysFailingMethod(err error) hadooprpc.Method {
 	class, message := ToException(err)
-	return func(c *hadooprpc.Call) { c.Fail(class, message) }
+	return hadooprpc.Method{Permission: hadooprpc.AnyUser, Serve: func(c *hadooprpc.Call) { c.Fail(class, message) }}
 }
 
 // Empty is the response without fields.
