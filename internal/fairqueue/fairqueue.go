@@ -3,16 +3,20 @@
 // It implements start-time fair queueing (Goyal, Vin and Cheng, SIGCOMM 1996). Each user has a
 // virtual clock, which advances while the user holds a slot. A free slot goes to the waiting user
 // whose clock is furthest behind. An idle user's clock keeps up with that of the last user served,
-// so idleness earns no credit. A user's own requests are served in order of arrival.
+// so idleness earns no credit.
+//
+// A slot covers a batch of work, and never a wait for a peer; see Request. Among one user's requests,
+// those that have had no turn yet alternate with those that come back for more, so that a quick
+// request does not queue behind all the long ones.
 package fairqueue
 
 import (
+	"container/list"
+	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"redoubt/internal/fifo"
 )
 
 // Queue hands out slots. It is safe for concurrent use.
@@ -31,13 +35,17 @@ type Queue struct {
 
 // User is one user's account with a Queue. It is safe for concurrent use.
 type User struct {
-	q       *Queue
-	name    string
-	joins   int
-	held    int
-	clock   time.Duration
-	waiters fifo.Queue[chan struct{}]
+	q     *Queue
+	name  string
+	joins int
+	held  int
+	clock time.Duration
+	// The waiters are channels, which are closed when they get a slot.
+	arriving, returning list.List
+	servedArrival       bool // whether the last waiter served was an arriving one
 }
+
+func (u *User) countWaitersLocked() int { return u.arriving.Len() + u.returning.Len() }
 
 // A Turn is the possession of a slot. It is never zero.
 type Turn time.Duration
@@ -72,7 +80,7 @@ func (u *User) Leave() {
 // forgetIfUnusedLocked keeps an account that has turns, so that a user cannot exceed its share by
 // leaving and joining again.
 func (u *User) forgetIfUnusedLocked() {
-	if u.joins+u.held+u.waiters.Len() == 0 && u.q.users[u.name] == u {
+	if u.joins+u.held+u.countWaitersLocked() == 0 && u.q.users[u.name] == u {
 		delete(u.q.users, u.name)
 	}
 }
@@ -86,34 +94,73 @@ func (q *Queue) Stats() (waiters int, waited time.Duration) {
 
 func (q *Queue) now() Turn { return Turn(time.Since(q.created) + 1) }
 
-// Acquire waits for a slot. If it has to wait, it first calls beforeWait, unless that is nil.
-func (u *User) Acquire(beforeWait func()) Turn {
+// TryAcquire takes a slot if that needs no waiting, and otherwise returns 0.
+func (u *User) TryAcquire() Turn {
+	u.q.mu.Lock()
+	ok := u.tryTakeSlotLocked()
+	u.q.mu.Unlock()
+	if !ok {
+		return 0
+	}
+	return u.q.now()
+}
+
+func (u *User) tryTakeSlotLocked() bool {
+	if u.countWaitersLocked() > 0 {
+		return false
+	}
+	u.clock = max(u.clock, u.q.clock)
+	if u.q.free == 0 || u.held > 0 && u.held >= u.q.maxPerUser() {
+		return false
+	}
+	u.takeSlotLocked()
+	return true
+}
+
+// Acquire waits for a slot. It fails only if ctx ends during the wait.
+func (u *User) Acquire(ctx context.Context) (Turn, error) { return u.acquire(ctx, &u.arriving) }
+
+func (u *User) acquire(ctx context.Context, line *list.List) (Turn, error) {
 	q := u.q
 	q.mu.Lock()
-	if u.waiters.Len() == 0 {
-		u.clock = max(u.clock, q.clock)
-		if q.free > 0 && (u.held == 0 || u.held < q.maxPerUser()) {
-			u.takeSlotLocked()
-			q.mu.Unlock()
-			return q.now()
-		}
+	if u.tryTakeSlotLocked() {
+		q.mu.Unlock()
+		return q.now(), nil
+	}
+	if u.countWaitersLocked() == 0 {
 		q.waiting = append(q.waiting, u)
 	}
 	granted := make(chan struct{})
-	u.waiters.Push(granted)
+	waiter := line.PushBack(granted)
 	q.waiters.Add(1)
 	q.mu.Unlock()
 
 	begun := q.now()
-	if beforeWait != nil {
-		beforeWait()
+	select {
+	case <-granted:
+	case <-ctx.Done():
 	}
-	<-granted
 	turn := q.now()
 	q.mu.Lock()
+	defer q.mu.Unlock()
 	q.waited += time.Duration(turn - begun)
-	q.mu.Unlock()
-	return turn
+	select {
+	case <-granted:
+		return turn, nil
+	default:
+		u.removeWaiterLocked(line, waiter)
+		u.forgetIfUnusedLocked()
+		return 0, ctx.Err()
+	}
+}
+
+func (u *User) removeWaiterLocked(line *list.List, waiter *list.Element) {
+	line.Remove(waiter)
+	u.q.waiters.Add(-1)
+	if u.countWaitersLocked() == 0 {
+		i := slices.Index(u.q.waiting, u)
+		u.q.waiting = slices.Delete(u.q.waiting, i, i+1)
+	}
 }
 
 func (u *User) takeSlotLocked() {
@@ -154,10 +201,12 @@ func (q *Queue) serveNextUserLocked() bool {
 	}
 	u := q.waiting[next]
 	u.takeSlotLocked()
-	close(u.waiters.Pop())
-	q.waiters.Add(-1)
-	if u.waiters.Len() == 0 {
-		q.waiting = slices.Delete(q.waiting, next, next+1)
+	u.servedArrival = u.returning.Len() == 0 || u.arriving.Len() > 0 && !u.servedArrival
+	line := &u.returning
+	if u.servedArrival {
+		line = &u.arriving
 	}
+	close(line.Front().Value.(chan struct{}))
+	u.removeWaiterLocked(line, line.Front())
 	return true
 }

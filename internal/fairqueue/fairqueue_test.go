@@ -1,6 +1,7 @@
 package fairqueue
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,7 +15,8 @@ import (
 func work(q *Queue, user string, d time.Duration) time.Duration {
 	u, begun := q.Join(user), time.Now()
 	defer u.Leave()
-	defer u.Release(u.Acquire(nil))
+	turn, _ := u.Acquire(context.Background())
+	defer u.Release(turn)
 	waited := time.Since(begun)
 	time.Sleep(d)
 	return waited
@@ -60,7 +62,7 @@ func TestShareSurvivesLeaving(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := New(2, func() int { return 1 })
 		u := q.Join("alice")
-		turn := u.Acquire(nil)
+		turn := u.TryAcquire()
 		u.Leave()
 		time.AfterFunc(time.Second, func() { u.Release(turn) })
 		require.Zero(t, work(q, "bob", 0))

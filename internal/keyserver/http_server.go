@@ -52,16 +52,20 @@ func Start(listenCfg ListenConfig, storeOpts keystore.Options, cfg Config) (s *S
 		pages.Handle(Prefix, keys)
 		pages.Handle("/healthz", monitoring)
 		pages.HandleFunc("/metrics", func(w http.ResponseWriter, r *http.Request) {
+			user, ok := "", true
 			if cfg.Identify != nil {
-				if _, ok := cfg.Identify(w, r); !ok {
-					return
-				}
+				user, ok = cfg.Identify(w, r)
 			}
-			monitoring.ServeHTTP(w, r)
+			if ok {
+				r, ok = web.Admit(w, r, user)
+			}
+			if ok {
+				monitoring.ServeHTTP(w, r)
+			}
 		})
 		s.http, err = listenCfg.Ports.Serve(
 			node.HTTPConfig{Handler: pages, Guard: web.OriginCheck{Hosts: listenCfg.Hosts, Log: cfg.Log}, MaxConns: maxConns, Log: cfg.Log,
-				Registry: reg, OnFailure: listenCfg.OnFailure},
+				Registry: reg, OnFailure: listenCfg.OnFailure, CallsAdmit: true},
 		)
 	}
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/node/authorize"
 	"redoubt/internal/plainjson"
 	"redoubt/internal/security/kms"
+	"redoubt/internal/web"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/netlimit"
 )
@@ -118,6 +119,9 @@ func (s *server) newHandler(op func(*request) (any, error)) http.HandlerFunc {
 		}
 		var result any
 		if err == nil {
+			if c.Request, ok = web.Admit(w, r, c.user); !ok {
+				return
+			}
 			result, err = op(c)
 		}
 		s.writeResponse(w, c, result, err)

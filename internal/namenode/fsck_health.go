@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
@@ -64,7 +65,7 @@ func (v *healthView) visitTreeHealth(
 		found, walkErr = walk.appendNextInodes(found[:0], v.ns, healthStepInodes, enter)
 		v.nsMu.RUnlock()
 		canceled := read.yield(func() { // fn may block on its client
-			for i := 0; i < len(found) && visitErr == nil && ctx.Err() == nil; i++ {
+			for i := 0; i < len(found) && visitErr == nil && fairqueue.Continue(ctx) == nil; i++ {
 				visitErr = v.visitInodeHealth(checker, &found[i], fn)
 			}
 		})

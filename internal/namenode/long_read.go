@@ -14,13 +14,17 @@ import (
 // A long read is a call whose work grows with a subtree or a volume: a content summary, a snapshot
 // diff, a permission check, fsck, a full block report or a scan of the block manager. It works in batches, and holds the
 // namespace lock only during a batch. The batches of all users take turns on all processors but
-// one, which is left to short calls, heartbeats and Raft.
+// one, which is left to short calls, heartbeats and Raft. The first batch needs no turn, so a call
+// that turns out to be quick never waits for the long ones.
 
 const (
+	// smallSubtreeSize is the number of inodes that a long read visits before its first turn.
+	smallSubtreeSize = 256
 	// walkBatchSize is the number of inodes that a long read visits per turn.
 	walkBatchSize = 4096
-	// maxLongReadsPerUser limits a user's long reads in progress, and thus their memory.
-	maxLongReadsPerUser = 4
+	// maxLargeDiffsPerUser limits a user's diffs that are beyond their first batch, and thus their
+	// memory.
+	maxLargeDiffsPerUser = 4
 )
 
 // The NameNode's own long reads are charged to these names, which no user can have.
@@ -29,14 +33,14 @@ const (
 	blockManagerUser = "@block manager"
 )
 
-// longReadQueues admits and schedules the long reads.
-type longReadQueues struct{ admission, turns *fairqueue.Queue }
+// longReadQueues schedules the long reads.
+type longReadQueues struct{ largeDiffs, turns *fairqueue.Queue }
 
 func newLongReadQueues() longReadQueues {
 	slots := max(1, runtime.GOMAXPROCS(0)-1)
 	return longReadQueues{
-		admission: fairqueue.New(math.MaxInt, func() int { return max(slots, maxLongReadsPerUser) }),
-		turns:     fairqueue.New(slots, func() int { return slots }),
+		largeDiffs: fairqueue.New(math.MaxInt, func() int { return max(slots, maxLargeDiffsPerUser) }),
+		turns:      fairqueue.New(slots, func() int { return slots }),
 	}
 }
 
@@ -44,52 +48,67 @@ func newLongReadQueues() longReadQueues {
 type longRead struct {
 	ctx             context.Context
 	lock            *namespaceLock
-	admission, user *fairqueue.User
-	admitted, turn  fairqueue.Turn
+	queues          *longReadQueues
+	user            string
+	turn, largeDiff *fairqueue.Request // nil until needed
 }
 
-// beginLongRead waits for a user's turn. The caller must not hold the namespace lock, and must call
-// end.
+// beginLongRead starts a user's long read. It does not block. The caller must call end.
 func (n *NameNode) beginLongRead(ctx context.Context, user string) *longRead {
-	l := &longRead{ctx: ctx, lock: &n.nsMu, admission: n.longReads.admission.Join(user), user: n.longReads.turns.Join(user)}
-	l.admitted = l.admission.Acquire(nil)
-	l.turn = l.user.Acquire(nil)
-	return l
+	return &longRead{ctx: ctx, lock: &n.nsMu, queues: &n.longReads, user: user}
 }
 
 func (l *longRead) end() {
-	l.user.Release(l.turn)
-	l.user.Leave()
-	l.admission.Release(l.admitted)
-	l.admission.Leave()
+	for _, r := range [...]*fairqueue.Request{l.turn, l.largeDiff} {
+		if r != nil {
+			r.Release()
+			r.User.Leave()
+		}
+	}
 }
 
-// yield gives up the turn, runs work unless it is nil, and waits for the next turn. It fails if the
-// caller has gone. The namespace lock must not be held.
+func (l *longRead) hasYielded() bool { return l.turn != nil }
+
+// yield gives up the turn and the slot that the call has on its port, runs work unless it is nil, and
+// waits for the next turn. It fails if the caller has gone. The namespace lock must not be held.
 func (l *longRead) yield(work func()) error {
-	l.user.Release(l.turn)
+	if l.turn == nil {
+		l.turn = &fairqueue.Request{Context: l.ctx, User: l.queues.turns.Join(l.user)}
+	}
+	l.turn.Release()
+	fairqueue.StepAside(l.ctx)
 	if work != nil {
 		work()
+		fairqueue.StepAside(l.ctx) // work may have called fairqueue.Continue
 	}
 	// While a goroutine keeps running, the Go runtime may poll the network only every 10 ms.
 	runtime.Gosched()
-	l.turn = l.user.Acquire(nil)
-	if err := l.ctx.Err(); err != nil {
+	if err := l.turn.Acquire(); err != nil {
 		return &dfs.Error{Kind: dfs.Canceled, Err: err}
 	}
 	return nil
 }
 
-// yieldLocked is yield for a caller that holds the read lock. It is a namespace.Pause.
+// yieldLocked is yield for a caller that holds the read lock.
 func (l *longRead) yieldLocked(work func()) error {
 	l.lock.RUnlock()
 	defer l.lock.RLock()
 	return l.yield(work)
 }
 
+// pauseDiffLocked is the namespace.Pause of a diff, whose result grows with every batch. Before the
+// second batch, it waits until the user has fewer than maxLargeDiffsPerUser of them.
+func (l *longRead) pauseDiffLocked(work func()) error {
+	if work == nil && l.largeDiff == nil {
+		l.largeDiff = &fairqueue.Request{Context: l.ctx, User: l.queues.largeDiffs.Join(l.user)}
+		work = func() { _ = l.largeDiff.Acquire() } // yield reports that the caller has gone
+	}
+	return l.yieldLocked(work)
+}
+
 // finishWalkLocked calls step with a batch size until it returns true.
 func (l *longRead) finishWalkLocked(ns *namespace.State, step func(*namespace.State, int) bool) error {
-	for !step(ns, batchsize.Limit(walkBatchSize)) {
+	for size := smallSubtreeSize; !step(ns, batchsize.Limit(size)); size = walkBatchSize {
 		if err := l.yieldLocked(nil); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/fairqueue"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/protocol"
 )
 
@@ -22,6 +23,7 @@ import (
 func (tc *testCluster) startHeldUp(call func() error) (resume func() error) {
 	tc.longReads.turns = fairqueue.New(1, func() int { return 1 })
 	other := tc.beginLongRead(ctx, "other")
+	require.NoError(tc.t, other.yield(nil))
 	result := make(chan error, 1)
 	go func() { result <- call() }()
 	synctest.Wait()
@@ -132,4 +134,130 @@ func TestReaderThatDelaysAWriterIsMeasured(t *testing.T) {
 	n.nsMu.RUnlock()
 	<-done
 	require.GreaterOrEqual(t, n.LongestLockHold(), minRecordedLockHold)
+}
+
+func (tc *testCluster) snapshotDir(path, name string) {
+	require.NoError(tc.t, tc.AllowSnapshot(ctx, asUser("root"), path))
+	tc.mustCreateSnapshot(path, name)
+}
+
+func TestQuickCallsNeedNoTurn(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.makeLargeTree("alice", "/tree")
+		r.mkdir("alice", "/small/x", 0o777)
+		r.mkdir("alice", "/trash/x", 0o777)
+		count := func(path string) error {
+			_, err := r.ContentSummary(ctx, asUser("alice"), path)
+			return err
+		}
+		resume := r.startHeldUp(func() error { return count("/tree") })
+		require.NoError(t, count("/small"))
+		_, err := r.Delete(ctx, asUser("alice"), "/trash", true)
+		require.NoError(t, err)
+		require.NoError(t, resume())
+	})
+}
+
+func TestPausedFscksDelayNoLongRead(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.makeLargeTree("alice", "/tree")
+		paused, cancel := context.WithCancel(ctx)
+		defer synctest.Wait()
+		defer cancel()
+		for range maxLargeDiffsPerUser + runtime.GOMAXPROCS(0) {
+			go func() {
+				_ = r.FsckTree(paused, asUser("alice"), "/tree", func(*protocol.FileHealth) error {
+					<-paused.Done()
+					return nil
+				})
+			}()
+		}
+		synctest.Wait()
+		_, err := r.ContentSummary(ctx, asUser("alice"), "/tree")
+		require.NoError(t, err)
+		_, err = r.Delete(ctx, asUser("alice"), "/tree", true)
+		require.NoError(t, err)
+	})
+}
+
+func TestOnlyLargeDiffsWaitForEachOther(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.mkdir("root", "/d", 0o755)
+		r.snapshotDir("/d", "s")
+		diff := func() error {
+			_, err := r.SnapshotDiff(ctx, asUser("root"), "/d", "s", "")
+			return err
+		}
+		r.longReads.largeDiffs = fairqueue.New(1, func() int { return 1 })
+		other := r.beginLongRead(ctx, "root")
+		r.readNamespace(func(*namespace.State) { require.NoError(t, other.pauseDiffLocked(nil)) })
+		other.turn.Release()
+		r.mkdir("root", "/d/x", 0o755)
+		require.NoError(t, diff())
+
+		for i := range 1100 {
+			r.mkdir("root", fmt.Sprint("/d/", i), 0o755)
+		}
+		result := make(chan error, 1)
+		go func() { result <- diff() }()
+		synctest.Wait()
+		require.Empty(t, result)
+		_, err := r.ContentSummary(ctx, asUser("root"), "/d")
+		require.NoError(t, err, "a waiting diff must hold no turn")
+		other.end()
+		require.NoError(t, <-result)
+		require.NoError(t, diff())
+	})
+}
+
+// newPortRequest returns the context of a call that holds the only slot of its port.
+func newPortRequest(t *testing.T) (r *fairqueue.Request, holdsSlot func() bool) {
+	r = &fairqueue.Request{Context: ctx, User: fairqueue.New(1, func() int { return 1 }).Join("alice")}
+	require.True(t, r.TryAcquire())
+	return r, func() bool {
+		turn := r.User.TryAcquire()
+		if turn != 0 {
+			r.User.Release(turn)
+		}
+		return turn == 0
+	}
+}
+
+func TestWaitingCallsGiveUpTheirSlots(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.makeLargeTree("alice", "/tree")
+		port, holdsSlot := newPortRequest(t)
+		resume := r.startHeldUp(func() error {
+			_, err := r.ContentSummary(port, asUser("alice"), "/tree")
+			return err
+		})
+		require.False(t, holdsSlot(), "a count")
+		require.NoError(t, resume())
+
+		port, holdsSlot = newPortRequest(t)
+		require.NoError(t, r.FsckTree(port, asUser("root"), "/tree", func(*protocol.FileHealth) error {
+			require.True(t, holdsSlot(), "fsck formats its report in turns")
+			return nil
+		}))
+		require.False(t, holdsSlot(), "fsck")
+
+		port, holdsSlot = newPortRequest(t)
+		_, err := r.waitForReplicas(port, func() (bool, error) { return false, nil }, func() []dfs.Block { return nil })
+		require.NoError(t, err)
+		require.False(t, holdsSlot(), "a wait for DataNodes")
+	}, func(c *Config) { c.Files.AddBlockWait = time.Second })
+}
+
+func TestCallsGiveUpTheirSlotsToWaitForOtherNameNodes(t *testing.T) {
+	runHATest(t, 0, func(r *testCluster) {
+		for name, wait := range map[string]func(context.Context) error{
+			"AwaitLeader":   r.AwaitLeader,
+			"ConfirmActive": r.ConfirmActive,
+			"AwaitApplied":  func(ctx context.Context) error { return r.AwaitApplied(ctx, 0) },
+		} {
+			port, holdsSlot := newPortRequest(t)
+			require.NoError(t, wait(port), name)
+			require.False(t, holdsSlot(), name)
+		}
+	})
 }

@@ -120,7 +120,7 @@ func (n *NameNode) resolveRollbackTarget(ctx context.Context, c *protocol.Caller
 		return &control.RollbackReply{Point: p}, err
 	}
 	reply := &control.RollbackReply{Point: p}
-	d, err := n.ns.RestorePointDiff(p.Name, read.yieldLocked)
+	d, err := n.ns.RestorePointDiff(p.Name, read.pauseDiffLocked)
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ func (n *NameNode) SnapshotDiff(ctx context.Context, c *protocol.Caller, path, f
 				return err
 			}
 		}
-		d, err = n.ns.SnapshotDiff(dir.ID, from, to, read.yieldLocked)
+		d, err = n.ns.SnapshotDiff(dir.ID, from, to, read.pauseDiffLocked)
 		return err
 	})
 	return d, err

@@ -6,7 +6,6 @@ import (
 	"errors"
 
 	"redoubt/dfs"
-	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace"
 )
 
@@ -21,13 +20,10 @@ type deletableSubtree struct {
 	epoch uint64
 }
 
-// smallSubtreeSize is the number of inodes that are checked without waiting for a turn.
-const smallSubtreeSize = 256
-
 // checkDeletableLocked checks that the caller may delete everything below an inode. It returns the
 // access epoch for the edit, or 0 if the edit needs none.
 //
-// A large subtree is checked by a long read. The result is then errLockWasReleased, and the
+// The check of a large subtree releases the lock. The result is then errLockWasReleased, and the
 // request's next call succeeds at once if the subtree is unchanged.
 func (r *request) checkDeletableLocked(ctx context.Context, ino *namespace.Inode) (epoch uint64, err error) {
 	n := r.n
@@ -39,15 +35,13 @@ func (r *request) checkDeletableLocked(ctx context.Context, ino *namespace.Inode
 	}
 	tree := deletableSubtree{ino.ID, n.ns.NextAccessEpoch()}
 	check := namespace.StartSubtreeCheck(tree.root, r.who.DeleteRules())
-	if check.CheckMoreInodes(n.ns, batchsize.Limit(smallSubtreeSize)) {
-		return tree.epoch, check.Err()
-	}
-	n.nsMu.RUnlock()
 	read := n.beginLongRead(ctx, r.c.User)
 	defer read.end()
-	n.nsMu.RLock()
 	if err := cmp.Or(read.finishWalkLocked(n.ns, check.CheckMoreInodes), check.Err()); err != nil {
 		return 0, err
+	}
+	if !read.hasYielded() {
+		return tree.epoch, nil
 	}
 	r.deletable = tree
 	return 0, errLockWasReleased

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 )
 
 // waitForReplicas waits until ready, called under the namespace read lock, returns true or an
@@ -26,6 +27,7 @@ func (n *NameNode) waitForReplicas(ctx context.Context, ready func() (bool, erro
 	n.nsMu.RLock()
 	list := blocks()
 	n.nsMu.RUnlock()
+	fairqueue.StepAside(ctx)
 	ch := make(chan struct{}, 1)
 	n.active.arrivals.Subscribe(ch, list)
 	defer n.active.arrivals.Unsubscribe(ch, list)

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +27,8 @@ type HTTPConfig struct {
 	Registry prometheus.Registerer
 	// OnFailure is called when a port can no longer be served.
 	OnFailure func(error)
+	// CallsAdmit is set if Handler authenticates its requests itself, and then calls web.Admit.
+	CallsAdmit bool
 
 	requiresAuth bool // whether Security.WithHTTPAuthFilter added an authentication filter
 }
@@ -62,14 +63,17 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 		cfg.Log.Warn("any web page that a user opens can use this HTTP port as that user: " +
 			"list the sites that need it in hadoop.http.cross-origin.allowed-origins")
 	}
+	if !cfg.requiresAuth && !cfg.CallsAdmit {
+		cfg.Handler = web.AdmitCallers(cfg.Handler, "")
+	}
 	h := &HTTPServer{
 		refuser: httpListener.Refuser,
 		srv: &http.Server{
-			Handler:           limitConcurrentRequests(cfg.Guard.Wrap(cfg.Handler), httpListener.Refuser),
+			Handler:           web.NewAdmission(httpListener.Refuser).Wrap(cfg.Guard.Wrap(cfg.Handler)),
 			ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
 			ReadHeaderTimeout: 30 * time.Second,
 			IdleTimeout:       time.Minute,
-			ConnContext:       contextWithConn,
+			ConnContext:       web.ContextWithConn,
 		},
 	}
 	h.srv.BaseContext = func(net.Listener) context.Context {
@@ -101,37 +105,6 @@ func (h *HTTPServer) serve(name string, l net.Listener, onFailure func(error)) {
 		if err := h.srv.Serve(l); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 			onFailure(fmt.Errorf("%s port: %w", name, err))
 		}
-	})
-}
-
-// contextWithConn stores the connection, unwrapped from TLS, in the request context.
-func contextWithConn(ctx context.Context, nc net.Conn) context.Context {
-	if secure, ok := nc.(*tls.Conn); ok {
-		nc = secure.NetConn()
-	}
-	return context.WithValue(ctx, connKey{}, nc)
-}
-
-type connKey struct{}
-
-// limitConcurrentRequests responds with 503 to requests beyond the concurrency limit. Health checks
-// are exempt, because an orchestrator would otherwise kill a server that is merely busy.
-func limitConcurrentRequests(next http.Handler, refuser *netlimit.Refuser) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		nc, ok := r.Context().Value(connKey{}).(*netlimit.Conn)
-		if !ok || web.IsMonitoringRequest(r) {
-			next.ServeHTTP(w, r)
-			return
-		}
-		if !nc.BeginRequest() {
-			refuser.RecordRejection(nc.RemoteAddr())
-			w.Header().Set("Retry-After", "1")
-			w.Header().Set("Connection", "close")
-			http.Error(w, strings.TrimSpace(netlimit.TooManyConnsMessage), http.StatusServiceUnavailable)
-			return
-		}
-		defer nc.EndRequest()
-		next.ServeHTTP(w, r)
 	})
 }
 

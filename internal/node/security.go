@@ -85,7 +85,7 @@ func (s *Security) WithHTTPAuthFilter(port HTTPConfig, authConfig signin.Config)
 			port.Log.Warn("Kerberos authentication is unavailable on the HTTP port", "reason", s.HTTP.AcceptErr)
 		}
 		authConfig.Options, authConfig.Refusals = s.HTTP, web.NewRefusalLog(port.Log, port.Registry)
-		port.Handler, port.requiresAuth = signin.New(authConfig).Wrap(port.Handler), true
+		port.Handler, port.requiresAuth = signin.New(authConfig).Wrap(web.AdmitCallers(port.Handler, authConfig.RelayPath)), true
 	}
 	return port
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 )
 
 // This file holds the leadership checks for client RPCs, which only the leader serves.
@@ -28,6 +29,7 @@ func (co *Controller) ConfirmTerm(ctx context.Context, term uint64) error {
 	if co.IsStandalone() {
 		return nil
 	}
+	fairqueue.StepAside(ctx)
 	return co.node.ConfirmTerm(ctx, term)
 }
 
@@ -58,6 +60,7 @@ const standbyRejectDelay = 15 * time.Millisecond
 // AwaitLeader waits up to electionWait until the active NameNode is known. It returns an error of
 // kind dfs.Standby unless this NameNode is the active one.
 func (co *Controller) AwaitLeader(ctx context.Context) error {
+	fairqueue.StepAside(ctx)
 	return co.awaitLeader(ctx, standbyRejectDelay)
 }
 
@@ -126,6 +129,7 @@ func (co *Controller) AwaitApplied(ctx context.Context, id dfs.TxID) error {
 	if at := co.AppliedTxID(); id > at && id-at > maxObserverLag {
 		return dfs.Errorf(dfs.Retriable, "transaction %d is not applied, %d is", id, at)
 	}
+	fairqueue.StepAside(ctx)
 	ctx, cancel := context.WithTimeout(ctx, observerCatchUpTimeout)
 	defer cancel()
 	return co.node.WaitApplied(ctx, id)

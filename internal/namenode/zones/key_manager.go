@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/security/kms"
@@ -83,6 +84,7 @@ func (k *KeyManager) NewZone(ctx context.Context, keyName string) (Zone, error) 
 	if keyName == "" {
 		return Zone{}, dfs.Errorf(dfs.Other, "Must specify a key name when creating an encryption zone")
 	}
+	fairqueue.StepAside(ctx)
 	m, err := k.Server.Metadata(ctx, keyName)
 	if err != nil {
 		return Zone{}, k.recordKMSFailure(err, "describe a key", keyName)
@@ -102,6 +104,7 @@ func (k *KeyManager) NextFileEDEK(ctx context.Context, keyName string) (string, 
 		if w, ok := k.popCachedEDEK(keyName); ok {
 			return string(fileKey{w.Key.Material, w.IV, w.Version}.marshal()), nil
 		}
+		fairqueue.StepAside(ctx)
 		// Many callers share this KMS request, so it must outlive the first caller's context.
 		select {
 		case r := <-k.fetching.DoChan(keyName, func() (any, error) { return nil, k.refillEDEKCache(context.WithoutCancel(ctx), keyName) }):
@@ -148,6 +151,7 @@ func (k *KeyManager) invalidateEDEKCache(keyName string) {
 func (k *KeyManager) LatestKeyVersion(ctx context.Context, keyName string) (string, error) {
 	// Get the key's version from a newly generated EDEK, because asking the KMS for it directly
 	// would require permission to read the key.
+	fairqueue.StepAside(ctx)
 	keys, err := k.Server.GenerateEDEKs(ctx, keyName, 1)
 	if err == nil {
 		keys, err = k.Server.ReencryptEDEKs(ctx, keyName, keys)

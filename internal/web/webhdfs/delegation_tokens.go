@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
 	"redoubt/internal/web/signin"
@@ -62,6 +63,7 @@ func (t *TokenCache) getOrIssueToken(ctx context.Context, c *protocol.Caller) (*
 			return old, nil
 		}
 	}
+	fairqueue.StepAside(ctx) // issuing a token waits for the edit log
 	issued, err := t.Issue(ctx, c, "")
 	if err != nil {
 		return nil, err
@@ -107,6 +109,7 @@ func (re *request) handleGetDelegationToken() error {
 	if issuer == nil {
 		return re.replyJSON("Token", nil)
 	}
+	fairqueue.StepAside(re.ctx) // issuing a token waits for the edit log
 	t, err := issuer.Issue(re.ctx, &re.caller, re.args.getStringOrDefault("renewer", re.caller.User))
 	if t == nil {
 		return cmp.Or(err, re.tokensDisabledError())

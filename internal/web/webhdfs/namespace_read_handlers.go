@@ -1,13 +1,13 @@
 package webhdfs
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"math"
 	"path"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/plainjson"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/clientrpc"
@@ -52,44 +52,55 @@ func (re *request) listDirPageAfter(after string) (*dfs.Listing, error) {
 	if err == nil && l == nil {
 		err = notFoundError("File %s does not exist.", re.path)
 	}
-	return l, errors.Join(err, re.confirmActive())
+	return l, err
 }
 
-// handleListStatus streams a listing page by page. An error after the first page aborts it.
+// handleListStatus streams a listing. Each page is encoded in one turn, and then written. An error after
+// the first page aborts the response.
 func (re *request) handleListStatus() error {
-	l, err := re.listDirPageAfter("")
-	if err != nil {
-		return err
-	}
-	re.setCommonHeaders(re.w.Header(), "application/json")
-	re.headerSent = true
 	client := re.newDeadlineWriter()
 	defer client.clearDeadline()
-	out := bufio.NewWriterSize(client, 32<<10)
-	_, _ = out.WriteString(`{"FileStatuses":{"FileStatus":[` + "\n")
-	for first := true; ; {
+	page := []byte(`{"FileStatuses":{"FileStatus":[` + "\n")
+	for after, separator := "", ""; ; page = page[:0] {
+		l, err := re.listDirPageAfter(after)
+		if err != nil {
+			return err
+		}
 		for i := range l.Entries {
-			if !first {
-				_, _ = out.WriteString(",\n")
-			}
-			first = false
 			b, err := plainjson.Marshal(toFileStatusJSON(&l.Entries[i].FileStatus))
 			if err != nil {
 				return err
 			}
-			if _, err := out.Write(b); err != nil {
-				return err // a write error means that the client has disconnected
-			}
+			page = append(append(page, separator...), b...)
+			after, separator = l.Entries[i].Name, ",\n"
 		}
-		if l.Remaining == 0 || len(l.Entries) == 0 {
-			break
+		isLast := l.Remaining == 0 || len(l.Entries) == 0
+		if isLast {
+			page = append(page, "\n]}}\n"...)
 		}
-		if l, err = re.listDirPageAfter(l.Entries[len(l.Entries)-1].Name); err != nil {
+		if err := re.confirmActive(); err != nil {
+			return err
+		}
+		if !re.headerSent {
+			re.setCommonHeaders(re.w.Header(), "application/json")
+			re.headerSent = true
+		}
+		if _, err := client.Write(page); err != nil || isLast {
+			return err // a write error means that the client has disconnected
+		}
+		if err := re.resumeComputing(); err != nil {
 			return err
 		}
 	}
-	_, _ = out.WriteString("\n]}}\n")
-	return out.Flush()
+}
+
+// resumeComputing waits for the turn of a NameNode's next batch. A gateway takes no turns, because it
+// would hold them while it calls the NameNode.
+func (re *request) resumeComputing() error {
+	if re.client != nil {
+		return nil
+	}
+	return fairqueue.Continue(re.ctx)
 }
 
 func (re *request) handleListStatusBatch() error {

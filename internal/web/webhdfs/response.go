@@ -47,6 +47,10 @@ func (re *request) writeJSON(status int, v any) {
 	if err != nil { // marshaling cannot fail for the response types
 		status, body = http.StatusInternalServerError, []byte("{}")
 	}
+	re.writeEncodedJSON(status, body)
+}
+
+func (re *request) writeEncodedJSON(status int, body []byte) {
 	h := re.w.Header()
 	re.setCommonHeaders(h, "application/json")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
@@ -67,11 +71,14 @@ func (re *request) setCommonHeaders(h http.Header, contentType string) {
 // replyJSON responds with a JSON object that maps name to v, unless this NameNode is no longer
 // active.
 func (re *request) replyJSON(name string, v any) error {
-	if err := re.confirmActive(); err != nil {
-		return err
+	body, err := plainjson.Marshal(map[string]any{name: v}) // encode first, because confirmActive ends the turn
+	if err == nil {
+		err = re.confirmActive()
 	}
-	re.writeJSON(http.StatusOK, map[string]any{name: v})
-	return nil
+	if err == nil {
+		re.writeEncodedJSON(http.StatusOK, body)
+	}
+	return err
 }
 
 // replyBool responds with the boolean result of a write operation, or returns err if not nil.

@@ -16,10 +16,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
-	"math"
 	"net/http"
 	"regexp"
-	"runtime"
 	"strings"
 
 	"redoubt/client"
@@ -83,10 +81,7 @@ type Config struct {
 }
 
 // Handler serves WebHDFS requests, like HDFS's NamenodeWebHdfsMethods and WebHdfsHandler.
-type Handler struct {
-	Config
-	reads, changes *fairqueue.Queue
-}
+type Handler struct{ Config }
 
 // New returns a Handler with the given configuration.
 func New(cfg Config) *Handler {
@@ -102,11 +97,7 @@ func New(cfg Config) *Handler {
 	if cfg.BeginRead == nil {
 		cfg.BeginRead = func(context.Context) (func() error, error) { return func() error { return nil }, nil }
 	}
-	return &Handler{
-		Config:  cfg,
-		reads:   fairqueue.New(math.MaxInt, func() int { return max(maxReadsPerUser, runtime.GOMAXPROCS(0)) }),
-		changes: fairqueue.New(math.MaxInt, func() int { return maxChangesPerUser }),
-	}
+	return &Handler{cfg}
 }
 
 // Wrap returns a handler that serves paths under Prefix and passes all others to next. Place it in
@@ -166,21 +157,6 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q.writeJSON(httpStatusForException(e.Class), map[string]any{"RemoteException": e})
 }
 
-// The most reads and other requests of one user that a NameNode serves at a time. Reads compete for
-// the processors, whereas changes mostly wait for the edit log.
-const (
-	maxReadsPerUser   = 8
-	maxChangesPerUser = 256
-)
-
-// chooseQueue returns the queue that limits a user's requests with the given HTTP method.
-func (h *Handler) chooseQueue(method string) *fairqueue.Queue {
-	if method == http.MethodGet {
-		return h.reads
-	}
-	return h.changes
-}
-
 func (re *request) serve() (err error) {
 	re.path = strings.TrimPrefix(re.r.URL.Path, Prefix)
 	re.path = cmp.Or(re.path, "/")
@@ -191,6 +167,7 @@ func (re *request) serve() (err error) {
 		return err
 	}
 	if re.h.Clients != nil {
+		fairqueue.StepAside(re.ctx) // from here on, the request mostly waits for its client and for other servers
 		if err := re.attachDelegationTokenIfNeeded(); err != nil {
 			return err
 		}
@@ -214,16 +191,13 @@ func (re *request) serve() (err error) {
 		}
 		reuse := false // don't reuse the client after a failure; it may still hold a lease
 		defer func() { clients.releaseClient(&re.caller, c, reuse) }()
-		if err = re.verifyTokenAtNameNode(); err == nil {
+		if err = re.verifyTokenAtNameNode(); err == nil && re.admitVerifiedCaller() {
 			err = re.runOperation(run)
 		}
 		reuse = err == nil || !re.op.needsData || re.r.Method == http.MethodGet
 		return err
 	}
 	re.namesystem = re.h.Namesystem
-	user := re.h.chooseQueue(re.r.Method).Join(re.caller.User)
-	defer user.Leave()
-	defer user.Release(user.Acquire(nil))
 	if re.confirmActive, err = re.h.BeginRead(re.ctx); err != nil {
 		re.confirmActive = func() error { return nil }
 		return err
@@ -237,6 +211,14 @@ func (re *request) serve() (err error) {
 		err = errors.Join(re.confirmActive(), err) // if this NameNode is no longer active, report that error first
 	}
 	return err
+}
+
+// admitVerifiedCaller admits a request whose token only the NameNode could verify; see
+// signin.Config.RelayPath. If it returns false, it has responded.
+func (re *request) admitVerifiedCaller() bool {
+	r, ok := web.Admit(re.w, re.r, re.caller.User)
+	fairqueue.StepAside(r.Context())
+	return ok
 }
 
 // runOperation runs a WebHDFS operation. As in HDFS, an invalid path is an error only for MKDIRS

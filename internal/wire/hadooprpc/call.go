@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/protocol"
 )
 
@@ -37,6 +38,8 @@ type Call struct {
 	replied  atomic.Bool // set by the first response; later responses are dropped
 	onWorker bool        // whether the call was passed to a worker
 	inline   inlineState
+	// turn is the call's worker turn. It is nil on the reader goroutine and for a priority connection.
+	turn *fairqueue.Request
 	// yieldBeforeWrite makes the goroutine yield before it writes the response, so that the
 	// responses of other goroutines can go out in the same write.
 	yieldBeforeWrite bool
@@ -60,8 +63,14 @@ const typicalHeaderSize = 64
 
 const maxReusedResponseBuffer = 256 << 10 // largest response buffer to reuse; fits a directory listing page
 
-// Context returns a context that is canceled when the connection or the server closes.
-func (c *Call) Context() context.Context { return c.conn.ctx }
+// Context returns a context that is canceled when the connection or the server closes. A handler
+// passes it to fairqueue.StepAside before it waits for another server or begins a long computation.
+func (c *Call) Context() context.Context {
+	if c.turn != nil {
+		return c.turn
+	}
+	return c.conn.ctx
+}
 
 // StateID returns the last transaction ID that the client has seen; ok is false if it sent none. An
 // observer NameNode must catch up to that transaction before it serves the read.
@@ -75,9 +84,9 @@ func (c *Call) newResponseHeader() responseHeader {
 	return h
 }
 
-// Go runs fn, which must respond to the call and may block, on the server's worker pool. While the
-// user's share of the workers is busy, Go blocks and the connection is not read. It may be called once from Method.Serve,
-// which must not use the call afterwards.
+// Go runs fn, which must respond to the call and may block, on the server's worker pool, unless the
+// connection closes before it is the user's turn. Go may be called once from Method.Serve, which must
+// not use the call afterwards.
 //
 // If a function passed to Go calls Go again, the new function runs immediately. So does that of a
 // client that sends one call at a time, which saves waking a worker.
@@ -188,6 +197,9 @@ func (c *Call) FailWithRemoteError(e *RemoteError) {
 // finishResponseLocked flushes the response, records metrics, and unlocks the connection's writer.
 func (c *Call) finishResponseLocked(e *RemoteError) {
 	conn := c.conn
+	if c.turn != nil {
+		c.turn.Release() // the write may wait for the client, or for a leadership check
+	}
 	conn.inflight.Add(-1)
 	if conn.waiting {
 		conn.out.drained.Broadcast()
@@ -230,6 +242,7 @@ func (c *Call) dropReference() {
 	c.bodyCopy = own[:0]
 	c.scratch = scratch[:0]
 	c.onWorker = false
+	c.turn = nil
 	c.yieldBeforeWrite = false
 	c.leaderCheck = CheckNone
 	c.term = 0

@@ -12,7 +12,11 @@ import (
 //
 //   - A connection's reader needs a processor turn to run handlers. It keeps the turn for all the
 //     calls in its buffer, unless others wait, and gives it up before anything that may block.
-//   - A call needs a worker turn to run on a worker.
+//   - A call needs a worker turn to compute or to commit an edit on a worker. It gives the turn up
+//     before its response is written, and whenever its handler calls fairqueue.StepAside.
+//
+// A third queue only counts the calls that wait for a worker turn or have stepped aside. If a user has
+// too many of them, further calls keep their turns, and the user's connections are no longer read.
 //
 // A lone user may have all processors and nearly all workers. While several users are active, each
 // leaves one processor free, so that the Go runtime notices new requests at once, and has few enough
@@ -29,10 +33,11 @@ const (
 
 // scheduler holds a Server's queues.
 type scheduler struct {
-	processors, workers *fairqueue.Queue
-	created             time.Time
-	lastUser            atomic.Pointer[string]
-	sharedUntil         atomic.Int64 // in nanoseconds since created
+	processors, workers, waiting *fairqueue.Queue
+
+	created     time.Time
+	lastUser    atomic.Pointer[string]
+	sharedUntil atomic.Int64 // in nanoseconds since created
 }
 
 func (s *scheduler) init(maxWorkers int) {
@@ -48,6 +53,7 @@ func (s *scheduler) init(maxWorkers int) {
 	s.created = time.Now()
 	s.processors = fairqueue.New(processors, chooseLimit(processors, processors-1))
 	s.workers = fairqueue.New(maxWorkers, chooseLimit(maxWorkers-maxWorkers/8, sharedWorkers))
+	s.waiting = fairqueue.New(2*maxWorkers, func() int { return maxWorkers / 2 })
 }
 
 // noteActiveUser records a call. The name must not change afterwards.
@@ -64,20 +70,21 @@ func (s *scheduler) noteActiveUser(name *string) {
 
 // userAccounts holds the accounts of a connection's user.
 type userAccounts struct {
-	name                *string // nil until the connection context has arrived
-	processors, workers *fairqueue.User
+	name                         *string // nil until the connection context has arrived
+	processors, workers, waiting *fairqueue.User
 	// turn is the reader's processor turn, or 0. A reader that has been replaced may still end it.
 	turn atomic.Int64
 }
 
 func (a *userAccounts) join(s *scheduler, user string) {
-	a.name, a.processors, a.workers = &user, s.processors.Join(user), s.workers.Join(user)
+	a.name, a.processors, a.workers, a.waiting = &user, s.processors.Join(user), s.workers.Join(user), s.waiting.Join(user)
 }
 
 func (a *userAccounts) leave() {
 	if a.name != nil {
 		a.processors.Leave()
 		a.workers.Leave()
+		a.waiting.Leave()
 	}
 }
 
@@ -90,7 +97,8 @@ func (c *serverConn) beginTurn() {
 	}
 	c.endTurn()
 	c.server.scheduler.noteActiveUser(a.name)
-	a.turn.Store(int64(a.processors.Acquire(nil)))
+	turn, _ = a.processors.Acquire(c.ctx) // a closed connection's last buffered calls need no turn
+	a.turn.Store(int64(turn))
 }
 
 // endTurn ends the reader's processor turn, if it has one.
@@ -100,17 +108,18 @@ func (c *serverConn) endTurn() {
 	}
 }
 
-// submitToWorker runs t on a worker, and blocks while the user may have no more of them. Before it
-// blocks, it sends the pending responses so that they are not delayed.
+// submitToWorker runs t on a worker once it is the user's turn. Normally the worker waits for that,
+// so that the reader goes on serving quick calls, and notices if the connection closes. The reader
+// itself waits if the request is large, or if the user has too many waiting calls. It first sends
+// the pending responses, so that they are not delayed.
 func (c *serverConn) submitToWorker(t task) {
 	if !c.in.hasPriority {
-		flushed := false
-		t.user = c.accounts.workers
-		t.turn = t.user.Acquire(func() {
-			flushed = true
+		r := &fairqueue.Request{Context: c.ctx, User: c.accounts.workers, Waiting: c.accounts.waiting}
+		t.call.turn = r
+		t.needsTurn = !r.TryAcquire()
+		if t.needsTurn && (len(t.call.Body) > initialBufferSize || !r.TryWait()) {
 			c.out.resumeFlushing(0)
-		})
-		if flushed {
+			t.needsTurn = r.Acquire() != nil // the worker drops the call of a closed connection
 			c.out.pauseFlushing()
 		}
 	}

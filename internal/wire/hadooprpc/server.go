@@ -58,8 +58,9 @@ type Server struct {
 	MaxFrame int
 	// MaxInFlight is how many unanswered calls a connection can have (default 1024).
 	MaxInFlight int
-	// MaxWorkers limits the goroutines for Call.Go, except those of priority connections. The
-	// default is 4096.
+	// MaxWorkers limits the calls that run on workers, except those of priority connections. The
+	// default is 4096. Twice as many may wait for a turn or have stepped aside, a quarter of them
+	// for one user.
 	MaxWorkers int
 	// MaxConns limits the connections (default 16384). At the limit, a new connection evicts one
 	// that has not completed its handshake or has been idle for 10 s, or else one of the user who
@@ -237,7 +238,7 @@ func (s *Server) addConn(nc net.Conn) *serverConn {
 		_ = nc.Close() // ignore the close error: the connection was never served
 		return nil
 	}
-	c.slot = s.sockets.slots.Acquire(nc)
+	c.slot = s.sockets.slots.Acquire(evictableConn{nc, c})
 	if c.slot == nil {
 		c.cancel()
 		s.sockets.refuser.Refuse(nc)
@@ -247,6 +248,17 @@ func (s *Server) addConn(nc net.Conn) *serverConn {
 	s.sockets.conns[c] = struct{}{}
 	s.sockets.wg.Add(1)
 	return c
+}
+
+// evictableConn makes an eviction end a connection's calls, even if its reader is waiting for them.
+type evictableConn struct {
+	net.Conn
+	c *serverConn
+}
+
+func (e evictableConn) Close() error {
+	e.c.abort()
+	return nil
 }
 
 func (s *Server) removeConn(c *serverConn) {
@@ -284,6 +296,7 @@ func (s *Server) Close() error {
 	}
 	for c := range s.sockets.conns {
 		c.interruptRead()
+		defer time.AfterFunc(s.grace(), c.abort).Stop() // the reader may be waiting for a call instead of reading
 	}
 	s.sockets.mu.Unlock()
 
@@ -304,6 +317,8 @@ func (s *Server) logInfo(msg string, args ...any) {
 		s.Log.Info(msg, args...)
 	}
 }
+
+func (s *Server) grace() time.Duration { return cmp.Or(s.Grace, 2*time.Second) }
 
 func (s *Server) handshakeTimeout() time.Duration { return cmp.Or(s.HandshakeTimeout, 30*time.Second) }
 

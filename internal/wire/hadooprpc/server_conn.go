@@ -100,7 +100,7 @@ func (c *serverConn) interruptRead() {
 
 // drainInFlightCalls lets calls finish within the grace period, and sends their responses.
 func (c *serverConn) drainInFlightCalls() {
-	late := time.AfterFunc(cmp.Or(c.server.Grace, 2*time.Second), c.abort)
+	late := time.AfterFunc(c.server.grace(), c.abort)
 	defer late.Stop()
 	c.waitForInFlightCalls(0)
 	c.out.resumeFlushing(0)

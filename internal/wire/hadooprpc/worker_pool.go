@@ -1,17 +1,12 @@
 package hadooprpc
 
-import (
-	"sync"
-
-	"redoubt/internal/fairqueue"
-)
+import "sync"
 
 // task is a call and the function that serves it.
 type task struct {
-	call *Call
-	run  func()
-	user *fairqueue.User // whose turn ends with the task; nil for a priority connection
-	turn fairqueue.Turn
+	call      *Call
+	run       func()
+	needsTurn bool // whether the call has yet to wait for its worker turn
 }
 
 // workerPool is a pool of reusable goroutines, which avoids growing a new goroutine's stack for
@@ -50,7 +45,9 @@ func (p *workerPool) runWorker(w *worker) {
 	defer p.wg.Done()
 	growGoroutineStack()
 	for t := range w.work {
-		t.run()
+		if !t.needsTurn || t.call.turn.Acquire() == nil {
+			t.run()
+		}
 		t.call.releaseAfterHandler(false)
 		p.mu.Lock()
 		isNeeded := !p.closed && len(p.idle) < maxIdleWorkers
@@ -58,9 +55,6 @@ func (p *workerPool) runWorker(w *worker) {
 			p.idle = append(p.idle, w)
 		}
 		p.mu.Unlock()
-		if t.user != nil {
-			t.user.Release(t.turn)
-		}
 		if !isNeeded {
 			return
 		}

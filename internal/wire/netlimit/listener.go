@@ -1,6 +1,7 @@
 package netlimit
 
 import (
+	"context"
 	"net"
 	"sync/atomic"
 	"time"
@@ -26,9 +27,12 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if place := l.Slots.Acquire(nc); place != nil {
-			return &Conn{Conn: nc, slot: place}, nil
+		closed, cancel := context.WithCancel(context.Background())
+		conn := cancelingConn{nc, cancel}
+		if place := l.Slots.Acquire(conn); place != nil {
+			return &Conn{Conn: conn, closed: closed, slot: place}, nil
 		}
+		cancel()
 		l.Refuser.Refuse(nc)
 	}
 }
@@ -40,18 +44,34 @@ func (l *Listener) Close() error {
 	return err
 }
 
+// cancelingConn cancels a context when it is closed.
+type cancelingConn struct {
+	net.Conn
+	cancel context.CancelFunc
+}
+
+func (c cancelingConn) Close() error {
+	c.cancel()
+	return c.Conn.Close()
+}
+
 // Conn is a connection accepted by a Listener. While idle, it may be closed to admit a new one.
 type Conn struct {
 	net.Conn
+	closed      context.Context
 	slot        *Slot
 	serving     atomic.Bool
 	transferred atomic.Int64 // bytes transferred since the connection last met the minimum rate
 }
 
-// BeginRequest marks the start of a request, or returns false if too many requests are active. The
-// connection is then safe from eviction as long as it keeps up a minimum transfer rate.
-func (c *Conn) BeginRequest() bool {
-	ok := c.slot.Admit(false, minRateWindow)
+// AfterClose calls f in its own goroutine once the connection has been closed or evicted.
+func (c *Conn) AfterClose(f func()) { context.AfterFunc(c.closed, f) }
+
+// BeginRequest marks the start of an authenticated user's request, or returns false if the user has
+// too many; see Slot.AdmitUser. The connection is then safe from new connections as long as it keeps
+// up a minimum transfer rate.
+func (c *Conn) BeginRequest(user string) bool {
+	ok := c.slot.AdmitUser(user, false, minRateWindow)
 	c.serving.Store(ok)
 	return ok
 }

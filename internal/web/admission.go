@@ -1,0 +1,149 @@
+package web
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"runtime"
+	"strings"
+	"time"
+
+	"redoubt/internal/fairqueue"
+	"redoubt/internal/wire/netlimit"
+)
+
+// Admission shares an HTTP port among its users, by the same rules as an RPC port. Until Admit has been
+// called for a request, it holds nothing, and any new connection may evict its connection. It then gets:
+//
+//   - a place among the port's connections. At the limit, the user who has the most loses one.
+//   - for a GET or HEAD, a turn on a processor. The turn ends when the handler writes or calls
+//     fairqueue.StepAside; a handler with more work to do then calls fairqueue.Continue. Other
+//     methods need no turn, because they mostly wait for their bodies or for a disk.
+type Admission struct {
+	refuser *netlimit.Refuser
+	turns   *fairqueue.Queue
+}
+
+// maxTurn ends the turn of a handler that blocks without stepping aside, as on a lock or a group lookup.
+const maxTurn = 50 * time.Millisecond
+
+// NewAdmission returns the Admission of a port. It reports rejected requests to refuser.
+func NewAdmission(refuser *netlimit.Refuser) *Admission {
+	// No user gets all processors, so that the Go runtime notices RPCs at once.
+	processors := max(2, runtime.GOMAXPROCS(0))
+	return &Admission{refuser, fairqueue.New(processors, func() int { return processors - 1 })}
+}
+
+type (
+	connKey   struct{}
+	ticketKey struct{}
+)
+
+// ContextWithConn is the http.Server.ConnContext of a port with an Admission. The context ends when
+// the connection is evicted, which net/http would not notice while a request's body is unread.
+func ContextWithConn(ctx context.Context, nc net.Conn) context.Context {
+	if secure, ok := nc.(*tls.Conn); ok {
+		nc = secure.NetConn()
+	}
+	conn, ok := nc.(*netlimit.Conn)
+	if !ok {
+		return ctx
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	conn.AfterClose(cancel)
+	return context.WithValue(ctx, connKey{}, conn)
+}
+
+// ticket records what a request has been granted. It is also the request's ResponseWriter.
+type ticket struct {
+	http.ResponseWriter
+	port     *Admission
+	conn     *netlimit.Conn
+	admitted bool
+	turn     *fairqueue.Request // nil if the request takes no turns
+}
+
+// Write ends the turn first, because the client may not be reading.
+func (t *ticket) Write(b []byte) (int, error) {
+	if t.turn != nil {
+		t.turn.Release()
+	}
+	return t.ResponseWriter.Write(b)
+}
+
+// Unwrap supports http.ResponseController.
+func (t *ticket) Unwrap() http.ResponseWriter { return t.ResponseWriter }
+
+func (t *ticket) release() {
+	if t.turn != nil {
+		t.turn.Release()
+		t.turn.User.Leave()
+	}
+	t.conn.EndRequest()
+}
+
+func needsTurn(r *http.Request) bool {
+	return r.Method == http.MethodGet || r.Method == http.MethodHead
+}
+
+// Wrap returns a handler in which next may call Admit. It releases what that has granted.
+func (a *Admission) Wrap(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if conn, ok := r.Context().Value(connKey{}).(*netlimit.Conn); ok {
+			t := &ticket{ResponseWriter: w, port: a, conn: conn}
+			defer t.release()
+			r = r.WithContext(context.WithValue(r.Context(), ticketKey{}, t))
+			if needsTurn(r) { // otherwise keep w, which http.MaxBytesReader needs to close the connection
+				w = t
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// Admit admits the request of an authenticated user, and returns the request to go on with. If ok is
+// false, it has already responded. The user is "" for a page that needs no authentication, whose
+// connection stays evictable. Only the first call for a request has an effect.
+//
+// Monitoring requests are never refused, because an orchestrator would otherwise kill a server that is
+// merely busy. A health check does not even wait for a turn.
+func Admit(w http.ResponseWriter, r *http.Request, user string) (_ *http.Request, ok bool) {
+	t, _ := r.Context().Value(ticketKey{}).(*ticket)
+	if t == nil || t.admitted {
+		return r, true
+	}
+	t.admitted = true
+	ok = user == "" || IsMonitoringRequest(r) || t.conn.BeginRequest(user)
+	if !ok {
+		t.port.refuser.RecordRejection(t.conn.RemoteAddr())
+	} else if needsTurn(r) && r.URL.Path != "/healthz" {
+		t.turn = &fairqueue.Request{Context: r.Context(), User: t.port.turns.Join(user), MaxTurn: maxTurn}
+		r, ok = r.WithContext(t.turn), t.turn.Acquire() == nil
+	}
+	if !ok {
+		w.Header().Set("Retry-After", "1")
+		w.Header().Set("Connection", "close")
+		http.Error(w, strings.TrimSpace(netlimit.TooManyConnsMessage), http.StatusServiceUnavailable)
+	}
+	return r, ok
+}
+
+// AdmitCallers returns a handler that admits each request as its caller's. It belongs directly behind
+// the authentication. It skips the paths that begin with except, unless that is "": their handlers
+// finish the authentication themselves, and must then call Admit.
+func AdmitCallers(next http.Handler, except string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ok := true
+		if except == "" || !strings.HasPrefix(r.URL.Path, except) {
+			user := ""
+			if v := AuthenticatedUserFromRequest(r); v == nil || v.Auth != nil {
+				user = CallerFromRequest(r).User
+			}
+			r, ok = Admit(w, r, user)
+		}
+		if ok {
+			next.ServeHTTP(w, r)
+		}
+	})
+}
