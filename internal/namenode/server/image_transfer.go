@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 )
 
 // imageHandler serves GET /imagetransfer for dfsadmin -fetchImage, like HDFS's ImageServlet. It
@@ -16,7 +17,6 @@ import (
 //
 //	?getimage=1&txid=latest    X-Image-Edits-Name: fsimage_...   X-MD5-Digest: ...
 func (s *Server) imageHandler() http.HandlerFunc {
-	sums := make(chan struct{}, 1) // images can be large, so compute one checksum at a time
 	return func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		var txid *dfs.TxID
@@ -32,14 +32,14 @@ func (s *Server) imageHandler() http.HandlerFunc {
 			http.Error(w, "only images can be fetched: getimage=1", http.StatusGone)
 			return
 		}
-		if err := s.sendImage(w, r, txid, sums); err != nil {
+		if err := s.sendImage(w, r, txid); err != nil {
 			s.log.Warn("cannot send image", "to", r.RemoteAddr, "err", err)
 		}
 	}
 }
 
 // sendImage writes an image with its MD5 digest to w. The returned error is only for logging.
-func (s *Server) sendImage(w http.ResponseWriter, r *http.Request, txid *dfs.TxID, checksumSem chan struct{}) error {
+func (s *Server) sendImage(w http.ResponseWriter, r *http.Request, txid *dfs.TxID) error {
 	name, f, err := s.nn.OpenImage(txid)
 	if err != nil {
 		http.Error(w, "GetImage failed: "+err.Error(), http.StatusGone)
@@ -48,14 +48,11 @@ func (s *Server) sendImage(w http.ResponseWriter, r *http.Request, txid *dfs.TxI
 	defer f.Close()
 	size, err := f.Size()
 	sum := md5.New()
-	if err == nil {
-		select {
-		case checksumSem <- struct{}{}:
-		case <-r.Context().Done():
-			return r.Context().Err()
+	const batch = 1 << 20
+	for at := int64(0); at < size && err == nil; at += batch {
+		if err = fairqueue.Continue(r.Context()); err == nil {
+			_, err = io.Copy(sum, io.NewSectionReader(f, at, min(batch, size-at)))
 		}
-		_, err = io.Copy(sum, io.NewSectionReader(f, 0, size))
-		<-checksumSem // release the checksum semaphore before a possibly slow send
 	}
 	if err != nil {
 		http.Error(w, "GetImage failed: "+err.Error(), http.StatusGone)

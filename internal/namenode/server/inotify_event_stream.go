@@ -22,7 +22,6 @@ import (
 // also includes the event's position in the transaction.
 
 const (
-	maxEventStreams = 256 // limit on concurrent /changes clients; others must retry
 	// keepAliveInterval is the idle time after which an SSE comment is sent to detect a disconnect.
 	keepAliveInterval = 15 * time.Second
 	// streamWriteTimeout is how long a write to a client may block.
@@ -148,16 +147,7 @@ type eventStream struct {
 }
 
 func eventStreamHandler(nn eventSource) http.HandlerFunc {
-	slots := make(chan struct{}, maxEventStreams)
 	return func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-		default:
-			w.Header().Set("Retry-After", "10")
-			http.Error(w, "too many clients are reading /changes", http.StatusServiceUnavailable)
-			return
-		}
 		s := &eventStream{nn: nn, caller: web.CallerFromRequest(r), w: w, ctl: http.NewResponseController(w)}
 		if err := s.initFromRequest(r); err != nil {
 			code := http.StatusBadRequest
