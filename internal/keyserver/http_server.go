@@ -3,6 +3,7 @@ package keyserver
 import (
 	"errors"
 	"net/http"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -25,8 +26,9 @@ type ListenConfig struct {
 
 // Server is a running key server, like Hadoop's KMS. It also serves /healthz and /metrics.
 type Server struct {
-	keys *keystore.Store
-	http *node.HTTPServer
+	keys   *keystore.Store
+	http   *node.HTTPServer
+	routes *web.Mux
 }
 
 // Start opens the key store and serves it until Close. It sets cfg.Keys and cfg.Registry, and under
@@ -37,6 +39,8 @@ func Start(listenCfg ListenConfig, storeOpts keystore.Options, cfg Config) (s *S
 		return nil, err
 	}
 	s, cfg.Registry = &Server{keys: cfg.Keys}, reg
+	s.routes = web.NewMux(web.Config{Metrics: reg, Health: func() (string, error) { return "", nil }})
+	pages := web.AdmitCallers(s.routes, Prefix)
 	if listenCfg.SignIn != nil {
 		gate := signin.New(signin.Config{Options: *listenCfg.SignIn, Refusals: web.NewRefusalLog(cfg.Log, reg)})
 		cfg.ShortName = listenCfg.SignIn.ShortName
@@ -44,25 +48,16 @@ func Start(listenCfg ListenConfig, storeOpts keystore.Options, cfg Config) (s *S
 			c, ok := gate.Authenticate(w, r)
 			return c.User, ok
 		}
-	}
-	keys, err := New(cfg)
-	if err == nil {
-		pages := http.NewServeMux()
-		monitoring := web.NewMux(web.Config{Metrics: reg, Health: func() (string, error) { return "", nil }})
-		pages.Handle(Prefix, keys)
-		pages.Handle("/healthz", monitoring)
-		pages.HandleFunc("/metrics", func(w http.ResponseWriter, r *http.Request) {
-			user, ok := "", true
-			if cfg.Identify != nil {
-				user, ok = cfg.Identify(w, r)
+		filtered := gate.Wrap(s.routes.Route)
+		pages = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if access, h := s.routes.Route(r); access == web.CheckedByHandler && strings.HasPrefix(r.URL.Path, Prefix) {
+				h.ServeHTTP(w, r) // see Register
+				return
 			}
-			if ok {
-				r, ok = web.Admit(w, r, user)
-			}
-			if ok {
-				monitoring.ServeHTTP(w, r)
-			}
+			filtered.ServeHTTP(w, r)
 		})
+	}
+	if err = Register(s.routes, cfg); err == nil {
 		s.http, err = listenCfg.Ports.Serve(
 			node.HTTPConfig{Handler: pages, Guard: web.OriginCheck{Hosts: listenCfg.Hosts, Log: cfg.Log}, MaxConns: maxConns, Log: cfg.Log,
 				Registry: reg, OnFailure: listenCfg.OnFailure, CallsAdmit: true},
@@ -73,6 +68,9 @@ func Start(listenCfg ListenConfig, storeOpts keystore.Options, cfg Config) (s *S
 	}
 	return s, nil
 }
+
+// HTTPRoutes returns the access level of every route.
+func (s *Server) HTTPRoutes() map[string]web.Access { return s.routes.Routes() }
 
 // Close stops the server and unlocks the key store. It does nothing if s is nil.
 func (s *Server) Close() error {

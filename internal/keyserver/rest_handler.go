@@ -62,8 +62,9 @@ type request struct {
 	acls     *ACLs
 }
 
-// New returns the handler for all paths below Prefix.
-func New(cfg Config) (http.Handler, error) {
+// Register adds the routes below Prefix to mux. They authenticate their callers themselves, because
+// they accept the key server's own delegation tokens.
+func Register(mux *web.Mux, cfg Config) error {
 	if cfg.Identify == nil {
 		cfg.Identify = authenticateByUserNameParam
 	}
@@ -72,7 +73,6 @@ func New(cfg Config) (http.Handler, error) {
 	}
 	s := &server{cfg: cfg, tokens: newTokenManager(), requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "redoubt_kms_requests_total",
 		Help: "KMS requests, by outcome: ok, unauthenticated, denied or failed."}, []string{"outcome"})}
-	mux := http.NewServeMux()
 	for pattern, op := range map[string]func(*request) (any, error){
 		"OPTIONS ":                         func(*request) (any, error) { return struct{}{}, nil }, // Hadoop's client sends an OPTIONS request just to authenticate
 		"GET {$}":                          handleDelegationTokenOp,
@@ -92,9 +92,9 @@ func New(cfg Config) (http.Handler, error) {
 		"GET keyversion/{version}":         handleGetKeyVersion,
 		"POST keyversion/{version}/_eek":   handleDecryptOrReencrypt,
 	} {
-		mux.Handle(strings.Replace(pattern, " ", " "+Prefix, 1), s.newHandler(op))
+		mux.Handle(strings.Replace(pattern, " ", " "+Prefix, 1), web.CheckedByHandler, s.newHandler(op))
 	}
-	return mux, cfg.Registry.Register(s.requests)
+	return cfg.Registry.Register(s.requests)
 }
 
 func (s *server) newHandler(op func(*request) (any, error)) http.HandlerFunc {

@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/keyserver/keystore"
 	"redoubt/internal/node/authorize"
 	"redoubt/internal/site"
+	"redoubt/internal/web"
 	"redoubt/vfs"
 )
 
@@ -42,8 +43,10 @@ func newTestServer(t testing.TB) *testServer {
 	require.NoError(t, err)
 	proxies, err := authorize.ReadProxyUsers(loadConf(t, "p.gate.users=ann", "p.gate.hosts=*", "p.far.users=*", "p.far.hosts=10.9.9.9"), "p.")
 	require.NoError(t, err)
-	r := &testServer{reg: prometheus.NewRegistry()}
-	r.Handler, err = New(
+	mux := new(web.Mux)
+	r := &testServer{Handler: mux, reg: prometheus.NewRegistry()}
+	err = Register(
+		mux,
 		Config{Keys: keys, ACLs: func() *ACLs { return acls }, Proxies: proxies, Registry: r.reg, Log: slog.New(slog.NewTextHandler(&r.log, nil)),
 			Groups: func(user string) ([]string, error) {
 				if user == "unknown" {

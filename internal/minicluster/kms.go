@@ -27,6 +27,9 @@ type keyServer struct {
 // KeyProvider returns the URI of the cluster's KMS, or "" if it has none.
 func (c *Cluster) KeyProvider() string { return c.keys.uri }
 
+// KeyServer returns the cluster's KMS, or nil if it has none.
+func (c *Cluster) KeyServer() *keyserver.Server { return c.keys.Server }
+
 // listenForKMS opens the KMS's port, with Kerberos and TLS if the cluster uses them.
 func (c *Cluster) listenForKMS(ctx context.Context, ports *node.Ports) (port keyserver.ListenConfig, err error) {
 	var w node.WebConfig

@@ -20,6 +20,7 @@ import (
 	nameserver "redoubt/internal/namenode/server"
 	"redoubt/internal/node"
 	"redoubt/internal/test/golden"
+	"redoubt/internal/web"
 	"redoubt/internal/wire/hadooprpc"
 )
 
@@ -50,7 +51,7 @@ func renderMetricTables(t *testing.T) string {
 	startClusterWithAllMetrics(t, nn, dn)
 	// A DataNode registers the authentication metrics only under Kerberos.
 	require.NoError(t, node.RegisterAuthMetrics(dn, &hadooprpc.Server{Auth: &hadooprpc.Auth{}}))
-	_, err := keyserver.New(keyserver.Config{Registry: kms})
+	err := keyserver.Register(new(web.Mux), keyserver.Config{Registry: kms})
 	require.NoError(t, err)
 
 	nameNode, dataNode := metricRows(t, nn), metricRows(t, dn)

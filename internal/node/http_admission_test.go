@@ -34,14 +34,14 @@ func runAdmissionTest(t *testing.T, maxConns int, kerberos bool, test func(*test
 		a := &admissionTest{pipeListener: make(pipeListener), t: t}
 		pages := web.NewMux(web.Config{Health: func() (string, error) { return "", nil }, Metrics: prometheus.NewRegistry()})
 		for _, path := range []string{"/block", "/relay/block", "/public/block"} {
-			pages.HandleFunc(path, func(_ http.ResponseWriter, r *http.Request) {
+			pages.HandleFunc(path, web.AnyUser, func(_ http.ResponseWriter, r *http.Request) {
 				a.blocked.Add(1)
 				defer a.blocked.Add(-1)
 				<-r.Context().Done()
 			})
 		}
-		pages.HandleFunc("/large", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 1<<20)) })
-		pages.HandleFunc("/quick", func(http.ResponseWriter, *http.Request) {})
+		pages.HandleFunc("/large", web.AnyUser, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 1<<20)) })
+		pages.HandleFunc("/quick", web.AnyUser, func(http.ResponseWriter, *http.Request) {})
 		var security *Security
 		if kerberos {
 			security = &Security{HTTP: signin.Options{
@@ -50,8 +50,8 @@ func runAdmissionTest(t *testing.T, maxConns int, kerberos bool, test func(*test
 				PublicPaths: []string{"/public/block"},
 			}}
 		}
-		port := HTTPConfig{Handler: pages, MaxConns: maxConns, Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()}
-		h, err := ServeHTTP(a.pipeListener, security.WithHTTPAuthFilter(port, signin.Config{RelayPath: "/relay"}))
+		port := HTTPConfig{MaxConns: maxConns, Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()}
+		h, err := ServeHTTP(a.pipeListener, security.WithHTTPAuthFilter(port, pages, signin.Config{RelayPath: "/relay"}))
 		require.NoError(t, err)
 		defer h.Close()
 		test(t, a)

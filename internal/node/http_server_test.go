@@ -57,7 +57,7 @@ func TestHealthCheckIsServedUnderOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leave := make(chan struct{})
 		pages := web.NewMux(web.Config{Health: func() (string, error) { return "", nil }, Metrics: prometheus.NewRegistry()})
-		pages.HandleFunc("/slow", func(http.ResponseWriter, *http.Request) { <-leave })
+		pages.HandleFunc("/slow", web.AnyUser, func(http.ResponseWriter, *http.Request) { <-leave })
 		l := make(pipeListener)
 		h, err := ServeHTTP(
 			l,

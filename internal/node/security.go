@@ -77,15 +77,16 @@ func (s *Security) CheckDataNode(p *hadooprpc.Peer, protocol string) error {
 // Kerberos ticket plus the longest path.
 const maxHeaderBytes = 128 << 10
 
-// WithHTTPAuthFilter wraps the port's handler in an authentication filter if Kerberos is enabled.
-// The signin.Config supplies the filter's server-specific settings.
-func (s *Security) WithHTTPAuthFilter(port HTTPConfig, authConfig signin.Config) HTTPConfig {
+// WithHTTPAuthFilter makes the port serve pages, behind an authentication filter if Kerberos is
+// enabled. The signin.Config supplies the filter's server-specific settings.
+func (s *Security) WithHTTPAuthFilter(port HTTPConfig, pages web.Router, authConfig signin.Config) HTTPConfig {
+	port.Handler = pages
 	if s != nil {
 		if s.HTTP.AcceptErr != nil {
 			port.Log.Warn("Kerberos authentication is unavailable on the HTTP port", "reason", s.HTTP.AcceptErr)
 		}
 		authConfig.Options, authConfig.Refusals = s.HTTP, web.NewRefusalLog(port.Log, port.Registry)
-		port.Handler, port.requiresAuth = signin.New(authConfig).Wrap(web.AdmitCallers(port.Handler, authConfig.RelayPath)), true
+		port.Handler, port.requiresAuth = signin.New(authConfig).Wrap(pages.Route), true
 	}
 	return port
 }

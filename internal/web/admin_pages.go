@@ -14,12 +14,12 @@ type AdminPages struct {
 }
 
 // Register adds the pages to mux. checkSuperuser authorizes changes of the log level.
-func (p AdminPages) Register(mux *http.ServeMux, checkSuperuser func(c *protocol.Caller, op string) error) {
+func (p AdminPages) Register(mux *Mux, checkSuperuser func(c *protocol.Caller, op string) error) {
 	if p.Settings != nil {
-		mux.HandleFunc("GET /conf", confHandler(p.Settings))
+		mux.HandleFunc("GET /conf", Monitoring, confHandler(p.Settings))
 	}
 	if p.Log != nil {
-		mux.HandleFunc("GET /logLevel", logLevelHandler(p.Log, func(r *http.Request) error {
+		mux.HandleFunc("GET /logLevel", Admin, logLevelHandler(p.Log, func(r *http.Request) error {
 			if v := AuthenticatedUserFromRequest(r); v != nil && v.Admin {
 				return nil
 			}
@@ -27,7 +27,7 @@ func (p AdminPages) Register(mux *http.ServeMux, checkSuperuser func(c *protocol
 			return checkSuperuser(&c, "logLevel")
 		}))
 	}
-	mux.HandleFunc("GET /stacks", serveStacks)
+	mux.HandleFunc("GET /stacks", Monitoring, serveStacks)
 }
 
 // SettingsView returns the settings for the console, with secrets redacted.

@@ -19,7 +19,7 @@ const browserUserAgent = "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/201001
 func TestOriginCheckBlocksCrossSiteRequests(t *testing.T) {
 	mux := web.NewMux(web.Config{Health: func() (string, error) { return "", nil }, Metrics: prometheus.NewRegistry(),
 		Beans: func() []web.Bean { return nil }, Profiles: http.DefaultServeMux})
-	mux.Handle("GET /fsck", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	mux.Handle("GET /fsck", web.CheckedByHandler, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	h := web.OriginCheck{Hosts: []string{"nn.example", "Alias"}, IsMutating: func(r *http.Request) bool { return r.URL.Query().Has("delete") }}.Wrap(mux)
 	pages := []string{"/healthz", "/metrics", "/jmx", "/fsck?path=/", "/debug/pprof/", "/debug/pprof/cmdline", "/debug/pprof/symbol"}
 	const change = "/fsck?path=/&delete=1&ugi=root"

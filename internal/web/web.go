@@ -32,21 +32,21 @@ func IsMonitoringRequest(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && (r.URL.Path == "/healthz" || r.URL.Path == "/metrics" || r.URL.Path == "/jmx")
 }
 
-// NewMux returns a ServeMux with the endpoints of c. The caller may add more.
-func NewMux(c Config) *http.ServeMux {
-	mux := http.NewServeMux()
+// NewMux returns a Mux with the endpoints of c. The caller may add more.
+func NewMux(c Config) *Mux {
+	mux := new(Mux)
 	if c.Health != nil {
-		mux.Handle("GET /healthz", healthHandler(c.Health))
+		mux.Handle("GET /healthz", Public, healthHandler(c.Health))
 	}
 	if c.Metrics != nil {
 		opts := promhttp.HandlerOpts{EnableOpenMetrics: true}
-		mux.Handle("GET /metrics", promhttp.HandlerFor(c.Metrics, opts))
+		mux.Handle("GET /metrics", Monitoring, promhttp.HandlerFor(c.Metrics, opts))
 	}
 	if c.Beans != nil {
-		mux.Handle("GET /jmx", jmxHandler(c.Beans))
+		mux.Handle("GET /jmx", Monitoring, jmxHandler(c.Beans))
 	}
 	if c.Profiles != nil {
-		mux.Handle("/debug/pprof/", c.Profiles)
+		mux.Handle("/debug/pprof/", Admin, c.Profiles)
 	}
 	return mux
 }

@@ -92,19 +92,16 @@ func serveGateway(ctx context.Context, e *cli.Env, addr string, secure bool, onR
 	clients := webhdfs.NewClientPool(gateway.Client)
 	defer clients.Close()
 	reg, failed := prometheus.NewRegistry(), make(chan error, 1)
+	pages := web.NewMux(web.Config{Metrics: reg, Health: health})
+	webhdfs.New(webhdfs.Config{Clients: clients, Gateway: true, Kerberos: gateway.Security != nil, Refusals: web.NewRefusalLog(log, reg), Log: log}).
+		Register(pages)
 	server, err := webPorts.Serve(gateway.Security.WithHTTPAuthFilter(node.HTTPConfig{
-		Handler: webhdfs.New(
-			webhdfs.Config{Clients: clients, Gateway: true, Kerberos: gateway.Security != nil, Refusals: web.NewRefusalLog(log, reg), Log: log},
-		).Wrap(
-			web.NewMux(web.Config{
-				Metrics: reg, Health: health}),
-		),
 		Guard:     web.OriginCheck{Hosts: append(web.HostNames(gateway.Addr), e.Config.AllowedHTTPHosts()...), Log: log},
 		MaxConns:  maxConns,
 		Log:       log,
 		Registry:  reg,
 		OnFailure: func(err error) { failed <- err },
-	}, gateway.Gate))
+	}, pages, gateway.Gate))
 	if err != nil {
 		return err
 	}

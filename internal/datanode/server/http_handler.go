@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"strconv"
 	"strings"
 
@@ -19,9 +18,9 @@ import (
 	"redoubt/internal/wire/hadooprpc"
 )
 
-// newHTTPHandler returns the middleware that checks request origins, and the handler for the
-// console, WebHDFS, /healthz, /metrics and, if enabled, /debug/pprof/.
-func (s *Server) newHTTPHandler(cfg *Config) (web.OriginCheck, http.Handler) {
+// registerHTTPRoutes sets s.pages to the routes of the console, WebHDFS, /healthz, /metrics and, if
+// enabled, /debug/pprof/. It returns the middleware that checks request origins.
+func (s *Server) registerHTTPRoutes(cfg *Config) web.OriginCheck {
 	checkHealth := func() (string, error) {
 		lines := s.listVolumeProblems().FormatForHealthCheck(cfg.Security != nil)
 		return strings.Join(lines, "\n"), s.checkRegistered()
@@ -34,8 +33,13 @@ func (s *Server) newHTTPHandler(cfg *Config) (web.OriginCheck, http.Handler) {
 		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()}, s.dn.NameNodeClientAddresses)
 	files := webhdfs.New(webhdfs.Config{Options: cfg.WebHDFS, Clients: s.webHDFS.own, Route: s.webHDFS.clientPoolForRPCAddress,
 		Kerberos: cfg.Security != nil, Refusals: web.NewRefusalLog(s.log, cfg.Registry), Log: s.log})
-	return web.OriginCheck{Hosts: append(hosts, cfg.Hosts...), ClusterOrigins: cfg.Consoles, IsMutating: web.IsLogLevelChange, Log: s.log}, files.Wrap(mux)
+	files.Register(mux)
+	s.pages = mux
+	return web.OriginCheck{Hosts: append(hosts, cfg.Hosts...), ClusterOrigins: cfg.Consoles, IsMutating: web.IsLogLevelChange, Log: s.log}
 }
+
+// HTTPRoutes returns the access level of every HTTP route. The server must have an HTTP port.
+func (s *Server) HTTPRoutes() map[string]web.Access { return s.pages.Routes() }
 
 // httpAuthConfig returns the HTTP authentication settings. Only a NameNode can verify a delegation
 // token, so tokens are accepted only for WebHDFS.

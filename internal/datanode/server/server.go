@@ -107,6 +107,7 @@ type Server struct {
 	transfer *transferServer
 	socket   net.Listener // the Unix domain socket, or nil
 	web      *node.HTTPServer
+	pages    *web.Mux
 	webHDFS  *webHDFSRoutes // routes WebHDFS requests
 
 	history *console.MetricHistory // metric history for the console; nil without HTTP
@@ -168,10 +169,10 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	)
 	if err == nil && web != nil {
 		s.history = console.StartMetricHistory(cfg.Registry, charts)
-		guard, pages := s.newHTTPHandler(&cfg)
+		guard := s.registerHTTPRoutes(&cfg)
 		s.web, err = web.Serve(
-			cfg.Security.WithHTTPAuthFilter(node.HTTPConfig{Handler: pages, Guard: guard, MaxConns: netlimit.PortConnLimit(maxHTTPConns, descriptors, 5, 1),
-				Log: s.log, Registry: cfg.Registry, OnFailure: func(err error) { s.log.Error("HTTP port failed", "err", err) }}, httpAuthConfig(&cfg)),
+			cfg.Security.WithHTTPAuthFilter(node.HTTPConfig{Guard: guard, MaxConns: netlimit.PortConnLimit(maxHTTPConns, descriptors, 5, 1),
+				Log: s.log, Registry: cfg.Registry, OnFailure: func(err error) { s.log.Error("HTTP port failed", "err", err) }}, s.pages, httpAuthConfig(&cfg)),
 		)
 	}
 	if err != nil {

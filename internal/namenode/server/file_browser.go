@@ -15,12 +15,8 @@ import (
 // the NameNode, because a page may not follow a redirect to a DataNode and often cannot reach one.
 const browserPath = "/console" + webhdfs.Prefix
 
-// withFileBrowser returns a handler that serves the web console's file browser and passes all other
-// requests to the next handler.
-func (s *Server) withFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache, next http.Handler) http.Handler {
-	if cfg.WebHDFS.Disabled {
-		return next
-	}
+// newFileBrowser returns the handler of the web console's file browser.
+func (s *Server) newFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache) http.Handler {
 	s.console.clients = webhdfs.NewClientPool(client.Config{NameNodes: []string{loopbackAddr(s.rpcAddr)}, RetryTimeout: browserFailoverTimeout,
 		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()})
 	if cfg.Peers != nil {
@@ -29,16 +25,13 @@ func (s *Server) withFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache, ne
 	files := http.StripPrefix("/console", webhdfs.New(webhdfs.Config{Options: cfg.WebHDFS, Clients: s.console.clients, Gateway: true,
 		Kerberos: cfg.Security != nil, Tokens: tokenCache, Log: s.log}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case !strings.HasPrefix(r.URL.Path, browserPath+"/"):
-			next.ServeHTTP(w, r)
-		case hasDoAsParam(r):
-			// Reject impersonation, because the proxy user check would see the NameNode's address
-			// instead of the client's.
+		// Reject impersonation, because the proxy user check would see the NameNode's address
+		// instead of the client's.
+		if hasDoAsParam(r) {
 			http.Error(w, "the file browser does not support doas", http.StatusForbidden)
-		default:
-			files.ServeHTTP(w, r)
+			return
 		}
+		files.ServeHTTP(w, r)
 	})
 }
 

@@ -21,7 +21,7 @@ import (
 
 // newHTTPHandler returns the handler for the console, WebHDFS, /healthz, /metrics, /jmx, /fsck and,
 // if enabled, /debug/pprof/.
-func (s *Server) newHTTPHandler(cfg *Config) http.Handler {
+func (s *Server) newHTTPHandler(cfg *Config) *web.Mux {
 	checkHealth := func() (string, error) { return s.checkHealth(cfg.Security != nil) }
 	mux := web.NewMux(web.Config{Health: checkHealth, Metrics: cfg.Registry, Beans: s.newJMXBeanProvider(cfg), Profiles: cfg.Profiles})
 	shown := console.Config{Server: "namenode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil}
@@ -30,28 +30,35 @@ func (s *Server) newHTTPHandler(cfg *Config) http.Handler {
 	}
 	console.Register(mux, shown)
 	cfg.Inside.Register(mux, s.nn.CheckSuperuser)
-	mux.Handle("GET /imagetransfer", s.imageHandler())
-	mux.HandleFunc("GET /startupProgress", startupProgressHandler(s.nn.StartupPhases))
-	mux.HandleFunc("GET /topology", s.serveTopology)
-	mux.HandleFunc("GET /isActive", func(w http.ResponseWriter, _ *http.Request) {
+	mux.Handle("GET /imagetransfer", web.AdminTicket, s.imageHandler())
+	mux.HandleFunc("GET /startupProgress", web.AnyUser, startupProgressHandler(s.nn.StartupPhases))
+	mux.HandleFunc("GET /topology", web.Monitoring, s.serveTopology)
+	mux.HandleFunc("GET /isActive", web.AnyUser, func(w http.ResponseWriter, _ *http.Request) {
 		if cfg.NameNode.Group != nil && s.nn.ActiveTerm() == 0 {
 			http.Error(w, "I am not Active!", http.StatusMethodNotAllowed) // Hadoop's standby also responds with 405
 			return
 		}
 		fmt.Fprint(w, "I am Active!")
 	})
-	mux.Handle("GET /changes", eventStreamHandler(s.nn))
+	mux.Handle("GET /changes", web.CheckedByHandler, eventStreamHandler(s.nn))
 	check := fsck.Config{Source: s.nn, Log: s.log}
 	if cfg.NameNode.Group != nil {
 		check.BeginRead = s.beginLinearizableRead
 	}
-	mux.Handle("GET /fsck", fsck.Handler(check))
+	mux.Handle("GET /fsck", web.CheckedByHandler, fsck.Handler(check))
 	var issued *webhdfs.TokenCache
 	if cfg.Security != nil {
 		issued = &webhdfs.TokenCache{LocalTokenService: s.nn.DelegationTokenManager()}
 	}
-	return s.newWebHDFSHandler(cfg, issued).Wrap(s.withFileBrowser(cfg, issued, mux))
+	s.newWebHDFSHandler(cfg, issued).Register(mux)
+	if !cfg.WebHDFS.Disabled {
+		mux.HandleTree(browserPath, web.CheckedByHandler, s.newFileBrowser(cfg, issued))
+	}
+	return mux
 }
+
+// HTTPRoutes returns the access level of every HTTP route. The server must have an HTTP port.
+func (s *Server) HTTPRoutes() map[string]web.Access { return s.front.handler.Load().Routes() }
 
 // newOriginCheck returns the check of the Host and Origin headers that every HTTP request must
 // pass.

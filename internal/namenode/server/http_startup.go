@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/node"
 	"redoubt/internal/protocol"
+	"redoubt/internal/web"
 	"redoubt/internal/web/console"
 	"redoubt/internal/web/signin"
 	"redoubt/internal/wire/netlimit"
@@ -20,18 +21,23 @@ import (
 // switchableHTTPHandler serves HTTP from the moment the ports are bound. While the namespace loads,
 // which can take minutes, it shows the startup progress.
 type switchableHTTPHandler struct {
-	handler atomic.Pointer[http.Handler]
+	handler atomic.Pointer[web.Mux]
 	nn      atomic.Pointer[namenode.NameNode] // nil while the NameNode is starting
 	// waitReason says why startup is waiting for other NameNodes; it is nil or "" otherwise.
 	waitReason atomic.Pointer[string]
 }
 
-func (hh *switchableHTTPHandler) setHandler(h http.Handler) { hh.handler.Store(&h) }
+func (hh *switchableHTTPHandler) setHandler(h *web.Mux) { hh.handler.Store(h) }
+
+// Route implements web.Router.
+func (hh *switchableHTTPHandler) Route(r *http.Request) (web.Access, http.Handler) {
+	return hh.handler.Load().Route(r)
+}
 
 // ServeHTTP serves the startup pages while the NameNode is starting, and the regular ones
 // afterwards.
 func (hh *switchableHTTPHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	(*hh.handler.Load()).ServeHTTP(w, r)
+	hh.handler.Load().ServeHTTP(w, r)
 }
 
 // startHTTP starts the HTTP servers, which show the startup progress until the namespace is loaded.
@@ -50,13 +56,13 @@ func (s *Server) startHTTP(cfg *Config, ports *node.WebPorts) (err error) {
 	s.web, err = ports.Serve(
 		cfg.Security.WithHTTPAuthFilter(
 			node.HTTPConfig{
-				Handler:   &s.front,
 				Guard:     s.newOriginCheck(cfg),
 				MaxConns:  netlimit.PortConnLimit(maxHTTPConns, netlimit.FDsAvailableForConns(), 10, 1),
 				Log:       s.log,
 				Registry:  cfg.Registry,
 				OnFailure: s.end.Signal,
 			},
+			&s.front,
 			s.front.authenticationConfig(cfg),
 		),
 	)
@@ -87,13 +93,13 @@ func (hh *switchableHTTPHandler) authenticationConfig(cfg *Config) signin.Config
 }
 
 // startupHandler returns the handler for a NameNode that is still starting.
-func (hh *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) http.Handler {
-	mux := http.NewServeMux()
+func (hh *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) *web.Mux {
+	mux := new(web.Mux)
 	console.Register(mux, console.Config{Server: "namenode", Views: map[string]console.View{"overview": func(*http.Request) (any, error) {
 		return struct{ Starting startupStatus }{newStartupStatus(s.Phases(), time.Now())}, nil
 	}}})
-	mux.HandleFunc("GET /startupProgress", startupProgressHandler(s.Phases))
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("GET /startupProgress", web.AnyUser, startupProgressHandler(s.Phases))
+	unavailable := func(w http.ResponseWriter, _ *http.Request) {
 		what := "preparing its directories"
 		for _, p := range s.Phases() {
 			if !p.Began.IsZero() && p.Ended.IsZero() {
@@ -104,6 +110,8 @@ func (hh *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) htt
 			what = "waiting, because " + *reason
 		}
 		http.Error(w, "The NameNode is starting: "+what, http.StatusServiceUnavailable)
-	})
+	}
+	mux.HandleFunc("/healthz", web.Public, unavailable)
+	mux.HandleFunc("/", web.AnyUser, unavailable)
 	return mux
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/web"
 )
 
 // A NameNode serves HTTP requests while it is still loading its namespace.
@@ -24,5 +25,7 @@ func TestHTTPIsServedDuringStartup(t *testing.T) {
 		f.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
 		require.Equal(t, want.code, w.Code, path)
 		require.Contains(t, w.Body.String(), want.text, path)
+		access, _ := f.Route(httptest.NewRequest("GET", path, nil))
+		require.Equal(t, path == "/healthz", access == web.Public, path)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"os"
 	"path"
 	"strings"
 	"testing"
@@ -35,7 +36,7 @@ func startCluster(t *testing.T) *testCluster {
 		"hadoop.user.group.static.mapping.overrides=alice=staff;bob=staff;eve=;admin=supergroup",
 	}})
 	t.Cleanup(c.http.CloseIdleConnections)
-	for _, user := range []string{alice, bob, eve, superuser} {
+	for _, user := range []string{alice, bob, carol, eve, superuser} {
 		conn, err := hadooprpc.Dial(t.Context(), c.RPCAddr(), hadooprpc.Options{User: user, Protocol: hdfspb.ClientProtocol})
 		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
@@ -146,6 +147,15 @@ func (f *fixture) addBlockToOpenFile() {
 	f.values["member"] = b.Locs[0].Node.UUID
 	f.values["genStamp"] = fmt.Sprint(uint64(b.GenStamp))
 	f.values["nextGenStamp"] = fmt.Sprint(uint64(next.GenStamp))
+}
+
+func (f *fixture) reserveSmallFileAsCarol() {
+	body, err := f.sendRPC(f.t, carol, os.Expand("reserveSmallFile "+smallFile, f.requestVariableValue))
+	require.NoError(f.t, err)
+	var response hdfspb.ReserveSmallFileResponse
+	require.NoError(f.t, response.UnmarshalVT(body))
+	require.NotNil(f.t, response.Block)
+	f.values["blockID"] = fmt.Sprint(response.Block.B.GetBlockId())
 }
 
 func (f *fixture) appendToFiles() {

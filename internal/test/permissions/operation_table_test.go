@@ -38,7 +38,8 @@ const (
 	aclSpec   = `aclSpec{type:USER scope:ACCESS permissions:7 name:"carol"} `
 	aclBase   = `aclSpec{type:USER scope:ACCESS permissions:7} aclSpec{type:GROUP scope:ACCESS permissions:7} ` +
 		`aclSpec{type:OTHER scope:ACCESS permissions:7}`
-	diff = `snapshotRoot:"$dir" fromSnapshot:"s" toSnapshot:""`
+	smallFile = `create{src:"$dir/a" createFlag:1 ` + create + `} length:1`
+	diff      = `snapshotRoot:"$dir" fromSnapshot:"s" toSnapshot:""`
 )
 
 // newLeaseHolderOperation returns a test case for an RPC that requires the lease on the test file.
@@ -77,6 +78,9 @@ var operations = []operation{
 	{rpc: `mkdirs src:"/.reserved/raw$dir/a" masked{perm:493} createParent:true`, onlyUser: superuser},
 	{rpc: `create src:"$dir/a/b" createFlag:1 ` + create, web: "PUT $dir/a/b CREATE", needs: traverse + "dir:wx"},
 	{rpc: `create src:"$file" createFlag:3 ` + create, web: "PUT $file CREATE&overwrite=true", needs: traverse + "parent:w file:w"},
+	{rpc: `reserveSmallFile ` + smallFile, needs: traverse + "dir:wx"},
+	{rpc: `reserveSmallFile create{src:"$file" createFlag:3 ` + create + `} length:1`, needs: traverse + "parent:w file:w"},
+	{rpc: `commitSmallFile blockId:$blockID ` + smallFile, onlyUser: nobody, setup: (*fixture).reserveSmallFileAsCarol},
 	{rpc: `append src:"$file" clientName:"$client"`, web: "POST $file APPEND", needs: traverse + "file:w"},
 	{rpc: `truncate src:"$file" newLength:0 clientName:"$client"`, web: "POST $file TRUNCATE&newlength=0", needs: traverse + "file:w"},
 	{rpc: `recoverLease src:"$file" clientName:"$client"`, needs: traverse + "file:w", setup: (*fixture).openFileForAppend},

@@ -1,6 +1,7 @@
 package permissions
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -20,7 +21,6 @@ import (
 	"redoubt/internal/protocol"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/web/webhdfs"
-	"redoubt/internal/wire/clientrpc"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 )
@@ -31,6 +31,7 @@ const (
 	alice     = "alice"
 	bob       = "bob"
 	eve       = "eve"
+	carol     = "carol" // makes calls only to set up a test case
 	superuser = "admin"
 	nobody    = "nobody" // a user that never makes a call
 )
@@ -38,20 +39,16 @@ const (
 // modeShift maps each test user to the bit offset of the rwx bits that apply to that user.
 var modeShift = map[string]int{alice: 6, bob: 3, eve: 0}
 
-func TestPermissionTableCoversEveryOperation(t *testing.T) {
-	rpcs := map[string]bool{}
+// The RPC methods are enumerated in TestEveryRegisteredMethodEnforcesItsPermission.
+func TestPermissionTableCoversEveryWebHDFSOperation(t *testing.T) {
 	webOps := map[string]bool{}
 	for _, op := range operations {
-		if op.rpc != "" {
-			rpcs[strings.Fields(op.rpc)[0]] = true
-		}
 		if op.web != "" {
 			words := strings.Fields(op.web)
 			name, _, _ := strings.Cut(words[2], "&")
 			webOps[words[0]+" "+name] = true
 		}
 	}
-	assert.Equal(t, clientrpc.ClientMethodNames(), slices.Sorted(maps.Keys(rpcs)))
 	assert.Equal(t, webhdfs.OperationNames(), slices.Sorted(maps.Keys(webOps)))
 }
 
@@ -162,19 +159,31 @@ func parseRequiredPermissions(text string) map[string]dfs.Mode {
 }
 
 func (c *testCluster) callRPC(t *testing.T, user, request string) error {
+	response, err := c.sendRPC(t, user, request)
+	switch name := strings.Fields(request)[0]; {
+	case err != nil:
+		return err
+	case name == "getBatchedListing" && strings.Contains(string(response), "Exception"):
+		return fmt.Errorf("%q", response) // getBatchedListing reports errors inside its response
+	case name == "reserveSmallFile" && len(response) == 0, name == "commitSmallFile" && string(response) == "\x08\x00":
+		return errors.New("declined, which these methods do in place of an AccessControlException")
+	}
+	return nil
+}
+
+// sendRPC calls a method of ClientProtocol as user, and returns the encoded response.
+func (c *testCluster) sendRPC(t *testing.T, user, request string) ([]byte, error) {
 	name, text, _ := strings.Cut(request, " ")
-	methods := hdfspb.ClientMethods()
-	method := methods[slices.IndexFunc(methods, func(m hdfspb.Method) bool { return m.Name == name })]
-	message := method.Request()
+	var message proto.Message = new(hdfspb.SmallFileRequest)
+	for _, method := range hdfspb.ClientMethods() {
+		if method.Name == name {
+			message = method.Request()
+		}
+	}
 	require.NoError(t, prototext.UnmarshalOptions{AllowPartial: true}.Unmarshal([]byte(text), message))
 	body, err := proto.MarshalOptions{AllowPartial: true}.Marshal(message)
 	require.NoError(t, err)
-	target := hadooprpc.Target{Protocol: hdfspb.ClientProtocol, Version: 1, Method: name}
-	response, err := c.conns[user].CallBytes(t.Context(), target, body)
-	if err == nil && name == "getBatchedListing" && strings.Contains(string(response), "Exception") {
-		return fmt.Errorf("%q", response) // getBatchedListing reports errors inside its response
-	}
-	return err
+	return c.conns[user].CallBytes(t.Context(), hadooprpc.Target{Protocol: hdfspb.ClientProtocol, Version: 1, Method: name}, body)
 }
 
 // callWebHDFS sends a WebHDFS request as user, following any redirect to a DataNode.

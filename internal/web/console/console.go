@@ -35,7 +35,8 @@ type View func(r *http.Request) (any, error)
 // Config configures a server's console.
 type Config struct {
 	Server string // kind of server: "namenode" or "datanode"
-	Views  map[string]View
+	// Views holds the pages' data by name. Register panics for a name that viewAccess lacks.
+	Views map[string]View
 	// Files is the path at which the server serves WebHDFS without redirecting to DataNodes. If it
 	// is empty, the file browser is disabled.
 	Files string
@@ -55,29 +56,37 @@ var hadoopPages = map[string][]string{
 	"datanode": {"index.html", "datanode.html"},
 }
 
+// viewAccess has the access level of every view that a server may offer. Views that show logs or
+// file names are for administrators.
+var viewAccess = map[string]web.Access{
+	"overview": web.Monitoring, "datanodes": web.Monitoring, "namenodes": web.Monitoring, "activity": web.Monitoring, "settings": web.Monitoring,
+	"protection": web.CheckedByHandler,
+	"redundancy": web.Admin, "snapshots": web.Admin, "log": web.Admin, "audit": web.Admin,
+}
+
 // Register serves the console as a server's front page. It uses only relative URLs, so that it
 // works behind a proxy's path prefix.
-func Register(mux *http.ServeMux, c Config) {
+func Register(mux *web.Mux, c Config) {
 	views := slices.Sorted(maps.Keys(c.Views))
 	if c.Files != "" {
 		views = append(views, "files")
 	}
 	assets := sync.OnceValue(func() http.Handler { return newStaticFileHandler(c, views) }) // build the handler lazily; most test nodes never serve a browser
 	lazyAssets := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { assets().ServeHTTP(w, r) })
-	mux.Handle("GET /{$}", lazyAssets)
-	mux.Handle("GET /console/static/{version}/{name}", lazyAssets)
+	mux.Handle("GET /{$}", web.AnyUser, lazyAssets)
+	mux.Handle("GET /console/static/{version}/{name}", web.AnyUser, lazyAssets)
 	for _, name := range hadoopPages[c.Server] {
-		mux.Handle("GET /"+name, lazyAssets)
+		mux.Handle("GET /"+name, web.AnyUser, lazyAssets)
 	}
-	mux.HandleFunc("GET /logs/{$}", func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("GET /logs/{$}", web.AnyUser, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Location", "../#/log") // set Location directly, as http.Redirect would make it absolute
 		w.WriteHeader(http.StatusFound)
 	})
 	if c.SignIn {
-		mux.Handle("GET /console/v1/user", viewHandler(currentUserView))
+		mux.Handle("GET /console/v1/user", web.AnyUser, viewHandler(currentUserView))
 	}
 	for name, v := range c.Views {
-		mux.Handle("GET /console/v1/"+name, viewHandler(v))
+		mux.Handle("GET /console/v1/"+name, viewAccess[name], viewHandler(v))
 	}
 }
 

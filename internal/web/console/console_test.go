@@ -18,10 +18,11 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol/health"
+	"redoubt/internal/web"
 )
 
 func newTestConsole(c Config) func(method, target string) *httptest.ResponseRecorder {
-	mux := http.NewServeMux()
+	mux := new(web.Mux)
 	Register(mux, c)
 	return func(method, target string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
@@ -33,10 +34,10 @@ func newTestConsole(c Config) func(method, target string) *httptest.ResponseReco
 // The static files must obey the Content-Security-Policy. A violation would otherwise show only in
 // a browser.
 func TestStaticFilesObeyCSP(t *testing.T) {
-	ask := newTestConsole(Config{Server: "namenode", Views: map[string]View{"b": nil, "a": nil}})
+	ask := newTestConsole(Config{Server: "namenode", Views: map[string]View{"log": nil, "audit": nil}})
 	page := ask("GET", "/")
 	require.Equal(t, 200, page.Code)
-	require.Contains(t, page.Body.String(), `<html data-server="namenode" data-files="" data-views="a b" lang="en">`)
+	require.Contains(t, page.Body.String(), `<html data-server="namenode" data-files="" data-views="audit log" lang="en">`)
 	require.NotRegexp(t, `<script[^>]*>[^<]|<style| style=| on\w+=`, page.Body.String())
 	for header, want := range map[string]string{"Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self';", "X-Content-Type-Options": "nosniff",
 		"Referrer-Policy": "no-referrer", "Cross-Origin-Resource-Policy": "same-origin", "Content-Type": "text/html"} {
@@ -85,8 +86,8 @@ func TestIndexPagePreloadsAllJavaScriptModules(t *testing.T) {
 func TestViewsServeEscapedJSON(t *testing.T) {
 	hostile := "</script><script>alert(1)</script>\x00\n\u202e\"'\xff"
 	var fault error
-	ask := newTestConsole(Config{Views: map[string]View{"v": func(*http.Request) (any, error) { return map[string]string{"Name": hostile}, fault }}})
-	w := ask("GET", "/console/v1/v")
+	ask := newTestConsole(Config{Views: map[string]View{"log": func(*http.Request) (any, error) { return map[string]string{"Name": hostile}, fault }}})
+	w := ask("GET", "/console/v1/log")
 	require.Equal(t, 200, w.Code)
 	require.Equal(t, "application/json", w.Header().Get("Content-Type"))
 	require.Equal(t, "no-store", w.Header().Get("Cache-Control"))
@@ -95,12 +96,12 @@ func TestViewsServeEscapedJSON(t *testing.T) {
 	require.NoError(t, json.Unmarshal(w.Body.Bytes(), &got))
 	require.Equal(t, strings.ToValidUTF8(hostile, "\ufffd"), got["Name"])
 	fault = errors.New("<b>no</b>")
-	w = ask("GET", "/console/v1/v")
+	w = ask("GET", "/console/v1/log")
 	require.Equal(t, 500, w.Code)
 	require.Equal(t, "application/json", w.Header().Get("Content-Type"), "a browser must not render the error")
 	fault = dfs.Errorf(dfs.IllegalArgument, "x")
-	require.Equal(t, 400, ask("GET", "/console/v1/v").Code)
-	require.Equal(t, 405, ask("POST", "/console/v1/v").Code)
+	require.Equal(t, 400, ask("GET", "/console/v1/log").Code)
+	require.Equal(t, 405, ask("POST", "/console/v1/log").Code)
 	require.Equal(t, 404, ask("GET", "/console/v1/other").Code)
 }
 
@@ -158,12 +159,12 @@ func TestMetricHistoryKeepsFourHours(t *testing.T) {
 			},
 		)
 		defer h.Close()
-		ask := newTestConsole(Config{Views: map[string]View{"h": h.View}})
+		ask := newTestConsole(Config{Views: map[string]View{"activity": h.View}})
 		shown := func(minutes string) (d struct {
 			At     []int64
 			Charts []struct{ Lines []struct{ Values []*float64 } }
 		}) {
-			w := ask("GET", "/console/v1/h?for="+minutes)
+			w := ask("GET", "/console/v1/activity?for="+minutes)
 			require.Equal(t, 200, w.Code, w.Body)
 			require.NoError(t, json.Unmarshal(w.Body.Bytes(), &d))
 			return d
@@ -195,7 +196,7 @@ func TestMetricHistoryKeepsFourHours(t *testing.T) {
 		require.InDelta(t, 0.05, *d.Charts[0].Lines[0].Values[100], 0.02)
 		require.LessOrEqual(t, len(h.sampleTimes), 5*360)
 		for _, bad := range []string{"", "0", "-1", "241", "x"} {
-			require.Equal(t, 400, ask("GET", "/console/v1/h?for="+bad).Code)
+			require.Equal(t, 400, ask("GET", "/console/v1/activity?for="+bad).Code)
 		}
 	})
 }

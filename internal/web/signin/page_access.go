@@ -7,83 +7,45 @@ import (
 	"strings"
 
 	"redoubt/internal/protocol"
-)
-
-// accessLevel is the authorization that a page requires.
-type accessLevel uint8
-
-const (
-	accessPublic  accessLevel = iota // the page requires no authentication
-	accessUser                       // any authenticated user; the page does any further checks
-	accessMetrics                    // any user, or only administrators if Options.RestrictMetrics is set
-	accessAdmin
-	// accessAdminTicket requires an administrator's own Kerberos login, not a delegation token or
-	// impersonation. It protects the fsimage, which contains the keys that sign tokens.
-	accessAdminTicket
+	"redoubt/internal/web"
 )
 
 // consoleAPIPrefix is the path prefix of the console's JSON endpoints.
 const consoleAPIPrefix = "/console/v1"
 
-// defaultAccessLevel returns the authorization that the page at a URL-decoded path requires.
-// Comparing paths literally is safe, because a ServeMux serves a page under only one spelling of
-// its path.
-func defaultAccessLevel(path string) accessLevel {
-	switch path {
-	case "/healthz":
-		return accessPublic
-	case "/jmx", "/metrics", "/conf", "/stacks", "/topology",
-		consoleAPIPrefix + "/overview", consoleAPIPrefix + "/datanodes", consoleAPIPrefix + "/namenodes", consoleAPIPrefix + "/activity", consoleAPIPrefix + "/settings":
-		return accessMetrics
-	case consoleAPIPrefix + "/user", consoleAPIPrefix + "/protection":
-		return accessUser
-	case "/logLevel":
-		return accessAdmin
-	case "/imagetransfer":
-		return accessAdminTicket
-	}
-	if hasPathPrefix(path, consoleAPIPrefix) || hasPathPrefix(path, "/debug") { // these paths expose logs and file names, so default to admin
-		return accessAdmin
-	}
-	return accessUser
-}
-
-func hasPathPrefix(path, dir string) bool {
-	rest, ok := strings.CutPrefix(path, dir)
-	return ok && (rest == "" || rest[0] == '/')
-}
-
-// ValidatePublicPath returns an error if path is not allowed in Options.PublicPaths.
+// ValidatePublicPath returns an error if Options.PublicPaths has no effect on the route at path. It
+// lets the configuration be checked before there is a server, and grants or denies nothing.
 func ValidatePublicPath(path string) error {
+	isBelow := func(dirs ...string) bool {
+		return slices.ContainsFunc(dirs, func(dir string) bool { return web.HasPathPrefix(path, dir) })
+	}
+	const api = consoleAPIPrefix
 	switch {
 	case !strings.HasPrefix(path, "/"):
 		return fmt.Errorf("%q must begin with /", path)
-	case defaultAccessLevel(path) >= accessAdmin:
+	case isBelow("/logLevel", "/imagetransfer", "/debug", api+"/redundancy", api+"/snapshots", api+"/log", api+"/audit"):
 		return fmt.Errorf("%s is for administrators only", path)
-	case hasPathPrefix(path, "/webhdfs") || hasPathPrefix(path, "/console/webhdfs") ||
-		slices.Contains([]string{"/fsck", "/changes", consoleAPIPrefix + "/protection"}, path):
+	case isBelow("/webhdfs", "/console/webhdfs", "/fsck", "/changes", api+"/protection"):
 		return fmt.Errorf("%s needs a user, whose permissions it checks", path)
 	}
 	return nil
 }
 
-// requiredAccessLevel returns the access level of path, with Options.RestrictMetrics applied.
-func (f *Filter) requiredAccessLevel(path string) accessLevel {
-	n := defaultAccessLevel(path)
-	if n == accessMetrics {
-		n = accessUser
-		if f.cfg.RestrictMetrics {
-			n = accessAdmin
-		}
+// applyOptions returns the access level of a route once RestrictMetrics and PublicPaths are applied.
+func (f *Filter) applyOptions(declared web.Access, path string) web.Access {
+	switch {
+	case declared != web.AnyUser && declared != web.Monitoring:
+		return declared
+	case declared == web.Monitoring && f.cfg.RestrictMetrics:
+		return web.Admin
+	case slices.Contains(f.cfg.PublicPaths, path):
+		return web.Public
 	}
-	if n == accessUser && slices.Contains(f.cfg.PublicPaths, path) {
-		return accessPublic
-	}
-	return n
+	return web.AnyUser
 }
 
 // requireAdmin rejects a caller who lacks the administrator access that a page needs.
-func (f *Filter) requireAdmin(c *protocol.Caller, required accessLevel, path string) *rejection {
+func (f *Filter) requireAdmin(c *protocol.Caller, required web.Access, path string) *rejection {
 	ok := c.User == f.cfg.Owner
 	reason := fmt.Errorf("%s is not in dfs.cluster.administrators", c.User)
 	if !ok && f.cfg.IsAdmin != nil {
@@ -92,7 +54,7 @@ func (f *Filter) requireAdmin(c *protocol.Caller, required accessLevel, path str
 			ok, reason = false, fmt.Errorf("the groups of %s are not known: %w", c.User, err)
 		}
 	}
-	if ok && required == accessAdminTicket && (c.Auth.Method != protocol.AuthKerberos || c.RealUser != "") {
+	if ok && required == web.AdminTicket && (c.Auth.Method != protocol.AuthKerberos || c.RealUser != "") {
 		ok = false
 		reason = fmt.Errorf("%s requires an administrator's own ticket, not a token or doas", path)
 	}

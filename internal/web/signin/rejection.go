@@ -8,6 +8,7 @@ import (
 
 	"redoubt/internal/plainjson"
 	"redoubt/internal/security/token"
+	"redoubt/internal/web"
 	"redoubt/internal/wire/hdfsrpc"
 )
 
@@ -44,7 +45,7 @@ func (f *Filter) reject(w http.ResponseWriter, r *http.Request, rej *rejection) 
 		class, text := hdfsrpc.ToException(rej.exception)
 		sendJSON(w, rej.status, map[string]any{"RemoteException": map[string]string{
 			"exception": class[strings.LastIndexAny(class, ".$")+1:], "javaClassName": class, "message": text}})
-	case hasPathPrefix(r.URL.Path, consoleAPIPrefix):
+	case web.HasPathPrefix(r.URL.Path, consoleAPIPrefix):
 		sendJSON(w, rej.status, map[string]string{"Error": rej.message}) // use the console's JSON error format
 	case r.URL.Path == "/" || r.URL.Path == signInPath:
 		h.Set("Content-Type", "text/html; charset=utf-8")

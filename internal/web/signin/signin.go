@@ -40,7 +40,7 @@ type Options struct {
 	Validity time.Duration // cookie lifetime; 0 means DefaultValidity
 	Domain   string        // cookie domain; "" means this host only
 
-	// PublicPaths are served without authentication, unless they are admin-only.
+	// PublicPaths are served without authentication, if their routes admit any user.
 	PublicPaths []string
 	// RestrictMetrics limits monitoring pages, such as /metrics, /jmx and /conf, to administrators.
 	RestrictMetrics bool
@@ -78,12 +78,16 @@ func New(cfg Config) *Filter {
 	return &Filter{cfg}
 }
 
-// Wrap returns a handler that passes only authorized requests to next.
-func (f *Filter) Wrap(next http.Handler) http.Handler {
+// Wrap returns a handler that passes a request to the handler that route returns for it, if the
+// caller has the access level that route returns with it. See web.Router. A request is admitted
+// (see web.Admit) only after that check.
+func (f *Filter) Wrap(route func(*http.Request) (web.Access, http.Handler)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		need := f.requiredAccessLevel(r.URL.Path)
+		declared, next := route(r)
+		next = web.AdmitCallers(next, f.cfg.RelayPath)
+		need := f.applyOptions(declared, r.URL.Path)
 		switch {
-		case need == accessPublic:
+		case need == web.Public:
 			next.ServeHTTP(w, web.WithAuthenticatedUser(r, &web.AuthenticatedUser{Caller: protocol.Caller{User: web.StaticUser}}))
 			return
 		case r.Method == http.MethodPost && (r.URL.Path == signInPath || r.URL.Path == signOutPath):
@@ -96,11 +100,11 @@ func (f *Filter) Wrap(next http.Handler) http.Handler {
 		}
 		v := &web.AuthenticatedUser{Caller: c}
 		rej := f.impersonateDoAsUser(r, &v.Caller)
-		if rej == nil && need != accessUser {
+		if rej == nil && need != web.AnyUser && need != web.CheckedByHandler {
 			rej = f.requireAdmin(&v.Caller, need, r.URL.Path)
 			v.Admin = rej == nil
 		} else if rej == nil && r.URL.Path == "/jmx" { // /jmx shows file names only to administrators
-			v.Admin = f.requireAdmin(&v.Caller, accessAdmin, r.URL.Path) == nil
+			v.Admin = f.requireAdmin(&v.Caller, web.Admin, r.URL.Path) == nil
 		}
 		switch {
 		case rej != nil:
@@ -201,7 +205,7 @@ func (f *Filter) authenticateDelegationToken(r *http.Request, encodedToken strin
 	t, err := token.ParseURLString(encodedToken)
 	switch {
 	case err != nil:
-	case f.cfg.RelayPath != "" && hasPathPrefix(r.URL.Path, f.cfg.RelayPath):
+	case f.cfg.RelayPath != "" && web.HasPathPrefix(r.URL.Path, f.cfg.RelayPath):
 		c, err = f.unverifiedTokenOwner(t)
 	case f.cfg.Verify == nil:
 		err = errors.New("this page does not accept delegation tokens: sign in with Kerberos")

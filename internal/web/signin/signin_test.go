@@ -71,11 +71,23 @@ func serveRequest(g *Filter, method, target, header, form string) *httptest.Resp
 	if name, value, ok := strings.Cut(header, ": "); ok {
 		r.Header.Set(name, value)
 	}
-	g.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	g.Wrap(newTestRoutes(func(w http.ResponseWriter, r *http.Request) {
 		c := web.CallerFromRequest(r)
 		fmt.Fprintf(w, "<%s %s %s>", c.User, c.RealUser, c.Auth.MethodName())
-	})).ServeHTTP(w, r)
+	}).Route).ServeHTTP(w, r)
 	return w
+}
+
+// newTestRoutes returns routes of every access level, all served by h.
+func newTestRoutes(h http.HandlerFunc) *web.Mux {
+	mux := new(web.Mux)
+	for pattern, access := range map[string]web.Access{
+		"/healthz": web.Public, "/": web.AnyUser, "/fsck": web.CheckedByHandler, "/metrics": web.Monitoring, "/jmx": web.Monitoring,
+		"/logLevel": web.Admin, "/debug/pprof/": web.Admin, "/console/v1/audit": web.Admin, "/imagetransfer": web.AdminTicket,
+	} {
+		mux.Handle(pattern, access, h)
+	}
+	return mux
 }
 
 func fakeNegotiateHeader(user string) string { return "Authorization: Negotiate " + user + "@HERE" }
@@ -170,10 +182,18 @@ func TestSignInAndOut(t *testing.T) {
 func TestMetricsRestrictedToAdmins(t *testing.T) {
 	cfg := testConfig()
 	cfg.RestrictMetrics = true
-	for _, page := range []string{"/metrics", "/jmx", "/conf", "/stacks", "/console/v1/settings", "/console/v1/overview"} {
+	for _, page := range []string{"/metrics", "/jmx"} {
 		for header, status := range map[string]int{"": 401, fakeNegotiateHeader("alice"): 403, fakeNegotiateHeader("ops"): 200} {
 			assert.Equal(t, status, serveRequest(New(cfg), "GET", page, header, "").Code, "%s %s", page, header)
 		}
+	}
+}
+
+func TestOnlyRoutesForAnyUserCanBeMadePublic(t *testing.T) {
+	for path, status := range map[string]int{"/x": 200, "/jmx": 200, "/fsck": 401, "/logLevel": 401, "/imagetransfer": 401} {
+		cfg := testConfig()
+		cfg.PublicPaths = []string{path}
+		assert.Equal(t, status, serveRequest(New(cfg), "GET", path, "", "").Code, path)
 	}
 }
 
@@ -200,7 +220,7 @@ func FuzzRequest(f *testing.F) {
 		return protocol.Caller{}, errors.New("unknown")
 	}
 	g := New(cfg)
-	pages := g.Wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("passed") }))
+	pages := g.Wrap(newTestRoutes(func(http.ResponseWriter, *http.Request) { panic("passed") }).Route)
 	f.Fuzz(func(t *testing.T, query, cookie string) {
 		r := httptest.NewRequest("GET", "/fsck", nil)
 		r.URL.RawQuery = query

@@ -100,19 +100,11 @@ func New(cfg Config) *Handler {
 	return &Handler{cfg}
 }
 
-// Wrap returns a handler that serves paths under Prefix and passes all others to next. Place it in
-// front of any ServeMux, because a ServeMux redirects paths with double slashes or dots.
-func (h *Handler) Wrap(next http.Handler) http.Handler {
-	if h.Disabled {
-		return next
+// Register makes mux pass the paths under Prefix to h, unless WebHDFS is disabled.
+func (h *Handler) Register(mux *web.Mux) {
+	if !h.Disabled {
+		mux.HandleTree(Prefix, web.CheckedByHandler, h)
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if rest, ok := strings.CutPrefix(r.URL.Path, Prefix); ok && (rest == "" || rest[0] == '/') {
-			h.ServeHTTP(w, r)
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
 }
 
 // request holds the state of one WebHDFS request.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"runtime"
-	"slices"
 
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
@@ -30,9 +29,6 @@ func Register(srv *hadooprpc.Server, nn NameNode, opt Options) {
 		srv.Handle(name, hdfsrpc.Version, methods)
 	}
 }
-
-// ClientMethodNames returns the names of Hadoop's ClientProtocol methods that Register serves.
-func ClientMethodNames() []string { return slices.Sorted(maps.Keys(new(server).clientMethods())) }
 
 // clientMethods returns the handlers of ClientProtocol.
 func (s *server) clientMethods() hadooprpc.Methods {
