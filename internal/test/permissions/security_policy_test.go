@@ -158,3 +158,19 @@ func TestMalformedInputAffectsOnlyItsConnection(t *testing.T) {
 	}
 	require.NoError(t, w.Close())
 }
+
+func TestEveryHTTPPortRefusesOtherOrigins(t *testing.T) {
+	c := startCluster(t)
+	keyServer := strings.NewReplacer("kms://http@", "", "/kms", "").Replace(c.KeyProvider())
+	for _, addr := range []string{c.HTTPAddr(), c.DataNode(0).HTTPAddr().String(), keyServer} {
+		for origin, want := range map[string]int{"http://" + addr: http.StatusOK, "http://evil.example": http.StatusForbidden} {
+			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/metrics", nil)
+			require.NoError(t, err)
+			req.Header.Set("Origin", origin)
+			resp, err := c.http.Do(req)
+			require.NoError(t, err)
+			require.NoError(t, resp.Body.Close())
+			assert.Equal(t, want, resp.StatusCode, "%s from %s", addr, origin)
+		}
+	}
+}

@@ -100,13 +100,26 @@ func TestDocumentedTestsExist(t *testing.T) {
 		}
 		text, err := fs.ReadFile(top, name)
 		for _, f := range testDeclPattern.FindAllSubmatch(text, -1) {
-			tests[string(f[1])] = true
+			tests[filepath.Base(filepath.Dir(name))+"."+string(f[1])] = true
 		}
 		return err
 	}))
 	for page, text := range loadDocuments(t) {
 		for _, m := range testReferencePattern.FindAllStringSubmatch(text, -1) {
-			assert.True(t, tests[m[2]] || m[1] == "hdfs", "%s names %s.%s, which is not there", page, m[1], m[2])
+			assert.True(t, tests[m[1]+"."+m[2]] || m[1] == "hdfs", "%s names %s.%s, which is not there", page, m[1], m[2])
 		}
+	}
+}
+
+// promiseStart matches the start of a paragraph, a list item or a table row.
+var promiseStart = regexp.MustCompile(`\n\n|\n- |\n\| `)
+
+func TestEverySecurityPromiseNamesATest(t *testing.T) {
+	_, section, ok := strings.Cut(loadDocuments(t)["SECURITY.md"], "\n## Promises and their tests")
+	require.True(t, ok)
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, text := range promiseStart.Split(section, -1) {
+		isIntroduction := text == "" || strings.HasSuffix(text, ":") || strings.HasSuffix(text, "| Tests |") || strings.HasPrefix(text, "---")
+		assert.True(t, isIntroduction || testReferencePattern.MatchString(text), "this promise names no test as `package.TestName`: %s", text)
 	}
 }
