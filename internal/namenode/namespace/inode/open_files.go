@@ -3,7 +3,7 @@ package inode
 import (
 	"maps"
 	"slices"
-	"strings"
+	"unique"
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol/blockrecovery"
@@ -108,14 +108,17 @@ func (e Editor) SetPipeline(block dfs.BlockID, members []blockrecovery.Member) {
 	e.updateWriter(func(w *fileWriter) { w.pipelineBlock, w.pipeline = block, ClonePipeline(members) })
 }
 
-// ClonePipeline returns a deep copy of members, whose strings may point into a record.
+// ClonePipeline returns a deep copy of members, whose strings may point into a record. The copies
+// share their strings, since many open files have the same few DataNodes.
 func ClonePipeline(members []blockrecovery.Member) []blockrecovery.Member {
 	if len(members) == 0 {
 		return nil
 	}
 	pipeline := make([]blockrecovery.Member, len(members))
 	for i, m := range members {
-		m.Node, m.Storage, m.Addr = strings.Clone(m.Node), strings.Clone(m.Storage), strings.Clone(m.Addr)
+		for _, text := range []*string{&m.Node, &m.Storage, &m.Addr} {
+			*text = unique.Make(*text).Value()
+		}
 		pipeline[i] = m
 	}
 	return pipeline

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/test/property"
 )
 
@@ -308,4 +309,11 @@ func TestTreeViewIgnoresLaterChanges(t *testing.T) {
 	require.Equal(t, before, write(frozen))
 	require.NotEqual(t, before, write(tree.CopyOnWriteView()))
 	tree.ReleaseView()
+}
+
+func TestPipelinesShareTheirStrings(t *testing.T) {
+	members := []blockrecovery.Member{{Node: "node", Storage: "storage", Addr: "host:9866"}}
+	require.Equal(t, members, ClonePipeline(members))
+	allocations := testing.AllocsPerRun(1000, func() { ClonePipeline(members) })
+	require.Less(t, allocations, 2.0, "only the list is allocated")
 }
