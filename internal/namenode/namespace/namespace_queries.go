@@ -356,6 +356,9 @@ func (s *State) ListOpenFiles(after dfs.InodeID, limit int) []OpenFile {
 	var list []OpenFile
 	for id := s.tree.NextOpenFile(uint64(after)); id != 0 && len(list) < limit; id = s.tree.NextOpenFile(id) {
 		if f, ok := s.LookupOpenFile(dfs.InodeID(id)); ok {
+			if list == nil {
+				list = make([]OpenFile, 0, min(limit, s.tree.NumOpenFiles()))
+			}
 			list = append(list, f)
 		}
 	}

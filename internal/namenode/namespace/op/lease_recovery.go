@@ -65,7 +65,7 @@ func choosePipelineVersion(p []blockrecovery.Member) uint8 {
 func EncodeOrDecodePipeline(c *Coder, p *[]blockrecovery.Member) {
 	n := c.EncodeOrDecodeArrayLen(len(*p))
 	if c.Decoding {
-		*p = nil
+		*p = slices.Grow([]blockrecovery.Member(nil), min(n, 16)) // n may be corrupt
 	}
 	for i := 0; i < n && !c.Failed; i++ {
 		if c.Decoding {
