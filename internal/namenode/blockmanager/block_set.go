@@ -8,7 +8,7 @@ import (
 )
 
 // blockSet is a sorted set of block IDs. It takes four to five bytes per ID, and up to eight after
-// removals. The zero value is empty.
+// removals. The last run of each high half may have more room. The zero value is empty.
 //
 // The IDs are kept in short runs that share their high halves. A Roaring bitmap, with its runs of
 // 65,536 IDs, would need a container for nearly every replica of a volume in a large cluster.
@@ -57,6 +57,11 @@ func (s *blockSet) add(id dfs.BlockID) {
 			s.runs = slices.Insert(s.runs, run, idRun{first: id &^ lowHalf})
 		}
 		at = 0
+	}
+	if run == len(s.runs)-1 && at == maxRunLength {
+		// IDs that arrive in order fill one run after another, which needs no copying.
+		s.runs = append(s.runs, idRun{id, append(make([]uint32, 0, maxRunLength), uint32(id))})
+		return
 	}
 	r := &s.runs[run]
 	if len(r.low) == cap(r.low) {

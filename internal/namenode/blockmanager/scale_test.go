@@ -39,10 +39,22 @@ func TestBlockSetMatchesAMap(t *testing.T) {
 			}
 		}
 		require.True(t, slices.Equal(slices.Sorted(maps.Keys(model)), slices.Collect(s.all)))
-		for _, r := range s.runs {
-			require.LessOrEqual(t, cap(r.low), max(2*len(r.low)+1, 16), "at most eight bytes per ID")
+		for i, r := range s.runs {
+			if i+1 < len(s.runs) && s.runs[i+1].first&^lowHalf == r.first&^lowHalf {
+				require.LessOrEqual(t, cap(r.low), max(2*len(r.low)+1, 16), "at most eight bytes per ID")
+			}
+			require.LessOrEqual(t, cap(r.low), 2*maxRunLength)
 		}
 	})
+}
+
+func TestBlockSetFillsItsRunsWithOrderedIDs(t *testing.T) {
+	var s blockSet
+	for id := range dfs.BlockID(10 * maxRunLength) {
+		s.add(id + 1)
+	}
+	require.Len(t, s.runs, 10)
+	require.Equal(t, maxRunLength, cap(s.runs[9].low))
 }
 
 func TestEventsOfOneDataNodeScanOnlyItsBlocks(t *testing.T) {
