@@ -284,3 +284,22 @@ func BenchmarkHugeTree(b *testing.B) {
 	b.ReportMetric(float64(worst.Microseconds()), "reap4000-max-us")
 	require.EqualValues(b, 0, s.tree.Counters().Files)
 }
+
+// BenchmarkFullRetryCache measures the lookup and the insertion of a call that evicts another.
+func BenchmarkFullRetryCache(b *testing.B) {
+	s := New(Options{})
+	head := op.Head{Time: 1, Call: protocol.CallID{Client: [16]byte{1}}}
+	add := func() {
+		head.Call.Call++
+		if s.retry.find(&head.Call) != nil || s.CheckCallNotEvicted(head.Call, true) != nil {
+			b.Fatal("a new call is taken for a retry")
+		}
+		s.retry.add(newRetryEntry(&head, op.KindMkdirs, true))
+	}
+	for range DefaultRetryCacheLimits().Capacity {
+		add()
+	}
+	for b.Loop() {
+		add()
+	}
+}

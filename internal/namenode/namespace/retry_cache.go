@@ -164,7 +164,10 @@ func (e *retryEntry) level() retryLevel {
 	return retryLevel(-e.call)
 }
 
-func (e *retryEntry) user() uint16 { return binary.BigEndian.Uint16(e.client[:RetryKeyUserBytes]) }
+// user returns the prefix of the entry's user, in a type for which Go's maps have a fast path.
+func (e *retryEntry) user() uint32 {
+	return uint32(binary.BigEndian.Uint16(e.client[:RetryKeyUserBytes]))
+}
 
 // keyOnLevel returns the key of the entry that stands for a call on a level above levelCall.
 func keyOnLevel(call *protocol.CallID, level retryLevel) protocol.CallID {

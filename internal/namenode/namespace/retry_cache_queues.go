@@ -46,7 +46,7 @@ const heavyUserEntries = 4096
 // userQueue holds one user's entries on one level.
 type userQueue struct {
 	retryList
-	user      uint16
+	user      uint32
 	entries   int
 	firstTime int64 // the time of the first entry
 	heapIndex int
@@ -54,7 +54,7 @@ type userQueue struct {
 
 // userQueues holds the entries of one level, by user.
 type userQueues struct {
-	byUser  map[uint16]*userQueue
+	byUser  map[uint32]*userQueue
 	order   evictionOrder
 	entries int
 }
@@ -69,7 +69,7 @@ func (c *retryCache) enqueue(slot uint32) {
 	q := u.byUser[e.user()]
 	if q == nil {
 		if u.byUser == nil {
-			u.byUser = map[uint16]*userQueue{}
+			u.byUser = map[uint32]*userQueue{}
 		}
 		q = &userQueue{user: e.user(), firstTime: e.time}
 		u.byUser[q.user] = q
