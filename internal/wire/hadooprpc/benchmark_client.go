@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -21,7 +22,7 @@ type Pipeline struct {
 	in       frameReader
 	clientID [16]byte
 	seen     *LastSeenTxID
-	round    int32 // counter that gives successive calls in one slot different call IDs
+	callID   int64 // of the latest call
 	out      []byte
 	wrapped  *frameWrapper
 	body     []byte
@@ -103,12 +104,14 @@ func (p *Pipeline) Run(l Load) error {
 
 // appendCall encodes an RPC request into the output buffer, which flush sends.
 func (p *Pipeline) appendCall(t *Target, maxInFlight, callSlot int32, body []byte) {
-	p.round++
-	if p.round > 1<<30/maxInFlight {
-		p.round = 1
+	// An ID encodes its slot. IDs must ascend even if the next run has fewer slots, because a full
+	// retry cache refuses a call that precedes one that it has evicted.
+	slots := int64(maxInFlight)
+	if p.callID += slots - p.callID%slots + int64(callSlot); p.callID > math.MaxInt32 {
+		p.callID = int64(callSlot)
 	}
 	b, start := beginFrame(p.out)
-	h := requestHeader{callID: p.round*maxInFlight + callSlot, clientID: p.clientID[:]}
+	h := requestHeader{callID: int32(p.callID), clientID: p.clientID[:]}
 	if p.seen != nil {
 		h.state = optionalStateID{p.seen.Load(), true}
 	}
