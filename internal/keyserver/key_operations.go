@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	"redoubt/internal/keyserver/keystore"
 	"redoubt/internal/security/kms"
+	"redoubt/internal/wire/msgsize"
 )
 
 const (
@@ -49,7 +51,14 @@ func (r *request) authorizeAndGetKey(keyName, op, accessType string) (*keystore.
 }
 
 func (r *request) decodeBody(into any) error {
-	if json.NewDecoder(r.Body).Decode(into) != nil { // omit the JSON decoder's error, which might quote key material
+	body, err := io.ReadAll(r.Body)
+	if err == nil {
+		err = msgsize.Check(len(body), msgsize.EstimateJSON(body), msgsize.MaxDecoded)
+	}
+	if err != nil {
+		return illegalArgumentError("Cannot read the request body: %v", err)
+	}
+	if json.Unmarshal(body, into) != nil { // omit the JSON decoder's error, which might quote key material
 		return illegalArgumentError("The request body is not valid JSON for this operation")
 	}
 	return nil
@@ -211,11 +220,18 @@ func (r *request) getKeyMetadata(name string) (kms.Metadata, error) {
 func handleGetMetadata(c *request) (any, error) { return c.getKeyMetadata(c.PathValue("name")) }
 
 func handleGetKeysMetadata(c *request) (any, error) {
-	list := []kms.Metadata{}
+	list, size := []kms.Metadata{}, 0
 	for _, name := range c.URL.Query()["key"] {
 		m, err := c.getKeyMetadata(name)
 		if err != nil {
 			return nil, err
+		}
+		size += len(m.Description)
+		for name, value := range m.Attributes {
+			size += len(name) + len(value) + len(`"":"",`)
+		}
+		if size > maxBody { // a request can name one key thousands of times
+			return nil, illegalArgumentError("The metadata of these keys has more than %d bytes: ask for fewer keys at a time", maxBody)
 		}
 		list = append(list, m)
 	}

@@ -25,9 +25,6 @@ import (
 // for the last block, since that would stall every writer at every block. The exception is with
 // block tokens: a DataNode must then confirm the last block's length, which quotas count.
 func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest) (*dfs.LocatedBlock, error) {
-	if err := checkPlacementHints(req.Exclude, req.Favored); err != nil {
-		return nil, err
-	}
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return nil, err
@@ -353,9 +350,6 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 // list the surviving nodes, followed by the new ones. Those that are cut off from other
 // DataNodes are marked as suspect; a writer that asks for no new node learns just that.
 func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
-	if err := checkPlacementHints(req.Exclude, nil); err != nil {
-		return nil, err
-	}
 	if err := checkPipelineLength(max(len(req.Existing), req.Count)); err != nil {
 		return nil, err
 	}
@@ -421,24 +415,20 @@ func (n *NameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, bloc
 	for _, b := range blocks {
 		replicas += max(1, len(b.Nodes))
 	}
-	if err := checkListLength("corrupt replicas", replicas, maxReportedReplicas); err != nil {
-		return err
-	}
-	n.nsMu.RLock()
-	defer n.nsMu.RUnlock()
 	logged := 0
 	for _, b := range blocks {
-		if !r.canAccessBlockLocked(b.Block.ID, dfs.Read) {
-			continue
-		}
-		trusted := r.canAccessBlockLocked(b.Block.ID, dfs.Write)
-		for _, node := range b.Nodes {
-			if logged++; logged <= maxLoggedReplicas {
-				n.log.Warn("client reported a corrupt replica", "block", b.Block.String(),
-					"datanode", fmt.Sprintf("%.64s", node.IP), "user", c.User, "replicas", replicas)
+		n.nsMu.RLock() // for one block at a time, because the list may be long
+		if r.canAccessBlockLocked(b.Block.ID, dfs.Read) {
+			trusted := r.canAccessBlockLocked(b.Block.ID, dfs.Write)
+			for _, node := range b.Nodes {
+				if logged++; logged <= maxLoggedReplicas {
+					n.log.Warn("client reported a corrupt replica", "block", b.Block.String(),
+						"datanode", fmt.Sprintf("%.64s", node.IP), "user", c.User, "replicas", replicas)
+				}
+				n.blocks.ReportSuspectReplica(n.now(), b.Block, node.UUID, trusted)
 			}
-			n.blocks.ReportSuspectReplica(n.now(), b.Block, node.UUID, trusted)
 		}
+		n.nsMu.RUnlock()
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
 	"redoubt/internal/protocol"
+	"redoubt/internal/wire/hdfsconv"
 )
 
 // Listing returns one page of directory entries after startAfter, or nil if path does not exist.
@@ -116,9 +117,7 @@ func (r *request) addBlockLocationsLocked(l *listingPage, path string) error {
 		var blocks *dfs.LocatedBlocks
 		if f, ok := r.n.ns.Inode(l.page.EntryID(i)); ok && f.IsFile() {
 			blocks = r.locateBlocksLocked(&l.arena, &f, 0, dfs.MaxFileLength)
-			for k := range blocks.Blocks {
-				budget -= len(blocks.Blocks[k].Locs)
-			}
+			budget -= hdfsconv.CountLocations(blocks)
 		}
 		if err := r.checkObserverKnowsBlockLocations(path, blocks); err != nil {
 			return err

@@ -116,9 +116,6 @@ func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, 
 	if len(sources) == 0 {
 		return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "No sources given"}
 	}
-	if err := checkListLength("source files", len(sources), maxConcatSources); err != nil {
-		return err
-	}
 	r, err := n.beginRequest(c)
 	if err != nil {
 		return err

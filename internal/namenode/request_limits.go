@@ -7,17 +7,16 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 )
 
-// Limits on what one request can make the NameNode log, keep in memory or search under a lock.
-// Paths, extended attributes and tokens have their own. None is checked on replay.
+// Package msgsize bounds a request as a whole. These limits are for what a request leaves behind,
+// and for what a response repeats. Paths, extended attributes and tokens have their own. None is
+// checked on replay.
 const (
-	// maxEditSize limits an encoded edit, so that no request can delay the others for long. Every
-	// request within the limits of its fields fits.
-	maxEditSize      = 1 << 20
-	maxConcatSources = 1 << 16
-	maxExcludedNodes = 1 << 14
-	// A reportBadBlocks call names at most maxReportedReplicas, of which the first few are logged.
-	maxReportedReplicas = 1 << 14
-	maxLoggedReplicas   = 4
+	// maxEditSize limits an encoded edit, so that no request can delay the others for long.
+	maxEditSize = 1 << 20
+	// maxLoggedReplicas is the number of replicas that are logged for a reportBadBlocks call.
+	maxLoggedReplicas = 4
+	// maxRepeatedBytes limits the copies of a path in one response.
+	maxRepeatedBytes = 32 << 20
 )
 
 // checkNameLength returns an error if the name of a user, group or client is too long.
@@ -38,10 +37,13 @@ func checkListLength(what string, length, limit int) error {
 		length, what, limit)
 }
 
-// checkPlacementHints returns an error if a writer excludes or favors too many DataNodes.
-func checkPlacementHints(exclude []dfs.DataNodeID, favored []string) error {
-	return cmp.Or(checkListLength("excluded DataNodes", len(exclude), maxExcludedNodes),
-		checkListLength("favored DataNodes", len(favored), dfs.MaxReplication))
+// checkRepeatedPath returns an error if a response would be too large with count copies of path.
+func checkRepeatedPath(path string, count int) error {
+	if int64(len(path))*int64(count) <= maxRepeatedBytes {
+		return nil
+	}
+	return dfs.Errorf(dfs.IllegalArgument, "The response would repeat a path of %d bytes %d times, but the limit is %d bytes. Use a shorter path.",
+		len(path), count, maxRepeatedBytes)
 }
 
 // checkPipelineLength returns an error if a writer names more DataNodes than a block can have.

@@ -19,7 +19,7 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	r.writeFile("/f", 10)
 	r.createFile("root", "/open", "writer")
 	root, long := asUser("root"), strings.Repeat("x", dfs.MaxNameLength+1)
-	nodes := make([]dfs.DataNodeID, maxExcludedNodes+1)
+	nodes := make([]dfs.DataNodeID, dfs.MaxReplication+1)
 	var before dfs.TxID
 	r.readNamespace(func(ns *namespace.State) { before = ns.LastAppliedTxID() })
 
@@ -30,12 +30,6 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	errs["owner"] = r.SetOwner(ctx, root, "/f", long, "")
 	errs["group"] = r.SetOwner(ctx, root, "/f", "", long)
 	errs["ACL"] = r.ModifyACL(ctx, root, "/f", []dfs.ACLEntry{{Type: dfs.ACLUser, Name: long}})
-	errs["concat"] = r.Concat(ctx, root, "/f", make([]string, maxConcatSources+1))
-	_, errs["excluded"] = r.AddBlock(ctx, root,
-		&protocol.AddBlockRequest{Path: "/open", Holder: "writer", Exclude: nodes})
-	_, errs["favored"] = r.AddBlock(ctx, root, &protocol.AddBlockRequest{
-		Path: "/open", Holder: "writer", Favored: make([]string, dfs.MaxReplication+1),
-	})
 	errs["pipeline"] = r.UpdatePipeline(ctx, root, &protocol.UpdatePipelineRequest{Nodes: nodes})
 	errs["UUID"] = r.UpdatePipeline(ctx, root, &protocol.UpdatePipelineRequest{Nodes: []dfs.DataNodeID{{UUID: long}}})
 	errs["address"] = r.UpdatePipeline(ctx, root, &protocol.UpdatePipelineRequest{Nodes: []dfs.DataNodeID{{IP: long}}})
@@ -43,7 +37,6 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	_, errs["existing"] = r.AdditionalDatanode(ctx, root,
 		&protocol.AdditionalDatanodeRequest{Existing: nodes})
 	_, errs["groups"] = r.Groups(long)
-	errs["bad blocks"] = r.ReportBadBlocks(ctx, root, make([]protocol.BadBlock, maxReportedReplicas+1))
 	errs["any edit"] = r.SetClusterSetting(ctx, "test", "key", strings.Repeat("x", maxEditSize))
 	for name, err := range errs {
 		assert.True(t, dfs.Is(err, dfs.IllegalArgument), "%s: %v", name, err)
@@ -55,6 +48,38 @@ func TestOversizedRequestsAreRejected(t *testing.T) {
 	r.readNamespace(func(ns *namespace.State) { require.Equal(t, before, ns.LastAppliedTxID()) })
 
 	r.createFile("root", "/new", long[1:])
+}
+
+func TestReservationKeepsNoPaddedPath(t *testing.T) {
+	r := newTestCluster(t, 1)
+	require.NotNil(t, r.reserveSmallFile("root", newSmallFileRequest("/f/")))
+	require.Nil(t, r.reserveSmallFile("root", newSmallFileRequest("/f"+strings.Repeat("/", dfs.MaxPathLength))))
+}
+
+func TestRepeatedXAttrNamesAreReturnedOnce(t *testing.T) {
+	r := newTestCluster(t, 0)
+	a, b := dfs.XAttr{Name: "a"}, dfs.XAttr{Name: "b"}
+	for _, x := range []dfs.XAttr{a, b} {
+		require.NoError(t, r.SetXAttr(ctx, asUser("root"), "/", x, dfs.XAttrCreate))
+	}
+	found, err := r.XAttrs(asUser("root"), "/", []dfs.XAttr{b, a, b, b, a})
+	require.NoError(t, err)
+	require.Len(t, found, 2)
+	require.Equal(t, "ba", found[0].Name+found[1].Name)
+}
+
+func TestSnapshotListingCannotMultiplyItsPath(t *testing.T) {
+	r := newTestCluster(t, 0)
+	r.mkdir("root", "/d", 0o755)
+	require.NoError(t, r.AllowSnapshot(ctx, asUser("root"), "/d"))
+	padded := "/d" + strings.Repeat("/", maxRepeatedBytes/8-2)
+	for i := range 9 {
+		_, err := r.SnapshotListing(asUser("root"), padded)
+		require.NoError(t, err)
+		r.mustCreateSnapshot("/d", fmt.Sprint("s", i))
+	}
+	_, err := r.SnapshotListing(asUser("root"), padded)
+	require.True(t, dfs.Is(err, dfs.IllegalArgument))
 }
 
 func TestBadBlockReportCannotFloodTheLog(t *testing.T) {

@@ -35,7 +35,7 @@ const spareBlockCount = 4096
 func (n *NameNode) ReserveSmallFile(
 	ctx context.Context, c *protocol.Caller, req *protocol.SmallFileRequest,
 ) (*dfs.LocatedBlock, error) {
-	if checkPlacementHints(req.Exclude, req.Favored) != nil {
+	if len(req.Path) > dfs.MaxPathLength { // a reservation keeps the path as it was sent, with any extra slashes
 		return nil, nil
 	}
 	r, err := n.beginRequest(c)

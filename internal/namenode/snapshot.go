@@ -206,7 +206,7 @@ func (n *NameNode) SnapshotListing(c *protocol.Caller, path string) (list []dfs.
 			return &dfs.Error{Kind: dfs.Snapshot, Path: path, Msg: "Directory is not a snapshottable directory: " + path}
 		}
 		list = n.ns.Snapshots(dir.ID)
-		return nil
+		return checkRepeatedPath(path, len(list))
 	})
 	if dfs.Is(err, dfs.NotFound) {
 		err = &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Directory does not exist: " + path}

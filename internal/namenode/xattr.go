@@ -14,19 +14,22 @@ import (
 )
 
 // XAttrs returns the named extended attributes of path, or all that the caller may see if names is
-// empty. It fails if a named attribute does not exist.
+// empty. It returns each attribute once, and fails if a named one does not exist.
 func (n *NameNode) XAttrs(c *protocol.Caller, path string, names []dfs.XAttr) (found []dfs.XAttr, err error) {
 	err = n.withVisibleXAttrs(c, "getXAttrs", path, names, func(visible []dfs.XAttr) error {
 		if len(names) == 0 {
 			found = visible
 			return nil
 		}
+		isFound := make([]bool, len(visible))
 		for _, x := range names {
 			i := slices.IndexFunc(visible, func(v dfs.XAttr) bool { return v.Space == x.Space && v.Name == x.Name })
 			if i < 0 {
 				return dfs.Errorf(dfs.NoXAttr, "At least one of the attributes provided was not found.")
 			}
-			found = append(found, visible[i])
+			if !isFound[i] {
+				isFound[i], found = true, append(found, visible[i])
+			}
 		}
 		return nil
 	})

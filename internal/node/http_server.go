@@ -74,13 +74,13 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 			ReadHeaderTimeout: 30 * time.Second,
 			IdleTimeout:       time.Minute,
 			ConnContext:       web.ContextWithConn,
+			MaxHeaderBytes:    maxHeaderBytes,
 		},
 	}
 	h.srv.BaseContext = func(net.Listener) context.Context {
 		return web.WithStaticUser(context.Background(), w.staticUser)
 	}
 	if cfg.requiresAuth {
-		h.srv.MaxHeaderBytes = maxHeaderBytes
 		httpAddr, _ := w.Addrs()
 		if a, ok := httpAddr.(*net.TCPAddr); ok && !a.IP.IsLoopback() {
 			cfg.Log.Warn("cookies and tokens cross the network unencrypted on the HTTP port: set dfs.http.policy to HTTPS_ONLY", "http", a)

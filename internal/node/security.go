@@ -73,8 +73,8 @@ func (s *Security) CheckDataNode(p *hadooprpc.Peer, protocol string) error {
 	return authorize.RequireDataNodePrincipal(s.DataNodes, p, protocol)
 }
 
-// maxHeaderBytes bounds the memory that an unauthenticated client can tie up. It fits the largest
-// Kerberos ticket plus the longest path.
+// maxHeaderBytes bounds a request's URL and headers before they are parsed, and thus every
+// parameter. It fits the largest Kerberos ticket plus the longest path, and is twice Hadoop's limit.
 const maxHeaderBytes = 128 << 10
 
 // WithHTTPAuthFilter makes the port serve pages, behind an authentication filter if Kerberos is

@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
 	"redoubt/internal/wire/hdfsrpc"
+	"redoubt/internal/wire/msgsize"
 	"redoubt/internal/wire/netlimit"
 )
 
@@ -48,6 +49,7 @@ func newRPCServer(l net.Listener, s *Server, cfg *Config, fdLimit int) *rpcServe
 		Observe:        observe,
 		Log:            cfg.DataNode.Log,
 		Budget:         cfg.DataNode.Budget,
+		MaxFrame:       msgsize.MaxEncoded, // nobody sends block reports to a DataNode
 		MaxConns:       netlimit.PortConnLimit(maxRPCConns, fdLimit, 15, 1),
 		IsPriority:     authorize.ReservedConnectionPredicate(hdfspb.ClientDatanodeProtocol, ""),
 		Auth:           cfg.Security.RPCAuthConfig(p.lookupBlockTokenOwner),
@@ -86,7 +88,7 @@ func (s *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hadooprpc
 		"getBalancerBandwidth":    hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getBalancerBandwidth),
 		"shutdownDatanode": {Permission: hadooprpc.Superuser, Serve: func(c *hadooprpc.Call) {
 			var q hdfspb.ShutdownDatanodeRequest
-			forUpgrade := q.UnmarshalVT(c.Body) == nil && q.GetForUpgrade()
+			forUpgrade := c.Decode(&q) == nil && q.GetForUpgrade()
 			c.Reply(hdfsrpc.Empty) // respond before the shutdown closes the connection
 			if forUpgrade {
 				s.dn.ShutdownForUpgrade()

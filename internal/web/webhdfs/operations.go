@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
@@ -110,6 +111,11 @@ var operations = indexOperationsByMethodAndName(map[string][]operation{
 
 // OperationNames returns the HTTP method and name of every operation, such as "GET OPEN".
 func OperationNames() []string { return slices.Sorted(maps.Keys(operations)) }
+
+// OperationParams returns the names of the parameters of an operation that OperationNames lists.
+func OperationParams(name string) []string {
+	return strings.Fields(strings.ReplaceAll(operations[name].params, "!", ""))
+}
 
 func indexOperationsByMethodAndName(byMethod map[string][]operation) map[string]*operation {
 	all := map[string]*operation{}

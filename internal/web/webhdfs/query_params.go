@@ -149,9 +149,6 @@ func (a queryArguments) getEnumSet(name string) (list []string) {
 	return list
 }
 
-// maxParams limits the number of parameters in a request.
-const maxParams = 256
-
 // paramsByMethod holds the parameter names used by each HTTP method's operations. Like HDFS, the
 // server ignores all others.
 var paramsByMethod = func() map[string]map[string]bool {
@@ -179,9 +176,6 @@ var paramsByMethod = func() map[string]map[string]bool {
 // parseQuery parses and validates the parameters that apply to an HTTP method.
 func parseQuery(method, query string) (queryArguments, error) {
 	args := queryArguments{}
-	if strings.Count(query, "&") >= maxParams {
-		return nil, illegalArgumentError("too many parameters")
-	}
 	for item := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(item, "=")
 		name, err := url.QueryUnescape(name)

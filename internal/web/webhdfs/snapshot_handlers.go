@@ -1,6 +1,7 @@
 package webhdfs
 
 import (
+	"path"
 	"strings"
 
 	"redoubt/dfs"
@@ -40,11 +41,11 @@ func (re *request) handleGetSnapshotList() error {
 	if err != nil {
 		return err
 	}
-	list := make([]snapshotJSON, len(found))
+	list, dir := make([]snapshotJSON, len(found)), path.Join(re.path, ".snapshot")
 	for i := range found {
 		s := &found[i]
 		s.Status.Flags &^= dfs.FlagSnapshotEnabled
-		list[i] = snapshotJSON{"ACTIVE", toFileStatusJSON(&s.Status), strings.TrimSuffix(re.path, "/") + "/.snapshot/" + s.Status.Name, s.Number - 1}
+		list[i] = snapshotJSON{"ACTIVE", toFileStatusJSON(&s.Status), dir + "/" + s.Status.Name, s.Number - 1}
 		if s.Deleted {
 			list[i].Deletion = "DELETED"
 		}

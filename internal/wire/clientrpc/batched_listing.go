@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/hadooprpc"
+	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
 	"redoubt/internal/wire/hdfsrpc"
 )
@@ -61,8 +62,8 @@ func (s *server) getBatchedListing(c *hadooprpc.Call, r *hdfspb.GetBatchedListin
 	return e.toResponseMarshaler(c), nil
 }
 
-// listPathsUpToBatchLimit lists the requested directories until it has maxBatchedNames entries.
-// next is the cursor for the next call, or nil at the end.
+// listPathsUpToBatchLimit lists the requested directories until it has maxBatchedNames entries
+// or block locations. next is the cursor for the next call, or nil at the end.
 //
 // The limit is checked only between directories, so the result can be almost twice as large.
 func (s *server) listPathsUpToBatchLimit(
@@ -85,7 +86,9 @@ func (s *server) listPathsUpToBatchLimit(
 		if err != nil {
 			continue
 		}
-		count += len(l.Entries)
+		for k := range l.Entries {
+			count += max(1, hdfsconv.CountLocations(l.Entries[k].Blocks))
+		}
 		if l.Remaining > 0 && len(l.Entries) > 0 {
 			return entries, newBatchedListingCursor(i, l.Entries[len(l.Entries)-1].Name)
 		}

@@ -1,6 +1,8 @@
 package clientrpc
 
 import (
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
@@ -33,6 +35,11 @@ func (s *server) commitSmallFile(
 
 // smallFileRequest is the decoded form of hdfspb.SmallFileRequest.
 type smallFileRequest struct{ protocol.SmallFileRequest }
+
+// ProtoReflect describes the request's lists to package msgsize.
+func (*smallFileRequest) ProtoReflect() protoreflect.Message {
+	return (*hdfspb.SmallFileRequest)(nil).ProtoReflect()
+}
 
 // UnmarshalVT decodes the request, using the create method's decoder for the part that they share.
 func (r *smallFileRequest) UnmarshalVT(b []byte) error {

@@ -2,6 +2,7 @@ package clientrpc
 
 import (
 	"context"
+	"path"
 	"strings"
 
 	"redoubt/dfs"
@@ -84,12 +85,15 @@ func dirStatusToProto(st *dfs.FileStatus) *hdfspb.HdfsFileStatus {
 
 func (s *server) getSnapshotListing(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
 	list, err := s.nn.SnapshotListing(&c.Caller, r.GetSrc())
-	l := new(hdfspb.SnapshotListing)
+	if err != nil {
+		return nil, err
+	}
+	l, dir := new(hdfspb.SnapshotListing), []byte(path.Clean(r.GetSrc()))
 	for i := range list {
 		l.SnapshotListing = append(l.SnapshotListing, &hdfspb.SnapshotStatus{DirStatus: dirStatusToProto(&list[i].Status),
-			SnapshotID: new(uint32(list[i].Number - 1)), ParentFullpath: []byte(r.GetSrc()), IsDeleted: new(false)})
+			SnapshotID: new(uint32(list[i].Number - 1)), ParentFullpath: dir, IsDeleted: new(false)})
 	}
-	return &hdfspb.GetSnapshotListingResponse{SnapshotList: l}, err
+	return &hdfspb.GetSnapshotListingResponse{SnapshotList: l}, nil
 }
 
 // getSnapshottableDirs lists the snapshottable directories. As in HDFS, the response is empty if

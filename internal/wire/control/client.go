@@ -157,7 +157,7 @@ func callRPC[Reply any](ctx context.Context, c *client, method string, req any) 
 		return nil, c.toDFSError(ctx, method, err)
 	}
 	reply := new(Reply)
-	if err := decodeBody(out, reply); err != nil {
+	if err := decodeReply(out, reply); err != nil {
 		return nil, err
 	}
 	return reply, nil

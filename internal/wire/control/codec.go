@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
 	"redoubt/dfs"
+	"redoubt/internal/wire/msgsize"
 )
 
 // An RPC body consists of two msgpack values: a version, and the message as an array of its fields
@@ -15,13 +16,8 @@ import (
 // fields can be appended without a new version.
 const bodyVersion = 1
 
-// Message size limits in bytes, checked before decoding. Most messages can take a hundred times
-// more memory once decoded, so their limit is low. A block report's replica list stays encoded, so
-// its limit is higher.
-const (
-	maxBody       = 1 << 20
-	maxReportBody = 32 << 20
-)
+// IsBlockReport marks the message as a msgsize.Report.
+func (*BlockReportRequest) IsBlockReport() {}
 
 var msgpackHandle = newMsgpackHandle()
 
@@ -30,7 +26,7 @@ func newMsgpackHandle() *codec.MsgpackHandle {
 	h.WriteExt = true
 	h.PositiveIntUnsigned = true
 	h.StructToArray = true
-	h.MaxInitLen = 256
+	h.MaxInitLen = dfs.MaxRPCFrame // msgsize has verified the lengths, so allocate each list once
 	h.MaxDepth = 16
 	return h
 }
@@ -56,19 +52,15 @@ func encodeBody(msg any) ([]byte, error) {
 	return out, nil
 }
 
-// decodeBody decodes a body into msg, which must point to a zero message.
-func decodeBody(body []byte, msg any) error {
-	limit := maxBody
-	report, ok := msg.(*BlockReportRequest)
-	if ok {
-		limit = maxReportBody
+// admitAndDecodeBody decodes a body into msg, which must point to a zero message. It first calls
+// admit with the decoded size, which can refuse it.
+func admitAndDecodeBody(body []byte, msg any, admit func(size int) error) error {
+	size, err := msgsize.EstimateMsgpack(body)
+	if err != nil {
+		return dfs.Errorf(dfs.IllegalArgument, "control: %T: %v", msg, err)
 	}
-	if len(body) > limit {
-		return dfs.Errorf(dfs.IllegalArgument, "control: %T of %d bytes is over the limit of %d", msg, len(body), limit)
-	}
-	if ok {
-		// Preallocate the replica list, or the msgpack decoder grows it 256 bytes at a time.
-		report.Blocks = make([]byte, 0, len(body))
+	if err := admit(size); err != nil {
+		return err
 	}
 	dec := decoders.Get().(*codec.Decoder)
 	defer func() {
@@ -91,6 +83,19 @@ func decodeBody(body []byte, msg any) error {
 	}
 	return nil
 }
+
+// decodeBody is like admitAndDecodeBody with a fixed limit for the decoded size.
+func decodeBody(body []byte, msg any, limit int) error {
+	return admitAndDecodeBody(body, msg, func(size int) error {
+		if size > limit {
+			return dfs.Errorf(dfs.IllegalArgument, "control: %T needs about %d bytes of memory, but the limit is %d", msg, size, limit)
+		}
+		return nil
+	})
+}
+
+// decodeReply decodes the body of a response, which may be as large as one in Hadoop's protocols.
+func decodeReply(body []byte, msg any) error { return decodeBody(body, msg, dfs.MaxRPCFrame) }
 
 // The exception class of an error response is classPrefix followed by the error's numeric kind.
 const classPrefix = "redoubt.Error."

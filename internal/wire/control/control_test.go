@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/test/property"
+	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hadooprpc"
 )
 
@@ -279,7 +281,7 @@ func TestReconstructCommandRoundTrips(t *testing.T) {
 	body, err := encodeBody(&want)
 	require.NoError(t, err)
 	var got HeartbeatReply
-	require.NoError(t, decodeBody(body, &got))
+	require.NoError(t, decodeReply(body, &got))
 	require.Equal(t, want, got)
 	var before struct {
 		Commands []struct {
@@ -289,7 +291,7 @@ func TestReconstructCommandRoundTrips(t *testing.T) {
 		}
 		Active bool
 	}
-	require.NoError(t, decodeBody(body, &before))
+	require.NoError(t, decodeReply(body, &before))
 	require.Equal(t, block, before.Commands[0].Block)
 	require.True(t, before.Active)
 }
@@ -297,7 +299,7 @@ func TestReconstructCommandRoundTrips(t *testing.T) {
 func TestInvalidXORChainRequestsAreRejected(t *testing.T) {
 	for _, req := range []ChainRequest{
 		{End: 10}, {Offset: -1, Sources: make([]protocol.BlockSource, 1)}, {Offset: 2, End: 1, Sources: make([]protocol.BlockSource, 1)},
-		{Sources: []protocol.BlockSource{{Block: dfs.Block{Length: -1}}}}, {Sources: []protocol.BlockSource{{Targets: []protocol.Target{{Storage: string(make([]byte, maxXORChainRequestSize))}}}}},
+		{Sources: []protocol.BlockSource{{Block: dfs.Block{Length: -1}}}}, {Sources: []protocol.BlockSource{{Targets: []protocol.Target{{Storage: string(make([]byte, datatransfer.MaxMessage))}}}}},
 	} {
 		body, err := AppendXORChainRequest([]byte("x"), &req)
 		require.NoError(t, err)
@@ -310,7 +312,7 @@ func TestUnknownMessageVersionIsReported(t *testing.T) {
 	body, err := encodeBody(&HandshakeRequest{})
 	require.NoError(t, err)
 	body[0] = 9
-	err = decodeBody(body, &HandshakeRequest{})
+	err = decodeReply(body, &HandshakeRequest{})
 	require.Equal(t, dfs.IncorrectVersion, dfs.ErrorKind(err))
 	require.ErrorContains(t, err, "unsupported version 9")
 }
@@ -318,15 +320,15 @@ func TestUnknownMessageVersionIsReported(t *testing.T) {
 func TestMissingAndExtraFieldsDecode(t *testing.T) {
 	short := []byte{bodyVersion, 0x90} // a message with no fields
 	var req RegisterRequest
-	require.NoError(t, decodeBody(short, &req))
+	require.NoError(t, decodeReply(short, &req))
 	require.Equal(t, RegisterRequest{}, req)
 	long := []byte{bodyVersion, 0x92, 0xa1, 'v', 0x07} // a message with one more field than the decoder knows
 	var hs HandshakeRequest
-	require.NoError(t, decodeBody(long, &hs))
+	require.NoError(t, decodeReply(long, &hs))
 	require.Equal(t, "v", hs.SoftwareVersion)
-	require.Error(t, decodeBody(append(short, 0), &req), "trailing bytes")
-	require.Error(t, decodeBody(make([]byte, maxBody+1), &req), "over the limit")
-	require.Error(t, decodeBody(nil, &req))
+	require.Error(t, decodeReply(append(short, 0), &req), "trailing bytes")
+	require.ErrorContains(t, decodeBody(long, &hs, 10), "but the limit is 10")
+	require.Error(t, decodeReply(nil, &req))
 }
 
 // Decoding a report of millions of replicas allocates little more than its size. A decoder that
@@ -337,8 +339,14 @@ func TestLargeBlockReportIsCopiedOnce(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	var r BlockReportRequest
-	require.NoError(t, decodeBody(body, &r))
+	require.NoError(t, decodeReply(body, &r))
 	runtime.ReadMemStats(&after)
 	require.Len(t, r.Blocks, 8<<20)
 	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(10<<20))
+}
+
+// Nesting costs the decoder stack space, also in a field that it skips.
+func TestDeeplyNestedMessageIsRejected(t *testing.T) {
+	body := append([]byte{bodyVersion, 0x92, 0xa0}, append(bytes.Repeat([]byte{0x91}, 1000), 0)...)
+	require.Error(t, decodeReply(body, new(HandshakeRequest)))
 }

@@ -53,13 +53,13 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		for _, m := range messages {
 			first := m()
-			if decodeBody(in, first) != nil {
+			if decodeReply(in, first) != nil {
 				continue
 			}
 			out, err := encodeBody(first)
 			require.NoError(t, err)
 			second := m()
-			require.NoError(t, decodeBody(out, second))
+			require.NoError(t, decodeReply(out, second))
 			again, err := encodeBody(second)
 			require.NoError(t, err)
 			require.Equal(t, out, again)
@@ -123,7 +123,7 @@ func BenchmarkHeartbeat(b *testing.B) {
 			b.Fatal(err)
 		}
 		var got HeartbeatRequest
-		if err := decodeBody(body, &got); err != nil {
+		if err := decodeReply(body, &got); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -162,7 +162,7 @@ func TestHugeDeclaredLengthsAllocateLittle(t *testing.T) {
 	} {
 		for _, msg := range []any{new(RegisterRequest), new(HeartbeatRequest), new(HeartbeatReply), new(BlockReportRequest), new(IncrementalRequest), new(protocol.ReconstructionResult), new(SourcesReply)} {
 			before := allocated()
-			require.Error(t, decodeBody(append([]byte{bodyVersion}, body...), msg), "%x as %T", body, msg)
+			require.Error(t, decodeReply(append([]byte{bodyVersion}, body...), msg), "%x as %T", body, msg)
 			require.Less(t, allocated()-before, uint64(1<<20), "%x as %T", body, msg)
 		}
 	}

@@ -47,7 +47,7 @@ func newMethod[Req, Reply any](p hadooprpc.Permission, fn func(context.Context, 
 func decodeAndRespond(c *hadooprpc.Call, req any, run func(context.Context) (any, error)) {
 	var reply any
 	var body []byte
-	err := decodeBody(c.Body, req)
+	err := admitAndDecodeBody(c.Body, req, func(size int) error { return c.AdmitRequest(req, size) })
 	if err == nil {
 		reply, err = run(context.WithValue(c.Context(), callerKey{}, c.Caller))
 	}

@@ -49,7 +49,7 @@ func TestMessageEncodingIsStable(t *testing.T) {
 			body, err := hex.DecodeString(text)
 			require.NoError(t, err)
 			require.Contains(t, types, name, sample)
-			require.NoError(t, decodeBody(body, reflect.New(types[name]).Interface()), "%s in %s", name, sample)
+			require.NoError(t, decodeReply(body, reflect.New(types[name]).Interface()), "%s in %s", name, sample)
 		}
 	}
 }

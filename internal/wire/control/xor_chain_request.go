@@ -4,6 +4,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
+	"redoubt/internal/wire/datatransfer"
 )
 
 // ChainRequest asks a DataNode for the XOR of a byte range of Sources, each padded with zeros. It
@@ -34,10 +35,6 @@ type Factors struct{ First, Second []byte }
 // forwarded there.
 const ChainModes = token.ModeRead | token.ModeCopy
 
-// maxXORChainRequestSize is the maximum encoded size in bytes of a request to XOR blocks
-// (ChainRequest).
-const maxXORChainRequestSize = 256 << 10
-
 // AppendXORChainRequest appends the encoded request to dst.
 func AppendXORChainRequest(dst []byte, req *ChainRequest) ([]byte, error) {
 	body, err := encodeBody(req)
@@ -50,11 +47,8 @@ func AppendXORChainRequest(dst []byte, req *ChainRequest) ([]byte, error) {
 // DecodeXORChainRequest decodes a request body. It returns dfs.IllegalArgument if the request is
 // invalid, and dfs.IncorrectVersion if its version is unknown.
 func DecodeXORChainRequest(body []byte) (*ChainRequest, error) {
-	if len(body) > maxXORChainRequestSize {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "control: chain request of %d bytes", len(body))
-	}
 	req := new(ChainRequest)
-	if err := decodeBody(body, req); err != nil {
+	if err := decodeBody(body, req, datatransfer.MaxMessage); err != nil {
 		return nil, err
 	}
 	if req.Offset < 0 || req.End < req.Offset || len(req.Sources) == 0 {

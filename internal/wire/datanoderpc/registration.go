@@ -13,7 +13,6 @@ package datanoderpc
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -141,8 +140,13 @@ func (s *server) registerNewVolumes(ctx context.Context, n *nodeState, reported 
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := n.storages
+	known := make(map[string]bool, len(all))
+	for _, st := range all {
+		known[st.UUID] = true
+	}
 	for _, st := range reported {
-		if !hasVolume(all, st.GetStorageUuid()) {
+		if !known[st.GetStorageUuid()] {
+			known[st.GetStorageUuid()] = true
 			all = append(all, dfs.StorageReport{UUID: st.GetStorageUuid(), Type: dfs.StorageType(st.GetStorageType())})
 		}
 	}
@@ -154,10 +158,6 @@ func (s *server) registerNewVolumes(ctx context.Context, n *nodeState, reported 
 		n.storages = all
 	}
 	return err
-}
-
-func hasVolume(storages []dfs.StorageReport, uuid string) bool {
-	return slices.ContainsFunc(storages, func(s dfs.StorageReport) bool { return s.UUID == uuid })
 }
 
 // setStorages records the volumes from a heartbeat, which lists all healthy ones.

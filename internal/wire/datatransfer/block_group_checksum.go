@@ -6,6 +6,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
+	"redoubt/internal/wire/msgsize"
 )
 
 // GroupChecksumRequest asks a DataNode for the checksum of the first Length bytes of a block group.
@@ -28,12 +29,9 @@ type InternalBlockLocation struct {
 // Op returns OpBlockGroupChecksum.
 func (*GroupChecksumRequest) Op() Op { return OpBlockGroupChecksum }
 
-// maxGroupLocations limits the locations in a block group checksum request.
-const maxGroupLocations = 8 * dfs.MaxBlocksInGroup
-
 func decodeBlockGroupChecksumRequest(b []byte) (Request, error) {
 	var m hdfspb.OpBlockGroupChecksum
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
 	q := &GroupChecksumRequest{
@@ -49,7 +47,7 @@ func decodeBlockGroupChecksumRequest(b []byte) (Request, error) {
 	switch {
 	case !q.Policy.Valid():
 		return nil, fmt.Errorf("erasure coding policy %.100q", q.Policy)
-	case len(nodes) != len(m.BlockIndices) || len(nodes) > maxGroupLocations:
+	case len(nodes) != len(m.BlockIndices):
 		return nil, fmt.Errorf("%d DataNodes for %d internal blocks", len(nodes), len(m.BlockIndices))
 	case q.Length < 0 || q.Group.Length < 0 || q.Group.Length > maxOffset:
 		return nil, fmt.Errorf("%d bytes of %d", q.Length, q.Group.Length)

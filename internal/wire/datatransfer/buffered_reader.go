@@ -21,8 +21,11 @@ const (
 	messageBuffer       = 4 << 10
 	initialPacketBuffer = 64 << 10 // initial packet buffer size, used until it first fills up
 	packetBuffer        = 512 << 10
-	maxMessage          = 1 << 20 // maximum size of one length-prefixed protobuf message
 )
+
+// MaxMessage is the maximum size in bytes of an operation or a response, both encoded and decoded.
+// It fits a pipeline of dfs.MaxReplication DataNodes.
+const MaxMessage = 1 << 20
 
 var (
 	messagePool = sync.Pool{New: func() any {
@@ -168,14 +171,14 @@ func (r *Reader) readDelimitedMessage() ([]byte, error) {
 		}
 		v, k := protowire.ConsumeVarint(r.buf[r.pos : r.pos+have])
 		if k > 0 {
-			if v > maxMessage {
+			if v > MaxMessage {
 				return nil, fmt.Errorf("datatransfer: message of %d bytes: %w", v, ErrFrame)
 			}
 			n = int(v)
 			r.pos += k
 			break
 		}
-		if have >= protowire.SizeVarint(maxMessage)+1 {
+		if have >= protowire.SizeVarint(MaxMessage)+1 {
 			return nil, fmt.Errorf("datatransfer: message length: %w", ErrFrame)
 		}
 	}

@@ -7,13 +7,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"redoubt/dfs"
-	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hdfsconv"
 	"redoubt/internal/wire/hdfspb"
+	"redoubt/internal/wire/msgsize"
 )
-
-// maxTargets limits the pipeline length in a request.
-const maxTargets = dfs.MaxReplication
 
 // ReadOp reads the next operation. It returns io.EOF if the peer closed the connection between
 // operations, and ErrFrame for a wrong version or a malformed message.
@@ -55,7 +52,7 @@ func decodeRequest(op Op, b []byte) (Request, error) {
 		return decodeReplaceBlockRequest(b)
 	case OpCopyBlock:
 		var m hdfspb.OpCopyBlock
-		if err := m.UnmarshalVT(b); err != nil {
+		if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 			return nil, err
 		}
 		return &CopyRequest{Block: blockRefFromProto(m.Header)}, nil
@@ -73,7 +70,7 @@ func decodeRequest(op Op, b []byte) (Request, error) {
 
 func decodeWriteRequest(b []byte) (Request, error) {
 	var m hdfspb.OpWriteBlock
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
 	q := &WriteRequest{
@@ -95,11 +92,7 @@ func decodeWriteRequest(b []byte) (Request, error) {
 	if m.Source != nil {
 		q.Source = new(hdfsconv.DatanodeIDFromProto(m.Source.Id))
 	}
-	var err error
-	q.Targets, err = decodeTargets(m.Targets, m.TargetStorageTypes, m.TargetStorageIds)
-	if err != nil {
-		return nil, err
-	}
+	q.Targets = hdfsconv.TargetsFromProto(m.Targets, m.TargetStorageTypes, m.TargetStorageIds)
 	if q.MinBytes < 0 || q.MaxBytes < 0 || q.Block.Length < 0 {
 		return nil, fmt.Errorf("negative length")
 	}
@@ -111,7 +104,7 @@ func decodeWriteRequest(b []byte) (Request, error) {
 
 func decodeReadRequest(b []byte) (Request, error) {
 	var m hdfspb.OpReadBlock
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
 	q := &ReadRequest{
@@ -131,16 +124,16 @@ func decodeReadRequest(b []byte) (Request, error) {
 
 func decodeTransferBlockRequest(b []byte) (Request, error) {
 	var m hdfspb.OpTransferBlock
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
-	t, err := decodeTargets(m.Targets, m.TargetStorageTypes, m.TargetStorageIds)
-	return &TransferRequest{Block: blockRefFromProto(m.Header.BaseHeader), Client: m.Header.GetClientName(), Targets: t}, err
+	t := hdfsconv.TargetsFromProto(m.Targets, m.TargetStorageTypes, m.TargetStorageIds)
+	return &TransferRequest{Block: blockRefFromProto(m.Header.BaseHeader), Client: m.Header.GetClientName(), Targets: t}, nil
 }
 
 func decodeReplaceBlockRequest(b []byte) (Request, error) {
 	var m hdfspb.OpReplaceBlock
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
 	return &ReplaceRequest{Block: blockRefFromProto(m.Header), DeleteHint: m.GetDelHint(), Source: hdfsconv.DatanodeIDFromProto(m.Source.Id),
@@ -149,7 +142,7 @@ func decodeReplaceBlockRequest(b []byte) (Request, error) {
 
 func decodeChecksumRequest(b []byte) (Request, error) {
 	var m hdfspb.OpBlockChecksum
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
 	q := &ChecksumRequest{Block: blockRefFromProto(m.Header), Kind: ChecksumMD5CRC}
@@ -170,13 +163,6 @@ func decodeChecksumRequest(b []byte) (Request, error) {
 
 func blockRefFromProto(h *hdfspb.BaseHeader) BlockRef {
 	return BlockRef{PoolID: h.Block.GetPoolId(), Block: hdfsconv.ExtendedBlockFromProto(h.Block), Token: hdfsconv.TokenFromProto(h.Token)}
-}
-
-func decodeTargets(nodes []*hdfspb.DatanodeInfo, types []hdfspb.StorageType, storageIDs []string) ([]protocol.Target, error) {
-	if len(nodes) > maxTargets {
-		return nil, fmt.Errorf("%d targets", len(nodes))
-	}
-	return hdfsconv.TargetsFromProto(nodes, types, storageIDs), nil
 }
 
 // AppendRequest appends an encoded request. Every Request type except *OtherRequest is supported.

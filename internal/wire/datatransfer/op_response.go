@@ -5,6 +5,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/hdfspb"
+	"redoubt/internal/wire/msgsize"
 )
 
 // ReadResponse reads an operation's response.
@@ -14,7 +15,7 @@ func (r *Reader) ReadResponse() (*Response, error) {
 		return nil, err
 	}
 	var m hdfspb.BlockOpResponse
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, fmt.Errorf("datatransfer: response: %w: %w", ErrFrame, err)
 	}
 	resp := &Response{Status: Status(m.GetStatus()), FirstBadLink: m.GetFirstBadLink(), Message: m.GetMessage(), KeepAlive: m.GetKept()}
@@ -98,7 +99,7 @@ func (r *Reader) ReadClientReadStatus() (Status, error) {
 		return 0, err
 	}
 	var m hdfspb.ClientReadStatus
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return 0, fmt.Errorf("datatransfer: read status: %w: %w", ErrFrame, err)
 	}
 	return Status(m.GetStatus()), nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"redoubt/internal/wire/hdfspb"
+	"redoubt/internal/wire/msgsize"
 )
 
 // ReplicaFormat is the version of the data and meta files that short-circuit readers receive.
@@ -74,7 +75,7 @@ func (r *Reader) ReadShmResponse() (*ShmResponse, error) {
 		return nil, err
 	}
 	var m hdfspb.ShmResponse
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, fmt.Errorf("datatransfer: response: %w: %w", ErrFrame, err)
 	}
 	resp := &ShmResponse{Status: Status(m.GetStatus()), Message: m.GetError()}
@@ -95,7 +96,7 @@ func (r *Reader) ReadByte() (byte, error) {
 
 func decodeFDsRequest(b []byte) (Request, error) {
 	var m hdfspb.OpRequestFds
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
 	q := &FDsRequest{
@@ -111,7 +112,7 @@ func decodeFDsRequest(b []byte) (Request, error) {
 
 func decodeReleaseRequest(b []byte) (Request, error) {
 	var m hdfspb.OpReleaseFds
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
 	return &ReleaseRequest{Slot: slotIDFromProto(m.SlotId)}, nil
@@ -119,7 +120,7 @@ func decodeReleaseRequest(b []byte) (Request, error) {
 
 func decodeShmRequest(b []byte) (Request, error) {
 	var m hdfspb.OpRequestShm
-	if err := m.UnmarshalVT(b); err != nil {
+	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
 		return nil, err
 	}
 	return &ShmRequest{Client: m.GetClientName()}, nil

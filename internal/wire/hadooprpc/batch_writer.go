@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"redoubt/internal/wire/membudget"
 )
 
 const maxRetainedReadBuffer = 256 << 10 // read buffers above this size are not reused
@@ -36,6 +38,7 @@ type batchWriter struct {
 	// wrapped applies SASL integrity or privacy, if negotiated. Only the goroutine that is
 	// currently writing uses it.
 	wrapped *frameWrapper
+	budget  *membudget.Budget
 
 	mu      sync.Mutex
 	drained sync.Cond // signaled after each write
@@ -46,6 +49,7 @@ type batchWriter struct {
 	pooled       *[]byte
 	unconfirmed  unconfirmedFrames
 	spareOffsets []int
+	budgeted     int  // bytes of buf that are charged to the budget
 	writing      bool // a write is in progress and will pick up new frames
 	// flushPaused is set by pauseFlushing, and makes frames queue up unwritten until
 	// resumeFlushing.
@@ -110,7 +114,8 @@ func (b *batchWriter) writeBatchLocked() {
 	out := b.buf
 	box := b.pooled
 	unconfirmed := b.unconfirmed
-	b.buf, b.pooled = nil, nil
+	budgeted := b.budgeted
+	b.buf, b.pooled, b.budgeted = nil, nil, 0
 	b.unconfirmed, b.spareOffsets = unconfirmedFrames{offsets: b.spareOffsets[:0]}, nil
 	renew := false
 	if b.timeout > 0 {
@@ -132,6 +137,7 @@ func (b *batchWriter) writeBatchLocked() {
 	if err == nil {
 		_, err = b.nc.Write(wire)
 	}
+	b.budget.Release(budgeted)
 	if box != nil && cap(out) <= maxPooledWriteBuffer {
 		*box = out[:0]
 		writeBufferPool.Put(box)
@@ -140,7 +146,7 @@ func (b *batchWriter) writeBatchLocked() {
 	b.spareOffsets = unconfirmed.offsets
 	if err != nil && b.err == nil {
 		b.err = err
-		b.buf = nil
+		b.discardFramesLocked()
 		b.mu.Unlock()
 		b.onError(err)
 		b.mu.Lock()
@@ -172,10 +178,16 @@ func (b *batchWriter) abortWithError(err error) {
 	b.mu.Lock()
 	if b.err == nil {
 		b.err = err
-		b.buf = nil
+		b.discardFramesLocked()
 	}
 	b.drained.Broadcast()
 	b.mu.Unlock()
+}
+
+// discardFramesLocked drops the pending frames.
+func (b *batchWriter) discardFramesLocked() {
+	b.budget.Release(b.budgeted)
+	b.buf, b.budgeted = nil, 0
 }
 
 // pendingBytes returns the number of bytes waiting to be written.

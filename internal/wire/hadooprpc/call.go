@@ -46,7 +46,8 @@ type Call struct {
 	leaderCheck      LeaderCheck
 	term             uint64 // the Raft term in which this server served the call as leader
 	bodyCopy         []byte
-	budgeted         int // size of the copied request body, charged to the memory budget
+	budgeted         int  // bytes of the copied and decoded request, charged to the memory budget
+	hasPriority      bool // whether the call arrived on a priority connection
 	scratch          []byte
 }
 
@@ -99,9 +100,9 @@ func (c *Call) Go(fn func()) {
 		return
 	}
 	c.bodyCopy = append(c.bodyCopy[:0], c.Body...) // copy the body, because the read buffer will be overwritten
-	if len(c.bodyCopy) > maxReusedResponseBuffer {
-		c.budgeted = len(c.bodyCopy)
-		c.conn.server.Budget.ForceAcquire(c.budgeted)
+	if len(c.bodyCopy) > initialBufferSize {
+		c.budgeted += len(c.bodyCopy)
+		c.conn.server.Budget.ForceAcquire(len(c.bodyCopy))
 	}
 	c.Body = c.bodyCopy
 	c.onWorker, c.yieldBeforeWrite = true, true
@@ -129,25 +130,43 @@ func (c *Call) ReuseResponseBuffer(b []byte) {
 	}
 }
 
-// Reply responds with a message. If encoding fails, the client gets an error.
+// Reply responds with a message. If it is too large or encoding fails, the client gets an error.
 func (c *Call) Reply(m Marshaler) {
 	n := m.SizeVT()
+	charged, ok := c.admitResponse(n)
+	if !ok {
+		return
+	}
 	b := slices.Grow(c.scratch[:0], n)[:n]
 	if _, err := m.MarshalToSizedBufferVT(b); err != nil {
+		c.conn.server.Budget.Release(charged)
 		c.FailWithRemoteError(&RemoteError{Class: classIOException, Message: err.Error(), Detail: ErrorSerializingResponse})
 		return
 	}
-	c.ReplyAndReuseBuffer(b)
+	c.ReuseResponseBuffer(b)
+	c.queueResponse(b, charged)
 }
 
 // ReplyBytes responds with an encoded message. It does not retain body.
 func (c *Call) ReplyBytes(body []byte) {
+	if charged, ok := c.admitResponse(len(body)); ok {
+		c.queueResponse(body, charged)
+	}
+}
+
+// queueResponse passes a response to the connection's writer, which takes over the bytes that were
+// charged to the memory budget for it.
+func (c *Call) queueResponse(body []byte, charged int) {
+	o := &c.conn.out
 	if !c.replied.CompareAndSwap(false, true) {
+		o.budget.Release(charged)
 		return
 	}
-	o := &c.conn.out
 	o.mu.Lock()
-	if o.err == nil {
+	o.budgeted += charged
+	if o.err != nil {
+		o.discardFramesLocked()
+	} else {
 		b, start := beginFrame(o.growBufferLocked(len(body) + typicalHeaderSize))
 		h := c.newResponseHeader()
 		b = h.appendTo(b)

@@ -28,6 +28,7 @@ func (c *serverConn) authorizeProtocol(callID int32, protocol string) error {
 func (c *serverConn) enforceConnLimit(protocol string) error {
 	keep := idleEvictionTime
 	c.in.hasPriority = c.server.IsPriority != nil && c.server.IsPriority(&c.peer, protocol)
+	c.updateFrameLimit()
 	if c.in.hasPriority {
 		keep = netlimit.Forever
 	}

@@ -90,6 +90,8 @@ var (
 	ErrClosed = errors.New("hadooprpc: closed")
 
 	errFrame = errors.New("hadooprpc: malformed frame")
+
+	errOversizedFrame = errors.New("hadooprpc: the message is too large")
 )
 
 // Marshaler is a message that encodes itself, as vtprotobuf's generated code does.

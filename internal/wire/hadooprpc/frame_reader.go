@@ -76,7 +76,7 @@ func (f *frameReader) nextRawFrame() (frame []byte, ok bool, err error) {
 		return nil, false, errors.New("that port belongs to a web server. NameNodes serve RPC on another port, usually 8020")
 	}
 	if n-4 > f.max {
-		return nil, false, fmt.Errorf("%w: length of %d bytes is over the limit of %d", errFrame, n-4, f.max)
+		return nil, false, f.newOversizedFrameError(int64(n - 4))
 	}
 	if n == 4 && f.w-f.r >= 4 {
 		return nil, false, fmt.Errorf("%w: empty", errFrame)
@@ -87,6 +87,10 @@ func (f *frameReader) nextRawFrame() (frame []byte, ok bool, err error) {
 	frame = f.buf[f.r+4 : f.r+n : f.r+n]
 	f.r += n
 	return frame, true, nil
+}
+
+func (f *frameReader) newOversizedFrameError(length int64) error {
+	return fmt.Errorf("%w: it has %d bytes, but the limit is %d", errOversizedFrame, length, f.max)
 }
 
 // hasCompleteFrame reports whether the next frame is completely buffered.
@@ -116,10 +120,7 @@ func (f *frameReader) largeFrameBytesReceived() int {
 
 // chargeMemoryBudget takes n bytes from the memory budget, or returns an error.
 func (f *frameReader) chargeMemoryBudget(n int) error {
-	if f.hasPriority {
-		return f.budget.AcquirePriority(n)
-	}
-	return f.budget.Acquire(n)
+	return chargeBudget(f.budget, n, f.hasPriority)
 }
 
 // allocBuffer allocates a new read buffer, and charges the added size to the memory budget.

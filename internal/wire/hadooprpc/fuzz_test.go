@@ -65,7 +65,11 @@ func TestHugeDeclaredLengthsAllocateLittle(t *testing.T) {
 		r := newFrameReader(strings.NewReader(in), limit)
 		require.NoError(t, r.fillBuffer())
 		_, _, err := r.nextFrame()
-		require.ErrorIs(t, err, errFrame, name)
+		want := errOversizedFrame
+		if name == "empty" {
+			want = errFrame
+		}
+		require.ErrorIs(t, err, want, name)
 	}
 	r := newFrameReader(strings.NewReader("\x04\x00\x00\x00only this"), limit)
 	var err error

@@ -33,9 +33,9 @@ func TestFrameOverMemoryBudgetIsRejected(t *testing.T) {
 	s := &Server{Budget: membudget.New(1 << 20)}
 	s.Handle(testProtocol, 1, ServeAll(AnyUser, newEchoHandler().ServeRPC))
 	var wg, greedy sync.WaitGroup
-	none := connectAndSendPartialFrame(t, s, &wg, 127<<20, 0)
+	none := connectAndSendPartialFrame(t, s, &wg, 7<<20, 0)
 	require.Zero(t, s.Budget.Used(), "an announcement costs nothing")
-	first := connectAndSendPartialFrame(t, s, &greedy, 127<<20, 700<<10)
+	first := connectAndSendPartialFrame(t, s, &greedy, 7<<20, 700<<10)
 	require.LessOrEqual(t, s.Budget.Used(), int64(1<<20))
 	require.GreaterOrEqual(t, s.Budget.Used(), int64(512<<10))
 

@@ -165,13 +165,18 @@ func TestOldClientGetsLegacyErrorFormat(t *testing.T) {
 	}
 }
 
-// An invalid frame length closes the connection without a response or an allocation.
+// An invalid frame length closes the connection without an allocation.
 func TestInvalidFrameLengthClosesConnection(t *testing.T) {
 	for _, size := range [][]byte{{0x7f, 0, 0, 0}, {0xff, 0, 0, 0}, {0, 0, 0, 0}, {8, 0, 0, 1}} {
 		nc := serveOverPipe(t, &Server{}, newEchoHandler())
 		go func() {
 			_, _ = nc.Write(append(append([]byte("hrpc\x09\x00\x00"), buildConnContextFrame(t, user)...), size...))
 		}()
+		if size[0] != 0 {
+			h, _ := readResponseFrame(t, nc)
+			require.Equal(t, hdfspb.RpcResponseHeader_FATAL, h.GetStatus())
+			continue
+		}
 		b, err := io.ReadAll(nc)
 		require.NoError(t, err)
 		require.Empty(t, b)

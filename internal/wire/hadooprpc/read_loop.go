@@ -84,7 +84,8 @@ func (c *serverConn) run() {
 		c.out.confirm = func(term uint64) error { return ask(c.ctx, term) }
 	}
 	c.in = newFrameReader(c.nc, c.server.maxFrame())
-	c.in.budget = c.server.Budget
+	c.in.budget, c.out.budget = c.server.Budget, c.server.Budget
+	c.updateFrameLimit()
 	c.names = make(map[string]string)
 	c.caller.Protocol = "rpc"
 	c.caller.Addr = remoteAddr(c.nc)
@@ -105,12 +106,19 @@ func (c *serverConn) closeUnlessReaderReplaced(err error) {
 	}
 	defer c.server.removeConn(c)
 	defer c.in.returnMemoryToBudget()
+	isOversized := c.ready && errors.Is(err, errOversizedFrame)
+	if isOversized {
+		err = newFatalError(callIDConnError, FatalInvalidHeader, classRPCServer, "%v. Use shorter names or lists.", err)
+	}
 	var f *fatalError
 	if errors.As(err, &f) {
 		c.out.mu.Lock()
 		c.out.buf = f.appendTo(c.out.buf)
 		c.out.mu.Unlock()
 		c.out.resumeFlushing(0)
+	}
+	if isOversized {
+		c.discardRefusedFrame()
 	}
 	if c.server.isClosing() || c.fatalSent.Load() {
 		c.drainInFlightCalls()

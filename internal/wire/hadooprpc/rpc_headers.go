@@ -330,7 +330,7 @@ func (h *responseHeader) appendTo(b []byte) []byte {
 func appendErrorFrame(b []byte, h responseHeader, e *RemoteError) []byte {
 	h.status = statusError
 	h.class = e.Class
-	h.message = e.Message
+	h.message = clipErrorMessage(e.Message)
 	h.detail = e.Detail
 	if e.Fatal {
 		h.status = statusFatal

@@ -54,8 +54,8 @@ const (
 	tokenRealm = "default"
 	tokenURI   = "/default"
 
-	// maxSASLFrame limits how much an unauthenticated client can make the server buffer.
-	maxSASLFrame = kerberos.MaxToken + 1024
+	// maxHandshakeFrame limits how much an unauthenticated client can make the server buffer.
+	maxHandshakeFrame = kerberos.MaxToken + 1024
 )
 
 // saslServer is the server's side of the SASL handshake.
@@ -90,8 +90,7 @@ func (c *serverConn) checkSimpleAuthAllowed(callID int32) error {
 
 // authenticate runs the SASL handshake. If Auth is nil, it tells the client to use simple auth.
 func (c *serverConn) authenticate() error {
-	d, most := saslServer{conn: c, auth: c.server.Auth}, c.in.max
-	c.in.max = min(most, maxSASLFrame)
+	d := saslServer{conn: c, auth: c.server.Auth}
 	for done := false; !done; {
 		m, err := d.receiveMessage()
 		if err != nil {
@@ -119,7 +118,6 @@ func (c *serverConn) authenticate() error {
 			return err
 		}
 	}
-	c.in.max = most
 	return nil
 }
 

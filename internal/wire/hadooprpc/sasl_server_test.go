@@ -303,7 +303,7 @@ func TestUnauthenticatedFramesAreRejected(t *testing.T) {
 		"GSS initiate failed":                            {say(hdfspb.RpcSasl_INITIATE, "KERBEROS")},
 		"SIMPLE authentication is not enabled":           {negotiate, say(hdfspb.RpcSasl_INITIATE, "SIMPLE")},
 		"PLAIN authentication is not enabled":            {say(hdfspb.RpcSasl_INITIATE, "PLAIN"), say(hdfspb.RpcSasl_INITIATE, "PLAIN")},
-		"":                                               {binary.BigEndian.AppendUint32(nil, maxSASLFrame+1)},
+		"":                                               {binary.BigEndian.AppendUint32(nil, maxHandshakeFrame+1)},
 	} {
 		nc, err := net.Dial("tcp", addr)
 		require.NoError(t, err)

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/security/sasl"
 	"redoubt/internal/wire/hdfspb"
+	"redoubt/internal/wire/msgsize"
 )
 
 // With integrity or privacy, frames are carried as the tokens of SASL WRAP messages. This package
@@ -30,7 +31,7 @@ func appendSASLFrame(b []byte, header string, m *hdfspb.RpcSasl) []byte {
 func decodeSASLMessage(body []byte) (*hdfspb.RpcSasl, error) {
 	m := new(hdfspb.RpcSasl)
 	message, _, err := cutDelimitedMessage(body)
-	if err != nil || m.UnmarshalVT(message) != nil {
+	if err != nil || msgsize.Unmarshal(message, m, maxUnbudgeted) != nil {
 		return nil, errFrame
 	}
 	return m, nil
@@ -86,8 +87,11 @@ func (u *frameUnwrapper) nextFrame(f *frameReader) (frame []byte, ok bool, err e
 	for {
 		if len(u.rest) >= 4 {
 			n := int64(binary.BigEndian.Uint32(u.rest))
-			if n == 0 || n > int64(f.max) {
-				return nil, false, fmt.Errorf("%w: length of %d bytes is over the limit of %d", errFrame, n, f.max)
+			if n == 0 {
+				return nil, false, fmt.Errorf("%w: empty", errFrame)
+			}
+			if n > int64(f.max) {
+				return nil, false, f.newOversizedFrameError(n)
 			}
 			if end := 4 + n; end <= int64(len(u.rest)) {
 				frame, u.rest = u.rest[4:end:end], u.rest[end:]

@@ -54,7 +54,8 @@ type Server struct {
 	// sent. It must fail unless this server has been the Raft leader since the given term began. If
 	// it fails, the clients get a StandbyException and try another server.
 	ConfirmLeader func(ctx context.Context, term uint64) error
-	// MaxFrame is the maximum request size in bytes. The default is dfs.MaxRPCFrame.
+	// MaxFrame is the maximum request size in bytes. The default is dfs.MaxRPCFrame. Only priority
+	// connections may exceed msgsize.MaxEncoded.
 	MaxFrame int
 	// MaxInFlight is how many unanswered calls a connection can have (default 1024).
 	MaxInFlight int
@@ -70,8 +71,8 @@ type Server struct {
 	// does. Priority connections are never evicted, and 1/8 of MaxConns is reserved for them. Their
 	// calls do not queue behind those of users.
 	IsPriority func(who *Peer, protocol string) bool
-	// Budget limits the memory for requests being received and executed. The default is
-	// dfs.MaxBuffered bytes. A request that exceeds it closes its connection.
+	// Budget limits the memory for large requests, encoded and decoded, and for large responses that
+	// have not been sent yet. The default is dfs.MaxBuffered bytes.
 	Budget *membudget.Budget
 	// WriteTimeout closes a connection whose client reads nothing for this long (default 1 min).
 	WriteTimeout time.Duration

@@ -198,7 +198,7 @@ func (c *serverConn) readPreamble() (sasl bool, err error) {
 
 // decodeRequestHeader decodes a frame's RpcRequestHeader and returns the rest of the frame.
 func (c *serverConn) decodeRequestHeader(frame []byte) (rest []byte, err error) {
-	head, rest, err := cutDelimitedMessage(frame)
+	head, rest, err := cutHeader(frame)
 	if err == nil {
 		err = c.request.decode(head)
 	}
@@ -266,6 +266,7 @@ func (c *serverConn) handleConnContext(body []byte) error {
 	}
 	c.accounts.join(&c.server.scheduler, c.caller.User)
 	c.ready = true
+	c.updateFrameLimit()
 	c.server.stats.admitted.Add(1)
 	if err := c.nc.SetReadDeadline(time.Time{}); err != nil { // the handshake is complete, so clear its timeout
 		return err
@@ -287,7 +288,7 @@ func ShortUserName(user string) string {
 
 // dispatchCall decodes a call and passes it to its protocol's handler.
 func (c *serverConn) dispatchCall(body []byte) error {
-	head, body, err := cutDelimitedMessage(body)
+	head, body, err := cutHeader(body)
 	if err == nil {
 		err = c.call.decode(head)
 	}
@@ -302,6 +303,9 @@ func (c *serverConn) dispatchCall(body []byte) error {
 		c.endTurn()
 		if err := c.authorizeCall(); err != nil {
 			return err
+		}
+		if len(body) > c.in.max { // the connection has lost its priority with this call
+			return c.in.newOversizedFrameError(int64(len(body)))
 		}
 	}
 	if c.inflight.Add(1) > c.server.maxInFlight() {
@@ -348,7 +352,7 @@ func (c *serverConn) newCall(body []byte) *Call {
 	call.conn = c
 	call.id, call.seen = c.request.callID, c.request.state
 	call.Retry = c.request.retry
-	call.Body = body
+	call.Body, call.hasPriority = body, c.in.hasPriority
 	call.inline.more = c.in.hasCompleteFrame()
 	if call.inline.more || c.inflight.Load() > 1 {
 		c.loneCalls.Store(0)

@@ -104,3 +104,14 @@ func LocatedBlocksFromProto(p *hdfspb.LocatedBlocks) *dfs.LocatedBlocks {
 func EmptyTokenProto() *hdfspb.Token {
 	return &hdfspb.Token{Identifier: []byte{}, Password: []byte{}, Kind: new(""), Service: new("")}
 }
+
+// CountLocations returns the number of block locations that l adds to a response. A block without
+// a replica counts as one. l may be nil.
+func CountLocations(l *dfs.LocatedBlocks) (n int) {
+	if l != nil {
+		for i := range l.Blocks {
+			n += max(1, len(l.Blocks[i].Locs))
+		}
+	}
+	return n
+}

@@ -122,8 +122,12 @@ func ToException(err error) (class, message string) {
 // FailCall responds to a call with the exception for err.
 func FailCall(c *hadooprpc.Call, err error) { c.Fail(ToException(err)) }
 
-// FailBadRequest responds to a request that can't be decoded.
+// FailBadRequest responds to a request that can't be decoded, or that the server refused to decode.
 func FailBadRequest(c *hadooprpc.Call, err error) {
+	if _, refused := err.(*dfs.Error); refused {
+		FailCall(c, err)
+		return
+	}
 	c.Fail(ClassBadRequest, "undecodable request for "+c.Method+": "+err.Error())
 }
 

@@ -36,7 +36,7 @@ func WorkerMethod[T any, R request[T]](p hadooprpc.Permission, fn func(c *hadoop
 
 func decodeAndServe[T any, R request[T]](c *hadooprpc.Call, fn func(c *hadooprpc.Call, r R) (hadooprpc.Marshaler, error)) {
 	r := R(new(T))
-	if err := r.UnmarshalVT(c.Body); err != nil {
+	if err := c.Decode(r); err != nil {
 		FailBadRequest(c, err)
 		return
 	}

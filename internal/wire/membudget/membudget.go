@@ -1,4 +1,4 @@
-// Package membudget limits the total memory for the incoming requests of all connections. A request
+// Package membudget limits the total memory for the large messages of all connections. A request
 // that needs more than is left is rejected immediately. It must not wait, because requests that
 // each held part of their memory could deadlock.
 package membudget
@@ -60,7 +60,7 @@ func (b *Budget) ForceAcquire(n int) {
 
 // Release returns n bytes to the budget.
 func (b *Budget) Release(n int) {
-	if b != nil {
+	if b != nil && n != 0 { // most calls have charged nothing, and should not contend for the counter
 		b.used.Add(-int64(n))
 	}
 }
