@@ -2,6 +2,7 @@ package permissions
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -78,6 +79,11 @@ var rpcPermissions = map[string]methodsByPermission{
 	},
 }
 
+// auditNames lists the methods that have another name in a denial and in the audit log.
+var auditNames = map[string]string{
+	"getDatanodeReport": "datanodeReport", "rollEdits": "rollEditLog", "getTransactionId": "getCurrentEditLogTxid", "listRestorePoints": "listPoints",
+}
+
 // checkDeclaredPermissions compares the declarations of a protocol's methods with their rows.
 func checkDeclaredPermissions(t *testing.T, protocol string, methods hadooprpc.Methods) {
 	declared, want := map[string]hadooprpc.Permission{}, map[string]hadooprpc.Permission{}
@@ -123,13 +129,18 @@ func TestEveryRegisteredMethodEnforcesItsPermission(t *testing.T) {
 				for name, m := range methods {
 					target := hadooprpc.Target{Protocol: protocol, Version: 1, Method: name}
 					if secure {
-						assert.Contains(t, callWithEmptyRequest(t, addr, hadooprpc.Options{User: c.User()}, target), "SIMPLE authentication is not enabled", target)
+						unauthenticated := hadooprpc.Options{User: c.User()}
+						assert.Contains(t, callWithEmptyRequest(t, addr, unauthenticated, target), "SIMPLE authentication is not enabled", target)
 					}
 					switch {
 					case secure && isForDataNodes:
 						assert.Contains(t, callWithEmptyRequest(t, addr, asEve, target), "this service is only accessible by dn/", target)
 					case m.Permission == hadooprpc.Superuser:
-						assert.Regexp(t, "AccessControlException.*Superuser privilege is required", callWithEmptyRequest(t, addr, asEve, target), target)
+						want := "AccessControlException: Access denied for user eve. Superuser privilege is required"
+						if addr == c.RPCAddr() {
+							want += " for operation " + cmp.Or(auditNames[name], name) + "$"
+						}
+						assert.Regexp(t, want, callWithEmptyRequest(t, addr, asEve, target), target)
 					case m.Permission == hadooprpc.AnyUser:
 						assert.NotRegexp(t, "AccessControlException|denied|not authorized", callWithEmptyRequest(t, addr, asEve, target), target)
 					}
