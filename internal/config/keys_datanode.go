@@ -91,7 +91,7 @@ var dataNodeKeys = []site.Key{
 		Doc: "how long a DataNode waits for the checksum of an internal block before it reconstructs the block from the others (ms); 0: forever"},
 	{Name: "redoubt.datanode.raid.streams", ReadBy: dataNode, Kind: site.Int, Min: 1, Max: 1 << 16,
 		StructDefault: "16",
-		Doc:           "maximum number of concurrent degraded reads on a DataNode"},
+		Doc:           "maximum number of degraded reads that a DataNode computes at a time; one that waits for its client does not count"},
 	{Name: "dfs.block.scanner.volume.bytes.per.second", ReadBy: dataNode, Kind: site.Size,
 		StructDefault: "1m",
 		Doc:           "maximum rate at which each volume is scrubbed (bytes per second); 0: no scrubbing"},

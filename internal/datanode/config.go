@@ -119,7 +119,7 @@ type Limits struct {
 	ScrubPeriod       time.Duration // time between the starts of scrub passes; default 3 weeks
 	ReportReplicas    int           // replicas per RPC of a full block report
 	GroupBandwidth    int64         // bytes/s read for parity encoding and reconstruction; 0 is unlimited
-	DegradedStreams   int           // maximum concurrent degraded reads; default 16
+	DegradedStreams   int           // maximum degraded reads that compute at a time; default 16
 	// Rebuilds limits concurrent parity encoding, reconstruction and parity scrub tasks. The
 	// default is 8, as in HDFS; lower values leave the network underused.
 	Rebuilds int

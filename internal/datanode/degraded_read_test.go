@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"context"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -289,4 +290,19 @@ func TestDegradedReadSlotsAreLimitedAndFreed(t *testing.T) {
 	waitForDegradedReadsToEnd(t, p)
 	require.EqualValues(t, 45, counterValue(&p.parity.Counters().Degraded))
 	require.LessOrEqual(t, counterValue(&p.parity.Counters().RemoteBytes), float64(40*200_000+40*1024+5*3_000_000), "ranges read only ranges")
+}
+
+func TestPausedDegradedReadsDelayNoOther(t *testing.T) {
+	g := newParityGroupWithLostBlock(t, 0, nil, 4000, 4000)
+	p, b := g.parityNode(), g.blocks[0]
+	for i := range p.cfg.Limits.DegradedStreams + 1 {
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+		defer cancel()
+		r, err := p.parity.OpenDegradedReader(ctx, b, 0, b.Length, false)
+		require.NoError(t, err)
+		defer r.Close()
+		_, err = r.Read(make([]byte, 512), nil)
+		require.NoError(t, err)
+		require.Equal(t, i+1, p.DegradedReadCount())
+	}
 }

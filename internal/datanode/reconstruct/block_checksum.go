@@ -201,11 +201,8 @@ func (re *Reconstructor) computeLostInternalBlockChecksum(
 	if err != nil {
 		return nil, err
 	}
-	free, err := acquireSemaphore(ctx, re.checksumSlots, g.target)
-	if err != nil {
-		return nil, err
-	}
-	defer free()
+	re.activeReaders.Add(1)
+	defer re.activeReaders.Add(-1)
 	sum, err := re.probeChecksumType(ctx, g, tokens)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
-	"sync"
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
@@ -37,22 +36,25 @@ type Reader struct {
 	// isChainLink is set if the Reader's output goes to another DataNode, as one step of a chained
 	// reconstruction. That DataNode then handles any read errors.
 	isChainLink bool
-	releaseSlot func()
+	// isDegradedRead is set if each Read needs one of the Reconstructor's readSlots.
+	isDegradedRead bool
 }
 
 // OpenDegradedReader starts reconstructing a range of the lost block b for a reader. Unless
-// exactEnd is set, the range's end is rounded up to a checksum chunk boundary. It waits while
-// Config.MaxReaders such reads are running. It computes the first bytes before it returns, to
-// detect errors early.
+// exactEnd is set, the range's end is rounded up to a checksum chunk boundary. It computes the first
+// bytes before it returns, to detect errors early.
+//
+// At most Config.MaxReaders degraded reads compute at a time. A Reader holds no slot between calls,
+// so a client that pauses delays no other.
 func (re *Reconstructor) OpenDegradedReader(ctx context.Context, b dfs.Block, off, length int64, exactEnd bool) (*Reader, error) {
 	reply, cached, err := re.lookupSources(ctx, b)
 	if err != nil {
 		return nil, err
 	}
-	free, err := acquireSemaphore(ctx, re.readSlots, b)
-	if err != nil {
+	if err := re.acquireReadSlot(ctx, b); err != nil {
 		return nil, err
 	}
+	defer re.releaseReadSlot()
 	d, err := re.startDegradedReader(reply, off, length, exactEnd)
 	if err != nil && cached && d != nil { // the cached source locations may be out of date
 		re.sourceCache.invalidate(b.ID)
@@ -61,28 +63,29 @@ func (re *Reconstructor) OpenDegradedReader(ctx context.Context, b dfs.Block, of
 		}
 	}
 	if err != nil {
-		free()
 		if d != nil {
 			re.sourceCache.invalidate(b.ID)
 			re.counters.DegradedFailures.Add(1)
 		}
 		return nil, err
 	}
-	d.releaseSlot = free
+	d.isDegradedRead = true
+	re.activeReaders.Add(1)
 	re.counters.Degraded.Add(1)
 	return d, nil
 }
 
-// acquireSemaphore waits for a slot of sem and returns a function that releases it. The block b is
-// used only in the error message.
-func acquireSemaphore(ctx context.Context, sem chan struct{}, b dfs.Block) (release func(), err error) {
+// acquireReadSlot waits for one of the readSlots. The block b is used only in the error message.
+func (re *Reconstructor) acquireReadSlot(ctx context.Context, b dfs.Block) error {
 	select {
-	case sem <- struct{}{}:
-		return sync.OnceFunc(func() { <-sem }), nil
+	case re.readSlots <- struct{}{}:
+		return nil
 	case <-ctx.Done():
-		return nil, dfs.Errorf(dfs.Unavailable, "%v is already being reconstructed for %d readers", b, cap(sem))
+		return dfs.Errorf(dfs.Unavailable, "%v has to wait for %d other degraded reads", b, cap(re.readSlots))
 	}
 }
+
+func (re *Reconstructor) releaseReadSlot() { <-re.readSlots }
 
 // startDegradedReader creates a Reader and computes the first bytes of the range. If a source block
 // can't be read, it returns the Reader together with the error.
@@ -119,7 +122,7 @@ func (re *Reconstructor) startDegradedReader(sources *control.SourcesReply, off,
 }
 
 func newReader(m *Reconstructor, b dfs.Block, sum datatransfer.Checksum, recorded protocol.BlockSum, combiner *sourceCombiner) *Reader {
-	return &Reader{m: m, block: b, sum: sum, want: recorded, x: combiner, start: combiner.at, at: combiner.at, releaseSlot: func() {}}
+	return &Reader{m: m, block: b, sum: sum, want: recorded, x: combiner, start: combiner.at, at: combiner.at}
 }
 
 // computeFirstPiece computes the first bytes of the range, so that a failure is known before the
@@ -193,6 +196,12 @@ func (re *Reader) Read(data, sums []byte) (int, error) {
 	if re.at >= re.x.end {
 		return 0, io.EOF
 	}
+	if re.isDegradedRead {
+		if err := re.m.acquireReadSlot(re.m.ctx, re.block); err != nil {
+			return 0, err
+		}
+		defer re.m.releaseReadSlot()
+	}
 	n := 0
 	for n < len(data) && re.at < re.x.end {
 		if len(re.rest) == 0 {
@@ -224,14 +233,17 @@ func (re *Reader) Read(data, sums []byte) (int, error) {
 	return n, nil
 }
 
-// Close stops reading the source blocks and lets another degraded read start.
+// Close stops reading the source blocks.
 func (re *Reader) Close() error {
 	re.x.close()
 	if re.buf != nil {
 		putPooledBuffer(re.buf)
 		re.buf, re.rest = nil, nil
 	}
-	re.releaseSlot()
+	if re.isDegradedRead {
+		re.isDegradedRead = false
+		re.m.activeReaders.Add(-1)
+	}
 	return nil
 }
 

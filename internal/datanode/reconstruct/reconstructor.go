@@ -58,7 +58,7 @@ type Node interface {
 // Config configures a Reconstructor.
 type Config struct {
 	Bandwidth   int64         // bytes/s read for encoding and reconstruction; 0 is unlimited
-	MaxReaders  int           // maximum number of concurrent degraded reads
+	MaxReaders  int           // maximum number of degraded reads that compute at a time
 	ReadTimeout time.Duration // how long a read from another DataNode may stall
 	DialTimeout time.Duration
 	Workers     int // maximum number of concurrent background jobs
@@ -92,13 +92,10 @@ type Reconstructor struct {
 	stripedReadLimit, stripedWriteLimit *throttle.Rate
 	createdAt                           time.Time
 	lastClientActivity                  atomic.Int64 // time of the last client traffic, in ns since createdAt
-	// readSlots is a semaphore that limits concurrent degraded reads. Each reads all remaining
-	// blocks of a parity group, so without a limit one lost disk would overload the other disks.
-	readSlots chan struct{}
-	// checksumSlots is a semaphore for reconstructions that serve block group checksum requests. It
-	// is separate from readSlots because the client names the source DataNodes, and slow ones must
-	// not block degraded reads.
-	checksumSlots chan struct{}
+	// readSlots is a semaphore that limits the degraded reads that compute at a time. Each reads all
+	// remaining blocks of a parity group, so without a limit one lost disk would overload the others.
+	readSlots     chan struct{}
+	activeReaders atomic.Int32
 	sourceCache   sourceCache
 	counters      Counters
 
@@ -136,16 +133,12 @@ type job struct {
 // New returns a Reconstructor whose work stops when ctx is done. Call SetStore before using it.
 func New(ctx context.Context, node Node, cfg Config) *Reconstructor {
 	m := &Reconstructor{
-		ctx:       ctx,
-		node:      node,
-		cfg:       cfg,
-		createdAt: time.Now(),
-		limit:     throttle.New(cfg.Bandwidth),
-		readSlots: make(chan struct{}, cfg.MaxReaders),
-		checksumSlots: make(
-			chan struct{},
-			cfg.MaxReaders,
-		),
+		ctx:               ctx,
+		node:              node,
+		cfg:               cfg,
+		createdAt:         time.Now(),
+		limit:             throttle.New(cfg.Bandwidth),
+		readSlots:         make(chan struct{}, cfg.MaxReaders),
 		stripedReadLimit:  throttle.New(cfg.Striped.ReadBandwidth),
 		stripedWriteLimit: throttle.New(cfg.Striped.WriteBandwidth),
 		sourceCache:       sourceCache{entries: map[dfs.BlockID]sourceCacheEntry{}, inFlight: map[dfs.BlockID]*sourceLookup{}},
@@ -309,4 +302,4 @@ func (re *Reconstructor) Counters() *Counters { return &re.counters }
 
 // ActiveReaders returns how many degraded reads and block group checksum requests are currently
 // reconstructing a block.
-func (re *Reconstructor) ActiveReaders() int { return len(re.readSlots) + len(re.checksumSlots) }
+func (re *Reconstructor) ActiveReaders() int { return int(re.activeReaders.Load()) }
