@@ -6,8 +6,8 @@
 // so idleness earns no credit.
 //
 // A slot covers a batch of work, and never a wait for a peer; see Request. Among one user's requests,
-// those that have had no turn yet alternate with those that come back for more, so that a quick
-// request does not queue behind all the long ones.
+// those that have had no turn yet overtake those that come back for more, so that a quick request
+// does not queue behind the long ones.
 package fairqueue
 
 import (
@@ -42,8 +42,11 @@ type User struct {
 	clock time.Duration
 	// The waiters are channels, which are closed when they get a slot.
 	arriving, returning list.List
-	servedArrival       bool // whether the last waiter served was an arriving one
+	overtakes           int // arriving waiters served since the last returning one
 }
+
+// maxOvertakes keeps a stream of new requests from starving the long ones.
+const maxOvertakes = 8
 
 func (u *User) countWaitersLocked() int { return u.arriving.Len() + u.returning.Len() }
 
@@ -201,10 +204,9 @@ func (q *Queue) serveNextUserLocked() bool {
 	}
 	u := q.waiting[next]
 	u.takeSlotLocked()
-	u.servedArrival = u.returning.Len() == 0 || u.arriving.Len() > 0 && !u.servedArrival
-	line := &u.returning
-	if u.servedArrival {
-		line = &u.arriving
+	line := &u.arriving
+	if u.overtakes++; u.arriving.Len() == 0 || u.overtakes > maxOvertakes && u.returning.Len() > 0 {
+		line, u.overtakes = &u.returning, 0
 	}
 	close(line.Front().Value.(chan struct{}))
 	u.removeWaiterLocked(line, line.Front())

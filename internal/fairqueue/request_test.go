@@ -44,13 +44,13 @@ func TestWaitEndsWithItsRequest(t *testing.T) {
 }
 
 // Neither kind of request waits for all those of the other kind.
-func TestNewRequestsAlternateWithLongOnes(t *testing.T) {
+func TestNewRequestsOvertakeLongOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newSingleSlotQueue().Join("alice")
 		var requests []*Request
-		for i := range 7 {
+		for i := range 13 {
 			r := &Request{Context: t.Context(), User: u}
-			if requests = append(requests, r); i < 4 {
+			if requests = append(requests, r); i < 3 {
 				require.NoError(t, r.Acquire())
 				StepAside(r)
 			}
@@ -61,14 +61,14 @@ func TestNewRequestsAlternateWithLongOnes(t *testing.T) {
 		for i, r := range requests {
 			all.Go(func() {
 				assert.NoError(t, Continue(r))
-				order.WriteByte("ABCDxyz"[i])
+				order.WriteByte("ABC0123456789"[i])
 				r.Release()
 			})
 			synctest.Wait()
 		}
 		u.Release(turn)
 		all.Wait()
-		require.Equal(t, "xAyBzCD", order.String())
+		require.Equal(t, "01234567A89BC", order.String())
 	})
 }
 

@@ -46,11 +46,19 @@ func (re *request) handleGetLinkTarget() error {
 	return re.replyJSON("Path", st.Symlink)
 }
 
-// listDirPageAfter returns one page of the directory's entries, starting after the given name.
+// smallPageSize is the number of entries that a listing encodes in the turn in which it has read them.
+const smallPageSize = 64
+
+// listDirPageAfter returns one page of the directory's entries, starting after the given name. Encoding
+// takes much longer than reading, so a large first page queues again, among the long requests.
 func (re *request) listDirPageAfter(after string) (*dfs.Listing, error) {
 	l, err := re.namesystem.Listing(&re.caller, re.path, after, false)
 	if err == nil && l == nil {
 		err = notFoundError("File %s does not exist.", re.path)
+	}
+	if err == nil && !re.headerSent && len(l.Entries) > smallPageSize {
+		fairqueue.StepAside(re.ctx)
+		err = re.resumeComputing()
 	}
 	return l, err
 }

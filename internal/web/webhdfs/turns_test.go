@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -97,5 +98,27 @@ func TestProxyAdmitsItsRequestsPerUser(t *testing.T) {
 		_, err = fmt.Fscanf(nc, "HTTP/1.1 %d", &status)
 		require.NoError(t, err)
 		assert.Equal(t, []int{http.StatusContinue, http.StatusServiceUnavailable}[i/7], status)
+	}
+}
+
+// largeDirectory lets another request of the same user arrive while a page is read.
+type largeDirectory struct{ *turnRecorder }
+
+func (d largeDirectory) Listing(*protocol.Caller, string, string, bool) (*dfs.Listing, error) {
+	go func() {
+		turn, _ := d.turn.User.Acquire(d.turn)
+		d.events = append(d.events, "other request")
+		d.turn.User.Release(turn)
+	}()
+	synctest.Wait()
+	return &dfs.Listing{Entries: make([]dfs.ListEntry, 1000)}, nil
+}
+
+func TestQuickRequestOvertakesTheEncodingOfALargePage(t *testing.T) {
+	for _, op := range []string{"LISTSTATUS", "LISTSTATUS_BATCH"} {
+		synctest.Test(t, func(t *testing.T) {
+			events := recordTurns(t, func(r *turnRecorder) webhdfs.Config { return webhdfs.Config{Namesystem: largeDirectory{r}} }, "/?op="+op)
+			require.Equal(t, []string{"other request", "write in turn"}, events)
+		})
 	}
 }
