@@ -20,6 +20,7 @@ type SummaryComputation struct {
 	// hasTypeQuota is set if the summarized directory has a storage type quota. Its usage by
 	// storage type is then read from the quota instead of being summed.
 	hasTypeQuota bool
+	surplus      dfs.TypeSpace    // what Sum.Space counts and Sum.TypeSpace does not
 	snapshots    []*snapshotEntry // all directory snapshots, reloaded at each step of the summary
 }
 
@@ -71,13 +72,20 @@ func (c *SummaryComputation) addInode(s *State, slot uint32, policy uint8) {
 	if in.IsStriped() {
 		bytes = s.tree.FileBytesPerReplica(slot)
 	}
-	if in.HasFlag(inode.FlagOpen) {
-		c.Sum.Space += s.tree.SpaceConsumed(slot) // a block under construction counts at full size, as for quotas
-	} else {
-		c.Sum.Space += bytes * int64(in.Replication())
-	}
-	c.Sum.Space += s.history.truncatedBytesKeptBySnapshots(slot, c.snapshots) * int64(in.Replication())
 	inode.AddFileStorageTypeUsage(&c.Sum.TypeSpace, policy, bytes, in.Redundancy())
+	stored, r := bytes, in.Redundancy()
+	if in.HasFlag(inode.FlagOpen) {
+		stored = s.tree.FileBytesPerReplica(slot) // a block under construction counts at full size, as for quotas
+	}
+	if len(c.snapshots) > 0 {
+		stored += s.history.truncatedBytesKeptBySnapshots(slot, c.snapshots)
+		r = max(r, s.history.highestRedundancyInSnapshots(slot, c.snapshots))
+	}
+	c.Sum.Space += stored * int64(inode.ReplicationFactor(r))
+	if stored != bytes || r != in.Redundancy() {
+		inode.AddFileStorageTypeUsage(&c.surplus, policy, stored, r)
+		inode.AddFileStorageTypeUsage(&c.surplus, policy, -bytes, in.Redundancy())
+	}
 }
 
 // CountMoreInodes visits about limit more inodes and reports whether the computation has ended.
@@ -86,6 +94,11 @@ func (c *SummaryComputation) CountMoreInodes(s *State, limit int) bool {
 	done := c.step(s, limit, c)
 	if !c.hasTypeQuota {
 		c.Sum.TypeUsed = c.Sum.TypeSpace
+		if c.Sum.NSQuota >= 0 || c.Sum.DSQuota >= 0 { // HDFS then reports what quotas are charged
+			for k, bytes := range c.surplus {
+				c.Sum.TypeUsed[k] += bytes
+			}
+		}
 	}
 	return done
 }
@@ -140,14 +153,15 @@ func (s *State) startSnapshotSummary(id dfs.InodeID) (*SummaryComputation, bool)
 	c := &SummaryComputation{Sum: dfs.ContentSummary{NSQuota: -1, DSQuota: -1, TypeQuota: inode.NoTypeLimits}}
 	x, ok := s.history.lookupSnapshotInodeByID(id)
 	if ok {
-		// Like HDFS, report the live directory's quotas, except for the snapshot's root, which
-		// shows none.
-		if x.snapshot != nil && x.id != x.snapshot.root {
-			l := s.history.currentQuotas(x.id)
-			c.Sum.NSQuota = l.ns
-			c.Sum.DSQuota = l.ds
-			c.Sum.TypeQuota = l.types
+		// Like HDFS, report the live directory's quotas, except for the snapshot's root.
+		l := s.history.currentQuotas(x.id)
+		if x.snapshot != nil && x.id == x.snapshot.root {
+			l = s.history.quotasAtSnapshot(x.id, x.snapshot)
 		}
+		if x.slot == inode.RootSlot && l.ns < 0 {
+			l.ns = math.MaxInt64
+		}
+		c.Sum.NSQuota, c.Sum.DSQuota, c.Sum.TypeQuota = l.ns, l.ds, l.types
 		c.addSnapshotInode(s, x, notRemoved, s.history.storagePolicyInSnapshot(id))
 	}
 	return c, ok

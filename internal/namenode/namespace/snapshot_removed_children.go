@@ -147,3 +147,17 @@ func (t *versionedTree) truncatedBytesKeptBySnapshots(slot uint32, list []*snaps
 	}
 	return bytes
 }
+
+// highestRedundancyInSnapshots returns the highest redundancy that a file had before its current
+// one in a snapshot in list, or 0. The file's blocks keep that many replicas.
+func (t *versionedTree) highestRedundancyInSnapshots(slot uint32, list []*snapshotEntry) (r uint16) {
+	id, lo := t.tree.InodeAt(slot).ID(), uint64(0)
+	versions, _ := t.snap.versions.Get(id)
+	for _, v := range versions {
+		if uint16(v.layout) > r && t.newestSnapshotWithInodeAmong(list, id, lo, v.until) != nil {
+			r = uint16(v.layout)
+		}
+		lo = v.until
+	}
+	return r
+}
