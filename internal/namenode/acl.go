@@ -18,11 +18,15 @@ func (n *NameNode) ACLStatus(c *protocol.Caller, path string) (*dfs.ACLStatus, e
 	}
 	st := new(dfs.ACLStatus)
 	err := n.runAuditedRead(c, "getAclStatus", path, func(r *request) error {
-		ino, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{})
-		if err != nil {
+		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
 			return err
 		}
-		*st = dfs.ACLStatus{Owner: ino.Owner, Group: ino.Group, Mode: ino.Mode, Entries: slices.Clone(n.ns.ACL(ino.ID))}
+		switch ino := r.walk.Last(); {
+		case ino == nil:
+			return &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "cannot find " + path}
+		case !r.walk.EndsInDotSnapshot(): // as in HDFS, its status is empty
+			*st = dfs.ACLStatus{Owner: ino.Owner, Group: ino.Group, Mode: ino.Mode, Entries: slices.Clone(n.ns.ACL(ino.ID))}
+		}
 		return nil
 	})
 	if err != nil {
@@ -52,7 +56,7 @@ func (r *request) resolveExistingInodeLocked(path string, p permission.RequiredA
 	if err := r.resolveAndCheckAccessLocked(path, p); err != nil {
 		return nil, err
 	}
-	if ino := r.walk.Last(); ino != nil {
+	if ino := r.walk.Last(); ino != nil && !r.walk.EndsInDotSnapshot() {
 		return ino, nil
 	}
 	missing := "cannot find "
@@ -67,6 +71,18 @@ func (n *NameNode) checkACLsEnabled() error {
 		return dfs.Errorf(dfs.ACL, "The ACL operation has been rejected.  Support for ACLs has been disabled by setting dfs.namenode.acls.enabled to false.")
 	}
 	return nil
+}
+
+// chooseModeLocked returns the mode for the edit that creates the resolved path. A client's umask
+// clears the sticky bit, but does not apply below a directory with a default ACL.
+func (r *request) chooseModeLocked(mode, unmasked dfs.Mode, hasUnmasked bool) dfs.Mode {
+	dir := &r.walk.Inodes[min(len(r.walk.Inodes), max(len(r.walk.Names), 1))-1]
+	if hasUnmasked && dir.HasACL && !r.n.cfg.Attrs.MaskInherited {
+		if _, defaults := protocol.SplitACLByScope(r.n.ns.ACL(dir.ID)); len(defaults) > 0 {
+			mode |= unmasked & dfs.Sticky
+		}
+	}
+	return mode & dfs.ModeMask
 }
 
 // ModifyACL adds entries to an ACL, replacing those of the same scope, type and name.

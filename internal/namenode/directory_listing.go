@@ -74,8 +74,11 @@ func (r *request) listDirectoryLocked(path, startAfter string, needLocations boo
 		if isReservedRoot(r.walk.Names) {
 			return r.listReservedDir(startAfter), nil
 		}
-		if d, names := r.walk.Parent(), r.walk.Names; d != nil && d.IsDir() && names[len(names)-1] == ".snapshot" {
-			dir := r.walk.PathTo(len(names) - 1)
+		if r.walk.EndsInDotSnapshot() {
+			dir := r.walk.PathTo(len(r.walk.Names) - 1)
+			if r.walk.Parent() == nil {
+				return nil, &dfs.Error{Kind: dfs.NotFound, Path: dir, Msg: "Directory does not exist: " + dir}
+			}
 			return nil, &dfs.Error{Kind: dfs.Snapshot, Path: dir, Msg: "Directory is not a snapshottable directory: " + dir}
 		}
 		return nil, nil

@@ -1,10 +1,12 @@
 package namenode
 
 import (
+	"cmp"
 	"context"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/audit"
+	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/zones"
@@ -37,15 +39,12 @@ func (n *NameNode) Mkdirs(ctx context.Context, c *protocol.Caller, req *protocol
 		if err := r.who.CheckPermission(w, permission.RequiredAccess{Ancestor: dfs.Write, Create: true}); err != nil {
 			return nil, nil, err
 		}
-		if err := r.validateNewPathComponents(w, path); err != nil {
-			return nil, nil, err
-		}
-		if err := r.checkObjectLimitLocked(); err != nil {
-			return nil, nil, err
-		}
 		k := len(w.Inodes)
 		if !req.CreateParent && k < len(w.Names) {
 			return nil, nil, parentNotFoundError(w)
+		}
+		if err := cmp.Or(r.checkObjectLimitLocked(), r.validateNewPathComponents(w, path)); err != nil {
+			return nil, nil, err
 		}
 		if above := &w.Inodes[k-1]; !above.HasACL { // with no ACL to inherit, the new directory's mode is known now
 			r.resultPerms = audit.Rights{Owner: r.who.User, Group: above.Group, Mode: req.Mode & dfs.ModeMask}
@@ -53,7 +52,7 @@ func (n *NameNode) Mkdirs(ctx context.Context, c *protocol.Caller, req *protocol
 		// Use the retry cache, although HDFS treats mkdirs as idempotent: a retry must not recreate
 		// a directory that another client has since deleted or renamed.
 		return &op.Mkdirs{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, k)), Parent: w.Inodes[k-1].ID, Names: w.Names[k-1:],
-			Mode: req.Mode & dfs.ModeMask, Owner: r.who.User, CreateParent: req.CreateParent,
+			Mode: r.chooseModeLocked(req.Mode, req.Unmasked, req.HasUnmasked), Owner: r.who.User, CreateParent: req.CreateParent,
 			Unmasked: req.Unmasked & dfs.ModeMask, HasUnmasked: req.HasUnmasked && !n.cfg.Attrs.MaskInherited}, nil, nil
 	}))
 	r.auditWithStatus(err, opMkdirs.name, path)
@@ -122,7 +121,19 @@ func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, 
 	}
 	defer n.endRequest(r)
 	_, err = n.mutateNamespace(ctx, r, opConcat, path, func(r *request) (op.Op, any, error) {
-		o := &op.Concat{}
+		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
+			return nil, nil, err
+		}
+		target, err := requireFileInode(&r.walk, path)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case zones.FindZone(n.ns, r.walk.Inodes).ID != 0: // encrypted files can't be joined: each has its own key
+			return nil, nil, dfs.Errorf(dfs.IllegalArgument, "concat can not be called for files in an encryption zone.")
+		case target.UnderConstruction:
+			return nil, nil, namespace.OpenConcatTargetError(path)
+		}
+		o := &op.Concat{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), Target: target.ID}
 		for _, src := range sources {
 			if err := r.resolveAndCheckAccessLocked(src, permission.RequiredAccess{Target: dfs.Read, Parent: dfs.Write}); err != nil {
 				return nil, nil, err
@@ -133,17 +144,6 @@ func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, 
 			}
 			o.Sources = append(o.Sources, f.ID)
 		}
-		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
-			return nil, nil, err
-		}
-		f, err := requireFileInode(&r.walk, path)
-		if err != nil {
-			return nil, nil, err
-		}
-		if zones.FindZone(n.ns, r.walk.Inodes).ID != 0 { // encrypted files can't be joined: each has its own key
-			return nil, nil, dfs.Errorf(dfs.IllegalArgument, "concat can not be called for files in an encryption zone.")
-		}
-		o.Head, o.Target = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), f.ID
 		return o, nil, nil
 	})
 	r.addAuditEntry(err, opConcat.name, sources[0], path, nil)

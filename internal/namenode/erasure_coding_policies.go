@@ -146,7 +146,7 @@ func (n *NameNode) PathECPolicy(c *protocol.Caller, path string) (p *dfs.ECPolic
 		switch {
 		case ino != nil:
 			p = n.ns.Status(ino).ECPolicy
-		case path != "/.reserved": // /.reserved exists without an inode, and has no policy
+		case path != "/.reserved" && !strings.HasSuffix(path, "/.snapshot"): // these have no inode in HDFS, and no policy
 			return ecPathNotFoundError(path)
 		}
 		return nil

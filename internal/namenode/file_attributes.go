@@ -108,7 +108,7 @@ func (r *request) isCallerInGroup(group string) bool {
 	return slices.Contains(r.who.Groups, group)
 }
 
-// SetTimes sets the modification and access times of path; -1 leaves a time unchanged.
+// SetTimes sets the modification and access times of path; a negative time is left unchanged.
 func (n *NameNode) SetTimes(ctx context.Context, c *protocol.Caller, path string, mtime, atime int64) error {
 	_, err := n.setInodeAttributes(
 		ctx,
@@ -117,10 +117,10 @@ func (n *NameNode) SetTimes(ctx context.Context, c *protocol.Caller, path string
 		path,
 		permission.RequiredAccess{Target: dfs.Write},
 		func(r *request, ino *namespace.Inode, o *op.SetAttr) error {
-			if mtime != -1 {
+			if mtime >= 0 {
 				o.Mask, o.ModTime = o.Mask|op.AttrModTime, mtime
 			}
-			if atime != -1 {
+			if atime >= 0 {
 				o.Mask, o.AccessTime = o.Mask|op.AttrAccessTime, atime
 			}
 			return nil

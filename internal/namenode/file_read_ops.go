@@ -132,7 +132,7 @@ func (n *NameNode) BlockLocations(c *protocol.Caller, path string, offset, lengt
 }
 
 func (r *request) blockLocationsLocked(path string, offset, length int64) (*dfs.LocatedBlocks, namespace.Inode, error) {
-	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Read}); err != nil {
+	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Read, FileOnly: true}); err != nil {
 		return nil, namespace.Inode{}, err
 	}
 	f, err := requireFileInode(&r.walk, path)
@@ -448,7 +448,7 @@ func (n *NameNode) StoragePolicy(c *protocol.Caller, path string) (p dfs.Policy,
 }
 
 // withInodeUnderReadLock resolves path, which must exist, checks the caller's access and calls fn
-// with the inode under the namespace read lock.
+// with the inode under the namespace read lock. As in HDFS, .snapshot counts as missing.
 func (n *NameNode) withInodeUnderReadLock(
 	c *protocol.Caller,
 	auditCmd, path string,
@@ -464,7 +464,7 @@ func (n *NameNode) withInodeUnderReadLock(
 	defer n.nsMu.RUnlock()
 	err = r.resolveAndCheckAccessLocked(path, p)
 	if err == nil {
-		if ino := r.walk.Last(); ino != nil {
+		if ino := r.walk.Last(); ino != nil && !r.walk.EndsInDotSnapshot() {
 			err = fn(r, ino)
 		} else {
 			err = fileNotFoundError(path)

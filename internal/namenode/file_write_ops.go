@@ -1,6 +1,7 @@
 package namenode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -117,8 +118,8 @@ func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (
 		return nil, &dfs.Error{Kind: dfs.InvalidPath, Path: req.Path, Msg: "Invalid path name " + req.Path}
 	}
 	o := &op.Create{
-		Mode:         req.Mode & dfs.ModeMask &^ dfs.Sticky,
-		Unmasked:     req.Unmasked & dfs.ModeMask &^ dfs.Sticky,
+		Mode:         r.chooseModeLocked(req.Mode, req.Unmasked, req.HasUnmasked),
+		Unmasked:     req.Unmasked & dfs.ModeMask,
 		HasUnmasked:  req.HasUnmasked && !r.n.cfg.Attrs.MaskInherited,
 		Owner:        r.who.User,
 		Holder:       req.Holder,
@@ -129,28 +130,11 @@ func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (
 		BlockSize:    req.BlockSize,
 		Policy:       policy,
 	}
-	if old := w.Last(); old != nil {
-		if err := r.checkOverwriteAllowedLocked(old, req); err != nil {
-			return nil, err
-		}
-		o.Existing = old.ID
-		o.Parent, o.Names = w.Parent().ID, w.Names[len(w.Names)-1:]
-	} else {
-		if err := r.validateNewPathComponents(w, req.Path); err != nil {
-			return nil, err
-		}
-		if err := r.checkObjectLimitLocked(); err != nil {
-			return nil, err
-		}
-		k := len(w.Inodes)
-		if !req.CreateParent && k < len(w.Names) {
-			return nil, parentNotFoundError(w)
-		}
-		if req.Flags&protocol.CreateFlagCreate == 0 {
-			return nil, &dfs.Error{Kind: dfs.NotFound, Path: req.Path, Msg: "Can't overwrite non-existent " + req.Path + " for client " + r.clientMachine()}
-		}
-		o.Parent, o.Names = w.Inodes[k-1].ID, w.Names[k-1:]
+	if err := r.checkCreatePathLocked(req); err != nil {
+		return nil, err
 	}
+	k := min(len(w.Inodes), len(w.Names))
+	o.Parent, o.Names = w.Inodes[k-1].ID, w.Names[k-1:]
 	if policy == dfs.PolicyUnspecified {
 		if inherited, ok := dfs.PolicyByID(r.n.ns.EffectiveStoragePolicy(o.Parent)); ok && inherited.OnCreate {
 			o.Policy = inherited.ID
@@ -159,6 +143,14 @@ func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (
 	var err error
 	if o.ECPolicy, err = r.n.chooseECPolicyLocked(req, o.Parent); err == nil && o.ECPolicy == 0 {
 		err = r.n.validateReplicationFactor(req.Path, req.Replication)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if old := w.Last(); old != nil {
+		o.Existing, err = old.ID, r.checkOverwriteAllowedLocked(old, req)
+	} else {
+		err = cmp.Or(r.checkObjectLimitLocked(), r.validateNewPathComponents(w, req.Path))
 	}
 	if err != nil {
 		return nil, err
@@ -174,13 +166,27 @@ func (r *request) renewLeaseBeforeGrant(holder string) {
 	r.n.leases.renewals.RecordOpen(holder, r.now)
 }
 
-// checkOverwriteAllowedLocked returns an error unless req may overwrite the existing inode old.
-func (r *request) checkOverwriteAllowedLocked(old *namespace.Inode, req *protocol.CreateRequest) error {
-	if old.IsDir() {
+// checkCreatePathLocked makes the checks of a create's resolved path that HDFS makes before it looks
+// at the file's other attributes.
+func (r *request) checkCreatePathLocked(req *protocol.CreateRequest) error {
+	w := &r.walk
+	switch old := w.Last(); {
+	case old != nil && old.IsDir():
 		return &dfs.Error{Kind: dfs.AlreadyExists, Path: req.Path, Msg: req.Path + " already exists as a directory"}
+	case old != nil && req.Flags&protocol.CreateFlagOverwrite != 0:
+		return r.who.CheckPermission(w, permission.RequiredAccess{Target: dfs.Write})
+	case w.Parent() == nil && !req.CreateParent:
+		return parentNotFoundError(w)
+	case old == nil && req.Flags&protocol.CreateFlagCreate == 0:
+		return &dfs.Error{Kind: dfs.NotFound, Path: req.Path, Msg: "Can't overwrite non-existent " + req.Path + " for client " + r.clientMachine()}
 	}
+	return nil
+}
+
+// checkOverwriteAllowedLocked returns an error unless req asks to overwrite the existing file old.
+func (r *request) checkOverwriteAllowedLocked(old *namespace.Inode, req *protocol.CreateRequest) error {
 	if req.Flags&protocol.CreateFlagOverwrite != 0 {
-		return r.who.CheckPermission(&r.walk, permission.RequiredAccess{Target: dfs.Write})
+		return nil
 	}
 	if old.UnderConstruction {
 		if err := r.leaseConflictErrorLocked(old, req.Path, "CREATE_FILE", req.Holder); err != nil {
@@ -250,7 +256,7 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 
 // prepareAppendLocked validates an append and decides whether it starts a new block.
 func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op, any, error) {
-	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
+	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write, FileOnly: true}); err != nil {
 		return nil, nil, err
 	}
 	f := r.walk.Last()
@@ -260,14 +266,14 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 	if !f.IsFile() {
 		return nil, nil, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Cannot append to directory " + path + "; already exists as a directory."}
 	}
+	if f.EC != nil && flags&protocol.CreateFlagNewBlock == 0 {
+		return nil, nil, namespace.ErrStripedAppend()
+	}
 	if f.UnderConstruction {
 		return nil, nil, r.leaseConflictErrorLocked(f, path, "APPEND_FILE", holder)
 	}
 	if z := zones.FindZone(r.n.ns, r.walk.Inodes); z.ID != 0 && !isReservedRawPath(path) && z.FileEncryptionInfo(r.n.ns, f.ID) == nil {
 		return nil, nil, dfs.Errorf(dfs.Other, "Cannot append to %s: it is in an encryption zone but has no key, so the bytes would not be encrypted.", path)
-	}
-	if f.EC != nil && flags&protocol.CreateFlagNewBlock == 0 {
-		return nil, nil, namespace.ErrStripedAppend()
 	}
 	last, ok := r.n.ns.LastBlock(f.ID)
 	// Clients compute the last block's length as the file length modulo the block size. That is

@@ -16,7 +16,14 @@ import (
 func (n *NameNode) FsckTree(ctx context.Context, c *protocol.Caller, path string, fn func(*protocol.FileHealth) error) error {
 	var who permission.Checker
 	var root namespace.Inode
-	err := n.withInodeUnderReadLock(c, "fsck", path, permission.RequiredAccess{}, func(r *request, ino *namespace.Inode) error {
+	err := n.runAuditedRead(c, "fsck", path, func(r *request) error {
+		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
+			return err
+		}
+		ino := r.walk.Last() // unlike most calls, fsck accepts .snapshot
+		if ino == nil {
+			return fileNotFoundError(path)
+		}
 		who, root = r.who, *ino
 		return nil
 	})

@@ -74,19 +74,14 @@ func (r *request) prepareRenameLocked(ctx context.Context, src, dst string, lega
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := r.resolvePathComponentsLocked(d, names); err != nil {
-		return nil, nil, err
-	}
-	if err := r.who.CheckTraverse(d, true); err != nil {
+	if err := r.checkTraverseLocked(d, r.resolvePathComponentsLocked(d, names), true); err != nil {
 		return nil, nil, err
 	}
 	source := s.Last()
-	if legacy {
-		if into := d.Last(); into != nil && into.IsDir() && source != nil && into.ID != source.ID && len(s.Names) > 0 {
-			names = append(names, s.Names[len(s.Names)-1])
-			if err := r.n.ns.ResolvePath(d, names); err != nil {
-				return nil, nil, err
-			}
+	if into := d.Last(); legacy && into != nil && into.IsDir() && len(s.Names) > 0 {
+		names = append(names, s.Names[len(s.Names)-1])
+		if err := r.n.ns.ResolvePath(d, names); err != nil {
+			return nil, nil, err
 		}
 	}
 	if err := r.who.CheckPermission(s, permission.RequiredAccess{Parent: dfs.Write}); err != nil {
@@ -103,16 +98,19 @@ func (r *request) prepareRenameLocked(ctx context.Context, src, dst string, lega
 	if err := r.who.CheckPermission(d, permission.RequiredAccess{Ancestor: dfs.Write, Create: true}); err != nil {
 		return nil, nil, err
 	}
-	if t := d.Last(); t != nil && opt.Overwrite {
-		if err := r.who.CheckPermission(d, permission.RequiredAccess{Parent: dfs.Write}); err != nil {
-			return nil, nil, err
-		}
-	}
 	if err := r.checkProtectedDirsLocked(s); err != nil {
 		return nil, nil, err
 	}
-	if refused, err := r.rejectMissingOrRootRenamePaths(src, legacy); refused {
-		return nil, &op.RenameResult{}, err
+	if err := r.checkRenamePathsLocked(src, opt.Overwrite); err != nil {
+		if legacy && !dfs.Is(err, dfs.Snapshot) {
+			return nil, &op.RenameResult{}, nil
+		}
+		return nil, nil, err
+	}
+	if t := d.Last(); t != nil && t.ID != source.ID { // unlike HDFS, respect the sticky bit when overwriting
+		if err := r.who.CheckPermission(d, permission.RequiredAccess{Parent: dfs.Write}); err != nil {
+			return nil, nil, err
+		}
 	}
 	if err := zones.CheckRename(r.n.ns, s, d); err != nil {
 		return nil, nil, err
@@ -128,29 +126,31 @@ func (r *request) prepareRenameLocked(ctx context.Context, src, dst string, lega
 	}, nil, nil
 }
 
-// rejectMissingOrRootRenamePaths rejects a rename if the source or the destination's parent does
-// not exist, or if either path is the root. For HDFS's legacy rename, it returns true instead of an
-// error.
-func (r *request) rejectMissingOrRootRenamePaths(src string, legacy bool) (refused bool, err error) {
+// checkRenamePathsLocked checks the resolved source and destination of a rename, in HDFS's order.
+func (r *request) checkRenamePathsLocked(src string, overwrite bool) error {
 	s, d := &r.walk, &r.dstWalk
-	fail := func(kind dfs.Kind, msg string) (bool, error) {
-		if legacy {
-			return true, nil
-		}
-		return true, &dfs.Error{Kind: kind, Path: src, Msg: msg}
-	}
-	same := d.Last()
+	fail := func(kind dfs.Kind, msg string) error { return &dfs.Error{Kind: kind, Path: src, Msg: msg} }
+	source, target := s.Last(), d.Last()
 	switch {
-	case legacy && same != nil && s.Last() != nil && same.ID == s.Last().ID && same.IsDir():
-		return true, nil // a directory cannot move into itself
-	case s.Last() == nil:
+	case source == nil:
 		return fail(dfs.NotFound, "rename source "+src+" is not found.")
 	case len(s.Names) == 0:
 		return fail(dfs.Other, "rename source cannot be the root")
+	}
+	if err := r.n.ns.CheckNoSnapshotsBelow(source.ID); err != nil {
+		return err
+	}
+	switch {
+	case target != nil && target.ID == source.ID:
+		return nil // the edit decides, because only the legacy rename allows this
+	case len(d.Inodes) >= len(s.Inodes) && d.Inodes[len(s.Inodes)-1].ID == source.ID:
+		return fail(dfs.Other, "Rename destination "+dfs.JoinPath(d.Names...)+" is a directory or file under source "+src)
 	case len(d.Names) == 0:
 		return fail(dfs.Other, "rename destination cannot be the root")
 	case d.Parent() == nil:
-		return fail(dfs.NotFound, "rename destination parent "+dfs.JoinPath(d.Names[:len(d.Names)-1]...)+" not found.")
+		return fail(dfs.NotFound, "rename destination parent "+dfs.JoinPath(d.Names...)+" not found.")
+	case target != nil:
+		return r.n.ns.CheckRenameOverwrite(source.ID, target.ID, overwrite)
 	}
-	return false, nil
+	return nil
 }

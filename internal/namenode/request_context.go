@@ -1,6 +1,7 @@
 package namenode
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -159,9 +160,18 @@ func (r *request) resolvePathComponentsLocked(w *namespace.ResolvedPath, names [
 // resolveAndCheckAccessLocked resolves path into r.walk and checks the caller's access to it.
 func (r *request) resolveAndCheckAccessLocked(path string, p permission.RequiredAccess) error {
 	if err := r.resolvePathLocked(&r.walk, path); err != nil {
-		return err
+		return r.checkTraverseLocked(&r.walk, err, p.Create)
 	}
 	return r.who.CheckPermission(&r.walk, p)
+}
+
+// checkTraverseLocked returns the error of resolving w, unless the path was resolved and the caller
+// cannot traverse it. As in HDFS, that takes precedence over the rejection of a snapshot's path.
+func (r *request) checkTraverseLocked(w *namespace.ResolvedPath, resolveErr error, forCreate bool) error {
+	if resolveErr != nil && resolveErr != errReadOnlySnapshot {
+		return resolveErr
+	}
+	return cmp.Or(r.who.CheckTraverse(w, forCreate), resolveErr)
 }
 
 // pathPermissionsHash returns a hash of the permissions on a path's first numInodes inodes. An edit

@@ -148,7 +148,9 @@ func (n *NameNode) commitSnapshotEdit(
 	}
 	defer n.endRequest(r)
 	result, err := n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, any, error) {
-		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Owner: true}); err != nil {
+		// HDFS reports a file among the ancestors differently in the superuser's two calls.
+		access := permission.RequiredAccess{Owner: true, Create: o.Action == op.SnapshotAllow || o.Action == op.SnapshotDisallow}
+		if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
 			return nil, nil, err
 		}
 		dir := r.walk.Last()
@@ -175,7 +177,8 @@ func (n *NameNode) commitSnapshotEdit(
 	return d.Name, nil
 }
 
-// SnapshottableDirs returns the caller's snapshottable directories, or all for a superuser.
+// SnapshottableDirs returns the caller's snapshottable directories, or all for a superuser. As in
+// HDFS, the list is nil only if nobody has any.
 func (n *NameNode) SnapshottableDirs(c *protocol.Caller) ([]dfs.SnapshottableDir, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
@@ -189,6 +192,9 @@ func (n *NameNode) SnapshottableDirs(c *protocol.Caller) ([]dfs.SnapshottableDir
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	list := n.ns.SnapshottableDirs(owner)
+	if list == nil && n.ns.Counts().SnapshottableDirs > 0 {
+		list = []dfs.SnapshottableDir{}
+	}
 	for i := range list {
 		list[i].Quota = n.cfg.Files.Snapshots.MaxPerDir
 	}
@@ -198,7 +204,8 @@ func (n *NameNode) SnapshottableDirs(c *protocol.Caller) ([]dfs.SnapshottableDir
 
 // SnapshotListing lists the snapshots of a directory.
 func (n *NameNode) SnapshotListing(c *protocol.Caller, path string) (list []dfs.DirSnapshot, err error) {
-	err = n.withInodeUnderReadLock(c, "ListSnapshot", path, permission.RequiredAccess{Target: dfs.Read}, func(_ *request, dir *namespace.Inode) error {
+	access := permission.RequiredAccess{Target: dfs.Read, Create: true}
+	err = n.withInodeUnderReadLock(c, "ListSnapshot", path, access, func(_ *request, dir *namespace.Inode) error {
 		if !dir.IsDir() {
 			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
 		}

@@ -19,15 +19,20 @@ import (
 func (n *NameNode) SnapshotDiff(ctx context.Context, c *protocol.Caller, path, from, to string) (d *protocol.SnapshotDiff, err error) {
 	read := n.beginLongRead(ctx, c.User)
 	defer read.end()
-	err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{Target: dfs.Read}, func(r *request, dir *namespace.Inode) error {
+	err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{}, func(r *request, dir *namespace.Inode) error {
 		if !dir.IsDir() {
 			return &dfs.Error{Kind: dfs.NotDirectory, Path: path, Msg: "`" + path + "': Is not a directory"}
 		}
 		if n.cfg.Files.Snapshots.DiffRootOnly && !n.ns.IsSnapshottable(dir.ID) {
 			return &dfs.Error{Kind: dfs.Snapshot, Path: path, Msg: "Directory is not a snapshottable directory: " + path}
 		}
-		// A diff reveals the entries of every directory, also as they were in the snapshots.
-		for _, tree := range []dfs.InodeID{dir.ID, r.lookupInSnapshotLocked(from), r.lookupInSnapshotLocked(to)} {
+		// A diff reveals the entries of every directory of the two trees that it compares.
+		for _, snapshot := range []string{from, to} {
+			err := n.ns.ResolvePath(&r.dstWalk, slices.Concat(r.walk.Names, []string{".snapshot", snapshot}))
+			if err := r.checkTraverseLocked(&r.dstWalk, err, false); err != nil {
+				return err
+			}
+			tree := r.lookupInSnapshotLocked(snapshot)
 			if tree == 0 || r.who.IsSuperuser {
 				continue
 			}
@@ -43,8 +48,11 @@ func (n *NameNode) SnapshotDiff(ctx context.Context, c *protocol.Caller, path, f
 }
 
 // lookupInSnapshotLocked returns the ID that the resolved directory has in a snapshot, or 0 if it
-// is not in one of that name.
+// is not in one of that name. The empty name stands for the current tree.
 func (r *request) lookupInSnapshotLocked(snapshot string) dfs.InodeID {
+	if snapshot == "" {
+		return r.walk.Last().ID
+	}
 	return r.n.ns.InodeIDInSnapshot(r.walk.Last().ID, snapshot)
 }
 
@@ -57,13 +65,7 @@ func (n *NameNode) SnapshotDiffPage(ctx context.Context, c *protocol.Caller, pat
 	if d == nil || index <= 0 {
 		d, err = n.SnapshotDiff(ctx, c, path, from, to)
 	} else {
-		err = n.withInodeUnderReadLock(
-			c,
-			"computeSnapshotDiff",
-			path,
-			permission.RequiredAccess{Target: dfs.Read},
-			func(*request, *namespace.Inode) error { return nil },
-		)
+		err = n.withInodeUnderReadLock(c, "computeSnapshotDiff", path, permission.RequiredAccess{}, func(*request, *namespace.Inode) error { return nil })
 	}
 	if err != nil {
 		return nil, err

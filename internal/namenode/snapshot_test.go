@@ -19,7 +19,7 @@ func (tc *testCluster) mustCreateSnapshot(dir, name string) {
 	require.NoError(tc.t, tc.AllowSnapshot(ctx, asUser("root"), dir))
 	made, err := tc.CreateSnapshot(ctx, asUser("root"), dir, name)
 	require.NoError(tc.t, err)
-	require.Equal(tc.t, dir+"/.snapshot/"+name, made)
+	require.Equal(tc.t, snapshotPath(dir, name), made)
 }
 
 // replicaCounts returns the number of locations of each block of a file.
@@ -149,7 +149,7 @@ func TestSnapshotReadsUseCapturedPermissions(t *testing.T) {
 	r.mustCreateSnapshot("/a", "closed")
 	require.NoError(t, r.SetPermission(ctx, asUser("root"), "/a", 0o755))
 	_, err = r.FileInfo(asUser("alice"), "/a/.snapshot/closed/f", true)
-	requireErrorKind(t, err, dfs.Permission, `inode="/a/.snapshot/closed"`)
+	requireErrorKind(t, err, dfs.Permission, `access=EXECUTE, inode="/a":root:supergroup:drwx------`)
 	require.NoError(t, r.DeleteSnapshot(ctx, asUser("root"), "/a", "closed"))
 
 	require.NoError(t, r.SetOwner(ctx, asUser("root"), "/a", "alice", ""))

@@ -85,7 +85,7 @@ func (b *Builder) Move(id, dir uint64, name string, time int64) error {
 	case b.Type(dir) != dfs.TypeDirectory || t.IsAncestorOrSelf(plan.src, plan.dir):
 		return errors.New("the destination's parent is a file, or lies below the source")
 	case plan.dst != 0:
-		if err := b.s.checkRenameOverwrite(&o, plan); err != nil {
+		if err := b.s.checkRenameOverwrite(plan, o.Overwrite && !o.Legacy); err != nil {
 			return err
 		}
 		if err := b.s.history.checkNoSnapshotsBelow(plan.dst); err != nil {

@@ -7,6 +7,11 @@ import (
 	"redoubt/internal/protocol"
 )
 
+// OpenConcatTargetError returns the error for a concat to a file that is being written.
+func OpenConcatTargetError(path string) error {
+	return dfs.Errorf(dfs.IllegalArgument, "concat: target file %s is under construction", path)
+}
+
 // checkConcat validates a concat and returns the inode slots of the target and source files. The
 // restrictions and error messages match HDFS.
 func (s *State) checkConcat(o *op.Concat) (target uint32, sources []uint32, err error) {
@@ -19,7 +24,7 @@ func (s *State) checkConcat(o *op.Concat) (target uint32, sources []uint32, err 
 		return 0, nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Path is not a file: " + path}
 	}
 	if t.HasFlag(inode.FlagOpen) {
-		return 0, nil, dfs.Errorf(dfs.IllegalArgument, "concat: target file %s is under construction", path)
+		return 0, nil, OpenConcatTargetError(path)
 	}
 	seen := map[uint32]bool{}
 	g := inode.QuotaDelta{}
@@ -35,6 +40,8 @@ func (s *State) checkConcat(o *op.Concat) (target uint32, sources []uint32, err 
 			return 0, nil, &dfs.Error{Kind: dfs.NotFound, Path: src, Msg: "Path is not a file: " + src}
 		case in.Parent() != t.Parent():
 			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "Source file %s is not in the same directory with the target %s", src, path)
+		case s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(in.ID()) && (s.history.snap.window.pointCount == 0 || s.history.isInDirSnapshot(i)):
+			return 0, nil, snapshotError("Concat: the source file %s is in snapshot", src)
 		case i == target:
 			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "concat: the src file %s is the same with the target file %s", src, path)
 		case in.HasFlag(inode.FlagOpen) || in.BlockOrChildCount() == 0:
@@ -49,8 +56,6 @@ func (s *State) checkConcat(o *op.Concat) (target uint32, sources []uint32, err 
 			)
 		case s.tree.ECPolicies().PolicyForRedundancy(in.Redundancy()) != s.tree.ECPolicies().PolicyForRedundancy(t.Redundancy()):
 			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "Source file %s and target file %s have different erasure coding policy", src, path)
-		case s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(in.ID()) && (s.history.snap.window.pointCount == 0 || s.history.isInDirSnapshot(i)):
-			return 0, nil, snapshotError("Concat: the source file %s is in snapshot", src)
 		case seen[i]:
 			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "concat: at least two of the source files are the same")
 		}

@@ -285,7 +285,7 @@ func (s *State) checkRenameDestination(o *op.Rename, plan renamePlan) (renamePla
 		return plan, err
 	}
 	if plan.dst != 0 {
-		if err := s.checkRenameOverwrite(o, plan); err != nil {
+		if err := s.checkRenameOverwrite(plan, o.Overwrite && !o.Legacy); err != nil {
 			return rejectRename(o, plan, err)
 		}
 	} else if err := s.validateNewInodeNames(plan.dir, []string{o.DstName}); err != nil {
@@ -317,13 +317,21 @@ func (s *State) destinationQuotaDelta(plan renamePlan) (g inode.QuotaDelta) {
 	return g
 }
 
-func (s *State) checkRenameOverwrite(o *op.Rename, plan renamePlan) *dfs.Error {
+// CheckRenameOverwrite returns an error unless a rename of src may replace dst. Both must exist.
+func (s *State) CheckRenameOverwrite(src, dst dfs.InodeID, overwrite bool) error {
+	if err := s.checkRenameOverwrite(renamePlan{src: s.tree.LookupLiveInode(src), dst: s.tree.LookupLiveInode(dst)}, overwrite); err != nil {
+		return err
+	}
+	return nil
+}
+
+func (s *State) checkRenameOverwrite(plan renamePlan, overwrite bool) *dfs.Error {
 	src, dst := s.tree.InodeAt(plan.src), s.tree.InodeAt(plan.dst)
 	path := s.tree.FullPath(plan.dst)
 	switch {
 	case src.IsDir() != dst.IsDir():
 		return dfs.Errorf(dfs.Other, "Source %s and destination %s must both be directories", s.tree.FullPath(plan.src), path)
-	case o.Legacy || !o.Overwrite:
+	case !overwrite:
 		return &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "rename destination " + path + " already exists"}
 	case dst.IsDir() && dst.BlockOrChildCount() > 0:
 		return dfs.Errorf(dfs.Other, "rename destination directory is not empty: %s", path)

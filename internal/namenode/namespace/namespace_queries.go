@@ -87,6 +87,11 @@ func (p *ResolvedPath) IsInSnapshot() bool {
 	return len(p.Inodes) > 0 && p.Inodes[len(p.Inodes)-1].ID.InSnapshot()
 }
 
+// EndsInDotSnapshot reports whether the path's last component is .snapshot, which need not exist.
+func (p *ResolvedPath) EndsInDotSnapshot() bool {
+	return len(p.Names) > 0 && p.Names[len(p.Names)-1] == dotSnapshot
+}
+
 // OpenFile is a file that is open for writing.
 type OpenFile struct {
 	ID      dfs.InodeID

@@ -81,6 +81,11 @@ func (s *State) checkSnapshotName(name string) error {
 	return nil
 }
 
+// CheckNoSnapshotsBelow returns an error if an existing inode or a directory below it has snapshots.
+func (s *State) CheckNoSnapshotsBelow(id dfs.InodeID) error {
+	return s.history.checkNoSnapshotsBelow(s.tree.LookupLiveInode(id))
+}
+
 // checkRenameWithSnapshots rejects a rename of a subtree that contains snapshots, and one that
 // would nest snapshottable directories.
 func (s *State) checkRenameWithSnapshots(plan renamePlan) error {

@@ -62,6 +62,8 @@ type RequiredAccess struct {
 	Owner    bool       // the user must own the inode
 	// Create makes a path through a file fail with ParentNotDirectory, not a permission error.
 	Create bool
+	// FileOnly skips the check of Target for a directory, which the caller is going to reject.
+	FileOnly bool
 	// Optional makes the permission check succeed if the path does not exist.
 	Optional bool
 }
@@ -86,10 +88,10 @@ func (c *Checker) CheckPermission(w *namespace.ResolvedPath, p RequiredAccess) e
 	if d := w.Parent(); d != nil && p.Parent != 0 && !c.HasAccess(p.Parent, d) {
 		return c.accessDeniedAtComponent(w, p.Parent, len(w.Names)-1)
 	}
-	if last == nil {
+	if last == nil || w.EndsInDotSnapshot() { // as in HDFS, .snapshot has no permissions of its own
 		return nil
 	}
-	if !c.HasAccess(p.Target, last) {
+	if !c.HasAccess(p.Target, last) && (last.IsFile() || !p.FileOnly) {
 		return c.accessDeniedAtComponent(w, p.Target, len(w.Inodes)-1)
 	}
 	if p.Owner && last.Owner != c.User {
@@ -108,15 +110,18 @@ func nearestExistingAncestor(w *namespace.ResolvedPath) *namespace.Inode {
 	return &w.Inodes[min(len(w.Names), len(w.Inodes))-1]
 }
 
-// isDotSnapshotOrItsParent reports whether path component i is a .snapshot directory or its parent,
-// in a path that enters a snapshot. As in HDFS, permissions are checked on the snapshot's root
-// instead of on these two.
-func isDotSnapshotOrItsParent(w *namespace.ResolvedPath, i int) bool {
+// searchedDir returns the inode whose permissions decide whether path component i may be searched.
+// In a path that enters a snapshot, the snapshot's root stands in for the .snapshot directory and
+// its parent, as in HDFS.
+func searchedDir(w *namespace.ResolvedPath, i int) *namespace.Inode {
 	list := i
 	if !w.Inodes[i].IsDotSnapshotDir() {
 		list++
 	}
-	return list+1 < len(w.Inodes) && w.Inodes[list].IsDotSnapshotDir()
+	if list+1 < len(w.Inodes) && w.Inodes[list].IsDotSnapshotDir() {
+		return &w.Inodes[list+1]
+	}
+	return &w.Inodes[i]
 }
 
 // CheckTraverse checks that every existing ancestor is a directory that the user may search. With
@@ -132,8 +137,8 @@ func (c *Checker) CheckTraverse(w *namespace.ResolvedPath, forCreate bool) error
 			path := w.PathTo(i)
 			return &dfs.Error{Kind: kind, Path: path, Msg: path + " (is not a directory)"}
 		}
-		if !c.HasAccess(dfs.Execute, s) && !isDotSnapshotOrItsParent(w, i) {
-			return c.accessDeniedAtComponent(w, dfs.Execute, i)
+		if dir := searchedDir(w, i); !c.HasAccess(dfs.Execute, dir) {
+			return c.PermissionDeniedError(dfs.Execute, w.PathTo(i), dir)
 		}
 	}
 	return nil

@@ -30,10 +30,11 @@ func (s *server) getACLStatus(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadoopr
 		return nil, err
 	}
 	sticky := st.Mode&dfs.Sticky != 0
-	return &hdfspb.GetAclStatusResponse{Result: &hdfspb.AclStatus{
-		Owner: &st.Owner, Group: &st.Group, Sticky: &sticky, Entries: hdfsconv.ACLToProto(st.Entries),
-		Permission: hdfsconv.ModeToProto(st.Mode),
-	}}, nil
+	result := &hdfspb.AclStatus{Owner: &st.Owner, Group: &st.Group, Sticky: &sticky, Entries: hdfsconv.ACLToProto(st.Entries)}
+	if st.Owner != "" { // .snapshot has no owner and no mode
+		result.Permission = hdfsconv.ModeToProto(st.Mode)
+	}
+	return &hdfspb.GetAclStatusResponse{Result: result}, nil
 }
 
 func (s *server) setACL(c *hadooprpc.Call, r *hdfspb.AclSpecRequest) (hadooprpc.Marshaler, error) {

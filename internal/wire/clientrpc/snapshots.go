@@ -100,7 +100,7 @@ func (s *server) getSnapshotListing(c *hadooprpc.Call, r *hdfspb.PathRequest) (h
 // there are none, which clients turn into null.
 func (s *server) getSnapshottableDirs(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 	list, err := s.nn.SnapshottableDirs(&c.Caller)
-	if err != nil || len(list) == 0 {
+	if err != nil || list == nil {
 		return hdfsrpc.Empty, err
 	}
 	l := new(hdfspb.SnapshottableDirectoryListing)
