@@ -90,12 +90,14 @@ func TestRequestsHoldNoSlotBeforeAuthentication(t *testing.T) {
 		runAdmissionTest(t, 16, true, func(t *testing.T, a *admissionTest) {
 			for range 40 {
 				a.start("", http.MethodPost, target)
+				time.Sleep(200 * time.Millisecond) // a younger connection would not be evicted at once
 			}
 			if reachesHandler {
 				require.EqualValues(t, 16, a.blocked.Load(), "%s: an evicted request must end, and none is refused", target)
 			}
 			require.Equal(t, http.StatusUnauthorized, a.getStatus("", "/quick"), target)
 			for range 13 {
+				time.Sleep(200 * time.Millisecond)
 				a.start("alice", http.MethodPost, "/block")
 			}
 			require.Equal(t, http.StatusOK, a.getStatus("alice", "/quick"), target)
@@ -139,5 +141,22 @@ func TestOneUsersPagesLeaveAProcessorToOthers(t *testing.T) {
 		require.Equal(t, http.StatusOK, a.getStatus("bob", "/quick"))
 		time.Sleep(time.Second)
 		require.Equal(t, http.StatusOK, a.getStatus("alice", "/quick"), "a blocked handler must lose its turn")
+	})
+}
+
+func TestBurstOfConnectionsEvictsNoneBeforeItsRequest(t *testing.T) {
+	runAdmissionTest(t, 16, false, func(t *testing.T, a *admissionTest) {
+		first, far := net.Pipe()
+		a.pipeListener <- far
+		time.Sleep(time.Millisecond)
+		for range 16 {
+			_, far := net.Pipe()
+			a.pipeListener <- far
+		}
+		time.Sleep(50 * time.Millisecond)
+		_, err := fmt.Fprint(first, "POST /block HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		require.EqualValues(t, 1, a.blocked.Load())
 	})
 }

@@ -49,6 +49,7 @@ type Slot struct {
 	// limit, and admitted one that has had a request accepted. All are guarded by owner.mu.
 	normal, released, admitted bool
 	user                       string // guarded by owner.mu; empty if unknown
+	hasBeenIdle                bool   // guarded by owner.mu; set by MarkIdle
 }
 
 // reserveDivisor sets the share of slots kept for new and priority connections: one eighth.
@@ -97,6 +98,27 @@ func (s *Slots) Acquire(conn io.Closer) *Slot {
 	s.mu.Unlock()
 	victim.closeEvictedConn()
 	return l
+}
+
+// delayEviction returns how long to wait before Acquire, so that it evicts no connection within its
+// firstRequestGrace. A connection that has had a request gets no grace, or else a stream of cheap
+// requests could hold up all new connections.
+func (s *Slots) delayEviction() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.open) < s.Max() {
+		return 0
+	}
+	var oldest *Slot
+	for l := range s.open {
+		if oldest == nil || l.deadline.Load() < oldest.deadline.Load() {
+			oldest = l
+		}
+	}
+	if oldest == nil || oldest.admitted || oldest.hasBeenIdle {
+		return 0
+	}
+	return firstRequestGrace - time.Duration(s.nanosSinceCreation()-oldest.deadline.Load())
 }
 
 // AcquireOutbound returns a slot for an outgoing connection, even beyond the limit. Outgoing
@@ -242,6 +264,7 @@ func (s *Slot) MarkIdle() {
 	}
 	s.DeferEviction(0)
 	s.owner.mu.Lock()
+	s.hasBeenIdle = true
 	s.setNonPriorityLocked(false)
 	s.owner.mu.Unlock()
 }

@@ -11,6 +11,9 @@ const (
 	// A connection that transfers less than minRateBytes per minRateWindow can be evicted.
 	minRateWindow = 30 * time.Second
 	minRateBytes  = 64 << 10
+	// firstRequestGrace is the least time that a connection gets to send its request. Without it, a
+	// burst of connections would evict each other before the server had read any of them.
+	firstRequestGrace = 100 * time.Millisecond
 )
 
 // Listener accepts connections up to a limit, and rejects the rest.
@@ -26,6 +29,9 @@ func (l *Listener) Accept() (net.Conn, error) {
 		nc, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
+		}
+		for delay := l.Slots.delayEviction(); delay > 0; delay = l.Slots.delayEviction() {
+			time.Sleep(delay)
 		}
 		closed, cancel := context.WithCancel(context.Background())
 		conn := cancelingConn{nc, cancel}
