@@ -160,3 +160,17 @@ func TestBurstOfConnectionsEvictsNoneBeforeItsRequest(t *testing.T) {
 		require.EqualValues(t, 1, a.blocked.Load())
 	})
 }
+
+func TestRequestKeepsItsPlaceUntilItsResponseIsSent(t *testing.T) {
+	runAdmissionTest(t, 16, false, func(t *testing.T, a *admissionTest) {
+		unread := a.start("alice", http.MethodGet, "/quick")
+		for range 13 {
+			a.start("alice", http.MethodGet, "/quick")
+		}
+		require.Equal(t, http.StatusServiceUnavailable, a.getStatus("alice", "/quick"))
+		_, err := unread.Read(make([]byte, 1000))
+		require.NoError(t, err)
+		synctest.Wait()
+		require.Equal(t, http.StatusOK, a.getStatus("alice", "/quick"))
+	})
+}

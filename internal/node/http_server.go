@@ -74,6 +74,7 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 			ReadHeaderTimeout: 30 * time.Second,
 			IdleTimeout:       time.Minute,
 			ConnContext:       web.ContextWithConn,
+			ConnState:         web.TrackConnState,
 			MaxHeaderBytes:    maxHeaderBytes,
 		},
 	}

@@ -40,13 +40,26 @@ type (
 	ticketKey struct{}
 )
 
-// ContextWithConn is the http.Server.ConnContext of a port with an Admission. The context ends when
-// the connection is evicted, which net/http would not notice while a request's body is unread.
-func ContextWithConn(ctx context.Context, nc net.Conn) context.Context {
+func findLimitedConn(nc net.Conn) (*netlimit.Conn, bool) {
 	if secure, ok := nc.(*tls.Conn); ok {
 		nc = secure.NetConn()
 	}
 	conn, ok := nc.(*netlimit.Conn)
+	return conn, ok
+}
+
+// TrackConnState is the http.Server.ConnState of a port with an Admission. It keeps a request's place
+// until the response has been sent, which may be after the handler has returned.
+func TrackConnState(nc net.Conn, state http.ConnState) {
+	if conn, ok := findLimitedConn(nc); ok && state == http.StateIdle {
+		conn.EndRequest()
+	}
+}
+
+// ContextWithConn is the http.Server.ConnContext of a port with an Admission. The context ends when
+// the connection is evicted, which net/http would not notice while a request's body is unread.
+func ContextWithConn(ctx context.Context, nc net.Conn) context.Context {
+	conn, ok := findLimitedConn(nc)
 	if !ok {
 		return ctx
 	}
@@ -80,14 +93,13 @@ func (t *ticket) release() {
 		t.turn.Release()
 		t.turn.User.Leave()
 	}
-	t.conn.EndRequest()
 }
 
 func needsTurn(r *http.Request) bool {
 	return r.Method == http.MethodGet || r.Method == http.MethodHead
 }
 
-// Wrap returns a handler in which next may call Admit. It releases what that has granted.
+// Wrap returns a handler in which next may call Admit. It ends the turn that Admit has granted.
 func (a *Admission) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if conn, ok := r.Context().Value(connKey{}).(*netlimit.Conn); ok {
