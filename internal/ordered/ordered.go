@@ -32,6 +32,8 @@ type Map[K cmp.Ordered, V any] interface {
 	Max() (key K, value V, ok bool)
 	// Ceiling returns the first entry whose key is at least from; ok is false if there is none.
 	Ceiling(from K) (key K, value V, ok bool)
+	// Floor returns the last entry whose key is at most from; ok is false if there is none.
+	Floor(from K) (key K, value V, ok bool)
 	// Keys returns the keys in order, in a new slice.
 	Keys() []K
 	// Values returns the values in key order, in a new slice.
@@ -53,6 +55,14 @@ type treeMap[K cmp.Ordered, V any] struct{ *btree.Map[K, V] }
 
 func (m treeMap[K, V]) Ceiling(from K) (key K, value V, ok bool) {
 	m.Ascend(from, func(k K, v V) bool {
+		key, value, ok = k, v, true
+		return false
+	})
+	return key, value, ok
+}
+
+func (m treeMap[K, V]) Floor(from K) (key K, value V, ok bool) {
+	m.Descend(from, func(k K, v V) bool {
 		key, value, ok = k, v, true
 		return false
 	})

@@ -33,6 +33,17 @@ func TestCeilingFindsFirstEntryAtOrAfterKey(t *testing.T) {
 	assert.False(t, ok)
 }
 
+func TestFloorFindsLastEntryAtOrBeforeKey(t *testing.T) {
+	m, _ := newEvenNumbers()
+	for from := range 1000 {
+		want := from - from&1
+		key, value, ok := m.Floor(from)
+		assert.Equal(t, []any{want, -want, true}, []any{key, value, ok})
+	}
+	_, _, ok := m.Floor(-1)
+	assert.False(t, ok)
+}
+
 func TestCloneIsIndependent(t *testing.T) {
 	m, _ := newEvenNumbers()
 	want := m.Values()
