@@ -18,6 +18,7 @@ func (e Editor) PutXAttrs(list []dfs.XAttr) {
 		s.features.xattrs.Delete(in.id)
 	}
 	in.setFlag(FlagXAttr, len(list) > 0)
+	s.forgetAncestry(i)
 	if len(list) > 0 {
 		s.features.xattrs.Set(in.id, list)
 		s.sum.Add(hashACLOrXAttrsOfInode(tagXAttr, in.id, HashXAttrs(list)))
@@ -79,6 +80,7 @@ func (e Editor) PutACL(acl []dfs.ACLEntry) {
 // ancestors for FlagSnapshot. A false result is definite.
 func (tr *Tree) MayBeInSnapshot(slot uint32) bool {
 	for slot != 0 {
+		slot, _ = tr.FindSnapshotFlag(slot)
 		in := tr.inodes.At(slot)
 		if in.HasFlag(FlagSnapshot) {
 			return true

@@ -79,6 +79,7 @@ func (tr *Tree) LoadChildren(dir uint32, ids []uint64) error {
 				return fmt.Errorf("two children have the name %q", name)
 			}
 			in.parent = dir
+			tr.forgetAncestry(slots[i])
 			tr.inodes.At(dir).body.high++
 			tr.names.Insert(hashes[i], slots[i])
 			tr.sum.Add(tr.hashInodeLocation(in))

@@ -3,23 +3,15 @@ package inode
 import "redoubt/dfs"
 
 // LookupLiveInode returns the slot of an inode that is reachable from the root, or 0. Deleted
-// inodes stay in the tables for a while, so every access by ID must walk up until it reaches one
-// of:
+// inodes stay in the tables for a while, so every access by ID must find out which of these lies
+// above it:
 //
 //	RootSlot                    the inode is live
 //	FlagDetached, no parent     a deleted subtree that is not yet freed
 //	FlagDetached, a parent      a deleted subtree that is retained for a snapshot
 func (tr *Tree) LookupLiveInode(id dfs.InodeID) uint32 {
-	i := tr.byID.Get(uint64(id))
-	for p := i; p != 0; {
-		in := tr.inodes.At(p)
-		if in.parent == 0 || in.HasFlag(FlagDetached) {
-			if p == RootSlot {
-				return i
-			}
-			return 0
-		}
-		p = in.parent
+	if i := tr.byID.Get(uint64(id)); i != 0 && tr.FindTop(i) == RootSlot {
+		return i
 	}
 	return 0
 }
@@ -85,16 +77,6 @@ func (tr *Tree) ListSubtree(slot uint32, limit int) (slots []uint32, complete bo
 		})
 	}
 	return slots, true
-}
-
-// InheritedStoragePolicy returns the policy of the inode or its nearest ancestor that has one.
-func (tr *Tree) InheritedStoragePolicy(slot uint32) uint8 {
-	for ; slot != 0; slot = tr.inodes.At(slot).parent {
-		if p := tr.inodes.At(slot).StoragePolicy(); p != dfs.PolicyUnspecified {
-			return p
-		}
-	}
-	return dfs.PolicyUnspecified
 }
 
 // inodePermissionHash hashes an inode's ID, mode, owner, group, ACL and encryption zone. It

@@ -24,7 +24,7 @@ func (tr *Tree) CheckInvariants() error {
 			return fmt.Errorf("inode %d: %w", tr.inodes.At(i).id, err)
 		}
 	}
-	for _, check := range []func() error{k.checkCountersMatchRecount, k.checkLeases, k.checkInternedStrings, k.checkStorageTypeQuotas} {
+	for _, check := range []func() error{k.checkCountersMatchRecount, k.checkLeases, k.checkInternedStrings, k.checkStorageTypeQuotas, k.checkAncestries} {
 		if err := check(); err != nil {
 			return err
 		}

@@ -82,16 +82,6 @@ func (tr *Tree) VerifyQuota(dir uint32, delta QuotaDelta, srcDir uint32) error {
 	return nil
 }
 
-// IsAncestorOrSelf reports whether dir is the given inode or one of its ancestors.
-func (tr *Tree) IsAncestorOrSelf(dir, slot uint32) bool {
-	for ; slot != 0; slot = tr.inodes.At(slot).parent {
-		if slot == dir {
-			return true
-		}
-	}
-	return false
-}
-
 // QuotaUsage returns the namespace and space usage of an inode's subtree.
 func (tr *Tree) QuotaUsage(slot uint32) (inodes, bytes int64) {
 	if in := tr.inodes.At(slot); in.IsDir() {

@@ -124,15 +124,10 @@ func (tr *Tree) MarkECPolicyUsed(id uint8) {
 
 // InheritedECPolicyName returns the EC policy name set on dir or its nearest ancestor, or nil.
 func (tr *Tree) InheritedECPolicyName(dir uint32) []byte {
-	for ; dir != 0; dir = tr.inodes.At(dir).parent {
-		if in := tr.inodes.At(dir); in.HasFlag(FlagXAttr) {
-			list, _ := tr.features.xattrs.Get(in.id)
-			if name := ECPolicyNameInXAttrs(list); name != nil {
-				return name
-			}
-		}
+	if dir = tr.findNearest(dir, markECPolicy); dir == 0 {
+		return nil
 	}
-	return nil
+	return ECPolicyNameInXAttrs(tr.XAttrs(tr.inodes.At(dir).id))
 }
 
 // EffectiveECPolicy returns the policy that new files in dir get, or nil if they are replicated.

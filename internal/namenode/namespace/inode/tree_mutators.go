@@ -96,7 +96,10 @@ func (tr *Tree) storeMetadata(slot uint32, m *Metadata) {
 	in := tr.inodes.mutableInode(slot)
 	tr.sum.Sub(tr.hashInodeAttrs(in))
 	in.setPerm(m.Mode)
-	in.setStoragePolicy(m.Policy)
+	if in.StoragePolicy() != m.Policy {
+		in.setStoragePolicy(m.Policy)
+		tr.forgetAncestry(slot)
+	}
 	in.setOwner(tr.strings.replaceRef(in.ownerID(), m.Owner))
 	in.setGroup(tr.strings.replaceRef(in.groupID(), m.Group))
 	in.setModTime(m.ModTime)
@@ -123,6 +126,7 @@ func (e Editor) SetModTime(timeMillis int64) {
 func (tr *Tree) SetSnapshotFlag(slot uint32, on bool) {
 	if tr.inodes.At(slot).HasFlag(FlagSnapshot) != on {
 		tr.inodes.mutableInode(slot).setFlag(FlagSnapshot, on)
+		tr.forgetAncestry(slot)
 	}
 }
 
@@ -217,6 +221,7 @@ func (tr *Tree) linkInode(slot, dir uint32, name string) {
 	in.setFlag(FlagDetached, false)
 	in.name, in.length = tr.arena.storeName(name), uint16(len(name))
 	in.parent = dir
+	tr.forgetAncestry(slot)
 	tr.names.Insert(HashName(tr.seed, dir, name), slot)
 	d := tr.inodes.mutableInode(dir)
 	d.body.high++
@@ -248,6 +253,7 @@ func (tr *Tree) unlinkInode(slot uint32) {
 	tr.freeInodeName(slot, in)
 	in.name, in.length = 0, 0
 	in.parent = 0
+	tr.forgetAncestry(slot)
 }
 
 // AdvanceModTime sets a directory's modification time, unless it is already later.
@@ -294,6 +300,7 @@ func (tr *Tree) DetachInodeKeepingStoragePolicy(slot uint32) {
 	in := tr.inodes.mutableInode(slot)
 	tr.sum.Sub(tr.hashInodeAttrs(in))
 	in.setStoragePolicy(policy)
+	tr.forgetAncestry(slot)
 	tr.sum.Add(tr.hashInodeAttrs(in))
 }
 
@@ -302,6 +309,7 @@ func (tr *Tree) RetainForSnapshot(slot, dir uint32) {
 	in := tr.inodes.mutableInode(slot)
 	in.setFlag(FlagDetached, true)
 	in.parent = dir
+	tr.forgetAncestry(slot)
 	tr.retained.add(in.id)
 	tr.sum.Add(tr.hashInodeLocation(in))
 	tr.addSubtreeQuotaUsage(dir, slot, 1)
@@ -314,6 +322,7 @@ func (tr *Tree) StopRetainingForSnapshot(slot uint32) {
 	tr.addSubtreeQuotaUsage(in.parent, slot, -1)
 	tr.retained.remove(in.id)
 	in.parent = 0
+	tr.forgetAncestry(slot)
 }
 
 // QueueSubtreeForDeletion removes a directory from the tree, if it is still there, and queues its
@@ -362,6 +371,7 @@ func (tr *Tree) FreeInode(slot uint32) {
 	} else {
 		tr.counters.Files--
 	}
+	tr.forgetAncestry(slot)
 	tr.inodes.FreeSlot(slot)
 }
 

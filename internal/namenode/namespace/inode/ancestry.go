@@ -1,0 +1,240 @@
+package inode
+
+import (
+	"fmt"
+	"sync"
+
+	"redoubt/dfs"
+	"redoubt/internal/batchsize"
+)
+
+// Whether an inode is live, and what it inherits, depends on its ancestors. Renames can build a
+// tree of any depth, so a query that climbed to the root would make every pass over many inodes
+// quadratic. Instead, a query climbs a few levels and then asks the ancestry cache, which has the
+// answers for that directory or derives them from its parent's. A shallow tree never uses the cache.
+
+// shortClimb is the number of ancestors that a query visits before it uses the cache.
+const shortClimb = 32
+
+// A mark is a property for which queries seek the nearest inode on the way to the root.
+type mark int
+
+const (
+	markTop           mark = iota // the root of the tree or of a deleted subtree
+	markSnapshotOrTop             // FlagSnapshot or markTop
+	markStoragePolicy
+	markECPolicy
+	markEncryptionZone
+	numMarks
+)
+
+func (tr *Tree) hasMark(in *Inode, m mark) bool {
+	switch m {
+	case markTop:
+		return in.isTop()
+	case markSnapshotOrTop:
+		return in.HasFlag(FlagSnapshot) || in.isTop()
+	case markStoragePolicy:
+		return in.StoragePolicy() != dfs.PolicyUnspecified
+	case markECPolicy:
+		return in.HasFlag(FlagXAttr) && ECPolicyNameInXAttrs(tr.XAttrs(in.id)) != nil
+	default:
+		return tr.IsEncryptionZone(in)
+	}
+}
+
+func (in *Inode) isTop() bool { return in.parent == 0 || in.HasFlag(FlagDetached) }
+
+// ancestry describes a directory's way to the root. A retained inode counts as a child of the
+// directory that it is charged to.
+type ancestry struct {
+	nearest  [numMarks]uint32 // the directory itself or its nearest ancestor with each mark, or 0
+	youngest uint64           // the highest ID up to and including nearest[markSnapshotOrTop]
+	depth    uint32           // the number of ancestors
+	// jump is an ancestor, chosen as in a skew-binary list, so that any other is a logarithmic
+	// number of jumps and steps away. Without an ancestor, it is the directory itself.
+	jump uint32
+}
+
+// ancestryCache holds the ancestry of some directories, and always of all their ancestors. It
+// never affects a result.
+type ancestryCache struct {
+	mu      sync.Mutex // only queries need it, because a mutator has exclusive access to the tree
+	bySlot  map[uint32]ancestry
+	byDepth [][]uint32
+}
+
+// forgetAncestry must be called when an inode's parent or marks change, and when it is freed.
+func (tr *Tree) forgetAncestry(slot uint32) {
+	c := tr.ancestries
+	a, ok := c.bySlot[slot]
+	if !ok {
+		return
+	}
+	for _, level := range c.byDepth[a.depth:] {
+		for _, dir := range level {
+			delete(c.bySlot, dir)
+		}
+	}
+	if c.byDepth = c.byDepth[:a.depth]; a.depth == 0 {
+		c.bySlot, c.byDepth = nil, nil
+	}
+}
+
+// lookupAncestry returns a directory's ancestry, in amortized constant time.
+func (tr *Tree) lookupAncestry(dir uint32) ancestry {
+	tr.ancestries.mu.Lock()
+	defer tr.ancestries.mu.Unlock()
+	return tr.lookupAncestryLocked(dir)
+}
+
+func (tr *Tree) lookupAncestryLocked(dir uint32) ancestry {
+	c := tr.ancestries
+	if c.bySlot == nil {
+		c.bySlot = map[uint32]ancestry{}
+	}
+	var missing []uint32
+	for p := dir; p != 0 && c.bySlot[p].jump == 0; p = tr.inodes.At(p).parent {
+		missing = append(missing, p)
+	}
+	for k := len(missing) - 1; k >= 0; k-- {
+		a := tr.deriveAncestryLocked(missing[k])
+		if int(a.depth) == len(c.byDepth) {
+			c.byDepth = append(c.byDepth, nil)
+		}
+		c.bySlot[missing[k]], c.byDepth[a.depth] = a, append(c.byDepth[a.depth], missing[k])
+	}
+	return c.bySlot[dir]
+}
+
+// deriveAncestryLocked computes a directory's ancestry from the cached one of its parent.
+func (tr *Tree) deriveAncestryLocked(dir uint32) ancestry {
+	in, cached := tr.inodes.At(dir), tr.ancestries.bySlot
+	a := ancestry{jump: dir}
+	if in.parent != 0 {
+		a = cached[in.parent]
+		if far := cached[a.jump]; a.depth-far.depth == far.depth-cached[far.jump].depth {
+			a.jump = far.jump
+		} else {
+			a.jump = in.parent
+		}
+		a.depth++
+	}
+	for m := range numMarks {
+		if tr.hasMark(in, m) {
+			a.nearest[m] = dir
+		}
+	}
+	if a.youngest = max(a.youngest, in.id); a.nearest[markSnapshotOrTop] == dir {
+		a.youngest = in.id
+	}
+	return a
+}
+
+// checkAncestries checks that every cached ancestry is up to date.
+func (c *invariantChecker) checkAncestries() error {
+	cache := c.s.ancestries
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	for _, level := range cache.byDepth {
+		for _, dir := range level {
+			if in := c.s.inodes.At(dir); !in.IsDir() || cache.bySlot[dir] != c.s.deriveAncestryLocked(dir) {
+				return fmt.Errorf("the cached ancestry of inode %d is out of date", in.id)
+			}
+		}
+	}
+	return nil
+}
+
+// findNearest returns the inode or its nearest ancestor that has a mark, or 0.
+func (tr *Tree) findNearest(slot uint32, m mark) uint32 {
+	for steps := batchsize.Limit(shortClimb); slot != 0; steps-- {
+		if steps == 0 {
+			return tr.lookupAncestry(slot).nearest[m]
+		}
+		in := tr.inodes.At(slot)
+		if tr.hasMark(in, m) {
+			break
+		}
+		slot = in.parent
+	}
+	return slot
+}
+
+// FindTop returns the root of the deleted subtree that contains an inode, or else of the tree.
+func (tr *Tree) FindTop(slot uint32) uint32 {
+	// This is findNearest, specialized because nearly every operation calls it.
+	for steps := batchsize.Limit(shortClimb); steps > 0; steps-- {
+		in := tr.inodes.At(slot)
+		if in.isTop() {
+			return slot
+		}
+		slot = in.parent
+	}
+	return tr.lookupAncestry(slot).nearest[markTop]
+}
+
+// InheritedStoragePolicy returns the policy of the inode or its nearest ancestor that has one.
+func (tr *Tree) InheritedStoragePolicy(slot uint32) uint8 {
+	// This is findNearest, specialized because block reports call it for every block.
+	for steps := batchsize.Limit(shortClimb); steps > 0; steps-- {
+		in := tr.inodes.At(slot)
+		if p := in.StoragePolicy(); p != dfs.PolicyUnspecified || in.parent == 0 {
+			return p
+		}
+		slot = in.parent
+	}
+	return tr.inodes.At(tr.lookupAncestry(slot).nearest[markStoragePolicy]).StoragePolicy()
+}
+
+// FindEncryptionZone returns the root of the innermost encryption zone that contains an inode, or 0.
+func (tr *Tree) FindEncryptionZone(slot uint32) uint32 {
+	return tr.findNearest(slot, markEncryptionZone)
+}
+
+// FindSnapshotFlag returns the inode or its nearest ancestor that has FlagSnapshot, or else the
+// result of FindTop. youngest is the highest inode ID on the way, including both ends.
+func (tr *Tree) FindSnapshotFlag(slot uint32) (found uint32, youngest uint64) {
+	for steps := batchsize.Limit(shortClimb); steps > 0; steps-- {
+		in := tr.inodes.At(slot)
+		if youngest = max(youngest, in.id); in.HasFlag(FlagSnapshot) || in.isTop() {
+			return slot, youngest
+		}
+		slot = in.parent
+	}
+	a := tr.lookupAncestry(slot)
+	return a.nearest[markSnapshotOrTop], max(youngest, a.youngest)
+}
+
+// Depth returns the number of an inode's ancestors.
+func (tr *Tree) Depth(slot uint32) int {
+	limit := batchsize.Limit(shortClimb)
+	for depth := range limit {
+		if slot = tr.inodes.At(slot).parent; slot == 0 {
+			return depth
+		}
+	}
+	return limit + int(tr.lookupAncestry(slot).depth)
+}
+
+// IsAncestorOrSelf reports whether dir is the given inode or one of its ancestors. It takes
+// logarithmic time.
+func (tr *Tree) IsAncestorOrSelf(dir, slot uint32) bool {
+	for steps := batchsize.Limit(shortClimb); steps > 0 && slot != dir && slot != 0; steps-- {
+		slot = tr.inodes.At(slot).parent
+	}
+	if slot == dir || slot == 0 {
+		return slot != 0
+	}
+	c := tr.ancestries
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a := tr.lookupAncestryLocked(slot)
+	goal, ok := c.bySlot[dir]
+	for ; ok && a.depth > goal.depth; a = c.bySlot[slot] {
+		if slot = tr.inodes.At(slot).parent; c.bySlot[a.jump].depth >= goal.depth {
+			slot = a.jump
+		}
+	}
+	return slot == dir
+}
