@@ -159,18 +159,18 @@ func (n *NameNode) OpenFiles(c *protocol.Caller, after dfs.InodeID, path string,
 	if blockingOnly {
 		only = n.findFilesDelayingDecommissionLocked()
 	}
+	top := n.lookupSubtreeLocked(path)
 	for {
 		page := n.ns.ListOpenFiles(after, openFilesPageSize)
 		for _, o := range page {
 			after = o.ID
-			p, ok := n.ns.Path(o.ID)
-			if !ok || blockingOnly && !only[o.ID] || !isPathWithin(p, path) {
+			if blockingOnly && !only[o.ID] || !n.ns.IsWithin(o.ID, top) {
 				continue
 			}
 			if len(files) == openFilesPageSize {
 				return files, true, nil
 			}
-			files = append(files, dfs.OpenFile{ID: o.ID, Path: p, Holder: o.Holder, Machine: o.Machine})
+			files = append(files, dfs.OpenFile{ID: o.ID, Path: n.ns.ShortPath(o.ID), Holder: o.Holder, Machine: o.Machine})
 		}
 		if len(page) < openFilesPageSize {
 			r.addAuditEntry(nil, "listOpenFiles", path, "", nil)
@@ -218,10 +218,11 @@ func (n *NameNode) CorruptFiles(c *protocol.Caller, path, cookie string) (paths 
 	}
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	n.health.forEachLostBlockLocked(dfs.BlockID(after), func(b *op.BlockInfo, file string) bool {
+	top := n.lookupSubtreeLocked(path)
+	n.health.forEachLostBlockLocked(dfs.BlockID(after), func(b *op.BlockInfo) bool {
 		after = uint64(b.ID)
-		if file != "" && isPathWithin(file, path) {
-			paths = append(paths, file)
+		if n.ns.IsWithin(b.File, top) {
+			paths = append(paths, n.ns.ShortPath(b.File))
 		}
 		return len(paths) < maxCorruptFiles
 	})

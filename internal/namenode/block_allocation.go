@@ -417,6 +417,9 @@ func (n *NameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, bloc
 	}
 	logged := 0
 	for _, b := range blocks {
+		if err := ctx.Err(); err != nil {
+			return &dfs.Error{Kind: dfs.Canceled, Err: err}
+		}
 		n.nsMu.RLock() // for one block at a time, because the list may be long
 		if r.canAccessBlockLocked(b.Block.ID, dfs.Read) {
 			trusted := r.canAccessBlockLocked(b.Block.ID, dfs.Write)
@@ -442,7 +445,8 @@ func (r *request) canAccessBlockLocked(id dfs.BlockID, want dfs.Access) bool {
 	if b.Kind != protocol.BlockOfFile {
 		return false
 	}
-	path, ok := r.n.health.blockPathLocked(&b)
+	r.n.health.locateFileLocked(&b)
+	path, ok := r.n.ns.Path(b.File)
 	return ok && r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: want}) == nil
 }
 

@@ -145,7 +145,10 @@ func (v *healthView) addDataLossRiskLocked(byNode map[string]*DataLossRisk, addr
 	}
 	r.Blocks++
 	r.Bytes += b.Length
-	if file, ok := v.blockPathLocked(&b); ok && len(r.Files) < maxRiskFiles && !slices.Contains(r.Files, file) {
+	if len(r.Files) == maxRiskFiles {
+		return
+	}
+	if file, ok := v.blockPathLocked(&b); ok && !slices.Contains(r.Files, file) {
 		r.Files = append(r.Files, file)
 	}
 }

@@ -1,9 +1,9 @@
 package namenode
 
 import (
+	"cmp"
 	"context"
 	"path"
-	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
@@ -35,10 +35,15 @@ func (n *NameNode) FsckTree(ctx context.Context, c *protocol.Caller, path string
 
 func cleanAbsolutePath(p string) string { return path.Clean("/" + p) }
 
-// isPathWithin reports whether path is ancestor or lies below it. An empty ancestor matches every
-// path.
-func isPathWithin(path, ancestor string) bool {
-	return ancestor == "" || path == ancestor || strings.HasPrefix(path, strings.TrimSuffix(ancestor, "/")+"/")
+// lookupSubtreeLocked returns the inode to which a listing is restricted, or 0 if the path does not
+// exist. An empty path means the root.
+func (n *NameNode) lookupSubtreeLocked(path string) dfs.InodeID {
+	var w namespace.ResolvedPath
+	names, err := dfs.PathComponents(cmp.Or(path, "/"))
+	if err != nil || n.ns.ResolvePath(&w, names) != nil || w.Last() == nil {
+		return 0
+	}
+	return w.Last().ID
 }
 
 // FsckBlock returns the health of a block and the path of its file. It requires superuser
@@ -86,9 +91,9 @@ func (n *NameNode) LostBlocks(c *protocol.Caller, path string, after dfs.BlockID
 		return nil, fileNotFoundError(path)
 	}
 	var list []protocol.LostBlock
-	n.health.forEachLostBlockLocked(after, func(b *op.BlockInfo, file string) bool {
-		if file != "" && isPathWithin(file, cleanAbsolutePath(path)) {
-			list = append(list, protocol.LostBlock{ID: b.ID, Replication: int(b.Replication), Path: file})
+	n.health.forEachLostBlockLocked(after, func(b *op.BlockInfo) bool {
+		if n.ns.IsWithin(b.File, r.walk.Last().ID) {
+			list = append(list, protocol.LostBlock{ID: b.ID, Replication: int(b.Replication), Path: n.ns.ShortPath(b.File)})
 		}
 		return len(list) < max
 	})

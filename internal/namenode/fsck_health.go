@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/fairqueue"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace"
@@ -49,35 +50,40 @@ func (v *healthView) visitTreeHealth(
 	root *namespace.Inode,
 	fn func(*protocol.FileHealth) error,
 ) error {
-	enter := func(p string, dir *namespace.Inode) error {
-		if want := dfs.Read | dfs.Execute; !checker.HasAccess(want, dir) {
-			return checker.PermissionDeniedError(want, p, dir)
-		}
-		return nil
-	}
 	read := v.host.beginLongRead(ctx, checker.User)
 	defer read.end()
-	walk := newTreeWalker(path, root)
-	var found []visitedInode
+	walk := namespace.StartSubtreeListing(root.ID, path)
 	for {
-		var walkErr, visitErr error
+		var visitErr error
 		v.nsMu.RLock()
-		found, walkErr = walk.appendNextInodes(found[:0], v.ns, healthStepInodes, enter)
+		found, done := walk.ListMoreInodes(v.ns, batchsize.Limit(healthStepInodes))
+		found, walkErr := stopAtUnlistableDirLocked(checker, found)
 		v.nsMu.RUnlock()
 		canceled := read.yield(func() { // fn may block on its client
 			for i := 0; i < len(found) && visitErr == nil && fairqueue.Continue(ctx) == nil; i++ {
 				visitErr = v.visitInodeHealth(checker, &found[i], fn)
 			}
 		})
-		if err := cmp.Or(visitErr, canceled, walkErr); err != nil || len(found) == 0 {
+		if err := cmp.Or(visitErr, canceled, walkErr); err != nil || done {
 			return err
 		}
 	}
 }
 
+// stopAtUnlistableDirLocked cuts a listing after the first directory that the user may not list.
+func stopAtUnlistableDirLocked(checker *permission.Checker, list []namespace.ListedInode) ([]namespace.ListedInode, error) {
+	const want = dfs.Read | dfs.Execute
+	for i := range list {
+		if e := &list[i]; e.Inode.IsDir() && !checker.HasAccess(want, &e.Inode) {
+			return list[:i+1], checker.PermissionDeniedError(want, e.Path, &e.Inode)
+		}
+	}
+	return list, nil
+}
+
 // visitInodeHealth calls fn with the health of one inode, including a file's blocks. It skips an
 // inode that has been deleted meanwhile.
-func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *visitedInode, fn func(*protocol.FileHealth) error) error {
+func (v *healthView) visitInodeHealth(checker *permission.Checker, entry *namespace.ListedInode, fn func(*protocol.FileHealth) error) error {
 	f := &protocol.FileHealth{Path: entry.Path}
 	for offset, more := int64(0), true; more; {
 		v.nsMu.RLock()
@@ -269,22 +275,28 @@ func nodesWithReadableReplica(reps []protocol.ReplicaHealth) (uuids []string) {
 	return uuids
 }
 
-// blockPathLocked returns the path of the file that owns block b. For a deleted file it returns the
-// path in the newest snapshot with that file, and sets b.File to the snapshot's inode.
-func (v *healthView) blockPathLocked(b *op.BlockInfo) (path string, ok bool) {
-	path, ok = v.ns.Path(b.File)
+// locateFileLocked reports whether a path leads to block b. For a deleted file it sets b.File to the
+// inode in the newest snapshot with that file.
+func (v *healthView) locateFileLocked(b *op.BlockInfo) bool {
+	if v.ns.IsWithin(b.File, dfs.RootInodeID) {
+		return true
+	}
+	id, ok := v.ns.SnapshotInodeForBlock(*b)
+	if !ok {
+		id, ok = v.ns.FileTruncatedFrom(*b)
+	}
 	if ok {
-		return path, true
-	}
-	if id, ok := v.ns.SnapshotInodeForBlock(*b); ok {
 		b.File = id
-		return v.ns.Path(id)
 	}
-	if id, ok := v.ns.FileTruncatedFrom(*b); ok {
-		b.File = id
-		return v.ns.Path(id)
+	return ok
+}
+
+// blockPathLocked is locateFileLocked, and returns the file's path for a report.
+func (v *healthView) blockPathLocked(b *op.BlockInfo) (path string, ok bool) {
+	if v.locateFileLocked(b) {
+		path = v.ns.ShortPath(b.File)
 	}
-	return "", false
+	return path, path != ""
 }
 
 // forEachBlockMatchingFilter calls fn on each matching block after the given ID, in ID order, until
@@ -304,9 +316,9 @@ func (v *healthView) forEachBlockMatchingFilter(filter blockmanager.BlockFilter,
 	}
 }
 
-// forEachLostBlockLocked calls fn with each block that can be neither read nor reconstructed, and
-// its file's path. It starts after the given block ID and stops when fn returns false.
-func (v *healthView) forEachLostBlockLocked(after dfs.BlockID, fn func(b *op.BlockInfo, file string) bool) {
+// forEachLostBlockLocked calls fn with each block that can be neither read nor reconstructed, after
+// locateFileLocked. It starts after the given block ID and stops when fn returns false.
+func (v *healthView) forEachLostBlockLocked(after dfs.BlockID, fn func(b *op.BlockInfo) bool) {
 	if after.IsStriped() {
 		after = after.Group() + dfs.MaxBlocksInGroup - 1
 	}
@@ -315,8 +327,8 @@ func (v *healthView) forEachLostBlockLocked(after dfs.BlockID, fn func(b *op.Blo
 		if !ok {
 			return true
 		}
-		file, _ := v.blockPathLocked(&b)
-		return fn(&b, file)
+		v.locateFileLocked(&b)
+		return fn(&b)
 	})
 }
 
@@ -347,9 +359,9 @@ func (v *healthView) MissingBlocks(limit int) []MissingBlock {
 // missingBlocksLocked is like MissingBlocks, but requires the caller to hold the namespace lock.
 func (v *healthView) missingBlocksLocked(limit int) []MissingBlock {
 	list := []MissingBlock{}
-	v.forEachLostBlockLocked(0, func(b *op.BlockInfo, file string) bool {
+	v.forEachLostBlockLocked(0, func(b *op.BlockInfo) bool {
 		if len(list) < limit {
-			list = append(list, MissingBlock{file, b.Block, b.ID.String()})
+			list = append(list, MissingBlock{v.ns.ShortPath(b.File), b.Block, b.ID.String()})
 		}
 		return len(list) < limit
 	})

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"redoubt/dfs"
+	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 )
@@ -49,7 +50,7 @@ type satisfyRequest struct {
 	since          time.Time
 	requestedAgain bool // whether a client resubmitted this request while it was in progress
 	walked         bool // every block in the subtree has been checked against its storage policy
-	walk           *treeWalker
+	walk           *namespace.SubtreeListing
 	files          int64
 }
 
@@ -180,17 +181,11 @@ func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool
 // scanNextFilesInSubtree checks the next batch of files in req's subtree against their storage
 // policies.
 func (s *policySatisfier) scanNextFilesInSubtree(req *satisfyRequest) (more bool) {
-	s.nsMu.RLock()
 	if req.walk == nil {
-		if ino, ok := s.ns.Inode(req.id); ok {
-			req.walk = newTreeWalker("", &ino)
-		}
+		req.walk = namespace.StartSubtreeListing(req.id, "")
 	}
-	var found []visitedInode
-	var err error
-	if req.walk != nil {
-		found, err = req.walk.appendNextInodes(nil, s.ns, satisfyStepInodes, func(string, *namespace.Inode) error { return nil })
-	}
+	s.nsMu.RLock()
+	found, done := req.walk.ListMoreInodes(s.ns, batchsize.Limit(satisfyStepInodes))
 	s.nsMu.RUnlock()
 	for i := range found {
 		if found[i].Inode.IsFile() {
@@ -198,7 +193,7 @@ func (s *policySatisfier) scanNextFilesInSubtree(req *satisfyRequest) (more bool
 			s.queueFileBlocksForMoves(req.id, &found[i].Inode)
 		}
 	}
-	if len(found) == 0 || err != nil {
+	if done {
 		req.walked = true
 		s.host.wakeParityEncoder() // the visited blocks may now be eligible for a parity group
 	}
@@ -237,7 +232,7 @@ func (s *policySatisfier) finishRequest(ctx context.Context, req *satisfyRequest
 	s.removeRequest(req)
 	s.blocks.ForgetMoveProgress(uint64(req.id))
 	s.nsMu.RLock()
-	path, _ := s.ns.Path(req.id)
+	path := s.ns.ShortPath(req.id)
 	s.nsMu.RUnlock()
 	if failedBlocks > 0 {
 		s.log.Warn("storage policy could not be satisfied for all blocks: no free space on its storage types, or copies failed",

@@ -77,10 +77,11 @@ func (n *NameNode) ListUnprovenBlocks(c *protocol.Caller, path string) (list []p
 		if !isUnproven {
 			continue
 		}
-		b.Path, _ = n.ns.Path(u.File)
 		if f, _ := n.ns.Inode(u.File); u.File == top.ID.WithoutSnapshot() {
 			b.Path = topPath
-		} else if !strings.HasPrefix(b.Path, strings.TrimSuffix(topPath, "/")+"/") || n.isUnreadableBySuperuserLocked(&f) {
+		} else if n.ns.IsWithin(u.File, top.ID) && !n.isUnreadableBySuperuserLocked(&f) {
+			b.Path = n.ns.ShortPath(u.File)
+		} else {
 			continue
 		}
 		for i := range b.Longer {

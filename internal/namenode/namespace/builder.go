@@ -308,7 +308,7 @@ func (b *Builder) Path(id uint64) string {
 	if !ok {
 		return ""
 	}
-	path, _ := h.pathInSnapshot(snapshotInodeID(m.idPrefix, id))
+	path, _ := h.pathInSnapshot(snapshotInodeID(m.idPrefix, id), math.MaxInt)
 	return path
 }
 

@@ -91,7 +91,7 @@ func (c *SummaryComputation) addInode(s *State, slot uint32, policy uint8) {
 // CountMoreInodes visits about limit more inodes and reports whether the computation has ended.
 func (c *SummaryComputation) CountMoreInodes(s *State, limit int) bool {
 	c.snapshots = s.history.allDirSnapshots()
-	done := c.step(s, limit, c)
+	done := c.step(s, limit, limit, c)
 	if !c.hasTypeQuota {
 		c.Sum.TypeUsed = c.Sum.TypeSpace
 		if c.Sum.NSQuota >= 0 || c.Sum.DSQuota >= 0 { // HDFS then reports what quotas are charged

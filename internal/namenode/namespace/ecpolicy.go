@@ -169,21 +169,14 @@ func (s *State) EffectiveECPolicyName(dir dfs.InodeID) []byte {
 		return s.tree.InheritedECPolicyName(s.tree.SlotByID(uint64(dir)))
 	}
 	x, ok := s.history.lookupSnapshotInodeByID(dir)
-	for ok && x.snapshot != nil {
-		list := s.tree.XAttrs(x.id)
-		parent := s.tree.InodeAt(s.tree.InodeAt(x.slot).Parent()).ID()
-		if x.version != nil {
-			list, parent = x.version.xattrs, x.version.parent
-		}
-		if name := inode.ECPolicyNameInXAttrs(list); name != nil {
-			return name
-		}
-		if x.id == x.snapshot.root || parent == 0 {
-			return s.tree.InheritedECPolicyName(s.tree.InodeAt(x.slot).Parent())
-		}
-		x = s.history.inodeAtSnapshot(parent, x.snapshot)
+	if !ok || x.snapshot == nil {
+		return nil
 	}
-	return nil
+	h := s.history.inheritInSnapshot(x)
+	if h.ecPolicy != nil {
+		return h.ecPolicy
+	}
+	return s.tree.InheritedECPolicyName(s.tree.InodeAt(s.tree.SlotByID(h.top)).Parent())
 }
 
 // writeECPolicies writes the erasure coding policies as an fsimage section.

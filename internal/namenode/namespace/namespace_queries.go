@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
@@ -252,13 +253,66 @@ func (s *State) Inode(id dfs.InodeID) (n Inode, ok bool) {
 // Path returns an inode's absolute path, and false if it is unknown or deleted.
 func (s *State) Path(id dfs.InodeID) (string, bool) {
 	if id.InSnapshot() {
-		return s.history.pathInSnapshot(id)
+		return s.history.pathInSnapshot(id, math.MaxInt)
 	}
 	i := s.tree.LookupLiveInode(id)
 	if i == 0 {
 		return "", false
 	}
 	return s.tree.FullPath(i), true
+}
+
+// maxShownPathLen is the length in bytes above which ShortPath abbreviates. Only renames can build
+// such a path.
+const maxShownPathLen = 4 * dfs.MaxPathLength
+
+func reservedInodePath(id dfs.InodeID) string {
+	return "/.reserved/.inodes/" + strconv.FormatUint(uint64(id.WithoutSnapshot()), 10)
+}
+
+// ShortPath is Path for lists and reports, whose size must not depend on the depth of the tree. It
+// returns /.reserved/.inodes/ID instead of a very long path, and "" for an unknown or deleted inode.
+func (s *State) ShortPath(id dfs.InodeID) string {
+	if id.InSnapshot() {
+		path, _ := s.history.pathInSnapshot(id, maxShownPathLen)
+		return path
+	}
+	slot := s.tree.LookupLiveInode(id)
+	for p, length := slot, 0; p > inode.RootSlot; p = s.tree.InodeAt(p).Parent() {
+		if length += 1 + len(s.tree.NameBytes(s.tree.InodeAt(p))); length > maxShownPathLen {
+			return reservedInodePath(id)
+		}
+	}
+	return s.tree.FullPath(slot)
+}
+
+// IsWithin reports whether an inode's path is that of dir or lies below it. Either may be in a
+// snapshot. It returns false if one of them has no path.
+func (s *State) IsWithin(id, dir dfs.InodeID) bool {
+	switch {
+	case !id.InSnapshot():
+		return !dir.InSnapshot() && s.tree.IsAncestorOrSelf(s.tree.SlotByID(uint64(dir)), s.tree.LookupLiveInode(id))
+	case !dir.InSnapshot():
+		x, ok := s.history.lookupSnapshotInodeByID(id)
+		if ok && x.snapshot != nil {
+			x.id = x.snapshot.root
+		}
+		return ok && s.IsWithin(dfs.InodeID(x.id), dir)
+	}
+	path, _ := s.Path(id)
+	above, ok := s.Path(dir)
+	return ok && strings.HasPrefix(path+"/", above+"/")
+}
+
+// FindEncryptionZone returns the root of the innermost encryption zone that contains a live inode,
+// or 0.
+func (s *State) FindEncryptionZone(id dfs.InodeID) dfs.InodeID {
+	return dfs.InodeID(s.tree.InodeAt(s.tree.FindEncryptionZone(s.tree.LookupLiveInode(id))).ID())
+}
+
+// Name returns the name of a live inode, which is "" for the root.
+func (s *State) Name(id dfs.InodeID) string {
+	return string(s.tree.NameBytes(s.tree.InodeAt(s.tree.LookupLiveInode(id))))
 }
 
 // EffectiveStoragePolicy returns the storage policy of the inode or its nearest ancestor that has

@@ -23,6 +23,10 @@ type snapshotDiffer struct {
 	pause          Pause
 	work           int // inodes compared since the last pause
 	err            error
+	// outside holds deep inodes that are known not to be under dir in the earlier snapshot.
+	outside   map[uint64]bool
+	climbed   []namedChild // buffer of relativePathInSnapshot
+	longPaths int          // the bytes by which paths have exceeded dfs.MaxPathLength
 }
 
 // A Pause lets other operations change the namespace during a long computation, which fails if the
@@ -32,6 +36,13 @@ type Pause func(work func()) error
 
 // diffBatchSize is the number of inodes that a snapshot diff compares between two pauses.
 const diffBatchSize = 1024
+
+// maxDiffLongPathBytes limits snapshotDiffer.longPaths. A diff holds the whole path of each change,
+// so that its size would otherwise grow with the square of the tree's depth.
+const maxDiffLongPathBytes = 64 << 20
+
+// pathComponentSize is the memory that a path component takes in addition to its name.
+const pathComponentSize = 16
 
 // inodeDiff holds the snapshot diff entries of one inode, followed by those of its children.
 type inodeDiff struct {
@@ -98,6 +109,7 @@ func snapshotSortKey(snapshot *snapshotEntry) uint64 {
 // computeChanges returns the diff, unless it sets d.err.
 func (d *snapshotDiffer) computeChanges() (list []dfs.SnapshotChange) {
 	seen := map[uint64]bool{}
+	d.outside = map[uint64]bool{}
 	var all []*inodeDiff
 	// The deletion of another snapshot moves saved states to earlier ones, so scan backwards.
 	for at := (versionEnd{until: snapshotSortKey(d.later)}); d.spend(dirVisitCost); at.id-- {
@@ -141,6 +153,16 @@ func (d *snapshotDiffer) spend(inodes int) bool {
 	return d.err == nil
 }
 
+// chargePath accounts for building a path of the given size, and reports whether the diff can go on.
+func (d *snapshotDiffer) chargePath(bytes int) bool {
+	d.longPaths += max(0, bytes-dfs.MaxPathLength)
+	if d.longPaths > maxDiffLongPathBytes && d.err == nil {
+		d.err = snapshotError("The snapshot diff has too many very long paths: they take over %d MiB. "+
+			"Compare a subdirectory instead.", maxDiffLongPathBytes>>20)
+	}
+	return d.err == nil
+}
+
 // yield pauses, and sets d.err if one of the snapshots has been deleted meanwhile.
 func (d *snapshotDiffer) yield(work func()) {
 	switch {
@@ -174,34 +196,56 @@ func (d *snapshotDiffer) inodeAsOfSnapshot(inodeID uint64, m *snapshotEntry) (n 
 // relativePathInSnapshot returns an inode's path in a snapshot, relative to the directory being
 // compared. ok is false if the inode is not under that directory.
 func (d *snapshotDiffer) relativePathInSnapshot(inodeID uint64, snapshot *snapshotEntry) (names []string, ok bool) {
-	for inodeID != d.dir {
-		x := snapshotInode{slot: d.s.tree.SlotByID(inodeID)}
-		since := uint64(0)
-		if snapshot != nil {
-			if inodeID >= snapshot.nextInodeID {
-				return nil, false
-			}
-			x = d.s.history.inodeAtSnapshot(inodeID, snapshot)
-			since, _ = d.s.history.snap.moved.Get(inodeID)
-		}
-		in := d.s.tree.InodeAt(x.slot)
-		name, parent := string(d.s.tree.NameBytes(in)), uint64(0)
-		if in.Parent() != 0 && !in.HasFlag(inode.FlagDetached) {
-			parent = d.s.tree.InodeAt(in.Parent()).ID()
-		}
-		if x.version != nil {
-			name = x.version.name
-			parent = x.version.parent
-			since = x.version.since
-		}
-		if parent == 0 || snapshot != nil && since >= snapshot.number {
-			return nil, false
-		}
-		names = append(names, name)
-		inodeID = parent
+	if d.err != nil {
+		return nil, false
 	}
-	slices.Reverse(names)
+	d.climbed = d.climbed[:0]
+	size := 0
+	for inodeID != d.dir && inodeID != 0 && (snapshot != d.earlier || !d.outside[inodeID]) {
+		parent, name := d.locateInSnapshot(inodeID, snapshot)
+		d.climbed = append(d.climbed, namedChild{name, inodeID})
+		inodeID, size = parent, size+pathComponentSize+len(name)
+	}
+	d.work += len(d.climbed) / minCachedClimb
+	// Changes in other directories must neither cost a long climb each, nor count against the limit.
+	if inodeID != d.dir && snapshot == d.earlier {
+		if len(d.climbed) >= batchsize.Limit(minCachedClimb) {
+			for _, c := range d.climbed {
+				d.outside[c.id] = true
+			}
+		}
+		return nil, false
+	}
+	if !d.chargePath(size) || inodeID != d.dir {
+		return nil, false
+	}
+	names = make([]string, 0, len(d.climbed))
+	for _, c := range slices.Backward(d.climbed) {
+		names = append(names, strings.Clone(c.name))
+	}
 	return names, true
+}
+
+// locateInSnapshot returns an inode's parent and name in a snapshot, or the current ones if that is
+// nil. The parent is 0 if there is none. The name is valid only until the next pause.
+func (d *snapshotDiffer) locateInSnapshot(inodeID uint64, snapshot *snapshotEntry) (parent uint64, name string) {
+	if snapshot != nil {
+		if inodeID >= snapshot.nextInodeID {
+			return 0, ""
+		}
+		v := d.s.history.inodeAtSnapshot(inodeID, snapshot).version
+		if v != nil && v.since < snapshot.number {
+			return v.parent, v.name
+		}
+		if since, _ := d.s.history.snap.moved.Get(inodeID); v != nil || since >= snapshot.number {
+			return 0, ""
+		}
+	}
+	in := d.s.tree.InodeAt(d.s.tree.SlotByID(inodeID))
+	if in.HasFlag(inode.FlagDetached) {
+		return 0, ""
+	}
+	return d.s.tree.InodeAt(in.Parent()).ID(), inode.UnsafeString(d.s.tree.NameBytes(in))
 }
 
 // diffInode returns an inode's changes, or false if it is unchanged or not in both snapshots.
@@ -257,7 +301,7 @@ func (d *snapshotDiffer) describeCreatedChildren(dir uint64, path []string, chil
 	list := make([]dfs.SnapshotChange, 0, len(children))
 	for _, c := range children {
 		if !d.oldParentExistsInLaterSnapshot(c.id) {
-			list = append(list, dfs.SnapshotChange{Kind: dfs.SnapshotCreated, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(dir)})
+			list = append(list, dfs.SnapshotChange{Kind: dfs.SnapshotCreated, Path: d.joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(dir)})
 		}
 	}
 	return list
@@ -266,7 +310,7 @@ func (d *snapshotDiffer) describeCreatedChildren(dir uint64, path []string, chil
 func (d *snapshotDiffer) describeRemovedChildren(dir uint64, path []string, children []namedChild) []dfs.SnapshotChange {
 	list := make([]dfs.SnapshotChange, len(children))
 	for i, c := range children {
-		list[i] = dfs.SnapshotChange{Kind: dfs.SnapshotDeleted, Path: joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(dir)}
+		list[i] = dfs.SnapshotChange{Kind: dfs.SnapshotDeleted, Path: d.joinPath(path, c.name), ID: dfs.InodeID(c.id), Dir: dfs.InodeID(dir)}
 		if to, renamed := d.relativePathInSnapshot(c.id, d.later); renamed {
 			list[i].Kind, list[i].Target = dfs.SnapshotRenamed, strings.Join(to, "/")
 		}
@@ -285,8 +329,14 @@ func (d *snapshotDiffer) oldParentExistsInLaterSnapshot(inodeID uint64) bool {
 	return ok
 }
 
-func joinPath(path []string, name string) string {
-	return strings.Join(append(path[:len(path):len(path)], name), "/")
+// joinPath returns the path of a child, or "" once the diff has failed.
+func (d *snapshotDiffer) joinPath(path []string, name string) string {
+	if d.err != nil {
+		return ""
+	}
+	joined := strings.Join(append(path[:len(path):len(path)], name), "/")
+	d.chargePath(len(joined))
+	return joined
 }
 
 // changedChildren returns the children of a range at the earlier and the later snapshot, in listing

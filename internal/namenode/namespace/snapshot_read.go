@@ -191,28 +191,19 @@ func (t *versionedTree) storagePolicyInSnapshot(id dfs.InodeID) uint8 {
 	if !ok {
 		return dfs.PolicyUnspecified
 	}
-	for x.snapshot != nil {
-		policy, parent := t.tree.InodeAt(x.slot).StoragePolicy(), uint64(0)
-		if x.version != nil {
-			policy, parent = x.version.policy, x.version.parent
-		} else if p := t.tree.InodeAt(x.slot).Parent(); p != 0 {
-			parent = t.tree.InodeAt(p).ID()
-		}
-		if policy != dfs.PolicyUnspecified {
-			return policy
-		}
-		if x.id == x.snapshot.root || parent == 0 {
-			break
-		}
-		x = t.inodeAtSnapshot(parent, x.snapshot)
-	}
 	if x.snapshot == nil {
 		return t.tree.InheritedStoragePolicy(x.slot)
 	}
-	return t.tree.InheritedStoragePolicy(t.tree.InodeAt(x.slot).Parent())
+	h := t.inheritInSnapshot(x)
+	if h.policy != dfs.PolicyUnspecified {
+		return h.policy
+	}
+	return t.tree.InheritedStoragePolicy(t.tree.InodeAt(t.tree.SlotByID(h.top)).Parent())
 }
 
-func (t *versionedTree) pathInSnapshot(id dfs.InodeID) (string, bool) {
+// pathInSnapshot returns the path of an inode in a snapshot. It gives up, and returns
+// reservedInodePath, once the path is longer than maxLen.
+func (t *versionedTree) pathInSnapshot(id dfs.InodeID, maxLen int) (string, bool) {
 	x, ok := t.lookupSnapshotInodeByID(id)
 	if !ok {
 		return "", false
@@ -226,6 +217,9 @@ func (t *versionedTree) pathInSnapshot(id dfs.InodeID) (string, bool) {
 		}
 		if parent == 0 {
 			return "", false
+		}
+		if maxLen -= 1 + len(name); maxLen < 0 {
+			return reservedInodePath(id), true
 		}
 		names = append(names, name)
 		x = t.inodeAtSnapshot(parent, x.snapshot)

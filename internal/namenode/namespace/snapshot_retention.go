@@ -119,23 +119,35 @@ func (s *State) pruneDirsKeptForSnapshots(limit int, r *op.DeleteResult) int {
 		if !ok {
 			break
 		}
-		page, rest := s.tree.AppendChildPage(nil, s.tree.SlotByID(id), after, limit)
-		for _, child := range page {
-			after = string(s.tree.NameBytes(s.tree.InodeAt(child)))
-			switch c := s.tree.InodeAt(child); {
-			case s.history.isNeededForSnapshotOrRollback(c.ID()):
+		dir := s.tree.SlotByID(id)
+		page, rest := s.tree.AppendChildPage(nil, dir, after, limit)
+		for ; len(page) > 0 && limit > 0; page = page[1:] {
+			child := page[0]
+			c := s.tree.InodeAt(child)
+			after = string(s.tree.NameBytes(c))
+			newest, levels := s.history.searchSnapshots(c.ID(), 0, math.MaxUint64)
+			switch {
+			case newest != 0 || s.history.mayBeNeededForRollback(child):
 				s.trimInodeKeptForSnapshots(child, r)
 			case c.IsDir():
+				levels = s.tree.Depth(child)
 				s.tree.QueueSubtreeForDeletion(child)
 			default:
+				levels = s.tree.Depth(child)
 				s.removeFile(child, r)
 			}
+			limit -= cleanupCost(levels)
 		}
-		s.history.setDeletedDirCleanupCursor(id, after, rest > 0)
-		limit -= len(page) + 1
+		s.history.setDeletedDirCleanupCursor(id, after, rest+len(page) > 0)
+		limit--
 	}
 	return limit
 }
+
+// cleanupCost returns how much of an op's limit is used by an inode whose cleanup has visited the
+// given number of ancestors, as to update their quota usage. Thus a deep tree makes no op longer.
+// Edit log replay depends on the result.
+func cleanupCost(levels int) int { return 1 + levels/1024 }
 
 // cleanUpDeletedSnapshots moves the inode states saved for deleted snapshots to earlier snapshots,
 // or drops them. It handles up to limit states and returns the unused part of limit.
@@ -151,24 +163,25 @@ func (s *State) cleanUpDeletedSnapshots(limit int, r *op.DeleteResult) int {
 			s.history.removeSnapshot(number)
 			continue
 		}
-		s.reassignOrDropSavedInode(saved.id, number, r)
+		levels := s.reassignOrDropSavedInode(saved.id, number, r)
+		limit -= cleanupCost(max(levels, s.tree.Depth(s.tree.SlotByID(saved.id))))
 		s.trimOrFreeDeletedInode(saved.id, r)
-		limit--
 	}
 	s.history.snap.window.deleteTxIDOverride = 0
 	return limit
 }
 
 // reassignOrDropSavedInode hands an inode state saved for a deleted snapshot to the newest
-// earlier snapshot that needs it. If there is none, the state is dropped.
-func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.DeleteResult) {
+// earlier snapshot that needs it. If there is none, the state is dropped. It returns the number of
+// ancestors that it has examined.
+func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.DeleteResult) int {
 	list, _ := s.history.snap.versions.Get(inodeID)
 	k := versionIndexForSnapshot(list, snapshotNumber)
 	lo := uint64(0)
 	if k > 0 {
 		lo = list[k-1].until
 	}
-	until := s.history.newestSnapshotContainingInode(inodeID, lo, snapshotNumber)
+	until, examined := s.history.searchSnapshots(inodeID, lo, snapshotNumber)
 	if until != 0 {
 		s.history.modifyInodeVersion(inodeID, k, func(v *inodeVersion) {
 			v.until = until
@@ -185,6 +198,7 @@ func (s *State) reassignOrDropSavedInode(inodeID, snapshotNumber uint64, r *op.D
 		s.history.removeInodeVersion(inodeID, k)
 	}
 	s.freeUnneededSnapshotBlocks(inodeID, r)
+	return examined
 }
 
 // trimBlockListToSize drops the blocks that lie beyond a version's length. Only the restore point of

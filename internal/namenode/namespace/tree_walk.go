@@ -10,12 +10,15 @@ import (
 
 // treeWalk visits the directories of a subtree in steps, so that the caller can release the lock in
 // between. Each step sees the tree as it is then. Between steps the walk keeps only IDs and names,
-// because slots may be reused.
+// because slots may be reused. Its memory is linear in the number of inodes that it has reached,
+// however deep they lie.
 type treeWalk struct {
 	root  dfs.InodeID
 	stack []pendingDir
 	slots []uint32 // buffer for childRange.live
 	err   error
+	// budget is the work that is left in the current step. A visitor may lower it.
+	budget int
 }
 
 // pendingDir is a directory that a treeWalk has not finished, with the name to resume after.
@@ -24,6 +27,9 @@ type pendingDir struct {
 	after  string
 	policy uint8 // the storage policy that the directory's files inherit
 	reason removalReason
+	// The inode's name and the length of its path are set only by a SubtreeListing.
+	name    string
+	pathLen int
 }
 
 // dirVisitor is what a treeWalk does in each directory. dir.snapshot is nil for a live directory.
@@ -41,9 +47,10 @@ const dirVisitCost = 4
 // Err returns the error that has ended the walk, or nil.
 func (w *treeWalk) Err() error { return w.err }
 
-// step visits about limit inodes, and reports whether the walk has ended.
-func (w *treeWalk) step(s *State, limit int, v dirVisitor) (done bool) {
-	for budget := limit; budget > 0 && len(w.stack) > 0 && w.err == nil; budget -= dirVisitCost {
+// step visits about limit inodes, and reports whether the walk has ended. It reads a directory in
+// ranges of about rangeSize children.
+func (w *treeWalk) step(s *State, limit, rangeSize int, v dirVisitor) (done bool) {
+	for w.budget = limit; w.budget > 0 && len(w.stack) > 0 && w.err == nil; w.budget -= dirVisitCost {
 		d := w.stack[len(w.stack)-1]
 		w.stack = w.stack[:len(w.stack)-1]
 		dir, ok := w.lookupDir(s, d.id)
@@ -54,7 +61,7 @@ func (w *treeWalk) step(s *State, limit int, v dirVisitor) (done bool) {
 		if visit, former, w.err = v.enterDir(s, &d, dir); !visit || w.err != nil {
 			continue
 		}
-		children := s.history.readChildRange(w.slots[:0], dir, d.after, limit, former || dir.snapshot != nil)
+		children := s.history.readChildRange(w.slots[:0], dir, d.after, rangeSize, former || dir.snapshot != nil)
 		w.slots = children.live
 		if children.more {
 			rest := d
@@ -62,7 +69,7 @@ func (w *treeWalk) step(s *State, limit int, v dirVisitor) (done bool) {
 			w.stack = append(w.stack, rest)
 		}
 		w.err = v.visitChildren(s, &d, dir, &children)
-		budget -= len(children.live) + dirVisitCost*len(children.former)
+		w.budget -= len(children.live) + dirVisitCost*len(children.former)
 	}
 	return len(w.stack) == 0 || w.err != nil
 }
@@ -174,7 +181,7 @@ func StartSubtreeCheck(dir dfs.InodeID, rules SubtreeRules) *SubtreeCheck {
 
 // CheckMoreInodes visits about limit more inodes, and reports whether the check has ended. Err then
 // returns its result.
-func (c *SubtreeCheck) CheckMoreInodes(s *State, limit int) bool { return c.step(s, limit, c) }
+func (c *SubtreeCheck) CheckMoreInodes(s *State, limit int) bool { return c.step(s, limit, limit, c) }
 
 func (c *SubtreeCheck) enterDir(s *State, _ *pendingDir, dir snapshotInode) (visit, former bool, err error) {
 	n := s.describeInode(dir)

@@ -115,7 +115,6 @@ func (k *KeyManager) reencryptZone(ctx context.Context, f ResolvedZone) error {
 func (k *KeyManager) collectFilesToReencrypt(p *reencryptionPass) {
 	k.Lock.Lock()
 	defer k.Lock.Unlock()
-	var w namespace.ResolvedPath
 	seen := 0
 	p.done = true
 	k.Tree.ForEachXAttrList(p.nextID, func(id uint64, list []dfs.XAttr) bool {
@@ -126,7 +125,7 @@ func (k *KeyManager) collectFilesToReencrypt(p *reencryptionPass) {
 		}
 		value, _ := inode.FindRawXAttr(list, protocol.FileKeyXAttr)
 		key, err := parseFileKey(value)
-		if err == nil && key.version != p.Reencryption.KeyVersion && k.Tree.ResolveID(&w, dfs.InodeID(id)) && FindZone(k.Tree, w.Inodes).ID == p.ID {
+		if err == nil && key.version != p.Reencryption.KeyVersion && k.Tree.FindEncryptionZone(dfs.InodeID(id)) == p.ID {
 			p.files = append(p.files, dfs.InodeID(id))
 			p.keys = append(p.keys, kms.Wrapped{Version: key.version, IV: key.iv, Key: kms.Version{Version: "EEK", Material: key.wrapped}})
 		}
