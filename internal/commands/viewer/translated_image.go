@@ -4,7 +4,6 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"redoubt/dfs"
 	"redoubt/fsimage"
@@ -85,9 +84,8 @@ func (img *translatedImage) ReadDirectories(visit func(*format.Inode) error) err
 
 func (img *translatedImage) translateInode(id dfs.InodeID) *format.Inode {
 	n, _ := img.ns.Inode(id)
-	path, _ := img.ns.Path(id)
 	in := &format.Inode{
-		ID: id, Name: []byte(path[strings.LastIndexByte(path, '/')+1:]), Owner: n.Owner, Group: n.Group,
+		ID: id, Name: []byte(img.ns.Name(id)), Owner: n.Owner, Group: n.Group,
 		Mode: n.Mode, ModTime: n.ModTime, ACL: img.ns.ACL(id), XAttrs: slices.Clone(img.ns.XAttrs(id)),
 	}
 	if n.IsDir() {

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -11,8 +12,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"redoubt/dfs"
 	"redoubt/fsimage"
 	"redoubt/internal/hadoop/importer"
+	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/namenode/namespace/op"
 	"redoubt/vfs"
 )
 
@@ -64,5 +68,28 @@ func TestBothKindsOfImagePrintAlike(t *testing.T) {
 			}
 		}
 		assert.NotEmpty(t, printBoth(`totalFiles = [1-9]`, "-p", "FileDistribution")[1])
+	}
+}
+
+// No processor builds a path for each level of a deep tree, unless it prints them.
+func TestViewersNeedLinearMemoryForDeepTree(t *testing.T) {
+	measure := func(depth int, args ...string) uint64 {
+		dir, ns := t.TempDir(), namespace.New(namespace.Options{Time: 1000})
+		for i := range depth {
+			o := &op.Mkdirs{Parent: ns.Counts().NextInode - 1, Names: []string{strings.Repeat("n", 255)}, Mode: 0o755, Owner: "me"}
+			_, err := ns.Apply(dfs.TxID(i+1), op.Encode(nil, o))
+			require.NoError(t, err)
+		}
+		_, err := fsimage.Write(vfs.OS(), dir, fsimage.Info{TxID: 1, Digest: ns.Digest()}, ns.NewCheckpointView().Sections(), fsimage.WriteOptions{})
+		require.NoError(t, err)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		code, _, errOut := runViewerCommand(t, RunImageViewer, append(args, "-i", filepath.Join(dir, fsimage.ImageFileName(1)), "-o", filepath.Join(dir, "out"))...)
+		runtime.ReadMemStats(&after)
+		require.Zero(t, code, errOut)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	for _, processor := range []string{"XML", "FileDistribution", "Delimited"} {
+		assert.Less(t, measure(400, "-p", processor), 5*measure(100, "-p", processor)+4<<20, processor)
 	}
 }
