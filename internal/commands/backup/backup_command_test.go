@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/client"
 	_ "redoubt/internal/test/hermetic"
 	"redoubt/internal/test/long"
 	"redoubt/vfs"
@@ -116,4 +117,21 @@ func TestCorruptManifestLinesAreRejected(t *testing.T) {
 		_, err = parseManifestPart("list.00001", []byte(strings.Join(good, "\t")+"\n"+strings.Join(bad, "\t")+"\n"))
 		require.ErrorContains(t, err, "list.00001 is corrupt")
 	}
+}
+
+func TestBackupRejectsTooDeepTree(t *testing.T) {
+	long.SkipIfSampling(t)
+	t.Parallel()
+	r := newTestCluster(t)
+	name := "/" + strings.Repeat("n", 255)
+	below := "/next" + strings.Repeat(name, 29)
+	require.NoError(t, r.c.Mkdirs(t.Context(), "/top", client.MkdirsOptions{}))
+	for range 5 {
+		require.NoError(t, r.c.Mkdirs(t.Context(), below, client.MkdirsOptions{}))
+		require.NoError(t, r.c.Rename(t.Context(), "/top", below+name, client.RenameOptions{}))
+		require.NoError(t, r.c.Rename(t.Context(), "/next", "/top", client.RenameOptions{}))
+	}
+	code, _, errOut := r.runBackup(t, "create", r.dir)
+	require.NotZero(t, code)
+	require.Contains(t, errOut, "Directory is too deep")
 }

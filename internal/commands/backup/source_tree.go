@@ -9,6 +9,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/commands/cli"
 )
 
 // sourceTree is an immutable directory tree in a cluster: a snapshot or another read-only view.
@@ -63,6 +64,9 @@ func (t *sourceTree) walk(ctx context.Context, resumeAfter string, f func(*walkE
 // walkChildren calls f for dir's descendants. resumeAfter holds the components of the last path
 // already visited, relative to dir; everything up to that path is skipped.
 func (t *sourceTree) walkChildren(ctx context.Context, dir *walkEntry, resumeAfter []string, f func(*walkEntry) error) error {
+	if err := cli.CheckWalkDepth(dir.Path); err != nil {
+		return fmt.Errorf("%s: %w", dir.Path, err)
+	}
 	last := ""
 	if len(resumeAfter) > 0 {
 		last = resumeAfter[0]

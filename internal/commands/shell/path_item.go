@@ -18,6 +18,8 @@ type pathItem struct {
 	typed cli.URI         // the path as typed, for display
 	path  string          // absolute, cleaned path
 	stat  *dfs.FileStatus // nil if the path does not exist
+	// isListed is set if the path was found in a directory instead of being an argument.
+	isListed bool
 }
 
 // String returns the path for display, based on the argument as the user typed it.
@@ -148,6 +150,9 @@ func (it *pathItem) listChildren(ctx context.Context) ([]*pathItem, error) {
 	if !it.isDir() {
 		return nil, notDirectoryError(it.String())
 	}
+	if err := cli.CheckWalkDepth(it.path); err != nil && it.isListed {
+		return nil, &pathError{path: it.String(), reason: err.Error()}
+	}
 	stats, err := it.fs.list(ctx, it.path)
 	if err != nil {
 		return nil, err
@@ -155,7 +160,7 @@ func (it *pathItem) listChildren(ctx context.Context) ([]*pathItem, error) {
 	items := make([]*pathItem, len(stats))
 	for i := range stats {
 		name := stats[i].Name
-		items[i] = &pathItem{fs: it.fs, typed: it.childURI(name), path: cli.JoinPath(it.path, name), stat: &stats[i]}
+		items[i] = &pathItem{fs: it.fs, typed: it.childURI(name), path: cli.JoinPath(it.path, name), stat: &stats[i], isListed: true}
 	}
 	return items, nil
 }
