@@ -55,6 +55,39 @@ func TestSnapshotSearchSkipsUnchangedAncestors(t *testing.T) {
 	require.Equal(t, []int{1, 1}, []int{int(newest), examined}, "no other snapshot is left to find")
 }
 
+// A rollback searches once for each changed inode, all in one op.
+func TestCachedSnapshotSearchesAreLinearAndExact(t *testing.T) {
+	h, chain, apply := newDeepNamespace(t, 200, "d")
+	history := &h.s.history
+	for _, name := range []string{"s", "t"} {
+		apply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: chain[0], Name: name})
+		for _, dir := range chain[1:] {
+			apply(&op.SetAttr{Target: dir, Mask: op.AttrMode, Mode: 0o700})
+		}
+		if name == "s" {
+			apply(&op.Delete{Parent: chain[150], Name: "d", Recursive: true})
+			chain = chain[:151]
+		}
+	}
+	apply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: chain[0], Name: "u"})
+	searchAll := func() (results []uint64, examined int) {
+		for id := uint64(chain[0]) + 200; id >= uint64(chain[0]); id-- {
+			for _, bounds := range [][2]uint64{{0, 2}, {1, 3}, {0, math.MaxUint64}, {2, math.MaxUint64}} {
+				newest, n := history.searchSnapshots(id, bounds[0], bounds[1])
+				results, examined = append(results, newest), examined+n
+			}
+		}
+		return results, examined
+	}
+	want, _ := searchAll()
+	history.cacheSnapshotSearches(func() {
+		got, examined := searchAll()
+		require.Equal(t, want, got)
+		require.Less(t, examined, 5*len(got))
+	})
+	require.Nil(t, history.searches)
+}
+
 func TestDeepInodesInheritFromTheirOwnSnapshot(t *testing.T) {
 	h, chain, apply := newDeepNamespace(t, 100, "d")
 	policies := map[string]uint8{"cold": 2, "warm": 5}

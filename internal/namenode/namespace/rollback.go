@@ -96,16 +96,19 @@ func (s *State) rejectRollbackDuringRecovery(slot uint32, snapshot *snapshotEntr
 }
 
 func (r *rollback) run() {
-	ids := r.inodesChangedSinceRestorePoint()
+	var ids []uint64
+	r.s.history.cacheSnapshotSearches(func() { ids = r.inodesChangedSinceRestorePoint() })
 	oldQuotas := r.quotasAtRestorePoint(ids) // before the suspension hides the unchanged ones
 	types := r.s.tree.SuspendStorageTypeQuotas()
-	for _, id := range ids {
-		i := r.s.tree.SlotByID(id)
-		r.s.history.saveInodeVersion(i)
-		if r.s.tree.InodeAt(i).IsFile() {
-			r.s.history.addBlockListToUndoRecord(i)
+	r.s.history.cacheSnapshotSearches(func() {
+		for _, id := range ids {
+			i := r.s.tree.SlotByID(id)
+			r.s.history.saveInodeVersion(i)
+			if r.s.tree.InodeAt(i).IsFile() {
+				r.s.history.addBlockListToUndoRecord(i)
+			}
 		}
-	}
+	})
 	var detached []uint64
 	for _, id := range ids {
 		if r.detachIfMoved(id) {
