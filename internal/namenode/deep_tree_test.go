@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
@@ -149,6 +150,21 @@ func TestOperationsOnDeepTreeAreLinear(t *testing.T) {
 		t.Logf("%s: %d and %d KiB", name, small[name]>>10, bytes>>10)
 		require.Less(t, bytes, 7*small[name]+4<<20, "%s: four times as many levels", name)
 	}
+}
+
+// Readers fill the namespace's caches, so this test is meant for the race detector.
+func TestDeepTreeHasConcurrentReaders(t *testing.T) {
+	r := newTestCluster(t, 3)
+	r.buildDeepTree(100)
+	r.mustCreateSnapshot("/user/bob", "s")
+	var readers errgroup.Group
+	for i := range 8 {
+		path := []string{"/user/bob", "/user/bob/.snapshot"}[i%2]
+		readers.Go(func() error {
+			return r.FsckTree(ctx, asUser("root"), path, func(*protocol.FileHealth) error { return nil })
+		})
+	}
+	require.NoError(t, readers.Wait())
 }
 
 func TestConcatRejectsPathsWithInodeIDs(t *testing.T) {

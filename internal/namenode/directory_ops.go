@@ -115,7 +115,7 @@ func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, 
 	if len(sources) == 0 {
 		return &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "No sources given"}
 	}
-	// A short path with an inode ID can stand for one of any depth, and all are resolved under one lock.
+	// A path with an inode ID can stand for one of any depth, and all are resolved under one lock.
 	for _, p := range append([]string{path}, sources...) {
 		var buf [16]string
 		if names, _ := dfs.AppendPathComponents(buf[:0], p); len(names) > 1 && names[0] == reservedName && names[1] == ".inodes" {

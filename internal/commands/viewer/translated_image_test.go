@@ -84,7 +84,8 @@ func TestViewersNeedLinearMemoryForDeepTree(t *testing.T) {
 		require.NoError(t, err)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		code, _, errOut := runViewerCommand(t, RunImageViewer, append(args, "-i", filepath.Join(dir, fsimage.ImageFileName(1)), "-o", filepath.Join(dir, "out"))...)
+		args = append(args, "-i", filepath.Join(dir, fsimage.ImageFileName(1)), "-o", filepath.Join(dir, "out"))
+		code, _, errOut := runViewerCommand(t, RunImageViewer, args...)
 		runtime.ReadMemStats(&after)
 		require.Zero(t, code, errOut)
 		return after.TotalAlloc - before.TotalAlloc

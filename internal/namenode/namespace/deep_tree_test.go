@@ -258,3 +258,27 @@ func TestFindEncryptionZoneReturnsInnermostZone(t *testing.T) {
 	apply(&op.Delete{Parent: chain[0], Name: "d", Recursive: true})
 	require.Zero(t, h.s.FindEncryptionZone(chain[100]))
 }
+
+type countingLock struct{ locks, unlocks int }
+
+func (l *countingLock) Lock()   { l.locks++ }
+func (l *countingLock) Unlock() { l.unlocks++ }
+
+func TestQueriesHoldCacheLockAfterRestore(t *testing.T) {
+	h, chain, apply := newDeepNamespace(t, 100, "d")
+	apply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: chain[0], Name: "s"})
+	lock := new(countingLock)
+	s := New(Options{CacheLock: lock})
+	require.NoError(t, s.Restore(saveToMemImage(t, h.s.NewCheckpointView())))
+	inSnapshot := s.InodeIDInSnapshot(chain[100], "s")
+	for want, query := range []func(){
+		func() { s.Inode(chain[5]) },
+		func() { s.Inode(chain[100]) },
+		func() { s.IsWithin(chain[100], chain[0]) },
+		func() { s.EffectiveECPolicyName(inSnapshot); s.IsWithin(chain[100], chain[0]) },
+	} {
+		*lock = countingLock{}
+		query()
+		require.Equal(t, countingLock{want, want}, *lock)
+	}
+}

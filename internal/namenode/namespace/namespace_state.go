@@ -43,8 +43,8 @@ type State struct {
 	decoder *op.Decoder
 }
 
-// Options configures a new namespace; the zero value is usable. Except for Seed, the fields matter
-// only at format time and are stored in the image.
+// Options configures a new namespace; the zero value is usable. Except for Seed and CacheLock, the
+// fields matter only at format time and are stored in the image.
 type Options struct {
 	Owner string   // the root's owner; default "hdfs"
 	Group string   // the root's group; default "supergroup"
@@ -55,12 +55,18 @@ type Options struct {
 	// Seed randomizes the in-memory hash tables against deliberate name collisions. It affects no
 	// result or digest, and survives Restore.
 	Seed uint64
+	// CacheLock must be set if queries run concurrently, because they fill caches in a deep tree. It
+	// affects no result or digest, and survives Restore.
+	CacheLock inode.CacheLock
 }
 
 // New returns a namespace that contains only the root directory.
 func New(opt Options) *State {
 	s := new(State)
 	s.tree = inode.NewTree(opt.Seed, s.history.saveInodeBeforeChange)
+	if opt.CacheLock != nil {
+		s.tree.SetCacheLock(opt.CacheLock)
+	}
 	s.retry.seed = opt.Seed
 	s.reset()
 	opt.Owner = cmp.Or(opt.Owner, "hdfs")

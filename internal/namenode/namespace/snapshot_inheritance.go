@@ -3,7 +3,6 @@ package namespace
 import (
 	"cmp"
 	"slices"
-	"sync"
 
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
@@ -18,8 +17,8 @@ type inheritance struct {
 
 // inheritanceCache holds the inheritance of the deep directories of one snapshot, so that a pass
 // over it does not climb to the root for each inode. A snapshot never changes, so nothing expires.
+// The tree's CacheLock guards it.
 type inheritanceCache struct {
-	mu       sync.Mutex
 	snapshot *snapshotEntry
 	byID     map[uint64]inheritance
 }
@@ -30,8 +29,8 @@ const minCachedClimb = 16
 // inheritInSnapshot returns the inheritance of an inode in a snapshot.
 func (t *versionedTree) inheritInSnapshot(x snapshotInode) (h inheritance) {
 	c, m := t.snap.inherited, x.snapshot
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	t.tree.CacheLock().Lock()
+	defer t.tree.CacheLock().Unlock()
 	chain := make([]snapshotInode, 0, minCachedClimb)
 	for {
 		if known, ok := c.byID[x.id]; ok && c.snapshot == m {

@@ -2,7 +2,6 @@ package inode
 
 import (
 	"fmt"
-	"sync"
 
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
@@ -59,10 +58,28 @@ type ancestry struct {
 // ancestryCache holds the ancestry of some directories, and always of all their ancestors. It
 // never affects a result.
 type ancestryCache struct {
-	mu      sync.Mutex // only queries need it, because a mutator has exclusive access to the tree
 	bySlot  map[uint32]ancestry
 	byDepth [][]uint32
 }
+
+// A CacheLock serializes the queries that fill a cache. Like the lock that excludes mutators, it
+// belongs to the tree's owner, who knows whether there are concurrent readers.
+type CacheLock interface {
+	Lock()
+	Unlock()
+}
+
+type noLock struct{}
+
+func (noLock) Lock()   {}
+func (noLock) Unlock() {}
+
+// SetCacheLock allows concurrent queries, which hold the given lock while they use a cache.
+func (tr *Tree) SetCacheLock(lock CacheLock) { tr.cacheLock = lock }
+
+// CacheLock returns the lock for the tree's caches, and for others that its readers fill. It must
+// not be held during a query about ancestors.
+func (tr *Tree) CacheLock() CacheLock { return tr.cacheLock }
 
 // forgetAncestry must be called when an inode's parent or marks change, and when it is freed.
 func (tr *Tree) forgetAncestry(slot uint32) {
@@ -83,8 +100,8 @@ func (tr *Tree) forgetAncestry(slot uint32) {
 
 // lookupAncestry returns a directory's ancestry, in amortized constant time.
 func (tr *Tree) lookupAncestry(dir uint32) ancestry {
-	tr.ancestries.mu.Lock()
-	defer tr.ancestries.mu.Unlock()
+	tr.cacheLock.Lock()
+	defer tr.cacheLock.Unlock()
 	return tr.lookupAncestryLocked(dir)
 }
 
@@ -134,8 +151,8 @@ func (tr *Tree) deriveAncestryLocked(dir uint32) ancestry {
 // checkAncestries checks that every cached ancestry is up to date.
 func (c *invariantChecker) checkAncestries() error {
 	cache := c.s.ancestries
-	cache.mu.Lock()
-	defer cache.mu.Unlock()
+	c.s.cacheLock.Lock()
+	defer c.s.cacheLock.Unlock()
 	for _, level := range cache.byDepth {
 		for _, dir := range level {
 			if in := c.s.inodes.At(dir); !in.IsDir() || cache.bySlot[dir] != c.s.deriveAncestryLocked(dir) {
@@ -227,8 +244,8 @@ func (tr *Tree) IsAncestorOrSelf(dir, slot uint32) bool {
 		return slot != 0
 	}
 	c := tr.ancestries
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	tr.cacheLock.Lock()
+	defer tr.cacheLock.Unlock()
 	a := tr.lookupAncestryLocked(slot)
 	goal, ok := c.bySlot[dir]
 	for ; ok && a.depth > goal.depth; a = c.bySlot[slot] {
