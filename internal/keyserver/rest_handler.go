@@ -4,6 +4,8 @@
 package keyserver
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -156,6 +158,10 @@ func (s *server) writeResponse(w http.ResponseWriter, c *request, result any, er
 		status = http.StatusCreated
 		w.Header().Set("Location", Prefix+"key/"+url.PathEscape(made.Name))
 	}
+	var body bytes.Buffer
+	if err == nil {
+		err = cmp.Or(plainjson.NewEncoder(&body).Encode(result), web.AdmitResponse(c.Request, body.Len()))
+	}
 	if err != nil {
 		e, ok := errors.AsType[*javaException](err)
 		if !ok {
@@ -163,9 +169,10 @@ func (s *server) writeResponse(w http.ResponseWriter, c *request, result any, er
 		}
 		var f kms.ErrorResponse
 		f.Exception.Name = e.class[strings.LastIndexAny(e.class, ".$")+1:]
-		f.Exception.Message = e.text
+		f.Exception.Message = fmt.Sprintf("%.4096s", e.text) // it may quote the request
 		f.Exception.Class = e.class
-		result = f
+		body = bytes.Buffer{}
+		_ = plainjson.NewEncoder(&body).Encode(f) // strings can always be encoded
 		status = e.status
 		outcome = "failed"
 		if status == http.StatusForbidden {
@@ -191,7 +198,7 @@ func (s *server) writeResponse(w http.ResponseWriter, c *request, result any, er
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = plainjson.NewEncoder(w).Encode(result) // encoding fails only if the client has disconnected
+	_, _ = w.Write(body.Bytes()) // the write fails only if the client has disconnected
 }
 
 // javaException is an error that Hadoop's client rethrows as the given Java exception class.

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -27,8 +28,8 @@ type admissionTest struct {
 	blocked atomic.Int32 // handlers of /block that are running
 }
 
-// runAdmissionTest serves /block, which waits until its request ends, /large and /quick. With Kerberos,
-// "Negotiate USER" is a valid ticket, and /relay/block does not verify its tokens.
+// runAdmissionTest serves /block, which waits until its request ends, /large, /huge and /quick. With
+// Kerberos, "Negotiate USER" is a valid ticket, and /relay/block does not verify its tokens.
 func runAdmissionTest(t *testing.T, maxConns int, kerberos bool, test func(*testing.T, *admissionTest)) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &admissionTest{pipeListener: make(pipeListener), t: t}
@@ -41,6 +42,12 @@ func runAdmissionTest(t *testing.T, maxConns int, kerberos bool, test func(*test
 			})
 		}
 		pages.HandleFunc("/large", web.AnyUser, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 1<<20)) })
+		pages.HandleFunc("/huge", web.AnyUser, func(w http.ResponseWriter, r *http.Request) {
+			if web.AdmitResponse(r, 100<<20) != nil {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+			_, _ = w.Write(make([]byte, 1<<20))
+		})
 		pages.HandleFunc("/quick", web.AnyUser, func(http.ResponseWriter, *http.Request) {})
 		var security *Security
 		if kerberos {
@@ -172,5 +179,24 @@ func TestRequestKeepsItsPlaceUntilItsResponseIsSent(t *testing.T) {
 		require.NoError(t, err)
 		synctest.Wait()
 		require.Equal(t, http.StatusOK, a.getStatus("alice", "/quick"))
+	})
+}
+
+func TestUnreadHTTPResponsesAreBudgeted(t *testing.T) {
+	runAdmissionTest(t, 16, false, func(t *testing.T, a *admissionTest) {
+		a.start("alice", http.MethodGet, "/huge")
+		require.Equal(t, http.StatusOK, a.getStatus("bob", "/huge"))
+		a.start("alice", http.MethodGet, "/huge")
+		require.Equal(t, http.StatusServiceUnavailable, a.getStatus("bob", "/huge"))
+		time.Sleep(time.Hour) // alice's connections time out
+		require.Equal(t, http.StatusOK, a.getStatus("bob", "/huge"))
+	})
+}
+
+func TestLongURLIsRejectedBeforeItIsParsed(t *testing.T) {
+	runAdmissionTest(t, 16, false, func(t *testing.T, a *admissionTest) {
+		require.Equal(t, http.StatusOK, a.getStatus("", "/quick?"+strings.Repeat("x", 100<<10)))
+		require.Equal(t, http.StatusRequestHeaderFieldsTooLarge, a.getStatus("", "/quick?"+strings.Repeat("x", 140<<10)))
+		time.Sleep(time.Second) // net/http waits before it closes the connection
 	})
 }

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/dfs"
 	"redoubt/internal/fairqueue"
+	"redoubt/internal/wire/membudget"
 	"redoubt/internal/wire/netlimit"
 )
 
@@ -21,18 +23,28 @@ import (
 //     fairqueue.StepAside; a handler with more work to do then calls fairqueue.Continue. Other
 //     methods need no turn, because they mostly wait for their bodies or for a disk.
 type Admission struct {
-	refuser *netlimit.Refuser
-	turns   *fairqueue.Queue
+	refuser   *netlimit.Refuser
+	turns     *fairqueue.Queue
+	responses *membudget.Budget
 }
 
 // maxTurn ends the turn of a handler that blocks without stepping aside, as on a lock or a group lookup.
 const maxTurn = 50 * time.Millisecond
 
+const (
+	// maxUnsentResponses is the memory for a port's large responses that clients have yet to read.
+	maxUnsentResponses = 256 << 20
+	// maxSmallResponse is the size up to which a response is not charged to that memory.
+	maxSmallResponse = 512 << 10
+	// A client has a minute to read a large response, plus a second for every minResponseRate bytes.
+	minResponseRate = 64 << 10
+)
+
 // NewAdmission returns the Admission of a port. It reports rejected requests to refuser.
 func NewAdmission(refuser *netlimit.Refuser) *Admission {
 	// No user gets all processors, so that the Go runtime notices RPCs at once.
 	processors := max(2, runtime.GOMAXPROCS(0))
-	return &Admission{refuser, fairqueue.New(processors, func() int { return processors - 1 })}
+	return &Admission{refuser, fairqueue.New(processors, func() int { return processors - 1 }), membudget.New(maxUnsentResponses)}
 }
 
 type (
@@ -75,6 +87,7 @@ type ticket struct {
 	conn     *netlimit.Conn
 	admitted bool
 	turn     *fairqueue.Request // nil if the request takes no turns
+	budgeted int                // bytes charged to port.responses
 }
 
 // Write ends the turn first, because the client may not be reading.
@@ -93,6 +106,7 @@ func (t *ticket) release() {
 		t.turn.Release()
 		t.turn.User.Leave()
 	}
+	t.port.responses.Release(t.budgeted)
 }
 
 func needsTurn(r *http.Request) bool {
@@ -139,6 +153,22 @@ func Admit(w http.ResponseWriter, r *http.Request, user string) (_ *http.Request
 		http.Error(w, strings.TrimSpace(netlimit.TooManyConnsMessage), http.StatusServiceUnavailable)
 	}
 	return r, ok
+}
+
+// AdmitResponse returns an error if the port has no memory left to keep a response of size bytes
+// until the client has read it. A handler that does not stream its response calls it before writing.
+func AdmitResponse(r *http.Request, size int) error {
+	t, _ := r.Context().Value(ticketKey{}).(*ticket)
+	if t == nil || size <= maxSmallResponse {
+		return nil
+	}
+	if t.port.responses.Acquire(size) != nil {
+		return dfs.Errorf(dfs.Retriable, "Server too busy: the response has %d bytes, and all unread responses may have %d. "+
+			"Try again later, or ask for less at a time.", size, maxUnsentResponses)
+	}
+	t.budgeted += size
+	deadline := time.Now().Add(time.Minute + time.Duration(size/minResponseRate)*time.Second)
+	return http.NewResponseController(t).SetWriteDeadline(deadline)
 }
 
 // AdmitCallers returns a handler that admits each request as its caller's. It belongs directly behind

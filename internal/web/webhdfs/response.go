@@ -6,6 +6,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/plainjson"
+	"redoubt/internal/web"
 )
 
 // illegalArgumentError returns an error that maps to Java's IllegalArgumentException.
@@ -72,6 +73,9 @@ func (re *request) setCommonHeaders(h http.Header, contentType string) {
 // active.
 func (re *request) replyJSON(name string, v any) error {
 	body, err := plainjson.Marshal(map[string]any{name: v}) // encode first, because confirmActive ends the turn
+	if err == nil {
+		err = web.AdmitResponse(re.r, len(body))
+	}
 	if err == nil {
 		err = re.confirmActive()
 	}

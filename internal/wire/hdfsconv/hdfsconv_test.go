@@ -86,3 +86,8 @@ func TestOverlongDataNodeIDIsClipped(t *testing.T) {
 	id := DatanodeIDFromProto(DatanodeIDToProto(&dfs.DataNodeID{UUID: long, IP: long, Host: long}))
 	require.Less(t, len(id.UUID+id.IP+id.Host), 1000)
 }
+
+func TestBlockWithoutReplicasCountsAsOneLocation(t *testing.T) {
+	require.Zero(t, CountLocations(nil))
+	require.Equal(t, 4, CountLocations(&dfs.LocatedBlocks{Blocks: []dfs.LocatedBlock{{}, {Locs: make([]dfs.ReplicaLoc, 3)}}}))
+}

@@ -97,7 +97,9 @@ func TestMsgpackScanAgreesWithTheEncoder(t *testing.T) {
 }
 
 func TestMsgpackListsMustHoldWhatTheyDeclare(t *testing.T) {
-	for head, count := range map[string]int{"\x9f": 15, "\x8f": 30, "\xdc\x01\x00": 256, "\xde\x01\x00": 512, "\xdd\x00\x00\x01\x00": 256, "\xdf\x00\x00\x01\x00": 512} {
+	for head, count := range map[string]int{
+		"\x9f": 15, "\x8f": 30, "\xdc\x01\x00": 256, "\xde\x01\x00": 512, "\xdd\x00\x00\x01\x00": 256, "\xdf\x00\x00\x01\x00": 512,
+	} {
 		for _, element := range []byte{0xc0, 0x90, 0x01} {
 			b := append([]byte(head), slices.Repeat([]byte{element}, count)...)
 			size, err := EstimateMsgpack(b)
