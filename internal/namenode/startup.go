@@ -60,8 +60,8 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 		return nil, err
 	}
 	n.ns = namespace.New(namespace.Options{
+		Owner: cfg.Superuser, Group: cfg.Supergroup, Mode: 0o755, Time: now.UnixMilli(), Seed: rand.Uint64(),
 		CacheLock: new(sync.Mutex),
-		Owner:     cfg.Superuser, Group: cfg.Supergroup, Mode: 0o755, Time: now.UnixMilli(), Seed: rand.Uint64(),
 	})
 	n.rollbackImage = newRollbackImageKeeper(&cfg, n.ns, &n.nsMu)
 	n.diskSpace = journal.NewSpaceReclaimer(cfg.FS, cfg.Log, filesToDeleteOnFullDisk...)
