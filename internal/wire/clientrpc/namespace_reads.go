@@ -2,6 +2,7 @@ package clientrpc
 
 import (
 	"bytes"
+	"context"
 	"math"
 	"sync"
 
@@ -110,20 +111,34 @@ func (s *server) getListing(c *hadooprpc.Call) {
 		return
 	}
 	if c.HasNextCallArrived() {
-		select {
-		case s.listingSlots <- struct{}{}:
+		if release := s.tryAcquireListingSlot(c.Context()); release != nil {
 			// Copy the request, so that it escapes to the heap only when a worker goroutine is
 			// used.
 			req := r
 			c.Go(func() {
-				defer func() { <-s.listingSlots }()
+				defer release()
 				s.sendListingPage(c, &req)
 			})
 			return
-		default:
 		}
 	}
 	s.sendListingPage(c, &r)
+}
+
+// tryAcquireListingSlot returns a function that frees the slot, or nil if there is none. The end of
+// ctx frees it too, because Call.Go drops the calls of a closed connection.
+func (s *server) tryAcquireListingSlot(ctx context.Context) (release func()) {
+	select {
+	case s.listingSlots <- struct{}{}:
+	default:
+		return nil
+	}
+	stop := context.AfterFunc(ctx, func() { <-s.listingSlots })
+	return func() {
+		if stop() {
+			<-s.listingSlots
+		}
+	}
 }
 
 // listingBuffers holds the buffers in which listings are encoded. A page with block locations takes
