@@ -14,9 +14,12 @@ import (
 const (
 	// maxHeaderSize limits a frame's headers, parts of which are echoed, logged and audited.
 	maxHeaderSize = 64 << 10
-	// maxUnbudgeted is the size up to which a decoded request or a response is not charged to the
-	// memory budget, so that ordinary calls succeed even if the budget is exhausted.
+	// maxUnbudgeted is the size up to which a decoded request is not charged to the memory budget, so
+	// that ordinary calls succeed even if the budget is exhausted.
 	maxUnbudgeted = 128 << 10
+	// maxUnbudgetedResponse is the same for a response. It is smaller, because a client that does not
+	// read can leave one for each of its calls in flight.
+	maxUnbudgetedResponse = 8 << 10
 	// maxErrorLength limits an error message, which may quote the request.
 	maxErrorLength = 64 << 10
 	// lingerTime is how long a client may go on sending a frame that has been refused.
@@ -107,7 +110,7 @@ func (c *Call) describeExhaustedBudget(what string, size int) string {
 // It returns the bytes that it has charged to the memory budget. Those are the bytes of a large
 // response beyond what a connection may always have unsent.
 func (c *Call) admitResponse(size int) (charged int, ok bool) {
-	if size <= maxUnbudgeted || c.conn.out.pendingBytes()+size <= maxUnsent {
+	if size <= maxUnbudgetedResponse || c.conn.out.pendingBytes()+size <= maxUnsent {
 		return 0, true
 	}
 	if size > dfs.MaxRPCFrame { // Hadoop's clients would not accept it either

@@ -160,3 +160,15 @@ func TestLongErrorMessageKeepsBothEnds(t *testing.T) {
 	require.Regexp(t, `^starté+\.\.\.é+end$`, remote.Message)
 	require.InDelta(t, maxErrorLength, len(remote.Message), 3)
 }
+
+func TestManyUnsentResponsesOfMediumSizeAreBudgeted(t *testing.T) {
+	s := &Server{Budget: membudget.New(1 << 20)}
+	c := &Call{conn: &serverConn{server: s}}
+	charged, _ := c.admitResponse(100 << 10)
+	require.Zero(t, charged)
+	c.conn.out.buf = make([]byte, maxUnsent)
+	charged, _ = c.admitResponse(100 << 10)
+	require.Equal(t, 100<<10, charged)
+	charged, _ = c.admitResponse(1 << 10)
+	require.Zero(t, charged)
+}
