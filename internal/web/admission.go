@@ -145,7 +145,9 @@ func Admit(w http.ResponseWriter, r *http.Request, user string) (_ *http.Request
 		t.port.refuser.RecordRejection(t.conn.RemoteAddr())
 	} else if needsTurn(r) && r.URL.Path != "/healthz" {
 		t.turn = &fairqueue.Request{Context: r.Context(), User: t.port.turns.Join(user), MaxTurn: maxTurn}
-		r, ok = r.WithContext(t.turn), t.turn.Acquire() == nil
+		// A free turn is granted even if the context has ended, as it does when a client such as nc
+		// closes its half of the connection after the request.
+		r, ok = r.WithContext(t.turn), t.turn.TryAcquire() || t.turn.Acquire() == nil
 	}
 	if !ok {
 		w.Header().Set("Retry-After", "1")
