@@ -446,6 +446,9 @@ func (r *request) canAccessBlockLocked(id dfs.BlockID, want dfs.Access) bool {
 		return false
 	}
 	r.n.health.locateFileLocked(&b)
+	if r.admitPathOfInodeLocked(b.File) != nil {
+		return false
+	}
 	path, ok := r.n.ns.Path(b.File)
 	return ok && r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: want}) == nil
 }

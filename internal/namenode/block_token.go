@@ -90,6 +90,9 @@ func (r *request) checkBlockWriteAccessLocked(file dfs.InodeID) error {
 		return nil
 	}
 	if ok && r.who.HasAccess(dfs.Write, &f) {
+		if err := r.admitPathOfInodeLocked(file); err != nil {
+			return err
+		}
 		var w namespace.ResolvedPath
 		path, _ := r.n.ns.Path(file)
 		if names, err := dfs.PathComponents(path); err == nil && r.n.ns.ResolvePath(&w, names) == nil && r.who.CheckTraverse(&w, false) == nil {

@@ -25,6 +25,9 @@ const (
 	// maxLargeDiffsPerUser limits a user's diffs that are beyond their first batch, and thus their
 	// memory.
 	maxLargeDiffsPerUser = 4
+	// maxLargeWalksPerUser does the same for walks, each of which keeps the directories that it has yet
+	// to visit. It does not apply to fsck, which keeps few and may wait for its client.
+	maxLargeWalksPerUser = 32
 )
 
 // The NameNode's own long reads are charged to these names, which no user can have.
@@ -34,12 +37,14 @@ const (
 )
 
 // longReadQueues schedules the long reads.
-type longReadQueues struct{ largeDiffs, turns *fairqueue.Queue }
+type longReadQueues struct{ largeDiffs, largeWalks, longPaths, turns *fairqueue.Queue }
 
 func newLongReadQueues() longReadQueues {
 	slots := max(1, runtime.GOMAXPROCS(0)-1)
 	return longReadQueues{
 		largeDiffs: fairqueue.New(math.MaxInt, func() int { return max(slots, maxLargeDiffsPerUser) }),
+		largeWalks: fairqueue.New(math.MaxInt, func() int { return max(slots, maxLargeWalksPerUser) }),
+		longPaths:  fairqueue.New(math.MaxInt, func() int { return maxLongPathCallsPerUser }),
 		turns:      fairqueue.New(slots, func() int { return slots }),
 	}
 }
@@ -106,12 +111,18 @@ func (l *longRead) pauseDiffLocked(work func()) error {
 	return l.yieldLocked(work)
 }
 
-// finishWalkLocked calls step with a batch size until it returns true.
+// finishWalkLocked calls step with a batch size until it returns true. Before the second batch, it
+// waits until the user has fewer than maxLargeWalksPerUser other walks.
 func (l *longRead) finishWalkLocked(ns *namespace.State, step func(*namespace.State, int) bool) error {
-	for size := smallSubtreeSize; !step(ns, batchsize.Limit(size)); size = walkBatchSize {
-		if err := l.yieldLocked(nil); err != nil {
-			return err
-		}
+	if step(ns, batchsize.Limit(smallSubtreeSize)) {
+		return nil
 	}
-	return nil
+	place := &fairqueue.Request{Context: l.ctx, User: l.queues.largeWalks.Join(l.user)}
+	defer place.User.Leave()
+	defer place.Release()
+	err := l.yieldLocked(func() { _ = place.Acquire() }) // yield reports that the caller has gone
+	for err == nil && !step(ns, batchsize.Limit(walkBatchSize)) {
+		err = l.yieldLocked(nil)
+	}
+	return err
 }

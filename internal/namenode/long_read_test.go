@@ -261,3 +261,28 @@ func TestCallsGiveUpTheirSlotsToWaitForOtherNameNodes(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeWalksInProgressAreLimitedPerUser(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.makeLargeTree("alice", "/tree")
+		count := func(user, path string) error {
+			_, err := r.ContentSummary(ctx, asUser(user), path)
+			return err
+		}
+		alice := r.longReads.largeWalks.Join("alice")
+		var last fairqueue.Turn
+		for range max(maxLargeWalksPerUser, runtime.GOMAXPROCS(0)-1) {
+			last = alice.TryAcquire()
+			require.NotZero(t, last)
+		}
+		result := make(chan error, 1)
+		go func() { result <- count("alice", "/tree") }()
+		synctest.Wait()
+		require.Empty(t, result)
+		require.NoError(t, count("alice", "/tree/0"))
+		require.NoError(t, count("bob", "/tree"))
+		alice.Release(last)
+		require.NoError(t, <-result)
+		require.NoError(t, count("alice", "/tree"), "a finished walk must free its place")
+	})
+}

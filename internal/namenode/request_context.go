@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/namenode/audit"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
@@ -34,7 +35,8 @@ type request struct {
 	auditEntries []audit.Entry // audit log entries that endRequest writes
 	key          kmsResult
 	deletable    deletableSubtree
-	retryID      protocol.CallID // this call's key in the retry cache
+	longPath     *fairqueue.Request // set by admitLongPath
+	retryID      protocol.CallID    // this call's key in the retry cache
 	// cached is set if the result came from the retry cache. The request's arguments were then not
 	// validated and must not be used.
 	cached bool
@@ -83,6 +85,10 @@ func (n *NameNode) beginRequest(c *protocol.Caller) (*request, error) {
 func (n *NameNode) endRequest(r *request) {
 	for _, e := range r.auditEntries {
 		n.audit.Add(r.now, r.c, e)
+	}
+	if r.longPath != nil {
+		r.longPath.Release()
+		r.longPath = nil
 	}
 	clear(r.auditEntries)
 	r.c, r.auditEntries = nil, r.auditEntries[:0]
@@ -150,6 +156,11 @@ func (r *request) resolvePathLocked(w *namespace.ResolvedPath, path string) erro
 // resolvePathComponentsLocked resolves names into w. For a mutation it rejects paths inside a
 // snapshot.
 func (r *request) resolvePathComponentsLocked(w *namespace.ResolvedPath, names []string) error {
+	if len(names) > dfs.MaxPathDepth {
+		if err := r.admitLongPath(); err != nil {
+			return err
+		}
+	}
 	err := r.n.ns.ResolvePath(w, names)
 	if err == nil && r.mutating && w.IsInSnapshot() {
 		return errReadOnlySnapshot
@@ -255,6 +266,9 @@ func (r *request) expandReservedPathLocked(names []string, path string) ([]strin
 		id, err := strconv.ParseUint(names[2], 10, 64)
 		if err != nil {
 			return nil, fileNotFoundError("Invalid inode path: " + path)
+		}
+		if err := r.admitPathOfInodeLocked(dfs.InodeID(id)); err != nil {
+			return nil, err
 		}
 		own, ok := r.n.ns.Path(dfs.InodeID(id))
 		if !ok {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/namenode/namespace/op"
 )
 
@@ -44,6 +45,34 @@ func checkRepeatedPath(path string, count int) error {
 	}
 	return dfs.Errorf(dfs.IllegalArgument, "The response would repeat a path of %d bytes %d times, but the limit is %d bytes. Use a shorter path.",
 		len(path), count, maxRepeatedBytes)
+}
+
+// maxLongPathCallsPerUser limits a user's calls in progress on paths that only renames can build. Such
+// a path may take megabytes, and milliseconds under the namespace lock, even if an inode ID names it.
+const maxLongPathCallsPerUser = 8
+
+// admitLongPath counts the request against maxLongPathCallsPerUser until it ends. It fails rather
+// than waits, because the caller holds the namespace lock.
+func (r *request) admitLongPath() error {
+	if r.longPath != nil {
+		return nil
+	}
+	place := &fairqueue.Request{User: r.n.longReads.longPaths.Join(r.who.User)}
+	defer place.User.Leave()
+	if !place.TryAcquire() {
+		return dfs.Errorf(dfs.Retriable, "User %s already has %d calls in progress on paths of over %d levels or %d characters. Try again later.",
+			r.who.User, maxLongPathCallsPerUser, dfs.MaxPathDepth, dfs.MaxPathLength)
+	}
+	r.longPath = place
+	return nil
+}
+
+// admitPathOfInodeLocked calls admitLongPath if an inode's path may be that long.
+func (r *request) admitPathOfInodeLocked(id dfs.InodeID) error {
+	if r.n.ns.MayExceedPathLimits(id) {
+		return r.admitLongPath()
+	}
+	return nil
 }
 
 // checkPipelineLength returns an error if a writer names more DataNodes than a block can have.

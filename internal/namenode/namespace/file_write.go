@@ -31,7 +31,7 @@ func (s *State) checkLease(path string, file dfs.InodeID, holder string) error {
 	}
 	in := s.tree.InodeAt(i)
 	if path == "" && (!in.IsFile() || !in.HasFlag(inode.FlagOpen) || holder != "" && s.tree.LeaseHolder(in) != holder) {
-		path = s.tree.FullPath(i)
+		path = s.ShortPath(file)
 	}
 	switch {
 	case !in.IsFile():

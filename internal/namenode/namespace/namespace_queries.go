@@ -716,3 +716,17 @@ func (s *State) ForEachBlock(fn func(op.BlockInfo) bool) {
 func (s *State) storageTypeQuota(id dfs.InodeID) (inode.TypeQuota, bool) {
 	return s.tree.StorageTypeQuota(uint64(id))
 }
+
+// MayExceedPathLimits reports whether an inode's path may be longer or deeper than a new path can
+// be. Its time does not depend on the depth beyond that.
+func (s *State) MayExceedPathLimits(id dfs.InodeID) bool {
+	const maxBytes = 3 * dfs.MaxPathLength // a UTF-16 unit takes up to three bytes
+	depth, length := 0, 0
+	for slot := s.tree.SlotByID(uint64(id.WithoutSnapshot())); slot > inode.RootSlot; slot = s.tree.InodeAt(slot).Parent() {
+		depth, length = depth+1, length+1+len(s.tree.NameBytes(s.tree.InodeAt(slot)))
+		if depth > dfs.MaxPathDepth || length > maxBytes {
+			return true
+		}
+	}
+	return id.InSnapshot()
+}
