@@ -182,6 +182,16 @@ func TestSnapshotDiffLimitsItsLongPaths(t *testing.T) {
 	require.ErrorContains(t, err, "too many very long paths", "the children of one directory count too")
 }
 
+func TestSnapshotDiffLimitsTheCopiesOfALegalPath(t *testing.T) {
+	h, chain, apply := newDeepNamespace(t, 30, strings.Repeat("n", 255))
+	apply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: chain[0], Name: "s"})
+	for i := range 5100 {
+		apply(&op.Mkdirs{Parent: chain[30], Names: []string{fmt.Sprint(i)}, Mode: 0o755, Owner: "u"})
+	}
+	_, err := h.s.SnapshotDiff(chain[0], "s", "", nil)
+	require.ErrorContains(t, err, "too many very long paths")
+}
+
 func TestListingsAbbreviateVeryLongPaths(t *testing.T) {
 	h, chain, apply := newDeepNamespace(t, 130, strings.Repeat("n", 255))
 	last := h.s.Counts().NextInode

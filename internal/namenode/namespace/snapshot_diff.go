@@ -26,7 +26,7 @@ type snapshotDiffer struct {
 	// outside holds deep inodes that are known not to be under dir in the earlier snapshot.
 	outside   map[uint64]bool
 	climbed   []namedChild // buffer of relativePathInSnapshot
-	longPaths int          // the bytes by which paths have exceeded dfs.MaxPathLength
+	longPaths int          // the bytes by which paths have exceeded maxOrdinaryPathBytes
 }
 
 // A Pause lets other operations change the namespace during a long computation, which fails if the
@@ -39,7 +39,11 @@ const diffBatchSize = 1024
 
 // maxDiffLongPathBytes limits snapshotDiffer.longPaths. A diff holds the whole path of each change,
 // so that its size would otherwise grow with the square of the tree's depth.
-const maxDiffLongPathBytes = 64 << 20
+const maxDiffLongPathBytes = 32 << 20
+
+// maxOrdinaryPathBytes is what a diff may spend on each path. It is well below dfs.MaxPathLength,
+// because one long path is repeated for every changed child of its directory.
+const maxOrdinaryPathBytes = 1024
 
 // pathComponentSize is the memory that a path component takes in addition to its name.
 const pathComponentSize = 16
@@ -155,7 +159,7 @@ func (d *snapshotDiffer) spend(inodes int) bool {
 
 // chargePath accounts for building a path of the given size, and reports whether the diff can go on.
 func (d *snapshotDiffer) chargePath(bytes int) bool {
-	d.longPaths += max(0, bytes-dfs.MaxPathLength)
+	d.longPaths += max(0, bytes-maxOrdinaryPathBytes)
 	if d.longPaths > maxDiffLongPathBytes && d.err == nil {
 		d.err = snapshotError("The snapshot diff has too many very long paths: they take over %d MiB. "+
 			"Compare a subdirectory instead.", maxDiffLongPathBytes>>20)
