@@ -177,13 +177,13 @@ var operations = []operation{
 	{
 		rpc:   `getSnapshotDiffReport ` + diff,
 		web:   "GET $dir GETSNAPSHOTDIFF&oldsnapshotname=s",
-		needs: traverse + "dir:r sub:r",
+		needs: traverse + "dir:rx sub:r",
 		setup: (*fixture).createSnapshot,
 	},
 	{
 		rpc:   `getSnapshotDiffReportListing ` + diff,
 		web:   "GET $dir GETSNAPSHOTDIFFLISTING&oldsnapshotname=s",
-		needs: traverse + "dir:r sub:r",
+		needs: traverse + "dir:rx sub:r",
 		setup: (*fixture).createSnapshot,
 	},
 	{rpc: `getSnapshotDiffReport ` + diff, onlyUser: superuser, setup: (*fixture).createUnreadableDirInSnapshot},
