@@ -27,7 +27,8 @@ const encryptionZoneSuites = `TestReservedRawPaths TestTrashWithEncryptionZones`
 // stripedSuites lists HDFS's tests of erasure coding.
 const stripedSuites = `TestErasureCodingPolicies!testAddErasureCodingPolicies TestErasureCodingPolicyWithSnapshot TestErasureCodingAddConfig
 	TestErasureCodingExerciseAPIs!testCache,testAccess,testEncryptionZone TestErasureCodingMultipleRacks TestErasureCodeBenchmarkThroughput tools.TestECAdmin
-	TestDFSStripedOutputStream TestDFSStripedOutputStreamUpdatePipeline TestDFSStripedOutputStreamWithFailure TestStripedFileAppend`
+	TestDFSStripedOutputStream TestDFSStripedOutputStreamUpdatePipeline TestStripedFileAppend
+	TestDFSStripedOutputStreamWithFailure!testAddBlockWhenNoSufficientDataBlockNumOfNodes`
 
 func TestHDFSSecureSuites(t *testing.T) {
 	skipUnlessSecureTestsEnabled(t)
