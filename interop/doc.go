@@ -11,7 +11,7 @@
 //	docs       the commands of the documentation
 //	fault      the same faults on Hadoop and on Redoubt
 //	ha         failover and Raft membership
-//	hadoop     Hadoop's constants and default settings
+//	hadoop     Hadoop's constants, default settings and results of random operations
 //	harness    the clusters, hosts and disks that the tests start
 //	migration  the import of Hadoop's files, and clusters with servers of both kinds
 //	package    the released packages and the GitHub Action
