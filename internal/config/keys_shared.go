@@ -50,7 +50,7 @@ var sharedKeys = []site.Key{
 		Doc:     "regular expressions that identify browsers by their User-Agent"},
 	{Name: "redoubt.ipc.maximum.buffered", ReadBy: servers, Kind: site.Size, Min: 1 << 20,
 		StructDefault: "512m",
-		Doc:           "memory for the large requests, responses and packets of all connections together (bytes); when it is exhausted, further ones are refused"},
+		Doc:           "memory for the large requests, responses and packets of all connections (bytes); when it is exhausted, further ones are refused"},
 
 	{Name: "dfs.replication", ReadBy: nameNodeAndClients, Kind: site.Int, Min: 1, Max: 32767,
 		StructDefault: "3",

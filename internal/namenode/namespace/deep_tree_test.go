@@ -289,6 +289,6 @@ func TestQueriesHoldCacheLockAfterRestore(t *testing.T) {
 	} {
 		*lock = countingLock{}
 		query()
-		require.Equal(t, countingLock{want, want}, *lock)
+		require.Equal(t, &countingLock{want, want}, lock)
 	}
 }
