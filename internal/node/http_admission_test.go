@@ -186,9 +186,10 @@ func TestUnreadHTTPResponsesAreBudgeted(t *testing.T) {
 	runAdmissionTest(t, 16, false, func(t *testing.T, a *admissionTest) {
 		a.start("alice", http.MethodGet, "/huge")
 		require.Equal(t, http.StatusOK, a.getStatus("bob", "/huge"))
-		a.start("alice", http.MethodGet, "/huge")
+		require.Equal(t, http.StatusServiceUnavailable, a.getStatus("alice", "/huge"))
+		a.start("carol", http.MethodGet, "/huge")
 		require.Equal(t, http.StatusServiceUnavailable, a.getStatus("bob", "/huge"))
-		time.Sleep(time.Hour) // alice's connections time out
+		time.Sleep(time.Hour) // the paused connections time out
 		require.Equal(t, http.StatusOK, a.getStatus("bob", "/huge"))
 	})
 }

@@ -87,7 +87,8 @@ type ticket struct {
 	conn     *netlimit.Conn
 	admitted bool
 	turn     *fairqueue.Request // nil if the request takes no turns
-	budgeted int                // bytes charged to port.responses
+	share    membudget.Share    // the user's part of port.responses
+	budgeted int                // bytes charged to share
 }
 
 // Write ends the turn first, because the client may not be reading.
@@ -106,7 +107,7 @@ func (t *ticket) release() {
 		t.turn.Release()
 		t.turn.User.Leave()
 	}
-	t.port.responses.Release(t.budgeted)
+	t.share.Release(t.budgeted)
 }
 
 func needsTurn(r *http.Request) bool {
@@ -117,7 +118,7 @@ func needsTurn(r *http.Request) bool {
 func (a *Admission) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if conn, ok := r.Context().Value(connKey{}).(*netlimit.Conn); ok {
-			t := &ticket{ResponseWriter: w, port: a, conn: conn}
+			t := &ticket{ResponseWriter: w, port: a, conn: conn, share: membudget.Share{Budget: a.responses}}
 			defer t.release()
 			r = r.WithContext(context.WithValue(r.Context(), ticketKey{}, t))
 			if needsTurn(r) { // otherwise keep w, which http.MaxBytesReader needs to close the connection
@@ -139,7 +140,7 @@ func Admit(w http.ResponseWriter, r *http.Request, user string) (_ *http.Request
 	if t == nil || t.admitted {
 		return r, true
 	}
-	t.admitted = true
+	t.admitted, t.share.User = true, user
 	ok = user == "" || IsMonitoringRequest(r) || t.conn.BeginRequest(user)
 	if !ok {
 		t.port.refuser.RecordRejection(t.conn.RemoteAddr())
@@ -164,9 +165,9 @@ func AdmitResponse(r *http.Request, size int) error {
 	if t == nil || size <= maxSmallResponse {
 		return nil
 	}
-	if t.port.responses.Acquire(size) != nil {
-		return dfs.Errorf(dfs.Retriable, "Server too busy: the response has %d bytes, and all unread responses may have %d. "+
-			"Try again later, or ask for less at a time.", size, maxUnsentResponses)
+	if t.share.Acquire(size) != nil {
+		return dfs.Errorf(dfs.Retriable, "Server too busy: the response has %d bytes, and all unread responses may have %d, "+
+			"half of them for one user. Try again later, or ask for less at a time.", size, maxUnsentResponses)
 	}
 	t.budgeted += size
 	deadline := time.Now().Add(time.Minute + time.Duration(size/minResponseRate)*time.Second)

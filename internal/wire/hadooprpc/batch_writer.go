@@ -38,7 +38,8 @@ type batchWriter struct {
 	// wrapped applies SASL integrity or privacy, if negotiated. Only the goroutine that is
 	// currently writing uses it.
 	wrapped *frameWrapper
-	budget  *membudget.Budget
+	// budget is charged for large responses. It is set, under mu, before the first call.
+	budget membudget.Share
 
 	mu      sync.Mutex
 	drained sync.Cond // signaled after each write
@@ -114,7 +115,7 @@ func (b *batchWriter) writeBatchLocked() {
 	out := b.buf
 	box := b.pooled
 	unconfirmed := b.unconfirmed
-	budgeted := b.budgeted
+	budget, budgeted := b.budget, b.budgeted
 	b.buf, b.pooled, b.budgeted = nil, nil, 0
 	b.unconfirmed, b.spareOffsets = unconfirmedFrames{offsets: b.spareOffsets[:0]}, nil
 	renew := false
@@ -137,7 +138,7 @@ func (b *batchWriter) writeBatchLocked() {
 	if err == nil {
 		_, err = b.nc.Write(wire)
 	}
-	b.budget.Release(budgeted)
+	budget.Release(budgeted)
 	if box != nil && cap(out) <= maxPooledWriteBuffer {
 		*box = out[:0]
 		writeBufferPool.Put(box)

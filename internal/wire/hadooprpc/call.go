@@ -139,7 +139,7 @@ func (c *Call) Reply(m Marshaler) {
 	}
 	b := slices.Grow(c.scratch[:0], n)[:n]
 	if _, err := m.MarshalToSizedBufferVT(b); err != nil {
-		c.conn.server.Budget.Release(charged)
+		c.conn.out.budget.Release(charged)
 		c.FailWithRemoteError(&RemoteError{Class: classIOException, Message: err.Error(), Detail: ErrorSerializingResponse})
 		return
 	}

@@ -84,7 +84,7 @@ func (c *serverConn) run() {
 		c.out.confirm = func(term uint64) error { return ask(c.ctx, term) }
 	}
 	c.in = newFrameReader(c.nc, c.server.maxFrame())
-	c.in.budget, c.out.budget = c.server.Budget, c.server.Budget
+	c.in.budget = c.server.Budget
 	c.updateFrameLimit()
 	c.names = make(map[string]string)
 	c.caller.Protocol = "rpc"

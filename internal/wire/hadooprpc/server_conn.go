@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"redoubt/internal/protocol"
+	"redoubt/internal/wire/membudget"
 	"redoubt/internal/wire/netlimit"
 )
 
@@ -265,6 +266,9 @@ func (c *serverConn) handleConnContext(body []byte) error {
 		return err
 	}
 	c.accounts.join(&c.server.scheduler, c.caller.User)
+	c.out.mu.Lock()
+	c.out.budget = membudget.Share{Budget: c.server.Budget, User: c.caller.User}
+	c.out.mu.Unlock()
 	c.ready = true
 	c.updateFrameLimit()
 	c.server.stats.admitted.Add(1)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/wire/membudget"
 	"redoubt/internal/wire/msgsize"
 )
 
@@ -79,22 +78,28 @@ func (c *Call) AdmitRequest(m any, size int) error {
 			return dfs.Errorf(dfs.IllegalArgument, "%s: %v.", c.Method, err)
 		}
 	}
-	if err := c.chargeMemoryBudget(size); err != nil {
+	if c.chargeMemoryBudget(c.conn.server.Budget, size) != nil {
 		return dfs.Errorf(dfs.Retriable, "%s", c.describeExhaustedBudget("request", size))
 	}
 	c.budgeted += size
 	return nil
 }
 
-func (c *Call) chargeMemoryBudget(n int) error {
-	err := chargeBudget(c.conn.server.Budget, n, c.hasPriority)
+// memoryBudget is a membudget.Budget or a membudget.Share.
+type memoryBudget interface {
+	Acquire(n int) error
+	AcquirePriority(n int) error
+}
+
+func (c *Call) chargeMemoryBudget(b memoryBudget, n int) error {
+	err := chargeBudget(b, n, c.hasPriority)
 	if err != nil {
 		c.conn.server.stats.busy.Add(1)
 	}
 	return err
 }
 
-func chargeBudget(b *membudget.Budget, n int, hasPriority bool) error {
+func chargeBudget(b memoryBudget, n int, hasPriority bool) error {
 	if hasPriority {
 		return b.AcquirePriority(n)
 	}
@@ -118,7 +123,7 @@ func (c *Call) admitResponse(size int) (charged int, ok bool) {
 			Message: fmt.Sprintf("The response of %s would have %d bytes, but the limit is %d. Ask for less at a time.", c.Method, size, dfs.MaxRPCFrame)})
 		return 0, false
 	}
-	if c.chargeMemoryBudget(size) != nil {
+	if c.chargeMemoryBudget(c.conn.out.budget, size) != nil {
 		c.Fail(classRetriable, c.describeExhaustedBudget("response", size))
 		return 0, false
 	}

@@ -104,7 +104,7 @@ func TestDecodedRequestsAreLimitedAndBudgeted(t *testing.T) {
 func TestUnsentResponsesAreBudgeted(t *testing.T) {
 	for _, isRead := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			s, response, release := &Server{Budget: membudget.New(5 << 20)}, make(rawMessage, 2<<20), make(chan struct{})
+			s, response, release := &Server{Budget: membudget.New(10 << 20)}, make(rawMessage, 2<<20), make(chan struct{})
 			nc := serveOverPipe(t, s, handlerFunc(func(c *Call) {
 				c.Go(func() {
 					<-release
@@ -124,7 +124,7 @@ func TestUnsentResponsesAreBudgeted(t *testing.T) {
 			synctest.Wait()
 			close(release)
 			synctest.Wait()
-			require.EqualValues(t, 4<<20, s.Budget.Used())
+			require.EqualValues(t, 4<<20, s.Budget.Used(), "one user gets half of the budget")
 			if isRead {
 				var classes string
 				for range 4 {

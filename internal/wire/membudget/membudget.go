@@ -5,6 +5,7 @@ package membudget
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 )
 
@@ -15,6 +16,9 @@ var ErrExhausted = errors.New("the memory for incoming requests is exhausted: tr
 type Budget struct {
 	max, normalMax int64
 	used           atomic.Int64
+
+	mu     sync.Mutex
+	byUser map[string]int64 // the bytes charged through each Share that has any
 }
 
 // New returns a budget of max bytes.
@@ -75,4 +79,55 @@ func (b *Budget) Used() int64 {
 		return 0
 	}
 	return b.used.Load()
+}
+
+// Share is one user's access to a Budget, for memory that the user can keep for long by not reading a
+// response. The zero value is unlimited. It is safe for concurrent use.
+type Share struct {
+	Budget *Budget
+	User   string
+}
+
+// Acquire is Budget.Acquire, but also fails if the user would have more than half of the budget. A
+// user who has nothing yet is exempt from that, so that the largest response can be sent.
+func (s Share) Acquire(n int) error { return s.acquire(n, false) }
+
+// AcquirePriority is Budget.AcquirePriority. It does not limit the user.
+func (s Share) AcquirePriority(n int) error { return s.acquire(n, true) }
+
+func (s Share) acquire(n int, hasPriority bool) error {
+	b := s.Budget
+	if b == nil || n <= 0 {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	limit, held := b.normalMax, b.byUser[s.User]
+	if hasPriority {
+		limit = b.max
+	} else if held > 0 && held+int64(n) > limit/2 {
+		return ErrExhausted
+	}
+	if err := b.acquireWithinLimit(n, limit); err != nil {
+		return err
+	}
+	if b.byUser == nil {
+		b.byUser = map[string]int64{}
+	}
+	b.byUser[s.User] += int64(n)
+	return nil
+}
+
+// Release returns n bytes that were acquired through the same user's Share.
+func (s Share) Release(n int) {
+	b := s.Budget
+	if b == nil || n == 0 {
+		return
+	}
+	b.Release(n)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.byUser[s.User] -= int64(n); b.byUser[s.User] == 0 {
+		delete(b.byUser, s.User)
+	}
 }

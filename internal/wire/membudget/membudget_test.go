@@ -40,3 +40,18 @@ func TestPriorityRequestsCanUseReserve(t *testing.T) {
 	require.ErrorIs(t, b.AcquirePriority(1), membudget.ErrExhausted)
 	require.NoError(t, (*membudget.Budget)(nil).AcquirePriority(1))
 }
+
+func TestOneUserGetsHalfOfBudget(t *testing.T) {
+	b := membudget.NewWithReserve(80)
+	alice, bob := membudget.Share{Budget: b, User: "alice"}, membudget.Share{Budget: b, User: "bob"}
+	require.NoError(t, alice.Acquire(20))
+	require.NoError(t, alice.Acquire(10))
+	require.ErrorIs(t, alice.Acquire(1), membudget.ErrExhausted)
+	require.ErrorIs(t, bob.Acquire(31), membudget.ErrExhausted)
+	require.NoError(t, bob.Acquire(30))
+	require.NoError(t, alice.AcquirePriority(20))
+	bob.Release(30)
+	alice.Release(50)
+	require.Zero(t, b.Used())
+	require.NoError(t, alice.Acquire(60), "a single response may be larger")
+}
