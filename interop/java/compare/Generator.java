@@ -223,8 +223,9 @@ class Generator {
   private static Object write(Writer writer, List<Integer> lengths, boolean close, int number) throws IOException {
     var steps = new LinkedHashMap<String, Object>();
     steps.put("open", writer.file);
-    steps.put("addBlock", writer.addBlocks(lengths));
-    if (close) {
+    String added = writer.addBlocks(lengths);
+    steps.put("addBlock", added);
+    if (close || added.contains("Exception")) { // a stream is useless after an error
       steps.put("complete", writer.close());
     } else {
       writer.sync();

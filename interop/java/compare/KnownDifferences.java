@@ -83,7 +83,7 @@ class KnownDifferences {
     if ((isSpace || field.matches("length|liveLength")) && anyBelow(dir, i -> hasOpenBlock(i) && (inSnapshot || !live.contains(i)))) {
       return "a snapshot's open file counts with its whole last block";
     }
-    if (isSpace && anyBelow(dir, i -> i.isFile() && hasChangedLayout(i.asFile()) && (inSnapshot || !live.contains(i)))) return MISCOUNTED;
+    if (isSpace && anyBelow(dir, i -> i.isFile() && hasChangedLayout(i.asFile()) && (inSnapshot || hadRenamed || !live.contains(i)))) return MISCOUNTED;
     // The fields whose names start with "live" must agree even then.
     return field.matches("names|files|directories|length|space|typeSpace|snapshotSpace") && hasRenamed(dir) ? MISCOUNTED : null;
   }
@@ -91,6 +91,10 @@ class KnownDifferences {
   private String explainOutcome(Difference d) throws IOException, InterruptedException {
     String name = d.op().name(), path = d.op().arg(0), user = d.op().user(), theirs = d.valueIn(d.hadoop()), ours = d.valueIn(d.redoubt());
     if (name.equals("rename") && path.equals("/") && theirs.endsWith("NullPointerException")) return "renaming the root throws NullPointerException";
+    if (ours.endsWith("InvalidPathException") && d.op().args().toString().contains("/.snapshot/a:b")) return "a snapshot has an invalid name";
+    if (name.equals("isFileClosed") && path.contains("/.snapshot/") && theirs.equals("false") && ours.equals("true")) {
+      return "isFileClosed contradicts getBlockLocations in a snapshot";
+    }
     if (theirs.matches("java.lang.(IllegalState|NullPointer|ArrayIndexOutOfBounds)Exception") && hadRenamed) return "an internal error follows a rename in a snapshot";
     if (name.startsWith("rename") && d.hadoop().error != null && d.hadoop().message.contains(" and / is a descent of")
         && !Generator.isSnapshottable(hadoop.inode("/"))) {
