@@ -1,6 +1,9 @@
 package hadooprpc
 
-import "sync"
+import (
+	"runtime"
+	"sync"
+)
 
 // task is a call and the function that serves it.
 type task struct {
@@ -39,6 +42,9 @@ func (p *workerPool) submit(t task) {
 	w := &worker{work: make(chan task, 1)}
 	w.work <- t
 	go p.runWorker(w)
+	// Let the worker start now. After a burst, thousands would be runnable at once, and the Go runtime
+	// would put other users' calls behind them.
+	runtime.Gosched()
 }
 
 func (p *workerPool) runWorker(w *worker) {
