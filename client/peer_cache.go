@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"strconv"
+	"strings"
 	"time"
 
 	"redoubt/dfs"
@@ -27,7 +28,8 @@ func (p *peerCache) dataTransferAddress(n *dfs.DataNodeID) string {
 	if p.cfg.UseHostNames && n.Host != "" {
 		host = n.Host
 	}
-	return net.JoinHostPort(host, strconv.Itoa(int(n.XferPort)))
+	// Other HDFS clients just append the port, so a NameNode may send an IPv6 address in brackets.
+	return net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(int(n.XferPort)))
 }
 
 // dial opens a new connection to a DataNode. If the handshake function is not nil, it is run to

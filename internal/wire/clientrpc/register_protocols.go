@@ -17,6 +17,19 @@ import (
 // In an HA cluster a standby rejects only ClientProtocol calls. The other protocols concern the
 // NameNode that receives them.
 func Register(srv *hadooprpc.Server, nn NameNode, opt Options) {
+	s := registerClientProtocol(srv, nn, opt)
+	for name, methods := range s.adminProtocols() {
+		srv.Handle(name, hdfsrpc.Version, methods)
+	}
+}
+
+// RegisterUserProtocols is like Register, but serves only ClientProtocol and GetUserMappingsProtocol.
+func RegisterUserProtocols(srv *hadooprpc.Server, nn NameNode, opt Options) {
+	s := registerClientProtocol(srv, nn, opt)
+	srv.Handle(hdfspb.GetUserMappingsProtocol, hdfsrpc.Version, s.adminProtocols()[hdfspb.GetUserMappingsProtocol])
+}
+
+func registerClientProtocol(srv *hadooprpc.Server, nn NameNode, opt Options) *server {
 	opt.SoftwareVersion = cmp.Or(opt.SoftwareVersion, protocol.SoftwareVersion)
 	s := &server{nn: nn, opt: opt, listingSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0))}
 	methods := s.clientMethods()
@@ -25,9 +38,7 @@ func Register(srv *hadooprpc.Server, nn NameNode, opt Options) {
 		methods = withObserverReads(opt.Group, methods, requireActiveNameNode(opt.Group, methods))
 	}
 	srv.Handle(hdfspb.ClientProtocol, hdfsrpc.Version, methods)
-	for name, methods := range s.adminProtocols() {
-		srv.Handle(name, hdfsrpc.Version, methods)
-	}
+	return s
 }
 
 // clientMethods returns the handlers of ClientProtocol.

@@ -80,6 +80,14 @@ func (r *Reader) ReleaseBufferIfEmpty() {
 // Buffered returns the number of bytes received but not yet consumed.
 func (r *Reader) Buffered() int { return r.end - r.pos }
 
+// TakeBuffered consumes and returns the buffered bytes, so that the caller can go on reading from the
+// source itself. The slice is valid until the next call of a method.
+func (r *Reader) TakeBuffered() []byte {
+	b := r.buf[r.pos:r.end]
+	r.pos = r.end
+	return b
+}
+
 func (r *Reader) returnBufferToPool() {
 	if r.owner == nil {
 		return

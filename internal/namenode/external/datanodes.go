@@ -1,0 +1,145 @@
+package external
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
+	"redoubt/internal/wire/hadooprpc"
+	"redoubt/internal/wire/hdfsconv"
+	"redoubt/internal/wire/hdfspb"
+	"redoubt/internal/wire/hdfsrpc"
+)
+
+// lookupDataNode returns the real addresses of a registered DataNode. All addresses that the relay
+// connects to, or passes to a DataNode, come from here.
+func (l *Listener) lookupDataNode(uuid string) (dfs.DataNodeID, error) {
+	id, ok := l.cfg.Cluster.LookupDataNode(uuid)
+	if !ok {
+		return id, dfs.Errorf(dfs.Unavailable, "DataNode %.64q is not registered", uuid)
+	}
+	return id, nil
+}
+
+// hedgeDelay is how long a DataNode may be silent before the next one is asked too.
+const hedgeDelay = 2 * time.Second
+
+// askAny asks the DataNodes in order, and returns the first success, or else every error. It asks the
+// next when one fails or has been silent for delay, but gives up on none until another has succeeded.
+// It closes the other results that are io.Closers.
+func askAny[T any](
+	ctx context.Context, l *Listener, nodes []dfs.DataNodeID, delay time.Duration, ask func(context.Context, dfs.DataNodeID) (T, error),
+) (value T, errs []error) {
+	if len(nodes) == 0 {
+		return value, []error{dfs.Errorf(dfs.Unavailable, "the NameNode has no location of the block")}
+	}
+	type result struct {
+		value T
+		err   error
+	}
+	results := make(chan result)
+	ctx, cancel := context.WithCancel(ctx)
+	pending := 0
+	defer func() {
+		cancel()
+		for range pending {
+			late := <-results
+			if c, ok := any(late.value).(io.Closer); ok && late.err == nil {
+				_ = c.Close() // the result is not used
+			}
+		}
+	}()
+	for len(nodes) > 0 || pending > 0 {
+		var hedge <-chan time.Time
+		if len(nodes) > 0 {
+			go func(uuid string) {
+				var r result
+				var node dfs.DataNodeID
+				if node, r.err = l.lookupDataNode(uuid); r.err == nil {
+					r.value, r.err = ask(ctx, node)
+				}
+				results <- r
+			}(nodes[0].UUID)
+			nodes, hedge = nodes[1:], time.After(delay)
+			pending++
+		}
+		select {
+		case r := <-results:
+			pending--
+			if r.err == nil {
+				return r.value, nil
+			}
+			errs = append(errs, r.err)
+		case <-hedge:
+		}
+	}
+	return value, errs
+}
+
+// HandleDataNodeProtocol makes srv serve the part of ClientDatanodeProtocol that the readers of open
+// files need.
+func (l *Listener) HandleDataNodeProtocol(srv *hadooprpc.Server) {
+	srv.Handle(hdfspb.ClientDatanodeProtocol, hdfsrpc.Version, hadooprpc.Methods{
+		"getReplicaVisibleLength": hdfsrpc.WorkerMethod(hadooprpc.AnyUser, l.getReplicaVisibleLength),
+	})
+}
+
+func (l *Listener) getReplicaVisibleLength(c *hadooprpc.Call, q *hdfspb.GetReplicaVisibleLengthRequest) (hadooprpc.Marshaler, error) {
+	fairqueue.StepAside(c.Context())
+	// Each call holds connections to DataNodes, so it counts like a transfer.
+	ctx, cancel := context.WithCancel(c.Context())
+	defer cancel()
+	slot := l.slots.Acquire(closerFunc(cancel))
+	defer slot.Release()
+	if slot == nil || !slot.AdmitUser(c.Caller.Addr.String(), false, evictionDelay) {
+		return nil, errTooManyTransfers
+	}
+	r, err := l.findVisibleReplica(ctx, c.Caller.User, q.Block.GetPoolId(), hdfsconv.ExtendedBlockFromProto(q.Block))
+	return &hdfspb.GetReplicaVisibleLengthResponse{Length: new(uint64(r.length))}, err
+}
+
+// visibleReplica is a replica with its visible length in bytes.
+type visibleReplica struct {
+	node   dfs.DataNodeID
+	length int64
+}
+
+// findVisibleReplica returns a replica of b that has at least b.Length visible bytes. A client takes
+// the block for empty if the error is dfs.ReplicaNotFound, so all DataNodes must agree on that.
+func (l *Listener) findVisibleReplica(ctx context.Context, user, pool string, b dfs.Block) (visibleReplica, error) {
+	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
+	defer cancel()
+	r, errs := askAny(ctx, l, l.cfg.Cluster.LocateBlock(b.ID), hedgeDelay, func(ctx context.Context, node dfs.DataNodeID) (visibleReplica, error) {
+		length, err := l.fetchVisibleLength(ctx, node, user, hdfsconv.ExtendedBlockToProto(pool, b))
+		if err == nil && length < b.Length {
+			err = fmt.Errorf("DataNode %s has %d of the %d bytes of %v", node.TransferAddr(), length, b.Length, b)
+		}
+		return visibleReplica{node, length}, err
+	})
+	if len(errs) == 0 {
+		return r, nil
+	}
+	other := slices.IndexFunc(errs, func(err error) bool { return !dfs.Is(err, dfs.ReplicaNotFound) })
+	return r, errs[max(other, 0)]
+}
+
+func (l *Listener) fetchVisibleLength(ctx context.Context, node dfs.DataNodeID, user string, b *hdfspb.ExtendedBlock) (int64, error) {
+	node.XferPort = node.IPCPort
+	conn, err := hadooprpc.Dial(ctx, node.TransferAddr(), hadooprpc.Options{User: user, Protocol: hdfspb.ClientDatanodeProtocol, Dial: l.cfg.Dial})
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	var resp hdfspb.GetReplicaVisibleLengthResponse
+	method := hadooprpc.Target{Protocol: hdfspb.ClientDatanodeProtocol, Version: hdfsrpc.Version, Method: "getReplicaVisibleLength"}
+	err = conn.Call(ctx, method, &hdfspb.GetReplicaVisibleLengthRequest{Block: b}, &resp)
+	if remote, ok := errors.AsType[*hadooprpc.RemoteError](err); ok {
+		return 0, hdfsrpc.FromRemoteError(remote)
+	}
+	return int64(resp.GetLength()), err
+}

@@ -1,0 +1,191 @@
+package external
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+	"redoubt/internal/wire/clientrpc"
+)
+
+// WrapNameNode returns nn as external clients see it: all block locations are at the public address.
+// Requests may name DataNodes by that address, because the NameNode identifies them by UUID.
+func (l *Listener) WrapNameNode(nn clientrpc.NameNode) clientrpc.NameNode {
+	return &publicNameNode{nn, l}
+}
+
+// publicNameNode overrides the methods whose requests or responses contain block locations.
+type publicNameNode struct {
+	clientrpc.NameNode
+	l *Listener
+}
+
+// readLocations converts the block locations of one response for a reader.
+type readLocations struct {
+	public Address
+	nodes  map[*dfs.DataNodeInfo]*dfs.DataNodeInfo // the DataNodes converted so far
+}
+
+func (l *Listener) newReadLocations() readLocations {
+	return readLocations{l.PublicAddress(), map[*dfs.DataNodeInfo]*dfs.DataNodeInfo{}}
+}
+
+func (r readLocations) convertBlock(b dfs.LocatedBlock) dfs.LocatedBlock {
+	b.Locs = slices.Clone(b.Locs)
+	for i, loc := range b.Locs {
+		if r.nodes[loc.Node] == nil {
+			r.nodes[loc.Node] = r.public.relocate(loc.Node)
+		}
+		b.Locs[i].Node = r.nodes[loc.Node]
+	}
+	return b
+}
+
+// convertFile returns a converted copy of file, which may be nil.
+func (r readLocations) convertFile(file *dfs.LocatedBlocks) *dfs.LocatedBlocks {
+	if file == nil {
+		return nil
+	}
+	public := *file
+	public.Blocks = make([]dfs.LocatedBlock, len(file.Blocks))
+	for i, b := range file.Blocks {
+		public.Blocks[i] = r.convertBlock(b)
+	}
+	if file.Last != nil {
+		public.Last = new(r.convertBlock(*file.Last))
+	}
+	return &public
+}
+
+func (n *publicNameNode) BlockLocations(c *protocol.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error) {
+	file, err := n.NameNode.BlockLocations(c, path, offset, length)
+	return n.l.newReadLocations().convertFile(file), err
+}
+
+func (n *publicNameNode) LocatedFileInfo(c *protocol.Caller, path string, open bool) (*dfs.ListEntry, error) {
+	entry, err := n.NameNode.LocatedFileInfo(c, path, open)
+	if entry != nil {
+		entry.Blocks = n.l.newReadLocations().convertFile(entry.Blocks)
+	}
+	return entry, err
+}
+
+func (n *publicNameNode) Listing(c *protocol.Caller, path, startAfter string, located bool) (*dfs.Listing, error) {
+	page, err := n.NameNode.Listing(c, path, startAfter, located)
+	if page != nil && located {
+		locations := n.l.newReadLocations()
+		for i, entry := range page.Entries {
+			page.Entries[i].Blocks = locations.convertFile(entry.Blocks)
+		}
+	}
+	return page, err
+}
+
+func (n *publicNameNode) VisitListing(c *protocol.Caller, path, startAfter string, located bool, visit func(protocol.ListingView)) error {
+	if !located {
+		return n.NameNode.VisitListing(c, path, startAfter, located, visit)
+	}
+	return n.NameNode.VisitListing(c, path, startAfter, located, func(page protocol.ListingView) {
+		visit(publicListing{page, n.l.newReadLocations()})
+	})
+}
+
+type publicListing struct {
+	protocol.ListingView
+	locations readLocations
+}
+
+func (p publicListing) Entry(e *dfs.ListEntry, i int) {
+	p.ListingView.Entry(e, i)
+	e.Blocks = p.locations.convertFile(e.Blocks)
+}
+
+// convertPipeline returns a copy of b, which may be nil, for a writer. existing lists the members
+// that the writer already has, which keep their addresses, or it would take them for new ones.
+//
+// With HA, the members are at different NameNodes' addresses. If a NameNode dies, its writers thus
+// lose one member, and continue through the next. The internal blocks of a block group are written
+// all at once, so they have only this NameNode's address, which is known to work.
+func (l *Listener) convertPipeline(b *dfs.LocatedBlock, existing []dfs.DataNodeID) *dfs.LocatedBlock {
+	if b == nil {
+		return nil
+	}
+	listeners := []Address{l.PublicAddress()}
+	if l.cfg.Peers != nil {
+		listeners = append(listeners, l.cfg.Peers()...)
+	}
+	var unused []Address
+	for i := range len(b.Locs) + len(existing) {
+		a := listeners[i%len(listeners)].respell(i / len(listeners))
+		if !slices.ContainsFunc(existing, func(id dfs.DataNodeID) bool { return transferAddress(&id) == a }) {
+			unused = append(unused, a)
+		}
+	}
+	public := *b
+	public.Locs = slices.Clone(b.Locs)
+	for i, loc := range b.Locs {
+		a := listeners[0]
+		if j := slices.IndexFunc(existing, func(id dfs.DataNodeID) bool { return id.UUID == loc.Node.UUID }); j >= 0 {
+			a = transferAddress(&existing[j])
+		} else if !b.ID.IsStriped() && len(unused) > 0 {
+			a, unused = unused[0], unused[1:]
+		}
+		public.Locs[i].Node = a.relocate(loc.Node)
+		public.Locs[i].Storage = loc.Node.UUID + storageSeparator + loc.Storage
+	}
+	return &public
+}
+
+// storageSeparator follows the DataNode's UUID in the storage IDs of external writers.
+const storageSeparator = "/"
+
+// splitStorageID returns the parts of an external writer's storage ID. uuid is "" if it has none.
+func splitStorageID(id string) (uuid, storage string) {
+	if uuid, storage, ok := strings.Cut(id, storageSeparator); ok {
+		return uuid, storage
+	}
+	return "", id
+}
+
+func restoreStorageIDs(ids []string) {
+	for i, id := range ids {
+		_, ids[i] = splitStorageID(id)
+	}
+}
+
+func (n *publicNameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest) (*dfs.LocatedBlock, error) {
+	b, err := n.NameNode.AddBlock(ctx, c, req)
+	return n.l.convertPipeline(b, nil), err
+}
+
+func (n *publicNameNode) ReserveSmallFile(ctx context.Context, c *protocol.Caller, req *protocol.SmallFileRequest) (*dfs.LocatedBlock, error) {
+	b, err := n.NameNode.ReserveSmallFile(ctx, c, req)
+	return n.l.convertPipeline(b, nil), err
+}
+
+func (n *publicNameNode) Append(ctx context.Context, c *protocol.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error) {
+	b, status, err := n.NameNode.Append(ctx, c, path, holder, flags)
+	return n.l.convertPipeline(b, nil), status, err
+}
+
+func (n *publicNameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
+	restoreStorageIDs(req.Storages)
+	b, err := n.NameNode.AdditionalDatanode(ctx, c, req)
+	return n.l.convertPipeline(b, req.Existing), err
+}
+
+func (n *publicNameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error {
+	restoreStorageIDs(req.Storages)
+	return n.NameNode.UpdatePipeline(ctx, c, req)
+}
+
+// ReportBadBlocks drops the reports about blocks with several locations, because the client cannot
+// tell which one the relay has read. The relay reports that one when the client reads again.
+func (n *publicNameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, blocks []protocol.BadBlock) error {
+	blocks = slices.DeleteFunc(blocks, func(b protocol.BadBlock) bool {
+		return !b.Block.ID.IsStriped() && len(n.l.cfg.Cluster.LocateBlock(b.Block.ID)) > 1
+	})
+	return n.NameNode.ReportBadBlocks(ctx, c, blocks)
+}

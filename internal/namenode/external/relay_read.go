@@ -1,0 +1,229 @@
+package external
+
+import (
+	"context"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/protocol"
+	"redoubt/internal/wire/datatransfer"
+)
+
+// A client that receives a corrupt packet drops the connection and asks its next location, which is
+// the relay again. So the relay verifies the checksums itself if an earlier read of the block has not
+// been confirmed, and changes to another replica at the first corrupt packet. It does not verify all
+// reads, because splicing takes a fraction of the CPU time.
+
+const (
+	// maxVerifiers limits the reads that are verified at a time, since each needs a packet buffer.
+	maxVerifiers = 256
+	// spliceSize is the number of bytes after which a spliced read renews its deadlines.
+	spliceSize = 4 << 20
+)
+
+// readHistory counts the reads of recently read blocks that their clients have not confirmed. A block
+// displaces any other with the same hash.
+type readHistory struct {
+	mu     sync.Mutex
+	blocks [4093]unconfirmedReads
+}
+
+type unconfirmedReads struct {
+	block dfs.BlockID
+	count int
+}
+
+// begin records a read, and reports whether an earlier one is unconfirmed. That one may also be in
+// progress, or have been abandoned for a seek.
+func (h *readHistory) begin(block dfs.BlockID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	reads := &h.blocks[uint64(block)%uint64(len(h.blocks))]
+	if reads.block != block {
+		*reads = unconfirmedReads{block: block}
+	}
+	reads.count++
+	return reads.count > 1
+}
+
+// confirm records that a client has received all that it asked for.
+func (h *readHistory) confirm(block dfs.BlockID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if reads := &h.blocks[uint64(block)%uint64(len(h.blocks))]; reads.block == block && reads.count > 0 {
+		reads.count--
+	}
+}
+
+func (r *relay) relayRead(q *datatransfer.ReadRequest) (keepAlive bool) {
+	nodes := r.cfg.Cluster.LocateBlock(q.Block.ID)
+	up, err := r.callAny(q, nodes, hedgeDelay)
+	if err != nil {
+		r.sendError(err)
+		return false
+	}
+	read := &blockRead{relay: r, q: q}
+	read.setSource(up)
+	defer read.closeSource()
+	if up.resp.Read == nil || !r.sendResponse(up.resp) {
+		return false
+	}
+	var status datatransfer.Status
+	if mayBeRetry := r.reads.begin(q.Block.ID); mayBeRetry && len(nodes) > 1 && r.tryAcquireVerifier() {
+		status, err = read.copyVerified(nodes)
+	} else {
+		status, err = read.splice()
+	}
+	if err != nil {
+		return false
+	}
+	if status == datatransfer.StatusChecksumOK || status == datatransfer.StatusSuccess {
+		r.reads.confirm(q.Block.ID)
+	}
+	read.finishSource(status)
+	return true
+}
+
+func (l *Listener) tryAcquireVerifier() bool {
+	select {
+	case l.verifiers <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+// blockRead is a READ_BLOCK whose response has been sent.
+type blockRead struct {
+	*relay
+	q        *datatransfer.ReadRequest
+	source   *upstream   // nil after finishSource
+	keepOpen func() bool // stops the end of relay.ctx from closing source
+}
+
+func (b *blockRead) setSource(up *upstream) {
+	b.source = up
+	b.keepOpen = context.AfterFunc(b.ctx, func() { _ = up.Close() }) // closing aborts the read
+}
+
+func (b *blockRead) closeSource() {
+	if b.source != nil {
+		b.keepOpen()
+		b.source.CloseAndReleaseBuffer()
+	}
+}
+
+// finishSource passes the client's status to the DataNode, and keeps that connection for reuse.
+func (b *blockRead) finishSource(status datatransfer.Status) {
+	if b.source.SendClientReadStatus(status) == nil && b.keepOpen() {
+		b.idle.Put(b.source.node.TransferAddr(), b.source.Conn)
+		b.source = nil
+	}
+}
+
+// renewDeadlines allows the next part of the read to take stallTimeout.
+func (b *blockRead) renewDeadlines() error {
+	b.slot.DeferEviction(evictionDelay)
+	deadline := time.Now().Add(stallTimeout)
+	if err := b.source.Net.SetReadDeadline(deadline); err != nil {
+		return err
+	}
+	return b.client.Net.SetWriteDeadline(deadline)
+}
+
+// splice copies the packets without looking at them, until the client sends its status.
+func (b *blockRead) splice() (datatransfer.Status, error) {
+	var isFinished atomic.Bool
+	var copier sync.WaitGroup
+	copier.Go(func() {
+		_, err := b.client.Net.Write(b.source.TakeBuffered())
+		for err == nil {
+			// The order matters: renewDeadlines may undo the interruption below.
+			if err = b.renewDeadlines(); err == nil && !isFinished.Load() {
+				_, err = io.CopyN(b.client.Net, b.source.Net, spliceSize)
+			}
+			if isFinished.Load() {
+				return
+			}
+		}
+		_ = b.client.Close() // as the DataNode has done; this also ends the wait for the status
+	})
+	status, err := b.client.ReadClientReadStatus()
+	isFinished.Store(true)
+	past := time.Unix(1, 0)
+	_ = b.source.Net.SetReadDeadline(past)  // fails only if the copier has been interrupted anyway
+	_ = b.client.Net.SetWriteDeadline(past) // likewise
+	copier.Wait()
+	return status, err
+}
+
+// copyVerified copies the packets one by one, and then returns the client's status. If a packet is
+// corrupt or does not arrive, it continues from another of the given DataNodes. If there is none, the
+// client gets what a direct reader would. It releases the caller's verifier.
+func (b *blockRead) copyVerified(nodes []dfs.DataNodeID) (datatransfer.Status, error) {
+	defer func() { <-b.verifiers }()
+	sum, offset := b.source.resp.Read.Checksum, b.source.resp.Read.ChunkOffset
+	var p datatransfer.Packet
+	var head, sums []byte
+	for seqno := int64(0); ; {
+		if err := b.renewDeadlines(); err != nil {
+			return 0, err
+		}
+		err := b.source.ReadPacket(&p)
+		if isCorrupt := err == nil && sum.Verify(p.Checksums, p.Data) >= 0; isCorrupt || err != nil {
+			if isCorrupt {
+				b.reportCorruptSource()
+			}
+			nodes = slices.DeleteFunc(nodes, func(n dfs.DataNodeID) bool { return n.UUID == b.source.node.UUID })
+			if b.replaceSource(nodes, offset) {
+				continue
+			}
+		}
+		if err != nil {
+			return 0, err
+		}
+		p.Seqno, seqno, offset = seqno, seqno+1, p.Offset+int64(len(p.Data))
+		head, sums = datatransfer.AppendPacketWithoutData(head[:0], &p.Header, len(p.Checksums))
+		copy(sums, p.Checksums)
+		if _, err := (&net.Buffers{head, p.Data}).WriteTo(b.client.Net); err != nil {
+			return 0, err
+		}
+		if p.Last {
+			break
+		}
+	}
+	b.source.ReleaseBufferIfEmpty()
+	if err := b.client.Net.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
+		return 0, err
+	}
+	return b.client.ReadClientReadStatus()
+}
+
+// replaceSource continues the read at offset, a chunk boundary, from any of the given DataNodes.
+func (b *blockRead) replaceSource(nodes []dfs.DataNodeID, offset int64) bool {
+	rest := *b.q
+	rest.Offset, rest.Length = offset, b.q.Offset+b.q.Length-offset
+	up, err := b.callAny(&rest, nodes, hedgeDelay)
+	if err != nil {
+		return false
+	}
+	if info := up.resp.Read; info == nil || info.Checksum != b.source.resp.Read.Checksum || info.ChunkOffset != offset {
+		up.CloseAndReleaseBuffer()
+		return false
+	}
+	b.closeSource()
+	b.setSource(up)
+	return true
+}
+
+func (b *blockRead) reportCorruptSource() {
+	bad := protocol.BadBlock{Block: b.q.Block.Block, Nodes: []dfs.DataNodeID{b.source.node}}
+	if err := b.cfg.Cluster.ReportBadBlocks(b.ctx, &protocol.Caller{User: b.cfg.Superuser}, []protocol.BadBlock{bad}); err != nil {
+		b.cfg.Log.Warn("cannot report a corrupt replica", "block", bad.Block.String(), "datanode", b.source.node.TransferAddr(), "err", err)
+	}
+}
