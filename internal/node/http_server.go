@@ -35,9 +35,11 @@ type HTTPConfig struct {
 
 // HTTPServer serves a node's HTTP and HTTPS ports.
 type HTTPServer struct {
-	srv     *http.Server
-	refuser *netlimit.Refuser // rejects excess connections on both HTTP and HTTPS ports
-	wg      sync.WaitGroup
+	srv       *http.Server
+	refuser   *netlimit.Refuser // rejects excess connections on both HTTP and HTTPS ports
+	slots     *netlimit.Slots   // the connection limit of all ports
+	onFailure func(error)
+	wg        sync.WaitGroup
 }
 
 // Serve starts serving the HTTP and HTTPS ports in the background. They share one connection limit.
@@ -67,7 +69,9 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 		cfg.Handler = web.AdmitCallers(cfg.Handler, "")
 	}
 	h := &HTTPServer{
-		refuser: httpListener.Refuser,
+		refuser:   httpListener.Refuser,
+		slots:     httpListener.Slots,
+		onFailure: cfg.OnFailure,
 		srv: &http.Server{
 			Handler:           web.NewAdmission(httpListener.Refuser).Wrap(cfg.Guard.Wrap(cfg.Handler)),
 			ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
@@ -92,19 +96,28 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 			return nil, err
 		}
 		h.srv.ErrorLog = slog.NewLogLogger(handshakeLogFilter{cfg.Log.Handler(), web.NewRefusalLog(cfg.Log, cfg.Registry)}, slog.LevelWarn)
-		h.serve("HTTPS", tls.NewListener(secure, w.tls), cfg.OnFailure)
+		h.serve("HTTPS", tls.NewListener(secure, w.tls))
 	}
 	if w.Plain != nil {
-		h.serve("HTTP", httpListener, cfg.OnFailure)
+		h.serve("HTTP", httpListener)
 	}
 	return h, nil
 }
 
-func (h *HTTPServer) serve(name string, l net.Listener, onFailure func(error)) {
+// ServeListener also serves plain HTTP on l, within the same connection limit. If h is nil, it closes l.
+func (h *HTTPServer) ServeListener(name string, l net.Listener) {
+	if h == nil {
+		_ = l.Close() // it has no connections
+		return
+	}
+	h.serve(name, &netlimit.Listener{Listener: l, Slots: h.slots, Refuser: h.refuser})
+}
+
+func (h *HTTPServer) serve(name string, l net.Listener) {
 	h.wg.Go(func() {
 		// Ignore net.ErrClosed, since shutdown may close the listener before the server.
 		if err := h.srv.Serve(l); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
-			onFailure(fmt.Errorf("%s port: %w", name, err))
+			h.onFailure(fmt.Errorf("%s port: %w", name, err))
 		}
 	})
 }
@@ -124,16 +137,17 @@ func (h *HTTPServer) Close() error {
 func (w *WebPorts) ServePlaceholderText(ctx context.Context, text string) error {
 	failed := make(chan error, 2)
 	h := &HTTPServer{
-		refuser: new(netlimit.Refuser),
+		refuser:   new(netlimit.Refuser),
+		onFailure: func(err error) { failed <- err },
 		srv: &http.Server{ReadHeaderTimeout: time.Minute, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn),
 			Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, text) })},
 	}
 	defer h.Close()
 	if w.Secure != nil {
-		h.serve("HTTPS", tls.NewListener(w.Secure, w.tls), func(err error) { failed <- err })
+		h.serve("HTTPS", tls.NewListener(w.Secure, w.tls))
 	}
 	if w.Plain != nil {
-		h.serve("HTTP", w.Plain, func(err error) { failed <- err })
+		h.serve("HTTP", w.Plain)
 	}
 	select {
 	case <-ctx.Done():

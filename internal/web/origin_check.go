@@ -23,6 +23,8 @@ type OriginCheck struct {
 	// are always allowed. This defeats DNS rebinding, where an attacker's name is pointed at this
 	// server but requests still carry that name.
 	Hosts []string
+	// IsOwnHost, if not nil, allows further names, which may change. It gets them in lower case.
+	IsOwnHost func(name string) bool
 	// IsMutating reports whether a GET request changes state, like HDFS's /fsck?delete. Such a
 	// request is accepted only if a header proves that no web page sent it.
 	IsMutating func(*http.Request) bool
@@ -116,7 +118,7 @@ func (c OriginCheck) isAllowedHost(ctx context.Context, host string) bool {
 	}
 	return slices.ContainsFunc(c.Hosts, func(h string) bool {
 		return h == "*" || strings.TrimSuffix(strings.ToLower(h), ".") == name
-	}) || slices.Contains(c.Hosts, KubernetesServices) && isKubernetesService(ctx, name)
+	}) || c.IsOwnHost != nil && c.IsOwnHost(name) || slices.Contains(c.Hosts, KubernetesServices) && isKubernetesService(ctx, name)
 }
 
 // privateDomains are top-level domains in which nobody can register a name, as used by

@@ -118,6 +118,8 @@ var adminCommands = []adminCommand{
 	},
 	{"setBalancerBandwidth", "<bandwidth in bytes per second>", 1, 1, "Sets the bandwidth that each DataNode may use for balancing.", setBalancerBandwidth},
 	{"getBalancerBandwidth", "<datanode_host:ipc_port>", 1, 1, "Shows a DataNode's balancing bandwidth.", newDatanodeCommand(printBalancerBandwidth)},
+	{"setPublicAddress", "<host:port>", 1, 1,
+		"Sets the address under which clients reach the NameNode's external port, until the NameNode restarts.", setPublicAddress},
 	{"fetchImage", "<local directory>", 1, 1, "Downloads the latest fsimage from the NameNode.", fetchImage},
 	{
 		"shutdownDatanode",

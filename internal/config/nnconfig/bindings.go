@@ -46,6 +46,12 @@ var Bindings = site.Bindings{
 			return err
 		}),
 	},
+	"redoubt.external.address": {
+		site.Bind(func(c *server.Config) *string { return &c.External.Listen }),
+	},
+	"redoubt.external.public.address": {
+		site.Bind(func(c *server.Config) *string { return &c.External.Public }),
+	},
 	"redoubt.ipc.maximum.buffered": {
 		site.Bind(func(c *server.Config) *int64 { return &c.Buffered }),
 	},

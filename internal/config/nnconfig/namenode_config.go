@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"redoubt/internal/config"
 	"redoubt/internal/namenode"
@@ -133,7 +134,8 @@ func listNameNodesFunc(c *config.Conf) func() []server.Peer {
 	}
 	list := make([]server.Peer, len(rpc))
 	for i, id := range c.NameNodeIDs(service) {
-		list[i] = server.Peer{Name: id, RPC: rpc[i], HTTP: web[i], HTTPS: secure[i]}
+		public, _ := c.Lookup("redoubt.external.public.address." + service + "." + id)
+		list[i] = server.Peer{Name: id, RPC: rpc[i], HTTP: web[i], HTTPS: secure[i], Public: strings.TrimSpace(public)}
 	}
 	return func() []server.Peer { return list }
 }

@@ -1,8 +1,10 @@
 package server
 
 import (
+	"context"
 	"net"
 	"net/http"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -15,18 +17,41 @@ import (
 // the NameNode, because a page may not follow a redirect to a DataNode and often cannot reach one.
 const browserPath = "/console" + webhdfs.Prefix
 
-// newFileBrowser returns the handler of the web console's file browser.
-func (s *Server) newFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache) http.Handler {
-	s.console.clients = webhdfs.NewClientPool(client.Config{NameNodes: []string{loopbackAddr(s.rpcAddr)}, RetryTimeout: browserFailoverTimeout,
+// newProxyClients returns the clients with which the NameNode proxies file data over HTTP. They call it
+// in-process from the HTTP client's address, which its host checks and its audit log thus see.
+func (s *Server) newProxyClients(cfg *Config) *webhdfs.ClientPool {
+	own := loopbackAddr(s.rpcAddr)
+	clients := webhdfs.NewClientPool(client.Config{NameNodes: []string{own}, RetryTimeout: browserFailoverTimeout,
 		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()})
 	if cfg.Peers != nil {
-		s.console.clients.NameNodes = func() []string { return append([]string{loopbackAddr(s.rpcAddr)}, peerRPCAddrs(cfg)...) }
+		clients.NameNodes = func() []string { return append([]string{own}, peerRPCAddrs(cfg)...) }
 	}
+	clients.Dial = func(ctx context.Context, from netip.Addr, addr string) (net.Conn, error) {
+		if addr != own {
+			return cfg.Dial(ctx, addr)
+		}
+		clientEnd, serverEnd := net.Pipe()
+		go s.rpc.ServeConn(forwardedConn{serverEnd, net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))})
+		return clientEnd, nil
+	}
+	return clients
+}
+
+// forwardedConn is a connection that has been opened for a client at another address.
+type forwardedConn struct {
+	net.Conn
+	from net.Addr
+}
+
+func (c forwardedConn) RemoteAddr() net.Addr { return c.from }
+
+// newFileBrowser returns the handler of the web console's file browser.
+func (s *Server) newFileBrowser(cfg *Config, tokenCache *webhdfs.TokenCache) http.Handler {
 	files := http.StripPrefix("/console", webhdfs.New(webhdfs.Config{Options: cfg.WebHDFS, Clients: s.console.clients, Gateway: true,
 		Kerberos: cfg.Security != nil, Tokens: tokenCache, Log: s.log}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// Reject impersonation, because the proxy user check would see the NameNode's address
-		// instead of the client's.
+		// Reject impersonation: a standby calls the active NameNode, whose proxy user check would
+		// see the standby's address instead of the client's.
 		if hasDoAsParam(r) {
 			http.Error(w, "the file browser does not support doas", http.StatusForbidden)
 			return

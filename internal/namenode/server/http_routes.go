@@ -50,8 +50,9 @@ func (s *Server) newHTTPHandler(cfg *Config) *web.Mux {
 	if cfg.Security != nil {
 		issued = &webhdfs.TokenCache{LocalTokenService: s.nn.DelegationTokenManager()}
 	}
-	s.newWebHDFSHandler(cfg, issued).Register(mux)
 	if !cfg.WebHDFS.Disabled {
+		s.console.clients = s.newProxyClients(cfg)
+		mux.HandleTree(webhdfs.Prefix, web.CheckedByHandler, s.newWebHDFSRouter(s.newWebHDFSConfig(cfg, issued)))
 		mux.HandleTree(browserPath, web.CheckedByHandler, s.newFileBrowser(cfg, issued))
 	}
 	return mux
@@ -67,10 +68,10 @@ func (s *Server) newOriginCheck(cfg *Config) web.OriginCheck {
 	isWrite := func(r *http.Request) bool {
 		return fsck.IsMutatingRequest(r) || isFileBrowserWrite(r) || web.IsLogLevelChange(r)
 	}
-	return web.OriginCheck{Hosts: hosts, IsMutating: isWrite, Log: s.log}
+	return web.OriginCheck{Hosts: hosts, IsOwnHost: s.isPublicHost, IsMutating: isWrite, Log: s.log}
 }
 
-func (s *Server) newWebHDFSHandler(cfg *Config, tokenCache *webhdfs.TokenCache) *webhdfs.Handler {
+func (s *Server) newWebHDFSConfig(cfg *Config, tokenCache *webhdfs.TokenCache) webhdfs.Config {
 	c := webhdfs.Config{
 		Options:    cfg.WebHDFS,
 		Namesystem: webhdfs.NewLocalNamesystem(newAdminService(s.nn, &cfg.NameNode)),
@@ -88,7 +89,7 @@ func (s *Server) newWebHDFSHandler(cfg *Config, tokenCache *webhdfs.TokenCache) 
 	if cfg.NameNode.Group != nil {
 		c.BeginRead = s.beginLinearizableRead
 	}
-	return webhdfs.New(c)
+	return c
 }
 
 // authorizeProxyUser returns an error unless the real user may impersonate the effective user.

@@ -1,6 +1,6 @@
 // Package server runs a NameNode with its listeners: the Hadoop RPC port that clients and DataNodes
-// share, and the HTTP port for health, metrics and optional profiles. Both the command and
-// minicluster use it, so tests run the same server as users do.
+// share, the HTTP port for health, metrics and optional profiles, and the optional external port.
+// Both the command and minicluster use it, so tests run the same server as users do.
 package server
 
 import (
@@ -12,12 +12,14 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/namenode/external"
 	"redoubt/internal/node"
 	"redoubt/internal/node/authorize"
 	"redoubt/internal/security/kms"
@@ -39,6 +41,7 @@ type Config struct {
 	RPC      string         // RPC listen address as host:port; port 0 picks a free one
 	Service  string         // optional separate RPC address for DataNodes and administrators
 	HTTP     string         // HTTP listen address as host:port; "-" disables HTTP
+	External ExternalConfig // the port for clients that cannot reach the DataNodes
 	Web      node.WebConfig // HTTPS and access control settings of the web pages
 	Inside   web.AdminPages // administration pages served on the HTTP port
 	Profiles http.Handler   // serves /debug/pprof/, if not nil
@@ -70,13 +73,15 @@ type Config struct {
 	Intercept func(*namenode.NameNode) control.NameNode
 	// Listen opens a listener; if nil, TCP is used.
 	Listen func(ctx context.Context, addr string) (net.Listener, error)
+	// Dial connects to other servers on behalf of clients; if nil, TCP is used.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Registry receives the metrics; if nil, the server creates its own.
 	Registry *prometheus.Registry
 }
 
 // Validate returns an error that lists every problem of the configuration.
 func (c *Config) Validate() error {
-	return errors.Join(c.NameNode.Validate(), c.validateSecuritySettings())
+	return errors.Join(c.NameNode.Validate(), c.validateSecuritySettings(), c.validateExternalListener())
 }
 
 func (c *Config) validateSecuritySettings() error {
@@ -86,13 +91,21 @@ func (c *Config) validateSecuritySettings() error {
 	return nil
 }
 
-// Peer holds an HA NameNode's addresses for clients and browsers, each host:port or "".
-type Peer struct{ Name, RPC, HTTP, HTTPS string }
+// Peer holds an HA NameNode's addresses for clients and browsers, each host:port or "". Public is
+// the public address of its external port.
+type Peer struct{ Name, RPC, HTTP, HTTPS, Public string }
 
 // Connection limits, which are lowered if there are too few file descriptors.
 const (
 	maxRPCConns  = 65536
 	maxHTTPConns = 1024
+)
+
+// Percentages of the file descriptors. The external port, if there is one, takes its part of rpcPercent.
+const (
+	rpcPercent              = 80
+	externalRPCPercent      = 10
+	externalTransferPercent = 30
 )
 
 // leadershipTransferTimeout is how long a stopping NameNode waits for another to take over.
@@ -110,7 +123,11 @@ type Server struct {
 	reconfig *node.Reconfigurer
 	console  consoleState // web console state; unused without an HTTP port
 
-	rpcAddr, serviceAddr, webAddr, tlsAddr net.Addr
+	// external is nil without an external port. It is atomic because HTTP is served before it is set.
+	external    atomic.Pointer[external.Listener]
+	externalRPC *hadooprpc.Server
+
+	rpcAddr, serviceAddr, externalAddr, webAddr, tlsAddr net.Addr
 
 	wg    sync.WaitGroup
 	close func() error // runs shutdown once
@@ -130,12 +147,22 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if cfg.Access == nil {
 		cfg.Access = authorize.NewDefault()
 	}
-	if err := cmp.Or(cfg.validateSecuritySettings(), cfg.Security.CheckKerberosLogin()); err != nil {
+	if cfg.Dial == nil {
+		cfg.Dial = hadooprpc.DialTCP
+	}
+	if err := cmp.Or(cfg.validateSecuritySettings(), cfg.validateExternalListener(), cfg.Security.CheckKerberosLogin()); err != nil {
 		return nil, err
 	}
 	rpc, web, err := s.bindPorts(ctx, &cfg)
 	if err != nil {
 		return nil, err
+	}
+	var externalPort net.Listener
+	if cfg.External.Listen != "" {
+		if externalPort, err = s.ports.Open(ctx, "NameNode's external", cfg.External.Listen); err != nil {
+			return nil, err
+		}
+		s.externalAddr = externalPort.Addr()
 	}
 	cfg.NameNode.OnFailure = s.end.Signal
 	cfg.NameNode.ClientAddress = cfg.RPC
@@ -160,7 +187,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		_ = s.web.Close() // an error is expected: the HTTP listener is already closed
 		return nil, err
 	}
-	if err := s.serve(&cfg, rpc); err != nil {
+	if err := s.serve(&cfg, rpc, externalPort); err != nil {
 		s.ports.Close()
 		return nil, errors.Join(err, s.close())
 	}
@@ -188,29 +215,38 @@ func (s *Server) bindPorts(ctx context.Context, cfg *Config) (rpc []net.Listener
 	return rpc, web, err
 }
 
-// serve registers all handlers and then starts accepting RPC connections.
-func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
-	metrics, err := newMetrics(s.nn, cfg.Registry)
-	if err != nil {
-		return err
-	}
-	if cfg.Buffered == 0 {
-		cfg.Buffered = dfs.MaxBuffered
-	}
-	descriptors := netlimit.FDsAvailableForConns()
-	s.rpc = &hadooprpc.Server{
-		Log:      s.log,
-		Budget:   membudget.NewWithReserve(cfg.Buffered),
-		MaxConns: netlimit.PortConnLimit(maxRPCConns, descriptors, 80, 1),
-		Observe:  metrics.observeCall,
-		IsPriority: authorize.ReservedConnectionPredicate(
-			hdfspb.ClientProtocol,
-			cfg.NameNode.Superuser,
-		),
+// newRPCServer returns an RPC server without protocols, which treats its clients as all ports do.
+func (s *Server) newRPCServer(cfg *Config, budget *membudget.Budget, m *rpcMetrics) *hadooprpc.Server {
+	rpc := &hadooprpc.Server{
+		Log:            s.log,
+		Budget:         budget,
+		Observe:        m.observeCall,
 		Authorize:      cfg.Security.NewAuthorizer(cfg.Access, s.nn.Groups),
 		CheckSuperuser: s.nn.CheckSuperuser,
 		CheckDataNode:  cfg.Security.CheckDataNode,
 	}
+	tokens := s.nn.DelegationTokenManager()
+	rpc.Auth = cfg.Security.RPCAuthConfig(tokens.LookupTokenOwner)
+	if tokens != nil {
+		rpc.Auth = cmp.Or(rpc.Auth, &hadooprpc.Auth{Token: tokens.LookupTokenOwner})
+	}
+	if cfg.NameNode.Group != nil {
+		rpc.ConfirmLeader = s.nn.ConfirmTermForResponses
+		rpc.Grace = haShutdownGrace
+		rpc.StateID = func() int64 { return int64(s.nn.AppliedTxID()) }
+	}
+	return rpc
+}
+
+// serve registers all handlers and then starts accepting connections. externalPort may be nil.
+func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listener) error {
+	metrics, err := newMetrics(s.nn, cfg.Registry)
+	if err != nil {
+		return err
+	}
+	budget := membudget.NewWithReserve(cmp.Or(cfg.Buffered, dfs.MaxBuffered))
+	s.rpc = s.newRPCServer(cfg, budget, metrics)
+	s.rpc.IsPriority = authorize.ReservedConnectionPredicate(hdfspb.ClientProtocol, cfg.NameNode.Superuser)
 	s.rpc.IPProxyUsers = cfg.IPProxyUsers
 	var live *node.LiveSettings
 	if cfg.Live != nil {
@@ -221,19 +257,22 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
 		SoftwareVersion: namenode.SoftwareVersion,
 		Access:          cfg.Access,
 		Reconfiguration: s.reconfig.RPCMethods(),
+		BlockTokens:     s.nn.BlockTokenIssuer(),
 	}
-	opt.BlockTokens = s.nn.BlockTokenIssuer()
-	tokens := s.nn.DelegationTokenManager()
-	s.rpc.Auth = cfg.Security.RPCAuthConfig(tokens.LookupTokenOwner)
-	if tokens != nil {
+	if tokens := s.nn.DelegationTokenManager(); tokens != nil {
 		opt.Delegation = tokens
-		s.rpc.Auth = cmp.Or(s.rpc.Auth, &hadooprpc.Auth{Token: tokens.LookupTokenOwner})
 	}
 	if cfg.NameNode.Group != nil {
-		opt.Group, s.rpc.ConfirmLeader = s.nn, s.nn.ConfirmTermForResponses
-		s.rpc.Grace = haShutdownGrace
-		s.rpc.StateID = func() int64 { return int64(s.nn.AppliedTxID()) }
+		opt.Group = s.nn
 	}
+	percent := rpcPercent
+	if externalPort != nil {
+		percent -= externalRPCPercent + externalTransferPercent
+		if err := s.setUpExternalPort(cfg, externalPort, s.newRPCServer(cfg, budget, metrics), opt); err != nil {
+			return err
+		}
+	}
+	s.rpc.MaxConns = netlimit.PortConnLimit(maxRPCConns, netlimit.FDsAvailableForConns(), percent, 1)
 	clientrpc.Register(s.rpc, newAdminService(s.nn, &cfg.NameNode), opt)
 	var dataNodeService control.NameNode = s.nn
 	if cfg.Intercept != nil {
@@ -244,7 +283,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
 	if s.webAddr != nil {
 		pages = portFromAddr(s.webAddr)
 	}
-	control.HandleAdminProtocol(s.rpc, s.nn, pages)
+	control.HandleAdminProtocol(s.rpc, s.nn, control.AdminPorts{WebPort: func() string { return pages }, SetPublicAddress: s.SetPublicAddress})
 	datanoderpc.RegisterProtocols(s.rpc, s.nn, datanoderpc.Options{SoftwareVersion: namenode.SoftwareVersion})
 	if err := errors.Join(
 		node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.RefusedConns, s.rpc.EvictedConns),
@@ -260,13 +299,19 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener) error {
 		s.front.setHandler(s.newHTTPHandler(cfg))
 	}
 	for _, port := range rpc {
-		s.wg.Go(func() {
-			if err := s.rpc.Serve(port); err != nil && !errors.Is(err, hadooprpc.ErrClosed) {
-				s.end.Signal(fmt.Errorf("NameNode's RPC port: %w", err))
-			}
-		})
+		s.serveRPC(s.rpc, port)
 	}
+	s.serveExternalPort()
 	return nil
+}
+
+// serveRPC serves a port in the background.
+func (s *Server) serveRPC(rpc *hadooprpc.Server, port net.Listener) {
+	s.wg.Go(func() {
+		if err := rpc.Serve(port); err != nil && !errors.Is(err, hadooprpc.ErrClosed) {
+			s.end.Signal(fmt.Errorf("NameNode's RPC port: %w", err))
+		}
+	})
 }
 
 // Done returns a channel that is closed when the NameNode stops. The caller must still call Close.
@@ -307,11 +352,7 @@ func (s *Server) shutdown() error {
 	if err := s.nn.TransferLeadership(ctx); err != nil {
 		s.log.Info("no other NameNode took over", "err", err)
 	}
-	var err error
-	if s.rpc != nil {
-		err = s.rpc.Close()
-	}
-	err = errors.Join(err, s.web.Close())
+	err := errors.Join(s.closeRPCServers(), s.web.Close())
 	s.console.history.Close()
 	s.console.clients.Close()
 	s.wg.Wait()

@@ -1,7 +1,10 @@
 package webhdfs
 
 import (
+	"context"
 	"maps"
+	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +25,8 @@ const (
 type ClientPool struct {
 	// NameNodes, if set, overrides the configured NameNode addresses for each new client.
 	NameNodes func() []string
+	// Dial, if set, opens the connections of a client that serves requests from the given address.
+	Dial func(ctx context.Context, from netip.Addr, addr string) (net.Conn, error)
 
 	cfg  client.Config // template for new clients; each request supplies the user names
 	busy sync.WaitGroup
@@ -35,6 +40,7 @@ type ClientPool struct {
 type idleClient struct {
 	client         *client.Client
 	user, realUser string
+	from           netip.Addr
 	expiry         *time.Timer
 }
 
@@ -51,7 +57,7 @@ func (p *ClientPool) acquireClient(c *protocol.Caller) (*client.Client, error) {
 		return nil, dfs.Errorf(dfs.Retriable, "the server is being stopped")
 	}
 	for i, w := range slices.Backward(p.idle) {
-		if !hasDelegationToken(c) && w.user == c.User && w.realUser == c.RealUser && w.expiry.Stop() {
+		if !hasDelegationToken(c) && w.user == c.User && w.realUser == c.RealUser && (p.Dial == nil || w.from == c.Addr) && w.expiry.Stop() {
 			p.idle = slices.Delete(p.idle, i, i+1)
 			p.markInUseLocked(w.client)
 			return w.client, nil
@@ -71,6 +77,9 @@ func (p *ClientPool) acquireClient(c *protocol.Caller) (*client.Client, error) {
 	}
 	if p.NameNodes != nil {
 		cfg.NameNodes = p.NameNodes()
+	}
+	if from := c.Addr; p.Dial != nil {
+		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return p.Dial(ctx, from, addr) }
 	}
 	opened, err := client.Open(cfg)
 	if err != nil {
@@ -99,7 +108,7 @@ func (p *ClientPool) releaseClient(c *protocol.Caller, cl *client.Client, reuse 
 		_ = cl.Close() // the connections close even if Close reports an error
 		return
 	}
-	w := &idleClient{client: cl, user: c.User, realUser: c.RealUser}
+	w := &idleClient{client: cl, user: c.User, realUser: c.RealUser, from: c.Addr}
 	w.expiry = time.AfterFunc(idleClientTimeout, func() { p.closeIdleClient(w) })
 	p.idle = append(p.idle, w)
 	var oldest *idleClient

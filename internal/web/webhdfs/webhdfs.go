@@ -44,7 +44,8 @@ type Options struct {
 }
 
 // Config selects the kind of server. A NameNode sets Namesystem, a DataNode sets Clients, and a
-// gateway sets Clients and Gateway.
+// gateway sets Clients and Gateway. A gateway in a NameNode also sets Namesystem, and then uses Clients
+// only for file data.
 type Config struct {
 	Options
 	// Namesystem serves namespace operations.
@@ -158,7 +159,12 @@ func (re *request) serve() (err error) {
 	if err := re.identifyCaller(); err != nil {
 		return err
 	}
-	if re.h.Clients != nil {
+	if re.confirmActive, err = re.h.BeginRead(re.ctx); err != nil {
+		re.confirmActive = func() error { return nil }
+		return err
+	}
+	if re.h.Clients != nil && (re.h.Namesystem == nil || re.op.needsData) {
+		re.confirmActive = func() error { return nil } // the client's own calls are confirmed
 		fairqueue.StepAside(re.ctx) // from here on, the request mostly waits for its client and for other servers
 		if err := re.attachDelegationTokenIfNeeded(); err != nil {
 			return err
@@ -190,10 +196,6 @@ func (re *request) serve() (err error) {
 		return err
 	}
 	re.namesystem = re.h.Namesystem
-	if re.confirmActive, err = re.h.BeginRead(re.ctx); err != nil {
-		re.confirmActive = func() error { return nil }
-		return err
-	}
 	run := re.op.run
 	if re.op.needsData {
 		run = (*request).redirectToDataNode
@@ -249,7 +251,7 @@ func (re *request) identifyCaller() error {
 		return nil
 	}
 	re.caller.User, re.caller.RealUser = as, user
-	if re.h.Clients != nil {
+	if re.h.Namesystem == nil {
 		return nil
 	}
 	err := error(dfs.Errorf(dfs.Authorization, "User: %s is not allowed to impersonate %s", user, as))

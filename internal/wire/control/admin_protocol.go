@@ -30,6 +30,9 @@ type WebPortRequest struct{}
 // WebPortReply holds the web UI's port, or "" if there is none.
 type WebPortReply struct{ Port string }
 
+// PublicAddressRequest sets the host:port under which clients reach a NameNode's external port.
+type PublicAddressRequest struct{ Addr string }
+
 // MembersRequest asks for the status of the NameNodes in the Raft group.
 type MembersRequest struct{}
 
@@ -115,8 +118,16 @@ type Admin interface {
 	LeaseRecovery
 }
 
-// HandleAdminProtocol makes srv serve AdminProtocol. webPort is the port of the web UI.
-func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
+// AdminPorts is the part of AdminProtocol that concerns a NameNode's listeners.
+type AdminPorts struct {
+	// WebPort returns the port under which the caller reaches the web UI, or "" if there is none.
+	WebPort func() string
+	// SetPublicAddress changes the host:port under which clients reach the external port.
+	SetPublicAddress func(addr string) error
+}
+
+// HandleAdminProtocol makes srv serve AdminProtocol.
+func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, ports AdminPorts) {
 	srv.Handle(AdminProtocol, ProtocolVersion, hadooprpc.Methods{
 		"warnings": newMethod(hadooprpc.AnyUser, func(context.Context, *WarningsRequest) (*WarningsReply, error) {
 			return &WarningsReply{nn.Warnings()}, nil
@@ -125,8 +136,11 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, webPort string) {
 			return &ClusterStatusReply{*nn.ClusterStatus(ctx)}, nil
 		}),
 		"webPort": newMethod(hadooprpc.AnyUser, func(context.Context, *WebPortRequest) (*WebPortReply, error) {
-			return &WebPortReply{webPort}, nil
+			return &WebPortReply{ports.WebPort()}, nil
 		}),
+		"setPublicAddress": newMethod(hadooprpc.Superuser, withEmptyReply(func(_ context.Context, r *PublicAddressRequest) error {
+			return ports.SetPublicAddress(r.Addr)
+		})),
 		"members": newMethod(hadooprpc.AnyUser, func(ctx context.Context, _ *MembersRequest) (*MembersReply, error) {
 			return &MembersReply{nn.PeerStatuses(ctx)}, nil
 		}),
@@ -195,6 +209,12 @@ func (c *AdminClient) WebPort(ctx context.Context) (port string, err error) {
 		return "", err
 	}
 	return reply.Port, nil
+}
+
+// SetPublicAddress changes the host:port under which clients reach the NameNode's external port.
+func (c *AdminClient) SetPublicAddress(ctx context.Context, addr string) error {
+	_, err := callRPC[emptyReply](ctx, c.client, "setPublicAddress", &PublicAddressRequest{addr})
+	return err
 }
 
 // RaftMembers returns the status of the NameNodes in the Raft group.
