@@ -25,6 +25,8 @@ func (c *Cluster) nameNodeSettings(cfg nameserver.Config, i int) func() []web.Se
 			"dfs.namenode.name.dir":     c.nameDir(i),
 			"dfs.namenode.rpc-address":  c.RPCAddrs()[i],
 			"dfs.namenode.http-address": c.httpAddr(c.nameNodes[i]),
+			externalListenKey:           cfg.External.Listen,
+			externalPublicKey:           cfg.External.Public,
 		}, map[string]string{
 			"dfs.replication":                         strconv.Itoa(c.cfg.Replication),
 			"dfs.heartbeat.interval":                  formatMillis(liveness.Heartbeat) + "ms",

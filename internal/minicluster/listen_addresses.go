@@ -22,14 +22,12 @@ type addresses struct {
 func resolveAddresses(bind, advertise string) (addresses, error) {
 	bind = cmp.Or(bind, loopback)
 	p := addresses{bind: bind, local: bind, advertised: advertise}
-	ip := net.ParseIP(bind)
-	isWildcard := ip != nil && ip.IsUnspecified()
-	if isWildcard {
+	if isWildcard(bind) {
 		p.local = loopback
 	}
 	switch {
 	case p.advertised != "":
-	case isWildcard:
+	case isWildcard(bind):
 		p.advertised = externalAddress()
 	default:
 		p.advertised = bind
@@ -63,6 +61,9 @@ func externalAddress() string {
 	}
 	return loopback
 }
+
+// isWildcard reports whether a listener on host accepts connections on all interfaces.
+func isWildcard(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
 
 // hasPort reports whether host has the form host:port.
 func hasPort(host string) bool {

@@ -55,6 +55,10 @@ type Config struct {
 	// DataPort is the first port for the DataNodes, each of which takes the next two consecutive
 	// ports. If it is 0, free ports are picked.
 	DataPort int
+	// External opens an external port on each NameNode; see package external. ExternalPort, which
+	// implies External, is the first of these consecutive ports. If it is 0, free ports are picked.
+	External     bool
+	ExternalPort int
 
 	NameNodes int // number of NameNodes: 1, or at least 3 for an HA cluster
 	Datanodes int // number of DataNodes; default 4, negative means none
@@ -174,6 +178,9 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	}
 	if err = c.enableSecurity(); err == nil {
 		err = c.initNameNodes()
+	}
+	if err == nil {
+		err = c.assignExternalPorts()
 	}
 	if err == nil {
 		err = c.start(ctx)

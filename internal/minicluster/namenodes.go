@@ -30,6 +30,7 @@ type nameNode struct {
 	*Node
 	id       string // NameNode ID: nn1, nn2, ...
 	raftAddr string // Raft address; empty for a standalone NameNode
+	external nameserver.ExternalConfig
 
 	mu                           sync.Mutex
 	rpcPort, httpPort, httpsPort string // httpPort and httpsPort are "" if disabled
@@ -191,6 +192,7 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 		Hosts:    []string{c.addrs.advertised},
 		Profiles: c.cfg.Profiles,
 		Listen:   m.link.Listen,
+		Dial:     m.link.Dial,
 		NameNode: namenode.Config{
 			FS: c.nodeFS(m.Node), NameDirs: []string{c.nameDir(index)}, Superuser: c.user, Log: log, Audit: c.cfg.Audit, Topology: c.resolveRack,
 			Files:    namenode.FileConfig{Defaults: dfs.ServerDefaults{Replication: uint16(c.cfg.Replication), KeyProvider: c.keys.uri}},
@@ -227,6 +229,7 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 			return cfg, err
 		}
 	}
+	cfg.External = m.external // the settings describe only the first NameNode
 	if c.cfg.NameNode != nil {
 		c.cfg.NameNode(&cfg.NameNode)
 	}
@@ -243,7 +246,7 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 func (c *Cluster) listNameNodeAddresses() (list []nameserver.Peer) {
 	rpc := c.RPCAddrs()
 	for i, m := range c.nameNodes {
-		p := nameserver.Peer{Name: m.id, RPC: rpc[i]}
+		p := nameserver.Peer{Name: m.id, RPC: rpc[i], Public: m.publicAddr()}
 		if a := c.httpAddr(m); a != "-" {
 			p.HTTP = a
 		}

@@ -39,6 +39,9 @@ type clusterInfo struct {
 	DataNodes []string `json:"datanodes"` // data transfer host:port of each DataNode
 	ReadyMS   int64    `json:"ready_ms"`  // startup duration in milliseconds
 
+	// External holds the public host:port of each NameNode's external port, if there are such ports.
+	External []string `json:"external,omitempty"`
+
 	// Env holds the environment variables with which a client of a Kerberos cluster authenticates
 	// as the superuser.
 	Env []string `json:"env,omitempty"`
@@ -57,6 +60,7 @@ func (o *options) buildClusterInfo(c *minicluster.Cluster, startupTime time.Dura
 		NameNodes: c.RPCAddrs(),
 		DataNodes: c.DataTransferAddrs(),
 		ReadyMS:   startupTime.Milliseconds(),
+		External:  c.PublicAddrs(),
 		Env:       c.Environ(),
 	}
 	d.HTTP = c.WebURL()
@@ -116,6 +120,9 @@ func (o *options) announceReady(ctx context.Context, e *cli.Env, c *minicluster.
 	// clean.
 	case len(o.command) == 0:
 		fmt.Fprintf(e.Stdout, "ready in %d ms: %s %s\n", d.ReadyMS, d.URI, cmp.Or(d.HTTP, "http://-"))
+		for _, addr := range d.External {
+			fmt.Fprintf(e.Stdout, "external port: hdfs://%s\n", addr)
+		}
 		o.printExampleCommands(e.Stdout, c, &d)
 	}
 	return err

@@ -46,6 +46,8 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 	flags.IntSliceVar(&o.cfg.OtherRPCPorts, "other-rpc-ports", nil, "client `PORTS` of the second and later NameNodes (default: free ones)")
 	flags.IntSliceVar(&o.cfg.OtherHTTPPorts, "other-http-ports", nil, "HTTP `PORTS` of the second and later NameNodes (default: free ones)")
 	flags.IntVar(&o.cfg.DataPort, "data-port", 0, "first port of the DataNodes, which take two each; 0 picks free ones")
+	flags.IntVar(&o.cfg.ExternalPort, "external-port", 0,
+		"also serve the whole cluster on this one `PORT`, for clients outside a container; further NameNodes take the next ports; 0 picks free ones")
 	flags.StringVar(&o.cfg.Bind, "bind", "", "listen on `ADDRESS`; 0.0.0.0 means all interfaces (default 127.0.0.1)")
 	flags.StringVar(&o.cfg.Advertise, "advertise", "", "tell clients to connect to `HOST` (default: the --bind address, or this machine's address)")
 	flags.IntVar(&o.cfg.NameNodes, "namenodes", 1, "number of NameNodes; 3 or 5 form an HA cluster with automatic failover")
@@ -95,6 +97,7 @@ func (o *options) parseArgs(e *cli.Env, args []string) (exitStatus int, mustExit
 	if mustExit {
 		return exitStatus, true
 	}
+	o.cfg.External = flags.Changed("external-port")
 	err := o.buildConfig(e)
 	switch {
 	case err != nil:

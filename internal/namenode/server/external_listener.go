@@ -123,6 +123,14 @@ func (s *Server) serveExternalPort() {
 // ExternalAddr returns the listen address of the external port, or nil.
 func (s *Server) ExternalAddr() net.Addr { return s.externalAddr }
 
+// PublicAddress returns the host:port under which clients reach the external port, or "".
+func (s *Server) PublicAddress() string {
+	if l := s.external.Load(); l != nil {
+		return l.PublicAddress().String()
+	}
+	return ""
+}
+
 // SetPublicAddress changes the host:port under which clients reach the external port, until the
 // server stops.
 func (s *Server) SetPublicAddress(addr string) error {
