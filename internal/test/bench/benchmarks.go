@@ -16,6 +16,7 @@ type suite struct {
 	ec         *dfs.ECPolicy // if set, all files are striped, and there is a DataNode for each unit
 	countSyncs bool          // run the servers under strace, and measure syncs instead of CPU time
 	distant    bool          // delay the traffic between the shells and the servers
+	external   bool          // Redoubt's clients use its external port
 	benchmarks []benchmark
 }
 
@@ -82,6 +83,7 @@ var comparisonSuites = []suite{
 	{replicas: 1, benchmarks: syncBenchmarks, countSyncs: true},
 	{replicas: 1, benchmarks: stripedBenchmarks, ec: dfs.SystemECPolicy(1)},
 	{replicas: 3, benchmarks: shellBenchmarks, distant: true},
+	{replicas: 1, benchmarks: externalBenchmarks, external: true},
 }
 
 var regressionSuite = suite{replicas: 3, benchmarks: regressionBenchmarks()}
@@ -191,6 +193,13 @@ var shellBenchmarks = slices.Concat(
 	withShells(treeCopy{"-put", true}).expand("shell/put-nested", "`-put` many small directories", 1),
 	withShells(treeCopy{"-get", false}).expand("shell/get", "`-get` one directory", 1),
 	withShells(treeCopy{"-get", true}).expand("shell/get-nested", "`-get` many small directories", 1),
+)
+
+var externalBenchmarks = slices.Concat(
+	benchmark{others: []string{forwarder}, workload: readFiles, large: true}.
+		expand("external/read-large", "Read 128 MiB (MB)", 1, 4),
+	benchmark{others: []string{forwarder}, workload: writeLargeFile, large: true}.
+		expand("external/write-large", "Write 128 MiB (MB)", 1),
 )
 
 var haBenchmarks = slices.Concat(

@@ -35,6 +35,7 @@ func (r results) formatSections() []section {
 		{"webhdfs", "WebHDFS" + rates, r.formatTable(webBenchmarks, rate, true)},
 		{"striped", "Erasure coding: MB" + rates[1:], r.formatTable(stripedBenchmarks, rate, true)},
 		{"shell", "The shell at a distance: files" + rates[1:], r.formatTable(shellBenchmarks, rate, true)},
+		{"external", "The external port" + rates, r.formatTable(externalBenchmarks, rate, true)},
 		{"ha", "High availability" + rates, r.formatTable(haBenchmarks, rate, true)},
 		{"syncs", "Syncs per operation", r.formatTable(syncBenchmarks, cost, false)},
 		{"losses", "Where Redoubt is slower", r.formatLosses()},

@@ -112,6 +112,9 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 4 && args[0] == floorCommand {
 		return serveFloor(args[1], args[2], args[3])
 	}
+	if len(args) == 3 && args[0] == forwardCommand {
+		return serveForwarder(args[1], args[2])
+	}
 	o, err := parseFlags(args)
 	if err != nil {
 		return err

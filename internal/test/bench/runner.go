@@ -77,7 +77,7 @@ func (r *runner) runSuite(ctx context.Context, out *runResult) (err error) {
 
 func (r *runner) isInstalled(system string) bool {
 	_, ok := r.versions[system]
-	return ok || system == floor || system == redoubtHA || system == redoubtOneThread
+	return ok || system == floor || system == redoubtHA || system == redoubtOneThread || system == forwarder
 }
 
 func reportProgress(words ...any) {

@@ -29,6 +29,7 @@ const (
 	redoubt          = "Redoubt"
 	redoubtHA        = "Redoubt with three NameNodes"
 	redoubtOneThread = "Redoubt with `-t 1`"
+	forwarder        = "TCP forwarder"
 	baseline         = "Baseline"
 	hadoop           = "Hadoop"
 	seaweedSync      = "SeaweedFS with fsync"
@@ -45,6 +46,7 @@ var systemTypes = []struct {
 	{redoubt, "No audit log", "Name, data and checksums", (*runner).startRedoubt},
 	{name: redoubtHA, start: (*runner).startRedoubt},
 	{name: redoubtOneThread, start: (*runner).shareRedoubt},
+	{name: forwarder, start: (*runner).startForwarder},
 	{name: baseline, start: (*runner).startRedoubt},
 	{hadoop, "No audit log, `dfs.datanode.synconclose=false` (the default)",
 		"Name only; data only after `hsync`", (*runner).startHadoop},
@@ -198,6 +200,13 @@ func (r *runner) startRedoubt(ctx context.Context, s *system) error {
 	for _, server := range c.DataNodes {
 		server.Settings = append(server.Settings, r.hdfsSettings()...) // override its own host name
 	}
+	externalAddr, err := node.FreeAddr()
+	if err != nil {
+		return err
+	}
+	if r.external {
+		c.NameNodes[0].Settings = append(c.NameNodes[0].Settings, "redoubt.external.address="+externalAddr)
+	}
 	err = c.StartWith(ctx, func(server *process.Server) error {
 		args := []string{"run", "--log-level=warn"}
 		if slices.Contains(c.NameNodes, server) {
@@ -214,7 +223,11 @@ func (r *runner) startRedoubt(ctx context.Context, s *system) error {
 		}
 	}
 	// The first NameNode was active before the others joined it.
-	return r.waitForDataNodes(ctx, s, c.NameNodes[0].RPCAddr, c.NameNodes[0].HTTPAddr)
+	err = r.waitForDataNodes(ctx, s, c.NameNodes[0].RPCAddr, c.NameNodes[0].HTTPAddr)
+	if r.external {
+		s.connect = func() (store, error) { return connectHDFS(externalAddr) }
+	}
+	return err
 }
 
 // waitForVoters waits until all NameNodes vote in the Raft group of the one at addr.

@@ -54,7 +54,7 @@ var rpcPermissions = map[string]methodsByPermission{
 	hdfspb.GenericRefreshProtocol:             {hadooprpc.AnyUser: "refresh"},
 	control.AdminProtocol: {
 		hadooprpc.AnyUser: "warnings status webPort members",
-		hadooprpc.Superuser: "removeMember rejoin listRestorePoints createRestorePoint deleteRestorePoint rollback " +
+		hadooprpc.Superuser: "setPublicAddress removeMember rejoin listRestorePoints createRestorePoint deleteRestorePoint rollback " +
 			"forceLeaseRecovery listUnprovenBlocks acceptBlockLength",
 	},
 	control.NameNodeProtocol: {
