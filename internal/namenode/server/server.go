@@ -150,7 +150,10 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if cfg.Dial == nil {
 		cfg.Dial = hadooprpc.DialTCP
 	}
-	if err := cmp.Or(cfg.validateSecuritySettings(), cfg.validateExternalListener(), cfg.Security.CheckKerberosLogin()); err != nil {
+	if err := cmp.Or(cfg.validateSecuritySettings(), cfg.validateExternalListener()); err != nil {
+		return nil, err
+	}
+	if err := cfg.Security.CheckKerberosLogin(); err != nil {
 		return nil, err
 	}
 	rpc, web, err := s.bindPorts(ctx, &cfg)
