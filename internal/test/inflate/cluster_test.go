@@ -26,7 +26,7 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T, settings ...string) *cluster {
-	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, KMS: true, DeadAfter: time.Hour, Settings: settings})
+	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, KMS: true, External: true, DeadAfter: time.Hour, Settings: settings})
 	return &cluster{Cluster: c, t: t, conns: map[[2]string]*hadooprpc.Conn{}}
 }
 

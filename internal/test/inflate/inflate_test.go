@@ -136,6 +136,7 @@ var alwaysFailing = strings.Fields(`
 var methodSamples = map[string]samples{
 	"enableErasureCodingPolicy":  {"Src": "XOR-2-1-1024k"},
 	"disableErasureCodingPolicy": {"Src": "RS-3-2-1024k"},
+	"setPublicAddress":           {"Addr": "localhost:1"},
 	"metaSave":                   {"Src": "metasave.txt"},
 	"setQuota":                   {"NamespaceQuota": math.MaxInt64},
 	"register":                   {"MaxLevel": feature.Latest},
@@ -291,6 +292,7 @@ func (c *cluster) inflateDataTransfer() {
 		inflateEachField(c.t, op.String(), datatransfer.MaxMessage, func() any { return s.newFilled(requests[op]) }, func(b []byte) {
 			head := binary.AppendUvarint([]byte{0, datatransfer.Version, byte(op)}, uint64(len(b)))
 			c.exchange(c.DataNode(0).TransferAddr().String(), head, b)
+			c.exchange(c.ExternalAddrs()[0], head, b)
 		})
 	}
 }
