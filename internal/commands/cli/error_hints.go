@@ -24,9 +24,6 @@ func (e *Env) PrintError(command string, err error) {
 // name.
 var errorHints = []struct{ pattern, help string }{
 	{`could only be written to .* no volume with enough free space`, "FS status shows the free space. A small file fits with -D dfs.blocksize=1m."},
-	{`Could not obtain block: .*dial tcp|could only be written to 0 of .* and [1-9]\d* node\(s\) are excluded`,
-		"Can this machine reach the DataNodes? Behind a mapped port, a DataNode needs the same port inside and outside, and a name in\n" +
-			"dfs.datanode.hostname. Then use that name: -D dfs.client.use.datanode.hostname=true"},
 	{
 		`could only be written to \d+ of the \d+ required nodes for`,
 		"FS ec -verifyClusterSetup -policy NAME checks whether there are enough DataNodes for a policy.",
@@ -56,5 +53,29 @@ func (e *Env) PrintHint(err error) {
 	}
 	if at, err := netip.ParseAddrPort(dfsErr.Path); err == nil && at.Addr().IsLoopback() {
 		fmt.Fprintf(e.Stderr, "Is the cluster running? %s minicluster starts one.\n", ProgramName())
+	}
+}
+
+// unreachableDataNodesPattern matches the text of an error and its causes if a client has reached the
+// NameNode but no DataNode. A port forwarder with a dead end accepts a connection and then closes it.
+const unreachableDataNodesPattern = `(?s)^dial tcp|could only be written to 0 of .* and [1-9]\d* node\(s\) are excluded|` +
+	`(Could not obtain block|Cannot obtain block length|Fail to get block checksum|Unable to create new block|number of failed blocks|All datanodes)` +
+	`.*(dial tcp|does not respond|i/o timeout|EOF|connection reset|broken pipe)`
+
+const unreachableDataNodesHint = `The NameNode responds, but the DataNodes don't. If they are running in a network that this machine
+can't reach, set redoubt.external.address=0.0.0.0:8021 on the NameNode, forward that port, and use
+hdfs://localhost:8021. If you reach that port at another HOST:PORT, set
+redoubt.external.public.address to it, or run: %s dfsadmin -fs hdfs://HOST:PORT -setPublicAddress HOST:PORT
+`
+
+// PrintDataNodeHint explains the external port if a file's data could not be read or written because
+// no DataNode was reachable. Unlike other hints it needs no terminal, since containers often have none.
+func (e *Env) PrintDataNodeHint(err error) {
+	text := ErrorMessage(err)
+	for cause := errors.Unwrap(err); cause != nil; cause = errors.Unwrap(cause) {
+		text += "\n" + cause.Error()
+	}
+	if regexp.MustCompile(unreachableDataNodesPattern).MatchString(text) {
+		fmt.Fprintf(e.Stderr, unreachableDataNodesHint, ProgramName())
 	}
 }

@@ -126,6 +126,9 @@ func (sh *shell) reportError(ctx context.Context, err error) {
 	sh.errorCount++
 	line, _, _ := strings.Cut(errorMessage(err), "\n")
 	sh.warn(line)
+	if sh.errorCount == 1 {
+		sh.PrintDataNodeHint(err)
+	}
 	if sh.errorCount == 1 && cli.IsTerminal(sh.Stderr) {
 		sh.printHints(ctx, err)
 	}
