@@ -7,26 +7,26 @@ import pytest
 from testcontainers.core.container import DockerContainer
 from testcontainers.core.wait_strategies import LogMessageWaitStrategy
 
-# An HDFS client connects to the addresses that the NameNode and the DataNodes advertise, so the
-# ports must be the same inside and outside the container.
-NAMENODE, DATANODE = 18020, 18030
+PORT = 8021  # the external port, which serves the whole cluster
 
 
 @pytest.fixture(scope="session")
 def hdfs():
     container = (
         DockerContainer("redoubt")
-        .with_command(
-            "fs minicluster --temp --bind 0.0.0.0 --advertise localhost"
-            f" --rpc-port {NAMENODE} --datanodes 1 --data-port {DATANODE}"
-        )
+        .with_command(f"fs minicluster --temp --bind 0.0.0.0 --external-port {PORT}")
         .with_env("HADOOP_USER_NAME", getpass.getuser())  # makes this user the superuser
-        .with_bind_ports(NAMENODE, NAMENODE)
-        .with_bind_ports(DATANODE, DATANODE)
+        .with_exposed_ports(PORT)
         .waiting_for(LogMessageWaitStrategy("ready in"))
     )
     with container:
-        yield fsspec.filesystem("hdfs", host="localhost", port=NAMENODE)
+        # Docker has chosen a random port, to which the NameNode must direct its clients.
+        host, port = container.get_container_host_ip(), int(container.get_exposed_port(PORT))
+        status, output = container.exec(
+            f"fs dfsadmin -fs hdfs://localhost:{PORT} -setPublicAddress {host}:{port}"
+        )
+        assert status == 0, output
+        yield fsspec.filesystem("hdfs", host=host, port=port)
 
 
 def test_greeting(hdfs):

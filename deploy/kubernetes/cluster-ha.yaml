@@ -7,6 +7,12 @@
 #
 # Clients mount the ConfigMap "redoubt" as their HADOOP_CONF_DIR. Clients in other namespaces need a
 # copy whose host names include this namespace. See docs/guides/high-availability.md.
+#
+# Clients on your machine need one forwarded port for each NameNode. See docs/guides/docker.md.
+#
+#   kubectl -n hdfs port-forward namenode-0 8021:8021 &
+#   kubectl -n hdfs port-forward namenode-1 8022:8021 &
+#   kubectl -n hdfs port-forward namenode-2 8023:8021 &
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -36,6 +42,11 @@ data:
       <property><name>dfs.client.failover.proxy.provider.hdfs</name><value>org.apache.hadoop.hdfs.server.namenode.ha.ConfiguredFailoverProxyProvider</value></property>
       <property><name>redoubt.ha.bind-host</name><value>0.0.0.0</value></property>
       <property><name>redoubt.ha.secret.file</name><value>/etc/redoubt-ha/secret</value></property>
+      <!-- Only "kubectl port-forward" reaches this port, because it listens on loopback. -->
+      <property><name>redoubt.external.address</name><value>127.0.0.1:8021</value></property>
+      <property><name>redoubt.external.public.address.hdfs.namenode-0</name><value>localhost:8021</value></property>
+      <property><name>redoubt.external.public.address.hdfs.namenode-1</name><value>localhost:8022</value></property>
+      <property><name>redoubt.external.public.address.hdfs.namenode-2</name><value>localhost:8023</value></property>
       <property><name>dfs.datanode.data.dir</name><value>file:///var/lib/redoubt/blocks</value></property>
       <property><name>dfs.datanode.address</name><value>0.0.0.0:9866</value></property>
       <property><name>dfs.datanode.ipc.address</name><value>0.0.0.0:9867</value></property>

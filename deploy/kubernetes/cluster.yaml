@@ -7,6 +7,10 @@
 # Clients in the Kubernetes cluster use hdfs://namenode.hdfs:8020. Anyone who can reach the ports
 # has full access; network-policy.yaml blocks other namespaces. For high availability, use
 # cluster-ha.yaml instead.
+#
+# Clients on your machine use hdfs://localhost:8021 while this command runs:
+#
+#   kubectl -n hdfs port-forward namenode-0 8021
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -22,6 +26,8 @@ data:
       <property><name>dfs.namenode.name.dir</name><value>file:///var/lib/redoubt/name</value></property>
       <property><name>dfs.namenode.rpc-bind-host</name><value>0.0.0.0</value></property>
       <property><name>dfs.namenode.http-address</name><value>0.0.0.0:9870</value></property>
+      <!-- Only "kubectl port-forward" reaches this port, because it listens on loopback. -->
+      <property><name>redoubt.external.address</name><value>127.0.0.1:8021</value></property>
       <property><name>dfs.datanode.data.dir</name><value>file:///var/lib/redoubt/blocks</value></property>
       <property><name>dfs.datanode.address</name><value>0.0.0.0:9866</value></property>
       <property><name>dfs.datanode.ipc.address</name><value>0.0.0.0:9867</value></property>

@@ -1,5 +1,8 @@
 # Admits only pods in the same namespace, and Prometheus in the namespace "monitoring". With HDFS's
 # "simple" authentication, anyone who can reach a port can claim to be any user.
+#
+# "kubectl port-forward" needs no rule here. Kubernetes allows it to users with the right to create
+# pods/portforward in the namespace.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

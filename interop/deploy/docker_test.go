@@ -207,6 +207,11 @@ func (p *composeProject) testClusterLifecycle(t *testing.T) {
 		}
 	}
 	p.runCompose(t, "up", "--detach", "--wait", "--wait-timeout", "120") // wait until all containers are healthy
+	if strings.Contains(p.runCompose(t, "config"), externalAddressEnv) {
+		if got := mustRun(t, "sh", "-ec", putAndCatScript, filepath.Join(binDir(t), "fs"), "localhost:8021"); got != "outside\n" {
+			t.Errorf("through the published port: %s", got)
+		}
+	}
 }
 
 // readFileFromDockerHost reads the test file from the Docker host, trying each NameNode until it

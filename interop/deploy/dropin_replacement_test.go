@@ -375,7 +375,30 @@ func (c *composeCluster) testClusterLifecycle(t *testing.T) {
 			c.execShell(t, service, strings.Join(s.HealthCheck.Test[1:], " "))
 		}
 	}
+	if c.project.Services[name].Environment[externalAddressEnv] != nil {
+		c.useExternalPort(t)
+	}
 }
+
+// externalAddressEnv is the variable with which deploy/compose.yaml opens the external port 8021.
+const externalAddressEnv = "HDFS_CONF_redoubt_external_address"
+
+// useExternalPort removes the host's routes to the DataNodes, and writes and reads a file from there.
+func (c *composeCluster) useExternalPort(t *testing.T) {
+	for service, node := range c.nodes {
+		if service != "namenode" {
+			mustRun(t, "ip", "-n", c.name, "route", "add", "unreachable", node.ip)
+		}
+	}
+	addr := c.nodes["namenode"].ip + ":8021"
+	c.execShell(t, "namenode", "hdfs dfsadmin -setPublicAddress "+addr)
+	if got := mustRun(t, "ip", "netns", "exec", c.name, "sh", "-ec", putAndCatScript, filepath.Join(binDir(t), "fs"), addr); got != "outside\n" {
+		t.Errorf("through the external port: %s", got)
+	}
+}
+
+// putAndCatScript writes and reads a file with the program $0, through the NameNode at address $1.
+const putAndCatScript = `export HADOOP_USER_NAME=root; echo outside | "$0" -put - "hdfs://$1/outside"; "$0" -cat "hdfs://$1/outside"`
 
 // checkStartupLog checks the log of a cluster's first start. The log must contain the text in the
 // compose file's x-log field, and no configuration warning unless its x-warns field is set.

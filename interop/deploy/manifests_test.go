@@ -162,12 +162,17 @@ func TestComposeFileIsValid(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(project.Services) != 2 {
+	if len(project.Services) != 6 {
 		t.Fatalf("%d services", len(project.Services))
 	}
 	for name, s := range project.Services {
 		if s.Image != "redoubt:hadoop" || len(s.Command) < 2 {
 			t.Errorf("%s: image %s runs %v", name, s.Image, s.Command)
+		}
+		for _, p := range s.Ports {
+			if p.HostIP != "127.0.0.1" {
+				t.Errorf("%s publishes port %d to other machines, although the cluster does not authenticate", name, p.Target)
+			}
 		}
 	}
 }

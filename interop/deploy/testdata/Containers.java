@@ -9,7 +9,7 @@ import org.testcontainers.containers.wait.strategy.WaitAllStrategy;
 
 /**
  * Starts HDFS with Testcontainers, as tests do with apache/hadoop. Hadoop's client writes a file
- * from outside the containers, and the client in the image reads it.
+ * through the external port, and the client in the image reads it.
  */
 public class Containers {
   static GenericContainer<?> server(Network network, String name) {
@@ -28,14 +28,19 @@ public class Containers {
         .withStrategy(Wait.forListeningPort())
         .withStrategy(Wait.forHttp("/").forPort(9870));
     try (Network network = Network.newNetwork();
-        GenericContainer<?> name = server(network, "namenode").withExposedPorts(8020, 9870).waitingFor(ready);
+        GenericContainer<?> name = server(network, "namenode")
+            .withEnv("HDFS-SITE.XML_redoubt.external.address", "0.0.0.0:8021")
+            .withExposedPorts(8020, 8021, 9870)
+            .waitingFor(ready);
         GenericContainer<?> data = server(network, "datanode").waitingFor(Wait.forHealthcheck())) {
       network.getId(); // connect to Docker before timing the startup
       long begun = System.nanoTime();
       name.start();
       System.out.println("the name node was up after " + (System.nanoTime() - begun) / 1_000_000 + " ms");
       data.start();
-      URI uri = URI.create("hdfs://" + name.getHost() + ":" + name.getMappedPort(8020));
+      String address = name.getHost() + ":" + name.getMappedPort(8021);
+      System.out.print(name.execInContainer("hdfs", "dfsadmin", "-setPublicAddress", address).getStderr());
+      URI uri = URI.create("hdfs://" + address);
       try (FileSystem fs = FileSystem.get(uri, new Configuration(), "hadoop");
           java.io.OutputStream out = fs.create(new Path("/file"))) {
         out.write("hello\n".getBytes("UTF-8"));
