@@ -190,7 +190,7 @@ func (l *Listener) routeConn(ctx context.Context, nc net.Conn, slot *netlimit.Sl
 		return
 	}
 	if keepOpen() {
-		server.offer(conn)
+		server.offer(ctx, conn)
 	}
 }
 
@@ -235,13 +235,15 @@ func newConnQueue(ctx context.Context, addr net.Addr) *connQueue {
 	return q
 }
 
-// offer passes nc to Accept, or closes it if the queue is closed.
-func (q *connQueue) offer(nc net.Conn) {
+// offer passes nc to Accept, or closes it if ctx ends or the queue is closed first.
+func (q *connQueue) offer(ctx context.Context, nc net.Conn) {
 	select {
 	case q.conns <- nc:
+		return
+	case <-ctx.Done():
 	case <-q.ctx.Done():
-		_ = nc.Close() // nothing was sent
 	}
+	_ = nc.Close() // nothing was sent
 }
 
 func (q *connQueue) Accept() (net.Conn, error) {

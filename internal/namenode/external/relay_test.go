@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -387,4 +388,21 @@ func TestOversizedAndForeignRequestsOnlyEndTheirConnection(t *testing.T) {
 		require.Error(t, err)
 	}
 	require.NoError(t, f.read(f.connect(), 0, 1))
+}
+
+// The fixture accepts no HTTP connections, like a server that cannot keep up with a flood.
+func TestConnectionsThatWaitForTheirServerAreLimited(t *testing.T) {
+	const maxConns = 8
+	f := newFixture(t, maxConns)
+	var closed atomic.Int64
+	for range 20 * maxConns {
+		conn := f.connect()
+		_, _ = conn.Write([]byte("G")) // it may have been evicted already
+		go func() {
+			_, _ = io.Copy(io.Discard, conn.Net)
+			closed.Add(1)
+		}()
+		_ = f.read(f.connect(), 0, 1) // lets the listener catch up
+	}
+	require.Eventually(t, func() bool { return closed.Load() >= 19*maxConns }, 20*time.Second, 10*time.Millisecond)
 }
