@@ -99,7 +99,8 @@ func (l *Listener) getReplicaVisibleLength(c *hadooprpc.Call, q *hdfspb.GetRepli
 	if slot == nil || !slot.AdmitUser(c.Caller.Addr.String(), false, evictionDelay) {
 		return nil, errTooManyTransfers
 	}
-	r, err := l.findVisibleReplica(ctx, c.Caller.User, q.Block.GetPoolId(), hdfsconv.ExtendedBlockFromProto(q.Block))
+	b := hdfsconv.ExtendedBlockFromProto(q.Block)
+	r, err := l.findVisibleReplica(ctx, l.cfg.Cluster.LocateBlock(b.ID), c.Caller.User, q.Block.GetPoolId(), b)
 	return &hdfspb.GetReplicaVisibleLengthResponse{Length: new(uint64(r.length))}, err
 }
 
@@ -111,10 +112,10 @@ type visibleReplica struct {
 
 // findVisibleReplica returns a replica of b that has at least b.Length visible bytes. A client takes
 // the block for empty if the error is dfs.ReplicaNotFound, so all DataNodes must agree on that.
-func (l *Listener) findVisibleReplica(ctx context.Context, user, pool string, b dfs.Block) (visibleReplica, error) {
+func (l *Listener) findVisibleReplica(ctx context.Context, nodes []dfs.DataNodeID, user, pool string, b dfs.Block) (visibleReplica, error) {
 	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
-	r, errs := askAny(ctx, l, l.cfg.Cluster.LocateBlock(b.ID), hedgeDelay, func(ctx context.Context, node dfs.DataNodeID) (visibleReplica, error) {
+	r, errs := askAny(ctx, l, nodes, hedgeDelay, func(ctx context.Context, node dfs.DataNodeID) (visibleReplica, error) {
 		length, err := l.fetchVisibleLength(ctx, node, user, hdfsconv.ExtendedBlockToProto(pool, b))
 		if err == nil && length < b.Length {
 			err = fmt.Errorf("DataNode %s has %d of the %d bytes of %v", node.TransferAddr(), length, b.Length, b)

@@ -126,32 +126,35 @@ func (l *Listener) convertPipeline(b *dfs.LocatedBlock, existing []dfs.DataNodeI
 	public := *b
 	public.Locs = slices.Clone(b.Locs)
 	for i, loc := range b.Locs {
-		a := listeners[0]
+		a, uuids := listeners[0], []string{loc.Node.UUID}
 		if j := slices.IndexFunc(existing, func(id dfs.DataNodeID) bool { return id.UUID == loc.Node.UUID }); j >= 0 {
 			a = transferAddress(&existing[j])
 		} else if !b.ID.IsStriped() && len(unused) > 0 {
 			a, unused = unused[0], unused[1:]
+			for _, source := range existing {
+				uuids = append(uuids, source.UUID)
+			}
 		}
 		public.Locs[i].Node = a.relocate(loc.Node)
-		public.Locs[i].Storage = loc.Node.UUID + storageSeparator + loc.Storage
+		public.Locs[i].Storage = strings.Join(uuids, ",") + "/" + loc.Storage
 	}
 	return &public
 }
 
-// storageSeparator follows the DataNode's UUID in the storage IDs of external writers.
-const storageSeparator = "/"
-
-// splitStorageID returns the parts of an external writer's storage ID. uuid is "" if it has none.
-func splitStorageID(id string) (uuid, storage string) {
-	if uuid, storage, ok := strings.Cut(id, storageSeparator); ok {
-		return uuid, storage
+// splitStorageID returns the parts of an external writer's storage ID, UUID[,SOURCE...]/STORAGE. A member
+// that joins a pipeline has the UUIDs of the other members as its sources. uuid is "" for any other ID.
+func splitStorageID(id string) (uuid string, sources []string, storage string) {
+	prefix, storage, ok := strings.Cut(id, "/")
+	if !ok {
+		return "", nil, id
 	}
-	return "", id
+	uuids := strings.Split(prefix, ",")
+	return uuids[0], uuids[1:], storage
 }
 
 func restoreStorageIDs(ids []string) {
 	for i, id := range ids {
-		_, ids[i] = splitStorageID(id)
+		_, _, ids[i] = splitStorageID(id)
 	}
 }
 

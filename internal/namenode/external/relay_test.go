@@ -406,3 +406,31 @@ func TestConnectionsThatWaitForTheirServerAreLimited(t *testing.T) {
 	}
 	require.Eventually(t, func() bool { return closed.Load() >= 19*maxConns }, 20*time.Second, 10*time.Millisecond)
 }
+
+// The dropped member is alive and first among the locations, but may have been dropped for its disk.
+func TestReplacementIsCopiedFromTheWritersPipeline(t *testing.T) {
+	f := newFixture(t, 100)
+	caller := &protocol.Caller{User: f.cluster.User()}
+	w, err := f.cluster.Client().Create(t.Context(), "/open", client.CreateOptions{Replication: 2})
+	require.NoError(t, err)
+	_, err = w.Write(f.data[:1000])
+	require.NoError(t, err)
+	require.NoError(t, w.Flush())
+	open, _, err := f.OpenFiles(caller, 0, "/open", false)
+	require.NoError(t, err)
+	last := locateLastBlock(t, f.cluster.Client(), "/open")
+	members := f.LocateBlock(last.ID)
+	dropped, kept := members[0], members[1]
+	storage := last.Locs[slices.IndexFunc(last.Locs, func(l dfs.ReplicaLoc) bool { return l.Node.UUID == kept.UUID })].Storage
+	b, err := f.wrap().AdditionalDatanode(t.Context(), caller, &protocol.AdditionalDatanodeRequest{
+		Path: "/open", Holder: open[0].Holder, Block: last.Block, Count: 1,
+		Existing: []dfs.DataNodeID{kept}, Storages: []string{storage}, Exclude: []dfs.DataNodeID{dropped},
+	})
+	require.NoError(t, err)
+	added := b.Locs[slices.IndexFunc(b.Locs, func(l dfs.ReplicaLoc) bool { return l.Node.UUID != kept.UUID })]
+	q := &datatransfer.TransferRequest{Block: blockRef(last), Client: "test", Targets: []protocol.Target{{Node: added.Node.DataNodeID, Storage: added.Storage}}}
+	require.NoError(t, f.call(q).Err())
+	dialed, _ := f.observed()
+	require.Contains(t, dialed, kept.TransferAddr())
+	require.NotContains(t, dialed, dropped.TransferAddr())
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -100,7 +101,7 @@ func (l *Listener) resolveTargets(targets []protocol.Target) (publicAddrs map[st
 		if t.Node, err = l.lookupDataNode(t.Node.UUID); err != nil {
 			return nil, &refusalError{&datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: public, Message: err.Error()}}
 		}
-		_, t.Storage = splitStorageID(t.Storage)
+		_, _, t.Storage = splitStorageID(t.Storage)
 		targets[i], publicAddrs[t.Node.TransferAddr()] = t, public
 	}
 	return publicAddrs, nil
@@ -112,7 +113,7 @@ func (r *relay) dialFirstMember(q *datatransfer.WriteRequest) (*datatransfer.Con
 	defer cancel()
 	var uuid string
 	var err error
-	if uuid, q.StorageID = splitStorageID(q.StorageID); uuid == "" {
+	if uuid, _, q.StorageID = splitStorageID(q.StorageID); uuid == "" {
 		if uuid, err = r.inferFirstMember(ctx, q); err != nil {
 			return nil, err
 		}
@@ -133,9 +134,7 @@ func (r *relay) dialFirstMember(q *datatransfer.WriteRequest) (*datatransfer.Con
 // recovery, that is also true of the failed member, which must then be unreachable. A guess would make
 // the NameNode record a pipeline that lacks the data.
 func (r *relay) inferFirstMember(ctx context.Context, q *datatransfer.WriteRequest) (uuid string, err error) {
-	nodes := slices.DeleteFunc(r.cfg.Cluster.LocateBlock(q.Block.ID), func(n dfs.DataNodeID) bool {
-		return slices.ContainsFunc(q.Targets, func(t protocol.Target) bool { return t.Node.UUID == n.UUID })
-	})
+	nodes := r.locateBlockExcept(q.Block.ID, q.Targets)
 	if len(nodes) > 1 {
 		nodes = slices.DeleteFunc(nodes, func(n dfs.DataNodeID) bool { return !r.isReachable(ctx, n.UUID) })
 	}
@@ -143,6 +142,12 @@ func (r *relay) inferFirstMember(ctx context.Context, q *datatransfer.WriteReque
 		return "", fmt.Errorf("the write of %v has no storage ID, and could be meant for %d DataNodes", q.Block.Block, len(nodes))
 	}
 	return nodes[0].UUID, nil
+}
+
+func (l *Listener) locateBlockExcept(id dfs.BlockID, targets []protocol.Target) []dfs.DataNodeID {
+	return slices.DeleteFunc(l.cfg.Cluster.LocateBlock(id), func(n dfs.DataNodeID) bool {
+		return slices.ContainsFunc(targets, func(t protocol.Target) bool { return t.Node.UUID == n.UUID })
+	})
 }
 
 // reachTimeout is how long isReachable waits. It leaves room for a few DataNodes in a client's timeout.
@@ -166,15 +171,32 @@ func (r *relay) relayTransfer(q *datatransfer.TransferRequest) (keepAlive bool) 
 		r.refuse("a copy between DataNodes")
 		return false
 	}
+	sources := r.listTransferSources(q)
 	if _, err := r.resolveTargets(q.Targets); err != nil {
 		r.sendError(err)
 		return false
 	}
-	source, err := r.findVisibleReplica(r.ctx, r.cfg.Superuser, q.Block.PoolID, q.Block.Block)
+	source, err := r.findVisibleReplica(r.ctx, sources, r.cfg.Superuser, q.Block.PoolID, q.Block.Block)
 	if err != nil {
 		r.sendError(err)
 		return false
 	}
 	r.slot.DeferEviction(netlimit.Forever)
 	return r.relayCall(q, []dfs.DataNodeID{source.node}, hedgeDelay)
+}
+
+// listTransferSources returns the members of the writer's pipeline, in random order, so that a retry can
+// succeed. The block's locations serve only if q has no storage ID: they include the failed member.
+func (l *Listener) listTransferSources(q *datatransfer.TransferRequest) (nodes []dfs.DataNodeID) {
+	if len(q.Targets) > 0 {
+		_, sources, _ := splitStorageID(q.Targets[0].Storage)
+		for _, uuid := range slices.Compact(slices.Sorted(slices.Values(sources))) {
+			nodes = append(nodes, dfs.DataNodeID{UUID: uuid})
+		}
+	}
+	if len(nodes) == 0 {
+		nodes = l.locateBlockExcept(q.Block.ID, q.Targets)
+	}
+	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	return nodes
 }
