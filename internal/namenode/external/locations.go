@@ -184,11 +184,9 @@ func (n *publicNameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller,
 	return n.NameNode.UpdatePipeline(ctx, c, req)
 }
 
-// ReportBadBlocks drops the reports about blocks with several locations, because the client cannot
-// tell which one the relay has read. The relay reports that one when the client reads again.
+// ReportBadBlocks drops the reports about replicated blocks, because the client cannot tell which
+// replica the relay has read. The relay reports that one when the client reads again.
 func (n *publicNameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, blocks []protocol.BadBlock) error {
-	blocks = slices.DeleteFunc(blocks, func(b protocol.BadBlock) bool {
-		return !b.Block.ID.IsStriped() && len(n.l.cfg.Cluster.LocateBlock(b.Block.ID)) > 1
-	})
+	blocks = slices.DeleteFunc(blocks, func(b protocol.BadBlock) bool { return !b.Block.ID.IsStriped() })
 	return n.NameNode.ReportBadBlocks(ctx, c, blocks)
 }

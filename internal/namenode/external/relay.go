@@ -40,10 +40,8 @@ type relay struct {
 	ctx    context.Context // ends when the connection is closed or evicted
 	slot   *netlimit.Slot
 	client *datatransfer.Conn
-	input  io.LimitedReader // the source of client.Reader
-	// idle is not shared with other clients, because only the client can tell whether a response is
-	// complete. If it lies, the rest would become the response to the next request.
-	idle datatransfer.ConnPool
+	input  io.LimitedReader      // the source of client.Reader
+	idle   datatransfer.ConnPool // to DataNodes, each after a response that the relay has read in full
 }
 
 func newRelay(ctx context.Context, l *Listener, conn *peekedConn, slot *netlimit.Slot) *relay {

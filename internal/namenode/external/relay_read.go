@@ -2,11 +2,11 @@ package external
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"redoubt/dfs"
@@ -16,12 +16,16 @@ import (
 
 // A client that receives a corrupt packet drops the connection and asks its next location, which is
 // the relay again. So the relay verifies the checksums itself if an earlier read of the block has not
-// been confirmed, and changes to another replica at the first corrupt packet. It does not verify all
-// reads, because splicing takes a fraction of the CPU time.
+// been confirmed, and changes to another replica at the first corrupt packet. It splices other
+// large reads, which takes a fraction of the CPU time.
 
 const (
 	// maxVerifiers limits the reads that are verified at a time, since each needs a packet buffer.
 	maxVerifiers = 256
+	// maxVerifiedChunk limits their bytes per checksum, because a packet has at least one chunk.
+	maxVerifiedChunk = 64 << 10
+	// maxSmallRead is the length in bytes up to which a read is verified to save a new connection.
+	maxSmallRead = 2 << 20
 	// spliceSize is the number of bytes after which a spliced read renews its deadlines.
 	spliceSize = 4 << 20
 )
@@ -74,19 +78,16 @@ func (r *relay) relayRead(q *datatransfer.ReadRequest) (keepAlive bool) {
 		return false
 	}
 	var status datatransfer.Status
-	if mayBeRetry := r.reads.begin(q.Block.ID); mayBeRetry && len(nodes) > 1 && r.tryAcquireVerifier() {
-		status, err = read.copyVerified(nodes)
+	mayBeRetry := r.reads.begin(q.Block.ID)
+	if (mayBeRetry || q.Length <= maxSmallRead) && up.resp.Read.Checksum.BytesPer <= maxVerifiedChunk && r.tryAcquireVerifier() {
+		status, err = read.relayVerified(nodes)
 	} else {
 		status, err = read.splice()
 	}
-	if err != nil {
-		return false
-	}
-	if status == datatransfer.StatusChecksumOK || status == datatransfer.StatusSuccess {
+	if err == nil && (status == datatransfer.StatusChecksumOK || status == datatransfer.StatusSuccess) {
 		r.reads.confirm(q.Block.ID)
 	}
-	read.finishSource(status)
-	return true
+	return err == nil
 }
 
 func (l *Listener) tryAcquireVerifier() bool {
@@ -102,7 +103,7 @@ func (l *Listener) tryAcquireVerifier() bool {
 type blockRead struct {
 	*relay
 	q        *datatransfer.ReadRequest
-	source   *upstream   // nil after finishSource
+	source   *upstream   // nil once it is among the idle connections
 	keepOpen func() bool // stops the end of relay.ctx from closing source
 }
 
@@ -118,14 +119,6 @@ func (b *blockRead) closeSource() {
 	}
 }
 
-// finishSource passes the client's status to the DataNode, and keeps that connection for reuse.
-func (b *blockRead) finishSource(status datatransfer.Status) {
-	if b.source.SendClientReadStatus(status) == nil && b.keepOpen() {
-		b.idle.Put(b.source.node.TransferAddr(), b.source.Conn)
-		b.source = nil
-	}
-}
-
 // renewDeadlines allows the next part of the read to take stallTimeout.
 func (b *blockRead) renewDeadlines() error {
 	b.slot.DeferEviction(evictionDelay)
@@ -136,46 +129,63 @@ func (b *blockRead) renewDeadlines() error {
 	return b.client.Net.SetWriteDeadline(deadline)
 }
 
-// splice copies the packets without looking at them, until the client sends its status.
+// splice copies the packets without looking at them, until the client sends its status. It closes the
+// source, on which packets are left if the client has sent its status early.
 func (b *blockRead) splice() (datatransfer.Status, error) {
-	var isFinished atomic.Bool
 	var copier sync.WaitGroup
 	copier.Go(func() {
 		_, err := b.client.Net.Write(b.source.TakeBuffered())
 		for err == nil {
-			// The order matters: renewDeadlines may undo the interruption below.
-			if err = b.renewDeadlines(); err == nil && !isFinished.Load() {
+			if err = b.renewDeadlines(); err == nil {
 				_, err = io.CopyN(b.client.Net, b.source.Net, spliceSize)
 			}
-			if isFinished.Load() {
-				return
-			}
 		}
-		_ = b.client.Close() // as the DataNode has done; this also ends the wait for the status
+		if !errors.Is(err, net.ErrClosed) {
+			_ = b.client.Close() // as the DataNode has done; this also ends the wait for the status
+		}
 	})
 	status, err := b.client.ReadClientReadStatus()
-	isFinished.Store(true)
-	past := time.Unix(1, 0)
-	_ = b.source.Net.SetReadDeadline(past)  // fails only if the copier has been interrupted anyway
-	_ = b.client.Net.SetWriteDeadline(past) // likewise
+	if err == nil {
+		_ = b.source.SendClientReadStatus(status) // the read has ended either way
+	}
+	_ = b.source.Close()                               // interrupts the copier's read
+	_ = b.client.Net.SetWriteDeadline(time.Unix(1, 0)) // and its write
 	copier.Wait()
 	return status, err
 }
 
-// copyVerified copies the packets one by one, and then returns the client's status. If a packet is
-// corrupt or does not arrive, it continues from another of the given DataNodes. If there is none, the
-// client gets what a direct reader would. It releases the caller's verifier.
-func (b *blockRead) copyVerified(nodes []dfs.DataNodeID) (datatransfer.Status, error) {
-	defer func() { <-b.verifiers }()
+// relayVerified copies the packets and the client's status, and keeps the source's connection for reuse.
+// It releases the caller's verifier.
+func (b *blockRead) relayVerified(nodes []dfs.DataNodeID) (datatransfer.Status, error) {
+	err := b.copyVerified(nodes)
+	b.source.ReleaseBufferIfEmpty()
+	<-b.verifiers
+	if err != nil {
+		return 0, err
+	}
+	if err := b.client.Net.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
+		return 0, err
+	}
+	status, err := b.client.ReadClientReadStatus()
+	if err == nil && b.source.SendClientReadStatus(status) == nil && b.keepOpen() {
+		b.idle.Put(b.source.node.TransferAddr(), b.source.Conn)
+		b.source = nil
+	}
+	return status, err
+}
+
+// copyVerified copies the packets one by one. If one is corrupt or does not arrive, it continues from
+// another of the given DataNodes. If there is none, the client gets what a direct reader would.
+func (b *blockRead) copyVerified(nodes []dfs.DataNodeID) error {
 	sum, offset := b.source.resp.Read.Checksum, b.source.resp.Read.ChunkOffset
 	var p datatransfer.Packet
 	var head, sums []byte
 	for seqno := int64(0); ; {
 		if err := b.renewDeadlines(); err != nil {
-			return 0, err
+			return err
 		}
 		err := b.source.ReadPacket(&p)
-		if isCorrupt := err == nil && sum.Verify(p.Checksums, p.Data) >= 0; isCorrupt || err != nil {
+		if isCorrupt := err == nil && sum.Verify(p.Checksums, p.Data) >= 0; len(nodes) > 0 && (isCorrupt || err != nil) {
 			if isCorrupt {
 				b.reportCorruptSource()
 			}
@@ -183,25 +193,21 @@ func (b *blockRead) copyVerified(nodes []dfs.DataNodeID) (datatransfer.Status, e
 			if b.replaceSource(nodes, offset) {
 				continue
 			}
+			nodes = nil
 		}
 		if err != nil {
-			return 0, err
+			return err
 		}
 		p.Seqno, seqno, offset = seqno, seqno+1, p.Offset+int64(len(p.Data))
 		head, sums = datatransfer.AppendPacketWithoutData(head[:0], &p.Header, len(p.Checksums))
 		copy(sums, p.Checksums)
 		if _, err := (&net.Buffers{head, p.Data}).WriteTo(b.client.Net); err != nil {
-			return 0, err
+			return err
 		}
 		if p.Last {
-			break
+			return nil
 		}
 	}
-	b.source.ReleaseBufferIfEmpty()
-	if err := b.client.Net.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
-		return 0, err
-	}
-	return b.client.ReadClientReadStatus()
 }
 
 // replaceSource continues the read at offset, a chunk boundary, from any of the given DataNodes.

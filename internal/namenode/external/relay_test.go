@@ -434,3 +434,54 @@ func TestReplacementIsCopiedFromTheWritersPipeline(t *testing.T) {
 	require.Contains(t, dialed, kept.TransferAddr())
 	require.NotContains(t, dialed, dropped.TransferAddr())
 }
+
+// A client that sends its status early leaves packets on the connection to the DataNode. The relay would
+// take them for the next response, whose contents the owner of the file could thus choose.
+func TestConnectionOfASplicedReadIsNotReused(t *testing.T) {
+	f := newFixture(t, 100)
+	conn := f.connect()
+	require.NoError(t, f.read(conn, 0, 3*blockSize))
+	before, _ := f.observed()
+	require.NoError(t, f.read(conn, 0, 1))
+	after, _ := f.observed()
+	require.Greater(t, len(after), len(before))
+}
+
+// writeCorruptFile replaces f.file by a block whose only replica is corrupt.
+func (f *fixture) writeCorruptFile(bytesPerChecksum uint32) {
+	cfg := client.Config{NameNodes: []string{f.cluster.RPCAddr()}, User: f.cluster.User()}
+	cfg.Write.BytesPerChecksum = bytesPerChecksum
+	cl, err := client.Open(cfg)
+	require.NoError(f.t, err)
+	defer cl.Close()
+	require.NoError(f.t, cl.WriteFile(f.t.Context(), "/corrupt", f.data, client.CreateOptions{Replication: 1}))
+	f.file = blockRef(locateLastBlock(f.t, cl, "/corrupt"))
+	_, i := f.replica(0)
+	require.NoError(f.t, f.cluster.CorruptBlock(f.t.Context(), "/corrupt", 0, i))
+}
+
+func TestLargeChunksAreNotBuffered(t *testing.T) {
+	f := newFixture(t, 100)
+	f.writeCorruptFile(blockSize)
+	for range 2 {
+		require.True(t, dfs.Is(f.read(f.connect(), 0, 3*blockSize), dfs.Corrupt))
+	}
+	_, reported := f.observed()
+	require.Empty(t, reported, "the relay has verified the packets")
+}
+
+// Hadoop's client reports after its retry. The only location that is left by then is the healthy one.
+func TestOnlyTheRelayReportsEvenTheLastReplica(t *testing.T) {
+	f := newFixture(t, 100)
+	f.writeCorruptFile(512)
+	uuid, _ := f.replica(0)
+	blamed := []protocol.BadBlock{{Block: f.file.Block, Nodes: f.LocateBlock(f.file.ID)}}
+	require.NoError(t, f.wrap().ReportBadBlocks(t.Context(), nil, blamed))
+	_, reported := f.observed()
+	require.Empty(t, reported)
+	for range 2 {
+		require.True(t, dfs.Is(f.read(f.connect(), 0, 3*blockSize), dfs.Corrupt))
+	}
+	_, reported = f.observed()
+	require.Equal(t, []string{uuid}, reported)
+}
