@@ -208,6 +208,7 @@ func TestReplaceNodeInOpenPipeline(t *testing.T) {
 	require.NoError(t, nodes[1].Close())
 	requireFailedNodeDetected(t, p, 1, data, false)
 	ref := datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: b}
+	ref.Length = int64(len(data)) // like hdfs-native, which includes unacknowledged bytes
 	transfer := &datatransfer.TransferRequest{Block: ref, Client: "test", Targets: []protocol.Target{nodes[2].asCommandTarget()}}
 	for range 2 { // the writer repeats a request whose response it has missed
 		resp, err := dialDataNode(t, nodes[0]).Call(transfer)

@@ -53,8 +53,9 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protoc
 			return dfs.Errorf(dfs.IllegalState, "replica %v is not finalized", rep.Block)
 		}
 		// The copy will be a witness, so it must have every byte that the writer has seen
-		// acknowledged. After a power failure, this replica may lack some.
-		if rep.Visible < b.Length {
+		// acknowledged. After a power failure, this replica may lack some. One that is still RBW lacks
+		// none, whatever b.Length says: hdfs-native also counts the bytes that it has not sent.
+		if rep.State != dfs.ReplicaRBW && rep.Visible < b.Length {
 			return dfs.Errorf(dfs.IllegalState, "replica %v has %d of %d acknowledged bytes", rep.Block, rep.Visible, b.Length)
 		}
 		stage = datatransfer.StageTransferRBW
