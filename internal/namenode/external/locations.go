@@ -103,12 +103,13 @@ func (p publicListing) Entry(e *dfs.ListEntry, i int) {
 }
 
 // convertPipeline returns a copy of b, which may be nil, for a writer. existing lists the members
-// that the writer already has, which keep their addresses, or it would take them for new ones.
+// that the writer already has, which keep their addresses, or it would take them for new ones. A new
+// member has the address of none of them, nor of a failed one, since hdfs-native finds it that way.
 //
 // With HA, the members are at different NameNodes' addresses. If a NameNode dies, its writers thus
 // lose one member, and continue through the next. The internal blocks of a block group are written
 // all at once, so they have only this NameNode's address, which is known to work.
-func (l *Listener) convertPipeline(b *dfs.LocatedBlock, existing []dfs.DataNodeID) *dfs.LocatedBlock {
+func (l *Listener) convertPipeline(b *dfs.LocatedBlock, existing, failed []dfs.DataNodeID) *dfs.LocatedBlock {
 	if b == nil {
 		return nil
 	}
@@ -116,10 +117,13 @@ func (l *Listener) convertPipeline(b *dfs.LocatedBlock, existing []dfs.DataNodeI
 	if l.cfg.Peers != nil {
 		listeners = append(listeners, l.cfg.Peers()...)
 	}
+	used := map[Address]bool{}
+	for _, id := range slices.Concat(existing, failed) {
+		used[transferAddress(&id)] = true
+	}
 	var unused []Address
-	for i := range len(b.Locs) + len(existing) {
-		a := listeners[i%len(listeners)].respell(i / len(listeners))
-		if !slices.ContainsFunc(existing, func(id dfs.DataNodeID) bool { return transferAddress(&id) == a }) {
+	for i := range len(b.Locs) + len(used) {
+		if a := listeners[i%len(listeners)].respell(i / len(listeners)); !used[a] {
 			unused = append(unused, a)
 		}
 	}
@@ -160,23 +164,23 @@ func restoreStorageIDs(ids []string) {
 
 func (n *publicNameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest) (*dfs.LocatedBlock, error) {
 	b, err := n.NameNode.AddBlock(ctx, c, req)
-	return n.l.convertPipeline(b, nil), err
+	return n.l.convertPipeline(b, nil, nil), err
 }
 
 func (n *publicNameNode) ReserveSmallFile(ctx context.Context, c *protocol.Caller, req *protocol.SmallFileRequest) (*dfs.LocatedBlock, error) {
 	b, err := n.NameNode.ReserveSmallFile(ctx, c, req)
-	return n.l.convertPipeline(b, nil), err
+	return n.l.convertPipeline(b, nil, nil), err
 }
 
 func (n *publicNameNode) Append(ctx context.Context, c *protocol.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error) {
 	b, status, err := n.NameNode.Append(ctx, c, path, holder, flags)
-	return n.l.convertPipeline(b, nil), status, err
+	return n.l.convertPipeline(b, nil, nil), status, err
 }
 
 func (n *publicNameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
 	restoreStorageIDs(req.Storages)
 	b, err := n.NameNode.AdditionalDatanode(ctx, c, req)
-	return n.l.convertPipeline(b, req.Existing), err
+	return n.l.convertPipeline(b, req.Existing, req.Exclude), err
 }
 
 func (n *publicNameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error {

@@ -254,6 +254,28 @@ func TestFailedPipelineSetupNamesOnlyTheDeadMember(t *testing.T) {
 	require.Empty(t, resp.FirstBadLink)
 }
 
+// hdfs-native finds the replacement by its address, and overstates the length of the block.
+func TestReplacementSuitsHDFSNative(t *testing.T) {
+	f := newFixture(t, 100)
+	q, locs := f.addBlock("/new")
+	q.StorageID, q.Targets = locs[1].Storage, nil
+	require.NoError(t, f.call(q).Err())
+	caller := &protocol.Caller{User: f.cluster.User()}
+	open, _, err := f.OpenFiles(caller, 0, "/new", false)
+	require.NoError(t, err)
+	b, err := f.wrap().AdditionalDatanode(t.Context(), caller, &protocol.AdditionalDatanodeRequest{
+		Path: "/new", Holder: open[0].Holder, Block: q.Block.Block, Count: 1,
+		Existing: []dfs.DataNodeID{locs[1].Node.DataNodeID}, Exclude: []dfs.DataNodeID{locs[0].Node.DataNodeID},
+	})
+	require.NoError(t, err)
+	added := b.Locs[1].Node
+	require.NotContains(t, []string{locs[0].Node.TransferAddr(), locs[1].Node.TransferAddr()}, added.TransferAddr())
+
+	transfer := &datatransfer.TransferRequest{Block: blockRef(b), Client: "test", Targets: []protocol.Target{{Node: added.DataNodeID}}}
+	transfer.Block.Length = 1000
+	require.NoError(t, f.call(transfer).Err())
+}
+
 func TestWriteWithoutStorageIDGoesToTheOnlyPossibleDataNode(t *testing.T) {
 	f := newFixture(t, 100)
 	q, locs := f.addBlock("/new")
@@ -308,8 +330,11 @@ func TestClientCannotChooseWhereTheClusterConnects(t *testing.T) {
 	cl := f.cluster.Client()
 	require.NoError(t, cl.Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", "XOR-2-1-1024k"))
 	require.NoError(t, cl.WriteFile(t.Context(), "/striped", f.data, client.CreateOptions{ECPolicy: "XOR-2-1-1024k"}))
-	striped, err := cl.BlockLocations(t.Context(), "/striped", 0, 1)
-	require.NoError(t, err)
+	var striped *dfs.LocatedBlocks
+	require.Eventually(t, func() bool { // the file can be closed before the last DataNode's report
+		striped, err = cl.BlockLocations(t.Context(), "/striped", 0, 1)
+		return err == nil && len(striped.Last.Locs) == 3
+	}, time.Minute, 10*time.Millisecond)
 	group := &datatransfer.GroupChecksumRequest{Group: blockRef(striped.Last), Policy: striped.ECPolicy, Length: striped.FileLength}
 	for i, uuid := range []string{"unknown", striped.Last.Locs[1].Node.UUID, striped.Last.Locs[2].Node.UUID} {
 		group.Locations = append(group.Locations, datatransfer.InternalBlockLocation{Index: i, Node: forge(uuid)})

@@ -176,7 +176,15 @@ func (r *relay) relayTransfer(q *datatransfer.TransferRequest) (keepAlive bool) 
 		r.sendError(err)
 		return false
 	}
-	source, err := r.findVisibleReplica(r.ctx, sources, r.cfg.Superuser, q.Block.PoolID, q.Block.Block)
+	b := q.Block.Block
+	ctx, cancel := context.WithTimeout(r.ctx, reachTimeout)
+	defer cancel()
+	source, err := r.findVisibleReplica(ctx, sources, r.cfg.Superuser, q.Block.PoolID, b)
+	if err != nil {
+		// hdfs-native's length includes unacknowledged bytes. A DataNode that has lost any refuses.
+		b.Length = 0
+		source, err = r.findVisibleReplica(r.ctx, sources, r.cfg.Superuser, q.Block.PoolID, b)
+	}
 	if err != nil {
 		r.sendError(err)
 		return false
