@@ -37,7 +37,6 @@ type HTTPConfig struct {
 type HTTPServer struct {
 	srv       *http.Server
 	refuser   *netlimit.Refuser // rejects excess connections on both HTTP and HTTPS ports
-	slots     *netlimit.Slots   // the connection limit of all ports
 	onFailure func(error)
 	wg        sync.WaitGroup
 }
@@ -70,7 +69,6 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	}
 	h := &HTTPServer{
 		refuser:   httpListener.Refuser,
-		slots:     httpListener.Slots,
 		onFailure: cfg.OnFailure,
 		srv: &http.Server{
 			Handler:           web.NewAdmission(httpListener.Refuser).Wrap(cfg.Guard.Wrap(cfg.Handler)),
@@ -104,13 +102,13 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	return h, nil
 }
 
-// ServeListener also serves plain HTTP on l, within the same connection limit. If h is nil, it closes l.
-func (h *HTTPServer) ServeListener(name string, l net.Listener) {
+// ServeListener also serves plain HTTP on l, which has its own connection limit. If h is nil, it closes l.
+func (h *HTTPServer) ServeListener(name string, l *netlimit.Listener) {
 	if h == nil {
 		_ = l.Close() // it has no connections
 		return
 	}
-	h.serve(name, &netlimit.Listener{Listener: l, Slots: h.slots, Refuser: h.refuser})
+	h.serve(name, l)
 }
 
 func (h *HTTPServer) serve(name string, l net.Listener) {

@@ -363,6 +363,29 @@ func TestNameNodeSeesTheAddressOfAnExternalClient(t *testing.T) {
 	assert.NotRegexp(t, `ip=/127\.0\.0\.1\t[^\n]*src=/(web|rpc)`, audit.String())
 }
 
+func TestStalledExternalUploadsLeaveTheHTTPPortFree(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, minicluster.Config{Datanodes: -1})
+	for status := http.StatusContinue; status == http.StatusContinue; {
+		conn, err := net.Dial("tcp", c.ExternalAddrs()[0])
+		require.NoError(t, err)
+		defer conn.Close()
+		_, err = fmt.Fprint(conn, "PUT /webhdfs/v1/f?op=CREATE&data=true&user.name=ann HTTP/1.1\r\n"+
+			"Host: localhost\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n")
+		require.NoError(t, err)
+		_, err = fmt.Fscanf(conn, "HTTP/1.1 %d", &status)
+		require.NoError(t, err)
+		require.Contains(t, []int{http.StatusContinue, http.StatusServiceUnavailable}, status)
+	}
+	r, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+c.NameNodeServer(0).HTTPAddr().String()+"/webhdfs/v1/?op=GETFILESTATUS&user.name=ann", nil)
+	require.NoError(t, err)
+	r.Close = true
+	resp, err := http.DefaultClient.Do(r)
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+	require.Equal(t, http.StatusOK, resp.StatusCode)
+}
+
 func TestHTTPRequestsMayUseThePublicHostName(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, minicluster.Config{Datanodes: -1})

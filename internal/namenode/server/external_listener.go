@@ -31,8 +31,11 @@ const (
 	externalPublicKey = "redoubt.external.public.address"
 )
 
-// maxExternalTransfers limits the data transfers through the external port.
-const maxExternalTransfers = 4096
+// Limits of the external port's connections. An HTTP upload buffers up to a pipeline's window of packets.
+const (
+	maxExternalTransfers = 4096
+	maxExternalHTTPConns = 256
+)
 
 // validateExternalListener refuses the settings whose protection would not hold on the external port.
 func (c *Config) validateExternalListener() error {
@@ -111,7 +114,9 @@ func (s *Server) serveExternalPort() {
 		return
 	}
 	s.serveRPC(s.externalRPC, l.RPC())
-	s.web.ServeListener("external HTTP", l.HTTP())
+	const fdsPerConn = 2 // one is for a DataNode
+	maxConns := netlimit.PortConnLimit(maxExternalHTTPConns, netlimit.FDsAvailableForConns(), externalHTTPPercent, fdsPerConn)
+	s.web.ServeListener("external HTTP", netlimit.NewHTTPListener(l.HTTP(), maxConns, "HTTP on the external port", s.log))
 	s.wg.Go(func() {
 		if err := l.Serve(); err != nil {
 			s.end.Signal(err)

@@ -105,6 +105,7 @@ const (
 const (
 	rpcPercent              = 80
 	externalRPCPercent      = 10
+	externalHTTPPercent     = 5
 	externalTransferPercent = 30
 )
 
@@ -270,7 +271,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 	}
 	percent := rpcPercent
 	if externalPort != nil {
-		percent -= externalRPCPercent + externalTransferPercent
+		percent -= externalRPCPercent + externalHTTPPercent + externalTransferPercent
 		if err := s.setUpExternalPort(cfg, externalPort, s.newRPCServer(cfg, budget, metrics), opt); err != nil {
 			return err
 		}
