@@ -165,7 +165,7 @@ func (re *request) serve() (err error) {
 	}
 	if re.h.Clients != nil && (re.h.Namesystem == nil || re.op.needsData) {
 		re.confirmActive = func() error { return nil } // the client's own calls are confirmed
-		fairqueue.StepAside(re.ctx) // from here on, the request mostly waits for its client and for other servers
+		fairqueue.StepAside(re.ctx)                    // from here on, the request mostly waits for its client and for other servers
 		if err := re.attachDelegationTokenIfNeeded(); err != nil {
 			return err
 		}
