@@ -25,8 +25,9 @@ func (c cluster) newGoClient(t *testing.T, user string) *hdfs.Client {
 // TestGoClientSupportsEveryCall exercises every kind of call that colinmarc/hdfs makes. Its
 // pipeline quirks are easy for a server to get wrong: sequence numbers from 1, uneven packets,
 // unused generation stamps and abrupt closes.
-func TestGoClientSupportsEveryCall(t *testing.T) {
-	c := startRedoubt(t)
+func TestGoClientSupportsEveryCall(t *testing.T) { startRedoubt(t).checkGoClientCalls(t) }
+
+func (c cluster) checkGoClientCalls(t *testing.T) {
 	super := c.newGoClient(t, currentUser(t))
 	require.NoError(t, super.MkdirAll("/user/alice", 0o755))
 	require.NoError(t, super.Chown("/user/alice", "alice", "staff"))

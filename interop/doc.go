@@ -9,6 +9,7 @@
 //	client     client libraries and protocols; their programs are in java/ and goclient/
 //	console    the web console, in a browser
 //	docs       the commands of the documentation
+//	external   clients that can reach only the NameNode's external port
 //	fault      the same faults on Hadoop and on Redoubt
 //	ha         failover and Raft membership
 //	hadoop     Hadoop's constants, default settings and results of random operations

@@ -29,7 +29,7 @@ func rerunInNamespaces(t *testing.T) bool {
 		t.Skipf("needs user namespaces, bridges, ip and nsenter: %v: %s", err, out)
 	}
 	t.Parallel()
-	args := append(unshare, os.Args[0], "-test.run=^"+t.Name()+"$", fmt.Sprint("-migrate.ha=", *migrateHA))
+	args := append(unshare, os.Args[0], "-test.run=^"+t.Name()+"$", fmt.Sprint("-migrate.ha=", *migrateHA), fmt.Sprint("-external=", *externalAll))
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
 	cmd.Env = append(os.Environ(), insideNamespacesVar+"=1", "TMPDIR="+t.TempDir(),
 		"REDOUBT_BIN="+filepath.Dir(programPath(t, "fs")),

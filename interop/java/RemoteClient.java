@@ -9,10 +9,12 @@ import org.apache.hadoop.hdfs.*;
 
 /**
  * Lets a test call Hadoop's client, with its default settings, over HTTP. Arguments: URI PORT
- * REPLICATION. It answers the same requests as internal/test/remoteclient does for Redoubt's client.
+ * REPLICATION. It answers the requests that internal/test/remoteclient does for Redoubt's client,
+ * and a few that stop in the middle of a write or a read.
  */
 public class RemoteClient {
   static final Map<Path, FSDataOutputStream> writers = new ConcurrentHashMap<>();
+  static final Map<Path, FSDataInputStream> readers = new ConcurrentHashMap<>();
   static FileSystem fs;
   static DistributedFileSystem recoverer; // holds no leases
 
@@ -22,11 +24,24 @@ public class RemoteClient {
       case "read" -> {
         try (FSDataInputStream in = fs.open(path)) { return in.readAllBytes(); }
       }
+      case "beginRead" -> {
+        readers.put(path, fs.open(path));
+        return readers.get(path).readNBytes(1);
+      }
+      case "finishRead" -> {
+        try (FSDataInputStream in = readers.remove(path)) { return in.readAllBytes(); }
+      }
+      case "pipeline" -> { // the DataNodes' UUIDs
+        StringBuilder uuids = new StringBuilder();
+        for (var node : ((DFSOutputStream) writers.get(path).getWrappedStream()).getPipeline()) uuids.append(node.getDatanodeUuid() + " ");
+        return uuids.toString().getBytes(StandardCharsets.UTF_8);
+      }
       case "recoverLease" -> {
         if (!recoverer.recoverLease(path)) throw new IOException("the file is still open");
       }
       case "create" -> writers.put(path, fs.create(path, false));
       case "append" -> writers.put(path, fs.append(path));
+      case "write" -> write(path, data);
       case "hflush" -> write(path, data).hflush();
       case "hsync" -> write(path, data).hsync();
       case "close" -> write(path, data).close();
