@@ -58,14 +58,16 @@ func (e *Env) PrintHint(err error) {
 
 // unreachableDataNodesPattern matches the text of an error and its causes if a client has reached the
 // NameNode but no DataNode. A port forwarder with a dead end accepts a connection and then closes it.
-const unreachableDataNodesPattern = `(?s)^dial tcp|could only be written to 0 of .* and [1-9]\d* node\(s\) are excluded|` +
+const unreachableDataNodesPattern = `(?s)^dial tcp|^client: DataNode \S+ does not respond|` +
+	`could only be written to 0 of .* and [1-9]\d* node\(s\) are excluded|` +
 	`(Could not obtain block|Cannot obtain block length|Fail to get block checksum|Unable to create new block|number of failed blocks|All datanodes)` +
 	`.*(dial tcp|does not respond|i/o timeout|EOF|connection reset|broken pipe)`
 
 const unreachableDataNodesHint = `The NameNode responds, but the DataNodes don't. If they are running in a network that this machine
 can't reach, set redoubt.external.address=0.0.0.0:8021 on the NameNode, forward that port, and use
 hdfs://localhost:8021. If you reach that port at another HOST:PORT, set
-redoubt.external.public.address to it, or run: %s dfsadmin -fs hdfs://HOST:PORT -setPublicAddress HOST:PORT
+redoubt.external.public.address to it, or run this command as the superuser:
+  %s dfsadmin -fs hdfs://HOST:PORT -setPublicAddress HOST:PORT
 `
 
 // PrintDataNodeHint explains the external port if a file's data could not be read or written because

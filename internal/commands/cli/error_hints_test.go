@@ -44,6 +44,7 @@ func TestOnlyUnreachableDataNodesSuggestExternalPort(t *testing.T) {
 		{read, "dial tcp 192.0.2.1:9866: connect: network is unreachable", true},
 		{read, "dial tcp 192.0.2.1:9866: i/o timeout", true},
 		{read, "client: DataNode 192.0.2.1:9866 does not respond", true},
+		{"client: DataNode 192.0.2.1:9866 does not respond", "", true}, // from an append
 		{read, "EOF", true},
 		{read, "checksum error", false},
 		{read, "No live nodes contain current block", false},
