@@ -182,14 +182,18 @@ func (o *options) printExampleCommands(w io.Writer, c *minicluster.Cluster, d *c
 		fmt.Fprintln(w, end)
 		return
 	}
-	if c.URI() != config.DefaultFS {
-		program += " -fs " + c.URI()
+	uri := c.URI()
+	if len(d.External) > 0 { // the other terminal may be outside the container
+		uri = "hdfs://" + d.External[0]
+	}
+	if uri != config.DefaultFS {
+		program += " -fs " + uri
 	}
 	fmt.Fprintf(
 		w,
 		"\nIn another terminal:\n  %[1]s -put README.md .\n  %[1]s -ls\nor with Hadoop's own: hadoop fs -fs %[2]s -ls /\n%[3]s\n",
 		program,
-		c.URI(),
+		uri,
 		end,
 	)
 }

@@ -83,21 +83,33 @@ func TestChildCommandRunsAgainstCluster(t *testing.T) {
 
 // A Kerberos minicluster's startup message shows how to switch users without tools such as kinit.
 func TestSecureBannerNeedsNoKinit(t *testing.T) {
+	banner := readBanner(t, "--secure")
+	require.Regexp(t, `KRB5KEYTAB=.*alice\.keytab.* KRB5PRINCIPAL=alice `, banner)
+	require.NotContains(t, banner, "kinit")
+}
+
+func TestBannerUsesExternalPort(t *testing.T) {
+	banner := readBanner(t, "--external-port", "0", "-D", "redoubt.external.public.address=gateway:7000")
+	require.Contains(t, banner, "external port: hdfs://gateway:7000\n")
+	require.Contains(t, banner, " -fs hdfs://gateway:7000 -put ")
+}
+
+// readBanner starts and stops a cluster, and returns what it has printed.
+func readBanner(t *testing.T, args ...string) string {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	r, w := io.Pipe()
 	go func() {
 		defer w.Close()
 		env := &cli.Env{Stdin: strings.NewReader(""), Stdout: w, Stderr: io.Discard}
-		Run(ctx, env, []string{"--temp", "--secure", "--datanodes", "0"})
+		Run(ctx, env, append([]string{"--temp", "--datanodes", "0"}, args...))
 	}()
 	banner := ""
 	for lines := bufio.NewScanner(r); lines.Scan(); {
 		banner += lines.Text() + "\n"
 		stop()
 	}
-	require.Regexp(t, `KRB5KEYTAB=.*alice\.keytab.* KRB5PRINCIPAL=alice `, banner)
-	require.NotContains(t, banner, "kinit")
+	return banner
 }
 
 func TestAdditionalNameNodesListenOnConfiguredPorts(t *testing.T) {
