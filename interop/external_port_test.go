@@ -404,7 +404,7 @@ func TestFailoverThroughExternalPorts(t *testing.T) {
 		client = append(client, fmt.Sprintf("dfs.namenode.rpc-address.ns1.nn%d=localhost:%d", i+1, publicPort+i))
 		outside.forwardPort(t, publicPort+i, externalPort+i)
 	}
-	c := startHACluster(t, 3, 5, server...)
+	c := startHACluster(t, 3, 3, server...)
 	conf := t.TempDir()
 	writeSiteXML(t, filepath.Join(conf, "hdfs-site.xml"), client...)
 	j := startJavaClient(t, outside, c.uri, conf)
@@ -412,7 +412,7 @@ func TestFailoverThroughExternalPorts(t *testing.T) {
 	j.call(t, "create", "/closed", nil)
 	j.call(t, "close", "/closed", data)
 	j.call(t, "create", "/open", nil)
-	for round := range 2 { // each costs the writer one of its two spare DataNodes
+	for round := range 2 { // each time, the writer drops a DataNode for which there is no spare
 		j.call(t, "hflush", "/open", data[round<<20:][:1<<20])
 		first := j.call(t, "beginRead", "/closed", nil)
 		leader := c.waitForLeader(t)

@@ -177,7 +177,7 @@ func TestWriterReplacesAnyDeadMemberOfItsPipeline(t *testing.T) {
 
 func TestWriterAndReaderSurviveTheNameNodeThatRelaysThem(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, minicluster.Config{NameNodes: 3, Datanodes: 4})
+	c := startCluster(t, minicluster.Config{NameNodes: 3, Datanodes: 3})
 	cl, data := openOutside(t, c), randomBytes(600_000)
 	require.NoError(t, cl.WriteFile(t.Context(), "/old", data, client.CreateOptions{}))
 	f, err := cl.Open(t.Context(), "/old")
@@ -192,6 +192,8 @@ func TestWriterAndReaderSurviveTheNameNodeThatRelaysThem(t *testing.T) {
 	c.NameNodeHandle(c.Leader()).Kill()
 	_, err = w.Write(data[300_000:])
 	require.NoError(t, err)
+	require.NoError(t, w.Flush())
+	require.Len(t, locateLastBlock(t, cl, "/new").Locs, 3, "there is no spare, so the dropped member must return")
 	require.NoError(t, w.Close())
 	requireContents(t, cl, "/new", data)
 	got, err := io.ReadAll(f)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/clientrpc"
 )
@@ -177,10 +178,33 @@ func (n *publicNameNode) Append(ctx context.Context, c *protocol.Caller, path, h
 	return n.l.convertPipeline(b, nil, nil), status, err
 }
 
+// AdditionalDatanode offers a dropped member again if there is no spare DataNode. A writer that loses its
+// connection blames the first member, although the tunnel or the relaying NameNode may have failed.
 func (n *publicNameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
 	restoreStorageIDs(req.Storages)
 	b, err := n.NameNode.AdditionalDatanode(ctx, c, req)
+	if err == nil && req.Count > 0 && len(b.Locs) <= len(req.Existing) {
+		if uuid, ok := n.l.findWronglyBlamed(ctx, req.Exclude, b); ok {
+			again := *req
+			again.Exclude = slices.DeleteFunc(slices.Clone(req.Exclude), func(id dfs.DataNodeID) bool { return id.UUID == uuid })
+			b, err = n.NameNode.AdditionalDatanode(ctx, c, &again)
+		}
+	}
 	return n.l.convertPipeline(b, req.Existing, req.Exclude), err
+}
+
+// findWronglyBlamed returns the last of a writer's failed DataNodes, if it has failed only once and still
+// responds with its replica of b. The setup of the pipeline then checks that replica like the others.
+func (l *Listener) findWronglyBlamed(ctx context.Context, failed []dfs.DataNodeID, b *dfs.LocatedBlock) (uuid string, ok bool) {
+	last := len(failed) - 1
+	if last < 0 || slices.IndexFunc(failed, func(id dfs.DataNodeID) bool { return id.UUID == failed[last].UUID }) != last {
+		return "", false
+	}
+	fairqueue.StepAside(ctx)
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	_, err := l.findVisibleReplica(ctx, failed[last:], l.cfg.Superuser, b.PoolID, dfs.Block{ID: b.ID, GenStamp: b.GenStamp})
+	return failed[last].UUID, err == nil
 }
 
 func (n *publicNameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error {

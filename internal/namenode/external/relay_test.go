@@ -510,3 +510,30 @@ func TestOnlyTheRelayReportsEvenTheLastReplica(t *testing.T) {
 	_, reported = f.observed()
 	require.Equal(t, []string{uuid}, reported)
 }
+
+func TestDroppedMemberReturnsOnlyOnceAndIfItResponds(t *testing.T) {
+	f := newFixture(t, 100)
+	w, err := f.cluster.Client().Create(t.Context(), "/open", client.CreateOptions{})
+	require.NoError(t, err)
+	defer w.Abort()
+	_, err = w.Write([]byte("x"))
+	require.NoError(t, err)
+	require.NoError(t, w.Flush())
+	caller := &protocol.Caller{User: f.cluster.User()}
+	open, _, err := f.OpenFiles(caller, 0, "/open", false)
+	require.NoError(t, err)
+	b := locateLastBlock(t, f.cluster.Client(), "/open")
+	dropped := b.Locs[0].Node.DataNodeID
+	countMembers := func(failed ...dfs.DataNodeID) int {
+		pipeline, err := f.wrap().AdditionalDatanode(t.Context(), caller, &protocol.AdditionalDatanodeRequest{
+			Path: "/open", Holder: open[0].Holder, Block: b.Block, Count: 1, Exclude: failed,
+			Existing: []dfs.DataNodeID{b.Locs[1].Node.DataNodeID, b.Locs[2].Node.DataNodeID},
+		})
+		require.NoError(t, err)
+		return len(pipeline.Locs)
+	}
+	require.Equal(t, 3, countMembers(dropped))
+	require.Equal(t, 2, countMembers(dropped, dropped))
+	f.kill(dropped.UUID)
+	require.Equal(t, 2, countMembers(dropped))
+}
