@@ -59,6 +59,29 @@ func TestBlockedTrafficArrivesAfterUnblock(t *testing.T) {
 	require.NoError(t, again.Close())
 }
 
+// A relay passes on a client's half-close, and must still receive the server's response.
+func TestResponseArrivesAfterHalfClose(t *testing.T) {
+	var w slownet.Net
+	l, err := w.AddNode("server", 0, 0).Listen(t.Context(), "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	c, err := w.AddNode("client", 0, 0).Dial(t.Context(), l.Addr().String())
+	require.NoError(t, err)
+	defer c.Close()
+	peer, err := l.Accept()
+	require.NoError(t, err)
+
+	require.NoError(t, c.(interface{ CloseWrite() error }).CloseWrite())
+	_, err = peer.Read(make([]byte, 1))
+	require.ErrorIs(t, err, io.EOF)
+	_, err = io.WriteString(peer, "ack")
+	require.NoError(t, err)
+	require.NoError(t, peer.Close())
+	response, err := io.ReadAll(c)
+	require.NoError(t, err)
+	require.Equal(t, "ack", string(response))
+}
+
 func errorStringOrEmpty(err error) string {
 	if err != nil {
 		return err.Error()

@@ -1,6 +1,7 @@
 package slownet
 
 import (
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -166,6 +167,14 @@ func (c *conn) Read(p []byte) (int, error) {
 		return 0, net.ErrClosed
 	}
 	return n, err
+}
+
+// CloseWrite shuts down the sending side, if the underlying connection can.
+func (c *conn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
 }
 
 // Close closes the connection and interrupts throttled reads and writes.
