@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -274,6 +275,26 @@ func TestReplacementSuitsHDFSNative(t *testing.T) {
 	transfer := &datatransfer.TransferRequest{Block: blockRef(b), Client: "test", Targets: []protocol.Target{{Node: added.DataNodeID}}}
 	transfer.Block.Length = 1000
 	require.NoError(t, f.call(transfer).Err())
+}
+
+// hdfs-native shuts down its sending side after the last packet, whose ack a busy disk can delay.
+func TestHalfClosedWriterKeepsWaitingForAcks(t *testing.T) {
+	f := newFixture(t, 100)
+	q, locs := f.addBlock("/new")
+	conn := f.connect()
+	resp, err := conn.Call(q)
+	require.NoError(t, err)
+	require.NoError(t, resp.Err())
+	first := f.cluster.DataNodeHandle(indexOf(t, f.cluster, locs[0].Node.UUID))
+	first.Pause()
+	defer first.Resume()
+	_, err = conn.Net.Write([]byte{0}) // the DataNode stalls when it reads this
+	require.NoError(t, err)
+	require.NoError(t, conn.Net.(*net.TCPConn).CloseWrite())
+
+	require.NoError(t, conn.Net.SetReadDeadline(time.Now().Add(7*time.Second))) // above lingerTimeout
+	_, err = conn.Net.Read(make([]byte, 1))
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 }
 
 func TestWriteWithoutStorageIDGoesToTheOnlyPossibleDataNode(t *testing.T) {

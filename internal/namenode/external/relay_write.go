@@ -55,10 +55,15 @@ func (r *relay) copyPackets(up *datatransfer.Conn, q *datatransfer.WriteRequest)
 	}
 	if err == nil {
 		r.client.ReleaseBuffer()
-		_, _ = io.Copy(up.Net, r.client.Net) // the DataNode's acks, or their absence, report any failure
+		_, err = io.Copy(up.Net, r.client.Net)
 	}
-	_ = closeWrite(up.Net)                                   // if this fails, the DataNode has left
-	time.AfterFunc(lingerTimeout, func() { _ = up.Close() }) // in case it hangs
+	_ = closeWrite(up.Net) // if this fails, the DataNode has left
+	if err != nil {
+		time.AfterFunc(lingerTimeout, func() { _ = up.Close() }) // in case the DataNode hangs
+		return
+	}
+	// The client may have left, or may wait for the last ack with a half-closed connection, as hdfs-native does.
+	r.slot.DeferEviction(evictionDelay)
 }
 
 // copyAcks relays the response to a write, and then the acks. publicAddrs is from resolveTargets.
