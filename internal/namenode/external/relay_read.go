@@ -3,6 +3,7 @@ package external
 import (
 	"context"
 	"errors"
+	"hash/crc32"
 	"io"
 	"net"
 	"slices"
@@ -30,37 +31,50 @@ const (
 	spliceSize = 4 << 20
 )
 
-// readHistory counts the reads of recently read blocks that their clients have not confirmed. A block
-// displaces any other with the same hash.
+// readHistory records which of the recently read blocks have a read that its client has not confirmed.
+// A block displaces any other with the same hash.
 type readHistory struct {
 	mu     sync.Mutex
-	blocks [4093]unconfirmedReads
+	blocks [4093]blockHistory
 }
 
-type unconfirmedReads struct {
+type blockHistory struct {
 	block dfs.BlockID
-	count int
+	// reader is a hash of the last reader's name, until it confirms. Through a tunnel, its retry may
+	// arrive before the end of its earlier connection.
+	reader uint32
+	// isAbandoned means that the last read to end was not confirmed. hdfs-native retries under a new name.
+	isAbandoned bool
 }
 
-// begin records a read, and reports whether an earlier one is unconfirmed. That one may also be in
-// progress, or have been abandoned for a seek.
-func (h *readHistory) begin(block dfs.BlockID) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	reads := &h.blocks[uint64(block)%uint64(len(h.blocks))]
-	if reads.block != block {
-		*reads = unconfirmedReads{block: block}
+func (h *readHistory) lookupLocked(block dfs.BlockID) *blockHistory {
+	b := &h.blocks[uint64(block)%uint64(len(h.blocks))]
+	if b.block != block {
+		*b = blockHistory{block: block}
 	}
-	reads.count++
-	return reads.count > 1
+	return b
 }
 
-// confirm records that a client has received all that it asked for.
-func (h *readHistory) confirm(block dfs.BlockID) {
+// begin records a read, and reports whether it may be a retry. It may also follow a seek.
+func (h *readHistory) begin(q *datatransfer.ReadRequest) (mayBeRetry bool) {
+	reader := crc32.ChecksumIEEE([]byte(q.Client))
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if reads := &h.blocks[uint64(block)%uint64(len(h.blocks))]; reads.block == block && reads.count > 0 {
-		reads.count--
+	b := h.lookupLocked(q.Block.ID)
+	mayBeRetry = b.isAbandoned || b.reader == reader
+	b.reader = reader
+	return mayBeRetry
+}
+
+// end records whether a client has confirmed that it received all that it asked for.
+func (h *readHistory) end(q *datatransfer.ReadRequest, isConfirmed bool) {
+	reader := crc32.ChecksumIEEE([]byte(q.Client))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	b := h.lookupLocked(q.Block.ID)
+	b.isAbandoned = !isConfirmed
+	if isConfirmed && b.reader == reader {
+		b.reader = 0
 	}
 }
 
@@ -78,15 +92,13 @@ func (r *relay) relayRead(q *datatransfer.ReadRequest) (keepAlive bool) {
 		return false
 	}
 	var status datatransfer.Status
-	mayBeRetry := r.reads.begin(q.Block.ID)
+	mayBeRetry := r.reads.begin(q)
 	if (mayBeRetry || q.Length <= maxSmallRead) && up.resp.Read.Checksum.BytesPer <= maxVerifiedChunk && r.tryAcquireVerifier() {
 		status, err = read.relayVerified(nodes)
 	} else {
 		status, err = read.splice()
 	}
-	if err == nil && (status == datatransfer.StatusChecksumOK || status == datatransfer.StatusSuccess) {
-		r.reads.confirm(q.Block.ID)
-	}
+	r.reads.end(q, err == nil && (status == datatransfer.StatusChecksumOK || status == datatransfer.StatusSuccess))
 	return err == nil
 }
 
