@@ -10,6 +10,7 @@ linters:
     - forbidigo
     - gocritic
     - govet
+    - lll
     - misspell
     - revive
     - staticcheck
@@ -65,6 +66,9 @@ linters:
         - appendAssign # appending to a reused buffer under another name is common and intended
         - badCond # reports a == b && a == c, which tests that three values are equal
 
+    lll:
+      line-length: 160
+
     revive:
       rules:
         - name: blank-imports
@@ -108,6 +112,9 @@ linters:
         text: \.(Close|Abort)` is not checked
       - linters: [forbidigo]
         path: (^cmd/|^internal/test/|_test\.go$)
+      # A long message or test input stays in one piece, so that a search finds it.
+      - linters: [lll]
+        source: '"([^"\\]|\\.){60,}"|`[^`]{60,}|[^`]{60,}`'
       # Only the public packages must be able to name every result type.
       - linters: [revive]
         path: ^internal/
@@ -123,14 +130,3 @@ linters:
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
-
-formatters:
-  enable:
-    - golines
-  settings:
-    golines:
-      max-len: 160
-      reformat-tags: false
-      chain-split-dots: false
-  exclusions:
-    generated: strict

@@ -173,11 +173,8 @@ func (r *blockGroupReader) planInternalBlockReads(b *stripeBatch, locations []in
 	for index := 0; index < ec.TotalUnits() && len(p.sources) < ec.Data; index++ {
 		// An internal block that ends before the range to reconstruct counts as zeros and need not
 		// be read.
-		if part := r.clipRangeToInternalBlock(
-			p.repair,
-			index,
-		); !slices.Contains(p.lost, index) &&
-			(locations[index] >= 0 || part.isWithin(alreadyRead[index])) {
+		part := r.clipRangeToInternalBlock(p.repair, index)
+		if !slices.Contains(p.lost, index) && (locations[index] >= 0 || part.isWithin(alreadyRead[index])) {
 			p.sources, p.need[index] = append(p.sources, index), p.need[index].union(part)
 		}
 	}

@@ -72,12 +72,8 @@ func (a Admin) CacheDirectives(ctx context.Context, filter CacheDirective) (list
 	}
 	for after, more := int64(0), true; more; {
 		var resp hdfspb.ListCacheDirectivesResponse
-		if err := a.c.names.callClientProtocol(
-			ctx,
-			"listCacheDirectives",
-			&hdfspb.ListCacheDirectivesRequest{PrevId: &after, Filter: want},
-			&resp,
-		); err != nil {
+		req := &hdfspb.ListCacheDirectivesRequest{PrevId: &after, Filter: want}
+		if err := a.c.names.callClientProtocol(ctx, "listCacheDirectives", req, &resp); err != nil {
 			return nil, err
 		}
 		for _, e := range resp.Elements {

@@ -195,15 +195,8 @@ func (c *Client) fetchReplicaVisibleLength(ctx context.Context, loc dfs.ReplicaL
 	w := c.startReadWatchdog(ctx, true, loc)
 	defer w.stop()
 	var resp hdfspb.GetReplicaVisibleLengthResponse
-	err := c.newNodeForID(
-		loc.Node.DataNodeID,
-		b.Token,
-	).callClientDatanodeProtocol(
-		w.ctx,
-		"getReplicaVisibleLength",
-		&hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(b.PoolID, b.Block)},
-		&resp,
-	)
+	req := &hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(b.PoolID, b.Block)}
+	err := c.newNodeForID(loc.Node.DataNodeID, b.Token).callClientDatanodeProtocol(w.ctx, "getReplicaVisibleLength", req, &resp)
 	return int64(resp.GetLength()), w.explain(err)
 }
 

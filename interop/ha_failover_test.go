@@ -141,13 +141,7 @@ func TestContractSuitesPassDuringFailovers(t *testing.T) {
 			case <-time.After(2 * time.Second):
 			}
 			if i := findActiveNameNode(n.webAddrs); i >= 0 {
-				_ = n.newCommand(
-					t,
-					"fs",
-					"haadmin",
-					"-transitionToStandby",
-					fmt.Sprint("nn", i+1),
-				).Run() // ignore the error: another NameNode could be active by now
+				_ = n.newCommand(t, "fs", "haadmin", "-transitionToStandby", fmt.Sprint("nn", i+1)).Run() // ignore the error: another NameNode could be active by now
 			}
 		}
 	}()

@@ -116,17 +116,8 @@ func (dn *DataNode) serveReplaceBlock(c *datatransfer.Conn, q *datatransfer.Repl
 	}
 	dn.moves.releaseMoveSlot()
 	if err == nil {
-		dn.cfg.Log.Info(
-			"received a moved replica",
-			"block",
-			q.Block.String(),
-			"from",
-			transferAddr(&q.Source),
-			"instead of",
-			q.DeleteHint,
-			"took",
-			time.Since(start),
-		)
+		dn.cfg.Log.Info("received a moved replica",
+			"block", q.Block.String(), "from", transferAddr(&q.Source), "instead of", q.DeleteHint, "took", time.Since(start))
 		return dn.sendResponse(c, &datatransfer.Response{})
 	}
 	resp := &datatransfer.Response{

@@ -95,11 +95,8 @@ func (g *blockGroupScenario) recoverAndReconstruct(node *offlineDataNode, recove
 	m.SetStore(node.store, testCluster.PoolID)
 	for i := 0; i < len(g.have) && g.Group.Length > 0; i++ {
 		if !g.have[i] {
-			if _, err := m.EncodeOrReconstructBlock(
-				ctx,
-				protocol.Command{Block: g.blocks[i], Stripe: &g.Stripe, Sources: g.internalBlockSources(node)},
-				false,
-			); err != nil {
+			cmd := protocol.Command{Block: g.blocks[i], Stripe: &g.Stripe, Sources: g.internalBlockSources(node)}
+			if _, err := m.EncodeOrReconstructBlock(ctx, cmd, false); err != nil {
 				return err
 			}
 			g.have[i] = true

@@ -259,15 +259,10 @@ func TestTransferCopiesOnlyHealthyReplicas(t *testing.T) {
 	nn.waitUntil(t, "bad block report", func() bool {
 		return len(nn.bad) > 0 && nn.bad[0].Block.ID == bad.ID && nn.bad[0].Nodes[0].UUID == nodes[0].ID().UUID
 	})
-	resp, err = dialDataNode(
-		t,
-		nodes[0],
-	).Call(
-		&datatransfer.TransferRequest{
-			Block:   datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: newBlockWithUniqueID()},
-			Targets: []protocol.Target{nodes[1].asCommandTarget()},
-		},
-	)
+	resp, err = dialDataNode(t, nodes[0]).Call(&datatransfer.TransferRequest{
+		Block:   datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: newBlockWithUniqueID()},
+		Targets: []protocol.Target{nodes[1].asCommandTarget()},
+	})
 	require.NoError(t, err)
 	require.ErrorContains(t, resp.Err(), "Replica not found")
 	require.NoError(t, nodes[1].Close()) // Close waits for the goroutine that receives the transfer

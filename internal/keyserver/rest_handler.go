@@ -179,19 +179,9 @@ func (s *server) writeResponse(w http.ResponseWriter, c *request, result any, er
 			outcome = "denied"
 		}
 		if s.logLimiter.Allow() {
-			s.cfg.Log.Warn(
-				"request "+outcome,
-				"user",
-				netlimit.TruncateForLog(c.user),
-				"from",
-				c.RemoteAddr,
-				"method",
-				c.Method,
-				"path",
-				netlimit.TruncateForLog(c.URL.Path),
-				"err",
-				netlimit.TruncateForLog(err.Error()),
-			)
+			s.cfg.Log.Warn("request "+outcome,
+				"user", netlimit.TruncateForLog(c.user), "from", c.RemoteAddr, "method", c.Method,
+				"path", netlimit.TruncateForLog(c.URL.Path), "err", netlimit.TruncateForLog(err.Error()))
 		}
 	}
 	s.requests.WithLabelValues(outcome).Inc()

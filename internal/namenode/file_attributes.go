@@ -180,17 +180,8 @@ func (n *NameNode) SetStoragePolicy(ctx context.Context, c *protocol.Caller, pat
 		},
 	)
 	if live := n.blocks.ParityCapableNodeCount(); err == nil && p.ParityGroupSize() > 0 && live < minParityNodes {
-		n.log.Warn(
-			"too few DataNodes for parity groups; blocks keep two replicas until there are more",
-			"path",
-			path,
-			"policy",
-			policy,
-			"live",
-			live,
-			"needed",
-			minParityNodes,
-		)
+		n.log.Warn("too few DataNodes for parity groups; blocks keep two replicas until there are more",
+			"path", path, "policy", policy, "live", live, "needed", minParityNodes)
 	}
 	return err
 }

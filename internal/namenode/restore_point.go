@@ -67,17 +67,8 @@ func (n *NameNode) Rollback(ctx context.Context, c *protocol.Caller, req *contro
 	if err != nil {
 		return nil, err
 	}
-	n.log.Warn(
-		"rolled the namespace back to a restore point",
-		"point",
-		reply.Point.Name,
-		"time",
-		time.UnixMilli(reply.Point.Time),
-		"undo",
-		d.Name,
-		"user",
-		c.User,
-	)
+	n.log.Warn("rolled the namespace back to a restore point",
+		"point", reply.Point.Name, "time", time.UnixMilli(reply.Point.Time), "undo", d.Name, "user", c.User)
 	reply.Undo = d.Name
 	if d.Rollback != nil {
 		reply.Copies = len(d.Rollback.Copies)

@@ -304,21 +304,10 @@ func (m *restorePointManager) enforceSpaceLimits(ctx context.Context, points []p
 		return
 	}
 	if !r.warnedShort {
-		m.log.Warn(
-			"restore points use too much space; deleting the oldest automatic ones. Named restore points are kept until they are deleted explicitly",
-			"retained",
-			retainedBytes,
-			"capacity",
-			r.capacity,
-			"free",
-			live.Remaining,
-			"redoubt.namenode.history.space",
-			h.Space,
-			"inodes",
-			inodes,
-			"first",
-			time.UnixMilli(points[0].Time),
-		)
+		m.log.Warn("restore points use too much space; deleting the oldest automatic ones. Named restore points are "+
+			"kept until they are deleted explicitly",
+			"retained", retainedBytes, "capacity", r.capacity, "free", live.Remaining, "redoubt.namenode.history.space", h.Space,
+			"inodes", inodes, "first", time.UnixMilli(points[0].Time))
 	}
 	r.warnedShort, r.lastDrop = true, now
 	for _, p := range points[:over] {

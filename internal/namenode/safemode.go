@@ -47,17 +47,8 @@ func (n *NameNode) leaveStartupSafeModeIfReady() {
 	total := n.countCompleteBlocksLocked()
 	n.safeMode.LeaveIfThresholdsMet(safemode.Counts{Safe: safe, Total: total, Live: live, HasOtherActive: n.HasOtherLeader()}, now)
 	if startup && !n.safeMode.IsStartupSafeMode() {
-		n.log.Info(
-			"safe mode is off: enough blocks are reported",
-			"blocks",
-			safe,
-			"of",
-			total,
-			"datanodes",
-			live,
-			"after",
-			now.Sub(n.started).Round(time.Millisecond),
-		)
+		n.log.Info("safe mode is off: enough blocks are reported",
+			"blocks", safe, "of", total, "datanodes", live, "after", now.Sub(n.started).Round(time.Millisecond))
 		n.blocks.SetStartupMode(now, false)
 		n.wakePeriodicTasks()
 	}

@@ -51,12 +51,8 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 		Slots:    httpListener.Slots,
 		Refuser:  &netlimit.Refuser{OnReject: netlimit.LogRejections(cfg.Log, "the HTTPS port", cfg.MaxConns)},
 	}
-	if err := RegisterConnMetrics(
-		cfg.Registry,
-		"http",
-		func() int64 { return httpListener.Refuser.RejectedCount() + secure.Refuser.RejectedCount() },
-		httpListener.Slots.EvictedCount,
-	); err != nil {
+	refused := func() int64 { return httpListener.Refuser.RejectedCount() + secure.Refuser.RejectedCount() }
+	if err := RegisterConnMetrics(cfg.Registry, "http", refused, httpListener.Slots.EvictedCount); err != nil {
 		return nil, err
 	}
 	cfg.Guard.CrossOrigin = w.crossOrigin

@@ -72,17 +72,8 @@ func (c OriginCheck) Wrap(next http.Handler) http.Handler {
 			return
 		}
 		if short := netlimit.TruncateForLog; c.Log != nil && lines.Allow() {
-			c.Log.Warn(
-				"HTTP request refused: "+short(reason),
-				"from",
-				r.RemoteAddr,
-				"host",
-				short(r.Host),
-				"origin",
-				short(r.Header.Get("Origin")),
-				"path",
-				short(r.URL.Path),
-			)
+			c.Log.Warn("HTTP request refused: "+short(reason),
+				"from", r.RemoteAddr, "host", short(r.Host), "origin", short(r.Header.Get("Origin")), "path", short(r.URL.Path))
 		}
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		http.Error(w, reason, code)

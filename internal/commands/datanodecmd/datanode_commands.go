@@ -111,10 +111,8 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 		}
 		return program.ExitFailed
 	}
-	cfg.DataNode.Log.Info(
-		"datanode started",
-		slices.Concat([]any{"transfer", dn.TransferAddr(), "rpc", dn.RPCAddr()}, program.WebAddrLogAttrs(dn.HTTPAddr(), dn.HTTPSAddr()),
-			[]any{"namenodes", cfg.DataNode.NameNodes})...)
+	attrs := slices.Concat([]any{"transfer", dn.TransferAddr(), "rpc", dn.RPCAddr()}, program.WebAddrLogAttrs(dn.HTTPAddr(), dn.HTTPSAddr()))
+	cfg.DataNode.Log.Info("datanode started", append(attrs, "namenodes", cfg.DataNode.NameNodes)...)
 	if onStarted != nil {
 		onStarted(dn)
 	}

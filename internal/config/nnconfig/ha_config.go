@@ -61,11 +61,9 @@ func HAOptions(c *config.Conf, log *slog.Logger) (*ha.Options, error) {
 	if host, _, _ := net.SplitHostPort(opt.Addr); len(opt.Secret) == 0 && opt.Authenticate == nil && !net.ParseIP(host).IsLoopback() {
 		opt.Secret = derivedRaftSecret(c)
 		if opt.Secret != nil {
-			log.Warn(
-				"redoubt.ha.secret.file is not set: any host that knows the nameservice can join the Raft group, as with Hadoop's JournalNodes",
-				"address",
-				opt.Addr,
-			)
+			log.Warn("redoubt.ha.secret.file is not set: any host that knows the nameservice can join the Raft group, as "+
+				"with Hadoop's JournalNodes",
+				"address", opt.Addr)
 			return opt, opt.Validate()
 		}
 		return nil, fmt.Errorf("redoubt.ha.secret.file is not set: NameNodes need a shared secret, because other machines can reach %s", opt.Addr)

@@ -85,17 +85,9 @@ func (re *Reconstructor) executeReconstructCommand(cmd protocol.Command) *protoc
 		re.counters.Encodings.Add(1)
 	}
 	if err == nil {
-		re.cfg.Log.Info(
-			"parity encoded or block reconstructed",
-			"block",
-			res.Replica.Block.String(),
-			"sources",
-			len(cmd.Sources),
-			"bytes",
-			res.Replica.Block.Length,
-			"took",
-			time.Since(start),
-		)
+		re.cfg.Log.Info("parity encoded or block reconstructed",
+			"block", res.Replica.Block.String(), "sources", len(cmd.Sources), "bytes", res.Replica.Block.Length,
+			"took", time.Since(start))
 		re.node.ReportReceived(res.Replica)
 	}
 	return re.newReconstructionResult(cmd, res, err)

@@ -101,13 +101,10 @@ func dialTransferPort(t *testing.T, s *Server) *datatransfer.Conn {
 func TestStreamLimitReservesSlotsForDataNodes(t *testing.T) {
 	s, _ := startTestServer(t, func(c *Config) { c.DataNode.Limits.Streams = 8 })
 	for i := range dfs.BlockID(7) {
-		resp, err := dialTransferPort(
-			t,
-			s,
-		).Call(
-			&datatransfer.WriteRequest{Block: datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1<<30 + i, GenStamp: 1000}},
-				Client: "test", Stage: datatransfer.StageSetupCreate, PipelineSize: 1, Checksum: datatransfer.DefaultChecksum},
-		)
+		resp, err := dialTransferPort(t, s).Call(&datatransfer.WriteRequest{
+			Block:  datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1<<30 + i, GenStamp: 1000}},
+			Client: "test", Stage: datatransfer.StageSetupCreate, PipelineSize: 1, Checksum: datatransfer.DefaultChecksum,
+		})
 		require.NoError(t, err)
 		require.NoError(t, resp.Err())
 	}
@@ -119,16 +116,10 @@ func TestStreamLimitReservesSlotsForDataNodes(t *testing.T) {
 		for range 20 {
 			dialTransferPort(t, s)
 		}
-		_, err := dialTransferPort(
-			t,
-			s,
-		).StartRead(
-			&datatransfer.ReadRequest{
-				Block:  datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1 << 20, GenStamp: 1000}},
-				Client: c.client,
-				Length: 1,
-			},
-		)
+		_, err := dialTransferPort(t, s).StartRead(&datatransfer.ReadRequest{
+			Block:  datatransfer.BlockRef{PoolID: cluster.PoolID, Block: dfs.Block{ID: 1 << 20, GenStamp: 1000}},
+			Client: c.client, Length: 1,
+		})
 		require.ErrorContains(t, err, c.wantResponse)
 	}
 }

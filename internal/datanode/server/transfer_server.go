@@ -34,10 +34,8 @@ func newTransferServer(l net.Listener, cfg *Config, fdLimit int) *transferServer
 	}
 	limit := p.capStreamsByFileLimit(cfg.DataNode.WithDefaults().Limits.Streams)
 	cfg.DataNode.Limits.Streams = limit
-	if word, err := datatransfer.AppendResponse(
-		nil,
-		datanode.TooManyStreamsResponse(),
-	); err == nil { // if this response can't be encoded, rejected clients get none
+	// If this response can't be encoded, rejected clients get none.
+	if word, err := datatransfer.AppendResponse(nil, datanode.TooManyStreamsResponse()); err == nil {
 		p.refuser.Response = word
 	}
 	p.refuser.OnReject = netlimit.LogRejections(p.log, "the data transfer port", limit)

@@ -142,11 +142,8 @@ func BenchmarkCreate(b *testing.B) {
 		targets := w.m.ChooseTargets(&PlaceRequest{Count: 3, Size: 1, Policy: dfs.PolicyHot})
 		w.m.BlockAllocated(w.now, blk, targets)
 		for _, t := range targets {
-			if err := w.m.ProcessIncrementalReport(
-				w.now,
-				t.Node.UUID,
-				[]protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: t.Storage, Block: blk}},
-			); err != nil {
+			events := []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: t.Storage, Block: blk}}
+			if err := w.m.ProcessIncrementalReport(w.now, t.Node.UUID, events); err != nil {
 				b.Fatal(err)
 			}
 		}

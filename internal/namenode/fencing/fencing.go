@@ -174,15 +174,10 @@ func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownE
 	}
 	f.mu.Unlock()
 	if f.KeepSafeModeIfDiverged() {
-		f.Log.Error(
-			"another NameNode of this cluster has taken over, or this is an older copy of its name directory: this NameNode is fenced and accepts no more writes",
-			"epoch",
-			protocol.FormatEpoch(ownEpoch),
-			"newer",
-			protocol.FormatEpoch(req.ServedEpoch),
-			"datanode",
-			req.Node.AddrAndUUID(),
-		)
+		f.Log.Error("another NameNode of this cluster has taken over, or this is an older copy of its name directory: "+
+			"this NameNode is fenced and accepts no more writes",
+			"epoch", protocol.FormatEpoch(ownEpoch), "newer", protocol.FormatEpoch(req.ServedEpoch),
+			"datanode", req.Node.AddrAndUUID())
 	}
 }
 

@@ -124,12 +124,8 @@ func (n *Node) countVotersAheadInElection(ctx context.Context, oldLeader raft.Se
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, n.opt.ElectionTimeout/8)
 				defer cancel()
-				if a, err := n.streams.sendControlRequest(
-					ctx,
-					string(s.Address),
-					controlRequest{What: reqStatus},
-				); err == nil &&
-					a.hasElectionPriorityOver(&own) {
+				a, err := n.streams.sendControlRequest(ctx, string(s.Address), controlRequest{What: reqStatus})
+				if err == nil && a.hasElectionPriorityOver(&own) {
 					earlier.Add(1)
 				}
 			})

@@ -328,15 +328,8 @@ func (s *snapshotSink) Close() error {
 	if err := s.Install(s.index, s.term); err != nil {
 		return err
 	}
-	s.log.logger.Info(
-		"received an image from the active NameNode",
-		"bytes",
-		s.Size(),
-		"transfer_time",
-		received.Sub(s.begun),
-		"verify_time",
-		time.Since(received),
-	)
+	s.log.logger.Info("received an image from the active NameNode",
+		"bytes", s.Size(), "transfer_time", received.Sub(s.begun), "verify_time", time.Since(received))
 	if last, _ := s.log.LastIndex(); before > last {
 		s.log.phantomIndex.Store(before)
 	}

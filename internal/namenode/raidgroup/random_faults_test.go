@@ -210,14 +210,9 @@ func (c *chaosDriver) corruptRandomReplica() {
 }
 
 func (c *chaosDriver) setRandomAdminState() {
-	c.adminNode, c.adminState = c.pickRandomNode(
-		true,
-	), rapid.SampledFrom(
-		[]dfs.AdminState{dfs.AdminNormal, dfs.AdminDecommissioning, dfs.AdminEnteringMaintenance},
-	).Draw(
-		c.t,
-		"state",
-	)
+	states := []dfs.AdminState{dfs.AdminNormal, dfs.AdminDecommissioning, dfs.AdminEnteringMaintenance}
+	c.adminNode = c.pickRandomNode(true)
+	c.adminState = rapid.SampledFrom(states).Draw(c.t, "state")
 	c.applyAdminState()
 }
 
@@ -272,12 +267,8 @@ func (c *chaosDriver) moveRandomReplica() {
 		if to.disks[volume][id].Block != b {
 			return // the replica was removed meanwhile, so the move has no effect
 		}
-		if err := c.m.ProcessIncrementalReport(
-			c.now,
-			to.reg.Node.UUID,
-			[]protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: volume, Block: b, DeleteHint: from.reg.Node.UUID}},
-		); err != nil &&
-			to.up {
+		events := []protocol.ReplicaEvent{{Kind: protocol.EventReceived, Storage: volume, Block: b, DeleteHint: from.reg.Node.UUID}}
+		if err := c.m.ProcessIncrementalReport(c.now, to.reg.Node.UUID, events); err != nil && to.up {
 			c.startNode(to)
 		}
 		if c.corrupt[replicaKey(to, id)] { // the replica was corrupted before its report; a scrub will find it

@@ -289,10 +289,10 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 	}
 	control.HandleAdminProtocol(s.rpc, s.nn, control.AdminPorts{WebPort: func() string { return pages }, SetPublicAddress: s.SetPublicAddress})
 	datanoderpc.RegisterProtocols(s.rpc, s.nn, datanoderpc.Options{SoftwareVersion: namenode.SoftwareVersion})
-	if err := errors.Join(
-		node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.RefusedConns, s.rpc.EvictedConns),
-		node.RegisterAuthMetrics(cfg.Registry, s.rpc),
-	); err != nil {
+	if err := node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.RefusedConns, s.rpc.EvictedConns); err != nil {
+		return err
+	}
+	if err := node.RegisterAuthMetrics(cfg.Registry, s.rpc); err != nil {
 		return err
 	}
 	if s.web != nil {

@@ -37,10 +37,8 @@ func FuzzQuery(f *testing.F) {
 		args, err := parseQuery(method, query)
 		if err == nil {
 			for name, p := range paramSpecs {
-				if n := args.getInt(
-					name,
-				); n != p.defaultValue && p.kind != kindString && p.kind != kindEnumSet && p.kind != kindEnum && p.kind != kindFsAction &&
-					p.kind != kindBool {
+				isNumber := p.kind != kindString && p.kind != kindEnumSet && p.kind != kindEnum && p.kind != kindFsAction && p.kind != kindBool
+				if n := args.getInt(name); n != p.defaultValue && isNumber {
 					require.True(t, p.min <= n && n <= p.max, "%s=%d", name, n)
 				}
 			}

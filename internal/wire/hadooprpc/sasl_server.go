@@ -266,13 +266,9 @@ func (c *serverConn) checkUnprotectedRequestAllowed(allowed bool) error {
 		return c.reportAuthFailure(errors.New(text), callIDConnError, classSASL, text)
 	}
 	if c.server.stats.unwrapped.Add(1) == 1 && c.server.Log != nil {
-		c.server.Log.Warn(
-			"a client sends unprotected requests although integrity or privacy was negotiated: redoubt.rpc.protection.strict=true refuses such clients",
-			"addr",
-			c.caller.Addr,
-			"user",
-			c.caller.Auth.Principal,
-		)
+		c.server.Log.Warn("a client sends unprotected requests although integrity or privacy was negotiated: "+
+			"redoubt.rpc.protection.strict=true refuses such clients",
+			"addr", c.caller.Addr, "user", c.caller.Auth.Principal)
 	}
 	return nil
 }

@@ -20,13 +20,7 @@ func TestInodeDeltaCodecRoundTrip(t *testing.T) {
 			return BlockRecord{
 				ID:    id,
 				Stamp: id + rapid.SampledFrom([]uint64{0, 0, 1, MaxGenStamp - id}).Draw(t, "stamp"),
-				Size: rapid.Int64Range(
-					0,
-					MaxBlockLength,
-				).Draw(
-					t,
-					"size",
-				),
+				Size:  rapid.Int64Range(0, MaxBlockLength).Draw(t, "size"),
 				State: uint8(rapid.SampledFrom([]protocol.BlockState{protocol.BlockCompleted, protocol.BlockCommitted, 0}).Draw(t, "state")),
 			}
 		}), 0, 3)
