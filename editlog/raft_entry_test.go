@@ -94,7 +94,8 @@ func TestBatchCopiedToAnotherLogGetsNewTxIDs(t *testing.T) {
 	require.NoError(t, parsed.SetContents(100, from.AppendContents(nil)))
 	require.Equal(t, &DigestMark{TxID: 4, Digest: dfs.Digest{5}}, parsed.Mark)
 	require.EqualValues(t, 101, parsed.Last())
-	for _, bad := range [][]byte{nil, {0}, {2, 0}, {1, 0}, {0, 5, 1}, {0, 1, 1}, {0, 1, 0x80}, {0, 0x80}, {0, 0x80, 0x80, 0x80, 0x80, 0x10}, append(from.AppendContents(nil), 1)} {
+	for _, bad := range [][]byte{nil, {0}, {2, 0}, {1, 0}, {0, 5, 1}, {0, 1, 1}, {0, 1, 0x80}, {0, 0x80},
+		{0, 0x80, 0x80, 0x80, 0x80, 0x10}, append(from.AppendContents(nil), 1)} {
 		to.Reset(1)
 		require.Error(t, to.SetContents(bad), "%x", bad)
 	}

@@ -49,12 +49,14 @@ func TestGenericOptionsInAnyPosition(t *testing.T) {
 		require.Equal(t, cli.ExitUsage, code, line)
 		require.Contains(t, errOut, reason, line)
 	}
-	for _, line := range []string{"-fs file:/// -test -d /", "-fs file:/// dfs -test -d /", "fs -fs file:/// -test -d /", "-test -d / -fs file:///", "dfs -test -d / -D a=b -fs=file:///", "-test -fs file:/// -d /", "dfs -test -fs=file:/// -D a=b -d /"} {
+	for _, line := range []string{"-fs file:/// -test -d /", "-fs file:/// dfs -test -d /", "fs -fs file:/// -test -d /",
+		"-test -d / -fs file:///", "dfs -test -d / -D a=b -fs=file:///", "-test -fs file:/// -d /", "dfs -test -fs=file:/// -D a=b -d /"} {
 		code, _, errOut := runFS(t, strings.Fields(line)...)
 		require.Zero(t, code, "%s: %s", line, errOut)
 	}
 	for _, line := range []string{
-		"dfsadmin -report", "fsck /", "status", "groups", "ec -listPolicies", "crypto -listZones", "cacheadmin -listPools", "storagepolicies -listPolicies", "balancer",
+		"dfsadmin -report", "fsck /", "status", "groups", "ec -listPolicies", "crypto -listZones", "cacheadmin -listPools",
+		"storagepolicies -listPolicies", "balancer",
 		"lsSnapshottableDir", "lsSnapshot /", "snapshotDiff / a b", "debug recoverLease -path /x", "getconf -confKey fs.defaultFS", "bench io", "distcp /nosuch /x",
 	} {
 		for _, typed := range []string{"-fs file:/// " + line, line + " -fs file:///"} {
@@ -84,7 +86,8 @@ func runCommandOnTerminal(t *testing.T, line string) string {
 // The most common beginner mistakes produce a hint, but only on a terminal.
 func TestCommonMistakesPrintHints(t *testing.T) {
 	const unreachableFS = "-fs hdfs://127.0.0.1:1 "
-	for _, line := range []string{"-ls /", "-put main.go x", "dfsadmin -report", "fsck /", "groups", "lsSnapshottableDir", "storagepolicies -listPolicies", "balancer", "bench io", "debug recoverLease -path /x"} {
+	for _, line := range []string{"-ls /", "-put main.go x", "dfsadmin -report", "fsck /", "groups", "lsSnapshottableDir",
+		"storagepolicies -listPolicies", "balancer", "bench io", "debug recoverLease -path /x"} {
 		require.Contains(t, runCommandOnTerminal(t, unreachableFS+line), "minicluster starts one.\n", line)
 		_, out, errOut := runFS(t, strings.Fields(unreachableFS+line)...)
 		require.NotContains(t, out+errOut, "minicluster", line)
@@ -118,7 +121,8 @@ func TestMistypedCommandPrintsSuggestion(t *testing.T) {
 		"dfsadmin -reprot": "-report", "haadmin -failovr a b": "-failover", "fsck / -flies": "-files", "storagepolicies -listPolices": "-listPolicies",
 		"ec -listPolices": "-listPolicies", "cacheadmin -listPool": "-listPools", "crypto -listZone": "-listZones", "balancer -treshold 5": "-threshold",
 		"getconf -namenode": "-namenodes", "debug verifyMeat": "verifyMeta", "minicluster --datanode 3": "--datanodes", "bench io --file 3": "--files",
-		"tour --quik": "--", "redundancy --schem none": "--scheme", "oiv --inputFil x": "--inputFile", "oev --procesor x": "--processor", "recoveryline --exampel domino": "--example",
+		"tour --quik": "--", "redundancy --schem none": "--scheme", "oiv --inputFil x": "--inputFile",
+		"oev --procesor x": "--processor", "recoveryline --exampel domino": "--example",
 		"httpfs --lisen h:1": "--listen", "backup create --pth /a b": "--path", "fetchdt --renwer a b": "--renewer",
 		"crashtest --sheme ec": "--scheme", "status --jsno": "--json", "key craete k": "create", "kms --lisen h:1": "--listen",
 	} {

@@ -112,11 +112,14 @@ func TestRAIDArraysInDataDirs(t *testing.T) {
 		ordinaryDirs    []string
 		members, spares [][]string
 	}{
-		"/a,raid5:/b,/c,/d":                                                 {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{nil}},
-		"[SSD]raid5:/b,/c,/d/,spare=/s,[DISK]/a":                            {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{{"/s"}}},
-		"raid5:/b,/c,/d,raid5:file:///e,/f,/g":                              {members: [][]string{{"/b", "/c", "/d"}, {"/e", "/f", "/g"}}, spares: [][]string{nil, nil}},
+		"/a,raid5:/b,/c,/d": {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{nil}},
+		"[SSD]raid5:/b,/c,/d/,spare=/s,[DISK]/a": {ordinaryDirs: []string{"/a"},
+			members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{{"/s"}}},
+		"raid5:/b,/c,/d,raid5:file:///e,/f,/g": {members: [][]string{{"/b", "/c", "/d"},
+			{"/e", "/f", "/g"}}, spares: [][]string{nil, nil}},
 		dnconfig.FormatDataDirValue([]string{"raid5:/b,/c,/d", "spare=/s"}): {members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{{"/s"}}},
-		dnconfig.FormatDataDirValue([]string{"raid5:/b,/c,/d", "/a"}):       {ordinaryDirs: []string{"/a"}, members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{nil}},
+		dnconfig.FormatDataDirValue([]string{"raid5:/b,/c,/d", "/a"}): {ordinaryDirs: []string{"/a"},
+			members: [][]string{{"/b", "/c", "/d"}}, spares: [][]string{nil}},
 	} {
 		cfg, err := loadDataNodeConfig(t, key+value)
 		require.NoError(t, err, value)

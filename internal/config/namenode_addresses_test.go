@@ -19,7 +19,8 @@ func TestNameNodeAddressResolution(t *testing.T) {
 		return c
 	}
 	for uri, want := range map[string][]string{
-		"hdfs://ha": {"a:1", "b:8020"}, "hdfs://one/": {"c:3"}, "hdfs://h/p": {"h:8020"}, "hdfs://ha:99": {"ha:99"}, "hdfs://[::1]": {"[::1]:8020"}, "old:7": {"old:7"},
+		"hdfs://ha": {"a:1", "b:8020"}, "hdfs://one/": {"c:3"}, "hdfs://h/p": {"h:8020"}, "hdfs://ha:99": {"ha:99"},
+		"hdfs://[::1]": {"[::1]:8020"}, "old:7": {"old:7"},
 	} {
 		got, err := load(uri).DefaultFSNameNodeAddresses("dfs.namenode.rpc-address")
 		require.NoError(t, err, uri)

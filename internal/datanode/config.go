@@ -222,7 +222,8 @@ func (c *Config) Validate() error {
 		bad("IP %q is not a literal address", c.Address.IP)
 	}
 	t := c.Timeouts
-	for name, d := range map[string]time.Duration{"read": t.Read, "write": t.Write, "keep-alive": t.KeepAlive, "dial": t.Dial, "visible": t.Visible, "heartbeat": t.Heartbeat, "report": t.Report,
+	for name, d := range map[string]time.Duration{"read": t.Read, "write": t.Write, "keep-alive": t.KeepAlive, "dial": t.Dial,
+		"visible": t.Visible, "heartbeat": t.Heartbeat, "report": t.Report,
 		"disk": t.Disk, "striped read": c.Striped.ReadTimeout, "striped checksum": c.Striped.ChecksumTimeout} {
 		if d < 0 {
 			bad("%s timeout is negative: %v", name, d)

@@ -80,7 +80,8 @@ func bytesSentBetweenNodes(nodes []*testDataNode) (n float64) {
 // fetchBlockChecksums requests a block's MD5 and composite CRC checksums from a DataNode.
 func fetchBlockChecksums(t *testing.T, n *testDataNode, b dfs.Block) (md5, composite *datatransfer.ChecksumResult) {
 	t.Helper()
-	for kind, to := range map[datatransfer.ChecksumKind]**datatransfer.ChecksumResult{datatransfer.ChecksumMD5CRC: &md5, datatransfer.ChecksumComposite: &composite} {
+	for kind, to := range map[datatransfer.ChecksumKind]**datatransfer.ChecksumResult{datatransfer.ChecksumMD5CRC: &md5,
+		datatransfer.ChecksumComposite: &composite} {
 		resp, err := dialDataNode(t, n).Call(&datatransfer.ChecksumRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: b}, Kind: kind})
 		require.NoError(t, err)
 		require.NoError(t, resp.Err())

@@ -352,7 +352,8 @@ func TestFirstBadLinkIdentifiesFailedNode(t *testing.T) {
 
 func TestWriteWithNonDefaultChecksums(t *testing.T) {
 	_, nodes := startCluster(t, 2)
-	for _, sum := range []datatransfer.Checksum{{Type: dfs.ChecksumCRC32, BytesPer: 512}, {Type: dfs.ChecksumCRC32C, BytesPer: 4096}, {Type: dfs.ChecksumNull, BytesPer: 512}} {
+	for _, sum := range []datatransfer.Checksum{{Type: dfs.ChecksumCRC32, BytesPer: 512},
+		{Type: dfs.ChecksumCRC32C, BytesPer: 4096}, {Type: dfs.ChecksumNull, BytesPer: 512}} {
 		b := newBlockWithUniqueID()
 		q := newWriteRequest(b, datatransfer.StageSetupCreate, nodes)
 		q.Checksum = sum

@@ -153,8 +153,9 @@ func TestInvalidPipelineStagesAreRejected(t *testing.T) {
 		"close at another length":     {open, datatransfer.StageCloseRecovery, func(q *datatransfer.WriteRequest) { q.MinBytes = 10 }},
 		"a stage that is never sent":  {newBlockWithUniqueID(), datatransfer.StageStreaming, nil},
 		"another pool":                {newBlockWithUniqueID(), datatransfer.StageSetupCreate, func(q *datatransfer.WriteRequest) { q.Block.PoolID = "BP-x" }},
-		"a stamp newer than what is":  {dfs.Block{ID: done.ID, GenStamp: 5000}, datatransfer.StageSetupAppend, func(q *datatransfer.WriteRequest) { q.MinBytes = 1000 }},
-		"no such stage":               {newBlockWithUniqueID(), datatransfer.Stage(77), nil},
+		"a stamp newer than what is": {dfs.Block{ID: done.ID, GenStamp: 5000}, datatransfer.StageSetupAppend,
+			func(q *datatransfer.WriteRequest) { q.MinBytes = 1000 }},
+		"no such stage": {newBlockWithUniqueID(), datatransfer.Stage(77), nil},
 	} {
 		q := newWriteRequest(c.b, c.stage, nodes)
 		if c.edit != nil {

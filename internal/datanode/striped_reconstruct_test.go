@@ -119,7 +119,8 @@ func (g *testBlockGroup) requireBlocksReportedCorrupt(t *testing.T, blockIndexes
 func TestEveryInternalBlockIsReconstructed(t *testing.T) {
 	long.SkipIfSampling(t)
 	nn, nodes := startCluster(t, 15)
-	for _, p := range []dfs.ECPolicy{smallCellECPolicy("rs", 3, 2), smallCellECPolicy("rs-legacy", 6, 3), smallCellECPolicy("xor", 2, 1), smallCellECPolicy("rs", 10, 4)} {
+	for _, p := range []dfs.ECPolicy{smallCellECPolicy("rs", 3, 2), smallCellECPolicy("rs-legacy", 6, 3),
+		smallCellECPolicy("xor", 2, 1), smallCellECPolicy("rs", 10, 4)} {
 		// The largest size is big enough for reconstruction to pass partial sums along a chain of
 		// DataNodes.
 		for _, size := range []int{1, testCell + 700, (4*p.Data+1)*testCell + 700} {
@@ -251,7 +252,10 @@ func TestReconstructWithBadSources(t *testing.T) {
 			corruptReplica(t, nodes[4].fs, g.blocks[4].ID, g.blocks[4].Length-9)
 		}, bad: []int{4}},
 		{name: "wrong", injectFault: wrong, bad: []int{3}},
-		{name: "the further one is wrong", injectFault: func(g *testBlockGroup, _ *protocol.Command) { g.replaceInternalBlockData(7, g.dataWithBitFlip(7, 0)) }, bad: []int{7}},
+		{name: "the further one is wrong", injectFault: func(g *testBlockGroup,
+			_ *protocol.Command) {
+			g.replaceInternalBlockData(7, g.dataWithBitFlip(7, 0))
+		}, bad: []int{7}},
 		{name: "swapped", injectFault: swap, bad: []int{2, 4}},
 		{name: "wrong, one further unit", injectFault: wrong, without: []int{8}, err: "too few to identify the corrupt one"},
 		{name: "swapped, one further unit", injectFault: swap, without: []int{8}, err: "too few to identify the corrupt one"},

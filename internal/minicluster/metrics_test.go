@@ -27,7 +27,8 @@ func TestMetricsFollowPrometheusConventions(t *testing.T) {
 			"redoubt_namenode_journal_sync_seconds_bucket", "redoubt_namenode_journal_batches_total", "redoubt_namenode_checkpoints_total",
 			"redoubt_namenode_name_directory_up", "redoubt_namenode_objects", "redoubt_namenode_blocks", "redoubt_namenode_datanodes",
 			"redoubt_namenode_capacity_bytes", "redoubt_namenode_safe_mode", "go_goroutines"},
-		c.DataNode(0).HTTPAddr().String(): {"redoubt_datanode_op_seconds", "redoubt_datanode_volume_used_bytes", "redoubt_datanode_volume_failed", "redoubt_datanode_read_bytes_total",
+		c.DataNode(0).HTTPAddr().String(): {"redoubt_datanode_op_seconds", "redoubt_datanode_volume_used_bytes",
+			"redoubt_datanode_volume_failed", "redoubt_datanode_read_bytes_total",
 			"redoubt_datanode_written_bytes_total"},
 	} {
 		resp, err := http.Get("http://" + addr + "/metrics")

@@ -65,13 +65,15 @@ func TestACLEditsMatchHDFS(t *testing.T) {
 		{"filter", named, "mask::---", masked},
 		{"filter", named, "user::---", required},
 		{"filter", named, "user:bob:---,mask::---", "user::rwx,group::r--,other::---"},
-		{"filter", base + ",default:user::r--,default:group::---,default:other::---", "default:user::---", base + ",default:user::rwx,default:group::---,default:other::---"},
+		{"filter", base + ",default:user::r--,default:group::---,default:other::---", "default:user::---",
+			base + ",default:user::rwx,default:group::---,default:other::---"},
 		{"replace", named, base, base},
 		{"replace", named, "default:user::rwx", named + ",default:user::rwx,default:group::r--,default:other::---"},
 		{"replace", named, "user::rwx,group::r--", required},
 		{"replace", named, "user::rwx,group::r-x,group:ops:--x,other::---", "user::rwx,group::r-x,group:ops:--x,mask::r-x,other::---"},
 	} {
-		f := map[string]func(have, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error){"merge": permission.MergeACL, "filter": permission.RemoveACLEntries, "replace": permission.ReplaceACL}[c.op]
+		f := map[string]func(have, spec []dfs.ACLEntry) ([]dfs.ACLEntry, error){"merge": permission.MergeACL,
+			"filter": permission.RemoveACLEntries, "replace": permission.ReplaceACL}[c.op]
 		got, err := f(mustParseACL(t, c.have), mustParseACL(t, c.spec))
 		if err != nil {
 			require.Equal(t, "Invalid ACL: "+c.want, err.(*dfs.Error).Msg, "%+v", c)

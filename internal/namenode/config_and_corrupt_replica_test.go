@@ -18,7 +18,8 @@ func TestConfigValidateReportsAllErrors(t *testing.T) {
 
 		Leases: LeaseConfig{Soft: time.Hour, Hard: time.Minute},
 	}.Validate()
-	for _, part := range []string{"a is listed twice", "a directory is empty", "superuser", "dfs.blocksize 1000 is below", "not a multiple", "dfs.replication 9", "dfs.ls.limit -1", "lease limits"} {
+	for _, part := range []string{"a is listed twice", "a directory is empty", "superuser", "dfs.blocksize 1000 is below",
+		"not a multiple", "dfs.replication 9", "dfs.ls.limit -1", "lease limits"} {
 		require.ErrorContains(t, err, part)
 	}
 }

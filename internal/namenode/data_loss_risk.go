@@ -55,7 +55,7 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 			)
 		} else if b.Group != 0 {
 			v.forEachNodeCriticalToParityGroupLocked(b.Group, lost)
-		} else if replicas := v.blocks.AppendReplicaHealth(nil, id); len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0 {
+		} else if replicas := v.blocks.AppendReplicaHealth(nil, id); isReadableOnlyOnStaleNodes(replicas) {
 			lost("", id)
 		} else if at := soleNonStaleReplicaAddr(replicas); at != "" {
 			lost(at, id)
@@ -182,4 +182,8 @@ func describeStaleRisk(s *blockmanager.Stats) string {
 		who = fmt.Sprintf("%d DataNodes are stale. If they are dead, ", s.Nodes.Stale)
 	}
 	return who + strings.Join(costs, ", and ")
+}
+
+func isReadableOnlyOnStaleNodes(replicas []protocol.ReplicaHealth) bool {
+	return len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0
 }

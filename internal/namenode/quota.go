@@ -65,7 +65,8 @@ func (n *NameNode) setStorageTypeQuota(ctx context.Context, c *protocol.Caller, 
 			Kind: dfs.Unsupported,
 			Path: path,
 			Msg: "Failed to set quota by storage type because either" + // HDFS's message also lacks the space after "either"
-				"dfs.quota.by.storage.type.enabled is set to " + strconv.FormatBool(!n.cfg.Attrs.NoTypeQuotas) + " or nsQuota value is illegal " + strconv.FormatInt(nsQuota, 10),
+				"dfs.quota.by.storage.type.enabled is set to " + strconv.FormatBool(!n.cfg.Attrs.NoTypeQuotas) +
+				" or nsQuota value is illegal " + strconv.FormatInt(nsQuota, 10),
 		}
 	case !typ.SupportsQuota():
 		return &dfs.Error{Kind: dfs.RuntimeIllegal, Path: path, Msg: "Don't support Quota for storage type : " + typ.String()}

@@ -62,7 +62,8 @@ func (n *NameNode) SetSafeMode(ctx context.Context, c *protocol.Caller, action d
 	if action == dfs.SafeModeGet {
 		return n.safeMode.IsOn(), nil
 	}
-	cmd := map[dfs.SafeModeAction]string{dfs.SafeModeEnter: "safemode_enter", dfs.SafeModeLeave: "safemode_leave", dfs.SafeModeForceExit: "safemode_force_exit"}[action]
+	cmd := map[dfs.SafeModeAction]string{dfs.SafeModeEnter: "safemode_enter", dfs.SafeModeLeave: "safemode_leave",
+		dfs.SafeModeForceExit: "safemode_force_exit"}[action]
 	if cmd == "" {
 		return false, dfs.Errorf(dfs.IllegalArgument, "unexpected safe mode action %d", action)
 	}

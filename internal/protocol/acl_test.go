@@ -20,5 +20,6 @@ func TestExpandACLWithMode(t *testing.T) {
 		{Type: dfs.ACLMask, Perm: 5},
 		{Type: dfs.ACLOther, Perm: 0},
 		{Type: dfs.ACLUser, Scope: dfs.ACLDefault, Perm: 7},
-	}, ExpandACLWithMode(0o750, []dfs.ACLEntry{{Type: dfs.ACLUser, Perm: 6, Name: "bob"}, {Type: dfs.ACLGroup, Perm: 1}, {Type: dfs.ACLUser, Scope: dfs.ACLDefault, Perm: 7}}))
+	}, ExpandACLWithMode(0o750, []dfs.ACLEntry{{Type: dfs.ACLUser, Perm: 6, Name: "bob"}, {Type: dfs.ACLGroup, Perm: 1},
+		{Type: dfs.ACLUser, Scope: dfs.ACLDefault, Perm: 7}}))
 }

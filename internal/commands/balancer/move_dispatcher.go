@@ -227,7 +227,8 @@ func (it *moveDispatcher) shouldMoveBlock(source, target *storageGroup, b *candi
 		return false
 	case it.loads[target.node.UUID].unreachable, slices.Contains(b.Nodes, target.node.UUID), slices.Contains(b.failedTargets, target.node.UUID):
 		return false
-	case b.ID.IsStriped() && target.node.Location != source.node.Location && it.countInternalBlocksOnRack(b, target.node.Location) >= it.countInternalBlocksOnRack(b, source.node.Location):
+	case b.ID.IsStriped() && target.node.Location != source.node.Location &&
+		it.countInternalBlocksOnRack(b, target.node.Location) >= it.countInternalBlocksOnRack(b, source.node.Location):
 		return false // the move would concentrate the block group on one rack
 	}
 	return it.countRacksAfterMove(b, "", "") <= it.countRacksAfterMove(b, source.node.UUID, target.node.Location)

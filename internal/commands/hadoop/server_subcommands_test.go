@@ -39,7 +39,8 @@ func TestNameNodeStartupOptionsWorkOrExplainWhyNot(t *testing.T) {
 		says string
 	}{
 		"-upgradeOnly": {0, "no upgrade step is needed"}, "-initializeSharedEdits -nonInteractive": {0, "nothing to do"}, "-rollback": {1, "dfsadmin -rollback"},
-		"-rollingUpgrade downgrade": {2, "needs no option"}, "-importCheckpoint": {1, "dfs.namenode.name.dir"}, "-metadataVersion": {0, "HDFS Image Version: 1\n"}, "-backup": {1, "dfs.ha.namenodes"},
+		"-rollingUpgrade downgrade": {2, "needs no option"}, "-importCheckpoint": {1, "dfs.namenode.name.dir"},
+		"-metadataVersion": {0, "HDFS Image Version: 1\n"}, "-backup": {1, "dfs.ha.namenodes"},
 		"-format -conf": {1, "-conf needs a value"}, "-fromat": {2, "fromat"},
 	} {
 		c, said := newTestInvocation("")

@@ -29,7 +29,8 @@ func TestGatewayServesConfiguredCluster(t *testing.T) {
 	line, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
 	at := strings.Fields(line)[1]
-	for path, want := range map[string]int{at + "/?op=GETFILESTATUS": 200, at + "/none?op=GETFILESTATUS": 404, strings.TrimSuffix(at, "/webhdfs/v1") + "/healthz": 200} {
+	for path, want := range map[string]int{at + "/?op=GETFILESTATUS": 200, at + "/none?op=GETFILESTATUS": 404,
+		strings.TrimSuffix(at, "/webhdfs/v1") + "/healthz": 200} {
 		reply, err := http.Get(path)
 		require.NoError(t, err)
 		reply.Body.Close()

@@ -153,10 +153,11 @@ func TestMessagesUseInvokedProgramName(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "nn")
 	require.NoError(t, os.Symlink(self, link))
 	for want, args := range map[string][]string{
-		"Usage: " + link + " COMMAND":                     nil,
-		link + `: unknown command "fly"`:                  {"fly"},
-		link + " run --help lists the flags":              {"run", "--fly"},
-		"create a new cluster there with: " + link + " f": {"run", nameDirFlag(t.TempDir()), "-Ddfs.namenode.rpc-address=127.0.0.1:0", "-Ddfs.namenode.http-address=127.0.0.1:0"},
+		"Usage: " + link + " COMMAND":        nil,
+		link + `: unknown command "fly"`:     {"fly"},
+		link + " run --help lists the flags": {"run", "--fly"},
+		"create a new cluster there with: " + link + " f": {"run", nameDirFlag(t.TempDir()),
+			"-Ddfs.namenode.rpc-address=127.0.0.1:0", "-Ddfs.namenode.http-address=127.0.0.1:0"},
 	} {
 		cmd := exec.Command(link, args...)
 		cmd.Env = append(os.Environ(), asNameNode+"=1")
@@ -172,7 +173,8 @@ func TestHelpListsConfigKeys(t *testing.T) {
 	require.Contains(t, out, "--audit-log")
 	code, out, _ = runCommand(t, nil, "help", "settings")
 	require.Equal(t, 0, code)
-	for _, key := range []string{"dfs.namenode.fs-limits.max-component-length", "dfs.namenode.fs-limits.max-directory-items", "dfs.namenode.fs-limits.min-block-size",
+	for _, key := range []string{"dfs.namenode.fs-limits.max-component-length", "dfs.namenode.fs-limits.max-directory-items",
+		"dfs.namenode.fs-limits.min-block-size",
 		"dfs.namenode.fs-limits.max-blocks-per-file", "dfs.replication", "dfs.namenode.safemode.threshold-pct"} {
 		require.Contains(t, out, key)
 	}

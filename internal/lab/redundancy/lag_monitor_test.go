@@ -35,7 +35,8 @@ func TestHostOverloadThresholds(t *testing.T) {
 		s    result.HostLoad
 		busy bool
 	}{
-		{result.HostLoad{CPU: 0.5, Late: 0.01, Stall: 0.1}, false}, {result.HostLoad{CPU: 0.9}, true}, {result.HostLoad{Late: 0.1}, true}, {result.HostLoad{Stall: 0.5}, true},
+		{result.HostLoad{CPU: 0.5, Late: 0.01, Stall: 0.1}, false}, {result.HostLoad{CPU: 0.9}, true},
+		{result.HostLoad{Late: 0.1}, true}, {result.HostLoad{Stall: 0.5}, true},
 	} {
 		require.Equal(t, x.busy, x.s.WithOverloadFlag().Busy, "%+v", x.s)
 	}

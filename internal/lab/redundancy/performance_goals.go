@@ -25,7 +25,8 @@ func evaluatePerformanceGoals(r *result.Run) []result.Goal {
 	for _, x := range []struct {
 		s result.Scheme
 		f result.Fault
-	}{{result.RAIDNode, result.Disk}, {result.RAIDCluster, result.Node}, {result.RAIDCluster, result.Disk}, {result.RAIDBoth, result.Node}, {result.RAIDBoth, result.Disk},
+	}{{result.RAIDNode, result.Disk}, {result.RAIDCluster, result.Node}, {result.RAIDCluster, result.Disk},
+		{result.RAIDBoth, result.Node}, {result.RAIDBoth, result.Disk},
 		{result.RS32, result.Node}, {result.RS63, result.Node}} {
 		g.checkRebuildRate(x.s, x.f)
 	}

@@ -65,7 +65,8 @@ func TestImagesAndLogGoToSeparateDirs(t *testing.T) {
 	run(separateEditsDirOptions(fs, nil, []string{"/a", "/b"}, []string{"/c", "/d"}), 31, 39)
 	run(separateEditsDirOptions(fs, nil, []string{"/a"}, []string{"/d"}), 41, 49)
 	require.NoError(t, fs.MkdirAll("/new"))
-	for _, without := range []Options{testOptions(fs, newListMachine(), "/a"), separateEditsDirOptions(fs, newListMachine(), []string{"/a"}, []string{"/new"}), testOptions(fs, newListMachine(), "/a", "/new")} {
+	for _, without := range []Options{testOptions(fs, newListMachine(), "/a"),
+		separateEditsDirOptions(fs, newListMachine(), []string{"/a"}, []string{"/new"}), testOptions(fs, newListMachine(), "/a", "/new")} {
 		_, err := Open(background, without)
 		require.ErrorContains(t, err, "none of the directories has it")
 	}

@@ -40,7 +40,8 @@ func (s *State) checkConcat(o *op.Concat) (target uint32, sources []uint32, err 
 			return 0, nil, &dfs.Error{Kind: dfs.NotFound, Path: src, Msg: "Path is not a file: " + src}
 		case in.Parent() != t.Parent():
 			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "Source file %s is not in the same directory with the target %s", src, path)
-		case s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(in.ID()) && (s.history.snap.window.pointCount == 0 || s.history.isInDirSnapshot(i)):
+		case s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(in.ID()) &&
+			(s.history.snap.window.pointCount == 0 || s.history.isInDirSnapshot(i)):
 			return 0, nil, snapshotError("Concat: the source file %s is in snapshot", src)
 		case i == target:
 			return 0, nil, dfs.Errorf(dfs.IllegalArgument, "concat: the src file %s is the same with the target file %s", src, path)

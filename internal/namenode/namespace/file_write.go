@@ -108,7 +108,8 @@ func (s *State) validateAddBlockOp(o *op.AddBlock) (a addBlockPlan, err error) {
 	case !none && hasSameIDAndGenStamp(b, &o.Previous):
 	case none && b.State() == protocol.BlockCompleted:
 		a.last = 0 // the file was reopened, and its last block is full or in a parity group
-	case none && b.Size() == 0 && b.State() == protocol.BlockUnderConstruction && in.BlockOrChildCount() > 1 && s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)).State() == protocol.BlockCompleted:
+	case none && b.Size() == 0 && b.State() == protocol.BlockUnderConstruction && in.BlockOrChildCount() > 1 &&
+		s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)).State() == protocol.BlockCompleted:
 		a.retry = true
 		return a, nil
 	case none && in.BlockOrChildCount() == 1,

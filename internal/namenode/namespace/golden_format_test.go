@@ -156,7 +156,8 @@ func mustDecodeHex(t *testing.T, text string) []byte {
 
 // Every kind of op must encode to the bytes in the golden file, and decode from those bytes.
 func TestOpEncodingMatchesGolden(t *testing.T) {
-	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenSnapshots, goldenPoints, goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall, goldenRecovery, goldenMembers} {
+	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenSnapshots, goldenPoints,
+		goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall, goldenRecovery, goldenMembers} {
 		t.Run(dir, func(t *testing.T) { checkOpsAgainstGolden(t, dir) })
 	}
 }

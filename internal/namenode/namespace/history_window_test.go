@@ -45,7 +45,8 @@ func newHistoryWindowTest(t *testing.T, rt *rapid.T) *historyWindowTest {
 // createAutoRestorePoint creates an automatic restore point and returns its name. The tree can then
 // be rolled back to any later transaction.
 func (h *historyWindowTest) createAutoRestorePoint() string {
-	return h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow}).(*op.SnapshotResult).Name
+	return h.mustApply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: dfs.RootInodeID,
+		Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow}).(*op.SnapshotResult).Name
 }
 
 // collectUndoRecords gathers the undo records needed to rebuild the tree as of tx, working

@@ -118,7 +118,8 @@ func (s *State) loadIDCounters(src dfs.SectionSource) (meta Meta, err error) {
 		return meta, feature.TooOldError("the fsimage's format")
 	case meta.Version != imageVersion:
 		return meta, inode.CorruptImageError("unsupported version %d", meta.Version)
-	case meta.Chunks == 0 || meta.Chunks > inode.MaxChunks || meta.NextInode > inode.MaxID || meta.NextBlock > inode.MaxBlockID || meta.NextStamp > inode.MaxGenStamp:
+	case meta.Chunks == 0 || meta.Chunks > inode.MaxChunks || meta.NextInode > inode.MaxID ||
+		meta.NextBlock > inode.MaxBlockID || meta.NextStamp > inode.MaxGenStamp:
 		return meta, inode.CorruptImageError("invalid counters")
 	}
 	s.tree.LoadIDCounters(meta.NextInode, meta.NextBlock, meta.NextStamp, meta.AuthEpoch)

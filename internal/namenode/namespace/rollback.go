@@ -67,7 +67,8 @@ func (s *State) validateFileRollback(snapshot *snapshotEntry) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case s.tree.Counters().NextBlock+changes > inode.MaxBlockID || s.tree.Counters().NextGenStamp+changes > inode.MaxGenStamp || !s.tree.HasRoomForInodes(int(changes)):
+	case s.tree.Counters().NextBlock+changes > inode.MaxBlockID || s.tree.Counters().NextGenStamp+changes > inode.MaxGenStamp ||
+		!s.tree.HasRoomForInodes(int(changes)):
 		return dfs.Errorf(dfs.Other, "no block ids, generation stamps or inodes are left for a rollback")
 	case s.tree.NumInternedStrings()+int(2*changes) >= inode.StringIDMask:
 		return dfs.Errorf(dfs.Other, "too many different user and group names")

@@ -96,7 +96,8 @@ func TestGoldenImageWithStripedFiles(t *testing.T) {
 	h := buildGoldenStripedState(t)
 	checkGoldenLogReplay(t, goldenStriped, h)
 	h.s = checkGoldenImageLoads(t, goldenStriped, h)
-	for path, name := range map[string]string{"/plain": "", "/ec": "XOR-2-1-1024k", "/ec/copies": "", "/ec/own": "RS-4-2-64k", "/ec/.snapshot/s/gone": "RS-3-2-1024k"} {
+	for path, name := range map[string]string{"/plain": "", "/ec": "XOR-2-1-1024k", "/ec/copies": "", "/ec/own": "RS-4-2-64k",
+		"/ec/.snapshot/s/gone": "RS-3-2-1024k"} {
 		require.Equal(t, name, h.fileStatus(path).ECPolicy.String(), path)
 	}
 	for _, b := range h.s.Blocks(nil, h.inodeID("/ec/long"), 0, 1<<40) {

@@ -19,7 +19,8 @@ func TestHTTPIsServedDuringStartup(t *testing.T) {
 		text string
 	}{
 		"/": {200, `data-views="overview"`}, "/console/v1/overview": {200, `"Starting":{"elapsedTime":0,"percentComplete":0,"phases":[{"name":"LoadingFsImage"`},
-		"/startupProgress": {200, "LoadingEdits"}, "/healthz": {503, "The NameNode is starting"}, "/jmx": {503, "starting"}, "/webhdfs/v1/?op=LISTSTATUS": {503, "starting"},
+		"/startupProgress": {200, "LoadingEdits"}, "/healthz": {503, "The NameNode is starting"}, "/jmx": {503, "starting"},
+		"/webhdfs/v1/?op=LISTSTATUS": {503, "starting"},
 	} {
 		w := httptest.NewRecorder()
 		f.ServeHTTP(w, httptest.NewRequest("GET", path, nil))

@@ -71,7 +71,8 @@ func TestEventStreamResumesAfterDisconnect(t *testing.T) {
 	again, _ = readEvents(fmt.Sprintf("user.name=root&path=/a/b%%0A&after=%d", tx-1), "", 1, nil)
 	require.Equal(t, ids[1:], again)
 
-	for query, want := range map[string]int{"": 403, "user.name=bob": 403, "user.name=root&after=x": 400, "user.name=root&after=1.": 400, "user.name=root&path=a": 400} {
+	for query, want := range map[string]int{"": 403, "user.name=bob": 403, "user.name=root&after=x": 400,
+		"user.name=root&after=1.": 400, "user.name=root&path=a": 400} {
 		resp := get(t.Context(), query, "")
 		require.NoError(t, resp.Body.Close())
 		require.Equal(t, want, resp.StatusCode, query)

@@ -164,7 +164,11 @@ var (
 )
 
 func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descReplayed, descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls, descDigestMismatches, descLockHold, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks, descBytes, descAwaitingRepair, descPendingOperations, descScans, descScanned, descMoves, descMoved, descRetainedBytes, descMoveFailures, descUsers} {
+	for _, d := range []*prometheus.Desc{descTx, descTxns, descBatches, descBatchBytes, descSync, descCommit, descReplayed,
+		descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls,
+		descDigestMismatches, descLockHold, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks,
+		descBytes, descAwaitingRepair, descPendingOperations, descScans, descScanned, descMoves, descMoved, descRetainedBytes,
+		descMoveFailures, descUsers} {
 		ch <- d
 	}
 	describeParityMetrics(ch)

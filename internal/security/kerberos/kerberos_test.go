@@ -378,7 +378,8 @@ func TestBadCredentialFilesAreRejected(t *testing.T) {
 		_, err := NewAcceptor(r.conf, service, file)
 		require.ErrorContains(t, err, want)
 	}
-	for want, cache := range map[string]string{"is not a file: set KRB5CCNAME": "KEYRING:persistent:0", "can't be read": r.WriteFile("cut", []byte{5, 4, 0}), "run kinit": open + ".missing"} {
+	for want, cache := range map[string]string{"is not a file: set KRB5CCNAME": "KEYRING:persistent:0",
+		"can't be read": r.WriteFile("cut", []byte{5, 4, 0}), "run kinit": open + ".missing"} {
 		_, err := LoginFromTicketCache(r.conf, cache)
 		require.ErrorContains(t, err, want)
 	}

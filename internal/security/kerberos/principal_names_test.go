@@ -52,7 +52,8 @@ func TestRulesMapPrincipalsToUsers(t *testing.T) {
 func TestPrincipalPatternMatching(t *testing.T) {
 	require.Equal(t, "dn/a.example@R", ReplaceHostPlaceholder("dn/_HOST@R", "A.Example"))
 	require.Equal(t, "dn/b@R", ReplaceHostPlaceholder("dn/b@R", "a"))
-	for principal, want := range map[string]bool{"dn/a.example@R.COM": true, "dn@R.COM": false, "dn/a/b@R.COM": false, "dn/a@RxCOM": false, "xdn/a@R.COM": false, "dn/a@R.COM\n": false} {
+	for principal, want := range map[string]bool{"dn/a.example@R.COM": true, "dn@R.COM": false, "dn/a/b@R.COM": false,
+		"dn/a@RxCOM": false, "xdn/a@R.COM": false, "dn/a@R.COM\n": false} {
 		require.Equal(t, want, MatchesPrincipal("dn/_HOST@R.COM", principal), principal)
 	}
 }

@@ -73,7 +73,8 @@ func (s *DigestServer) Step(in []byte) (out []byte, _ *Session, err error) {
 		return nil, nil, authErrorf("DIGEST-MD5: server does not support  qop: %s", d.qop)
 	case level == dfs.ProtectPrivacy && !slices.Contains(strings.Split(ciphers, ","), d.cipher):
 		return nil, nil, authErrorf("DIGEST-MD5: server does not support cipher: %s", d.cipher)
-	case d.user == "" || d.cnonce == "" || directives["nonce"] != s.nonce || directives["nc"] != nonceCount || directives["realm"] != s.Realm || !strings.EqualFold(d.uri, s.URI):
+	case d.user == "" || d.cnonce == "" || directives["nonce"] != s.nonce || directives["nc"] != nonceCount ||
+		directives["realm"] != s.Realm || !strings.EqualFold(d.uri, s.URI):
 		return nil, nil, authErrorf("DIGEST-MD5: digest response format violation. It does not answer this challenge.")
 	}
 	password, err := s.Password(d.user)

@@ -39,8 +39,9 @@ func TestStaticFilesObeyCSP(t *testing.T) {
 	require.Equal(t, 200, page.Code)
 	require.Contains(t, page.Body.String(), `<html data-server="namenode" data-files="" data-views="audit log" lang="en">`)
 	require.NotRegexp(t, `<script[^>]*>[^<]|<style| style=| on\w+=`, page.Body.String())
-	for header, want := range map[string]string{"Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self';", "X-Content-Type-Options": "nosniff",
-		"Referrer-Policy": "no-referrer", "Cross-Origin-Resource-Policy": "same-origin", "Content-Type": "text/html"} {
+	for header, want := range map[string]string{"Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self';",
+		"X-Content-Type-Options": "nosniff",
+		"Referrer-Policy":        "no-referrer", "Cross-Origin-Resource-Policy": "same-origin", "Content-Type": "text/html"} {
 		require.Contains(t, page.Header().Get(header), want, header)
 	}
 	require.Empty(t, page.Header().Get("Set-Cookie"), "there is nothing that another site's request could carry")

@@ -312,7 +312,8 @@ func (c *checker) printBlockDetails(name, file string, b *protocol.BlockHealth) 
 	for _, l := range []struct {
 		name string
 		cond protocol.ReplicaCondition
-	}{{"excess", protocol.ReplicaExcess}, {"stale", protocol.ReplicaStaleNode}, {"decommissioned", protocol.ReplicaDecommissioned}, {"decommissioning", protocol.ReplicaDecommissioning}} {
+	}{{"excess", protocol.ReplicaExcess}, {"stale", protocol.ReplicaStaleNode},
+		{"decommissioned", protocol.ReplicaDecommissioned}, {"decommissioning", protocol.ReplicaDecommissioning}} {
 		c.printf("No. of %s Replica: %d\n", l.name, b.CountReplicas(l.cond))
 	}
 	if c.opts.maintenance {

@@ -199,7 +199,8 @@ func (s *fileStatus) toFileStatus() dfs.FileStatus {
 			st.Type = typ
 		}
 	}
-	for flag, on := range map[uint32]bool{dfs.FlagACL: s.ACL, dfs.FlagEncrypted: s.Encrypted, dfs.FlagErasureCoded: s.ErasureCoded, dfs.FlagSnapshotEnabled: s.Snapshots} {
+	for flag, on := range map[uint32]bool{dfs.FlagACL: s.ACL, dfs.FlagEncrypted: s.Encrypted,
+		dfs.FlagErasureCoded: s.ErasureCoded, dfs.FlagSnapshotEnabled: s.Snapshots} {
 		if on {
 			st.Flags |= flag
 		}

@@ -25,7 +25,8 @@ func TestAllOperationParamsAreDefined(t *testing.T) {
 // No query may panic the parser or yield a value out of range, and no request data may break out of
 // the response's headers or JSON.
 func FuzzQuery(f *testing.F) {
-	for _, q := range []string{"op=OPEN&offset=1&length=2", "OP=create&overwrite=TRUE&permission=1777&user.name=a", "op=%4fPEN&user.name=%0d%0aX: y", "offset=99999999999999999999",
+	for _, q := range []string{"op=OPEN&offset=1&length=2", "OP=create&overwrite=TRUE&permission=1777&user.name=a",
+		"op=%4fPEN&user.name=%0d%0aX: y", "offset=99999999999999999999",
 		"&&=&=x&op", "op=RENAME&destination=%2Fa%00", "replication=-1", "flag=CREATE,,REPLACE", "fsaction=rwx&encoding=hex", "op=APPEND&excludedatanodes=a,b:1"} {
 		f.Add("PUT", "/x", q)
 	}

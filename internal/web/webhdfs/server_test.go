@@ -65,7 +65,8 @@ func testGatewayNoRedirectParam(t *testing.T, c *minicluster.Cluster, userQuery 
 	server := httptest.NewServer(webhdfs.New(webhdfs.Config{Clients: clients, Gateway: true}))
 	defer server.Close()
 	for _, step := range []struct{ method, op, body, want string }{
-		{"PUT", "CREATE", "one", server.URL + "/webhdfs/v1/gateway"}, {"POST", "APPEND", " two", ""}, {"GET", "OPEN&offset=1", "", "ne two"}, {"GET", "GETFILECHECKSUM", "", "MD5-of-"},
+		{"PUT", "CREATE", "one", server.URL + "/webhdfs/v1/gateway"}, {"POST", "APPEND", " two", ""},
+		{"GET", "OPEN&offset=1", "", "ne two"}, {"GET", "GETFILECHECKSUM", "", "MD5-of-"},
 	} {
 		to := fetchDataNodeRedirectURL(t, step.method, server.URL+webhdfs.Prefix+"/gateway?op="+step.op+userQuery)
 		require.Contains(t, to, server.URL)

@@ -45,7 +45,8 @@ func registerClientProtocol(srv *hadooprpc.Server, nn NameNode, opt Options) *se
 func (s *server) clientMethods() hadooprpc.Methods {
 	all := hadooprpc.Methods{}
 	for _, group := range []hadooprpc.Methods{
-		s.namespaceReadMethods(), s.namespaceWriteMethods(), s.fileWriteMethods(), s.clusterAdminMethods(), s.aclAndXAttrMethods(), s.snapshotMethods(), s.unsupportedFeatureMethods(), s.inotifyMethods(),
+		s.namespaceReadMethods(), s.namespaceWriteMethods(), s.fileWriteMethods(), s.clusterAdminMethods(), s.aclAndXAttrMethods(),
+		s.snapshotMethods(), s.unsupportedFeatureMethods(), s.inotifyMethods(),
 		s.delegationTokenMethods(),
 		s.encryptionZoneMethods(),
 		s.erasureCodingMethods(),

@@ -42,8 +42,9 @@ const (
 	locatedPB = blockHead + `locs:{` + nodePB + `} locs:{` + nodePB + `} ` + tokenPB +
 		` isCached:false isCached:false storageTypes:DISK storageTypes:SSD storageIDs:"DS-1" storageIDs:"DS-2"`
 	bareLocated = blockHead + tokenPB
-	blocksPB    = `fileLength:1073741824 blocks:{` + locatedPB + `} blocks:{` + bareLocated + `} underConstruction:true lastBlock:{` + bareLocated + `} isLastBlockComplete:false`
-	filePB      = `fileType:IS_FILE path:"" length:1073741824 permission:{perm:420} owner:"alice" group:"staff" modification_time:1795378260081 ` +
+	blocksPB    = `fileLength:1073741824 blocks:{` + locatedPB + `} blocks:{` + bareLocated +
+		`} underConstruction:true lastBlock:{` + bareLocated + `} isLastBlockComplete:false`
+	filePB = `fileType:IS_FILE path:"" length:1073741824 permission:{perm:420} owner:"alice" group:"staff" modification_time:1795378260081 ` +
 		`access_time:1795378260071 block_replication:3 blocksize:134217728 %sfileId:16387 childrenNum:0 storagePolicy:0 flags:4`
 	dirPB = `fileType:IS_DIR path:"" length:0 permission:{perm:1005} owner:"alice" group:"staff" modification_time:1795378260071 ` +
 		`access_time:0 block_replication:0 blocksize:0 fileId:16386 childrenNum:3 storagePolicy:7 flags:0`

@@ -299,7 +299,8 @@ func TestReconstructCommandRoundTrips(t *testing.T) {
 func TestInvalidXORChainRequestsAreRejected(t *testing.T) {
 	for _, req := range []ChainRequest{
 		{End: 10}, {Offset: -1, Sources: make([]protocol.BlockSource, 1)}, {Offset: 2, End: 1, Sources: make([]protocol.BlockSource, 1)},
-		{Sources: []protocol.BlockSource{{Block: dfs.Block{Length: -1}}}}, {Sources: []protocol.BlockSource{{Targets: []protocol.Target{{Storage: string(make([]byte, datatransfer.MaxMessage))}}}}},
+		{Sources: []protocol.BlockSource{{Block: dfs.Block{Length: -1}}}},
+		{Sources: []protocol.BlockSource{{Targets: []protocol.Target{{Storage: string(make([]byte, datatransfer.MaxMessage))}}}}},
 	} {
 		body, err := AppendXORChainRequest([]byte("x"), &req)
 		require.NoError(t, err)

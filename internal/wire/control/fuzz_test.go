@@ -40,7 +40,8 @@ func FuzzDecode(f *testing.F) {
 	f.Add(body)
 	sources := []protocol.BlockSource{{Block: dfs.Block{ID: 1}, Targets: []protocol.Target{{Storage: "s"}}, CRC: 1 << 31, HasCRC: true}}
 	for _, m := range []any{
-		&HeartbeatReply{Commands: []protocol.Command{{Kind: protocol.CmdReconstruct, Block: dfs.Block{ID: 2, Length: -1}, Sources: sources, Sum: protocol.BlockSum{BytesPer: 512}}}},
+		&HeartbeatReply{Commands: []protocol.Command{{Kind: protocol.CmdReconstruct, Block: dfs.Block{ID: 2, Length: -1},
+			Sources: sources, Sum: protocol.BlockSum{BytesPer: 512}}}},
 		&SourcesReply{Sources: sources, Sum: protocol.BlockSum{CRC: 7, HasCRC: true}},
 		&protocol.ReconstructionResult{UUID: "u", Members: []protocol.ParityMember{{Block: dfs.Block{ID: 3}, CRC: 9}}, Err: "e"},
 	} {
@@ -160,7 +161,8 @@ func TestHugeDeclaredLengthsAllocateLittle(t *testing.T) {
 		"\x97\xa1x\xc6\x7f\xff\xff\xffabc", // a byte string that claims 2^31 - 1 bytes
 		"\x97\xa1x\xdf\x7f\xff\xff\xff",    // a map that claims 2^31 - 1 entries
 	} {
-		for _, msg := range []any{new(RegisterRequest), new(HeartbeatRequest), new(HeartbeatReply), new(BlockReportRequest), new(IncrementalRequest), new(protocol.ReconstructionResult), new(SourcesReply)} {
+		for _, msg := range []any{new(RegisterRequest), new(HeartbeatRequest), new(HeartbeatReply), new(BlockReportRequest),
+			new(IncrementalRequest), new(protocol.ReconstructionResult), new(SourcesReply)} {
 			before := allocated()
 			require.Error(t, decodeReply(append([]byte{bodyVersion}, body...), msg), "%x as %T", body, msg)
 			require.Less(t, allocated()-before, uint64(1<<20), "%x as %T", body, msg)

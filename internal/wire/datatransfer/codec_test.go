@@ -162,7 +162,8 @@ func TestFragmentedPacketsAreDecoded(t *testing.T) {
 		stream = DefaultChecksum.AppendDataPacket(stream, &Header{Offset: off, Seqno: int64(i), Sync: i%3 == 0}, data)
 		off += int64(len(data))
 	}
-	for name, src := range map[string]io.Reader{"whole": bytes.NewReader(stream), "halves": iotest.HalfReader(bytes.NewReader(stream)), "random": &randomReader{bytes.NewReader(stream), rng}} {
+	for name, src := range map[string]io.Reader{"whole": bytes.NewReader(stream),
+		"halves": iotest.HalfReader(bytes.NewReader(stream)), "random": &randomReader{bytes.NewReader(stream), rng}} {
 		t.Run(name, func(t *testing.T) {
 			r := NewReader(src)
 			defer r.ReleaseBuffer()

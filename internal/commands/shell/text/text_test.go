@@ -28,7 +28,8 @@ func decodeToString(data []byte, name string) (string, error) {
 func TestDecodeAvro(t *testing.T) {
 	want, err := os.ReadFile("testdata/records.json")
 	require.NoError(t, err)
-	for name, want := range map[string]string{"null": string(want), "deflate": string(want), "snappy": string(want), "bzip2": string(want), "empty": "", "longs": "1\n-5\n"} {
+	for name, want := range map[string]string{"null": string(want), "deflate": string(want), "snappy": string(want),
+		"bzip2": string(want), "empty": "", "longs": "1\n-5\n"} {
 		data, err := os.ReadFile(filepath.Join("testdata", name+".avro"))
 		require.NoError(t, err)
 		got, err := decodeToString(data, "any name")

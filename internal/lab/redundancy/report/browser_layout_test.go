@@ -73,7 +73,8 @@ func TestPageFitsEveryScreen(t *testing.T) {
 		t.Skip("no Chromium here; TestPageHasNoFixedWidths looks at the style alone")
 	}
 	all := reportVariants()
-	for name, write := range map[string]func(io.Writer) error{"whole": all["whole"].WriteHTML, "untested": all["untested"].WriteHTML, "huge": all["huge"].WriteHTML, "tasks": sampleProcessGroupResults().WriteHTML} {
+	for name, write := range map[string]func(io.Writer) error{"whole": all["whole"].WriteHTML,
+		"untested": all["untested"].WriteHTML, "huge": all["huge"].WriteHTML, "tasks": sampleProcessGroupResults().WriteHTML} {
 		if name != "whole" && !long.Enabled() {
 			continue
 		}

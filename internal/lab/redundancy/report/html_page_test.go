@@ -242,8 +242,10 @@ func TestTextFitsATerminal(t *testing.T) {
 
 func TestNumberFormatting(t *testing.T) {
 	for want, got := range map[string]string{
-		"0": formatNumber(0), "1,235": formatNumber(1234.6), "12.3": formatNumber(12.34), "1.23": formatNumber(1.234), "0.012": formatNumber(0.0123), "1.2e7": formatNumber(12345678), "1.2e-5": formatNumber(0.0000123),
-		"90.0 s": formatSeconds(90), "2.50 min": formatSeconds(150), "3.00 h": formatSeconds(3 * 3600), "5.00 d": formatSeconds(5 * 86400), "500 ms": formatSeconds(0.5),
+		"0": formatNumber(0), "1,235": formatNumber(1234.6), "12.3": formatNumber(12.34), "1.23": formatNumber(1.234),
+		"0.012": formatNumber(0.0123), "1.2e7": formatNumber(12345678), "1.2e-5": formatNumber(0.0000123),
+		"90.0 s": formatSeconds(90), "2.50 min": formatSeconds(150), "3.00 h": formatSeconds(3 * 3600),
+		"5.00 d": formatSeconds(5 * 86400), "500 ms": formatSeconds(0.5),
 		"1.50 TB": formatBytes(1.5e12), "12.0 B": formatBytes(12), ">99.9 %": formatPercent(0.99999), "100 %": formatPercent(1), "1.0e-5 %": formatPercent(1e-7),
 		"-1,234": formatNumber(-1234), "1.0e7": formatTick(1e7), "2.5": formatTick(2.5), "10,000": formatTick(10000), "0.3": formatTick(axisTicks(0.5)[3]),
 	} {
