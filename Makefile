@@ -40,6 +40,8 @@ install-hadoop:
 
 install-share: man
 	install -d "$(SHARE)/man/man1" "$(SHARE)/bash-completion/completions" "$(SHARE)/zsh/site-functions" "$(SHARE)/fish/vendor_completions.d"
+	install -d "$(SHARE)/licenses/redoubt"
+	install -m 644 LICENSE NOTICE THIRD_PARTY_LICENSES "$(SHARE)/licenses/redoubt"
 	install -m 644 bin/man/*.1 "$(SHARE)/man/man1"
 	for p in fs namenode datanode; do \
 	  bin/$$p completion bash > "$(SHARE)/bash-completion/completions/$$p" && \
@@ -56,7 +58,7 @@ install-systemd:     ## install systemd units, their user and its data directory
 
 uninstall:           ## remove what make install has installed, with the same PREFIX
 	deploy/hadoop/link-commands --remove "$(DESTDIR)$(PREFIX)/bin"
-	rm -rf "$(DESTDIR)$(PREFIX)/lib/redoubt"
+	rm -rf "$(DESTDIR)$(PREFIX)/lib/redoubt" "$(SHARE)/licenses/redoubt"
 	for p in fs namenode datanode; do rm -f "$(DESTDIR)$(PREFIX)/bin/$$p" "$(SHARE)/man/man1/$$p.1" \
 	  "$(SHARE)/bash-completion/completions/$$p" "$(SHARE)/zsh/site-functions/_$$p" "$(SHARE)/fish/vendor_completions.d/$$p.fish"; done
 
@@ -91,6 +93,9 @@ lint:                ## format, golangci-lint, go.mod, generated code
 
 vulncheck:           ## known vulnerabilities in the code that the programs call; needs the network
 	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+
+licenses:            ## regenerate THIRD_PARTY_LICENSES after a change of dependencies
+	.ci/licenses
 
 generate:            ## the Go code of the .proto files
 	go generate ./...

@@ -9,6 +9,7 @@
 FROM scratch
 COPY bin/ /bin/
 COPY conf/ /etc/redoubt/
+COPY licenses/ /usr/share/licenses/redoubt/
 COPY --chown=65532:65532 empty/ /var/lib/redoubt/
 COPY --chown=65532:65532 empty/ /var/lib/hadoop-hdfs/
 COPY --chown=65532:65532 empty/ /tmp/

@@ -31,6 +31,29 @@ var distDir = sync.OnceValues(func() (string, error) {
 	return dir, nil
 })
 
+func TestEveryPackageContainsTheLicenses(t *testing.T) {
+	dir, err := distDir()
+	require.NoError(t, err)
+	listCommands := map[string]string{
+		".gz": "tar -tzf", ".tgz": "tar -tzf", ".whl": "python3 -m zipfile -l", ".jar": "python3 -m zipfile -l", ".deb": "dpkg-deb -c", ".rpm": "rpm -qlp",
+	}
+	packages, err := filepath.Glob(filepath.Join(dir, "*redoubt*"))
+	require.NoError(t, err)
+	require.NotEmpty(t, packages)
+	for _, file := range packages {
+		command := strings.Fields(listCommands[filepath.Ext(file)])
+		require.NotEmpty(t, command, file)
+		if _, err := exec.LookPath(command[0]); err != nil || strings.Contains(file, "-image-") { // an image's files are in its layers
+			continue
+		}
+		out, err := exec.Command(command[0], append(command[1:], file)...).Output()
+		require.NoError(t, err)
+		for _, name := range []string{"LICENSE", "NOTICE", "THIRD_PARTY_LICENSES"} {
+			require.Regexp(t, "/"+name+`\s`, string(out), file)
+		}
+	}
+}
+
 // cleanMachineScript runs the script $1 on a throwaway overlay of the root file system, with the Go
 // toolchain hidden.
 const cleanMachineScript = `

@@ -21,7 +21,8 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: "1.26" # the series of go.mod, which alone would select its unpatched first release
+          check-latest: true
           cache-dependency-path: "**/go.sum"
       - run: sudo --preserve-env env "PATH=$PATH" .ci/release
       - uses: actions/attest-build-provenance@v3

@@ -15,6 +15,7 @@ FROM tools AS hadoop
 COPY setup/ /tmp/setup/
 RUN /tmp/setup/setup-rootfs / && rm -r /tmp/setup
 COPY bin/fs /usr/bin/fs
+COPY licenses/ /usr/share/licenses/redoubt/
 ENV PATH=/opt/hadoop/bin:/opt/hadoop/sbin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 ENV HADOOP_HOME=/opt/hadoop HADOOP_PREFIX=/opt/hadoop HADOOP_CONF_DIR=/opt/hadoop/etc/hadoop
 # Listen on all addresses, format an empty name directory, and open the ports of Hadoop 2 as well.

@@ -30,7 +30,7 @@ func TestImageRunsAsUnprivilegedContainer(t *testing.T) {
 			env = append(env, "IMAGE_ENV="+m[3])
 			continue
 		}
-		from := map[string]string{"bin/": binDir(t), "conf/": deployDir + "/conf", "empty/": t.TempDir()}[words[0]]
+		from := map[string]string{"bin/": binDir(t), "conf/": deployDir + "/conf", "empty/": t.TempDir(), "licenses/": t.TempDir()}[words[0]]
 		script := `mkdir -p "$0" && cp -r "$1/." "$0" && chown -R "$2" "$0"`
 		owner := m[2] + strings.Repeat("0:0", 1-min(1, len(m[2])))
 		if out, err := exec.Command("sh", "-c", script, filepath.Join(root, words[1]), from, owner).CombinedOutput(); err != nil {

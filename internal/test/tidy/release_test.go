@@ -2,6 +2,7 @@ package tidy
 
 import (
 	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -27,4 +28,28 @@ func TestProgramsAndPackagesHaveOneVersion(t *testing.T) {
 		require.NotNil(t, match, file)
 		assert.Equal(t, strings.TrimSpace(string(release)), string(match[1]), file)
 	}
+}
+
+// go.mod also lists the modules of tests, so the test asks the go command.
+func TestEveryLinkedModuleHasItsLicense(t *testing.T) {
+	t.Chdir("../../..")
+	licenses, err := os.ReadFile("THIRD_PARTY_LICENSES")
+	require.NoError(t, err)
+	out, err := exec.Command("go", "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}", "./cmd/...").Output()
+	require.NoError(t, err)
+	modules := strings.Fields(string(out))
+	require.Contains(t, modules, "github.com/hashicorp/raft")
+	for _, module := range modules {
+		assert.True(t, strings.Contains(string(licenses), "\n======== "+module+"/"), "%s is missing: run make licenses", module)
+	}
+}
+
+func TestReleaseWorkflowUsesTheLatestPatchOfOurGoSeries(t *testing.T) {
+	t.Chdir("../../..")
+	goMod, err := os.ReadFile("go.mod")
+	require.NoError(t, err)
+	workflow, err := os.ReadFile(".github/workflows/release.yml")
+	require.NoError(t, err)
+	series := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindSubmatch(goMod)[1]
+	require.Regexp(t, `go-version: "`+string(series)+`".*\n *check-latest: true`, string(workflow))
 }
