@@ -35,7 +35,9 @@ func String() string {
 }
 
 // versionFromBuildInfo returns the version to display for the one recorded at build time. For an
-// untagged build, that is the latest release plus the Git revision, as in 0.1.0+abcdef.
+// untagged build, that is a prerelease after the latest release, with the Git revision: between 0.4.0
+// and the next release, 0.4.1-dev+abcdef. Tools ignore what follows the plus sign, so that alone would
+// make it equal to the release.
 func versionFromBuildInfo(build string) string {
 	suffix := build
 	switch {
@@ -46,7 +48,9 @@ func versionFromBuildInfo(build string) string {
 	case strings.Contains(build, "."):
 		return build
 	}
-	return strings.TrimSpace(release) + "+" + strings.NewReplacer("-", ".", "+", ".").Replace(suffix)
+	var major, minor, patch int
+	_, _ = fmt.Sscanf(release, "%d.%d.%d", &major, &minor, &patch) // a test checks the file
+	return fmt.Sprintf("%d.%d.%d-dev+%s", major, minor, patch+1, strings.NewReplacer("-", ".", "+", ".").Replace(suffix))
 }
 
 // BuildDate returns SOURCE_DATE_EPOCH if it is set, for reproducible builds. Otherwise it returns

@@ -10,7 +10,10 @@ import (
 )
 
 func TestVersionOfUntaggedBuild(t *testing.T) {
-	base := strings.TrimSpace(release)
+	defer func(saved string) { release = saved }(release)
+	require.Regexp(t, `^\d+\.\d+\.\d+`, release)
+	release = "0.4.9\n"
+	const base = "0.4.10-dev"
 	for build, want := range map[string]string{
 		"":                                    base + "+devel",
 		"(devel)":                             base + "+devel",
