@@ -117,8 +117,9 @@ func TestCommonMistakesPrintHints(t *testing.T) {
 func TestMistypedCommandPrintsSuggestion(t *testing.T) {
 	tested := map[string]bool{}
 	for line, meant := range map[string]string{
-		"-lsr1 /": "-ls", "-mkdri /x": "-mkdir", "dfs -chmdo 1 /": "-chmod", "-rm -skiptrash /x": "-skipTrash", "distcp -bandwith 3 /a /b": "-bandwidth", //nolint:misspell // the commands are misspelled on purpose
-		"dfsadmin -reprot": "-report", "haadmin -failovr a b": "-failover", "fsck / -flies": "-files", "storagepolicies -listPolices": "-listPolicies",
+		"-lsr1 /": "-ls", "-mkdri /x": "-mkdir", "dfs -chmdo 1 /": "-chmod", "-rm -skiptrash /x": "-skipTrash",
+		"distcp -bandwith 3 /a /b": "-bandwidth", //nolint:misspell // the commands are misspelled on purpose
+		"dfsadmin -reprot":         "-report", "haadmin -failovr a b": "-failover", "fsck / -flies": "-files", "storagepolicies -listPolices": "-listPolicies",
 		"ec -listPolices": "-listPolicies", "cacheadmin -listPool": "-listPools", "crypto -listZone": "-listZones", "balancer -treshold 5": "-threshold",
 		"getconf -namenode": "-namenodes", "debug verifyMeat": "verifyMeta", "minicluster --datanode 3": "--datanodes", "bench io --file 3": "--files",
 		"tour --quik": "--", "redundancy --schem none": "--scheme", "oiv --inputFil x": "--inputFile",
