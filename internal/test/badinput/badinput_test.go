@@ -304,6 +304,8 @@ var (
 	usesWorkDir = regexp.MustCompile(`\$\{?(W|ONE|TWO|[AB][123])\b`)
 	// waitsForTimeout matches the commands that take seconds. They run only with REDOUBT_LONG=1.
 	waitsForTimeout = regexp.MustCompile(`timeout \d|=\$PAGES|--fault two-nodes`)
+	// degradesArray matches the commands on whose effect later ones rely. Every sample includes them.
+	degradesArray = regexp.MustCompile(`rm -r \$M\d`)
 )
 
 // TestInvalidInputMessages runs the commands in testdata/commands.md: every sixth one, or all of
@@ -323,7 +325,8 @@ func TestInvalidInputMessages(t *testing.T) {
 		if !regexp.MustCompile(*only).MatchString(l.command) {
 			continue
 		}
-		if !long.Enabled() && *only == "" && (i%6 != 0 || waitsForTimeout.MatchString(l.command)) {
+		isSampled := i%6 == 0 && !waitsForTimeout.MatchString(l.command) || degradesArray.MatchString(l.command)
+		if !long.Enabled() && *only == "" && !isSampled {
 			continue
 		}
 		w := filepath.Join(s.dir, "w")
