@@ -75,6 +75,11 @@ func killOnlyHolder(o *operator) {
 
 func killOneOfTwoHolders(o *operator) {
 	o.put("/f", 8, 2)
+	o.eventually(func(t *assert.CollectT) { // closing the file waits for only one replica's report
+		file, err := o.Client().BlockLocations(o.t.Context(), "/f", 0, 1)
+		require.NoError(t, err)
+		require.Len(t, file.Last.Locs, 2)
+	})
 	o.DataNodeHandle(0).Kill()
 }
 
