@@ -177,7 +177,7 @@ func TestWriterReplacesAnyDeadMemberOfItsPipeline(t *testing.T) {
 
 func TestWriterAndReaderSurviveTheNameNodeThatRelaysThem(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, minicluster.Config{NameNodes: 3, Datanodes: 3})
+	c := minicluster.Start(t, minicluster.Config{NameNodes: 3, Datanodes: 3, External: true})
 	cl, data := openOutside(t, c), randomBytes(600_000)
 	require.NoError(t, cl.WriteFile(t.Context(), "/old", data, client.CreateOptions{}))
 	f, err := cl.Open(t.Context(), "/old")
