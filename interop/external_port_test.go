@@ -35,7 +35,7 @@ func rerunWithHadoop(t *testing.T, download func()) bool {
 
 func skipUnlessExternalTestsEnabled(t *testing.T) {
 	if !*externalAll {
-		t.Skip("takes half a minute of processor time or more: -external runs it")
+		t.Skip("takes half a minute of CPU time or more: -external runs it")
 	}
 }
 

@@ -45,7 +45,7 @@ func (r *Request) TryAcquire() bool {
 	return turn != 0
 }
 
-// Acquire gives up the request's slot, if it has one, and waits for the next. It fails if the request
+// Acquire releases the request's slot, if it has one, and waits for the next. It fails if the request
 // has been canceled.
 func (r *Request) Acquire() error {
 	r.releaseSlot()

@@ -74,7 +74,7 @@ func (l *longRead) end() {
 
 func (l *longRead) hasYielded() bool { return l.turn != nil }
 
-// yield gives up the turn and the slot that the call has on its port, runs work unless it is nil, and
+// yield releases the turn and the slot that the call has on its port, runs work unless it is nil, and
 // waits for the next turn. It fails if the caller has gone. The namespace lock must not be held.
 func (l *longRead) yield(work func()) error {
 	if l.turn == nil {

@@ -14,7 +14,7 @@ import (
 // that of its struct, as in "XAttr.Name". The value for a list is that of its one element.
 type samples map[string]any
 
-// fill gives every field below v a value, and every list one element. Fields without a sample get
+// fill sets every field below v, and adds one element to every list. Fields without a sample get
 // the zero value.
 func (s samples) fill(v reflect.Value, sample any) {
 	if sample != nil && reflect.TypeOf(sample) == v.Type() && v.Kind() != reflect.Pointer {

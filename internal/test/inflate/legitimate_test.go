@@ -18,7 +18,7 @@ import (
 	"redoubt/internal/wire/hdfspb"
 )
 
-// withLongNames gives a fixture's DataNode names of the length that they have in a real cluster.
+// withLongNames makes the names of a fixture's DataNode as long as they are in a real cluster.
 func withLongNames(s samples) samples {
 	s["HostName"], s["Location"] = strings.Repeat("h", 64), "/datacenter/row/rack"
 	s["DatanodeUuid"], s["UUID"] = strings.Repeat("u", 36), strings.Repeat("u", 36)

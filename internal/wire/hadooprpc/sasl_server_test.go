@@ -333,7 +333,7 @@ func FuzzHandshake(f *testing.F) {
 	)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		server := s.newServer(allLevels)
-		server.Handle(testProtocol, 1, ServeAll(AnyUser, func(*Call) { t.Error("a call was carried out") }))
+		server.Handle(testProtocol, 1, ServeAll(AnyUser, func(*Call) { t.Error("a call was executed") }))
 		near, far := net.Pipe()
 		var wg sync.WaitGroup
 		wg.Go(func() { server.ServeConn(far) })
