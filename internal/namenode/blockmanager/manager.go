@@ -111,7 +111,7 @@ func (c Config) Validate() error {
 	need(l.Heartbeat > 0, "dfs.heartbeat.interval %v is not positive", l.Heartbeat)
 	need(l.Recheck >= 0, "dfs.namenode.heartbeat.recheck-interval %v is negative", l.Recheck)
 	need(l.Stale > 0, "dfs.namenode.stale.datanode.interval %v is not positive", l.Stale)
-	need(l.MaxPause > 0, "the maximum pause %v is not positive", l.MaxPause)
+	need(l.MaxPause >= 0, "the maximum pause %v is negative", l.MaxPause)
 	need(c.Place.LoadFactor > 0, "dfs.namenode.redundancy.considerLoad.factor %v is not positive", c.Place.LoadFactor)
 	need(c.Place.StaleRatio >= 0 && c.Place.StaleRatio <= 1, "dfs.namenode.write.stale.datanode.ratio %v is not between 0 and 1", c.Place.StaleRatio)
 	r := c.Repair
@@ -136,7 +136,6 @@ func (c Config) WithDefaults() Config {
 	c.Liveness.Heartbeat = cmp.Or(c.Liveness.Heartbeat, 3*time.Second)
 	c.Liveness.Recheck = cmp.Or(c.Liveness.Recheck, 5*time.Minute)
 	c.Liveness.Stale = cmp.Or(c.Liveness.Stale, 30*time.Second)
-	c.Liveness.MaxPause = cmp.Or(c.Liveness.MaxPause, 15*time.Second)
 	c.Place.LoadFactor = cmp.Or(c.Place.LoadFactor, 2)
 	c.Place.MinBlocks = cmp.Or(c.Place.MinBlocks, 1)
 	c.Place.StaleRatio = cmp.Or(c.Place.StaleRatio, 0.5)
@@ -161,6 +160,11 @@ func (c Config) WithDefaults() Config {
 func (c *Config) heartbeatExpiry() time.Duration {
 	const longest = 10 * 365 * 24 * time.Hour // caps the intervals so that the expiry cannot overflow
 	return 2*min(c.Liveness.Recheck, 5*longest) + 10*min(c.Liveness.Heartbeat, longest)
+}
+
+// maxPause returns Liveness.MaxPause or its default, which follows a reconfigured expiry.
+func (c *Config) maxPause() time.Duration {
+	return cmp.Or(c.Liveness.MaxPause, min(15*time.Second, c.heartbeatExpiry()/4))
 }
 
 // New returns an empty Manager in startup mode; see SetStartupMode.

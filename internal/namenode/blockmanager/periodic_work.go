@@ -61,9 +61,9 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 // expireDeadDataNodes declares DataNodes dead whose heartbeats have expired. Time in which the
 // NameNode itself was paused does not count.
 func (m *Manager) expireDeadDataNodes(now time.Time) {
-	if gap := now.Sub(m.lastTick); !m.lastTick.IsZero() && gap > m.cfg.Liveness.MaxPause {
+	if pause := now.Sub(m.lastTick) - m.cfg.maxPause(); !m.lastTick.IsZero() && pause > 0 {
 		for _, n := range m.registry.live {
-			n.silentSince = n.silentSince.Add(gap)
+			n.silentSince = n.silentSince.Add(pause)
 			if n.silentSince.After(now) {
 				n.silentSince = now
 			}

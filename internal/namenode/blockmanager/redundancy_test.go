@@ -91,20 +91,32 @@ func TestBlocksOfFailedVolumeAreReReplicated(t *testing.T) {
 }
 
 func TestNameNodePauseDoesNotExpireDataNodes(t *testing.T) {
-	cfg := testConfig
-	cfg.Liveness.MaxPause = 0
-	w := newEmptyCluster(t, cfg)
-	w.addNode("", 1)
-	w.tickUntilIdle()
-	w.now = w.now.Add(time.Hour)
-	w.tickUntilIdle()
-	require.Equal(t, 1, w.m.Stats(w.now).Nodes.Live)
-	w.nodes[0].up = false
-	for range 300 {
-		w.now = w.now.Add(5 * time.Second)
-		w.tickUntilIdle()
+	for name, tc := range map[string]struct {
+		liveness Liveness
+		pause    time.Duration
+	}{
+		"default expiry": {Liveness{}, time.Hour},
+		"expiry of 3 s":  {Liveness{Heartbeat: 100 * time.Millisecond, Recheck: time.Second}, 4 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := testConfig
+			cfg.Liveness = tc.liveness
+			w := newEmptyCluster(t, cfg)
+			w.addNode("", 1)
+			w.tickUntilIdle()
+			w.now = w.now.Add(tc.pause)
+			w.tickUntilIdle()
+			require.Equal(t, 1, w.m.Stats(w.now).Nodes.Live)
+
+			// A NameNode that is always late must still notice a dead DataNode.
+			w.nodes[0].up = false
+			for range 50 {
+				w.now = w.now.Add(tc.pause)
+				w.tickUntilIdle()
+			}
+			require.Equal(t, 0, w.m.Stats(w.now).Nodes.Live)
+		})
 	}
-	require.Equal(t, 0, w.m.Stats(w.now).Nodes.Live)
 }
 
 func TestDeletionAfterNameNodePauseWaitsForHeartbeats(t *testing.T) {
@@ -116,7 +128,8 @@ func TestDeletionAfterNameNodePauseWaitsForHeartbeats(t *testing.T) {
 	if w.m.registry.nodes["uuid-0"].invalidations.Len() == 0 {
 		excess, kept = kept, excess
 	}
-	w.now = w.now.Add(2 * testConfig.Liveness.MaxPause)
+	w.m.cfg.Liveness.MaxPause = time.Minute
+	w.now = w.now.Add(time.Hour)
 	w.tickUntilIdle()
 	require.False(t, w.receivesCommand(excess, protocol.CmdInvalidate))
 	w.sendHeartbeat(kept)

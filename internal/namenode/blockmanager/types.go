@@ -138,8 +138,9 @@ type Liveness struct {
 	Heartbeat time.Duration // dfs.heartbeat.interval
 	Recheck   time.Duration // dfs.namenode.heartbeat.recheck-interval; dead after 2 Recheck + 10 Heartbeat
 	Stale     time.Duration // dfs.namenode.stale.datanode.interval
-	// MaxPause is the longest normal interval between two Tick calls, 15 s by default. A longer gap
-	// means that the NameNode was paused, so DataNodes do not expire because of it.
+	// MaxPause is the longest normal interval between two Tick calls. For the rest of a longer gap,
+	// the NameNode was paused, so DataNodes do not expire because of it. The default is a quarter
+	// of the time after which a DataNode is dead, but at most 15 s.
 	MaxPause time.Duration
 }
 
