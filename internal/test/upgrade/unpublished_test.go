@@ -96,9 +96,6 @@ func (c *cluster) requireRefusal(s *process.Server, bin string, args ...string) 
 // The test follows the steps of feature.TooOldError, and expects a refusal at each earlier stage.
 func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 	skipUnlessLong(t)
-	if queryGit("cat-file", "-t", unsupportedRelease) != "commit" {
-		t.Skip("the Git history does not have this release")
-	}
 	current := t.TempDir()
 	testbin.InstallBinaries(t, current, "namenode", "datanode")
 	old, upgrading := buildRevision(t, unsupportedRelease), buildRevision(t, upgradingCommit)
@@ -106,7 +103,7 @@ func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := startCluster(t, old, nameNodes)
 			c.writeSampleFiles("/old")
-			before := c.describeTree()
+			before := c.describeTree("/")
 			c.terminateAll()
 			c.requireRefusal(c.NameNodes[0], current, "run")
 			c.requireRefusal(c.NameNodes[0], current, "recover")
@@ -129,7 +126,7 @@ func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 			}
 
 			c.startAll(current)
-			require.Equal(t, before, c.describeTree())
+			require.Equal(t, before, c.describeTree("/"))
 			c.runStep(client.RollingPrepare)
 			c.runStep(client.RollingFinalize)
 			c.writeSampleFiles("/new")

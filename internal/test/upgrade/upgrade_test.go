@@ -66,6 +66,9 @@ func buildServers(t *testing.T, source string, flags ...string) string {
 
 // buildRevision returns a directory with the servers of a Git revision.
 func buildRevision(t *testing.T, revision string) string {
+	if revision != os.Getenv("REDOUBT_PREVIOUS_RELEASE") && queryGit("cat-file", "-t", revision) == "" {
+		t.Skip("the Git history does not have", revision)
+	}
 	source := t.TempDir()
 	archive := filepath.Join(source, "source.tar")
 	run(t, "git", "-C", repository, "archive", "-o", archive, revision)
@@ -94,13 +97,13 @@ func buildAtLowerLevel(t *testing.T) string {
 	return buildServers(t, repository, "-overlay", overlay)
 }
 
-// buildPreviousRelease returns a directory with the servers of the latest release, which is the
-// last commit that changed the VERSION file.
+// buildPreviousRelease returns a directory with the servers of the previous release, which is the
+// last commit before HEAD that changed the VERSION file.
 func buildPreviousRelease(t *testing.T) string {
 	const versionFile = "internal/version/VERSION"
 	revision := os.Getenv("REDOUBT_PREVIOUS_RELEASE")
 	if revision == "" {
-		revision = queryGit("log", "-1", "--format=%H", "--", versionFile)
+		revision = queryGit("log", "-1", "--format=%H", "HEAD^", "--", versionFile)
 		if revision == "" || queryGit("rev-parse", "--is-shallow-repository") != "false" {
 			t.Skip("there is no Git history in which to find the previous release")
 		}
@@ -120,10 +123,19 @@ type cluster struct {
 
 // startCluster starts the given number of NameNodes and four DataNodes from the programs in bin.
 func startCluster(t *testing.T, bin string, nameNodes int) *cluster {
+	c := newCluster(t, bin, nameNodes)
+	require.NoError(t, c.Start(t.Context()))
+	c.waitUntilReady()
+	return c
+}
+
+// newCluster is like startCluster, but starts no server.
+func newCluster(t *testing.T, bin string, nameNodes int) *cluster {
 	servers, err := process.NewCluster(process.ClusterConfig{
 		Dir: t.TempDir(), NameNodes: nameNodes, DataNodes: 4, Programs: bin,
 		Settings: []string{"dfs.heartbeat.interval=300ms", "dfs.namenode.safemode.extension=0",
-			"dfs.namenode.fs-limits.min-block-size=1k", "dfs.namenode.checkpoint.txns=500"},
+			"dfs.namenode.fs-limits.min-block-size=1k", "dfs.namenode.checkpoint.txns=500",
+			"redoubt.raid.encode.delay=1s"},
 	})
 	require.NoError(t, err)
 	testbin.KillOnCleanup(t, servers)
@@ -134,8 +146,6 @@ func startCluster(t *testing.T, bin string, nameNodes int) *cluster {
 	for _, nn := range c.NameNodes {
 		c.direct[nn] = c.openClient(nn.RPCAddr)
 	}
-	require.NoError(t, c.Start(t.Context()))
-	c.waitUntilReady()
 	return c
 }
 
@@ -244,9 +254,9 @@ func (c *cluster) runUnderLoad(loads []*workload.Workload, steps func()) {
 	}
 }
 
-// describeTree returns the attributes and a hash of the contents of every path.
-func (c *cluster) describeTree() (lines []string) {
-	tree := c.admin.FS(c.t.Context(), "/")
+// describeTree returns the attributes and a hash of the contents of every path below root.
+func (c *cluster) describeTree(root string) (lines []string) {
+	tree := c.admin.FS(c.t.Context(), root)
 	require.NoError(c.t, fs.WalkDir(tree, ".", func(path string, entry fs.DirEntry, err error) error {
 		require.NoError(c.t, err)
 		info, err := entry.Info()
@@ -254,7 +264,7 @@ func (c *cluster) describeTree() (lines []string) {
 		var data []byte
 		if !entry.IsDir() {
 			c.waitUntil(path+" is closed", func() bool {
-				closed, _ := c.admin.IsFileClosed(c.t.Context(), "/"+path)
+				closed, _ := c.admin.IsFileClosed(c.t.Context(), filepath.Join(root, path))
 				return closed
 			})
 			data, err = fs.ReadFile(tree, path)
@@ -288,9 +298,9 @@ func testUpgradeFrom(t *testing.T, previous string) {
 
 	t.Log("upgrade and rollback")
 	c.runStep(client.RollingPrepare)
-	prepared := c.describeTree()
+	prepared := c.describeTree("/")
 	c.runUnderLoad(loads, func() { c.install(current, c.Servers()...) })
-	require.NotEqual(t, prepared, c.describeTree())
+	require.NotEqual(t, prepared, c.describeTree("/"))
 	for _, s := range c.Servers() {
 		s.Kill()
 	}
@@ -302,7 +312,7 @@ func testUpgradeFrom(t *testing.T, previous string) {
 	}
 	c.waitUntil("the rollback ends", func() bool { return c.runStep(client.RollingQuery) == client.RollingNone })
 	c.waitUntilReady()
-	require.Equal(t, prepared, c.describeTree())
+	require.Equal(t, prepared, c.describeTree("/"))
 
 	t.Log("upgrade and finalize")
 	c.runUnderLoad([]*workload.Workload{c.newLoad("/c")}, func() {
