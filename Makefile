@@ -4,7 +4,7 @@
 P ?= ./...
 HOT = '^Benchmark(Parity|ParityCRC|ReadVerify|AppendData|Pipelined|Mux|Heartbeat|Ops|Report|Choose|Locate|FileInfo|Create|SmallRead)$$'
 BENCHED = ./raid ./internal/wire/... ./internal/namenode/namespace ./internal/namenode/blockmanager ./internal/namenode ./internal/datanode
-export VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
+export VERSION ?= $(shell .ci/version)
 PREFIX ?= /usr/local
 SHARE = $(DESTDIR)$(PREFIX)/share
 

@@ -30,6 +30,30 @@ func TestProgramsAndPackagesHaveOneVersion(t *testing.T) {
 	}
 }
 
+func TestOnlyTheReleaseCommitHasTheReleaseVersion(t *testing.T) {
+	for _, program := range []string{"bash", "git"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir+"/.ci", os.DirFS("../../../.ci")))
+	versionAfter := func(script string) string {
+		const commit = "commit() { git add . && git -c user.name=a -c user.email=a@b commit -qm x; }\n"
+		cmd := exec.Command("bash", "-ec", commit+script+"\nbash .ci/version")
+		cmd.Dir = dir
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1"}
+		out, err := cmd.Output()
+		require.NoError(t, err, script)
+		return strings.TrimSpace(string(out))
+	}
+	require.Empty(t, versionAfter("mkdir -p internal/version; touch code"))
+	require.Equal(t, "v1.2.3", versionAfter("git init -q; echo 1.2.3 > internal/version/VERSION; commit"))
+	require.Regexp(t, `^[0-9a-f]+-dirty$`, versionAfter("echo change > code"))
+	require.Regexp(t, `^[0-9a-f]+$`, versionAfter("commit"))
+	require.Regexp(t, `^[0-9a-f]+$`, versionAfter(`git clone -q --depth 1 "file://$PWD" shallow; cd shallow`))
+}
+
 // go.mod also lists the modules of tests, so the test asks the go command.
 func TestEveryLinkedModuleHasItsLicense(t *testing.T) {
 	t.Chdir("../../..")
