@@ -67,6 +67,22 @@ func (c *cluster) startAll(bin string) {
 	c.waitUntilReady()
 }
 
+// waitForStandbys waits until every NameNode has applied the edits that were acknowledged so far.
+func (c *cluster) waitForStandbys() {
+	var last int64
+	c.waitUntil("a NameNode is active", func() bool {
+		_, metrics, err := c.FindActiveNameNode(c.t.Context())
+		last = metrics["last_txid"]
+		return err == nil && last > 0
+	})
+	for _, nn := range c.NameNodes {
+		c.waitUntil(nn.Name+" has applied all edits", func() bool {
+			metrics, err := nn.FetchMetrics(c.t.Context())
+			return err == nil && metrics["last_txid"] >= last
+		})
+	}
+}
+
 // readFiles returns the checksums of the files below dir. It omits lock files, which name their last
 // holder.
 func readFiles(t *testing.T, dir string) map[string][sha256.Size]byte {
@@ -118,6 +134,7 @@ func TestUpgradeFromUnsupportedRelease(t *testing.T) {
 
 			c.startAll(upgrading)
 			c.runStep(client.RollingFinalize)
+			c.waitForStandbys()
 			c.terminateAll()
 			c.startAll(upgrading)
 			c.terminateAll()
