@@ -131,16 +131,18 @@ func (c *Cluster) prepareNameDirs(proc *incarnation) error {
 	return nil
 }
 
-// allNameNodesAreVoters reports whether every NameNode sees all of its peers as Raft voters.
+// allNameNodesAreVoters reports whether every NameNode sees all of its peers as Raft voters. It
+// ignores lost machines, which are replaced only after the round.
 func (c *Cluster) allNameNodesAreVoters(ctx context.Context) bool {
-	for _, p := range c.NameNodes {
+	nameNodes := slices.DeleteFunc(slices.Clone(c.NameNodes), (*Node).IsLost)
+	for _, p := range nameNodes {
 		nn := p.NameNode()
 		if nn == nil {
 			return false
 		}
 		list := nn.RaftNode().Members(ctx)
-		if len(list) != len(c.NameNodes) ||
-			slices.ContainsFunc(list, func(m ha.Member) bool { return !m.Voter || m.Err != nil }) {
+		voters := countFunc(list, func(m ha.Member) bool { return m.Voter && m.Err == nil })
+		if voters < len(nameNodes) || len(list) > len(c.NameNodes) {
 			return false
 		}
 	}
