@@ -32,7 +32,8 @@ type pipeline struct {
 	watchdog *watchdog
 
 	sendMu sync.Mutex // serializes packet writes
-	sent   time.Time  // when the last packet was sent
+	sent   time.Time  // when the latest packet was sent
+	ended  bool       // the block's last packet has been sent
 
 	mu      sync.Mutex
 	unacked []*packet // unacknowledged packets, oldest first
@@ -162,7 +163,9 @@ func (p *pipeline) handleAck(ack *datatransfer.Ack) (last bool, err error) {
 	return last, nil
 }
 
-// sendHeartbeats sends empty packets when idle, because DataNodes close idle connections.
+// sendHeartbeats sends empty packets when idle, because DataNodes close idle connections. None
+// follows the block's last packet: the DataNode would not read it, and the resulting reset of the
+// connection could overtake the last acknowledgement.
 func (p *pipeline) sendHeartbeats(interval time.Duration) {
 	defer p.wg.Done()
 	t := time.NewTicker(interval / 2)
@@ -174,7 +177,7 @@ func (p *pipeline) sendHeartbeats(interval time.Duration) {
 		case <-t.C:
 		}
 		p.sendMu.Lock()
-		if time.Since(p.sent) >= interval/2 {
+		if !p.ended && time.Since(p.sent) >= interval/2 {
 			h := datatransfer.Header{Seqno: datatransfer.HeartbeatSeqno}
 			beat, _, _ := datatransfer.AppendPacket(nil, &h, 0)
 			p.watchdog.requests.Add(1)
@@ -201,7 +204,7 @@ func (p *pipeline) sendPacket(pkt *packet) error {
 	p.watchdog.requests.Add(1)
 	p.sendMu.Lock()
 	_, err = p.conn.Write(pkt.frame)
-	p.sent = time.Now()
+	p.sent, p.ended = time.Now(), pkt.header.Last
 	p.sendMu.Unlock()
 	p.mu.Lock()
 	p.sending = nil
