@@ -104,7 +104,8 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 // because it may be the block's last copy.
 //
 // Invalidate fails if the replica's generation stamp is newer than b's, as after an append that
-// followed the NameNode's command.
+// followed the NameNode's command. It also fails, and keeps the replica, if a rollback may need it
+// and the upgrade's trash cannot take it.
 func (s *Store) Invalidate(b dfs.Block) error {
 	_, err := s.awaitReplica(b.ID, func() (Replica, error) { return Replica{}, s.invalidate(b) })
 	return err
@@ -148,8 +149,12 @@ func (s *Store) invalidate(b dfs.Block) error {
 		r.closeFilesLocked()
 		err = r.quarantineLocked()
 	default:
-		// A full disk must still free space, so the replica is deleted even if it cannot be kept.
-		trashErr := s.moveToUpgradeTrashLocked(r)
+		isIntact, trashErr := s.moveToUpgradeTrashLocked(r)
+		if trashErr != nil && isIntact {
+			// All disks may be full at once, so a rollback could not count on another replica.
+			s.unlockReplica(r)
+			return s.handleIOError(r.vol, "move "+r.id.String()+" to the upgrade's trash", trashErr)
+		}
 		if err = r.removeFilesLocked(); err == nil {
 			err = trashErr
 		}

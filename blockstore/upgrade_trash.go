@@ -31,21 +31,27 @@ func (s *Store) KeepForRollback(upgrade dfs.TxID, nextBlock dfs.BlockID) {
 	s.trash.Store(&upgradeTrash{upgrade, nextBlock})
 }
 
-// moveToUpgradeTrashLocked keeps a replica's data if a rollback may need it.
-func (s *Store) moveToUpgradeTrashLocked(r *replica) error {
+// moveToUpgradeTrashLocked keeps a replica's data if a rollback may need it. After an error,
+// isIntact reports whether the replica is still usable where it was.
+func (s *Store) moveToUpgradeTrashLocked(r *replica) (isIntact bool, err error) {
 	t := s.trash.Load()
 	if t == nil || r.dir != inFinalized || r.id.SequenceNumber() >= t.nextBlock {
-		return nil
+		return false, nil
 	}
 	r.closeFilesLocked()
 	data, err := r.vol.fs.OpenWrite(r.dataPath())
 	if err != nil {
-		return err
+		return !errors.Is(err, fs.ErrNotExist), err
 	}
 	if err := errors.Join(data.Sync(), data.Close()); err != nil { // only the write-ahead log may have its bytes
-		return err
+		return false, err
 	}
-	return r.vol.moveReplicaFiles(r.dataPath(), r.metaPath(), path.Join(r.vol.pool, upgradeTrashDir, fmt.Sprint(uint64(t.upgrade))))
+	err = r.vol.moveReplicaFiles(r.dataPath(), r.metaPath(), path.Join(r.vol.pool, upgradeTrashDir, fmt.Sprint(uint64(t.upgrade))))
+	if err == nil {
+		return false, nil
+	}
+	_, statErr := r.vol.fs.Stat(r.dataPath())
+	return !errors.Is(errors.Join(err, statErr), fs.ErrNotExist), err
 }
 
 // moveReplicaFiles durably moves a data file to dir, along with a copy of its meta file.

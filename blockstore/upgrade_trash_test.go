@@ -2,11 +2,14 @@ package blockstore
 
 import (
 	"errors"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
 )
 
@@ -60,6 +63,34 @@ func TestRollbackRestoresTheLastFinalizedVersionOfMissingBlocks(t *testing.T) {
 	require.Equal(t, "finalized/blk_2 finalized/blk_2_10.meta finalized/blk_3 finalized/blk_3_2.meta", listBlockFiles(v))
 	require.NoError(t, errors.Join(s.Verify(t.Context(), 2), s.Verify(t.Context(), 3)))
 	writeReplica(t, s, 6, 1, nil)
+}
+
+func TestRollbackFindsReplicaThatTheTrashCouldNotTake(t *testing.T) {
+	for _, cause := range []error{syscall.ENOSPC, syscall.EMFILE, syscall.EIO} {
+		for failAt, hasFailed := 1, true; hasFailed; failAt++ {
+			faults := faultfs.New(vfs.NewMem())
+			s := openTestStore(t, testConfig(faults, "/v"))
+			b := writeReplica(t, s, 1, 1, []byte("data")).Block
+			s.KeepForRollback(7, 100)
+			count := 0
+			faults.SetHook(faultfs.FailOn(cause, func(op faultfs.Op) bool {
+				if !strings.Contains(op.Name, upgradeTrashDir) && op.Kind != faultfs.Rename && op.Kind != faultfs.Open {
+					return false
+				}
+				count++
+				return count == failAt
+			}))
+			hasFailed = s.Invalidate(b) != nil
+			require.True(t, hasFailed || failAt > 5, "too few operations were tried")
+			faults.SetHook(nil)
+
+			_, err := s.EmptyUpgradeTrash(0, 7)
+			require.NoError(t, err)
+			data, err := readRange(s, b, 0, 4)
+			require.NoError(t, err, "%v at operation %d", cause, failAt)
+			require.Equal(t, "data", string(data))
+		}
+	}
 }
 
 func TestUpgradeTrashStaysUntilItsUpgradeHasEnded(t *testing.T) {
