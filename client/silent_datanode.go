@@ -56,7 +56,8 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 }
 
 // findIsolatedNode returns the index of a location that the NameNode suspects, or -1. Hadoop's
-// NameNode suspects none.
+// NameNode suspects none. If the block is no longer this writer's, the NameNode does not say, and
+// any location serves to end the wait.
 func (b *blockWriter) findIsolatedNode(ctx context.Context, locs []dfs.ReplicaLoc) int {
 	if b.reservation != nil { // the NameNode does not know the block yet
 		return -1
@@ -64,6 +65,9 @@ func (b *blockWriter) findIsolatedNode(ctx context.Context, locs []dfs.ReplicaLo
 	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
 	located, err := b.fetchExtendedPipeline(ctx, locs, 0, nil)
+	if err != nil && isLostBlockError(err) {
+		return len(locs) - 1
+	}
 	if err != nil {
 		return -1
 	}
@@ -115,9 +119,15 @@ func (b *blockWriter) hasSpare(ctx context.Context, excluded ...*dfs.DataNodeInf
 		spare, _, _, err = b.fetchAdditionalDatanode(bounded, excluded)
 	}
 	if err != nil {
-		return dfs.Is(err, dfs.LeaseExpired) || strings.Contains(err.Error(), "does not exist or is not under construction")
+		return isLostBlockError(err)
 	}
 	return b.settings.c.probeNode(ctx, spare) == nodeResponsive
+}
+
+// isLostBlockError reports whether an error of the NameNode means that the block is no longer this
+// writer's, because its file was deleted or its lease was recovered.
+func isLostBlockError(err error) bool {
+	return dfs.Is(err, dfs.LeaseExpired) || strings.Contains(err.Error(), "does not exist or is not under construction")
 }
 
 // startTransferWatchdog watches the copy of a replica to a replacement DataNode.
