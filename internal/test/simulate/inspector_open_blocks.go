@@ -35,6 +35,8 @@ type ackedBlock struct {
 	wasIntact bool
 	// unprovenBy is the ID of the last recovery that has left the length unproven, or 0.
 	unprovenBy dfs.GenStamp
+	// unprovenLength is the length that this recovery chose. A snapshot may show less.
+	unprovenLength int64
 	// extendsUnproven is set if the bytes were appended after such a recovery.
 	extendsUnproven bool
 }
@@ -174,7 +176,7 @@ func (in *Inspector) recordRecoveryResult(req *control.CommitSyncRequest) {
 				"replicas", describeDiskReplicas(in.readAllReplicasLocked(in.c.DataNodes, b.ID, currentState)))
 		}
 		if b != nil && req.Unproven {
-			b.unprovenBy = req.NewStamp
+			b.unprovenBy, b.unprovenLength = req.NewStamp, req.NewLength
 			for _, w := range b.waivers {
 				w.WaiveAll(int(b.offset + max(req.NewLength, 0)))
 			}
@@ -213,7 +215,7 @@ func (in *Inspector) checkUnprovenBlocks(f *protocol.FileHealth) (settled []dfs.
 		}
 		for _, h := range f.Blocks {
 			isReported := slices.ContainsFunc(f.Unproven, func(u protocol.UnprovenBlock) bool { return u.ID == h.ID })
-			if b := in.open.acked[h.ID]; b != nil && b.unprovenBy == h.GenStamp && h.Length < b.Length && !isReported {
+			if b := in.open.acked[h.ID]; b != nil && b.unprovenBy == h.GenStamp && b.unprovenLength < b.Length && !isReported {
 				in.addViolationLocked(checkFlushedData, "%s: fsck does not show %v as unproven", f.Path, h.Block)
 			}
 		}
