@@ -257,6 +257,29 @@ func TestUndeletedUnfinalizedReplicaIsReportedAgain(t *testing.T) {
 		protocol.ReplicaEvent{Kind: protocol.EventReceiving, Storage: w.Storage(), Block: w.Block()})
 }
 
+func TestUnfinalizedReplicaOnStalledDiskIsReportedAgain(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn := startFakeNameNode(t, "127.0.0.1:0")
+		n, disks := startNodeWithFaultyDisks(t, nn)
+		w, err := n.state.store.Create(blockstore.CreateOptions{Block: newBlockWithUniqueID()})
+		require.NoError(t, err)
+		b, storage := w.Block(), w.Storage()
+		nn.waitUntilUpToDate(t, n)
+
+		gate, synced := make(chan struct{}), make(chan error, 1)
+		disks.SetHook(func(faultfs.Op) faultfs.Fault { return faultfs.Fault{Stall: gate} })
+		go func() { synced <- w.Sync() }()
+		defer func() {
+			close(gate)
+			require.NoError(t, <-synced)
+			require.NoError(t, w.Close())
+		}()
+		time.Sleep(vfs.DefaultStallTimeout + time.Second)
+		require.ErrorIs(t, n.invalidateReplicas(n.sessions[0], newInvalidateCommand(b)), vfs.ErrStalled)
+		nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventReceiving, Storage: storage, Block: b})
+	})
+}
+
 // A replica that was marked corrupt after a read error is verified again, with a backoff.
 func TestReplicaIsRecheckedAfterReadError(t *testing.T) {
 	runOnVirtualTime(t, func(t *testing.T) {

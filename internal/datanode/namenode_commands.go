@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
@@ -101,6 +102,17 @@ func (dn *DataNode) startRepair(s *session, c protocol.Command, run func() error
 	})
 }
 
+// reportUndeletedReplica reports a replica that remains after a command to delete it as block b,
+// if the NameNode could not otherwise repeat the command. A failed append or recovery can raise the
+// generation stamp without a report, and no digest covers an unfinalized replica.
+func (dn *DataNode) reportUndeletedReplica(kept blockstore.Replica, b dfs.Block) {
+	isNewer := kept.Block.GenStamp > b.GenStamp
+	isUnfinalized := kept.State != dfs.ReplicaFinalized && !kept.Corrupt
+	if kept.State != dfs.ReplicaTemporary && (isNewer || isUnfinalized) {
+		dn.reportReplicaEvent(protocol.EventFinalized, kept.Block, kept.Storage)
+	}
+}
+
 // invalidateReplicas deletes replicas on the NameNode's command and reports them as deleted. It
 // returns an error if any of them remains.
 func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure error) {
@@ -116,6 +128,7 @@ func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure 
 		}
 		if dn.state.store.BlockedFor(b.ID) >= vfs.DefaultStallTimeout { // go on with the other volumes
 			dn.cfg.OnRefusal(b.ID)
+			dn.reportUndeletedReplica(r, b)
 			failure = vfs.ErrStalled
 			continue
 		}
@@ -127,14 +140,7 @@ func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure 
 		if err := dn.state.store.Invalidate(b); err != nil {
 			dn.cfg.Log.Warn("cannot delete replica", "block", b.String(), "err", err)
 			if kept, exists := dn.state.store.Get(b.ID); exists {
-				// A failed append or recovery can raise the generation stamp of a replica without a
-				// report. The NameNode must learn the new stamp to be able to delete the replica.
-				// It must also be reminded of an unfinalized replica, which no digest covers.
-				isNewer := kept.Block.GenStamp > b.GenStamp
-				isUnfinalized := kept.State != dfs.ReplicaFinalized && !kept.Corrupt
-				if kept.State != dfs.ReplicaTemporary && (isNewer || isUnfinalized) {
-					dn.reportReplicaEvent(protocol.EventFinalized, kept.Block, kept.Storage)
-				}
+				dn.reportUndeletedReplica(kept, b)
 				failure = err
 				continue
 			}
