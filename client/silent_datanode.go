@@ -21,13 +21,15 @@ import (
 //
 // A DataNode that responds to the writer but not to other DataNodes is treated alike. Only the
 // NameNode can tell which end of a broken link that is, so a writer whose pipeline hangs asks it.
+//
+// A writer that has lost its block waits for no DataNode, since that cannot save the write.
 
 // startWatchdog watches the DataNodes of the pipeline.
 func (b *blockWriter) startWatchdog() *watchdog {
 	view := b.copyForWatchdog()
 	op := watchedOp{
 		locs: view.nodes, needed: len(b.nodes), canBypass: view.canBypassMember, findIsolated: view.findIsolatedNode,
-		timeout: b.settings.c.cfg.Write.ackTimeout(len(b.nodes)),
+		isFutile: view.hasLostBlock, timeout: b.settings.c.cfg.Write.ackTimeout(len(b.nodes)),
 	}
 	if b.group != nil {
 		op.locs, op.canBypass = slices.Concat(b.nodes, b.group.locs), view.canBypassInternalBlock
@@ -56,8 +58,7 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 }
 
 // findIsolatedNode returns the index of a location that the NameNode suspects, or -1. Hadoop's
-// NameNode suspects none. If the block is no longer this writer's, the NameNode does not say, and
-// any location serves to end the wait.
+// NameNode suspects none.
 func (b *blockWriter) findIsolatedNode(ctx context.Context, locs []dfs.ReplicaLoc) int {
 	if b.reservation != nil { // the NameNode does not know the block yet
 		return -1
@@ -65,9 +66,6 @@ func (b *blockWriter) findIsolatedNode(ctx context.Context, locs []dfs.ReplicaLo
 	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
 	located, err := b.fetchExtendedPipeline(ctx, locs, 0, nil)
-	if err != nil && isLostBlockError(err) {
-		return len(locs) - 1
-	}
 	if err != nil {
 		return -1
 	}
@@ -82,9 +80,7 @@ func (b *blockWriter) canBypassInternalBlock(ctx context.Context, s suspicion) b
 	if g.reserveLoss(b.nodes[0], states, g.ec.Parity-1) {
 		return true
 	}
-	whole := *b
-	whole.nodes, whole.ref.ID = g.locs, g.id
-	return whole.hasSpare(ctx) && g.reserveLoss(b.nodes[0], states, g.ec.Parity)
+	return b.wholeBlock().hasSpare(ctx) && g.reserveLoss(b.nodes[0], states, g.ec.Parity)
 }
 
 // reserveLoss records the loss of the internal block at loc, unless more than limit blocks would
@@ -106,8 +102,7 @@ func (g *blockGroupWriter) reserveLoss(loc dfs.ReplicaLoc, states []nodeState, l
 }
 
 // hasSpare reports whether the NameNode offers another DataNode for the block, which is not one of
-// the excluded ones and responds. It also returns true if the block is no longer this writer's,
-// since waiting cannot save the write then.
+// the excluded ones and responds.
 func (b *blockWriter) hasSpare(ctx context.Context, excluded ...*dfs.DataNodeInfo) bool {
 	bounded, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
@@ -118,16 +113,30 @@ func (b *blockWriter) hasSpare(ctx context.Context, excluded ...*dfs.DataNodeInf
 	} else {
 		spare, _, _, err = b.fetchAdditionalDatanode(bounded, excluded)
 	}
-	if err != nil {
-		return isLostBlockError(err)
-	}
-	return b.settings.c.probeNode(ctx, spare) == nodeResponsive
+	return err == nil && b.settings.c.probeNode(ctx, spare) == nodeResponsive
 }
 
-// isLostBlockError reports whether an error of the NameNode means that the block is no longer this
-// writer's, because its file was deleted or its lease was recovered.
-func isLostBlockError(err error) bool {
-	return dfs.Is(err, dfs.LeaseExpired) || strings.Contains(err.Error(), "does not exist or is not under construction")
+// hasLostBlock reports whether the block is no longer this writer's, because its file was deleted
+// or its lease was recovered.
+func (b *blockWriter) hasLostBlock(ctx context.Context) bool {
+	if b.reservation != nil { // the NameNode does not know the block yet
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
+	defer cancel()
+	_, err := b.wholeBlock().fetchExtendedPipeline(ctx, b.nodes, 0, nil)
+	return dfs.Is(err, dfs.LeaseExpired) ||
+		err != nil && strings.Contains(err.Error(), "does not exist or is not under construction")
+}
+
+// wholeBlock returns b or, for an internal block, a copy of b that describes its block group.
+func (b *blockWriter) wholeBlock() *blockWriter {
+	if b.group == nil {
+		return b
+	}
+	whole := *b
+	whole.nodes, whole.ref.ID = b.group.locs, b.group.id
+	return &whole
 }
 
 // startTransferWatchdog watches the copy of a replica to a replacement DataNode.
@@ -141,7 +150,7 @@ func (b *blockWriter) startTransferWatchdog(t replicaTransfer) *watchdog {
 	}
 	return b.settings.c.startWatchdog(b.settings.ctx, watchedOp{
 		locs: []dfs.ReplicaLoc{t.source, t.target}, needed: 2, canBypass: canBypass, findIsolated: view.findIsolatedNode,
-		timeout: b.settings.c.cfg.Write.ackTimeout(2),
+		isFutile: view.hasLostBlock, timeout: b.settings.c.cfg.Write.ackTimeout(2),
 	})
 }
 

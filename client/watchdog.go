@@ -93,7 +93,10 @@ type watchedOp struct {
 	// findIsolated, if set, returns the index of a location that is cut off from other DataNodes, or
 	// -1. That one counts as silent if no other does. It runs on the watchdog's goroutine.
 	findIsolated func(context.Context, []dfs.ReplicaLoc) int
-	timeout      time.Duration
+	// isFutile, if set, reports whether the operation will fail even if its DataNodes respond. It
+	// runs on the watchdog's goroutine.
+	isFutile func(context.Context) bool
+	timeout  time.Duration
 }
 
 // suspicion is what a watchdog knows about an operation that waits for a silent DataNode.
@@ -206,6 +209,9 @@ func (w *watchdog) checkProgress() {
 	w.stuckWithLiveNodes.Store(isStuck && silent == nil)
 	if silent != nil && (silent.isBypass || silent.waited >= w.timeout) {
 		w.cancel(silent)
+	} else if isStuck && w.isFutile != nil && w.timeSinceProgress() >= minSilence && w.isFutile(w.ctx) {
+		w.awaited.Store(nil) // so that the operation does not return to that DataNode
+		w.cancel(nil)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
