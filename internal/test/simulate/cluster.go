@@ -406,6 +406,9 @@ func (c *Cluster) beforeMessageSend(h *simnet.Host, to string) {
 }
 
 func (c *Cluster) beforeCommand(proc *incarnation, epoch uint64, cmd protocol.Command) {
+	if cmd.Kind == protocol.CmdInvalidate {
+		c.log.Debug("deleting replicas", "node", proc.node, "blocks", cmd.Blocks)
+	}
 	if proc.dead.Load() {
 		return
 	}
