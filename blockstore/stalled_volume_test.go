@@ -111,6 +111,20 @@ func TestStalledVolumeIsBypassedAndReturns(t *testing.T) {
 	})
 }
 
+func TestCreateOnHealthyVolumeDoesNotWaitForAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultfs.New(vfs.NewMem())
+		s := openTestStore(t, stallTestConfig(faults))
+		healthy := s.Volumes()[1].Storage
+		defer stallDir(faults, "/d1")()
+		start := time.Now()
+		w, err := s.Create(CreateOptions{Block: testBlock(1, 1), Storage: healthy})
+		require.NoError(t, err)
+		require.Zero(t, time.Since(start))
+		require.NoError(t, w.Close())
+	})
+}
+
 func TestStoreOpensWithoutStalledVolume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := faultfs.New(vfs.NewMem())

@@ -446,7 +446,10 @@ func (s *Store) chooseVolumeAmong(vols []*volume, o CreateOptions) (*volume, err
 	var most, best int64
 	var errs []error
 	need := dataAndMetaFileSize(max(0, o.Expected))
-	for _, v := range vols {
+	// Begin with the requested volume. Another one may stall, and the writer watches only this one.
+	first := max(0, slices.IndexFunc(vols, func(v *volume) bool { return v.storage == o.Storage }))
+	for i := range vols {
+		v := vols[(first+i)%len(vols)]
 		if v.failureCause() != nil || v.lifecycle.Load() == volumeLoading || o.Type != 0 && v.storageType != o.Type {
 			continue
 		}
