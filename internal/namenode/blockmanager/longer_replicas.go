@@ -40,7 +40,8 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 }
 
 // appendUnreportedLongerReplicas adds a foreign replica of an unproven block for each DataNode
-// whose block report is outstanding. A transfer to it could overwrite a longer replica.
+// whose block report is outstanding, or that has a failed volume. A transfer to it could overwrite
+// a longer replica, or supersede one when that volume returns.
 func (m *Manager) appendUnreportedLongerReplicas(
 	dst []planner.Replica, id dfs.BlockID,
 ) []planner.Replica {
@@ -49,6 +50,9 @@ func (m *Manager) appendUnreportedLongerReplicas(
 	}
 	for _, n := range m.registry.live {
 		i := slices.IndexFunc(n.storages, (*storage).owesFullReport)
+		if n.failedVolumes > 0 {
+			i = len(n.storages) - 1
+		}
 		isOnNode := func(r planner.Replica) bool { return r.Node == &n.Node }
 		if i >= 0 && !slices.ContainsFunc(dst, isOnNode) {
 			dst = append(dst, planner.Replica{Volume: &n.storages[i].Volume, State: planner.Foreign})

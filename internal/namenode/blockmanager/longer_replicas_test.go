@@ -49,6 +49,23 @@ func TestUnprovenBlockIsNotCopiedToDataNodeThatOwesAReport(t *testing.T) {
 	require.Len(t, locations, 2)
 }
 
+// When the volume returns, the DataNode would prefer the copy, whose generation stamp is newer.
+func TestUnprovenBlockIsNotCopiedToDataNodeWithFailedVolume(t *testing.T) {
+	w := newCluster(t, 1)
+	n := w.addNode("", 2)
+	n.reg.Storages[0].Failed, n.heartbeat.FailedVolumes = true, 1
+	w.sendHeartbeat(n)
+	b, source := w.createBlockOn(w.nodes[0]), w.m.src.Source
+	w.m.src.Source = sourceWithUnprovenBlock{source, b}
+	w.setReplication(b.ID, 2)
+	w.advanceTime(time.Minute)
+	require.Len(t, w.nodesWithReplica(b), 1)
+
+	w.m.src.Source = source
+	w.advanceTime(time.Minute)
+	require.Len(t, w.nodesWithReplica(b), 2)
+}
+
 // The replica may have grown since the DataNode began the report that is in flight.
 func TestOnlyTheRequestedReportProvesThatAReplicaIsNotLonger(t *testing.T) {
 	w := newCluster(t, 1)
