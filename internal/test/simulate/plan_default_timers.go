@@ -203,6 +203,8 @@ func (s Shape) hasSubstituteFor(kind FaultKind) bool {
 	switch {
 	case slices.Contains(outageFaults, kind):
 		return false
+	case kind == "rolling-restart" && slices.ContainsFunc(schemes, s.usesStripedScheme):
+		return false // the protocol has no recovery for the stream of an internal block
 	case kind == "stall-disk-namenode":
 		return hasRedundantNamespace(s.config())
 	case kind == "stall-disk-datanode":
@@ -213,6 +215,10 @@ func (s Shape) hasSubstituteFor(kind FaultKind) bool {
 		return s.NameNodes > 1 && s.tolerance() > 0
 	}
 	return s.tolerance() > 0
+}
+
+func (s Shape) usesStripedScheme(scheme schemeInfo) bool {
+	return scheme.family == familyEC && slices.Contains(s.Schemes, scheme.name)
 }
 
 // appendBoundedOps appends operations that must succeed within the limit. If it is 0, they may fail.
