@@ -104,6 +104,10 @@ func (in *Inspector) checkRackToleranceLocked(
 			if !r.matches(stored) || deleting[r.dataFile] || deleting[r.metaFile] {
 				continue
 			}
+			isSame := func(durable diskReplica) bool { return durable.matches(stored) }
+			if isGone(r) && !slices.ContainsFunc(in.readReplicasLocked(r.node, r.id, durableState), isSame) {
+				continue // a copy whose last sync has failed never protected anything
+			}
 			before[r.id] = append(before[r.id], r.node)
 			if !isGone(r) {
 				after[r.id] = append(after[r.id], r.node)
