@@ -83,6 +83,7 @@ func sparkHome(t *testing.T) string {
 // The GraphX Pregel example from docs/guides/spark.md is killed halfway through, and the next run
 // resumes from its last checkpoint.
 func TestPregelResumesFromCheckpoint(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	jars := filepath.Join(sparkHome(t), "jars")
 	c := startRedoubt(t, "--datanodes", "1")

@@ -60,6 +60,7 @@ func TestIcebergConcurrentWriters(t *testing.T) {
 // TestDeltaLakeConcurrentWriters runs two writers on a Delta table, using the deltalake package,
 // which needs no Java.
 func TestDeltaLakeConcurrentWriters(t *testing.T) {
+	skipIfShort(t)
 	py := pipInstall(t, "deltalake==1.7.0", "pyarrow")
 	c := startRedoubt(t)
 	delta := func(args ...string) *exec.Cmd {

@@ -92,6 +92,7 @@ func TestRAID5PassesFileSystemContract(t *testing.T) {
 // TestRAID5PassesGoClientSuite runs colinmarc/hdfs's own suite on a RAID-5 cluster. The suite
 // writes few blocks, so the test uses a policy with one parity block for every two data blocks.
 func TestRAID5PassesGoClientSuite(t *testing.T) {
+	skipIfShort(t)
 	c := startRAID5Cluster(t, 4, 4, "RAID5-2")
 	c.runGoClientSuite(t, goClientModules["old"])
 	c.requireParityBlocksEncoded(t, 1)
@@ -174,6 +175,7 @@ func (s hadoopFsShell) waitForBlocksInParityGroups(n int64) {
 // TestRAID5WorksWithHadoopShell exercises the RAID5 policy with Hadoop's own commands, as users
 // would.
 func TestRAID5WorksWithHadoopShell(t *testing.T) {
+	skipIfShort(t)
 	skipWithoutHadoop(t)
 	c := startRAID5Cluster(t, 7, 4, "RAID5")
 	c.runRedoubtTool(t, currentUser(t), "", "storagepolicies", "-unsetStoragePolicy", "-path", "/")

@@ -18,6 +18,7 @@ import (
 // TestRouterFederatesTwoClusters puts Hadoop's federation router in front of two Redoubt clusters.
 // Its mount points differ from the paths that they map to.
 func TestRouterFederatesTwoClusters(t *testing.T) {
+	skipIfShort(t)
 	skipWithoutHadoop(t)
 	jars, err := exec.Command("./hadoop", "fetch-router").Output()
 	require.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 // zone's keys there, the shell must refuse to read or write the zone's files, say why, and leave
 // them unchanged.
 func TestShellRejectsZoneBackedByJavaKeyStore(t *testing.T) {
+	skipIfShort(t)
 	skipWithoutHadoop(t)
 	dir := t.TempDir()
 	keys := "jceks://file" + filepath.Join(dir, "keys.jceks")

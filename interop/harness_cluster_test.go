@@ -199,6 +199,14 @@ func keepLastNBytes(s string, n int) string {
 	return s
 }
 
+// skipIfShort leaves a slow test of a rarely changed subject to the release check. CI uses -short.
+func skipIfShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("slow: make release-check suites runs it")
+	}
+}
+
 // skipWithoutHadoop fetches Hadoop's jars, and skips the test if that fails.
 func skipWithoutHadoop(t testing.TB) {
 	if _, err := hadoopJars(); err != nil {

@@ -120,6 +120,7 @@ func randomBytes(size int) []byte {
 // TestMixedHadoopAndRedoubtDataNodes runs two Hadoop and two Redoubt DataNodes under a Redoubt
 // NameNode. Each kind takes part in the other's pipelines, block recoveries and replication.
 func TestMixedHadoopAndRedoubtDataNodes(t *testing.T) {
+	skipIfShort(t)
 	m := startMixedDataNodeCluster(t)
 	t.Run("Recovery", m.testBlockRecovery)
 	t.Run("Copies", m.testReplication)

@@ -32,6 +32,7 @@ type actionManifest struct {
 // TestGitHubAction runs the GitHub Action in contrib/action on an emulated runner, and then uses
 // the cluster that it started. It tests both a released binary and a build from source.
 func TestGitHubAction(t *testing.T) {
+	skipIfShort(t)
 	t.Run("release", func(t *testing.T) {
 		dir, err := distDir()
 		require.NoError(t, err)

@@ -32,6 +32,7 @@ var distDir = sync.OnceValues(func() (string, error) {
 })
 
 func TestEveryPackageContainsTheLicenses(t *testing.T) {
+	skipIfShort(t)
 	dir, err := distDir()
 	require.NoError(t, err)
 	listCommands := map[string]string{
@@ -105,6 +106,7 @@ func runScriptWithoutGoToolchain(t *testing.T, tests, script string) string {
 // Redoubt's Python wheel must contain the fs binary, the pytest fixtures and the fsspec file
 // system.
 func TestWheel(t *testing.T) {
+	skipIfShort(t)
 	pipInstall(t, "pytest")
 	out := runScriptWithoutGoToolchain(t, "contrib/python/tests", `
 		python3 -m venv env
@@ -118,6 +120,7 @@ func TestWheel(t *testing.T) {
 // An application's tests need only Redoubt's jar, Hadoop's client and minicluster jars, and JUnit,
 // because Redoubt's jar bundles the fs binary.
 func TestJar(t *testing.T) {
+	skipIfShort(t)
 	skipWithoutHadoop(t)
 	out := runScriptWithoutGoToolchain(t, ".", `
 		cp -r /tests/interop/testdata/java application
@@ -132,6 +135,7 @@ func TestJar(t *testing.T) {
 
 // Redoubt's npm package must contain the fs binary.
 func TestNPM(t *testing.T) {
+	skipIfShort(t)
 	if _, err := exec.LookPath("npm"); err != nil {
 		t.Skip(err)
 	}
@@ -164,6 +168,7 @@ const installGuideScript = `
 // TestSystemPackages installs Redoubt system-wide with dpkg, rpm and make. The make command must
 // work without Go on the PATH, as is common under sudo.
 func TestSystemPackages(t *testing.T) {
+	skipIfShort(t)
 	for name, install := range map[string]string{
 		"make": "make -s -C /tests install install-systemd | grep 'in /usr/local/bin'",
 		"deb":  "dpkg --install /dist/redoubt_*_$(dpkg --print-architecture).deb; man -w namenode",

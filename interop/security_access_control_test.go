@@ -92,6 +92,7 @@ func TestAccessErrorsMatchHadoop(t *testing.T) {
 
 // dfsadmin's refresh reloads the proxy user settings from the configuration files.
 func TestProxyUsersAreRefreshed(t *testing.T) {
+	skipIfShort(t)
 	skipWithoutHadoop(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "core-site.xml")

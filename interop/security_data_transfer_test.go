@@ -192,6 +192,7 @@ func TestOpenFileLengthIsReadWithBlockToken(t *testing.T) {
 // NameNode. The keys roll every three seconds, so the Hadoop DataNode must get new ones from its
 // heartbeats.
 func TestHadoopDataNodeReceivesRolledBlockKeys(t *testing.T) {
+	skipIfShort(t)
 	for name, setting := range map[string]string{"privacy": dataLevel + "privacy", "encrypted": encryptData} {
 		t.Run(name, func(t *testing.T) {
 			p := startSecureTransferCluster(
@@ -248,6 +249,7 @@ func TestHadoopDataNodeReceivesRolledBlockKeys(t *testing.T) {
 // Hadoop's mover and balancer, and Redoubt's balancer, sign their own tokens with the keys from
 // getBlockKeys.
 func TestBalancerAndMoverSignBlockTokens(t *testing.T) {
+	skipIfShort(t)
 	data := randomBytes(8 << 20)
 	for _, c := range []struct{ name, program, tool, setting string }{
 		{"Hadoop's mover", "./hadoop", "mover", encryptData},

@@ -93,6 +93,7 @@ func startRedoubtInDir(t *testing.T, dir string, args ...string) cluster {
 // TestHadoopBalancerMovesBlocks fills two DataNodes, adds more, and runs Hadoop's balancer on
 // replicated files and on files protected by RAID-5 parity.
 func TestHadoopBalancerMovesBlocks(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	skipWithoutHadoop(t)
 	for _, c := range []struct {
@@ -156,6 +157,7 @@ func (c cluster) requireBalancersRefuseDuringUpgrade(t *testing.T) {
 // TestMoverSatisfiesStoragePolicies moves files to the storage types of their policies, with
 // Hadoop's mover and with satisfyStoragePolicy. The cluster also holds a RAID-5 file.
 func TestMoverSatisfiesStoragePolicies(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	skipWithoutHadoop(t)
 	c := startRedoubtInDir(t, t.TempDir(), "--datanodes", "4", "--storage-types", "DISK,SSD,ARCHIVE")

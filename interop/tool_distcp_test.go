@@ -14,6 +14,7 @@ import (
 // internal/commands/shell/testdata/distcp.golden, the reference for Redoubt's distcp. To save time,
 // only every eighth case is run.
 func TestDistCpMatchesGoldenTrees(t *testing.T) {
+	skipIfShort(t)
 	skipWithoutHadoop(t)
 	_, err := exec.Command("./hadoop", "fetch-mapreduce").Output()
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 // TestNNThroughputBenchmark runs Hadoop's NNThroughputBenchmark against Redoubt as a correctness
 // test under concurrent load. A wrong response makes the benchmark hang.
 func TestNNThroughputBenchmark(t *testing.T) {
+	skipIfShort(t)
 	skipWithoutHadoop(t)
 	c := startRedoubt(t, "-D", "dfs.namenode.fs-limits.min-block-size=16")
 	conf := writeNNThroughputConf(t)
@@ -55,6 +56,7 @@ func writeNNThroughputConf(t *testing.T) string {
 // DatanodeProtocol. The cluster must have no real DataNodes, because the benchmark identifies a
 // block's location by the DataNode's port.
 func TestNNThroughputBlockReports(t *testing.T) {
+	skipIfShort(t)
 	skipWithoutHadoop(t)
 	// Raise the dead node timeout, because the simulated DataNodes send no heartbeats while the
 	// files are being created.

@@ -10,7 +10,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # .ci/bench-check measures against an older commit
+          fetch-depth: 0 # the upgrade tests build older releases
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod

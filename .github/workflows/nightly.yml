@@ -25,6 +25,17 @@ jobs:
           path: |
             bin/simulate/*.plan
             bin/simulate/*.log
+  regressions:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # these steps build older commits
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: make release-check benchmark all-races upgrades all-seeds
   fuzz:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

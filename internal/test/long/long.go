@@ -22,8 +22,9 @@ func SkipUnlessEnabled(t testing.TB) {
 	}
 }
 
-// Sampling reports whether this is a plain `go test`, with neither REDOUBT_LONG nor -short. CI runs
-// the race detector with -short, so a case that is left out only while sampling still runs there.
+// Sampling reports whether this is a plain `go test`, with neither REDOUBT_LONG nor -short. The
+// release check runs the race detector with -short, so a case that is left out only while sampling
+// still runs there.
 func Sampling() bool { return !Enabled() && !testing.Short() }
 
 // SkipIfSampling skips a slow test in a plain `go test`. Unlike SkipUnlessEnabled, it leaves the
@@ -44,7 +45,7 @@ func CaseCount(reduced, full int) int {
 }
 
 // CaseCountForConcurrencyTests is like CaseCount, but also returns the full count under -short,
-// because CI runs the race detector with that flag.
+// because the release check runs the race detector with that flag.
 func CaseCountForConcurrencyTests(reduced, full int) int {
 	if Sampling() {
 		return reduced

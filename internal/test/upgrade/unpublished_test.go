@@ -111,7 +111,7 @@ func (c *cluster) requireRefusal(s *process.Server, bin string, args ...string) 
 
 // The test follows the steps of feature.TooOldError, and expects a refusal at each earlier stage.
 func TestUpgradeFromUnsupportedRelease(t *testing.T) {
-	skipUnlessLong(t)
+	skipUnlessAll(t)
 	current := t.TempDir()
 	testbin.InstallBinaries(t, current, "namenode", "datanode")
 	old, upgrading := buildRevision(t, unsupportedRelease), buildRevision(t, upgradingCommit)

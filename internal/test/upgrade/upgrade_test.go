@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -52,6 +53,14 @@ func queryGit(args ...string) string {
 func skipUnlessLong(t *testing.T) {
 	if !long.Enabled() || testing.Short() {
 		t.Skip("builds other releases: set REDOUBT_LONG=1")
+	}
+}
+
+var runAll = flag.Bool("upgrade.all", false, "also run the cases that compile further versions of the servers")
+
+func skipUnlessAll(t *testing.T) {
+	if !*runAll {
+		t.Skip("compiles further versions of the servers: use -upgrade.all")
 	}
 }
 
@@ -278,7 +287,10 @@ func (c *cluster) describeTree(root string) (lines []string) {
 func TestUpgradeDowngradeAndRollback(t *testing.T) {
 	skipUnlessLong(t)
 	t.Run("previous release", func(t *testing.T) { testUpgradeFrom(t, buildPreviousRelease(t)) })
-	t.Run("lower feature level", func(t *testing.T) { testUpgradeFrom(t, buildAtLowerLevel(t)) })
+	t.Run("lower feature level", func(t *testing.T) {
+		skipUnlessAll(t)
+		testUpgradeFrom(t, buildAtLowerLevel(t))
+	})
 }
 
 // testUpgradeFrom upgrades, downgrades and rolls back a cluster of the servers in previous.
