@@ -140,6 +140,7 @@ func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure 
 		if err := dn.state.store.Invalidate(b); err != nil {
 			dn.cfg.Log.Warn("cannot delete replica", "block", b.String(), "err", err)
 			if kept, exists := dn.state.store.Get(b.ID); exists {
+				dn.cfg.OnRefusal(b.ID)
 				dn.reportUndeletedReplica(kept, b)
 				failure = err
 				continue
