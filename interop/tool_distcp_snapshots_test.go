@@ -10,7 +10,6 @@ import (
 // TestDistCpAppliesSnapshotDiff updates a copy with Hadoop's distcp -diff, which copies the
 // differences between two snapshots and replays renames and deletes.
 func TestDistCpAppliesSnapshotDiff(t *testing.T) {
-	skipIfShort(t)
 	skipWithoutHadoop(t)
 	t.Setenv("HADOOP_USER_NAME", "root")
 	c := startRedoubt(t, "--datanodes", "1")
