@@ -117,6 +117,12 @@ func (m *mixedStripedCluster) testReconstruction(t *testing.T) {
 			lost++
 		}
 	}
+	// Otherwise Redoubt's DataNode restores its latest small replicas from the write-ahead log.
+	segments, err := filepath.Glob(filepath.Join(m.dir, "data0/current/BP-*/current/wal_*"))
+	require.NoError(t, err)
+	for _, name := range segments {
+		require.NoError(t, os.Remove(name))
+	}
 	m.startHadoopDataNode(m.t, 0)
 	m.startRedoubtDataNode(m.t, 0)
 	waitForCondition(t, "the lost units", 3*time.Minute, func() bool { return len(all()) == len(want) })
