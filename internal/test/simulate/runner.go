@@ -422,8 +422,11 @@ func (r *runner) healAndVerify(ctx context.Context) error {
 	}
 	r.killedDataNode.Store(false)
 	r.workload.AbandonWriters()
-	if r.plan.Shape.DefaultTimers && len(r.workload.Verify(ctx)) > 0 { // the leases would last 20 minutes
-		return nil
+	if r.plan.Shape.DefaultTimers { // the leases would last 20 minutes
+		time.Sleep(time.Second) // the NameNode may still be syncing the edit of a canceled call
+		if len(r.workload.Verify(ctx)) > 0 {
+			return nil
+		}
 	}
 	if err := r.waitForRepairs(ctx); err != nil {
 		return err
