@@ -157,6 +157,7 @@ func TestEncryptionZoneRulesAreEnforced(t *testing.T) {
 		err  error
 		text string
 	}{
+		{move("/z/f", "/plain/f"), "/z/f can't be moved from an encryption zone."},
 		{move("/z/f", "/f"), "/z/f can't be moved from an encryption zone."},
 		{move(rawPrefix+"/z/f", rawPrefix+"/f"), "/z/f can't be moved from an encryption zone."},
 		{move("/plain", "/z/plain"), "/plain can't be moved into an encryption zone."},

@@ -150,6 +150,9 @@ func (r *request) checkRenamePathsLocked(src string, overwrite bool) error {
 	case d.Parent() == nil:
 		return fail(dfs.NotFound, "rename destination parent "+dfs.JoinPath(d.Names...)+" not found.")
 	case target != nil:
+		if err := zones.CheckRename(r.n.ns, s, d); err != nil {
+			return err
+		}
 		return r.n.ns.CheckRenameOverwrite(source.ID, target.ID, overwrite)
 	}
 	return nil
