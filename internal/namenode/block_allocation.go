@@ -373,7 +373,13 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, r
 	}
 	targets := make([]protocol.Target, len(req.Existing))
 	known := n.blocks.ExpectedLocations(stored.ID)
+	awaitsRegistrations := req.Count > 0 && r.now.Sub(n.active.activeSince()) < reportGracePeriod
 	for i, node := range req.Existing {
+		// The response would lack this member, and Hadoop's client would see no addition.
+		if awaitsRegistrations && n.blocks.Node(node.UUID) == nil {
+			return nil, dfs.Errorf(dfs.Retriable,
+				"A DataNode of the pipeline has not registered yet with this NameNode, which has just become active")
+		}
 		targets[i] = protocol.Target{Node: node, Type: dfs.StorageDisk}
 		if j := slices.IndexFunc(known, func(t protocol.Target) bool { return t.Node.UUID == node.UUID }); j >= 0 {
 			targets[i] = known[j]

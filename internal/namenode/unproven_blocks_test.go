@@ -197,6 +197,25 @@ func TestAppendAndTruncateLogTheirPipeline(t *testing.T) {
 	}
 }
 
+func TestAdditionalDatanodeWaitsForThePipelineToRegister(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		lb := r.beginWrite(-1)
+		late := r.nodes[0].id
+		r.nodes = r.nodes[1:]
+		r.restart()
+		extend := func(member dfs.DataNodeID) error {
+			_, err := r.AdditionalDatanode(ctx, asUser("root"), &protocol.AdditionalDatanodeRequest{
+				Path: "/f", Holder: "w", Block: lb.Block, Existing: []dfs.DataNodeID{member}, Count: 1,
+			})
+			return err
+		}
+		require.NoError(t, extend(r.nodes[0].id))
+		require.Equal(t, dfs.Retriable, dfs.ErrorKind(extend(late)))
+		r.advanceTime(reportGracePeriod)
+		require.NoError(t, extend(late))
+	})
+}
+
 func TestNewPipelineHasOnlyKnownDataNodes(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		lb := r.beginWrite(-1)
