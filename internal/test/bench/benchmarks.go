@@ -12,11 +12,13 @@ import (
 
 // suite is a list of benchmarks that share running servers.
 type suite struct {
-	replicas   int           // also the number of DataNodes, unless ec is set
+	replicas   int // also the number of DataNodes, unless ec or dataNodes is set
+	dataNodes  int
 	ec         *dfs.ECPolicy // if set, all files are striped, and there is a DataNode for each unit
 	countSyncs bool          // run the servers under strace, and measure syncs instead of CPU time
 	distant    bool          // delay the traffic between the shells and the servers
 	external   bool          // Redoubt's clients use its external port
+	restarts   bool          // the workloads start and stop the servers
 	benchmarks []benchmark
 }
 
@@ -24,7 +26,7 @@ func (s suite) dataNodeCount() int {
 	if s.ec != nil {
 		return s.ec.TotalUnits()
 	}
-	return s.replicas
+	return max(s.replicas, s.dataNodes)
 }
 
 // benchmark is one case of the comparison, and one row of a table.
@@ -84,6 +86,9 @@ var comparisonSuites = []suite{
 	{replicas: 1, benchmarks: stripedBenchmarks, ec: dfs.SystemECPolicy(1)},
 	{replicas: 3, benchmarks: shellBenchmarks, distant: true},
 	{replicas: 1, benchmarks: externalBenchmarks, external: true},
+	{replicas: 1, benchmarks: arrayBenchmarks},
+	{replicas: 3, benchmarks: parityBenchmarks, dataNodes: raidWidth},
+	{benchmarks: []benchmark{restartBenchmark}, restarts: true},
 }
 
 var regressionSuite = suite{replicas: 3, benchmarks: regressionBenchmarks()}
@@ -208,6 +213,19 @@ var haBenchmarks = slices.Concat(
 	benchmark{others: []string{redoubtHA}, workload: statFiles, nameNodeOnly: true}.
 		expand("ha/stat", "stat", 1, 64),
 )
+
+var arrayBenchmarks = slices.Concat(
+	benchmark{others: []string{redoubtArray}, workload: readFiles, large: true}.
+		expand("raid/array-read", "Read 128 MiB, one replica", 1),
+	benchmark{others: []string{redoubtArray}, workload: writeLargeFile, large: true}.
+		expand("raid/array-write", "Write 128 MiB, one replica", 1),
+)
+
+var parityBenchmarks = benchmark{others: []string{redoubtParity}, workload: writeParityGroups, large: true}.
+	expand("raid/parity-write", "Write 128 MiB, three replicas or parity", 1)
+
+var restartBenchmark = benchmark{name: "restart/million/1", title: "A NameNode with a million files",
+	clients: 1, others: onlyHadoop, workload: restartNameNode}
 
 func regressionBenchmarks() (all []benchmark) {
 	others := []string{baseline}

@@ -21,6 +21,7 @@ func (r results) formatSections() []section {
 	const rates, cpu = ": per second (Redoubt's ratio)", ": µs of CPU time (Redoubt's ratio)"
 	return []section{
 		{"highlights", "", r.formatHighlights()},
+		{"restart", restartBenchmark.title + " (Redoubt's ratio)", r.formatRestarts()},
 		{"conditions", "Conditions", r.formatConditions()},
 		{"systems", "Systems", r.formatSystems()},
 		{"java", "Hadoop's client" + rates, r.formatTable(javaBenchmarks, rate, true)},
@@ -34,6 +35,7 @@ func (r results) formatSections() []section {
 		{"peers cpu", "One node" + cpu, r.formatTable(peerBenchmarks, cost, true)},
 		{"webhdfs", "WebHDFS" + rates, r.formatTable(webBenchmarks, rate, true)},
 		{"striped", "Erasure coding: MB" + rates[1:], r.formatTable(stripedBenchmarks, rate, true)},
+		{"raid cpu", "RAID-5, per MB" + cpu, r.formatTable(slices.Concat(arrayBenchmarks, parityBenchmarks), cost, true)},
 		{"shell", "The shell at a distance: files" + rates[1:], r.formatTable(shellBenchmarks, rate, true)},
 		{"external", "The external port" + rates, r.formatTable(externalBenchmarks, rate, true)},
 		{"ha", "High availability" + rates, r.formatTable(haBenchmarks, rate, true)},
@@ -47,7 +49,7 @@ func (r results) generateDocs() (map[string][]byte, error) {
 	files := map[string][]byte{}
 	sections := r.formatSections()
 	for page, sections := range map[string][]section{
-		"README.md":                    sections[:1],
+		"README.md":                    sections[:2],
 		"docs/concepts/performance.md": sections,
 	} {
 		data, err := os.ReadFile(page)
@@ -137,6 +139,25 @@ func (r results) formatTable(benchmarks []benchmark, m metric, withRatios bool) 
 		rows = append(rows, row)
 	}
 	return formatMarkdown(append([]string{"Workload", "Clients"}, systems...), 1, rows)
+}
+
+// formatRestarts formats the medians of restartFigures.
+func (r results) formatRestarts() string {
+	c := r.find(restartBenchmark.name)
+	if c == nil {
+		return ""
+	}
+	var rows [][]string
+	for _, f := range restartFigures {
+		m := func(s sample) float64 { return float64(s.Figures[f.key]) }
+		other := "skipped"
+		if c[hadoop] != nil {
+			other = fmt.Sprintf("%s (%.2fx)",
+				formatNumber(median(c.values(hadoop, m))), median(c.ratios(hadoop, m)))
+		}
+		rows = append(rows, []string{f.title, formatNumber(median(c.values(redoubt, m))), other})
+	}
+	return formatMarkdown([]string{restartBenchmark.title, redoubt, hadoop}, 1, rows)
 }
 
 const smokeWarning = "These figures include a smoke test, and are not measurements."

@@ -43,6 +43,16 @@ func (g *processGroup) start(cmd *exec.Cmd) error {
 	return nil
 }
 
+// stop kills one member, and waits until it has exited.
+func (g *processGroup) stop(pid int) {
+	for _, cmd := range g.commands {
+		if cmd.Process.Pid == pid {
+			_ = cmd.Process.Kill() // it may have exited
+			_ = cmd.Wait()         // reports the signal
+		}
+	}
+}
+
 // kill kills the members without waiting. It may be called concurrently with the other methods.
 func (g *processGroup) kill() {
 	_ = g.input.Close() // fails only if it is closed already

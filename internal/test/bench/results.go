@@ -40,6 +40,8 @@ type caseResult map[string][]sample
 type sample struct {
 	Rate float32 // units per second
 	Cost float32 // the servers' syncs, or their CPU time in microseconds, per unit
+
+	Figures map[string]float32 `json:",omitempty"` // replaces the other fields; see restartFigures
 }
 
 // metric selects a field of a sample.

@@ -77,7 +77,7 @@ func (r *runner) runSuite(ctx context.Context, out *runResult) (err error) {
 
 func (r *runner) isInstalled(system string) bool {
 	_, ok := r.versions[system]
-	return ok || system == floor || system == redoubtHA || system == redoubtOneThread || system == forwarder
+	return ok || slices.Contains([]string{floor, redoubtHA, redoubtOneThread, redoubtArray, redoubtParity, forwarder}, system)
 }
 
 func reportProgress(words ...any) {
@@ -97,6 +97,10 @@ func (r *runner) startSystems(ctx context.Context) error {
 			return err
 		}
 		s := &system{name: t.name, dir: dir, nameNodes: 1, datasets: map[string]bool{}}
+		r.systems = append(r.systems, s)
+		if r.restarts {
+			continue
+		}
 		err := t.start(r, ctx, s)
 		if err == nil && s.connect != nil {
 			err = s.waitUntilWritable(ctx)
@@ -107,7 +111,6 @@ func (r *runner) startSystems(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("starting %s: %w", t.name, err)
 		}
-		r.systems = append(r.systems, s)
 	}
 	return nil
 }
@@ -126,7 +129,7 @@ func (s *system) waitUntilWritable(ctx context.Context) error {
 // trips dominate, and the discarded first round is enough.
 func (r *runner) warmUpHadoop(ctx context.Context) error {
 	i := slices.IndexFunc(r.systems, func(s *system) bool { return s.name == hadoop })
-	if i < 0 || r.countSyncs || r.distant || r.warmUp == 0 {
+	if i < 0 || r.countSyncs || r.distant || r.restarts || r.warmUp == 0 {
 		return nil
 	}
 	reportProgress("warming up Hadoop for", r.warmUp)
@@ -175,6 +178,9 @@ func (r *runner) runBenchmark(ctx context.Context, b benchmark) (result caseResu
 	if r.countSyncs && b.clients == 1 {
 		// The median of single operations excludes periodic background syncs.
 		rounds, turn = 15, 0
+	}
+	if r.restarts {
+		rounds = min(rounds, restartRounds)
 	}
 	result = caseResult{}
 	for round := range 1 + rounds {

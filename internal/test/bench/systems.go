@@ -29,6 +29,8 @@ const (
 	redoubt          = "Redoubt"
 	redoubtHA        = "Redoubt with three NameNodes"
 	redoubtOneThread = "Redoubt with `-t 1`"
+	redoubtArray     = "On a RAID-5 array"
+	redoubtParity    = "With RAID-5 across nodes"
 	forwarder        = "TCP forwarder"
 	baseline         = "Baseline"
 	hadoop           = "Hadoop"
@@ -46,6 +48,8 @@ var systemTypes = []struct {
 	{redoubt, "No audit log", "Name, data and checksums", (*runner).startRedoubt},
 	{name: redoubtHA, start: (*runner).startRedoubt},
 	{name: redoubtOneThread, start: (*runner).shareRedoubt},
+	{name: redoubtArray, start: (*runner).startRedoubt},
+	{name: redoubtParity, start: (*runner).startRedoubt},
 	{name: forwarder, start: (*runner).startForwarder},
 	{name: baseline, start: (*runner).startRedoubt},
 	{hadoop, "No audit log, `dfs.datanode.synconclose=false` (the default)",
@@ -116,7 +120,7 @@ func (r *runner) newCommand(env []string, args ...string) *exec.Cmd {
 
 // waitUntilReady calls check until it succeeds. On a timeout, the error includes the system's log.
 func (s *system) waitUntilReady(ctx context.Context, check func() error) error {
-	for start := time.Now(); ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+	for start := time.Now(); ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
 		err := check()
 		if err == nil {
 			return nil
@@ -199,6 +203,11 @@ func (r *runner) startRedoubt(ctx context.Context, s *system) error {
 	}
 	for _, server := range c.DataNodes {
 		server.Settings = append(server.Settings, r.hdfsSettings()...) // override its own host name
+		if s.name == redoubtArray {
+			if err := configureArray(server); err != nil {
+				return err
+			}
+		}
 	}
 	externalAddr, err := node.FreeAddr()
 	if err != nil {

@@ -30,7 +30,7 @@ type result struct {
 var rows = [][2]string{
 	{"restart.load_seconds", "Time to load the fsimage (s)"},
 	{"restart.seconds", "Block reports until safe mode ends (s)"},
-	{"restart.us_per_replica", "CPU time of the restart per replica (µs)"},
+	{"restart.us_per_replica", "CPU time of the block reports per replica (µs)"},
 	{"restart.bytes_per_file", "Resident memory per file (bytes)"},
 	{"idle.cores", "Cores used for heartbeats and periodic work"},
 	{"count.us_per_file", "CPU time of an owner's count per file (µs)"},
