@@ -2,6 +2,7 @@ package datanode
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -142,6 +143,11 @@ func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure 
 			if kept, exists := dn.state.store.Get(b.ID); exists {
 				dn.cfg.OnRefusal(b.ID)
 				dn.reportUndeletedReplica(kept, b)
+				failure = err
+				continue
+			}
+			if errors.Is(err, vfs.ErrStalled) { // the replica may return with its volume
+				dn.cfg.OnRefusal(b.ID)
 				failure = err
 				continue
 			}
