@@ -151,7 +151,9 @@ func (n *loneNameNode) run(ctx context.Context, path string, use func(s hdfsStor
 	if err := n.waitUntilReady(ctx, func() error { return s.stat(ctx, path) }); err != nil {
 		return err
 	}
-	return use(s, pid, time.Since(start))
+	startup := time.Since(start)
+	reportProgress(n.name, "has started in", startup.Round(time.Millisecond))
+	return use(s, pid, startup)
 }
 
 // measureRestarts replays the edit log, saves a checkpoint, and restarts from that.

@@ -179,11 +179,12 @@ func (r *runner) runBenchmark(ctx context.Context, b benchmark) (result caseResu
 		// The median of single operations excludes periodic background syncs.
 		rounds, turn = 15, 0
 	}
-	if r.restarts {
-		rounds = min(rounds, restartRounds)
+	first := 0
+	if r.restarts { // new processes have nothing to warm up
+		first, rounds = 1, min(rounds, restartRounds)
 	}
 	result = caseResult{}
-	for round := range 1 + rounds {
+	for round := first; round <= rounds; round++ {
 		for i := range jobs {
 			j := jobs[(i+round)%len(jobs)]
 			if !r.countSyncs {

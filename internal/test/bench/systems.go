@@ -209,6 +209,9 @@ func (r *runner) startRedoubt(ctx context.Context, s *system) error {
 			}
 		}
 	}
+	if s.name == redoubtParity { // otherwise half a minute of idle servers would count for each file
+		c.NameNodes[0].Settings = append(c.NameNodes[0].Settings, "redoubt.raid.encode.delay=100ms")
+	}
 	externalAddr, err := node.FreeAddr()
 	if err != nil {
 		return err
