@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -274,6 +275,7 @@ func TestUnfinalizedReplicaOnStalledDiskIsReportedAgain(t *testing.T) {
 			require.NoError(t, <-synced)
 			require.NoError(t, w.Close())
 		}()
+		synctest.Wait()
 		time.Sleep(vfs.DefaultStallTimeout + time.Second)
 		require.ErrorIs(t, n.invalidateReplicas(n.sessions[0], newInvalidateCommand(b)), vfs.ErrStalled)
 		nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventReceiving, Storage: storage, Block: b})
