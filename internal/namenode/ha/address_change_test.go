@@ -1,6 +1,7 @@
 package ha_test
 
 import (
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -13,11 +14,12 @@ import (
 	"redoubt/internal/test/simnet"
 )
 
-// skipRacyAddressChangeInShortMode skips a test under -short, which runs with the race detector.
+// skipRacyAddressChange skips a test under the race detector.
 // Changing a peer's address triggers a harmless data race in hashicorp/raft 1.8.0
 // (updateLastAppended).
-func skipRacyAddressChangeInShortMode(t *testing.T) {
-	if testing.Short() {
+func skipRacyAddressChange(t *testing.T) {
+	info, ok := debug.ReadBuildInfo()
+	if ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("a change of a member's address has a harmless race in hashicorp/raft")
 	}
 }
@@ -35,7 +37,7 @@ func (g *testGroup) reassignAddresses(lastOctets string) {
 // A Raft group keeps working and records the new addresses when all peers change or swap addresses,
 // as containers do at each start.
 func TestAllPeersChangeAddress(t *testing.T) {
-	skipRacyAddressChangeInShortMode(t)
+	skipRacyAddressChange(t)
 	for _, to := range []string{"2 1 3", "2 3 1", "11 12 13", "3 12 2"} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newTestGroup(t, 3)

@@ -173,7 +173,7 @@ func TestRaftGroupShrinksToStandaloneNameNode(t *testing.T) {
 // A peer whose address changes informs the other peers. The test also checks that a single-peer
 // Raft group keeps all its data after losing its hard state.
 func TestGroupSurvivesAddressChangeAndLostHardState(t *testing.T) {
-	skipRacyAddressChangeInShortMode(t)
+	skipRacyAddressChange(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestGroup(t, 3)
 		r.startAllPeers()
