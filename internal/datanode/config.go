@@ -77,8 +77,8 @@ type Config struct {
 	// that sent it, and grows with every restart or failover. OnCommand is also called with a zero
 	// command whenever the DataNode sees a newer epoch.
 	OnCommand func(epoch uint64, cmd protocol.Command)
-	// OnRefusal is called if a deletion that OnCommand has announced is refused when its turn comes,
-	// or fails and leaves the replica in place.
+	// OnRefusal is called if a deletion that OnCommand has announced ends without effect: it is
+	// refused when its turn comes, fails, or finds no replica on a working volume.
 	OnRefusal func(dfs.BlockID)
 }
 

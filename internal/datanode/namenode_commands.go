@@ -121,41 +121,47 @@ func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure 
 		if err := dn.ctx.Err(); err != nil {
 			return err
 		}
-		r, ok := dn.state.store.Get(b.ID)
-		if !ok {
-			// Already deleted; report it again in case the NameNode missed that.
-			dn.reportReplicaEvent(protocol.EventDeleted, b, "")
-			continue
-		}
-		if dn.state.store.BlockedFor(b.ID) >= vfs.DefaultStallTimeout { // go on with the other volumes
+		deleted, err := dn.invalidateReplica(s, b, c.LastReport)
+		if !deleted {
 			dn.cfg.OnRefusal(b.ID)
-			dn.reportUndeletedReplica(r, b)
-			failure = vfs.ErrStalled
-			continue
 		}
-		if s.refusesDeletion(b.ID, c.LastReport) { // the earlier deletions may have taken long
-			dn.cfg.OnRefusal(b.ID)
-			failure = errOutdatedDeletion
-			continue
+		if err != nil {
+			failure = err
 		}
-		if err := dn.state.store.Invalidate(b); err != nil {
-			dn.cfg.Log.Warn("cannot delete replica", "block", b.String(), "err", err)
-			if kept, exists := dn.state.store.Get(b.ID); exists {
-				dn.cfg.OnRefusal(b.ID)
-				dn.reportUndeletedReplica(kept, b)
-				failure = err
-				continue
-			}
-			if errors.Is(err, vfs.ErrStalled) { // the replica may return with its volume
-				dn.cfg.OnRefusal(b.ID)
-				failure = err
-				continue
-			}
-		}
-		dn.counters.BlocksRemoved.Add(1)
-		dn.reportReplicaEvent(protocol.EventDeleted, r.Block, r.Storage) // any files left behind are deleted by a background retry
 	}
 	return failure
+}
+
+// invalidateReplica deletes one replica, for a command that was decided after the given report. It
+// is no error if the store has no such replica.
+func (dn *DataNode) invalidateReplica(s *session, b dfs.Block, lastReport uint64) (deleted bool, err error) {
+	r, ok := dn.state.store.Get(b.ID)
+	if !ok {
+		// It is deleted already, or its volume has failed. The NameNode may know neither.
+		dn.reportReplicaEvent(protocol.EventDeleted, b, "")
+		return false, nil
+	}
+	if dn.state.store.BlockedFor(b.ID) >= vfs.DefaultStallTimeout { // go on with the other volumes
+		dn.reportUndeletedReplica(r, b)
+		return false, vfs.ErrStalled
+	}
+	if s.refusesDeletion(b.ID, lastReport) { // the earlier deletions may have taken long
+		return false, errOutdatedDeletion
+	}
+	if err := dn.state.store.Invalidate(b); err != nil {
+		dn.cfg.Log.Warn("cannot delete replica", "block", b.String(), "err", err)
+		if kept, exists := dn.state.store.Get(b.ID); exists {
+			dn.reportUndeletedReplica(kept, b)
+			return false, err
+		}
+		if errors.Is(err, vfs.ErrStalled) { // the replica may return with its volume
+			return false, err
+		}
+		// A background retry removes the files that are left.
+	}
+	dn.counters.BlocksRemoved.Add(1)
+	dn.reportReplicaEvent(protocol.EventDeleted, r.Block, r.Storage)
+	return true, nil
 }
 
 // deletionRetryInterval is the time between two attempts to remove the files of a deleted replica.
