@@ -196,10 +196,12 @@ func (s *session) recordNameNodeEpoch(reply *control.HeartbeatReply) error {
 }
 
 // registrationRetryDelay returns how long to wait before retrying a registration that failed with
-// err.
+// err. The delay is short only while the NameNode is down, starting or busy. Other causes last, and
+// the NameNode may log every attempt.
 func (s *session) registrationRetryDelay(err error) time.Duration {
-	if dfs.Is(err, dfs.Fenced) {
-		return time.Second
+	switch dfs.ErrorKind(err) {
+	case dfs.Unavailable, dfs.Retriable, dfs.Standby:
+		return max(s.nn.TimeUntilRedial(), 100*time.Millisecond)
 	}
-	return max(s.nn.TimeUntilRedial(), 100*time.Millisecond)
+	return time.Second
 }

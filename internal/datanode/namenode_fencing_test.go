@@ -79,6 +79,22 @@ func TestNameNodeIsNotObeyedUntilItsEpochIsDurable(t *testing.T) {
 	require.True(t, obeysDeletion(t, n, nn, s))
 }
 
+func TestDataNodeThatCannotStoreTheEpochRegistersOncePerSecond(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn := startFakeNameNode(t, "127.0.0.1:0")
+		n, disks := startNodeWithFaultyDisks(t, nn)
+		isWatermark := func(op faultfs.Op) bool { return strings.Contains(op.Name, "served") }
+		disks.SetHook(faultfs.FailOn(syscall.EIO, isWatermark))
+		nn.updateStateAndWakeWaiters(func() { nn.epoch += 10 })
+
+		uuid := n.ID().UUID
+		nn.waitUntil(t, "a failed registration", func() bool { return nn.registered[uuid] >= 2 })
+		began := time.Now()
+		nn.waitUntil(t, "three more", func() bool { return nn.registered[uuid] >= 5 })
+		require.GreaterOrEqual(t, time.Since(began), 3*time.Second)
+	})
+}
+
 // The transaction ID tells a NameNode whether it has lost the end of its edit log.
 func TestRegistrationReportsHighestTxIDAfterRestart(t *testing.T) {
 	n := startDataNodeWithStandby(t, newMemFS())
