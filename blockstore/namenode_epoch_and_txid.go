@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -39,9 +40,10 @@ func (s *Store) Watermark() (mark Watermark, errs error) {
 			errs = errors.Join(errs, err)
 			continue
 		}
-		errs = errors.Join(errs, v.runUnlessStalled(func() error {
-			return v.fs.SyncDir(path.Dir(v.epochAndTxIDFilePath()))
-		}))
+		if got == (Watermark{}) {
+			continue
+		}
+		errs = errors.Join(errs, v.runUnlessStalled(func() error { return v.syncWatermark(nil) }))
 		mark.Epoch = max(mark.Epoch, got.Epoch)
 		if got.TxID > mark.TxID {
 			mark.TxIDEpoch, mark.TxID = got.TxIDEpoch, got.TxID
@@ -93,10 +95,45 @@ func (s *Store) writeNewestWatermark(v *volume) error {
 	v.watermarkSlot <- struct{}{}
 	defer func() { <-v.watermarkSlot }()
 	name := v.epochAndTxIDFilePath()
-	if err := v.writeProperties(name, s.watermark.Load().toJavaProperties(s.cfg.Cluster.PoolID)); err != nil {
+	p := s.watermark.Load().toJavaProperties(s.cfg.Cluster.PoolID)
+	err := v.writeProperties(name, p)
+	if isDiskFull(err) {
+		// Without the epoch, the DataNode could neither serve its blocks nor delete any to free
+		// space. Overwriting needs no space, and is atomic if it changes one sector and no size.
+		// If the file has the new contents already, a sync has failed, which is never retried.
+		data := p.encode()
+		old, readErr := vfs.ReadFile(v.fs, name, sectorSize)
+		if readErr == nil && len(old) == len(data) && !bytes.Equal(old, data) {
+			err = v.syncWatermark(data)
+		}
+	}
+	if err != nil {
 		return fmt.Errorf("blockstore: %s: %w", name, err)
 	}
 	return nil
+}
+
+// sectorSize is the unit that a disk writes atomically.
+const sectorSize = 512
+
+// syncWatermark makes the watermark file and its name durable. Unless data is nil, it first
+// overwrites the file with it.
+func (v *volume) syncWatermark(data []byte) error {
+	name := v.epochAndTxIDFilePath()
+	f, err := v.fs.OpenWrite(name)
+	if err != nil {
+		return err
+	}
+	if data != nil {
+		_, err = f.WriteAt(data, 0)
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	return v.fs.SyncDir(path.Dir(name))
 }
 
 func (v *volume) epochAndTxIDFilePath() string { return path.Join(v.dir, "current", watermarkFile) }
@@ -119,9 +156,13 @@ func (v *volume) readEpochAndTxIDFile(pool string) (s Watermark, err error) {
 	return s, nil
 }
 
+// toJavaProperties pads the numbers with zeros, so that the file's size depends only on the pool.
 func (w Watermark) toJavaProperties(pool string) javaProperties {
-	p := javaProperties{"layoutVersion": layoutVersion, "blockpoolID": pool, "epoch": strconv.FormatUint(w.Epoch, 10),
-		"toldEpoch": strconv.FormatUint(w.TxIDEpoch, 10), "txid": strconv.FormatUint(uint64(w.TxID), 10)}
+	pad := func(n uint64) string { return fmt.Sprintf("%020d", n) }
+	p := javaProperties{
+		"layoutVersion": layoutVersion, "blockpoolID": pool,
+		"epoch": pad(w.Epoch), "toldEpoch": pad(w.TxIDEpoch), "txid": pad(uint64(w.TxID)),
+	}
 	p["checksum"] = p.computeCRC32C()
 	return p
 }

@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"math"
 	"syscall"
 	"testing"
 
@@ -48,6 +49,59 @@ func TestWatermarkThatWasReadSurvivesPowerFailure(t *testing.T) {
 		require.Equal(t, want, got)
 		disk = disk.CrashClone(vfs.Choice{})
 	}
+}
+
+// failCreates makes a disk refuse new files, as a full one does. It passes other operations to next.
+func failCreates(next func(faultfs.Op) faultfs.Fault) func(faultfs.Op) faultfs.Fault {
+	return func(op faultfs.Op) faultfs.Fault {
+		if op.Kind == faultfs.Create {
+			return faultfs.Fault{Err: syscall.ENOSPC}
+		}
+		return next(op)
+	}
+}
+
+func TestWatermarkIsSavedOnFullDisk(t *testing.T) {
+	want := Watermark{Epoch: math.MaxUint64, TxIDEpoch: 1 << 40, TxID: 1000}
+	for _, syncFails := range []bool{false, true} {
+		disk := vfs.NewMem()
+		faults := faultfs.New(disk)
+		s := openTestStore(t, testConfig(faults, "/a"))
+		require.NoError(t, s.SetWatermark(Watermark{Epoch: 1}))
+		faults.SetHook(failCreates(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+			return syncFails && op.Kind == faultfs.Sync
+		})))
+
+		if err := s.SetWatermark(want); syncFails { // like a kill before the sync
+			require.ErrorIs(t, err, syscall.EIO)
+			_ = s.Close() // its syncs fail too
+			got, err := openTestStore(t, testConfig(disk, "/a")).Watermark()
+			require.NoError(t, err)
+			require.Equal(t, want, got)
+		} else {
+			require.NoError(t, err)
+		}
+
+		got, err := openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/a")).Watermark()
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
+
+// A power failure could keep the new bytes with the old size.
+func TestWatermarkOfAnotherSizeIsNotOverwritten(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	s := openTestStore(t, testConfig(faults, "/a"))
+	v := s.volumes()[0]
+	unpadded := javaProperties{"layoutVersion": layoutVersion, "epoch": "5", "toldEpoch": "5", "txid": "9"}
+	unpadded["checksum"] = unpadded.computeCRC32C()
+	require.NoError(t, v.writeProperties(v.epochAndTxIDFilePath(), unpadded))
+
+	faults.SetHook(failCreates(func(faultfs.Op) faultfs.Fault { return faultfs.Fault{} }))
+	require.ErrorIs(t, s.SetWatermark(Watermark{Epoch: 6}), syscall.ENOSPC)
+	got, err := s.Watermark()
+	require.NoError(t, err)
+	require.Equal(t, Watermark{Epoch: 5, TxIDEpoch: 5, TxID: 9}, got)
 }
 
 func TestCorruptWatermarkIsReportedAndIgnored(t *testing.T) {

@@ -153,10 +153,12 @@ func failReadsAtStartup(in *injection, n *Node) {
 	in.c.restartProcess(n)
 }
 
-// fillDisk makes a disk refuse writes and new files until the fault ends.
+// fillDisk makes a disk refuse writes and new files until the fault ends. The exception is a
+// DataNode's epoch file, whose only sector is allocated already.
 func fillDisk(in *injection, full *Disk) {
 	in.addDiskRule(func(d *Disk, op faultfs.Op) diskOutcome {
-		if d != full || op.Kind != faultfs.Write && op.Kind != faultfs.Create {
+		needsSpace := op.Kind == faultfs.Create || op.Kind == faultfs.Write && path.Base(op.Name) != "served"
+		if d != full || !needsSpace {
 			return diskOutcome{}
 		}
 		in.reportInjected("%v", d)
