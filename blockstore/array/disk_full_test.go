@@ -45,6 +45,22 @@ func TestRetriedLogBatchIsNotDuplicated(t *testing.T) {
 	requireDurableFile(t, m, "/b", randomBytes(2, 3000))
 }
 
+func TestArrayOpensOnFullDisks(t *testing.T) {
+	m := vfs.NewMem()
+	a := mustOpen(t, configWithDisksOnOneFS(m, 3))
+	mustWriteFile(t, a, "/a", randomBytes(1, 10_000))
+	require.NoError(t, a.Close())
+	u, err := m.Usage("/")
+	require.NoError(t, err)
+	m.SetCapacity(u.Capacity - u.Free)
+	for range 3 {
+		a = mustOpen(t, configWithDisksOnOneFS(m, 3))
+		require.False(t, a.Status().Degraded)
+		require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"))
+		require.NoError(t, a.Close())
+	}
+}
+
 // injectDiskFullErrors makes all writes below dir fail with ENOSPC.
 func injectDiskFullErrors(x *faultfs.FS, dir string) {
 	x.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {

@@ -91,12 +91,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	}
 	// Checkpoints are costly, so wait until the log is twice as large as the last checkpoint.
 	if a.needCheckpoint || a.sinceCheckpoint > max(a.checkpointAfter, 2*a.checkpointSize) {
-		err := a.checkpointMetadataLogLocked()
-		if isOutOfResources(err) {
-			a.deleteReservedSpaceFilesLocked()
-			err = a.checkpointMetadataLogLocked()
-		}
-		return err
+		return a.checkpointUsingReserveLocked()
 	}
 	a.mu.Lock()
 	b, upTo := a.batch, a.recorded
@@ -127,6 +122,17 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	a.durable = upTo
 	a.sinceCheckpoint += int64(len(b))
 	return nil
+}
+
+// checkpointUsingReserveLocked is like checkpointMetadataLogLocked, but uses the reserved space if a
+// disk is full.
+func (a *Array) checkpointUsingReserveLocked() error {
+	err := a.checkpointMetadataLogLocked()
+	if isOutOfResources(err) {
+		a.deleteReservedSpaceFilesLocked()
+		err = a.checkpointMetadataLogLocked()
+	}
+	return err
 }
 
 // checkpointMetadataLogLocked starts a new log file on all disks. It requires Array.logMu.

@@ -372,7 +372,7 @@ func (a *Array) recoverMetadataAndMount() error {
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}
-	if err := a.checkpointMetadataLogLocked(); err != nil {
+	if err := a.checkpointUsingReserveLocked(); err != nil {
 		return err
 	}
 	_ = a.forEachWritableDisk(a.removeOrphanedStripeUnits) // ignore disk-full errors: they do not prevent deleting files
