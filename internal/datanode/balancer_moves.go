@@ -175,23 +175,24 @@ func (dn *DataNode) executeMoveReplicaCommand(cmd protocol.Command) error {
 	return nil
 }
 
-// moveCheckTimeout limits how long checkReplicaMoveAllowed waits for the NameNodes.
+// moveCheckTimeout limits how long checkReplicaMoveAllowed waits for a NameNode.
 const moveCheckTimeout = 5 * time.Second
 
-// checkReplicaMoveAllowed asks the NameNodes whether a replica may move to this DataNode. The check
-// is needed because the balancer does not know that the blocks of a RAID-5 parity group must stay
-// on different DataNodes. If no NameNode responds, the move is allowed. That is safe because the
-// NameNode still decides which replica to delete afterwards.
-func (dn *DataNode) checkReplicaMoveAllowed(b dfs.Block, sourceUUID string) error {
-	ctx, cancel := context.WithTimeout(dn.ctx, min(dn.cfg.Timeouts.Dial, moveCheckTimeout))
-	defer cancel()
-	for _, s := range dn.sessions {
-		err := s.nn.CheckReplicaMove(ctx, &control.CheckMoveRequest{UUID: dn.ID().UUID, PoolID: dn.state.cluster.PoolID, Block: b, From: sourceUUID})
-		if dfs.Is(err, dfs.IllegalState) {
-			return err
+// checkReplicaMoveAllowed asks the NameNodes, the active one first, whether a replica may move to
+// this DataNode. The balancer does not know that the blocks of a RAID-5 parity group must stay on
+// different DataNodes, nor that the copy could displace a longer replica. The move is therefore
+// refused if no NameNode responds.
+func (dn *DataNode) checkReplicaMoveAllowed(b dfs.Block, sourceUUID string) (err error) {
+	req := &control.CheckMoveRequest{UUID: dn.ID().UUID, PoolID: dn.state.cluster.PoolID, Block: b, From: sourceUUID}
+	for _, s := range dn.sessionsByNewestEpoch() {
+		ctx, cancel := context.WithTimeout(dn.ctx, min(dn.cfg.Timeouts.Dial, moveCheckTimeout))
+		err = s.nn.CheckReplicaMove(ctx, req)
+		cancel()
+		if err == nil || dfs.Is(err, dfs.IllegalState) {
+			break
 		}
 	}
-	return nil
+	return err
 }
 
 // replaceReceiver copies a replica to this DataNode for a REPLACE_BLOCK request.

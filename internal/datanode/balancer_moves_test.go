@@ -89,6 +89,10 @@ func TestReplaceBlockIsRefused(t *testing.T) {
 	resp = sendReplaceBlockRequest(t, nodes[1], b, nodes[0].ID(), "", dfs.StorageDisk)
 	require.Equal(t, datatransfer.StatusError, resp.Status)
 	require.Contains(t, resp.Message, "it has another block of the same parity group")
+	nn.updateStateAndWakeWaiters(func() { nn.moveErrors[b.ID] = dfs.Errorf(dfs.Retriable, "no decision") })
+	resp = sendReplaceBlockRequest(t, nodes[1], b, nodes[0].ID(), "", dfs.StorageDisk)
+	require.Equal(t, datatransfer.StatusError, resp.Status)
+	require.Contains(t, resp.Message, "no decision")
 	nn.updateStateAndWakeWaiters(func() { nn.moveErrors = nil })
 
 	other := blockRef(b)
