@@ -388,15 +388,11 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, r
 			targets[i].Storage = req.Storages[i]
 		}
 	}
-	exclude := slices.Clone(req.Exclude)
-	for _, longer := range n.blocks.LocateLongerReplicas(stored.ID) { // a transfer would overwrite it
-		exclude = append(exclude, longer.Locs[0].Node.DataNodeID)
-	}
 	var chosen []protocol.Target
 	if req.Count > 0 {
 		chosen = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
 			Count: req.Count, Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Writer: r.clientAddrForPlacement(0),
-			Exclude: exclude, Existing: req.Existing,
+			Exclude: req.Exclude, Block: stored.ID, Existing: req.Existing,
 		})
 		n.blocks.RecordPipelineReplacements(stored.ID, chosen)
 	}

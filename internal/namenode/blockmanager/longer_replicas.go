@@ -39,26 +39,43 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 	return true
 }
 
-// appendUnreportedLongerReplicas adds a foreign replica of an unproven block for each DataNode
-// whose block report is outstanding, or that has a failed volume. A transfer to it could overwrite
-// a longer replica, or supersede one when that volume returns.
-func (m *Manager) appendUnreportedLongerReplicas(
-	dst []planner.Replica, id dfs.BlockID,
-) []planner.Replica {
+// listUnreportedLongerReplicas returns a storage of each DataNode that may have a longer replica of
+// a block without having reported it: its block report is outstanding, or it has a failed volume. A
+// copy of the block could overwrite that replica, or supersede it when the volume returns.
+func (m *Manager) listUnreportedLongerReplicas(id dfs.BlockID) (list []*storage) {
 	if !m.src.HasUnprovenLength(id) {
-		return dst
+		return nil
 	}
 	for _, n := range m.registry.live {
 		i := slices.IndexFunc(n.storages, (*storage).owesFullReport)
 		if n.failedVolumes > 0 {
 			i = len(n.storages) - 1
 		}
-		isOnNode := func(r planner.Replica) bool { return r.Node == &n.Node }
-		if i >= 0 && !slices.ContainsFunc(dst, isOnNode) {
-			dst = append(dst, planner.Replica{Volume: &n.storages[i].Volume, State: planner.Foreign})
+		if i >= 0 {
+			list = append(list, n.storages[i])
+		}
+	}
+	return list
+}
+
+// appendUnreportedLongerReplicas adds a foreign replica for each DataNode that may have a longer
+// one, so that no repair chooses it.
+func (m *Manager) appendUnreportedLongerReplicas(dst []planner.Replica, id dfs.BlockID) []planner.Replica {
+	for _, s := range m.listUnreportedLongerReplicas(id) {
+		if !slices.ContainsFunc(dst, func(r planner.Replica) bool { return r.Node == &s.node.Node }) {
+			dst = append(dst, planner.Replica{Volume: &s.Volume, State: planner.Foreign})
 		}
 	}
 	return dst
+}
+
+// listNodesWithLongerReplica returns the DataNodes that have or may have a longer replica of a
+// block. They must not receive a copy of it.
+func (m *Manager) listNodesWithLongerReplica(id dfs.BlockID) (list []*node) {
+	for _, s := range append(m.longer.storagesWithBlock(id), m.listUnreportedLongerReplicas(id)...) {
+		list = append(list, s.node)
+	}
+	return list
 }
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It

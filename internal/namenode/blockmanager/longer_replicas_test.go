@@ -60,8 +60,16 @@ func TestUnprovenBlockIsNotCopiedToDataNodeWithFailedVolume(t *testing.T) {
 	w.setReplication(b.ID, 2)
 	w.advanceTime(time.Minute)
 	require.Len(t, w.nodesWithReplica(b), 1)
+	require.ErrorContains(t, w.m.ValidateBalancerMoveTarget(b, n.reg.Node.UUID), "longer replica")
+	replacement := &PlaceRequest{
+		Count: 1, Size: testBlock, Policy: dfs.PolicyHot,
+		Block: b.ID, Existing: []dfs.DataNodeID{w.nodes[0].reg.Node},
+	}
+	require.Empty(t, w.m.ChooseTargets(replacement))
 
 	w.m.src.Source = source
+	require.NoError(t, w.m.ValidateBalancerMoveTarget(b, n.reg.Node.UUID))
+	require.Len(t, w.m.ChooseTargets(replacement), 1)
 	w.advanceTime(time.Minute)
 	require.Len(t, w.nodesWithReplica(b), 2)
 }

@@ -279,8 +279,8 @@ func (rm *replicaMover) chooseMoveTarget(s *planner.Stripe, b *planner.Block, fr
 	return best
 }
 
-// ValidateBalancerMoveTarget returns an error if a balancer should not move a replica of b to the
-// DataNode. The check is advisory: the NameNode never deletes a replica that is still needed.
+// ValidateBalancerMoveTarget returns an error if a balancer must not move a replica of b to the
+// DataNode.
 func (m *Manager) ValidateBalancerMoveTarget(b dfs.Block, uuid string) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -298,6 +298,8 @@ func (m *Manager) ValidateBalancerMoveTarget(b dfs.Block, uuid string) error {
 		return refuse("the block is under construction")
 	case m.replicas.hasReplicaOnNode(r, n):
 		return refuse("the target already has a replica")
+	case slices.Contains(m.listNodesWithLongerReplica(b.ID), n):
+		return refuse("the block's length is unproven, and the target may have a longer replica")
 	case f.Group == 0:
 		return nil
 	}

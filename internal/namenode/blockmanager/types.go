@@ -101,6 +101,8 @@ type PlaceRequest struct {
 	Writer   netip.Addr // the client's address; zero if unknown
 	NoLocal  bool       // place no replica on the writer's own DataNode
 	Exclude  []dfs.DataNodeID
+	// Block is the block to be copied, or 0 for a new one.
+	Block dfs.BlockID
 	// Existing lists the DataNodes that already have the block. They are used only to spread the
 	// new replicas over racks.
 	Existing []dfs.DataNodeID
