@@ -53,7 +53,8 @@ func (s *Store) loadVolumes() error {
 	}
 	wg.Wait()
 	for _, v := range s.volumes() { // only now, so that duplicates are compared in the same state
-		if v.failureCause() == nil {
+		v.failedAtStartup = v.failureCause() != nil
+		if !v.failedAtStartup {
 			s.restoreStoppedReplicas(v)
 		}
 	}

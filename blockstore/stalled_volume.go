@@ -2,6 +2,8 @@ package blockstore
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -136,6 +138,20 @@ func (s *Store) CheckNotOnFailedVolume(id dfs.BlockID) error {
 		v.mu.Unlock()
 		if found && v.lifecycle.Load() != volumeRemoved {
 			return &dfs.Error{Kind: dfs.Other, Op: "access " + id.String(), Path: v.name, Err: err}
+		}
+	}
+	return nil
+}
+
+// ErrVolumeNotLoaded indicates that a missing replica may be on a volume that failed at startup.
+var ErrVolumeNotLoaded = errors.New("the volume could not be loaded, so its replicas are unknown")
+
+// CheckAllVolumesLoaded returns an error that wraps ErrVolumeNotLoaded if a volume failed at
+// startup, and has been neither added again nor removed.
+func (s *Store) CheckAllVolumesLoaded() error {
+	for _, v := range s.configuredVolumes() {
+		if v.failedAtStartup {
+			return fmt.Errorf("blockstore: %s: %w", v.name, ErrVolumeNotLoaded)
 		}
 	}
 	return nil

@@ -36,6 +36,8 @@ type volume struct {
 	storage     string
 	pool        string // directory that holds the block pool's replicas
 	tmp         string
+	// failedAtStartup reports that the volume's replicas are unknown, because it could not be loaded.
+	failedAtStartup bool
 	// unformatted reports that the volume has no VERSION file yet.
 	unformatted bool
 	// lacksPool reports that the volume is formatted for this cluster, but for other block pools.

@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"time"
@@ -25,8 +26,11 @@ func (dn *DataNode) CheckSuperuser(c *protocol.Caller, _ string) error {
 // dfs.Unavailable if the replica may have lost writes.
 func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, error) {
 	r, ok := dn.state.store.GetAsReported(b.ID)
-	if err := dn.state.store.CheckNotOnFailedVolume(b.ID); !ok && err != nil {
-		return 0, err // "not found" would make a reader take the block for empty
+	if !ok { // "not found" would make a reader take the block for empty
+		err := cmp.Or(dn.state.store.CheckNotOnFailedVolume(b.ID), dn.state.store.CheckAllVolumesLoaded())
+		if err != nil {
+			return 0, err
+		}
 	}
 	switch {
 	case !ok || poolID != dn.state.cluster.PoolID || r.Block.GenStamp < b.GenStamp:

@@ -1,6 +1,7 @@
 package datanode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
@@ -39,6 +41,9 @@ func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryReque
 		}
 	}
 	r, err := dn.state.store.InitRecovery(q.Block, q.RecoveryID)
+	if dfs.Is(err, dfs.ReplicaNotFound) && !q.Block.ID.IsStriped() {
+		err = cmp.Or(dn.state.store.CheckAllVolumesLoaded(), err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -235,9 +240,13 @@ func (dn *DataNode) newReplicaRecovery(cmd protocol.Command, peers []control.Dat
 	for i, answer := range responses {
 		t := cmd.Targets[i]
 		x := blockrecovery.Response{IsOverdue: i >= len(responses)-cmd.Overdue, HasLostNothing: hasLostNothing && t.Node.UUID == dn.ID().UUID}
-		if answer.err == nil {
+		switch {
+		case answer.err == nil:
 			x.Replica = answer.value
-		} else if !dfs.Is(answer.err, dfs.ReplicaNotFound) {
+		case dfs.Is(answer.err, dfs.ReplicaNotFound):
+		case x.HasLostNothing && errors.Is(answer.err, blockstore.ErrVolumeNotLoaded):
+			// The volume had failed before the pipeline was chosen, so it has no replica.
+		default:
 			x.IsSilent = true
 			r.errs = append(r.errs, fmt.Errorf("init recovery at %s: %w", transferAddr(&t.Node), answer.err))
 		}

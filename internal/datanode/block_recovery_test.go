@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
@@ -155,6 +156,36 @@ func TestMissingReplicaProvesNothingAfterVolumeChange(t *testing.T) {
 	require.True(t, commit.Delete)
 	nodes[0].reportVolumeChange()
 	require.ErrorContains(t, nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, log), "has not responded")
+}
+
+// "Not found" would make a reader, or the primary of a recovery, take the block for empty.
+func TestMissingReplicaProvesNothingBesideVolumeThatFailedAtStartup(t *testing.T) {
+	nn := startFakeNameNode(t, "127.0.0.1:0")
+	n, disks := startNodeWithFaultyDisks(t, nn)
+	require.NoError(t, n.Close())
+	disks.SetHook(faultfs.FailOn(syscall.EIO, faultfs.MatchOpsUnderDir("/d2")))
+	n = startTestDataNode(t, n.cfg)
+	b := newBlockWithUniqueID()
+	_, err := n.VisibleLength(testCluster.PoolID, b)
+	require.ErrorIs(t, err, blockstore.ErrVolumeNotLoaded)
+
+	cmd := protocol.Command{
+		PoolID: testCluster.PoolID, Block: b, RecoveryID: b.GenStamp + 1, NewLength: -1,
+		Targets: []protocol.Target{n.asCommandTarget()},
+	}
+	self := func(*protocol.Target) control.DataNode { return n.DataNode }
+	var commit control.CommitSyncRequest
+	log := slog.New(slog.DiscardHandler)
+	require.ErrorContains(t, n.recoverReplicas(t.Context(), cmd, self, &commit, log), "has not responded")
+
+	cmd.Incarnation = n.incarnation.Load() // the pipeline is younger than the failure
+	require.NoError(t, n.recoverReplicas(t.Context(), cmd, self, &commit, log))
+	require.True(t, commit.Delete)
+
+	disks.SetHook(nil)
+	require.NoError(t, n.state.store.AddVolume(n.cfg.Volumes[1]))
+	_, err = n.VisibleLength(testCluster.PoolID, b)
+	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(err))
 }
 
 func TestOverdueMemberLeavesTheLengthUnproven(t *testing.T) {
