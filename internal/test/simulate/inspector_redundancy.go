@@ -303,7 +303,9 @@ func (in *Inspector) isExpendable(n *Node) (ok bool) {
 	if err != nil || nn.LastTxID() != txid {
 		return false
 	}
-	isOnNode := func(r diskReplica) bool { return r.node == n }
+	// An unfinalized replica of a complete block has missed the end of its write or recovery. As in
+	// HDFS, it does not count, even if it has all the bytes.
+	isUnusable := func(r diskReplica) bool { return r.node == n || !r.finalized }
 	in.withLock(func() {
 		state := in.nodeStateLocked(n)
 		ok = len(state.unchecked) == 0 && !slices.ContainsFunc(blocks, func(b namespaceBlock) bool {
@@ -311,7 +313,7 @@ func (in *Inspector) isExpendable(n *Node) (ok bool) {
 				return slices.ContainsFunc(b.Replicas, func(r protocol.ReplicaHealth) bool { return r.Node.IP == n.IP }) ||
 					in.hasPartOfBlockLocked(n, &b.BlockHealth)
 			}
-			isSafe := func(stored dfs.Block) bool { return in.hasSafeReplicaLocked(stored, isOnNode) }
+			isSafe := func(stored dfs.Block) bool { return in.hasSafeReplicaLocked(stored, isUnusable) }
 			return b.Length > 0 && !isReadable(&b.BlockHealth, findParityGroup(groups, b.ID), isSafe)
 		})
 		for _, b := range in.open.acked { // the block may have been dropped as unproven
