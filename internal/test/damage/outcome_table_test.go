@@ -3,6 +3,7 @@ package damage
 import (
 	"flag"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,10 @@ import (
 var exhaustive = flag.Bool("damage.long", false, "damage every byte, sector and record, not a selection of them")
 
 var showDetails = flag.Bool("damage.show", false, "log the outcome of every case")
+
+// The tests close thousands of NameNodes, each of which stays reachable through its sync.Pools for
+// two garbage collections. With CI's higher GOGC, the heap would grow with every cycle.
+func init() { debug.SetGCPercent(100) }
 
 // outcome classifies how a program handled a corruption.
 type outcome string
