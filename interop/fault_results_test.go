@@ -131,10 +131,12 @@ func compareOutcomes(redoubt, hadoop faultOutcome) (violations []string) {
 	}
 	for _, kind := range slices.Sorted(maps.Keys(redoubt.Operations)) {
 		ours, theirs := redoubt.Operations[kind], hadoop.Operations[kind]
+		// If Hadoop completes none, a later failure means that Redoubt's writer has lasted longer.
+		lastsLonger := theirs.Failed == theirs.Count && ours.Failed < ours.Count
 		switch {
 		case ours.Failed > 0 && theirs.Failed == 0:
 			report("%s: %d failed, and none on Hadoop", kind, ours.Failed)
-		case ours.LastFailure > theirs.LastFailure+allowedExtraSeconds:
+		case ours.LastFailure > theirs.LastFailure+allowedExtraSeconds && !lastsLonger:
 			report("%s: failed until %d s, and on Hadoop until %d s", kind, ours.LastFailure, theirs.LastFailure)
 		case ours.Failed < theirs.Failed:
 			// Redoubt may wait in order to complete an operation that Hadoop gives up.
@@ -230,6 +232,9 @@ func TestFaultRuleDetectsWorseOutcomes(t *testing.T) {
 		"waits and is done": {redoubt: operationStats{Longest: 45}, hadoop: operationStats{Failed: 1}},
 		"waits and fails":   {redoubt: operationStats{Failed: 1, Longest: 45}, hadoop: operationStats{Failed: 1}, want: "read: took 45 s, and on Hadoop 0 s"},
 		"lost bytes":        {lostBytes: 1, want: "1 bytes are lost"},
+		"lasts longer": {
+			redoubt: operationStats{Count: 9, Failed: 2, LastFailure: 41}, hadoop: operationStats{Count: 2, Failed: 2, LastFailure: 1},
+		},
 		"keeps failing": {
 			redoubt: operationStats{Failed: 1, LastFailure: 41}, hadoop: operationStats{Failed: 2, LastFailure: 10},
 			want: "read: failed until 41 s, and on Hadoop until 10 s",
