@@ -76,8 +76,9 @@ type fakeNameNode struct {
 	upgrade               *control.UpgradeStatus
 	level                 feature.Level // 0 means feature.Latest
 	nodes                 map[string]dfs.DataNodeID
-	registered            map[string]int // number of registrations, by DataNode UUID
-	reports               map[string]int // number of full block reports, by DataNode UUID
+	registered            map[string]int    // number of registrations, by DataNode UUID
+	processes             map[string]uint64 // the process that has registered last, by DataNode UUID
+	reports               map[string]int    // number of full block reports, by DataNode UUID
 	replicas              map[string]map[dfs.BlockID]protocol.Replica
 	events                []protocol.ReplicaEvent
 	results               []protocol.CommandResult
@@ -114,6 +115,7 @@ func startFakeNameNode(t testing.TB, addr string) *fakeNameNode {
 		changed:    make(chan struct{}),
 		nodes:      map[string]dfs.DataNodeID{},
 		registered: map[string]int{},
+		processes:  map[string]uint64{},
 		reports:    map[string]int{},
 		replicas:   map[string]map[dfs.BlockID]protocol.Replica{},
 		commands:   map[string][]protocol.Command{},
@@ -190,6 +192,7 @@ func (nn *fakeNameNode) Register(_ context.Context, q *control.RegisterRequest) 
 	nn.updateStateAndWakeWaiters(func() {
 		nn.nodes[q.Node.UUID] = q.Node
 		nn.registered[q.Node.UUID]++
+		nn.processes[q.Node.UUID] = q.Process
 		nn.lastRegistration = *q
 	})
 	return &control.RegisterReply{Node: q.Node, Location: "/default-rack"}, nil
@@ -209,6 +212,9 @@ func (nn *fakeNameNode) Heartbeat(_ context.Context, q *control.HeartbeatRequest
 		if nn.registered[q.UUID] == 0 {
 			reply.Commands = []protocol.Command{{Kind: protocol.CmdRegister}}
 			return
+		}
+		if q.Process != nn.processes[q.UUID] {
+			return // a stopped DataNode's last heartbeat must not take its successor's commands
 		}
 		nn.failed[q.UUID] = q.FailedVolumes
 		reply.Commands = nn.commands[q.UUID]
