@@ -94,7 +94,16 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 		r.state = dfs.ReplicaFinalized
 		return r.infoLocked(), nil
 	}
-	if err := s.reopenAndTruncateLocked(r, recoveryID, newLength); err != nil {
+	// Truncate under the old generation stamp. A longer replica with the new one would pass for the
+	// result of an append, and a later lease recovery would bring the removed bytes back.
+	if newLength < x.Block.Length {
+		if err = s.reopenAndTruncateLocked(r, x.Block.GenStamp, newLength); err == nil {
+			err = s.bumpGenStampLocked(r, recoveryID)
+		}
+	} else {
+		err = s.reopenAndTruncateLocked(r, recoveryID, newLength)
+	}
+	if err != nil {
 		return Replica{}, err
 	}
 	return s.finalizeLocked(r)

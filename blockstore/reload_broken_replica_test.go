@@ -263,7 +263,7 @@ func TestCorruptReplicaThatCannotBeReloadedIsNotDeleted(t *testing.T) {
 	require.ErrorIs(t, s.Invalidate(testBlock(1, 3)), syscall.ENOSPC)
 	faults.SetHook(nil)
 	require.NoError(t, s.Invalidate(testBlock(1, 3)))
-	require.Contains(t, listBlockFiles(s.volumes()[0]), "aside/blk_1 aside/blk_1_3.meta")
+	require.Contains(t, listBlockFiles(s.volumes()[0]), "aside/blk_1 aside/blk_1_2.meta")
 }
 
 func TestReplicaIsUnusableUntilItsFailedWriterHasClosed(t *testing.T) {
@@ -318,4 +318,20 @@ func TestReplicaThatHasLostAllItsBytesIsReloadedAsRWR(t *testing.T) {
 	x, _ := s.Get(1)
 	require.Equal(t, Replica{Block: testBlock(1, 1), State: dfs.ReplicaRWR, Storage: w.Storage()}, x)
 	require.Equal(t, dataAndMetaFileSize(0), s.Volumes()[0].Used)
+}
+
+func TestInterruptedTruncationKeepsTheOldGenerationStamp(t *testing.T) {
+	disk := vfs.NewMem()
+	faults := faultfs.New(disk)
+	s := openTestStore(t, testConfig(faults, "/v"))
+	b := writeReplica(t, s, 1, 10, patternBytes(2000)).Block
+	_, err := s.InitRecovery(b, 11)
+	require.NoError(t, err)
+	faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool { return op.Kind == faultfs.Write }))
+	_, err = s.UpdateReplica(b, 11, 300)
+	require.ErrorIs(t, err, syscall.EIO)
+
+	r, ok := openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v")).Get(b.ID)
+	require.True(t, ok)
+	require.Equal(t, b, r.Block)
 }
