@@ -94,23 +94,37 @@ func (s *Store) SetWatermark(mark Watermark) error {
 func (s *Store) writeNewestWatermark(v *volume) error {
 	v.watermarkSlot <- struct{}{}
 	defer func() { <-v.watermarkSlot }()
-	name := v.epochAndTxIDFilePath()
-	p := s.watermark.Load().toJavaProperties(s.cfg.Cluster.PoolID)
-	err := v.writeProperties(name, p)
-	if isDiskFull(err) {
-		// Without the epoch, the DataNode could neither serve its blocks nor delete any to free
-		// space. Overwriting needs no space, and is atomic if it changes one sector and no size.
-		// If the file has the new contents already, a sync has failed, which is never retried.
-		data := p.encode()
-		old, readErr := vfs.ReadFile(v.fs, name, sectorSize)
-		if readErr == nil && len(old) == len(data) && !bytes.Equal(old, data) {
-			err = v.syncWatermark(data)
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("blockstore: %s: %w", name, err)
+	if err := v.writeWatermark(*s.watermark.Load(), s.cfg.Cluster.PoolID); err != nil {
+		return fmt.Errorf("blockstore: %s: %w", v.epochAndTxIDFilePath(), err)
 	}
 	return nil
+}
+
+// writeWatermark saves mark, if possible even on a full disk: without the epoch, the DataNode could
+// neither serve its blocks nor delete any to free space.
+func (v *volume) writeWatermark(mark Watermark, pool string) error {
+	name, p := v.epochAndTxIDFilePath(), mark.toJavaProperties(pool)
+	err := v.writeProperties(name, p)
+	if !isDiskFull(err) {
+		return err
+	}
+	if v.redundant != nil {
+		// An array never overwrites in place. Other writers may take the space that it releases, so
+		// its reserve is not spent on the frequent saves of a transaction ID.
+		if old, readErr := v.readEpochAndTxIDFile(pool); readErr == nil && old.Epoch >= mark.Epoch {
+			return err
+		}
+		v.redundant.ReleaseReservedSpace()
+		return v.writeProperties(name, p)
+	}
+	// Overwriting needs no space, and is atomic if it changes one sector and no size. If the file
+	// has the new contents already, a sync has failed, which is never retried.
+	data := p.encode()
+	old, readErr := vfs.ReadFile(v.fs, name, sectorSize)
+	if readErr != nil || len(old) != len(data) || bytes.Equal(old, data) {
+		return err
+	}
+	return v.syncWatermark(data)
 }
 
 // sectorSize is the unit that a disk writes atomically.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/blockstore/array"
 	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
 )
@@ -83,6 +84,34 @@ func TestWatermarkIsSavedOnFullDisk(t *testing.T) {
 		}
 
 		got, err := openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/a")).Watermark()
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
+
+func TestEpochIsSavedOnFullArray(t *testing.T) {
+	open := func(disk vfs.FS) *Store {
+		a, err := array.Open(threeDiskRAID5Config(disk))
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = a.Close() }) // the disks may be full
+		return openTestStore(t, testConfig(a, "/v"))
+	}
+	disk := vfs.NewMem()
+	s := open(disk)
+	require.NoError(t, s.SetWatermark(Watermark{Epoch: 1}))
+
+	for epoch := uint64(2); epoch <= 4; epoch++ {
+		u, err := disk.Usage("/")
+		require.NoError(t, err)
+		disk.SetCapacity(u.Capacity - u.Free)
+		require.ErrorIs(t, s.SetWatermark(Watermark{Epoch: epoch - 1, TxID: 7}), syscall.ENOSPC,
+			"the reserve is for epochs only")
+
+		want := Watermark{Epoch: epoch, TxIDEpoch: epoch - 1, TxID: 7}
+		require.NoError(t, s.SetWatermark(want))
+		restarted := disk.CrashClone(vfs.Choice{})
+		restarted.SetCapacity(0)
+		got, err := open(restarted).Watermark()
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}

@@ -89,6 +89,8 @@ type ScrubStats struct{ Replicas, Bytes, Corrupt int64 }
 type redundantFS interface {
 	VerifyFile(ctx context.Context, name string, wait func(context.Context, int) error) error
 	VerifyMetadata() error
+	// ReleaseReservedSpace makes room for a small file on full disks.
+	ReleaseReservedSpace()
 }
 
 // Scrub verifies the finalized replicas of all volumes once, sequentially. See Scrubber.Verify. An

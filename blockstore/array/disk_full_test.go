@@ -281,6 +281,18 @@ func TestReservedSpaceIsReleasedAndRestored(t *testing.T) {
 	}
 }
 
+func TestMetadataLogKeepsHalfOfTheReservedSpace(t *testing.T) {
+	disk := vfs.NewMem()
+	a := mustOpen(t, configWithSmallUnits(disk))
+	mustWriteFile(t, a, "/a", oldContents)
+	for range 3 {
+		a.ReleaseReservedSpace()
+		require.Len(t, mustReadFile(t, disk, "/m0/"+reservedSpaceFile), int(a.cfg.reservedSpace/2))
+	}
+	require.NoError(t, errors.Join(a.Remove("/a"), a.SyncDir("/")))
+	require.Len(t, mustReadFile(t, disk, "/m0/"+reservedSpaceFile), int(a.cfg.reservedSpace))
+}
+
 func TestStatusShowsTheSpaceOfTheSmallestDisk(t *testing.T) {
 	small := vfs.NewMem()
 	small.SetCapacity(64 * 100 * unitStride)

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"path"
@@ -213,10 +214,7 @@ func (a *Array) createReservedSpaceFilesLocked() {
 	if a.hasReservedSpace || a.closing {
 		return
 	}
-	size := int64(ballastSize)
-	if a.cfg.reservedSpace != 0 {
-		size = a.cfg.reservedSpace
-	}
+	size := cmp.Or(a.cfg.reservedSpace, ballastSize)
 	a.hasReservedSpace = a.forEachWritableDisk(func(m *memberDisk) error { return m.createReservedSpaceFile(size) }) == nil
 }
 
@@ -239,6 +237,36 @@ func (m *memberDisk) createReservedSpaceFile(size int64) error {
 		err = cerr
 	}
 	return err
+}
+
+// ReleaseReservedSpace frees up to half of the 1 MiB that each disk has in reserve, so that a small,
+// essential write can succeed on a full array. The metadata log keeps the other half, however often
+// this is called. The reserve is restored when a file is next deleted or replaced.
+func (a *Array) ReleaseReservedSpace() {
+	a.logMu.Lock()
+	defer a.logMu.Unlock()
+	if a.closing {
+		return
+	}
+	a.hasReservedSpace = false
+	size := cmp.Or(a.cfg.reservedSpace, ballastSize) / 2
+	// If no space is freed, the caller's write reports the full disk.
+	_ = a.forEachWritableDisk(func(m *memberDisk) error { return m.shrinkReservedSpaceFile(size) })
+}
+
+func (m *memberDisk) shrinkReservedSpaceFile(size int64) error {
+	f, err := m.fs.OpenWrite(path.Join(m.dir, reservedSpaceFile))
+	if isNotExist(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	have, err := f.Size()
+	if err == nil && have > size {
+		err = f.Truncate(size)
+	}
+	return errors.Join(err, f.Close())
 }
 
 // deleteReservedSpaceFilesLocked deletes each disk's placeholder file, so that the metadata log can
