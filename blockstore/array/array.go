@@ -70,14 +70,14 @@ type logState struct {
 	gen, seq uint64
 	// durable is the number of metadata log records that have been synced. A caller that needs the
 	// first n records waits until durable reaches n.
-	durable          uint64
-	needCheckpoint   bool // a log write failed, so the next flush must start a new log file
-	sinceCheckpoint  int64
-	checkpointSize   int64
-	checkpointAfter  int64
-	batch            []byte // reusable buffer for encoding log batches
-	hasReservedSpace bool   // every disk has a placeholder file to delete when the disk fills up
-	closing          bool   // Array.Close has been called
+	durable         uint64
+	needCheckpoint  bool // a log write failed, so the next flush must start a new log file
+	sinceCheckpoint int64
+	checkpointSize  int64
+	checkpointAfter int64
+	batch           []byte // reusable buffer for encoding log batches
+	reserved        int64  // size of every disk's placeholder file; 0 if one is missing or incomplete
+	closing         bool   // Array.Close has been called
 }
 
 // namespace is the array's in-memory file metadata. A change is applied here first, and then

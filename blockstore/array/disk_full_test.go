@@ -2,6 +2,7 @@ package array
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -50,15 +51,60 @@ func TestArrayOpensOnFullDisks(t *testing.T) {
 	a := mustOpen(t, configWithDisksOnOneFS(m, 3))
 	mustWriteFile(t, a, "/a", randomBytes(1, 10_000))
 	require.NoError(t, a.Close())
-	u, err := m.Usage("/")
-	require.NoError(t, err)
-	m.SetCapacity(u.Capacity - u.Free)
+	fillDisk(t, m)
 	for range 3 {
 		a = mustOpen(t, configWithDisksOnOneFS(m, 3))
 		require.False(t, a.Status().Degraded)
 		require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"))
 		require.NoError(t, a.Close())
 	}
+}
+
+// createLargeTree creates directories whose checkpoint is larger than ballastSize.
+func createLargeTree(t *testing.T, a *Array) {
+	for i := range 8000 {
+		require.NoError(t, a.MkdirAll(fmt.Sprintf("/%0200d", i)))
+		if i%100 == 99 {
+			require.NoError(t, a.SyncDir("/"))
+		}
+	}
+}
+
+func fillDisk(t *testing.T, m *vfs.Mem) {
+	u, err := m.Usage("/")
+	require.NoError(t, err)
+	m.SetCapacity(u.Capacity - u.Free)
+}
+
+func TestReservedSpaceHoldsACheckpointOfALargeTree(t *testing.T) {
+	m := vfs.NewMem()
+	cfg := configWithOneFSPerDisk(m, vfs.NewMem(), vfs.NewMem())
+	a := mustOpen(t, cfg)
+	mustWriteFile(t, a, "/a", oldContents)
+	createLargeTree(t, a)
+	fillDisk(t, m)
+	a.needCheckpoint = true
+	require.NoError(t, errors.Join(a.Remove("/a"), a.SyncDir("/")))
+	require.Greater(t, a.checkpointSize, int64(ballastSize))
+	for range 3 {
+		a.ReleaseReservedSpace()
+		require.NoError(t, a.Close())
+		fillDisk(t, m)
+		a = mustOpen(t, cfg)
+		require.False(t, a.Status().Degraded)
+	}
+}
+
+func TestFailedCheckpointLeavesNoIncompleteLog(t *testing.T) {
+	m := vfs.NewMem()
+	require.NoError(t, mustOpen(t, configWithDisksOnOneFS(m, 3)).Close())
+	faults := faultfs.New(m)
+	injectDiskFullErrors(faults, "/m0/"+metaDir)
+	_, err := Open(configWithDisksOnOneFS(faults, 3))
+	require.ErrorIs(t, err, syscall.ENOSPC)
+	entries, err := m.ReadDir("/m0/" + metaDir)
+	require.NoError(t, err)
+	require.Len(t, entries, 1, "only the old log remains")
 }
 
 // injectDiskFullErrors makes all writes below dir fail with ENOSPC.
@@ -270,9 +316,7 @@ func TestReservedSpaceIsReleasedAndRestored(t *testing.T) {
 		a := mustOpen(t, configWithSmallUnits(disk))
 		for _, name := range []string{"/a", "/b"} {
 			mustWriteFile(t, a, name, oldContents)
-			u, err := disk.Usage("/")
-			require.NoError(t, err)
-			disk.SetCapacity(u.Capacity - u.Free)
+			fillDisk(t, disk)
 			a.needCheckpoint = needCheckpoint
 			require.NoError(t, errors.Join(a.Remove(name), a.SyncDir("/")))
 			require.Len(t, mustReadFile(t, disk, "/m0/"+reservedSpaceFile), int(a.cfg.reservedSpace))

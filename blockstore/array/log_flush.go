@@ -122,6 +122,9 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	}
 	a.durable = upTo
 	a.sinceCheckpoint += int64(len(b))
+	if a.reserved > 0 { // a reserve that was used is restored only when files have been deleted
+		a.createReservedSpaceFilesLocked()
+	}
 	return nil
 }
 
@@ -201,21 +204,33 @@ func (a *Array) reclaimDeletedFiles() {
 	a.createReservedSpaceFilesLocked()
 }
 
-// reservedSpaceFile names a small placeholder file on each disk. When a disk fills up, the
+// reservedSpaceFile names a placeholder file on each disk. When a disk fills up, the
 // placeholder is removed, so that the metadata log has space to record file deletions.
 const (
 	reservedSpaceFile = metaDir + "/ballast"
 	ballastSize       = 1 << 20
 )
 
-// createReservedSpaceFilesLocked creates any missing placeholder files, which reserve space for the
-// metadata log on each disk. It skips full disks. The caller must hold Array.logMu.
+// checkpointReserveLocked returns the bytes to reserve for the next checkpoint, without which a full
+// array could neither be opened nor continue its log. A checkpoint is about as large as the log
+// that it replaces, or smaller. The size is rounded down, so that the placeholders rarely grow. The
+// caller must hold Array.logMu.
+func (a *Array) checkpointReserveLocked() int64 {
+	const step = ballastSize / 4
+	return (a.checkpointSize + a.sinceCheckpoint) / step * step
+}
+
+// createReservedSpaceFilesLocked creates or extends the placeholder files, which reserve space for
+// the metadata log on each disk. It skips full disks. The caller must hold Array.logMu.
 func (a *Array) createReservedSpaceFilesLocked() {
-	if a.hasReservedSpace || a.closing {
+	size := cmp.Or(a.cfg.reservedSpace, ballastSize) + a.checkpointReserveLocked()
+	if a.reserved >= size || a.closing {
 		return
 	}
-	size := cmp.Or(a.cfg.reservedSpace, ballastSize)
-	a.hasReservedSpace = a.forEachWritableDisk(func(m *memberDisk) error { return m.createReservedSpaceFile(size) }) == nil
+	a.reserved = size
+	if a.forEachWritableDisk(func(m *memberDisk) error { return m.createReservedSpaceFile(size) }) != nil {
+		a.reserved = 0
+	}
 }
 
 func (m *memberDisk) createReservedSpaceFile(size int64) error {
@@ -239,17 +254,17 @@ func (m *memberDisk) createReservedSpaceFile(size int64) error {
 	return err
 }
 
-// ReleaseReservedSpace frees up to half of the 1 MiB that each disk has in reserve, so that a small,
-// essential write can succeed on a full array. The metadata log keeps the other half, however often
-// this is called. The reserve is restored when a file is next deleted or replaced.
+// ReleaseReservedSpace frees about 512 KiB of each disk's reserve, so that a small, essential write
+// can succeed on a full array. The metadata log keeps the rest, however often this is called. The
+// reserve is restored when a file is next deleted or replaced.
 func (a *Array) ReleaseReservedSpace() {
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
 	if a.closing {
 		return
 	}
-	a.hasReservedSpace = false
-	size := cmp.Or(a.cfg.reservedSpace, ballastSize) / 2
+	a.reserved = 0
+	size := cmp.Or(a.cfg.reservedSpace, ballastSize)/2 + a.checkpointReserveLocked()
 	// If no space is freed, the caller's write reports the full disk.
 	_ = a.forEachWritableDisk(func(m *memberDisk) error { return m.shrinkReservedSpaceFile(size) })
 }
@@ -272,7 +287,7 @@ func (m *memberDisk) shrinkReservedSpaceFile(size int64) error {
 // deleteReservedSpaceFilesLocked deletes each disk's placeholder file, so that the metadata log can
 // still record file deletions when the array is full.
 func (a *Array) deleteReservedSpaceFilesLocked() {
-	a.hasReservedSpace = false
+	a.reserved = 0
 	_ = a.forEachWritableDisk(func(m *memberDisk) error { // ignore disk-full errors: they do not prevent deleting files
 		if err := m.fs.Remove(path.Join(m.dir, reservedSpaceFile)); err != nil && !isNotExist(err) {
 			return err

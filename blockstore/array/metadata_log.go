@@ -216,10 +216,13 @@ func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error 
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(checkpoint, 0); err == nil {
-		if err = f.Sync(); err == nil {
-			err = m.fs.SyncDir(path.Join(m.dir, metaDir))
-		}
+	if _, err := f.WriteAt(checkpoint, 0); err != nil {
+		// On a full disk, the incomplete file would take the space that the next attempt needs.
+		_, _ = f.Close(), m.fs.Remove(name) // ignore these errors in favor of the earlier one
+		return err
+	}
+	if err = f.Sync(); err == nil {
+		err = m.fs.SyncDir(path.Join(m.dir, metaDir))
 	}
 	if err != nil {
 		_ = f.Close() // ignore the close error in favor of the earlier one
