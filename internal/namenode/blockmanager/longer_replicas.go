@@ -40,15 +40,16 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 }
 
 // listUnreportedLongerReplicas returns a storage of each DataNode that may have a longer replica of
-// a block without having reported it: its block report is outstanding, or it has a failed volume. A
-// copy of the block could overwrite that replica, or supersede it when the volume returns.
+// a block without having reported it: its block report is outstanding, or it is awaited and has a
+// failed volume. A copy of the block could overwrite that replica, or supersede it when the volume
+// returns.
 func (m *Manager) listUnreportedLongerReplicas(id dfs.BlockID) (list []*storage) {
 	if !m.src.HasUnprovenLength(id) {
 		return nil
 	}
 	for _, n := range m.registry.live {
 		i := slices.IndexFunc(n.storages, (*storage).owesFullReport)
-		if n.failedVolumes > 0 {
+		if n.failedVolumes > 0 && m.src.IsAwaitedMember(id, n.ID.UUID) {
 			i = len(n.storages) - 1
 		}
 		if i >= 0 {

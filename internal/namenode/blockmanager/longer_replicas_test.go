@@ -20,6 +20,15 @@ type sourceWithUnprovenBlock struct {
 
 func (s sourceWithUnprovenBlock) HasUnprovenLength(id dfs.BlockID) bool { return id == s.block.ID }
 
+func (s sourceWithUnprovenBlock) IsAwaitedMember(id dfs.BlockID, _ string) bool {
+	return id == s.block.ID
+}
+
+// sourceAwaitingNobody is a namespace that has accepted the lengths of its unproven blocks.
+type sourceAwaitingNobody struct{ Source }
+
+func (sourceAwaitingNobody) IsAwaitedMember(dfs.BlockID, string) bool { return false }
+
 func (s sourceWithUnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 	return r.ID == s.block.ID && r.GenStamp < s.block.GenStamp && r.Length > s.block.Length
 }
@@ -67,7 +76,7 @@ func TestUnprovenBlockIsNotCopiedToDataNodeWithFailedVolume(t *testing.T) {
 	}
 	require.Empty(t, w.m.ChooseTargets(replacement))
 
-	w.m.src.Source = source
+	w.m.src.Source = sourceAwaitingNobody{w.m.src.Source}
 	require.NoError(t, w.m.ValidateBalancerMoveTarget(b, n.reg.Node.UUID))
 	require.Len(t, w.m.ChooseTargets(replacement), 1)
 	w.advanceTime(time.Minute)

@@ -37,6 +37,8 @@ type Source interface {
 	MayBelongToLostFile(id dfs.BlockID) bool
 	// HasUnprovenLength reports whether the block may have longer replicas.
 	HasUnprovenLength(id dfs.BlockID) bool
+	// IsAwaitedMember reports whether the block's unproven length waits for the DataNode.
+	IsAwaitedMember(id dfs.BlockID, uuid string) bool
 	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
 	IsLongerReplica(replica dfs.Block) bool
 }

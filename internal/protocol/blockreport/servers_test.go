@@ -130,6 +130,7 @@ func (s *namespace) IsLongerReplica(r dfs.Block) bool {
 
 func (s *namespace) NextBlockInUse(id dfs.BlockID) dfs.BlockID { return s.NextAllocatedBlockID(id) }
 func (s *namespace) HasUnprovenLength(dfs.BlockID) bool        { return s.unproven }
+func (s *namespace) IsAwaitedMember(dfs.BlockID, string) bool  { return s.unproven }
 func (*namespace) Group(dfs.BlockID) (protocol.ParityGroup, bool) {
 	return protocol.ParityGroup{}, false
 }
