@@ -68,6 +68,19 @@ func (osFS) Usage(name string) (Usage, error) {
 	if err := unix.Statfs(name, &st); err != nil {
 		return Usage{}, &fs.PathError{Op: "statfs", Path: name, Err: err}
 	}
+	return usageFromStatfs(&st), nil
+}
+
+// minFreeInodes is the number of free inodes below which a disk counts as full, or an eighth of its
+// inodes if that is less. The rest is for writes in progress, and for a NameNode on the same disk.
+const minFreeInodes = 4096
+
+func usageFromStatfs(st *unix.Statfs_t) Usage {
 	size := int64(st.Bsize)
-	return Usage{Capacity: int64(st.Blocks) * size, Free: int64(st.Bavail) * size}, nil
+	u := Usage{Capacity: int64(st.Blocks) * size, Free: int64(st.Bavail) * size}
+	// A file system without a limit, such as Btrfs, reports that it has no inodes at all.
+	if uint64(st.Ffree) < min(minFreeInodes, st.Files/8) {
+		u.Free = 0
+	}
+	return u
 }

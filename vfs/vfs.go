@@ -80,7 +80,7 @@ type Entry struct {
 // Usage is the capacity and free space of a device, in bytes.
 type Usage struct {
 	Capacity int64
-	Free     int64 // bytes available to unprivileged users, as in df
+	Free     int64 // bytes available to unprivileged users, as in df; 0 if few inodes are left
 }
 
 // ErrLink indicates a symbolic link where a durable file or directory is expected.

@@ -254,7 +254,8 @@ func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []b
 		"DataNode is stale, and may soon be marked dead"+names,
 		"DataNodes are stale, and may soon be marked dead"+names, "Check the host and the network.")
 	if s.Remaining < s.Capacity/10 {
-		remedy := "Add disks or DataNodes, or delete files. The trash, snapshots and restore points retain deleted files."
+		remedy := "Add disks or DataNodes, or delete files. The trash, snapshots and restore points retain deleted files. " +
+			"A disk with few free inodes (df -i) counts as full."
 		if mayReturn {
 			remedy = "Check that all DataNodes and their volumes are in service, or add some."
 		}
