@@ -208,6 +208,10 @@ func ParseStorageDir(item string) (storageType, dir string, err error) {
 		}
 		storageType, dir = strings.ToUpper(strings.TrimSpace(dir[1:end])), strings.TrimSpace(dir[end+1:])
 	}
+	if prefix := findDirPrefix(dir); prefix != "" && prefix != "file:" {
+		return "", "", fmt.Errorf("directory %q has the unsupported prefix %q: want a path, file:///PATH or, "+
+			"for an array in dfs.datanode.data.dir, raid5:DIR,DIR,DIR[,spare=DIR]", item, prefix)
+	}
 	if strings.HasPrefix(dir, "file:") {
 		u, err := url.Parse(dir)
 		if err != nil || u.Host != "" && u.Host != "localhost" {
@@ -229,6 +233,17 @@ func ParseStorageDir(item string) (storageType, dir string, err error) {
 		return "", "", fmt.Errorf("directory %q is empty", item)
 	}
 	return storageType, dir, nil
+}
+
+// findDirPrefix returns the start of dir if it looks like "raid5:" or "spare=", and otherwise "".
+// Taken for a path, a misspelled one would put the data below the working directory. Drive letters
+// and the schemes of remote URIs are not prefixes.
+func findDirPrefix(dir string) string {
+	end := strings.IndexAny(dir, `:=/\`)
+	if end < 2 || dir[end] != ':' && dir[end] != '=' || strings.HasPrefix(dir[end:], "://") {
+		return ""
+	}
+	return dir[:end+1]
 }
 
 // normalizeWindowsPath converts a path with a drive letter to the slash-separated form that Redoubt

@@ -49,6 +49,21 @@ func TestLocalDirParsing(t *testing.T) {
 	}
 }
 
+func TestUnknownDirPrefixIsRejected(t *testing.T) {
+	for _, item := range []string{
+		"RAID5:/a", "raid-5:/a", "raid6:a", "[SSD] raid1:/a", "raid5 :/a", "raid5=/a", "Spare=/a",
+		"raid6:file:///a", "hdfs:/a",
+		"raid5:/a", // valid only in dfs.datanode.data.dir, whose parser removes it
+	} {
+		_, _, err := ParseStorageDir(item)
+		require.ErrorContains(t, err, "raid5:DIR,DIR,DIR", item)
+	}
+	for _, item := range []string{"C:/data", `C:\data`, "./raid6:/a", "/mnt/pci-0:1/a=b"} {
+		_, _, err := ParseStorageDir(item)
+		require.NoError(t, err, item)
+	}
+}
+
 func TestWindowsDirectoriesAreNormalized(t *testing.T) {
 	for dir, want := range map[string]string{`C:\data\1`: "C:/data/1", "/C:/data": "C:/data", "d:/x": "d:/x", "/data": "/data", "rel": "rel", "C:": "C:", "/a:b/c": "/a:b/c"} {
 		require.Equal(t, want, normalizeWindowsPath(dir), dir)
