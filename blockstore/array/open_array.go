@@ -27,7 +27,7 @@ const degradedStartCountIncrement = 1000
 // another array, it changes nothing and returns an error naming the directory.
 func Open(c Config) (*Array, error) {
 	if err := c.Validate(); err != nil {
-		return nil, err
+		return nil, configError{err}
 	}
 	a := &Array{cfg: c, writeSlots: make(chan struct{}, maxTotalWrites), logState: logState{checkpointAfter: defaultCheckpointThreshold},
 		namespace: namespace{tree: newDirTree(), unsynced: map[*inode]bool{}, locks: map[string]bool{}}}
@@ -64,14 +64,14 @@ func (a *Array) assembleFromDisks() error {
 		return a.format(dirInfos)
 	}
 	if err := checkDisksFromSameArray(dirInfos, len(a.cfg.Members)); err != nil {
-		return err
+		return configError{err}
 	}
 	best, err := chooseAuthoritativeSuperblock(supers)
 	if err != nil {
 		return fmt.Errorf("array: %w%s", err, describeUnusableDirs(dirInfos))
 	}
 	if a.cfg.Unit != 0 && a.cfg.Unit != best.unit {
-		return fmt.Errorf("array: the array's stripe unit is %d bytes, not %d", best.unit, a.cfg.Unit)
+		return configError{fmt.Errorf("array: the array's stripe unit is %d bytes, not %d", best.unit, a.cfg.Unit)}
 	}
 	a.id = best.array
 	a.events.Store(best.events)

@@ -241,7 +241,7 @@ func inspectDiskDir(f vfs.FS, m Member, spare bool) *dirInfo {
 	}
 	for _, e := range entries {
 		if !isIgnorableDirEntry(f, m.Dir, e) {
-			x.err = fmt.Errorf("it is not empty (%s) and has no superblock of an array", e.Name)
+			x.err = configError{fmt.Errorf("it is not empty (%s) and has no superblock of an array", e.Name)}
 			return x
 		}
 	}

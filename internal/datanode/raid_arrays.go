@@ -31,7 +31,7 @@ type volumeArray struct {
 	volume string
 }
 
-// openRAIDArrays opens the configured arrays as volumes. An array that has lost too many disks
+// openRAIDArrays opens the configured arrays as volumes. An array that cannot use its disks
 // becomes a failed volume. An invalid configuration is an error.
 func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
 	var vols []blockstore.VolumeConfig
@@ -46,10 +46,10 @@ func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
 		v.StallTimeout = max(dn.cfg.Timeouts.Disk, cfg.StallTimeout+cfg.StallTimeout/4)
 		arr, err := array.Open(cfg)
 		switch {
-		case errors.Is(err, array.ErrLost):
-			v.Err = err
-		case err != nil:
+		case array.IsConfigError(err):
 			return nil, errors.Join(fmt.Errorf("datanode: %s: %w", name, err), dn.closeRAIDArrays())
+		case err != nil:
+			v.Err = err
 		default:
 			v.FS = arr
 			dn.arrays.mu.Lock()
