@@ -27,7 +27,10 @@ func (v *volume) removeOrQuarantineFile(f undeletedFile) error {
 		remove = v.quarantineFile
 	}
 	err := remove(f.name)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
 		v.queueDeletionRetry(f)
 	}
 	return err

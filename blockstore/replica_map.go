@@ -419,6 +419,7 @@ func (s *Store) handleIOError(v *volume, op string, err error) error {
 	if isDiskFull(err) {
 		return &dfs.Error{Kind: dfs.NoSpace, Op: op, Err: err, Path: v.name}
 	}
+	v.forgetFinalizedDirsIfMissing(err)
 	if v.failureCause() == nil {
 		if perr := v.probeDiskHealth(); perr != nil {
 			s.failVolume(v, perr)

@@ -121,6 +121,9 @@ type Limits struct {
 	ReportReplicas    int           // replicas per RPC of a full block report
 	GroupBandwidth    int64         // bytes/s read for parity encoding and reconstruction; 0 is unlimited
 	DegradedStreams   int           // maximum degraded reads that compute at a time; default 16
+	// DirectoryScanInterval is the time between two searches for vanished replica files. The
+	// default is 6 hours, and a negative value disables them.
+	DirectoryScanInterval time.Duration
 	// Rebuilds limits concurrent parity encoding, reconstruction and parity scrub tasks. The
 	// default is 8, as in HDFS; lower values leave the network underused.
 	Rebuilds int
@@ -144,6 +147,7 @@ func (c Config) WithDefaults() Config {
 	setDefaultIfZero(&c.Limits.BalanceMoves, 100)
 	setDefaultIfZero(&c.Limits.ScrubBandwidth, 1<<20)
 	setDefaultIfZero(&c.Limits.ScrubPeriod, 21*24*time.Hour)
+	setDefaultIfZero(&c.Limits.DirectoryScanInterval, 6*time.Hour)
 	setDefaultIfZero(&c.Limits.ReportReplicas, 1_000_000)
 	setDefaultIfZero(&c.Limits.DegradedStreams, 16)
 	setDefaultIfZero(&c.Limits.Rebuilds, 8)

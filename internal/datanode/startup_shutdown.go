@@ -158,6 +158,7 @@ func (dn *DataNode) startBackgroundTasks() {
 		dn.tasks.spawn(s.reportLoop)
 	}
 	dn.tasks.spawn(dn.retryFailedReplicaDeletions)
+	dn.tasks.spawn(dn.scanDirectories)
 	dn.tasks.spawn(dn.recheckUnusableReplicas)
 	dn.tasks.spawn(dn.restoreStalledVolumes)
 	// Recheck replicas marked corrupt: the error may have been transient or since been repaired.

@@ -151,6 +151,9 @@ var Bindings = site.Bindings{
 		site.Bind(func(c *datanode.Config) *time.Duration { return &c.Limits.ScrubPeriod }),
 		site.BindFunc(disableScrubIfPeriodNegative),
 	},
+	"dfs.datanode.directoryscan.interval": {
+		site.BindWithZeroSubstitute(-1, func(c *datanode.Config) *time.Duration { return &c.Limits.DirectoryScanInterval }),
+	},
 	"dfs.blockreport.split.threshold": {
 		site.BindWithZeroSubstitute(1, func(c *datanode.Config) *int { return &c.Limits.ReportReplicas }),
 	},
