@@ -47,7 +47,7 @@ func BenchmarkWriteBlock(b *testing.B) {
 				}
 				require.NoError(b, w.Close())
 				b.StopTimer()
-				require.NoError(b, s.Invalidate(testBlock(uint64(i+1), 1)))
+				require.NoError(b, s.Invalidate(testBlock(uint64(i+1), 1)).Err)
 				b.StartTimer()
 			}
 		})

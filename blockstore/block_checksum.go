@@ -63,7 +63,7 @@ func (s *Store) CompositeCRC(ctx context.Context, b dfs.Block, length, stripeLen
 // forEachChecksumBatch calls add with the chunk checksums of the first length bytes, in order.
 func (s *Store) forEachChecksumBatch(ctx context.Context, b dfs.Block, length int64, add func(r *Reader, sums []byte)) (BlockChecksum, int64, error) {
 	if length < 0 {
-		x, ok := s.Get(b.ID)
+		x, ok := s.findReplica(b.ID)
 		if !ok {
 			return BlockChecksum{}, 0, replicaNotFoundError(b)
 		}

@@ -1,10 +1,13 @@
 package blockstore
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 
 	"redoubt/dfs"
+	"redoubt/vfs"
 )
 
 // Block recovery reconciles the replicas of a block whose writer died, which may have different
@@ -109,15 +112,57 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 	return s.finalizeLocked(r)
 }
 
+// DeletionOutcome says what has become of a replica that Invalidate was to delete.
+type DeletionOutcome uint8
+
+// The outcomes of a deletion.
+const (
+	// DeletionUnknown means that a volume that is out of service may still have the replica.
+	DeletionUnknown DeletionOutcome = iota
+	// Deleted means that the replica is gone, or that there was none.
+	Deleted
+	// Kept means that the replica remains in service.
+	Kept
+)
+
+// Deletion is the result of Invalidate.
+type Deletion struct {
+	Outcome DeletionOutcome
+	Replica Replica // the replica that was in service, or the zero value
+	// Err is the reason for Kept and DeletionUnknown. With Deleted, it means that some files are
+	// left for RetryDeletions.
+	Err error
+}
+
 // Invalidate deletes the replica of b, if there is one. A corrupt replica is quarantined instead,
 // because it may be the block's last copy.
 //
-// Invalidate fails if the replica's generation stamp is newer than b's, as after an append that
-// followed the NameNode's command. It also fails, and keeps the replica, if a rollback may need it
-// and the upgrade's trash cannot take it.
-func (s *Store) Invalidate(b dfs.Block) error {
-	_, err := s.awaitReplica(b.ID, func() (Replica, error) { return Replica{}, s.invalidate(b) })
-	return err
+// It keeps a replica whose generation stamp is newer than b's, as after an append that followed the
+// NameNode's command. It also keeps one that a rollback may need and the upgrade's trash cannot
+// take, and one whose volume has been blocked for so long that other deletions should not wait.
+func (s *Store) Invalidate(b dfs.Block) Deletion {
+	r, err := s.Lookup(b.ID)
+	switch {
+	case errors.Is(err, ErrReplicaUnknown):
+		return Deletion{Outcome: DeletionUnknown, Err: err}
+	case err != nil:
+		return Deletion{Outcome: Deleted}
+	case s.BlockedFor(b.ID) >= vfs.DefaultStallTimeout:
+		return Deletion{Kept, r, vfs.ErrStalled}
+	}
+	v := s.findHealthyVolumeOfReplica(r)
+	if v == nil {
+		return Deletion{DeletionUnknown, r, ErrReplicaUnknown}
+	}
+	err = v.runUnlessStalled(func() error { return s.invalidate(b) })
+	kept, isKept := s.findReplica(b.ID)
+	if cause := cmp.Or(v.failureCause(), v.stalls.Err()); cause != nil {
+		return Deletion{DeletionUnknown, r, fmt.Errorf("blockstore: %s: %w: %w", b.ID, ErrReplicaUnknown, cause)}
+	}
+	if err != nil && isKept {
+		return Deletion{Kept, kept, err}
+	}
+	return Deletion{Deleted, r, err}
 }
 
 func (s *Store) invalidate(b dfs.Block) error {

@@ -55,7 +55,7 @@ func TestCorruptionSurvivesARestart(t *testing.T) {
 	require.True(t, dfs.Is(s.Verify(t.Context(), 2), dfs.Corrupt), "its checksums don't clear it")
 	require.Equal(t, []dfs.BlockID{2}, corruptAfterRestart())
 
-	require.NoError(t, s.Invalidate(testBlock(2, 5)))
+	require.NoError(t, s.Invalidate(testBlock(2, 5)).Err)
 	require.Equal(t, 2, s.Volumes()[0].Quarantined)
 	writeReplica(t, s, 2, 5, sourceData[:2000])
 	require.Empty(t, corruptAfterRestart())
@@ -68,9 +68,9 @@ func TestPowerFailureDoesNotReviveCorruptReplicaWithoutItsMarker(t *testing.T) {
 		writeReplica(t, s, 1, 5, sourceData[:2000])
 		s.MarkCorrupt(testBlock(1, 5))
 		synctest.Wait()
-		require.NoError(t, s.Invalidate(testBlock(1, 5)))
+		require.NoError(t, s.Invalidate(testBlock(1, 5)).Err)
 		synctest.Wait()
-		r, found := openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v")).Get(1)
+		r, found := openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v")).findReplica(1)
 		require.True(t, !found || r.Corrupt)
 	})
 }
@@ -98,7 +98,7 @@ func TestFailedMarkerUpdateIsRetried(t *testing.T) {
 		restart()
 		require.Equal(t, []dfs.Block{b}, s.CorruptReplicas())
 
-		failMarkersDuring(func() { require.NoError(t, s.Invalidate(b)) })
+		failMarkersDuring(func() { require.NoError(t, s.Invalidate(b).Err) })
 		writeReplica(t, s, 1, 5, sourceData[:2000])
 		restart()
 		require.Empty(t, s.CorruptReplicas())
@@ -170,7 +170,7 @@ func TestFailedDeletionIsRetried(t *testing.T) {
 		return (op.Kind == faultfs.Remove || op.Kind == faultfs.Rename) && strings.Contains(op.Name, "blk_")
 	}))
 	for id := range uint64(3) {
-		require.Error(t, s.Invalidate(testBlock(id+1, 5)))
+		require.Error(t, s.Invalidate(testBlock(id+1, 5)).Err)
 	}
 	s.RetryDeletions() // the retried deletion fails again
 	disk.SetHook(nil)
@@ -212,7 +212,7 @@ func TestRetriedDeletionSparesNewReplica(t *testing.T) {
 	faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
 		return op.Kind == faultfs.Remove && strings.Contains(op.Name, "blk_")
 	}))
-	require.Error(t, s.Invalidate(b))
+	require.Error(t, s.Invalidate(b).Err)
 	faults.SetHook(nil)
 	writeReplica(t, s, 1, 1, sourceData[:100])
 	s.RetryDeletions()
@@ -244,7 +244,7 @@ func TestReaderReportsTruncatedFile(t *testing.T) {
 func TestReaderDoesNotBlameAReplicaThatHasChanged(t *testing.T) {
 	recreate := func(genStamp uint64, length int) func(*Store, dfs.Block) error {
 		return func(s *Store, b dfs.Block) error {
-			err := s.Invalidate(b)
+			err := s.Invalidate(b).Err
 			writeBlockToDiskTier(t, s, 1, genStamp, sourceData[:length])
 			return err
 		}
@@ -253,7 +253,7 @@ func TestReaderDoesNotBlameAReplicaThatHasChanged(t *testing.T) {
 		change func(*Store, dfs.Block) error
 		want   dfs.Kind
 	}{
-		"deleted": {(*Store).Invalidate, dfs.IllegalState},
+		"deleted": {func(s *Store, b dfs.Block) error { return s.Invalidate(b).Err }, dfs.IllegalState},
 		"newer":   {recreate(6, 1024), dfs.IllegalState},
 		"shorter": {recreate(5, 1023), dfs.IllegalState},
 		"moved": {func(s *Store, b dfs.Block) error {
@@ -347,7 +347,7 @@ func TestRetriedDeletionSparesOnlyTheFilesInUse(t *testing.T) {
 		s, _ := openStoreWithRBW(t, faults)
 		require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/w"}))
 		faults.SetHook(faultfs.FailOn(syscall.ENOSPC, isOp(faultfs.Remove, "")))
-		require.Error(t, s.Invalidate(testBlock(1, 1)))
+		require.Error(t, s.Invalidate(testBlock(1, 1)).Err)
 		faults.SetHook(nil)
 		v, want := s.volumes()[1], ""
 		if sameVolume {

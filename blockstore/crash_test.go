@@ -99,7 +99,7 @@ func (o *crashOracle) verifyBlocksAfterCrash(f vfs.FS) error {
 	}
 	seen := 0
 	for id, p := range o.blocks {
-		x, ok := s.Get(dfs.BlockID(id))
+		x, ok := s.findReplica(dfs.BlockID(id))
 		if ok {
 			seen++
 		}
@@ -119,7 +119,7 @@ func (o *crashOracle) verifyBlocksAfterCrash(f vfs.FS) error {
 		if _, err := s.UpdateReplica(x.Block, x.Block.GenStamp+1, to); err != nil {
 			return err
 		}
-		y, ok := s.Get(dfs.BlockID(id))
+		y, ok := s.findReplica(dfs.BlockID(id))
 		if !ok || y.Block.Length != to || y.State != dfs.ReplicaFinalized {
 			return fmt.Errorf("block %d after recovery to %d: %+v", id, to, y)
 		}
@@ -144,7 +144,7 @@ func (o *crashOracle) verifyBlocksAfterCrash(f vfs.FS) error {
 	}
 	defer s.Close()
 	for id, p := range o.blocks {
-		x, ok := s.Get(dfs.BlockID(id))
+		x, ok := s.findReplica(dfs.BlockID(id))
 		if err := p.checkReplica(s, x, ok); err != nil {
 			return fmt.Errorf("block %d after one more start: %w", id, err)
 		}
@@ -410,7 +410,7 @@ func runBlockRecoveryWorkload(o *crashOracle, s *Store) error {
 		id uint64
 		to int64
 	}{{3, 1234}, {1, 1300}, {2, 1900}, {2, 1024}} {
-		x, _ := s.Get(dfs.BlockID(c.id))
+		x, _ := s.findReplica(dfs.BlockID(c.id))
 		if x, err = s.InitRecovery(x.Block, x.Block.GenStamp+5); err != nil {
 			return err
 		}
@@ -457,7 +457,7 @@ func TestCrashDuringReplicaTransferAndDeletion(t *testing.T) {
 		for id := uint64(1); id < 4; id++ {
 			o.getOrCreateBlockExpectation(id).mayBeMissing = true
 			o.getOrCreateBlockExpectation(id).genStamp, o.getOrCreateBlockExpectation(id).finalized = 0, false
-			if err := s.Invalidate(testBlock(id, 20)); err != nil {
+			if err := s.Invalidate(testBlock(id, 20)).Err; err != nil {
 				return err
 			}
 		}
@@ -519,9 +519,9 @@ func TestDuplicateReplicasOnTwoVolumes(t *testing.T) {
 	p["datanodeUuid"] = uuid
 	require.NoError(t, (&volume{fs: m}).writeProperties("/b/current/VERSION", p))
 	s := openTestStore(t, testConfig(m, "/a", "/b"))
-	x, _ := s.Get(1)
+	x, _ := s.findReplica(1)
 	require.EqualValues(t, 6, x.Block.GenStamp)
-	x, _ = s.Get(2)
+	x, _ = s.findReplica(2)
 	require.EqualValues(t, 5, x.Block.GenStamp)
 	for _, id := range []dfs.BlockID{1, 2} {
 		require.NoError(t, s.Verify(context.Background(), id))
@@ -653,7 +653,7 @@ func checkReplicaIsFinalized(disk vfs.FS, id dfs.BlockID) error {
 		return err
 	}
 	defer s.Close()
-	if x, ok := s.Get(id); !ok || x.State != dfs.ReplicaFinalized {
+	if x, ok := s.findReplica(id); !ok || x.State != dfs.ReplicaFinalized {
 		return fmt.Errorf("after a power cut, block %d, which was finalized, is %+v", id, x)
 	}
 	return s.Verify(context.Background(), id)

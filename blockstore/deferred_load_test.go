@@ -29,7 +29,7 @@ func TestShortageDefersReplay(t *testing.T) {
 				s.EnableWAL(0)
 				require.Empty(t, s.LoadDeferredReplicas())
 				require.NoError(t, s.Verify(t.Context(), 1))
-				require.NoError(t, s.Invalidate(testBlock(9, 10)))
+				require.NoError(t, s.Invalidate(testBlock(9, 10)).Err)
 				require.NoError(t, disk.SyncDir(f.v.replicaDirPath(9, inFinalized)))
 				require.Zero(t, s.Volumes()[0].Free)
 
@@ -39,7 +39,7 @@ func TestShortageDefersReplay(t *testing.T) {
 					require.Equal(t, dfs.Block{ID: dfs.BlockID(2 + i), GenStamp: 10, Length: int64(900 - 300*i)}, r.Block)
 					require.Equal(t, dfs.ReplicaRWR, r.State)
 					require.ErrorIs(t, s.Verify(t.Context(), r.Block.ID), shortage)
-					require.ErrorIs(t, s.Invalidate(r.Block), shortage)
+					require.ErrorIs(t, s.Invalidate(r.Block).Err, shortage)
 					_, err := s.InitRecovery(r.Block, 11)
 					require.ErrorIs(t, err, shortage)
 				}

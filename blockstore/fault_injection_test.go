@@ -132,7 +132,7 @@ func TestCorruptionIsDetected(t *testing.T) {
 				require.NoError(t, s.Close())
 				continue
 			}
-			require.NoError(t, s.Invalidate(testBlock(1, 5)))
+			require.NoError(t, s.Invalidate(testBlock(1, 5)).Err)
 			require.Equal(t, 2, s.Volumes()[0].Quarantined, "the evidence is kept")
 			require.NoError(t, s.Close())
 			require.NotEmpty(t, bad)
@@ -250,7 +250,7 @@ func TestAppendAndRecoveryPreconditions(t *testing.T) {
 			_, err := s.Create(CreateOptions{Block: testBlock(3, 1), Type: dfs.StorageSSD})
 			return err
 		}},
-		{"removal of a newer one", dfs.IllegalState, func() error { return s.Invalidate(testBlock(1, 9)) }},
+		{"removal of a newer one", dfs.IllegalState, func() error { return s.Invalidate(testBlock(1, 9)).Err }},
 		{"recovery of nothing", dfs.ReplicaNotFound, func() error {
 			_, err := s.InitRecovery(testBlock(9, 1), 2)
 			return err
@@ -266,7 +266,7 @@ func TestAppendAndRecoveryPreconditions(t *testing.T) {
 	} {
 		require.Equal(t, c.kind, dfs.ErrorKind(c.call()), c.name)
 	}
-	require.NoError(t, s.Invalidate(testBlock(9, 1)))
+	require.NoError(t, s.Invalidate(testBlock(9, 1)).Err)
 	x, err := s.InitRecovery(testBlock(1, 10), 20)
 	require.NoError(t, err)
 	require.Equal(t, dfs.ReplicaFinalized, x.State)
@@ -307,7 +307,7 @@ func TestNonDefaultChecksumTypeAndChunkSize(t *testing.T) {
 	require.NoError(t, s.Verify(context.Background(), 1))
 	require.NoError(t, s.Close())
 	s = openTestStore(t, Config{FS: s.cfg.FS, Volumes: s.cfg.Volumes, Cluster: cluster, OnCorrupt: func(b CorruptReplica) { t.Error(b) }})
-	x, ok := s.Get(1)
+	x, ok := s.findReplica(1)
 	require.True(t, ok)
 	require.EqualValues(t, 250, x.Block.Length)
 	sum, err := s.CompositeCRC(context.Background(), testBlock(1, 1), 230, 0)
@@ -332,7 +332,7 @@ func TestConcurrentOperationsReadCorrectData(t *testing.T) {
 	for range 3 {
 		wg.Go(func() {
 			for i := range 400 {
-				x, ok := s.Get(dfs.BlockID(1 + i%3))
+				x, ok := s.findReplica(dfs.BlockID(1 + i%3))
 				if !ok || x.State == dfs.ReplicaTemporary {
 					continue
 				}
@@ -347,7 +347,7 @@ func TestConcurrentOperationsReadCorrectData(t *testing.T) {
 	for _, v := range s.Volumes() {
 		require.NoError(t, v.Err)
 		for _, x := range s.Replicas(v.Storage) {
-			require.NoError(t, s.Invalidate(dfs.Block{ID: x.Block.ID, GenStamp: 1 << 60}))
+			require.NoError(t, s.Invalidate(dfs.Block{ID: x.Block.ID, GenStamp: 1 << 60}).Err)
 		}
 	}
 	for _, v := range s.Volumes() {
@@ -363,7 +363,7 @@ func TestConcurrentOperationsReadCorrectData(t *testing.T) {
 func applyRandomOperation(s *Store, id uint64, stamps *atomic.Uint64, rng *rand.Rand, t *testing.T) {
 	var w *Writer
 	var err error
-	x, ok := s.Get(dfs.BlockID(id))
+	x, ok := s.findReplica(dfs.BlockID(id))
 	next := dfs.GenStamp(stamps.Add(1)) // a NameNode never reuses a generation stamp
 	switch n := rng.IntN(7); {
 	case !ok || n == 0:
@@ -380,7 +380,7 @@ func applyRandomOperation(s *Store, id uint64, stamps *atomic.Uint64, rng *rand.
 			_, err = s.UpdateReplica(y.Block, next, y.Block.Length/2)
 		}
 	case n == 5:
-		err = s.Invalidate(x.Block)
+		err = s.Invalidate(x.Block).Err
 	default:
 		_, err = s.MD5(context.Background(), dfs.Block{ID: x.Block.ID}, -1)
 	}
@@ -503,7 +503,7 @@ func TestReplicaFoundAfterKillSurvivesPowerFailure(t *testing.T) {
 	require.Error(t, err)
 	require.NoError(t, s.Close())
 
-	found, _ := openTestStore(t, testConfig(m, "/v")).Get(1)
+	found, _ := openTestStore(t, testConfig(m, "/v")).findReplica(1)
 	require.Equal(t, dfs.ReplicaFinalized, found.State)
 	s = openTestStore(t, testConfig(m.CrashClone(vfs.Choice{}), "/v"))
 	got, err := readRange(s, testBlock(1, 1), 0, 1000)

@@ -55,7 +55,7 @@ func TestReadersShareCachedFiles(t *testing.T) {
 	}
 	require.LessOrEqual(t, countCached(), shardCount*cachedFilesPerShard)
 	read(r.Block, append(data, more[:120]...))
-	require.NoError(t, s.Invalidate(r.Block))
+	require.NoError(t, s.Invalidate(r.Block).Err)
 	for _, h := range s.shardForBlock(r.Block.ID).fileCache {
 		require.NotEqual(t, r.Block.ID, h.id)
 	}

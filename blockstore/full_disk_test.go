@@ -51,7 +51,7 @@ func TestAppendOnFullDisk(t *testing.T) {
 	failWritesTo(b.ID.String())
 	require.True(t, dfs.Is(writePackets(w, data, 2048, 512), dfs.NoSpace))
 	require.NoError(t, w.Close())
-	r, _ := s.GetAsReported(b.ID)
+	r, _ := s.findReportedReplica(b.ID)
 	require.Equal(t, dfs.ReplicaRBW, r.State)
 	got, err := readRange(s, r.Block, 0, 2048)
 	require.NoError(t, err)

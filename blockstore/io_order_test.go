@@ -167,7 +167,7 @@ func TestIOOfDeletions(t *testing.T) {
 		}},
 		{"roll back the upgrade", func(f *ioFixture) error {
 			f.s.KeepForRollback(7, 2)
-			f.must(f.s.Invalidate(testBlock(1, 10)))
+			f.must(f.s.Invalidate(testBlock(1, 10)).Err)
 			f.blocks[1].mayBeMissing = true
 			f.mem.SyncAll()
 			f.start()
@@ -536,7 +536,7 @@ func (f *ioFixture) requireSyncedBytesSurvive() {
 	f.must(err)
 	defer s.Close()
 	for id, e := range f.blocks {
-		x, ok := s.Get(dfs.BlockID(id))
+		x, ok := s.findReplica(dfs.BlockID(id))
 		require.NoError(f.t, e.checkReplica(s, x, ok), "block %d", id)
 	}
 }
@@ -663,7 +663,7 @@ func (f *ioFixture) closeAndReload() error {
 func (f *ioFixture) deleteBlock(id uint64) error {
 	f.blocks[id] = &blockExpectation{sent: f.blocks[id].sent, mayBeMissing: true}
 	f.start()
-	return f.s.Invalidate(testBlock(id, 10))
+	return f.s.Invalidate(testBlock(id, 10)).Err
 }
 
 // isOp returns a predicate for the operations of a kind on the files whose names end in suffix.

@@ -163,7 +163,7 @@ func TestUnfinalizedReplicaEndsWithItsLastVerifiedByte(t *testing.T) {
 			cfg.OnTruncated = func(r CorruptReplica) { truncated = append(truncated, r.Block) }
 			s := openTestStore(t, cfg)
 			v, b := s.volumes()[0], dfs.Block{ID: 1, GenStamp: 7, Length: int64(c.length)}
-			x, _ := s.Get(1)
+			x, _ := s.findReplica(1)
 			require.Equal(t, Replica{Block: b, State: dfs.ReplicaRWR, Storage: v.storage, Visible: b.Length, Cut: c.cut}, x)
 			require.NoError(t, s.Verify(t.Context(), 1))
 			_, err := readRange(s, b, 0, b.Length)
@@ -172,7 +172,7 @@ func TestUnfinalizedReplicaEndsWithItsLastVerifiedByte(t *testing.T) {
 			// A new writer continues there, and none of the unverified bytes remain.
 			w, err := s.RecoverWriter(b, 8, b.Length, b.Length)
 			require.NoError(t, err)
-			x, _ = s.Get(1)
+			x, _ = s.findReplica(1)
 			require.Equal(t, dfs.ReplicaRBW, x.State)
 			require.NoError(t, writePackets(w, sourceData[:c.length+1], c.length, 512))
 			_, err = w.Finalize()
@@ -213,7 +213,7 @@ func TestReplicaIsRBWOnlyIfUnchangedSinceCleanShutdown(t *testing.T) {
 				s = openTestStore(t, testConfig(disk, "/v"))
 			}
 			want := []any{dfs.ReplicaRBW, int64(700)}
-			x, _ := s.Get(1)
+			x, _ := s.findReplica(1)
 			if name != "unchanged" {
 				want = []any{dfs.ReplicaRWR, x.Block.Length}
 			}
@@ -225,7 +225,7 @@ func TestReplicaIsRBWOnlyIfUnchangedSinceCleanShutdown(t *testing.T) {
 func TestReplicaThatIsNotRBWAtShutdownDoesNotBecomeRBW(t *testing.T) {
 	cfg := configWithFiles(t, vfs.NewMem(), map[string]string{"rbw/blk_1": dataFileOf(700), "rbw/blk_1_7.meta": metaFileOf(700)})
 	require.NoError(t, openTestStore(t, cfg).Close())
-	x, _ := openTestStore(t, cfg).Get(1)
+	x, _ := openTestStore(t, cfg).findReplica(1)
 	require.Equal(t, dfs.ReplicaRWR, x.State)
 }
 
@@ -252,7 +252,7 @@ func TestDeferredReplicaIsListedAndKeepsItsCorruptionMarker(t *testing.T) {
 
 	s = openTestStore(t, cfg)
 	s.failVolume(s.volumes()[0], syscall.EIO)
-	require.ErrorIs(t, s.CheckNotOnFailedVolume(2), syscall.EIO)
+	require.ErrorIs(t, s.checkAbsenceIsKnown(2), syscall.EIO)
 	require.Empty(t, s.Replicas(v.storage))
 	require.NoError(t, s.Close())
 

@@ -27,7 +27,7 @@ const moveBufferSize = 128 << 10
 // meanwhile. If the replica changes, Move discards the copy and fails
 // (TestMoveAbortsIfReplicaChanges).
 func (s *Store) Move(ctx context.Context, o MoveOptions) (moved Replica, sourceStorageID string, err error) {
-	old, ok := s.Get(o.Block.ID)
+	old, ok := s.findReplica(o.Block.ID)
 	switch {
 	case !ok || old.State == dfs.ReplicaTemporary:
 		return Replica{}, "", replicaNotFoundError(o.Block)

@@ -122,7 +122,7 @@ func TestInvalidReplicaMovesAreRefused(t *testing.T) {
 	corruptReplicaData(t, f, s, 1, 600)
 	_, _, err = s.Move(ctx, optionsForMoveToArchive(was.Block))
 	require.Equal(t, dfs.Corrupt, dfs.ErrorKind(err), "damage does not spread: %v", err)
-	x, ok := s.Get(1)
+	x, ok := s.findReplica(1)
 	require.True(t, ok)
 	require.Equal(t, was.Storage, x.Storage)
 	left, err := f.ReadDir(s.volumes()[1].tmp)
@@ -148,7 +148,7 @@ func TestMoveAbortsIfReplicaChanges(t *testing.T) {
 			_, err = s.UpdateReplica(b, b.GenStamp+1, b.Length-10)
 			require.NoError(t, err)
 		},
-		"remove": func(t *testing.T, s *Store, b dfs.Block) { require.NoError(t, s.Invalidate(b)) },
+		"remove": func(t *testing.T, s *Store, b dfs.Block) { require.NoError(t, s.Invalidate(b).Err) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := openTieredStore(t, vfs.NewMem())
@@ -160,7 +160,7 @@ func TestMoveAbortsIfReplicaChanges(t *testing.T) {
 			}
 			_, _, err := s.Move(context.Background(), o)
 			require.Error(t, err)
-			x, ok := s.Get(1)
+			x, ok := s.findReplica(1)
 			require.Equal(t, name != "remove", ok)
 			if ok {
 				require.Equal(t, was.Storage, x.Storage)
@@ -183,7 +183,7 @@ func TestMoveSurvivesDiskErrors(t *testing.T) {
 		f.SetHook(faultfs.FailAt(f.OpCount()+k, false))
 		_, _, err := s.Move(context.Background(), optionsForMoveToArchive(was.Block))
 		f.SetHook(nil)
-		x, ok := s.Get(1)
+		x, ok := s.findReplica(1)
 		require.True(t, ok, "call %d: %v", k, err)
 		require.Equal(t, was.Block, x.Block)
 		require.NoError(t, s.Verify(context.Background(), 1), "call %d: %v", k, err)
@@ -201,7 +201,7 @@ func TestCrashDuringReplicaMove(t *testing.T) {
 			return err // power failed during startup
 		}
 		for id := uint64(1); id <= 2; id++ {
-			x, ok := s.Get(dfs.BlockID(id))
+			x, ok := s.findReplica(dfs.BlockID(id))
 			if !ok {
 				return fmt.Errorf("block %d is gone", id)
 			}
@@ -214,13 +214,13 @@ func TestCrashDuringReplicaMove(t *testing.T) {
 			if err := errors.Join(err, s.volumes()[0].failureCause(), s.volumes()[1].failureCause()); err != nil {
 				return err // a power failure may show only as a failed volume
 			}
-			if y, ok := s.Get(dfs.BlockID(id)); !ok || y.Storage != other {
+			if y, ok := s.findReplica(dfs.BlockID(id)); !ok || y.Storage != other {
 				return errors.New("not moved")
 			}
 		}
 		// Append to the moved replica without changing its generation stamp. If a crash could bring
 		// back the old copy on the source volume, this appended data might be lost.
-		x, _ := s.Get(2)
+		x, _ := s.findReplica(2)
 		p := o.getOrCreateBlockExpectation(2)
 		o.phase = "append"
 		p.finalized, p.sent = false, x.Block.Length+500

@@ -54,7 +54,7 @@ func TestRecoveryGivesCorruptChunkNoNewChecksum(t *testing.T) {
 			}
 			corruptByte(t, disk, w.r.dataPath(), 600)
 			require.Equal(t, dfs.Corrupt, dfs.ErrorKind(recoverTo(s, 700)), name)
-			r, _ := s.Get(1)
+			r, _ := s.findReplica(1)
 			require.True(t, r.Corrupt, name)
 		}
 	}
@@ -70,7 +70,7 @@ func TestRecoveryFencesOldWriterAndIsDurable(t *testing.T) {
 		require.Error(t, err, name)
 
 		s = openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v"))
-		r, _ := s.Get(1)
+		r, _ := s.findReplica(1)
 		require.Equal(t, dfs.Block{ID: 1, GenStamp: 2, Length: 700}, r.Block, name)
 		require.Equal(t, name == "block" || name == "close", r.State == dfs.ReplicaFinalized, name)
 	}
@@ -208,7 +208,7 @@ func TestRecoverySyncsWhatTheWriterDidNot(t *testing.T) {
 // A DataNode that waits for a dead client's next packet must be woken.
 func TestTakeoverSignalsOldWriter(t *testing.T) {
 	takeovers := maps.Clone(recoveries)
-	takeovers["deletion"] = func(s *Store, _ int64) error { return s.Invalidate(testBlock(1, 1)) }
+	takeovers["deletion"] = func(s *Store, _ int64) error { return s.Invalidate(testBlock(1, 1)).Err }
 	for name, takeOver := range takeovers {
 		s, w := openStoreWithRBW(t, vfs.NewMem())
 		require.NoError(t, takeOver(s, 700))

@@ -214,7 +214,7 @@ func TestVolumeFailsWhenTwoArrayDisksAreLost(t *testing.T) {
 	v := <-failed
 	require.ErrorIs(t, v.Err, array.ErrLost)
 	for id := uint64(1); id < 9; id++ {
-		_, ok := s.Get(dfs.BlockID(id))
+		_, ok := s.findReplica(dfs.BlockID(id))
 		require.False(t, ok)
 	}
 }

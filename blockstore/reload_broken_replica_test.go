@@ -105,7 +105,7 @@ func TestReplicaThatCannotBeReloadedCanBeDeleted(t *testing.T) {
 	require.Len(t, reported, 1)
 	require.Equal(t, dfs.ReplicaRWR, reported[0].State)
 
-	require.NoError(t, s.Invalidate(testBlock(1, 1)))
+	require.NoError(t, s.Invalidate(testBlock(1, 1)).Err)
 
 	entries, err := f.ReadDir(s.volumes()[0].replicaDirPath(1, inRBW))
 	require.NoError(t, err)
@@ -260,9 +260,9 @@ func TestCorruptReplicaThatCannotBeReloadedIsNotDeleted(t *testing.T) {
 	full := &fs.PathError{Err: syscall.ENOSPC}
 	faults.SetHook(faultfs.FailOn(full, func(op faultfs.Op) bool { return op.Kind == faultfs.SyncDir || op.Kind == faultfs.Size }))
 	require.Error(t, recoverReplicaToLength(s, 3, 512))
-	require.ErrorIs(t, s.Invalidate(testBlock(1, 3)), syscall.ENOSPC)
+	require.ErrorIs(t, s.Invalidate(testBlock(1, 3)).Err, syscall.ENOSPC)
 	faults.SetHook(nil)
-	require.NoError(t, s.Invalidate(testBlock(1, 3)))
+	require.NoError(t, s.Invalidate(testBlock(1, 3)).Err)
 	require.Contains(t, listBlockFiles(s.volumes()[0]), "aside/blk_1 aside/blk_1_2.meta")
 }
 
@@ -275,7 +275,7 @@ func TestReplicaIsUnusableUntilItsFailedWriterHasClosed(t *testing.T) {
 	require.ErrorIs(t, err, syscall.EIO)
 	require.ErrorIs(t, recoverReplicaToLength(s, 2, 1000), syscall.EIO)
 	require.NoError(t, w.Close())
-	x, _ := s.Get(1)
+	x, _ := s.findReplica(1)
 	require.Equal(t, Replica{Block: dfs.Block{ID: 1, GenStamp: 1, Length: 1000}, State: dfs.ReplicaRWR, Storage: w.Storage(), Visible: 700}, x)
 }
 
@@ -288,7 +288,7 @@ func TestFailedGenStampChangeKeepsReplicaFinalizedOnlyIfItsNameIsDurable(t *test
 		writeReplica(t, s, 1, 1, sourceData[:1000])
 		faults.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool { return op.Kind == kind && strings.Contains(op.Name, "subdir") }))
 		require.Error(t, recoveries["close"](s, 1000))
-		x, _ := s.GetAsReported(1)
+		x, _ := s.findReportedReplica(1)
 		require.Equal(t, want, []any{x.State, x.Block.GenStamp})
 	}
 }
@@ -301,7 +301,7 @@ func TestReplicaWhoseFilesHaveVanishedCanBeDeleted(t *testing.T) {
 			s.MarkCorrupt(b)
 		}
 		require.NoError(t, v.fs.Remove(v.metaPath(1, 1, inFinalized)))
-		require.NoError(t, s.Invalidate(b))
+		require.NoError(t, s.Invalidate(b).Err)
 		require.Empty(t, s.Replicas(v.storage))
 		require.Equal(t, corrupt, strings.Contains(listBlockFiles(v), "aside/blk_1"))
 	}
@@ -315,7 +315,7 @@ func TestReplicaThatHasLostAllItsBytesIsReloadedAsRWR(t *testing.T) {
 	require.Error(t, w.Sync())
 	corruptByte(t, faults, w.r.dataPath(), 0)
 	require.NoError(t, w.Close())
-	x, _ := s.Get(1)
+	x, _ := s.findReplica(1)
 	require.Equal(t, Replica{Block: testBlock(1, 1), State: dfs.ReplicaRWR, Storage: w.Storage()}, x)
 	require.Equal(t, dataAndMetaFileSize(0), s.Volumes()[0].Used)
 }
@@ -331,7 +331,7 @@ func TestInterruptedTruncationKeepsTheOldGenerationStamp(t *testing.T) {
 	_, err = s.UpdateReplica(b, 11, 300)
 	require.ErrorIs(t, err, syscall.EIO)
 
-	r, ok := openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v")).Get(b.ID)
+	r, ok := openTestStore(t, testConfig(disk.CrashClone(vfs.Choice{}), "/v")).findReplica(b.ID)
 	require.True(t, ok)
 	require.Equal(t, b, r.Block)
 }

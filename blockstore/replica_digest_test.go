@@ -30,7 +30,7 @@ func TestDigestCoversTheHealthyFinalizedReplicas(t *testing.T) {
 	}
 	requireDigestsOf(replicas)
 
-	require.NoError(t, s.Invalidate(replicas[0].Block))
+	require.NoError(t, s.Invalidate(replicas[0].Block).Err)
 	s.MarkCorrupt(replicas[1].Block)
 	s.MarkCorrupt(replicas[1].Block)
 	requireDigestsOf(replicas[2:])
@@ -38,6 +38,6 @@ func TestDigestCoversTheHealthyFinalizedReplicas(t *testing.T) {
 	require.NoError(t, s.Close())
 	s = openTestStore(t, cfg)
 	requireDigestsOf(replicas[2:])
-	require.NoError(t, s.Invalidate(replicas[1].Block))
+	require.NoError(t, s.Invalidate(replicas[1].Block).Err)
 	requireDigestsOf(replicas[2:])
 }

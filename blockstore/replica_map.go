@@ -224,16 +224,7 @@ func illegalStatef(format string, args ...any) error {
 	return dfs.Errorf(dfs.IllegalState, format, args...)
 }
 
-// Get returns the replica of a block and reports whether there is one.
-func (s *Store) Get(id dfs.BlockID) (Replica, bool) {
-	deferred, deferredErr := s.findDeferredReplica(id)
-	if r, ok := s.getLoadedReplica(id); ok {
-		return r, true
-	}
-	return deferred, deferredErr != nil
-}
-
-// getLoadedReplica is like Get, but ignores the replicas of a deferredLoad.
+// getLoadedReplica is like findReplica, but ignores the replicas of a deferredLoad.
 func (s *Store) getLoadedReplica(id dfs.BlockID) (Replica, bool) {
 	sh := s.shardForBlock(id)
 	sh.mu.RLock()

@@ -365,7 +365,7 @@ func (s *Store) isReplicaAtFault(v *volume, err error) bool {
 // hasReplicaChangedSinceOpen reports whether the open replica was deleted, truncated or given a new
 // genStamp.
 func (r *Reader) hasReplicaChangedSinceOpen() bool {
-	now, ok := r.s.Get(r.replica.Block.ID)
+	now, ok := r.s.findReplica(r.replica.Block.ID)
 	return !ok || now.Block.GenStamp != r.replica.Block.GenStamp || now.Block.Length < r.replica.Block.Length
 }
 

@@ -134,7 +134,7 @@ func (s *Store) discardNewReplica(r *replica, cause error) error {
 // where the old entry would conflict with the new replica
 // (TestFailedDiskBlocksAreRestoredOnSameNode).
 func (s *Store) dropReplicaIfVolumeFailed(id dfs.BlockID) {
-	old, ok := s.Get(id)
+	old, ok := s.findReplica(id)
 	if !ok {
 		return
 	}

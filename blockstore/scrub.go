@@ -49,7 +49,7 @@ func (s *Store) Verify(ctx context.Context, id dfs.BlockID) error {
 // openReplicaForVerification opens a reader for a whole replica. It reopens the files instead of
 // using cached file descriptors.
 func (s *Store) openReplicaForVerification(ctx context.Context, id dfs.BlockID) (*Reader, error) {
-	x, ok := s.Get(id)
+	x, ok := s.findReplica(id)
 	if !ok {
 		return nil, replicaNotFoundError(dfs.Block{ID: id})
 	}

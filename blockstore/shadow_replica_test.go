@@ -146,7 +146,7 @@ func TestAbandonedInternalBlockIsReplaced(t *testing.T) {
 	got, err := readRange(s, testBlock(group+1, 10), 0, 3000)
 	require.NoError(t, err)
 	require.Equal(t, data, got)
-	require.NoError(t, s.Invalidate(done.Block))
+	require.NoError(t, s.Invalidate(done.Block).Err)
 	require.Len(t, s.Replicas(done.Storage), 3)
 	for _, name := range []string{"blk_-0", "blk_-01", "blk_+1", "blk_-", "blk_", "blk_9223372036854775824"} {
 		require.Zero(t, parseBlockFileName(name), name)

@@ -34,7 +34,7 @@ func TestCrashWhileUnsharingMetaFile(t *testing.T) {
 
 func TestChangesRevokeSharedFiles(t *testing.T) {
 	for name, change := range map[string]func(*Store, Replica) error{
-		"delete": func(s *Store, x Replica) error { return s.Invalidate(x.Block) },
+		"delete": func(s *Store, x Replica) error { return s.Invalidate(x.Block).Err },
 		"append": func(s *Store, x Replica) error {
 			_, err := s.Append(x.Block, 2, x.Block.Length)
 			return err

@@ -2,8 +2,6 @@ package blockstore
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -111,10 +109,10 @@ func (v *volume) runUnlessStalled(f func() error) error {
 // would tell block recovery that its bytes were never written.
 func (s *Store) awaitReplica(id dfs.BlockID, f func() (Replica, error)) (Replica, error) {
 	stalls := s.findStallDetector(id)
-	before := s.CheckNotOnFailedVolume(id) // the volume may return while f runs
+	before := s.checkAbsenceIsKnown(id) // the volume may return while f runs
 	r, err := vfs.Await(stalls, f)
 	if dfs.Is(err, dfs.ReplicaNotFound) {
-		err = cmp.Or(before, s.CheckNotOnFailedVolume(id), err)
+		err = cmp.Or(s.checkAbsenceIsKnown(id), before, err)
 	}
 	return r, err
 }
@@ -126,35 +124,6 @@ func (v *volume) addDroppedBlock(id dfs.BlockID) {
 		v.droppedBlocks = map[dfs.BlockID]struct{}{}
 	}
 	v.droppedBlocks[id] = struct{}{}
-}
-
-// CheckNotOnFailedVolume returns an error if the block had a replica on a volume that has since
-// failed or stalled. That replica may still be intact.
-func (s *Store) CheckNotOnFailedVolume(id dfs.BlockID) error {
-	for _, v := range s.volumes() {
-		v.mu.Lock()
-		_, found := v.droppedBlocks[id]
-		err := v.err
-		v.mu.Unlock()
-		if found && v.lifecycle.Load() != volumeRemoved {
-			return &dfs.Error{Kind: dfs.Other, Op: "access " + id.String(), Path: v.name, Err: err}
-		}
-	}
-	return nil
-}
-
-// ErrVolumeNotLoaded indicates that a missing replica may be on a volume that failed at startup.
-var ErrVolumeNotLoaded = errors.New("the volume could not be loaded, so its replicas are unknown")
-
-// CheckAllVolumesLoaded returns an error that wraps ErrVolumeNotLoaded if a volume failed at
-// startup, and has been neither added again nor removed.
-func (s *Store) CheckAllVolumesLoaded() error {
-	for _, v := range s.configuredVolumes() {
-		if v.failedAtStartup {
-			return fmt.Errorf("blockstore: %s: %w", v.name, ErrVolumeNotLoaded)
-		}
-	}
-	return nil
 }
 
 // isBlocked reports whether a late operation can still change the named volume's directory.

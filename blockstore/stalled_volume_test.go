@@ -181,14 +181,14 @@ func TestBlockReportShowsNewGenStampOnlyOnceItIsDurable(t *testing.T) {
 	var duringSync Replica
 	faults.SetHook(func(op faultfs.Op) faultfs.Fault {
 		if op.Kind == faultfs.SyncDir {
-			duringSync, _ = s.GetAsReported(old.ID)
+			duringSync, _ = s.findReportedReplica(old.ID)
 		}
 		return faultfs.Fault{}
 	})
 	_, err := s.RecoverClose(old, old.GenStamp+1, old.Length)
 	require.NoError(t, err)
 	require.Equal(t, old, duringSync.Block)
-	after, _ := s.GetAsReported(old.ID)
+	after, _ := s.findReportedReplica(old.ID)
 	require.Equal(t, old.GenStamp+1, after.Block.GenStamp)
 }
 
@@ -234,7 +234,7 @@ func TestShortStallTimeoutNeedsAnotherVolume(t *testing.T) {
 			resume := stallDir(faults, "/d1")
 			time.AfterFunc(time.Minute, resume)
 			defer s.ShortenStallTimeouts()()
-			require.Equal(t, volumes == 2, errors.Is(s.Invalidate(r.Block), vfs.ErrStalled))
+			require.Equal(t, volumes == 2, errors.Is(s.Invalidate(r.Block).Err, vfs.ErrStalled))
 			time.Sleep(2 * time.Minute)
 		})
 	}

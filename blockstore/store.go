@@ -19,7 +19,9 @@ import (
 //
 // Errors are *dfs.Error values of kind ReplicaNotFound, AlreadyExists, NoSpace, Corrupt (checksum
 // mismatch), IllegalState (wrong state, generation stamp or length) or RecoveryInProgress, or of
-// kind Other wrapping a disk error.
+// kind Other wrapping a disk error. From a read or a write, ReplicaNotFound means only that no
+// replica is in service. The calls whose results are evidence (lookups, block recovery and deletion)
+// tell an absent replica from an unknown one; see Lookup.
 type Store struct {
 	trash atomic.Pointer[upgradeTrash]
 
@@ -407,19 +409,6 @@ func (r *replica) blockReportEntry() (Replica, bool) {
 		x.State = dfs.ReplicaRWR // it cannot be read, but the NameNode must recover or delete it
 	}
 	return x, !r.removed
-}
-
-// GetAsReported is like Get, but returns the state that a block report would show. A replica under
-// recovery keeps its earlier state, and one that has had an I/O error is RWR.
-func (s *Store) GetAsReported(id dfs.BlockID) (Replica, bool) {
-	sh := s.shardForBlock(id)
-	sh.mu.RLock()
-	r := sh.active[id]
-	sh.mu.RUnlock()
-	if r == nil {
-		return s.Get(id)
-	}
-	return r.blockReportEntry()
 }
 
 // chooseVolume picks the volume for a new replica: the preferred one if it has space, otherwise the

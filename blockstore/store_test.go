@@ -304,7 +304,7 @@ func TestReadWhileWriting(t *testing.T) {
 			require.NoError(t, w.Sync())
 		}
 		w.SetAcked(int64(at - rng.IntN(100)))
-		x, _ := s.Get(1)
+		x, _ := s.findReplica(1)
 		got, err := readRange(s, testBlock(1, 1), 0, x.Visible)
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(data[:x.Visible], got))
@@ -340,8 +340,8 @@ func TestReaderSurvivesAppendAndDeletion(t *testing.T) {
 	require.NoError(t, writePackets(w, data, 1300, 1000))
 	_, err = w.Finalize()
 	require.NoError(t, err)
-	require.NoError(t, s.Invalidate(testBlock(1, 2)))
-	_, ok := s.Get(1)
+	require.NoError(t, s.Invalidate(testBlock(1, 2)).Err)
+	_, ok := s.findReplica(1)
 	require.False(t, ok)
 	buf, sums := make([]byte, 2048), make([]byte, 16)
 	n, err := r.Read(buf, sums)
@@ -475,7 +475,7 @@ func TestStoreSurvivesUnpluggedVolume(t *testing.T) {
 	_, err = wb.Finalize()
 	require.NoError(t, err)
 	for _, b := range byVolume[vols[0].Storage] {
-		_, ok := s.Get(b.ID)
+		_, ok := s.findReplica(b.ID)
 		require.False(t, ok)
 	}
 	for _, b := range byVolume[vols[1].Storage] {
@@ -608,12 +608,12 @@ func TestOnlyAcknowledgedBytesAreVisible(t *testing.T) {
 	s, w := openStoreWithRBW(t, vfs.NewMem())
 	for _, c := range [][2]int64{{600, 700}, {701, 701}, {1001, 1000}} {
 		w.SetAcked(c[0])
-		x, _ := s.Get(1)
+		x, _ := s.findReplica(1)
 		require.Equal(t, c[1], x.Visible)
 	}
 	_, err := s.InitRecovery(testBlock(1, 1), 2)
 	require.NoError(t, err)
-	x, _ := s.GetAsReported(1)
+	x, _ := s.findReportedReplica(1)
 	require.Equal(t, dfs.ReplicaRBW, x.State, "a recovery may never finish")
 }
 
@@ -762,7 +762,7 @@ func TestWaitingReaderIsWokenByEachChange(t *testing.T) {
 	for name, change := range map[string]func(*Store, *Writer) error{
 		"write":    func(_ *Store, w *Writer) error { return writePackets(w, sourceData[:1001], 1000, 512) },
 		"close":    func(_ *Store, w *Writer) error { return w.Close() },
-		"deletion": func(s *Store, _ *Writer) error { return s.Invalidate(testBlock(1, 1)) },
+		"deletion": func(s *Store, _ *Writer) error { return s.Invalidate(testBlock(1, 1)).Err },
 		"recovery": func(s *Store, _ *Writer) error { return recoveries["block"](s, 1000) },
 		"finalize": func(_ *Store, w *Writer) error {
 			_, err := w.Finalize()

@@ -126,7 +126,7 @@ func (s *Store) restoreTrashedReplicas(v *volume, dir string, entries []vfs.Entr
 		indexFileByBlockID(blocks, e, inFinalized)
 	}
 	for _, id := range slices.Sorted(maps.Keys(blocks)) {
-		if _, exists := s.Get(id); exists {
+		if _, exists := s.findReplica(id); exists {
 			continue
 		}
 		f, err := v.moveFromUpgradeTrash(dir, blocks[id])
@@ -136,7 +136,7 @@ func (s *Store) restoreTrashedReplicas(v *volume, dir string, entries []vfs.Entr
 		if err := s.recoverReplicaFromFiles(v, f); err != nil {
 			return err
 		}
-		if r, ok := s.Get(id); ok {
+		if r, ok := s.findReplica(id); ok {
 			*restored = append(*restored, r)
 		}
 	}

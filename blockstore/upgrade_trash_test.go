@@ -21,7 +21,7 @@ func TestUpgradeTrashIsRestoredOnlyByRollback(t *testing.T) {
 		s.KeepForRollback(upgrade, 2)
 		for _, id := range []uint64{1, 2} {
 			writeReplica(t, s, id, 1001, []byte("data"))
-			require.NoError(t, s.Invalidate(testBlock(id, 1001)))
+			require.NoError(t, s.Invalidate(testBlock(id, 1001)).Err)
 		}
 		require.NoError(t, s.Close())
 
@@ -49,10 +49,10 @@ func TestRollbackRestoresTheLastFinalizedVersionOfMissingBlocks(t *testing.T) {
 	s, _ := openStoreWithRBW(t, vfs.NewMem())
 	v := s.volumes()[0]
 	s.KeepForRollback(7, 100)
-	require.NoError(t, s.Invalidate(testBlock(1, 1)))
+	require.NoError(t, s.Invalidate(testBlock(1, 1)).Err)
 	for _, b := range []dfs.Block{{ID: 2, GenStamp: 9, Length: 10}, {ID: 2, GenStamp: 10, Length: 600}, {ID: 3, GenStamp: 1}} {
 		writeReplica(t, s, uint64(b.ID), uint64(b.GenStamp), sourceData[:b.Length])
-		require.NoError(t, s.Invalidate(b))
+		require.NoError(t, s.Invalidate(b).Err)
 	}
 	writeReplica(t, s, 3, 2, sourceData[:100])
 	writeBlockFiles(t, v, map[string]string{"upgrade-trash/7/blk_4_1.meta": metaFileOf(1), "upgrade-trash/7/blk_5": dataFileOf(1), "upgrade-trash/notes": ""})
@@ -80,7 +80,7 @@ func TestRollbackFindsReplicaThatTheTrashCouldNotTake(t *testing.T) {
 				count++
 				return count == failAt
 			}))
-			hasFailed = s.Invalidate(b) != nil
+			hasFailed = s.Invalidate(b).Err != nil
 			require.True(t, hasFailed || failAt > 5, "too few operations were tried")
 			faults.SetHook(nil)
 
@@ -97,7 +97,7 @@ func TestUpgradeTrashStaysUntilItsUpgradeHasEnded(t *testing.T) {
 	s := openTestStore(t, testConfig(vfs.NewMem(), "/v"))
 	for upgrade := range uint64(3) {
 		s.KeepForRollback(dfs.TxID(upgrade+1), 100)
-		require.NoError(t, s.Invalidate(writeReplica(t, s, upgrade+1, 1, nil).Block))
+		require.NoError(t, s.Invalidate(writeReplica(t, s, upgrade+1, 1, nil).Block).Err)
 	}
 	for _, c := range []struct {
 		finalized, rolledBack dfs.TxID

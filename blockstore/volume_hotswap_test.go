@@ -55,7 +55,7 @@ func TestAddAndRemoveVolume(t *testing.T) {
 	require.NoError(t, open50.Close())
 	delete(data, there[1].Block.ID)
 	for id, n := range data {
-		x, ok := s.Get(id)
+		x, ok := s.findReplica(id)
 		require.True(t, ok, "%v", id)
 		got, err := readRange(s, x.Block, 0, int64(n))
 		require.NoError(t, err)
@@ -137,7 +137,7 @@ func TestBestOfTwoReplicasWinsOnEitherVolume(t *testing.T) {
 				}
 				require.NoError(t, errors.Join(err, w.Close(), s.Close()))
 			}
-			got, _ := openTestStore(t, testConfig(disk, "/a", "/b")).Get(1)
+			got, _ := openTestStore(t, testConfig(disk, "/a", "/b")).findReplica(1)
 			require.EqualValues(t, ranked[min(i, j)].length, got.Block.Length)
 		}
 	}
@@ -192,7 +192,7 @@ func TestAddedVolumeReplacesOnlyFinalizedReplicas(t *testing.T) {
 		}
 		require.NoError(t, s.AddVolume(added.config))
 		require.Equal(t, want, listBlockFiles(loser))
-		x, _ := s.Get(1)
+		x, _ := s.findReplica(1)
 		require.NotEqual(t, loser.storage, x.Storage)
 	}
 }
@@ -238,12 +238,12 @@ func TestFailedVolumeIsLeftAloneUntilItIsAddedAgain(t *testing.T) {
 		require.False(t, slices.ContainsFunc(faults.Trace(), faultfs.MatchOpsUnderDir("/v")))
 		require.NoError(t, openTestStore(t, testConfig(faults, "/v")).Close(), "it is unlocked")
 
-		require.Error(t, s.CheckNotOnFailedVolume(1))
+		require.Error(t, s.checkAbsenceIsKnown(1))
 		require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/v"}))
-		require.NoError(t, s.CheckNotOnFailedVolume(1))
+		require.NoError(t, s.checkAbsenceIsKnown(1))
 		require.Len(t, s.Replicas(w.Storage()), 1)
 		require.NoError(t, s.RemoveVolume("/v"))
-		require.NoError(t, s.CheckNotOnFailedVolume(1), "the operator has given it up")
+		require.NoError(t, s.checkAbsenceIsKnown(1), "the operator has given it up")
 	})
 }
 
@@ -265,4 +265,36 @@ func TestReplicaOnDeadVolumeDoesNotBlockItsSuccessor(t *testing.T) {
 	faults.SetHook(faultfs.FailOn(syscall.EIO, faultfs.MatchOpsUnderDir("/v")))
 	_, err := s.WriteReplica(CreateOptions{Block: testBlock(1, 1), Type: dfs.StorageArchive}, sourceData[:100], nil)
 	require.NoError(t, err)
+}
+
+func TestReplicaOnVolumeOutOfServiceIsUnknown(t *testing.T) {
+	cfg := testConfig(vfs.NewMem(), "/a", "/b")
+	s := openTestStore(t, cfg)
+	r := writeReplica(t, s, 1, 5, patternBytes(700))
+	require.Equal(t, Kept, s.Invalidate(testBlock(1, 4)).Outcome)
+	v := s.findHealthyVolumeOfReplica(r)
+	requireUnknown := func() {
+		t.Helper()
+		_, err := s.Lookup(1)
+		require.ErrorIs(t, err, ErrReplicaUnknown)
+		_, err = s.InitRecovery(r.Block, 6)
+		require.ErrorIs(t, err, ErrReplicaUnknown)
+		require.Equal(t, DeletionUnknown, s.Invalidate(r.Block).Outcome)
+	}
+	s.failVolume(v, syscall.EIO)
+	requireUnknown()
+	require.Equal(t, Deletion{Outcome: Deleted}, s.Invalidate(testBlock(2, 5)))
+
+	require.NoError(t, s.Close())
+	cfg.Volumes[v.index].Err = syscall.EIO
+	s = openTestStore(t, cfg)
+	requireUnknown()
+	writeReplica(t, s, 1, 4, nil)
+	_, err := s.LookupAsReported(r.Block)
+	require.ErrorIs(t, err, ErrReplicaUnknown, "a stale replica says nothing about the current one")
+
+	require.NoError(t, s.AddVolume(v.config))
+	require.Equal(t, Deletion{Outcome: Deleted, Replica: r}, s.Invalidate(r.Block))
+	_, err = s.Lookup(1)
+	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(err))
 }

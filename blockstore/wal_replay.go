@@ -333,7 +333,7 @@ func (s *Store) recoverNewestSmallReplicas(v *volume, subdirs []string) error {
 	var names []string
 	for _, e := range newest {
 		id := parseBlockFileName(e.Name).id
-		if r, ok := s.Get(id); ok && s.Verify(context.Background(), id) == nil { // marks a corrupt replica
+		if r, ok := s.findReplica(id); ok && s.Verify(context.Background(), id) == nil { // marks a corrupt replica
 			names = append(names, v.dataPath(id, inFinalized), v.metaPath(id, r.Block.GenStamp, inFinalized))
 		}
 	}

@@ -179,7 +179,7 @@ func runRecreateWorkload(o *crashOracle, s *Store) error {
 		return err
 	}
 	o.blocks[3] = &blockExpectation{sent: 1500, mayBeMissing: true}
-	if err := s.Invalidate(testBlock(3, 10)); err != nil {
+	if err := s.Invalidate(testBlock(3, 10)).Err; err != nil {
 		return err
 	}
 	return o.writeFinalizedBlock(s, 3, 11, 700)
@@ -234,7 +234,7 @@ func TestCheckpointDoesNotRedoDiscardedReplica(t *testing.T) {
 			return op.Kind == faultfs.Write && strings.Contains(op.Name, "blk_2")
 		}))
 		require.Error(t, f.writeWholeReplica(f.s, 2, 10, 600))
-		require.NoError(t, f.s.Invalidate(testBlock(1, 10)), "a full disk blocks deletions")
+		require.NoError(t, f.s.Invalidate(testBlock(1, 10)).Err, "a full disk blocks deletions")
 	})
 }
 
@@ -323,7 +323,7 @@ func TestFailedCheckpointFailsVolumeAndKeepsWAL(t *testing.T) {
 			}
 			return faultfs.Fault{}
 		})
-		require.ErrorIs(t, f.s.Invalidate(testBlock(1, 10)), syscall.EIO)
+		require.ErrorIs(t, f.s.Invalidate(testBlock(1, 10)).Err, syscall.EIO)
 		require.ErrorIs(t, f.v.failureCause(), syscall.EIO)
 		f.requireSurvivesPowerFailure()
 
@@ -387,8 +387,8 @@ func TestWritesAndDeletionsDoNotNeedWALSpace(t *testing.T) {
 		require.NoError(t, f.writeFinalizedBlock(f.s, 2, 10, 900))
 		f.createAndSync(3, 900)
 		f.requireSurvivesPowerFailure()
-		require.NoError(t, f.s.Invalidate(testBlock(1, 10)))
-		_, found := openTestStore(t, testConfig(f.cloneAfterKill(), "/v")).Get(1)
+		require.NoError(t, f.s.Invalidate(testBlock(1, 10)).Err)
+		_, found := openTestStore(t, testConfig(f.cloneAfterKill(), "/v")).findReplica(1)
 		require.False(t, found, "replay has resurrected a deleted replica")
 	})
 }
@@ -541,7 +541,7 @@ func TestFrozenWALIsReplayed(t *testing.T) {
 	publishBytes(t, cfg.FS, blockPoolDir("/v", cluster.PoolID)+"/wal_0102030405060708", frozen)
 	s := openTestStore(t, cfg)
 	for id, state := range map[dfs.BlockID]dfs.ReplicaState{1: dfs.ReplicaFinalized, 2: dfs.ReplicaRWR} {
-		x, _ := s.Get(id)
+		x, _ := s.findReplica(id)
 		require.Equal(t, state, x.State)
 		got, err := readRange(s, x.Block, 0, x.Block.Length)
 		require.NoError(t, err)
@@ -610,7 +610,7 @@ func TestIdleCheckpointIsRepeatedWhileTheDiskIsFull(t *testing.T) {
 	runWALTest(t, func(t *testing.T, f *walFixture) {
 		f.faults.SetHook(faultfs.FailOn(syscall.ENOSPC, isOp(faultfs.Rename, "")))
 		waitForIdleCheckpoint()
-		require.ErrorIs(t, f.s.Invalidate(testBlock(1, 10)), syscall.ENOSPC, "a replay would undo the deletion")
+		require.ErrorIs(t, f.s.Invalidate(testBlock(1, 10)).Err, syscall.ENOSPC, "a replay would undo the deletion")
 		f.faults.SetHook(nil)
 		waitForIdleCheckpoint()
 		require.Equal(t, []int64{0, 0}, f.listSegmentSizes())

@@ -1,7 +1,6 @@
 package datanode
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 	"time"
@@ -25,16 +24,12 @@ func (dn *DataNode) CheckSuperuser(c *protocol.Caller, _ string) error {
 // byte of the block b. The error is dfs.ReplicaNotFound if there is no current replica, and
 // dfs.Unavailable if the replica may have lost writes.
 func (dn *DataNode) VisibleLength(poolID string, b dfs.Block) (int64, error) {
-	r, ok := dn.state.store.GetAsReported(b.ID)
-	if !ok { // "not found" would make a reader take the block for empty
-		err := cmp.Or(dn.state.store.CheckNotOnFailedVolume(b.ID), dn.state.store.CheckAllVolumesLoaded())
-		if err != nil {
-			return 0, err
-		}
-	}
+	r, err := dn.state.store.LookupAsReported(b)
 	switch {
-	case !ok || poolID != dn.state.cluster.PoolID || r.Block.GenStamp < b.GenStamp:
+	case dfs.Is(err, dfs.ReplicaNotFound), poolID != dn.state.cluster.PoolID:
 		return 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %s:%s", poolID, b)
+	case err != nil:
+		return 0, err
 	case r.State == dfs.ReplicaRWR:
 		return 0, dfs.Errorf(dfs.Unavailable, "Replica %s:%s is waiting to be recovered, so its length is unknown", poolID, b)
 	}

@@ -67,8 +67,8 @@ func (dn *DataNode) serveCopyBlock(c *datatransfer.Conn, q *datatransfer.CopyReq
 
 func (dn *DataNode) sendFinalizedReplica(c *datatransfer.Conn, q *datatransfer.CopyRequest) error {
 	b := q.Block.Block
-	x, ok := dn.state.store.Get(b.ID)
-	if !ok || x.State != dfs.ReplicaFinalized || x.Block.GenStamp != b.GenStamp {
+	x, err := dn.state.store.Lookup(b.ID)
+	if err != nil || x.State != dfs.ReplicaFinalized || x.Block.GenStamp != b.GenStamp {
 		err := dfs.Errorf(dfs.ReplicaNotFound, "opCopyBlock %v: no finalized replica of this generation stamp", q.Block)
 		return errors.Join(err, dn.sendError(c, err))
 	}

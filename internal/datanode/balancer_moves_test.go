@@ -54,7 +54,7 @@ func TestReplaceBlockCopiesReplica(t *testing.T) {
 		require.NoError(t, resp.Err())
 		requireBlockData(t, nodes[1], b, data)
 		requireBlockData(t, nodes[0], b, data) // the source keeps its replica until the NameNode deletes one
-		x, ok := nodes[1].state.store.Get(b.ID)
+		x, ok := findReplica(nodes[1].state.store, b.ID)
 		require.True(t, ok)
 		nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: x.Storage, Block: b, DeleteHint: "some-uuid"})
 
@@ -106,7 +106,7 @@ func TestReplaceBlockIsRefused(t *testing.T) {
 	corruptReplica(t, nodes[0].fs, b.ID, 700)
 	resp = sendReplaceBlockRequest(t, nodes[1], b, nodes[0].ID(), "", dfs.StorageDisk)
 	require.Equal(t, datatransfer.StatusError, resp.Status)
-	_, ok := nodes[1].state.store.Get(b.ID)
+	_, ok := findReplica(nodes[1].state.store, b.ID)
 	require.False(t, ok)
 	nn.waitUntil(t, "the corruption is reported", func() bool { return len(nn.bad) > 0 })
 }
@@ -166,7 +166,7 @@ func TestFailedMoveLeavesNoReplica(t *testing.T) {
 		resp := sendReplaceBlockRequest(t, nodes[0], b, source.Node, "", dfs.StorageDisk)
 		require.Equal(t, datatransfer.StatusError, resp.Status)
 		require.Equal(t, corrupt, strings.Contains(resp.Message, "Checksum error"), resp.Message)
-		_, ok := nodes[0].state.store.Get(b.ID)
+		_, ok := findReplica(nodes[0].state.store, b.ID)
 		require.False(t, ok)
 		require.Zero(t, nodes[0].moves.active.Load())
 	}
@@ -190,7 +190,7 @@ func writeToDiskStorage(t *testing.T, n *testDataNode, data []byte) (dfs.Block, 
 	p.finishBlock()
 	b := q.Block.Block
 	b.Length = int64(len(data))
-	x, ok := n.state.store.Get(b.ID)
+	x, ok := findReplica(n.state.store, b.ID)
 	require.True(t, ok)
 	return b, x.Storage
 }
@@ -203,7 +203,7 @@ func TestMoveBetweenVolumes(t *testing.T) {
 	data := randomBytes(60_000, 3)
 	b, disk := writeToDiskStorage(t, n, data)
 	require.NoError(t, sendReplaceBlockRequest(t, n, b, n.ID(), n.ID().UUID, dfs.StorageArchive).Err())
-	x, _ := n.state.store.Get(b.ID)
+	x, _ := n.state.store.Lookup(b.ID)
 	require.Equal(t, archive, x.Storage)
 	requireBlockData(t, n, b, data)
 	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: archive, Block: b})

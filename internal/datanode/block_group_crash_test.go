@@ -153,7 +153,7 @@ func (g *blockGroupScenario) verifyAfterCrash(fs vfs.FS) error {
 	}
 	for i := 0; i < len(g.have) && next.Group.Length > 0; i++ {
 		b := g.Policy.InternalBlock(next.Group, i)
-		if x, _ := l.store.Get(b.ID); x.Block != b || x.State != dfs.ReplicaFinalized {
+		if x, _ := l.store.Lookup(b.ID); x.Block != b || x.State != dfs.ReplicaFinalized {
 			return fmt.Errorf("unit %d is %+v", i, x)
 		}
 		r, err := l.store.OpenReader(context.Background(), blockstore.ReadOptions{Block: b, Length: b.Length, Verify: true})

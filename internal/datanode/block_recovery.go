@@ -1,7 +1,6 @@
 package datanode
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,14 +34,14 @@ func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryReque
 		return nil, dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s", q.PoolID)
 	}
 	// An open block group has no acknowledged data, so it keeps only what the intact blocks have.
-	if r, _ := dn.state.store.Get(q.Block.ID); r.Corrupt && q.Block.ID.IsStriped() {
+	if r, _ := dn.state.store.Lookup(q.Block.ID); r.Corrupt && q.Block.ID.IsStriped() {
 		if err := dn.verifySurvivingReplica(q.Block.ID); dfs.Is(err, dfs.Corrupt) {
 			return nil, dfs.Errorf(dfs.ReplicaNotFound, "no intact replica: %v", err)
 		}
 	}
 	r, err := dn.state.store.InitRecovery(q.Block, q.RecoveryID)
-	if dfs.Is(err, dfs.ReplicaNotFound) && !q.Block.ID.IsStriped() {
-		err = cmp.Or(dn.state.store.CheckAllVolumesLoaded(), err)
+	if q.Block.ID.IsStriped() && errors.Is(err, blockstore.ErrVolumeNotLoaded) { // nor does it wait
+		err = dfs.Errorf(dfs.ReplicaNotFound, "no replica in service: %v", err)
 	}
 	if err != nil {
 		return nil, err
@@ -123,7 +122,7 @@ func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
 	} else {
 		have = append(have, dn.replaceTooShortReplicas(dn.ctx, made.Block, others)...)
 	}
-	if own, _ := dn.state.store.Get(b.ID); own.Corrupt { // the NameNode retries, and the old block is still there
+	if own, _ := dn.state.store.Lookup(b.ID); own.Corrupt { // the NameNode retries, and the old block is still there
 		return dfs.Errorf(dfs.Corrupt, "the truncated copy %s is corrupt", b)
 	}
 	return s.nn.CommitBlockSync(dn.ctx, &control.CommitSyncRequest{PoolID: dn.state.cluster.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID,
@@ -390,7 +389,7 @@ func (dn *DataNode) replaceTooShortReplicas(ctx context.Context, b dfs.Block, ta
 func (dn *DataNode) copyRecoveredBlock(
 	ctx context.Context, b dfs.Block, targets []protocol.Target, need int, replaceFinalized bool,
 ) (replaced []protocol.Target) {
-	if own, _ := dn.state.store.Get(b.ID); own.Block != b || own.Corrupt {
+	if own, _ := dn.state.store.Lookup(b.ID); own.Block != b || own.Corrupt {
 		return nil
 	}
 	responses := callInParallel(ctx, len(targets), func(ctx context.Context, i int) (*struct{}, error) {

@@ -164,8 +164,8 @@ func (s *session) sendNextReport(ctx context.Context, fullReportTimer *time.Time
 
 // lookupReportedReplica returns a block's replica as a full block report would list it.
 func (dn *DataNode) lookupReportedReplica(id dfs.BlockID) blockreport.Replica {
-	r, ok := dn.state.store.GetAsReported(id)
-	if !ok {
+	r, err := dn.state.store.LookupAsReported(dfs.Block{ID: id})
+	if err != nil {
 		return blockreport.Replica{}
 	}
 	return blockreport.Replica{Replica: toReportedReplica(r), Storage: r.Storage}

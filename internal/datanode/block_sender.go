@@ -150,8 +150,8 @@ func (dn *DataNode) canServeDegradedRead(b dfs.Block, clientName string, openErr
 		!dfs.Is(openErr, dfs.ReplicaNotFound) {
 		return false
 	}
-	x, ok := dn.state.store.Get(b.ID)
-	return !ok || x.State == dfs.ReplicaTemporary
+	x, err := dn.state.store.Lookup(b.ID)
+	return err != nil || x.State == dfs.ReplicaTemporary
 }
 
 // blockSender sends a replica's data as packets, like BlockSender in HDFS.

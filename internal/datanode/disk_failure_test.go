@@ -88,7 +88,7 @@ func TestFailedReplicaDeletionIsReported(t *testing.T) {
 	nn := startFakeNameNode(t, "127.0.0.1:0")
 	n, disks := startNodeWithFaultyDisks(t, nn)
 	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1000, 1), []*testDataNode{n})
-	r, _ := n.state.store.Get(b.ID)
+	r, _ := n.state.store.Lookup(b.ID)
 	disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool { return op.Kind == faultfs.Remove && strings.Contains(op.Name, "blk_") }))
 	nn.waitUntilUpToDate(t, n)
 	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: []dfs.Block{b}, NewLength: -1})
@@ -163,7 +163,7 @@ func TestVolumeRemovalDropsQueuedReports(t *testing.T) {
 	var down blockreport.Session
 	down.Register()
 	down.Acknowledge(down.NextReport(), 1)
-	r, _ := n.state.store.Get(b.ID)
+	r, _ := n.state.store.Lookup(b.ID)
 	down.AddEvent(protocol.ReplicaEvent{Kind: protocol.EventReceived, Storage: r.Storage, Block: b})
 	report := down.NextReport()
 	queued := func() bool {
@@ -298,7 +298,7 @@ func TestReplicaIsRecheckedAfterReadError(t *testing.T) {
 
 		disks.SetHook(nil)
 		<-time.After(2 * recheckInterval)
-		r, _ := n.state.store.Get(b.ID)
+		r, _ := n.state.store.Lookup(b.ID)
 		require.False(t, r.Corrupt)
 		nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventVerified, Storage: r.Storage, Block: b})
 	})

@@ -59,7 +59,7 @@ func TestForgedReplicaIsRefused(t *testing.T) {
 		"reconstruction": func(t *testing.T, g *testParityGroup) {
 			g.removeReplicas(g.nodes[victim], g.blocks[victim])
 			require.Contains(t, g.runCommandOnDataNode(g.nodes[victim], g.commandWithDigests(g.newReconstructCommand(victim))).Err, "digest")
-			_, stored := g.nodes[victim].state.store.Get(g.blocks[victim].ID)
+			_, stored := findReplica(g.nodes[victim].state.store, g.blocks[victim].ID)
 			require.False(t, stored)
 		},
 		"reconstruction of the parity": func(t *testing.T, g *testParityGroup) {

@@ -620,3 +620,9 @@ func visibleLength(t *testing.T, n *testDataNode, b dfs.Block) int64 {
 	require.NoError(t, err)
 	return length
 }
+
+// findReplica returns a block's replica, and whether it is present.
+func findReplica(s *blockstore.Store, id dfs.BlockID) (blockstore.Replica, bool) {
+	r, err := s.Lookup(id)
+	return r, err == nil
+}

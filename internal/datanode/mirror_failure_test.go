@@ -86,7 +86,7 @@ func TestPipelineSetupIdentifiesFailedMirror(t *testing.T) {
 				if name == "refuses" {
 					require.Contains(t, resp.Message, "no room")
 				}
-				_, ok := n.state.store.Get(q.Block.ID)
+				_, ok := findReplica(n.state.store, q.Block.ID)
 				require.False(t, ok)
 			})
 		})
@@ -237,7 +237,7 @@ func TestIdleWriterTimesOut(t *testing.T) {
 		var a datatransfer.Ack
 		require.Error(t, p.c.ReadAck(&a))
 		require.Equal(t, int64(700), visibleLength(t, n, b))
-		r, ok := n.state.store.Get(b.ID)
+		r, ok := findReplica(n.state.store, b.ID)
 		require.True(t, ok)
 		require.Equal(t, dfs.ReplicaRBW, r.State)
 	})

@@ -133,35 +133,29 @@ func (dn *DataNode) invalidateReplicas(s *session, c protocol.Command) (failure 
 }
 
 // invalidateReplica deletes one replica, for a command that was decided after the given report. It
-// is no error if the store has no such replica.
+// is no error if no such replica is in service.
 func (dn *DataNode) invalidateReplica(s *session, b dfs.Block, lastReport uint64) (deleted bool, err error) {
-	r, ok := dn.state.store.Get(b.ID)
-	if !ok {
-		// It is deleted already, or its volume has failed. The NameNode may know neither.
-		dn.reportReplicaEvent(protocol.EventDeleted, b, "")
-		return false, nil
-	}
-	if dn.state.store.BlockedFor(b.ID) >= vfs.DefaultStallTimeout { // go on with the other volumes
-		dn.reportUndeletedReplica(r, b)
-		return false, vfs.ErrStalled
-	}
 	if s.refusesDeletion(b.ID, lastReport) { // the earlier deletions may have taken long
 		return false, errOutdatedDeletion
 	}
-	if err := dn.state.store.Invalidate(b); err != nil {
-		dn.cfg.Log.Warn("cannot delete replica", "block", b.String(), "err", err)
-		if kept, exists := dn.state.store.Get(b.ID); exists {
-			dn.reportUndeletedReplica(kept, b)
-			return false, err
-		}
-		if errors.Is(err, vfs.ErrStalled) { // the replica may return with its volume
-			return false, err
-		}
-		// A background retry removes the files that are left.
+	d := dn.state.store.Invalidate(b)
+	if d.Replica.Storage == "" {
+		// The NameNode must stop counting it. If it returns with a volume, a full report shows it.
+		dn.reportReplicaEvent(protocol.EventDeleted, b, "")
+		return false, nil
 	}
-	dn.counters.BlocksRemoved.Add(1)
-	dn.reportReplicaEvent(protocol.EventDeleted, r.Block, r.Storage)
-	return true, nil
+	if d.Err != nil && !errors.Is(d.Err, vfs.ErrStalled) {
+		dn.cfg.Log.Warn("cannot delete replica", "block", b.String(), "err", d.Err)
+	}
+	switch d.Outcome {
+	case blockstore.Deleted:
+		dn.counters.BlocksRemoved.Add(1)
+		dn.reportReplicaEvent(protocol.EventDeleted, d.Replica.Block, d.Replica.Storage)
+		return true, nil
+	case blockstore.Kept:
+		dn.reportUndeletedReplica(d.Replica, b)
+	}
+	return false, d.Err
 }
 
 // deletionRetryInterval is the time between two attempts to remove the files of a deleted replica.

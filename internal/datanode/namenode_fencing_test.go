@@ -44,7 +44,7 @@ func obeysDeletion(t *testing.T, n *testDataNode, nn *fakeNameNode, s *session) 
 	nn.queueCommand(n.ID().UUID, cmd)
 	s.sendHeartbeat(t.Context(), false)
 	require.NoError(t, n.state.deletions.waitIdle(t.Context()))
-	_, exists := n.state.store.Get(b.ID)
+	_, exists := findReplica(n.state.store, b.ID)
 	return !exists
 }
 

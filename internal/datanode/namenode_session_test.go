@@ -94,7 +94,7 @@ func TestRegistrationWaitsForPendingReplicaDeletions(t *testing.T) {
 		}
 		require.Eventually(t, waits, waitTimeout, time.Millisecond)
 		fresh.updateStateAndWakeWaiters(func() { require.Zero(t, fresh.registered[uuid]) })
-		require.NoError(t, n.state.store.Invalidate(b))
+		require.NoError(t, n.state.store.Invalidate(b).Err)
 		n.reportReplicaEvent(protocol.EventDeleted, b, "")
 		end()
 		fresh.waitUntil(t, "registration and report", func() bool { return fresh.registered[uuid] == 1 && fresh.reports[uuid] >= 1 })
@@ -538,7 +538,7 @@ func TestOnlyIntactFinalizedReplicasAreReportedAsVerified(t *testing.T) {
 			require.True(t, e.Kind != protocol.EventVerified || e.Block == intact, e)
 		}
 	})
-	r, _ := n.state.store.Get(intact.ID)
+	r, _ := n.state.store.Lookup(intact.ID)
 	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: absent})
 	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventVerified, Block: intact, Storage: r.Storage})
 }

@@ -42,7 +42,7 @@ func TestDeletionDecidedBeforeTheLastReportIsRefused(t *testing.T) {
 		s.sendHeartbeat(t.Context(), false)
 		require.NoError(t, n.state.deletions.waitIdle(t.Context()))
 		sendQueuedReports(t, s)
-		_, exists := n.state.store.Get(b.ID)
+		_, exists := findReplica(n.state.store, b.ID)
 		nn.updateStateAndWakeWaiters(func() { require.Equal(t, exists, nn.results[len(nn.results)-1].Err != "") })
 		return exists
 	}
@@ -75,7 +75,7 @@ func TestReplicaThatChangesWhileItsDeletionWaitsIsKept(t *testing.T) {
 	resume()
 	require.NoError(t, n.state.deletions.waitIdle(t.Context()))
 	for b, want := range map[dfs.Block]bool{first: false, second: true} {
-		_, exists := n.state.store.Get(b.ID)
+		_, exists := findReplica(n.state.store, b.ID)
 		require.Equal(t, want, exists)
 	}
 }

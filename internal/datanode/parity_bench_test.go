@@ -71,7 +71,7 @@ func BenchmarkEncodeParity(b *testing.B) {
 						b.Fatal(err)
 					}
 					b.StopTimer()
-					if err := n.state.store.Invalidate(res.Replica.Block); err != nil {
+					if err := n.state.store.Invalidate(res.Replica.Block).Err; err != nil {
 						b.Fatal(err)
 					}
 					b.StartTimer()

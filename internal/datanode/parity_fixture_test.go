@@ -159,9 +159,9 @@ func (g *testParityGroup) removeDataReplicasFromParityNode() {
 }
 
 func (g *testParityGroup) removeReplicas(n *testDataNode, blocks ...dfs.Block) {
-	require.NoError(g.t, n.state.store.Invalidate(blocks[0]))
+	require.NoError(g.t, n.state.store.Invalidate(blocks[0]).Err)
 	for _, b := range blocks[1:] {
-		require.NoError(g.t, n.state.store.Invalidate(b))
+		require.NoError(g.t, n.state.store.Invalidate(b).Err)
 	}
 }
 

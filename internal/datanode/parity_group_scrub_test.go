@@ -136,7 +136,7 @@ func TestEncodeParityCrashAtEveryStep(t *testing.T) {
 		p.cfg.FS = mem.CrashClone(vfs.Choice{})
 		again := startTestDataNode(t, p.cfg)
 		require.Empty(t, listTempFilesInVolumes(t, p.cfg.FS, "/d1"), "step %d", step)
-		if x, ok := again.state.store.Get(cmd.Block.ID); ok {
+		if x, ok := findReplica(again.state.store, cmd.Block.ID); ok {
 			require.Equal(t, dfs.ReplicaFinalized, x.State, "step %d", step)
 			requireBlockData(t, again, x.Block, g.expectedParity())
 		} else {

@@ -65,7 +65,7 @@ func TestSyncPacketIsDurableBeforeAck(t *testing.T) {
 	for _, choice := range mem.Choices(8, 1) {
 		cfg.FS = mem.CrashClone(choice)
 		after := startTestDataNode(t, cfg)
-		r, ok := after.state.store.Get(b.ID)
+		r, ok := findReplica(after.state.store, b.ID)
 		require.True(t, ok)
 		require.GreaterOrEqual(t, r.Block.Length, int64(len(data)))
 		require.Equal(t, dfs.ReplicaRWR, r.State)
@@ -251,7 +251,7 @@ func TestPacketWithBadChecksumIsRejected(t *testing.T) {
 		_, err = p.c.ReadClientReadStatus()
 		require.ErrorIs(t, err, io.EOF)
 		for _, n := range nodes {
-			r, ok := n.state.store.Get(b.ID)
+			r, ok := findReplica(n.state.store, b.ID)
 			require.True(t, ok)
 			require.Equal(t, int64(1024), r.Block.Length)
 		}
@@ -331,7 +331,7 @@ func TestFirstBadLinkIdentifiesFailedNode(t *testing.T) {
 		require.NotEmpty(t, resp.Message)
 		for _, n := range nodes[:bad] {
 			require.Eventually(t, func() bool {
-				_, ok := n.state.store.Get(q.Block.ID)
+				_, ok := findReplica(n.state.store, q.Block.ID)
 				return !ok
 			}, waitTimeout, time.Millisecond,
 				"nothing of the pipeline stays")
@@ -448,7 +448,7 @@ func TestSyncPacketInABatchIsDurableBeforeAck(t *testing.T) {
 			require.True(t, p.readAck().AllSuccess())
 		}
 		for _, n := range nodes {
-			r, _ := n.cloneAfterPowerFailure(t).state.store.Get(b.ID)
+			r, _ := n.cloneAfterPowerFailure(t).state.store.Lookup(b.ID)
 			require.GreaterOrEqual(t, r.Block.Length, (synced+1)*size)
 		}
 	}

@@ -201,7 +201,7 @@ func (dn *DataNode) verifyReplicasOfStripes(stripes []array.CorruptStripe) {
 		if _, err := fmt.Sscanf(path.Base(s.File), "blk_%d", &id); err != nil {
 			continue // it is not a replica's file
 		}
-		if r, ok := dn.state.store.Get(id); ok {
+		if r, err := dn.state.store.Lookup(id); err == nil {
 			blocks = append(blocks, r.Block)
 		}
 	}

@@ -369,7 +369,7 @@ func TestPipelineRecoverySyncsRetainedBytes(t *testing.T) {
 	q := newWriteRequest(b, datatransfer.StageStreamingRecovery, nodes)
 	q.NewStamp, q.MinBytes, q.MaxBytes = b.GenStamp+1, 1000, 1000
 	openPipeline(t, q, nodes)
-	r, _ := nodes[0].cloneAfterPowerFailure(t).state.store.Get(b.ID)
+	r, _ := nodes[0].cloneAfterPowerFailure(t).state.store.Lookup(b.ID)
 	require.EqualValues(t, 1000, r.Block.Length)
 }
 
@@ -409,6 +409,6 @@ func TestTransferCommandDoesNotCopyReplicaReopenedForAppend(t *testing.T) {
 
 	cmd := protocol.Command{Block: b, Targets: []protocol.Target{nodes[1].asCommandTarget()}}
 	require.ErrorContains(t, nodes[0].transferReplicaToTargets(cmd, nil), "not finalized")
-	_, copied := nodes[1].state.store.Get(b.ID)
+	_, copied := findReplica(nodes[1].state.store, b.ID)
 	require.False(t, copied)
 }

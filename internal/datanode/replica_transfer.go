@@ -38,8 +38,8 @@ func (dn *DataNode) serveTransferBlock(c *datatransfer.Conn, q *datatransfer.Tra
 // before sending, because the target could not distinguish a corrupt replica from a network error.
 // An unfinished replica is copied only for its writer, clientName.
 func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protocol.Target, clientName string, limit *throttle.Rate) error {
-	rep, ok := dn.state.store.Get(b.ID)
-	if !ok {
+	rep, err := dn.state.store.Lookup(b.ID)
+	if err != nil {
 		return dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v", b)
 	}
 	if rep.Block.GenStamp < b.GenStamp {
@@ -158,7 +158,7 @@ func (dn *DataNode) transferReplicaToTargets(cmd protocol.Command, limit *thrott
 		case dfs.Is(err, dfs.ReplicaNotFound) || dfs.Is(err, dfs.IllegalState):
 			// The NameNode wrongly believes that this DataNode has the replica.
 			dn.cfg.Log.Warn("copy refused", "block", cmd.Block.String(), "err", err)
-			if r, ok := dn.state.store.Get(cmd.Block.ID); !ok {
+			if r, err := dn.state.store.Lookup(cmd.Block.ID); err != nil {
 				dn.reportReplicaEvent(protocol.EventDeleted, cmd.Block, r.Storage)
 			}
 		default:

@@ -28,7 +28,7 @@ const (
 // verifySurvivingReplica verifies a replica with which a write or a recovery is about to continue.
 // The replicas that are left behind become stale, so the block would be lost if it were corrupt.
 func (dn *DataNode) verifySurvivingReplica(id dfs.BlockID) error {
-	if r, _ := dn.state.store.Get(id); r.Visible > maxSurvivorBytes {
+	if r, _ := dn.state.store.Lookup(id); r.Visible > maxSurvivorBytes {
 		return nil
 	}
 	return dn.state.store.Verify(dn.ctx, id)
@@ -77,7 +77,7 @@ func (dn *DataNode) findDueRechecks() (due []dfs.Block) {
 	dn.state.mu.Lock()
 	defer dn.state.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(dn.state.rechecks)) {
-		r, _ := dn.state.store.Get(id)
+		r, _ := dn.state.store.Lookup(id)
 		if !r.Corrupt {
 			delete(dn.state.rechecks, id)
 			continue
@@ -99,7 +99,7 @@ func (dn *DataNode) verifySuspectReplica(id dfs.BlockID) {
 	}
 	dn.tasks.trySpawn(func() {
 		defer func() { <-dn.state.suspects }()
-		if r, ok := dn.state.store.Get(id); ok {
+		if r, err := dn.state.store.Lookup(id); err == nil {
 			dn.verifyReplicas([]dfs.Block{r.Block})
 		}
 	})
@@ -127,7 +127,7 @@ func (dn *DataNode) verifyAndReportReplica(b dfs.Block) {
 	case <-dn.ctx.Done():
 		return
 	}
-	before, found := dn.state.store.Get(b.ID)
+	before, _ := dn.state.store.Lookup(b.ID)
 	err := dn.state.store.Verify(dn.ctx, b.ID)
 	<-dn.state.verifiers
 
@@ -135,11 +135,11 @@ func (dn *DataNode) verifyAndReportReplica(b dfs.Block) {
 	delete(dn.state.verifying, b.ID)
 	dn.state.mu.Unlock()
 
-	after, stillFound := dn.state.store.Get(b.ID)
-	unchanged := found && after.Block == before.Block && after.Storage == before.Storage
+	after, lookupErr := dn.state.store.Lookup(b.ID)
+	unchanged := after.Block == before.Block && after.Storage == before.Storage
 	switch {
 	case dn.ctx.Err() != nil:
-	case !stillFound:
+	case lookupErr != nil:
 		dn.reportReplicaEvent(protocol.EventDeleted, b, "")
 	case err != nil:
 		dn.cfg.Log.Info("replica failed verification", "block", b.String(), "err", err)

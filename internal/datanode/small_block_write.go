@@ -68,7 +68,7 @@ func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) error {
 	replica, err := dn.state.store.WriteReplica(r.createOptions(), p.Data, p.Checksums)
 	if err != nil {
 		// The NameNode must learn of an unfinished replica to have it deleted.
-		if left, ok := dn.state.store.Get(q.Block.ID); ok && !dfs.Is(err, dfs.AlreadyExists) {
+		if left, lookupErr := dn.state.store.Lookup(q.Block.ID); lookupErr == nil && !dfs.Is(err, dfs.AlreadyExists) {
 			dn.reportReplicaEvent(protocol.EventReceiving, left.Block, left.Storage)
 		}
 		return err

@@ -114,7 +114,7 @@ func TestCorruptSmallBlockIsRejected(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, datatransfer.StatusErrorChecksum, resp.Status)
 	for _, n := range nodes {
-		_, ok := n.state.store.Get(b.ID)
+		_, ok := findReplica(n.state.store, b.ID)
 		require.False(t, ok)
 	}
 }

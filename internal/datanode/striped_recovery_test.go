@@ -119,7 +119,7 @@ func TestRecoveryTruncatesBlockGroup(t *testing.T) {
 			require.Len(t, commit.Targets, 5)
 			for i := range nodes {
 				require.Equal(t, nodes[i].ID(), commit.Targets[i].Node)
-				r, _ := nodes[i].state.store.Get(g.blocks[i].ID)
+				r, _ := nodes[i].state.store.Lookup(g.blocks[i].ID)
 				require.Equal(t, dfs.Block{ID: g.blocks[i].ID, GenStamp: 2000 + id, Length: 2 * testCell}, r.Block)
 				if i != 2 { // a replaced block has the storage that the command names
 					require.Equal(t, r.Storage, commit.Targets[i].Storage)

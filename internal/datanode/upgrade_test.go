@@ -39,7 +39,7 @@ func TestRollbackRestoresTheReplicasDeletedDuringTheUpgrade(t *testing.T) {
 			b := storeFinalizedReplica(t, n, b, data)
 			nn.announceUpgrade(t, c.during)
 			n.updateUpgradeTrash(nil) // the response of a standby
-			require.NoError(t, n.state.store.Invalidate(b))
+			require.NoError(t, n.state.store.Invalidate(b).Err)
 			require.Equal(t, c.isKept, findReplicaFiles(t, n.fs, b.ID) != nil, name)
 
 			nn.announceUpgrade(t, c.after)
@@ -58,11 +58,11 @@ func TestFailedRestoreFromTheUpgradeTrashIsRepeated(t *testing.T) {
 		n := startTestDataNode(t, newTestDataNodeConfig(disk, nn.addr))
 		b := storeFinalizedReplica(t, n, newBlockWithUniqueID(), randomBytes(1000, 1))
 		nn.announceUpgrade(t, control.UpgradeStatus{TxID: 5, NextBlock: b.ID + 1})
-		require.NoError(t, n.state.store.Invalidate(b))
+		require.NoError(t, n.state.store.Invalidate(b).Err)
 
 		disk.SetHook(faultfs.FailOn(syscall.EMFILE, func(op faultfs.Op) bool { return strings.Contains(op.Name, "trash") }))
 		nn.announceUpgrade(t, control.UpgradeStatus{RolledBack: 5})
-		_, exists := n.state.store.Get(b.ID)
+		_, exists := findReplica(n.state.store, b.ID)
 		require.False(t, exists)
 		disk.SetHook(nil)
 		nn.waitUntil(t, "the report", func() bool { return nn.countReceivedReportsLocked(b) > 0 })

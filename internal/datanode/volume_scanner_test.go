@@ -107,7 +107,7 @@ func TestReplicaVerificationResultsAreReported(t *testing.T) {
 	missing := newBlockWithUniqueID()
 	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdMarkCorrupt, Block: refuted})
 	nn.queueCommand(n.ID().UUID, protocol.Command{Kind: protocol.CmdVerify, Blocks: []dfs.Block{good, missing}})
-	r, _ := n.state.store.Get(good.ID)
+	r, _ := n.state.store.Lookup(good.ID)
 	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventVerified, Storage: r.Storage, Block: good})
 	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: missing})
 

@@ -2,6 +2,7 @@ package datanode
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -117,7 +118,10 @@ const failedVolumeStreamGrace = 2 * time.Second
 // idle would keep its files open, and the disk could not be unmounted.
 func (dn *DataNode) closeStreamsOfFailedVolumes() {
 	conns := dn.tasks.listBlocksOfConns()
-	maps.DeleteFunc(conns, func(_ net.Conn, id dfs.BlockID) bool { return dn.state.store.CheckNotOnFailedVolume(id) == nil })
+	maps.DeleteFunc(conns, func(_ net.Conn, id dfs.BlockID) bool {
+		_, err := dn.state.store.Lookup(id)
+		return !errors.Is(err, blockstore.ErrReplicaUnknown) || errors.Is(err, blockstore.ErrVolumeNotLoaded)
+	})
 	dn.tasks.trySpawn(func() {
 		if backoff.Sleep(dn.ctx, failedVolumeStreamGrace) != nil {
 			return
@@ -147,8 +151,8 @@ func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {
 		// The goroutines that serve these connections may be blocked, so they can't send an error.
 		// That includes a write that is blocked before it has a replica.
 		dn.tasks.closeConnsOfBlocks(func(id dfs.BlockID) bool {
-			_, isOnWorkingVolume := dn.state.store.Get(id)
-			return id != 0 && !isOnWorkingVolume
+			_, err := dn.state.store.Lookup(id)
+			return id != 0 && err != nil
 		})
 	}
 	dn.closeStreamsOfFailedVolumes()

@@ -142,7 +142,7 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 		o := p.createOptions()
 		o.Temporary, o.Replace, o.Expected = p.isCopy, p.isTransfer, q.Block.Length
 		o.Block.GenStamp = newStamp
-		if old, ok := store.Get(o.Block.ID); ok && old.State == dfs.ReplicaRUR {
+		if old, err := store.Lookup(o.Block.ID); err == nil && old.State == dfs.ReplicaRUR {
 			// Block recovery left out the existing replica because it was too short. Keep that
 			// replica until the copy that replaces it is durable.
 			o.Shadow = q.Stage == datatransfer.StageTransferFinalized
@@ -247,8 +247,8 @@ func (p *pipeline) deleteReplicaAfterFailedSetup() {
 	if p.isCopy {
 		return // the store has already removed the partial copy
 	}
-	if err := p.dn.state.store.Invalidate(b); err != nil {
-		p.dn.cfg.Log.Warn("cannot delete abandoned replica", "block", b.String(), "err", err)
+	if d := p.dn.state.store.Invalidate(b); d.Outcome != blockstore.Deleted {
+		p.dn.cfg.Log.Warn("cannot delete abandoned replica", "block", b.String(), "err", d.Err)
 		return
 	}
 	p.dn.reportReplicaEvent(protocol.EventDeleted, b, storage)

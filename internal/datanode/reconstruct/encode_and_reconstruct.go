@@ -139,7 +139,7 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd proto
 	}
 	replace := false
 	var old *Result
-	if x, ok := re.store.Get(b.ID); ok && x.Block == b && x.State == dfs.ReplicaFinalized {
+	if x, err := re.store.Lookup(b.ID); err == nil && x.Block == b && x.State == dfs.ReplicaFinalized {
 		res, err := re.verifyExistingReplica(ctx, cmd, x)
 		switch {
 		case ctx.Err() != nil, err == nil && hasExpectedBlockChecksum(&cmd) && !x.Corrupt:

@@ -90,8 +90,8 @@ func (re *Reconstructor) fetchFirstValidReplicaCRC(ctx context.Context, src prot
 // CRC, which is composed from the chunk checksums.
 func (re *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, location *protocol.Target) (dfs.ChecksumType, int, uint32, error) {
 	if location.Node.UUID == re.node.ID().UUID {
-		x, ok := re.store.Get(b.ID)
-		if !ok || x.Block != b || x.State != dfs.ReplicaFinalized {
+		x, err := re.store.Lookup(b.ID)
+		if err != nil || x.Block != b || x.State != dfs.ReplicaFinalized {
 			return 0, 0, 0, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v of %d bytes", b, b.Length)
 		}
 	}
@@ -113,8 +113,8 @@ func (re *Reconstructor) fetchCompositeCRC(ctx context.Context, b dfs.Block, loc
 // If all replicas match their recorded CRCs but the parity CRC does not follow from the data CRCs,
 // the recorded CRCs are wrong. That can't be repaired, so it is only counted and logged.
 func (re *Reconstructor) executeScrubCommand(cmd protocol.Command) {
-	x, ok := re.store.Get(cmd.Block.ID)
-	if !ok || x.Block.GenStamp != cmd.Block.GenStamp {
+	x, err := re.store.Lookup(cmd.Block.ID)
+	if err != nil || x.Block.GenStamp != cmd.Block.GenStamp {
 		re.cfg.Log.Info("skipping scrub of group: the block is not on this DataNode", "block", cmd.Block.String())
 		return
 	}

@@ -125,7 +125,7 @@ func (re *Reconstructor) VerifyDigest(cmd protocol.Command, done func(*protocol.
 }
 
 func (re *Reconstructor) executeVerifySHA256Command(cmd protocol.Command) *protocol.ReconstructionResult {
-	replica, _ := re.store.Get(cmd.Block.ID) // a missing replica makes hashLocalReplica fail below
+	replica, _ := re.store.Lookup(cmd.Block.ID) // a missing replica makes hashLocalReplica fail below
 	own, err := re.hashLocalReplica(re.ctx, cmd.Block)
 	if err == nil {
 		err = verifyAgainstRecordedDigest(cmd.Block, own.Digest, cmd.Sum.Digest)

@@ -262,8 +262,8 @@ func (in *sourceReader) open(ctx context.Context, location *protocol.Target) (re
 
 func (in *sourceReader) openLocal(ctx context.Context) (replicaStream, error) {
 	b := in.src.Block
-	x, ok := in.m.store.Get(b.ID)
-	if !ok || x.State != dfs.ReplicaFinalized || x.Block != b {
+	x, err := in.m.store.Lookup(b.ID)
+	if err != nil || x.State != dfs.ReplicaFinalized || x.Block != b {
 		return nil, dfs.Errorf(dfs.ReplicaNotFound, "Replica not found for %v of %d bytes", b, b.Length)
 	}
 	r, err := in.m.store.OpenReader(ctx, blockstore.ReadOptions{Block: b, Offset: in.at, Length: in.end - in.at, Verify: true})

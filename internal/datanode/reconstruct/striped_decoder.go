@@ -293,7 +293,8 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd proto
 		return res, err
 	}
 	var old *Result // replica that already exists, if the command is a repeat or a repair
-	r, exists := re.store.Get(cmd.Block.ID)
+	r, err := re.store.Lookup(cmd.Block.ID)
+	exists := err == nil
 	if exists && r.Block == cmd.Block && r.State == dfs.ReplicaFinalized {
 		self := protocol.Target{Node: re.node.ID(), Storage: r.Storage}
 		if own, err := re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: r.Block}, &self, true); err == nil {

@@ -150,7 +150,8 @@ func (vf *volumeFixture) readAndClassifyOutcome(t *testing.T, s *blockstore.Stor
 	found := map[dfs.BlockID]seen{}
 	for id, b := range vf.acked {
 		got, err := readBlock(s, b)
-		x, there := s.Get(id)
+		x, lookupErr := s.Lookup(id)
+		there := lookupErr == nil
 		found[id] = seen{got, err, x, there}
 	}
 	_, err := s.Scrub(t.Context(), nil)
