@@ -170,10 +170,6 @@ func (v *volume) updateCorruptionMarkerFile(id dfs.BlockID, suffix string) error
 }
 
 func (v *volume) createCorruptionMarkerFile(name string) error {
-	// If the disk was unplugged, its mount point is an empty directory. Do not create files there.
-	if _, err := v.fs.Stat(v.pool); err != nil {
-		return err
-	}
 	if err := v.fs.MkdirAll(v.corruptMarkerDir()); err != nil {
 		return err
 	}

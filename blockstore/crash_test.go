@@ -558,6 +558,10 @@ type delayedDirSyncFS struct {
 	syncs, renames *atomic.Int64
 }
 
+func (f delayedDirSyncFS) OpenRoot(dir string) (vfs.Root, error) {
+	return vfs.WrapRoot(f.FS, dir, func(root vfs.FS) vfs.FS { return delayedDirSyncFS{root, f.syncs, f.renames} })
+}
+
 func (f delayedDirSyncFS) Rename(from, to string) error {
 	err := f.FS.Rename(from, to)
 	if err == nil && strings.Contains(to, "/finalized/") && !strings.HasSuffix(to, ".meta") {
@@ -609,6 +613,10 @@ func TestCrashDuringSharedDirectorySync(t *testing.T) {
 type slowRenameFS struct {
 	vfs.FS
 	renames *atomic.Int64
+}
+
+func (s slowRenameFS) OpenRoot(dir string) (vfs.Root, error) {
+	return vfs.WrapRoot(s.FS, dir, func(root vfs.FS) vfs.FS { return slowRenameFS{root, s.renames} })
 }
 
 func (s slowRenameFS) Rename(from, to string) error {

@@ -69,6 +69,10 @@ type limitedFile struct {
 	limit *descriptorLimit
 }
 
+func (l *descriptorLimit) OpenRoot(dir string) (vfs.Root, error) {
+	return vfs.WrapRoot(l.FS, dir, func(vfs.FS) vfs.FS { return l })
+}
+
 func (l *descriptorLimit) OpenWrite(name string) (vfs.File, error) {
 	if l.free == 0 {
 		return nil, syscall.EMFILE

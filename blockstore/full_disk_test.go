@@ -18,6 +18,10 @@ type fullFS struct {
 	isFull bool
 }
 
+func (f *fullFS) OpenRoot(dir string) (vfs.Root, error) {
+	return vfs.WrapRoot(f.FS, dir, func(vfs.FS) vfs.FS { return f })
+}
+
 func (f *fullFS) Usage(name string) (vfs.Usage, error) {
 	u, err := f.FS.Usage(name)
 	if f.isFull {

@@ -679,6 +679,10 @@ type fileCounter struct {
 	count *atomic.Int64
 }
 
+func (c fileCounter) OpenRoot(dir string) (vfs.Root, error) {
+	return vfs.WrapRoot(c.FS, dir, func(root vfs.FS) vfs.FS { return fileCounter{root, c.count} })
+}
+
 func (c fileCounter) Open(name string) (vfs.File, error)      { return c.add(c.FS.Open(name)) }
 func (c fileCounter) OpenWrite(name string) (vfs.File, error) { return c.add(c.FS.OpenWrite(name)) }
 func (c fileCounter) Create(name string) (vfs.File, error)    { return c.add(c.FS.Create(name)) }

@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"cmp"
 	"errors"
 	"path"
 	"slices"
@@ -27,11 +28,14 @@ func tailFileOf(n int) string {
 
 func withFlippedByte(s string, at int) string { return s[:at] + string([]byte{^s[at]}) + s[at+1:] }
 
+// diskOf returns the file system that holds v. Unlike v.fs, it works after v has been closed.
+func diskOf(v *volume) vfs.FS { return cmp.Or(v.config.FS, v.wal.s.cfg.FS) }
+
 // writeBlockFiles creates files in v's block pool. "finalized/" stands for its first subdirectory.
 func writeBlockFiles(t *testing.T, v *volume, files map[string]string) {
 	for name, text := range files {
 		name = strings.Replace(name, "finalized/", "finalized/subdir0/subdir0/", 1)
-		writeFiles(t, v.fs, map[string]string{path.Join(v.pool, name): text})
+		writeFiles(t, diskOf(v), map[string]string{path.Join(v.pool, name): text})
 	}
 }
 
@@ -39,7 +43,7 @@ func writeBlockFiles(t *testing.T, v *volume, files map[string]string) {
 func listBlockFiles(v *volume) string {
 	var names []string
 	for _, dir := range []string{"aside", "corrupt", "finalized/subdir0/subdir0", "rbw"} {
-		entries, _ := v.fs.ReadDir(path.Join(v.pool, dir)) // it may not exist
+		entries, _ := diskOf(v).ReadDir(path.Join(v.pool, dir)) // it may not exist
 		for _, e := range entries {
 			names = append(names, strings.TrimSuffix(dir, "/subdir0/subdir0")+"/"+e.Name)
 		}
@@ -181,7 +185,7 @@ func TestUnfinalizedReplicaEndsWithItsLastVerifiedByte(t *testing.T) {
 			for name, want := range map[string]string{
 				v.dataPath(1, inFinalized): dataFileOf(c.length + 1), v.metaPath(1, 8, inFinalized): metaFileOf(c.length + 1),
 			} {
-				got, err := vfs.ReadFile(v.fs, name, 1<<20)
+				got, err := vfs.ReadFile(diskOf(v), name, 1<<20)
 				require.NoError(t, err)
 				require.True(t, want == string(got), name)
 			}
@@ -194,12 +198,12 @@ func TestUnfinalizedReplicaEndsWithItsLastVerifiedByte(t *testing.T) {
 func TestReplicaIsRBWOnlyIfUnchangedSinceCleanShutdown(t *testing.T) {
 	for name, change := range map[string]func(v *volume, list string){
 		"unchanged": func(*volume, string) {},
-		"shorter":   func(v *volume, _ string) { corruptByte(t, v.fs, v.dataPath(1, inRBW), 999) },
+		"shorter":   func(v *volume, _ string) { corruptByte(t, diskOf(v), v.dataPath(1, inRBW), 999) },
 		"newer": func(v *volume, _ string) {
-			require.NoError(t, v.fs.Rename(v.metaPath(1, 1, inRBW), v.metaPath(1, 2, inRBW)))
+			require.NoError(t, diskOf(v).Rename(v.metaPath(1, 1, inRBW), v.metaPath(1, 2, inRBW)))
 		},
-		"corrupt list": func(v *volume, list string) { corruptByte(t, v.fs, list, 31) },
-		"empty list":   func(v *volume, list string) { publishBytes(t, v.fs, list, nil) },
+		"corrupt list": func(v *volume, list string) { corruptByte(t, diskOf(v), list, 31) },
+		"empty list":   func(v *volume, list string) { publishBytes(t, diskOf(v), list, nil) },
 	} {
 		for _, isAddedLater := range []bool{false, true} {
 			disk := vfs.NewMem()

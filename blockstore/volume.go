@@ -80,7 +80,7 @@ type volume struct {
 	droppedBlocks map[dfs.BlockID]struct{}
 	// lock is the held in_use.lock file. It prevents two DataNodes from sharing the volume and
 	// deleting each other's replicas.
-	lock io.Closer
+	lock *vfs.RootLock
 	// filesClosed is set by closeFilesOfFailedVolume, and closed when that has finished.
 	filesClosed chan struct{}
 }
@@ -117,11 +117,13 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 		return "", err
 	}
 	// Ignore the warning about insecure parent directories; the DataNode logs it.
-	if _, err := v.fs.SecureDataDir(v.dir); err != nil {
+	root, err := v.fs.OpenRoot(v.dir)
+	if err != nil {
 		return "", err
 	}
+	v.fs = root.FS
 	// Lock the directory, so that no other process can use the volume.
-	lock, err := v.fs.Lock(path.Join(v.dir, lockFile))
+	lock, err := vfs.LockRoot(root, path.Join(v.dir, lockFile))
 	if err != nil {
 		return "", err
 	}
@@ -156,7 +158,7 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	return p["datanodeUuid"], v.openBlockPool(cluster)
 }
 
-// unlock releases the volume's directory, if it is locked.
+// unlock closes and unlocks the volume's directory, if it is locked.
 func (v *volume) unlock() error {
 	v.mu.Lock()
 	lock := v.lock
@@ -345,10 +347,6 @@ func (v *volume) createFinalizedDirIfMissing(id dfs.BlockID) error {
 	if done.Load() {
 		return nil
 	}
-	// If the disk was unplugged, its mount point is an empty directory. Do not create files there.
-	if _, err := v.fs.Stat(v.pool + "/finalized"); err != nil {
-		return err
-	}
 	if err := v.fs.MkdirAll(v.replicaDirPath(id, inFinalized)); err != nil {
 		return err
 	}
@@ -418,10 +416,21 @@ func (v *volume) probeDiskHealth() error {
 func (v *volume) writeProbeFile() error {
 	v.probeMu.Lock()
 	defer v.probeMu.Unlock()
+	if err := v.checkPath(); err != nil {
+		return err
+	}
 	if _, err := v.fs.Stat(v.pool + "/rbw"); err != nil {
 		return err
 	}
 	return vfs.WriteProbeFile(v.fs, v.dir)
+}
+
+// checkPath returns an error if the volume's path no longer leads to the open directory.
+func (v *volume) checkPath() error {
+	v.mu.Lock()
+	lock := v.lock
+	v.mu.Unlock()
+	return lock.CheckPath()
 }
 
 // availableSpace returns the number of bytes that can still be reserved for new replicas.
@@ -438,7 +447,12 @@ func (v *volume) hasSpaceLimit() bool { return v.capacity > 0 || v.reservation !
 
 // diskUsage returns the capacity and free space of the volume's disk, capped by the volume's
 // configured capacity. In-process clusters set that cap because their volumes share one disk.
+//
+// It also checks the volume's path, because every heartbeat and every new replica asks for the usage.
 func (v *volume) diskUsage() (vfs.Usage, error) {
+	if err := v.checkPath(); err != nil {
+		return vfs.Usage{}, err
+	}
 	u, err := v.fs.Usage(v.dir)
 	if err == nil && v.capacity > 0 && v.capacity < u.Capacity {
 		u.Capacity, u.Free = v.capacity, min(u.Free, max(0, v.capacity-v.used.Load()))

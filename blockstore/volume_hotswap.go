@@ -3,6 +3,7 @@ package blockstore
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"syscall"
 	"time"
@@ -78,13 +79,17 @@ func (s *Store) IsVolumeHealthy(name string) bool {
 	return v != nil && v.checkHealth() == nil
 }
 
-// CheckVolume probes the named volume, and fails it if the probe ends in an I/O error. Such a file
-// system works again only after it has been unmounted, which the volume's open files would prevent.
+// CheckVolume probes the named volume, and fails it if the probe ends in an I/O error, or if its
+// directory is no longer at its path. The repair then needs an unmount, which the volume's open
+// files would prevent.
 func (s *Store) CheckVolume(name string) {
-	if v := s.findVolume(name); v != nil {
-		if err := v.checkHealth(); errors.Is(err, syscall.EIO) {
-			s.failVolume(v, err)
-		}
+	v := s.findVolume(name)
+	if v == nil {
+		return
+	}
+	err := v.checkHealth()
+	if errors.Is(err, syscall.EIO) || errors.Is(err, vfs.ErrPathChanged) || errors.Is(err, fs.ErrNotExist) {
+		s.failVolume(v, err)
 	}
 }
 

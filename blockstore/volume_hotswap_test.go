@@ -105,7 +105,7 @@ func TestCorruptDuplicateWithLaterTimeLoses(t *testing.T) {
 		writeReplica(t, s, 1, 5, sourceData[:1000])
 		flipByte(t, disk, away.dataPath(1, inFinalized), 10)
 		if atStartup {
-			require.NoError(t, away.updateCorruptionMarkerFile(1, failedSuffix))
+			writeBlockFiles(t, away, map[string]string{"corrupt/1" + failedSuffix: ""})
 			require.NoError(t, s.Close())
 			s = openTestStore(t, testConfig(disk, "/a", "/b"))
 		} else {

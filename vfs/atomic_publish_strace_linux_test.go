@@ -104,8 +104,6 @@ func traceSyscalls(t *testing.T, options string, run func(dir string)) string {
 // replacement. This test checks with strace that both perform the same operations.
 func TestPublishSyscallsMatchCrashTestedSteps(t *testing.T) {
 	trace := traceSyscalls(t, "-e trace=openat,openat2,write,pwrite64,fsync,fdatasync,close,rename,renameat,renameat2", func(dir string) {
-		_, err := OS().SecureDataDir(dir)
-		require.NoError(t, err)
 		require.NoError(t, OS().Publish(path.Join(dir, "target"), writeSampleTextInTwoParts))
 	})
 	mem := NewMem()
@@ -129,11 +127,11 @@ func TestSyncsReachTheKernel(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			trace := traceSyscalls(t, "-e trace=/sync", func(dir string) {
 				require.NoError(t, c.disk.MkdirAll(dir+"/a/vol"))
-				_, err := c.disk.SecureDataDir(dir + "/a/vol")
+				root, err := c.disk.OpenRoot(dir + "/a/vol")
 				require.NoError(t, err)
-				require.NoError(t, c.disk.MkdirAll(dir+"/a/vol/b/c"))
+				require.NoError(t, root.MkdirAll(dir+"/a/vol/b/c"))
 				require.NoError(t, SyncFiles(createFileWithText(t, c.disk, dir+"/f", "text")))
-				require.NoError(t, c.disk.SyncDir(dir+"/a/vol/b/c"))
+				require.NoError(t, root.SyncDir(dir+"/a/vol/b/c"))
 			})
 			var got []string
 			for _, call := range regexp.MustCompile(`(\w+)\(\d+<(DIR[^>]*)>`).FindAllStringSubmatch(trace, -1) {
@@ -160,9 +158,9 @@ func TestFailedSyncsAreReported(t *testing.T) {
 			require.ErrorIs(t, OS().SyncDir(dir), syscall.EIO)
 			require.ErrorIs(t, OS().Publish(dir+"/f", writeSampleTextInTwoParts), syscall.EIO)
 			require.ErrorIs(t, OS().MkdirAll(dir+"/a"), syscall.EIO)
-			_, err := OS().SecureDataDir(dir)
+			root, err := OS().OpenRoot(dir)
 			require.NoError(t, err)
-			require.ErrorIs(t, OS().MkdirAll(dir+"/b"), syscall.EIO)
+			require.ErrorIs(t, root.MkdirAll(dir+"/b"), syscall.EIO)
 		})
 	})
 }
@@ -171,7 +169,7 @@ func TestDataDirWhoseModeCannotBeChangedMustBePrivate(t *testing.T) {
 	traceSyscalls(t, "-e inject=fchmod:error=EPERM", func(dir string) {
 		secure := func(mode os.FileMode) error {
 			require.NoError(t, os.Chmod(dir, mode))
-			_, err := OSPerm(0o750).SecureDataDir(dir)
+			_, err := OSPerm(0o750).OpenRoot(dir)
 			return err
 		}
 		require.NoError(t, secure(0o700))

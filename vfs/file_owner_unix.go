@@ -17,11 +17,7 @@ const hasFileModes = true
 
 // checkLockFile rejects a lock file that is not a regular file or has several hard links. Otherwise
 // an attacker could hard-link a victim's file there and have Lock overwrite it.
-func checkLockFile(f *os.File) error {
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
+func checkLockFile(info os.FileInfo) error {
 	if !info.Mode().IsRegular() {
 		return errors.New("not a regular file")
 	}

@@ -18,6 +18,12 @@ import (
 // a step, and CrashClone returns a possible state of the disk afterwards. Relative names are
 // resolved from the root. It is safe for concurrent use.
 type Mem struct {
+	*memDisk
+	opened *memRoot // the directory from which names are resolved; nil unless this is a Root
+}
+
+// memDisk is the state that a Mem shares with its Roots.
+type memDisk struct {
 	mu       sync.Mutex // guards all fields, inodes and open files
 	root     *memInode
 	pending  []*unsyncedChange // unsynced changes, oldest first
@@ -26,8 +32,7 @@ type Mem struct {
 	stopped  bool
 	temp     uint64
 	locks    map[*memInode]bool
-	roots    map[string]bool // directories below which symbolic links are forbidden
-	capacity int64           // capacity in bytes; 0 means unlimited
+	capacity int64 // capacity in bytes; 0 means unlimited
 	used     int64
 }
 
@@ -52,7 +57,7 @@ func newDirInode() *memInode {
 
 // NewMem returns an empty file system with unlimited capacity.
 func NewMem() *Mem {
-	return &Mem{root: newDirInode(), stopAt: -1, locks: map[*memInode]bool{}, roots: map[string]bool{}}
+	return &Mem{memDisk: &memDisk{root: newDirInode(), stopAt: -1, locks: map[*memInode]bool{}}}
 }
 
 // SetCapacity limits the total size of all files in bytes; 0 means unlimited. As on a real disk, a
@@ -136,6 +141,9 @@ func (m *Mem) lookupParentLocked(name string) (*memInode, string, error) {
 	}
 	if !d.dir {
 		return nil, "", syscall.ENOTDIR
+	}
+	if d.links == 0 { // a Root whose directory was removed
+		return nil, "", fs.ErrNotExist
 	}
 	return d, base, nil
 }
@@ -426,19 +434,20 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 }
 
 type memLock struct {
-	m    *Mem
-	n    *memInode
-	name string
+	m      *Mem
+	n      *memInode
+	name   string
+	closed bool
 }
 
 func (l *memLock) Close() error {
 	l.m.mu.Lock()
 	defer l.m.mu.Unlock()
-	if l.n == nil {
+	if l.closed {
 		return fs.ErrClosed
 	}
 	delete(l.m.locks, l.n)
-	l.n = nil
+	l.closed = true
 	return nil
 }
 

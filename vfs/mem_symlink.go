@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -12,13 +13,22 @@ func (m *Mem) lookupLocked(name string) (*memInode, error) {
 	return m.resolvePathLocked(name, false, 0)
 }
 
-// resolvePathLocked returns the inode for name. It follows symbolic links, except below a directory
-// passed to SecureDataDir. A link in the last component is followed only if follow is set. depth
-// counts the links followed, to stop cycles.
+// resolvePathLocked returns the inode for name. It follows symbolic links, except in a Root. A link
+// in the last component is followed only if follow is set. depth counts the links followed, to stop
+// cycles.
 func (m *Mem) resolvePathLocked(name string, follow bool, depth int) (*memInode, error) {
 	n := m.root
-	inside := m.roots["/"]
 	name = cleanPath(name)
+	if r := m.opened; r != nil {
+		if r.closed.Load() {
+			return nil, fs.ErrClosed
+		}
+		below, ok := cutDir(name, r.dir)
+		if !ok {
+			return nil, errOutsideRoot
+		}
+		n, name = r.inode, cleanPath(below)
+	}
 	rest := name[1:]
 	at := ""
 	for rest != "" {
@@ -33,7 +43,7 @@ func (m *Mem) resolvePathLocked(name string, follow bool, depth int) (*memInode,
 		}
 		at = name[:len(at)+1+len(part)]
 		if n.link != "" {
-			if inside || depth > 40 || rest == "" && !follow && !m.roots[at] {
+			if m.opened != nil || depth > 40 || rest == "" && !follow {
 				return nil, ErrLink
 			}
 			var err error
@@ -41,7 +51,6 @@ func (m *Mem) resolvePathLocked(name string, follow bool, depth int) (*memInode,
 				return nil, err
 			}
 		}
-		inside = inside || m.roots[at]
 	}
 	return n, nil
 }
@@ -63,19 +72,34 @@ func (m *Mem) Symlink(target, name string) error {
 	return nil
 }
 
-// SecureDataDir forbids symbolic links below dir. In-memory files have no owners or modes to check.
-func (m *Mem) SecureDataDir(dir string) (warning string, err error) {
+// OpenRoot opens dir. The Root's FS is a *Mem. In-memory files have no owners or modes to check.
+func (m *Mem) OpenRoot(dir string) (Root, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err = m.failIfPowerOffLocked(); err == nil {
-		var n *memInode
-		if n, err = m.resolvePathLocked(dir, true, 0); err == nil && !n.dir {
-			err = syscall.ENOTDIR
-		}
+	r := &memRoot{dir: cleanPath(dir)}
+	err := m.failIfPowerOffLocked()
+	if err == nil {
+		r.inode, err = m.resolvePathLocked(dir, true, 0)
+	}
+	if err == nil && !r.inode.dir {
+		err = syscall.ENOTDIR
 	}
 	if err != nil {
-		return "", newPathError("protect", dir, err)
+		return Root{}, newPathError("protect", dir, err)
 	}
-	m.roots[cleanPath(dir)] = true
-	return "", nil
+	return Root{FS: &Mem{memDisk: m.memDisk, opened: r}, Closer: r}, nil
+}
+
+// memRoot is a directory that Mem.OpenRoot has opened.
+type memRoot struct {
+	dir    string
+	inode  *memInode
+	closed atomic.Bool
+}
+
+func (r *memRoot) Close() error {
+	if r.closed.Swap(true) {
+		return fs.ErrClosed
+	}
+	return nil
 }

@@ -378,7 +378,7 @@ func TestNothingWorksWithoutPower(t *testing.T) {
 	m.StopAfter(m.Steps())
 	for i, err := range []error{
 		f.Sync(), errorOf(f.ReadAt(nil, 0)), errorOf(f.Size()), errorOf(m.Open("/f")), errorOf(m.Create("/f")), errorOf(m.Lock("/f")),
-		errorOf(m.Stat("/")), errorOf(m.ReadDir("/")), errorOf(m.Usage("/")), errorOf(m.SecureDataDir("/")),
+		errorOf(m.Stat("/")), errorOf(m.ReadDir("/")), errorOf(m.Usage("/")), errorOf(m.OpenRoot("/")),
 		m.MkdirAll("/"), m.Remove("/none"), m.Rename("/none", "/f"), m.SyncDir("/none"),
 	} {
 		require.ErrorIs(t, err, ErrPowerOff, i)

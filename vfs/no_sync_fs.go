@@ -38,3 +38,7 @@ func (s noSyncFS) SyncDir(dir string) error {
 func (s noSyncFS) Publish(name string, write func(w io.Writer) error) error {
 	return PublishWith(s, name, TempFileName(name, rand.Uint64()), write)
 }
+
+func (s noSyncFS) OpenRoot(dir string) (Root, error) {
+	return WrapRoot(s.osFS, dir, func(f FS) FS { return noSyncFS{f.(osFS)} })
+}

@@ -12,11 +12,11 @@ import (
 // searchOnly opens a directory for lookups only, which does not require read permission.
 const searchOnly = unix.O_SEARCH
 
-// openNoSymlink opens a file, and fails if the last path component is a symbolic link. These
+// open opens a file, and fails if the last path component is a symbolic link. These
 // systems lack openat2, so symbolic links in earlier components go undetected.
-func openNoSymlink(displayName, path string, flags int, perm fs.FileMode, _ bool) (*os.File, error) {
+func (p osPath) open(displayName string, flags int, perm fs.FileMode) (*os.File, error) {
 	for try := 0; ; try++ {
-		fd, err := unix.Open(path, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, uint32(perm))
+		fd, err := unix.Openat(p.dirFD(), p.name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, uint32(perm))
 		switch {
 		case err == nil:
 			return os.NewFile(uintptr(fd), displayName), nil

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 )
@@ -27,42 +26,65 @@ func OSPerm(dirMode fs.FileMode) FS { return osFS{perm: dirMode.Perm()} }
 
 type osFS struct {
 	perm     fs.FileMode
-	volatile bool // whether to skip syncing new directories; see NoSync
+	volatile bool    // whether to skip syncing new directories; see NoSync
+	root     *osRoot // the directory from which names are resolved; nil unless this is a Root
 }
 
 type osFile struct{ *os.File }
 
-// securedDataDirs maps each directory passed to SecureDataDir to its path with symbolic links
-// resolved. It is process-wide, so the protection applies to every FS value.
-var securedDataDirs struct {
-	sync.RWMutex
-	resolved map[string]string
+// osRoot is a directory that OpenRoot has opened.
+type osRoot struct {
+	dir    string // the clean path by which it was opened
+	handle *os.File
 }
 
-// findEnclosingSecuredDir returns the innermost directory passed to SecureDataDir that contains
-// name, that directory's resolved path, and name relative to it.
-func findEnclosingSecuredDir(name string) (root, resolved, rest string, ok bool) {
-	name = filepath.Clean(name)
-	securedDataDirs.RLock()
-	defer securedDataDirs.RUnlock()
-	for end := len(name); end > 0; end = strings.LastIndexByte(name[:end], filepath.Separator) {
-		if resolved, ok = securedDataDirs.resolved[name[:end]]; ok {
-			return name[:end], resolved, name[min(end+1, len(name)):], true
-		}
+// osPath is a name in the form that system calls need.
+type osPath struct {
+	root *osRoot // nil if name is absolute or relative to the working directory
+	fd   uintptr // the descriptor of root
+	name string
+}
+
+// withPath calls do with the resolved name, and wraps its error. A concurrent Close of the root
+// takes effect after do has returned.
+func (o osFS) withPath(op, name string, do func(osPath) error) (err error) {
+	if o.root == nil {
+		err = do(osPath{name: name})
+	} else {
+		err = o.root.withPath(name, do)
 	}
-	return "", "", "", false
+	if err != nil {
+		return toUnixError(newPathError(op, name, err))
+	}
+	return nil
 }
 
-func (osFS) Open(name string) (File, error) {
-	return wrapOSFile(openFile("open", name, os.O_RDONLY, 0))
+func (r *osRoot) withPath(name string, do func(osPath) error) error {
+	rest, ok := cutDir(cleanName(name), r.dir)
+	if !ok {
+		return errOutsideRoot
+	}
+	raw, err := r.handle.SyscallConn()
+	if err != nil {
+		return err
+	}
+	closeErr := raw.Control(func(fd uintptr) { err = do(osPath{root: r, fd: fd, name: rest}) })
+	if closeErr != nil {
+		return fs.ErrClosed
+	}
+	return err
 }
 
-func (osFS) OpenWrite(name string) (File, error) {
-	return wrapOSFile(openFile("open", name, os.O_RDWR, 0))
+func (o osFS) Open(name string) (File, error) {
+	return wrapOSFile(o.openFile("open", name, os.O_RDONLY, 0))
+}
+
+func (o osFS) OpenWrite(name string) (File, error) {
+	return wrapOSFile(o.openFile("open", name, os.O_RDWR, 0))
 }
 
 func (o osFS) Create(name string) (File, error) {
-	return wrapOSFile(openFile("open", name, os.O_RDWR|os.O_CREATE|os.O_EXCL, o.perm&0o666))
+	return wrapOSFile(o.openFile("open", name, os.O_RDWR|os.O_CREATE|os.O_EXCL, o.perm&0o666))
 }
 
 func wrapOSFile(f *os.File, err error) (File, error) {
@@ -72,18 +94,14 @@ func wrapOSFile(f *os.File, err error) (File, error) {
 	return osFile{f}, nil
 }
 
-// openFile opens name, and fails if its last component is a symbolic link. Below a directory passed
-// to SecureDataDir, it follows no symbolic link in any component.
-func openFile(op, name string, flags int, perm fs.FileMode) (*os.File, error) {
-	path, strict := name, false
-	if _, resolved, rest, ok := findEnclosingSecuredDir(name); ok && rest != "" {
-		path, strict = filepath.Join(resolved, rest), true
-	}
-	f, err := openNoSymlink(name, path, flags, perm, strict)
-	if err != nil {
-		return nil, &fs.PathError{Op: op, Path: name, Err: mapSymlinkError(err)}
-	}
-	return f, nil
+// openFile opens name, and fails if its last component is a symbolic link. A Root follows no
+// symbolic link in any component.
+func (o osFS) openFile(op, name string, flags int, perm fs.FileMode) (f *os.File, err error) {
+	err = o.withPath(op, name, func(p osPath) (err error) {
+		f, err = p.open(name, flags, perm)
+		return mapSymlinkError(err)
+	})
+	return f, err
 }
 
 // waitIfOutOfFDs sleeps briefly and returns true if an open should be retried because the process
@@ -105,23 +123,20 @@ func mapSymlinkError(err error) error {
 	return err
 }
 
-// MkdirAll creates dir and its missing parents. Below a directory passed to SecureDataDir they get
-// the FS's own mode. Elsewhere they get mode 0755, so that other users can traverse them.
+// MkdirAll creates dir and its missing parents. In a Root they get the FS's own mode. Elsewhere
+// they get mode 0755, so that other users can traverse them.
 func (o osFS) MkdirAll(dir string) error {
-	dir = filepath.Clean(dir)
-	root, _, rest, inside := findEnclosingSecuredDir(dir)
-	if !inside || rest == "" {
-		return o.mkdirAllOnTrustedPath(dir)
+	if o.root == nil {
+		return o.mkdirAllOnTrustedPath(filepath.Clean(dir))
 	}
-	if _, err := os.Stat(root); err != nil {
-		if err := o.mkdirAllOnTrustedPath(root); err != nil {
-			return err
-		}
+	rest, ok := cutDir(cleanName(dir), o.root.dir)
+	if !ok {
+		return newPathError("mkdir", dir, errOutsideRoot)
 	}
-	at := root
-	for part := range strings.SplitSeq(rest, string(filepath.Separator)) {
+	at := o.root.dir
+	for part := range strings.SplitSeq(rest, "/") {
 		at = filepath.Join(at, part)
-		if err := o.mkdir(at, o.perm, os.Lstat); err != nil {
+		if err := o.mkdir(at, o.perm); err != nil {
 			return err
 		}
 	}
@@ -129,18 +144,18 @@ func (o osFS) MkdirAll(dir string) error {
 }
 
 // mkdir creates dir, unless it exists, and syncs its parent, which must exist.
-func (o osFS) mkdir(dir string, perm fs.FileMode, stat func(string) (fs.FileInfo, error)) error {
-	if st, err := stat(dir); err == nil {
-		switch {
-		case st.Mode()&fs.ModeSymlink != 0:
-			return &fs.PathError{Op: "mkdir", Path: dir, Err: ErrLink}
-		case !st.IsDir():
-			return &fs.PathError{Op: "mkdir", Path: dir, Err: syscall.ENOTDIR}
-		}
+func (o osFS) mkdir(dir string, perm fs.FileMode) error {
+	switch st, err := o.Stat(dir); {
+	case errors.Is(err, ErrLink):
+		return newPathError("mkdir", dir, ErrLink)
+	case st.Dir:
 		return nil
+	case err == nil:
+		return newPathError("mkdir", dir, syscall.ENOTDIR)
 	}
-	if err := os.Mkdir(dir, perm); err != nil && !os.IsExist(err) {
-		return toUnixError(err)
+	err := o.withPath("mkdir", dir, func(p osPath) error { return p.mkdir(perm) })
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
 	}
 	if o.volatile {
 		return nil
@@ -148,21 +163,24 @@ func (o osFS) mkdir(dir string, perm fs.FileMode, stat func(string) (fs.FileInfo
 	return o.SyncDir(filepath.Dir(dir))
 }
 
-func (osFS) Remove(name string) error { return toUnixError(os.Remove(name)) }
+func (o osFS) Remove(name string) error { return o.withPath("remove", name, osPath.remove) }
 
-func (osFS) Rename(oldName, newName string) error { return rename(oldName, newName) }
+func (o osFS) Rename(oldName, newName string) error {
+	return o.withPath("rename", oldName, func(from osPath) error {
+		return o.withPath("to", newName, from.rename)
+	})
+}
 
-// openDir opens a directory. It follows no symbolic links below a directory passed to
-// SecureDataDir.
-func openDir(op, dir string) (*os.File, error) {
-	if _, _, rest, ok := findEnclosingSecuredDir(dir); ok && rest != "" {
-		return openFile(op, dir, os.O_RDONLY, 0)
+// openDir opens a directory. A Root follows no symbolic links.
+func (o osFS) openDir(op, dir string) (*os.File, error) {
+	if o.root != nil {
+		return o.openFile(op, dir, os.O_RDONLY, 0)
 	}
 	return os.Open(dir)
 }
 
-func (osFS) ReadDir(dir string) ([]Entry, error) {
-	d, err := openDir("readdir", dir)
+func (o osFS) ReadDir(dir string) ([]Entry, error) {
+	d, err := o.openDir("readdir", dir)
 	if err != nil {
 		return nil, err
 	}
@@ -175,37 +193,34 @@ func (osFS) ReadDir(dir string) ([]Entry, error) {
 	return statDirEntries(d, list)
 }
 
-func (osFS) Stat(name string) (Entry, error) {
-	stat := os.Stat
-	if _, _, rest, ok := findEnclosingSecuredDir(name); ok && rest != "" {
-		stat = os.Lstat
-	}
-	info, err := stat(name)
-	if err == nil && info.Mode()&fs.ModeSymlink != 0 {
-		err = &fs.PathError{Op: "stat", Path: name, Err: ErrLink}
-	}
-	if err != nil {
-		return Entry{}, err
-	}
-	return entryFromInfo(info), nil
+func (o osFS) Stat(name string) (e Entry, err error) {
+	err = o.withPath("stat", name, func(p osPath) (err error) {
+		e, err = p.stat(filepath.Base(name))
+		return err
+	})
+	return e, err
 }
 
-func entryFromInfo(info os.FileInfo) Entry {
-	e := Entry{Name: info.Name(), Dir: info.IsDir(), ModTime: info.ModTime()}
-	if !e.Dir {
-		e.Size = info.Size()
-	}
-	return e
+func (o osFS) Usage(name string) (u Usage, err error) {
+	err = o.withPath("statfs", name, func(p osPath) (err error) {
+		u, err = p.usage()
+		return err
+	})
+	return u, err
 }
 
 // Lock takes a kernel file lock, which ends with the process, so a crash does not block a restart.
 // It writes "pid@host" into the file so that another process can name the holder.
 func (o osFS) Lock(name string) (io.Closer, error) {
-	f, err := openFile("lock", name, os.O_RDWR|os.O_CREATE|nonBlock, o.perm&0o666)
+	f, err := o.openFile("lock", name, os.O_RDWR|os.O_CREATE|nonBlock, o.perm&0o666)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkLockFile(f); err != nil {
+	info, err := f.Stat()
+	if err == nil {
+		err = checkLockFile(info)
+	}
+	if err != nil {
 		_ = f.Close()
 		return nil, &fs.PathError{Op: "lock", Path: name, Err: err}
 	}
@@ -227,11 +242,14 @@ func (o osFS) Lock(name string) (io.Closer, error) {
 		_, err = f.WriteAt([]byte(me), 0) // the holder's name is informational, so errors are ignored
 		_ = err
 	}
-	return lockedFile{f}, nil
+	return lockedFile{f, info}, nil
 }
 
 // lockedFile is a file on which this process holds a lock.
-type lockedFile struct{ file *os.File }
+type lockedFile struct {
+	file *os.File
+	info fs.FileInfo
+}
 
 // Close releases the lock and closes the file.
 func (l lockedFile) Close() error {

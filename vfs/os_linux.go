@@ -3,9 +3,7 @@ package vfs
 import (
 	"io/fs"
 	"os"
-	"path/filepath"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -57,9 +55,9 @@ var hasOpenat2 = sync.OnceValue(func() bool {
 	return err == nil
 })
 
-// openNoSymlink opens a file, and fails if the last path component is a symbolic link. If strict is
-// set, a symbolic link in any component is an error.
-func openNoSymlink(displayName, path string, flags int, perm fs.FileMode, strict bool) (*os.File, error) {
+// open opens a file, and fails if the last path component is a symbolic link. In a Root, a
+// symbolic link in any component is an error.
+func (p osPath) open(displayName string, flags int, perm fs.FileMode) (*os.File, error) {
 	flags |= unix.O_NOFOLLOW | unix.O_CLOEXEC
 	how := &unix.OpenHow{Flags: uint64(flags), Mode: uint64(perm), Resolve: unix.RESOLVE_NO_SYMLINKS}
 	if flags&unix.O_CREAT == 0 {
@@ -68,10 +66,10 @@ func openNoSymlink(displayName, path string, flags int, perm fs.FileMode, strict
 	for try := 0; ; try++ {
 		var fd int
 		var err error
-		if strict && hasOpenat2() {
-			fd, err = unix.Openat2(unix.AT_FDCWD, path, how)
+		if p.root != nil && hasOpenat2() {
+			fd, err = unix.Openat2(p.dirFD(), p.name, how)
 		} else {
-			fd, err = unix.Openat(unix.AT_FDCWD, path, flags, uint32(perm))
+			fd, err = unix.Openat(p.dirFD(), p.name, flags, uint32(perm))
 		}
 		switch {
 		case err == nil:
@@ -82,37 +80,6 @@ func openNoSymlink(displayName, path string, flags int, perm fs.FileMode, strict
 		}
 		return nil, err
 	}
-}
-
-// statDirEntries returns the metadata of the open directory d's entries, omitting any just removed.
-// It uses fstatat, because resolving each full path would double the time to list a volume.
-func statDirEntries(d *os.File, list []os.DirEntry) ([]Entry, error) {
-	entries := make([]Entry, 0, len(list))
-	raw, err := d.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	cerr := raw.Control(func(fd uintptr) {
-		for _, e := range list {
-			if e.IsDir() {
-				entries = append(entries, Entry{Name: e.Name(), Dir: true})
-				continue
-			}
-			var st unix.Stat_t
-			switch serr := unix.Fstatat(int(fd), e.Name(), &st, unix.AT_SYMLINK_NOFOLLOW); serr {
-			case nil:
-				entries = append(entries, Entry{Name: e.Name(), Size: st.Size, ModTime: time.Unix(st.Mtim.Unix())})
-			case unix.ENOENT:
-			default:
-				err = &fs.PathError{Op: "stat", Path: filepath.Join(d.Name(), e.Name()), Err: serr}
-				return
-			}
-		}
-	})
-	if cerr != nil {
-		return nil, cerr
-	}
-	return entries, err
 }
 
 // setRecordLock takes or releases an fcntl lock on all of f. Hadoop locks its directories with

@@ -5,29 +5,107 @@ package vfs
 import (
 	"io/fs"
 	"os"
+	"path/filepath"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// rename calls rename(2) directly, which avoids the extra stat call of os.Rename.
-func rename(oldName, newName string) error {
-	for {
-		err := unix.Rename(oldName, newName)
-		switch err {
-		case nil:
-			return nil
-		case unix.EINTR:
-			continue
-		}
-		return &os.LinkError{Op: "rename", Old: oldName, New: newName, Err: err}
+// dirFD returns the directory to which p.name is relative.
+func (p osPath) dirFD() int {
+	if p.root == nil {
+		return unix.AT_FDCWD
 	}
+	return int(p.fd)
+}
+
+func retryIfInterrupted(call func() error) error {
+	for {
+		if err := call(); err != unix.EINTR {
+			return err
+		}
+	}
+}
+
+func (p osPath) rename(to osPath) error {
+	return retryIfInterrupted(func() error { return unix.Renameat(p.dirFD(), p.name, to.dirFD(), to.name) })
+}
+
+func (p osPath) mkdir(perm fs.FileMode) error {
+	return retryIfInterrupted(func() error { return unix.Mkdirat(p.dirFD(), p.name, uint32(perm)) })
+}
+
+func (p osPath) remove() error {
+	err := retryIfInterrupted(func() error { return unix.Unlinkat(p.dirFD(), p.name, 0) })
+	if err != unix.EISDIR && err != unix.EPERM { // what Linux and the BSDs return for a directory
+		return err
+	}
+	dirErr := retryIfInterrupted(func() error { return unix.Unlinkat(p.dirFD(), p.name, unix.AT_REMOVEDIR) })
+	if dirErr == unix.ENOTDIR {
+		return err
+	}
+	return dirErr
+}
+
+// stat returns p's metadata under the name base. In a Root, it rejects a symbolic link.
+func (p osPath) stat(base string) (Entry, error) {
+	flags := 0
+	if p.root != nil {
+		flags = unix.AT_SYMLINK_NOFOLLOW
+	}
+	var st unix.Stat_t
+	err := retryIfInterrupted(func() error { return unix.Fstatat(p.dirFD(), p.name, &st, flags) })
+	if err != nil {
+		return Entry{}, err
+	}
+	e := Entry{Name: base, ModTime: time.Unix(st.Mtim.Unix())}
+	switch st.Mode & unix.S_IFMT {
+	case unix.S_IFLNK:
+		return Entry{}, ErrLink
+	case unix.S_IFDIR:
+		e.Dir = true
+	default:
+		e.Size = st.Size
+	}
+	return e, nil
+}
+
+// statDirEntries returns the metadata of the open directory d's entries, omitting any just removed.
+// It uses fstatat, because resolving each full path would double the time to list a volume.
+func statDirEntries(d *os.File, list []os.DirEntry) ([]Entry, error) {
+	entries := make([]Entry, 0, len(list))
+	raw, err := d.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	cerr := raw.Control(func(fd uintptr) {
+		for _, e := range list {
+			if e.IsDir() {
+				entries = append(entries, Entry{Name: e.Name(), Dir: true})
+				continue
+			}
+			var st unix.Stat_t
+			switch serr := unix.Fstatat(int(fd), e.Name(), &st, unix.AT_SYMLINK_NOFOLLOW); serr {
+			case nil:
+				entries = append(entries, Entry{Name: e.Name(), Size: st.Size, ModTime: time.Unix(st.Mtim.Unix())})
+			case unix.ENOENT:
+			default:
+				err = &fs.PathError{Op: "stat", Path: filepath.Join(d.Name(), e.Name()), Err: serr}
+				return
+			}
+		}
+	})
+	if cerr != nil {
+		return nil, cerr
+	}
+	return entries, err
 }
 
 // toUnixError returns err unchanged. It translates errors only on Windows.
 func toUnixError(err error) error { return err }
 
-func (osFS) SyncDir(dir string) error {
-	d, err := openDir("syncdir", dir)
+func (o osFS) SyncDir(dir string) error {
+	d, err := o.openDir("syncdir", dir)
 	if err != nil {
 		return err
 	}
@@ -62,11 +140,23 @@ func funlock(f *os.File) {
 	_ = unix.Flock(int(f.Fd()), unix.LOCK_UN) // if this fails, closing f still releases the lock
 }
 
-// Usage returns the result of statfs.
-func (osFS) Usage(name string) (Usage, error) {
+// statfs describes p's file system. For a Root, that is the one of the open directory.
+func (p osPath) statfs(st *unix.Statfs_t) error {
+	if p.root == nil {
+		return unix.Statfs(p.name, st)
+	}
+	if p.name != "." {
+		if _, err := p.stat(""); err != nil {
+			return err
+		}
+	}
+	return unix.Fstatfs(p.dirFD(), st)
+}
+
+func (p osPath) usage() (Usage, error) {
 	var st unix.Statfs_t
-	if err := unix.Statfs(name, &st); err != nil {
-		return Usage{}, &fs.PathError{Op: "statfs", Path: name, Err: err}
+	if err := p.statfs(&st); err != nil {
+		return Usage{}, err
 	}
 	return usageFromStatfs(&st), nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"syscall"
 	"unsafe"
@@ -11,9 +12,68 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// openNoSymlink opens path and rejects a link or junction in its last component. Unlike package os,
+// fullPath returns the path of p. That of a Root cannot come to lead elsewhere: it has no links,
+// the handle keeps it from being renamed, and Windows mounts disks only on empty directories.
+func (p osPath) fullPath() string {
+	if p.root == nil {
+		return p.name
+	}
+	return filepath.Join(p.root.handle.Name(), p.name)
+}
+
+func (p osPath) mkdir(perm fs.FileMode) error { return errors.Unwrap(os.Mkdir(p.fullPath(), perm)) }
+
+func (p osPath) remove() error { return errors.Unwrap(os.Remove(p.fullPath())) }
+
+// stat returns p's metadata under the name base. In a Root, it rejects a symbolic link.
+func (p osPath) stat(base string) (Entry, error) {
+	stat := os.Stat
+	if p.root != nil && p.name != "." {
+		stat = os.Lstat
+	}
+	info, err := stat(p.fullPath())
+	if err != nil {
+		return Entry{}, errors.Unwrap(err)
+	}
+	if info.Mode()&fs.ModeSymlink != 0 {
+		return Entry{}, ErrLink
+	}
+	e := entryFromInfo(info)
+	e.Name = base
+	return e, nil
+}
+
+func entryFromInfo(info os.FileInfo) Entry {
+	e := Entry{Name: info.Name(), Dir: info.IsDir(), ModTime: info.ModTime()}
+	if !e.Dir {
+		e.Size = info.Size()
+	}
+	return e
+}
+
+func statDirEntries(_ *os.File, list []os.DirEntry) ([]Entry, error) {
+	entries := make([]Entry, 0, len(list))
+	for _, d := range list {
+		if d.IsDir() {
+			entries = append(entries, Entry{Name: d.Name(), Dir: true})
+			continue
+		}
+		info, err := d.Info()
+		if os.IsNotExist(err) {
+			continue // the entry was removed after the directory was read
+		}
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, entryFromInfo(info))
+	}
+	return entries, nil
+}
+
+// open opens p and rejects a link or junction in its last component. Unlike package os,
 // it sets FILE_SHARE_DELETE, so the block store can rename, replace and remove open files.
-func openNoSymlink(displayName, path string, flags int, _ fs.FileMode, _ bool) (*os.File, error) {
+func (p osPath) open(displayName string, flags int, _ fs.FileMode) (*os.File, error) {
+	path := p.fullPath()
 	access := uint32(windows.GENERIC_READ)
 	if flags&os.O_RDWR != 0 {
 		access |= windows.GENERIC_WRITE
@@ -78,13 +138,7 @@ func hasFileAncestor(name string) bool {
 
 // rename renames a file, even if the target is open. If MoveFileEx fails, as it does for an open
 // target, rename retries with POSIX semantics (NTFS since Windows 10 1607).
-func rename(oldName, newName string) error {
-	err := moveFile(oldName, newName)
-	if err != nil {
-		return toUnixError(&os.LinkError{Op: "rename", Old: oldName, New: newName, Err: err})
-	}
-	return nil
-}
+func (p osPath) rename(to osPath) error { return moveFile(p.fullPath(), to.fullPath()) }
 
 func moveFile(oldName, newName string) error {
 	from, err := windows.UTF16PtrFromString(oldName)
@@ -142,11 +196,12 @@ func renameWithPOSIXSemantics(oldName, newName string) error {
 // SyncDir flushes the directory's handle, which on NTFS writes the metadata log. On file systems
 // that cannot flush a directory (FAT, network shares) it ignores the error, because they offer no
 // other way to sync.
-func (osFS) SyncDir(dir string) error {
-	fail := func(err error) error { return toUnixError(&fs.PathError{Op: "sync", Path: dir, Err: err}) }
-	h, err := createFile(dir, windows.GENERIC_READ|windows.GENERIC_WRITE, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
+func (o osFS) SyncDir(dir string) error { return o.withPath("sync", dir, osPath.syncDir) }
+
+func (p osPath) syncDir() error {
+	h, err := createFile(p.fullPath(), windows.GENERIC_READ|windows.GENERIC_WRITE, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
 	if err != nil {
-		return fail(err)
+		return err
 	}
 	err = windows.FlushFileBuffers(h)
 	if cerr := windows.CloseHandle(h); err == nil {
@@ -156,7 +211,7 @@ func (osFS) SyncDir(dir string) error {
 	case nil, windows.ERROR_INVALID_FUNCTION, windows.ERROR_NOT_SUPPORTED, windows.ERROR_ACCESS_DENIED:
 		return nil
 	}
-	return fail(err)
+	return err
 }
 
 // flock locks a byte far past the end of the file. Windows locks are mandatory, and a process that
@@ -170,26 +225,23 @@ func flock(f *os.File) error {
 	return err
 }
 
-// Usage returns the space of the volume that holds name.
-func (osFS) Usage(name string) (Usage, error) {
-	fail := func(err error) (Usage, error) {
-		return Usage{}, toUnixError(&fs.PathError{Op: "disk space", Path: name, Err: err})
-	}
-	st, err := os.Stat(name)
+// usage returns the space of the volume that holds p.
+func (p osPath) usage() (Usage, error) {
+	st, err := p.stat("")
 	if err != nil {
 		return Usage{}, err
 	}
-	dir := name
-	if !st.IsDir() {
-		dir = filepath.Dir(name)
+	dir := p.fullPath()
+	if !st.Dir {
+		dir = filepath.Dir(dir)
 	}
-	p, err := windows.UTF16PtrFromString(dir)
+	name, err := windows.UTF16PtrFromString(dir)
 	if err != nil {
-		return fail(err)
+		return Usage{}, err
 	}
 	var free, total, all uint64
-	if err := windows.GetDiskFreeSpaceEx(p, &free, &total, &all); err != nil {
-		return fail(err)
+	if err := windows.GetDiskFreeSpaceEx(name, &free, &total, &all); err != nil {
+		return Usage{}, err
 	}
 	return Usage{Capacity: int64(total), Free: int64(free)}, nil
 }
@@ -263,7 +315,7 @@ func (o osFS) mkdirAllOnTrustedPath(dir string) error {
 			return err
 		}
 	}
-	return o.mkdir(dir, 0o755, os.Stat)
+	return o.mkdir(dir, 0o755)
 }
 
 // CheckTrustedPath returns an error if dir does not exist. Windows has no ownership checks.
@@ -280,20 +332,25 @@ func OpenLog(name string, perm fs.FileMode) (*os.File, error) {
 	return os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, perm)
 }
 
-// secureDir only resolves the symbolic links in dir; on Windows, ACLs control access.
-func (osFS) secureDir(dir string) (resolved, warning string, err error) {
-	resolved, err = filepath.EvalSymlinks(dir)
+// secureDir only resolves the symbolic links in dir and opens it; on Windows, ACLs control access.
+// Package os omits FILE_SHARE_DELETE, so neither dir nor its parents can be renamed while it is open.
+func (osFS) secureDir(dir string) (handle *os.File, warning string, err error) {
+	resolved, err := filepath.EvalSymlinks(dir)
 	if err == nil {
 		resolved, err = filepath.Abs(resolved)
 	}
 	if err != nil {
-		return "", "", err
+		return nil, "", err
 	}
 	info, err := os.Lstat(resolved)
-	if err == nil && !info.IsDir() {
-		err = &fs.PathError{Op: "protect", Path: dir, Err: syscall.ENOTDIR}
+	if err != nil {
+		return nil, "", err
 	}
-	return resolved, "", err
+	if !info.IsDir() {
+		return nil, "", &fs.PathError{Op: "protect", Path: dir, Err: syscall.ENOTDIR}
+	}
+	handle, err = os.Open(resolved)
+	return handle, "", err
 }
 
 // nonBlock is the open flag O_NONBLOCK, which Windows does not have.
@@ -303,12 +360,11 @@ const nonBlock = 0
 const hasFileModes = false
 
 // checkLockFile rejects anything but a regular file.
-func checkLockFile(f *os.File) error {
-	info, err := f.Stat()
-	if err == nil && !info.Mode().IsRegular() {
-		err = errors.New("not a regular file")
+func checkLockFile(info os.FileInfo) error {
+	if !info.Mode().IsRegular() {
+		return errors.New("not a regular file")
 	}
-	return err
+	return nil
 }
 
 // funlock does nothing, because on Windows closing the file releases its lock.

@@ -16,7 +16,10 @@ import (
 // that renameio omits. Its steps must match those of PublishWith, which the crash tests cover; see
 // TestPublishSyscallsMatchCrashTestedSteps.
 func (o osFS) Publish(name string, write func(w io.Writer) error) (err error) {
-	dir, err := openDir("publish", filepath.Dir(name))
+	if o.root != nil { // renameio needs a path
+		return publishInSteps(o, name, write)
+	}
+	dir, err := o.openDir("publish", filepath.Dir(name))
 	if err != nil {
 		return err
 	}

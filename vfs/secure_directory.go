@@ -1,31 +1,28 @@
 package vfs
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 )
 
-// SecureDataDir restricts dir's mode and forbids symbolic links below dir. Otherwise a local
-// attacker's link could make a server running as root overwrite any file.
-func (o osFS) SecureDataDir(dir string) (warning string, err error) {
+// OpenRoot restricts dir's mode, and opens it.
+func (o osFS) OpenRoot(dir string) (Root, error) {
+	if o.root != nil {
+		return Root{}, newPathError("open", dir, errors.ErrUnsupported)
+	}
 	dir = filepath.Clean(dir)
-	resolved, weakness, err := o.secureDir(dir)
+	handle, warning, err := o.secureDir(dir)
 	if err != nil {
-		return "", err
+		return Root{}, err
 	}
-	securedDataDirs.Lock()
-	if securedDataDirs.resolved == nil {
-		securedDataDirs.resolved = map[string]string{}
-	}
-	securedDataDirs.resolved[dir] = resolved
-	securedDataDirs.Unlock()
 	if !hasFileModes {
-		return "access to " + dir + " is governed by its access control list: this system has no permission modes", nil
+		warning = "access to " + dir + " is governed by its access control list: this system has no permission modes"
+	} else if warning != "" {
+		warning += ", so another directory could be substituted for " + dir
 	}
-	if weakness != "" {
-		weakness += ", so another directory could be substituted for " + dir
-	}
-	return weakness, nil
+	o.root = &osRoot{dir: cleanName(dir), handle: handle}
+	return Root{FS: o, Closer: handle, Warning: warning}, nil
 }
 
 // MkdirTemp is like os.MkdirTemp, but rejects a parent directory that an untrusted user could have

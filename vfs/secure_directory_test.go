@@ -42,20 +42,20 @@ func TestFileModesExcludeOtherUsers(t *testing.T) {
 		require.NoError(t, os.MkdirAll(dir, 0o777))
 		require.NoError(t, os.Chmod(dir, 0o777))
 		require.NoError(t, os.Chmod(filepath.Join(dir, "..", ".."), 0o755))
-		warning, err := tc.disk.SecureDataDir(dir)
+		root, err := tc.disk.OpenRoot(dir)
 		require.NoError(t, err)
-		require.Contains(t, warning, "every user may write to "+filepath.Dir(dir))
+		require.Contains(t, root.Warning, "every user may write to "+filepath.Dir(dir))
 		require.Equal(t, tc.dir, filePerm(t, dir), "one that was there")
 		require.NoError(t, os.Chmod(filepath.Dir(dir), 0o755))
-		warning, err = tc.disk.SecureDataDir(dir)
+		root, err = tc.disk.OpenRoot(dir)
 		require.NoError(t, err)
-		require.NotContains(t, warning, filepath.Dir(dir))
-		require.NoError(t, tc.disk.MkdirAll(dir+"/current/sub"))
-		f, err := tc.disk.Create(dir + "/current/sub/a")
+		require.NotContains(t, root.Warning, filepath.Dir(dir))
+		require.NoError(t, root.MkdirAll(dir+"/current/sub"))
+		f, err := root.Create(dir + "/current/sub/a")
 		require.NoError(t, err)
 		require.NoError(t, f.Close())
-		require.NoError(t, tc.disk.Publish(dir+"/current/p", func(io.Writer) error { return nil }))
-		l, err := tc.disk.Lock(dir + "/in_use.lock")
+		require.NoError(t, root.Publish(dir+"/current/p", func(io.Writer) error { return nil }))
+		l, err := root.Lock(dir + "/in_use.lock")
 		require.NoError(t, err)
 		require.NoError(t, l.Close())
 		require.Equal(t, tc.dir, filePerm(t, dir+"/current"))
@@ -66,19 +66,19 @@ func TestFileModesExcludeOtherUsers(t *testing.T) {
 	}
 }
 
-// SecureDataDir rejects another user's directory, because its owner could replace everything in it.
+// OpenRoot rejects another user's directory, because its owner could replace everything in it.
 func TestOtherUsersDataDirIsRejected(t *testing.T) {
 	skipUnlessChownIsAllowed(t)
 	dir := filepath.Join(t.TempDir(), "vol")
 	require.NoError(t, os.Mkdir(dir, 0o700))
 	require.NoError(t, os.Chown(dir, 54321, 54321))
-	_, err := vfs.OS().SecureDataDir(dir)
+	_, err := vfs.OS().OpenRoot(dir)
 	require.ErrorContains(t, err, "it belongs to user 54321")
 	inside := filepath.Join(dir, "name")
 	require.NoError(t, os.Mkdir(inside, 0o700))
-	warning, err := vfs.OS().SecureDataDir(inside)
+	root, err := vfs.OS().OpenRoot(inside)
 	require.NoError(t, err)
-	require.Contains(t, warning, dir+" belongs to user 54321")
+	require.Contains(t, root.Warning, dir+" belongs to user 54321")
 }
 
 // Lock does not write to a file that may belong to another user.

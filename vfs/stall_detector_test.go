@@ -192,7 +192,7 @@ func TestStalledDiskReceivesNoFurtherOperations(t *testing.T) {
 		f.faults.ResetTrace()
 		for i, err := range []error{
 			errorOf(f.fs.Open("/f")), errorOf(f.fs.OpenWrite("/f")), errorOf(f.fs.Create("/g")), errorOf(f.fs.Lock("/f")),
-			errorOf(f.fs.ReadDir("/")), errorOf(f.fs.Stat("/")), errorOf(f.fs.Usage("/")), errorOf(f.fs.SecureDataDir("/")),
+			errorOf(f.fs.ReadDir("/")), errorOf(f.fs.Stat("/")), errorOf(f.fs.Usage("/")), errorOf(f.fs.OpenRoot("/")),
 			f.fs.MkdirAll("/d"), f.fs.Remove("/f"), f.fs.Rename("/f", "/g"), f.fs.SyncDir("/"), f.fs.Publish("/f", nil),
 			f.read(), f.write("new"), f.file.Sync(), f.file.Truncate(0), errorOf(f.file.Size()), vfs.FlushHint(f.file, 0, 0),
 			errorOf(vfs.IsLinked(f.file)), errorOf(vfs.Await(f.detector, func() (vfs.Entry, error) { return f.faults.Stat("/") })),

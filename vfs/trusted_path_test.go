@@ -89,7 +89,7 @@ func TestUntrustedPathsAreRejected(t *testing.T) {
 					require.ErrorContains(t, err, c.refused)
 				}
 			}
-			warning, err := vfs.OS().SecureDataDir(at)
+			root, err := vfs.OS().OpenRoot(at)
 			require.Equal(t, fs.FileMode(0o755), filePerm(t, dir+"/victim"))
 			left, lerr := os.ReadDir(dir + "/victim")
 			require.NoError(t, lerr)
@@ -101,9 +101,9 @@ func TestUntrustedPathsAreRejected(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, fs.FileMode(0o700), filePerm(t, at))
 			if c.warning == "" {
-				require.NotContains(t, warning, dir)
+				require.NotContains(t, root.Warning, dir)
 			}
-			require.Contains(t, warning, c.warning)
+			require.Contains(t, root.Warning, c.warning)
 		})
 	}
 }
@@ -115,14 +115,14 @@ func TestEnvVarDisablesOwnershipChecks(t *testing.T) {
 	top := t.TempDir()
 	createDirTreeFromSpec(t, top, "data own 1777\ndata/dfs other 0777\ndata/dfs/name other 0755")
 	dir := filepath.Join(top, "data/dfs/name")
-	_, err := vfs.OS().SecureDataDir(dir)
+	_, err := vfs.OS().OpenRoot(dir)
 	require.ErrorContains(t, err, "belongs to user 54321")
 
 	t.Setenv("REDOUBT_TRUST_LOCAL_USERS", "1")
 	require.NoError(t, vfs.OS().MkdirAll(dir))
-	warning, err := vfs.OS().SecureDataDir(dir)
+	root, err := vfs.OS().OpenRoot(dir)
 	require.NoError(t, err)
-	require.Empty(t, warning)
+	require.Empty(t, root.Warning)
 }
 
 func TestLogIsAppendedToOnlyThroughTrustedLinks(t *testing.T) {

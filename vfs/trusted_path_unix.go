@@ -247,15 +247,15 @@ func CheckTrustedPath(dir string) error {
 }
 
 // secureDir sets dir's mode, and rejects a directory owned by an untrusted user. It returns the
-// resolved path, and a warning if another user could replace an ancestor directory.
-func (o osFS) secureDir(dir string) (resolved, warning string, err error) {
+// open directory, and a warning if another user could replace an ancestor directory.
+func (o osFS) secureDir(dir string) (handle *os.File, warning string, err error) {
 	w, err := resolveTrustedDir("protect", dir, 0)
 	if err != nil {
-		return "", "", err
+		return nil, "", err
 	}
 	defer w.close()
 	if !isTrustedUID(w.uid) {
-		return "", "", &fs.PathError{Op: "protect", Path: dir, Err: fmt.Errorf(
+		return nil, "", &fs.PathError{Op: "protect", Path: dir, Err: fmt.Errorf(
 			"it belongs to %s, who could replace its files; this process runs as %s: change the owner, or run as that user",
 			userName(w.uid),
 			userName(os.Geteuid()),
@@ -266,10 +266,12 @@ func (o osFS) secureDir(dir string) (resolved, warning string, err error) {
 		// Tolerate a failed chmod, as on a root-owned directory, if the mode is already strict
 		// enough.
 		if err != nil && have&^o.perm != 0 && !skipOwnershipChecks() {
-			return "", "", fmt.Errorf("%s has mode %04o but must have %04o: %w", dir, have, o.perm, err)
+			return nil, "", fmt.Errorf("%s has mode %04o but must have %04o: %w", dir, have, o.perm, err)
 		}
 	}
-	return w.path, w.weakness, nil
+	handle = os.NewFile(uintptr(w.fd), w.path)
+	w.fd = -1
+	return handle, w.weakness, nil
 }
 
 // OpenLog opens a file for appending, creating it and its directory if needed. It rejects a path

@@ -11,7 +11,7 @@ type linkChecker interface{ IsLinked() (bool, error) }
 
 // IsLinked reports whether the path under which a File or lock was opened still refers to that
 // file. It returns false after the file or a parent directory was removed, renamed, replaced or
-// unmounted; writes would then succeed but be lost on exit. The check costs two stat calls. It
+// unmounted; writes would then succeed but be lost on exit. The check costs a stat or two. It
 // returns true for a File that does not support the check.
 func IsLinked(f any) (bool, error) {
 	if f, ok := f.(linkChecker); ok {
@@ -21,22 +21,26 @@ func IsLinked(f any) (bool, error) {
 }
 
 // IsLinked reports whether the lock file's name still refers to the locked file.
-func (l lockedFile) IsLinked() (bool, error) { return osFile{l.file}.IsLinked() }
+func (l lockedFile) IsLinked() (bool, error) { return isNameOf(l.file.Name(), l.info) }
 
 // IsLinked reports whether the file's name still refers to this open file.
 func (f osFile) IsLinked() (bool, error) {
-	now, err := os.Lstat(f.Name())
+	info, err := f.Stat()
+	if err != nil {
+		return false, err
+	}
+	return isNameOf(f.Name(), info)
+}
+
+func isNameOf(name string, file fs.FileInfo) (bool, error) {
+	now, err := os.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	mine, err := f.Stat()
-	if err != nil {
-		return false, err
-	}
-	return os.SameFile(mine, now), nil
+	return os.SameFile(file, now), nil
 }
 
 // IsLinked reports whether the file's name still refers to this open file.
@@ -51,6 +55,6 @@ func (m *Mem) isLinked(name string, n *memInode) (bool, error) {
 	if m.stopped {
 		return true, nil // after a simulated power failure, the next write fails anyway
 	}
-	now, err := m.lookupLocked(name)
+	now, err := (&Mem{memDisk: m.memDisk}).lookupLocked(name) // by path, even in a Root
 	return err == nil && now == n, nil
 }

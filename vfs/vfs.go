@@ -47,11 +47,10 @@ type FS interface {
 	// Lock takes an exclusive lock on the named file, which it creates if needed. The lock lasts
 	// until it is closed or the process exits. If it is already held, Lock returns ErrLocked.
 	Lock(name string) (io.Closer, error)
-	// SecureDataDir protects an existing directory from other local users. They lose access to it,
-	// and no symbolic link below it is followed from then on; the directory itself may be a link.
-	// It rejects a directory that is owned by neither root nor the process's user, or that remains
-	// accessible to others. It returns a warning if another user could replace a parent directory.
-	SecureDataDir(dir string) (warning string, err error)
+	// OpenRoot opens an existing storage directory, which may be a link, and denies other local
+	// users access to it. It rejects a directory that is owned by neither root nor the process's
+	// user, or that remains accessible to others. An FS that wraps another must use WrapRoot.
+	OpenRoot(dir string) (Root, error)
 	// Usage returns the capacity and the free bytes of the device that holds name.
 	Usage(name string) (Usage, error)
 }

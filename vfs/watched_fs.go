@@ -95,7 +95,12 @@ func (w *watchedFS) Publish(name string, write func(io.Writer) error) error {
 	if w.detectorOf(name) == nil {
 		return w.inner.Publish(name, write)
 	}
-	return PublishWith(w, name, TempFileName(name, rand.Uint64()), func(out io.Writer) error {
+	return publishInSteps(w, name, write)
+}
+
+// publishInSteps is like PublishWith, with a random temporary name and a syncingWriter.
+func publishInSteps(f FS, name string, write func(io.Writer) error) error {
+	return PublishWith(f, name, TempFileName(name, rand.Uint64()), func(out io.Writer) error {
 		return write(syncingWriter{out.(*sequentialWriter)})
 	})
 }
@@ -114,15 +119,20 @@ func (w *watchedFS) Lock(name string) (io.Closer, error) {
 	return &watchedCloser{d, lock}, nil
 }
 
-func (w *watchedFS) SecureDataDir(dir string) (string, error) {
-	return runOp(w.detectorOf(dir), opOther, func() (string, error) { return w.inner.SecureDataDir(dir) })
+func (w *watchedFS) OpenRoot(dir string) (Root, error) {
+	d := w.detectorOf(dir)
+	root, err := runOp(d, opOther, func() (Root, error) { return WrapRoot(w.inner, dir, d.Watch) })
+	if err == nil && d != nil {
+		root.Closer = &watchedCloser{d, root.Closer}
+	}
+	return root, err
 }
 
 func (w *watchedFS) Usage(name string) (Usage, error) {
 	return runOp(w.detectorOf(name), opOther, func() (Usage, error) { return w.inner.Usage(name) })
 }
 
-// watchedCloser is a lock or an open file of a watchedFS.
+// watchedCloser is a lock, a root or an open file of a watchedFS.
 type watchedCloser struct {
 	d      *StallDetector
 	closer io.Closer

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"redoubt/dfs"
 	"redoubt/raid"
@@ -156,6 +155,7 @@ func (a *Array) closeMemberDisks() {
 
 // Status returns the current state of the array and its disks. It does not wait for a blocked disk.
 func (a *Array) Status() dfs.ArrayStatus {
+	u, usageErr := a.usage.Get(a.diskUsage) // first, because it may fail disks
 	st := dfs.ArrayStatus{ID: a.id.String(), Unit: a.geo.Unit, Lost: a.checkAtMostOneDiskLost() != nil,
 		Repaired: a.repaired.Load(), Rebuild: a.rebuild.progress()}
 	for _, m := range a.memberDisks() {
@@ -167,7 +167,7 @@ func (a *Array) Status() dfs.ArrayStatus {
 		st.Degraded = st.Degraded || !m.hasState(Active)
 	}
 	st.Events = a.events.Load()
-	if u, err := a.usage.Get(a.diskUsage); err == nil {
+	if usageErr == nil {
 		st.Capacity, st.Free = u.Capacity, u.Free
 	}
 	a.mu.Lock()
@@ -194,17 +194,17 @@ func (a *Array) listMissingSpares(st *dfs.ArrayStatus) (dirs []string) {
 }
 
 // diskUsage returns the array's capacity and free space for data. Both are based on the smallest
-// disk, and exclude parity and the space reserved for the metadata log.
+// disk, and exclude parity and the space reserved for the metadata log. It also checks the disks'
+// paths, because every heartbeat and every new replica asks for the usage.
 func (a *Array) diskUsage() (vfs.Usage, error) {
+	a.failDisksWithChangedPaths()
 	u := vfs.Usage{Capacity: math.MaxInt64, Free: math.MaxInt64}
-	var last error = syscall.EIO
 	for _, m := range a.memberDisks() {
 		if !m.isWritable() {
 			continue
 		}
 		x, err := m.fs.Usage(m.dir)
 		if err != nil {
-			last = err
 			if err := a.markDiskFailed(m, err); err != nil {
 				return vfs.Usage{}, err
 			}
@@ -213,7 +213,7 @@ func (a *Array) diskUsage() (vfs.Usage, error) {
 		u.Capacity, u.Free = min(u.Capacity, x.Capacity), min(u.Free, x.Free)
 	}
 	if u.Capacity == math.MaxInt64 {
-		return vfs.Usage{}, last
+		return vfs.Usage{}, a.checkAtMostOneDiskLost()
 	}
 	reserve := min(u.Capacity/64, 64<<20)
 	data := func(bytes int64) int64 {

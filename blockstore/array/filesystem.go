@@ -233,14 +233,17 @@ func (a *Array) Lock(name string) (io.Closer, error) {
 	return &fileLock{a: a, name: clean}, nil
 }
 
-// SecureDataDir implements vfs.FS by checking only that dir exists. The array's own directories
-// have no permissions to restrict; opening the array already secured the member disks' directories.
-func (a *Array) SecureDataDir(dir string) (warning string, err error) {
+// OpenRoot implements vfs.FS by checking only that dir exists. The array has no permissions, links
+// or mounts of its own, and accesses each member disk through a root.
+func (a *Array) OpenRoot(dir string) (vfs.Root, error) {
 	st, err := a.Stat(dir)
 	if err == nil && !st.Dir {
 		err = syscall.ENOTDIR
 	}
-	return "", wrapPathError("protect", dir, err)
+	if err != nil {
+		return vfs.Root{}, wrapPathError("protect", dir, err)
+	}
+	return vfs.Root{FS: a, Closer: io.NopCloser(nil)}, nil
 }
 
 // Usage returns the array's capacity and free space for data.

@@ -3,7 +3,7 @@ package array
 import (
 	"errors"
 	"fmt"
-	"io"
+	"io/fs"
 	"path"
 	"sync"
 	"sync/atomic"
@@ -26,16 +26,15 @@ type memberDisk struct {
 	id        uuid
 	dir       string
 	baseFS    vfs.FS // nil if the disk's directory was not found at startup
-	fs        vfs.FS // baseFS, as watched by stalls
+	fs        vfs.FS // the open directory on baseFS, as watched by stalls
 	stalls    *vfs.StallDetector
 	// state is the disk's State. Code that changes it must also set Array.superblocksStale, so that
 	// the change is saved in the superblocks.
 	state      atomic.Uint32
 	firstNewID atomic.Uint64 // first file ID allocated after this disk's rebuild began
 	rebuiltID  atomic.Uint64
-	// joining is set for a replacement disk added since startup. Such a disk starts without a
-	// superblock, so a missing superblock does not mean that it was unplugged.
-	joining atomic.Bool
+	// inspectedID is the disk ID that the directory held when it was chosen; zero if it was empty.
+	inspectedID uuid
 
 	// logEnd is the offset at which the next batch is appended to the metadata log. It advances
 	// only when a batch is durable on all disks, so a retry overwrites a failed batch.
@@ -45,7 +44,7 @@ type memberDisk struct {
 	// err is the error that caused the disk to be marked as failed. Later errors are not stored.
 	err       error
 	knownDirs map[string]bool // stripe unit directories that are known to exist
-	lock      io.Closer
+	lock      *vfs.RootLock
 	log       vfs.File // the metadata log file; writing it requires Array.logMu
 }
 
@@ -97,12 +96,6 @@ func (m *memberDisk) createStripeUnitDirIfMissing(fileID uint64) error {
 	if exists {
 		return nil
 	}
-	// If the disk was unplugged, its mount point is an empty directory. Do not write there.
-	if !m.joining.Load() {
-		if _, err := m.fs.Stat(path.Join(m.dir, superblockFile)); err != nil {
-			return err
-		}
-	}
 	if err := m.fs.MkdirAll(dir); err != nil {
 		return err
 	}
@@ -115,11 +108,31 @@ func (m *memberDisk) createStripeUnitDirIfMissing(fileID uint64) error {
 	return nil
 }
 
+// checkPath returns an error if the disk's path no longer leads to the open directory.
+func (m *memberDisk) checkPath() error {
+	m.mu.Lock()
+	lock := m.lock
+	m.mu.Unlock()
+	return lock.CheckPath()
+}
+
+// failDisksWithChangedPaths stops using the disks that a restart would not find.
+func (a *Array) failDisksWithChangedPaths() {
+	for _, m := range a.memberDisks() {
+		if !m.isWritable() {
+			continue
+		}
+		if err := m.checkPath(); err != nil && !errors.Is(err, fs.ErrClosed) {
+			_ = a.markDiskFailed(m, err) // fails only for a shortage of resources
+		}
+	}
+}
+
 // checkStillMounted returns an error if the disk's superblock cannot be read. After an I/O error,
 // this shows whether the whole disk is gone or only a sector is bad.
 func (m *memberDisk) checkStillMounted() error {
-	if m.joining.Load() {
-		return nil // a newly added disk has no superblock yet
+	if err := m.checkPath(); err != nil {
+		return err
 	}
 	b, err := vfs.ReadFile(m.fs, path.Join(m.dir, superblockFile), maxSuperblockSize)
 	if err != nil {

@@ -246,6 +246,9 @@ func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error 
 // After a crash, two disks may differ by the last batch, which was then never acknowledged. The
 // next startup uses the longer log.
 func (m *memberDisk) appendToMetadataLog(b []byte) error {
+	if err := m.checkPath(); err != nil {
+		return err
+	}
 	m.mu.Lock()
 	log := m.log
 	m.mu.Unlock()

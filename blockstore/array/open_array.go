@@ -114,7 +114,8 @@ func checkDisksFromSameArray(dirInfos []*dirInfo, wantDisks int) error {
 		case first == nil:
 			first = x
 		case x.super.array != first.super.array:
-			return fmt.Errorf("array: %s belongs to array %v, %s to array %v", first.Dir, first.super.array, x.Dir, x.super.array)
+			return fmt.Errorf("array: %s belongs to array %v, %s to array %v; "+
+				"check that every disk is mounted, and at the right path", first.Dir, first.super.array, x.Dir, x.super.array)
 		}
 		if x.super != nil && len(x.super.table) != wantDisks {
 			return fmt.Errorf("array: %s belongs to an array of %d disks, but %d are configured", x.Dir, len(x.super.table), wantDisks)
@@ -151,7 +152,7 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 			continue
 		}
 		m := &memberDisk{diskIndex: i, dir: x.Dir}
-		a.attachFileSystem(m, x.fs)
+		a.attachFileSystem(m, x)
 		rand.Read(m.id[:])
 		m.state.Store(uint32(Active))
 		set = append(set, m)
@@ -189,14 +190,21 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 	return a.persistDiskFailuresLocked()
 }
 
+// createAndLockDir opens and locks the disk's directory. All later I/O of m.fs goes to that one.
 func (m *memberDisk) createAndLockDir() error {
 	if err := m.fs.MkdirAll(m.dir); err != nil {
 		return err
 	}
-	if _, err := m.fs.SecureDataDir(m.dir); err != nil {
+	root, err := m.fs.OpenRoot(m.dir)
+	if err != nil {
 		return err
 	}
-	lock, err := m.fs.Lock(path.Join(m.dir, lockFile))
+	// A disk may have been mounted since the directory was inspected.
+	now := inspectDiskDir(root, Member{Dir: m.dir}, false)
+	if now.err != nil || now.diskID() != m.inspectedID {
+		return errors.Join(cmp.Or(now.err, vfs.ErrPathChanged), root.Close())
+	}
+	lock, err := vfs.LockRoot(root, path.Join(m.dir, lockFile))
 	if err != nil {
 		return err
 	}
@@ -284,6 +292,7 @@ func (a *Array) addHotSpare(dir *dirInfo) {
 func (a *Array) assignDirToDisk(m *memberDisk, dir *dirInfo, dirInfos []*dirInfo) error {
 	if m.hasState(Failed) {
 		if dir != nil {
+			m.dir = dir.Dir // its former path may now hold another disk
 			m.err = errors.New("it is stale: it failed earlier, and the array has changed since")
 			a.emitEvent(Event{Kind: MemberStale, Dir: dir.Dir, Err: m.err})
 		}
@@ -309,7 +318,7 @@ func (a *Array) assignDirToDisk(m *memberDisk, dir *dirInfo, dirInfos []*dirInfo
 		a.superblocksStale.Store(true)
 	}
 	m.dir = dir.Dir
-	a.attachFileSystem(m, dir.fs)
+	a.attachFileSystem(m, dir)
 	return nil
 }
 

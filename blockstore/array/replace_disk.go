@@ -49,19 +49,21 @@ func (a *Array) replaceMemberDisk(old *memberDisk, next Member, f vfs.FS) error 
 	switch {
 	case x.err != nil:
 		return fmt.Errorf("array: %s: %w", next.Dir, x.err)
+	case x.super != nil && x.super.array != a.id:
+		return fmt.Errorf("array: %s belongs to array %v, which is another one and may need it; "+
+			"check that the right disk is mounted", next.Dir, x.super.array)
 	case x.super != nil:
 		return fmt.Errorf("array: %s belongs to array %v already; empty the directory first", next.Dir, x.super.array)
 	}
-	return a.joinDisk(old, next.Dir, f, a.checkNewDiskCapacity)
+	return a.joinDisk(old, x, a.checkNewDiskCapacity)
 }
 
 // joinDisk locks dir, calls prepare, puts the directory in place of old and starts its rebuild.
-func (a *Array) joinDisk(old *memberDisk, dir string, f vfs.FS, prepare func(*memberDisk) error) error {
-	m := &memberDisk{diskIndex: old.diskIndex, dir: dir}
-	a.attachFileSystem(m, f)
+func (a *Array) joinDisk(old *memberDisk, dir *dirInfo, prepare func(*memberDisk) error) error {
+	m := &memberDisk{diskIndex: old.diskIndex, dir: dir.Dir}
+	a.attachFileSystem(m, dir)
 	rand.Read(m.id[:])
 	m.state.Store(uint32(Rebuilding))
-	m.joining.Store(true)
 	err := m.createAndLockDir()
 	if err == nil {
 		err = prepare(m)
@@ -71,7 +73,7 @@ func (a *Array) joinDisk(old *memberDisk, dir string, f vfs.FS, prepare func(*me
 	}
 	if err != nil {
 		m.close()
-		return fmt.Errorf("array: %s cannot replace %s: %w", dir, old.dir, err)
+		return fmt.Errorf("array: %s cannot replace %s: %w", m.dir, old.dir, err)
 	}
 	a.rebuild.startDiskRebuild(m)
 	return nil
@@ -117,6 +119,7 @@ func (a *Array) estimateBytesPerDisk(visit func(id uint64)) (bytes int64) {
 //
 // A crash before step 3 leaves the old disk in place, with all acknowledged data.
 func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
+	a.failDisksWithChangedPaths() // if they were all mounted over, the new disk is not ours to take
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
 	if err := a.persistDiskFailuresLocked(); err != nil {
@@ -147,7 +150,9 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	a.disks.Store(&set)
 	a.superblocksStale.Store(true)
 	a.mu.Unlock()
+	old.state.Store(uint32(Failed)) // errors of operations that still use it are no news
 	old.close()
+	a.rebuild.runInBackground(func() { a.closeFailedDisk(old) })
 	err := a.persistDiskFailuresLocked()
 	if err == nil {
 		err = a.checkpointMetadataLogLocked()

@@ -11,7 +11,7 @@ import (
 // attachFileSystem sets the file system of a new memberDisk. If the disk stalls, its blocked
 // operations fail, and so does the disk. They may still complete later, which is harmless: nothing
 // on a failed disk is read, and it rejoins only after they have returned.
-func (a *Array) attachFileSystem(m *memberDisk, f vfs.FS) {
+func (a *Array) attachFileSystem(m *memberDisk, dir *dirInfo) {
 	m.stalls = vfs.NewStallDetector(vfs.StallOptions{
 		Timeout:   a.cfg.StallTimeout,
 		CanBypass: func() bool { return a.canContinueWithout(m) },
@@ -28,7 +28,9 @@ func (a *Array) attachFileSystem(m *memberDisk, f vfs.FS) {
 		},
 	})
 	m.stalls.SetInterruptible(true)
-	m.baseFS, m.fs = f, m.stalls.Watch(f)
+	m.baseFS = dir.fs
+	m.fs = vfs.RouteToRoots(m.stalls.Watch(dir.fs))
+	m.inspectedID = dir.diskID()
 }
 
 // canContinueWithout reports whether the other disks hold all data and respond. If they don't, a
@@ -77,21 +79,21 @@ func (a *Array) rejoinStalledDisk(diskIndex int) {
 		return
 	}
 	old.close()
-	err := a.checkHoldsDisk(old)
+	dir := inspectDiskDir(old.baseFS, Member{Dir: old.dir}, false)
+	err := a.checkHoldsDisk(dir, old)
 	if err == nil {
 		err = a.flushMetadataLog() // only a durable deletion makes stripe units orphans
 	}
 	if err == nil {
-		err = a.joinDisk(old, old.dir, old.baseFS, a.removeOrphanedStripeUnits)
+		err = a.joinDisk(old, dir, a.removeOrphanedStripeUnits)
 	}
 	if err != nil {
 		a.emitEvent(Event{Kind: RebuildStopped, Dir: old.dir, Err: err})
 	}
 }
 
-// checkHoldsDisk returns an error unless m's directory still holds this array's disk of that index.
-func (a *Array) checkHoldsDisk(m *memberDisk) error {
-	x := inspectDiskDir(m.baseFS, Member{Dir: m.dir}, false)
+// checkHoldsDisk returns an error unless x still holds this array's disk of m's index.
+func (a *Array) checkHoldsDisk(x *dirInfo, m *memberDisk) error {
 	if x.super != nil && x.super.array == a.id && x.super.diskIndex == m.diskIndex {
 		return nil
 	}

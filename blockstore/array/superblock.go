@@ -217,6 +217,14 @@ type dirInfo struct {
 	err   error // set if the directory is unreadable or holds unrelated files
 }
 
+// diskID returns the ID of the disk that the directory holds, or the zero ID.
+func (d *dirInfo) diskID() uuid {
+	if d.super == nil {
+		return uuid{}
+	}
+	return d.super.self
+}
+
 // inspectDiskDir determines whether a directory is a disk of some array, empty, or unusable. It
 // modifies nothing.
 func inspectDiskDir(f vfs.FS, m Member, spare bool) *dirInfo {

@@ -178,11 +178,14 @@ func prepareVolumeDirs(cfg *Config) error {
 		if err != nil {
 			return err
 		}
-		warning, err := disk.SecureDataDir(dir)
-		if warning != "" {
-			cfg.Log.Warn("volume: "+warning, "dir", dir)
+		root, err := disk.OpenRoot(dir)
+		if err != nil {
+			return err
 		}
-		return err
+		if root.Warning != "" {
+			cfg.Log.Warn("volume: "+root.Warning, "dir", dir)
+		}
+		return root.Close()
 	}
 	var errs []error
 	for _, v := range cfg.Volumes {

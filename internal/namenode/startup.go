@@ -37,7 +37,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	}
 	cfg = cfg.WithDefaults()
 	stalls := journal.NewStallWatcher(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, vfs.DefaultStallTimeout, cfg.Log)
-	cfg.FS = stalls.FS()
+	cfg.FS = vfs.RouteToOpenRoots(stalls.FS()) // other files share the directories that the journal opens
 	now := time.Now()
 	n := &NameNode{
 		cfg:      cfg,

@@ -74,6 +74,10 @@ type operator struct {
 // roomyFS makes the health independent of the free space on this machine.
 type roomyFS struct{ vfs.FS }
 
+func (f roomyFS) OpenRoot(dir string) (vfs.Root, error) {
+	return vfs.WrapRoot(f.FS, dir, func(root vfs.FS) vfs.FS { return roomyFS{root} })
+}
+
 func (f roomyFS) Usage(name string) (vfs.Usage, error) {
 	_, err := f.FS.Usage(name)
 	return vfs.Usage{Capacity: 1 << 40, Free: 1 << 40}, err
@@ -387,7 +391,7 @@ func (o *operator) unmount(name string) {
 		links, _ := filepath.Glob("/proc/self/fd/*")
 		for _, link := range links {
 			target, _ := os.Readlink(link)
-			require.False(t, strings.HasPrefix(target, o.path(name)+"/"), "%s is open", target)
+			require.False(t, strings.HasPrefix(target+"/", o.path(name)+"/"), "%s is open", target)
 		}
 	})
 }

@@ -172,6 +172,10 @@ type closerFunc func() error
 
 func (f closerFunc) Close() error { return f() }
 
+func (fs unlockHookFS) OpenRoot(dir string) (vfs.Root, error) {
+	return vfs.WrapRoot(fs.FS, dir, func(root vfs.FS) vfs.FS { return unlockHookFS{root, fs.beforeUnlock} })
+}
+
 func (fs unlockHookFS) Lock(name string) (io.Closer, error) {
 	lock, err := fs.FS.Lock(name)
 	return closerFunc(func() error {

@@ -114,7 +114,12 @@ func (d *Disk) simulateTransferDelay(n int, sequential bool) error {
 
 // FS is a file system on emulated disks. It is safe for concurrent use.
 type FS struct {
-	inner     vfs.FS
+	inner vfs.FS
+	*mountTable
+}
+
+// mountTable is the state that an FS shares with its roots.
+type mountTable struct {
 	mounts    []mount // mount points, longest directory first
 	unlimited Disk    // unthrottled disk for paths outside all mounts
 	temp      atomic.Uint64
@@ -128,7 +133,7 @@ type mount struct {
 // New returns a file system that mounts each disk at its directory on top of inner. A path belongs
 // to the longest matching directory. Paths outside all of them are not throttled.
 func New(inner vfs.FS, disks map[string]*Disk) *FS {
-	f := &FS{inner: inner}
+	f := &FS{inner, &mountTable{}}
 	for dir, d := range disks {
 		m := mount{path.Clean(dir), d}
 		i := 0
@@ -243,13 +248,12 @@ func (f *FS) Lock(name string) (io.Closer, error) {
 	return f.inner.Lock(name)
 }
 
-// SecureDataDir makes dir inaccessible to other users; see [vfs.FS]. It fails if the emulated disk
-// is unplugged.
-func (f *FS) SecureDataDir(dir string) (string, error) {
+// OpenRoot opens a storage directory. It fails if the emulated disk is unplugged.
+func (f *FS) OpenRoot(dir string) (vfs.Root, error) {
 	if err := f.diskForPath(dir).failIfUnplugged(); err != nil {
-		return "", pathError("protect", dir, err)
+		return vfs.Root{}, pathError("protect", dir, err)
 	}
-	return f.inner.SecureDataDir(dir)
+	return vfs.WrapRoot(f.inner, dir, func(inner vfs.FS) vfs.FS { return &FS{inner, f.mountTable} })
 }
 
 // Usage returns the space usage of the underlying file system.

@@ -111,7 +111,9 @@ func (t *Target) Commit(out io.Writer) (committed bool, err error) {
 	if err := journal.RejectIncompatibleDirs(t.fs, t.NameDirs, t.EditsDirs); err != nil {
 		return false, err
 	}
-	if err := t.moveStagedFiles(out); err != nil {
+	routed := *t
+	routed.fs = vfs.RouteToRoots(t.fs)
+	if err := routed.moveStagedFiles(out); err != nil {
 		return false, err
 	}
 	for _, dir := range t.staged {
@@ -133,9 +135,11 @@ func (t *Target) moveStagedFiles(out io.Writer) error {
 			return fmt.Errorf("%s holds Hadoop's files, but was not part of the import (%w). To return to Hadoop, roll back "+
 				"all name directories. To continue with Redoubt, rename %[1]s/current", dir, err)
 		}
-		if _, err := t.fs.SecureDataDir(dir); err != nil {
+		root, err := t.fs.OpenRoot(dir)
+		if err != nil {
 			return err
 		}
+		defer root.Close()
 		// Hadoop's NameNode holds the first lock, and that of release 0.3.0 the second.
 		for _, locked := range []string{dir, path.Join(dir, stagingDir)} {
 			lock, err := t.fs.Lock(path.Join(locked, lockFile))

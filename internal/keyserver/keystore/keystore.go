@@ -63,7 +63,7 @@ type Options struct {
 type Store struct {
 	fs     vfs.FS
 	name   string
-	lock   io.Closer
+	lock   *vfs.RootLock
 	header []byte
 	aead   cipher.AEAD
 	keys   atomic.Pointer[map[string]*Key] // keys by name; always matches the file on disk
@@ -75,17 +75,19 @@ type Store struct {
 
 // Open opens or creates the key store in opt.Dir. Only one process may have it open.
 func Open(opt Options) (*Store, error) {
-	s := &Store{fs: opt.FS, name: path.Join(opt.Dir, FileName)}
+	s := &Store{name: path.Join(opt.Dir, FileName)}
 	if opt.Password == "" {
 		return nil, fmt.Errorf("%s: the password is empty", s.name)
 	}
-	err := opt.FS.MkdirAll(opt.Dir)
-	if err == nil {
-		_, err = opt.FS.SecureDataDir(opt.Dir)
+	if err := opt.FS.MkdirAll(opt.Dir); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		s.lock, err = opt.FS.Lock(path.Join(opt.Dir, "in_use.lock"))
+	root, err := opt.FS.OpenRoot(opt.Dir)
+	if err != nil {
+		return nil, err
 	}
+	s.fs = root.FS
+	s.lock, err = vfs.LockRoot(root, path.Join(opt.Dir, "in_use.lock"))
 	if err != nil {
 		return nil, err
 	}
@@ -165,6 +167,9 @@ func (s *Store) saveKeys(keys map[string]*Key) error {
 		_, err := w.Write(s.aead.Seal(slices.Clone(s.header), nil, plaintext, s.header))
 		return err
 	})
+	if err == nil {
+		err = s.lock.CheckPath() // a restart must find the keys
+	}
 	if err == nil {
 		s.keys.Store(&keys)
 	}

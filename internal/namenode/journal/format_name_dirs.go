@@ -140,6 +140,7 @@ type formatter struct {
 // lockDirsAndCheckEmpty locks the directories and, unless force is set, rejects any that holds a
 // namespace.
 func (f *formatter) lockDirsAndCheckEmpty(force bool) error {
+	f.fs = vfs.RouteToRoots(f.fs)
 	interrupted := false
 	var holding []*nameDir
 	for _, d := range f.dirs {

@@ -108,6 +108,7 @@ func PeekHardState(fs vfs.FS, dirs, editsDirs []string) string {
 // ReplaceHardState gives a stopped NameNode another Raft hard state, whatever it had, and withdraws
 // its vote for a rollback. If the call is interrupted, it must be repeated.
 func ReplaceHardState(fs vfs.FS, dirs, editsDirs []string, text string) (err error) {
+	fs = vfs.RouteToRoots(fs)
 	f := &formatter{fs: fs, dirs: newNameDirs(dirs, editsDirs)}
 	defer func() { err = errors.Join(err, f.releaseLocks()) }()
 	for _, d := range f.dirs {

@@ -280,6 +280,7 @@ func (c *segmentCopy) readToEnd(fs vfs.FS, cluster dfs.ClusterInfo) error {
 //
 // It recomputes the choices, because the directories may have changed since the list was shown.
 func Recover(fs vfs.FS, dirs []string, choiceID string, editsDirs ...string) (err error) {
+	fs = vfs.RouteToRoots(fs)
 	var locked []*nameDir
 	defer func() {
 		for _, d := range locked {

@@ -92,7 +92,8 @@ func newNameDirs(imageDirs, editsDirs []string) (dirs []*nameDir) {
 func (d *nameDir) isActive() bool { return d.log != nil || d.imageOnlyActive }
 
 // acquireLock locks the directory against a second NameNode, which would assign the same TxIDs. The
-// lock is released when the process exits, although the lock file remains.
+// lock is released when the process exits, although the lock file remains. fs must come from
+// vfs.RouteToRoots, so that later I/O reaches the directory that was locked.
 func (d *nameDir) acquireLock(fs vfs.FS) error {
 	if d.lock != nil {
 		if ok, err := vfs.IsLinked(d.lock); ok && err == nil {
@@ -100,12 +101,12 @@ func (d *nameDir) acquireLock(fs vfs.FS) error {
 		}
 		_ = d.releaseLock() // drop the old lock, whose file was on a replaced disk
 	}
-	warn, err := fs.SecureDataDir(d.path)
+	root, err := fs.OpenRoot(d.path)
 	if err != nil {
 		return fmt.Errorf("journal: lock name directory %s: %w", d.path, err)
 	}
-	d.warn = warn
-	lock, err := fs.Lock(path.Join(d.path, lockFile))
+	d.warn = root.Warning
+	lock, err := vfs.LockRoot(root, path.Join(d.path, lockFile))
 	if errors.Is(err, vfs.ErrLocked) {
 		return &DirLockedError{Dir: d.path, Err: err}
 	}

@@ -14,6 +14,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/editlog"
 	"redoubt/internal/protocol"
+	"redoubt/vfs"
 )
 
 // store is the storage layer shared by Journal and ReplicatedLog: name directories, images, log,
@@ -71,6 +72,7 @@ type fatalErrorState struct {
 }
 
 func (s *store) init(opt Options) {
+	opt.FS = vfs.RouteToRoots(opt.FS)
 	s.opt, s.queue = opt, newProposalQueue()
 	s.checkpoints.due = make(chan struct{}, 1)
 	s.checkpoints.requests = make(chan *checkpointRequest)

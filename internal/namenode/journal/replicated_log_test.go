@@ -564,6 +564,10 @@ type openFileCounter struct {
 	open atomic.Int64
 }
 
+func (c *openFileCounter) OpenRoot(dir string) (vfs.Root, error) {
+	return vfs.WrapRoot(c.FS, dir, func(vfs.FS) vfs.FS { return c })
+}
+
 func (c *openFileCounter) Open(name string) (vfs.File, error) {
 	f, err := c.FS.Open(name)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 // markIncomplete callback therefore first rewrites the hard state, if any, to record durably that
 // the peer may be missing entries.
 func SalvageCorruptDirs(fs vfs.FS, dirs, editsDirs []string, markIncomplete func(vote string) string) (err error) {
+	fs = vfs.RouteToRoots(fs)
 	all := newNameDirs(dirs, editsDirs)
 	defer func() {
 		for _, d := range all {

@@ -96,7 +96,11 @@ type Hook func(op Op) Fault
 // FS is a vfs.FS that injects faults. It is safe for concurrent use.
 type FS struct {
 	inner vfs.FS
+	*injector
+}
 
+// injector is the state that an FS shares with its roots.
+type injector struct {
 	mu    sync.Mutex
 	next  int
 	hook  Hook
@@ -105,7 +109,7 @@ type FS struct {
 }
 
 // New returns an FS that wraps inner. It injects no faults until SetHook is called.
-func New(inner vfs.FS) *FS { return &FS{inner: inner} }
+func New(inner vfs.FS) *FS { return &FS{inner, &injector{}} }
 
 // SetHook sets the function that chooses each operation's fault; nil disables fault injection.
 func (f *FS) SetHook(h Hook) {
@@ -296,12 +300,12 @@ func (f *FS) Lock(name string) (io.Closer, error) {
 	return f.inner.Lock(name)
 }
 
-// SecureDataDir protects a directory from other local users, unless a fault is injected.
-func (f *FS) SecureDataDir(dir string) (string, error) {
+// OpenRoot opens a storage directory, unless a fault is injected. The root shares f's hook and trace.
+func (f *FS) OpenRoot(dir string) (vfs.Root, error) {
 	if fault := f.recordOpAndChooseFault(Op{Kind: Protect, Name: dir}); fault.Err != nil {
-		return "", fault.Err
+		return vfs.Root{}, fault.Err
 	}
-	return f.inner.SecureDataDir(dir)
+	return vfs.WrapRoot(f.inner, dir, func(inner vfs.FS) vfs.FS { return &FS{inner, f.injector} })
 }
 
 // Usage returns the disk's capacity and free space, unless a fault is injected.

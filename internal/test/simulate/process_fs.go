@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"io/fs"
 	"slices"
@@ -70,6 +71,8 @@ func (c *Cluster) diskLatency(op faultfs.Op) time.Duration {
 type processFS struct {
 	c       *Cluster
 	process *incarnation
+	// In a vfs.Root, root is the open directory, and rootDisk the disk's contents when it was opened.
+	root, rootDisk *vfs.Mem
 
 	mu    sync.Mutex
 	locks []io.Closer
@@ -113,10 +116,10 @@ func (f *processFS) do(d *Disk, op faultfs.Op, execute func(*vfs.Mem, diskOutcom
 	case l.dead.Load():
 		d.mu.Unlock()
 		return vfs.ErrPowerOff
-	case d.lost:
+	case d.lost, f.root != nil && f.rootDisk != d.mem:
 		err = syscall.EIO
 	default:
-		err = execute(d.mem, outcome)
+		err = execute(cmp.Or(f.root, d.mem), outcome)
 	}
 	// A destroyed disk justifies an exit only for a NameNode that is starting.
 	hasFailed := outcome.err != nil || d.lost && c.isNameNode(l.node) && l.nameServer.Load() == nil
@@ -265,8 +268,12 @@ func (f *processFS) Stat(name string) (vfs.Entry, error) {
 	return runPathOpWithResult(f, faultfs.Stat, name, (*vfs.Mem).Stat)
 }
 
-func (f *processFS) SecureDataDir(dir string) (warning string, err error) {
-	return runPathOpWithResult(f, faultfs.Protect, dir, (*vfs.Mem).SecureDataDir)
+func (f *processFS) OpenRoot(dir string) (vfs.Root, error) {
+	return runPathOpWithResult(f, faultfs.Protect, dir, func(mem *vfs.Mem, dir string) (vfs.Root, error) {
+		return vfs.WrapRoot(mem, dir, func(root vfs.FS) vfs.FS {
+			return &processFS{c: f.c, process: f.process, root: root.(*vfs.Mem), rootDisk: mem}
+		})
+	})
 }
 
 func (f *processFS) Usage(name string) (vfs.Usage, error) {
@@ -280,14 +287,15 @@ func (f *processFS) Publish(name string, write func(w io.Writer) error) error {
 
 func (f *processFS) Lock(name string) (io.Closer, error) {
 	return runPathOpWithResult(f, faultfs.Lock, name, func(mem *vfs.Mem, name string) (io.Closer, error) {
-		f.mu.Lock()
-		defer f.mu.Unlock()
+		owner := f.process.fs
+		owner.mu.Lock()
+		defer owner.mu.Unlock()
 		if f.process.dead.Load() { // releaseLocks may have run already
 			return nil, vfs.ErrPowerOff
 		}
 		lock, err := mem.Lock(name)
 		if err == nil {
-			f.locks = append(f.locks, lock)
+			owner.locks = append(owner.locks, lock)
 		}
 		return lock, err
 	})

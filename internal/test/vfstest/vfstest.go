@@ -28,7 +28,7 @@ func Run(t *testing.T, newFS func(t *testing.T) (fsys vfs.FS, dir string)) {
 		{"Files", testWriteAndReadFile}, {"Offsets", testIOAtOffsets}, {"Truncate", testTruncate}, {"Errors", testErrorKinds},
 		{"Directories", testDirectories}, {"Rename", testRename}, {"Publish", testAtomicFileReplace},
 		{"PublishFails", testFailedPublishKeepsOldFile}, {"Sweep", testRemoveStaleTempFiles}, {"Lock", testFileLock}, {"Usage", testDiskUsage},
-		{"OpenFilesOutliveNames", testReplacedFileStaysReadable}, {"Concurrent", testConcurrentIO}, {"Protect", testSecureDataDir},
+		{"OpenFilesOutliveNames", testReplacedFileStaysReadable}, {"Concurrent", testConcurrentIO}, {"Protect", testOpenRoot},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f, dir := newFS(t)
@@ -337,18 +337,16 @@ func testConcurrentIO(t *testing.T, f vfs.FS, dir string) {
 	wg.Wait()
 }
 
-// testSecureDataDir checks that SecureDataDir needs an existing directory, and leaves it usable.
-func testSecureDataDir(t *testing.T, f vfs.FS, dir string) {
-	_, err := f.SecureDataDir(dir + "/none")
+// testOpenRoot checks that OpenRoot needs an existing directory, and leaves it usable.
+func testOpenRoot(t *testing.T, f vfs.FS, dir string) {
+	_, err := f.OpenRoot(dir + "/none")
 	require.ErrorIs(t, err, fs.ErrNotExist)
 	writeFile(t, f, dir+"/plain", "")
-	_, err = f.SecureDataDir(dir + "/plain")
+	_, err = f.OpenRoot(dir + "/plain")
 	require.Error(t, err)
 	require.NoError(t, f.MkdirAll(dir+"/vol"))
-	_, err = f.SecureDataDir(dir + "/vol")
-	require.NoError(t, err)
-	_, err = f.SecureDataDir(dir + "/vol")
-	require.NoError(t, err, "and again at the next start")
+	require.NoError(t, openRoot(t, f, dir+"/vol").Close())
+	f = openRoot(t, f, dir+"/vol") // and again at the next start
 	require.NoError(t, f.MkdirAll(dir+"/vol/current/sub"))
 	writeFile(t, f, dir+"/vol/current/sub/a", "a")
 	require.Equal(t, "a", readFile(t, f, dir+"/vol/current/sub/a"))
@@ -363,6 +361,13 @@ func testSecureDataDir(t *testing.T, f vfs.FS, dir string) {
 	l, err := f.Lock(dir + "/vol/in_use.lock")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
+}
+
+func openRoot(t *testing.T, f vfs.FS, dir string) vfs.Root {
+	root, err := f.OpenRoot(dir)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = root.Close() }) // the test may have closed it
+	return root
 }
 
 // Linker creates a symbolic link on the file system under test.
@@ -382,13 +387,13 @@ func RunSymlinkTests(t *testing.T, newFS func(t *testing.T) (fsys vfs.FS, dir st
 }
 
 // testSymlinkedFiles checks that the target of a link is never opened, created or locked, with or
-// without SecureDataDir.
+// without OpenRoot.
 func testSymlinkedFiles(t *testing.T, f vfs.FS, dir string, link Linker) {
 	for _, in := range []string{dir + "/open", dir + "/protected"} {
 		require.NoError(t, f.MkdirAll(in))
 		if in == dir+"/protected" {
-			_, err := f.SecureDataDir(in)
-			require.NoError(t, err)
+			f = vfs.RouteToRoots(f)
+			openRoot(t, f, in)
 		}
 		require.NoError(t, f.MkdirAll(dir+"/victims"))
 		victim := dir + "/victims/" + strings.TrimPrefix(in, dir+"/")
@@ -426,8 +431,8 @@ func testSymlinkedDirs(t *testing.T, f vfs.FS, dir string, link Linker) {
 	writeFile(t, f, dir+"/elsewhere/deep/a", "precious")
 	require.NoError(t, f.MkdirAll(dir+"/vol"))
 	require.NoError(t, link(dir+"/elsewhere", dir+"/vol/meta"))
-	_, err := f.SecureDataDir(dir + "/vol")
-	require.NoError(t, err)
+	f = vfs.RouteToRoots(f)
+	openRoot(t, f, dir+"/vol")
 	for what, do := range map[string]func() error{
 		"mkdir":      func() error { return f.MkdirAll(dir + "/vol/meta") },
 		"mkdir deep": func() error { return f.MkdirAll(dir + "/vol/meta/deep") },
@@ -469,7 +474,7 @@ func testSymlinkedDirs(t *testing.T, f vfs.FS, dir string, link Linker) {
 	}
 	require.NoError(t, f.MkdirAll(dir+"/vol/sub"))
 	require.NoError(t, link(dir+"/elsewhere", dir+"/vol/sub/link"))
-	_, err = f.Open(dir + "/vol/sub/link/deep/a")
+	_, err := f.Open(dir + "/vol/sub/link/deep/a")
 	require.ErrorIs(t, err, vfs.ErrLink)
 	require.Equal(t, "a", listDir(t, f, dir+"/elsewhere/deep"))
 	require.Equal(t, "deep/", listDir(t, f, dir+"/elsewhere"))
@@ -484,8 +489,8 @@ func testDataDirCanBeSymlink(t *testing.T, f vfs.FS, dir string, link Linker) {
 	require.NoError(t, link(dir+"/other", dir+"/alias"))
 	writeFile(t, f, dir+"/other/plain", "text")
 	require.Equal(t, "text", readFile(t, f, dir+"/alias/plain"), "links are followed outside of secured directories")
-	_, err := f.SecureDataDir(dir + "/vol")
-	require.NoError(t, err)
+	f = vfs.RouteToRoots(f)
+	openRoot(t, f, dir+"/vol")
 	checkSecuredDirIsUsable(t, f, dir+"/vol")
 	require.Equal(t, "a", readFile(t, f, dir+"/disk/current/a"))
 }
