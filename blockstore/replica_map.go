@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/vfs"
@@ -74,6 +75,8 @@ type replica struct {
 	// waits to change the replica is not starved.
 	awaitsCheckpoint bool
 	discarded        bool // the replica's creation has failed; guarded by io
+	// writeback is the pending call of writeBackReplica, or nil.
+	writeback *time.Timer
 
 	mu sync.Mutex
 	status

@@ -321,6 +321,7 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 	r.written = end
 	r.partial = last
 	r.dirty = true
+	w.s.scheduleWritebackLocked(r)
 	r.updateSpaceUsageLocked(end, max(w.expected, end))
 	if end-r.writebackOffset >= writebackInterval {
 		_ = vfs.FlushHint(r.data, r.writebackOffset, end-r.writebackOffset) // a failed writeback hint is harmless
