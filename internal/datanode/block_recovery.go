@@ -230,6 +230,7 @@ func (r *replicaRecovery) decide() blockrecovery.Decision {
 func (dn *DataNode) newReplicaRecovery(cmd protocol.Command, peers []control.DataNode, responses []response[protocol.Replica]) *replicaRecovery {
 	r := &replicaRecovery{cmd: cmd, evidence: blockrecovery.Evidence{
 		Block: cmd.Block, Absent: cmd.Members.Absent, Stale: cmd.Members.Stale, GiveUp: cmd.Members.GiveUp, Unlisted: cmd.Members.Unlisted,
+		Flushed: cmd.Flushed,
 	}}
 	e := &r.evidence
 	if cmd.NewLength >= 0 {
@@ -257,7 +258,7 @@ func (dn *DataNode) newReplicaRecovery(cmd protocol.Command, peers []control.Dat
 }
 
 // recoverReplicas truncates a block's replicas to a common length and stores the outcome in commit.
-// It changes no replica unless one is at least as long as the length recorded by the NameNode.
+// It changes no replica unless one has at least the binding length.
 func (dn *DataNode) recoverReplicas(
 	ctx context.Context,
 	cmd protocol.Command,

@@ -185,8 +185,7 @@ func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) e
 	unlocated := false
 	if lb.ECPolicy == nil && lb.Last != nil && !lb.LastComplete {
 		last, _ := n.ns.Block(lb.Last.ID)
-		open, _ := n.ns.LookupOpenFile(last.File)
-		e := n.blocks.CollectRecoveryEvidence(n.leases.describeLastBlockLocked(&open, last))
+		e := n.leases.collectEvidenceLocked(last)
 		awaitsReports := startup || r.now.Sub(n.active.activeSince()) < reportGracePeriod
 		unlocated = e.IsUnlocated() && (awaitsReports || !listsAllDataNodes(lb.Last, e.Awaited))
 		if unlocated && !awaitsReports {
@@ -258,11 +257,14 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 	lb.LastComplete = last.State == protocol.BlockCompleted || last.State == protocol.BlockUnderRecovery || f.ID.InSnapshot()
 	lastLength := last.Length
 	if !lb.LastComplete {
-		lb.FileLength -= last.Length
-		if length, ok := r.n.proveLengthWithoutWitnessLocked(last); ok {
-			lb.LastComplete, lastLength = true, length
-			lb.FileLength += length
-		}
+		lastLength, lb.LastComplete = r.n.proveLengthWithoutWitnessLocked(last)
+	} else if last.State == protocol.BlockUnderConstruction { // in a snapshot
+		lastLength, _ = r.n.proveLengthWithoutWitnessLocked(last)
+		lastLength = min(lastLength, last.Length)
+	}
+	lb.FileLength -= last.Length
+	if lb.LastComplete {
+		lb.FileLength += lastLength
 	}
 	length = max(length, 1) // even for an empty byte range, HDFS returns the block at the offset
 	if length > dfs.MaxFileLength-offset {
@@ -275,6 +277,9 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 		// unless the range starts at the end of a non-empty file.
 		if b.ID == last.ID && !lb.LastComplete && b.Length == 0 && b.Offset > 0 && offset >= b.Offset {
 			continue
+		}
+		if b.ID == last.ID && lastLength < b.Length && max(offset-b.Offset, 0) >= lastLength {
+			continue // a crash has destroyed this range
 		}
 		a.blocks = append(a.blocks, r.locateBlockLocked(a, b))
 		lb.Blocks = slices.Clip(a.blocks[first:])
@@ -291,10 +296,10 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 			lb.Last = &lb.Blocks[len(lb.Blocks)-1]
 		}
 	}
-	if lastLength > last.Length {
+	if lastLength != last.Length {
 		lb.Last.Length = lastLength
 	}
-	if !lb.LastComplete && last.Length == 0 && last.EC == nil {
+	if !lb.LastComplete && last.State == protocol.BlockUnderConstruction && last.EC == nil {
 		r.n.addMissingPipelineMembersLocked(lb.Last, last.File)
 	}
 	return lb
@@ -306,7 +311,8 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 func (n *NameNode) addMissingPipelineMembersLocked(last *dfs.LocatedBlock, file dfs.InodeID) {
 	open, _ := n.ns.LookupOpenFile(file)
 	for _, member := range n.blocks.LocatePipeline(open.Pipeline) {
-		if !slices.ContainsFunc(last.Locs, func(l dfs.ReplicaLoc) bool { return l.Node.UUID == member.Node.UUID }) {
+		isMember := func(l dfs.ReplicaLoc) bool { return l.Node.UUID == member.Node.UUID }
+		if member.Node.UUID != "" && !slices.ContainsFunc(last.Locs, isMember) {
 			last.Locs = append(last.Locs, member)
 		}
 	}
@@ -315,14 +321,19 @@ func (n *NameNode) addMissingPipelineMembersLocked(last *dfs.LocatedBlock, file 
 // proveLengthWithoutWitnessLocked returns the length of an open file's last block, if all members
 // of its pipeline have reported and none is a witness. Only a witness tells readers a block's
 // length, so the NameNode must do it then. If there is no proof either way, readers get an error.
+//
+// Without a proof, it returns the logged length, or 0 if no member has reported a replica. Readers
+// then ask the members, whose reports may be on the way.
 func (n *NameNode) proveLengthWithoutWitnessLocked(last op.BlockInfo) (length int64, ok bool) {
-	open, ok := n.ns.LookupOpenFile(last.File)
-	if !ok || last.EC != nil {
-		return 0, false
+	if _, ok := n.ns.LookupOpenFile(last.File); !ok || last.EC != nil {
+		return last.Length, false
 	}
-	e := n.blocks.CollectRecoveryEvidence(n.leases.describeLastBlockLocked(&open, last))
+	e := n.leases.collectEvidenceLocked(last)
 	d := blockrecovery.Decide(e.Evidence)
-	return d.Length, !e.HasWitness() && d.Verdict == blockrecovery.Recover && !d.Unproven && d.Length > 0
+	if e.HasWitness() || d.Verdict != blockrecovery.Recover || d.Unproven {
+		return last.Length, false
+	}
+	return d.Length, len(e.Replicas) > 0
 }
 
 // locateBlockLocked returns b with its replica locations, nearest to the caller first.

@@ -561,7 +561,7 @@ func (n *NameNode) hasMinReplicationLocked(blocks []dfs.Block) bool {
 }
 
 // Fsync records the length of the block under construction, unless length is -1. All other metadata
-// of the file is already durable.
+// of the file is already durable. Clients also call it after an hflush, so the length is only a hint.
 func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder string, length int64, file dfs.InodeID) error {
 	r, err := n.beginRequest(c)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/namenode/permission"
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 )
 
 // This file reports the health of files, blocks and parity groups for fsck, and what would be
@@ -150,8 +151,14 @@ func (v *healthView) blockHealthLocked(b *op.BlockInfo, ino *namespace.Inode) pr
 	if b.EC != nil {
 		return v.fillBlockGroupHealth(h)
 	}
-	if open, ok := v.ns.LookupOpenFile(b.File); ok && b.State == protocol.BlockUnderConstruction {
-		h.MayHaveData = v.blocks.CollectRecoveryEvidence(v.leases.describeLastBlockLocked(&open, *b)).IsUnlocated()
+	if _, ok := v.ns.LookupOpenFile(b.File); ok && b.State == protocol.BlockUnderConstruction {
+		e := v.leases.collectEvidenceLocked(*b)
+		h.MayHaveData = e.IsUnlocated()
+		d := blockrecovery.Decide(e.Evidence)
+		if d.Verdict == blockrecovery.Recover && d.Length < e.Flushed { // the rest of the file is intact
+			h.Length = min(h.Length, d.Length)
+			h.Replicas = v.blocks.ListShortenedReplicas(b.ID, d.Length)
+		}
 	}
 	group := b.Group
 	if b.State == protocol.BlockUnderRecovery {

@@ -276,6 +276,9 @@ func (m *leaseManager) describeLastBlockLocked(open *namespace.OpenFile, last op
 		Replication: replicationForNewBlock(m.ns.EffectiveStoragePolicy(last.File), last.Replication),
 		GiveUp:      m.recoveries.IsGivenUp(last.ID),
 	}
+	if !b.Exact {
+		b.Unsynced = max(last.Length-open.BindingLength, 0)
+	}
 	if last.EC != nil {
 		b.Replication = last.EC.TotalUnits()
 	}
@@ -295,6 +298,9 @@ func (m *leaseManager) chooseRecoveryStepLocked(open *namespace.OpenFile, last o
 	if source, copied := m.ns.TruncateSourceBlock(open.ID); copied {
 		// Wait until the block that the truncate copies from is recovered.
 		return recoveryStep{wait: source.State != protocol.BlockCompleted}
+	}
+	if last.State == protocol.BlockUnderRecovery && last.Length == 0 {
+		return recoveryStep{abandon: true} // that recovery has left nothing to copy
 	}
 	if last.EC != nil && m.blocks.CanRecoverBlockGroup(last.Block) {
 		return recoveryStep{}
@@ -323,6 +329,7 @@ func (m *leaseManager) continueLeaseRecovery(ctx context.Context, file dfs.Inode
 	if o == nil && err == nil {
 		switch step := m.chooseRecoveryStepLocked(&open, last); {
 		case step.abandon:
+			last.Length = m.collectEvidenceLocked(last).Block.Length
 			o = m.setAwaitedMembersLocked(m.abandonLastBlock(last, recoveryID, step.unproven), nil)
 		case step.wait:
 			m.log.Warn("lease recovery is waiting for a DataNode of the last block's pipeline",
@@ -374,8 +381,8 @@ func (m *leaseManager) scheduleBlockRecoveryLocked(file dfs.InodeID, recoveryID 
 
 // abandonLastBlock returns the edit that closes a file whose last block has no usable replica.
 //
-// If the edit log records a length for the block, the block is kept and reported as missing, so
-// that the data loss is visible. Otherwise it is dropped.
+// b has the binding length. If that is 0, the block is dropped. Otherwise it is kept and reported as
+// missing, so that the data loss is visible.
 func (m *leaseManager) abandonLastBlock(b op.BlockInfo, recoveryID dfs.GenStamp, unproven bool) *op.CommitSync {
 	o := &op.CommitSync{
 		Head: op.Head{Time: m.host.NowMillis()}, Block: b.Block, Close: true, Remove: b.Length == 0,
@@ -425,9 +432,13 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 		Close: req.Close, Remove: req.Delete, Recovery: req.NewStamp, Unproven: req.Unproven || scheduled.Unproven,
 	}
 	recovered := req.Targets
+	m.nsMu.RLock()
+	e := m.collectEvidenceLocked(stored)
+	m.nsMu.RUnlock()
+	stored.Length = e.Block.Length
 	switch {
 	case req.NewLength < stored.Length, req.Delete && stored.Length > 0:
-		if m.awaitsPipelineMember(stored) { // a Hadoop DataNode ignores the members that do not respond
+		if e.IsIncomplete() && !e.GiveUp { // a Hadoop DataNode ignores the members that do not respond
 			return dfs.Errorf(dfs.Other, "not abandoning %s: DataNodes that may have it are unavailable", req.Block)
 		}
 		o, recovered = m.abandonLastBlock(stored, req.NewStamp, o.Unproven), nil
@@ -448,13 +459,22 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 
 // setAwaitedMembersLocked adds the members that have missed a recovery to its edit o, if that leaves
 // the length unproven, and returns o. recovered lists the replicas that have taken part.
+//
+// If the block ends up shorter than its writer has reported, it logs that. The length is then proven
+// only if all members have taken part, since the missing bytes may return with another one's disk.
 func (m *leaseManager) setAwaitedMembersLocked(o *op.CommitSync, recovered []protocol.Target) *op.CommitSync {
 	b, ok := m.ns.Block(o.Block.ID)
+	if ok && max(o.Length, 0) < b.Length {
+		acceptsByItself := m.ns.FeatureLevel() >= feature.RecoveryMembers
+		o.Unproven = o.Unproven || acceptsByItself || m.collectEvidenceLocked(b).IsIncomplete()
+		m.log.Warn("lease recovery has found fewer bytes than the writer had flushed",
+			"path", m.ns.ShortPath(b.File), "block", b.Block.String(),
+			"flushed", b.Length, "length", max(o.Length, 0))
+	}
 	if !ok || !o.Unproven {
 		return o
 	}
-	open, _ := m.ns.LookupOpenFile(b.File)
-	pipeline := m.blocks.CollectRecoveryEvidence(m.describeLastBlockLocked(&open, b)).Pipeline
+	pipeline := m.collectEvidenceLocked(b).Pipeline
 	awaited := slices.DeleteFunc(slices.Clone(pipeline), func(x blockrecovery.Member) bool {
 		return slices.ContainsFunc(recovered, func(t protocol.Target) bool { return t.Node.UUID == x.Node })
 	})
@@ -465,14 +485,10 @@ func (m *leaseManager) setAwaitedMembersLocked(o *op.CommitSync, recovered []pro
 	return o
 }
 
-// awaitsPipelineMember reports whether a member of an incomplete block's pipeline is absent or
-// stale, and has not been given up.
-func (m *leaseManager) awaitsPipelineMember(b op.BlockInfo) bool {
-	m.nsMu.RLock()
-	defer m.nsMu.RUnlock()
-	open, _ := m.ns.LookupOpenFile(b.File)
-	e := m.blocks.CollectRecoveryEvidence(m.describeLastBlockLocked(&open, b))
-	return e.IsIncomplete() && !e.GiveUp
+// collectEvidenceLocked returns what is known about the incomplete last block of an open file.
+func (m *leaseManager) collectEvidenceLocked(last op.BlockInfo) *blockmanager.RecoveryEvidence {
+	open, _ := m.ns.LookupOpenFile(last.File)
+	return m.blocks.CollectRecoveryEvidence(m.describeLastBlockLocked(&open, last))
 }
 
 // setRecoveredLocations records the locations of a recovered block with the block manager. It

@@ -667,8 +667,14 @@ func TestFlushedBlockIsKeptWhileItsWholePipelineIsAbsent(t *testing.T) {
 
 func withShortLeases(c *Config) { c.Leases.Soft, c.Leases.Hard = time.Minute, 2*time.Minute }
 
-// beginWrite creates /f with a block that is being written, of which synced bytes are logged.
+// beginWrite creates /f with a block that is being written, of which synced bytes are binding.
 func (tc *testCluster) beginWrite(synced int64) *dfs.LocatedBlock {
+	if synced > 0 {
+		tc.writeFile("/f", synced)
+		lb, _, err := tc.Append(ctx, asUser("root"), "/f", "w", 0)
+		require.NoError(tc.t, err)
+		return lb
+	}
 	tc.createFile("root", "/f", "w")
 	lb := tc.addBlock("/f", "w", nil)
 	tc.reportReplicasBeingWritten(lb)

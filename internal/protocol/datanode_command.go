@@ -80,6 +80,9 @@ type Command struct {
 	// LastReport is the number of the DataNode's last report that the NameNode had applied when it
 	// decided on the command. A CmdInvalidate spares the replicas that have changed since.
 	LastReport uint64
+	// Flushed is the length that the writer of a CmdRecover's block has reported. Block has the
+	// binding one. See blockrecovery.Evidence.
+	Flushed int64
 }
 
 // RecoveryMembers describes, for the primary DataNode of a block recovery, the state of the

@@ -310,6 +310,7 @@ func setRecoveryTargets(c *protocol.Command, storages []*storage) (candidates []
 // members that have a short one.
 func prepareReplicatedRecovery(c *protocol.Command, e *RecoveryEvidence) []recoveryMember {
 	c.Members = protocol.RecoveryMembers{Absent: e.Absent, Stale: e.Stale, GiveUp: e.GiveUp, Unlisted: e.Unlisted}
+	c.Block, c.Flushed = e.Block, e.Flushed
 	d := blockrecovery.Decide(e.Evidence)
 	isWitness := func(x recoveryMember) bool { return x.replica != nil && blockrecovery.IsWitness(*x.replica, e.Block) }
 	isLongEnough := func(x recoveryMember) bool { return x.replica != nil && x.replica.Block.Length >= d.Length }

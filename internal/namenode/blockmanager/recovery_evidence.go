@@ -19,6 +19,8 @@ type LoggedBlock struct {
 	Replication int  // the number of replicas that the block should have
 	Exact       bool // the block is committed or being truncated, so its length is final
 	GiveUp      bool // see blockrecovery.Evidence
+	// Unsynced is how many of the block's last bytes only its writer vouches for.
+	Unsynced int64
 }
 
 // RecoveryEvidence is what heartbeats and block reports tell about the members of a pipeline.
@@ -92,6 +94,11 @@ func (m *Manager) collectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
 		e.Pipeline = nil
 		e.Empty += min(1, len(m.registry.live))
 		e.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: m.isStale(nil) && m.registry.haveAllNodesSentBlockReports()})
+	}
+	// While members are unknown, those that respond need not have the synced bytes.
+	if b.Unsynced > 0 && e.Pipeline != nil && !hasUnlisted {
+		e.Flushed = b.Length
+		e.Block.Length -= b.Unsynced
 	}
 	return e
 }

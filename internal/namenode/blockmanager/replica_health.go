@@ -1,6 +1,8 @@
 package blockmanager
 
 import (
+	"math"
+
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
@@ -15,7 +17,7 @@ func (m *Manager) AppendReplicaHealth(dst []protocol.ReplicaHealth, id dfs.Block
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], dfs.Block{ID: id}) {
 		if o := m.open[u.ID]; o != nil && !o.complete {
-			dst = m.appendOpenReplicaHealth(dst, o)
+			dst = m.appendOpenReplicaHealth(dst, o, math.MaxInt64)
 			continue
 		}
 		var buf slotBuffer
@@ -36,8 +38,19 @@ func (m *Manager) AppendReplicaHealth(dst []protocol.ReplicaHealth, id dfs.Block
 	return dst
 }
 
+// ListShortenedReplicas is like AppendReplicaHealth for a replicated block under construction, of
+// which only length bytes have survived a crash.
+func (m *Manager) ListShortenedReplicas(id dfs.BlockID, length int64) []protocol.ReplicaHealth {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if o := m.open[id]; o != nil {
+		return m.appendOpenReplicaHealth(nil, o, length)
+	}
+	return nil
+}
+
 // appendOpenReplicaHealth is AppendReplicaHealth for an incomplete replicated or internal block.
-func (m *Manager) appendOpenReplicaHealth(dst []protocol.ReplicaHealth, o *openBlock) []protocol.ReplicaHealth {
+func (m *Manager) appendOpenReplicaHealth(dst []protocol.ReplicaHealth, o *openBlock, maxLength int64) []protocol.ReplicaHealth {
 	f, _ := m.src.Block(o.id)
 	for _, p := range m.upToDateOpenReplicas(o) {
 		s := p.storage
@@ -45,7 +58,7 @@ func (m *Manager) appendOpenReplicaHealth(dst []protocol.ReplicaHealth, o *openB
 			continue
 		}
 		condition := m.replicaCondition(planner.Live, s)
-		if p.corrupt || p.maxLength() < f.Length && (p.state != dfs.ReplicaFinalized || !p.target) {
+		if p.corrupt || p.maxLength() < min(f.Length, maxLength) && (p.state != dfs.ReplicaFinalized || !p.target) {
 			condition = protocol.ReplicaCorrupt
 		}
 		dst = append(dst, protocol.ReplicaHealth{ReplicaLoc: s.location(), Condition: condition, NodeStale: m.cluster.IsStale(s.Node), Index: o.id.Index()})

@@ -7,6 +7,7 @@ import (
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 )
 
 // This file implements append and truncate, which reopen a closed file, and the block recovery that
@@ -129,6 +130,9 @@ func (s *State) reopenFile(i uint32, o *op.Append) *op.AppendResult {
 			e.UpdateBlock(last, b.GenStamp(), b.Size(), protocol.BlockUnderConstruction)
 			e.SetPipeline(s.tree.BlockAt(last).PublicID(), o.Pipeline)
 			info := s.blockInfo(last)
+			if s.FeatureLevel() >= feature.ClosedLengths {
+				e.SetClosedLength(info.Length)
+			}
 			info.Offset = in.Size() - info.Length
 			r.Last = &info
 		}
@@ -390,6 +394,9 @@ func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
 	}
 	e := s.tree.EditInode(file, inode.WriterUpdate)
 	e.SetRecoveryID(0)
+	if s.FeatureLevel() >= feature.ClosedLengths {
+		s.forgetLostBytes(file, b, o)
+	}
 	if o.Remove {
 		s.removeEmptyLastBlock(e)
 	} else {
@@ -409,4 +416,33 @@ func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
 	s.finishCopyOnTruncate(s.tree.InodeAt(file).ID(), r)
 	s.trimDeletedFileAfterClose(file, r)
 	return r, nil
+}
+
+// forgetLostBytes removes the flushed bytes that the recovery o has not found from everything else
+// that refers to the block: snapshots, and the copy that a rollback is waiting for.
+func (s *State) forgetLostBytes(file, blockRef uint32, o *op.CommitSync) {
+	length := o.Length
+	if o.Remove {
+		length = 0
+	}
+	b := *s.tree.BlockAt(blockRef)
+	if length >= b.Size() {
+		return
+	}
+	owner := s.history.snap.shadowOwner[s.tree.InodeAt(file).ID()]
+	if owner != 0 {
+		file = s.tree.SlotByID(owner)
+	}
+	s.shortenBlockInSnapshots(file, b.ID(), length)
+	if source, _ := s.history.snap.truncateSources.Get(owner); source != b.ID() {
+		return
+	}
+	copyRef := s.tree.LastBlockRef(file)
+	pending := *s.tree.BlockAt(copyRef)
+	s.shortenBlockInSnapshots(file, pending.ID(), length)
+	e := s.tree.EditInode(file, inode.Unversioned)
+	e.UpdateBlock(copyRef, pending.GenStamp(), min(length, pending.Size()), pending.State())
+	if length == 0 {
+		s.history.setCopyOnTruncateSource(owner, 0)
+	}
 }

@@ -13,7 +13,7 @@ import (
 // twice, because a client retries if the response was lost:
 //
 //	addBlock      B1 is allocated, under construction     retry: B1 again
-//	fsync         B1 has at least this length             retry: no change
+//	fsync         B1 is flushed to this length            retry: no change
 //	addBlock(B1)  B1 committed, B2 allocated              retry: B2 again
 //	addBlock(B2)  B2 committed, B1 complete, B3 allocated
 //	complete(B3)  all complete, the lease is released     retry: success, if B3 is still last

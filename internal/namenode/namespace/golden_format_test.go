@@ -39,6 +39,7 @@ const (
 	goldenRecovery = "v2-recovery"
 	goldenAccess   = "v2-access-epochs"
 	goldenMembers  = "v3-members"
+	goldenClosed   = "v2-closed-lengths"
 )
 
 func goldenDirForOp(o op.Op) string {
@@ -312,6 +313,22 @@ func buildParityGroupWithDigests(t *testing.T) *testNamespace {
 func TestGoldenImageWithBlockDigests(t *testing.T) {
 	h := buildParityGroupWithDigests(t)
 	checkGoldenImageLoads(t, goldenDigests, h)
+}
+
+func TestGoldenImageWithClosedLength(t *testing.T) {
+	h := newTestNamespace(t)
+	h.s.tree.SetClusterSetting(featureLevelKey, fmt.Sprint(feature.ClosedLengths))
+	file := h.writeFile("/f", 10)
+	h.mustApply(&op.Append{File: file, Holder: "w", Pipeline: testPipeline})
+	last, _ := h.s.LastBlock(file)
+	last.Length = 20
+	h.mustApply(&op.UpdateBlocks{File: file, Holder: "w", Action: op.BlockLength, Block: last.Block})
+	open, _ := checkGoldenImageLoads(t, goldenClosed, h).LookupOpenFile(file)
+	require.EqualValues(t, 10, open.BindingLength)
+
+	h.mustApply(&op.AddBlock{File: file, Holder: "w", Previous: last.Block, Pipeline: testPipeline})
+	open, _ = h.s.LookupOpenFile(file)
+	require.Zero(t, open.BindingLength)
 }
 
 // Replaying the checked-in edit log must yield the namespace digests that were recorded with it.

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 )
 
 // This file holds the queries that the NameNode runs under its read lock. Results are copies, or
@@ -108,6 +109,10 @@ type OpenFile struct {
 	// append has set up its pipeline.
 	Pipeline   []blockrecovery.Member
 	RecoveryID dfs.GenStamp // ID of the latest lease recovery, or 0
+	// BindingLength is the length below which lease recovery must not shorten a last block that is
+	// under construction: what it had when an append reopened it. An append below
+	// feature.ClosedLengths leaves it 0.
+	BindingLength int64
 }
 
 // Counts holds the namespace's object counts and ID counters. The web console reads it as JSON.
@@ -394,8 +399,14 @@ func (s *State) LookupOpenFile(id dfs.InodeID) (f OpenFile, ok bool) {
 	in := s.tree.InodeAt(i)
 	truncate := s.tree.PendingTruncate(in)
 	var pipeline []blockrecovery.Member
+	var binding int64
 	if last := s.tree.LastBlockRef(i); last != 0 {
-		pipeline = s.tree.Pipeline(in, s.tree.BlockAt(last).PublicID())
+		b := s.tree.BlockAt(last)
+		pipeline = s.tree.Pipeline(in, b.PublicID())
+		binding = s.tree.ClosedLength(in, b.PublicID())
+		if s.FeatureLevel() < feature.ClosedLengths && s.history.snap.shadowOwner[in.ID()] != 0 {
+			binding = b.Size() // a rollback is waiting to copy it; see forgetLostBytes
+		}
 	}
 	return OpenFile{
 		ID:             id,
@@ -405,6 +416,7 @@ func (s *State) LookupOpenFile(id dfs.InodeID) (f OpenFile, ok bool) {
 		RolledBack:     truncate&inode.KeepModTimeBit != 0,
 		Pipeline:       pipeline,
 		RecoveryID:     s.tree.RecoveryID(in),
+		BindingLength:  binding,
 	}, true
 }
 

@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 )
 
 // A rollback restores the tree to a restore point in a single op. It first creates a restore point
@@ -253,6 +254,8 @@ func (r *rollback) restoreBlocks(e inode.Editor) {
 		return
 	}
 	r.s.history.copyBlockListForSnapshots(i)
+	writer, _ := r.s.LookupOpenFile(dfs.InodeID(id))
+	last, _ := r.s.LastBlock(dfs.InodeID(id))
 	if r.s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
 		r.completeBlockIfCommitted(e, r.s.tree.PenultimateBlockRef(i))
 		r.completeBlockIfCommitted(e, r.s.tree.LastBlockRef(i))
@@ -277,6 +280,12 @@ func (r *rollback) restoreBlocks(e inode.Editor) {
 	// its last block is incomplete and needs lease recovery.
 	if shadowID, ok := r.s.history.snap.shadowFiles.Get(id); ok && r.s.tree.InodeAt(shadowSlot).HasFlag(inode.FlagOpen) {
 		r.deleted.Files = append(r.deleted.Files, dfs.InodeID(shadowID))
+		moved := r.s.tree.BlockAt(r.s.tree.LastBlockRef(shadowSlot)).PublicID()
+		if moved == last.ID && r.s.FeatureLevel() >= feature.ClosedLengths {
+			shadow := r.s.tree.EditInode(shadowSlot, inode.Unversioned)
+			shadow.SetPipeline(moved, writer.Pipeline)
+			shadow.SetClosedLength(writer.BindingLength)
+		}
 	}
 }
 

@@ -293,8 +293,12 @@ func (s *State) fillSnapshotInode(n *Inode, ino snapshotInode) {
 	}
 	n.Replication = inode.ReplicationFactor(uint16(v.layout))
 	n.BlockSize = int64(v.layout >> 16)
-	n.Length = v.size
-	n.Blocks = len(s.appendSnapshotBlocks(nil, ino, 0, math.MaxInt64))
+	// Below feature.ClosedLengths, v.size still includes flushed bytes that a crash has destroyed.
+	blocks := s.appendSnapshotBlocks(nil, ino, 0, math.MaxInt64)
+	n.Blocks, n.Length = len(blocks), 0
+	for _, b := range blocks {
+		n.Length += b.Length
+	}
 }
 
 // resolvePathIntoSnapshot resolves names from a live directory into a snapshot. The first name is

@@ -10,6 +10,9 @@
 //
 // A recovery waits for a silent member only until it is stale. The length is then unproven: every
 // member has the synced bytes, and a longer replica is kept if it returns.
+//
+// A length that the writer reports for an open block is only a hint, because the DataNodes may not
+// have synced those bytes. Only the length of a commit, a truncate or an earlier close is binding.
 package blockrecovery
 
 import (
@@ -31,10 +34,12 @@ type Member struct {
 
 // Evidence is what is known about the replicas of a block.
 type Evidence struct {
-	// Block has the generation stamp and length from the edit log. The length is a lower bound,
-	// unless Exact is set, as for a truncate or a committed block.
+	// Block has the generation stamp and the binding length from the edit log. The length is a lower
+	// bound, unless Exact is set, as for a truncate or a committed block.
 	Block dfs.Block
 	Exact bool
+	// Flushed is the length that the writer has reported, or 0. Every member once had those bytes.
+	Flushed int64
 	// Replicas holds the replicas of the members that have responded. None may have an older
 	// generation stamp than Block.
 	Replicas []protocol.Replica
@@ -51,6 +56,9 @@ type Evidence struct {
 
 // IsIncomplete reports whether a replica may exist that e lacks.
 func (e *Evidence) IsIncomplete() bool { return e.Absent+e.Stale > 0 || e.Unlisted }
+
+// LoggedLength returns the block's length in the edit log, whether it is binding or not.
+func (e *Evidence) LoggedLength() int64 { return max(e.Block.Length, e.Flushed) }
 
 // Response is the outcome of asking a member for its replica in a block recovery.
 type Response struct {
@@ -75,7 +83,7 @@ func (e *Evidence) AddResponse(r Response) bool {
 	case r.Replica != nil && r.Replica.Block.GenStamp >= e.Block.GenStamp && r.Replica.State <= dfs.ReplicaRWR:
 		e.Replicas = append(e.Replicas, *r.Replica)
 		return true
-	case r.HasLostNothing && e.Block.Length == 0:
+	case r.HasLostNothing && e.LoggedLength() == 0:
 		e.Replicas = append(e.Replicas, protocol.Replica{Block: e.Block, State: dfs.ReplicaRBW})
 		return true
 	default:
@@ -92,7 +100,7 @@ const (
 	Wait Verdict = iota
 	// Recover means that the block gets Decision.Length. If that is 0, it is removed from its file.
 	Recover
-	// Lost means that no replica has the logged length, and that no member is left to wait for.
+	// Lost means that no replica has the binding length, and that no member is left to wait for.
 	Lost
 )
 
@@ -131,8 +139,10 @@ func Decide(e Evidence) Decision {
 		}
 	}
 	length := longest
-	if shortestRBW > 0 {
-		length = max(shortestRBW, finalized, e.Block.Length)
+	if longest < e.Flushed {
+		witnessed = false // each of the replicas has lost bytes, whatever its state says
+	} else if shortestRBW > 0 {
+		length = max(shortestRBW, finalized, e.LoggedLength())
 	}
 	silent := e.Absent+e.Stale > 0
 	switch {

@@ -54,6 +54,11 @@ func TestDecide(t *testing.T) {
 		"just long enough":             {Evidence{Block: logged, Replicas: replicas{rbw(15)}, Absent: 1}, proven(15)},
 		"one byte short":               {Evidence{Block: logged, Replicas: replicas{rbw(14)}}, Decision{Verdict: Lost}},
 		"too short, given up":          {Evidence{Block: logged, Absent: 1, GiveUp: true}, Decision{Verdict: Lost, Unproven: true}},
+		"flushed bytes are lost":       {Evidence{Block: logged, Flushed: 30, Replicas: replicas{rwr(15), rwr(20)}}, proven(20)},
+		"all flushed bytes are lost":   {Evidence{Flushed: 30, Empty: 3}, proven(0)},
+		"less than flushed, absent":    {Evidence{Flushed: 30, Replicas: replicas{rbw(20)}, Absent: 1}, wait},
+		"less than flushed, stale":     {Evidence{Flushed: 30, Replicas: replicas{rbw(5), rwr(9)}, Stale: 1}, unproven(9)},
+		"one has the flushed bytes":    {Evidence{Flushed: 30, Replicas: replicas{rbw(5), rwr(40)}}, proven(30)},
 		"a truncate needs no witness":  {Evidence{Block: logged, Exact: true, Replicas: replicas{rwr(20)}, Absent: 2}, proven(15)},
 	} {
 		assert.Equal(t, c.want, Decide(c.evidence), name)

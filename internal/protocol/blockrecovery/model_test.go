@@ -80,7 +80,7 @@ type recoveryModel struct {
 type model struct {
 	nodes      [3]nodeModel
 	stamp      uint8 // in the edit log
-	logged     uint8 // the length in the edit log
+	logged     uint8 // the length in the edit log, which the writer has reported
 	acked      uint8
 	owed       uint8 // the acknowledged bytes of which crashes have not destroyed every copy
 	faults     uint8
@@ -159,6 +159,10 @@ func (c *checker) stepWriter(m model) {
 		next.owed = next.acked
 		c.visit("acknowledge", next)
 	}
+	if next := m; m.begun == 0 && m.logged < m.acked {
+		next.logged = m.acked
+		c.visit("log flushed length", next)
+	}
 	if next := m; hasNewPipeline && m.begun == 0 {
 		next.stamp, next.logged = secondStamp, m.acked
 		for i, n := range m.nodes {
@@ -195,7 +199,7 @@ func (c *checker) stepFaults(m model, i int) {
 
 // collectEvidence returns what the primary of recovery r knows.
 func (c *checker) collectEvidence(m *model, r uint8, isOverdue bool) Evidence {
-	e := Evidence{Block: dfs.Block{GenStamp: dfs.GenStamp(m.stamp), Length: int64(m.logged)}}
+	e := Evidence{Block: dfs.Block{GenStamp: dfs.GenStamp(m.stamp)}, Flushed: int64(m.logged)}
 	for _, n := range m.nodes {
 		a := n.answers[r]
 		response := Response{IsSilent: !a.isGiven, IsOverdue: isOverdue, HasLostNothing: a.hasLostNothing}
@@ -238,7 +242,7 @@ func (c *checker) stepRecovery(m model, r uint8) {
 		for i := range next.nodes {
 			next.nodes[i].answers[r] = answerModel{}
 		}
-		if d.Verdict != Wait { // a lost block is closed without any of its replicas
+		if d.Verdict != Wait {
 			next.recoveries[r] = recoveryModel{true, d.Unproven, uint8(d.Length)}
 			c.visit("decide", next)
 		}
@@ -353,7 +357,7 @@ func TestModelRefutesWeakerEvidence(t *testing.T) {
 		"the incarnation also speaks for an earlier pipeline": func(e *Evidence, r Response) bool {
 			if r.HasLostNothing {
 				r.Replica = &protocol.Replica{Block: dfs.Block{GenStamp: e.Block.GenStamp}, State: dfs.ReplicaRBW}
-				e.Block.Length = 0
+				e.Flushed = 0
 			}
 			return e.AddResponse(r)
 		},

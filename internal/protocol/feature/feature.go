@@ -21,9 +21,12 @@ const (
 	// RecoveryMembers adds the pipelines of appends and truncates, the incarnations of a pipeline's
 	// members, and the members that an unproven length waits for.
 	RecoveryMembers Level = 4
+	// ClosedLengths adds the length at which an append has reopened a block, and lets lease recovery
+	// shorten a block in snapshots.
+	ClosedLengths Level = 5
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
-	Latest Level = 4
+	Latest Level = 5
 )
 
 // Require returns a dfs.Unsupported error if a cluster at level l must not use something of the

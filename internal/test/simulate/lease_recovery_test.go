@@ -85,6 +85,12 @@ func (f *recoveryFixture) writeAndSync(n int, updateLength bool) {
 	require.NoError(f.t, f.writer.Sync(updateLength))
 }
 
+// closeAndReopen makes the length of /f binding, and leaves the file open.
+func (f *recoveryFixture) closeAndReopen() {
+	require.NoError(f.t, f.writer.Close())
+	f.createOrAppendFile()
+}
+
 func (f *recoveryFixture) killWriter() {
 	f.writerHost.Kill(simnet.Reset)
 	f.writer.Abort()
@@ -174,7 +180,7 @@ func TestOutdatedReplicaDoesNotTruncateFile(t *testing.T) {
 		for _, synced := range []int{0, 700} { // number of bytes already synced when the outdated disk copy is taken
 			// The fail function writes to /f, then kills the writer and all DataNodes. The first
 			// DataNode restarts with an outdated copy of its disk.
-			fail := func(s *recoveryFixture, updateLength bool) {
+			fail := func(s *recoveryFixture, reopen bool) {
 				s.createOrAppendFile()
 				s.writeAndSync(700, false)
 				old := s.cloneDataNodeDisk(0)
@@ -185,7 +191,10 @@ func TestOutdatedReplicaDoesNotTruncateFile(t *testing.T) {
 					require.NoError(s.t, f.Truncate(0))
 					require.NoError(s.t, f.Close())
 				}
-				s.writeAndSync(2000, updateLength)
+				s.writeAndSync(2000, true)
+				if reopen {
+					s.closeAndReopen()
+				}
 				s.killWriter()
 				s.killNodes(s.DataNodes...)
 				if restartNameNode {
@@ -213,7 +222,7 @@ func TestOutdatedReplicaDoesNotTruncateFile(t *testing.T) {
 				require.True(s.t, s.recoverLease(30*time.Second))
 				s.requireWrittenDataReadable()
 			})
-			runRecoveryTest(t, name+"logged length", Config{Datanodes: 3}, func(s *recoveryFixture) {
+			runRecoveryTest(t, name+"closed length", Config{Datanodes: 3}, func(s *recoveryFixture) {
 				fail(s, true)
 				require.False(s.t, s.recoverLease(22*time.Minute))
 				s.requireFsckStatus("CORRUPT")
@@ -269,11 +278,12 @@ func TestRecoveryReportsLostData(t *testing.T) {
 			}
 		}
 		name := fmt.Sprintf("restart=%v/", restartNameNode)
-		runRecoveryTest(t, name+"every replica is too short", Config{Datanodes: 1}, func(s *recoveryFixture) {
+		runRecoveryTest(t, name+"every replica is too short", withDefaultTimers(1, 1), func(s *recoveryFixture) {
 			s.createOrAppendFile()
 			s.writeAndSync(700, false)
 			old := s.cloneDataNodeDisk(0)
-			s.writeAndSync(2000, true)
+			s.write(2000)
+			s.closeAndReopen()
 			s.killWriter()
 			s.killNodes(s.DataNodes[0])
 			s.restartDataNodeWithOldDisk(0, old)
@@ -285,7 +295,9 @@ func TestRecoveryReportsLostData(t *testing.T) {
 		})
 		runRecoveryTest(t, name+"the last block is lost", Config{Datanodes: 1}, func(s *recoveryFixture) {
 			s.createOrAppendFile()
-			s.writeAndSync(700, false)
+			s.write(700)
+			s.closeAndReopen()
+			s.writeAndFlush(100)
 			s.killWriter()
 			s.deleteReplicas("rbw", s.DataNodes...)
 			restart(s)

@@ -411,6 +411,7 @@ func (tr *Tree) loadOpenFile(rec *WriterRecord) error {
 	e := Editor{tr, file}
 	e.OpenForWriting(rec.Holder, rec.Machine, rec.Truncate+1)
 	e.SetPipeline(rec.Recovery.Block, rec.Recovery.Pipeline)
+	e.SetClosedLength(rec.Recovery.ClosedLength)
 	e.SetRecoveryID(rec.Recovery.ID)
 	return nil
 }

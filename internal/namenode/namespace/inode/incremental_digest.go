@@ -176,7 +176,7 @@ func hashBlockFields(b *Block, fileID, nextBlockID uint64) SetHash {
 // hashOpenFileWriter hashes the state of an open file for the namespace digest. It uses the
 // holder's name because lease slots differ between NameNodes.
 func (tr *Tree) hashOpenFileWriter(w *fileWriter) SetHash {
-	pipeline := HashPipeline(uint64(w.pipelineBlock), w.pipeline)
+	pipeline := HashPipeline(uint64(w.pipelineBlock), w.pipeline) + uint64(w.closedLength)*MixA
 	return HashRecordForDigest(tagWriter, tr.inodes.At(w.file).id, tr.leases.At(w.lease).hash,
 		tr.strings.hash[w.machine], uint64(w.truncate), pipeline, uint64(w.recoveryID))
 }

@@ -281,6 +281,7 @@ type fileWriter struct {
 	pipeline      []blockrecovery.Member
 	pipelineBlock dfs.BlockID
 	recoveryID    dfs.GenStamp // ID of the latest lease recovery, or 0
+	closedLength  int64        // the length of pipelineBlock when an append reopened it, or 0
 }
 
 // KeepModTimeBit is a flag in a pending truncate's target length. If it is set, finishing the

@@ -105,7 +105,22 @@ func (e Editor) SetPipeline(block dfs.BlockID, members []blockrecovery.Member) {
 	if len(members) == 0 {
 		block = 0
 	}
-	e.updateWriter(func(w *fileWriter) { w.pipelineBlock, w.pipeline = block, ClonePipeline(members) })
+	e.updateWriter(func(w *fileWriter) {
+		if block != w.pipelineBlock {
+			w.closedLength = 0
+		}
+		w.pipelineBlock, w.pipeline = block, ClonePipeline(members)
+	})
+}
+
+// SetClosedLength records the length that the pipeline's block had when an append reopened it. It
+// does nothing if the file has no pipeline.
+func (e Editor) SetClosedLength(length int64) {
+	e.updateWriter(func(w *fileWriter) {
+		if w.pipelineBlock != 0 {
+			w.closedLength = length
+		}
+	})
 }
 
 // ClonePipeline returns a deep copy of members, whose strings may point into a record. The copies
@@ -145,6 +160,15 @@ func (tr *Tree) Pipeline(in *Inode, block dfs.BlockID) []blockrecovery.Member {
 		return w.pipeline
 	}
 	return nil
+}
+
+// ClosedLength returns the length that a block of an open file had when an append reopened it, or 0
+// if none is recorded.
+func (tr *Tree) ClosedLength(in *Inode, block dfs.BlockID) int64 {
+	if w := tr.writers.At(in.blocksOrChildrenIndex()); w.pipelineBlock == block {
+		return w.closedLength
+	}
+	return 0
 }
 
 // RecoveryID returns the ID of an open file's latest lease recovery, or 0.

@@ -130,7 +130,7 @@ type BlockChange struct {
 
 // Values of UpdateBlocks.Action, which say how the op changes an open file's block.
 const (
-	BlockLength   uint8 = 1 // fsync: the last block is at least this long
+	BlockLength   uint8 = 1 // fsync: the writer has flushed this much of the last block
 	BlockPipeline uint8 = 2 // pipeline recovery: the last block's new generation stamp and length
 	BlockCommit   uint8 = 3 // commit the last block with its final length
 	BlockComplete uint8 = 4 // complete a committed block, which now has enough replicas
