@@ -25,6 +25,7 @@ type writeSettings struct {
 	// flushedOrAppended means that readers may already depend on the file's data. ReplaceDefault
 	// then replaces a failed pipeline DataNode even if more than half of the replicas remain.
 	flushedOrAppended atomic.Bool
+	imitatesHadoop    bool // see hadoop_variants.go
 }
 
 // blockWriter writes one block through a pipeline of DataNodes, like DataStreamer in HDFS.
@@ -49,11 +50,12 @@ type blockWriter struct {
 
 	failed     failedNodes // DataNodes excluded for the rest of this block
 	stage      datatransfer.Stage
-	minNodes   int  // the fewest DataNodes with which a pipeline recovery may go on
-	recoveries int  // pipeline recoveries since the last acknowledgement
-	reported   bool // the NameNode has been told that this block holds data
-	// lengthLogged is set once an fsync RPC has recorded the block's length in the edit log.
-	lengthLogged bool
+	minNodes   int // the fewest DataNodes with which a pipeline recovery may go on
+	recoveries int // pipeline recoveries since the last acknowledgement
+	// reported is the generation stamp that the block had at its last fsync RPC, or 0.
+	reported dfs.GenStamp
+	// partialChunk holds the bytes that the next packet repeats; see keepPartialChunk.
+	partialChunk []byte
 	// delay is how long the block has waited for silent DataNodes since the last acknowledgement.
 	delay time.Duration
 	// excluded has the DataNodes on which earlier attempts to allocate this block have failed.
@@ -116,8 +118,11 @@ func (b *blockWriter) newWriteBlockRequest(genStamp dfs.GenStamp, stage datatran
 		MinBytes: b.acked, MaxBytes: b.pos, NewStamp: genStamp, Checksum: b.settings.sum,
 		StorageType: b.nodes[0].Type, StorageID: b.nodes[0].Storage,
 	}
-	if stage == datatransfer.StageSetupCreate {
+	if genStamp == b.ref.GenStamp {
 		q.NewStamp = 0
+	}
+	if b.settings.imitatesHadoop {
+		q.Block.Length = b.settings.blockSize
 	}
 	for _, n := range b.nodes[1:] {
 		q.Targets = append(q.Targets, protocol.Target{Node: n.Node.DataNodeID, Type: n.Type, Storage: n.Storage})
@@ -159,11 +164,13 @@ func (b *blockWriter) write(p []byte) (int, error) {
 // of a checksum chunk; it then ends with that chunk, as DataNodes require.
 func (b *blockWriter) startPacket() {
 	n := int64(b.settings.packetDataSize)
-	if in := b.pos % int64(b.settings.sum.BytesPer); in != 0 {
+	offset := b.pos - int64(len(b.partialChunk))
+	if in := offset % int64(b.settings.sum.BytesPer); in != 0 {
 		n = int64(b.settings.sum.BytesPer) - in
 	}
-	n = min(n, b.settings.blockSize-b.pos)
-	b.cur = newPacket(b.settings.sum, b.seqno, b.pos, int(n))
+	n = min(n, b.settings.blockSize-offset)
+	b.cur = newPacket(b.settings.sum, b.seqno, offset, int(n))
+	b.cur.appendData(b.partialChunk)
 	b.seqno++
 }
 
@@ -173,6 +180,9 @@ func (b *blockWriter) sendCurrentPacket(sync bool) error {
 	k.encodeFrame(b.settings.sum, sync, false)
 	b.cur = nil
 	b.pos = k.endOffset()
+	if b.settings.imitatesHadoop {
+		b.keepPartialChunk(k)
+	}
 	return b.sendPacket(k)
 }
 

@@ -124,6 +124,7 @@ func (c *Client) newWriter(ctx context.Context, path string, st *dfs.FileStatus,
 		blockSize:   st.BlockSize,
 		replication: int(st.Replication),
 	}
+	w.imitatesHadoop = datatransfer.HasHadoopVariants(ctx)
 	size := cmp.Or(c.cfg.Write.PacketSize, int(d.WritePacketSize))
 	if size <= 0 {
 		size = dfs.DefaultWritePacket

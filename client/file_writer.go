@@ -186,25 +186,18 @@ func (w *Writer) flush(sync, updateLength bool) error {
 		}
 		w.markDataVisibleLocked()
 		length = w.block.length()
+	} else if w.last != nil {
+		length = w.last.Length
 	}
-	// On a block's first hsync, have the NameNode record the block's length in the edit log. Lease
-	// recovery then knows that the block holds acknowledged data, even if its DataNodes are down.
-	if sync && w.block != nil && !w.block.lengthLogged {
-		updateLength = true
-	}
-	// As in Hadoop's client, a block's first flush also sends the fsync RPC, because some NameNodes
-	// do not persist a new block until then.
-	if updateLength || w.block != nil && !w.block.reported {
-		if !updateLength {
-			length = -1
-		}
+	// As in Hadoop's client, the first flush through each pipeline also sends the fsync RPC, because
+	// some NameNodes do not persist a new block until then.
+	if updateLength || w.block != nil && w.block.reported != w.block.ref.GenStamp {
 		req := &hdfspb.FsyncRequest{Src: &w.path, Client: &w.c.holder, LastBlockLength: &length, FileId: new(uint64(w.file))}
 		if err := w.c.names.callClientProtocol(w.ctx, "fsync", req, nil); err != nil {
 			return err
 		}
 		if w.block != nil {
-			w.block.reported = true
-			w.block.lengthLogged = w.block.lengthLogged || sync
+			w.block.reported = w.block.ref.GenStamp
 		}
 	}
 	return nil
@@ -331,6 +324,9 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 			return err
 		}
 		bad, err := b.openPipeline(b.ref.GenStamp, datatransfer.StageSetupCreate)
+		if err != nil && w.imitatesHadoop && b.retryCreateWithout(bad) {
+			err = nil
+		}
 		if err == nil {
 			b.stage = datatransfer.StageStreaming
 			w.block = b

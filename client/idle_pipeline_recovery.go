@@ -98,7 +98,9 @@ func (b *blockWriter) recoverIdlePipeline(silentIndex int) error {
 	unacked := b.pipe.close()
 	trial := *b
 	trial.pipe, trial.acked = nil, b.pipe.acked
-	trial.minNodes = min(len(b.nodes), max(2, b.settings.replication))
+	if !b.settings.imitatesHadoop {
+		trial.minNodes = min(len(b.nodes), max(2, b.settings.replication))
+	}
 	trial.failed = b.failed.clone()
 	bad, err := trial.trySetupPipeline(silentIndex, nil)
 	for try := 0; bad >= 0 && try < maxPipelineRecoveries; try++ {

@@ -116,6 +116,7 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 			// Do not resend the block's final empty packet. All data was acknowledged, and
 			// PIPELINE_CLOSE_RECOVERY already makes the DataNodes finalize their replicas.
 			returnPacketsToPool(packets)
+			b.abandon()
 			return nil
 		}
 		b.stage = datatransfer.StageStreaming
@@ -135,7 +136,7 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 // trySetupPipeline makes one attempt to set up a pipeline without the DataNode at badNodeIndex. On
 // failure, it returns the index of the DataNode now at fault, or -1 if a retry is pointless.
 func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIndex int, err error) {
-	isClosing := b.stage == datatransfer.StageClose
+	isClosing := b.stage == datatransfer.StageClose && !b.settings.imitatesHadoop
 	if isClosing && (isBrokenLinkError(cause) || isIsolatedNodeError(cause)) {
 		badNodeIndex = -1 // both ends have all data, and no longer need the link
 	}
@@ -219,13 +220,15 @@ func (b *blockWriter) resendPackets(packets []*packet) error {
 }
 
 // chooseBlockConstructionStage returns the BlockConstructionStage with which to reopen a block's
-// pipeline: append, or recovery from a failure during append or streaming.
+// pipeline: append, or recovery from a failure during append, streaming or close.
 func (b *blockWriter) chooseBlockConstructionStage(cause error) datatransfer.Stage {
 	switch {
 	case b.stage == datatransfer.StageSetupAppend && cause == nil:
 		return datatransfer.StageSetupAppend
 	case b.stage == datatransfer.StageSetupAppend:
 		return datatransfer.StageSetupAppendRecovery
+	case b.stage == datatransfer.StageClose:
+		return datatransfer.StageCloseRecovery
 	}
 	return datatransfer.StageStreamingRecovery
 }
@@ -279,6 +282,9 @@ func (b *blockWriter) replaceDatanode(badNodeIndex int, cause error) error {
 // Hadoop's client, it avoids going on with a single replica, because the block may stay open for
 // days and the NameNode repairs only complete blocks.
 func (b *blockWriter) wantsReplacementDatanode() bool {
+	if b.settings.imitatesHadoop {
+		return b.needsReplacementDatanode()
+	}
 	hasLostRedundancy := len(b.nodes) == 1 && (b.settings.replication > 1 || len(b.failed.nodes) > 0)
 	return b.needsReplacementDatanode() ||
 		hasLostRedundancy && b.isPartlySent() && b.settings.c.cfg.Write.Replace != ReplaceNever

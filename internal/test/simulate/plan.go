@@ -42,6 +42,7 @@ type Shape struct {
 
 	Clients     int
 	SmallBlocks bool          // whether clients send a block in one message if they can
+	HadoopCalls bool          // whether writers make the calls of Hadoop's client
 	Lease       time.Duration // hard limit of leases; the soft limit is half of it
 	Schemes     []Scheme
 }

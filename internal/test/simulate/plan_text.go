@@ -137,6 +137,7 @@ func (s *Shape) textFields() []textField {
 		{"lose-datanodes", &s.LoseDataNodes},
 		{"clients", &s.Clients},
 		{"small-blocks", &s.SmallBlocks},
+		{"hadoop-calls", &s.HadoopCalls},
 		{"lease", &s.Lease},
 		{"schemes", &s.Schemes},
 	}

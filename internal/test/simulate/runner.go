@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
+	"redoubt/internal/wire/datatransfer"
 )
 
 // MaxRepairTime is the virtual time in which a cluster must restore redundancy after faults end.
@@ -80,6 +81,9 @@ func (r *Result) Symptom() string {
 func (p *Plan) Run() *Result {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	if p.Shape.HadoopCalls {
+		ctx = datatransfer.WithHadoopVariants(ctx)
+	}
 	defer batchsize.Shrink(p.Shape.BatchSize)()
 	ring := &ringLog{}
 	r := &runner{plan: p, log: ring.newLogger(), trace: newTrace(), counter: newCoverageCounter(p.Shape)}

@@ -1,0 +1,52 @@
+package client
+
+import (
+	"slices"
+
+	"redoubt/internal/wire/datatransfer"
+)
+
+// The servers must not depend on what only this client does. So that the simulation can check that,
+// a Writer that is opened under datatransfer.WithHadoopVariants makes the calls of Hadoop 3.4:
+//
+//	                    this client                      Hadoop's
+//	pipeline setup      announces the block's length     announces the block size
+//	failed creation     abandons the block               with min-replication set, creates it again
+//	                                                     on the others, with a new generation stamp
+//	write after flush   sends only the new bytes         sends the partial chunk again
+//	idle recovery       keeps the number of replicas     may settle for fewer
+//	one replica left    adds a DataNode                  goes on, if the replication is below 3
+//	failed close        finalizes each replica itself    finalizes them through a pipeline
+//
+// Both send the same lengths in fsync, updatePipeline, addBlock and complete.
+
+// keepPartialChunk saves the incomplete chunk in which packet k ends, for the next packet to repeat.
+// The chunk in which an append begins is never repeated.
+func (b *blockWriter) keepPartialChunk(k *packet) {
+	chunk := int(b.settings.sum.BytesPer)
+	if k.filled > 0 && k.header.Offset%int64(chunk) == 0 {
+		b.partialChunk = slices.Clone(k.data[k.filled-k.filled%chunk : k.filled])
+	}
+}
+
+// retryCreateWithout sets up the pipeline of a new block without the DataNode that has failed, if at
+// least two others remain. It reports whether that has succeeded.
+func (b *blockWriter) retryCreateWithout(badNodeIndex int) bool {
+	nodes := b.nodes
+	if len(nodes) < 3 {
+		return false
+	}
+	b.nodes = slices.Delete(slices.Clone(nodes), badNodeIndex, badNodeIndex+1)
+	fresh, err := b.fetchNewGenStamp()
+	if err == nil {
+		_, err = b.openPipeline(fresh, datatransfer.StageSetupCreate)
+	}
+	if err == nil {
+		err = b.updatePipeline(fresh)
+	}
+	if err != nil {
+		b.abandon()
+		b.nodes = nodes
+	}
+	return err == nil
+}

@@ -1,0 +1,14 @@
+package datatransfer
+
+import "context"
+
+type hadoopVariantsKey struct{}
+
+// WithHadoopVariants returns a context under which the writers of package client make the calls of
+// Hadoop's client wherever the two differ. It exists for tests of the servers.
+func WithHadoopVariants(ctx context.Context) context.Context {
+	return context.WithValue(ctx, hadoopVariantsKey{}, true)
+}
+
+// HasHadoopVariants reports whether ctx derives from a result of WithHadoopVariants.
+func HasHadoopVariants(ctx context.Context) bool { return ctx.Value(hadoopVariantsKey{}) != nil }
