@@ -153,11 +153,7 @@ func TestFaultsHurtNoMoreThanOnHadoop(t *testing.T) {
 						recordFaultResults(t, measured)
 					}
 				}
-				violations, exceptions := results.findViolations(f.name, dataNodes)
-				for _, e := range exceptions {
-					t.Log("exception:", e)
-				}
-				assert.Empty(t, violations)
+				assert.Empty(t, results.findViolations(f.name, dataNodes))
 			})
 		}
 	}

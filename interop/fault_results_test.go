@@ -35,7 +35,8 @@ type operationStats struct {
 // faultOutcome is what one client has experienced during a fault.
 type faultOutcome struct {
 	LostBytes  int                       `json:"lostBytes"`
-	Operations map[string]operationStats `json:"operations"` // by kind
+	Unreadable int                       `json:"unreadable,omitempty"` // files
+	Operations map[string]operationStats `json:"operations"`           // by kind
 }
 
 // faultCell identifies a cell of the table.
@@ -92,40 +93,29 @@ func (results faultResults) findOutcome(cell faultCell) (faultOutcome, bool) {
 }
 
 // findViolations returns the ways in which Redoubt does worse than Hadoop in one row. Each client
-// on Redoubt is compared with the same client on Hadoop, and with Hadoop's client on Hadoop. The
-// operations for which isException holds are returned separately.
-func (results faultResults) findViolations(fault string, dataNodes int) (violations, exceptions []string) {
+// on Redoubt is compared with the same client on Hadoop, and with Hadoop's client on Hadoop.
+func (results faultResults) findViolations(fault string, dataNodes int) (violations []string) {
 	for _, clients := range [][2]string{{hadoopSystem, hadoopSystem}, {redoubtSystem, hadoopSystem}, {redoubtSystem, redoubtSystem}} {
 		cell := faultCell{fault, dataNodes, redoubtSystem, clients[0]}
 		ours, haveOurs := results.findOutcome(cell)
 		theirs, haveTheirs := results.findOutcome(faultCell{fault, dataNodes, hadoopSystem, clients[1]})
 		if !haveOurs || !haveTheirs {
-			return []string{"the row has not been measured on both systems"}, nil
+			return []string{"the row has not been measured on both systems"}
 		}
 		for _, v := range compareOutcomes(ours, theirs) {
-			list := &violations
-			if kind, _, _ := strings.Cut(v, ":"); isException(cell, kind) {
-				list = &exceptions
-			}
-			*list = append(*list, fmt.Sprintf("%s's client on Redoubt, against %s's on Hadoop: %s", clients[0], clients[1], v))
+			violations = append(violations, fmt.Sprintf("%s's client on Redoubt, against %s's on Hadoop: %s", clients[0], clients[1], v))
 		}
 	}
-	return violations, exceptions
-}
-
-// isException reports whether Hadoop completes a kind of operation only by breaking a guarantee of
-// Redoubt. The durability page must explain each exception.
-//
-// Hadoop's client logs the length of a block at its first hflush. After a power failure, only the
-// DataNode that stays down may have those bytes, and Hadoop closes the file without them.
-func isException(cell faultCell, kind string) bool {
-	return cell.Fault == "power-failure" && cell.DataNodes > 1 && cell.Client == hadoopSystem && kind == "lease recovery"
+	return violations
 }
 
 // compareOutcomes applies the rule to each kind of operation. Which DataNodes an operation uses is
 // random, so it compares the periods in which operations fail, and not their exact number.
 func compareOutcomes(redoubt, hadoop faultOutcome) (violations []string) {
 	report := func(format string, args ...any) { violations = append(violations, fmt.Sprintf(format, args...)) }
+	if redoubt.Unreadable > 0 {
+		report("%d files cannot be read", redoubt.Unreadable)
+	}
 	if redoubt.LostBytes > 0 {
 		report("%d bytes are lost", redoubt.LostBytes)
 	}
@@ -167,11 +157,8 @@ func (results faultResults) formatTable() string {
 			table += fmt.Sprintf("| %s | %d |", description, dataNodes)
 			description = ""
 			verdict := "met"
-			switch violations, exceptions := results.findViolations(f.name, dataNodes); {
-			case len(violations) > 0:
+			if len(results.findViolations(f.name, dataNodes)) > 0 {
 				verdict = "**not met**"
-			case len(exceptions) > 0:
-				verdict = "exception"
 			}
 			for _, servers := range bothSystems {
 				for _, client := range bothSystems {

@@ -41,6 +41,7 @@ type trackedFile struct {
 	acked   []byte // the bytes that a flush, sync or close has acknowledged
 	durable int    // how many of them a sync or close has acknowledged
 	open    bool
+	exists  bool // a write has succeeded, even if a power failure has undone it
 }
 
 // faultWorkload runs operations through one remote client, and records how they end.
@@ -128,6 +129,7 @@ func (w *faultWorkload) write(ctx context.Context, f *trackedFile, finish string
 	if finish != "hflush" {
 		f.durable = len(f.acked)
 	}
+	f.exists = true
 	f.open = finish != "close"
 	return nil
 }
@@ -260,14 +262,14 @@ func (w *faultWorkload) forgetUnsyncedBytes() {
 	}
 }
 
-// countLostBytes records how many acknowledged bytes cannot be read within operationLimit. It
-// recovers the lease of an open file only if a read has failed.
+// countLostBytes records how many files and acknowledged bytes cannot be read in operationLimit.
+// It recovers the lease of an open file only if a read has failed.
 func (w *faultWorkload) countLostBytes() {
 	ctx, cancel := context.WithTimeout(w.t.Context(), operationLimit)
 	defer cancel()
 	var running sync.WaitGroup
 	for _, f := range w.listFiles() {
-		if len(f.acked) == 0 {
+		if !f.exists {
 			continue
 		}
 		running.Go(func() {
@@ -281,12 +283,15 @@ func (w *faultWorkload) countLostBytes() {
 				}
 				return err
 			})
-			if lost > 0 {
+			if err != nil {
 				w.t.Logf("%s's client: %d bytes are lost: %v", w.client, lost, err)
 			}
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.outcome.LostBytes += lost
+			if err != nil {
+				w.outcome.Unreadable++
+			}
 		})
 	}
 	running.Wait()
