@@ -237,3 +237,20 @@ func TestEmergencyImageIsFoundWithSeparateEditsDir(t *testing.T) {
 		require.Equal(t, numbersUpTo(2), m.list)
 	})
 }
+
+func TestCheckpointWritesNothingToADiskThatIsMountedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := newFormattedFS(t, "/a")
+		j := mustOpen(t, testOptions(mem, newListMachine(), "/a"))
+		proposeNumberedRecords(t, j, 1, 5)
+		require.NoError(t, mem.Rename("/a", "/hidden"))
+		require.NoError(t, mem.MkdirAll("/a/current"))
+		before := mem.Steps()
+		_, _ = j.Checkpoint(background) // it may notice the mount
+		j.Close()
+		require.Greater(t, mem.Steps(), before)
+		entries, err := mem.ReadDir("/a/current")
+		require.NoError(t, err)
+		require.Empty(t, entries)
+	})
+}
