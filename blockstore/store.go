@@ -120,7 +120,8 @@ func (s *Store) openVolumes() error {
 		if first == nil {
 			first, s.uuid = v, uuid
 		} else if uuid != s.uuid {
-			return volumeIdentityErrorf("%s belongs to DataNode %s, but %s to DataNode %s", first.name, s.uuid, v.name, uuid)
+			return volumeIdentityErrorf("%s belongs to DataNode %s, but %s to DataNode %s; "+
+				"check that every disk is mounted", first.name, s.uuid, v.name, uuid)
 		}
 	}
 	if s.uuid == "" {

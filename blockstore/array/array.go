@@ -181,6 +181,16 @@ func (a *Array) Status() dfs.ArrayStatus {
 	return st
 }
 
+// ListChangedPaths returns the directories of the disks that have failed with vfs.ErrPathChanged.
+func (a *Array) ListChangedPaths() (dirs []string) {
+	for _, m := range a.memberDisks() {
+		if errors.Is(m.failureCause(), vfs.ErrPathChanged) {
+			dirs = append(dirs, m.dir)
+		}
+	}
+	return dirs
+}
+
 // listMissingSpares returns, for each configured spare that is used up or unusable, a configured
 // directory that is out of service.
 func (a *Array) listMissingSpares(st *dfs.ArrayStatus) (dirs []string) {

@@ -34,6 +34,8 @@ type Config struct {
 	// missing or empty. The list need not be updated after Replace, because the superblocks record
 	// the replacement directory.
 	Members []Member
+	// MustExist makes Open fail instead of creating an array.
+	MustExist bool
 	// Spares are hot spares that replace failed disks automatically. They must be missing or empty,
 	// unless they have already become members.
 	Spares []Member

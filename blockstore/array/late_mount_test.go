@@ -40,6 +40,7 @@ func TestLateMountLeavesBothArraysIntact(t *testing.T) {
 	for first := 1; first <= 3; first++ {
 		disk := newFSWithUnmountedArray(t)
 		c := configWithDisksOnOneFS(disk, 3)
+		requireOpenFails(t, Config{FS: disk, Members: c.Members, MustExist: true}, "hold no array")
 		a := mustOpen(t, c)
 		mustWriteFile(t, a, "/beneath", oldContents)
 		mountLateDisks(t, disk, lateDirs[:first])

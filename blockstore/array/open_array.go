@@ -59,6 +59,9 @@ func (a *Array) assembleFromDisks() error {
 		supers = append(supers, x.super)
 		fresh = fresh && x.super.events == 0
 	}
+	if fresh && a.cfg.MustExist {
+		return fmt.Errorf("array: the directories hold no array%s", describeUnusableDirs(dirInfos))
+	}
 	// Formatting never completed, so the array holds no data and can be formatted again.
 	if fresh {
 		return a.format(dirInfos)

@@ -1,0 +1,58 @@
+package blockstore
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/dfs"
+	"redoubt/vfs"
+)
+
+func TestImportKeepsTheBetterReplicaOfEachBlock(t *testing.T) {
+	disk := vfs.NewMem()
+	source := openTestStore(t, configWithFiles(t, disk, map[string]string{
+		"rbw/blk_1": dataFileOf(900), "rbw/blk_1_5.meta": metaFileOf(900),
+	}))
+	writeReplica(t, source, 2, 5, sourceData[:900])
+	writeReplica(t, source, 3, 5, sourceData[:900])
+	writeReplica(t, source, 4, 4, sourceData[:700])
+	require.NoError(t, source.Close())
+	s := openTestStore(t, testConfig(disk, "/w"))
+	writeReplica(t, s, 3, 4, sourceData[:700])
+	writeReplica(t, s, 4, 5, sourceData[:900])
+	for _, want := range []int{3, 0} {
+		copied, err := s.ImportVolume(t.Context(), VolumeConfig{Dir: "/v"})
+		require.NoError(t, err)
+		require.Equal(t, want, copied)
+		list := s.Replicas(s.volumes()[0].storage)
+		require.Len(t, list, 4)
+		require.Equal(t, dfs.ReplicaRWR, list[0].State, "it must not become a witness")
+		for _, x := range list {
+			got, err := readRange(s, dfs.Block{ID: x.Block.ID, GenStamp: 5}, 0, 900)
+			require.NoError(t, err)
+			require.Equal(t, sourceData[:900], got)
+		}
+	}
+	require.Equal(t, 4, openTestStore(t, testConfig(disk, "/v")).Volumes()[0].Replicas)
+}
+
+func TestImportReportsWhatItCannotCopy(t *testing.T) {
+	disk := vfs.NewMem()
+	s := openTestStore(t, testConfig(disk, "/w"))
+	_, err := s.ImportVolume(t.Context(), VolumeConfig{Dir: "/v"})
+	require.ErrorContains(t, err, "holds no volume")
+	_, err = s.ImportVolume(t.Context(), VolumeConfig{Dir: "/w"})
+	require.ErrorIs(t, err, vfs.ErrLocked)
+
+	source := openTestStore(t, testConfig(disk, "/v"))
+	source.MarkCorrupt(writeReplica(t, source, 1, 5, sourceData[:900]).Block)
+	writeReplica(t, source, 2, 5, sourceData[:900])
+	writeReplica(t, source, 3, 5, sourceData[:900])
+	require.NoError(t, source.Close())
+	flipByte(t, disk, source.volumes()[0].dataPath(2, inFinalized), 10)
+	copied, err := s.ImportVolume(t.Context(), VolumeConfig{Dir: "/v"})
+	require.ErrorContains(t, err, "all but 2")
+	require.Equal(t, 1, copied)
+	require.Equal(t, 1, s.Volumes()[0].Replicas)
+}
