@@ -29,6 +29,8 @@ var dataNodeKeys = []site.Key{
 	{Name: "dfs.datanode.data.dir", ReadBy: dataNode, Kind: site.List,
 		Default: "file://${hadoop.tmp.dir}/dfs/data", Deprecated: []string{"dfs.data.dir"},
 		Doc: "directories for blocks; prefix a directory with its storage type if that is not DISK: [SSD]file:///d1"},
+	{Name: "redoubt.datanode.import.dir", ReadBy: dataNode, Kind: site.List,
+		Doc: "former volumes, such as those that a mount has hidden, whose replicas are copied at startup; written like dfs.datanode.data.dir"},
 	{Name: "dfs.datanode.data.dir.perm", ReadBy: dataNode, Default: "700",
 		Doc: "permissions of volume directories and their files, octal"},
 	{Name: "dfs.datanode.failed.volumes.tolerated", ReadBy: dataNode, Kind: site.Int, Min: -1,

@@ -37,6 +37,9 @@ type Config struct {
 	Timeouts  Timeouts
 	Limits    Limits
 	Data      SecurityConfig // block tokens and data transfer protection
+	// ImportVolumes and ImportArrays are not served. Startup copies their replicas to the volumes.
+	ImportVolumes []blockstore.VolumeConfig
+	ImportArrays  []ArrayConfig
 	// ShortCircuit configures the Unix domain socket for clients on this machine.
 	ShortCircuit ShortCircuitConfig
 	// Striped holds the erasure coding limits. By default, reads from other DataNodes time out

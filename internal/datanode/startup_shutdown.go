@@ -132,6 +132,9 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 	if err := store.CheckUsable(); err != nil {
 		return errors.Join(fmt.Errorf("datanode: %w", err), store.Close(), dn.closeRAIDArrays())
 	}
+	if err := dn.importVolumes(store); err != nil {
+		return errors.Join(err, store.Close(), dn.closeRAIDArrays())
+	}
 	dn.state.store, dn.state.cluster = store, cluster
 	for _, v := range store.Volumes() {
 		if v.Err != nil {

@@ -106,7 +106,7 @@ func (dn *DataNode) checkVolumes() (volumes []blockstore.VolumeState, failed []s
 	}
 	mayReturn := slices.ContainsFunc(volumes, func(v blockstore.VolumeState) bool { return v.Stalled })
 	if len(failed) == len(volumes) && !mayReturn {
-		dn.stopWithError(fmt.Errorf("datanode: no volume is left: %s: %w", volumes[0].Dir, volumes[0].Err))
+		dn.stopForFailedVolumes(fmt.Errorf("datanode: no volume is left: %s: %w", volumes[0].Dir, volumes[0].Err))
 	}
 	return volumes, failed
 }
@@ -157,7 +157,7 @@ func (dn *DataNode) onVolumeFailed(v blockstore.VolumeState) {
 	}
 	dn.closeStreamsOfFailedVolumes()
 	if err := dn.state.store.CheckUsable(); err != nil {
-		dn.stopWithError(fmt.Errorf("datanode: %w", err))
+		dn.stopForFailedVolumes(fmt.Errorf("datanode: %w", err))
 	}
 }
 

@@ -134,6 +134,7 @@ func (n *NameNode) RefreshNodes(ctx context.Context, c *protocol.Caller) error {
 		return err
 	}
 	n.refreshAdminStates(r.now)
+	n.blocks.ForgetAbsentVolumes()
 	n.warnOfUnusedExcludes()
 	r.addAuditEntry(nil, "refreshNodes", "", "", nil)
 	n.wakeBlockManager()

@@ -78,7 +78,7 @@ func (n *NameNode) mayReplicasReturn(s *blockmanager.Stats, nodes []blockmanager
 		if node.Dead {
 			return node.Info.Admin != dfs.AdminDecommissioned
 		}
-		return node.Stale || node.Info.FailedVolumes > 0 || len(listStalledDirs(&node)) > 0
+		return node.Stale || node.AbsentReplicas > 0 || node.Info.FailedVolumes > 0 || len(listStalledDirs(&node)) > 0
 	})
 }
 
@@ -135,8 +135,15 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 			"Start or reconnect the stale DataNodes. Their blocks are repaired only once they are dead.")
 	}
 	for _, node := range nodes {
+		report := n.volumeReports.lookupReport(node.Info.UUID)
+		if !node.Dead || !isExpectedToStop(node.Info) { // a changed path may have stopped it
+			list.AddChangedPaths(node.Info.TransferAddr(), report.changedPaths)
+		}
+		if s.Blocks.Missing > 0 && len(report.failed)+len(report.changedPaths) == 0 {
+			list.AddAbsentVolumes(node.Info.TransferAddr(), node.AbsentReplicas)
+		}
 		if !node.Dead {
-			addVolumeProblems(&list, node.Info, n.volumeReports.lookupReport(node.Info.UUID))
+			addVolumeProblems(&list, node.Info, report)
 		}
 		addObservedProblems(&list, &node)
 	}
@@ -189,6 +196,8 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 	restore := "Start every DataNode that is not running, and check that all their disks are mounted. " +
 		"To list the files, run fs fsck / -list-corruptfileblocks."
 	if !mayReturn {
+		// A NameNode that has restarted knows nothing of the volumes that were absent before.
+		restore += " If a disk was mounted late, recover the blocks beneath it with redoubt.datanode.import.dir."
 		restore += " Only if no DataNode or disk can come back, restore the files from a backup, or run fs fsck / -delete."
 	}
 	list.AddCount(health.BlocksMissing, health.Critical, b.Missing,

@@ -10,8 +10,9 @@ import (
 
 // volumeReport holds the failed and the RAID-5 volumes in a DataNode's heartbeat. It is immutable.
 type volumeReport struct {
-	failed []string          // directories of the failed volumes
-	arrays []dfs.ArrayStatus // RAID-5 volumes
+	failed       []string          // directories of the failed volumes
+	arrays       []dfs.ArrayStatus // RAID-5 volumes
+	changedPaths []string
 }
 
 // volumeTracker remembers the volumeReport from the latest heartbeat of each DataNode.
@@ -24,14 +25,14 @@ type volumeTracker struct {
 func (v *volumeTracker) recordHeartbeat(req *control.HeartbeatRequest) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if len(req.FailedVolumes)+len(req.Arrays) == 0 {
+	if len(req.FailedVolumes)+len(req.Arrays)+len(req.ChangedPaths) == 0 {
 		delete(v.reports, req.UUID)
 		return
 	}
 	if v.reports == nil {
 		v.reports = map[string]volumeReport{}
 	}
-	v.reports[req.UUID] = volumeReport{req.FailedVolumes, req.Arrays}
+	v.reports[req.UUID] = volumeReport{req.FailedVolumes, req.Arrays, req.ChangedPaths}
 }
 
 // lookupReport returns the latest report of a DataNode.

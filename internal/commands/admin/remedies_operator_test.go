@@ -64,6 +64,7 @@ type operator struct {
 	resume func()
 
 	array      atomic.Pointer[string]
+	imports    atomic.Pointer[[]string] // the directories in redoubt.datanode.import.dir
 	fault      atomic.Pointer[faultfs.Hook]
 	firewalled atomic.Pointer[string] // an address that no DataNode can connect to
 	clockSkew  atomic.Int64           // of the last NameNode
@@ -143,6 +144,7 @@ func (o *operator) configureDataNode(i int, c *dataserver.Config) {
 		}
 		return dial(ctx, addr)
 	}
+	o.configureImports(&c.DataNode)
 	spec, plain, _ := strings.Cut(*o.array.Load(), " ")
 	members, spares, isArray, err := array.ParseVolumeSpec(spec)
 	if i > 0 || !isArray || !assert.NoError(o.t, err) {

@@ -39,7 +39,7 @@ type remedyCase struct {
 // be healthy, and have all files that were not lost permanently.
 func TestEveryRemedyWorks(t *testing.T) {
 	t.Parallel()
-	cases := slices.Concat(blockRemedies, dataNodeRemedies, arrayRemedies, nameNodeRemedies, raftGroupRemedies)
+	cases := slices.Concat(blockRemedies, dataNodeRemedies, arrayRemedies, listLateMountRemedies(), nameNodeRemedies, raftGroupRemedies)
 	for _, code := range health.Codes() {
 		hasCase := slices.ContainsFunc(cases, func(c remedyCase) bool { return c.code == code })
 		// Only a DataNode's own console shows this problem. Its remedy is that of DataNodeNone.

@@ -96,6 +96,12 @@ var Bindings = site.Bindings{
 			return err
 		}),
 	},
+	"redoubt.datanode.import.dir": {
+		site.BindFunc(func(c *datanode.Config, v []string) (err error) {
+			c.ImportVolumes, c.ImportArrays, err = parseDataDirsAndRAIDArrays(v)
+			return err
+		}),
+	},
 	"dfs.datanode.data.dir.perm": {
 		site.BindFunc(func(c *datanode.Config, v string) (err error) {
 			c.FS, err = config.NewOSFileSystem(v)

@@ -80,7 +80,10 @@ func (s *Server) checkRegistered() error {
 // listVolumeProblems returns this DataNode's failed and stalled volumes, and its degraded arrays.
 func (s *Server) listVolumeProblems() (problems health.Problems) {
 	id := s.dn.ID()
-	for _, v := range s.dn.Volumes() {
+	volumes := s.dn.Volumes()
+	addr := net.JoinHostPort(cmp.Or(id.IP, id.Host), strconv.Itoa(int(id.XferPort)))
+	problems.AddChangedPaths(addr, s.dn.ListChangedPaths(volumes))
+	for _, v := range volumes {
 		if v.Blocked >= health.MinReportedStall {
 			problems.AddStalledVolume("volume " + v.Dir + " has stalled")
 		}
@@ -90,7 +93,7 @@ func (s *Server) listVolumeProblems() (problems health.Problems) {
 		}
 	}
 	for _, array := range s.dn.RAIDArrayStatuses() {
-		problems.AddRAIDVolume(net.JoinHostPort(cmp.Or(id.IP, id.Host), strconv.Itoa(int(id.XferPort))), &array)
+		problems.AddRAIDVolume(addr, &array)
 	}
 	return problems
 }

@@ -74,6 +74,8 @@ type node struct {
 	storages      []*storage // the DataNode's storages, excluding failed ones
 	failedVolumes int        // number of failed volumes, as reported by the DataNode
 	lostCapacity  int64      // bytes on failed volumes
+	// absent holds, by storage ID, the former volumes of this DataNode and of those it has replaced.
+	absent map[string]absentVolume
 	// silentSince is LastHeartbeat plus the time for which this NameNode has since been paused. It
 	// decides when the DataNode is dead. A pause does not keep it from becoming stale.
 	silentSince time.Time

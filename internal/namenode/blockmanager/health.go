@@ -17,6 +17,9 @@ type NodeState struct {
 	Stale    bool // never set together with Dead
 	IsHadoop bool
 	Volumes  int // volumes in service
+	// AbsentReplicas counts the replicas on the volumes that a DataNode no longer has, but that may
+	// return. It is 0 if the DataNode is dead or stale.
+	AbsentReplicas int64
 	// Suspect is set if the DataNode is slow, isolated, or has only blocked volumes. It is never set
 	// together with Dead or Stale.
 	Suspect bool
@@ -34,6 +37,7 @@ func (m *Manager) NodeStates(now time.Time) []NodeState {
 		stale := n.Alive && now.Sub(n.LastHeartbeat) > m.cfg.Liveness.Stale
 		state := NodeState{Info: n.info, Dead: !n.Alive, Stale: stale, IsHadoop: n.IsHadoop, Volumes: len(n.storages)}
 		if n.Alive && !stale {
+			state.AbsentReplicas = n.countAbsentReplicas()
 			state.Suspect, state.Stalls = n.Observed != planner.Healthy, n.stalls
 			if l := n.findBlamingLink(); l != nil {
 				state.BrokenLink = []string{l.from.addressKey(), l.to.addressKey()}

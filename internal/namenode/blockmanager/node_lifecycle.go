@@ -2,6 +2,7 @@ package blockmanager
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -22,8 +23,10 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+	absent := map[string]absentVolume{}
 	if old := m.registry.byAddr[dataNodeAddressKey(r.Node)]; old != nil && old.ID.UUID != r.Node.UUID {
 		m.removeNode(old)
+		maps.Copy(absent, old.absent)
 	}
 	n, racks := m.registry.nodes[r.Node.UUID], len(m.cluster.Racks)
 	if n == nil {
@@ -37,6 +40,8 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 		}
 		m.removeLiveNode(n)
 	}
+	maps.Copy(absent, n.absent)
+	n.absent = absent
 	n.ID = r.Node
 	n.canMoveLocally = r.Moves
 	n.IsHadoop = r.IsHadoop
@@ -139,6 +144,7 @@ func (m *Manager) updateStorages(n *node, reports []dfs.StorageReport) (added bo
 				continue
 			}
 			added = true
+			delete(n.absent, r.UUID)
 		}
 		s.Report = r
 	}
@@ -154,6 +160,7 @@ func (m *Manager) markStorageFailed(s *storage) {
 	if s.fullReport.sweeping {
 		m.sweep.dirtyStorages--
 	}
+	m.recordAbsentVolume(s)
 	s.Lost = true
 	s.FullyReported = false
 	s.fullReport = fullReportState{epoch: s.fullReport.epoch}
@@ -254,6 +261,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 		n.requestFullReport()
 	}
 	m.recordObservations(n, h)
+	m.expireAbsentVolumes(n)
 	info := m.refreshDatanodeInfo(n)
 	if n.failedVolumes == 0 {
 		n.lostCapacity = 0

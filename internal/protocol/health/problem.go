@@ -55,6 +55,8 @@ const (
 
 	DataNodeUnreachable   Code = "datanode_unreachable"
 	DataNodeVolumeStalled Code = "datanode_volume_stalled"
+	DataNodePathChanged   Code = "datanode_path_changed"
+	DataNodeVolumeAbsent  Code = "datanode_volume_absent"
 
 	NameNodeFailed           Code = "namenode_failed"
 	NameNodeDiverged         Code = "namenode_diverged"
@@ -81,7 +83,7 @@ func Codes() []Code {
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare,
 		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail,
-		DataNodeUnreachable, DataNodeVolumeStalled,
+		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
 		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled,
 		HANoActive, HAUnreachable, HALagging, HAClockSkew, HAEvenVoters, HANoRollbackImage,

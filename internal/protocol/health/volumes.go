@@ -15,6 +15,29 @@ import (
 const restoreRAIDVolume = "Check that the volume's disks are connected and mounted, then restart the DataNode. " +
 	"If more than one is broken, configure a new volume in dfs.datanode.data.dir instead."
 
+// recoverLateMount is the remedy for a DataNode that may have run before its disks were mounted.
+const recoverLateMount = "Stop the DataNode. If it has run without its disks, it has written blocks beneath " +
+	"their mount points: with those disks unmounted, move the data directories that are there elsewhere. " +
+	"Mount all disks and start the DataNode, this once with any moved directories in " +
+	"redoubt.datanode.import.dir, written as in dfs.datanode.data.dir."
+
+// AddChangedPaths appends the problem of the directories, if any, whose paths have come to lead
+// elsewhere. node is the address of their DataNode.
+func (p *Problems) AddChangedPaths(node string, dirs []string) {
+	if len(dirs) > 0 {
+		p.Add(DataNodePathChanged, Warning, "DataNode "+node+" has stopped using "+strings.Join(dirs, ", ")+
+			": a disk was mounted or unmounted there while it was running, or the directory was moved", recoverLateMount)
+	}
+}
+
+// AddAbsentVolumes appends the problem of the DataNode at the address node, which runs without
+// volumes that held so many replicas.
+func (p *Problems) AddAbsentVolumes(node string, replicas int64) {
+	cause := " on volumes that DataNode " + node + " no longer has: a disk is not mounted, was mounted late, or was replaced"
+	p.AddCount(DataNodeVolumeAbsent, Warning, replicas, "replica was"+cause, "replicas were"+cause,
+		recoverLateMount+" If the volumes are gone for good, run fs dfsadmin -refreshNodes.")
+}
+
 // AddFailedVolume appends the problem of the failed volume dir. ipcAddr is the RPC address of its
 // DataNode.
 func (p *Problems) AddFailedVolume(severity Severity, dir, summary, ipcAddr string) {

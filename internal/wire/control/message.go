@@ -154,6 +154,8 @@ type HeartbeatRequest struct {
 	Observed  protocol.Observations
 	// Incarnation is as in RegisterRequest. It is 0 while the DataNode is changing its volumes.
 	Incarnation uint64
+	// ChangedPaths lists the volumes and array disks whose paths have come to lead elsewhere.
+	ChangedPaths []string
 }
 
 // HeartbeatReply carries commands for the DataNode.
