@@ -15,6 +15,7 @@ import (
 //   - A client has reported the replica. Clients can be wrong or hostile.
 //   - Another replica is about to be deleted as excess or stale, and this one is known only from a
 //     full block report. It may have become corrupt while its DataNode was down.
+//   - A corrupt replica is about to be deleted, and no other has been verified since it was found.
 //   - A stale replica is about to be deleted, and this is the only live one.
 //   - The replica is marked as corrupt, but a later block report does not say so.
 
@@ -81,12 +82,24 @@ func (m *Manager) markCorrupt(n *node, b dfs.Block, volume string, refuted bool)
 		if !onVolume(s) || m.replicas.findReplicaSlot(r, s.num) == nil {
 			continue
 		}
-		if known, _ := m.replicas.findCorruptReplica(b.ID, s); refuted && !known.refuted {
+		known, isKnown := m.replicas.findCorruptReplica(b.ID, s)
+		if !isKnown {
+			m.forgetVerifications(r)
+		}
+		if refuted && !known.refuted {
 			m.scheduleMarkCorrupt(n, b)
 		}
 		m.addCorruptReplica(b.ID, r, corruptReplica{storage: s, genStamp: f.GenStamp, refuted: refuted})
 	}
 	m.evaluateBlockRedundancy(b.ID)
+}
+
+// forgetVerifications makes the next deletion of a block's replica wait for a new verification.
+func (m *Manager) forgetVerifications(r *blockRecord) {
+	var buf slotBuffer
+	for _, sl := range m.replicas.appendReplicaSlots(buf[:0], r) {
+		*m.replicas.findReplicaSlot(r, m.replicas.storageOfReplica(sl).num) &^= slotVerified
+	}
 }
 
 // scheduleMarkCorrupt tells a DataNode to record that its replica of b is corrupt.

@@ -285,6 +285,9 @@ func TestReplicaDoesNotCountOnceItsDeletionIsSent(t *testing.T) {
 	w.ignoreCommands = true
 	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
 	w.setReplication(b.ID, 1)
+	require.Empty(t, w.sendHeartbeat(n), "the other replica may have decayed since it was written")
+	requireSingleCommand(t, w.sendHeartbeat(w.nodes[1]), protocol.CmdVerify)
+	w.executeVerifyCommand(w.nodes[1], []dfs.Block{b})
 	requireSingleCommand(t, w.sendHeartbeat(n), protocol.CmdInvalidate)
 	w.executeVerifyCommand(n, []dfs.Block{b})
 	w.setReplication(b.ID, 2)

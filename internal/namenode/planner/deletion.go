@@ -77,9 +77,9 @@ func (s *Stripe) checkCorruptReplicaDeletion(b *Block, r Replica) DeletionSafety
 	switch {
 	case r.GenStamp == b.GenStamp && b.IsReadableFrom(func(v *Volume) bool { return v.Node == r.Node }):
 		return Unsafe // the delete command would also match this DataNode's healthy replica
-	case r.Stale && slices.ContainsFunc(b.Replicas, Replica.NeedsVerification) &&
+	case slices.ContainsFunc(b.Replicas, Replica.NeedsVerification) &&
 		!slices.ContainsFunc(b.Replicas, func(o Replica) bool { return o.State == Live && o.Verified }):
-		return Unverified // the stale replica may be the only intact copy of its bytes
+		return Unverified // r may have the only intact copy of some bytes
 	case !isDoubtful(b), s.CountBlocks(isDoubtful) <= s.Tolerance():
 		return Safe
 	case b.Readable, s.IsRecoverable():

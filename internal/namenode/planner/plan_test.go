@@ -274,7 +274,8 @@ func TestStaleReplicaIsKeptUntilALiveOneIsVerified(t *testing.T) {
 		{"outdated", [2]other{unverified, unverifiable}, Unverified},
 		{"outdated", [2]other{unverified, {Excess, true, true}}, Unverified},
 		{"outdated", [2]other{unverifiable, {Excess, false, true}}, Safe},
-		{"corrupt", [2]other{unverified, unverified}, Safe},
+		{"corrupt", [2]other{unverified, unverified}, Unverified},
+		{"corrupt", [2]other{unverified, verified}, Safe},
 	} {
 		s := newReplicatedStripe(2)
 		s.setNodes(0, healthyNode, healthyNode, nodeCase{"normal", c.doomed})
