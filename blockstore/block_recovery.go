@@ -134,8 +134,7 @@ type Deletion struct {
 	Err error
 }
 
-// Invalidate deletes the replica of b, if there is one. A corrupt replica is quarantined instead,
-// because it may be the block's last copy.
+// Invalidate deletes the replica of b, if there is one.
 //
 // It keeps a replica whose generation stamp is newer than b's, as after an append that followed the
 // NameNode's command. It also keeps one that a rollback may need and the upgrade's trash cannot
@@ -177,9 +176,7 @@ func (s *Store) invalidate(b dfs.Block) error {
 	genStamp, bad := r.genStamp, r.corrupt
 	temporary := r.state == dfs.ReplicaTemporary
 	r.mu.Unlock()
-	if broken != nil && (bad || temporary) {
-		// The replica had an I/O error. Leave its files alone if it is corrupt (it may be the
-		// block's last copy) or temporary (its writer cleans it up).
+	if broken != nil && temporary { // its writer cleans it up
 		r.io.Unlock()
 		return broken
 	}
@@ -199,9 +196,11 @@ func (s *Store) invalidate(b dfs.Block) error {
 			return errors.Join(broken, err)
 		}
 		err = r.removeListedFilesLocked(files)
-	case bad:
-		r.closeFilesLocked()
-		err = r.quarantineLocked()
+		if bad {
+			defer s.scheduleCorruptMarkerUpdate(r.vol, r.id)
+		}
+	case bad && s.findUpgradeTrashLocked(r) != nil: // it would return from the trash as healthy
+		return s.displaceReplica(r)
 	default:
 		isIntact, trashErr := s.moveToUpgradeTrashLocked(r)
 		if trashErr != nil && isIntact {
@@ -220,14 +219,5 @@ func (s *Store) invalidate(b dfs.Block) error {
 		err = s.handleIOError(r.vol, "remove "+r.id.String(), err)
 	}
 	s.removeFromReplicaMap(r)
-	return err
-}
-
-// quarantineLocked moves a corrupt replica's files to the quarantine directory, aside/.
-func (r *replica) quarantineLocked() error {
-	err := r.deleteOrQuarantineFile(r.metaPath(), true)
-	if derr := r.deleteOrQuarantineFile(r.dataPath(), true); err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = derr
-	}
 	return err
 }

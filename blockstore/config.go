@@ -106,7 +106,7 @@ type VolumeState struct {
 	Free        int64 // bytes available for new replicas
 	NonDFS      int64 // bytes used by files outside the store
 	Replicas    int
-	Quarantined int // number of files quarantined since startup
+	Quarantined int64 // bytes in QuarantineDir, which are part of NonDFS
 	// Blocked is how long a volume that has not failed has made no progress, or 0 if it works.
 	Blocked time.Duration `json:",omitempty"`
 }

@@ -56,7 +56,7 @@ func TestCorruptionSurvivesARestart(t *testing.T) {
 	require.Equal(t, []dfs.BlockID{2}, corruptAfterRestart())
 
 	require.NoError(t, s.Invalidate(testBlock(2, 5)).Err)
-	require.Equal(t, 2, s.Volumes()[0].Quarantined)
+	require.Zero(t, s.Volumes()[0].Quarantined)
 	writeReplica(t, s, 2, 5, sourceData[:2000])
 	require.Empty(t, corruptAfterRestart())
 }
@@ -186,7 +186,7 @@ func TestFailedDeletionIsRetried(t *testing.T) {
 		return names
 	}
 	require.Equal(t, []string{"blk_3", "blk_3_6.meta"}, list(v.replicaDirPath(3, inFinalized)))
-	require.Equal(t, []string{"blk_2", "blk_2_5.meta"}, list(v.pool+"/aside"))
+	require.Empty(t, list(v.pool+"/aside"))
 	require.NoError(t, s.Verify(t.Context(), successor.ID))
 	require.Equal(t, 1, s.Volumes()[0].Replicas)
 }
@@ -351,7 +351,7 @@ func TestRetriedDeletionSparesOnlyTheFilesInUse(t *testing.T) {
 		faults.SetHook(nil)
 		v, want := s.volumes()[1], ""
 		if sameVolume {
-			v, want = s.volumes()[0], "aside/blk_1 rbw/blk_1 rbw/blk_1.tail rbw/blk_1_2.meta"
+			v, want = s.volumes()[0], "rbw/blk_1 rbw/blk_1.tail rbw/blk_1_2.meta"
 		}
 		w, err := s.Create(CreateOptions{Block: testBlock(1, 2), Storage: v.storage})
 		require.NoError(t, err)

@@ -526,8 +526,8 @@ func TestDuplicateReplicasOnTwoVolumes(t *testing.T) {
 	for _, id := range []dfs.BlockID{1, 2} {
 		require.NoError(t, s.Verify(context.Background(), id))
 	}
-	require.Equal(t, 2, s.Volumes()[0].Quarantined)
-	require.Equal(t, 2, s.Volumes()[1].Quarantined)
+	require.Equal(t, 2, countQuarantinedFiles(s, 0))
+	require.Equal(t, 2, countQuarantinedFiles(s, 1))
 	_, err = m.Stat("/a/current/" + cluster.PoolID + "/current/aside/blk_1")
 	require.NoError(t, err)
 }
@@ -547,7 +547,7 @@ func TestLaterWrittenDuplicateReplicaWins(t *testing.T) {
 		require.NoError(t, os.Chtimes(corruptPath, time.Time{}, time.Now().Add(-time.Hour)))
 		s = openTestStore(t, testConfig(vfs.OS(), dirs...))
 		require.NoError(t, s.Verify(t.Context(), 1))
-		require.Equal(t, 2, s.Volumes()[duplicateVolumes[older].index].Quarantined)
+		require.Equal(t, 2, countQuarantinedFiles(s, int(duplicateVolumes[older].index)))
 	}
 }
 

@@ -3,6 +3,8 @@ package blockstore
 import (
 	"errors"
 	"io/fs"
+	"maps"
+	"slices"
 
 	"redoubt/dfs"
 )
@@ -15,23 +17,11 @@ type undeletedFile struct {
 	quarantine bool // move the file to the quarantine directory instead of deleting it
 }
 
-// deleteOrQuarantineFile deletes one of a replica's files, or moves it to the quarantine directory.
-// If that fails, RetryDeletions tries again later.
-func (r *replica) deleteOrQuarantineFile(name string, quarantine bool) error {
-	return r.vol.removeOrQuarantineFile(undeletedFile{id: r.id, name: name, quarantine: quarantine})
-}
-
-func (v *volume) removeOrQuarantineFile(f undeletedFile) error {
-	remove := v.fs.Remove
-	if f.quarantine {
-		remove = v.quarantineFile
-	}
-	err := remove(f.name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		v.queueDeletionRetry(f)
+// deleteFile deletes one of a replica's files. If that fails, RetryDeletions tries again later.
+func (r *replica) deleteFile(name string) error {
+	err := r.vol.fs.Remove(name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		r.vol.queueDeletionRetry(undeletedFile{id: r.id, name: name})
 	}
 	return err
 }
@@ -39,7 +29,13 @@ func (v *volume) removeOrQuarantineFile(f undeletedFile) error {
 func (v *volume) queueDeletionRetry(f undeletedFile) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.undeleted = append(v.undeleted, f)
+	v.undeleted[f.id] = append(v.undeleted[f.id], f)
+}
+
+func (v *volume) listUndeletedFiles(id dfs.BlockID) []undeletedFile {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Clone(v.undeleted[id])
 }
 
 // RetryDeletions tries again to remove the replica files that earlier deletions failed to remove.
@@ -50,41 +46,50 @@ func (s *Store) RetryDeletions() {
 			continue
 		}
 		v.mu.Lock()
-		files, markers := v.undeleted, v.outdatedMarkers
-		v.undeleted, v.outdatedMarkers = nil, nil
+		blocks, markers := slices.Sorted(maps.Keys(v.undeleted)), v.outdatedMarkers
+		v.outdatedMarkers = nil
 		v.mu.Unlock()
 		for _, id := range markers {
 			s.scheduleCorruptMarkerUpdate(v, id)
 		}
-		for _, f := range files {
+		for _, id := range blocks {
 			if v.failureCause() == nil { // skip a failed volume; its next startup scan finds the file again
-				_ = v.runUnlessStalled(func() error { // a stall fails the volume
-					s.retryFileDeletion(v, f)
-					return nil
-				})
+				// The error was reported when the deletion first failed.
+				_ = v.runUnlessStalled(func() error { return v.finishDeletions(id) })
 			}
 		}
 	}
 }
 
-// retryFileDeletion retries the removal of a deleted replica's file. It holds the block's lock,
-// because a new replica of the block could reuse the file name.
-func (s *Store) retryFileDeletion(v *volume, f undeletedFile) {
-	r, err := s.lookupAndLockReplica(f.id)
-	if err == nil {
-		defer s.unlockReplica(r)
-		inUse := f.name == r.dataPath() || f.name == r.metaPath() || r.tail.exists && f.name == v.partialChunkChecksumFilePath(f.id)
-		if r.vol == v && inUse {
-			return
-		}
-	} else {
-		placeholder := &replica{id: f.id, vol: v, status: status{state: dfs.ReplicaTemporary}}
-		if s.insertReplica(placeholder) != nil {
-			v.queueDeletionRetry(f)
-			return
-		}
-		defer s.removeFromReplicaMap(placeholder)
+// finishDeletions removes the files that failed deletions have left of a block. The volume takes a
+// new replica of the block only after it has succeeded, so the names are never in use.
+func (v *volume) finishDeletions(id dfs.BlockID) error {
+	if len(v.listUndeletedFiles(id)) == 0 {
+		return nil
 	}
-	// Ignore the error: it was already reported when the deletion first failed.
-	_ = v.removeOrQuarantineFile(f)
+	v.quarantine.io.Lock()
+	defer v.quarantine.io.Unlock()
+	for _, f := range v.listUndeletedFiles(id) {
+		remove := v.fs.Remove
+		if f.quarantine {
+			remove = v.quarantineFileLocked
+		}
+		err := remove(f.name)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
+		if err == nil && f.quarantine {
+			err = v.syncQuarantine()
+		}
+		if err != nil {
+			return err
+		}
+		v.mu.Lock()
+		v.undeleted[id] = v.undeleted[id][1:]
+		if len(v.undeleted[id]) == 0 {
+			delete(v.undeleted, id)
+		}
+		v.mu.Unlock()
+	}
+	return nil
 }

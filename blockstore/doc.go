@@ -19,7 +19,7 @@
 //
 // An hsync or a small replica can become durable through the volume's write-ahead log (see wal.go).
 //
-// The lock order is replica.io, shard.mu, replica.mu, volume.mu. Only replica.io is held during
-// disk I/O. A method whose name ends in Locked requires replica.io if it uses files or the fields
-// of onDisk, and replica.mu if it uses the fields of status.
+// The lock order is replica.io, quarantine.io, shard.mu, replica.mu, volume.mu. Only the first two
+// are held during disk I/O. A method whose name ends in Locked requires replica.io if it uses files
+// or the fields of onDisk, and replica.mu if it uses the fields of status.
 package blockstore

@@ -133,7 +133,7 @@ func TestCorruptionIsDetected(t *testing.T) {
 				continue
 			}
 			require.NoError(t, s.Invalidate(testBlock(1, 5)).Err)
-			require.Equal(t, 2, s.Volumes()[0].Quarantined, "the evidence is kept")
+			require.Zero(t, s.Volumes()[0].Quarantined)
 			require.NoError(t, s.Close())
 			require.NotEmpty(t, bad)
 			require.Equal(t, dfs.BlockID(1), bad[0].Block.ID)

@@ -157,7 +157,7 @@ func TestIOOfDeletions(t *testing.T) {
 			f.s.MarkCorrupt(testBlock(1, 10))
 			return nil
 		}},
-		{"quarantine a corrupt replica", func(f *ioFixture) error {
+		{"delete a corrupt replica", func(f *ioFixture) error {
 			f.s.MarkCorrupt(testBlock(1, 10))
 			return f.deleteBlock(1)
 		}},

@@ -56,9 +56,17 @@ func (s *Store) loadVolumes() error {
 		v.failedAtStartup = v.failureCause() != nil
 		if !v.failedAtStartup {
 			s.restoreStoppedReplicas(v)
+			s.syncQuarantinedDuplicates(v)
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// syncQuarantinedDuplicates makes durable what the loading of volumes has moved to v's quarantine.
+func (s *Store) syncQuarantinedDuplicates(v *volume) {
+	if err := v.runUnlessStalled(v.syncQuarantine); err != nil {
+		_ = s.handleIOError(v, "sync the quarantine", err) // probes the volume
+	}
 }
 
 // handleStartupError fails a volume that could not be opened or loaded. If err is not the volume's
@@ -289,7 +297,7 @@ func (s *Store) addFinalizedReplica(v *volume, id dfs.BlockID, genStamp dfs.GenS
 // likelier to be intact. Volumes are scanned concurrently, so the result must not depend on scan
 // order. The caller must hold s.duplicatesMu.
 //
-// Duplicates arise from a crash during a move, or from files copied between disks by hand
+// Duplicates arise from a volume that returns, a crash during a move, or files copied by hand
 // (TestDuplicateReplicasOnTwoVolumes).
 func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStamp dfs.GenStamp, state dfs.ReplicaState, length int64) bool {
 	have, ok := s.getLoadedReplica(id)
@@ -302,26 +310,24 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 		if state == dfs.ReplicaFinalized && have.State == state && length == have.Block.Length {
 			wins = s.isDuplicateReplicaBetter(v, have)
 		}
+		// A volume that is added at run time disturbs no write or recovery of the same replica.
+		wins = wins && (v.lifecycle.Load() != volumeLoading || have.State == dfs.ReplicaFinalized || have.State == dfs.ReplicaRWR)
 	}
-	// A replica on a volume added at run time never replaces an existing unfinalized replica.
-	if !wins || v.lifecycle.Load() == volumeLoading && have.State != dfs.ReplicaFinalized {
-		dir := inFinalized
-		if state != dfs.ReplicaFinalized {
-			dir = inRBW
+	// If a replica cannot be quarantined, RetryDeletions tries again.
+	if wins {
+		if old, _ := s.lookupAndLockReplicaEvenIfBroken(id); old != nil {
+			_ = s.displaceReplica(old)
 		}
-		s.quarantineDuplicateReplica(v, dfs.Block{ID: id, GenStamp: genStamp, Length: length}, dir)
-		return false
+		if _, remains := s.getLoadedReplica(id); !remains { // its checkpoint may have failed
+			return true
+		}
 	}
-	old, _ := s.lookupAndLockReplicaEvenIfBroken(id)
-	if old == nil {
-		// The existing replica's volume has failed, or only its checkpoint. In the second case, both
-		// copies stay on disk until the next startup.
-		_, exists := s.getLoadedReplica(id)
-		return !exists
+	dir := inFinalized
+	if state != dfs.ReplicaFinalized {
+		dir = inRBW
 	}
-	s.quarantineDuplicateReplica(old.vol, have.Block, old.dir)
-	s.removeFromReplicaMap(old)
-	return true
+	_ = v.quarantineReplica(dfs.Block{ID: id, GenStamp: genStamp}, dir)
+	return false
 }
 
 // isDuplicateReplicaBetter reports whether v's copy of a finalized replica is likelier to be intact
@@ -342,16 +348,6 @@ func (s *Store) isDuplicateReplicaBetter(v *volume, loaded Replica) bool {
 	}
 	other, err := held.fs.Stat(held.dataPath(loaded.Block.ID, inFinalized))
 	return err != nil || duplicate.ModTime.After(other.ModTime)
-}
-
-func (s *Store) quarantineDuplicateReplica(v *volume, b dfs.Block, dir replicaDir) {
-	err := v.quarantineFile(v.metaPath(b.ID, b.GenStamp, dir))
-	if derr := v.quarantineFile(v.dataPath(b.ID, dir)); err == nil {
-		err = derr
-	}
-	if err != nil {
-		s.reportCorruptReplica(v, b, fmt.Errorf("blockstore: quarantine %v, which has a better replica on another volume: %w", b, err))
-	}
 }
 
 // recoverReplicaFromFiles builds at most one replica from the files that a crash left of a block.
@@ -446,6 +442,9 @@ func (s *Store) quarantineUnpairedBlockFiles(v *volume, f *blockFiles) error {
 		if err := v.quarantineFile(v.metaPath(f.id, m.genStamp, m.dir)); err != nil {
 			return err
 		}
+	}
+	if f.tail && len(v.quarantine.listFiles(f.id)) > 0 {
+		return v.quarantineFile(v.partialChunkChecksumFilePath(f.id))
 	}
 	return v.removePartialChunkChecksumFile(f)
 }

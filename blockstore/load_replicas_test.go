@@ -95,7 +95,7 @@ func TestStartupBuildsOneReplicaFromTheFilesOfABlock(t *testing.T) {
 			files{"finalized/blk_1": data, "finalized/blk_1_7.meta": metaFileOf(1025)}, dfs.ReplicaFinalized, true, finalized},
 		"two data files":            {files{"finalized/blk_1": data, "finalized/blk_2": meta}, none, false, "aside/blk_1 aside/blk_2"},
 		"another block's meta file": {files{"finalized/blk_1": data, "finalized/blk_2_7.meta": meta}, none, false, "aside/blk_1 aside/blk_2_7.meta"},
-		"no meta file":              {files{"finalized/blk_1": data, "rbw/blk_1.tail": ""}, none, false, "aside/blk_1"},
+		"no meta file":              {files{"finalized/blk_1": data, "rbw/blk_1.tail": ""}, none, false, "aside/blk_1 aside/blk_1.tail"},
 		"no data file": {files{"finalized/blk_1_6.meta": meta, "finalized/blk_1_7.meta": meta},
 			none, false, "aside/blk_1_6.meta aside/blk_1_7.meta"},
 		"no meta header": {files{"rbw/blk_1": data, "rbw/blk_1_7.meta": meta[:6]}, none, false, "aside/blk_1 aside/blk_1_7.meta"},

@@ -130,11 +130,10 @@ func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 	err = renameReplacementFiles(r, to)
 	if err != nil {
 		err = s.markReplicaUnusableLocked(r, "finalize", err)
-	} else {
-		err = s.switchToMovedReplicaLocked(old, to)
+	} else if err = s.switchToMovedReplicaLocked(old, to); err != nil {
+		_ = to.removeFilesLocked() // if that fails too, the volume returns with a duplicate
 	}
 	if err != nil {
-		_ = to.removeFilesLocked() // RetryDeletions repeats what fails
 		s.unlockReplica(old)
 		s.unlockReplica(r)
 		return Replica{}, err

@@ -6,7 +6,6 @@ import (
 	"hash/crc32"
 	"io/fs"
 
-	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/vfs"
 )
@@ -135,8 +134,11 @@ func (r *replica) removePartialChunkChecksumFileLocked() {
 
 // readPartialChunkChecksumFile reads the unsynced checksum of a partial chunk from a replica's
 // .tail file. It returns false if the file is missing or invalid.
-func (v *volume) readPartialChunkChecksumFile(id dfs.BlockID) (chunkIndex int64, crc uint32, ok bool, err error) {
-	b, err := vfs.ReadFile(v.fs, v.partialChunkChecksumFilePath(id), 1<<10)
+func (v *volume) readPartialChunkChecksumFile(name string) (chunkIndex int64, crc uint32, ok bool, err error) {
+	if name == "" {
+		return 0, 0, false, nil
+	}
+	b, err := vfs.ReadFile(v.fs, name, 1<<10)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, 0, false, nil
 	}

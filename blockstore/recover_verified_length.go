@@ -21,13 +21,15 @@ const verifyBufferSize = 256 << 10
 // A chunk that does not match may hold newer bytes whose checksum was lost, so the replica ends
 // with the chunk's longest matching prefix. If the meta file has no valid header, the error is not
 // an *fs.PathError.
-func (r *replica) recoverLengthFromChecksums() error {
-	data, err := r.vol.fs.Open(r.dataPath())
+func (r *replica) recoverLengthFromChecksums() error { return r.recoverLengthFromFiles(r.filePaths()) }
+
+func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
+	data, err := r.vol.fs.Open(files.data)
 	if err != nil {
 		return err
 	}
 	defer data.Close()
-	meta, err := r.vol.fs.Open(r.metaPath())
+	meta, err := r.vol.fs.Open(files.meta)
 	if err != nil {
 		return err
 	}
@@ -40,7 +42,7 @@ func (r *replica) recoverLengthFromChecksums() error {
 	if r.sum, err = parseMetaHeader(h[:n]); err != nil {
 		return err
 	}
-	tailChunk, tailCRC, hasTail, err := r.vol.readPartialChunkChecksumFile(r.id)
+	tailChunk, tailCRC, hasTail, err := r.vol.readPartialChunkChecksumFile(files.tail)
 	if err != nil {
 		return err
 	}

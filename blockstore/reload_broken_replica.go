@@ -122,7 +122,7 @@ func (r *replica) removeListedFilesLocked(files *blockFiles) error {
 	}
 	var errs []error
 	for _, name := range names {
-		errs = append(errs, r.deleteOrQuarantineFile(name, false))
+		errs = append(errs, r.deleteFile(name))
 	}
 	return errors.Join(errs...)
 }

@@ -251,8 +251,7 @@ func TestReplicaStaysRBWOnlyIfItsFirstWriteFails(t *testing.T) {
 	}
 }
 
-// The files may be the block's last copy, and their state is unknown.
-func TestCorruptReplicaThatCannotBeReloadedIsNotDeleted(t *testing.T) {
+func TestCorruptReplicaThatCannotBeReloadedCanBeDeleted(t *testing.T) {
 	faults := faultfs.New(vfs.NewMem())
 	s, w := openStoreWithRBW(t, faults)
 	corruptByte(t, faults, w.r.dataPath(), 600)
@@ -260,10 +259,8 @@ func TestCorruptReplicaThatCannotBeReloadedIsNotDeleted(t *testing.T) {
 	full := &fs.PathError{Err: syscall.ENOSPC}
 	faults.SetHook(faultfs.FailOn(full, func(op faultfs.Op) bool { return op.Kind == faultfs.SyncDir || op.Kind == faultfs.Size }))
 	require.Error(t, recoverReplicaToLength(s, 3, 512))
-	require.ErrorIs(t, s.Invalidate(testBlock(1, 3)).Err, syscall.ENOSPC)
-	faults.SetHook(nil)
 	require.NoError(t, s.Invalidate(testBlock(1, 3)).Err)
-	require.Contains(t, listBlockFiles(s.volumes()[0]), "aside/blk_1 aside/blk_1_2.meta")
+	require.NotContains(t, listBlockFiles(s.volumes()[0]), "blk_1")
 }
 
 func TestReplicaIsUnusableUntilItsFailedWriterHasClosed(t *testing.T) {
@@ -303,7 +300,7 @@ func TestReplicaWhoseFilesHaveVanishedCanBeDeleted(t *testing.T) {
 		require.NoError(t, v.fs.Remove(v.metaPath(1, 1, inFinalized)))
 		require.NoError(t, s.Invalidate(b).Err)
 		require.Empty(t, s.Replicas(v.storage))
-		require.Equal(t, corrupt, strings.Contains(listBlockFiles(v), "aside/blk_1"))
+		require.NotContains(t, listBlockFiles(v), "blk_1")
 	}
 }
 

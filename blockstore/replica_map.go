@@ -27,8 +27,7 @@ type finalizedEntry struct {
 	length   int64
 	// vol is the volume's index in Store.volumes, which is stable while the store is open.
 	vol uint16
-	// corrupt is set when startup, a reader or the scrub detects corruption. Deleting the replica
-	// then quarantines its files, which may be the block's last copy.
+	// corrupt is set when startup, a reader or the scrub detects corruption.
 	corrupt bool
 	// refuted means that the replica's data is known to be wrong, even if its checksums match.
 	refuted bool
@@ -164,6 +163,10 @@ func (e finalizedEntry) info(s *Store, id dfs.BlockID) Replica {
 func (r *replica) dataPath() string { return r.vol.dataPath(r.id, r.dir) }
 
 func (r *replica) metaPath() string { return r.vol.metaPath(r.id, r.genStamp, r.dir) }
+
+func (r *replica) filePaths() replicaFiles {
+	return replicaFiles{r.dataPath(), r.metaPath(), r.vol.partialChunkChecksumFilePath(r.id)}
+}
 
 // wakeReadersLocked wakes the readers that are waiting for more of the replica to be written.
 func (r *replica) wakeReadersLocked() {

@@ -25,6 +25,8 @@ type ReadOptions struct {
 	Offset int64
 	Length int64
 	Verify bool // verify checksums on the DataNode, for clients that do not request them
+	// Exact selects the replica with exactly Block's generation stamp, even if it is quarantined.
+	Exact bool
 
 	// bypassCache reopens the replica's files instead of using cached descriptors, which would not
 	// notice that a file was deleted or replaced outside the store.
@@ -66,7 +68,18 @@ var errReplicaChanged = errors.New("blockstore: the replica moved")
 // OpenReader opens a range of a finalized or unfinalized replica. If a writer has not yet reached
 // the end of the range, it waits until the data arrives, the writer stops, or ctx is done.
 func (s *Store) OpenReader(ctx context.Context, o ReadOptions) (*Reader, error) {
-	return s.openReader(ctx, o, false)
+	r, err := s.openReader(ctx, o, false)
+	if !o.Exact || err == nil && r.replica.Block.GenStamp == o.Block.GenStamp {
+		return r, err
+	}
+	if err == nil {
+		_ = r.Close() // closing read-only files cannot lose data
+	}
+	r, quarantineErr := s.openQuarantinedReader(o)
+	if quarantineErr != nil {
+		return nil, errors.Join(quarantineErr, err)
+	}
+	return r, nil
 }
 
 // openReader implements OpenReader. If exactEnd is set, reading stops at the end of the range
@@ -138,7 +151,7 @@ func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exactEnd bo
 		rd.data = h.data
 		rd.meta = h.meta
 		rd.sum = h.sum
-	} else if err := rd.openFiles(inFinalized); err != nil {
+	} else if err := rd.openFiles(rd.vol.dataPath(x.Block.ID, inFinalized), rd.vol.metaPath(x.Block.ID, e.genStamp, inFinalized)); err != nil {
 		return nil, err
 	}
 	rd.cacheKey = e
@@ -171,21 +184,27 @@ func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exactEnd bool
 	case x.State == dfs.ReplicaTemporary:
 		return nil, nil, replicaNotFoundError(o.Block)
 	}
+	rd, err := s.openReplicaFiles(o, r, x, r.filePaths(), exactEnd)
+	return rd, wait, err
+}
+
+// openReplicaFiles opens a reader for the files of r, whose state is x.
+func (s *Store) openReplicaFiles(o ReadOptions, r *replica, x Replica, files replicaFiles, exactEnd bool) (*Reader, error) {
 	rd := &Reader{s: s, vol: r.vol, replica: x, verify: o.Verify, last: checksumOverride{chunk: -1}, pending: checksumOverride{chunk: -1}}
 	if err := rd.checkGenStampAndRange(o); err != nil {
-		return nil, wait, err
+		return nil, err
 	}
-	if err := rd.openFiles(r.dir); err != nil {
-		return nil, nil, err
+	if err := rd.openFiles(files.data, files.meta); err != nil {
+		return nil, err
 	}
 	if r.tail.dirty {
 		rd.pending = checksumOverride{r.tail.chunk, r.tail.crc}
 	}
 	if err := rd.setRange(o, max(x.Visible, o.Offset+o.Length), exactEnd); err != nil {
 		_ = rd.Close()
-		return nil, nil, err
+		return nil, err
 	}
-	return rd, nil, nil
+	return rd, nil
 }
 
 func (r *Reader) checkGenStampAndRange(o ReadOptions) error {
@@ -200,12 +219,11 @@ func (r *Reader) checkGenStampAndRange(o ReadOptions) error {
 }
 
 // openFiles opens the data and meta files. It can fail because of a concurrent rename.
-func (r *Reader) openFiles(dir replicaDir) (err error) {
-	id := r.replica.Block.ID
-	if r.data, err = r.vol.fs.Open(r.vol.dataPath(id, dir)); err != nil {
+func (r *Reader) openFiles(dataPath, metaPath string) (err error) {
+	if r.data, err = r.vol.fs.Open(dataPath); err != nil {
 		return r.classifyReadError(err)
 	}
-	if r.meta, err = r.vol.fs.Open(r.vol.metaPath(id, r.replica.Block.GenStamp, dir)); err != nil {
+	if r.meta, err = r.vol.fs.Open(metaPath); err != nil {
 		_ = r.data.Close()
 		return r.classifyReadError(err)
 	}
@@ -213,7 +231,7 @@ func (r *Reader) openFiles(dir replicaDir) (err error) {
 	if _, err = r.meta.ReadAt(h[:], 0); err == nil || err == io.EOF {
 		r.sum, err = parseMetaHeader(h[:])
 		if err != nil {
-			err = &dfs.Error{Kind: dfs.Corrupt, Path: r.vol.metaPath(id, r.replica.Block.GenStamp, dir), Err: err}
+			err = &dfs.Error{Kind: dfs.Corrupt, Path: metaPath, Err: err}
 		}
 	}
 	if err != nil {

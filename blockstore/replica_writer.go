@@ -29,7 +29,7 @@ const writebackInterval = 8 << 20
 type CreateOptions struct {
 	Block     dfs.Block // the new replica's ID and generation stamp; Length is ignored
 	Temporary bool      // the replica is copied from another DataNode, not written by a client
-	Replace   bool      // replace an older replica even if it is finalized
+	Replace   bool      // see Shadow
 	// Shadow keeps the block's existing replica in use while the new one is written. Finalize then
 	// replaces the existing replica if it is older or corrupt, or if Replace is set and the
 	// generation stamps are equal. Otherwise Finalize fails with AlreadyExists.
@@ -95,6 +95,10 @@ func (s *Store) insertNewReplica(o CreateOptions) (*replica, error) {
 	if err := s.insertOrReplaceStaleReplica(r, o); err != nil {
 		return nil, err
 	}
+	if err := v.finishDeletions(r.id); err != nil {
+		s.removeFromReplicaMap(r)
+		return nil, s.handleIOError(v, "remove the earlier "+o.Block.ID.String(), err)
+	}
 	if err := v.wal.checkpointBlock(r.id &^ replacementIDBit); err != nil { // see discardNewReplica
 		s.removeFromReplicaMap(r)
 		return nil, err
@@ -146,7 +150,7 @@ func (s *Store) dropReplicaIfVolumeFailed(id dfs.BlockID) {
 }
 
 // insertOrReplaceStaleReplica adds r to the replica map. If the block has a replica with an older
-// generation stamp, it first deletes that one, if canReplaceStaleReplica allows it. Such a replica
+// generation stamp, it first displaces that one, if canReplaceStaleReplica allows it. Such a replica
 // is left behind when a pipeline drops this DataNode, and the pipeline may add the DataNode again
 // if no other is available (TestStaleReplicaIsReplacedByTransfer).
 func (s *Store) insertOrReplaceStaleReplica(r *replica, o CreateOptions) error {
@@ -163,27 +167,16 @@ func (s *Store) insertOrReplaceStaleReplica(r *replica, o CreateOptions) error {
 		s.unlockReplica(old)
 		return err
 	}
-	if rerr := old.removeFilesLocked(); rerr != nil {
-		rerr = s.handleIOError(old.vol, "remove", rerr)
-		s.removeFromReplicaMap(old)
-		return rerr
+	if err := s.displaceReplica(old); err != nil {
+		return err
 	}
-	s.removeFromReplicaMap(old)
 	return s.insertReplica(r)
 }
 
-// canReplaceStaleReplica reports whether a stale replica may be deleted to make way for a new one.
-// A client write replaces only temporary replicas, because others could hold acknowledged data.
+// canReplaceStaleReplica reports whether a stale replica may make way for a new one. A client write
+// replaces only temporary replicas, and a replica under recovery stays until that has ended.
 func canReplaceStaleReplica(state dfs.ReplicaState, o CreateOptions) bool {
-	switch state {
-	case dfs.ReplicaTemporary:
-		return true
-	case dfs.ReplicaRBW:
-		return o.Temporary
-	case dfs.ReplicaFinalized, dfs.ReplicaRWR:
-		return o.Temporary && o.Replace
-	}
-	return false // a replica under recovery cannot be replaced
+	return state == dfs.ReplicaTemporary || o.Temporary && state != dfs.ReplicaRUR
 }
 
 // createFiles creates and opens the replica's files, with the given contents, which may be empty.
@@ -508,10 +501,10 @@ func (r *replica) removeTemporaryFilesLocked() {
 func (r *replica) removeFilesLocked() error {
 	r.closeFilesLocked()
 	if r.tail.exists {
-		_ = r.deleteOrQuarantineFile(r.vol.partialChunkChecksumFilePath(r.id), false) // ignore the error: a leftover .tail checksum file is harmless
+		_ = r.deleteFile(r.vol.partialChunkChecksumFilePath(r.id)) // ignore the error: a leftover .tail checksum file is harmless
 	}
-	err := r.deleteOrQuarantineFile(r.dataPath(), false)
-	if merr := r.deleteOrQuarantineFile(r.metaPath(), false); err == nil || errors.Is(err, fs.ErrNotExist) {
+	err := r.deleteFile(r.dataPath())
+	if merr := r.deleteFile(r.metaPath()); err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = merr
 	}
 	return err

@@ -34,7 +34,6 @@ func (w *Writer) finalizeReplacementReplica() (Replica, error) {
 	}
 	if err := renameReplacementFiles(r, to); err != nil {
 		err = s.markReplicaUnusableLocked(r, "finalize", err)
-		_ = to.removeFilesLocked() // RetryDeletions repeats what fails
 		s.removeFromReplicaMap(to)
 		s.unlockReplica(r)
 		return Replica{}, err
@@ -53,13 +52,13 @@ func (w *Writer) finalizeReplacementReplica() (Replica, error) {
 	return x, nil
 }
 
-// evictReplica removes a block's existing replica to make way for one with the given generation
+// evictReplica displaces a block's existing replica to make way for one with the given generation
 // stamp:
 //
 //	existing replica      same generation stamp                older one
 //	not finalized         error                                error
-//	finalized, healthy    error; quarantined if replace is set deleted
-//	finalized, corrupt    quarantined                          deleted
+//	finalized, healthy    error, unless replace is set         displaced
+//	finalized, corrupt    displaced                            displaced
 //
 // Two kinds of unfinalized replicas are evicted too. One is an internal block that its writer has
 // abandoned, because a small cluster may have no other DataNode for the reconstructed block. The
@@ -77,30 +76,25 @@ func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, replace bool
 	superseded := old.state == dfs.ReplicaRUR && old.recoveryID <= genStamp
 	old.mu.Unlock()
 	abandoned := superseded || id.IsStriped() && x.State != dfs.ReplicaFinalized && x.State != dfs.ReplicaTemporary && x.Block.GenStamp <= genStamp
-	if abandoned {
-		old.stopWriter()
-		old.closeFilesLocked()
-	}
-	switch {
-	case !abandoned && (x.State != dfs.ReplicaFinalized || x.Block.GenStamp > genStamp || x.Block.GenStamp == genStamp && !corrupt && !replace):
+	if !abandoned && (x.State != dfs.ReplicaFinalized || x.Block.GenStamp > genStamp || x.Block.GenStamp == genStamp && !corrupt && !replace) {
 		s.unlockReplica(old)
 		return dfs.Errorf(dfs.AlreadyExists, "Block %v already exists in state %v and thus cannot be replaced", x.Block, x.State)
-	case x.Block.GenStamp == genStamp:
-		err = old.quarantineLocked()
-	default:
-		err = old.removeFilesLocked()
 	}
-	if err != nil {
-		err = s.handleIOError(old.vol, "replace "+id.String(), err)
-	}
-	s.removeFromReplicaMap(old)
-	return err
+	return s.displaceReplica(old)
 }
 
 // renameReplacementFiles durably renames the files of a replica that was written under a temporary
 // block ID, giving them the block's real ID.
-func renameReplacementFiles(shadow, final *replica) error {
+func renameReplacementFiles(shadow, final *replica) (err error) {
 	v := shadow.vol
+	if err := v.finishDeletions(final.id); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			_ = final.removeFilesLocked() // RetryDeletions repeats what fails
+		}
+	}()
 	if err := v.createFinalizedDirIfMissing(final.id); err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func TestFinalizedReplacementSupersedesOldReplica(t *testing.T) {
 		ok              bool
 		reported        int // expected number of replicas in the block report before Finalize
 		wantQuarantined int // expected number of quarantined files after Finalize
-	}{{1, false, false, 3, 0}, {2, false, true, 3, 2}, {3, false, true, 3, 2}, {4, false, true, 3, 2}, {1, true, true, 4, 4}} {
+	}{{1, false, false, 3, 0}, {2, false, true, 3, 2}, {3, false, true, 3, 4}, {4, false, true, 3, 4}, {1, true, true, 4, 6}} {
 		w, err := createReplacementReplica(s, c.id, 10, c.replace)
 		require.NoError(t, err)
 		require.Equal(t, dfs.BlockID(c.id), w.Block().ID)
@@ -71,7 +71,7 @@ func TestFinalizedReplacementSupersedesOldReplica(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, data, got)
 		require.NoError(t, s.Verify(context.Background(), x.Block.ID))
-		require.Equal(t, c.wantQuarantined, s.Volumes()[0].Quarantined)
+		require.Equal(t, c.wantQuarantined, countQuarantinedFiles(s, 0))
 	}
 	require.Greater(t, s.Volumes()[0].Used, used)
 	require.Equal(t, 4, s.Volumes()[0].Replicas)

@@ -201,6 +201,8 @@ func (s *Store) newVolume(index int, c VolumeConfig) *volume {
 		storageType: cmp.Or(c.Type, dfs.StorageDisk),
 		capacity:    c.Capacity,
 		err:         c.Err,
+		undeleted:   map[dfs.BlockID][]undeletedFile{},
+		quarantine:  quarantine{measured: map[dfs.BlockID]measurement{}},
 	}
 	if v.fs == nil {
 		v.fs = s.cfg.FS
@@ -230,6 +232,11 @@ func (s *Store) configuredVolumes() (list []*volume) {
 		}
 	}
 	return list
+}
+
+// listHealthyVolumes returns the volumes that have neither failed nor been removed.
+func (s *Store) listHealthyVolumes() []*volume {
+	return slices.DeleteFunc(slices.Clone(s.volumes()), func(v *volume) bool { return v.failureCause() != nil })
 }
 
 // findHealthyVolumeOfReplica returns the volume that holds r, or nil if it has failed or was

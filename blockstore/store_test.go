@@ -171,10 +171,7 @@ func TestStaleReplicaIsReplacedByTransfer(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		final bool
-		// Whether the stale replica may be overwritten: by a re-replication (scheduled), or by a
-		// block transfer during a client's pipeline recovery (client).
-		scheduled, client bool
-	}{{"being written", false, true, true}, {"finalized", true, false, true}} {
+	}{{"being written", false}, {"finalized", true}} {
 		t.Run(c.name, func(t *testing.T) {
 			s := openTestStore(t, testConfig(vfs.NewMem(), "/d"))
 			data := patternBytes(3000)
@@ -198,11 +195,7 @@ func TestStaleReplicaIsReplacedByTransfer(t *testing.T) {
 			}
 			_, err := create(6, CreateOptions{})
 			require.True(t, dfs.Is(err, dfs.AlreadyExists), "a new pipeline is no copy: %v", err)
-			if !c.scheduled {
-				_, err := create(6, CreateOptions{Temporary: true})
-				require.True(t, dfs.Is(err, dfs.AlreadyExists), "%v", err)
-			}
-			w, err := create(6, CreateOptions{Temporary: true, Replace: !c.scheduled && c.client})
+			w, err := create(6, CreateOptions{Temporary: true})
 			require.NoError(t, err)
 			if old != nil {
 				require.Error(t, writePackets(old, data, len(data)-512, 512), "its writer has lost it")
@@ -570,8 +563,8 @@ func TestWhichStaleReplicasANewOneReplaces(t *testing.T) {
 	for state, want := range map[dfs.ReplicaState][]bool{
 		dfs.ReplicaTemporary: {true, true, true, true},
 		dfs.ReplicaRBW:       {false, false, true, true},
-		dfs.ReplicaRWR:       {false, false, false, true},
-		dfs.ReplicaFinalized: {false, false, false, true},
+		dfs.ReplicaRWR:       {false, false, true, true},
+		dfs.ReplicaFinalized: {false, false, true, true},
 		dfs.ReplicaRUR:       {false, false, false, false},
 	} {
 		for i, o := range options {

@@ -31,11 +31,19 @@ func (s *Store) KeepForRollback(upgrade dfs.TxID, nextBlock dfs.BlockID) {
 	s.trash.Store(&upgradeTrash{upgrade, nextBlock})
 }
 
+// findUpgradeTrashLocked returns the upgrade's trash if a rollback may need r, and nil otherwise.
+func (s *Store) findUpgradeTrashLocked(r *replica) *upgradeTrash {
+	if t := s.trash.Load(); t != nil && r.dir == inFinalized && r.id.SequenceNumber() < t.nextBlock {
+		return t
+	}
+	return nil
+}
+
 // moveToUpgradeTrashLocked keeps a replica's data if a rollback may need it. After an error,
 // isIntact reports whether the replica is still usable where it was.
 func (s *Store) moveToUpgradeTrashLocked(r *replica) (isIntact bool, err error) {
-	t := s.trash.Load()
-	if t == nil || r.dir != inFinalized || r.id.SequenceNumber() >= t.nextBlock {
+	t := s.findUpgradeTrashLocked(r)
+	if t == nil {
 		return false, nil
 	}
 	r.closeFilesLocked()
@@ -146,6 +154,9 @@ func (s *Store) restoreTrashedReplicas(v *volume, dir string, entries []vfs.Entr
 // moveFromUpgradeTrash durably moves a block's files from dir to finalized/, and returns the files
 // that the block then has.
 func (v *volume) moveFromUpgradeTrash(dir string, f *blockFiles) (*blockFiles, error) {
+	if err := v.finishDeletions(f.id); err != nil {
+		return nil, err
+	}
 	to := v.replicaDirPath(f.id, inFinalized)
 	newest := f.indexOfNewestMetaFile()
 	if newest < 0 || f.data[inFinalized] < 0 { // an earlier call may have moved them and then failed

@@ -54,10 +54,9 @@ type volume struct {
 	used              atomic.Int64 // bytes used by replicas
 	reservedForWrites atomic.Int64 // bytes reserved for the remainder of replicas being written
 	replicas          atomic.Int64
-	// quarantined counts the files quarantined since startup. An increase suggests a failing disk.
-	quarantined   atomic.Int64
-	fanOut        int
-	finalizedDirs []finalizedDir
+	quarantine        quarantine
+	fanOut            int
+	finalizedDirs     []finalizedDir
 
 	// lastCreateFailed keeps WriteReplica from logging replicas for which replay would find no room.
 	lastCreateFailed atomic.Bool
@@ -72,7 +71,7 @@ type volume struct {
 
 	mu        sync.Mutex
 	err       error // why the volume failed; never reset
-	undeleted []undeletedFile
+	undeleted map[dfs.BlockID][]undeletedFile
 	digest    replicadigest.Digest // the volume's entries of shard.final that are not corrupt
 	// outdatedMarkers lists the blocks whose corruption markers could not be created or removed.
 	outdatedMarkers []dfs.BlockID
@@ -315,6 +314,9 @@ func (v *volume) prepareDirectories() error {
 	if err := vfs.RemoveStaleTempFiles(v.fs, v.pool, scrubFile); err != nil {
 		return err
 	}
+	if err := v.loadQuarantine(); err != nil {
+		return err
+	}
 	if err := v.adoptFromHadoop(); err != nil {
 		return err
 	}
@@ -373,27 +375,6 @@ func (v *volume) syncReplicaDir(id dfs.BlockID, dir replicaDir) error {
 // syncFinalizedDir syncs the directory of a finalized block.
 func (v *volume) syncFinalizedDir(id dfs.BlockID) error {
 	return v.finalizedDirOf(id).syncs.Join().Wait(func() error { return v.syncReplicaDir(id, inFinalized) })
-}
-
-// QuarantineDir is the base name of the directory in which a volume keeps corrupt files.
-const QuarantineDir = "aside"
-
-// quarantineFile moves a file to the volume's quarantine directory, aside/, without overwriting any
-// file there.
-func (v *volume) quarantineFile(name string) error {
-	to := path.Join(v.pool, QuarantineDir, path.Base(name))
-	for n := 1; ; n++ {
-		_, err := v.fs.Stat(to)
-		if errors.Is(err, fs.ErrNotExist) {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		to = fmt.Sprintf("%s/%s/%s.%d", v.pool, QuarantineDir, path.Base(name), n)
-	}
-	v.quarantined.Add(1)
-	return v.fs.Rename(name, to)
 }
 
 // failureCause returns the error that failed the volume, or nil.
@@ -464,7 +445,7 @@ func (v *volume) diskUsage() (vfs.Usage, error) {
 // not wait for a blocked disk.
 func (v *volume) state() VolumeState {
 	st := VolumeState{Dir: v.name, Storage: v.storage, Type: v.storageType, Err: v.failureCause(),
-		Replicas: int(v.replicas.Load()), Quarantined: int(v.quarantined.Load())}
+		Replicas: int(v.replicas.Load())}
 	st.Err = cmp.Or(st.Err, v.stalls.Err()) // operations fail a moment before the volume does
 	var u vfs.Usage
 	if st.Err == nil {
@@ -476,6 +457,7 @@ func (v *volume) state() VolumeState {
 	}
 	st.Blocked = v.stalls.BlockedFor()
 	st.Used = v.used.Load()
+	st.Quarantined, _ = v.quarantine.countBytes()
 	st.Reserved = v.reservation.reservedBytes(u.Capacity)
 	st.Capacity = max(0, u.Capacity-st.Reserved)
 	st.Free = max(0, u.Free-st.Reserved-v.reservedForWrites.Load())

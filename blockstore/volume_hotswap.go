@@ -56,6 +56,7 @@ func (s *Store) AddVolume(c VolumeConfig) error {
 		return errors.Join(err, s.removeVolume(v, errVolumeRemoved))
 	}
 	s.restoreStoppedReplicas(v)
+	s.syncQuarantinedDuplicates(v)
 	v.lifecycle.Store(volumeInService)
 	if old != nil {
 		old.markRemoved()

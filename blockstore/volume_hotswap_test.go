@@ -172,28 +172,22 @@ func TestWhichOfTwoEqualReplicasStays(t *testing.T) {
 			if v.Dir == c.want {
 				want = []int{1, 0}
 			}
-			require.Equal(t, want, []int{v.Replicas, v.Quarantined}, "%+v", c)
+			require.Equal(t, want, []int{v.Replicas, countQuarantinedFiles(s, int(s.findVolume(v.Dir).index))}, "%+v", c)
 		}
 	}
 }
 
-func TestAddedVolumeReplacesOnlyFinalizedReplicas(t *testing.T) {
-	for _, finalized := range []bool{false, true} {
-		disk := vfs.NewMem()
-		s, w := openStoreWithRBW(t, disk)
+func TestAddedVolumeStopsOnlyTheWriterOfAStaleReplica(t *testing.T) {
+	for meta, loser := range map[string]int{"rbw/blk_1_1.meta": 1, "rbw/blk_1_2.meta": 0} {
+		s, w := openStoreWithRBW(t, vfs.NewMem())
 		require.NoError(t, errors.Join(s.AddVolume(VolumeConfig{Dir: "/w"}), s.RemoveVolume("/w")))
 		added := s.volumes()[1]
-		writeBlockFiles(t, added, map[string]string{"rbw/blk_1": dataFileOf(900), "rbw/blk_1_2.meta": metaFileOf(900)})
-		loser, want := added, "aside/blk_1 aside/blk_1_2.meta"
-		if finalized {
-			_, err := w.Finalize()
-			require.NoError(t, err)
-			loser, want = s.volumes()[0], "aside/blk_1 aside/blk_1_1.meta"
-		}
+		writeBlockFiles(t, added, map[string]string{"rbw/blk_1": dataFileOf(1900), meta: metaFileOf(1900)})
 		require.NoError(t, s.AddVolume(added.config))
-		require.Equal(t, want, listBlockFiles(loser))
+		require.Contains(t, listBlockFiles(s.volumes()[loser]), "aside/blk_1_1.meta")
 		x, _ := s.findReplica(1)
-		require.NotEqual(t, loser.storage, x.Storage)
+		require.NotEqual(t, s.volumes()[loser].storage, x.Storage)
+		require.Equal(t, loser == 0, w.Sync() != nil)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 //	current/<pool>/current/VERSION
 //	current/<pool>/current/finalized/subdirN/subdirM/blk_<id>, blk_<id>_<stamp>.meta
 //	current/<pool>/current/rbw/       being written; blk_<id>.tail beside them, see partial_chunk_checksum.go
-//	current/<pool>/current/aside/     quarantined files, never read again
+//	current/<pool>/current/aside/     quarantined files, see quarantine.go
 //	current/<pool>/current/corrupt/   a marker for each corrupt replica, see corrupt_marker.go
 //	current/<pool>/current/scrub      the cursor of the scrub, see scrub.go
 //	current/<pool>/current/wal_<salt> a segment of the write-ahead log, see wal.go

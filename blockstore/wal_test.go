@@ -481,7 +481,7 @@ func TestOutdatedWALIsNotReplayed(t *testing.T) {
 		require.NoError(t, disk.Remove(f.v.metaPath(1, 10, inFinalized)))
 		state := openTestStore(t, testConfig(disk, "/v")).Volumes()[0]
 		require.Zero(t, state.Replicas)
-		require.Equal(t, 1, state.Quarantined)
+		require.Positive(t, state.Quarantined)
 
 		// A discarded segment comes back after an append.
 		w, err := f.s.Append(testBlock(1, 10), 11, 1300)

@@ -154,7 +154,7 @@ func (a Admin) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock
 		return dfs.Errorf(dfs.IllegalArgument, "%s has no location", b.Block)
 	}
 	s, err := a.c.openBlockReadStream(ctx, readSource{ReplicaLoc: b.Locs[0]}, &datatransfer.ReadRequest{
-		Block: blockRefWithToken(b), Client: a.c.holder, Offset: offset, Length: b.Length - offset,
+		Block: blockRefWithToken(b), Client: datatransfer.ExactReplicaClient, Offset: offset, Length: b.Length - offset,
 	})
 	if err != nil {
 		return err

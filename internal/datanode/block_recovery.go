@@ -396,7 +396,7 @@ func (dn *DataNode) copyRecoveredBlock(
 	responses := callInParallel(ctx, len(targets), func(ctx context.Context, i int) (*struct{}, error) {
 		err := dn.transferReplica(ctx, b, &targets[i], "", nil)
 		if replaceFinalized && errors.Is(err, errTargetHasReplica) {
-			// Only a transfer on behalf of a client does that.
+			// On DataNodes of Hadoop and of 0.4.0, only a transfer on behalf of a client does that.
 			err = dn.transferReplica(ctx, b, &targets[i], "redoubt-truncate", nil)
 		}
 		return nil, err

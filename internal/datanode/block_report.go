@@ -202,6 +202,10 @@ func (s *session) sendParityResult(ctx context.Context, result *protocol.Reconst
 // sendFullBlockReport reports all replicas on all healthy volumes. head has the fields that
 // describe the DataNode and its session.
 func (s *session) sendFullBlockReport(ctx context.Context, head control.BlockReportRequest) error {
+	// Once it has the full report, the NameNode expects no further longer replica.
+	if _, err := s.reportQuarantinedReplicas(ctx, s.dn.state.store.QuarantinedReplicas()); err != nil {
+		return err
+	}
 	head.ReportID = rand.Uint64()
 	volumes, _ := s.dn.checkVolumes() // a failed volume is skipped, and reported once it recovers
 	for _, v := range volumes {

@@ -121,6 +121,7 @@ func (dn *DataNode) openOrReconstructBlock(q *datatransfer.ReadRequest) (blockSo
 	defer cancel()
 	r, err := dn.state.store.OpenReader(ctx, blockstore.ReadOptions{
 		Block: q.Block.Block, Offset: q.Offset, Length: q.Length, Verify: q.NoChecksums,
+		Exact: q.Client == datatransfer.ExactReplicaClient,
 	})
 	if err == nil {
 		return r, nil
@@ -147,7 +148,7 @@ const degradedReadTimeout = 30 * time.Second
 // that are themselves part of a reconstruction.
 func (dn *DataNode) canServeDegradedRead(b dfs.Block, clientName string, openErr error) bool {
 	if clientName == reconstruct.ReconstructClient || clientName == reconstruct.DegradedReadClient || b.ID.IsStriped() ||
-		!dfs.Is(openErr, dfs.ReplicaNotFound) {
+		clientName == datatransfer.ExactReplicaClient || !dfs.Is(openErr, dfs.ReplicaNotFound) {
 		return false
 	}
 	x, err := dn.state.store.Lookup(b.ID)

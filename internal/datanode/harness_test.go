@@ -287,6 +287,10 @@ func (nn *fakeNameNode) ReportParityResult(_ context.Context, q *protocol.Recons
 	return nil
 }
 
+func (nn *fakeNameNode) ReportQuarantine(context.Context, *control.QuarantineRequest) (*control.QuarantineReply, error) {
+	return &control.QuarantineReply{}, nil
+}
+
 func (nn *fakeNameNode) CheckReplicaMove(_ context.Context, q *control.CheckMoveRequest) (err error) {
 	nn.updateStateAndWakeWaiters(func() { err = nn.moveErrors[q.Block.ID] })
 	return err

@@ -237,12 +237,13 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 		digests = s.encodeReplicaDigests(storages)
 	}
 	served := s.dn.state.fence.latestEpochAndTxID()
+	quarantined, purgeable := s.dn.state.store.QuarantinedBytes()
 	reply, err := s.nn.Heartbeat(ctx, &control.HeartbeatRequest{
 		UUID: s.dn.ID().UUID, Storages: storages, Xceivers: uint32(s.dn.tasks.streams.Load()), FailedVolumes: failed,
 		Process: s.dn.state.fence.processID, SettledEpoch: settled, Number: s.heartbeatsSent, LastAcked: s.lastAckedHeartbeat,
 		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.RAIDArrayStatuses(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
 		Digests: digests, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, Observed: s.takeObservations(volumes),
-		Incarnation: s.dn.incarnation.Load(), ChangedPaths: s.dn.ListChangedPaths(volumes),
+		Incarnation: s.dn.incarnation.Load(), ChangedPaths: s.dn.ListChangedPaths(volumes), Quarantined: quarantined, Purgeable: purgeable,
 	})
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
 	s.mu.Lock()

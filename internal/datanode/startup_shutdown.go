@@ -162,6 +162,7 @@ func (dn *DataNode) startBackgroundTasks() {
 	}
 	dn.tasks.spawn(dn.retryFailedReplicaDeletions)
 	dn.tasks.spawn(dn.scanDirectories)
+	dn.tasks.spawn(dn.sweepQuarantinePeriodically)
 	dn.tasks.spawn(dn.recheckUnusableReplicas)
 	dn.tasks.spawn(dn.restoreStalledVolumes)
 	// Recheck replicas marked corrupt: the error may have been transient or since been repaired.

@@ -27,9 +27,6 @@ type pipeline struct {
 	down   *datatransfer.Conn // the next node; nil at the end of the pipeline
 	w      *blockstore.Writer // replica writer; nil in stage CLOSE_RECOVERY
 	isCopy bool               // a replica copy: no acks, one response at the end
-	// isTransfer is true for a replica copy that adds this DataNode to a client's write pipeline.
-	// The copy replaces any older replica.
-	isTransfer bool
 	// replicaExisted is set if the replica predates this write. It is then kept if the pipeline
 	// setup fails, because it may hold acknowledged data.
 	replicaExisted bool
@@ -43,7 +40,6 @@ func transferAddr(id *dfs.DataNodeID) string { return id.TransferAddr() }
 func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteRequest) error {
 	p := &pipeline{dn: dn, req: q, up: c}
 	p.isCopy = q.Client == "" || q.Stage == datatransfer.StageTransferRBW || q.Stage == datatransfer.StageTransferFinalized
-	p.isTransfer = p.isCopy && q.Client != ""
 	err := dn.admitWrite(q)
 	if err == nil {
 		err = p.authorizeWrite()
@@ -140,7 +136,7 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	case p.isCopy || q.Stage == datatransfer.StageSetupCreate:
 		p.replicaExisted = false
 		o := p.createOptions()
-		o.Temporary, o.Replace, o.Expected = p.isCopy, p.isTransfer, q.Block.Length
+		o.Temporary, o.Expected = p.isCopy, q.Block.Length
 		o.Block.GenStamp = newStamp
 		if old, err := store.Lookup(o.Block.ID); err == nil && old.State == dfs.ReplicaRUR {
 			// Block recovery left out the existing replica because it was too short. Keep that

@@ -316,6 +316,35 @@ func (n *NameNode) IncrementalReport(ctx context.Context, req *control.Increment
 	return err
 }
 
+// ReportQuarantine processes a report of quarantined replicas, and says what each is needed for.
+func (n *NameNode) ReportQuarantine(_ context.Context, req *control.QuarantineRequest) (*control.QuarantineReply, error) {
+	if err := n.checkBlockPoolID(req.PoolID); err != nil {
+		return nil, err
+	}
+	if len(req.Replicas) > control.MaxQuarantineReport {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "a report of %d quarantined replicas exceeds the limit of %d",
+			len(req.Replicas), control.MaxQuarantineReport)
+	}
+	n.nsMu.RLock()
+	defer n.nsMu.RUnlock()
+	needs, err := n.blocks.ProcessQuarantineReport(n.now(), req.UUID, req.Replicas)
+	if err != nil {
+		return nil, err
+	}
+	upgrade := n.ns.Upgrade()
+	for i, r := range req.Replicas {
+		isNeeded := needs[i] == dfs.NeedLonger || needs[i] == dfs.NeedMissing
+		if !isNeeded && upgrade.InProgress() && r.Block.ID.SequenceNumber() < upgrade.NextBlock {
+			needs[i] = dfs.NeedUnknown // a rollback may bring the need back
+		}
+	}
+	reply := &control.QuarantineReply{Needs: needs}
+	if epoch := n.ns.CurrentEpoch().Number; n.active.checkAcceptsMutations() == nil && n.fence.IsOwnEpoch(epoch) {
+		reply.Epoch = epoch
+	}
+	return reply, nil
+}
+
 // BadBlocks processes a DataNode's report of corrupt replicas.
 func (n *NameNode) BadBlocks(ctx context.Context, req *control.BadBlocksRequest) error {
 	return n.applyReport(req.Reporter, req.Order, func() error {

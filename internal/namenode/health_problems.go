@@ -181,7 +181,15 @@ func addObservedProblems(list *health.Problems, node *blockmanager.NodeState) {
 	}
 }
 
+// minPurgeableBytes keeps the scraps that a power failure leaves from calling for an operator.
+const minPurgeableBytes = 1 << 20
+
 func addVolumeProblems(list *health.Problems, node *dfs.DataNodeInfo, report volumeReport) {
+	if report.purgeable >= minPurgeableBytes {
+		list.Add(health.DataNodeQuarantine, health.Warning,
+			fmt.Sprintf("DataNode %s keeps %d MiB of quarantined files that no file needs", node.TransferAddr(), report.purgeable>>20),
+			"To free the space, run fs dfsadmin -purgeQuarantine.")
+	}
 	for i := range report.arrays {
 		list.AddRAIDVolume(node.TransferAddr(), &report.arrays[i])
 	}

@@ -30,7 +30,7 @@ func (n *NameNode) ClusterStatus(ctx context.Context) *health.Status {
 		ReportedBy: self.Name,
 		NameNodes:  nameNodes,
 		DataNodes:  n.countDataNodes(nodes),
-		Capacity:   health.Capacity{Total: stats.Capacity, Used: stats.Used, Remaining: stats.Remaining},
+		Capacity:   health.Capacity{Total: stats.Capacity, Used: stats.Used, Remaining: stats.Remaining, Quarantined: n.volumeReports.countQuarantinedBytes(nodes)},
 		Namespace:  health.Namespace{Files: counts.Files, Directories: counts.Directories, Blocks: counts.Blocks},
 		Repair:     n.repairProgress(),
 		Upgrading:  n.UpgradeState().InProgress(),

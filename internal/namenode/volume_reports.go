@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
@@ -13,6 +14,8 @@ type volumeReport struct {
 	failed       []string          // directories of the failed volumes
 	arrays       []dfs.ArrayStatus // RAID-5 volumes
 	changedPaths []string
+
+	quarantined, purgeable int64 // in bytes
 }
 
 // volumeTracker remembers the volumeReport from the latest heartbeat of each DataNode.
@@ -25,14 +28,14 @@ type volumeTracker struct {
 func (v *volumeTracker) recordHeartbeat(req *control.HeartbeatRequest) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if len(req.FailedVolumes)+len(req.Arrays)+len(req.ChangedPaths) == 0 {
+	if len(req.FailedVolumes)+len(req.Arrays)+len(req.ChangedPaths) == 0 && req.Quarantined == 0 {
 		delete(v.reports, req.UUID)
 		return
 	}
 	if v.reports == nil {
 		v.reports = map[string]volumeReport{}
 	}
-	v.reports[req.UUID] = volumeReport{req.FailedVolumes, req.Arrays, req.ChangedPaths}
+	v.reports[req.UUID] = volumeReport{req.FailedVolumes, req.Arrays, req.ChangedPaths, req.Quarantined, req.Purgeable}
 }
 
 // lookupReport returns the latest report of a DataNode.
@@ -40,6 +43,16 @@ func (v *volumeTracker) lookupReport(uuid string) volumeReport {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.reports[uuid]
+}
+
+// countQuarantinedBytes sums up the quarantined files of the DataNodes that are not dead.
+func (v *volumeTracker) countQuarantinedBytes(nodes []blockmanager.NodeState) (bytes int64) {
+	for _, node := range nodes {
+		if !node.Dead {
+			bytes += v.lookupReport(node.Info.UUID).quarantined
+		}
+	}
+	return bytes
 }
 
 // fillArrays sets the Array field of the replicas that are on RAID-5 volumes.

@@ -158,6 +158,8 @@ var adminCommands = []adminCommand{
 		"Reads every stripe of a DataNode's RAID-5 volumes, or of all DataNodes', and repairs stripes with a single corrupt stripe unit.",
 		verifyRAIDVolumes,
 	},
+	{"purgeQuarantine", "[<host:port>]", 0, 1,
+		"Deletes the quarantined files of a DataNode, or of all, except those that a file may still need.", purgeQuarantine},
 	{"listOpenFiles", "[-blockingDecommission] [-path <path>]", 0, 3, "Lists the files that are open for writing.", listOpenFiles},
 }
 

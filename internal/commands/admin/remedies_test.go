@@ -248,6 +248,19 @@ func decommissionFirstDataNode(o *operator) {
 
 var dataNodeRemedies = []remedyCase{
 	{
+		code: health.DataNodeQuarantine, slow: true, cluster: remedyCluster{Config: withDataNodes(2)},
+		cause: func(o *operator) {
+			o.put("/f", 1<<20, 2)
+			o.DataNodeHandle(0).Kill()
+			o.must(os.Remove(o.findOnlyFile("data1/current/*/current/finalized/*/*/*.meta")))
+			o.startDataNode(0)
+		},
+		follow: func(o *operator) {
+			o.run("fs dfsadmin -purgeQuarantine")
+			o.awaitEmptyQuarantine()
+		},
+	},
+	{
 		code: health.DataNodeNone,
 		cause: func(o *operator) {
 			o.stopDataNode(0)

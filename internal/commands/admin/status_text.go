@@ -33,6 +33,9 @@ func printStatus(w io.Writer, s *health.Status) {
 			formatIfAny(d.Maintenance, "in maintenance")))
 		printRow(w, "Volumes:", fmt.Sprint(d.Volumes, " in service", formatIfAny(d.FailedVolumes, "failed")))
 		printRow(w, "Capacity:", fmt.Sprintf("%s used, %s free of %s", formatBytes(c.Used), formatBytes(c.Remaining), formatBytes(c.Total)))
+		if c.Quarantined > 0 {
+			printRow(w, "Quarantine:", formatBytes(c.Quarantined)+"; fs dfsadmin -purgeQuarantine frees what no file needs")
+		}
 		printRow(w, "Namespace:", formatCount(n.Files, "file", "files")+", "+
 			formatCount(n.Directories, "directory", "directories")+", "+formatCount(n.Blocks, "block", "blocks"))
 		printRow(w, "Versions:", formatVersions(s))

@@ -143,9 +143,10 @@ var volumeDescs = map[string]*prometheus.Desc{
 		[]string{"dir"},
 		nil,
 	),
-	"free":     prometheus.NewDesc("redoubt_datanode_volume_free_bytes", "Space available for replicas on a volume (DFS remaining).", []string{"dir"}, nil),
-	"replicas": prometheus.NewDesc("redoubt_datanode_volume_replicas", "Replicas on a volume.", []string{"dir"}, nil),
-	"failed":   prometheus.NewDesc("redoubt_datanode_volume_failed", "1 if the volume has failed.", []string{"dir"}, nil),
+	"free":        prometheus.NewDesc("redoubt_datanode_volume_free_bytes", "Space available for replicas on a volume (DFS remaining).", []string{"dir"}, nil),
+	"replicas":    prometheus.NewDesc("redoubt_datanode_volume_replicas", "Replicas on a volume.", []string{"dir"}, nil),
+	"quarantined": prometheus.NewDesc("redoubt_datanode_volume_quarantined_bytes", "Space that quarantined files use on a volume.", []string{"dir"}, nil),
+	"failed":      prometheus.NewDesc("redoubt_datanode_volume_failed", "1 if the volume has failed.", []string{"dir"}, nil),
 }
 
 // Describe implements prometheus.Collector.
@@ -169,6 +170,7 @@ func (c *volumeCollector) Collect(ch chan<- prometheus.Metric) {
 		gauge("capacity", float64(v.Capacity))
 		gauge("used", float64(v.Used))
 		gauge("free", float64(v.Free))
+		gauge("quarantined", float64(v.Quarantined))
 		gauge("replicas", float64(v.Replicas))
 	}
 }

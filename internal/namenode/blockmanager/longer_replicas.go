@@ -150,6 +150,13 @@ func (m *Manager) releaseLongerReplicas() {
 			}
 		}
 	}
+	for s, replicas := range m.quarantined.byStorage {
+		for id, r := range replicas {
+			if !m.src.IsLongerReplica(r.Block) {
+				m.quarantined.remove(s, id)
+			}
+		}
+	}
 }
 
 // LocateLongerReplicas returns the longer replicas of a block on live DataNodes, longest first.
@@ -157,15 +164,15 @@ func (m *Manager) releaseLongerReplicas() {
 func (m *Manager) LocateLongerReplicas(id dfs.BlockID) (list []dfs.LocatedBlock) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for _, s := range m.listLongerReplicaStorages(id) {
-		list = append(list, dfs.LocatedBlock{Block: m.longer.byStorage[s][id].Block, Locs: []dfs.ReplicaLoc{s.location()}})
+	storages := append(m.longer.storagesWithBlock(id), m.quarantined.storagesWithBlock(id)...)
+	slices.SortFunc(storages, func(a, b *storage) int { return cmp.Compare(a.num, b.num) })
+	for _, s := range slices.Compact(storages) {
+		b := m.longer.byStorage[s][id].Block
+		if other := m.quarantined.byStorage[s][id].Block; other.Length > b.Length {
+			b = other
+		}
+		list = append(list, dfs.LocatedBlock{Block: b, Locs: []dfs.ReplicaLoc{s.location()}})
 	}
 	slices.SortStableFunc(list, func(a, b dfs.LocatedBlock) int { return cmp.Compare(b.Length, a.Length) })
-	return list
-}
-
-func (m *Manager) listLongerReplicaStorages(id dfs.BlockID) []*storage {
-	list := m.longer.storagesWithBlock(id)
-	slices.SortFunc(list, func(a, b *storage) int { return cmp.Compare(a.num, b.num) })
 	return list
 }

@@ -62,6 +62,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	m.recordObservations(n, &Heartbeat{})
 	for _, s := range n.storages {
 		s.FullyReported, s.fullReport.inProgress, s.fullReport.answered = false, false, n.requests.sent
+		m.quarantined.clearStorage(s)
 	}
 	m.updateAwaitingBlockReportFlag(n)
 	m.setAdminState(n, r.Admin)
@@ -166,6 +167,7 @@ func (m *Manager) markStorageFailed(s *storage) {
 	s.fullReport = fullReportState{epoch: s.fullReport.epoch}
 	m.foreign.clearStorage(s)
 	m.longer.clearStorage(s)
+	m.quarantined.clearStorage(s)
 	n := s.node
 	n.storages = slices.DeleteFunc(n.storages, func(o *storage) bool { return o == s })
 	n.Volumes = slices.DeleteFunc(n.Volumes, func(v *planner.Volume) bool { return v.Lost })

@@ -154,6 +154,11 @@ func (c *Cluster) hasCurrentReplicaList(v *Volume) bool {
 	return settled && v.FullyReported && c.VolumeHealth(v) < Stale
 }
 
+// IsVerifiedReplica reports whether r is live, can be relied on, and needs no verification.
+func (c *Cluster) IsVerifiedReplica(r Replica) bool {
+	return r.State == Live && c.hasCurrentReplicaList(r.Volume) && !r.NeedsVerification()
+}
+
 // CountConfirmedReplicas returns the number of b's live replicas that can be relied on when its
 // other redundancy is given up.
 func (c *Cluster) CountConfirmedReplicas(b *Block) (count int) {

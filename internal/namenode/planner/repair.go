@@ -223,8 +223,7 @@ func (r *repair) planReplacingBadReplica() WaitReason {
 				wait = WaitDeletion
 			}
 		case c.ChooseVolume(n, replica.Report.Type, b.Length, 0) == nil:
-			// Skip a full DataNode. Deleting its corrupt replica would only quarantine it and free
-			// no space.
+			// Skip a full DataNode. Its corrupt replica must stay until the new one is complete.
 		case !c.HasFreeStream(n, c.MaxStreamsHard):
 			wait = WaitStreamLimit
 		default:

@@ -24,6 +24,9 @@ const (
 	// ClosedLengths adds the length at which an append has reopened a block, and lets lease recovery
 	// shorten a block in snapshots.
 	ClosedLengths Level = 5
+	// QuarantineReports adds the reports of quarantined replicas. A DataNode keeps what an older
+	// NameNode does not answer for, so it sends them at every level.
+	QuarantineReports Level = 5
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 5

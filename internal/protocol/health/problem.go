@@ -57,6 +57,7 @@ const (
 	DataNodeVolumeStalled Code = "datanode_volume_stalled"
 	DataNodePathChanged   Code = "datanode_path_changed"
 	DataNodeVolumeAbsent  Code = "datanode_volume_absent"
+	DataNodeQuarantine    Code = "datanode_quarantine"
 
 	NameNodeFailed           Code = "namenode_failed"
 	NameNodeDiverged         Code = "namenode_diverged"
@@ -83,7 +84,7 @@ func Codes() []Code {
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare,
 		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail,
-		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent,
+		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent, DataNodeQuarantine,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
 		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled,
 		HANoActive, HAUnreachable, HALagging, HAClockSkew, HAEvenVoters, HANoRollbackImage,

@@ -50,9 +50,10 @@ type DataNodes struct {
 
 // Capacity is the storage of the DataNodes that are not dead, in bytes.
 type Capacity struct {
-	Total     int64 `json:"total"`
-	Used      int64 `json:"used"` // by replicas; other programs may use more
-	Remaining int64 `json:"remaining"`
+	Total       int64 `json:"total"`
+	Used        int64 `json:"used"` // by replicas; other programs may use more
+	Remaining   int64 `json:"remaining"`
+	Quarantined int64 `json:"quarantined"` // files that are out of service; not part of Used
 }
 
 // Namespace counts the objects in the namespace.

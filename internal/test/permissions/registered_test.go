@@ -59,7 +59,7 @@ var rpcPermissions = map[string]methodsByPermission{
 	},
 	control.NameNodeProtocol: {
 		hadooprpc.DataNodes: "handshake register heartbeat blockReport incrementalReport badBlocks commitBlockSync reportParityResult " +
-			"reconstructionSources authorizeWrite checkReplicaMove",
+			"reconstructionSources authorizeWrite checkReplicaMove reportQuarantine",
 	},
 	hdfspb.DatanodeProtocol: {
 		hadooprpc.Superuser: "versionRequest",
@@ -69,7 +69,7 @@ var rpcPermissions = map[string]methodsByPermission{
 	hdfspb.DatanodeLifelineProtocol: {hadooprpc.DataNodes: "sendLifeline"},
 
 	hdfspb.InterDatanodeProtocol: {hadooprpc.DataNodes: "initReplicaRecovery updateReplicaUnderRecovery"},
-	control.ArrayProtocol:        {hadooprpc.AnyUser: "arrayStatus", hadooprpc.Superuser: "arrayReplace arrayVerify"},
+	control.ArrayProtocol:        {hadooprpc.AnyUser: "arrayStatus", hadooprpc.Superuser: "arrayReplace arrayVerify purgeQuarantine"},
 	hdfspb.ClientDatanodeProtocol: {
 		hadooprpc.CheckedByHandler: "getReplicaVisibleLength", // see minicluster.TestBlockTokenAllowsOnlyLimitedRPCs
 		hadooprpc.AnyUser: "getDatanodeInfo getBlockLocalPathInfo submitDiskBalancerPlan cancelDiskBalancerPlan queryDiskBalancerPlan " +

@@ -236,6 +236,11 @@ func (c *NameNodeClient) CheckReplicaMove(ctx context.Context, req *CheckMoveReq
 	return err
 }
 
+// ReportQuarantine asks the NameNode which quarantined replicas are still needed.
+func (c *NameNodeClient) ReportQuarantine(ctx context.Context, req *QuarantineRequest) (*QuarantineReply, error) {
+	return callRPC[QuarantineReply](ctx, c.client, "reportQuarantine", req)
+}
+
 // AuthorizeWrite asks the NameNode whether the holder of a block token may write a replica now.
 func (c *NameNodeClient) AuthorizeWrite(ctx context.Context, req *AuthorizeWriteRequest) (*AuthorizeWriteReply, error) {
 	return callRPC[AuthorizeWriteReply](ctx, c.client, "authorizeWrite", req)

@@ -74,6 +74,10 @@ func (s *fakeControlService) CommitBlockSync(ctx context.Context, r *CommitSyncR
 func (s *fakeControlService) ReportParityResult(ctx context.Context, r *protocol.ReconstructionResult) error {
 	return s.recordRequest(ctx, r)
 }
+func (s *fakeControlService) ReportQuarantine(context.Context, *QuarantineRequest) (*QuarantineReply, error) {
+	return &QuarantineReply{}, nil
+}
+
 func (s *fakeControlService) CheckReplicaMove(ctx context.Context, r *CheckMoveRequest) error {
 	return s.recordRequest(ctx, r)
 }

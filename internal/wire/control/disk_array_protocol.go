@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/wire/hadooprpc"
 )
 
-// ArrayProtocol is the protocol for administering a DataNode's RAID-5 volumes.
+// ArrayProtocol is the protocol for administering a DataNode's volumes, mainly its RAID-5 arrays.
 const ArrayProtocol = "redoubt.ArrayAdmin"
 
 // ArrayStatusRequest asks a DataNode for the state of its RAID-5 disk arrays.
@@ -39,6 +39,12 @@ type ArrayVerified struct {
 	CorruptStripes []string // one line per unrepairable stripe
 }
 
+// PurgeQuarantineRequest asks a DataNode to delete the quarantined files that are not needed.
+type PurgeQuarantineRequest struct{}
+
+// PurgeQuarantineReply holds the bytes that were deleted, and those that remain in quarantine.
+type PurgeQuarantineReply struct{ Freed, Kept int64 }
+
 // ArrayAdmin is the RPC service for administering a DataNode's RAID-5 disk arrays.
 type ArrayAdmin interface {
 	// ArrayStatus returns the status of each RAID-5 disk array of the DataNode.
@@ -48,14 +54,17 @@ type ArrayAdmin interface {
 	ArrayReplace(ctx context.Context, req *ArrayReplaceRequest) (*ArrayReplaceReply, error)
 	// ArrayVerify reads and verifies every stripe of the RAID-5 disk arrays, which is slow.
 	ArrayVerify(ctx context.Context, req *ArrayVerifyRequest) (*ArrayVerifyReply, error)
+	// PurgeQuarantine deletes the quarantined files that are not needed, on volumes of all kinds.
+	PurgeQuarantine(ctx context.Context, req *PurgeQuarantineRequest) (*PurgeQuarantineReply, error)
 }
 
 // HandleArrayProtocol registers the RPCs for administering RAID-5 disk arrays on srv.
 func HandleArrayProtocol(srv *hadooprpc.Server, a ArrayAdmin) {
 	srv.Handle(ArrayProtocol, ProtocolVersion, hadooprpc.Methods{
-		"arrayStatus":  newMethod(hadooprpc.AnyUser, a.ArrayStatus),
-		"arrayReplace": newMethod(hadooprpc.Superuser, a.ArrayReplace),
-		"arrayVerify":  newMethod(hadooprpc.Superuser, a.ArrayVerify),
+		"arrayStatus":     newMethod(hadooprpc.AnyUser, a.ArrayStatus),
+		"arrayReplace":    newMethod(hadooprpc.Superuser, a.ArrayReplace),
+		"arrayVerify":     newMethod(hadooprpc.Superuser, a.ArrayVerify),
+		"purgeQuarantine": newMethod(hadooprpc.Superuser, a.PurgeQuarantine),
 	})
 }
 
@@ -80,4 +89,9 @@ func (c *ArrayClient) ArrayReplace(ctx context.Context, req *ArrayReplaceRequest
 // ArrayVerify makes the DataNode verify every stripe of its RAID-5 disk arrays, which is slow.
 func (c *ArrayClient) ArrayVerify(ctx context.Context, req *ArrayVerifyRequest) (*ArrayVerifyReply, error) {
 	return callRPC[ArrayVerifyReply](ctx, c.client, "arrayVerify", req)
+}
+
+// PurgeQuarantine makes the DataNode delete the quarantined files that are not needed.
+func (c *ArrayClient) PurgeQuarantine(ctx context.Context, req *PurgeQuarantineRequest) (*PurgeQuarantineReply, error) {
+	return callRPC[PurgeQuarantineReply](ctx, c.client, "purgeQuarantine", req)
 }

@@ -51,6 +51,8 @@ type NameNode interface {
 	// CheckReplicaMove returns an error if a balancer must not move a replica to a target DataNode,
 	// for example because the target holds another block of the same parity group.
 	CheckReplicaMove(ctx context.Context, req *CheckMoveRequest) error
+	// ReportQuarantine reports quarantined replicas, and asks which of them are still needed.
+	ReportQuarantine(ctx context.Context, req *QuarantineRequest) (*QuarantineReply, error)
 	// AuthorizeWrite decides whether the holder of a block token may write a replica now. It denies
 	// with dfs.Permission. After any other error the DataNode retries.
 	AuthorizeWrite(ctx context.Context, req *AuthorizeWriteRequest) (*AuthorizeWriteReply, error)
@@ -156,6 +158,9 @@ type HeartbeatRequest struct {
 	Incarnation uint64
 	// ChangedPaths lists the volumes and array disks whose paths have come to lead elsewhere.
 	ChangedPaths []string
+	// Quarantined is the size of the quarantined files in bytes, and Purgeable that of those that
+	// only dfsadmin -purgeQuarantine deletes.
+	Quarantined, Purgeable int64
 }
 
 // HeartbeatReply carries commands for the DataNode.
@@ -272,6 +277,23 @@ type CheckMoveRequest struct {
 	PoolID string
 	Block  dfs.Block
 	From   string // UUID of the source DataNode
+}
+
+// MaxQuarantineReport limits the replicas of a QuarantineRequest, and so the NameNode's work under
+// its lock.
+const MaxQuarantineReport = 1000
+
+// QuarantineRequest lists some of a DataNode's quarantined replicas.
+type QuarantineRequest struct {
+	UUID     string
+	PoolID   string
+	Replicas []dfs.QuarantinedReplica
+}
+
+// QuarantineReply says what each replica of a QuarantineRequest is needed for.
+type QuarantineReply struct {
+	Needs []dfs.ReplicaNeed
+	Epoch uint64 // as in HeartbeatReply; 0 unless the NameNode is active
 }
 
 // SourcesReply lists the blocks of a parity group from which a lost block can be reconstructed. The

@@ -26,7 +26,7 @@ func TestMessageEncodingIsStable(t *testing.T) {
 		new(CommitSyncRequest), new(InitRecoveryRequest), new(UpdateReplicaRequest), new(UpdateReplicaReply), new(protocol.ReconstructionResult),
 		new(SourcesRequest), new(CheckMoveRequest), new(SourcesReply), new(protocol.Replica), new(ChainRequest),
 		new(ArrayStatusReply), new(ArrayReplaceRequest), new(ArrayReplaceReply), new(ArrayVerifyReply),
-		new(AuthorizeWriteRequest), new(AuthorizeWriteReply),
+		new(AuthorizeWriteRequest), new(AuthorizeWriteReply), new(QuarantineRequest), new(QuarantineReply), new(PurgeQuarantineReply),
 	}
 	types := map[string]reflect.Type{}
 	var encoded bytes.Buffer

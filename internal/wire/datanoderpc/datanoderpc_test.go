@@ -67,6 +67,10 @@ func (f *fakeNameNode) CheckSuperuser(c *protocol.Caller, op string) error {
 	return nil
 }
 
+func (f *fakeNameNode) ReportQuarantine(context.Context, *control.QuarantineRequest) (*control.QuarantineReply, error) {
+	return &control.QuarantineReply{}, nil
+}
+
 func (f *fakeNameNode) CheckReplicaMove(context.Context, *control.CheckMoveRequest) error { return nil }
 func (f *fakeNameNode) ReportParityResult(context.Context, *protocol.ReconstructionResult) error {
 	return nil

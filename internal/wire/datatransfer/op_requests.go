@@ -123,6 +123,10 @@ type WriteRequest struct {
 	SmallBlock bool
 }
 
+// ExactReplicaClient, as the client name of a ReadRequest, asks for the replica with exactly the
+// requested generation stamp, even if it is quarantined. Other readers also accept a newer one.
+const ExactReplicaClient = "redoubt-exact-replica"
+
 // ReadRequest asks for Length bytes of a block starting at Offset.
 type ReadRequest struct {
 	Block        BlockRef

@@ -26,7 +26,7 @@ export function render(d, route) {
       { id: 'used', label: 'DFS used', num: true, by: (v) => v.Used, cell: (v) => formatBytes(v.Used) },
       { id: 'remaining', label: 'Remaining', num: true, by: (v) => v.Free, cell: (v) => formatBytes(v.Free) },
       { id: 'replicas', label: 'Replicas', num: true, by: (v) => v.Replicas, cell: (v) => formatCount(v.Replicas) },
-      { id: 'quarantined', label: 'Quarantined', num: true, by: (v) => v.Quarantined, cell: (v) => formatCount(v.Quarantined) },
+      { id: 'quarantined', label: 'Quarantined', num: true, by: (v) => v.Quarantined, cell: (v) => formatBytes(v.Quarantined) },
     ], volumes) : mutedNote('The DataNode opens its volumes after it connects to a NameNode.')),
     (d.Arrays ?? []).map((a) => renderArray(a, d, route)),
     h('div', { class: 'columns' },

@@ -1,0 +1,265 @@
+package blockstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/vfs"
+)
+
+// fate is what becomes of a quarantined replica. Of several fates, the lowest applies.
+type fate uint8
+
+const (
+	fateRestore      fate = iota // copy it back into service
+	fateKeep                     // keep it, and go on reporting it
+	fatePurge                    // delete it when the operator says so
+	fateVerifyDelete             // delete it if the replica in service passes verification
+	fateDelete
+)
+
+// decideFate decides what becomes of a displaced replica, whatever has displaced it. inService is
+// the block's replica in the store, if any, and need is the NameNode's answer.
+//
+//	the displaced replica                             fate
+//	is a duplicate of the replica in service          deleted once that has been verified
+//	belongs to a deleted block                        deleted
+//	has a verified replacement in the cluster         deleted, or purged if it is half of a pair
+//	is unknown to the namespace                       purged
+//	matches a block that has no live replica          restored
+//	is longer, or the NameNode cannot tell yet        kept
+//
+// Lengths are compared only within a generation stamp. After a recovery and an append, the replica
+// in service may be the longer one and still lack the displaced bytes. Only the NameNode knows
+// whether those were acknowledged, or truncated.
+func decideFate(displaced dfs.Block, inService Replica, need dfs.ReplicaNeed) fate {
+	isHalf := displaced.GenStamp == 0
+	isDuplicate := !isHalf && inService.State == dfs.ReplicaFinalized && !inService.Corrupt &&
+		displaced.GenStamp == inService.Block.GenStamp && displaced.Length <= inService.Block.Length
+	switch {
+	case isDuplicate:
+		return fateVerifyDelete
+	case need == dfs.NeedDeleted, need == dfs.NeedReplaced && !isHalf:
+		return fateDelete
+	case need == dfs.NeedReplaced, need == dfs.NeedForeign:
+		return fatePurge
+	case need == dfs.NeedMissing:
+		return fateRestore
+	}
+	return fateKeep
+}
+
+// SweepOptions configures SweepQuarantine.
+type SweepOptions struct {
+	// Report sends replicas to the active NameNode, and returns its answer for each.
+	Report func(context.Context, []dfs.QuarantinedReplica) ([]dfs.ReplicaNeed, error)
+	// Purge also deletes what is otherwise kept for the operator: halves of replicas that have been
+	// replaced, replicas that the namespace does not know, and corrupt write-ahead logs.
+	Purge bool
+	// Deadline, unless it is zero, is the time after which no more duplicates are verified.
+	Deadline time.Time
+}
+
+// SweepResult is the result of SweepQuarantine.
+type SweepResult struct {
+	Freed    int64     // bytes deleted
+	Restored []Replica // replicas that are in service again, which the NameNode must be told of
+}
+
+// QuarantinedReplicas returns the quarantined replicas whose fate depends on the NameNode. It does
+// no disk I/O.
+func (s *Store) QuarantinedReplicas() (list []dfs.QuarantinedReplica) {
+	for _, v := range s.listHealthyVolumes() {
+		list = append(list, s.listUndecidedReplicas(v.listQuarantinedBlocks())...)
+	}
+	return list
+}
+
+func (s *Store) listUndecidedReplicas(blocks []quarantinedBlock) (list []dfs.QuarantinedReplica) {
+	for _, b := range blocks {
+		inService, _ := s.findReplica(b.id)
+		for _, r := range b.listReportEntries() {
+			if b.id != 0 && decideFate(r, inService, dfs.NeedUnknown) == fateKeep {
+				list = append(list, dfs.QuarantinedReplica{Block: r, Storage: b.vol.storage})
+			}
+		}
+	}
+	return list
+}
+
+// measurement holds the verified lengths of a block's quarantined replicas, which are valid for as
+// long as the block has the same files.
+type measurement struct {
+	files    []quarantinedFile
+	replicas []dfs.Block
+}
+
+// lookupMeasurement returns the result of measureReplicas, or nil.
+func (b quarantinedBlock) lookupMeasurement() []dfs.Block {
+	q := &b.vol.quarantine
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if m := q.measured[b.id]; slices.Equal(m.files, b.files) {
+		return m.replicas
+	}
+	return nil
+}
+
+// measureReplicas replaces the upper bounds of the replicas' lengths by their verified lengths.
+func (b quarantinedBlock) measureReplicas() error {
+	replicas := b.listReplicas()
+	for i := range replicas {
+		_, r, err := b.findLongestReplica(replicas[i].GenStamp)
+		if err != nil {
+			return err
+		}
+		replicas[i].Length = r.written
+	}
+	q := &b.vol.quarantine
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.measured[b.id] = measurement{b.files, replicas}
+	return nil
+}
+
+// listReportEntries returns the block's replicas, or an entry without a generation stamp if its
+// files form none.
+func (b quarantinedBlock) listReportEntries() []dfs.Block {
+	if list := b.lookupMeasurement(); list != nil {
+		return list
+	}
+	if list := b.listReplicas(); list != nil {
+		return list
+	}
+	return []dfs.Block{{ID: b.id}}
+}
+
+// SweepQuarantine deletes the quarantined files that are no longer needed, and restores the replicas
+// that have turned out to be their blocks' last; see decideFate. It goes on after an error, and
+// returns the first. It skips volumes that are blocked or not fully loaded.
+func (s *Store) SweepQuarantine(ctx context.Context, o SweepOptions) (total SweepResult, failure error) {
+	for _, v := range s.listHealthyVolumes() {
+		if v.isUnresponsive() || v.lifecycle.Load() != volumeInService || v.deferred.Load() != nil {
+			continue
+		}
+		result, err := vfs.Await(v.stalls, func() (SweepResult, error) { return s.sweepVolume(ctx, v, o) })
+		total.Freed += result.Freed
+		total.Restored = append(total.Restored, result.Restored...)
+		failure = cmp.Or(failure, err)
+	}
+	return total, failure
+}
+
+func (s *Store) sweepVolume(ctx context.Context, v *volume, o SweepOptions) (result SweepResult, failure error) {
+	if err := v.loadQuarantine(); err != nil {
+		return result, s.handleIOError(v, "list the quarantine", err)
+	}
+	blocks := v.listQuarantinedBlocks()
+	needs, failure := s.fetchNeeds(ctx, blocks, o)
+	var purgeable int64
+	for _, b := range blocks {
+		if ctx.Err() != nil {
+			return result, ctx.Err()
+		}
+		inService, _ := s.findReplica(b.id)
+		decide := func(r dfs.Block) fate { return decideFate(r, inService, needs[r]) }
+		r := slices.MinFunc(b.listReportEntries(), func(x, y dfs.Block) int { return cmp.Compare(decide(x), decide(y)) })
+		isUnneeded := sumFileSizes(b.files) == 0
+		switch decide(r) {
+		case fateRestore:
+			restored, err := s.restoreQuarantinedReplica(ctx, r)
+			if err == nil {
+				result.Restored = append(result.Restored, restored)
+			}
+			failure = cmp.Or(failure, err)
+		case fatePurge:
+			isUnneeded = isUnneeded || o.Purge
+			if !isUnneeded {
+				purgeable += sumFileSizes(b.files)
+			}
+		case fateVerifyDelete:
+			isUnneeded = (o.Deadline.IsZero() || time.Now().Before(o.Deadline)) && s.isVerified(ctx, inService)
+		case fateDelete:
+			isUnneeded = true
+		}
+		if isUnneeded {
+			freed, err := b.deleteFiles()
+			result.Freed += freed
+			if err != nil {
+				failure = cmp.Or(failure, s.handleIOError(v, "delete the quarantined "+b.id.String(), err))
+			}
+		}
+	}
+	v.quarantine.mu.Lock()
+	defer v.quarantine.mu.Unlock()
+	v.quarantine.purgeable = purgeable
+	return result, failure
+}
+
+// fetchNeeds returns the NameNode's answers about the blocks of one volume. Most replicas are not
+// needed, so it reads only those that seem to be, and then asks again with their verified lengths.
+// After an error, the missing answers are NeedUnknown.
+func (s *Store) fetchNeeds(ctx context.Context, blocks []quarantinedBlock, o SweepOptions) (map[dfs.Block]dfs.ReplicaNeed, error) {
+	needs := map[dfs.Block]dfs.ReplicaNeed{{}: dfs.NeedForeign} // the files of no block
+	report := func(blocks []quarantinedBlock) error {
+		replicas := s.listUndecidedReplicas(blocks)
+		if len(replicas) == 0 {
+			return nil
+		}
+		answers, err := o.Report(ctx, replicas)
+		for i, need := range answers {
+			needs[replicas[i].Block] = need
+		}
+		return err
+	}
+	failure := report(blocks)
+	seemsNeeded := func(r dfs.Block) bool { return needs[r] == dfs.NeedLonger || needs[r] == dfs.NeedMissing }
+	var measured []quarantinedBlock
+	for _, b := range blocks {
+		if b.lookupMeasurement() == nil && slices.ContainsFunc(b.listReplicas(), seemsNeeded) {
+			failure = cmp.Or(failure, b.measureReplicas())
+			measured = append(measured, b)
+		}
+	}
+	return needs, cmp.Or(failure, report(measured))
+}
+
+// isVerified reads a replica, and reports whether it matches its checksums and is still in service.
+func (s *Store) isVerified(ctx context.Context, r Replica) bool {
+	if s.BlockedFor(r.Block.ID) >= vfs.DefaultStallTimeout {
+		return false
+	}
+	after, err := s.awaitReplica(r.Block.ID, func() (Replica, error) {
+		if err := s.Verify(ctx, r.Block.ID); err != nil {
+			return Replica{}, err
+		}
+		return s.Lookup(r.Block.ID)
+	})
+	return err == nil && after == r
+}
+
+// restoreQuarantinedReplica copies a quarantined replica into service. The original is then a
+// duplicate, which a later sweep deletes.
+func (s *Store) restoreQuarantinedReplica(ctx context.Context, b dfs.Block) (Replica, error) {
+	r, err := s.openQuarantinedReader(ReadOptions{Block: b, Length: b.Length, Verify: true})
+	if err != nil {
+		return Replica{}, err
+	}
+	defer r.Close()
+	typ, per := r.Checksum()
+	w, err := s.Create(CreateOptions{
+		Block: b, Shadow: true, Storage: r.vol.storage, Expected: b.Length, Checksum: typ, BytesPerChecksum: per,
+	})
+	if err != nil {
+		return Replica{}, err
+	}
+	if err := copyReplica(ctx, w, r, nil); err != nil {
+		return Replica{}, errors.Join(err, w.Close())
+	}
+	restored, err := w.Finalize()
+	return restored, errors.Join(err, w.Close())
+}

@@ -1,0 +1,69 @@
+package blockmanager
+
+import (
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+)
+
+// A DataNode quarantines a replica that another one displaces, and reports it until it learns that
+// the replica is not needed. So a copy may go to any DataNode, whatever its disks hold, and the
+// NameNode remembers only the quarantined replicas that are longer.
+
+// ProcessQuarantineReport records the longer ones among a DataNode's quarantined replicas, and
+// returns what each replica is needed for.
+func (m *Manager) ProcessQuarantineReport(now time.Time, uuid string, replicas []dfs.QuarantinedReplica) ([]dfs.ReplicaNeed, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	n, err := m.registry.liveNode(uuid)
+	if err != nil {
+		return nil, err
+	}
+	needs := make([]dfs.ReplicaNeed, len(replicas))
+	for i, r := range replicas {
+		s := n.storageByUUID(r.Storage)
+		if s == nil {
+			continue
+		}
+		b := r.Block
+		if m.quarantined.byStorage[s][b.ID].Block.GenStamp == b.GenStamp {
+			m.quarantined.remove(s, b.ID) // the earlier length may have been an upper bound
+		}
+		needs[i] = m.evaluateQuarantinedReplica(b)
+		if needs[i] == dfs.NeedLonger && b.Length > m.quarantined.byStorage[s][b.ID].Block.Length {
+			m.quarantined.add(s, b, dfs.ReplicaRWR)
+		}
+	}
+	return needs, nil
+}
+
+// evaluateQuarantinedReplica returns what a quarantined replica is needed for. It has the block's
+// live replicas verified if the answer depends on that.
+func (m *Manager) evaluateQuarantinedReplica(r dfs.Block) dfs.ReplicaNeed {
+	f, exists := m.src.Block(r.ID)
+	stripe, b := m.loadPlannerBlock(r.ID)
+	sequence := r.ID.SequenceNumber()
+	switch {
+	case m.src.IsLongerReplica(r):
+		return dfs.NeedLonger
+	case b != nil && !b.Readable && r.GenStamp == f.GenStamp && r.Length == f.Length && f.Group == 0 && !r.ID.IsStriped():
+		// The replica of a group's block may have been refuted, which its checksums do not show.
+		return dfs.NeedMissing
+	case m.areRepairsAndDeletionsSuspended(), m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay:
+		return dfs.NeedUnknown
+	case r.GenStamp != 0 && r.GenStamp != f.GenStamp && !m.src.IsGenStampAllocated(r.GenStamp):
+		return dfs.NeedForeign
+	case !exists && (m.src.NextAllocatedBlockID(sequence) != sequence || m.src.MayBelongToLostFile(r.ID)):
+		return dfs.NeedForeign
+	case !exists && m.reserved[r.ID] == nil && !m.src.RetainsUnknownBlock(r.ID):
+		return dfs.NeedDeleted
+	case b == nil, m.sweep.dirtyStorages > 0:
+		return dfs.NeedUnknown
+	case slices.ContainsFunc(b.Replicas, stripe.Cluster.IsVerifiedReplica):
+		return dfs.NeedReplaced
+	}
+	m.verifyRemainingReplicas(stripe, b)
+	return dfs.NeedUnknown
+}
