@@ -180,8 +180,7 @@ const moveCheckTimeout = 5 * time.Second
 
 // checkReplicaMoveAllowed asks the NameNodes, the active one first, whether a replica may move to
 // this DataNode. The balancer does not know that the blocks of a RAID-5 parity group must stay on
-// different DataNodes, nor that the copy could displace a longer replica. The move is therefore
-// refused if no NameNode responds.
+// different DataNodes. The move is refused if no NameNode responds.
 func (dn *DataNode) checkReplicaMoveAllowed(b dfs.Block, sourceUUID string) (err error) {
 	req := &control.CheckMoveRequest{UUID: dn.ID().UUID, PoolID: dn.state.cluster.PoolID, Block: b, From: sourceUUID}
 	for _, s := range dn.sessionsByNewestEpoch() {

@@ -392,7 +392,7 @@ func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, r
 	if req.Count > 0 {
 		chosen = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
 			Count: req.Count, Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Writer: r.clientAddrForPlacement(0),
-			Exclude: req.Exclude, Block: stored.ID, Existing: req.Existing,
+			Exclude: req.Exclude, Existing: req.Existing,
 		})
 		n.blocks.RecordPipelineReplacements(stored.ID, chosen)
 	}

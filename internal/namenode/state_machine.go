@@ -126,18 +126,6 @@ func (s blockSource) IsLongerReplica(replica dfs.Block) bool {
 	return ok && u.IsLongerReplica(replica)
 }
 
-// HasUnprovenLength reports whether lease recovery could not prove the length of a block.
-func (s blockSource) HasUnprovenLength(id dfs.BlockID) bool {
-	_, ok := s.n.ns.LookupUnprovenBlock(id)
-	return ok
-}
-
-// IsAwaitedMember reports whether the block's unproven length waits for the DataNode.
-func (s blockSource) IsAwaitedMember(id dfs.BlockID, uuid string) bool {
-	u, ok := s.n.ns.LookupUnprovenBlock(id)
-	return ok && u.Awaits(uuid)
-}
-
 // PrefetchBlocks loads the metadata of the replicas' blocks into the CPU cache, to speed up the
 // lookups that follow. The result is meaningless.
 func (s blockSource) PrefetchBlocks(replicas []protocol.Replica) uint64 {

@@ -71,9 +71,6 @@ func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowStale bool) []pr
 			p.exclude = append(p.exclude, n)
 		}
 	}
-	if r.Block != 0 {
-		p.exclude = append(p.exclude, m.listNodesWithLongerReplica(r.Block)...)
-	}
 	for _, id := range r.Existing {
 		p.addExistingReplica(id)
 	}

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 )
 
 // If lease recovery closes a file without proof of its length, a replica that returns later may
 // have acknowledged bytes that the file lacks. Such a longer replica stays out of the block table,
-// like a foreign one, so that it is neither read, deleted nor overwritten.
+// like a foreign one, so that it is neither read nor deleted. If a copy displaces it, its DataNode
+// quarantines it; see quarantined_replicas.go.
 
 // keepIfLonger records a reported replica if it is a longer replica. It reports whether the replica
 // must be kept.
@@ -39,44 +40,12 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 	return true
 }
 
-// listUnreportedLongerReplicas returns a storage of each DataNode that may have a longer replica of
-// a block without having reported it: its block report is outstanding, or it is awaited and has a
-// failed volume. A copy of the block could overwrite that replica, or supersede it when the volume
-// returns.
-func (m *Manager) listUnreportedLongerReplicas(id dfs.BlockID) (list []*storage) {
-	if !m.src.HasUnprovenLength(id) {
-		return nil
-	}
-	for _, n := range m.registry.live {
-		i := slices.IndexFunc(n.storages, (*storage).owesFullReport)
-		if n.failedVolumes > 0 && m.src.IsAwaitedMember(id, n.ID.UUID) {
-			i = len(n.storages) - 1
-		}
-		if i >= 0 {
-			list = append(list, n.storages[i])
-		}
-	}
-	return list
-}
-
-// appendUnreportedLongerReplicas adds a foreign replica for each DataNode that may have a longer
-// one, so that no repair chooses it.
-func (m *Manager) appendUnreportedLongerReplicas(dst []planner.Replica, id dfs.BlockID) []planner.Replica {
-	for _, s := range m.listUnreportedLongerReplicas(id) {
-		if !slices.ContainsFunc(dst, func(r planner.Replica) bool { return r.Node == &s.node.Node }) {
-			dst = append(dst, planner.Replica{Volume: &s.Volume, State: planner.Foreign})
-		}
-	}
-	return dst
-}
-
-// listNodesWithLongerReplica returns the DataNodes that have or may have a longer replica of a
-// block. They must not receive a copy of it.
-func (m *Manager) listNodesWithLongerReplica(id dfs.BlockID) (list []*node) {
-	for _, s := range append(m.longer.storagesWithBlock(id), m.listUnreportedLongerReplicas(id)...) {
-		list = append(list, s.node)
-	}
-	return list
+// listUnprotectedLongerReplicas returns the storages on which a copy of a block would destroy a
+// longer replica, because their DataNodes run Hadoop or a release that would not quarantine it.
+func (m *Manager) listUnprotectedLongerReplicas(id dfs.BlockID) []*storage {
+	return slices.DeleteFunc(m.longer.storagesWithBlock(id), func(s *storage) bool {
+		return s.node.maxLevel >= feature.QuarantineReports
+	})
 }
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It

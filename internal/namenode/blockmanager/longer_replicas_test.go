@@ -1,15 +1,14 @@
 package blockmanager
 
 import (
-	"net/netip"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 )
 
 // sourceWithUnprovenBlock is a namespace in which the length of one block is unproven.
@@ -18,69 +17,24 @@ type sourceWithUnprovenBlock struct {
 	block dfs.Block
 }
 
-func (s sourceWithUnprovenBlock) HasUnprovenLength(id dfs.BlockID) bool { return id == s.block.ID }
-
-func (s sourceWithUnprovenBlock) IsAwaitedMember(id dfs.BlockID, _ string) bool {
-	return id == s.block.ID
-}
-
-// sourceAwaitingNobody is a namespace that has accepted the lengths of its unproven blocks.
-type sourceAwaitingNobody struct{ Source }
-
-func (sourceAwaitingNobody) IsAwaitedMember(dfs.BlockID, string) bool { return false }
-
 func (s sourceWithUnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 	return r.ID == s.block.ID && r.GenStamp < s.block.GenStamp && r.Length > s.block.Length
 }
 
-func TestUnprovenBlockIsNotCopiedToDataNodeThatOwesAReport(t *testing.T) {
-	w := newCluster(t, 2)
-	w.genStamp++ // the outdated replica needs a generation stamp that was issued
-	b := w.createBlock(1)
-	w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
-	outdated := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1}
-	for _, n := range w.m.registry.live {
-		if n.storages[0].blocks == 0 {
-			w.m.processReportedReplica(n.storages[0], outdated, dfs.ReplicaRBW, incrementalReport)
-		}
+func TestRepairDisplacesALongerReplicaOnlyIfItsDataNodeKeepsIt(t *testing.T) {
+	for _, level := range []feature.Level{feature.QuarantineReports - 1, feature.QuarantineReports} {
+		w := newCluster(t, 2)
+		w.genStamp++
+		b := w.createBlockOn(w.nodes[0])
+		w.m.registry.nodes["uuid-1"].maxLevel = level
+		w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
+		w.reportReplica(w.nodes[1].target(0), b, dfs.ReplicaRWR, -1, b.Length+1)
+		require.Equal(t, level == feature.QuarantineReports, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil)
+		w.ignoreCommands = true
+		w.setReplication(b.ID, 2)
+		w.runHeartbeatRound()
+		require.Equal(t, level == feature.QuarantineReports, w.m.repairs[b.ID] != nil)
 	}
-	w.ignoreCommands = true
-	w.setReplication(b.ID, 2)
-	w.runHeartbeatRound()
-	require.Nil(t, w.m.repairs[b.ID])
-
-	w.ignoreCommands = false
-	for _, n := range w.m.registry.live {
-		n.requestFullReport() // the first request was ignored
-	}
-	w.advanceTime(time.Minute)
-	locations, _ := w.m.LocateReplicas(nil, b.ID, netip.Addr{})
-	require.Len(t, locations, 2)
-}
-
-// When the volume returns, the DataNode would prefer the copy, whose generation stamp is newer.
-func TestUnprovenBlockIsNotCopiedToDataNodeWithFailedVolume(t *testing.T) {
-	w := newCluster(t, 1)
-	n := w.addNode("", 2)
-	n.reg.Storages[0].Failed, n.heartbeat.FailedVolumes = true, 1
-	w.sendHeartbeat(n)
-	b, source := w.createBlockOn(w.nodes[0]), w.m.src.Source
-	w.m.src.Source = sourceWithUnprovenBlock{source, b}
-	w.setReplication(b.ID, 2)
-	w.advanceTime(time.Minute)
-	require.Len(t, w.nodesWithReplica(b), 1)
-	require.ErrorContains(t, w.m.ValidateBalancerMoveTarget(b, n.reg.Node.UUID), "longer replica")
-	replacement := &PlaceRequest{
-		Count: 1, Size: testBlock, Policy: dfs.PolicyHot,
-		Block: b.ID, Existing: []dfs.DataNodeID{w.nodes[0].reg.Node},
-	}
-	require.Empty(t, w.m.ChooseTargets(replacement))
-
-	w.m.src.Source = sourceAwaitingNobody{w.m.src.Source}
-	require.NoError(t, w.m.ValidateBalancerMoveTarget(b, n.reg.Node.UUID))
-	require.Len(t, w.m.ChooseTargets(replacement), 1)
-	w.advanceTime(time.Minute)
-	require.Len(t, w.nodesWithReplica(b), 2)
 }
 
 // The replica may have grown since the DataNode began the report that is in flight.

@@ -42,10 +42,10 @@ func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planne
 			}
 		}
 	}
-	for _, s := range append(m.foreign.storagesWithBlock(id), m.longer.storagesWithBlock(id)...) {
+	for _, s := range append(m.foreign.storagesWithBlock(id), m.listUnprotectedLongerReplicas(id)...) {
 		dst = append(dst, planner.Replica{Volume: &s.Volume, State: planner.Foreign})
 	}
-	return m.appendUnreportedLongerReplicas(dst, id)
+	return dst
 }
 
 // loadPlannerBlock builds the repair planner's input for a block: its stripe and its entry in that

@@ -35,10 +35,6 @@ type Source interface {
 	// MayBelongToLostFile reports whether the replicas of an unknown block must be kept like
 	// foreign ones, although its ID was issued.
 	MayBelongToLostFile(id dfs.BlockID) bool
-	// HasUnprovenLength reports whether the block may have longer replicas.
-	HasUnprovenLength(id dfs.BlockID) bool
-	// IsAwaitedMember reports whether the block's unproven length waits for the DataNode.
-	IsAwaitedMember(id dfs.BlockID, uuid string) bool
 	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
 	IsLongerReplica(replica dfs.Block) bool
 }
@@ -103,8 +99,6 @@ type PlaceRequest struct {
 	Writer   netip.Addr // the client's address; zero if unknown
 	NoLocal  bool       // place no replica on the writer's own DataNode
 	Exclude  []dfs.DataNodeID
-	// Block is the block to be copied, or 0 for a new one.
-	Block dfs.BlockID
 	// Existing lists the DataNodes that already have the block. They are used only to spread the
 	// new replicas over racks.
 	Existing []dfs.DataNodeID

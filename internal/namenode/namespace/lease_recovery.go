@@ -76,13 +76,6 @@ func (u *UnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 	return r.GenStamp >= u.GenStamp && r.GenStamp < u.RecoveryID && r.Length > u.Length
 }
 
-// Awaits reports whether the length waits for the DataNode with the given UUID. If the members are
-// unknown, it waits for all DataNodes until it is accepted.
-func (u *UnprovenBlock) Awaits(uuid string) bool {
-	isMember := func(m blockrecovery.Member) bool { return m.Node == uuid }
-	return !u.Accepted && (len(u.Awaited) == 0 || slices.ContainsFunc(u.Awaited, isMember))
-}
-
 func (u *UnprovenBlock) encodeOrDecode(c *op.Coder) {
 	hasMembers := c.EncodeOrDecodeLenWithOptional(6, u.Accepted || len(u.Awaited) > 0)
 	op.EncodeOrDecodeUint(c, &u.ID)

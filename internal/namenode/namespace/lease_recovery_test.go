@@ -81,11 +81,6 @@ func TestMembersSurviveReplayAndCheckpoint(t *testing.T) {
 	require.False(t, unproven.Accepted)
 	require.Empty(t, accepted.Awaited)
 	require.True(t, accepted.Accepted)
-	member := testIncarnations[0].Node
-	require.True(t, unproven.Awaits(member))
-	require.False(t, unproven.Awaits("another"))
-	require.False(t, accepted.Awaits(member))
-	require.True(t, new(UnprovenBlock).Awaits("another"), "the members are unknown")
 }
 
 func TestSecondUnprovenRecoveryStillAwaitsTheMembersOfTheFirst(t *testing.T) {

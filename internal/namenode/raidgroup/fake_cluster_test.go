@@ -180,7 +180,5 @@ type retainsNothing struct{}
 
 func (retainsNothing) RetainsUnknownBlock(dfs.BlockID) bool { return false }
 func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
-func (retainsNothing) HasUnprovenLength(dfs.BlockID) bool   { return false }
 
-func (retainsNothing) IsAwaitedMember(dfs.BlockID, string) bool { return false }
-func (retainsNothing) IsLongerReplica(dfs.Block) bool           { return false }
+func (retainsNothing) IsLongerReplica(dfs.Block) bool { return false }

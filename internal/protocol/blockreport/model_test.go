@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/test/long"
@@ -24,7 +25,7 @@ import (
 //
 //   - no deletion leaves fewer healthy replicas than the file needs, unless the NameNode has had no
 //     report that was built since the damage,
-//   - no longer replica is deleted or overwritten, and
+//   - no longer replica is deleted, even after a copy has displaced it, and
 //   - once the faults end, the active NameNode comes to know the replica as it is, without the help of
 //     digests or periodic reports, and removes what is not needed.
 //
@@ -128,6 +129,7 @@ type model struct {
 	sent        blockreport.Order
 	servedEpoch uint8
 	disk        replica
+	quarantined replica // a longer replica that a copy has displaced
 	running     deletion
 	// refusals is limited like faults. Otherwise the model would be infinite: a deletion is refused
 	// again and again if every heartbeat is answered while a report is in flight.
@@ -437,6 +439,18 @@ func (c *checker) finishDeletion(m *model) {
 	c.addResult(m, d.id, failure)
 }
 
+func (c *checker) reportQuarantine(m *model) {
+	r := m.quarantined
+	isReleased := c.onNameNode(m, "quarantine", r, func(n *nameNode) any {
+		needs, err := n.m.ProcessQuarantineReport(n.now, subject, []dfs.QuarantinedReplica{{Block: r.block(), Storage: subject}})
+		return err == nil && needs[0] != dfs.NeedLonger && needs[0] != dfs.NeedUnknown
+	})
+	if isReleased.(bool) {
+		m.quarantined = replica{}
+		c.checkLoss(m, r)
+	}
+}
+
 func (c *checker) runPeerHeartbeat(m *model, i int) peerEffects {
 	isStandby := m.isStandby
 	return c.onNameNode(m, "peer", [2]any{i, isStandby}, func(n *nameNode) any {
@@ -460,6 +474,10 @@ func (c *checker) stepBackground(m model, visit visitor) {
 		c.finishDeletion(&next)
 		visit("A finishes the deletion", next)
 	}
+	if next := m; m.quarantined != (replica{}) && !m.isStandby {
+		c.reportQuarantine(&next)
+		visit("A reports its quarantine", next)
+	}
 	if next := m; m.disk.isMarked && !m.disk.isCorrupt && !m.disk.isUnfinished {
 		c.verify(&next)
 		visit("A checks its replica again", next)
@@ -476,11 +494,15 @@ func (c *checker) stepBackground(m model, visit visitor) {
 		next := m
 		effects := c.runPeerHeartbeat(&next, i)
 		c.checkLoss(&next, effects.deleted)
-		// The block store overwrites a replica that is older or marked as corrupt.
+		// The block store displaces a replica that is older or marked as corrupt.
 		if copied := effects.copiedToSubject; copied.stamp > m.disk.stamp || copied.stamp == m.disk.stamp && m.disk.isMarked {
 			next.disk = copied
 			c.addEvent(&next, copied.event(protocol.EventReceived, subject))
-			c.checkLoss(&next, m.disk)
+			if logged := c.logged(m); logged.IsLongerReplica(m.disk.block()) {
+				next.quarantined = m.disk
+			} else {
+				c.checkLoss(&next, m.disk)
+			}
 		}
 		visit("a peer sends a heartbeat", next)
 	}
@@ -581,7 +603,7 @@ func (c *checker) findDisagreement(m model) string {
 	case logged.isOpen:
 	case v.isLocated != logged.isHealthy(known):
 		return "the NameNode is wrong about the replica forever"
-	case v.isLonger != logged.IsLongerReplica(m.disk.block()):
+	case v.isLonger != (logged.IsLongerReplica(m.disk.block()) || logged.IsLongerReplica(m.quarantined.block())):
 		return "the NameNode is wrong about the longer replica forever"
 	case c.countHealthy(m) > logged.replication, logged.stamp == 0 && m.disk.stamp != 0:
 		return "a needless replica stays forever"

@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/blockreport"
+	"redoubt/internal/protocol/feature"
 )
 
 // This file wraps the real Session and the real block manager for the model of model_test.go.
@@ -129,8 +130,6 @@ func (s *namespace) IsLongerReplica(r dfs.Block) bool {
 }
 
 func (s *namespace) NextBlockInUse(id dfs.BlockID) dfs.BlockID { return s.NextAllocatedBlockID(id) }
-func (s *namespace) HasUnprovenLength(dfs.BlockID) bool        { return s.unproven }
-func (s *namespace) IsAwaitedMember(dfs.BlockID, string) bool  { return s.unproven }
 func (*namespace) Group(dfs.BlockID) (protocol.ParityGroup, bool) {
 	return protocol.ParityGroup{}, false
 }
@@ -193,7 +192,7 @@ func (n *nameNode) applyReport(name string, r *report) bool {
 		// The registration is backdated, so that safety does not rest on the wait that follows it.
 		n.m.RegisterDataNode(n.now.Add(-2*time.Millisecond), &blockmanager.Registration{
 			Node:     dfs.DataNodeID{UUID: name, IP: fmt.Sprint("10.0.0.", name[0]), XferPort: 1},
-			Storages: n.storages(name), Verifies: true,
+			Storages: n.storages(name), Verifies: true, MaxLevel: feature.Latest,
 		})
 	case blockreport.Full:
 		n.reportIDs[name] = n.reportIDs[name]%2 + 1
