@@ -227,8 +227,8 @@ func TestFaultRuleDetectsWorseOutcomes(t *testing.T) {
 			want: "read: failed until 41 s, and on Hadoop until 10 s",
 		},
 	} {
-		got := compareOutcomes(faultOutcome{c.lostBytes, map[string]operationStats{"read": c.redoubt}},
-			faultOutcome{c.lostBytes, map[string]operationStats{"read": c.hadoop}})
+		got := compareOutcomes(faultOutcome{LostBytes: c.lostBytes, Operations: map[string]operationStats{"read": c.redoubt}},
+			faultOutcome{LostBytes: c.lostBytes, Operations: map[string]operationStats{"read": c.hadoop}})
 		assert.Equal(t, c.want, strings.Join(got, "\n"), name)
 	}
 }
