@@ -45,18 +45,12 @@ func (s *Store) initRecovery(b dfs.Block, recoveryID dfs.GenStamp) (Replica, err
 			r.infoLocked().Block,
 			recoveryID,
 		)
-	case r.state == dfs.ReplicaRUR && r.recoveryID >= recoveryID:
+	case r.recoveryID >= recoveryID:
 		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not below %d", r.infoLocked().Block, r.recoveryID, recoveryID)
 	}
-	r.stopWriterLocked()
-	// A newer block recovery replaces an older one, but keeps the replica's pre-recovery state.
-	if r.state != dfs.ReplicaRUR {
-		r.stateBeforeRecovery = r.state
-		r.state = dfs.ReplicaRUR
-	}
-	r.recoveryID = recoveryID
+	r.beginRecoveryLocked(recoveryID)
 	x := r.infoLocked()
-	x.State = r.stateBeforeRecovery
+	x.State = r.state
 	return x, nil
 }
 
@@ -74,7 +68,7 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 	defer s.unlockReplica(r)
 	x := r.info()
 	r.mu.Lock()
-	current, before := r.recoveryID, r.stateBeforeRecovery
+	current, before := r.recoveryID, r.state
 	r.mu.Unlock()
 	switch {
 	case x.State == dfs.ReplicaFinalized && x.Block.GenStamp == recoveryID && x.Block.Length == newLength:
@@ -94,8 +88,7 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.state = dfs.ReplicaFinalized
-		return r.infoLocked(), nil
+		return r.endWriteLocked(dfs.ReplicaFinalized), nil
 	}
 	// Truncate under the old generation stamp. A longer replica with the new one would pass for the
 	// result of an append, and a later lease recovery would bring the removed bytes back.

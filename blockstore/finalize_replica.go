@@ -19,9 +19,6 @@ func (w *Writer) Finalize() (Replica, error) {
 	if err == nil {
 		x, err = w.s.finalizeDurableReplicaLocked(r, logged)
 	}
-	if err == nil {
-		w.done = true
-	}
 	w.s.unlockReplica(r)
 	return x, err
 }
@@ -49,11 +46,8 @@ func (r *replica) markFinalizedLocked() Replica {
 	r.closeFilesLocked()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.state, r.acked = dfs.ReplicaFinalized, r.received
-	r.writer = nil
-	r.wakeReadersLocked()
 	r.updateSpaceUsageLocked(r.received, r.received)
-	return r.infoLocked()
+	return r.endWriteLocked(dfs.ReplicaFinalized)
 }
 
 // moveToFinalizedLocked moves a replica's meta file and then its data file to finalized/. It syncs
@@ -108,13 +102,8 @@ func (w *Writer) ToRBW() (Replica, error) {
 	}
 	r.dir, r.dirSynced = inRBW, true
 	r.closeFilesLocked()
-	w.done = true
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.state = dfs.ReplicaRBW
-	r.acked = r.received
-	r.writer = nil
-	r.wakeReadersLocked()
 	r.updateSpaceUsageLocked(r.received, r.received)
-	return r.infoLocked(), nil
+	return r.endWriteLocked(dfs.ReplicaRBW), nil
 }

@@ -86,7 +86,9 @@ func (s *Store) importReplica(ctx context.Context, source *Store, x, own Replica
 	// The copy proves no more about the block's length than the original.
 	w.r.mu.Lock()
 	defer w.r.mu.Unlock()
-	w.r.state = x.State
+	if x.State == dfs.ReplicaRWR {
+		w.r.markAwaitingRecoveryLocked()
+	}
 	w.r.endFailsChecksum = x.Cut
 	return nil
 }

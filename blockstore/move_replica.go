@@ -141,7 +141,6 @@ func (w *Writer) finalizeMovedReplica(original Replica) (Replica, error) {
 	r.mu.Lock()
 	r.writer = nil // the write succeeded, so detach the writer without signaling Writer.Stopped
 	r.mu.Unlock()
-	w.done = true
 	s.removeFromReplicaMap(r)
 	to.updateSpaceUsageLocked(to.written, to.written)
 	if err := old.deleteFilesAndSyncDirLocked(); err != nil {
@@ -168,8 +167,7 @@ func (s *Store) switchToMovedReplicaLocked(old, moved *replica) error {
 	}
 	old.mu.Lock()
 	defer old.mu.Unlock()
-	if !old.removed { // a volume failure may have dropped the old replica
-		old.removed = true
+	if old.deactivateLocked(sh) { // a volume failure may have dropped the old replica
 		old.vol.replicas.Add(-1)
 	}
 	sh.active[moved.id] = moved

@@ -140,7 +140,7 @@ func (s *Store) replaceReplicaWriter(b dfs.Block, newGenStamp dfs.GenStamp, chec
 		return nil, err
 	}
 	r.mu.Lock()
-	r.state = dfs.ReplicaRBW
+	r.markBeingWrittenLocked()
 	r.mu.Unlock()
 	return s.attachWriter(r, 0), nil
 }
@@ -389,7 +389,7 @@ func (s *Store) moveToRBWLocked(r *replica, genStamp dfs.GenStamp) error {
 	r.dir, r.dirSynced = inRBW, true
 	r.mu.Lock()
 	r.genStamp = genStamp
-	r.state = dfs.ReplicaRBW
+	r.markBeingWrittenLocked()
 	r.mu.Unlock()
 	return nil
 }

@@ -95,8 +95,8 @@ func (r *replica) reloadStateFromFilesLocked() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// An empty RBW replica tells block recovery that no byte of the block was acknowledged.
-	if r.state != dfs.ReplicaRBW || r.received > 0 || loaded.written > 0 || loaded.sum.chunk == 0 {
-		r.state = dfs.ReplicaRWR
+	if r.currentStateLocked() != dfs.ReplicaRBW || r.received > 0 || loaded.written > 0 || loaded.sum.chunk == 0 {
+		r.markAwaitingRecoveryLocked()
 	}
 	r.genStamp = meta.genStamp
 	r.received = loaded.written

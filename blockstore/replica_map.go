@@ -121,20 +121,17 @@ type status struct {
 	genStamp dfs.GenStamp
 	// durableGenStamp, if not 0, is the previous generation stamp while the change is being synced.
 	durableGenStamp dfs.GenStamp
-	state           dfs.ReplicaState
+	state           dfs.ReplicaState // never RUR; see replica_state.go
 	// received is the number of bytes written. It can be read without waiting for the io lock.
 	received int64
 	// acked is the number of bytes that the downstream DataNodes have acknowledged. Readers see no
 	// more, because after a failure the client may send different bytes beyond it.
-	acked      int64
-	recoveryID dfs.GenStamp
-	// stateBeforeRecovery is the replica's state when recovery began. Block reports show it,
-	// because a recovery may never finish and does not make the replica less valid.
-	stateBeforeRecovery dfs.ReplicaState
-	corrupt             bool  // the replica was found corrupt and has been reported
-	refuted             bool  // the replica's data is known to be wrong despite valid checksums
-	endFailsChecksum    bool  // startup found trailing bytes that fail their checksums
-	broken              error // I/O error that makes the replica unusable until it is reloaded
+	acked            int64
+	recoveryID       dfs.GenStamp // the block recovery in progress, or 0
+	corrupt          bool         // the replica was found corrupt and has been reported
+	refuted          bool         // the replica's data is known to be wrong despite valid checksums
+	endFailsChecksum bool         // startup found trailing bytes that fail their checksums
+	broken           error        // I/O error that makes the replica unusable until it is reloaded
 	// removed means that the replica has left the replica map. A goroutine that was waiting for the
 	// replica's lock must look the block up again.
 	removed bool
@@ -152,7 +149,7 @@ func (r *replica) info() Replica {
 
 func (r *replica) infoLocked() Replica {
 	return Replica{Block: dfs.Block{ID: r.id, GenStamp: r.genStamp, Length: r.received},
-		State: r.state, Storage: r.vol.storage, Visible: r.acked, Cut: r.endFailsChecksum, Corrupt: r.corrupt}
+		State: r.currentStateLocked(), Storage: r.vol.storage, Visible: r.acked, Cut: r.endFailsChecksum, Corrupt: r.corrupt}
 }
 
 func (e finalizedEntry) info(s *Store, id dfs.BlockID) Replica {
@@ -326,11 +323,9 @@ func (s *Store) unlockReplica(r *replica) {
 	sh := s.shardForBlock(r.id)
 	sh.mu.Lock()
 	r.mu.Lock()
-	if r.state == dfs.ReplicaFinalized && !r.removed && r.broken == nil {
-		r.removed = true
+	if r.currentStateLocked() == dfs.ReplicaFinalized && r.broken == nil && r.deactivateLocked(sh) {
 		// The finalizedEntry created below takes over the space accounting.
 		r.usedBytes, r.reservedBytes = 0, 0
-		delete(sh.active, r.id)
 		e := finalizedEntry{genStamp: r.genStamp, length: r.received, vol: r.vol.index, corrupt: r.corrupt, refuted: r.refuted}
 		e.metaEpoch = s.metaEpoch.Load()
 		s.putFinalizedReplicaLocked(sh, r.id, e)
@@ -375,9 +370,7 @@ func (s *Store) removeFromReplicaMap(r *replica) {
 	sh := s.shardForBlock(r.id)
 	sh.mu.Lock()
 	r.mu.Lock()
-	if !r.removed {
-		r.removed = true
-		delete(sh.active, r.id)
+	if r.deactivateLocked(sh) {
 		r.vol.replicas.Add(-1)
 	}
 	// Delete the file that marks this replica as corrupt, unless an I/O error left the replica's
@@ -385,7 +378,6 @@ func (s *Store) removeFromReplicaMap(r *replica) {
 	if r.corrupt && r.broken == nil {
 		s.scheduleCorruptMarkerUpdate(r.vol, r.id)
 	}
-	r.stopWriterLocked()
 	r.mu.Unlock()
 	sh.mu.Unlock()
 	r.subtractFromVolumeUsageLocked()
@@ -398,10 +390,7 @@ func (s *Store) removeFromReplicaMap(r *replica) {
 func (s *Store) markReplicaUnusableLocked(r *replica, op string, err error) error {
 	err = s.handleIOError(r.vol, fmt.Sprintf("%s %s", op, r.id), err)
 	r.mu.Lock()
-	if r.broken == nil {
-		r.broken = err
-	}
-	r.wakeReadersLocked()
+	r.markBrokenLocked(err)
 	r.mu.Unlock()
 	return err
 }

@@ -52,7 +52,6 @@ type Writer struct {
 	// stopped is closed when a recovery or a new writer preempts this writer. It wakes a DataNode
 	// that is waiting for a packet from a dead client.
 	stopped chan struct{}
-	done    bool  // the writer is finalized or closed; Close is a no-op
 	err     error // a write did not fit on the disk, which has left the replica intact
 	scratch [checksumSize]byte
 }
@@ -449,11 +448,6 @@ func (w *Writer) SetAcked(n int64) {
 func (w *Writer) Close() error {
 	r := w.r
 	r.io.Lock()
-	if w.done {
-		r.io.Unlock()
-		return nil
-	}
-	w.done = true
 	r.mu.Lock()
 	mine := r.writer == w
 	removed := r.removed
@@ -468,7 +462,7 @@ func (w *Writer) Close() error {
 	case removed:
 		r.subtractFromVolumeUsageLocked()
 		r.closeFilesLocked()
-	case !mine: // another writer or a recovery took over the replica
+	case !mine: // the writer has ended, or another one or a recovery has taken over
 	case broken:
 		w.s.unlockReplica(r)
 		return nil

@@ -41,12 +41,10 @@ func (w *Writer) finalizeReplacementReplica() (Replica, error) {
 	r.mu.Lock()
 	r.writer = nil // the write succeeded, so detach the writer without signaling Writer.Stopped
 	r.mu.Unlock()
-	w.done = true
 	s.removeFromReplicaMap(r)
 	to.updateSpaceUsageLocked(to.written, to.written)
 	to.mu.Lock()
-	to.state = dfs.ReplicaFinalized // only now may a block report list it
-	x := to.infoLocked()
+	x := to.endWriteLocked(dfs.ReplicaFinalized) // only now may a block report list it
 	to.mu.Unlock()
 	s.unlockReplica(to)
 	return x, nil
@@ -73,7 +71,7 @@ func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, replace bool
 	}
 	old.mu.Lock()
 	x, corrupt := old.infoLocked(), old.corrupt
-	superseded := old.state == dfs.ReplicaRUR && old.recoveryID <= genStamp
+	superseded := x.State == dfs.ReplicaRUR && old.recoveryID <= genStamp
 	old.mu.Unlock()
 	abandoned := superseded || id.IsStriped() && x.State != dfs.ReplicaFinalized && x.State != dfs.ReplicaTemporary && x.Block.GenStamp <= genStamp
 	if !abandoned && (x.State != dfs.ReplicaFinalized || x.Block.GenStamp > genStamp || x.Block.GenStamp == genStamp && !corrupt && !replace) {

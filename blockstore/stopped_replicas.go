@@ -60,8 +60,9 @@ func (s *Store) restoreStoppedReplicas(v *volume) {
 			continue
 		}
 		r.mu.Lock()
-		if r.vol == v && r.state == dfs.ReplicaRWR && r.genStamp == e.GenStamp && r.received == e.Received {
-			r.state, r.acked = dfs.ReplicaRBW, e.Acked
+		if r.vol == v && r.currentStateLocked() == dfs.ReplicaRWR && r.genStamp == e.GenStamp && r.received == e.Received {
+			r.markBeingWrittenLocked()
+			r.acked = e.Acked
 		}
 		r.mu.Unlock()
 		s.unlockReplica(r)

@@ -335,13 +335,9 @@ func (s *Store) dropVolumeReplicas(v *volume, err error) {
 			}
 			v.addDroppedBlock(id)
 			r.mu.Lock()
-			r.removed = true
-			if r.broken == nil {
-				r.broken = &dfs.Error{Kind: dfs.Other, Op: "volume failed", Path: v.name, Err: err}
-			}
-			r.stopWriterLocked()
+			r.markBrokenLocked(&dfs.Error{Kind: dfs.Other, Op: "volume failed", Path: v.name, Err: err})
+			r.deactivateLocked(sh)
 			r.mu.Unlock()
-			delete(sh.active, id)
 		}
 		sh.mu.Unlock()
 	}
@@ -407,9 +403,7 @@ func (r *replica) blockReportEntry() (Replica, bool) {
 	defer r.mu.Unlock()
 	x := r.infoLocked()
 	x.Block.GenStamp = cmp.Or(r.durableGenStamp, x.Block.GenStamp)
-	if x.State == dfs.ReplicaRUR {
-		x.State = r.stateBeforeRecovery
-	}
+	x.State = r.state
 	if x.State == dfs.ReplicaTemporary {
 		return x, false
 	}
