@@ -53,8 +53,8 @@ func (s *Store) loadVolumes() error {
 	}
 	wg.Wait()
 	for _, v := range s.volumes() { // only now, so that duplicates are compared in the same state
-		v.failedAtStartup = v.failureCause() != nil
-		if !v.failedAtStartup {
+		if v.failureCause() == nil {
+			v.lifecycle.Store(volumeInService)
 			s.restoreStoppedReplicas(v)
 			s.syncQuarantinedDuplicates(v)
 		}

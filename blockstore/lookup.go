@@ -56,7 +56,7 @@ func (s *Store) checkAbsenceIsKnown(id dfs.BlockID) (err error) {
 		case v.lifecycle.Load() == volumeRemoved:
 		case wasDropped:
 			return fmt.Errorf("blockstore: %s: %w: %s: %w", id, ErrReplicaUnknown, v.name, cause)
-		case v.failedAtStartup:
+		case v.lifecycle.Load() == volumeNotLoaded:
 			err = fmt.Errorf("blockstore: %s: %w: %s", id, ErrVolumeNotLoaded, v.name)
 		}
 	}

@@ -51,7 +51,8 @@ func (s *Store) shouldFailStalledVolume(v *volume) bool {
 		return false
 	}
 	timeout := v.config.StallTimeout
-	if hasSubstitute && (!v.isLoaded.Load() || s.stallWaiters.Load() > 0) {
+	isLoading := v.stalls.IsInterruptible()
+	if hasSubstitute && (isLoading || s.stallWaiters.Load() > 0) {
 		timeout = min(timeout, shortStallTimeout)
 	}
 	return v.stalls.BlockedFor() >= timeout
@@ -89,7 +90,6 @@ func (v *volume) isUnresponsive() bool { return v.stalls.BlockedFor() >= vfs.Def
 // finishLoading ends the part of a volume's life in which a stall interrupts every operation.
 func (s *Store) finishLoading(v *volume) {
 	v.stalls.SetInterruptible(false)
-	v.isLoaded.Store(true)
 	if err := v.stalls.Err(); err != nil {
 		s.failVolume(v, err)
 		s.dropVolumeReplicas(v, err) // some may have been loaded since the failure

@@ -110,7 +110,7 @@ func (s *Store) openVolumes() error {
 			}
 			continue
 		}
-		if v.unformatted {
+		if !v.isFormatted() {
 			continue
 		}
 		if other := owner[v.storage]; other != nil {

@@ -27,7 +27,6 @@ type volume struct {
 	config      VolumeConfig
 	fs          vfs.FS
 	stalls      *vfs.StallDetector // watches fs; nil without a StallTimeout
-	isLoaded    atomic.Bool        // finishLoading has been called
 	redundant   redundantFS        // the file system below fs, if it has redundancy
 	usage       vfs.UsageCache
 	dir         string
@@ -36,10 +35,6 @@ type volume struct {
 	storage     string
 	pool        string // directory that holds the block pool's replicas
 	tmp         string
-	// failedAtStartup reports that the volume's replicas are unknown, because it could not be loaded.
-	failedAtStartup bool
-	// unformatted reports that the volume has no VERSION file yet.
-	unformatted bool
 	// lacksPool reports that the volume is formatted for this cluster, but for other block pools.
 	lacksPool bool
 	// hasFeatureLevel reports that the VERSION file had a feature level at startup.
@@ -61,7 +56,7 @@ type volume struct {
 	// lastCreateFailed keeps WriteReplica from logging replicas for which replay would find no room.
 	lastCreateFailed atomic.Bool
 
-	lifecycle atomic.Int32 // volumeInService, volumeLoading or volumeRemoved
+	lifecycle atomic.Int32 // one of the states below
 
 	deferred atomic.Pointer[deferredLoad] // nil once all replicas are loaded
 
@@ -90,9 +85,14 @@ type finalizedDir struct {
 	syncs  vfs.SyncGroup // lets concurrently finalized blocks share one directory fsync
 }
 
-// Lifecycle states of a volume.
+// Lifecycle states of a volume. A failure sets err and leaves the state, which then tells what is
+// known of the volume's replicas.
+//
+//	Open -------> volumeNotLoaded --> volumeInService --> volumeRemoved
+//	AddVolume --> volumeLoading <---------^
 const (
-	volumeInService = iota // the volume is attached, whether healthy or failed
+	volumeNotLoaded = iota // Open has not loaded the volume, so it may hold any replica
+	volumeInService        // its replicas are in the replica map or, after a failure, in droppedBlocks
 	// volumeLoading means that the volume was added at run time and is still being scanned. It
 	// accepts no new replicas, because the scan would mistake them for files left by a crash.
 	volumeLoading
@@ -108,9 +108,8 @@ func volumeIdentityErrorf(format string, args ...any) error {
 	return &identityError{fmt.Sprintf(format, args...)}
 }
 
-// open locks the volume, validates its identity and returns its DataNode UUID. It sets
-// v.unformatted if the volume must be formatted. The lock is taken first, so that no other process
-// can change the files while they are read.
+// open locks the volume, validates its identity and returns its DataNode UUID, if it is formatted.
+// The lock is taken first, so that no other process can change the files while they are read.
 func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	if err := v.fs.MkdirAll(v.dir); err != nil {
 		return "", err
@@ -134,7 +133,6 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	name := path.Join(v.dir, "current", versionFile)
 	p, err := readPropertiesFile(v.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		v.unformatted = true
 		return "", v.checkHasNoBlocks()
 	}
 	if err != nil {
@@ -195,6 +193,9 @@ func (v *volume) closeWAL() error {
 	}
 	return err
 }
+
+// isFormatted reports whether an open volume has an identity.
+func (v *volume) isFormatted() bool { return v.storage != "" }
 
 // checkHasNoBlocks returns an error if an unformatted directory already holds blocks.
 func (v *volume) checkHasNoBlocks() error {
@@ -270,7 +271,7 @@ func (v *volume) format(cluster dfs.ClusterInfo, uuid string) error {
 		}
 		return v.createBlockPool(cluster)
 	}
-	if !v.unformatted {
+	if v.isFormatted() {
 		return nil
 	}
 	if err := v.createBlockPool(cluster); err != nil {

@@ -110,11 +110,11 @@ func (s *Store) openAddedVolume(v *volume) error {
 		return err
 	}
 	for _, other := range s.configuredVolumes() {
-		if !v.unformatted && other.storage == v.storage && other.name != v.name {
+		if v.isFormatted() && other.storage == v.storage && other.name != v.name {
 			return volumeIdentityErrorf("%s and %s have the same storage id %s: one is a copy of the other", other.name, v.name, v.storage)
 		}
 	}
-	if !v.unformatted && uuid != s.uuid {
+	if v.isFormatted() && uuid != s.uuid {
 		return volumeIdentityErrorf("%s belongs to DataNode %s, this is %s", v.name, uuid, s.uuid)
 	}
 	if err := v.format(s.cfg.Cluster, s.uuid); err != nil {

@@ -105,6 +105,9 @@ func NewStallDetector(opt StallOptions) *StallDetector {
 	return &StallDetector{opt: opt, stalled: make(chan struct{})}
 }
 
+// IsInterruptible returns the value of the last call of SetInterruptible.
+func (d *StallDetector) IsInterruptible() bool { return d != nil && d.interruptible.Load() }
+
 // SetInterruptible sets whether later operations return ErrStalled when the disk stalls under them.
 // Each then runs on a goroutine of its own, with a private copy of its buffer, which costs a few
 // microseconds. An interrupted operation may still take effect, until OnRecover is called.
