@@ -16,9 +16,6 @@ import (
 // that renameio omits. Its steps must match those of PublishWith, which the crash tests cover; see
 // TestPublishSyscallsMatchCrashTestedSteps.
 func (o osFS) Publish(name string, write func(w io.Writer) error) (err error) {
-	if o.root != nil { // renameio needs a path
-		return publishInSteps(o, name, write)
-	}
 	dir, err := o.openDir("publish", filepath.Dir(name))
 	if err != nil {
 		return err
@@ -30,6 +27,9 @@ func (o osFS) Publish(name string, write func(w io.Writer) error) (err error) {
 	}()
 	// Reuse the open directory, since resolving its path again could follow a symbolic link.
 	dirPath := pathOfOpenDir(dir)
+	if o.root != nil && dirPath == dir.Name() { // renameio needs a path, and a mount could redirect this one
+		return publishInSteps(o, name, write)
+	}
 	f, err := createTempFileWithRetry(dirPath, filepath.Base(name), o)
 	if err != nil {
 		return err
