@@ -90,16 +90,16 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 		defer r.mu.Unlock()
 		return r.endWriteLocked(dfs.ReplicaFinalized), nil
 	}
-	// Truncate under the old generation stamp. A longer replica with the new one would pass for the
-	// result of an append, and a later lease recovery would bring the removed bytes back.
-	if newLength < x.Block.Length {
-		if err = s.reopenAndTruncateLocked(r, x.Block.GenStamp, newLength); err == nil {
-			err = s.bumpGenStampLocked(r, recoveryID)
-		}
-	} else {
-		err = s.reopenAndTruncateLocked(r, recoveryID, newLength)
+	// The new generation stamp vouches for the length, so the length becomes durable first. A longer
+	// replica would pass for the result of an append, and a later lease recovery would bring the
+	// removed bytes back. A shorter one would outrank the replicas that still have all bytes.
+	if err := s.reopenAndTruncateLocked(r, x.Block.GenStamp, newLength); err != nil {
+		return Replica{}, err
 	}
-	if err != nil {
+	if err := s.syncReplicaLocked(r, false); err != nil {
+		return Replica{}, err
+	}
+	if err := s.bumpGenStampLocked(r, recoveryID); err != nil {
 		return Replica{}, err
 	}
 	return s.finalizeLocked(r)
