@@ -57,6 +57,9 @@ func decodePartialChunkChecksum(b []byte) (chunkIndex int64, crc uint32, ok bool
 // synced. It writes to the replica's .tail file, so that the meta file keeps the synced checksum.
 func (r *replica) savePartialChunkChecksumLocked(crc uint32) error {
 	if r.tail.file == nil {
+		if err := r.vol.finishDeletions(r.id); err != nil { // that of an earlier .tail file
+			return err
+		}
 		name := r.vol.partialChunkChecksumFilePath(r.id)
 		f, err := r.vol.fs.Create(name)
 		if errors.Is(err, fs.ErrExist) {
@@ -121,13 +124,13 @@ func (r *replica) protectSyncedChecksumLocked() {
 }
 
 // removePartialChunkChecksumFileLocked deletes the .tail file, which holds a partial chunk's
-// unsynced checksum. If that fails, the next startup deletes the file.
+// unsynced checksum. If that fails, RetryDeletions deletes the file.
 func (r *replica) removePartialChunkChecksumFileLocked() {
 	if r.tail.file != nil {
 		_ = r.tail.file.Close()
 	}
 	if r.tail.exists {
-		_ = r.vol.fs.Remove(r.vol.partialChunkChecksumFilePath(r.id))
+		_ = r.deleteFile(r.vol.partialChunkChecksumFilePath(r.id))
 	}
 	r.tail = tail{}
 }
