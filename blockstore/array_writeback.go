@@ -36,6 +36,7 @@ func (s *Store) writeBackReplica(r *replica) {
 		}
 		err = f.Sync() // on an array, this also makes the file's name durable
 		if f.Close() != nil || err != nil {
+			r.syncFailed = true
 			return
 		}
 	}

@@ -174,6 +174,9 @@ func (s *Store) lockReplicaForNewWriter(b dfs.Block, newGenStamp dfs.GenStamp) (
 // The generation stamp changes first. If a crash precedes the truncation, the next pipeline
 // recovery removes the extra bytes.
 func (s *Store) reopenAndTruncateLocked(r *replica, newGenStamp dfs.GenStamp, length int64) (err error) {
+	if err := r.rewriteAfterFailedSyncLocked(r.filePaths()); err != nil { // see writeBackReplica
+		return s.markReplicaUnusableLocked(r, "rewrite", err)
+	}
 	if r.dir == inFinalized {
 		// Verify the last chunk before moving any file, so that a corrupt replica stays unchanged.
 		if err := s.openDataAndMetaFilesLocked(r); err != nil {
@@ -293,7 +296,7 @@ func (s *Store) truncateReplicaLocked(r *replica, length int64) error {
 	r.logged = 0
 	if length < received || r.mayHaveExcess || r.tail.dirty {
 		if err := r.truncateFilesLocked(length, crc); err != nil {
-			r.syncFailed = hasUnsynced
+			r.syncFailed = hasUnsynced || r.vol.redundant != nil
 			return s.markReplicaUnusableLocked(r, "cut", err)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 
 	"redoubt/dfs"
-	"redoubt/vfs"
 )
 
 // reloadBrokenReplicaLocked reloads a replica from its files after an I/O error, and reports
@@ -67,14 +66,8 @@ func (r *replica) reloadStateFromFilesLocked() error {
 	loaded := &replica{id: r.id, vol: v}
 	loaded.dir = inRBW
 	loaded.genStamp = meta.genStamp
-	if r.syncFailed {
-		// A failed fsync marks pages clean, so rewrite the data to make the next fsync flush it.
-		if err := rewriteFileFromOffset(v.fs, loaded.dataPath(), r.synced); err != nil {
-			return err
-		}
-		if err := rewriteFileFromOffset(v.fs, loaded.metaPath(), 0); err != nil {
-			return err
-		}
+	if err := r.rewriteAfterFailedSyncLocked(loaded.filePaths()); err != nil {
+		return err
 	}
 	// If the meta file has no valid header, nothing was ever synced, so the replica is empty.
 	var readError *fs.PathError
@@ -143,14 +136,34 @@ func (v *volume) findBlockFiles(id dfs.BlockID) (*blockFiles, error) {
 	return found[id], nil
 }
 
+// rewriteAfterFailedSyncLocked closes and rewrites the replica's files if a sync has failed. That
+// has marked their pages clean, so the next sync would not flush them.
+func (r *replica) rewriteAfterFailedSyncLocked(files replicaFiles) error {
+	if !r.syncFailed {
+		return nil
+	}
+	r.closeFilesLocked()
+	if err := r.vol.rewriteFileFromOffset(files.data, r.synced); err != nil {
+		return err
+	}
+	return r.vol.rewriteFileFromOffset(files.meta, 0)
+}
+
 // rewriteFileFromOffset rewrites a file from offset on, to make its cached pages dirty again.
-func rewriteFileFromOffset(disk vfs.FS, name string, offset int64) error {
-	f, err := disk.OpenWrite(name)
+// An array never again writes to a file whose sync has failed, so there it makes a copy.
+func (v *volume) rewriteFileFromOffset(name string, offset int64) error {
+	f, err := v.fs.OpenWrite(name)
 	if err != nil {
 		return err
 	}
 	size, err := f.Size()
-	if err == nil && offset < size {
+	switch {
+	case err != nil:
+	case v.redundant != nil:
+		if f.Sync() != nil {
+			err = v.replaceFileWithCopy(name, f, size)
+		}
+	case offset < size:
 		_, err = io.Copy(io.NewOffsetWriter(f, offset), io.NewSectionReader(f, offset, size-offset))
 	}
 	return errors.Join(err, f.Close())

@@ -3,6 +3,7 @@ package blockstore
 import (
 	"errors"
 	"io"
+	"path"
 	"syscall"
 
 	"redoubt/dfs"
@@ -94,7 +95,7 @@ func (s *Store) unshareMetaFileLocked(r *replica, length int64) error {
 	}
 	defer r.closeFilesLocked()
 	s.metaEpoch.Add(1)
-	err := r.replaceMetaFileWithCopyLocked()
+	err := r.vol.replaceFileWithCopy(r.metaPath(), r.meta, r.sum.metaFileSize(r.written))
 	if isDiskFull(err) {
 		return nil // the replica is intact, and a truncation must be able to free space
 	}
@@ -110,23 +111,22 @@ func (s *Store) unshareMetaFileLocked(r *replica, length int64) error {
 	return nil
 }
 
-// replaceMetaFileWithCopyLocked leaves r.meta open on the original. Unlike vfs.PublishWith, it does
-// not sync the directory, so an error means that nothing was replaced.
-func (r *replica) replaceMetaFileWithCopyLocked() error {
-	temp := r.vol.metaPath(r.id, r.genStamp, inTmp) + ".copy"
-	f, err := r.vol.fs.Create(temp)
+// replaceFileWithCopy gives name to a synced copy of the first size bytes of original. Unlike
+// vfs.PublishWith, it does not sync the directory, so an error means that nothing was replaced.
+func (v *volume) replaceFileWithCopy(name string, original io.ReaderAt, size int64) error {
+	temp := path.Join(v.tmp, path.Base(name)+".copy")
+	f, err := v.fs.Create(temp)
 	if err != nil {
 		return err
 	}
-	original := io.NewSectionReader(r.meta, 0, r.sum.metaFileSize(r.written))
-	if _, err = io.Copy(io.NewOffsetWriter(f, 0), original); err == nil {
+	if _, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(original, 0, size)); err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = r.vol.fs.Rename(temp, r.metaPath())
+		err = v.fs.Rename(temp, name)
 	}
 	if err != nil {
-		_ = r.vol.fs.Remove(temp) // the next startup removes any leftover
+		_ = v.fs.Remove(temp) // the next startup removes any leftover
 	}
 	return err
 }
