@@ -259,6 +259,11 @@ func (a *Array) Usage(name string) (vfs.Usage, error) {
 		_ = a.flushMetadataLog() // flush the metadata log so that deleted files count as free space
 	}
 	u, err := a.diskUsage()
+	// Another program may have freed space, and may take all of it again.
+	if u.Free > 2*ballastSize*int64(a.geo.Members()) && a.logMu.TryLock() {
+		a.createReservedSpaceFilesLocked()
+		a.logMu.Unlock()
+	}
 	return u, wrapPathError("usage", name, err)
 }
 

@@ -122,7 +122,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	}
 	a.durable = upTo
 	a.sinceCheckpoint += int64(len(b))
-	if a.reserved > 0 { // a reserve that was used is restored only when files have been deleted
+	if a.reserved > 0 { // a reserve that was used is restored only when space has been freed
 		a.createReservedSpaceFilesLocked()
 	}
 	return nil
@@ -256,7 +256,7 @@ func (m *memberDisk) createReservedSpaceFile(size int64) error {
 
 // ReleaseReservedSpace frees about 512 KiB of each disk's reserve, so that a small, essential write
 // can succeed on a full array. The metadata log keeps the rest, however often this is called. The
-// reserve is restored when a file is next deleted or replaced.
+// reserve is restored when a file is next deleted or replaced, or when Usage finds ample space.
 func (a *Array) ReleaseReservedSpace() {
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
