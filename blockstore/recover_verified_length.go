@@ -84,7 +84,7 @@ func (v *validLengthFinder) verifyChunks() error {
 		return err
 	}
 	sum := v.r.sum
-	per := max(1, verifyBufferSize/sum.chunk)
+	per := max(1, min(verifyBufferSize/sum.chunk, sum.chunkCount(size)))
 	buf, sums := make([]byte, per*sum.chunk), make([]byte, per*checksumSize)
 	chunks := min(sum.chunkCount(size), max((metaSize-metaHeaderSize)/checksumSize, v.countChunksThroughPartialChunk()))
 	for first := int64(0); first < chunks; first += per {
