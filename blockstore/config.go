@@ -76,6 +76,8 @@ type VolumeConfig struct {
 	StallTimeout time.Duration
 	// Err, if not nil, makes the volume start out as failed, with Err as the cause.
 	Err error
+
+	stallTimer vfs.StallTimer // set only by tests
 }
 
 // Label returns Name, or Dir if Name is empty.

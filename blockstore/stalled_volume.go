@@ -30,6 +30,7 @@ func (s *Store) watchForStalls(v *volume) {
 		CanBypass: func() bool { return s.shouldFailStalledVolume(v) },
 		OnStall:   func(err error) { s.failVolume(v, err) },
 		OnRecover: s.cfg.OnStallEnded,
+		Timer:     v.config.stallTimer,
 	})
 	v.stalls.SetInterruptible(true) // until finishLoading, so that the other volumes can start
 	v.fs = v.stalls.Watch(v.fs)

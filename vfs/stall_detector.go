@@ -53,6 +53,14 @@ type StallOptions struct {
 	// OnRecover is called after OnStall, once all blocked operations have returned and the files
 	// that were closed meanwhile are released. No late write can reach the disk from then on.
 	OnRecover func()
+	// Timer, if not nil, replaces package time. Tests need it because the virtual time of
+	// testing/synctest stands still while a goroutine waits for a blocked operation's mutex.
+	Timer StallTimer
+}
+
+// A StallTimer schedules the ticks of a StallDetector, one at a time.
+type StallTimer interface {
+	AfterFunc(d time.Duration, tick func())
 }
 
 // StallDetector notices that a disk blocks its operations instead of failing them. It sees the
@@ -281,8 +289,13 @@ func (d *StallDetector) decrementPendingLocked() {
 }
 
 func (d *StallDetector) scheduleTickLocked() {
-	if !d.ticking {
-		d.ticking = true
+	if d.ticking {
+		return
+	}
+	d.ticking = true
+	if d.opt.Timer != nil {
+		d.opt.Timer.AfterFunc(d.opt.Timeout/ticksPerTimeout, d.tick)
+	} else {
 		time.AfterFunc(d.opt.Timeout/ticksPerTimeout, d.tick)
 	}
 }

@@ -1,0 +1,28 @@
+package blockstore
+
+import "time"
+
+// StallClock replaces the timer of a volume's stall detector.
+type StallClock struct{ tick chan func() }
+
+// UseStallClock gives the volume a stall timeout that passes only when the caller says so.
+func (c *VolumeConfig) UseStallClock() *StallClock {
+	clock := &StallClock{make(chan func(), 1)}
+	c.StallTimeout = time.Second
+	c.stallTimer = clock
+	return clock
+}
+
+func (c *StallClock) AfterFunc(_ time.Duration, tick func()) { c.tick <- tick }
+
+// PassTimeout advances the clock by twice the timeout, unless the detector is idle.
+func (c *StallClock) PassTimeout() {
+	for range 40 {
+		select {
+		case tick := <-c.tick:
+			tick()
+		default:
+			return
+		}
+	}
+}
