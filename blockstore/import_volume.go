@@ -5,15 +5,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"math"
 	"path"
 
 	"redoubt/dfs"
+	"redoubt/vfs"
 )
 
 // ImportVolume copies the replicas of a volume that is not in service to volumes of the same storage
 // type, and returns their number. The source may belong to another DataNode of the cluster, and
 // keeps its replicas. Those that the store already has are skipped, so an interrupted call can be
 // repeated. If some cannot be copied, it copies the others and returns an error.
+//
+// Replicas that are older than the store's, or quarantined, are copied to the quarantine, and not
+// counted; see decideFate. Nothing else may write to the store during the call.
 func (s *Store) ImportVolume(ctx context.Context, c VolumeConfig) (copied int, err error) {
 	_, err = cmp.Or(c.FS, s.cfg.FS).Stat(path.Join(c.Dir, "current", versionFile))
 	if err != nil { // Open would format it
@@ -25,19 +32,36 @@ func (s *Store) ImportVolume(ctx context.Context, c VolumeConfig) (copied int, e
 	}
 	defer func() { err = errors.Join(err, source.Close()) }()
 	var failures []error
-	for _, x := range source.Replicas(source.volumes()[0].storage) {
+	from := source.volumes()[0]
+	for _, x := range source.Replicas(from.storage) {
 		if err := ctx.Err(); err != nil {
 			return copied, err
 		}
 		own, _ := s.Lookup(x.Block.ID) // a replica on a failed volume is no reason to skip it
-		if !isWorthImporting(x, own) {
-			continue
+		var err error
+		switch {
+		case isWorthImporting(x, own):
+			if err = s.importReplica(ctx, source, x, own); err == nil {
+				copied++
+			}
+		case x.Block.GenStamp < own.Block.GenStamp:
+			dir := inRBW
+			if x.State == dfs.ReplicaFinalized {
+				dir = inFinalized
+			}
+			err = s.copyToQuarantine(x.Block, from.fs, from.replicaPaths(x.Block, dir))
 		}
-		if err := s.importReplica(ctx, source, x, own); err != nil {
+		if err != nil {
 			failures = append(failures, fmt.Errorf("%v: %w", x.Block, err))
-			continue
 		}
-		copied++
+	}
+	for _, b := range from.listQuarantinedBlocks() {
+		if err := ctx.Err(); err != nil {
+			return copied, err
+		}
+		if err := s.importQuarantinedBlock(b); err != nil {
+			failures = append(failures, fmt.Errorf("quarantined %v: %w", b.id, err))
+		}
 	}
 	if len(failures) > 0 {
 		return copied, fmt.Errorf("blockstore: copied all but %d of the replicas of %s; first error: %w",
@@ -46,7 +70,7 @@ func (s *Store) ImportVolume(ctx context.Context, c VolumeConfig) (copied int, e
 	return copied, nil
 }
 
-// isWorthImporting reports whether x has something that own lacks. own is zero if there is none.
+// isWorthImporting reports whether x should replace own. own is zero if there is none.
 func isWorthImporting(x, own Replica) bool {
 	if x.Block.GenStamp != own.Block.GenStamp {
 		return x.Block.GenStamp > own.Block.GenStamp
@@ -91,4 +115,62 @@ func (s *Store) importReplica(ctx context.Context, source *Store, x, own Replica
 	}
 	w.r.endFailsChecksum = x.Cut
 	return nil
+}
+
+// importQuarantinedBlock copies the replicas that another store has quarantined of a block.
+func (s *Store) importQuarantinedBlock(b quarantinedBlock) error {
+	for _, x := range b.listReplicas() {
+		files, r, err := b.findLongestReplica(x.GenStamp)
+		if err != nil {
+			return err
+		}
+		x.Length = r.written
+		if err := s.copyToQuarantine(x, b.vol.fs, files); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyToQuarantine durably copies the files of replica b, unless the quarantine has its bytes.
+func (s *Store) copyToQuarantine(b dfs.Block, from vfs.FS, files replicaFiles) error {
+	if b.Length == 0 {
+		return nil
+	}
+	if r, err := s.openQuarantinedReader(ReadOptions{Block: b, Length: b.Length}); err == nil {
+		return r.Close()
+	}
+	v, err := s.chooseVolume(CreateOptions{Block: b, Expected: b.Length})
+	if err != nil {
+		return err
+	}
+	copyFile := func(source, target string) error {
+		f, err := from.Open(source)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		temp := path.Join(v.replicaDirPath(b.ID, inTmp), path.Base(target))
+		err = v.fs.Publish(temp, func(w io.Writer) error {
+			_, err := io.Copy(w, io.NewSectionReader(f, 0, math.MaxInt64))
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return v.quarantineFile(temp)
+	}
+	to := v.replicaPaths(b, inTmp)
+	if files.tail != "" {
+		if err := copyFile(files.tail, to.tail); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return errors.Join(copyFile(files.data, to.data), copyFile(files.meta, to.meta), v.syncQuarantine())
+}
+
+func (v *volume) replicaPaths(b dfs.Block, dir replicaDir) replicaFiles {
+	return replicaFiles{
+		v.dataPath(b.ID, dir), v.metaPath(b.ID, b.GenStamp, dir), v.partialChunkChecksumFilePath(b.ID),
+	}
 }

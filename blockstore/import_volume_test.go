@@ -56,3 +56,21 @@ func TestImportReportsWhatItCannotCopy(t *testing.T) {
 	require.Equal(t, 1, copied)
 	require.Equal(t, 1, s.Volumes()[0].Replicas)
 }
+
+// The operator deletes the source afterwards, and only the NameNode can tell what is still needed.
+func TestImportQuarantinesOlderAndQuarantinedReplicas(t *testing.T) {
+	for _, dir := range []string{"rbw", "finalized", "aside"} {
+		disk := vfs.NewMem()
+		configWithFiles(t, disk, map[string]string{
+			dir + "/blk_1": dataFileOf(900), dir + "/blk_1_5.meta": metaFileOf(900),
+		})
+		s := openTestStore(t, testConfig(disk, "/w"))
+		writeReplica(t, s, 1, 6, sourceData[:700])
+		for range 2 {
+			_, err := s.ImportVolume(t.Context(), VolumeConfig{Dir: "/v"})
+			require.NoError(t, err, dir)
+			require.Equal(t, 2, countQuarantinedFiles(s, 0), dir)
+			requireExactReplica(t, s, 5, 900)
+		}
+	}
+}
