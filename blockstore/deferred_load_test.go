@@ -58,6 +58,26 @@ func TestShortageDefersReplay(t *testing.T) {
 	}
 }
 
+// A full disk that returns has no other way to gain the space that its replay needs.
+func TestQuarantineIsSweptWhileReplayIsDeferred(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		require.NoError(t, f.writeFinalizedBlock(f.s, 2, 10, 900))
+		faults := faultfs.New(f.cloneAfterKill())
+		for _, name := range []string{"blk_2", "blk_9"} {
+			file, err := faults.Create(f.v.quarantinePath(name))
+			require.NoError(t, err)
+			require.NoError(t, file.Close())
+		}
+		faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Write && strings.Contains(op.Name, "blk_")
+		}))
+		s := openTestStore(t, testConfig(faults, "/v"))
+		sweepWithNeed(t, s, dfs.NeedDeleted, false)
+		require.Empty(t, s.volumes()[0].quarantine.listFiles(9))
+		require.Len(t, s.volumes()[0].quarantine.listFiles(2), 1, "its replica is deferred")
+	})
+}
+
 // descriptorLimit is a file system on which only a few files can be open for writing at a time.
 type descriptorLimit struct {
 	vfs.FS

@@ -140,10 +140,10 @@ func (b quarantinedBlock) listReportEntries() []dfs.Block {
 
 // SweepQuarantine deletes the quarantined files that are no longer needed, and restores the replicas
 // that have turned out to be their blocks' last; see decideFate. It goes on after an error, and
-// returns the first. It skips volumes that are blocked or not fully loaded.
+// returns the first. It skips volumes that are blocked or being loaded.
 func (s *Store) SweepQuarantine(ctx context.Context, o SweepOptions) (total SweepResult, failure error) {
 	for _, v := range s.listHealthyVolumes() {
-		if v.isUnresponsive() || v.lifecycle.Load() != volumeInService || v.deferred.Load() != nil {
+		if v.isUnresponsive() || v.lifecycle.Load() != volumeInService {
 			continue
 		}
 		result, err := vfs.Await(v.stalls, func() (SweepResult, error) { return s.sweepVolume(ctx, v, o) })
@@ -158,7 +158,11 @@ func (s *Store) sweepVolume(ctx context.Context, v *volume, o SweepOptions) (res
 	if err := v.loadQuarantine(); err != nil {
 		return result, s.handleIOError(v, "list the quarantine", err)
 	}
-	blocks := v.listQuarantinedBlocks()
+	// A deferred load may have more files of its blocks to quarantine, and needs the others' space.
+	blocks := slices.DeleteFunc(v.listQuarantinedBlocks(), func(b quarantinedBlock) bool {
+		_, err := s.findDeferredReplica(b.id)
+		return err != nil
+	})
 	needs, failure := s.fetchNeeds(ctx, blocks, o)
 	var purgeable int64
 	for _, b := range blocks {
