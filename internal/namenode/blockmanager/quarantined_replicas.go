@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 )
 
 // A DataNode quarantines a replica that another one displaces, and reports it until it learns that
@@ -31,7 +32,7 @@ func (m *Manager) ProcessQuarantineReport(now time.Time, uuid string, replicas [
 		if m.quarantined.byStorage[s][b.ID].Block.GenStamp == b.GenStamp {
 			m.quarantined.remove(s, b.ID) // the earlier length may have been an upper bound
 		}
-		needs[i] = m.evaluateQuarantinedReplica(b)
+		needs[i] = m.evaluateQuarantinedReplica(n, b)
 		if needs[i] == dfs.NeedLonger && b.Length > m.quarantined.byStorage[s][b.ID].Block.Length {
 			m.quarantined.add(s, b, dfs.ReplicaRWR)
 		}
@@ -39,16 +40,22 @@ func (m *Manager) ProcessQuarantineReport(now time.Time, uuid string, replicas [
 	return needs, nil
 }
 
-// evaluateQuarantinedReplica returns what a quarantined replica is needed for. It has the block's
-// live replicas verified if the answer depends on that.
-func (m *Manager) evaluateQuarantinedReplica(r dfs.Block) dfs.ReplicaNeed {
+// evaluateQuarantinedReplica returns what a quarantined replica of n is needed for. It has the
+// block's live replicas verified if the answer depends on that.
+func (m *Manager) evaluateQuarantinedReplica(n *node, r dfs.Block) dfs.ReplicaNeed {
 	f, exists := m.src.Block(r.ID)
 	stripe, b := m.loadPlannerBlock(r.ID)
 	sequence := r.ID.SequenceNumber()
+	isCurrent := r.GenStamp == f.GenStamp && r.Length == f.Length
+	// A DataNode does not ask about the duplicate of an intact replica. If it asks about a current
+	// one, its replica in service is lost, and the report of that may still be on its way.
+	isReplacement := func(other planner.Replica) bool {
+		return stripe.Cluster.IsVerifiedReplica(other) && (!isCurrent || other.Node != &n.Node)
+	}
 	switch {
 	case m.src.IsLongerReplica(r):
 		return dfs.NeedLonger
-	case b != nil && !b.Readable && r.GenStamp == f.GenStamp && r.Length == f.Length && f.Group == 0 && !r.ID.IsStriped():
+	case b != nil && !b.Readable && isCurrent && f.Group == 0 && !r.ID.IsStriped():
 		// The replica of a group's block may have been refuted, which its checksums do not show.
 		return dfs.NeedMissing
 	case m.areRepairsAndDeletionsSuspended(), m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay:
@@ -61,7 +68,7 @@ func (m *Manager) evaluateQuarantinedReplica(r dfs.Block) dfs.ReplicaNeed {
 		return dfs.NeedDeleted
 	case b == nil, m.sweep.dirtyStorages > 0:
 		return dfs.NeedUnknown
-	case slices.ContainsFunc(b.Replicas, stripe.Cluster.IsVerifiedReplica):
+	case slices.ContainsFunc(b.Replicas, isReplacement):
 		return dfs.NeedReplaced
 	}
 	m.verifyRemainingReplicas(stripe, b)

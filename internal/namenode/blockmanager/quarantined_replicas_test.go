@@ -59,3 +59,15 @@ func TestQuarantinedLongerReplicaIsLocatedUntilTheLengthIsAccepted(t *testing.T)
 	w.tickUntilIdle()
 	require.Empty(t, w.m.LocateLongerReplicas(b.ID))
 }
+
+// The replica in service is corrupt, or its volume has failed, and the NameNode has yet to hear.
+func TestQuarantinedDuplicateIsNotReplacedByTheReplicaThatItsDataNodeHasLost(t *testing.T) {
+	w := newClusterReportingVerifyResults(t, 2)
+	w.genStamp++
+	lone, replicated := w.createBlockOn(w.nodes[0]), w.createBlockOn(w.nodes...)
+	w.advanceTime(time.Minute)
+	require.Equal(t, dfs.NeedUnknown, reportQuarantined(t, w, lone))
+	require.Equal(t, dfs.NeedReplaced, reportQuarantined(t, w, replicated))
+	lone.GenStamp--
+	require.Equal(t, dfs.NeedReplaced, reportQuarantined(t, w, lone))
+}
