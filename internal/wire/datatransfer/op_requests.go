@@ -123,7 +123,7 @@ type WriteRequest struct {
 	SmallBlock bool
 }
 
-// ExactReplicaClient, as the client name of a ReadRequest, asks for the replica with exactly the
+// ExactReplicaClient is the client name of a ReadRequest that asks for the replica with exactly the
 // requested generation stamp, even if it is quarantined. Other readers also accept a newer one.
 const ExactReplicaClient = "redoubt-exact-replica"
 
