@@ -69,6 +69,8 @@ type VolumeConfig struct {
 	Name string
 	// Capacity limits the bytes that a volume may use on a shared disk; 0 means the whole disk.
 	Capacity int64
+	// MustExist makes a missing or empty directory an error, instead of formatting it.
+	MustExist bool
 	// NoWAL keeps the volume from using a write-ahead log; see Store.EnableWAL.
 	NoWAL bool
 	// StallTimeout is how long the volume's I/O may block without progress before the volume fails;

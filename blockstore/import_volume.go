@@ -1,7 +1,6 @@
 package blockstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,10 +21,7 @@ import (
 // Replicas that are older than the store's, or quarantined, are copied to the quarantine, and not
 // counted; see decideFate. Nothing else may write to the store during the call.
 func (s *Store) ImportVolume(ctx context.Context, c VolumeConfig) (copied int, err error) {
-	_, err = cmp.Or(c.FS, s.cfg.FS).Stat(path.Join(c.Dir, "current", versionFile))
-	if err != nil { // Open would format it
-		return 0, fmt.Errorf("blockstore: %s holds no volume: %w", c.Label(), err)
-	}
+	c.MustExist = true
 	source, err := Open(Config{FS: s.cfg.FS, Volumes: []VolumeConfig{c}, Cluster: s.cfg.Cluster})
 	if err != nil {
 		return 0, err

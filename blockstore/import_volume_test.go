@@ -40,6 +40,7 @@ func TestImportKeepsTheBetterReplicaOfEachBlock(t *testing.T) {
 func TestImportReportsWhatItCannotCopy(t *testing.T) {
 	disk := vfs.NewMem()
 	s := openTestStore(t, testConfig(disk, "/w"))
+	require.NoError(t, disk.MkdirAll("/v"))
 	_, err := s.ImportVolume(t.Context(), VolumeConfig{Dir: "/v"})
 	require.ErrorContains(t, err, "holds no volume")
 	_, err = s.ImportVolume(t.Context(), VolumeConfig{Dir: "/w"})

@@ -139,7 +139,9 @@ func (s *Store) isBlocked(name string) bool {
 func (s *Store) ResponsiveStalledVolumes() (list []VolumeConfig) {
 	for _, v := range s.configuredVolumes() {
 		if v.hasStalled() && !s.isBlocked(v.name) {
-			list = append(list, v.config)
+			c := v.config
+			c.MustExist = c.MustExist || v.storage != "" // its disk may have been unmounted meanwhile
+			list = append(list, c)
 		}
 	}
 	return list

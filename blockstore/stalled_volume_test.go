@@ -3,6 +3,7 @@ package blockstore
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -99,7 +100,11 @@ func TestStalledVolumeIsBypassedAndReturns(t *testing.T) {
 		require.ErrorIs(t, s.AddVolume(c.Volumes[0]), vfs.ErrStalled, "a late write could still arrive")
 
 		resume()
+		c.Volumes[0].MustExist = true
 		require.Equal(t, c.Volumes[:1], s.ResponsiveStalledVolumes())
+		require.NoError(t, faults.Rename("/d1", "/unmounted"))
+		require.ErrorIs(t, s.AddVolume(c.Volumes[0]), fs.ErrNotExist, "its mount point must not be formatted")
+		require.NoError(t, faults.Rename("/unmounted", "/d1"))
 		require.NoError(t, s.AddVolume(c.Volumes[0]))
 		r, err := s.InitRecovery(testBlock(1, 1), 3)
 		require.NoError(t, err)

@@ -111,8 +111,10 @@ func volumeIdentityErrorf(format string, args ...any) error {
 // open locks the volume, validates its identity and returns its DataNode UUID, if it is formatted.
 // The lock is taken first, so that no other process can change the files while they are read.
 func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
-	if err := v.fs.MkdirAll(v.dir); err != nil {
-		return "", err
+	if !v.config.MustExist {
+		if err := v.fs.MkdirAll(v.dir); err != nil {
+			return "", err
+		}
 	}
 	// Ignore the warning about insecure parent directories; the DataNode logs it.
 	root, err := v.fs.OpenRoot(v.dir)
@@ -133,6 +135,9 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	name := path.Join(v.dir, "current", versionFile)
 	p, err := readPropertiesFile(v.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
+		if v.config.MustExist {
+			return "", fmt.Errorf("the directory holds no volume: %w", err)
+		}
 		return "", v.checkHasNoBlocks()
 	}
 	if err != nil {
@@ -280,10 +285,14 @@ func (v *volume) format(cluster dfs.ClusterInfo, uuid string) error {
 	if err := vfs.RemoveStaleTempFiles(v.fs, path.Join(v.dir, "current"), versionFile); err != nil {
 		return err
 	}
-	v.storage = "DS-" + newUUID()
+	storage := "DS-" + newUUID()
 	volumeProps := javaProperties{"layoutVersion": layoutVersion, "storageType": "DATA_NODE", "clusterID": cluster.ClusterID,
-		"cTime": "0", "datanodeUuid": uuid, "storageID": v.storage}
-	return v.writeProperties(path.Join(v.dir, "current", versionFile), volumeProps)
+		"cTime": "0", "datanodeUuid": uuid, "storageID": storage}
+	if err := v.writeProperties(path.Join(v.dir, "current", versionFile), volumeProps); err != nil {
+		return err
+	}
+	v.storage = storage
+	return nil
 }
 
 func (v *volume) createBlockPool(cluster dfs.ClusterInfo) error {
