@@ -38,8 +38,11 @@ func (sc *Scrubber) scanDirectory(ctx context.Context, dir string, ids []dfs.Blo
 	}
 	for _, id := range ids {
 		r, _ := sc.s.getLoadedReplica(id)
-		if r.State == dfs.ReplicaFinalized && !r.Corrupt && !sc.v.matchesFileSizes(r.Block, sizes) {
-			_ = sc.s.Verify(ctx, id) // it reports what it finds
+		if r.State != dfs.ReplicaFinalized || r.Corrupt {
+			continue
+		}
+		if !sc.v.matchesFileSizes(r.Block, sizes) || sc.v.lacksStripeUnits(r.Block) {
+			_, _ = sc.Verify(ctx, id, nil) // it reports what it finds, and has an array repair itself
 		}
 	}
 }
@@ -50,6 +53,13 @@ func (v *volume) matchesFileSizes(b dfs.Block, sizes map[string]int64) bool {
 	dataSize, hasData := sizes[b.ID.String()]
 	meta := metaFileInfo{b.GenStamp, inFinalized, sizes[metaFileName(b.ID, b.GenStamp)]}
 	return hasData && dataSize == b.Length && v.validateMetaFileSize(b.ID, meta, dataSize) == nil
+}
+
+// lacksStripeUnits reports whether the volume is an array whose disks lack a part of a finalized
+// replica. An array lists its directories from memory.
+func (v *volume) lacksStripeUnits(b dfs.Block) bool {
+	return v.redundant != nil && (v.redundant.LacksStripeUnits(v.dataPath(b.ID, inFinalized)) ||
+		v.redundant.LacksStripeUnits(v.metaPath(b.ID, b.GenStamp, inFinalized)))
 }
 
 // forgetFinalizedDirsIfMissing makes the volume create the subdirectories of finalized/ again, if

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/blockstore/array"
 	"redoubt/dfs"
 	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
@@ -46,4 +47,41 @@ func TestDirectoryScanFindsVanishedFilesAndACopyReplacesThem(t *testing.T) {
 			require.NoError(t, s.Verify(t.Context(), 1))
 		})
 	}
+}
+
+func TestDirectoryScanFindsVanishedStripeUnits(t *testing.T) {
+	disk := faultfs.New(vfs.NewMem())
+	a, err := array.Open(threeDiskRAID5Config(disk))
+	require.NoError(t, err)
+	t.Cleanup(func() { a.Close() })
+	s := openTestStore(t, testConfig(a, "/d"))
+	data := patternBytes(2500)
+	r := writeReplica(t, s, 1, 5, data[:1100])
+	w, err := s.Append(r.Block, 6, 1100) // the last stripe moves to the copy-on-write file
+	require.NoError(t, err)
+	require.NoError(t, writePackets(w, data, 1100, 512))
+	_, err = w.Finalize()
+	require.NoError(t, err)
+	scanWithout := func(members ...string) {
+		for _, member := range members {
+			entries, err := disk.ReadDir(member + "/o/0")
+			require.NoError(t, err)
+			for _, e := range entries {
+				require.NoError(t, disk.Remove(member+"/o/0/"+e.Name))
+			}
+		}
+		s.Scrubber(r.Storage).ScanDirectories(t.Context())
+	}
+
+	disk.ResetTrace()
+	scanWithout()
+	for _, op := range disk.Trace() {
+		require.Equal(t, faultfs.Stat, op.Kind, "an intact replica is not read")
+	}
+	for _, member := range []string{"/m0", "/m1", "/m2"} {
+		scanWithout(member)
+		require.Empty(t, s.CorruptReplicas(), "each loss is repaired before the next")
+	}
+	scanWithout("/m0", "/m1")
+	require.Len(t, s.CorruptReplicas(), 1)
 }

@@ -89,6 +89,7 @@ type ScrubStats struct{ Replicas, Bytes, Corrupt int64 }
 type redundantFS interface {
 	VerifyFile(ctx context.Context, name string, wait func(context.Context, int) error) error
 	VerifyMetadata() error
+	LacksStripeUnits(name string) bool
 	// ReleaseReservedSpace makes room for a small file on full disks.
 	ReleaseReservedSpace()
 }

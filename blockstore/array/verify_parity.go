@@ -109,6 +109,43 @@ func (a *Array) VerifyFile(ctx context.Context, name string, throttle func(conte
 	return errors.Join(err, a.dropFileReference(n, w))
 }
 
+// LacksStripeUnits reports whether an active disk has lost or truncated a file with stripe units of
+// the named file. It reads no data, and a concurrent change may mislead it. VerifyFile repairs it.
+func (a *Array) LacksStripeUnits(name string) bool {
+	a.mu.Lock()
+	e, err := a.tree.lookup(name)
+	if err != nil || e.isDir() {
+		a.mu.Unlock()
+		return false
+	}
+	id := e.file.id
+	size, slotMap := e.file.loggedSize, e.file.slotMap
+	a.mu.Unlock()
+	for _, m := range a.memberDisks() {
+		for fileKind, want := range a.computeUnitFileSizes(id, size, slotMap, m.diskIndex) {
+			if want == 0 || !m.hasState(Active) {
+				continue
+			}
+			if have, err := m.fs.Stat(stripeUnitPath(m.dir, id, fileKind)); err != nil || have.Size < want {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// computeUnitFileSizes returns the least sizes of a file's main and copy-on-write files on one disk.
+func (a *Array) computeUnitFileSizes(id uint64, size int64, slotMap map[int64]int64, diskIndex int) (sizes [2]int64) {
+	for stripe := int64(0); stripe*a.geo.StripeBytes() < size; stripe++ {
+		dataIndex := a.geo.DataIndex(a.stripeIndexForParityRotation(id, stripe), diskIndex)
+		if length := a.stripeUnitLength(dataIndex, size-stripe*a.geo.StripeBytes()); length > 0 {
+			fileKind, off := a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(slotMap, stripe))
+			sizes[fileKind] = max(sizes[fileKind], off+unitHeader+length)
+		}
+	}
+	return sizes
+}
+
 func (a *Array) verifyFile(ctx context.Context, n *inode, state *fileState, rep *Report, throttle func(context.Context, int) error) error {
 	knownCorrupt := len(rep.Corrupt)
 	for first := int64(0); ; first += int64(a.rows) {
