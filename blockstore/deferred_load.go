@@ -76,7 +76,8 @@ func (s *Store) recoverSuspects(
 }
 
 // LoadDeferredReplicas retries the crash recovery for which volumes lacked space or file
-// descriptors. It returns the replicas that it has loaded, which the NameNode must be told of.
+// descriptors. It returns the replicas that it has loaded, which the NameNode must be told of. For
+// one that was a duplicate, it returns the replica that stays in service.
 func (s *Store) LoadDeferredReplicas() (loaded []Replica) {
 	for _, v := range s.volumes() {
 		if v.deferred.Load() != nil {
@@ -99,7 +100,8 @@ func (s *Store) retryDeferredLoad(v *volume) (loaded []Replica) {
 		s.failVolume(v, err)
 	}
 	for _, id := range slices.Sorted(maps.Keys(d.replicas)) {
-		if r, ok := s.getLoadedReplica(id); ok && r.Storage == v.storage {
+		_, err := s.findDeferredReplica(id)
+		if r, ok := s.getLoadedReplica(id); ok && (r.Storage == v.storage || err == nil) {
 			loaded = append(loaded, r)
 		}
 	}

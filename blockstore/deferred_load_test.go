@@ -78,6 +78,25 @@ func TestQuarantineIsSweptWhileReplayIsDeferred(t *testing.T) {
 	})
 }
 
+// Until the next block report, the NameNode takes the deferred replica for a corrupt one.
+func TestDeferredDuplicateIsReportedOnceItIsQuarantined(t *testing.T) {
+	runWALTest(t, func(t *testing.T, f *walFixture) {
+		require.NoError(t, f.writeFinalizedBlock(f.s, 2, 10, 900))
+		require.NoError(t, f.s.AddVolume(VolumeConfig{Dir: "/w"}))
+		faults := faultfs.New(f.cloneAfterKill())
+		s := openTestStore(t, testConfig(faults, "/w"))
+		newer := writeReplica(t, s, 2, 11, sourceData[:900])
+		require.NoError(t, s.Close())
+		faults.SetHook(faultfs.FailOn(syscall.ENOSPC, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Write && strings.Contains(op.Name, "blk_")
+		}))
+		s = openTestStore(t, testConfig(faults, "/v", "/w"))
+		require.Empty(t, s.LoadDeferredReplicas())
+		faults.SetHook(nil)
+		require.Contains(t, s.LoadDeferredReplicas(), newer)
+	})
+}
+
 // descriptorLimit is a file system on which only a few files can be open for writing at a time.
 type descriptorLimit struct {
 	vfs.FS
