@@ -67,7 +67,7 @@ func (n *NameNode) addOpenFileProblems(list *health.Problems) {
 	list.AddCount(health.BlocksRecoveryWaiting, health.Critical, counts.waiting,
 		"file stays open, because its lease recovery is waiting for a DataNode",
 		"files stay open, because their lease recoveries are waiting for DataNodes",
-		"Start the DataNodes that fs fsck / names. If they are lost, run fs debug forceRecoverLease.")
+		"Start the DataNodes that fs fsck / names, with all their disks mounted. If they are lost, run fs debug forceRecoverLease.")
 	n.addUnprovenLengthProblem(list)
 	list.AddCount(health.BlocksOpenLowRedundancy, health.Warning, counts.underReplicated,
 		"block is being written to too few DataNodes", "blocks are being written to too few DataNodes",

@@ -26,7 +26,8 @@ const recoverLateMount = "Stop the DataNode. If it has run without its disks, it
 func (p *Problems) AddChangedPaths(node string, dirs []string) {
 	if len(dirs) > 0 {
 		p.Add(DataNodePathChanged, Warning, "DataNode "+node+" has stopped using "+strings.Join(dirs, ", ")+
-			": a disk was mounted or unmounted there while it was running, or the directory was moved", recoverLateMount)
+			": a disk was mounted or unmounted there while it was running, or the directory was moved",
+			"Do this before anything else that is advised for these directories. "+recoverLateMount)
 	}
 }
 
