@@ -17,6 +17,8 @@ type Disk struct {
 
 	// hadFault is set once the disk has been damaged, has stalled or has returned an error.
 	hadFault atomic.Bool
+	// isLeftOut is set while a DataNode's configuration lacks the volume.
+	isLeftOut atomic.Bool
 
 	mu     sync.Mutex // also held during each I/O operation on the disk
 	mem    *vfs.Mem

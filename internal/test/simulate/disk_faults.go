@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -431,6 +432,86 @@ func revertDisk(in *injection, d *Disk) {
 		in.c.Kill(d.Node, simnet.Reset)
 		in.c.reportDamage(d, "")
 		d.setContents(old.CrashClone(vfs.Choice{}))
+	})
+}
+
+// leaveOutVolume restarts a DataNode without one of its volumes, and with it when the fault ends.
+// In half of the cases, an empty directory stands in for the volume, as its mount point would. The
+// operator then keeps that directory as a further volume, so no replica is destroyed.
+func leaveOutVolume(in *injection, d *Disk) {
+	c, n := in.c, d.Node
+	if slices.ContainsFunc(n.Disks, func(d *Disk) bool { return d.IsLost() || d.isLeftOut.Load() }) {
+		return
+	}
+	in.reportInjected("%v", d)
+	defer c.preventRestart(n)()
+	c.Kill(n, simnet.Reset)
+	d.isLeftOut.Store(true)
+	if in.randomInt(2) == 0 {
+		addEmptyVolume(c, n)
+	}
+	in.onEnd(func() {
+		d.isLeftOut.Store(false)
+		c.restartProcess(n)
+	})
+}
+
+// addEmptyVolume gives a stopped DataNode another disk. Until that is formatted, it fails a startup
+// in which all others have failed: it would become a new DataNode, which they could not rejoin.
+func addEmptyVolume(c *Cluster, n *Node) {
+	others := n.Disks
+	added := newDisks(n, others[0].Dir, len(others)+1)[len(others)]
+	n.Disks = append(n.Disks, added)
+	isUsable := func(d *Disk) bool {
+		_, failed := n.currentIncarnation().failedDisks.Load(d)
+		return !failed && !d.isLeftOut.Load()
+	}
+	c.addDiskRule(func(d *Disk, _ faultfs.Op) diskOutcome {
+		if d == added && openedDataNode(n) == nil && !slices.ContainsFunc(others, isUsable) {
+			if _, err := d.Current().Stat(d.Dir + "/current/VERSION"); err != nil {
+				return diskOutcome{err: syscall.EIO}
+			}
+		}
+		return diskOutcome{}
+	})
+}
+
+// leaveOutVolumeAfterPowerFailure prefers a volume with an open block, and cuts the power of the
+// other DataNodes. The volume that is left out may then have the only copy of flushed bytes.
+func leaveOutVolumeAfterPowerFailure(in *injection, d *Disk) {
+	isOpen := func(name string) bool { return strings.Contains(name, "/rbw/") }
+	var busy []*Disk
+	for _, n := range in.c.DataNodes {
+		busy = append(busy, n.Disks...)
+	}
+	busy = slices.DeleteFunc(busy, func(d *Disk) bool { return d.listFiles(isOpen) == nil })
+	d = cmp.Or(pickOne(in, busy), d)
+	for _, n := range cloneWithout(in.c.DataNodes, d.Node) {
+		defer in.powerOff(n)()
+	}
+	leaveOutVolume(in, d)
+}
+
+// mountDiskLate restarts a DataNode on the empty mount point of a disk. When the fault ends, it
+// restarts with the disk, which hides what was written meanwhile.
+func mountDiskLate(in *injection, d *Disk) {
+	if slices.ContainsFunc(d.Node.Disks, func(d *Disk) bool { return d.hadFault.Load() }) {
+		return // a DataNode that has formatted all its mount points refuses to get only one disk back
+	}
+	restartOn := func(contents *vfs.Mem) {
+		defer in.c.preventRestart(d.Node)()
+		in.c.Kill(d.Node, simnet.Reset)
+		in.c.reportDamage(d, "")
+		d.setContents(contents)
+	}
+	in.reportInjected("%v", d)
+	serial, _ := d.history()
+	unmounted := d.CloneCurrent()
+	restartOn(newMemWithDir(d.Dir))
+	in.onEnd(func() {
+		if now, _ := d.history(); now == serial { // otherwise the disk has been lost or replaced
+			restartOn(unmounted)
+		}
 	})
 }
 

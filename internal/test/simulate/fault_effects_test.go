@@ -24,6 +24,7 @@ import (
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
+	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
 
@@ -586,6 +587,8 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return losesDisks(1)
 	case "lose", "lose-expendable", "retire", "array-second-failure":
 		return losesDisks(2)
+	case "absent-volume", "power-then-absent-volume", "late-mount":
+		return hidesVolume
 	case "old-disk":
 		return revertsDisk
 	case "isolate", "pause", "break-connections":
@@ -635,6 +638,33 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return holdsRestorePoint
 	}
 	return nil
+}
+
+// hidesVolume requires that one storage ID is missing from the heartbeats, until the fault ends.
+func hidesVolume(lab *faultLab, inject func() func()) {
+	listStorages := func() (ids []string) {
+		time.Sleep(3 * time.Second)
+		var seen sync.Map
+		defer lab.addObserver(Observer{RPC: func(call RPC) {
+			if req, ok := call.Request.(*control.HeartbeatRequest); ok {
+				for _, s := range req.Storages {
+					seen.Store(s.UUID, true)
+				}
+			}
+		}})()
+		time.Sleep(3 * time.Second)
+		for id := range seen.Range {
+			ids = append(ids, id.(string))
+		}
+		return ids
+	}
+	before := listStorages()
+	end := inject()
+	during := listStorages()
+	isMissing := func(id string) bool { return !slices.Contains(during, id) }
+	require.Equal(lab.t, 1, countFunc(before, isMissing))
+	end()
+	require.Subset(lab.t, listStorages(), before)
 }
 
 // labConfig returns the smallest cluster to which a kind of fault applies.

@@ -5,6 +5,7 @@ func hasTwoNameDirs(cfg Config) bool        { return cfg.NameDirs > 1 }
 func hasRedundantNamespace(cfg Config) bool { return hasRaftGroup(cfg) || hasTwoNameDirs(cfg) }
 func hasArrays(cfg Config) bool             { return cfg.ArrayDisks > 0 }
 func hasVolumes(cfg Config) bool            { return !hasArrays(cfg) }
+func hasSeveralVolumes(cfg Config) bool     { return hasVolumes(cfg) && cfg.Volumes > 1 }
 func hasScrubbing(cfg Config) bool          { return cfg.ScrubPeriod > 0 }
 func hasDefaultTimers(cfg Config) bool      { return cfg.DefaultTimers }
 
@@ -227,6 +228,20 @@ var faultKinds = []FaultInfo{
 		Kind: "old-disk-datanode", Classes: []int{12, 22}, Damage: ReplicaDamage,
 		DelaysDamage: true,
 		begin:        faultOnRandomDisk(roleDataNode, revertDisk),
+	},
+	// These two need the overlay because they change Node.Disks, which has no lock.
+	{
+		Kind: "absent-volume", Classes: []int{22}, NeedsOverlay: true,
+		requires: hasSeveralVolumes, begin: faultOnRandomDisk(roleDataNode, leaveOutVolume),
+	},
+	{
+		Kind: "power-then-absent-volume", Classes: []int{2, 22}, Damage: UnsyncedDamage,
+		NeedsOverlay: true, requires: hasSeveralVolumes,
+		begin: faultOnRandomDisk(roleDataNode, leaveOutVolumeAfterPowerFailure),
+	},
+	{
+		Kind: "late-mount", Classes: []int{22}, Damage: ReplicaDamage,
+		DelaysDamage: true, begin: faultOnRandomDisk(roleDataNode, mountDiskLate),
 	},
 	{
 		Kind: "old-disk-namenode", Classes: []int{15, 22}, Damage: NamespaceDamage,

@@ -77,7 +77,9 @@ func (in *Inspector) recordStart(n *Node) {
 		state.epochAtStart, state.openAtStart = 0, nil
 		if !in.c.isNameNode(n) && !n.hasArray {
 			for _, v := range in.volumeViewsLocked(n, currentState) {
-				state.epochAtStart = max(state.epochAtStart, v.readEpoch())
+				if !v.disks[0].isLeftOut.Load() {
+					state.epochAtStart = max(state.epochAtStart, v.readEpoch())
+				}
 				state.openAtStart = append(state.openAtStart, v.listReplicaFiles(v.pool+"/rbw")...)
 				for id, writes := range v.logged {
 					if !slices.ContainsFunc(v.readReplicas(id), func(r diskReplica) bool { return r.finalized }) {

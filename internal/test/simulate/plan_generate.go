@@ -140,6 +140,12 @@ var faultHints = map[FaultKind]faultHint{
 	"partition-transfers":     {minDuration: 6 * time.Second, during: workload.RecoverLease},
 	"partition-raft-peer":     {weight: 3, minDuration: 6 * time.Second},
 	"pause-in-block-recovery": {minDuration: 18 * time.Second, during: workload.RecoverLease},
+	"absent-volume":           {weight: 3, minDuration: 6 * time.Second, during: workload.Append},
+	"late-mount":              {minDuration: 2 * time.Second, before: workload.Open, during: workload.RecoverLease},
+	"power-then-absent-volume": {
+		weight: 3, minDuration: 12 * time.Second,
+		before: workload.Open, during: workload.RecoverLease,
+	},
 	"power-then-partition": {
 		weight: 2, minDuration: 12 * time.Second,
 		before: workload.Open, during: workload.RecoverLease,

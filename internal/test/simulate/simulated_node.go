@@ -74,7 +74,9 @@ func (n *Node) dirs() (dirs []string) {
 
 func (n *Node) volumes() (volumes []blockstore.VolumeConfig) {
 	for _, d := range n.Disks {
-		volumes = append(volumes, blockstore.VolumeConfig{Dir: d.Dir})
+		if !d.isLeftOut.Load() {
+			volumes = append(volumes, blockstore.VolumeConfig{Dir: d.Dir})
+		}
 	}
 	return volumes
 }
@@ -151,11 +153,11 @@ func (in *incarnation) recordDiskError(d *Disk) {
 	}
 }
 
-// hasOnlyFailedDisks reports whether every disk is lost or has returned an injected error.
+// hasOnlyFailedDisks reports whether every disk is lost, left out, or has had an injected error.
 func (in *incarnation) hasOnlyFailedDisks() bool {
 	return !slices.ContainsFunc(in.node.Disks, func(d *Disk) bool {
 		_, failed := in.failedDisks.Load(d)
-		return !failed && !d.IsLost()
+		return !failed && !d.IsLost() && !d.isLeftOut.Load()
 	})
 }
 
