@@ -218,7 +218,9 @@ func (m *machine) markCorrupt() error {
 func (m *machine) delete() error {
 	d := m.store.Invalidate(dfs.Block{ID: blockID, GenStamp: m.lastGenStamp})
 	if d.Outcome != blockstore.Kept || m.hasFault(crash) {
-		m.promises = slices.DeleteFunc(m.promises, func(p promise) bool { return p.Length <= d.Replica.Block.Length })
+		m.promises = slices.DeleteFunc(m.promises, func(p promise) bool {
+			return p.Length <= d.Replica.Block.Length // a longer one stays in the quarantine
+		})
 	}
 	if d.Outcome == blockstore.Deleted {
 		m.checkAbsence("Invalidate")

@@ -146,11 +146,13 @@ func (m *machine) checkSafety() {
 		reported = append(reported, m.store.Replicas(storage)...)
 	}
 	isListed := slices.ContainsFunc(reported, func(x blockstore.Replica) bool { return x.Block == r.Block })
-	m.require(isListed == (err == nil), 5, "the lookup finds %s, but the report has %v", describe(r), reported)
+	m.require(isListed == (err == nil), 5, "the lookup finds %s, but the report has %v",
+		describe(r), reported)
 	if isComplete && !m.hasFault(full, overfull) {
 		for _, p := range m.listPromisesInService() {
 			p.isFinalized = false // until checkContents, an error may keep the replica from loading
-			m.require(p.isKeptBy(r), 3, "%d bytes of %v were acknowledged, but there is %s", p.Length, p.Block, describe(r))
+			m.require(p.isKeptBy(r), 3, "%d bytes of %v were acknowledged, but there is %s",
+				p.Length, p.Block, describe(r))
 		}
 	}
 }
@@ -159,7 +161,8 @@ func (m *machine) checkSafety() {
 func (m *machine) checkContents() {
 	m.requireAllVolumes(7)
 	mark, err := m.store.Watermark()
-	m.require(err == nil && mark.Epoch >= m.epoch, 3, "the epoch is %d, not %d: %v", mark.Epoch, m.epoch, err)
+	m.require(err == nil && mark.Epoch >= m.epoch, 3, "the epoch is %d, not %d: %v",
+		mark.Epoch, m.epoch, err)
 	if m.isRotten {
 		m.mustRun(9, idle)
 	}
@@ -170,7 +173,8 @@ func (m *machine) checkContents() {
 		if p.isKeptBy(r) {
 			err = m.read(r.Block.GenStamp, p.Length)
 		}
-		m.require(err == nil || p.mayBeDisplaced, 3, "%d bytes of %v were acknowledged, but: %v", p.Length, p.Block, err)
+		m.require(err == nil || p.mayBeDisplaced, 3, "%d bytes of %v were acknowledged, but: %v",
+			p.Length, p.Block, err)
 		for _, q := range quarantined {
 			if err != nil && q.Block.GenStamp >= p.GenStamp && q.Block.Length >= p.Length {
 				err = m.read(q.Block.GenStamp, p.Length)
@@ -267,7 +271,8 @@ func (m *machine) checkRecovery() {
 	m.checkPowerFailures(1)
 	m.mustRun(7, deleteBlock, sweepDeleted)
 	for i, v := range m.store.Volumes() {
-		m.require(v.Used+v.Quarantined == 0 && v.Replicas == 0, 8, "%s counts %d replicas and %d bytes", v.Dir, v.Replicas, v.Used+v.Quarantined)
+		m.require(v.Used+v.Quarantined == 0 && v.Replicas == 0, 8, "%s counts %d replicas and %d bytes",
+			v.Dir, v.Replicas, v.Used+v.Quarantined)
 		for _, name := range listFiles(m.fileSystem(i), "/v") {
 			m.require(!strings.Contains(name, "blk_"), 8, "%s still has %s", volumeName(i), name)
 		}

@@ -273,7 +273,9 @@ func (l *layout) runCall(t *testing.T, first []call, c call, inject injection) (
 }
 
 // startupStep matches the operations with which every startup begins, whatever the replica's state.
-var startupStep = regexp.MustCompile(`^(lock|protect) |VERSION|^mkdir .*/(v|m1|o|meta|finalized|rbw|tmp|aside)$|^readdir .*/(current|tmp|m1)$|/m1/array`)
+var startupStep = regexp.MustCompile(`^(lock|protect) |VERSION` +
+	`|^mkdir .*/(v|m1|o|meta|finalized|rbw|tmp|aside)$` +
+	`|^readdir .*/(current|tmp|m1)$|/m1/array`)
 
 // listFaults returns the faults to inject at an operation. It omits lasting faults that would leave
 // the same disk as at a later operation.
@@ -283,12 +285,18 @@ func (l *layout) listFaults(s step, includeStartup bool) []fault {
 		return nil // the other layouts cover a plain volume, and an array hides a read error
 	case op.Kind == faultfs.Close, !includeStartup && startupStep.MatchString(op.String()):
 		return nil
-	case op.Kind == faultfs.Write:
-		return []fault{ioError, failed, stalled, overfull, crash, full}
-	case op.IsMutation():
-		return []fault{ioError, failed, stalled, overfull, crash}
+	case !op.IsMutation():
+		return []fault{ioError}
 	}
-	return []fault{ioError}
+	faults := []fault{ioError, overfull, crash}
+	if s.op.Kind == faultfs.Write {
+		faults = append(faults, full)
+	}
+	// On an array, the steps up to the sync of its log are one operation of the store.
+	if !l.hasArray || s.op.Kind == faultfs.Sync && strings.Contains(s.op.Name, "/meta/log") {
+		faults = append(faults, failed, stalled)
+	}
+	return faults
 }
 
 // isInSample reports whether to run the case that the test's name and key identify. The default
@@ -370,6 +378,7 @@ func (m *machine) run(c call) error {
 func (m *machine) mustRun(invariant int, calls ...call) {
 	for _, c := range calls {
 		err := m.run(c)
-		m.require(err == nil, invariant, "%s: %s", c.name, strings.ReplaceAll(fmt.Sprint(err), "\n", "; "))
+		m.require(err == nil, invariant, "%s: %s", c.name,
+			strings.ReplaceAll(fmt.Sprint(err), "\n", "; "))
 	}
 }
