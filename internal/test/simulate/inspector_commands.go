@@ -88,6 +88,9 @@ func (in *Inspector) recordStart(n *Node) {
 					}
 				}
 			}
+			if len(n.volumes()) < len(n.Disks) { // only the volume that is left out may have the epoch
+				state.epoch = min(state.epoch, state.epochAtStart)
+			}
 		}
 		if n.currentIncarnation().followsShutdown { // its witnesses remain witnesses
 			state.openAtStart = before
