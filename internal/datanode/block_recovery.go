@@ -13,6 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
 )
@@ -290,6 +291,10 @@ func (dn *DataNode) recoverReplicas(
 	short, err := r.updateReplicas(ctx, commit)
 	if err != nil {
 		return err
+	}
+	// Below that level, only an operator could accept the length.
+	if r.evidence.MayHideLongerReplica() && dn.FeatureLevel() >= feature.RecoveryMembers {
+		commit.Unproven = true
 	}
 	for _, err := range r.errs {
 		log.Warn("replica excluded from recovery", "block", cmd.Block.String(), "err", err)

@@ -15,6 +15,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -156,6 +157,23 @@ func TestMissingReplicaProvesNothingAfterVolumeChange(t *testing.T) {
 	require.True(t, commit.Delete)
 	nodes[0].reportVolumeChange()
 	require.ErrorContains(t, nodes[0].recoverReplicas(t.Context(), cmd, clientFor, &commit, log), "has not responded")
+}
+
+// The member may have put the replica on a volume that is now left out.
+func TestMemberWithoutReplicaLeavesLengthUnprovenUnlessItHasLostNothing(t *testing.T) {
+	_, nodes := startCluster(t, 1)
+	n := nodes[0]
+	require.NoError(t, n.raiseFeatureLevel(&control.HeartbeatReply{Level: feature.Latest}))
+	self := func(*protocol.Target) control.DataNode { return n.DataNode }
+	for _, incarnation := range []uint64{0, n.incarnation.Load()} {
+		cmd := protocol.Command{
+			PoolID: testCluster.PoolID, Block: dfs.Block{ID: 1}, RecoveryID: 6, NewLength: -1,
+			Targets: []protocol.Target{n.asCommandTarget()}, Incarnation: incarnation,
+		}
+		var commit control.CommitSyncRequest
+		require.NoError(t, n.recoverReplicas(t.Context(), cmd, self, &commit, slog.New(slog.DiscardHandler)))
+		require.Equal(t, incarnation == 0, commit.Unproven)
+	}
 }
 
 // "Not found" would make a reader, or the primary of a recovery, take the block for empty.

@@ -16,6 +16,8 @@
 package blockrecovery
 
 import (
+	"slices"
+
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 )
@@ -56,6 +58,13 @@ type Evidence struct {
 
 // IsIncomplete reports whether a replica may exist that e lacks.
 func (e *Evidence) IsIncomplete() bool { return e.Absent+e.Stale > 0 || e.Unlisted }
+
+// MayHideLongerReplica reports whether the length rests on a member's word that it has no replica.
+// That is no reason to wait, but no proof either: the member may be running without one of its disks.
+func (e *Evidence) MayHideLongerReplica() bool {
+	isIntactWitness := func(r protocol.Replica) bool { return IsWitness(r, e.Block) && r.Block.Length >= e.LoggedLength() }
+	return e.Empty > 0 && !e.Exact && !slices.ContainsFunc(e.Replicas, isIntactWitness)
+}
 
 // LoggedLength returns the block's length in the edit log, whether it is binding or not.
 func (e *Evidence) LoggedLength() int64 { return max(e.Block.Length, e.Flushed) }
