@@ -75,3 +75,19 @@ func TestImportQuarantinesOlderAndQuarantinedReplicas(t *testing.T) {
 		}
 	}
 }
+
+// A store that can read none of its formatted volumes gives an empty one a new identity.
+func TestImportMergesVolumesThatHaveGotTwoIdentities(t *testing.T) {
+	disk := vfs.NewMem()
+	for i, dir := range []string{"/v", "/w"} {
+		s := openTestStore(t, testConfig(disk, dir))
+		writeReplica(t, s, uint64(i+1), 5, sourceData[:900])
+		require.NoError(t, s.Close())
+	}
+	_, err := Open(testConfig(disk, "/v", "/w"))
+	require.ErrorContains(t, err, "redoubt.datanode.import.dir")
+	s := openTestStore(t, testConfig(disk, "/v"))
+	_, err = s.ImportVolume(t.Context(), VolumeConfig{Dir: "/w"})
+	require.NoError(t, err)
+	require.Equal(t, 2, s.Volumes()[0].Replicas)
+}

@@ -121,7 +121,8 @@ func (s *Store) openVolumes() error {
 			first, s.uuid = v, uuid
 		} else if uuid != s.uuid {
 			return volumeIdentityErrorf("%s belongs to DataNode %s, but %s to DataNode %s; "+
-				"check that every disk is mounted", first.name, s.uuid, v.name, uuid)
+				"check that every disk is mounted. If so, merge them: start once with one DataNode's volumes in "+
+				"redoubt.datanode.import.dir instead of dfs.datanode.data.dir", first.name, s.uuid, v.name, uuid)
 		}
 	}
 	if s.uuid == "" {
