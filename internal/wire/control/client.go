@@ -25,6 +25,8 @@ type ClientConfig struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// DialTimeout limits one connection attempt. The default is 10 s.
 	DialTimeout time.Duration
+	// ResponseTimeout is as in hadooprpc.Options.
+	ResponseTimeout time.Duration
 	// MinBackoff and MaxBackoff bound the delay after a failed connection attempt. It doubles each
 	// time, with a random reduction of up to half. The defaults are 50 ms and 5 s.
 	MinBackoff, MaxBackoff time.Duration
@@ -86,6 +88,7 @@ func (c *client) getConn(ctx context.Context) (*hadooprpc.Conn, error) {
 	}
 	conn, err := hadooprpc.Dial(ctx, c.cfg.Addr, hadooprpc.Options{
 		User: c.cfg.User, Auth: c.cfg.Auth, Protocol: c.protocol, Dial: c.cfg.Dial, DialTimeout: c.cfg.DialTimeout,
+		ResponseTimeout: c.cfg.ResponseTimeout,
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()

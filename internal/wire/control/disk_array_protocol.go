@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 
 	"redoubt/dfs"
@@ -73,6 +74,7 @@ type ArrayClient struct{ *client }
 
 // NewArrayClient returns a client that connects on first use.
 func NewArrayClient(cfg ClientConfig) *ArrayClient {
+	cfg.ResponseTimeout = cmp.Or(cfg.ResponseTimeout, -1) // a verification takes as long as reading the disks
 	return &ArrayClient{newClient(cfg, ArrayProtocol)}
 }
 

@@ -7,9 +7,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"redoubt/dfs"
@@ -37,6 +39,10 @@ type Options struct {
 	// OnPing, if set, is called before each ping. A hung server accepts pings without responding,
 	// so this lets a client fail over. It must not block or call Close.
 	OnPing func()
+	// ResponseTimeout closes a connection whose calls have received no data for this long. Without
+	// it, a machine that has vanished holds them until TCP gives up, which takes a quarter of an hour.
+	// The default is 2 min, as in Hadoop; a negative value means none.
+	ResponseTimeout time.Duration
 	// WriteTimeout closes a connection whose server accepts no data for this long (default 1 min).
 	WriteTimeout time.Duration
 	// Seen, if set, records the highest transaction ID in any response. Each call sends that ID.
@@ -291,7 +297,7 @@ func (c *Conn) registerPendingCall(id int32, p *pendingCall) error {
 	}
 	if len(c.pending) == 0 {
 		c.lastRead.Store(int64(time.Since(c.start)))
-		_ = c.nc.SetReadDeadline(time.Now().Add(c.pingInterval())) // ignore the error: readLoop reports a closed connection
+		_ = c.nc.SetReadDeadline(c.nextReadDeadline(0)) // ignore the error: readLoop reports a closed connection
 	}
 	c.pending[id] = p
 	return nil
@@ -332,6 +338,18 @@ func (c *Conn) sendRequest(t Target, callID, retryCount int32, encode func([]byt
 
 func (c *Conn) pingInterval() time.Duration { return cmp.Or(c.opts.PingInterval, time.Minute) }
 
+func (c *Conn) responseTimeout() time.Duration {
+	if c.opts.ResponseTimeout < 0 {
+		return math.MaxInt64
+	}
+	return cmp.Or(c.opts.ResponseTimeout, 2*time.Minute)
+}
+
+// nextReadDeadline returns when to check again on a server that has been silent for the given time.
+func (c *Conn) nextReadDeadline(silence time.Duration) time.Time {
+	return time.Now().Add(min(c.pingInterval(), c.responseTimeout()-silence))
+}
+
 // readLoop reads responses until the connection ends.
 func (c *Conn) readLoop() {
 	defer c.wg.Done()
@@ -358,23 +376,26 @@ func (c *Conn) readLoop() {
 	}
 }
 
-// handleReadTimeout pings the server if calls have waited for PingInterval without any data, so
-// that TCP detects a dead machine. Without pending calls it clears the read deadline.
+// handleReadTimeout pings the server if calls have waited for PingInterval without any data, and
+// fails after ResponseTimeout. Without pending calls it clears the read deadline.
 func (c *Conn) handleReadTimeout() error {
 	c.mu.Lock()
-	waiting := len(c.pending) > 0
-	c.mu.Unlock()
-	deadline := time.Time{}
-	if waiting {
-		if since := time.Since(c.start) - time.Duration(c.lastRead.Load()); since >= c.pingInterval() {
-			if c.opts.OnPing != nil {
-				c.opts.OnPing() // call OnPing first, because the ping may block on a hung server
-			}
-			c.sendPing()
-		}
-		deadline = time.Now().Add(c.pingInterval())
+	if len(c.pending) == 0 {
+		defer c.mu.Unlock() // or this could clear the deadline of the next call
+		return c.nc.SetReadDeadline(time.Time{})
 	}
-	return c.nc.SetReadDeadline(deadline)
+	c.mu.Unlock()
+	silence := time.Since(c.start) - time.Duration(c.lastRead.Load())
+	if silence >= c.responseTimeout() {
+		return fmt.Errorf("no response for %v: %w", c.responseTimeout(), syscall.ETIMEDOUT)
+	}
+	if silence >= c.pingInterval() {
+		if c.opts.OnPing != nil {
+			c.opts.OnPing() // call OnPing first, because the ping may block on a hung server
+		}
+		c.sendPing()
+	}
+	return c.nc.SetReadDeadline(c.nextReadDeadline(silence))
 }
 
 func (c *Conn) sendPing() {

@@ -3,6 +3,7 @@ package hadooprpc
 import (
 	"bytes"
 	"context"
+	"io"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -36,7 +37,7 @@ func TestClientPingsWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()
 		var pings atomic.Int32
-		c, err := NewConn(ours, Options{User: user, OnPing: func() { pings.Add(1) }})
+		c, err := NewConn(ours, Options{User: user, ResponseTimeout: -1, OnPing: func() { pings.Add(1) }})
 		require.NoError(t, err)
 		result := make(chan error, 1)
 		go func() {
@@ -227,4 +228,21 @@ func FuzzServer(f *testing.F) {
 		<-drained
 		require.NoError(t, s.Close())
 	})
+}
+
+func TestCallToSilentServerTimesOut(t *testing.T) {
+	for timeout, want := range map[time.Duration]time.Duration{0: 2 * time.Minute, time.Second: time.Second, 70 * time.Second: 70 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			ours, theirs := net.Pipe()
+			go func() { _, _ = io.Copy(io.Discard, theirs) }()
+			c, err := NewConn(ours, Options{User: user, ResponseTimeout: timeout})
+			require.NoError(t, err)
+			defer c.Close()
+			time.Sleep(time.Hour) // an idle connection stays open
+			start := time.Now()
+			_, err = c.CallBytes(t.Context(), echoServerMethod("x"), nil)
+			require.ErrorIs(t, err, ErrBroken)
+			require.Equal(t, want, time.Since(start))
+		})
+	}
 }
