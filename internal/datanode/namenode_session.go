@@ -49,6 +49,10 @@ type session struct {
 	reportInterval    time.Duration // interval between full block reports
 }
 
+// nameNodeTimeout is how long a silent NameNode is waited for, before its name is resolved again. It
+// outlasts a pause of 50 s, which must fail no call, and still finds a new address within a minute.
+const nameNodeTimeout = 52 * time.Second
+
 func newSession(dn *DataNode, addr string) *session {
 	refill := time.NewTimer(time.Hour)
 	refill.Stop()
@@ -58,7 +62,7 @@ func newSession(dn *DataNode, addr string) *session {
 		heartbeatInterval: 3 * time.Second, reportInterval: 6 * time.Hour,
 		nn: control.NewNameNodeClient(control.ClientConfig{
 			Addr: addr, User: dn.rpcUser(), Auth: dn.cfg.ToNameNodes, Dial: dn.cfg.Dial, DialTimeout: dn.cfg.Timeouts.Dial,
-			MinBackoff: 20 * time.Millisecond, MaxBackoff: 3 * time.Second,
+			MinBackoff: 20 * time.Millisecond, MaxBackoff: 3 * time.Second, ResponseTimeout: nameNodeTimeout,
 		}),
 	}
 }
@@ -149,8 +153,11 @@ func (s *session) register(ctx context.Context) error {
 		return err
 	}
 	served := s.dn.state.fence.latestEpochAndTxID()
+	// An address that a NameNode has supplied is not sent back, because it may have changed since.
+	node := s.dn.cfg.Address
+	node.UUID = s.dn.ID().UUID
 	reply, err := s.nn.Register(ctx, &control.RegisterRequest{
-		Node:            s.dn.ID(),
+		Node:            node,
 		Cluster:         s.dn.state.cluster,
 		SoftwareVersion: version.String(),
 		Storages:        storageReports(s.dn.Volumes()),
@@ -178,7 +185,7 @@ func (s *session) register(ctx context.Context) error {
 	}
 	s.dn.state.mu.Lock()
 	self := &s.dn.state.self
-	self.IP, self.Host = cmp.Or(self.IP, reply.Node.IP), cmp.Or(self.Host, reply.Node.Host)
+	self.IP, self.Host = cmp.Or(node.IP, reply.Node.IP), cmp.Or(node.Host, reply.Node.Host)
 	s.dn.state.mu.Unlock()
 
 	s.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -548,4 +549,45 @@ func TestRepeatedDeletionIsReportedAgain(t *testing.T) {
 	b := newBlockWithUniqueID()
 	require.NoError(t, nodes[0].invalidateReplicas(nodes[0].sessions[0], newInvalidateCommand(b)))
 	nn.waitForIncrementalReport(t, protocol.ReplicaEvent{Kind: protocol.EventDeleted, Block: b})
+}
+
+// vanishingConn is a connection to a machine that may vanish without closing it.
+type vanishingConn struct {
+	net.Conn
+	hasVanished *atomic.Bool
+}
+
+func (c vanishingConn) Write(p []byte) (int, error) {
+	if c.hasVanished.Load() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func TestFindsNameNodeAtNewAddressWithinAMinute(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		old, moved := startFakeNameNode(t, "127.0.0.1:0"), startFakeNameNode(t, "127.0.0.1:0")
+		var hasMoved atomic.Bool
+		cfg := newTestDataNodeConfig(newMemFS(), "namenode:8020")
+		cfg.Timeouts.Heartbeat = 3 * time.Second
+		dial := cfg.Dial
+		cfg.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
+			if hasMoved.Load() {
+				return dial(ctx, moved.addr)
+			}
+			c, err := dial(ctx, old.addr)
+			return vanishingConn{c, &hasMoved}, err
+		}
+		n := startTestDataNode(t, cfg)
+		n.state.mu.Lock()
+		n.state.self.Host = "supplied-by-the-namenode"
+		n.state.mu.Unlock()
+		hasMoved.Store(true)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		moved.mu.Lock()
+		defer moved.mu.Unlock()
+		require.Equal(t, 1, moved.registered[n.ID().UUID])
+		require.Empty(t, moved.lastRegistration.Node.Host, "the DataNode may have moved too")
+	})
 }
