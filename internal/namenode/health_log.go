@@ -84,7 +84,10 @@ func (n *NameNode) logHealthChanges() {
 		h.missing, h.progress = 0, counts
 		return
 	}
-	n.logMissingBlocks(now, counts.Missing)
+	// Safe mode may end before the last block is reported, and with a single block before the first.
+	if !n.restarted || now.Sub(n.started) >= reportGracePeriod {
+		n.logMissingBlocks(now, counts.Missing)
+	}
 	n.logRepairProgress(now, counts)
 }
 

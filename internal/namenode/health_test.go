@@ -238,3 +238,16 @@ func TestStartupLogsNoMissingBlocks(t *testing.T) {
 		require.NotRegexp(t, "missing|repair", log.take())
 	}, log.configure)
 }
+
+// The threshold of safe mode rounds a single block down to none.
+func TestNoBlockIsLoggedAsMissingBeforeDataNodesCanReport(t *testing.T) {
+	var log recordedLog
+	runClusterTest(t, func(t *testing.T, tc *testCluster) {
+		tc.writeFile("/f", 10)
+		tc.restart()
+		time.Sleep(reportGracePeriod - time.Second)
+		require.NotContains(t, log.take(), "missing")
+		time.Sleep(10 * time.Second)
+		require.Contains(t, log.take(), "block is missing")
+	}, log.configure)
+}
