@@ -54,13 +54,16 @@ func (g *Groups) MarkDigestVerified(id dfs.BlockID, nodeUUID string) {
 
 // dropUnverifiedReadSources limits a degraded read to replicas that are known to match their
 // block's content hash, because a read of part of a block cannot check the hash itself. If none of
-// a block's replicas is verified, only the one that the NameNode has known longest is used.
-func dropUnverifiedReadSources(s *planner.Stripe) {
+// a block's replicas is verified, only the one that the NameNode has known longest is used. That
+// must not be a spare on the DataNode of the block to read, which has presumably failed.
+func dropUnverifiedReadSources(s *planner.Stripe, lost *planner.Block) {
+	isElsewhere := func(r planner.Replica) bool { return lost.Home == nil || r.Node != lost.Home.Node }
 	for i := range s.Blocks {
 		b := &s.Blocks[i]
 		readable := slices.DeleteFunc(b.Replicas, func(r planner.Replica) bool { return !r.State.IsReadable() })
 		b.Replicas = slices.DeleteFunc(slices.Clone(readable), func(r planner.Replica) bool { return r.DigestUnverified })
 		if len(b.Replicas) == 0 {
+			readable = readable[max(0, slices.IndexFunc(readable, isElsewhere)):]
 			b.Replicas = readable[:min(1, len(readable))]
 		}
 	}

@@ -34,7 +34,19 @@ func TestDegradedReadPrefersVerifiedReplicas(t *testing.T) {
 		{Replicas: []planner.Replica{older, verified}},
 		{Replicas: []planner.Replica{corrupt, older, newer}},
 	}}
-	dropUnverifiedReadSources(s)
+	dropUnverifiedReadSources(s, new(planner.Block))
 	require.Equal(t, []planner.Replica{verified}, s.Blocks[0].Replicas)
 	require.Equal(t, []planner.Replica{older}, s.Blocks[1].Replicas)
+}
+
+// A NameNode that restarts before a new group's spares are deleted knows of no verified replica.
+func TestDegradedReadDoesNotDependOnTheFailedDataNode(t *testing.T) {
+	failed, other := &planner.Volume{Node: new(planner.Node)}, &planner.Volume{Node: new(planner.Node)}
+	s := &planner.Stripe{Blocks: []planner.Block{
+		{Home: failed, Replicas: []planner.Replica{{Volume: failed, DigestUnverified: true}}},
+		{Home: other, Replicas: []planner.Replica{{Volume: failed, DigestUnverified: true}, {Volume: other, DigestUnverified: true}}},
+	}}
+	dropUnverifiedReadSources(s, &s.Blocks[0])
+	require.Len(t, s.Blocks[1].Replicas, 1)
+	require.Same(t, other, s.Blocks[1].Replicas[0].Volume)
 }

@@ -78,7 +78,7 @@ func (g *Groups) ReconstructionSources(id dfs.BlockID) ([]protocol.BlockSource, 
 	if b == nil {
 		return nil, protocol.BlockSum{}, false
 	}
-	dropUnverifiedReadSources(s)
+	dropUnverifiedReadSources(s, b)
 	c := s.ReconstructCommand(b)
 	return c.Sources, c.Sum, true
 }
