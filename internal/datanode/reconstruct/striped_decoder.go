@@ -294,8 +294,8 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd proto
 	}
 	var old *Result // replica that already exists, if the command is a repeat or a repair
 	r, err := re.store.Lookup(cmd.Block.ID)
-	exists := err == nil
-	if exists && r.Block == cmd.Block && r.State == dfs.ReplicaFinalized {
+	isFinalized := err == nil && r.State == dfs.ReplicaFinalized
+	if isFinalized && r.Block == cmd.Block {
 		self := protocol.Target{Node: re.node.ID(), Storage: r.Storage}
 		if own, err := re.fetchReplicaCRC(ctx, protocol.BlockSource{Block: r.Block}, &self, true); err == nil {
 			old = &Result{Replica: r, CRC: own.CRC}
@@ -308,8 +308,8 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd proto
 		choosePieceSize(cmd.Block.Length, int64(sum.BytesPer), maxPieceSize),
 		opt,
 		func(x *sourceCombiner) (err error) {
-			// A replica that arrives during the reconstruction may be the block's only one by now.
-			replace := exists && (old == nil || len(x.sources) > g.minSources())
+			// A replica that is finalized during the reconstruction may be the only one by then.
+			replace := isFinalized && (old == nil || len(x.sources) > g.minSources())
 			res, err = re.writeComputedReplica(ctx, x, &cmd, sum, replace, old)
 			return err
 		},
