@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"sync"
 	"time"
 
@@ -406,10 +407,12 @@ func (s *Store) handleIOError(v *volume, op string, err error) error {
 		return &dfs.Error{Kind: dfs.NoSpace, Op: op, Err: err, Path: v.name}
 	}
 	v.forgetFinalizedDirsIfMissing(err)
-	if v.failureCause() == nil {
+	if cause := v.failureCause(); cause == nil {
 		if perr := v.probeDiskHealth(); perr != nil {
 			s.failVolume(v, perr)
 		}
+	} else if errors.Is(err, fs.ErrClosed) {
+		err = cause // the failure closed the volume's handle during the operation
 	}
 	return &dfs.Error{Kind: dfs.Other, Op: op, Err: err, Path: v.name}
 }

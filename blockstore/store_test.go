@@ -802,6 +802,14 @@ func TestVolumeThatFailsAfterItWasChosenTakesNoReplica(t *testing.T) {
 	require.Zero(t, failures[0].Replicas)
 }
 
+func TestOperationOnClosedHandleReportsWhyVolumeFailed(t *testing.T) {
+	s := openTestStore(t, testConfig(vfs.NewMem(), "/v"))
+	v := s.volumes()[0]
+	s.failVolume(v, syscall.EIO)
+	<-v.filesClosed
+	require.ErrorIs(t, s.handleIOError(v, "write", v.writeProbeFile()), syscall.EIO)
+}
+
 func TestLockedVolumeIsNotToleratedAsFailed(t *testing.T) {
 	disk := vfs.NewMem()
 	openTestStore(t, testConfig(disk, "/a"))
