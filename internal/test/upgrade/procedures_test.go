@@ -210,7 +210,9 @@ func TestRestoreFromFetchedImage(t *testing.T) {
 			c.start(nn1, c.bin, "run")
 			c.start(c.DataNodes[0], c.bin, "run")
 			if isHA {
-				require.NoError(t, c.NameNodes[1].Run(ctx, "bootstrapStandby", "--force"))
+				c.waitUntil("nn2 joins", func() bool {
+					return c.NameNodes[1].Run(ctx, "bootstrapStandby", "--force") == nil
+				})
 				c.start(c.NameNodes[1], c.bin, "run")
 				c.start(c.journalNode, c.bin, "journalnode")
 				c.waitForVoters()
