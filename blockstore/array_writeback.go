@@ -17,7 +17,7 @@ func (s *Store) scheduleWritebackLocked(r *replica) {
 // writeBackReplica syncs the files of a replica that is still unfinished. The data goes first, since
 // a checksum that is ahead of its chunk would invalidate the bytes of an earlier write-back.
 //
-// It gives up at the first error. The array remembers a failed sync, and fails the next one too.
+// It stops at the first error. The array remembers a failed sync, and fails the next one too.
 func (s *Store) writeBackReplica(r *replica) {
 	r.io.Lock()
 	defer r.io.Unlock()

@@ -5,7 +5,7 @@ import "time"
 // StallClock replaces the timer of a volume's stall detector.
 type StallClock struct{ tick chan func() }
 
-// UseStallClock gives the volume a stall timeout that passes only when the caller says so.
+// UseStallClock installs a stall timeout on the volume that only the caller can trigger.
 func (c *VolumeConfig) UseStallClock() *StallClock {
 	clock := &StallClock{make(chan func(), 1)}
 	c.StallTimeout = time.Second

@@ -130,7 +130,7 @@ func (r *replica) removePartialChunkChecksumFileLocked() {
 		_ = r.tail.file.Close()
 	}
 	if r.tail.exists {
-		_ = r.deleteFile(r.vol.partialChunkChecksumFilePath(r.id))
+		_ = r.deleteFile(r.vol.partialChunkChecksumFilePath(r.id)) // a leftover file is harmless
 	}
 	r.tail = tail{}
 }

@@ -55,7 +55,7 @@ func (r *replica) markBrokenLocked(cause error) {
 	r.wakeReadersLocked()
 }
 
-// deactivateLocked takes a replica out of sh.active for good, and reports whether it was still there.
+// deactivateLocked removes a replica from sh.active, and reports whether it was still there.
 // It also requires sh.mu.
 func (r *replica) deactivateLocked(sh *shard) bool {
 	r.stopWriterLocked()

@@ -111,7 +111,7 @@ func (s *Store) unshareMetaFileLocked(r *replica, length int64) error {
 	return nil
 }
 
-// replaceFileWithCopy gives name to a synced copy of the first size bytes of original. Unlike
+// replaceFileWithCopy replaces name with a synced copy of the first size bytes of original. Unlike
 // vfs.PublishWith, it does not sync the directory, so an error means that nothing was replaced.
 func (v *volume) replaceFileWithCopy(name string, original io.ReaderAt, size int64) error {
 	temp := path.Join(v.tmp, path.Base(name)+".copy")

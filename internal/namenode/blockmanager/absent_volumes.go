@@ -33,7 +33,7 @@ func (m *Manager) expireAbsentVolumes(n *node) {
 	})
 }
 
-// ForgetAbsentVolumes gives up the volumes that live DataNodes no longer have.
+// ForgetAbsentVolumes stops waiting for the volumes that live DataNodes no longer have.
 func (m *Manager) ForgetAbsentVolumes() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

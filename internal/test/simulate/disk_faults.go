@@ -456,7 +456,7 @@ func leaveOutVolume(in *injection, d *Disk) {
 	})
 }
 
-// addEmptyVolume gives a stopped DataNode another disk. Until that is formatted, it fails a startup
+// addEmptyVolume adds a disk to a stopped DataNode. Until that is formatted, it fails a startup
 // in which all others have failed: it would become a new DataNode, which they could not rejoin.
 func addEmptyVolume(c *Cluster, n *Node) {
 	others := n.Disks
