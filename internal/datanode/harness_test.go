@@ -287,6 +287,8 @@ func (nn *fakeNameNode) ReportParityResult(_ context.Context, q *protocol.Recons
 	return nil
 }
 
+func (nn *fakeNameNode) ReportShutdown(context.Context, *control.ShutdownReport) error { return nil }
+
 func (nn *fakeNameNode) ReportQuarantine(context.Context, *control.QuarantineRequest) (*control.QuarantineReply, error) {
 	return &control.QuarantineReply{}, nil
 }

@@ -209,6 +209,7 @@ func prepareVolumeDirs(cfg *Config) error {
 // closed store would be reported as a disk failure.
 func (dn *DataNode) shutDown() {
 	dn.cancel(context.Canceled)
+	dn.reportShutdown()
 	dn.tasks.closeAllConns()
 	dn.mirrorPool.Close()
 	for _, s := range dn.sessions {
@@ -224,6 +225,24 @@ func (dn *DataNode) shutDown() {
 	if err := dn.closeRAIDArrays(); err != nil {
 		dn.cfg.Log.Error("closing arrays failed", "err", err)
 	}
+}
+
+// shutdownReportTimeout limits how long a silent NameNode can delay a shutdown.
+const shutdownReportTimeout = time.Second
+
+// reportShutdown makes every NameNode stop sending clients to this DataNode. It does so at every
+// feature level, since an older NameNode merely refuses the call.
+func (dn *DataNode) reportShutdown() {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(dn.ctx), shutdownReportTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, s := range dn.sessions {
+		if s.isRegistered() {
+			req := &control.ShutdownReport{UUID: dn.ID().UUID, Process: dn.state.fence.processID}
+			calls.Go(func() { _ = s.nn.ReportShutdown(ctx, req) }) // it then looks like a crash
+		}
+	}
+	calls.Wait()
 }
 
 // Close stops the DataNode and waits for its goroutines. Unfinished replicas stay as they are.

@@ -212,6 +212,12 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	return reply, nil
 }
 
+// ReportShutdown makes clients and repairs avoid a DataNode until it registers again.
+func (n *NameNode) ReportShutdown(_ context.Context, req *control.ShutdownReport) error {
+	n.dataNodeProcesses.recordShutdown(req)
+	return nil
+}
+
 // SetBalancerBandwidth sets each DataNode's bandwidth limit for balancing, at its next heartbeat.
 func (n *NameNode) SetBalancerBandwidth(c *protocol.Caller, bytesPerSecond int64) error {
 	r, err := n.beginSuperuserRequest(c, "setBalancerBandwidth")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/wire/control"
 )
@@ -16,24 +17,29 @@ import (
 // datanodeProcessTracker tracks which process currently owns each DataNode UUID. Two processes can
 // share a UUID if a volume was copied. Their block reports would alternate, and each report would
 // make the NameNode forget the other process's replicas. It also keeps each process's reports in
-// order.
+// order, and watches its connection.
 type datanodeProcessTracker struct {
 	log *slog.Logger
 	// takeoverTimeout is the time without heartbeats after which another process may use a
 	// DataNode's UUID.
 	takeoverTimeout time.Duration
+	// recordConnection is called, with mu held, when the connection of a current process changes.
+	recordConnection func(uuid string, state planner.Connection)
 
 	mu         sync.Mutex
 	current    map[string]*datanodeProcess
 	duplicates map[string]duplicateProcess
 }
 
-func newDataNodeProcessTracker(heartbeat time.Duration, log *slog.Logger) *datanodeProcessTracker {
+func newDataNodeProcessTracker(
+	heartbeat time.Duration, log *slog.Logger, recordConnection func(string, planner.Connection),
+) *datanodeProcessTracker {
 	return &datanodeProcessTracker{
-		log:             log,
-		takeoverTimeout: 2*heartbeat + time.Second,
-		current:         map[string]*datanodeProcess{},
-		duplicates:      map[string]duplicateProcess{},
+		log:              log,
+		takeoverTimeout:  2*heartbeat + time.Second,
+		recordConnection: recordConnection,
+		current:          map[string]*datanodeProcess{},
+		duplicates:       map[string]duplicateProcess{},
 	}
 }
 
@@ -73,7 +79,8 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 			return other != uuid && r.transferAddr == req.Node.TransferAddr() // it has a UUID of its own now
 		})
 		s := p.current[uuid]
-		s.addr, s.lastHeartbeat, s.disconnected = addr, now, ctx.Done()
+		s.addr, s.lastHeartbeat = addr, now
+		p.watchConnectionLocked(ctx, uuid, s)
 		s.reportMu.Lock()
 		defer s.reportMu.Unlock()
 		return s.admitted.AdmitRegistration(blockreport.Order{Process: req.Process, Number: req.Number})
@@ -111,14 +118,44 @@ func (p *datanodeProcessTracker) recordHeartbeat(ctx context.Context, req *contr
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.current[req.UUID]
-	if s == nil || req.Process == 0 {
+	if s == nil {
 		return true
 	}
-	if s.id != req.Process {
+	if req.Process != 0 && s.id != req.Process {
 		return false
 	}
-	s.lastHeartbeat, s.disconnected = now, ctx.Done()
+	s.lastHeartbeat = now
+	if !req.Lifeline { // Hadoop's lifelines have a connection of their own, which closes when idle
+		p.watchConnectionLocked(ctx, req.UUID, s)
+	}
 	return true
+}
+
+// watchConnectionLocked makes the connection of a call that of the process s. The call's ctx ends
+// when the connection closes.
+func (p *datanodeProcessTracker) watchConnectionLocked(ctx context.Context, uuid string, s *datanodeProcess) {
+	if s.disconnected == ctx.Done() {
+		return
+	}
+	s.disconnected = ctx.Done()
+	p.recordConnection(uuid, planner.Connected)
+	context.AfterFunc(ctx, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.current[uuid].isDisconnected() {
+			p.recordConnection(uuid, planner.Disconnected)
+		}
+	})
+}
+
+// recordShutdown notes that a process is stopping, unless another has taken over its UUID.
+func (p *datanodeProcessTracker) recordShutdown(req *control.ShutdownReport) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s := p.current[req.UUID]; s != nil && s.id == req.Process {
+		p.log.Info("DataNode is shutting down", "datanode", s.addr)
+		p.recordConnection(req.UUID, planner.ShutDown)
+	}
 }
 
 func (p *datanodeProcessTracker) lookupProcess(uuid string) *datanodeProcess {

@@ -1,20 +1,23 @@
 package namenode
 
 import (
+	"context"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol/blockreport"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/wire/control"
 )
 
 func TestOnlyOneProcessOwnsADataNodeUUID(t *testing.T) {
-	p := newDataNodeProcessTracker(time.Second, slog.New(slog.DiscardHandler))
+	p := newDataNodeProcessTracker(time.Second, slog.New(slog.DiscardHandler), func(string, planner.Connection) {})
 	now := time.Unix(1, 0)
 	register := func(process uint64) error {
 		node := dfs.DataNodeID{UUID: "dn", XferPort: uint16(process)}
@@ -84,5 +87,34 @@ func TestOvertakenReportsAreRejected(t *testing.T) {
 			require.EqualValues(t, 7, reply.Commands[0].LastReport)
 			require.NoError(t, kinds["incremental"](blockreport.Order{Process: process, Number: 8 + i}))
 		}
+	})
+}
+
+func TestOnlyTheCurrentConnectionOfADataNodeCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var state planner.Connection
+		record := func(_ string, s planner.Connection) { state = s }
+		p := newDataNodeProcessTracker(time.Second, slog.New(slog.DiscardHandler), record)
+		connect := func(isLifeline bool) (disconnect func()) {
+			ctx, cancel := context.WithCancel(t.Context())
+			p.recordHeartbeat(ctx, &control.HeartbeatRequest{UUID: "dn", Lifeline: isLifeline}, time.Now())
+			return func() {
+				cancel()
+				synctest.Wait()
+			}
+		}
+		req := &control.RegisterRequest{Node: dfs.DataNodeID{UUID: "dn"}, Process: 2, Number: 1}
+		require.NoError(t, p.rejectDuplicateUUID(t.Context(), req, time.Now()))
+		connect(false)()
+		require.Equal(t, planner.Disconnected, state)
+
+		closeOld := connect(false)
+		connect(false)
+		closeOld()
+		connect(true)()
+		p.recordShutdown(&control.ShutdownReport{UUID: "dn", Process: 1})
+		require.Equal(t, planner.Connected, state)
+		p.recordShutdown(&control.ShutdownReport{UUID: "dn", Process: 2})
+		require.Equal(t, planner.ShutDown, state)
 	})
 }

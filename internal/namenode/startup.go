@@ -50,7 +50,6 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.requestPool.New = func() any { return new(request) }
 	n.longReads = newLongReadQueues()
 	n.recordPool.New = func() any { return new([]byte) }
-	n.dataNodeProcesses = newDataNodeProcessTracker(cfg.Blocks.Liveness.Heartbeat, cfg.Log)
 	n.active.init()
 	cfg.Files.Trash.Snapshots = cfg.Files.Defaults.SnapshotTrash
 	n.active.trash = trash.New(cfg.Files.Trash, n, n.ListZones, cfg.Superuser, cfg.Log, now)
@@ -75,6 +74,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	if n.blocks, err = blockmanager.New(blocks, blockSource{n}); err != nil {
 		return nil, fmt.Errorf("namenode: %w", err)
 	}
+	n.dataNodeProcesses = newDataNodeProcessTracker(cfg.Blocks.Liveness.Heartbeat, cfg.Log, n.blocks.RecordConnection)
 	if err := n.initComponents(&cfg); err != nil {
 		return nil, err
 	}

@@ -20,8 +20,8 @@ type NodeState struct {
 	// AbsentReplicas counts the replicas on the volumes that a DataNode no longer has, but that may
 	// return. It is 0 if the DataNode is dead or stale.
 	AbsentReplicas int64
-	// Suspect is set if the DataNode is slow, isolated, or has only blocked volumes. It is never set
-	// together with Dead or Stale.
+	// Suspect is set if the DataNode is slow or isolated, has only blocked volumes, or has just
+	// stopped or fallen silent. It is never set together with Dead or Stale.
 	Suspect bool
 	// BrokenLink holds the source and target addresses of a link for which the DataNode is isolated.
 	// It is nil for any other DataNode.
@@ -38,7 +38,7 @@ func (m *Manager) NodeStates(now time.Time) []NodeState {
 		state := NodeState{Info: n.info, Dead: !n.Alive, Stale: stale, IsHadoop: n.IsHadoop, Volumes: len(n.storages)}
 		if n.Alive && !stale {
 			state.AbsentReplicas = n.countAbsentReplicas()
-			state.Suspect, state.Stalls = n.Observed != planner.Healthy, n.stalls
+			state.Suspect, state.Stalls = m.cluster.NodeHealth(&n.Node) != planner.Healthy, n.stalls
 			if l := n.findBlamingLink(); l != nil {
 				state.BrokenLink = []string{l.from.addressKey(), l.to.addressKey()}
 			}

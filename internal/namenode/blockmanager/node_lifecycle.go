@@ -49,6 +49,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.incarnation = r.Incarnation
 	n.addr, _ = netip.ParseAddr(r.Node.IP) // an unparsable IP becomes the zero address, which matches no client
 	n.LastHeartbeat, n.silentSince = now, now
+	n.Connection = planner.Connected
 	// A DataNode always sends a full report after registering, which makes up for all requests.
 	n.reportedUnknownBlocks, n.requests.wanted = false, n.requests.sent
 	n.Unsettled = false

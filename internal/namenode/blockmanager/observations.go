@@ -86,7 +86,7 @@ func (m *Manager) updateVolumeHealth(s *storage) {
 	}
 }
 
-// updateHealth rates n by its best volume, and by what its peers have observed.
+// updateHealth rates n by its best volume, its connection, and what its peers have observed.
 func (n *node) updateHealth() {
 	n.IsIsolated = n.findBlamingLink() != nil
 	n.Observed = planner.Healthy
@@ -94,8 +94,21 @@ func (n *node) updateHealth() {
 		byHealth := func(a, b *planner.Volume) int { return cmp.Compare(a.Observed, b.Observed) }
 		n.Observed = slices.MinFunc(n.Volumes, byHealth).Observed
 	}
-	if n.IsIsolated || len(n.slowFor) > 0 {
+	if n.IsIsolated || len(n.slowFor) > 0 || n.Connection == planner.Disconnected {
 		n.Observed = max(n.Observed, planner.Suspect)
+	}
+	if n.Connection == planner.ShutDown {
+		n.Observed = planner.Stale
+	}
+}
+
+// RecordConnection records the state of a DataNode's connection. It ignores an unknown DataNode.
+func (m *Manager) RecordConnection(uuid string, state planner.Connection) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n := m.registry.nodes[uuid]; n != nil && n.Connection != planner.ShutDown {
+		n.Connection = state
+		n.updateHealth()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
 )
 
@@ -139,7 +140,7 @@ func TestStoppedDataNodesCastNoSuspicionOnTheOthers(t *testing.T) {
 	w.doubtEveryLink()
 	for range 15 {
 		w.runProbes(1, func(int, int) bool { return false })
-		require.Empty(t, w.listSuspects())
+		require.NotContains(t, w.listSuspects(), 0)
 	}
 	peers, _ := w.m.ListPeersToProbe("uuid-0")
 	require.Empty(t, peers, "they are stale")
@@ -239,5 +240,43 @@ func TestSuspectIsPrimaryOnlyIfNoOtherMemberIs(t *testing.T) {
 			offered = append(offered, n.ID.UUID)
 		}
 		require.ElementsMatch(t, want, offered)
+	}
+}
+
+func TestMissingDataNodeIsAvoidedWithinSeconds(t *testing.T) {
+	for name, c := range map[string]struct {
+		connection   planner.Connection
+		first, later planner.Health
+		targets      int
+	}{
+		"silent":  {planner.Connected, planner.Healthy, planner.Suspect, 3},
+		"crashed": {planner.Disconnected, planner.Suspect, planner.Stale, 2},
+		"stopped": {planner.ShutDown, planner.Stale, planner.Stale, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newCluster(t, 3)
+			b, n := w.createBlock(3), w.nodes[0]
+			uuid := n.reg.Node.UUID
+			n.up = false
+			w.m.RecordConnection(uuid, c.connection)
+			require.Equal(t, c.first, w.m.NodeHealth(uuid))
+			w.advanceTime(9 * time.Second)
+			require.Equal(t, c.later, w.m.NodeHealth(uuid))
+
+			locs, _ := w.m.LocateReplicas(nil, b.ID, netip.Addr{})
+			require.Equal(t, uuid, locs[2].Node.UUID)
+			chosen, _ := w.listChosenStorages(PlaceRequest{Count: 2})
+			require.NotContains(t, chosen, n.target(0).Storage)
+			_, fewest := w.listChosenStorages(PlaceRequest{Count: 3})
+			require.Equal(t, c.targets, fewest)
+			_, fewest = w.listChosenStorages(PlaceRequest{Count: 3, MinCount: 3})
+			require.Equal(t, 3, fewest, "a false alarm must fail no write")
+
+			w.m.RecordConnection(uuid, planner.Connected)
+			w.sendHeartbeat(n)
+			require.Equal(t, c.connection != planner.ShutDown, w.m.NodeHealth(uuid) == planner.Healthy)
+			w.startNode(n)
+			require.Equal(t, planner.Healthy, w.m.NodeHealth(uuid))
+		})
 	}
 }

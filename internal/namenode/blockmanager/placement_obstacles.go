@@ -56,7 +56,7 @@ func (m *Manager) FindPlacementObstacles(r *PlaceRequest) PlacementObstacles {
 			o.Full++
 		case excluded[n]:
 			o.Excluded++
-		case m.cluster.IsStale(&n.Node):
+		case m.cluster.IsStale(&n.Node), n.Connection == planner.ShutDown:
 			o.Stale++
 		case best == planner.Stale:
 			o.Stalled++

@@ -45,6 +45,7 @@ type Node struct {
 	IsHadoop      bool // a Hadoop DataNode, which supports neither RAID-5 nor repair in place
 	CanVerify     bool // the DataNode verifies a replica on request and reports the result
 	LastHeartbeat time.Time
+	Connection    Connection
 	RegisteredAt  time.Time
 	Xceivers      uint32 // number of open data transfer streams
 	Transfers     int    // number of scheduled or running transfers and reconstructions
@@ -54,7 +55,7 @@ type Node struct {
 	// Unsettled is set while the DataNode may still execute deletions that a previous NameNode
 	// commanded, so its replicas cannot be relied on.
 	Unsettled bool
-	// Observed is the health according to the observations in heartbeats; see Cluster.NodeHealth.
+	// Observed is the health according to heartbeats and Connection; see Cluster.NodeHealth.
 	Observed Health
 	// IsIsolated is set for a suspect to or from which other DataNodes cannot connect.
 	IsIsolated bool

@@ -1,5 +1,7 @@
 package planner
 
+import "time"
+
 // Health says how far a DataNode or a volume can be relied on. Every choice among DataNodes or
 // volumes prefers a lower value.
 type Health uint8
@@ -7,24 +9,43 @@ type Health uint8
 const (
 	// Healthy means that nothing is known against the DataNode or volume.
 	Healthy Health = iota
-	// Suspect means that it is slow, has been blocked for a few seconds, or can't exchange data with
-	// other DataNodes. It is used only if there is no substitute. Nothing else changes, since the
-	// suspicion may be a false alarm.
+	// Suspect means that it is slow, has been blocked or silent for a few seconds, has closed its
+	// connection, or can't exchange data with other DataNodes. It is used only if there is no
+	// substitute. Nothing else changes, since the suspicion may be a false alarm.
 	Suspect
-	// Stale means that it has been silent or blocked for Settings.Stale. Its replicas still count,
-	// but justify no deletion, and a write goes without it if it can.
+	// Stale means that it has stopped, or has been silent or blocked for Settings.Stale. Its replicas
+	// still count, but justify no deletion, and a write goes without it if it can.
 	Stale
 	// Failed means that the DataNode is dead or the volume has failed. Its replicas are replaced.
 	Failed
 )
 
+// Connection is the state of the connection that carries a DataNode's heartbeats.
+type Connection uint8
+
+const (
+	// Connected means that it is open, as it also stays when the DataNode's machine vanishes.
+	Connected Connection = iota
+	// Disconnected means that it has closed without notice. The DataNode has crashed, unless its
+	// next heartbeat arrives.
+	Disconnected
+	// ShutDown means that the DataNode has reported its shutdown. Only a registration ends that.
+	ShutDown
+)
+
+// minHeartbeatGrace is the least delay from which a heartbeat counts as missed.
+const minHeartbeatGrace = 3 * time.Second
+
 // NodeHealth returns the health of n, which is no better than that of its best volume.
 func (c *Cluster) NodeHealth(n *Node) Health {
+	hasMissedHeartbeat := c.Now.Sub(n.LastHeartbeat) > c.Heartbeat+max(c.Heartbeat, minHeartbeatGrace)
 	switch {
 	case !n.Alive:
 		return Failed
-	case c.IsStale(n):
+	case c.IsStale(n), hasMissedHeartbeat && n.Connection != Connected:
 		return Stale
+	case hasMissedHeartbeat:
+		return max(n.Observed, Suspect)
 	}
 	return n.Observed
 }

@@ -204,6 +204,12 @@ func (c *NameNodeClient) Heartbeat(ctx context.Context, req *HeartbeatRequest) (
 	return callRPC[HeartbeatReply](ctx, c.client, "heartbeat", req)
 }
 
+// ReportShutdown reports that a DataNode is stopping.
+func (c *NameNodeClient) ReportShutdown(ctx context.Context, req *ShutdownReport) error {
+	_, err := callRPC[emptyReply](ctx, c.client, "reportShutdown", req)
+	return err
+}
+
 // BlockReport sends one part of a full block report for one volume.
 func (c *NameNodeClient) BlockReport(ctx context.Context, req *BlockReportRequest) (*BlockReportReply, error) {
 	return callRPC[BlockReportReply](ctx, c.client, "blockReport", req)

@@ -74,6 +74,8 @@ func (s *fakeControlService) CommitBlockSync(ctx context.Context, r *CommitSyncR
 func (s *fakeControlService) ReportParityResult(ctx context.Context, r *protocol.ReconstructionResult) error {
 	return s.recordRequest(ctx, r)
 }
+func (s *fakeControlService) ReportShutdown(context.Context, *ShutdownReport) error { return nil }
+
 func (s *fakeControlService) ReportQuarantine(context.Context, *QuarantineRequest) (*QuarantineReply, error) {
 	return &QuarantineReply{}, nil
 }

@@ -51,6 +51,8 @@ type NameNode interface {
 	// CheckReplicaMove returns an error if a balancer must not move a replica to a target DataNode,
 	// for example because the target holds another block of the same parity group.
 	CheckReplicaMove(ctx context.Context, req *CheckMoveRequest) error
+	// ReportShutdown reports that a DataNode is stopping.
+	ReportShutdown(ctx context.Context, req *ShutdownReport) error
 	// ReportQuarantine reports quarantined replicas, and asks which of them are still needed.
 	ReportQuarantine(ctx context.Context, req *QuarantineRequest) (*QuarantineReply, error)
 	// AuthorizeWrite decides whether the holder of a block token may write a replica now. It denies
@@ -161,6 +163,12 @@ type HeartbeatRequest struct {
 	// Quarantined is the size of the quarantined files in bytes, and Purgeable that of those that
 	// only dfsadmin -purgeQuarantine deletes.
 	Quarantined, Purgeable int64
+}
+
+// ShutdownReport names a DataNode that is stopping.
+type ShutdownReport struct {
+	UUID    string
+	Process uint64 // as in RegisterRequest
 }
 
 // HeartbeatReply carries commands for the DataNode.

@@ -22,6 +22,7 @@ func HandleNameNodeProtocol(srv *hadooprpc.Server, nn NameNode) {
 		"reportParityResult":    newMethod(hadooprpc.DataNodes, withEmptyReply(nn.ReportParityResult)),
 		"reconstructionSources": newMethod(hadooprpc.DataNodes, nn.ReconstructionSources),
 		"authorizeWrite":        newMethod(hadooprpc.DataNodes, nn.AuthorizeWrite),
+		"reportShutdown":        newMethod(hadooprpc.DataNodes, withEmptyReply(nn.ReportShutdown)),
 		"reportQuarantine":      newMethod(hadooprpc.DataNodes, nn.ReportQuarantine),
 		"checkReplicaMove":      newMethod(hadooprpc.DataNodes, withEmptyReply(nn.CheckReplicaMove)),
 	})

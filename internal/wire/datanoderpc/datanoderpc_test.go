@@ -67,6 +67,8 @@ func (f *fakeNameNode) CheckSuperuser(c *protocol.Caller, op string) error {
 	return nil
 }
 
+func (f *fakeNameNode) ReportShutdown(context.Context, *control.ShutdownReport) error { return nil }
+
 func (f *fakeNameNode) ReportQuarantine(context.Context, *control.QuarantineRequest) (*control.QuarantineReply, error) {
 	return &control.QuarantineReply{}, nil
 }
