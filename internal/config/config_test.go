@@ -78,6 +78,10 @@ func TestSettingsMapToDataNodeConfig(t *testing.T) {
 	require.Equal(t, -1, cfg.FailedVolumesTolerated)
 	require.Equal(t, "/tmp/hadoop-"+site.User(emptyEnvLookup)+"/dfs/data", cfg.Volumes[0].Dir)
 
+	cfg = read("dfs.client.socket-timeout=10000")
+	require.Equal(t, 25*time.Second, cfg.Timeouts.Read)
+	require.Equal(t, 75*time.Second, cfg.Timeouts.Packet, "some writers may lack the setting")
+
 	cfg = read("fs.defaultFS=hdfs://nn.example", "dfs.datanode.data.dir=[SSD]file:///a,/b", "dfs.datanode.address=0.0.0.0", "dfs.heartbeat.interval=1",
 		"dfs.datanode.failed.volumes.tolerated=0", "dfs.datanode.du.reserved=1g", "dfs.block.scanner.volume.bytes.per.second=0", "dfs.datanode.hostname=me")
 	require.Equal(t, []string{"nn.example:8020"}, cfg.NameNodes)

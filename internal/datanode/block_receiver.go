@@ -197,7 +197,7 @@ func (r *blockReceiver) readPacketBatch() error {
 	r.batch = r.batch[:0]
 	// An idle writer sends a packet only every 30 s, and a pause of 50 s may follow. By default, at
 	// least 84 s remain.
-	limit := r.dn.cfg.Timeouts.Read
+	limit := r.dn.cfg.Timeouts.Packet
 	if now := time.Now(); now.Add(limit + limit/8).After(r.readDeadline) {
 		r.readDeadline = now.Add(limit + limit/4)
 		if err := r.up.Net.SetReadDeadline(r.readDeadline); err != nil {
@@ -356,8 +356,11 @@ func (r *blockReceiver) forwardPackets(batch []datatransfer.Packet) {
 		return
 	}
 	limit := r.dn.cfg.Timeouts.Write
-	if now := time.Now(); now.Add(limit / 2).After(r.mirrorDeadline) {
-		r.mirrorDeadline = now.Add(limit)
+	if !r.isCopy {
+		limit = r.mirrorTimeout() // or the writer would time out first, and blame this node
+	}
+	if now := time.Now(); now.Add(limit).After(r.mirrorDeadline) {
+		r.mirrorDeadline = now.Add(limit + limit/64)
 		_ = r.down.Net.SetWriteDeadline(r.mirrorDeadline) // ignore the error: the next write reports a closed connection
 	}
 	n := 0

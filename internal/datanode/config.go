@@ -102,8 +102,9 @@ func (c ShortCircuitConfig) UsesSocket() bool {
 
 // Timeouts holds a DataNode's timeouts and intervals. Zero selects the default.
 type Timeouts struct {
-	// Timeout for reading from a writer, downstream node or new connection; default 75 s.
+	// Timeout for reading from a downstream node or a new connection; default 75 s.
 	Read      time.Duration
+	Packet    time.Duration // timeout for a writer's next packet; default Read
 	Write     time.Duration // timeout for a blocked write to a peer; default 480 s
 	KeepAlive time.Duration // idle timeout between a connection's operations; default 4 s
 	Dial      time.Duration // timeout for connecting to a peer; default 20 s
@@ -140,6 +141,7 @@ func (c Config) WithDefaults() Config {
 		c.MaxFeatureLevel = feature.Latest
 	}
 	setDefaultIfZero(&c.Timeouts.Read, 75*time.Second)
+	setDefaultIfZero(&c.Timeouts.Packet, c.Timeouts.Read)
 	setDefaultIfZero(&c.Timeouts.Write, 480*time.Second)
 	setDefaultIfZero(&c.Timeouts.KeepAlive, 4*time.Second)
 	setDefaultIfZero(&c.Timeouts.Dial, 20*time.Second)
@@ -230,7 +232,7 @@ func (c *Config) Validate() error {
 		bad("IP %q is not a literal address", c.Address.IP)
 	}
 	t := c.Timeouts
-	for name, d := range map[string]time.Duration{"read": t.Read, "write": t.Write, "keep-alive": t.KeepAlive, "dial": t.Dial,
+	for name, d := range map[string]time.Duration{"read": t.Read, "packet": t.Packet, "write": t.Write, "keep-alive": t.KeepAlive, "dial": t.Dial,
 		"visible": t.Visible, "heartbeat": t.Heartbeat, "report": t.Report,
 		"disk": t.Disk, "striped read": c.Striped.ReadTimeout, "striped checksum": c.Striped.ChecksumTimeout} {
 		if d < 0 {

@@ -1,6 +1,8 @@
 package datanode
 
 import (
+	"context"
+	"net"
 	"testing"
 	"time"
 
@@ -141,6 +143,42 @@ func TestAckReportsMirrorFailureDuringWrite(t *testing.T) {
 				requireBlockData(t, n, b, data)
 			})
 		})
+	}
+}
+
+// Hadoop's writer waits for dfs.client.socket-timeout plus 5 s per DataNode, and then blames the
+// first one.
+func TestSilentMirrorIsReportedBeforeWriterTimesOut(t *testing.T) {
+	for _, socketTimeout := range []time.Duration{10 * time.Second, 2 * time.Minute} {
+		for _, isBufferFull := range []bool{false, true} {
+			runOnVirtualTime(t, func(t *testing.T) {
+				cfg := newTestDataNodeConfig(newMemFS(), startFakeNameNode(t, "127.0.0.1:0").addr)
+				cfg.Timeouts.Read = socketTimeout + 15*time.Second
+				mirror := protocol.Target{Node: dfs.DataNodeID{UUID: "fake", IP: "127.0.0.2", XferPort: 1}}
+				near, far := net.Pipe()
+				cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+					if addr == transferAddr(&mirror.Node) {
+						return near, nil
+					}
+					return currentDialer()(ctx, addr)
+				}
+				go func() {
+					c := datatransfer.NewConn(far)
+					_, _ = c.ReadOp() // an error makes openPipeline fail
+					sendSuccessResponse(c)
+					if !isBufferFull {
+						discardPackets(c)
+					}
+				}()
+				nodes := []*testDataNode{startTestDataNode(t, cfg)}
+				q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)
+				q.Targets = []protocol.Target{mirror}
+				p := openPipeline(t, q, nodes)
+				p.sendPacket(randomBytes(1024, 1), datatransfer.Header{})
+				require.NoError(t, p.c.Net.SetDeadline(time.Now().Add(socketTimeout+8*time.Second)))
+				require.Equal(t, 1, waitForAck(p, 0).FirstFailedNode())
+			})
+		}
 	}
 }
 

@@ -114,7 +114,7 @@ func (r *blockReceiver) forwardSmallBlock(packets []byte) *forwardedBlock {
 		}
 		r.dn.closeMirrorConn(p.conn)
 	}
-	nc, err := r.dn.dial(r.dn.ctx, p.addr, r.dn.cfg.Timeouts.Dial)
+	nc, err := r.dn.dial(r.dn.ctx, p.addr, min(r.mirrorTimeout(), r.dn.cfg.Timeouts.Dial))
 	if err != nil {
 		p.err = err
 		return p

@@ -191,9 +191,9 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 	}
 	// A writer can give up a new block, and go on with any DataNodes. To continue an existing one,
 	// it may need this DataNode, and so waits as long as in HDFS.
-	timeout := p.dn.cfg.Timeouts.Dial
-	if p.replicaExisted {
-		timeout = max(timeout, p.mirrorTimeout())
+	timeout := p.mirrorTimeout()
+	if !p.replicaExisted {
+		timeout = min(timeout, p.dn.cfg.Timeouts.Dial)
 	}
 	nc, err := p.dn.dial(p.dn.ctx, addr, timeout)
 	if err != nil {
@@ -225,11 +225,13 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 	return resp
 }
 
-// mirrorTimeout returns how long to wait for the next DataNode: by default 60 s plus 5 s per
-// downstream node, as in HDFS, so that the node nearest a failure times out first.
+// mirrorTimeout returns how long to wait for the next DataNode: dfs.client.socket-timeout plus 5 s
+// per downstream node, as in HDFS. The node nearest a failure thus times out first, and the writer
+// last.
 func (p *pipeline) mirrorTimeout() time.Duration {
-	t := p.dn.cfg.Timeouts.Read / 15
-	return 12*t + t*time.Duration(len(p.req.Targets))
+	read := p.dn.cfg.Timeouts.Read // has the allowance for three nodes
+	perNode := min(5*time.Second, read/4)
+	return read + perNode*time.Duration(len(p.req.Targets)-3)
 }
 
 // deleteReplicaAfterFailedSetup deletes a replica that was created for a pipeline whose setup

@@ -57,6 +57,8 @@ var Bindings = site.Bindings{
 		// to a failure detects it first.
 		site.BindFunc(func(c *datanode.Config, v time.Duration) error {
 			c.Timeouts.Read = cmp.Or(v, config.InfiniteTimeout) + 15*time.Second
+			// An idle writer with the default setting sends a packet only every 30 s.
+			c.Timeouts.Packet = max(c.Timeouts.Read, 75*time.Second)
 			return nil
 		}),
 	},
