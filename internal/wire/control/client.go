@@ -51,6 +51,7 @@ func newClient(cfg ClientConfig, protocol string) *client {
 	cfg.MinBackoff = cmp.Or(cfg.MinBackoff, 50*time.Millisecond)
 	cfg.MaxBackoff = cmp.Or(cfg.MaxBackoff, 5*time.Second)
 	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 10*time.Second)
+	cfg.ResponseTimeout = cmp.Or(cfg.ResponseTimeout, hadooprpc.DefaultResponseTimeout)
 	// Starting from 3/4 of the backoff and varying it by a third yields a random delay between 50%
 	// and 100% of the backoff.
 	delays := backoff.New(cfg.MinBackoff*3/4, cfg.MaxBackoff*3/4)

@@ -1,10 +1,11 @@
 package control
 
 import (
-	"cmp"
 	"context"
+	"sync"
 
 	"redoubt/dfs"
+	"redoubt/internal/backoff"
 	"redoubt/internal/wire/hadooprpc"
 )
 
@@ -74,7 +75,6 @@ type ArrayClient struct{ *client }
 
 // NewArrayClient returns a client that connects on first use.
 func NewArrayClient(cfg ClientConfig) *ArrayClient {
-	cfg.ResponseTimeout = cmp.Or(cfg.ResponseTimeout, -1) // a verification takes as long as reading the disks
 	return &ArrayClient{newClient(cfg, ArrayProtocol)}
 }
 
@@ -85,15 +85,30 @@ func (c *ArrayClient) ArrayStatus(ctx context.Context, req *ArrayStatusRequest) 
 
 // ArrayReplace starts rebuilding one disk of a RAID-5 array in a new directory.
 func (c *ArrayClient) ArrayReplace(ctx context.Context, req *ArrayReplaceRequest) (*ArrayReplaceReply, error) {
-	return callRPC[ArrayReplaceReply](ctx, c.client, "arrayReplace", req)
+	return callSlowRPC[ArrayReplaceReply](ctx, c, "arrayReplace", req)
 }
 
 // ArrayVerify makes the DataNode verify every stripe of its RAID-5 disk arrays, which is slow.
 func (c *ArrayClient) ArrayVerify(ctx context.Context, req *ArrayVerifyRequest) (*ArrayVerifyReply, error) {
-	return callRPC[ArrayVerifyReply](ctx, c.client, "arrayVerify", req)
+	return callSlowRPC[ArrayVerifyReply](ctx, c, "arrayVerify", req)
 }
 
 // PurgeQuarantine makes the DataNode delete the quarantined files that are not needed.
 func (c *ArrayClient) PurgeQuarantine(ctx context.Context, req *PurgeQuarantineRequest) (*PurgeQuarantineReply, error) {
-	return callRPC[PurgeQuarantineReply](ctx, c.client, "purgeQuarantine", req)
+	return callSlowRPC[PurgeQuarantineReply](ctx, c, "purgeQuarantine", req)
+}
+
+// callSlowRPC performs an RPC that takes as long as the disks need. Meanwhile it polls the status on
+// the same connection, which therefore times out only if the DataNode is silent.
+func callSlowRPC[Reply any](ctx context.Context, c *ArrayClient, method string, req any) (*Reply, error) {
+	var polls sync.WaitGroup
+	defer polls.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	polls.Go(func() {
+		for backoff.Sleep(ctx, c.cfg.ResponseTimeout/4) == nil {
+			_, _ = c.ArrayStatus(ctx, &ArrayStatusRequest{}) // any response is a sign of life
+		}
+	})
+	return callRPC[Reply](ctx, c.client, method, req)
 }

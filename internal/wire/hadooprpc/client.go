@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -41,7 +40,7 @@ type Options struct {
 	OnPing func()
 	// ResponseTimeout closes a connection whose calls have received no data for this long. Without
 	// it, a machine that has vanished holds them until TCP gives up, which takes a quarter of an hour.
-	// The default is 2 min, as in Hadoop; a negative value means none.
+	// The default is DefaultResponseTimeout.
 	ResponseTimeout time.Duration
 	// WriteTimeout closes a connection whose server accepts no data for this long (default 1 min).
 	WriteTimeout time.Duration
@@ -54,12 +53,15 @@ type Options struct {
 	MaxFrame int
 }
 
+// DefaultResponseTimeout is Hadoop's default for ipc.client.rpc-timeout.ms.
+const DefaultResponseTimeout = 2 * time.Minute
+
 // Validate returns an error if the options are invalid.
 func (o *Options) Validate() error {
 	if o.User == "" {
 		return errors.New("hadooprpc: options have no user")
 	}
-	if o.DialTimeout < 0 || o.PingInterval < 0 || o.WriteTimeout < 0 || o.MaxFrame < 0 {
+	if o.DialTimeout < 0 || o.PingInterval < 0 || o.ResponseTimeout < 0 || o.WriteTimeout < 0 || o.MaxFrame < 0 {
 		return errors.New("hadooprpc: options have a negative value")
 	}
 	return nil
@@ -109,12 +111,15 @@ type Conn struct {
 	mu sync.Mutex
 	// pending holds the calls that await a response, by call ID. The goroutine that removes a call
 	// from this map must wake its caller, unless the caller itself canceled the call.
-	pending  map[int32]*pendingCall
-	err      error // reason why the connection ended
-	done     chan struct{}
-	wg       sync.WaitGroup
-	lastRead atomic.Int64 // time of the last read, in ns since Conn.start
-	start    time.Time
+	pending map[int32]*pendingCall
+	// awaitsCanceled is set from the cancellation of a call until the next response. The silence
+	// keeps counting, or callers with short deadlines would never find that the server is gone.
+	awaitsCanceled bool
+	err            error // reason why the connection ended
+	done           chan struct{}
+	wg             sync.WaitGroup
+	lastRead       atomic.Int64 // time of the last read, in ns since Conn.start
+	start          time.Time
 }
 
 // pendingCall is a call that is waiting for its response.
@@ -295,7 +300,7 @@ func (c *Conn) registerPendingCall(id int32, p *pendingCall) error {
 	if _, ok := c.pending[id]; ok {
 		return fmt.Errorf("hadooprpc: call id %d is already in flight", id)
 	}
-	if len(c.pending) == 0 {
+	if len(c.pending) == 0 && !c.awaitsCanceled {
 		c.lastRead.Store(int64(time.Since(c.start)))
 		_ = c.nc.SetReadDeadline(c.nextReadDeadline(0)) // ignore the error: readLoop reports a closed connection
 	}
@@ -311,6 +316,7 @@ func (c *Conn) cancelPendingCall(id int32, p *pendingCall) bool {
 		return false
 	}
 	delete(c.pending, id)
+	c.awaitsCanceled = true
 	return true
 }
 
@@ -339,10 +345,7 @@ func (c *Conn) sendRequest(t Target, callID, retryCount int32, encode func([]byt
 func (c *Conn) pingInterval() time.Duration { return cmp.Or(c.opts.PingInterval, time.Minute) }
 
 func (c *Conn) responseTimeout() time.Duration {
-	if c.opts.ResponseTimeout < 0 {
-		return math.MaxInt64
-	}
-	return cmp.Or(c.opts.ResponseTimeout, 2*time.Minute)
+	return cmp.Or(c.opts.ResponseTimeout, DefaultResponseTimeout)
 }
 
 // nextReadDeadline returns when to check again on a server that has been silent for the given time.
@@ -377,10 +380,10 @@ func (c *Conn) readLoop() {
 }
 
 // handleReadTimeout pings the server if calls have waited for PingInterval without any data, and
-// fails after ResponseTimeout. Without pending calls it clears the read deadline.
+// fails after ResponseTimeout. If no response is due, it clears the read deadline.
 func (c *Conn) handleReadTimeout() error {
 	c.mu.Lock()
-	if len(c.pending) == 0 {
+	if len(c.pending) == 0 && !c.awaitsCanceled {
 		defer c.mu.Unlock() // or this could clear the deadline of the next call
 		return c.nc.SetReadDeadline(time.Time{})
 	}
@@ -431,6 +434,7 @@ func (c *Conn) handleResponse(frame []byte) error {
 	c.mu.Lock()
 	p := c.pending[h.callID]
 	delete(c.pending, h.callID)
+	c.awaitsCanceled = false
 	c.mu.Unlock()
 	if p != nil { // no call is pending if its caller canceled it
 		switch {

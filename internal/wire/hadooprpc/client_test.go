@@ -37,7 +37,7 @@ func TestClientPingsWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()
 		var pings atomic.Int32
-		c, err := NewConn(ours, Options{User: user, ResponseTimeout: -1, OnPing: func() { pings.Add(1) }})
+		c, err := NewConn(ours, Options{User: user, ResponseTimeout: 24 * time.Hour, OnPing: func() { pings.Add(1) }})
 		require.NoError(t, err)
 		result := make(chan error, 1)
 		go func() {
@@ -245,4 +245,20 @@ func TestCallToSilentServerTimesOut(t *testing.T) {
 			require.Equal(t, want, time.Since(start))
 		})
 	}
+}
+
+func TestCanceledCallsDoNotHideSilentServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, theirs := net.Pipe()
+		go func() { _, _ = io.Copy(io.Discard, theirs) }()
+		c, err := NewConn(ours, Options{User: user})
+		require.NoError(t, err)
+		defer c.Close()
+		for range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
+			_, err = c.CallBytes(ctx, echoServerMethod("x"), nil)
+			cancel()
+		}
+		require.ErrorIs(t, err, ErrBroken)
+	})
 }
