@@ -194,6 +194,9 @@ func (f *File) fetchVisibleLength(b *dfs.LocatedBlock) (int64, error) {
 		if dfs.Is(err, dfs.ReplicaNotFound) {
 			missing++
 		}
+		if isSilentNodeError(err) {
+			f.markDatanodeFailed(loc.Node.UUID) // or the first read would wait for it again
+		}
 		last = err
 	}
 	if missing == len(b.Locs) && b.Length == 0 {
