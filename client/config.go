@@ -38,6 +38,9 @@ type Config struct {
 	// DialTimeout limits one attempt to open a connection; 0 means 20 seconds. For a DataNode, the
 	// attempts are repeated until Read.Timeout.
 	DialTimeout time.Duration
+	// RPCTimeout is how long calls wait for a NameNode that sends nothing, before they are retried on
+	// a new connection; 0 means two minutes.
+	RPCTimeout time.Duration
 	// StripeBufferSize is the number of bytes per internal block that a striped read or write
 	// transfers at a time. Zero means 1 MiB, and the minimum is one cell. A File or Writer holds
 	// two such buffers per internal block, and a ReadAt call holds one.
@@ -183,7 +186,7 @@ func (c *Config) Validate() error {
 	}{
 		{"DialTimeout", c.DialTimeout}, {"Read.Hedge", c.Read.Hedge}, {"Read.Timeout", c.Read.Timeout},
 		{"Write.Timeout", c.Write.Timeout}, {"Write.Heartbeat", c.Write.Heartbeat},
-		{"ShortCircuit.CacheExpiry", c.ShortCircuit.CacheExpiry},
+		{"ShortCircuit.CacheExpiry", c.ShortCircuit.CacheExpiry}, {"RPCTimeout", c.RPCTimeout},
 	} {
 		if f.d < 0 {
 			addError("%s is negative: %v", f.name, f.d)
@@ -201,6 +204,7 @@ func (c Config) WithDefaults() Config {
 	// With the DialTimeout that precedes the first failure, this outlasts a pause of 50 seconds.
 	c.RetryTimeout = cmp.Or(c.RetryTimeout, 35*time.Second)
 	c.DialTimeout = cmp.Or(c.DialTimeout, 20*time.Second)
+	c.RPCTimeout = cmp.Or(c.RPCTimeout, hadooprpc.DefaultResponseTimeout)
 	c.Failover.ProbeAfter = cmp.Or(c.Failover.ProbeAfter, time.Second)
 	c.Keys.Timeout = cmp.Or(c.Keys.Timeout, kms.DefaultTimeout)
 	c.Read.Timeout = cmp.Or(c.Read.Timeout, time.Minute)

@@ -411,3 +411,26 @@ func TestSlowCallDoesNotFailOver(t *testing.T) {
 		require.Equal(t, []string{"a:1"}, m.takeContactedNameNodes())
 	})
 }
+
+// The NameNode's machine has vanished, and its name now leads to another.
+func TestCallIsRetriedAfterRPCTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, 3, 8192)
+		defer c.close()
+		began := time.Now()
+		dial := func(ctx context.Context, addr string) (net.Conn, error) {
+			if time.Since(began) > 0 {
+				return c.dial(ctx, addr)
+			}
+			near, far := net.Pipe()
+			go func() { _, _ = io.Copy(io.Discard, far) }()
+			return near, nil
+		}
+		cl, err := Open(Config{NameNodes: []string{"nn:1"}, User: "alice", Dial: dial, RPCTimeout: 7 * time.Second})
+		require.NoError(t, err)
+		defer cl.Close()
+		_, err = cl.ServerDefaults(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, 7*time.Second, time.Since(began).Truncate(time.Second))
+	})
+}

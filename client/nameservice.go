@@ -53,7 +53,7 @@ type nameService struct {
 func newNameService(cfg *Config) *nameService {
 	n := &nameService{cfg: cfg, dialing: make(chan struct{}, 1), opts: hadooprpc.Options{
 		User: cfg.User, RealUser: cfg.RealUser, Auth: cfg.Security.rpcCredentials(false), Protocol: hdfspb.ClientProtocol, Context: cfg.Context,
-		ClientID: hadooprpc.NewClientID(), Dial: cfg.Dial, DialTimeout: cfg.DialTimeout,
+		ClientID: hadooprpc.NewClientID(), Dial: cfg.Dial, DialTimeout: cfg.DialTimeout, ResponseTimeout: cfg.RPCTimeout,
 	}}
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	if len(cfg.NameNodes) > 1 {

@@ -36,6 +36,9 @@ var ClientBindings = site.Bindings{
 	"dfs.heartbeat.interval": {
 		site.BindWithDefault(func(c *BalancerSettings) *time.Duration { return &c.Heartbeat }),
 	},
+	"ipc.client.rpc-timeout.ms": {
+		site.BindWithZeroSubstitute(InfiniteTimeout, func(c *client.Config) *time.Duration { return &c.RPCTimeout }),
+	},
 	"dfs.client.socket-timeout": {
 		site.BindWithZeroSubstitute(InfiniteTimeout, func(c *client.Config) *time.Duration { return &c.Read.Timeout }),
 	},

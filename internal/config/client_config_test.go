@@ -32,6 +32,7 @@ func TestUnsetClientSettingsKeepDefaults(t *testing.T) {
 		service,
 		"dfs.client.failover.proxy.provider.ns=org.apache.hadoop.hdfs.server.namenode.ha.RequestHedgingProxyProvider",
 		"dfs.client.socket-timeout=5s",
+		"ipc.client.rpc-timeout.ms=7000",
 		"dfs.checksum.type=crc32",
 		"dfs.bytes-per-checksum=0x200",
 		"dfs.client-write-packet-size=-5",
@@ -43,6 +44,7 @@ func TestUnsetClientSettingsKeepDefaults(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"a:1", "b:2"}, cfg.NameNodes)
 	require.True(t, cfg.Failover.Probe)
+	require.Equal(t, 7*time.Second, cfg.RPCTimeout)
 	require.Equal(t, client.ReadConfig{Hedge: 20 * time.Millisecond, Timeout: 5 * time.Second}, cfg.Read)
 	require.Equal(t, client.WriteConfig{PacketSize: 1, Checksum: 1, BytesPerChecksum: 512, Replace: client.ReplaceNever}, cfg.Write)
 
