@@ -9,14 +9,17 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/backoff"
 	"redoubt/internal/web/signin"
 	"redoubt/internal/wire/hdfsrpc"
 )
@@ -31,7 +34,8 @@ type Client struct {
 	// Credentials are sent only to Addrs. DataNodes get a delegation token from the redirect URL.
 	Credentials *signin.Credentials
 
-	scheme string
+	scheme  string
+	current atomic.Int32 // index in Addrs of the server that has last served a request
 }
 
 // NewClient returns a client that connects on first use. It uses HTTPS if given a TLS config.
@@ -54,6 +58,9 @@ const (
 	maxResponseBytes = 1 << 30 // size limit of a response decoded in memory
 	maxRedirects     = 4       // redirects followed per request; normally one suffices
 	maxExcludedNodes = 4       // number of unreachable DataNodes after which a request fails
+
+	electionTimeout      = time.Minute // how long a request waits for a standby to become active
+	electionPollInterval = 250 * time.Millisecond
 )
 
 // Call executes a WebHDFS operation and decodes the named field of the JSON response into out. If
@@ -76,24 +83,116 @@ func (c *Client) Call(ctx context.Context, method, path, op string, params url.V
 
 // sendWithFailover sends a request to the first active server and follows its redirects.
 func (c *Client) sendWithFailover(ctx context.Context, method, path, op string, params url.Values) (*http.Response, error) {
-	var last error
-	for _, addr := range c.Addrs {
-		reply, err := c.sendRequest(ctx, method, c.buildURL(addr, path, op, params), nil)
-		for range maxRedirects {
-			if err == nil && reply.StatusCode == http.StatusTemporaryRedirect {
-				reply, err = c.followRedirect(ctx, method, reply, nil)
-			}
-		}
-		if err == nil {
-			return reply, nil
-		}
-		last = err
-		var own *dfs.Error
-		if errors.As(err, &own) && own.Kind != dfs.Standby || ctx.Err() != nil {
-			break // fail over only after a standby or connection error
+	reply, err := c.sendToActiveServer(ctx, method, path, op, params)
+	for range maxRedirects {
+		if err == nil && reply.StatusCode == http.StatusTemporaryRedirect {
+			reply, err = c.followRedirect(ctx, method, reply, nil)
 		}
 	}
-	return nil, last
+	return reply, err
+}
+
+// sendToActiveServer sends a request to one server after another, until one is neither a standby
+// nor unreachable.
+func (c *Client) sendToActiveServer(ctx context.Context, method, path, op string, params url.Values) (reply *http.Response, err error) {
+	deadline := time.Now().Add(electionTimeout)
+	for {
+		first, hasStandby := int(c.current.Load()), false
+		for i := range c.Addrs {
+			at := (first + i) % len(c.Addrs)
+			canBypass := func(ctx context.Context) bool { return c.isAnotherServerActive(ctx, c.Addrs[at]) }
+			reply, err = c.sendRequest(ctx, method, c.buildURL(c.Addrs[at], path, op, params), nil, canBypass)
+			if isFromActiveServer(err) || ctx.Err() != nil {
+				c.current.Store(int32(at))
+				return reply, err
+			}
+			hasStandby = hasStandby || dfs.Is(err, dfs.Standby)
+		}
+		if !hasStandby || len(c.Addrs) == 1 || time.Now().After(deadline) || backoff.Sleep(ctx, electionPollInterval) != nil {
+			return nil, err
+		}
+	}
+}
+
+// isFromActiveServer reports whether err is nil, or the response of a server that is no standby.
+func isFromActiveServer(err error) bool {
+	return err == nil || errors.As(err, new(*dfs.Error)) && !dfs.Is(err, dfs.Standby)
+}
+
+func (c *Client) isAnotherServerActive(ctx context.Context, silent string) bool {
+	return slices.ContainsFunc(c.Addrs, func(addr string) bool {
+		if addr == silent {
+			return false
+		}
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		reply, err := c.sendRequest(ctx, http.MethodGet, c.buildURL(addr, "/", "GETFILESTATUS", nil), nil, nil)
+		if err == nil {
+			_ = reply.Body.Close() // only the status matters
+		}
+		return isFromActiveServer(err)
+	})
+}
+
+// followRedirect sends the request to the DataNode in a NameNode's redirect. If that DataNode is
+// unreachable, it asks the NameNode for another. A write is repeated only if nothing was sent.
+func (c *Client) followRedirect(ctx context.Context, method string, reply *http.Response, body io.Reader) (*http.Response, error) {
+	to, err := c.readRedirect(reply)
+	if err != nil {
+		return nil, err
+	}
+	if method != http.MethodGet {
+		c.HTTP.CloseIdleConnections() // an idle one may lead to a machine that has failed
+	}
+	var hasConnected atomic.Bool
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(httptrace.GotConnInfo) { hasConnected.Store(true) },
+	})
+	for tried := []string{to.Host}; ; tried = append(tried, to.Host) {
+		findSubstitute := func(ctx context.Context) *url.URL {
+			if method != http.MethodGet && hasConnected.Load() || len(tried) > maxExcludedNodes {
+				return nil
+			}
+			return c.fetchOtherRedirect(ctx, reply.Request, tried)
+		}
+		canBypass := func(ctx context.Context) bool { return findSubstitute(ctx) != nil }
+		done, err := c.sendRequest(traced, method, to.String(), body, canBypass)
+		if err == nil || errors.As(err, new(*dfs.Error)) {
+			return done, err
+		}
+		if to = findSubstitute(ctx); to == nil {
+			return nil, err
+		}
+	}
+}
+
+// readRedirect closes a redirect, and returns its location.
+func (c *Client) readRedirect(reply *http.Response) (*url.URL, error) {
+	_ = reply.Body.Close() // only the header matters
+	to, err := reply.Location()
+	if err != nil {
+		return nil, errors.New("a redirect without a location") // omit err, whose URL could reveal the delegation token
+	}
+	if c.scheme == "https" && to.Scheme != "https" {
+		return nil, dfs.Errorf(dfs.Other, "%s redirects to %s without TLS: the request is not sent there", reply.Request.URL.Host, to.Host)
+	}
+	return to, nil
+}
+
+// fetchOtherRedirect repeats a request that was redirected, and returns a location on a DataNode
+// other than the excluded ones, or nil.
+func (c *Client) fetchOtherRedirect(ctx context.Context, req *http.Request, excluded []string) *url.URL {
+	query := req.URL.Query()
+	query.Set("excludedatanodes", strings.Join(excluded, ","))
+	reply, err := c.sendToActiveServer(ctx, req.Method, strings.TrimPrefix(req.URL.Path, Prefix), query.Get("op"), query)
+	if err != nil {
+		return nil
+	}
+	to, err := c.readRedirect(reply)
+	if err != nil || slices.Contains(excluded, to.Host) {
+		return nil
+	}
+	return to
 }
 
 func (c *Client) buildURL(addr, path, op string, params url.Values) string {
@@ -106,39 +205,9 @@ func (c *Client) buildURL(addr, path, op string, params url.Values) string {
 	return u.String()
 }
 
-// followRedirect sends the request to the DataNode in a NameNode's redirect. If that DataNode is
-// unreachable, it asks the NameNode for another. The retry is safe because body is still unread.
-func (c *Client) followRedirect(ctx context.Context, method string, reply *http.Response, body io.Reader) (*http.Response, error) {
-	var excluded []string
-	for {
-		_ = reply.Body.Close()
-		to, err := reply.Location()
-		if err != nil {
-			return nil, errors.New("a redirect without a location") // omit err, whose URL could reveal the delegation token
-		}
-		if c.scheme == "https" && to.Scheme != "https" {
-			return nil, dfs.Errorf(dfs.Other, "%s redirects to %s without TLS: the request is not sent there", reply.Request.URL.Host, to.Host)
-		}
-		done, err := c.sendRequest(ctx, method, to.String(), body)
-		var lost *net.OpError
-		if !errors.As(err, &lost) || lost.Op != "dial" || len(excluded) == maxExcludedNodes {
-			return done, err
-		}
-		excluded = append(excluded, to.Host)
-		again := *reply.Request.URL
-		query := again.Query()
-		query.Set("excludedatanodes", strings.Join(excluded, ","))
-		again.RawQuery = query.Encode()
-		another, failed := c.sendRequest(ctx, method, again.String(), nil)
-		if failed != nil {
-			return nil, err // no other DataNode is available
-		}
-		reply = another
-	}
-}
-
-// sendRequest makes one HTTP request and converts an error response to an error.
-func (c *Client) sendRequest(ctx context.Context, method, rawURL string, body io.Reader) (*http.Response, error) {
+// sendRequest makes one HTTP request and converts an error response to an error. See
+// watchedTransport for canBypass, which may be nil.
+func (c *Client) sendRequest(ctx context.Context, method, rawURL string, body io.Reader, canBypass bypassFunc) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, rawURL, body)
 	if err != nil {
 		return nil, err
@@ -152,7 +221,7 @@ func (c *Client) sendRequest(ctx context.Context, method, rawURL string, body io
 	if slices.Contains(c.Addrs, req.URL.Host) {
 		creds = c.Credentials
 	}
-	reply, err := creds.Send(c.HTTP, req)
+	reply, err := creds.Send(watchedTransport{c.HTTP, canBypass}, req)
 	if err != nil {
 		return nil, err
 	}
@@ -261,22 +330,15 @@ func (c *Client) Open(ctx context.Context, path string, offset int64) (io.ReadCl
 
 // Upload returns a writer for a CREATE or APPEND. The data is stored only if Close succeeds.
 func (c *Client) Upload(ctx context.Context, method, path, op string, params url.Values) (io.WriteCloser, error) {
-	var last error
-	for _, addr := range c.Addrs {
-		reply, err := c.sendRequest(ctx, method, c.buildURL(addr, path, op, params), nil)
-		if err == nil && reply.StatusCode != http.StatusTemporaryRedirect {
-			_ = reply.Body.Close()
-			err = dfs.Errorf(dfs.Other, "%s returned %s instead of a redirect to a DataNode", addr, reply.Status)
-		}
-		if err == nil {
-			return c.startUpload(ctx, method, reply), nil
-		}
-		last = err
-		if !dfs.Is(err, dfs.Standby) && errors.As(err, new(*dfs.Error)) {
-			break
-		}
+	reply, err := c.sendToActiveServer(ctx, method, path, op, params)
+	if err != nil {
+		return nil, err
 	}
-	return nil, last
+	if reply.StatusCode != http.StatusTemporaryRedirect {
+		_ = reply.Body.Close()
+		return nil, dfs.Errorf(dfs.Other, "%s returned %s instead of a redirect to a DataNode", reply.Request.URL.Host, reply.Status)
+	}
+	return c.startUpload(ctx, method, reply), nil
 }
 
 func (c *Client) startUpload(ctx context.Context, method string, reply *http.Response) io.WriteCloser {
