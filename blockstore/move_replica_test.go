@@ -253,7 +253,16 @@ func TestMoveKeepsOriginalIfTargetVolumeFails(t *testing.T) {
 		_, _, err := s.Move(t.Context(), optionsForMoveToArchive(was.Block))
 		require.ErrorIs(t, err, syscall.EIO)
 		require.Equal(t, []Replica{was}, s.Replicas(was.Storage))
-		require.Empty(t, listBlockFiles(s.volumes()[1]))
+		require.NoError(t, s.Verify(t.Context(), 1))
+
+		// The failed volume may have been closed before the copy could be removed from it.
+		faults.SetHook(nil)
+		require.NoError(t, s.AddVolume(s.volumes()[1].config))
+		count := 0
+		for _, v := range s.configuredVolumes() {
+			count += len(s.Replicas(v.storage))
+		}
+		require.Equal(t, 1, count)
 		require.NoError(t, s.Verify(t.Context(), 1))
 	}
 }
