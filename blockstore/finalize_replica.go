@@ -12,7 +12,7 @@ func (w *Writer) Finalize() (Replica, error) {
 		return Replica{}, err
 	}
 	if isReplacementReplicaID(r.id) {
-		return w.finalizeReplacementReplica()
+		return w.finalizeReplacementReplica(dfs.ReplicaFinalized, inFinalized)
 	}
 	var x Replica
 	logged, err := w.s.syncThroughWALLocked(r, true)
@@ -79,10 +79,14 @@ func (s *Store) moveToFinalizedLocked(r *replica, syncDir bool) error {
 func (w *Writer) ToRBW() (Replica, error) {
 	r := w.r
 	r.io.Lock()
-	defer r.io.Unlock()
 	if err := w.checkStillWritableLocked(); err != nil {
+		r.io.Unlock()
 		return Replica{}, err
 	}
+	if isReplacementReplicaID(r.id) {
+		return w.finalizeReplacementReplica(dfs.ReplicaRBW, inRBW)
+	}
+	defer r.io.Unlock()
 	if r.dir != inTmp {
 		return Replica{}, illegalStatef("%s is not a temporary replica", r.id)
 	}

@@ -30,9 +30,9 @@ type CreateOptions struct {
 	Block     dfs.Block // the new replica's ID and generation stamp; Length is ignored
 	Temporary bool      // the replica is copied from another DataNode, not written by a client
 	Replace   bool      // see Shadow
-	// Shadow keeps the block's existing replica in use while the new one is written. Finalize then
-	// replaces the existing replica if it is older or corrupt, or if Replace is set and the
-	// generation stamps are equal. Otherwise Finalize fails with AlreadyExists.
+	// Shadow keeps the block's existing replica in use while the new one is written. Finalize or ToRBW
+	// then replaces the existing replica if it is older or corrupt, or if Replace is set and the
+	// generation stamps are equal. Otherwise it fails with AlreadyExists.
 	Shadow           bool
 	Type             dfs.StorageType  // required storage type; 0 means any
 	Storage          string           // storage ID of the preferred volume; may be empty
@@ -47,8 +47,9 @@ type Writer struct {
 	s *Store
 	r *replica
 	// expected is the block length that the client announced, for which disk space is reserved.
-	expected int64
-	replace  bool // Finalize may replace a healthy replica; see CreateOptions.Replace
+	expected   int64
+	replace    bool // Finalize may replace a healthy replica; see CreateOptions.Replace
+	isTransfer bool // see CreateOptions.Temporary
 	// stopped is closed when a recovery or a new writer preempts this writer. It wakes a DataNode
 	// that is waiting for a packet from a dead client.
 	stopped chan struct{}
@@ -112,7 +113,7 @@ func (s *Store) startNewReplica(r *replica, o CreateOptions) (*Writer, error) {
 	}
 	r.vol.lastCreateFailed.Store(false)
 	w := s.attachWriter(r, o.Expected)
-	w.replace = o.Replace
+	w.replace, w.isTransfer = o.Replace, o.Temporary
 	return w, nil
 }
 

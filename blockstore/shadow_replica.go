@@ -10,21 +10,21 @@ const replacementIDBit = 1 << 62
 func isReplacementReplicaID(id dfs.BlockID) bool { return id&replacementIDBit != 0 }
 
 // finalizeReplacementReplica finishes a replica that was written beside the block's existing one.
-// It makes the new replica durable and puts it in the old one's place. It unlocks replica.io, which
-// the caller must hold.
+// It makes the new replica durable and puts it in the old one's place, in the given state and its
+// directory. It unlocks replica.io, which the caller must hold.
 //
 // A crash leaves the old replica, the new one, neither, or one file of each, in which case the
 // checksums expose any mismatch. All are safe, because the new replica has not been reported yet.
-func (w *Writer) finalizeReplacementReplica() (Replica, error) {
+func (w *Writer) finalizeReplacementReplica(state dfs.ReplicaState, dir replicaDir) (Replica, error) {
 	r, s := w.r, w.s
 	if err := s.syncReplicaLocked(r, false); err != nil {
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
 	to := &replica{id: r.id &^ replacementIDBit, vol: r.vol,
-		onDisk: onDisk{dir: inFinalized, sum: r.sum, written: r.written},
+		onDisk: onDisk{dir: dir, sum: r.sum, written: r.written, synced: r.synced, partial: r.partial, tail: r.tail},
 		status: status{genStamp: r.genStamp, state: dfs.ReplicaTemporary, received: r.written, acked: r.written}}
-	err := s.evictReplica(to.id, to.genStamp, w.replace)
+	err := s.evictReplica(to.id, to.genStamp, w)
 	if err == nil {
 		err = s.insertReplica(to)
 	}
@@ -44,7 +44,7 @@ func (w *Writer) finalizeReplacementReplica() (Replica, error) {
 	s.removeFromReplicaMap(r)
 	to.updateSpaceUsageLocked(to.written, to.written)
 	to.mu.Lock()
-	x := to.endWriteLocked(dfs.ReplicaFinalized) // only now may a block report list it
+	x := to.endWriteLocked(state) // only now may a block report list it
 	to.mu.Unlock()
 	s.unlockReplica(to)
 	return x, nil
@@ -58,10 +58,11 @@ func (w *Writer) finalizeReplacementReplica() (Replica, error) {
 //	finalized, healthy    error, unless replace is set         displaced
 //	finalized, corrupt    displaced                            displaced
 //
-// Two kinds of unfinalized replicas are evicted too. One is an internal block that its writer has
-// abandoned, because a small cluster may have no other DataNode for the reconstructed block. The
-// other is a replica still under a block recovery that has finished without it.
-func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, replace bool) error {
+// Three kinds of unfinalized replicas are evicted too: an internal block that its writer has
+// abandoned, because a small cluster may have no other DataNode for the reconstructed block; a
+// replica still under a block recovery that has finished without it; and an older replica, if w has
+// received a transfer from another DataNode.
+func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, w *Writer) error {
 	old, err := s.lookupAndLockReplica(id)
 	if dfs.Is(err, dfs.ReplicaNotFound) {
 		return nil
@@ -71,10 +72,11 @@ func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, replace bool
 	}
 	old.mu.Lock()
 	x, corrupt := old.infoLocked(), old.corrupt
-	superseded := x.State == dfs.ReplicaRUR && old.recoveryID <= genStamp
+	superseded := x.State == dfs.ReplicaRUR && old.recoveryID <= genStamp ||
+		w.isTransfer && isRBWOrRWR(x.State) && x.Block.GenStamp < genStamp
 	old.mu.Unlock()
 	abandoned := superseded || id.IsStriped() && x.State != dfs.ReplicaFinalized && x.State != dfs.ReplicaTemporary && x.Block.GenStamp <= genStamp
-	if !abandoned && (x.State != dfs.ReplicaFinalized || x.Block.GenStamp > genStamp || x.Block.GenStamp == genStamp && !corrupt && !replace) {
+	if !abandoned && (x.State != dfs.ReplicaFinalized || x.Block.GenStamp > genStamp || x.Block.GenStamp == genStamp && !corrupt && !w.replace) {
 		s.unlockReplica(old)
 		return dfs.Errorf(dfs.AlreadyExists, "Block %v already exists in state %v and thus cannot be replaced", x.Block, x.State)
 	}
@@ -102,7 +104,7 @@ func renameReplacementFiles(shadow, final *replica) (err error) {
 	if err := v.fs.Rename(shadow.dataPath(), final.dataPath()); err != nil {
 		return err
 	}
-	if err := v.syncReplicaDir(final.id, inFinalized); err != nil {
+	if err := v.syncReplicaDir(final.id, final.dir); err != nil {
 		return err
 	}
 	final.dirSynced = true

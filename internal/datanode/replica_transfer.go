@@ -67,9 +67,9 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protoc
 	defer r.Close()
 	rep.Block.Length = rep.Visible
 	err = dn.sendReplica(ctx, rep.Block, r, stage, to, clientName, limit)
-	if stage == datatransfer.StageTransferRBW && errors.Is(err, errTargetHasReplica) {
-		// The writer may have given up on an earlier copy that then succeeded. The setup of its
-		// pipeline checks that replica like those of the other members.
+	if clientName != "" && errors.Is(err, errTargetHasReplica) {
+		// The target has returned with its replica, or an earlier copy has succeeded late. The setup
+		// of the pipeline checks that replica like those of the other members.
 		return nil
 	}
 	return err

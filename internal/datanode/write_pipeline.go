@@ -138,10 +138,14 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 		o := p.createOptions()
 		o.Temporary, o.Expected = p.isCopy, q.Block.Length
 		o.Block.GenStamp = newStamp
-		if old, err := store.Lookup(o.Block.ID); err == nil && old.State == dfs.ReplicaRUR {
-			// Block recovery left out the existing replica because it was too short. Keep that
-			// replica until the copy that replaces it is durable.
+		// An existing replica may be the last one if the source fails, so it stays until the copy
+		// that replaces it is durable.
+		switch old, lookupErr := store.Lookup(o.Block.ID); {
+		case lookupErr != nil || old.State == dfs.ReplicaTemporary:
+		case old.State == dfs.ReplicaRUR: // block recovery has left it out, because it was too short
 			o.Shadow = q.Stage == datatransfer.StageTransferFinalized
+		case p.isCopy && q.Client != "": // a writer takes this DataNode back
+			o.Shadow = old.Block.GenStamp < newStamp || old.Corrupt && old.State == dfs.ReplicaFinalized
 		}
 		if p.maxLength > 0 {
 			o.Expected = min(o.Expected, p.maxLength)
