@@ -107,6 +107,7 @@ type ServerDefaults struct {
 	BytesPerChecksum uint32
 	WritePacketSize  uint32
 	Replication      uint16
+	MinReplication   uint16 // dfs.namenode.replication.min; 0 if the NameNode does not report it
 	FileBufferSize   uint32
 	TrashInterval    int64 // trash interval in minutes; 0 disables the trash
 	SnapshotTrash    bool  // snapshottable directories have their own trash root
@@ -263,8 +264,11 @@ type LocatedBlock struct {
 	PoolID  string
 	Offset  int64
 	Corrupt bool // every replica is known to be corrupt
-	Locs    []ReplicaLoc
-	Token   *Token // block token; nil if block tokens are disabled
+	// MissingNodes is the number of the cluster's DataNodes that are down. It is set only in a
+	// getAdditionalDatanode response that offers no healthy DataNode.
+	MissingNodes uint32
+	Locs         []ReplicaLoc
+	Token        *Token // block token; nil if block tokens are disabled
 	// Indices is set for an erasure-coded block group: Locs[i] stores the internal block with index
 	// Indices[i]. An index can repeat. In an updateBlockForPipeline response, it lists all indices
 	// and Locs is empty.

@@ -138,3 +138,10 @@ func Continue(ctx context.Context) error {
 	}
 	return ctx.Err()
 }
+
+// HoldsSlot reports whether ctx derives from a Request that holds a slot. After StepAside, that
+// means that its user has too many waiting requests.
+func HoldsSlot(ctx context.Context) bool {
+	r, _ := ctx.Value(requestKey{}).(*Request)
+	return r != nil && r.turn.Load() != 0
+}

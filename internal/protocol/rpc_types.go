@@ -32,6 +32,10 @@ const (
 	CreateFlagNewBlock        uint32 = 0x20
 	CreateFlagNoLocalWrite    uint32 = 0x40
 	CreateFlagShouldReplicate uint32 = 0x80
+	// CreateFlagTrueReplication is Redoubt's extension, which others ignore. It marks an append whose
+	// writer decides for itself how many DataNodes it needs, so that the response must have the
+	// file's own replication.
+	CreateFlagTrueReplication uint32 = 1 << 30
 )
 
 // AddBlock flags, with HDFS's wire values.
@@ -82,6 +86,9 @@ type AddBlockRequest struct {
 	Holder   string
 	Previous *dfs.Block // the block just written, with its final length; nil for the first block
 	Exclude  []dfs.DataNodeID
+	// LastSeen has the last heartbeat of each of Exclude that the writer knows of, in Unix
+	// milliseconds. An entry is 0 or absent if the writer has sent none.
+	LastSeen []int64
 	Favored  []string // preferred DataNodes, as host:port or host name
 	Flags    uint32
 }
@@ -96,6 +103,9 @@ type AdditionalDatanodeRequest struct {
 	Exclude  []dfs.DataNodeID
 	Count    int
 	Holder   string
+	// NoWait is set by a writer that takes back returning DataNodes itself. The NameNode then
+	// neither waits for one nor overrides Exclude.
+	NoWait bool
 }
 
 // UpdatePipelineRequest records a recovered pipeline on the NameNode.

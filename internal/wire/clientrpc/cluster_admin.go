@@ -54,6 +54,7 @@ func (s *server) getServerDefaults(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Ma
 		PolicyId:                 new(uint32(dfs.PolicyHot)),
 		SnapshotTrashRootEnabled: &d.SnapshotTrash,
 		SmallFiles:               new(true),
+		MinReplication:           new(uint32(d.MinReplication)),
 	}}, nil
 }
 

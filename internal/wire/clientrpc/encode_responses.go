@@ -410,6 +410,9 @@ func (e *encoder) writeReplicaLocation(d *dfs.DataNodeInfo) {
 // numBytes, because some third-party clients require them.
 func (e *encoder) writeLocatedBlock(fieldNum uint64, b *dfs.LocatedBlock) {
 	at := e.beginNestedMessage()
+	if b.MissingNodes > 0 {
+		e.writeUint(1001, uint64(b.MissingNodes))
+	}
 	for i := len(b.Locs) - 1; i >= 0; i-- {
 		if b.Locs[i].Suspect {
 			e.writeUint(1000, uint64(i))

@@ -76,6 +76,9 @@ func (s *server) addBlock(c *hadooprpc.Call, r *hdfspb.AddBlockRequest) (hadoopr
 		Exclude: hdfsconv.DatanodeIDsFromProto(r.ExcludeNodes),
 		Favored: r.FavoredNodes,
 	}
+	for _, node := range r.ExcludeNodes {
+		req.LastSeen = append(req.LastSeen, int64(node.GetLastUpdate()))
+	}
 	for _, f := range r.Flags {
 		req.Flags |= f
 	}
@@ -112,6 +115,7 @@ func (s *server) getAdditionalDatanode(c *hadooprpc.Call, r *hdfspb.GetAdditiona
 		Exclude:  hdfsconv.DatanodeIDsFromProto(r.Excludes),
 		Count:    int(r.GetNumAdditionalNodes()),
 		Holder:   r.GetClientName(),
+		NoWait:   r.GetNoWait(),
 	})
 	return encodeBlockResponse(c, lb), err
 }

@@ -178,7 +178,7 @@ var writeCases = []methodCase{
 	{"addBlock", `src:"/f" clientName:"c" previous:{` + badBlk + `}`, "", ioe + "Unexpected BlockPoolId BP-x - expected " + testPool},
 	{"abandonBlock", `b:{` + blk + `} src:"/f" holder:"c" fileId:9`, "AbandonBlock blk_5_6 /f c 9", ``},
 	{"getAdditionalDatanode", `src:"/f" blk:{` + blk + `} existings:{id:{` + dnID + `}} numAdditionalNodes:1 clientName:"c" existingStorageUuids:"s" fileId:9`,
-		"AdditionalDatanode {Path:/f File:9 Block:blk_5_6 Existing:[" + dnText + "] Storages:[s] Exclude:[] Count:1 Holder:c}", `block:{` + locatedPB + `}`},
+		"AdditionalDatanode {Path:/f File:9 Block:blk_5_6 Existing:[" + dnText + "] Storages:[s] Exclude:[] Count:1 Holder:c NoWait:false}", `block:{` + locatedPB + `}`},
 	{"updateBlockForPipeline", `block:{` + blk + `} clientName:"c"`, "UpdateBlockForPipeline blk_5_6 c", `block:{` + locatedPB + `}`},
 	{
 		"updatePipeline",

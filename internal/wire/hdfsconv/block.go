@@ -35,6 +35,7 @@ func LocatedBlockFromProto(p *hdfspb.LocatedBlock) dfs.LocatedBlock {
 	b := dfs.LocatedBlock{Block: ExtendedBlockFromProto(p.GetB()), PoolID: p.GetB().GetPoolId(), Offset: int64(p.GetOffset()), Corrupt: p.GetCorrupt()}
 	b.Token = TokenFromProto(p.GetBlockToken())
 	b.Indices = p.BlockIndices
+	b.MissingNodes = p.GetMissingNodes()
 	if b.Token != nil {
 		for _, t := range p.BlockTokens {
 			b.Tokens = append(b.Tokens, TokenFromProto(t))

@@ -1408,6 +1408,7 @@ type LocatedBlock struct {
 	BlockTokens  []*Token               `protobuf:"bytes,10,rep,name=blockTokens" json:"blockTokens,omitempty"`
 	// Redoubt's extension, which others ignore: the indices of the locs that readers should avoid.
 	SuspectLocs   []uint32 `protobuf:"varint,1000,rep,name=suspectLocs" json:"suspectLocs,omitempty"`
+	MissingNodes  *uint32  `protobuf:"varint,1001,opt,name=missingNodes" json:"missingNodes,omitempty"` // another extension; see dfs.LocatedBlock
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1517,6 +1518,13 @@ func (x *LocatedBlock) GetSuspectLocs() []uint32 {
 		return x.SuspectLocs
 	}
 	return nil
+}
+
+func (x *LocatedBlock) GetMissingNodes() uint32 {
+	if x != nil && x.MissingNodes != nil {
+		return *x.MissingNodes
+	}
+	return 0
 }
 
 type LocatedBlocks struct {
@@ -2379,9 +2387,10 @@ type FsServerDefaults struct {
 	PolicyId                 *uint32                `protobuf:"varint,10,opt,name=policyId,def=0" json:"policyId,omitempty"`
 	SnapshotTrashRootEnabled *bool                  `protobuf:"varint,11,opt,name=snapshotTrashRootEnabled,def=0" json:"snapshotTrashRootEnabled,omitempty"`
 	// Redoubt's extension, which others ignore: the NameNode has the methods of SmallFileRequest.
-	SmallFiles    *bool `protobuf:"varint,1000,opt,name=smallFiles" json:"smallFiles,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SmallFiles     *bool   `protobuf:"varint,1000,opt,name=smallFiles" json:"smallFiles,omitempty"`
+	MinReplication *uint32 `protobuf:"varint,1001,opt,name=minReplication" json:"minReplication,omitempty"` // another extension: dfs.namenode.replication.min
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 // Default values for FsServerDefaults fields.
@@ -2505,6 +2514,13 @@ func (x *FsServerDefaults) GetSmallFiles() bool {
 		return *x.SmallFiles
 	}
 	return false
+}
+
+func (x *FsServerDefaults) GetMinReplication() uint32 {
+	if x != nil && x.MinReplication != nil {
+		return *x.MinReplication
+	}
+	return 0
 }
 
 type ContentSummary struct {
@@ -3815,7 +3831,7 @@ const file_internal_wire_hdfspb_hdfs_proto_rawDesc = "" +
 	"\n" +
 	"nonDfsUsed\x18\b \x01(\x04R\n" +
 	"nonDfsUsed\x12\x14\n" +
-	"\x05mount\x18\t \x01(\tR\x05mount\"\xcd\x03\n" +
+	"\x05mount\x18\t \x01(\tR\x05mount\"\xf2\x03\n" +
 	"\fLocatedBlock\x12)\n" +
 	"\x01b\x18\x01 \x02(\v2\x1b.redoubt.hdfs.ExtendedBlockR\x01b\x12\x16\n" +
 	"\x06offset\x18\x02 \x02(\x04R\x06offset\x12.\n" +
@@ -3832,7 +3848,8 @@ const file_internal_wire_hdfspb_hdfs_proto_rawDesc = "" +
 	"\fblockIndices\x18\t \x01(\fR\fblockIndices\x125\n" +
 	"\vblockTokens\x18\n" +
 	" \x03(\v2\x13.redoubt.hdfs.TokenR\vblockTokens\x12!\n" +
-	"\vsuspectLocs\x18\xe8\a \x03(\rR\vsuspectLocs\"\x8e\x03\n" +
+	"\vsuspectLocs\x18\xe8\a \x03(\rR\vsuspectLocs\x12#\n" +
+	"\fmissingNodes\x18\xe9\a \x01(\rR\fmissingNodes\"\x8e\x03\n" +
 	"\rLocatedBlocks\x12\x1e\n" +
 	"\n" +
 	"fileLength\x18\x01 \x02(\x04R\n" +
@@ -3915,7 +3932,7 @@ const file_internal_wire_hdfspb_hdfs_proto_rawDesc = "" +
 	"\tpathIndex\x18\x02 \x02(\rR\tpathIndex\x12\x1e\n" +
 	"\n" +
 	"startAfter\x18\x03 \x02(\fR\n" +
-	"startAfter\"\xad\x04\n" +
+	"startAfter\"\xd6\x04\n" +
 	"\x10FsServerDefaults\x12\x1c\n" +
 	"\tblockSize\x18\x01 \x02(\x04R\tblockSize\x12*\n" +
 	"\x10bytesPerChecksum\x18\x02 \x02(\rR\x10bytesPerChecksum\x12(\n" +
@@ -3931,7 +3948,8 @@ const file_internal_wire_hdfspb_hdfs_proto_rawDesc = "" +
 	"\x18snapshotTrashRootEnabled\x18\v \x01(\b:\x05falseR\x18snapshotTrashRootEnabled\x12\x1f\n" +
 	"\n" +
 	"smallFiles\x18\xe8\a \x01(\bR\n" +
-	"smallFiles\"\x8d\x04\n" +
+	"smallFiles\x12'\n" +
+	"\x0eminReplication\x18\xe9\a \x01(\rR\x0eminReplication\"\x8d\x04\n" +
 	"\x0eContentSummary\x12\x16\n" +
 	"\x06length\x18\x01 \x02(\x04R\x06length\x12\x1c\n" +
 	"\tfileCount\x18\x02 \x02(\x04R\tfileCount\x12&\n" +

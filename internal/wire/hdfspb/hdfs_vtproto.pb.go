@@ -673,6 +673,13 @@ func (m *LocatedBlock) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.MissingNodes != nil {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(*m.MissingNodes))
+		i--
+		dAtA[i] = 0x3e
+		i--
+		dAtA[i] = 0xc8
+	}
 	if len(m.SuspectLocs) > 0 {
 		for iNdEx := len(m.SuspectLocs) - 1; iNdEx >= 0; iNdEx-- {
 			i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SuspectLocs[iNdEx]))
@@ -1623,6 +1630,13 @@ func (m *FsServerDefaults) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.MinReplication != nil {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(*m.MinReplication))
+		i--
+		dAtA[i] = 0x3e
+		i--
+		dAtA[i] = 0xc8
 	}
 	if m.SmallFiles != nil {
 		i--
@@ -3204,6 +3218,9 @@ func (m *LocatedBlock) SizeVT() (n int) {
 			n += 2 + protohelpers.SizeOfVarint(uint64(e))
 		}
 	}
+	if m.MissingNodes != nil {
+		n += 2 + protohelpers.SizeOfVarint(uint64(*m.MissingNodes))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3560,6 +3577,9 @@ func (m *FsServerDefaults) SizeVT() (n int) {
 	}
 	if m.SmallFiles != nil {
 		n += 3
+	}
+	if m.MinReplication != nil {
+		n += 2 + protohelpers.SizeOfVarint(uint64(*m.MinReplication))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -6218,6 +6238,26 @@ func (m *LocatedBlock) UnmarshalVT(dAtA []byte) error {
 			} else {
 				return fmt.Errorf("proto: wrong wireType = %d for field SuspectLocs", wireType)
 			}
+		case 1001:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MissingNodes", wireType)
+			}
+			var v uint32
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.MissingNodes = &v
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -8719,6 +8759,26 @@ func (m *FsServerDefaults) UnmarshalVT(dAtA []byte) error {
 			}
 			b := bool(v != 0)
 			m.SmallFiles = &b
+		case 1001:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MinReplication", wireType)
+			}
+			var v uint32
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.MinReplication = &v
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

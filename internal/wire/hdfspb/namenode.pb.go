@@ -1443,8 +1443,10 @@ type GetAdditionalDatanodeRequest struct {
 	ClientName           *string                `protobuf:"bytes,6,req,name=clientName" json:"clientName,omitempty"`
 	ExistingStorageUuids []string               `protobuf:"bytes,7,rep,name=existingStorageUuids" json:"existingStorageUuids,omitempty"`
 	FileId               *uint64                `protobuf:"varint,8,opt,name=fileId,def=0" json:"fileId,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// Redoubt's extension, which others ignore; see protocol.AdditionalDatanodeRequest.
+	NoWait        *bool `protobuf:"varint,1000,opt,name=noWait" json:"noWait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 // Default values for GetAdditionalDatanodeRequest fields.
@@ -1536,6 +1538,13 @@ func (x *GetAdditionalDatanodeRequest) GetFileId() uint64 {
 		return *x.FileId
 	}
 	return Default_GetAdditionalDatanodeRequest_FileId
+}
+
+func (x *GetAdditionalDatanodeRequest) GetNoWait() bool {
+	if x != nil && x.NoWait != nil {
+		return *x.NoWait
+	}
+	return false
 }
 
 type UpdateBlockForPipelineRequest struct {
@@ -5900,7 +5909,7 @@ const file_internal_wire_hdfspb_namenode_proto_rawDesc = "" +
 	"\x01b\x18\x01 \x02(\v2\x1b.redoubt.hdfs.ExtendedBlockR\x01b\x12\x10\n" +
 	"\x03src\x18\x02 \x02(\tR\x03src\x12\x16\n" +
 	"\x06holder\x18\x03 \x02(\tR\x06holder\x12\x19\n" +
-	"\x06fileId\x18\x04 \x01(\x04:\x010R\x06fileId\"\xf0\x02\n" +
+	"\x06fileId\x18\x04 \x01(\x04:\x010R\x06fileId\"\x89\x03\n" +
 	"\x1cGetAdditionalDatanodeRequest\x12\x10\n" +
 	"\x03src\x18\x01 \x02(\tR\x03src\x12-\n" +
 	"\x03blk\x18\x02 \x02(\v2\x1b.redoubt.hdfs.ExtendedBlockR\x03blk\x128\n" +
@@ -5911,7 +5920,8 @@ const file_internal_wire_hdfspb_namenode_proto_rawDesc = "" +
 	"clientName\x18\x06 \x02(\tR\n" +
 	"clientName\x122\n" +
 	"\x14existingStorageUuids\x18\a \x03(\tR\x14existingStorageUuids\x12\x19\n" +
-	"\x06fileId\x18\b \x01(\x04:\x010R\x06fileId\"r\n" +
+	"\x06fileId\x18\b \x01(\x04:\x010R\x06fileId\x12\x17\n" +
+	"\x06noWait\x18\xe8\a \x01(\bR\x06noWait\"r\n" +
 	"\x1dUpdateBlockForPipelineRequest\x121\n" +
 	"\x05block\x18\x01 \x02(\v2\x1b.redoubt.hdfs.ExtendedBlockR\x05block\x12\x1e\n" +
 	"\n" +

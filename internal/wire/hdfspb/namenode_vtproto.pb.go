@@ -1425,6 +1425,18 @@ func (m *GetAdditionalDatanodeRequest) MarshalToSizedBufferVT(dAtA []byte) (int,
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.NoWait != nil {
+		i--
+		if *m.NoWait {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x3e
+		i--
+		dAtA[i] = 0xc0
+	}
 	if m.FileId != nil {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(*m.FileId))
 		i--
@@ -6191,6 +6203,9 @@ func (m *GetAdditionalDatanodeRequest) SizeVT() (n int) {
 	}
 	if m.FileId != nil {
 		n += 1 + protohelpers.SizeOfVarint(uint64(*m.FileId))
+	}
+	if m.NoWait != nil {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -11270,6 +11285,27 @@ func (m *GetAdditionalDatanodeRequest) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.FileId = &v
+		case 1000:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field NoWait", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			b := bool(v != 0)
+			m.NoWait = &b
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
