@@ -18,7 +18,11 @@ const SoftwareVersion = protocol.SoftwareVersion
 func (n *NameNode) ClusterInfo() dfs.ClusterInfo { return n.cluster }
 
 // ServerDefaults returns the defaults that clients use for settings they have not configured.
-func (n *NameNode) ServerDefaults() dfs.ServerDefaults { return n.cfg.Files.Defaults }
+func (n *NameNode) ServerDefaults() dfs.ServerDefaults {
+	d := n.cfg.Files.Defaults
+	d.MinReplication = n.cfg.Files.MinReplication
+	return d
+}
 
 // FsStats returns the cluster's capacity, usage and block health counters.
 func (n *NameNode) FsStats() dfs.FsStats {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strconv"
 
 	"redoubt/dfs"
@@ -134,6 +133,10 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 		NoLocal: req.Flags&protocol.AddBlockNoLocalWrite != 0, Exclude: req.Exclude, Favored: req.Favored,
 	}
 	targets := n.blocks.ChooseTargets(place)
+	if len(req.Exclude) > 0 && len(targets) < count && (f.EC != nil || len(targets) < max(2, minTargets)) {
+		place.Exclude = n.omitRestartedNodes(req)
+		targets = n.blocks.ChooseTargets(place)
+	}
 	if len(targets) < minTargets {
 		_, live := n.blocks.SafeModeCounts()
 		expectsMore := !n.IsStandalone() && live == 0 || n.restarted && r.now.Sub(n.started) < reportGracePeriod
@@ -305,6 +308,7 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 //	client                   reconnects to A and B; their replicas get 9
 //	UpdatePipeline           the block has 9; C's replica with 7 is stale
 func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error {
+	removeAdvice(req.Storages)
 	if err := checkPipeline(req.Nodes, req.Storages); err != nil {
 		return err
 	}
@@ -332,6 +336,10 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 		if err != nil {
 			return nil, nil, err
 		}
+		if least := int(n.cfg.Files.MinReplication); stored.EC == nil && len(pipeline) < least {
+			return nil, nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only %d DataNode(s) left, but "+
+				"dfs.namenode.replication.min is %d. Start the DataNodes that are down.", req.Old, len(pipeline), least)
+		}
 		return &op.UpdateBlocks{Head: r.newAtMostOnceOpHeader(0), File: stored.File, Holder: req.Holder,
 			Action: op.BlockPipeline, Old: req.Old.GenStamp, Block: req.New, Pipeline: pipeline}, nil, nil
 	})
@@ -344,65 +352,6 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 		n.blocks.SetPipeline(r.now, b.Block, req.Nodes, req.Storages)
 	}
 	return nil
-}
-
-// AdditionalDatanode chooses replacement DataNodes for a failed pipeline. The returned locations
-// list the surviving nodes, followed by the new ones. Those that are cut off from other
-// DataNodes are marked as suspect; a writer that asks for no new node learns just that.
-func (n *NameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
-	if err := checkPipelineLength(max(len(req.Existing), req.Count)); err != nil {
-		return nil, err
-	}
-	r, err := n.beginRequest(c)
-	if err != nil {
-		return nil, err
-	}
-	defer n.endRequest(r)
-	n.nsMu.RLock()
-	defer n.nsMu.RUnlock()
-	if err := n.safeMode.RejectIfInSafeMode("add datanode to", req.Path, r.now); err != nil {
-		return nil, err
-	}
-	stored, err := r.validatePipelineRecoveryLocked(req.Block, req.Holder)
-	if err != nil {
-		return nil, err
-	}
-	f, ok := n.ns.Inode(stored.File)
-	if !ok {
-		return nil, fileNotFoundError(req.Path)
-	}
-	targets := make([]protocol.Target, len(req.Existing))
-	known := n.blocks.ExpectedLocations(stored.ID)
-	awaitsRegistrations := req.Count > 0 && r.now.Sub(n.active.activeSince()) < reportGracePeriod
-	for i, node := range req.Existing {
-		// The response would lack this member, and Hadoop's client would see no addition.
-		if awaitsRegistrations && n.blocks.Node(node.UUID) == nil {
-			return nil, dfs.Errorf(dfs.Retriable,
-				"A DataNode of the pipeline has not registered yet with this NameNode, which has just become active")
-		}
-		targets[i] = protocol.Target{Node: node, Type: dfs.StorageDisk}
-		if j := slices.IndexFunc(known, func(t protocol.Target) bool { return t.Node.UUID == node.UUID }); j >= 0 {
-			targets[i] = known[j]
-		}
-		if i < len(req.Storages) && req.Storages[i] != "" {
-			targets[i].Storage = req.Storages[i]
-		}
-	}
-	var chosen []protocol.Target
-	if req.Count > 0 {
-		chosen = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
-			Count: req.Count, Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Writer: r.clientAddrForPlacement(0),
-			Exclude: req.Exclude, Existing: req.Existing,
-		})
-		n.blocks.RecordPipelineReplacements(stored.ID, chosen)
-	}
-	b := req.Block
-	b.Length = max(b.Length, stored.Length)
-	locs := n.blocks.TargetsToLocations(append(targets, chosen...))
-	for i := range locs {
-		locs[i].Suspect = n.blocks.IsIsolated(locs[i].Node.UUID)
-	}
-	return r.attachBlockToken(&dfs.LocatedBlock{Block: b, PoolID: n.cluster.PoolID, Offset: stored.Offset, Locs: locs}, token.ModeCopy), nil
 }
 
 // ReportBadBlocks schedules verification of replicas that a client found corrupt. It ignores blocks

@@ -2,10 +2,12 @@ package namenode
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"slices"
 	"time"
 
@@ -39,6 +41,9 @@ type Config struct {
 	GroupsTTL usergroups.GroupCacheTTL
 
 	ClientAddress string // client RPC address, sent to DataNodes in the handshake
+	// Dial connects to a DataNode's data transfer port. If it is nil, only heartbeats show whether a
+	// DataNode is alive.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	Files    FileConfig
 	Attrs    AttrConfig
@@ -90,8 +95,11 @@ type FileConfig struct {
 	// AddBlockWait is how long addBlock, append and complete wait for a replica to be reported before
 	// they fail or return false. The default is 2 s; a negative value disables the wait.
 	AddBlockWait time.Duration
-	Parity       ParityConfig
-	Erasure      ErasureConfig
+	// NoDegradedAppends keeps the NameNode from lowering the replication in the response to an append.
+	// It is the opposite of redoubt.namenode.append.degraded.enabled.
+	NoDegradedAppends bool
+	Parity            ParityConfig
+	Erasure           ErasureConfig
 	// KeyServer configures the KMS client for Defaults.KeyProvider (default user: the superuser).
 	KeyServer kms.Options
 	Trash     trash.Config // retention of deleted files

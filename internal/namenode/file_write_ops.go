@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/namenode/permission"
@@ -197,7 +198,8 @@ func (r *request) checkOverwriteAllowedLocked(old *namespace.Inode, req *protoco
 }
 
 // Append reopens a file and grants its lease to holder. It returns the last block, or nil if that
-// is full or absent. If the block has no locations, the client must start a new block.
+// is full or absent. If the block has no locations, the client must start a new block. The status
+// may have a lower replication than the file; see degraded_pipeline.go.
 func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error) {
 	r, err := n.beginRequest(c)
 	if err != nil {
@@ -230,6 +232,10 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 	if !r.cached {
 		n.leases.renewals.RecordOpen(holder, r.now)
 	}
+	var plan blockmanager.AppendPlan
+	if a.Last != nil {
+		plan = n.planAppend(ctx, a, flags)
+	}
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	r.addEncryptionInfoLocked(path, &a.Status)
@@ -245,13 +251,17 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 		n.blocks.RecordOpeningCall(a.Last.ID, c.ID)
 	}
 	lb := r.locateBlockLocked(new(locationArena), *a.Last)
-	lb.Locs = n.blocks.LocateAppendPipeline(a.Last.ID)
+	lb.Locs = plan.Locs
 	// Check access before issuing a write token, because a result from the retry cache has skipped
 	// the permission checks.
 	if err := r.checkBlockWriteAccessLocked(a.Status.ID); err != nil {
 		return nil, nil, err
 	}
-	return r.attachBlockToken(&lb, token.ModeWrite), &a.Status, nil
+	status := a.Status
+	if flags&protocol.CreateFlagTrueReplication == 0 {
+		status.Replication = min(status.Replication, uint16(plan.Replication))
+	}
+	return r.attachBlockToken(&lb, token.ModeWrite), &status, nil
 }
 
 // prepareAppendLocked validates an append and decides whether it starts a new block.

@@ -199,32 +199,6 @@ func (m *Manager) LocateOpenBlock(id dfs.BlockID) []dfs.ReplicaLoc {
 	return locs
 }
 
-// LocateAppendPipeline returns the replicas that an append should extend. It leaves out those that
-// would hold the pipeline up, provided that the writer can go on without them. By HDFS's default
-// policy, a writer of three or more replicas fails unless it gets a replacement.
-func (m *Manager) LocateAppendPipeline(id dfs.BlockID) []dfs.ReplicaLoc {
-	locs := m.TargetsToLocations(m.ExpectedLocations(id))
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	usable := slices.DeleteFunc(slices.Clone(locs), func(l dfs.ReplicaLoc) bool {
-		s := m.registry.lookupStorage(l.Node.UUID, l.Storage)
-		return s != nil && (s.node.IsIsolated || m.rateVolumeForWrite(&s.Volume) >= planner.Stale)
-	})
-	if len(usable) == 0 || len(usable) == len(locs) {
-		return locs
-	}
-	if f, _ := m.src.Block(id); f.Replication >= 3 && len(usable) < int(f.Replication) {
-		p := m.newPlacement(f.Length, f.Policy)
-		for _, l := range locs {
-			p.addExistingReplica(l.Node.DataNodeID)
-		}
-		if len(p.chooseTargets(1)) == 0 {
-			return locs
-		}
-	}
-	return usable
-}
-
 // TargetsToLocations converts placement targets to the replica locations that are sent to clients.
 // It omits unregistered DataNodes.
 func (m *Manager) TargetsToLocations(targets []protocol.Target) []dfs.ReplicaLoc {

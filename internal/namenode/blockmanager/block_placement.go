@@ -37,8 +37,7 @@ type placement struct {
 	maxPerRack int
 	// fellBack is set once the policy's fallback storage types are in use.
 	fellBack bool
-	// eligible reports whether a DataNode may hold this block of a RAID-5 parity group. If it is
-	// nil, every DataNode may.
+	// eligible reports whether a DataNode may hold the block. If it is nil, every DataNode may.
 	eligible func(*planner.Node) bool
 	grouped  bool // whether the block will join a RAID-5 parity group
 }
@@ -61,7 +60,7 @@ func (m *Manager) ChooseTargets(r *PlaceRequest) []protocol.Target {
 
 func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowStale bool) []protocol.Target {
 	p := m.newPlacement(r.Size, r.Policy)
-	p.allowStale = allowStale
+	p.allowStale, p.eligible = allowStale, r.eligible
 	p.favored, p.noLocal = r.Favored, r.NoLocal
 	if r.Writer.IsValid() {
 		p.writer = m.randomLiveNodeOnHost(r.Writer.Unmap())

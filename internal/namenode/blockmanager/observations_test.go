@@ -223,7 +223,7 @@ func TestAppendKeepsAStaleMemberThatItCannotReplace(t *testing.T) {
 		f.State = protocol.BlockUnderConstruction
 		w.facts[b.ID] = f
 		w.m.BlockReopened(w.now, b)
-		require.Len(t, w.m.LocateAppendPipeline(b.ID), c.want, "%+v", c)
+		require.Len(t, w.m.PlanAppend(w.now, AppendRequest{Block: b.ID}).Locs, c.want, "%+v", c)
 	}
 }
 

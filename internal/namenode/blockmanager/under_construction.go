@@ -27,11 +27,12 @@ import (
 type openBlock struct {
 	id dfs.BlockID
 	// replicas holds the pipeline's replicas and any other that was reported.
-	replicas    []openReplica
-	offered     []string // UUIDs of the DataNodes offered to the writer in place of failed ones
-	complete    bool
-	completedAt time.Time
-	openedBy    protocol.CallID // see RecordOpeningCall
+	replicas      []openReplica
+	offered       []string                 // UUIDs of the DataNodes offered to the writer in place of failed ones
+	secondChances map[string]secondChances // by the UUID of a DataNode that the writer has excluded
+	complete      bool
+	completedAt   time.Time
+	openedBy      protocol.CallID // see RecordOpeningCall
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
 	recoveryID dfs.GenStamp
 	candidates []*node // the DataNodes that the recovery is offered to, until one takes it

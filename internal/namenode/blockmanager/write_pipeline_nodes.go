@@ -4,20 +4,7 @@ import (
 	"slices"
 
 	"redoubt/dfs"
-	"redoubt/internal/protocol"
 )
-
-// RecordPipelineReplacements records the DataNodes given to a writer in place of failed ones.
-func (m *Manager) RecordPipelineReplacements(id dfs.BlockID, targets []protocol.Target) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	b := m.open[id]
-	for _, t := range targets {
-		if b != nil && !slices.Contains(b.offered, t.Node.UUID) {
-			b.offered = append(b.offered, t.Node.UUID)
-		}
-	}
-}
 
 // IsNodeInPipeline reports whether a DataNode was assigned to a block's write pipeline. It returns
 // true for every DataNode if a restart or failover has made the pipeline unknown.

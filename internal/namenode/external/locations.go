@@ -179,11 +179,12 @@ func (n *publicNameNode) Append(ctx context.Context, c *protocol.Caller, path, h
 }
 
 // AdditionalDatanode offers a dropped member again if there is no spare DataNode. A writer that loses its
-// connection blames the first member, although the tunnel or the relaying NameNode may have failed.
+// connection blames the first member, although the tunnel or the relaying NameNode may have failed. For a
+// writer that can wait, the NameNode has done that already.
 func (n *publicNameNode) AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error) {
 	restoreStorageIDs(req.Storages)
 	b, err := n.NameNode.AdditionalDatanode(ctx, c, req)
-	if err == nil && req.Count > 0 && len(b.Locs) <= len(req.Existing) {
+	if err == nil && req.NoWait && req.Count > 0 && len(b.Locs) <= len(req.Existing) {
 		if uuid, ok := n.l.findWronglyBlamed(ctx, req.Exclude, b); ok {
 			again := *req
 			again.Exclude = slices.DeleteFunc(slices.Clone(req.Exclude), func(id dfs.DataNodeID) bool { return id.UUID == uuid })

@@ -547,7 +547,7 @@ func TestDroppedMemberReturnsOnlyOnceAndIfItResponds(t *testing.T) {
 	dropped := b.Locs[0].Node.DataNodeID
 	countMembers := func(failed ...dfs.DataNodeID) int {
 		pipeline, err := f.wrap().AdditionalDatanode(t.Context(), caller, &protocol.AdditionalDatanodeRequest{
-			Path: "/open", Holder: open[0].Holder, Block: b.Block, Count: 1, Exclude: failed,
+			Path: "/open", Holder: open[0].Holder, Block: b.Block, Count: 1, Exclude: failed, NoWait: true,
 			Existing: []dfs.DataNodeID{b.Locs[1].Node.DataNodeID, b.Locs[2].Node.DataNodeID},
 		})
 		require.NoError(t, err)

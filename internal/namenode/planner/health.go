@@ -36,9 +36,18 @@ const (
 // minHeartbeatGrace is the least delay from which a heartbeat counts as missed.
 const minHeartbeatGrace = 3 * time.Second
 
+func (c *Cluster) hasMissedHeartbeat(n *Node) bool {
+	return c.Now.Sub(n.LastHeartbeat) > c.Heartbeat+max(c.Heartbeat, minHeartbeatGrace)
+}
+
+// IsOutOfContact reports whether n has stopped, closed its connection or missed a heartbeat.
+func (c *Cluster) IsOutOfContact(n *Node) bool {
+	return n.Connection != Connected || c.hasMissedHeartbeat(n)
+}
+
 // NodeHealth returns the health of n, which is no better than that of its best volume.
 func (c *Cluster) NodeHealth(n *Node) Health {
-	hasMissedHeartbeat := c.Now.Sub(n.LastHeartbeat) > c.Heartbeat+max(c.Heartbeat, minHeartbeatGrace)
+	hasMissedHeartbeat := c.hasMissedHeartbeat(n)
 	switch {
 	case !n.Alive:
 		return Failed

@@ -151,6 +151,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if cfg.Dial == nil {
 		cfg.Dial = hadooprpc.DialTCP
 	}
+	cfg.NameNode.Dial = cfg.Dial
 	if err := cmp.Or(cfg.validateSecuritySettings(), cfg.validateExternalListener()); err != nil {
 		return nil, err
 	}

@@ -265,7 +265,7 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 		c.cfg.NameNode(&cfg)
 	}
 	return nameserver.Config{
-		RPC: p.rpcAddr(), HTTP: "-", Listen: proc.host.Listen, NameNode: cfg,
+		RPC: p.rpcAddr(), HTTP: "-", Listen: proc.host.Listen, Dial: proc.host.Dial, NameNode: cfg,
 		Intercept: func(nn *namenode.NameNode) control.NameNode { return controlTap{nn, c, proc} },
 	}
 }

@@ -1,0 +1,238 @@
+package blockmanager
+
+import (
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
+	"redoubt/internal/protocol"
+)
+
+// This file chooses the DataNodes of a write while some are missing. The NameNode's file of the same
+// name explains what Hadoop's client needs.
+
+// isMissing reports whether a pipeline through n would probably fail. It may be a false alarm.
+func (m *Manager) isMissing(n *planner.Node) bool {
+	return m.cluster.IsOutOfContact(n) || m.cluster.IsUnreachable(n)
+}
+
+// countMissingNodes counts the missing DataNodes, except those that an operator has retired.
+func (m *Manager) countMissingNodes() (count int) {
+	for _, n := range m.registry.nodes {
+		if n.Admin == dfs.AdminNormal && m.isMissing(&n.Node) {
+			count++
+		}
+	}
+	return count
+}
+
+// AppendRequest holds the parameters of PlanAppend.
+type AppendRequest struct {
+	Block     dfs.BlockID
+	BlockSize int64 // in bytes
+	// CanDegrade is set if the writer may go on with fewer replicas than the file should have.
+	CanDegrade bool
+}
+
+// AppendPlan is the result of PlanAppend.
+type AppendPlan struct {
+	Locs []dfs.ReplicaLoc // the replicas to extend
+	// Replication is the number of replicas on which the writer can insist. It is the file's own,
+	// unless the pipeline is degraded and no replacement exists.
+	Replication int
+	// Critical lists the DataNodes on which the plan relies, if it has no substitute for them.
+	Critical []dfs.DataNodeID
+}
+
+// PlanAppend chooses the pipeline for an append to a reopened block. It leaves out the replicas that
+// would hold the pipeline up, provided that the writer can go on without them.
+func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
+	all := m.TargetsToLocations(m.ExpectedLocations(r.Block))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	f, _ := m.src.Block(r.Block)
+	usable, present, reliable := m.selectAppendReplicas(all, r.BlockSize-f.Length)
+	plan := AppendPlan{Locs: usable, Replication: int(f.Replication)}
+
+	// A short pipeline takes one spare immediately, and a failure takes another.
+	isShort, wanted := reliable < plan.Replication, 1
+	if isShort {
+		wanted++
+	}
+	p := m.newPlacement(r.BlockSize, f.Policy)
+	p.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
+	for _, l := range all {
+		p.addExistingReplica(l.Node.DataNodeID)
+	}
+	spares := p.chooseTargets(wanted)
+
+	switch {
+	case !isShort || len(spares) > 0:
+	case r.CanDegrade && len(usable) >= m.cfg.MinReplication && (reliable >= 2 || m.countMissingNodes() < 2):
+		plan.Replication = min(plan.Replication, max(1, len(usable)), max(2, reliable))
+	case r.CanDegrade && plan.Replication >= 3 && len(present) == 1 && m.cfg.MinReplication <= 2:
+		plan.Locs = present // the writer asks for a second DataNode before it changes any replica
+		return plan
+	case plan.Replication >= 3 || len(usable) < m.cfg.MinReplication:
+		plan.Locs = all // the append succeeds only if the alarm is false
+		return plan
+	}
+	if plan.Replication >= 3 && len(spares) < wanted {
+		for _, l := range usable {
+			plan.Critical = append(plan.Critical, l.Node.DataNodeID)
+		}
+		for _, s := range spares {
+			plan.Critical = append(plan.Critical, s.node.ID)
+		}
+	}
+	return plan
+}
+
+// selectAppendReplicas returns the replicas that are worth trying. It omits the stale ones if another
+// remains, and all missing ones if two remain. present has those that are not missing, and reliable
+// counts those that are healthy and can grow by the given number of bytes.
+func (m *Manager) selectAppendReplicas(all []dfs.ReplicaLoc, growth int64) (usable, present []dfs.ReplicaLoc, reliable int) {
+	for _, l := range all {
+		s := m.registry.lookupStorage(l.Node.UUID, l.Storage)
+		if s == nil || s.node.IsIsolated || m.rateVolumeForWrite(&s.Volume) >= planner.Stale {
+			continue
+		}
+		usable = append(usable, l)
+		if !m.isMissing(&s.node.Node) {
+			present = append(present, l)
+		}
+		if m.cluster.VolumeHealth(&s.Volume) == planner.Healthy && s.Report.Remaining >= growth {
+			reliable++
+		}
+	}
+	switch {
+	case len(present) >= 2:
+		usable = present
+	case len(usable) == 0:
+		usable = all
+	}
+	return usable, present, reliable
+}
+
+// IsPresumedAlive reports whether a DataNode counts as present only because of heartbeats that it
+// sent before the given time.
+func (m *Manager) IsPresumedAlive(now time.Time, uuid string, since time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	n := m.registry.nodes[uuid]
+	return n != nil && !m.isMissing(&n.Node) && !n.LastHeartbeat.After(since)
+}
+
+// ReplacementRequest holds the parameters of ChooseReplacements.
+type ReplacementRequest struct {
+	PlaceRequest
+	Block dfs.Block // with the length that the writer has seen acknowledged
+	// FailedAt is a time by which the excluded DataNodes had failed. One that has sent a heartbeat
+	// since counts as returned. If it is zero, they all stay excluded.
+	FailedAt time.Time
+	CanWait  bool // the caller can repeat the request
+}
+
+// Replacements is the result of ChooseReplacements.
+type Replacements struct {
+	Targets []protocol.Target
+	// ShouldWait is set, instead of Targets, if a DataNode may be about to return.
+	ShouldWait bool
+	// IsLastResort is set if there are no Targets, or only missing ones. MissingNodes then counts the
+	// cluster's missing DataNodes.
+	IsLastResort bool
+	MissingNodes int
+}
+
+// maxSecondChances limits how often an excluded DataNode is offered while it does not restart and the
+// block does not grow, because Hadoop's client would try a broken one forever. The first attempt
+// reuses the DataNode's replica. If that is too short, the second one replaces it.
+const maxSecondChances = 2
+
+// secondChances counts the offers of an excluded DataNode.
+type secondChances struct {
+	registeredAt time.Time
+	length       int64 // of the block
+	count        int
+}
+
+// lookupSecondChances returns the offers of n that count against it.
+func (b *openBlock) lookupSecondChances(n *planner.Node, length int64) secondChances {
+	if c := b.secondChances[n.ID.UUID]; c.registeredAt.Equal(n.RegisteredAt) && c.length == length {
+		return c
+	}
+	return secondChances{registeredAt: n.RegisteredAt, length: length}
+}
+
+// ChooseReplacements chooses DataNodes to add to the pipeline of an open block. In order of
+// preference, these are spares, excluded DataNodes that have returned, DataNodes that return before
+// they are stale, and missing spares.
+func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (result Replacements) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	place := r.PlaceRequest
+	place.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
+	result.Targets = m.chooseTargetsForRequest(&place, false)
+	if len(result.Targets) == 0 && !r.FailedAt.IsZero() {
+		result.Targets = m.chooseReturnedNodes(r)
+	}
+	if len(result.Targets) == 0 {
+		if r.CanWait && m.now.Sub(r.FailedAt) <= m.cluster.Stale && m.mayNodeReturn(r) {
+			return Replacements{ShouldWait: true}
+		}
+		result.Targets = m.chooseTargetsForRequest(&r.PlaceRequest, true)
+		result.IsLastResort, result.MissingNodes = true, m.countMissingNodes()
+	}
+	for _, t := range result.Targets {
+		if b := m.open[r.Block.ID]; b != nil && !slices.Contains(b.offered, t.Node.UUID) {
+			b.offered = append(b.offered, t.Node.UUID)
+		}
+	}
+	return result
+}
+
+// chooseReturnedNodes chooses among the excluded DataNodes, and counts the offers.
+func (m *Manager) chooseReturnedNodes(r *ReplacementRequest) []protocol.Target {
+	b := m.open[r.Block.ID]
+	if b == nil { // no member has reported the block to this NameNode yet
+		return nil
+	}
+	place := r.PlaceRequest
+	place.Exclude = nil
+	place.eligible = func(n *planner.Node) bool {
+		return !m.isMissing(n) && n.LastHeartbeat.After(r.FailedAt) &&
+			b.lookupSecondChances(n, r.Block.Length).count < maxSecondChances
+	}
+	targets := m.chooseTargetsForRequest(&place, false)
+	for _, t := range targets {
+		chances := b.lookupSecondChances(&m.registry.nodes[t.Node.UUID].Node, r.Block.Length)
+		chances.count++
+		if b.secondChances == nil {
+			b.secondChances = map[string]secondChances{}
+		}
+		b.secondChances[t.Node.UUID] = chances
+	}
+	return targets
+}
+
+// mayNodeReturn reports whether a DataNode outside the pipeline has yet to show that it is back, and
+// has not been silent for long enough to be stale.
+func (m *Manager) mayNodeReturn(r *ReplacementRequest) bool {
+	for _, id := range r.Exclude {
+		if m.registry.lookupNode(id) == nil && m.now.Sub(m.startTime) <= m.cluster.Stale {
+			return true // this NameNode has restarted too
+		}
+	}
+	return slices.ContainsFunc(m.registry.live, func(n *node) bool {
+		isNode := func(id dfs.DataNodeID) bool { return m.registry.lookupNode(id) == n }
+		if !n.InService() || m.cluster.IsStale(&n.Node) || slices.ContainsFunc(r.Existing, isNode) {
+			return false
+		}
+		return m.cluster.IsOutOfContact(&n.Node) || n.Reporting ||
+			!n.LastHeartbeat.After(r.FailedAt) && slices.ContainsFunc(r.Exclude, isNode)
+	})
+}
