@@ -22,8 +22,13 @@ type writeSettings struct {
 	packetDataSize int // data bytes per packet
 	blockSize      int64
 	replication    int // requested number of replicas
-	// flushedOrAppended means that readers may already depend on the file's data. ReplaceDefault
-	// then replaces a failed pipeline DataNode even if more than half of the replicas remain.
+	pipelineLength int // DataNodes in a full pipeline: the replication, or 2 under a RAID-5 policy
+	minReplication int // see dfs.ServerDefaults
+	// takeBackDelay is how long, in nanoseconds, a short pipeline must last before it is interrupted
+	// to add a DataNode.
+	takeBackDelay atomic.Int64
+	interrupted   chan struct{} // wakes monitorPipeline after such an interruption; capacity 1
+	// flushedOrAppended means that readers may already depend on the file's data.
 	flushedOrAppended atomic.Bool
 	imitatesHadoop    bool // see hadoop_variants.go
 }
@@ -48,10 +53,13 @@ type blockWriter struct {
 	seqno    int64 // next packet's sequence number; recovery does not reset it
 	cur      *packet
 
-	failed     failedNodes // DataNodes excluded for the rest of this block
-	stage      datatransfer.Stage
-	minNodes   int // the fewest DataNodes with which a pipeline recovery may go on
-	recoveries int // pipeline recoveries since the last acknowledgement
+	failed       failedNodes // DataNodes excluded for the rest of this block
+	stage        datatransfer.Stage
+	minNodes     int  // the fewest DataNodes with which a pipeline recovery may go on
+	mostNodes    int  // the length of the block's longest pipeline so far
+	missingNodes int  // the DataNodes that were down when the NameNode last had no replacement
+	isCopy       bool // see copyForWatchdog
+	recoveries   int  // pipeline recoveries since the last acknowledgement
 	// reported is the generation stamp that the block had at its last fsync RPC, or 0.
 	reported dfs.GenStamp
 	// partialChunk holds the bytes that the next packet repeats; see keepPartialChunk.
@@ -74,6 +82,7 @@ func (b *blockWriter) length() int64 {
 
 // openPipeline sets up the write pipeline. On failure, it returns the faulty DataNode's index.
 func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Stage) (badNodeIndex int, err error) {
+	b.mostNodes = max(b.mostNodes, len(b.nodes))
 	w := b.startWatchdog()
 	defer func() {
 		if badNodeIndex, err = w.blame(badNodeIndex, err); err != nil {
@@ -108,6 +117,9 @@ func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Sta
 	}
 	w.responses.Add(1)
 	b.pipe = newPipeline(w, &b.settings.c.cfg, conn, len(b.nodes), b.acked)
+	if b.group == nil && len(b.nodes) < b.settings.pipelineLength && b.settings.takesBackDatanodes() {
+		go b.copyForWatchdog().watchForReplacement()
+	}
 	return -1, nil
 }
 

@@ -130,8 +130,11 @@ type WriteConfig struct {
 	// server default.
 	Checksum         dfs.ChecksumType
 	BytesPerChecksum uint32
-	// BestEffort continues a write with fewer DataNodes if a failed one cannot be replaced.
+	// BestEffort continues a write, even with a single DataNode, if a failed one cannot be replaced.
 	BestEffort bool
+	// MinReplication, if positive, is the fewest DataNodes with which a write continues if a failed
+	// one cannot be replaced. The NameNode's own minimum always applies.
+	MinReplication int
 	// Retries is how many times to request a new block if pipeline setup fails; 0 means 3.
 	Retries int
 	// CloseRetries is how many times closing a file or adding a block is retried while the last
@@ -151,11 +154,13 @@ func (c *WriteConfig) socketTimeout() time.Duration { return c.Timeout - c.Timeo
 type ReplacePolicy uint8
 
 const (
-	// ReplaceDefault replaces a DataNode if the replication factor is at least three and either at
-	// most half of the replicas remain or the file was flushed or appended to. It also replaces
-	// one that leaves a single replica, but continues if there is no replacement.
+	// ReplaceDefault replaces a DataNode if it can. Otherwise the write goes on without it, and takes
+	// it back when it returns. With a replication factor of three or more, the write fails if two
+	// DataNodes are down and only one is left.
 	ReplaceDefault ReplacePolicy = iota
+	// ReplaceAlways fails the write if there is no replacement.
 	ReplaceAlways
+	// ReplaceNever goes on with the remaining DataNodes, and adds none.
 	ReplaceNever
 )
 

@@ -117,12 +117,18 @@ func (c *Client) chooseChecksumFormat(d dfs.ServerDefaults, want dfs.ChecksumTyp
 func (c *Client) newWriter(ctx context.Context, path string, st *dfs.FileStatus, d dfs.ServerDefaults, opt CreateOptions) (*Writer, error) {
 	w := &Writer{favored: opt.Favored, format: fileFormat{unsupported: c.checkCipherAndECPolicySupported("written", path, st)}}
 	w.writeSettings = writeSettings{
-		c:           c,
-		path:        path,
-		file:        st.ID,
-		sum:         c.chooseChecksumFormat(d, opt.Checksum),
-		blockSize:   st.BlockSize,
-		replication: int(st.Replication),
+		c:              c,
+		path:           path,
+		file:           st.ID,
+		sum:            c.chooseChecksumFormat(d, opt.Checksum),
+		blockSize:      st.BlockSize,
+		replication:    int(st.Replication),
+		pipelineLength: int(st.Replication),
+		minReplication: int(d.MinReplication),
+		interrupted:    make(chan struct{}, 1),
+	}
+	if dfs.ParityGroupSize(st.StoragePolicy) > 0 {
+		w.pipelineLength = 2
 	}
 	w.imitatesHadoop = datatransfer.HasHadoopVariants(ctx)
 	size := cmp.Or(c.cfg.Write.PacketSize, int(d.WritePacketSize))
@@ -167,6 +173,9 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 	flags := protocol.CreateFlagAppend
 	if opt.NewBlock {
 		flags |= protocol.CreateFlagNewBlock
+	}
+	if !datatransfer.HasHadoopVariants(ctx) {
+		flags |= protocol.CreateFlagTrueReplication
 	}
 	var resp hdfspb.AppendResponse
 	if err := c.names.callClientProtocol(ctx, "append", &hdfspb.AppendRequest{Src: &path, ClientName: &c.holder, Flag: &flags}, &resp); err != nil {

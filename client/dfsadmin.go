@@ -42,7 +42,7 @@ func (c *Client) fetchServerDefaults(ctx context.Context) (*dfs.ServerDefaults, 
 		BlockSize:       int64(d.GetBlockSize()), BytesPerChecksum: d.GetBytesPerChecksum(), WritePacketSize: d.GetWritePacketSize(),
 		Replication: uint16(d.GetReplication()), FileBufferSize: d.GetFileBufferSize(), TrashInterval: int64(d.GetTrashInterval()),
 		ChecksumType: dfs.ChecksumType(d.GetChecksumType()), SnapshotTrash: d.GetSnapshotTrashRootEnabled(),
-		KeyProvider: d.GetKeyProviderUri(),
+		KeyProvider: d.GetKeyProviderUri(), MinReplication: uint16(d.GetMinReplication()),
 	}, nil
 }
 

@@ -184,6 +184,14 @@ func (w *Writer) flush(sync, updateLength bool) error {
 		if err := w.block.flush(sync); err != nil {
 			return w.recordFirstError(err)
 		}
+		if w.block.reported != w.block.ref.GenStamp {
+			if err := w.block.refreshMissingNodes(); err != nil {
+				return err
+			}
+			if err := w.block.ensureMinimumNodes(); err != nil {
+				return w.recordFirstError(err)
+			}
+		}
 		w.markDataVisibleLocked()
 		length = w.block.length()
 	} else if w.last != nil {
@@ -350,7 +358,7 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 // allocateBlockWithoutPipeline allocates a block and returns its writer, without opening a
 // pipeline.
 func (w *Writer) allocateBlockWithoutPipeline(exclude []*dfs.DataNodeInfo) (*blockWriter, error) {
-	located, err := w.addBlockAvoidingFailures(exclude, w.replication)
+	located, err := w.addBlockAvoidingFailures(exclude, w.pipelineLength)
 	if err != nil {
 		return nil, err
 	}
@@ -405,12 +413,9 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 		ref: blockRefWithToken(located),
 	}
 	w.latestBlock = b
-	// Add DataNodes for any missing replicas, if possible. The NameNode re-replicates only complete
-	// blocks, so a block that is often appended to would otherwise stay under-replicated.
-	for b.wantsReplacementDatanode() {
-		if b.addReplacementDatanode(true) != nil {
-			break
-		}
+	if err := b.fillPipeline(); err != nil {
+		_ = w.completeFile() // no replica has changed; if this fails too, the lease expires
+		return err
 	}
 	if err := b.rebuildPipelineAndResend(-1, nil, nil); err != nil {
 		b.abandon() // close the pipeline if the failed setup left one open

@@ -15,7 +15,8 @@ import (
 //	                                                     on the others, with a new generation stamp
 //	write after flush   sends only the new bytes         sends the partial chunk again
 //	idle recovery       keeps the number of replicas     may settle for fewer
-//	one replica left    adds a DataNode                  goes on, if the replication is below 3
+//	failed DataNode     replaces it if it can, or        below a replication of 3, goes on; else may
+//	                    takes it back later              need a replacement, for which the NameNode waits
 //	failed close        finalizes each replica itself    finalizes them through a pipeline
 //
 // Both send the same lengths in fsync, updatePipeline, addBlock and complete.

@@ -1,10 +1,11 @@
 package client
 
 import (
+	"errors"
 	"slices"
+	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/backoff"
 )
 
 // A file such as a write-ahead log can stay open and idle for days, and the NameNode repairs only
@@ -40,7 +41,13 @@ func (w *Writer) awaitRecoveryLocked() {
 // while the failures continue, because each attempt makes the DataNodes verify their replicas.
 func (w *Writer) monitorPipeline() {
 	interval := w.c.cfg.Write.Heartbeat
-	for delay := interval; backoff.Sleep(w.ctx, delay) == nil; {
+	for delay := interval; ; {
+		select {
+		case <-time.After(delay):
+		case <-w.interrupted:
+		case <-w.ctx.Done():
+			return
+		}
 		failed, nodes := w.findFailedPipeline()
 		if failed == nil {
 			delay = interval
@@ -101,7 +108,10 @@ func (b *blockWriter) recoverIdlePipeline(silentIndex int) error {
 	if !b.settings.imitatesHadoop {
 		trial.minNodes = min(len(b.nodes), max(2, b.settings.replication))
 	}
-	trial.failed = b.failed.clone()
+	trial.nodes, trial.failed = slices.Clone(b.nodes), b.failed.clone()
+	if errors.Is(b.pipe.failureCause(), errDatanodeAvailable) {
+		trial.takeBackDatanodes()
+	}
 	bad, err := trial.trySetupPipeline(silentIndex, nil)
 	for try := 0; bad >= 0 && try < maxPipelineRecoveries; try++ {
 		bad, err = trial.trySetupPipeline(bad, err)

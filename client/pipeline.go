@@ -101,6 +101,17 @@ func (p *pipeline) failureCause() error {
 	return p.err
 }
 
+// chooseFailedNode returns the index of the DataNode to drop from a broken pipeline: the first one if
+// the fault is unknown, and -1 if there was none.
+func (p *pipeline) chooseFailedNode() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if errors.Is(p.err, errDatanodeAvailable) {
+		return -1
+	}
+	return max(p.bad, 0)
+}
+
 // readAcks processes acknowledgements until the connection fails or the block is complete. To save
 // system calls, it renews the read deadline at most once per quarter of the timeout.
 func (p *pipeline) readAcks(timeout time.Duration) {

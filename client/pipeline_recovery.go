@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,8 +20,8 @@ import (
 // Pipeline recovery. DataNodes must never mix the data of two attempts, so each attempt has its own
 // generation stamp:
 //
-//  1. removeFailedDatanode drops the failed DataNode and, if the policy requires it, copies the
-//     replica to a new one (getAdditionalDatanode, TRANSFER_BLOCK).
+//  1. removeFailedDatanode drops the failed DataNode, and copies the replica to a new one if it can
+//     (getAdditionalDatanode, TRANSFER_BLOCK); see pipeline_replacement.go.
 //  2. fetchNewGenStamp gets a new generation stamp (updateBlockForPipeline).
 //  3. openPipeline sets up a pipeline with it; each DataNode truncates its replica to the
 //     acknowledged length.
@@ -53,7 +52,7 @@ const datanodeRestartTimeout = 30 * time.Second
 // failures.
 func (b *blockWriter) recoverPipeline(cause error, next *packet) error {
 	unacked := b.pipe.close()
-	bad, acked := b.pipe.bad, b.pipe.acked
+	bad, acked := b.pipe.chooseFailedNode(), b.pipe.acked
 	b.pipe = nil
 	if next != nil {
 		unacked = append(unacked, next)
@@ -69,8 +68,8 @@ func (b *blockWriter) recoverPipeline(cause error, next *packet) error {
 		returnPacketsToPool(unacked)
 		return cause
 	}
-	if bad < 0 {
-		bad = 0 // if the failed DataNode is unknown, blame the first in the pipeline
+	if errors.Is(cause, errDatanodeAvailable) {
+		b.takeBackDatanodes()
 	}
 	return b.rebuildPipelineAndResend(bad, cause, unacked)
 }
@@ -86,7 +85,8 @@ func returnPacketsToPool(packets []*packet) {
 // packets.
 func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, packets []*packet) error {
 	for {
-		if !isSilentNodeError(cause) { // the socket timeout limits those; see shouldKeepWaiting
+		// The socket timeout limits the waits for a silent DataNode; see shouldKeepWaiting.
+		if !isSilentNodeError(cause) && !errors.Is(cause, errDatanodeAvailable) {
 			b.recoveries++
 		}
 		if b.recoveries > maxPipelineRecoveries {
@@ -125,7 +125,7 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 			return nil
 		}
 		packets = b.pipe.close()
-		badNodeIndex = max(b.pipe.bad, 0)
+		badNodeIndex = b.pipe.chooseFailedNode()
 		if b.pipe.acked > b.acked {
 			b.acked, b.recoveries, b.delay = b.pipe.acked, 0, 0
 		}
@@ -178,8 +178,12 @@ func (b *blockWriter) finalizeEachReplica(genStamp dfs.GenStamp) (badNodeIndex i
 }
 
 // shouldAwaitRestart reports whether to wait for a restarting DataNode instead of dropping it. As
-// in HDFS, a writer waits for the only DataNode of a pipeline, and for one on its own machine.
+// in HDFS, a writer waits for the only DataNode of a pipeline, and for one on its own machine. But it
+// does not if two others suffice until it takes that one back.
 func (b *blockWriter) shouldAwaitRestart(nodeIndex int) bool {
+	if left := len(b.nodes) - 1; left >= 2 && !b.requiresMoreNodesThan(left) && b.settings.takesBackDatanodes() {
+		return false
+	}
 	ip := net.ParseIP(b.nodes[nodeIndex].Node.IP)
 	if len(b.nodes) == 1 || ip.IsLoopback() {
 		return true
@@ -234,14 +238,15 @@ func (b *blockWriter) chooseBlockConstructionStage(cause error) datatransfer.Sta
 }
 
 // removeFailedDatanode drops a DataNode from the pipeline, and replaces it if the policy says so.
-// If that fails and the DataNode may only be late, it leaves the pipeline unchanged.
+// If that fails or leaves a single copy, and the DataNode may only be late, it changes nothing.
 func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error {
 	if badNodeIndex < 0 {
 		return nil
 	}
 	nodes, failed, mayBeLate := b.nodes, b.failed.clone(), b.shouldKeepWaiting(cause)
 	err := b.replaceDatanode(badNodeIndex, cause)
-	if err != nil && mayBeLate && b.settings.ctx.Err() == nil {
+	isTooShort := err != nil || len(b.nodes) == 1 && b.canGrow()
+	if isTooShort && mayBeLate && b.settings.ctx.Err() == nil {
 		b.nodes, b.failed = nodes, failed
 		return nil
 	}
@@ -264,96 +269,7 @@ func (b *blockWriter) replaceDatanode(badNodeIndex int, cause error) error {
 		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Err: cause,
 			Msg: fmt.Sprintf("All datanodes [%s] are bad. Aborting...", strings.Join(names, ", "))}
 	}
-	if !b.wantsReplacementDatanode() {
-		return nil
-	}
-	isOptional := b.settings.c.cfg.Write.BestEffort || !b.needsReplacementDatanode()
-	err := b.addReplacementDatanode(isOptional)
-	if b.settings.ctx.Err() != nil {
-		return cmp.Or(err, b.settings.ctx.Err())
-	}
-	if isOptional {
-		return nil
-	}
-	return err
-}
-
-// wantsReplacementDatanode reports whether to try to add a DataNode to the pipeline. Unlike
-// Hadoop's client, it avoids going on with a single replica, because the block may stay open for
-// days and the NameNode repairs only complete blocks.
-func (b *blockWriter) wantsReplacementDatanode() bool {
-	if b.settings.imitatesHadoop {
-		return b.needsReplacementDatanode()
-	}
-	hasLostRedundancy := len(b.nodes) == 1 && (b.settings.replication > 1 || len(b.failed.nodes) > 0)
-	return b.needsReplacementDatanode() ||
-		hasLostRedundancy && b.isPartlySent() && b.settings.c.cfg.Write.Replace != ReplaceNever
-}
-
-// isPartlySent reports whether some of the block has been sent, and more may follow.
-func (b *blockWriter) isPartlySent() bool {
-	return b.stage != datatransfer.StageClose && (b.acked > 0 || b.pos > 0)
-}
-
-// needsReplacementDatanode reports whether the ReplacePolicy requires adding a DataNode to the
-// pipeline. It returns false if none or all of the block's data has been sent; the NameNode then
-// restores the replication later.
-func (b *blockWriter) needsReplacementDatanode() bool {
-	return b.isPartlySent() && b.settings.requiresMoreNodesThan(len(b.nodes))
-}
-
-// requiresMoreNodesThan reports whether the ReplacePolicy forbids going on with count DataNodes.
-func (s *writeSettings) requiresMoreNodesThan(count int) bool {
-	switch s.c.cfg.Write.Replace {
-	case ReplaceAlways:
-		return count < s.replication
-	case ReplaceNever:
-		return false
-	}
-	return s.replication >= 3 && (count <= s.replication/2 || s.flushedOrAppended.Load() && count < s.replication)
-}
-
-// addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. It tries
-// until a copy succeeds, or no source or no target is left. Each attempt uses another source.
-// isOptional means that the write can go on without a replacement.
-//
-// A failed copy rarely shows which end is at fault, so its target is excluded only during this
-// call. The next pipeline recovery may need it, after dropping the source.
-func (b *blockWriter) addReplacementDatanode(isOptional bool) (err error) {
-	var sources []*dfs.ReplicaLoc
-	for i := range b.nodes {
-		sources = append(sources, &b.nodes[i])
-	}
-	var failedTargets []*dfs.DataNodeInfo
-	brokenLinks := map[*dfs.ReplicaLoc]int{}
-	for attempt := 0; len(sources) > 0 && b.settings.ctx.Err() == nil; attempt++ {
-		target, position, token, fetchErr := b.fetchAdditionalDatanode(b.settings.ctx, failedTargets)
-		if fetchErr != nil {
-			return fetchErr
-		}
-		from := (max(position-1, 0) + attempt) % len(sources)
-		source := sources[from]
-		err = b.transferReplica(replicaTransfer{
-			source: *source, target: target, token: token,
-			isOptional: isOptional, hasOtherSource: len(sources) > 1, failedTargets: failedTargets,
-		})
-		switch {
-		case err == nil:
-			b.nodes = slices.Insert(b.nodes, position, target)
-			return nil
-		case !isBypassError(err) && b.shouldKeepWaiting(err): // try again with the same DataNodes
-		case isBrokenLinkError(err) && b.failed.hasAccused(*source):
-			*source = *b.failed.addBrokenLink(*source, target)
-		case isUnreachableSourceError(err) || isBrokenLinkError(err) && brokenLinks[source] > 0:
-			sources = slices.Delete(sources, from, from+1)
-		default:
-			failedTargets = append(failedTargets, target.Node)
-			if isBrokenLinkError(err) {
-				brokenLinks[source]++
-			}
-		}
-	}
-	return cmp.Or(err, b.settings.ctx.Err())
+	return b.fillPipeline()
 }
 
 // dialSourceError is the error of a copy whose source has not accepted the client's connection.
@@ -367,24 +283,6 @@ func isUnreachableSourceError(err error) bool {
 		return silent.index == 0
 	}
 	return errors.As(err, new(dialSourceError))
-}
-
-// fetchAdditionalDatanode asks the NameNode for a DataNode that is neither failed nor excluded. It
-// also returns the DataNode's position in the pipeline, and a block token for the copy.
-func (b *blockWriter) fetchAdditionalDatanode(
-	ctx context.Context, excluded []*dfs.DataNodeInfo,
-) (_ dfs.ReplicaLoc, position int, _ *dfs.Token, _ error) {
-	located, err := b.fetchExtendedPipeline(ctx, b.nodes, 1, slices.Concat(b.failed.nodes, excluded))
-	if err != nil {
-		return dfs.ReplicaLoc{}, 0, nil, err
-	}
-	for i, loc := range located.Locs {
-		if !slices.ContainsFunc(b.nodes, func(l dfs.ReplicaLoc) bool { return l.Node.UUID == loc.Node.UUID }) {
-			return loc, min(i, len(b.nodes)), located.Token, nil
-		}
-	}
-	return dfs.ReplicaLoc{}, 0, nil, &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable,
-		Msg: "Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try."}
 }
 
 // fetchExtendedPipeline asks the NameNode to add up to count DataNodes to a pipeline of the block.
@@ -407,6 +305,7 @@ func (b *blockWriter) fetchExtendedPipeline(
 		ClientName:           &b.settings.c.holder,
 		ExistingStorageUuids: storages,
 		FileId:               new(uint64(b.settings.file)),
+		NoWait:               new(!b.settings.imitatesHadoop || b.isCopy),
 	}
 	var resp hdfspb.BlockResponse
 	if err := b.settings.c.names.callClientProtocol(ctx, "getAdditionalDatanode", req, &resp); err != nil {

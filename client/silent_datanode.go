@@ -41,6 +41,7 @@ func (b *blockWriter) startWatchdog() *watchdog {
 func (b *blockWriter) copyForWatchdog() *blockWriter {
 	view := *b
 	view.nodes, view.failed = slices.Clone(b.nodes), b.failed.clone()
+	view.isCopy = true
 	return &view
 }
 
@@ -51,7 +52,7 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 	switch {
 	case left == 0 && !isEmpty:
 		return false // a spare would have nobody to get the data from
-	case left >= 2 && (b.settings.c.cfg.Write.BestEffort || !b.settings.requiresMoreNodesThan(left)):
+	case left >= 2 && !b.requiresMoreNodesThan(left):
 		return true
 	}
 	return b.hasSpare(ctx)
@@ -111,9 +112,11 @@ func (b *blockWriter) hasSpare(ctx context.Context, excluded ...*dfs.DataNodeInf
 	if excluded = slices.Concat(excluded, b.excluded); b.reservation != nil {
 		spare, err = b.fetchSpareForSmallFile(bounded, excluded)
 	} else {
-		spare, _, _, err = b.fetchAdditionalDatanode(bounded, excluded)
+		var o offer
+		o, err = b.fetchOffer(bounded, slices.Concat(b.failed.nodes, excluded))
+		spare = o.target
 	}
-	return err == nil && b.settings.c.probeNode(ctx, spare) == nodeResponsive
+	return err == nil && spare.Node != nil && b.settings.c.probeNode(ctx, spare) == nodeResponsive
 }
 
 // hasLostBlock reports whether the block is no longer this writer's, because its file was deleted

@@ -69,7 +69,7 @@ func (c *Client) tryWriteSmallFile(
 	req := &hdfspb.SmallFileRequest{
 		Create: create, Length: new(uint64(len(data))), FavoredNodes: opt.Favored,
 	}
-	settings := &writeSettings{c: c, ctx: ctx, sum: c.chooseChecksumFormat(d, opt.Checksum)}
+	settings := &writeSettings{c: c, ctx: ctx, sum: c.chooseChecksumFormat(d, opt.Checksum), minReplication: int(d.MinReplication)}
 	var exclude failedNodes
 	for range c.cfg.Write.Retries + 1 {
 		req.ExcludeNodes = hdfsconv.DatanodeInfosToProto(exclude.nodes)

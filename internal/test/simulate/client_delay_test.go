@@ -307,13 +307,24 @@ func TestWriterOfDeletedFileDoesNotWaitForSilentDataNode(t *testing.T) {
 	})
 }
 
+// withAllReplicasNeeded is like withDefaultTimers, but a writer leaves no silent DataNode early. It
+// never does so for a single copy.
+func withAllReplicasNeeded(dataNodes int, replication uint16) Config {
+	return Config{Datanodes: dataNodes, DefaultTimers: true, NameNode: func(nn *namenode.Config) {
+		nn.Files.Defaults.Replication = replication
+		if replication > 2 {
+			nn.Files.MinReplication = replication
+		}
+	}}
+}
+
 // The writer waits for a DataNode that it needs, and that one keeps its replica.
 func TestDelayWithoutSpareCostsNoReplica(t *testing.T) {
 	deterministic.SkipUnlessEnabled(t)
 	for _, count := range []int{2, 3} {
 		for _, kind := range delayKinds {
 			for position := range count {
-				runRecoveryTest(t, fmt.Sprint(position, " of ", count, " ", kind.name), withDefaultTimers(count, uint16(count)), func(s *recoveryFixture) {
+				runRecoveryTest(t, fmt.Sprint(position, " of ", count, " ", kind.name), withAllReplicasNeeded(count, uint16(count)), func(s *recoveryFixture) {
 					s.createOrAppendFile()
 					s.writeAndSync(1000, false)
 					before := s.lastBlock().GenStamp
@@ -349,21 +360,23 @@ func TestWriterWaitsForSilentDataNodeOnlyUntilSocketTimeout(t *testing.T) {
 // The spare responds to probes, because nothing has touched its disk yet.
 func TestWriterReturnsToSilentDataNodeIfSpareIsUnusable(t *testing.T) {
 	deterministic.SkipUnlessEnabled(t)
-	runRecoveryTest(t, "", withDefaultTimers(4, 3), func(s *recoveryFixture) {
-		s.createOrAppendFile()
-		s.writeAndSync(1000, false)
-		p := s.pipeline()
-		for _, n := range s.DataNodes {
-			if !slices.Contains(p, n) {
-				defer s.failWithENOSPC(faultfs.Write, n)()
+	for _, count := range []int{2, 3} {
+		runRecoveryTest(t, fmt.Sprint(count), withAllReplicasNeeded(count+1, uint16(count)), func(s *recoveryFixture) {
+			s.createOrAppendFile()
+			s.writeAndSync(1000, false)
+			p := s.pipeline()
+			for _, n := range s.DataNodes {
+				if !slices.Contains(p, n) {
+					defer s.failWithENOSPC(faultfs.Write, n)()
+				}
 			}
-		}
-		time.AfterFunc(50*time.Second, s.isolate(p[1]))
-		s.writeAndSync(1000, false)
-		require.Equal(s.t, p, s.pipeline())
-		require.NoError(s.t, s.writer.Close())
-		s.requireWrittenDataReadable()
-	})
+			time.AfterFunc(50*time.Second, s.isolate(p[1]))
+			s.writeAndSync(1000, false)
+			require.ElementsMatch(s.t, p, s.pipeline())
+			require.NoError(s.t, s.writer.Close())
+			s.requireWrittenDataReadable()
+		})
+	}
 }
 
 // The NameNode knows nothing about a fault between a client and a DataNode.

@@ -1,0 +1,273 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"redoubt/dfs"
+	"redoubt/internal/backoff"
+	"redoubt/internal/wire/datatransfer"
+)
+
+// A block may stay open for days, and the NameNode repairs only complete blocks. So the writer itself
+// keeps its pipeline full:
+//
+//   - It replaces a failed DataNode if the NameNode has a healthy spare (fillPipeline).
+//   - Otherwise it goes on with the others, unless they are too few (requiresMoreNodesThan).
+//   - While the pipeline is short, it looks for a DataNode that has returned or joined, and rebuilds
+//     the pipeline with it (watchForReplacement).
+
+// errDatanodeAvailable ends a short but working pipeline, so that its recovery adds a DataNode.
+var errDatanodeAvailable = errors.New("client: another DataNode can join the pipeline")
+
+// Limits of writeSettings.takeBackDelay. It doubles each time that a DataNode fails again without
+// having been away, because each attempt copies the block.
+const (
+	minTakeBackDelay = 10 * time.Second
+	maxTakeBackDelay = 10 * time.Minute
+)
+
+// minimumNodes returns the fewest DataNodes that must acknowledge a flush, and the reason.
+func (b *blockWriter) minimumNodes() (count int, reason string) {
+	s, cfg := b.settings, &b.settings.c.cfg.Write
+	// A NameNode that does not report its minimum does not report missing DataNodes either.
+	mayHaveLostTwo := b.missingNodes >= 2 || b.mostNodes >= 3 || b.mostNodes == 2 && s.minReplication == 0
+	count = 1
+	switch {
+	case cfg.BestEffort || cfg.Replace == ReplaceNever:
+	case cfg.MinReplication > 0:
+		count = min(cfg.MinReplication, s.pipelineLength)
+		reason = fmt.Sprintf("%smin-replication is %d", replaceKeyPrefix, cfg.MinReplication)
+	case s.replication >= 3 && mayHaveLostTwo:
+		count = 2
+		reason = "a single copy is not enough unless " + replaceKeyPrefix + "best-effort=true is set"
+	}
+	if s.minReplication >= count {
+		return s.minReplication, fmt.Sprintf("dfs.namenode.replication.min is %d", s.minReplication)
+	}
+	return count, reason
+}
+
+const replaceKeyPrefix = "dfs.client.block.write.replace-datanode-on-failure."
+
+// requiresMoreNodesThan reports whether a pipeline that is left with count DataNodes must get another.
+func (b *blockWriter) requiresMoreNodesThan(count int) bool {
+	cfg := &b.settings.c.cfg.Write
+	least, _ := b.minimumNodes()
+	isStrict := (cfg.Replace == ReplaceAlways || b.settings.imitatesHadoop) && !cfg.BestEffort && cfg.MinReplication == 0
+	return count < least || isStrict && b.settings.wantsMoreNodesThan(count)
+}
+
+// wantsMoreNodesThan reports whether to try to add a DataNode to a pipeline of count.
+func (s *writeSettings) wantsMoreNodesThan(count int) bool {
+	switch policy := s.c.cfg.Write.Replace; {
+	case policy == ReplaceNever:
+		return false
+	case policy == ReplaceDefault && s.imitatesHadoop:
+		return s.replication >= 3 && (count <= s.replication/2 || s.flushedOrAppended.Load() && count < s.replication)
+	}
+	return count < s.pipelineLength
+}
+
+// takesBackDatanodes reports whether a working pipeline is rebuilt to add a DataNode.
+func (s *writeSettings) takesBackDatanodes() bool {
+	return s.c.cfg.Write.Replace != ReplaceNever && !s.imitatesHadoop
+}
+
+// canGrow reports whether to try to add a DataNode. If none or all of the block's data has been
+// sent, the NameNode restores the replication later.
+func (b *blockWriter) canGrow() bool {
+	return b.stage != datatransfer.StageClose && b.pos > 0 && b.settings.wantsMoreNodesThan(len(b.nodes))
+}
+
+// fillPipeline adds DataNodes to a closed pipeline until it is full or none is left. It fails if the
+// pipeline needs one more and gets none.
+func (b *blockWriter) fillPipeline() error {
+	if !b.canGrow() {
+		return nil
+	}
+	err := b.addReplacementDatanode(true)
+	switch {
+	case err == nil && !b.settings.imitatesHadoop:
+		b.addOptionalDatanodes()
+	case !b.requiresMoreNodesThan(len(b.nodes)):
+		err = nil
+	}
+	return cmp.Or(err, b.settings.ctx.Err())
+}
+
+// addOptionalDatanodes is like fillPipeline, for a write that can go on without another DataNode.
+func (b *blockWriter) addOptionalDatanodes() {
+	for b.canGrow() {
+		if b.addReplacementDatanode(false) != nil {
+			return
+		}
+	}
+}
+
+// takeBackDatanodes fills a closed pipeline, also with the DataNodes that have failed before.
+func (b *blockWriter) takeBackDatanodes() {
+	b.failed = failedNodes{}
+	b.addOptionalDatanodes()
+}
+
+// addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. It tries
+// until a copy succeeds, or no source or no target is left. Each attempt uses another source. Unless
+// mayBeRequired is set, the write goes on without a replacement whatever the policy.
+//
+// A failed copy rarely shows which end is at fault, so its target is excluded only during this
+// call. The next pipeline recovery may need it, after dropping the source.
+func (b *blockWriter) addReplacementDatanode(mayBeRequired bool) (err error) {
+	var sources []*dfs.ReplicaLoc
+	for i := range b.nodes {
+		sources = append(sources, &b.nodes[i])
+	}
+	var failedTargets []*dfs.DataNodeInfo
+	brokenLinks := map[*dfs.ReplicaLoc]int{}
+	for attempt := 0; len(sources) > 0 && b.settings.ctx.Err() == nil; attempt++ {
+		o, isRequired, fetchErr := b.chooseReplacement(failedTargets, mayBeRequired)
+		if fetchErr != nil {
+			return fetchErr
+		}
+		from := (max(o.position-1, 0) + attempt) % len(sources)
+		source := sources[from]
+		err = b.transferReplica(replicaTransfer{
+			source: *source, target: o.target, token: o.token,
+			isOptional: !isRequired, hasOtherSource: len(sources) > 1, failedTargets: failedTargets,
+		})
+		switch {
+		case err == nil:
+			b.nodes = slices.Insert(b.nodes, o.position, o.target)
+			return nil
+		case !isBypassError(err) && b.shouldKeepWaiting(err): // try again with the same DataNodes
+		case isBrokenLinkError(err) && b.failed.hasAccused(*source):
+			*source = *b.failed.addBrokenLink(*source, o.target)
+		case isUnreachableSourceError(err) || isBrokenLinkError(err) && brokenLinks[source] > 0:
+			sources = slices.Delete(sources, from, from+1)
+		case slices.ContainsFunc(failedTargets, func(n *dfs.DataNodeInfo) bool { return n.UUID == o.target.Node.UUID }):
+			return err // the NameNode has offered it despite the exclusion
+		default:
+			failedTargets = append(failedTargets, o.target.Node)
+			if isBrokenLinkError(err) {
+				brokenLinks[source]++
+			}
+		}
+	}
+	return cmp.Or(err, b.settings.ctx.Err())
+}
+
+// chooseReplacement returns a DataNode that is worth a copy, and whether the write fails without one.
+// Only then does it resort to a DataNode that has failed before or, last, to one that seems to be down.
+func (b *blockWriter) chooseReplacement(excluded []*dfs.DataNodeInfo, mayBeRequired bool) (_ offer, isRequired bool, _ error) {
+	ctx := b.settings.ctx
+	o, err := b.fetchOffer(ctx, slices.Concat(b.failed.nodes, excluded))
+	if err != nil {
+		return offer{}, false, err
+	}
+	isRequired = mayBeRequired && b.requiresMoreNodesThan(len(b.nodes))
+	if isRequired && !o.isHealthy() && len(b.failed.nodes) > 0 && b.settings.takesBackDatanodes() {
+		if returned, ok := b.findResponsiveNode(ctx, excluded); ok {
+			o = returned
+		}
+	}
+	if o.isHealthy() || isRequired && o.target.Node != nil {
+		return o, isRequired, nil
+	}
+	return offer{}, isRequired, b.newShortPipelineError()
+}
+
+// newShortPipelineError explains why the write cannot go on with its remaining DataNodes.
+func (b *blockWriter) newShortPipelineError() error {
+	least, reason := b.minimumNodes()
+	if len(b.nodes) >= least {
+		reason = replaceKeyPrefix + "policy requires a replacement"
+	}
+	return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Msg: fmt.Sprintf(
+		"Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try. "+
+			"Only %d of %d DataNodes can take the data, and %s. Start the DataNodes that are down.",
+		len(b.nodes), b.settings.pipelineLength, reason)}
+}
+
+// offer is a DataNode that the NameNode proposes for a pipeline.
+type offer struct {
+	target   dfs.ReplicaLoc // its Node is nil if the NameNode has none
+	position int            // its index in the new pipeline
+	token    *dfs.Token     // authorizes the copy
+}
+
+func (o offer) isHealthy() bool { return o.target.Node != nil && !o.target.Suspect }
+
+// fetchOffer asks the NameNode for another DataNode, and updates b.missingNodes.
+func (b *blockWriter) fetchOffer(ctx context.Context, excluded []*dfs.DataNodeInfo) (offer, error) {
+	located, err := b.fetchExtendedPipeline(ctx, b.nodes, 1, excluded)
+	if err != nil {
+		return offer{}, err
+	}
+	b.missingNodes = int(located.MissingNodes)
+	for i, loc := range located.Locs {
+		if !slices.ContainsFunc(b.nodes, func(l dfs.ReplicaLoc) bool { return l.Node.UUID == loc.Node.UUID }) {
+			return offer{target: loc, position: min(i, len(b.nodes)), token: located.Token}, nil
+		}
+	}
+	return offer{}, nil
+}
+
+// findResponsiveNode looks for another DataNode that the NameNode considers healthy and that responds
+// to a probe, even if it has failed before.
+func (b *blockWriter) findResponsiveNode(ctx context.Context, excluded []*dfs.DataNodeInfo) (_ offer, ok bool) {
+	o, err := b.fetchOffer(ctx, excluded)
+	ok = err == nil && o.isHealthy() && b.settings.c.probeNode(ctx, o.target) == nodeResponsive
+	return o, ok && ctx.Err() == nil
+}
+
+// watchForReplacement interrupts a short pipeline once a DataNode can join it. b must be a copy; see
+// copyForWatchdog. It returns when the pipeline ends.
+func (b *blockWriter) watchForReplacement() {
+	s, ctx, began := b.settings, b.pipe.watchdog.ctx, time.Now()
+	for interval := watchdogInterval; backoff.Sleep(ctx, interval) == nil && b.pipe.failureCause() == nil; {
+		_, ok := b.findResponsiveNode(ctx, nil)
+		delay := time.Duration(s.takeBackDelay.Load())
+		switch {
+		case ok && time.Since(began) >= delay:
+			s.takeBackDelay.Store(int64(min(max(2*delay, minTakeBackDelay), maxTakeBackDelay)))
+			b.pipe.markFailed(errDatanodeAvailable, -1)
+			select {
+			case s.interrupted <- struct{}{}:
+			default:
+			}
+			return
+		case !ok && b.missingNodes > 0:
+			s.takeBackDelay.Store(0)
+			interval = watchdogInterval
+		default: // no DataNode is expected, as on a cluster that is smaller than the replication
+			interval = min(2*interval, 10*watchdogInterval)
+		}
+	}
+}
+
+// refreshMissingNodes updates b.missingNodes if it decides whether the pipeline is long enough.
+func (b *blockWriter) refreshMissingNodes() (err error) {
+	s := b.settings
+	if len(b.nodes) == 1 && s.replication >= 3 && s.minReplication > 0 && s.takesBackDatanodes() {
+		_, err = b.fetchOffer(s.ctx, nil)
+	}
+	return err
+}
+
+// ensureMinimumNodes checks, for a flush, a pipeline that may have been too short from its start. It
+// adds a DataNode if necessary. All packets must have been acknowledged.
+func (b *blockWriter) ensureMinimumNodes() error {
+	if least, _ := b.minimumNodes(); len(b.nodes) >= least || !b.settings.takesBackDatanodes() {
+		return nil
+	}
+	b.abandon()
+	b.acked = b.pos
+	if err := b.fillPipeline(); err != nil {
+		return err
+	}
+	return b.rebuildPipelineAndResend(-1, nil, nil)
+}
