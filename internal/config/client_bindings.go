@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"time"
 
 	"redoubt/client"
@@ -11,7 +12,7 @@ import (
 
 // ClientBindings stores settings in client.Config, kms.NewKey and this package's structs for the
 // shell. A client validates these settings only when it fills such a struct.
-var ClientBindings = site.Bindings{
+var ClientBindings = BindReplacePolicy(func(c *client.Config) *client.WriteConfig { return &c.Write }, site.Bindings{
 	"dfs.replication": {
 		site.Bind(func(c *FileCreationSettings) *uint16 { return &c.Replication }),
 	},
@@ -96,20 +97,6 @@ var ClientBindings = site.Bindings{
 	"dfs.client.hedged.read.threshold.millis": {
 		site.Bind(func(c *hedgedReadSettings) *int { return &c.millis }),
 	},
-	"dfs.client.block.write.replace-datanode-on-failure.policy": {
-		site.BindChoice(replacePolicies, func(c *client.Config) *client.ReplacePolicy { return &c.Write.Replace }),
-	},
-	"dfs.client.block.write.replace-datanode-on-failure.enable": {
-		site.BindFunc(func(c *client.Config, on bool) error {
-			if !on {
-				c.Write.Replace = client.ReplaceNever
-			}
-			return nil
-		}),
-	},
-	"dfs.client.block.write.replace-datanode-on-failure.best-effort": {
-		site.Bind(func(c *client.Config) *bool { return &c.Write.BestEffort }),
-	},
 	"dfs.client.failover.observer.auto-msync-period": {
 		site.BindFunc(func(c *client.Config, v time.Duration) error {
 			c.Observers.Sync = v
@@ -170,4 +157,29 @@ var ClientBindings = site.Bindings{
 	"hadoop.security.key.default.cipher": {
 		site.Bind(func(c *kms.NewKey) *string { return &c.Cipher }),
 	},
+})
+
+// BindReplacePolicy adds to b the settings that decide whether a write goes on without a failed
+// DataNode, and returns b. The servers need them too, because they are the writers for WebHDFS.
+func BindReplacePolicy[C any](write func(*C) *client.WriteConfig, b site.Bindings) site.Bindings {
+	maps.Copy(b, site.Bindings{
+		"dfs.client.block.write.replace-datanode-on-failure.policy": {
+			site.BindChoice(replacePolicies, func(c *C) *client.ReplacePolicy { return &write(c).Replace }),
+		},
+		"dfs.client.block.write.replace-datanode-on-failure.enable": {
+			site.BindFunc(func(c *C, on bool) error {
+				if !on {
+					write(c).Replace = client.ReplaceNever
+				}
+				return nil
+			}),
+		},
+		"dfs.client.block.write.replace-datanode-on-failure.best-effort": {
+			site.Bind(func(c *C) *bool { return &write(c).BestEffort }),
+		},
+		"dfs.client.block.write.replace-datanode-on-failure.min-replication": {
+			site.Bind(func(c *C) *int { return &write(c).MinReplication }),
+		},
+	})
+	return b
 }

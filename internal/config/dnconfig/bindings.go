@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/config"
 	"redoubt/internal/datanode"
@@ -15,7 +16,7 @@ import (
 )
 
 // Bindings stores settings in datanode.Config and server.Config.
-var Bindings = site.Bindings{
+var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConfig { return &c.WebHDFS.Write }, site.Bindings{
 	"dfs.webhdfs.enabled": {
 		site.BindNegated(func(c *server.Config) *bool { return &c.WebHDFS.Disabled }),
 	},
@@ -216,7 +217,7 @@ var Bindings = site.Bindings{
 	"dfs.datanode.shared.file.descriptor.paths": {
 		site.Bind(func(c *datanode.Config) *[]string { return &c.ShortCircuit.SharedMemoryDirs }),
 	},
-}
+})
 
 func disableScrubIfPeriodNegative(c *datanode.Config, period time.Duration) error {
 	if period < 0 {

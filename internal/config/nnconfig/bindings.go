@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/config"
 	"redoubt/internal/namenode"
@@ -18,7 +19,7 @@ import (
 )
 
 // Bindings stores settings in namenode.Config, server.Config and ha.Options.
-var Bindings = site.Bindings{
+var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConfig { return &c.WebHDFS.Write }, site.Bindings{
 	"dfs.webhdfs.enabled": {
 		site.BindNegated(func(c *server.Config) *bool { return &c.WebHDFS.Disabled }),
 	},
@@ -261,6 +262,9 @@ var Bindings = site.Bindings{
 	"dfs.namenode.replication.min": {
 		site.Bind(func(c *namenode.Config) *uint16 { return &c.Files.MinReplication }),
 	},
+	"redoubt.namenode.append.degraded.enabled": {
+		site.BindNegated(func(c *namenode.Config) *bool { return &c.Files.NoDegradedAppends }),
+	},
 	"dfs.namenode.maintenance.replication.min": {
 		site.BindWithZeroSubstitute(-1, func(c *namenode.Config) *int { return &c.Blocks.MaintenanceMin }),
 	},
@@ -390,7 +394,7 @@ var Bindings = site.Bindings{
 	"hadoop.security.kms.client.timeout": {
 		site.Bind(func(c *namenode.Config) *time.Duration { return &c.Files.KeyServer.Timeout }),
 	},
-}
+})
 
 // bindParityGroupField makes a setting store its value in a field of raidgroup.Config, which
 // configures RAID-5 across DataNodes.

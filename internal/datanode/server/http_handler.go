@@ -29,7 +29,7 @@ func (s *Server) registerHTTPRoutes(cfg *Config) web.OriginCheck {
 	console.Register(mux, console.Config{Server: "datanode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil})
 	cfg.Inside.Register(mux, s.dn.CheckSuperuser)
 	hosts := append(web.HostNames(cfg.HTTP, cfg.Web.HTTPS, cfg.Transfer, cfg.RPC), cfg.DataNode.Address.Host)
-	s.webHDFS = newWebHDFSRoutes(cfg, client.Config{NameNodes: cfg.DataNode.NameNodes, Dial: s.newLocalDialer(cfg),
+	s.webHDFS = newWebHDFSRoutes(cfg, client.Config{NameNodes: cfg.DataNode.NameNodes, Dial: s.newLocalDialer(cfg), Write: cfg.WebHDFS.Write,
 		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()}, s.dn.NameNodeClientAddresses)
 	files := webhdfs.New(webhdfs.Config{Options: cfg.WebHDFS, Clients: s.webHDFS.own, Route: s.webHDFS.clientPoolForRPCAddress,
 		Kerberos: cfg.Security != nil, Refusals: web.NewRefusalLog(s.log, cfg.Registry), Log: s.log})

@@ -21,7 +21,7 @@ const browserPath = "/console" + webhdfs.Prefix
 // in-process from the HTTP client's address, which its host checks and its audit log thus see.
 func (s *Server) newProxyClients(cfg *Config) *webhdfs.ClientPool {
 	own := loopbackAddr(s.rpcAddr)
-	clients := webhdfs.NewClientPool(client.Config{NameNodes: []string{own}, RetryTimeout: browserFailoverTimeout,
+	clients := webhdfs.NewClientPool(client.Config{NameNodes: []string{own}, RetryTimeout: browserFailoverTimeout, Write: cfg.WebHDFS.Write,
 		Keys: cfg.Security.ClientKeys(cfg.WebHDFS.KeyServerTLS), Security: cfg.Security.ClientSecurity()})
 	if cfg.Peers != nil {
 		clients.NameNodes = func() []string { return append([]string{own}, peerRPCAddrs(cfg)...) }

@@ -41,6 +41,7 @@ type Options struct {
 	CSRF     CSRF
 	// KeyServerTLS returns the TLS configuration for the KMS. nil trusts the system's roots.
 	KeyServerTLS func() (*tls.Config, error)
+	Write        client.WriteConfig // for the clients with which a server writes files
 }
 
 // Config selects the kind of server. A NameNode sets Namesystem, a DataNode sets Clients, and a
