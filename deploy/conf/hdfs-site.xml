@@ -16,6 +16,12 @@
     <value>3</value>
   </property>
 
+  <!-- Hadoop's client keeps writing while a DataNode is down. This also permits a single copy. -->
+  <property>
+    <name>dfs.client.block.write.replace-datanode-on-failure.best-effort</name>
+    <value>true</value>
+  </property>
+
   <!-- Without these settings, the servers listen on loopback only. Anyone who can reach the
        ports has full access, so restrict them to a trusted network. -->
   <property>

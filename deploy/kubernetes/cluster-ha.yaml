@@ -47,6 +47,8 @@ data:
       <property><name>redoubt.external.public.address.hdfs.namenode-0</name><value>localhost:8021</value></property>
       <property><name>redoubt.external.public.address.hdfs.namenode-1</name><value>localhost:8022</value></property>
       <property><name>redoubt.external.public.address.hdfs.namenode-2</name><value>localhost:8023</value></property>
+      <!-- Hadoop's client keeps writing while a DataNode is down. This also permits a single copy. -->
+      <property><name>dfs.client.block.write.replace-datanode-on-failure.best-effort</name><value>true</value></property>
       <property><name>dfs.datanode.data.dir</name><value>file:///var/lib/redoubt/blocks</value></property>
       <property><name>dfs.datanode.address</name><value>0.0.0.0:9866</value></property>
       <property><name>dfs.datanode.ipc.address</name><value>0.0.0.0:9867</value></property>

@@ -28,6 +28,8 @@ data:
       <property><name>dfs.namenode.http-address</name><value>0.0.0.0:9870</value></property>
       <!-- Only "kubectl port-forward" reaches this port, because it listens on loopback. -->
       <property><name>redoubt.external.address</name><value>127.0.0.1:8021</value></property>
+      <!-- Hadoop's client keeps writing while a DataNode is down. This also permits a single copy. -->
+      <property><name>dfs.client.block.write.replace-datanode-on-failure.best-effort</name><value>true</value></property>
       <property><name>dfs.datanode.data.dir</name><value>file:///var/lib/redoubt/blocks</value></property>
       <property><name>dfs.datanode.address</name><value>0.0.0.0:9866</value></property>
       <property><name>dfs.datanode.ipc.address</name><value>0.0.0.0:9867</value></property>

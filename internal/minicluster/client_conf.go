@@ -38,6 +38,8 @@ func (c *Cluster) WriteConf(dir string) error {
 	core := []property{{"fs.defaultFS", c.defaultFS()}}
 	// Hadoop's clients take the replication factor from their own configuration, so set it here.
 	hdfs := []property{{"dfs.replication", strconv.Itoa(c.cfg.Replication)}}
+	// Without this, Hadoop's client fails its flushed files if a DataNode stays down and has no spare.
+	hdfs = append(hdfs, property{"dfs.client.block.write.replace-datanode-on-failure.best-effort", "true"})
 	if len(c.nameNodes) > 1 {
 		core = append(core, shortClientTimeouts...)
 		hdfs = append(hdfs, c.haClientConf()...)
