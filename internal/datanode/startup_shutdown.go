@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/blockstore"
@@ -56,7 +57,16 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 	dn.reportPartSize.Store(int64(cfg.Limits.ReportReplicas))
 	dn.reportInterval.Store(int64(cfg.Timeouts.Report))
 	dn.mirrorPool.Drop = dn.closeMirrorConn
-	dn.closeOnce = sync.OnceFunc(dn.shutDown)
+	// Callers wait on a channel, because virtual time stands still while one waits for a sync.Once.
+	closed := make(chan struct{})
+	var isClosing atomic.Bool
+	dn.closeOnce = func() {
+		if !isClosing.Swap(true) {
+			dn.shutDown()
+			close(closed)
+		}
+		<-closed
+	}
 	dn.ctx, dn.cancel = context.WithCancelCause(ctx)
 	dn.parity = reconstruct.New(dn.ctx, reconstructAdapter{dn}, reconstruct.Config{Bandwidth: cfg.Limits.GroupBandwidth, MaxReaders: cfg.Limits.DegradedStreams,
 		ReadTimeout: cfg.Timeouts.Read, DialTimeout: cfg.Timeouts.Dial, Workers: cfg.Limits.Rebuilds, Striped: cfg.Striped, Log: cfg.Log})
