@@ -62,7 +62,7 @@ func newSession(dn *DataNode, addr string) *session {
 		heartbeatInterval: 3 * time.Second, reportInterval: 6 * time.Hour,
 		nn: control.NewNameNodeClient(control.ClientConfig{
 			Addr: addr, User: dn.rpcUser(), Auth: dn.cfg.ToNameNodes, Dial: dn.cfg.Dial, DialTimeout: dn.cfg.Timeouts.Dial,
-			MinBackoff: 20 * time.Millisecond, MaxBackoff: 3 * time.Second, ResponseTimeout: nameNodeTimeout,
+			MinBackoff: 20 * time.Millisecond, MaxBackoff: time.Second, ResponseTimeout: nameNodeTimeout,
 		}),
 	}
 }
