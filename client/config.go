@@ -30,10 +30,12 @@ type Config struct {
 	UseHostNames bool
 	// RetryTimeout is how long an RPC is retried while no NameNode can serve it. Zero means 35
 	// seconds, or a minute if there are several NameNodes. A negative value disables retries.
+	// If safe mode has announced its end, the time counts from then.
 	RetryTimeout time.Duration
 	// FailFast makes an RPC fail after one attempt per NameNode instead of retrying until
 	// RetryTimeout. It applies only until a NameNode has first served this client, and not to an
-	// error that suggests a delay: a timeout, or a standby among several NameNodes.
+	// error that suggests a delay: a timeout, a standby among several NameNodes, or a safe mode
+	// that has announced its end.
 	FailFast bool
 	// DialTimeout limits one attempt to open a connection; 0 means 20 seconds. For a DataNode, the
 	// attempts are repeated until Read.Timeout.

@@ -2,6 +2,8 @@ package client
 
 import (
 	"errors"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -53,6 +55,23 @@ func isStartupSafeMode(err error) bool {
 	return errors.As(err, &e) && (strings.Contains(e.Msg, "by itself") || strings.Contains(e.Msg, "automatically"))
 }
 
+// announcedEnd matches the time that is left of safe mode, in our message and in Hadoop's. The
+// first line is skipped, because it has the path.
+var announcedEnd = regexp.MustCompile(`\n.* automatically in (\d{1,9}) seconds\.`)
+
+// parseSafeModeEnd returns the time in which err says that safe mode ends, or 0.
+func parseSafeModeEnd(err error) time.Duration {
+	if !dfs.Is(err, dfs.SafeMode) && !dfs.Is(err, dfs.Retriable) {
+		return 0
+	}
+	match := announcedEnd.FindStringSubmatch(err.Error())
+	if match == nil {
+		return 0
+	}
+	seconds, _ := strconv.Atoi(match[1]) // nine digits cannot overflow
+	return time.Duration(seconds) * time.Second
+}
+
 // retryState tracks the retries of one RPC. Every NameNode is first tried without delay; further
 // attempts back off from 100 ms, doubling up to 2 s, until RetryTimeout expires.
 type retryState struct {
@@ -65,12 +84,17 @@ type retryState struct {
 // nextRetryDelay returns how long to wait before the next attempt, or false once RetryTimeout has
 // expired. There is no delay until every NameNode has been tried. After that it backs off
 // exponentially, with ±50% jitter so that the clients of a failed NameNode do not retry in
-// lockstep. The last attempt is made at the deadline.
-func (r *retryState) nextRetryDelay(action retryAction) (wait time.Duration, ok bool) {
+// lockstep. The last attempt is made at the deadline. A positive safeModeLeft restarts
+// RetryTimeout from the end of safe mode.
+func (r *retryState) nextRetryDelay(action retryAction, safeModeLeft time.Duration) (wait time.Duration, ok bool) {
 	if r.deadline.IsZero() {
 		r.deadline = time.Now().Add(r.cfg.RetryTimeout)
 		r.backoffs = backoff.New(initialBackoff, maxBackoff)
 		r.backoffs.RandomizationFactor = 0.5
+	}
+	if safeModeLeft > 0 && r.cfg.RetryTimeout > 0 {
+		const slack = 2 * time.Second // a NameNode rounds down, and checks once a second
+		r.deadline = time.Now().Add(safeModeLeft + slack).Add(r.cfg.RetryTimeout)
 	}
 	left := time.Until(r.deadline)
 	if left <= 0 {

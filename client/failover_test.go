@@ -434,3 +434,16 @@ func TestCallIsRetriedAfterRPCTimeout(t *testing.T) {
 		require.Equal(t, 7*time.Second, time.Since(began).Truncate(time.Second))
 	})
 }
+
+func TestParseSafeModeEnd(t *testing.T) {
+	for text, want := range map[string]time.Duration{
+		"It ends automatically in 29 seconds.":                                        29 * time.Second,
+		"Safe mode will be turned off automatically in 7 seconds. NamenodeHostName:a": 7 * time.Second,
+		"It ends automatically once that is reached.":                                 0,
+	} {
+		for _, kind := range []dfs.Kind{dfs.SafeMode, dfs.Retriable} {
+			err := dfs.Errorf(kind, "Cannot delete / automatically in 9 seconds. Name node is in safe mode.\n%s", text)
+			require.Equal(t, want, parseSafeModeEnd(err), text)
+		}
+	}
+}

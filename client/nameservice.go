@@ -116,14 +116,15 @@ func (n *nameService) callWithFailover(ctx context.Context, protocol, method str
 			noActive = err
 		}
 		action := chooseRetryAction(err)
-		mayBeDelayed = mayBeDelayed || isTimeout(err) || standbyAddr != "" && len(n.cfg.NameNodes) > 1
+		safeModeLeft := parseSafeModeEnd(err)
+		mayBeDelayed = mayBeDelayed || safeModeLeft > 0 || isTimeout(err) || standbyAddr != "" && len(n.cfg.NameNodes) > 1
 		if action == actionFail || n.cfg.FailFast && !n.served.Load() && !mayBeDelayed && int(try) >= len(n.cfg.NameNodes)-1 {
 			return err
 		}
 		if action == actionFailover {
 			n.failOver(at, conn)
 		}
-		wait, ok := tries.nextRetryDelay(action)
+		wait, ok := tries.nextRetryDelay(action, safeModeLeft)
 		if !ok || wait > 0 && backoff.Sleep(ctx, wait) != nil {
 			if noActive != nil && dfs.Is(err, dfs.Standby) { // whichever NameNode was tried last
 				return noActive
