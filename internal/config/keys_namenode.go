@@ -114,7 +114,8 @@ var namespaceKeys = []site.Key{
 	{Name: "dfs.namenode.safemode.extension", ReadBy: nameNode, Kind: site.Duration,
 		Unit: time.Millisecond, StructDefault: "30000",
 		Deprecated: []string{"dfs.safemode.extension"},
-		Doc:        "how long safe mode lasts after its conditions are met (ms)"},
+		Doc: "how long safe mode lasts after its conditions are met (ms); unless this is set, " +
+			"it ends when the DataNodes are back, and only repairs wait this long for a missing one"},
 	{Name: "dfs.namenode.checkpoint.txns", ReadBy: nameNode, Kind: site.Int, Min: 1, Max: 1 << 53,
 		StructDefault: "1000000",
 		Doc:           "number of transactions after which the NameNode writes a checkpoint"},

@@ -24,7 +24,7 @@ func (n *NameNode) startActive(ctx context.Context) error {
 	n.active.period.Store(s)
 	err := n.initRootOwner(ctx)
 	if err == nil {
-		err = n.fence.BeginEpoch(ctx, n.journal.Epoch())
+		err = n.fence.BeginFirstEpoch(ctx, n.journal.Epoch())
 	}
 	if err == nil {
 		err = n.logRetryCacheLimits(ctx)
@@ -36,6 +36,7 @@ func (n *NameNode) startActive(ctx context.Context) error {
 	}
 	n.refreshHostsOnFailover()
 	n.setDataNodeCommandsEnabled(true)
+	n.fence.CheckForeignReplicas(ctx)
 	s.start = n.now()
 	n.leases.renewals.Reset(s.start)
 	n.leases.recoveries.Reset()
@@ -112,6 +113,7 @@ func (n *NameNode) runActiveBackgroundLoop(s *activePeriod) {
 	}{
 		{wake.blocks, n.tickBlockManager},
 		{wake.ids, n.maintainIDCounters},
+		{wake.nodes, n.recordLiveDataNodes},
 		{wake.parity, n.maintainParityGroups},
 		{wake.openFiles, n.maintainOpenFiles},
 		{wake.leases, func(ctx context.Context) { n.leases.checkLeases(ctx, n.now()) }},
@@ -163,6 +165,7 @@ func (n *NameNode) checkCluster(ctx context.Context) {
 // changed.
 func (n *NameNode) tickBlockManager(ctx context.Context) {
 	defer n.logHealthChanges()
+	defer n.leaveStartupSafeModeIfReady() // only a tick counts the reported block groups
 	tick := func() (more bool) {
 		n.nsMu.RLock()
 		defer n.nsMu.RUnlock()

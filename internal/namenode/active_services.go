@@ -49,13 +49,13 @@ type activePeriod struct {
 }
 
 // wakeups holds the channels that wake the background tasks early. Sends never block.
-type wakeups struct{ blocks, ids, parity, openFiles, leases, expiry, reap, satisfy chan struct{} }
+type wakeups struct{ blocks, ids, nodes, parity, openFiles, leases, expiry, reap, satisfy chan struct{} }
 
 func (a *activeServices) init() {
 	a.spareBlocks = make(chan op.BlockRange, 1)
 	a.spareBlocks <- op.BlockRange{}
 	w := &a.wake
-	for _, c := range []*chan struct{}{&w.blocks, &w.ids, &w.parity, &w.openFiles, &w.leases, &w.expiry, &w.reap, &w.satisfy} {
+	for _, c := range []*chan struct{}{&w.blocks, &w.ids, &w.nodes, &w.parity, &w.openFiles, &w.leases, &w.expiry, &w.reap, &w.satisfy} {
 		*c = make(chan struct{}, 1)
 	}
 }
@@ -108,7 +108,7 @@ const tickInterval = time.Second
 
 func (n *NameNode) wakePeriodicTasks() {
 	w := &n.active.wake
-	for _, c := range []chan struct{}{w.blocks, w.ids, w.parity, w.openFiles, w.leases, w.expiry} {
+	for _, c := range []chan struct{}{w.blocks, w.ids, w.nodes, w.parity, w.openFiles, w.leases, w.expiry} {
 		signalWithoutBlocking(c)
 	}
 }

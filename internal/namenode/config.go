@@ -215,8 +215,8 @@ func (c Config) WithDefaults() Config {
 	f.Snapshots.MaxTotal = cmp.Or(f.Snapshots.MaxTotal, maxSnapshots)
 	f.History.Step = cmp.Or(f.History.Step, time.Minute)
 	f.History.Space = cmp.Or(f.History.Space, 10)
-	c.SafeMode.Threshold = cmp.Or(c.SafeMode.Threshold, 0.999)
-	c.SafeMode.Extension = cmp.Or(c.SafeMode.Extension, 30*time.Second)
+	liveness := c.Blocks.WithDefaults().Liveness
+	c.SafeMode = c.SafeMode.WithDefaults(liveness.Heartbeat, liveness.Stale)
 	c.Leases.Hard = cmp.Or(c.Leases.Hard, dfs.DefaultLeaseHardMS*time.Millisecond)
 	c.Leases.Soft = cmp.Or(c.Leases.Soft, min(c.Leases.Hard, dfs.DefaultLeaseSoftMS*time.Millisecond))
 	c.Durable.CheckpointTxns = cmp.Or(c.Durable.CheckpointTxns, 1_000_000)

@@ -73,6 +73,8 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 		if err := n.fence.CheckRegistration(req); err != nil {
 			return nil, err
 		}
+	} else {
+		n.fence.DeferRegistrationCheck(req)
 	}
 	if err := n.dataNodeProcesses.rejectDuplicateUUID(ctx, req, n.now()); err != nil {
 		return nil, err
@@ -103,6 +105,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	}
 	n.log.Info("DataNode registered", "uuid", node.UUID, "ip", node.IP, "port", node.XferPort, "rack", location, "volumes", len(req.Storages))
 	n.leases.recoveries.ResetBackoffs()
+	signalWithoutBlocking(n.active.wake.nodes)
 	n.leaveStartupSafeModeIfReady()
 	return &control.RegisterReply{Node: node, Location: location, Keys: n.blockTokens.Keys(time.Now())}, nil
 }
@@ -276,6 +279,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	})
 	if complete {
 		n.log.Debug("full block report", "uuid", req.UUID, "storage", req.Storage, "replicas", req.Count)
+		n.fence.CheckForeignReplicas(ctx)
 		n.wakeBlockManager()
 		signalWithoutBlocking(n.active.wake.ids) // the report may have had foreign replicas
 	}

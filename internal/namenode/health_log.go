@@ -78,7 +78,7 @@ func (n *NameNode) logHealthChanges() {
 	n.nsMu.logLongestHold(n.log)
 	n.logDataNodeChanges(now)
 	counts := n.blocks.RepairCounts()
-	if n.CheckActive() != nil || n.safeMode.IsStartupSafeMode() {
+	if n.CheckActive() != nil || n.safeMode.IsStartupSafeMode() || n.safeMode.DelaysRepairs() {
 		// The replicas are not all known, and the repairs are another NameNode's, if any.
 		h.repair.Store(nil)
 		h.missing, h.progress = 0, counts

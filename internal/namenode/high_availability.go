@@ -65,7 +65,6 @@ func (n *NameNode) HasEnoughBlockReports() bool {
 // StandbyTick runs the periodic work of a standby. It does nothing on the active NameNode.
 func (n *NameNode) StandbyTick(ctx context.Context) {
 	if n.active.period.Load() == nil {
-		n.leaveStartupSafeModeIfReady()
 		n.tickBlockManager(ctx)
 	}
 }

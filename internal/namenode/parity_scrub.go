@@ -42,7 +42,7 @@ const (
 // due. Only the background goroutine may call it.
 func (n *NameNode) scheduleDueParityScrubs(now time.Time) {
 	s, period := &n.active.scrub, n.cfg.Files.Parity.ScrubPeriod
-	if period < 0 || n.safeMode.IsOn() {
+	if period < 0 || n.safeMode.IsOn() || n.safeMode.DelaysRepairs() {
 		return // scrubs that become due in safe mode are deferred
 	}
 	n.nsMu.RLock()

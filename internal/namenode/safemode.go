@@ -2,11 +2,14 @@ package namenode
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
+	"redoubt/internal/fairqueue"
+	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/protocol"
 )
@@ -33,27 +36,125 @@ func (n *NameNode) countCompleteBlocksLocked() int64 {
 }
 
 // leaveStartupSafeModeIfReady leaves startup safe mode once enough blocks and DataNodes have been
-// reported.
+// reported, and resumes repairs once no other DataNode is expected.
 func (n *NameNode) leaveStartupSafeModeIfReady() {
-	if !n.safeMode.IsOn() {
+	if !n.safeMode.IsOn() && !n.safeMode.IsExtended() {
 		return
 	}
+	// Count first, so that the fence has seen every report that counts.
+	live, reported := n.blocks.LiveNodeSet()
+	isBehind := n.HasUnappliedLogTail()
 	n.fence.KeepSafeModeIfDiverged()
 	now := n.now()
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	safe, live := n.blocks.SafeModeCounts()
+	expected := n.loadRecordedDataNodesLocked()
+	safe, _ := n.blocks.SafeModeCounts()
 	startup := n.safeMode.IsStartupSafeMode()
-	total := n.countCompleteBlocksLocked()
-	n.safeMode.LeaveIfThresholdsMet(safemode.Counts{Safe: safe, Total: total, Live: live, HasOtherActive: n.HasOtherLeader()}, now)
+	total := n.ns.Counts().Blocks
+	if startup { // this visits all open files
+		total = n.countCompleteBlocksLocked()
+	}
+	n.safeMode.LeaveIfThresholdsMet(safemode.Counts{
+		Safe: safe, Total: total, Live: live.Count, HasOtherActive: n.HasOtherLeader(),
+		Reported: reported, Expected: expected.Count, AreLiveExpected: live == expected, IsBehind: isBehind,
+	}, now)
+	if !n.safeMode.DelaysRepairs() {
+		n.blocks.EndRepairDelay()
+	}
 	if startup && !n.safeMode.IsStartupSafeMode() {
 		n.log.Info("safe mode is off: enough blocks are reported",
-			"blocks", safe, "of", total, "datanodes", live, "after", now.Sub(n.started).Round(time.Millisecond))
+			"blocks", safe, "of", total, "datanodes", live.Count, "after", now.Sub(n.started).Round(time.Millisecond))
 		n.blocks.SetStartupMode(now, false)
 		n.wakePeriodicTasks()
 	}
 	if msg := n.safeMode.StatusMessageIfStageChanged(now); msg != "" {
 		n.log.Info("safe mode is on, the namespace is read-only: " + msg)
+	}
+}
+
+// liveDataNodesKey is the cluster setting from which a restarted NameNode knows which DataNodes to
+// expect. It holds a blockmanager.NodeSet.
+const (
+	liveDataNodesKey    = "redoubt.datanodes"
+	liveDataNodesFormat = "%d %x"
+)
+
+func (n *NameNode) loadRecordedDataNodesLocked() (set blockmanager.NodeSet) {
+	text, _ := n.ns.ClusterSetting(liveDataNodesKey)
+	_, _ = fmt.Sscanf(text, liveDataNodesFormat, &set.Count, &set.Digest) // without a record, the set is empty
+	return set
+}
+
+// findDataNodesToRecord returns the live DataNodes if they have changed, and no other is expected.
+func (n *NameNode) findDataNodesToRecord() (live blockmanager.NodeSet, ok bool) {
+	if !n.cfg.SafeMode.IsAdaptive() || n.safeMode.DelaysRepairs() {
+		return live, false
+	}
+	n.nsMu.RLock()
+	defer n.nsMu.RUnlock()
+	live, _ = n.blocks.LiveNodeSet()
+	return live, live.Count > 0 && live != n.loadRecordedDataNodesLocked()
+}
+
+func (n *NameNode) recordLiveDataNodes(ctx context.Context) {
+	if live, ok := n.findDataNodesToRecord(); ok {
+		value := fmt.Sprintf(liveDataNodesFormat, live.Count, live.Digest)
+		_ = n.SetClusterSetting(ctx, "record the DataNodes", liveDataNodesKey, value) // the next tick retries
+	}
+}
+
+// IsFinishingStartup reports whether this NameNode will soon leave safe mode or record its
+// DataNodes, even if no further one registers.
+func (n *NameNode) IsFinishingStartup() bool {
+	n.leaveStartupSafeModeIfReady()
+	if n.safeMode.IsOn() {
+		f := n.safeMode.ForecastEnd()
+		_, live := n.blocks.SafeModeCounts()
+		return live > 0 && f.MayEndSoon && !f.End.IsZero()
+	}
+	_, ok := n.findDataNodesToRecord()
+	return ok && n.CheckActive() == nil
+}
+
+// DelaysRepairs reports whether repairs wait for a DataNode that has not reported since startup.
+func (n *NameNode) DelaysRepairs() bool { return n.safeMode.DelaysRepairs() }
+
+// IsStarting reports whether this NameNode is active, and in a startup safe mode that may end soon.
+// That is no longer expected if the thresholds are not met within reportGracePeriod.
+func (n *NameNode) IsStarting() bool {
+	if !n.safeMode.IsOn() || n.CheckActive() != nil {
+		return false
+	}
+	f := n.safeMode.ForecastEnd()
+	return f.MayEndSoon && (!f.End.IsZero() || n.now().Sub(n.active.activeSince()) < reportGracePeriod)
+}
+
+// AwaitStartup waits while IsStarting is true, for at most safemode.MaxCallWait. Front ends call it
+// before an operation that safe mode would fail, because few clients retry that without HA.
+func (n *NameNode) AwaitStartup(ctx context.Context) {
+	if !n.IsStarting() {
+		return
+	}
+	fairqueue.StepAside(ctx)
+	deadline := n.now().Add(safemode.MaxCallWait)
+	for n.now().Before(deadline) {
+		f := n.safeMode.ForecastEnd()
+		if !n.IsStarting() {
+			return
+		}
+		if f.End.IsZero() || f.End.After(deadline) {
+			f.End = deadline
+		}
+		select {
+		case <-f.Changed:
+		case <-time.After(f.End.Sub(n.now())):
+			n.leaveStartupSafeModeIfReady()
+		case <-n.active.becameStandbyChan():
+			return
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
@@ -104,6 +205,7 @@ func (n *NameNode) leaveSafeMode(ctx context.Context, r *request, force bool) er
 	}
 	startup := n.safeMode.IsStartupSafeMode()
 	n.safeMode.Leave()
+	n.blocks.EndRepairDelay()
 	n.blocks.SetRepairsPaused(false)
 	if startup {
 		n.blocks.SetStartupMode(r.now, false)

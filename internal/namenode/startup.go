@@ -68,6 +68,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.top.Init(now)
 	blocks := cfg.Blocks
 	blocks.MinReplication = int(cfg.Files.MinReplication)
+	blocks.DelaysRepairs = cfg.SafeMode.IsAdaptive()
 	blocks.OnFinalized = n.active.arrivals.NotifyFinalized
 	n.Controller = ha.NewController(n, cfg.Group, n.periodicTaskInterval(), cfg.Log)
 	var err error
@@ -119,7 +120,9 @@ func (n *NameNode) initComponents(cfg *Config) (err error) {
 	}
 	n.health = healthView{sharedState: shared, host: n, leases: n.leases, volumes: &n.volumeReports}
 	n.fence = fencing.New(fencing.Options{Journal: n, Lock: n.nsMu.RLocker(), Tree: n.ns, Blocks: n.blocks, Safe: n.safeMode, Log: cfg.Log,
-		IsRaftPeer: !n.IsStandalone()})
+		IsRaftPeer: !n.IsStandalone(), ConfirmLeader: func(ctx context.Context) error {
+			return n.ConfirmTerm(ctx, n.RaftNode().LeaderTerm())
+		}})
 	n.restorePoints = newRestorePointManager(shared, n, &n.cfg, n.diskSpace)
 	n.satisfier = &policySatisfier{sharedState: shared, host: n, gate: semaphore.NewWeighted(gateWeight)}
 	n.tokens = tokens.New(cfg.Attrs.Delegation, n)

@@ -393,8 +393,8 @@ func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.Re
 // namespace never issued its ID or generation stamp, the replica is kept, because it may hold data
 // that is missing from the edit log.
 //
-// Nothing is deleted in startup mode; the DataNode is asked for another full block report
-// afterwards.
+// Nothing is deleted in startup mode or while repairs are delayed; the DataNode is asked for
+// another full block report afterwards.
 func (m *Manager) processReplicaOfUnknownBlock(s *storage, b dfs.Block, state dfs.ReplicaState) {
 	if m.standby.enabled {
 		m.standby.deferReplicaReport(s, b, state)
@@ -407,7 +407,7 @@ func (m *Manager) processReplicaOfUnknownBlock(s *storage, b dfs.Block, state df
 	if m.groups.RecordParityLocation(&s.Volume, b.ID) {
 		return
 	}
-	if m.startup || m.src.MayBelongToLostFile(b.ID) {
+	if m.startup || m.delayed || m.src.MayBelongToLostFile(b.ID) {
 		s.node.reportedUnknownBlocks = true
 		return
 	}

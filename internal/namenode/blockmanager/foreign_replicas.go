@@ -19,7 +19,8 @@ type foreignReplicas struct {
 	count        int64
 	bytes        int64
 	stripedBytes int64 // bytes of the never-issued replicas that are erasure-coded internal blocks
-	// The highest block ID and generation stamp ever reported. Newly allocated ones must be higher.
+	// The highest block ID and generation stamp reported since the last failover. Newly allocated
+	// ones must be higher.
 	maxBlockID  dfs.BlockID
 	maxGenStamp dfs.GenStamp
 }

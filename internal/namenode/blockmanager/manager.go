@@ -74,6 +74,7 @@ type blockCounters struct {
 // pendingWork holds the outstanding repairs and invalidations.
 type pendingWork struct {
 	startup bool // whether startup safe mode suspends repairs and invalidations
+	delayed bool // see Config.DelaysRepairs
 	queues  lowRedundancyQueues
 	repairs map[dfs.BlockID]*operation // repairs in progress, by block
 	// failedRepairs holds the blocks whose latest repair has recently failed.
@@ -235,6 +236,7 @@ func (m *Manager) Reset() {
 		reservedByUser: map[string]int{},
 		pendingWork: pendingWork{
 			startup:       true,
+			delayed:       m.cfg.DelaysRepairs,
 			repairs:       map[dfs.BlockID]*operation{},
 			failedRepairs: map[dfs.BlockID]failedRepairs{},
 			pending:       operationTable{byID: map[uint64]*operation{}, byKey: map[operationKey]*operation{}},
@@ -260,7 +262,7 @@ func (m *Manager) advanceClock(now time.Time) {
 // areRepairsAndDeletionsSuspended reports whether startup, safe mode or standby suspends repairs
 // and deletions.
 func (m *Manager) areRepairsAndDeletionsSuspended() bool {
-	return m.startup || m.paused || m.standby.enabled
+	return m.startup || m.delayed || m.paused || m.standby.enabled
 }
 
 // SetStartupMode turns startup mode on or off; it is initially on. In this mode the Manager
@@ -279,6 +281,17 @@ func (m *Manager) SetStartupMode(now time.Time, on bool) {
 	}
 	m.startRedundancyScan()
 	m.requestReportsOfUnknownBlocks()
+}
+
+// EndRepairDelay ends the delay that Config.DelaysRepairs has caused, if there still is one.
+func (m *Manager) EndRepairDelay() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.delayed && !m.startup {
+		m.startRedundancyScan()
+		m.requestReportsOfUnknownBlocks()
+	}
+	m.delayed = false
 }
 
 // RecheckUnknownBlocks requests a full block report from each DataNode on which a replica of an

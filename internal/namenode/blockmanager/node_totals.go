@@ -1,12 +1,33 @@
 package blockmanager
 
-import "redoubt/internal/namenode/planner"
+import (
+	"github.com/cespare/xxhash/v2"
+
+	"redoubt/internal/namenode/planner"
+)
 
 // nodeTotals holds sums over the live DataNodes, so that no event has to visit them all.
 type nodeTotals struct {
 	capacity, used, nonDFSUsed, remaining, poolUsed int64
 	inServiceStreams                                int64 // Xceivers of the DataNodes in service
 	reporting                                       int64 // DataNodes that owe a full block report
+	reported                                        int64 // DataNodes that have storages, and owe none
+	uuidHashes                                      int64 // wraps around
+}
+
+// NodeSet identifies a set of DataNodes in constant space.
+type NodeSet struct {
+	Count  int
+	Digest uint64 // sum of the XXH64 hashes of their UUIDs
+}
+
+// LiveNodeSet returns the live DataNodes, and how many have sent their full block reports.
+func (m *Manager) LiveNodeSet() (live NodeSet, reported int) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	totals := &m.registry.totals
+	live = NodeSet{Count: len(m.registry.live), Digest: uint64(totals.uuidHashes)}
+	return live, int(totals.reported)
 }
 
 // nodeShare is what one DataNode contributes to the nodeTotals and to the planner's counts.
@@ -23,6 +44,8 @@ func (t *nodeTotals) add(o *nodeTotals, sign int64) {
 	t.poolUsed += sign * o.poolUsed
 	t.inServiceStreams += sign * o.inServiceStreams
 	t.reporting += sign * o.reporting
+	t.reported += sign * o.reported
+	t.uuidHashes += sign * o.uuidHashes
 }
 
 func (n *node) computeShare() (s nodeShare) {
@@ -31,12 +54,15 @@ func (n *node) computeShare() (s nodeShare) {
 	}
 	i := n.info
 	s.nodeTotals = nodeTotals{capacity: i.Capacity, used: i.Used, nonDFSUsed: i.NonDFSUsed, remaining: i.Remaining, poolUsed: i.PoolUsed}
+	s.uuidHashes = int64(xxhash.Sum64String(n.ID.UUID))
 	s.Membership = n.Membership()
 	if n.InService() {
 		s.inServiceStreams = int64(n.Xceivers)
 	}
 	if n.Reporting {
 		s.reporting = 1
+	} else if len(n.storages) > 0 { // a Hadoop DataNode registers without them
+		s.reported = 1
 	}
 	return s
 }

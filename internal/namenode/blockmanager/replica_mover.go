@@ -145,7 +145,7 @@ func countMisplacedReplicas(b *planner.Block) int {
 // can end before any DataNode that stores b has registered, so a block without replicas must wait.
 func (rm *replicaMover) isPolicySatisfied(b *planner.Block) bool {
 	return len(b.Replicas) > 0 && countMisplacedReplicas(b) == 0 &&
-		rm.m.registry.haveAllNodesSentBlockReports()
+		!rm.m.delayed && rm.m.registry.haveAllNodesSentBlockReports()
 }
 
 // scheduleMoves schedules a batch of storage policy moves, at most Repair.WorkMultiplier times the

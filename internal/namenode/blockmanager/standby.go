@@ -53,6 +53,7 @@ func (m *Manager) SetStandby(now time.Time, on bool) {
 		return
 	}
 	m.standby.activeSince = now
+	m.foreign.maxBlockID, m.foreign.maxGenStamp = 0, 0 // they include reports that were only early
 	m.requestReportsOfUnknownBlocks()
 	for _, n := range m.registry.nodes {
 		n.Unsettled = true
@@ -139,6 +140,14 @@ func (ss *standbyState) hasDeferredReports(n *node) bool {
 	return ss.enabled && slices.ContainsFunc(n.storages, func(s *storage) bool {
 		return len(ss.m.foreign.byStorage[s]) > 0
 	})
+}
+
+// RecheckDeferredReports does one batch of the part of Tick after which a new leader knows the
+// foreign replicas. It reports whether more remain.
+func (m *Manager) RecheckDeferredReports() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.standby.recheckDeferredReports(expireBudget)
 }
 
 // recheckDeferredReports processes a batch of the replica reports that this NameNode deferred as a

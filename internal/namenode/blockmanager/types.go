@@ -128,6 +128,9 @@ type Config struct {
 	Repair   RepairConfig
 	Parity   raidgroup.Config
 
+	// DelaysRepairs keeps repairs and deletions suspended after startup mode, until EndRepairDelay.
+	DelaysRepairs bool
+
 	// OnFinalized is called with the Manager's lock held when a block that is under construction or
 	// committed gets a finalized replica. It must not block or call the Manager.
 	OnFinalized func(dfs.BlockID)

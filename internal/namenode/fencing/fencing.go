@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -47,6 +48,8 @@ type Options struct {
 	// IsRaftPeer makes lost transactions count after startup too. A peer learns of them only when it
 	// becomes the leader, which can be long after its start.
 	IsRaftPeer bool
+	// ConfirmLeader fails unless a majority confirms that this Raft peer is the leader.
+	ConfirmLeader func(context.Context) error
 }
 
 // Fence tracks what a NameNode knows about diverged histories of its cluster.
@@ -65,6 +68,8 @@ type Fence struct {
 	reserved  idReservation
 	ownEpochs sync.Map    // set of the epoch numbers that this process has proposed
 	lostEdits atomic.Bool // a DataNode has seen a transaction that the edit log lacks
+	// hasForeignReplicas is set once CheckForeignReplicas has found some.
+	hasForeignReplicas atomic.Bool
 	// inherited is where the previous leader's edits end. The namespace counts Raft's own entries
 	// after an election to that leader's epoch, so they would hide as many lost edits.
 	inherited atomic.Pointer[lastEdit]
@@ -80,6 +85,9 @@ type Fence struct {
 	lostTxByNode map[string]string
 	forkEpochs   []uint64 // epochs of the transactions that are missing from the edit log
 	forcedEpochs []uint64 // the forkEpochs that a forced exit from safe mode has accepted
+	// deferred holds, by UUID, the last transaction that each DataNode had seen when it registered
+	// with this Raft peer during its startup.
+	deferred map[string]lastEdit
 	// warnedReplicas is the number of replicas with never-issued IDs when the last warning about
 	// them was logged.
 	warnedReplicas int64
@@ -154,6 +162,36 @@ func (f *Fence) CheckRegistration(req *control.RegisterRequest) error {
 	return nil
 }
 
+// DeferRegistrationCheck keeps a registration with a Raft follower, whose edit log may be behind,
+// for BeginFirstEpoch.
+func (f *Fence) DeferRegistrationCheck(req *control.RegisterRequest) {
+	if !f.Safe.IsExtended() {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.deferred == nil {
+		f.deferred = map[string]lastEdit{}
+	}
+	f.deferred[req.Node.UUID] = lastEdit{epoch: req.TxIDEpoch, txid: req.TxID}
+}
+
+// BeginFirstEpoch is BeginEpoch for a NameNode that becomes active. It also checks the deferred
+// registrations, or a leader that has just started would accept writes until the next heartbeat.
+func (f *Fence) BeginFirstEpoch(ctx context.Context, epoch uint64) error {
+	// These precede the commit of the epoch, so none of them can have seen a successor.
+	f.mu.Lock()
+	deferred := maps.Clone(f.deferred)
+	f.mu.Unlock()
+	if err := f.BeginEpoch(ctx, epoch); err != nil || !f.Safe.IsExtended() {
+		return err
+	}
+	for _, uuid := range slices.Sorted(maps.Keys(deferred)) {
+		f.detectLostTransaction(uuid, uuid, deferred[uuid].epoch, deferred[uuid].txid)
+	}
+	return nil
+}
+
 // CheckHeartbeat is like CheckRegistration for the leader of a Raft group, with which DataNodes do
 // not register again. A peer whose disk has gone back to an older state can elect a leader that
 // lacks committed edits, and Raft cannot notice that.
@@ -221,8 +259,8 @@ func (f *Fence) detectLostTransaction(uuid, name string, epoch uint64, txid dfs.
 
 // KeepSafeModeIfDiverged keeps safe mode on while there is evidence that the DataNodes have seen
 // edits that this NameNode lacks. It reports whether it found a new reason to do so. Once startup
-// safe mode has ended, the only evidence that counts is a takeover by a newer NameNode, and in a
-// Raft group a lost transaction.
+// safe mode and its extension have ended, the only evidence that counts is a takeover by a newer
+// NameNode, and in a Raft group a lost transaction.
 func (f *Fence) KeepSafeModeIfDiverged() bool {
 	replicas := f.countUnacceptedForeignReplicas()
 	f.mu.Lock()
@@ -235,6 +273,7 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 	}
 	f.mu.Unlock()
 	why := ""
+	isServing := !f.Safe.IsStartupSafeMode()
 	switch {
 	case newer != 0:
 		why = fmt.Sprintf(
@@ -244,7 +283,8 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 		)
 	case lost > 0 && f.IsRaftPeer:
 		why = fmt.Sprintf("The Raft group has lost committed edits, as when a NameNode runs on an older copy of its name directory: %s.", reason)
-	case !f.Safe.IsStartupSafeMode():
+	case isServing && !f.Safe.IsExtended(),
+		isServing && lost == 0 && (replicas == 0 || !f.hasForeignReplicas.Load()):
 		return false
 	case lost > 0:
 		why = fmt.Sprintf("The end of the edit log is lost, or this is an older copy of the name directory: %s.", reason)
@@ -255,10 +295,27 @@ func (f *Fence) KeepSafeModeIfDiverged() bool {
 		)
 	}
 	fresh := f.Safe.RequireForceExit(why)
-	if fresh && why != "" && (newer != 0 || lost > 0 && f.IsRaftPeer) {
+	if fresh && why != "" && (isServing || newer != 0 || lost > 0 && f.IsRaftPeer) {
 		f.Blocks.SetRepairsPaused(true)
 	}
 	return fresh && why != ""
+}
+
+// CheckForeignReplicas turns safe mode on again if foreign replicas are reported during its
+// extension. A deposed leader takes its successor's replicas for foreign, so it checks its term.
+func (f *Fence) CheckForeignReplicas(ctx context.Context) {
+	if !f.Safe.IsExtended() {
+		return
+	}
+	for more := true; more; {
+		f.Lock.Lock()
+		more = f.Blocks.RecheckDeferredReports()
+		f.Lock.Unlock()
+	}
+	if f.countUnacceptedForeignReplicas() > 0 && (!f.IsRaftPeer || f.ConfirmLeader(ctx) == nil) {
+		f.hasForeignReplicas.Store(true)
+		f.KeepSafeModeIfDiverged()
+	}
 }
 
 // countUnacceptedForeignReplicas returns the number of replicas with IDs that this NameNode never
@@ -292,7 +349,7 @@ func (f *Fence) SkipForeignReplicaIDs(ctx context.Context) {
 	}
 	// If safe mode is already off, accept the diverged history without waiting for an
 	// administrator.
-	if !f.Safe.IsOn() {
+	if !f.Safe.IsExtended() && !f.Safe.IsOn() {
 		if err := f.acceptDivergedHistories(ctx, 0); err != nil {
 			f.Log.Warn("cannot record the cluster's other histories", "err", err)
 		}

@@ -47,6 +47,8 @@ type Controller struct {
 	group   *Options // Raft options; nil for a standalone NameNode
 	tick    time.Duration
 	node    *Node
+	// recoveredIndex is the last Raft entry that startup has applied.
+	recoveredIndex uint64
 	// ready is closed when the NameNode's startup has finished or failed. Role changes wait for it.
 	ready chan struct{}
 	// transitionLock is held during an HA state transition. It is a channel of capacity 1.
@@ -107,6 +109,7 @@ func (co *Controller) OpenRaft(ctx context.Context, journalOpts journal.Options)
 		return nil, err
 	}
 	co.node = node
+	co.recoveredIndex = node.rep.AppliedPosition().Index
 	co.observerMode.Store(opt.Observer)
 	co.state = co.State()
 	co.workers.Go(co.runStandbyTicker)
@@ -169,6 +172,16 @@ func (co *Controller) declineLeadershipIfNotReady() bool {
 func (co *Controller) HasOtherLeader() bool {
 	r, _ := co.currentRole()
 	return r.Leader != "" && !r.IsLeader
+}
+
+// HasUnappliedLogTail reports whether this peer has yet to learn if the entries that it logged just
+// before a crash are committed.
+func (co *Controller) HasUnappliedLogTail() bool {
+	if co.IsStandalone() {
+		return false
+	}
+	last, _ := co.node.rep.LastEntry()
+	return last > co.recoveredIndex && co.node.rep.AppliedPosition().Index == co.recoveredIndex
 }
 
 // publishRole stores the current role and wakes goroutines that wait for a change.

@@ -42,7 +42,7 @@ var waitReasonTexts = [NumWaitReasons]struct{ label, description string }{
 	WaitInProgress:  {"in_progress", "a transfer or reconstruction is in progress"},
 	WaitPipeline:    {"pipeline", "a DataNode of the write pipeline has not reported its replica yet"},
 	WaitNoSource:    {"no_source", "the live DataNodes have no data to repair from"},
-	WaitSuspended:   {"suspended", "repairs are suspended by safe mode, standby state or max-streams=0"},
+	WaitSuspended:   {"suspended", "repairs are suspended by startup, safe mode, standby state or max-streams=0"},
 	WaitQueued:      {"queued", "the repair is queued"},
 	WaitStreamLimit: {"stream_limit", "the DataNodes are at their limit of replication streams"},
 	WaitBlockReport: {"block_report", "the target DataNode has not sent its block report yet"},

@@ -16,7 +16,11 @@ import (
 type Config struct {
 	Threshold    float64       // dfs.namenode.safemode.threshold-pct; if negative, no blocks are awaited
 	MinDatanodes int           // live DataNodes required (dfs.namenode.safemode.min.datanodes)
-	Extension    time.Duration // dfs.namenode.safemode.extension; if negative, there is none
+	Extension    time.Duration // dfs.namenode.safemode.extension; 0 is adaptive, and negative is none
+
+	// registrationGap is how long clients wait for the next DataNode. It is 0 unless the extension
+	// is adaptive.
+	registrationGap time.Duration
 }
 
 // Mode is the safe mode state, like HDFS's BlockManagerSafeMode. Safe mode is on while any of three
@@ -28,22 +32,24 @@ type Config struct {
 //   - There are signs that this NameNode's namespace is outdated, such as replicas that its edit
 //     log never assigned. Only "-safemode forceExit" ends that.
 type Mode struct {
-	threshold float64 // fraction of complete blocks that must have a replica
-	minNodes  int
-	extension time.Duration
+	cfg       Config
 	retriable bool
 
 	// on is true while safe mode is on, for any reason. It is atomic so that write operations,
 	// which all check it, need not take a lock.
 	on atomic.Bool
+	// These are written under mu; see IsExtended and DelaysRepairs.
+	extended, delaysRepairs atomic.Bool
 
 	incomplete atomic.Pointer[incompleteCount]
 
 	mu              sync.Mutex
 	manual          bool
-	startup         bool      // whether startup safe mode, including its extension, is on
-	reached         time.Time // when the block and DataNode thresholds were met, or zero
-	ended           time.Time // when startup safe mode ended, or zero
+	startup         bool          // whether startup safe mode is on
+	reached         time.Time     // when the extension began, or zero while the thresholds are not met
+	peakLive        int           // the most live DataNodes since startup
+	changed         chan struct{} // see Forecast
+	ended           time.Time     // when startup safe mode ended, or zero
 	lastCounts      Counts
 	forceExitReason string       // why safe mode needs "-safemode forceExit", or ""
 	loggedStage     startupStage // last startup stage reported in the server log
@@ -65,7 +71,12 @@ type Counts struct {
 	Safe           int64 // complete blocks with at least the minimum of replicas
 	Total          int64 // number of complete blocks
 	Live           int   // number of live DataNodes
-	HasOtherActive bool  // another NameNode is active, so skip the safe mode extension
+	HasOtherActive bool  // another NameNode is active, so skip an explicit extension
+
+	Reported        int  // live DataNodes that have sent their full block reports
+	Expected        int  // DataNodes that were live before the restart; 0 if unknown
+	AreLiveExpected bool // whether the live DataNodes are exactly those
+	IsBehind        bool // Total and Expected may lack the last edits before the restart
 }
 
 // incompleteCount caches the number of blocks that were still being written or recovered at a given
@@ -90,9 +101,9 @@ func (m *Mode) IncompleteBlockCount(at dfs.TxID, count func() int64) int64 {
 // New returns a Mode that is in startup safe mode. As in HDFS, the clients of a NameNode with high
 // availability retry the calls that fail for lack of block reports.
 func New(cfg Config, hasHA bool) *Mode {
-	s := &Mode{threshold: max(cfg.Threshold, 0), minNodes: cfg.MinDatanodes, extension: cfg.Extension, startup: true}
-	s.retriable = hasHA
-	s.on.Store(true)
+	cfg.Threshold = max(cfg.Threshold, 0)
+	s := &Mode{cfg: cfg, retriable: hasHA, changed: make(chan struct{})}
+	s.ReenterStartupSafeMode()
 	return s
 }
 
@@ -101,6 +112,8 @@ func (m *Mode) ReenterStartupSafeMode() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.startup, m.reached = true, time.Time{}
+	m.peakLive = 0
+	m.setExtendedLocked(m.cfg.IsAdaptive())
 	m.updateSafeModeFlagLocked()
 }
 
@@ -139,26 +152,34 @@ func (m *Mode) IsStartupSafeMode() bool {
 }
 
 // LeaveIfThresholdsMet checks the block and DataNode counts and reports whether safe mode ended. If
-// a count drops below its threshold during the extension period, the period restarts.
+// a count drops below its threshold during the extension period, the period restarts. It must also
+// be called while IsExtended is true.
 func (m *Mode) LeaveIfThresholdsMet(c Counts, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lastCounts = c
+	hasGrown := m.extended.Load() && c.Live > m.peakLive
+	if hasGrown {
+		m.peakLive, m.reached = c.Live, now
+	}
 	if !m.startup {
+		m.advanceExtensionLocked(now)
 		return false
 	}
 	if !m.thresholdsMetLocked() || m.forceExitReason != "" {
 		m.reached = time.Time{}
 		return false
 	}
-	if m.reached.IsZero() {
+	if m.reached.IsZero() || hasGrown {
 		m.reached = now
+		m.notifyWaitersLocked()
 	}
-	// An empty namespace has no block reports to wait for, so it skips the extension.
-	if c.Total > 0 && !c.HasOtherActive && now.Sub(m.reached) < m.extension {
+	// Concurrent callers may pass their times out of order.
+	if end := m.startupEndLocked(); end.After(m.reached) && now.Before(end) {
 		return false
 	}
 	m.startup, m.ended = false, time.Now()
+	m.advanceExtensionLocked(now)
 	m.updateSafeModeFlagLocked()
 	return !m.on.Load()
 }
@@ -172,15 +193,21 @@ func (m *Mode) blockReportProgress() (reported, needed int64, ended time.Time) {
 
 // requiredReportedBlockCount returns the number of blocks that must be reported.
 func (m *Mode) requiredReportedBlockCount() int64 {
-	return int64(float64(m.lastCounts.Total) * m.threshold)
+	return int64(float64(m.lastCounts.Total) * m.cfg.Threshold)
 }
 
 func (m *Mode) thresholdsMetLocked() bool {
-	return m.lastCounts.Safe >= m.requiredReportedBlockCount() && m.lastCounts.Live >= m.minNodes
+	return m.lastCounts.Safe >= m.requiredReportedBlockCount() && m.lastCounts.Live >= m.cfg.MinDatanodes
 }
 
 func (m *Mode) updateSafeModeFlagLocked() {
 	m.on.Store(m.manual || m.startup || m.forceExitReason != "")
+	m.notifyWaitersLocked()
+}
+
+func (m *Mode) notifyWaitersLocked() {
+	close(m.changed)
+	m.changed = make(chan struct{})
 }
 
 // RequireForceExit keeps safe mode on until an administrator runs "-safemode forceExit". An empty
@@ -220,6 +247,7 @@ func (m *Mode) Leave() {
 	}
 	m.manual = false
 	m.startup = false
+	m.setExtendedLocked(false)
 	m.forceExitReason = ""
 	m.updateSafeModeFlagLocked()
 }
@@ -277,15 +305,15 @@ func (m *Mode) StatusMessage(now time.Time) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d of %d blocks are reported, %d are needed (threshold %.4f). ",
-		m.lastCounts.Safe, m.lastCounts.Total, m.requiredReportedBlockCount(), m.threshold)
-	if m.minNodes > 0 {
-		fmt.Fprintf(&b, "%d DataNodes are live, %d are needed. ", m.lastCounts.Live, m.minNodes)
+		m.lastCounts.Safe, m.lastCounts.Total, m.requiredReportedBlockCount(), m.cfg.Threshold)
+	if m.cfg.MinDatanodes > 0 {
+		fmt.Fprintf(&b, "%d DataNodes are live, %d are needed. ", m.lastCounts.Live, m.cfg.MinDatanodes)
 	}
 	if m.reached.IsZero() {
 		b.WriteString("It ends automatically once that is reached. Start every DataNode that is not running, and check that all " +
 			"their disks are mounted. To continue without them, run fs dfsadmin -safemode leave.")
 	} else {
-		left := max(0, m.extension-now.Sub(m.reached))
+		left := max(0, m.startupEndLocked().Sub(now))
 		fmt.Fprintf(&b, "It ends automatically in %d seconds.", int64(left.Seconds()))
 	}
 	return b.String()

@@ -101,3 +101,33 @@ func TestReenteredSafeModeHasAFullExtension(t *testing.T) {
 		s.ReenterStartupSafeMode()
 	}
 }
+
+func TestAdaptiveExtensionEndsAsEarlyAsItCan(t *testing.T) {
+	const never = -1
+	for name, c := range map[string]struct {
+		counts Counts
+		ends   [3]int64 // seconds until the end of safe mode, of the repair delay and of the extension
+	}{
+		"new cluster":      {Counts{}, [3]int64{0, 0, 0}},
+		"all are back":     {Counts{Expected: 3, Live: 3, Reported: 3, AreLiveExpected: true}, [3]int64{0, 0, 30}},
+		"one is reporting": {Counts{Expected: 3, Live: 3, Reported: 2, AreLiveExpected: true}, [3]int64{4, 30, 30}},
+		"one is new":       {Counts{Expected: 3, Live: 3, Reported: 3}, [3]int64{0, 30, 30}},
+		"half are back":    {Counts{Expected: 2, Live: 1, Reported: 1}, [3]int64{4, 30, 30}},
+		"fewer are back":   {Counts{Total: 1, Expected: 3, Live: 1, Reported: 1}, [3]int64{30, 30, 30}},
+		"unapplied edits":  {Counts{IsBehind: true}, [3]int64{30, 30, 30}},
+		"no record":        {Counts{Total: 1, Live: 3, Reported: 3}, [3]int64{4, 30, 30}},
+		"empty and alone":  {Counts{Expected: 3}, [3]int64{10, never, never}},
+	} {
+		s := New(Config{}.WithDefaults(3*time.Second, 30*time.Second), false)
+		ends := [3]int64{never, never, never}
+		for second := range int64(60) {
+			s.LeaveIfThresholdsMet(c.counts, time.Unix(second, 0))
+			for i, lasts := range []bool{s.IsOn(), s.DelaysRepairs(), s.IsExtended()} {
+				if !lasts && ends[i] == never {
+					ends[i] = second
+				}
+			}
+		}
+		require.Equal(t, c.ends, ends, name)
+	}
+}

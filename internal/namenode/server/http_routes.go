@@ -83,6 +83,7 @@ func (s *Server) newWebHDFSConfig(cfg *Config, tokenCache *webhdfs.TokenCache) w
 		IsSuspect:  func(uuid string) bool { return !s.nn.IsDataNodeHealthy(uuid) },
 		Authorize:  func(c *protocol.Caller) error { return authorizeProxyUser(cfg, c, s.nn.Groups) },
 	}
+	c.AwaitStartup = s.nn.AwaitStartup
 	if tokens := s.nn.DelegationTokenManager(); tokens != nil && cfg.Security == nil {
 		c.Tokens = &webhdfs.TokenCache{LocalTokenService: tokens}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/fairqueue"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
 	"redoubt/internal/node"
@@ -15,6 +16,7 @@ import (
 	"redoubt/internal/web"
 	"redoubt/internal/web/console"
 	"redoubt/internal/web/signin"
+	"redoubt/internal/web/webhdfs"
 	"redoubt/internal/wire/netlimit"
 )
 
@@ -23,6 +25,8 @@ import (
 type switchableHTTPHandler struct {
 	handler atomic.Pointer[web.Mux]
 	nn      atomic.Pointer[namenode.NameNode] // nil while the NameNode is starting
+	// replaced is closed when the regular handler replaces the one from startupHandler.
+	replaced chan struct{}
 	// waitReason says why startup is waiting for other NameNodes; it is nil or "" otherwise.
 	waitReason atomic.Pointer[string]
 }
@@ -94,6 +98,7 @@ func (hh *switchableHTTPHandler) authenticationConfig(cfg *Config) signin.Config
 
 // startupHandler returns the handler for a NameNode that is still starting.
 func (hh *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) *web.Mux {
+	hh.replaced = make(chan struct{})
 	mux := new(web.Mux)
 	console.Register(mux, console.Config{Server: "namenode", Views: map[string]console.View{"overview": func(*http.Request) (any, error) {
 		return struct{ Starting startupStatus }{newStartupStatus(s.Phases(), time.Now())}, nil
@@ -112,6 +117,21 @@ func (hh *switchableHTTPHandler) startupHandler(s *safemode.StartupProgress) *we
 		http.Error(w, "The NameNode is starting: "+what, http.StatusServiceUnavailable)
 	}
 	mux.HandleFunc("/healthz", web.Public, unavailable)
+	// Like an RPC, a WebHDFS request waits while the namespace loads.
+	mux.HandleTree(webhdfs.Prefix, web.CheckedByHandler, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fairqueue.StepAside(r.Context())
+		ctx, cancel := context.WithTimeout(r.Context(), safemode.MaxCallWait)
+		defer cancel()
+		select {
+		case <-hh.replaced:
+			if access, h := hh.Route(r); access == web.CheckedByHandler {
+				h.ServeHTTP(w, r)
+				return
+			}
+		case <-ctx.Done():
+		}
+		unavailable(w, r)
+	}))
 	mux.HandleFunc("/", web.AnyUser, unavailable)
 	return mux
 }

@@ -261,6 +261,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 	opt := clientrpc.Options{
 		SoftwareVersion: namenode.SoftwareVersion,
 		Access:          cfg.Access,
+		Startup:         s.nn,
 		Reconfiguration: s.reconfig.RPCMethods(),
 		BlockTokens:     s.nn.BlockTokenIssuer(),
 	}
@@ -302,6 +303,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 		s.console.dataNodeName = cfg.DataNodeName
 		s.front.nn.Store(s.nn)
 		s.front.setHandler(s.newHTTPHandler(cfg))
+		close(s.front.replaced)
 	}
 	for _, port := range rpc {
 		s.serveRPC(s.rpc, port)

@@ -21,7 +21,6 @@ import (
 	dataserver "redoubt/internal/datanode/server"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
-	"redoubt/internal/namenode/safemode"
 	nameserver "redoubt/internal/namenode/server"
 	"redoubt/internal/protocol"
 	"redoubt/internal/security/token"
@@ -224,7 +223,6 @@ func (c *Cluster) nameNodeConfig(proc *incarnation) nameserver.Config {
 			BytesPerChecksum: 512,
 			WritePacketSize:  2048,
 		}, UncommittedRetention: 10 * time.Second},
-		SafeMode: safemode.Config{Extension: -1},
 		Durable: namenode.DurableConfig{
 			CheckpointTxns: int64(c.cfg.CheckpointTxns), FillChunk: logPreallocation, DigestEvery: 5,
 		},

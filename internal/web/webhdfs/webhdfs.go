@@ -69,6 +69,8 @@ type Config struct {
 	// BeginRead returns an error unless this NameNode is active. The returned function checks that
 	// again, and must be called before a result is sent. BeginRead is nil without HA.
 	BeginRead func(ctx context.Context) (confirm func() error, err error)
+	// AwaitStartup, if not nil, waits briefly for the end of the NameNode's startup safe mode.
+	AwaitStartup func(ctx context.Context)
 
 	// Kerberos is set if a signin.Filter wraps the handler. Unauthenticated requests then fail.
 	Kerberos bool
@@ -196,6 +198,9 @@ func (re *request) serve() (err error) {
 		reuse = err == nil || !re.op.needsData || re.r.Method == http.MethodGet
 		return err
 	}
+	if re.h.AwaitStartup != nil && re.failsDuringStartup() {
+		re.h.AwaitStartup(re.ctx)
+	}
 	re.namesystem = re.h.Namesystem
 	run := re.op.run
 	if re.op.needsData {
@@ -206,6 +211,15 @@ func (re *request) serve() (err error) {
 		err = errors.Join(re.confirmActive(), err) // if this NameNode is no longer active, report that error first
 	}
 	return err
+}
+
+// failsDuringStartup reports whether the operation needs an edit, a DataNode or block locations.
+func (re *request) failsDuringStartup() bool {
+	switch re.op.name {
+	case "GETFILEBLOCKLOCATIONS", "GET_BLOCK_LOCATIONS", "GETDELEGATIONTOKEN":
+		return true
+	}
+	return re.op.needsData || re.r.Method != http.MethodGet
 }
 
 // admitVerifiedCaller admits a request whose token only the NameNode could verify; see

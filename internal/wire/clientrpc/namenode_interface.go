@@ -213,6 +213,8 @@ type Options struct {
 	Delegation Delegation
 	// Group is the HA service, which decides whether this NameNode is active; nil without HA.
 	Group HAService
+	// Startup, if not nil, delays the calls that startup safe mode would fail.
+	Startup Startup
 }
 
 // Access is the reloadable authorization policy for connections.

@@ -34,6 +34,9 @@ func registerClientProtocol(srv *hadooprpc.Server, nn NameNode, opt Options) *se
 	s := &server{nn: nn, opt: opt, listingSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0))}
 	methods := s.clientMethods()
 	maps.Copy(methods, s.smallFileMethods())
+	if opt.Startup != nil {
+		delayDuringStartup(opt.Startup, methods)
+	}
 	if opt.Group != nil {
 		methods = withObserverReads(opt.Group, methods, requireActiveNameNode(opt.Group, methods))
 	}
