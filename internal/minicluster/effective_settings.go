@@ -32,7 +32,6 @@ func (c *Cluster) nameNodeSettings(cfg nameserver.Config, i int) func() []web.Se
 			"dfs.heartbeat.interval":                  formatMillis(liveness.Heartbeat) + "ms",
 			"dfs.namenode.heartbeat.recheck-interval": formatMillis(liveness.Recheck),
 			"dfs.namenode.stale.datanode.interval":    formatMillis(liveness.Stale),
-			"dfs.namenode.safemode.extension":         "0",
 			"hadoop.security.key.provider.path":       c.keys.uri,
 		})
 	}

@@ -418,7 +418,7 @@ func (c *Cluster) waitForNameNode(ctx context.Context, i int) error {
 			return true
 		}
 		s := nn.BlockStats().Nodes
-		return s.Live >= reachable && s.ReportsPending == 0
+		return s.Live >= reachable && s.ReportsPending == 0 && !nn.IsFinishingStartup()
 	})
 }
 
@@ -430,13 +430,18 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 			return err
 		}
 	}
-	if len(c.nameNodes) == 1 {
-		return nil
+	if len(c.nameNodes) > 1 {
+		if err := c.waitUntil(ctx, "not every NameNode is a voter", func() bool { return c.areAllNameNodesVoters(ctx) }); err != nil {
+			return err
+		}
+		if err := c.waitUntil(ctx, "not every NameNode knows every DataNode", c.hasAllBlockReports); err != nil {
+			return err
+		}
 	}
-	if err := c.waitUntil(ctx, "not every NameNode is a voter", func() bool { return c.areAllNameNodesVoters(ctx) }); err != nil {
-		return err
-	}
-	return c.waitUntil(ctx, "not every NameNode knows every DataNode", c.hasAllBlockReports)
+	return c.waitUntil(ctx, "the NameNode has not finished its startup", func() bool {
+		n, _ := c.findActiveNameNode()
+		return n == nil || !n.IsFinishingStartup()
+	})
 }
 
 func (c *Cluster) runningDataNodeCount() (n int) {

@@ -20,7 +20,6 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
-	"redoubt/internal/namenode/safemode"
 	nameserver "redoubt/internal/namenode/server"
 	"redoubt/internal/node"
 )
@@ -195,9 +194,8 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 		Dial:     m.link.Dial,
 		NameNode: namenode.Config{
 			FS: c.nodeFS(m.Node), NameDirs: []string{c.nameDir(index)}, Superuser: c.user, Log: log, Audit: c.cfg.Audit, Topology: c.resolveRack,
-			Files:    namenode.FileConfig{Defaults: dfs.ServerDefaults{Replication: uint16(c.cfg.Replication), KeyProvider: c.keys.uri}},
-			Groups:   c.cfg.groups,
-			SafeMode: safemode.Config{Extension: -1},
+			Files:  namenode.FileConfig{Defaults: dfs.ServerDefaults{Replication: uint16(c.cfg.Replication), KeyProvider: c.keys.uri}},
+			Groups: c.cfg.groups,
 			// Detect dead DataNodes quickly enough for interactive use.
 			Blocks: blockmanager.Config{Liveness: blockmanager.Liveness{Heartbeat: time.Second, Recheck: 5 * time.Second, Stale: 5 * time.Second}},
 		},

@@ -160,6 +160,9 @@ func (c *Cluster) WaitForRedundancy(ctx context.Context) error {
 				reason: "nothing is repaired in safe mode", detail: text, delay: timing.replan + timing.safeModeExtension, isFinal: true,
 			}
 		}
+		if s.Nodes.Live > 0 && n.DelaysRepairs() {
+			return &obstacle{reason: "repairs wait for a DataNode to return", delay: timing.safeModeExtension}
+		}
 		return findPendingRepairs(&s, timing.replan)
 	})
 }
@@ -231,6 +234,6 @@ func newNameNodeTiming(cfg namenode.Config) *nameNodeTiming {
 	return &nameNodeTiming{
 		deadAfter:         2*blocks.Liveness.Recheck + 10*blocks.Liveness.Heartbeat,
 		replan:            max(time.Second, 2*(blocks.Liveness.Heartbeat+blocks.Repair.Interval)),
-		safeModeExtension: max(0, cfg.SafeMode.Extension),
+		safeModeExtension: max(0, cfg.WithDefaults().SafeMode.Extension),
 	}
 }

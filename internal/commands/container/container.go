@@ -107,11 +107,7 @@ func WithContainerDefaults(e *cli.Env) *cli.Env {
 
 // defaultSettings returns the settings that apply unless a site file overrides them.
 func (e *environment) defaultSettings() []string {
-	defaults := []string{
-		"fs.defaultFS=hdfs://" + e.hostname + ":8020",
-		// Leave safe mode after 1 s, because Hadoop's default of 30 s would make restarts slow.
-		"dfs.namenode.safemode.extension=1000",
-	}
+	defaults := []string{"fs.defaultFS=hdfs://" + e.hostname + ":8020"}
 	list, _, _ := parseEnvSettings(e.environ) // parse errors are reported when the site files are written
 	for _, s := range list {
 		if !s.builtIn {

@@ -28,7 +28,6 @@ func FastTimingSettings() []string {
 		"dfs.heartbeat.interval=300ms",
 		"dfs.namenode.heartbeat.recheck-interval=200",
 		"dfs.namenode.redundancy.interval.seconds=1",
-		"dfs.namenode.safemode.extension=0",
 		"dfs.namenode.replication.work.multiplier.per.iteration=20",
 		"dfs.namenode.replication.max-streams=20",
 		"dfs.namenode.replication.max-streams-hard-limit=40",
