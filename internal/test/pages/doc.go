@@ -20,9 +20,12 @@
 // block with the same title is typed into it, and the rest of that block is the expected response.
 // The line "^C" interrupts the command and waits for it to exit.
 //
-// Three HTML comments control the tests:
+// A page fails if two runs in a row log a warning or an error that it neither shows nor provokes.
+//
+// Four HTML comments control the tests:
 //
 //   - <!-- eventually --> before a block repeats each of its commands until the output matches.
+//   - <!-- provokes: A | B --> anywhere allows the warnings whose messages begin with A or B.
 //   - <!-- long --> anywhere skips the page unless REDOUBT_LONG is set.
 //   - <!-- needs Hadoop --> anywhere skips the page unless -hadoop is given, as package interop does.
 //

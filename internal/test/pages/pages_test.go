@@ -2,6 +2,7 @@ package pages
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -70,17 +71,33 @@ func TestSessions(t *testing.T) {
 				t.Skip("the page waits for timeouts: set REDOUBT_LONG=1")
 			}
 			t.Parallel()
-			cmd := exec.CommandContext(t.Context(), "unshare",
-				append(namespaceFlags, os.Args[0], "-test.run=^TestSessions$")...)
-			cmd.Env = append(os.Environ(), pageEnvVar+"="+page, "PATH="+bin+":"+os.Getenv("PATH"),
-				"TZ=UTC", "HADOOP_USER_NAME=ada", "TMPDIR="+t.TempDir(), "no_proxy=*",
-				// In an ordinary user's namespace, root's directories seem to belong to nobody.
-				"REDOUBT_TRUST_LOCAL_USERS=1")
-			output, err := cmd.CombinedOutput()
-			require.NoError(t, err, "%s", output)
+			first := findUnexpectedWarnings(text, runPageInNamespaces(t, bin, page))
+			if len(first) == 0 {
+				return
+			}
+			// Any timeout can expire on an overloaded machine. The page's own warnings recur.
+			t.Logf("running the page again because of %q", first)
+			for message, line := range findUnexpectedWarnings(text, runPageInNamespaces(t, bin, page)) {
+				if first[message] != "" {
+					t.Errorf("%s neither shows nor provokes this warning:\n%s", page, line)
+				}
+			}
 		})
 	}
 	require.Positive(t, found)
+}
+
+// runPageInNamespaces calls runPage in a child process, and returns the output of its terminals.
+func runPageInNamespaces(t *testing.T, bin, page string) string {
+	cmd := exec.CommandContext(t.Context(), "unshare",
+		append(namespaceFlags, os.Args[0], "-test.run=^TestSessions$")...)
+	cmd.Env = append(os.Environ(), pageEnvVar+"="+page, "PATH="+bin+":"+os.Getenv("PATH"),
+		"TZ=UTC", "HADOOP_USER_NAME=ada", "TMPDIR="+t.TempDir(), "no_proxy=*",
+		// In an ordinary user's namespace, root's directories seem to belong to nobody.
+		"REDOUBT_TRUST_LOCAL_USERS=1")
+	output, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", output)
+	return string(output)
 }
 
 func readPage(t *testing.T, page string) string {
@@ -90,7 +107,7 @@ func readPage(t *testing.T, page string) string {
 }
 
 // runPage runs the shell commands of a documentation page, and stops at the first unexpected
-// output.
+// output. Finally, it prints all that the terminals have shown.
 func runPage(t *testing.T, page string) {
 	setUp := exec.Command("bash", "-c", setUpMachine)
 	setUp.Dir = os.TempDir()
@@ -119,5 +136,8 @@ func runPage(t *testing.T, page string) {
 			t.Fatalf("%s:%d: %s\nthe page shows:\n%s\nthe output is:\n%s",
 				page, s.line, s.input, strings.Join(s.output, "\n"), output)
 		}
+	}
+	for _, term := range terminals {
+		fmt.Println(term.readTranscript(t))
 	}
 }

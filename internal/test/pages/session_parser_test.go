@@ -81,7 +81,7 @@ func (s step) matches(output string) bool { return matchOutput(s.outputPattern()
 func (s step) matchesPrefix(output string) bool { return matchOutput(s.outputPattern(), output) }
 
 // matchOutput reports whether a command's output matches pattern, either as is or with logged
-// warnings removed. On a busy machine, servers log unpredictable warnings, such as for slow syncs.
+// warnings removed. Their position is unpredictable, so findUnexpectedWarnings checks them.
 func matchOutput(pattern, output string) bool {
 	re := regexp.MustCompile(pattern)
 	return re.MatchString(output) || re.MatchString(removeWarnings(output))

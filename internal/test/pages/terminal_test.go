@@ -23,11 +23,13 @@ const endMarker = "--- the command has exited ---"
 
 // terminal is a shell process that runs the commands of one terminal window in the documentation.
 type terminal struct {
-	shell   *exec.Cmd
-	stdin   io.Writer
-	output  *os.File
-	lines   *bufio.Reader
-	running bool // a command has started and has not been seen to exit
+	shell      *exec.Cmd
+	stdin      io.Writer
+	output     *os.File
+	lines      *bufio.Reader
+	screen     *os.File        // the other end of output
+	transcript strings.Builder // all that was read from output
+	running    bool            // a command has started and has not been seen to exit
 }
 
 // openTerminal starts a shell in dir. The shell dies when the test's PID namespace is destroyed.
@@ -39,7 +41,6 @@ func openTerminal(t *testing.T, dir string) *terminal {
 	require.NoError(t, err)
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
-	defer w.Close()
 	shell.Stdout = w
 	shell.Stderr = w
 	require.NoError(t, shell.Start())
@@ -47,8 +48,10 @@ func openTerminal(t *testing.T, dir string) *terminal {
 		_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL)
 		_ = shell.Wait()
 		r.Close()
+		w.Close()
 	})
-	term := &terminal{shell: shell, stdin: stdin, output: r, lines: bufio.NewReader(r)}
+	term := &terminal{shell: shell, stdin: stdin, output: r, screen: w}
+	term.lines = bufio.NewReader(io.TeeReader(r, &term.transcript))
 	term.start(t, "trap : INT") // like an interactive shell, survive Ctrl-C
 	term.wait(t)
 	return term
@@ -84,6 +87,18 @@ func (term *terminal) readUntil(t *testing.T, done func(output string) bool) str
 		output += line
 	}
 	return output
+}
+
+// readTranscript returns all output so far, including that of commands that are still running.
+func (term *terminal) readTranscript(t *testing.T) string {
+	const marker = "--- the page has ended ---"
+	go fmt.Fprintln(term.screen, marker) // the pipe may be full
+	hasEnded := func(string) bool { return strings.Contains(term.transcript.String(), marker) }
+	for !hasEnded("") {
+		term.readUntil(t, hasEnded)
+	}
+	transcript, _, _ := strings.Cut(term.transcript.String(), marker)
+	return transcript
 }
 
 // runStep types the input of s into the terminal and reports whether the output is as documented.
