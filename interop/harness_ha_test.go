@@ -60,7 +60,7 @@ func (c *haCluster) addNameNode(t testing.TB, i int) {
 // writeConfig writes the configuration files for servers and clients.
 func (c *haCluster) writeConfig(t testing.TB, nameNodeCount int, settings []string) {
 	port := findFreePorts(t, 3*nameNodeCount)
-	set := append([]string{"fs.defaultFS=" + c.uri, "dfs.nameservices=ns1", "dfs.namenode.safemode.extension=0", "dfs.datanode.address=127.0.0.1:0",
+	set := append([]string{"fs.defaultFS=" + c.uri, "dfs.nameservices=ns1", "dfs.datanode.address=127.0.0.1:0",
 		"dfs.datanode.http.address=127.0.0.1:0", "dfs.datanode.ipc.address=127.0.0.1:0",
 		"dfs.ha.fencing.methods=shell(/bin/true)", "ipc.client.rpc-timeout.ms=2000",
 		"dfs.client.failover.proxy.provider.ns1=" + proxyProviderPackage + "ConfiguredFailoverProxyProvider"}, settings...)

@@ -27,7 +27,7 @@ type processCluster struct {
 func startProcessCluster(t testing.TB, datanodes int, settings ...string) *processCluster {
 	dir := t.TempDir()
 	p := &processCluster{cluster: cluster{dir: dir}}
-	for _, s := range append([]string{"dfs.namenode.rpc-address=127.0.0.1:0", "dfs.namenode.http-address=127.0.0.1:0", "dfs.namenode.safemode.extension=0",
+	for _, s := range append([]string{"dfs.namenode.rpc-address=127.0.0.1:0", "dfs.namenode.http-address=127.0.0.1:0",
 		"dfs.namenode.name.dir=" + filepath.Join(dir, "name"), "dfs.datanode.address=127.0.0.1:0", "dfs.datanode.http.address=127.0.0.1:0",
 		"dfs.datanode.ipc.address=127.0.0.1:0"}, settings...) {
 		p.settings = append(p.settings, "-D", s)

@@ -36,7 +36,7 @@ type testCluster struct {
 func newCluster(t *testing.T, dir string, cfg process.ClusterConfig) *testCluster {
 	cfg.Dir, cfg.Programs = dir, buildPrograms(t)
 	cfg.Settings = append(cfg.Settings, "dfs.heartbeat.interval=1", "dfs.namenode.heartbeat.recheck-interval=500",
-		"dfs.namenode.safemode.extension=0", "dfs.namenode.checkpoint.txns=2000")
+		"dfs.namenode.checkpoint.txns=2000")
 	servers, err := process.NewCluster(cfg)
 	require.NoError(t, err)
 	testbin.KillOnCleanup(t, servers)
@@ -73,7 +73,7 @@ func startMinicluster(t *testing.T, dataNodes int) (*testCluster, *process.Proce
 	s := c.nameNode
 	s.Command = []string{filepath.Join(s.Programs, "fs"), "minicluster", "-v", "--dir", s.Dir, "--datanodes", fmt.Sprint(dataNodes),
 		"--rpc-port", strings.Split(s.RPCAddr, ":")[1], "--http-port", strings.Split(s.HTTPAddr, ":")[1],
-		"-D", "dfs.heartbeat.interval=1", "-D", "dfs.namenode.safemode.extension=0"}
+		"-D", "dfs.heartbeat.interval=1"}
 	require.NoError(t, s.Process.Start())
 	return c, &s.Process
 }
