@@ -86,7 +86,8 @@ func (c *cluster) prepare() (err error) {
 		Dir: c.workDir, NameNodes: c.nameNodes, Programs: c.programs,
 		Settings: []string{
 			"dfs.hosts.exclude=" + c.path("exclude"), "net.topology.table.file.name=" + c.path("racks"),
-			"dfs.namenode.safemode.threshold-pct=1",
+			// The generated image records no DataNodes, so the NameNode would wait for further ones.
+			"dfs.namenode.safemode.extension=0", "dfs.namenode.safemode.threshold-pct=1",
 			"dfs.namenode.heartbeat.recheck-interval=5000", "dfs.namenode.decommission.interval=3",
 		},
 	})
