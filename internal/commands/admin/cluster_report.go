@@ -92,7 +92,12 @@ func (a *adminSession) printNameNodeWarnings(ctx context.Context) error {
 
 // fetchNameNodeWarnings returns the current warnings of the NameNode at addr.
 func (a *adminSession) fetchNameNodeWarnings(ctx context.Context, addr string) ([]string, error) {
-	return cli.CallNameNode(a.Env, addr, func(c *control.AdminClient) ([]string, error) { return c.Warnings(ctx) })
+	return cli.CallNameNode(a.Env, addr, func(c *control.AdminClient) ([]string, error) {
+		if len(a.nodes) == 1 {
+			return c.Warnings(ctx)
+		}
+		return queryWithTimeout(ctx, c.Warnings)
+	})
 }
 
 // isUnknownRPCError reports whether err means that the server does not implement the protocol or

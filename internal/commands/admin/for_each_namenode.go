@@ -61,6 +61,20 @@ func (a *adminSession) forEachNameNode(ctx context.Context, opName string, do fu
 	return errors.Join(errs...)
 }
 
+// queryTimeout is how long a command waits for a NameNode that it can do without.
+const queryTimeout = 5 * time.Second
+
+// queryWithTimeout runs a query of one NameNode, and returns dfs.Unavailable after queryTimeout.
+func queryWithTimeout[T any](ctx context.Context, query func(context.Context) (T, error)) (T, error) {
+	bounded, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	result, err := query(bounded)
+	if err != nil && bounded.Err() != nil && ctx.Err() == nil {
+		err = dfs.Errorf(dfs.Unavailable, "no response within %v", queryTimeout)
+	}
+	return result, err
+}
+
 func prefixIfNonEmpty(prefix, addr string) string {
 	if addr == "" {
 		return ""

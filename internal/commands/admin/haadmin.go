@@ -203,7 +203,7 @@ func getAllServiceState(ctx context.Context, h *haSession, _ []haNode) error {
 		return &haError{"Failed to get service IDs"}
 	}
 	for _, n := range h.all {
-		s, err := n.c.Admin().HAStatus(ctx)
+		s, err := queryWithTimeout(ctx, n.c.Admin().HAStatus)
 		if err != nil {
 			fmt.Fprintf(h.Stdout, "%-50s Failed to connect: %s\n", reverseDNSLookup(ctx, n.addr), cli.ErrorMessage(err))
 			continue
@@ -241,7 +241,7 @@ func transitionToActive(ctx context.Context, h *haSession, nodes []haNode) error
 		if h.forced || other.id == nodes[0].id {
 			continue
 		}
-		if s, err := other.c.Admin().HAStatus(ctx); err == nil && s.State == dfs.HAActive {
+		if s, err := queryWithTimeout(ctx, other.c.Admin().HAStatus); err == nil && s.State == dfs.HAActive {
 			return &haError{
 				"transitionToActive: Node " + other.id + " is already active\nUsage: haadmin [-ns <nameserviceId>] [-transitionToActive [--forceactive] <serviceId>]",
 			}

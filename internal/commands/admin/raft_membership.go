@@ -15,7 +15,9 @@ import (
 )
 
 func fetchRaftMembers(ctx context.Context, e *cli.Env, addr string) ([]control.Member, error) {
-	return cli.CallNameNode(e, addr, func(c *control.AdminClient) ([]control.Member, error) { return c.RaftMembers(ctx) })
+	return cli.CallNameNode(e, addr, func(c *control.AdminClient) ([]control.Member, error) {
+		return queryWithTimeout(ctx, c.RaftMembers)
+	})
 }
 
 // isRaftPeer reports whether n is a Redoubt NameNode in a Raft group.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/spf13/pflag"
 
@@ -25,9 +24,6 @@ Exit code 0: healthy; 1: warning; 2: critical, or no NameNode responds;
 255: the check failed.
 
 `
-
-// statusTimeout is how long fs status waits for a NameNode.
-const statusTimeout = 5 * time.Second
 
 // Status runs fs status, which prints the cluster's health. Its exit code is the rank of the most
 // severe problem.
@@ -86,18 +82,13 @@ func queryNameNodes(ctx context.Context, e *cli.Env) ([]statusResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
 	responses := make([]statusResponse, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
 			status, err := cli.CallNameNode(e, addr, func(c *control.AdminClient) (*health.Status, error) {
-				return c.ClusterStatus(ctx)
+				return queryWithTimeout(ctx, c.ClusterStatus)
 			})
-			if err != nil && ctx.Err() != nil {
-				err = dfs.Errorf(dfs.Unavailable, "no response within %v", statusTimeout)
-			}
 			responses[i] = statusResponse{addr, status, err}
 		})
 	}
