@@ -11,6 +11,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,6 +68,8 @@ func currentDialer() func(context.Context, string) (net.Conn, error) {
 
 // fakeNameNode is a NameNode that accepts and records everything that DataNodes send.
 type fakeNameNode struct {
+	shutdowns atomic.Int32 // calls of ReportShutdown
+
 	addr string
 	stop func()
 
@@ -287,7 +290,10 @@ func (nn *fakeNameNode) ReportParityResult(_ context.Context, q *protocol.Recons
 	return nil
 }
 
-func (nn *fakeNameNode) ReportShutdown(context.Context, *control.ShutdownReport) error { return nil }
+func (nn *fakeNameNode) ReportShutdown(context.Context, *control.ShutdownReport) error {
+	nn.shutdowns.Add(1)
+	return nil
+}
 
 func (nn *fakeNameNode) ReportQuarantine(context.Context, *control.QuarantineRequest) (*control.QuarantineReply, error) {
 	return &control.QuarantineReply{}, nil

@@ -591,3 +591,16 @@ func TestFindsNameNodeAtNewAddressWithinAMinute(t *testing.T) {
 		require.Empty(t, moved.lastRegistration.Node.Host, "the DataNode may have moved too")
 	})
 }
+
+func TestShutdownIsReportedToEveryNameNode(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		a, b := startFakeNameNode(t, "127.0.0.1:0"), startFakeNameNode(t, "127.0.0.1:0")
+		cfg := newTestDataNodeConfig(newMemFS(), a.addr)
+		cfg.NameNodes = append(cfg.NameNodes, b.addr)
+		n := startTestDataNode(t, cfg)
+		time.Sleep(time.Second)
+		require.NoError(t, n.Close())
+		require.EqualValues(t, 1, a.shutdowns.Load())
+		require.EqualValues(t, 1, b.shutdowns.Load())
+	})
+}
