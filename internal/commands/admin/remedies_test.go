@@ -188,6 +188,7 @@ var blockRemedies = []remedyCase{
 		code: health.BlocksCorrupt, slow: true, cluster: remedyCluster{Config: withDataNodes(2)},
 		cause: func(o *operator) {
 			o.put("/f", 1<<20, 2)
+			o.must(o.WaitForRedundancy(o.t.Context())) // a close waits for the report of only one replica
 			o.must(o.CorruptBlock(o.t.Context(), "/f", 0, 1))
 			o.stopDataNode(0)
 			o.readInBackground("/f")
