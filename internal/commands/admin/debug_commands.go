@@ -328,7 +328,7 @@ func recoverLease(ctx context.Context, e *cli.Env, opts map[string]string) int {
 
 func forceRecoverLease(ctx context.Context, e *cli.Env, opts map[string]string) int {
 	return pollLeaseRecovery(ctx, e, opts, func(a *adminSession, path string) (bool, error) {
-		return callActiveNameNode(a, func(c *control.AdminClient) (bool, error) { return c.ForceLeaseRecovery(ctx, path) })
+		return callActiveNameNode(ctx, a, func(c *control.AdminClient) (bool, error) { return c.ForceLeaseRecovery(ctx, path) })
 	})
 }
 

@@ -42,7 +42,7 @@ func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, 
 	if err != nil {
 		return err
 	}
-	blocks, err := callActiveNameNode(a, func(c *control.AdminClient) ([]protocol.UnprovenBlock, error) {
+	blocks, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) ([]protocol.UnprovenBlock, error) {
 		return c.ListUnprovenBlocks(ctx, path)
 	})
 	if err == nil && len(blocks) == 0 {
@@ -64,7 +64,7 @@ func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.Unp
 		}
 		req.Restored = b.Longer[0].Length
 	}
-	awaited, err := callActiveNameNode(a, func(c *control.AdminClient) ([]string, error) { return c.AcceptBlockLength(ctx, req) })
+	awaited, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) ([]string, error) { return c.AcceptBlockLength(ctx, req) })
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-func callActiveNameNode[T any](a *adminSession, call func(*control.AdminClient) (T, error)) (result T, err error) {
-	return cli.CallLeader(a.Env, a.nodes, call)
+func callActiveNameNode[T any](ctx context.Context, a *adminSession, call func(*control.AdminClient) (T, error)) (result T, err error) {
+	return cli.CallLeader(ctx, a.Env, a.nodes, call)
 }
 
 func runRestorePointCommand(ctx context.Context, a *adminSession, args []string) error {
@@ -27,7 +27,7 @@ func runRestorePointCommand(ctx context.Context, a *adminSession, args []string)
 		return errShowUsage
 	}
 	name := args[1]
-	_, err := callActiveNameNode(a, func(c *control.AdminClient) (struct{}, error) {
+	_, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) (struct{}, error) {
 		if action == "create" {
 			return struct{}{}, c.CreateRestorePoint(ctx, name)
 		}
@@ -63,7 +63,7 @@ func listRestorePoints(ctx context.Context, a *adminSession) error {
 }
 
 func (a *adminSession) fetchRestorePoints(ctx context.Context) (*control.ListRestorePointsReply, error) {
-	return callActiveNameNode(a, func(c *control.AdminClient) (*control.ListRestorePointsReply, error) { return c.ListRestorePoints(ctx) })
+	return callActiveNameNode(ctx, a, func(c *control.AdminClient) (*control.ListRestorePointsReply, error) { return c.ListRestorePoints(ctx) })
 }
 
 func (a *adminSession) formatRestorePointTime(p protocol.RestorePoint) string {
@@ -75,7 +75,7 @@ func rollBackNamespace(ctx context.Context, a *adminSession, args []string) erro
 	if err != nil {
 		return err
 	}
-	r, err := callActiveNameNode(a, func(c *control.AdminClient) (*control.RollbackReply, error) { return c.Rollback(ctx, req) })
+	r, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) (*control.RollbackReply, error) { return c.Rollback(ctx, req) })
 	if err != nil {
 		return err
 	}

@@ -248,7 +248,7 @@ func (c *backupCommand) createBackup(ctx context.Context) error {
 // snapshot of the cluster's whole file system.
 func newRestorePointSetter(e *cli.Env, nodes []string) func(ctx context.Context, name string, create bool) error {
 	return func(ctx context.Context, name string, create bool) error {
-		_, err := cli.CallLeader(e, nodes, func(c *control.AdminClient) (struct{}, error) {
+		_, err := cli.CallLeader(ctx, e, nodes, func(c *control.AdminClient) (struct{}, error) {
 			if create {
 				return struct{}{}, c.CreateRestorePoint(ctx, name)
 			}
