@@ -61,11 +61,11 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 // findIsolatedNode returns the index of a location that the NameNode suspects, or -1. Hadoop's
 // NameNode suspects none.
 func (b *blockWriter) findIsolatedNode(ctx context.Context, locs []dfs.ReplicaLoc) int {
-	if b.reservation != nil { // the NameNode does not know the block yet
-		return -1
-	}
 	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
+	if b.reservation != nil { // the NameNode does not know the block yet
+		return b.findIsolatedNodeOfSmallFile(ctx, locs)
+	}
 	located, err := b.fetchExtendedPipeline(ctx, locs, 0, nil)
 	if err != nil {
 		return -1

@@ -120,3 +120,20 @@ func (b *blockWriter) fetchSpareForSmallFile(ctx context.Context, excluded []*df
 	}
 	return hdfsconv.LocatedBlockFromProto(resp.Block).Locs[0], nil
 }
+
+// findIsolatedNodeOfSmallFile asks the NameNode to put a small file on the same locations again. It
+// returns the index of one that the NameNode avoids or suspects, or -1. The reservation expires unused.
+func (b *blockWriter) findIsolatedNodeOfSmallFile(ctx context.Context, locs []dfs.ReplicaLoc) int {
+	req := &hdfspb.SmallFileRequest{Create: b.reservation.Create, Length: b.reservation.Length}
+	for _, loc := range locs {
+		req.FavoredNodes = append(req.FavoredNodes, loc.Node.TransferAddr())
+	}
+	var resp hdfspb.ReserveSmallFileResponse
+	if err := b.settings.c.names.callClientProtocol(ctx, "reserveSmallFile", req, &resp); err != nil || len(resp.Block.GetLocs()) == 0 {
+		return -1
+	}
+	offered := hdfsconv.LocatedBlockFromProto(resp.Block).Locs
+	return slices.IndexFunc(locs, func(loc dfs.ReplicaLoc) bool {
+		return !slices.ContainsFunc(offered, func(o dfs.ReplicaLoc) bool { return o.Node.UUID == loc.Node.UUID && !o.Suspect })
+	})
+}

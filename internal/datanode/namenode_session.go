@@ -43,6 +43,7 @@ type session struct {
 	mu                sync.Mutex
 	reports           blockreport.Session
 	reportStart       time.Time // when the report in flight began; zero if there is none
+	lastResponse      time.Time // when a heartbeat last succeeded
 	epoch             uint64    // the epoch in which the NameNode became active
 	clientAddress     string    // the NameNode's client address, from the handshake
 	heartbeatInterval time.Duration
@@ -255,6 +256,9 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
 	s.mu.Lock()
 	interval := s.heartbeatInterval
+	if err == nil {
+		s.lastResponse = time.Now()
+	}
 	s.mu.Unlock()
 	if err != nil {
 		s.logNameNodeOutageOnce("heartbeat failed", err)
@@ -293,6 +297,13 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 	}
 	s.processCommands(reply.Commands, reply.Active)
 	return interval
+}
+
+// isResponseOverdue reports whether no heartbeat has succeeded for two intervals.
+func (s *session) isResponseOverdue() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.lastResponse) > 2*s.heartbeatInterval
 }
 
 // epochIfOldCommandsDone returns the newest NameNode epoch once all replica deletions requested by

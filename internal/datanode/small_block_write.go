@@ -153,7 +153,7 @@ func (b *forwardedBlock) awaitResponse() ([]datatransfer.Status, *datatransfer.R
 		b.s.dn.mirrorPool.Put(b.addr, b.conn)
 	}
 	if err != nil {
-		return nil, newMirrorFailure("write to", link, err)
+		return nil, b.s.dn.newMirrorFailure("write to", link, err)
 	}
 	return ack.Replies, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"redoubt/blockstore"
@@ -100,9 +101,30 @@ func (p *pipeline) reportMirrorFailure(resp *datatransfer.Response) error {
 	return errors.Join(fmt.Errorf("datanode: pipeline to %s: %s", resp.FirstBadLink, resp.Message), p.dn.sendResponse(p.up, resp))
 }
 
-// newMirrorFailure returns the response that blames the DataNode at addr for a failed action.
-func newMirrorFailure(action, addr string, err error) *datatransfer.Response {
-	return &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: addr, Message: fmt.Sprintf("%s %s: %v", action, addr, err)}
+// newMirrorFailure returns the response that blames the DataNode at addr for a failed action, unless
+// this one is cut off.
+func (dn *DataNode) newMirrorFailure(action, addr string, err error) *datatransfer.Response {
+	resp := &datatransfer.Response{Status: datatransfer.StatusError, FirstBadLink: addr, Message: fmt.Sprintf("%s %s: %v", action, addr, err)}
+	if dn.isCutOff(err) {
+		resp.FirstBadLink = dn.ID().TransferAddr()
+	}
+	return resp
+}
+
+// isCutOff reports whether a mirror's error is a timeout while most NameNodes are silent too. This
+// DataNode is then isolated, although no active NameNode can report that. The silence of a single
+// NameNode shows nothing, since it may share the mirror's machine.
+func (dn *DataNode) isCutOff(mirrorErr error) bool {
+	if e, ok := errors.AsType[net.Error](mirrorErr); !ok || !e.Timeout() {
+		return false
+	}
+	silent := 0
+	for _, s := range dn.sessions {
+		if s.isResponseOverdue() {
+			silent++
+		}
+	}
+	return silent >= 2 && silent > len(dn.sessions)/2
 }
 
 // createOptions returns the options of a new replica that do not depend on the request's stage.
@@ -191,7 +213,7 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 			p.dn.tasks.closeConn(p.down.Net)
 			p.down = nil
 		}
-		return newMirrorFailure("connect to", addr, err)
+		return p.dn.newMirrorFailure("connect to", addr, err)
 	}
 	// A writer can give up a new block, and go on with any DataNodes. To continue an existing one,
 	// it may need this DataNode, and so waits as long as in HDFS.

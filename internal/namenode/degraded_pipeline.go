@@ -191,9 +191,7 @@ func (n *NameNode) locateSurvivors(req *protocol.AdditionalDatanodeRequest) []df
 		}
 	}
 	locs := n.blocks.TargetsToLocations(targets)
-	for i := range locs {
-		locs[i].Suspect = n.blocks.IsIsolated(locs[i].Node.UUID)
-	}
+	n.blocks.MarkIsolatedMembers(n.now(), locs)
 	return locs
 }
 

@@ -74,6 +74,9 @@ func (n *NameNode) ReserveSmallFile(
 	located := &dfs.LocatedBlock{
 		Block: b, PoolID: n.cluster.PoolID, Locs: n.blocks.TargetsToLocations(targets),
 	}
+	if len(req.Favored) > 0 { // a writer whose pipeline hangs asks for its members again
+		n.blocks.MarkIsolatedMembers(r.now, located.Locs)
+	}
 	return r.attachBlockToken(located, token.ModeWrite), nil
 }
 

@@ -254,12 +254,24 @@ func (m *Manager) NodeHealth(uuid string) planner.Health {
 	return planner.Failed
 }
 
-// IsIsolated reports whether a DataNode is to blame for a broken link to another one.
-func (m *Manager) IsIsolated(uuid string) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	n := m.registry.nodes[uuid]
-	return n != nil && n.IsIsolated
+// MarkIsolatedMembers marks the members of a pipeline that are to blame for a broken link as suspect.
+// A DataNode that is cut off from the NameNode too reports no probes, so it also marks a member that
+// is the only one out of contact.
+func (m *Manager) MarkIsolatedMembers(now time.Time, pipeline []dfs.ReplicaLoc) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	var outOfContact []int
+	for i, loc := range pipeline {
+		n := m.registry.nodes[loc.Node.UUID]
+		pipeline[i].Suspect = n != nil && n.IsIsolated
+		if n != nil && m.cluster.IsOutOfContact(&n.Node) {
+			outOfContact = append(outOfContact, i)
+		}
+	}
+	if len(outOfContact) == 1 {
+		pipeline[outOfContact[0]].Suspect = true
+	}
 }
 
 // ListPeersToProbe returns the data transfer addresses that a DataNode should probe, and
