@@ -155,6 +155,9 @@ func (f *Fence) CheckRegistration(req *control.RegisterRequest) error {
 	f.Lock.Unlock()
 	if req.ServedEpoch > mine {
 		f.markSupersededByNewerNameNode(req, mine)
+		if req.TxIDEpoch != req.ServedEpoch { // a forced takeover must accept both epochs
+			f.detectLostTransaction(req.Node.UUID, req.Node.AddrAndUUID(), req.TxIDEpoch, req.TxID)
+		}
 		return dfs.Errorf(dfs.Fenced, "DataNode %s has served a NameNode of this cluster with the newer start epoch %s; this one has %s",
 			req.Node.UUID, protocol.FormatEpoch(req.ServedEpoch), protocol.FormatEpoch(mine))
 	}

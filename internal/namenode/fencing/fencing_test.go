@@ -102,6 +102,16 @@ func TestNewerEpochFencesNameNodeUntilForcedTakeover(t *testing.T) {
 	require.NoError(t, f.CheckRegistration(newer))
 }
 
+// The DataNode registered in epoch 7, but its last heartbeat response is from epoch 6.
+func TestOneTakeoverAcceptsAllThatADataNodeHasSeen(t *testing.T) {
+	f := startFence(t, newFakeJournal(), 5)
+	req := &control.RegisterRequest{ServedEpoch: 7, TxIDEpoch: 6, TxID: 9}
+	require.Error(t, f.CheckRegistration(req))
+	require.NoError(t, f.ForceTakeover(t.Context()))
+	require.NoError(t, f.CheckRegistration(req))
+	require.Empty(t, f.DivergenceWarnings())
+}
+
 func TestLostTransactionHoldsSafeModeUntilAccepted(t *testing.T) {
 	j := newFakeJournal()
 	startFence(t, j, 1)
