@@ -550,7 +550,12 @@ func mountNewerNameDir(o *operator) {
 
 func giveUpNewerChanges(o *operator) {
 	o.told("Only if the newer directory is lost").files = map[string][]byte{}
+	o.DataNodeHandle(0).Pause()
 	o.run("fs dfsadmin -safemode forceExit")
+	forced := o.NameNode().LastTxID()
+	o.DataNodeHandle(0).Resume()
+	// The DataNode reports its foreign replica only now, and the next edit accepts that.
+	o.eventually(func(t *assert.CollectT) { require.Greater(t, o.NameNode().LastTxID(), forced) })
 	o.awaitHealthy()
 	o.startNameNode(0)
 }
