@@ -108,22 +108,22 @@ func (f FaultInfo) AppliesTo(cfg Config) bool {
 }
 
 // FaultKinds returns all kinds of faults, in a fixed order.
-func FaultKinds() []FaultInfo { return slices.Clone(faultKinds) }
+func FaultKinds() []FaultInfo { return slices.Concat(faultKinds, machineFaultKinds) }
 
 // Inject begins a fault and returns a function that ends it. Neither blocks, so both may be called
 // from an [Observer] or from [Cluster.AtEvent]. Faults may overlap freely. Ending a fault restarts
 // the nodes that it has stopped, but does not bring back what it has destroyed. Ending it again has
 // no effect. Inject panics if the kind is unknown or does not apply to the cluster.
 func (c *Cluster) Inject(f Fault) (end func()) {
-	i := slices.IndexFunc(faultKinds, func(k FaultInfo) bool { return k.Kind == f.Kind })
-	if i < 0 || !faultKinds[i].AppliesTo(c.cfg) {
+	info, ok := findFaultInfo(f.Kind)
+	if !ok || !info.AppliesTo(c.cfg) {
 		panic(fmt.Sprintf("simulate: fault %q does not apply to this cluster", f.Kind))
 	}
-	if faultKinds[i].NeedsOverlay && !deterministic.Enabled() {
+	if info.NeedsOverlay && !deterministic.Enabled() {
 		return func() {}
 	}
 	in := c.newInjection(f)
-	faultKinds[i].begin(in)
+	info.begin(in)
 	return in.end
 }
 

@@ -563,7 +563,15 @@ func findFaultTest(kind FaultKind, cfg Config) faultTest {
 		return cutsLinks(nodes*(nodes+1)-2, nodes*(nodes+1)-2)
 	case "write-error":
 		return failsWith([]error{syscall.EIO, syscall.ENOSPC}, anyOp...)
-	case "disk-full", "disk-full-all-datanodes", "log-nearly-full":
+	case "kill-machine", "stop-machine":
+		return stops(2, 0)
+	case "power-machine":
+		return stops(2, 2)
+	case "pause-machine":
+		return cutsLinks(4*nodes-2, 4*nodes-2)
+	case "partition-machine":
+		return cutsLinks(16, 16)
+	case "disk-full", "disk-full-machine", "disk-full-all-datanodes", "log-nearly-full":
 		return failsWith([]error{syscall.ENOSPC}, faultfs.Write, faultfs.Create)
 	case "sync-error":
 		return failsWith(eio, faultfs.Sync, faultfs.SyncDir)
@@ -669,6 +677,9 @@ func hidesVolume(lab *faultLab, inject func() func()) {
 
 // labConfig returns the smallest cluster to which a kind of fault applies.
 func labConfig(info FaultInfo) Config {
+	if (Step{Fault: Fault{Kind: info.Kind}}).isMachineFault() {
+		return Config{NameNodes: 3, Datanodes: 3, DefaultTimers: true}
+	}
 	cfg := Config{NameNodes: 1, Datanodes: 4, NameDirs: 2, Volumes: 2, ScrubPeriod: time.Minute}
 	cfg.DefaultTimers = !info.AppliesTo(Config{}) && info.AppliesTo(Config{DefaultTimers: true})
 	if !info.AppliesTo(cfg) && info.AppliesTo(Config{NameNodes: 3}) {

@@ -12,7 +12,7 @@ func hasDefaultTimers(cfg Config) bool      { return cfg.DefaultTimers }
 func hasOneLogPerPeer(cfg Config) bool   { return hasRaftGroup(cfg) && !hasTwoNameDirs(cfg) }
 func hasScrubbedVolumes(cfg Config) bool { return hasVolumes(cfg) && hasScrubbing(cfg) }
 
-// faultKinds lists every fault that can be injected. Each is documented at its begin function.
+// faultKinds lists all faults but machineFaultKinds. Each is documented at its begin function.
 var faultKinds = []FaultInfo{
 	// Crashes. Killing a process loses unsynced data only on RAID-5 arrays, which buffer writes.
 	{

@@ -30,6 +30,8 @@ const (
 	checkDeletion = "safe-deletion"
 	// Only a fault reduces the redundancy of a block below what its scheme promises.
 	checkProtection = "protection"
+	// Every replica that an acknowledgment counts has the acknowledged bytes.
+	checkAckedReplicas = "acked-replicas"
 	// No deletion makes a parity group or block group depend on one rack, if there are enough racks.
 	checkRacks = "rack-tolerance"
 	// A file is synced before it replaces another, and a replica's generation stamp only grows.
@@ -71,7 +73,7 @@ var countedChecks = []string{
 	checkDurableData, checkDurableReplica, checkDurableEdits, checkDeletion, checkProtection,
 	checkRename, checkFsck, checkInvariants, checkHardState, checkEpoch, checkOneActive,
 	checkDigest, checkRedundancy, checkRaftLog, checkRaftVote, checkRaftRead, checkPurge,
-	checkDeletionCommand, checkRecovery, checkFlushedData, checkRacks,
+	checkDeletionCommand, checkRecovery, checkFlushedData, checkRacks, checkAckedReplicas,
 }
 
 // auditInterval is the time between the Inspector's periodic checks of the whole cluster.

@@ -98,6 +98,40 @@ func (in *Inspector) TrackOpenFile(ack workload.Ack, minCopies int) {
 	})
 }
 
+// CheckAckedReplicas checks that the bytes of a flush, sync or close are on every DataNode that the
+// NameNode counts for them, which for an open block is its pipeline. The file must be replicated,
+// and no fault may have destroyed synced data.
+func (in *Inspector) CheckAckedReplicas(ack workload.Ack) {
+	var blocks []protocol.BlockHealth
+	// The oracle reports a file that has gone.
+	_ = in.lastActiveNameNode().FsckTree(context.Background(), fsckCaller, ack.Path, func(f *protocol.FileHealth) error {
+		blocks = f.Blocks
+		return nil
+	})
+	in.withLock(func() {
+		for _, b := range blocks {
+			data := ack.Data[min(b.Offset, int64(len(ack.Data))):]
+			if !b.Complete || b.Length > int64(len(data)) {
+				b.Length = int64(len(data))
+			}
+			holds := func(r diskReplica) bool { return r.hasAllBytesOf(b.Block) && r.hasPrefix(b.Block, data[:b.Length]) }
+			for _, r := range b.Replicas {
+				n := findNode(in.c.DataNodes, r.Node.IP)
+				// Flushed bytes may be in an array's buffer, or lost while the acknowledgment travels.
+				isUnobservable := !ack.Durable && (n.hasArray || !in.open.lastLoss[n].Before(ack.Began))
+				if b.Length == 0 || !r.Condition.IsLive() || isUnobservable {
+					continue
+				}
+				in.counts[checkAckedReplicas]++
+				if !slices.ContainsFunc(in.readReplicasLocked(n, b.ID, currentState), holds) {
+					in.addViolationLocked(checkAckedReplicas, "%s was acknowledged, but %v lacks the %d bytes of %v: %s",
+						ack.Path, n, b.Length, b.Block, in.describeReplicasLocked(&b, currentState))
+				}
+			}
+		}
+	})
+}
+
 func (in *Inspector) hasLostWritesLocked(n *Node, b *ackedBlock) bool {
 	return !in.open.lastLoss[n].Before(b.began)
 }

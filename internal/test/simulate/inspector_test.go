@@ -18,6 +18,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/editlog"
+	"redoubt/internal/lab/workload"
 	"redoubt/internal/namenode"
 	"redoubt/internal/protocol"
 	"redoubt/internal/test/deterministic"
@@ -168,6 +169,25 @@ func (c *inspectedCluster) expectViolation(check, text string) {
 func (c *inspectedCluster) expectPending(text string) {
 	c.t.Helper()
 	assert.Contains(c.t, strings.Join(c.in.DescribePendingRepairs(c.t.Context()), "\n"), text)
+}
+
+func TestInspectorFindsAcknowledgmentOfMissingReplica(t *testing.T) {
+	deterministic.SkipUnlessEnabled(t)
+	withInspectedCluster(t, Config{}, func(c *inspectedCluster) {
+		ack := workload.Ack{Path: "/plain/open", Data: c.data[:100], Began: time.Now()}
+		w, err := c.client.Create(c.t.Context(), ack.Path, client.CreateOptions{})
+		require.NoError(c.t, err)
+		defer w.Abort()
+		_, err = w.Write(ack.Data)
+		require.NoError(c.t, errors.Join(err, w.Flush()))
+		c.in.CheckAckedReplicas(ack)
+		require.Empty(c.t, c.in.Violations())
+
+		r := c.replicas(c.firstBlock(ack.Path))[0]
+		c.writeFile(r.volume, r.dataFile, nil)
+		c.in.CheckAckedReplicas(ack)
+		c.expectViolation(checkAckedReplicas, "lacks the 100 bytes")
+	})
 }
 
 // A power failure may take a copy that was never durable, and so never protected its block.

@@ -8,12 +8,13 @@ import (
 	"redoubt/internal/lab/workload"
 )
 
-// A third of the plans run with the default timeouts. Each is of one of three types:
+// A third of the plans run with the default timeouts. Each is of one of four types:
 //
 //   - One fault lasts for minutes, for an hour or permanently. If other servers can take over,
 //     every operation must succeed in time meanwhile.
 //   - A small cluster meets brief delays, which must fail no operation.
 //   - In a small cluster, such delays overlap with crashes.
+//   - Of three machines, one at a time fails, which must fail no operation.
 const (
 	// maxRecoveryDelay limits the block recovery of a lease recovery or a truncate.
 	maxRecoveryDelay = 15 * time.Second
@@ -70,6 +71,10 @@ func (g *planGenerator) drawDefaultTimersPlan(seed uint64) *Plan {
 	case 1:
 		g.drawSmallCluster()
 		round = g.drawBriefDelays()
+	case 2:
+		s.NameNodes, s.DataNodes, s.Clients = 3, 3, 4
+		s.Schemes = []Scheme{"replicas-3"}
+		round = g.drawMachineFaults()
 	case 3:
 		g.drawSmallCluster()
 		round = g.drawDelaysWithCrashes()
@@ -160,6 +165,36 @@ func (g *planGenerator) drawDelaysWithCrashes() Round {
 	return round
 }
 
+// drawMachineFaults returns a round in which one machine at a time fails and returns. Files stay
+// open across the faults, and every operation must succeed.
+func (g *planGenerator) drawMachineFaults() (round Round) {
+	kinds := slices.Concat(changingOps, slices.Repeat([]workload.Kind{workload.Append, workload.Write, workload.Write}, 3))
+	clients := randomChoice(g.rng, 1, g.shape.Clients)
+	if clients == 1 { // a concurrent change could make a read fail
+		kinds = append(kinds, readingOps...)
+	}
+	appendOps := func(count int, pause time.Duration, kinds ...workload.Kind) {
+		for i := range count {
+			step := g.randomOpStep(randomChoice(g.rng, kinds...))
+			step.Op.Client, step.Required, step.Within = i%clients, true, maxDelayAfterFault
+			round = append(round, step)
+		}
+		round[len(round)-1].Pause = pause
+	}
+	for range 3 {
+		// The longest outage outlasts the limit of an operation, which thus cannot wait for its end.
+		duration := randomChoice[time.Duration](g.rng, 1, 10, 10, 40, 80) * time.Second
+		fault := Fault{Kind: randomChoice(g.rng, machineFaultKinds...).Kind, Pick: g.rng.Uint64(), Duration: duration}
+		appendOps(2, time.Second, workload.Open)
+		appendOps(clients, 0, kinds...)
+		round = append(round, Step{Fault: fault, Event: 1 + g.rng.IntN(1<<g.rng.IntN(9))})
+		appendOps(4, duration/2, kinds...)
+		appendOps(3, duration/2, kinds...)
+		appendOps(2, machineFaultGap, kinds...)
+	}
+	return round
+}
+
 // drawLastingFault returns a round with one long fault, of any kind that destroys nothing synced.
 func (g *planGenerator) drawLastingFault() Round {
 	// In half of the plans, a server fails without exiting, which only timeouts can reveal.
@@ -168,7 +203,7 @@ func (g *planGenerator) drawLastingFault() Round {
 	}
 	if g.rng.IntN(2) == 0 {
 		kinds = nil
-		for _, info := range FaultKinds() {
+		for _, info := range faultKinds {
 			if info.Damage <= UnsyncedDamage && info.AppliesTo(g.shape.config()) {
 				kinds = append(kinds, info.Kind)
 			}
@@ -254,8 +289,17 @@ func (p *Plan) chooseRecoveryTimeout() time.Duration {
 // fault, a writer that has the default timeouts must find the spare DataNode and use it.
 func (p *Plan) countRequiredCopies() int {
 	s, faults := p.Shape, p.listFaults()
+	if p.hasOnlyMachineFaults() {
+		return 2
+	}
 	if s.DefaultTimers && s.tolerance() > 0 && s.DataNodes > s.width() && len(faults) == 1 && s.hasSubstituteFor(faults[0].Fault.Kind) {
 		return 2
 	}
 	return 0
+}
+
+// hasOnlyMachineFaults reports whether the plan has three machines, and two are always healthy.
+func (p *Plan) hasOnlyMachineFaults() bool {
+	faults := p.listFaults()
+	return len(faults) > 0 && countFunc(faults, Step.isMachineFault) == len(faults)
 }

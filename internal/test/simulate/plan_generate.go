@@ -24,7 +24,7 @@ func GeneratePlan(seed uint64) *Plan {
 	for _, kind := range randomSubset(g.rng, kinds) {
 		g.ops = append(g.ops, slices.Repeat([]workload.Kind{kind}, kind.Weight())...)
 	}
-	for _, info := range randomSubset(g.rng, FaultKinds()) {
+	for _, info := range randomSubset(g.rng, faultKinds) {
 		if info.AppliesTo(g.shape.config()) {
 			weight := max(1, faultHints[info.Kind].weight)
 			if info.Kind == "stray-end-of-log" && g.shape.NameNodes > 1 && g.shape.ArrayDisks > 0 {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"redoubt/client"
@@ -121,8 +120,6 @@ type runner struct {
 	upgrade    *upgradeRun     // the round's upgrade, or nil
 	violations []error
 	permanent  *permanentFault // the round's fault that does not end by itself, or nil
-
-	killedDataNode atomic.Bool // whether the round has killed a DataNode
 }
 
 // permanentFault is a fault that lasts until its round has been verified.
@@ -307,6 +304,9 @@ func (r *runner) checkAckedWrite(ack workload.Ack) {
 	if ack.Durable {
 		r.inspector.CheckDurableData(ack.Path, ack.Data)
 	}
+	if r.plan.hasOnlyMachineFaults() {
+		r.inspector.CheckAckedReplicas(ack)
+	}
 	if ack.Waiver != nil {
 		r.inspector.TrackOpenFile(ack, r.plan.countRequiredCopies())
 	}
@@ -335,7 +335,7 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 		r.counter.countOp(step.Op.Kind, result.Outcome)
 		if result.Outcome == workload.OK {
 			r.inspector.CheckDurableEdits()
-		} else if step.Required && result.Outcome != workload.Skipped && !r.isLackOfSpareDataNode(result.Err) {
+		} else if step.Required && result.Outcome != workload.Skipped {
 			r.inspector.withLock(func() {
 				r.inspector.addViolationLocked(checkAvailable, "%s of %s failed: %v",
 					step.Op.Kind, result.Path, result.Err)
@@ -344,21 +344,14 @@ func (r *runner) startOp(ctx context.Context, step Step) {
 	}()
 }
 
-// isLackOfSpareDataNode reports whether a write has failed because one of only three DataNodes was
-// killed. As in HDFS, a writer that has flushed does not continue with two of three replicas.
-func (r *runner) isLackOfSpareDataNode(err error) bool {
-	return r.plan.Shape.DataNodes == 3 && r.killedDataNode.Load() &&
-		strings.Contains(fmt.Sprint(err), "Failed to replace a bad datanode")
-}
-
 // startFault injects the step's fault after the delay in step.Event, and schedules its end.
 func (r *runner) startFault(step Step) {
 	info, _ := findFaultInfo(step.Fault.Kind)
 	if info.Damage != ReplicaDamage || info.ChecksDisks || info.StopsDataNodes {
 		r.damage.Wait() // faults that destroy replicas must finish first; see damageBudget
 	}
-	if step.Fault.Kind == "kill-datanode" {
-		r.killedDataNode.Store(true)
+	if step.isMachineFault() {
+		r.faults.Wait() // even in a shrunk plan, one machine fails at a time
 	}
 	if step.Permanent {
 		r.permanent = new(permanentFault)
@@ -392,6 +385,9 @@ func (r *runner) startFault(step Step) {
 		time.Sleep(step.Fault.Duration)
 		r.log.Info("PLAN: fault ends", "kind", step.Fault.Kind)
 		end()
+		if step.isMachineFault() {
+			time.Sleep(machineFaultGap)
+		}
 	})
 }
 
@@ -424,7 +420,6 @@ func (r *runner) healAndVerify(ctx context.Context) error {
 	if err := r.finishUpgrade(ctx); err != nil {
 		return Violation{Check: "upgrade", Detail: err.Error()}
 	}
-	r.killedDataNode.Store(false)
 	r.workload.AbandonWriters()
 	if r.plan.Shape.DefaultTimers { // the leases would last 20 minutes
 		time.Sleep(time.Second) // the NameNode may still be syncing the edit of a canceled call
