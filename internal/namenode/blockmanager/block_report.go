@@ -384,6 +384,9 @@ func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.Re
 			return
 		}
 	}
+	if state == dfs.ReplicaFinalized {
+		m.standby.deferIfAppended(s, b, dfs.Block{ID: b.ID, GenStamp: f.GenStamp, Length: f.Length})
+	}
 	m.stopAwaitingReplica(b.ID, r, s)
 	m.addCorruptReplica(b.ID, r, bad)
 	m.evaluateBlockRedundancy(b.ID)

@@ -135,6 +135,15 @@ func (ss *standbyState) deferReplicaReport(s *storage, r dfs.Block, state dfs.Re
 	ss.m.foreign.add(s, r, state)
 }
 
+// deferIfAppended keeps the report of a finalized replica that is longer than its complete block b.
+// hdfs-native appends without a new generation stamp, so the edit log may only be behind.
+func (ss *standbyState) deferIfAppended(s *storage, replica, b dfs.Block) {
+	_, hasNewerReport := ss.m.foreign.byStorage[s][b.ID]
+	if ss.enabled && !hasNewerReport && !b.ID.IsStriped() && replica.GenStamp == b.GenStamp && replica.Length > b.Length {
+		ss.deferReplicaReport(s, replica, dfs.ReplicaFinalized)
+	}
+}
+
 // hasDeferredReports reports whether n has replicas that this standby's edit log does not know.
 func (ss *standbyState) hasDeferredReports(n *node) bool {
 	return ss.enabled && slices.ContainsFunc(n.storages, func(s *storage) bool {

@@ -1,6 +1,7 @@
 package blockmanager
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -320,4 +321,38 @@ func TestStandbyRechecksReplicaAfterOvertakenReport(t *testing.T) {
 	require.NotEmpty(t, w.m.TakeStandbyCommands("uuid-0"))
 	w.sendFullReport(n, volume)
 	require.Equal(t, planner.Live, w.m.appendReplicas(nil, b.ID)[0].State)
+}
+
+// hdfs-native appends without a new generation stamp. The report of its second append reaches the
+// standby before any of the four edits, or after all of them.
+func TestStandbyKeepsReplicaOfAppendWithSameGenStamp(t *testing.T) {
+	for reportAt := range 5 {
+		w := newCluster(t, 1)
+		b := w.createBlock(1)
+		w.m.SetStandby(w.now, true)
+		n, appended := w.nodes[0], b
+		appended.Length += 2
+		reopen := func() {
+			f := w.facts[b.ID]
+			f.State = protocol.BlockUnderConstruction
+			w.facts[b.ID] = f
+			w.m.BlockReopened(w.now, b)
+		}
+		complete := func() {
+			b.Length++
+			w.completeBlock(b)
+		}
+		report := func() {
+			v := n.reg.Storages[0].UUID
+			n.disks[v][b.ID] = protocol.Replica{Block: appended}
+			w.sendIncrementalReport(n, v, protocol.EventReceived, appended)
+		}
+		for _, step := range slices.Insert([]func(){reopen, complete, reopen, complete}, reportAt, report) {
+			step()
+		}
+		replicas := w.m.AppendReplicaHealth(nil, b.ID)
+		require.Len(t, replicas, 1)
+		require.True(t, replicas[0].Condition.IsLive(), "reported after %d edits", reportAt)
+		w.checkInvariants()
+	}
 }

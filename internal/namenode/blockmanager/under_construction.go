@@ -426,6 +426,7 @@ func (m *Manager) completeBlock(b dfs.Block) {
 			}
 		case p.reported && (p.genStamp != b.GenStamp && !p.target || p.genStamp > b.GenStamp || p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp):
 			m.addCorruptReplica(b.ID, r, corruptReplica{storage: p.storage, genStamp: p.genStamp, stale: true})
+			m.standby.deferIfAppended(p.storage, dfs.Block{ID: b.ID, GenStamp: p.genStamp, Length: p.length}, b)
 		case p.target || p.genStamp == b.GenStamp:
 			return false
 		}
