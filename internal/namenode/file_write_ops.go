@@ -319,8 +319,8 @@ func (r *request) waitForLastBlockReplicas(ctx context.Context, path string) {
 }
 
 // checkLastBlockReplicatedLocked returns a Retriable error if the block to append to has no known
-// replica. Just after startup or failover it requires full replication, because appended data would
-// miss the replicas that are not reported yet.
+// replica. Just after startup or failover it requires full replication while a block report is
+// outstanding, because appended data would miss the replicas that are not reported yet.
 func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string) error {
 	n := r.n
 	last, ok := n.ns.LastBlock(f.ID)
@@ -329,7 +329,7 @@ func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string
 	}
 	locs, corrupt := n.blocks.LocateReplicas(nil, last.ID, netip.Addr{})
 	want := 1
-	if began := n.active.activeSince(); r.now.Sub(began) < reportGracePeriod {
+	if began := n.active.activeSince(); r.now.Sub(began) < reportGracePeriod && n.blocks.ExpectsFullReport() {
 		_, live := n.blocks.SafeModeCounts()
 		want = max(1, min(replicationForNewBlock(n.ns.EffectiveStoragePolicy(f.ID), f.Replication), live))
 	}

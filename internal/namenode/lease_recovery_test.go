@@ -438,6 +438,20 @@ func TestAppendAfterRestartAwaitsBlockReports(t *testing.T) {
 	})
 }
 
+func TestAppendAfterRestartAwaitsNoRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 3)
+		defer r.stop()
+		b := r.writeFile("/f", 1000)[0]
+		r.restart()
+		r.nodes[0].sendBlockReport(b)
+		r.nodes[1].sendBlockReport(b)
+		r.nodes[2].sendBlockReport()
+		_, _, err := r.Append(ctx, asUser("root"), "/f", "w", 0)
+		require.NoError(t, err)
+	})
+}
+
 // A writer keeps its open file across a NameNode restart as long as it renews its lease. Once
 // renewals stop, the NameNode closes the file.
 func TestLeasesSurviveRestart(t *testing.T) {

@@ -27,6 +27,15 @@ func (m *Manager) countMissingNodes() (count int) {
 	return count
 }
 
+// ExpectsFullReport reports whether a DataNode that is in contact has yet to list its replicas.
+func (m *Manager) ExpectsFullReport() bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return slices.ContainsFunc(m.registry.live, func(n *node) bool {
+		return (n.Reporting || len(n.storages) == 0) && !m.cluster.IsOutOfContact(&n.Node)
+	})
+}
+
 // AppendRequest holds the parameters of PlanAppend.
 type AppendRequest struct {
 	Block     dfs.BlockID
