@@ -60,6 +60,8 @@ type blockWriter struct {
 	missingNodes int  // the DataNodes that were down when the NameNode last had no replacement
 	isCopy       bool // see copyForWatchdog
 	recoveries   int  // pipeline recoveries since the last acknowledgement
+	// otherNodes holds the rest of the pipeline while finalizeEachReplica contacts one member.
+	otherNodes []dfs.ReplicaLoc
 	// reported is the generation stamp that the block had at its last fsync RPC, or 0.
 	reported dfs.GenStamp
 	// partialChunk holds the bytes that the next packet repeats; see keepPartialChunk.

@@ -165,9 +165,9 @@ func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIn
 // returns the index of the DataNode at fault.
 func (b *blockWriter) finalizeEachReplica(genStamp dfs.GenStamp) (badNodeIndex int, err error) {
 	nodes := b.nodes
-	defer func() { b.nodes = nodes }()
+	defer func() { b.nodes, b.otherNodes = nodes, nil }()
 	for i := range nodes {
-		b.nodes = nodes[i : i+1]
+		b.nodes, b.otherNodes = nodes[i:i+1], slices.Concat(nodes[:i], nodes[i+1:])
 		if _, err := b.openPipeline(genStamp, datatransfer.StageCloseRecovery); err != nil {
 			return i, err
 		}

@@ -40,7 +40,7 @@ func (b *blockWriter) startWatchdog() *watchdog {
 // copyForWatchdog returns a copy of b, which a watchdog can read while b changes.
 func (b *blockWriter) copyForWatchdog() *blockWriter {
 	view := *b
-	view.nodes, view.failed = slices.Clone(b.nodes), b.failed.clone()
+	view.nodes, view.failed = slices.Concat(b.nodes, b.otherNodes), b.failed.clone()
 	view.isCopy = true
 	return &view
 }
@@ -55,7 +55,18 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 	case left >= 2 && !b.requiresMoreNodesThan(left):
 		return true
 	}
-	return b.hasSpare(ctx)
+	return b.hasSpare(ctx) || b.hasReturnedNode(ctx)
+}
+
+// hasReturnedNode reports whether a DataNode that has failed during this block can be a substitute.
+func (b *blockWriter) hasReturnedNode(ctx context.Context) bool {
+	if len(b.failed.nodes) == 0 || !b.settings.takesBackDatanodes() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
+	defer cancel()
+	_, ok := b.findResponsiveNode(ctx, nil)
+	return ok
 }
 
 // findIsolatedNode returns the index of a location that the NameNode suspects, or -1. Hadoop's

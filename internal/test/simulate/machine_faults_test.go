@@ -38,6 +38,32 @@ func TestCutOffMachineDelaysOperationsOnlyBriefly(t *testing.T) {
 	}
 }
 
+// The writer first drops the DataNode that has restarted, and then needs it to replace a silent one.
+func TestRestartedDataNodeReplacesSilentOne(t *testing.T) {
+	deterministic.SkipUnlessEnabled(t)
+	for _, c := range []struct {
+		silent int
+		closes bool
+	}{{1, false}, {2, false}, {1, true}, {2, true}} {
+		runRecoveryTest(t, fmt.Sprint(c), withDefaultTimers(3, 3), func(s *recoveryFixture) {
+			s.createOrAppendFile()
+			s.writeAndSync(1000, false)
+			pipeline := s.pipeline()
+			s.killNodes(pipeline[0])
+			s.restartNodes(pipeline[0])
+			s.Kill(pipeline[c.silent], simnet.Silent)
+			began := time.Now()
+			if c.closes {
+				require.NoError(s.t, s.writer.Close())
+			} else {
+				s.writeAndSync(1000, false)
+				require.Len(s.t, s.pipeline(), 2)
+			}
+			require.Less(s.t, time.Since(began), 15*time.Second)
+		})
+	}
+}
+
 // Hadoop's client drops the DataNode that the first of the pipeline names.
 func TestOnlyCutOffDataNodeBlamesItself(t *testing.T) {
 	for name, c := range map[string]struct {
