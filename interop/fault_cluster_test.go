@@ -71,7 +71,8 @@ func (p *hostProcess) stop(s syscall.Signal) (restart func()) {
 // clients. Only addresses, directories and the replication factor are configured.
 type faultCluster struct {
 	t         *testing.T
-	nameNode  *hostProcess
+	nameNode  *hostProcess   // with HA, the one that a fault hits
+	peers     []*hostProcess // with HA, all NameNodes; each shares a DataNode's host and disk
 	dataNodes []*hostProcess
 	victim    *hostProcess // the DataNode that a fault hits
 	clients   []*hostProcess
@@ -87,14 +88,13 @@ func startFaultCluster(t *testing.T, system string, dataNodes int, throttled boo
 	for i := range dataNodes {
 		names = append(names, fmt.Sprint("datanode", i+1))
 	}
-	hosts := startVirtualHosts(t, names...)
-	runToSuccess(t, exec.Command("sh", "-ec", "ip link set lo up; ip address add 10.0.0.254/24 dev br0"))
+	hosts := startFaultHosts(t, names...)
 	newProcess := func(host *virtualHost, name string, command ...string) *hostProcess {
 		return &hostProcess{host: host, command: command, log: filepath.Join(logDir, name+".log")}
 	}
 
 	const uri = "hdfs://namenode:8020"
-	replication := strconv.Itoa(min(3, dataNodes))
+	replication := min(3, dataNodes)
 	nameNode := []string{"./hadoop", "java", "org.apache.hadoop.hdfs.server.namenode.NameNode"}
 	dataNode := []string{"./hadoop", "java", "org.apache.hadoop.hdfs.server.datanode.DataNode"}
 	format := nameNode
@@ -104,7 +104,7 @@ func startFaultCluster(t *testing.T, system string, dataNodes int, throttled boo
 		format, formatOptions = []string{nameNode[0], "format"}, nil
 	}
 	settings := func(list ...string) (args []string) {
-		for _, s := range append(list, "fs.defaultFS="+uri, "dfs.replication="+replication) {
+		for _, s := range append(list, "fs.defaultFS="+uri, "dfs.replication="+strconv.Itoa(replication)) {
 			args = append(args, "-D", s)
 		}
 		return args
@@ -126,13 +126,43 @@ func startFaultCluster(t *testing.T, system string, dataNodes int, throttled boo
 		c.dataNodes = append(c.dataNodes, p)
 	}
 	c.victim = c.dataNodes[0]
-	c.clients = []*hostProcess{
-		newProcess(hosts[0], "hadoop-client", "env", "HADOOP_CONF_DIR="+toolDir, "./hadoop", "java", "RemoteClient", uri, "7001", replication),
-		newProcess(hosts[0], "redoubt-client", filepath.Join(toolDir, "remoteclient"), uri, "7002"),
-	}
+	c.clients = newRemoteClients(hosts[0], uri, uri, replication, toolDir, logDir)
 	t.Cleanup(c.killAll) // before the disks are unmounted
 	c.startAll(c.dataNodes)
 	return c
+}
+
+// startFaultHosts creates virtual hosts that the test's own process can reach.
+func startFaultHosts(t *testing.T, names ...string) []*virtualHost {
+	hosts := startVirtualHosts(t, names...)
+	runToSuccess(t, exec.Command("sh", "-ec", "ip link set lo up; ip address add 10.0.0.254/24 dev br0"))
+	return hosts
+}
+
+// newRemoteClients returns Hadoop's client, which uses uri and the host's site files, and Redoubt's,
+// which uses the comma-separated nameNodes.
+func newRemoteClients(host *virtualHost, uri, nameNodes string, replication int, toolDir, logDir string) []*hostProcess {
+	classPath := "HADOOP_CONF_DIR=" + host.dir + "/etc/redoubt:" + toolDir
+	return []*hostProcess{
+		{
+			host: host, log: filepath.Join(logDir, "hadoop-client.log"),
+			command: []string{"env", classPath, "./hadoop", "java", "RemoteClient", uri, "7001", strconv.Itoa(replication)},
+		},
+		{
+			host: host, log: filepath.Join(logDir, "redoubt-client.log"),
+			command: []string{filepath.Join(toolDir, "remoteclient"), nameNodes, "7002"},
+		},
+	}
+}
+
+// startClients starts the clients, and waits until they respond.
+func (c *faultCluster) startClients(ctx context.Context) {
+	for _, p := range c.clients {
+		p.start()
+	}
+	for _, addr := range remoteClientAddrs {
+		require.NoError(c.t, retryUntilDone(ctx, time.Second, func() error { return dialAndClose(addr) }))
+	}
 }
 
 func (c *faultCluster) listServers() []*hostProcess {
@@ -141,14 +171,12 @@ func (c *faultCluster) listServers() []*hostProcess {
 
 // startAll starts the clients, the NameNode and the given DataNodes, and waits until they respond.
 func (c *faultCluster) startAll(dataNodes []*hostProcess) {
-	for _, p := range slices.Concat(c.clients, []*hostProcess{c.nameNode}, dataNodes) {
+	for _, p := range slices.Concat([]*hostProcess{c.nameNode}, dataNodes) {
 		p.start()
 	}
 	ctx, cancel := context.WithTimeout(c.t.Context(), startupLimit)
 	defer cancel()
-	for _, addr := range remoteClientAddrs {
-		require.NoError(c.t, retryUntilDone(ctx, time.Second, func() error { return dialAndClose(addr) }))
-	}
+	c.startClients(ctx)
 	require.NoError(c.t, waitForNameNodeState(ctx, "NumLiveDataNodes", float64(len(dataNodes))), "-artifacts keeps the logs")
 }
 

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -122,7 +121,7 @@ const (
 // TestFaultsHurtNoMoreThanOnHadoop applies each fault to a new cluster of each system, under the
 // same workload from both clients, and checks the rule of findViolations. The clusters are mostly
 // idle, so run it with -parallel 12. To measure one row and keep its logs, add
-// -run TestFaultsHurt/frozen-disk$/3 -artifacts.
+// -run TestFaultsHurt/frozen-disk$/3 -artifacts. The rows of machineFaults have a stricter rule.
 func TestFaultsHurtNoMoreThanOnHadoop(t *testing.T) {
 	if *faultSystems == "" {
 		t.Skip("-faults hadoop,redoubt runs it, for about 40 minutes")
@@ -147,15 +146,25 @@ func TestFaultsHurtNoMoreThanOnHadoop(t *testing.T) {
 				t.Parallel()
 				results := readFaultResults(t, recordedFaultsFile)
 				for _, system := range systems {
-					measured := measureFaultInNamespaces(t, system, toolDir)
-					results = results.merge(measured)
-					if *recordFaults {
-						recordFaultResults(t, measured)
-					}
+					results = results.merge(measureFaultInNamespaces(t, system, toolDir))
 				}
 				assert.Empty(t, results.findViolations(f.name, dataNodes))
 			})
 		}
+	}
+	if !slices.Contains(systems, redoubtSystem) {
+		return
+	}
+	for _, f := range machineFaults {
+		t.Run(fmt.Sprint(f.name, "/", machineCount), func(t *testing.T) {
+			if inside {
+				logDir := os.Getenv(faultLogDirVar)
+				measureMachineFault(t, f, toolDir, logDir).write(t, filepath.Join(logDir, "results.jsonl"))
+				return
+			}
+			t.Parallel()
+			assert.Empty(t, measureFaultInNamespaces(t, redoubtSystem, toolDir).findUnmaskedFailures(f.name))
+		})
 	}
 }
 
@@ -187,16 +196,20 @@ func measureFaultInNamespaces(t *testing.T, system, toolDir string) faultResults
 	cmd.Env = append(os.Environ(), faultToolDirVar+"="+toolDir, faultLogDirVar+"="+logDir, "TMPDIR="+t.TempDir(),
 		"REDOUBT_BIN="+filepath.Dir(programPath(t, "fs")), "HADOOP_CONF_DIR=", "JAVA_OPTS="+smallJVM, "no_proxy=*")
 	t.Logf("%s:\n%s", system, runToSuccess(t, cmd))
-	return readFaultResults(t, filepath.Join(logDir, "results.jsonl"))
+	measured := readFaultResults(t, filepath.Join(logDir, "results.jsonl"))
+	if *recordFaults {
+		recordFaultResults(t, measured)
+	}
+	return measured
 }
 
 // measureFault starts a cluster, applies the fault to it, and returns the outcome for each client.
-func measureFault(t *testing.T, f comparedFault, dataNodes int, system, toolDir, logDir string) (results faultResults) {
+func measureFault(t *testing.T, f comparedFault, dataNodes int, system, toolDir, logDir string) faultResults {
 	var c *faultCluster
 	runExclusively(t, toolDir, func() { c = startFaultCluster(t, system, dataNodes, f.throttleDisk, toolDir, logDir) })
-	var workloads []*faultWorkload
+	var workloads faultWorkloads
 	for _, client := range bothSystems {
-		workloads = append(workloads, prepareFaultWorkload(t, client))
+		workloads = append(workloads, prepareFaultWorkload(t, client, workloadRounds))
 	}
 	// The cluster stands for one that has run for a while. Hadoop gives some new blocks too few
 	// replicas at first. It does not sync closed files, or the fsimage of a new NameNode, and would
@@ -209,21 +222,7 @@ func measureFault(t *testing.T, f comparedFault, dataNodes int, system, toolDir,
 	for _, server := range c.listServers() {
 		runToSuccess(t, exec.Command("sync", "--file-system", server.disk.dir))
 	}
-	// The clients take turns, because Hadoop leaves a DataNode out of new pipelines while it is the
-	// only one to have reported the earlier ones as load.
-	for i := range logCount {
-		for _, w := range workloads {
-			w.openLog(i)
-		}
-	}
-	startOnBothClients := func(step func(*faultWorkload)) *sync.WaitGroup {
-		var running sync.WaitGroup
-		for _, w := range workloads {
-			running.Go(func() { step(w) })
-		}
-		t.Cleanup(running.Wait)
-		return &running
-	}
+	workloads.openLogs()
 
 	if f.inject == nil {
 		c.killAll()
@@ -231,14 +230,14 @@ func measureFault(t *testing.T, f comparedFault, dataNodes int, system, toolDir,
 			for _, server := range c.listServers() {
 				server.disk.cutPower()
 			}
-			startOnBothClients((*faultWorkload).forgetUnsyncedBytes).Wait()
+			workloads.start((*faultWorkload).forgetUnsyncedBytes).Wait()
 		}
 		returning := c.dataNodes[min(1, dataNodes-1):] // the only DataNode does return
 		runExclusively(t, toolDir, func() { c.startAll(returning) })
-		startOnBothClients((*faultWorkload).runAfterCrash).Wait()
+		workloads.start((*faultWorkload).runAfterCrash).Wait()
 	} else {
 		end := f.inject(c)
-		running := startOnBothClients((*faultWorkload).runDuringFault)
+		running := workloads.start((*faultWorkload).runDuringFault)
 		switch {
 		case f.length > 0 || dataNodes == 1:
 			<-time.After(cmp.Or(f.length, workloadLength))
@@ -249,11 +248,7 @@ func measureFault(t *testing.T, f comparedFault, dataNodes int, system, toolDir,
 		}
 		running.Wait()
 	}
-	startOnBothClients((*faultWorkload).countLostBytes).Wait()
-	for _, w := range workloads {
-		results = append(results, faultResult{faultCell{f.name, dataNodes, system, w.client}, w.outcome})
-	}
-	return results
+	return workloads.collectResults(f.name, dataNodes, system)
 }
 
 // runExclusively calls start while it holds a lock on dir. Clusters start one at a time, which

@@ -147,7 +147,7 @@ func (o faultOutcome) formatCell() string {
 	return fmt.Sprintf("%d / %d s / %d", failed, longest, o.LostBytes)
 }
 
-// formatTable returns the table of the durability page.
+// formatTable returns the first table of the durability page.
 func (results faultResults) formatTable() string {
 	table := "| Fault | DataNodes | Hadoop, Java client | Hadoop, Go client | Redoubt, Java client | Redoubt, Go client | Rule |\n" +
 		"| --- | --: | --: | --: | --: | --: | --- |\n"
@@ -184,7 +184,8 @@ func generateDurabilityPage(t *testing.T) (have, want string) {
 	before, rest, hasBegin := strings.Cut(string(page), begin)
 	_, after, hasEnd := strings.Cut(rest, end)
 	require.True(t, hasBegin && hasEnd, "%s has no place for the table", durabilityPage)
-	return string(page), before + begin + readFaultResults(t, recordedFaultsFile).formatTable() + end + after
+	results := readFaultResults(t, recordedFaultsFile)
+	return string(page), before + begin + results.formatTable() + "\n" + results.formatMachineTable() + end + after
 }
 
 var recordingFaults sync.Mutex

@@ -48,6 +48,7 @@ type trackedFile struct {
 type faultWorkload struct {
 	t                         *testing.T
 	client                    string
+	rounds                    int
 	began                     time.Time
 	inputs, appended, created []*trackedFile
 	logs                      []*trackedFile // these stay open, like write-ahead logs
@@ -57,8 +58,8 @@ type faultWorkload struct {
 }
 
 // prepareFaultWorkload writes the files that the workload needs.
-func prepareFaultWorkload(t *testing.T, client string) *faultWorkload {
-	w := &faultWorkload{t: t, client: client, outcome: faultOutcome{Operations: map[string]operationStats{}}}
+func prepareFaultWorkload(t *testing.T, client string, rounds int) *faultWorkload {
+	w := &faultWorkload{t: t, client: client, rounds: rounds, outcome: faultOutcome{Operations: map[string]operationStats{}}}
 	newFiles := func(name string, n int) (files []*trackedFile) {
 		for i := range n {
 			files = append(files, &trackedFile{path: fmt.Sprintf("/%s/%s%d", client, name, i)})
@@ -66,7 +67,7 @@ func prepareFaultWorkload(t *testing.T, client string) *faultWorkload {
 		return files
 	}
 	w.inputs, w.logs = newFiles("input", 3*readsPerRound), newFiles("log", logCount)
-	w.appended, w.created = newFiles("appended", workloadRounds), newFiles("created", workloadRounds)
+	w.appended, w.created = newFiles("appended", rounds), newFiles("created", rounds)
 	ctx, cancel := context.WithTimeout(t.Context(), startupLimit)
 	defer cancel()
 	for _, f := range slices.Concat(w.inputs, w.appended) {
@@ -183,7 +184,7 @@ func (w *faultWorkload) runRounds() {
 	start := func(kind string, operation func(context.Context) error) {
 		running.Go(func() { w.measure(kind, operation) })
 	}
-	for round := range workloadRounds {
+	for round := range w.rounds {
 		w.waitForRound(round)
 		start("mkdirs", func(ctx context.Context) error {
 			_, err := w.callClient(ctx, "mkdirs", fmt.Sprintf("/%s/dir%d", w.client, round), nil)
@@ -208,10 +209,10 @@ func (w *faultWorkload) runRounds() {
 
 // writeLog writes to a log in every round, and closes it in the last. It stops at the first error.
 func (w *faultWorkload) writeLog(log *trackedFile) {
-	for round := range workloadRounds {
+	for round := range w.rounds {
 		w.waitForRound(round)
 		finish := log.flush
-		if round == workloadRounds-1 {
+		if round == w.rounds-1 {
 			finish = "close"
 		}
 		if !w.measure("flush", func(ctx context.Context) error { return w.write(ctx, log, finish, 5000) }) {
@@ -295,6 +296,38 @@ func (w *faultWorkload) countLostBytes() {
 		})
 	}
 	running.Wait()
+}
+
+// faultWorkloads has the workload of each client.
+type faultWorkloads []*faultWorkload
+
+// openLogs lets the clients take turns, because Hadoop leaves a DataNode out of new pipelines while
+// it is the only one to have reported the earlier ones as load.
+func (all faultWorkloads) openLogs() {
+	for i := range logCount {
+		for _, w := range all {
+			w.openLog(i)
+		}
+	}
+}
+
+// start runs a step of each workload in the background.
+func (all faultWorkloads) start(step func(*faultWorkload)) *sync.WaitGroup {
+	var running sync.WaitGroup
+	for _, w := range all {
+		running.Go(func() { step(w) })
+		w.t.Cleanup(running.Wait)
+	}
+	return &running
+}
+
+// collectResults counts the lost bytes, and returns the outcome for each client.
+func (all faultWorkloads) collectResults(fault string, dataNodes int, system string) (results faultResults) {
+	all.start((*faultWorkload).countLostBytes).Wait()
+	for _, w := range all {
+		results = append(results, faultResult{faultCell{fault, dataNodes, system, w.client}, w.outcome})
+	}
+	return results
 }
 
 // retryUntilDone calls try until it succeeds or ctx is done, and returns its last error.

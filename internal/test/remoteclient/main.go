@@ -4,7 +4,7 @@
 //
 // Usage:
 //
-//	remoteclient NAMENODE PORT
+//	remoteclient NAMENODE[,...] PORT
 //
 // A request is POST /OPERATION/PATH, whose body is the data to write. The response is the data that
 // was read, or an error message with status 500.
@@ -17,6 +17,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 
 	"redoubt/client"
@@ -36,10 +37,10 @@ func main() {
 // serve answers requests until it fails.
 func serve(args []string) (err error) {
 	if len(args) != 2 {
-		return errors.New("expected the arguments NAMENODE PORT")
+		return errors.New("expected the arguments NAMENODE[,...] PORT")
 	}
 	s := &server{}
-	cfg := client.Config{NameNodes: args[:1]}
+	cfg := client.Config{NameNodes: strings.Split(args[0], ",")}
 	if s.client, err = client.Open(cfg); err != nil {
 		return err
 	}
