@@ -77,7 +77,7 @@ func (b *blockWriter) findIsolatedNode(ctx context.Context, locs []dfs.ReplicaLo
 	if b.reservation != nil { // the NameNode does not know the block yet
 		return b.findIsolatedNodeOfSmallFile(ctx, locs)
 	}
-	located, err := b.fetchExtendedPipeline(ctx, locs, 0, nil)
+	located, err := b.wholeBlock().fetchExtendedPipeline(ctx, locs, 0, nil)
 	if err != nil {
 		return -1
 	}

@@ -225,7 +225,7 @@ func (w *watchdog) checkProgress() {
 func (w *watchdog) findSilentNode() *silentNodeError {
 	states := w.c.probeNodes(w.ctx, w.locs)
 	i := slices.Index(states[:w.needed], nodeSilent)
-	mayBeIsolated := i < 0 && w.needed > 1 && w.findIsolated != nil && w.timeSinceProgress() >= minSilence
+	mayBeIsolated := i < 0 && len(w.locs) > 1 && w.findIsolated != nil && w.timeSinceProgress() >= minSilence
 	if mayBeIsolated {
 		i = w.findIsolated(w.ctx, w.locs[:w.needed])
 	}
@@ -233,7 +233,8 @@ func (w *watchdog) findSilentNode() *silentNodeError {
 		return nil
 	}
 	states[i] = nodeSilent
-	e := &silentNodeError{index: i, isIsolated: mayBeIsolated, addr: w.c.peers.dataTransferAddress(&w.locs[i].Node.DataNodeID)}
+	// An operation on one DataNode uses no link. It hangs if that one cannot reach the NameNode.
+	e := &silentNodeError{index: i, isIsolated: mayBeIsolated && w.needed > 1, addr: w.c.peers.dataTransferAddress(&w.locs[i].Node.DataNodeID)}
 	if w.canBypass != nil && w.timeSinceProgress() >= minSilence {
 		e.isBypass = w.canBypass(w.ctx, suspicion{states: states, silent: i, hasProgressed: w.responses.Load() > 0})
 	}

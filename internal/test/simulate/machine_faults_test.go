@@ -38,6 +38,26 @@ func TestCutOffMachineDelaysOperationsOnlyBriefly(t *testing.T) {
 	}
 }
 
+// With block tokens, a DataNode asks the NameNode before it finalizes or creates a replica.
+func TestWriterLeavesDataNodeThatCannotAuthorize(t *testing.T) {
+	deterministic.SkipUnlessEnabled(t)
+	cfg := threeMachines
+	cfg.BlockTokens = true
+	runRecoveryTest(t, "close", cfg, func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndSync(1000, false)
+		s.cutOffMachine(s.findMachine(s.pipeline()[0]))
+		runDelayedOps(s.t, []delayedOp{{"close", s.writer.Close}}, 25*time.Second)
+	})
+	cfg.Datanodes = 5
+	runRecoveryTest(t, "striped", cfg, func(s *recoveryFixture) {
+		ops, checkFiles := s.prepareDelayedOps("rs-3-2")
+		s.cutOffMachine(0)
+		runDelayedOps(s.t, ops, 25*time.Second)
+		checkFiles()
+	})
+}
+
 // The writer first drops the DataNode that has restarted, and then needs it to replace a silent one.
 func TestRestartedDataNodeReplacesSilentOne(t *testing.T) {
 	deterministic.SkipUnlessEnabled(t)
