@@ -40,6 +40,7 @@ func (b *blockWriter) retryCreateWithout(badNodeIndex int) bool {
 	b.nodes = slices.Delete(slices.Clone(nodes), badNodeIndex, badNodeIndex+1)
 	fresh, err := b.fetchNewGenStamp()
 	if err == nil {
+		b.ref.GenStamp = fresh // also in the updatePipeline or abandonBlock that follows
 		_, err = b.openPipeline(fresh, datatransfer.StageSetupCreate)
 	}
 	if err == nil {

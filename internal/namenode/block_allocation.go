@@ -238,9 +238,22 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 		if err != nil || f.EC != nil {
 			return nil, nil, err
 		}
+		if stored, ok := n.ns.Block(b.ID); ok {
+			b.GenStamp = resolveWriterGenStamp(b, stored.Block)
+		}
 		return &op.AbandonBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Block: b}, nil, nil
 	})
 	return err
+}
+
+// resolveWriterGenStamp returns the generation stamp by which the namespace knows a writer's block.
+// When Hadoop's client retries the creation of a block, it names the empty block by the stamp from
+// UpdateBlockForPipeline, which UpdatePipeline has yet to commit.
+func resolveWriterGenStamp(named, stored dfs.Block) dfs.GenStamp {
+	if named.Length == 0 && stored.Length == 0 {
+		return min(named.GenStamp, stored.GenStamp)
+	}
+	return named.GenStamp
 }
 
 // validatePipelineRecoveryLocked returns the metadata of block b, or an error unless b is under
@@ -341,7 +354,8 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 				"dfs.namenode.replication.min is %d. Start the DataNodes that are down.", req.Old, len(pipeline), least)
 		}
 		return &op.UpdateBlocks{Head: r.newAtMostOnceOpHeader(0), File: stored.File, Holder: req.Holder,
-			Action: op.BlockPipeline, Old: req.Old.GenStamp, Block: req.New, Pipeline: pipeline}, nil, nil
+			Action: op.BlockPipeline, Old: resolveWriterGenStamp(req.Old, stored.Block),
+			Block: req.New, Pipeline: pipeline}, nil, nil
 	})
 	if err != nil || r.cached {
 		return err

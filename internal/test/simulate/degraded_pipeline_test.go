@@ -128,6 +128,18 @@ func TestAppendSucceedsWithOneDataNodeDown(t *testing.T) {
 	}
 }
 
+// With one DataNode down, the retry ends with updatePipeline, and with two, with abandonBlock.
+func TestHadoopClientRetriesCreationOfBlock(t *testing.T) {
+	for _, down := range []int{1, 2} {
+		runRecoveryTest(t, fmt.Sprint(down), withDefaultTimers(3, 3), func(s *recoveryFixture) {
+			s.ctx = datatransfer.WithHadoopVariants(s.ctx)
+			s.killNodes(s.DataNodes[:down]...)
+			s.appendRecord()
+			require.Len(s.t, s.lastBlock().Locs, 3-down)
+		})
+	}
+}
+
 func TestDegradedAppendsCanBeDisabled(t *testing.T) {
 	for _, isDisabled := range []bool{false, true} {
 		cfg := Config{Datanodes: 1, DefaultTimers: true, NameNode: func(nn *namenode.Config) {
