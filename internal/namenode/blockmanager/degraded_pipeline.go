@@ -78,6 +78,8 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 	spares := p.chooseTargets(wanted)
 
 	switch {
+	case len(spares) > 0 && plan.Replication >= 3 && len(present) == 1 && m.cfg.MinReplication <= 2:
+		plan.Locs = present // or the writer would use up the spare before it finds a member missing
 	case !isShort || len(spares) > 0:
 	case r.CanDegrade && len(usable) >= m.cfg.MinReplication && (reliable >= 2 || m.countMissingNodes() < 2):
 		plan.Replication = min(plan.Replication, max(1, len(usable)), max(2, reliable))

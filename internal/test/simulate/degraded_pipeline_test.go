@@ -140,6 +140,21 @@ func TestHadoopClientRetriesCreationOfBlock(t *testing.T) {
 	}
 }
 
+// The DataNode that has returned has yet to get its replica when the next one fails.
+func TestAppendSucceedsWhenDataNodesFailInTurn(t *testing.T) {
+	runWithBothClients(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.killNodes(s.DataNodes[0])
+		s.createOrAppendFile()
+		s.writeAndSync(100, false)
+		require.NoError(s.t, s.Restart(s.ctx, s.DataNodes[0], 0))
+		time.Sleep(100 * time.Millisecond)
+		require.NoError(s.t, s.writer.Close())
+		s.killNodes(s.DataNodes[1])
+		s.appendRecord()
+		require.Len(s.t, s.lastBlock().Locs, 2)
+	})
+}
+
 func TestDegradedAppendsCanBeDisabled(t *testing.T) {
 	for _, isDisabled := range []bool{false, true} {
 		cfg := Config{Datanodes: 1, DefaultTimers: true, NameNode: func(nn *namenode.Config) {
