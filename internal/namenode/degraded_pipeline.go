@@ -25,7 +25,8 @@ import (
 //	addBlock                uses excluded DataNodes that have restarted, if too few others remain
 //
 // A stream with a lower replication replaces no DataNode, so a rolling restart would use up its
-// pipeline. That is why an intact pipeline keeps its replication, and so does a new file.
+// pipeline. That is why an intact pipeline keeps its replication, and so does a new file, and why
+// append first waits for a DataNode that has stopped cleanly, until it is stale.
 //
 // Redoubt's client needs none of this; see client/pipeline_replacement.go.
 
@@ -37,6 +38,7 @@ func (n *NameNode) planAppend(ctx context.Context, a *op.AppendResult, flags uin
 	isForeign := flags&protocol.CreateFlagTrueReplication == 0
 	req := blockmanager.AppendRequest{
 		Block: a.Last.ID, BlockSize: a.Status.BlockSize, CanDegrade: !isForeign || !n.cfg.Files.NoDegradedAppends,
+		Began: n.now(),
 	}
 	makePlan := func() blockmanager.AppendPlan {
 		n.nsMu.RLock()
@@ -44,6 +46,13 @@ func (n *NameNode) planAppend(ctx context.Context, a *op.AppendResult, flags uin
 		return n.blocks.PlanAppend(n.now(), req)
 	}
 	plan := makePlan()
+	for isForeign && plan.ShouldWait {
+		fairqueue.StepAside(ctx)
+		if fairqueue.HoldsSlot(ctx) || backoff.Sleep(ctx, dataNodePollInterval) != nil || n.CheckActive() != nil {
+			break
+		}
+		plan = makePlan()
+	}
 	if !isForeign || !req.CanDegrade || len(plan.Critical) == 0 || n.cfg.Dial == nil {
 		return plan
 	}

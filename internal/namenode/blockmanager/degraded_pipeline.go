@@ -42,6 +42,7 @@ type AppendRequest struct {
 	BlockSize int64 // in bytes
 	// CanDegrade is set if the writer may go on with fewer replicas than the file should have.
 	CanDegrade bool
+	Began      time.Time // when the writer first asked
 }
 
 // AppendPlan is the result of PlanAppend.
@@ -52,6 +53,8 @@ type AppendPlan struct {
 	Replication int
 	// Critical lists the DataNodes on which the plan relies, if it has no substitute for them.
 	Critical []dfs.DataNodeID
+	// ShouldWait is set if Replication is below 3 only for lack of a DataNode that may be restarting.
+	ShouldWait bool
 }
 
 // PlanAppend chooses the pipeline for an append to a reopened block. It leaves out the replicas that
@@ -82,6 +85,8 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 		plan.Locs = present // or the writer would use up the spare before it finds a member missing
 	case !isShort || len(spares) > 0:
 	case r.CanDegrade && len(usable) >= m.cfg.MinReplication && (reliable >= 2 || m.countMissingNodes() < 2):
+		plan.ShouldWait = plan.Replication >= 3 && reliable == 2 && now.Sub(r.Began) <= m.cluster.Stale &&
+			slices.ContainsFunc(m.registry.live, m.mayBeRestarting)
 		plan.Replication = min(plan.Replication, max(1, len(usable)), max(2, reliable))
 	case r.CanDegrade && plan.Replication >= 3 && len(present) == 1 && m.cfg.MinReplication <= 2:
 		plan.Locs = present // the writer asks for a second DataNode before it changes any replica
@@ -99,6 +104,12 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 		}
 	}
 	return plan
+}
+
+// mayBeRestarting reports whether n has stopped cleanly and is not stale yet, or has just registered.
+func (m *Manager) mayBeRestarting(n *node) bool {
+	return n.InService() && !m.cluster.IsStale(&n.Node) &&
+		(n.Connection == planner.ShutDown || n.Reporting && !m.cluster.IsOutOfContact(&n.Node))
 }
 
 // selectAppendReplicas returns the replicas that are worth trying. It omits the stale ones if another

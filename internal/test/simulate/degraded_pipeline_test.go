@@ -155,6 +155,37 @@ func TestAppendSucceedsWhenDataNodesFailInTurn(t *testing.T) {
 	})
 }
 
+func TestFileReopenedDuringRollingRestartSurvivesIt(t *testing.T) {
+	runWithBothClients(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.appendRecord()
+		var restart sync.WaitGroup
+		defer restart.Wait()
+		for i, n := range s.DataNodes {
+			s.stopGracefully(n.currentIncarnation())
+			restart.Go(func() {
+				time.Sleep(10 * time.Second)
+				assert.NoError(s.t, s.Restart(s.ctx, n, 0))
+			})
+			if i == 0 {
+				s.createOrAppendFile()
+			}
+			s.writeAndSync(10, false)
+			restart.Wait()
+			time.Sleep(5 * time.Second)
+		}
+		require.NoError(s.t, s.writer.Close())
+
+		s.stopGracefully(s.DataNodes[0].currentIncarnation()) // this time, it stays away
+		began, limit := time.Now(), 5*time.Second
+		if datatransfer.HasHadoopVariants(s.ctx) {
+			limit = 35 * time.Second
+		}
+		s.appendRecord()
+		s.appendRecord()
+		require.Less(s.t, time.Since(began), limit)
+	})
+}
+
 func TestDegradedAppendsCanBeDisabled(t *testing.T) {
 	for _, isDisabled := range []bool{false, true} {
 		cfg := Config{Datanodes: 1, DefaultTimers: true, NameNode: func(nn *namenode.Config) {
