@@ -264,16 +264,16 @@ type LocatedBlock struct {
 	PoolID  string
 	Offset  int64
 	Corrupt bool // every replica is known to be corrupt
-	// MissingNodes is the number of the cluster's DataNodes that are down. It is set only in a
-	// getAdditionalDatanode response that offers no healthy DataNode.
-	MissingNodes uint32
-	Locs         []ReplicaLoc
-	Token        *Token // block token; nil if block tokens are disabled
+	Locs    []ReplicaLoc
+	Token   *Token // block token; nil if block tokens are disabled
 	// Indices is set for an erasure-coded block group: Locs[i] stores the internal block with index
 	// Indices[i]. An index can repeat. In an updateBlockForPipeline response, it lists all indices
 	// and Locs is empty.
 	Indices []byte
 	Tokens  []*Token // block token for each entry of Indices; nil if tokens are disabled
+	// MissingNodes is the number of the cluster's DataNodes that are down. It is set only in a
+	// getAdditionalDatanode response that offers no healthy DataNode.
+	MissingNodes uint32
 }
 
 // LocatedBlocks is the result of getBlockLocations.

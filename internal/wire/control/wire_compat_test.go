@@ -27,7 +27,7 @@ func TestMessageEncodingIsStable(t *testing.T) {
 		new(SourcesRequest), new(CheckMoveRequest), new(SourcesReply), new(protocol.Replica), new(ChainRequest),
 		new(ArrayStatusReply), new(ArrayReplaceRequest), new(ArrayReplaceReply), new(ArrayVerifyReply),
 		new(AuthorizeWriteRequest), new(AuthorizeWriteReply), new(QuarantineRequest), new(QuarantineReply), new(PurgeQuarantineReply),
-		new(ShutdownReport),
+		new(ShutdownReport), new(UnprovenBlocksReply),
 	}
 	types := map[string]reflect.Type{}
 	var encoded bytes.Buffer
