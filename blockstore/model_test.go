@@ -114,7 +114,7 @@ var states = []state{
 // duplicates are the states in which the other volume has received a copy while the first was away.
 var duplicates = []state{
 	{"equal", []call{writeWhole, removeVolume, copySame}},
-	{"rotten", []call{writeWhole, removeVolume, copySame, rot}},
+	{"corrupt duplicate", []call{writeWhole, removeVolume, copySame, rot}},
 	{"shorter", []call{create, hsync, hflush, removeVolume, copyShorter}},
 	{"longer", []call{writeWhole, removeVolume, copyLonger}},
 }
@@ -176,7 +176,7 @@ func TestModelWithDisplacedReplicas(t *testing.T) {
 		l.runHistory(t, displaced, injection{}, func(m *machine) {
 			m.mustRun(9, idle, idle)
 			kept, _ := m.store.QuarantinedBytes()
-			isDuplicate := s.name == "equal" || s.name == "rotten"
+			isDuplicate := s.name == "equal" || s.name == "corrupt duplicate"
 			m.require(isDuplicate == (kept == 0), 9, "the quarantine has %d bytes", kept)
 			m.mustRun(9, sweepReplaced)
 			kept, _ = m.store.QuarantinedBytes()
