@@ -24,17 +24,18 @@ import org.apache.hadoop.util.VersionInfo;
 
 /** A NameNode, its clients, and one simulated DataNode, whose replicas have no contents. */
 abstract class Server {
-  static final Map<String, String> SETTINGS = Map.of(
-      "dfs.namenode.rpc-address", "127.0.0.1:0",
-      "dfs.namenode.http-address", "127.0.0.1:0",
-      "dfs.namenode.safemode.threshold-pct", "0",
-      "dfs.namenode.safemode.extension", "0",
-      "dfs.namenode.accesstime.precision", "0", // reads change nothing
-      "dfs.namenode.fs-limits.min-block-size", "512",
-      "dfs.namenode.fs-limits.max-xattrs-per-inode", "3",
-      "dfs.namenode.stale.datanode.interval", "3600000", // no stall makes the DataNode stale or dead
-      "dfs.namenode.heartbeat.recheck-interval", "3600000",
-      "hadoop.user.group.static.mapping.overrides", "admin=supergroup;alice=staff,dev;bob=staff;carol=guests");
+  static final Map<String, String> SETTINGS = Map.ofEntries(
+      Map.entry("dfs.namenode.rpc-address", "127.0.0.1:0"),
+      Map.entry("dfs.namenode.http-address", "127.0.0.1:0"),
+      Map.entry("dfs.namenode.safemode.threshold-pct", "0"),
+      Map.entry("dfs.namenode.safemode.extension", "0"),
+      Map.entry("dfs.namenode.accesstime.precision", "0"), // reads change nothing
+      Map.entry("dfs.namenode.fs-limits.min-block-size", "512"),
+      Map.entry("dfs.namenode.fs-limits.max-xattrs-per-inode", "3"),
+      Map.entry("dfs.namenode.stale.datanode.interval", "3600000"), // no stall makes the DataNode stale or dead
+      Map.entry("dfs.namenode.heartbeat.recheck-interval", "3600000"),
+      Map.entry("redoubt.namenode.append.degraded.enabled", "false"), // see differences.md
+      Map.entry("hadoop.user.group.static.mapping.overrides", "admin=supergroup;alice=staff,dev;bob=staff;carol=guests"));
   static final Configuration CONF = new HdfsConfiguration();
   static final List<StorageType> STORAGE_TYPES = List.of(StorageType.DISK, StorageType.SSD, StorageType.ARCHIVE);
 
