@@ -130,7 +130,7 @@ func listLateMountRemedies() (cases []remedyCase) {
 		},
 		follow: func(o *operator) {
 			o.hasLostData, o.files = true, map[string][]byte{}
-			o.told("gone for good").run("fs dfsadmin -refreshNodes")
+			o.told("will not return").run("fs dfsadmin -refreshNodes")
 			o.see(health.BlocksMissing, "Only if no DataNode or disk can come back")
 			o.run("fs fsck")
 		},

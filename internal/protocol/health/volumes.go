@@ -36,7 +36,7 @@ func (p *Problems) AddChangedPaths(node string, dirs []string) {
 func (p *Problems) AddAbsentVolumes(node string, replicas int64) {
 	cause := " on volumes that DataNode " + node + " no longer has: a disk is not mounted, was mounted late, or was replaced"
 	p.AddCount(DataNodeVolumeAbsent, Warning, replicas, "replica was"+cause, "replicas were"+cause,
-		recoverLateMount+" If the volumes are gone for good, run fs dfsadmin -refreshNodes.")
+		recoverLateMount+" If the volumes will not return, run fs dfsadmin -refreshNodes.")
 }
 
 // AddFailedVolume appends the problem of the failed volume dir. ipcAddr is the RPC address of its
