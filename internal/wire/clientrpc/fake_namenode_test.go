@@ -286,7 +286,7 @@ func (f *fakeNameNode) ClusterInfo() dfs.ClusterInfo {
 
 func (f *fakeNameNode) ServerDefaults() dfs.ServerDefaults {
 	return dfs.ServerDefaults{BlockSize: 1 << 27, BytesPerChecksum: 512, WritePacketSize: 65536, Replication: 3,
-		FileBufferSize: 4096, TrashInterval: 60, ChecksumType: dfs.ChecksumCRC32C}
+		MinReplication: 2, FileBufferSize: 4096, TrashInterval: 60, ChecksumType: dfs.ChecksumCRC32C}
 }
 
 func (f *fakeNameNode) FsStats() dfs.FsStats {

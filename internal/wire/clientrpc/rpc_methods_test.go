@@ -201,7 +201,7 @@ var writeCases = []methodCase{
 
 var clusterCases = []methodCase{
 	{"getServerDefaults", ``, "", `serverDefaults:{blockSize:134217728 bytesPerChecksum:512 writePacketSize:65536 replication:3 fileBufferSize:4096 ` +
-		`encryptDataTransfer:false trashInterval:60 checksumType:CHECKSUM_CRC32C keyProviderUri:"" policyId:7 snapshotTrashRootEnabled:false smallFiles:true}`},
+		`encryptDataTransfer:false trashInterval:60 checksumType:CHECKSUM_CRC32C keyProviderUri:"" policyId:7 snapshotTrashRootEnabled:false smallFiles:true minReplication:2}`},
 	{
 		"getFsStats",
 		``,
