@@ -42,8 +42,8 @@ func TestEveryConfigFieldIsConverted(t *testing.T) {
 // Config.Settings take effect, and an invalid setting is named in the error.
 func TestSettingsAreAppliedAndValidated(t *testing.T) {
 	c := Start(t, Config{DataNodes: 1, Settings: map[string]string{
-		"dfs.namenode.fs-limits.max-component-length": "5",
-		"dfs.client.use.datanode.hostname":            "never", // invalid, but only for clients
+		"dfs.namenode.fs-limits.max-component-length":               "5",
+		"dfs.client.block.write.replace-datanode-on-failure.enable": "never", // invalid, but only for clients
 	}})
 	_, err := c.Client().Create(t.Context(), "/toolong", client.CreateOptions{})
 	require.ErrorContains(t, err, "limit=5")

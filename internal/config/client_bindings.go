@@ -1,7 +1,10 @@
 package config
 
 import (
+	"errors"
 	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"redoubt/client"
@@ -182,4 +185,32 @@ func BindReplacePolicy[C any](write func(*C) *client.WriteConfig, b site.Binding
 		},
 	})
 	return b
+}
+
+func isReplacePolicyKey(key string) bool {
+	return strings.HasPrefix(key, "dfs.client.block.write.replace-datanode-on-failure.") && ClientBindings[key] != nil
+}
+
+// FillServer is like b.Fill, but leaves the invalid values of BindReplacePolicy's settings to
+// SettingWarnings. Hadoop's servers start with them, and files such as Flink's have one.
+func (c *Conf) FillServer(b site.Bindings, target any) error {
+	err := b.Fill(c.Conf, target)
+	if invalid, ok := errors.AsType[*site.Errors](err); ok {
+		invalid.Faults = slices.DeleteFunc(invalid.Faults, func(f site.ValueError) bool { return isReplacePolicyKey(f.Key) })
+		if len(invalid.Faults) == 0 {
+			return nil
+		}
+	}
+	return err
+}
+
+// invalidReplacePolicyWarning returns the warning for a setting that FillServer skips, or "".
+func (c *Conf) invalidReplacePolicyWarning(key string) string {
+	if !c.isServer() || !isReplacePolicyKey(key) {
+		return ""
+	}
+	if err := ClientBindings.FillOne(c.Conf, key, new(client.Config)); err != nil {
+		return "WebHDFS uses the default: " + err.Error()
+	}
+	return ""
 }

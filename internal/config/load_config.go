@@ -76,7 +76,8 @@ func Load(from site.Sources, programs ...site.Program) (*Conf, error) {
 	from.RejectBlanks = from.RejectBlanks || !c.isServer()
 	from.Lazy = func(k *site.Key) bool {
 		// Getters such as String can't return an error, so their settings are validated now.
-		return !slices.ContainsFunc(programs, k.IsReadBy) || !c.isServer() && ClientBindings[k.Name] != nil
+		return !slices.ContainsFunc(programs, k.IsReadBy) || !c.isServer() && ClientBindings[k.Name] != nil ||
+			isReplacePolicyKey(k.Name)
 	}
 	var err error
 	c.Conf, err = site.Load(from, Table())

@@ -99,6 +99,9 @@ func (c *Conf) ineffectiveKeyWarning(key string) (message string, meantForRedoub
 	if warning := c.unusedHTTPFilterKeyWarning(key); warning != "" {
 		return warning, true
 	}
+	if warning := c.invalidReplacePolicyWarning(key); warning != "" {
+		return warning, true
+	}
 	if warning := c.unusedShortCircuitKeyWarning(key); warning != "" {
 		return warning, true
 	}

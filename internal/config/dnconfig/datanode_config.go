@@ -147,7 +147,7 @@ func FormatDataDirValue(volumes []string) string {
 // fill stores the settings in cfg. With Kerberos, the user that the DataNode's principal maps to
 // becomes its superuser.
 func fill(c *config.Conf, cfg *server.Config) error {
-	fillErr := errors.Join(Bindings.Fill(c.Conf, cfg), Bindings.Fill(c.Conf, &cfg.DataNode))
+	fillErr := errors.Join(c.FillServer(Bindings, cfg), Bindings.Fill(c.Conf, &cfg.DataNode))
 	reserved, reservedErr := c.ReservedSpace()
 	if reserved != nil {
 		cfg.DataNode.Reserve = func(dir string, t dfs.StorageType) blockstore.Reservation {

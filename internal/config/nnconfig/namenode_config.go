@@ -47,7 +47,7 @@ func ServerConfig(c *config.Conf, log *slog.Logger) (server.Config, error) {
 // fillServerConfig stores the settings in cfg, except the RPC and HTTP addresses and cfg.NameNode.
 func fillServerConfig(c *config.Conf, cfg *server.Config) error {
 	var webErr, securityErr, accessErr error
-	fillErr := Bindings.Fill(c.Conf, cfg)
+	fillErr := c.FillServer(Bindings, cfg)
 	cfg.Web, webErr = c.WebServerConfig(
 		applyBindHost(config.WithDefaultPort(c.String("dfs.namenode.https-address"), config.DefaultHTTPSPort), c.String("dfs.namenode.https-bind-host")),
 	)
