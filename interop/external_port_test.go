@@ -283,12 +283,17 @@ func (c *externalCluster) checkPipelineSetup(t *testing.T, j *javaClient, operat
 		}
 		c.runFs(t, "", "dfs", "-put", local, newPath(t, "/replicated"))
 		want = "oldnew"
+		for i := range files { // later, the NameNode would leave out a DataNode that has missed a heartbeat
+			j.call(t, operation, path(i), nil)
+		}
 	}
 	c.killDataNode(t, victim)
 	addrs := map[string]bool{}
-	for i := 0; len(addrs) < 2; i++ {
+	for i := 0; len(addrs) < 2 || operation == "append" && i < files; i++ {
 		require.Less(t, i, files, "the dead DataNode has only been at %v", addrs)
-		j.call(t, operation, path(i), nil)
+		if operation == "create" {
+			j.call(t, operation, path(i), nil)
+		}
 		j.call(t, "close", path(i), []byte("new"))
 		for _, addr := range c.requireBlamed(t, j, victim) {
 			addrs[addr] = true

@@ -123,6 +123,7 @@ func startExternalCluster(t *testing.T) *externalCluster {
 	c.inside, c.outside = splitNetwork(t)
 	c.direct = startProcessCluster(t, 0, append(slices.Clone(fastEncodingSettings),
 		"dfs.heartbeat.interval=200ms", "dfs.namenode.redundancy.interval.seconds=200ms",
+		"dfs.namenode.avoid.write.stale.datanode=false", // see hideDisconnects
 		fmt.Sprint("redoubt.external.address=127.0.0.1:", externalPort), fmt.Sprint("redoubt.external.public.address=localhost:", publicPort))...)
 	c.cluster = cluster{uri: fmt.Sprint("hdfs://localhost:", publicPort), http: fmt.Sprint("localhost:", publicPort), dir: c.direct.dir}
 	c.direct.datanodes = make([]*exec.Cmd, 5)
@@ -168,7 +169,40 @@ func (c *externalCluster) startDataNode(i int) {
 	defer c.inside.enter(c.t)()
 	p := *c.direct
 	p.settings = append(slices.Clone(p.settings), "-D", fmt.Sprint("dfs.datanode.address=127.0.0.1:", firstTransferPort+i))
-	p.datanodes[i], _ = p.startServer(c.t, `msg=registered`, "datanode", "--name-node", strings.TrimPrefix(p.uri, "hdfs://"), "--data-dir", c.dataDir(i))
+	nameNode := strings.TrimPrefix(p.uri, "hdfs://")
+	if i == 0 {
+		nameNode = hideDisconnects(c.t, nameNode)
+	}
+	p.datanodes[i], _ = p.startServer(c.t, `msg=registered`, "datanode", "--name-node", nameNode, "--data-dir", c.dataDir(i))
+}
+
+// hideDisconnects returns the address of a proxy that never closes its connections to the NameNode,
+// which therefore keeps placing blocks on a DataNode that was killed.
+func hideDisconnects(t *testing.T, nameNode string) string {
+	l, err := net.Listen("tcp4", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			client, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go func() {
+				defer client.Close()
+				server, err := net.Dial("tcp", nameNode)
+				if err != nil {
+					return
+				}
+				defer server.Close()
+				// The copies fail when the DataNode is killed.
+				go func() { _, _ = io.Copy(struct{ io.Writer }{server}, struct{ io.Reader }{client}) }()
+				_, _ = io.Copy(struct{ io.Writer }{client}, struct{ io.Reader }{server})
+				_, _ = io.Copy(io.Discard, server)
+			}()
+		}
+	}()
+	return l.Addr().String()
 }
 
 // killDataNode kills DataNode i with SIGKILL, and restarts it when the test ends.
