@@ -46,7 +46,8 @@ func TestServersValidateOnlySettingsThatTheyRead(t *testing.T) {
 		var read []string
 		unread := []string{"a=x${b}", "b=x${a}"}
 		for _, key := range config.Table() {
-			if setting := key.Name + "=${a}"; key.IsReadBy(program) {
+			isOnlyWarnedOf := strings.Contains(key.Name, "replace-datanode-on-failure") // see Conf.FillServer
+			if setting := key.Name + "=${a}"; key.IsReadBy(program) && !isOnlyWarnedOf {
 				read = append(read, setting)
 			} else {
 				unread = append(unread, setting)
@@ -62,6 +63,7 @@ func TestServersValidateOnlySettingsThatTheyRead(t *testing.T) {
 		}
 		require.NoError(t, err, program)
 		require.Contains(t, fmt.Sprint(conf.SettingWarnings()), "applies only to the shell")
+		require.Equal(t, 4, strings.Count(fmt.Sprint(conf.SettingWarnings()), "WebHDFS uses the default"))
 
 		_, err = load(site.Sources{Set: append(read, unread...), LookupEnv: noEnv})
 		faults, ok := errors.AsType[*site.Errors](err)
