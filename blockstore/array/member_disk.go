@@ -45,7 +45,8 @@ type memberDisk struct {
 	err       error
 	knownDirs map[string]bool // stripe unit directories that are known to exist
 	lock      *vfs.RootLock
-	log       vfs.File // the metadata log file; writing it requires Array.logMu
+	closed    chan struct{} // closed when the latest call of close has ended; nil before the first
+	log       vfs.File      // the metadata log file; writing it requires Array.logMu
 }
 
 func (m *memberDisk) hasState(s State) bool { return State(m.state.Load()) == s }
@@ -148,11 +149,20 @@ func (m *memberDisk) checkStillMounted() error {
 	return nil
 }
 
+// close closes the metadata log and unlocks the directory. It also waits for a concurrent call, so
+// that the caller can lock the directory again.
 func (m *memberDisk) close() {
+	done := make(chan struct{})
+	defer close(done)
 	m.mu.Lock()
 	log, lock := m.log, m.lock
 	m.log, m.lock = nil, nil
+	previous := m.closed
+	m.closed = done
 	m.mu.Unlock()
+	if previous != nil {
+		<-previous
+	}
 	if log != nil {
 		_ = log.Close() // ignore the close error: the log was synced at every flush
 	}

@@ -218,3 +218,29 @@ func TestBriefFreezeNeedsNoOperator(t *testing.T) {
 		}
 	}
 }
+
+// gatedFile delays Close until its gate is closed.
+type gatedFile struct {
+	vfs.File
+	gate chan struct{}
+}
+
+func (c gatedFile) Close() error {
+	<-c.gate
+	return c.File.Close()
+}
+
+func TestStalledDiskRejoinsWhileItIsBeingClosed(t *testing.T) {
+	runStallTest(t, nil, func(t *testing.T, f stallFixture) {
+		m, gate := f.memberDisks()[1], make(chan struct{})
+		m.mu.Lock()
+		m.log = gatedFile{m.log, gate}
+		m.mu.Unlock()
+		resume := f.stall("/m1")
+		mustWriteFile(t, f, "/new", newContents)
+		synctest.Wait()
+		resume()
+		close(gate)
+		f.requireRedundant(t, map[string][]byte{"/old": oldContents, "/new": newContents})
+	})
+}
