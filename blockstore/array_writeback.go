@@ -1,6 +1,10 @@
 package blockstore
 
-import "time"
+import (
+	"time"
+
+	"redoubt/vfs"
+)
 
 // arrayWritebackDelay is how long the unsynced bytes of a replica may stay in an array's buffers.
 // Unlike the page cache, those do not outlive the process.
@@ -32,12 +36,13 @@ func (s *Store) writeBackReplica(r *replica) {
 	for _, name := range names {
 		f, err := r.vol.fs.Open(name)
 		if err != nil {
-			return
+			break
 		}
-		err = f.Sync() // on an array, this also makes the file's name durable
-		if f.Close() != nil || err != nil {
+		defer f.Close() // closing it earlier would commit it alone
+		if vfs.Barrier(f) != nil {
 			r.syncFailed = true
-			return
+			break
 		}
 	}
+	_ = r.vol.syncReplicaDir(r.id, r.dir) // the array's next sync repeats a commit that has failed
 }

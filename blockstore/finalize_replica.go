@@ -31,7 +31,7 @@ func (s *Store) finalizeLocked(r *replica) (Replica, error) {
 	return s.finalizeDurableReplicaLocked(r, false)
 }
 
-// finalizeDurableReplicaLocked finalizes a replica whose bytes are durable. If logged is set, the
+// finalizeDurableReplicaLocked finalizes a replica whose files are synced. If logged is set, the
 // write-ahead log has recorded the finalization, so the new names need no sync.
 func (s *Store) finalizeDurableReplicaLocked(r *replica, logged bool) (Replica, error) {
 	if err := s.moveToFinalizedLocked(r, !logged); err != nil {

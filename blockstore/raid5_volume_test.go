@@ -5,9 +5,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -217,4 +220,37 @@ func TestVolumeFailsWhenTwoArrayDisksAreLost(t *testing.T) {
 		_, ok := s.findReplica(dfs.BlockID(id))
 		require.False(t, ok)
 	}
+}
+
+func TestArrayCommitsAReplicaInOneBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disks := faultfs.New(vfs.NewMem())
+		a, err := array.Open(array.Config{FS: disks, Members: []array.Member{{Dir: "/m0"}, {Dir: "/m1"}, {Dir: "/m2"}, {Dir: "/m3"}}})
+		require.NoError(t, err)
+		defer a.Close()
+		c := testConfig(a, "/v")
+		c.Volumes[0].NoWAL, c.Volumes[0].StallTimeout = true, time.Minute
+		s := openTestStore(t, c)
+		defer s.Close()
+		requireOneBatch := func(what string, maxSyncs int) {
+			trace := disks.TraceText()
+			require.Equal(t, 1, strings.Count(trace, "sync /m0/meta/log."), what)
+			require.LessOrEqual(t, strings.Count(trace, "sync"), maxSyncs, what)
+			disks.ResetTrace()
+		}
+		writeReplica(t, s, 1, 5, sourceData[:4096]) // creates the directories
+		disks.ResetTrace()
+		_, err = s.WriteReplica(CreateOptions{Block: testBlock(2, 5)}, sourceData[:4096], nil)
+		require.NoError(t, err)
+		requireOneBatch("small replica", 12)
+
+		w, err := s.Create(CreateOptions{Block: testBlock(3, 5)})
+		require.NoError(t, err)
+		defer w.Close()
+		for i, maxSyncs := range []int{12, 12, 8, 8} { // the first two create files
+			require.NoError(t, writePackets(w, sourceData[:(i+1)*1000], i*1000, 512))
+			require.NoError(t, w.Sync())
+			requireOneBatch("hsync", maxSyncs)
+		}
+	})
 }

@@ -387,9 +387,10 @@ func (w *Writer) Sync() error {
 	return err
 }
 
-// syncReplicaLocked makes a replica's data and checksums durable, and also its directory entries if
-// syncDir is set. The files must be open. Data is synced first, because a durable checksum must
-// never replace an older one before its data is durable:
+// syncReplicaLocked makes a replica's data, checksums and directory entries durable. Without
+// syncDir, the caller must complete it by syncing a directory, after renaming the files; see
+// vfs.Barrier. The files must be open. Data is synced first, because a durable checksum must never
+// replace an older one before its data is durable:
 //
 //  1. Sync the data file.
 //  2. Move the tail's checksum to the meta file.
@@ -400,18 +401,7 @@ func (w *Writer) Sync() error {
 // files are then written back together.
 func (s *Store) syncReplicaLocked(r *replica, syncDir bool) error {
 	if r.dirty || !r.dirSynced {
-		var err error
-		if r.tail.dirty {
-			if err = r.data.Sync(); err == nil {
-				err = r.commitPartialChunkChecksumLocked()
-			}
-			if err == nil {
-				err = r.meta.Sync()
-			}
-		} else {
-			err = vfs.SyncFiles(r.data, r.meta)
-		}
-		if err != nil {
+		if err := r.syncFilesLocked(syncDir); err != nil {
 			r.syncFailed = true
 			r.vol.wal.recordFailedSync(r.id)
 			return s.markReplicaUnusableLocked(r, "sync", err)
@@ -427,6 +417,25 @@ func (s *Store) syncReplicaLocked(r *replica, syncDir bool) error {
 		r.dirSynced = true
 	}
 	return nil
+}
+
+// syncFilesLocked performs steps 1 to 3 of syncReplicaLocked. Unless commit is set, it ends with a
+// barrier instead of a sync.
+func (r *replica) syncFilesLocked(commit bool) error {
+	if !r.tail.dirty {
+		_ = vfs.FlushHint(r.data, 0, 0) // the syncs report the errors
+		_ = vfs.FlushHint(r.meta, 0, 0)
+	}
+	if err := vfs.Barrier(r.data); err != nil {
+		return err
+	}
+	if err := r.commitPartialChunkChecksumLocked(); err != nil {
+		return err
+	}
+	if commit {
+		return r.meta.Sync()
+	}
+	return vfs.Barrier(r.meta)
 }
 
 // SetAcked records that the pipeline has acknowledged the replica's first n bytes, which makes them

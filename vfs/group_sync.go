@@ -82,3 +82,14 @@ func SyncFiles(files ...File) error {
 	others.Wait()
 	return cmp.Or(errs...)
 }
+
+// Barrier is like f.Sync, for a caller that goes on to sync another file or a directory of the same
+// file system. The contents of f are durable once that sync has succeeded, and no later change
+// becomes durable before them. A file system with an ordered log can thus commit both in one batch;
+// its files have a method Barrier. Any other file is synced.
+func Barrier(f File) error {
+	if b, ok := f.(interface{ Barrier() error }); ok {
+		return b.Barrier()
+	}
+	return f.Sync()
+}

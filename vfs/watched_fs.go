@@ -206,6 +206,10 @@ func (f *watchedFile) WriteAt(p []byte, off int64) (int, error) {
 
 func (f *watchedFile) Sync() error { return f.d.run(opSync, f.inner.Sync) }
 
+func (f *watchedFile) Barrier() error {
+	return f.d.run(opSync, func() error { return Barrier(f.inner) })
+}
+
 func (f *watchedFile) Truncate(size int64) error {
 	return f.d.run(opWrite, func() error { return f.inner.Truncate(size) })
 }

@@ -69,7 +69,7 @@ type logState struct {
 	gen, seq uint64
 	// durable is the number of metadata log records that have been synced. A caller that needs the
 	// first n records waits until durable reaches n.
-	durable         uint64
+	durable         atomic.Uint64
 	needCheckpoint  bool // a log write failed, so the next flush must start a new log file
 	sinceCheckpoint int64
 	checkpointSize  int64

@@ -101,6 +101,12 @@ func (o *crashOracle) syncFile(name string) error {
 	return o.markStateDurableOnSuccess(o.open[name].Sync())
 }
 
+func (o *crashOracle) issueBarrier(name string) error {
+	o.durable[name] = string(o.live[name])
+	o.recordPossiblePostCrashState("barrier")
+	return vfs.Barrier(o.open[name])
+}
+
 func (o *crashOracle) closeFile(name string) error {
 	f := o.open[name]
 	delete(o.open, name)
@@ -409,6 +415,50 @@ func writeInitialFiles(p *crashOracle, _ *Array, _ vfs.FS) error {
 
 func TestCrashDuringFileOperations(t *testing.T) {
 	crashScenario{n: 3, lose: []int{0, 1, 2}, short: true, nested: true, setup: writeInitialFiles, run: runFileWorkload}.runCrashTest(t)
+}
+
+// runBarrierWorkload commits several changes in one batch, and rewrites files whose commits are
+// still queued, with and without reopening them.
+func runBarrierWorkload(p *crashOracle, _ *Array) error {
+	seed := uint64(40)
+	write := func(name string, size int) func() error {
+		return func() error {
+			seed++
+			if err := p.writeFile(name, 0, randomBytes(seed, size)); err != nil {
+				return err
+			}
+			return p.issueBarrier(name)
+		}
+	}
+	return runSteps(
+		func() error { return p.createFile("/a") },
+		write("/old", 1024),
+		write("/a", 100),
+		func() error { return p.renameFile("/a", "/b") },
+		p.syncDir,
+		write("/old", 1024),
+		write("/old", 1024),
+		write("/b", 200),
+		func() error { return p.closeFile("/b") },
+		write("/b", 1024),
+		func() error { return p.syncFile("/old") })
+}
+
+func TestCrashDuringBatchedCommits(t *testing.T) {
+	crashScenario{n: 3, lose: []int{0, 1, 2}, short: true, setup: writeInitialFiles, run: runBarrierWorkload}.runCrashTest(t)
+}
+
+// A disk is rebuilt while a commit is queued. Once it is active, another disk may be lost.
+func TestCrashDuringRebuildWithQueuedCommit(t *testing.T) {
+	run := func(p *crashOracle, a *Array) error {
+		return runSteps(
+			func() error { return p.writeFile("/old", 0, randomBytes(39, 1500)) },
+			func() error { return p.issueBarrier("/old") },
+			func() error { return a.Replace("/m1", "/new") },
+			func() error { return a.WaitRebuild(context.Background()) },
+			func() error { return runBarrierWorkload(p, a) })
+	}
+	crashScenario{n: 3, lose: []int{1}, secondLoss: []int{0, 2}, diskFails: true, setup: writeInitialFiles, run: run}.runCrashTest(t)
 }
 
 func TestCrashDuringFileOperationsOnFourDisks(t *testing.T) {

@@ -42,6 +42,14 @@ func (h *fileHandle) Sync() error {
 	return wrapPathError("sync", h.name, h.a.syncFile(h.n, h.w))
 }
 
+// Barrier implements vfs.Barrier. It leaves the file's commit to the next batch of the metadata log.
+func (h *fileHandle) Barrier() error {
+	if err := h.checkOpenForAccess(false); err != nil {
+		return wrapPathError("sync", h.name, err)
+	}
+	return wrapPathError("sync", h.name, h.a.queueCommit(h.n, h.w))
+}
+
 // WriteAt implements io.WriterAt.
 func (h *fileHandle) WriteAt(p []byte, off int64) (int, error) {
 	err := h.checkOpenForAccess(true)
@@ -89,14 +97,17 @@ func (a *Array) checkWritableLocked(state *fileState) error {
 	return nil
 }
 
-// resumeWritesLocked retries the file's writes that failed because a disk was full. It returns an
-// error if the file is still not writable. The caller must hold fileState.io.
+// resumeWritesLocked prepares a file for a change: it completes a queued commit, and retries the
+// writes that failed because a disk was full. It returns an error if the file is still not writable.
+// The caller must hold fileState.io.
 func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
+	if err := a.completeCommitLocked(state); err != nil {
+		return err
+	}
 	if err := a.checkWritableLocked(state); !isOutOfResources(err) || state.syncFailed {
 		return err
 	}
-	// Flush the metadata log first. The stripe locations that the file's last sync freed must not
-	// be reused until that sync's log record is durable.
+	// Flush the metadata log first, which frees the space of deleted files.
 	if err := a.flushMetadataLog(); err != nil {
 		return err
 	}

@@ -297,6 +297,8 @@ func (a *Array) dropFileReference(n *inode, state *fileState) error {
 		if err == nil {
 			a.freeStripeGroupsLocked(state)
 		}
+	default:
+		err = a.completeCommitLocked(state)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

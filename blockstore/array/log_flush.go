@@ -84,7 +84,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}
-	if a.durable >= want {
+	if a.durable.Load() >= want {
 		return nil
 	}
 	if err := a.checkAtMostOneDiskLost(); err != nil {
@@ -120,7 +120,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}
-	a.durable = upTo
+	a.durable.Store(upTo)
 	a.sinceCheckpoint += int64(len(b))
 	if a.reserved > 0 { // a reserve that was used is restored only when space has been freed
 		a.createReservedSpaceFilesLocked()
@@ -159,7 +159,7 @@ func (a *Array) checkpointMetadataLogLocked() error {
 		return err
 	}
 	a.needCheckpoint = false
-	a.durable = upTo
+	a.durable.Store(upTo)
 	a.sinceCheckpoint = 0
 	a.checkpointSize = int64(len(b))
 	a.writeSeq.Store(a.gen << 32)
@@ -173,9 +173,7 @@ const reclaimThreshold = 64
 // reclaimDeletedFiles deletes the stripe units of files whose unlink is durable. Deleting them
 // earlier could lose data, because a power failure may restore the name.
 func (a *Array) reclaimDeletedFiles() {
-	a.logMu.Lock()
-	durable := a.durable
-	a.logMu.Unlock()
+	durable := a.durable.Load()
 	a.mu.Lock()
 	var deletedIDs []uint64
 	remaining := a.pendingDeletions[:0]

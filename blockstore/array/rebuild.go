@@ -346,7 +346,8 @@ func (a *Array) rebuildStripes(
 // survive a crash.
 func (a *Array) syncFileIfDirty(n *inode, state *fileState) error {
 	state.io.Lock()
-	dirty := state.changed || state.dirty || n.size.Load() != n.loggedSize
+	dirty := state.changed || state.dirty || n.size.Load() != n.loggedSize ||
+		state.commitRecord > a.durable.Load()
 	state.io.Unlock()
 	if !dirty {
 		return nil

@@ -13,6 +13,7 @@ import (
 //	            groups per file and 64 in total are in flight, or the writer waits
 //	Sync        writes the rest, waits for all writes, syncs the units on all disks,
 //	            and commits their locations with one log record
+//	Barrier     is like Sync, but only queues the record, so that several share a batch
 //
 // Parity is computed from whole stripes in memory, so a sequential write never reads. Updating
 // parity in place would need two reads per unit written, and a way to identify stale units after a
@@ -53,6 +54,9 @@ type fileState struct {
 	// changed reports that the file was modified since its last sync, so the next Sync must write a
 	// log record.
 	changed bool
+	// commitRecord is the number of the log record with the file's latest commit. Until that is
+	// durable, a crash may restore either version of the file, so no stripe may be written.
+	commitRecord uint64
 	// usedSlots is the set of occupied locations in the file's copy-on-write area, or nil if not
 	// computed yet. Each sync resets it, because a sync frees the locations of old stripe versions.
 	usedSlots     map[int64]bool
@@ -341,10 +345,17 @@ func (a *Array) freeStripeGroupsLocked(state *fileState) {
 	}
 }
 
-// syncFile makes a file's data and size durable. It first syncs the stripe units on all disks, and
-// then records their locations in the metadata log. A crash in between leaves unreferenced units,
-// which later writes overwrite.
+// syncFile makes a file's data, size and name durable.
 func (a *Array) syncFile(n *inode, state *fileState) error {
+	if err := a.queueCommit(n, state); err != nil {
+		return err
+	}
+	return a.flushMetadataLog()
+}
+
+// queueCommit syncs a file's stripe units on all disks, and then queues the log record with their
+// locations. A crash before the next flush leaves unreferenced units, which later writes overwrite.
+func (a *Array) queueCommit(n *inode, state *fileState) error {
 	state.io.Lock()
 	defer state.io.Unlock()
 	if err := a.resumeWritesLocked(n, state); err != nil {
@@ -353,9 +364,8 @@ func (a *Array) syncFile(n *inode, state *fileState) error {
 	if err := a.flushAllBufferedStripesLocked(n, state); err != nil {
 		return err
 	}
-	// The file's data is unchanged, but its creation or rename may not be durable yet.
 	if !state.changed && n.size.Load() == n.loggedSize {
-		return a.flushMetadataLog()
+		return nil
 	}
 	err := a.forEachWritableDisk(func(m *memberDisk) error { return state.syncStripeUnitsOnDiskLocked(n, m) })
 	if err == nil {
@@ -372,18 +382,23 @@ func (a *Array) syncFile(n *inode, state *fileState) error {
 	// Update the inode directly too, because applying the log record does nothing if the file was
 	// deleted.
 	n.loggedSize, n.slotMap = r.size, state.slotMap
+	state.commitRecord = a.recorded
 	a.mu.Unlock()
-	if err == nil {
-		err = a.flushMetadataLog()
-	}
 	if err != nil {
-		// Block further writes. The log record may or may not be durable, so neither the old nor
-		// the new stripe locations may be overwritten.
 		state.err = err
 		return err
 	}
 	state.changed, state.usedSlots = false, nil
 	return nil
+}
+
+// completeCommitLocked makes the file's latest commit durable, if it is still queued. The caller
+// must hold fileState.io.
+func (a *Array) completeCommitLocked(state *fileState) error {
+	if state.commitRecord <= a.durable.Load() {
+		return nil
+	}
+	return a.flushMetadataLog()
 }
 
 // diffStripeLocations returns the stripes whose location changed, as a flat list of pairs: stripe
