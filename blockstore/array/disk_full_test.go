@@ -343,6 +343,7 @@ func TestStatusShowsTheSpaceOfTheSmallestDisk(t *testing.T) {
 	c := configWithOneFSPerDisk(vfs.NewMem(), small, vfs.NewMem())
 	c.Unit = 512
 	a := mustOpen(t, c)
+	require.NoError(t, a.MkdirAll("/d")) // the first batch pads the log
 	before := a.Status()
 	require.EqualValues(t, 63*100*1024, before.Capacity, "one part in 64 is reserved")
 	mustWriteFile(t, a, "/a", make([]byte, 10*1024))

@@ -103,12 +103,13 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	a.batch = b
 	a.seq++
 	writeLogBatchHeader(b, a.id, a.seq, a.gen, batchFlush)
-	err := a.forEachWritableDisk(func(m *memberDisk) error { return m.appendToMetadataLog(b) })
+	padding := min(logPadding, a.baseReserve()/4) // on a full disk, it comes out of the reserve
+	err := a.forEachWritableDisk(func(m *memberDisk) error { return m.appendToMetadataLog(b, padding) })
 	if err != nil {
 		// A disk is full. Delete the files that reserve space for this case, and write the log
 		// records again at the same offset.
 		a.deleteReservedSpaceFilesLocked()
-		err = a.forEachWritableDisk(func(m *memberDisk) error { return m.appendToMetadataLog(b) })
+		err = a.forEachWritableDisk(func(m *memberDisk) error { return m.appendToMetadataLog(b, padding) })
 	}
 	if err != nil {
 		a.needCheckpoint = true // the records may be half written, so switch to a new log file
@@ -209,6 +210,9 @@ const (
 	ballastSize       = 1 << 20
 )
 
+// baseReserve returns the bytes that each disk reserves in addition to those for a checkpoint.
+func (a *Array) baseReserve() int64 { return cmp.Or(a.cfg.reservedSpace, ballastSize) }
+
 // checkpointReserveLocked returns the bytes to reserve for the next checkpoint, without which a full
 // array could neither be opened nor continue its log. A checkpoint is about as large as the log
 // that it replaces, or smaller. The size is rounded down, so that the placeholders rarely grow. The
@@ -221,7 +225,7 @@ func (a *Array) checkpointReserveLocked() int64 {
 // createReservedSpaceFilesLocked creates or extends the placeholder files, which reserve space for
 // the metadata log on each disk. It skips full disks. The caller must hold Array.logMu.
 func (a *Array) createReservedSpaceFilesLocked() {
-	size := cmp.Or(a.cfg.reservedSpace, ballastSize) + a.checkpointReserveLocked()
+	size := a.baseReserve() + a.checkpointReserveLocked()
 	if a.reserved >= size || a.closing {
 		return
 	}
@@ -262,7 +266,7 @@ func (a *Array) ReleaseReservedSpace() {
 		return
 	}
 	a.reserved = 0
-	size := cmp.Or(a.cfg.reservedSpace, ballastSize)/2 + a.checkpointReserveLocked()
+	size := a.baseReserve()/2 + a.checkpointReserveLocked()
 	// If no space is freed, the caller's write reports the full disk.
 	_ = a.forEachWritableDisk(func(m *memberDisk) error { return m.shrinkReservedSpaceFile(size) })
 }

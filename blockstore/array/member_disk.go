@@ -38,7 +38,8 @@ type memberDisk struct {
 
 	// logEnd is the offset at which the next batch is appended to the metadata log. It advances
 	// only when a batch is durable on all disks, so a retry overwrites a failed batch.
-	logEnd int64
+	logEnd  int64
+	logSize int64 // the log file is zero-filled from logEnd up to this offset
 
 	mu sync.Mutex
 	// err is the error that caused the disk to be marked as failed. Later errors are not stored.

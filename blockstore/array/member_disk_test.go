@@ -351,7 +351,7 @@ func TestAcknowledgedChangeSurvivesTheLossOfOneLogTail(t *testing.T) {
 		a := mustOpen(t, configWithSmallUnits(disk))
 		mustWriteFile(t, a, "/a", oldContents)
 		name := metadataLogPath(dir, 1)
-		corruptByte(t, disk, name, int64(len(mustReadFile(t, disk, name))-1))
+		corruptByte(t, disk, name, a.memberDisks()[0].logEnd-1)
 		disk.SyncAll()
 		require.Equal(t, oldContents, mustReadFile(t, mustOpen(t, configWithSmallUnits(disk.CrashClone(vfs.Choice{}))), "/a"))
 		for range 2 {

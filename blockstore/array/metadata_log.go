@@ -37,6 +37,8 @@ const (
 	// checkpoint of the directory tree is split.
 	checkpointBatchSize = 1 << 20
 	maxBatchSize        = 1 << 30
+	// logPadding is how many bytes of zeros are written ahead of the log's end.
+	logPadding = 64 << 10
 )
 
 const (
@@ -229,6 +231,7 @@ func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error 
 		return err
 	}
 	m.logEnd = int64(len(checkpoint))
+	m.logSize = m.logEnd
 	m.mu.Lock()
 	if !m.hasState(Failed) { // or closeFailedDisk may have missed the file
 		m.log, f = f, m.log
@@ -241,11 +244,12 @@ func (m *memberDisk) createMetadataLogFile(gen uint64, checkpoint []byte) error 
 }
 
 // appendToMetadataLog durably writes a batch at the end of the disk's log. The caller advances
-// logEnd.
+// logEnd. If the file has to grow, it gets padding zeros as well: the syncs of the next batches then
+// change no size, and need no commit of the file system's journal.
 //
 // After a crash, two disks may differ by the last batch, which was then never acknowledged. The
 // next startup uses the longer log.
-func (m *memberDisk) appendToMetadataLog(b []byte) error {
+func (m *memberDisk) appendToMetadataLog(b []byte, padding int64) error {
 	if err := m.checkPath(); err != nil {
 		return err
 	}
@@ -257,6 +261,14 @@ func (m *memberDisk) appendToMetadataLog(b []byte) error {
 	}
 	if _, err := log.WriteAt(b, m.logEnd); err != nil {
 		return err
+	}
+	if end := m.logEnd + int64(len(b)); end > m.logSize {
+		err := vfs.ZeroFill(log, end, padding)
+		if err == nil {
+			m.logSize = end + padding
+		} else if !isOutOfResources(err) {
+			return err
+		}
 	}
 	return log.Sync()
 }
