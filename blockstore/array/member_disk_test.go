@@ -849,7 +849,7 @@ func TestSavedRebuildProgressSurvivesPowerFailure(t *testing.T) {
 		var after *vfs.Mem
 		var crash sync.Once
 		faults.SetHook(func(op faultfs.Op) (none faultfs.Fault) {
-			if faultfs.MatchOpsUnderDir("/new/o")(op) && a.rebuild.progress().Files == rebuildSaveFiles {
+			if op.Kind == faultfs.Create && faultfs.MatchOpsUnderDir("/new/o")(op) && a.rebuild.progress().Files == rebuildSaveFiles {
 				crash.Do(func() { after = disk.CrashClone(vfs.Choice{}) })
 			}
 			return none
@@ -868,6 +868,31 @@ func TestSavedRebuildProgressSurvivesPowerFailure(t *testing.T) {
 			require.Equal(t, contents(i), mustReadFile(t, degraded, fmt.Sprint("/", i)))
 		}
 	})
+}
+
+func TestRebuildSyncsFilesTogether(t *testing.T) {
+	disk := vfs.NewMem()
+	faults := faultfs.New(disk)
+	a := mustOpen(t, configWithSmallUnits(faults))
+	for i := range 20 {
+		mustWriteFile(t, a, fmt.Sprint("/", i), oldContents)
+	}
+	require.NoError(t, disk.Rename("/m1", "/pulled"))
+	require.True(t, a.Status().Degraded)
+	faults.ResetTrace()
+	faults.SetHook(func(op faultfs.Op) (none faultfs.Fault) {
+		if op.IsMutation() && strings.HasPrefix(op.Name, "/m1/o/") && a.memberDisks()[1].rebuiltID.Load() > 0 {
+			t.Errorf("files count as rebuilt before %v", op)
+		}
+		return none
+	})
+	require.NoError(t, errors.Join(a.Replace("/m1", "/m1"), a.WaitRebuild(t.Context())))
+	trace := faults.TraceText()
+	require.Less(t, strings.LastIndex(trace, "write /m1/o/"), strings.Index(trace, "sync /m1/o/"))
+	require.Equal(t, 1, strings.Count(trace, "syncdir /m1/o/"))
+	for i := range 20 {
+		requireDurableFile(t, disk, fmt.Sprint("/", i), oldContents)
+	}
 }
 
 // Each of these units has valid checksums, but is not the one that belongs there.

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,11 +13,11 @@ import (
 	"redoubt/internal/backoff"
 )
 
-// Rebuild progress is saved in the superblocks after this many bytes or files, whichever comes
-// first. A restart repeats at most that much work.
+// A rebuild syncs the new disk and saves its progress in the superblocks after this many bytes or
+// files, whichever comes first. It keeps that many files open, and a restart repeats that much work.
 const (
 	rebuildSaveBytes = 64 << 20
-	rebuildSaveFiles = 1000
+	rebuildSaveFiles = 256
 )
 
 // rebuilder reconstructs the contents of a new disk from the other disks. It processes files in ID
@@ -218,28 +219,57 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 	r.status.TotalFiles, r.status.TotalBytes = r.status.Files+len(ids), total
 	r.status.Err = ""
 	r.mu.Unlock()
-	saved, files := int64(0), 0
-	for _, id := range ids {
-		if err := a.rebuildFileOnNewDisk(r, m, id); err != nil {
-			return err
+	for len(ids) > 0 {
+		done, err := r.rebuildNextFiles(m, ids[:min(len(ids), rebuildSaveFiles)])
+		ids = ids[done:]
+		if err == nil && len(ids) > 0 {
+			err = a.saveRebuildProgress()
 		}
-		m.rebuiltID.Store(id)
-		r.mu.Lock()
-		r.status.Files++
-		now := r.status.Bytes
-		r.mu.Unlock()
-		files++
-		if now-saved >= rebuildSaveBytes || files >= rebuildSaveFiles {
-			saved, files = now, 0
-			a.logMu.Lock()
-			err := a.writeSuperblocksLocked(a.events.Load())
-			a.logMu.Unlock()
-			if err != nil {
-				return err
-			}
+		if err != nil {
+			return err
 		}
 	}
 	return a.finishRebuild(m)
+}
+
+// rebuildNextFiles rebuilds files until it has written rebuildSaveBytes or meets an error, and then
+// syncs them together. It returns how many are durable on the new disk m.
+func (r *rebuilder) rebuildNextFiles(m *memberDisk, ids []uint64) (done int, err error) {
+	batch := unitFileBatch{m: m}
+	defer batch.close()
+	limit := r.progress().Bytes + rebuildSaveBytes
+	for done < len(ids) && r.progress().Bytes < limit {
+		if err = r.a.rebuildFileOnNewDisk(r, m, ids[done], &batch); err != nil {
+			break
+		}
+		done++
+		r.mu.Lock()
+		r.status.Files++
+		r.mu.Unlock()
+	}
+	if done == 0 || err != nil && m.hasState(Failed) {
+		return 0, err
+	}
+	if err := batch.sync(); err != nil {
+		return 0, r.a.failRebuild(m, err)
+	}
+	m.rebuiltID.Store(ids[done-1]) // not earlier, since any superblock write would save it
+	return done, err
+}
+
+// failRebuild handles an I/O error of the new disk m, and returns the error that ends the attempt.
+func (a *Array) failRebuild(m *memberDisk, err error) error {
+	_ = a.markDiskFailed(m, err) // returns nil or err
+	return cmp.Or(m.failureCause(), a.checkCanRebuild(m), err)
+}
+
+func (a *Array) saveRebuildProgress() error {
+	a.logMu.Lock()
+	defer a.logMu.Unlock()
+	if err := a.persistDiskFailuresLocked(); err != nil {
+		return err
+	}
+	return a.writeSuperblocksLocked(a.events.Load())
 }
 
 // finishRebuild makes a fully rebuilt disk active.
@@ -261,13 +291,13 @@ func (a *Array) finishRebuild(m *memberDisk) error {
 	return a.persistDiskFailuresLocked()
 }
 
-// rebuildFileOnNewDisk reconstructs one file's stripe units on the new disk m. Concurrent writes to
-// the file go to m directly.
+// rebuildFileOnNewDisk reconstructs one file's stripe units on the new disk m, and adds them to
+// batch. Concurrent writes to the file go to m directly.
 //
-// It also syncs the file. Otherwise a crash could revert the file to old stripes that the rebuild
+// It syncs a changed file. Otherwise a crash could revert the file to old stripes that the rebuild
 // skipped because they were being overwritten (TestDiskReplacementDuringOverwrite). If the sync
 // fails, it rebuilds those old stripes as well.
-func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64) error {
+func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64, batch *unitFileBatch) error {
 	n, w := a.acquireFileReference(fileID)
 	if n == nil {
 		return nil // the file was removed concurrently
@@ -284,13 +314,8 @@ func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64)
 			return err
 		}
 	}
-	w.io.Lock()
-	defer w.io.Unlock()
-	if err := w.syncStripeUnitsOnDiskLocked(n, m); err != nil {
-		if err := a.markDiskFailed(m, err); err != nil {
-			return err
-		}
-		return m.failureCause()
+	if err := batch.add(n, w); err != nil {
+		return a.failRebuild(m, err)
 	}
 	return nil
 }

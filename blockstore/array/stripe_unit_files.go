@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -157,4 +158,52 @@ func (s *fileState) syncStripeUnitsOnDiskLocked(n *inode, m *memberDisk) error {
 		c.dirty, c.needDirSync = [2]bool{}, false
 	}
 	return nil
+}
+
+// unitFileBatch collects stripe unit files on one disk, to sync them together. It has its own
+// handles, so the array's files may be closed or deleted in the meantime.
+type unitFileBatch struct {
+	m     *memberDisk
+	files []vfs.File
+	dirs  []string
+}
+
+// add adds the files that hold unsynced stripe units of n.
+func (b *unitFileBatch) add(n *inode, state *fileState) error {
+	c := &state.unitFiles[b.m.diskIndex]
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for fileKind, dirty := range c.dirty {
+		if !dirty || c.m != b.m {
+			continue
+		}
+		f, err := b.m.fs.OpenWrite(stripeUnitPath(b.m.dir, n.id, fileKind))
+		if err != nil {
+			return err
+		}
+		b.files = append(b.files, f)
+		if dir := stripeUnitDir(b.m.dir, n.id); !slices.Contains(b.dirs, dir) {
+			b.dirs = append(b.dirs, dir)
+		}
+	}
+	return nil
+}
+
+// sync makes the files and their names durable.
+func (b *unitFileBatch) sync() error {
+	if err := vfs.SyncFiles(b.files...); err != nil {
+		return err
+	}
+	for _, dir := range b.dirs {
+		if err := b.m.fs.SyncDir(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *unitFileBatch) close() {
+	for _, f := range b.files {
+		_ = f.Close() // nothing was written through this handle
+	}
 }
