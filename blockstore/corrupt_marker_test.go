@@ -382,7 +382,7 @@ func TestScrubberVerifiesOneVolumeInOrderAndSavesItsProgress(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 
-	for _, want := range []ScrubCursor{{}, {Started: time.UnixMilli(1234), Done: 3, End: 32}} {
+	for _, want := range []ScrubCursor{{}, {Started: time.UnixMilli(1234), Done: 3, End: 32}, {Started: time.UnixMilli(1234), Done: 3, RunningTime: time.Hour}} {
 		if want.Done > 0 {
 			require.NoError(t, scrubber.SaveCursor(want))
 		}

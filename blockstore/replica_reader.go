@@ -50,6 +50,8 @@ type Reader struct {
 	verify   bool
 	cacheKey finalizedEntry // key for caching the open files on Close; zero if not cacheable
 	scratch  []byte         // checksum buffer, used if the caller passes none
+	// isBackground is set if no client waits for the data, so that the scrub need not yield.
+	isBackground bool
 
 	// last and pending are chunk checksums to use instead of those in the meta file. The former is
 	// for a partial last chunk, whose stored checksum an append could change. The latter is for a
@@ -287,6 +289,9 @@ func (r *Reader) EndOffset() int64 { return r.end }
 // is nil. The length of data must be a multiple of the chunk size. It returns the number of data
 // bytes; only the last chunk may be partial. At the end it returns 0, io.EOF.
 func (r *Reader) Read(data, sums []byte) (int, error) {
+	if !r.isBackground {
+		r.vol.recordClientActivity()
+	}
 	if r.next >= r.end {
 		return 0, io.EOF
 	}

@@ -279,6 +279,7 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 	if end <= r.written {
 		return nil
 	}
+	r.vol.recordClientActivity()
 	// After pipeline recovery, the client resends bytes that are already stored.
 	fresh := data[r.written-offset:]
 	out, err := w.packetChecksumsForMetaFile(offset, data, sums)

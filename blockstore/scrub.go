@@ -62,6 +62,7 @@ func (r *Reader) readToEnd(ctx context.Context, buf []byte, throttle func(contex
 	if r.sum.chunk > int64(len(buf)) {
 		buf = make([]byte, r.sum.chunk)
 	}
+	r.isBackground = true
 	buf = buf[:r.sum.alignDownToChunk(int64(len(buf)))]
 	for {
 		err := ctx.Err()
@@ -89,6 +90,7 @@ type ScrubStats struct{ Replicas, Bytes, Corrupt int64 }
 type redundantFS interface {
 	VerifyFile(ctx context.Context, name string, wait func(context.Context, int) error) error
 	VerifyMetadata() error
+	CountActiveDisks() int
 	LacksStripeUnits(name string) bool
 	// ReleaseReservedSpace makes room for a small file on full disks.
 	ReleaseReservedSpace()
@@ -149,8 +151,33 @@ func (sc *Scrubber) VerifyMetadata() error {
 	return nil
 }
 
-// UsedBytes returns the number of bytes used by the volume's replicas.
-func (sc *Scrubber) UsedBytes() int64 { return sc.v.used.Load() }
+// CountDisks returns the number of disks that share the volume's reads.
+func (sc *Scrubber) CountDisks() int {
+	if sc.v.redundant == nil {
+		return 1
+	}
+	return max(1, sc.v.redundant.CountActiveDisks())
+}
+
+// EstimatePassBytes returns the number of bytes that Verify reads for all replicas of the volume.
+// On an array, it reads each replica twice, the second time with its parity.
+func (sc *Scrubber) EstimatePassBytes() int64 {
+	used := sc.v.used.Load()
+	if disks := int64(sc.CountDisks()); disks > 1 {
+		return 2*used + used/(disks-1)
+	}
+	return used
+}
+
+// TakeClientActivity reports whether replicas of the volume have been read or written since the
+// last call, other than for verification.
+func (sc *Scrubber) TakeClientActivity() bool { return sc.v.hasClientActivity.Swap(false) }
+
+func (v *volume) recordClientActivity() {
+	if !v.hasClientActivity.Load() { // a store for each packet would contend for the cache line
+		v.hasClientActivity.Store(true)
+	}
+}
 
 // ReplicasCreatedAfter returns the IDs of the volume's finalized blocks that were allocated after
 // the block with the given dfs.BlockID.SequenceNumber, oldest first.
@@ -221,6 +248,8 @@ type ScrubCursor struct {
 	Started time.Time   // start time of the current scrub pass
 	Done    dfs.BlockID // last replica that the current scrub pass has verified
 	End     dfs.BlockID // the volume's newest replica when the scrub pass began
+	// RunningTime is the time that the pass has taken, without the DataNode's downtime.
+	RunningTime time.Duration
 }
 
 // scrubFile is the name of the file that stores a volume's scrub progress.
@@ -242,10 +271,14 @@ func (sc *Scrubber) LoadCursor() (ScrubCursor, error) {
 	started, startedErr := strconv.ParseInt(p["started"], 10, 64)
 	done, doneErr := strconv.ParseUint(p["done"], 10, 64)
 	end, endErr := strconv.ParseUint(p["end"], 10, 64)
-	if err := errors.Join(startedErr, doneErr, endErr); err != nil {
+	running, runningErr := strconv.ParseInt(cmp.Or(p["running"], "0"), 10, 64)
+	if err := errors.Join(startedErr, doneErr, endErr, runningErr); err != nil {
 		return ScrubCursor{}, fmt.Errorf("blockstore: %s: %w", name, err)
 	}
-	return ScrubCursor{Started: time.UnixMilli(started), Done: dfs.BlockID(done), End: dfs.BlockID(end)}, nil
+	return ScrubCursor{
+		Started: time.UnixMilli(started), Done: dfs.BlockID(done), End: dfs.BlockID(end),
+		RunningTime: time.Duration(running) * time.Millisecond,
+	}, nil
 }
 
 // SaveCursor durably stores the volume's scrub progress.
@@ -258,6 +291,9 @@ func (sc *Scrubber) SaveCursor(c ScrubCursor) error {
 		"started":       strconv.FormatInt(c.Started.UnixMilli(), 10),
 		"done":          strconv.FormatUint(uint64(c.Done), 10),
 		"end":           strconv.FormatUint(uint64(c.End), 10),
+	}
+	if c.RunningTime > 0 {
+		p["running"] = strconv.FormatInt(c.RunningTime.Milliseconds(), 10)
 	}
 	p["checksum"] = p.computeCRC32C()
 	return sc.v.writeProperties(sc.v.pool+"/"+scrubFile, p)

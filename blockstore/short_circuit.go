@@ -55,6 +55,7 @@ func (s *Store) OpenSharedFiles(b dfs.Block) (*SharedFiles, error) {
 	case r.vol.storageType == dfs.StorageRAMDisk:
 		reason = "is on RAM_DISK, where Hadoop's client would skip checksums"
 	default:
+		r.vol.recordClientActivity()
 		return files, nil
 	}
 	_ = r.Close() // closing read-only files cannot lose data

@@ -56,6 +56,8 @@ type volume struct {
 	// lastCreateFailed keeps WriteReplica from logging replicas for which replay would find no room.
 	lastCreateFailed atomic.Bool
 
+	hasClientActivity atomic.Bool // see Scrubber.TakeClientActivity
+
 	lifecycle atomic.Int32 // one of the states below
 
 	deferred atomic.Pointer[deferredLoad] // nil once all replicas are loaded

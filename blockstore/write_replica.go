@@ -51,6 +51,7 @@ func (c chunkChecksummer) computeChunkChecksums(data []byte) (sums []byte) {
 
 // createLoggedReplicaFiles completes a new replica whose record is durable, and unlocks r.io.
 func (s *Store) createLoggedReplicaFiles(r *replica, rec *walRecord) (Replica, error) {
+	r.vol.recordClientActivity()
 	r.dir = inFinalized
 	err := r.vol.createFinalizedDirIfMissing(r.id)
 	if err == nil {

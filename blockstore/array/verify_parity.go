@@ -109,6 +109,16 @@ func (a *Array) VerifyFile(ctx context.Context, name string, throttle func(conte
 	return errors.Join(err, a.dropFileReference(n, w))
 }
 
+// CountActiveDisks returns the number of disks that hold all their stripe units. It does no I/O.
+func (a *Array) CountActiveDisks() (count int) {
+	for _, m := range a.memberDisks() {
+		if m.hasState(Active) {
+			count++
+		}
+	}
+	return count
+}
+
 // LacksStripeUnits reports whether an active disk has lost or truncated a file with stripe units of
 // the named file. It reads no data, and a concurrent change may mislead it. VerifyFile repairs it.
 func (a *Array) LacksStripeUnits(name string) bool {

@@ -366,3 +366,12 @@ func TestZeroIsNeverTreatedAsUnset(t *testing.T) {
 		require.True(t, now != k.DefaultText() || k.DefaultText() == "0" || k.DefaultText() == "", "%s=0 is taken for %s", k.Name, now)
 	}
 }
+
+func TestOnlyASetScrubRateIsALimit(t *testing.T) {
+	dn, err := loadDataNodeConfig(t)
+	require.NoError(t, err)
+	require.False(t, dn.DataNode.Limits.ScrubBandwidthIsLimit)
+	dn, err = loadDataNodeConfig(t, "dfs.block.scanner.volume.bytes.per.second=1m")
+	require.NoError(t, err)
+	require.True(t, dn.DataNode.Limits.ScrubBandwidthIsLimit)
+}

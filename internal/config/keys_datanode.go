@@ -96,7 +96,7 @@ var dataNodeKeys = []site.Key{
 		Doc:           "maximum number of degraded reads that a DataNode computes at a time; one that waits for its client does not count"},
 	{Name: "dfs.block.scanner.volume.bytes.per.second", ReadBy: dataNode, Kind: site.Size,
 		StructDefault: "1m",
-		Doc:           "maximum rate at which each volume is scrubbed (bytes per second); 0: no scrubbing"},
+		Doc:           "maximum rate at which each disk is scrubbed (bytes per second); unless it is set, the rate rises to meet the scan period; 0: no scrubbing"},
 	// Settings are applied in order. The scan period must come after the scan bandwidth, because a
 	// negative period disables the block scanner by overriding the bandwidth.
 	{Name: "dfs.datanode.scan.period.hours", ReadBy: dataNode, Kind: site.Duration, Unit: time.Hour,

@@ -120,7 +120,7 @@ type Limits struct {
 	TransferBandwidth int64         // bytes/s for re-replication; 0 is unlimited
 	BalanceBandwidth  int64         // initial balancer bandwidth in bytes/s; default 100 MiB
 	BalanceMoves      int           // maximum concurrent balancer moves; default 100
-	ScrubBandwidth    int64         // scrub bytes/s per volume; default 1 MiB; negative disables it
+	ScrubBandwidth    int64         // scrub bytes/s per disk; default 1 MiB; negative disables it
 	ScrubPeriod       time.Duration // time between the starts of scrub passes; default 3 weeks
 	ReportReplicas    int           // replicas per RPC of a full block report
 	GroupBandwidth    int64         // bytes/s read for parity encoding and reconstruction; 0 is unlimited
@@ -128,6 +128,8 @@ type Limits struct {
 	// DirectoryScanInterval is the time between two searches for vanished replica files. The
 	// default is 6 hours, and a negative value disables them.
 	DirectoryScanInterval time.Duration
+	// ScrubBandwidthIsLimit keeps a scrub from exceeding ScrubBandwidth to meet ScrubPeriod.
+	ScrubBandwidthIsLimit bool
 	// Rebuilds limits concurrent parity encoding, reconstruction and parity scrub tasks. The
 	// default is 8, as in HDFS; lower values leave the network underused.
 	Rebuilds int

@@ -79,6 +79,7 @@ type sharedState struct {
 	verifying     map[dfs.BlockID]bool
 	failedVolumes map[string]bool // directories that were unusable at the last heartbeat
 	scrubbing     map[string]bool // storage ids of the volumes that have a running volumeScanner
+	overdueScrubs []string        // directories of the volumes whose scrubs are overdue
 	verifiers     chan struct{}   // semaphore that limits concurrent replica verifications
 	// suspects is a semaphore that limits how many replicas can await verification after readers
 	// reported checksum errors.

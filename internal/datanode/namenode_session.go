@@ -252,6 +252,7 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 		SlowPeers: slow.peers, SlowDisks: slow.disks, Arrays: s.dn.RAIDArrayStatuses(), BlockKey: s.dn.portSecurity.currentBlockKeyID(s.addr),
 		Digests: digests, TxIDEpoch: served.TxIDEpoch, TxID: served.TxID, Observed: s.takeObservations(volumes),
 		Incarnation: s.dn.incarnation.Load(), ChangedPaths: s.dn.ListChangedPaths(volumes), Quarantined: quarantined, Purgeable: purgeable,
+		OverdueScrubs: s.dn.listOverdueScrubs(),
 	})
 	s.dn.counters.Times.Heartbeats.Add(1, time.Since(begun))
 	s.mu.Lock()

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
+	"sort"
 	"time"
 
 	"redoubt/blockstore"
+	"redoubt/dfs"
 	"redoubt/internal/backoff"
-	"redoubt/internal/throttle"
 )
 
 // The scanner first saves its position soon after startup, so that it makes progress even in a
@@ -18,8 +20,18 @@ const (
 	maxCursorSave   = 5 * time.Minute
 )
 
-// overdueWarningInterval is the minimum time between warnings that a scrub is behind schedule.
+// overdueWarningInterval is the minimum time between warnings that a scrub is overdue.
 const overdueWarningInterval = 24 * time.Hour
+
+// clientIdleTime is how long after the last read or write of a client a volume counts as idle.
+const clientIdleTime = time.Second
+
+// scrubBurst is the delay that the scanner may make up for by exceeding its rate.
+const scrubBurst = 100 * time.Millisecond
+
+// maxScrubReadTime is the most that one read adds to the running time of a pass. A longer one means
+// that the machine was suspended, or that the volume has stalled, which is reported separately.
+const maxScrubReadTime = 10 * time.Second
 
 // volumeScanner verifies all replicas of one volume once per period, at a limited rate. Without it,
 // a corrupt replica of a rarely read block might be found only after the others are lost. It is the
@@ -31,7 +43,7 @@ type volumeScanner struct {
 	dn     *DataNode
 	volume *blockstore.Scrubber
 	log    *slog.Logger
-	rate   *throttle.Rate
+	dir    string
 	period time.Duration
 
 	cursor       blockstore.ScrubCursor
@@ -39,6 +51,12 @@ type volumeScanner struct {
 	savedAt      time.Time
 	saveInterval time.Duration
 	warnedAt     time.Time
+
+	progress     float64   // the verified share of the pass's replicas
+	resumedAt    time.Time // when the last pause ended
+	nextRead     time.Time // when the rate allows another read
+	clientSeenAt time.Time
+	isOverdue    bool
 }
 
 // startVolumeScanners starts a scanner for each healthy volume that has none.
@@ -61,7 +79,7 @@ func (dn *DataNode) startVolumeScanners(volumes []blockstore.VolumeState) {
 			dn:           dn,
 			volume:       volume,
 			log:          dn.cfg.Log.With("dir", v.Dir),
-			rate:         throttle.New(limits.ScrubBandwidth),
+			dir:          v.Dir,
 			period:       limits.ScrubPeriod,
 			savedAt:      time.Now(),
 			saveInterval: firstCursorSave,
@@ -85,6 +103,7 @@ func (s *volumeScanner) run() {
 	s.saved = cursor
 	for s.isRunning() {
 		s.continueScanPass()
+		s.setOverdue(false)
 		s.saveCursor()
 		// Sleep in short steps, so that the scanner exits soon if its volume is removed.
 		for s.isRunning() && s.timeUntilNextPass() > 0 {
@@ -98,7 +117,29 @@ func (s *volumeScanner) isRunning() bool { return s.dn.ctx.Err() == nil && s.vol
 // throttle waits until the scanner may read more. It fails once the volume has failed, so that the
 // scanner closes its files.
 func (s *volumeScanner) throttle(ctx context.Context, bytes int) error {
-	return cmp.Or(s.rate.Wait(ctx, bytes), s.volume.Err())
+	now, limits := time.Now(), &s.dn.cfg.Limits
+	if s.volume.TakeClientActivity() {
+		s.clientSeenAt = now
+	}
+	c := scrubConditions{
+		passBytes:  s.volume.EstimatePassBytes(),
+		disks:      s.volume.CountDisks(),
+		hasClients: now.Sub(s.clientSeenAt) < clientIdleTime,
+		isBehind:   now.Sub(s.cursor.Started).Seconds() > s.progress*scrubScheduleShare*s.period.Seconds(),
+	}
+	// Downtime makes no scrub overdue: it catches up by itself, and an operator could do nothing.
+	s.setOverdue(s.cursor.RunningTime > s.period || c.isRateTooLow(limits))
+
+	cost := time.Duration(float64(bytes) / c.computeRate(limits) * float64(time.Second))
+	wait := max(s.nextRead.Sub(now), -scrubBurst) + cost
+	s.nextRead = now.Add(wait)
+	pause := max(wait, c.computeRest(now.Sub(s.resumedAt)))
+	if pause > 0 {
+		_ = backoff.Sleep(ctx, pause) // its error is that of ctx
+	}
+	s.cursor.RunningTime += min(time.Since(s.resumedAt), pause+maxScrubReadTime)
+	s.resumedAt = time.Now()
+	return cmp.Or(ctx.Err(), s.volume.Err())
 }
 
 // timeUntilNextPass returns the time until the next volume scan, or 0 if the clock went back.
@@ -120,21 +161,29 @@ func (s *volumeScanner) isNextPassDue() bool {
 func (s *volumeScanner) continueScanPass() {
 	begin := s.isNextPassDue()
 	if begin {
-		s.cursor = blockstore.ScrubCursor{Started: time.Now()}
+		// The period follows the wall clock, which also runs while the machine is suspended.
+		s.cursor = blockstore.ScrubCursor{Started: time.Now().Round(0)}
 		if err := s.volume.VerifyMetadata(); err != nil {
 			s.log.Warn("cannot verify the metadata of an array", "err", err)
 		}
+	} else if time.Since(s.cursor.Started) > s.period {
+		s.log.Info("the scrub is behind; resuming its pass", "started", s.cursor.Started)
 	}
-	ids := s.volume.ReplicasCreatedAfter(s.cursor.Done)
+	ids := s.volume.ReplicasCreatedAfter(0)
 	if begin && len(ids) > 0 {
 		s.cursor.End = ids[len(ids)-1].SequenceNumber()
 	}
 	var total blockstore.ScrubStats
-	for _, id := range ids {
+	done, inPass := countReplicasUpTo(ids, s.cursor.Done), countReplicasUpTo(ids, s.cursor.End)
+	s.resumedAt = time.Now()
+	for i, id := range ids[done:] {
 		if s.isNextPassDue() {
 			break
 		}
-		s.warnIfScanBehindSchedule()
+		s.progress = 1
+		if done+i < inPass {
+			s.progress = float64(done+i) / float64(inPass)
+		}
 		stats, err := s.volume.Verify(s.dn.ctx, id, s.throttle)
 		s.dn.counters.ScrubbedBytes.Add(stats.Bytes)
 		if err != nil || s.volume.Err() != nil {
@@ -154,19 +203,39 @@ func (s *volumeScanner) continueScanPass() {
 	}
 }
 
-// warnIfScanBehindSchedule logs a warning if the volume scan has taken longer than the scan period,
-// or if its rate is too low.
-func (s *volumeScanner) warnIfScanBehindSchedule() {
-	used := s.volume.UsedBytes()
-	needed := int64(float64(used) / s.period.Seconds())
-	behind := needed > s.rate.Get() || time.Since(s.cursor.Started) > s.period
-	if !behind || time.Since(s.warnedAt) < overdueWarningInterval {
+// countReplicasUpTo returns how many of the sorted ids have at most the given sequence number.
+func countReplicasUpTo(ids []dfs.BlockID, last dfs.BlockID) int {
+	return sort.Search(len(ids), func(i int) bool { return ids[i].SequenceNumber() > last })
+}
+
+// setOverdue records for the heartbeats whether the pass takes longer than its period.
+func (s *volumeScanner) setOverdue(isOverdue bool) {
+	if isOverdue && time.Since(s.warnedAt) >= overdueWarningInterval {
+		s.warnedAt = time.Now()
+		s.log.Warn("the scrub is behind: it can't verify every replica within its period; "+
+			"unset dfs.block.scanner.volume.bytes.per.second, or raise dfs.datanode.scan.period.hours",
+			"period", s.period, "started", s.cursor.Started, "bytes", s.volume.EstimatePassBytes())
+	}
+	if isOverdue == s.isOverdue {
 		return
 	}
-	s.warnedAt = time.Now()
-	s.log.Warn("the scrub is behind: it can't verify every replica within its period; "+
-		"raise dfs.block.scanner.volume.bytes.per.second or dfs.datanode.scan.period.hours",
-		"period", s.period, "started", s.cursor.Started, "bytes", used, "rate", s.rate.Get(), "needed", needed)
+	s.isOverdue = isOverdue
+	state := s.dn.state
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	if isOverdue {
+		state.overdueScrubs = append(state.overdueScrubs, s.dir)
+	} else {
+		i := slices.Index(state.overdueScrubs, s.dir)
+		state.overdueScrubs = slices.Delete(state.overdueScrubs, i, i+1)
+	}
+}
+
+// listOverdueScrubs returns the directories of the volumes whose scrubs are overdue.
+func (dn *DataNode) listOverdueScrubs() []string {
+	dn.state.mu.Lock()
+	defer dn.state.mu.Unlock()
+	return slices.Sorted(slices.Values(dn.state.overdueScrubs))
 }
 
 // saveCursor saves the scan position if it has changed.

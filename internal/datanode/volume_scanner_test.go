@@ -22,21 +22,27 @@ import (
 
 const scrubTestBlock = 1000 // replica size in bytes; also each volume's scan rate per second
 
-// volumeScannerFixture runs only the volume scanners of a two-volume DataNode, on virtual time.
+// volumeScannerFixture runs only the volume scanners of a DataNode, on virtual time.
 type volumeScannerFixture struct {
 	t      *testing.T
 	store  *blockstore.Store
 	period time.Duration
 	log    bytes.Buffer
+
+	rate      int64
+	isRateSet bool
+	overdue   []string // the overdue scrubs just before the last scan stopped
 }
 
 func newVolumeScannerFixture(t *testing.T, period time.Duration) *volumeScannerFixture {
-	store, err := blockstore.Open(blockstore.Config{
-		FS: vfs.NewMem(), Cluster: testCluster, Volumes: []blockstore.VolumeConfig{{Dir: "/d1"}, {Dir: "/d2"}},
-	})
+	return newScannerFixtureWithVolumes(t, period, blockstore.VolumeConfig{Dir: "/d1"}, blockstore.VolumeConfig{Dir: "/d2"})
+}
+
+func newScannerFixtureWithVolumes(t *testing.T, period time.Duration, volumes ...blockstore.VolumeConfig) *volumeScannerFixture {
+	store, err := blockstore.Open(blockstore.Config{FS: vfs.NewMem(), Cluster: testCluster, Volumes: volumes})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, store.Close()) })
-	return &volumeScannerFixture{t: t, store: store, period: period}
+	return &volumeScannerFixture{t: t, store: store, period: period, rate: scrubTestBlock, isRateSet: true}
 }
 
 // writeReplicas writes count replicas to each volume.
@@ -60,10 +66,13 @@ func (f *volumeScannerFixture) scanForDuration(d time.Duration) int64 {
 	ctx, cancel := context.WithTimeout(f.t.Context(), d)
 	defer cancel()
 	dn := &DataNode{ctx: ctx, state: &sharedState{store: f.store, scrubbing: map[string]bool{}}}
-	dn.cfg.Limits = Limits{ScrubBandwidth: scrubTestBlock, ScrubPeriod: f.period}
+	dn.cfg.Limits = Limits{ScrubBandwidth: f.rate, ScrubBandwidthIsLimit: f.isRateSet, ScrubPeriod: f.period}
 	dn.cfg.Log = slog.New(slog.NewTextHandler(&f.log, nil))
 	dn.startVolumeScanners(f.store.Volumes())
+	<-time.After(d - time.Nanosecond)
+	f.overdue = dn.listOverdueScrubs()
 	dn.tasks.wg.Wait()
+	require.Empty(f.t, dn.listOverdueScrubs(), "no scanner is left")
 	return dn.counters.BlocksScrubbed.Load()
 }
 
@@ -88,6 +97,7 @@ func TestVolumeScannerWarnsWhenBehindSchedule(t *testing.T) {
 		r.writeReplicas(20)
 		r.scanForDuration(time.Second)
 		require.Contains(t, r.log.String(), "the scrub is behind", "the rate is too low")
+		require.Equal(t, []string{"/d1", "/d2"}, r.overdue)
 	})
 	synctest.Test(t, func(t *testing.T) {
 		r := newVolumeScannerFixture(t, time.Hour)
@@ -96,6 +106,8 @@ func TestVolumeScannerWarnsWhenBehindSchedule(t *testing.T) {
 		<-time.After(2 * time.Hour)
 		r.scanForDuration(time.Second)
 		require.Contains(t, r.log.String(), "the scrub is behind", "the DataNode was down")
+		require.NotContains(t, r.log.String(), "WARN")
+		require.Empty(t, r.overdue)
 	})
 }
 

@@ -190,6 +190,12 @@ func addVolumeProblems(list *health.Problems, node *dfs.DataNodeInfo, report vol
 			fmt.Sprintf("DataNode %s keeps %d MiB of quarantined files that no file needs", node.TransferAddr(), report.purgeable>>20),
 			"To free the space, run fs dfsadmin -purgeQuarantine.")
 	}
+	for _, dir := range report.overdueScrubs {
+		list.Add(health.DataNodeScrubOverdue, health.Warning,
+			"the scrub of volume "+dir+" of DataNode "+node.TransferAddr()+" is overdue: a pass takes longer than its period",
+			"Unset dfs.block.scanner.volume.bytes.per.second, and restart the DataNode. If it is not set, "+
+				"the disk is too slow or too busy: check it, or raise dfs.datanode.scan.period.hours.")
+	}
 	for i := range report.arrays {
 		list.AddRAIDVolume(node.TransferAddr(), &report.arrays[i])
 	}

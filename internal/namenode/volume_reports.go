@@ -11,9 +11,10 @@ import (
 
 // volumeReport holds the failed and the RAID-5 volumes in a DataNode's heartbeat. It is immutable.
 type volumeReport struct {
-	failed       []string          // directories of the failed volumes
-	arrays       []dfs.ArrayStatus // RAID-5 volumes
-	changedPaths []string
+	failed        []string          // directories of the failed volumes
+	arrays        []dfs.ArrayStatus // RAID-5 volumes
+	changedPaths  []string
+	overdueScrubs []string
 
 	quarantined, purgeable int64 // in bytes
 }
@@ -28,14 +29,14 @@ type volumeTracker struct {
 func (v *volumeTracker) recordHeartbeat(req *control.HeartbeatRequest) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if len(req.FailedVolumes)+len(req.Arrays)+len(req.ChangedPaths) == 0 && req.Quarantined == 0 {
+	if len(req.FailedVolumes)+len(req.Arrays)+len(req.ChangedPaths)+len(req.OverdueScrubs) == 0 && req.Quarantined == 0 {
 		delete(v.reports, req.UUID)
 		return
 	}
 	if v.reports == nil {
 		v.reports = map[string]volumeReport{}
 	}
-	v.reports[req.UUID] = volumeReport{req.FailedVolumes, req.Arrays, req.ChangedPaths, req.Quarantined, req.Purgeable}
+	v.reports[req.UUID] = volumeReport{req.FailedVolumes, req.Arrays, req.ChangedPaths, req.OverdueScrubs, req.Quarantined, req.Purgeable}
 }
 
 // lookupReport returns the latest report of a DataNode.

@@ -69,6 +69,7 @@ type operator struct {
 	firewalled atomic.Pointer[string] // an address that no DataNode can connect to
 	clockSkew  atomic.Int64           // of the last NameNode
 	blockSize  atomic.Int64           // the default for new files
+	scrubRate  atomic.Int64           // 0 if it is not set
 	addrs      sync.Map               // of the DataNodes that have started, which they keep
 }
 
@@ -132,6 +133,9 @@ func (o *operator) configureNameNode(c *namenode.Config, rc *remedyCluster) {
 }
 
 func (o *operator) configureDataNode(i int, c *dataserver.Config) {
+	if rate := o.scrubRate.Load(); rate > 0 {
+		c.DataNode.Limits.ScrubBandwidth, c.DataNode.Limits.ScrubBandwidthIsLimit = rate, true
+	}
 	c.DataNode.FS = o.newFS()
 	c.DataNode.Timeouts.Heartbeat = 50 * time.Millisecond
 	if addr, ok := o.addrs.Load(i); ok {

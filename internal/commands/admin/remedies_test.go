@@ -249,6 +249,18 @@ func decommissionFirstDataNode(o *operator) {
 
 var dataNodeRemedies = []remedyCase{
 	{
+		code: health.DataNodeScrubOverdue,
+		cause: func(o *operator) {
+			o.put("/f", 2<<20, 1) // three weeks have fewer seconds
+			o.scrubRate.Store(1)
+			o.startDataNode(0)
+		},
+		follow: func(o *operator) {
+			o.told("Unset dfs.block.scanner.volume.bytes.per.second").scrubRate.Store(0)
+			o.told("restart the DataNode").startDataNode(0)
+		},
+	},
+	{
 		code: health.DataNodeQuarantine, slow: true, cluster: remedyCluster{Config: withDataNodes(2)},
 		cause: func(o *operator) {
 			o.put("/f", 1<<20, 2)

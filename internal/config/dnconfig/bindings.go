@@ -155,6 +155,7 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 	},
 	"dfs.block.scanner.volume.bytes.per.second": {
 		site.BindWithZeroSubstitute(-1, func(c *datanode.Config) *int64 { return &c.Limits.ScrubBandwidth }),
+		site.BindFunc(limitScrubBandwidth),
 	},
 	"dfs.datanode.scan.period.hours": {
 		site.Bind(func(c *datanode.Config) *time.Duration { return &c.Limits.ScrubPeriod }),
@@ -218,6 +219,12 @@ var Bindings = config.BindReplacePolicy(func(c *server.Config) *client.WriteConf
 		site.Bind(func(c *datanode.Config) *[]string { return &c.ShortCircuit.SharedMemoryDirs }),
 	},
 })
+
+// limitScrubBandwidth is called only for a rate that is set, not for the default.
+func limitScrubBandwidth(c *datanode.Config, _ int64) error {
+	c.Limits.ScrubBandwidthIsLimit = true
+	return nil
+}
 
 func disableScrubIfPeriodNegative(c *datanode.Config, period time.Duration) error {
 	if period < 0 {

@@ -58,6 +58,7 @@ const (
 	DataNodePathChanged   Code = "datanode_path_changed"
 	DataNodeVolumeAbsent  Code = "datanode_volume_absent"
 	DataNodeQuarantine    Code = "datanode_quarantine"
+	DataNodeScrubOverdue  Code = "datanode_scrub_overdue"
 
 	NameNodeFailed           Code = "namenode_failed"
 	NameNodeDiverged         Code = "namenode_diverged"
@@ -83,7 +84,7 @@ func Codes() []Code {
 		BlocksOpenLowRedundancy, BlocksRecoveryWaiting, BlocksUnproven,
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare,
-		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail,
+		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail, DataNodeScrubOverdue,
 		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent, DataNodeQuarantine,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
 		NameNodeAuditLogFailed, NameNodeSafeMode, NameNodeCommitStalled,

@@ -163,6 +163,8 @@ type HeartbeatRequest struct {
 	// Quarantined is the size of the quarantined files in bytes, and Purgeable that of those that
 	// only dfsadmin -purgeQuarantine deletes.
 	Quarantined, Purgeable int64
+	// OverdueScrubs lists the volumes whose scrubs take longer than their period.
+	OverdueScrubs []string
 }
 
 // ShutdownReport names a DataNode that is stopping.
