@@ -181,6 +181,7 @@ func TestConsole(t *testing.T) {
 	b.checkRAIDRebuildConsolePage()
 	b.runActions(chromedp.Navigate("http://" + c.http + "/#/namenodes"))
 	evalJS[string](b, pageTextPromise)
+	b.checkArraysOnRedundancyPage()
 	b.checkStandbyNameNodeWebUI()
 	b.checkHadoopURLRedirects("http://" + c.http)
 	b.checkScreenshots(t, "http://"+c.http+"/")
@@ -371,6 +372,28 @@ func (b *browser) checkRAIDRebuildConsolePage() {
 	require.Equal(b.t, "rebuilding", evalJS[string](b, "document.querySelector('td .state').textContent"),
 		"the volume itself is marked")
 	require.LessOrEqual(b.t, evalJS[int](b, "document.documentElement.scrollWidth - innerWidth"), 0, "long names of volumes are broken")
+}
+
+// checkArraysOnRedundancyPage checks that the heading is true for a file that is only on an array.
+func (b *browser) checkArraysOnRedundancyPage() {
+	b.t.Helper()
+	for isDegraded, want := range map[bool]string{
+		false: `(?s)^A DataNode failure would lose only files with a replication factor of 1.*healthy\s+3 of 3`,
+		true:  `(?s)^1 RAID-5 array has no redundancy left.*degraded\s+2 of 3`,
+	} {
+		text := evalJS[string](b, fmt.Sprintf(`{
+			const real = fetch, Degraded = %t;
+			fetch = async (...args) => {
+				const d = await (await real(...args)).json();
+				const Members = ['active', 'active', Degraded ? 'failed' : 'active'].map((State) => ({ State }));
+				return new Response(JSON.stringify({ ...d, Risks: [], Arrays: [{ Node: '127.0.0.1:1', Array: { Degraded, Members, Rebuild: {} } }] }));
+			};
+			location.hash = '#/redundancy';
+			%s.finally(() => { fetch = real; });
+		}`, isDegraded, pageTextPromise))
+		require.Regexp(b.t, want, text)
+		b.visitPage("#/namenodes")
+	}
 }
 
 // downloadAccessibilityChecker fetches axe-core from the npm registry.

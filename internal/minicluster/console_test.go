@@ -70,6 +70,12 @@ func TestConsole(t *testing.T) {
 	d, _ = ask(nn, "datanodes")
 	require.Equal(t, storage, get(d, "Arrays", uuid, 0, "Storage"))
 	require.Equal(t, true, get(d, "Arrays", uuid, 0, "Degraded"))
+	d, _ = ask(nn, "redundancy")
+	isDegraded := map[any]any{}
+	for i := range get(d, "Arrays").([]any) {
+		isDegraded[get(d, "Arrays", i, "Array", "Storage")] = get(d, "Arrays", i, "Array", "Degraded")
+	}
+	require.Equal(t, true, isDegraded[storage])
 	d, _ = ask(nn, "protection?path="+url.QueryEscape("/<script>alert(1)</script>"))
 	require.Contains(t, get(d, "Summary"), "3 replicas, on RAID-5 arrays (DEGRADED)")
 	require.Equal(t, true, get(d, "Degraded"))

@@ -171,7 +171,7 @@ const (
 )
 
 // redundancyPageData returns the data of the web console's redundancy page: missing blocks, why
-// repairs are waiting, and the data that one more failure would lose.
+// repairs are waiting, the data that one more failure would lose, and the RAID-5 arrays.
 func (s *Server) redundancyPageData(*http.Request) (any, error) {
 	risks, all := s.nn.BlockHealthView().DataLossRisks(maxRiskBlocks)
 	stats := s.nn.BlockStats()
@@ -185,6 +185,16 @@ func (s *Server) redundancyPageData(*http.Request) (any, error) {
 			waiting = append(waiting, waitingBlocks{reason.Description(), count})
 		}
 	}
+	type locatedArray struct {
+		Node  string
+		Array dfs.ArrayStatus
+	}
+	var arrays []locatedArray
+	for _, r := range s.nn.StorageReports(dfs.ReportLive) {
+		for _, a := range s.nn.RAIDArrays(r.Node.UUID) {
+			arrays = append(arrays, locatedArray{r.Node.TransferAddr(), a})
+		}
+	}
 	return struct {
 		Counts   namespace.Counts
 		Blocks   blockmanager.Stats
@@ -192,7 +202,8 @@ func (s *Server) redundancyPageData(*http.Request) (any, error) {
 		Risks    []namenode.DataLossRisk
 		AllRisks bool
 		Waiting  []waitingBlocks
-	}{s.nn.NamespaceCounts(), stats, s.nn.BlockHealthView().MissingBlocks(maxShownMissing), risks, all, waiting}, nil
+		Arrays   []locatedArray
+	}{s.nn.NamespaceCounts(), stats, s.nn.BlockHealthView().MissingBlocks(maxShownMissing), risks, all, waiting, arrays}, nil
 }
 
 func (s *Server) snapshotsPageData(*http.Request) (any, error) {

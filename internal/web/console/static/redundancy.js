@@ -1,23 +1,32 @@
 import { h } from './dom.js';
 import {
-  dataNodeLinks, definitionList, fileLink, mutedNote, section, sortableTable,
+  dataNodeLinks, definitionList, fileLink, mutedNote, section, sortableTable, statusBadge,
 } from './components.js';
+import { describeVolume } from './datanodes.js';
 import { formatBytes, formatCount, pluralize } from './format.js';
 
 export const title = 'Redundancy';
+
+const describeActiveDisks = (disks) => `${disks.filter((m) => m.State === 'active').length} of ${disks.length}`;
 
 export function render(d, route) {
   const { Parity: p, Blocks: b, Stripes: s } = d.Blocks;
   const stale = d.Risks.find((r) => !r.Node); // blocks held only by stale DataNodes
   const most = d.Risks.find((r) => r.Node);
   const grouped = d.Counts.Groups + p.Candidates + p.Encodings > 0; // whether RAID-5 is in use
+  const arrays = d.Arrays ?? [];
+  const degraded = arrays.filter((a) => a.Array.Degraded || a.Array.Lost).length;
   const headline = b.Missing ? `${pluralize(b.Missing, 'block')} ${b.Missing === 1 ? 'is' : 'are'} missing`
     : stale ? `${pluralize(stale.Blocks, 'block is', 'blocks are')} only on stale DataNodes`
-    : most ? `One more failure could lose ${pluralize(most.Blocks, 'block')}` : 'No single DataNode failure would lose data';
+    : most ? `One more failure could lose ${pluralize(most.Blocks, 'block')}`
+    : degraded ? `${pluralize(degraded, 'RAID-5 array has', 'RAID-5 arrays have')} no redundancy left`
+    : 'A DataNode failure would lose only files with a replication factor of 1';
   return [
     h('h1', { tabindex: -1 }, headline),
     h('p', { class: 'lead' }, b.Missing || b.LowRedundancy ? 'Blocks are reconstructed automatically if a healthy replica or enough parity remains.'
-      : !most && !stale && 'This excludes files with a replication factor of 1.',
+      : !most && !stale && !degraded && 'All other files have a replica or parity on another DataNode.',
+      degraded > 0 && ' A file that is only on a degraded array is lost if another of its disks fails.',
+      arrays.length > 0 && ' An array protects against the failure of a disk, but not of its DataNode.',
       d.Blocks.Nodes.Stale > 0 && ' Replicas on stale DataNodes are treated as unavailable. They are re-replicated when those DataNodes are marked dead.'),
     d.Missing.length > 0 && section('Missing blocks', h('p', { class: 'nothing' }, 'These blocks are unreadable. They become readable again if the DataNodes that store them return.'),
       sortableTable(route, 'Missing blocks', [
@@ -32,6 +41,13 @@ export function render(d, route) {
         { id: 'bytes', label: 'Data at risk', num: true, by: (r) => r.Bytes, cell: (r) => formatBytes(r.Bytes) },
         { id: 'of', label: 'Example files', cell: (r) => h('span', null, (r.Files ?? []).map((f, i) => [i > 0 && ', ', fileLink(route, f)])) },
       ], d.Risks), !d.AllRisks && mutedNote('Only some of the low-redundancy blocks were examined, so more data may be at risk.')),
+    arrays.length > 0 && section('RAID-5 arrays',
+      sortableTable(route, 'RAID-5 arrays', [
+        { id: 'node', label: 'DataNode', by: (a) => a.Node, cell: (a) => dataNodeLinks(route, a.Node) },
+        { id: 'state', label: 'State', cell: (a) => statusBadge(...describeVolume(false, a.Array)) },
+        { id: 'disks', label: 'Active disks', num: true, cell: (a) => describeActiveDisks(a.Array.Members ?? []) },
+        { id: 'spares', label: 'Spares', num: true, cell: (a) => formatCount(a.Array.Spares?.length ?? 0) },
+      ], arrays)),
     d.Waiting.length > 0 && section('Blocks waiting for repair',
       sortableTable(route, 'Blocks waiting for repair', [
         { id: 'reason', label: 'Reason', cell: (w) => w.Reason },
