@@ -180,13 +180,8 @@ func (c *canvas) drawScatterPlot(frame box, points []point, xAxis, yAxis axis) {
 		c.drawText(left-8, y(v)+4, "end", "t s", yAxis.format(v))
 	}
 	var occupied []box
-	for i, p := range points {
+	for _, p := range points {
 		at := x(p.x)
-		for _, q := range points[:i] { // shift overlapping points apart
-			if math.Abs(at-x(q.x)) < 8 && math.Abs(y(p.y)-y(q.y)) < 9 {
-				at += 13
-			}
-		}
 		if p.high > p.low {
 			c.drawLine(at, y(p.low), at, y(p.high), "span "+p.class)
 		}
