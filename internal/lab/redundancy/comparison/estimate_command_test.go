@@ -38,7 +38,7 @@ func TestEstimateFitsOneScreenAndDrawsConclusions(t *testing.T) {
 		"--file-size 4KB":                     {"RS-6-3 4.00x", "RAID-5 across nodes 1.25x", "Use 3 replicas for files of 4 kB"},
 		"--disk-size 20TB --link-speed 1Gbit": {"5 x 20 TB", "1 Gbit/s"},
 		"--link-speed 1Mbit":                  {"rebuilds cannot keep up with failures"},
-		"--node-afr 0 --rack-afr 0":           {"depends on power outages"},
+		"--node-afr 0 --rack-afr 0":           {"RAID-5 + 2 replicas (2.50x) / RS-6-3 (1.50x) risk "},
 		"--racks 1 --rack-afr 100%":           {"Every scheme is likely to lose data"},
 
 		"--disk-afr 0 --node-afr 0 --rack-afr 0 --outages 0": {"no scheme loses data"},

@@ -16,7 +16,7 @@ type estimateReport struct{ *fleet.Comparison }
 // String formats the report: the verdict and the recommendations, the assumptions, a table of
 // estimates per redundancy scheme, and remarks on the table.
 func (r estimateReport) String() string {
-	text := wrapWords("", report.FormatVerdict(r.Comparison))
+	text := report.FormatVerdict(r.Comparison)
 	for _, line := range report.FormatRecommendations(r.Comparison) {
 		text += wrapWords("- ", line)
 	}

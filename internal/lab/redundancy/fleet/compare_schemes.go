@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"redoubt/internal/lab/redundancy/result"
@@ -76,8 +77,16 @@ func findLeast(schemes []SchemeEstimate, cost func(Estimate) float64) *SchemeEst
 // FindBaseline returns the software scheme against which others are weighed: three replicas, or
 // else the one with the least expected loss. It returns nil if no software scheme fits.
 func (c *Comparison) FindBaseline() *SchemeEstimate {
-	software := c.listFitting(func(s SchemeEstimate) bool { return s.Layout.Spare > 0 && s.Layout.ArrayData == 0 })
-	return cmp.Or(c.LookUp(result.Three), findLeast(software, Estimate.LostShare))
+	return cmp.Or(c.LookUp(result.Three), c.FindBestSoftware(math.Inf(1)))
+}
+
+// FindBestSoftware returns the software scheme with the least expected loss among those with at
+// most the given storage overhead, or nil if there is none.
+func (c *Comparison) FindBestSoftware(overhead float64) *SchemeEstimate {
+	const padding = 1.005 // a partial last stripe does not make a scheme more expensive
+	return findLeast(c.listFitting(func(s SchemeEstimate) bool {
+		return s.Layout.Spare > 0 && s.Layout.ArrayData == 0 && s.Overhead <= padding*overhead
+	}), Estimate.LostShare)
 }
 
 // UseCase is a need for which Recommend chooses a scheme. It chooses at the assumed failure rates,
@@ -96,11 +105,6 @@ const (
 type Advice struct {
 	UseCase UseCase
 	Scheme  result.Scheme
-	// Baseline is the scheme that Scheme matches, for BulkData and SlowNetwork.
-	Baseline result.Scheme
-	// DependsOn names an assumption within whose plausible range another scheme would be chosen, if
-	// there is one, for SyncedData.
-	DependsOn string
 }
 
 // Recommend returns a scheme for each use case that one of the compared schemes can serve.
@@ -127,19 +131,13 @@ func (c *Comparison) recommendAcrossNodes(baseline *SchemeEstimate) []Advice {
 	overhead := func(e Estimate) float64 { return e.Overhead }
 
 	bulk := findLeast(c.listFitting(matchesBaseline), overhead)
-	all := []Advice{{UseCase: BulkData, Scheme: bulk.Scheme, Baseline: baseline.Scheme}}
+	all := []Advice{{UseCase: BulkData, Scheme: bulk.Scheme}}
 	syncable := c.listFitting(func(s SchemeEstimate) bool { return isCandidate(s) && !s.Layout.Striped })
 	if best := findLeast(syncable, Estimate.LostShare); best != nil {
-		advice := Advice{UseCase: SyncedData, Scheme: best.Scheme}
-		for _, other := range syncable {
-			if loss := c.CompareLoss(best.Scheme, other.Scheme).Loss; loss.Order == Depends {
-				advice.DependsOn = loss.DependsOn[0]
-			}
-		}
-		all = append(all, advice)
+		all = append(all, Advice{UseCase: SyncedData, Scheme: best.Scheme})
 	}
 	if arrays := c.LookUp(result.RAIDReplicas); arrays != nil && matchesBaseline(*arrays) {
-		all = append(all, Advice{UseCase: SlowNetwork, Scheme: arrays.Scheme, Baseline: baseline.Scheme})
+		all = append(all, Advice{UseCase: SlowNetwork, Scheme: arrays.Scheme})
 	}
 	if cheapest := findLeast(c.listFitting(isCandidate), overhead); cheapest.Overhead < bulk.Overhead {
 		all = append(all, Advice{UseCase: ScratchData, Scheme: cheapest.Scheme})

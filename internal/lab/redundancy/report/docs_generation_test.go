@@ -15,7 +15,7 @@ import (
 
 const repositoryRoot = "../../../../"
 
-// The verdict, tables and chart in the README and in the documentation must be those of
+// The tables and chart in the README and in the documentation must be those of
 // the run in testdata/results.json. "make redundancy" records a new run; -update rewrites them.
 func TestRedundancyDocIsUpToDate(t *testing.T) {
 	data, err := os.ReadFile("testdata/results.json")
@@ -36,25 +36,23 @@ func TestRedundancyDocIsUpToDate(t *testing.T) {
 			e := r.Fleet.LookUp(s.Scheme)
 			return []string{formatRatio(s.Space.Ratio), FormatRisk(e.LossProbability), FormatLossPerPB(e.LostShare())}
 		})
-	overview.Groups = nil // the chart shows the families
 	rates, contrast := r.failureRatesTable(), r.contrastTable()
 	sections := map[string]string{
 		"protection":       formatMarkdownTable(protection),
 		"protection note":  wrap(protection.Note),
 		"performance":      formatMarkdownTable(performance),
 		"performance note": wrap(performance.Note),
-		"verdict":          wrap(r.Verdict()),
+		"equal cost":       formatMarkdownTable(newEqualCostTable(r.Fleet)),
 		"overview":         formatMarkdownTable(overview) + "\n" + wrap(DescribeSectorRisk(r.Fleet)),
 		"recommendations":  recommendations,
-		"measurements":     wrap(r.compareUsualDesigns()),
 		"rates":            formatMarkdownTable(rates) + "\n" + wrap(rates.Note),
 		"contrast":         formatMarkdownTable(contrast) + "\n" + wrap(contrast.Note),
 		"node losses":      formatMarkdownTable(r.expectedLossTables()[1]),
 	}
 	require.NotContains(t, fmt.Sprint(performance.Rows), busyMark, "the run must be recorded on an idle machine")
-	requireSectionsUpToDate(t, "README.md", sections, "verdict", "overview")
-	requireSectionsUpToDate(t, "docs/concepts/redundancy.md", sections, "verdict", "recommendations", "protection",
-		"protection note", "contrast", "measurements", "performance", "performance note", "node losses")
+	requireSectionsUpToDate(t, "README.md", sections, "overview")
+	requireSectionsUpToDate(t, "docs/concepts/redundancy.md", sections, "equal cost", "recommendations", "protection",
+		"protection note", "contrast", "performance", "performance note", "node losses")
 	requireSectionsUpToDate(t, "docs/concepts/reliability-model.md", sections, "rates")
 	requireSectionsUpToDate(t, "docs/guides/erasure-coding.md", sections, "protection", "protection note", "recommendations")
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"redoubt/internal/lab/redundancy/fleet"
+	"redoubt/internal/lab/redundancy/result"
 )
 
 // listEstimates returns the estimates of the schemes that fit the modeled cluster.
@@ -49,8 +50,32 @@ func (r *Report) failureRatesTable() Table {
 	return t
 }
 
-// contrastTable returns the figures behind the verdict: how each scheme compares with the baseline
-// over the plausible range of the failure rates.
+// newEqualCostTable returns the figures behind the verdict: how each hardware-style scheme compares
+// with software redundancy that takes no more space.
+func newEqualCostTable(c *fleet.Comparison) Table {
+	t := Table{
+		Name: "equal-cost", Title: "Loss relative to software at equal or lower cost",
+		Head: []string{"scheme", "relative to", "annual risk", "expected loss"},
+		Note: "Each ratio is for the assumed failure rates, followed by its extremes over their plausible range.",
+	}
+	describe := func(e *fleet.SchemeEstimate) string { return e.Scheme.Title() + " (" + formatRatio(e.Overhead) + ")" }
+	for _, scheme := range []result.Scheme{result.RAIDNode, result.RAIDReplicas} {
+		hardware := c.LookUp(scheme)
+		if hardware == nil {
+			continue
+		}
+		row := []string{describe(hardware), "no software scheme is as cheap", emptyCell, emptyCell}
+		if software := c.FindBestSoftware(hardware.Overhead); software != nil {
+			x := c.CompareLoss(scheme, software.Scheme)
+			row = []string{describe(hardware), describe(software), formatRatioWithRange(x.Risk), formatRatioWithRange(x.Loss)}
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+// contrastTable returns the figures behind the recommendations: how each scheme compares with the
+// baseline over the plausible range of the failure rates.
 func (r *Report) contrastTable() Table {
 	t := Table{
 		Name: "contrast", Title: "Loss relative to a software scheme", Head: []string{"scheme", "annual risk", "expected loss", "conclusion"},
@@ -62,9 +87,6 @@ func (r *Report) contrastTable() Table {
 		return t
 	}
 	t.Title = "Loss relative to " + baseline.Scheme.Title()
-	format := func(x fleet.Ratio) string {
-		return fmt.Sprintf("%s (%s to %s)", formatFactor(x.Assumed), formatFactor(x.Low), formatFactor(x.High))
-	}
 	for _, e := range r.listEstimates() {
 		if e.Scheme == baseline.Scheme {
 			continue
@@ -76,7 +98,7 @@ func (r *Report) contrastTable() Table {
 		if x.Risk.Order == fleet.Depends || x.Loss.Order == fleet.Depends {
 			conclusion = "depends on " + nameDecidingAssumptions(x)
 		}
-		t.Rows = append(t.Rows, []string{e.Scheme.Title(), format(x.Risk), format(x.Loss), conclusion})
+		t.Rows = append(t.Rows, []string{e.Scheme.Title(), formatRatioWithRange(x.Risk), formatRatioWithRange(x.Loss), conclusion})
 	}
 	return t
 }

@@ -97,7 +97,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		}
 	}
 	p.When = fmt.Sprintf("Measured on %s, in %s.", r.Run.Begun.UTC().Format("2 January 2006, 15:04 UTC"), formatSeconds(r.Run.Seconds))
-	add(section{ID: "summary", Title: "Summary", Text: r.compareUsualDesigns()},
+	add(section{ID: "summary", Title: "Summary"}, parts.lookupTables("equal-cost"),
 		parts.lookupTables("summary"), parts.lookupCharts("durability"), parts.lookupTables("performance"))
 	add(section{ID: "method", Title: "Method", Facts: r.describeBenchmarkSetup(),
 		Text: "Each scheme runs on its own cluster with a real NameNode, DataNodes and clients. Disks and " +

@@ -23,7 +23,8 @@ const emptyCell = "-" // marks a value that is not measured or not applicable
 
 // Tables returns all tables in report order.
 func (r *Report) Tables() []Table {
-	return append(r.benchmarkTables(), r.fleetDurabilityTable(), r.failureRatesTable(), r.contrastTable(), r.assumptionsTable())
+	return append(r.benchmarkTables(), r.fleetDurabilityTable(), r.failureRatesTable(),
+		newEqualCostTable(r.Fleet), r.contrastTable(), r.assumptionsTable())
 }
 
 func (r *Report) benchmarkTables() (all []Table) {
@@ -333,11 +334,10 @@ func (r *Report) performanceGoalsTable() Table {
 		switch {
 		case c.Missing != "":
 			got, met = c.Missing, emptyCell
+		case c.Busy:
+			got, met = got+busyMark, emptyCell
 		case c.Met:
 			met = "yes"
-		}
-		if c.Busy {
-			got += busyMark
 		}
 		t.Rows = append(t.Rows, []string{c.Text, got, sign + formatWithUnit(c.Want, c.Unit), met})
 	}

@@ -100,7 +100,7 @@ func (r *Report) performanceTable() Table {
 			"Rebuild traffic",
 		},
 		Note: "Emulated hardware: speeds are relative. Disk I/O and rebuild traffic are per byte, " +
-			"with background encoding. Degraded: a node is down, or a disk if that is fatal. The arrays " +
+			"with encoding but no churn. Degraded: a node is down, or a disk if that is fatal. The arrays " +
 			"are copy-on-write: no write hole, but no controller cache.",
 	}
 	return r.newSummaryTable(t, func(s *result.SchemeResult) []string {
@@ -206,48 +206,6 @@ func (r *Report) describeProtectionTable() string {
 		r.Run.Setup.Datanodes, r.Run.Setup.Racks, confirmed, injected, DescribeSectorRisk(r.Fleet)))
 }
 
-// compareUsualDesigns lists the measurements in which RAID-5 with two replicas is clearly better
-// than three replicas, and those in which it is clearly worse.
-func (r *Report) compareUsualDesigns() string {
-	hardware, software := r.Run.ResultForScheme(result.RAIDReplicas), r.Run.ResultForScheme(result.Three)
-	if hardware == nil || software == nil || hardware.Err != "" || software.Err != "" || len(r.Run.FaultToleranceViolations()) > 0 {
-		return ""
-	}
-	var better, worse []string
-	for _, m := range []struct {
-		name string
-		cost func(*result.SchemeResult) float64 // lower is better
-	}{
-		{"two lost nodes", func(s *result.SchemeResult) float64 {
-			share, _ := twoNodes.expectedLoss(s)
-			return share
-		}},
-		{"space", func(s *result.SchemeResult) float64 { return s.Space.Ratio }},
-		{"write speed", func(s *result.SchemeResult) float64 { return 1 / s.Write.Rate }},
-		{"hsync", func(s *result.SchemeResult) float64 { return s.Synced.Seconds }},
-		{"rebuild time", func(s *result.SchemeResult) float64 { return s.Rebuild.Seconds }},
-		{"rebuild traffic", func(s *result.SchemeResult) float64 { return s.Rebuild.NetPerByte }},
-	} {
-		const margin = 1.15
-		if a, b := m.cost(hardware), m.cost(software); margin*a < b {
-			better = append(better, m.name)
-		} else if margin*b < a {
-			worse = append(worse, m.name)
-		}
-	}
-	var clauses []string
-	if better != nil {
-		clauses = append(clauses, "wins on "+joinWords(better, "and"))
-	}
-	if worse != nil {
-		clauses = append(clauses, "loses on "+joinWords(worse, "and"))
-	}
-	if clauses == nil {
-		clauses = []string{"is a tie"}
-	}
-	return fmt.Sprintf("Measured against %s, %s %s.", software.Title, hardware.Title, strings.Join(clauses, ", and "))
-}
-
 // joinWords returns a list such as "disk, node or rack".
 func joinWords(words []string, conjunction string) string {
 	last := len(words) - 1
@@ -270,7 +228,11 @@ func (r *Report) WriteSummary(w io.Writer) error {
 		writeParagraph(text)
 		b.WriteByte('\n')
 	}
-	writeParagraph(r.Verdict())
+	if r.Verdict() == noVerdict {
+		writeParagraph(noVerdict)
+	} else {
+		b.WriteString(FormatVerdict(r.Fleet))
+	}
 	for _, text := range r.listRecommendations() {
 		fmt.Fprintln(&b, formatListItem(text, TextWidth))
 	}

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,21 +13,23 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-func TestMeasuredComparisonFollowsFromResults(t *testing.T) {
-	for want, change := range map[string]func(*result.Run){
-		"Measured against 3 replicas, RAID-5 + 2 replicas wins on space, write speed and rebuild " +
-			"traffic, and loses on two lost nodes and hsync.": func(*result.Run) {},
-		"loses on two lost nodes, hsync and rebuild time.": func(r *result.Run) {
-			r.ResultForScheme(result.RAIDReplicas).Rebuild.Seconds *= 3
-		},
-		"write speed, hsync and rebuild traffic, and loses on two lost nodes.": func(r *result.Run) {
-			r.ResultForScheme(result.RAIDReplicas).Synced.Seconds /= 10
-		},
-	} {
-		run := sampleRun()
-		change(run)
-		assert.Contains(t, New(run).compareUsualDesigns(), want)
+func TestUnreliableTimingDecidesNoGoal(t *testing.T) {
+	run := sampleRun()
+	run.Claims = []result.Goal{{Met: true, Busy: true}, {Busy: true}, {Met: true}, {}}
+	rows := New(run).performanceGoalsTable().Rows
+	for i, want := range []string{emptyCell, emptyCell, "yes", "no"} {
+		assert.Equal(t, want, rows[i][3])
 	}
+}
+
+func TestChartMovesLabelsButNotPoints(t *testing.T) {
+	points := []point{{x: 1, y: 1, label: "first"}, {x: 1, y: 1, label: "second"}}
+	svg := newScatterChart("", "", "", "", "", nil, points).wide.svg
+	markers := regexp.MustCompile(`<circle cx="\S+" cy="\S+"`).FindAllString(svg, -1)
+	require.Len(t, markers, 2)
+	assert.Equal(t, markers[0], markers[1])
+	assert.Contains(t, svg, ">first<")
+	assert.Contains(t, svg, ">second<")
 }
 
 func TestUnexpectedLossWithholdsVerdict(t *testing.T) {
@@ -36,7 +39,6 @@ func TestUnexpectedLossWithholdsVerdict(t *testing.T) {
 	r := New(run)
 	assert.Equal(t, noVerdict, r.Verdict())
 	assert.Empty(t, r.listRecommendations())
-	assert.Empty(t, r.compareUsualDesigns())
 }
 
 // The summary of the default schemes must fit on a terminal of 80 by 40 characters.
@@ -54,7 +56,7 @@ func TestSummaryFitsOneScreen(t *testing.T) {
 	assert.Contains(t, words, "Hardware-style RAID-5 inside a node safe 8.3% 17% 17% 29% 12.2 TB 1.25x 1.38x")
 	assert.Contains(t, words, "Software 2 replicas safe safe safe 1.5% 7.9% 7.54 GB 2.00x 2.20x")
 	assert.Contains(t, words, "RS-6-3 72 1.7x no 82 70 1.2 s 6.0x")
-	assert.Regexp(t, "^Use software redundancy: .* - Use RS-6-3 for large files.* Scheme ", words)
+	assert.Regexp(t, "^Use software redundancy if .* - Use RS-6-3 for large files.* Scheme ", words)
 	assert.Contains(t, words, "mostly single unreadable sectors")
 }
 

@@ -11,18 +11,28 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// This file puts the results of the reliability model into words. It calls a scheme safer than
-// another, or as safe, only if fleet.Contrast.Order says so.
+// defaultVerdict is the README's verdict, which holds for fleet.DefaultCluster. A test checks each
+// of its claims over the whole plausible range of the failure rates.
+const defaultVerdict = "Use software redundancy if you have several machines. Hardware-style " +
+	"RAID-5 survives a disk, but not its machine: parity across machines takes the same space, " +
+	"and is expected to lose 30 to 750 times less data. Two replicas on arrays do survive a " +
+	"machine, but erasure coding (RS-6-3) is expected to lose less, and stores large files in 60%" +
+	" of the space. Arrays are the choice for a single machine, and rebuild a disk without the " +
+	"network."
+
+// ratiosIntroduction replaces the verdict for other clusters. The ratios follow it.
+const ratiosIntroduction = "The ratios below divide the loss with arrays by that of the best software " +
+	"scheme that takes no more space. Their ranges cover all plausible failure rates."
 
 // noVerdict replaces the verdict and the recommendations if the cluster has misbehaved.
 const noVerdict = "There is no verdict, because a live fault did not have the expected result."
 
-// Verdict is like FormatVerdict, unless a live fault has contradicted the model.
+// Verdict is like chooseVerdict, unless a live fault has contradicted the model.
 func (r *Report) Verdict() string {
 	if len(r.Run.FaultToleranceViolations()) > 0 {
 		return noVerdict
 	}
-	return FormatVerdict(r.Fleet)
+	return chooseVerdict(r.Fleet)
 }
 
 // listRecommendations is like FormatRecommendations, but returns none without a verdict.
@@ -33,10 +43,10 @@ func (r *Report) listRecommendations() []string {
 	return FormatRecommendations(r.Fleet)
 }
 
-// FormatVerdict answers "hardware or software redundancy?" in at most three sentences. It weighs
-// RAID-5 inside a node, first alone and then with two replicas, against the usual software scheme.
-func FormatVerdict(c *fleet.Comparison) string {
+// chooseVerdict returns the paragraph that decides between hardware and software redundancy.
+func chooseVerdict(c *fleet.Comparison) string {
 	software, alone, combined := c.FindBaseline(), c.LookUp(result.RAIDNode), c.LookUp(result.RAIDReplicas)
+	across := c.LookUp(result.RAIDCluster)
 	switch {
 	case software == nil && alone != nil && c.Cluster.Nodes == 1:
 		return "Use hardware-style redundancy, because the software schemes need more than one node. " +
@@ -47,121 +57,47 @@ func FormatVerdict(c *fleet.Comparison) string {
 		return "There is no verdict, because it needs results for both a hardware-style and a software scheme."
 	case !slices.ContainsFunc(c.Schemes, func(e fleet.SchemeEstimate) bool { return e.LossProbability > 0 }):
 		return "Nothing fails at these rates, so no scheme loses data. Choose by cost."
+	case c.Cluster == fleet.DefaultCluster() && alone != nil && combined != nil && c.LookUp(result.RS63) != nil &&
+		across != nil && across.Layout.Data == c.Cluster.DisksPerNode-1:
+		return defaultVerdict
 	}
-	var sentences []string
-	if alone != nil {
-		advice := "Use software redundancy"
-		if combined != nil && c.CompareLoss(combined.Scheme, software.Scheme).Order() == fleet.Lower {
-			advice = "Use both kinds of redundancy"
-		}
-		switch c.CompareLoss(software.Scheme, alone.Scheme).Order() {
-		case fleet.Lower:
-			sentences = append(sentences, fmt.Sprintf("%s: %s %s safer than %s, which fails with its machine.",
-				advice, software.Scheme.Title(), conjugate(software.Scheme, "is", "are"), alone.Scheme.Title()))
-		case fleet.Higher:
-			sentences = append(sentences, fmt.Sprintf("Use hardware-style redundancy: at these failure rates, %s is safer than %s.",
-				alone.Scheme.Title(), software.Scheme.Title()))
-		default:
-			sentences = append(sentences, "Neither kind wins outright: "+alone.Scheme.Title()+" "+
-				strings.Join(describeContrast(c, alone.Scheme, software.Scheme), "; ")+".")
-		}
-	}
-	if combined != nil {
-		clauses := describeContrast(c, combined.Scheme, software.Scheme)
-		clauses[0] = combined.Scheme.Title() + " " + clauses[0]
-		for _, clause := range clauses {
-			sentences = append(sentences, capitalize(clause)+".")
-		}
-	}
-	return strings.Join(sentences, " ")
+	return ratiosIntroduction
 }
 
-// FormatRecommendations returns one or two sentences for each use case.
+// FormatVerdict returns the verdict for the default cluster, or the ratios of loss at equal or
+// lower cost for another, as lines for a terminal.
+func FormatVerdict(c *fleet.Comparison) string {
+	verdict := chooseVerdict(c)
+	text := strings.Join(wrapText(verdict, TextWidth), "\n") + "\n"
+	if verdict != ratiosIntroduction {
+		return text
+	}
+	for _, row := range newEqualCostTable(c).Rows {
+		text += fmt.Sprintf("  %s / %s\n", row[0], row[1])
+		if row[2] != emptyCell {
+			text += fmt.Sprintf("    risk %s, expected loss %s\n", row[2], row[3])
+		}
+	}
+	return text
+}
+
+// FormatRecommendations returns a sentence for each use case.
 func FormatRecommendations(c *fleet.Comparison) (all []string) {
+	files := "large files"
+	if size := c.Cluster.FileBytes; size < 100e6 {
+		files = "files of " + trimTrailingZeros(formatBytes(size))
+	}
+	formats := map[fleet.UseCase]string{
+		fleet.BulkData:    "Use %s for " + files + ", at the assumed failure rates.",
+		fleet.SyncedData:  "Use %s for small files and logs, at the same rates.",
+		fleet.SlowNetwork: "On a slow network, use %s, which rebuilds disks locally.",
+		fleet.ScratchData: "If you can recreate the data, save space with %s.",
+		fleet.OneMachine:  "On a single machine, use %s and keep backups.",
+	}
 	for _, a := range c.Recommend() {
-		var text string
-		name := a.Scheme.Title()
-		contrast := func() string {
-			return conjugate(a.Scheme, "It ", "They ") + strings.Join(describeContrast(c, a.Scheme, a.Baseline), "; ") + "."
-		}
-		switch a.UseCase {
-		case fleet.BulkData:
-			files := "large files"
-			if size := c.Cluster.FileBytes; size < 100e6 {
-				files = "files of " + trimTrailingZeros(formatBytes(size))
-			}
-			text = fmt.Sprintf("Use %s for %s. ", name, files)
-			if a.Scheme == a.Baseline {
-				text += "At the assumed rates, no cheaper scheme that survives a node does as well on both risk and expected loss."
-			} else {
-				text += contrast()
-			}
-		case fleet.SyncedData:
-			text = fmt.Sprintf("Use %s for small files and logs. No other scheme that supports hsync is expected to lose less data", name)
-			if a.DependsOn != "" {
-				text += " at the assumed rate of " + a.DependsOn
-			}
-			text += "."
-		case fleet.SlowNetwork:
-			text = fmt.Sprintf("On a slow network, use %s, which rebuilds disks locally. %s", name, contrast())
-		case fleet.ScratchData:
-			text = fmt.Sprintf("If you can recreate the data, save space with %s.", name)
-		case fleet.OneMachine:
-			text = fmt.Sprintf("On a single machine, use %s and keep backups.", name)
-		}
-		all = append(all, text)
+		all = append(all, fmt.Sprintf(formats[a.UseCase], a.Scheme.Title()))
 	}
 	return all
-}
-
-// describeContrast compares scheme a with scheme b by space and data loss. The first clause that it
-// returns lacks its subject, which is a, and holds over the plausible range of the assumptions. A
-// second clause, if any, says what the rest depends on.
-func describeContrast(c *fleet.Comparison, a, b result.Scheme) []string {
-	is, takes := conjugate(a, "is ", "are "), conjugate(a, "takes ", "take ")
-	isLarger := c.LookUp(a).Overhead > c.LookUp(b).Overhead
-	space := takes + "no more space than "
-	if isLarger {
-		space = takes + "more space than "
-	} else if c.LookUp(a).Overhead < c.LookUp(b).Overhead {
-		space = takes + "less space than "
-	}
-	// A predicate follows "and" if it favors the same scheme as the space does, and "but" otherwise.
-	and, but := []string{space + b.Title()}, []string(nil)
-	add := func(order fleet.Order, lower, similar, higher string) {
-		predicate := is + map[fleet.Order]string{fleet.Lower: lower, fleet.Similar: similar, fleet.Higher: higher}[order]
-		switch {
-		case order == fleet.Depends:
-		case (order == fleet.Higher) == isLarger:
-			and = append(and, predicate)
-		default:
-			but = append(but, predicate)
-		}
-	}
-	x := c.CompareLoss(a, b)
-	if x.Order() != fleet.Depends {
-		add(x.Order(), "safer", "about as safe", "less safe")
-	} else {
-		more := "more data"
-		if times := x.Loss.Assumed; times >= 2 && times < 1e6 {
-			more = formatFactor(times) + " times as much data"
-		}
-		add(x.Risk.Order, "less likely to lose data", "about as likely to lose data", "more likely to lose data")
-		add(x.Loss.Order, "expected to lose less data", "expected to lose about as much data", "expected to lose "+more)
-	}
-	clauses := []string{joinWords(and, "and")}
-	if but != nil {
-		clauses[0] += ", but " + joinWords(but, "and")
-	}
-	switch {
-	case x.Risk.Order == fleet.Depends && x.Loss.Order == fleet.Depends:
-		return append(clauses, "which one is safer depends on "+nameDecidingAssumptions(x))
-	case x.Risk.Order == fleet.Depends:
-		return append(clauses, "which one is more likely to lose any data depends on "+nameDecidingAssumptions(x))
-	case x.Loss.Order == fleet.Depends:
-		return append(clauses, "which loses more on average depends on "+x.Loss.DependsOn[0])
-	}
-	return clauses
 }
 
 // nameDecidingAssumptions lists the assumptions on which the order of either measure depends.
@@ -175,12 +111,9 @@ func nameDecidingAssumptions(x fleet.Contrast) string {
 	return joinWords(names, "and")
 }
 
-// conjugate returns the word that agrees in number with the title of s.
-func conjugate(s result.Scheme, singular, plural string) string {
-	if s == result.Two || s == result.Three {
-		return plural
-	}
-	return singular
+// formatRatioWithRange formats a ratio at the assumed failure rates, followed by its extremes.
+func formatRatioWithRange(x fleet.Ratio) string {
+	return fmt.Sprintf("%s (%s to %s)", formatFactor(x.Assumed), formatFactor(x.Low), formatFactor(x.High))
 }
 
 // formatFactor formats a ratio of two modeled results with two significant digits.

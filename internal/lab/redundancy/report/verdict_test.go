@@ -1,11 +1,14 @@
 package report
 
 import (
-	"regexp"
+	"fmt"
+	"math"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/lab/redundancy/fleet"
 	"redoubt/internal/lab/redundancy/result"
@@ -20,67 +23,47 @@ func compareSchemes(change func(*fleet.Cluster), schemes ...result.Scheme) *flee
 
 func failOnlyDisks(c *fleet.Cluster) { c.NodeAFR, c.RackAFR, c.OutagesPerYear = 0, 0, 0 }
 
-// failRarely leaves the failures that arrays handle best: rare disk failures and many read errors.
-func failRarely(c *fleet.Cluster) {
-	failOnlyDisks(c)
-	c.DiskAFR, c.ReadErrorRate = 0.001, 1e-14
+func TestDefaultVerdictHoldsOverThePlausibleRange(t *testing.T) {
+	c := compareSchemes(func(*fleet.Cluster) {}, result.Schemes()...)
+	require.Equal(t, defaultVerdict, chooseVerdict(c))
+	divideSpace := func(a, b result.Scheme) float64 { return c.LookUp(a).Overhead / c.LookUp(b).Overhead }
+
+	assert.InDelta(t, 1, divideSpace(result.RAIDCluster, result.RAIDNode), 0.005)
+	loss := c.CompareLoss(result.RAIDNode, result.RAIDCluster).Loss
+	low, high := 10*math.Floor(loss.Low/10), 10*math.Ceil(loss.High/10) // rounded outward
+	assert.Contains(t, defaultVerdict, fmt.Sprintf(" %g to %g times less", low, high))
+
+	assert.Equal(t, fleet.Lower, c.CompareLoss(result.RS63, result.RAIDReplicas).Loss.Order)
+	assert.Contains(t, defaultVerdict, fmt.Sprintf(" %.0f%% of the space", 100*divideSpace(result.RS63, result.RAIDReplicas)))
+
+	readWords := func(page string) string {
+		text, err := os.ReadFile(repositoryRoot + page)
+		require.NoError(t, err)
+		return strings.Join(strings.Fields(string(text)), " ")
+	}
+	for _, page := range []string{"README.md", "docs/concepts/redundancy.md"} {
+		assert.Contains(t, readWords(page), defaultVerdict)
+		assert.Contains(t, readWords(page), fmt.Sprintf("%d nodes in %d racks", c.Cluster.Nodes, c.Cluster.Racks))
+	}
+	assert.Contains(t, readWords("README.md"), fmt.Sprintf("%g%% of the nodes and %g%% of the racks are lost each year, and that the power fails every %g years",
+		100*c.Cluster.NodeAFR, 100*c.Cluster.RackAFR, 1/c.Cluster.OutagesPerYear))
 }
 
-func TestVerdictFollowsFromAssumptions(t *testing.T) {
+func TestOtherClustersGetRatiosAtEqualOrLowerCost(t *testing.T) {
+	const ratios = `\n +risk \S+ \(\S+ to \S+\), expected loss \S+ \(\S+ to \S+\)\n`
 	for want, change := range map[string]func(*fleet.Cluster){
-		`^Use software redundancy: 3 replicas are safer than RAID-5 inside a node, .* RAID-5 \+ 2 replicas takes less ` +
-			`space than 3 replicas, but is expected to lose 51 times as much data. ` +
-			`Which one is more likely to lose any data depends on .*power outages`: func(*fleet.Cluster) {},
-		`^Use software .* but is less safe\.$`:         func(c *fleet.Cluster) { c.ReadErrorRate, c.OutagesPerYear = 0, 1 },
-		`^Use software .* Which one is safer depends`:  func(c *fleet.Cluster) { c.OutagesPerYear = 0 },
-		`^Use both .* than 3 replicas and is safer\.$`: failRarely,
-		`^Neither kind wins outright`:                  func(c *fleet.Cluster) { c.Racks, c.RackAFR = 1, 0.5 },
-		`^Use hardware-style .* more than one node`:    func(c *fleet.Cluster) { c.Nodes, c.Racks = 1, 1 },
-		`^Use software .* at least 3 disks`:            func(c *fleet.Cluster) { c.DisksPerNode = 2 },
-		`^There is no verdict`:                         func(c *fleet.Cluster) { c.Nodes, c.Racks, c.DisksPerNode = 1, 1, 1 },
-		`^Nothing fails`:                               func(c *fleet.Cluster) { failOnlyDisks(c); c.DiskAFR = 0 },
-	} {
-		verdict := FormatVerdict(compareSchemes(change, result.RAIDNode, result.RAIDReplicas, result.Two, result.Three))
-		assert.Regexp(t, want, verdict)
-		assert.LessOrEqual(t, strings.Count(verdict+" ", ". "), 3, verdict)
-	}
-}
+		`node \(1.25x\) / RAID-5 across nodes \(1.25x\)` + ratios: func(c *fleet.Cluster) { c.Racks = 1 },
+		`replicas \(2.50x\) / RS-3-2 \(1.67x\)` + ratios:          func(c *fleet.Cluster) { c.OutagesPerYear = 0 },
+		`is as cheap\n.* / 2 replicas \(2.00x\)` + ratios:         func(c *fleet.Cluster) { c.Nodes, c.Racks = 3, 1 },
 
-// Whatever the assumptions, a scheme that is called safer than three replicas, or as safe, has
-// neither a clearly higher risk nor a clearly higher expected loss.
-func TestNoSchemeIsCalledAsSafeWithMoreLoss(t *testing.T) {
-	schemes := []result.Scheme{result.RAIDReplicas, result.Two, result.Three, result.RS32}
-	claim := regexp.MustCompile(`3 replicas,? (and|but) (is|are) (safer|about as safe)`)
-	claims := 0
-	for _, change := range []func(*fleet.Cluster){
-		func(*fleet.Cluster) {},
-		func(c *fleet.Cluster) { c.ReadErrorRate = 1e-13 },
-		func(c *fleet.Cluster) { c.Racks = 1 },
-		func(c *fleet.Cluster) { c.Racks, c.RackAFR = 1, 0.5 },
-		failRarely,
+		`(?s)^Use hardware-style .* more than one`: func(c *fleet.Cluster) { c.Nodes, c.Racks = 1, 1 },
+		`^Use software .* at least 3 disks`:        func(c *fleet.Cluster) { c.DisksPerNode = 2 },
+		`^There is no verdict`:                     func(c *fleet.Cluster) { c.Nodes, c.Racks, c.DisksPerNode = 1, 1, 1 },
+		`^Nothing fails`:                           func(c *fleet.Cluster) { failOnlyDisks(c); c.DiskAFR = 0 },
 	} {
-		c := compareSchemes(change, schemes...)
-		three := c.LookUp(result.Three)
-		for _, e := range c.Schemes {
-			if text := describeContrast(c, e.Scheme, result.Three)[0]; e.Scheme != result.Three && claim.MatchString(text) {
-				claims++
-				assert.LessOrEqual(t, e.LossProbability, 1.5*three.LossProbability, "%s %s", e.Scheme, text)
-				assert.LessOrEqual(t, e.LostShare(), 1.5*three.LostShare(), "%s %s", e.Scheme, text)
-			}
-		}
+		assert.Regexp(t, want, FormatVerdict(compareSchemes(change, result.Schemes()...)))
 	}
-	assert.NotZero(t, claims)
-}
-
-func TestRecommendationsSayWhatTheyDependOn(t *testing.T) {
-	recommend := func(change func(*fleet.Cluster)) string {
-		return strings.Join(FormatRecommendations(compareSchemes(change, result.RAIDReplicas, result.Three, result.RS63)), "\n")
-	}
-	usual := recommend(func(*fleet.Cluster) {})
-	assert.Regexp(t, `Use RS-6-3 for large files\. .* less likely to lose data; which loses more on average depends on`, usual)
-	assert.Contains(t, usual, "expected to lose less data.")
-	assert.NotRegexp(t, `safe|RAID-5 \+ 2`, usual)
-	assert.Contains(t, recommend(func(c *fleet.Cluster) { c.OutagesPerYear = 0 }), "expected to lose less data at the assumed rate of")
+	assert.Equal(t, ratiosIntroduction, chooseVerdict(fleet.DefaultCluster().CompareSchemes(result.Schemes(), 3)), "narrower parity groups")
 }
 
 func TestSectorsAreBlamedOnlyIfTheyDominate(t *testing.T) {
