@@ -462,3 +462,30 @@ func TestRenameConcatDeleteOfRAID5Files(t *testing.T) {
 		require.EqualValues(t, 1, r.NamespaceCounts().Blocks)
 	})
 }
+
+// Each file is renamed with its directory. The short one is still waiting for a parity group.
+func TestRenameKeepsTheRedundancyScheme(t *testing.T) {
+	runRAIDTest(t, 6, func(t *testing.T, r *raidTestCluster) {
+		root := asUser("root")
+		for _, dir := range []string{"/r/old", "/new", "/trash"} {
+			r.mkdir("root", dir, 0o777)
+		}
+		grouped := r.putFileTwoBlocksAtATime("/r/old/f", kib, kib, kib, kib)
+		replicated := r.putFile("/new/f", kib, kib)
+		r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(grouped) })
+		r.putFile("/r/old/short", 100)
+		used := r.usedBytes()
+
+		require.NoError(t, r.Rename2(ctx, root, "/r/old", "/trash/old", protocol.RenameOptions{}))
+		require.NoError(t, r.Rename2(ctx, root, "/new", "/r/new", protocol.RenameOptions{}))
+		r.restartAndSendBlockReports()
+		r.simulateSeconds(120)
+		require.Equal(t, used, r.usedBytes())
+		require.True(t, r.areBlocksInParityGroups(grouped))
+
+		require.NoError(t, r.SatisfyStoragePolicy(ctx, root, "/"))
+		r.simulateUntil("both follow their new directories", func() bool {
+			return r.areBlocksInParityGroups(replicated) && r.usedBytes() == 3*(4*kib+100)+3*kib
+		})
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
 	"redoubt/dfs"
@@ -172,7 +173,7 @@ func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool
 		case t.walked && progress.Waiting == 0:
 			s.finishRequest(ctx, t, progress.Failed)
 		case !t.walked && progress.Waiting < maxPendingMoves:
-			return s.scanNextFilesInSubtree(t)
+			return s.scanNextFilesInSubtree(ctx, t)
 		}
 	}
 	return false
@@ -180,13 +181,24 @@ func (s *policySatisfier) processPendingRequests(ctx context.Context) (more bool
 
 // scanNextFilesInSubtree checks the next batch of files in req's subtree against their storage
 // policies.
-func (s *policySatisfier) scanNextFilesInSubtree(req *satisfyRequest) (more bool) {
+func (s *policySatisfier) scanNextFilesInSubtree(ctx context.Context, req *satisfyRequest) (more bool) {
 	if req.walk == nil {
 		req.walk = namespace.StartSubtreeListing(req.id, "")
 	}
 	s.nsMu.RLock()
 	found, done := req.walk.ListMoreInodes(s.ns, batchsize.Limit(satisfyStepInodes))
+	var retained []dfs.InodeID
+	for i := range found {
+		if id := found[i].Inode.ID; s.ns.HasRetainedPolicy(id) {
+			retained = append(retained, id)
+		}
+	}
 	s.nsMu.RUnlock()
+	if err := s.endRetainedPolicies(ctx, retained); err != nil {
+		s.log.Warn("cannot apply a storage policy to renamed files; retrying", "err", err)
+		req.walk = nil
+		return false
+	}
 	for i := range found {
 		if found[i].Inode.IsFile() {
 			req.files++
@@ -198,6 +210,26 @@ func (s *policySatisfier) scanNextFilesInSubtree(req *satisfyRequest) (more bool
 		s.host.wakeParityEncoder() // the visited blocks may now be eligible for a parity group
 	}
 	return true
+}
+
+// endRetainedPolicies makes renamed inodes inherit the storage policy of their new directory. The
+// edits are proposed concurrently, so that they share a sync.
+func (s *policySatisfier) endRetainedPolicies(ctx context.Context, inodes []dfs.InodeID) error {
+	var edits errgroup.Group
+	for _, id := range inodes {
+		edits.Go(func() error { return s.removeSystemXAttr(ctx, id, namespace.RetainedPolicyXAttr) })
+	}
+	return edits.Wait()
+}
+
+// removeSystemXAttr logs the removal of an xattr. It succeeds if the xattr or its inode is gone.
+func (s *policySatisfier) removeSystemXAttr(ctx context.Context, id dfs.InodeID, name string) error {
+	_, err := s.host.Propose(ctx, &op.SetXAttr{Head: op.Head{Time: s.host.NowMillis()}, Target: id,
+		Space: dfs.XAttrSystem, Name: name, Flags: op.XAttrRemove})
+	if dfs.Is(err, dfs.Conflict) || dfs.Is(err, dfs.NoXAttr) {
+		return nil
+	}
+	return err
 }
 
 // queueFileBlocksForMoves asks the block manager to move a file's replicas to the storage types
@@ -224,9 +256,7 @@ func (s *policySatisfier) finishRequest(ctx context.Context, req *satisfyRequest
 	if s.restartWalkIfResubmitted(req) {
 		return
 	}
-	_, err := s.host.Propose(ctx, &op.SetXAttr{Head: op.Head{Time: s.host.NowMillis()}, Target: req.id,
-		Space: dfs.XAttrSystem, Name: satisfierXAttr, Flags: op.XAttrRemove})
-	if err != nil && !dfs.Is(err, dfs.Conflict) && !dfs.Is(err, dfs.NoXAttr) { // Conflict and NoXAttr mean that the inode was deleted
+	if err := s.removeSystemXAttr(ctx, req.id, satisfierXAttr); err != nil {
 		s.log.Warn("cannot clear the marker of a satisfied storage policy; it remains until the next restart", "inode", uint64(req.id), "err", err)
 	}
 	s.removeRequest(req)

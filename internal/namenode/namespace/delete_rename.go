@@ -1,6 +1,8 @@
 package namespace
 
 import (
+	"cmp"
+
 	"redoubt/dfs"
 	"redoubt/internal/batchsize"
 	"redoubt/internal/namenode/namespace/inode"
@@ -303,7 +305,8 @@ func (s *State) destinationQuotaDelta(plan renamePlan) (g inode.QuotaDelta) {
 	g.NS, g.DS = s.tree.QuotaUsage(plan.src)
 	typed := s.tree.HasStorageTypeQuotaOnPath(plan.dir)
 	if typed && s.tree.MovesStorageTypeUsage(s.tree.InodeAt(plan.src).Parent(), plan.dir) {
-		g.Types = s.tree.StorageTypeUsageUnderPolicy(plan.src, s.tree.InheritedStoragePolicy(plan.dir))
+		policy := cmp.Or(s.choosePolicyAfterRename(plan), s.tree.InheritedStoragePolicy(plan.dir))
+		g.Types = s.tree.StorageTypeUsageUnderPolicy(plan.src, policy)
 	}
 	if plan.dst != 0 {
 		ns, ds := s.tree.QuotaUsage(plan.dst)
@@ -363,6 +366,9 @@ func (s *State) executeRename(o *op.Rename, m renamePlan) *op.RenameResult {
 		r.Blocks = d.Blocks
 		r.Files = d.Files
 		r.Groups = d.Groups
+	}
+	if policy := s.choosePolicyAfterRename(m); policy != s.tree.InodeAt(m.src).StoragePolicy() {
+		s.setRetainedPolicy(s.tree.EditInode(m.src, inode.Update), policy)
 	}
 	source := s.events.pathForEvent(m.src)
 	roots := s.history.snap.subtreeCounts[s.tree.InodeAt(m.src).ID()]

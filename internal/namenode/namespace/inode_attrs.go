@@ -89,6 +89,7 @@ func (s *State) setNonQuotaAttrs(e inode.Editor, o *op.SetAttr, r *op.SetAttrRes
 	}
 	if o.Mask&op.AttrPolicy != 0 {
 		m.Policy = o.Policy
+		s.markPolicyRetained(e, false)
 	}
 	if in.IsDir() && (m.Mode != old.Mode || m.Owner != old.Owner || m.Group != old.Group) {
 		s.tree.RecordAccessChange(e.Slot())
@@ -166,6 +167,10 @@ func (s *State) setXAttr(o *op.SetXAttr) error {
 	i, err := s.validateSetXAttrOp(o)
 	if err != nil {
 		return err
+	}
+	if o.Space == dfs.XAttrSystem && o.Name == RetainedPolicyXAttr && o.Flags&op.XAttrRemove != 0 {
+		s.setRetainedPolicy(s.tree.EditInode(i, inode.Update), dfs.PolicyUnspecified)
+		return nil
 	}
 	list := slices.Clone(s.XAttrs(o.Target))
 	at, found := findXAttr(list, o.Space, o.Name)

@@ -27,6 +27,9 @@ const (
 	// QuarantineReports adds the reports of quarantined replicas. A DataNode keeps what an older
 	// NameNode does not answer for, so it sends them at every level.
 	QuarantineReports Level = 5
+	// RetainedPolicies makes a rename keep the storage policy if the destination has another
+	// redundancy scheme.
+	RetainedPolicies Level = 5
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 5

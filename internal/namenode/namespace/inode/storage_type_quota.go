@@ -1,6 +1,7 @@
 package inode
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -42,17 +43,17 @@ func (tr *Tree) MovesStorageTypeUsage(from, to uint32) bool {
 }
 
 // StorageTypeUsageUnderPolicy returns the bytes that a subtree uses on each storage type if it
-// inherits the given policy. It uses an explicit stack, since a tree may be very deep.
-func (tr *Tree) StorageTypeUsageUnderPolicy(slot uint32, inheritedPolicy uint8) (use dfs.TypeSpace) {
+// has the given policy at its root. It uses an explicit stack, since a tree may be very deep.
+func (tr *Tree) StorageTypeUsageUnderPolicy(slot uint32, policy uint8) (use dfs.TypeSpace) {
 	type frame struct {
 		slot      uint32
 		inherited uint8
 	}
-	for stack := []frame{{slot, inheritedPolicy}}; len(stack) > 0; {
+	for stack := []frame{{slot, policy}}; len(stack) > 0; {
 		p := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
 		in := tr.inodes.At(p.slot)
-		if own := in.StoragePolicy(); own != dfs.PolicyUnspecified {
+		if own := in.StoragePolicy(); own != dfs.PolicyUnspecified && p.slot != slot {
 			p.inherited = own
 		}
 		if in.IsFile() {
@@ -65,6 +66,12 @@ func (tr *Tree) StorageTypeUsageUnderPolicy(slot uint32, inheritedPolicy uint8) 
 		}
 	}
 	return use
+}
+
+// storageTypeUsageInDir returns the bytes that a subtree uses on each storage type as a child of dir.
+func (tr *Tree) storageTypeUsageInDir(slot, dir uint32) dfs.TypeSpace {
+	policy := cmp.Or(tr.inodes.At(slot).StoragePolicy(), tr.InheritedStoragePolicy(dir))
+	return tr.StorageTypeUsageUnderPolicy(slot, policy)
 }
 
 // CurrentStorageTypeUsage returns the bytes that a subtree uses on each storage type under its
@@ -88,7 +95,7 @@ func (tr *Tree) chargeSubtreeToStorageTypeQuotas(dir, slot uint32, sign int64) {
 	if !tr.HasStorageTypeQuotaOnPath(dir) {
 		return
 	}
-	use := tr.StorageTypeUsageUnderPolicy(slot, tr.InheritedStoragePolicy(dir))
+	use := tr.storageTypeUsageInDir(slot, dir)
 	for k := range use {
 		use[k] *= sign
 	}
@@ -226,7 +233,7 @@ func (tr *Tree) snapshotOnlyStorageTypeUsage() map[uint32]dfs.TypeSpace {
 	for id := tr.retained.nextAfter(0); id != 0; id = tr.retained.nextAfter(id) {
 		i := tr.byID.Get(id)
 		dir := tr.inodes.At(i).parent
-		charged[dir] = charged[dir].Plus(tr.StorageTypeUsageUnderPolicy(i, tr.InheritedStoragePolicy(dir)))
+		charged[dir] = charged[dir].Plus(tr.storageTypeUsageInDir(i, dir))
 	}
 	for dir, use := range charged {
 		for ; dir != 0; dir = tr.inodes.At(dir).parent {
