@@ -190,7 +190,8 @@ func (c *Cluster) compareLiveDataNodes(n *namenode.NameNode, deadAfter time.Dura
 // in which it reconsiders the repairs that were impossible.
 func findPendingRepairs(s *blockmanager.Stats, replan time.Duration) *obstacle {
 	running := s.Blocks.PendingRepair + s.Blocks.Excess + s.Blocks.PendingDeletion + s.Parity.Forming
-	left := running + s.Blocks.LowRedundancy + s.Parity.Degraded + s.Parity.Leaving
+	left := running + s.Blocks.LowRedundancy + s.Parity.Degraded + s.Parity.Leaving +
+		s.Blocks.ByPriority[planner.PriorityConversion]
 	if left == 0 {
 		open := s.Blocks.UnderConstruction - s.Blocks.Reserved
 		if open == 0 {

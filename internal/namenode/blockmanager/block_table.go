@@ -53,7 +53,7 @@ const (
 	flagRepair         uint32 = 1 << 6 // a repair of the block is pending
 	flagCorrupt        uint32 = 1 << 7 // the block has a corrupt or stale replica
 	flagMissingReplOne uint32 = 1 << 8 // the block is missing and has replication 1
-	// flagQueued is the first of four bits that record which low-redundancy queues list the block.
+	// flagQueued is the first of five bits that record which low-redundancy queues list the block.
 	flagQueued   uint32 = 1 << 9
 	flagInternal uint32 = 1 << 14 // an internal block: its ID has dfs.StripedBit
 

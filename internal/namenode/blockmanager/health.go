@@ -84,14 +84,14 @@ func (m *Manager) RepairCounts() RepairCounts {
 	for level, n := range m.countBlocksByPriority() {
 		if level == planner.PriorityMissing {
 			c.Missing = n
-		} else {
+		} else if level < planner.PriorityConversion {
 			c.LowRedundancy += n
 		}
 	}
 	// A block leaves its queue once its transfer is scheduled, but lacks redundancy until that ends.
-	// Block groups stay counted. Moves repair nothing.
+	// Block groups stay counted. Moves and conversions repair nothing.
 	for id, op := range m.repairs {
-		if op.kind != protocol.CmdMove && !id.IsStriped() &&
+		if op.restoresRedundancy && !id.IsStriped() &&
 			m.replicas.lookupRecord(id).repairPriority() == planner.PriorityNone {
 			c.LowRedundancy++
 		}

@@ -6,7 +6,6 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
 	"redoubt/internal/namenode/planner"
-	"redoubt/internal/protocol"
 )
 
 // RedundancyChanged re-evaluates a block whose replication factor or storage policy has changed.
@@ -73,7 +72,7 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 		case FilterStaleRisk:
 			matches = m.isAtRisk(id, r)
 		case FilterRepairing:
-			matches = matches && m.repairs[id].kind != protocol.CmdMove
+			matches = matches && m.repairs[id].restoresRedundancy
 		}
 		if matches {
 			list = append(list, id)

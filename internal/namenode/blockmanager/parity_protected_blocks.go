@@ -111,7 +111,8 @@ func (m *Manager) updateGroupHealthFlags(s *planner.Stripe, b *planner.Block, r 
 	awaited := b.Count(planner.Awaited) > 0 && b.Count(planner.Pending) == 0
 	g.setHealthFlag(r, flagDegraded, !b.Readable && s.IsRecoverable() && !awaited)
 	g.setHealthFlag(r, flagLost, r.repairPriority() == planner.PriorityMissing)
-	g.setHealthFlag(r, flagStuck, r.waitReason() == planner.WaitNoTarget && s.IsRecoverable())
+	needsRepair := s.IsRecoverable() && r.repairPriority() != planner.PriorityConversion
+	g.setHealthFlag(r, flagStuck, needsRepair && r.waitReason() == planner.WaitNoTarget)
 	if s.EC == nil || b.ID != s.EC.Group.ID {
 		return
 	}

@@ -31,6 +31,8 @@ type operation struct {
 	nodes      []*node       // the DataNodes whose operations include this one
 	deleteFrom *node         // for a move between DataNodes, the one that gives up its replica
 	deletions  []dfs.BlockID // for protocol.CmdInvalidate, the listed blocks that still belong to files
+	// restoresRedundancy is set for a repair, unless it is a move or has planner.PriorityConversion.
+	restoresRedundancy bool
 }
 
 func (op *operation) addNode(n *node) {

@@ -220,7 +220,9 @@ func (m *Manager) startRepair(n *planner.Node, targets []*planner.Volume, c prot
 		op.addNode(s.node)
 	}
 	m.repairs[op.block] = op
-	m.replicas.lookupRecord(op.block).flags |= flagRepair
+	r := m.replicas.lookupRecord(op.block)
+	r.flags |= flagRepair
+	op.restoresRedundancy = c.Kind != protocol.CmdMove && r.repairPriority() != planner.PriorityConversion
 	n.Transfers++
 	n.TransferBytes += op.weight
 	return op

@@ -44,7 +44,7 @@ func (m *Manager) StatsWithoutNodeCounts() Stats {
 	st.Stripes = StripeStats{g.stripes, g.internalBlocks.degraded, g.internalBlocks.stuck, g.internalBlocks.reconstructed, g.internalBlocks.failed}
 	b.ByPriority = m.countBlocksByPriority()
 	for level, n := range b.ByPriority {
-		if level != planner.PriorityMissing {
+		if level < planner.PriorityConversion {
 			b.LowRedundancy += n
 		}
 	}

@@ -13,8 +13,11 @@ const (
 	PriorityVeryLowRedundancy = 1  // less than a third of the redundancy is left
 	PriorityLowRedundancy     = 2
 	PriorityMisreplicated     = 3 // the block has enough replicas, but on too few racks
-	PriorityMissing           = 4 // the block can be neither read nor reconstructed
-	NumPriorities             = 5
+	// PriorityConversion is for a block that gets replicas in order to leave a parity group that
+	// still protects it. It does not count as under-replicated.
+	PriorityConversion = 4
+	PriorityMissing    = 5 // the block can be neither read nor reconstructed
+	NumPriorities      = 6
 )
 
 // WaitReason says why a block does not have its full redundancy yet.
@@ -142,6 +145,9 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 	case !b.Readable && !s.IsRecoverable():
 		return s.priorityOfLostBlock(b)
 	case live+incoming < want:
+		if b.Leaving && s.blocksWithoutOwnNode == 0 {
+			return PriorityConversion
+		}
 	case incoming > 0 || b.Leaving || b.IsDeleted():
 		return PriorityNone
 	case b.Home == nil && s.IsRecoverable(): // b shares its DataNode with another block of the stripe

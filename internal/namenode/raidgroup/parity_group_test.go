@@ -769,3 +769,18 @@ func TestGroupDoesNotRelyOnAReplicaThatWasNotCompared(t *testing.T) {
 	_, err := w.m.ProcessEncodeResult(w.now, r)
 	require.Equal(t, dfs.Conflict, dfs.ErrorKind(err))
 }
+
+func TestLeavingBlockIsUnderReplicatedOnlyIfItsGroupIsDegraded(t *testing.T) {
+	w, g := newClusterWithGroup(t, 6, 4)
+	w.holdTransfers = true
+	w.setStoragePolicy(g.Members[0].Block.ID, dfs.PolicyHot)
+	require.Zero(t, w.m.Stats(w.now).Blocks.LowRedundancy, "while its copy is queued")
+	w.runFor(6 * time.Second)
+	require.EqualValues(t, 1, w.m.RepairCounts().Running)
+	require.Zero(t, w.m.RepairCounts().LowRedundancy, "while it is copied")
+
+	w.killAndExpireNode(w.requireSingleReplicaHolder(g.Parity.ID))
+	before := w.m.RepairCounts().LowRedundancy
+	w.setStoragePolicy(g.Members[1].Block.ID, dfs.PolicyHot)
+	require.Equal(t, before+1, w.m.RepairCounts().LowRedundancy)
+}
