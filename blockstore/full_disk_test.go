@@ -95,3 +95,25 @@ func TestLastingShortageFailsNoVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyParityUsesItsReserve(t *testing.T) {
+	const length = 2 << 20
+	disk := vfs.NewMem()
+	disk.SetCapacity(2 * length)
+	s := openTestStore(t, testConfig(disk, "/v"))
+	s.ReserveSpaceForParity(length)
+	require.Less(t, s.Volumes()[0].Free, int64(length))
+	_, err := s.Create(CreateOptions{Block: testBlock(1, 1), Expected: length})
+	require.Equal(t, dfs.NoSpace, dfs.ErrorKind(err))
+
+	data := patternBytes(length)
+	w, err := s.Append(writeReplica(t, s, 1, 1, data[:1024]).Block, 2, 1024)
+	require.NoError(t, err)
+	require.Equal(t, dfs.NoSpace, dfs.ErrorKind(writePackets(w, data, 1024, 64<<10)))
+	require.NoError(t, w.Close())
+
+	w, err = s.Create(CreateOptions{Block: testBlock(2, 1), Expected: length, MayUseReserve: true})
+	require.NoError(t, err)
+	require.NoError(t, writePackets(w, data, 0, 64<<10))
+	require.NoError(t, w.Close())
+}

@@ -117,7 +117,7 @@ func (s *Store) replaceReplicaWriter(b dfs.Block, newGenStamp dfs.GenStamp, chec
 		return nil, err
 	}
 	// As in HDFS, a writer that announces no further bytes may try even a full disk.
-	if available, err := r.vol.availableSpace(); err != nil || available <= 0 && (b.Length > x.Block.Length || r.vol.hasSpaceLimit()) {
+	if available, err := r.vol.availableSpace(false); err != nil || available <= 0 && (b.Length > x.Block.Length || r.vol.hasSpaceLimit()) {
 		if err != nil {
 			err = s.handleIOError(r.vol, "query free space", err)
 		} else {

@@ -37,6 +37,7 @@ type CreateOptions struct {
 	Type             dfs.StorageType  // required storage type; 0 means any
 	Storage          string           // storage ID of the preferred volume; may be empty
 	Expected         int64            // expected length, for which space is reserved
+	MayUseReserve    bool             // see Store.ReserveSpaceForParity
 	Checksum         dfs.ChecksumType // checksum algorithm; 0 means CRC32C
 	BytesPerChecksum int              // chunk size; 0 means dfs.BytesPerChecksum
 }
@@ -280,6 +281,9 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 		return nil
 	}
 	r.vol.recordClientActivity()
+	if err := w.checkParityReserveLocked(end); err != nil {
+		return err
+	}
 	// After pipeline recovery, the client resends bytes that are already stored.
 	fresh := data[r.written-offset:]
 	out, err := w.packetChecksumsForMetaFile(offset, data, sums)
@@ -513,4 +517,25 @@ func (r *replica) removeFilesLocked() error {
 		err = merr
 	}
 	return err
+}
+
+// reserveCheckInterval is the number of bytes after which a writer that has reserved no space, such
+// as an appender, checks the free space again.
+const reserveCheckInterval = 256 << 10
+
+// checkParityReserveLocked returns dfs.NoSpace if the replica, by growing to end bytes, is about to
+// take the space that is reserved for parity.
+func (w *Writer) checkParityReserveLocked(end int64) error {
+	v, written := w.r.vol, w.r.written
+	if end <= w.expected || end/reserveCheckInterval == written/reserveCheckInterval || v.parityReserve.Load() == 0 {
+		return nil
+	}
+	available, err := v.availableSpace(false)
+	if err != nil {
+		return w.s.handleIOError(v, "query free space", err)
+	}
+	if available < end-written {
+		return dfs.Errorf(dfs.NoSpace, "Out of space: %s is full", v.dir)
+	}
+	return nil
 }

@@ -23,6 +23,8 @@ import (
 // replica is in service. The calls whose results are evidence (lookups, block recovery and deletion)
 // tell an absent replica from an unknown one; see Lookup.
 type Store struct {
+	parityReserve atomic.Int64 // bytes on each volume; see ReserveSpaceForParity
+
 	trash atomic.Pointer[upgradeTrash]
 
 	cfg  Config
@@ -213,6 +215,7 @@ func (s *Store) newVolume(index int, c VolumeConfig) *volume {
 	v.watermarkSlot = make(chan struct{}, 1)
 	v.setFanOut(32)
 	v.wal = newWAL(s, v, c.NoWAL)
+	v.parityReserve = &s.parityReserve
 	v.reservation = Reservation{Bytes: s.cfg.Reserved}
 	if s.cfg.Reserve != nil {
 		v.reservation = s.cfg.Reserve(v.name, v.storageType)
@@ -414,6 +417,15 @@ func (r *replica) blockReportEntry() (Replica, bool) {
 	return x, !r.removed
 }
 
+// ReserveSpaceForParity keeps space for one block of length bytes free on each volume, replacing any
+// earlier such reserve. The space is not reported as free, and needs CreateOptions.MayUseReserve.
+//
+// A deleted block of a parity group is freed only after a new parity block has been written, which
+// must be possible on a full cluster. ZFS keeps its slop space for the same reason.
+func (s *Store) ReserveSpaceForParity(length int64) {
+	s.parityReserve.Store(length + length/4) // the rest is for checksums, directories and logs
+}
+
 // chooseVolume picks the volume for a new replica: the preferred one if it has space, otherwise the
 // next in round-robin order. Volumes with less than half the free space of the emptiest are
 // skipped, so that a new disk fills faster. Space reserved for other writers counts as used.
@@ -445,7 +457,7 @@ func (s *Store) chooseVolumeAmong(vols []*volume, o CreateOptions) (*volume, err
 		if v.failureCause() != nil || v.lifecycle.Load() == volumeLoading || o.Type != 0 && v.storageType != o.Type {
 			continue
 		}
-		available, err := v.availableSpace()
+		available, err := v.availableSpace(o.MayUseReserve)
 		if err != nil {
 			errs = append(errs, s.handleIOError(v, "query free space", err)) // record the error and try the next volume
 			continue

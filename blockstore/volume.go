@@ -21,7 +21,7 @@ import (
 // volume is one storage directory, like FsVolumeImpl in HDFS. Fields without a comment are constant
 // after open.
 //
-//	capacity |--- used ---|--- reservedForWrites ---|--- available ---|--- reservation ---|
+//	capacity |--- used ---|--- reservedForWrites ---|--- available ---|--- reserves ---|
 type volume struct {
 	index       uint16
 	config      VolumeConfig
@@ -43,7 +43,8 @@ type volume struct {
 	usedByHadoop bool
 	wal          *wal
 
-	reservation Reservation
+	reservation   Reservation
+	parityReserve *atomic.Int64 // the store's
 
 	capacity          int64        // usable bytes; 0 means the whole disk
 	used              atomic.Int64 // bytes used by replicas
@@ -427,16 +428,21 @@ func (v *volume) checkPath() error {
 }
 
 // availableSpace returns the number of bytes that can still be reserved for new replicas.
-func (v *volume) availableSpace() (int64, error) {
+func (v *volume) availableSpace(mayUseReserve bool) (int64, error) {
 	u, err := v.diskUsage()
 	if err != nil {
 		return 0, err
 	}
+	if !mayUseReserve {
+		u.Free -= v.parityReserve.Load()
+	}
 	return max(0, u.Free-v.reservation.reservedBytes(u.Capacity)-v.reservedForWrites.Load()), nil
 }
 
-// hasSpaceLimit reports whether a setting keeps the volume from filling its disk.
-func (v *volume) hasSpaceLimit() bool { return v.capacity > 0 || v.reservation != Reservation{} }
+// hasSpaceLimit reports whether a setting or a reserve keeps the volume from filling its disk.
+func (v *volume) hasSpaceLimit() bool {
+	return v.capacity > 0 || v.reservation != Reservation{} || v.parityReserve.Load() > 0
+}
 
 // diskUsage returns the capacity and free space of the volume's disk, capped by the volume's
 // configured capacity. In-process clusters set that cap because their volumes share one disk.
@@ -472,7 +478,7 @@ func (v *volume) state() VolumeState {
 	st.Quarantined, _ = v.quarantine.countBytes()
 	st.Reserved = v.reservation.reservedBytes(u.Capacity)
 	st.Capacity = max(0, u.Capacity-st.Reserved)
-	st.Free = max(0, u.Free-st.Reserved-v.reservedForWrites.Load())
+	st.Free = max(0, u.Free-st.Reserved-v.parityReserve.Load()-v.reservedForWrites.Load())
 	if v.deferred.Load() != nil {
 		st.Free = 0 // keeps the NameNode from placing replicas here
 	}

@@ -295,6 +295,7 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 	s.startProbes(reply.PeersToProbe)
 	if reply.Active {
 		s.dn.isIsolated.Store(reply.IsIsolated)
+		s.dn.state.store.ReserveSpaceForParity(reply.LongestParity)
 	}
 	s.processCommands(reply.Commands, reply.Active)
 	return interval

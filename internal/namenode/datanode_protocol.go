@@ -172,6 +172,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		n.fence.IsOwnEpoch(n.ns.CurrentEpoch().Number)
 	if reply.Active {
 		reply.TxID, reply.Epoch = n.ns.LastAppliedTxID(), n.ns.CurrentEpoch().Number
+		reply.LongestParity = n.ns.LongestParity()
 		u := n.ns.Upgrade()
 		reply.Upgrade = &control.UpgradeStatus{StartTime: u.StartTime, Imported: u.Imported, TxID: u.TxID, NextBlock: u.NextBlock}
 		reply.Upgrade.Finalized, reply.Upgrade.RolledBack = n.ns.EndedUpgrades()

@@ -83,6 +83,9 @@ type Command struct {
 	// Flushed is the length that the writer of a CmdRecover's block has reported. Block has the
 	// binding one. See blockrecovery.Evidence.
 	Flushed int64
+	// MayUseReserve lets a CmdReconstruct use the space that is reserved for parity. The NameNode sets
+	// it for an encoding after which the DataNode can delete at least as many bytes.
+	MayUseReserve bool
 }
 
 // RecoveryMembers describes, for the primary DataNode of a block recovery, the state of the

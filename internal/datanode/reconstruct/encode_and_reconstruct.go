@@ -183,6 +183,7 @@ func (re *Reconstructor) writeComputedReplica(
 ) (res Result, err error) {
 	b := cmd.Block
 	o := blockstore.CreateOptions{Block: b, Shadow: true, Replace: replace, Expected: b.Length, Checksum: sum.Type, BytesPerChecksum: int(sum.BytesPer)}
+	o.MayUseReserve = cmd.MayUseReserve
 	if len(cmd.Targets) > 0 {
 		o.Storage, o.Type = cmd.Targets[0].Storage, cmd.Targets[0].Type
 	}

@@ -3,6 +3,7 @@ package namespace
 import (
 	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
 
 	"redoubt/dfs"
@@ -94,6 +95,7 @@ type parityGroups struct {
 	byBlock       idtable.Table // maps the IDs of data and parity blocks to their slots
 	deletedBlocks int64
 	parityBytes   int64
+	byLength      [64]int32     // counts the parity blocks by parityLengthClass
 	sum           inode.SetHash // the parity groups' contribution to the namespace digest
 }
 
@@ -208,6 +210,7 @@ func (p *parityGroups) insertParityGroup(
 	}
 	p.byBlock.Set(g.ID(), slot|parityRefBit)
 	p.parityBytes += parity.Length
+	p.byLength[parityLengthClass(parity.Length)]++
 	p.sum.Add(p.hashGroup(g))
 	return slot
 }
@@ -226,6 +229,7 @@ func (p *parityGroups) removeGroup(slot uint32) {
 	p.byBlock.Set(g.ID(), 0)
 	p.deletedBlocks -= int64(g.deleted)
 	p.parityBytes -= g.Size()
+	p.byLength[parityLengthClass(g.Size())]--
 	p.groups.FreeSlot(slot)
 }
 
@@ -451,6 +455,20 @@ func (s *State) LookupParityGroup(parity dfs.BlockID) (g protocol.ParityGroup, o
 	}
 	s.groups.copyParityGroupInto(&g, i&^parityRefBit)
 	return g, true
+}
+
+// parityLengthClass returns the least n for which length is at most 1<<n.
+func parityLengthClass(length int64) int { return bits.Len64(uint64(max(1, length) - 1)) }
+
+// LongestParity returns the length of the longest parity block in bytes, rounded up to a power of
+// two, or 0 if there are no parity groups.
+func (s *State) LongestParity() int64 {
+	for class, count := range slices.Backward(s.groups.byLength[:]) {
+		if count > 0 {
+			return 1 << class
+		}
+	}
+	return 0
 }
 
 // ParityBlockID returns the ID of the parity block that protects the given block, or 0 if the block

@@ -208,6 +208,12 @@ func (g *Groups) listParityNodesFor(members []placedBlock, byRack bool) (nodes [
 	for i := range min(len(g.cluster.Nodes), maxNodeProbes) {
 		consider(g.cluster.Nodes[(start+i)%len(g.cluster.Nodes)])
 	}
+	nodes = slices.DeleteFunc(nodes, func(n *planner.Node) bool {
+		return localBytes[n] < members[0].length && !g.hasFreeSpace(n, members[0].length)
+	})
+	if len(nodes) == 0 {
+		return nil
+	}
 	cost := func(n *planner.Node) int64 {
 		return int64(n.Parities+g.nodes.stateOf(n).encodings)*members[0].length/4 - localBytes[n]
 	}

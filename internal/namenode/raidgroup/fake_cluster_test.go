@@ -36,8 +36,22 @@ type fakeNode struct {
 	reg   blockmanager.Registration
 	disks map[string]map[dfs.BlockID]protocol.Replica // replicas on each volume
 	up    bool
+	// capacity, if not 0, limits the bytes of the replicas. It excludes the reserve for parity.
+	capacity, reserve int64
 
 	reportRequest uint64 // number of the last protocol.CmdReport
+}
+
+// freeBytes returns the free space outside the reserve. It is negative while the reserve is in use.
+func (n *fakeNode) freeBytes() int64 {
+	if n.capacity == 0 {
+		return n.reg.Storages[0].Remaining
+	}
+	free := n.capacity
+	for _, r := range n.disks[n.reg.Storages[0].UUID] {
+		free -= r.Block.Length
+	}
+	return free
 }
 
 func (c *fakeCluster) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
@@ -126,6 +140,9 @@ func (c *fakeCluster) tickUntilIdle() {
 
 // sendHeartbeat sends a DataNode's heartbeat and returns its commands.
 func (c *fakeCluster) sendHeartbeat(n *fakeNode) []protocol.Command {
+	if s := &n.reg.Storages[0]; n.capacity > 0 {
+		s.Capacity, s.Used, s.Remaining = n.capacity, n.capacity-n.freeBytes(), max(0, n.freeBytes())
+	}
 	cmds, err := c.m.Heartbeat(c.now, &blockmanager.Heartbeat{UUID: n.reg.Node.UUID, Storages: n.reg.Storages})
 	if err != nil {
 		require.True(c.t, dfs.Is(err, dfs.UnregisteredDataNode), err)

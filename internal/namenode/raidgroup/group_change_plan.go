@@ -1,6 +1,7 @@
 package raidgroup
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -163,6 +164,7 @@ func (g *Groups) abandonGroupChangePlan(p *issuedPlan) {
 //	a data block is leaving       replace once that block is re-replicated
 //	fewer than two blocks stay    dissolve once all blocks are re-replicated
 //	the group is unrecoverable    likewise, unless a lost block belongs to a file
+//	there is no space for that    replace, to free the deleted blocks, even if only one stays
 //	an encoding has failed        wait before the next
 //	a block lacks its own node    wait: it is being copied or reconstructed
 func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
@@ -185,7 +187,9 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 	host := s.Blocks[0].Home
 	if stay < 2 || !s.IsRecoverable() || urgent && g.isEncodingBackingOff(c, host) {
 		g.planGroupDissolution(s)
-		return true
+		if departed == 0 || !s.IsRecoverable() || !g.lacksSpaceToUngroup(s) {
+			return true
+		}
 	}
 	if g.cluster.Now.Before(c.retry.notBefore) {
 		return true
@@ -211,10 +215,16 @@ func (g *Groups) planPendingGroupChange(c *pendingChange) bool {
 	if left == 0 && (departed == 0 || !urgent && g.cluster.Now.Sub(c.since) < g.cfg.Idle) {
 		return true
 	}
-	if host == nil || len(members) < 2 || !g.canEncodeParityOnNode(host.Node) {
+	if host == nil {
 		return true
 	}
-	g.planReplacementGroup(s, host.Node, members, append(taken, host.Node))
+	parityNode := host.Node
+	if c.retry.delay > 0 && !g.hasFreeSpace(parityNode, s.Blocks[0].Length) { // its reserve may be gone
+		parityNode = cmp.Or(g.findOtherParityNode(&s.Blocks[0], taken), parityNode)
+	}
+	if g.canEncodeParityOnNode(parityNode) {
+		g.planReplacementGroup(s, parityNode, members, append(taken, parityNode))
+	}
 	return true
 }
 
@@ -241,11 +251,11 @@ func (g *Groups) canEncodeParityOnNode(n *planner.Node) bool {
 		}
 	}
 	return n.InService() && !g.cluster.IsUnreachable(n) && g.nodes.stateOf(n).encodings+planned < g.cfg.Streams &&
-		!g.cluster.Now.Before(g.nodes.stateOf(n).retry.notBefore)
+		!g.cluster.Now.Before(g.nodes.stateOf(n).retry.notBefore) && !g.isReserveBusy(n)
 }
 
-// planReplacementGroup plans a parity group to replace an existing one, with its parity on the same
-// DataNode. It consists of the data blocks that stay and any ungrouped blocks that fit.
+// planReplacementGroup plans a parity group to replace an existing one, with its parity on
+// parityNode. It consists of the data blocks that stay and any ungrouped blocks that fit.
 func (g *Groups) planReplacementGroup(s *planner.Stripe, parityNode *planner.Node, dataBlocks []dfs.Block, usedNodes []*planner.Node) {
 	k := s.Parity.Data
 	if q := g.nodes.stateOf(parityNode).findUngroupedBlockQueue(k); q != nil && len(dataBlocks) < k {

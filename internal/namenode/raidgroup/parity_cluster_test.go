@@ -319,7 +319,8 @@ func (pc *parityCluster) executeCopyCommand(n *fakeNode, c protocol.Command) {
 	pc.copiedBytes += c.Block.Length
 	for _, t := range c.Targets {
 		to := pc.nodeByUUID(t.Node.UUID)
-		if !pc.hasGoodReplica(n, c.Block.ID) || !to.up || to.disks[t.Storage][c.Block.ID].Block.ID != 0 {
+		if !pc.hasGoodReplica(n, c.Block.ID) || !to.up || to.disks[t.Storage][c.Block.ID].Block.ID != 0 ||
+			to.freeBytes() < c.Block.Length {
 			pc.tracef("%s can't copy %d to %s", n.reg.Node.UUID, c.Block.ID, t.Node.UUID)
 			pc.sendIncrementalReport(n, t.Storage, protocol.EventNotCopied, c.Block)
 			continue
@@ -355,6 +356,9 @@ func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c protocol.Command) *
 	}
 	if has, ok := n.disks[r.Storage][c.Block.ID]; ok && !pc.corrupt[replicaKey(n, c.Block.ID)] && r.Err == "" && has.Block != c.Block {
 		r.Err = "another replica is there"
+	}
+	if lacking := c.Block.Length - n.freeBytes(); lacking > n.reserve || lacking > 0 && !c.MayUseReserve {
+		r.Err = "out of space"
 	}
 	if r.Err == "" {
 		longest := 0

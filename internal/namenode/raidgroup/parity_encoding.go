@@ -1,6 +1,7 @@
 package raidgroup
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -55,8 +56,14 @@ func (g *Groups) ScheduleEncode(plan Plan, parity dfs.Block) bool {
 	for _, b := range plan.Members {
 		f.parity.Length = max(f.parity.Length, b.Length)
 	}
-	target := g.chooseParityVolume(f)
-	if target == nil || !g.chooseEncodeSources(f) {
+	if g.isReserveBusy(f.parityNode) { // another plan of the same round has taken it
+		g.abandonGroupChangePlan(p)
+		return false
+	}
+	hasSources := g.chooseEncodeSources(f)
+	free, refilled := g.chooseFreeVolume(f.parityNode, f.parity.Length, g.rng.Uint64()), g.findRefilledVolume(f)
+	target := cmp.Or(free, refilled)
+	if target == nil || !hasSources || !f.parityNode.InService() {
 		g.backOffEncoding(f)
 		g.abandonGroupChangePlan(p)
 		return false
@@ -64,6 +71,7 @@ func (g *Groups) ScheduleEncode(plan Plan, parity dfs.Block) bool {
 	g.encodings[parity.ID] = f
 	g.stats.Forming++
 	g.nodes.stateOf(f.parityNode).encodings++
+	g.nodes.stateOf(f.parityNode).usesReserve = free == nil
 	c := protocol.Command{
 		Kind:      protocol.CmdReconstruct,
 		Block:     f.parity,
@@ -72,6 +80,7 @@ func (g *Groups) ScheduleEncode(plan Plan, parity dfs.Block) bool {
 		Sources:   f.sources,
 		Sum:       protocol.BlockSum{Checksum: dfs.ChecksumCRC32C, BytesPer: 512},
 	}
+	c.MayUseReserve = target == refilled
 	c.Sum.CRC, c.Sum.HasCRC = f.expectedParityCRC()
 	g.replicas.ScheduleEncode(f.parityNode, c)
 	return true
@@ -86,20 +95,6 @@ func (g *Groups) takeFirstMatchingPlan(match func(*issuedPlan) bool) *issuedPlan
 	p := g.planned[i]
 	g.planned = slices.Delete(g.planned, i, i+1)
 	return p
-}
-
-// chooseParityVolume returns the volume for a new parity block, or nil.
-func (g *Groups) chooseParityVolume(task *encodeTask) *planner.Volume {
-	if !task.parityNode.InService() {
-		return nil
-	}
-	policy, _ := dfs.ParityPolicy(task.plan.Data)
-	for _, t := range slices.Concat(policy.Creation[:1], policy.ReplicationFallback) {
-		if v := g.cluster.ChooseVolume(task.parityNode, t, task.parity.Length, g.rng.Uint64()); v != nil {
-			return v
-		}
-	}
-	return nil
 }
 
 // chooseEncodeSources decides whether to encode from all data blocks, or from the old parity plus
@@ -408,7 +403,12 @@ func (g *Groups) backOffEncoding(task *encodeTask) {
 func (g *Groups) endEncodeTask(task *encodeTask) {
 	delete(g.encodings, task.parity.ID)
 	g.stats.Forming--
-	g.nodes.stateOf(task.parityNode).encodings--
+	state := g.nodes.stateOf(task.parityNode)
+	state.encodings--
+	if state.usesReserve && state.encodings == 0 {
+		state.usesReserve = false
+		state.reserveRefilledAt = g.cluster.Now.Add(reserveRefillHeartbeats * g.cluster.Heartbeat)
+	}
 	if c := g.changes.byParity[task.plan.Replaces]; c != nil {
 		c.busy = false
 	}

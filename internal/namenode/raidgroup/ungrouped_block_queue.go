@@ -2,6 +2,7 @@ package raidgroup
 
 import (
 	"slices"
+	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/fifo"
@@ -42,6 +43,8 @@ type parityNodeState struct {
 	encodings             int     // number of parity blocks being encoded on the node
 	retry                 backoff // backoff after failed encodings
 	listed                bool
+	usesReserve           bool      // one of the encodings has no other space
+	reserveRefilledAt     time.Time // when the space of the last such encoding is free again
 }
 
 // nodeStates holds the parity group state of each DataNode.

@@ -187,6 +187,9 @@ type HeartbeatReply struct {
 	// PeersToProbe lists data transfer addresses to which the DataNode should try to connect.
 	PeersToProbe []string
 	IsIsolated   bool // the probes have shown that the DataNode is cut off from others
+	// LongestParity is the length in bytes of the parity block for which each volume must keep space
+	// free. It is 0 if there are no parity groups, or the NameNode is not active.
+	LongestParity int64
 }
 
 // UpgradeStatus reports to a DataNode whether a rolling upgrade is in progress.
