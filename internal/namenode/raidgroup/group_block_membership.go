@@ -72,6 +72,7 @@ func (g *Groups) evictBlockFromGroup(id dfs.BlockID) {
 
 // OnDataBlocksDeleted records that file deletions removed data blocks of the given parity groups.
 func (g *Groups) OnDataBlocksDeleted(groups []dfs.BlockID) {
+	g.regrouper.recordDeletion(g.cluster.Now)
 	for _, parity := range groups {
 		g.queueGroupChange(parity)
 		g.replicas.QueueGroupCheck(parity)

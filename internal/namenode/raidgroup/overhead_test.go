@@ -106,3 +106,50 @@ func TestBlocksOfEqualLengthAreNotRegrouped(t *testing.T) {
 	require.Len(t, w.groups, (len(ids)+3)/4)
 	require.Zero(t, w.copiedBytes)
 }
+
+// replaceOldestBlocks deletes the first count blocks, if there are that many, and appends as many new
+// ones with log-normal lengths. It returns their bytes too.
+func (pc *parityCluster) replaceOldestBlocks(ids []dfs.BlockID, count int, rng *rand.Rand) (_ []dfs.BlockID, written int) {
+	for _, id := range ids[:min(count, len(ids))] {
+		pc.removeFile(id)
+		ids = ids[1:]
+	}
+	for range count {
+		size := 1 + min(1000, int(64*math.Exp(1.5*rng.NormFloat64())))
+		ids = append(ids, pc.writeBlock(raid5Policy(4), 3, size, nil))
+		written += size
+	}
+	return ids, written
+}
+
+func TestRegroupingBacksOffUnderChurn(t *testing.T) {
+	for _, c := range []struct {
+		nodes, batch, rounds int
+		pause                time.Duration
+	}{
+		{6, 1, 60, 30 * time.Second}, {5, 1, 200, 6 * time.Second}, {3, 1, 100, 30 * time.Second},
+		{6, 1, 100, 90 * time.Second}, {6, 20, 20, 5 * time.Minute},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			w := newParityCluster(t, c.nodes)
+			w.skipsInvariants = true // they take quadratic time
+			rng := rand.New(rand.NewPCG(1, 2))
+			ids, _ := w.replaceOldestBlocks(nil, 200, rng)
+			w.runFor(4 * time.Minute)
+			w.diskBytes = 0
+			var total, written int
+			for range c.rounds {
+				ids, written = w.replaceOldestBlocks(ids, c.batch, rng)
+				total += written
+				w.runFor(c.pause)
+			}
+			cost := float64(w.diskBytes) / float64(total)
+			t.Logf("I/O per new byte %.1f, overhead %.3f", cost, w.measureOverhead())
+
+			w.runFor(15 * time.Minute)
+			w.requireSteadyStateReplicaLayout()
+			require.LessOrEqual(t, cost, 12.0)
+			require.LessOrEqual(t, w.measureOverhead(), w.computeLeastOverhead(min(4, c.nodes-1))+0.03)
+		})
+	}
+}

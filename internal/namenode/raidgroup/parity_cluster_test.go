@@ -37,6 +37,7 @@ type parityCluster struct {
 	afterCommand      func()      // if set, runs after each command that a DataNode executes
 	skipsInvariants   bool        // makes runFor and deliverPendingMessage omit checkInvariants
 	copiedBytes       int64
+	diskBytes         int64 // bytes that the DataNodes have read and written
 	trace             []string
 }
 
@@ -247,6 +248,7 @@ func targetUUIDs(targets []protocol.Target) (list []string) {
 
 func (pc *parityCluster) storeReplica(n *fakeNode, volume string, b dfs.Block) {
 	n.disks[volume][b.ID] = protocol.Replica{Block: b}
+	pc.diskBytes += b.Length
 	delete(pc.corrupt, replicaKey(n, b.ID))
 }
 
@@ -317,6 +319,7 @@ func (pc *parityCluster) executeNextCommand(n *fakeNode) {
 
 func (pc *parityCluster) executeCopyCommand(n *fakeNode, c protocol.Command) {
 	pc.copiedBytes += c.Block.Length
+	pc.diskBytes += c.Block.Length
 	for _, t := range c.Targets {
 		to := pc.nodeByUUID(t.Node.UUID)
 		if !pc.hasGoodReplica(n, c.Block.ID) || !to.up || to.disks[t.Storage][c.Block.ID].Block.ID != 0 ||
@@ -345,6 +348,7 @@ func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c protocol.Command) *
 		if pc.nodeByUUID(s.Targets[place].Node.UUID) != n {
 			pc.tracef("  reads %d from %s", s.Block.ID, s.Targets[place].Node.UUID)
 		}
+		pc.diskBytes += s.Block.Length * int64(len(s.Targets)) // it compares all replicas
 		data := pc.blockData[s.Block.ID]
 		crc := crc32.Checksum(data, protocol.Castagnoli)
 		if s.HasCRC {

@@ -21,29 +21,50 @@ import (
 //
 // A block has two replicas on two racks before it leaves its group, so it is protected throughout.
 //
-// The I/O is bounded in two ways. A regrouping must free a share of the bytes that it copies. It
-// must also include a fresh group, which a write or a deletion has produced. Its own results are not
-// fresh, so an idle cluster comes to rest even if placement keeps the savings from materializing.
+// The I/O is bounded in three ways:
+//
+//   - A regrouping must free a share of the bytes that it copies.
+//   - It must include a fresh group, which a write or a deletion has produced. Its own results are
+//     not fresh, so an idle cluster comes to rest even if placement defeats the savings.
+//   - A pass over the groups waits for a lull in the changes. If they resume after it, the next pass
+//     waits for a longer one, as it does after deletions have gone on for long. Steady churn thus
+//     gets one pass a day, unless space is short.
 
 const (
 	// maxBytesCopiedPerByteFreed is the cost at which a regrouping ceases to be worthwhile.
 	maxBytesCopiedPerByteFreed = 24
 	// maxRegroupedGroups limits the groups that are considered, and dissolved, at one time.
 	maxRegroupedGroups = 256
-	// regroupingPeriods is the least time between two regroupings, in multiples of Config.Idle.
+	// regroupingPeriods is the least time between two regroupings, and the shortest lull, in
+	// multiples of Config.Idle.
 	regroupingPeriods = 4
-	// maxBusyPeriods is how many such times a regrouping waits for the writers to pause.
-	maxBusyPeriods = 16
+	// churnPerLull is the duration of deletions that lengthens the lull by one unit of time, up to
+	// maxLullWaitPeriods.
+	churnPerLull = 4
+	// maxLullWait is the longest time that a fresh group waits for a lull.
+	maxLullWait = 24 * time.Hour
+	// maxLullWaitPeriods replaces it while space is short, in multiples of Config.Idle.
+	maxLullWaitPeriods = 64
+	// usedBytesPerFreeByte is the ratio above which space is short.
+	usedBytesPerFreeByte = 4
 )
 
 // regrouper tracks the wasteful groups: those that are partial, or whose blocks differ in length.
 type regrouper struct {
-	isFresh map[dfs.BlockID]bool // has a key for each wasteful group's parity block
+	// freshSince has a key for each wasteful group's parity block. The time is zero unless the group
+	// is fresh.
+	freshSince map[dfs.BlockID]time.Time
 	// byWaste lists the wasteful groups by the bit length of their wasted bytes. It may also list
 	// groups that have ended.
-	byWaste    [64]fifo.Queue[dfs.BlockID]
-	lastFresh  time.Time // when the last fresh group was noticed
-	lastSurvey time.Time
+	byWaste [64]fifo.Queue[dfs.BlockID]
+
+	firstFresh                  time.Time     // when the first fresh group since passStart was noticed, or zero
+	lastFresh                   time.Time     // when the last one was
+	firstDeletion, lastDeletion time.Time     // of data blocks since passStart, or zero
+	lull                        time.Duration // the time without fresh groups that the next pass waits for
+	passStart                   time.Time     // when the last pass began; later groups do not prolong it
+	isInPass                    bool          // the last survey selected groups, and may have left out others
+	lastSurvey                  time.Time
 
 	dissolving []dfs.BlockID // the groups of the current regrouping that still exist
 	deadline   time.Time     // when they are given up, unless one of them is dissolved first
@@ -52,18 +73,22 @@ type regrouper struct {
 }
 
 func newRegrouper() regrouper {
-	return regrouper{isFresh: map[dfs.BlockID]bool{}, moved: map[dfs.BlockID]bool{}}
+	return regrouper{freshSince: map[dfs.BlockID]time.Time{}, moved: map[dfs.BlockID]bool{}}
 }
 
 func (r *regrouper) forgetBlock(id dfs.BlockID) {
-	delete(r.isFresh, id)
+	delete(r.freshSince, id)
 	delete(r.moved, id)
+}
+
+func (r *regrouper) recordDeletion(now time.Time) {
+	r.firstDeletion, r.lastDeletion = cmp.Or(r.firstDeletion, now), now
 }
 
 // trackGroup remembers a group if it is wasteful. It may be called repeatedly for the same group.
 func (r *regrouper) trackGroup(group *protocol.ParityGroup, now time.Time) {
 	parity := group.Parity.ID
-	if _, known := r.isFresh[parity]; known {
+	if _, known := r.freshSince[parity]; known {
 		return
 	}
 	isFresh, dataBytes := false, int64(0)
@@ -76,9 +101,13 @@ func (r *regrouper) trackGroup(group *protocol.ParityGroup, now time.Time) {
 	if 10*capacity <= 11*dataBytes { // see haveSimilarBlockLengths
 		return
 	}
-	r.isFresh[parity] = isFresh
+	r.freshSince[parity] = time.Time{}
 	if isFresh {
-		r.lastFresh = now
+		r.freshSince[parity] = now
+		if now.Sub(r.lastFresh) >= maxLullWait {
+			r.lull = 0
+		}
+		r.firstFresh, r.lastFresh = cmp.Or(r.firstFresh, now), now
 	}
 	q := &r.byWaste[bits.Len64(uint64(capacity-dataBytes))]
 	q.Push(parity)
@@ -90,7 +119,7 @@ func (r *regrouper) trackGroup(group *protocol.ParityGroup, now time.Time) {
 // rotateQueue moves the first group of q to the end and returns it, or drops it if it has ended.
 func (r *regrouper) rotateQueue(q *fifo.Queue[dfs.BlockID]) (parity dfs.BlockID, exists bool) {
 	parity = q.Pop()
-	if _, exists = r.isFresh[parity]; exists {
+	if _, exists = r.freshSince[parity]; exists {
 		q.Push(parity)
 	}
 	return parity, exists
@@ -103,32 +132,66 @@ type surveyedGroup struct {
 	isFresh bool
 }
 
-// startRegroupingIfDue dissolves the groups that are worth forming again. It waits for a pause in
-// the arrival of fresh groups, but not indefinitely.
+// startRegroupingIfDue dissolves the groups that are worth forming again.
 func (g *Groups) startRegroupingIfDue(numCapableNodes int) {
 	r, now, period := &g.regrouper, g.cluster.Now, regroupingPeriods*g.cfg.Idle
-	if r.lastSurvey.IsZero() {
-		r.lastSurvey = now.Add(-time.Nanosecond)
-	}
-	isBusy := now.Sub(r.lastFresh) < g.cfg.Idle || !g.pool.isIdle(now, period/2)
-	if !r.lastFresh.After(r.lastSurvey) || len(r.dissolving) > 0 || numCapableNodes < 3 ||
-		now.Sub(r.lastSurvey) < period || isBusy && now.Sub(r.lastSurvey) < maxBusyPeriods*period {
+	hasWork := r.isInPass || !r.firstFresh.IsZero()
+	if !hasWork || len(r.dissolving) > 0 || numCapableNodes < 3 || now.Sub(r.lastSurvey) < period {
 		return
 	}
+	used, free := g.sumSpace()
+	startsPass := !r.isInPass
+	if startsPass {
+		if !g.isPassDue(used > usedBytesPerFreeByte*free) {
+			return
+		}
+		r.passStart, r.firstFresh = now, time.Time{}
+		r.firstDeletion, r.lastDeletion = time.Time{}, time.Time{}
+	}
 	r.lastSurvey = now
-	byK := g.surveyWastefulGroups()
+	byK := g.surveyWastefulGroups(free / 2) // the copies must leave space for writers
 	for _, k := range slices.Sorted(maps.Keys(byK)) {
 		for _, group := range selectGroupsToRegroup(byK[k], min(k, numCapableNodes-1)) {
 			g.beginRegrouping(group.parity)
 		}
 	}
-	if len(r.dissolving) > 0 {
-		r.lastFresh = now.Add(time.Nanosecond) // the survey may have left out some groups
+	r.isInPass = len(r.dissolving) > 0
+	// Only a pass that a lull has started shows, if changes follow, that the lull was too short.
+	if lull := max(r.lull, period); startsPass && r.isInPass && now.Sub(r.lastFresh) >= lull {
+		r.lull = 2 * lull
 	}
 }
 
-// surveyWastefulGroups returns the most wasteful groups, by the size of a full group.
-func (g *Groups) surveyWastefulGroups() map[int][]surveyedGroup {
+// isPassDue reports whether the changes have paused for long enough, or the fresh groups have waited
+// too long for that.
+func (g *Groups) isPassDue(isSpaceShort bool) bool {
+	r, now, period := &g.regrouper, g.cluster.Now, regroupingPeriods*g.cfg.Idle
+	limit := maxLullWait
+	if isSpaceShort {
+		limit = min(limit, maxLullWaitPeriods*g.cfg.Idle)
+	}
+	afterChurn := min(r.lastDeletion.Sub(r.firstDeletion)/churnPerLull, maxLullWaitPeriods*g.cfg.Idle)
+	isLull := now.Sub(r.lastFresh) >= max(r.lull, period, afterChurn) && g.pool.isIdle(now, period/2)
+	return isLull || now.Sub(r.firstFresh) >= limit
+}
+
+// sumSpace returns the used and the free bytes of the DataNodes that accept parity groups.
+func (g *Groups) sumSpace() (used, free int64) {
+	for _, n := range g.cluster.Nodes {
+		if !n.AcceptsParityGroups() {
+			continue
+		}
+		for _, v := range n.Volumes {
+			used += v.Report.Used
+			free += v.Report.Remaining
+		}
+	}
+	return used, free
+}
+
+// surveyWastefulGroups returns the most wasteful groups, by the size of a full group. Their data
+// blocks have at most maxBytes in total.
+func (g *Groups) surveyWastefulGroups(maxBytes int64) map[int][]surveyedGroup {
 	r, byK, budget := &g.regrouper, map[int][]surveyedGroup{}, maxRegroupedGroups
 	for i := range slices.Backward(r.byWaste[:]) {
 		for n := r.byWaste[i].Len(); n > 0 && budget > 0; n-- {
@@ -141,11 +204,17 @@ func (g *Groups) surveyWastefulGroups() map[int][]surveyedGroup {
 			if s == nil || g.changes.byParity[parity] != nil || !s.IsHealthy() {
 				continue
 			}
-			group := surveyedGroup{parity: parity, isFresh: r.isFresh[parity]}
+			since := r.freshSince[parity]
+			group := surveyedGroup{parity: parity, isFresh: !since.IsZero() && !since.After(r.passStart)}
+			var bytes int64
 			for _, m := range s.Parity.Members {
 				group.lengths = append(group.lengths, m.Block.Length)
+				bytes += m.Block.Length
 			}
-			byK[s.Parity.Data] = append(byK[s.Parity.Data], group)
+			if bytes <= maxBytes {
+				maxBytes -= bytes
+				byK[s.Parity.Data] = append(byK[s.Parity.Data], group)
+			}
 		}
 	}
 	return byK
@@ -216,7 +285,7 @@ func (g *Groups) beginRegrouping(parity dfs.BlockID) {
 			g.leavers[m.Block.ID] = leavesToRegroup
 		}
 	}
-	r.isFresh[parity] = false
+	r.freshSince[parity] = time.Time{}
 	r.dissolving = append(r.dissolving, parity)
 	r.deadline = g.cluster.Now.Add(g.cluster.PendingTimeout)
 	g.queueGroupChange(parity)
@@ -228,7 +297,7 @@ func (g *Groups) beginRegrouping(parity dfs.BlockID) {
 func (g *Groups) trackRegrouping() {
 	r, before := &g.regrouper, len(g.regrouper.dissolving)
 	r.dissolving = slices.DeleteFunc(r.dissolving, func(parity dfs.BlockID) bool {
-		_, exists := r.isFresh[parity]
+		_, exists := r.freshSince[parity]
 		return !exists
 	})
 	if len(r.dissolving) < before {
