@@ -350,3 +350,76 @@ func TestStatusShowsTheSpaceOfTheSmallestDisk(t *testing.T) {
 	require.InDelta(t, before.Free-10*1024, a.Status().Free, 1024)
 	require.Equal(t, 1, a.Status().Files)
 }
+
+// fullFixture is an array with the file /a on three disks, and a fourth disk for replacements.
+type fullFixture struct {
+	*Array
+	disks [4]*vfs.Mem
+}
+
+func newFullFixture(t *testing.T) *fullFixture {
+	f := &fullFixture{disks: [4]*vfs.Mem{vfs.NewMem(), vfs.NewMem(), vfs.NewMem(), vfs.NewMem()}}
+	c := configWithOneFSPerDisk(f.disks[0], f.disks[1], f.disks[2])
+	c.Unit, c.reservedSpace = 512, 4000
+	f.Array = mustOpen(t, c)
+	mustWriteFile(t, f, "/a", make([]byte, 200_000))
+	return f
+}
+
+// fill takes all free space of the disks in use, as another program might.
+func (f *fullFixture) fill(t *testing.T) {
+	for _, m := range f.memberDisks() {
+		if m.isWritable() {
+			fillDisk(t, m.baseFS.(*vfs.Mem))
+		}
+	}
+}
+
+func countUsedBytes(t *testing.T, disk vfs.FS) int64 {
+	u, err := disk.Usage("/")
+	require.NoError(t, err)
+	return u.Capacity - u.Free
+}
+
+func TestDeletingFreesAFullArrayInEveryState(t *testing.T) {
+	for name, prepare := range map[string]func(*testing.T, *fullFixture){
+		"healthy": func(*testing.T, *fullFixture) {},
+		"degraded": func(t *testing.T, f *fullFixture) {
+			require.NoError(t, f.markDiskFailed(f.memberDisks()[1], syscall.EIO))
+		},
+		"restarted without a disk": func(t *testing.T, f *fullFixture) {
+			require.NoError(t, errors.Join(f.Close(), simulateDiskLoss(f.disks[1], "/m1")))
+			f.Array = mustOpen(t, f.cfg)
+		},
+		"rebuilding": func(t *testing.T, f *fullFixture) {
+			f.cfg.RebuildRate = 1000
+			require.NoError(t, f.ReplaceWithMember("/m1", Member{Dir: "/new", FS: f.disks[3]}))
+			synctest.Wait()
+			require.True(t, f.Status().Degraded)
+		},
+		"rebuilt": func(t *testing.T, f *fullFixture) {
+			require.NoError(t, f.ReplaceWithMember("/m1", Member{Dir: "/new", FS: f.disks[3]}))
+			time.Sleep(time.Minute)
+			require.False(t, f.Status().Degraded)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFullFixture(t)
+				f.fill(t)
+				prepare(t, f)
+				f.fill(t)
+				for range 200 { // failed writes log more than the reserve holds, and free nothing
+					require.NoError(t, errors.Join(f.MkdirAll("/d"), f.Remove("/d")))
+				}
+				f.fill(t)
+				before := countUsedBytes(t, f.disks[0])
+				require.NoError(t, errors.Join(f.Remove("/a"), f.SyncDir("/")))
+				time.Sleep(time.Hour) // a rebuild keeps its current file
+				require.NoError(t, f.SyncDir("/"))
+				require.Less(t, countUsedBytes(t, f.disks[0]), before-100_000)
+				mustWriteFile(t, f, "/b", oldContents)
+			})
+		})
+	}
+}

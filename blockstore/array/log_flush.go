@@ -104,12 +104,16 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	a.seq++
 	writeLogBatchHeader(b, a.id, a.seq, a.gen, batchFlush)
 	padding := min(logPadding, a.baseReserve()/4) // on a full disk, it comes out of the reserve
-	err := a.forEachWritableDisk(func(m *memberDisk) error { return m.appendToMetadataLog(b, padding) })
+	appendBatch := func() error {
+		return a.forEachWritableDisk(func(m *memberDisk) error { return m.appendToMetadataLog(b, padding) })
+	}
+	err := appendBatch()
 	if err != nil {
-		// A disk is full. Delete the files that reserve space for this case, and write the log
-		// records again at the same offset.
-		a.deleteReservedSpaceFilesLocked()
-		err = a.forEachWritableDisk(func(m *memberDisk) error { return m.appendToMetadataLog(b, padding) })
+		// A disk is full. The log must not outgrow the reserve, or no checkpoint could shrink it.
+		if a.sinceCheckpoint > a.baseReserve()/8 {
+			return a.checkpointUsingReserveLocked()
+		}
+		err = a.retryUsingReserveLocked(appendBatch)
 	}
 	if err != nil {
 		a.needCheckpoint = true // the records may be half written, so switch to a new log file
@@ -123,7 +127,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	}
 	a.durable.Store(upTo)
 	a.sinceCheckpoint += int64(len(b))
-	if a.reserved > 0 { // a reserve that was used is restored only when space has been freed
+	if a.reserved > 0 { // an incomplete reserve is restored only when space has been freed
 		a.createReservedSpaceFilesLocked()
 	}
 	return nil
@@ -134,10 +138,21 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 func (a *Array) checkpointUsingReserveLocked() error {
 	err := a.checkpointMetadataLogLocked()
 	if isOutOfResources(err) {
-		a.deleteReservedSpaceFilesLocked()
-		err = a.checkpointMetadataLogLocked()
+		return a.retryUsingReserveLocked(a.checkpointMetadataLogLocked)
 	}
 	return err
+}
+
+// retryUsingReserveLocked repeats a write of logs or superblocks that has met a full disk. It
+// releases the reserved space, and takes back what is left before other writers do. The caller must
+// hold Array.logMu.
+func (a *Array) retryUsingReserveLocked(write func() error) error {
+	a.deleteReservedSpaceFilesLocked()
+	if err := write(); err != nil {
+		return err
+	}
+	a.resizeReservedSpaceFilesLocked()
+	return nil
 }
 
 // checkpointMetadataLogLocked starts a new log file on all disks. It requires Array.logMu.
@@ -222,11 +237,19 @@ func (a *Array) checkpointReserveLocked() int64 {
 	return (a.checkpointSize + a.sinceCheckpoint) / step * step
 }
 
-// createReservedSpaceFilesLocked creates or extends the placeholder files, which reserve space for
-// the metadata log on each disk. It skips full disks. The caller must hold Array.logMu.
+// createReservedSpaceFilesLocked is like resizeReservedSpaceFilesLocked, but does nothing once Close
+// has been called.
 func (a *Array) createReservedSpaceFilesLocked() {
+	if !a.closing {
+		a.resizeReservedSpaceFilesLocked()
+	}
+}
+
+// resizeReservedSpaceFilesLocked creates or resizes the placeholder files, which reserve space for
+// the metadata log on each disk. A full disk gets a shorter one. The caller must hold Array.logMu.
+func (a *Array) resizeReservedSpaceFilesLocked() {
 	size := a.baseReserve() + a.checkpointReserveLocked()
-	if a.reserved >= size || a.closing {
+	if a.reserved >= size {
 		return
 	}
 	a.reserved = size

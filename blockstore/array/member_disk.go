@@ -276,6 +276,16 @@ func (a *Array) writeSuperblocksLocked(membershipChanges uint64) error {
 	a.events.Store(membershipChanges)
 	set := a.memberDisks()
 	table := a.superblockDiskEntries(set)
+	write := func() error { return a.writeDiskTableLocked(set, table) }
+	if write() != nil {
+		return a.retryUsingReserveLocked(write) // or a full array could not even log a deletion
+	}
+	return nil
+}
+
+// writeDiskTableLocked writes superblocks with the given table. It fails only for a shortage of
+// resources, and requires Array.logMu.
+func (a *Array) writeDiskTableLocked(set []*memberDisk, table []diskEntry) error {
 	for _, m := range set {
 		if !m.isWritable() {
 			continue

@@ -155,8 +155,10 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	a.rebuild.runInBackground(func() { a.closeFailedDisk(old) })
 	err := a.persistDiskFailuresLocked()
 	if err == nil {
-		err = a.checkpointMetadataLogLocked()
+		err = a.checkpointUsingReserveLocked()
 	}
+	a.reserved = 0 // the new disk has no reserve yet
+	a.createReservedSpaceFilesLocked()
 	if isOutOfResources(err) {
 		return nil // the new disk is already a member; the next log flush retries the failed writes
 	}
