@@ -461,6 +461,26 @@ func TestCrashDuringRebuildWithQueuedCommit(t *testing.T) {
 	crashScenario{n: 3, lose: []int{1}, secondLoss: []int{0, 2}, diskFails: true, setup: writeInitialFiles, run: run}.runCrashTest(t)
 }
 
+// The log and its checkpoints live off the reserve until a file is deleted.
+func TestCrashOnFullDisks(t *testing.T) {
+	run := func(p *crashOracle, a *Array) error {
+		disk := a.cfg.FS.(*vfs.Mem)
+		u, err := disk.Usage("/")
+		if err != nil {
+			return err
+		}
+		disk.SetCapacity(u.Capacity - u.Free)
+		defer disk.SetCapacity(0)
+		for name := "/small"; len(name) < 18; name += "x" {
+			if err := errors.Join(p.renameFile(name, name+"x"), p.syncDir()); err != nil {
+				return err
+			}
+		}
+		return errors.Join(p.removeFile("/old"), p.syncDir())
+	}
+	crashScenario{n: 3, lose: []int{0, 1, 2}, nested: true, setup: writeInitialFiles, run: run}.runCrashTest(t)
+}
+
 func TestCrashDuringFileOperationsOnFourDisks(t *testing.T) {
 	if !*exhaustive {
 		t.Skip("with -array.long")

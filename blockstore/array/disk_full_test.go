@@ -423,3 +423,23 @@ func TestDeletingFreesAFullArrayInEveryState(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedCheckpointsLeaveOneLogOnTheOtherDisks(t *testing.T) {
+	faults := faultfs.New(vfs.NewMem())
+	a := mustOpen(t, configWithSmallUnits(faults))
+	injectDiskFullErrors(faults, "/m0")
+	for i := range 5 {
+		require.ErrorIs(t, a.MkdirAll(fmt.Sprint("/", i)), syscall.ENOSPC)
+	}
+	require.Equal(t, 1, strings.Count(listNames(t, faults, "/m1/meta"), logPrefix))
+}
+
+func TestFullArrayOpensAfterAnInterruptedCheckpoint(t *testing.T) {
+	f := newFullFixture(t)
+	require.NoError(t, f.Close())
+	require.NoError(t, f.disks[0].Rename("/m0/"+reservedSpaceFile, metadataLogPath("/m0", 2)))
+	f.fill(t)
+	a := mustOpen(t, f.cfg)
+	require.False(t, a.Status().Degraded)
+	require.Len(t, mustReadFile(t, a, "/a"), 200_000)
+}

@@ -157,8 +157,8 @@ func (a *Array) retryUsingReserveLocked(write func() error) error {
 
 // checkpointMetadataLogLocked starts a new log file on all disks. It requires Array.logMu.
 //
-// The old log is kept until the new one is durable on every disk. After a crash in between, each
-// disk has at least one complete log, and both logs describe the same state.
+// Each disk keeps its old log until its new one is durable, so it always has a complete log. It
+// does not wait for the other disks: while one is full, every attempt would leave another log.
 func (a *Array) checkpointMetadataLogLocked() error {
 	a.needCheckpoint = true // forbid appends to the old log until the checkpoint succeeds
 	a.gen++
@@ -168,7 +168,13 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	b := a.tree.encodeCheckpoint(a.id, a.seq, a.gen)
 	a.pending = a.pending[:0]
 	a.mu.Unlock()
-	if err := a.forEachWritableDisk(func(m *memberDisk) error { return m.createMetadataLogFile(a.gen, b) }); err != nil {
+	err := a.forEachWritableDisk(func(m *memberDisk) error {
+		if err := m.createMetadataLogFile(a.gen, b); err != nil {
+			return err
+		}
+		return m.removeOldMetadataLogs(a.gen)
+	})
+	if err != nil {
 		return err
 	}
 	if err := a.persistDiskFailuresLocked(); err != nil {
@@ -179,7 +185,7 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	a.sinceCheckpoint = 0
 	a.checkpointSize = int64(len(b))
 	a.writeSeq.Store(a.gen << 32)
-	return a.forEachWritableDisk(func(m *memberDisk) error { return m.removeOldMetadataLogs(a.gen) })
+	return nil
 }
 
 // reclaimThreshold is how many deleted files may accumulate before the metadata log is flushed so

@@ -381,15 +381,42 @@ func (a *Array) recoverMetadataAndMount() error {
 		}
 		a.events.Add(degradedStartCountIncrement)
 	}
-	if err := a.persistDiskFailuresLocked(); err != nil {
-		return err
+	err := a.startLogGenerationLocked()
+	if isOutOfResources(err) && a.forEachWritableDisk(a.removeUnusedMetadataLogs) == nil {
+		err = a.startLogGenerationLocked()
 	}
-	if err := a.checkpointUsingReserveLocked(); err != nil {
+	if err != nil {
 		return err
 	}
 	_ = a.forEachWritableDisk(a.removeOrphanedStripeUnits) // ignore disk-full errors: they do not prevent deleting files
 	a.createReservedSpaceFilesLocked()
 	return a.persistDiskFailuresLocked()
+}
+
+// startLogGenerationLocked records failed disks and writes a checkpoint. It requires Array.logMu.
+func (a *Array) startLogGenerationLocked() error {
+	if err := a.persistDiskFailuresLocked(); err != nil {
+		return err
+	}
+	return a.checkpointUsingReserveLocked()
+}
+
+// removeUnusedMetadataLogs deletes all logs of a disk but the newest usable one. After a crash
+// during a checkpoint on a full disk, the second log occupies the reserved space.
+func (a *Array) removeUnusedMetadataLogs(m *memberDisk) error {
+	newest, _, err := readNewestMetadataLog(m.fs, m.dir, a.id)
+	if err != nil {
+		return err
+	}
+	f, err := m.fs.OpenWrite(metadataLogPath(m.dir, newest.gen))
+	if err != nil {
+		return err
+	}
+	// A killed process may have left the log unsynced.
+	if err := errors.Join(f.Sync(), f.Close(), m.fs.SyncDir(path.Join(m.dir, metaDir))); err != nil {
+		return err
+	}
+	return m.removeOldMetadataLogs(newest.gen)
 }
 
 // replayMostCompleteMetadataLog builds the directory tree from the disk whose log has the highest

@@ -153,10 +153,7 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	old.state.Store(uint32(Failed)) // errors of operations that still use it are no news
 	old.close()
 	a.rebuild.runInBackground(func() { a.closeFailedDisk(old) })
-	err := a.persistDiskFailuresLocked()
-	if err == nil {
-		err = a.checkpointUsingReserveLocked()
-	}
+	err := a.startLogGenerationLocked()
 	a.reserved = 0 // the new disk has no reserve yet
 	a.createReservedSpaceFilesLocked()
 	if isOutOfResources(err) {
