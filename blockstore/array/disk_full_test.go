@@ -443,3 +443,15 @@ func TestFullArrayOpensAfterAnInterruptedCheckpoint(t *testing.T) {
 	require.False(t, a.Status().Degraded)
 	require.Len(t, mustReadFile(t, a, "/a"), 200_000)
 }
+
+// A small file has units on only two disks.
+func TestDiskOfTheSameSizeCanReplaceAFullOne(t *testing.T) {
+	old, replacement := vfs.NewMem(), vfs.NewMem()
+	a := mustOpen(t, configWithOneFSPerDisk(old, vfs.NewMem(), vfs.NewMem(), vfs.NewMem()))
+	for i := range 60 {
+		mustWriteFile(t, a, fmt.Sprint("/", i), make([]byte, 60_000))
+	}
+	replacement.SetCapacity(countUsedBytes(t, old))
+	require.NoError(t, a.ReplaceWithMember("/m0", Member{Dir: "/new", FS: replacement}))
+	require.NoError(t, a.WaitRebuild(t.Context()))
+}

@@ -1083,7 +1083,7 @@ func TestRebuildKeepsItsRateAndShowsItsProgress(t *testing.T) {
 	runSlowRebuildTest(t, func(t *testing.T, f stallFixture, _ *eventRecorder) {
 		began := time.Now()
 		require.Equal(t, dfs.ArrayRebuild{
-			Dir: "/new", Place: 1, Files: 1, TotalFiles: 3, Bytes: 65 * unitStride, TotalBytes: 66*unitStride + unitHeader + 100, StartedMS: began.UnixMilli(),
+			Dir: "/new", Place: 1, Files: 1, TotalFiles: 3, Bytes: 65 * unitStride, TotalBytes: 66 * unitStride, StartedMS: began.UnixMilli(),
 		}, f.Status().Rebuild)
 		require.Empty(t, f.Status().MissingSpares)
 		require.NoError(t, errors.Join(f.Remove("/c"), f.WaitRebuild(t.Context())))

@@ -209,7 +209,7 @@ func (r *rebuilder) waitForFreeSpace(cause error) bool {
 func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 	a := r.a
 	var ids []uint64
-	total := a.estimateBytesPerDisk(func(id uint64) {
+	total := a.estimateBytesOnDisk(m.diskIndex, func(id uint64) {
 		if id < m.firstNewID.Load() && id > m.rebuiltID.Load() {
 			ids = append(ids, id)
 		}

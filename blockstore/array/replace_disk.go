@@ -86,22 +86,23 @@ func (a *Array) checkNewDiskCapacity(m *memberDisk) error {
 	if err != nil {
 		return err
 	}
-	most := a.estimateBytesPerDisk(nil)
+	most := a.estimateBytesOnDisk(m.diskIndex, nil)
 	if u.Free < most {
 		return fmt.Errorf("it is too small: %d bytes free, but each disk holds %d", u.Free, most)
 	}
 	return nil
 }
 
-// estimateBytesPerDisk estimates how many bytes of the array's files each disk stores. It also
+// estimateBytesOnDisk estimates how many bytes of the array's files one disk stores. It also
 // calls visit, if not nil, with every file's ID.
-func (a *Array) estimateBytesPerDisk(visit func(id uint64)) (bytes int64) {
+func (a *Array) estimateBytesOnDisk(diskIndex int, visit func(id uint64)) (bytes int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, n := range a.tree.files {
 		size := n.size.Load()
 		bytes += size / a.geo.StripeBytes() * stripeUnitSizeWithHeader(a.geo.Unit)
-		if rest := a.stripeUnitLength(-1, size%a.geo.StripeBytes()); rest > 0 {
+		dataIndex := a.geo.DataIndex(a.stripeIndexForParityRotation(id, size/a.geo.StripeBytes()), diskIndex)
+		if rest := a.stripeUnitLength(dataIndex, size%a.geo.StripeBytes()); rest > 0 {
 			bytes += unitHeader + rest
 		}
 		if visit != nil {
