@@ -73,6 +73,7 @@ type logState struct {
 	needCheckpoint  bool // a log write failed, so the next flush must start a new log file
 	sinceCheckpoint int64
 	checkpointSize  int64
+	checkpointFiles int64 // number of files in the last checkpoint
 	checkpointAfter int64
 	batch           []byte // reusable buffer for encoding log batches
 	reserved        int64  // size of every disk's placeholder file; 0 if one is missing or incomplete

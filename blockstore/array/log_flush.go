@@ -90,8 +90,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	if err := a.checkAtMostOneDiskLost(); err != nil {
 		return err
 	}
-	// Checkpoints are costly, so wait until the log is twice as large as the last checkpoint.
-	if a.needCheckpoint || a.sinceCheckpoint > max(a.checkpointAfter, 2*a.checkpointSize) {
+	if a.needCheckpoint || a.isCheckpointDueLocked() {
 		return a.checkpointUsingReserveLocked()
 	}
 	a.mu.Lock()
@@ -133,6 +132,19 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	return nil
 }
 
+// isCheckpointDueLocked reports whether two thirds of the log are history. The part of the last
+// checkpoint that describes deleted files counts as such. The caller must hold Array.logMu.
+func (a *Array) isCheckpointDueLocked() bool {
+	a.mu.Lock()
+	files := int64(len(a.tree.files))
+	a.mu.Unlock()
+	live := a.checkpointSize
+	if files < a.checkpointFiles {
+		live = live * files / a.checkpointFiles
+	}
+	return a.checkpointSize+a.sinceCheckpoint-live > max(a.checkpointAfter, 2*live)
+}
+
 // checkpointUsingReserveLocked is like checkpointMetadataLogLocked, but uses the reserved space if a
 // disk is full.
 func (a *Array) checkpointUsingReserveLocked() error {
@@ -165,6 +177,7 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	a.seq++
 	a.mu.Lock()
 	upTo := a.recorded
+	a.checkpointFiles = int64(len(a.tree.files))
 	b := a.tree.encodeCheckpoint(a.id, a.seq, a.gen)
 	a.pending = a.pending[:0]
 	a.mu.Unlock()
@@ -255,7 +268,7 @@ func (a *Array) createReservedSpaceFilesLocked() {
 // the metadata log on each disk. A full disk gets a shorter one. The caller must hold Array.logMu.
 func (a *Array) resizeReservedSpaceFilesLocked() {
 	size := a.baseReserve() + a.checkpointReserveLocked()
-	if a.reserved >= size {
+	if a.reserved == size {
 		return
 	}
 	a.reserved = size
@@ -278,6 +291,8 @@ func (m *memberDisk) createReservedSpaceFile(size int64) error {
 		if err = vfs.ZeroFill(f, have, size-have); err == nil {
 			err = f.Sync()
 		}
+	} else if err == nil && have > size {
+		err = f.Truncate(size)
 	}
 	if cerr := f.Close(); err == nil {
 		err = cerr
