@@ -87,6 +87,8 @@ type namespace struct {
 	pending          []byte // encoded metadata changes that are not yet written to the log
 	recorded         uint64 // number of metadata log records created, durable or not
 	pendingDeletions []pendingDeletion
+	// subdirFiles counts the files that may have stripe units in each subdirectory of the disks.
+	subdirFiles map[uint64]int
 	// unsynced holds the files that were closed without a sync. Their in-memory write state is the
 	// only record of where their new data is on disk, so it is kept until they are synced or the
 	// array is closed.

@@ -75,6 +75,7 @@ func (a *Array) Create(name string) (vfs.File, error) {
 	if err := a.applyAndQueueLogRecordLocked(&logRecord{kind: recCreate, path: name, id: id, time: nowNanos()}); err != nil {
 		return nil, wrapPathError("create", name, err)
 	}
+	a.subdirFiles[id/filesPerSubdir]++
 	n := a.tree.files[id]
 	h := a.newFileHandleLocked(n, name, true)
 	n.state.small = []byte{}

@@ -232,9 +232,30 @@ func (a *Array) reclaimDeletedFiles() {
 		}
 		return nil
 	})
+	for _, id := range deletedIDs {
+		a.releaseStripeUnitDir(id)
+	}
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
 	a.createReservedSpaceFilesLocked()
+}
+
+// releaseStripeUnitDir removes the subdirectory of a reclaimed file, unless another file uses it or
+// will. File IDs are never reused, and on ext4 an empty directory keeps its largest size.
+func (a *Array) releaseStripeUnitDir(fileID uint64) {
+	subdir := fileID / filesPerSubdir
+	a.mu.Lock()
+	a.subdirFiles[subdir]--
+	isUnused := a.subdirFiles[subdir] == 0 && subdir < a.tree.nextID/filesPerSubdir
+	if isUnused {
+		delete(a.subdirFiles, subdir)
+	}
+	a.mu.Unlock()
+	for _, m := range a.memberDisks() {
+		if isUnused && m.isWritable() {
+			m.removeStripeUnitDir(fileID)
+		}
+	}
 }
 
 // reservedSpaceFile names a placeholder file on each disk. When a disk fills up, the

@@ -110,6 +110,14 @@ func (m *memberDisk) createStripeUnitDirIfMissing(fileID uint64) error {
 	return nil
 }
 
+func (m *memberDisk) removeStripeUnitDir(fileID uint64) {
+	dir := stripeUnitDir(m.dir, fileID)
+	_ = m.fs.Remove(dir) // it may not exist, and the next startup removes what is left
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.knownDirs, dir)
+}
+
 // checkPath returns an error if the disk's path no longer leads to the open directory.
 func (m *memberDisk) checkPath() error {
 	m.mu.Lock()

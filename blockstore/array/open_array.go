@@ -30,7 +30,7 @@ func Open(c Config) (*Array, error) {
 		return nil, configError{err}
 	}
 	a := &Array{cfg: c, writeSlots: make(chan struct{}, maxTotalWrites), logState: logState{checkpointAfter: defaultCheckpointThreshold},
-		namespace: namespace{tree: newDirTree(), unsynced: map[*inode]bool{}, locks: map[string]bool{}}}
+		namespace: namespace{tree: newDirTree(), unsynced: map[*inode]bool{}, locks: map[string]bool{}, subdirFiles: map[uint64]int{}}}
 	a.rebuild.init(a)
 	err := a.assembleFromDisks()
 	if err != nil {
@@ -471,6 +471,9 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 			e.file.isQuarantined = a.isQuarantined(name)
 		}
 	})
+	for id := range t.files {
+		a.subdirFiles[id/filesPerSubdir]++
+	}
 	a.tree, a.seq = t, best.seq
 	return nil
 }

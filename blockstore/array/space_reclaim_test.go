@@ -23,3 +23,18 @@ func TestLogAndReserveShrinkWithTheTree(t *testing.T) {
 	}
 	require.Less(t, countUsedBytes(t, disk), int64(3*15_000))
 }
+
+func TestSubdirectoryIsRemovedWithItsLastFile(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	a := mustOpen(t, configWithSmallUnits(disk))
+	unlinked, err := a.Create("/b")
+	require.NoError(t, err)
+	a.tree.nextID = filesPerSubdir
+	mustWriteFile(t, a, "/c", oldContents)
+	require.NoError(t, errors.Join(a.Remove("/a"), a.Remove("/b"), a.Remove("/c"), a.SyncDir("/")))
+	require.Equal(t, "0 1", listNames(t, disk, "/m0/o"), "an open file may still be written")
+	require.NoError(t, errors.Join(unlinked.Close(), a.SyncDir("/")))
+	require.Equal(t, "1", listNames(t, disk, "/m0/o"))
+	require.Len(t, a.memberDisks()[0].knownDirs, 1)
+	require.Len(t, a.subdirFiles, 1)
+}

@@ -195,7 +195,7 @@ func (b *unitFileBatch) sync() error {
 		return err
 	}
 	for _, dir := range b.dirs {
-		if err := b.m.fs.SyncDir(dir); err != nil {
+		if err := b.m.fs.SyncDir(dir); err != nil && !isNotExist(err) { // see releaseStripeUnitDir
 			return err
 		}
 	}
