@@ -272,6 +272,7 @@ func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
 	state.mu.Lock()
 	defer state.mu.Unlock()
 	n.size.Store(size)
+	state.needTrim = true
 	state.changed = true
 	state.version++
 	if state.small != nil {

@@ -301,6 +301,9 @@ func (a *Array) dropFileReference(n *inode, state *fileState) error {
 	default:
 		err = a.completeCommitLocked(state)
 	}
+	if linked && err == nil && state.needTrim && !state.changed {
+		a.trimUnitFilesLocked(n, state)
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	n.refs--

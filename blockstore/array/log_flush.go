@@ -333,11 +333,12 @@ func (a *Array) ReleaseReservedSpace() {
 	a.reserved = 0
 	size := a.baseReserve()/2 + a.checkpointReserveLocked()
 	// If no space is freed, the caller's write reports the full disk.
-	_ = a.forEachWritableDisk(func(m *memberDisk) error { return m.shrinkReservedSpaceFile(size) })
+	_ = a.forEachWritableDisk(func(m *memberDisk) error { return m.shrinkFile(path.Join(m.dir, reservedSpaceFile), size) })
 }
 
-func (m *memberDisk) shrinkReservedSpaceFile(size int64) error {
-	f, err := m.fs.OpenWrite(path.Join(m.dir, reservedSpaceFile))
+// shrinkFile truncates a file on the disk, if it exists and is longer than size.
+func (m *memberDisk) shrinkFile(name string, size int64) error {
+	f, err := m.fs.OpenWrite(name)
 	if isNotExist(err) {
 		return nil
 	}

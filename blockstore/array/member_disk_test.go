@@ -950,6 +950,8 @@ func rewriteAndLoseWrites(t *testing.T, a *Array, data []byte, files ...string) 
 
 func TestLostWriteToASlotIsDetectedAfterARestart(t *testing.T) {
 	a := mustOpen(t, configWithSmallUnits(newFSWithArrayAndOneFile(t, 3)))
+	mustOpenWrite(t, a, "/a") // the last close would trim the outdated units
+
 	for range 4 { // to the slot and back home, twice
 		rewriteAndLoseWrites(t, a, oldContents[:1024])
 	}
@@ -964,6 +966,7 @@ func TestLostWriteToASlotIsDetectedAfterARestart(t *testing.T) {
 func TestStripeThatIsShorterThanItsFileIsNotServed(t *testing.T) {
 	a := mustOpen(t, configWithSmallUnits(vfs.NewMem()))
 	mustWriteFile(t, a, "/a", oldContents[:1023])
+	mustOpenWrite(t, a, "/a") // the last close would trim the outdated units
 	rewriteAndLoseWrites(t, a, oldContents[:1023])
 	rewriteAndLoseWrites(t, a, newContents[:1024], "/m0/o/0/1", "/m1/o/0/1", "/m2/o/0/1")
 	_, err := vfs.ReadFile(a, "/a", 1024)

@@ -38,3 +38,20 @@ func TestSubdirectoryIsRemovedWithItsLastFile(t *testing.T) {
 	require.Len(t, a.memberDisks()[0].knownDirs, 1)
 	require.Len(t, a.subdirFiles, 1)
 }
+
+func TestTruncationFreesStripeUnitsOnceItIsDurable(t *testing.T) {
+	disk := newFSWithArrayAndOneFile(t, 3)
+	a := mustOpen(t, configWithSmallUnits(disk))
+	f := mustOpenWrite(t, a, "/a")
+	mustWriteAt(t, f, oldContents[5000:], 5000)
+	require.NoError(t, errors.Join(f.Sync(), f.Truncate(1100), f.Close()))
+	disk.SyncAll()
+	requireDurableFile(t, disk, "/a", oldContents)
+
+	f = mustOpenWrite(t, a, "/a")
+	require.NoError(t, errors.Join(vfs.Barrier(f), f.Close()))
+	disk.SyncAll()
+	requireDurableFile(t, disk, "/a", oldContents[:1100])
+	require.Len(t, mustReadFile(t, disk, "/m0/o/0/1"), 2*unitStride)
+	require.Empty(t, mustReadFile(t, disk, "/m0/o/0/1.s"))
+}

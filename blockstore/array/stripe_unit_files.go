@@ -160,6 +160,25 @@ func (s *fileState) syncStripeUnitsOnDiskLocked(n *inode, m *memberDisk) error {
 	return nil
 }
 
+// trimUnitFilesLocked frees the space behind the last home location and the last slot in use. All
+// changes of the file must be durable, and the caller must hold fileState.io.
+func (a *Array) trimUnitFilesLocked(n *inode, state *fileState) {
+	state.needTrim = false
+	var sizes [2]int64
+	for stripe := int64(0); stripe*a.geo.StripeBytes() < n.loggedSize; stripe++ {
+		// A truncated stripe keeps its units whole, because their checksums cover the old length.
+		fileKind, off := a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(n.slotMap, stripe))
+		sizes[fileKind] = max(sizes[fileKind], off+stripeUnitSizeWithHeader(a.geo.Unit))
+	}
+	for _, m := range a.memberDisks() {
+		for fileKind, size := range sizes {
+			if m.isWritable() {
+				_ = m.shrinkFile(stripeUnitPath(m.dir, n.id, fileKind), size) // a failure costs only space
+			}
+		}
+	}
+}
+
 // unitFileBatch collects stripe unit files on one disk, to sync them together. It has its own
 // handles, so the array's files may be closed or deleted in the meantime.
 type unitFileBatch struct {

@@ -57,6 +57,8 @@ type fileState struct {
 	// commitRecord is the number of the log record with the file's latest commit. Until that is
 	// durable, a crash may restore either version of the file, so no stripe may be written.
 	commitRecord uint64
+	// needTrim reports that stripes were moved or cut off, so the unit files may be too long.
+	needTrim bool
 	// usedSlots is the set of occupied locations in the file's copy-on-write area, or nil if not
 	// computed yet. Each sync resets it, because a sync frees the locations of old stripe versions.
 	usedSlots     map[int64]bool
@@ -389,6 +391,7 @@ func (a *Array) queueCommit(n *inode, state *fileState) error {
 		return err
 	}
 	state.changed, state.usedSlots = false, nil
+	state.needTrim = state.needTrim || len(r.moves) > 0
 	return nil
 }
 
