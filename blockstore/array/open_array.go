@@ -8,7 +8,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-	"sync"
 
 	"redoubt/raid"
 	"redoubt/vfs"
@@ -425,38 +424,23 @@ func (a *Array) removeUnusedMetadataLogs(m *memberDisk) error {
 // Every active disk has every acknowledged change, because a flush waits for all disks. The chosen
 // log can differ from the others only by unacknowledged changes.
 func (a *Array) replayMostCompleteMetadataLog() error {
-	type result struct {
-		h   *diskLog
-		top uint64
-		err error
-	}
-	set := a.memberDisks()
-	results := make([]result, len(set))
-	var wg sync.WaitGroup
-	for i, m := range set {
-		if m.isWritable() {
-			wg.Go(func() {
-				x := &results[i]
-				x.h, x.top, x.err = readNewestMetadataLog(m.fs, m.dir, a.id)
-			})
-		}
-	}
-	wg.Wait()
 	var best *diskLog
-	for i, x := range results {
-		// The next metadata log file must be numbered higher than every existing one, usable or
-		// not.
-		a.gen = max(a.gen, x.top)
-		if !set[i].hasState(Active) {
+	for _, m := range a.memberDisks() { // one at a time, since each log is about as large as the tree
+		if !m.isWritable() {
 			continue
 		}
-		if x.err != nil {
-			if err := a.markDiskFailed(set[i], x.err); err != nil {
+		log, highestGen, err := readNewestMetadataLog(m.fs, m.dir, a.id)
+		// The next metadata log file must be numbered higher than every existing one, usable or
+		// not.
+		a.gen = max(a.gen, highestGen)
+		switch {
+		case !m.hasState(Active):
+		case err != nil:
+			if err := a.markDiskFailed(m, err); err != nil {
 				return err
 			}
-		}
-		if x.h != nil && (best == nil || x.h.seq > best.seq) {
-			best = x.h
+		case best == nil || log.seq > best.seq:
+			best = log
 		}
 	}
 	if best == nil {
