@@ -26,7 +26,7 @@ func (dn *DataNode) sweepQuarantinePeriodically() {
 	pause := quarantineSweepInterval
 	var known int64
 	hasFailed := false
-	for backoff.Sleep(dn.ctx, pause) == nil {
+	for backoff.Sleep(dn.ctx, max(pause, dn.cfg.Timeouts.Heartbeat)) == nil {
 		begun := time.Now()
 		_, err := dn.sweepQuarantine(dn.ctx, blockstore.SweepOptions{Deadline: begun.Add(quarantineSweepTime)})
 		if err != nil && !hasFailed && dn.ctx.Err() == nil {

@@ -90,6 +90,9 @@ func (n *NameNode) rebuildLeasesAndWorkQueues(now time.Time) {
 }
 
 func (n *NameNode) periodicTaskInterval() time.Duration {
+	if n.cfg.TickInterval > 0 {
+		return n.cfg.TickInterval
+	}
 	if d := n.cfg.Blocks.Repair.Interval; d > 0 {
 		return min(d, tickInterval)
 	}

@@ -58,6 +58,9 @@ type Config struct {
 	// MaxFeatureLevel is the highest feature level that the NameNode supports; default
 	// feature.Latest. Tests lower it to stand in for an older release.
 	MaxFeatureLevel feature.Level
+	// TickInterval, if not 0, is the period of the background checks. Tests raise it to get through
+	// weeks of virtual time.
+	TickInterval time.Duration
 
 	// Group configures Raft for HA; nil means a standalone NameNode. Start overwrites Group.OnRole.
 	Group  *ha.Options

@@ -177,6 +177,7 @@ func (n *NameNode) journalOptions() journal.Options {
 		FillChunk:          n.cfg.Durable.FillChunk,
 		Progress:           n.cfg.Durable.Startup.RecordLoadProgress,
 		DigestEvery:        n.cfg.Durable.DigestEvery,
+		IdleCheckInterval:  n.cfg.TickInterval,
 		SpaceReclaimer:     n.diskSpace,
 		StallWatcher:       n.stalls,
 		LeaveGroup:         n.cfg.Durable.LeaveGroup,

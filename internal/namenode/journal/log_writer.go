@@ -87,7 +87,7 @@ func (w *logWriter) resetIdleTimer() {
 	if w.needsSyncMarker() {
 		w.idleTimer.Reset(w.s.opt.SyncMarkerDelay)
 	} else {
-		w.idleTimer.Reset(fileCheckInterval)
+		w.idleTimer.Reset(max(fileCheckInterval, w.s.opt.IdleCheckInterval))
 	}
 }
 

@@ -48,6 +48,8 @@ type Options struct {
 	// SyncMarkerDelay is the idle time before a sync marker is appended, which lets recovery tell a
 	// corrupt last batch from a torn tail. 0 means 100 ms; a negative value disables markers.
 	SyncMarkerDelay time.Duration
+	// IdleCheckInterval is how often an idle journal checks its files; at least 250 ms.
+	IdleCheckInterval time.Duration
 
 	// Progress, if not nil, receives Open's progress, frequently and from several goroutines.
 	Progress func(Progress)
