@@ -41,6 +41,10 @@ type WriterOptions struct {
 	// Replace lets Create overwrite an in-progress segment that begins at First, and destroy its
 	// records. It is for a caller that has read the log and knows that none of them is needed.
 	Replace bool
+
+	// FreeSpace, if not nil, is called when a batch does not fit on the disk. The write is repeated
+	// for as long as it reports that it has freed some space.
+	FreeSpace func() bool
 }
 
 // Writer appends to one segment, like EditLogFileOutputStream in HDFS. It is not safe for
@@ -57,6 +61,7 @@ type Writer struct {
 	offset       int64 // offset of the next batch; all earlier data is synced
 	preallocEnd  int64 // end of the preallocated zeros in the segment file
 	preallocSize int64
+	freeSpace    func() bool
 	// flags holds the flags to set in every batch header that this Writer writes. They record
 	// whether preallocation has failed.
 	flags uint32
@@ -105,7 +110,7 @@ func Create(fs vfs.FS, dir string, opt WriterOptions) (*Writer, error) {
 		return nil, fmt.Errorf("editlog: open new segment: %w", err)
 	}
 	return &Writer{
-		fs: fs, dir: dir, file: file, seed: seed,
+		fs: fs, dir: dir, file: file, seed: seed, freeSpace: opt.FreeSpace,
 		first: opt.First, next: opt.First, offset: headerSize, preallocEnd: headerSize, preallocSize: opt.PreallocSize,
 	}, nil
 }
@@ -183,7 +188,11 @@ func (w *Writer) Append(batches ...*Batch) error {
 func (w *Writer) writeBatchesAndSync(bufs [][]byte) error {
 	end, filled := w.offset, w.preallocEnd
 	for _, buf := range bufs {
-		if _, err := w.file.WriteAt(buf, end); err != nil {
+		_, err := w.file.WriteAt(buf, end)
+		for errors.Is(err, syscall.ENOSPC) && w.freeSpace != nil && w.freeSpace() {
+			_, err = w.file.WriteAt(buf, end)
+		}
+		if err != nil {
 			return err
 		}
 		end += int64(len(buf))

@@ -215,7 +215,8 @@ func (n *NameNode) isUnreadableBySuperuserLocked(f *namespace.Inode) bool {
 // updateAccessTime writes an edit with f's new access time, without waiting for the commit. It does
 // nothing if the stored time is within the configured precision.
 func (n *NameNode) updateAccessTime(r *request, f namespace.Inode) {
-	if !r.needsAccessTimeUpdate(&f) || n.safeMode.IsOn() || n.failed.Load() != nil || n.active.checkAcceptsMutations() != nil {
+	if !r.needsAccessTimeUpdate(&f) || n.safeMode.IsOn() || n.failed.Load() != nil ||
+		n.active.checkAcceptsMutations() != nil || n.isLogSpaceExhausted() {
 		return
 	}
 	o := &op.SetAttr{Head: op.Head{Time: r.startTimeMillis()}, Target: f.ID, Mask: op.AttrAccessTime, AccessTime: r.startTimeMillis()}

@@ -55,7 +55,8 @@ func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.Node
 	addBlockProblems(&list, s, n.blocks.RepairCounts(), mayReturn)
 	n.addOpenFileProblems(&list)
 	list = append(list, n.listWarnings(s, nodes)...)
-	addDataNodeProblems(&list, s, nodes, mayReturn)
+	addDataNodeProblems(&list, s, nodes)
+	n.addSpaceProblems(&list, s, mayReturn)
 	if err := n.journal.Stats().CheckpointErr; err != "" {
 		list.Add(health.NameNodeCheckpointFailed, health.Critical, "the last checkpoint failed: "+err,
 			"Until one succeeds, the edit log grows, and startup takes longer. Fix the cause. "+writeCheckpoint)
@@ -252,7 +253,7 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 	}
 }
 
-func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []blockmanager.NodeState, mayReturn bool) {
+func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []blockmanager.NodeState) {
 	var dead, stale []string
 	for _, node := range nodes {
 		switch {
@@ -276,14 +277,6 @@ func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []b
 	list.AddCount(health.DataNodeStale, health.Warning, int64(len(stale)),
 		"DataNode is stale, and may soon be marked dead"+names,
 		"DataNodes are stale, and may soon be marked dead"+names, "Check the host and the network.")
-	if s.Remaining < s.Capacity/10 {
-		remedy := "Add disks or DataNodes, or delete files. The trash, snapshots and restore points retain deleted files. " +
-			"A disk with few free inodes (df -i) counts as full."
-		if mayReturn {
-			remedy = "Check that all DataNodes and their volumes are in service, or add some."
-		}
-		list.Add(health.DataNodeLowSpace, health.Warning, "less than 10% of the space is free", remedy)
-	}
 }
 
 // maxNamedNodes is the number of DataNodes that a summary names.

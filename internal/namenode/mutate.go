@@ -146,6 +146,9 @@ func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepar
 	if err := checkPrincipalNames(o); err != nil {
 		return nil, nil, err
 	}
+	if err := n.checkLogSpace(o); err != nil {
+		return nil, nil, err
+	}
 	// Ignore conflicts here: Apply reports them again, and mutateNamespace then retries.
 	if err := n.ns.Precheck(o); err != nil && !dfs.Is(err, dfs.Conflict) {
 		return nil, nil, err

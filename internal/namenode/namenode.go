@@ -104,6 +104,7 @@ type editLog interface {
 	Checkpoint(ctx context.Context) (dfs.TxID, error)
 	Roll(ctx context.Context) (dfs.TxID, error)
 	Stats() journal.Stats
+	FullDirs() (dirs []string, all bool)
 	Close() error
 }
 

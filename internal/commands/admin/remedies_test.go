@@ -354,6 +354,28 @@ var dataNodeRemedies = []remedyCase{
 		},
 	},
 	{
+		code: health.DataNodeLowSpace, name: "retained files", slow: true,
+		cluster: remedyCluster{Config: minicluster.Config{Capacity: 24 << 20}},
+		cause: func(o *operator) {
+			for i := range 22 {
+				o.put(fmt.Sprint("/d/", i), 1<<20, 1)
+			}
+			o.mustRun("fs dfsadmin -allowSnapshot /")
+			_, err := o.Client().CreateSnapshot(o.t.Context(), "/", "NAME")
+			o.must(err)
+			o.mustRun("fs dfsadmin -restorePoint create NAME")
+			o.mustRun("fs dfsadmin -rollingUpgrade prepare")
+			clear(o.files)
+			_, err = o.Client().Delete(o.t.Context(), "/d", true)
+			o.must(err)
+		},
+		follow: func(o *operator) {
+			o.must(o.told("fs -deleteSnapshot").Client().DeleteSnapshot(o.t.Context(), "/", "NAME"))
+			o.run("fs dfsadmin -restorePoint")
+			o.run("fs dfsadmin -rollingUpgrade")
+		},
+	},
+	{
 		code: health.DataNodeNoTarget, name: "full", cluster: remedyCluster{Config: minicluster.Config{Capacity: 100 << 20}, blockSize: 128 << 20},
 		cause: func(o *operator) {
 			o.requireFailedWrite("1 DataNode has no volume with enough free space for a block (128 MB)")

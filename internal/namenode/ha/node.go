@@ -251,6 +251,9 @@ func (n *Node) Cluster() dfs.ClusterInfo { return n.rep.Cluster() }
 // Stats returns a snapshot of the journal's counters.
 func (n *Node) Stats() journal.Stats { return n.rep.Stats() }
 
+// FullDirs returns the name directories whose disks are full, and whether all are.
+func (n *Node) FullDirs() (dirs []string, all bool) { return n.rep.FullDirs() }
+
 // Roll finalizes the current log segment and starts a new one, on this node only.
 func (n *Node) Roll(ctx context.Context) (dfs.TxID, error) { return n.rep.Roll(ctx) }
 

@@ -99,6 +99,9 @@ func (s *store) reclaimSpaceInActiveDirs() {
 		if d.err == nil {
 			s.opt.SpaceReclaimer.EnsureSpace(d.path, 0, -1)
 		}
+		if d.log != nil && s.opt.SpaceReclaimer != nil {
+			s.refillBallast(d)
+		}
 	}
 }
 

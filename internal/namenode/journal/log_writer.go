@@ -250,9 +250,11 @@ func (w *logWriter) switchSegment() error {
 
 // startSegment creates the in-progress segment in d, and a new watermark file if d had failed.
 func (w *logWriter) startSegment(d *nameDir) error {
+	w.s.makeSpaceForSmallFiles(d)
 	log, err := editlog.Create(w.s.opt.FS, d.cur, editlog.WriterOptions{
 		First: w.first, Epoch: w.epoch, Cluster: w.s.cluster, PreallocSize: w.s.opt.FillChunk, Replicated: w.s.raft.enabled,
-		Replace: true, // recovery and truncation leave a segment in place if it has no valid record
+		Replace:   true, // recovery and truncation leave a segment in place if it has no valid record
+		FreeSpace: func() bool { return w.s.releaseBallast(d) },
 	})
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"redoubt/dfs"
 	"redoubt/editlog"
@@ -49,6 +50,8 @@ type nameDir struct {
 	role dirRole
 	// imageOnlyActive is set while a directory that holds only fsimages, and no log, is in service.
 	imageOnlyActive bool
+	// isFull is set from a release of ballast until the refill. Any goroutine may read it.
+	isFull atomic.Bool
 }
 
 // dirRole says whether a name directory holds images, the edit log, or both.

@@ -123,6 +123,11 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 		return err
 	}
 	s.reclaimSpaceInActiveDirs() // free disk space first, as a full disk may have caused this restart
+	for _, d := range s.dirs {
+		if d.err == nil {
+			s.makeSpaceForSmallFiles(d)
+		}
+	}
 	if err := s.reconcileDirs(p); err != nil {
 		return err
 	}

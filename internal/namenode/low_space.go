@@ -1,0 +1,77 @@
+package namenode
+
+import (
+	"strings"
+
+	"redoubt/dfs"
+	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/health"
+)
+
+// addSpaceProblems adds the problems of full disks. mayReturn is the result of mayReplicasReturn.
+func (n *NameNode) addSpaceProblems(list *health.Problems, s *blockmanager.Stats, mayReturn bool) {
+	if dirs, _ := n.journal.FullDirs(); len(dirs) > 0 {
+		list.Add(health.NameNodeDirectoryFailed, health.Critical, describeFullDirs(dirs), fullDirRemedy)
+	}
+	if s.Remaining >= s.Capacity/10 {
+		return
+	}
+	remedy := "Add disks or DataNodes, or delete files. " + n.explainRetainedFiles() +
+		"A disk with few free inodes (df -i) counts as full."
+	if mayReturn {
+		remedy = "Check that all DataNodes and their volumes are in service, or add some."
+	}
+	list.Add(health.DataNodeLowSpace, health.Warning, "less than 10% of the space is free", remedy)
+}
+
+// explainRetainedFiles returns a sentence for each thing that keeps the space of deleted files from
+// returning. The trash is always one, because clients can enable it themselves.
+func (n *NameNode) explainRetainedFiles() string {
+	n.nsMu.RLock()
+	counts, isUpgrading := n.ns.Counts(), n.ns.Upgrade().TxID != 0
+	n.nsMu.RUnlock()
+	text := "Each user's trash retains deleted files until that user runs fs -expunge -immediate. "
+	if counts.Snapshots > 0 {
+		text += "Snapshots retain them too: find them with fs lsSnapshottableDir, and run fs -deleteSnapshot DIR NAME. "
+	}
+	if isUpgrading {
+		counts.Points-- // the upgrade's own
+		text += "The rolling upgrade retains them too: once you need no rollback, run fs dfsadmin -rollingUpgrade finalize. "
+	}
+	if counts.Points > 0 {
+		text += "Restore points retain them too: run fs dfsadmin -restorePoint list, and fs dfsadmin -restorePoint delete NAME. "
+	}
+	return text
+}
+
+const fullDirRemedy = "Free some space on that disk. If a DataNode shares it, run fs -rm -skipTrash " +
+	"on files that you don't need, and set dfs.datanode.du.reserved."
+
+func describeFullDirs(dirs []string) string {
+	return "the disk of name directory " + strings.Join(dirs, " and ") + " is full"
+}
+
+// isLogSpaceExhausted reports whether the edit log has only its reserved space left, which must
+// last for deletions. A peer of a Raft group uses it up instead, so that another one takes over,
+// unless the DataNodes are full too.
+func (n *NameNode) isLogSpaceExhausted() bool {
+	_, all := n.journal.FullDirs()
+	if !all || n.IsStandalone() {
+		return all
+	}
+	o := n.blocks.FindPlacementObstacles(&blockmanager.PlaceRequest{Size: n.cfg.Files.Defaults.BlockSize, Count: 1})
+	return o.Usable == 0 && o.Full > 0
+}
+
+// checkLogSpace keeps writers that retry on a full cluster from using up the log's reserved space.
+func (n *NameNode) checkLogSpace(o op.Op) error {
+	switch o.(type) {
+	case *op.Create, *op.CreateClosed, *op.Append, *op.Mkdirs:
+		if n.isLogSpaceExhausted() {
+			dirs, _ := n.journal.FullDirs()
+			return dfs.Errorf(dfs.NoSpace, "Out of space: %s. %s", describeFullDirs(dirs), fullDirRemedy)
+		}
+	}
+	return nil
+}
