@@ -17,6 +17,9 @@ import (
 	"redoubt/vfs"
 )
 
+func (s Shape) losesEdits() bool { return s.LoseEdits && s.NameNodes == 1 }
+func (s Shape) losesBlock() bool { return s.LoseBlock && s.ArrayDisks == 0 }
+
 // exceedTolerance ends a run with more damage than the cluster tolerates, if the plan asks for it.
 // The cluster must not make it worse.
 func (r *runner) exceedTolerance(ctx context.Context) {
@@ -24,10 +27,10 @@ func (r *runner) exceedTolerance(ctx context.Context) {
 	defer cancel()
 	var err error
 	switch s := r.plan.Shape; {
-	case s.LoseEdits && s.NameNodes == 1:
+	case s.losesEdits():
 		r.log.Info("PLAN: losing edits")
 		err = r.cluster.checkLostEditsAreDetected(ctx, r.plan.Seed&1 != 0, r.plan.Seed&2 != 0)
-	case s.LoseBlock && s.ArrayDisks == 0:
+	case s.losesBlock():
 		r.log.Info("PLAN: losing a block")
 		if err = r.waitForRepairs(ctx); err == nil {
 			err = r.checkLostBlockIsKept(ctx)

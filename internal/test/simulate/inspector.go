@@ -66,6 +66,8 @@ const (
 	checkDelay = "bounded-delay"
 	// The disks have full redundancy; see DescribePendingRepairs.
 	checkRedundancy = "redundancy"
+	// Deleting files returns their space; see DescribeExcessSpace.
+	checkSpace = "space"
 )
 
 // countedChecks lists the checks that appear in [Inspector.Counts].
@@ -74,6 +76,7 @@ var countedChecks = []string{
 	checkRename, checkFsck, checkInvariants, checkHardState, checkEpoch, checkOneActive,
 	checkDigest, checkRedundancy, checkRaftLog, checkRaftVote, checkRaftRead, checkPurge,
 	checkDeletionCommand, checkRecovery, checkFlushedData, checkRacks, checkAckedReplicas,
+	checkSpace,
 }
 
 // auditInterval is the time between the Inspector's periodic checks of the whole cluster.

@@ -77,6 +77,7 @@ func (r *Result) Symptom() string {
 // file must be closed, every block must have the redundancy that the remaining DataNodes allow, and
 // no orphan replica may remain. All files are then read and verified. Only after that are destroyed
 // disks and machines replaced. Run stops after the first round in which a check fails.
+// Unless the plan ends by destroying data, the files are then deleted, and their space must return.
 func (p *Plan) Run() *Result {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -92,6 +93,16 @@ func (p *Plan) Run() *Result {
 	}
 	if len(r.violations) == 0 {
 		r.exceedTolerance(ctx)
+	}
+	if len(r.violations) == 0 && !p.Shape.losesEdits() && !p.Shape.losesBlock() {
+		err := r.deleteFilesAndCountBytes(ctx)
+		r.collectViolations()
+		if err != nil {
+			r.violations = append(r.violations, err)
+		}
+	}
+	if r.inspector != nil {
+		r.counter.countChecks(r.inspector.Counts())
 	}
 	result := &Result{
 		Violations: r.violations,
@@ -134,10 +145,7 @@ func (r *runner) run(ctx context.Context) error {
 	if err := r.start(ctx); err != nil {
 		return Violation{Check: "startup", Detail: err.Error()}
 	}
-	defer func() {
-		r.collectViolations()
-		r.counter.countChecks(r.inspector.Counts())
-	}()
+	defer r.collectViolations()
 	for i, round := range r.plan.Rounds {
 		r.log.Info("PLAN: round begins", "round", i+1)
 		r.inspector.ForgetFaults()

@@ -1,0 +1,29 @@
+package simulate
+
+import (
+	"path"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestInspectorFindsOneLeakedByte(t *testing.T) {
+	for name, cfg := range map[string]Config{"/data/aside/blk_1": {}, "/data/o/0/fff": {ArrayDisks: 3}} {
+		runFaultLab(t, cfg, func(lab *faultLab) {
+			require.NoError(lab.t, deleteAllFiles(lab.ctx, lab.NameNode()))
+			time.Sleep(20 * time.Second)
+			in := NewInspector(lab.Cluster)
+			defer in.Close()
+			require.Empty(lab.t, in.DescribeExcessSpace(lab.ctx))
+
+			disk := lab.DataNodes[0].Disks[0].Current()
+			require.NoError(lab.t, disk.MkdirAll(path.Dir(name)))
+			f, err := disk.Create(name)
+			require.NoError(lab.t, err)
+			_, err = f.WriteAt([]byte{1}, 0)
+			require.NoError(lab.t, err)
+			require.Len(lab.t, in.DescribeExcessSpace(lab.ctx), 1, name)
+		})
+	}
+}
