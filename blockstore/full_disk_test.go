@@ -99,11 +99,15 @@ func TestLastingShortageFailsNoVolume(t *testing.T) {
 func TestOnlyParityUsesItsReserve(t *testing.T) {
 	const length = 2 << 20
 	disk := vfs.NewMem()
-	disk.SetCapacity(2 * length)
+	disk.SetCapacity(5 * length)
 	s := openTestStore(t, testConfig(disk, "/v"))
+	s.ReserveSpaceForParity(1 << 40)
+	other, err := s.Create(CreateOptions{Block: testBlock(3, 1), Expected: 3 * length})
+	require.NoError(t, err, "a huge parity block leaves most of the volume usable")
+	defer other.Close()
 	s.ReserveSpaceForParity(length)
 	require.Less(t, s.Volumes()[0].Free, int64(length))
-	_, err := s.Create(CreateOptions{Block: testBlock(1, 1), Expected: length})
+	_, err = s.Create(CreateOptions{Block: testBlock(1, 1), Expected: length})
 	require.Equal(t, dfs.NoSpace, dfs.ErrorKind(err))
 
 	data := patternBytes(length)

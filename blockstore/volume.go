@@ -434,9 +434,15 @@ func (v *volume) availableSpace(mayUseReserve bool) (int64, error) {
 		return 0, err
 	}
 	if !mayUseReserve {
-		u.Free -= v.parityReserve.Load()
+		u.Free -= v.reservedForParity(u)
 	}
 	return max(0, u.Free-v.reservation.reservedBytes(u.Capacity)-v.reservedForWrites.Load()), nil
+}
+
+// reservedForParity returns the volume's reserve for parity. It is at most a quarter of the disk, so
+// that one huge block cannot put the small volumes of a cluster out of use.
+func (v *volume) reservedForParity(u vfs.Usage) int64 {
+	return min(v.parityReserve.Load(), u.Capacity/4)
 }
 
 // hasSpaceLimit reports whether a setting or a reserve keeps the volume from filling its disk.
@@ -478,7 +484,7 @@ func (v *volume) state() VolumeState {
 	st.Quarantined, _ = v.quarantine.countBytes()
 	st.Reserved = v.reservation.reservedBytes(u.Capacity)
 	st.Capacity = max(0, u.Capacity-st.Reserved)
-	st.Free = max(0, u.Free-st.Reserved-v.parityReserve.Load()-v.reservedForWrites.Load())
+	st.Free = max(0, u.Free-st.Reserved-v.reservedForParity(u)-v.reservedForWrites.Load())
 	if v.deferred.Load() != nil {
 		st.Free = 0 // keeps the NameNode from placing replicas here
 	}
