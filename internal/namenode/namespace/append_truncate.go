@@ -19,7 +19,7 @@ import (
 //	           recovery until CommitSync brings the length that its DataNodes agreed on
 //
 // A block in a parity group is immutable. An append starts a new block, and a truncate inside it
-// waits until it has left the group.
+// copies it.
 
 // resolveClosedFile returns the inode slot of the closed file that an append or truncate will
 // reopen.
@@ -96,8 +96,8 @@ func (s *State) snapshotExtendsPastLastBlock(slot uint32) bool {
 		return false
 	}
 	id, block := s.tree.InodeAt(slot).ID(), s.tree.BlockAt(last).ID()
-	if s.history.snap.window.startTxID != 0 && len(s.history.snap.claims[id]) > 0 {
-		return true // a rollback to an earlier transaction may need the file's truncated blocks
+	if s.history.isBlockSealed(id, block) {
+		return true
 	}
 	claimants, _ := s.history.snap.claimants.Get(id)
 	return slices.ContainsFunc(append([]uint64{id}, claimants...), func(file uint64) bool {

@@ -12,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
 )
@@ -87,6 +88,9 @@ func TestPastTransactionsMatchSavedTreeCopies(t *testing.T) {
 	property.Check(t, func(rt *rapid.T) {
 		maxInodesFreedPerOp = rapid.SampledFrom([]int{1, 3, 4096}).Draw(rt, "reapLimit")
 		x := newHistoryWindowTest(t, rt)
+		if rapid.Bool().Draw(rt, "seals") {
+			x.enableSealedBlocks()
+		}
 		x.mkdir("/a/b")
 		x.mkdir("/b")
 		x.writeFile("/a/b/c", 1<<20+3)
@@ -256,4 +260,34 @@ func TestRollbackRestoresQuotas(t *testing.T) {
 		require.Equal(t, []int64{step.want, step.want}, []int64{names, ssd}, step.to)
 	}
 	x.replayAndCompareDigest()
+}
+
+func (tn *testNamespace) enableSealedBlocks() {
+	tn.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+	tn.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: feature.SealedBlocks})
+}
+
+func TestFormerMiddleBlockIsSealedWhileInHistoryWindow(t *testing.T) {
+	for _, isUpgradedLate := range []bool{false, true} {
+		h := newHistoryWindowTest(t, nil)
+		h.afterOp = nil
+		if !isUpgradedLate {
+			h.enableSealedBlocks()
+		}
+		oldest := h.createAutoRestorePoint()
+		h.writeFile("/f", 100)
+		h.writeFile("/g", 100)
+		file := h.inodeID("/f")
+		h.mustApply(&op.Concat{Target: file, Sources: []dfs.InodeID{h.inodeID("/g")}})
+		h.mustApply(&op.Truncate{File: file, Length: 100})
+		if isUpgradedLate {
+			h.enableSealedBlocks()
+		}
+		require.True(t, h.s.SnapshotRequiresAppendToNewBlock(file))
+		h.replayAndCompareDigest()
+		h.createAutoRestorePoint()
+		h.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: dfs.RootInodeID, Name: oldest, Flags: op.SnapshotPoint})
+		require.False(t, h.s.SnapshotRequiresAppendToNewBlock(file))
+		require.Zero(t, h.s.history.snap.window.deletedAt.Len())
+	}
 }

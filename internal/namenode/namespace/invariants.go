@@ -164,7 +164,7 @@ func (ic *invariantChecker) checkRetainedInodes(wantSnapshotFlag map[uint64]bool
 	p.window.deletedAt.Scan(func(id, at uint64) bool {
 		ic.sum.Add(inode.HashRecordForDigest(inode.TagWindowDelete, id, at, 0, 0, 0, 0))
 		_, ok := p.window.deletesByTxID.Get(versionEnd{until: at, id: id})
-		if !ok || id < rollbackKeyBit && !s.tree.InodeAt(s.tree.SlotByID(id)).HasFlag(inode.FlagDetached) {
+		if !ok || id < sealedKeyBit && !s.tree.InodeAt(s.tree.SlotByID(id)).HasFlag(inode.FlagDetached) {
 			err = fmt.Errorf("inode %d is marked as deleted but is still in the tree", id)
 		}
 		return err == nil

@@ -236,7 +236,7 @@ func (s *State) freeInodesPastHistoryWindow(limit int, r *op.DeleteResult) int {
 	for limit > 0 && s.history.hasExpiredDeletedInodes() {
 		e, _ := s.history.snap.window.deletesByTxID.Min()
 		s.history.setInodeDeletionTxID(e.id, 0)
-		if e.id < rollbackKeyBit {
+		if e.id < sealedKeyBit {
 			s.trimOrFreeDeletedInode(e.id, r)
 		}
 		limit--

@@ -110,15 +110,20 @@ func (t *versionedTree) addOpenFilesToUndoRecord(dir uint32) {
 }
 
 // addBlockListToUndoRecord adds the block list of a file that is about to lose blocks to the undo
-// record.
+// record, and seals its short blocks except the last.
 func (t *versionedTree) addBlockListToUndoRecord(slot uint32) {
 	in := t.tree.InodeAt(slot)
 	if t.snap.window.startTxID == 0 || in.ID() >= t.undo.nextInodeID {
 		return
 	}
 	r := UndoBlockList{File: in.ID()}
+	canSeal := !in.IsStriped() && t.canSealBlocks()
 	t.tree.WalkBlocks(slot, func(ref uint32) bool {
-		r.Blocks = append(r.Blocks, t.tree.BlockAt(ref).ID())
+		b := t.tree.BlockAt(ref)
+		r.Blocks = append(r.Blocks, b.ID())
+		if canSeal && b.Size() < in.BlockSize() && ref != t.tree.LastBlockRef(slot) {
+			t.sealBlock(b.ID())
+		}
 		return true
 	})
 	// A pending copy-on-truncate may never complete, so record the original block, not the copy.

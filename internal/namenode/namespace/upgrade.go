@@ -155,6 +155,9 @@ func (s *State) applyUpgradeOp(o *op.Upgrade) (any, error) {
 }
 
 func (s *State) raiseFeatureLevel(level feature.Level) {
+	if level >= feature.SealedBlocks && !s.history.canSealBlocks() && s.HistoryWindowStart() != 0 {
+		s.history.sealBlock(0) // see sealedKeyBit
+	}
 	s.setNumericSetting(featureLevelKey, uint64(max(level, s.FeatureLevel())))
 }
 

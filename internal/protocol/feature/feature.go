@@ -30,6 +30,8 @@ const (
 	// RetainedPolicies makes a rename keep the storage policy if the destination has another
 	// redundancy scheme.
 	RetainedPolicies Level = 5
+	// SealedBlocks adds the blocks that must not grow while they are in the history window.
+	SealedBlocks Level = 5
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 5
