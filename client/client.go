@@ -15,6 +15,7 @@
 package client
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"slices"
@@ -23,6 +24,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/security/kms"
 	"redoubt/internal/security/token"
 )
@@ -62,7 +64,7 @@ func Open(cfg Config) (*Client, error) {
 	cfg = cfg.WithDefaults()
 	var id [8]byte
 	_, _ = rand.Read(id[:]) // crypto/rand.Read never fails
-	c := &Client{cfg: cfg, holder: "DFSClient_redoubt_" + hex.EncodeToString(id[:])}
+	c := &Client{cfg: cfg, holder: cmp.Or(cfg.HolderPrefix, protocol.OwnHolderPrefix) + hex.EncodeToString(id[:])}
 	c.names = newNameService(&c.cfg)
 	c.peers.cfg, c.peers.idle.Limit = &c.cfg, maxIdleConns
 	c.localReplicas.cfg = &c.cfg.ShortCircuit

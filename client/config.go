@@ -54,6 +54,10 @@ type Config struct {
 	ShortCircuit     ShortCircuitConfig
 	Write            WriteConfig
 	Keys             KeyConfig
+
+	// HolderPrefix, if set, replaces the start of the name under which the client holds leases, by
+	// which a NameNode recognizes Redoubt's client. It is for tests that imitate other clients.
+	HolderPrefix string
 }
 
 // FailoverConfig controls how the client finds the active one among several NameNodes.

@@ -295,20 +295,21 @@ func (r *blockReceiver) checksumTypeMatches() bool {
 }
 
 // storePacket writes a packet to the replica, and recomputes the checksums if the replica uses a
-// different checksum type. That hides no corruption, as the packet was already verified.
+// different checksum type or other chunk boundaries. That hides no corruption, as the packet was
+// already verified.
 //
 // After an append a packet may start inside one of the replica's chunks. The rest of that chunk is
 // written separately.
 func (r *blockReceiver) storePacket(p *datatransfer.Packet) error {
-	if len(p.Checksums) > 0 && r.checksumTypeMatches() {
-		return r.w.Write(p.Offset, p.Data, p.Checksums, true)
+	at := p.Offset - r.padding
+	if len(p.Checksums) > 0 && r.checksumTypeMatches() && r.padding%int64(r.sum.BytesPer) == 0 {
+		return r.w.Write(at, p.Data, p.Checksums, true)
 	}
 	typ, per := r.w.Checksum()
 	own, head := datatransfer.Checksum{Type: typ, BytesPer: uint32(per)}, 0
-	if in := int(p.Offset % int64(per)); in != 0 {
+	if in := int(at % int64(per)); in != 0 {
 		head = min(per-in, len(p.Data))
 	}
-	at := p.Offset
 	for _, part := range [][]byte{p.Data[:head], p.Data[head:]} {
 		if len(part) == 0 {
 			continue
@@ -328,7 +329,7 @@ func (r *blockReceiver) verifyPacket(p *datatransfer.Packet) error {
 	if p.IsHeartbeat() || len(p.Data) == 0 {
 		return nil
 	}
-	if err := r.checkAuthorizedLength(p.Offset + int64(len(p.Data))); err != nil {
+	if err := r.checkAuthorizedLength(p.Offset - r.padding + int64(len(p.Data))); err != nil {
 		return err
 	}
 	// A packet that starts inside a checksum chunk, as after an append, must not extend past that
@@ -399,7 +400,7 @@ func (r *blockReceiver) queueAcks(batch []datatransfer.Packet, endOffset int64) 
 	for i := range batch {
 		p := &batch[i]
 		if len(p.Data) > 0 {
-			at = p.Offset + int64(len(p.Data))
+			at = p.Offset - r.padding + int64(len(p.Data))
 		} else if p.Last {
 			at = endOffset
 		}

@@ -10,6 +10,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/security/token"
 	"redoubt/internal/throttle"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datatransfer"
@@ -21,6 +22,7 @@ func (dn *DataNode) serveTransferBlock(c *datatransfer.Conn, q *datatransfer.Tra
 	if err := dn.checkBlockPoolID(q.Block); err != nil {
 		return true, dn.sendError(c, err)
 	}
+	q.Block.Length -= token.ParsePadding(q.Block.Token)
 	for i := range q.Targets {
 		t := &q.Targets[i]
 		if _, err := dn.authorizeWrite(q.Block, control.WriteTransfer, t.Node); err != nil {

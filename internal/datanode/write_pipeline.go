@@ -10,6 +10,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/security/token"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -33,13 +34,16 @@ type pipeline struct {
 	replicaExisted bool
 	// maxLength is the length that the NameNode allows the replica to have, or 0 for no limit.
 	maxLength int64
+	// padding is the number of bytes by which the writer's offsets and lengths exceed the replica's.
+	// It is 0 except in an append after a short block; see the NameNode's append_padding.go.
+	padding int64
 }
 
 func transferAddr(id *dfs.DataNodeID) string { return id.TransferAddr() }
 
 // serveWriteBlock handles WRITE_BLOCK. The connection is closed afterwards.
 func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteRequest) error {
-	p := &pipeline{dn: dn, req: q, up: c}
+	p := &pipeline{dn: dn, req: q, up: c, padding: token.ParsePadding(q.Block.Token)}
 	p.isCopy = q.Client == "" || q.Stage == datatransfer.StageTransferRBW || q.Stage == datatransfer.StageTransferFinalized
 	err := dn.admitWrite(q)
 	if err == nil {
@@ -147,6 +151,9 @@ func (p *pipeline) createOptions() blockstore.CreateOptions {
 //	TRANSFER_*                         receive a copy
 func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	q, store := p.req, p.dn.state.store
+	block := q.Block.Block
+	block.Length -= p.padding
+	minBytes, maxBytes := max(q.MinBytes-p.padding, 0), max(q.MaxBytes-p.padding, 0)
 	newStamp := max(q.NewStamp, q.Block.GenStamp)
 	if !p.isCopy && mayLeaveReplicasBehind(q) {
 		if err := p.dn.verifySurvivingReplica(q.Block.ID); err != nil {
@@ -174,13 +181,13 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 		}
 		p.w, err = store.Create(o)
 	case q.Stage == datatransfer.StageSetupAppend:
-		p.w, err = store.Append(q.Block.Block, newStamp, q.MinBytes)
+		p.w, err = store.Append(block, newStamp, minBytes)
 	case q.Stage == datatransfer.StageSetupAppendRecovery:
-		p.w, err = store.RecoverAppend(q.Block.Block, newStamp, q.MinBytes)
+		p.w, err = store.RecoverAppend(block, newStamp, minBytes)
 	case q.Stage == datatransfer.StageStreamingRecovery:
-		p.w, err = store.RecoverWriter(q.Block.Block, newStamp, q.MinBytes, q.MaxBytes)
+		p.w, err = store.RecoverWriter(block, newStamp, minBytes, maxBytes)
 	case q.Stage == datatransfer.StageCloseRecovery:
-		finalized, err = store.RecoverClose(q.Block.Block, newStamp, q.MinBytes)
+		finalized, err = store.RecoverClose(block, newStamp, minBytes)
 	default:
 		err = dfs.Errorf(dfs.IllegalArgument, "stage %v can't begin a write", q.Stage)
 	}

@@ -96,7 +96,7 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 	}
 	o := &op.AddBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: req.Holder}
 	if req.Previous != nil {
-		o.Previous = *req.Previous
+		o.Previous = n.removePaddingLocked(f.ID, *req.Previous)
 	}
 	if err := n.ns.Precheck(o); err != nil {
 		return nil, nil, err
@@ -300,7 +300,8 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 	// A lease recovery may have begun just before the edit. The writer must not get a stamp above
 	// that recovery's ID, or the DataNodes would reject the recovery.
 	n.nsMu.RLock()
-	_, err = r.validatePipelineRecoveryLocked(b, holder)
+	stored, err := r.validatePipelineRecoveryLocked(b, holder)
+	padding := n.computePaddingLocked(stored.File, b.ID)
 	n.nsMu.RUnlock()
 	if err != nil {
 		return nil, err
@@ -310,7 +311,7 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 	for i := 0; policy != nil && i < policy.TotalUnits(); i++ {
 		located.Indices = append(located.Indices, byte(i))
 	}
-	return r.attachBlockToken(located, token.ModeWrite), nil
+	return r.attachPaddedBlockToken(located, token.ModeWrite, padding), nil
 }
 
 // UpdatePipeline commits a recovered pipeline. Replicas with an older generation stamp become
@@ -355,7 +356,7 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 		}
 		return &op.UpdateBlocks{Head: r.newAtMostOnceOpHeader(0), File: stored.File, Holder: req.Holder,
 			Action: op.BlockPipeline, Old: resolveWriterGenStamp(req.Old, stored.Block),
-			Block: req.New, Pipeline: pipeline}, nil, nil
+			Block: n.removePaddingLocked(stored.File, req.New), Pipeline: pipeline}, nil, nil
 	})
 	if err != nil || r.cached {
 		return err

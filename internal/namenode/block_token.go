@@ -62,6 +62,12 @@ func (r *request) attachBlockToken(b *dfs.LocatedBlock, modes token.Modes) *dfs.
 	return b
 }
 
+// attachPaddedBlockToken is like attachBlockToken, for a writer whose block may have a padding.
+func (r *request) attachPaddedBlockToken(b *dfs.LocatedBlock, modes token.Modes, padding int64) *dfs.LocatedBlock {
+	b.Token = token.WithPadding(r.attachBlockToken(b, modes).Token, padding)
+	return b
+}
+
 // attachReadTokens adds read tokens to the blocks of a file that the user has opened. Listings get
 // no tokens, because they do not require read permission on the file.
 func (r *request) attachReadTokens(l *dfs.LocatedBlocks) {

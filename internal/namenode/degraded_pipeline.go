@@ -155,9 +155,10 @@ func (r *request) extendPipeline(
 		return nil, false, fileNotFoundError(req.Path)
 	}
 	b := &dfs.LocatedBlock{Block: req.Block, PoolID: n.cluster.PoolID, Offset: stored.Offset, Locs: n.locateSurvivors(req)}
-	b.Length = max(b.Length, stored.Length)
+	padding := n.computePaddingLocked(f.ID, b.ID)
+	b.Length = max(b.Length, padding+stored.Length)
 	if req.Count == 0 {
-		return r.attachBlockToken(b, token.ModeCopy), false, nil
+		return r.attachPaddedBlockToken(b, token.ModeCopy, padding), false, nil
 	}
 	// Hadoop's client would see no addition in a response that lacks a member.
 	if len(b.Locs) < len(req.Existing) && now.Sub(n.active.activeSince()) < reportGracePeriod {
@@ -166,7 +167,7 @@ func (r *request) extendPipeline(
 	}
 	choice := blockmanager.ReplacementRequest{Block: req.Block, CanWait: canWait, PlaceRequest: blockmanager.PlaceRequest{
 		Count: req.Count, Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Writer: r.clientAddrForPlacement(0),
-		Exclude: req.Exclude, Existing: req.Existing,
+		Exclude: req.Exclude, Existing: req.Existing, NoHadoop: padding != 0,
 	}}
 	if !req.NoWait {
 		choice.FailedAt = r.now
@@ -183,7 +184,7 @@ func (r *request) extendPipeline(
 	if len(chosen.Targets) == 0 && len(b.Locs) > 0 && !req.NoWait {
 		b.Locs[0].Storage += bestEffortAdvice
 	}
-	return r.attachBlockToken(b, token.ModeCopy), false, nil
+	return r.attachPaddedBlockToken(b, token.ModeCopy, padding), false, nil
 }
 
 // locateSurvivors returns the locations of a pipeline's remaining members that have registered.

@@ -261,7 +261,10 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 	if flags&protocol.CreateFlagTrueReplication == 0 {
 		status.Replication = min(status.Replication, uint16(plan.Replication))
 	}
-	return r.attachBlockToken(&lb, token.ModeWrite), &status, nil
+	padding := n.computePaddingLocked(a.Status.ID, lb.ID)
+	lb.Offset -= padding
+	lb.Length += padding
+	return r.attachPaddedBlockToken(&lb, token.ModeWrite, padding), &status, nil
 }
 
 // prepareAppendLocked validates an append and decides whether it starts a new block.
@@ -286,9 +289,8 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 		return nil, nil, dfs.Errorf(dfs.Other, "Cannot append to %s: it is in an encryption zone but has no key, so the bytes would not be encrypted.", path)
 	}
 	last, ok := r.n.ns.LastBlock(f.ID)
-	// Clients compute the last block's length as the file length modulo the block size. That is
-	// wrong if an earlier block is short, so start a new block.
-	newBlock := flags&protocol.CreateFlagNewBlock != 0 || ok && last.Offset%f.BlockSize != 0 || r.n.ns.SnapshotRequiresAppendToNewBlock(f.ID)
+	newBlock := flags&protocol.CreateFlagNewBlock != 0 || ok && !r.n.canAppendAtOffsetLocked(f, last, holder) ||
+		r.n.ns.SnapshotRequiresAppendToNewBlock(f.ID)
 	var pipeline []blockrecovery.Member
 	if !newBlock {
 		if err := r.checkLastBlockReplicatedLocked(f, path); err != nil {
@@ -481,9 +483,6 @@ func (n *NameNode) Complete(ctx context.Context, c *protocol.Caller, path, holde
 
 func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder string, last *dfs.Block, file dfs.InodeID) (bool, error) {
 	o := &op.Close{Head: r.newIdempotentOpHeader(0), Holder: holder}
-	if last != nil {
-		o.Last = *last
-	}
 	var waitFor [2]dfs.Block
 	ready := func() (bool, error) {
 		if err := n.safeMode.RejectIfInSafeMode("complete file", path, r.now); err != nil {
@@ -494,6 +493,9 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 			return false, err
 		}
 		o.File = f.ID
+		if last != nil {
+			o.Last = n.removePaddingLocked(f.ID, *last)
+		}
 		if err := n.ns.Precheck(o); err != nil {
 			return false, err
 		}
@@ -546,14 +548,14 @@ func (r *request) checkWriterLocked(file dfs.InodeID, holder string) error {
 }
 
 // collectIncompleteBlocksLocked appends the file's incomplete blocks to dst, using the length that
-// the writer reported for the last block.
+// the writer reported for the last block unless that is committed.
 func (n *NameNode) collectIncompleteBlocksLocked(dst []dfs.Block, file dfs.InodeID, last *dfs.Block) []dfs.Block {
 	if b, ok := n.ns.PenultimateBlock(file); ok && b.State != protocol.BlockCompleted {
 		dst = append(dst, b.Block)
 	}
 	if b, ok := n.ns.LastBlock(file); ok && b.State != protocol.BlockCompleted {
-		if last != nil && last.ID == b.ID {
-			b.Length = last.Length
+		if last != nil && last.ID == b.ID && b.State != protocol.BlockCommitted {
+			b.Length = n.removePaddingLocked(file, *last).Length
 		}
 		dst = append(dst, b.Block)
 	}
@@ -584,6 +586,7 @@ func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder s
 			return nil, nil, err
 		}
 		last, ok := n.ns.LastBlock(f.ID)
+		length := length - n.computePaddingLocked(f.ID, last.ID)
 		// The call names no block. If the network has delayed it, its length is of an earlier one.
 		if length > last.Length && n.blocks.WasOpenedAfter(last.ID, c.ID) {
 			length = -1

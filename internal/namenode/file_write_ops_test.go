@@ -224,11 +224,12 @@ func TestAppendSupportsEachClientsRPCSequence(t *testing.T) {
 	require.True(t, done)
 	require.Equal(t, int64(1<<20+200), r.stat("/f").Length)
 	// The file now has a short block in the middle. Hadoop's client would then miscompute the last
-	// block's length, so Append must make it start a new block.
+	// block's length, so Append must pad the block to that length.
 	lb, _, err = r.Append(ctx, asUser("root"), "/f", "w5", 0)
 	require.NoError(t, err)
-	require.Nil(t, lb)
-	more = r.reportFinalizedReplicas(r.addBlock("/f", "w5", nil), 7)
+	require.EqualValues(t, 200, lb.Length)
+	more = r.reportFinalizedReplicas(lb, 57)
+	more.Length = 207
 	done, err = r.Complete(ctx, asUser("root"), "/f", "w5", &more, 0)
 	require.NoError(t, err)
 	require.True(t, done)

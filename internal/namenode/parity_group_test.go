@@ -199,7 +199,7 @@ func TestFileChangesDuringParityEncoding(t *testing.T) {
 						}
 						return true
 					}
-					r.putFile("/r/f", kib, kib)
+					r.putFile("/r/f", kib, kib-100)
 					other := r.putFile("/r/other", kib, kib)
 					r.simulateUntil("all that is left is grouped", func() bool { return !once && r.areBlocksInParityGroups(r.fileBlocks("/r/f"), other) })
 					r.requireReadable("/r/other")
@@ -266,7 +266,7 @@ func TestAppendToParityProtectedFileStartsNewBlock(t *testing.T) {
 		lb, _, err = r.Append(ctx, asUser("root"), "/r/f", "writer", protocol.CreateFlagNewBlock)
 		require.NoError(t, err)
 		require.NotNil(t, lb)
-		r.addBlocksAndClose("/r/f", &lb.Block, 60)
+		r.addBlocksAndClose("/r/f", &lb.Block, kib-100) // it passes a multiple of the block size
 		r.simulateUntil("all are grouped", func() bool { return r.areBlocksInParityGroups(r.fileBlocks("/r/f")) })
 		r.requireReadable("/r/f")
 		lb, _, err = r.Append(ctx, asUser("root"), "/r/f", "writer", 0)

@@ -71,10 +71,21 @@ func runRAIDTest(t *testing.T, nodes int, test func(t *testing.T, r *raidTestClu
 	})
 }
 
+// createFileForBlocks creates a file. If it is to have several blocks, the longest will be full.
+func (r *raidTestCluster) createFileForBlocks(p string, lengths []int64) {
+	r.t.Helper()
+	req := newCreateRequest(p, "writer")
+	if len(lengths) > 1 {
+		req.BlockSize = slices.Max(lengths)
+	}
+	_, err := r.Create(ctx, asUser("root"), req)
+	require.NoError(r.t, err)
+}
+
 // putFile creates and closes a file with blocks of the given lengths.
 func (r *raidTestCluster) putFile(p string, lengths ...int64) []dfs.Block {
 	r.t.Helper()
-	r.createFile("root", p, "writer")
+	r.createFileForBlocks(p, lengths)
 	return r.addBlocksAndClose(p, nil, lengths...)
 }
 
@@ -86,7 +97,7 @@ func (r *raidTestCluster) putFileTwoBlocksAtATime(p string, lengths ...int64) (b
 	for i := 0; i < len(lengths); i += 2 {
 		var last *dfs.Block
 		if i == 0 {
-			r.createFile("root", p, "writer")
+			r.createFileForBlocks(p, lengths)
 		} else {
 			lb, _, err := r.Append(ctx, asUser("root"), p, "writer", protocol.CreateFlagNewBlock)
 			require.NoError(r.t, err)

@@ -38,6 +38,9 @@ const (
 	CreateFlagTrueReplication uint32 = 1 << 30
 )
 
+// OwnHolderPrefix starts the lease holder name of Redoubt's client, in every release.
+const OwnHolderPrefix = "DFSClient_redoubt_"
+
 // AddBlock flags, with HDFS's wire values.
 const (
 	AddBlockNoLocalWrite         uint32 = 1

@@ -70,6 +70,9 @@ func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowStale bool) []pr
 			p.exclude = append(p.exclude, n)
 		}
 	}
+	if r.NoHadoop {
+		p.eligible = func(n *planner.Node) bool { return !n.IsHadoop && (r.eligible == nil || r.eligible(n)) }
+	}
 	for _, id := range r.Existing {
 		p.addExistingReplica(id)
 	}

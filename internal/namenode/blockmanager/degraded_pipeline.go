@@ -36,6 +36,13 @@ func (m *Manager) ExpectsFullReport() bool {
 	})
 }
 
+// HasLiveHadoopNode reports whether one of the live DataNodes is Hadoop's.
+func (m *Manager) HasLiveHadoopNode() bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return slices.ContainsFunc(m.registry.live, func(n *node) bool { return n.IsHadoop })
+}
+
 // AppendRequest holds the parameters of PlanAppend.
 type AppendRequest struct {
 	Block     dfs.BlockID

@@ -105,6 +105,8 @@ type PlaceRequest struct {
 	Favored  []string // favored DataNodes, as host, host:port, ip or ip:port
 	// Striped requests one storage per internal block of a group, spread evenly over the racks.
 	Striped bool
+	// NoHadoop excludes Hadoop's DataNodes.
+	NoHadoop bool
 
 	eligible func(*planner.Node) bool // if set, restricts the targets of a replicated block
 }

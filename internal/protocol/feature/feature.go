@@ -30,6 +30,8 @@ const (
 	// RetainedPolicies makes a rename keep the storage policy if the destination has another
 	// redundancy scheme.
 	RetainedPolicies Level = 5
+	// PaddedAppends lets every client continue a block that follows a short one.
+	PaddedAppends = ClosedLengths
 	// SealedBlocks adds the blocks that must not grow while they are in the history window.
 	SealedBlocks Level = 5
 

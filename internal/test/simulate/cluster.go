@@ -83,15 +83,16 @@ type Cluster struct {
 	NameNodes []*Node
 	DataNodes []*Node
 
-	cfg         Config
-	log         *slog.Logger
-	ctx         context.Context // canceled by Close
-	cancel      context.CancelFunc
-	goroutines  sync.WaitGroup
-	tasks       atomic.Int64 // number of running goroutines started by runTask
-	rollingBack atomic.Bool  // whether NameNodes start with -rollingUpgrade rollback
-	links       linkFaults
-	operator    *simnet.Host
+	cfg          Config
+	log          *slog.Logger
+	ctx          context.Context // canceled by Close
+	cancel       context.CancelFunc
+	goroutines   sync.WaitGroup
+	tasks        atomic.Int64 // number of running goroutines started by runTask
+	rollingBack  atomic.Bool  // whether NameNodes start with -rollingUpgrade rollback
+	links        linkFaults
+	holderPrefix string // of new clients; hadoopHolderPrefix or empty
+	operator     *simnet.Host
 	// isExpendable, if set, reports whether no data depends on a DataNode. The inspector sets it.
 	isExpendable func(*Node) bool
 
@@ -426,9 +427,13 @@ func (c *Cluster) afterRefusal(proc *incarnation, id dfs.BlockID) {
 	}
 }
 
+// hadoopHolderPrefix starts the lease holder names of Hadoop's client.
+const hadoopHolderPrefix = "DFSClient_NONMAPREDUCE_"
+
 // NewClient opens a client on host h.
 func (c *Cluster) NewClient(h *simnet.Host) (*client.Client, error) {
 	return client.Open(client.Config{
+		HolderPrefix:     c.holderPrefix,
 		NameNodes:        c.nameNodeAddrs(),
 		User:             User,
 		Dial:             h.Dial,

@@ -27,6 +27,7 @@ func runWithBothClients(t *testing.T, name string, cfg Config, fn func(s *recove
 	runRecoveryTest(t, name+" ours", cfg, fn)
 	runRecoveryTest(t, name+" Hadoop's", cfg, func(s *recoveryFixture) {
 		s.ctx = datatransfer.WithHadoopVariants(s.ctx)
+		s.holderPrefix = hadoopHolderPrefix
 		fn(s)
 	})
 }

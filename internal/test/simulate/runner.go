@@ -188,6 +188,9 @@ func (r *runner) start(ctx context.Context) (err error) {
 	if r.cluster, err = Start(ctx, r.clusterConfig()); err != nil {
 		return err
 	}
+	if r.plan.Shape.HadoopCalls {
+		r.cluster.holderPrefix = hadoopHolderPrefix
+	}
 	dirs, err := r.createSchemeDirs(ctx)
 	if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 
 // TokenFromProto converts a token. It returns nil for a nil or empty token.
 func TokenFromProto(p *hdfspb.Token) *dfs.Token {
-	if len(p.GetIdentifier()) == 0 {
+	if len(p.GetIdentifier()) == 0 && p.GetService() == "" {
 		return nil
 	}
 	return &dfs.Token{Identifier: p.Identifier, Password: p.Password, Kind: p.GetKind(), Service: p.GetService()}
