@@ -1,8 +1,10 @@
 package namenode
 
 import (
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -276,6 +278,36 @@ func TestAppendToParityProtectedFileStartsNewBlock(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, done, "nothing was written")
 	})
+}
+
+func TestAppendedBlockJoinsParityGroupOnlyAtRest(t *testing.T) {
+	runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {
+		partners := 0
+		offerPartners := func() {
+			for range 3 {
+				partners++
+				r.putFile(fmt.Sprint("/r/partner", partners), 100)
+			}
+			for range 120 {
+				r.simulateOneSecond()
+			}
+		}
+		first := r.putFile("/r/f", 100)[0]
+		offerPartners()
+		require.NotZero(t, r.parityGroupID(first))
+		_, _, err := r.Append(ctx, asUser("root"), "/r/f", "writer", 0)
+		require.NoError(t, err)
+		last := r.addBlocksAndClose("/r/f", nil, 100)[0]
+		for _, days := range []int{0, 7, 11} {
+			require.Zero(t, r.parityGroupID(last))
+			require.Len(t, r.nodesWithReplica(last), 2)
+			modTime := time.Now().AddDate(0, 0, -days).UnixMilli()
+			require.NoError(t, r.SetTimes(ctx, asUser("root"), "/r/f", modTime, -1))
+			offerPartners()
+		}
+		require.NotZero(t, r.parityGroupID(last))
+		r.requireReadable("/r/f")
+	}, func(c *Config) { c.Blocks.Repair.SweepInterval = time.Second })
 }
 
 func TestTruncateOfBlockInParityGroup(t *testing.T) {

@@ -23,7 +23,7 @@ func TestParityGroupSurvivesAnyNodeDeath(t *testing.T) {
 	for i := range 6 {
 		t.Run(fmt.Sprint("node ", i+1), func(t *testing.T) {
 			runRAIDTest(t, 6, func(t *testing.T, r *raidTestCluster) {
-				blocks := r.putFileTwoBlocksAtATime("/r/f", kib, 700, kib, 300)
+				blocks := r.putFileTwoBlocksAtATime("/r/f", kib, 700, 300, kib)
 				r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
 				victim := r.nodes[i].id.UUID
 				had := len(r.disks[victim])

@@ -117,6 +117,9 @@ func (s blockSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	if f.Policy == dfs.PolicyUnspecified && f.Kind == protocol.BlockOfFile {
 		f.Policy = dfs.PolicyHot
 	}
+	if f.Group == 0 && dfs.ParityGroupSize(f.Policy) > 0 {
+		f.AppendedAt = s.n.ns.LookupAppendTime(b.File, b.ID)
+	}
 	return f, true
 }
 

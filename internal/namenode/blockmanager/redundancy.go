@@ -87,6 +87,10 @@ func (m *Manager) loadPlannerBlockWithMeta(id dfs.BlockID, f protocol.BlockMeta,
 	if dfs.ParityGroupSize(f.Policy) > 0 {
 		b.Replication = int(m.groups.RequiredReplicas(id, f))
 	}
+	if m.groups.ExpectsAppend(f) {
+		// Hadoop's client adds a replica before it appends. Keep that, or each append would copy the block.
+		b.Replication = max(b.Replication, min(b.Count(planner.Live), int(f.Replication)))
+	}
 	return &buf.stripe, b
 }
 

@@ -109,6 +109,21 @@ func (s *State) snapshotExtendsPastLastBlock(slot uint32) bool {
 	})
 }
 
+// LookupAppendTime returns the modification time of a live file if the given block is its last, and
+// lies strictly between two multiples of the block size. An append leaves such a block if it could
+// not extend the one before. Otherwise it returns 0.
+func (s *State) LookupAppendTime(file dfs.InodeID, block dfs.BlockID) int64 {
+	slot := s.tree.LookupLiveInode(file)
+	if slot == 0 || s.tree.LastBlockRef(slot) == 0 {
+		return 0
+	}
+	in, last := s.tree.InodeAt(slot), s.tree.BlockAt(s.tree.LastBlockRef(slot))
+	if last.PublicID() != block || in.Size()%in.BlockSize() <= last.Size() {
+		return 0
+	}
+	return in.ModTime()
+}
+
 // reopenFileForAppend applies an append op. The last block keeps its generation stamp until the
 // client sets up the pipeline. The new stamp then makes replicas outside the pipeline stale.
 func (s *State) reopenFileForAppend(o *op.Append) (any, error) {

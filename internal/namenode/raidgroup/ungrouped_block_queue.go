@@ -153,9 +153,26 @@ func (g *Groups) setAwaitingGroupFlag(id dfs.BlockID, on bool) bool {
 	return true
 }
 
+// appendRestPeriod is how long a file must be unchanged before a last block that an append has
+// started joins a group. A data block is immutable, so the next append would start yet another.
+// Until then, appends extend its replicas in place, and touch no group. The period covers weekly
+// appends; rarer ones need centuries to reach the default limit of blocks per file.
+const appendRestPeriod = 10 * 24 * time.Hour
+
+// ExpectsAppend reports whether a block has to wait for appendRestPeriod. It is safe for concurrent
+// readers.
+func (g *Groups) ExpectsAppend(meta protocol.BlockMeta) bool {
+	return meta.AppendedAt != 0 && g.cluster.Now.Sub(time.UnixMilli(meta.AppendedAt)).Abs() < appendRestPeriod
+}
+
 // QueueBlockForGrouping queues a fully replicated block with a parity policy to join a parity
-// group. It ignores a block that is already queued.
+// group. It ignores a block that is already queued. The block manager's slow sweep repeats the call
+// for a block that has to wait for appendRestPeriod.
 func (g *Groups) QueueBlockForGrouping(id dfs.BlockID, meta protocol.BlockMeta) {
+	if g.ExpectsAppend(meta) {
+		g.ReleaseReservationIfNotGrouping(id)
+		return
+	}
 	if !g.setAwaitingGroupFlag(id, true) {
 		return
 	}

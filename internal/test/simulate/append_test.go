@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -123,5 +124,26 @@ func TestAppendIsNotPaddedAtOldFeatureLevel(t *testing.T) {
 		s.holderPrefix = hadoopHolderPrefix
 		s.appendRecord()
 		s.requireBlockCount(3)
+	})
+}
+
+func TestAppendsUnderRAID5CopyNothing(t *testing.T) {
+	runWithBothClients(t, "", withDefaultTimers(5, 3), func(s *recoveryFixture) {
+		require.NoError(s.t, s.client.SetStoragePolicy(s.ctx, "/", "RAID5-2"))
+		var holders []*Node
+		for i := range 6 {
+			s.appendRecord()
+			if i > 2 {
+				require.ElementsMatch(s.t, holders, s.pipeline())
+			}
+			for k := range 3 { // partners for a parity group
+				path := fmt.Sprint("/partner", i, "-", k)
+				require.NoError(s.t, s.client.WriteFile(s.ctx, path, make([]byte, 100), client.CreateOptions{}))
+			}
+			time.Sleep(3 * time.Minute)
+			holders = s.pipeline()
+		}
+		s.requireBlockCount(2)
+		s.requireNothingLost()
 	})
 }

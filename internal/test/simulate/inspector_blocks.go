@@ -478,6 +478,9 @@ type namespaceBlock struct {
 	file dfs.InodeID
 	// replication is the number of replicas required while the block is in no parity group.
 	replication int
+	// appendReplication is the file's replication factor if this is a last block that waits for
+	// appends instead of a parity group. It keeps the replicas that Hadoop's client has added.
+	appendReplication int
 	// onlyInSnapshot is set if only snapshots refer to the block. Its replication factor may then
 	// be higher than fsck shows, if it was raised after the snapshot.
 	onlyInSnapshot bool
@@ -517,6 +520,9 @@ func listBlocks(ctx context.Context, nn *namenode.NameNode) ([]namespaceBlock, e
 					BlockHealth: b, path: f.Path, file: file, replication: replication,
 					onlyInSnapshot: root != "/", fileIsOpen: f.Open,
 				})
+			}
+			if n := len(f.Blocks); root == "/" && n > 0 && f.Length%f.BlockSize > f.Blocks[n-1].Length {
+				blocks[index[f.Blocks[n-1].ID]].appendReplication = int(f.Replication)
 			}
 			return nil
 		})

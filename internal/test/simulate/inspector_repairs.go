@@ -209,7 +209,7 @@ func (s *repairChecker) checkBlockRedundancy(b *namespaceBlock, g *protocol.Pari
 		s.checkStripedBlockGroup(b)
 	default:
 		holders := s.checkReplicasIntact(b.path, b.Block)
-		want := min(b.replication, len(s.inService))
+		want := min(max(b.replication, min(len(holders), b.appendReplication)), len(s.inService))
 		if len(holders) < want || len(holders) > want && !b.onlyInSnapshot {
 			s.addPending("%s: %v is on %v instead of %d DataNodes",
 				b.path, b.Block, listNodeNames(holders), want)
