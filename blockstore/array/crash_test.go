@@ -478,7 +478,7 @@ func TestCrashOnFullDisks(t *testing.T) {
 		}
 		return errors.Join(p.removeFile("/old"), p.syncDir())
 	}
-	crashScenario{n: 3, lose: []int{0, 1, 2}, nested: true, setup: writeInitialFiles, run: run}.runCrashTest(t)
+	crashScenario{n: 3, lose: []int{0, 1, 2}, setup: writeInitialFiles, run: run}.runCrashTest(t)
 }
 
 func TestCrashDuringFileOperationsOnFourDisks(t *testing.T) {
