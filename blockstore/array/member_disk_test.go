@@ -870,6 +870,19 @@ func TestSavedRebuildProgressSurvivesPowerFailure(t *testing.T) {
 	})
 }
 
+func TestVerifyRepairsNothingWhenARebuildOvertakesIt(t *testing.T) {
+	runSlowRebuildTest(t, func(t *testing.T, f stallFixture, _ *eventRecorder) {
+		f.faults.SetHook(func(op faultfs.Op) (none faultfs.Fault) {
+			if op.Kind == faultfs.Read && op.Name == "/m0/o/0/1" {
+				time.Sleep(time.Hour)
+			}
+			return none
+		})
+		requireVerifyRepairs(t, f.Array, 0)
+		require.False(t, f.Status().Degraded)
+	})
+}
+
 func TestRebuildSyncsFilesTogether(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := faultfs.New(disk)

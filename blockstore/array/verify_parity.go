@@ -232,6 +232,7 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 			rep.Bytes += unitHeader + a.stripeUnitLength(a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), p), result.fill)
 		}
 	}
+	asRead := result.units
 	rebuilt, err := a.reconstructStripeUnit(g, n.id, row, result, minStripeLen)
 	if err == nil && rebuilt < 0 && !a.parityChecksumMatchesData(n.id, stripe, result) {
 		err = errParityMismatch
@@ -247,8 +248,8 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 		return nil
 	}
 	m := a.memberDisks()[rebuilt]
-	if !m.hasAllStripeUnitsOfFile(n.id) {
-		return nil // the disk is missing, so there is nothing to repair
+	if asRead[rebuilt].state == unitUnread || !m.hasAllStripeUnitsOfFile(n.id) {
+		return nil // the disk is missing or was still being rebuilt, so there is nothing to repair
 	}
 	g.fill[row] = result.fill
 	var rows [maxRows]bool
