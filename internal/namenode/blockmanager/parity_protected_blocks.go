@@ -111,8 +111,9 @@ func (m *Manager) updateGroupHealthFlags(s *planner.Stripe, b *planner.Block, r 
 	awaited := b.Count(planner.Awaited) > 0 && b.Count(planner.Pending) == 0
 	g.setHealthFlag(r, flagDegraded, !b.Readable && s.IsRecoverable() && !awaited)
 	g.setHealthFlag(r, flagLost, r.repairPriority() == planner.PriorityMissing)
-	needsRepair := s.IsRecoverable() && r.repairPriority() != planner.PriorityConversion
-	g.setHealthFlag(r, flagStuck, needsRepair && r.waitReason() == planner.WaitNoTarget)
+	// A regrouping can wait, but a user who has changed the policy must learn that it cannot be met.
+	isRegrouping := r.repairPriority() == planner.PriorityConversion && dfs.ParityGroupSize(b.Policy) > 0
+	g.setHealthFlag(r, flagStuck, !isRegrouping && s.IsRecoverable() && r.waitReason() == planner.WaitNoTarget)
 	if s.EC == nil || b.ID != s.EC.Group.ID {
 		return
 	}

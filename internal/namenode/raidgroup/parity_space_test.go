@@ -75,3 +75,12 @@ func TestCandidatesAreEncodedOnAFullCluster(t *testing.T) {
 	w.runFor(time.Minute)
 	require.InDelta(t, 1.25, w.measureOverhead(), 0.001)
 }
+
+func TestConversionThatDoesNotFitIsReported(t *testing.T) {
+	w, g := newClusterWithGroup(t, 5, 4)
+	w.fillDisks(0)
+	w.setStoragePolicy(g.Members[0].Block.ID, dfs.PolicyHot)
+	w.runFor(time.Minute)
+	require.Contains(t, w.parityStats().WaitReason, "free space")
+	require.Zero(t, w.m.RepairCounts().LowRedundancy)
+}
