@@ -209,7 +209,7 @@ class KnownDifferences {
   /** If an inode's modification time is in the future, Hadoop's rename gives it to the new parent. */
   static boolean spoilsParentTime(INode inode) { return inode != null && inode.getModificationTime() > System.currentTimeMillis() + 60_000; }
 
-  /** Redoubt's append always starts a new block in such a file. */
+  /** Redoubt's append pads the last block of such a file, or starts a new one. */
   static boolean hasShortInnerBlock(INode inode) {
     if (inode == null || !inode.isFile()) return false;
     var blocks = inode.asFile().getBlocks();
