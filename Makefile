@@ -121,6 +121,7 @@ redundancy:          ## record a new run of fs redundancy for the README and the
 	go run ./cmd/fs redundancy tasks --out bin/redundancy
 	TASKS_IN=$(CURDIR)/bin/redundancy/tasks.json REPORT_DOCS=$(CURDIR)/docs \
 	  go test ./internal/lab/redundancy/report -run 'TestGenerateTaskDocs|TestRedundancyDoc' -update
+	REDOUBT_LONG=1 go test ./internal/test/simulate -run TestPublishedChurnCost -update
 
 bench:               ## time the hot paths, six times each, into bench.out; about two minutes
 	go test -run '^$$' -bench $(HOT) -benchtime 0.2s -count 6 $(BENCHED) | tee bench.out
