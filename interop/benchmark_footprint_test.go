@@ -23,7 +23,7 @@ type firstWriteCost struct {
 	memoryMB  int
 }
 
-// TestSideBySideFootprintWithHadoop prints the README's comparison table, measuring Redoubt and
+// TestSideBySideFootprintWithHadoop prints the performance page's table, measuring Redoubt and
 // Hadoop alternately. It asserts nothing.
 func TestSideBySideFootprintWithHadoop(t *testing.T) {
 	if *startupRounds == 0 {

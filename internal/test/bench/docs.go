@@ -47,10 +47,13 @@ func (r results) formatSections() []section {
 // generateDocs returns the up-to-date contents of the pages and charts, by file name.
 func (r results) generateDocs() (map[string][]byte, error) {
 	files := map[string][]byte{}
-	sections := r.formatSections()
+	faults, err := loadFaultRows()
+	if err != nil {
+		return nil, err
+	}
 	for page, sections := range map[string][]section{
-		"README.md":                    sections[:2],
-		"docs/concepts/performance.md": sections,
+		"README.md":                    {{name: "comparison", text: r.formatComparison(faults)}},
+		"docs/concepts/performance.md": r.formatSections(),
 	} {
 		data, err := os.ReadFile(page)
 		if err != nil {

@@ -121,7 +121,7 @@ func runPage(t *testing.T, page string) {
 		if terminals[s.terminal] == nil {
 			terminals[s.terminal] = openTerminal(t, dir)
 		}
-		s.input = strings.ReplaceAll(s.input, "go run ./cmd/fs", "fs") // use the prebuilt fs binary
+		s.input = strings.ReplaceAll(s.input, "go run ./cmd/", "") // use the prebuilt programs
 		t.Logf("line %d: %s", s.line, s.input)
 		output, ok := terminals[s.terminal].runStep(t, s)
 		if s.eventually {
