@@ -1,14 +1,10 @@
 package raid
 
-import "fmt"
-
 // Limits and defaults for a RAID-5 Geometry.
 const (
 	MinData     = 2
 	MaxData     = 16
 	DefaultUnit = 64 << 10 // default stripe unit in bytes, as in hardware RAID controllers
-
-	maxUnit = 1 << 40 // largest stripe unit; keeps StripeBytes far from overflow
 )
 
 // Geometry is the left-symmetric RAID-5 layout of a volume over n = Data+1 member disks, in stripe
@@ -25,32 +21,11 @@ type Geometry struct {
 	Unit int64 // size of a stripe unit in bytes
 }
 
-// Validate returns an error for the first field that is out of range.
-func (g Geometry) Validate() error {
-	if g.Data < MinData || g.Data > MaxData {
-		return fmt.Errorf("raid: Data is %d; it must be %d to %d", g.Data, MinData, MaxData)
-	}
-	if g.Unit <= 0 || g.Unit > maxUnit {
-		return fmt.Errorf("raid: Unit is %d bytes; it must be 1 to %d", g.Unit, int64(maxUnit))
-	}
-	return nil
-}
-
 // Members returns the number of disks, Data+1.
 func (g Geometry) Members() int { return g.Data + 1 }
 
 // StripeBytes returns the number of data bytes in a full stripe.
 func (g Geometry) StripeBytes() int64 { return int64(g.Data) * g.Unit }
-
-// Location says on which disk, and where on it, a byte range of a RAID-5 volume is stored.
-type Location struct {
-	Stripe int64
-	Index  int   // index of the data unit in its stripe, 0 to Data-1
-	Member int   // index of the disk that holds the stripe unit
-	Parity int   // disk that holds the stripe's parity
-	Offset int64 // offset of the range's first byte on its disk
-	Length int64 // length of the range, which never crosses a stripe unit
-}
 
 // ParityMember returns the disk that holds the parity of a stripe.
 func (g Geometry) ParityMember(stripe int64) int {
@@ -74,16 +49,4 @@ func (g Geometry) DataIndex(stripe int64, disk int) int {
 		return -1
 	}
 	return i
-}
-
-// Locate returns the disk location of length bytes at offset off of a RAID-5 volume. The result
-// ends at the stripe unit's boundary, so call Locate again for the rest of the range.
-func (g Geometry) Locate(off, length int64) Location {
-	unit, within := off/g.Unit, off%g.Unit
-	stripe, index := unit/int64(g.Data), int(unit%int64(g.Data))
-	return Location{
-		Stripe: stripe, Index: index,
-		Member: g.DataMember(stripe, index), Parity: g.ParityMember(stripe),
-		Offset: stripe*g.Unit + within, Length: min(length, g.Unit-within),
-	}
 }

@@ -139,8 +139,7 @@ func TestCRCComposer(t *testing.T) {
 	})
 }
 
-// diskOffsetToVolumeOffset is the inverse of Locate. It returns the volume offset of a byte on a
-// disk, or -1 for a parity byte.
+// diskOffsetToVolumeOffset returns the volume offset of a byte on a disk, or -1 for a parity byte.
 func diskOffsetToVolumeOffset(g Geometry, disk int, off int64) int64 {
 	stripe, within := off/g.Unit, off%g.Unit
 	index := g.DataIndex(stripe, disk)
@@ -148,21 +147,6 @@ func diskOffsetToVolumeOffset(g Geometry, disk int, off int64) int64 {
 		return -1
 	}
 	return stripe*g.StripeBytes() + int64(index)*g.Unit + within
-}
-
-// bytesOnMemberDisk returns how many bytes one disk of the array stores for a volume of the given
-// size, including parity.
-func bytesOnMemberDisk(g Geometry, disk int, size int64) int64 {
-	stripe, rest := size/g.StripeBytes(), size%g.StripeBytes()
-	whole := stripe * g.Unit
-	if rest == 0 {
-		return whole
-	}
-	index := g.DataIndex(stripe, disk)
-	if index < 0 {
-		return whole + min(rest, g.Unit)
-	}
-	return whole + max(0, min(rest-int64(index)*g.Unit, g.Unit))
 }
 
 // TestLayoutMatchesDocDiagram checks the diagram in Geometry's doc comment.
@@ -177,78 +161,21 @@ func TestLayoutMatchesDocDiagram(t *testing.T) {
 				continue
 			}
 			require.EqualValues(t, unit*10+3, off, "stripe %d member %d", stripe, member)
-			p := g.Locate(off, 100)
-			require.Equal(
-				t,
-				Location{
-					Stripe: int64(stripe),
-					Index:  unit % 3,
-					Member: member,
-					Parity: g.ParityMember(int64(stripe)),
-					Offset: int64(stripe)*10 + 3,
-					Length: 7,
-				},
-				p,
-			)
+			require.Equal(t, member, g.DataMember(int64(stripe), unit%3))
 		}
 	}
-	require.Error(t, Geometry{Data: 1, Unit: 10}.Validate())
-	require.Error(t, Geometry{Data: 17, Unit: 10}.Validate())
-	require.Error(t, Geometry{Data: 4}.Validate())
-	require.NoError(t, Geometry{Data: 4, Unit: DefaultUnit}.Validate())
 }
 
-// checkGeometryInvariants checks that every byte of a volume has exactly one location, that the
-// locations fill the disks without gaps, and that data never shares a disk with its stripe's
-// parity.
-func checkGeometryInvariants(t require.TestingT, g Geometry, size int64) {
-	fill := make([]int64, g.Members())
-	for off := int64(0); off < size; {
-		p := g.Locate(off, size-off)
-		require.Positive(t, p.Length)
-		require.Equal(t, off, diskOffsetToVolumeOffset(g, p.Member, p.Offset))
-		require.Equal(t, off+p.Length-1, diskOffsetToVolumeOffset(g, p.Member, p.Offset+p.Length-1))
-		require.NotEqual(t, p.Member, p.Parity)
-		require.Equal(t, p.Index, g.DataIndex(p.Stripe, p.Member))
-		require.Equal(t, -1, g.DataIndex(p.Stripe, p.Parity))
-		fill[p.Member] += p.Length
-		// A stripe's parity is as long as its first data unit.
-		if p.Index == 0 {
-			fill[p.Parity] += p.Length
+func TestEveryUnitOfAStripeHasItsOwnDisk(t *testing.T) {
+	for g := (Geometry{Data: MinData}); g.Data <= MaxData; g.Data++ {
+		for stripe := range int64(2 * g.Members()) {
+			require.Equal(t, -1, g.DataIndex(stripe, g.ParityMember(stripe)))
+			for index := range g.Data {
+				disk := g.DataMember(stripe, index)
+				require.Less(t, disk, g.Members())
+				require.Equal(t, index, g.DataIndex(stripe, disk))
+			}
 		}
-		off += p.Length
-	}
-	for m, n := range fill {
-		require.Equal(t, n, bytesOnMemberDisk(g, m, size), "member %d of %+v with %d bytes", m, g, size)
-	}
-}
-
-func TestEveryByteHasOneDiskLocation(t *testing.T) {
-	property.Check(t, func(t *rapid.T) {
-		g := Geometry{Data: rapid.IntRange(MinData, MaxData).Draw(t, "k"), Unit: rapid.Int64Range(1, 300).Draw(t, "unit")}
-		require.NoError(t, g.Validate())
-		checkGeometryInvariants(t, g, rapid.Int64Range(0, 20*g.StripeBytes()).Draw(t, "size"))
-	})
-}
-
-func FuzzGeometry(f *testing.F) {
-	f.Add(4, int64(64), int64(1000))
-	f.Add(2, int64(1), int64(7))
-	f.Fuzz(func(t *testing.T, k int, unit, size int64) {
-		g := Geometry{Data: k, Unit: unit}
-		if g.Validate() != nil || size < 0 || size/unit > 10_000 {
-			t.Skip()
-		}
-		checkGeometryInvariants(t, g, size)
-	})
-}
-
-func TestGeometryLimits(t *testing.T) {
-	for g, isValid := range map[Geometry]bool{
-		{MinData, 1}: true, {MaxData, maxUnit}: true,
-		{MinData - 1, 1}: false, {MaxData + 1, 1}: false, {MinData, 0}: false, {MinData, maxUnit + 1}: false,
-	} {
-		require.Equal(t, isValid, g.Validate() == nil, g)
 	}
 }
 

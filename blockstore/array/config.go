@@ -99,35 +99,6 @@ func (e Event) String() string {
 	return s
 }
 
-// ParseVolumeSpec parses and validates a volume of the form
-// "raid5:DIR,DIR,DIR[,...][,spare=DIR...]". It returns false if the prefix "raid5:" is missing.
-func ParseVolumeSpec(volume string) (members, spares []string, isArray bool, err error) {
-	list, isArray := strings.CutPrefix(volume, "raid5:")
-	if !isArray {
-		return nil, nil, false, nil
-	}
-	for dir := range strings.SplitSeq(list, ",") {
-		dir = strings.TrimSpace(dir)
-		spare, isSpare := strings.CutPrefix(dir, "spare=")
-		switch {
-		case isSpare && spare != "":
-			spares = append(spares, path.Clean(spare))
-		case !isSpare && dir != "":
-			members = append(members, path.Clean(dir))
-		default:
-			return nil, nil, true, fmt.Errorf("array: %q has an empty directory", volume)
-		}
-	}
-	c := Config{FS: vfs.OS()}
-	for _, d := range members {
-		c.Members = append(c.Members, Member{Dir: d})
-	}
-	for _, d := range spares {
-		c.Spares = append(c.Spares, Member{Dir: d})
-	}
-	return members, spares, true, c.Validate()
-}
-
 // Validate returns all errors in the configuration, joined. Members must not share a directory or
 // be nested, because they would be lost together.
 func (c Config) Validate() error {

@@ -119,22 +119,6 @@ var errNotExist = func() error {
 	return errors.Unwrap(err)
 }()
 
-func TestParseVolumeSpec(t *testing.T) {
-	members, spares, is, err := ParseVolumeSpec("raid5:/a,/b/,/c,spare=/d")
-	require.NoError(t, err)
-	require.True(t, is)
-	require.Equal(t, []string{"/a", "/b", "/c"}, members)
-	require.Equal(t, []string{"/d"}, spares)
-	_, _, is, err = ParseVolumeSpec("/data")
-	require.NoError(t, err)
-	require.False(t, is)
-	for _, bad := range []string{"raid5:", "raid5:/a,/b", "raid5:/a,/b,", "raid5:/a,/b,/a", "raid5:/a,/b,/a/x", "raid5:/a,/b,/c,spare="} {
-		_, _, is, err := ParseVolumeSpec(bad)
-		require.True(t, is)
-		require.Error(t, err, bad)
-	}
-}
-
 func TestDiskOfAnotherArrayIsRejected(t *testing.T) {
 	m := newFSWithArrayAndOneFile(t, 3)
 	other := vfs.NewMem()

@@ -141,6 +141,9 @@ func TestRAIDArraysInDataDirs(t *testing.T) {
 	}
 	for value, want := range map[string]string{
 		"raid5:/a,/b":                   "2 disks: RAID-5 needs 3 to 17",
+		"raid5:/a,/b,":                  "2 disks",
+		"raid5:":                        "dfs.datanode.data.dir",
+		"raid5:/a,/b,/c,spare=":         "dfs.datanode.data.dir",
 		"raid5:/a,/b,/b":                "/b",
 		"raid5:/a,/b,/a/c":              "/a/c",
 		"/a,raid5:/a,/b,/c":             "/a is used by another volume",

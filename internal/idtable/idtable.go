@@ -247,32 +247,3 @@ func (n *node) next(key uint32, bits uint) entry {
 	}
 	return 0
 }
-
-// IDAt returns the ID that has the given number of smaller IDs in the table, or 0 if there is none.
-func (t *Table) IDAt(rank int) uint64 {
-	for root, n := range t.roots {
-		if n == nil {
-			continue
-		}
-		if rank < int(n.count) {
-			return uint64(root)<<rootBits | uint64(n.keyAt(rank, 0, rootBits))
-		}
-		rank -= int(n.count)
-	}
-	return 0
-}
-
-// keyAt implements IDAt. first is the first key of the node's range.
-func (n *node) keyAt(rank int, first uint32, bits uint) uint32 {
-	if n.children == nil {
-		for range rank {
-			first = n.next(first, bits).key() + 1
-		}
-		return n.next(first, bits).key()
-	}
-	i := uint32(0)
-	for ; rank >= int(n.children[i].count); i++ {
-		rank -= int(n.children[i].count)
-	}
-	return n.children[i].keyAt(rank, first|i<<(bits-childBits), bits-childBits)
-}

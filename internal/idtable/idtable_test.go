@@ -20,9 +20,9 @@ func TestTableAgreesWithMap(t *testing.T) {
 			ids := slices.Sorted(maps.Keys(model))
 			require.Equal(t, len(ids), table.Len())
 			from := uint64(0)
-			for rank, want := range ids {
+			for _, want := range ids {
 				id, slot := table.Next(from)
-				if id != want || slot != model[want] || table.IDAt(rank) != want ||
+				if id != want || slot != model[want] ||
 					table.Get(want) != slot || table.Get(want+1) != model[want+1] {
 					t.Fatalf("span %d: the table differs from the map at ID %d", span, want)
 				}

@@ -150,16 +150,17 @@ func (o *operator) configureDataNode(i int, c *dataserver.Config) {
 	}
 	o.configureImports(&c.DataNode)
 	spec, plain, _ := strings.Cut(*o.array.Load(), " ")
-	members, spares, isArray, err := array.ParseVolumeSpec(spec)
-	if i > 0 || !isArray || !assert.NoError(o.t, err) {
+	disks, isArray := strings.CutPrefix(spec, "raid5:")
+	if i > 0 || !isArray {
 		return
 	}
 	var a datanode.ArrayConfig
-	for _, dir := range members {
-		a.Members = append(a.Members, array.Member{Dir: dir})
-	}
-	for _, dir := range spares {
-		a.Spares = append(a.Spares, array.Member{Dir: dir})
+	for dir := range strings.SplitSeq(disks, ",") {
+		if spare, ok := strings.CutPrefix(dir, "spare="); ok {
+			a.Spares = append(a.Spares, array.Member{Dir: spare})
+		} else {
+			a.Members = append(a.Members, array.Member{Dir: dir})
+		}
 	}
 	c.DataNode.Volumes, c.DataNode.Arrays = nil, []datanode.ArrayConfig{a}
 	if plain != "" {

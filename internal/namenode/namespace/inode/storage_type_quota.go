@@ -19,9 +19,6 @@ import (
 // HasStorageTypeQuotas reports whether any directory has a storage type quota.
 func (tr *Tree) HasStorageTypeQuotas() bool { return tr.features.typeQuotas.Len() > 0 }
 
-// DirsWithStorageTypeQuota returns the IDs of the directories that have a storage type quota.
-func (tr *Tree) DirsWithStorageTypeQuota() []uint64 { return tr.features.typeQuotas.Keys() }
-
 // HasStorageTypeQuotaOnPath reports whether dir or an ancestor has a storage type quota.
 func (tr *Tree) HasStorageTypeQuotaOnPath(dir uint32) bool {
 	return tr.nearestStorageTypeQuota(dir) != 0
