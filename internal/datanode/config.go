@@ -259,8 +259,6 @@ type ArrayConfig struct {
 	Spares  []array.Member
 	Type    dfs.StorageType // storage type; 0 means StorageDisk
 	Unit    int64           // stripe unit in bytes; 0 means the existing size, or 64 KiB
-	// RebuildRate limits a rebuild in bytes per second. Zero means no limit.
-	RebuildRate int64
 }
 
 // Name returns the RAID-5 array's volume name, written as in the configuration file.
@@ -280,7 +278,7 @@ func (a ArrayConfig) Name() string {
 }
 
 func (a ArrayConfig) toRAIDArrayConfig(c *Config) array.Config {
-	return array.Config{FS: c.FS, Members: a.Members, Spares: a.Spares, Unit: a.Unit, RebuildRate: a.RebuildRate,
+	return array.Config{FS: c.FS, Members: a.Members, Spares: a.Spares, Unit: a.Unit,
 		StallTimeout: min(c.Timeouts.Disk, vfs.DefaultStallTimeout)} // the other disks are its substitute
 }
 

@@ -314,7 +314,7 @@ func TestInvalidRaftPeerOperationsAreRejected(t *testing.T) {
 	var opt ha.Options
 	require.ErrorContains(t, opt.Validate(), "Options.Name")
 	opt = ha.Options{Name: "nn1", Addr: "10.0.0.1:8485"}
-	require.ErrorContains(t, opt.Validate(), "set Options.Secret or Options.TLS")
+	require.ErrorContains(t, opt.Validate(), "set Options.Secret")
 	opt.Addr = "host:8485"
 	require.ErrorContains(t, opt.Validate(), "a host name may resolve differently later")
 }

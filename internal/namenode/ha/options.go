@@ -3,7 +3,6 @@ package ha
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -33,9 +32,6 @@ type Options struct {
 	// Secret is the shared key with which peers authenticate each other over TLS. If no
 	// authentication is configured, Addr must be a loopback address.
 	Secret []byte
-	// TLS configures mutual TLS with the operator's certificates. If it is nil, a certificate is
-	// generated.
-	TLS *tls.Config
 	// Authenticate, if set, is used instead of Secret, for example for Kerberos. It gets an
 	// encrypted connection and the TLS channel binding, which only the two ends know. A
 	// dfs.Authentication error means that the other end is not a peer.
@@ -96,8 +92,8 @@ func (o *Options) Validate() error {
 		errs = append(errs, fmt.Errorf("ha: Options.Addr is %q: it must have an address and a port", o.Addr))
 	} else if ip := net.ParseIP(host); ip == nil {
 		errs = append(errs, fmt.Errorf("ha: Options.Addr is %q: want an IP address, because a host name may resolve differently later", o.Addr))
-	} else if !ip.IsLoopback() && !o.authenticatesPeers() && o.TLS == nil {
-		errs = append(errs, fmt.Errorf("ha: Options.Addr is %s, which other hosts can reach: set Options.Secret or Options.TLS", o.Addr))
+	} else if !ip.IsLoopback() && !o.authenticatesPeers() {
+		errs = append(errs, fmt.Errorf("ha: Options.Addr is %s, which other hosts can reach: set Options.Secret", o.Addr))
 	}
 	if o.ElectionTimeout < 0 || o.ElectionTimeout != 0 && o.ElectionTimeout < 20*time.Millisecond {
 		errs = append(errs, fmt.Errorf("ha: invalid election timeout %s", o.ElectionTimeout))

@@ -110,8 +110,8 @@ func newPeerDialer(opt *Options, history historyID) (*peerNetwork, error) {
 
 // newTLSConfig returns the TLS configuration for peer connections, or nil for plaintext.
 func newTLSConfig(opt *Options) (*tls.Config, error) {
-	if opt.TLS != nil || !opt.authenticatesPeers() {
-		return opt.TLS, nil
+	if !opt.authenticatesPeers() {
+		return nil, nil
 	}
 	// The certificate only enables encryption. Peers authenticate with the shared secret instead.
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -208,20 +208,12 @@ func (n *peerNetwork) encryptAndAuthenticate(conn net.Conn, isClient bool) (net.
 	}
 	var t *tls.Conn
 	if isClient {
-		config := n.tls
-		if config.ServerName == "" && !config.InsecureSkipVerify {
-			config = config.Clone()
-			config.ServerName, _, _ = net.SplitHostPort(conn.RemoteAddr().String())
-		}
-		t = tls.Client(conn, config)
+		t = tls.Client(conn, n.tls)
 	} else {
 		t = tls.Server(conn, n.tls)
 	}
 	if err := t.Handshake(); err != nil {
 		return nil, fmt.Errorf("ha: no encrypted connection: %w", err)
-	}
-	if !n.opt.authenticatesPeers() {
-		return t, nil
 	}
 	return t, n.authenticate(t, isClient)
 }

@@ -748,13 +748,9 @@ func TestBlankDirectoryIsFilledAtStartup(t *testing.T) {
 	f, err := mem.Create("/c/current/precious")
 	require.NoError(t, err)
 	require.NoError(t, f.Close())
-	again := newListMachine()
-	j := mustOpen(t, testOptions(mem, again, "/a", "/b", "/c", "/missing"))
-	var alive []bool
-	for _, d := range j.Stats().Dirs {
-		alive = append(alive, d.Alive)
-	}
-	require.Equal(t, []bool{true, true, false, false}, alive)
+	_, err = Open(background, testOptions(mem, newListMachine(), "/a", "/b", "/c"))
+	require.ErrorContains(t, err, "/c holds files but no VERSION")
+	j := mustOpen(t, testOptions(mem, newListMachine(), "/a", "/b"))
 	require.NoError(t, j.Close())
 	require.Equal(t, []string{"precious"}, listFiles(t, mem, "/c"))
 	alone := newListMachine()
@@ -777,7 +773,6 @@ func TestStartupFailsIfOnlyOutdatedDirIsReadable(t *testing.T) {
 	require.NoError(t, mem.Rename("/b", "/away"))
 
 	opt := testOptions(mem, newListMachine(), "/a", "/b")
-	opt.AllowMissing = false
 	_, err := Open(background, opt)
 	var missing *MissingDirError
 	require.ErrorAs(t, err, &missing)

@@ -23,7 +23,7 @@ func writeOldVersionFile(t *testing.T, fs vfs.FS) {
 	}))
 }
 
-// Neither an intact directory beside it nor AllowMissing makes an old directory count as failed.
+// An intact directory beside it does not make an old directory count as failed.
 func TestDirOfUnsupportedReleaseIsRefusedUnchanged(t *testing.T) {
 	for _, dirs := range [][]string{{"/a"}, {"/b", "/a"}} {
 		mem, _ := newDiskWithCheckpoints(t, dirs...)
@@ -31,7 +31,6 @@ func TestDirOfUnsupportedReleaseIsRefusedUnchanged(t *testing.T) {
 		before := readAllFiles(t, mem, "/a")
 
 		opt := testOptions(mem, newListMachine(), dirs...)
-		opt.AllowMissing = true
 		_, openErr := Open(t.Context(), opt)
 		_, inspectErr := Inspect(mem, dirs)
 		for _, err := range []error{openErr, inspectErr, RejectIncompatibleDirs(mem, dirs, nil)} {

@@ -116,7 +116,7 @@ func testOptions(fs vfs.FS, m Machine, dirs ...string) Options {
 	}
 	return Options{
 		FS: fs, Dirs: dirs, EditsDirs: editsDirs, Machine: m, FillChunk: 512, DigestEvery: 3,
-		CheckpointTxns: -1, CheckpointInterval: -1, SyncMarkerDelay: -1, NoFinalCheckpoint: true, AllowMissing: true,
+		CheckpointTxns: -1, CheckpointInterval: -1, SyncMarkerDelay: -1, NoFinalCheckpoint: true,
 	}
 }
 

@@ -233,8 +233,7 @@ func computeNextEpoch(epoch uint64, random uint32) uint64 {
 // lockAndScanDirs locks and scans every directory and checks that all belong to one cluster.
 //
 // It rejects a directory that is in use, belongs to another cluster or has an unsupported format.
-// An unreadable directory may hold transactions that the others lack, so it is rejected too unless
-// Options.AllowMissing is set.
+// An unreadable directory may hold transactions that the others lack, so it is rejected too.
 func (s *store) lockAndScanDirs() ([]*dirScan, error) {
 	var scans []*dirScan
 	formatted := 0
@@ -255,11 +254,8 @@ func (s *store) lockAndScanDirs() ([]*dirScan, error) {
 			scans = append(scans, found)
 		case errors.As(err, &locked), errors.As(err, &foreign), errors.As(err, &version), dfs.Is(err, dfs.IncorrectVersion), dfs.Is(err, dfs.IllegalState):
 			return nil, err
-		case !s.opt.AllowMissing:
-			return nil, &MissingDirError{Dir: d.path, Err: err, Others: s.hasOtherNonEmptyDir(d)}
 		default:
-			d.err = err
-			continue
+			return nil, &MissingDirError{Dir: d.path, Err: err, Others: s.hasOtherNonEmptyDir(d)}
 		}
 		if found.blank {
 			continue
@@ -274,13 +270,6 @@ func (s *store) lockAndScanDirs() ([]*dirScan, error) {
 		s.cluster = found.cluster
 	}
 	if formatted == 0 {
-		var errs []error
-		for _, d := range s.dirs {
-			errs = append(errs, d.err)
-		}
-		if err := errors.Join(errs...); err != nil {
-			return nil, fmt.Errorf("%w\njournal: no name directory can be used", err)
-		}
 		return nil, dfs.Errorf(dfs.IllegalState, "NameNode is not formatted: no namespace in %s",
 			strings.Join(s.opt.Dirs, ", "))
 	}

@@ -31,9 +31,6 @@ type Options struct {
 	CheckpointTxns     int64         // transactions between checkpoints; 0: 1,000,000; < 0: no limit
 	CheckpointInterval time.Duration // time between checkpoints; 0: one hour; < 0: no limit
 	NoFinalCheckpoint  bool          // if set, Close saves no checkpoint
-	// AllowMissing permits startup even if a directory cannot be read. By default that is an error,
-	// because the directory may be the only one with the latest transactions.
-	AllowMissing bool
 	// LeaveGroup opens an HA NameNode's directories as standalone. Use it when a majority of the
 	// peers is permanently lost; transactions that only those peers had are lost too.
 	LeaveGroup bool
