@@ -93,9 +93,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 		SoftwareVersion: req.SoftwareVersion,
 		Storages:        req.Storages,
 		Admin:           admin,
-		Moves:           req.SupportsMove,
 		IsHadoop:        req.IsHadoop,
-		Verifies:        req.SupportsVerify,
 		MaxLevel:        req.MaxLevel,
 		Incarnation:     cmp.Or(req.Incarnation, rand.Uint64()), // a Hadoop DataNode may have restarted whenever it registers
 	})

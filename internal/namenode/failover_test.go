@@ -138,8 +138,11 @@ func TestNewLeaderDeletesNothingUntilDataNodesSettleInItsEpoch(t *testing.T) {
 					})
 					require.NoError(r.t, err)
 					for _, c := range reply.Commands {
-						if c.Kind == protocol.CmdInvalidate {
+						switch c.Kind {
+						case protocol.CmdInvalidate:
 							count++
+						case protocol.CmdVerify:
+							d.sendIncrementalReport(protocol.EventVerified, c.Block)
 						}
 					}
 				}

@@ -226,6 +226,12 @@ func (r *raidTestCluster) executeCommand(d *fakeDataNode, c protocol.Command) {
 		}
 	case protocol.CmdReconstruct:
 		r.executeEncodeCommand(d, c)
+	case protocol.CmdVerify:
+		if have, ok := disk[c.Block.ID]; ok && r.isReplicaIntact(have) {
+			d.sendIncrementalReport(protocol.EventVerified, have.block)
+		} else if ok {
+			d.sendIncrementalReport(protocol.EventCorrupt, have.block)
+		}
 	case protocol.CmdScrubGroup:
 		r.scrubs[c.Block.ID]++
 	}

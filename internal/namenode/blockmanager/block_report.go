@@ -347,7 +347,7 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 		// An up-to-date replica has replaced the stale one, so it is no longer corrupt.
 		m.markReplicaHealthy(b.ID, r, sl)
 		m.evaluateBlockRedundancy(b.ID)
-	case !ok || bad.refuted || !s.node.CanVerify || m.grouped.inPlace[b.ID] == s:
+	case !ok || bad.refuted || s.node.IsHadoop || m.grouped.inPlace[b.ID] == s:
 	case !m.standby.enabled:
 		// The replica may have been replaced or verified. If the report goes on to say that it is
 		// corrupt, markCorrupt withdraws the command.

@@ -94,7 +94,6 @@ type node struct {
 	requests   reportRequests
 
 	reportedUnknownBlocks bool // some replica reports were dropped, so a full block report is needed
-	canMoveLocally        bool // the DataNode can move a replica between its own volumes
 	verifications         int  // number of pending protocol.CmdVerify commands
 	wasStale              bool // whether the DataNode was stale at the last check
 	bandwidthVersion      int  // the balancerBandwidth.version last sent to the DataNode

@@ -120,6 +120,7 @@ func TestIncrementalReportProvesOnlyTheLengthOfAFinalizedReplica(t *testing.T) {
 		w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
 		b.GenStamp--
 		w.sendIncrementalReport(n, "DS-1-0", kind, b)
+		w.executeVerifyCommand(w.nodes[0], []dfs.Block{b}) // a deletion waits for that
 		requireSingleCommand(t, w.sendHeartbeat(n), want)
 	}
 }

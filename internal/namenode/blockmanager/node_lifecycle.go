@@ -43,7 +43,6 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	maps.Copy(absent, n.absent)
 	n.absent = absent
 	n.ID = r.Node
-	n.canMoveLocally = r.Moves
 	n.IsHadoop = r.IsHadoop
 	n.RegisteredAt, n.requests.since = now, now
 	n.incarnation = r.Incarnation
@@ -53,7 +52,6 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	// A DataNode always sends a full report after registering, which makes up for all requests.
 	n.reportedUnknownBlocks, n.requests.wanted = false, n.requests.sent
 	n.Unsettled = false
-	n.CanVerify = r.Verifies
 	n.maxLevel = r.MaxLevel
 	n.info = &dfs.DataNodeInfo{SoftwareVersion: r.SoftwareVersion, StartedUnixMilli: now.UnixMilli()}
 	m.registry.addToAddrIndexes(n)

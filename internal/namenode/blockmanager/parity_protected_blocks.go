@@ -225,7 +225,7 @@ func (m *Manager) processReconstructionResult(n *node, op *operation, res *proto
 		case m.grouped.inPlace[id] == s:
 			delete(m.grouped.inPlace, id)
 			m.markReplicaHealthy(id, r, sl)
-		case n.CanVerify: // the last corruption report may have been about either replica
+		case !n.IsHadoop: // the last corruption report may have been about either replica
 			m.scheduleReplicaVerification(n, res.Block, maxVerifications)
 		}
 		if op != nil {

@@ -18,7 +18,7 @@ func reportQuarantined(t *testing.T, w *testCluster, b dfs.Block) dfs.ReplicaNee
 }
 
 func TestQuarantinedReplicaIsNeededUntilItsBlockIsVerified(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 2)
+	w := newCluster(t, 2)
 	w.genStamp++
 	b := w.createBlockOn(w.nodes[1])
 	w.advanceTime(time.Minute)
@@ -62,7 +62,7 @@ func TestQuarantinedLongerReplicaIsLocatedUntilTheLengthIsAccepted(t *testing.T)
 
 // The replica in service is corrupt, or its volume has failed, and the NameNode has yet to hear.
 func TestQuarantinedDuplicateIsNotReplacedByTheReplicaThatItsDataNodeHasLost(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 2)
+	w := newCluster(t, 2)
 	w.genStamp++
 	lone, replicated := w.createBlockOn(w.nodes[0]), w.createBlockOn(w.nodes...)
 	w.advanceTime(time.Minute)

@@ -227,7 +227,7 @@ func (rm *replicaMover) scheduleMove(s *planner.Stripe, b *planner.Block) bool {
 	for _, from := range surplus {
 		n := from.Node
 		hasOther := slices.ContainsFunc(b.Replicas, func(r planner.Replica) bool { return r.Node == n && r.Volume != from })
-		if hasOther || !m.registry.nodeOf(n).canMoveLocally || !m.cluster.HasFreeStream(n, m.cfg.Repair.MaxStreams) {
+		if hasOther || n.IsHadoop || !m.cluster.HasFreeStream(n, m.cfg.Repair.MaxStreams) {
 			continue
 		}
 		for _, t := range missing {

@@ -18,7 +18,7 @@ const cold, warm, allSSD = 2, 5, 12
 func newTieredCluster(t *testing.T, nodes int, canMoveLocally bool, racks []string, types ...dfs.StorageType) *testCluster {
 	w := newEmptyCluster(t, testConfig)
 	w.beforeRegister = func(n *fakeDataNode) {
-		n.reg.Moves = canMoveLocally
+		n.reg.IsHadoop = !canMoveLocally
 		for i := range n.reg.Storages {
 			n.reg.Storages[i].Type = types[i%len(types)]
 		}

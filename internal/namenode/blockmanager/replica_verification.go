@@ -104,7 +104,7 @@ func (m *Manager) forgetVerifications(r *blockRecord) {
 
 // scheduleMarkCorrupt tells a DataNode to record that its replica of b is corrupt.
 func (m *Manager) scheduleMarkCorrupt(n *node, b dfs.Block) {
-	if n.CanVerify && !m.standby.enabled {
+	if !n.IsHadoop && !m.standby.enabled {
 		m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdMarkCorrupt, Block: b, NewLength: -1})
 	}
 }

@@ -26,23 +26,10 @@ func (tc *testCluster) executeVerifyCommand(n *fakeDataNode, blocks []dfs.Block)
 	}
 }
 
-// newClusterReportingVerifyResults returns a cluster of DataNodes that report the results of
-// verifications.
-func newClusterReportingVerifyResults(t *testing.T, nodes int) *testCluster {
-	w := newEmptyCluster(t, testConfig)
-	w.beforeRegister = func(n *fakeDataNode) { n.reg.Verifies = true }
-	for range nodes {
-		w.addNode("", 1)
-	}
-	w.m.SetStartupMode(w.now, false)
-	w.waitForRepairs()
-	return w
-}
-
 func TestReturnedReplicaIsVerifiedBeforeAnotherIsDeleted(t *testing.T) {
 	for _, striped := range []bool{false, true} {
 		for _, corrupt := range []bool{false, true} {
-			w := newClusterReportingVerifyResults(t, 4)
+			w := newCluster(t, 4)
 			b, want := w.createBlock(2), 2
 			if striped {
 				b, want = xor21.InternalBlock(w.createBlockGroup(xor21, 2<<20), 1), 1
@@ -63,7 +50,7 @@ func TestReturnedReplicaIsVerifiedBeforeAnotherIsDeleted(t *testing.T) {
 
 func TestReturnedReplicaIsVerifiedBeforeStaleOneIsDeleted(t *testing.T) {
 	for _, corrupt := range []bool{false, true} {
-		w := newClusterReportingVerifyResults(t, 2)
+		w := newCluster(t, 2)
 		w.genStamp++ // the stale replica needs a generation stamp that was issued
 		b := w.createBlock(2)
 		returning, other := w.nodesWithReplica(b)[0], w.nodesWithReplica(b)[1]
@@ -81,7 +68,7 @@ func TestReturnedReplicaIsVerifiedBeforeStaleOneIsDeleted(t *testing.T) {
 // With three DataNodes, the live replica is copied first. With two, there is no room for a copy.
 func TestStaleReplicaIsKeptWhileTheOnlyLiveOneMayBeCorrupt(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
-		w := newClusterReportingVerifyResults(t, nodes)
+		w := newCluster(t, nodes)
 		w.genStamp++ // the stale replica needs a generation stamp that was issued
 		b := w.createBlock(2)
 		live, other := w.nodesWithReplica(b)[0], w.nodesWithReplica(b)[1]
@@ -113,6 +100,7 @@ func TestUnverifiableReplicaIsChosenAsExcess(t *testing.T) {
 		w.stopNodeUntilDeclaredDead(returning)
 		w.waitForRepairs()
 		returning.reg.Storages[0].Remaining = 1 << 40
+		returning.reg.IsHadoop = true
 		w.startNode(returning)
 		w.waitForRepairs()
 		require.NotContains(t, w.nodesWithReplica(b), returning)
@@ -120,7 +108,7 @@ func TestUnverifiableReplicaIsChosenAsExcess(t *testing.T) {
 }
 
 func TestLostVerificationIsRequestedAgain(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 2)
+	w := newCluster(t, 2)
 	b := w.createBlock(2)
 	for _, n := range w.nodes {
 		w.startNode(n)
@@ -136,7 +124,7 @@ func TestLostVerificationIsRequestedAgain(t *testing.T) {
 }
 
 func TestClientBadBlockReportIsVerified(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 3)
+	w := newCluster(t, 3)
 	b := w.createBlock(3)
 	w.nodes[0].corrupt = map[dfs.BlockID]bool{b.ID: true}
 	for _, n := range w.nodes {
@@ -181,7 +169,7 @@ func TestClientBadBlockReportForHadoopDataNode(t *testing.T) {
 
 func TestVerificationDoesNotClearProvenCorruption(t *testing.T) {
 	for _, refuted := range []bool{false, true} {
-		w := newClusterReportingVerifyResults(t, 1)
+		w := newCluster(t, 1)
 		n, b := w.nodes[0], w.createBlock(1)
 		w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", refuted)
 		require.Equal(t, refuted, w.receivesCommand(n, protocol.CmdMarkCorrupt))
@@ -216,7 +204,7 @@ func TestFailoverRequestsReportIfStandbyMissedCorruption(t *testing.T) {
 // A replica can rot during a restart that is too short for its DataNode to be declared dead.
 func TestReplicaIsVerifiedAgainAfterDataNodeRestart(t *testing.T) {
 	for i := range 2 {
-		w := newClusterReportingVerifyResults(t, 2)
+		w := newCluster(t, 2)
 		b := w.createBlock(2)
 		restarted, healthy := w.nodes[i], w.nodes[1-i]
 		restarted.corrupt = map[dfs.BlockID]bool{b.ID: true}
@@ -232,7 +220,7 @@ func TestReplicaIsVerifiedAgainAfterDataNodeRestart(t *testing.T) {
 
 // An append without data neither reads nor writes the replicas.
 func TestReopeningABlockDoesNotVerifyItsReplicas(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 2)
+	w := newCluster(t, 2)
 	b := w.createBlock(2)
 	restarted := w.nodes[0]
 	restarted.corrupt = map[dfs.BlockID]bool{b.ID: true}
@@ -249,7 +237,7 @@ func TestReopeningABlockDoesNotVerifyItsReplicas(t *testing.T) {
 }
 
 func TestVerdictAppliesOnlyToTheReplicaThatWasChecked(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 1)
+	w := newCluster(t, 1)
 	w.genStamp++
 	n, b := w.nodes[0], w.createBlock(1)
 	older, shorter := b, b
@@ -267,7 +255,7 @@ func TestVerdictAppliesOnlyToTheReplicaThatWasChecked(t *testing.T) {
 }
 
 func TestRepeatedReportsDoNotClearCorruption(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 1)
+	w := newCluster(t, 1)
 	n, b := w.nodes[0], w.createBlock(1)
 	for _, refuted := range []bool{false, true, false} {
 		w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", refuted)
@@ -280,7 +268,7 @@ func TestRepeatedReportsDoNotClearCorruption(t *testing.T) {
 }
 
 func TestReplicaDoesNotCountOnceItsDeletionIsSent(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 2)
+	w := newCluster(t, 2)
 	n, b := w.nodes[0], w.createBlock(2)
 	w.ignoreCommands = true
 	w.m.MarkReplicaCorrupt(w.now, b, "uuid-0", "", false)
@@ -296,7 +284,7 @@ func TestReplicaDoesNotCountOnceItsDeletionIsSent(t *testing.T) {
 }
 
 func TestReplicaReportedCorruptDuringItsReconstructionIsVerified(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 3)
+	w := newCluster(t, 3)
 	b := xor21.InternalBlock(w.createBlockGroup(xor21, 2<<20), 0)
 	holder := w.nodesWithReplica(b)[0]
 	w.m.MarkReplicaCorrupt(w.now, b, holder.reg.Node.UUID, "", false)
@@ -311,7 +299,6 @@ func TestReplicaReportedCorruptDuringItsReconstructionIsVerified(t *testing.T) {
 // reported its replica of the block as corrupt.
 func newClusterWithCorruptReplica(t *testing.T) (w *testCluster, b dfs.Block, volume string) {
 	w = newEmptyCluster(t, testConfig)
-	w.beforeRegister = func(n *fakeDataNode) { n.reg.Verifies = true }
 	volume = w.addNode("", 1).reg.Storages[0].UUID
 	w.addNode("", 1)
 	w.m.SetStartupMode(w.now, false)
@@ -362,7 +349,7 @@ func TestMarkOfAnOpenBlocksReplicaLastsUntilItsDataNodeWithdrawsIt(t *testing.T)
 		"received": {"uuid-0", "corrupt"}, "verified": {"uuid-0"}, "full report": {"uuid-0"}, "Hadoop's full report": {"uuid-0", "corrupt"},
 	} {
 		w := newCluster(t, 1)
-		w.m.registry.live[0].CanVerify = later != "Hadoop's full report"
+		w.m.registry.live[0].IsHadoop = later == "Hadoop's full report"
 		b, targets := w.allocateBlock(1)
 		n, volume := w.nodes[0], targets[0].Storage
 		w.storeAndReportReplica(targets[0], b)

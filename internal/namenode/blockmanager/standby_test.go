@@ -297,7 +297,7 @@ func TestDeposedLeaderDoesNotWaitForDataNodesToSettle(t *testing.T) {
 }
 
 func TestReplicaFromDeferredFullReportIsUnverified(t *testing.T) {
-	w := newClusterReportingVerifyResults(t, 1)
+	w := newCluster(t, 1)
 	w.m.SetStandby(w.now, true)
 	n := w.nodes[0]
 	b := dfs.Block{ID: w.last + 1, GenStamp: w.genStamp + 1, Length: testBlock}

@@ -55,8 +55,6 @@ type Registration struct {
 	SoftwareVersion string
 	Storages        []dfs.StorageReport
 	Admin           dfs.AdminState // decommissioning or maintenance state from the host files
-	Moves           bool           // the DataNode can move a replica between its own volumes
-	Verifies        bool           // the DataNode reports verification results for healthy replicas too
 	MaxLevel        feature.Level  // the highest feature level that the DataNode supports
 	IsHadoop        bool           // a Hadoop DataNode, which cannot hold blocks of parity groups
 	Incarnation     uint64         // see blockrecovery.Member

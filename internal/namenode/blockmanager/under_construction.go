@@ -360,7 +360,7 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	p.verified = kind == incrementalReport || kind == fullBlockReport && p.verified && s.FullyReported
 	p.missing = false
 	// The full report of a DataNode that can verify says itself which replicas are corrupt.
-	p.corrupt = p.corrupt && p.genStamp == b.GenStamp && !(kind == fullBlockReport && s.node.CanVerify)
+	p.corrupt = p.corrupt && p.genStamp == b.GenStamp && (kind != fullBlockReport || s.node.IsHadoop)
 	p.reported = true
 	p.state = state
 	p.genStamp = b.GenStamp

@@ -42,8 +42,7 @@ type Node struct {
 	Volumes       []*Volume // volumes that have not failed
 	Alive         bool
 	Admin         dfs.AdminState
-	IsHadoop      bool // a Hadoop DataNode, which supports neither RAID-5 nor repair in place
-	CanVerify     bool // the DataNode verifies a replica on request and reports the result
+	IsHadoop      bool // it lacks RAID-5, repair in place, verification and local moves
 	LastHeartbeat time.Time
 	Connection    Connection
 	RegisteredAt  time.Time

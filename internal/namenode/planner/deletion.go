@@ -70,7 +70,7 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 
 // NeedsVerification reports whether a live replica is known only from a full block report, and its
 // DataNode can verify it. Such a replica may have become corrupt while the DataNode was down.
-func (r Replica) NeedsVerification() bool { return r.State == Live && !r.Verified && r.Node.CanVerify }
+func (r Replica) NeedsVerification() bool { return r.State == Live && !r.Verified && !r.Node.IsHadoop }
 
 func (s *Stripe) checkCorruptReplicaDeletion(b *Block, r Replica) DeletionSafety {
 	isDoubtful := func(o *Block) bool { return !o.IsReadableFrom(s.Cluster.hasCurrentReplicaList) }
@@ -149,7 +149,7 @@ func (s *Stripe) deletionScore(b *Block, r Replica, live, surplus []*Volume) (sc
 	score += weightRackNeighbor * float64(s.CountBlocks(func(o *Block) bool {
 		return o != b && o.Count(Live) == 1 && slices.ContainsFunc(o.Replicas, isNeighbor)
 	}))
-	if !r.Verified && !r.Node.CanVerify {
+	if !r.Verified && r.Node.IsHadoop {
 		score += weightUnverifiable
 	}
 	if r.Report.Capacity > 0 {

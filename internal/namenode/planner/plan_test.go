@@ -51,9 +51,8 @@ func TestDeletionWaitsForTheRemainingReplica(t *testing.T) {
 		"unreported":        {func(_ *testStripe, r *Replica) { r.FullyReported = false }, Unconfirmed},
 		"after a failover":  {func(_ *testStripe, r *Replica) { r.Node.Unsettled = true }, Unconfirmed},
 		"just registered":   {func(s *testStripe, r *Replica) { r.Node.RegisteredAt = s.Cluster.Now }, Unconfirmed},
-		"unverified":        {func(_ *testStripe, r *Replica) { r.Verified, r.Node.CanVerify = false, true }, Unverified},
-		"verified":          {func(_ *testStripe, r *Replica) { r.Node.CanVerify = true }, Safe},
-		"unverifiable":      {func(_ *testStripe, r *Replica) { r.Verified = false }, Safe},
+		"unverified":        {func(_ *testStripe, r *Replica) { r.Verified = false }, Unverified},
+		"unverifiable":      {func(_ *testStripe, r *Replica) { r.Verified, r.Node.IsHadoop = false, true }, Safe},
 		"unverified digest": {func(_ *testStripe, r *Replica) { r.DigestUnverified = true }, Unverified},
 	} {
 		for _, s := range []*testStripe{newReplicatedStripe(1), newParityStripe(1), newECStripe(2, 1)} {
@@ -200,7 +199,7 @@ func TestDeletionWaitsForTheReplicaOnTheSecondRack(t *testing.T) {
 }
 
 func TestExcessReplicaIsDeletedOnlyIfTheOthersSuffice(t *testing.T) {
-	unverify := func(r *Replica) { r.Verified, r.Node.CanVerify = false, true }
+	unverify := func(r *Replica) { r.Verified = false }
 	for name, c := range map[string]struct {
 		change func(excess, other *Replica)
 		want   DeletionSafety
@@ -240,7 +239,7 @@ func TestMovedReplicaAwaitsOnlyTheDigestOfItsCopy(t *testing.T) {
 	s := newParityStripe(1)
 	s.setNodes(2, emptyNode, emptyNode, healthyNode, nodeCase{"normal", "excess"})
 	copied, moved := &s.subject.Replicas[0], s.subject.Replicas[1]
-	copied.Verified, copied.Node.CanVerify, moved.Moved = false, true, true
+	copied.Verified, moved.Moved = false, true
 	require.Equal(t, Safe, s.CheckDeletion(s.subject, moved))
 	copied.DigestUnverified = true
 	require.Equal(t, Unverified, s.CheckDeletion(s.subject, moved))
@@ -281,7 +280,7 @@ func TestStaleReplicaIsKeptUntilALiveOneIsVerified(t *testing.T) {
 		s.setNodes(0, healthyNode, healthyNode, nodeCase{"normal", c.doomed})
 		for i, o := range c.others {
 			r := &s.subject.Replicas[i]
-			r.State, r.Verified, r.Node.CanVerify = o.state, o.verified, o.canVerify
+			r.State, r.Verified, r.Node.IsHadoop = o.state, o.verified, !o.canVerify
 		}
 		s.Analyze()
 		require.Equal(t, c.want, s.CheckDeletion(s.subject, s.subject.Replicas[2]), "%+v", c)
@@ -301,7 +300,7 @@ func TestLeastValuableExcessReplicaIsDeleted(t *testing.T) {
 		func(_ *Block, r *Replica) { r.Report.Type = dfs.StorageArchive },
 		func(b *Block, r *Replica) { b.DeleteHint = r.Node },
 		func(_ *Block, r *Replica) { r.Observed = Stale },
-		func(_ *Block, r *Replica) { r.Verified = false },
+		func(_ *Block, r *Replica) { r.Verified, r.Node.IsHadoop = false, true },
 		func(_ *Block, r *Replica) { r.Report.Capacity = 10 },
 	}
 	for i, flaw := range flaws {

@@ -303,6 +303,8 @@ func (pc *parityCluster) executeNextCommand(n *fakeNode) {
 		pc.executeCopyCommand(n, c)
 	case protocol.CmdReconstruct:
 		pc.executeEncodeCommand(n, c)
+	case protocol.CmdVerify:
+		pc.executeVerifyCommand(n, c)
 	case protocol.CmdVerifyDigest:
 		pc.executeVerifyDigestCommand(n, c)
 	case protocol.CmdReport:
@@ -401,6 +403,19 @@ func (pc *parityCluster) executeEncodeCommand(n *fakeNode, c protocol.Command) *
 		}
 	})
 	return &r
+}
+
+func (pc *parityCluster) executeVerifyCommand(n *fakeNode, c protocol.Command) {
+	for _, b := range c.Blocks {
+		for volume, disk := range n.disks {
+			switch r, ok := disk[b.ID]; {
+			case ok && pc.corrupt[replicaKey(n, b.ID)]:
+				pc.m.MarkReplicaCorrupt(pc.now, r.Block, n.reg.Node.UUID, volume, false)
+			case ok:
+				pc.sendIncrementalReport(n, volume, protocol.EventVerified, r.Block)
+			}
+		}
+	}
 }
 
 func (pc *parityCluster) executeVerifyDigestCommand(n *fakeNode, c protocol.Command) {

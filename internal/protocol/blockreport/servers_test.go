@@ -192,7 +192,7 @@ func (n *nameNode) applyReport(name string, r *report) bool {
 		// The registration is backdated, so that safety does not rest on the wait that follows it.
 		n.m.RegisterDataNode(n.now.Add(-2*time.Millisecond), &blockmanager.Registration{
 			Node:     dfs.DataNodeID{UUID: name, IP: fmt.Sprint("10.0.0.", name[0]), XferPort: 1},
-			Storages: n.storages(name), Verifies: true, MaxLevel: feature.Latest,
+			Storages: n.storages(name), MaxLevel: feature.Latest,
 		})
 	case blockreport.Full:
 		n.reportIDs[name] = n.reportIDs[name]%2 + 1

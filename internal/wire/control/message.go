@@ -106,15 +106,12 @@ type RegisterRequest struct {
 	ServedEpoch  uint64
 	TxIDEpoch    uint64
 	TxID         dfs.TxID
-	SupportsMove bool // whether the DataNode can execute protocol.CmdMove
+	SupportsMove bool // always !IsHadoop; only NameNodes of 0.4.0 read it
 	// IsHadoop marks a Hadoop DataNode, which speaks HDFS's protocol and cannot take part in
 	// Redoubt's RAID-5 parity groups.
-	IsHadoop bool
-	Data     DataSecurity // data transfer security settings; unset for a Hadoop DataNode
-	// SupportsVerify means that the DataNode can report a replica as having passed checksum
-	// verification (protocol.EventVerified), and can mark one as corrupt on command
-	// (protocol.CmdMarkCorrupt).
-	SupportsVerify bool
+	IsHadoop       bool
+	Data           DataSecurity  // data transfer security settings; unset for a Hadoop DataNode
+	SupportsVerify bool          // like SupportsMove
 	MaxLevel       feature.Level // the highest feature level that the DataNode supports
 	Number         uint64        // the registration's blockreport.Order.Number
 	Incarnation    uint64        // see blockrecovery.Member; 0 for a Hadoop DataNode
