@@ -44,7 +44,7 @@ func invalidTokenError(format string, args ...any) error {
 func (t *tokenManager) issueToken(owner, realUser, renewer string) (*dfs.Token, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := time.Now()
+	now := time.Now().Round(0) // tokens expire by the wall clock, which also runs during a suspend
 	if t.expiries[owner] == nil {
 		t.expiries[owner] = map[int32]time.Time{}
 	}

@@ -39,3 +39,11 @@ func TestTokenWithoutRenewerCannotBeRenewed(t *testing.T) {
 		require.Equal(t, status, r.sendRequest("ann PUT ?op=RENEWDELEGATIONTOKEN&token="+issued).Code, query)
 	}
 }
+
+func TestTokenExpiresByTheWallClock(t *testing.T) {
+	m := newTokenManager()
+	_, err := m.issueToken("alice", "", "")
+	require.NoError(t, err)
+	end := m.expiries["alice"][m.sequence]
+	require.Equal(t, end.Round(0), end, "a monotonic reading would stop during a suspend")
+}

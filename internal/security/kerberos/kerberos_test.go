@@ -493,3 +493,21 @@ func BenchmarkHandshake(b *testing.B) {
 		require.NoError(b, err)
 	}
 }
+
+func TestRenewalIsAttemptedSoonAfterASuspend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		now := time.Now()
+		l := &Login{principal: "alice@EXAMPLE.COM", conf: new(Config)} // without a KDC
+		defer l.Close()
+		tgt := ticket{start: now, end: now.AddDate(0, 0, 1), renewTill: now.AddDate(0, 0, 7)}
+		l.mu.Lock()
+		l.tickets = map[string]ticket{l.ticketGrantingServicePrincipal(): tgt}
+		l.scheduleRenewalLocked()
+		l.renewAt = now.Add(time.Hour) // the wall clock has advanced, but not the timer
+		l.mu.Unlock()
+		time.Sleep(time.Hour + time.Second)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		require.True(t, l.renewAt.After(time.Now()), "an attempt schedules the next one")
+	})
+}

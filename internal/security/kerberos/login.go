@@ -33,6 +33,7 @@ type Login struct {
 	mu      sync.Mutex        // held during KDC requests, so each ticket is fetched only once
 	tickets map[string]ticket // cached tickets, keyed by service principal
 	renewal *time.Timer       // renews a ticket-granting ticket that came from kinit
+	renewAt time.Time         // by the wall clock, like the ticket's end
 	closed  bool
 }
 
@@ -325,7 +326,24 @@ func (l *Login) scheduleRenewalLocked() {
 	t := l.tickets[l.ticketGrantingServicePrincipal()]
 	left := time.Until(t.end)
 	if !l.closed && t.renewTill.After(t.end) && left > time.Second {
-		l.renewal = time.AfterFunc(max(time.Until(t.refreshTime()), left/4), l.renewTGT)
+		delay := max(time.Until(t.refreshTime()), left/4)
+		l.renewAt = time.Now().Round(0).Add(delay)
+		l.renewal = time.AfterFunc(min(delay, renewalCheckInterval), l.renewTGTIfDue)
+	}
+}
+
+// renewalCheckInterval limits each wait for a renewal, because timers stop during a suspend.
+const renewalCheckInterval = time.Minute
+
+func (l *Login) renewTGTIfDue() {
+	l.mu.Lock()
+	delay := time.Until(l.renewAt)
+	if delay > 0 && !l.closed {
+		l.renewal.Reset(min(delay, renewalCheckInterval))
+	}
+	l.mu.Unlock()
+	if delay <= 0 {
+		l.renewTGT()
 	}
 }
 

@@ -109,6 +109,12 @@ type keyGeneration struct {
 	rollAt time.Time // when the next key becomes current
 }
 
+// isRollDue reports whether either clock has reached rollAt. Keys expire by the wall clock, which
+// can be set back, and the monotonic clock stops while the machine is suspended.
+func (k *keyGeneration) isRollDue(now time.Time) bool {
+	return !now.Before(k.rollAt) || !now.Round(0).Before(k.rollAt)
+}
+
 // NewBlockTokenIssuer returns a NameNode's issuer, or nil if block tokens are disabled. Each
 // NameNode gets its own range of key IDs, selected by nameNodeIndex. IDs start at a random point in
 // the range, to avoid reusing those from before a restart.
@@ -139,12 +145,12 @@ func (is *BlockTokenIssuer) Keys(now time.Time) *BlockKeys {
 	if is == nil {
 		return nil
 	}
-	if k := is.latest.Load(); now.Before(k.rollAt) {
+	if k := is.latest.Load(); !k.isRollDue(now) {
 		return &k.BlockKeys
 	}
 	is.rollMu.Lock()
 	defer is.rollMu.Unlock()
-	if k := is.latest.Load(); !now.Before(k.rollAt) {
+	if k := is.latest.Load(); k.isRollDue(now) {
 		is.rollKeysLocked(k.All, now)
 	}
 	return &is.latest.Load().BlockKeys

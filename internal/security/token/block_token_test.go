@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -163,4 +164,30 @@ func TestTokensStayValidAcrossKeyRolls(t *testing.T) {
 	}
 	assert.Len(t, ids, 20)
 	assert.Nil(t, NewBlockTokenIssuer(BlockConfig{}, 0, 1, now).Keys(now))
+}
+
+// addToWallClock returns t with d added to its wall clock reading, but not to its monotonic one.
+// Package time has no function for that.
+func addToWallClock(t time.Time, d time.Duration) time.Time {
+	type readings struct{ wall uint64 }
+	later := t.Add(d)
+	(*readings)(unsafe.Pointer(&t)).wall = (*readings)(unsafe.Pointer(&later)).wall
+	return t
+}
+
+func TestKeysRollByEitherClock(t *testing.T) {
+	start := time.Now()
+	resumed := addToWallClock(start, 35*time.Hour)
+	require.Zero(t, resumed.Sub(start))
+	setBack := addToWallClock(start.Add(10*time.Hour), -35*time.Hour)
+	for _, now := range []time.Time{resumed, setBack} {
+		is := NewBlockTokenIssuer(BlockConfig{Enable: true}, 0, 1, start)
+		before, keys := is.Keys(start), is.Keys(now)
+		require.NotEqual(t, before.Current.ID, keys.Current.ID)
+		var ring BlockKeyRing
+		ring.Add(keys, now)
+		b := exampleBlockTokenIdentifier()
+		want := Access{Pool: b.Pool, ID: b.ID, Modes: ModeRead}
+		require.NoError(t, ring.CheckAccess(keys.Sign(b, now, false), want, now))
+	}
 }
