@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"redoubt/internal/commands/admin"
 	"redoubt/internal/commands/backup"
@@ -55,7 +56,7 @@ func subcommandsByCategory() []commandGroup {
 			{Name: "lsSnapshottableDir", Summary: "list snapshottable directories", Run: admin.LsSnapshottableDir},
 			{Name: "lsSnapshot", Summary: "list the snapshots of a directory", Run: admin.LsSnapshot},
 			{Name: "snapshotDiff", Summary: "compare two snapshots of a directory", Run: admin.SnapshotDiff},
-			{Name: "httpfs", Flags: true, Summary: "run an HttpFS gateway for HTTP clients", Run: httpfs.Run},
+			{Name: "httpfs", Flags: true, RunsServers: true, Summary: "run an HttpFS gateway for HTTP clients", Run: httpfs.Run},
 		}},
 		{"Administration", []cli.Command{
 			{Name: "dfsadmin", Summary: "administer a cluster: reports, safe mode, quotas and more", Run: admin.DFSAdmin},
@@ -69,7 +70,7 @@ func subcommandsByCategory() []commandGroup {
 		{"Security", []cli.Command{
 			{Name: "crypto", Summary: "manage encryption zones", Run: admin.Crypto},
 			{Name: "key", Summary: "manage the keys of encryption zones", Run: keys.RunKeyCommand},
-			{Name: "kms", Flags: true, Summary: "run a key management server (KMS) for encryption zones", Run: keys.RunKMSCommand},
+			{Name: "kms", Flags: true, RunsServers: true, Summary: "run a key management server (KMS) for encryption zones", Run: keys.RunKMSCommand},
 			{Name: "fetchdt", Flags: true, Summary: "get, renew, cancel or print a delegation token", Run: fetchdt.Run},
 			{Name: "groups", Summary: "print users' groups as the NameNode resolves them", Run: admin.Groups},
 		}},
@@ -81,14 +82,14 @@ func subcommandsByCategory() []commandGroup {
 			{Name: "oev", Flags: true, Summary: "print or check an edit log segment", Run: viewer.RunEditsViewer},
 		}},
 		{"Test clusters", []cli.Command{
-			{Name: "minicluster", Flags: true, Summary: "run a complete cluster in one process", Run: miniclustercmd.Run},
-			{Name: "tour", Flags: true, Summary: "inject failures into a demo cluster and verify its data", Run: tour.Run},
-			{Name: "crashtest", Flags: true, Summary: "run a workload under random faults and check for data loss", Run: crashtest.Run},
-			{Name: process.ServerCommand, Flags: true, Run: process.RunServer},
+			{Name: "minicluster", Flags: true, RunsServers: true, Summary: "run a complete cluster in one process", Run: miniclustercmd.Run},
+			{Name: "tour", Flags: true, RunsServers: true, Summary: "inject failures into a demo cluster and verify its data", Run: tour.Run},
+			{Name: "crashtest", Flags: true, RunsServers: true, Summary: "run a workload under random faults and check for data loss", Run: crashtest.Run},
+			{Name: process.ServerCommand, Flags: true, RunsServers: true, Run: process.RunServer},
 		}},
 		{"Benchmarks and experiments", []cli.Command{
 			{Name: "bench", Flags: true, Summary: "benchmark a Redoubt or Hadoop cluster", Run: bench.Run},
-			{Name: "redundancy", Flags: true, Summary: "compare hardware-style and software redundancy", Run: comparison.Run},
+			{Name: "redundancy", Flags: true, RunsServers: true, Summary: "compare hardware-style and software redundancy", Run: comparison.Run},
 			{Name: "recoveryline", Flags: true, Summary: "compute the recovery line of a checkpoint and message trace", Run: recoveryline.Run},
 		}},
 		{"Other", []cli.Command{
@@ -156,7 +157,33 @@ func run(ctx context.Context, e *cli.Env, args []string) int {
 			return shell.Run(ctx, e, nil)
 		}
 	}
-	return dispatchCommand(ctx, e, args)
+	runsServers := func(c cli.Command) bool { return c.Name == args[0] && c.RunsServers }
+	if slices.ContainsFunc(allSubcommands(), runsServers) {
+		return dispatchCommand(ctx, e, args)
+	}
+	return limitCleanupTime(ctx, e.Stderr, func() int { return dispatchCommand(ctx, e, args) })
+}
+
+// cleanupTimeout is how long an interrupted command may take to remove its partial results.
+const cleanupTimeout = 5 * time.Second
+
+// limitCleanupTime runs a command and returns its exit code. It abandons the command cleanupTimeout
+// after ctx is canceled, since it may be waiting for input or for a server that does not respond.
+func limitCleanupTime(ctx context.Context, stderr io.Writer, command func() int) int {
+	done := make(chan int, 1)
+	go func() { done <- command() }()
+	select {
+	case code := <-done:
+		return code
+	case <-ctx.Done():
+	}
+	select {
+	case code := <-done:
+		return code
+	case <-time.After(cleanupTimeout):
+		fmt.Fprintf(stderr, "fs: cleanup timed out after %v; partial files may remain\n", cleanupTimeout)
+		return cli.ExitInterrupted
+	}
 }
 
 // dispatchCommand runs the command named by args[0] and returns its exit code.

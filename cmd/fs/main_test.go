@@ -2,12 +2,16 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -165,4 +169,19 @@ func TestOverviewListsAllCommands(t *testing.T) {
 		_, _, errOut = runFS(t, typed, "/")
 		require.Contains(t, errOut, "Did you mean fs "+meant+"?\n")
 	}
+}
+
+func TestInterruptedCommandEndsAlthoughItIsBlocked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		unread, stdout := io.Pipe()
+		defer unread.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		var stderr bytes.Buffer
+		start := time.Now()
+		code := run(ctx, &cli.Env{Stdout: stdout, Stderr: &stderr}, []string{"version"})
+		require.Equal(t, cli.ExitInterrupted, code)
+		require.Equal(t, time.Hour+cleanupTimeout, time.Since(start))
+		require.Contains(t, stderr.String(), "partial files may remain")
+	})
 }

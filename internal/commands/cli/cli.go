@@ -38,6 +38,9 @@ type Command struct {
 	// generic options (-fs, -D, -conf) must precede the command name. For other commands they may
 	// also follow it.
 	Flags bool
+	// RunsServers is true if the command must stop servers when ctx is canceled, however long that
+	// takes. Other commands get a few seconds.
+	RunsServers bool
 	// Run receives the arguments after the command name and returns the exit code. Given only
 	// --help, it prints its usage to standard output.
 	//
