@@ -3,12 +3,40 @@ package client
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
+	"net"
 
 	"redoubt/dfs"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfsrpc"
 )
+
+// UnreachableError is among the causes of a read or write that has failed because a DataNode did
+// not respond. A DataNode that refuses a request, as for lack of space, is not unreachable.
+type UnreachableError struct {
+	Addr string // the DataNode's host:port, as the NameNode has returned it
+	Err  error
+}
+
+// Error returns the message of Err.
+func (e *UnreachableError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *UnreachableError) Unwrap() error { return e.Err }
+
+func isUnreachableError(err error) bool { return errors.As(err, new(*UnreachableError)) }
+
+// wrapIfUnreachable wraps the error of a request without a response if the network has caused it.
+// That includes EOF: a port forwarder with a dead end accepts a connection and then closes it.
+func (c *Client) wrapIfUnreachable(node *dfs.DataNodeID, err error) error {
+	switch {
+	case isUnreachableError(err), errors.As(err, new(*dfs.Error)), errors.Is(err, net.ErrClosed):
+	case errors.As(err, new(net.Error)), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return &UnreachableError{Addr: c.peers.dataTransferAddress(node), Err: err}
+	}
+	return err
+}
 
 // convertRPCError converts the error of a failed RPC to a *dfs.Error.
 func convertRPCError(method string, err error) error {

@@ -1,7 +1,10 @@
 package client
 
 import (
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"redoubt/dfs"
@@ -17,15 +20,21 @@ type failedNodes struct {
 	nodes []*dfs.DataNodeInfo
 	// accuser and accused are the ends of the last broken link, or nil.
 	accuser, accused *dfs.ReplicaLoc
+	// cause is the latest failure. One of an unreachable DataNode does not replace another kind,
+	// which proves that the network works.
+	cause error
 }
 
 func (f *failedNodes) clone() failedNodes {
-	return failedNodes{nodes: slices.Clone(f.nodes), accuser: f.accuser, accused: f.accused}
+	return failedNodes{nodes: slices.Clone(f.nodes), accuser: f.accuser, accused: f.accused, cause: f.cause}
 }
 
 // addFailure records that a pipeline has failed at the given index, which may be -1. See
 // addBrokenLink for the result.
 func (f *failedNodes) addFailure(pipeline []dfs.ReplicaLoc, bad int, cause error) (acquitted *dfs.ReplicaLoc) {
+	if f.cause == nil || isUnreachableError(f.cause) || !isUnreachableError(cause) {
+		f.cause = cause
+	}
 	switch {
 	case bad < 0 || bad >= len(pipeline):
 	case bad > 0 && isBrokenLinkError(cause):
@@ -35,6 +44,19 @@ func (f *failedNodes) addFailure(pipeline []dfs.ReplicaLoc, bad int, cause error
 	}
 	return nil
 }
+
+// explainExclusions adds the cause of the failures to a NameNode's error about too few DataNodes,
+// which has no exception class of its own. It returns other errors unchanged.
+func (f *failedNodes) explainExclusions(err error) error {
+	e, ok := errors.AsType[*dfs.Error](err)
+	if !ok || f.cause == nil || !strings.Contains(e.Msg, "could only be written to") {
+		return err
+	}
+	line, _, _ := strings.Cut(e.Msg, "\n") // Hadoop appends a stack trace
+	return &dfs.Error{Op: e.Op, Path: e.Path, Kind: e.Kind, Msg: line + f.formatCause(), Err: f.cause}
+}
+
+func (f *failedNodes) formatCause() string { return fmt.Sprintf(" A DataNode failed: %v", f.cause) }
 
 // addBrokenLink records that one DataNode cannot reach another. It returns nil if it blames the
 // receiver. If it blames the sender, it returns the DataNode that the sender had accused before.

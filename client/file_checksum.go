@@ -113,6 +113,7 @@ func (c *Client) fetchBlockChecksum(
 		if err == nil {
 			return result, nil
 		}
+		err = c.wrapIfUnreachable(&b.Locs[i].Node.DataNodeID, err)
 		var silent int
 		if silent, last = w.blame(-1, err); silent < 0 {
 			continue

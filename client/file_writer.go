@@ -325,11 +325,10 @@ func (w *Writer) blockPoolID() string {
 // opens a pipeline to them. If one is unreachable, it abandons the block and retries with that
 // DataNode excluded too.
 func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
-	var last error
 	for failures := 0; failures <= w.c.cfg.Write.Retries; {
 		b, err := w.allocateBlockWithoutPipeline(exclude.nodes)
 		if err != nil {
-			return err
+			return exclude.explainExclusions(err)
 		}
 		bad, err := b.openPipeline(b.ref.GenStamp, datatransfer.StageSetupCreate)
 		if err != nil && w.imitatesHadoop && b.retryCreateWithout(bad) {
@@ -340,19 +339,19 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 			w.block = b
 			return nil
 		}
-		last = err
 		if w.ctx.Err() != nil {
 			return err
 		}
 		if err := w.abandonBlock(b.ref); err != nil {
 			return err
 		}
-		if !isBypassError(last) { // leaving a DataNode early must not use up the attempts
+		if !isBypassError(err) { // leaving a DataNode early must not use up the attempts
 			failures++
 		}
-		exclude.addFailure(b.nodes, bad, last)
+		exclude.addFailure(b.nodes, bad, err)
 	}
-	return &dfs.Error{Op: "write", Path: w.path, Kind: dfs.Unavailable, Msg: "Unable to create new block." + formatAuthErrorCause(last), Err: last}
+	return &dfs.Error{Op: "write", Path: w.path, Kind: dfs.Unavailable, Err: exclude.cause,
+		Msg: "Unable to create new block." + exclude.formatCause()}
 }
 
 // allocateBlockWithoutPipeline allocates a block and returns its writer, without opening a

@@ -196,7 +196,11 @@ func (c *Client) fetchReplicaVisibleLength(ctx context.Context, loc dfs.ReplicaL
 	defer w.stop()
 	var resp hdfspb.GetReplicaVisibleLengthResponse
 	req := &hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(b.PoolID, b.Block)}
-	err := c.newNodeForID(loc.Node.DataNodeID, b.Token).callClientDatanodeProtocol(w.ctx, "getReplicaVisibleLength", req, &resp)
+	node := c.newNodeForID(loc.Node.DataNodeID, b.Token)
+	err := node.callClientDatanodeProtocol(w.ctx, "getReplicaVisibleLength", req, &resp)
+	if dfs.Is(err, dfs.Unavailable) {
+		err = &UnreachableError{Addr: node.addr, Err: err}
+	}
 	return int64(resp.GetLength()), w.explain(err)
 }
 

@@ -266,8 +266,8 @@ func (b *blockWriter) replaceDatanode(badNodeIndex int, cause error) error {
 		for _, d := range b.failed.nodes {
 			names = append(names, fmt.Sprintf("%s:%d", d.IP, d.XferPort))
 		}
-		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Err: cause,
-			Msg: fmt.Sprintf("All datanodes [%s] are bad. Aborting...", strings.Join(names, ", "))}
+		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Err: b.failed.cause,
+			Msg: fmt.Sprintf("All datanodes [%s] are bad. Aborting...", strings.Join(names, ", ")) + b.failed.formatCause()}
 	}
 	return b.fillPipeline()
 }

@@ -63,12 +63,3 @@ func (c *Client) dialEncrypted(ctx context.Context, n *dfs.DataNodeID) (*datatra
 	}
 	return c.peers.dial(ctx, n, func(nc net.Conn) (net.Conn, error) { return datasasl.ConnectWithEncryptionKey(nc, key) })
 }
-
-// formatAuthErrorCause returns the cause of an authentication error as a message suffix, so that
-// the user can fix the configuration. It returns "" for other errors.
-func formatAuthErrorCause(err error) string {
-	if dfs.Is(err, dfs.Authentication) || dfs.Is(err, dfs.InvalidToken) {
-		return formatMissingBlockCause(err)
-	}
-	return ""
-}

@@ -62,6 +62,14 @@ func (e *silentNodeError) Error() string {
 	return fmt.Sprintf("client: DataNode %s does not respond", e.addr)
 }
 
+// Unwrap returns an *UnreachableError, unless the DataNode responds to the client.
+func (e *silentNodeError) Unwrap() error {
+	if e.isIsolated {
+		return nil
+	}
+	return &UnreachableError{Addr: e.addr, Err: errors.New(e.Error())}
+}
+
 func isSilentNodeError(err error) bool { return errors.As(err, new(*silentNodeError)) }
 
 func isBypassError(err error) bool {
@@ -158,7 +166,8 @@ func (w *watchdog) stop() {
 
 // blame takes the error of the operation and the index of the DataNode that seems to be at fault,
 // or -1. If the operation has ended because of a silent DataNode, it returns that one's index and a
-// *silentNodeError. Otherwise it returns its arguments, with err wrapped if a link may be broken.
+// *silentNodeError. Otherwise it returns its arguments, with err wrapped if a link may be broken
+// or the first DataNode is unreachable.
 func (w *watchdog) blame(index int, err error) (int, error) {
 	if err == nil {
 		return index, nil
@@ -173,6 +182,9 @@ func (w *watchdog) blame(index int, err error) (int, error) {
 	}
 	if index > 0 && w.stuckWithLiveNodes.Load() {
 		return index, brokenLinkError{err}
+	}
+	if index <= 0 && len(w.locs) > 0 && w.responses.Load() == 0 {
+		return index, w.c.wrapIfUnreachable(&w.locs[0].Node.DataNodeID, err)
 	}
 	return index, err
 }

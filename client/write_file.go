@@ -80,7 +80,7 @@ func (c *Client) tryWriteSmallFile(
 			return false, nil
 		}
 		if err != nil || len(resp.Block.GetLocs()) == 0 {
-			return false, err
+			return false, exclude.explainExclusions(err)
 		}
 		located := hdfsconv.LocatedBlockFromProto(resp.Block)
 		b := &blockWriter{

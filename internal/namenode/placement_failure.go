@@ -26,7 +26,8 @@ func explainPlacementFailure(r *blockmanager.PlaceRequest, o blockmanager.Placem
 		remedies = append(remedies, remedy)
 	}
 	add(o.Dead+o.Stale, "has", "have", "stopped sending heartbeats", "Start or reconnect the DataNodes that are down.")
-	add(o.Excluded, "was", "were", "excluded by the client", "Check that the client can reach the DataNodes, and read their logs.")
+	add(o.Excluded, "was", "were", "excluded by the client",
+		"Read the DataNodes' logs: a disk may be full or faulty, or the client can't reach them.")
 	add(o.OutOfService, "is", "are", "out of service for decommissioning or maintenance",
 		"Add a DataNode, or put one back into service in the host files and run fs dfsadmin -refreshNodes.")
 	add(o.Stalled, "has", "have", "only stalled volumes", "Wait until their disks respond, or check them.")

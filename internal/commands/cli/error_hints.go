@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"redoubt/client"
 	"redoubt/dfs"
 )
 
@@ -56,15 +57,9 @@ func (e *Env) PrintHint(err error) {
 	}
 }
 
-// unreachableDataNodesPattern matches the text of an error and its causes if a client has reached the
-// NameNode but no DataNode. A port forwarder with a dead end accepts a connection and then closes it.
-const unreachableDataNodesPattern = `(?s)^dial tcp|^client: DataNode \S+ does not respond|` +
-	`could only be written to 0 of .* and [1-9]\d* node\(s\) are excluded|` +
-	`(Could not obtain block|Cannot obtain block length|Fail to get block checksum|Unable to create new block|number of failed blocks|All datanodes)` +
-	`.*(dial tcp|does not respond|i/o timeout|EOF|connection reset|broken pipe)`
-
-const unreachableDataNodesHint = `The NameNode responds, but the DataNodes don't. If they are running in a network that this machine
-can't reach, set redoubt.external.address=0.0.0.0:8021 on the NameNode, forward that port, and use
+const unreachableDataNodesHint = `The NameNode responds, but the DataNodes don't (tried %s).
+If they are running in a network that this machine can't reach,
+set redoubt.external.address=0.0.0.0:8021 on the NameNode, forward that port, and use
 hdfs://localhost:8021. If you reach that port at another HOST:PORT, set
 redoubt.external.public.address to it, or run this command as the superuser:
   %s dfsadmin -fs hdfs://HOST:PORT -setPublicAddress HOST:PORT
@@ -73,11 +68,7 @@ redoubt.external.public.address to it, or run this command as the superuser:
 // PrintDataNodeHint explains the external port if a file's data could not be read or written because
 // no DataNode was reachable. Unlike other hints it needs no terminal, since containers often have none.
 func (e *Env) PrintDataNodeHint(err error) {
-	text := ErrorMessage(err)
-	for cause := errors.Unwrap(err); cause != nil; cause = errors.Unwrap(cause) {
-		text += "\n" + cause.Error()
-	}
-	if regexp.MustCompile(unreachableDataNodesPattern).MatchString(text) {
-		fmt.Fprintf(e.Stderr, unreachableDataNodesHint, ProgramName())
+	if cause, ok := errors.AsType[*client.UnreachableError](err); ok {
+		fmt.Fprintf(e.Stderr, unreachableDataNodesHint, cause.Addr, ProgramName())
 	}
 }
