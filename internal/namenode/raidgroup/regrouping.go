@@ -28,11 +28,13 @@ import (
 //     not fresh, so an idle cluster comes to rest even if placement defeats the savings.
 //   - A pass over the groups waits for a lull in the changes. If they resume after it, the next pass
 //     waits for a longer one, as it does after deletions have gone on for long. Steady churn thus
-//     gets one pass a day, unless space is short.
+//     gets one pass a day, over only the worst groups, unless space is short.
 
 const (
 	// maxBytesCopiedPerByteFreed is the cost at which a regrouping ceases to be worthwhile.
 	maxBytesCopiedPerByteFreed = 24
+	// maxBytesCopiedUnderChurn replaces it if changes go on, since they soon undo the savings.
+	maxBytesCopiedUnderChurn = 3
 	// maxRegroupedGroups limits the groups that are considered, and dissolved, at one time.
 	maxRegroupedGroups = 256
 	// regroupingPeriods is the least time between two regroupings, and the shortest lull, in
@@ -64,6 +66,7 @@ type regrouper struct {
 	lull                        time.Duration // the time without fresh groups that the next pass waits for
 	passStart                   time.Time     // when the last pass began; later groups do not prolong it
 	isInPass                    bool          // the last survey selected groups, and may have left out others
+	maxCost                     int64         // the bytes that the pass may copy per byte freed
 	lastSurvey                  time.Time
 
 	dissolving []dfs.BlockID // the groups of the current regrouping that still exist
@@ -141,17 +144,13 @@ func (g *Groups) startRegroupingIfDue(numCapableNodes int) {
 	}
 	used, free := g.sumSpace()
 	startsPass := !r.isInPass
-	if startsPass {
-		if !g.isPassDue(used > usedBytesPerFreeByte*free) {
-			return
-		}
-		r.passStart, r.firstFresh = now, time.Time{}
-		r.firstDeletion, r.lastDeletion = time.Time{}, time.Time{}
+	if startsPass && !g.startPassIfDue(used > usedBytesPerFreeByte*free) {
+		return
 	}
 	r.lastSurvey = now
 	byK := g.surveyWastefulGroups(free / 2) // the copies must leave space for writers
 	for _, k := range slices.Sorted(maps.Keys(byK)) {
-		for _, group := range selectGroupsToRegroup(byK[k], min(k, numCapableNodes-1)) {
+		for _, group := range selectGroupsToRegroup(byK[k], min(k, numCapableNodes-1), r.maxCost) {
 			g.beginRegrouping(group.parity)
 		}
 	}
@@ -162,17 +161,25 @@ func (g *Groups) startRegroupingIfDue(numCapableNodes int) {
 	}
 }
 
-// isPassDue reports whether the changes have paused for long enough, or the fresh groups have waited
-// too long for that.
-func (g *Groups) isPassDue(isSpaceShort bool) bool {
+// startPassIfDue starts a pass if the changes have paused for long enough, or the fresh groups have
+// waited too long for that. It reports whether it did.
+func (g *Groups) startPassIfDue(isSpaceShort bool) bool {
 	r, now, period := &g.regrouper, g.cluster.Now, regroupingPeriods*g.cfg.Idle
-	limit := maxLullWait
-	if isSpaceShort {
-		limit = min(limit, maxLullWaitPeriods*g.cfg.Idle)
-	}
 	afterChurn := min(r.lastDeletion.Sub(r.firstDeletion)/churnPerLull, maxLullWaitPeriods*g.cfg.Idle)
 	isLull := now.Sub(r.lastFresh) >= max(r.lull, period, afterChurn) && g.pool.isIdle(now, period/2)
-	return isLull || now.Sub(r.firstFresh) >= limit
+	waited := now.Sub(r.firstFresh)
+	switch {
+	case isLull, isSpaceShort && waited >= maxLullWaitPeriods*g.cfg.Idle,
+		waited >= maxLullWait && now.Sub(r.lastDeletion) >= maxLullWait:
+		r.maxCost, r.firstFresh = maxBytesCopiedPerByteFreed, time.Time{}
+		r.firstDeletion, r.lastDeletion = time.Time{}, time.Time{}
+	case waited >= maxLullWait:
+		r.maxCost, r.firstFresh = maxBytesCopiedUnderChurn, now // the rest still waits for a lull
+	default:
+		return false
+	}
+	r.passStart = now
+	return true
 }
 
 // sumSpace returns the used and the free bytes of the DataNodes that accept parity groups.
@@ -223,7 +230,7 @@ func (g *Groups) surveyWastefulGroups(maxBytes int64) map[int][]surveyedGroup {
 // selectGroupsToRegroup returns the groups whose blocks should be sorted into new groups of the
 // given size. It compares runs of groups with similar parity lengths, and takes the most profitable
 // runs that do not overlap.
-func selectGroupsToRegroup(groups []surveyedGroup, size int) (selected []surveyedGroup) {
+func selectGroupsToRegroup(groups []surveyedGroup, size int, maxCost int64) (selected []surveyedGroup) {
 	slices.SortStableFunc(groups, func(a, b surveyedGroup) int {
 		return cmp.Compare(slices.Max(b.lengths), slices.Max(a.lengths))
 	})
@@ -235,7 +242,7 @@ func selectGroupsToRegroup(groups []surveyedGroup, size int) (selected []surveye
 	for width := 2; width < 2*len(groups); width *= 2 {
 		for from := 0; from+width/2 < len(groups); from += width / 2 {
 			to := min(from+width, len(groups))
-			if profit := estimateProfit(groups[from:to], size); profit > 0 {
+			if profit := estimateProfit(groups[from:to], size, maxCost); profit > 0 {
 				runs = append(runs, run{from, to, profit})
 			}
 		}
@@ -255,7 +262,7 @@ func selectGroupsToRegroup(groups []surveyedGroup, size int) (selected []surveye
 
 // estimateProfit returns the parity bytes that regrouping would free, less an allowance for the
 // bytes that it would copy. It returns 0 if no group is fresh.
-func estimateProfit(groups []surveyedGroup, size int) (profit int64) {
+func estimateProfit(groups []surveyedGroup, size int, maxCost int64) (profit int64) {
 	if !slices.ContainsFunc(groups, func(g surveyedGroup) bool { return g.isFresh }) {
 		return 0
 	}
@@ -272,7 +279,7 @@ func estimateProfit(groups []surveyedGroup, size int) (profit int64) {
 			profit -= length
 		}
 	}
-	return profit - copied/maxBytesCopiedPerByteFreed
+	return profit - copied/maxCost
 }
 
 // beginRegrouping makes all blocks of a group leave it.

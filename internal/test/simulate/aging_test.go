@@ -200,7 +200,7 @@ func TestCostsLevelOffInAMonthOfChurn(t *testing.T) {
 				week+1, space[week], io[week], extraBlocks)
 			assert.LessOrEqual(t, extraBlocks, 2, "extra blocks of a file")
 			assert.Less(t, space[week], 1.55, "space")
-			assert.Less(t, io[week], 25.0, "I/O per new byte")
+			assert.Less(t, io[week], 16.0, "I/O per new byte")
 		}
 		// The first week fills the directory and the trash.
 		assert.Less(t, space[3], 1.1*space[1], "space keeps growing")
