@@ -226,7 +226,7 @@ func (c crashScenario) runCrashTest(t *testing.T) {
 		t.Skip("long")
 	}
 	turn := 0
-	count := powercut.ForEachCrashPoint(t, func() powercut.Scenario {
+	newScenario := func() powercut.Scenario {
 		p := newCrashOracle()
 		p.anyWriteDurable = c.anyWriteDurable
 		checked := 0
@@ -282,8 +282,14 @@ func (c crashScenario) runCrashTest(t *testing.T) {
 				return c.checkAfterCrash(p, f.(*vfs.Mem), checked)
 			},
 		}
-	})
-	require.Greater(t, count, int64(50))
+	}
+	const minStates int64 = 50
+	count := powercut.ForEachCrashPoint(t, newScenario)
+	if c.diskFails && count <= minStates {
+		// The time of the failure varies, and a short run ends a series early. The next has other times.
+		count += powercut.ForEachCrashPoint(t, newScenario)
+	}
+	require.Greater(t, count, minStates)
 }
 
 // checkAfterCrash checks the recovered array with all disks present, and then without one of the
