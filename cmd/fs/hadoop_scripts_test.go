@@ -235,3 +235,19 @@ func TestReformatWarnsAboutExistingBlocks(t *testing.T) {
 		{"stop-dfs.sh; hdfs namenode -format -force; rm -r tmp/data/dfs/data/current && start-dfs.sh && hdfs dfs -put f /g; hdfs dfs -ls /", 0, `formatted`},
 	})
 }
+
+// An advised command runs as printed, on the same directories, even if hdfs is not on the PATH.
+func TestAdvisedCommandsRun(t *testing.T) {
+	h := newHadoopHome(t)
+	h.writeSiteXML("other.xml", "dfs.namenode.name.dir", h.dir+"/other")
+	require.NoError(t, os.CopyFS(h.dir+"/old name", os.DirFS(hadoopNameDir)))
+	const follow = " 2>&1 | sed -n 's/.*cluster there with: //p; /^  .* import /p' | PATH= /bin/sh"
+	h.runShellSteps([]shellStep{
+		{"bin/hdfs namenode -conf etc/hadoop/other.xml" + follow, 0, `formatted \S+/other `},
+		{"PATH= bin/hdfs --daemon start namenode" + follow, 0, `formatted \S+/dfs/name `},
+		{"bin/hdfs namenode --name-dir 'old name'" + follow, 0, `Imported into \S*old name `},
+	})
+}
+
+// hadoopNameDir is a name directory that Hadoop 3.4.3 wrote.
+const hadoopNameDir = "../../internal/hadoop/format/testdata/deleted-block-3.4.3"

@@ -184,7 +184,13 @@ func (in *invocation) startDaemon(ctx context.Context, s *serverCommand, args []
 		return err
 	}
 	cmd := exec.Command(self)
-	cmd.Args = slices.Concat([]string{"hdfs"}, in.confDirArgs(), []string{s.name}, args)
+	name := "hdfs" // the daemon's messages advise commands under this name
+	if found, err := exec.LookPath(name); err != nil || isOtherExecutable(found) {
+		if path := in.hdfsCommandPath(); !isOtherExecutable(path) {
+			name = path
+		}
+	}
+	cmd.Args = slices.Concat([]string{name}, in.confDirArgs(), []string{s.name}, args)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := in.setDaemonUser(cmd, s.name, log); err != nil {
 		return err

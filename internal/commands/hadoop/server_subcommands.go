@@ -1,6 +1,7 @@
 package hadoop
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -57,8 +58,12 @@ type startupOption struct {
 	output string // text that scripts expect on standard output
 }
 
-// extractStartupOption removes the first startup option, such as -format, and returns it.
+// extractStartupOption removes the first startup option, such as -format, and returns it. A first
+// argument without a dash is one of the server's own subcommands, which its messages advise.
 func extractStartupOption(options []startupOption, args []string) (startupOption, []string) {
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		return startupOption{args: []string{strings.ToLower(args[0])}}, args[1:]
+	}
 	for i, a := range args {
 		for _, s := range options {
 			if strings.EqualFold(a, s.option) {
@@ -75,7 +80,6 @@ var nameNodeOptions = []startupOption{
 	{option: "-format", args: []string{"format"}},
 	{option: "-bootstrapStandby", args: []string{"bootstrapStandby"}},
 	{option: "-import", args: []string{"import"}},
-	{option: "import", args: []string{"import"}},
 	{option: "-recover", args: []string{"recover"}},
 	{option: "-regular", args: []string{"run"}},
 	{option: "-observer", args: []string{"run", "--observer"}},
@@ -84,7 +88,7 @@ var nameNodeOptions = []startupOption{
 	{option: "-upgrade", args: []string{"run"}, notice: noUpgradeNotice},
 	{option: "-upgradeOnly", notice: noUpgradeNotice},
 	{option: "-finalize", notice: noUpgradeNotice},
-	{option: "-rollback", notice: "use -rollingUpgrade rollback for an upgrade, or hdfs dfsadmin -rollback for a restore point", fails: true},
+	{option: "-rollback", notice: "use -rollingUpgrade rollback for an upgrade, or fs dfsadmin -rollback for a restore point", fails: true},
 	{option: "-importCheckpoint", notice: "copy a whole name directory to the path in dfs.namenode.name.dir, and start without this option", fails: true},
 	{option: "-checkpoint", notice: "the NameNode writes its own checkpoints", fails: true},
 	{option: "-backup", notice: "standby NameNodes take over when one fails: dfs.ha.namenodes.NAME lists them", fails: true},
@@ -164,7 +168,7 @@ func (in *invocation) runHTTPFS(ctx context.Context, args []string) int {
 
 // runServerProgram runs a Redoubt NameNode or DataNode with a Hadoop startup option.
 func (in *invocation) runServerProgram(ctx context.Context, a *program.App, option startupOption, args []string) int {
-	a.Arg0 = in.name + " " + a.Name
+	a.Arg0 = program.QuoteForShell(cmp.Or(in.path, in.name)) + " " + a.Name
 	if option.notice != "" {
 		fmt.Fprintf(in.Stderr, "%s %s: %s\n", a.Arg0, option.option, option.notice)
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/commands/datanodecmd"
+	"redoubt/internal/commands/namenodecmd"
+	"redoubt/internal/commands/program"
 	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 )
@@ -72,4 +75,18 @@ func TestDaemonUserMayBeginWithRoot(t *testing.T) {
 	}
 	require.Equal(t, want, in.daemonUser("namenode"))
 	require.Empty(t, in.daemonUser("datanode"))
+}
+
+func TestEveryServerSubcommandRunsUnderHadoopsNames(t *testing.T) {
+	for _, server := range []*program.App{namenodecmd.New(nil), datanodecmd.New(nil)} {
+		for _, command := range server.Commands {
+			for _, name := range []string{"hdfs", "hadoop"} {
+				in, output := newTestInvocation("HADOOP_PID_DIR=" + t.TempDir())
+				in.name = name
+				args := []string{server.Name, command.Name, "--help"}
+				require.Zero(t, in.runSubcommand(t.Context(), args), output)
+				require.Contains(t, output.String(), "Usage: "+name+" "+server.Name+" "+command.Name+" ")
+			}
+		}
+	}
 }

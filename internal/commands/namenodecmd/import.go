@@ -269,8 +269,8 @@ func commitImport(a *program.App, cfg *namenode.Config) error {
 func rejectForeignNameDirs(a *program.App, cfg *namenode.Config) error {
 	if dirs := resolveImportTarget(cfg).HadoopDirs; len(dirs) > 0 {
 		return fmt.Errorf("%[1]s was written by a Hadoop NameNode and was left unchanged. To take it over:\n"+
-			"  %[2]s import %[1]s\nIn a container, set %[3]s=true instead. See docs/guides/migration.md",
-			dirs[0], a.InvocationName(), importEnv)
+			"  %[2]s import %[4]s%[5]s\nIn a container, set %[3]s=true instead. See docs/guides/migration.md",
+			dirs[0], a.InvocationName(), importEnv, program.QuoteForShell(dirs[0]), a.FormatConfigFlags())
 	}
 	return rejectNonRedoubtNameDirs(cfg)
 }

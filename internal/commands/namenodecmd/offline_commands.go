@@ -176,7 +176,8 @@ func checkNameDirsUnused(cfg *namenode.Config) error {
 // NameNode receives the namespace later, when it starts.
 func (t offlineTool) BootstrapStandby(ctx context.Context, cfg *namenode.Config, force bool) error {
 	if cfg.Group == nil {
-		return fmt.Errorf("only one NameNode is configured: list the others in dfs.ha.namenodes.NAME, or create a new cluster with: %s format", t.Program)
+		return fmt.Errorf("only one NameNode is configured: list the others in dfs.ha.namenodes.NAME, or create a new cluster with: %s",
+			t.formatCommand("format"))
 	}
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()

@@ -76,6 +76,9 @@ func (a *App) FormatConfigFlags() (flags string) {
 	for _, dir := range a.Sources.Dirs {
 		flags += " --conf " + QuoteForShell(dir)
 	}
+	for _, file := range a.Sources.Files { // only the hdfs command has this option
+		flags += " -conf " + QuoteForShell(file)
+	}
 	for _, setting := range a.Sources.Set {
 		flags += " -D " + QuoteForShell(setting)
 	}
