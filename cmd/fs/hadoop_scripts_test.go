@@ -251,3 +251,22 @@ func TestAdvisedCommandsRun(t *testing.T) {
 
 // hadoopNameDir is a name directory that Hadoop 3.4.3 wrote.
 const hadoopNameDir = "../../internal/hadoop/format/testdata/deleted-block-3.4.3"
+
+func TestDaemonAlwaysHasItsPIDFile(t *testing.T) {
+	h := newHadoopHome(t)
+	h.env = append(h.env, "HADOOP_PID_DIR="+h.dir+"/new/pids", "HTTPFS_HTTP_PORT=0")
+	defer h.runShell("stop-dfs.sh")
+	for _, server := range []string{"namenode", "datanode", "journalnode", "httpfs", "zkfc"} {
+		h.runShellSteps([]shellStep{
+			{"HADOOP_PID_DIR=/dev/null/pids hdfs --daemon start " + server, 1, `cannot write the pid file`},
+		})
+	}
+	h.runShellSteps([]shellStep{
+		{"hdfs namenode -format && hdfs --daemon start namenode", 0, ``},
+		{"hdfs --daemon status namenode", 0, `is running`},
+		{"hdfs namenode --help", 0, `belongs to the running process`},
+		{"hdfs --daemon status namenode", 0, `is running`},
+		{"kill -STOP $(cat new/pids/*) && HADOOP_STOP_TIMEOUT=0 hdfs --daemon stop namenode", 0, `killing it`},
+		{"hdfs --daemon status namenode", 1, `^$`},
+	})
+}

@@ -31,6 +31,9 @@ const (
 	defaultStopTimeout = time.Minute
 )
 
+// readyEnv is the environment variable that makes a daemon signal readiness on file descriptor 3.
+const readyEnv = "REDOUBT_DAEMON"
+
 // daemonUser returns the user to run a server as, or "" for the current user. Only root switches
 // users, to the one in $HDFS_<SERVER>_USER.
 func (in *invocation) daemonUser(server string) string {
@@ -86,14 +89,24 @@ func (in *invocation) openServerLog(server string) (f *os.File, err error) {
 	return nil, err
 }
 
-// writePIDFile writes the server's pid file and returns a function that removes it. Write errors
-// are ignored. As in Hadoop, even a server in the foreground gets a pid file.
-func (in *invocation) writePIDFile(server string) (remove func()) {
+// writePIDFile writes the server's pid file, unless that names another running server, and returns
+// a function that removes it. As in Hadoop, even a server in the foreground gets a pid file, but it
+// may run without one. For a daemon, which could then not be stopped, ok is false.
+func (in *invocation) writePIDFile(server string) (remove func(), ok bool) {
 	file := in.pidFile(server)
-	if err := os.WriteFile(file, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644); err != nil {
-		return func() {}
+	err := os.MkdirAll(in.pidDir(), 0o755)
+	if pid, _ := readPIDIfRunning(file, server); pid != 0 && pid != os.Getpid() {
+		err = fmt.Errorf("%s belongs to the running process %d", file, pid)
 	}
-	return func() { _ = os.Remove(file) } // the PID file may already be removed
+	if err == nil {
+		err = os.WriteFile(file, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644)
+	}
+	if err != nil {
+		fmt.Fprintf(in.Stderr, "%s: cannot write the pid file in HADOOP_PID_DIR, "+
+			"which --daemon stop needs: %v\n", server, err)
+		return func() {}, os.Getenv(readyEnv) == ""
+	}
+	return func() { _ = os.Remove(file) }, true // the PID file may already be removed
 }
 
 // readPIDIfRunning returns the process ID in a pid file, or 0 if that server is not running.
@@ -137,6 +150,10 @@ func (in *invocation) isServerRunning(server string) bool {
 // runDaemonAction runs hdfs --daemon start, stop or status.
 func (in *invocation) runDaemonAction(ctx context.Context, s *serverCommand, args []string) int {
 	file := in.pidFile(s.name)
+	if _, err := os.ReadFile(file); os.IsPermission(err) {
+		fmt.Fprintf(in.Stderr, "%s: %v: run this command as the server's user\n", s.name, err)
+		return cli.ExitFailed
+	}
 	pid, fileExists := readPIDIfRunning(file, s.name)
 	switch in.daemon {
 	case "status":
@@ -252,6 +269,7 @@ func (in *invocation) stopDaemon(ctx context.Context, server string, pid int) in
 	deadline := time.After(timeout)
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
+	killed := false
 	for {
 		if left, _ := readPIDIfRunning(in.pidFile(server), server); left != pid {
 			return 0
@@ -260,6 +278,10 @@ func (in *invocation) stopDaemon(ctx context.Context, server string, pid int) in
 		case <-ctx.Done():
 			return cli.ExitInterrupted
 		case <-deadline:
+			if killed {
+				fmt.Fprintf(in.Stderr, "%s: process %d has survived SIGKILL: check its disks\n", server, pid)
+				return cli.ExitFailed
+			}
 			fmt.Fprintf(
 				in.Stderr,
 				"WARNING: %s did not stop gracefully after %.0f seconds: killing it. No acknowledged data is lost.\n",
@@ -270,7 +292,7 @@ func (in *invocation) stopDaemon(ctx context.Context, server string, pid int) in
 				fmt.Fprintf(in.Stderr, "%s: process %d: %v\n", server, pid, err)
 				return cli.ExitFailed
 			}
-			return 0
+			killed, deadline = true, time.After(defaultStopTimeout)
 		case <-ticker.C:
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 
+	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/datanodecmd"
 	"redoubt/internal/commands/namenodecmd"
 	"redoubt/internal/config"
@@ -31,7 +32,11 @@ func newPlaceholderServer(server, whyNotNeeded, httpAddrKey, defaultHTTPAddr str
 				go func() { _ = (&node.WebPorts{Plain: l}).ServePlaceholderText(ctx, whyNotNeeded) }() // keep running even if the listener fails
 			}
 		}
-		defer c.writePIDFile(server)()
+		removePIDFile, ok := c.writePIDFile(server)
+		if !ok {
+			return cli.ExitFailed
+		}
+		defer removePIDFile()
 		c.signalReady()
 		<-ctx.Done()
 		return 0

@@ -11,9 +11,6 @@ import (
 	"syscall"
 )
 
-// readyEnv is the environment variable that makes a daemon signal readiness on file descriptor 3.
-const readyEnv = "REDOUBT_DAEMON"
-
 // launchDaemon starts cmd in a new Unix session. The channel is closed when the daemon is ready.
 func launchDaemon(cmd *exec.Cmd) (ready <-chan struct{}, err error) {
 	r, w, err := os.Pipe()

@@ -158,12 +158,12 @@ func (in *invocation) runDataNode(ctx context.Context, args []string) int {
 func (in *invocation) runHTTPFS(ctx context.Context, args []string) int {
 	e := *in.Env
 	e.Sources.LookupEnv = in.lookupEnv
-	removePIDFile := func() {}
-	defer func() { removePIDFile() }()
-	return httpfs.RunAndNotify(ctx, &e, args, func() {
-		removePIDFile = in.writePIDFile("httpfs")
-		in.signalReady()
-	})
+	removePIDFile, ok := in.writePIDFile("httpfs")
+	if !ok {
+		return cli.ExitFailed
+	}
+	defer removePIDFile()
+	return httpfs.RunAndNotify(ctx, &e, args, in.signalReady)
 }
 
 // runServerProgram runs a Redoubt NameNode or DataNode with a Hadoop startup option.
@@ -198,7 +198,11 @@ func (in *invocation) runServerProgram(ctx context.Context, a *program.App, opti
 			args = append(args, "--log-level="+in.logLevel)
 		}
 		container.WarnIfDataNotOnVolume(in.Stderr, addCommandLineOverrides(a.Sources, args), server)
-		defer in.writePIDFile(server)()
+		removePIDFile, ok := in.writePIDFile(server)
+		if !ok {
+			return cli.ExitFailed
+		}
+		defer removePIDFile()
 	}
 	return a.Run(ctx, slices.Concat(option.args, args))
 }
