@@ -270,3 +270,21 @@ func TestDaemonAlwaysHasItsPIDFile(t *testing.T) {
 		{"hdfs --daemon status namenode", 1, `^$`},
 	})
 }
+
+func TestCommandsFailIfTheyCannotDoTheirWork(t *testing.T) {
+	h := newHadoopHome(t)
+	require.NoError(t, os.CopyFS(h.dir+"/old", os.DirFS(hadoopNameDir)))
+	defer h.runShell("hdfs --daemon stop zkfc")
+	h.runShellSteps([]shellStep{
+		{"hdfs namenode -metadataVersion", 1, `not formatted`},
+		{"hdfs namenode -metadataVersion -D dfs.namenode.name.dir=empty,old", 0, `Image Version: -67\n`},
+		{"hdfs namenode -upgradeOnly -D dfs.namenode.name.dir=old", 1, `migration.md`},
+		{"hdfs namenode -format && hdfs namenode -upgradeOnly", 0, `no upgrade step is needed`},
+		{"hdfs secondarynamenode -checkpoint force", 1, `-saveNamespace`},
+		{"hdfs --daemon start zkfc -D a=b && hdfs --daemon status zkfc", 0, `is running`},
+		{"hdfs --workers version", 1, `--workers needs --daemon`},
+		{"hdfs --workers --hosts some --daemon stop datanode", 1, `--hosts: .*no such file`},
+		{"echo localhost > etc/hadoop/some && hdfs --workers --hosts some --daemon status zkfc", 0, `is running`},
+		{"echo '<broken' > etc/hadoop/core-site.xml && stop-dfs.sh", 1, `(?s)core-site.xml.*did nothing`},
+	})
+}

@@ -112,6 +112,10 @@ func entryPointForProgramName(argv0 string, fs FS) func(ctx context.Context, e *
 		}
 		c.Env = container.WithContainerDefaults(c.Env)
 		c.loadHadoopEnv()
+		if err := c.resolveWorkersFile(); err != nil {
+			fmt.Fprintf(e.Stderr, "%s: --hosts: %v\n", name, err)
+			return cli.ExitFailed
+		}
 		return run(c, ctx, args)
 	}
 }
@@ -223,6 +227,10 @@ func (in *invocation) rejectDaemonAction(args []string) int {
 func (in *invocation) runSubcommand(ctx context.Context, args []string) int {
 	if in.daemon != "" && (len(args) == 0 || findServerCommand(args[0]) == nil) {
 		return in.rejectDaemonAction(args)
+	}
+	if in.onWorkers && in.daemon == "" {
+		fmt.Fprintf(in.Stderr, "%s: --workers needs --daemon; run other commands with ssh\n", in.name)
+		return cli.ExitFailed
 	}
 	if len(args) == 0 || args[0] == "--help" || args[0] == "-help" || args[0] == "-h" {
 		fmt.Fprintf(in.Stdout, usage, in.name)

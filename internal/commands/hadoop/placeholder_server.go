@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/datanodecmd"
@@ -13,13 +14,19 @@ import (
 )
 
 // newPlaceholderServer returns a stand-in for a Hadoop server that Redoubt does not need. The
-// stand-in only responds on its HTTP port, so that scripts waiting for the server proceed. If run
-// with a startup option, it prints that there is nothing to do and exits.
+// stand-in only responds on its HTTP port, so that scripts waiting for the server proceed. It has
+// nothing to format, and rejects the options for checkpoints.
 func newPlaceholderServer(server, whyNotNeeded, httpAddrKey, defaultHTTPAddr string) func(*invocation, context.Context, []string) int {
 	return func(c *invocation, ctx context.Context, args []string) int {
-		if len(args) > 0 && args[0] != "-regular" {
-			fmt.Fprintf(c.Stderr, "%s: nothing to do: %s\n", args[0], whyNotNeeded)
-			return 0
+		for _, arg := range args {
+			switch strings.ToLower(arg) {
+			case "-format", "-formatzk", "-h", "-help", "--help":
+				fmt.Fprintf(c.Stderr, "%s: nothing to do: %s\n", arg, whyNotNeeded)
+				return 0
+			case "-checkpoint", "-geteditsize":
+				fmt.Fprintf(c.Stderr, "%s is not available: %s\n", arg, UnsupportedSubcommands[server])
+				return cli.ExitFailed
+			}
 		}
 		fmt.Fprintf(c.Stderr, "nothing to do: %s. This process idles until it is stopped.\n", whyNotNeeded)
 		if httpAddrKey != "" {

@@ -55,7 +55,6 @@ type startupOption struct {
 	args   []string // Redoubt's equivalent arguments; nil means start no server
 	notice string
 	fails  bool
-	output string // text that scripts expect on standard output
 }
 
 // extractStartupOption removes the first startup option, such as -format, and returns it. A first
@@ -83,11 +82,11 @@ var nameNodeOptions = []startupOption{
 	{option: "-recover", args: []string{"recover"}},
 	{option: "-regular", args: []string{"run"}},
 	{option: "-observer", args: []string{"run", "--observer"}},
-	{option: "-metadataVersion", output: fmt.Sprintf("HDFS Image Version: %d\nSoftware format version: %[1]d\n", namenodecmd.MetadataVersion)},
+	{option: "-metadataVersion", args: []string{"metadataVersion"}},
 	{option: "-initializeSharedEdits", notice: "nothing to do: NameNodes replicate the edit log with Raft"},
 	{option: "-upgrade", args: []string{"run"}, notice: noUpgradeNotice},
-	{option: "-upgradeOnly", notice: noUpgradeNotice},
-	{option: "-finalize", notice: noUpgradeNotice},
+	{option: "-upgradeOnly", args: []string{"checkpoint"}, notice: noUpgradeNotice},
+	{option: "-finalize", notice: "start the NameNode, and run: fs dfsadmin -rollingUpgrade finalize", fails: true},
 	{option: "-rollback", notice: "use -rollingUpgrade rollback for an upgrade, or fs dfsadmin -rollback for a restore point", fails: true},
 	{option: "-importCheckpoint", notice: "copy a whole name directory to the path in dfs.namenode.name.dir, and start without this option", fails: true},
 	{option: "-checkpoint", notice: "the NameNode writes its own checkpoints", fails: true},
@@ -106,6 +105,9 @@ func (in *invocation) runNameNode(ctx context.Context, args []string) int {
 		in.signalReady()
 	})
 	option, args := extractStartupOption(nameNodeOptions, args)
+	if option.option == "-metadataVersion" {
+		a.Commands = []program.Command{{Name: option.args[0], Run: namenodecmd.PrintMetadataVersion}}
+	}
 	if option.option == "-format" {
 		args = in.dropIgnoredFormatArgs(args)
 	}
@@ -172,7 +174,6 @@ func (in *invocation) runServerProgram(ctx context.Context, a *program.App, opti
 	if option.notice != "" {
 		fmt.Fprintf(in.Stderr, "%s %s: %s\n", a.Arg0, option.option, option.notice)
 	}
-	fmt.Fprint(in.Stdout, option.output)
 	if option.args == nil {
 		if option.fails {
 			return cli.ExitFailed

@@ -41,12 +41,12 @@ func TestNameNodeStartupOptionsWorkOrExplainWhyNot(t *testing.T) {
 		code int
 		says string
 	}{
-		"-upgradeOnly": {0, "no upgrade step is needed"}, "-initializeSharedEdits -nonInteractive": {0, "nothing to do"}, "-rollback": {1, "dfsadmin -rollback"},
+		"-upgradeOnly": {1, "namenode format"}, "-initializeSharedEdits -nonInteractive": {0, "nothing to do"}, "-rollback": {1, "dfsadmin -rollback"},
 		"-rollingUpgrade downgrade": {2, "needs no option"}, "-importCheckpoint": {1, "dfs.namenode.name.dir"},
-		"-metadataVersion": {0, "HDFS Image Version: 1\n"}, "-backup": {1, "dfs.ha.namenodes"},
+		"-metadataVersion": {1, "not formatted"}, "-finalize": {1, "-rollingUpgrade finalize"}, "-backup": {1, "dfs.ha.namenodes"},
 		"-format -conf": {1, "-conf needs a value"}, "-fromat": {2, "fromat"},
 	} {
-		c, said := newTestInvocation("")
+		c, said := newTestInvocation("", "dfs.namenode.name.dir="+t.TempDir())
 		require.Equal(t, want.code, c.runNameNode(t.Context(), strings.Fields(option)), "%s: %s", option, said)
 		require.Contains(t, said.String(), want.says)
 	}

@@ -6,12 +6,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 
+	"redoubt/internal/commands/cli"
 	"redoubt/internal/config"
 	"redoubt/internal/site"
 )
@@ -25,6 +28,20 @@ func (in *invocation) workerHosts() []string {
 	return config.ReadWorkerHosts(in.workersFile, cmp.Or(in.confDir, in.getenv(site.ConfDirEnv)))
 }
 
+// resolveWorkersFile checks that the file of --hosts, if any, is readable. As in Hadoop, its name
+// may be relative to the configuration directory.
+func (in *invocation) resolveWorkersFile() error {
+	if in.workersFile == "" {
+		return nil
+	}
+	_, err := os.ReadFile(in.workersFile)
+	if os.IsNotExist(err) && !filepath.IsAbs(in.workersFile) {
+		in.workersFile = filepath.Join(cmp.Or(in.confDir, in.getenv(site.ConfDirEnv)), in.workersFile)
+		_, err = os.ReadFile(in.workersFile)
+	}
+	return err
+}
+
 // startOrStopCluster implements start-dfs.sh, stop-dfs.sh and their -all.sh variants.
 func (in *invocation) startOrStopCluster(ctx context.Context, args []string) int {
 	doing := "Starting"
@@ -32,13 +49,17 @@ func (in *invocation) startOrStopCluster(ctx context.Context, args []string) int
 	if strings.HasPrefix(in.name, "stop") {
 		in.daemon, doing = "stop", "Stopping"
 	}
+	names := in.hostsFromGetconf("-namenodes", in.Stderr)
+	if len(names) == 0 {
+		fmt.Fprintf(in.Stderr, "%s: found no NameNode in the configuration, and did nothing\n", in.name)
+		return cli.ExitFailed
+	}
 	code := 0
-	journals := in.hostsFromGetconf("-journalNodes")
+	journals := in.hostsFromGetconf("-journalNodes", io.Discard)
 	if len(journals) > 0 {
 		fmt.Fprintf(in.Stdout, "%s JournalNodes [%s]\n", doing, strings.Join(journals, " "))
 		code = max(code, in.runDaemonActionOnHosts(ctx, journals, []string{"journalnode"}))
 	}
-	names := in.hostsFromGetconf("-namenodes")
 	fmt.Fprintf(in.Stdout, "%s namenodes on [%s]\n", doing, strings.Join(names, " "))
 	code = max(code, in.runDaemonActionOnHosts(ctx, names, append([]string{"namenode"}, args...)))
 	fmt.Fprintf(in.Stdout, "%s datanodes\n", doing)
@@ -51,10 +72,10 @@ func (in *invocation) startOrStopCluster(ctx context.Context, args []string) int
 }
 
 // hostsFromGetconf returns the hosts that getconf prints for the given option.
-func (in *invocation) hostsFromGetconf(option string) []string {
+func (in *invocation) hostsFromGetconf(option string, stderr io.Writer) []string {
 	var out bytes.Buffer
 	quiet := *in.Env
-	quiet.Stdout, quiet.Stderr = &out, new(bytes.Buffer)
+	quiet.Stdout, quiet.Stderr = &out, stderr
 	if in.fs(context.Background(), &quiet, []string{"getconf", option}) != 0 {
 		return nil
 	}

@@ -26,9 +26,6 @@ import (
 // exitEditLogFailed is the exit code after a permanent failure of the edit log.
 const exitEditLogFailed = 3
 
-// MetadataVersion is the layout version of the name directories.
-const MetadataVersion = journal.LayoutVersion
-
 // New returns the NameNode's command-line application. The optional callback is called with the
 // server once that has started, or with nil for a JournalNode that is idle or has no data yet.
 func New(started func(*server.Server)) *program.App {
