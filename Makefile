@@ -35,6 +35,8 @@ install-programs: $(MADE)
 
 install-hadoop:
 	deploy/hadoop/setup-home "$(DESTDIR)$(PREFIX)/lib/redoubt" ../../../bin/fs
+	install -d "$(DESTDIR)$(PREFIX)/lib/redoubt/shellprofile.d"
+	install -m 644 deploy/hadoop/redoubt.sh "$(DESTDIR)$(PREFIX)/lib/redoubt/shellprofile.d"
 	install -d "$(DESTDIR)$(PREFIX)/bin"
 	deploy/hadoop/link-commands "$(DESTDIR)$(PREFIX)/bin" ../lib/redoubt
 

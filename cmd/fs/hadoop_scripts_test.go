@@ -288,3 +288,31 @@ func TestCommandsFailIfTheyCannotDoTheirWork(t *testing.T) {
 		{"echo '<broken' > etc/hadoop/core-site.xml && stop-dfs.sh", 1, `(?s)core-site.xml.*did nothing`},
 	})
 }
+
+// The profile also has a test with Hadoop's real scripts, in interop. This one needs no Hadoop.
+func TestShellProfileStartsFSInPlaceOfJava(t *testing.T) {
+	h := newHadoopHome(t)
+	profile, err := filepath.Abs("../../deploy/hadoop/redoubt.sh")
+	require.NoError(t, err)
+	h.env = append(h.env, "PROFILE="+profile, "REDOUBT_FS="+h.dir+"/fs")
+	require.NoError(t, os.CopyFS(h.dir+"/old", os.DirFS(hadoopNameDir)))
+	require.NoError(t, os.WriteFile(h.dir+"/script", []byte(`
+		hadoop_error() { echo "$@"; }
+		hdfscmd_case() { class=org.apache.hadoop.hdfs.server.namenode.NameNode; }
+		HADOOP_CONF_DIR=$PWD/etc/hadoop
+		. "$PROFILE"
+		hdfs_subcommand_$1 "${@:2}"
+		HADOOP_OPTS="-Xmx1g --add-opens a/b=c -Dhadoop.log.dir=logs -Dhadoop.log.file=n.log $OPTS"
+		exec "$JAVA" -Dproc_$1 $HADOOP_OPTS $class "${@:2}"`), 0o600))
+	h.runShellSteps([]shellStep{
+		{"bash script namenode", 1, `Set REDOUBT_FS`},
+		{"ln -s bin/hdfs fs && echo 0 > tmp/hadoop-tester-namenode.pid", 0, `^$`},
+		{"bash script namenode", 1, `with: script namenode format --conf \S+/etc/hadoop\n`},
+		{"cat tmp/*.pid", 0, `^0\n$`},
+		{"OPTS=-Dhadoop.root.logger=INFO,RFA bash script namenode", 1, `^$`},
+		{"cat logs/n.log", 0, `namenode format`},
+		{"OPTS=-Dx=new bash script namenode -format -D 'dfs.namenode.name.dir=${x}'", 0, `formatted \S*new `},
+		{"bash script namenode -D dfs.namenode.name.dir=old", 1, `(?s)left unchanged.*migration.md`},
+		{"HDFS_DATANODE_SECURE_USER=hdfs bash script datanode", 1, `jsvc cannot run`},
+	})
+}

@@ -93,6 +93,9 @@ func (in *invocation) openServerLog(server string) (f *os.File, err error) {
 // a function that removes it. As in Hadoop, even a server in the foreground gets a pid file, but it
 // may run without one. For a daemon, which could then not be stopped, ok is false.
 func (in *invocation) writePIDFile(server string) (remove func(), ok bool) {
+	if in.scriptOwnsPIDFile {
+		return func() {}, true
+	}
 	file := in.pidFile(server)
 	err := os.MkdirAll(in.pidDir(), 0o755)
 	if pid, _ := readPIDIfRunning(file, server); pid != 0 && pid != os.Getpid() {
@@ -131,6 +134,9 @@ func readPIDIfRunning(file, server string) (pid int, fileExists bool) {
 // isServerCommandLine reports whether args is the command line of the server, not of a start
 // script. In a restarted container, the start script often gets the server's old process ID.
 func isServerCommandLine(args []string, server string) bool {
+	if slices.Contains(args, processMarker+server) { // started by Hadoop's own scripts
+		return true
+	}
 	program := filepath.Base(args[0])
 	controls := func(arg string) bool { return arg == "start" || arg == "stop" || arg == "status" }
 	namesServer := func(arg string) bool { return arg == server || filepath.Base(arg) == server+".sh" }
@@ -325,13 +331,19 @@ func (in *invocation) runHTTPFSScript(ctx context.Context, args []string) int {
 // jps. It stops endless recursion if that jps turns out to be this program again.
 const jpsEnv = "REDOUBT_JPS"
 
+// isJavaProcess reports whether a process is known to be a JVM, which the JDK's jps lists.
+func isJavaProcess(pid int) bool {
+	name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
+	return err == nil && string(name) == "java\n"
+}
+
 // runJPS lists the HDFS servers, then runs the JDK's jps to list Java processes such as YARN's.
 func (in *invocation) runJPS(ctx context.Context, args []string) int {
 	files, _ := filepath.Glob(filepath.Join(in.pidDir(), "hadoop-*.pid")) // Glob fails only on a malformed pattern
 	for _, file := range files {
 		name := strings.TrimSuffix(file[strings.LastIndexByte(file, '-')+1:], ".pid")
 		if s := findServerCommand(name); s != nil {
-			if pid, _ := readPIDIfRunning(file, name); pid != 0 {
+			if pid, _ := readPIDIfRunning(file, name); pid != 0 && !isJavaProcess(pid) {
 				fmt.Fprintln(in.Stdout, pid, s.class)
 			}
 		}

@@ -6,7 +6,8 @@
 // servers, in the foreground and as daemons, the scripts that start a whole cluster, and delegation
 // to a real Hadoop for everything else.
 //
-// To add a server, add a row to the table of servers.
+// An imitation is never complete, so do not extend this one. Users who need more keep Hadoop's
+// scripts, and replace only the servers: see shell_profile.go.
 package hadoop
 
 import (
@@ -36,6 +37,8 @@ type invocation struct {
 	confDir string // configuration directory, from --config or by default; "" if none
 
 	envFileVars map[string]string // variables set by hadoop-env.sh
+
+	scriptOwnsPIDFile bool // Hadoop's own script has started the server
 
 	daemon      string   // value of --daemon: start, stop or status
 	onWorkers   bool     // run the command on the worker hosts instead of locally
@@ -69,6 +72,9 @@ func lookupHadoopCommand(name string) func(*invocation, context.Context, []strin
 func Run(ctx context.Context, argv0 string, fs FS, e *cli.Env, args []string) int {
 	if run := entryPointForProgramName(argv0, fs); run != nil {
 		return run(ctx, e, args)
+	}
+	if s, jvmOptions, serverArgs := parseJavaCommandLine(args); s != nil {
+		return runInPlaceOfJava(ctx, *e, s, jvmOptions, serverArgs)
 	}
 	return fs(ctx, container.WithContainerDefaults(e), args)
 }
