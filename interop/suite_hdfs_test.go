@@ -28,7 +28,7 @@ func TestHDFSJUnitSuitesPass(t *testing.T) {
 	t.Parallel()
 	classPath := miniDFSClassPath(t)
 	runJUnit(t, classPath, strings.Join(hdfsSuites, " "))
-	runJUnit(t, classPath, "hdfs.TwoClusters")
+	runJUnit(t, classPath, "hdfs.TwoClusters hdfs.Restarts")
 }
 
 var allSnapshots = flag.Bool("snapshots.all", false, "run all of HDFS's own tests of snapshots: two minutes")

@@ -672,17 +672,39 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     IntStream.range(0, getNumNameNodes()).forEach(this::shutdownNameNode);
   }
 
-  /** Restarts a cluster with one NameNode, including its DataNodes, with the current settings. */
-  public void restartNameNode(String... args) throws IOException {
-    requireSingleNameNode();
+  /**
+   * Restarts the process of a cluster without HA if it has exited or the settings have changed, and
+   * reports whether it did. Stopped DataNodes stay stopped.
+   */
+  private boolean restartProcessIfNeeded() throws IOException {
+    if (ha != null || isClusterUp() && configuredSettings(conf).equals(startupSettings)) {
+      return false;
+    }
+    List<Integer> before = new ArrayList<>(running);
     stop();
     start();
     groups.startWatching();
+    for (int i = running.size() - 1; i >= 0; i--) {
+      if (!before.contains(running.get(i))) {
+        stopDataNode(i);
+      }
+    }
+    replaceStaleConnection();
+    return true;
+  }
+
+  /** Replaces the client's connection from before a restart, like Hadoop's waitActive. */
+  private void replaceStaleConnection() throws IOException {
     try {
-      getFileSystem().getStatus(); // replaces the stale connection, like Hadoop's waitActive
+      getFileSystem().getStatus();
     } catch (IOException e) {
       getFileSystem().getStatus();
     }
+  }
+
+  public void restartNameNode(String... args) throws IOException {
+    requireSingleNameNode();
+    restartNameNode(0, true, args);
   }
 
   public void restartNameNode(boolean wait) throws IOException {
@@ -695,6 +717,7 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
 
   /**
    * Restarts a NameNode. In an HA cluster, it returns as a standby with its original settings.
+   * Without HA, changed settings restart the DataNodes too.
    *
    * @param wait whether to wait until the DataNodes have registered and safe mode has ended
    */
@@ -703,8 +726,7 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     if (args.length > 0) {
       throw unsupported("startup options: " + String.join(" ", args));
     }
-    if (ha == null) {
-      restartNameNode();
+    if (restartProcessIfNeeded()) {
       return;
     }
     if (!configuredSettings(getConfiguration(index)).equals(startupSettings)) {
@@ -714,7 +736,9 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     cluster.tell("start nn" + (index + 1));
     stoppedNameNodes.remove(index);
     groups.publish();
-    if (wait) {
+    if (ha == null) {
+      replaceStaleConnection();
+    } else if (wait) {
       ha.nameNode(index).awaitDataNodes(running.size());
     }
   }
@@ -726,12 +750,13 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
   }
 
   public synchronized boolean restartDataNodes() throws IOException {
-    if (ha == null) {
-      restartNameNode();
-      return true;
-    }
-    for (int number : running) {
-      cluster.tell("restart dn" + number);
+    boolean nameNodeStopped = stoppedNameNodes.contains(0);
+    if (!restartProcessIfNeeded()) {
+      for (int left = running.size(); left > 0; left--) {
+        restartDataNode(0); // it becomes the last one
+      }
+    } else if (nameNodeStopped) {
+      shutdownNameNode(0);
     }
     return true;
   }
