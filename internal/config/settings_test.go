@@ -118,6 +118,8 @@ func TestConfigurationWarnings(t *testing.T) {
 		"redoubt.raid.encode.dealy: unknown property; did you mean redoubt.raid.encode.delay?",
 		"security.client.protcol.acl: unknown property; did you mean security.client.protocol.acl?",
 	}, warnings(load(), config.NameNode))
+	require.Contains(t, warnings(load("dfs.datanode.synconclose=true"), config.DataNode),
+		"dfs.datanode.synconclose: ignored: Redoubt always syncs edits and closed blocks to disk")
 	require.Contains(t, warnings(load("dfs.datanode.du.reserved=1"), config.NameNode), "dfs.datanode.du.reserved: applies only to the DataNode")
 	require.NotContains(t, strings.Join(warnings(load("dfs.datanode.du.reserved=1"), config.NameNode, config.DataNode), "\n"), "du.reserved")
 	require.Equal(
