@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 #
 # A shell profile with which the scripts of Hadoop 3 run Redoubt's servers instead of Hadoop's. Copy
-# it to shellprofile.d in Hadoop's configuration directory; see docs/guides/installation.md.
+# it to $HADOOP_HOME/libexec/shellprofile.d; see docs/guides/installation.md.
 #
 # The scripts still manage users, daemons and PID files, but start fs in place of java. All other
 # commands, including the HttpFS gateway, are clients and remain Hadoop's.

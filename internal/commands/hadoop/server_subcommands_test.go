@@ -58,11 +58,11 @@ func TestServerCommandLineIsRecognized(t *testing.T) {
 	for line, want := range map[string]bool{
 		"hdfs namenode": true,
 		"/opt/hadoop/bin/hdfs --config /c namenode": true,
-		"fs -Dproc_namenode -Xmx1g":    true,
-		"hdfs datanode":                false,
-		"hdfs --daemon start namenode": false,
-		"bash /start-namenode.sh":      false,
-		"nc -z namenode 9000":          false,
+		"fs -Dproc_namenode -Xmx1g":                 true,
+		"hdfs datanode":                             false,
+		"hdfs --daemon start namenode":              false,
+		"bash /start-namenode.sh":                   false,
+		"nc -z namenode 9000":                       false,
 	} {
 		require.Equal(t, want, isServerCommandLine(strings.Fields(line), "namenode"), line)
 	}
