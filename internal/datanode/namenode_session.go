@@ -180,6 +180,9 @@ func (s *session) register(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if reply.WithholdsEpoch {
+		hs.Epoch = 0
+	}
 	s.dn.portSecurity.updateBlockKeys(s.addr, hs.Cluster.PoolID, reply.Keys, hs.Epoch != 0)
 	if err := s.dn.fenceOlderNameNodes(hs.Epoch); err != nil {
 		return err

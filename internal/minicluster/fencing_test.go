@@ -81,7 +81,7 @@ func eventually(t *testing.T, ok func() bool, what string) {
 }
 
 // A second NameNode starts on a copy of the first one's directory, and the DataNodes are configured
-// with both. The DataNodes obey the newer NameNode, so the older one can no longer change or delete
+// with both. Once it leaves safe mode, they obey it, so the older one can no longer change or delete
 // anything, and both sides log why. Blocks known only to the older NameNode are kept.
 func TestNameNodeOnCopiedDirFencesOriginal(t *testing.T) {
 	long.SkipIfSampling(t)
@@ -116,11 +116,20 @@ func TestNameNodeOnCopiedDirFencesOriginal(t *testing.T) {
 		nodes := nn2.NameNode().BlockStats().Nodes
 		return nodes.Live == 2 && nodes.ReportsPending == 0
 	}, "the newer one gets the datanodes")
+
+	// The newer NameNode lacks the blocks written after its directory was copied. It must report
+	// those blocks and not delete them.
+	eventually(t, func() bool { return nn2.NameNode().BlockStats().Blocks.Future > 0 }, "it meets what only the other one knows")
+	eventually(t, func() bool {
+		return strings.Contains(nn2.NameNode().SafeModeText(), "older copy of the name directory")
+	}, "it explains why it stays in safe mode")
+	super := &protocol.Caller{User: site.User(os.LookupEnv)}
+	_, err = nn2.NameNode().SetSafeMode(t.Context(), super, dfs.SafeModeForceExit)
+	require.NoError(t, err)
 	eventually(t, func() bool { return strings.Contains(c.NameNode().SafeModeText(), "newer start epoch") }, "the older one learns of it")
 
 	require.True(t, dfs.Is(c.NameNode().CheckNotSuperseded(), dfs.Fenced), "and is not healthy any more")
 	require.NoError(t, nn2.NameNode().CheckNotSuperseded())
-	super := &protocol.Caller{User: site.User(os.LookupEnv)}
 	_, err = c.NameNode().Delete(t.Context(), super, "/common-0", false)
 	require.True(t, dfs.Is(err, dfs.SafeMode), "the older one changes nothing any more: %v", err)
 	eventually(t, func() bool {
@@ -131,14 +140,6 @@ func TestNameNodeOnCopiedDirFencesOriginal(t *testing.T) {
 	match := regexp.MustCompile(`newer=(\S+)`).FindStringSubmatch(log1.String())
 	require.Contains(t, logD.String(), "a newer epoch of the same cluster, "+match[1], "both sides name the epoch alike")
 
-	// The newer NameNode lacks the blocks written after its directory was copied. It must report
-	// those blocks and not delete them.
-	eventually(t, func() bool { return nn2.NameNode().BlockStats().Blocks.Future > 0 }, "it meets what only the other one knows")
-	eventually(t, func() bool {
-		return strings.Contains(nn2.NameNode().SafeModeText(), "older copy of the name directory")
-	}, "it explains why it stays in safe mode")
-	_, err = nn2.NameNode().SetSafeMode(t.Context(), super, dfs.SafeModeForceExit)
-	require.NoError(t, err)
 	cl, err := client.Open(client.Config{NameNodes: []string{second}, User: super.User})
 	require.NoError(t, err)
 	defer cl.Close()

@@ -86,6 +86,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	}
 	location := n.resolveRack(node)
 	n.heartbeatResponses.forgetDataNode(node.UUID)
+	withholdsEpoch := n.fence.MustWithholdEpoch()
 	n.nsMu.RLock()
 	n.blocks.RegisterDataNode(n.now(), &blockmanager.Registration{
 		Node:            node,
@@ -95,6 +96,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 		Admin:           admin,
 		IsHadoop:        req.IsHadoop,
 		MaxLevel:        req.MaxLevel,
+		Unsettled:       withholdsEpoch,
 		Incarnation:     cmp.Or(req.Incarnation, rand.Uint64()), // a Hadoop DataNode may have restarted whenever it registers
 	})
 	n.nsMu.RUnlock()
@@ -105,7 +107,10 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	n.leases.recoveries.ResetBackoffs()
 	signalWithoutBlocking(n.active.wake.nodes)
 	n.leaveStartupSafeModeIfReady()
-	return &control.RegisterReply{Node: node, Location: location, Keys: n.blockTokens.Keys(time.Now())}, nil
+	return &control.RegisterReply{
+		Node: node, Location: location, Keys: n.blockTokens.Keys(time.Now()),
+		WithholdsEpoch: withholdsEpoch,
+	}, nil
 }
 
 // checkAdvertisedAddress rejects a DataNode on another machine that advertises a loopback address.
@@ -164,6 +169,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	reply := &control.HeartbeatReply{}
 	last := n.heartbeatResponses.LockLastResponse(req)
 	defer func() { last.RecordCommandsAndUnlock(req, reply.Epoch, reply.Commands) }()
+	withholdsEpoch := n.fence.MustWithholdEpoch()
 	n.nsMu.RLock()
 	// Under its successor's epoch, a deposed leader could delete the successor's reserved blocks.
 	reply.Active = n.active.checkAcceptsMutations() == nil &&
@@ -177,7 +183,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	}
 	reply.Level = n.ns.FeatureLevel()
 	lost, late := last.unacknowledgedCommands(req, reply.Epoch)
-	sendCommands := reply.Active && !req.Lifeline && !late && len(lost) == 0
+	sendCommands := reply.Active && !withholdsEpoch && !req.Lifeline && !late && len(lost) == 0
 	commands, err := n.blocks.Heartbeat(now, &blockmanager.Heartbeat{
 		UUID: req.UUID, Storages: req.Storages, Digests: req.Digests, Xceivers: req.Xceivers,
 		CacheCapacity: req.CacheCapacity, CacheUsed: req.CacheUsed, FailedVolumes: len(req.FailedVolumes), Lifeline: !sendCommands,
@@ -195,10 +201,14 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		return nil, err
 	}
 	n.volumeReports.recordHeartbeat(req)
-	reply.PeersToProbe, reply.IsIsolated = n.blocks.ListPeersToProbe(req.UUID)
 	if reply.Active {
 		n.fence.CheckHeartbeat(req, reply.Epoch)
 	}
+	if n.fence.MustWithholdEpoch() { // this very heartbeat may have shown the loss
+		*reply = control.HeartbeatReply{Level: reply.Level}
+		commands, lost = nil, nil
+	}
+	reply.PeersToProbe, reply.IsIsolated = n.blocks.ListPeersToProbe(req.UUID)
 	if keys := n.blockTokens.Keys(time.Now()); keys != nil && keys.Current.ID != req.BlockKey {
 		reply.Keys = keys
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
@@ -59,14 +61,40 @@ func TestLeaderElectedByAnOldDiskEntersSafeMode(t *testing.T) {
 		require.False(t, r.exists("/lost"))
 		require.False(t, r.safeMode.IsOn())
 
-		sendHeartbeat(seen)
+		require.Zero(t, sendHeartbeat(seen).Epoch, "it would fence the peer that has the edit")
 		require.Contains(t, r.SafeModeText(), "The Raft group has lost committed edits")
 		on, err := r.SetSafeMode(ctx, asUser("root"), dfs.SafeModeLeave)
 		require.NoError(t, err)
 		require.True(t, on)
 		_, err = r.SetSafeMode(ctx, asUser("root"), dfs.SafeModeForceExit)
 		require.NoError(t, err)
-		sendHeartbeat(seen)
+		require.Equal(t, r.currentEpoch(), sendHeartbeat(seen).Epoch)
 		require.False(t, r.safeMode.IsOn())
+	})
+}
+
+// Until it has stored the epoch, a DataNode may delete replicas for the other NameNode.
+func TestDataNodeRegistersAgainForAWithheldEpoch(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		r.writeFile("/f", 10) // unreported blocks keep the startup safe mode on
+		r.writeFile("/g", 10)
+		epoch, d := r.currentEpoch(), r.nodes[0]
+		r.stop()
+		r.start()
+		req := &control.RegisterRequest{
+			Node: d.id, MaxLevel: feature.Latest, TxIDEpoch: epoch, TxID: 1000,
+		}
+		registered, err := r.Register(ctx, req)
+		require.NoError(t, err)
+		require.True(t, registered.WithholdsEpoch)
+
+		r.setSafeMode(dfs.SafeModeForceExit)
+		reply, err := r.Heartbeat(ctx, &control.HeartbeatRequest{UUID: d.id.UUID, SettledEpoch: epoch})
+		require.NoError(t, err)
+		require.Len(t, reply.Commands, 1)
+		require.Equal(t, protocol.CmdRegister, reply.Commands[0].Kind)
+		registered, err = r.Register(ctx, req)
+		require.NoError(t, err)
+		require.False(t, registered.WithholdsEpoch)
 	})
 }

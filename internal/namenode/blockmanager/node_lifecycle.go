@@ -51,7 +51,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.Connection = planner.Connected
 	// A DataNode always sends a full report after registering, which makes up for all requests.
 	n.reportedUnknownBlocks, n.requests.wanted = false, n.requests.sent
-	n.Unsettled = false
+	n.Unsettled = r.Unsettled
 	n.maxLevel = r.MaxLevel
 	n.info = &dfs.DataNodeInfo{SoftwareVersion: r.SoftwareVersion, StartedUnixMilli: now.UnixMilli()}
 	m.registry.addToAddrIndexes(n)

@@ -58,6 +58,7 @@ type Registration struct {
 	MaxLevel        feature.Level  // the highest feature level that the DataNode supports
 	IsHadoop        bool           // a Hadoop DataNode, which cannot hold blocks of parity groups
 	Incarnation     uint64         // see blockrecovery.Member
+	Unsettled       bool           // the DataNode may go on executing another NameNode's commands
 }
 
 // Heartbeat holds the contents of a DataNode's heartbeat.

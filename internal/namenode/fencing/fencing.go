@@ -207,6 +207,16 @@ func (f *Fence) CheckHeartbeat(req *control.HeartbeatRequest, epoch uint64) {
 	}
 }
 
+// MustWithholdEpoch reports whether this NameNode lacks a transaction that a DataNode has seen, and
+// awaits a forced exit from safe mode. DataNodes must then treat it as a standby. Its epoch could
+// fence the NameNode that has the transaction, to which the administrator may yet return.
+func (f *Fence) MustWithholdEpoch() bool {
+	f.mu.Lock()
+	hasLost := len(f.lostTxByNode) > 0
+	f.mu.Unlock()
+	return hasLost && f.Safe.NeedsForceExit()
+}
+
 // markSupersededByNewerNameNode records that DataNodes obey a newer NameNode and enters safe mode.
 func (f *Fence) markSupersededByNewerNameNode(req *control.RegisterRequest, ownEpoch uint64) {
 	f.mu.Lock()

@@ -258,3 +258,38 @@ func TestLostEditIsDetectedBeforeRestartedLeaderServes(t *testing.T) {
 		require.ErrorContains(s.t, s.client.Mkdirs(s.ctx, "/d", client.MkdirsOptions{}), "has lost committed edits")
 	})
 }
+
+func TestStartOnOlderNameDirDoesNotFenceTheRealOne(t *testing.T) {
+	for _, nameNodes := range []int{1, 3} {
+		cfg := Config{NameNodes: nameNodes, Datanodes: 3, DefaultTimers: true}
+		runRecoveryTest(t, fmt.Sprint(nameNodes, " NameNodes"), cfg, func(s *recoveryFixture) {
+			copyDisks := func() (copies []*vfs.Mem) {
+				time.Sleep(5 * time.Second)
+				for _, p := range s.NameNodes {
+					copies = append(copies, p.Disks[0].CloneCurrent())
+				}
+				return copies
+			}
+			restartOn := func(copies []*vfs.Mem) {
+				s.killNodes(s.NameNodes...)
+				for i, p := range s.NameNodes {
+					p.Disks[0].setContents(copies[i])
+				}
+				s.startNodes(s.NameNodes...)
+				time.Sleep(20 * time.Second)
+			}
+			s.putBlocks(s.client, "/f", 1)
+			older := copyDisks()
+			s.putBlocks(s.client, "/new", 30) // more edits than an election adds entries
+			newer := copyDisks()
+			for range 2 { // each start raises the epoch
+				restartOn(older)
+				require.Contains(s.t, s.NameNode().SafeModeText(), "older copy")
+				older = copyDisks()
+			}
+			restartOn(newer)
+			require.Empty(s.t, s.NameNode().SafeModeText())
+			s.putBlocks(s.client, "/after", 1)
+		})
+	}
+}

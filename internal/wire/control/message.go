@@ -122,6 +122,8 @@ type RegisterReply struct {
 	Node     dfs.DataNodeID   // the DataNode's ID, with its IP as the NameNode sees it
 	Location string           // the DataNode's rack
 	Keys     *token.BlockKeys // nil if block tokens are disabled
+	// WithholdsEpoch revokes the handshake's epoch, because the NameNode has lost edits.
+	WithholdsEpoch bool
 }
 
 // HeartbeatRequest reports that a DataNode is alive, and the state of its volumes.
