@@ -11,6 +11,9 @@ import (
 	"redoubt/internal/site/number"
 )
 
+// RetryPolicyEnabled reports whether a command waits for a NameNode that is down when it starts.
+func (c *Conf) RetryPolicyEnabled() bool { return c.Bool("dfs.client.retry.policy.enabled") }
+
 // ClientConfig returns the client configuration for a nameservice or HOST[:PORT]. The caller must
 // fill in the user.
 func (c *Conf) ClientConfig(authority string) (client.Config, error) {

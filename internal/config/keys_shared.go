@@ -151,6 +151,8 @@ var clientKeys = []site.Key{
 		Doc: "maximum staleness of reads from an observer (ms); append .NAMESERVICE to the key; 0: never stale; -1: no limit"},
 	{Name: "dfs.client.failover.random.order", ReadBy: clients, Kind: site.Bool, Default: "false",
 		Doc: "try the NameNodes of a nameservice in random order"},
+	{Name: "dfs.client.retry.policy.enabled", ReadBy: clients, Kind: site.Bool, Default: "false",
+		Doc: "also retry if the NameNode is already down when a command starts"},
 	{Name: "ipc.client.rpc-timeout.ms", ReadBy: clients, Kind: site.Duration,
 		Unit: time.Millisecond, StructDefault: "120000",
 		Doc: "how long a file system call waits for a silent NameNode before it is retried (ms); 0: forever"},

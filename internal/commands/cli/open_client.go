@@ -88,7 +88,7 @@ func (e *Env) OpenClient(authority string) (*client.Client, error) {
 	cfg.User = e.User
 	cfg.RealUser = e.RealUser
 	cfg.Context = "CLI"
-	cfg.FailFast = true
+	cfg.FailFast = !e.Config.RetryPolicyEnabled()
 	return client.Open(cfg)
 }
 
