@@ -8,7 +8,8 @@
 # Clients mount the ConfigMap "redoubt" as their HADOOP_CONF_DIR. Clients in other namespaces need a
 # copy whose host names include this namespace. See docs/guides/high-availability.md.
 #
-# Clients on your machine need one forwarded port for each NameNode. See docs/guides/docker.md.
+# Clients outside Kubernetes need external/service-ha.yaml. For a simple put or get, they can use one
+# forwarded port for each NameNode; docs/guides/docker.md has the settings and the limits:
 #
 #   kubectl -n hdfs port-forward namenode-0 8021:8021 &
 #   kubectl -n hdfs port-forward namenode-1 8022:8021 &
@@ -42,8 +43,8 @@ data:
       <property><name>dfs.client.failover.proxy.provider.hdfs</name><value>org.apache.hadoop.hdfs.server.namenode.ha.ConfiguredFailoverProxyProvider</value></property>
       <property><name>redoubt.ha.bind-host</name><value>0.0.0.0</value></property>
       <property><name>redoubt.ha.secret.file</name><value>/etc/redoubt-ha/secret</value></property>
-      <!-- Only "kubectl port-forward" reaches this port, because it listens on loopback. -->
-      <property><name>redoubt.external.address</name><value>127.0.0.1:8021</value></property>
+      <!-- Like port 8020, this one is internal to Kubernetes until you forward or publish it. -->
+      <property><name>redoubt.external.address</name><value>0.0.0.0:8021</value></property>
       <property><name>redoubt.external.public.address.hdfs.namenode-0</name><value>localhost:8021</value></property>
       <property><name>redoubt.external.public.address.hdfs.namenode-1</name><value>localhost:8022</value></property>
       <property><name>redoubt.external.public.address.hdfs.namenode-2</name><value>localhost:8023</value></property>
@@ -155,6 +156,7 @@ spec:
       containers:
         - name: namenode
           image: redoubt:latest
+          imagePullPolicy: IfNotPresent
           args: [namenode, run, --format-if-empty, -D, dfs.ha.namenode.id=$(POD_NAME)]
           env:
             - name: POD_NAME
@@ -165,6 +167,7 @@ spec:
             capabilities: {drop: [ALL]}
           ports:
             - {name: rpc, containerPort: 8020}
+            - {name: external, containerPort: 8021}
             - {name: http, containerPort: 9870}
             - {name: group, containerPort: 8485}
           # The first start may wait for volumes and other NameNodes; later starts replay the edit
@@ -173,8 +176,11 @@ spec:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
             failureThreshold: 900
+          # The delay lets DataNodes and clients find this pod's new address before the next
+          # NameNode stops.
           readinessProbe:
             httpGet: {path: /healthz, port: http}
+            initialDelaySeconds: 60
             periodSeconds: 5
             timeoutSeconds: 5
           # Do not probe /healthz: it also fails on a NameNode that a newer one has fenced, and
@@ -243,6 +249,7 @@ spec:
       containers:
         - name: datanode
           image: redoubt:latest
+          imagePullPolicy: IfNotPresent
           args: [datanode, run]
           securityContext:
             allowPrivilegeEscalation: false
@@ -257,8 +264,11 @@ spec:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
             failureThreshold: 1800
+          # A new pod has a new address. The delay lets open writes take this DataNode back before
+          # the next one stops. Unlike minReadySeconds, it also slows down evictions.
           readinessProbe:
             httpGet: {path: /healthz, port: http}
+            initialDelaySeconds: 60
             periodSeconds: 10
             timeoutSeconds: 5
           livenessProbe:

@@ -4,11 +4,12 @@
 #   kubectl -n hdfs apply -f deploy/kubernetes/cluster.yaml
 #   kubectl -n hdfs exec namenode-0 -- fs dfsadmin -report
 #
-# Clients in the Kubernetes cluster use hdfs://namenode.hdfs:8020. Anyone who can reach the ports
-# has full access; network-policy.yaml blocks other namespaces. For high availability, use
+# Clients in the Kubernetes cluster use hdfs://namenode-client.hdfs:8020. Anyone who can reach the
+# ports has full access; network-policy.yaml blocks other namespaces. For high availability, use
 # cluster-ha.yaml instead.
 #
-# Clients on your machine use hdfs://localhost:8021 while this command runs:
+# Clients outside Kubernetes need external/service.yaml. For a simple put or get, they can use
+# hdfs://localhost:8021 while this command runs; docs/guides/docker.md has its limits:
 #
 #   kubectl -n hdfs port-forward namenode-0 8021
 apiVersion: v1
@@ -19,15 +20,19 @@ metadata:
 data:
   core-site.xml: |
     <configuration>
-      <property><name>fs.defaultFS</name><value>hdfs://namenode:8020</value></property>
+      <property><name>fs.defaultFS</name><value>hdfs://namenode-client:8020</value></property>
     </configuration>
   hdfs-site.xml: |
     <configuration>
       <property><name>dfs.namenode.name.dir</name><value>file:///var/lib/redoubt/name</value></property>
+      <property><name>dfs.namenode.rpc-address</name><value>namenode:8020</value></property>
       <property><name>dfs.namenode.rpc-bind-host</name><value>0.0.0.0</value></property>
       <property><name>dfs.namenode.http-address</name><value>0.0.0.0:9870</value></property>
-      <!-- Only "kubectl port-forward" reaches this port, because it listens on loopback. -->
-      <property><name>redoubt.external.address</name><value>127.0.0.1:8021</value></property>
+      <!-- Like port 8020, this one is internal to Kubernetes until you forward or publish it. -->
+      <property><name>redoubt.external.address</name><value>0.0.0.0:8021</value></property>
+      <property><name>redoubt.external.public.address</name><value>localhost:8021</value></property>
+      <!-- Clients wait while the NameNode restarts. -->
+      <property><name>dfs.client.retry.policy.enabled</name><value>true</value></property>
       <!-- Hadoop's client keeps writing while a DataNode is down. This also permits a single copy. -->
       <property><name>dfs.client.block.write.replace-datanode-on-failure.best-effort</name><value>true</value></property>
       <property><name>dfs.datanode.data.dir</name><value>file:///var/lib/redoubt/blocks</value></property>
@@ -49,6 +54,18 @@ spec:
   ports:
     - {name: rpc, port: 8020}
     - {name: http, port: 9870}
+---
+# The name "namenode" does not resolve while the pod is replaced, so clients get a stable address.
+# DataNodes do not use it, because a service may hide their addresses from the NameNode.
+apiVersion: v1
+kind: Service
+metadata:
+  name: namenode-client
+  labels: {app.kubernetes.io/name: redoubt, app.kubernetes.io/component: namenode}
+spec:
+  selector: {app.kubernetes.io/name: redoubt, app.kubernetes.io/component: namenode}
+  ports:
+    - {name: rpc, port: 8020}
 ---
 apiVersion: v1
 kind: Service
@@ -91,6 +108,7 @@ spec:
       containers:
         - name: namenode
           image: redoubt:latest
+          imagePullPolicy: IfNotPresent
           args: [namenode, run, --format-if-empty]
           securityContext:
             allowPrivilegeEscalation: false
@@ -98,6 +116,7 @@ spec:
             capabilities: {drop: [ALL]}
           ports:
             - {name: rpc, containerPort: 8020}
+            - {name: external, containerPort: 8021}
             - {name: http, containerPort: 9870}
           # The first start may wait for volumes and other NameNodes; later starts replay the edit
           # log.
@@ -172,6 +191,7 @@ spec:
       containers:
         - name: datanode
           image: redoubt:latest
+          imagePullPolicy: IfNotPresent
           args: [datanode, run]
           securityContext:
             allowPrivilegeEscalation: false
@@ -186,8 +206,11 @@ spec:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
             failureThreshold: 1800
+          # A new pod has a new address. The delay lets open writes take this DataNode back before
+          # the next one stops. Unlike minReadySeconds, it also slows down evictions.
           readinessProbe:
             httpGet: {path: /healthz, port: http}
+            initialDelaySeconds: 60
             periodSeconds: 10
             timeoutSeconds: 5
           livenessProbe:

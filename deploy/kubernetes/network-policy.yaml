@@ -21,3 +21,6 @@ spec:
       ports:
         - {port: 9870}
         - {port: 9864}
+    # The services in external/ need the next line. It grants full access to all pods, and to anyone
+    # who can reach those services.
+    # - ports: [{port: 8021}]

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/xml"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -72,6 +73,31 @@ func TestKubernetesManifestsAreValid(t *testing.T) {
 	}
 }
 
+// TestExternalServicesReachEveryNameNode also checks that a cluster publishes nothing by itself.
+func TestExternalServicesReachEveryNameNode(t *testing.T) {
+	for _, suffix := range []string{".yaml", "-ha.yaml"} {
+		cluster := parseKubernetesObjects(t, deployDir+"/kubernetes/cluster"+suffix)
+		for name, o := range cluster {
+			if s, ok := o.(*core.Service); ok && s.Spec.Type != "" {
+				t.Errorf("cluster%s publishes %s, although it does not authenticate", suffix, name)
+			}
+		}
+		settings := cluster["ConfigMap redoubt"].(*core.ConfigMap).Data["hdfs-site.xml"]
+		services := parseKubernetesObjects(t, deployDir+"/kubernetes/external/service"+suffix)
+		for i := range *cluster["StatefulSet namenode"].(*apps.StatefulSet).Spec.Replicas {
+			pod := fmt.Sprint("namenode-", i)
+			s, ok := services["Service "+pod+"-external"].(*core.Service)
+			if !ok || s.Spec.Selector[apps.StatefulSetPodNameLabel] != pod {
+				t.Fatalf("service%s has no service that selects %s", suffix, pod)
+			}
+			address := fmt.Sprint("0.0.0.0:", s.Spec.Ports[0].Port)
+			if !strings.Contains(settings, "redoubt.external.address</name><value>"+address) {
+				t.Errorf("cluster%s: the external port does not listen on %s", suffix, address)
+			}
+		}
+	}
+}
+
 // checkStatefulSet checks that the names referenced within a StatefulSet are defined, which the
 // Kubernetes API server does not fully validate.
 func checkStatefulSet(t *testing.T, file string, s *apps.StatefulSet, objects map[string]any) {
@@ -94,6 +120,9 @@ func checkStatefulSet(t *testing.T, file string, s *apps.StatefulSet, objects ma
 		t.Errorf("%s: %s has no storage that stays", file, s.Name)
 	}
 	for _, c := range pod.Spec.Containers {
+		if c.ImagePullPolicy != core.PullIfNotPresent {
+			t.Errorf("%s: %s would not use an image that was loaded into the node", file, s.Name)
+		}
 		ports := map[string]bool{}
 		for _, p := range c.Ports {
 			ports[p.Name] = true
