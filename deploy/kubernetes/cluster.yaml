@@ -66,6 +66,7 @@ spec:
   selector: {app.kubernetes.io/name: redoubt, app.kubernetes.io/component: namenode}
   ports:
     - {name: rpc, port: 8020}
+    - {name: http, port: 9870}
 ---
 apiVersion: v1
 kind: Service
