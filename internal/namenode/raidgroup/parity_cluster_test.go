@@ -77,6 +77,9 @@ func newParityCluster(t require.TestingT, nodes int, racks ...string) *parityClu
 // before the DataNode registers, so that its block report lists no replica that is about to vanish.
 func (pc *parityCluster) executePendingInvalidations(n *fakeNode) {
 	pc.inbox[n] = slices.DeleteFunc(pc.inbox[n], func(c protocol.Command) bool {
+		if c.Kind != protocol.CmdInvalidate {
+			return false
+		}
 		for _, b := range c.Blocks {
 			for _, disk := range n.disks {
 				if disk[b.ID].Block.GenStamp == b.GenStamp {
@@ -85,7 +88,7 @@ func (pc *parityCluster) executePendingInvalidations(n *fakeNode) {
 				}
 			}
 		}
-		return c.Kind == protocol.CmdInvalidate
+		return true
 	})
 }
 
