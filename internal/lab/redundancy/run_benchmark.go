@@ -39,9 +39,6 @@ func Run(ctx context.Context, cfg Config) (*result.Run, error) {
 		r.Rounds = r.Rounds[:n-1]
 	}
 	r.Schemes = result.SummarizeRounds(r.Rounds)
-	if cfg.Setup.Full {
-		r.Claims = evaluatePerformanceGoals(r)
-	}
 	r.Seconds = time.Since(r.Begun).Seconds()
 	if r.Interrupted != "" {
 		return r, fmt.Errorf("redundancy: %s: %w", r.Interrupted, ctx.Err())

@@ -179,12 +179,6 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 		require.Positive(t, got.Write.CPUPerByte)
 		require.Positive(t, got.Read.CPUPerByte)
 	}
-	goals := map[string]bool{}
-	for _, c := range r.Claims {
-		require.False(t, goals[c.Text], c.Text)
-		goals[c.Text] = true
-	}
-	require.Len(t, goals, 17, "every run has every goal")
 }
 
 // In the short benchmark, each injected fault must lose exactly the predicted amount of data. The
@@ -272,9 +266,6 @@ func TestFaultAffectingNoDataIsReportedUntested(t *testing.T) {
 	require.Equal(t, "no two nodes on different racks hold data of the run", r.ResultForScheme(result.None).ResultForFault(result.TwoNodes).Untested)
 	require.Len(t, r.UntestedFaults(), 1)
 	require.Equal(t, int64(64<<10), r.ResultForScheme(result.None).ResultForFault(result.Node).Survived.LostBytes)
-	for _, g := range r.Claims {
-		require.True(t, g.Missing == "not run" || g.Text == "bytes read incorrectly, in all schemes and faults", "%+v", g)
-	}
 }
 
 // A canceled run returns promptly and leaves no files behind.
@@ -299,7 +290,6 @@ func TestCanceledRunCleansUp(t *testing.T) {
 	require.Len(t, r.Schemes, 1, "what came to its end, and nothing else")
 	require.Equal(t, result.Two, r.Schemes[0].Scheme)
 	require.Empty(t, r.Schemes[0].Err)
-	require.Len(t, r.Claims, 17)
 	require.Positive(t, left[0], "a run has something left when it begins")
 	files, err := c.FS.ReadDir(c.Dir)
 	require.NoError(t, err)

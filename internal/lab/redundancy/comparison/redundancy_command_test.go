@@ -97,7 +97,6 @@ func TestCommandWritesReports(t *testing.T) {
 	require.Len(t, got.Run.Schemes, 2)
 	require.Equal(t, 2.0, got.Run.ResultForScheme(result.Two).Space.Ratio)
 	require.Len(t, got.Run.Rounds, rounds)
-	require.Len(t, got.Run.Claims, 17, "every goal has its row, measured or not")
 	for line := range strings.Lines(strings.ReplaceAll(stdout.String(), out, "") + stderr.String()) {
 		require.LessOrEqual(t, len([]rune(strings.TrimSuffix(line, "\n"))), 80, line)
 	}

@@ -114,7 +114,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	}
 	add(section{ID: "costs", Title: "Costs"}, costs, parts.lookupTables("small", "array"))
 	add(section{ID: "failures", Title: "Performance after a failure"},
-		parts.lookupCharts("speed", "time", "moved"), parts.lookupTables("slow", "latency", "goals", "notes"))
+		parts.lookupCharts("speed", "time", "moved"), parts.lookupTables("slow", "latency", "notes"))
 	add(section{ID: "fleet", Title: "Reliability model", Facts: r.describeModeledCluster(),
 		Text: "The model has the cluster of this run, with full-size hardware."},
 		parts.lookupTables("fleet", "rates", "contrast", "assumptions"), parts.lookupCharts("danger"))

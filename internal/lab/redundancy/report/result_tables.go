@@ -32,7 +32,7 @@ func (r *Report) benchmarkTables() (all []Table) {
 	all = append(all, r.injectedFaultsTable(), r.resourceCostTable())
 	if r.Run.Setup.Full {
 		all = append(all, r.throughputTable(), r.repairTable(), r.smallFilesTable(), r.slowNodeTable(),
-			r.latencyTable(), r.raidArrayTable(), r.performanceGoalsTable(), r.faultNotesTable())
+			r.latencyTable(), r.raidArrayTable(), r.faultNotesTable())
 	}
 	all = slices.DeleteFunc(all, func(t Table) bool { return len(t.Rows) == 0 && t.Groups == nil })
 	for i := range all {
@@ -321,32 +321,4 @@ func (r *Report) faultNotesTable() Table {
 		}
 	}
 	return t
-}
-
-func (r *Report) performanceGoalsTable() Table {
-	t := Table{Name: "goals", Title: "Performance goals", Head: []string{"goal", "measured", "target", "met"}, Note: "Medians."}
-	for _, c := range r.Run.Claims {
-		sign := "at least "
-		if c.UpperBound {
-			sign = "at most "
-		}
-		got, met := formatWithUnit(c.Got, c.Unit), "no"
-		switch {
-		case c.Missing != "":
-			got, met = c.Missing, emptyCell
-		case c.Busy:
-			got, met = got+busyMark, emptyCell
-		case c.Met:
-			met = "yes"
-		}
-		t.Rows = append(t.Rows, []string{c.Text, got, sign + formatWithUnit(c.Want, c.Unit), met})
-	}
-	return t
-}
-
-func formatWithUnit(x float64, unit string) string {
-	if unit == "x" {
-		return formatRatio(x)
-	}
-	return formatNumber(x) + " " + unit
 }

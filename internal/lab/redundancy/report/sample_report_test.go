@@ -38,9 +38,7 @@ var sampleValues = map[result.Scheme]struct {
 func sampleRun() *result.Run {
 	r := &result.Run{Begun: time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC), Seconds: 245,
 		Setup: result.Setup{Datanodes: 12, Racks: 6, DisksPerNode: 5, Clients: 24, DiskRate: 8e6, DiskLatency: 0.001, LinkRate: 12e6, LinkLatency: 0.0002,
-			DataBytes: 128 << 20, FileBytes: 2 << 20, BlockBytes: 1 << 20, Parity: 4, Seed: 1, CPUs: 2, Full: true},
-		Claims: []result.Goal{{Text: "writing with RAID-5 across nodes (k=4) relative to writing 3 replicas", Got: 1.41, Want: 1.3, Unit: "x", Met: true},
-			{Text: "bytes read incorrectly, in all schemes and faults", Got: 0, Want: 0, Unit: "B", UpperBound: true, Met: true}}}
+			DataBytes: 128 << 20, FileBytes: 2 << 20, BlockBytes: 1 << 20, Parity: 4, Seed: 1, CPUs: 2, Full: true}}
 	load := func(rate, net, write float64) result.Workload {
 		return result.Workload{
 			Measured:         true,

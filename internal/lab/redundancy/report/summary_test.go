@@ -13,15 +13,6 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-func TestUnreliableTimingDecidesNoGoal(t *testing.T) {
-	run := sampleRun()
-	run.Claims = []result.Goal{{Met: true, Busy: true}, {Busy: true}, {Met: true}, {}}
-	rows := New(run).performanceGoalsTable().Rows
-	for i, want := range []string{emptyCell, emptyCell, "yes", "no"} {
-		assert.Equal(t, want, rows[i][3])
-	}
-}
-
 func TestChartMovesLabelsButNotPoints(t *testing.T) {
 	points := []point{{x: 1, y: 1, label: "first"}, {x: 1, y: 1, label: "second"}}
 	svg := newScatterChart("", "", "", "", "", nil, points).wide.svg

@@ -215,7 +215,7 @@ func wrapText(s string, width int) []string { return joinWordsIntoLines(strings.
 
 // textColumns are the headers of columns that hold text rather than numbers.
 var textColumns = map[string]bool{
-	"fault": true, "details": true, "met": true, "reads": true, "goal": true, "relative to": true,
+	"fault": true, "details": true, "reads": true, "relative to": true,
 	"assumed": true, "low end": true, "high end": true, "source": true, "conclusion": true,
 }
 

@@ -65,7 +65,6 @@ type Run struct {
 	Setup   Setup          `json:"setup"`
 	Schemes []SchemeResult `json:"schemes"` // each scheme's median results over the rounds
 	Rounds  []Round        `json:"rounds"`
-	Claims  []Goal         `json:"claims"`
 	// Interrupted names the step at which the benchmark was canceled; empty if it finished.
 	Interrupted string `json:"interrupted,omitempty"`
 }
@@ -340,17 +339,4 @@ type ReadBack struct {
 	Bytes      int64 `json:"bytes"`
 	LostBytes  int64 `json:"lostBytes"`  // unreadable user data
 	WrongBytes int64 `json:"wrongBytes"` // read without error but incorrect; must be 0
-}
-
-// Goal compares one of the project's performance targets with the benchmark's measurement.
-type Goal struct {
-	Text string `json:"text"`
-	// Missing, if set, is why there is no measurement, such as "not run" or "not tested".
-	Missing    string  `json:"missing,omitempty"`
-	Got        float64 `json:"got"`
-	Want       float64 `json:"want"`
-	Unit       string  `json:"unit"` // unit of measure: "x", "%" or "MB/s"
-	UpperBound bool    `json:"most"` // whether Want is a maximum rather than a minimum
-	Met        bool    `json:"met"`
-	Busy       bool    `json:"busy,omitempty"` // measured while the host was overloaded
 }
