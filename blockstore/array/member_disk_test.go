@@ -867,6 +867,21 @@ func TestVerifyRepairsNothingWhenARebuildOvertakesIt(t *testing.T) {
 	})
 }
 
+func TestReadUsesADiskThatWasRebuiltMeanwhile(t *testing.T) {
+	runSlowRebuildTest(t, func(t *testing.T, f stallFixture, _ *eventRecorder) {
+		f.faults.SetHook(func(op faultfs.Op) (fault faultfs.Fault) {
+			if op.Kind == faultfs.Read && op.Name == "/m0/o/0/1" {
+				time.Sleep(time.Hour) // virtual time, in which the rebuild ends
+				fault.Err = syscall.EIO
+			}
+			return fault
+		})
+		report, err := f.Verify(t.Context())
+		require.NoError(t, err)
+		require.Empty(t, report.Corrupt)
+	})
+}
+
 func TestRebuildSyncsFilesTogether(t *testing.T) {
 	disk := vfs.NewMem()
 	faults := faultfs.New(disk)

@@ -296,10 +296,12 @@ func (a *Array) readStripesInDiskOrder(n *inode, state *fileState, g *stripeGrou
 	want func(r, diskIndex int) bool, infos *[maxRows]stripeReadResult, prevIO, thisIO diskIOSequencer) {
 	defer thisIO.unblockNextIOOnAllDisks()
 	var wg sync.WaitGroup
+	var asked [MaxMembers]*memberDisk
 	for p, m := range a.memberDisks() {
 		if !m.hasAllStripeUnitsOfFile(n.id) {
 			continue
 		}
+		asked[p] = m
 		some := false
 		for r := firstRow; r < endRow; r++ {
 			some = some || want(r, p)
@@ -315,6 +317,12 @@ func (a *Array) readStripesInDiskOrder(n *inode, state *fileState, g *stripeGrou
 		}
 	}
 	wg.Wait()
+	// If a rebuild has ended meanwhile, another disk may have failed or been replaced since.
+	for p, m := range a.memberDisks() {
+		if m != asked[p] && m.hasAllStripeUnitsOfFile(n.id) {
+			a.readStripeUnitsFromDisk(n, state, g, firstRow, endRow, slotMap, m, want, infos)
+		}
+	}
 }
 
 // readStripeUnitsFromDisk reads one disk's stripe units and validates their headers, but not their
