@@ -9,7 +9,7 @@ import (
 
 // Parity is never updated in place, so freeing a deleted block needs space for a new parity block
 // first. Each volume keeps that much in reserve, and does not report it as free. Only an encoding
-// that gives the space back may use it, so the reserve is there for the next one:
+// that frees as much space may use it, so the reserve is there for the next one:
 //
 //	a group is replaced on its parity node      the old parity is deleted
 //	a parity node has replicas of candidates    those replicas are deleted
