@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -88,10 +89,18 @@ func newTestCluster(t testing.TB, datanodes int, configure ...func(*Config)) *te
 	return r
 }
 
+// processStart is later than any virtual time, which begins in the year 2000.
+var processStart = time.Now()
+
+// start starts the NameNode, which wakes its periodic tasks. On virtual time, it waits for that run,
+// which could otherwise happen at any later step of the test.
 func (tc *testCluster) start() {
 	n, err := Start(ctx, tc.cfg)
 	require.NoError(tc.t, err)
 	tc.NameNode = n
+	if time.Now().Before(processStart) {
+		synctest.Wait()
+	}
 }
 
 func (tc *testCluster) stop() {
