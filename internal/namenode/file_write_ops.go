@@ -408,7 +408,7 @@ func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request,
 		if !errors.As(err, &expired) {
 			return result, err
 		}
-		closed, err := n.leases.releaseLease(ctx, expired.file)
+		closed, err := n.leases.releaseLease(ctx, expired.file, expired.holder)
 		if dfs.Is(err, dfs.NotFound) {
 			continue // the file was deleted meanwhile, and the path may name another
 		}
@@ -429,7 +429,10 @@ func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request,
 }
 
 // softLimitExpiredError signals internally that a lease has passed its soft limit.
-type softLimitExpiredError struct{ file dfs.InodeID }
+type softLimitExpiredError struct {
+	file   dfs.InodeID
+	holder string
+}
 
 func (e *softLimitExpiredError) Error() string { return "namenode: the writer's lease has expired" }
 
@@ -454,7 +457,7 @@ func (r *request) leaseConflictErrorLocked(f *namespace.Inode, path, op, holder 
 		return newLeaseConflictError(dfs.BeingCreated, op, path, holder, r.clientMachine(), "because "+holder+" is already the current lease holder.")
 	}
 	if r.n.leases.renewals.IsSoftExpired(open.Holder, r.now) {
-		return &softLimitExpiredError{f.ID}
+		return &softLimitExpiredError{f.ID, open.Holder}
 	}
 	return newLeaseConflictError(
 		dfs.BeingCreated,

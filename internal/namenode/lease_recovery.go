@@ -99,7 +99,7 @@ func (n *NameNode) ForceLeaseRecovery(ctx context.Context, c *protocol.Caller, p
 }
 
 func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, giveUp bool) (bool, error) {
-	var file dfs.InodeID
+	var open namespace.OpenFile
 	closed, err := opResultToBool(n.mutateNamespace(ctx, r, opRecoverLease, path, func(r *request) (op.Op, any, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
 			return nil, nil, err
@@ -111,11 +111,11 @@ func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, gi
 		if last, ok := n.ns.LastBlock(f.ID); giveUp && ok && last.State != protocol.BlockCompleted {
 			n.leases.recoveries.GiveUp(last.ID)
 		}
-		file = f.ID
+		open, _ = n.ns.LookupOpenFile(f.ID)
 		return nil, !f.UnderConstruction, nil
 	}))
 	if err == nil && !closed {
-		closed, err = n.leases.releaseLease(ctx, file)
+		closed, err = n.leases.releaseLease(ctx, open.ID, open.Holder)
 		switch {
 		case dfs.Is(err, dfs.NotFound): // the file was deleted meanwhile, and the path may name another
 			return n.recoverLease(ctx, r, path, giveUp)
@@ -133,24 +133,29 @@ func (m *leaseManager) trackReopenedBlock(now time.Time, b dfs.Block) {
 	m.blocks.BlockReopened(now, b)
 }
 
-// releaseLease takes the next step of a file's lease recovery, and reports whether the file is
-// closed. If it has to start a block recovery, CommitBlockSync closes the file a few seconds later.
-func (m *leaseManager) releaseLease(ctx context.Context, file dfs.InodeID) (closed bool, err error) {
+// releaseLease takes the next step in the recovery of holder's lease on a file, and reports whether
+// the file has been closed. If it has to start a block recovery, CommitBlockSync closes the file a
+// few seconds later. A writer that has reopened the file since the caller saw holder keeps it.
+func (m *leaseManager) releaseLease(ctx context.Context, file dfs.InodeID, holder string) (closed bool, err error) {
 	m.nsMu.RLock()
-	_, open := m.ns.LookupOpenFile(file)
+	open, ok := m.ns.LookupOpenFile(file)
+	if !ok || open.Holder != holder && open.Holder != recoveryHolder {
+		m.nsMu.RUnlock()
+		return true, nil
+	}
 	o, err := m.planLeaseReleaseLocked(file)
 	m.nsMu.RUnlock()
 	if err != nil || o == nil {
-		return !open, err
+		return false, err
 	}
-	return m.executeLeaseRelease(ctx, file, o)
+	return m.executeLeaseRelease(ctx, file, holder, o)
 }
 
 // executeLeaseRelease logs the planned edit, and reports whether the file is closed.
-func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID, o op.Op) (closed bool, err error) {
+func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID, holder string, o op.Op) (closed bool, err error) {
 	result, err := m.host.Propose(ctx, o)
 	if _, isClose := o.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
-		return m.releaseLease(ctx, file) // the writer has opened a block meanwhile, so start over
+		return m.releaseLease(ctx, file, holder) // the writer has opened a block meanwhile
 	}
 	if err != nil {
 		m.nsMu.RLock()
@@ -182,12 +187,9 @@ func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID
 func (m *leaseManager) releaseDeletedFileLeases(ctx context.Context, files []dfs.InodeID) {
 	for _, f := range files {
 		m.nsMu.RLock()
-		_, open := m.ns.LookupOpenFile(f)
+		open, _ := m.ns.LookupOpenFile(f)
 		m.nsMu.RUnlock()
-		if !open {
-			continue
-		}
-		if _, err := m.releaseLease(ctx, f); err != nil {
+		if _, err := m.releaseLease(ctx, f, open.Holder); err != nil {
 			m.log.Warn("cannot yet close a deleted file that is in a snapshot", "inode", f, "err", err)
 		}
 	}
@@ -344,7 +346,7 @@ func (m *leaseManager) continueLeaseRecovery(ctx context.Context, file dfs.Inode
 	if o == nil {
 		return false, err
 	}
-	return m.executeLeaseRelease(ctx, file, o)
+	return m.executeLeaseRelease(ctx, file, recoveryHolder, o)
 }
 
 // scheduleTruncateRecovery schedules the first recovery of the block that a truncate shortens.
@@ -550,7 +552,7 @@ func (m *leaseManager) releaseLeasesOfHolder(ctx context.Context, holder string)
 		if isTooEarly {
 			continue
 		}
-		if _, err := m.releaseLease(ctx, f); err != nil && !dfs.Is(err, dfs.BeingCreated) && !dfs.Is(err, dfs.LeaseExpired) {
+		if _, err := m.releaseLease(ctx, f, holder); err != nil && !dfs.Is(err, dfs.BeingCreated) && !dfs.Is(err, dfs.LeaseExpired) {
 			m.log.Warn("cannot release a lease", "holder", holder, "inode", f, "err", err)
 		}
 	}

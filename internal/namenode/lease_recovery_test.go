@@ -1,6 +1,7 @@
 package namenode
 
 import (
+	"context"
 	"math"
 	"slices"
 	"sync"
@@ -506,7 +507,7 @@ func TestRecoveryUsesGenStampOfLastPipeline(t *testing.T) {
 		lb.GenStamp = updated.GenStamp
 		r.reportReplicasBeingWritten(lb)
 
-		_, err = r.leases.executeLeaseRelease(ctx, file, plan)
+		_, err = r.leases.executeLeaseRelease(ctx, file, "w", plan)
 		require.NoError(t, err)
 		r.advanceTime(5 * time.Second)
 		primary, cmd := r.findRecoveryCommand(lb.ID)
@@ -529,7 +530,7 @@ func TestLeaseReleaseIsPlannedAgainAfterNewBlock(t *testing.T) {
 		lb := r.addBlock("/f", "w", nil)
 		r.reportReplicasBeingWritten(lb)
 
-		closed, err := r.leases.executeLeaseRelease(ctx, file, plan)
+		closed, err := r.leases.executeLeaseRelease(ctx, file, "w", plan)
 		require.NoError(t, err)
 		require.False(t, closed)
 		r.advanceTime(5 * time.Second) // the command is sent with a heartbeat response
@@ -549,7 +550,7 @@ func TestOvertakenLeaseRecoveryIsNoError(t *testing.T) {
 		require.NoError(t, err)
 		require.False(t, closed)
 		overtaken := r.leases.abandonLastBlock(r.lookupBlock(lb.ID), r.findRecoveryID()-1, false)
-		closed, err = r.leases.executeLeaseRelease(ctx, file, overtaken)
+		closed, err = r.leases.executeLeaseRelease(ctx, file, "w", overtaken)
 		require.NoError(t, err)
 		require.False(t, closed)
 	})
@@ -839,7 +840,7 @@ func TestNoRecoveryStartsUnlessTheWriterIsFenced(t *testing.T) {
 		r.nsMu.RUnlock()
 		require.NoError(t, err)
 		plan.(*op.BeginRecovery).OldHolder = "the previous writer"
-		_, err = r.leases.executeLeaseRelease(ctx, file, plan)
+		_, err = r.leases.executeLeaseRelease(ctx, file, "w", plan)
 		require.Error(t, err)
 		r.advanceTime(5 * time.Second)
 		require.Zero(t, r.countCommands(protocol.CmdRecover))
@@ -1295,6 +1296,39 @@ func TestDelayedTruncateDoesNotDisturbAnAppend(t *testing.T) {
 		r.leases.scheduleTruncateRecovery(&op.TruncateResult{File: r.stat("/f").ID, Last: b, GenStamp: cmd.RecoveryID, NewLength: 30})
 		r.sendHeartbeats()
 		require.Equal(t, 1, r.countCommands(protocol.CmdRecover))
+	})
+}
+
+// interruptedLeaseHost calls interrupt after the first edit that the leaseManager proposes.
+type interruptedLeaseHost struct {
+	leaseHost
+	once      sync.Once
+	interrupt func()
+}
+
+func (h *interruptedLeaseHost) Propose(ctx context.Context, o op.Op) (any, error) {
+	defer h.once.Do(h.interrupt)
+	return h.leaseHost.Propose(ctx, o)
+}
+
+// The lease monitor lists a holder's files once, and then logs an edit for each.
+func TestLeaseMonitorSparesAFileThatWasReopenedMeanwhile(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		files := map[string]dfs.InodeID{}
+		for _, path := range []string{"/a", "/b"} {
+			files[path] = r.createFile("root", path, "expired").ID
+		}
+		synctest.Wait()
+		r.leases.host = &interruptedLeaseHost{leaseHost: r.leases.host, interrupt: func() {
+			for path, id := range files {
+				_, err := r.Propose(ctx, &op.Close{File: id})
+				require.NoError(t, err)
+				_, _, err = r.Append(ctx, asUser("root"), path, "next", 0)
+				require.NoError(t, err)
+			}
+		}}
+		r.leases.releaseLeasesOfHolder(ctx, "expired")
+		r.readNamespace(func(ns *namespace.State) { require.Equal(t, 2, ns.LeaseCount("next")) })
 	})
 }
 
