@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -458,4 +459,35 @@ func TestLackOfDescriptorsOrQuotaIsNotAFailure(t *testing.T) {
 		mustWriteFile(t, a, "/c", randomBytes(3, 9000))
 		require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"))
 	}
+}
+
+// A rebuild keeps many files open, so it may be the one that takes the last descriptor.
+func TestRebuildSkipsNothingForLackOfDescriptors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		faults := faultfs.New(disk)
+		a := mustOpen(t, configWithSmallUnits(faults))
+		mustWriteFile(t, a, "/a", oldContents)
+		require.NoError(t, disk.Rename("/m1", "/pulled"))
+		require.True(t, a.Status().Degraded)
+		faults.SetHook(faultfs.FailOn(syscall.EMFILE, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Open && faultfs.MatchOpsUnderDir("/m2/o")(op)
+		}))
+		require.NoError(t, a.Replace("/m1", "/m1"))
+		synctest.Wait()
+		faults.SetHook(nil)
+		require.NoError(t, a.WaitRebuild(t.Context()))
+		requireDurableFile(t, disk, "/a", oldContents)
+		require.Zero(t, a.Status().CorruptStripes)
+	})
+}
+
+func TestLackOfDescriptorsIsNotCorruption(t *testing.T) {
+	faults := faultfs.New(newFSWithArrayAndOneFile(t, 3))
+	a := mustOpen(t, configWithDisksOnOneFS(faults, 3))
+	faults.SetHook(faultfs.FailOn(syscall.EMFILE, func(op faultfs.Op) bool { return op.Kind == faultfs.Open }))
+	_, err := vfs.ReadFile(a, "/a", 1<<20)
+	require.ErrorIs(t, err, syscall.EMFILE)
+	require.ErrorIs(t, a.VerifyFile(t.Context(), "/a", nil), syscall.EMFILE)
+	require.Zero(t, a.Status().CorruptStripes)
 }

@@ -452,6 +452,9 @@ func (a *Array) rebuildStripeGroup(
 		if length == 0 {
 			continue
 		}
+		if err := input.infos[r].checkDescriptors(); err != nil {
+			return written, corrupt, err
+		}
 		a.markBadStripeUnits(input.g, n.id, r, &input.infos[r])
 		if _, err := a.reconstructStripeUnit(input.g, n.id, r, &input.infos[r], length); err != nil {
 			corrupt = true

@@ -58,6 +58,8 @@ type unitInfo struct {
 	// numbers, even across a crash.
 	writeSeq uint64
 	state    unitState
+	// lacksDescriptor means that the unit is bad only because its file could not be opened for now.
+	lacksDescriptor bool
 }
 
 type unitState uint8
@@ -180,6 +182,17 @@ type stripeReadResult struct {
 	writeSeq uint64 // highest write sequence number among the stripe's units
 	fill     int64
 	err      error // why the stripe is unreadable
+}
+
+// checkDescriptors returns an error if a unit was not read for lack of a file descriptor. The stripe
+// may then be intact, even if it cannot be reconstructed.
+func (r *stripeReadResult) checkDescriptors() error {
+	for _, u := range r.units {
+		if u.lacksDescriptor {
+			return fmt.Errorf("array: cannot open a stripe unit: %w", syscall.EMFILE)
+		}
+	}
+	return nil
 }
 
 // markBadStripeUnits marks the units of a stripe that fail their checksum, and the units whose
@@ -349,7 +362,7 @@ func (a *Array) readStripeUnitsFromDisk(n *inode, state *fileState, g *stripeGro
 		for i := r; i < to; i++ {
 			have := int64(got) - int64(i-r)*stride
 			if err != nil && err != io.EOF && have < stride {
-				infos[i].units[m.diskIndex].state = unitBad
+				infos[i].units[m.diskIndex] = unitInfo{state: unitBad, lacksDescriptor: isOutOfResources(err)}
 				continue
 			}
 			u := a.decodeStripeUnitHeader(p[int64(i-r)*stride:], have, m.diskIndex, n.id, g.first+int64(i))
@@ -459,6 +472,9 @@ func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripe
 	}
 	if !complete() {
 		if _, err := a.reconstructStripeUnit(g, n.id, row, x, need); err != nil {
+			if x.err = x.checkDescriptors(); x.err != nil {
+				return
+			}
 			x.err = fmt.Errorf("array: file %x: %w: %w", n.id, err, syscall.EIO)
 			a.recordCorruptStripe(n)
 		}

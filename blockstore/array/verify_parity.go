@@ -225,6 +225,9 @@ func (a *Array) verifyStripeGroup(n *inode, state *fileState, firstStripe int64,
 // verifyStripe checks a stripe that has been read, and repairs a single bad unit in place. The
 // overwrite is crash-safe: the unit is already bad, so a torn write makes nothing worse.
 func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int, minStripeLen int64, v fileView, result *stripeReadResult, rep *Report) error {
+	if err := result.checkDescriptors(); err != nil {
+		return err
+	}
 	stripe := g.first + int64(row)
 	a.markBadStripeUnits(g, n.id, row, result)
 	for p := range result.units {
