@@ -100,7 +100,7 @@ const similarFactor = 1.5
 // Ratio is a measure of one scheme divided by that of another. It is 1 if both are zero.
 type Ratio struct {
 	Assumed   float64 // at the assumed failure rates
-	Low, High float64 // the extremes over their plausible range
+	Low, High float64 // the extremes among those rates and the ends of their plausible ranges
 	Order     Order
 	// DependsOn names the assumptions that reverse the order most often, if Order is Depends. The
 	// first matters most.

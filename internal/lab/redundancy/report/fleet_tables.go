@@ -56,7 +56,8 @@ func newEqualCostTable(c *fleet.Comparison) Table {
 	t := Table{
 		Name: "equal-cost", Title: "Loss relative to software at equal or lower cost",
 		Head: []string{"scheme", "relative to", "annual risk", "expected loss"},
-		Note: "Each ratio is for the assumed failure rates, followed by its extremes over their plausible range.",
+		Note: "Each ratio is for the assumed failure rates, followed by its range " +
+			"at their plausible extremes.",
 	}
 	describe := func(e *fleet.SchemeEstimate) string { return e.Scheme.Title() + " (" + formatRatio(e.Overhead) + ")" }
 	for _, scheme := range []result.Scheme{result.RAIDNode, result.RAIDReplicas} {
@@ -79,7 +80,8 @@ func newEqualCostTable(c *fleet.Comparison) Table {
 func (r *Report) contrastTable() Table {
 	t := Table{
 		Name: "contrast", Title: "Loss relative to a software scheme", Head: []string{"scheme", "annual risk", "expected loss", "conclusion"},
-		Note: "Each ratio is for the assumed failure rates, followed by its extremes over their plausible range. " +
+		Note: "Each ratio is for the assumed failure rates, followed by its range " +
+			"at their plausible extremes. " +
 			"A scheme is safer only if neither ratio ever exceeds 1.",
 	}
 	baseline := r.Fleet.FindBaseline()

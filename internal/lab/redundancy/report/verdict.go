@@ -15,14 +15,14 @@ import (
 // of its claims over the whole plausible range of the failure rates.
 const defaultVerdict = "Use software redundancy if you have several machines. Hardware-style " +
 	"RAID-5 survives a disk, but not its machine: parity across machines takes the same space, " +
-	"and is expected to lose 30 to 750 times less data. Two replicas on arrays do survive a " +
+	"and is expected to lose at least 30 times less data. Two replicas on arrays do survive a " +
 	"machine, but erasure coding (RS-6-3) is expected to lose less, and stores large files in 60%" +
 	" of the space. Arrays are the choice for a single machine, and rebuild a disk without the " +
 	"network."
 
 // ratiosIntroduction replaces the verdict for other clusters. The ratios follow it.
 const ratiosIntroduction = "The ratios below divide the loss with arrays by that of the best software " +
-	"scheme that takes no more space. Their ranges cover all plausible failure rates."
+	"scheme that takes no more space. Their ranges are for the ends of the plausible rates."
 
 // noVerdict replaces the verdict and the recommendations if the cluster has misbehaved.
 const noVerdict = "There is no verdict, because a live fault did not have the expected result."

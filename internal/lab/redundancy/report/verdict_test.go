@@ -23,17 +23,37 @@ func compareSchemes(change func(*fleet.Cluster), schemes ...result.Scheme) *flee
 
 func failOnlyDisks(c *fleet.Cluster) { c.NodeAFR, c.RackAFR, c.OutagesPerYear = 0, 0, 0 }
 
+// findLeastLossRatio divides the expected loss of a by that of b, with each failure rate at its
+// ends and at its assumed value. The ends alone do not suffice: a ratio can peak between them.
+func findLeastLossRatio(t *testing.T, c *fleet.Comparison, a, b result.Scheme) float64 {
+	clusters := []fleet.Cluster{c.Cluster}
+	for _, assumption := range fleet.Assumptions() {
+		for _, cluster := range clusters {
+			low, high := assumption.FindRange(cluster)
+			clusters = append(clusters, low, high)
+		}
+	}
+	least := math.Inf(1)
+	for _, cluster := range clusters {
+		x, err := cluster.Estimate(c.LookUp(a).Layout)
+		require.NoError(t, err)
+		y, err := cluster.Estimate(c.LookUp(b).Layout)
+		require.NoError(t, err)
+		least = min(least, x.LostShare()/y.LostShare())
+	}
+	return least
+}
+
 func TestDefaultVerdictHoldsOverThePlausibleRange(t *testing.T) {
 	c := compareSchemes(func(*fleet.Cluster) {}, result.Schemes()...)
 	require.Equal(t, defaultVerdict, chooseVerdict(c))
 	divideSpace := func(a, b result.Scheme) float64 { return c.LookUp(a).Overhead / c.LookUp(b).Overhead }
 
 	assert.InDelta(t, 1, divideSpace(result.RAIDCluster, result.RAIDNode), 0.005)
-	loss := c.CompareLoss(result.RAIDNode, result.RAIDCluster).Loss
-	low, high := 10*math.Floor(loss.Low/10), 10*math.Ceil(loss.High/10) // rounded outward
-	assert.Contains(t, defaultVerdict, fmt.Sprintf(" %g to %g times less", low, high))
+	least := findLeastLossRatio(t, c, result.RAIDNode, result.RAIDCluster)
+	assert.Contains(t, defaultVerdict, fmt.Sprintf(" at least %g times less", 10*math.Floor(least/10)))
 
-	assert.Equal(t, fleet.Lower, c.CompareLoss(result.RS63, result.RAIDReplicas).Loss.Order)
+	assert.Greater(t, findLeastLossRatio(t, c, result.RAIDReplicas, result.RS63), 1.0)
 	assert.Contains(t, defaultVerdict, fmt.Sprintf(" %.0f%% of the space", 100*divideSpace(result.RS63, result.RAIDReplicas)))
 
 	readWords := func(page string) string {
