@@ -21,6 +21,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
+	"redoubt/internal/wire/netlimit"
 	"redoubt/vfs"
 )
 
@@ -905,6 +906,32 @@ func TestRebuildSyncsFilesTogether(t *testing.T) {
 	for i := range 20 {
 		requireDurableFile(t, disk, fmt.Sprint("/", i), oldContents)
 	}
+}
+
+func TestRebuildLeavesDescriptorsForClients(t *testing.T) {
+	disk := vfs.NewMem()
+	faults := faultfs.New(disk)
+	a := mustOpen(t, configWithSmallUnits(faults))
+	for i := range netlimit.Reserved {
+		mustWriteFile(t, a, fmt.Sprint("/", i), oldContents)
+	}
+	require.NoError(t, disk.Rename("/m1", "/pulled"))
+	require.True(t, a.Status().Degraded)
+	faults.ResetTrace()
+	require.NoError(t, errors.Join(a.Replace("/m1", "/m1"), a.WaitRebuild(t.Context())))
+	open, peak := 0, 0
+	for _, op := range faults.Trace() {
+		switch {
+		case !strings.HasPrefix(op.Name, "/m1/o/"):
+		case op.Kind == faultfs.Sync: // files that are synced together are all open
+			open++
+		case op.Kind == faultfs.Close:
+			open = 0
+		}
+		peak = max(peak, open)
+	}
+	require.Positive(t, peak)
+	require.LessOrEqual(t, peak, netlimit.Reserved/2)
 }
 
 // Each of these units has valid checksums, but is not the one that belongs there.

@@ -14,10 +14,11 @@ import (
 )
 
 // A rebuild syncs the new disk and saves its progress in the superblocks after this many bytes or
-// files, whichever comes first. It keeps that many files open, and a restart repeats that much work.
+// files, whichever comes first. A restart repeats that much work. Until the sync, each file holds
+// up to two descriptors, of the 256 that a server keeps from its connections.
 const (
 	rebuildSaveBytes = 64 << 20
-	rebuildSaveFiles = 256
+	rebuildSaveFiles = 64
 )
 
 // rebuilder reconstructs the contents of a new disk from the other disks. It processes files in ID
