@@ -140,12 +140,16 @@ func startCluster(t *testing.T, bin string, nameNodes int) *cluster {
 
 // newCluster is like startCluster, but starts no server.
 func newCluster(t *testing.T, bin string, nameNodes int) *cluster {
-	servers, err := process.NewCluster(process.ClusterConfig{
+	return newClusterFromConfig(t, process.ClusterConfig{
 		Dir: t.TempDir(), NameNodes: nameNodes, DataNodes: 4, Programs: bin,
 		Settings: []string{"dfs.heartbeat.interval=300ms", "dfs.namenode.safemode.extension=0",
 			"dfs.namenode.fs-limits.min-block-size=1k", "dfs.namenode.checkpoint.txns=500",
 			"redoubt.raid.encode.delay=1s"},
 	})
+}
+
+func newClusterFromConfig(t *testing.T, cfg process.ClusterConfig) *cluster {
+	servers, err := process.NewCluster(cfg)
 	require.NoError(t, err)
 	testbin.KillOnCleanup(t, servers)
 	c := &cluster{Cluster: servers, t: t, direct: map[*process.Server]*client.Client{}}
@@ -286,18 +290,44 @@ func (c *cluster) describeTree(root string) (lines []string) {
 
 func TestUpgradeDowngradeAndRollback(t *testing.T) {
 	skipUnlessLong(t)
-	t.Run("previous release", func(t *testing.T) { testUpgradeFrom(t, buildPreviousRelease(t)) })
+	t.Run("previous release", func(t *testing.T) {
+		testUpgrade(t, startCluster(t, buildPreviousRelease(t), 3))
+	})
 	t.Run("lower feature level", func(t *testing.T) {
 		skipUnlessAll(t)
-		testUpgradeFrom(t, buildAtLowerLevel(t))
+		testUpgrade(t, startCluster(t, buildAtLowerLevel(t), 3))
+	})
+	t.Run("three machines of 0.4.0", func(t *testing.T) {
+		skipUnlessAll(t)
+		const release = "b9f71086cf16538ced51fc4d1d3bd13a896cce8e"
+		testUpgrade(t, startThreeMachines(t, buildRevision(t, release)))
 	})
 }
 
-// testUpgradeFrom upgrades, downgrades and rolls back a cluster of the servers in previous.
-func testUpgradeFrom(t *testing.T, previous string) {
-	current := t.TempDir()
+// startThreeMachines starts three NameNodes and three DataNodes with default timeouts, so no
+// pipeline has a spare. One DataNode has only an array, and /b uses RAID-5 across nodes.
+func startThreeMachines(t *testing.T, bin string) *cluster {
+	disks := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	c := newClusterFromConfig(t, process.ClusterConfig{
+		Dir: t.TempDir(), NameNodes: 3, DataNodes: 3, Programs: bin,
+		Settings: []string{"dfs.namenode.fs-limits.min-block-size=1k",
+			"redoubt.raid.encode.delay=1s"},
+	})
+	c.config.Write.BestEffort = false
+	dn := c.DataNodes[2]
+	dn.Settings = append(dn.Settings, "dfs.datanode.data.dir=raid5:"+strings.Join(disks, ","))
+	require.NoError(t, c.Start(t.Context()))
+	c.waitUntilReady()
+	c.writeSampleFiles("/old")
+	require.NoError(t, c.admin.Mkdirs(t.Context(), "/b", client.MkdirsOptions{}))
+	require.NoError(t, c.admin.SetStoragePolicy(t.Context(), "/b", "RAID5-2"))
+	return c
+}
+
+// testUpgrade upgrades, downgrades and rolls back a running cluster.
+func testUpgrade(t *testing.T, c *cluster) {
+	previous, current := c.NameNodes[0].Programs, t.TempDir()
 	testbin.InstallBinaries(t, current, "namenode", "datanode")
-	c := startCluster(t, previous, 3)
 	loads := []*workload.Workload{c.newLoad("/a"), c.newLoad("/b")}
 
 	t.Log("upgrade and downgrade")
@@ -327,6 +357,10 @@ func testUpgradeFrom(t *testing.T, previous string) {
 	require.Equal(t, prepared, c.describeTree("/"))
 
 	t.Log("upgrade and finalize")
+	writer := c.openClient(c.config.NameNodes...)
+	open, err := writer.Create(t.Context(), "/open", client.CreateOptions{})
+	require.NoError(t, err)
+	writeAndSync(t, open, "old")
 	c.runUnderLoad([]*workload.Workload{c.newLoad("/c")}, func() {
 		c.runStep(client.RollingPrepare)
 		c.install(current, c.Servers()...)
@@ -334,5 +368,10 @@ func testUpgradeFrom(t *testing.T, previous string) {
 		c.runStep(client.RollingFinalize)
 		require.Equal(t, client.RollingNone, c.runStep(client.RollingQuery))
 	})
+	writeAndSync(t, open, ", new")
+	require.NoError(t, open.Close())
+	data, err := fs.ReadFile(c.admin.FS(t.Context(), "/"), "open")
+	require.NoError(t, err)
+	require.Equal(t, "old, new", string(data))
 	t.Log(c.succeeded.Load(), "operations succeeded")
 }
