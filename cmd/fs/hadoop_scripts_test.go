@@ -245,7 +245,8 @@ func TestAdvisedCommandsRun(t *testing.T) {
 	h.runShellSteps([]shellStep{
 		{"bin/hdfs namenode -conf etc/hadoop/other.xml" + follow, 0, `formatted \S+/other `},
 		{"PATH= bin/hdfs --daemon start namenode" + follow, 0, `formatted \S+/dfs/name `},
-		{"bin/hdfs namenode --name-dir 'old name'" + follow, 0, `Imported into \S*old name `},
+		{"bin/hdfs namenode --name-dir 'old name'" + follow, 0,
+			`(?s)Imported into \S*old name .*: bin/hdfs namenode run .*dir=old name'\n`},
 	})
 }
 

@@ -63,7 +63,8 @@ func runImport(ctx context.Context, a *program.App, args []string) int {
 		return a.ReportFailure("import", err, program.ExitFailed)
 	}
 	if !c.dryRun {
-		fmt.Fprintf(a.Stdout, "Start the NameNode with: %s run\n", a.InvocationName())
+		fmt.Fprintf(a.Stdout, "Start the NameNode with: %s run%s\n",
+			a.InvocationName(), a.FormatConfigFlags())
 	}
 	return program.ExitOK
 }
