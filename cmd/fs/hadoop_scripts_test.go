@@ -283,6 +283,8 @@ func TestCommandsFailIfTheyCannotDoTheirWork(t *testing.T) {
 		{"hdfs namenode -format && hdfs namenode -upgradeOnly", 0, `no upgrade step is needed`},
 		{"hdfs secondarynamenode -checkpoint force", 1, `-saveNamespace`},
 		{"hdfs --daemon start zkfc -D a=b && hdfs --daemon status zkfc", 0, `is running`},
+		{"start-dfs.sh --help", 0, `^Usage: start-dfs.sh .*\n$`},
+		{"stop-dfs.sh -h", 0, `^Usage: stop-dfs.sh .*\n$`},
 		{"hdfs --workers version", 1, `--workers needs --daemon`},
 		{"hdfs --workers --hosts some --daemon stop datanode", 1, `--hosts: .*no such file`},
 		{"echo localhost > etc/hadoop/some && hdfs --workers --hosts some --daemon status zkfc", 0, `is running`},

@@ -214,6 +214,8 @@ All commands of fs work too:
 
 `
 
+func isHelpOption(arg string) bool { return arg == "--help" || arg == "-help" || arg == "-h" }
+
 // rejectDaemonAction reports that args name no server, and returns the exit code.
 func (in *invocation) rejectDaemonAction(args []string) int {
 	var names []string
@@ -238,7 +240,7 @@ func (in *invocation) runSubcommand(ctx context.Context, args []string) int {
 		fmt.Fprintf(in.Stderr, "%s: --workers needs --daemon; run other commands with ssh\n", in.name)
 		return cli.ExitFailed
 	}
-	if len(args) == 0 || args[0] == "--help" || args[0] == "-help" || args[0] == "-h" {
+	if len(args) == 0 || isHelpOption(args[0]) {
 		fmt.Fprintf(in.Stdout, usage, in.name)
 		return in.fs(ctx, in.Env, []string{"--help"})
 	}

@@ -44,6 +44,10 @@ func (in *invocation) resolveWorkersFile() error {
 
 // startOrStopCluster implements start-dfs.sh, stop-dfs.sh and their -all.sh variants.
 func (in *invocation) startOrStopCluster(ctx context.Context, args []string) int {
+	if slices.ContainsFunc(args, isHelpOption) {
+		fmt.Fprintf(in.Stdout, "Usage: %s [--config DIR] [NAMENODE-OPTION...]\n", in.name)
+		return 0
+	}
 	doing := "Starting"
 	in.daemon = "start"
 	if strings.HasPrefix(in.name, "stop") {
