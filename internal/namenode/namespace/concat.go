@@ -95,6 +95,7 @@ func (s *State) concatFiles(target uint32, sources []uint32, timeMillis int64) {
 		s.tree.DetachInode(i)
 		if retain {
 			s.history.copyBlockListForSnapshots(i)
+			s.history.sealLastBlockIfItBecomesShort(i, target)
 		}
 		s.unproven.moveUnprovenBlocks(dfs.InodeID(s.tree.InodeAt(i).ID()), dfs.InodeID(s.tree.InodeAt(target).ID()), s.tree.InodeAt(target).Size())
 		// Detach the blocks first, so that they are not freed with the source.

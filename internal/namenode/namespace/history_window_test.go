@@ -12,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/inode"
 	"redoubt/internal/namenode/namespace/op"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/long"
 	"redoubt/internal/test/property"
@@ -290,4 +291,21 @@ func TestFormerMiddleBlockIsSealedWhileInHistoryWindow(t *testing.T) {
 		require.False(t, h.s.SnapshotRequiresAppendToNewBlock(file))
 		require.Zero(t, h.s.history.snap.window.deletedAt.Len())
 	}
+}
+
+func TestFormerMiddleBlockIsSealedWhenConcatMakesItShort(t *testing.T) {
+	h := newHistoryWindowTest(t, nil)
+	h.afterOp = nil
+	h.enableSealedBlocks()
+	h.createAutoRestorePoint()
+	source := h.writeFile("/source", 1<<20+100)
+	h.mustApply(&op.Truncate{File: source, Length: 1 << 20})
+	h.mustApply(&op.Create{Parent: dfs.RootInodeID, Names: []string{"target"}, Owner: "u",
+		Holder: "writer", Flags: protocol.CreateFlagCreate, Replication: 3, BlockSize: 2 << 20})
+	target := h.inodeID("/target")
+	h.mustApply(&op.Close{File: target, Holder: "writer"})
+	h.mustApply(&op.Concat{Target: target, Sources: []dfs.InodeID{source}})
+	require.True(t, h.s.SnapshotRequiresAppendToNewBlock(target))
+	require.NoError(t, h.s.CheckInvariants())
+	h.replayAndCompareDigest()
 }
