@@ -121,3 +121,29 @@ func TestOnlyParityUsesItsReserve(t *testing.T) {
 	require.NoError(t, writePackets(w, data, 0, 64<<10))
 	require.NoError(t, w.Close())
 }
+
+// Redoubt's client announces no length, and neither does an appender.
+func TestShortWritesLeaveTheParityReserve(t *testing.T) {
+	const length = 200 << 10
+	disk := vfs.NewMem()
+	disk.SetCapacity(10 * length)
+	s := openTestStore(t, testConfig(disk, "/v"))
+	s.ReserveSpaceForParity(length)
+	data := patternBytes(length)
+	var writers []*Writer
+	for id := range uint64(12) {
+		w, err := s.Create(CreateOptions{Block: testBlock(id+1, 1)})
+		require.NoError(t, err)
+		writers = append(writers, w)
+	}
+	for _, w := range writers {
+		if err := writePackets(w, data, 0, 64<<10); err != nil {
+			require.Equal(t, dfs.NoSpace, dfs.ErrorKind(err))
+		}
+		require.NoError(t, w.Close())
+	}
+	w, err := s.Create(CreateOptions{Block: testBlock(99, 1), Expected: length, MayUseReserve: true})
+	require.NoError(t, err)
+	require.NoError(t, writePackets(w, data, 0, 64<<10))
+	require.NoError(t, w.Close())
+}

@@ -519,23 +519,26 @@ func (r *replica) removeFilesLocked() error {
 	return err
 }
 
-// reserveCheckInterval is the number of bytes after which a writer that has reserved no space, such
-// as an appender, checks the free space again.
+// reserveCheckInterval is the number of bytes that a writer that has announced no length, such as
+// an appender, reserves at a time, and so can write before it checks the free space again.
 const reserveCheckInterval = 256 << 10
 
 // checkParityReserveLocked returns dfs.NoSpace if the replica, by growing to end bytes, is about to
 // take the space that is reserved for parity.
 func (w *Writer) checkParityReserveLocked(end int64) error {
-	v, written := w.r.vol, w.r.written
-	if end <= w.expected || end/reserveCheckInterval == written/reserveCheckInterval || v.parityReserve.Load() == 0 {
+	v, growth := w.r.vol, end-max(w.expected, w.r.written)
+	if growth <= 0 || v.parityReserve.Load() == 0 {
 		return nil
 	}
 	available, err := v.availableSpace(false)
 	if err != nil {
 		return w.s.handleIOError(v, "query free space", err)
 	}
-	if available < end-written {
+	if available < growth {
 		return dfs.Errorf(dfs.NoSpace, "Out of space: %s is full", v.dir)
+	}
+	if available >= dataAndMetaFileSize(growth+reserveCheckInterval) {
+		w.expected = end + reserveCheckInterval
 	}
 	return nil
 }
