@@ -42,6 +42,10 @@ func (n *NameNode) explainRetainedFiles() string {
 	if counts.Points > 0 {
 		text += "Restore points retain them too: run fs dfsadmin -restorePoint list, and fs dfsadmin -restorePoint delete NAME. "
 	}
+	if counts.DeletedDataBlocks > 0 {
+		text += "Parity groups retain them until a new parity block is written: if that does not " +
+			"happen within minutes, free the space of one block on the disk of each DataNode. "
+	}
 	return text
 }
 

@@ -2,6 +2,7 @@ package namenode
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +23,18 @@ func TestLowSpaceRemedyNamesOnlyWhatRetainsFiles(t *testing.T) {
 	tc.snapshotDir("/", "s")
 	require.NoError(t, tc.CreateRestorePoint(ctx, root, "p"))
 	require.Regexp(t, "-deleteSnapshot.*-restorePoint delete", tc.explainRetainedFiles())
+}
+
+// A disk that another program or release 0.4.0 has filled has no reserve for the new parity.
+func TestLowSpaceRemedyNamesParityGroups(t *testing.T) {
+	runRAIDTest(t, 5, func(t *testing.T, r *raidTestCluster) {
+		blocks := slices.Concat(r.putFile("/r/a", kib), r.putFile("/r/b", kib, kib, kib))
+		r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(blocks) })
+		require.NotContains(t, r.explainRetainedFiles(), "Parity groups")
+		_, err := r.Delete(ctx, asUser("root"), "/r/a", false)
+		require.NoError(t, err)
+		require.Contains(t, r.explainRetainedFiles(), "Parity groups")
+	})
 }
 
 // Another process takes all free space whenever there is some, and a client keeps retrying.
