@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"strings"
 	"sync"
 
 	"redoubt/dfs"
@@ -166,9 +167,21 @@ func (v *volume) listFinalizedDirs() (leaves []string, err error) {
 	return leaves, nil
 }
 
+// sweepReplicaDir lists a directory of replicas, and removes the temporary files that an
+// interrupted Publish of a meta file has left there.
+func (v *volume) sweepReplicaDir(dir string) ([]vfs.Entry, error) {
+	entries, err := v.fs.ReadDir(dir)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name, ".blk_") && strings.Contains(e.Name, metaSuffix) {
+			_ = v.fs.Remove(path.Join(dir, e.Name)) // a failed removal is retried at the next start
+		}
+	}
+	return entries, err
+}
+
 // listRBWFilesByBlock returns the files under rbw/, grouped by block.
 func (s *Store) listRBWFilesByBlock(v *volume) (map[dfs.BlockID]*blockFiles, error) {
-	entries, err := v.fs.ReadDir(v.pool + "/rbw")
+	entries, err := v.sweepReplicaDir(v.pool + "/rbw")
 	if err != nil {
 		return nil, err
 	}
@@ -212,7 +225,7 @@ func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.Bloc
 	if err := v.fs.SyncDir(dir); err != nil && !isDiskFull(err) {
 		return err
 	}
-	entries, err := v.fs.ReadDir(dir)
+	entries, err := v.sweepReplicaDir(dir)
 	if err != nil {
 		return err
 	}

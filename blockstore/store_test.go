@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"slices"
 	"syscall"
@@ -163,6 +164,26 @@ func TestFinalizedReplicaIsReadableAfterRestart(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(patternBytes(70000), got))
 	require.Len(t, append(s.Replicas(vols[0].Storage), s.Replicas(vols[1].Storage)...), 7)
+}
+
+func TestStartupRemovesFilesOfInterruptedPublish(t *testing.T) {
+	disk := vfs.NewMem()
+	s := openTestStore(t, testConfig(disk, "/d"))
+	writeReplica(t, s, 1, 5, patternBytes(3000))
+	v := s.volumes()[0]
+	require.NoError(t, s.Close())
+	published := []string{v.metaPath(1, 5, inFinalized), v.metaPath(2, 5, inRBW), v.stoppedFilePath()}
+	for _, name := range published {
+		f, err := disk.Create(vfs.TempFileName(name, 7))
+		require.NoError(t, err)
+		require.NoError(t, f.Close())
+	}
+	s = openTestStore(t, testConfig(disk, "/d"))
+	require.Len(t, s.Replicas(v.storage), 1)
+	for _, name := range published {
+		_, err := disk.Stat(vfs.TempFileName(name, 7))
+		require.ErrorIs(t, err, fs.ErrNotExist, name)
+	}
 }
 
 // A write pipeline drops a DataNode and later adds it again. The DataNode's leftover replica is

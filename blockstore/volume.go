@@ -324,7 +324,8 @@ func (v *volume) prepareDirectories() error {
 			return err
 		}
 	}
-	if err := vfs.RemoveStaleTempFiles(v.fs, v.pool, scrubFile); err != nil {
+	stopped := path.Base(v.stoppedFilePath())
+	if err := vfs.RemoveStaleTempFiles(v.fs, v.pool, scrubFile, stopped); err != nil {
 		return err
 	}
 	if err := v.loadQuarantine(); err != nil {
