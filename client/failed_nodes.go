@@ -110,8 +110,8 @@ func (r *recentFailures) add(nodes ...*dfs.DataNodeInfo) {
 //
 // It also avoids the DataNodes that have failed recently, if they have substitutes. If they have
 // none, they get a second chance, since they may have recovered. After a second failure, they are
-// used only if no block can be allocated without them, or if several have failed and a single other
-// one is left. Otherwise each block would wait for a timeout.
+// used only if no block can be allocated without them, or if several have failed, the excluded ones
+// among them, and a single other one is left. Otherwise each block would wait for a timeout.
 func (w *Writer) addBlockAvoidingFailures(exclude []*dfs.DataNodeInfo, count int) (*dfs.LocatedBlock, error) {
 	r := &w.recentFailures
 	if time.Since(r.last) > failedNodeExclusionTime {
@@ -120,8 +120,9 @@ func (w *Writer) addBlockAvoidingFailures(exclude []*dfs.DataNodeInfo, count int
 	if len(r.nodes) == 0 {
 		return w.addBlock(exclude)
 	}
-	if located, err := w.addBlock(slices.Concat(exclude, r.nodes)); err == nil {
-		if len(located.Locs) >= count || r.wasRetried && (len(located.Locs) > 1 || len(r.nodes) == 1) {
+	failed := slices.Concat(exclude, r.nodes)
+	if located, err := w.addBlock(failed); err == nil {
+		if len(located.Locs) >= count || r.wasRetried && (len(located.Locs) > 1 || len(failed) == 1) {
 			return located, nil
 		}
 		if err := w.abandonBlock(blockRefWithToken(located)); err != nil {

@@ -289,3 +289,16 @@ func TestWriterRarelyRetriesBrokenDataNode(t *testing.T) {
 		require.Less(s.t, s.lastBlock().GenStamp, before+15)
 	})
 }
+
+// A writer avoids a DataNode that has failed twice, but not at the price of a single copy.
+func TestNewBlockUsesReturnedDataNodeIfAnotherFails(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		end := s.failWithENOSPC(faultfs.Create, s.DataNodes[0])
+		s.writeAndFlush(3 * BlockSize)
+		end()
+		defer s.failWithENOSPC(faultfs.Create, s.DataNodes[1])()
+		s.writeAndFlush(100)
+		require.ElementsMatch(s.t, []*Node{s.DataNodes[0], s.DataNodes[2]}, s.pipeline())
+	})
+}
