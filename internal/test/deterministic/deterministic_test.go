@@ -201,6 +201,30 @@ func TestSideEffectsDoNotChangeChoices(t *testing.T) {
 	}
 }
 
+// A select visits its channels in the order of their addresses, which garbage collection changes.
+func TestAddressesDoNotChangeOrderOfTimers(t *testing.T) {
+	SkipUnlessEnabled(t)
+	recordFirstToFire := func(swap bool) string {
+		return formatSeededResult(t, 1, func() any {
+			var winners []int
+			for range 100 {
+				a, b := time.NewTimer(time.Second).C, time.NewTimer(time.Second).C
+				if swap {
+					a, b = b, a
+				}
+				select {
+				case <-a:
+					winners = append(winners, 0)
+				case <-b:
+					winners = append(winners, 1)
+				}
+			}
+			return winners
+		})
+	}
+	assert.Equal(t, recordFirstToFire(false), recordFirstToFire(true))
+}
+
 func TestPoolIsEmptiedOnlyBetweenRuns(t *testing.T) {
 	SkipUnlessEnabled(t)
 	var pool sync.Pool

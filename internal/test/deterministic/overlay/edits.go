@@ -77,6 +77,11 @@ var edits = []edit{
 	insertAfter("runtime/time.go", "t.rand = cheaprand()",
 		"; if seeded.bubble != nil { t.rand = uint32(seeded.timers.next()) }"),
 
+	// Edits that make a select start its timers in the order of polling, instead of by address.
+	insertBefore("runtime/select.go", "// pass 2 - enqueue on all chans",
+		"for _, i := range pollorder { if c := scases[i].c; c.timer != nil { blockTimerChan(c) } } "),
+	replace("runtime/select.go", "\t\t\tblockTimerChan(c)\n", "\n"),
+
 	// Make sync.Mutex use virtual time to detect starvation.
 	insertAfter("runtime/sema.go", "func internal_sync_nanotime() int64 {",
 		" if seeded.schedules(getg()) { return seeded.bubble.now }"),
