@@ -51,7 +51,8 @@ func TestHadoopScriptsRunRedoubtWithShellProfile(t *testing.T) {
 
 	run("hdfs namenode -format; cp -r dfs/name before; mkdir shellprofile.d; mv redoubt.sh shellprofile.d")
 	for _, script := range []string{
-		"! hdfs namenode", "! yes | hdfs namenode -format", "! hdfs --daemon start namenode && cat logs/*.log",
+		"! hdfs namenode", "! yes | hdfs namenode -format", "! hdfs namenode -format -force",
+		"! hdfs --daemon start namenode && cat logs/*.log",
 	} {
 		require.Contains(t, run(script), "docs/guides/migration.md")
 		run("diff -r before dfs/name")

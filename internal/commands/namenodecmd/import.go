@@ -268,12 +268,21 @@ func commitImport(a *program.App, cfg *namenode.Config) error {
 
 // rejectForeignNameDirs returns an error for a directory of another program.
 func rejectForeignNameDirs(a *program.App, cfg *namenode.Config) error {
-	if dirs := resolveImportTarget(cfg).HadoopDirs; len(dirs) > 0 {
-		return fmt.Errorf("%[1]s was written by a Hadoop NameNode and was left unchanged. To take it over:\n"+
-			"  %[2]s import %[4]s%[5]s\nIn a container, set %[3]s=true instead. See docs/guides/migration.md",
-			dirs[0], a.InvocationName(), importEnv, program.QuoteForShell(dirs[0]), a.FormatConfigFlags())
+	if err := rejectHadoopNameDirs(a, cfg); err != nil {
+		return err
 	}
 	return rejectNonRedoubtNameDirs(cfg)
+}
+
+// rejectHadoopNameDirs returns an error for a name directory of Hadoop that has not been imported.
+func rejectHadoopNameDirs(a *program.App, cfg *namenode.Config) error {
+	if dirs := resolveImportTarget(cfg).HadoopDirs; len(dirs) > 0 {
+		return fmt.Errorf("%[1]s was written by a Hadoop NameNode and was left unchanged. To take it over:\n"+
+			"  %[2]s import %[4]s%[5]s\nIn a container, set %[3]s=true instead. See docs/guides/migration.md\n"+
+			"To format an empty file system instead, move %[1]s/current away first.",
+			dirs[0], a.InvocationName(), importEnv, program.QuoteForShell(dirs[0]), a.FormatConfigFlags())
+	}
+	return nil
 }
 
 // resolveNameDirs makes the configured directories ready to be opened. It fails for a directory of

@@ -35,7 +35,7 @@ func TestNonRedoubtDirectoryIsRefused(t *testing.T) {
 		file, text, says string
 		commands         []string
 	}{
-		{"current/VERSION", "storageType=NAME_NODE\nlayoutVersion=-67\nnamespaceID=1\nclusterID=c\nblockpoolID=b\ncTime=0\n", "was written by a Hadoop NameNode and was left unchanged. To take it over:\n  namenode import ", all},
+		{"current/VERSION", "storageType=NAME_NODE\nlayoutVersion=-67\nnamespaceID=1\nclusterID=c\nblockpoolID=b\ncTime=0\n", "was written by a Hadoop NameNode and was left unchanged. To take it over:\n  namenode import ", append(all, "format -force")},
 		{"current/VERSION", "storageType=DATA_NODE\nlayoutVersion=-57\n", "it belongs to a DataNode and was left unchanged", all},
 		{"thesis/text", "mine", "is not empty: it holds thesis", []string{"run --format-if-empty"}},
 	} {

@@ -40,6 +40,10 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 	if err := commitImport(a, &cfg); err != nil {
 		return a.ReportFailure("format", err, program.ExitFailed)
 	}
+	// Even with -force, which a script written for Hadoop's servers may pass.
+	if err := rejectHadoopNameDirs(a, &cfg); err != nil {
+		return a.ReportFailure("format", err, program.ExitFailed)
+	}
 	err := nnconfig.CheckFormatAllowed(conf, *force)
 	if err == nil && (*force || !*nonInteractive || isUnformatted(&cfg)) { // skip the data loss warnings if formatting will be refused
 		newOfflineTool(a, a.Stderr).WarnOfLocalBlocks(cfg.FS, conf.DataNodeDataDirs())
@@ -49,7 +53,7 @@ func runFormat(ctx context.Context, a *program.App, args []string) int {
 	if err == nil && !*force {
 		// Reject directories with unrelated files before asking for confirmation, because scripts
 		// answer yes to any prompt.
-		err = rejectForeignNameDirs(a, &cfg)
+		err = rejectNonRedoubtNameDirs(&cfg)
 	}
 	if err == nil && !*force && !*nonInteractive {
 		*force, err = newOfflineTool(a, a.Stderr).ConfirmReformat(&cfg, a.Stdin)
