@@ -68,16 +68,18 @@ func TestEditThatRemovesNothingSavesNoTimeForSnapshots(t *testing.T) {
 }
 
 func TestTruncationThatDamagedSnapshotIsReported(t *testing.T) {
-	blocks := []dfs.Block{{ID: 1, GenStamp: 1, Length: 100}}
+	blocks := []dfs.Block{{ID: 1, GenStamp: 1001, Length: 100}}
 	for truncated, warnings := range map[dfs.BlockID]int{1: 1, 2: 0} {
 		r := replay(t, Options{}, []format.Edit{
 			{Code: format.OpAdd, Path: "/d/f", Inode: dirID + 1, BlockSize: 512, ClientName: "c"},
 			{Code: format.OpClose, Path: "/d/f", Blocks: blocks},
 			{Code: format.OpCreateSnapshot, Path: "/d", Name: "s"},
 			{Code: format.OpTruncate, Path: "/d/f", Length: 50, ClientName: "c",
-				Blocks: []dfs.Block{{ID: truncated, GenStamp: 2}}},
+				Blocks: []dfs.Block{{ID: truncated, GenStamp: 1002}}},
 		})
 		require.Len(t, r.Warnings, warnings)
+		require.EqualValues(t, 100, lookUp(t, r.State, "/d/.snapshot/s/f").Length,
+			"a reader must not take what is left for the whole file")
 	}
 }
 

@@ -293,12 +293,27 @@ func (s *State) fillSnapshotInode(n *Inode, ino snapshotInode) {
 	}
 	n.Replication = inode.ReplicationFactor(uint16(v.layout))
 	n.BlockSize = int64(v.layout >> 16)
-	// Below feature.ClosedLengths, v.size still includes flushed bytes that a crash has destroyed.
 	blocks := s.appendSnapshotBlocks(nil, ino, 0, math.MaxInt64)
-	n.Blocks, n.Length = len(blocks), 0
-	for _, b := range blocks {
-		n.Length += b.Length
+	n.Blocks, n.Length = len(blocks), s.computeLengthInSnapshot(v.size, blocks)
+}
+
+// computeLengthInSnapshot returns the length of a file in a snapshot. Its blocks can hold less than
+// its recorded length for two reasons:
+//
+//   - Below feature.ClosedLengths, that length includes flushed bytes that a crash has destroyed.
+//     Lease recovery has given the last block a new generation stamp, and the file ends with it.
+//   - Before an import, Hadoop has truncated a block without copying it. The file keeps its length,
+//     so that no reader takes the remains for all of it.
+func (s *State) computeLengthInSnapshot(recorded int64, blocks []op.BlockInfo) int64 {
+	if len(blocks) == 0 {
+		return 0
 	}
+	last := blocks[len(blocks)-1]
+	epoch := s.epochs.findEpochOfIssuedID(uint64(last.GenStamp), firstGenStampOfEpoch)
+	if isImported := epoch == nil || epoch.Number == 0; isImported {
+		return recorded
+	}
+	return last.Offset + last.Length
 }
 
 // resolvePathIntoSnapshot resolves names from a live directory into a snapshot. The first name is
