@@ -404,7 +404,7 @@ func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
 		return r, nil
 	}
 	r.File, r.Changed = dfs.InodeID(s.tree.InodeAt(file).ID()), true
-	if o.Unproven {
+	if o.Unproven || s.wasOpenAtUpgradeRollback(s.tree.BlockAt(b)) {
 		s.recordUnprovenBlock(s.tree.InodeAt(file), s.tree.BlockAt(b), o)
 	}
 	e := s.tree.EditInode(file, inode.WriterUpdate)

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/ordered"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 )
 
 // checkBeginRecovery validates the start of a lease recovery and returns the file's inode slot.
@@ -143,8 +144,22 @@ func (t *unprovenBlocks) acceptLength(o *op.AcceptLength) {
 	}
 }
 
-// recordUnprovenBlock records that the recovery o leaves the length of a file's last block b
-// unproven. Whenever the table has doubled, it drops the records of deleted files.
+// wasOpenAtUpgradeRollback reports whether b is under construction, with a generation stamp from
+// before the last rollback of an upgrade. The discarded edits may include an unproven recovery of b.
+// Copies of its result then stand in for the members' own replicas, so their agreement is no proof.
+func (s *State) wasOpenAtUpgradeRollback(b *inode.Block) bool {
+	_, rolledBack := s.EndedUpgrades()
+	if rolledBack == 0 || s.FeatureLevel() < feature.RollbackRecoveries ||
+		b.State() != protocol.BlockUnderConstruction || b.PublicID().IsStriped() {
+		return false
+	}
+	epoch := s.epochs.findEpochOfIssuedID(b.GenStamp(), firstGenStampOfEpoch)
+	return epoch == nil || epoch.Began <= rolledBack
+}
+
+// recordUnprovenBlock protects the replicas of a file's last block b that are longer than the
+// recovery o has found. Unless o is unproven, it awaits no member. Whenever the table has doubled,
+// it drops the records of deleted files.
 func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.CommitSync) {
 	if bits.OnesCount(uint(s.unproven.byID.Len())) == 1 {
 		for _, id := range s.unproven.byID.Keys() {
@@ -156,14 +171,15 @@ func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.Com
 	u := UnprovenBlock{
 		ID: b.PublicID(), File: dfs.InodeID(file.ID()), Offset: file.Size() - b.Size(),
 		GenStamp: dfs.GenStamp(b.GenStamp()), RecoveryID: o.Recovery, Awaited: o.Awaited,
+		Accepted: !o.Unproven,
 	}
 	if !o.Remove && o.GenStamp == o.Recovery { // otherwise no replica took part in the recovery
 		u.Length = o.Length
 	}
-	if earlier, ok := s.unproven.byID.Get(u.ID); ok && !earlier.Accepted {
+	if earlier, ok := s.unproven.byID.Get(u.ID); ok && (!earlier.Accepted || u.Accepted) {
 		u.GenStamp, u.Length = earlier.GenStamp, min(u.Length, earlier.Length)
-		u.Awaited = slices.Concat(earlier.Awaited, o.Awaited)
-		if len(earlier.Awaited) == 0 || len(o.Awaited) == 0 {
+		u.Awaited, u.Accepted = slices.Concat(earlier.Awaited, o.Awaited), earlier.Accepted
+		if len(earlier.Awaited) == 0 || o.Unproven && len(o.Awaited) == 0 {
 			u.Awaited = nil
 		}
 	}

@@ -34,6 +34,8 @@ const (
 	PaddedAppends = ClosedLengths
 	// SealedBlocks adds the blocks that must not grow while they are in the history window.
 	SealedBlocks Level = 5
+	// RollbackRecoveries makes the lease recovery after an upgrade's rollback keep longer replicas.
+	RollbackRecoveries Level = 5
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 5

@@ -268,7 +268,7 @@ func (in *Inspector) checkFileRemoval(d *Disk, op faultfs.Op) {
 	if !ok {
 		return
 	}
-	in.checkDeletion(d.Node, file.id, func(r diskReplica) bool {
+	in.checkDeletion(d.Node, file.id, isQuarantine, func(r diskReplica) bool {
 		return r.dataFile == op.Name || r.metaFile == op.Name
 	})
 	in.withLock(func() { in.nodeStateLocked(d.Node).deleting[op.Name] = true })
@@ -306,7 +306,7 @@ func (in *Inspector) checkCommand(n *Node, epoch uint64, cmd protocol.Command) {
 		return
 	}
 	for _, b := range cmd.Blocks {
-		in.checkDeletion(n, b.ID, func(r diskReplica) bool { return r.genStamp <= b.GenStamp })
+		in.checkDeletion(n, b.ID, false, func(r diskReplica) bool { return r.genStamp <= b.GenStamp })
 	}
 }
 
@@ -329,7 +329,7 @@ func (in *Inspector) checkDurableEpochLocked(n *Node) {
 
 // checkDeletion records a violation if deleting replicas would leave a block without enough durable
 // data to be read. isDeleted selects which of n's replicas of the given block are being deleted.
-func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskReplica) bool) {
+func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isQuarantine bool, isDeleted func(diskReplica) bool) {
 	nn := in.lastActiveNameNode()
 	g := findParityGroup(nn.ParityGroups(), id)
 	var affected []protocol.BlockHealth
@@ -354,6 +354,11 @@ func (in *Inspector) checkDeletion(n *Node, id dfs.BlockID, isDeleted func(diskR
 			}
 			if synced := in.synced[b.ID]; !b.Complete && synced.GenStamp == b.GenStamp {
 				b.Length = max(b.Length, synced.Length)
+			}
+			// A rollback reopens a block that an unproven recovery has shortened. Its longer replica may
+			// still go to the quarantine, and checkUnprovenBlocks requires fsck to show it there.
+			if acked := in.open.acked[b.ID]; isQuarantine && acked != nil && b.GenStamp < acked.unprovenBy {
+				b.Length = min(b.Length, max(acked.unprovenLength, 0))
 			}
 			if b.Length == 0 || !b.Complete && in.copies[b.Block] { // the original still has the bytes
 				continue

@@ -209,7 +209,9 @@ func (in *Inspector) recordRecoveryResult(req *control.CommitSyncRequest) {
 			in.c.log.Info("PLAN: a recovery shortens a block", "block", b.Block, "acknowledged", b.Length, "length", req.NewLength,
 				"replicas", describeDiskReplicas(in.readAllReplicasLocked(in.c.DataNodes, b.ID, currentState)))
 		}
-		if b != nil && req.Unproven {
+		// After a rollback, another recovery may find only the copies of what the first has left.
+		isRepeated := b != nil && req.Block.GenStamp < b.unprovenBy && req.NewLength == b.unprovenLength
+		if b != nil && (req.Unproven || isRepeated) {
 			b.unprovenBy, b.unprovenLength = req.NewStamp, req.NewLength
 			for _, w := range b.waivers {
 				w.WaiveAll(int(b.offset + max(req.NewLength, 0)))

@@ -376,6 +376,31 @@ func TestLongerReplicaIsKeptAfterUnprovenRecovery(t *testing.T) {
 	}
 }
 
+// The rollback discards the record of the unproven recovery. Its own recovery then finds the same
+// length on every member, because a copy has displaced the longer replica.
+func TestLongerReplicaIsKeptAfterUpgradeRollback(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(2, 2), func(s *recoveryFixture) {
+		p := s.syncSomeAndFlushMore()
+		require.NoError(s.t, s.retryOnLeader(s.ctx, prepareUpgrade))
+		s.killNodes(p[0])
+		s.cyclePower(p[1])
+		require.True(s.t, s.recoverLease(time.Minute))
+		s.restartNodes(p[0])
+		time.Sleep(time.Minute)
+		require.Len(s.t, s.pipeline(), 2)
+
+		require.NoError(s.t, s.rollBackUpgrade(s.ctx, func() {}))
+		time.Sleep(5 * time.Minute)
+		require.EqualValues(s.t, 700, s.fileLength())
+		require.Contains(s.t, s.runFsck(), "has 2000 more")
+		unproven, err := s.NameNode().ListUnprovenBlocks(fsckCaller, "/f")
+		require.NoError(s.t, err)
+		var rest bytes.Buffer
+		require.NoError(s.t, s.client.Admin().CopyReplica(s.ctx, &rest, &unproven[0].Longer[0], 700))
+		require.Equal(s.t, s.data[700:], rest.Bytes())
+	})
+}
+
 // The DataNode's report of the new, empty replica arrives only after the recovery.
 func TestLongerReplicaSurvivesItsLateIncrementalReport(t *testing.T) {
 	for victim := range 2 {
