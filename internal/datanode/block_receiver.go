@@ -386,7 +386,7 @@ func (r *blockReceiver) handleMirrorFailure(err error) {
 	}
 	r.dn.cfg.Log.Info("downstream DataNode in the pipeline failed", "block", r.req.Block.String(), "node", transferAddr(&r.req.Targets[0].Node), "err", err)
 	_ = r.down.Close() // closing the mirror connection unblocks the responder
-	if r.dn.isIsolated.Load() || r.dn.isCutOff(err) {
+	if r.dn.isToBlameForMirrors() || r.dn.isCutOff(err) {
 		_ = r.up.Close() // the writer then drops this DataNode; see reportMirrorFailure
 	}
 }

@@ -280,3 +280,37 @@ func TestIdleWriterTimesOut(t *testing.T) {
 		require.Equal(t, dfs.ReplicaRBW, r.State)
 	})
 }
+
+// A shutdown cancels dials and closes connections in any order, so a DataNode may still reach its
+// writer after it has cut itself off from a healthy mirror.
+func TestStoppingDataNodeDoesNotBlameMirror(t *testing.T) {
+	for name, check := range map[string]func(*testing.T, *datatransfer.WriteRequest, []*testDataNode){
+		"setup": func(t *testing.T, q *datatransfer.WriteRequest, nodes []*testDataNode) {
+			q.Targets = []protocol.Target{startFakeMirror(t, func(*datatransfer.Conn) {
+				nodes[0].cancel(context.Canceled)
+			})}
+			resp, err := dialDataNode(t, nodes[0]).Call(q)
+			require.NoError(t, err)
+			require.Equal(t, nodes[0].ID().TransferAddr(), resp.FirstBadLink)
+		},
+		"streaming": func(t *testing.T, q *datatransfer.WriteRequest, nodes []*testDataNode) {
+			q.Targets = []protocol.Target{startFakeMirror(t, func(c *datatransfer.Conn) {
+				sendSuccessResponse(c)
+				_ = c.ReadPacket(new(datatransfer.Packet)) // only its arrival matters
+				nodes[0].cancel(context.Canceled)
+			})}
+			p := openPipeline(t, q, nodes)
+			p.sendPacket([]byte("x"), datatransfer.Header{})
+			var ack datatransfer.Ack
+			require.Error(t, p.c.ReadAck(&ack), "an ack would blame the mirror")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runOnVirtualTime(t, func(t *testing.T) {
+				_, nodes := startCluster(t, 1)
+				q := newWriteRequest(newBlockWithUniqueID(), datatransfer.StageSetupCreate, nodes)
+				check(t, q, nodes)
+			})
+		})
+	}
+}

@@ -95,10 +95,16 @@ func (p *pipeline) mirrorRequest() *datatransfer.WriteRequest {
 	return &q
 }
 
-// reportMirrorFailure sends the writer resp, which names a failed downstream node. An isolated
-// DataNode takes the blame itself, or the writer would drop one healthy DataNode after another.
+// isToBlameForMirrors reports whether this DataNode would fail with any mirror, because it is
+// isolated or shutting down. It then takes the blame, or the writer would drop healthy DataNodes.
+func (dn *DataNode) isToBlameForMirrors() bool {
+	return dn.isIsolated.Load() || dn.ctx.Err() != nil
+}
+
+// reportMirrorFailure sends the writer resp, which names a failed downstream node. It names this
+// DataNode instead if that is to blame.
 func (p *pipeline) reportMirrorFailure(resp *datatransfer.Response) error {
-	if p.dn.isIsolated.Load() {
+	if p.dn.isToBlameForMirrors() {
 		resp.FirstBadLink = p.dn.ID().TransferAddr()
 	}
 	p.dn.counters.MirrorFailures.Add(1)
