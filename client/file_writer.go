@@ -185,10 +185,11 @@ func (w *Writer) flush(sync, updateLength bool) error {
 			return w.recordFirstError(err)
 		}
 		if w.block.reported != w.block.ref.GenStamp {
-			if err := w.block.refreshMissingNodes(); err != nil {
+			hasSpare, err := w.block.refreshMissingNodes()
+			if err != nil {
 				return err
 			}
-			if err := w.block.ensureMinimumNodes(); err != nil {
+			if err := w.block.ensureMinimumNodes(hasSpare); err != nil {
 				return w.recordFirstError(err)
 			}
 		}

@@ -249,18 +249,30 @@ func (b *blockWriter) watchForReplacement() {
 	}
 }
 
-// refreshMissingNodes updates b.missingNodes if it decides whether the pipeline is long enough.
-func (b *blockWriter) refreshMissingNodes() (err error) {
+// refreshMissingNodes updates b.missingNodes if it decides whether the pipeline is long enough. In
+// that case, it also reports whether the NameNode has another healthy DataNode.
+func (b *blockWriter) refreshMissingNodes() (hasSpare bool, err error) {
 	s := b.settings
+	var o offer
 	if len(b.nodes) == 1 && s.replication >= 3 && s.minReplication > 0 && s.takesBackDatanodes() {
-		_, err = b.fetchOffer(s.ctx, nil)
+		o, err = b.fetchOffer(s.ctx, nil)
 	}
-	return err
+	return o.isHealthy(), err
 }
 
 // ensureMinimumNodes checks, for a flush, a pipeline that may have been too short from its start. It
 // adds a DataNode if necessary. All packets must have been acknowledged.
-func (b *blockWriter) ensureMinimumNodes() error {
+//
+// A block may have started on a single DataNode because the writer avoided a healthy one. If
+// hasSpare is set, its first flush tries to add that one. Later attempts are left to
+// watchForReplacement, which backs off.
+func (b *blockWriter) ensureMinimumNodes(hasSpare bool) error {
+	if hasSpare && b.mostNodes == 1 && b.reported == 0 && b.canGrow() {
+		b.pipe.markFailed(errDatanodeAvailable, -1)
+		if err := b.recoverPipeline(b.pipe.failureCause(), nil); err != nil {
+			return err
+		}
+	}
 	if least, _ := b.minimumNodes(); len(b.nodes) >= least || !b.settings.takesBackDatanodes() {
 		return nil
 	}

@@ -302,3 +302,21 @@ func TestNewBlockUsesReturnedDataNodeIfAnotherFails(t *testing.T) {
 		require.ElementsMatch(s.t, []*Node{s.DataNodes[0], s.DataNodes[2]}, s.pipeline())
 	})
 }
+
+// The writer never sees the failure of a DataNode that the NameNode knows to be down. Its new block
+// then starts with a single copy, because it still avoids the DataNode that has returned.
+func TestFirstFlushUsesReturnedDataNodeIfAnotherIsDown(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		end := s.failWithENOSPC(faultfs.Create, s.DataNodes[0])
+		s.writeAndFlush(3 * BlockSize)
+		end()
+		s.killNodes(s.DataNodes[1])
+		time.Sleep(time.Minute)
+		s.writeAndFlush(100)
+		require.ElementsMatch(s.t, []*Node{s.DataNodes[0], s.DataNodes[2]}, s.pipeline())
+		s.writeAndFlush(100)
+		require.NoError(s.t, s.writer.Close())
+		s.requireWrittenDataReadable()
+	})
+}
