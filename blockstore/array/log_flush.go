@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 	"sync"
+	"sync/atomic"
 
 	"redoubt/vfs"
 )
@@ -207,6 +208,9 @@ const reclaimThreshold = 64
 
 // reclaimDeletedFiles deletes the stripe units of files whose unlink is durable. Deleting them
 // earlier could lose data, because a power failure may restore the name.
+//
+// Even a removal can fail for lack of file descriptors or, on a copy-on-write file system, of
+// space. The disk then stays in service, so the file stays queued for the next call.
 func (a *Array) reclaimDeletedFiles() {
 	durable := a.durable.Load()
 	a.mu.Lock()
@@ -224,15 +228,24 @@ func (a *Array) reclaimDeletedFiles() {
 	if len(deletedIDs) == 0 {
 		return
 	}
-	_ = a.forEachWritableDisk(func(m *memberDisk) error { // ignore disk-full errors: they do not prevent deleting files
-		for _, id := range deletedIDs {
-			if err := m.removeStripeUnitFiles(id); err != nil {
+	needsRetry := make([]atomic.Bool, len(deletedIDs))
+	_ = a.forEachWritableDisk(func(m *memberDisk) error { // any other error fails the disk
+		for i, id := range deletedIDs {
+			if err := m.removeStripeUnitFiles(id); isOutOfResources(err) {
+				needsRetry[i].Store(true)
+			} else if err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	for _, id := range deletedIDs {
+	for i, id := range deletedIDs {
+		if needsRetry[i].Load() {
+			a.mu.Lock()
+			a.pendingDeletions = append(a.pendingDeletions, pendingDeletion{id, durable})
+			a.mu.Unlock()
+			continue
+		}
 		a.releaseStripeUnitDir(id)
 	}
 	a.logMu.Lock()

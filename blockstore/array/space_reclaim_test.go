@@ -3,10 +3,12 @@ package array
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
 )
 
@@ -54,4 +56,28 @@ func TestTruncationFreesStripeUnitsOnceItIsDurable(t *testing.T) {
 	requireDurableFile(t, disk, "/a", oldContents[:1100])
 	require.Len(t, mustReadFile(t, disk, "/m0/o/0/1"), 2*unitStride)
 	require.Empty(t, mustReadFile(t, disk, "/m0/o/0/1.s"))
+}
+
+func TestRemovalOfStripeUnitsIsRetriedAfterShortage(t *testing.T) {
+	for _, shortage := range []error{syscall.ENOSPC, syscall.EMFILE} {
+		mem := newFSWithArrayAndOneFile(t, 3)
+		disk := faultfs.New(mem)
+		a := mustOpen(t, configWithSmallUnits(disk))
+		mustWriteFile(t, a, "/b", oldContents)
+		mustWriteFile(t, a, "/c", oldContents)
+		disk.SetHook(faultfs.FailOn(shortage, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Remove && op.Name == "/m0/o/0/1"
+		}))
+		require.NoError(t, errors.Join(a.Remove("/a"), a.Remove("/b"), a.SyncDir("/")))
+		require.Equal(t, "1 3", listNames(t, mem, "/m0/o/0"), "one failure must not keep the others")
+
+		disk.SetHook(nil)
+		_, err := a.Usage("/")
+		require.NoError(t, err)
+		require.Equal(t, "3", listNames(t, mem, "/m0/o/0"))
+		require.Empty(t, a.pendingDeletions)
+		require.Equal(t, 1, a.subdirFiles[0])
+		require.False(t, a.Status().Degraded)
+		requireDurableFile(t, mem, "/c", oldContents)
+	}
 }
