@@ -39,7 +39,7 @@ func (v *volume) listUndeletedFiles(id dfs.BlockID) []undeletedFile {
 }
 
 // RetryDeletions tries again to remove the replica files that earlier deletions failed to remove.
-// It also repeats the failed updates of corruption markers.
+// It also repeats the failed updates of corruption markers, and removes leftover temporary files.
 func (s *Store) RetryDeletions() {
 	for _, v := range s.volumes() {
 		if v.isUnresponsive() {
@@ -57,6 +57,9 @@ func (s *Store) RetryDeletions() {
 				// The error was reported when the deletion first failed.
 				_ = v.runUnlessStalled(func() error { return v.finishDeletions(id) })
 			}
+		}
+		if v.failureCause() == nil && v.temps.hasLeftovers() {
+			_ = v.runUnlessStalled(v.temps.removeLeftovers) // the next call tries again
 		}
 	}
 }

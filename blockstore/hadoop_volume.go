@@ -42,7 +42,7 @@ func (v *volume) adoptFromHadoop() error {
 	if err := v.removeDurably(v.epochAndTxIDFilePath()); err != nil {
 		return err
 	}
-	return v.fs.Publish(name, func(w io.Writer) error {
+	return v.publish(name, func(w io.Writer) error {
 		_, err := w.Write(version)
 		return err
 	})
@@ -117,7 +117,7 @@ func (v *volume) addMissingChecksums(id dfs.BlockID, m *metaFileInfo, dataDir re
 		}
 		meta = binary.BigEndian.AppendUint32(meta, sum.computeCRC(chunk))
 	}
-	err = v.fs.Publish(name, func(w io.Writer) error {
+	err = v.publish(name, func(w io.Writer) error {
 		_, err := w.Write(meta)
 		return err
 	})

@@ -147,7 +147,7 @@ func (s *Store) copyToQuarantine(b dfs.Block, from vfs.FS, files replicaFiles) e
 		}
 		defer f.Close()
 		temp := path.Join(v.replicaDirPath(b.ID, inTmp), path.Base(target))
-		err = v.fs.Publish(temp, func(w io.Writer) error {
+		err = v.publish(temp, func(w io.Writer) error {
 			_, err := io.Copy(w, io.NewSectionReader(f, 0, math.MaxInt64))
 			return err
 		})

@@ -116,6 +116,12 @@ func (s *Store) unshareMetaFileLocked(r *replica, length int64) error {
 // vfs.PublishWith, it does not sync the directory, so an error means that nothing was replaced.
 func (v *volume) replaceFileWithCopy(name string, original io.ReaderAt, size int64) error {
 	temp := path.Join(v.tmp, path.Base(name)+".copy")
+	return v.temps.use(temp,
+		func() error { return v.copyAndRename(name, temp, original, size) },
+		func() error { return v.fs.Remove(temp) })
+}
+
+func (v *volume) copyAndRename(name, temp string, original io.ReaderAt, size int64) error {
 	f, err := v.fs.Create(temp)
 	if err != nil {
 		return err
@@ -127,7 +133,7 @@ func (v *volume) replaceFileWithCopy(name string, original io.ReaderAt, size int
 		err = v.fs.Rename(temp, name)
 	}
 	if err != nil {
-		_ = v.fs.Remove(temp) // the next startup removes any leftover
+		_ = v.fs.Remove(temp) // RetryDeletions removes any leftover
 	}
 	return err
 }

@@ -33,7 +33,7 @@ func (v *volume) stoppedFilePath() string { return v.pool + "/stopped" }
 
 // saveStoppedReplicas replaces the volume's list. The replicas' writers must have been stopped.
 func (v *volume) saveStoppedReplicas(list []stoppedReplica) error {
-	return v.fs.Publish(v.stoppedFilePath(), func(w io.Writer) error {
+	return v.publish(v.stoppedFilePath(), func(w io.Writer) error {
 		data, err := binary.Append(nil, binary.BigEndian, list)
 		if err == nil {
 			_, err = w.Write(binary.BigEndian.AppendUint32(data, crc32.Checksum(data, protocol.Castagnoli)))

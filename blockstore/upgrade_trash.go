@@ -69,7 +69,7 @@ func (v *volume) moveReplicaFiles(dataFile, metaFile, dir string) error {
 		err = v.fs.MkdirAll(dir)
 	}
 	if err == nil {
-		err = v.fs.Publish(path.Join(dir, path.Base(metaFile)), func(w io.Writer) error {
+		err = v.publish(path.Join(dir, path.Base(metaFile)), func(w io.Writer) error {
 			_, err := w.Write(meta)
 			return err
 		})

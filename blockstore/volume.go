@@ -51,6 +51,7 @@ type volume struct {
 	reservedForWrites atomic.Int64 // bytes reserved for the remainder of replicas being written
 	replicas          atomic.Int64
 	quarantine        quarantine
+	temps             tempFiles
 	fanOut            int
 	finalizedDirs     []finalizedDir
 
@@ -310,8 +311,15 @@ func (v *volume) createBlockPool(cluster dfs.ClusterInfo) error {
 	return v.writeProperties(path.Join(v.pool, versionFile), pool)
 }
 
+// publish is like vfs.FS.Publish, but RetryDeletions removes the temporary file of a failed call.
+func (v *volume) publish(name string, write func(io.Writer) error) error {
+	return v.temps.use(name,
+		func() error { return v.fs.Publish(name, write) },
+		func() error { return vfs.RemoveStaleTempFiles(v.fs, path.Dir(name), path.Base(name)) })
+}
+
 func (v *volume) writeProperties(name string, p javaProperties) error {
-	return v.fs.Publish(name, func(w io.Writer) error {
+	return v.publish(name, func(w io.Writer) error {
 		_, err := w.Write(p.encode())
 		return err
 	})
