@@ -113,6 +113,24 @@ func TestEveryBrokenLinkHasASuspectEnd(t *testing.T) {
 	}
 }
 
+// A writer may ask between any two heartbeats, and drops the DataNode that is suspect then.
+func TestHealthyEndOfBrokenLinkIsNeverSuspect(t *testing.T) {
+	const size = 4
+	for pair := range size * size { // the orders of the heartbeats and of the UUIDs matter
+		bad, peer := pair/size, pair%size
+		if bad == peer {
+			continue
+		}
+		w := newCluster(t, size)
+		w.doubt(peer, bad)
+		w.runProbes(6, func(from, to int) bool {
+			require.Subset(t, []int{bad}, w.listSuspects())
+			return from == bad || to == bad
+		})
+		require.Equal(t, []int{bad}, w.listSuspects())
+	}
+}
+
 func TestOneFailureRevealsTheFirewalledDataNode(t *testing.T) {
 	for size := 3; size <= 9; size++ {
 		for bad := range size {
