@@ -8,6 +8,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol/blockrecovery"
+	"redoubt/internal/protocol/feature"
 )
 
 var testPipeline = []blockrecovery.Member{
@@ -100,6 +101,53 @@ func TestSecondUnprovenRecoveryStillAwaitsTheMembersOfTheFirst(t *testing.T) {
 		u, _ := h.s.LookupUnprovenBlock(b.ID)
 		require.Equal(t, awaited, u.Awaited)
 		require.Equal(t, length, u.Length)
+	}
+}
+
+// NameNodes of 0.4.0 replay the same edits at their feature level, and must reach the same state.
+func TestRecoveryAfterRollbackIsRecordedOnlyAtItsFeatureLevel(t *testing.T) {
+	for _, level := range []feature.Level{feature.RollbackRecoveries - 1, feature.RollbackRecoveries} {
+		h := newTestNamespace(t)
+		h.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+		h.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: level})
+		b, id := h.beginRecovery("/before")
+		h.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+		h.mustApply(&op.Upgrade{Action: op.UpgradeRollback})
+		h.s = saveAndReloadImage(t, h.s)
+		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: 700, Close: true, Recovery: id})
+		u, isRecorded := h.s.LookupUnprovenBlock(b.ID)
+		require.Equal(t, level == feature.RollbackRecoveries, isRecorded)
+		require.Equal(t, isRecorded, u.Accepted)
+
+		h.mustApply(&op.BeginEpoch{Number: h.s.epochs.current.Number + 1}) // the NameNode starts
+		b, id = h.beginRecovery("/after")
+		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: 700, Close: true, Recovery: id})
+		require.Empty(t, h.s.ListUnprovenBlocks(h.inodeID("/after")))
+		h.replayAndCompareDigest()
+	}
+}
+
+func TestRecoveryAfterRollbackKeepsAnEarlierRecord(t *testing.T) {
+	for _, isAccepted := range []bool{false, true} {
+		h := newTestNamespace(t)
+		h.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+		h.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: feature.RollbackRecoveries})
+		b, id := h.beginRecovery("/f")
+		file := h.inodeID("/f")
+		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: 700, Close: true, Recovery: id,
+			Unproven: true, Awaited: testPipeline})
+		if isAccepted {
+			h.mustApply(&op.AcceptLength{Block: b.ID, Recovery: id})
+		}
+		want, _ := h.s.LookupUnprovenBlock(b.ID)
+		h.mustApply(&op.Append{File: file, Holder: "w"})
+		h.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+		h.mustApply(&op.Upgrade{Action: op.UpgradeRollback})
+		id = h.mustApply(&op.BeginRecovery{File: file, OldHolder: "w"}).(dfs.GenStamp)
+		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: 900, Close: true, Recovery: id})
+		want.RecoveryID = id
+		got, _ := h.s.LookupUnprovenBlock(b.ID)
+		require.Equal(t, want, got)
 	}
 }
 
