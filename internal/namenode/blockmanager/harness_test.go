@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 )
 
 // testCluster is a fake namespace and fake DataNodes. It holds the ground truth against which the
@@ -86,6 +87,7 @@ func (retainsNothing) RetainsUnknownBlock(dfs.BlockID) bool { return false }
 func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
 
 func (retainsNothing) IsLongerReplica(dfs.Block) bool { return false }
+func (retainsNothing) FeatureLevel() feature.Level    { return feature.Latest }
 
 const testBlock = 1 << 20
 

@@ -42,9 +42,10 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 
 // listUnprotectedLongerReplicas returns the storages on which a copy of a block would destroy a
 // longer replica, because their DataNodes run Hadoop or a release that would not quarantine it.
+// Until the cluster's level rises, any DataNode may return to such a release.
 func (m *Manager) listUnprotectedLongerReplicas(id dfs.BlockID) []*storage {
 	return slices.DeleteFunc(m.longer.storagesWithBlock(id), func(s *storage) bool {
-		return s.node.maxLevel >= feature.QuarantineReports
+		return min(s.node.maxLevel, m.src.FeatureLevel()) >= feature.QuarantineReports
 	})
 }
 

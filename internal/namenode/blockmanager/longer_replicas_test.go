@@ -21,19 +21,34 @@ func (s sourceWithUnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 	return r.ID == s.block.ID && r.GenStamp < s.block.GenStamp && r.Length > s.block.Length
 }
 
+type sourceAtLevel struct {
+	Source
+	level feature.Level
+}
+
+func (s sourceAtLevel) FeatureLevel() feature.Level { return s.level }
+
 func TestRepairDisplacesALongerReplicaOnlyIfItsDataNodeKeepsIt(t *testing.T) {
-	for _, level := range []feature.Level{feature.QuarantineReports - 1, feature.QuarantineReports} {
+	const needed = feature.QuarantineReports
+	for name, c := range map[string]struct {
+		node, cluster feature.Level
+		isDisplaced   bool
+	}{
+		"Hadoop's DataNode":   {0, needed, false},
+		"unfinalized upgrade": {needed, needed - 1, false},
+		"finalized upgrade":   {needed, needed, true},
+	} {
 		w := newCluster(t, 2)
 		w.genStamp++
 		b := w.createBlockOn(w.nodes[0])
-		w.m.registry.nodes["uuid-1"].maxLevel = level
-		w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
+		w.m.registry.nodes["uuid-1"].maxLevel = c.node
+		w.m.src.Source = sourceWithUnprovenBlock{sourceAtLevel{w.m.src.Source, c.cluster}, b}
 		w.reportReplica(w.nodes[1].target(0), b, dfs.ReplicaRWR, -1, b.Length+1)
-		require.Equal(t, level == feature.QuarantineReports, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil)
+		require.Equal(t, c.isDisplaced, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil, name)
 		w.ignoreCommands = true
 		w.setReplication(b.ID, 2)
 		w.runHeartbeatRound()
-		require.Equal(t, level == feature.QuarantineReports, w.m.repairs[b.ID] != nil)
+		require.Equal(t, c.isDisplaced, w.m.repairs[b.ID] != nil, name)
 	}
 }
 

@@ -37,6 +37,8 @@ type Source interface {
 	MayBelongToLostFile(id dfs.BlockID) bool
 	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
 	IsLongerReplica(replica dfs.Block) bool
+	// FeatureLevel returns the cluster's feature level.
+	FeatureLevel() feature.Level
 }
 
 // Prefetcher is optionally implemented by a Source that can load the records of up to
