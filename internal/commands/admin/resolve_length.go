@@ -59,7 +59,7 @@ func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, 
 func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.UnprovenBlock, discard bool) error {
 	req := &control.AcceptBlockLengthRequest{Block: b.ID, Discard: discard}
 	if !discard && len(b.Longer) > 0 {
-		if err := a.restoreLongerReplica(ctx, b.Path, b); err != nil {
+		if err := a.restoreLongerReplicas(ctx, b); err != nil {
 			return err
 		}
 		req.Restored = b.Longer[0].Length
@@ -81,16 +81,36 @@ func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.Unp
 	return nil
 }
 
-// restoreLongerReplica appends the extra bytes of a block's longest replica to its file. If the
-// file no longer ends where those bytes begin, it stores them in a new file beside it.
-func (a *adminSession) restoreLongerReplica(ctx context.Context, path string, b *protocol.UnprovenBlock) error {
+// restoreLongerReplicas restores the longest replica of each generation stamp. If the block has had
+// several unproven recoveries, they hold the bytes of different writers.
+func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.UnprovenBlock) error {
+	isRestored := map[dfs.GenStamp]bool{}
+	for i, replica := range b.Longer {
+		if isRestored[replica.GenStamp] {
+			continue
+		}
+		suffix := replica.Block.String()
+		if i == 0 {
+			suffix = b.ID.String()
+		}
+		if err := a.restoreLongerReplica(ctx, b, &replica, suffix); err != nil {
+			return err
+		}
+		isRestored[replica.GenStamp] = true
+	}
+	return nil
+}
+
+// restoreLongerReplica appends the extra bytes of a replica to its file. If the file no longer ends
+// where those bytes begin, it stores them in a new file beside it, whose name has the given suffix.
+func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock, suffix string) error {
+	path := b.Path
 	status, err := a.c.Stat(ctx, path)
 	if err != nil {
 		return err
 	}
 	raw := "/.reserved/raw" + path // a replica of an encrypted file holds ciphertext
-	replica := &b.Longer[0]
-	restored, err := a.measureRestoredLength(ctx, raw, b, status.Length)
+	restored, err := a.measureRestoredLength(ctx, raw, b, replica, status.Length)
 	if err != nil || restored == replica.Length {
 		return err
 	}
@@ -104,7 +124,7 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, path string, b 
 		err = fmt.Errorf("the encrypted file %s has changed since its recovery. "+
 			"Copy it, truncate it to %d bytes, and try again", path, start)
 	default:
-		target = path + "." + b.ID.String()
+		target = path + "." + suffix
 		w, err = a.c.Create(ctx, target, client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true})
 	}
 	if err != nil {
@@ -117,10 +137,12 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, path string, b 
 	return nil
 }
 
-// measureRestoredLength returns how many bytes of a block's longest replica the file has. That is
-// more than b.Length if an earlier run has appended some.
-func (a *adminSession) measureRestoredLength(ctx context.Context, path string, b *protocol.UnprovenBlock, fileLength int64) (int64, error) {
-	overlap := b.Longer[0]
+// measureRestoredLength returns how many bytes of a longer replica the file has. That is more than
+// b.Length if some have already been appended.
+func (a *adminSession) measureRestoredLength(
+	ctx context.Context, path string, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock, fileLength int64,
+) (int64, error) {
+	overlap := *replica
 	overlap.Length = min(overlap.Length, fileLength-b.Offset)
 	if overlap.Length <= b.Length {
 		return b.Length, nil

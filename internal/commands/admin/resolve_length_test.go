@@ -1,11 +1,16 @@
 package admin
 
 import (
+	"bytes"
+	"errors"
 	"io"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
@@ -135,4 +140,43 @@ func TestResolveLengthKeepsReplicaOfDeadDataNode(t *testing.T) {
 	require.Zero(t, code, says)
 	require.Equal(t, "The length of /f is final.\n", says)
 	require.Empty(t, listUnproven())
+}
+
+// Two writers in turn flush bytes that only the first DataNode keeps, and it misses both recoveries.
+func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
+	const kept = 512 // of each writer's bytes, on the second DataNode
+	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
+	o.put("/f", 0, 2)
+	var longer []dfs.LocatedBlock
+	for i, data := range [][]byte{first, second} {
+		w, err := o.Client().Append(t.Context(), "/f", client.AppendOptions{})
+		o.must(err)
+		_, err = w.Write(data)
+		o.must(errors.Join(err, w.Flush(), w.Abort()))
+		o.DataNodeHandle(0).Kill()
+		o.DataNodeHandle(1).Kill()
+		o.must(os.Truncate(o.findOnlyFile("data2/current/*/current/rbw/blk_*[0-9]"), int64(i+1)*kept))
+		o.startDataNode(1)
+		o.eventually(func(t *assert.CollectT) {
+			out, code := o.runCommand("fs debug forceRecoverLease -path /f")
+			require.Zero(t, code, out)
+		})
+		o.startDataNode(0)
+		o.eventually(func(t *assert.CollectT) {
+			out, _ := o.runCommand("fs fsck /f -files -blocks")
+			require.Contains(t, out, "Live_repl=2")
+			unproven, _ := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
+			require.Len(t, unproven, 1)
+			require.Empty(t, unproven[0].Awaited)
+			longer = unproven[0].Longer
+			require.Len(t, longer, i+1)
+		})
+	}
+	o.mustRun("fs debug resolveLength -path /f")
+	o.files["/f"] = slices.Concat(first[:kept], second)
+	o.files["/f."+longer[1].Block.String()] = first[kept:]
+	o.checkFiles()
 }

@@ -16,6 +16,12 @@ import (
 // like a foreign one, so that it is neither read nor deleted. If a copy displaces it, its DataNode
 // quarantines it; see quarantined_replicas.go.
 
+// longerReplica is a longer replica with its location.
+type longerReplica struct {
+	dfs.Block
+	storage *storage
+}
+
 // keepIfLonger records a reported replica if it is a longer replica. It reports whether the replica
 // must be kept.
 //
@@ -120,29 +126,27 @@ func (m *Manager) releaseLongerReplicas() {
 			}
 		}
 	}
-	for s, replicas := range m.quarantined.byStorage {
-		for id, r := range replicas {
-			if !m.src.IsLongerReplica(r.Block) {
-				m.quarantined.remove(s, id)
-			}
-		}
+	for id := range m.quarantined.byBlock {
+		m.quarantined.removeMatching(id, func(r longerReplica) bool { return !m.src.IsLongerReplica(r.Block) })
 	}
 }
 
 // LocateLongerReplicas returns the longer replicas of a block on live DataNodes, longest first.
-// Each result has the generation stamp, length and location of one replica.
+// Each result has the generation stamp, length and location of one replica. Replicas with different
+// stamps may have different bytes, because the file may have been appended to between recoveries.
 func (m *Manager) LocateLongerReplicas(id dfs.BlockID) (list []dfs.LocatedBlock) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	storages := append(m.longer.storagesWithBlock(id), m.quarantined.storagesWithBlock(id)...)
-	slices.SortFunc(storages, func(a, b *storage) int { return cmp.Compare(a.num, b.num) })
-	for _, s := range slices.Compact(storages) {
-		b := m.longer.byStorage[s][id].Block
-		if other := m.quarantined.byStorage[s][id].Block; other.Length > b.Length {
-			b = other
-		}
-		list = append(list, dfs.LocatedBlock{Block: b, Locs: []dfs.ReplicaLoc{s.location()}})
+	replicas := slices.Clone(m.quarantined.byBlock[id])
+	for _, s := range m.longer.storagesWithBlock(id) {
+		replicas = append(replicas, longerReplica{m.longer.byStorage[s][id].Block, s})
 	}
-	slices.SortStableFunc(list, func(a, b dfs.LocatedBlock) int { return cmp.Compare(b.Length, a.Length) })
+	slices.SortFunc(replicas, func(a, b longerReplica) int {
+		return cmp.Or(cmp.Compare(b.Length, a.Length), cmp.Compare(b.GenStamp, a.GenStamp),
+			cmp.Compare(a.storage.num, b.storage.num))
+	})
+	for _, r := range slices.Compact(replicas) {
+		list = append(list, dfs.LocatedBlock{Block: r.Block, Locs: []dfs.ReplicaLoc{r.storage.location()}})
+	}
 	return list
 }

@@ -45,7 +45,7 @@ type softState struct {
 	reservedByUser map[string]int
 	foreign        foreignReplicas
 	longer         foreignReplicas // see longer_replicas.go
-	quarantined    foreignReplicas // the longer replicas that are quarantined
+	quarantined    quarantinedReplicas
 	blockCounters
 	pendingWork
 	timers

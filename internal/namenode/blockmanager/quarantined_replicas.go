@@ -12,6 +12,34 @@ import (
 // the replica is not needed. So a copy may go to any DataNode, whatever its disks hold, and the
 // NameNode remembers only the quarantined replicas that are longer.
 
+// quarantinedReplicas holds the longer replicas that are quarantined. A storage can have several of
+// one block, with different generation stamps. The zero value is empty.
+type quarantinedReplicas struct {
+	byBlock map[dfs.BlockID][]longerReplica
+}
+
+func (q *quarantinedReplicas) add(r longerReplica) {
+	if q.byBlock == nil {
+		q.byBlock = map[dfs.BlockID][]longerReplica{}
+	}
+	q.byBlock[r.ID] = append(q.byBlock[r.ID], r)
+}
+
+// removeMatching forgets the replicas of a block for which matches returns true.
+func (q *quarantinedReplicas) removeMatching(id dfs.BlockID, matches func(longerReplica) bool) {
+	if rest := slices.DeleteFunc(q.byBlock[id], matches); len(rest) > 0 {
+		q.byBlock[id] = rest
+	} else {
+		delete(q.byBlock, id)
+	}
+}
+
+func (q *quarantinedReplicas) clearStorage(s *storage) {
+	for id := range q.byBlock {
+		q.removeMatching(id, func(r longerReplica) bool { return r.storage == s })
+	}
+}
+
 // ProcessQuarantineReport records the longer ones among a DataNode's quarantined replicas, and
 // returns what each replica is needed for.
 func (m *Manager) ProcessQuarantineReport(now time.Time, uuid string, replicas []dfs.QuarantinedReplica) ([]dfs.ReplicaNeed, error) {
@@ -29,12 +57,13 @@ func (m *Manager) ProcessQuarantineReport(now time.Time, uuid string, replicas [
 			continue
 		}
 		b := r.Block
-		if m.quarantined.byStorage[s][b.ID].Block.GenStamp == b.GenStamp {
-			m.quarantined.remove(s, b.ID) // the earlier length may have been an upper bound
-		}
+		// The length in an earlier report may have been an upper bound.
+		m.quarantined.removeMatching(b.ID, func(earlier longerReplica) bool {
+			return earlier.storage == s && earlier.GenStamp == b.GenStamp
+		})
 		needs[i] = m.evaluateQuarantinedReplica(n, b)
-		if needs[i] == dfs.NeedLonger && b.Length > m.quarantined.byStorage[s][b.ID].Block.Length {
-			m.quarantined.add(s, b, dfs.ReplicaRWR)
+		if needs[i] == dfs.NeedLonger {
+			m.quarantined.add(longerReplica{b, s})
 		}
 	}
 	return needs, nil

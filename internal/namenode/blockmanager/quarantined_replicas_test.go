@@ -60,6 +60,21 @@ func TestQuarantinedLongerReplicaIsLocatedUntilTheLengthIsAccepted(t *testing.T)
 	require.Empty(t, w.m.LocateLongerReplicas(b.ID))
 }
 
+func TestLongerReplicasOfEveryGenerationStampAreLocated(t *testing.T) {
+	w := newCluster(t, 1)
+	w.genStamp += 2
+	b := w.createBlock(1)
+	w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
+	first := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 2, Length: b.Length + 1}
+	second := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1, Length: b.Length + 2}
+	for _, r := range []dfs.Block{first, second, first} {
+		reportQuarantined(t, w, r)
+	}
+	longer := w.m.LocateLongerReplicas(b.ID)
+	require.Len(t, longer, 2)
+	require.Equal(t, []dfs.Block{second, first}, []dfs.Block{longer[0].Block, longer[1].Block})
+}
+
 // The replica in service is corrupt, or its volume has failed, and the NameNode has yet to hear.
 func TestQuarantinedDuplicateIsNotReplacedByTheReplicaThatItsDataNodeHasLost(t *testing.T) {
 	w := newCluster(t, 2)
