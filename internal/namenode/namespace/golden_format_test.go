@@ -40,6 +40,7 @@ const (
 	goldenAccess   = "v2-access-epochs"
 	goldenMembers  = "v3-members"
 	goldenClosed   = "v2-closed-lengths"
+	goldenSealed   = "v3-sealed-blocks"
 )
 
 func goldenDirForOp(o op.Op) string {
@@ -329,6 +330,18 @@ func TestGoldenImageWithClosedLength(t *testing.T) {
 	h.mustApply(&op.AddBlock{File: file, Holder: "w", Previous: last.Block, Pipeline: testPipeline})
 	open, _ = h.s.LookupOpenFile(file)
 	require.Zero(t, open.BindingLength)
+}
+
+func TestGoldenImageWithSealedBlock(t *testing.T) {
+	h := newHistoryWindowTest(t, nil)
+	h.afterOp = nil
+	h.enableSealedBlocks()
+	h.createAutoRestorePoint()
+	file := h.writeFile("/f", 100)
+	h.mustApply(&op.Concat{Target: file, Sources: []dfs.InodeID{h.writeFile("/g", 100)}})
+	h.mustApply(&op.Truncate{File: file, Length: 100})
+	s := checkGoldenImageLoads(t, goldenSealed, h.testNamespace)
+	require.True(t, s.SnapshotRequiresAppendToNewBlock(file))
 }
 
 // Replaying the checked-in edit log must yield the namespace digests that were recorded with it.
