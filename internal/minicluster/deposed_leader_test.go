@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/protocol"
+	"redoubt/internal/test/long"
 	"redoubt/vfs"
 )
 
@@ -29,6 +30,7 @@ func fetchPage(t *testing.T, addr, path string) string {
 // An active NameNode that cannot reach a majority may have been deposed. Like a standby, it does
 // not report on the health of its namespace.
 func TestIsolatedLeaderDoesNotReportNamespaceHealth(t *testing.T) {
+	long.SkipIfSampling(t)
 	c := startCluster(t, minicluster.Config{NameNodes: 3, Datanodes: -1})
 	active := c.Leader()
 	addrs := c.HTTPAddrs()

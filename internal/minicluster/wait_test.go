@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
+	"redoubt/internal/test/long"
 )
 
 // startImpatientCluster starts a cluster with the file /f that soon gives up on unreachable nodes.
@@ -27,6 +28,7 @@ func startImpatientCluster(t *testing.T, cfg Config) *Cluster {
 }
 
 func TestWaitForRedundancyReportsBlockedRepair(t *testing.T) {
+	long.SkipIfSampling(t)
 	for name, fault := range map[string]func(*Node){"killed": (*Node).Kill, "paused": (*Node).Pause} {
 		t.Run(name, func(t *testing.T) {
 			c := startImpatientCluster(t, Config{Datanodes: 3, DeadAfter: time.Second})
@@ -41,6 +43,7 @@ func TestWaitForRedundancyReportsBlockedRepair(t *testing.T) {
 }
 
 func TestWaitForRedundancyReportsSafeMode(t *testing.T) {
+	long.SkipIfSampling(t)
 	c := startImpatientCluster(t, Config{
 		Datanodes: 1, DeadAfter: 2 * time.Second, Settings: []string{"dfs.namenode.safemode.threshold-pct=1"},
 	})
@@ -83,6 +86,7 @@ func TestCallsReportUnreachableNameNode(t *testing.T) {
 }
 
 func TestStartReportsMissingQuorum(t *testing.T) {
+	long.SkipIfSampling(t)
 	c := startImpatientCluster(t, Config{NameNodes: 3, Datanodes: 1})
 	for i := range 3 {
 		c.NameNodeHandle(i).Kill()

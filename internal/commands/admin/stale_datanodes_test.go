@@ -14,10 +14,12 @@ import (
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/test/long"
 )
 
 // While two of three DataNodes are stale, every health report mentions the data that is at risk.
 func TestReportsWarnOfStaleDatanodes(t *testing.T) {
+	long.SkipIfSampling(t)
 	t.Parallel()
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 3, NameNode: func(cfg *namenode.Config) {
 		cfg.Blocks.Liveness = blockmanager.Liveness{Heartbeat: 50 * time.Millisecond, Recheck: time.Hour, Stale: time.Second}

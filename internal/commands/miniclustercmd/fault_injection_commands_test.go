@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/protocol"
+	"redoubt/internal/test/long"
 )
 
 // TestFaultInjectionCommands injects and repairs faults through a minicluster's standard input, and
@@ -41,6 +42,7 @@ func TestFaultInjectionCommands(t *testing.T) {
 }
 
 func TestEveryCommandGetsAResponse(t *testing.T) {
+	long.SkipIfSampling(t)
 	o := &options{cfg: minicluster.Config{NameNodes: 1, Datanodes: 1, DeadAfter: time.Second}}
 	c := minicluster.Start(t, o.cfg)
 	_, err := c.NameNode().SetSafeMode(t.Context(), &protocol.Caller{User: c.User()}, dfs.SafeModeEnter)
@@ -52,6 +54,7 @@ func TestEveryCommandGetsAResponse(t *testing.T) {
 }
 
 func TestRestartedNameNodeIsUsableAtOnce(t *testing.T) {
+	long.SkipIfSampling(t)
 	o := &options{cfg: minicluster.Config{NameNodes: 1, Datanodes: 3}}
 	c := minicluster.Start(t, o.cfg)
 	var out strings.Builder

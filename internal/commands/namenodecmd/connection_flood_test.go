@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/internal/test/long"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
 )
@@ -21,6 +22,7 @@ import (
 // Idle connections must not use up the NameNode's file descriptors, or the next edit log roll would
 // kill it. The test lowers the descriptor limit, floods both ports and rolls the edit log.
 func TestConnectionFloodDoesNotExhaustDescriptors(t *testing.T) {
+	long.SkipIfSampling(t)
 	dir := "dfs.namenode.name.dir=" + t.TempDir() + "/name"
 	self := func(limit string, args ...string) (*exec.Cmd, *outputBuffer) {
 		cmd := exec.Command("sh", append([]string{"-c", "ulimit -n " + limit + "; exec \"$0\" \"$@\"", os.Args[0]}, args...)...)

@@ -92,6 +92,7 @@ func TestRAID5InsideANodeLosesDataWithTheNode(t *testing.T) {
 }
 
 func TestRAID5AcrossNodesSurvivesTheLossOfANode(t *testing.T) {
+	long.SkipUnlessEnabled(t)
 	skipIfShort(t)
 	got := runCommand(t.Context(), t, "--scheme", "raid5-cluster", "--namenodes", "3",
 		"--faults", "node-loss", "--duration", "1ms", "--seed", "7")

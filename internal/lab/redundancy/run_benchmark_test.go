@@ -184,6 +184,7 @@ func checkSchemeResult(t *testing.T, s result.Scheme, r *result.Run) {
 // In the short benchmark, each injected fault must lose exactly the predicted amount of data. The
 // expected loss with two failed nodes must match the value from a formula.
 func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
+	long.SkipUnlessEnabled(t)
 	t.Parallel()
 	for scheme, want := range map[result.Scheme]struct{ loss, delta float64 }{
 		result.RAIDNode: {2. / 12, 1e-9},
@@ -193,9 +194,6 @@ func TestShortRunConfirmsCalculatedLoss(t *testing.T) {
 		result.RS63:        {0, 0},
 	} {
 		t.Run(string(scheme), func(t *testing.T) {
-			if scheme != result.RAIDCluster { // the sample of the test above lacks this one
-				long.SkipUnlessEnabled(t)
-			}
 			t.Parallel()
 			c := smallBenchmarkConfig(t)
 			c.Setup.Full = false

@@ -23,6 +23,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/external"
 	"redoubt/internal/protocol"
+	"redoubt/internal/test/long"
 	"redoubt/internal/wire/clientrpc"
 	"redoubt/internal/wire/datatransfer"
 	"redoubt/internal/wire/hadooprpc"
@@ -175,6 +176,7 @@ func TestReadsShareTheirConnections(t *testing.T) {
 }
 
 func TestReadBypassesDeadAndSilentDataNodes(t *testing.T) {
+	long.SkipIfSampling(t)
 	f := newFixture(t, 100)
 	_, silent := f.replica(0)
 	dead, _ := f.replica(1)
@@ -186,6 +188,7 @@ func TestReadBypassesDeadAndSilentDataNodes(t *testing.T) {
 
 // The silent DataNode is the only one left, so the relay must not give up on it.
 func TestReadWaitsForSilentDataNodeWithoutSubstitute(t *testing.T) {
+	long.SkipIfSampling(t)
 	f := newFixture(t, 100)
 	_, silent := f.replica(0)
 	second, _ := f.replica(1)
@@ -279,6 +282,7 @@ func TestReplacementSuitsHDFSNative(t *testing.T) {
 
 // hdfs-native shuts down its sending side after the last packet, whose ack a busy disk can delay.
 func TestHalfClosedWriterKeepsWaitingForAcks(t *testing.T) {
+	long.SkipIfSampling(t)
 	f := newFixture(t, 100)
 	q, locs := f.addBlock("/new")
 	conn := f.connect()

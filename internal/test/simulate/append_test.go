@@ -10,6 +10,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
+	"redoubt/internal/test/long"
 )
 
 func (f *recoveryFixture) requireBlockCount(want int) {
@@ -73,6 +74,7 @@ func TestAppendsAfterShortBlockShareOneBlock(t *testing.T) {
 }
 
 func TestPaddedAppendSurvivesFaults(t *testing.T) {
+	long.SkipIfSampling(t)
 	for name, fault := range map[string]func(*recoveryFixture){
 		"none":     func(*recoveryFixture) {},
 		"DataNode": func(s *recoveryFixture) { s.killNodes(s.pipeline()[1]) },
@@ -128,6 +130,7 @@ func TestAppendIsNotPaddedAtOldFeatureLevel(t *testing.T) {
 }
 
 func TestAppendsUnderRAID5CopyNothing(t *testing.T) {
+	long.SkipIfSampling(t)
 	runWithBothClients(t, "", withDefaultTimers(5, 3), func(s *recoveryFixture) {
 		require.NoError(s.t, s.client.SetStoragePolicy(s.ctx, "/", "RAID5-2"))
 		var holders []*Node

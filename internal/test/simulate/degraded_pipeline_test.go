@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/test/faultfs"
+	"redoubt/internal/test/long"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/datatransfer"
 )
@@ -78,6 +79,7 @@ func TestWriterGoesOnWithoutDataNodeAndTakesItBack(t *testing.T) {
 }
 
 func TestOpenFileSurvivesRollingRestarts(t *testing.T) {
+	long.SkipIfSampling(t)
 	for _, c := range []struct {
 		dataNodes, record int
 		isAppend          bool
@@ -107,6 +109,7 @@ func TestOpenFileSurvivesRollingRestarts(t *testing.T) {
 }
 
 func TestAppendSucceedsWithOneDataNodeDown(t *testing.T) {
+	long.SkipIfSampling(t)
 	for _, dataNodes := range []int{2, 3} {
 		for _, age := range []time.Duration{0, 10 * time.Second, 12 * time.Minute} {
 			for _, isSilent := range []bool{false, true} {

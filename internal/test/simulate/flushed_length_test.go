@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/test/long"
 	"redoubt/internal/wire/control"
 )
 
@@ -56,6 +57,7 @@ func (f *recoveryFixture) restartFromCheckpoint() {
 }
 
 func TestLossOfFlushedBytesLeavesFileReadable(t *testing.T) {
+	long.SkipIfSampling(t)
 	for name, cfg := range map[string]Config{
 		"volumes":           {Datanodes: 3},
 		"arrays":            {Datanodes: 3, ArrayDisks: 3},

@@ -10,9 +10,11 @@ import (
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/test/long"
 )
 
 func TestDeletingRAID5FilesMakesRoomOnAFullCluster(t *testing.T) {
+	long.SkipIfSampling(t)
 	const length = 64 << 10
 	for _, nodes := range []int{3, 5} {
 		runRecoveryTest(t, fmt.Sprint(nodes, " DataNodes"), Config{Datanodes: nodes, DefaultTimers: true}, func(s *recoveryFixture) {

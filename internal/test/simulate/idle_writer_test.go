@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/protocol/health"
+	"redoubt/internal/test/long"
 	"redoubt/internal/test/simnet"
 )
 
@@ -55,6 +56,7 @@ func TestIdleWriterWaitsForDataNodeToReturn(t *testing.T) {
 
 // No DataNode can replace the silent one, so the attempts go on. A write may arrive during any.
 func TestIdleRecoveryDoesNotDelayWrite(t *testing.T) {
+	long.SkipIfSampling(t)
 	for idle := 2 * time.Minute; idle < 4*time.Minute; idle += 7 * time.Second {
 		runRecoveryTest(t, idle.String(), withDefaultTimers(2, 2), func(s *recoveryFixture) {
 			s.createOrAppendFile()
@@ -70,6 +72,7 @@ func TestIdleRecoveryDoesNotDelayWrite(t *testing.T) {
 
 // Each DataNode leaves the pipeline several times, and must be able to join it again.
 func TestIdleWriterSurvivesRepeatedRestarts(t *testing.T) {
+	long.SkipIfSampling(t)
 	runRecoveryTest(t, "", withDefaultTimers(4, 3), func(s *recoveryFixture) {
 		s.createOrAppendFile()
 		s.writeAndSync(1000, false)

@@ -21,6 +21,7 @@ import (
 	"redoubt/internal/protocol"
 	"redoubt/internal/test/deterministic"
 	"redoubt/internal/test/faultfs"
+	"redoubt/internal/test/long"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/web/fsck"
 	"redoubt/vfs"
@@ -176,6 +177,7 @@ func (f *recoveryFixture) runFsck() string {
 }
 
 func TestOutdatedReplicaDoesNotTruncateFile(t *testing.T) {
+	long.SkipIfSampling(t)
 	for _, restartNameNode := range []bool{false, true} {
 		for _, synced := range []int{0, 700} { // number of bytes already synced when the outdated disk copy is taken
 			// The fail function writes to /f, then kills the writer and all DataNodes. The first

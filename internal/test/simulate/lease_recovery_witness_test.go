@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
+	"redoubt/internal/test/long"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
 )
@@ -135,6 +136,7 @@ func TestEmptyWitnessOutlastsTheNameNode(t *testing.T) {
 
 // The member returns to another NameNode than the one that has closed the file.
 func TestUnprovenLengthIsAcceptedAfterFailover(t *testing.T) {
+	long.SkipIfSampling(t)
 	cfg := withDefaultTimers(3, 3)
 	cfg.NameNodes = 3
 	runRecoveryTest(t, "", cfg, func(s *recoveryFixture) {

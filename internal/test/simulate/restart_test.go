@@ -14,6 +14,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/safemode"
+	"redoubt/internal/test/long"
 	"redoubt/vfs"
 )
 
@@ -53,6 +54,7 @@ func (f *recoveryFixture) putBlocks(c *client.Client, path string, blocks int) {
 }
 
 func TestFirstWriteAfterRestartWaitsBrieflyForAllReplicas(t *testing.T) {
+	long.SkipIfSampling(t)
 	for _, nameNodes := range []int{1, 3} {
 		for _, c := range []struct{ blocks, returning int }{{0, 3}, {1, 3}, {5, 3}, {0, 2}, {5, 2}} {
 			cfg := Config{NameNodes: nameNodes, Datanodes: 3, DefaultTimers: true}
@@ -139,6 +141,7 @@ func TestClientWaitsOutExplicitExtension(t *testing.T) {
 }
 
 func TestRepairsWaitForLateDataNodeAfterRestart(t *testing.T) {
+	long.SkipIfSampling(t)
 	for _, nameNodes := range []int{1, 3} {
 		for _, returns := range []bool{true, false} {
 			var log bytes.Buffer
@@ -192,6 +195,7 @@ func (f *recoveryFixture) putFileOfEachScheme() {
 
 // The DataNodes that start first were down since the copy was made, so they have no evidence.
 func TestOutdatedNameDirectoryIsDetectedAfterRestart(t *testing.T) {
+	long.SkipIfSampling(t)
 	for _, nameNodes := range []int{1, 3} {
 		for unaware := range 3 {
 			cfg := Config{NameNodes: nameNodes, Datanodes: 3, DefaultTimers: true}
@@ -260,6 +264,7 @@ func TestLostEditIsDetectedBeforeRestartedLeaderServes(t *testing.T) {
 }
 
 func TestStartOnOlderNameDirDoesNotFenceTheRealOne(t *testing.T) {
+	long.SkipIfSampling(t)
 	for _, nameNodes := range []int{1, 3} {
 		cfg := Config{NameNodes: nameNodes, Datanodes: 3, DefaultTimers: true}
 		runRecoveryTest(t, fmt.Sprint(nameNodes, " NameNodes"), cfg, func(s *recoveryFixture) {

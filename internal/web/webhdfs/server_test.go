@@ -24,6 +24,7 @@ import (
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/raidgroup"
+	"redoubt/internal/test/long"
 	"redoubt/internal/web/webhdfs"
 )
 
@@ -299,6 +300,7 @@ func testSlowClients(t *testing.T, baseURL, userQuery string) {
 
 // Scripts cut the address out of the raw text, and count missing blocks by the status of OPEN.
 func TestOpenRedirectsAsHadoopDoes(t *testing.T) {
+	long.SkipIfSampling(t)
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 2, Replication: 1})
 	require.NoError(t, c.Client().WriteFile(t.Context(), "/a&b", []byte("hello"), client.CreateOptions{}))
 	get := func(url string) (int, string) {
@@ -335,6 +337,7 @@ func TestOpenRedirectsAsHadoopDoes(t *testing.T) {
 
 // RAID-5 files can be written and read over HTTP, also with a DataNode down.
 func TestRAID5FilesOverHTTP(t *testing.T) {
+	long.SkipIfSampling(t)
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 4, Racks: 4, NameNode: func(cfg *namenode.Config) {
 		cfg.Files.Defaults.BlockSize = 1 << 20
 		cfg.Blocks.Repair.Interval = 100 * time.Millisecond

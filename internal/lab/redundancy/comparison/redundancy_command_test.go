@@ -31,8 +31,9 @@ func TestMain(m *testing.M) {
 // The redundancy command benchmarks one scheme, prints tables, and leaves only its three result
 // files.
 func TestCommandWritesReports(t *testing.T) {
+	long.SkipUnlessEnabled(t)
 	t.Parallel()
-	rounds := long.CaseCount(1, 2)
+	const rounds = 2
 	out, disks := filepath.Join(t.TempDir(), "a", "b"), t.TempDir()
 	var stdout, stderr bytes.Buffer
 	e := &cli.Env{Stdout: &stdout, Stderr: &stderr}
