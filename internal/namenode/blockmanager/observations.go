@@ -232,17 +232,18 @@ func (n *node) findBlamingLink() *link {
 
 // chooseBlamedEnd returns the end of l that has more broken links. A tie goes against the target,
 // as most firewalls filter incoming connections. A pair of links blames only one DataNode.
-// That choice is arbitrary, so it returns nil for one more probe while a control link, whose test
-// began up to a heartbeat later, may still break the tie.
+//
+// Either choice is a guess. For two more probes, it therefore returns nil while a control link, whose
+// test began later, may still break the tie.
 func (l *link) chooseBlamedEnd() *node {
 	isBroken := func(o *link) bool { return o != nil && o.isBroken }
 	order := cmp.Compare(l.from.countLinks(isBroken), l.to.countLinks(isBroken))
+	isUndecided := func(o *link) bool { return !o.isBroken }
+	if order == 0 && l.failures < probesToBlameLink+probesToCountLink &&
+		l.from.countLinks(isUndecided)+l.to.countLinks(isUndecided) > 0 {
+		return nil
+	}
 	if order == 0 && isBroken(l.to.findLinkTo(l.from)) {
-		isUndecided := func(o *link) bool { return o.failures < probesToCountLink }
-		undecided := l.from.countLinks(isUndecided) + l.to.countLinks(isUndecided)
-		if undecided > 0 && l.failures == probesToBlameLink {
-			return nil
-		}
 		order = cmp.Compare(l.from.ID.UUID, l.to.ID.UUID)
 	}
 	if order > 0 {

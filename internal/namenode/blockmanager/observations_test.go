@@ -131,6 +131,27 @@ func TestHealthyEndOfBrokenLinkIsNeverSuspect(t *testing.T) {
 	}
 }
 
+// A probe that ends just after a heartbeat is reported with the next one, so links fall behind.
+func TestLateControlLinksDoNotMakeTheHealthyEndSuspect(t *testing.T) {
+	for _, bad := range []int{0, 1} {
+		for lag := range probesToBlameLink {
+			w := newCluster(t, 4)
+			ends := []*node{w.m.registry.nodes["uuid-0"], w.m.registry.nodes["uuid-1"]}
+			w.m.testLink(ends[0], ends[1])
+			first, faulty := ends[0].links[0], ends[bad]
+			for round := range lag + probesToBlameLink {
+				for _, l := range slices.Clone(faulty.links) {
+					if l == first || round >= lag {
+						w.m.recordProbe(l, false)
+						require.Subset(t, []int{bad}, w.listSuspects())
+					}
+				}
+			}
+			require.Equal(t, []int{bad}, w.listSuspects())
+		}
+	}
+}
+
 func TestOneFailureRevealsTheFirewalledDataNode(t *testing.T) {
 	for size := 3; size <= 9; size++ {
 		for bad := range size {
