@@ -85,15 +85,11 @@ func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.Unp
 // several unproven recoveries, they hold the bytes of different writers.
 func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.UnprovenBlock) error {
 	isRestored := map[dfs.GenStamp]bool{}
-	for i, replica := range b.Longer {
+	for _, replica := range b.Longer {
 		if isRestored[replica.GenStamp] {
 			continue
 		}
-		suffix := replica.Block.String()
-		if i == 0 {
-			suffix = b.ID.String()
-		}
-		if err := a.restoreLongerReplica(ctx, b, &replica, suffix); err != nil {
+		if err := a.restoreLongerReplica(ctx, b, &replica); err != nil {
 			return err
 		}
 		isRestored[replica.GenStamp] = true
@@ -102,8 +98,8 @@ func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.Un
 }
 
 // restoreLongerReplica appends the extra bytes of a replica to its file. If the file no longer ends
-// where those bytes begin, it stores them in a new file beside it, whose name has the given suffix.
-func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock, suffix string) error {
+// where those bytes begin, it stores them in a new file beside it, which is named after the replica.
+func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock) error {
 	path := b.Path
 	status, err := a.c.Stat(ctx, path)
 	if err != nil {
@@ -124,7 +120,7 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.Unp
 		err = fmt.Errorf("the encrypted file %s has changed since its recovery. "+
 			"Copy it, truncate it to %d bytes, and try again", path, start)
 	default:
-		target = path + "." + suffix
+		target = path + "." + replica.Block.String()
 		w, err = a.c.Create(ctx, target, client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true})
 	}
 	if err != nil {

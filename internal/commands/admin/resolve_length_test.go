@@ -83,7 +83,7 @@ func TestResolveLengthRestoresFlushedBytes(t *testing.T) {
 	}
 	require.Equal(t, "flushed", read("/same"))
 	require.Equal(t, "later", read("/changed"))
-	require.Equal(t, "flushed", read("/changed."+changed[0].ID.String()))
+	require.Equal(t, "flushed", read("/changed."+changed[0].Longer[0].Block.String()))
 	require.Empty(t, read("/discarded"))
 }
 
