@@ -116,6 +116,9 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.Unp
 	case status.Length == b.Offset+restored:
 		start = status.Length
 		w, err = a.c.Append(ctx, raw, client.AppendOptions{})
+	case status.Encryption != nil && replica.GenStamp != b.Longer[0].GenStamp:
+		err = fmt.Errorf("%s holds another writer's version of the encrypted file %s, which cannot be "+
+			"stored beside it. The replica is kept until you give %s", replica.Block, path, discardFlag)
 	case status.Encryption != nil:
 		err = fmt.Errorf("the encrypted file %s has changed since its recovery. "+
 			"Copy it, truncate it to %d bytes, and try again", path, start)
