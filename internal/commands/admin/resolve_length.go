@@ -64,9 +64,13 @@ func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.Unp
 		}
 		req.Restored = b.Longer[0].Length
 	}
-	awaited, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) ([]string, error) { return c.AcceptBlockLength(ctx, req) })
-	if err != nil {
-		return err
+	awaited := b.Awaited // if they have reported since, b.Longer lacks their replicas
+	if discard || len(awaited) == 0 {
+		var err error
+		awaited, err = callActiveNameNode(ctx, a, func(c *control.AdminClient) ([]string, error) { return c.AcceptBlockLength(ctx, req) })
+		if err != nil {
+			return err
+		}
 	}
 	if len(awaited) == 0 {
 		fmt.Fprintf(a.out, "The length of %s is final.\n", b.Path)

@@ -150,7 +150,7 @@ func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
 	const kept = 512 // of each writer's bytes, on the second DataNode
 	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
 	o.put("/f", 0, 2)
-	var longer []dfs.LocatedBlock
+	var block protocol.UnprovenBlock
 	for i, data := range [][]byte{first, second} {
 		w, err := o.Client().Append(t.Context(), "/f", client.AppendOptions{})
 		o.must(err)
@@ -171,12 +171,22 @@ func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
 			unproven, _ := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
 			require.Len(t, unproven, 1)
 			require.Empty(t, unproven[0].Awaited)
-			longer = unproven[0].Longer
-			require.Len(t, longer, i+1)
+			block = unproven[0]
+			require.Len(t, block.Longer, i+1)
 		})
 	}
+	// The first run has listed the replicas before the shorter one was reported.
+	env, _, err := (&cli.Env{Stdout: io.Discard, Stderr: io.Discard, User: o.User()}).ParseGenericOptions(nil)
+	o.must(err)
+	a, err := openAdminSession(env, o.URI()+"/f")
+	o.must(err)
+	defer a.close()
+	outdated := block
+	outdated.Longer, outdated.Awaited = block.Longer[:1], []string{"late:9866"}
+	o.must(a.resolveUnprovenBlock(t.Context(), &outdated, false))
+
 	o.mustRun("fs debug resolveLength -path /f")
 	o.files["/f"] = slices.Concat(first[:kept], second)
-	o.files["/f."+longer[1].Block.String()] = first[kept:]
+	o.files["/f."+block.Longer[1].Block.String()] = first[kept:]
 	o.checkFiles()
 }
