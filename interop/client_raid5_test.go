@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -296,26 +297,48 @@ func TestRAID5ReadableWithDataNodeDown(t *testing.T) {
 		}
 		verifyFilesWithRustClient(t, p.uri, files)
 	}
-	p.killDataNode(t, 0)
+	first := p.findDataNodeWithOnlyReplica(t)
+	second := (first + 1) % len(p.datanodes)
+	p.killDataNode(t, first)
 	t.Run("AtOnce", readAll)
 	waitForCondition(t, "rebuild", 60*time.Second, func() bool {
-		return p.nameNodeMetric(t, `datanodes{state="dead"}`) == 1 && p.nameNodeMetric(t, "parity_degraded") == 0 &&
-			p.nameNodeMetric(t, `blocks{state="low_redundancy"}`) == 0
+		return p.nameNodeMetric(t, `datanodes{state="dead"}`) == 1 && p.nameNodeMetric(t, "parity_rebuilds_total") > 0 &&
+			p.nameNodeMetric(t, "parity_degraded") == 0 && p.nameNodeMetric(t, `blocks{state="low_redundancy"}`) == 0
 	})
-	require.Positive(t, p.nameNodeMetric(t, "parity_rebuilds_total"))
 	groups := s.fsckParityGroupReport()
 	require.Regexp(t, `Degraded groups:\s+0`, groups)
 	require.Regexp(t, `Lost groups:\s+0`, groups)
 
-	p.killDataNode(t, 1)
+	p.killDataNode(t, second)
 	t.Run("TheNext", readAll)
-	p.startDatanode(t, 0)
-	p.startDatanode(t, 1)
+	p.startDatanode(t, first)
+	p.startDatanode(t, second)
 	waitForCondition(t, "all back", 60*time.Second, func() bool {
 		return p.nameNodeMetric(t, `datanodes{state="live"}`) == 6 && p.nameNodeMetric(t, "parity_degraded") == 0 &&
 			p.nameNodeMetric(t, `blocks{state="excess_replicas"}`) == 0
 	})
 	t.Run("Back", readAll)
+}
+
+// findDataNodeWithOnlyReplica returns the index of a DataNode that has the only replica of a file's
+// block, so that its loss requires a reconstruction.
+func (p *processCluster) findDataNodeWithOnlyReplica(t *testing.T) (index int) {
+	pattern := regexp.MustCompile(`(blk_\d+)_\d+ len=\d+ Live_repl=1\b`)
+	waitForCondition(t, "a block with one replica", 30*time.Second, func() bool {
+		match := pattern.FindStringSubmatch(hadoopFsShell{t, p.cluster}.mustRun("fsck", "/", "-files", "-blocks"))
+		if match == nil {
+			return false
+		}
+		files, err := filepath.Glob(filepath.Join(p.dir, "data*/current/*/current/finalized/*/*", match[1]))
+		require.NoError(t, err)
+		if len(files) != 1 {
+			return false
+		}
+		_, err = fmt.Sscanf(strings.TrimPrefix(files[0], p.dir), "/data%d", &index)
+		require.NoError(t, err)
+		return true
+	})
+	return index
 }
 
 // verifyFilesWithRustClient reads files with the Rust client and compares their contents.
