@@ -19,6 +19,7 @@ import (
 //	1st failed probe   links between each end and other DataNodes are tested too
 //	2nd                the link counts against both ends, if the target is still sending heartbeats
 //	3rd                the end with more such links is isolated, and thus suspect
+//	5th                a tie no longer waits for the tests of the other links
 //
 // Every broken link has an isolated end, so the other DataNodes can form pipelines among themselves.
 
