@@ -8,13 +8,19 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"redoubt/client"
 	"redoubt/dfs"
+	"redoubt/internal/backoff"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/control"
 )
+
+// exactLengthTimeout limits the wait for a DataNode's next sweep of its quarantine. Until then, the
+// NameNode may list only an upper bound of a replica's length.
+const exactLengthTimeout = 30 * time.Second
 
 // resolveLength runs fs debug resolveLength.
 func resolveLength(ctx context.Context, e *cli.Env, opts map[string]string) int {
@@ -42,9 +48,17 @@ func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, 
 	if err != nil {
 		return err
 	}
-	blocks, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) ([]protocol.UnprovenBlock, error) {
-		return c.ListUnprovenBlocks(ctx, path)
-	})
+	wait, cancel := context.WithTimeout(ctx, exactLengthTimeout)
+	defer cancel()
+	var blocks []protocol.UnprovenBlock
+	for {
+		blocks, err = callActiveNameNode(ctx, a, func(c *control.AdminClient) ([]protocol.UnprovenBlock, error) {
+			return c.ListUnprovenBlocks(ctx, path)
+		})
+		if err != nil || discard || a.areLengthsExact(wait, blocks) || backoff.Sleep(wait, time.Second) != nil {
+			break
+		}
+	}
 	if err == nil && len(blocks) == 0 {
 		fmt.Fprintf(a.out, "No length in %s is unproven.\n", typed)
 	}
@@ -52,6 +66,18 @@ func (a *adminSession) resolveUnprovenBlocks(ctx context.Context, typed string, 
 		err = errors.Join(err, a.resolveUnprovenBlock(ctx, &b, discard))
 	}
 	return err
+}
+
+// areLengthsExact reports whether the last byte of every longer replica can be read.
+func (a *adminSession) areLengthsExact(ctx context.Context, blocks []protocol.UnprovenBlock) bool {
+	for _, b := range blocks {
+		for _, replica := range b.Longer {
+			if a.c.Admin().CopyReplica(ctx, io.Discard, &replica, replica.Length-1) != nil {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // resolveUnprovenBlock restores or discards the extra bytes of a block, and then asks the NameNode

@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/protocol"
+	"redoubt/internal/security/kms"
 	"redoubt/internal/test/long"
 )
 
@@ -142,39 +143,53 @@ func TestResolveLengthKeepsReplicaOfDeadDataNode(t *testing.T) {
 	require.Empty(t, listUnproven())
 }
 
-// Two writers in turn flush bytes that only the first DataNode keeps, and it misses both recoveries.
-func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
-	const kept = 512 // of each writer's bytes, on the second DataNode
-	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
-	o.put("/f", 0, 2)
+// awaitLongerReplicas waits until a file's only block has two live replicas and count longer ones.
+func (o *operator) awaitLongerReplicas(path string, count int) (block protocol.UnprovenBlock) {
+	o.eventually(func(t *assert.CollectT) {
+		out, _ := o.runCommand("fs fsck " + path + " -files -blocks")
+		require.Contains(t, out, "Live_repl=2")
+		unproven, _ := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, path)
+		require.Len(t, unproven, 1)
+		require.Empty(t, unproven[0].Awaited)
+		block = unproven[0]
+		require.Len(t, block.Longer, count)
+	})
+	return block
+}
+
+// recoverWithoutFirstDataNode creates a file to which writers in turn flush bytes. The second
+// DataNode keeps only the first kept bytes of each write. The first DataNode keeps all, but misses
+// every recovery.
+func (o *operator) recoverWithoutFirstDataNode(path string, kept int, writes ...[]byte) protocol.UnprovenBlock {
+	o.put(path, 0, 2)
 	var block protocol.UnprovenBlock
-	for i, data := range [][]byte{first, second} {
-		w, err := o.Client().Append(t.Context(), "/f", client.AppendOptions{})
+	for i, data := range writes {
+		w, err := o.Client().Append(o.t.Context(), path, client.AppendOptions{})
 		o.must(err)
 		_, err = w.Write(data)
 		o.must(errors.Join(err, w.Flush(), w.Abort()))
 		o.DataNodeHandle(0).Kill()
 		o.DataNodeHandle(1).Kill()
-		o.must(os.Truncate(o.findOnlyFile("data2/current/*/current/rbw/blk_*[0-9]"), int64(i+1)*kept))
+		o.must(os.Truncate(o.findOnlyFile("data2/current/*/current/rbw/blk_*[0-9]"), int64((i+1)*kept)))
 		o.startDataNode(1)
 		o.eventually(func(t *assert.CollectT) {
-			out, code := o.runCommand("fs debug forceRecoverLease -path /f")
+			out, code := o.runCommand("fs debug forceRecoverLease -path " + path)
 			require.Zero(t, code, out)
 		})
 		o.startDataNode(0)
-		o.eventually(func(t *assert.CollectT) {
-			out, _ := o.runCommand("fs fsck /f -files -blocks")
-			require.Contains(t, out, "Live_repl=2")
-			unproven, _ := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
-			require.Len(t, unproven, 1)
-			require.Empty(t, unproven[0].Awaited)
-			block = unproven[0]
-			require.Len(t, block.Longer, i+1)
-		})
+		block = o.awaitLongerReplicas(path, i+1)
 	}
+	return block
+}
+
+func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
+	const kept = 512
+	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
+	block := o.recoverWithoutFirstDataNode("/f", kept, first, second)
+
 	// The first run has listed the replicas before the shorter one was reported.
 	env, _, err := (&cli.Env{Stdout: io.Discard, Stderr: io.Discard, User: o.User()}).ParseGenericOptions(nil)
 	o.must(err)
@@ -185,8 +200,38 @@ func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
 	outdated.Longer, outdated.Awaited = block.Longer[:1], []string{"late:9866"}
 	o.must(a.resolveUnprovenBlock(t.Context(), &outdated, false))
 
+	// Until its first sweep, a DataNode reports only upper bounds of the quarantined lengths.
+	o.DataNodeHandle(0).Kill()
+	o.startDataNode(0)
+	o.awaitLongerReplicas("/f", 2)
 	o.mustRun("fs debug resolveLength -path /f")
 	o.files["/f"] = slices.Concat(first[:kept], second)
 	o.files["/f."+block.Longer[1].Block.String()] = first[kept:]
+	o.checkFiles()
+}
+
+// Ciphertext is readable only at its own offset in its own file, so only one version can be restored.
+func TestResolveLengthKeepsSecondVersionOfEncryptedFile(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	o := startOperator(t, remedyCluster{Config: minicluster.Config{Datanodes: 2, KMS: true}, stale: 3 * time.Second})
+	keys, err := kms.Open(o.KeyProvider(), kms.Options{User: o.User()})
+	o.must(err)
+	defer keys.Close()
+	o.must(keys.CreateKey(t.Context(), kms.NewKey{Metadata: kms.Metadata{Name: "k"}}))
+	o.must(o.Client().Mkdirs(t.Context(), "/zone", client.MkdirsOptions{}))
+	o.must(o.Client().Admin().CreateEncryptionZone(t.Context(), "/zone", "k"))
+	const kept = 512
+	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
+	block := o.recoverWithoutFirstDataNode("/zone/f", kept, first, second)
+	o.files["/zone/f"] = slices.Concat(first[:kept], second)
+
+	for range 2 { // the second run still finds the replica
+		out, code := o.runCommand("fs debug resolveLength -path /zone/f")
+		require.NotZero(t, code, out)
+		require.Contains(t, out, block.Longer[1].Block.String()+" holds another writer's version")
+		o.checkFiles()
+	}
+	o.mustRun("fs debug resolveLength -path /zone/f -discard")
 	o.checkFiles()
 }
