@@ -36,6 +36,9 @@ func (n *NameNode) describeUnprovenBlockLocked(u *namespace.UnprovenBlock) (b pr
 	b.Longer = n.blocks.LocateLongerReplicas(u.ID) // second, so that it covers the reports that have ended
 	for i := range b.Longer {
 		b.Longer[i].PoolID, b.Longer[i].Offset = n.cluster.PoolID, u.Offset
+		if length := u.FindRecoveredLength(b.Longer[i].Block); i == 0 || length < b.Length {
+			b.Length = length
+		}
 	}
 	return b, !u.Accepted || len(b.Longer) > 0
 }

@@ -157,25 +157,29 @@ func (o *operator) awaitLongerReplicas(path string, count int) (block protocol.U
 	return block
 }
 
-// recoverWithoutFirstDataNode creates a file to which writers in turn flush bytes. The second
-// DataNode keeps only the first kept bytes of each write. The first DataNode keeps all, but misses
-// every recovery.
-func (o *operator) recoverWithoutFirstDataNode(path string, kept int, writes ...[]byte) protocol.UnprovenBlock {
+// recoverWithoutFirstDataNode appends and flushes data, and stops both DataNodes. Only the second
+// returns for the lease recovery, and its replica has shrunk to length bytes.
+func (o *operator) recoverWithoutFirstDataNode(path string, data []byte, length int64) {
+	w, err := o.Client().Append(o.t.Context(), path, client.AppendOptions{})
+	o.must(err)
+	_, err = w.Write(data)
+	o.must(errors.Join(err, w.Flush(), w.Abort()))
+	o.DataNodeHandle(0).Kill()
+	o.DataNodeHandle(1).Kill()
+	o.must(os.Truncate(o.findOnlyFile("data2/current/*/current/rbw/blk_*[0-9]"), length))
+	o.startDataNode(1)
+	o.eventually(func(t *assert.CollectT) {
+		out, code := o.runCommand("fs debug forceRecoverLease -path " + path)
+		require.Zero(t, code, out)
+	})
+}
+
+// createLongerReplicas creates a file that has only the first kept bytes of each write. The first
+// DataNode has a longer replica for each.
+func (o *operator) createLongerReplicas(path string, kept int64, writes ...[]byte) (block protocol.UnprovenBlock) {
 	o.put(path, 0, 2)
-	var block protocol.UnprovenBlock
 	for i, data := range writes {
-		w, err := o.Client().Append(o.t.Context(), path, client.AppendOptions{})
-		o.must(err)
-		_, err = w.Write(data)
-		o.must(errors.Join(err, w.Flush(), w.Abort()))
-		o.DataNodeHandle(0).Kill()
-		o.DataNodeHandle(1).Kill()
-		o.must(os.Truncate(o.findOnlyFile("data2/current/*/current/rbw/blk_*[0-9]"), int64((i+1)*kept)))
-		o.startDataNode(1)
-		o.eventually(func(t *assert.CollectT) {
-			out, code := o.runCommand("fs debug forceRecoverLease -path " + path)
-			require.Zero(t, code, out)
-		})
+		o.recoverWithoutFirstDataNode(path, data, int64(i+1)*kept)
 		o.startDataNode(0)
 		block = o.awaitLongerReplicas(path, i+1)
 	}
@@ -188,7 +192,7 @@ func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
 	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
 	const kept = 512
 	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
-	block := o.recoverWithoutFirstDataNode("/f", kept, first, second)
+	block := o.createLongerReplicas("/f", kept, first, second)
 
 	// The first run has listed the replicas before the shorter one was reported.
 	env, _, err := (&cli.Env{Stdout: io.Discard, Stderr: io.Discard, User: o.User()}).ParseGenericOptions(nil)
@@ -223,7 +227,7 @@ func TestResolveLengthKeepsSecondVersionOfEncryptedFile(t *testing.T) {
 	o.must(o.Client().Admin().CreateEncryptionZone(t.Context(), "/zone", "k"))
 	const kept = 512
 	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
-	block := o.recoverWithoutFirstDataNode("/zone/f", kept, first, second)
+	block := o.createLongerReplicas("/zone/f", kept, first, second)
 	o.files["/zone/f"] = slices.Concat(first[:kept], second)
 
 	for range 2 { // the second run still finds the replica
@@ -233,5 +237,37 @@ func TestResolveLengthKeepsSecondVersionOfEncryptedFile(t *testing.T) {
 		o.checkFiles()
 	}
 	o.mustRun("fs debug resolveLength -path /zone/f -discard")
+	o.checkFiles()
+}
+
+// The NameNode accepts a length while a DataNode is excluded. That DataNode then returns with more
+// bytes, and the block has another unproven recovery before anyone restores them.
+func TestResolveLengthRestoresBytesFromBeforeAnAcceptedLength(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
+	addr := o.DataNode(0).TransferAddr().String()
+	const kept = 512
+	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
+	o.put("/f", 0, 2)
+	o.recoverWithoutFirstDataNode("/f", first, kept)
+	o.writeExcludeFile(addr)
+	o.mustRun("fs dfsadmin -refreshNodes")
+	o.eventually(func(t *assert.CollectT) {
+		unproven, err := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
+		require.NoError(t, err)
+		require.Empty(t, unproven)
+	})
+	o.writeExcludeFile("")
+	o.mustRun("fs dfsadmin -refreshNodes")
+	o.startDataNode(0)
+	replica := o.awaitLongerReplicas("/f", 1).Longer[0]
+
+	o.recoverWithoutFirstDataNode("/f", second, 2*kept)
+	o.startDataNode(0)
+	o.awaitLongerReplicas("/f", 2)
+	o.mustRun("fs debug resolveLength -path /f")
+	o.files["/f"] = slices.Concat(first[:kept], second)
+	o.files["/f."+replica.Block.String()] = first[kept:]
 	o.checkFiles()
 }

@@ -41,6 +41,7 @@ const (
 	goldenMembers  = "v3-members"
 	goldenClosed   = "v2-closed-lengths"
 	goldenSealed   = "v3-sealed-blocks"
+	goldenRepeated = "v3-repeated-recoveries"
 )
 
 func goldenDirForOp(o op.Op) string {

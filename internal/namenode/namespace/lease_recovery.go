@@ -69,12 +69,36 @@ type UnprovenBlock struct {
 	// Accepted is set once no member is awaited. The record then only protects a longer replica that
 	// returns after all, as from a disk that was thought lost.
 	Accepted bool
+	// superseded is the accepted record that this one has replaced, or nil. It is immutable, and goes
+	// on protecting the replicas that have missed its own recovery.
+	superseded *UnprovenBlock
 }
 
-// IsLongerReplica reports whether replica r has missed the recovery, and has bytes that the file
-// lacks.
+// IsLongerReplica reports whether replica r has missed a recovery, and has bytes that the file lacks.
 func (u *UnprovenBlock) IsLongerReplica(r dfs.Block) bool {
-	return r.GenStamp >= u.GenStamp && r.GenStamp < u.RecoveryID && r.Length > u.Length
+	return r.Length > u.FindRecoveredLength(r)
+}
+
+// FindRecoveredLength returns how many bytes of replica r were kept by the recoveries that it has
+// missed. That is r.Length if it has missed none.
+func (u *UnprovenBlock) FindRecoveredLength(r dfs.Block) int64 {
+	length := r.Length
+	for record := u; record != nil; record = record.superseded {
+		if r.GenStamp >= record.GenStamp && r.GenStamp < record.RecoveryID {
+			length = min(length, record.Length)
+		}
+	}
+	return length
+}
+
+// writeRecords writes the records that u has superseded, oldest first, and then u.
+func (u *UnprovenBlock) writeRecords(k *op.ChunkWriter) {
+	if u.superseded != nil {
+		u.superseded.writeRecords(k)
+	}
+	record := *u // encodeOrDecode assigns to fields, and a superseded record is shared
+	record.encodeOrDecode(&k.Coder)
+	k.EndRecord()
 }
 
 func (u *UnprovenBlock) encodeOrDecode(c *op.Coder) {
@@ -96,8 +120,12 @@ func (u *UnprovenBlock) digestHash() inode.SetHash {
 	if u.Accepted {
 		recovery = ^recovery
 	}
-	return inode.HashRecordForDigest(inode.TagUnproven, uint64(u.ID), uint64(u.File), uint64(u.Offset),
+	sum := inode.HashRecordForDigest(inode.TagUnproven, uint64(u.ID), uint64(u.File), uint64(u.Offset),
 		uint64(u.Length), uint64(u.GenStamp), recovery)
+	if u.superseded != nil {
+		sum.Add(u.superseded.digestHash())
+	}
+	return sum
 }
 
 // unprovenBlocks is the table of blocks whose length is unproven. It is small, so
@@ -182,6 +210,10 @@ func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.Com
 		if len(earlier.Awaited) == 0 || o.Unproven && len(o.Awaited) == 0 {
 			u.Awaited = nil
 		}
+		u.superseded = earlier.superseded
+	} else if ok && s.FeatureLevel() >= feature.SupersededRecoveries {
+		// Merged with the earlier length, every replica of the append would count as longer.
+		u.superseded = &earlier
 	}
 	s.unproven.put(u)
 }
@@ -226,8 +258,7 @@ func (t *unprovenBlocks) moveUnprovenBlocks(from, to dfs.InodeID, offset int64) 
 func (v *CheckpointView) writeUnprovenBlocks(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
 	for _, u := range v.unproven.Values() {
-		u.encodeOrDecode(&k.Coder)
-		k.EndRecord()
+		u.writeRecords(&k)
 	}
 	k.Flush()
 	return k.Err
@@ -235,7 +266,11 @@ func (v *CheckpointView) writeUnprovenBlocks(emit op.ChunkEmitter) error {
 
 func (s *State) loadUnprovenBlocks(src dfs.SectionSource) error {
 	return loadImageSections(src, func(r any) error {
-		s.unproven.put(*r.(*UnprovenBlock))
+		u := *r.(*UnprovenBlock)
+		if earlier, ok := s.unproven.byID.Get(u.ID); ok {
+			u.superseded = &earlier
+		}
+		s.unproven.put(u)
 		return nil
 	}, SectionUnproven)
 }

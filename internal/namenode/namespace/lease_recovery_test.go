@@ -104,6 +104,58 @@ func TestSecondUnprovenRecoveryStillAwaitsTheMembersOfTheFirst(t *testing.T) {
 	}
 }
 
+// recoverRepeatedly runs four unproven recoveries of one block, with appends in between. It accepts
+// the length of recovery i if bit i of accepted is set. For each recovery, it returns a replica that
+// has missed it, and has the recovered length.
+func recoverRepeatedly(t *testing.T, level feature.Level, accepted int) (h *testNamespace, replicas []dfs.Block) {
+	h = newTestNamespace(t)
+	h.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
+	h.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: level})
+	b, id := h.beginRecovery("/f")
+	for i := range 4 {
+		b.Length += 100
+		replicas = append(replicas, b)
+		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: b.Length, Close: true, Recovery: id,
+			Unproven: true, Awaited: testPipeline})
+		if accepted>>i&1 == 1 {
+			h.mustApply(&op.AcceptLength{Block: b.ID, Recovery: id})
+		}
+		b.GenStamp = id
+		h.mustApply(&op.Append{File: h.inodeID("/f"), Holder: "w"})
+		id = h.mustApply(&op.BeginRecovery{File: h.inodeID("/f"), OldHolder: "w"}).(dfs.GenStamp)
+	}
+	return h, replicas
+}
+
+func TestLaterRecoveriesKeepEveryLongerReplica(t *testing.T) {
+	for accepted := range 1 << 4 {
+		h, replicas := recoverRepeatedly(t, feature.SupersededRecoveries, accepted)
+		h.replayAndCompareDigest()
+		for _, s := range []*State{h.s, saveAndReloadImage(t, h.s)} {
+			u, _ := s.LookupUnprovenBlock(replicas[0].ID)
+			for i, r := range replicas {
+				if i == 0 || accepted>>(i-1)&1 == 1 { // otherwise the records are merged
+					require.False(t, u.IsLongerReplica(r), "recovery %d of %04b", i, accepted)
+				}
+				r.Length++
+				require.True(t, u.IsLongerReplica(r), "recovery %d of %04b", i, accepted)
+			}
+		}
+	}
+}
+
+// NameNodes of 0.5.0 replay the same edits at their feature level, and must reach the same state.
+func TestSupersededRecoveryIsRecordedOnlyAtItsFeatureLevel(t *testing.T) {
+	h, replicas := recoverRepeatedly(t, feature.SupersededRecoveries-1, 0b0101)
+	u, _ := h.s.LookupUnprovenBlock(replicas[0].ID)
+	require.Nil(t, u.superseded)
+
+	h, _ = recoverRepeatedly(t, feature.SupersededRecoveries, 0b0101)
+	checkGoldenLogReplay(t, goldenRepeated, h)
+	u, _ = checkGoldenImageLoads(t, goldenRepeated, h).LookupUnprovenBlock(replicas[0].ID)
+	require.NotNil(t, u.superseded)
+}
+
 // NameNodes of 0.4.0 replay the same edits at their feature level, and must reach the same state.
 func TestRecoveryAfterRollbackIsRecordedOnlyAtItsFeatureLevel(t *testing.T) {
 	for _, level := range []feature.Level{feature.RollbackRecoveries - 1, feature.RollbackRecoveries} {

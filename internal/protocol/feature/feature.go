@@ -36,9 +36,12 @@ const (
 	SealedBlocks Level = 5
 	// RollbackRecoveries makes the lease recovery after an upgrade's rollback keep longer replicas.
 	RollbackRecoveries Level = 5
+	// SupersededRecoveries keeps the record of an accepted length when its block has another unproven
+	// recovery.
+	SupersededRecoveries Level = 6
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
-	Latest Level = 5
+	Latest Level = 6
 )
 
 // Require returns a dfs.Unsupported error if a cluster at level l must not use something of the
