@@ -89,6 +89,9 @@ func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.Unp
 			return err
 		}
 		req.Restored = b.Longer[0].Length
+		for _, replica := range b.Longer {
+			req.Replicas = append(req.Replicas, replica.Block)
+		}
 	}
 	awaited := b.Awaited // if they have reported since, b.Longer lacks their replicas
 	if discard || len(awaited) == 0 {

@@ -104,22 +104,26 @@ func TestSecondUnprovenRecoveryStillAwaitsTheMembersOfTheFirst(t *testing.T) {
 	}
 }
 
-// recoverRepeatedly runs four unproven recoveries of one block, with appends in between. It accepts
-// the length of recovery i if bit i of accepted is set. For each recovery, it returns a replica that
-// has missed it, and has the recovered length.
-func recoverRepeatedly(t *testing.T, level feature.Level, accepted int) (h *testNamespace, replicas []dfs.Block) {
+// recoverRepeatedly runs an unproven recovery of one block for each outcome, with appends in between.
+// The length stays (u)nproven, is (a)ccepted, or is accepted after 10 more bytes were (r)estored. For
+// each recovery, it returns a replica that has missed it, and has exactly the bytes that were saved.
+func recoverRepeatedly(t *testing.T, level feature.Level, outcomes string) (h *testNamespace, replicas []dfs.Block) {
 	h = newTestNamespace(t)
 	h.mustApply(&op.Upgrade{Action: op.UpgradePrepare})
 	h.mustApply(&op.Upgrade{Action: op.UpgradeFinalize, Level: level})
 	b, id := h.beginRecovery("/f")
-	for i := range 4 {
+	for _, outcome := range outcomes {
 		b.Length += 100
-		replicas = append(replicas, b)
 		h.mustApply(&op.CommitSync{Block: b, GenStamp: id, Length: b.Length, Close: true, Recovery: id,
 			Unproven: true, Awaited: testPipeline})
-		if accepted>>i&1 == 1 {
+		switch outcome {
+		case 'a':
 			h.mustApply(&op.AcceptLength{Block: b.ID, Recovery: id})
+		case 'r':
+			b.Length += 10
+			h.mustApply(&op.AcceptLength{Block: b.ID, Recovery: id, Restored: []dfs.Block{b}})
 		}
+		replicas = append(replicas, b)
 		b.GenStamp = id
 		h.mustApply(&op.Append{File: h.inodeID("/f"), Holder: "w"})
 		id = h.mustApply(&op.BeginRecovery{File: h.inodeID("/f"), OldHolder: "w"}).(dfs.GenStamp)
@@ -128,29 +132,39 @@ func recoverRepeatedly(t *testing.T, level feature.Level, accepted int) (h *test
 }
 
 func TestLaterRecoveriesKeepEveryLongerReplica(t *testing.T) {
-	for accepted := range 1 << 4 {
-		h, replicas := recoverRepeatedly(t, feature.SupersededRecoveries, accepted)
+	const all = "uar"
+	for n := range 3 * 3 * 3 {
+		outcomes := string([]byte{all[n/9], all[n/3%3], all[n%3]})
+		h, replicas := recoverRepeatedly(t, feature.SupersededRecoveries, outcomes)
 		h.replayAndCompareDigest()
 		for _, s := range []*State{h.s, saveAndReloadImage(t, h.s)} {
 			u, _ := s.LookupUnprovenBlock(replicas[0].ID)
 			for i, r := range replicas {
-				if i == 0 || accepted>>(i-1)&1 == 1 { // otherwise the records are merged
-					require.False(t, u.IsLongerReplica(r), "recovery %d of %04b", i, accepted)
+				if i == 0 || outcomes[i-1] != 'u' { // otherwise the records are merged
+					require.False(t, u.IsLongerReplica(r), "recovery %d of %s", i, outcomes)
 				}
 				r.Length++
-				require.True(t, u.IsLongerReplica(r), "recovery %d of %04b", i, accepted)
+				require.True(t, u.IsLongerReplica(r), "recovery %d of %s", i, outcomes)
 			}
 		}
 	}
 }
 
+// A recovery in which no replica takes part leaves the generation stamp as it is, and so do the
+// appends of some clients.
+func TestRestoredReplicaDoesNotCoverALaterRecovery(t *testing.T) {
+	first := UnprovenBlock{GenStamp: 1, RecoveryID: 2, Restored: []dfs.Block{{GenStamp: 1, Length: 2000}}}
+	second := UnprovenBlock{GenStamp: 1, RecoveryID: 3, Length: 500, superseded: &first}
+	require.True(t, second.IsLongerReplica(dfs.Block{GenStamp: 1, Length: 1500}))
+}
+
 // NameNodes of 0.5.0 replay the same edits at their feature level, and must reach the same state.
 func TestSupersededRecoveryIsRecordedOnlyAtItsFeatureLevel(t *testing.T) {
-	h, replicas := recoverRepeatedly(t, feature.SupersededRecoveries-1, 0b0101)
+	h, replicas := recoverRepeatedly(t, feature.SupersededRecoveries-1, "au")
 	u, _ := h.s.LookupUnprovenBlock(replicas[0].ID)
 	require.Nil(t, u.superseded)
 
-	h, _ = recoverRepeatedly(t, feature.SupersededRecoveries, 0b0101)
+	h, _ = recoverRepeatedly(t, feature.SupersededRecoveries, "auru")
 	checkGoldenLogReplay(t, goldenRepeated, h)
 	u, _ = checkGoldenImageLoads(t, goldenRepeated, h).LookupUnprovenBlock(replicas[0].ID)
 	require.NotNil(t, u.superseded)

@@ -39,6 +39,9 @@ const (
 	// SupersededRecoveries keeps the record of an accepted length when its block has another unproven
 	// recovery.
 	SupersededRecoveries Level = 6
+	// RestoredReplicas adds the longer replicas whose bytes have been restored, so that all others are
+	// still kept.
+	RestoredReplicas Level = 6
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 6
