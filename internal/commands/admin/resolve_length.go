@@ -130,69 +130,92 @@ func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.Un
 	return nil
 }
 
-// restoreLongerReplica appends the extra bytes of a replica to its file. If the file no longer ends
-// where those bytes begin, it stores them in a new file beside it, which is named after the replica.
+// restoreLongerReplica appends the extra bytes of a replica to its file. If the file has changed, so
+// that they no longer continue it, it stores them in a new file beside it.
 func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock) error {
-	path := b.Path
-	status, err := a.c.Stat(ctx, path)
+	status, err := a.c.Stat(ctx, b.Path)
 	if err != nil {
 		return err
 	}
-	raw := "/.reserved/raw" + path // a replica of an encrypted file holds ciphertext
-	restored, err := a.measureRestoredLength(ctx, raw, b, replica, status.Length)
-	if err != nil || restored == replica.Length {
-		return err
+	raw := "/.reserved/raw" + b.Path // a replica of an encrypted file holds ciphertext
+	overlap := *replica
+	overlap.Length = min(replica.Length, status.Length-b.Offset)
+	isSame := overlap.Length >= b.Length
+	if isSame {
+		var from int64
+		if status.Encryption != nil { // ciphertext is readable nowhere else, whatever precedes it now
+			from = b.Length
+		}
+		if isSame, err = a.compareWithReplica(ctx, raw, &overlap, from); err != nil {
+			return err
+		}
 	}
-	var w *client.Writer
-	target, start := path, b.Offset+b.Length
+	target, start, last := b.Path, b.Offset+b.Length, b.Offset+replica.Length-1
 	switch {
-	case status.Length == b.Offset+restored:
+	case isSame && overlap.Length == replica.Length:
+		return nil
+	case isSame:
 		start = status.Length
-		w, err = a.c.Append(ctx, raw, client.AppendOptions{})
+		err = a.appendReplica(ctx, raw, replica, overlap.Length)
 	case status.Encryption != nil && replica.GenStamp != b.Longer[0].GenStamp:
 		err = fmt.Errorf("%s holds another writer's version of the encrypted file %s, which cannot be "+
-			"stored beside it. The replica is kept until you give %s", replica.Block, path, discardFlag)
+			"stored beside it. The replica is kept until you give %s", replica.Block, b.Path, discardFlag)
 	case status.Encryption != nil:
 		err = fmt.Errorf("the encrypted file %s has changed since its recovery. "+
-			"Copy it, truncate it to %d bytes, and try again", path, start)
+			"Copy it, truncate it to %d bytes, and try again", b.Path, start)
 	default:
-		target = path + "." + replica.Block.String()
-		w, err = a.c.Create(ctx, target, client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true})
+		// The name determines the content, so a later run never replaces the file with fewer bytes.
+		target = fmt.Sprintf("%s.%s.%d-%d", b.Path, replica.Block, start, last)
+		err = a.saveReplica(ctx, target, replica, b.Length)
 	}
+	if err == nil {
+		fmt.Fprintf(a.out, "Restored bytes %d to %d of %s to %s.\n", start, last, b.Path, target)
+	}
+	return err
+}
+
+// appendReplica appends the bytes of a replica to a file. from is an offset in the replica.
+func (a *adminSession) appendReplica(ctx context.Context, path string, replica *dfs.LocatedBlock, from int64) error {
+	w, err := a.c.Append(ctx, path, client.AppendOptions{})
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(a.c.Admin().CopyReplica(ctx, w, replica, start-b.Offset), w.Close()); err != nil {
-		return err
-	}
-	fmt.Fprintf(a.out, "Restored bytes %d to %d of %s to %s.\n", start, b.Offset+replica.Length-1, path, target)
-	return nil
+	return errors.Join(a.c.Admin().CopyReplica(ctx, w, replica, from), w.Close())
 }
 
-// measureRestoredLength returns how many bytes of a longer replica the file has. That is more than
-// b.Length if some have already been appended.
-func (a *adminSession) measureRestoredLength(
-	ctx context.Context, path string, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock, fileLength int64,
-) (int64, error) {
-	overlap := *replica
-	overlap.Length = min(overlap.Length, fileLength-b.Offset)
-	if overlap.Length <= b.Length {
-		return b.Length, nil
+// saveReplica is like appendReplica, but creates or replaces the file atomically.
+func (a *adminSession) saveReplica(ctx context.Context, path string, replica *dfs.LocatedBlock, from int64) error {
+	temp := path + "._COPYING_"
+	w, err := a.c.Create(ctx, temp, client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true})
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(a.c.Admin().CopyReplica(ctx, w, replica, from), w.Close()); err == nil {
+		err = a.c.Rename(ctx, temp, path, client.RenameOptions{Overwrite: true})
+	}
+	if err != nil {
+		_, _ = a.c.Delete(ctx, temp, false) // otherwise the next run overwrites it
+	}
+	return err
+}
+
+// compareWithReplica reports whether a file has the same bytes as a replica of one of its blocks.
+// from is the offset in the replica at which the comparison starts.
+func (a *adminSession) compareWithReplica(ctx context.Context, path string, replica *dfs.LocatedBlock, from int64) (bool, error) {
+	if from == replica.Length {
+		return true, nil
 	}
 	f, err := a.c.Open(ctx, path)
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	defer f.Close()
 	inFile, inReplica := sha256.New(), sha256.New()
-	if _, err := io.Copy(inFile, io.NewSectionReader(f, b.Offset+b.Length, overlap.Length-b.Length)); err != nil {
-		return b.Length, nil // the block is missing if no replica took part in its recovery
+	if _, err := io.Copy(inFile, io.NewSectionReader(f, replica.Offset+from, replica.Length-from)); err != nil {
+		return false, nil // the block is missing if no replica took part in its recovery
 	}
-	if err := a.c.Admin().CopyReplica(ctx, inReplica, &overlap, b.Length); err != nil {
-		return 0, err
+	if err := a.c.Admin().CopyReplica(ctx, inReplica, replica, from); err != nil {
+		return false, err
 	}
-	if !bytes.Equal(inFile.Sum(nil), inReplica.Sum(nil)) {
-		return b.Length, nil
-	}
-	return overlap.Length, nil
+	return bytes.Equal(inFile.Sum(nil), inReplica.Sum(nil)), nil
 }

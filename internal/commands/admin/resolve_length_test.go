@@ -84,7 +84,7 @@ func TestResolveLengthRestoresFlushedBytes(t *testing.T) {
 	}
 	require.Equal(t, "flushed", read("/same"))
 	require.Equal(t, "later", read("/changed"))
-	require.Equal(t, "flushed", read("/changed."+changed[0].Longer[0].Block.String()))
+	require.Equal(t, "flushed", read("/changed."+changed[0].Longer[0].Block.String()+".0-6"))
 	require.Empty(t, read("/discarded"))
 }
 
@@ -143,6 +143,15 @@ func TestResolveLengthKeepsReplicaOfDeadDataNode(t *testing.T) {
 	require.Empty(t, listUnproven())
 }
 
+func (o *operator) openSession() *adminSession {
+	env, _, err := (&cli.Env{Stdout: io.Discard, Stderr: io.Discard, User: o.User()}).ParseGenericOptions(nil)
+	o.must(err)
+	a, err := openAdminSession(env, o.URI()+"/")
+	o.must(err)
+	o.t.Cleanup(a.close)
+	return a
+}
+
 // awaitLongerReplicas waits until a file's only block has two live replicas and count longer ones.
 func (o *operator) awaitLongerReplicas(path string, count int) (block protocol.UnprovenBlock) {
 	o.eventually(func(t *assert.CollectT) {
@@ -195,14 +204,9 @@ func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
 	block := o.createLongerReplicas("/f", kept, first, second)
 
 	// The first run has listed the replicas before the shorter one was reported.
-	env, _, err := (&cli.Env{Stdout: io.Discard, Stderr: io.Discard, User: o.User()}).ParseGenericOptions(nil)
-	o.must(err)
-	a, err := openAdminSession(env, o.URI()+"/f")
-	o.must(err)
-	defer a.close()
 	outdated := block
 	outdated.Longer, outdated.Awaited = block.Longer[:1], []string{"late:9866"}
-	o.must(a.resolveUnprovenBlock(t.Context(), &outdated, false))
+	o.must(o.openSession().resolveUnprovenBlock(t.Context(), &outdated, false))
 
 	// Until its first sweep, a DataNode reports only upper bounds of the quarantined lengths.
 	o.DataNodeHandle(0).Kill()
@@ -210,7 +214,7 @@ func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
 	o.awaitLongerReplicas("/f", 2)
 	o.mustRun("fs debug resolveLength -path /f")
 	o.files["/f"] = slices.Concat(first[:kept], second)
-	o.files["/f."+block.Longer[1].Block.String()] = first[kept:]
+	o.files["/f."+block.Longer[1].Block.String()+".512-1999"] = first[kept:]
 	o.checkFiles()
 }
 
@@ -268,6 +272,33 @@ func TestResolveLengthRestoresBytesFromBeforeAnAcceptedLength(t *testing.T) {
 	o.awaitLongerReplicas("/f", 2)
 	o.mustRun("fs debug resolveLength -path /f")
 	o.files["/f"] = slices.Concat(first[:kept], second)
-	o.files["/f."+replica.Block.String()] = first[kept:]
+	o.files["/f."+replica.Block.String()+".512-1999"] = first[kept:]
+	o.checkFiles()
+}
+
+func TestResolveLengthChangesNeitherARewrittenFileNorEarlierResults(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
+	const kept = 512
+	flushed := bytes.Repeat([]byte("1"), 2000)
+	block := o.createLongerReplicas("/f", kept, flushed)
+	_, err := o.Client().Truncate(t.Context(), "/f", 0)
+	o.must(err)
+	o.files["/f"] = bytes.Repeat([]byte("2"), kept)
+	w, err := o.Client().Append(t.Context(), "/f", client.AppendOptions{})
+	o.must(err)
+	_, err = w.Write(o.files["/f"])
+	o.must(errors.Join(err, w.Close()))
+
+	a, replica := o.openSession(), block.Longer[0]
+	o.must(a.restoreLongerReplica(t.Context(), &block, &replica))
+	shorter, unreadable := replica, replica
+	shorter.Length--
+	o.must(a.restoreLongerReplica(t.Context(), &block, &shorter))
+	saved := "/f." + replica.Block.String() + ".512-1999"
+	unreadable.Locs = nil
+	require.Error(t, a.saveReplica(t.Context(), saved, &unreadable, kept))
+	o.files[saved] = flushed[kept:]
 	o.checkFiles()
 }
