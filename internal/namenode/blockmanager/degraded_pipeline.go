@@ -81,7 +81,7 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 		wanted++
 	}
 	p := m.newPlacement(r.BlockSize, f.Policy)
-	p.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
+	p.eligible = func(n *planner.Node) bool { return m.canJoinPipeline(n, r.Block) }
 	for _, l := range all {
 		p.addExistingReplica(l.Node.DataNodeID)
 	}
@@ -196,6 +196,11 @@ func (b *openBlock) lookupSecondChances(n *planner.Node, length int64) secondCha
 	return secondChances{registeredAt: n.RegisteredAt, length: length}
 }
 
+// canJoinPipeline reports whether n is present, and may receive a copy of an open block.
+func (m *Manager) canJoinPipeline(n *planner.Node, id dfs.BlockID) bool {
+	return !m.isMissing(n) && !m.hasUnprotectedLongerReplica(n, id)
+}
+
 // ChooseReplacements chooses DataNodes to add to the pipeline of an open block. In order of
 // preference, these are spares, excluded DataNodes that have returned, DataNodes that return before
 // they are stale, and missing spares.
@@ -204,7 +209,7 @@ func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (resu
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 	place := r.PlaceRequest
-	place.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
+	place.eligible = func(n *planner.Node) bool { return m.canJoinPipeline(n, r.Block.ID) }
 	result.Targets = m.chooseTargetsForRequest(&place, false)
 	if len(result.Targets) == 0 && !r.FailedAt.IsZero() {
 		result.Targets = m.chooseReturnedNodes(r)
@@ -213,7 +218,8 @@ func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (resu
 		if r.CanWait && m.now.Sub(r.FailedAt) <= m.cluster.Stale && m.mayNodeReturn(r) {
 			return Replacements{ShouldWait: true}
 		}
-		result.Targets = m.chooseTargetsForRequest(&r.PlaceRequest, true)
+		place.eligible = func(n *planner.Node) bool { return !m.hasUnprotectedLongerReplica(n, r.Block.ID) }
+		result.Targets = m.chooseTargetsForRequest(&place, true)
 		result.IsLastResort, result.MissingNodes = true, m.countMissingNodes()
 	}
 	for _, t := range result.Targets {
@@ -233,7 +239,7 @@ func (m *Manager) chooseReturnedNodes(r *ReplacementRequest) []protocol.Target {
 	place := r.PlaceRequest
 	place.Exclude = nil
 	place.eligible = func(n *planner.Node) bool {
-		return !m.isMissing(n) && n.LastHeartbeat.After(r.FailedAt) &&
+		return m.canJoinPipeline(n, r.Block.ID) && n.LastHeartbeat.After(r.FailedAt) &&
 			b.lookupSecondChances(n, r.Block.Length).count < maxSecondChances
 	}
 	targets := m.chooseTargetsForRequest(&place, false)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
@@ -53,6 +54,11 @@ func (m *Manager) listUnprotectedLongerReplicas(id dfs.BlockID) []*storage {
 	return slices.DeleteFunc(m.longer.storagesWithBlock(id), func(s *storage) bool {
 		return min(s.node.maxLevel, m.src.FeatureLevel()) >= feature.QuarantineReports
 	})
+}
+
+// hasUnprotectedLongerReplica reports whether a copy of a block to n would destroy a longer replica.
+func (m *Manager) hasUnprotectedLongerReplica(n *planner.Node, id dfs.BlockID) bool {
+	return slices.ContainsFunc(m.listUnprotectedLongerReplicas(id), func(s *storage) bool { return &s.node.Node == n })
 }
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It

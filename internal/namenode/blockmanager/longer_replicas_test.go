@@ -45,6 +45,9 @@ func TestRepairDisplacesALongerReplicaOnlyIfItsDataNodeKeepsIt(t *testing.T) {
 		w.m.src.Source = sourceWithUnprovenBlock{sourceAtLevel{w.m.src.Source, c.cluster}, b}
 		w.reportReplica(w.nodes[1].target(0), b, dfs.ReplicaRWR, -1, b.Length+1)
 		require.Equal(t, c.isDisplaced, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil, name)
+		place := PlaceRequest{Count: 1, Size: b.Length, Existing: []dfs.DataNodeID{w.nodes[0].target(0).Node}}
+		spares := w.m.ChooseReplacements(w.m.now, &ReplacementRequest{PlaceRequest: place, Block: b}).Targets
+		require.Equal(t, c.isDisplaced, len(spares) > 0, name)
 		w.ignoreCommands = true
 		w.setReplication(b.ID, 2)
 		w.runHeartbeatRound()

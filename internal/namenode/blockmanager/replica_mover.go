@@ -297,7 +297,7 @@ func (m *Manager) ValidateBalancerMoveTarget(b dfs.Block, uuid string) error {
 	case f.State != protocol.BlockCompleted || r.flags&flagOpen != 0:
 		return refuse("the block is under construction")
 	case m.replicas.hasReplicaOnNode(r, n),
-		slices.ContainsFunc(m.listUnprotectedLongerReplicas(b.ID), func(s *storage) bool { return s.node == n }):
+		m.hasUnprotectedLongerReplica(&n.Node, b.ID):
 		return refuse("the target already has a replica")
 	case f.Group == 0:
 		return nil
