@@ -80,6 +80,9 @@ func (n *NameNode) notifyBlockChangedLocked(o op.Op, r *op.BlockChange) {
 		if o.Unproven && r.Changed {
 			n.log.Warn("closed a file without proof of its length, because a DataNode of its pipeline is missing; see fsck",
 				"inode", r.File, "block", r.Block.String())
+		}
+		// After the rollback of an upgrade, a proven recovery leaves a record too.
+		if u, ok := n.ns.LookupUnprovenBlock(o.Block.ID); ok && u.RecoveryID == o.Recovery && r.Changed {
 			n.blocks.BlockLengthUnproven(n.now(), o.Block.ID, o.Recovery, !o.Remove && o.GenStamp == o.Recovery, o.Awaited)
 		}
 		if o.Remove && r.Changed {

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/feature"
 	"redoubt/internal/protocol/health"
@@ -180,6 +181,33 @@ func TestRestoreReleasesOnlyTheReplicasThatItCovers(t *testing.T) {
 		r.rejoin(absent, b)
 		require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
 		require.Zero(t, r.countCommands(protocol.CmdInvalidate))
+	})
+}
+
+// A member reports a longer replica while the block is open, and then misses the recovery.
+func TestRecoveryAfterUpgradeRollbackKeepsAReportedLongerReplica(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, r *testCluster) {
+		b := r.beginWrite(-1).Block
+		for _, action := range []uint8{op.UpgradePrepare, op.UpgradeRollback} {
+			_, err := r.Propose(ctx, &op.Upgrade{Head: op.Head{Time: r.NowMillis()}, Action: action})
+			require.NoError(t, err)
+		}
+		r.restart()
+		for _, d := range r.nodes {
+			d.sendBlockReportInState(dfs.ReplicaRBW, b)
+		}
+		r.recoverLease()
+		_, cmd := r.findRecoveryCommand(b.ID)
+		require.Len(t, cmd.Targets, 3)
+		late := r.dataNode(cmd.Targets[2].Node.UUID)
+		b.Length = 101
+		late.sendBlockReportInState(dfs.ReplicaRWR, b)
+		cmd.Targets = cmd.Targets[:2]
+		require.NoError(t, r.commitBlockRecovery(cmd, 100))
+		r.advanceTime(time.Minute)
+		require.Zero(t, r.countCommands(protocol.CmdInvalidate))
+		late.sendBlockReportInState(dfs.ReplicaRWR, b)
+		require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
 	})
 }
 
