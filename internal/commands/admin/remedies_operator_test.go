@@ -33,6 +33,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/node"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/site"
 	"redoubt/internal/test/faultfs"
@@ -99,11 +100,13 @@ func startOperator(t *testing.T, rc remedyCluster) *operator {
 	cfg.Dir, cfg.Datanodes = dir, cmp.Or(cfg.Datanodes, 1)
 	cfg.NameNode = func(c *namenode.Config) { o.configureNameNode(c, &rc) }
 	cfg.DataNode = o.configureDataNode
+	for i := range cfg.Datanodes {
+		addr, err := node.FreeAddr()
+		require.NoError(t, err)
+		o.addrs.Store(i, addr)
+	}
 	o.Cluster = minicluster.Start(t, cfg)
 	t.Cleanup(o.heal)
-	for i := range cfg.Datanodes {
-		o.addrs.Store(i, o.DataNode(i).TransferAddr().String())
-	}
 	o.conf = writeClusterConf(t, o.Cluster)
 	return o
 }
