@@ -214,7 +214,9 @@ func (a *adminSession) compareWithReplica(ctx context.Context, path string, repl
 	if _, err := io.Copy(inFile, io.NewSectionReader(f, replica.Offset+from, replica.Length-from)); err != nil {
 		return false, nil // the block is missing if no replica took part in its recovery
 	}
-	if err := a.c.Admin().CopyReplica(ctx, inReplica, replica, from); err != nil {
+	if err := a.c.Admin().CopyReplica(ctx, inReplica, replica, from); dfs.Is(err, dfs.Corrupt) {
+		return false, nil // its extra bytes may still be intact
+	} else if err != nil {
 		return false, err
 	}
 	return bytes.Equal(inFile.Sum(nil), inReplica.Sum(nil)), nil

@@ -166,13 +166,17 @@ func (o *operator) awaitLongerReplicas(path string, count int) (block protocol.U
 	return block
 }
 
-// recoverWithoutFirstDataNode appends and flushes data, and stops both DataNodes. Only the second
-// returns for the lease recovery, and its replica has shrunk to length bytes.
-func (o *operator) recoverWithoutFirstDataNode(path string, data []byte, length int64) {
+// flushAndAbort appends data to a file, and leaves it open.
+func (o *operator) flushAndAbort(path string, data []byte) {
 	w, err := o.Client().Append(o.t.Context(), path, client.AppendOptions{})
 	o.must(err)
 	_, err = w.Write(data)
 	o.must(errors.Join(err, w.Flush(), w.Abort()))
+}
+
+// recoverWithoutFirstDataNode stops both DataNodes. Only the second returns for the lease recovery,
+// and its replica has shrunk to length bytes.
+func (o *operator) recoverWithoutFirstDataNode(path string, length int64) {
 	o.DataNodeHandle(0).Kill()
 	o.DataNodeHandle(1).Kill()
 	o.must(os.Truncate(o.findOnlyFile("data2/current/*/current/rbw/blk_*[0-9]"), length))
@@ -188,7 +192,8 @@ func (o *operator) recoverWithoutFirstDataNode(path string, data []byte, length 
 func (o *operator) createLongerReplicas(path string, kept int64, writes ...[]byte) (block protocol.UnprovenBlock) {
 	o.put(path, 0, 2)
 	for i, data := range writes {
-		o.recoverWithoutFirstDataNode(path, data, int64(i+1)*kept)
+		o.flushAndAbort(path, data)
+		o.recoverWithoutFirstDataNode(path, int64(i+1)*kept)
 		o.startDataNode(0)
 		block = o.awaitLongerReplicas(path, i+1)
 	}
@@ -250,12 +255,12 @@ func TestResolveLengthRestoresBytesFromBeforeAnAcceptedLength(t *testing.T) {
 	long.SkipUnlessEnabled(t)
 	t.Parallel()
 	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
-	addr := o.DataNode(0).TransferAddr().String()
 	const kept = 512
 	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
 	o.put("/f", 0, 2)
-	o.recoverWithoutFirstDataNode("/f", first, kept)
-	o.writeExcludeFile(addr)
+	o.flushAndAbort("/f", first)
+	o.recoverWithoutFirstDataNode("/f", kept)
+	o.writeExcludeFile(o.dataNodeAddr(0))
 	o.mustRun("fs dfsadmin -refreshNodes")
 	o.eventually(func(t *assert.CollectT) {
 		unproven, err := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
@@ -267,7 +272,8 @@ func TestResolveLengthRestoresBytesFromBeforeAnAcceptedLength(t *testing.T) {
 	o.startDataNode(0)
 	replica := o.awaitLongerReplicas("/f", 1).Longer[0]
 
-	o.recoverWithoutFirstDataNode("/f", second, 2*kept)
+	o.flushAndAbort("/f", second)
+	o.recoverWithoutFirstDataNode("/f", 2*kept)
 	o.startDataNode(0)
 	o.awaitLongerReplicas("/f", 2)
 	o.mustRun("fs debug resolveLength -path /f")
@@ -300,5 +306,32 @@ func TestResolveLengthChangesNeitherARewrittenFileNorEarlierResults(t *testing.T
 	unreadable.Locs = nil
 	require.Error(t, a.saveReplica(t.Context(), saved, &unreadable, kept))
 	o.files[saved] = flushed[kept:]
+	o.checkFiles()
+}
+
+func TestResolveLengthSavesIntactBytesOfACorruptReplica(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
+	const kept = 65536
+	flushed := bytes.Repeat([]byte("1"), 70000)
+	o.put("/f", 0, 2)
+	o.flushAndAbort("/f", flushed)
+	_, err := o.Client().SetReplication(t.Context(), "/f", 1) // so that no repair displaces the replica
+	o.must(err)
+	o.recoverWithoutFirstDataNode("/f", kept)
+	o.startDataNode(0)
+	var replica dfs.LocatedBlock
+	o.eventually(func(t *assert.CollectT) {
+		unproven, err := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
+		require.NoError(t, err)
+		require.Empty(t, unproven[0].Awaited)
+		require.NotEmpty(t, unproven[0].Longer)
+		replica = unproven[0].Longer[0]
+	})
+	o.corruptLargeFiles("data1")
+	o.mustRun("fs debug resolveLength -path /f")
+	o.files["/f"] = flushed[:kept]
+	o.files["/f."+replica.Block.String()+".65536-69999"] = flushed[kept:]
 	o.checkFiles()
 }
