@@ -20,7 +20,8 @@ import (
 // longerReplica is a longer replica with its location.
 type longerReplica struct {
 	dfs.Block
-	storage *storage
+	storage    *storage
+	reportedAt time.Time // set only if the replica is quarantined
 }
 
 // keepIfLonger records a reported replica if it is a longer replica. It reports whether the replica
@@ -133,7 +134,9 @@ func (m *Manager) releaseLongerReplicas() {
 		}
 	}
 	for id := range m.quarantined.byBlock {
-		m.quarantined.removeMatching(id, func(r longerReplica) bool { return !m.src.IsLongerReplica(r.Block) })
+		m.quarantined.removeMatching(id, func(r longerReplica) bool {
+			return !m.src.IsLongerReplica(r.Block) || m.hasLeftQuarantine(r)
+		})
 	}
 }
 
@@ -145,13 +148,14 @@ func (m *Manager) LocateLongerReplicas(id dfs.BlockID) (list []dfs.LocatedBlock)
 	defer m.mu.RUnlock()
 	replicas := slices.Clone(m.quarantined.byBlock[id])
 	for _, s := range m.longer.storagesWithBlock(id) {
-		replicas = append(replicas, longerReplica{m.longer.byStorage[s][id].Block, s})
+		replicas = append(replicas, longerReplica{Block: m.longer.byStorage[s][id].Block, storage: s})
 	}
 	slices.SortFunc(replicas, func(a, b longerReplica) int {
 		return cmp.Or(cmp.Compare(b.Length, a.Length), cmp.Compare(b.GenStamp, a.GenStamp),
 			cmp.Compare(a.storage.num, b.storage.num))
 	})
-	for _, r := range slices.Compact(replicas) {
+	isSame := func(a, b longerReplica) bool { return a.Block == b.Block && a.storage == b.storage }
+	for _, r := range slices.CompactFunc(replicas, isSame) {
 		list = append(list, dfs.LocatedBlock{Block: r.Block, Locs: []dfs.ReplicaLoc{r.storage.location()}})
 	}
 	return list
