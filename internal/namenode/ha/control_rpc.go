@@ -125,8 +125,17 @@ func (n *Node) handleControlRequest(q *controlRequest) controlResponse {
 	return a
 }
 
-// sendControlRequest sends a control request to the NameNode at addr and returns its response.
+// sendControlRequest sends a control request to the NameNode at addr and returns its response. If
+// ctx ends first, the error wraps ctx.Err().
 func (n *peerNetwork) sendControlRequest(ctx context.Context, addr string, q controlRequest) (resp controlResponse, err error) {
+	defer func() {
+		if err != nil && ctx.Err() != nil { // err only says that the connection was closed
+			err = ctx.Err()
+		}
+		if late := net.Error(nil); errors.As(err, &late) && late.Timeout() {
+			err = noResponseError(addr, err)
+		}
+	}()
 	conn, err := n.dial(ctx, streamControl, addr)
 	if err != nil {
 		return resp, err

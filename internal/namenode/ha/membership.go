@@ -122,7 +122,7 @@ func sendToLeader(ctx context.Context, s *peerNetwork, leaderAddrHint string, pe
 	ctx, cancel := context.WithTimeout(ctx, 8*s.opt.ElectionTimeout)
 	defer cancel()
 	if a, err = s.sendControlRequest(ctx, addr, q); err != nil {
-		return a, err
+		return a, errors.Join(errNoLeader, err) // it may have stopped since it was found
 	}
 	return a, a.toError()
 }
@@ -176,9 +176,6 @@ func findLeader(ctx context.Context, s *peerNetwork, addrs []string) (status con
 			delete(outstanding, h.addr)
 			if h.err == nil && (h.Role.IsLeader || h.Resigned) {
 				return h.controlResponse, h.addr, nil
-			}
-			if late := net.Error(nil); errors.As(h.err, &late) && late.Timeout() {
-				h.err = noResponseError(h.addr, h.err)
 			}
 			errs = append(errs, h.err)
 			ask(h.Role.Addr)
@@ -333,7 +330,7 @@ func askLeaderIfNameIsFree(ctx context.Context, opt *Options, dirsEmpty bool) (c
 	}
 	q := controlRequest{What: reqCheckName, ID: opt.Name}
 	a, err := sendToLeader(ctx, s, "", opt.Peers, q)
-	if !dirsEmpty && !opt.Overwrite || !s.shouldRetryJoin(ctx, err) {
+	if !dirsEmpty && !opt.Overwrite || !opt.shouldRetryJoin(err) {
 		return a, err
 	}
 	if dirsEmpty {
@@ -346,37 +343,46 @@ func askLeaderIfNameIsFree(ctx context.Context, opt *Options, dirsEmpty bool) (c
 	opt.Logger.Info("waiting for the active NameNode", "reason", err)
 	opt.OnWait(err.Error())
 	defer opt.OnWait("")
-	for backoff.Sleep(ctx, opt.ElectionTimeout/8) == nil {
+	for rejections := 0; rejections < maxRejections && backoff.Sleep(ctx, opt.ElectionTimeout/8) == nil; {
 		last := err
 		a, err = sendToLeader(ctx, s, "", opt.Peers, q)
 		if err != nil && ctx.Err() != nil {
 			return a, last
 		}
-		if !s.shouldRetryJoin(ctx, err) {
+		if !opt.shouldRetryJoin(err) {
 			break
+		}
+		if s.isRejectedByPeers(ctx) {
+			rejections++
+		} else {
+			rejections = 0
 		}
 	}
 	return a, err
 }
 
-// shouldRetryJoin reports whether the leader may yet accept a new peer after err. It returns false
-// if the error points to a misconfiguration.
-func (n *peerNetwork) shouldRetryJoin(ctx context.Context, err error) bool {
-	if err == nil {
-		return false
-	}
-	if !errors.Is(err, errNoLeader) {
-		// A JournalNode retries, because the one that it replaces may still be running.
-		return n.opt.Name == n.opt.Journal
-	}
-	allStopped := true
+// maxRejections is the number of consecutive rejections that show a misconfiguration. One shows
+// nothing, because a peer also hangs up when it stops, or replaces its listener as it starts.
+const maxRejections = 8
+
+// shouldRetryJoin reports whether a leader may yet accept a new peer after err. A JournalNode always
+// retries, because the one that it replaces may still be running.
+func (o *Options) shouldRetryJoin(err error) bool {
+	return errors.Is(err, errNoLeader) || err != nil && o.Name == o.Journal
+}
+
+// isRejectedByPeers reports whether no peer responds, and one accepts a connection but then ends it
+// or speaks another protocol. A peer that is silent or unreachable may only be late.
+func (n *peerNetwork) isRejectedByPeers(ctx context.Context) (isRejected bool) {
 	for _, r := range n.broadcastRequest(ctx, n.opt.ElectionTimeout, controlRequest{What: reqStatus}) {
 		if r.err == nil {
-			return true
+			return false
 		}
-		allStopped = allStopped && isNotRunningError(r.err)
+		var opErr *net.OpError
+		isUnreachable := errors.As(r.err, &opErr) && opErr.Op == "dial"
+		isRejected = isRejected || !isUnreachable && !errors.Is(r.err, context.DeadlineExceeded)
 	}
-	return allStopped
+	return isRejected
 }
 
 // RunningPeers returns the names of the other peers that respond and have data. It is meant for a

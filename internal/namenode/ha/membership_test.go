@@ -3,13 +3,17 @@ package ha_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/namenode/ha"
@@ -292,5 +296,49 @@ func TestPeerCountsOnlyFromPromotionToRemoval(t *testing.T) {
 		admit(0, 3)
 		require.NoError(t, leader.RemovePeer(background, "nn4"))
 		require.Len(t, leader.OtherVoters(), 2)
+	})
+}
+
+// A NameNode that starts replaces its listener, which resets the connections that it has accepted.
+// Neither that nor any other brief fault makes Bootstrap give up, whichever requests it hits.
+func TestBootstrapOutlastsFailedConnections(t *testing.T) {
+	faults := map[string]func(context.Context) (net.Conn, error){
+		"hang-up": func(context.Context) (net.Conn, error) {
+			local, remote := net.Pipe()
+			return local, remote.Close()
+		},
+		"no route": func(context.Context) (net.Conn, error) {
+			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.EHOSTUNREACH}
+		},
+		"silence": func(context.Context) (net.Conn, error) {
+			local, _ := net.Pipe()
+			return local, nil
+		},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestGroup(t, 2)
+		r.startAllPeers()
+		m := &testPeer{name: "nn3", addr: "127.0.0.3:8485", host: r.net.NewHost("127.0.0.3")}
+		for name, fail := range faults {
+			lengths := []int64{1, 2, 4}
+			if name != "hang-up" { // a peer that always hangs up is misconfigured
+				lengths = append(lengths, 100)
+			}
+			for _, length := range lengths {
+				for first := range int64(3) {
+					opt := r.peerOptions(m)
+					delete(opt.Peers, "nn2")
+					var dials atomic.Int64
+					opt.Net.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+						if n := dials.Add(1) - 1; n >= first && n < first+length {
+							return fail(ctx)
+						}
+						return m.host.Dial(ctx, addr)
+					}
+					_, err := ha.Bootstrap(background, vfs.NewMem(), []string{"/name"}, nil, opt)
+					assert.NoError(t, err, "%s on %d connections, after %d", name, length, first)
+				}
+			}
+		}
 	})
 }

@@ -382,12 +382,14 @@ func (a tcpAddr) String() string { return string(a) }
 
 const maxFrameSize = 1 << 20
 
-// writeJSONFrame writes v as JSON with a four-byte length prefix.
+// writeJSONFrame writes v as a line of JSON with a four-byte length prefix. The newline makes an
+// HTTP server at a wrong address respond at once, so that it is not taken for a slow peer.
 func writeJSONFrame(w io.Writer, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
+	b = append(b, '\n')
 	_, err = w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...))
 	return err
 }
