@@ -116,12 +116,12 @@ func (s *Store) importReplica(ctx context.Context, source *Store, x, own Replica
 // importQuarantinedBlock copies the replicas that another store has quarantined of a block.
 func (s *Store) importQuarantinedBlock(b quarantinedBlock) error {
 	for _, x := range b.listReplicas() {
-		files, r, err := b.findLongestReplica(x.GenStamp)
+		r, err := b.findLongestReplica(x)
 		if err != nil {
 			return err
 		}
 		x.Length = r.written
-		if err := s.copyToQuarantine(x, b.vol.fs, files); err != nil {
+		if err := s.copyToQuarantine(x, b.vol.fs, r.files); err != nil {
 			return err
 		}
 	}

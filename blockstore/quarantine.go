@@ -247,16 +247,24 @@ func (b quarantinedBlock) listReplicas() (list []dfs.Block) {
 // replicaFiles holds the paths of a replica's files. tail may be empty, or name no file.
 type replicaFiles struct{ data, meta, tail string }
 
-// findLongestReplica returns the combination of files that has the most verified bytes under a
-// generation stamp, and the replica that they form. It reads all candidates.
-func (b quarantinedBlock) findLongestReplica(genStamp dfs.GenStamp) (replicaFiles, *replica, error) {
+// pairedReplica is a replica that some of a block's quarantined files form. It may have corrupt
+// chunks, because the bytes after one may exist nowhere else.
+type pairedReplica struct {
+	*replica
+	files   replicaFiles
+	corrupt int64 // the bytes before the end that fail their checksums
+}
+
+// findLongestReplica returns the combination of files that has the most verified bytes under x's
+// generation stamp. It reads all candidates, and skips corrupt chunks to reach x's length.
+func (b quarantinedBlock) findLongestReplica(x dfs.Block) (pairedReplica, error) {
 	tails := []string{""}
 	for _, f := range b.selectFiles(tailFile) {
 		tails = append(tails, b.vol.quarantinePath(f.Name))
 	}
 	var candidates []replicaFiles
 	for _, meta := range b.selectFiles(metaFile) {
-		if meta.genStamp != genStamp {
+		if meta.genStamp != x.GenStamp {
 			continue
 		}
 		for _, data := range b.selectFiles(dataFile) {
@@ -265,38 +273,41 @@ func (b quarantinedBlock) findLongestReplica(genStamp dfs.GenStamp) (replicaFile
 			}
 		}
 	}
-	var best replicaFiles
-	longest := &replica{}
+	best := pairedReplica{replica: &replica{}}
 	for _, files := range candidates {
-		r := &replica{id: b.id, vol: b.vol, status: status{genStamp: genStamp, state: dfs.ReplicaRWR}}
-		if err := r.recoverLengthFromFiles(files); errors.As(err, new(*fs.PathError)) {
-			return replicaFiles{}, nil, err
+		r, corrupt, err := b.vol.measureReplicaFiles(x, files, 0)
+		if errors.As(err, new(*fs.PathError)) {
+			return pairedReplica{}, err
 		}
-		if r.written > longest.written {
-			best, longest = files, r
+		if r.written-corrupt > best.written-best.corrupt {
+			best = pairedReplica{r, files, corrupt}
 		}
 	}
-	return best, longest, nil
+	return best, nil
 }
 
-// openQuarantinedReader opens a quarantined replica with exactly the requested generation stamp,
-// whose verified bytes cover the requested range.
+// openQuarantinedReader opens the least corrupt of the quarantined replicas that have exactly the
+// requested generation stamp, and cover the requested range.
 func (s *Store) openQuarantinedReader(o ReadOptions) (*Reader, error) {
 	failure := replicaNotFoundError(o.Block)
+	var best *pairedReplica
 	for _, v := range s.listHealthyVolumes() {
 		b := quarantinedBlock{v, o.Block.ID, v.quarantine.listFiles(o.Block.ID)}
-		files, r, err := b.findLongestReplica(o.Block.GenStamp)
+		r, err := b.findLongestReplica(dfs.Block{ID: b.id, GenStamp: o.Block.GenStamp, Length: o.Offset + o.Length})
 		if err != nil {
 			failure = s.handleIOError(v, "read the quarantined "+o.Block.String(), err)
 			continue
 		}
-		if r.written > 0 && r.written >= o.Offset+o.Length {
-			x := r.info()
-			x.Storage = "" // so that a read error is not blamed on the replica in service
-			return s.openReplicaFiles(o, r, x, files, false)
+		if r.written > 0 && r.written >= o.Offset+o.Length && (best == nil || r.corrupt < best.corrupt) {
+			best = &r
 		}
 	}
-	return nil, failure
+	if best == nil {
+		return nil, failure
+	}
+	x := best.info()
+	x.Storage = "" // so that a read error is not blamed on the replica in service
+	return s.openReplicaFiles(o, best.replica, x, best.files, false)
 }
 
 // deleteFiles deletes the block's files, and returns their size. It deletes none if more have been

@@ -1,8 +1,12 @@
 package blockstore
 
 import (
+	"errors"
 	"io"
+	"io/fs"
+	"math"
 
+	"redoubt/dfs"
 	"redoubt/vfs"
 )
 
@@ -21,9 +25,44 @@ const verifyBufferSize = 256 << 10
 // A chunk that does not match may hold newer bytes whose checksum was lost, so the replica ends
 // with the chunk's longest matching prefix. If the meta file has no valid header, the error is not
 // an *fs.PathError.
-func (r *replica) recoverLengthFromChecksums() error { return r.recoverLengthFromFiles(r.filePaths()) }
+func (r *replica) recoverLengthFromChecksums() error {
+	return (&validLengthFinder{r: r}).readFiles(r.filePaths())
+}
 
-func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
+// measureReplicaFiles is like recoverLengthFromChecksums for files that are not in service. It starts
+// at the offset from, and goes on past corrupt chunks until the replica is as long as b. It also
+// returns the number of bytes that it has skipped before the replica's end.
+func (v *volume) measureReplicaFiles(b dfs.Block, files replicaFiles, from int64) (r *replica, corrupt int64, err error) {
+	r = &replica{id: b.ID, vol: v, status: status{genStamp: b.GenStamp, state: dfs.ReplicaRWR}}
+	r.written = from
+	finder := validLengthFinder{r: r, wanted: b.Length}
+	err = finder.readFiles(files)
+	return r, finder.corrupt, err
+}
+
+// mayHideIntactChunksLocked reports whether the files of a replica that ends at a corrupt chunk have
+// intact bytes after that chunk, or cannot be read.
+func (r *replica) mayHideIntactChunksLocked() bool {
+	if !r.mayHaveExcess {
+		return false
+	}
+	measured, _, err := r.vol.measureReplicaFiles(dfs.Block{ID: r.id, Length: math.MaxInt64}, r.filePaths(), r.written)
+	return errors.As(err, new(*fs.PathError)) || measured.written > r.written
+}
+
+// validLengthFinder finds how many bytes of an unfinalized replica match their checksums.
+type validLengthFinder struct {
+	r          *replica
+	wanted     int64 // corrupt chunks are skipped while the replica is shorter than this
+	corrupt    int64 // the bytes that were skipped
+	data, meta vfs.File
+	hasTail    bool
+	tailChunk  int64
+	tailCRC    uint32
+}
+
+func (v *validLengthFinder) readFiles(files replicaFiles) error {
+	r := v.r
 	data, err := r.vol.fs.Open(files.data)
 	if err != nil {
 		return err
@@ -49,31 +88,22 @@ func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
 	// Assume that the partial chunk's checksum file (.tail) exists, so that it is deleted later.
 	// Deleting a missing file is harmless.
 	r.tail.exists = true
-	p := validLengthFinder{r: r, data: data, meta: meta}
+	v.data, v.meta = data, meta
 	if hasTail {
-		p.tailChunk = tailChunk
-		p.tailCRC = tailCRC
-		p.hasTail = true
+		v.tailChunk = tailChunk
+		v.tailCRC = tailCRC
+		v.hasTail = true
 	}
-	if err := p.verifyChunks(); err != nil {
+	if err := v.verifyChunks(); err != nil {
 		return err
 	}
 	r.received, r.acked = r.written, r.written
 	return nil
 }
 
-// validLengthFinder finds how many bytes of an unfinalized replica match their checksums.
-type validLengthFinder struct {
-	r          *replica
-	data, meta vfs.File
-	hasTail    bool
-	tailChunk  int64
-	tailCRC    uint32
-}
-
-// verifyChunks checks a replica's chunks against their checksums and stops at the first mismatch.
-// If a crash lost the meta file's last checksum, it uses the one saved in the separate
-// blk_<id>.tail file.
+// verifyChunks extends the replica by the chunks that match their checksums. It stops at the first
+// mismatch from the wanted length on. If a crash lost the meta file's last checksum, it uses the one
+// saved in the separate blk_<id>.tail file.
 func (v *validLengthFinder) verifyChunks() error {
 	size, err := v.data.Size()
 	if err != nil {
@@ -87,7 +117,7 @@ func (v *validLengthFinder) verifyChunks() error {
 	per := max(1, min(verifyBufferSize/sum.chunk, sum.chunkCount(size)))
 	buf, sums := make([]byte, per*sum.chunk), make([]byte, per*checksumSize)
 	chunks := min(sum.chunkCount(size), max((metaSize-metaHeaderSize)/checksumSize, v.countChunksThroughPartialChunk()))
-	for first := int64(0); first < chunks; first += per {
+	for first := v.r.written / sum.chunk; first < chunks; first += per {
 		n := min(per, chunks-first)
 		got, err := v.data.ReadAt(buf[:n*sum.chunk], first*sum.chunk)
 		if err != nil && err != io.EOF {
@@ -99,7 +129,15 @@ func (v *validLengthFinder) verifyChunks() error {
 		}
 		for i := range n {
 			chunk := buf[i*sum.chunk : min(int64(got), (i+1)*sum.chunk)]
-			if !v.verifyChunk(chunk, first+i, chunkChecksumAt(sums, i)) {
+			offset := (first + i) * sum.chunk
+			// Searching every corrupt chunk for a matching prefix would find false matches.
+			mayBePartial := v.r.written >= offset || first+i == chunks-1 || first+i == v.wanted/sum.chunk
+			length := int64(v.verifyChunk(chunk, first+i, chunkChecksumAt(sums, i), mayBePartial))
+			if length > 0 {
+				v.corrupt += max(0, offset-v.r.written)
+				v.r.written = offset + length
+			}
+			if length < sum.chunk && v.r.written >= v.wanted {
 				return nil
 			}
 		}
@@ -116,16 +154,14 @@ func (v *validLengthFinder) countChunksThroughPartialChunk() int64 {
 	return 0
 }
 
-// verifyChunk adds the verified part of a chunk to the replica's length and reports whether to
-// continue with the next chunk. A chunk that has grown since the last sync may match either of two
-// checksums: the synced one in the meta file, or the newer one in the replica's .tail file.
-func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC uint32) bool {
+// verifyChunk returns the length of the verified part of a chunk, which is all or nothing unless
+// mayBePartial is set. A chunk that has grown since the last sync may match either of two checksums:
+// the synced one in the meta file, or the newer one in the replica's .tail file.
+func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC uint32, mayBePartial bool) int {
 	r := v.r
 	crc := r.sum.computeCRC(chunk)
-	full := int64(len(chunk)) == r.sum.chunk
 	if crc == metaFileCRC {
-		r.written += int64(len(chunk))
-		return full
+		return len(chunk)
 	}
 	candidates := []uint32{metaFileCRC}
 	if v.hasTail && index == v.tailChunk {
@@ -134,21 +170,22 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 		r.tail.chunk = index
 		r.tail.crc = v.tailCRC
 		if crc == v.tailCRC {
-			r.written += int64(len(chunk))
-			return full
+			return len(chunk)
 		}
 	}
+	if !mayBePartial {
+		return 0
+	}
 	n, which := longestPrefixMatchingChecksum(r.sum, chunk, candidates)
-	r.written += int64(n)
 	if index == v.tailChunk {
 		r.tail.dirty = r.tail.dirty && which == 1 && n > 0
 	}
-	return false
+	return n
 }
 
 // longestPrefixMatchingChecksum returns the length of the longest prefix of chunk that matches a
-// candidate checksum, and that candidate's index. It tries every length, but runs for only one
-// chunk per replica.
+// candidate checksum, and that candidate's index. It tries every length, but runs only where
+// intact chunks end.
 //
 // A chunk is at most 1 MiB and usually 512 bytes. With 512 lengths, the chance of a false match is
 // one in 8 million.

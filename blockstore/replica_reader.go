@@ -367,7 +367,8 @@ func (r *Reader) classifyReadError(err error) error {
 	hasCurrentFiles := !r.mayHaveOldMetaFile()
 	r.cacheKey = finalizedEntry{} // do not cache the descriptors of files that failed to read
 	err = r.s.handleIOError(r.vol, "read "+r.replica.Block.String(), err)
-	if !r.s.isReplicaAtFault(r.vol, err) {
+	isQuarantined := r.replica.Storage == ""
+	if isQuarantined || !r.s.isReplicaAtFault(r.vol, err) {
 		return err
 	}
 	switch {
