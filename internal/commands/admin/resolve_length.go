@@ -115,24 +115,52 @@ func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.Unp
 }
 
 // restoreLongerReplicas restores the longest replica of each generation stamp. If the block has had
-// several unproven recoveries, they hold the bytes of different writers.
-func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.UnprovenBlock) error {
-	isRestored := map[dfs.GenStamp]bool{}
-	for _, replica := range b.Longer {
-		if isRestored[replica.GenStamp] {
+// several unproven recoveries, they hold the bytes of different writers. If a replica cannot be
+// restored completely, it tries the other copies, and fails unless one of them is as long.
+func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.UnprovenBlock) (failure error) {
+	restored := map[dfs.GenStamp]int64{}
+	errs := make([]error, len(b.Longer))
+	for i, replica := range b.Longer {
+		if restored[replica.GenStamp] >= replica.Length {
 			continue
 		}
-		if err := a.restoreLongerReplica(ctx, b, &replica); err != nil {
+		if errs[i] = a.restoreIntactRanges(ctx, b, replica); errs[i] == nil {
+			restored[replica.GenStamp] = replica.Length
+		}
+	}
+	for i, replica := range b.Longer {
+		if restored[replica.GenStamp] < replica.Length {
+			failure = errors.Join(failure, errs[i])
+		}
+	}
+	return failure
+}
+
+// restoreIntactRanges restores those extra bytes of a replica that match their checksums, and then
+// fails if any do not. Each range that follows corrupt bytes is stored in a file of its own.
+func (a *adminSession) restoreIntactRanges(ctx context.Context, b *protocol.UnprovenBlock, replica dfs.LocatedBlock) error {
+	ranges, err := a.c.Admin().ListIntactRanges(ctx, &replica, b.Length)
+	if err != nil {
+		return err
+	}
+	corrupt := replica.Length - b.Length
+	for _, r := range ranges {
+		replica.Length = r.End
+		if err := a.restoreLongerReplica(ctx, b, &replica, r.Start); err != nil {
 			return err
 		}
-		isRestored[replica.GenStamp] = true
+		corrupt -= r.End - r.Start
+	}
+	if corrupt > 0 {
+		return fmt.Errorf("%d of the extra bytes of %s in %s fail their checksums, and the others have been restored. "+
+			"The replica is kept until you give %s", corrupt, b.Path, replica.Block, discardFlag)
 	}
 	return nil
 }
 
-// restoreLongerReplica appends the extra bytes of a replica to its file. If the file has changed, so
-// that they no longer continue it, it stores them in a new file beside it.
-func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock) error {
+// restoreLongerReplica appends the bytes of a replica to its file, from an offset in the replica. If
+// they do not continue the file, as when it has changed, it stores them in a new file beside it.
+func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock, from int64) error {
 	status, err := a.c.Stat(ctx, b.Path)
 	if err != nil {
 		return err
@@ -140,23 +168,26 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.Unp
 	raw := "/.reserved/raw" + b.Path // a replica of an encrypted file holds ciphertext
 	overlap := *replica
 	overlap.Length = min(replica.Length, status.Length-b.Offset)
-	isSame := overlap.Length >= b.Length
+	isSame := from == b.Length && overlap.Length >= from
 	if isSame {
-		var from int64
+		var first int64
 		if status.Encryption != nil { // ciphertext is readable nowhere else, whatever precedes it now
-			from = b.Length
+			first = from
 		}
-		if isSame, err = a.compareWithReplica(ctx, raw, &overlap, from); err != nil {
+		if isSame, err = a.compareWithReplica(ctx, raw, &overlap, first); err != nil {
 			return err
 		}
 	}
-	target, start, last := b.Path, b.Offset+b.Length, b.Offset+replica.Length-1
+	target, start, last := b.Path, b.Offset+from, b.Offset+replica.Length-1
 	switch {
 	case isSame && overlap.Length == replica.Length:
 		return nil
 	case isSame:
 		start = status.Length
 		err = a.appendReplica(ctx, raw, replica, overlap.Length)
+	case status.Encryption != nil && from > b.Length:
+		err = fmt.Errorf("the bytes of the encrypted file %s from %d on follow corrupt bytes in %s, and cannot be "+
+			"stored beside it. The replica is kept until you give %s", b.Path, start, replica.Block, discardFlag)
 	case status.Encryption != nil && replica.GenStamp != b.Longer[0].GenStamp:
 		err = fmt.Errorf("%s holds another writer's version of the encrypted file %s, which cannot be "+
 			"stored beside it. The replica is kept until you give %s", replica.Block, b.Path, discardFlag)
@@ -166,7 +197,7 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.Unp
 	default:
 		// The name determines the content, so a later run never replaces the file with fewer bytes.
 		target = fmt.Sprintf("%s.%s.%d-%d", b.Path, replica.Block, start, last)
-		err = a.saveReplica(ctx, target, replica, b.Length)
+		err = a.saveReplica(ctx, target, replica, from)
 	}
 	if err == nil {
 		fmt.Fprintf(a.out, "Restored bytes %d to %d of %s to %s.\n", start, last, b.Path, target)

@@ -298,10 +298,10 @@ func TestResolveLengthChangesNeitherARewrittenFileNorEarlierResults(t *testing.T
 	o.must(errors.Join(err, w.Close()))
 
 	a, replica := o.openSession(), block.Longer[0]
-	o.must(a.restoreLongerReplica(t.Context(), &block, &replica))
+	o.must(a.restoreLongerReplica(t.Context(), &block, &replica, block.Length))
 	shorter, unreadable := replica, replica
 	shorter.Length--
-	o.must(a.restoreLongerReplica(t.Context(), &block, &shorter))
+	o.must(a.restoreLongerReplica(t.Context(), &block, &shorter, block.Length))
 	saved := "/f." + replica.Block.String() + ".512-1999"
 	unreadable.Locs = nil
 	require.Error(t, a.saveReplica(t.Context(), saved, &unreadable, kept))
@@ -334,4 +334,48 @@ func TestResolveLengthSavesIntactBytesOfACorruptReplica(t *testing.T) {
 	o.files["/f"] = flushed[:kept]
 	o.files["/f."+replica.Block.String()+".65536-69999"] = flushed[kept:]
 	o.checkFiles()
+}
+
+// The replica is corrupt when its DataNode returns, so that it seems to be the shorter one. It is
+// then deleted, or displaced by a repair.
+func TestResolveLengthSavesEveryIntactRangeOfAReturningReplica(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	for name, replication := range map[string]uint16{"deleted": 1, "displaced": 2} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
+			const kept = 1024
+			flushed := bytes.Repeat([]byte("1234567"), 30000)
+			o.put("/f", 0, 2)
+			o.flushAndAbort("/f", flushed)
+			_, err := o.Client().SetReplication(t.Context(), "/f", replication)
+			o.must(err)
+			o.recoverWithoutFirstDataNode("/f", kept)
+			file := o.findOnlyFile("data1/current/*/current/rbw/blk_*[0-9]")
+			damaged := bytes.Clone(flushed)
+			damaged[5], damaged[4096], damaged[4096+512] = 0, 0, 0
+			o.must(os.WriteFile(file, damaged, 0o600))
+			o.startDataNode(0)
+			var replica dfs.LocatedBlock
+			o.eventually(func(t *assert.CollectT) {
+				unproven, err := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
+				require.NoError(t, err)
+				require.Len(t, unproven, 1)
+				require.Len(t, unproven[0].Longer, 1)
+				replica = unproven[0].Longer[0]
+			})
+
+			for range 2 {
+				out, code := o.runCommand("fs debug resolveLength -path /f")
+				require.NotZero(t, code, out)
+				require.Contains(t, out, "1024 of the extra bytes of /f")
+			}
+			o.mustRun("fs debug resolveLength -path /f -discard")
+			o.files["/f"] = flushed[:kept]
+			o.files["/f."+replica.Block.String()+".1024-4095"] = flushed[kept:4096]
+			o.files["/f."+replica.Block.String()+".5120-209999"] = flushed[5120:]
+			o.checkFiles()
+		})
+	}
 }
