@@ -129,6 +129,12 @@ func (s blockSource) IsLongerReplica(replica dfs.Block) bool {
 	return ok && u.IsLongerReplica(replica)
 }
 
+// MayHaveLongerReplicas reports whether a block has had a recovery that left its length unproven.
+func (s blockSource) MayHaveLongerReplicas(id dfs.BlockID) bool {
+	_, ok := s.n.ns.LookupUnprovenBlock(id)
+	return ok
+}
+
 // FeatureLevel returns the cluster's feature level.
 func (s blockSource) FeatureLevel() feature.Level { return s.n.ns.FeatureLevel() }
 

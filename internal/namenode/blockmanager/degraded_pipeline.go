@@ -198,7 +198,7 @@ func (b *openBlock) lookupSecondChances(n *planner.Node, length int64) secondCha
 
 // canJoinPipeline reports whether n is present, and may receive a copy of an open block.
 func (m *Manager) canJoinPipeline(n *planner.Node, id dfs.BlockID) bool {
-	return !m.isMissing(n) && !m.hasUnprotectedLongerReplica(n, id)
+	return !m.isMissing(n) && !m.mayDestroyLongerReplica(n, id)
 }
 
 // ChooseReplacements chooses DataNodes to add to the pipeline of an open block. In order of
@@ -218,7 +218,7 @@ func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (resu
 		if r.CanWait && m.now.Sub(r.FailedAt) <= m.cluster.Stale && m.mayNodeReturn(r) {
 			return Replacements{ShouldWait: true}
 		}
-		place.eligible = func(n *planner.Node) bool { return !m.hasUnprotectedLongerReplica(n, r.Block.ID) }
+		place.eligible = func(n *planner.Node) bool { return !m.mayDestroyLongerReplica(n, r.Block.ID) }
 		result.Targets = m.chooseTargetsForRequest(&place, true)
 		result.IsLastResort, result.MissingNodes = true, m.countMissingNodes()
 	}

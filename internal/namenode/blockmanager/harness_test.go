@@ -87,6 +87,8 @@ func (retainsNothing) RetainsUnknownBlock(dfs.BlockID) bool { return false }
 func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
 
 func (retainsNothing) IsLongerReplica(dfs.Block) bool { return false }
+
+func (retainsNothing) MayHaveLongerReplicas(dfs.BlockID) bool { return false }
 func (retainsNothing) FeatureLevel() feature.Level    { return feature.Latest }
 
 const testBlock = 1 << 20

@@ -161,7 +161,9 @@ func (c *invariantChecker) checkNodeCounters() {
 	}
 	c.expectEqual("removals", c.m.removals, removals)
 	c.expectEqual("totals of the DataNodes", c.m.registry.totals, totals)
-	recounted := c.m.cluster
+	counted := c.m.cluster
+	counted.MayDestroyReplica = nil // functions are never equal
+	recounted := counted
 	recounted.RecountNodes()
-	c.expectEqual("DataNodes in service", true, reflect.DeepEqual(c.m.cluster, recounted))
+	c.expectEqual("DataNodes in service", true, reflect.DeepEqual(counted, recounted))
 }

@@ -48,18 +48,31 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 	return true
 }
 
+// quarantinesLongerReplicas reports whether n keeps a longer replica that a copy displaces. Hadoop and
+// release 0.4.0 do not, and until the cluster's level rises, any DataNode may return to that release.
+func (m *Manager) quarantinesLongerReplicas(n *node) bool {
+	return min(n.maxLevel, m.src.FeatureLevel()) >= feature.QuarantineReports
+}
+
 // listUnprotectedLongerReplicas returns the storages on which a copy of a block would destroy a
-// longer replica, because their DataNodes run Hadoop or a release that would not quarantine it.
-// Until the cluster's level rises, any DataNode may return to such a release.
+// reported longer replica.
 func (m *Manager) listUnprotectedLongerReplicas(id dfs.BlockID) []*storage {
 	return slices.DeleteFunc(m.longer.storagesWithBlock(id), func(s *storage) bool {
-		return min(s.node.maxLevel, m.src.FeatureLevel()) >= feature.QuarantineReports
+		return m.quarantinesLongerReplicas(s.node)
 	})
 }
 
-// hasUnprotectedLongerReplica reports whether a copy of a block to n would destroy a longer replica.
-func (m *Manager) hasUnprotectedLongerReplica(n *planner.Node, id dfs.BlockID) bool {
-	return slices.ContainsFunc(m.listUnprotectedLongerReplicas(id), func(s *storage) bool { return &s.node.Node == n })
+// mayDestroyLongerReplica reports whether a copy of a block to a DataNode would destroy a longer
+// replica, or only the block report that the DataNode owes can rule that out.
+func (m *Manager) mayDestroyLongerReplica(target *planner.Node, id dfs.BlockID) bool {
+	if !m.src.MayHaveLongerReplicas(id) {
+		return false
+	}
+	n := m.registry.nodes[target.ID.UUID]
+	return !m.quarantinesLongerReplicas(n) && slices.ContainsFunc(n.storages, func(s *storage) bool {
+		_, isReported := m.longer.byStorage[s][id]
+		return isReported || s.owesFullReport()
+	})
 }
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It

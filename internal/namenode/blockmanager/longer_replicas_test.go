@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
@@ -20,6 +21,8 @@ type sourceWithUnprovenBlock struct {
 func (s sourceWithUnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 	return r.ID == s.block.ID && r.GenStamp < s.block.GenStamp && r.Length > s.block.Length
 }
+
+func (s sourceWithUnprovenBlock) MayHaveLongerReplicas(id dfs.BlockID) bool { return id == s.block.ID }
 
 type sourceAtLevel struct {
 	Source
@@ -52,6 +55,41 @@ func TestRepairDisplacesALongerReplicaOnlyIfItsDataNodeKeepsIt(t *testing.T) {
 		w.setReplication(b.ID, 2)
 		w.runHeartbeatRound()
 		require.Equal(t, c.isDisplaced, w.m.repairs[b.ID] != nil, name)
+	}
+}
+
+// A DataNode that has missed the recovery is still registered, and has yet to say what it has.
+func TestNoCopyGoesToADataNodeThatMayHaveAnUnprotectedLongerReplica(t *testing.T) {
+	for level, mayCopy := range map[feature.Level]bool{feature.QuarantineReports - 1: false, feature.QuarantineReports: true} {
+		w := newCluster(t, 2)
+		n := w.nodes[1]
+		b, other := w.createBlockOn(w.nodes[0]), w.createBlockOn(w.nodes[0])
+		w.m.registry.nodes["uuid-1"].maxLevel = level
+		w.m.src.Source = sourceWithUnprovenBlock{sourceAtLevel{w.m.src.Source, feature.Latest}, b}
+		w.m.BlockLengthUnproven(w.now, b.ID, b.GenStamp, true, []blockrecovery.Member{n.asMember()})
+		w.ignoreCommands = true
+		requireCopies := func(b dfs.Block, want bool) {
+			t.Helper()
+			require.Equal(t, want, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil)
+			place := PlaceRequest{Count: 1, Size: b.Length, Existing: []dfs.DataNodeID{w.nodes[0].target(0).Node}}
+			spares := w.m.ChooseReplacements(w.m.now, &ReplacementRequest{PlaceRequest: place, Block: b}).Targets
+			require.Equal(t, want, len(spares) > 0)
+			stripe, block := w.m.loadPlannerBlock(b.ID)
+			if stripe.IsHealthy() {
+				require.Equal(t, want, stripe.CanMove(block, block.Replicas[0].Volume, &w.m.registry.nodes["uuid-1"].Node))
+				w.setReplication(b.ID, 2)
+			}
+			w.runHeartbeatRound()
+			require.Equal(t, want, w.m.repairs[b.ID] != nil)
+		}
+		requireCopies(b, mayCopy)
+		requireCopies(other, true)
+		if !mayCopy {
+			require.Equal(t, planner.WaitBlockReport, w.m.RepairWaitReason(b.ID))
+			n.reportRequest = w.m.registry.nodes["uuid-1"].requests.sent
+			w.sendFullReport(n, n.target(0).Storage)
+			requireCopies(b, true)
+		}
 	}
 }
 

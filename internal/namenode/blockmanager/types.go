@@ -37,6 +37,8 @@ type Source interface {
 	MayBelongToLostFile(id dfs.BlockID) bool
 	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
 	IsLongerReplica(replica dfs.Block) bool
+	// MayHaveLongerReplicas reports whether IsLongerReplica can hold for a replica of a block.
+	MayHaveLongerReplicas(id dfs.BlockID) bool
 	// FeatureLevel returns the cluster's feature level.
 	FeatureLevel() feature.Level
 }

@@ -19,6 +19,14 @@ type Cluster struct {
 
 	InServiceNodes int
 	ParityNodes    int // DataNodes that accept parity groups
+
+	// MayDestroyReplica, unless it is nil, reports whether a copy of a block to n could overwrite a
+	// replica that must be kept, and that n may not have reported yet.
+	MayDestroyReplica func(n *Node, id dfs.BlockID) bool
+}
+
+func (c *Cluster) mayDestroyReplica(n *Node, id dfs.BlockID) bool {
+	return c.MayDestroyReplica != nil && c.MayDestroyReplica(n, id)
 }
 
 // Settings holds the configuration properties that affect block repairs and replica deletions.

@@ -133,6 +133,8 @@ func (s *Stripe) CanMove(b *Block, from *Volume, to *Node) bool {
 		return false
 	}
 	switch {
+	case s.Cluster.mayDestroyReplica(to, b.ID):
+		return false
 	case s.Tolerance() == 0:
 		live := b.LiveVolumes()
 		return !spansTwoRacks(live, nil) || spansTwoRacks(append(live, &Volume{Node: to}), from)

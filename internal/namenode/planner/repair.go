@@ -119,7 +119,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 			v := c.ChooseVolume(n, t, b.Length, r.rng.Uint64())
 			switch {
 			case v == nil:
-			case n.Reporting: // until its block report arrives, n may have an unknown replica
+			case n.Reporting, c.mayDestroyReplica(n, b.ID): // n may have an unknown replica
 				wait = WaitBlockReport
 			case !b.Readable && !c.HasFreeStream(n, c.MaxStreamsHard):
 				wait = WaitStreamLimit
