@@ -1,6 +1,7 @@
 package blockstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -247,24 +248,16 @@ func (b quarantinedBlock) listReplicas() (list []dfs.Block) {
 // replicaFiles holds the paths of a replica's files. tail may be empty, or name no file.
 type replicaFiles struct{ data, meta, tail string }
 
-// pairedReplica is a replica that some of a block's quarantined files form. It may have corrupt
-// chunks, because the bytes after one may exist nowhere else.
-type pairedReplica struct {
-	*replica
-	files   replicaFiles
-	corrupt int64 // the bytes before the end that fail their checksums
-}
-
-// findLongestReplica returns the combination of files that has the most verified bytes under x's
-// generation stamp. It reads all candidates, and skips corrupt chunks to reach x's length.
-func (b quarantinedBlock) findLongestReplica(x dfs.Block) (pairedReplica, error) {
+// measurePairings returns the replicas that the block's files can form under a generation stamp, the
+// one with the most verified bytes in the wanted range first. It reads all candidates.
+func (b quarantinedBlock) measurePairings(genStamp dfs.GenStamp, wanted dfs.ByteRange) (list []measuredReplica, err error) {
 	tails := []string{""}
 	for _, f := range b.selectFiles(tailFile) {
 		tails = append(tails, b.vol.quarantinePath(f.Name))
 	}
 	var candidates []replicaFiles
 	for _, meta := range b.selectFiles(metaFile) {
-		if meta.genStamp != x.GenStamp {
+		if meta.genStamp != genStamp {
 			continue
 		}
 		for _, data := range b.selectFiles(dataFile) {
@@ -273,41 +266,54 @@ func (b quarantinedBlock) findLongestReplica(x dfs.Block) (pairedReplica, error)
 			}
 		}
 	}
-	best := pairedReplica{replica: &replica{}}
 	for _, files := range candidates {
-		r, corrupt, err := b.vol.measureReplicaFiles(x, files, 0)
-		if errors.As(err, new(*fs.PathError)) {
-			return pairedReplica{}, err
+		r, err := b.vol.measureReplicaFiles(dfs.Block{ID: b.id, GenStamp: genStamp}, files, wanted)
+		if err != nil {
+			return nil, err
 		}
-		if r.written-corrupt > best.written-best.corrupt {
-			best = pairedReplica{r, files, corrupt}
+		if r.written > 0 {
+			list = append(list, r)
 		}
+	}
+	slices.SortStableFunc(list, func(x, y measuredReplica) int {
+		return cmp.Compare(y.countIntactBytes(wanted), x.countIntactBytes(wanted))
+	})
+	return list, nil
+}
+
+// findQuarantinedReplica returns the quarantined replica with the most verified bytes in a range,
+// among those that have exactly b's generation stamp and reach the range's end.
+func (s *Store) findQuarantinedReplica(b dfs.Block, wanted dfs.ByteRange) (best measuredReplica, failure error) {
+	failure = replicaNotFoundError(b)
+	for _, v := range s.listHealthyVolumes() {
+		block := quarantinedBlock{v, b.ID, v.quarantine.listFiles(b.ID)}
+		list, err := block.measurePairings(b.GenStamp, wanted)
+		if err != nil {
+			failure = s.handleIOError(v, "read the quarantined "+b.String(), err)
+			continue
+		}
+		i := slices.IndexFunc(list, func(r measuredReplica) bool { return r.written >= wanted.End })
+		if i < 0 {
+			block.forgetMeasurementIfLonger(b.GenStamp, wanted.End)
+		} else if best.replica == nil || list[i].countIntactBytes(wanted) > best.countIntactBytes(wanted) {
+			best = list[i]
+		}
+	}
+	if best.replica == nil {
+		return best, failure
 	}
 	return best, nil
 }
 
-// openQuarantinedReader opens the least corrupt of the quarantined replicas that have exactly the
-// requested generation stamp, and cover the requested range.
+// openQuarantinedReader opens the result of findQuarantinedReplica.
 func (s *Store) openQuarantinedReader(o ReadOptions) (*Reader, error) {
-	failure := replicaNotFoundError(o.Block)
-	var best *pairedReplica
-	for _, v := range s.listHealthyVolumes() {
-		b := quarantinedBlock{v, o.Block.ID, v.quarantine.listFiles(o.Block.ID)}
-		r, err := b.findLongestReplica(dfs.Block{ID: b.id, GenStamp: o.Block.GenStamp, Length: o.Offset + o.Length})
-		if err != nil {
-			failure = s.handleIOError(v, "read the quarantined "+o.Block.String(), err)
-			continue
-		}
-		if r.written > 0 && r.written >= o.Offset+o.Length && (best == nil || r.corrupt < best.corrupt) {
-			best = &r
-		}
+	r, err := s.findQuarantinedReplica(o.Block, dfs.ByteRange{Start: o.Offset, End: o.Offset + o.Length})
+	if err != nil {
+		return nil, err
 	}
-	if best == nil {
-		return nil, failure
-	}
-	x := best.info()
-	x.Storage = "" // so that a read error is not blamed on the replica in service
-	return s.openReplicaFiles(o, best.replica, x, best.files, false)
+	x := r.info()
+	x.Storage = "" // see Reader.isQuarantined
+	return s.openReplicaFiles(o, r.replica, x, r.files, false)
 }
 
 // deleteFiles deletes the block's files, and returns their size. It deletes none if more have been

@@ -110,17 +110,33 @@ func (b quarantinedBlock) lookupMeasurement() measurement {
 	return measurement{}
 }
 
-// measureReplicas replaces the upper bounds of the replicas' lengths by their verified lengths.
+// forgetMeasurementIfLonger makes the next sweep measure the block again, if the last one found an
+// end that a reader has failed to reach.
+func (b quarantinedBlock) forgetMeasurementIfLonger(genStamp dfs.GenStamp, end int64) {
+	q := &b.vol.quarantine
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	reachesEnd := func(r dfs.Block) bool { return r.GenStamp == genStamp && r.Length >= end }
+	if slices.ContainsFunc(q.measured[b.id].replicas, reachesEnd) {
+		delete(q.measured, b.id)
+	}
+}
+
+// measureReplicas replaces the upper bounds of the replicas' lengths by the ends of their last
+// intact chunks.
 func (b quarantinedBlock) measureReplicas() error {
 	m := measurement{files: b.files}
 	for _, x := range b.listReplicas() {
-		r, err := b.findLongestReplica(x)
+		pairings, err := b.measurePairings(x.GenStamp, wholeReplica)
 		if err != nil {
 			return err
 		}
-		x.Length = r.written
+		x.Length = 0
+		for _, r := range pairings {
+			x.Length = max(x.Length, r.written)
+		}
 		m.replicas = append(m.replicas, x)
-		if r.corrupt > 0 {
+		if x.Length > 0 && pairings[0].countIntactBytes(wholeReplica) < x.Length {
 			m.corrupt = append(m.corrupt, x)
 		}
 	}

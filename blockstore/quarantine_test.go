@@ -206,6 +206,61 @@ func TestSyncedPartOfAQuarantinedChunkStaysReadable(t *testing.T) {
 	require.Equal(t, sourceData[:700], data[:n])
 }
 
+// readExactRange returns the error of a verified read of block 1, and checks the bytes otherwise.
+func readExactRange(t *testing.T, s *Store, genStamp dfs.GenStamp, start, end int64) error {
+	t.Helper()
+	r, err := s.OpenReader(t.Context(), ReadOptions{
+		Block: dfs.Block{ID: 1, GenStamp: genStamp}, Offset: start, Length: end - start, Exact: true, Verify: true,
+	})
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	data := make([]byte, 4096)
+	n, err := r.Read(data, nil)
+	if err == nil {
+		require.Equal(t, sourceData[start:end], data[:n])
+	}
+	return err
+}
+
+func TestEachRangeIsReadFromTheBestQuarantinedCopy(t *testing.T) {
+	s := openTestStore(t, configWithFiles(t, vfs.NewMem(), map[string]string{
+		"aside/blk_1": withFlippedByte(dataFileOf(2000), 600), "aside/blk_1.1": dataFileOf(1536), "aside/blk_1_6.meta": metaFileOf(2000),
+	}))
+	sweepWithNeed(t, s, dfs.NeedLonger, false)
+	require.EqualValues(t, 2000, s.QuarantinedReplicas()[0].Block.Length)
+	require.NoError(t, readExactRange(t, s, 6, 0, 1024))
+	require.NoError(t, readExactRange(t, s, 6, 1024, 2000))
+}
+
+// A power failure can keep the .tail file, and lose the end of the meta file.
+func TestMissingChecksumsFailOnlyTheirQuarantinedChunks(t *testing.T) {
+	meta := metaFileOf(2000)
+	tail := encodePartialChunkChecksum(3, chunkChecksumAt([]byte(meta[metaHeaderSize:]), 3))
+	s := openTestStore(t, configWithFiles(t, vfs.NewMem(), map[string]string{
+		"aside/blk_1": dataFileOf(2000), "aside/blk_1_6.meta": metaFileOf(512), "aside/blk_1.tail": string(tail[:]),
+	}))
+	r, err := s.OpenReader(t.Context(), ReadOptions{Block: testBlock(1, 6), Length: 2000, Exact: true})
+	require.NoError(t, err)
+	defer r.Close()
+	_, err = r.Read(make([]byte, 2048), make([]byte, 16))
+	require.NoError(t, err, "the client finds the intact ranges")
+	require.NoError(t, readExactRange(t, s, 6, 1536, 2000))
+	require.Equal(t, dfs.Corrupt, dfs.ErrorKind(readExactRange(t, s, 6, 512, 1024)))
+}
+
+func TestQuarantinedReplicaIsMeasuredAgainIfItsEndDecays(t *testing.T) {
+	disk := vfs.NewMem()
+	s := openTestStore(t, configWithFiles(t, disk, map[string]string{
+		"aside/blk_1": dataFileOf(900), "aside/blk_1_6.meta": metaFileOf(900),
+	}))
+	requireExactReplica(t, s, 6, 900)
+	flipByte(t, disk, s.volumes()[0].quarantinePath("blk_1"), 899)
+	require.Error(t, readExactRange(t, s, 6, 0, 900))
+	requireExactReplica(t, s, 6, 512)
+}
+
 func TestOnlyAnIntactQuarantinedReplicaIsRestored(t *testing.T) {
 	corrupt := withFlippedByte(dataFileOf(900), 5)
 	for restored, files := range []map[string]string{

@@ -29,15 +29,34 @@ func (r *replica) recoverLengthFromChecksums() error {
 	return (&validLengthFinder{r: r}).readFiles(r.filePaths())
 }
 
-// measureReplicaFiles is like recoverLengthFromChecksums for files that are not in service. It starts
-// at the offset from, and goes on past corrupt chunks until the replica is as long as b. It also
-// returns the number of bytes that it has skipped before the replica's end.
-func (v *volume) measureReplicaFiles(b dfs.Block, files replicaFiles, from int64) (r *replica, corrupt int64, err error) {
-	r = &replica{id: b.ID, vol: v, status: status{genStamp: b.GenStamp, state: dfs.ReplicaRWR}}
-	r.written = from
-	finder := validLengthFinder{r: r, wanted: b.Length}
-	err = finder.readFiles(files)
-	return r, finder.corrupt, err
+// measuredReplica is the replica that some files form, without being in service. It may have corrupt
+// chunks, because the bytes after one may exist nowhere else.
+type measuredReplica struct {
+	*replica
+	files  replicaFiles
+	intact []dfs.ByteRange // the bytes that match their checksums, in order
+}
+
+// countIntactBytes returns how many bytes of a range match their checksums.
+func (m measuredReplica) countIntactBytes(within dfs.ByteRange) (count int64) {
+	for _, r := range m.intact {
+		count += max(0, min(r.End, within.End)-max(r.Start, within.Start))
+	}
+	return count
+}
+
+// wholeReplica is a range that contains every replica.
+var wholeReplica = dfs.ByteRange{End: math.MaxInt64}
+
+// measureReplicaFiles is like recoverLengthFromChecksums, but starts at the wanted range, and goes on
+// past corrupt chunks until it has reached the range's end. Only an I/O error makes it fail.
+func (v *volume) measureReplicaFiles(b dfs.Block, files replicaFiles, wanted dfs.ByteRange) (measuredReplica, error) {
+	r := &replica{id: b.ID, vol: v, status: status{genStamp: b.GenStamp, state: dfs.ReplicaRWR}}
+	finder := validLengthFinder{r: r, wanted: wanted}
+	if err := finder.readFiles(files); errors.As(err, new(*fs.PathError)) {
+		return measuredReplica{}, err
+	}
+	return measuredReplica{r, files, finder.intact}, nil
 }
 
 // mayHideIntactChunksLocked reports whether the files of a replica that ends at a corrupt chunk have
@@ -46,15 +65,16 @@ func (r *replica) mayHideIntactChunksLocked() bool {
 	if !r.mayHaveExcess {
 		return false
 	}
-	measured, _, err := r.vol.measureReplicaFiles(dfs.Block{ID: r.id, Length: math.MaxInt64}, r.filePaths(), r.written)
-	return errors.As(err, new(*fs.PathError)) || measured.written > r.written
+	rest := dfs.ByteRange{Start: r.written, End: wholeReplica.End}
+	measured, err := r.vol.measureReplicaFiles(r.info().Block, r.filePaths(), rest)
+	return err != nil || measured.written > r.written
 }
 
 // validLengthFinder finds how many bytes of an unfinalized replica match their checksums.
 type validLengthFinder struct {
 	r          *replica
-	wanted     int64 // corrupt chunks are skipped while the replica is shorter than this
-	corrupt    int64 // the bytes that were skipped
+	wanted     dfs.ByteRange // corrupt chunks are skipped until the replica reaches its end
+	intact     []dfs.ByteRange
 	data, meta vfs.File
 	hasTail    bool
 	tailChunk  int64
@@ -102,7 +122,7 @@ func (v *validLengthFinder) readFiles(files replicaFiles) error {
 }
 
 // verifyChunks extends the replica by the chunks that match their checksums. It stops at the first
-// mismatch from the wanted length on. If a crash lost the meta file's last checksum, it uses the one
+// mismatch from the end of the wanted range on. If a crash lost the meta file's last checksum, it uses the one
 // saved in the separate blk_<id>.tail file.
 func (v *validLengthFinder) verifyChunks() error {
 	size, err := v.data.Size()
@@ -117,7 +137,7 @@ func (v *validLengthFinder) verifyChunks() error {
 	per := max(1, min(verifyBufferSize/sum.chunk, sum.chunkCount(size)))
 	buf, sums := make([]byte, per*sum.chunk), make([]byte, per*checksumSize)
 	chunks := min(sum.chunkCount(size), max((metaSize-metaHeaderSize)/checksumSize, v.countChunksThroughPartialChunk()))
-	for first := v.r.written / sum.chunk; first < chunks; first += per {
+	for first := v.wanted.Start / sum.chunk; first < chunks; first += per {
 		n := min(per, chunks-first)
 		got, err := v.data.ReadAt(buf[:n*sum.chunk], first*sum.chunk)
 		if err != nil && err != io.EOF {
@@ -131,13 +151,16 @@ func (v *validLengthFinder) verifyChunks() error {
 			chunk := buf[i*sum.chunk : min(int64(got), (i+1)*sum.chunk)]
 			offset := (first + i) * sum.chunk
 			// Searching every corrupt chunk for a matching prefix would find false matches.
-			mayBePartial := v.r.written >= offset || first+i == chunks-1 || first+i == v.wanted/sum.chunk
+			mayBePartial := offset <= max(v.r.written, v.wanted.Start) || first+i == chunks-1 || first+i == v.wanted.End/sum.chunk
 			length := int64(v.verifyChunk(chunk, first+i, chunkChecksumAt(sums, i), mayBePartial))
 			if length > 0 {
-				v.corrupt += max(0, offset-v.r.written)
+				if len(v.intact) == 0 || offset > v.r.written {
+					v.intact = append(v.intact, dfs.ByteRange{Start: offset})
+				}
 				v.r.written = offset + length
+				v.intact[len(v.intact)-1].End = v.r.written
 			}
-			if length < sum.chunk && v.r.written >= v.wanted {
+			if length < sum.chunk && v.r.written >= v.wanted.End {
 				return nil
 			}
 		}

@@ -275,6 +275,10 @@ func (r *Reader) setRange(o ReadOptions, limit int64, exactEnd bool) error {
 // Replica returns the replica's state at the time it was opened.
 func (r *Reader) Replica() Replica { return r.replica }
 
+// isQuarantined reports whether the replica is in the quarantine, so that it may have corrupt chunks,
+// and a read error says nothing about the replica in service.
+func (r *Reader) isQuarantined() bool { return r.replica.Storage == "" }
+
 // Checksum returns the checksum type and the chunk size in bytes.
 func (r *Reader) Checksum() (dfs.ChecksumType, int) { return r.sum.kind, int(r.sum.chunk) }
 
@@ -334,7 +338,8 @@ func (r *Reader) readChecksums(sums []byte, firstChunk int64) error {
 		}
 		clear(sums[n:])
 		missing := firstChunk + int64(n)/checksumSize
-		if missing != r.pending.chunk && missing != r.last.chunk || n+checksumSize < len(sums) {
+		isShort := missing != r.pending.chunk && missing != r.last.chunk || n+checksumSize < len(sums)
+		if isShort && !r.isQuarantined() { // otherwise only those chunks fail verification
 			return r.shortReadError(missing*r.sum.chunk, err)
 		}
 	}
@@ -367,8 +372,7 @@ func (r *Reader) classifyReadError(err error) error {
 	hasCurrentFiles := !r.mayHaveOldMetaFile()
 	r.cacheKey = finalizedEntry{} // do not cache the descriptors of files that failed to read
 	err = r.s.handleIOError(r.vol, "read "+r.replica.Block.String(), err)
-	isQuarantined := r.replica.Storage == ""
-	if isQuarantined || !r.s.isReplicaAtFault(r.vol, err) {
+	if r.isQuarantined() || !r.s.isReplicaAtFault(r.vol, err) {
 		return err
 	}
 	switch {
