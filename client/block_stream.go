@@ -170,7 +170,8 @@ func (a Admin) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock
 }
 
 // ListIntactRanges returns the ranges of b's first replica, from offset to b.Length, that
-// CopyReplica can read. They are in order, and the bytes between them fail their checksums.
+// CopyReplica can read. They are in order, and the bytes between them fail their checksums. With an
+// error, it returns the ranges that it has found before.
 func (a Admin) ListIntactRanges(ctx context.Context, b *dfs.LocatedBlock, offset int64) ([]dfs.ByteRange, error) {
 	s, err := a.c.openExactReplica(ctx, b, offset)
 	if err != nil {
@@ -180,7 +181,7 @@ func (a Admin) ListIntactRanges(ctx context.Context, b *dfs.LocatedBlock, offset
 	var ranges []dfs.ByteRange
 	for {
 		if err := s.extendDeadline(); err != nil {
-			return nil, err
+			return ranges, err
 		}
 		s.watchdog.requests.Add(1)
 		ranges, err = s.reader.AppendIntactRanges(ranges)
@@ -189,7 +190,7 @@ func (a Admin) ListIntactRanges(ctx context.Context, b *dfs.LocatedBlock, offset
 			return ranges, nil
 		}
 		if err != nil {
-			return nil, s.watchdog.explain(err)
+			return ranges, s.watchdog.explain(err)
 		}
 	}
 }

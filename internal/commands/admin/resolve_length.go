@@ -2,11 +2,13 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -114,48 +116,72 @@ func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.Unp
 	return nil
 }
 
-// restoreLongerReplicas restores the longest replica of each generation stamp. If the block has had
-// several unproven recoveries, they hold the bytes of different writers. If a replica cannot be
-// restored completely, it tries the other copies, and fails unless one of them is as long.
-func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.UnprovenBlock) (failure error) {
-	restored := map[dfs.GenStamp]int64{}
-	errs := make([]error, len(b.Longer))
-	for i, replica := range b.Longer {
-		if restored[replica.GenStamp] >= replica.Length {
-			continue
-		}
-		if errs[i] = a.restoreIntactRanges(ctx, b, replica); errs[i] == nil {
-			restored[replica.GenStamp] = replica.Length
+// restoreLongerReplicas restores the extra bytes of each generation stamp. If the block has had
+// several unproven recoveries, they come from different writers.
+func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.UnprovenBlock) (err error) {
+	isRestored := map[dfs.GenStamp]bool{}
+	for _, replica := range b.Longer {
+		if !isRestored[replica.GenStamp] {
+			isRestored[replica.GenStamp] = true
+			isOther := func(r dfs.LocatedBlock) bool { return r.GenStamp != replica.GenStamp }
+			err = errors.Join(err, a.restoreIntactRanges(ctx, b, slices.DeleteFunc(slices.Clone(b.Longer), isOther)))
 		}
 	}
-	for i, replica := range b.Longer {
-		if restored[replica.GenStamp] < replica.Length {
-			failure = errors.Join(failure, errs[i])
-		}
-	}
-	return failure
+	return err
 }
 
-// restoreIntactRanges restores those extra bytes of a replica that match their checksums, and then
-// fails if any do not. Each range that follows corrupt bytes is stored in a file of its own.
-func (a *adminSession) restoreIntactRanges(ctx context.Context, b *protocol.UnprovenBlock, replica dfs.LocatedBlock) error {
-	ranges, err := a.c.Admin().ListIntactRanges(ctx, &replica, b.Length)
-	if err != nil {
-		return err
-	}
-	corrupt := replica.Length - b.Length
+// intactRange is a range of a longer replica that matches its checksums.
+type intactRange struct {
+	dfs.ByteRange
+	replica dfs.LocatedBlock
+}
+
+// restoreIntactRanges restores each extra byte that can be read from one of the copies of a replica,
+// which are sorted longest first. It then fails if any bytes remain.
+func (a *adminSession) restoreIntactRanges(ctx context.Context, b *protocol.UnprovenBlock, copies []dfs.LocatedBlock) error {
+	ranges, readErr := a.listIntactRanges(ctx, copies, b.Length)
+	next, unreadable := b.Length, copies[0].Length-b.Length
 	for _, r := range ranges {
-		replica.Length = r.End
-		if err := a.restoreLongerReplica(ctx, b, &replica, r.Start); err != nil {
+		from := max(next, r.Start)
+		if from >= r.End {
+			continue
+		}
+		r.replica.Length = r.End
+		if err := a.restoreLongerReplica(ctx, b, &r.replica, from); err != nil {
 			return err
 		}
-		corrupt -= r.End - r.Start
+		next = r.End
+		unreadable -= r.End - from
 	}
-	if corrupt > 0 {
-		return fmt.Errorf("%d of the extra bytes of %s in %s fail their checksums, and the others have been restored. "+
-			"The replica is kept until you give %s", corrupt, b.Path, replica.Block, discardFlag)
+	if unreadable == 0 {
+		return nil
 	}
-	return nil
+	return errors.Join(readErr, fmt.Errorf("%d of the extra bytes of %s in %s are corrupt or cannot be read now, and any others "+
+		"have been restored. The replica is kept until you give %s", unreadable, b.Path, copies[0].Block, discardFlag))
+}
+
+// listIntactRanges returns the intact ranges of the copies from an offset on, ordered by their start,
+// and the errors that have cut a listing short.
+func (a *adminSession) listIntactRanges(ctx context.Context, copies []dfs.LocatedBlock, from int64) (list []intactRange, failure error) {
+	for _, replica := range copies {
+		ranges, err := a.c.Admin().ListIntactRanges(ctx, &replica, from)
+		failure = errors.Join(failure, err)
+		fullChunks := replica.Length - replica.Length%dfs.BytesPerChecksum
+		if err != nil && ranges == nil && fullChunks > from {
+			replica.Length = fullChunks // a DataNode refuses the whole read if the partial chunk is corrupt
+			ranges, _ = a.c.Admin().ListIntactRanges(ctx, &replica, from)
+		}
+		for _, r := range ranges {
+			list = append(list, intactRange{r, replica})
+		}
+		if slices.Contains(ranges, dfs.ByteRange{Start: from, End: copies[0].Length}) {
+			break
+		}
+	}
+	slices.SortStableFunc(list, func(x, y intactRange) int {
+		return cmp.Or(cmp.Compare(x.Start, y.Start), cmp.Compare(y.End, x.End))
+	})
+	return list, failure
 }
 
 // restoreLongerReplica appends the bytes of a replica to its file, from an offset in the replica. If
@@ -168,7 +194,7 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.Unp
 	raw := "/.reserved/raw" + b.Path // a replica of an encrypted file holds ciphertext
 	overlap := *replica
 	overlap.Length = min(replica.Length, status.Length-b.Offset)
-	isSame := from == b.Length && overlap.Length >= from
+	isSame := overlap.Length >= from
 	if isSame {
 		var first int64
 		if status.Encryption != nil { // ciphertext is readable nowhere else, whatever precedes it now

@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -378,4 +379,38 @@ func TestResolveLengthSavesEveryIntactRangeOfAReturningReplica(t *testing.T) {
 			o.checkFiles()
 		})
 	}
+}
+
+func TestResolveLengthCombinesCorruptCopies(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	o := startOperator(t, remedyCluster{Config: withDataNodes(2)})
+	const kept = 1024
+	data := bytes.Repeat([]byte("1234567"), 1000)
+	o.put("/f", 0, 2)
+	o.flushAndAbort("/f", data)
+	located, err := o.Client().BlockLocations(t.Context(), "/f", 0, int64(len(data)))
+	o.must(err)
+	require.Len(t, located.Blocks[0].Locs, 2)
+
+	// The open replicas stand in for the longer ones of a file with their first bytes.
+	block := protocol.UnprovenBlock{Path: "/g", Length: kept}
+	for i, offset := range []int{2048, len(data) - 1} {
+		damaged := bytes.Clone(data)
+		damaged[offset] = 0
+		o.must(os.WriteFile(o.findOnlyFile(fmt.Sprintf("data%d/current/*/current/rbw/blk_*[0-9]", i+1)), damaged, 0o600))
+		replica := located.Blocks[0]
+		replica.Length, replica.Locs = int64(len(data)), replica.Locs[i:i+1]
+		block.Longer = append(block.Longer, replica)
+	}
+	w, err := o.Client().Create(t.Context(), "/g", client.CreateOptions{Replication: 2})
+	o.must(err)
+	_, err = w.Write(data[:kept])
+	o.must(errors.Join(err, w.Close()))
+
+	o.must(o.openSession().restoreLongerReplicas(t.Context(), &block))
+	_, err = o.Client().Delete(t.Context(), "/f", false)
+	o.must(err)
+	o.files = map[string][]byte{"/g": data[:6656], "/g." + located.Blocks[0].Block.String() + ".6656-6999": data[6656:]}
+	o.checkFiles()
 }
