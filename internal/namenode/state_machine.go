@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -130,9 +131,9 @@ func (s blockSource) IsLongerReplica(replica dfs.Block) bool {
 }
 
 // MayHaveLongerReplicas reports whether a block has had a recovery that left its length unproven.
-func (s blockSource) MayHaveLongerReplicas(id dfs.BlockID) bool {
-	_, ok := s.n.ns.LookupUnprovenBlock(id)
-	return ok
+func (s blockSource) MayHaveLongerReplicas(id dfs.BlockID) ([]blockrecovery.Member, bool) {
+	u, ok := s.n.ns.LookupUnprovenBlock(id)
+	return u.Awaited, ok
 }
 
 // FeatureLevel returns the cluster's feature level.

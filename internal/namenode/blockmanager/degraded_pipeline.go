@@ -93,7 +93,7 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 	case !isShort || len(spares) > 0:
 	case r.CanDegrade && len(usable) >= m.cfg.MinReplication && (reliable >= 2 || m.countMissingNodes() < 2):
 		plan.ShouldWait = plan.Replication >= 3 && reliable == 2 && now.Sub(r.Began) <= m.cluster.Stale &&
-			slices.ContainsFunc(m.registry.live, m.mayBeRestarting)
+			slices.ContainsFunc(m.registry.live, func(n *node) bool { return m.mayBeRestarting(n, r.Block) })
 		plan.Replication = min(plan.Replication, max(1, len(usable)), max(2, reliable))
 	case r.CanDegrade && plan.Replication >= 3 && len(present) == 1 && m.cfg.MinReplication <= 2:
 		plan.Locs = present // the writer asks for a second DataNode before it changes any replica
@@ -113,10 +113,11 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 	return plan
 }
 
-// mayBeRestarting reports whether n has stopped cleanly and is not stale yet, or has just registered.
-func (m *Manager) mayBeRestarting(n *node) bool {
+// mayBeRestarting reports whether n has stopped cleanly and is not stale yet, or has to send a block
+// report before it can take a block.
+func (m *Manager) mayBeRestarting(n *node, id dfs.BlockID) bool {
 	return n.InService() && !m.cluster.IsStale(&n.Node) &&
-		(n.Connection == planner.ShutDown || n.Reporting && !m.cluster.IsOutOfContact(&n.Node))
+		(n.Connection == planner.ShutDown || m.isAwaitingReportToCopy(n, id) && !m.cluster.IsOutOfContact(&n.Node))
 }
 
 // selectAppendReplicas returns the replicas that are worth trying. It omits the stale ones if another
@@ -267,7 +268,7 @@ func (m *Manager) mayNodeReturn(r *ReplacementRequest) bool {
 		if !n.InService() || m.cluster.IsStale(&n.Node) || slices.ContainsFunc(r.Existing, isNode) {
 			return false
 		}
-		return m.cluster.IsOutOfContact(&n.Node) || n.Reporting ||
+		return m.cluster.IsOutOfContact(&n.Node) || m.isAwaitingReportToCopy(n, r.Block.ID) ||
 			!n.LastHeartbeat.After(r.FailedAt) && slices.ContainsFunc(r.Exclude, isNode)
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -88,8 +89,10 @@ func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
 
 func (retainsNothing) IsLongerReplica(dfs.Block) bool { return false }
 
-func (retainsNothing) MayHaveLongerReplicas(dfs.BlockID) bool { return false }
-func (retainsNothing) FeatureLevel() feature.Level    { return feature.Latest }
+func (retainsNothing) MayHaveLongerReplicas(dfs.BlockID) ([]blockrecovery.Member, bool) {
+	return nil, false
+}
+func (retainsNothing) FeatureLevel() feature.Level { return feature.Latest }
 
 const testBlock = 1 << 20
 

@@ -63,16 +63,29 @@ func (m *Manager) listUnprotectedLongerReplicas(id dfs.BlockID) []*storage {
 }
 
 // mayDestroyLongerReplica reports whether a copy of a block to a DataNode would destroy a longer
-// replica, or only the block report that the DataNode owes can rule that out.
+// replica, or may do so, because the DataNode owes a block report or lacks an awaited volume.
 func (m *Manager) mayDestroyLongerReplica(target *planner.Node, id dfs.BlockID) bool {
-	if !m.src.MayHaveLongerReplicas(id) {
+	awaited, ok := m.src.MayHaveLongerReplicas(id)
+	if !ok {
 		return false
 	}
 	n := m.registry.nodes[target.ID.UUID]
-	return !m.quarantinesLongerReplicas(n) && slices.ContainsFunc(n.storages, func(s *storage) bool {
+	mayHaveReplica := func(s *storage) bool {
 		_, isReported := m.longer.byStorage[s][id]
 		return isReported || s.owesFullReport()
-	})
+	}
+	return !m.quarantinesLongerReplicas(n) &&
+		(slices.ContainsFunc(n.storages, mayHaveReplica) || slices.ContainsFunc(awaited, n.hasFailedMember))
+}
+
+// hasFailedMember reports whether a member of a pipeline may be on one of n's failed volumes.
+func (n *node) hasFailedMember(member blockrecovery.Member) bool {
+	return n.ID.UUID == member.Node && n.failedVolumes > 0 && n.storageByUUID(member.Storage) == nil
+}
+
+// isAwaitingReportToCopy reports whether n's next block report may allow a copy of a block to it.
+func (m *Manager) isAwaitingReportToCopy(n *node, id dfs.BlockID) bool {
+	return n.Reporting || m.mayDestroyLongerReplica(&n.Node, id) && slices.ContainsFunc(n.storages, (*storage).owesFullReport)
 }
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It
@@ -122,7 +135,7 @@ func (m *Manager) ListUnreportedMembers(members []blockrecovery.Member, isRetire
 			id = n.ID
 		}
 		var isAwaited bool
-		if m.isStale(n) || n != nil && n.failedVolumes > 0 && n.storageByUUID(member.Storage) == nil {
+		if m.isStale(n) || n != nil && n.hasFailedMember(member) {
 			isAwaited = !isRetired(id) && m.registry.lookupNode(id) == n
 		} else {
 			isAwaited = n == nil || n.Unsettled || slices.ContainsFunc(n.storages, (*storage).owesFullReport)

@@ -22,7 +22,9 @@ func (s sourceWithUnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 	return r.ID == s.block.ID && r.GenStamp < s.block.GenStamp && r.Length > s.block.Length
 }
 
-func (s sourceWithUnprovenBlock) MayHaveLongerReplicas(id dfs.BlockID) bool { return id == s.block.ID }
+func (s sourceWithUnprovenBlock) MayHaveLongerReplicas(id dfs.BlockID) ([]blockrecovery.Member, bool) {
+	return []blockrecovery.Member{{Node: "uuid-1", Storage: "DS-1-0"}}, id == s.block.ID
+}
 
 type sourceAtLevel struct {
 	Source
@@ -72,8 +74,9 @@ func TestNoCopyGoesToADataNodeThatMayHaveAnUnprotectedLongerReplica(t *testing.T
 			t.Helper()
 			require.Equal(t, want, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil)
 			place := PlaceRequest{Count: 1, Size: b.Length, Existing: []dfs.DataNodeID{w.nodes[0].target(0).Node}}
-			spares := w.m.ChooseReplacements(w.m.now, &ReplacementRequest{PlaceRequest: place, Block: b}).Targets
-			require.Equal(t, want, len(spares) > 0)
+			spares := w.m.ChooseReplacements(w.m.now, &ReplacementRequest{PlaceRequest: place, Block: b, CanWait: true, FailedAt: w.m.now})
+			require.Equal(t, want, len(spares.Targets) > 0)
+			require.Equal(t, !want, spares.ShouldWait)
 			stripe, block := w.m.loadPlannerBlock(b.ID)
 			if stripe.IsHealthy() {
 				require.Equal(t, want, stripe.CanMove(block, block.Replicas[0].Volume, &w.m.registry.nodes["uuid-1"].Node))
@@ -90,6 +93,19 @@ func TestNoCopyGoesToADataNodeThatMayHaveAnUnprotectedLongerReplica(t *testing.T
 			w.sendFullReport(n, n.target(0).Storage)
 			requireCopies(b, true)
 		}
+	}
+}
+
+// Such a DataNode deletes the older of two replicas when the volume returns.
+func TestNoCopyGoesBesideAnAwaitedVolumeThatIsUnprotected(t *testing.T) {
+	for failed, mayCopy := range []bool{false, true} {
+		w := newMultiVolumeCluster(t, 2, 2)
+		b, n := w.createBlockOn(w.nodes[0]), w.nodes[1]
+		w.m.registry.nodes["uuid-1"].maxLevel = feature.QuarantineReports - 1
+		w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
+		n.reg.Storages[failed].Failed, n.heartbeat.FailedVolumes = true, 1
+		w.sendHeartbeat(n)
+		require.Equal(t, mayCopy, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil)
 	}
 }
 

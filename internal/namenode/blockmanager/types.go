@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -37,8 +38,9 @@ type Source interface {
 	MayBelongToLostFile(id dfs.BlockID) bool
 	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
 	IsLongerReplica(replica dfs.Block) bool
-	// MayHaveLongerReplicas reports whether IsLongerReplica can hold for a replica of a block.
-	MayHaveLongerReplicas(id dfs.BlockID) bool
+	// MayHaveLongerReplicas reports whether IsLongerReplica can hold for a replica of a block. awaited
+	// lists the members for which its length still waits.
+	MayHaveLongerReplicas(id dfs.BlockID) (awaited []blockrecovery.Member, ok bool)
 	// FeatureLevel returns the cluster's feature level.
 	FeatureLevel() feature.Level
 }

@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -201,5 +202,7 @@ func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
 
 func (retainsNothing) IsLongerReplica(dfs.Block) bool { return false }
 
-func (retainsNothing) MayHaveLongerReplicas(dfs.BlockID) bool { return false }
-func (retainsNothing) FeatureLevel() feature.Level    { return feature.Latest }
+func (retainsNothing) MayHaveLongerReplicas(dfs.BlockID) ([]blockrecovery.Member, bool) {
+	return nil, false
+}
+func (retainsNothing) FeatureLevel() feature.Level { return feature.Latest }
