@@ -2,6 +2,7 @@ package blockstore
 
 import (
 	"context"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"syscall"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol"
 	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
 )
@@ -234,20 +236,21 @@ func TestEachRangeIsReadFromTheBestQuarantinedCopy(t *testing.T) {
 	require.NoError(t, readExactRange(t, s, 6, 1024, 2000))
 }
 
-// A power failure can keep the .tail file, and lose the end of the meta file.
-func TestMissingChecksumsFailOnlyTheirQuarantinedChunks(t *testing.T) {
-	meta := metaFileOf(2000)
-	tail := encodePartialChunkChecksum(3, chunkChecksumAt([]byte(meta[metaHeaderSize:]), 3))
-	s := openTestStore(t, configWithFiles(t, vfs.NewMem(), map[string]string{
-		"aside/blk_1": dataFileOf(2000), "aside/blk_1_6.meta": metaFileOf(512), "aside/blk_1.tail": string(tail[:]),
-	}))
-	r, err := s.OpenReader(t.Context(), ReadOptions{Block: testBlock(1, 6), Length: 2000, Exact: true})
-	require.NoError(t, err)
-	defer r.Close()
-	_, err = r.Read(make([]byte, 2048), make([]byte, 16))
-	require.NoError(t, err, "the client finds the intact ranges")
-	require.NoError(t, readExactRange(t, s, 6, 1536, 2000))
-	require.Equal(t, dfs.Corrupt, dfs.ErrorKind(readExactRange(t, s, 6, 512, 1024)))
+// The .tail file of one replica must neither lengthen another, nor pass off bytes as that one's.
+func TestTailFileOfAnotherQuarantinedReplicaIsIgnored(t *testing.T) {
+	for _, size := range []int{1800, 4812} {
+		other := append(slices.Clone(sourceData[:512]), strings.Repeat("x", size-512)...)
+		last := size / 512
+		tail := encodePartialChunkChecksum(int64(last), crc32.Checksum(other[last*512:], protocol.Castagnoli))
+		s := openTestStore(t, configWithFiles(t, vfs.NewMem(), map[string]string{
+			"aside/blk_1": string(other), "aside/blk_1.tail": string(tail[:]),
+			"aside/blk_1.1": dataFileOf(2000), "aside/blk_1_6.meta": metaFileOf(2000),
+		}))
+		requireExactReplica(t, s, 6, 2000)
+		r, err := s.findQuarantinedReplica(testBlock(1, 6), dfs.ByteRange{Start: 1536, End: 1700})
+		require.NoError(t, err)
+		require.Equal(t, s.volumes()[0].quarantinePath("blk_1.1"), r.files.data)
+	}
 }
 
 func TestQuarantinedReplicaIsMeasuredAgainIfItsEndDecays(t *testing.T) {

@@ -137,7 +137,7 @@ func (v *validLengthFinder) verifyChunks() error {
 	per := max(1, min(verifyBufferSize/sum.chunk, sum.chunkCount(size)))
 	buf, sums := make([]byte, per*sum.chunk), make([]byte, per*checksumSize)
 	chunks := min(sum.chunkCount(size), max((metaSize-metaHeaderSize)/checksumSize, v.countChunksThroughPartialChunk()))
-	for first := v.wanted.Start / sum.chunk; first < chunks; first += per {
+	for first := max(0, v.wanted.Start/sum.chunk-1); first < chunks; first += per {
 		n := min(per, chunks-first)
 		got, err := v.data.ReadAt(buf[:n*sum.chunk], first*sum.chunk)
 		if err != nil && err != io.EOF {
@@ -180,6 +180,9 @@ func (v *validLengthFinder) countChunksThroughPartialChunk() int64 {
 // verifyChunk returns the length of the verified part of a chunk, which is all or nothing unless
 // mayBePartial is set. A chunk that has grown since the last sync may match either of two checksums:
 // the synced one in the meta file, or the newer one in the replica's .tail file.
+//
+// The .tail file has no generation stamp, so in the quarantine it may belong to another replica. It
+// counts only if the chunk before is intact, which must therefore have been read.
 func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC uint32, mayBePartial bool) int {
 	r := v.r
 	crc := r.sum.computeCRC(chunk)
@@ -187,7 +190,7 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 		return len(chunk)
 	}
 	candidates := []uint32{metaFileCRC}
-	if v.hasTail && index == v.tailChunk {
+	if v.hasTail && index == v.tailChunk && r.written == index*r.sum.chunk {
 		candidates = append(candidates, v.tailCRC)
 		r.tail.dirty = true
 		r.tail.chunk = index

@@ -338,8 +338,7 @@ func (r *Reader) readChecksums(sums []byte, firstChunk int64) error {
 		}
 		clear(sums[n:])
 		missing := firstChunk + int64(n)/checksumSize
-		isShort := missing != r.pending.chunk && missing != r.last.chunk || n+checksumSize < len(sums)
-		if isShort && !r.isQuarantined() { // otherwise only those chunks fail verification
+		if missing != r.pending.chunk && missing != r.last.chunk || n+checksumSize < len(sums) {
 			return r.shortReadError(missing*r.sum.chunk, err)
 		}
 	}
