@@ -141,13 +141,15 @@ type intactRange struct {
 func (a *adminSession) restoreIntactRanges(ctx context.Context, b *protocol.UnprovenBlock, copies []dfs.LocatedBlock) error {
 	ranges, readErr := a.listIntactRanges(ctx, copies, b.Length)
 	next, unreadable := b.Length, copies[0].Length-b.Length
+	followsGap := false
 	for _, r := range ranges {
 		from := max(next, r.Start)
 		if from >= r.End {
 			continue
 		}
 		r.replica.Length = r.End
-		if err := a.restoreLongerReplica(ctx, b, &r.replica, from); err != nil {
+		followsGap = followsGap || from > next
+		if err := a.restoreLongerReplica(ctx, b, &r.replica, from, followsGap); err != nil {
 			return err
 		}
 		next = r.End
@@ -185,8 +187,11 @@ func (a *adminSession) listIntactRanges(ctx context.Context, copies []dfs.Locate
 }
 
 // restoreLongerReplica appends the bytes of a replica to its file, from an offset in the replica. If
-// they do not continue the file, as when it has changed, it stores them in a new file beside it.
-func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock, from int64) error {
+// they do not continue the file, as when it has changed or they follow a gap of unreadable bytes, it
+// stores them in a new file beside it.
+func (a *adminSession) restoreLongerReplica(
+	ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock, from int64, followsGap bool,
+) error {
 	status, err := a.c.Stat(ctx, b.Path)
 	if err != nil {
 		return err
@@ -194,7 +199,7 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.Unp
 	raw := "/.reserved/raw" + b.Path // a replica of an encrypted file holds ciphertext
 	overlap := *replica
 	overlap.Length = min(replica.Length, status.Length-b.Offset)
-	isSame := overlap.Length >= from
+	isSame := !followsGap && overlap.Length >= from
 	if isSame {
 		var first int64
 		if status.Encryption != nil { // ciphertext is readable nowhere else, whatever precedes it now
@@ -211,7 +216,7 @@ func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.Unp
 	case isSame:
 		start = status.Length
 		err = a.appendReplica(ctx, raw, replica, overlap.Length)
-	case status.Encryption != nil && from > b.Length:
+	case status.Encryption != nil && followsGap:
 		err = fmt.Errorf("the bytes of the encrypted file %s from %d on follow corrupt bytes in %s, and cannot be "+
 			"stored beside it. The replica is kept until you give %s", b.Path, start, replica.Block, discardFlag)
 	case status.Encryption != nil && replica.GenStamp != b.Longer[0].GenStamp:

@@ -299,10 +299,10 @@ func TestResolveLengthChangesNeitherARewrittenFileNorEarlierResults(t *testing.T
 	o.must(errors.Join(err, w.Close()))
 
 	a, replica := o.openSession(), block.Longer[0]
-	o.must(a.restoreLongerReplica(t.Context(), &block, &replica, block.Length))
+	o.must(a.restoreLongerReplica(t.Context(), &block, &replica, block.Length, false))
 	shorter, unreadable := replica, replica
 	shorter.Length--
-	o.must(a.restoreLongerReplica(t.Context(), &block, &shorter, block.Length))
+	o.must(a.restoreLongerReplica(t.Context(), &block, &shorter, block.Length, false))
 	saved := "/f." + replica.Block.String() + ".512-1999"
 	unreadable.Locs = nil
 	require.Error(t, a.saveReplica(t.Context(), saved, &unreadable, kept))
@@ -412,5 +412,38 @@ func TestResolveLengthCombinesCorruptCopies(t *testing.T) {
 	_, err = o.Client().Delete(t.Context(), "/f", false)
 	o.must(err)
 	o.files = map[string][]byte{"/g": data[:6656], "/g." + located.Blocks[0].Block.String() + ".6656-6999": data[6656:]}
+	o.checkFiles()
+}
+
+// Another writer has filled exactly the place of the corrupt bytes.
+func TestResolveLengthAppendsNothingAfterAGapToAnEncryptedFile(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	cfg := withDataNodes(2)
+	cfg.KMS = true
+	o := startOperator(t, remedyCluster{Config: cfg, stale: 3 * time.Second})
+	keys, err := kms.Open(o.KeyProvider(), kms.Options{User: o.User()})
+	o.must(err)
+	defer keys.Close()
+	o.must(keys.CreateKey(t.Context(), kms.NewKey{Metadata: kms.Metadata{Name: "k"}}))
+	o.must(o.Client().Mkdirs(t.Context(), "/zone", client.MkdirsOptions{}))
+	o.must(o.Client().Admin().CreateEncryptionZone(t.Context(), "/zone", "k"))
+	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 512)
+	o.createLongerReplicas("/zone/f", 512, first)
+	w, err := o.Client().Append(t.Context(), "/zone/f", client.AppendOptions{})
+	o.must(err)
+	_, err = w.Write(second)
+	o.must(errors.Join(err, w.Close()))
+	file := o.findOnlyFile("data1/current/*/current/aside/blk_*[0-9]")
+	data, err := os.ReadFile(file)
+	o.must(err)
+	data[600] ^= 1
+	o.must(os.WriteFile(file, data, 0o600))
+
+	out, code := o.runCommand("fs debug resolveLength -path /zone/f")
+	require.NotZero(t, code, out)
+	require.Contains(t, out, "follow corrupt bytes")
+	o.mustRun("fs debug resolveLength -path /zone/f -discard")
+	o.files["/zone/f"] = append(first[:512], second...)
 	o.checkFiles()
 }
