@@ -162,7 +162,7 @@ func (c *invariantChecker) checkNodeCounters() {
 	c.expectEqual("removals", c.m.removals, removals)
 	c.expectEqual("totals of the DataNodes", c.m.registry.totals, totals)
 	counted := c.m.cluster
-	counted.MayDestroyReplica = nil // functions are never equal
+	counted.CheckCopyTarget = nil // functions are never equal
 	recounted := counted
 	recounted.RecountNodes()
 	c.expectEqual("DataNodes in service", true, reflect.DeepEqual(counted, recounted))

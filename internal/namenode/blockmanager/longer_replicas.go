@@ -62,20 +62,28 @@ func (m *Manager) listUnprotectedLongerReplicas(id dfs.BlockID) []*storage {
 	})
 }
 
-// mayDestroyLongerReplica reports whether a copy of a block to a DataNode would destroy a longer
-// replica, or may do so, because the DataNode owes a block report or lacks an awaited volume.
-func (m *Manager) mayDestroyLongerReplica(target *planner.Node, id dfs.BlockID) bool {
+// checkCopyTarget implements planner.Cluster.CheckCopyTarget. A DataNode that would not quarantine a
+// longer replica gets no copy of its block until it has shown that it has none.
+func (m *Manager) checkCopyTarget(target *planner.Node, id dfs.BlockID) planner.WaitReason {
 	awaited, ok := m.src.MayHaveLongerReplicas(id)
 	if !ok {
-		return false
+		return planner.NotWaiting
 	}
 	n := m.registry.nodes[target.ID.UUID]
-	mayHaveReplica := func(s *storage) bool {
-		_, isReported := m.longer.byStorage[s][id]
-		return isReported || s.owesFullReport()
+	isOnNode := func(s *storage) bool { return s.node == n }
+	switch {
+	case m.quarantinesLongerReplicas(n):
+	case slices.ContainsFunc(m.longer.storagesWithBlock(id), isOnNode), slices.ContainsFunc(awaited, n.hasFailedMember):
+		return planner.WaitNoTarget
+	case slices.ContainsFunc(n.storages, (*storage).owesFullReport):
+		return planner.WaitBlockReport
 	}
-	return !m.quarantinesLongerReplicas(n) &&
-		(slices.ContainsFunc(n.storages, mayHaveReplica) || slices.ContainsFunc(awaited, n.hasFailedMember))
+	return planner.NotWaiting
+}
+
+// mayDestroyLongerReplica reports whether checkCopyTarget refuses a copy of a block to n.
+func (m *Manager) mayDestroyLongerReplica(n *planner.Node, id dfs.BlockID) bool {
+	return m.checkCopyTarget(n, id) != planner.NotWaiting
 }
 
 // hasFailedMember reports whether a member of a pipeline may be on one of n's failed volumes.
@@ -85,7 +93,7 @@ func (n *node) hasFailedMember(member blockrecovery.Member) bool {
 
 // isAwaitingReportToCopy reports whether n's next block report may allow a copy of a block to it.
 func (m *Manager) isAwaitingReportToCopy(n *node, id dfs.BlockID) bool {
-	return n.Reporting || m.mayDestroyLongerReplica(&n.Node, id) && slices.ContainsFunc(n.storages, (*storage).owesFullReport)
+	return n.Reporting || m.checkCopyTarget(&n.Node, id) == planner.WaitBlockReport
 }
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It

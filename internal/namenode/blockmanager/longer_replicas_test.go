@@ -106,6 +106,11 @@ func TestNoCopyGoesBesideAnAwaitedVolumeThatIsUnprotected(t *testing.T) {
 		n.reg.Storages[failed].Failed, n.heartbeat.FailedVolumes = true, 1
 		w.sendHeartbeat(n)
 		require.Equal(t, mayCopy, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil)
+		w.ignoreCommands = true
+		w.setReplication(b.ID, 2)
+		w.runHeartbeatRound()
+		// Only without a target does a repair try its alternatives, such as replacing a corrupt replica.
+		require.Equal(t, !mayCopy, w.m.RepairWaitReason(b.ID) == planner.WaitNoTarget)
 	}
 }
 

@@ -20,13 +20,17 @@ type Cluster struct {
 	InServiceNodes int
 	ParityNodes    int // DataNodes that accept parity groups
 
-	// MayDestroyReplica, unless it is nil, reports whether a copy of a block to n could overwrite a
-	// replica that must be kept, and that n may not have reported yet.
-	MayDestroyReplica func(n *Node, id dfs.BlockID) bool
+	// CheckCopyTarget, unless it is nil, returns NotWaiting if a copy of a block to n can destroy no
+	// replica that must be kept. It returns WaitBlockReport if n's next report may prove that, and
+	// WaitNoTarget otherwise.
+	CheckCopyTarget func(n *Node, id dfs.BlockID) WaitReason
 }
 
-func (c *Cluster) mayDestroyReplica(n *Node, id dfs.BlockID) bool {
-	return c.MayDestroyReplica != nil && c.MayDestroyReplica(n, id)
+func (c *Cluster) checkCopyTarget(n *Node, id dfs.BlockID) WaitReason {
+	if c.CheckCopyTarget == nil {
+		return NotWaiting
+	}
+	return c.CheckCopyTarget(n, id)
 }
 
 // Settings holds the configuration properties that affect block repairs and replica deletions.

@@ -133,7 +133,7 @@ func (s *Stripe) CanMove(b *Block, from *Volume, to *Node) bool {
 		return false
 	}
 	switch {
-	case s.Cluster.mayDestroyReplica(to, b.ID):
+	case s.Cluster.checkCopyTarget(to, b.ID) != NotWaiting:
 		return false
 	case s.Tolerance() == 0:
 		live := b.LiveVolumes()
