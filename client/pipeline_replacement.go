@@ -169,9 +169,14 @@ func (b *blockWriter) chooseReplacement(excluded []*dfs.DataNodeInfo, mayBeRequi
 		return offer{}, false, err
 	}
 	isRequired = mayBeRequired && b.requiresMoreNodesThan(len(b.nodes))
-	if isRequired && !o.isHealthy() && len(b.failed.nodes) > 0 && b.settings.takesBackDatanodes() {
-		if returned, ok := b.findResponsiveNode(ctx, excluded); ok {
-			o = returned
+	if isRequired && !o.isHealthy() && b.settings.takesBackDatanodes() {
+		// The earliest failure goes first. The NameNode would offer the same DataNode every time,
+		// and one with a full disk responds to probes.
+		for i := range b.failed.nodes {
+			if returned, ok := b.findResponsiveNode(ctx, slices.Concat(b.failed.nodes[i+1:], excluded)); ok {
+				o = returned
+				break
+			}
 		}
 	}
 	if o.isHealthy() || isRequired && o.target.Node != nil {

@@ -306,6 +306,28 @@ func TestNewBlockUsesReturnedDataNodeIfAnotherFails(t *testing.T) {
 	})
 }
 
+// Two DataNodes fail in a row, and the first has recovered. Whichever of them the NameNode prefers,
+// the one that works must get its turn.
+func TestWriterRetriesRecoveredDataNodeIfAnotherIsFull(t *testing.T) {
+	cfg := withDefaultTimers(3, 3)
+	cfg.Racks = 2
+	for _, pair := range [][2]int{{0, 1}, {0, 2}, {1, 0}, {1, 2}, {2, 0}, {2, 1}} {
+		runRecoveryTest(t, fmt.Sprint(pair), cfg, func(s *recoveryFixture) {
+			recovered, full := s.DataNodes[pair[0]], s.DataNodes[pair[1]]
+			s.createOrAppendFile()
+			s.writeAndFlush(100)
+			end := s.failWithENOSPC(faultfs.Write, recovered)
+			s.writeAndFlush(100)
+			end()
+			defer s.failWithENOSPC(faultfs.Write, full)()
+			s.writeAndFlush(100)
+			require.Contains(s.t, s.pipeline(), recovered)
+			require.NoError(s.t, s.writer.Close())
+			s.requireWrittenDataReadable()
+		})
+	}
+}
+
 // The writer never sees the failure of a DataNode that the NameNode knows to be down. Its new block
 // then starts with a single copy, because it still avoids the DataNode that has returned.
 func TestFirstFlushUsesReturnedDataNodeIfAnotherIsDown(t *testing.T) {
