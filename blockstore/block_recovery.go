@@ -194,8 +194,6 @@ func (s *Store) invalidate(b dfs.Block) error {
 		}
 	case bad && s.findUpgradeTrashLocked(r) != nil: // it would return from the trash as healthy
 		return s.displaceReplica(r)
-	case r.mayHideIntactChunksLocked(): // the NameNode has decided without knowing of them
-		return s.displaceReplica(r)
 	default:
 		isIntact, trashErr := s.moveToUpgradeTrashLocked(r)
 		if trashErr != nil && isIntact {

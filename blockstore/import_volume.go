@@ -8,9 +8,9 @@ import (
 	"io/fs"
 	"math"
 	"path"
-	"slices"
 
 	"redoubt/dfs"
+	"redoubt/vfs"
 )
 
 // ImportVolume copies the replicas of a volume that is not in service to volumes of the same storage
@@ -35,13 +35,17 @@ func (s *Store) ImportVolume(ctx context.Context, c VolumeConfig) (copied int, e
 		}
 		own, _ := s.Lookup(x.Block.ID) // a replica on a failed volume is no reason to skip it
 		var err error
-		if isWorthImporting(x, own) {
+		switch {
+		case isWorthImporting(x, own):
 			if err = s.importReplica(ctx, source, x, own); err == nil {
 				copied++
 			}
-		}
-		if isOlder := x.Block.GenStamp < own.Block.GenStamp; isOlder || x.Cut {
-			err = errors.Join(err, s.importRemainingBytes(from, x, isOlder))
+		case x.Block.GenStamp < own.Block.GenStamp:
+			dir := inRBW
+			if x.State == dfs.ReplicaFinalized {
+				dir = inFinalized
+			}
+			err = s.copyToQuarantine(x.Block, from.fs, from.replicaPaths(x.Block, dir))
 		}
 		if err != nil {
 			failures = append(failures, fmt.Errorf("%v: %w", x.Block, err))
@@ -112,49 +116,32 @@ func (s *Store) importReplica(ctx context.Context, source *Store, x, own Replica
 // importQuarantinedBlock copies the replicas that another store has quarantined of a block.
 func (s *Store) importQuarantinedBlock(b quarantinedBlock) error {
 	for _, x := range b.listReplicas() {
-		pairings, err := b.measurePairings(x.GenStamp, wholeReplica)
+		files, r, err := b.findLongestReplica(x.GenStamp)
 		if err != nil {
 			return err
 		}
-		for _, r := range pairings {
-			if err := s.copyToQuarantine(r); err != nil {
-				return err
-			}
+		x.Length = r.written
+		if err := s.copyToQuarantine(x, b.vol.fs, files); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// importRemainingBytes copies another store's replica x to the quarantine, if it is older than this
-// store's, or its files have intact chunks beyond its length.
-func (s *Store) importRemainingBytes(from *volume, x Replica, isOlder bool) error {
-	dir := inRBW
-	if x.State == dfs.ReplicaFinalized {
-		dir = inFinalized
-	}
-	r, err := from.measureReplicaFiles(x.Block, from.replicaPaths(x.Block, dir), wholeReplica)
-	if err != nil || !isOlder && r.written <= x.Block.Length {
-		return err
-	}
-	return s.copyToQuarantine(r)
-}
-
-// copyToQuarantine durably copies the files of r, unless the quarantine has all its intact bytes.
-func (s *Store) copyToQuarantine(r measuredReplica) error {
-	b, files := r.info().Block, r.files
-	isLacking := func(wanted dfs.ByteRange) bool {
-		own, _ := s.findQuarantinedReplica(b, wanted)
-		return own.countIntactBytes(wanted) < wanted.End-wanted.Start
-	}
-	if !slices.ContainsFunc(r.intact, isLacking) {
+// copyToQuarantine durably copies the files of replica b, unless the quarantine has its bytes.
+func (s *Store) copyToQuarantine(b dfs.Block, from vfs.FS, files replicaFiles) error {
+	if b.Length == 0 {
 		return nil
+	}
+	if r, err := s.openQuarantinedReader(ReadOptions{Block: b, Length: b.Length}); err == nil {
+		return r.Close()
 	}
 	v, err := s.chooseVolume(CreateOptions{Block: b, Expected: b.Length})
 	if err != nil {
 		return err
 	}
 	copyFile := func(source, target string) error {
-		f, err := r.vol.fs.Open(source)
+		f, err := from.Open(source)
 		if err != nil {
 			return err
 		}

@@ -76,31 +76,6 @@ func TestImportQuarantinesOlderAndQuarantinedReplicas(t *testing.T) {
 	}
 }
 
-// The operator deletes the source afterwards, so each intact chunk must arrive, exactly once.
-func TestImportCopiesTheIntactChunksOfCorruptReplicas(t *testing.T) {
-	for _, dir := range []string{"rbw", "aside"} {
-		for _, ownStamp := range []dfs.GenStamp{4, 6} {
-			disk := vfs.NewMem()
-			s := openTestStore(t, testConfig(disk, "/w"))
-			writeReplica(t, s, 1, uint64(ownStamp), sourceData[:700])
-			for _, corrupt := range []int{600, 5} {
-				configWithFiles(t, disk, map[string]string{
-					dir + "/blk_1": withFlippedByte(dataFileOf(2000), corrupt), dir + "/blk_1_5.meta": metaFileOf(2000),
-				})
-				var counts [2]int
-				for i := range counts {
-					_, err := s.ImportVolume(t.Context(), VolumeConfig{Dir: "/v"})
-					require.NoError(t, err)
-					counts[i] = countQuarantinedFiles(s, 0)
-				}
-				require.Equal(t, counts[0], counts[1])
-			}
-			require.NoError(t, readExactRange(t, s, 5, 0, 512))
-			require.NoError(t, readExactRange(t, s, 5, 512, 2000))
-		}
-	}
-}
-
 // A store that can read none of its formatted volumes gives an empty one a new identity.
 func TestImportMergesVolumesThatHaveGotTwoIdentities(t *testing.T) {
 	disk := vfs.NewMem()

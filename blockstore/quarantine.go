@@ -1,7 +1,6 @@
 package blockstore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -248,9 +247,9 @@ func (b quarantinedBlock) listReplicas() (list []dfs.Block) {
 // replicaFiles holds the paths of a replica's files. tail may be empty, or name no file.
 type replicaFiles struct{ data, meta, tail string }
 
-// measurePairings returns the replicas that the block's files can form under a generation stamp, the
-// one with the most verified bytes in the wanted range first. It reads all candidates.
-func (b quarantinedBlock) measurePairings(genStamp dfs.GenStamp, wanted dfs.ByteRange) (list []measuredReplica, err error) {
+// findLongestReplica returns the combination of files that has the most verified bytes under a
+// generation stamp, and the replica that they form. It reads all candidates.
+func (b quarantinedBlock) findLongestReplica(genStamp dfs.GenStamp) (replicaFiles, *replica, error) {
 	tails := []string{""}
 	for _, f := range b.selectFiles(tailFile) {
 		tails = append(tails, b.vol.quarantinePath(f.Name))
@@ -266,54 +265,38 @@ func (b quarantinedBlock) measurePairings(genStamp dfs.GenStamp, wanted dfs.Byte
 			}
 		}
 	}
+	var best replicaFiles
+	longest := &replica{}
 	for _, files := range candidates {
-		r, err := b.vol.measureReplicaFiles(dfs.Block{ID: b.id, GenStamp: genStamp}, files, wanted)
-		if err != nil {
-			return nil, err
+		r := &replica{id: b.id, vol: b.vol, status: status{genStamp: genStamp, state: dfs.ReplicaRWR}}
+		if err := r.recoverLengthFromFiles(files); errors.As(err, new(*fs.PathError)) {
+			return replicaFiles{}, nil, err
 		}
-		if r.written > 0 {
-			list = append(list, r)
+		if r.written > longest.written {
+			best, longest = files, r
 		}
 	}
-	slices.SortStableFunc(list, func(x, y measuredReplica) int {
-		return cmp.Compare(y.countIntactBytes(wanted), x.countIntactBytes(wanted))
-	})
-	return list, nil
+	return best, longest, nil
 }
 
-// findQuarantinedReplica returns the quarantined replica with the most verified bytes in a range,
-// among those that have exactly b's generation stamp and reach the range's end.
-func (s *Store) findQuarantinedReplica(b dfs.Block, wanted dfs.ByteRange) (best measuredReplica, failure error) {
-	failure = replicaNotFoundError(b)
+// openQuarantinedReader opens a quarantined replica with exactly the requested generation stamp,
+// whose verified bytes cover the requested range.
+func (s *Store) openQuarantinedReader(o ReadOptions) (*Reader, error) {
+	failure := replicaNotFoundError(o.Block)
 	for _, v := range s.listHealthyVolumes() {
-		block := quarantinedBlock{v, b.ID, v.quarantine.listFiles(b.ID)}
-		list, err := block.measurePairings(b.GenStamp, wanted)
+		b := quarantinedBlock{v, o.Block.ID, v.quarantine.listFiles(o.Block.ID)}
+		files, r, err := b.findLongestReplica(o.Block.GenStamp)
 		if err != nil {
-			failure = s.handleIOError(v, "read the quarantined "+b.String(), err)
+			failure = s.handleIOError(v, "read the quarantined "+o.Block.String(), err)
 			continue
 		}
-		i := slices.IndexFunc(list, func(r measuredReplica) bool { return r.written >= wanted.End })
-		if i < 0 {
-			block.forgetMeasurementIfLonger(b.GenStamp, wanted.End)
-		} else if best.replica == nil || list[i].countIntactBytes(wanted) > best.countIntactBytes(wanted) {
-			best = list[i]
+		if r.written > 0 && r.written >= o.Offset+o.Length {
+			x := r.info()
+			x.Storage = "" // so that a read error is not blamed on the replica in service
+			return s.openReplicaFiles(o, r, x, files, false)
 		}
 	}
-	if best.replica == nil {
-		return best, failure
-	}
-	return best, nil
-}
-
-// openQuarantinedReader opens the result of findQuarantinedReplica.
-func (s *Store) openQuarantinedReader(o ReadOptions) (*Reader, error) {
-	r, err := s.findQuarantinedReplica(o.Block, dfs.ByteRange{Start: o.Offset, End: o.Offset + o.Length})
-	if err != nil {
-		return nil, err
-	}
-	x := r.info()
-	x.Storage = "" // see Reader.isQuarantined
-	return s.openReplicaFiles(o, r.replica, x, r.files, false)
+	return nil, failure
 }
 
 // deleteFiles deletes the block's files, and returns their size. It deletes none if more have been

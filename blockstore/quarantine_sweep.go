@@ -30,7 +30,7 @@ const (
 //	belongs to a deleted block                        deleted
 //	has a verified replacement in the cluster         deleted, or purged if it is half of a pair
 //	is unknown to the namespace                       purged
-//	matches a block that has no live replica          restored, or kept if it is corrupt
+//	matches a block that has no live replica          restored
 //	is longer, or the NameNode cannot tell yet        kept
 //
 // Lengths are compared only within a generation stamp. After a recovery and an append, the replica
@@ -96,61 +96,40 @@ func (s *Store) listUndecidedReplicas(blocks []quarantinedBlock) (list []dfs.Qua
 type measurement struct {
 	files    []quarantinedFile
 	replicas []dfs.Block
-	corrupt  []dfs.Block // those of replicas that have a corrupt chunk
 }
 
-// lookupMeasurement returns the result of measureReplicas, or the zero value.
-func (b quarantinedBlock) lookupMeasurement() measurement {
+// lookupMeasurement returns the result of measureReplicas, or nil.
+func (b quarantinedBlock) lookupMeasurement() []dfs.Block {
 	q := &b.vol.quarantine
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if m := q.measured[b.id]; slices.Equal(m.files, b.files) {
-		return m
+		return m.replicas
 	}
-	return measurement{}
+	return nil
 }
 
-// forgetMeasurementIfLonger makes the next sweep measure the block again, if the last one found an
-// end that a reader has failed to reach.
-func (b quarantinedBlock) forgetMeasurementIfLonger(genStamp dfs.GenStamp, end int64) {
-	q := &b.vol.quarantine
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	reachesEnd := func(r dfs.Block) bool { return r.GenStamp == genStamp && r.Length >= end }
-	if slices.ContainsFunc(q.measured[b.id].replicas, reachesEnd) {
-		delete(q.measured, b.id)
-	}
-}
-
-// measureReplicas replaces the upper bounds of the replicas' lengths by the ends of their last
-// intact chunks.
+// measureReplicas replaces the upper bounds of the replicas' lengths by their verified lengths.
 func (b quarantinedBlock) measureReplicas() error {
-	m := measurement{files: b.files}
-	for _, x := range b.listReplicas() {
-		pairings, err := b.measurePairings(x.GenStamp, wholeReplica)
+	replicas := b.listReplicas()
+	for i := range replicas {
+		_, r, err := b.findLongestReplica(replicas[i].GenStamp)
 		if err != nil {
 			return err
 		}
-		x.Length = 0
-		for _, r := range pairings {
-			x.Length = max(x.Length, r.written)
-		}
-		m.replicas = append(m.replicas, x)
-		if x.Length > 0 && pairings[0].countIntactBytes(wholeReplica) < x.Length {
-			m.corrupt = append(m.corrupt, x)
-		}
+		replicas[i].Length = r.written
 	}
 	q := &b.vol.quarantine
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.measured[b.id] = m
+	q.measured[b.id] = measurement{b.files, replicas}
 	return nil
 }
 
 // listReportEntries returns the block's replicas, or an entry without a generation stamp if its
 // files form none.
 func (b quarantinedBlock) listReportEntries() []dfs.Block {
-	if list := b.lookupMeasurement().replicas; list != nil {
+	if list := b.lookupMeasurement(); list != nil {
 		return list
 	}
 	if list := b.listReplicas(); list != nil {
@@ -196,9 +175,6 @@ func (s *Store) sweepVolume(ctx context.Context, v *volume, o SweepOptions) (res
 		isUnneeded := sumFileSizes(b.files) == 0
 		switch decide(r) {
 		case fateRestore:
-			if slices.Contains(b.lookupMeasurement().corrupt, r) {
-				break
-			}
 			restored, err := s.restoreQuarantinedReplica(ctx, r)
 			if err == nil {
 				result.Restored = append(result.Restored, restored)
@@ -248,7 +224,7 @@ func (s *Store) fetchNeeds(ctx context.Context, blocks []quarantinedBlock, o Swe
 	seemsNeeded := func(r dfs.Block) bool { return needs[r] == dfs.NeedLonger || needs[r] == dfs.NeedMissing }
 	var measured []quarantinedBlock
 	for _, b := range blocks {
-		if b.lookupMeasurement().replicas == nil && slices.ContainsFunc(b.listReplicas(), seemsNeeded) {
+		if b.lookupMeasurement() == nil && slices.ContainsFunc(b.listReplicas(), seemsNeeded) {
 			failure = cmp.Or(failure, b.measureReplicas())
 			measured = append(measured, b)
 		}

@@ -275,10 +275,6 @@ func (r *Reader) setRange(o ReadOptions, limit int64, exactEnd bool) error {
 // Replica returns the replica's state at the time it was opened.
 func (r *Reader) Replica() Replica { return r.replica }
 
-// isQuarantined reports whether the replica is in the quarantine, so that it may have corrupt chunks,
-// and a read error says nothing about the replica in service.
-func (r *Reader) isQuarantined() bool { return r.replica.Storage == "" }
-
 // Checksum returns the checksum type and the chunk size in bytes.
 func (r *Reader) Checksum() (dfs.ChecksumType, int) { return r.sum.kind, int(r.sum.chunk) }
 
@@ -371,7 +367,7 @@ func (r *Reader) classifyReadError(err error) error {
 	hasCurrentFiles := !r.mayHaveOldMetaFile()
 	r.cacheKey = finalizedEntry{} // do not cache the descriptors of files that failed to read
 	err = r.s.handleIOError(r.vol, "read "+r.replica.Block.String(), err)
-	if r.isQuarantined() || !r.s.isReplicaAtFault(r.vol, err) {
+	if !r.s.isReplicaAtFault(r.vol, err) {
 		return err
 	}
 	switch {

@@ -150,7 +150,12 @@ func (s *blockStream) drain() {
 // not ask the NameNode and does not decrypt, so it can read a replica that belongs to no file, such
 // as one that is longer than the length that lease recovery has chosen.
 func (a Admin) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock, offset int64) error {
-	s, err := a.c.openExactReplica(ctx, b, offset)
+	if len(b.Locs) == 0 {
+		return dfs.Errorf(dfs.IllegalArgument, "%s has no location", b.Block)
+	}
+	s, err := a.c.openBlockReadStream(ctx, readSource{ReplicaLoc: b.Locs[0]}, &datatransfer.ReadRequest{
+		Block: blockRefWithToken(b), Client: datatransfer.ExactReplicaClient, Offset: offset, Length: b.Length - offset,
+	})
 	if err != nil {
 		return err
 	}
@@ -167,40 +172,4 @@ func (a Admin) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock
 			return err
 		}
 	}
-}
-
-// ListIntactRanges returns the ranges of b's first replica, from offset to b.Length, that
-// CopyReplica can read. They are in order, and the bytes between them fail their checksums. With an
-// error, it returns the ranges that it has found before.
-func (a Admin) ListIntactRanges(ctx context.Context, b *dfs.LocatedBlock, offset int64) ([]dfs.ByteRange, error) {
-	s, err := a.c.openExactReplica(ctx, b, offset)
-	if err != nil {
-		return nil, err
-	}
-	defer s.abort()
-	var ranges []dfs.ByteRange
-	for {
-		if err := s.extendDeadline(); err != nil {
-			return ranges, err
-		}
-		s.watchdog.requests.Add(1)
-		ranges, err = s.reader.AppendIntactRanges(ranges)
-		s.watchdog.responses.Add(1)
-		if err == io.EOF {
-			return ranges, nil
-		}
-		if err != nil {
-			return ranges, s.watchdog.explain(err)
-		}
-	}
-}
-
-// openExactReplica starts reading b's first replica, from offset to b.Length.
-func (c *Client) openExactReplica(ctx context.Context, b *dfs.LocatedBlock, offset int64) (*blockStream, error) {
-	if len(b.Locs) == 0 {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "%s has no location", b.Block)
-	}
-	return c.openBlockReadStream(ctx, readSource{ReplicaLoc: b.Locs[0]}, &datatransfer.ReadRequest{
-		Block: blockRefWithToken(b), Client: datatransfer.ExactReplicaClient, Offset: offset, Length: b.Length - offset,
-	})
 }

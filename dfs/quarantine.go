@@ -7,9 +7,6 @@ type QuarantinedReplica struct {
 	Storage string
 }
 
-// ByteRange is the bytes of a replica from the offset Start up to, but not including, End.
-type ByteRange struct{ Start, End int64 }
-
 // ReplicaNeed says what the cluster needs a quarantined replica for. The values are part of the
 // control protocol.
 type ReplicaNeed uint8

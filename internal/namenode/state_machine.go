@@ -8,7 +8,6 @@ import (
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -128,12 +127,6 @@ func (s blockSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 func (s blockSource) IsLongerReplica(replica dfs.Block) bool {
 	u, ok := s.n.ns.LookupUnprovenBlock(replica.ID)
 	return ok && u.IsLongerReplica(replica)
-}
-
-// MayHaveLongerReplicas reports whether a block has had a recovery that left its length unproven.
-func (s blockSource) MayHaveLongerReplicas(id dfs.BlockID) ([]blockrecovery.Member, bool) {
-	u, ok := s.n.ns.LookupUnprovenBlock(id)
-	return u.Awaited, ok
 }
 
 // FeatureLevel returns the cluster's feature level.

@@ -22,8 +22,8 @@ import (
 //	they report nothing longer, or are retired   the NameNode accepts the length
 //	one reports a longer replica                 an operator restores or discards its bytes
 //
-// Only the operator's decision to discard bytes removes the record. A longer replica that returns
-// after the length was accepted is therefore kept too, and makes the length unproven again.
+// Only the operator's decision removes the record. A longer replica that returns after the NameNode
+// has accepted the length is therefore kept too, and makes the length unproven again.
 
 // describeUnprovenBlockLocked returns the state of a record, and whether its length is in doubt.
 func (n *NameNode) describeUnprovenBlockLocked(u *namespace.UnprovenBlock) (b protocol.UnprovenBlock, isUnproven bool) {
@@ -34,13 +34,8 @@ func (n *NameNode) describeUnprovenBlockLocked(u *namespace.UnprovenBlock) (b pr
 		})
 	}
 	b.Longer = n.blocks.LocateLongerReplicas(u.ID) // second, so that it covers the reports that have ended
-	// The block manager takes a moment to release the replicas that have been restored.
-	b.Longer = slices.DeleteFunc(b.Longer, func(r dfs.LocatedBlock) bool { return !u.IsLongerReplica(r.Block) })
 	for i := range b.Longer {
 		b.Longer[i].PoolID, b.Longer[i].Offset = n.cluster.PoolID, u.Offset
-		if length := u.FindRecoveredLength(b.Longer[i].Block); i == 0 || length < b.Length {
-			b.Length = length
-		}
 	}
 	return b, !u.Accepted || len(b.Longer) > 0
 }
@@ -100,8 +95,8 @@ func (n *NameNode) ListUnprovenBlocks(c *protocol.Caller, path string) (list []p
 // AcceptBlockLength accepts the unproven length of a block as final, so that its longer replicas
 // are deleted. It requires superuser privilege.
 //
-// Unless req.Discard is set, it gives up no bytes: it fails if a replica has bytes that
-// req.Replicas lack, and if DataNodes have yet to report, it only returns their addresses.
+// Unless req.Discard is set, it gives up no bytes: it fails if a replica is longer than req.Restored,
+// and if DataNodes have yet to report, it only returns their addresses.
 func (n *NameNode) AcceptBlockLength(ctx context.Context, c *protocol.Caller, req *control.AcceptBlockLengthRequest) (awaited []string, err error) {
 	r, err := n.beginSuperuserRequest(c, opAcceptBlockLength.name)
 	if err != nil {
@@ -114,20 +109,11 @@ func (n *NameNode) AcceptBlockLength(ctx context.Context, c *protocol.Caller, re
 		if !ok || req.Discard {
 			return o, nil, nil
 		}
-		b, _ := n.describeUnprovenBlockLocked(&u)
-		restored := req.Replicas
-		if len(restored) == 0 && len(b.Longer) > 0 { // an older client names no generation stamp
-			restored = []dfs.Block{{ID: b.ID, GenStamp: b.Longer[0].GenStamp, Length: req.Restored}}
-		}
-		isUnsaved := func(r dfs.LocatedBlock) bool { return !namespace.IsReplicaCovered(r.Block, restored) }
-		switch {
+		switch b, _ := n.describeUnprovenBlockLocked(&u); {
 		case len(b.Awaited) > 0:
 			return nil, b.Awaited, nil
-		case slices.ContainsFunc(b.Longer, isUnsaved):
-			return nil, nil, dfs.Errorf(dfs.Other, "a longer replica of %s is not among those restored; "+
-				"run the command again, with the fs program of the NameNode's release", req.Block)
-		case n.ns.FeatureLevel() >= feature.RestoredReplicas:
-			o.Recovery, o.Restored = u.RecoveryID, restored
+		case len(b.Longer) > 0 && b.Longer[0].Length > req.Restored:
+			return nil, nil, dfs.Errorf(dfs.Other, "a longer replica of %s has just returned; run the command again", req.Block)
 		case len(b.Longer) == 0 && n.ns.FeatureLevel() >= feature.RecoveryMembers:
 			o.Recovery = u.RecoveryID
 		}

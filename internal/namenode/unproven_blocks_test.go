@@ -158,32 +158,6 @@ func TestOnlyAnOperatorGivesUpALongerReplica(t *testing.T) {
 	}
 }
 
-func TestRestoreReleasesOnlyTheReplicasThatItCovers(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, r *testCluster) {
-		absent, b := r.closeWithoutLastDataNode()
-		accept := func(saved dfs.Block) error {
-			req := &control.AcceptBlockLengthRequest{Block: b.ID, Restored: saved.Length, Replicas: []dfs.Block{saved}}
-			_, err := r.AcceptBlockLength(ctx, asUser("root"), req)
-			return err
-		}
-		b.Length++
-		r.rejoin(absent, b)
-		require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
-		require.ErrorContains(t, accept(dfs.Block{ID: b.ID, GenStamp: b.GenStamp + 1, Length: 1000}), "a longer replica")
-		require.NoError(t, accept(b))
-		unproven, err := r.ListUnprovenBlocks(asUser("root"), "/")
-		require.NoError(t, err)
-		require.Empty(t, unproven)
-
-		r.nodes = r.nodes[:2]
-		r.restartAndLeaveSafeMode()
-		b.Length++ // another disk turns up
-		r.rejoin(absent, b)
-		require.Contains(t, r.findUnprovenRemedy(), "resolveLength")
-		require.Zero(t, r.countCommands(protocol.CmdInvalidate))
-	})
-}
-
 // A member reports a longer replica while the block is open, and then misses the recovery.
 func TestRecoveryAfterUpgradeRollbackKeepsAReportedLongerReplica(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {

@@ -197,7 +197,7 @@ func (b *OpenBlockHealth) IsUnderReplicated() bool { return 0 < b.Replicas && b.
 type UnprovenBlock struct {
 	ID     dfs.BlockID
 	Offset int64 // the block's offset in the file at the time of the recovery
-	Length int64 // bytes of the block that the recovery found; the fewest, if Longer spans several
+	Length int64 // bytes of the block that the recovery found
 	// Longer lists the longer replicas that have returned since, longest first. Each has one
 	// location.
 	Longer []dfs.LocatedBlock

@@ -2,13 +2,11 @@ package admin
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -91,9 +89,6 @@ func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.Unp
 			return err
 		}
 		req.Restored = b.Longer[0].Length
-		for _, replica := range b.Longer {
-			req.Replicas = append(req.Replicas, replica.Block)
-		}
 	}
 	awaited := b.Awaited // if they have reported since, b.Longer lacks their replicas
 	if discard || len(awaited) == 0 {
@@ -116,82 +111,25 @@ func (a *adminSession) resolveUnprovenBlock(ctx context.Context, b *protocol.Unp
 	return nil
 }
 
-// restoreLongerReplicas restores the extra bytes of each generation stamp. If the block has had
-// several unproven recoveries, they come from different writers.
-func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.UnprovenBlock) (err error) {
+// restoreLongerReplicas restores the longest replica of each generation stamp. If the block has had
+// several unproven recoveries, they hold the bytes of different writers.
+func (a *adminSession) restoreLongerReplicas(ctx context.Context, b *protocol.UnprovenBlock) error {
 	isRestored := map[dfs.GenStamp]bool{}
 	for _, replica := range b.Longer {
-		if !isRestored[replica.GenStamp] {
-			isRestored[replica.GenStamp] = true
-			isOther := func(r dfs.LocatedBlock) bool { return r.GenStamp != replica.GenStamp }
-			err = errors.Join(err, a.restoreIntactRanges(ctx, b, slices.DeleteFunc(slices.Clone(b.Longer), isOther)))
-		}
-	}
-	return err
-}
-
-// intactRange is a range of a longer replica that matches its checksums.
-type intactRange struct {
-	dfs.ByteRange
-	replica dfs.LocatedBlock
-}
-
-// restoreIntactRanges restores each extra byte that can be read from one of the copies of a replica,
-// which are sorted longest first. It then fails if any bytes remain.
-func (a *adminSession) restoreIntactRanges(ctx context.Context, b *protocol.UnprovenBlock, copies []dfs.LocatedBlock) error {
-	ranges, readErr := a.listIntactRanges(ctx, copies, b.Length)
-	next, unreadable := b.Length, copies[0].Length-b.Length
-	followsGap := false
-	for _, r := range ranges {
-		from := max(next, r.Start)
-		if from >= r.End {
+		if isRestored[replica.GenStamp] {
 			continue
 		}
-		r.replica.Length = r.End
-		followsGap = followsGap || from > next
-		if err := a.restoreLongerReplica(ctx, b, &r.replica, from, followsGap); err != nil {
+		if err := a.restoreLongerReplica(ctx, b, &replica); err != nil {
 			return err
 		}
-		next = r.End
-		unreadable -= r.End - from
+		isRestored[replica.GenStamp] = true
 	}
-	if unreadable == 0 {
-		return nil
-	}
-	return errors.Join(readErr, fmt.Errorf("%d of the extra bytes of %s in %s are corrupt or cannot be read now, and any others "+
-		"have been restored. The replica is kept until you give %s", unreadable, b.Path, copies[0].Block, discardFlag))
+	return nil
 }
 
-// listIntactRanges returns the intact ranges of the copies from an offset on, ordered by their start,
-// and the errors that have cut a listing short.
-func (a *adminSession) listIntactRanges(ctx context.Context, copies []dfs.LocatedBlock, from int64) (list []intactRange, failure error) {
-	for _, replica := range copies {
-		ranges, err := a.c.Admin().ListIntactRanges(ctx, &replica, from)
-		failure = errors.Join(failure, err)
-		fullChunks := replica.Length - replica.Length%dfs.BytesPerChecksum
-		if err != nil && ranges == nil && fullChunks > from {
-			replica.Length = fullChunks // a DataNode refuses the whole read if the partial chunk is corrupt
-			ranges, _ = a.c.Admin().ListIntactRanges(ctx, &replica, from)
-		}
-		for _, r := range ranges {
-			list = append(list, intactRange{r, replica})
-		}
-		if slices.Contains(ranges, dfs.ByteRange{Start: from, End: copies[0].Length}) {
-			break
-		}
-	}
-	slices.SortStableFunc(list, func(x, y intactRange) int {
-		return cmp.Or(cmp.Compare(x.Start, y.Start), cmp.Compare(y.End, x.End))
-	})
-	return list, failure
-}
-
-// restoreLongerReplica appends the bytes of a replica to its file, from an offset in the replica. If
-// they do not continue the file, as when it has changed or they follow a gap of unreadable bytes, it
-// stores them in a new file beside it.
-func (a *adminSession) restoreLongerReplica(
-	ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock, from int64, followsGap bool,
-) error {
+// restoreLongerReplica appends the extra bytes of a replica to its file. If the file has changed, so
+// that they no longer continue it, it stores them in a new file beside it.
+func (a *adminSession) restoreLongerReplica(ctx context.Context, b *protocol.UnprovenBlock, replica *dfs.LocatedBlock) error {
 	status, err := a.c.Stat(ctx, b.Path)
 	if err != nil {
 		return err
@@ -199,26 +137,23 @@ func (a *adminSession) restoreLongerReplica(
 	raw := "/.reserved/raw" + b.Path // a replica of an encrypted file holds ciphertext
 	overlap := *replica
 	overlap.Length = min(replica.Length, status.Length-b.Offset)
-	isSame := !followsGap && overlap.Length >= from
+	isSame := overlap.Length >= b.Length
 	if isSame {
-		var first int64
+		var from int64
 		if status.Encryption != nil { // ciphertext is readable nowhere else, whatever precedes it now
-			first = from
+			from = b.Length
 		}
-		if isSame, err = a.compareWithReplica(ctx, raw, &overlap, first); err != nil {
+		if isSame, err = a.compareWithReplica(ctx, raw, &overlap, from); err != nil {
 			return err
 		}
 	}
-	target, start, last := b.Path, b.Offset+from, b.Offset+replica.Length-1
+	target, start, last := b.Path, b.Offset+b.Length, b.Offset+replica.Length-1
 	switch {
 	case isSame && overlap.Length == replica.Length:
 		return nil
 	case isSame:
 		start = status.Length
 		err = a.appendReplica(ctx, raw, replica, overlap.Length)
-	case status.Encryption != nil && followsGap:
-		err = fmt.Errorf("the bytes of the encrypted file %s from %d on follow corrupt bytes in %s, and cannot be "+
-			"stored beside it. The replica is kept until you give %s", b.Path, start, replica.Block, discardFlag)
 	case status.Encryption != nil && replica.GenStamp != b.Longer[0].GenStamp:
 		err = fmt.Errorf("%s holds another writer's version of the encrypted file %s, which cannot be "+
 			"stored beside it. The replica is kept until you give %s", replica.Block, b.Path, discardFlag)
@@ -228,7 +163,7 @@ func (a *adminSession) restoreLongerReplica(
 	default:
 		// The name determines the content, so a later run never replaces the file with fewer bytes.
 		target = fmt.Sprintf("%s.%s.%d-%d", b.Path, replica.Block, start, last)
-		err = a.saveReplica(ctx, target, replica, from)
+		err = a.saveReplica(ctx, target, replica, b.Length)
 	}
 	if err == nil {
 		fmt.Fprintf(a.out, "Restored bytes %d to %d of %s to %s.\n", start, last, b.Path, target)
@@ -276,9 +211,7 @@ func (a *adminSession) compareWithReplica(ctx context.Context, path string, repl
 	if _, err := io.Copy(inFile, io.NewSectionReader(f, replica.Offset+from, replica.Length-from)); err != nil {
 		return false, nil // the block is missing if no replica took part in its recovery
 	}
-	if err := a.c.Admin().CopyReplica(ctx, inReplica, replica, from); dfs.Is(err, dfs.Corrupt) {
-		return false, nil // its extra bytes may still be intact
-	} else if err != nil {
+	if err := a.c.Admin().CopyReplica(ctx, inReplica, replica, from); err != nil {
 		return false, err
 	}
 	return bytes.Equal(inFile.Sum(nil), inReplica.Sum(nil)), nil

@@ -3,7 +3,6 @@ package admin
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -167,34 +166,25 @@ func (o *operator) awaitLongerReplicas(path string, count int) (block protocol.U
 	return block
 }
 
-// flushAndAbort appends data to a file, and leaves it open.
-func (o *operator) flushAndAbort(path string, data []byte) {
-	w, err := o.Client().Append(o.t.Context(), path, client.AppendOptions{})
-	o.must(err)
-	_, err = w.Write(data)
-	o.must(errors.Join(err, w.Flush(), w.Abort()))
-}
-
-// recoverWithoutFirstDataNode stops both DataNodes. Only the second returns for the lease recovery,
-// and its replica has shrunk to length bytes.
-func (o *operator) recoverWithoutFirstDataNode(path string, length int64) {
-	o.DataNodeHandle(0).Kill()
-	o.DataNodeHandle(1).Kill()
-	o.must(os.Truncate(o.findOnlyFile("data2/current/*/current/rbw/blk_*[0-9]"), length))
-	o.startDataNode(1)
-	o.eventually(func(t *assert.CollectT) {
-		out, code := o.runCommand("fs debug forceRecoverLease -path " + path)
-		require.Zero(t, code, out)
-	})
-}
-
-// createLongerReplicas creates a file that has only the first kept bytes of each write. The first
-// DataNode has a longer replica for each.
-func (o *operator) createLongerReplicas(path string, kept int64, writes ...[]byte) (block protocol.UnprovenBlock) {
+// recoverWithoutFirstDataNode creates a file to which writers in turn flush bytes. The second
+// DataNode keeps only the first kept bytes of each write. The first DataNode keeps all, but misses
+// every recovery.
+func (o *operator) recoverWithoutFirstDataNode(path string, kept int, writes ...[]byte) protocol.UnprovenBlock {
 	o.put(path, 0, 2)
+	var block protocol.UnprovenBlock
 	for i, data := range writes {
-		o.flushAndAbort(path, data)
-		o.recoverWithoutFirstDataNode(path, int64(i+1)*kept)
+		w, err := o.Client().Append(o.t.Context(), path, client.AppendOptions{})
+		o.must(err)
+		_, err = w.Write(data)
+		o.must(errors.Join(err, w.Flush(), w.Abort()))
+		o.DataNodeHandle(0).Kill()
+		o.DataNodeHandle(1).Kill()
+		o.must(os.Truncate(o.findOnlyFile("data2/current/*/current/rbw/blk_*[0-9]"), int64((i+1)*kept)))
+		o.startDataNode(1)
+		o.eventually(func(t *assert.CollectT) {
+			out, code := o.runCommand("fs debug forceRecoverLease -path " + path)
+			require.Zero(t, code, out)
+		})
 		o.startDataNode(0)
 		block = o.awaitLongerReplicas(path, i+1)
 	}
@@ -207,7 +197,7 @@ func TestResolveLengthRestoresTheBytesOfEveryRecovery(t *testing.T) {
 	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
 	const kept = 512
 	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
-	block := o.createLongerReplicas("/f", kept, first, second)
+	block := o.recoverWithoutFirstDataNode("/f", kept, first, second)
 
 	// The first run has listed the replicas before the shorter one was reported.
 	outdated := block
@@ -237,7 +227,7 @@ func TestResolveLengthKeepsSecondVersionOfEncryptedFile(t *testing.T) {
 	o.must(o.Client().Admin().CreateEncryptionZone(t.Context(), "/zone", "k"))
 	const kept = 512
 	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
-	block := o.createLongerReplicas("/zone/f", kept, first, second)
+	block := o.recoverWithoutFirstDataNode("/zone/f", kept, first, second)
 	o.files["/zone/f"] = slices.Concat(first[:kept], second)
 
 	for range 2 { // the second run still finds the replica
@@ -250,46 +240,13 @@ func TestResolveLengthKeepsSecondVersionOfEncryptedFile(t *testing.T) {
 	o.checkFiles()
 }
 
-// The NameNode accepts a length while a DataNode is excluded. That DataNode then returns with more
-// bytes, and the block has another unproven recovery before anyone restores them.
-func TestResolveLengthRestoresBytesFromBeforeAnAcceptedLength(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
-	const kept = 512
-	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 2000)
-	o.put("/f", 0, 2)
-	o.flushAndAbort("/f", first)
-	o.recoverWithoutFirstDataNode("/f", kept)
-	o.writeExcludeFile(o.dataNodeAddr(0))
-	o.mustRun("fs dfsadmin -refreshNodes")
-	o.eventually(func(t *assert.CollectT) {
-		unproven, err := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
-		require.NoError(t, err)
-		require.Empty(t, unproven)
-	})
-	o.writeExcludeFile("")
-	o.mustRun("fs dfsadmin -refreshNodes")
-	o.startDataNode(0)
-	replica := o.awaitLongerReplicas("/f", 1).Longer[0]
-
-	o.flushAndAbort("/f", second)
-	o.recoverWithoutFirstDataNode("/f", 2*kept)
-	o.startDataNode(0)
-	o.awaitLongerReplicas("/f", 2)
-	o.mustRun("fs debug resolveLength -path /f")
-	o.files["/f"] = slices.Concat(first[:kept], second)
-	o.files["/f."+replica.Block.String()+".512-1999"] = first[kept:]
-	o.checkFiles()
-}
-
 func TestResolveLengthChangesNeitherARewrittenFileNorEarlierResults(t *testing.T) {
 	long.SkipUnlessEnabled(t)
 	t.Parallel()
 	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
 	const kept = 512
 	flushed := bytes.Repeat([]byte("1"), 2000)
-	block := o.createLongerReplicas("/f", kept, flushed)
+	block := o.recoverWithoutFirstDataNode("/f", kept, flushed)
 	_, err := o.Client().Truncate(t.Context(), "/f", 0)
 	o.must(err)
 	o.files["/f"] = bytes.Repeat([]byte("2"), kept)
@@ -299,151 +256,13 @@ func TestResolveLengthChangesNeitherARewrittenFileNorEarlierResults(t *testing.T
 	o.must(errors.Join(err, w.Close()))
 
 	a, replica := o.openSession(), block.Longer[0]
-	o.must(a.restoreLongerReplica(t.Context(), &block, &replica, block.Length, false))
+	o.must(a.restoreLongerReplica(t.Context(), &block, &replica))
 	shorter, unreadable := replica, replica
 	shorter.Length--
-	o.must(a.restoreLongerReplica(t.Context(), &block, &shorter, block.Length, false))
+	o.must(a.restoreLongerReplica(t.Context(), &block, &shorter))
 	saved := "/f." + replica.Block.String() + ".512-1999"
 	unreadable.Locs = nil
 	require.Error(t, a.saveReplica(t.Context(), saved, &unreadable, kept))
 	o.files[saved] = flushed[kept:]
-	o.checkFiles()
-}
-
-func TestResolveLengthSavesIntactBytesOfACorruptReplica(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
-	const kept = 65536
-	flushed := bytes.Repeat([]byte("1"), 70000)
-	o.put("/f", 0, 2)
-	o.flushAndAbort("/f", flushed)
-	_, err := o.Client().SetReplication(t.Context(), "/f", 1) // so that no repair displaces the replica
-	o.must(err)
-	o.recoverWithoutFirstDataNode("/f", kept)
-	o.startDataNode(0)
-	var replica dfs.LocatedBlock
-	o.eventually(func(t *assert.CollectT) {
-		unproven, err := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
-		require.NoError(t, err)
-		require.Empty(t, unproven[0].Awaited)
-		require.NotEmpty(t, unproven[0].Longer)
-		replica = unproven[0].Longer[0]
-	})
-	o.corruptLargeFiles("data1")
-	o.mustRun("fs debug resolveLength -path /f")
-	o.files["/f"] = flushed[:kept]
-	o.files["/f."+replica.Block.String()+".65536-69999"] = flushed[kept:]
-	o.checkFiles()
-}
-
-// The replica is corrupt when its DataNode returns, so that it seems to be the shorter one. It is
-// then deleted, or displaced by a repair.
-func TestResolveLengthSavesEveryIntactRangeOfAReturningReplica(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	for name, replication := range map[string]uint16{"deleted": 1, "displaced": 2} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			o := startOperator(t, remedyCluster{Config: withDataNodes(2), stale: 3 * time.Second})
-			const kept = 1024
-			flushed := bytes.Repeat([]byte("1234567"), 30000)
-			o.put("/f", 0, 2)
-			o.flushAndAbort("/f", flushed)
-			_, err := o.Client().SetReplication(t.Context(), "/f", replication)
-			o.must(err)
-			o.recoverWithoutFirstDataNode("/f", kept)
-			file := o.findOnlyFile("data1/current/*/current/rbw/blk_*[0-9]")
-			damaged := bytes.Clone(flushed)
-			damaged[5], damaged[4096], damaged[4096+512] = 0, 0, 0
-			o.must(os.WriteFile(file, damaged, 0o600))
-			o.startDataNode(0)
-			var replica dfs.LocatedBlock
-			o.eventually(func(t *assert.CollectT) {
-				unproven, err := o.NameNode().ListUnprovenBlocks(&protocol.Caller{User: o.User()}, "/f")
-				require.NoError(t, err)
-				require.Len(t, unproven, 1)
-				require.Len(t, unproven[0].Longer, 1)
-				replica = unproven[0].Longer[0]
-			})
-
-			for range 2 {
-				out, code := o.runCommand("fs debug resolveLength -path /f")
-				require.NotZero(t, code, out)
-				require.Contains(t, out, "1024 of the extra bytes of /f")
-			}
-			o.mustRun("fs debug resolveLength -path /f -discard")
-			o.files["/f"] = flushed[:kept]
-			o.files["/f."+replica.Block.String()+".1024-4095"] = flushed[kept:4096]
-			o.files["/f."+replica.Block.String()+".5120-209999"] = flushed[5120:]
-			o.checkFiles()
-		})
-	}
-}
-
-func TestResolveLengthCombinesCorruptCopies(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	o := startOperator(t, remedyCluster{Config: withDataNodes(2)})
-	const kept = 1024
-	data := bytes.Repeat([]byte("1234567"), 1000)
-	o.put("/f", 0, 2)
-	o.flushAndAbort("/f", data)
-	located, err := o.Client().BlockLocations(t.Context(), "/f", 0, int64(len(data)))
-	o.must(err)
-	require.Len(t, located.Blocks[0].Locs, 2)
-
-	// The open replicas stand in for the longer ones of a file with their first bytes.
-	block := protocol.UnprovenBlock{Path: "/g", Length: kept}
-	for i, offset := range []int{2048, len(data) - 1} {
-		damaged := bytes.Clone(data)
-		damaged[offset] = 0
-		o.must(os.WriteFile(o.findOnlyFile(fmt.Sprintf("data%d/current/*/current/rbw/blk_*[0-9]", i+1)), damaged, 0o600))
-		replica := located.Blocks[0]
-		replica.Length, replica.Locs = int64(len(data)), replica.Locs[i:i+1]
-		block.Longer = append(block.Longer, replica)
-	}
-	w, err := o.Client().Create(t.Context(), "/g", client.CreateOptions{Replication: 2})
-	o.must(err)
-	_, err = w.Write(data[:kept])
-	o.must(errors.Join(err, w.Close()))
-
-	o.must(o.openSession().restoreLongerReplicas(t.Context(), &block))
-	_, err = o.Client().Delete(t.Context(), "/f", false)
-	o.must(err)
-	o.files = map[string][]byte{"/g": data[:6656], "/g." + located.Blocks[0].Block.String() + ".6656-6999": data[6656:]}
-	o.checkFiles()
-}
-
-// Another writer has filled exactly the place of the corrupt bytes.
-func TestResolveLengthAppendsNothingAfterAGapToAnEncryptedFile(t *testing.T) {
-	long.SkipUnlessEnabled(t)
-	t.Parallel()
-	cfg := withDataNodes(2)
-	cfg.KMS = true
-	o := startOperator(t, remedyCluster{Config: cfg, stale: 3 * time.Second})
-	keys, err := kms.Open(o.KeyProvider(), kms.Options{User: o.User()})
-	o.must(err)
-	defer keys.Close()
-	o.must(keys.CreateKey(t.Context(), kms.NewKey{Metadata: kms.Metadata{Name: "k"}}))
-	o.must(o.Client().Mkdirs(t.Context(), "/zone", client.MkdirsOptions{}))
-	o.must(o.Client().Admin().CreateEncryptionZone(t.Context(), "/zone", "k"))
-	first, second := bytes.Repeat([]byte("1"), 2000), bytes.Repeat([]byte("2"), 512)
-	o.createLongerReplicas("/zone/f", 512, first)
-	w, err := o.Client().Append(t.Context(), "/zone/f", client.AppendOptions{})
-	o.must(err)
-	_, err = w.Write(second)
-	o.must(errors.Join(err, w.Close()))
-	file := o.findOnlyFile("data1/current/*/current/aside/blk_*[0-9]")
-	data, err := os.ReadFile(file)
-	o.must(err)
-	data[600] ^= 1
-	o.must(os.WriteFile(file, data, 0o600))
-
-	out, code := o.runCommand("fs debug resolveLength -path /zone/f")
-	require.NotZero(t, code, out)
-	require.Contains(t, out, "follow corrupt bytes")
-	o.mustRun("fs debug resolveLength -path /zone/f -discard")
-	o.files["/zone/f"] = append(first[:512], second...)
 	o.checkFiles()
 }

@@ -81,7 +81,7 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 		wanted++
 	}
 	p := m.newPlacement(r.BlockSize, f.Policy)
-	p.eligible = func(n *planner.Node) bool { return m.canJoinPipeline(n, r.Block) }
+	p.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
 	for _, l := range all {
 		p.addExistingReplica(l.Node.DataNodeID)
 	}
@@ -93,7 +93,7 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 	case !isShort || len(spares) > 0:
 	case r.CanDegrade && len(usable) >= m.cfg.MinReplication && (reliable >= 2 || m.countMissingNodes() < 2):
 		plan.ShouldWait = plan.Replication >= 3 && reliable == 2 && now.Sub(r.Began) <= m.cluster.Stale &&
-			slices.ContainsFunc(m.registry.live, func(n *node) bool { return m.mayBeRestarting(n, r.Block) })
+			slices.ContainsFunc(m.registry.live, m.mayBeRestarting)
 		plan.Replication = min(plan.Replication, max(1, len(usable)), max(2, reliable))
 	case r.CanDegrade && plan.Replication >= 3 && len(present) == 1 && m.cfg.MinReplication <= 2:
 		plan.Locs = present // the writer asks for a second DataNode before it changes any replica
@@ -113,11 +113,10 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 	return plan
 }
 
-// mayBeRestarting reports whether n has stopped cleanly and is not stale yet, or has to send a block
-// report before it can take a block.
-func (m *Manager) mayBeRestarting(n *node, id dfs.BlockID) bool {
+// mayBeRestarting reports whether n has stopped cleanly and is not stale yet, or has just registered.
+func (m *Manager) mayBeRestarting(n *node) bool {
 	return n.InService() && !m.cluster.IsStale(&n.Node) &&
-		(n.Connection == planner.ShutDown || m.isAwaitingReportToCopy(n, id) && !m.cluster.IsOutOfContact(&n.Node))
+		(n.Connection == planner.ShutDown || n.Reporting && !m.cluster.IsOutOfContact(&n.Node))
 }
 
 // selectAppendReplicas returns the replicas that are worth trying. It omits the stale ones if another
@@ -197,11 +196,6 @@ func (b *openBlock) lookupSecondChances(n *planner.Node, length int64) secondCha
 	return secondChances{registeredAt: n.RegisteredAt, length: length}
 }
 
-// canJoinPipeline reports whether n is present, and may receive a copy of an open block.
-func (m *Manager) canJoinPipeline(n *planner.Node, id dfs.BlockID) bool {
-	return !m.isMissing(n) && !m.mayDestroyLongerReplica(n, id)
-}
-
 // ChooseReplacements chooses DataNodes to add to the pipeline of an open block. In order of
 // preference, these are spares, excluded DataNodes that have returned, DataNodes that return before
 // they are stale, and missing spares.
@@ -210,7 +204,7 @@ func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (resu
 	defer m.mu.Unlock()
 	m.advanceClock(now)
 	place := r.PlaceRequest
-	place.eligible = func(n *planner.Node) bool { return m.canJoinPipeline(n, r.Block.ID) }
+	place.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
 	result.Targets = m.chooseTargetsForRequest(&place, false)
 	if len(result.Targets) == 0 && !r.FailedAt.IsZero() {
 		result.Targets = m.chooseReturnedNodes(r)
@@ -219,8 +213,7 @@ func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (resu
 		if r.CanWait && m.now.Sub(r.FailedAt) <= m.cluster.Stale && m.mayNodeReturn(r) {
 			return Replacements{ShouldWait: true}
 		}
-		place.eligible = func(n *planner.Node) bool { return !m.mayDestroyLongerReplica(n, r.Block.ID) }
-		result.Targets = m.chooseTargetsForRequest(&place, true)
+		result.Targets = m.chooseTargetsForRequest(&r.PlaceRequest, true)
 		result.IsLastResort, result.MissingNodes = true, m.countMissingNodes()
 	}
 	for _, t := range result.Targets {
@@ -240,7 +233,7 @@ func (m *Manager) chooseReturnedNodes(r *ReplacementRequest) []protocol.Target {
 	place := r.PlaceRequest
 	place.Exclude = nil
 	place.eligible = func(n *planner.Node) bool {
-		return m.canJoinPipeline(n, r.Block.ID) && n.LastHeartbeat.After(r.FailedAt) &&
+		return !m.isMissing(n) && n.LastHeartbeat.After(r.FailedAt) &&
 			b.lookupSecondChances(n, r.Block.Length).count < maxSecondChances
 	}
 	targets := m.chooseTargetsForRequest(&place, false)
@@ -268,7 +261,7 @@ func (m *Manager) mayNodeReturn(r *ReplacementRequest) bool {
 		if !n.InService() || m.cluster.IsStale(&n.Node) || slices.ContainsFunc(r.Existing, isNode) {
 			return false
 		}
-		return m.cluster.IsOutOfContact(&n.Node) || m.isAwaitingReportToCopy(n, r.Block.ID) ||
+		return m.cluster.IsOutOfContact(&n.Node) || n.Reporting ||
 			!n.LastHeartbeat.After(r.FailedAt) && slices.ContainsFunc(r.Exclude, isNode)
 	})
 }

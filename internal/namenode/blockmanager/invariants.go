@@ -161,9 +161,7 @@ func (c *invariantChecker) checkNodeCounters() {
 	}
 	c.expectEqual("removals", c.m.removals, removals)
 	c.expectEqual("totals of the DataNodes", c.m.registry.totals, totals)
-	counted := c.m.cluster
-	counted.CheckCopyTarget = nil // functions are never equal
-	recounted := counted
+	recounted := c.m.cluster
 	recounted.RecountNodes()
-	c.expectEqual("DataNodes in service", true, reflect.DeepEqual(counted, recounted))
+	c.expectEqual("DataNodes in service", true, reflect.DeepEqual(c.m.cluster, recounted))
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
@@ -20,8 +19,7 @@ import (
 // longerReplica is a longer replica with its location.
 type longerReplica struct {
 	dfs.Block
-	storage    *storage
-	reportedAt time.Time // set only if the replica is quarantined
+	storage *storage
 }
 
 // keepIfLonger records a reported replica if it is a longer replica. It reports whether the replica
@@ -48,52 +46,13 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 	return true
 }
 
-// quarantinesLongerReplicas reports whether n keeps a longer replica that a copy displaces. Hadoop and
-// release 0.4.0 do not, and until the cluster's level rises, any DataNode may return to that release.
-func (m *Manager) quarantinesLongerReplicas(n *node) bool {
-	return min(n.maxLevel, m.src.FeatureLevel()) >= feature.QuarantineReports
-}
-
 // listUnprotectedLongerReplicas returns the storages on which a copy of a block would destroy a
-// reported longer replica.
+// longer replica, because their DataNodes run Hadoop or a release that would not quarantine it.
+// Until the cluster's level rises, any DataNode may return to such a release.
 func (m *Manager) listUnprotectedLongerReplicas(id dfs.BlockID) []*storage {
 	return slices.DeleteFunc(m.longer.storagesWithBlock(id), func(s *storage) bool {
-		return m.quarantinesLongerReplicas(s.node)
+		return min(s.node.maxLevel, m.src.FeatureLevel()) >= feature.QuarantineReports
 	})
-}
-
-// checkCopyTarget implements planner.Cluster.CheckCopyTarget. A DataNode that would not quarantine a
-// longer replica gets no copy of its block until it has shown that it has none.
-func (m *Manager) checkCopyTarget(target *planner.Node, id dfs.BlockID) planner.WaitReason {
-	awaited, ok := m.src.MayHaveLongerReplicas(id)
-	if !ok {
-		return planner.NotWaiting
-	}
-	n := m.registry.nodes[target.ID.UUID]
-	isOnNode := func(s *storage) bool { return s.node == n }
-	switch {
-	case m.quarantinesLongerReplicas(n):
-	case slices.ContainsFunc(m.longer.storagesWithBlock(id), isOnNode), slices.ContainsFunc(awaited, n.hasFailedMember):
-		return planner.WaitNoTarget
-	case slices.ContainsFunc(n.storages, (*storage).owesFullReport):
-		return planner.WaitBlockReport
-	}
-	return planner.NotWaiting
-}
-
-// mayDestroyLongerReplica reports whether checkCopyTarget refuses a copy of a block to n.
-func (m *Manager) mayDestroyLongerReplica(n *planner.Node, id dfs.BlockID) bool {
-	return m.checkCopyTarget(n, id) != planner.NotWaiting
-}
-
-// hasFailedMember reports whether a member of a pipeline may be on one of n's failed volumes.
-func (n *node) hasFailedMember(member blockrecovery.Member) bool {
-	return n.ID.UUID == member.Node && n.failedVolumes > 0 && n.storageByUUID(member.Storage) == nil
-}
-
-// isAwaitingReportToCopy reports whether n's next block report may allow a copy of a block to it.
-func (m *Manager) isAwaitingReportToCopy(n *node, id dfs.BlockID) bool {
-	return n.Reporting || m.checkCopyTarget(&n.Node, id) == planner.WaitBlockReport
 }
 
 // BlockLengthUnproven prepares for the end of a recovery that leaves a block's length unproven. It
@@ -143,7 +102,7 @@ func (m *Manager) ListUnreportedMembers(members []blockrecovery.Member, isRetire
 			id = n.ID
 		}
 		var isAwaited bool
-		if m.isStale(n) || n != nil && n.hasFailedMember(member) {
+		if m.isStale(n) || n != nil && n.failedVolumes > 0 && n.storageByUUID(member.Storage) == nil {
 			isAwaited = !isRetired(id) && m.registry.lookupNode(id) == n
 		} else {
 			isAwaited = n == nil || n.Unsettled || slices.ContainsFunc(n.storages, (*storage).owesFullReport)
@@ -168,9 +127,7 @@ func (m *Manager) releaseLongerReplicas() {
 		}
 	}
 	for id := range m.quarantined.byBlock {
-		m.quarantined.removeMatching(id, func(r longerReplica) bool {
-			return !m.src.IsLongerReplica(r.Block) || m.hasLeftQuarantine(r)
-		})
+		m.quarantined.removeMatching(id, func(r longerReplica) bool { return !m.src.IsLongerReplica(r.Block) })
 	}
 }
 
@@ -182,14 +139,13 @@ func (m *Manager) LocateLongerReplicas(id dfs.BlockID) (list []dfs.LocatedBlock)
 	defer m.mu.RUnlock()
 	replicas := slices.Clone(m.quarantined.byBlock[id])
 	for _, s := range m.longer.storagesWithBlock(id) {
-		replicas = append(replicas, longerReplica{Block: m.longer.byStorage[s][id].Block, storage: s})
+		replicas = append(replicas, longerReplica{m.longer.byStorage[s][id].Block, s})
 	}
 	slices.SortFunc(replicas, func(a, b longerReplica) int {
 		return cmp.Or(cmp.Compare(b.Length, a.Length), cmp.Compare(b.GenStamp, a.GenStamp),
 			cmp.Compare(a.storage.num, b.storage.num))
 	})
-	isSame := func(a, b longerReplica) bool { return a.Block == b.Block && a.storage == b.storage }
-	for _, r := range slices.CompactFunc(replicas, isSame) {
+	for _, r := range slices.Compact(replicas) {
 		list = append(list, dfs.LocatedBlock{Block: r.Block, Locs: []dfs.ReplicaLoc{r.storage.location()}})
 	}
 	return list

@@ -6,7 +6,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
-	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
@@ -20,10 +19,6 @@ type sourceWithUnprovenBlock struct {
 
 func (s sourceWithUnprovenBlock) IsLongerReplica(r dfs.Block) bool {
 	return r.ID == s.block.ID && r.GenStamp < s.block.GenStamp && r.Length > s.block.Length
-}
-
-func (s sourceWithUnprovenBlock) MayHaveLongerReplicas(id dfs.BlockID) ([]blockrecovery.Member, bool) {
-	return []blockrecovery.Member{{Node: "uuid-1", Storage: "DS-1-0"}}, id == s.block.ID
 }
 
 type sourceAtLevel struct {
@@ -50,67 +45,10 @@ func TestRepairDisplacesALongerReplicaOnlyIfItsDataNodeKeepsIt(t *testing.T) {
 		w.m.src.Source = sourceWithUnprovenBlock{sourceAtLevel{w.m.src.Source, c.cluster}, b}
 		w.reportReplica(w.nodes[1].target(0), b, dfs.ReplicaRWR, -1, b.Length+1)
 		require.Equal(t, c.isDisplaced, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil, name)
-		place := PlaceRequest{Count: 1, Size: b.Length, Existing: []dfs.DataNodeID{w.nodes[0].target(0).Node}}
-		spares := w.m.ChooseReplacements(w.m.now, &ReplacementRequest{PlaceRequest: place, Block: b}).Targets
-		require.Equal(t, c.isDisplaced, len(spares) > 0, name)
 		w.ignoreCommands = true
 		w.setReplication(b.ID, 2)
 		w.runHeartbeatRound()
 		require.Equal(t, c.isDisplaced, w.m.repairs[b.ID] != nil, name)
-	}
-}
-
-// A DataNode that has missed the recovery is still registered, and has yet to say what it has.
-func TestNoCopyGoesToADataNodeThatMayHaveAnUnprotectedLongerReplica(t *testing.T) {
-	for level, mayCopy := range map[feature.Level]bool{feature.QuarantineReports - 1: false, feature.QuarantineReports: true} {
-		w := newCluster(t, 2)
-		n := w.nodes[1]
-		b, other := w.createBlockOn(w.nodes[0]), w.createBlockOn(w.nodes[0])
-		w.m.registry.nodes["uuid-1"].maxLevel = level
-		w.m.src.Source = sourceWithUnprovenBlock{sourceAtLevel{w.m.src.Source, feature.Latest}, b}
-		w.m.BlockLengthUnproven(w.now, b.ID, b.GenStamp, true, []blockrecovery.Member{n.asMember()})
-		w.ignoreCommands = true
-		requireCopies := func(b dfs.Block, want bool) {
-			t.Helper()
-			require.Equal(t, want, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil)
-			place := PlaceRequest{Count: 1, Size: b.Length, Existing: []dfs.DataNodeID{w.nodes[0].target(0).Node}}
-			spares := w.m.ChooseReplacements(w.m.now, &ReplacementRequest{PlaceRequest: place, Block: b, CanWait: true, FailedAt: w.m.now})
-			require.Equal(t, want, len(spares.Targets) > 0)
-			require.Equal(t, !want, spares.ShouldWait)
-			stripe, block := w.m.loadPlannerBlock(b.ID)
-			if stripe.IsHealthy() {
-				require.Equal(t, want, stripe.CanMove(block, block.Replicas[0].Volume, &w.m.registry.nodes["uuid-1"].Node))
-				w.setReplication(b.ID, 2)
-			}
-			w.runHeartbeatRound()
-			require.Equal(t, want, w.m.repairs[b.ID] != nil)
-		}
-		requireCopies(b, mayCopy)
-		requireCopies(other, true)
-		if !mayCopy {
-			require.Equal(t, planner.WaitBlockReport, w.m.RepairWaitReason(b.ID))
-			n.reportRequest = w.m.registry.nodes["uuid-1"].requests.sent
-			w.sendFullReport(n, n.target(0).Storage)
-			requireCopies(b, true)
-		}
-	}
-}
-
-// Such a DataNode deletes the older of two replicas when the volume returns.
-func TestNoCopyGoesBesideAnAwaitedVolumeThatIsUnprotected(t *testing.T) {
-	for failed, mayCopy := range []bool{false, true} {
-		w := newMultiVolumeCluster(t, 2, 2)
-		b, n := w.createBlockOn(w.nodes[0]), w.nodes[1]
-		w.m.registry.nodes["uuid-1"].maxLevel = feature.QuarantineReports - 1
-		w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
-		n.reg.Storages[failed].Failed, n.heartbeat.FailedVolumes = true, 1
-		w.sendHeartbeat(n)
-		require.Equal(t, mayCopy, w.m.ValidateBalancerMoveTarget(b, "uuid-1") == nil)
-		w.ignoreCommands = true
-		w.setReplication(b.ID, 2)
-		w.runHeartbeatRound()
-		// Only without a target does a repair try its alternatives, such as replacing a corrupt replica.
-		require.Equal(t, !mayCopy, w.m.RepairWaitReason(b.ID) == planner.WaitNoTarget)
 	}
 }
 

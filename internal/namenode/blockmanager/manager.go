@@ -245,7 +245,6 @@ func (m *Manager) Reset() {
 		mover:   replicaMover{m: m, blocks: map[dfs.BlockID]*pendingMove{}, tickets: map[uint64]TicketProgress{}},
 		standby: standbyState{m: m, enabled: m.standby.enabled},
 	}
-	m.cluster.CheckCopyTarget = m.checkCopyTarget
 	m.groups = raidgroup.New(m.cfg.Parity, &m.cluster, m.cfg.Seed, m.src, groupAdapter{m})
 }
 

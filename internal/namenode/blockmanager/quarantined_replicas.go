@@ -6,7 +6,6 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/planner"
-	"redoubt/internal/protocol/feature"
 )
 
 // A DataNode quarantines a replica that another one displaces, and reports it until it learns that
@@ -41,16 +40,6 @@ func (q *quarantinedReplicas) clearStorage(s *storage) {
 	}
 }
 
-// hasLeftQuarantine reports whether a DataNode's sweeps, which report only to the active NameNode,
-// have stopped naming r. A false alarm only hides r until the next report, because nothing deletes a
-// longer replica for being unknown. Below feature.RestoredReplicas, a restore does.
-func (m *Manager) hasLeftQuarantine(r longerReplica) bool {
-	const timeout = 2 * time.Minute // several sweeps
-	cutoff := r.storage.node.LastHeartbeat.Add(-max(timeout, m.cfg.Liveness.Stale))
-	return !m.standby.enabled && r.reportedAt.Before(cutoff) && m.standby.activeSince.Before(cutoff) &&
-		m.src.FeatureLevel() >= feature.RestoredReplicas
-}
-
 // ProcessQuarantineReport records the longer ones among a DataNode's quarantined replicas, and
 // returns what each replica is needed for.
 func (m *Manager) ProcessQuarantineReport(now time.Time, uuid string, replicas []dfs.QuarantinedReplica) ([]dfs.ReplicaNeed, error) {
@@ -74,7 +63,7 @@ func (m *Manager) ProcessQuarantineReport(now time.Time, uuid string, replicas [
 		})
 		needs[i] = m.evaluateQuarantinedReplica(n, b)
 		if needs[i] == dfs.NeedLonger {
-			m.quarantined.add(longerReplica{b, s, m.now})
+			m.quarantined.add(longerReplica{b, s})
 		}
 	}
 	return needs, nil

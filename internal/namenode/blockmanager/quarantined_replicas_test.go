@@ -60,29 +60,6 @@ func TestQuarantinedLongerReplicaIsLocatedUntilTheLengthIsAccepted(t *testing.T)
 	require.Empty(t, w.m.LocateLongerReplicas(b.ID))
 }
 
-// A standby may know only an upper bound of the length, which no restore covers.
-func TestQuarantinedReplicaIsForgottenOnceItIsNoLongerReported(t *testing.T) {
-	w := newCluster(t, 1)
-	w.genStamp += 2
-	b := w.createBlock(1)
-	w.m.src.Source = sourceWithUnprovenBlock{w.m.src.Source, b}
-	deleted := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 2, Length: b.Length + 1}
-	kept := dfs.Block{ID: b.ID, GenStamp: b.GenStamp - 1, Length: b.Length + 1}
-	w.m.SetStandby(w.now, true)
-	reportQuarantined(t, w, deleted)
-	reportQuarantined(t, w, kept)
-	w.advanceTime(3 * time.Minute)
-	w.m.SetStandby(w.now, false)
-	w.advanceTime(90 * time.Second)
-	require.Len(t, w.m.LocateLongerReplicas(b.ID), 2)
-
-	reportQuarantined(t, w, kept)
-	w.advanceTime(time.Minute)
-	longer := w.m.LocateLongerReplicas(b.ID)
-	require.Len(t, longer, 1)
-	require.Equal(t, kept, longer[0].Block)
-}
-
 func TestLongerReplicasOfEveryGenerationStampAreLocated(t *testing.T) {
 	w := newCluster(t, 1)
 	w.genStamp += 2

@@ -296,10 +296,9 @@ func (m *Manager) ValidateBalancerMoveTarget(b dfs.Block, uuid string) error {
 		return refuse("the block does not exist")
 	case f.State != protocol.BlockCompleted || r.flags&flagOpen != 0:
 		return refuse("the block is under construction")
-	case m.replicas.hasReplicaOnNode(r, n):
+	case m.replicas.hasReplicaOnNode(r, n),
+		slices.ContainsFunc(m.listUnprotectedLongerReplicas(b.ID), func(s *storage) bool { return s.node == n }):
 		return refuse("the target already has a replica")
-	case m.mayDestroyLongerReplica(&n.Node, b.ID):
-		return refuse("the target may have a longer replica")
 	case f.Group == 0:
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -38,9 +37,6 @@ type Source interface {
 	MayBelongToLostFile(id dfs.BlockID) bool
 	// IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.
 	IsLongerReplica(replica dfs.Block) bool
-	// MayHaveLongerReplicas reports whether IsLongerReplica can hold for a replica of a block. awaited
-	// lists the members for which its length still waits.
-	MayHaveLongerReplicas(id dfs.BlockID) (awaited []blockrecovery.Member, ok bool)
 	// FeatureLevel returns the cluster's feature level.
 	FeatureLevel() feature.Level
 }

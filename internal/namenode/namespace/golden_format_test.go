@@ -41,15 +41,12 @@ const (
 	goldenMembers  = "v3-members"
 	goldenClosed   = "v2-closed-lengths"
 	goldenSealed   = "v3-sealed-blocks"
-	goldenRepeated = "v3-repeated-recoveries"
 )
 
 func goldenDirForOp(o op.Op) string {
 	switch {
 	case op.RequiredLevel(o) == feature.RecoveryMembers:
 		return goldenMembers
-	case op.RequiredLevel(o) == feature.RestoredReplicas:
-		return goldenRepeated
 	case op.RecordVersion(o) == 3 && o.Kind() == op.KindDirSnapshot:
 		return goldenWindow
 	case op.RecordVersion(o) == 1:
@@ -162,8 +159,7 @@ func mustDecodeHex(t *testing.T, text string) []byte {
 // Every kind of op must encode to the bytes in the golden file, and decode from those bytes.
 func TestOpEncodingMatchesGolden(t *testing.T) {
 	for _, dir := range []string{goldenFirst, goldenGroups, goldenEpochs, goldenTypes, goldenSnapshots, goldenPoints,
-		goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall, goldenRecovery, goldenMembers,
-		goldenRepeated} {
+		goldenQuotas, goldenWindow, goldenZones, goldenStriped, goldenUpgrade, goldenSmall, goldenRecovery, goldenMembers} {
 		t.Run(dir, func(t *testing.T) { checkOpsAgainstGolden(t, dir) })
 	}
 }

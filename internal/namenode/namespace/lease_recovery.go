@@ -69,84 +69,25 @@ type UnprovenBlock struct {
 	// Accepted is set once no member is awaited. The record then only protects a longer replica that
 	// returns after all, as from a disk that was thought lost.
 	Accepted bool
-	// Restored lists the replicas whose bytes an operator has saved. It implies Accepted.
-	Restored []dfs.Block
-	// superseded is the accepted record that this one has replaced, or nil. It is immutable, and goes
-	// on protecting the replicas that have missed its own recovery.
-	superseded *UnprovenBlock
 }
 
-// IsLongerReplica reports whether replica r has missed a recovery, and has bytes that were neither
-// recovered nor restored.
+// IsLongerReplica reports whether replica r has missed the recovery, and has bytes that the file
+// lacks.
 func (u *UnprovenBlock) IsLongerReplica(r dfs.Block) bool {
-	for record := u; record != nil; record = record.superseded {
-		if IsReplicaCovered(r, record.Restored) {
-			return false
-		}
-		if record.wasMissedBy(r) && r.Length > record.Length {
-			return true
-		}
-	}
-	return false
-}
-
-func (u *UnprovenBlock) wasMissedBy(r dfs.Block) bool {
-	return r.GenStamp >= u.GenStamp && r.GenStamp < u.RecoveryID
-}
-
-// IsReplicaCovered reports whether one of some other replicas of its block has all the bytes of r.
-// Replicas with different generation stamps may have the bytes of different writers.
-func IsReplicaCovered(r dfs.Block, others []dfs.Block) bool {
-	return slices.ContainsFunc(others, func(o dfs.Block) bool {
-		return o.GenStamp == r.GenStamp && o.Length >= r.Length
-	})
-}
-
-// FindRecoveredLength returns how many bytes of replica r were kept by the recoveries that it has
-// missed. That is r.Length if it has missed none.
-func (u *UnprovenBlock) FindRecoveredLength(r dfs.Block) int64 {
-	length := r.Length
-	for record := u; record != nil; record = record.superseded {
-		if record.wasMissedBy(r) {
-			length = min(length, record.Length)
-		}
-	}
-	return length
-}
-
-// writeRecords writes the records that u has superseded, oldest first, and then u.
-func (u *UnprovenBlock) writeRecords(k *op.ChunkWriter) {
-	if u.superseded != nil {
-		u.superseded.writeRecords(k)
-	}
-	record := *u // encodeOrDecode assigns to fields, and a superseded record is shared
-	record.encodeOrDecode(&k.Coder)
-	k.EndRecord()
+	return r.GenStamp >= u.GenStamp && r.GenStamp < u.RecoveryID && r.Length > u.Length
 }
 
 func (u *UnprovenBlock) encodeOrDecode(c *op.Coder) {
-	const required, withAwaited, withRestored = 6, 7, 8
-	fields := required
-	if len(u.Restored) > 0 {
-		fields = withRestored
-	} else if u.Accepted || len(u.Awaited) > 0 {
-		fields = withAwaited
-	}
-	if fields = c.EncodeOrDecodeArrayLen(fields); fields < required || fields > withRestored {
-		c.MarkInputInvalid()
-	}
+	hasMembers := c.EncodeOrDecodeLenWithOptional(6, u.Accepted || len(u.Awaited) > 0)
 	op.EncodeOrDecodeUint(c, &u.ID)
 	op.EncodeOrDecodeUint(c, &u.File)
 	op.EncodeOrDecodeInt(c, &u.Offset)
 	op.EncodeOrDecodeInt(c, &u.Length)
 	op.EncodeOrDecodeUint(c, &u.GenStamp)
 	op.EncodeOrDecodeUint(c, &u.RecoveryID)
-	if fields >= withAwaited {
+	if hasMembers {
 		op.EncodeOrDecodePipeline(c, &u.Awaited)
 		u.Accepted = len(u.Awaited) == 0
-	}
-	if fields == withRestored {
-		op.EncodeOrDecodeReplicas(c, &u.Restored)
 	}
 }
 
@@ -155,15 +96,8 @@ func (u *UnprovenBlock) digestHash() inode.SetHash {
 	if u.Accepted {
 		recovery = ^recovery
 	}
-	for _, r := range u.Restored {
-		recovery = (recovery*inode.MixA+uint64(r.GenStamp))*inode.MixA + uint64(r.Length)
-	}
-	sum := inode.HashRecordForDigest(inode.TagUnproven, uint64(u.ID), uint64(u.File), uint64(u.Offset),
+	return inode.HashRecordForDigest(inode.TagUnproven, uint64(u.ID), uint64(u.File), uint64(u.Offset),
 		uint64(u.Length), uint64(u.GenStamp), recovery)
-	if u.superseded != nil {
-		sum.Add(u.superseded.digestHash())
-	}
-	return sum
 }
 
 // unprovenBlocks is the table of blocks whose length is unproven. It is small, so
@@ -205,7 +139,7 @@ func (t *unprovenBlocks) acceptLength(o *op.AcceptLength) {
 	if o.Recovery == 0 {
 		t.remove(o.Block)
 	} else if u, ok := t.byID.Get(o.Block); ok && u.RecoveryID == o.Recovery {
-		u.Awaited, u.Accepted, u.Restored = nil, true, slices.Concat(u.Restored, o.Restored)
+		u.Awaited, u.Accepted = nil, true
 		t.put(u)
 	}
 }
@@ -248,10 +182,6 @@ func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.Com
 		if len(earlier.Awaited) == 0 || o.Unproven && len(o.Awaited) == 0 {
 			u.Awaited = nil
 		}
-		u.Restored, u.superseded = earlier.Restored, earlier.superseded
-	} else if ok && s.FeatureLevel() >= feature.SupersededRecoveries {
-		// Merged with the earlier length, every replica of the append would count as longer.
-		u.superseded = &earlier
 	}
 	s.unproven.put(u)
 }
@@ -296,7 +226,8 @@ func (t *unprovenBlocks) moveUnprovenBlocks(from, to dfs.InodeID, offset int64) 
 func (v *CheckpointView) writeUnprovenBlocks(emit op.ChunkEmitter) error {
 	k := op.ChunkWriter{Emit: emit}
 	for _, u := range v.unproven.Values() {
-		u.writeRecords(&k)
+		u.encodeOrDecode(&k.Coder)
+		k.EndRecord()
 	}
 	k.Flush()
 	return k.Err
@@ -304,11 +235,7 @@ func (v *CheckpointView) writeUnprovenBlocks(emit op.ChunkEmitter) error {
 
 func (s *State) loadUnprovenBlocks(src dfs.SectionSource) error {
 	return loadImageSections(src, func(r any) error {
-		u := *r.(*UnprovenBlock)
-		if earlier, ok := s.unproven.byID.Get(u.ID); ok {
-			u.superseded = &earlier
-		}
-		s.unproven.put(u)
+		s.unproven.put(*r.(*UnprovenBlock))
 		return nil
 	}, SectionUnproven)
 }

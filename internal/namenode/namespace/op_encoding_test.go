@@ -119,7 +119,6 @@ func sampleOps() []op.Op {
 		&op.Truncate{Head: h, File: 1, Length: 5, Holder: "h", Machine: "m", Pipeline: testPipeline},
 		&op.CommitSync{Head: h, Block: b, GenStamp: 5, Length: 7, Close: true, Recovery: 5, Unproven: true, Awaited: testIncarnations},
 		&op.AcceptLength{Head: h, Block: b.ID, Recovery: 5},
-		&op.AcceptLength{Head: h, Block: b.ID, Recovery: 5, Restored: []dfs.Block{b}},
 		&op.Cluster{Head: h, Key: "k", Value: "v"},
 		&op.DirSnapshot{Head: h, Action: op.SnapshotCreate, Dir: dfs.RootInodeID, Flags: op.SnapshotPoint | op.SnapshotInHistoryWindow},
 		&op.Recall{

@@ -19,18 +19,6 @@ type Cluster struct {
 
 	InServiceNodes int
 	ParityNodes    int // DataNodes that accept parity groups
-
-	// CheckCopyTarget, unless it is nil, returns NotWaiting if a copy of a block to n can destroy no
-	// replica that must be kept. It returns WaitBlockReport if n's next report may prove that, and
-	// WaitNoTarget otherwise.
-	CheckCopyTarget func(n *Node, id dfs.BlockID) WaitReason
-}
-
-func (c *Cluster) checkCopyTarget(n *Node, id dfs.BlockID) WaitReason {
-	if c.CheckCopyTarget == nil {
-		return NotWaiting
-	}
-	return c.CheckCopyTarget(n, id)
 }
 
 // Settings holds the configuration properties that affect block repairs and replica deletions.

@@ -133,8 +133,6 @@ func (s *Stripe) CanMove(b *Block, from *Volume, to *Node) bool {
 		return false
 	}
 	switch {
-	case s.Cluster.checkCopyTarget(to, b.ID) != NotWaiting:
-		return false
 	case s.Tolerance() == 0:
 		live := b.LiveVolumes()
 		return !spansTwoRacks(live, nil) || spansTwoRacks(append(live, &Volume{Node: to}), from)

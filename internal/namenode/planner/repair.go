@@ -117,9 +117,9 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 				continue
 			}
 			v := c.ChooseVolume(n, t, b.Length, r.rng.Uint64())
-			switch obstacle := c.checkCopyTarget(n, b.ID); {
-			case v == nil, obstacle == WaitNoTarget:
-			case n.Reporting, obstacle == WaitBlockReport: // n may have an unknown replica
+			switch {
+			case v == nil:
+			case n.Reporting: // until its block report arrives, n may have an unknown replica
 				wait = WaitBlockReport
 			case !b.Readable && !c.HasFreeStream(n, c.MaxStreamsHard):
 				wait = WaitStreamLimit

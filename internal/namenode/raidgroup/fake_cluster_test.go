@@ -11,7 +11,6 @@ import (
 	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/protocol"
-	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -201,8 +200,4 @@ func (retainsNothing) RetainsUnknownBlock(dfs.BlockID) bool { return false }
 func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
 
 func (retainsNothing) IsLongerReplica(dfs.Block) bool { return false }
-
-func (retainsNothing) MayHaveLongerReplicas(dfs.BlockID) ([]blockrecovery.Member, bool) {
-	return nil, false
-}
-func (retainsNothing) FeatureLevel() feature.Level { return feature.Latest }
+func (retainsNothing) FeatureLevel() feature.Level    { return feature.Latest }

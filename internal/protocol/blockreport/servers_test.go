@@ -127,10 +127,6 @@ func (s *namespace) IsGenStampAllocated(stamp dfs.GenStamp) bool {
 
 func (*namespace) FeatureLevel() feature.Level { return feature.Latest }
 
-func (s *namespace) MayHaveLongerReplicas(dfs.BlockID) ([]blockrecovery.Member, bool) {
-	return nil, s.unproven
-}
-
 func (s *namespace) IsLongerReplica(r dfs.Block) bool {
 	return s.unproven && r.GenStamp < genStamp(s.stamp) && r.Length > int64(s.length)
 }

@@ -36,12 +36,6 @@ const (
 	SealedBlocks Level = 5
 	// RollbackRecoveries makes the lease recovery after an upgrade's rollback keep longer replicas.
 	RollbackRecoveries Level = 5
-	// SupersededRecoveries keeps the record of an accepted length when its block has another unproven
-	// recovery.
-	SupersededRecoveries Level = 6
-	// RestoredReplicas adds the longer replicas whose bytes have been restored, so that all others are
-	// still kept.
-	RestoredReplicas Level = 6
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
 	Latest Level = 6

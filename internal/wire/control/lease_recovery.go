@@ -19,12 +19,10 @@ type UnprovenBlocksReply struct{ Blocks []protocol.UnprovenBlock }
 // AcceptBlockLengthRequest names a block whose unproven length is to be final.
 type AcceptBlockLengthRequest struct {
 	Block dfs.BlockID
-	// Restored is the length of the longest of Replicas, or 0. Releases up to 0.5.0 know only this.
+	// Restored is the length of the longer replica whose bytes the caller has saved, or 0.
 	Restored int64
 	// Discard abandons the bytes of all longer replicas, including those that have yet to return.
 	Discard bool
-	// Replicas lists the longer replicas whose bytes the caller has saved.
-	Replicas []dfs.Block
 }
 
 // AcceptBlockLengthReply has the addresses of the DataNodes for which the length stays unproven.

@@ -89,19 +89,3 @@ func (c Checksum) Verify(sums, data []byte) (corruptOffset int) {
 	}
 	return -1
 }
-
-// findMatchingPrefix returns the length of the longest prefix of a chunk that matches sum.
-func (c Checksum) findMatchingPrefix(sum, chunk []byte) (length int) {
-	table := protocol.Castagnoli
-	if c.Type == dfs.ChecksumCRC32 {
-		table = crc32.IEEETable
-	}
-	var crc uint32
-	for i := range chunk {
-		crc = crc32.Update(crc, table, chunk[i:i+1])
-		if crc == binary.BigEndian.Uint32(sum) {
-			length = i + 1
-		}
-	}
-	return length
-}

@@ -235,43 +235,6 @@ func TestHugeDeclaredLengthsAllocateLittle(t *testing.T) {
 	require.LessOrEqual(t, len(r.buf), packetBuffer)
 }
 
-// Each letter is a chunk: intact, corrupt, or with a checksum of only its first 100 bytes.
-func TestIntactRangesSurroundCorruptChunks(t *testing.T) {
-	for chunks, want := range map[string][]dfs.ByteRange{
-		"iiii": {{Start: 10, End: 2000}},
-		"cccc": nil,
-		"icii": {{Start: 10, End: 512}, {Start: 1024, End: 2000}},
-		"ciic": {{Start: 512, End: 1536}},
-		"iipi": {{Start: 10, End: 1124}, {Start: 1536, End: 2000}},
-		"pcpi": {{Start: 10, End: 100}, {Start: 1536, End: 2000}},
-	} {
-		stream, err := AppendResponse(nil, &Response{Read: &ReadInfo{Checksum: DefaultChecksum}})
-		require.NoError(t, err)
-		for offset := 0; offset < 2048; offset += 1024 {
-			var sums, data []byte
-			stream, sums, data = AppendPacket(stream, &Header{Offset: int64(offset), Length: 1024}, 8)
-			copy(data, bytes.Repeat([]byte("x"), 1024))
-			for i, kind := range chunks[offset/512:][:2] {
-				covered := map[rune][]byte{'i': data[:512], 'p': data[:100], 'c': []byte("other")}[kind]
-				DefaultChecksum.ComputeSums(sums[4*i:][:4], covered)
-			}
-		}
-		stream, _, _ = AppendPacket(stream, &Header{Offset: 2048, Last: true}, 0)
-		client, server := net.Pipe()
-		go func() {
-			_, _ = NewConn(server).ReadOp()
-			_, _ = server.Write(stream)
-		}()
-		br, err := NewConn(client).StartRead(&ReadRequest{Offset: 10, Length: 1990})
-		var got []dfs.ByteRange
-		for err == nil {
-			got, err = br.AppendIntactRanges(got)
-		}
-		require.Equal(t, io.EOF, err)
-		require.Equal(t, want, got, chunks)
-	}
-}
-
 func TestBlockReaderTrimsToRequestedRange(t *testing.T) {
 	block := bytes.Repeat([]byte("0123456789abcdef"), 200)
 	for _, c := range []struct{ off, n int64 }{{0, 3200}, {1, 1}, {511, 2}, {512, 512}, {700, 1000}, {3199, 1}, {0, 0}} {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 
 	"redoubt/dfs"
 )
@@ -122,13 +121,20 @@ func (b *BlockReader) Checksum() Checksum { return b.sum }
 // verified and then dropped.
 func (b *BlockReader) Next() ([]byte, error) {
 	for !b.done {
-		p, err := b.readPacket()
-		if err != nil {
-			return nil, err
+		p := &b.packet
+		if err := b.conn.ReadPacket(p); err != nil {
+			return nil, toUnexpectedEOF(err)
+		}
+		if p.IsHeartbeat() {
+			continue
+		}
+		if p.Offset != b.at && !p.Last {
+			return nil, fmt.Errorf("datatransfer: packet at %d instead of %d: %w", p.Offset, b.at, ErrFrame)
 		}
 		if bad := b.sum.Verify(p.Checksums, p.Data); bad >= 0 {
 			return nil, dfs.Errorf(dfs.Corrupt, "Checksum error: %v at %d", b.block.Block, p.Offset+int64(bad))
 		}
+		b.at += int64(len(p.Data))
 		if p.Last {
 			b.done = true
 			break
@@ -147,65 +153,6 @@ func (b *BlockReader) Next() ([]byte, error) {
 		return nil, io.ErrUnexpectedEOF
 	}
 	return nil, io.EOF
-}
-
-// readPacket returns the next packet that is not a heartbeat, without verifying its data.
-func (b *BlockReader) readPacket() (*Packet, error) {
-	p := &b.packet
-	for {
-		if err := b.conn.ReadPacket(p); err != nil {
-			return nil, toUnexpectedEOF(err)
-		}
-		if p.IsHeartbeat() {
-			continue
-		}
-		if p.Offset != b.at && !p.Last {
-			return nil, fmt.Errorf("datatransfer: packet at %d instead of %d: %w", p.Offset, b.at, ErrFrame)
-		}
-		b.at += int64(len(p.Data))
-		return p, nil
-	}
-}
-
-// AppendIntactRanges is an alternative to Next that goes on past corrupt chunks. It reads a packet,
-// and adds the requested bytes that match their checksums to the ranges of the earlier packets.
-// After the last packet it returns io.EOF.
-//
-// A checksum may be older than the end of its chunk, so a range can end with part of a chunk.
-func (b *BlockReader) AppendIntactRanges(ranges []dfs.ByteRange) ([]dfs.ByteRange, error) {
-	p, err := b.readPacket()
-	switch {
-	case err != nil:
-		return ranges, err
-	case p.Last && b.at < b.end:
-		return ranges, io.ErrUnexpectedEOF
-	case p.Last:
-		return ranges, io.EOF
-	case len(p.Checksums) != b.sum.Size(len(p.Data)):
-		return ranges, fmt.Errorf("datatransfer: packet at %d has a wrong number of checksums: %w", p.Offset, ErrFrame)
-	}
-	offset, sums := p.Offset, p.Checksums
-	for chunk := range slices.Chunk(p.Data, int(b.sum.BytesPer)) {
-		sum := sums[:b.sum.Size(len(chunk))]
-		last := len(ranges) - 1
-		continuesRange := last >= 0 && ranges[last].End == offset
-		intact := 0
-		if b.sum.Verify(sum, chunk) < 0 {
-			intact = len(chunk)
-		} else if continuesRange || offset <= b.pos {
-			intact = b.sum.findMatchingPrefix(sum, chunk)
-		}
-		r := dfs.ByteRange{Start: max(offset, b.pos), End: min(offset+int64(intact), b.end)}
-		switch {
-		case r.Start >= r.End:
-		case continuesRange:
-			ranges[last].End = r.End
-		default:
-			ranges = append(ranges, r)
-		}
-		offset, sums = offset+int64(len(chunk)), sums[len(sum):]
-	}
-	return ranges, nil
 }
 
 // Finish reports success to the DataNode, making the connection reusable. Call it after io.EOF.

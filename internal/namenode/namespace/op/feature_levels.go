@@ -32,7 +32,7 @@ var recordLevels = [KindCount][]feature.Level{
 	KindReserveBlocks: {feature.Base},
 	KindCreateClosed:  {feature.Base},
 	KindBeginRecovery: {feature.Base},
-	KindAcceptLength:  {feature.Base, feature.RecoveryMembers, feature.RestoredReplicas},
+	KindAcceptLength:  {feature.Base, feature.RecoveryMembers},
 }
 
 // RecordLevel returns the feature level that introduced a record version of a kind, or 0 if there

@@ -24,9 +24,6 @@ type AcceptLength struct {
 	// If Recovery is set, the op applies only to the record of that recovery, and only marks it as
 	// accepted. A longer replica that returns against all expectation is then still kept.
 	Recovery dfs.GenStamp
-	// Restored lists the longer replicas whose bytes an operator has saved, which may now be deleted.
-	// It requires Recovery.
-	Restored []dfs.Block
 }
 
 // Kind returns KindBeginRecovery, the op's type in the edit log.
@@ -43,27 +40,13 @@ func (b *BeginRecovery) encodeOrDecodeFields(c *Coder) {
 func (a *AcceptLength) encodeOrDecodeFields(c *Coder) {
 	EncodeOrDecodeUint(c, &a.Block)
 	if c.Decoding {
-		a.Recovery, a.Restored = 0, nil
+		a.Recovery = 0
 	}
-	if a.Recovery != 0 || c.Version >= recoveryVersion {
+	if a.Recovery != 0 || c.Version == recoveryVersion {
 		EncodeOrDecodeUint(c, &a.Recovery)
-	}
-	if max(RecordVersion(a), c.Version) == restoredVersion {
-		EncodeOrDecodeReplicas(c, &a.Restored)
 	}
 	if c.Decoding && c.Version != RecordVersion(a) {
 		c.MarkInputInvalid()
-	}
-}
-
-// EncodeOrDecodeReplicas encodes or decodes a list of replicas. To decode, pass an empty list.
-func EncodeOrDecodeReplicas(c *Coder, p *[]dfs.Block) {
-	n := c.EncodeOrDecodeArrayLen(len(*p))
-	for i := 0; i < n && !c.Failed; i++ {
-		if c.Decoding {
-			*p = append(*p, dfs.Block{})
-		}
-		c.EncodeOrDecodeBlock(&(*p)[i])
 	}
 }
 

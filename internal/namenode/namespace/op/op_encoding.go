@@ -22,7 +22,6 @@ import (
 //   - recoveryVersion: CommitSync with a Recovery, which adds that field and Unproven, or
 //     AcceptLength with a Recovery, which is an extra field.
 //   - awaitedVersion: CommitSync with a Recovery and with Awaited, which is a further field.
-//   - restoredVersion: AcceptLength with a Recovery and with Restored, which is a further field.
 //   - trashVersion: Rename with an Epoch, which is an extra field.
 const (
 	opVersion           = 1
@@ -38,7 +37,6 @@ const (
 	incarnationVersion  = 3
 	recoveryVersion     = 2
 	awaitedVersion      = 3
-	restoredVersion     = 3
 	trashVersion        = 2
 )
 
@@ -86,9 +84,6 @@ func RecordVersion(op Op) uint8 {
 			return recoveryVersion
 		}
 	case *AcceptLength:
-		if o.Recovery != 0 && len(o.Restored) > 0 {
-			return restoredVersion
-		}
 		if o.Recovery != 0 {
 			return recoveryVersion
 		}
@@ -127,7 +122,7 @@ func recordFieldCount(kind Kind, version uint8) int {
 		(kind == KindAddBlock || kind == KindUpdateBlocks || kind == KindAppend || kind == KindTruncate) && version >= pipelineVersion,
 		kind == KindRename && version == trashVersion, kind == KindAcceptLength && version == recoveryVersion:
 		return opFieldCounts[kind] + 1
-	case kind == KindCommitSync && version == recoveryVersion, kind == KindAcceptLength && version == restoredVersion:
+	case kind == KindCommitSync && version == recoveryVersion:
 		return opFieldCounts[kind] + 2
 	case kind == KindCommitSync && version == awaitedVersion:
 		return opFieldCounts[kind] + 3
