@@ -424,6 +424,27 @@ func TestImageFromBeforeBaseLevelIsNotCalledCorrupt(t *testing.T) {
 	}
 }
 
+// A corrupt file would be quarantined, whereas dfs.IncorrectVersion leaves the directory unchanged.
+func TestWithdrawnRecordsAreNotCalledCorrupt(t *testing.T) {
+	const (
+		accepted = "97ce40000001cd40020064cd03e9cd03ea90"
+		restored = "98ce40000001cd400200ccc8cd03eacd03ec909193ce40000001cd03ebcd0136"
+		edit     = "981e03cf0000018bcfe5687b92c41001020300000000000000000000000000fbcf8000000000000000" +
+			"ce80000000059193ce80000000ce00011170cf0000010000000000"
+	)
+	loadUnproven := func(records string) error {
+		img := saveToMemImage(t, New(Options{}).NewCheckpointView())
+		img.chunks[SectionUnproven] = [][]byte{mustDecodeHex(t, records)}
+		return New(Options{}).Restore(img)
+	}
+
+	_, editErr := New(Options{}).Apply(1, mustDecodeHex(t, edit))
+	for _, err := range []error{editErr, loadUnproven(restored), loadUnproven(accepted + accepted)} {
+		require.True(t, dfs.Is(err, dfs.IncorrectVersion), "%v", err)
+		require.ErrorContains(t, err, "commit f95951810")
+	}
+}
+
 // compareGoldenImage compares a state's image with a golden file and returns the file's lines.
 func compareGoldenImage(t *testing.T, g *goldenFile, h *testNamespace) [][]string {
 	snap := removeFeatureLevel(h.s).NewCheckpointView()

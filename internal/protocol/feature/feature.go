@@ -62,6 +62,14 @@ func TooOldError(what string) error {
 		"See docs/guides/upgrade.md", what)
 }
 
+// WithdrawnError returns the dfs.IncorrectVersion error for a record that only unreleased builds
+// after 0.5.0 have written. The message begins with what.
+func WithdrawnError(what string) error {
+	return dfs.Errorf(dfs.IncorrectVersion, "%s was written by a development build after release "+
+		"0.5.0, and no release supports it. The data was left unchanged. Start the cluster with a "+
+		"build of commit f95951810, and copy its files to a new cluster with fs backup", what)
+}
+
 // CheckSupported returns a dfs.IncorrectVersion error if software that supports the levels up to
 // highest is too old for a cluster at level l. The message names the software's server.
 func (l Level) CheckSupported(highest Level, server string) error {
