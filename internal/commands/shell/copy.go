@@ -359,7 +359,7 @@ func (c *copier) writeViaTempFile(ctx context.Context, target *pathItem, fill fu
 		return err
 	}
 	if err = c.writeFile(ctx, fill, temp, true); err == nil {
-		err = renameIntoPlace(ctx, temp, target)
+		err = renameIntoPlace(ctx, temp, target, target.stat != nil)
 	}
 	if err != nil {
 		// Remove the partial file on a best-effort basis, even if ctx is canceled.
@@ -414,14 +414,13 @@ func (r meteredReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// renameIntoPlace renames a finished copy to its final name. HDFS's rename does not overwrite, so
-// an existing target is deleted first and is briefly missing.
-func renameIntoPlace(ctx context.Context, temp, target *pathItem) error {
-	if target.stat != nil {
-		if _, err := target.fs.remove(ctx, target.path, false); err != nil {
-			return err
-		}
+// renameIntoPlace renames a finished copy to its final name. If overwrite is set, it atomically
+// replaces an existing file.
+func renameIntoPlace(ctx context.Context, temp, target *pathItem, overwrite bool) error {
+	if overwrite {
+		return target.fs.renameOverwriting(ctx, temp.path, target.path)
 	}
+
 	ok, err := temp.fs.rename(ctx, temp.path, target.path)
 	if err == nil && !ok {
 		err = &pathError{op: "rename", path: temp.String(), target: target.String(), reason: "Input/output error"}

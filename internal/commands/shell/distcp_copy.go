@@ -239,7 +239,7 @@ func (d *distcp) attemptCopy(ctx context.Context, t *fileTransfer, attempt int, 
 	if err = d.copyFileAndVerifyChecksum(ctx, t, temp, attempt, limiter); err == nil {
 		err = errLostRace
 		if t.committed.CompareAndSwap(false, true) {
-			if err = renameTempToFinalName(ctx, temp, t.dst, true); err == nil {
+			if err = renameIntoPlace(ctx, temp, t.dst, true); err == nil {
 				t.stop()
 				return nil
 			}
@@ -248,24 +248,6 @@ func (d *distcp) attemptCopy(ctx context.Context, t *fileTransfer, attempt int, 
 	}
 	// If this fails, the next distcp removes the temporary file.
 	_, _ = temp.fs.remove(context.WithoutCancel(ctx), temp.path, false)
-	return err
-}
-
-// overwritingRenamer is a file system that can atomically rename over an existing file.
-type overwritingRenamer interface {
-	renameOverwriting(ctx context.Context, src, dst string) error
-}
-
-// renameTempToFinalName renames a finished copy to its final name, atomically replacing an existing
-// file if overwrite is set and the file system supports it.
-func renameTempToFinalName(ctx context.Context, temp, final *pathItem, overwrite bool) error {
-	if r, ok := final.fs.(overwritingRenamer); ok && overwrite {
-		return r.renameOverwriting(ctx, temp.path, final.path)
-	}
-	ok, err := temp.fs.rename(ctx, temp.path, final.path)
-	if err == nil && !ok {
-		err = fmt.Errorf("Unable to move %s to %s", temp.qualifiedPath(), final.qualifiedPath())
-	}
 	return err
 }
 

@@ -106,7 +106,7 @@ func (d *distcp) run(ctx context.Context) error {
 		return err
 	}
 	if err == nil && d.fatal == 0 {
-		if err = renameTempToFinalName(ctx, d.target, final, false); err == nil {
+		if err = renameIntoPlace(ctx, d.target, final, false); err == nil {
 			return nil
 		}
 	}

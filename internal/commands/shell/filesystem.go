@@ -28,6 +28,8 @@ type fileSystem interface {
 	mkdirs(ctx context.Context, path string) (bool, error)
 	// rename renames src to dst, or moves it into dst if that is a directory.
 	rename(ctx context.Context, src, dst string) (bool, error)
+	// renameOverwriting renames the file src to dst, and atomically replaces a file of that name.
+	renameOverwriting(ctx context.Context, src, dst string) error
 	remove(ctx context.Context, path string, recursive bool) (bool, error)
 	chmod(ctx context.Context, path string, mode dfs.Mode) error
 	// chown leaves the owner or group unchanged if it is "".

@@ -242,7 +242,6 @@ func (f *hdfsFS) compositeCRC(ctx context.Context, path string) (dfs.ChecksumTyp
 	return kind, binary.BigEndian.Uint32(s.Value), nil
 }
 
-// renameOverwriting atomically renames src to dst, overwriting dst if it exists.
 func (f *hdfsFS) renameOverwriting(ctx context.Context, src, dst string) error {
 	return f.c.Rename(ctx, src, dst, client.RenameOptions{Overwrite: true})
 }

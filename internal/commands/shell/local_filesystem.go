@@ -194,6 +194,16 @@ func (l *localFS) mkdirs(_ context.Context, path string) (bool, error) {
 	return err == nil, err
 }
 
+func (l *localFS) renameOverwriting(ctx context.Context, src, dst string) error {
+	// Hadoop reads a file without checksums, but not one with the checksums of its predecessor.
+	err := os.Remove(crcFilePath(cli.ToOSPath(dst)))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_, err = l.rename(ctx, src, dst)
+	return err
+}
+
 // rename renames src to dst, or moves src into dst if that is a directory, as HDFS does.
 func (l *localFS) rename(_ context.Context, src, dst string) (bool, error) {
 	src, dst = cli.ToOSPath(src), cli.ToOSPath(dst)

@@ -130,6 +130,29 @@ func (w *webHDFSFileSystem) rename(ctx context.Context, src, dst string) (bool, 
 	return w.c.CallBooleanOp(ctx, "PUT", src, "RENAME", url.Values{"destination": {dst}})
 }
 
+func (w *webHDFSFileSystem) renameOverwriting(ctx context.Context, src, dst string) error {
+	params := url.Values{"destination": {dst}, "renameoptions": {"OVERWRITE"}}
+	isRefused, err := w.c.CallRefusableOp(ctx, "PUT", src, "RENAME", params)
+	if !isRefused || err != nil {
+		return err
+	}
+
+	// Hadoop's HttpFS ignores the option, and has no atomic replacement. Once the target is deleted,
+	// an interrupt must not keep the copy from taking its place.
+	ctx = context.WithoutCancel(ctx)
+	if _, err := w.c.Stat(ctx, src); err != nil {
+		return err
+	}
+	if _, err := w.remove(ctx, dst, false); err != nil {
+		return err
+	}
+	isRenamed, err := w.rename(ctx, src, dst)
+	if err == nil && !isRenamed {
+		err = newPathIOError("rename", src)
+	}
+	return err
+}
+
 func (w *webHDFSFileSystem) remove(ctx context.Context, path string, recursive bool) (bool, error) {
 	return w.c.CallBooleanOp(ctx, "DELETE", path, "DELETE", url.Values{"recursive": {strconv.FormatBool(recursive)}})
 }

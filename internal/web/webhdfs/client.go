@@ -319,6 +319,22 @@ func (c *Client) CallOpWithoutResult(ctx context.Context, method, path, op strin
 	return c.Call(ctx, method, path, op, params, "", nil)
 }
 
+// CallRefusableOp calls an operation to which some servers respond with a boolean, and others with
+// an empty body. It reports whether the response was false.
+func (c *Client) CallRefusableOp(ctx context.Context, method, path, op string, params url.Values) (bool, error) {
+	reply, err := c.sendWithFailover(ctx, method, path, op, params)
+	if err != nil {
+		return false, err
+	}
+	defer reply.Body.Close()
+
+	result := struct{ Boolean bool }{true}
+	if err := json.NewDecoder(reply.Body).Decode(&result); err != nil && !errors.Is(err, io.EOF) {
+		return false, err
+	}
+	return !result.Boolean, nil
+}
+
 // Open returns a reader for a file's contents, starting at offset.
 func (c *Client) Open(ctx context.Context, path string, offset int64) (io.ReadCloser, error) {
 	reply, err := c.sendWithFailover(ctx, "GET", path, "OPEN", url.Values{"offset": {strconv.FormatInt(offset, 10)}})

@@ -1,0 +1,83 @@
+package shell
+
+import (
+	"bytes"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/internal/commands/cli"
+	"redoubt/internal/minicluster"
+)
+
+// runOnCluster runs a command line of the shell or distcp, and returns its exit code and output.
+func runOnCluster(t *testing.T, c *minicluster.Cluster, input, line string) (int, string) {
+	var out bytes.Buffer
+	env := &cli.Env{Stdin: strings.NewReader(input), Stdout: &out, Stderr: &out, User: c.User(), Dir: "/"}
+	run := Run
+	line, isDistCp := strings.CutPrefix(line, "distcp ")
+	if isDistCp {
+		run = DistCp
+	}
+	code := run(t.Context(), env, strings.Fields("-fs "+c.URI()+" "+line))
+	return code, out.String()
+}
+
+func mustRunOnCluster(t *testing.T, c *minicluster.Cluster, input, line string) string {
+	t.Helper()
+	code, out := runOnCluster(t, c, input, line)
+	require.Zero(t, code, "%s: %s", line, out)
+	return out
+}
+
+func TestOverwritingCopyKeepsTargetAtEveryCrashPoint(t *testing.T) {
+	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1})
+	mustRunOnCluster(t, cluster, "old", "-put - /f")
+
+	open := schemes["hdfs"]
+	defer func() { schemes["hdfs"] = open }()
+	for at := int64(1); ; at++ {
+		schemes["hdfs"] = func(e *cli.Env, authority string) (fileSystem, error) {
+			healthy, err := open(e, authority)
+			require.NoError(t, err)
+			return faultyFS{healthy.(*hdfsFS), &faultPlan{at: at, permanent: true}}, nil
+		}
+		code, _ := runOnCluster(t, cluster, "new", "-put -f - /f")
+		schemes["hdfs"] = open
+
+		content := mustRunOnCluster(t, cluster, "", "-cat /f")
+		if code == 0 {
+			require.Equal(t, "new", content)
+			return
+		}
+		require.Equal(t, "old", content)
+	}
+}
+
+func TestOverwritingCopyOverWebHDFSDeletesOnlyIfItMust(t *testing.T) {
+	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 1})
+	for _, ignoresOptions := range []bool{false, true} { // Hadoop's HttpFS ignores them
+		var hasDeleted atomic.Bool
+		proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(&url.URL{Scheme: "http", Host: cluster.HTTPAddr()})
+			if ignoresOptions {
+				r.Out.URL.RawQuery = strings.Replace(r.Out.URL.RawQuery, "renameoptions", "ignored", 1)
+			}
+			if r.In.Method == http.MethodDelete {
+				hasDeleted.Store(true)
+			}
+		}})
+		t.Cleanup(proxy.Close)
+
+		mustRunOnCluster(t, cluster, "old", "-put -f - /f")
+		mustRunOnCluster(t, cluster, "new", "-put -f - webhdfs://"+proxy.Listener.Addr().String()+"/f")
+		require.Equal(t, "new", mustRunOnCluster(t, cluster, "", "-cat /f"))
+		require.Equal(t, ignoresOptions, hasDeleted.Load())
+	}
+}
