@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/client"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
 )
@@ -79,5 +80,33 @@ func TestOverwritingCopyOverWebHDFSDeletesOnlyIfItMust(t *testing.T) {
 		mustRunOnCluster(t, cluster, "new", "-put -f - webhdfs://"+proxy.Listener.Addr().String()+"/f")
 		require.Equal(t, "new", mustRunOnCluster(t, cluster, "", "-cat /f"))
 		require.Equal(t, ignoresOptions, hasDeleted.Load())
+	}
+}
+
+func TestCopiesHoldFlushedBytesOfOpenFile(t *testing.T) {
+	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 1})
+	web, local := "webhdfs://"+cluster.HTTPAddr(), t.TempDir()+"/merged"
+	w, err := cluster.Client().Create(t.Context(), "/app/log", client.CreateOptions{})
+	require.NoError(t, err)
+	defer w.Close()
+
+	flushed := ""
+	for _, record := range []string{"first", "second", "third"} {
+		_, err := w.Write([]byte(record))
+		require.NoError(t, err)
+		require.NoError(t, w.Flush())
+		flushed += record
+
+		for line, target := range map[string]string{
+			"distcp -overwrite /app /a":            "/a/log",
+			"distcp -update -skipcrccheck /app /b": "/b/log",
+			"distcp -update -append /app /c":       "/c/log",
+			"distcp -update " + web + "/app /d":    "/d/log",
+			"-cp -f " + web + "/app/log /e":        "/e",
+			"-getmerge /app " + local:              "file://" + local,
+		} {
+			mustRunOnCluster(t, cluster, "", line)
+			require.Equal(t, flushed, mustRunOnCluster(t, cluster, "", "-cat "+target), line)
+		}
 	}
 }

@@ -66,10 +66,7 @@ func (d *distcp) runCopyWorker(ctx context.Context) {
 // file's attributes and records the outcome.
 func (d *distcp) copyFileIfNeeded(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) {
 	defer d.sh.meter.AddCompleted(1, 0)
-	skip, err := d.canSkipCopy(ctx, t)
-	if err == nil && !skip {
-		err = d.copyWithRetries(ctx, t, limiter)
-	}
+	skip, err := d.copyUnlessCurrent(ctx, t, limiter)
 	if err == nil {
 		err = d.preserveAttributes(ctx, t.src, t.dst)
 	}
@@ -92,13 +89,54 @@ func (d *distcp) copyFileIfNeeded(ctx context.Context, t *fileTransfer, limiter 
 	}
 }
 
-// canSkipCopy reports whether the existing target file needs no copy.
-func (d *distcp) canSkipCopy(ctx context.Context, t *fileTransfer) (bool, error) {
-	switch {
-	case t.dst.stat == nil || d.o.overwrite || d.target.isFile():
-		return false, nil
-	case !d.o.update:
+// copyUnlessCurrent copies a file's contents, or reports that the existing target is kept.
+func (d *distcp) copyUnlessCurrent(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) (isKept bool, err error) {
+	mayKeep := t.dst.stat != nil && !d.o.overwrite && !d.target.isFile()
+	if mayKeep && !d.o.update {
 		return true, nil
+	}
+
+	if err := retryTransientErrors(ctx, func() error { return t.includeFlushedBytes(ctx) }); err != nil {
+		return false, &sourceError{err}
+	}
+	if mayKeep {
+		if isCurrent, err := d.isTargetCurrent(ctx, t); isCurrent || err != nil {
+			return isCurrent, err
+		}
+	}
+
+	if d.o.appendData && t.dst.stat != nil && d.tryAppendMissingTail(ctx, t, limiter) {
+		return false, nil
+	}
+	return false, retryTransientErrors(ctx, func() error { return d.copyWithSpeculativeExecution(ctx, t, limiter) })
+}
+
+// includeFlushedBytes raises the source's length to the one that a reader sees. In HDFS, a listing
+// omits up to a block of an open file, and does not show which files are open.
+func (t *fileTransfer) includeFlushedBytes(ctx context.Context) error {
+	if _, isHDFS := t.src.fs.(replicatedFileSystem); !isHDFS {
+		return nil
+	}
+	in, err := t.src.fs.open(ctx, t.src.path, true)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	length, err := in.Seek(0, io.SeekEnd)
+	if err != nil || length <= t.src.stat.Length {
+		return err
+	}
+
+	src, stat := *t.src, *t.src.stat // the walk of the sources shares the originals
+	stat.Length = length
+	src.stat = &stat
+	t.src = &src
+	return nil
+}
+
+// isTargetCurrent reports whether the existing target file equals its source.
+func (d *distcp) isTargetCurrent(ctx context.Context, t *fileTransfer) (bool, error) {
+	switch {
 	case t.dst.stat.Length != t.src.stat.Length, strings.Contains(d.o.preserve, "b") && t.dst.stat.BlockSize != t.src.stat.BlockSize:
 		return false, nil
 	case d.hasDifferentECPolicy(t):
@@ -123,13 +161,10 @@ func (d *distcp) hasDifferentECPolicy(t *fileTransfer) bool {
 	return strings.Contains(d.o.preserve, "e") && t.dst.stat.ECPolicy.String() != t.src.stat.ECPolicy.String()
 }
 
-// copyWithRetries copies a file and retries after transient errors.
-func (d *distcp) copyWithRetries(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) (err error) {
-	if d.o.appendData && t.dst.stat != nil && d.tryAppendMissingTail(ctx, t, limiter) {
-		return nil
-	}
+// retryTransientErrors calls attempt until it succeeds, at most maxCopyAttempts times.
+func retryTransientErrors(ctx context.Context, attempt func() error) error {
 	for try := 1; ; try++ {
-		err = d.copyWithSpeculativeExecution(ctx, t, limiter)
+		err := attempt()
 		if err == nil || try == maxCopyAttempts || isPermanentError(err) {
 			return err
 		}
@@ -275,7 +310,7 @@ func (d *distcp) copyFileAndVerifyChecksum(ctx context.Context, t *fileTransfer,
 }
 
 // finishCopyAndVerify copies the rest of the source file, closes the target and verifies its
-// checksum. Data appended to the source after distcp listed it is not copied.
+// checksum. Data appended to the source after its copy began is not copied.
 func (d *distcp) finishCopyAndVerify(ctx context.Context, t *fileTransfer, to *pathItem, out io.WriteCloser, sum *checksumWriter, in io.Reader) error {
 	length := t.src.stat.Length
 	err := d.sh.copyBytes(ctx, sum, io.LimitReader(sourceReader{in}, length-sum.n))

@@ -59,8 +59,8 @@ func runGetmerge(ctx context.Context, sh *shell, args []string) error {
 	defer sh.startProgressMeter(ctx, files)()
 	c := &copier{sh: sh, overwrite: true, writeCRC: true, direct: dst.stat != nil && !isRegularFile(dst.path)}
 	err = c.writeViaTempFile(ctx, dst, func(out io.Writer) error {
-		return sh.mergeFiles(ctx, out, files, func(src *pathItem) bool {
-			return f.Given["nl"] && (src.stat.Length > 0 || !f.Given["skip-empty-file"])
+		return sh.mergeFiles(ctx, out, files, func(length int64) bool {
+			return f.Given["nl"] && (length > 0 || !f.Given["skip-empty-file"])
 		})
 	})
 	if err == nil && dst.stat != nil && !c.direct {
@@ -83,7 +83,7 @@ const (
 
 // mergeFiles concatenates files into out, optionally adding a newline after each. Small files are
 // prefetched concurrently, since their cost is mostly server latency.
-func (sh *shell) mergeFiles(ctx context.Context, out io.Writer, files []*pathItem, addNewlineAfter func(*pathItem) bool) error {
+func (sh *shell) mergeFiles(ctx context.Context, out io.Writer, files []*pathItem, addNewlineAfter func(length int64) bool) error {
 	ctx, stop := context.WithCancel(ctx)
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -97,7 +97,7 @@ func (sh *shell) mergeFiles(ctx context.Context, out io.Writer, files []*pathIte
 	next := 0
 	for i, src := range files {
 		for ; next < min(i+prefetchFiles, len(files)); next++ {
-			if early := files[next]; early.stat.Length > 0 && early.stat.Length <= maxPrefetchSize {
+			if early := files[next]; early.stat.Length <= maxPrefetchSize {
 				p := &part{done: make(chan struct{})}
 				parts[next] = p
 				reading.Go(func() {
@@ -106,17 +106,21 @@ func (sh *shell) mergeFiles(ctx context.Context, out io.Writer, files []*pathIte
 				})
 			}
 		}
+
+		// An open file may have flushed bytes even if it is listed as empty.
 		var err error
+		var length int64
 		if p := parts[i]; p != nil {
 			<-p.done
 			if err = p.err; err == nil {
-				_, err = out.Write(p.Bytes())
+				length, err = p.WriteTo(out)
 			}
 			parts[i] = nil
-		} else if src.stat.Length > 0 {
+		} else {
+			length = src.stat.Length
 			err = sh.copyFileTo(ctx, out, src)
 		}
-		if err == nil && addNewlineAfter(src) {
+		if err == nil && addNewlineAfter(length) {
 			_, err = io.WriteString(out, "\n")
 		}
 		if err != nil {

@@ -180,21 +180,30 @@ type webHDFSFile struct {
 	fs   *webHDFSFileSystem
 	ctx  context.Context
 	path string
-	size int64
+	size int64 // the length that the NameNode knows; an open file may have more
 	pos  int64
 	body io.ReadCloser // nil before the first read, and after a seek
 }
 
-func (f *webHDFSFile) Read(p []byte) (int, error) {
-	if f.pos >= f.size {
-		return 0, io.EOF
+// requestBody starts to download the file from the current position. It returns io.EOF if that is
+// beyond the end.
+func (f *webHDFSFile) requestBody() error {
+	// The NameNode rejects an offset at or beyond the length that it knows.
+	start := max(0, min(f.pos, f.size-1))
+	body, err := f.fs.c.Open(f.ctx, f.path, start)
+	if err != nil {
+		return err
 	}
+	f.body = body
+	_, err = io.CopyN(io.Discard, body, f.pos-start)
+	return err
+}
+
+func (f *webHDFSFile) Read(p []byte) (int, error) {
 	if f.body == nil {
-		body, err := f.fs.c.Open(f.ctx, f.path, f.pos)
-		if err != nil {
+		if err := f.requestBody(); err != nil {
 			return 0, err
 		}
-		f.body = body
 	}
 	n, err := f.body.Read(p)
 	f.pos += int64(n)
@@ -209,7 +218,14 @@ func (f *webHDFSFile) Seek(offset int64, whence int) (int64, error) {
 	case io.SeekCurrent:
 		offset += f.pos
 	case io.SeekEnd:
-		offset += f.size
+		// Only a download shows where an open file ends.
+		if _, err := f.Seek(f.size, io.SeekStart); err != nil {
+			return 0, err
+		}
+		if _, err := io.Copy(io.Discard, f); err != nil {
+			return 0, err
+		}
+		offset += f.pos
 	}
 	if offset < 0 {
 		return 0, errors.New("Cannot seek to negative offset")
