@@ -190,18 +190,25 @@ func reconfigurationProtocol(isNameNode bool) string {
 	return hdfspb.ClientDatanodeProtocol
 }
 
-// fetchReplicaVisibleLength asks a DataNode for the visible length of its replica.
+// fetchReplicaVisibleLength is like ReplicaVisibleLength, but gives up on a silent DataNode.
 func (c *Client) fetchReplicaVisibleLength(ctx context.Context, loc dfs.ReplicaLoc, b *dfs.LocatedBlock) (int64, error) {
 	w := c.startReadWatchdog(ctx, true, loc)
 	defer w.stop()
+	length, err := c.Admin().ReplicaVisibleLength(w.ctx, loc.Node.DataNodeID, b)
+	return length, w.explain(err)
+}
+
+// ReplicaVisibleLength returns how many bytes of a DataNode's replica of b are readable. The error
+// is of kind dfs.ReplicaNotFound if the DataNode has no current replica.
+func (a Admin) ReplicaVisibleLength(ctx context.Context, dataNode dfs.DataNodeID, b *dfs.LocatedBlock) (int64, error) {
 	var resp hdfspb.GetReplicaVisibleLengthResponse
 	req := &hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(b.PoolID, b.Block)}
-	node := c.newNodeForID(loc.Node.DataNodeID, b.Token)
-	err := node.callClientDatanodeProtocol(w.ctx, "getReplicaVisibleLength", req, &resp)
+	node := a.c.newNodeForID(dataNode, b.Token)
+	err := node.callClientDatanodeProtocol(ctx, "getReplicaVisibleLength", req, &resp)
 	if dfs.Is(err, dfs.Unavailable) {
 		err = &UnreachableError{Addr: node.addr, Err: err}
 	}
-	return int64(resp.GetLength()), w.explain(err)
+	return int64(resp.GetLength()), err
 }
 
 // newNodeForID returns a client for a DataNode's RPC server. token may be nil.

@@ -116,3 +116,22 @@ func finishAndReturnFirstError(err error, finish func() error) error {
 	}
 	return finish()
 }
+
+func TestNameNodeLearnsFlushedLengthInSecureCluster(t *testing.T) {
+	c := Start(t, Config{Datanodes: 1, HTTPPort: -1, Secure: true})
+	w, err := c.Client().Create(t.Context(), "/log", client.CreateOptions{})
+	require.NoError(t, err)
+	defer w.Close()
+	for range 2 {
+		_, err = w.Write(make([]byte, 100))
+		require.NoError(t, err)
+		require.NoError(t, w.Flush())
+	}
+
+	unknown, err := c.NameNode().LogFlushedLengths(t.Context(), &protocol.Caller{User: c.User()}, "/")
+	require.NoError(t, err)
+	require.Empty(t, unknown)
+	st, err := c.Client().Stat(t.Context(), "/log")
+	require.NoError(t, err)
+	require.EqualValues(t, 200, st.Length)
+}

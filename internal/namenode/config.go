@@ -44,6 +44,9 @@ type Config struct {
 	// Dial connects to a DataNode's data transfer port. If it is nil, only heartbeats show whether a
 	// DataNode is alive.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// FetchVisibleLength asks a DataNode how many bytes of its replica of b are readable.
+	// LogFlushedLengths requires it.
+	FetchVisibleLength func(ctx context.Context, node dfs.DataNodeID, b *dfs.LocatedBlock) (int64, error)
 
 	Files    FileConfig
 	Attrs    AttrConfig

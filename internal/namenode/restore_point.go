@@ -28,6 +28,7 @@ func (n *NameNode) ListRestorePoints(c *protocol.Caller) ([]protocol.RestorePoin
 }
 
 // CreateRestorePoint creates a named restore point of the whole namespace, for a superuser.
+// Open files have their logged lengths in it; see LogFlushedLengths.
 func (n *NameNode) CreateRestorePoint(ctx context.Context, c *protocol.Caller, name string) error {
 	if name == "" {
 		return dfs.Errorf(dfs.IllegalArgument, "a restore point needs a name")

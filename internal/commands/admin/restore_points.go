@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -27,18 +28,58 @@ func runRestorePointCommand(ctx context.Context, a *adminSession, args []string)
 		return errShowUsage
 	}
 	name := args[1]
+	if action == "create" {
+		return a.createRestorePoint(ctx, name)
+	}
+
 	_, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) (struct{}, error) {
-		if action == "create" {
-			return struct{}{}, c.CreateRestorePoint(ctx, name)
-		}
 		return struct{}{}, c.DeleteRestorePoint(ctx, name)
 	})
-	if err == nil && action == "create" {
-		fmt.Fprintf(a.out, "Created restore point %s. It can be read at /.points/%s\n", name, name)
-	} else if err == nil {
+	if err == nil {
 		fmt.Fprintf(a.out, "Deleted restore point %s\n", name)
 	}
 	return err
+}
+
+func (a *adminSession) createRestorePoint(ctx context.Context, name string) error {
+	incomplete, err := a.captureOpenFiles(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = callActiveNameNode(ctx, a, func(c *control.AdminClient) (struct{}, error) {
+		return struct{}{}, c.CreateRestorePoint(ctx, name)
+	})
+	if err != nil {
+		return err
+	}
+
+	if incomplete > 0 {
+		return fmt.Errorf("Restore point %s was created, but may lack flushed bytes of the files above. "+
+			"Create another once their DataNodes are back, or the files are closed.", name)
+	}
+	fmt.Fprintf(a.out, "Created restore point %s. It can be read at /.points/%s\n", name, name)
+	return nil
+}
+
+// captureOpenFiles makes the next restore point hold the flushed bytes of open files. It prints the
+// files for which it could not, and returns their number.
+func (a *adminSession) captureOpenFiles(ctx context.Context) (incomplete int, err error) {
+	unknown, err := cli.LogFlushedLengths(ctx, a.Env, a.nodes, "/")
+	if errors.Is(err, errors.ErrUnsupported) {
+		if _, err := a.fetchRestorePoints(ctx); err != nil {
+			return 0, err // it is Hadoop, or the user is not the superuser
+		}
+		var files []dfs.OpenFile
+		files, _, err = a.c.Admin().OpenFiles(ctx, 0, "/", false)
+		for _, file := range files {
+			unknown = append(unknown, control.UnknownLength{Path: file.Path, Reason: "the NameNode is older than 0.6.0"})
+		}
+	}
+
+	for _, file := range unknown {
+		fmt.Fprintf(a.Stderr, "Cannot get the length of the open file %s: %s\n", file.Path, file.Reason)
+	}
+	return len(unknown), err
 }
 
 func listRestorePoints(ctx context.Context, a *adminSession) error {
@@ -75,6 +116,18 @@ func rollBackNamespace(ctx context.Context, a *adminSession, args []string) erro
 	if err != nil {
 		return err
 	}
+
+	if !req.DryRun {
+		incomplete, err := a.captureOpenFiles(ctx)
+		if err != nil {
+			return err
+		}
+		if incomplete > 0 {
+			return errors.New("Nothing was rolled back, because an undo might lack flushed bytes of the " +
+				"files above. Start their DataNodes, or close each with: fs debug forceRecoverLease -path FILE")
+		}
+	}
+
 	r, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) (*control.RollbackReply, error) { return c.Rollback(ctx, req) })
 	if err != nil {
 		return err

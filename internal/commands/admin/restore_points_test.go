@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"io/fs"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 	"redoubt/client"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/test/long"
 )
 
 // TestRestorePointCommands checks the commands and output for creating a restore point and rolling
@@ -57,4 +59,60 @@ func TestRestorePointCommands(t *testing.T) {
 			undo = strings.TrimSpace(name)
 		}
 	}
+}
+
+// startClusterWithOpenLog returns a cluster, and functions that sync a record to its open file /log
+// and that run dfsadmin.
+func startClusterWithOpenLog(t *testing.T) (*minicluster.Cluster, func(string), func(string) (int, string)) {
+	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1})
+	w, err := c.Client().Create(t.Context(), "/log", client.CreateOptions{})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = w.Abort() })
+
+	syncRecord := func(record string) {
+		_, err := w.Write([]byte(record))
+		require.NoError(t, err)
+		require.NoError(t, w.Sync(false))
+	}
+	dfsadmin := func(line string) (int, string) {
+		var out bytes.Buffer
+		e := &cli.Env{Stdout: &out, Stderr: &out, User: c.User(), Dir: "/"}
+		code := DFSAdmin(t.Context(), e, strings.Fields("-fs "+c.URI()+" "+line))
+		return code, out.String()
+	}
+	return c, syncRecord, dfsadmin
+}
+
+func TestRestorePointAndUndoHoldSyncedBytesOfOpenFile(t *testing.T) {
+	c, syncRecord, dfsadmin := startClusterWithOpenLog(t)
+	syncRecord("a")
+	syncRecord("b")
+	code, out := dfsadmin("-restorePoint create p")
+	require.Zero(t, code, out)
+	syncRecord("c")
+	code, out = dfsadmin("-rollback p")
+	require.Zero(t, code, out)
+
+	_, undo, _ := strings.Cut(strings.TrimSpace(out), "dfsadmin -rollback ")
+	for point, want := range map[string]string{"p": "ab", undo: "abc"} {
+		got, err := fs.ReadFile(c.FS(), ".points/"+point+"/log")
+		require.NoError(t, err)
+		require.Equal(t, want, string(got))
+	}
+}
+
+func TestRestorePointAndRollbackNameOpenFileOfUnknownLength(t *testing.T) {
+	long.SkipUnlessEnabled(t)
+	t.Parallel()
+	c, syncRecord, dfsadmin := startClusterWithOpenLog(t)
+	syncRecord("a")
+	c.DataNodeHandle(0).Kill()
+
+	code, out := dfsadmin("-restorePoint create p")
+	require.NotZero(t, code)
+	require.Regexp(t, "(?s)open file /log: .*p was created, but", out)
+
+	code, out = dfsadmin("-rollback p")
+	require.NotZero(t, code)
+	require.Regexp(t, "(?s)open file /log: .*Nothing was rolled back", out)
 }

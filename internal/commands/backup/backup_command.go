@@ -221,6 +221,9 @@ func (c *backupCommand) createBackup(ctx context.Context) error {
 		return err
 	}
 	b.setRestorePoint = newRestorePointSetter(c.e, nodes)
+	b.logFlushedLengths = func(ctx context.Context) ([]control.UnknownLength, error) {
+		return cli.LogFlushedLengths(ctx, c.e, nodes, c.path)
+	}
 	err = b.run(ctx)
 	c.meter.Close()
 	if err != nil {
@@ -237,8 +240,14 @@ func (c *backupCommand) createBackup(ctx context.Context) error {
 		cli.FormatBinarySize(b.blobs.bytes.Load(), "B", 1),
 		time.Since(begun).Seconds(),
 	)
+
+	for _, file := range b.meta.Incomplete {
+		c.warnf("%s was open, and its copy may lack flushed bytes; back it up again once it is closed", file)
+	}
 	if b.meta.Missing > 0 {
 		c.warnf("%d files could not be read and are not in the backup", b.meta.Missing)
+	}
+	if b.meta.Missing > 0 || len(b.meta.Incomplete) > 0 {
 		return errReported
 	}
 	return nil
@@ -299,6 +308,9 @@ func (c *backupCommand) listBackupsOrFiles(ctx context.Context) error {
 		missing := ""
 		if p.Missing > 0 {
 			missing = fmt.Sprintf(", without %d files that could not be read", p.Missing)
+		}
+		if len(p.Incomplete) > 0 {
+			missing += fmt.Sprintf(", with %d open files that may be incomplete", len(p.Incomplete))
 		}
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s%s%s\n", name, p.Files, cli.FormatBinarySize(p.Bytes, "B", 1), p.Source, p.Path, missing)
 	}

@@ -18,6 +18,7 @@ import (
 	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/wire/control"
 )
 
 // unfinishedDir is the directory of the backup in progress.
@@ -33,6 +34,8 @@ type backupCreator struct {
 	// setRestorePoint creates or deletes a restore point, a snapshot of the whole file system. It
 	// is nil if restore points are not supported.
 	setRestorePoint func(ctx context.Context, name string, create bool) error
+	// logFlushedLengths is cli.LogFlushedLengths for the source.
+	logFlushedLengths func(ctx context.Context) ([]control.UnknownLength, error)
 
 	workers int
 	logf    func(format string, args ...any)
@@ -61,6 +64,8 @@ func newBackupCreator(c *client.Client, s store, request backupMetadata, maxPart
 		workers:  1,
 		blobs:    b,
 		manifest: &manifestWriter{blobs: b, partEntries: maxPartEntries, partBytes: maxPartBytes, lastPublished: time.Now()},
+
+		logFlushedLengths: func(context.Context) ([]control.UnknownLength, error) { return nil, errors.ErrUnsupported },
 	}
 }
 
@@ -151,6 +156,9 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 	b.meta.Format, b.meta.Taken = formatVersion, time.Now().UTC().Truncate(time.Second)
 	if b.request.ReadOnlyPath == "" {
 		b.meta.Snapshot = b.snapshotPrefix + b.meta.Taken.Format(backupNameLayout) + "-" + strings.ToLower(rand.Text()[:6])
+		if b.meta.Incomplete, err = b.captureOpenFiles(ctx); err != nil {
+			return b.wrapSnapshotError(err)
+		}
 		usePoint, err := b.prepareSource(ctx)
 		if err != nil {
 			return b.wrapSnapshotError(err)

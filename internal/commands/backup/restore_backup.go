@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -136,6 +137,10 @@ func (r *restorer) restoreFile(ctx context.Context, e *manifestEntry, dest strin
 	if e.Sum == sumMissing {
 		return errors.New("it could not be read when the backup was made")
 	}
+	if slices.Contains(r.p.Incomplete, e.Path) {
+		r.logf("%s was open when the backup was made, and may lack flushed bytes", e.Path)
+	}
+
 	st, err := r.c.Stat(ctx, dest)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

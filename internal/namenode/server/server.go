@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"redoubt/client"
 	"redoubt/dfs"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/external"
@@ -152,6 +153,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		cfg.Dial = hadooprpc.DialTCP
 	}
 	cfg.NameNode.Dial = cfg.Dial
+	cfg.NameNode.FetchVisibleLength = cfg.fetchVisibleLength
 	if err := cmp.Or(cfg.validateSecuritySettings(), cfg.validateExternalListener()); err != nil {
 		return nil, err
 	}
@@ -197,6 +199,19 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, errors.Join(err, s.close())
 	}
 	return s, nil
+}
+
+// fetchVisibleLength asks a DataNode for the length of a replica, as a client would.
+func (c *Config) fetchVisibleLength(ctx context.Context, dataNode dfs.DataNodeID, b *dfs.LocatedBlock) (int64, error) {
+	reader, err := client.Open(client.Config{
+		NameNodes: []string{c.NameNode.ClientAddress}, // never dialed
+		User:      c.NameNode.Superuser, Dial: c.Dial, Security: c.Security.ClientSecurity(),
+	})
+	if err != nil {
+		return 0, err
+	}
+	defer reader.Close()
+	return reader.Admin().ReplicaVisibleLength(ctx, dataNode, b)
 }
 
 // bindPorts listens on the RPC ports and, if configured, the HTTP ports.

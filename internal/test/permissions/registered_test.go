@@ -55,7 +55,7 @@ var rpcPermissions = map[string]methodsByPermission{
 	control.AdminProtocol: {
 		hadooprpc.AnyUser: "warnings status webPort members",
 		hadooprpc.Superuser: "setPublicAddress removeMember rejoin listRestorePoints createRestorePoint deleteRestorePoint rollback " +
-			"forceLeaseRecovery listUnprovenBlocks acceptBlockLength",
+			"logFlushedLengths forceLeaseRecovery listUnprovenBlocks acceptBlockLength",
 	},
 	control.NameNodeProtocol: {
 		hadooprpc.DataNodes: "handshake register heartbeat blockReport incrementalReport badBlocks commitBlockSync reportParityResult " +

@@ -73,6 +73,12 @@ type ListRestorePointsReply struct {
 // delete.
 type RestorePointRequest struct{ Name string }
 
+// FlushedLengthsReply lists the open files whose flushed length the NameNode could not log.
+type FlushedLengthsReply struct{ Unknown []UnknownLength }
+
+// UnknownLength names an open file whose flushed length is unknown, and says why.
+type UnknownLength struct{ Path, Reason string }
+
 // RollbackRequest rolls the namespace back to a saved state (a restore point). The target is the
 // point called Name, or else the latest one at or before TxID or Time.
 type RollbackRequest struct {
@@ -99,6 +105,7 @@ type RollbackReply struct {
 type Points interface {
 	ListRestorePoints(c *protocol.Caller) ([]protocol.RestorePoint, error)
 	RestorePointBytes() int64
+	LogFlushedLengths(ctx context.Context, c *protocol.Caller, path string) ([]UnknownLength, error)
 	CreateRestorePoint(ctx context.Context, c *protocol.Caller, name string) error
 	DeleteRestorePoint(ctx context.Context, c *protocol.Caller, name string) error
 	Rollback(ctx context.Context, c *protocol.Caller, req *RollbackRequest) (*RollbackReply, error)
@@ -152,6 +159,10 @@ func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, ports AdminPorts) {
 			list, err := nn.ListRestorePoints(callerFrom(ctx))
 			return &ListRestorePointsReply{list, nn.RestorePointBytes()}, err
 		}).AuditedAs("listPoints"),
+		"logFlushedLengths": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *PathRequest) (*FlushedLengthsReply, error) {
+			unknown, err := nn.LogFlushedLengths(ctx, callerFrom(ctx), r.Path)
+			return &FlushedLengthsReply{unknown}, err
+		}),
 		"createRestorePoint": newMethod(hadooprpc.Superuser, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
 			return nn.CreateRestorePoint(ctx, callerFrom(ctx), r.Name)
 		})),
@@ -241,6 +252,16 @@ func (c *AdminClient) RemoveMember(ctx context.Context, name string) error {
 // ListRestorePoints returns the restore points, oldest first.
 func (c *AdminClient) ListRestorePoints(ctx context.Context) (*ListRestorePointsReply, error) {
 	return callRPC[ListRestorePointsReply](ctx, c.client, "listRestorePoints", &ListRestorePointsRequest{})
+}
+
+// LogFlushedLengths logs the lengths of the open files below path, so that the next snapshot or
+// restore point holds their flushed bytes. It returns the files for which that has failed.
+func (c *AdminClient) LogFlushedLengths(ctx context.Context, path string) ([]UnknownLength, error) {
+	reply, err := callRPC[FlushedLengthsReply](ctx, c.client, "logFlushedLengths", &PathRequest{path})
+	if err != nil {
+		return nil, err
+	}
+	return reply.Unknown, nil
 }
 
 // CreateRestorePoint creates a restore point of the whole namespace.

@@ -1,0 +1,64 @@
+package backup
+
+import (
+	"bytes"
+	"io/fs"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/client"
+	"redoubt/internal/commands/cli"
+)
+
+// openLog creates a file that stays open, and returns a function that appends a synced record.
+func (c *testCluster) openLog(t *testing.T, name string) func(record string) {
+	w, err := c.c.Create(t.Context(), name, client.CreateOptions{})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = w.Abort() })
+	return func(record string) {
+		_, err := w.Write([]byte(record))
+		require.NoError(t, err)
+		require.NoError(t, w.Sync(false))
+	}
+}
+
+func TestBackupHoldsSyncedBytesOfOpenFile(t *testing.T) {
+	c := newTestCluster(t)
+	appendRecord := c.openLog(t, "/app/log")
+	appendRecord("0")
+
+	synced := "0"
+	for _, record := range []string{"restore point", "again", "snapshot", "snapshot diff"} {
+		if record == "snapshot" {
+			require.NoError(t, c.c.Admin().AllowSnapshot(t.Context(), "/app"))
+		}
+		appendRecord(record)
+		synced += record
+
+		c.mustRunBackup(t, "create", "--path", "/app", c.dir)
+		c.mustRunBackup(t, "restore", "--to", "/restored", "--overwrite", c.dir)
+		restored, err := fs.ReadFile(c.FS(), "restored/log")
+		require.NoError(t, err)
+		require.Equal(t, synced, string(restored))
+	}
+}
+
+// An ordinary user's backup takes the same path as one of Hadoop.
+func TestBackupNamesOpenFilesThatItCannotCapture(t *testing.T) {
+	c := newTestCluster(t)
+	c.openLog(t, "/app/logs/open")("record")
+	c.writeFile(t, "/app/logs/finished", "record")
+	require.NoError(t, c.c.Admin().AllowSnapshot(t.Context(), "/app"))
+	require.NoError(t, c.c.SetOwner(t.Context(), "/app", "app-owner", ""))
+
+	var out bytes.Buffer
+	env := &cli.Env{Stdout: &out, Stderr: &out, User: "app-owner", Dir: "/"}
+	require.Equal(t, 1, Run(t.Context(), env, []string{"-fs", c.URI(), "create", "--path", "/app", c.dir}))
+	require.Contains(t, out.String(), "/app/logs/open was open")
+	require.NotContains(t, out.String(), "finished")
+
+	require.Contains(t, c.mustRunBackup(t, "list", c.dir), "1 open files that may be incomplete")
+	_, _, warnings := c.runBackup(t, "restore", "--to", "/restored", c.dir)
+	require.Contains(t, warnings, "/app/logs/open was open")
+}
