@@ -354,9 +354,18 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 			return nil, nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only %d DataNode(s) left, but "+
 				"dfs.namenode.replication.min is %d. Start the DataNodes that are down.", req.Old, len(pipeline), least)
 		}
+
+		updated := n.removePaddingLocked(stored.File, req.New)
+		if open, _ := n.ns.LookupOpenFile(stored.File); updated.Length < open.BindingLength {
+			return nil, nil, dfs.Errorf(dfs.Other, "Update %s (size=%d) to a smaller size block %s (size=%d)",
+				stored.Block, stored.Length, updated, updated.Length)
+		}
+		// LogFlushedLengths can log bytes whose acknowledgment never reached the writer, which is
+		// about to resend them.
+		updated.Length = max(updated.Length, stored.Length)
 		return &op.UpdateBlocks{Head: r.newAtMostOnceOpHeader(0), File: stored.File, Holder: req.Holder,
 			Action: op.BlockPipeline, Old: resolveWriterGenStamp(req.Old, stored.Block),
-			Block: n.removePaddingLocked(stored.File, req.New), Pipeline: pipeline}, nil, nil
+			Block: updated, Pipeline: pipeline}, nil, nil
 	})
 	if err != nil || r.cached {
 		return err

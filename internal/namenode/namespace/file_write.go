@@ -241,8 +241,12 @@ func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, blockRef uint3
 			return 0, 0, dfs.Errorf(dfs.Other, "Update %s but the new block %s does not have a larger generation stamp than the last block %s",
 				have.ToDFSBlock(), o.Block, have.ToDFSBlock())
 		}
-		if o.Block.Length < have.Size() || o.Old != 0 && uint64(o.Old) != have.GenStamp() {
-			return 0, 0, dfs.Errorf(dfs.Other, "Update %s (size=%d) to a smaller size block %s (size=%d)",
+		if o.Old != 0 && uint64(o.Old) != have.GenStamp() {
+			return 0, 0, dfs.Errorf(dfs.Other, "Update %s but the writer expects generation stamp %d",
+				have.ToDFSBlock(), o.Old)
+		}
+		if o.Block.Length < have.Size() { // a length was logged after the NameNode had prepared o
+			return 0, 0, dfs.Errorf(dfs.Conflict, "Update %s (size=%d) to a smaller size block %s (size=%d)",
 				have.ToDFSBlock(), have.Size(), o.Block, o.Block.Length)
 		}
 		if uint64(o.Block.GenStamp) >= s.tree.Counters().NextGenStamp {
