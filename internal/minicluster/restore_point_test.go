@@ -118,7 +118,7 @@ func finishAndReturnFirstError(err error, finish func() error) error {
 }
 
 func TestNameNodeLearnsFlushedLengthInSecureCluster(t *testing.T) {
-	c := Start(t, Config{Datanodes: 1, HTTPPort: -1, Secure: true})
+	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1, Secure: true})
 	w, err := c.Client().Create(t.Context(), "/log", client.CreateOptions{})
 	require.NoError(t, err)
 	defer w.Close()
