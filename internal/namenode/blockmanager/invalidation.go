@@ -185,7 +185,14 @@ func (m *Manager) confirmDeletion(n *node, id dfs.BlockID) (dfs.Block, bool) {
 		m.requeueDeletion(id, sl) // it may turn out to be healthy
 		return dfs.Block{}, false
 	}
-	switch s.CheckDeletion(b, r) {
+
+	safety := s.CheckDeletion(b, r)
+	isInContact := func(v *planner.Volume) bool { return !m.cluster.IsOutOfContact(v.Node) }
+	if r.State == planner.Excess && s.Tolerance() == 0 && !slices.ContainsFunc(b.LiveVolumes(), isInContact) {
+		// Readers are not sent to an excess replica, so choose again instead of waiting.
+		safety = planner.Unsafe
+	}
+	switch safety {
 	case planner.Safe:
 		*sl |= slotSent
 		if r.State.IsCorrupt() {

@@ -60,6 +60,23 @@ func TestExcessReplicaIsKeptAfterAnotherIsLost(t *testing.T) {
 	}
 }
 
+// The NameNode has yet to notice the failure when it chooses the replica to keep.
+func TestLoweringReplicationKeepsReplicaOnRunningDataNode(t *testing.T) {
+	for failed := range 3 {
+		w := newCluster(t, 3)
+		b := w.createBlock(3)
+		w.nodes[failed].up = false
+		w.setReplication(b.ID, 1)
+		w.advanceTime(21 * time.Second)
+
+		kept := w.blockLocationUUIDs(b.ID)
+		require.Len(t, kept, 1)
+		require.NotEqual(t, w.nodes[failed].reg.Node.UUID, kept[0])
+		require.Contains(t, w.nodesWithReplica(b), w.nodeByUUID(kept[0]))
+		w.checkInvariants()
+	}
+}
+
 func TestQueuedDeletionSparesBlockThatRollbackRestored(t *testing.T) {
 	for _, c := range []struct {
 		state     protocol.BlockState
@@ -83,7 +100,10 @@ func (tc *testCluster) createExcessReplica() (b dfs.Block, excess *fakeDataNode)
 	b = tc.createBlockOn(tc.nodes[:2]...)
 	tc.setReplication(b.ID, 1)
 	retained := tc.nodeByUUID(tc.blockLocationUUIDs(b.ID)[0])
-	return b, tc.nodes[1-slices.Index(tc.nodes, retained)]
+	excess = tc.nodes[1-slices.Index(tc.nodes, retained)]
+	require.Empty(tc.t, tc.sendHeartbeat(excess))
+	require.True(tc.t, tc.receivesCommand(retained, protocol.CmdVerify))
+	return b, excess
 }
 
 func TestDeletionIsCheckedAgainWhenItIsSent(t *testing.T) {
@@ -138,8 +158,8 @@ func TestNothingIsDeletedDuringTheStartupDelay(t *testing.T) {
 
 func TestDeposedLeaderCountsTheReplicaThatItFailedToDelete(t *testing.T) {
 	w := newCluster(t, 2)
-	w.ignoreCommands = true
 	b, excess := w.createExcessReplica()
+	w.ignoreCommands = true
 	c := requireSingleCommand(t, w.sendHeartbeat(excess), protocol.CmdInvalidate)
 	w.m.ProcessCommandResults(w.now, excess.reg.Node.UUID, []protocol.CommandResult{{ID: c.ID, Err: "failed"}})
 	w.m.SetStandby(w.now, true)

@@ -226,10 +226,10 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 	for _, v := range plan.Restore {
 		m.cancelInvalidation(b.ID, m.replicas.findReplicaSlot(r, m.registry.storageOf(v).num))
 	}
+	if s.Tolerance() == 0 {
+		m.requireVerificationOfLoneReplica(b, r, plan.Delete)
+	}
 	for _, v := range plan.Delete {
-		if s.Tolerance() == 0 {
-			m.requireVerificationOfLoneReplica(b, r, v)
-		}
 		m.markReplicaExcess(b.ID, m.replicas.findReplicaSlot(r, m.registry.storageOf(v).num))
 	}
 	if plan.ShrinkGroup {

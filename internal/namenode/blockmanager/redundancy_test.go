@@ -132,8 +132,11 @@ func TestDeletionAfterNameNodePauseWaitsForHeartbeats(t *testing.T) {
 	w.now = w.now.Add(time.Hour)
 	w.tickUntilIdle()
 	require.False(t, w.receivesCommand(excess, protocol.CmdInvalidate))
-	w.sendHeartbeat(kept)
-	require.True(t, w.receivesCommand(excess, protocol.CmdInvalidate))
+
+	// The DataNode that has been heard from keeps its replica instead.
+	require.False(t, w.receivesCommand(kept, protocol.CmdInvalidate))
+	require.True(t, w.receivesCommand(excess, protocol.CmdVerify))
+	require.True(t, w.receivesCommand(kept, protocol.CmdInvalidate))
 }
 
 func TestNewNodeReplacesOldAtSameAddress(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 //   - Another replica is about to be deleted as excess or stale, and this one is known only from a
 //     full block report. It may have become corrupt while its DataNode was down.
 //   - A corrupt replica is about to be deleted, and no other has been verified since it was found.
-//   - A stale replica is about to be deleted, and this is the only live one.
+//   - A stale or excess replica is about to be deleted, and this is the only live one to remain.
 //   - The replica is marked as corrupt, but a later block report does not say so.
 
 // Limits on pending replica verifications per DataNode. Verifications before a deletion get the
@@ -145,12 +145,20 @@ func (m *Manager) hasFullRedundancy(id dfs.BlockID) bool {
 	return b != nil && s.IsHealthy() && b.Count(planner.Live) >= max(b.Replication, 2-s.Tolerance())
 }
 
-// requireVerificationOfLoneReplica makes the deletion of a stale replica on v wait until b's only
-// live replica has been verified again. It does nothing for other deletions.
-func (m *Manager) requireVerificationOfLoneReplica(b *planner.Block, r *blockRecord, v *planner.Volume) {
-	isStale := func(replica planner.Replica) bool { return replica.Volume == v && replica.Stale }
-	if b.Count(planner.Live) == 1 && slices.ContainsFunc(b.Replicas, isStale) {
-		*m.replicas.findReplicaSlot(r, m.registry.storageOf(b.LiveVolumes()[0]).num) &^= slotVerified
+// requireVerificationOfLoneReplica makes the deletion of b's stale or excess replicas on the chosen
+// volumes wait for a new verification, if only one live replica remains. That one may be corrupt,
+// or its DataNode may have failed since its last heartbeat.
+func (m *Manager) requireVerificationOfLoneReplica(b *planner.Block, r *blockRecord, chosen []*planner.Volume) {
+	isChosen := func(v *planner.Volume) bool { return slices.Contains(chosen, v) }
+	deletesIntactData := slices.ContainsFunc(b.Replicas, func(replica planner.Replica) bool {
+		return isChosen(replica.Volume) && (replica.Stale || replica.State == planner.Live)
+	})
+	if !deletesIntactData {
+		return
+	}
+
+	if kept := slices.DeleteFunc(b.LiveVolumes(), isChosen); len(kept) == 1 {
+		*m.replicas.findReplicaSlot(r, m.registry.storageOf(kept[0]).num) &^= slotVerified
 	}
 }
 

@@ -126,8 +126,9 @@ const (
 	weightSurplusType  = 512  // the storage policy does not need the replica's storage type
 	weightHinted       = 256  // a balancer has copied the replica elsewhere
 	weightStaleNode    = 128
-	weightRackNeighbor = 4 // per other block of the stripe whose only replica is on the same rack
-	weightUnverifiable = 2 // the replica is unverified, and its DataNode cannot verify it
+	weightOutOfContact = 64 // the DataNode may be down, even if it is not stale yet
+	weightRackNeighbor = 4  // per other block of the stripe whose only replica is on the same rack
+	weightUnverifiable = 2  // the replica is unverified, and its DataNode cannot verify it
 )
 
 // deletionScore rates replica r of b, given the volumes of the live replicas and those of an
@@ -144,6 +145,9 @@ func (s *Stripe) deletionScore(b *Block, r Replica, live, surplus []*Volume) (sc
 	}
 	if s.Cluster.VolumeHealth(r.Volume) >= Stale {
 		score += weightStaleNode
+	}
+	if s.Cluster.IsOutOfContact(r.Node) {
+		score += weightOutOfContact
 	}
 	isNeighbor := func(o Replica) bool { return o.State == Live && o.Node.Rack == r.Node.Rack }
 	score += weightRackNeighbor * float64(s.CountBlocks(func(o *Block) bool {
