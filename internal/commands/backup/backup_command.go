@@ -247,6 +247,11 @@ func (c *backupCommand) createBackup(ctx context.Context) error {
 	if b.meta.Missing > 0 {
 		c.warnf("%d files could not be read and are not in the backup", b.meta.Missing)
 	}
+	if b.isResumed && c.frozen == "" {
+		// The resumed backup lacks what has been written since the interrupted command began.
+		c.warnf("creating another backup, of the current state")
+		return c.createBackup(ctx)
+	}
 	if b.meta.Missing > 0 || len(b.meta.Incomplete) > 0 {
 		return errReported
 	}

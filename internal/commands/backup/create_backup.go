@@ -47,6 +47,7 @@ type backupCreator struct {
 	tree           *sourceTree
 	blobs          *blobStore
 	manifest       *manifestWriter
+	isResumed      bool          // an earlier run began the backup
 	resumeAfter    string        // when resuming, the last path already backed up
 	previous       *storedBackup // newest finished backup of the same directory, or nil
 	previousInodes inodeIndex
@@ -225,6 +226,7 @@ func (b *backupCreator) prepareSource(ctx context.Context) (usePoint bool, err e
 // resume continues an interrupted backup: it loads the manifest files written so far and removes
 // leftover temporary files.
 func (b *backupCreator) resume(ctx context.Context) error {
+	b.isResumed = true
 	b.meta.Files = 0
 	b.meta.Directories = 0
 	b.meta.Bytes = 0

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -77,4 +78,42 @@ func overwriteWithZeros(t *testing.T, ctx context.Context, s store, name string)
 	_, err = io.Copy(f, bytes.NewReader(make([]byte, 200)))
 	require.NoError(t, err)
 	require.NoError(t, f.Close())
+}
+
+// interruptingStore cancels a backup when it starts to copy a file.
+type interruptingStore struct {
+	store
+	interrupt context.CancelFunc
+}
+
+func (s interruptingStore) create(context.Context, string) (writableFile, error) {
+	s.interrupt()
+	return nil, context.Canceled
+}
+
+func TestRunAfterInterruptionSavesCurrentState(t *testing.T) {
+	c, dir := newTestCluster(t), t.TempDir()
+	c.writeFile(t, "/data/first", "1")
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	s := interruptingStore{&localStore{vfs.OS(), filepath.ToSlash(dir)}, interrupt}
+	b := newBackupCreator(c.Client(), s, backupMetadata{Path: "/data"}, 100, 1<<20)
+	require.ErrorIs(t, b.run(ctx), context.Canceled)
+
+	c.writeFile(t, "/data/later", "2")
+	c.mustRunBackup(t, "create", "--path", "/data", dir)
+	require.Contains(t, c.mustRunBackup(t, "restore", "--path", "/data", "--to", "/restored", dir), "2 files restored")
+}
+
+func TestWalkResumesAfterTopDirectory(t *testing.T) {
+	c := newTestCluster(t)
+	c.writeFile(t, "/data/first", "1")
+
+	var visited []string
+	tree := &sourceTree{c: c.Client(), root: "/data", path: "/data"}
+	require.NoError(t, tree.walk(t.Context(), "/data", func(e *walkEntry) error {
+		visited = append(visited, e.Path)
+		return nil
+	}))
+	require.Equal(t, []string{"/data/first"}, visited)
 }

@@ -52,7 +52,7 @@ func (t *sourceTree) walk(ctx context.Context, resumeAfter string, f func(*walkE
 		return fmt.Errorf("%s is not a directory", t.path)
 	}
 	rest, err := dfs.PathComponents(strings.TrimPrefix(resumeAfter, strings.TrimSuffix(t.path, "/")))
-	if resumeAfter == "" {
+	if resumeAfter == "" || resumeAfter == t.path {
 		rest, err = nil, nil
 	}
 	if err != nil {
