@@ -60,14 +60,29 @@ var moveFromLocalCommand = &command{
 	name: "moveFromLocal", args: "[-f] [-p] [-l] [-d] <localsrc> ... <dst>",
 	help: "Like -put, and removes each local source when it is copied.",
 	run: func(ctx context.Context, sh *shell, args []string) error {
-		return runPutWithCallback(ctx, sh, args, func(src *pathItem) error {
-			ok, err := src.fs.remove(ctx, src.path, false)
-			if err == nil && !ok {
-				err = newPathIOError("remove", src.String())
-			}
-			return err
-		})
+		return runPutWithCallback(ctx, sh, args, func(src *pathItem) error { return removeMovedSource(ctx, src) })
 	},
+}
+
+// removeMovedSource removes a local source that has been copied. It keeps a file that has changed
+// meanwhile, such as a log, because the copy may lack its latest bytes.
+func removeMovedSource(ctx context.Context, src *pathItem) error {
+	if isRegularFile(src.path) {
+		now, err := src.fs.stat(ctx, src.path)
+		if err != nil {
+			return err
+		}
+		if now.Length != src.stat.Length || now.ModTime != src.stat.ModTime {
+			const reason = "Not removed, because it changed during the copy: stop its writer, and move it again with -f"
+			return &pathError{path: src.String(), reason: reason}
+		}
+	}
+
+	ok, err := src.fs.remove(ctx, src.path, false)
+	if err == nil && !ok {
+		err = newPathIOError("remove", src.String())
+	}
+	return err
 }
 
 func runPut(ctx context.Context, sh *shell, args []string) error {
@@ -287,6 +302,12 @@ func (c *copier) runAfterCopyHook(src *pathItem, err error) error {
 
 // copyFile copies a file. It sets the attributes last, since they may make the copy read-only.
 func (c *copier) copyFile(ctx context.Context, src, target *pathItem) (err error) {
+	isOwnTarget := src.fs == target.fs && src.path == target.path
+	destroysSource := c.overwrite && (c.direct || c.afterCopy != nil)
+	if isOwnTarget && destroysSource {
+		return &pathError{path: src.String(), target: target.qualifiedPath(), reason: "are identical"}
+	}
+
 	raw, err := isReservedRawCopy(src, target)
 	if err != nil {
 		return err

@@ -93,6 +93,9 @@ func (d *distcp) copyFileIfNeeded(ctx context.Context, t *fileTransfer, limiter 
 func (d *distcp) copyUnlessCurrent(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) (isKept bool, err error) {
 	mayKeep := t.dst.stat != nil && !d.o.overwrite && !d.target.isFile()
 	if mayKeep && !d.o.update {
+		if d.o.direct && t.dst.stat.Length < t.src.stat.Length {
+			return false, errors.New("the target is shorter, as after an interrupted copy with -direct; -update replaces it")
+		}
 		return true, nil
 	}
 

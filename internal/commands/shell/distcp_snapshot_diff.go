@@ -134,7 +134,11 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 	}
 	d.roots = []string{snapshotRoot.path, d.target.path}
 	plan := planSyncFromSnapshotDiff(changes, d.o.diff.reverse, func(rel string) bool { return rel != diffTempDir && !d.matchesExclusionFilter("/"+rel) })
-	if len(plan.moves)+len(plan.modified)+len(plan.created) > 0 || temp.stat != nil {
+	mayHaveGrown, err := d.haveStartSnapshotsDiverged(ctx, src)
+	if err != nil {
+		return nil, err
+	}
+	if len(plan.moves)+len(plan.modified)+len(plan.created) > 0 || mayHaveGrown || temp.stat != nil {
 		d.temp = temp
 	}
 	if err := d.replayRenamesAndDeletes(ctx, plan.moves, since); err != nil {
@@ -144,6 +148,14 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 		d.sh.warn("an earlier -diff was interrupted, so everything is compared")
 		d.o.deleteMissing = true
 		return []copyPair{{snapshotRoot, d.target}}, nil
+	}
+
+	if mayHaveGrown {
+		if err := plan.addGrownFiles(ctx, copyPair{snapshotRoot, d.target}, ""); err != nil {
+			return nil, err
+		}
+		slices.Sort(plan.modified)
+		plan.modified = slices.Compact(plan.modified)
 	}
 
 	var pairs []copyPair
@@ -173,6 +185,60 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 		}
 	}
 	return pairs, nil
+}
+
+// haveStartSnapshotsDiverged reports whether the first snapshot of -diff has different sizes in the
+// source and the target. A file that was open keeps growing in the source's snapshot after it has
+// been copied, and no snapshot diff lists that change.
+func (d *distcp) haveStartSnapshotsDiverged(ctx context.Context, src *pathItem) (bool, error) {
+	if d.o.diff.reverse || d.o.diff.from == "" {
+		return false, nil
+	}
+
+	var sizes [2]int64
+	for i, dir := range []*pathItem{src, d.target} {
+		snapshot, err := dir.lookupRelativePath(ctx, ".snapshot/"+d.o.diff.from)
+		if err != nil {
+			return false, err
+		}
+		sum, err := snapshot.contentSummary(ctx)
+		if err != nil {
+			return false, err
+		}
+		sizes[i] = sum.Length
+	}
+	return sizes[0] != sizes[1], nil
+}
+
+// addGrownFiles marks the files below a directory as modified if they are longer than their copies.
+// rel is the directory's path relative to the snapshot root.
+func (p *diffPlan) addGrownFiles(ctx context.Context, dir copyPair, rel string) error {
+	sources, err := dir.src.listChildren(ctx)
+	if err != nil {
+		return err
+	}
+	targets, err := dir.dst.listChildren(ctx)
+	if err != nil {
+		return err
+	}
+	copies := map[string]*pathItem{}
+	for _, dst := range targets {
+		copies[baseName(dst.path)] = dst
+	}
+
+	for _, src := range sources {
+		name := baseName(src.path)
+		switch dst := copies[name]; {
+		case dst == nil: // new or excluded
+		case src.isDir() && dst.isDir():
+			if err := p.addGrownFiles(ctx, copyPair{src, dst}, path.Join(rel, name)); err != nil {
+				return err
+			}
+		case src.stat.Length > dst.stat.Length:
+			p.modified = append(p.modified, path.Join(rel, name))
+		}
+	}
+	return nil
 }
 
 // parseSnapshotName returns the snapshot name in a distcp argument. It returns "" if the argument

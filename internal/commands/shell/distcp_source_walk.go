@@ -438,7 +438,7 @@ func (d *distcp) deleteExtraneousTargets(ctx context.Context) error {
 	for _, it := range d.staleTemps {
 		_, _ = it.fs.remove(ctx, it.path, false) // ignore errors: most leftover temporary files are already gone
 	}
-	if d.fatal > 0 {
+	if d.sh.errorCount > 0 { // including the failures that -i ignores
 		if d.o.deleteMissing {
 			d.sh.warn("nothing was deleted from the target, because some files could not be copied")
 		}

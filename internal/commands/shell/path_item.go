@@ -3,6 +3,7 @@ package shell
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"slices"
 	"strings"
@@ -203,3 +204,19 @@ func sortItemsByPath(items []*pathItem) {
 }
 
 func comparePaths(a, b *pathItem) int { return compareUTF16(pathSortKey(a.path), pathSortKey(b.path)) }
+
+// isEmptyFile reports whether a file has no bytes. A listed length of 0 does not prove that,
+// because the NameNode does not know how much of an open file's last block has been written.
+func (it *pathItem) isEmptyFile(ctx context.Context) (bool, error) {
+	if it.stat.Length > 0 || isLocal(it) {
+		return it.stat.Length == 0, nil
+	}
+
+	in, err := it.fs.open(ctx, it.path, true)
+	if err != nil {
+		return false, err
+	}
+	defer in.Close()
+	length, err := in.Seek(0, io.SeekEnd)
+	return length == 0, err
+}

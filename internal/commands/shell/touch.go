@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 )
 
@@ -27,8 +28,15 @@ func runTouchz(ctx context.Context, sh *shell, args []string) error {
 			}
 		case it.isDir():
 			return newIsDirectoryError(it.String())
-		case it.stat.Length != 0:
-			return &pathError{path: it.String(), reason: "Not a zero-length file"}
+		default:
+			// Replacing a file needs no permission to read it.
+			isEmpty, err := it.isEmptyFile(ctx)
+			if err != nil && !dfs.Is(err, dfs.Permission) {
+				return err
+			}
+			if err == nil && !isEmpty {
+				return &pathError{path: it.String(), reason: "Not a zero-length file"}
+			}
 		}
 		return createEmptyFile(ctx, it)
 	})
