@@ -235,9 +235,11 @@ func (a *Array) diskUsage() (vfs.Usage, error) {
 	return vfs.Usage{Capacity: data(u.Capacity), Free: data(u.Free)}, nil
 }
 
-// Replace swaps the member disk oldDir, failed or not, for newDir, which must be empty or not
-// exist. It returns once the new disk receives writes and the rebuild would survive a restart. It
-// rejects a directory that is too small, not empty, inside another member, or in another array.
+// Replace swaps the member disk oldDir for newDir, which must be empty, not exist, or hold the failed
+// disk itself. It returns once the new disk receives writes and the rebuild would survive a restart.
+// It rejects a directory that is too small, inside another member, or in another array.
+//
+// Replacing a disk that still works gives up the redundancy until the rebuild ends; see ProbeDisk.
 func (a *Array) Replace(oldDir, newDir string) error {
 	return a.ReplaceWithMember(oldDir, Member{Dir: newDir})
 }

@@ -73,6 +73,7 @@ const (
 	RebuildStopped  EventKind = "rebuild stopped"  // an error stopped the rebuild
 	UnitRepaired    EventKind = "unit repaired"    // a corrupt stripe unit was reconstructed from parity
 	StripeCorrupt   EventKind = "stripe damaged"   // a stripe has more corrupt units than parity can repair
+	MetadataCorrupt EventKind = "metadata corrupt" // a disk's log or superblock is being rewritten
 	SpareRefused    EventKind = "spare refused"    // a spare disk is too small, not empty or broken
 )
 

@@ -386,4 +386,8 @@ func (t *dirTree) walk(dir *dirent, prefix string, visit func(name string, e *di
 	}
 }
 
+// advanceModTime records a change of the file. Each change gets another time, even if the clock is
+// coarse, because isOldUnitCurrent tells versions apart by it. The caller must hold fileState.io.
+func (n *inode) advanceModTime() { n.mod.Store(max(nowNanos(), n.mod.Load()+1)) }
+
 func nowNanos() int64 { return time.Now().UnixNano() }

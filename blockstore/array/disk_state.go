@@ -7,9 +7,8 @@ package array
 //	                            | rebuilt                         | replaced by
 //	                            +------------ Rebuilding <--------+ another directory
 //
-// A failed disk never becomes active again, because it has missed writes. Once emptied, its
-// directory can join as a new disk. The directory of a stalled disk does so by itself; see
-// rejoinStalledDisk.
+// A failed disk never becomes active again, because it has missed writes. Its directory can join
+// as a new disk; see rejoinDisk.
 type State uint8
 
 // Member disk states. The values are stored in superblocks.

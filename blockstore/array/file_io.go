@@ -122,7 +122,7 @@ func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
 // writeWithoutGapLocked writes p at an offset that is not past the end of the file. The caller must
 // hold fileState.io.
 func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off int64) (done int, err error) {
-	n.mod.Store(nowNanos())
+	n.advanceModTime()
 	state.changed = true
 	if state.small != nil {
 		if off+int64(len(p)) <= a.smallFileLimit {
@@ -263,7 +263,7 @@ func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
 	if err := state.waitForWritesLocked(); err != nil {
 		return err
 	}
-	n.mod.Store(nowNanos())
+	n.advanceModTime()
 	if size > n.size.Load() {
 		_, err := a.writeFileRangeLocked(n, state, nil, size)
 		return err

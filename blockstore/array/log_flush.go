@@ -104,8 +104,17 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	a.seq++
 	writeLogBatchHeader(b, a.id, a.seq, a.gen, batchFlush)
 	padding := min(logPadding, a.baseReserve()/4) // on a full disk, it comes out of the reserve
+	var hasBadSector atomic.Bool
 	appendBatch := func() error {
-		return a.forEachWritableDisk(func(m *memberDisk) error { return m.appendToMetadataLog(b, padding) })
+		return a.forEachWritableDisk(func(m *memberDisk) error {
+			err := m.appendToMetadataLog(b, padding)
+			if errors.Is(err, errBadSector) {
+				a.emitEvent(Event{Kind: MetadataCorrupt, Dir: m.dir, Err: err})
+				hasBadSector.Store(true)
+				return nil
+			}
+			return err
+		})
 	}
 	err := appendBatch()
 	if err != nil {
@@ -114,6 +123,9 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 			return a.checkpointUsingReserveLocked()
 		}
 		err = a.retryUsingReserveLocked(appendBatch)
+	}
+	if hasBadSector.Load() { // that disk needs a new log
+		return a.checkpointUsingReserveLocked()
 	}
 	if err != nil {
 		a.needCheckpoint = true // the records may be half written, so switch to a new log file

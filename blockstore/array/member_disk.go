@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -33,8 +32,14 @@ type memberDisk struct {
 	state      atomic.Uint32
 	firstNewID atomic.Uint64 // first file ID allocated after this disk's rebuild began
 	rebuiltID  atomic.Uint64
-	// inspectedID is the disk ID that the directory held when it was chosen; zero if it was empty.
-	inspectedID uuid
+	inspected  *dirInfo // what the directory held when it was chosen
+	returned   *dirInfo // the directory in which startup found this failed disk, if any
+
+	formerTree    atomic.Pointer[dirTree] // see loadFormerTree
+	filesToRepair []uint64                // see repairFilesAfterRebuild; only the disk's rebuild uses it
+
+	superMu sync.Mutex  // held while writing the superblock
+	super   *superblock // the superblock that the disk should hold
 
 	// logEnd is the offset at which the next batch is appended to the metadata log. It advances
 	// only when a batch is durable on all disks, so a retry overwrites a failed batch.
@@ -138,17 +143,21 @@ func (a *Array) failDisksWithChangedPaths() {
 	}
 }
 
-// checkStillMounted returns an error if the disk's superblock cannot be read. After an I/O error,
-// this shows whether the whole disk is gone or only a sector is bad.
-func (m *memberDisk) checkStillMounted() error {
+// verifySuperblock returns an error if the disk's superblock can be neither read nor repaired. After
+// an I/O error, this shows whether the whole disk is gone or only a sector is bad.
+func (a *Array) verifySuperblock(m *memberDisk) error {
 	if err := m.checkPath(); err != nil {
 		return err
 	}
-	b, err := vfs.ReadFile(m.fs, path.Join(m.dir, superblockFile), maxSuperblockSize)
-	if err != nil {
-		return err
+
+	s, isCorrupt, err := readSuperblock(m.fs, m.dir)
+	if isCorrupt && m.isWritable() {
+		if err := m.rewriteSuperblock(); err != nil {
+			return err
+		}
+		a.emitEvent(Event{Kind: MetadataCorrupt, Dir: m.dir, Err: err})
+		s, _, err = readSuperblock(m.fs, m.dir)
 	}
-	s, err := decodeSuperblock(b)
 	if err != nil {
 		return fmt.Errorf("array: %s: %w", m.dir, err)
 	}
@@ -156,6 +165,22 @@ func (m *memberDisk) checkStillMounted() error {
 		return fmt.Errorf("array: %s now holds a different disk of the array", m.dir)
 	}
 	return nil
+}
+
+// updateSuperblock makes s the disk's superblock.
+func (m *memberDisk) updateSuperblock(s *superblock) error {
+	m.superMu.Lock()
+	defer m.superMu.Unlock()
+	m.super = s
+	return writeSuperblock(m.fs, m.dir, s)
+}
+
+// rewriteSuperblock writes the disk's superblock again. It does not require Array.logMu, which
+// readers cannot take.
+func (m *memberDisk) rewriteSuperblock() error {
+	m.superMu.Lock()
+	defer m.superMu.Unlock()
+	return writeSuperblock(m.fs, m.dir, m.super)
 }
 
 // close closes the metadata log and unlocks the directory. It also waits for a concurrent call, so
@@ -298,7 +323,7 @@ func (a *Array) writeDiskTableLocked(set []*memberDisk, table []diskEntry) error
 		if !m.isWritable() {
 			continue
 		}
-		if err := writeSuperblock(m.fs, m.dir, a.newSuperblock(m, table)); err != nil {
+		if err := m.updateSuperblock(a.newSuperblock(m, table)); err != nil {
 			if err := a.markDiskFailed(m, err); err != nil {
 				return err
 			}

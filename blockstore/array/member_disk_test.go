@@ -191,15 +191,16 @@ func TestOpenWithMissingDisks(t *testing.T) {
 
 	// The missing disk comes back, but lacks a file that was written in its absence.
 	require.NoError(t, m.Rename("/x1", "/m1"))
-	c, e = withEventRecorder(configWithDisksOnOneFS(m, 4))
-	a = mustOpen(t, c)
-	require.Equal(t, []EventKind{MemberStale}, e.kinds())
-	require.Equal(t, randomBytes(2, 5000), mustReadFile(t, a, "/b"))
-	require.NoError(t, a.Close())
 	require.NoError(t, m.Rename("/m2", "/x2"))
 	steps := m.Steps()
 	requireOpenFails(t, configWithDisksOnOneFS(m, 4), ErrLost.Error(), "/m1", "/m2 is missing or empty")
 	require.Equal(t, steps, m.Steps(), "nothing was touched")
+	require.NoError(t, m.Rename("/x2", "/m2"))
+	c, e = withEventRecorder(configWithDisksOnOneFS(m, 4))
+	a = mustOpen(t, c)
+	require.Equal(t, randomBytes(2, 5000), mustReadFile(t, a, "/b"))
+	require.NoError(t, a.WaitRebuild(t.Context()))
+	require.Equal(t, []EventKind{MemberStale, RebuildStarted, RebuildFinished}, e.kinds())
 
 	// The array refuses to open with only the stale disk and one up-to-date disk.
 	m = newFSWithArrayAndOneFile(t, 3)
@@ -416,7 +417,9 @@ func TestVerifyNoticesThatADiskWasExchanged(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, a.Status().Members[1].Err, "holds a different disk")
 	changeSuperblock(t, disk, "/m1", func(s *superblock) { s.self[0]-- })
-	require.True(t, mustOpen(t, configWithSmallUnits(disk.CrashClone(vfs.Choice{}))).Status().Degraded, "the failure is durable")
+	c, events := withEventRecorder(configWithSmallUnits(disk.CrashClone(vfs.Choice{})))
+	mustOpen(t, c)
+	require.Contains(t, events.kinds(), MemberStale, "the failure is durable")
 }
 
 func TestArraySurvivesCorruptSuperblockOrLog(t *testing.T) {
@@ -434,9 +437,7 @@ func TestArraySurvivesCorruptSuperblockOrLog(t *testing.T) {
 			require.NoError(t, f.Close())
 			a := mustOpen(t, configWithDisksOnOneFS(d, 3))
 			require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"), "%s with byte %d changed", file, at)
-			if file == superblockFile {
-				require.Equal(t, Failed.String(), a.Status().Members[2].State)
-			}
+			require.False(t, a.Status().Degraded)
 		}
 	}
 }
@@ -763,8 +764,9 @@ func TestVerifyRepairsCorruptMetadataLog(t *testing.T) {
 	m.SyncAll()
 	_, err := a.Verify(t.Context())
 	require.NoError(t, err)
-	restarted := mustOpen(t, configWithDisksOnOneFS(m.CrashClone(vfs.Choice{}), 3))
-	require.False(t, restarted.Status().Degraded)
+	c, events := withEventRecorder(configWithDisksOnOneFS(m.CrashClone(vfs.Choice{}), 3))
+	require.False(t, mustOpen(t, c).Status().Degraded)
+	require.Empty(t, events.kinds())
 }
 
 func TestRebuildSucceedsOnlyIfTheNewDiskHasEverything(t *testing.T) {

@@ -260,6 +260,9 @@ func (m *memberDisk) appendToMetadataLog(b []byte, padding int64) error {
 		return io.ErrClosedPipe
 	}
 	if _, err := log.WriteAt(b, m.logEnd); err != nil {
+		if len(findBadEdgeSectors(log, m.logEnd, len(b))) > 0 {
+			return errBadSector
+		}
 		return err
 	}
 	if end := m.logEnd + int64(len(b)); end > m.logSize {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -78,6 +79,8 @@ func (a *Array) assembleFromDisks() error {
 	a.id = best.array
 	a.events.Store(best.events)
 	a.setStripeGeometry(len(best.table), best.unit)
+	dirInfos = append(dirInfos, a.inspectUnlistedDirs(best, dirInfos)...)
+	a.inferCorruptSuperblocks(best, dirInfos)
 	if err := a.matchDirsToMemberDisks(best, dirInfos); err != nil {
 		return err
 	}
@@ -104,6 +107,21 @@ func (a *Array) inspectMemberAndSpareDirs() []*dirInfo {
 		dirInfos = append(dirInfos, inspectDiskDir(a.cfg.memberDiskFileSystem(m), m, true))
 	}
 	return dirInfos
+}
+
+// inspectUnlistedDirs inspects the directories that have replaced a disk, but are not in the
+// configuration yet. It omits those that hold something else by now.
+func (a *Array) inspectUnlistedDirs(best *superblock, listed []*dirInfo) (unlisted []*dirInfo) {
+	for _, t := range best.table {
+		isListed := slices.ContainsFunc(listed, func(x *dirInfo) bool { return x.Dir == t.dir || x.diskID() == t.id })
+		if isListed || a.cfg.FS == nil {
+			continue
+		}
+		if x := inspectDiskDir(a.cfg.FS, Member{Dir: t.dir}, false); x.diskID() == t.id || x.hasCorruptSuperblock {
+			unlisted = append(unlisted, x)
+		}
+	}
+	return unlisted
 }
 
 // checkDisksFromSameArray returns an error if the directories belong to different arrays or to an
@@ -167,7 +185,7 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 	}
 	table := a.superblockDiskEntries(set)
 	for _, m := range set {
-		if err := writeSuperblock(m.fs, m.dir, a.newSuperblock(m, table)); err != nil {
+		if err := m.updateSuperblock(a.newSuperblock(m, table)); err != nil {
 			return fmt.Errorf("array: %s: %w", m.dir, err)
 		}
 	}
@@ -203,7 +221,9 @@ func (m *memberDisk) createAndLockDir() error {
 	}
 	// A disk may have been mounted since the directory was inspected.
 	now := inspectDiskDir(root, Member{Dir: m.dir}, false)
-	if now.err != nil || now.diskID() != m.inspectedID {
+	isSameDisk := now.err == nil && now.diskID() == m.inspected.diskID()
+	isStillCorrupt := now.hasCorruptSuperblock && m.inspected.hasCorruptSuperblock
+	if !isSameDisk && !isStillCorrupt {
 		return errors.Join(cmp.Or(now.err, vfs.ErrPathChanged), root.Close())
 	}
 	lock, err := vfs.LockRoot(root, path.Join(m.dir, lockFile))
@@ -233,9 +253,7 @@ func (m *memberDisk) createAndLockDir() error {
 //	assigned:  disk 0 = /disk2    disk 1 missing     disk 2 = /disk1
 func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) error {
 	byID := map[uuid]*dirInfo{}
-	listed := map[string]bool{}
 	for _, x := range dirInfos {
-		listed[x.Dir] = true
 		if x.super != nil {
 			byID[x.super.self] = x
 		}
@@ -247,10 +265,8 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 		m.firstNewID.Store(t.firstNewID)
 		m.rebuiltID.Store(t.rebuiltID)
 		x := byID[t.id]
-		if x == nil && !listed[t.dir] && a.cfg.FS != nil && t.state != Failed {
-			if y := inspectDiskDir(a.cfg.FS, Member{Dir: t.dir}, false); y.super != nil && y.super.self == t.id {
-				x = y // this directory replaced a disk, but is not in the configuration yet
-			}
+		if x == nil {
+			m.dir = choosePathOfMissingDisk(t.dir, best, dirInfos)
 		}
 		delete(byID, t.id)
 		// Complete a membership change that a crash has interrupted. Otherwise, losing the disks
@@ -260,6 +276,9 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 		}
 		if err := a.assignDirToDisk(m, x, dirInfos); err != nil {
 			return err
+		}
+		if m.hasState(Failed) {
+			m.returned = a.findReturnedDisk(m, dirInfos)
 		}
 		set = append(set, m)
 	}
@@ -277,6 +296,24 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 		}
 	}
 	return nil
+}
+
+// choosePathOfMissingDisk returns the path that names a missing disk. That is its last one, unless
+// device names have shifted and another disk is there now. Then it is the one that is left over.
+func choosePathOfMissingDisk(last string, best *superblock, dirInfos []*dirInfo) string {
+	isTaken, leftOver := false, ""
+	for _, x := range dirInfos {
+		switch {
+		case best.findDisk(x.diskID()) != nil:
+			isTaken = isTaken || x.Dir == last
+		case leftOver == "" || (x.empty && !x.spare):
+			leftOver = x.Dir
+		}
+	}
+	if isTaken {
+		return leftOver
+	}
+	return last
 }
 
 // addHotSpare registers an inspected directory as a hot spare if it is configured as one and empty.
@@ -419,12 +456,15 @@ func (a *Array) removeUnusedMetadataLogs(m *memberDisk) error {
 }
 
 // replayMostCompleteMetadataLog builds the directory tree from the disk whose log has the highest
-// sequence number. A disk without a usable log is marked as failed.
+// sequence number. A disk without any log is marked as failed. One with a corrupt log stays, since
+// startup writes a new log anyway.
 //
 // Every active disk has every acknowledged change, because a flush waits for all disks. The chosen
 // log can differ from the others only by unacknowledged changes.
 func (a *Array) replayMostCompleteMetadataLog() error {
 	var best *diskLog
+	var corrupt error
+	var highestGens [MaxMembers]uint64
 	for _, m := range a.memberDisks() { // one at a time, since each log is about as large as the tree
 		if !m.isWritable() {
 			continue
@@ -433,8 +473,12 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 		// The next metadata log file must be numbered higher than every existing one, usable or
 		// not.
 		a.gen = max(a.gen, highestGen)
+		highestGens[m.diskIndex] = highestGen
 		switch {
 		case !m.hasState(Active):
+		case err != nil && highestGen > 0 && !isOutOfResources(err):
+			a.emitEvent(Event{Kind: MetadataCorrupt, Dir: m.dir, Err: err})
+			corrupt = errors.Join(corrupt, err)
 		case err != nil:
 			if err := a.markDiskFailed(m, err); err != nil {
 				return err
@@ -444,8 +488,9 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 		}
 	}
 	if best == nil {
-		return fmt.Errorf("%w: no disk has a log: %w", ErrLost, errors.Join(a.checkAtMostOneDiskLost()))
+		return fmt.Errorf("%w: no disk has a log: %w", ErrLost, errors.Join(corrupt, a.checkAtMostOneDiskLost()))
 	}
+	a.failOutdatedDisks(best, highestGens[:])
 	t, err := best.replay()
 	if err != nil {
 		return err

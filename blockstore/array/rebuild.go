@@ -84,8 +84,8 @@ func (r *rebuilder) wait(ctx context.Context) error {
 	}
 }
 
-// resumeRebuildOrActivateSpare continues an interrupted rebuild, or replaces a missing disk with a
-// spare.
+// resumeRebuildOrActivateSpare continues an interrupted rebuild, or replaces a failed disk: with
+// itself if it has returned, and otherwise with a spare.
 func (r *rebuilder) resumeRebuildOrActivateSpare() {
 	r.a.mu.Lock()
 	r.sparesEnabled = true
@@ -102,6 +102,7 @@ func (r *rebuilder) resumeRebuildOrActivateSpare() {
 			return
 		}
 	}
+	r.a.rejoinReturnedDisk()
 	r.activateSpare()
 }
 
@@ -159,6 +160,7 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 	if r.ctx.Err() != nil {
 		return
 	}
+	r.a.nameLookups = 0 // the owner needs the paths of the files that the rebuild finds corrupt
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.startTime = time.Now()
@@ -216,6 +218,9 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 		}
 	})
 	slices.Sort(ids)
+	if err := a.flushMetadataLog(); err != nil { // or a crash could restore a file that is not listed
+		return err
+	}
 	r.mu.Lock()
 	r.status.TotalFiles, r.status.TotalBytes = r.status.Files+len(ids), total
 	r.status.Err = ""
@@ -223,14 +228,19 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 	for len(ids) > 0 {
 		done, err := r.rebuildNextFiles(m, ids[:min(len(ids), rebuildSaveFiles)])
 		ids = ids[done:]
-		if err == nil && len(ids) > 0 {
+		// Files that needed the former log must not be rebuilt again once it is removed.
+		if err == nil && (len(ids) > 0 || len(m.filesToRepair) > 0) {
 			err = a.saveRebuildProgress()
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return a.finishRebuild(m)
+	if err := a.finishRebuild(m); err != nil {
+		return err
+	}
+	a.repairFilesAfterRebuild(m)
+	return nil
 }
 
 // rebuildNextFiles rebuilds files until it has written rebuildSaveBytes or meets an error, and then
@@ -283,6 +293,9 @@ func (a *Array) finishRebuild(m *memberDisk) error {
 	if err := a.checkCanRebuild(m); err != nil {
 		return err
 	}
+	if err := m.removeFormerLog(); err != nil {
+		return a.failRebuild(m, err)
+	}
 	// Use compare-and-swap, so that a disk that has just failed is not made active.
 	m.state.CompareAndSwap(uint32(Rebuilding), uint32(Active))
 	if m.hasState(Failed) {
@@ -301,7 +314,7 @@ func (a *Array) finishRebuild(m *memberDisk) error {
 func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64, batch *unitFileBatch) error {
 	n, w := a.acquireFileReference(fileID)
 	if n == nil {
-		return nil // the file was removed concurrently
+		return a.flushMetadataLog() // the file was removed concurrently, and a crash must not restore it
 	}
 	defer func() { _ = a.dropFileReference(n, w) }() // ignore the error: the file's next sync tries again
 	if err := a.rebuildStripes(b, m, n, w, a.writtenStripeLayoutLocked); err != nil {
@@ -458,9 +471,15 @@ func (a *Array) rebuildStripeGroup(
 		}
 		a.markBadStripeUnits(input.g, n.id, r, &input.infos[r])
 		if _, err := a.reconstructStripeUnit(input.g, n.id, r, &input.infos[r], length); err != nil {
-			corrupt = true
-			a.recordCorruptStripe(n)
-			continue
+			isRecovered, err := a.recoverStripeWithOldUnit(n, state, m, input, r, v)
+			if err != nil {
+				return written, corrupt, err
+			}
+			if !isRecovered {
+				corrupt = true
+				a.recordCorruptStripe(n)
+				continue
+			}
 		}
 		input.g.fill[r], rows[r] = input.infos[r].fill, true
 		written += int64(a.stripeUnitSizeOnDisk(input.g, n.id, r, m.diskIndex))

@@ -12,6 +12,25 @@ import (
 
 var errSlotFilled = errors.New("another disk has filled the slot in the meantime")
 
+// ProbeDisk reports whether dir is an active disk that completes a write. If the write fails, so
+// does the disk: an idle array may not have noticed that it is dead.
+func (a *Array) ProbeDisk(dir string) bool {
+	for _, m := range a.memberDisks() {
+		if m.dir != dir || !m.hasState(Active) {
+			continue
+		}
+		err := a.verifySuperblock(m)
+		if err == nil {
+			err = m.rewriteSuperblock()
+		}
+		if err != nil {
+			_ = a.markDiskFailed(m, err) // fails only for a shortage of resources
+		}
+		return m.hasState(Active)
+	}
+	return false
+}
+
 // ReplaceWithMember is like Replace, but the new directory may have its own file system. It fails
 // unless all other disks are active, because the rebuild reads all of them.
 func (a *Array) ReplaceWithMember(oldDir string, replacement Member) error {
@@ -47,13 +66,16 @@ func (a *Array) ReplaceWithMember(oldDir string, replacement Member) error {
 func (a *Array) replaceMemberDisk(old *memberDisk, next Member, f vfs.FS) error {
 	x := inspectDiskDir(f, next, false)
 	switch {
+	case !old.hasState(Active) && a.canRejoinAs(x, old):
+		return a.rejoinDisk(old, x)
 	case x.err != nil:
 		return fmt.Errorf("array: %s: %w", next.Dir, x.err)
 	case x.super != nil && x.super.array != a.id:
 		return fmt.Errorf("array: %s belongs to array %v, which is another one and may need it; "+
 			"check that the right disk is mounted", next.Dir, x.super.array)
 	case x.super != nil:
-		return fmt.Errorf("array: %s belongs to array %v already; empty the directory first", next.Dir, x.super.array)
+		return fmt.Errorf("array: %s already holds disk %d of this array, which is active; check that the right disk "+
+			"is mounted, and empty the directory only if it is a leftover copy", next.Dir, x.super.diskIndex)
 	}
 	return a.joinDisk(old, x, a.checkNewDiskCapacity)
 }
@@ -143,7 +165,7 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 		return err
 	}
 	a.events.Add(1)
-	if err := writeSuperblock(m.fs, m.dir, a.newSuperblock(m, a.superblockDiskEntries(set))); err != nil {
+	if err := m.updateSuperblock(a.newSuperblock(m, a.superblockDiskEntries(set))); err != nil {
 		return err
 	}
 	a.mu.Lock()

@@ -30,7 +30,7 @@ func (a *Array) attachFileSystem(m *memberDisk, dir *dirInfo) {
 	m.stalls.SetInterruptible(true)
 	m.baseFS = dir.fs
 	m.fs = vfs.RouteToRoots(m.stalls.Watch(dir.fs))
-	m.inspectedID = dir.diskID()
+	m.inspected, m.super = dir, dir.super
 }
 
 // canContinueWithout reports whether the other disks hold all data and respond. If they don't, a
@@ -61,8 +61,6 @@ func (a *Array) restoreSpare(dir string) {
 }
 
 // rejoinStalledDisk rebuilds a stalled disk that responds again, unless a spare has replaced it.
-// Its stripe units are overwritten in place, not erased first: where another disk turns out to be
-// corrupt, they are the only copy.
 func (a *Array) rejoinStalledDisk(diskIndex int) {
 	a.mu.Lock()
 	isOpen := a.rebuild.sparesEnabled && a.rebuild.ctx.Err() == nil
@@ -78,24 +76,12 @@ func (a *Array) rejoinStalledDisk(diskIndex int) {
 	if old.stalls.Err() == nil || old.stalls.IsBlocked() || a.countMembers(Active) < a.geo.Members()-1 {
 		return
 	}
-	old.close()
 	dir := inspectDiskDir(old.baseFS, Member{Dir: old.dir}, false)
-	err := a.checkHoldsDisk(dir, old)
-	if err == nil {
-		err = a.flushMetadataLog() // only a durable deletion makes stripe units orphans
-	}
-	if err == nil {
-		err = a.joinDisk(old, dir, a.removeOrphanedStripeUnits)
+	err := errors.Join(fmt.Errorf("array: %s no longer holds disk %d", old.dir, diskIndex), dir.err)
+	if a.canRejoinAs(dir, old) {
+		err = a.rejoinDisk(old, dir)
 	}
 	if err != nil {
 		a.emitEvent(Event{Kind: RebuildStopped, Dir: old.dir, Err: err})
 	}
-}
-
-// checkHoldsDisk returns an error unless x still holds this array's disk of m's index.
-func (a *Array) checkHoldsDisk(x *dirInfo, m *memberDisk) error {
-	if x.super != nil && x.super.array == a.id && x.super.diskIndex == m.diskIndex {
-		return nil
-	}
-	return errors.Join(fmt.Errorf("array: %s no longer holds disk %d", m.dir, m.diskIndex), x.err)
 }

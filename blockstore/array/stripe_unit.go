@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"sync"
 	"syscall"
 
@@ -359,10 +358,17 @@ func (a *Array) readStripeUnitsFromDisk(n *inode, state *fileState, g *stripeGro
 		at := (m.diskIndex*a.rows + r) * int(stride)
 		p := g.buf[at : at+(to-r)*int(stride)]
 		got, err := state.readStripeUnits(a, n, m, slots, p, off)
+		// A bad sector ends a read, but must not cost the other units their redundancy.
+		if errors.Is(err, syscall.EIO) && to-r > 1 {
+			for ; r < to; r++ {
+				a.readStripeUnitsFromDisk(n, state, g, r, r+1, slotMap, m, want, infos)
+			}
+			continue
+		}
 		for i := r; i < to; i++ {
 			have := int64(got) - int64(i-r)*stride
-			if err != nil && err != io.EOF && have < stride {
-				infos[i].units[m.diskIndex] = unitInfo{state: unitBad, lacksDescriptor: isOutOfResources(err)}
+			if isOutOfResources(err) {
+				infos[i].units[m.diskIndex] = unitInfo{state: unitBad, lacksDescriptor: true}
 				continue
 			}
 			u := a.decodeStripeUnitHeader(p[int64(i-r)*stride:], have, m.diskIndex, n.id, g.first+int64(i))
@@ -470,13 +476,26 @@ func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripe
 		a.readStripes(n, state, g, row, row+1, v.slotMap, func(int, int) bool { return true }, infos)
 		a.markBadStripeUnits(g, n.id, row, x)
 	}
-	if !complete() {
-		if _, err := a.reconstructStripeUnit(g, n.id, row, x, need); err != nil {
-			if x.err = x.checkDescriptors(); x.err != nil {
-				return
-			}
-			x.err = fmt.Errorf("array: file %x: %w: %w", n.id, err, syscall.EIO)
-			a.recordCorruptStripe(n)
+	if complete() {
+		return
+	}
+
+	_, err := a.reconstructStripeUnit(g, n.id, row, x, need)
+	for _, m := range a.memberDisks() {
+		if err == nil || !m.hasState(Rebuilding) {
+			continue
 		}
+		// The disk may have returned with the missing unit. A shortage is recorded in x.
+		if isCurrent, _ := a.readOldUnit(n, state, m, g, row, *v, infos); isCurrent {
+			_, err = a.reconstructStripeUnit(g, n.id, row, x, need)
+		}
+	}
+	if err == nil {
+		return
+	}
+
+	if x.err = x.checkDescriptors(); x.err == nil {
+		x.err = fmt.Errorf("array: file %x: %w: %w", n.id, err, syscall.EIO)
+		a.recordCorruptStripe(n)
 	}
 }

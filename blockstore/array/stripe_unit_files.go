@@ -100,7 +100,7 @@ func (s *fileState) readStripeUnits(a *Array, n *inode, m *memberDisk, fileKind 
 		}
 	}
 	if err != nil && !isEOF(err) {
-		if perr := m.checkStillMounted(); perr != nil {
+		if perr := a.verifySuperblock(m); perr != nil {
 			_ = a.markDiskFailed(m, fmt.Errorf("%w (reading: %w)", perr, err))
 		}
 	}
@@ -116,7 +116,7 @@ func (s *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []
 	c.mu.Lock()
 	c.dirty[fileKind] = true
 	c.mu.Unlock()
-	_, err = f.WriteAt(p, off)
+	err = writeOverBadSectors(f, p, off)
 	if err == nil && len(p) >= minFlushHintSize {
 		_ = vfs.FlushHint(f, off, int64(len(p))) // a failed writeback hint is harmless
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"syscall"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
@@ -72,7 +73,7 @@ func decodeSuperblock(b []byte) (*superblock, error) {
 		return nil, fmt.Errorf("unsupported superblock version %d (this program reads %d)", v, superblockVersion)
 	}
 	body := b[:len(b)-4]
-	if crc32.Checksum(body, protocol.Castagnoli) != binary.BigEndian.Uint32(b[len(body):]) {
+	if !endsWithChecksum(b) {
 		return nil, errors.New("superblock checksum mismatch")
 	}
 	s := &superblock{}
@@ -81,6 +82,23 @@ func decodeSuperblock(b []byte) (*superblock, error) {
 		return nil, fmt.Errorf("superblock: %w", errDecode)
 	}
 	return s, nil
+}
+
+// endsWithChecksum reports whether b ends with the CRC32C of its other bytes.
+func endsWithChecksum(b []byte) bool {
+	end := len(b) - 4
+	return end > 0 && crc32.Checksum(b[:end], protocol.Castagnoli) == binary.BigEndian.Uint32(b[end:])
+}
+
+// readSuperblock reads a disk's superblock. isCorrupt reports that err is a read error or a wrong
+// checksum, rather than a missing file or another version.
+func readSuperblock(f vfs.FS, dir string) (s *superblock, isCorrupt bool, err error) {
+	b, err := vfs.ReadFile(f, path.Join(dir, superblockFile), maxSuperblockSize)
+	if err != nil {
+		return nil, errors.Is(err, syscall.EIO), err
+	}
+	s, err = decodeSuperblock(b)
+	return s, !endsWithChecksum(b), err
 }
 
 // decodeFields decodes the superblock's msgpack array, and reports whether it is well-formed.
@@ -207,7 +225,7 @@ func (s *superblock) directoryOfThisDisk() string {
 //
 //	super set    a disk of some array
 //	empty        may become a disk, or is the mount point of an unmounted one
-//	err set      unreadable or holds unrelated files; never modified
+//	err set      unreadable or holds unrelated files; not modified unless its log identifies it
 type dirInfo struct {
 	Member
 	fs    vfs.FS
@@ -215,6 +233,8 @@ type dirInfo struct {
 	super *superblock
 	empty bool  // the directory is missing or empty
 	err   error // set if the directory is unreadable or holds unrelated files
+
+	hasCorruptSuperblock bool
 }
 
 // diskID returns the ID of the disk that the directory holds, or the zero ID.
@@ -229,13 +249,9 @@ func (d *dirInfo) diskID() uuid {
 // modifies nothing.
 func inspectDiskDir(f vfs.FS, m Member, spare bool) *dirInfo {
 	x := &dirInfo{Member: m, fs: f, spare: spare}
-	b, err := vfs.ReadFile(f, path.Join(m.Dir, superblockFile), maxSuperblockSize)
-	if err == nil {
-		x.super, x.err = decodeSuperblock(b)
-		return x
-	}
+	s, isCorrupt, err := readSuperblock(f, m.Dir)
 	if !errors.Is(err, fs.ErrNotExist) {
-		x.err = err
+		x.super, x.hasCorruptSuperblock, x.err = s, isCorrupt, err
 		return x
 	}
 	entries, err := f.ReadDir(m.Dir)

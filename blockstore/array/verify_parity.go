@@ -18,15 +18,6 @@ import (
 // lost.
 func (a *Array) Verify(ctx context.Context) (Report, error) {
 	var rep Report
-	for _, m := range a.memberDisks() {
-		if m.isWritable() {
-			if err := m.checkStillMounted(); err != nil {
-				if err := a.markDiskFailed(m, err); err != nil {
-					return rep, err
-				}
-			}
-		}
-	}
 	if err := a.VerifyMetadata(); err != nil {
 		return rep, err
 	}
@@ -64,13 +55,16 @@ func (a *Array) isQuarantined(name string) bool {
 	return path.Base(path.Dir(name)) == a.cfg.QuarantineDir
 }
 
-// VerifyMetadata reads each disk's metadata log, which is otherwise read only at startup. If one is
-// corrupt, it writes a new log to all disks.
+// VerifyMetadata reads each disk's superblock and metadata log, which are otherwise read only at
+// startup, and rewrites those that are corrupt.
 func (a *Array) VerifyMetadata() error {
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
 	if a.closing {
 		return errClosed
+	}
+	if err := a.forEachWritableDisk(a.verifySuperblock); err != nil {
+		return err
 	}
 	for _, m := range a.memberDisks() {
 		if !m.isWritable() {
