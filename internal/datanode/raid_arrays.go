@@ -79,6 +79,17 @@ func (dn *DataNode) handleRAIDArrayEvent(name string, e array.Event) {
 		attrs = append(attrs, "err", e.Err)
 	}
 	log("array: "+string(e.Kind), attrs...)
+
+	// Only a rebuild names a disk. A scrub verifies the replicas of its corrupt stripes itself.
+	if e.Kind == array.StripeCorrupt && e.Dir != "" {
+		dn.tasks.trySpawn(func() {
+			select {
+			case <-dn.state.opened: // a rebuild can begin before the block store is open
+				dn.verifyReplicasOfStripes([]array.CorruptStripe{{File: e.File}})
+			case <-dn.ctx.Done():
+			}
+		})
+	}
 }
 
 func (dn *DataNode) closeRAIDArrays() error {
@@ -124,7 +135,7 @@ func (dn *DataNode) ArrayStatus(context.Context, *control.ArrayStatusRequest) (*
 	return reply, nil
 }
 
-// ArrayReplace handles the RPC that replaces a disk of a RAID-5 array with a new directory.
+// ArrayReplace handles the RPC that replaces a failed disk of a RAID-5 array, or takes it back.
 func (dn *DataNode) ArrayReplace(_ context.Context, req *control.ArrayReplaceRequest) (*control.ArrayReplaceReply, error) {
 	if !filepath.IsAbs(req.Old) || !filepath.IsAbs(req.New) {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "want absolute directories, got %q and %q", req.Old, req.New)
@@ -136,6 +147,12 @@ func (dn *DataNode) ArrayReplace(_ context.Context, req *control.ArrayReplaceReq
 		for _, m := range arr.Status().Members {
 			if path.Clean(m.Dir) != path.Clean(req.Old) {
 				continue
+			}
+			if arr.ProbeDisk(m.Dir) {
+				return nil, dfs.Errorf(dfs.IllegalArgument, "%[1]s still works, and a rebuild without it could lose data. "+
+					"Copy it instead: stop the DataNode, run cp -a %[1]s/. %[2]s, replace the path in dfs.datanode.data.dir, "+
+					"start the DataNode, and run fs dfsadmin -raidVerify. To remove the disk from a healthy array "+
+					"without a copy, unmount it or rename its directory, and repeat this command", m.Dir, req.New)
 			}
 			if err := arr.Replace(m.Dir, req.New); err != nil {
 				return nil, dfs.Errorf(dfs.IllegalArgument, "%v", err)

@@ -3,10 +3,12 @@ package datanode
 import (
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"redoubt/blockstore/array"
+	"redoubt/dfs"
 	"redoubt/internal/test/faultfs"
 	"redoubt/vfs"
 )
@@ -30,4 +32,23 @@ func TestUnusableArrayIsOneFailedVolume(t *testing.T) {
 			require.ErrorIs(t, volumes[len(cfg.Volumes)].Err, cause)
 		})
 	}
+}
+
+func TestReplicaThatARebuildHasLostIsReported(t *testing.T) {
+	runOnVirtualTime(t, func(t *testing.T) {
+		nn, _ := startCluster(t, 0)
+		disks := faultfs.New(vfs.NewMem())
+		cfg := newTestDataNodeConfig(disks, nn.addr)
+		cfg.Volumes = nil
+		cfg.Arrays = []ArrayConfig{{Members: []array.Member{{Dir: "/a"}, {Dir: "/b"}, {Dir: "/c"}}}}
+		n := startTestDataNode(t, cfg)
+		b := writeBlock(t, newBlockWithUniqueID(), randomBytes(1<<20, 1), []*testDataNode{n})
+
+		disks.SetHook(faultfs.FailOn(syscall.EIO, func(op faultfs.Op) bool {
+			return op.Kind == faultfs.Read && op.Off > 0 && faultfs.MatchOpsUnderDir("/b/o")(op)
+		}))
+		require.NoError(t, n.listRAIDArrays()[0].Replace("/a", "/new"))
+		synctest.Wait()
+		require.Equal(t, []dfs.Block{b}, n.state.store.CorruptReplicas())
+	})
 }

@@ -147,7 +147,7 @@ var adminCommands = []adminCommand{
 		"<host:port> <old dir> <new dir>",
 		3,
 		3,
-		"Replaces a directory of a RAID-5 volume by another one, and rebuilds the data there.",
+		"Replaces a failed disk of a RAID-5 volume, or takes it back, and rebuilds its data.",
 		replaceRAIDDisk,
 	},
 	{

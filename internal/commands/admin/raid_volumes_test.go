@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"os"
 	"strings"
 	"testing"
 
@@ -36,6 +37,7 @@ func TestRAIDVolumeCommands(t *testing.T) {
 		{c, "-raidVerify " + node, 0, `DataNode \S+, array \S+: \d+ files, \d+ stripes, .* read, 0 stripe units repaired, 0 stripes corrupt`},
 		{c, "-raidReplace " + node + " disk1 " + fresh, 255, "raidReplace: disk1: want the absolute path of a directory on the DataNode"},
 		{c, "-raidReplace " + node + " /nosuch " + fresh, 255, `raidReplace: \S+: .*/nosuch.*`},
+		{c, "-raidReplace " + node + " OLD " + fresh, 255, `raidReplace: \S+: \S+ still works, .* cp -a .* rename its directory, .*`},
 		{c, "-raidReplace " + node + " OLD " + fresh, 0, `Array \S+ on \S+ is being rebuilt onto \S+; -raidStatus shows the progress\.`},
 	} {
 		var out bytes.Buffer
@@ -43,6 +45,9 @@ func TestRAIDVolumeCommands(t *testing.T) {
 		code := DFSAdmin(t.Context(), e, append([]string{"-fs", l.on.URI()}, strings.Fields(strings.Replace(l.line, "OLD", old, 1))...))
 		require.Equal(t, l.code, code, "%s: %s", l.line, out.String())
 		require.Regexp(t, "^"+l.want+"$", strings.TrimSuffix(out.String(), "\n"), l.line)
+		if strings.Contains(l.want, "rename its directory") {
+			require.NoError(t, os.Rename(old, old+".removed"))
+		}
 		if i := strings.LastIndex(out.String(), " /"); l.line == "-raidStatus" && i >= 0 {
 			old = strings.TrimSpace(out.String()[i:])
 		}

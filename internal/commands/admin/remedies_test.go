@@ -473,6 +473,14 @@ var arrayRemedies = []remedyCase{
 		cause: failArrayDisk, follow: replaceArrayDisk,
 	},
 	{
+		code: health.DataNodeRAIDDegraded, name: "disk returns", text: "has no spare disk", cluster: remedyCluster{array: threeDiskArray},
+		cause: failArrayDisk,
+		follow: func(o *operator) {
+			o.told("Mount the disk again").heal()
+			o.run("fs dfsadmin -raidReplace")
+		},
+	},
+	{
 		code: health.DataNodeRAIDDegraded, name: "rebuilding", text: "Wait for the rebuild", cluster: remedyCluster{array: threeDiskArray},
 		cause: func(o *operator) {
 			failArrayDisk(o)

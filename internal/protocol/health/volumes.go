@@ -71,7 +71,8 @@ func (p *Problems) AddRAIDVolume(node string, a *dfs.ArrayStatus) {
 			"Wait for the rebuild. Until it is complete, the loss of another disk would destroy the volume's data.")
 	case a.Degraded:
 		p.Add(DataNodeRAIDDegraded, Critical, volume+" has lost "+missing+" and has no spare disk",
-			"The loss of another disk would destroy the volume's data. Mount an empty disk for "+missing+", and "+replace)
+			"The loss of another disk would destroy the volume's data. Mount the disk again, and do not erase it; "+
+				"if it is broken, mount an empty disk for "+missing+". Then "+replace)
 	case a.CorruptStripes > 0:
 		p.Add(DataNodeRAIDDegraded, Warning, "RAID-5 volume "+a.ID+" of DataNode "+node+" has stripes that can't be repaired",
 			"Run fs dfsadmin -raidVerify "+node+". The NameNode then replaces their replicas, if it has others.")
