@@ -101,6 +101,11 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 	if err := n.ns.Precheck(o); err != nil {
 		return nil, nil, err
 	}
+	if req.Previous != nil {
+		if err := r.checkFinishedBlockLocked(&f, req.Holder, *req.Previous); err != nil {
+			return nil, nil, err
+		}
+	}
 	// Reject an impossible length for the previous block group. Once it was in the edit log, the
 	// group could never be completed.
 	if o.Previous.ID.IsStriped() && n.blocks.IsBlockGroupLengthInvalid(o.Previous) {
@@ -241,6 +246,11 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 		if stored, ok := n.ns.Block(b.ID); ok {
 			b.GenStamp = resolveWriterGenStamp(b, stored.Block)
 		}
+		last, _ := n.ns.LastBlock(f.ID)
+		if open, _ := n.ns.LookupOpenFile(f.ID); last.ID == b.ID && open.BindingLength > 0 {
+			return nil, nil, dfs.Errorf(dfs.Other,
+				"Cannot abandon block %s of %s: it has bytes from before the append. "+strayCallAdvice, b, path)
+		}
 		return &op.AbandonBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Block: b}, nil, nil
 	})
 	return err
@@ -286,6 +296,11 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 		stored, err := r.validatePipelineRecoveryLocked(b, holder)
 		if err != nil {
 			return nil, nil, err
+		}
+		// With a new stamp, a failed stream could take over the replicas of its successor.
+		if b.GenStamp < stored.GenStamp {
+			return nil, nil, dfs.Errorf(dfs.Other,
+				"Cannot recover the pipeline of %s: the block has become %s. "+strayCallAdvice, b, stored.Block)
 		}
 		policy = stored.EC
 		return n.nextStampOpLocked(r.newIdempotentOpHeader(0), stored.Block), nil, nil

@@ -487,6 +487,7 @@ func (n *NameNode) Complete(ctx context.Context, c *protocol.Caller, path, holde
 func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder string, last *dfs.Block, file dfs.InodeID) (bool, error) {
 	o := &op.Close{Head: r.newIdempotentOpHeader(0), Holder: holder}
 	var waitFor [2]dfs.Block
+	var isClosed bool
 	ready := func() (bool, error) {
 		if err := n.safeMode.RejectIfInSafeMode("complete file", path, r.now); err != nil {
 			return false, err
@@ -495,25 +496,40 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 		if err != nil {
 			return false, err
 		}
-		o.File = f.ID
+		o.File, o.Last, isClosed = f.ID, dfs.Block{}, !f.UnderConstruction
 		if last != nil {
 			o.Last = n.removePaddingLocked(f.ID, *last)
 		}
 		if err := n.ns.Precheck(o); err != nil {
 			return false, err
 		}
+		if err := r.checkCompleteLocked(&f, holder, last); err != nil {
+			return false, err
+		}
+		if last == nil { // name the block, so that the edit fails if an addBlock overtakes it
+			stored, _ := n.ns.LastBlock(f.ID)
+			o.Last = stored.Block
+		}
 		return n.hasMinReplicationLocked(n.collectIncompleteBlocksLocked(waitFor[:0], f.ID, last)), nil
 	}
 	for {
+		term := n.ActiveTerm()
 		ok, err := n.waitForReplicas(ctx, ready, func() []dfs.Block { return n.collectIncompleteBlocksLocked(nil, o.File, last) })
 		if !ok || err != nil {
 			return false, err
 		}
-		o.Time = n.NowMillis()
-		if _, err = n.Propose(ctx, o); dfs.Is(err, dfs.Conflict) {
-			continue
+		if isClosed { // a retry logs no edit, which could close an append that overtakes it
+			err := n.ConfirmTerm(ctx, term)
+			return err == nil, err
 		}
-		return err == nil, err
+
+		o.Time = n.NowMillis()
+		result, err := n.Propose(ctx, o)
+		change, _ := result.(*op.BlockChange)
+		wasOvertaken := change != nil && !change.Changed // by a close that may have had another length
+		if !wasOvertaken && !dfs.Is(err, dfs.Conflict) {
+			return err == nil, err
+		}
 	}
 }
 

@@ -204,11 +204,11 @@ func TestAppendSupportsEachClientsRPCSequence(t *testing.T) {
 	require.True(t, done)
 	require.Equal(t, int64(1<<20+150), r.stat("/f").Length)
 
-	// Some clients append, write nothing, and complete without a last block.
+	// An append that writes nothing completes with the unchanged block.
 	lb, _, err = r.Append(ctx, asUser("root"), "/f", "w3", 0)
 	require.NoError(t, err)
 	require.NotNil(t, lb)
-	done, err = r.Complete(ctx, asUser("root"), "/f", "w3", nil, 0)
+	done, err = r.Complete(ctx, asUser("root"), "/f", "w3", &lb.Block, 0)
 	require.NoError(t, err)
 	require.True(t, done)
 

@@ -54,6 +54,9 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 	count = m.replicas.countReadableReplicas(r)
 	if o := m.open[b.ID]; o != nil {
 		for _, p := range o.replicas {
+			if b == o.reopenedFrom && p.target && p.isAheadOf(b) {
+				return 0, false // an append has begun, so the other members' reports are out of date
+			}
 			if !p.reported || p.state != dfs.ReplicaFinalized || p.genStamp != b.GenStamp || p.storage.Lost {
 				continue
 			}

@@ -33,6 +33,7 @@ type openBlock struct {
 	complete      bool
 	completedAt   time.Time
 	openedBy      protocol.CallID // see RecordOpeningCall
+	reopenedFrom  dfs.Block       // the block as it was when it was last complete, if that is known
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
 	recoveryID dfs.GenStamp
 	candidates []*node // the DataNodes that the recovery is offered to, until one takes it
@@ -81,6 +82,12 @@ type openReplica struct {
 	genStamp     dfs.GenStamp
 	length       int64
 	lastReportID uint64 // ID of the last full block report that listed the replica
+}
+
+// isAheadOf reports whether a writer has reopened or extended r since it was finalized as b.
+func (r *openReplica) isAheadOf(b dfs.Block) bool {
+	isUnchanged := r.state == dfs.ReplicaFinalized && r.genStamp == b.GenStamp && r.length == b.Length
+	return r.reported && r.genStamp >= b.GenStamp && r.length >= b.Length && !isUnchanged
 }
 
 func (r *openReplica) releaseScheduledSpace() {
@@ -167,6 +174,7 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f protocol.BlockMeta) *op
 	m.cancelPipelineReportTimeout(b)
 	m.cancelRepair(id, r)
 	for r.slots[0] != 0 {
+		b.reopenedFrom = dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}
 		sl := r.slots[0]
 		s := m.replicas.storageOfReplica(sl)
 		p := openReplica{storage: s, target: sl&(slotCorrupt|slotExcess) == 0, reported: true,
@@ -346,8 +354,11 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 		p = o.addReplica(openReplica{storage: s})
 	}
 	p.lastReportID = s.fullReport.id
-	if kind != fullBlockReport && p.reported && (b.GenStamp < p.genStamp ||
-		b.GenStamp == p.genStamp && p.state == dfs.ReplicaFinalized && state != dfs.ReplicaFinalized) {
+	// Only an append without a new generation stamp reopens a finalized replica under the same one.
+	isReopened := b.GenStamp == p.genStamp && p.state == dfs.ReplicaFinalized && state != dfs.ReplicaFinalized
+	isAppend := b.GenStamp == o.reopenedFrom.GenStamp && b.Length >= p.length
+	isDelayed := b.GenStamp < p.genStamp || (isReopened && !isAppend)
+	if kind != fullBlockReport && p.reported && isDelayed {
 		return
 	}
 	if !p.reported && p.target && state == dfs.ReplicaFinalized {

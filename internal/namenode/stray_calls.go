@@ -1,0 +1,71 @@
+package namenode
+
+import (
+	"redoubt/dfs"
+	"redoubt/internal/namenode/namespace"
+	"redoubt/internal/protocol"
+)
+
+// A lease belongs to a client, not to one of its streams. So the lease check also admits the calls
+// of a stream that has failed or ended, if the same client has the file open. The generation stamp
+// does not always tell them apart, because hdfs-native and colinmarc/hdfs append without a new one.
+//
+//	complete, addBlock       must agree with the end of the file; see checkFinishedBlockLocked
+//	abandonBlock             drops no block that an append has reopened
+//	updateBlockForPipeline   must not name an outdated generation stamp
+//	updatePipeline           likewise, and shortens no block
+//	fsync                    records only a hint
+//	getAdditionalDatanode    changes nothing
+//
+// These checks precede the edit, so that the edits of earlier releases replay as they were applied.
+
+// checkCompleteLocked returns an error unless f would end, or already ends, where the caller of
+// complete believes. named is the last block in that call, or nil.
+func (r *request) checkCompleteLocked(f *namespace.Inode, holder string, named *dfs.Block) error {
+	last, hasLast := r.n.ns.LastBlock(f.ID)
+	switch {
+	case named != nil && hasLast && named.ID == last.ID:
+		return r.checkFinishedBlockLocked(f, holder, *named)
+	case named != nil && named.Length > 0: // an empty block may have been abandoned
+		return dfs.Errorf(dfs.Other, "Cannot close %s: the writer's block %s is not its last block. "+
+			strayCallAdvice, r.n.ns.ShortPath(f.ID), named)
+	case hasLast && last.State == protocol.BlockUnderConstruction:
+		// hdfs-native sends this when a failed stream is closed again. HDFS returns false, which
+		// would keep that stream polling until it meets the file in a state that it can close.
+		return dfs.Errorf(dfs.Other, "Cannot close %s: the writer has not finished block %s. "+
+			strayCallAdvice, r.n.ns.ShortPath(f.ID), last.Block)
+	}
+	return nil
+}
+
+// checkFinishedBlockLocked returns an error if named is the last block of f, but cannot end at the
+// length that the writer gives, which includes its padding.
+func (r *request) checkFinishedBlockLocked(f *namespace.Inode, holder string, named dfs.Block) error {
+	n := r.n
+	last, ok := n.ns.LastBlock(f.ID)
+	if !ok || last.ID != named.ID {
+		return nil
+	}
+
+	var isStray bool
+	if last.State == protocol.BlockUnderConstruction {
+		open, _ := n.ns.LookupOpenFile(f.ID)
+		length := n.removePaddingLocked(f.ID, named).Length
+		// Only the call ID tells a delayed copy of the previous close from an empty append's.
+		isLate := length == open.BindingLength && n.blocks.WasOpenedAfter(last.ID, r.c.ID)
+		isStray = length < open.BindingLength || isLate
+	} else {
+		// The length is final, and the namespace no longer knows whether the block was padded.
+		isPadded := needsPadding(holder) && named.Length == last.Offset%f.BlockSize+last.Length
+		isStray = named.Length != last.Length && !isPadded
+	}
+
+	if isStray {
+		return dfs.Errorf(dfs.Other, "Cannot end block %s of %s at %d bytes: another call has closed "+
+			"or reopened it at %d bytes. "+strayCallAdvice,
+			named, n.ns.ShortPath(f.ID), named.Length, last.Length)
+	}
+	return nil
+}
+
+const strayCallAdvice = "If the write has failed, recover the file's lease and check its length."
