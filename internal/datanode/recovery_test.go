@@ -106,6 +106,22 @@ func TestRecoveryTakesOverStalledPipeline(t *testing.T) {
 	}
 }
 
+func TestFailedSetupOfAppendWithSameGenStampLeavesReplicaFinalized(t *testing.T) {
+	_, nodes := startCluster(t, 2)
+	b := writeBlock(t, newBlockWithUniqueID(), randomBytes(700, 3), nodes[:1]) // the mirror lacks it
+	q := newWriteRequest(b, datatransfer.StageSetupAppend, nodes)
+	q.MinBytes, q.MaxBytes, q.NewStamp = b.Length, b.Length, b.GenStamp
+
+	resp, err := dialDataNode(t, nodes[0]).Call(q)
+	require.NoError(t, err)
+	require.Error(t, resp.Err())
+
+	replica, err := nodes[0].state.store.Lookup(b.ID)
+	require.NoError(t, err)
+	require.Equal(t, dfs.ReplicaFinalized, replica.State)
+	require.Equal(t, b, replica.Block)
+}
+
 func TestAppendExtendsFinalizedReplica(t *testing.T) {
 	for _, size := range []int{1, 511, 512, 700, 1024, 65_000} {
 		// Also test an append without a new generation stamp, as the Go and Rust clients send it.

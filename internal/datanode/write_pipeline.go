@@ -63,7 +63,7 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 	}
 	if errResp := p.connectMirror(); errResp != nil {
 		p.deleteReplicaAfterFailedSetup()
-		return p.reportMirrorFailure(errResp)
+		return errors.Join(p.undoAppendAfterFailedSetup(), p.reportMirrorFailure(errResp))
 	}
 	if p.down != nil {
 		defer dn.tasks.closeConn(p.down.Net)
@@ -289,6 +289,16 @@ func (p *pipeline) deleteReplicaAfterFailedSetup() {
 		return
 	}
 	p.dn.reportReplicaEvent(protocol.EventDeleted, b, storage)
+}
+
+// undoAppendAfterFailedSetup finalizes a replica again that an append has reopened without a new
+// generation stamp. colinmarc/hdfs then closes the file as if it had not touched the replicas.
+func (p *pipeline) undoAppendAfterFailedSetup() error {
+	keepsGenStamp := p.req.Stage == datatransfer.StageSetupAppend && p.req.NewStamp <= p.req.Block.GenStamp
+	if !keepsGenStamp || p.isCopy {
+		return nil
+	}
+	return p.finalizeReplica()
 }
 
 func (p *pipeline) closeWriter() {
