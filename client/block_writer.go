@@ -31,6 +31,7 @@ type writeSettings struct {
 	// flushedOrAppended means that readers may already depend on the file's data.
 	flushedOrAppended atomic.Bool
 	imitatesHadoop    bool // see hadoop_variants.go
+	imitatesNative    bool // likewise
 }
 
 // blockWriter writes one block through a pipeline of DataNodes, like DataStreamer in HDFS.

@@ -131,6 +131,7 @@ func (c *Client) newWriter(ctx context.Context, path string, st *dfs.FileStatus,
 		w.pipelineLength = 2
 	}
 	w.imitatesHadoop = datatransfer.HasHadoopVariants(ctx)
+	w.imitatesNative = datatransfer.HasNativeVariants(ctx)
 	size := cmp.Or(c.cfg.Write.PacketSize, int(d.WritePacketSize))
 	if size <= 0 {
 		size = dfs.DefaultWritePacket

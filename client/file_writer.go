@@ -200,7 +200,8 @@ func (w *Writer) flush(sync, updateLength bool) error {
 	}
 	// As in Hadoop's client, the first flush through each pipeline also sends the fsync RPC, because
 	// some NameNodes do not persist a new block until then.
-	if updateLength || w.block != nil && w.block.reported != w.block.ref.GenStamp {
+	isFirst := w.block != nil && w.block.reported != w.block.ref.GenStamp
+	if updateLength || isFirst || w.imitatesNative {
 		req := &hdfspb.FsyncRequest{Src: &w.path, Client: &w.c.holder, LastBlockLength: &length, FileId: new(uint64(w.file))}
 		if err := w.c.names.callClientProtocol(w.ctx, "fsync", req, nil); err != nil {
 			return err
@@ -272,6 +273,9 @@ func (w *Writer) Abort() error {
 		w.cancel()
 		w.awaitRecoveryLocked()
 		w.releaseResources()
+	}
+	if w.imitatesNative {
+		w.sendStrayComplete()
 	}
 	return nil
 }
@@ -413,6 +417,9 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 		ref: blockRefWithToken(located),
 	}
 	w.latestBlock = b
+	if w.imitatesNative {
+		return w.reopenWithSameGenStamp(b)
+	}
 	if err := b.fillPipeline(); err != nil {
 		_ = w.completeFile() // no replica has changed; if this fails too, the lease expires
 		return err

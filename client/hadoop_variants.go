@@ -1,9 +1,12 @@
 package client
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"redoubt/internal/wire/datatransfer"
+	"redoubt/internal/wire/hdfspb"
 )
 
 // The servers must not depend on what only this client does. So that the simulation can check that,
@@ -20,6 +23,12 @@ import (
 //	failed close        finalizes each replica itself    finalizes them through a pipeline
 //
 // Both send the same lengths in fsync, updatePipeline, addBlock and complete.
+//
+// Under datatransfer.WithNativeVariants, a Writer differs from that as hdfs-native does:
+//
+//	append   keeps the generation stamp and the pipeline, as does colinmarc/hdfs
+//	flush    always sends the length to the NameNode
+//	abort    calls complete without a block, like the second close of a failed stream
 
 // keepPartialChunk saves the incomplete chunk in which packet k ends, for the next packet to repeat.
 // The chunk in which an append begins is never repeated.
@@ -51,4 +60,21 @@ func (b *blockWriter) retryCreateWithout(badNodeIndex int) bool {
 		b.nodes = nodes
 	}
 	return err == nil
+}
+
+// reopenWithSameGenStamp sets up the pipeline of an append without a call to the NameNode.
+func (w *Writer) reopenWithSameGenStamp(b *blockWriter) error {
+	if _, err := b.openPipeline(b.ref.GenStamp, datatransfer.StageSetupAppend); err != nil {
+		return err
+	}
+	b.stage, w.block = datatransfer.StageStreaming, b
+	return nil
+}
+
+// sendStrayComplete asks the NameNode to close the file, although its last block is unfinished.
+func (w *Writer) sendStrayComplete() {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), time.Second)
+	defer cancel()
+	req := &hdfspb.CompleteRequest{Src: &w.path, ClientName: &w.c.holder, FileId: new(uint64(w.file))}
+	_, _ = w.c.callRPCReturningBool(ctx, "complete", req) // only its effect on the file matters
 }

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -33,4 +34,40 @@ func TestHadoopVariantsOfCreateAndCloseRecovery(t *testing.T) {
 			s.requireWrittenDataReadable()
 		})
 	}
+}
+
+func TestAbortedAppendWithSameGenStampLeavesFileIntact(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.ctx = datatransfer.WithNativeVariants(s.ctx)
+		s.appendRecord()
+		before := s.lastBlock().GenStamp
+		s.createOrAppendFile()
+		s.write(1) // reopens the replicas, but stays in the buffer
+		s.data = s.data[:len(s.data)-1]
+		require.Equal(s.t, before, s.lastBlock().GenStamp)
+
+		require.NoError(s.t, s.writer.Abort())
+		require.True(s.t, s.recoverLease(time.Minute))
+		s.appendRecord()
+	})
+}
+
+// The replica that misses the append keeps the block's generation stamp, and stays finalized.
+func TestReplicaThatMissedAppendWithSameGenStampHidesNoBytes(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.ctx = datatransfer.WithNativeVariants(s.ctx)
+		s.appendRecord()
+		s.killNodes(s.DataNodes[0])
+		time.Sleep(time.Minute)
+		s.createOrAppendFile()
+		s.writeAndSync(10, true)
+
+		s.restartNodes(s.DataNodes[0])
+		for range 10 {
+			s.requireWrittenDataReadable()
+		}
+		s.killWriter()
+		require.True(s.t, s.recoverLease(time.Minute))
+		s.requireWrittenDataReadable()
+	})
 }

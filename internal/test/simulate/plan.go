@@ -43,6 +43,7 @@ type Shape struct {
 	Clients     int
 	SmallBlocks bool          // whether clients send a block in one message if they can
 	HadoopCalls bool          // whether writers make the calls of Hadoop's client
+	NativeCalls bool          // whether they also append and give up as hdfs-native does
 	Lease       time.Duration // hard limit of leases; the soft limit is half of it
 	Schemes     []Scheme
 }

@@ -20,6 +20,7 @@ func GeneratePlan(seed uint64) *Plan {
 		return g.drawDefaultTimersPlan(seed)
 	}
 	g.shape.HadoopCalls = !g.shape.SmallBlocks && seed%4 != 1
+	g.shape.NativeCalls = g.shape.HadoopCalls && seed%4 == 2
 	kinds := slices.DeleteFunc(workload.Kinds(), func(k workload.Kind) bool { return k.Weight() == 0 })
 	for _, kind := range randomSubset(g.rng, kinds) {
 		g.ops = append(g.ops, slices.Repeat([]workload.Kind{kind}, kind.Weight())...)

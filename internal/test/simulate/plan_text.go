@@ -138,6 +138,7 @@ func (s *Shape) textFields() []textField {
 		{"clients", &s.Clients},
 		{"small-blocks", &s.SmallBlocks},
 		{"hadoop-calls", &s.HadoopCalls},
+		{"native-calls", &s.NativeCalls},
 		{"lease", &s.Lease},
 		{"schemes", &s.Schemes},
 	}

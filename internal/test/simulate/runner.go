@@ -84,6 +84,9 @@ func (p *Plan) Run() *Result {
 	if p.Shape.HadoopCalls {
 		ctx = datatransfer.WithHadoopVariants(ctx)
 	}
+	if p.Shape.NativeCalls {
+		ctx = datatransfer.WithNativeVariants(ctx)
+	}
 	defer batchsize.Shrink(p.Shape.BatchSize)()
 	ring := &ringLog{}
 	r := &runner{plan: p, log: ring.newLogger(), trace: newTrace(), counter: newCoverageCounter(p.Shape)}

@@ -12,3 +12,14 @@ func WithHadoopVariants(ctx context.Context) context.Context {
 
 // HasHadoopVariants reports whether ctx derives from a result of WithHadoopVariants.
 func HasHadoopVariants(ctx context.Context) bool { return ctx.Value(hadoopVariantsKey{}) != nil }
+
+type nativeVariantsKey struct{}
+
+// WithNativeVariants is like WithHadoopVariants, but the writers also append and give up as
+// hdfs-native does.
+func WithNativeVariants(ctx context.Context) context.Context {
+	return context.WithValue(WithHadoopVariants(ctx), nativeVariantsKey{}, true)
+}
+
+// HasNativeVariants reports whether ctx derives from a result of WithNativeVariants.
+func HasNativeVariants(ctx context.Context) bool { return ctx.Value(nativeVariantsKey{}) != nil }
