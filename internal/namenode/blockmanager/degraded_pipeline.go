@@ -65,7 +65,7 @@ type AppendPlan struct {
 }
 
 // PlanAppend chooses the pipeline for an append to a reopened block. It leaves out the replicas that
-// would hold the pipeline up, provided that the writer can go on without them.
+// would hold the pipeline up, provided that the writer can go on without them; see decideAppend.
 func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 	all := m.TargetsToLocations(m.ExpectedLocations(r.Block))
 	m.mu.Lock()
@@ -73,36 +73,33 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 	m.advanceClock(now)
 	f, _ := m.src.Block(r.Block)
 	usable, present, reliable := m.selectAppendReplicas(all, r.BlockSize-f.Length)
-	plan := AppendPlan{Locs: usable, Replication: int(f.Replication)}
-
-	// A short pipeline takes one spare immediately, and a failure takes another.
-	isShort, wanted := reliable < plan.Replication, 1
-	if isShort {
-		wanted++
+	facts := appendFacts{
+		replication: int(f.Replication), minReplication: m.cfg.MinReplication, canDegrade: r.CanDegrade,
+		usable: len(usable), present: len(present), reliable: reliable,
 	}
+
 	p := m.newPlacement(r.BlockSize, f.Policy)
 	p.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
 	for _, l := range all {
 		p.addExistingReplica(l.Node.DataNodeID)
 	}
-	spares := p.chooseTargets(wanted)
-
-	switch {
-	case len(spares) > 0 && plan.Replication >= 3 && len(present) == 1 && m.cfg.MinReplication <= 2:
-		plan.Locs = present // or the writer would use up the spare before it finds a member missing
-	case !isShort || len(spares) > 0:
-	case r.CanDegrade && len(usable) >= m.cfg.MinReplication && (reliable >= 2 || m.countMissingNodes() < 2):
-		plan.ShouldWait = plan.Replication >= 3 && reliable == 2 && now.Sub(r.Began) <= m.cluster.Stale &&
+	spares := p.chooseTargets(facts.countWantedSpares())
+	facts.spares = len(spares)
+	if facts.isDegraded() { // other appends must not pay for a visit to every DataNode
+		facts.missingNodes = m.countMissingNodes()
+		facts.mayNodeReturn = now.Sub(r.Began) <= m.cluster.Stale &&
 			slices.ContainsFunc(m.registry.live, m.mayBeRestarting)
-		plan.Replication = min(plan.Replication, max(1, len(usable)), max(2, reliable))
-	case r.CanDegrade && plan.Replication >= 3 && len(present) == 1 && m.cfg.MinReplication <= 2:
-		plan.Locs = present // the writer asks for a second DataNode before it changes any replica
-		return plan
-	case plan.Replication >= 3 || len(usable) < m.cfg.MinReplication:
-		plan.Locs = all // the append succeeds only if the alarm is false
-		return plan
 	}
-	if plan.Replication >= 3 && len(spares) < wanted {
+
+	d := decideAppend(facts)
+	plan := AppendPlan{Locs: usable, Replication: d.replication, ShouldWait: d.shouldWait}
+	switch d.replicas {
+	case presentReplicas:
+		plan.Locs = present
+	case allReplicas:
+		plan.Locs = all
+	}
+	if d.isCritical {
 		for _, l := range usable {
 			plan.Critical = append(plan.Critical, l.Node.DataNodeID)
 		}
