@@ -346,6 +346,15 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 		return err
 	}
 	defer n.endRequest(r)
+
+	// The report that shows the block to be finished may still be on its way.
+	isSafe, err := n.waitForReplicas(ctx,
+		func() (bool, error) { return !n.isNeedlessSingleCopyLocked(req), nil },
+		func() []dfs.Block { return []dfs.Block{req.New} })
+	if err != nil {
+		return err
+	}
+
 	_, err = n.mutateNamespace(ctx, r, opUpdatePipeline.onBlock(req.Old), "", func(r *request) (op.Op, any, error) {
 		stored, err := r.validatePipelineRecoveryLocked(req.Old, req.Holder)
 		if err != nil {
@@ -368,6 +377,11 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 		if least := int(n.cfg.Files.MinReplication); stored.EC == nil && len(pipeline) < least {
 			return nil, nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only %d DataNode(s) left, but "+
 				"dfs.namenode.replication.min is %d. Start the DataNodes that are down.", req.Old, len(pipeline), least)
+		}
+		if !isSafe {
+			return nil, nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only one DataNode left, although "+
+				"another could join. To get a full pipeline, recover the lease of %s and reopen the file.",
+				req.Old, n.ns.ShortPath(stored.File))
 		}
 
 		updated := n.removePaddingLocked(stored.File, req.New)

@@ -23,6 +23,7 @@ import (
 //	append                  reports a lower replication if a DataNode is missing already
 //	getAdditionalDatanode   waits for the failed DataNode until it is stale, and offers it again
 //	addBlock                uses excluded DataNodes that have restarted, if too few others remain
+//	updatePipeline          refuses to go on with one DataNode while another could join
 //
 // A stream with a lower replication replaces no DataNode, so a rolling restart would use up its
 // pipeline. That is why an intact pipeline keeps its replication, and so does a new file, and why
@@ -87,6 +88,32 @@ func (n *NameNode) awaitSignOfLife(ctx context.Context, node dfs.DataNodeID) {
 			return
 		}
 	}
+}
+
+// isNeedlessSingleCopyLocked reports whether a writer is about to go on with one DataNode, without
+// having asked for another that could join. The new generation stamp would make all other replicas
+// stale, including their bytes from before an append, for as long as the block stays open.
+func (n *NameNode) isNeedlessSingleCopyLocked(req *protocol.UpdatePipelineRequest) bool {
+	takesNodesBack := strings.HasPrefix(req.Holder, protocol.OwnHolderPrefix)
+	if len(req.Nodes) != 1 || takesNodesBack {
+		return false
+	}
+
+	// With fewer replicas or DataNodes, a stream needs a single copy to outlast any restart.
+	stored, _ := n.ns.Block(req.Old.ID)
+	f, _ := n.ns.Inode(stored.File)
+	if f.EC != nil || f.Replication < 3 || n.blocks.CountUnretiredNodes() < 3 {
+		return false
+	}
+
+	// The recovery of a close has finished the block, so the NameNode will replicate it.
+	if n.blocks.CountFinalizedReplicas(n.removePaddingLocked(f.ID, req.New)) > 0 {
+		return false
+	}
+
+	return n.blocks.HasUntriedSpare(n.now(), stored.ID, blockmanager.PlaceRequest{
+		Count: 1, Size: f.BlockSize, Policy: n.ns.EffectiveStoragePolicy(f.ID), Existing: req.Nodes,
+	})
 }
 
 // omitRestartedNodes returns the excluded DataNodes that have not registered since the writer saw

@@ -107,3 +107,48 @@ func TestFalseAlarmDoesNotLowerReplicationOfAppend(t *testing.T) {
 		require.EqualValues(t, 3, status.Replication)
 	}, func(c *Config) { c.Dial = hang })
 }
+
+func TestPipelineOfOneIsRefusedIfAnotherDataNodeCouldJoin(t *testing.T) {
+	for name, c := range map[string]struct {
+		dataNodes int
+		before    func(*testCluster, *protocol.UpdatePipelineRequest)
+		isRefused bool
+	}{
+		"three DataNodes": {dataNodes: 3, isRefused: true},
+		"two DataNodes":   {dataNodes: 2},
+		"the others are down": {dataNodes: 3, before: func(r *testCluster, req *protocol.UpdatePipelineRequest) {
+			time.Sleep(time.Minute)
+			r.dataNode(req.Nodes[0].UUID).sendHeartbeat()
+		}},
+		"the writer has tried the others": {dataNodes: 3, before: func(r *testCluster, req *protocol.UpdatePipelineRequest) {
+			_, err := r.AdditionalDatanode(ctx, asUser("root"), &protocol.AdditionalDatanodeRequest{
+				Holder: "w", Block: req.Old, Existing: req.Nodes, Count: 2,
+			})
+			require.NoError(r.t, err)
+		}},
+		"the block is finished": {dataNodes: 3, before: func(r *testCluster, req *protocol.UpdatePipelineRequest) {
+			time.AfterFunc(time.Second, func() {
+				r.dataNode(req.Nodes[0].UUID).sendIncrementalReport(protocol.EventReceived, req.New)
+			})
+		}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newTestCluster(t, c.dataNodes)
+			r.writeFile("/f", 10)
+			lb, _, err := r.Append(ctx, asUser("root"), "/f", "w", 0)
+			require.NoError(t, err)
+			fresh, err := r.UpdateBlockForPipeline(ctx, asUser("root"), lb.Block, "w")
+			require.NoError(t, err)
+			req := &protocol.UpdatePipelineRequest{
+				Holder: "w", Old: lb.Block, New: fresh.Block,
+				Nodes: []dfs.DataNodeID{lb.Locs[0].Node.DataNodeID}, Storages: []string{lb.Locs[0].Storage},
+			}
+			if c.before != nil {
+				c.before(r, req)
+			}
+
+			err = r.UpdatePipeline(ctx, asUser("root"), req)
+			require.Equal(t, c.isRefused, err != nil, "%s: %v", name, err)
+		})
+	}
+}

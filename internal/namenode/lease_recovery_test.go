@@ -862,6 +862,8 @@ func TestRecoveryCommandLeavesOutStaleMembers(t *testing.T) {
 func TestRecoveryAsksTheDataNodesOfTheLastPipeline(t *testing.T) {
 	runClusterTest(t, func(t *testing.T, r *testCluster) {
 		lb, d := r.beginWrite(-1), r.nodes[0]
+		_, err := r.SetReplication(ctx, asUser("root"), "/f", 2) // allows a pipeline of one
+		require.NoError(t, err)
 		updated, err := r.UpdateBlockForPipeline(ctx, asUser("root"), lb.Block, "w")
 		require.NoError(t, err)
 		require.NoError(t, r.UpdatePipeline(ctx, asUser("root"), &protocol.UpdatePipelineRequest{

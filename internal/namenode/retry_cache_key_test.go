@@ -70,7 +70,8 @@ func TestRetriedUpdatePipelineHasNoEffect(t *testing.T) {
 	next, err := r.UpdateBlockForPipeline(ctx, asUser("bob"), own.Block, "bob's client")
 	require.NoError(t, err)
 	req := &protocol.UpdatePipelineRequest{Holder: "bob's client", Old: own.Block, New: next.Block,
-		Nodes: []dfs.DataNodeID{r.nodes[0].id}, Storages: []string{r.nodes[0].disk.UUID}}
+		Nodes:    []dfs.DataNodeID{r.nodes[0].id, r.nodes[1].id},
+		Storages: []string{r.nodes[0].disk.UUID, r.nodes[1].disk.UUID}}
 	require.NoError(t, r.UpdatePipeline(ctx, asUserWithCallID("bob", 1), req))
 
 	req.New = victim.Block

@@ -221,6 +221,32 @@ func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (resu
 	return result
 }
 
+// HasUntriedSpare reports whether a healthy DataNode could join the pipeline of an open block, and
+// has not been offered to its writer.
+func (m *Manager) HasUntriedSpare(now time.Time, id dfs.BlockID, place PlaceRequest) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceClock(now)
+	b := m.open[id]
+	place.eligible = func(n *planner.Node) bool {
+		wasOffered := b != nil && slices.Contains(b.offered, n.ID.UUID)
+		return !m.isMissing(n) && !wasOffered
+	}
+	return len(m.chooseTargetsForRequest(&place, false)) > 0
+}
+
+// CountUnretiredNodes counts the DataNodes, live or dead, that no operator has retired.
+func (m *Manager) CountUnretiredNodes() (count int) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, n := range m.registry.nodes {
+		if n.Admin == dfs.AdminNormal {
+			count++
+		}
+	}
+	return count
+}
+
 // chooseReturnedNodes chooses among the excluded DataNodes, and counts the offers.
 func (m *Manager) chooseReturnedNodes(r *ReplacementRequest) []protocol.Target {
 	b := m.open[r.Block.ID]

@@ -173,8 +173,11 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f protocol.BlockMeta) *op
 	}
 	m.cancelPipelineReportTimeout(b)
 	m.cancelRepair(id, r)
-	for r.slots[0] != 0 {
+	if r.slots[0] != 0 {
 		b.reopenedFrom = dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}
+		b.offered = nil // those offers were made to the previous writer
+	}
+	for r.slots[0] != 0 {
 		sl := r.slots[0]
 		s := m.replicas.storageOfReplica(sl)
 		p := openReplica{storage: s, target: sl&(slotCorrupt|slotExcess) == 0, reported: true,

@@ -190,6 +190,32 @@ func TestFileReopenedDuringRollingRestartSurvivesIt(t *testing.T) {
 	})
 }
 
+// No two DataNodes are ever down together.
+func TestFileReopenedDuringOutageNeverHasOneCopy(t *testing.T) {
+	runWithBothClients(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.appendRecord()
+		s.killNodes(s.DataNodes[0])
+		time.Sleep(time.Minute)
+		s.createOrAppendFile()
+		s.writeAndSync(10, false)
+		s.restartNodes(s.DataNodes[0])
+
+		s.killNodes(s.DataNodes[1])
+		if datatransfer.HasHadoopVariants(s.ctx) {
+			require.ErrorContains(s.t, s.writer.Sync(false), "reopen the file")
+			require.True(s.t, s.recoverLease(time.Minute))
+			s.createOrAppendFile()
+		}
+		s.writeAndSync(10, false)
+		s.restartNodes(s.DataNodes[1])
+
+		s.killWriter()
+		s.killNodes(s.DataNodes[2])
+		require.True(s.t, s.recoverLease(5*time.Minute))
+		s.requireWrittenDataReadable()
+	})
+}
+
 func TestDegradedAppendsCanBeDisabled(t *testing.T) {
 	for _, isDisabled := range []bool{false, true} {
 		cfg := Config{Datanodes: 1, DefaultTimers: true, NameNode: func(nn *namenode.Config) {
