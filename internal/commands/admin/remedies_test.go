@@ -139,6 +139,7 @@ var blockRemedies = []remedyCase{
 			o.see(health.DataNodeDead, "If it is lost")
 			o.hasLostData, o.files = true, map[string][]byte{}
 			retireFirstDataNode(o)
+			o.see(health.BlocksMissing, "Outdated replicas may still hold")
 			o.see(health.BlocksMissing, "Only if no DataNode or disk can come back")
 			o.run("fs fsck")
 		},
