@@ -63,7 +63,7 @@ var dataNodeKeys = []site.Key{
 	},
 	{Name: "dfs.datanode.max.transfer.threads", ReadBy: dataNode, Kind: site.Int, Min: 1,
 		Max: 1 << 20, StructDefault: "4096", Deprecated: []string{"dfs.datanode.max.xcievers"},
-		Doc: "maximum number of concurrent reads and writes"},
+		Doc: "maximum number of concurrent reads and writes; lowered to fit the limit on open files"},
 	{Name: "dfs.datanode.balance.bandwidthPerSec", ReadBy: dataNode, Kind: site.Size, Min: 1,
 		StructDefault: "100m", Deprecated: []string{"dfs.balance.bandwidthPerSec"},
 		Doc: "maximum rate of moves for the balancer (bytes per second)"},

@@ -3,8 +3,10 @@ package server
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -123,6 +125,20 @@ func TestStreamLimitReservesSlotsForDataNodes(t *testing.T) {
 			Client: c.client, Length: 1,
 		})
 		require.ErrorContains(t, err, c.wantResponse)
+	}
+}
+
+func TestOnlyConfiguredStreamLimitWarnsOfFileLimit(t *testing.T) {
+	for _, c := range []struct {
+		configured, want int
+		warns            bool
+	}{{0, 70, false}, {4096, 70, true}, {8, 8, false}} {
+		var log strings.Builder
+		cfg := Config{DataNode: datanode.Config{Log: slog.New(slog.NewTextHandler(&log, nil))}}
+		cfg.DataNode.Limits.Streams = c.configured
+		newTransferServer(nil, &cfg, 300)
+		require.Equal(t, c.want, cfg.DataNode.Limits.Streams)
+		require.Equal(t, c.warns, strings.Contains(log.String(), "level=WARN"), "%+v", c)
 	}
 }
 

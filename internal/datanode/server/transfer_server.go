@@ -32,8 +32,14 @@ func newTransferServer(l net.Listener, cfg *Config, fdLimit int) *transferServer
 		log:          cfg.DataNode.Log,
 		capByFDLimit: func(want int) int { return netlimit.PortConnLimit(want, fdLimit, percent, filesPerStream) },
 	}
-	limit := p.capStreamsByFileLimit(cfg.DataNode.WithDefaults().Limits.Streams)
+
+	// The default adapts to the host silently. Only a value that the user has set gets a warning.
+	limit := p.capByFDLimit(cfg.DataNode.WithDefaults().Limits.Streams)
+	if configured := cfg.DataNode.Limits.Streams; configured != 0 {
+		limit = p.capStreamsByFileLimit(configured)
+	}
 	cfg.DataNode.Limits.Streams = limit
+
 	// If this response can't be encoded, rejected clients get none.
 	if word, err := datatransfer.AppendResponse(nil, datanode.TooManyStreamsResponse()); err == nil {
 		p.refuser.Response = word
