@@ -64,7 +64,7 @@ func TestHadoopDocExamplesRun(t *testing.T) {
 	}
 	cmd := exec.Command("go", "test", "-count=1", "./internal/test/pages", "-run", "^TestSessions$", "-hadoop")
 	cmd.Dir = ".."
-	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "REDOUBT_LONG=1", "PATH="+bin+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }

@@ -20,7 +20,8 @@
 // block with the same title is typed into it, and the rest of that block is the expected response.
 // The line "^C" interrupts the command and waits for it to exit.
 //
-// A page fails if two runs in a row log a warning or an error that it neither shows nor provokes.
+// With REDOUBT_LONG=1, a page fails if two runs in a row log a warning or an error that it neither
+// shows nor provokes.
 //
 // Four HTML comments control the tests:
 //
