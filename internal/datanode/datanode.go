@@ -51,6 +51,8 @@ type DataNode struct {
 	parity       *reconstruct.Reconstructor
 	portSecurity *dataPortSecurity // nil if block tokens are disabled
 	closeOnce    func()            // runs the shutdown only once, however often Close is called
+
+	hasReportedShutdown atomic.Bool
 }
 
 // sharedState holds the replicas and running tasks that all NameNode sessions share. The store and

@@ -219,7 +219,7 @@ func prepareVolumeDirs(cfg *Config) error {
 // closed store would be reported as a disk failure.
 func (dn *DataNode) shutDown() {
 	dn.cancel(context.Canceled)
-	dn.reportShutdown()
+	dn.ReportShutdown()
 	dn.tasks.closeAllConns()
 	dn.mirrorPool.Close()
 	for _, s := range dn.sessions {
@@ -240,9 +240,15 @@ func (dn *DataNode) shutDown() {
 // shutdownReportTimeout limits how long a silent NameNode can delay a shutdown.
 const shutdownReportTimeout = time.Second
 
-// reportShutdown makes every NameNode stop sending clients to this DataNode. It does so at every
-// feature level, since an older NameNode merely refuses the call.
-func (dn *DataNode) reportShutdown() {
+// ReportShutdown makes every NameNode stop sending clients to this DataNode. It does so at every
+// feature level, since an older NameNode merely refuses the call. Close calls it if that has not
+// been done.
+func (dn *DataNode) ReportShutdown() {
+	if dn.hasReportedShutdown.Load() {
+		return
+	}
+	defer dn.hasReportedShutdown.Store(true)
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(dn.ctx), shutdownReportTimeout)
 	defer cancel()
 	var calls sync.WaitGroup

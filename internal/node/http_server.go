@@ -39,6 +39,7 @@ type HTTPServer struct {
 	refuser   *netlimit.Refuser // rejects excess connections on both HTTP and HTTPS ports
 	onFailure func(error)
 	wg        sync.WaitGroup
+	conns     sync.Map // the http.ConnState of each open net.Conn
 }
 
 // Serve starts serving the HTTP and HTTPS ports in the background. They share one connection limit.
@@ -72,10 +73,12 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 			ReadHeaderTimeout: 30 * time.Second,
 			IdleTimeout:       time.Minute,
 			ConnContext:       web.ContextWithConn,
-			ConnState:         web.TrackConnState,
 			MaxHeaderBytes:    maxHeaderBytes,
 		},
 	}
+	h.srv.ConnState = h.trackConn
+	// Shutdown would wait for connections that have sent nothing, which browsers open in advance.
+	h.srv.RegisterOnShutdown(func() { h.closeConns(http.StateNew) })
 	h.srv.BaseContext = func(net.Listener) context.Context {
 		return web.WithStaticUser(context.Background(), w.staticUser)
 	}
@@ -114,6 +117,53 @@ func (h *HTTPServer) serve(name string, l net.Listener) {
 			h.onFailure(fmt.Errorf("%s port: %w", name, err))
 		}
 	})
+}
+
+func (h *HTTPServer) trackConn(nc net.Conn, state http.ConnState) {
+	web.TrackConnState(nc, state)
+	if state == http.StateClosed || state == http.StateHijacked {
+		h.conns.Delete(nc)
+	} else {
+		h.conns.Store(nc, state)
+	}
+}
+
+// closeConns closes the connections that are in the given state.
+func (h *HTTPServer) closeConns(state http.ConnState) {
+	for key, current := range h.conns.Range {
+		if nc, ok := key.(net.Conn); ok && current == state {
+			_ = nc.Close() // the client may have closed it already
+		}
+	}
+}
+
+// The sum of these timeouts is below the ten seconds after which Docker kills a stopping container.
+const (
+	// drainTimeout is how long a stopping server lets requests go on.
+	drainTimeout = 5 * time.Second
+	// cleanupTimeout is how long it then waits for the handlers of the requests that it has cut
+	// off. An upload closes its file in that time, so that a retry need not wait for the lease.
+	cleanupTimeout = 2 * time.Second
+)
+
+// DrainRequests closes the ports, and gives the requests in progress a few seconds to finish, or
+// until abort is closed. The caller must still call Close. It does nothing if h is nil.
+func (h *HTTPServer) DrainRequests(abort <-chan struct{}) {
+	if h == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout+cleanupTimeout)
+	defer cancel()
+	go func() {
+		select {
+		case <-time.After(drainTimeout):
+			h.closeConns(http.StateActive)
+		case <-abort:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	_ = h.srv.Shutdown(ctx) // Close aborts what is left
 }
 
 // Close stops the server and aborts all requests. It does nothing if h is nil.

@@ -109,6 +109,7 @@ func serveGateway(ctx context.Context, e *cli.Env, addr string, secure bool, onR
 	onReady()
 	select {
 	case <-ctx.Done():
+		server.DrainRequests(nil)
 	case err = <-failed:
 	}
 	return errors.Join(err, server.Close())

@@ -12,7 +12,6 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/datanode"
-	"redoubt/internal/node"
 	"redoubt/internal/node/authorize"
 	"redoubt/internal/wire/control"
 	"redoubt/internal/wire/datanoderpc"
@@ -57,7 +56,7 @@ func newRPCServer(l net.Listener, s *Server, cfg *Config, fdLimit int) *rpcServe
 		CheckSuperuser: dn.CheckSuperuser,
 		CheckDataNode:  cfg.Security.CheckDataNode,
 	}
-	p.srv.Handle(hdfspb.ClientDatanodeProtocol, hdfsrpc.Version, p.restrictBlockTokenMethods(p.clientDatanodeMethods(s.reconfig)))
+	p.srv.Handle(hdfspb.ClientDatanodeProtocol, hdfsrpc.Version, p.restrictBlockTokenMethods(p.clientDatanodeMethods(s)))
 	datanoderpc.HandleInterDatanodeProtocol(p.srv, dn)
 	control.HandleArrayProtocol(p.srv, dn)
 	return p
@@ -79,7 +78,7 @@ var unsupportedMethods = []string{
 }
 
 // clientDatanodeMethods returns the handlers of ClientDatanodeProtocol.
-func (s *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hadooprpc.Methods {
+func (s *rpcServer) clientDatanodeMethods(server *Server) hadooprpc.Methods {
 	m := hadooprpc.Methods{
 		"getReplicaVisibleLength": hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getReplicaVisibleLength),
 		"getDatanodeInfo":         hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getDatanodeInfo),
@@ -90,17 +89,13 @@ func (s *rpcServer) clientDatanodeMethods(reconfig *node.Reconfigurer) hadooprpc
 			var q hdfspb.ShutdownDatanodeRequest
 			forUpgrade := c.Decode(&q) == nil && q.GetForUpgrade()
 			c.Reply(hdfsrpc.Empty) // respond before the shutdown closes the connection
-			if forUpgrade {
-				s.dn.ShutdownForUpgrade()
-			} else {
-				s.dn.Shutdown()
-			}
+			server.beginShutdown(forUpgrade)
 		}},
 		"evictWriters":     hdfsrpc.InlineMethod(hadooprpc.Superuser, s.evictWriters),
 		"refreshNamenodes": hdfsrpc.InlineMethod(hadooprpc.Superuser, s.refreshNameNodes),
 		"deleteBlockPool":  hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.deleteBlockPool),
 	}
-	maps.Copy(m, reconfig.RPCMethods())
+	maps.Copy(m, server.reconfig.RPCMethods())
 	for _, name := range unsupportedMethods {
 		m[name] = hdfsrpc.AlwaysFailingMethod(dfs.Errorf(dfs.Unsupported, "%s is not supported", name))
 	}

@@ -121,7 +121,7 @@ type Server struct {
 
 // Start opens the listeners and starts the DataNode, which serves requests once it has reached a
 // NameNode and opened its volumes. A port in use causes an error before any volume is touched.
-// Canceling ctx stops the DataNode.
+// Canceling ctx stops the DataNode, as Close does.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err := errors.Join(cfg.Validate(), cfg.Security.CheckKerberosLogin()); err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err == nil {
 		cfg.DataNode.Budget = membudget.NewWithReserve(cfg.Buffered)
 		cfg.DataNode.Observe, cfg.DataNode.OnArray = metrics.observeOp, metrics.observeRAIDArrayEvent
-		s.dn, err = datanode.Start(ctx, cfg.DataNode)
+		s.dn, err = datanode.Start(context.WithoutCancel(ctx), cfg.DataNode)
 	}
 	if err != nil {
 		s.ports.Close()
@@ -180,7 +180,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		s.history.Close()
 		return nil, errors.Join(err, s.dn.Close())
 	}
-	go s.run()
+	go s.run(ctx)
 	return s, nil
 }
 
@@ -257,7 +257,10 @@ func portNumber(a net.Addr) uint16 {
 
 // run waits until the volumes are open, and then serves the ports until the DataNode stops. Earlier
 // connections wait in the listen backlog, so peers see a slow DataNode and not a failed one.
-func (s *Server) run() {
+func (s *Server) run(ctx context.Context) {
+	stopWatching := context.AfterFunc(ctx, func() { _ = s.Close() }) // Close never fails
+	defer stopWatching()
+
 	select {
 	case <-s.dn.Opened():
 		s.wg.Go(func() { s.transfer.serve(s.dn, s.transfer.l) })
@@ -316,8 +319,32 @@ func (s *Server) HTTPAddr() net.Addr { return s.webAddr }
 // HTTPSAddr returns the address of the HTTPS port, or nil if there is none.
 func (s *Server) HTTPSAddr() net.Addr { return s.tlsAddr }
 
-// Close stops the DataNode and waits for all its goroutines.
+// drainHTTPRequests begins a clean stop: the NameNodes stop redirecting to this DataNode, and its
+// WebHDFS requests get a few seconds to finish. They may need its replicas, so it keeps running.
+func (s *Server) drainHTTPRequests() {
+	if s.web == nil {
+		return
+	}
+	s.dn.ReportShutdown()
+	s.web.DrainRequests(s.dn.Done())
+}
+
+// beginShutdown stops the DataNode in the background, at an administrator's request.
+func (s *Server) beginShutdown(forUpgrade bool) {
+	s.wg.Go(func() {
+		s.drainHTTPRequests()
+		if forUpgrade {
+			s.dn.ShutdownForUpgrade()
+		} else {
+			s.dn.Shutdown()
+		}
+	})
+}
+
+// Close gives HTTP requests a few seconds to finish, stops the DataNode and waits for all its
+// goroutines.
 func (s *Server) Close() error {
+	s.drainHTTPRequests()
 	err := s.dn.Close()
 	<-s.end.Done()
 	return err

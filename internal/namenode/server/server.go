@@ -374,6 +374,9 @@ func (s *Server) shutdown() error {
 	if err := s.nn.TransferLeadership(ctx); err != nil {
 		s.log.Info("no other NameNode took over", "err", err)
 	}
+
+	// The requests whose file data this NameNode proxies still need its RPC server.
+	s.web.DrainRequests(s.end.Done())
 	err := errors.Join(s.closeRPCServers(), s.web.Close())
 	s.console.history.Close()
 	s.console.clients.Close()
