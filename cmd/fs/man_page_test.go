@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/manual"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/test/long"
 )
 
 const runAsFSEnv = "REDOUBT_TEST_AS_FS"
@@ -115,6 +116,11 @@ func TestManualPage(t *testing.T) {
 	require.Zero(t, code, errText)
 	for _, heading := range []string{".SS \\-setrep\n", ".SS minicluster\n", ".SS dfsadmin\n", ".SH SETTINGS\n"} {
 		require.Contains(t, page, heading)
+	}
+
+	// The options and warnings of the formatters differ between hosts.
+	if !long.Enabled() {
+		return
 	}
 	checked := false
 	for _, lint := range [][]string{{"mandoc", "-Tlint", "-Wwarning"}, {"man", "--warnings", "-E", "UTF-8", "-l", "-Tutf8", "-Z", "-"}} {

@@ -43,9 +43,11 @@ func TestOSGroups(t *testing.T) {
 	}
 	g, err := OSGroups{}.Groups(me.Username)
 	require.NoError(t, err)
-	require.NotEmpty(t, g)
 	primary, err := user.LookupGroupId(me.Gid)
-	require.NoError(t, err)
+	if err != nil {
+		t.Skipf("the user's group has no entry in the group database: %v", err)
+	}
+	require.NotEmpty(t, g)
 	require.Equal(t, primary.Name, g[0])
 
 	g, err = OSGroups{}.Groups("no-such-user-here")
