@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -66,6 +67,10 @@ func (nn *fakeNameNode) ReconstructionSources(_ context.Context, q *control.Sour
 
 // startTestServer starts a DataNode server and a fake NameNode for it.
 func startTestServer(t *testing.T, configure func(*Config)) (*Server, *fakeNameNode) {
+	return startTestServerWithContext(context.Background(), t, configure)
+}
+
+func startTestServerWithContext(ctx context.Context, t *testing.T, configure func(*Config)) (*Server, *fakeNameNode) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	nn := &fakeNameNode{reported: make(chan struct{}, 1)}
@@ -85,7 +90,7 @@ func startTestServer(t *testing.T, configure func(*Config)) (*Server, *fakeNameN
 	if configure != nil {
 		configure(&cfg)
 	}
-	s, err := Start(context.Background(), cfg)
+	s, err := Start(ctx, cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	<-s.Ready()
@@ -216,6 +221,31 @@ func TestShutdownUnlocksVolumesBeforeClosingRPCPort(t *testing.T) {
 	s.DataNode().ShutdownForUpgrade()
 	<-s.Done()
 	require.EqualValues(t, 2, connected.Load(), "once for each volume")
+}
+
+// SIGTERM cancels the context. Package webhdfs tests the other clean stops, with real uploads.
+func TestCanceledServerFinishesHTTPRequests(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	s, _ := startTestServerWithContext(ctx, t, func(c *Config) {
+		c.Profiles = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			cancel()
+			assert.Eventually(t, func() bool {
+				conn, err := net.Dial("tcp", r.Host)
+				if err == nil {
+					_ = conn.Close()
+				}
+				return err != nil
+			}, time.Minute, 10*time.Millisecond, "the port closes")
+		})
+	})
+
+	response, err := http.Get("http://" + s.HTTPAddr().String() + "/debug/pprof/?user.name=hdfs")
+	require.NoError(t, err)
+	defer response.Body.Close()
+	require.Equal(t, http.StatusOK, response.StatusCode)
+	<-s.Done()
+	require.NoError(t, s.Err())
 }
 
 func TestHTTPServesHealthAndMetrics(t *testing.T) {
