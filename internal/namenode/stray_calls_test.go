@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
 )
 
@@ -58,6 +59,32 @@ func TestStrayCallLeavesAppendIntact(t *testing.T) {
 				require.True(t, complete(r, 12, new(r.reportFinalizedReplicas(lb, 150))))
 				require.EqualValues(t, 150, r.stat("/f").Length)
 			})
+		})
+	}
+}
+
+// If its DataNode stops during the setup of an append, colinmarc/hdfs closes the file at its old
+// length. Only the next block report tells whether the replica is still finalized.
+func TestEmptyAppendAwaitsReportOfStoppedDataNode(t *testing.T) {
+	for _, state := range []dfs.ReplicaState{dfs.ReplicaFinalized, dfs.ReplicaRWR} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			r.writeFile("/f", 100)
+			lb, _, err := r.Append(ctx, asUser("root"), "/f", "writer", 0)
+			require.NoError(t, err)
+			complete := func() bool {
+				done, err := r.Complete(ctx, asUser("root"), "/f", "writer", &lb.Block, 0)
+				require.NoError(t, err)
+				return done
+			}
+
+			for _, d := range r.nodes {
+				r.blocks.RecordConnection(d.id.UUID, planner.ShutDown)
+			}
+			require.False(t, complete())
+			r.nodes[0].register()
+			require.False(t, complete())
+			r.nodes[0].sendBlockReportInState(state, lb.Block)
+			require.Equal(t, state == dfs.ReplicaFinalized, complete())
 		})
 	}
 }

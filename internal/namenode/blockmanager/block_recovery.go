@@ -60,6 +60,11 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 			if !p.reported || p.state != dfs.ReplicaFinalized || p.genStamp != b.GenStamp || p.storage.Lost {
 				continue
 			}
+			// A DataNode that has stopped may have reopened its replica without reporting that.
+			mayBeOutdated := p.storage.node.Connection != planner.Connected || !p.storage.FullyReported
+			if b == o.reopenedFrom && mayBeOutdated {
+				continue
+			}
 			longer = longer || p.length > b.Length
 			if p.length == b.Length && p.storage.node.Alive {
 				count++
