@@ -496,6 +496,11 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 		if err != nil {
 			return false, err
 		}
+		stored, _ := n.ns.LastBlock(f.ID)
+		if last == nil { // colinmarc/hdfs names the block only in its first attempt
+			last = n.blocks.LookupPendingClose(stored.ID)
+		}
+
 		o.File, o.Last, isClosed = f.ID, dfs.Block{}, !f.UnderConstruction
 		if last != nil {
 			o.Last = n.removePaddingLocked(f.ID, *last)
@@ -507,7 +512,6 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 			return false, err
 		}
 		if last == nil { // name the block, so that the edit fails if an addBlock overtakes it
-			stored, _ := n.ns.LastBlock(f.ID)
 			o.Last = stored.Block
 		}
 		return n.hasMinReplicationLocked(n.collectIncompleteBlocksLocked(waitFor[:0], f.ID, last)), nil
@@ -515,6 +519,9 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 	for {
 		term := n.ActiveTerm()
 		ok, err := n.waitForReplicas(ctx, ready, func() []dfs.Block { return n.collectIncompleteBlocksLocked(nil, o.File, last) })
+		if !ok && err == nil && last != nil {
+			n.recordPendingClose(o.File, *last)
+		}
 		if !ok || err != nil {
 			return false, err
 		}
@@ -530,6 +537,15 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 		if !wasOvertaken && !dfs.Is(err, dfs.Conflict) {
 			return err == nil, err
 		}
+	}
+}
+
+// recordPendingClose remembers the block that a file's writer has finished, for its next complete.
+func (n *NameNode) recordPendingClose(file dfs.InodeID, finished dfs.Block) {
+	n.nsMu.RLock()
+	defer n.nsMu.RUnlock()
+	if last, ok := n.ns.LastBlock(file); ok && last.ID == finished.ID {
+		n.blocks.RecordPendingClose(finished)
 	}
 }
 

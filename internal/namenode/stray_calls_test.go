@@ -114,3 +114,29 @@ func TestCompleteFailsIfItsBlockWasDropped(t *testing.T) {
 		require.Equal(t, b.Length == 0, done, "%d bytes: %v", b.Length, err)
 	}
 }
+
+// Applications of colinmarc/hdfs call Close until it stops returning ErrReplicating.
+func TestRepeatedCompleteNeedNotNameTheBlockAgain(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		runClusterTest(t, func(t *testing.T, r *testCluster) {
+			b := r.beginWrite(-1).Block
+			b.Length = 100
+			if restarts {
+				r.restartAndLeaveSafeMode()
+			}
+			open, _, err := r.OpenFiles(asUser("root"), 0, "/", false)
+			require.NoError(t, err)
+			complete := func(last *dfs.Block) bool {
+				done, err := r.Complete(ctx, asUser("root"), open[0].Path, open[0].Holder, last, 0)
+				require.NoError(t, err)
+				return done
+			}
+
+			require.False(t, complete(&b))
+			require.False(t, complete(nil))
+			r.nodes[0].sendIncrementalReport(protocol.EventReceived, b)
+			require.True(t, complete(nil))
+			require.EqualValues(t, 100, r.stat(open[0].Path).Length)
+		})
+	}
+}

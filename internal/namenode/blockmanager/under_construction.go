@@ -33,6 +33,7 @@ type openBlock struct {
 	complete      bool
 	completedAt   time.Time
 	openedBy      protocol.CallID // see RecordOpeningCall
+	finishedAs    dfs.Block       // see RecordPendingClose
 	reopenedFrom  dfs.Block       // the block as it was when it was last complete, if that is known
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
 	recoveryID dfs.GenStamp
@@ -49,8 +50,36 @@ func (m *Manager) RecordOpeningCall(id dfs.BlockID, call protocol.CallID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if o := m.open[id]; o != nil {
-		o.openedBy = call
+		o.openedBy, o.finishedAs = call, dfs.Block{}
 	}
+}
+
+// RecordPendingClose records the block that a writer has named in a call of complete, which it must
+// repeat because no replica has been reported yet.
+func (m *Manager) RecordPendingClose(b dfs.Block) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if b.ID.IsStriped() || !m.isBlockIncomplete(b.ID) {
+		return
+	}
+
+	o := m.open[b.ID]
+	if o == nil { // after a restart, a block is unknown until its first report
+		meta, _ := m.src.Block(b.ID)
+		o = m.getOrCreateOpenBlock(b.ID, meta)
+	}
+	o.finishedAs = b
+}
+
+// LookupPendingClose returns the argument of RecordPendingClose since the block was last opened, or
+// nil.
+func (m *Manager) LookupPendingClose(id dfs.BlockID) *dfs.Block {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if o := m.open[id]; o != nil && o.finishedAs.ID != 0 {
+		return new(o.finishedAs)
+	}
+	return nil
 }
 
 // WasOpenedAfter reports whether the client that made call has opened a block with a later call.
