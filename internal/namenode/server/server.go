@@ -203,9 +203,14 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 
 // fetchVisibleLength asks a DataNode for the length of a replica, as a client would.
 func (c *Config) fetchVisibleLength(ctx context.Context, dataNode dfs.DataNodeID, b *dfs.LocatedBlock) (int64, error) {
+	security := c.Security.ClientSecurity()
+	if c.Security != nil {
+		security.Login = (*client.Login)(c.Security.Login)
+	}
+
 	reader, err := client.Open(client.Config{
 		NameNodes: []string{c.NameNode.ClientAddress}, // never dialed
-		User:      c.NameNode.Superuser, Dial: c.Dial, Security: c.Security.ClientSecurity(),
+		User:      c.NameNode.Superuser, Dial: c.Dial, Security: security,
 	})
 	if err != nil {
 		return 0, err
