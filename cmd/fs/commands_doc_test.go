@@ -86,8 +86,7 @@ func nestedCommands(t *testing.T, parent manual.Command) (nested []manual.Comman
 	seen := map[string]bool{parent.Help: true}
 	mention := regexp.MustCompile(`fs (` + parent.Name + `) ([a-z]+)`)
 	for _, m := range mention.FindAllStringSubmatch(parent.Help, -1) {
-		code, stdout, stderr := runFS(t, m[1], m[2], "--help")
-		help := stdout + stderr
+		code, help, _ := runFS(t, m[1], m[2], "--help")
 		if code == 0 && help != "" && !seen[help] {
 			seen[help] = true
 			nested = append(nested, manual.Command{Name: m[1] + " " + m[2], Help: help})

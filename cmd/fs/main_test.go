@@ -143,6 +143,17 @@ func TestMistypedCommandPrintsSuggestion(t *testing.T) {
 	}
 }
 
+func TestHelpGoesToStandardOutput(t *testing.T) {
+	for _, c := range allSubcommands() {
+		if c.Flags && c.Summary != "" {
+			code, out, errOut := runFS(t, c.Name, "--help")
+			require.Zero(t, code, c.Name)
+			require.NotEmpty(t, out, c.Name)
+			require.Empty(t, errOut, c.Name)
+		}
+	}
+}
+
 // The help overview lists every command, and a shell command typed without its dash (ls for -ls) is
 // recognized.
 func TestOverviewListsAllCommands(t *testing.T) {

@@ -69,22 +69,31 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 	flags.StringVar(&o.readyFile, "ready-file", "", "write the --json line to `FILE` when the cluster is ready, and remove the file on exit")
 	flags.BoolVar(&o.cfg.KMS, "kms", false, "also run a KMS, for encryption zones")
 	flags.BoolVar(&o.json, "json", false, "print addresses, ports and directories as one line of JSON")
-	flags.BoolVar(&o.commands, "commands", false, "read fault injection commands from standard input:\n"+faultCommandsHelp)
+	flags.BoolVar(&o.commands, "commands", false, "read the fault injection commands below from standard input")
 	flags.BoolVar(&o.withParent, "exit-with-parent", false, "exit when the parent process exits, even if it is killed")
 	flags.BoolVar(&o.profiles, "pprof", false, "serve profiles at /debug/pprof/ on the HTTP ports")
 	flags.StringArrayVar(&o.confDirs, "conf", nil, "read core-site.xml and hdfs-site.xml from `DIR`, ignoring their addresses and directories")
 	flags.StringArrayVarP(&o.overrides, "define", "D", nil, "override a configuration property on all nodes with `KEY=VALUE`")
 	flags.StringVar(&o.audit, "audit-log", "", "write the audit log to `FILE`; - is standard error")
 	flags.BoolVarP(&o.verbose, "verbose", "v", false, "print the logs of the nodes")
-	flags.Usage = func() {
-		fmt.Fprintf(
-			e.Stderr,
-			"Usage: fs minicluster [flags] [-- COMMAND [ARGUMENT ...]]\n\nRuns a NameNode and DataNodes in one process, until Ctrl-C. Files are kept for\nthe next start with the same directory.\n\nWith a command, the cluster runs until the command exits, and returns its exit\ncode. The command finds the cluster by HADOOP_CONF_DIR, REDOUBT_URI and\nREDOUBT_HTTP, and fs on its PATH:\n  fs minicluster --temp -- pytest\n\n%s",
-			flags.FlagUsagesWrapped(80),
-		)
-	}
+	flags.Usage = func() { fmt.Fprintf(e.Stdout, usage, flags.FlagUsagesWrapped(80), faultCommandsHelp) }
 	return flags
 }
+
+const usage = `Usage: fs minicluster [flags] [-- COMMAND [ARGUMENT ...]]
+
+Runs a NameNode and DataNodes in one process, until Ctrl-C. Files are kept for
+the next start with the same directory.
+
+With a command, the cluster runs until the command exits, and returns its exit
+code. The command finds the cluster by HADOOP_CONF_DIR, REDOUBT_URI and
+REDOUBT_HTTP, and fs on its PATH:
+  fs minicluster --temp -- pytest
+
+%s
+Fault injection commands:
+%s
+`
 
 // parseArgs parses the command line of fs minicluster and reports whether the program must exit.
 func (o *options) parseArgs(e *cli.Env, args []string) (exitStatus int, mustExit bool) {

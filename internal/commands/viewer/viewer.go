@@ -43,7 +43,7 @@ func runViewer(ctx context.Context, e *cli.Env, command string, args []string) i
 		return cli.ExitUsage
 	}
 	if v.help {
-		fmt.Fprintf(e.Stderr, "%s\n\n%s", usage, set.FlagUsagesWrapped(80))
+		fmt.Fprintf(e.Stdout, "%s\n\n%s", usage, set.FlagUsagesWrapped(80))
 		return 0
 	}
 	if err := v.dumpFile(ctx, e); err != nil {

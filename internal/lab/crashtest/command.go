@@ -148,7 +148,7 @@ func parseFlags(e *cli.Env, args []string) (o *options, code int, done bool) {
 	flags.StringVar(&o.out, "out", "crashtest.html", "write the timeline to `FILE`")
 	flags.StringVar(&o.keep, "keep", "",
 		"keep the cluster in `DIR`, which must be empty or missing (default: a temporary directory)")
-	flags.Usage = func() { fmt.Fprintf(e.Stderr, usage+"%s", describeSchemes(), flags.FlagUsagesWrapped(80)) }
+	flags.Usage = func() { fmt.Fprintf(e.Stdout, usage+"%s", describeSchemes(), flags.FlagUsagesWrapped(80)) }
 	if code, done := e.ParseFlags(flags, args); done {
 		return nil, code, true
 	}

@@ -37,7 +37,7 @@ func Run(_ context.Context, e *cli.Env, args []string) int {
 	set.StringVar(&o.page, "html", "", "write an HTML page with diagrams to this `FILE`")
 	set.BoolVar(&o.json, "json", false, "print JSON")
 	set.Usage = func() {
-		fmt.Fprintf(e.Stderr, `Usage: fs recoveryline [flags] [TRACE]
+		fmt.Fprintf(e.Stdout, `Usage: fs recoveryline [flags] [TRACE]
 
 Finds the state to which processes can roll back consistently after one fails, and what
 message logging, coordinated and forced checkpoints would cost and save. TRACE is a file,

@@ -36,7 +36,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	keep := flags.String("keep", "", "keep the cluster in `DIR`, which must be empty or missing (default: a temporary directory)")
 	flags.Usage = func() {
 		fmt.Fprintf(
-			e.Stderr,
+			e.Stdout,
 			"Usage: fs tour [flags]\n\nStarts a cluster of real processes, stores generated files, injects one failure\nafter another, and reads every acknowledged byte back each time. Takes less than\na minute.\n\n%s",
 			flags.FlagUsagesWrapped(80),
 		)

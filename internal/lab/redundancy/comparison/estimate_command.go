@@ -42,7 +42,7 @@ func runEstimateCommand(e *cli.Env, args []string) int {
 	c := fleet.DefaultCluster()
 	flags := newEstimateFlags(&c)
 	flags.SetOutput(e.Stderr)
-	flags.Usage = func() { fmt.Fprintf(e.Stderr, estimateUsage, flags.FlagUsagesWrapped(80)) }
+	flags.Usage = func() { fmt.Fprintf(e.Stdout, estimateUsage, flags.FlagUsagesWrapped(80)) }
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}

@@ -70,7 +70,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 	flags.BoolVarP(&o.verbose, "verbose", "v", false, "print the logs of the nodes")
 	flags.Usage = func() {
 		full := redundancy.EstimateDuration(redundancy.Config{Setup: redundancy.FullDefaults()})
-		fmt.Fprintf(e.Stderr, usage, formatRoughDuration(full), flags.FlagUsagesWrapped(80))
+		fmt.Fprintf(e.Stdout, usage, formatRoughDuration(full), flags.FlagUsagesWrapped(80))
 	}
 	if code, done := e.ParseFlags(flags, args); done {
 		return code

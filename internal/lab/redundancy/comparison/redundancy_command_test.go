@@ -204,10 +204,10 @@ func TestFullRunHasItsOwnDefaults(t *testing.T) {
 }
 
 func TestHelpShowsEstimatedDuration(t *testing.T) {
-	var stderr bytes.Buffer
-	require.Zero(t, Run(t.Context(), &cli.Env{Stderr: &stderr}, []string{"--help"}))
-	require.Regexp(t, `about \d+ min with --full`, strings.ReplaceAll(stderr.String(), "\n", " "))
-	for line := range strings.Lines(stderr.String()) {
+	var stdout bytes.Buffer
+	require.Zero(t, Run(t.Context(), &cli.Env{Stdout: &stdout}, []string{"--help"}))
+	require.Regexp(t, `about \d+ min with --full`, strings.ReplaceAll(stdout.String(), "\n", " "))
+	for line := range strings.Lines(stdout.String()) {
 		require.LessOrEqual(t, len([]rune(strings.TrimSuffix(line, "\n"))), 80, line)
 	}
 }

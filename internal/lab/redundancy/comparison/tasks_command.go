@@ -46,7 +46,7 @@ func runTasksCommand(ctx context.Context, e *cli.Env, args []string) int {
 	flags.StringSliceVar(&faults, "fault", nil, "faults to inject: "+joinNames(result.TaskFaults()))
 	out := flags.String("out", "", "directory for tasks.html and tasks.json")
 	flags.Uint64Var(&s.Seed, "seed", s.Seed, "random seed for the data")
-	flags.Usage = func() { fmt.Fprintf(e.Stderr, tasksUsage, flags.FlagUsagesWrapped(80)) }
+	flags.Usage = func() { fmt.Fprintf(e.Stdout, tasksUsage, flags.FlagUsagesWrapped(80)) }
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}
