@@ -229,6 +229,10 @@ func ParseStorageDir(item string) (storageType, dir string, err error) {
 	if strings.Contains(dir, "://") {
 		return "", "", fmt.Errorf("directory %q is not on this machine: want a path or file:///PATH", item)
 	}
+	if strings.HasPrefix(dir, "~") { // a shell expands it only at the start of a word
+		return "", "", fmt.Errorf("directory %q: ~ is not expanded here: write the full path, or ./%s "+
+			"if the name really begins with ~", item, dir)
+	}
 	if dir == "" {
 		return "", "", fmt.Errorf("directory %q is empty", item)
 	}

@@ -64,6 +64,15 @@ func TestUnknownDirPrefixIsRejected(t *testing.T) {
 	}
 }
 
+func TestUnexpandedTildeIsRejected(t *testing.T) {
+	for _, item := range []string{"~", "~/a", "~ada/a", "[SSD]~/a", "file:~/a"} {
+		_, _, err := ParseStorageDir(item)
+		require.ErrorContains(t, err, "~ is not expanded", item)
+	}
+	_, _, err := ParseStorageDir("./~/a")
+	require.NoError(t, err)
+}
+
 func TestWindowsDirectoriesAreNormalized(t *testing.T) {
 	for dir, want := range map[string]string{`C:\data\1`: "C:/data/1", "/C:/data": "C:/data", "d:/x": "d:/x", "/data": "/data", "rel": "rel", "C:": "C:", "/a:b/c": "/a:b/c"} {
 		require.Equal(t, want, normalizeWindowsPath(dir), dir)

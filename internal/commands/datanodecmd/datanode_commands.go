@@ -9,8 +9,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
+
+	"github.com/spf13/pflag"
 
 	"redoubt/internal/commands/program"
 	"redoubt/internal/config"
@@ -23,6 +26,7 @@ import (
 // New returns the DataNode's command-line application. The optional callback is called with the
 // server once that has started.
 func New(started func(*server.Server)) *program.App {
+	var checked serverFlags
 	return &program.App{
 		Name: "datanode", Summary: "the DataNode of an HDFS cluster",
 		Reads: config.DataNode, Load: dnconfig.Load,
@@ -31,8 +35,8 @@ func New(started func(*server.Server)) *program.App {
 			{Name: "run", Summary: "run the DataNode until it is interrupted", Run: func(ctx context.Context, a *program.App, args []string) int {
 				return runDataNode(ctx, a, args, started)
 			}},
-			program.NewCheckCommand(func(c *config.Conf) (program.Requirements, error) {
-				cfg, err := dnconfig.ServerConfig(c, slog.New(slog.DiscardHandler), nil)
+			program.NewCheckCommand(checked.addFlags, func(c *config.Conf) (program.Requirements, error) {
+				cfg, err := dnconfig.ServerConfig(c, slog.New(slog.DiscardHandler), checked.nameNodes)
 				return program.Requirements{
 					PortPrefix: "DataNode's ",
 					Ports:      map[string]string{"data transfer": cfg.Transfer, "RPC": cfg.RPC},
@@ -52,41 +56,20 @@ func New(started func(*server.Server)) *program.App {
 
 func runDataNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
 	f := a.NewFlagSet("run", "Runs the DataNode on the volumes in dfs.datanode.data.dir until Ctrl-C or SIGTERM.")
-	nameNodes := f.StringArray("name-node", nil, "connect to the NameNode at `HOST:PORT` instead of the configured ones; may be repeated")
-	dataDirs := f.StringArray(
-		"data-dir",
-		nil,
-		"use `VOLUME` instead of the configured ones; may be repeated. A volume is a directory or raid5:DIR,DIR,DIR[,...][,spare=DIR]",
-	)
-	port := f.Uint16(
-		"port",
-		0,
-		"transfer data on `PORT`, or on a free one if it is 0, and use free ports for RPC and HTTP; for several DataNodes on one machine",
-	)
+	var flags serverFlags
+	loadConfig := flags.addFlags(a, f)
 	f.Bool("rollback", false, "start normally; for scripts that roll back an upgrade, which needs nothing of a DataNode")
 	logs := a.AddLogFlags(f)
 	profiles := f.Bool("pprof", false, "serve /debug/pprof on the HTTP port")
-	conf, code, done := a.ParseFlagsAndLoadConfig(f, args, func() (settings []string) {
-		if len(*nameNodes) > 0 { // a remote NameNode makes the DataNode listen on all interfaces
-			settings = append(settings, "dfs.namenode.servicerpc-address="+(*nameNodes)[0])
-		}
-		if len(*dataDirs) > 0 {
-			settings = append(settings, "dfs.datanode.data.dir="+dnconfig.FormatDataDirValue(*dataDirs))
-		}
-		return settings
-	})
+	conf, code, done := loadConfig(args)
 	if done {
 		return code
 	}
 	log, err := logs()
-	if err == nil && f.Changed("port") {
-		a.Sources.Set = append(a.Sources.Set, overridePorts(conf, *port)...)
-		conf, err = a.Load(a.Sources)
-	}
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
-	cfg, err := dnconfig.ServerConfig(conf, log.Logger, *nameNodes)
+	cfg, err := dnconfig.ServerConfig(conf, log.Logger, flags.nameNodes)
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitUsage)
 	}
@@ -123,6 +106,55 @@ func runDataNode(ctx context.Context, a *program.App, args []string, onStarted f
 	}
 	cfg.DataNode.Log.Info("datanode stopped")
 	return program.ExitOK
+}
+
+// serverFlags holds the flags that "run" and "check" share.
+type serverFlags struct {
+	nameNodes, dataDirs []string
+	port                uint16
+}
+
+// addFlags defines the flags in f, and returns a loader that applies them to the configuration.
+func (s *serverFlags) addFlags(a *program.App, f *pflag.FlagSet) program.ConfigLoader {
+	f.StringArrayVar(&s.nameNodes, "name-node", nil,
+		"connect to the NameNode at [hdfs://]`HOST:PORT` instead of the configured ones; may be repeated")
+	f.StringArrayVar(&s.dataDirs, "data-dir", nil, "use `VOLUME` instead of the configured ones; "+
+		"may be repeated. A volume is a directory or raid5:DIR,DIR,DIR[,...][,spare=DIR]")
+	f.Uint16Var(&s.port, "port", 0, "transfer data on `PORT`, or on a free one if it is 0, "+
+		"and use free ports for RPC and HTTP; for several DataNodes on one machine")
+
+	return func(args []string) (*config.Conf, int, bool) {
+		conf, code, done := a.ParseFlagsAndLoadConfig(f, args, s.resolveSettings)
+		if done || !f.Changed("port") {
+			return conf, code, done
+		}
+
+		a.Sources.Set = append(a.Sources.Set, overridePorts(conf, s.port)...)
+		conf, err := a.Load(a.Sources)
+		if err != nil {
+			fmt.Fprintf(a.Stderr, "%s: %v\n", f.Name(), err)
+			return nil, program.ExitUsage, true
+		}
+		return conf, program.ExitOK, false
+	}
+}
+
+// resolveSettings reduces the NameNodes' URIs to addresses, and returns the settings for the flags
+// --name-node and --data-dir.
+func (s *serverFlags) resolveSettings() (settings []string) {
+	for i, nameNode := range s.nameNodes {
+		if u, err := url.Parse(nameNode); err == nil && u.Scheme == "hdfs" && u.Host != "" {
+			s.nameNodes[i] = u.Host
+		}
+	}
+
+	if len(s.nameNodes) > 0 { // a remote NameNode makes the DataNode listen on all interfaces
+		settings = append(settings, "dfs.namenode.servicerpc-address="+s.nameNodes[0])
+	}
+	if len(s.dataDirs) > 0 {
+		settings = append(settings, "dfs.datanode.data.dir="+dnconfig.FormatDataDirValue(s.dataDirs))
+	}
+	return settings
 }
 
 // overridePorts returns the settings for the flag --port. They keep the configured hosts.

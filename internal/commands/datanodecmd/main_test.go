@@ -109,11 +109,31 @@ func TestHelpAndUsageOutput(t *testing.T) {
 		{[]string{"run", "-D", "dfs.datanode.data.dir=[FLOPPY]/d"}, "FLOPPY"},
 		{[]string{"run", "--conf", "/no/such/dir"}, "/no/such/dir"},
 		{[]string{"run", "-D", "fs.defaultFS=s3://bucket"}, "s3://bucket"},
+		{[]string{"run", "--data-dir", "raid5:~/a,~/b,~/c"}, "~ is not expanded"},
+		{[]string{"run", "--name-node", "http://127.0.0.1:9870"}, "is not HOST:PORT"},
+		{[]string{"run", "--name-node", "127.0.0.1:1,127.0.0.1:2"}, "is not HOST:PORT"},
+		{[]string{"run", "-D", "dfs.namenode.rpc-address=hdfs://127.0.0.1:1"}, "is not HOST:PORT"},
+		{[]string{"run", "--name-node", "hdfs://ha", "-D", "dfs.ha.namenodes.ha=a,b"}, "ha is a nameservice"},
 	} {
 		code, _, stderr := runProgram(c.args...)
 		require.Equal(t, program.ExitUsage, code, "%v: %s", c.args, stderr)
 		require.Contains(t, stderr, c.want)
 	}
+}
+
+func TestCheckAcceptsTheFlagsOfRun(t *testing.T) {
+	code, out, stderr := runProgram("check", "--data-dir", t.TempDir(), "--port", "0",
+		"--name-node", "127.0.0.1:1")
+	require.Equal(t, program.ExitOK, code, out+stderr)
+}
+
+func TestLocalNameNodeURIKeepsDataNodeOnLoopback(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	code, stderr := runProgramWithContext(ctx, io.Discard, func(*server.Server) { cancel() },
+		"run", "--data-dir", t.TempDir(), "--port", "0", "--name-node", "hdfs://127.0.0.1:1/")
+	require.Equal(t, program.ExitOK, code, stderr)
+	require.Regexp(t, `transfer=127\.0\.0\.1:.* namenodes=\[127\.0\.0\.1:1\]`, stderr)
 }
 
 // Messages use the name that the program was invoked by, such as a symlink's.

@@ -47,7 +47,7 @@ func New(started func(*server.Server)) *program.App {
 					return runJournalNode(ctx, a, args, started)
 				},
 			},
-			program.NewCheckCommand(func(c *config.Conf) (program.Requirements, error) {
+			program.NewCheckCommand(addCheckFlags, func(c *config.Conf) (program.Requirements, error) {
 				cfg, err := nnconfig.ServerConfig(c, slog.New(slog.DiscardHandler))
 				if err != nil {
 					return program.Requirements{}, err
@@ -80,6 +80,14 @@ func reportErrorAndGetExitCode(a *program.App, name string, err error) int {
 		return a.ReportFailure(name, err, program.ExitUsage)
 	}
 	return a.ReportFailure(name, err, program.ExitFailed)
+}
+
+// addCheckFlags defines the flags that "check" shares with "run".
+func addCheckFlags(a *program.App, f *pflag.FlagSet) program.ConfigLoader {
+	nameDirs := addNameDirFlag(f)
+	return func(args []string) (*config.Conf, int, bool) {
+		return a.ParseFlagsAndLoadConfig(f, args, nameDirs)
+	}
 }
 
 // addNameDirFlag defines the flag --name-dir, and returns a function that turns it into settings.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/pflag"
+
 	"redoubt/internal/config"
 	"redoubt/internal/node"
 	"redoubt/internal/security/kerberos"
@@ -29,8 +31,14 @@ type Requirements struct {
 	ReplacesHadoop bool
 }
 
-// NewCheckCommand returns the "check" command, which verifies a server's requirements.
-func NewCheckCommand(requirements func(*config.Conf) (Requirements, error)) Command {
+// ConfigLoader parses a command's arguments. Its results are those of App.ParseFlagsAndLoadConfig.
+type ConfigLoader func(args []string) (conf *config.Conf, code int, done bool)
+
+// NewCheckCommand returns the "check" command, which verifies a server's requirements. addFlags
+// defines the flags that it shares with "run".
+func NewCheckCommand(
+	addFlags func(*App, *pflag.FlagSet) ConfigLoader, requirements func(*config.Conf) (Requirements, error),
+) Command {
 	return Command{
 		Name:    "check",
 		Summary: "check the configuration and environment before starting the server",
@@ -38,7 +46,8 @@ func NewCheckCommand(requirements func(*config.Conf) (Requirements, error)) Comm
 			f := a.NewFlagSet("check", "Checks the configuration, ports and certificate of the "+string(a.Reads)+" on this host.\n"+
 				"With Kerberos, it also checks the keytab, the clock and the host name. It\n"+
 				"changes nothing. The exit code is 0 if all checks pass.")
-			conf, code, done := a.ParseFlagsAndLoadConfig(f, args, nil)
+			loadConfig := addFlags(a, f)
+			conf, code, done := loadConfig(args)
 			if done {
 				return code
 			}

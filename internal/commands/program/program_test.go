@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
 	"redoubt/internal/config"
@@ -27,6 +28,9 @@ func runApp(t *testing.T, needs Requirements, args ...string) (code int, stdout,
 		}
 		return code
 	}
+	addNoFlags := func(a *App, f *pflag.FlagSet) ConfigLoader {
+		return func(args []string) (*config.Conf, int, bool) { return a.ParseFlagsAndLoadConfig(f, args, nil) }
+	}
 	var out, errOut strings.Builder
 	app := App{
 		Name:  "namenode",
@@ -36,7 +40,7 @@ func runApp(t *testing.T, needs Requirements, args ...string) (code int, stdout,
 		},
 		Commands: []Command{
 			{Name: "format", Run: format},
-			NewCheckCommand(func(*config.Conf) (Requirements, error) { return needs, nil }),
+			NewCheckCommand(addNoFlags, func(*config.Conf) (Requirements, error) { return needs, nil }),
 		},
 		Stdout:    &out,
 		Stderr:    &errOut,

@@ -46,6 +46,15 @@ func ServerConfig(c *config.Conf, log *slog.Logger, nameNodes []string) (server.
 		cfg.NameNodes = c.ReloadServiceRPCAddresses
 	}
 	for _, a := range nameNodes {
+		// Taken for a remote host, either of these would make the DataNode listen on all interfaces.
+		switch {
+		case strings.ContainsAny(a, "/,"):
+			nameNodesErr = fmt.Errorf("the NameNode address %q is not HOST:PORT: correct --name-node, "+
+				"dfs.namenode.rpc-address or dfs.namenode.servicerpc-address", a)
+		case !configured && len(c.NameNodeIDs(a)) > 0:
+			nameNodesErr = fmt.Errorf("--name-node: %s is a nameservice: omit the flag, or repeat it "+
+				"with each NameNode's HOST:PORT", a)
+		}
 		cfg.DataNode.NameNodes = append(cfg.DataNode.NameNodes, config.WithDefaultPort(a, config.DefaultRPCPort))
 	}
 	if cfg.DataNode.Address.Host == "" {
