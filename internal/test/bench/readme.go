@@ -65,16 +65,17 @@ type faultResult struct {
 
 // formatCell names the kinds of operations that failed, or else the longest delay.
 func (f faultResult) formatCell() string {
+	nouns := map[string]string{"append": "appends", "flush": "open files that were flushed"}
 	var failed []string
 	longest := 0
 	for _, kind := range slices.Sorted(maps.Keys(f.Operations)) {
 		if f.Operations[kind].Failed > 0 {
-			failed = append(failed, kind)
+			failed = append(failed, cmp.Or(nouns[kind], kind+" calls"))
 		}
 		longest = max(longest, f.Operations[kind].Longest)
 	}
 	if failed != nil {
-		return "errors in " + strings.Join(failed, ", ")
+		return strings.Join(failed, " and ") + " fail"
 	}
 	return fmt.Sprintf("no errors; waits up to %d s", longest)
 }
@@ -103,6 +104,6 @@ func loadFaultRows() ([][]string, error) {
 	return [][]string{
 		formatRow("Its DataNode restarts", "restarted-datanode"),
 		formatRow("Its DataNode is killed", "killed-datanode"),
-		formatRow("Its HA NameNode is killed too, with `best-effort`", "killed-machine"),
+		formatRow("With `best-effort`: its DataNode and NameNode are killed", "killed-machine"),
 	}, nil
 }

@@ -26,7 +26,7 @@ func TestEstimateFitsOneScreenAndDrawsConclusions(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string][]string{
 		"": {"12 nodes in 6 racks", "Hardware-style RAID-5 inside a node 1.25x", "Software 2 replicas 2.00x",
-			"Use software redundancy", "Use RS-6-3 for large files", "mostly single unreadable sectors"},
+			"use software redundancy", "Use RS-6-3 for large files", "mostly single unreadable sectors"},
 		"--datanodes 3": {"3 nodes in 1 rack,", "RS-6-3 does not fit: needs at least 9 nodes",
 			"RAID-5 across nodes 1.50x", "* Waits for new hardware", "no scheme survives a rack failure"},
 		"--datanodes 3 --racks 3 --disks 1":   {"does not fit: needs at least 3 disks", "Use 3 replicas for large files"},

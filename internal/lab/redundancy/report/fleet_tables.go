@@ -55,7 +55,7 @@ func (r *Report) failureRatesTable() Table {
 func newEqualCostTable(c *fleet.Comparison) Table {
 	t := Table{
 		Name: "equal-cost", Title: "Loss relative to software at equal or lower cost",
-		Head: []string{"scheme", "relative to", "annual risk", "expected loss"},
+		Head: []string{"scheme", "relative to", "annual risk", "expected loss", "winner"},
 		Note: "Each ratio is for the assumed failure rates, followed by its range " +
 			"at their plausible extremes.",
 	}
@@ -65,10 +65,11 @@ func newEqualCostTable(c *fleet.Comparison) Table {
 		if hardware == nil {
 			continue
 		}
-		row := []string{describe(hardware), "no software scheme is as cheap", emptyCell, emptyCell}
+		row := []string{describe(hardware), "no software scheme is as cheap", emptyCell, emptyCell, emptyCell}
 		if software := c.FindBestSoftware(hardware.Overhead); software != nil {
 			x := c.CompareLoss(scheme, software.Scheme)
-			row = []string{describe(hardware), describe(software), formatRatioWithRange(x.Risk), formatRatioWithRange(x.Loss)}
+			row = []string{describe(hardware), describe(software), formatRatioWithRange(x.Risk),
+				formatRatioWithRange(x.Loss), nameWinner(scheme, software.Scheme, x)}
 		}
 		t.Rows = append(t.Rows, row)
 	}

@@ -23,8 +23,11 @@ const emptyCell = "-" // marks a value that is not measured or not applicable
 
 // Tables returns all tables in report order.
 func (r *Report) Tables() []Table {
-	return append(r.benchmarkTables(), r.fleetDurabilityTable(), r.failureRatesTable(),
-		newEqualCostTable(r.Fleet), r.contrastTable(), r.assumptionsTable())
+	all := append(r.benchmarkTables(), r.fleetDurabilityTable(), r.failureRatesTable())
+	if r.explainMissingVerdict() == "" { // this table names winners
+		all = append(all, newEqualCostTable(r.Fleet))
+	}
+	return append(all, r.contrastTable(), r.assumptionsTable())
 }
 
 func (r *Report) benchmarkTables() (all []Table) {

@@ -228,8 +228,8 @@ func (r *Report) WriteSummary(w io.Writer) error {
 		writeParagraph(text)
 		b.WriteByte('\n')
 	}
-	if r.Verdict() == noVerdict {
-		writeParagraph(noVerdict)
+	if reason := r.explainMissingVerdict(); reason != "" {
+		writeParagraph(reason)
 	} else {
 		b.WriteString(FormatVerdict(r.Fleet))
 	}

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,6 +33,23 @@ func TestUnexpectedLossWithholdsVerdict(t *testing.T) {
 	assert.Empty(t, r.listRecommendations())
 }
 
+func TestPartialRunGivesNoAdvice(t *testing.T) {
+	for name, change := range map[string]func(*result.Run){
+		"interrupted":    func(r *result.Run) { r.Interrupted = "interrupted in round 2 of 3, RS-3-2" },
+		"chosen schemes": func(r *result.Run) { r.Schemes = r.Schemes[:4] },
+		"failed scheme":  func(r *result.Run) { r.ResultForScheme(result.Three).Err = "disk full" },
+	} {
+		run := sampleRun()
+		change(run)
+		r := New(run)
+
+		var b bytes.Buffer
+		require.NoError(t, errors.Join(r.WriteSummary(&b), r.WriteText(&b), r.WriteHTML(&b)))
+		assert.Contains(t, b.String(), partialVerdict, name)
+		assert.NotRegexp(t, `(- |<li>)Use |is as cheap|[wW]inner`, b.String(), name)
+	}
+}
+
 // The summary of the default schemes must fit on a terminal of 80 by 40 characters.
 func TestSummaryFitsOneScreen(t *testing.T) {
 	run := sampleRun()
@@ -47,7 +65,7 @@ func TestSummaryFitsOneScreen(t *testing.T) {
 	assert.Contains(t, words, "Hardware-style RAID-5 inside a node safe 8.3% 17% 17% 29% 12.2 TB 1.25x 1.38x")
 	assert.Contains(t, words, "Software 2 replicas safe safe safe 1.5% 7.9% 7.54 GB 2.00x 2.20x")
 	assert.Contains(t, words, "RS-6-3 72 1.7x no 82 70 1.2 s 6.0x")
-	assert.Regexp(t, "^Use software redundancy if .* - Use RS-6-3 for large files.* Scheme ", words)
+	assert.Regexp(t, "^On 12 machines in 6 racks, use software .* - Use RS-6-3 for large files.* Scheme ", words)
 	assert.Contains(t, words, "mostly single unreadable sectors")
 }
 
@@ -63,7 +81,7 @@ func TestPageBeginsWithVerdictTableAndChart(t *testing.T) {
 	require.NoError(t, r.WriteHTML(&b))
 	rest := b.String()
 	for _, next := range []string{
-		"Use software redundancy", "<li>Use RS-6-3", ">Expected loss/PB<",
+		"use software redundancy", "<li>Use RS-6-3", ">Expected loss/PB<",
 		">Hardware-style</th>", ">Software</th>", "Durability against cost", ">Method</h2>",
 	} {
 		var found bool

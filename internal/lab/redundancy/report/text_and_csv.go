@@ -216,7 +216,7 @@ func wrapText(s string, width int) []string { return joinWordsIntoLines(strings.
 // textColumns are the headers of columns that hold text rather than numbers.
 var textColumns = map[string]bool{
 	"fault": true, "details": true, "reads": true, "relative to": true,
-	"assumed": true, "low end": true, "high end": true, "source": true, "conclusion": true,
+	"assumed": true, "low end": true, "high end": true, "source": true, "conclusion": true, "winner": true,
 }
 
 // WriteCSV writes the report with one full-precision value per row. The columns are the report

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -11,33 +12,64 @@ import (
 	"redoubt/internal/lab/redundancy/result"
 )
 
-// defaultVerdict is the README's verdict, which holds for fleet.DefaultCluster. A test checks each
-// of its claims over the whole plausible range of the failure rates.
-const defaultVerdict = "Use software redundancy if you have several machines. Hardware-style " +
-	"RAID-5 survives a disk, but not its machine: parity across machines takes the same space, " +
-	"and is expected to lose at least 30 times less data. Two replicas on arrays do survive a " +
-	"machine, but erasure coding (RS-6-3) is expected to lose less, and stores large files in 60%" +
-	" of the space. Arrays are the choice for a single machine, and rebuild a disk without the " +
-	"network."
+// The README's verdicts, for the hardware of fleet.DefaultCluster. Tests check each of their claims
+// over the whole plausible range of the failure rates.
+const (
+	oneMachineVerdict = "On one machine, use hardware-style RAID-5, and keep backups. An array " +
+		"survives a disk, and the software schemes need more machines."
 
-// ratiosIntroduction replaces the verdict for other clusters. The ratios follow it.
+	oneRackVerdict = "On three to five machines in one rack, use three replicas, and keep a " +
+		"backup elsewhere. They survive two machines, and no scheme is expected to lose less. " +
+		"What remains is mostly the loss of the rack, which no scheme survives."
+
+	defaultVerdict = "On 12 machines in 6 racks, use software redundancy. An array does not " +
+		"survive its machine: parity across machines takes the same space, and is expected to " +
+		"lose at least 30 times less data. Two replicas on arrays do survive a machine, but " +
+		"erasure coding (RS-6-3) is expected to lose less, and stores large files in 60% of the " +
+		"space."
+)
+
+// ratiosIntroduction replaces the verdict for other clusters. The ratios and winners follow it.
 const ratiosIntroduction = "The ratios below divide the loss with arrays by that of the best software " +
 	"scheme that takes no more space. Their ranges are for the ends of the plausible rates."
 
-// noVerdict replaces the verdict and the recommendations if the cluster has misbehaved.
-const noVerdict = "There is no verdict, because a live fault did not have the expected result."
+// These replace the verdict and the recommendations if a run cannot support them.
+const (
+	noVerdict      = "There is no verdict, because a live fault did not have the expected result."
+	partialVerdict = "There is no verdict after a partial run. For advice, run fs redundancy estimate."
+)
 
-// Verdict is like chooseVerdict, unless a live fault has contradicted the model.
+// Verdict is like chooseVerdict, unless the run was partial or has contradicted the model.
 func (r *Report) Verdict() string {
-	if len(r.Run.FaultToleranceViolations()) > 0 {
+	return cmp.Or(r.explainMissingVerdict(), chooseVerdict(r.Fleet))
+}
+
+// explainMissingVerdict returns why the run supports no advice, or "" if it does.
+func (r *Report) explainMissingVerdict() string {
+	switch {
+	case len(r.Run.FaultToleranceViolations()) > 0:
 		return noVerdict
+	case r.isPartial():
+		return partialVerdict
 	}
-	return chooseVerdict(r.Fleet)
+	return ""
+}
+
+// isPartial reports whether the run was interrupted, or lacks a scheme that might have won.
+func (r *Report) isPartial() bool {
+	isMissing := func(s result.Scheme) bool {
+		if measured := r.Run.ResultForScheme(s); measured != nil {
+			return measured.Err != ""
+		}
+		isCandidate := s != result.None && s != result.RAIDBoth
+		return isCandidate && s.Layout(r.Run.Setup.Parity).NodesPerStripe() <= r.Run.Setup.Datanodes
+	}
+	return r.Run.Interrupted != "" || slices.ContainsFunc(result.Schemes(), isMissing)
 }
 
 // listRecommendations is like FormatRecommendations, but returns none without a verdict.
 func (r *Report) listRecommendations() []string {
-	if len(r.Run.FaultToleranceViolations()) > 0 {
+	if r.explainMissingVerdict() != "" {
 		return nil
 	}
 	return FormatRecommendations(r.Fleet)
@@ -49,14 +81,15 @@ func chooseVerdict(c *fleet.Comparison) string {
 	across := c.LookUp(result.RAIDCluster)
 	switch {
 	case software == nil && alone != nil && c.Cluster.Nodes == 1:
-		return "Use hardware-style redundancy, because the software schemes need more than one node. " +
-			"RAID-5 survives the loss of a disk, but not that of the node."
+		return oneMachineVerdict
 	case software != nil && c.Cluster.DisksPerNode < fleet.MinArrayDisks:
 		return fmt.Sprintf("Use software redundancy. RAID-5 inside a node needs at least %d disks.", fleet.MinArrayDisks)
 	case software == nil || alone == nil && combined == nil:
 		return "There is no verdict, because it needs results for both a hardware-style and a software scheme."
 	case !slices.ContainsFunc(c.Schemes, func(e fleet.SchemeEstimate) bool { return e.LossProbability > 0 }):
 		return "Nothing fails at these rates, so no scheme loses data. Choose by cost."
+	case isSmallRack(c.Cluster):
+		return oneRackVerdict
 	case c.Cluster == fleet.DefaultCluster() && alone != nil && combined != nil && c.LookUp(result.RS63) != nil &&
 		across != nil && across.Layout.Data == c.Cluster.DisksPerNode-1:
 		return defaultVerdict
@@ -64,7 +97,14 @@ func chooseVerdict(c *fleet.Comparison) string {
 	return ratiosIntroduction
 }
 
-// FormatVerdict returns the verdict for the default cluster, or the ratios of loss at equal or
+// isSmallRack reports whether c has three to five nodes in one rack, and otherwise the defaults.
+func isSmallRack(c fleet.Cluster) bool {
+	rack := fleet.DefaultCluster()
+	rack.Nodes, rack.Racks = c.Nodes, 1
+	return c == rack && c.Nodes >= 3 && c.Nodes <= 5
+}
+
+// FormatVerdict returns the verdict for one of the README's clusters, or the winners at equal or
 // lower cost for another, as lines for a terminal.
 func FormatVerdict(c *fleet.Comparison) string {
 	verdict := chooseVerdict(c)
@@ -76,9 +116,30 @@ func FormatVerdict(c *fleet.Comparison) string {
 		text += fmt.Sprintf("  %s / %s\n", row[0], row[1])
 		if row[2] != emptyCell {
 			text += fmt.Sprintf("    risk %s, expected loss %s\n", row[2], row[3])
+			text += fmt.Sprintf("    winner: %s\n", row[4])
 		}
 	}
 	return text
+}
+
+// nameWinner says which of two schemes loses less over the whole plausible range of the rates. x
+// divides the loss of a by that of b.
+func nameWinner(a, b result.Scheme, x fleet.Contrast) string {
+	winners := map[fleet.Order]string{fleet.Lower: a.Title(), fleet.Higher: b.Title()}
+	byRisk, byLoss := winners[x.Risk.Order], winners[x.Loss.Order]
+	switch {
+	case x.Order() == fleet.Similar:
+		return "neither; they are about as safe"
+	case byRisk == "" && byLoss == "":
+		return "neither; it depends on the failure rates"
+	case byRisk == byLoss:
+		return byRisk
+	case byLoss == "":
+		return byRisk + ", by risk only"
+	case byRisk == "":
+		return byLoss + ", by expected loss only"
+	}
+	return byRisk + " by risk, " + byLoss + " by expected loss"
 }
 
 // FormatRecommendations returns a sentence for each use case.
