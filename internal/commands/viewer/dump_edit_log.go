@@ -60,14 +60,14 @@ func (d *fileDumper) dumpEditLog() error {
 }
 
 func (d *fileDumper) dumpEditBatch(recs *editlog.Records) error {
-	if text, ok := d.out.(*textPrinter); ok {
-		// Text output also shows each batch, a run of records that were synced together.
+	if out, ok := d.out.(*jsonPrinter); ok {
+		// JSON output also shows each batch, a run of records that were synced together.
 		var v printableValue
 		v.addField("Offset", recs.Offset)
 		v.addField("Bytes", recs.Bytes)
 		v.addField("Records", recs.Count)
 		v.addField("AfterSync", recs.AfterSync)
-		text.printRecord("batch", v)
+		out.printRecord("batch", v)
 	}
 	if e := recs.Entry; e != nil {
 		if err := d.printOrCountRecord("entry", 0, func() (v printableValue) {
@@ -84,6 +84,8 @@ func (d *fileDumper) dumpEditBatch(recs *editlog.Records) error {
 			return err
 		}
 	}
+
+	_, isText := d.out.(*textPrinter)
 	for tx, rec := range recs.All() {
 		o, err := op.Decode(rec)
 		if err != nil {
@@ -96,8 +98,13 @@ func (d *fileDumper) dumpEditBatch(recs *editlog.Records) error {
 			var v printableValue
 			v.addField("TxID", tx)
 			inner := newPrintableValue(reflect.ValueOf(o))
-			v.names = append(v.names, inner.names...)
-			v.values = append(v.values, inner.values...)
+			for i, name := range inner.names {
+				if isText && (name == "Call" || name == "Auth") {
+					continue // these long numbers would hide what the edit does
+				}
+				v.names = append(v.names, name)
+				v.values = append(v.values, inner.values[i])
+			}
 			return v
 		}); err != nil {
 			return err

@@ -100,17 +100,36 @@ func runViewerCommand(t *testing.T, run func(context.Context, *cli.Env, []string
 	return code, stdout.String(), stderr.String()
 }
 
-// The viewers' text format shows octal modes, readable times, owner names and the offsets of edit
-// log batches. It omits fields that are zero.
+// The viewers' text format shows octal modes, readable times and owner names. It omits fields that
+// are zero.
 func TestTextOutputIsHumanReadable(t *testing.T) {
 	image, segment := writeFSImageAndEditLog(t)
 	code, out, errOut := runViewerCommand(t, RunEditsViewer, "-i", segment)
 	require.Zero(t, code, errOut)
-	require.Regexp(t, `batch Offset=512 Bytes=\d+ Records=1 AfterSync=true\n`, out)
 	require.Contains(t, out, `Mkdirs TxID=1 Time=1970-01-01T00:00:02.000Z Parent=16385 Names=["plain"] Mode=0755 Owner="me"`+"\n")
 	code, out, errOut = runViewerCommand(t, RunImageViewer, "-i", image)
 	require.Zero(t, code, errOut)
 	require.Contains(t, out, `Name="plain" Mode=0755 Owner="me" `)
+}
+
+func TestTextOutputLeavesBookkeepingToJSON(t *testing.T) {
+	dir := t.TempDir()
+	w, err := editlog.Create(vfs.OS(), dir, editlog.WriterOptions{First: 1, PreallocSize: 4096})
+	require.NoError(t, err)
+	edit := &op.Mkdirs{Head: op.Head{Auth: 7}, Names: []string{"x"}}
+	edit.Call.Client[0] = 1
+	var batch editlog.Batch
+	batch.Reset(1)
+	require.NoError(t, errors.Join(batch.Add(op.Encode(nil, edit)), w.Append(&batch), w.Close()))
+
+	segment := filepath.Join(dir, editlog.InProgressSegmentName(1))
+	_, asText, _ := runViewerCommand(t, RunEditsViewer, "-i", segment)
+	_, asJSON, _ := runViewerCommand(t, RunEditsViewer, "-i", segment, "-p", "json")
+	require.Contains(t, asText, `Mkdirs TxID=1 Names=["x"]`)
+	for _, word := range []string{"batch", "Offset", "AfterSync", "Call", "Auth"} {
+		require.NotContains(t, asText, word)
+		require.Contains(t, asJSON, word)
+	}
 }
 
 func TestViewersPrintEveryFormat(t *testing.T) {
