@@ -190,6 +190,7 @@ func TestDuplicateDataNodeUUIDIsRejected(t *testing.T) {
 		t.Fatal("the second process is not refused")
 	}
 	require.ErrorContains(t, second.Err(), "two processes have the same UUID")
+	require.ErrorContains(t, second.Err(), "keep the old ones")
 	require.Contains(t, strings.Join(c.NameNode().Warnings(), "\n"), "two DataNode processes have the same UUID")
 	require.Contains(t, log.String(), "refusing the second one")
 	require.NoError(t, c.DataNodeHandle(1).Stop())

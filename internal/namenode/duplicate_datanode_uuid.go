@@ -98,7 +98,9 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 	}
 	return dfs.Errorf(
 		kind,
-		"DataNode %s is alive at %s: two processes have the same UUID; was its directory copied? Give the copy new, empty directories",
+		"DataNode %s is alive at %s: two processes have the same UUID; either may run on a copy of the "+
+			"other's directories. Give the copy new, empty ones, but keep the old ones until fs fsck / "+
+			"is clean: they may hold the only replicas of some files",
 		uuid,
 		old.addr,
 	)

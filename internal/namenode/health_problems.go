@@ -114,8 +114,10 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 		"Stop the NameNode that has the wrong history, run namenode bootstrapStandby --force on its host, and start it. "+
 			"Its old namespace is moved aside.")
 	addEach(health.DataNodeDuplicate, n.dataNodeProcesses.duplicateUUIDWarnings(n.now()),
-		"Stop the DataNode that runs on a copy of the other's directories, and restart it with new, empty ones. "+
-			"If it stays stopped, this problem ends after 10 minutes.")
+		"Either DataNode, even the registered one, may run on a copy of the other's directories. "+
+			"Stop the copy, restart it with new, empty ones, and start the original if it has exited. "+
+			"Keep the old directories until fs fsck / is clean: they may hold the only replicas of some files. "+
+			"Without further refusals, this problem ends within 10 minutes.")
 	for _, d := range n.journal.Stats().Dirs {
 		if !d.Alive {
 			list.Add(health.NameNodeDirectoryFailed, health.Critical, "name directory "+d.Dir+" has failed: "+d.Err,

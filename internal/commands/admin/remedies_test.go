@@ -307,6 +307,7 @@ var dataNodeRemedies = []remedyCase{
 		},
 		follow: func(o *operator) {
 			_ = o.DataNodeHandle(1).Stop() // it has failed
+			o.told("Keep the old directories")
 			o.told("restart it with new, empty ones").replaceDisk("data2")
 			o.startDataNode(1)
 		},
