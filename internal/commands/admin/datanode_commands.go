@@ -33,13 +33,36 @@ func (a *adminSession) newDataNodeAdminClient(ctx context.Context, addr string) 
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // these commands need no NameNode
 	defer cancel()
 	nodes, _ := a.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
-	for i := range nodes {
-		if n := &nodes[i]; n.TransferAddr() == addr {
-			addr = net.JoinHostPort(n.IP, strconv.Itoa(int(n.IPCPort)))
-			break
-		}
+	if n := findDataNodeByAddress(ctx, nodes, addr); n != nil {
+		host, _, _ := net.SplitHostPort(addr) // it has matched, so it is valid
+		addr = net.JoinHostPort(host, strconv.Itoa(int(n.IPCPort)))
 	}
 	return a.newNodeAdminClient(addr)
+}
+
+// findDataNodeByAddress returns the DataNode whose data transfer or RPC address is addr, or nil.
+// The host may be any name for the DataNode's IP address, such as localhost.
+func findDataNodeByAddress(ctx context.Context, nodes []dfs.DataNodeInfo, addr string) *dfs.DataNodeInfo {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil
+	}
+	findOnHosts := func(hosts ...string) *dfs.DataNodeInfo {
+		for i := range nodes {
+			n := &nodes[i]
+			hasPort := port == strconv.Itoa(int(n.XferPort)) || port == strconv.Itoa(int(n.IPCPort))
+			if hasPort && (slices.Contains(hosts, n.IP) || slices.Contains(hosts, n.Host)) {
+				return n
+			}
+		}
+		return nil
+	}
+
+	if n := findOnHosts(host); n != nil {
+		return n
+	}
+	ips, _ := net.DefaultResolver.LookupHost(ctx, host) // an unknown host matches no DataNode
+	return findOnHosts(ips...)
 }
 
 // newDatanodeCommand returns a dfsadmin command whose first argument is a DataNode's address. The

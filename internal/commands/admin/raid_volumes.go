@@ -32,24 +32,20 @@ func (a *adminSession) findRAIDDataNodes(ctx context.Context, args []string) ([]
 	if err != nil {
 		return nil, err
 	}
-	open := func(name, addr string) raidDataNode {
-		return raidDataNode{name, control.NewArrayClient(control.ClientConfig{Addr: addr, User: a.User, Auth: auth})}
-	}
-	var nodes []raidDataNode
-	for _, d := range report {
-		at := func(host string, p int) string { return net.JoinHostPort(host, strconv.Itoa(p)) }
-		name, ipc := d.TransferAddr(), at(d.IP, int(d.IPCPort))
-		if len(args) == 0 {
-			nodes = append(nodes, open(name, ipc))
-			continue
-		}
-		switch args[0] {
-		case name, ipc, at(d.Host, int(d.XferPort)), at(d.Host, int(d.IPCPort)):
-			return []raidDataNode{open(name, ipc)}, nil
-		}
+	open := func(d *dfs.DataNodeInfo) raidDataNode {
+		addr := net.JoinHostPort(d.IP, strconv.Itoa(int(d.IPCPort)))
+		return raidDataNode{d.TransferAddr(), control.NewArrayClient(control.ClientConfig{Addr: addr, User: a.User, Auth: auth})}
 	}
 	if len(args) == 0 {
+		var nodes []raidDataNode
+		for i := range report {
+			nodes = append(nodes, open(&report[i]))
+		}
 		return nodes, nil
+	}
+
+	if d := findDataNodeByAddress(ctx, report, args[0]); d != nil {
+		return []raidDataNode{open(d)}, nil
 	}
 	if _, _, err := net.SplitHostPort(args[0]); err != nil {
 		return nil, fmt.Errorf("%s is not HOST:PORT of a DataNode", args[0])

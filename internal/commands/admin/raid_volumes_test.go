@@ -20,6 +20,7 @@ func TestRAIDVolumeCommands(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, Array: true, StorageTypes: []dfs.StorageType{disk, disk, disk}, HTTPPort: -1})
 	withoutRAID := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1})
 	node, old := c.DataNode(0).TransferAddr().String(), ""
+	byName := strings.Replace(node, "127.0.0.1", "localhost", 1)
 	for _, l := range []struct {
 		on   *minicluster.Cluster
 		line string
@@ -31,6 +32,7 @@ func TestRAIDVolumeCommands(t *testing.T) {
 		{c, "-raidStatus", 0, `DataNode \S+, array \S+: healthy\n  Disks: 3, stripe unit \d+ KiB, event count \d+, files \d+\n  Capacity: .*, free: .*\n(   \d  \S+ +/\S+\n?){3}`},
 		{c, "-raidStatus " + node, 0, `DataNode \S+, array \S+: healthy\n(?s:.*)`},
 		{c, "-raidStatus " + c.DataNode(0).RPCAddr().String(), 0, `DataNode \S+, array \S+: healthy\n(?s:.*)`},
+		{c, "-getDatanodeInfo " + byName, 0, "Uptime: .*"},
 		{c, "-raidStatus 127.0.0.1:1", 255, "raidStatus: no live DataNode has the address 127.0.0.1:1"},
 		{c, "-raidStatus here", 255, "raidStatus: here is not HOST:PORT of a DataNode"},
 		{c, "-raidStatus a b", 255, "Usage: .*"},
@@ -38,7 +40,7 @@ func TestRAIDVolumeCommands(t *testing.T) {
 		{c, "-raidReplace " + node + " disk1 " + fresh, 255, "raidReplace: disk1: want the absolute path of a directory on the DataNode"},
 		{c, "-raidReplace " + node + " /nosuch " + fresh, 255, `raidReplace: \S+: .*/nosuch.*`},
 		{c, "-raidReplace " + node + " OLD " + fresh, 255, `raidReplace: \S+: \S+ still works, .* cp -a .* rename its directory, .*`},
-		{c, "-raidReplace " + node + " OLD " + fresh, 0, `Array \S+ on \S+ is being rebuilt onto \S+; -raidStatus shows the progress\.`},
+		{c, "-raidReplace " + byName + " OLD " + fresh, 0, `Array \S+ on \S+ is being rebuilt onto \S+; -raidStatus shows the progress\.`},
 	} {
 		var out bytes.Buffer
 		e := &cli.Env{Stdout: &out, Stderr: &out, User: l.on.User()}
