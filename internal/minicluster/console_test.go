@@ -161,6 +161,17 @@ func lookupJSONValue(t *testing.T, value any, keys ...any) any {
 	return value
 }
 
+func TestFileBrowserStartsAsTheClustersUser(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, minicluster.Config{Datanodes: 1})
+	resp, err := http.Get("http://" + c.HTTPAddr())
+	require.NoError(t, err)
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	require.Contains(t, string(page), ` data-user="`+c.User()+`"`)
+}
+
 // The test sends the same requests as the console's file browser. A request that changes files
 // needs a header that a cross-site page cannot send. Impersonation is refused, because these
 // requests reach the NameNode from its own host.

@@ -235,6 +235,9 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 		c.cfg.Server(&cfg)
 	}
 	cfg.DataNodeName = c.dataNodeName
+	if cfg.Security == nil && cfg.Web.StaticUser == "" {
+		cfg.ConsoleUser = c.user // the default, dr.who, may write nowhere
+	}
 	cfg.Inside.Settings = c.nameNodeSettings(cfg, index)
 	c.trustKMSCertificate(&cfg.NameNode.Files.KeyServer.TLS, &cfg.WebHDFS.KeyServerTLS)
 	return cfg, nil

@@ -27,6 +27,7 @@ func (s *Server) newHTTPHandler(cfg *Config) *web.Mux {
 	shown := console.Config{Server: "namenode", Views: s.consoleViews(cfg), SignIn: cfg.Security != nil}
 	if !cfg.WebHDFS.Disabled {
 		shown.Files = browserPath[1:]
+		shown.User = cfg.ConsoleUser
 	}
 	console.Register(mux, shown)
 	cfg.Inside.Register(mux, s.nn.CheckSuperuser)

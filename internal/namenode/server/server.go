@@ -66,6 +66,8 @@ type Config struct {
 	// Peers lists all HA NameNodes, including this one, and is nil without HA. It is a function
 	// because NameNodes in one process get their ports only as they start.
 	Peers func() []Peer
+	// ConsoleUser, if not empty, is the user as whom the console's file browser acts at first.
+	ConsoleUser string
 	// DataNodeName, if not nil, returns the name under which the console lists a DataNode.
 	DataNodeName func(dfs.DataNodeID) string
 	// Live, if not nil, returns the settings that can be reconfigured at run time.

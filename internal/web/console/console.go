@@ -42,6 +42,8 @@ type Config struct {
 	Files string
 	// SignIn is set if users are authenticated. The page then shows the user's name.
 	SignIn bool
+	// User is the initial value of the file browser's User field.
+	User string
 }
 
 // contentSecurityPolicy restricts the page to its own files and its own server.
@@ -124,6 +126,7 @@ func newStaticFileHandler(c Config, views []string) http.Handler {
 		"files":   c.Files,
 		"views":   strings.Join(views, " "),
 		"signIn":  c.SignIn,
+		"user":    c.User,
 		"static":  "console/static/" + current,
 		"modules": modules,
 	})

@@ -5,7 +5,7 @@ const base = document.documentElement.dataset.files;
 
 /** The user name that requests are sent with. Simple authentication does not verify it. */
 export const user = {
-  get: () => localStorage.getItem('user') ?? '',
+  get: () => localStorage.getItem('user') ?? document.documentElement.dataset.user ?? '',
   set: (name) => (name ? localStorage.setItem('user', name) : localStorage.removeItem('user')),
 };
 
