@@ -73,7 +73,7 @@ function renderChart(c, times, i, axis, choose) {
         c.Lines.map((l, n) => svg('path', { class: `line line${n}`, d: linePath(l.Values.map((v, k) => v !== null && [x(times[k]), 99.5 - (99 * v) / top])) })).reverse()),
       h('div', { class: 'axis', 'aria-hidden': 'true' }, marks.map((t) => {
         const mark = h('span', null, formatClockTime(t));
-        mark.style.left = `${x(t) / 10}%`;
+        mark.style.left = `min(${x(t) / 10}%, 100% - 2.5ch)`; // the last label must not overflow
         return mark;
       }))));
 }
