@@ -29,3 +29,6 @@ func (p osPath) open(displayName string, flags int, perm fs.FileMode) (*os.File,
 
 // setRecordLock does nothing: on these systems, flock also excludes Hadoop's fcntl locks.
 func setRecordLock(*os.File, int16) error { return nil }
+
+// BlockSize returns the unit of the block counts in st.
+func BlockSize(st *unix.Statfs_t) int64 { return int64(st.Bsize) }

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"sync"
@@ -96,3 +97,7 @@ func setRecordLock(f *os.File, lockType int16) error {
 		return nil
 	}
 }
+
+// BlockSize returns the unit of the block counts in st. On Linux, Bsize is only the preferred size
+// of a transfer, which is 256 times as much in Docker Desktop's shared folders.
+func BlockSize(st *unix.Statfs_t) int64 { return int64(cmp.Or(st.Frsize, st.Bsize)) }

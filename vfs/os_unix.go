@@ -166,7 +166,7 @@ func (p osPath) usage() (Usage, error) {
 const minFreeInodes = 4096
 
 func usageFromStatfs(st *unix.Statfs_t) Usage {
-	size := int64(st.Bsize)
+	size := BlockSize(st)
 	u := Usage{Capacity: int64(st.Blocks) * size, Free: int64(st.Bavail) * size}
 	// A file system without a limit, such as Btrfs, reports that it has no inodes at all.
 	if uint64(st.Ffree) < min(minFreeInodes, st.Files/8) {

@@ -9,7 +9,10 @@ import (
 	"strconv"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"redoubt/dfs"
+	"redoubt/vfs"
 )
 
 // errNotEmpty is the error from removing a nonempty directory.
@@ -47,11 +50,11 @@ func (l *localFS) accountName(kind, id uint32) string {
 }
 
 func (l *localFS) diskUsage(_ context.Context, path string) (dfs.FsStats, error) {
-	var s syscall.Statfs_t
-	if err := syscall.Statfs(path, &s); err != nil {
+	var s unix.Statfs_t
+	if err := unix.Statfs(path, &s); err != nil {
 		return dfs.FsStats{}, &fs.PathError{Op: "statfs", Path: path, Err: err}
 	}
-	size := int64(s.Bsize)
+	size := vfs.BlockSize(&s)
 	return dfs.FsStats{
 		Capacity:  int64(s.Blocks) * size,
 		Used:      int64(s.Blocks-s.Bfree) * size,
