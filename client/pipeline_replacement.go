@@ -191,10 +191,16 @@ func (b *blockWriter) newShortPipelineError() error {
 	if len(b.nodes) >= least {
 		reason = replaceKeyPrefix + "policy requires a replacement"
 	}
+
+	// An acknowledgment does not say why a DataNode has failed.
+	advice := "The others may have run out of space, or failed just now: run fs status."
+	if b.missingNodes > 0 || isUnreachableError(b.failed.cause) {
+		advice = "Start the DataNodes that are down."
+	}
 	return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Msg: fmt.Sprintf(
 		"Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try. "+
-			"Only %d of %d DataNodes can take the data, and %s. Start the DataNodes that are down.",
-		len(b.nodes), b.settings.pipelineLength, reason)}
+			"Only %d of %d DataNodes can take the data, and %s. %s",
+		len(b.nodes), b.settings.pipelineLength, reason, advice)}
 }
 
 // offer is a DataNode that the NameNode proposes for a pipeline.

@@ -376,7 +376,7 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 		}
 		if least := int(n.cfg.Files.MinReplication); stored.EC == nil && len(pipeline) < least {
 			return nil, nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only %d DataNode(s) left, but "+
-				"dfs.namenode.replication.min is %d. Start the DataNodes that are down.", req.Old, len(pipeline), least)
+				"dfs.namenode.replication.min is %d. The others may be down or full: run fs status.", req.Old, len(pipeline), least)
 		}
 		if !isSafe {
 			return nil, nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only one DataNode left, although "+

@@ -230,6 +230,15 @@ func TestDegradedAppendsCanBeDisabled(t *testing.T) {
 	}
 }
 
+func TestWriterDoesNotCallFullDataNodesDown(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndSync(10, false)
+		defer s.failWithENOSPC(faultfs.Write, s.DataNodes[:2]...)()
+		require.ErrorContains(s.t, s.tryFlush(), "space")
+	})
+}
+
 func TestAppendFailsWithTwoOfThreeDataNodesDown(t *testing.T) {
 	for _, age := range []time.Duration{time.Second, time.Minute, 12 * time.Minute} {
 		runWithBothClients(t, age.String(), withDefaultTimers(3, 3), func(s *recoveryFixture) {
