@@ -25,6 +25,8 @@ type ReadOptions struct {
 	Offset int64
 	Length int64
 	Verify bool // verify checksums on the DataNode, for clients that do not request them
+	// DataOnly promises that no checksums will be read, so a corrupt last chunk is no obstacle.
+	DataOnly bool
 	// Exact selects the replica with exactly Block's generation stamp, even if it is quarantined.
 	Exact bool
 
@@ -253,7 +255,7 @@ func (r *Reader) setRange(o ReadOptions, limit int64, exactEnd bool) error {
 	if !exactEnd {
 		r.end = min(limit, (r.end+r.sum.chunk-1)/r.sum.chunk*r.sum.chunk)
 	}
-	if r.end%r.sum.chunk == 0 || r.next == r.end {
+	if r.end%r.sum.chunk == 0 || r.next == r.end || o.DataOnly {
 		return nil
 	}
 	start := r.sum.alignDownToChunk(r.end)

@@ -69,6 +69,9 @@ func (r *blockGroupReader) readStripeBatch(want byteRange, readAheadEnd int64) (
 	roundBegan := began
 	var restart restartWait
 	for round := 0; err == errTooFewBlocks; round++ {
+		if round > 0 { // every DataNode has had its chance
+			f.stopVerifyingBlock(group.ID)
+		}
 		if !restart.isPending(&f.c.cfg.Read, r.cause) && round > f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, r.cause) {
 			err = r.tooManyMissingBlocksError(b)
 		} else if group, err = r.prepareReadRetry(round, b.from, &delays); err == nil {
@@ -277,12 +280,12 @@ func (br *internalBlockReader) readRange(r *blockGroupReader, locationIndex int,
 		br.close()
 		br.block, br.remaining = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, locationIndex), streamRange
 		q := &datatransfer.ReadRequest{
-			Block:       blockRefWithToken(br.block),
-			Client:      r.f.c.holder,
-			Offset:      streamRange.from,
-			Length:      streamRange.to - streamRange.from,
-			NoChecksums: r.f.opt.NoVerify,
+			Block:  blockRefWithToken(br.block),
+			Client: r.f.c.holder,
+			Offset: streamRange.from,
+			Length: streamRange.to - streamRange.from,
 		}
+		r.f.declineChecksumsIfUnverified(q, r.group.ID)
 		if br.stream, err = r.f.openReplicaStream(r.ctx, br.block.Locs[0], q); err != nil {
 			return err
 		}

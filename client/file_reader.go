@@ -21,7 +21,8 @@ import (
 
 // OpenOptions configures OpenFile.
 type OpenOptions struct {
-	// NoVerify disables checksum verification.
+	// NoVerify returns corrupt data instead of an error. If no replica or parity can supply verified
+	// bytes, the block is read without checksums from then on.
 	NoVerify bool
 }
 
@@ -47,7 +48,7 @@ type File struct {
 	// needsAllReplicas is set if no replica can stand in for another, and reads are not retried.
 	needsAllReplicas bool
 
-	// mu guards size, blocks and failed, which concurrent reads of the file share.
+	// mu guards the fields below, which concurrent reads of the file share.
 	mu sync.Mutex
 	// size is the file's length when it was opened. It does not grow, so the reader has a
 	// consistent view of a file that is being written.
@@ -55,6 +56,8 @@ type File struct {
 	blocks []dfs.LocatedBlock // cached block locations, sorted by file offset
 	// failed maps each failed DataNode's UUID to when it failed. Reads avoid it for a minute.
 	failed map[string]time.Time
+	// unverified lists the blocks and block groups that are read without checksums.
+	unverified []dfs.BlockID
 
 	// pos is the file offset of the next Read. It and the fields below are used only by Read, Seek
 	// and WriteTo.
@@ -276,10 +279,12 @@ func (f *File) wasFileReplacedLocked(blocks []dfs.LocatedBlock) bool {
 }
 
 func (f *File) newReadBlockRequest(b *dfs.LocatedBlock, off, n int64) *datatransfer.ReadRequest {
-	return &datatransfer.ReadRequest{
+	q := &datatransfer.ReadRequest{
 		Block: blockRefWithToken(b), Client: f.c.holder,
-		Offset: off - b.Offset, Length: n, NoChecksums: f.opt.NoVerify,
+		Offset: off - b.Offset, Length: n,
 	}
+	f.declineChecksumsIfUnverified(q, b.ID)
+	return q
 }
 
 // fillReadBuffer refills the read buffer from the DataNodes, or returns io.EOF at the end of the

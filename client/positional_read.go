@@ -10,8 +10,8 @@ import (
 )
 
 // ReadAt implements io.ReaderAt and is safe for concurrent use. If ReadConfig.Hedge is set and a
-// replica takes longer than that, ReadAt also reads from a second replica. Striped reads are not
-// hedged.
+// replica takes longer than that, ReadAt also reads from a second replica. Striped reads and those
+// with OpenOptions.NoVerify are not hedged.
 func (f *File) ReadAt(p []byte, off int64) (int, error) {
 	size := f.Size()
 	if off < 0 {
@@ -46,7 +46,7 @@ func (f *File) ReadAt(p []byte, off int64) (int, error) {
 
 // readRangeWithinBlock fills p from offset off. The range must lie within one block.
 func (f *File) readRangeWithinBlock(p []byte, off int64) error {
-	if f.c.cfg.Read.Hedge > 0 {
+	if f.c.cfg.Read.Hedge > 0 && !f.opt.NoVerify {
 		return f.readHedged(p, off)
 	}
 	return f.readWithReplicaFailover(off, func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {

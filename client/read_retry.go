@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/wire/datatransfer"
 )
 
 // untriedReplicas returns the replicas to try, in the NameNode's order (nearest first), excluding
@@ -37,6 +39,27 @@ func (f *File) clearFailedDatanodes() {
 	f.mu.Lock()
 	clear(f.failed)
 	f.mu.Unlock()
+}
+
+// stopVerifyingBlock gives up the checksums of a block or block group, if OpenOptions.NoVerify
+// allows it. It reports whether that is a change.
+func (f *File) stopVerifyingBlock(id dfs.BlockID) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.opt.NoVerify || slices.Contains(f.unverified, id) {
+		return false
+	}
+	f.unverified = append(f.unverified, id)
+	return true
+}
+
+// declineChecksumsIfUnverified makes q accept corrupt data after stopVerifyingBlock(id).
+func (f *File) declineChecksumsIfUnverified(q *datatransfer.ReadRequest, id dfs.BlockID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if slices.Contains(f.unverified, id) {
+		q.NoChecksums, q.Client = true, datatransfer.UnverifiedClient
+	}
 }
 
 // readWithReplicaFailover tries the given read function on each replica of the block at file offset
@@ -71,6 +94,11 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 				// Keep reading even if reporting the corrupt replica fails.
 				_ = f.c.Admin().ReportBadBlocks(f.ctx, b, locs[:1])
 			}
+		}
+		// The first round may have skipped a healthy replica, whose DataNode failed for another block.
+		if round > 0 && f.stopVerifyingBlock(b.ID) {
+			f.clearFailedDatanodes()
+			continue
 		}
 		if !restart.isPending(&f.c.cfg.Read, last) && round >= f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, last) {
 			return f.missingBlockError(b, last)

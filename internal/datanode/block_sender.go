@@ -119,8 +119,10 @@ func (dn *DataNode) openOrReconstructBlock(q *datatransfer.ReadRequest) (blockSo
 	}
 	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Visible)
 	defer cancel()
+	acceptsCorrupt := q.NoChecksums && q.Client == datatransfer.UnverifiedClient
 	r, err := dn.state.store.OpenReader(ctx, blockstore.ReadOptions{
-		Block: q.Block.Block, Offset: q.Offset, Length: q.Length, Verify: q.NoChecksums,
+		Block: q.Block.Block, Offset: q.Offset, Length: q.Length,
+		Verify: q.NoChecksums && !acceptsCorrupt, DataOnly: acceptsCorrupt,
 		Exact: q.Client == datatransfer.ExactReplicaClient,
 	})
 	if err == nil {

@@ -217,6 +217,7 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 		restore += " If a disk was mounted late, recover the blocks beneath it with redoubt.datanode.import.dir."
 		restore += " Outdated replicas may still hold a file's earlier bytes: " +
 			"search the DataNodes' directories for the block's name, and save those files."
+		restore += " To save a corrupt file with its errors, use fs -get -ignoreCrc."
 		restore += " Only if no DataNode or disk can come back, restore the files from a backup, or run fs fsck / -delete."
 	}
 	list.AddCount(health.BlocksMissing, health.Critical, b.Missing,

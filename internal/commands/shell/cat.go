@@ -15,7 +15,7 @@ import (
 
 var catCommand = &command{
 	name: "cat", rawOutput: true, args: "[-ignoreCrc] <src> ...",
-	help: "Writes files to standard output.\n  -ignoreCrc  don't verify checksums",
+	help: "Writes files to standard output.\n  -ignoreCrc  accept corrupt data if there is no intact copy",
 	run: func(ctx context.Context, sh *shell, args []string) error {
 		return sh.printFileContents(ctx, args, func(r io.Reader, _ string) (io.Reader, error) { return r, nil })
 	},
@@ -24,7 +24,7 @@ var catCommand = &command{
 var textCommand = &command{
 	name: "text", rawOutput: true, args: "[-ignoreCrc] <src> ...",
 	help: "Writes files to standard output as text: compressed files (gzip, bzip2, deflate, zstandard, snappy, lz4), " +
-		"sequence files and Avro files are decoded, everything else is written as it is.\n  -ignoreCrc  don't verify checksums",
+		"sequence files and Avro files are decoded, everything else is written as it is.\n  -ignoreCrc  accept corrupt data if there is no intact copy",
 	run: func(ctx context.Context, sh *shell, args []string) error {
 		return sh.printFileContents(ctx, args, text.Decode)
 	},

@@ -117,7 +117,7 @@ func runPutWithCallback(ctx context.Context, sh *shell, args []string, afterCopy
 
 var getCommand = &command{
 	name: "get", args: "[-f] [-p] [-crc] [-ignoreCrc] [-t <thread count>] [-q <thread pool queue size>] <src> ... <localdst>",
-	help: "Copies files and directories to the local disk." + copyHelp + "\n  -crc  also write .crc files\n  -ignoreCrc  don't verify checksums",
+	help: "Copies files and directories to the local disk." + copyHelp + "\n  -crc  also write .crc files\n  -ignoreCrc  accept corrupt data if there is no intact copy",
 	run:  runGet,
 }
 

@@ -127,6 +127,10 @@ type WriteRequest struct {
 // requested generation stamp, even if it is quarantined. Other readers also accept a newer one.
 const ExactReplicaClient = "redoubt-exact-replica"
 
+// UnverifiedClient is the client name of a ReadRequest with NoChecksums that accepts corrupt data.
+// For any other reader that declines the checksums, the DataNode verifies them.
+const UnverifiedClient = "redoubt-unverified"
+
 // ReadRequest asks for Length bytes of a block starting at Offset.
 type ReadRequest struct {
 	Block        BlockRef
