@@ -35,6 +35,7 @@ func (s *Store) finalizeLocked(r *replica) (Replica, error) {
 // write-ahead log has recorded the finalization, so the new names need no sync.
 func (s *Store) finalizeDurableReplicaLocked(r *replica, logged bool) (Replica, error) {
 	if err := s.moveToFinalizedLocked(r, !logged); err != nil {
+		err = s.handleIOErrorInDir(r.vol, r.vol.replicaDirPath(r.id, inFinalized), "finalize "+r.id.String(), err)
 		return Replica{}, s.markReplicaUnusableLocked(r, "finalize", err)
 	}
 	return r.markFinalizedLocked(), nil

@@ -399,6 +399,11 @@ func (s *Store) markReplicaUnusableLocked(r *replica, op string, err error) erro
 // handleIOError wraps a volume's I/O error in a *dfs.Error. Unless the disk is merely full, it also
 // probes the disk, and marks the volume as failed if the probe fails.
 func (s *Store) handleIOError(v *volume, op string, err error) error {
+	return s.handleIOErrorInDir(v, v.rbwDirPath(), op, err)
+}
+
+// handleIOErrorInDir is like handleIOError, but probes dir, which has refused a replica.
+func (s *Store) handleIOErrorInDir(v *volume, dir, op string, err error) error {
 	var known *dfs.Error
 	if errors.As(err, &known) {
 		return err
@@ -408,7 +413,7 @@ func (s *Store) handleIOError(v *volume, op string, err error) error {
 	}
 	v.forgetFinalizedDirsIfMissing(err)
 	if cause := v.failureCause(); cause == nil {
-		if perr := v.probeDiskHealth(); perr != nil {
+		if perr := v.probeDiskHealth(dir); perr != nil {
 			s.failVolume(v, perr)
 		}
 	} else if errors.Is(err, fs.ErrClosed) {

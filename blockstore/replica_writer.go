@@ -122,7 +122,7 @@ func (s *Store) startNewReplica(r *replica, o CreateOptions) (*Writer, error) {
 // the error for the writer. A record that WriteReplica has logged must not outlive the replica:
 // replay would need space for it, and would overwrite a later replica of the block.
 func (s *Store) discardNewReplica(r *replica, cause error) error {
-	err := s.handleIOError(r.vol, "create "+r.id.String(), cause)
+	err := s.handleIOErrorInDir(r.vol, r.vol.replicaDirPath(r.id, r.dir), "create "+r.id.String(), cause)
 	r.vol.lastCreateFailed.Store(true)
 	r.discarded = true
 	_ = r.removeFilesLocked() // RetryDeletions repeats what fails

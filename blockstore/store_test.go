@@ -828,7 +828,7 @@ func TestOperationOnClosedHandleReportsWhyVolumeFailed(t *testing.T) {
 	v := s.volumes()[0]
 	s.failVolume(v, syscall.EIO)
 	<-v.filesClosed
-	require.ErrorIs(t, s.handleIOError(v, "write", v.writeProbeFile()), syscall.EIO)
+	require.ErrorIs(t, s.handleIOError(v, "write", v.writeProbeFile(v.rbwDirPath())), syscall.EIO)
 }
 
 func TestLockedVolumeIsNotToleratedAsFailed(t *testing.T) {

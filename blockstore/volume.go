@@ -407,25 +407,32 @@ func (v *volume) failureCause() error {
 }
 
 // probeDiskHealth checks that the volume still works by creating, writing, syncing and removing a
-// file. After an I/O error, this shows whether the whole disk is dead or only one sector is bad.
-// Only a dead disk should make the volume fail, not a shortage of space or file descriptors.
-func (v *volume) probeDiskHealth() error {
-	if err := v.runUnlessStalled(v.writeProbeFile); !isOutOfResources(err) {
+// file in dir, a directory of replicas. After an I/O error, this shows whether the volume can take
+// no replicas or only one sector is bad. A shortage of space or file descriptors is not a failure.
+func (v *volume) probeDiskHealth(dir string) error {
+	if err := v.runUnlessStalled(func() error { return v.writeProbeFile(dir) }); !isOutOfResources(err) {
 		return err
 	}
 	return nil
 }
 
-func (v *volume) writeProbeFile() error {
+func (v *volume) writeProbeFile(dir string) error {
 	v.probeMu.Lock()
 	defer v.probeMu.Unlock()
 	if err := v.checkPath(); err != nil {
 		return err
 	}
-	if _, err := v.fs.Stat(v.pool + "/rbw"); err != nil {
+
+	// Without rbw/, the volume has been wiped. Any other directory is simply created again.
+	if _, err := v.fs.Stat(v.rbwDirPath()); err != nil {
 		return err
 	}
-	return vfs.WriteProbeFile(v.fs, v.dir)
+	if dir != v.rbwDirPath() {
+		if err := v.fs.MkdirAll(dir); err != nil {
+			return err
+		}
+	}
+	return vfs.WriteProbeFile(v.fs, dir)
 }
 
 // checkPath returns an error if the volume's path no longer leads to the open directory.

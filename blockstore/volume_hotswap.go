@@ -99,7 +99,7 @@ func (v *volume) checkHealth() error {
 	if err := v.failureCause(); err != nil {
 		return err
 	}
-	return v.probeDiskHealth()
+	return v.probeDiskHealth(v.rbwDirPath())
 }
 
 // openAddedVolume opens a volume that is added at run time. It checks the volume's identity, and
@@ -120,7 +120,10 @@ func (s *Store) openAddedVolume(v *volume) error {
 	if err := v.format(s.cfg.Cluster, s.uuid); err != nil {
 		return err
 	}
-	return v.prepareDirectories()
+	if err := v.prepareDirectories(); err != nil {
+		return err
+	}
+	return v.checkHealth()
 }
 
 // RemoveVolume takes a volume out of service and unlocks its directory. Its replicas

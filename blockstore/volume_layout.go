@@ -48,12 +48,14 @@ const (
 func (v *volume) replicaDirPath(id dfs.BlockID, dir replicaDir) string {
 	switch dir {
 	case inRBW:
-		return v.pool + "/rbw"
+		return v.rbwDirPath()
 	case inTmp:
 		return v.tmp
 	}
 	return v.pool + "/finalized/" + v.blockSubdir(id)
 }
+
+func (v *volume) rbwDirPath() string { return v.pool + "/rbw" }
 
 // blockSubdir returns a block's subdirectory of finalized/. IDs are sequential, so 256
 // consecutive blocks share a directory and a scan in ID order visits one directory at a time.
