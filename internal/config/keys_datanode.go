@@ -104,7 +104,7 @@ var dataNodeKeys = []site.Key{
 		Doc: "period in which every block is read and verified once (h); 0: the default, -1: never"},
 	{Name: "dfs.datanode.directoryscan.interval", ReadBy: dataNode, Kind: site.Duration,
 		Unit: time.Second, Min: -1, Max: 1 << 31, StructDefault: "21600",
-		Doc: "time between two searches for replicas whose files are missing or truncated (s); 0 or -1: never"},
+		Doc: "longest time between searches for replicas whose files are missing or truncated (s); 0 or -1: never"},
 	{Name: "dfs.blockreport.split.threshold", ReadBy: dataNode, Kind: site.Int, Max: 1 << 31,
 		StructDefault: "1000000",
 		Doc:           "number of replicas in one message of a full block report"},

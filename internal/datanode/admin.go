@@ -47,6 +47,7 @@ func (dn *DataNode) TriggerBlockReport(full bool, nameNode string) error {
 		found = true
 		if full {
 			s.requestFullReport()
+			dn.requestDirectoryScan() // the report comes from memory
 		}
 		signalWithoutBlocking(s.reportNow)
 	}

@@ -66,6 +66,7 @@ type sharedState struct {
 	cluster dfs.ClusterInfo
 
 	stallEnded chan struct{} // capacity 1; signals that a stalled volume responds again
+	scanNow    chan struct{} // capacity 1; see requestDirectoryScan
 
 	volumeChangeMu sync.Mutex // held while volumes are added or removed
 

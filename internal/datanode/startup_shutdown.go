@@ -47,6 +47,7 @@ func Start(ctx context.Context, cfg Config) (*DataNode, error) {
 			suspects:  make(chan struct{}, maxSuspects),
 
 			stallEnded: make(chan struct{}, 1),
+			scanNow:    make(chan struct{}, 1),
 			fence:      fence{saveSlot: make(chan struct{}, 1)},
 		},
 	}

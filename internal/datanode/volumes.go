@@ -187,6 +187,7 @@ func (dn *DataNode) onCorruptReplica(b blockstore.CorruptReplica) {
 	dn.cfg.Log.Error("corrupt replica", "block", b.Block.String(), "storage", b.Storage, "err", b.Err)
 	dn.counters.BlocksCorrupt.Add(1)
 	dn.scheduleRecheck(b.Block.ID)
+	dn.requestDirectoryScan()
 	dn.reportReplicaEvent(protocol.EventCorrupt, b.Block, b.Storage)
 }
 
