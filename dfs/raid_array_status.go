@@ -31,6 +31,17 @@ type ArrayMember struct {
 	Dir   string
 	State string // disk state: "active", "failed" or "rebuilding"
 	Err   string // cause of the failure, if known
+	// BadUnits counts the disk's stripe units that reads and scrubs have had to reconstruct since
+	// startup, because they were unreadable or corrupt.
+	BadUnits int64
+}
+
+// failingDiskBadUnits is more than a few stray bad sectors explain.
+const failingDiskBadUnits = 10
+
+// IsFailing reports whether the disk is in use, but has had so many errors that it may be dying.
+func (m ArrayMember) IsFailing() bool {
+	return m.State == "active" && m.BadUnits >= failingDiskBadUnits
 }
 
 // ArrayRebuild is the progress of rebuilding a replaced disk of a RAID-5 volume. It is the zero

@@ -162,7 +162,8 @@ func (a *Array) Status() dfs.ArrayStatus {
 	st := dfs.ArrayStatus{ID: a.id.String(), Unit: a.geo.Unit, Lost: a.checkAtMostOneDiskLost() != nil,
 		Repaired: a.repaired.Load(), Rebuild: a.rebuild.progress()}
 	for _, m := range a.memberDisks() {
-		x := dfs.ArrayMember{Place: m.diskIndex, Dir: m.dir, State: State(m.state.Load()).String()}
+		x := dfs.ArrayMember{Place: m.diskIndex, Dir: m.dir, State: State(m.state.Load()).String(),
+			BadUnits: m.badUnits.countUnits()}
 		if err := m.failureCause(); err != nil {
 			x.Err = err.Error()
 		}

@@ -71,6 +71,7 @@ const (
 	RebuildStarted  EventKind = "rebuild started"  // a rebuild onto a replacement or spare disk began
 	RebuildFinished EventKind = "rebuild finished" // the array is fully redundant again
 	RebuildStopped  EventKind = "rebuild stopped"  // an error stopped the rebuild
+	UnitCorrupt     EventKind = "unit corrupt"     // a disk has bad stripe units; at most once a minute
 	UnitRepaired    EventKind = "unit repaired"    // a corrupt stripe unit was reconstructed from parity
 	StripeCorrupt   EventKind = "stripe damaged"   // a stripe has more corrupt units than parity can repair
 	MetadataCorrupt EventKind = "metadata corrupt" // a disk's log or superblock is being rewritten

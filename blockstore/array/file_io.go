@@ -450,6 +450,7 @@ func (a *Array) readStripeGroupLocked(n *inode, state *fileState, p []byte, off,
 		} else if infos[r].err != nil {
 			return done, infos[r].err
 		}
+		a.recordBadUnit(stripeID{n.id, first + int64(r)}, &infos[r])
 		a.copyFromStripe(src, n.id, r, in, p[:length])
 		p = p[length:]
 		off += length

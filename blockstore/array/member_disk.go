@@ -34,6 +34,7 @@ type memberDisk struct {
 	rebuiltID  atomic.Uint64
 	inspected  *dirInfo // what the directory held when it was chosen
 	returned   *dirInfo // the directory in which startup found this failed disk, if any
+	badUnits   badUnitCounter
 
 	formerTree    atomic.Pointer[dirTree] // see loadFormerTree
 	filesToRepair []uint64                // see repairFilesAfterRebuild; only the disk's rebuild uses it

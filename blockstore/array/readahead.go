@@ -78,6 +78,7 @@ func (r *readAhead) readPrefetchedLocked(h *fileHandle, p []byte, off, fileSize 
 		if x.infos[row].err != nil {
 			return 0, false
 		}
+		a.recordBadUnit(stripeID{h.n.id, x.g.first + int64(row)}, &x.infos[row])
 		n := min(len(p)-done, int(a.geo.StripeBytes()-at))
 		a.copyFromStripe(x.g, h.n.id, row, at, p[done:done+n])
 		done, off = done+n, off+int64(n)

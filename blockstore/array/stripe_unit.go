@@ -181,6 +181,8 @@ type stripeReadResult struct {
 	writeSeq uint64 // highest write sequence number among the stripe's units
 	fill     int64
 	err      error // why the stripe is unreadable
+	// faultyDisk is the disk whose bad unit has been reconstructed, until recordBadUnit counts it.
+	faultyDisk *memberDisk
 }
 
 // checkDescriptors returns an error if a unit was not read for lack of a file descriptor. The stripe
@@ -256,6 +258,9 @@ func (a *Array) reconstructStripeUnit(g *stripeGroup, fileID uint64, row int, re
 	}
 	crc := crc32.Checksum(rebuilt, protocol.Castagnoli)
 	a.encodeStripeUnitHeader(u, missing, crc, result.fill, result.writeSeq, fileID, g.first+int64(row))
+	if asRead := result.units[missing]; asRead.state == unitBad && !asRead.lacksDescriptor {
+		result.faultyDisk = a.memberDisks()[missing]
+	}
 	result.units[missing] = unitInfo{crc: crc, fill: result.fill, writeSeq: result.writeSeq, state: unitGood}
 	return missing, nil
 }

@@ -248,6 +248,8 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 	if asRead[rebuilt].state == unitUnread || !m.hasAllStripeUnitsOfFile(n.id) {
 		return nil // the disk is missing or was still being rebuilt, so there is nothing to repair
 	}
+	a.recordBadUnit(stripeID{n.id, stripe}, result)
+
 	g.fill[row] = result.fill
 	var rows [maxRows]bool
 	rows[row] = true
@@ -261,6 +263,7 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 	}
 	rep.Repaired++
 	a.repaired.Add(1)
+	m.badUnits.markRepaired(stripeID{n.id, stripe})
 	a.emitEvent(Event{Kind: UnitRepaired, Dir: m.dir, File: a.filePathForMessages(n)})
 	return nil
 }

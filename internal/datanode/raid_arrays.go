@@ -80,6 +80,10 @@ func (dn *DataNode) handleRAIDArrayEvent(name string, e array.Event) {
 	}
 	log("array: "+string(e.Kind), attrs...)
 
+	if e.Kind == array.UnitCorrupt { // the disk may have lost whole files
+		dn.requestDirectoryScan()
+	}
+
 	// Only a rebuild names a disk. A scrub verifies the replicas of its corrupt stripes itself.
 	if e.Kind == array.StripeCorrupt && e.Dir != "" {
 		dn.tasks.trySpawn(func() {

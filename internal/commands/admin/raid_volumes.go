@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"path"
+	"slices"
 	"strconv"
 	"time"
 
@@ -103,6 +104,9 @@ func describeRAIDArrayHealth(s *dfs.ArrayStatus) string {
 	if s.CorruptStripes > 0 {
 		return "all disks present, but CORRUPT: some stripes can't be repaired; -raidVerify lists them"
 	}
+	if slices.ContainsFunc(s.Members, dfs.ArrayMember.IsFailing) {
+		return "all disks present, but one may be DYING; see fs status"
+	}
 	return "healthy"
 }
 
@@ -112,6 +116,9 @@ func (a *adminSession) printRAIDArrayStatus(node string, s *dfs.ArrayStatus) {
 	fmt.Fprintf(a.out, "  Capacity: %d (%s), free: %d (%s)\n", s.Capacity, cli.FormatShortSize(s.Capacity), s.Free, cli.FormatShortSize(s.Free))
 	for _, m := range s.Members {
 		fmt.Fprintf(a.out, "  %2d  %-10s  %s", m.Place, m.State, m.Dir)
+		if m.BadUnits > 0 {
+			fmt.Fprintf(a.out, "  (bad stripe units: %d)", m.BadUnits)
+		}
 		if m.Err != "" {
 			fmt.Fprintf(a.out, "  (%s)", m.Err)
 		}

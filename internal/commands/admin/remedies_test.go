@@ -553,6 +553,25 @@ var arrayRemedies = []remedyCase{
 		},
 	},
 	{
+		code: health.DataNodeRAIDDiskErrors, cluster: remedyCluster{array: threeDiskArray},
+		cause: func(o *operator) {
+			for i := range 10 {
+				o.put(fmt.Sprint("/f", i), 256<<10, 1)
+			}
+			o.corruptLargeFiles("b/o")
+			o.mustRun("fs dfsadmin -raidVerify")
+		},
+		follow: func(o *operator) {
+			o.run("fs dfsadmin -raidVerify")
+			o.told("stop the DataNode").stopDataNode(0)
+			o.told("copy "+o.path("b")).copyDir("b", "new")
+			o.told("mount that in its place").copyDir("new", "b")
+			o.startDataNode(0)
+			o.told("repeat the repair").mustRun("fs dfsadmin -raidVerify")
+			o.told("restart the DataNode").startDataNode(0)
+		},
+	},
+	{
 		code: health.DataNodeRAIDNoSpare, cluster: remedyCluster{array: threeDiskArray + ",spare=DIR/d"},
 		cause: func(o *operator) {
 			o.put("/f", 1<<20, 1)

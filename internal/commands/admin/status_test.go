@@ -191,6 +191,8 @@ Repair:     70 blocks left, 8 in progress, 30 done in 1m30s; blocked: no space
 
 WARNING     Volume /d has failed
             Mount its disk again, or replace the disk if it is broken. Then run
-            fs dfsadmin -reconfig datanode h:9867 start.
+            fs dfsadmin -reconfig datanode h:9867 start. If the DataNode has
+            logged "permission denied", keep the disk, and first correct the
+            owner and mode of its directories.
 `, out.String())
 }

@@ -60,6 +60,8 @@ const (
 	DataNodeQuarantine    Code = "datanode_quarantine"
 	DataNodeScrubOverdue  Code = "datanode_scrub_overdue"
 
+	DataNodeRAIDDiskErrors Code = "datanode_raid_disk_errors"
+
 	NameNodeFailed           Code = "namenode_failed"
 	NameNodeDiverged         Code = "namenode_diverged"
 	NameNodeDirectoryFailed  Code = "namenode_directory_failed"
@@ -83,7 +85,7 @@ func Codes() []Code {
 		BlocksMissing, BlocksAtRisk, BlocksLowRedundancy, BlocksCorrupt, BlocksUngrouped,
 		BlocksOpenLowRedundancy, BlocksRecoveryWaiting, BlocksUnproven,
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
-		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare,
+		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare, DataNodeRAIDDiskErrors,
 		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail,
 		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent, DataNodeQuarantine,
 		DataNodeScrubOverdue,

@@ -42,7 +42,8 @@ func (p *Problems) AddAbsentVolumes(node string, replicas int64) {
 // AddFailedVolume appends the problem of the failed volume dir. ipcAddr is the RPC address of its
 // DataNode.
 func (p *Problems) AddFailedVolume(severity Severity, dir, summary, ipcAddr string) {
-	remedy := "Mount its disk again, or replace the disk if it is broken. Then run fs dfsadmin -reconfig datanode " + ipcAddr + " start."
+	remedy := "Mount its disk again, or replace the disk if it is broken. Then run fs dfsadmin -reconfig datanode " + ipcAddr + " start. " +
+		"If the DataNode has logged \"permission denied\", keep the disk, and first correct the owner and mode of its directories."
 	if strings.HasPrefix(dir, "raid5:") {
 		remedy = restoreRAIDVolume
 	}
@@ -76,6 +77,15 @@ func (p *Problems) AddRAIDVolume(node string, a *dfs.ArrayStatus) {
 	case a.CorruptStripes > 0:
 		p.Add(DataNodeRAIDDegraded, Warning, "RAID-5 volume "+a.ID+" of DataNode "+node+" has stripes that can't be repaired",
 			"Run fs dfsadmin -raidVerify "+node+". The NameNode then replaces their replicas, if it has others.")
+	}
+	for _, m := range a.Members {
+		if m.IsFailing() {
+			p.Add(DataNodeRAIDDiskErrors, Warning,
+				fmt.Sprintf("disk %s of %s may be dying: %d stripe units were unreadable or corrupt", m.Dir, volume, m.BadUnits),
+				"To repair them, run fs dfsadmin -raidVerify "+node+". Check the disk and its cable. To replace it, "+
+					"stop the DataNode, copy "+m.Dir+" to a new disk with cp -a, mount that in its place, start the DataNode, "+
+					"and repeat the repair. In either case, finally restart the DataNode, which resets the count.")
+		}
 	}
 	if len(a.MissingSpares) > 0 && !a.Degraded {
 		unused := strings.Join(a.MissingSpares, ", ")

@@ -114,6 +114,7 @@ export function renderArray(a, d, route) {
     sortableTable(route, `Disks of ${a.ID}`, [
       { id: 'member', label: 'Disk', cell: (m) => safeName(m.Dir) },
       { id: 'mstate', label: 'State', cell: (m) => statusBadge({ active: 'ok', rebuilding: 'warn' }[m.State] ?? 'bad', m.State) },
+      { id: 'badunits', label: 'Bad stripe units', cell: (m) => formatCount(m.BadUnits ?? 0) },
       { id: 'why', label: 'Error', cell: (m) => (m.Err ? safeName(m.Err) : '–') },
     ], a.Members ?? []),
     h('div', { class: 'columns' }, definitionList(['Files', formatCount(a.Files)], ['Spares', safeName((a.Spares ?? []).join(', ') || 'none')], ['Stripe units repaired', formatCount(a.Repaired)], ['Unrecoverable stripes', formatCount(a.CorruptStripes), a.CorruptStripes && 'bad'])));
