@@ -12,7 +12,7 @@ import (
 // This file describes the problems that both a DataNode and the NameNode report.
 
 // restoreRAIDVolume is the remedy for a RAID-5 volume that has lost more than one disk.
-const restoreRAIDVolume = "Check that the volume's disks are connected and mounted, then restart the DataNode. " +
+const restoreRAIDVolume = "Check that the volume's disks are connected and mounted, and writable, then restart the DataNode. " +
 	"If more than one is broken, configure a new volume in dfs.datanode.data.dir instead."
 
 // recoverLateMount is the remedy for a DataNode that may have run before its disks were mounted.
