@@ -95,7 +95,7 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 				Op:   "write",
 				Path: b.settings.path,
 				Kind: dfs.Unavailable,
-				Msg:  errTooManyRecoveries.Error() + formatMissingBlockCause(cause),
+				Msg:  errTooManyRecoveries.Error() + formatMissingBlockCause(cause) + ". " + unexplainedFailureAdvice,
 				Err:  cause,
 			}
 		}

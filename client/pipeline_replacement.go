@@ -185,6 +185,10 @@ func (b *blockWriter) chooseReplacement(excluded []*dfs.DataNodeInfo, mayBeRequi
 	return offer{}, isRequired, b.newShortPipelineError()
 }
 
+// unexplainedFailureAdvice is for a DataNode that has failed in the middle of a block. Its
+// acknowledgment does not say why.
+const unexplainedFailureAdvice = "DataNodes may have run out of space, or failed just now: run fs status."
+
 // newShortPipelineError explains why the write cannot go on with its remaining DataNodes.
 func (b *blockWriter) newShortPipelineError() error {
 	least, reason := b.minimumNodes()
@@ -192,8 +196,7 @@ func (b *blockWriter) newShortPipelineError() error {
 		reason = replaceKeyPrefix + "policy requires a replacement"
 	}
 
-	// An acknowledgment does not say why a DataNode has failed.
-	advice := "The others may have run out of space, or failed just now: run fs status."
+	advice := unexplainedFailureAdvice
 	if b.missingNodes > 0 || isUnreachableError(b.failed.cause) {
 		advice = "Start the DataNodes that are down."
 	}
