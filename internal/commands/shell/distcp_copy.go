@@ -108,24 +108,32 @@ func (d *distcp) copyUnlessCurrent(ctx context.Context, t *fileTransfer, limiter
 		}
 	}
 
+	if err := d.checkRevertible(ctx, t.dst); err != nil {
+		return false, err
+	}
 	if d.o.appendData && t.dst.stat != nil && d.tryAppendMissingTail(ctx, t, limiter) {
 		return false, nil
 	}
 	return false, retryTransientErrors(ctx, func() error { return d.copyWithSpeculativeExecution(ctx, t, limiter) })
 }
 
-// includeFlushedBytes raises the source's length to the one that a reader sees. In HDFS, a listing
-// omits up to a block of an open file, and does not show which files are open.
-func (t *fileTransfer) includeFlushedBytes(ctx context.Context) error {
-	if _, isHDFS := t.src.fs.(replicatedFileSystem); !isHDFS {
-		return nil
+// fetchVisibleLength returns the length of a file that a reader sees. In HDFS, a listing omits up
+// to a block of an open file, and does not show which files are open.
+func fetchVisibleLength(ctx context.Context, file *pathItem) (int64, error) {
+	if _, isHDFS := file.fs.(replicatedFileSystem); !isHDFS {
+		return file.stat.Length, nil
 	}
-	in, err := t.src.fs.open(ctx, t.src.path, true)
+	in, err := file.fs.open(ctx, file.path, true)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer in.Close()
-	length, err := in.Seek(0, io.SeekEnd)
+	return in.Seek(0, io.SeekEnd)
+}
+
+// includeFlushedBytes raises the source's length to the one that a reader sees.
+func (t *fileTransfer) includeFlushedBytes(ctx context.Context) error {
+	length, err := fetchVisibleLength(ctx, t.src)
 	if err != nil || length <= t.src.stat.Length {
 		return err
 	}

@@ -134,11 +134,11 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 	}
 	d.roots = []string{snapshotRoot.path, d.target.path}
 	plan := planSyncFromSnapshotDiff(changes, d.o.diff.reverse, func(rel string) bool { return rel != diffTempDir && !d.matchesExclusionFilter("/"+rel) })
-	mayHaveGrown, err := d.haveStartSnapshotsDiverged(ctx, src)
+	mayHaveGrown, err := d.canDiffOmitGrowth(ctx, src)
 	if err != nil {
 		return nil, err
 	}
-	if len(plan.moves)+len(plan.modified)+len(plan.created) > 0 || mayHaveGrown || temp.stat != nil {
+	if len(plan.moves)+len(plan.modified)+len(plan.created) > 0 || temp.stat != nil {
 		d.temp = temp
 	}
 	if err := d.replayRenamesAndDeletes(ctx, plan.moves, since); err != nil {
@@ -151,11 +151,17 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 	}
 
 	if mayHaveGrown {
-		if err := plan.addGrownFiles(ctx, copyPair{snapshotRoot, d.target}, ""); err != nil {
+		if err := d.addGrownFiles(ctx, plan, copyPair{snapshotRoot, d.target}, ""); err != nil {
 			return nil, err
 		}
 		slices.Sort(plan.modified)
 		plan.modified = slices.Compact(plan.modified)
+	}
+	if d.temp == nil && len(plan.modified) > 0 { // only growth, whose copy must be resumable too
+		d.temp = temp
+		if _, err := temp.fs.mkdirs(ctx, temp.path); err != nil {
+			return nil, err
+		}
 	}
 
 	var pairs []copyPair
@@ -187,12 +193,15 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 	return pairs, nil
 }
 
-// haveStartSnapshotsDiverged reports whether the first snapshot of -diff has different sizes in the
-// source and the target. A file that was open keeps growing in the source's snapshot after it has
-// been copied, and no snapshot diff lists that change.
-func (d *distcp) haveStartSnapshotsDiverged(ctx context.Context, src *pathItem) (bool, error) {
+// canDiffOmitGrowth reports whether files may have grown although the diff does not list them. A
+// file that was open keeps growing in the source's first snapshot after it has been copied, so that
+// this snapshot has different sizes in the source and the target.
+func (d *distcp) canDiffOmitGrowth(ctx context.Context, src *pathItem) (bool, error) {
 	if d.o.diff.reverse || d.o.diff.from == "" {
 		return false, nil
+	}
+	if d.o.diff.to == "" {
+		return true, nil // the current state has flushed bytes that no size includes
 	}
 
 	var sizes [2]int64
@@ -212,7 +221,7 @@ func (d *distcp) haveStartSnapshotsDiverged(ctx context.Context, src *pathItem) 
 
 // addGrownFiles marks the files below a directory as modified if they are longer than their copies.
 // rel is the directory's path relative to the snapshot root.
-func (p *diffPlan) addGrownFiles(ctx context.Context, dir copyPair, rel string) error {
+func (d *distcp) addGrownFiles(ctx context.Context, p *diffPlan, dir copyPair, rel string) error {
 	sources, err := dir.src.listChildren(ctx)
 	if err != nil {
 		return err
@@ -231,14 +240,34 @@ func (p *diffPlan) addGrownFiles(ctx context.Context, dir copyPair, rel string) 
 		switch dst := copies[name]; {
 		case dst == nil: // new or excluded
 		case src.isDir() && dst.isDir():
-			if err := p.addGrownFiles(ctx, copyPair{src, dst}, path.Join(rel, name)); err != nil {
+			if err := d.addGrownFiles(ctx, p, copyPair{src, dst}, path.Join(rel, name)); err != nil {
 				return err
 			}
 		case src.stat.Length > dst.stat.Length:
 			p.modified = append(p.modified, path.Join(rel, name))
+		case d.o.diff.to == "" && src.isFile():
+			// If the length is unknown, the copy tries again and reports the file.
+			if length, err := fetchVisibleLength(ctx, src); err != nil || length > dst.stat.Length {
+				p.modified = append(p.modified, path.Join(rel, name))
+			}
 		}
 	}
 	return nil
+}
+
+// checkRevertible keeps -rdiff from replacing an open file whose flushed bytes are in no snapshot.
+// They may well be older than the snapshot to which it reverts.
+func (d *distcp) checkRevertible(ctx context.Context, target *pathItem) error {
+	if d.o.diff == nil || !d.o.diff.reverse || target.stat == nil {
+		return nil
+	}
+	length, err := fetchVisibleLength(ctx, target)
+	if err != nil || length <= target.stat.Length {
+		return err
+	}
+	return fmt.Errorf("the target is open, and no snapshot has its last %d bytes; "+
+		"stop its writer, or run: fs debug recoverLease -path %s -retries 10",
+		length-target.stat.Length, target.qualifiedPath())
 }
 
 // parseSnapshotName returns the snapshot name in a distcp argument. It returns "" if the argument

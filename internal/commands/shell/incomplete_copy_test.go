@@ -31,6 +31,16 @@ func TestCommandsSeeBytesBeyondTheListedLength(t *testing.T) {
 		require.NoError(t, err)
 		return w
 	}
+	createSnapshot := func(dir, name string) {
+		require.NoError(t, c.Admin().AllowSnapshot(ctx, dir))
+		_, err := c.CreateSnapshot(ctx, dir, name)
+		require.NoError(t, err)
+	}
+	flushText := func(w *client.Writer, text string) {
+		_, err := io.WriteString(w, text)
+		require.NoError(t, err)
+		require.NoError(t, w.Flush())
+	}
 
 	// Only the first flush tells the NameNode a length.
 	text := "head" + strings.Repeat("record\n", 1<<18)
@@ -51,11 +61,6 @@ func TestCommandsSeeBytesBeyondTheListedLength(t *testing.T) {
 		require.True(t, isReadable())
 	})
 	t.Run("distcp -diff", func(t *testing.T) {
-		createSnapshot := func(dir, name string) {
-			require.NoError(t, c.Admin().AllowSnapshot(ctx, dir))
-			_, err := c.CreateSnapshot(ctx, dir, name)
-			require.NoError(t, err)
-		}
 		createSnapshot("/src", "s1")
 		run(DistCp, "-update", "/src/.snapshot/s1", "/dst")
 		createSnapshot("/dst", "s1")
@@ -69,6 +74,36 @@ func TestCommandsSeeBytesBeyondTheListedLength(t *testing.T) {
 		require.Contains(t, run(DistCp, "-update", "-diff", "s1", "s2", "/src", "/dst"), "1 files copied")
 		isComplete := run(Run, "-cat", "/dst/rotated/log") == text+"end"
 		require.True(t, isComplete)
+	})
+	t.Run("distcp -diff to the current state", func(t *testing.T) {
+		w := startFile("/live/log", "")
+		defer w.Close()
+		flushText(w, "a")
+		createSnapshot("/live", "s1")
+		run(DistCp, "-update", "/live", "/mirror")
+		createSnapshot("/mirror", "s1")
+		args := strings.Fields("-update -diff s1 . /live /mirror")
+		require.Contains(t, run(DistCp, args...), "0 files copied")
+
+		flushText(w, "b")
+		require.Contains(t, run(DistCp, args...), "1 files copied")
+		require.Equal(t, "ab", run(Run, "-cat", "/mirror/log"))
+	})
+	t.Run("distcp -rdiff", func(t *testing.T) {
+		w := startFile("/app/log", "")
+		flushText(w, "a")
+		flushText(w, "b")
+		createSnapshot("/app", "s1")
+		require.Empty(t, run(Run, "-chmod", "600", "/app/log"))
+		createSnapshot("/app", "s2")
+
+		args := strings.Fields("-update -rdiff s2 s1 /app /app")
+		require.Contains(t, run(DistCp, args...), "the target is open")
+		require.Equal(t, "ab", run(Run, "-cat", "/app/log"))
+
+		require.NoError(t, w.Close())
+		require.NotContains(t, run(DistCp, args...), "errors")
+		require.Equal(t, "ab", run(Run, "-cat", "/app/.snapshot/s2/log"))
 	})
 }
 
