@@ -124,7 +124,8 @@ func rollBackNamespace(ctx context.Context, a *adminSession, args []string) erro
 		}
 		if incomplete > 0 {
 			return errors.New("Nothing was rolled back, because an undo might lack flushed bytes of the " +
-				"files above. Start their DataNodes, or close each with: fs debug forceRecoverLease -path FILE")
+				"files above. Start their DataNodes. If those are lost, close each file with: " +
+				"fs debug forceRecoverLease -path FILE -retries 20")
 		}
 	}
 
