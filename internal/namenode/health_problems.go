@@ -56,6 +56,8 @@ func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.Node
 	n.addOpenFileProblems(&list)
 	list = append(list, n.listWarnings(s, nodes)...)
 	addDataNodeProblems(&list, s, nodes)
+	addLeavingProblems(&list, s, nodes)
+	n.addUnregisteredHostsProblem(&list)
 	n.addSpaceProblems(&list, s, mayReturn)
 	if err := n.journal.Stats().CheckpointErr; err != "" {
 		list.Add(health.NameNodeCheckpointFailed, health.Critical, "the last checkpoint failed: "+err,
@@ -75,7 +77,7 @@ func (n *NameNode) mayReplicasReturn(s *blockmanager.Stats, nodes []blockmanager
 	if n.safeMode.IsStartupSafeMode() || s.Nodes.ReportsPending > 0 || n.restarted && n.now().Sub(n.started) < n.blocks.HeartbeatExpiry() {
 		return true
 	}
-	return slices.ContainsFunc(nodes, func(node blockmanager.NodeState) bool {
+	return len(n.listAwaitedHosts()) > 0 || slices.ContainsFunc(nodes, func(node blockmanager.NodeState) bool {
 		if node.Dead {
 			return node.Info.Admin != dfs.AdminDecommissioned
 		}
@@ -263,6 +265,7 @@ func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []b
 	for _, node := range nodes {
 		switch {
 		case isExpectedToStop(node.Info):
+		case node.Dead && isLeavingService(node.Info): // see addLeavingProblems
 		case node.Dead:
 			dead = append(dead, node.Info.TransferAddr())
 		case node.Stale:

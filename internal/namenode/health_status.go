@@ -73,14 +73,16 @@ func (n *NameNode) describeNameNodes(ctx context.Context, self health.NameNode, 
 }
 
 func (n *NameNode) countDataNodes(nodes []blockmanager.NodeState) health.DataNodes {
-	c := health.DataNodes{Versions: map[string]int{}}
+	c := health.DataNodes{Dead: len(n.listUnregisteredHosts()), Versions: map[string]int{}}
 	for _, node := range nodes {
 		switch node.Info.Admin {
 		case dfs.AdminDecommissioning:
 			c.Decommissioning++
 		case dfs.AdminDecommissioned:
 			c.Decommissioned++
-		case dfs.AdminEnteringMaintenance, dfs.AdminInMaintenance:
+		case dfs.AdminEnteringMaintenance:
+			c.EnteringMaintenance++
+		case dfs.AdminInMaintenance:
 			c.Maintenance++
 		}
 		switch {

@@ -22,7 +22,13 @@ func (n *NameNode) StartTime() time.Time { return n.started }
 func (n *NameNode) StorageReports(typ dfs.DataNodeReportType) []dfs.DataNodeStorageReport {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	return n.blocks.StorageReports(typ)
+	reports := n.blocks.StorageReports(typ)
+	if typ == dfs.ReportDead {
+		for _, d := range n.listUnregisteredHosts() {
+			reports = append(reports, dfs.DataNodeStorageReport{Node: d})
+		}
+	}
+	return reports
 }
 
 // DataNodeStaleInterval returns the time without a heartbeat after which reads avoid a DataNode as

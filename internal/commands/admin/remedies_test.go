@@ -388,6 +388,44 @@ var dataNodeRemedies = []remedyCase{
 		},
 	},
 	{
+		code: health.DataNodeLeaving, name: "open file", text: "waits for open files",
+		cluster: remedyCluster{Config: withDataNodes(2)},
+		cause: func(o *operator) {
+			o.writer = o.flush("/f", 2)
+			_, err := o.Client().SetReplication(o.t.Context(), "/f", 1)
+			o.must(err)
+			decommissionFirstDataNode(o)
+		},
+		follow: func(o *operator) {
+			const list = "fs dfsadmin -listOpenFiles -blockingDecommission"
+			out, _ := o.told(list).runCommand(list)
+			require.Contains(o.t, out, "/f")
+			o.told("Close them").must(o.writer.Close())
+		},
+	},
+	{
+		code: health.DataNodeLeaving, name: "no target", text: "waits for its blocks",
+		cluster: remedyCluster{Config: withDataNodes(2)},
+		cause: func(o *operator) {
+			o.stopDataNode(1)
+			o.put("/f", 8, 1)
+			decommissionFirstDataNode(o)
+		},
+		follow: func(o *operator) { o.told("start or add some").startDataNode(1) },
+	},
+	{
+		code: health.DataNodeDead, name: "decommissioning", text: "died while decommissioning", slow: true,
+		cluster: remedyCluster{Config: withDataNodes(2), dead: 3 * time.Second},
+		cause: func(o *operator) {
+			o.stopDataNode(1)
+			o.put("/f", 8, 1)
+			decommissionFirstDataNode(o)
+			o.DataNodeHandle(0).Kill()
+			o.startDataNode(1)
+		},
+		follow: startFirstDataNode("restart the DataNode"),
+	},
+	{
 		code: health.DataNodeNoTarget, name: "decommissioning", cause: decommissionFirstDataNode,
 		follow: func(o *operator) {
 			o.requireFailedWrite("1 DataNode is out of service for decommissioning or maintenance")

@@ -30,7 +30,7 @@ func printStatus(w io.Writer, s *health.Status) {
 		printRow(w, "DataNodes:", fmt.Sprint(d.Live, " live", formatIfAny(d.Suspect, "of them suspect"),
 			formatIfAny(d.Stale, "stale"), formatIfAny(d.Dead, "dead"),
 			formatIfAny(d.Decommissioning, "decommissioning"), formatIfAny(d.Decommissioned, "decommissioned"),
-			formatIfAny(d.Maintenance, "in maintenance")))
+			formatIfAny(d.EnteringMaintenance, "entering maintenance"), formatIfAny(d.Maintenance, "in maintenance")))
 		printRow(w, "Volumes:", fmt.Sprint(d.Volumes, " in service", formatIfAny(d.FailedVolumes, "failed")))
 		printRow(w, "Capacity:", fmt.Sprintf("%s used, %s free of %s", formatBytes(c.Used), formatBytes(c.Remaining), formatBytes(c.Total)))
 		if c.Quarantined > 0 {

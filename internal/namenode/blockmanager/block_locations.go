@@ -81,6 +81,11 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 			}
 		}
 	}
+	// As in HDFS, DataNodes in maintenance are omitted, but only if a healthy one can stand in.
+	if len(keys) > 0 && isHealthyAndInService(keys[0]) && !isHealthyAndInService(keys[len(keys)-1]) {
+		isInMaintenance := func(l dfs.ReplicaLoc) bool { return l.Node.Admin == dfs.AdminInMaintenance }
+		dst = dst[:from+len(slices.DeleteFunc(dst[from:], isInMaintenance))]
+	}
 	if r.flags&flagGroup != 0 {
 		dst = m.appendReconstructingDataNode(dst, from, id)
 	}
@@ -131,6 +136,9 @@ func (m *Manager) replicaSortKeyForReader(s *storage, near []*node, rk *rack) ui
 	}
 	return key
 }
+
+// isHealthyAndInService interprets a result of replicaSortKeyForReader.
+func isHealthyAndInService(sortKey uint64) bool { return sortKey>>60 == uint64(planner.Healthy) }
 
 // insertLocationSorted inserts loc into dst[from:] and key into the parallel slice keys, keeping
 // both in ascending key order.

@@ -27,6 +27,8 @@ type NodeState struct {
 	// It is nil for any other DataNode.
 	BrokenLink []string
 	Stalls     []protocol.VolumeStall // must not be modified
+
+	HasOpenBlocks bool // some of its replicas are under construction
 }
 
 // NodeStates returns the state of every DataNode, sorted by address.
@@ -43,6 +45,7 @@ func (m *Manager) NodeStates(now time.Time) []NodeState {
 				state.BrokenLink = []string{l.from.addressKey(), l.to.addressKey()}
 			}
 		}
+		state.HasOpenBlocks = n.hasOpenBlocks()
 		list = append(list, state)
 	}
 	m.mu.RUnlock()
@@ -76,6 +79,10 @@ type RepairCounts struct {
 func (m *Manager) RepairCounts() RepairCounts {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	return m.countRepairs()
+}
+
+func (m *Manager) countRepairs() RepairCounts {
 	c := RepairCounts{
 		Running: int64(len(m.repairs)),
 		Failing: m.failingRepairs,

@@ -122,9 +122,10 @@ type Recovery struct {
 
 // Config configures a Manager. Zero fields take the defaults of WithDefaults.
 type Config struct {
-	Seed           uint64 // seeds the random choices of placement
-	MinReplication int    // dfs.namenode.replication.min
-	MaintenanceMin int    // dfs.namenode.maintenance.replication.min; negative means 0
+	Seed               uint64 // seeds the random choices of placement
+	DefaultReplication int    // dfs.replication
+	MinReplication     int    // dfs.namenode.replication.min
+	MaintenanceMin     int    // dfs.namenode.maintenance.replication.min; negative means 0
 
 	Liveness Liveness
 	Place    PlacementConfig

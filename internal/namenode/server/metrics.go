@@ -134,7 +134,7 @@ var (
 		"Severity of each kind of problem that fs status reports: 0 for none, 1 for a warning, 2 if it is critical.",
 		"code",
 	)
-	descNodes  = newMetricDesc("datanodes", "DataNodes by state: live, stale, dead, decommissioning, decommissioned or in_maintenance.", "state")
+	descNodes  = newMetricDesc("datanodes", "DataNodes by state: live, stale, dead, decommissioning, decommissioned, entering_maintenance or in_maintenance.", "state")
 	descBlocks = newMetricDesc(
 		"blocks",
 		"Blocks and replicas by state, such as missing, corrupt, low_redundancy or pending_deletion. The three stale_ states count blocks that would be missing, have one replica left, or depend on parity if all stale DataNodes were dead.",
@@ -222,7 +222,7 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descWarnings, float64(len(c.nn.Warnings())))
 	for state, v := range map[string]int{"live": b.Nodes.Live, "dead": b.Nodes.Dead, "stale": b.Nodes.Stale,
 		"decommissioning": b.Nodes.Decommissioning, "decommissioned": b.Nodes.Decommissioned,
-		"in_maintenance": b.Nodes.InMaintenance + b.Nodes.EnteringMaintenance} {
+		"in_maintenance": b.Nodes.InMaintenance, "entering_maintenance": b.Nodes.EnteringMaintenance} {
 		gauge(descNodes, float64(v), state)
 	}
 	for state, v := range map[string]int64{"safe": b.Blocks.Safe, "low_redundancy": b.Blocks.LowRedundancy, "missing": b.Blocks.Missing,

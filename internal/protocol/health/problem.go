@@ -44,6 +44,7 @@ const (
 	DataNodeNone         Code = "datanode_none"
 	DataNodeDead         Code = "datanode_dead"
 	DataNodeStale        Code = "datanode_stale"
+	DataNodeLeaving      Code = "datanode_leaving"
 	DataNodeDuplicate    Code = "datanode_duplicate"
 	DataNodeUnregistered Code = "datanode_unregistered"
 	DataNodeVolumeFailed Code = "datanode_volume_failed"
@@ -86,7 +87,7 @@ func Codes() []Code {
 		BlocksOpenLowRedundancy, BlocksRecoveryWaiting, BlocksUnproven,
 		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare,
-		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail,
+		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail, DataNodeLeaving,
 		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent, DataNodeQuarantine,
 		DataNodeScrubOverdue, DataNodeRAIDDiskErrors,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,

@@ -32,7 +32,7 @@ type NameNode struct {
 }
 
 // DataNodes counts DataNodes and their volumes. Every DataNode is live, stale or dead, and may also
-// be decommissioning, decommissioned or in maintenance.
+// be decommissioning, decommissioned, entering maintenance or in maintenance.
 type DataNodes struct {
 	Live            int `json:"live"`
 	Suspect         int `json:"suspect"` // those of the live ones that are used only as a last choice
@@ -40,15 +40,17 @@ type DataNodes struct {
 	Dead            int `json:"dead"`
 	Decommissioning int `json:"decommissioning"`
 	Decommissioned  int `json:"decommissioned"`
-	Maintenance     int `json:"maintenance"` // entering maintenance, or in it
+	Maintenance     int `json:"maintenance"`
 
-	// The remaining fields exclude the dead DataNodes.
+	// These three fields exclude the dead DataNodes.
 	Volumes       int            `json:"volumes"` // volumes in service
 	FailedVolumes int            `json:"failedVolumes"`
 	Versions      map[string]int `json:"versions"` // number of DataNodes by version
+
+	EnteringMaintenance int `json:"enteringMaintenance"`
 }
 
-// Capacity is the storage of the DataNodes that are not dead, in bytes.
+// Capacity is the storage of the DataNodes that are in service and not dead, in bytes.
 type Capacity struct {
 	Total       int64 `json:"total"`
 	Used        int64 `json:"used"` // by replicas; other programs may use more
