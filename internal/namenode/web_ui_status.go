@@ -31,11 +31,8 @@ func (n *NameNode) StorageReports(typ dfs.DataNodeReportType) []dfs.DataNodeStor
 	return reports
 }
 
-// DataNodeStaleInterval returns the time without a heartbeat after which reads avoid a DataNode as
-// stale.
-func (n *NameNode) DataNodeStaleInterval() time.Duration {
-	return n.blocks.LivenessSettings().Stale
-}
+// DataNodeStates returns the state of every DataNode, sorted by address.
+func (n *NameNode) DataNodeStates() []blockmanager.NodeState { return n.blocks.NodeStates(n.now()) }
 
 // BlockHealthView returns the view of block health that fsck uses.
 func (n *NameNode) BlockHealthView() *healthView { return &n.health }
@@ -105,7 +102,7 @@ func (n *NameNode) DroppedAuditLines() int64 {
 // minutes, like HDFS's nntop.
 func (n *NameNode) TopOperations() []audit.TopWindow { return n.top.CountsByTimeWindow(time.Now()) }
 
-// IsDataNodeHealthy reports whether a DataNode is neither suspect, stale nor dead.
+// IsDataNodeHealthy reports whether a DataNode is neither suspect, down nor dead.
 func (n *NameNode) IsDataNodeHealthy(uuid string) bool {
 	return n.blocks.NodeHealth(uuid) == planner.Healthy
 }

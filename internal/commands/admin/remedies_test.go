@@ -156,7 +156,7 @@ var blockRemedies = []remedyCase{
 	},
 	{
 		code: health.BlocksAtRisk, cluster: remedyCluster{Config: withDataNodes(2), stale: 300 * time.Millisecond},
-		cause: killOneOfTwoHolders, follow: startFirstDataNode("Start or reconnect the stale DataNodes"),
+		cause: killOneOfTwoHolders, follow: startFirstDataNode("Start or reconnect the DataNodes that are down"),
 	},
 	{
 		code: health.BlocksLowRedundancy, name: "dead DataNode", text: "Start or add DataNodes", slow: true,
@@ -291,7 +291,7 @@ var dataNodeRemedies = []remedyCase{
 		cause: killOneOfTwoHolders, follow: retireFirstDataNode,
 	},
 	{
-		code: health.DataNodeStale, cluster: remedyCluster{Config: withDataNodes(2), stale: 300 * time.Millisecond},
+		code: health.DataNodeDown, cluster: remedyCluster{Config: withDataNodes(2), stale: 300 * time.Millisecond},
 		cause:  func(o *operator) { o.DataNodeHandle(0).Pause() },
 		follow: func(o *operator) { o.told("Check the host and the network").DataNodeHandle(0).Resume() },
 	},

@@ -40,7 +40,7 @@ func (m *Manager) nextRandom() uint64 {
 // LocateBlockGroup.
 //
 //	first     the reader's host, then its rack, then others; ties in random order
-//	last      suspect, stale and out-of-service ones, and a node that can reconstruct the block from its parity group
+//	last      suspect, down and out-of-service ones, and a node that can reconstruct the block from its parity group
 func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader netip.Addr) (locs []dfs.ReplicaLoc, corrupt bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

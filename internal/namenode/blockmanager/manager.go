@@ -49,11 +49,11 @@ type softState struct {
 	blockCounters
 	pendingWork
 	timers
-	groups    *raidgroup.Groups
-	grouped   groupState
-	mover     replicaMover
-	standby   standbyState
-	staleScan staleScanner
+	groups   *raidgroup.Groups
+	grouped  groupState
+	mover    replicaMover
+	standby  standbyState
+	downScan downScanner
 }
 
 // blockCounters holds the Manager's running counts of blocks, replicas and repairs.
