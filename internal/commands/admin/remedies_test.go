@@ -248,6 +248,14 @@ func decommissionFirstDataNode(o *operator) {
 	o.mustRun("fs dfsadmin -refreshNodes")
 }
 
+func killWhileDecommissioning(o *operator) {
+	o.stopDataNode(1)
+	o.put("/f", 8, 1)
+	decommissionFirstDataNode(o)
+	o.DataNodeHandle(0).Kill()
+	o.startDataNode(1)
+}
+
 var dataNodeRemedies = []remedyCase{
 	{
 		code: health.DataNodeScrubOverdue,
@@ -416,14 +424,8 @@ var dataNodeRemedies = []remedyCase{
 	{
 		code: health.DataNodeDead, name: "decommissioning", text: "died while decommissioning", slow: true,
 		cluster: remedyCluster{Config: withDataNodes(2), dead: 3 * time.Second},
-		cause: func(o *operator) {
-			o.stopDataNode(1)
-			o.put("/f", 8, 1)
-			decommissionFirstDataNode(o)
-			o.DataNodeHandle(0).Kill()
-			o.startDataNode(1)
-		},
-		follow: startFirstDataNode("restart the DataNode"),
+		cause:   killWhileDecommissioning,
+		follow:  startFirstDataNode("restart the DataNode"),
 	},
 	{
 		code: health.DataNodeNoTarget, name: "decommissioning", cause: decommissionFirstDataNode,
@@ -505,6 +507,24 @@ func failArrayDisk(o *operator) {
 func replaceArrayDisk(o *operator) {
 	o.told("an empty disk for " + o.path("a")).replaceDisk("a")
 	o.run("fs dfsadmin -raidReplace")
+}
+
+func corruptArrayDisk(o *operator) {
+	for i := range 10 {
+		o.put(fmt.Sprint("/f", i), 256<<10, 1)
+	}
+	o.corruptLargeFiles("b/o")
+	o.mustRun("fs dfsadmin -raidVerify")
+}
+
+func replaceDyingArrayDisk(o *operator) {
+	o.run("fs dfsadmin -raidVerify")
+	o.told("stop the DataNode").stopDataNode(0)
+	o.told("copy "+o.path("b")).copyDir("b", "new")
+	o.told("mount that in its place").copyDir("new", "b")
+	o.startDataNode(0)
+	o.told("repeat the repair").mustRun("fs dfsadmin -raidVerify")
+	o.told("restart the DataNode").startDataNode(0)
 }
 
 var arrayRemedies = []remedyCase{
@@ -592,22 +612,8 @@ var arrayRemedies = []remedyCase{
 	},
 	{
 		code: health.DataNodeRAIDDiskErrors, cluster: remedyCluster{array: threeDiskArray},
-		cause: func(o *operator) {
-			for i := range 10 {
-				o.put(fmt.Sprint("/f", i), 256<<10, 1)
-			}
-			o.corruptLargeFiles("b/o")
-			o.mustRun("fs dfsadmin -raidVerify")
-		},
-		follow: func(o *operator) {
-			o.run("fs dfsadmin -raidVerify")
-			o.told("stop the DataNode").stopDataNode(0)
-			o.told("copy "+o.path("b")).copyDir("b", "new")
-			o.told("mount that in its place").copyDir("new", "b")
-			o.startDataNode(0)
-			o.told("repeat the repair").mustRun("fs dfsadmin -raidVerify")
-			o.told("restart the DataNode").startDataNode(0)
-		},
+		cause:  corruptArrayDisk,
+		follow: replaceDyingArrayDisk,
 	},
 	{
 		code: health.DataNodeRAIDNoSpare, cluster: remedyCluster{array: threeDiskArray + ",spare=DIR/d"},
