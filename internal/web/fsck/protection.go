@@ -40,6 +40,9 @@ func MeasureProtection(f *protocol.FileHealth, racks int) Protection {
 	for i := range f.Blocks {
 		b := &f.Blocks[i]
 		if !b.Complete {
+			if b.IsLost() || b.IsUnavailable() {
+				p.NodeFailures = -1
+			}
 			continue
 		}
 		failures, survivesRack := measureTolerance(b)

@@ -12,6 +12,7 @@ const describeActiveDisks = (disks) => `${disks.filter((m) => m.State === 'activ
 export function render(d, route) {
   const { Parity: p, Blocks: b, Stripes: s } = d.Blocks;
   const down = d.Risks.find((r) => !r.Node); // blocks held only by DataNodes that are down
+  const onDownNodes = Object.values(d.Blocks.DownRisk ?? {}).reduce((sum, n) => sum + n, 0);
   const most = d.Risks.find((r) => r.Node);
   const grouped = d.Counts.Groups + p.Candidates + p.Encodings > 0; // whether RAID-5 is in use
   const arrays = d.Arrays ?? [];
@@ -56,6 +57,7 @@ export function render(d, route) {
     h('div', { class: 'columns' },
       section('Replication', definitionList(
         ['Replicas', formatCount(b.Replicas)], ['Under-replicated', formatCount(b.LowRedundancy), b.LowRedundancy && 'warn'], ['Pending reconstruction', formatCount(b.PendingRepair)],
+        onDownNodes > 0 && ['Blocks on DataNodes that are down', formatCount(onDownNodes), 'warn'],
         ['Excess replicas', formatCount(b.Excess)], ['Blocks with corrupt replicas', formatCount(b.Corrupt), b.Corrupt && 'warn'])),
       grouped && section('RAID-5 parity groups', definitionList(
         ['Groups', formatCount(d.Counts.Groups)], ['Data blocks', formatCount(d.Counts.Members)], ['Parity size', formatBytes(d.Counts.ParityBytes)],
