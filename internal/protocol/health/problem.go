@@ -85,9 +85,9 @@ func Codes() []Code {
 	return []Code{
 		BlocksMissing, BlocksAtRisk, BlocksLowRedundancy, BlocksCorrupt, BlocksUngrouped,
 		BlocksOpenLowRedundancy, BlocksRecoveryWaiting, BlocksUnproven,
-		DataNodeNone, DataNodeDead, DataNodeDown, DataNodeDuplicate, DataNodeUnregistered,
+		DataNodeNone, DataNodeDead, DataNodeDown, DataNodeLeaving, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare,
-		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail, DataNodeLeaving,
+		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail,
 		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent, DataNodeQuarantine,
 		DataNodeScrubOverdue, DataNodeRAIDDiskErrors,
 		NameNodeFailed, NameNodeDiverged, NameNodeDirectoryFailed, NameNodeCheckpointFailed,
