@@ -251,6 +251,9 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 			return nil, nil, dfs.Errorf(dfs.Other,
 				"Cannot abandon block %s of %s: it has bytes from before the append. "+strayCallAdvice, b, path)
 		}
+		if last.ID == b.ID && last.Length > 0 {
+			n.discardedBlock.Store(int64(b.ID))
+		}
 		return &op.AbandonBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Block: b}, nil, nil
 	})
 	return err

@@ -78,6 +78,7 @@ type NameNode struct {
 	stalls         *journal.StallWatcher  // bypasses stalled name directories
 	listedEntries  atomic.Int64           // total number of directory entries returned by listings
 	rollbackTarget atomic.Pointer[string] // restore point being rolled back to, or nil
+	discardedBlock atomic.Int64           // ID of the latest block that its writer has flushed and abandoned
 	rollbackImage  *rollbackImageKeeper
 	uncommitted    uncommittedRetention
 

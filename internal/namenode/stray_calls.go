@@ -23,10 +23,15 @@ import (
 // complete believes. named is the last block in that call, or nil.
 func (r *request) checkCompleteLocked(f *namespace.Inode, holder string, named *dfs.Block) error {
 	last, hasLast := r.n.ns.LastBlock(f.ID)
+
+	// As in HDFS, a writer may still name a block that it has abandoned. Any other block that is gone
+	// was dropped behind its back, such as by lease recovery.
+	expectsBytes := named != nil && named.Length > 0 && int64(named.ID) != r.n.discardedBlock.Load()
+
 	switch {
 	case named != nil && hasLast && named.ID == last.ID:
 		return r.checkFinishedBlockLocked(f, holder, *named)
-	case named != nil && named.Length > 0: // an empty block may have been abandoned
+	case expectsBytes:
 		return dfs.Errorf(dfs.Other, "Cannot close %s: the writer's block %s is not its last block. "+
 			strayCallAdvice, r.n.ns.ShortPath(f.ID), named)
 	case hasLast && last.State == protocol.BlockUnderConstruction:

@@ -140,3 +140,16 @@ func TestRepeatedCompleteNeedNotNameTheBlockAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestWriterMayCloseAfterAbandoningFlushedBlock(t *testing.T) {
+	r := newTestCluster(t, 3)
+	r.createFile("root", "/f", "w")
+	b := r.addBlock("/f", "w", nil).Block
+	b.Length = 10
+	require.NoError(t, r.Fsync(ctx, asUser("root"), "/f", "w", b.Length, 0))
+	require.NoError(t, r.AbandonBlock(ctx, asUser("root"), b, "/f", "w", 0))
+
+	done, err := r.Complete(ctx, asUser("root"), "/f", "w", &b, 0)
+	require.NoError(t, err)
+	require.True(t, done)
+}
