@@ -27,6 +27,9 @@ func (m *leaseManager) checkOpenBlockLocked(file dfs.InodeID) (h protocol.OpenBl
 		if available := block.AvailableReplicas(); available < block.ReadableReplicas() {
 			// The evidence includes a member that is down until it is stale.
 			h.Replicas, h.IsUnavailable = min(h.Replicas, available), available == 0
+		} else if available == 0 {
+			// The replicas of dead DataNodes are no longer listed.
+			h.IsUnavailable = e.IsUnlocated()
 		}
 	}
 	return h
@@ -77,9 +80,9 @@ func (n *NameNode) addOpenFileProblems(list *health.Problems) {
 		"files stay open, because their lease recoveries are waiting for DataNodes",
 		"Start the DataNodes that fs fsck / names, with all their disks mounted. If they are lost, run fs debug forceRecoverLease.")
 	list.AddCount(health.BlocksAtRisk, health.Critical, counts.unavailable,
-		"open file has its last block only on DataNodes that are down",
-		"open files have their last blocks only on DataNodes that are down",
-		"Start or reconnect the DataNodes that are down. To list the files, run fs fsck /.")
+		"open file has its last block only on DataNodes or disks that are down",
+		"open files have their last blocks only on DataNodes or disks that are down",
+		"Start or reconnect those DataNodes, with all their disks mounted. To list the files, run fs fsck /.")
 	n.addUnprovenLengthProblem(list)
 	list.AddCount(health.BlocksOpenLowRedundancy, health.Warning, counts.underReplicated,
 		"block is being written to too few DataNodes", "blocks are being written to too few DataNodes",

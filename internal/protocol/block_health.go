@@ -201,7 +201,8 @@ type OpenBlockHealth struct {
 	// Replicas counts the members that respond and have the block. Expected is how many there
 	// should be, given the number of live DataNodes. Both are 0 for a block group.
 	Replicas, Expected int
-	// IsUnavailable is set if all members that have the block are down.
+	// IsUnavailable is set if all members that may have the block are down, dead or without
+	// its volume.
 	IsUnavailable bool
 }
 

@@ -94,6 +94,19 @@ var singleFaults = []singleFault{
 		},
 	},
 	{
+		name: "open file on a dead DataNode", slow: true, isUnreadable: true,
+		cluster: remedyCluster{dead: 3 * time.Second},
+		cause: func(o *operator) {
+			o.must(o.flush("/f", 1).Abort())
+			killFirstDataNode(o)
+		},
+		code: health.BlocksAtRisk, status: `1 dead.*1 open file has its last block only on`, fsck: `OPENFORWRITE: MISSING`,
+		follow: func(o *operator) {
+			o.told("Start or reconnect").startDataNode(0)
+			o.runCommand("fs debug recoverLease -path /f")
+		},
+	},
+	{
 		name: "erasure coding", slow: true,
 		cluster: remedyCluster{Config: minicluster.Config{Datanodes: 3, Settings: []string{"dfs.namenode.ec.system.default.policy=XOR-2-1-1024k"}}},
 		cause: func(o *operator) {
@@ -211,7 +224,7 @@ func TestReportsAgreeWithReader(t *testing.T) {
 	}
 }
 
-var unreadableInFsck = regexp.MustCompile(`/f: (UNAVAILABLE|MISSING|CORRUPT)`)
+var unreadableInFsck = regexp.MustCompile(`/f(:| .*OPENFORWRITE: ) (UNAVAILABLE|MISSING|CORRUPT)`)
 
 // compareReports checks the four reports against each other and against a read of /f. It returns the
 // output of fs status and of fsck, each on one line.
