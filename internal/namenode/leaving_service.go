@@ -24,6 +24,11 @@ func addLeavingProblems(list *health.Problems, s *blockmanager.Stats, nodes []bl
 		}
 
 		name, activity := "DataNode "+node.Info.TransferAddr(), leavingActivities[node.Info.Admin]
+		keep := "Keep it running."
+		if node.Down {
+			keep = "Start it if you can, and keep its disks."
+		}
+
 		switch {
 		case node.Dead:
 			list.Add(health.DataNodeDead, health.Warning,
@@ -34,12 +39,12 @@ func addLeavingProblems(list *health.Problems, s *blockmanager.Stats, nodes []bl
 		case node.HasOpenBlocks:
 			list.Add(health.DataNodeLeaving, health.Warning,
 				name+" is "+activity+", and waits for open files",
-				"Keep it running. To list the files, run fs dfsadmin -listOpenFiles -blockingDecommission. "+
+				keep+" To list the files, run fs dfsadmin -listOpenFiles -blockingDecommission. "+
 					"Close them, or wait until their writers do.")
 		case hasRepairs:
 			list.Add(health.DataNodeLeaving, health.Warning,
 				name+" is "+activity+", and waits for its blocks to be copied",
-				"Keep it running. If too few DataNodes with free space remain in service, start or add some.")
+				keep+" If too few DataNodes with free space remain in service, start or add some.")
 		}
 	}
 }

@@ -422,6 +422,18 @@ var dataNodeRemedies = []remedyCase{
 		follow: func(o *operator) { o.told("start or add some").startDataNode(1) },
 	},
 	{
+		code: health.DataNodeLeaving, name: "down", text: "waits for its blocks", slow: true,
+		cluster: remedyCluster{Config: withDataNodes(2)},
+		cause: func(o *operator) {
+			o.stopDataNode(1)
+			o.put("/f", 8, 1)
+			o.stopDataNode(0)
+			o.startDataNode(1)
+			decommissionFirstDataNode(o)
+		},
+		follow: startFirstDataNode("Start it if you can"),
+	},
+	{
 		code: health.DataNodeDead, name: "decommissioning", text: "died while decommissioning", slow: true,
 		cluster: remedyCluster{Config: withDataNodes(2), dead: 3 * time.Second},
 		cause:   killWhileDecommissioning,
