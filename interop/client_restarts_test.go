@@ -286,7 +286,7 @@ type fileClient func(fileRequest) ([]byte, error)
 func (c cluster) startNativeFileClient(t *testing.T) fileClient {
 	py, err := pythonInterpreter()
 	if err != nil {
-		t.Skipf("hdfs-native can't be had here: %v", err)
+		t.Skipf("hdfs-native can't be installed here: %v", err)
 	}
 	cmd := exec.Command(py, "testdata/serve_native.py", c.uri)
 	stdin, err := cmd.StdinPipe()

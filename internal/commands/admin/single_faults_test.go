@@ -25,7 +25,7 @@ import (
 	"redoubt/internal/web/console"
 )
 
-// singleFault is a fault that befalls the file /f, and what the reports must say about it.
+// singleFault is a fault that affects the file /f, and what the reports must say about it.
 type singleFault struct {
 	name    string
 	slow    bool
