@@ -26,7 +26,10 @@ import (
 // next block needs none. It follows from logged state, so it survives restarts and failovers.
 
 // needsPadding reports whether a lease holder may compute like Hadoop's client. Redoubt's does not.
-func needsPadding(holder string) bool { return !strings.HasPrefix(holder, protocol.OwnHolderPrefix) }
+func needsPadding(holder string) bool { return !isOwnClient(holder) }
+
+// isOwnClient reports whether a lease holder is Redoubt's client.
+func isOwnClient(holder string) bool { return strings.HasPrefix(holder, protocol.OwnHolderPrefix) }
 
 // canAppendAtOffsetLocked reports whether the offset of f's last block lets holder continue it.
 func (n *NameNode) canAppendAtOffsetLocked(f *namespace.Inode, last op.BlockInfo, holder string) bool {

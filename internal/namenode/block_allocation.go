@@ -217,7 +217,7 @@ func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, 
 	}
 	if ok {
 		n.blocks.BlockAllocated(r.now, added.Block, targets)
-		n.blocks.RecordOpeningCall(added.Block.ID, r.c.ID)
+		n.blocks.RecordOpeningCall(added.Block.ID, r.c.ID, false)
 		if added.Completed.ID != 0 {
 			n.leases.committed.Remove(added.Completed.ID)
 		}

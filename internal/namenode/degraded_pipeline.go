@@ -94,7 +94,7 @@ func (n *NameNode) awaitSignOfLife(ctx context.Context, node dfs.DataNodeID) {
 // having asked for another that could join. The new generation stamp would make all other replicas
 // stale, including their bytes from before an append, for as long as the block stays open.
 func (n *NameNode) isNeedlessSingleCopyLocked(req *protocol.UpdatePipelineRequest) bool {
-	takesNodesBack := strings.HasPrefix(req.Holder, protocol.OwnHolderPrefix)
+	takesNodesBack := isOwnClient(req.Holder)
 	if len(req.Nodes) != 1 || takesNodesBack {
 		return false
 	}

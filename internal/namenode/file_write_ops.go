@@ -248,7 +248,7 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 		return &dfs.LocatedBlock{Block: last.Block, PoolID: n.cluster.PoolID, Offset: last.Offset}, &a.Status, nil
 	}
 	if !r.cached {
-		n.blocks.RecordOpeningCall(a.Last.ID, c.ID)
+		n.blocks.RecordOpeningCall(a.Last.ID, c.ID, isOwnClient(holder))
 	}
 	lb := r.locateBlockLocked(new(locationArena), *a.Last)
 	lb.Locs = plan.Locs

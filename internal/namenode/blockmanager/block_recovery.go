@@ -62,7 +62,7 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 			}
 			// A DataNode that has stopped may have reopened its replica without reporting that.
 			mayBeOutdated := p.storage.node.Connection != planner.Connected || !p.storage.FullyReported
-			if b == o.reopenedFrom && mayBeOutdated {
+			if b == o.reopenedFrom && mayBeOutdated && !o.renewsGenStamp {
 				continue
 			}
 			longer = longer || p.length > b.Length

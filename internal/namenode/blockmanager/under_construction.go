@@ -27,14 +27,15 @@ import (
 type openBlock struct {
 	id dfs.BlockID
 	// replicas holds the pipeline's replicas and any other that was reported.
-	replicas      []openReplica
-	offered       []string                 // UUIDs of the DataNodes offered to the writer in place of failed ones
-	secondChances map[string]secondChances // by the UUID of a DataNode that the writer has excluded
-	complete      bool
-	completedAt   time.Time
-	openedBy      protocol.CallID // see RecordOpeningCall
-	finishedAs    dfs.Block       // see RecordPendingClose
-	reopenedFrom  dfs.Block       // the block as it was when it was last complete, if that is known
+	replicas       []openReplica
+	offered        []string                 // UUIDs of the DataNodes offered to the writer in place of failed ones
+	secondChances  map[string]secondChances // by the UUID of a DataNode that the writer has excluded
+	complete       bool
+	completedAt    time.Time
+	openedBy       protocol.CallID // see RecordOpeningCall
+	renewsGenStamp bool            // likewise
+	finishedAs     dfs.Block       // see RecordPendingClose
+	reopenedFrom   dfs.Block       // the block as it was when it was last complete, if that is known
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
 	recoveryID dfs.GenStamp
 	candidates []*node // the DataNodes that the recovery is offered to, until one takes it
@@ -46,11 +47,13 @@ type openBlock struct {
 }
 
 // RecordOpeningCall records the client call that has allocated a block or reopened it for an append.
-func (m *Manager) RecordOpeningCall(id dfs.BlockID, call protocol.CallID) {
+// renewsGenStamp is set if that client never reopens a replica under its old generation stamp.
+func (m *Manager) RecordOpeningCall(id dfs.BlockID, call protocol.CallID, renewsGenStamp bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if o := m.open[id]; o != nil {
 		o.openedBy, o.finishedAs = call, dfs.Block{}
+		o.renewsGenStamp = renewsGenStamp
 	}
 }
 
