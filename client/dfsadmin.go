@@ -101,11 +101,9 @@ func (c *Client) listDatanodes(ctx context.Context, method string, req protoRequ
 	return out, nil
 }
 
-// SetSafeMode enters, leaves or queries safe mode, and reports whether it is on. If the client has
-// several NameNodes, the active one answers a query.
+// SetSafeMode enters, leaves or queries safe mode, and reports whether it is on.
 func (a Admin) SetSafeMode(ctx context.Context, action dfs.SafeModeAction) (bool, error) {
-	needsActive := action == dfs.SafeModeGet && len(a.c.NameNodes()) > 1
-	return a.c.callRPCReturningBool(ctx, "setSafeMode", &hdfspb.SetSafeModeRequest{Action: new(uint32(action)), Checked: &needsActive})
+	return a.c.callRPCReturningBool(ctx, "setSafeMode", &hdfspb.SetSafeModeRequest{Action: new(uint32(action)), Checked: new(false)})
 }
 
 // SaveNamespace makes the NameNode write a checkpoint, and reports whether it did. The NameNode

@@ -124,9 +124,7 @@ func (n *NameNode) JournalStats() journal.Stats { return n.journal.Stats() }
 func (n *NameNode) BlockStats() blockmanager.Stats {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	stats := n.blocks.Stats(n.now())
-	stats.Nodes.Dead += len(n.listUnregisteredHosts())
-	return stats
+	return n.blocks.Stats(n.now())
 }
 
 // NamespaceCounts returns the namespace's object counts, for metrics.

@@ -22,17 +22,14 @@ func (n *NameNode) StartTime() time.Time { return n.started }
 func (n *NameNode) StorageReports(typ dfs.DataNodeReportType) []dfs.DataNodeStorageReport {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	reports := n.blocks.StorageReports(typ)
-	if typ == dfs.ReportDead {
-		for _, d := range n.listUnregisteredHosts() {
-			reports = append(reports, dfs.DataNodeStorageReport{Node: d})
-		}
-	}
-	return reports
+	return n.blocks.StorageReports(typ)
 }
 
-// DataNodeStates returns the state of every DataNode, sorted by address.
-func (n *NameNode) DataNodeStates() []blockmanager.NodeState { return n.blocks.NodeStates(n.now()) }
+// DataNodeStaleInterval returns the time without a heartbeat after which reads avoid a DataNode as
+// stale.
+func (n *NameNode) DataNodeStaleInterval() time.Duration {
+	return n.blocks.LivenessSettings().Stale
+}
 
 // BlockHealthView returns the view of block health that fsck uses.
 func (n *NameNode) BlockHealthView() *healthView { return &n.health }
@@ -102,7 +99,7 @@ func (n *NameNode) DroppedAuditLines() int64 {
 // minutes, like HDFS's nntop.
 func (n *NameNode) TopOperations() []audit.TopWindow { return n.top.CountsByTimeWindow(time.Now()) }
 
-// IsDataNodeHealthy reports whether a DataNode is neither suspect, down nor dead.
+// IsDataNodeHealthy reports whether a DataNode is neither suspect, stale nor dead.
 func (n *NameNode) IsDataNodeHealthy(uuid string) bool {
 	return n.blocks.NodeHealth(uuid) == planner.Healthy
 }
