@@ -101,9 +101,11 @@ func (c *Client) listDatanodes(ctx context.Context, method string, req protoRequ
 	return out, nil
 }
 
-// SetSafeMode enters, leaves or queries safe mode, and reports whether it is on.
+// SetSafeMode enters, leaves or queries safe mode, and reports whether it is on. If the client has
+// several NameNodes, the active one answers a query.
 func (a Admin) SetSafeMode(ctx context.Context, action dfs.SafeModeAction) (bool, error) {
-	return a.c.callRPCReturningBool(ctx, "setSafeMode", &hdfspb.SetSafeModeRequest{Action: new(uint32(action)), Checked: new(false)})
+	needsActive := action == dfs.SafeModeGet && len(a.c.NameNodes()) > 1
+	return a.c.callRPCReturningBool(ctx, "setSafeMode", &hdfspb.SetSafeModeRequest{Action: new(uint32(action)), Checked: &needsActive})
 }
 
 // SaveNamespace makes the NameNode write a checkpoint, and reports whether it did. The NameNode

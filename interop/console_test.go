@@ -303,7 +303,7 @@ func (b *browser) checkAutoRefreshToggle() {
 	require.Zero(b.t, next, "it asks once more, and then no more")
 	state, next = press()
 	require.Equal(b.t, "true", state)
-	require.Equal(b.t, 5000, next)
+	require.Equal(b.t, 3000, next)
 }
 
 // checkErrorPages checks that invalid URLs and a temporary server outage each show an error

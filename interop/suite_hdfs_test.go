@@ -88,9 +88,9 @@ func miniDFSClassPath(t *testing.T) string { return compileTestClasses(t, "suite
 // testHDFSSite is the hdfs-site.xml that Hadoop's tests run with.
 const testHDFSSite = `<configuration><property><name>dfs.namenode.fs-limits.min-block-size</name><value>0</value></property></configuration>`
 
-// compileTestClasses compiles the Java sources in dir. It returns a class path on which the
-// compiled classes precede Hadoop's jars.
-func compileTestClasses(t *testing.T, dir string) string {
+// compileTestClasses compiles the Java sources in dir, and any other files. It returns a class path
+// on which the compiled classes precede Hadoop's jars.
+func compileTestClasses(t *testing.T, dir string, files ...string) string {
 	skipWithoutHadoop(t)
 	jars, err := hadoopJars()
 	require.NoError(t, err)
@@ -102,7 +102,7 @@ func compileTestClasses(t *testing.T, dir string) string {
 		}
 		return err
 	}))
-	out, err := exec.Command("javac", args...).CombinedOutput()
+	out, err := exec.Command("javac", append(args, files...)...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.NoError(t, os.WriteFile(filepath.Join(classes, "log4j.properties"), []byte("log4j.rootLogger=OFF\n"), 0o644))
 	require.NoError(t, os.WriteFile(filepath.Join(classes, "hdfs-site.xml"), []byte(testHDFSSite), 0o644))

@@ -34,7 +34,8 @@ func TestUnreachableDataNodesErrorHasRemedy(t *testing.T) {
 		for _, args := range append(commands, []string{"-appendToFile", local, "/append"}) {
 			code, _, errOut := runExternal(args...)
 			require.Equal(t, 1, code, args)
-			require.Contains(t, errOut, "set redoubt.external.address", args)
+			require.Regexp(t, `may be down: .* status .*\n.*external port`, errOut, args)
+			require.NotContains(t, errOut, "0.0.0.0", "that would expose the cluster")
 			require.Regexp(t, `tried \S+:1\)`, errOut, args)
 			_, remedy, _ = strings.Cut(errOut, " dfsadmin ")
 		}

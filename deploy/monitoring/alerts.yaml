@@ -16,7 +16,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} blocks are only on stale DataNodes"
+          summary: "{{ $value }} blocks are only on DataNodes that are down"
           description: If these DataNodes are dead, the blocks are missing. "fs fsck /" lists the files. Check the DataNodes' machines and the network.
       - alert: HDFSNoNameNode
         expr: absent(redoubt_namenode_active == 1)
@@ -64,8 +64,8 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "DataNodes are stale, and {{ $value }} blocks would not survive another failure"
-          description: The blocks are re-replicated once the DataNodes are marked dead. "fs dfsadmin -report" shows how many are stale, and "fs fsck /" lists the files.
+          summary: "DataNodes are down, and {{ $value }} blocks would not survive another failure"
+          description: The blocks are re-replicated once the DataNodes are marked dead. "fs status" says when, and "fs fsck /" lists the files.
       - alert: HDFSUnderReplicated
         expr: sum by (job) (redoubt_namenode_blocks{state="low_redundancy"} * on (instance) group_left () redoubt_namenode_active) > 0
         for: 6h

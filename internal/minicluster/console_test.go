@@ -41,7 +41,7 @@ func TestConsole(t *testing.T) {
 	d, _ = ask(nn, "datanodes")
 	require.Len(t, get(d, "Live"), 3)
 	require.Len(t, get(d, "Live", 0, "Storages"), 1)
-	require.Positive(t, get(d, "StaleAfterMs"), "else every DataNode looks stale")
+	require.NotNil(t, get(d, "Health"), "else no DataNode is ever shown as down")
 	require.Equal(t, "dn2", get(d, "Names", c.DataNode(1).DataNode().ID().UUID))
 	d, _ = ask(nn, "redundancy")
 	require.Empty(t, get(d, "Risks"))

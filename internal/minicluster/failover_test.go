@@ -10,7 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/client"
+	"redoubt/dfs"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/namenode"
 	"redoubt/internal/protocol"
 )
 
@@ -27,6 +29,31 @@ func openHAClient(t testing.TB, c *minicluster.Cluster) *client.Client {
 	require.NoError(t, err)
 	t.Cleanup(func() { cl.Close() })
 	return cl
+}
+
+func TestStandbyDoesNotAnswerForCluster(t *testing.T) {
+	c := startCluster(t, minicluster.Config{NameNodes: 3, Datanodes: 1, HTTPPort: -1, NameNode: func(cfg *namenode.Config) {
+		cfg.Group.ElectionTimeout = longElectionTimeout
+	}})
+	active, standby := c.RPCAddrs()[c.Leader()], c.RPCAddrs()[(c.Leader()+1)%3]
+	open := func(addrs ...string) *client.Client {
+		cl, err := client.Open(client.Config{NameNodes: addrs, User: c.User()})
+		require.NoError(t, err)
+		t.Cleanup(func() { cl.Close() })
+		return cl
+	}
+	_, err := open(standby).Admin().SetSafeMode(t.Context(), dfs.SafeModeEnter)
+	require.NoError(t, err)
+
+	on, err := open(standby, active).Admin().SetSafeMode(t.Context(), dfs.SafeModeGet)
+	require.NoError(t, err)
+	require.False(t, on)
+	on, err = open(standby).Admin().SetSafeMode(t.Context(), dfs.SafeModeGet)
+	require.NoError(t, err)
+	require.True(t, on, "the standby still answers for itself")
+
+	_, err = open(standby).FsStats(t.Context())
+	require.True(t, dfs.Is(err, dfs.Standby), "%v", err)
 }
 
 // The active NameNode is killed while files are being written. The writers see only a pause, and no

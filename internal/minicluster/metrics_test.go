@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
@@ -18,10 +17,6 @@ import (
 func TestMetricsFollowPrometheusConventions(t *testing.T) {
 	c := startCluster(t, minicluster.Config{Datanodes: 1})
 	writeFile(t, openClient(t, c), "/f", []byte("x"))
-	eventually(t, "the DataNode records the write that it has acknowledged", func() bool {
-		page := fetchPage(t, c.DataNode(0).HTTPAddr().String(), "/metrics")
-		return strings.Contains(page, "redoubt_datanode_op_seconds")
-	})
 	for addr, names := range map[string][]string{
 		c.HTTPAddr(): {"redoubt_rpc_call_seconds_bucket", "redoubt_rpc_call_failures_total", "redoubt_namenode_commit_seconds_bucket",
 			"redoubt_namenode_journal_sync_seconds_bucket", "redoubt_namenode_journal_batches_total", "redoubt_namenode_checkpoints_total",

@@ -72,6 +72,9 @@ func (n *NameNode) Datanodes(typ dfs.DataNodeReportType) []dfs.DataNodeInfo {
 	for _, d := range n.blocks.Nodes(typ) {
 		out = append(out, *d)
 	}
+	if typ == dfs.ReportDead {
+		out = append(out, n.listUnregisteredHosts()...)
+	}
 	return out
 }
 

@@ -67,7 +67,7 @@ type Config struct {
 
 	// Group configures Raft for HA; nil means a standalone NameNode. Start overwrites Group.OnRole.
 	Group  *ha.Options
-	Blocks blockmanager.Config // block manager settings; Start fills in MinReplication and OnFinalized
+	Blocks blockmanager.Config // block manager settings; Start fills in the replication factors and OnFinalized
 	Hosts  HostsConfig
 	// Reread reads the named settings from the configuration again and passes them to its callback.
 	// If Reread is nil, refresh commands cannot reload settings.

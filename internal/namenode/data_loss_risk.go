@@ -11,11 +11,11 @@ import (
 	"redoubt/internal/protocol"
 )
 
-// DataLossRisk describes the data that would be lost if one DataNode failed now and no stale
+// DataLossRisk describes the data that would be lost if one DataNode failed now and no down
 // DataNode came back.
 type DataLossRisk struct {
 	// Node is the DataNode whose failure would lose the blocks. It is "" for blocks that exist only
-	// on stale DataNodes.
+	// on down DataNodes.
 	Node   string
 	Blocks int // file blocks that would be lost
 	Bytes  int64
@@ -25,9 +25,9 @@ type DataLossRisk struct {
 // maxRiskFiles is the maximum number of files that a DataLossRisk names.
 const maxRiskFiles = 5
 
-// DataLossRisks returns the DataNodes whose failure would lose data now: stale DataNodes first,
+// DataLossRisks returns the DataNodes whose failure would lose data now: down DataNodes first,
 // then by descending block count. It examines at most limit blocks, and also reports whether it saw
-// every block at risk. Blocks with replication 1 count only if their DataNode is stale, because
+// every block at risk. Blocks with replication 1 count only if their DataNode is down, because
 // their owners accepted that risk.
 func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete bool) {
 	list, byNode := []DataLossRisk{}, map[string]*DataLossRisk{}
@@ -55,9 +55,9 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 			)
 		} else if b.Group != 0 {
 			v.forEachNodeCriticalToParityGroupLocked(b.Group, lost)
-		} else if replicas := v.blocks.AppendReplicaHealth(nil, id); isReadableOnlyOnStaleNodes(replicas) {
+		} else if replicas := v.blocks.AppendReplicaHealth(nil, id); isReadableOnlyOnDownNodes(replicas) {
 			lost("", id)
-		} else if at := soleNonStaleReplicaAddr(replicas); at != "" {
+		} else if at := soleAvailableReplicaAddr(replicas); at != "" {
 			lost(at, id)
 		}
 		limit--
@@ -65,7 +65,7 @@ func (v *healthView) DataLossRisks(limit int) (list []DataLossRisk, complete boo
 		return complete
 	}
 	for _, lack := range []blockmanager.BlockFilter{
-		blockmanager.FilterStaleRisk, blockmanager.FilterDegraded, blockmanager.FilterHighestPriority, blockmanager.FilterRepairing,
+		blockmanager.FilterDownRisk, blockmanager.FilterDegraded, blockmanager.FilterHighestPriority, blockmanager.FilterRepairing,
 	} {
 		if complete {
 			v.forEachBlockMatchingFilter(lack, 0, seen)
@@ -91,7 +91,7 @@ func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, 
 	if !ok {
 		return
 	}
-	var unavailable, stale []dfs.BlockID // stale lists the blocks that only stale DataNodes have
+	var unavailable, down []dfs.BlockID // down lists the blocks that only down DataNodes have
 	alone := map[string][]dfs.BlockID{}
 	blocks := []dfs.BlockID{parity}
 	for _, m := range g.Members {
@@ -101,31 +101,31 @@ func (v *healthView) forEachNodeCriticalToParityGroupLocked(parity dfs.BlockID, 
 		replicas := v.blocks.AppendReplicaHealth(nil, id)
 		if len(nodesWithReadableReplica(replicas)) == 0 {
 			unavailable = append(unavailable, id)
-		} else if at := soleNonStaleReplicaAddr(replicas); at != "" {
+		} else if at := soleAvailableReplicaAddr(replicas); at != "" {
 			alone[at] = append(alone[at], id)
-		} else if len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 {
-			stale = append(stale, id)
+		} else if len(nodesWithReadableReplica(dropReplicasOnDownNodes(replicas))) == 0 {
+			down = append(down, id)
 		}
 	}
 	switch {
-	case len(unavailable)+len(stale) == 0:
+	case len(unavailable)+len(down) == 0:
 		return
 	case len(unavailable) > 1: // those are lost already
-		visit("", stale...)
-		unavailable, stale = nil, nil
-	case len(unavailable)+len(stale) > 1:
-		visit("", append(stale, unavailable...)...)
+		visit("", down...)
+		unavailable, down = nil, nil
+	case len(unavailable)+len(down) > 1:
+		visit("", append(down, unavailable...)...)
 		return
 	}
 	for at, more := range alone {
-		visit(at, slices.Concat(more, unavailable, stale)...)
+		visit(at, slices.Concat(more, unavailable, down)...)
 	}
 }
 
-// soleNonStaleReplicaAddr returns the address of the only non-stale DataNode with a readable
+// soleAvailableReplicaAddr returns the address of the only running DataNode with a readable
 // replica, or "" if there are several or none.
-func soleNonStaleReplicaAddr(replicas []protocol.ReplicaHealth) string {
-	replicas = replicasOnNonStaleNodes(replicas)
+func soleAvailableReplicaAddr(replicas []protocol.ReplicaHealth) string {
+	replicas = dropReplicasOnDownNodes(replicas)
 	if len(nodesWithReadableReplica(replicas)) != 1 {
 		return ""
 	}
@@ -153,10 +153,10 @@ func (v *healthView) addDataLossRiskLocked(byNode map[string]*DataLossRisk, addr
 	}
 }
 
-// describeStaleRisk counts the blocks that are missing or at risk unless the stale DataNodes
-// return. It returns "" if there are none.
-func describeStaleRisk(s *blockmanager.Stats) string {
-	if s.Nodes.Stale == 0 {
+// describeDownRisk says what the DataNodes that are down mean for the blocks, and when their repair
+// starts. It returns "" if no block is affected.
+func describeDownRisk(s *blockmanager.Stats) string {
+	if s.Nodes.Down == 0 {
 		return ""
 	}
 	var costs []string
@@ -164,9 +164,10 @@ func describeStaleRisk(s *blockmanager.Stats) string {
 		n         int64
 		one, many string
 	}{
-		{s.StaleRisk.Lost, "1 block is missing", "%d blocks are missing"},
-		{s.StaleRisk.Last, "1 block has one replica left", "%d blocks have one replica left"},
-		{s.StaleRisk.Degraded, "1 block has to be reconstructed from parity", "%d blocks have to be reconstructed from parity"},
+		{s.DownRisk.Lost, "1 block is unreadable", "%d blocks are unreadable"},
+		{s.DownRisk.Last, "1 block has one replica left", "%d blocks have one replica left"},
+		{s.DownRisk.Degraded, "1 block has to be reconstructed from parity", "%d blocks have to be reconstructed from parity"},
+		{s.DownRisk.Reduced, "1 block has fewer replicas", "%d blocks have fewer replicas"},
 	} {
 		if c.n == 1 {
 			costs = append(costs, c.one)
@@ -177,13 +178,18 @@ func describeStaleRisk(s *blockmanager.Stats) string {
 	if len(costs) == 0 {
 		return ""
 	}
-	who := "1 DataNode is stale. If it is dead, "
-	if s.Nodes.Stale != 1 {
-		who = fmt.Sprintf("%d DataNodes are stale. If they are dead, ", s.Nodes.Stale)
+
+	text := "1 DataNode is down, so "
+	if s.Nodes.Down != 1 {
+		text = fmt.Sprintf("%d DataNodes are down, so ", s.Nodes.Down)
 	}
-	return who + strings.Join(costs, ", and ")
+	text += strings.Join(costs, ", and ")
+	if s.DownRisk.CountRepairable() > 0 && s.Nodes.RepairDelay > 0 {
+		text += fmt.Sprintf("; repairs start in %v", s.Nodes.RepairDelay)
+	}
+	return text
 }
 
-func isReadableOnlyOnStaleNodes(replicas []protocol.ReplicaHealth) bool {
-	return len(nodesWithReadableReplica(replicasOnNonStaleNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0
+func isReadableOnlyOnDownNodes(replicas []protocol.ReplicaHealth) bool {
+	return len(nodesWithReadableReplica(dropReplicasOnDownNodes(replicas))) == 0 && len(nodesWithReadableReplica(replicas)) > 0
 }

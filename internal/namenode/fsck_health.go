@@ -232,8 +232,8 @@ func (v *healthView) fillParityGroupHealthLocked(block *protocol.BlockHealth, pa
 	soleCopy := map[string]dfs.BlockID{} // by DataNode: a block whose only replica is there
 	add := func(b dfs.Block, reps []protocol.ReplicaHealth) {
 		nodes := nodesWithReadableReplica(reps)
-		if len(nodes) > 0 && len(nodesWithReadableReplica(replicasOnNonStaleNodes(reps))) == 0 {
-			h.StaleOnly++
+		if len(nodes) > 0 && len(nodesWithReadableReplica(dropReplicasOnDownNodes(reps))) == 0 {
+			h.DownOnly++
 		}
 		switch len(nodes) {
 		case 0:
@@ -268,9 +268,9 @@ func (v *healthView) fillParityGroupHealthLocked(block *protocol.BlockHealth, pa
 	}
 }
 
-// replicasOnNonStaleNodes returns the replicas that are not on stale DataNodes.
-func replicasOnNonStaleNodes(reps []protocol.ReplicaHealth) []protocol.ReplicaHealth {
-	return slices.DeleteFunc(slices.Clone(reps), func(r protocol.ReplicaHealth) bool { return r.NodeStale })
+// dropReplicasOnDownNodes returns the replicas whose DataNodes are not down.
+func dropReplicasOnDownNodes(reps []protocol.ReplicaHealth) []protocol.ReplicaHealth {
+	return slices.DeleteFunc(slices.Clone(reps), func(r protocol.ReplicaHealth) bool { return r.NodeDown })
 }
 
 func nodesWithReadableReplica(reps []protocol.ReplicaHealth) (uuids []string) {

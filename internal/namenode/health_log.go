@@ -142,11 +142,12 @@ func (l *countingLog) write(level slog.Level, msg string, node *dfs.DataNodeInfo
 }
 
 func logLivenessChange(log *countingLog, was, is *loggedNode) {
-	if was.Dead == is.Dead && was.Stale == is.Stale {
+	if was.Dead == is.Dead && was.Down == is.Down && was.Stale == is.Stale {
 		return
 	}
 	level := slog.LevelWarn
-	if isExpectedToStop(is.Info) {
+	mayBeRestarting := is.ShutDown && !is.Stale
+	if isExpectedToStop(is.Info) || mayBeRestarting {
 		level = slog.LevelInfo
 	}
 	lastHeartbeat := time.UnixMilli(is.Info.LastUpdate)
@@ -155,13 +156,15 @@ func logLivenessChange(log *countingLog, was, is *loggedNode) {
 		log.write(level, "DataNode is dead", is.Info, "rack", is.Info.Location, "last_heartbeat", lastHeartbeat)
 	case is.Stale:
 		log.write(level, "DataNode is stale", is.Info, "rack", is.Info.Location, "last_heartbeat", lastHeartbeat)
+	case is.Down:
+		log.write(level, "DataNode is down", is.Info, "rack", is.Info.Location, "last_heartbeat", lastHeartbeat)
 	default:
 		log.write(slog.LevelInfo, "DataNode is live again", is.Info)
 	}
 }
 
 func logSuspicionChanges(log *countingLog, was, is *loggedNode) {
-	if is.Dead || is.Stale {
+	if is.Dead || is.Down {
 		return
 	}
 	switch link := is.BrokenLink; {

@@ -56,6 +56,8 @@ func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.Node
 	n.addOpenFileProblems(&list)
 	list = append(list, n.listWarnings(s, nodes)...)
 	addDataNodeProblems(&list, s, nodes)
+	addLeavingProblems(&list, s, nodes)
+	n.addUnregisteredHostsProblem(&list)
 	n.addSpaceProblems(&list, s, mayReturn)
 	if err := n.journal.Stats().CheckpointErr; err != "" {
 		list.Add(health.NameNodeCheckpointFailed, health.Critical, "the last checkpoint failed: "+err,
@@ -75,11 +77,11 @@ func (n *NameNode) mayReplicasReturn(s *blockmanager.Stats, nodes []blockmanager
 	if n.safeMode.IsStartupSafeMode() || s.Nodes.ReportsPending > 0 || n.restarted && n.now().Sub(n.started) < n.blocks.HeartbeatExpiry() {
 		return true
 	}
-	return slices.ContainsFunc(nodes, func(node blockmanager.NodeState) bool {
+	return len(n.listAwaitedHosts()) > 0 || slices.ContainsFunc(nodes, func(node blockmanager.NodeState) bool {
 		if node.Dead {
 			return node.Info.Admin != dfs.AdminDecommissioned
 		}
-		return node.Stale || node.AbsentReplicas > 0 || node.Info.FailedVolumes > 0 || len(listStalledDirs(&node)) > 0
+		return node.Down || node.AbsentReplicas > 0 || node.Info.FailedVolumes > 0 || len(listStalledDirs(&node)) > 0
 	})
 }
 
@@ -129,13 +131,13 @@ func (n *NameNode) listWarnings(s *blockmanager.Stats, nodes []blockmanager.Node
 			fmt.Sprintf("the audit log's target %s; %d lines have been dropped", trouble, lost),
 			"Check the disk or the reader of the audit log. Logging resumes automatically.")
 	}
-	if risk := describeStaleRisk(s); risk != "" {
+	if risk := describeDownRisk(s); risk != "" {
 		severity := health.Warning
-		if s.StaleRisk.Lost > 0 {
+		if s.DownRisk.Lost > 0 {
 			severity = health.Critical
 		}
 		list.Add(health.BlocksAtRisk, severity, risk,
-			"Start or reconnect the stale DataNodes. Their blocks are repaired only once they are dead.")
+			"Start or reconnect the DataNodes that are down. To see the effect on each file, run fs fsck / -protection.")
 	}
 	for _, node := range nodes {
 		report := n.volumeReports.lookupReport(node.Info.UUID)
@@ -259,14 +261,15 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 }
 
 func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []blockmanager.NodeState) {
-	var dead, stale []string
+	var dead, down []string
 	for _, node := range nodes {
 		switch {
 		case isExpectedToStop(node.Info):
+		case node.Dead && isLeavingService(node.Info): // see addLeavingProblems
 		case node.Dead:
 			dead = append(dead, node.Info.TransferAddr())
-		case node.Stale:
-			stale = append(stale, node.Info.TransferAddr())
+		case node.Down:
+			down = append(down, node.Info.TransferAddr())
 		}
 	}
 	if s.Nodes.Live == 0 {
@@ -278,10 +281,11 @@ func addDataNodeProblems(list *health.Problems, s *blockmanager.Stats, nodes []b
 		"DataNode is dead"+names, "DataNodes are dead"+names,
 		"Check the host, and restart the DataNode. If it is lost, add it to the file in "+
 			"dfs.hosts.exclude and run fs dfsadmin -refreshNodes.")
-	names = ": " + joinFirstNames(stale)
-	list.AddCount(health.DataNodeStale, health.Warning, int64(len(stale)),
-		"DataNode is stale, and may soon be marked dead"+names,
-		"DataNodes are stale, and may soon be marked dead"+names, "Check the host and the network.")
+	names = ": " + joinFirstNames(down)
+	list.AddCount(health.DataNodeDown, health.Warning, int64(len(down)),
+		"DataNode is down"+names, "DataNodes are down"+names,
+		fmt.Sprintf("Check the host and the network, and start the DataNode. Otherwise, it counts as dead in %v, "+
+			"and its blocks are repaired if other DataNodes can take them.", s.Nodes.RepairDelay))
 }
 
 // maxNamedNodes is the number of DataNodes that a summary names.

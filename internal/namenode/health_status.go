@@ -32,7 +32,7 @@ func (n *NameNode) ClusterStatus(ctx context.Context) *health.Status {
 		DataNodes:  n.countDataNodes(nodes),
 		Capacity:   health.Capacity{Total: stats.Capacity, Used: stats.Used, Remaining: stats.Remaining, Quarantined: n.volumeReports.countQuarantinedBytes(nodes)},
 		Namespace:  health.Namespace{Files: counts.Files, Directories: counts.Directories, Blocks: counts.Blocks},
-		Repair:     n.repairProgress(),
+		Repair:     n.repairProgress(&stats),
 		Upgrading:  n.UpgradeState().InProgress(),
 	}
 }
@@ -73,14 +73,16 @@ func (n *NameNode) describeNameNodes(ctx context.Context, self health.NameNode, 
 }
 
 func (n *NameNode) countDataNodes(nodes []blockmanager.NodeState) health.DataNodes {
-	c := health.DataNodes{Versions: map[string]int{}}
+	c := health.DataNodes{Dead: len(n.listUnregisteredHosts()), Versions: map[string]int{}}
 	for _, node := range nodes {
 		switch node.Info.Admin {
 		case dfs.AdminDecommissioning:
 			c.Decommissioning++
 		case dfs.AdminDecommissioned:
 			c.Decommissioned++
-		case dfs.AdminEnteringMaintenance, dfs.AdminInMaintenance:
+		case dfs.AdminEnteringMaintenance:
+			c.EnteringMaintenance++
+		case dfs.AdminInMaintenance:
 			c.Maintenance++
 		}
 		switch {
@@ -89,6 +91,9 @@ func (n *NameNode) countDataNodes(nodes []blockmanager.NodeState) health.DataNod
 			continue
 		case node.Stale:
 			c.Stale++
+			fallthrough
+		case node.Down:
+			c.Down++
 		case node.Suspect:
 			c.Suspect++
 			fallthrough
@@ -106,12 +111,18 @@ func (n *NameNode) countDataNodes(nodes []blockmanager.NodeState) health.DataNod
 	return c
 }
 
-func (n *NameNode) repairProgress() health.Repair {
+func (n *NameNode) repairProgress(s *blockmanager.Stats) health.Repair {
 	start := n.healthLog.repair.Load() // before the counts, which are then at least as recent
 	c := n.blocks.RepairCounts()
 	r := health.Repair{Remaining: c.LowRedundancy, Missing: c.Missing, Running: c.Running, Blocked: c.Blocked.Description()}
 	if start != nil && c.LowRedundancy > 0 {
 		r.Done, r.Seconds = c.Done-start.done, int64(n.now().Sub(start.at).Seconds())
+	}
+	if s.Nodes.Down > 0 {
+		r.Missing += s.DownRisk.Lost
+		if s.DownRisk.CountRepairable() > 0 {
+			r.StartsInSeconds = int64(s.Nodes.RepairDelay.Seconds())
+		}
 	}
 	return r
 }

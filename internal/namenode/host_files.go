@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/protocol/health"
 )
 
 // This file reads the files that say which DataNodes may register. The files also say which
@@ -43,8 +44,8 @@ type hostEntries struct {
 // HostLists holds the parsed and resolved hosts files. It corresponds to HDFS's HostFileManager.
 type HostLists struct {
 	hostEntries
-	included      *HostTable[bool]
-	excluded      *HostTable[string] // the matching entries
+	included      *HostTable[string] // the matching entries
+	excluded      *HostTable[string] // likewise
 	inMaintenance *HostTable[time.Time]
 }
 
@@ -72,16 +73,21 @@ func ReadHostLists(c *HostsConfig) (*HostLists, error) {
 			return nil, fmt.Errorf("namenode: %w: %w", errExcludeFile, err)
 		}
 	}
-	excludes := map[string]string{}
-	for entry := range e.exclude {
-		excludes[entry] = entry
-	}
 	return &HostLists{
 		hostEntries:   e,
-		included:      NewHostTable(e.include, c.Resolve),
-		excluded:      NewHostTable(excludes, c.Resolve),
+		included:      newEntryTable(e.include, c.Resolve),
+		excluded:      newEntryTable(e.exclude, c.Resolve),
 		inMaintenance: NewHostTable(e.maintenance, c.Resolve),
 	}, nil
+}
+
+// newEntryTable returns a table in which each entry is its own value.
+func newEntryTable(entries map[string]bool, resolve HostResolver) *HostTable[string] {
+	values := map[string]string{}
+	for entry := range entries {
+		values[entry] = entry
+	}
+	return NewHostTable(values, resolve)
 }
 
 func (c *HostsConfig) readHostsFile(name string) (map[string]bool, error) {
@@ -307,6 +313,50 @@ func (n *NameNode) warnOfUnusedExcludes() {
 	if len(unused) > 0 {
 		n.log.Warn("entries of dfs.hosts.exclude match no DataNode", "entries", slices.Sorted(maps.Keys(unused)))
 	}
+}
+
+// listUnregisteredHosts returns the entries of dfs.hosts that match no known DataNode. As in HDFS,
+// they count as dead DataNodes. None is called decommissioned, because its blocks are unknown.
+func (n *NameNode) listUnregisteredHosts() (list []dfs.DataNodeInfo) {
+	h := n.hosts.Load()
+	if len(h.include) == 0 {
+		return nil
+	}
+
+	matched := map[string]bool{}
+	for _, d := range n.blocks.Nodes(dfs.ReportAll) {
+		for _, entry := range h.included.Lookup(d.DataNodeID) {
+			matched[entry] = true
+		}
+	}
+
+	for _, id := range h.included.listed {
+		aliases := h.included.Lookup(id)
+		if !slices.ContainsFunc(aliases, func(entry string) bool { return matched[entry] }) {
+			list = append(list, dfs.DataNodeInfo{DataNodeID: id, Admin: h.adminState(id, n.wallTime(n.now()))})
+		}
+	}
+	return list
+}
+
+// listAwaitedHosts returns the names of the unregistered hosts that should be in service.
+func (n *NameNode) listAwaitedHosts() (names []string) {
+	for _, d := range n.listUnregisteredHosts() {
+		if d.Admin == dfs.AdminNormal {
+			addr := net.JoinHostPort(d.Host, strconv.Itoa(int(d.XferPort)))
+			names = append(names, strings.TrimSuffix(addr, ":0"))
+		}
+	}
+	return names
+}
+
+func (n *NameNode) addUnregisteredHostsProblem(list *health.Problems) {
+	hosts := n.listAwaitedHosts()
+	names := ": " + joinFirstNames(hosts)
+	list.AddCount(health.DataNodeDead, health.Warning, int64(len(hosts)),
+		"DataNode in dfs.hosts has not registered"+names, "DataNodes in dfs.hosts have not registered"+names,
+		"Check the host, and start the DataNode. If it is lost, remove it from the file in "+
+			"dfs.hosts and run fs dfsadmin -refreshNodes.")
 }
 
 // endExpiredMaintenance puts DataNodes back in service once their maintenance period has ended.

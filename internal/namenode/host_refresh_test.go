@@ -104,6 +104,8 @@ func TestMaintenanceWaitsForReplicas(t *testing.T) {
 		require.NoError(t, r.RefreshNodes(ctx, asUser("root")))
 		r.advanceTime(2 * time.Minute)
 		require.Equal(t, dfs.AdminEnteringMaintenance, r.adminStates()[only.id.UUID])
+		counts := r.ClusterStatus(ctx).DataNodes
+		require.Equal(t, []int{1, 0}, []int{counts.EnteringMaintenance, counts.Maintenance})
 		other := r.nodes[0]
 		if other == only {
 			other = r.nodes[1]
@@ -111,6 +113,27 @@ func TestMaintenanceWaitsForReplicas(t *testing.T) {
 		other.sendBlockReport(b)
 		r.advanceTime(2 * time.Minute)
 		require.Equal(t, dfs.AdminInMaintenance, r.adminStates()[only.id.UUID])
+	})
+}
+
+func TestListedHostThatHasNotRegisteredIsDead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hosts := `[{"hostName":"host1"}, {"hostName":"absent"}]`
+		r := newTestCluster(t, 1, withHostsFile(&hosts))
+		defer r.stop()
+		requireDead := func(want int) {
+			require.Len(t, r.Datanodes(dfs.ReportDead), want)
+			require.Len(t, r.StorageReports(dfs.ReportDead), want)
+			require.Equal(t, want, r.BlockStats().Nodes.Dead)
+			require.Equal(t, want, r.ClusterStatus(ctx).DataNodes.Dead)
+			require.Len(t, r.Problems(nil), want)
+		}
+		requireDead(1)
+		require.Equal(t, "1 DataNode in dfs.hosts has not registered: absent", r.Problems(nil)[0].Summary)
+
+		hosts = `[{"hostName":"host1"}, {"hostName":"` + r.nodes[0].id.IP + `"}]`
+		require.NoError(t, r.RefreshNodes(ctx, asUser("root")))
+		requireDead(0)
 	})
 }
 

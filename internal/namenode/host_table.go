@@ -63,6 +63,8 @@ type HostTable[V any] struct {
 	// short holds the entries whose host names resolve to nothing or only to loopback, as is common
 	// on Debian. They are matched against a DataNode's host name up to its first dot.
 	short map[hostEndpoint]V
+	// listed holds, for each entry, the ID of a DataNode that would match it.
+	listed []dfs.DataNodeID
 
 	// Unresolved lists the entries whose names have no address.
 	Unresolved []string
@@ -90,11 +92,14 @@ func NewHostTable[V any](entries map[string]V, resolve HostResolver) *HostTable[
 	for i, name := range names {
 		e := parseEndpoint(name)
 		t.literal[e] = entries[name]
+		t.listed = append(t.listed, dfs.DataNodeID{IP: e.host, Host: e.host, XferPort: uint16(e.port)})
 		if resolve == nil || net.ParseIP(e.host) != nil {
 			continue
 		}
 		if len(addrs[i]) == 0 {
 			t.Unresolved = append(t.Unresolved, name)
+		} else {
+			t.listed[i].IP = addrs[i][0].Unmap().String()
 		}
 		for _, addr := range addrs[i] {
 			t.resolved[hostEndpoint{addr.Unmap().String(), e.port}] = entries[name]

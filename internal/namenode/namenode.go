@@ -124,7 +124,9 @@ func (n *NameNode) JournalStats() journal.Stats { return n.journal.Stats() }
 func (n *NameNode) BlockStats() blockmanager.Stats {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	return n.blocks.Stats(n.now())
+	stats := n.blocks.Stats(n.now())
+	stats.Nodes.Dead += len(n.listUnregisteredHosts())
+	return stats
 }
 
 // NamespaceCounts returns the namespace's object counts, for metrics.

@@ -22,13 +22,21 @@ func (m *leaseManager) checkOpenBlockLocked(file dfs.InodeID) (h protocol.OpenBl
 	}
 	if last.EC == nil && last.State == protocol.BlockUnderConstruction {
 		_, live := m.blocks.SafeModeCounts()
+		block := protocol.BlockHealth{Replicas: m.blocks.AppendReplicaHealth(nil, last.ID)}
 		h.Replicas, h.Expected = len(e.Replicas), min(b.Replication, int(live))
+		if available := block.AvailableReplicas(); available < block.ReadableReplicas() {
+			// The evidence includes a member that is down until it is stale.
+			h.Replicas, h.IsUnavailable = min(h.Replicas, available), available == 0
+		} else if available == 0 {
+			// The replicas of dead DataNodes are no longer listed.
+			h.IsUnavailable = e.IsUnlocated()
+		}
 	}
 	return h
 }
 
 // openFileCounts counts the problems of open files.
-type openFileCounts struct{ underReplicated, waiting int64 }
+type openFileCounts struct{ underReplicated, unavailable, waiting int64 }
 
 // openFileSurvey visits all open files in turn, a batch in each run of the periodic tasks.
 type openFileSurvey struct {
@@ -45,9 +53,12 @@ func (n *NameNode) surveyOpenFiles() {
 	files := n.ns.ListOpenFiles(s.after, healthStepInodes)
 	for _, f := range files {
 		h := n.leases.checkOpenBlockLocked(f.ID)
-		if h.Awaited != "" {
+		switch {
+		case h.Awaited != "":
 			s.partial.waiting++
-		} else if h.IsUnderReplicated() {
+		case h.IsUnavailable:
+			s.partial.unavailable++
+		case h.IsUnderReplicated():
 			s.partial.underReplicated++
 		}
 		s.after = f.ID
@@ -68,6 +79,10 @@ func (n *NameNode) addOpenFileProblems(list *health.Problems) {
 		"file stays open, because its lease recovery is waiting for a DataNode",
 		"files stay open, because their lease recoveries are waiting for DataNodes",
 		"Start the DataNodes that fs fsck / names, with all their disks mounted. If they are lost, run fs debug forceRecoverLease.")
+	list.AddCount(health.BlocksAtRisk, health.Critical, counts.unavailable,
+		"open file has its last block only on DataNodes or disks that are down",
+		"open files have their last blocks only on DataNodes or disks that are down",
+		"Start or reconnect those DataNodes, with all their disks mounted. To list the files, run fs fsck /.")
 	n.addUnprovenLengthProblem(list)
 	list.AddCount(health.BlocksOpenLowRedundancy, health.Warning, counts.underReplicated,
 		"block is being written to too few DataNodes", "blocks are being written to too few DataNodes",

@@ -25,7 +25,7 @@ func explainPlacementFailure(r *blockmanager.PlaceRequest, o blockmanager.Placem
 		}
 		remedies = append(remedies, remedy)
 	}
-	add(o.Dead+o.Stale, "has", "have", "stopped sending heartbeats", "Start or reconnect the DataNodes that are down.")
+	add(o.Dead+o.Down, "has", "have", "stopped sending heartbeats", "Start or reconnect the DataNodes that are down.")
 	add(o.Excluded, "was", "were", "excluded by the client",
 		"Read the DataNodes' logs: a disk may be full or faulty, or the client can't reach them.")
 	add(o.OutOfService, "is", "are", "out of service for decommissioning or maintenance",

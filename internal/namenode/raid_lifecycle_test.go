@@ -241,8 +241,9 @@ func TestFsckReportsDegradedParityGroups(t *testing.T) {
 				require.Equal(t, []string{"/r/f"}, risks[i].Files)
 			}
 		}
-		r.simulateUntil("silent", func() bool { return r.BlockStats().StaleRisk.Degraded > 0 })
-		require.Equal(t, []string{"1 DataNode is stale. If it is dead, 1 block has to be reconstructed from parity"}, r.Warnings())
+		r.simulateUntil("silent", func() bool { return r.BlockStats().DownRisk.Degraded > 0 })
+		require.Len(t, r.Warnings(), 1)
+		require.Regexp(t, `^1 DataNode is down, so 1 block has to be reconstructed from parity; repairs start in \w+s$`, r.Warnings()[0])
 		requireOneLost()
 		require.Contains(t, check(), "/r/f: AT RISK 4 blocks of total size 4096 B: one more failure could lose them.\n")
 		dead(1)
@@ -257,7 +258,7 @@ func TestFsckReportsDegradedParityGroups(t *testing.T) {
 		require.Contains(t, text, "Lost to failures:\t\t0 block(s) of 0 file(s)\n")
 		require.True(t, strings.HasSuffix(text, "The filesystem under path '/r' is HEALTHY"))
 		r.killDataNode(r.nodesWithReplica(blocks[1])[0])
-		r.simulateUntil("silent", func() bool { return r.BlockStats().StaleRisk.Lost > 0 })
+		r.simulateUntil("silent", func() bool { return r.BlockStats().DownRisk.Lost > 0 })
 		risks, _ = r.BlockHealthView().DataLossRisks(100)
 		require.Equal(t, []DataLossRisk{{Blocks: 2, Bytes: 2 * kib, Files: []string{"/r/f"}}}, risks, "no further failure is needed")
 		dead(2)

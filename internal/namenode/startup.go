@@ -67,6 +67,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.inotify.init(&cfg, n.ns, n.diskSpace)
 	n.top.Init(now)
 	blocks := cfg.Blocks
+	blocks.DefaultReplication = int(cfg.Files.Defaults.Replication)
 	blocks.MinReplication = int(cfg.Files.MinReplication)
 	blocks.DelaysRepairs = cfg.SafeMode.IsAdaptive()
 	blocks.OnFinalized = n.active.arrivals.NotifyFinalized

@@ -22,14 +22,17 @@ func (n *NameNode) StartTime() time.Time { return n.started }
 func (n *NameNode) StorageReports(typ dfs.DataNodeReportType) []dfs.DataNodeStorageReport {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
-	return n.blocks.StorageReports(typ)
+	reports := n.blocks.StorageReports(typ)
+	if typ == dfs.ReportDead {
+		for _, d := range n.listUnregisteredHosts() {
+			reports = append(reports, dfs.DataNodeStorageReport{Node: d})
+		}
+	}
+	return reports
 }
 
-// DataNodeStaleInterval returns the time without a heartbeat after which reads avoid a DataNode as
-// stale.
-func (n *NameNode) DataNodeStaleInterval() time.Duration {
-	return n.blocks.LivenessSettings().Stale
-}
+// DataNodeStates returns the state of every DataNode, sorted by address.
+func (n *NameNode) DataNodeStates() []blockmanager.NodeState { return n.blocks.NodeStates(n.now()) }
 
 // BlockHealthView returns the view of block health that fsck uses.
 func (n *NameNode) BlockHealthView() *healthView { return &n.health }
@@ -99,7 +102,7 @@ func (n *NameNode) DroppedAuditLines() int64 {
 // minutes, like HDFS's nntop.
 func (n *NameNode) TopOperations() []audit.TopWindow { return n.top.CountsByTimeWindow(time.Now()) }
 
-// IsDataNodeHealthy reports whether a DataNode is neither suspect, stale nor dead.
+// IsDataNodeHealthy reports whether a DataNode is neither suspect, down nor dead.
 func (n *NameNode) IsDataNodeHealthy(uuid string) bool {
 	return n.blocks.NodeHealth(uuid) == planner.Healthy
 }

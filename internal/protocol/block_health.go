@@ -34,10 +34,10 @@ func (c ReplicaCondition) IsReadable() bool { return c != ReplicaCorrupt }
 type ReplicaHealth struct {
 	dfs.ReplicaLoc
 	Condition ReplicaCondition
-	// NodeStale reports that the replica's DataNode has not sent a heartbeat recently, so the
-	// replica might no longer exist. It is set independently of Condition.
-	NodeStale bool
-	Index     int // block index within a block group
+	// NodeDown reports that the replica's DataNode has shut down, has crashed or is stale, so
+	// the replica can't be read. It is set independently of Condition.
+	NodeDown bool
+	Index    int // block index within a block group
 	// Array is the RAID-5 volume that holds the replica, or nil. It is set only for a file's blocks.
 	Array *dfs.ArrayStatus
 }
@@ -89,10 +89,10 @@ func (b *BlockHealth) ReadableReplicas() int {
 	return len(b.Replicas) - b.CountReplicas(ReplicaCorrupt)
 }
 
-// NonStaleReplicas returns the number of readable replicas on DataNodes that are not stale.
-func (b *BlockHealth) NonStaleReplicas() (n int) {
+// AvailableReplicas returns the number of readable replicas on DataNodes that are not down.
+func (b *BlockHealth) AvailableReplicas() (n int) {
 	for _, r := range b.Replicas {
-		if r.Condition.IsReadable() && !r.NodeStale {
+		if r.Condition.IsReadable() && !r.NodeDown {
 			n++
 		}
 	}
@@ -100,11 +100,11 @@ func (b *BlockHealth) NonStaleReplicas() (n int) {
 }
 
 // ReadableInternalBlocks returns the number of distinct internal blocks with a readable replica. If
-// excludeStale is set, replicas on stale DataNodes are ignored.
-func (b *BlockHealth) ReadableInternalBlocks(excludeStale bool) int {
+// excludeDown is set, replicas on down DataNodes are ignored.
+func (b *BlockHealth) ReadableInternalBlocks(excludeDown bool) int {
 	var set uint
 	for _, r := range b.Replicas {
-		if r.Condition.IsReadable() && !(excludeStale && r.NodeStale) {
+		if r.Condition.IsReadable() && !(excludeDown && r.NodeDown) {
 			set |= 1 << r.Index
 		}
 	}
@@ -112,7 +112,7 @@ func (b *BlockHealth) ReadableInternalBlocks(excludeStale bool) int {
 }
 
 // CriticalNodes returns the address of each DataNode whose failure alone would make an
-// erasure-coded block group unreadable. Replicas on stale DataNodes count as already lost.
+// erasure-coded block group unreadable. Replicas on down DataNodes count as already lost.
 func (b *BlockHealth) CriticalNodes() (nodes []string) {
 	for _, r := range b.Replicas {
 		without := BlockHealth{Replicas: slices.DeleteFunc(slices.Clone(b.Replicas), func(o ReplicaHealth) bool { return o.Node.UUID == r.Node.UUID })}
@@ -133,9 +133,23 @@ func (b *BlockHealth) IsLost() bool {
 	return (b.Complete || b.Length > 0 || b.MayHaveData) && b.ReadableReplicas() == 0 && (b.Group == nil || b.Group.Missing > 1)
 }
 
+// IsUnavailable reports whether the block is not lost, but can't be read until a DataNode that is
+// down returns.
+func (b *BlockHealth) IsUnavailable() bool {
+	switch {
+	case b.IsLost():
+		return false
+	case b.EC != nil:
+		return b.Complete && b.ReadableInternalBlocks(true) < b.EC.RequiredBlocks(b.Length)
+	case b.Group != nil:
+		return b.AvailableReplicas() == 0 && b.Group.Missing+b.Group.DownOnly > 1
+	}
+	return b.AvailableReplicas() == 0 && b.ReadableReplicas() > 0
+}
+
 // IsAtRisk reports whether one more DataNode failure could lose the block. For a replicated block,
 // that means that it has at most one readable replica, and RAID-5 parity could not restore it.
-// Replicas on stale DataNodes are ignored.
+// Replicas on down DataNodes are ignored.
 func (b *BlockHealth) IsAtRisk() bool {
 	switch {
 	case !b.Complete || b.IsLost():
@@ -143,9 +157,9 @@ func (b *BlockHealth) IsAtRisk() bool {
 	case b.EC != nil:
 		return len(b.CriticalNodes()) > 0
 	case b.Group == nil:
-		return b.NonStaleReplicas() < 2
+		return b.AvailableReplicas() < 2
 	}
-	return b.NonStaleReplicas() < 2 && (b.Group.Missing+b.Group.StaleOnly > 0 || b.Group.Shared != "")
+	return b.AvailableReplicas() < 2 && (b.Group.Missing+b.Group.DownOnly > 0 || b.Group.Shared != "")
 }
 
 // GroupHealth describes the redundancy of a RAID-5 parity group: several data blocks and a parity
@@ -161,9 +175,9 @@ type GroupHealth struct {
 	Replicas                []ReplicaHealth // replicas of the parity block
 	// Missing counts the parity group's data and parity blocks that have no readable replica.
 	Missing int
-	// StaleOnly counts the parity group's blocks whose readable replicas are all on stale
+	// DownOnly counts the parity group's blocks whose readable replicas are all on down
 	// DataNodes.
-	StaleOnly int
+	DownOnly int
 	// Shared, if set, names two blocks of the parity group whose only replicas are on the same
 	// DataNode. Losing that DataNode would lose both, which one parity block cannot repair.
 	Shared string
@@ -187,6 +201,9 @@ type OpenBlockHealth struct {
 	// Replicas counts the members that respond and have the block. Expected is how many there
 	// should be, given the number of live DataNodes. Both are 0 for a block group.
 	Replicas, Expected int
+	// IsUnavailable is set if all members that may have the block are down, dead or without
+	// its volume.
+	IsUnavailable bool
 }
 
 // IsUnderReplicated reports whether the block is being written to too few DataNodes.

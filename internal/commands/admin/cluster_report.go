@@ -180,7 +180,7 @@ func (a *adminSession) printDatanodeReport(n *dfs.DataNodeInfo) {
 		name += " (" + n.Host + ")"
 	}
 	p("Name: %s\nHostname: %s\n", name, n.Host)
-	if n.Location != "/default-rack" {
+	if n.Location != "/default-rack" && n.Location != "" {
 		p("Rack: %s\n", n.Location)
 	}
 	p(

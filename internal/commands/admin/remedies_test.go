@@ -156,7 +156,7 @@ var blockRemedies = []remedyCase{
 	},
 	{
 		code: health.BlocksAtRisk, cluster: remedyCluster{Config: withDataNodes(2), stale: 300 * time.Millisecond},
-		cause: killOneOfTwoHolders, follow: startFirstDataNode("Start or reconnect the stale DataNodes"),
+		cause: killOneOfTwoHolders, follow: startFirstDataNode("Start or reconnect the DataNodes that are down"),
 	},
 	{
 		code: health.BlocksLowRedundancy, name: "dead DataNode", text: "Start or add DataNodes", slow: true,
@@ -248,6 +248,14 @@ func decommissionFirstDataNode(o *operator) {
 	o.mustRun("fs dfsadmin -refreshNodes")
 }
 
+func killWhileDecommissioning(o *operator) {
+	o.stopDataNode(1)
+	o.put("/f", 8, 1)
+	decommissionFirstDataNode(o)
+	o.DataNodeHandle(0).Kill()
+	o.startDataNode(1)
+}
+
 var dataNodeRemedies = []remedyCase{
 	{
 		code: health.DataNodeScrubOverdue,
@@ -291,7 +299,7 @@ var dataNodeRemedies = []remedyCase{
 		cause: killOneOfTwoHolders, follow: retireFirstDataNode,
 	},
 	{
-		code: health.DataNodeStale, cluster: remedyCluster{Config: withDataNodes(2), stale: 300 * time.Millisecond},
+		code: health.DataNodeDown, cluster: remedyCluster{Config: withDataNodes(2), stale: 300 * time.Millisecond},
 		cause:  func(o *operator) { o.DataNodeHandle(0).Pause() },
 		follow: func(o *operator) { o.told("Check the host and the network").DataNodeHandle(0).Resume() },
 	},
@@ -388,6 +396,50 @@ var dataNodeRemedies = []remedyCase{
 		},
 	},
 	{
+		code: health.DataNodeLeaving, name: "open file", text: "waits for open files",
+		cluster: remedyCluster{Config: withDataNodes(2)},
+		cause: func(o *operator) {
+			o.writer = o.flush("/f", 2)
+			_, err := o.Client().SetReplication(o.t.Context(), "/f", 1)
+			o.must(err)
+			decommissionFirstDataNode(o)
+		},
+		follow: func(o *operator) {
+			const list = "fs dfsadmin -listOpenFiles -blockingDecommission"
+			out, _ := o.told(list).runCommand(list)
+			require.Contains(o.t, out, "/f")
+			o.told("Close them").must(o.writer.Close())
+		},
+	},
+	{
+		code: health.DataNodeLeaving, name: "no target", text: "waits for its blocks",
+		cluster: remedyCluster{Config: withDataNodes(2)},
+		cause: func(o *operator) {
+			o.stopDataNode(1)
+			o.put("/f", 8, 1)
+			decommissionFirstDataNode(o)
+		},
+		follow: func(o *operator) { o.told("start or add some").startDataNode(1) },
+	},
+	{
+		code: health.DataNodeLeaving, name: "down", text: "waits for its blocks", slow: true,
+		cluster: remedyCluster{Config: withDataNodes(2)},
+		cause: func(o *operator) {
+			o.stopDataNode(1)
+			o.put("/f", 8, 1)
+			o.stopDataNode(0)
+			o.startDataNode(1)
+			decommissionFirstDataNode(o)
+		},
+		follow: startFirstDataNode("Start it if you can"),
+	},
+	{
+		code: health.DataNodeDead, name: "decommissioning", text: "died while decommissioning", slow: true,
+		cluster: remedyCluster{Config: withDataNodes(2), dead: 3 * time.Second},
+		cause:   killWhileDecommissioning,
+		follow:  startFirstDataNode("restart the DataNode"),
+	},
+	{
 		code: health.DataNodeNoTarget, name: "decommissioning", cause: decommissionFirstDataNode,
 		follow: func(o *operator) {
 			o.requireFailedWrite("1 DataNode is out of service for decommissioning or maintenance")
@@ -467,6 +519,24 @@ func failArrayDisk(o *operator) {
 func replaceArrayDisk(o *operator) {
 	o.told("an empty disk for " + o.path("a")).replaceDisk("a")
 	o.run("fs dfsadmin -raidReplace")
+}
+
+func corruptArrayDisk(o *operator) {
+	for i := range 10 {
+		o.put(fmt.Sprint("/f", i), 256<<10, 1)
+	}
+	o.corruptLargeFiles("b/o")
+	o.mustRun("fs dfsadmin -raidVerify")
+}
+
+func replaceDyingArrayDisk(o *operator) {
+	o.run("fs dfsadmin -raidVerify")
+	o.told("stop the DataNode").stopDataNode(0)
+	o.told("copy "+o.path("b")).copyDir("b", "new")
+	o.told("mount that in its place").copyDir("new", "b")
+	o.startDataNode(0)
+	o.told("repeat the repair").mustRun("fs dfsadmin -raidVerify")
+	o.told("restart the DataNode").startDataNode(0)
 }
 
 var arrayRemedies = []remedyCase{
@@ -554,22 +624,8 @@ var arrayRemedies = []remedyCase{
 	},
 	{
 		code: health.DataNodeRAIDDiskErrors, cluster: remedyCluster{array: threeDiskArray},
-		cause: func(o *operator) {
-			for i := range 10 {
-				o.put(fmt.Sprint("/f", i), 256<<10, 1)
-			}
-			o.corruptLargeFiles("b/o")
-			o.mustRun("fs dfsadmin -raidVerify")
-		},
-		follow: func(o *operator) {
-			o.run("fs dfsadmin -raidVerify")
-			o.told("stop the DataNode").stopDataNode(0)
-			o.told("copy "+o.path("b")).copyDir("b", "new")
-			o.told("mount that in its place").copyDir("new", "b")
-			o.startDataNode(0)
-			o.told("repeat the repair").mustRun("fs dfsadmin -raidVerify")
-			o.told("restart the DataNode").startDataNode(0)
-		},
+		cause:  corruptArrayDisk,
+		follow: replaceDyingArrayDisk,
 	},
 	{
 		code: health.DataNodeRAIDNoSpare, cluster: remedyCluster{array: threeDiskArray + ",spare=DIR/d"},

@@ -48,13 +48,13 @@ func TestReportsWarnOfStaleDatanodes(t *testing.T) {
 	for _, path := range []string{"/healthz", "/jmx", "/fsck?path=%2F&ugi=" + c.User(), "/console/v1/overview"} {
 		places[path] = func() string { return get(path) }
 	}
-	const doubt = "2 DataNodes are stale. If they are dead, 1 block has one replica left"
+	const doubt = "2 DataNodes are down, so 1 block has one replica left"
 	for name, say := range places {
 		require.NotContains(t, say(), "silent", name)
 	}
 	c.DataNodeHandle(0).Pause()
 	c.DataNodeHandle(1).Pause()
-	require.Eventually(t, func() bool { return c.NameNode().BlockStats().StaleRisk.Last == 1 }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return c.NameNode().BlockStats().DownRisk.Last == 1 }, time.Minute, 10*time.Millisecond)
 	for name, say := range places {
 		require.Contains(t, say(), doubt, name)
 	}

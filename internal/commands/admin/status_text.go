@@ -27,10 +27,11 @@ func printStatus(w io.Writer, s *health.Status) {
 	printRow(w, "NameNodes:", strings.Join(nameNodes, ", "))
 	if s.ReportedBy != "" {
 		d, c, n := &s.DataNodes, &s.Capacity, &s.Namespace
+		down := max(d.Down, d.Stale) // a NameNode of 0.5.0 sends only the latter
 		printRow(w, "DataNodes:", fmt.Sprint(d.Live, " live", formatIfAny(d.Suspect, "of them suspect"),
-			formatIfAny(d.Stale, "stale"), formatIfAny(d.Dead, "dead"),
+			formatIfAny(down, "down"), formatIfAny(d.Dead, "dead"),
 			formatIfAny(d.Decommissioning, "decommissioning"), formatIfAny(d.Decommissioned, "decommissioned"),
-			formatIfAny(d.Maintenance, "in maintenance")))
+			formatIfAny(d.EnteringMaintenance, "entering maintenance"), formatIfAny(d.Maintenance, "in maintenance")))
 		printRow(w, "Volumes:", fmt.Sprint(d.Volumes, " in service", formatIfAny(d.FailedVolumes, "failed")))
 		printRow(w, "Capacity:", fmt.Sprintf("%s used, %s free of %s", formatBytes(c.Used), formatBytes(c.Remaining), formatBytes(c.Total)))
 		if c.Quarantined > 0 {
@@ -103,6 +104,8 @@ func formatVersions(s *health.Status) string {
 
 func formatRepair(r *health.Repair) string {
 	switch {
+	case r.Remaining == 0 && r.StartsInSeconds > 0:
+		return fmt.Sprintf("starts in %v, unless the DataNodes return", time.Duration(r.StartsInSeconds)*time.Second)
 	case r.Remaining == 0 && r.Missing == 0:
 		return "none needed"
 	case r.Remaining == 0:

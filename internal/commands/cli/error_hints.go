@@ -57,15 +57,13 @@ func (e *Env) PrintHint(err error) {
 	}
 }
 
-const unreachableDataNodesHint = `The NameNode responds, but the DataNodes don't (tried %s).
-If they are running in a network that this machine can't reach,
-set redoubt.external.address=0.0.0.0:8021 on the NameNode, forward that port, and use
-hdfs://localhost:8021. If you reach that port at another HOST:PORT, set
-redoubt.external.public.address to it, or run this command as the superuser:
-  %s dfsadmin -fs hdfs://HOST:PORT -setPublicAddress HOST:PORT
+const unreachableDataNodesHint = `The NameNode responds, but the DataNodes don't (tried %[1]s).
+They may be down: %[2]s status shows which ones to start.
+If they run in another network, see "external port" in the troubleshooting guide.
+If you use that port already: %[2]s dfsadmin -fs hdfs://HOST:PORT -setPublicAddress HOST:PORT
 `
 
-// PrintDataNodeHint explains the external port if a file's data could not be read or written because
+// PrintDataNodeHint names the likely causes if a file's data could not be read or written because
 // no DataNode was reachable. Unlike other hints it needs no terminal, since containers often have none.
 func (e *Env) PrintDataNodeHint(err error) {
 	if cause, ok := errors.AsType[*client.UnreachableError](err); ok {

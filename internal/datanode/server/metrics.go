@@ -39,6 +39,10 @@ func newMetrics(reg *prometheus.Registry) (*metrics, error) {
 			Namespace: "redoubt", Subsystem: "datanode", Name: "array_events_total", Help: "Events in RAID-5 volumes, such as disk failures and rebuilds.",
 		}, []string{"event"}),
 	}
+
+	// Without any series, a chart of these metrics would be empty instead of zero.
+	m.ops.WithLabelValues(datatransfer.OpReadBlock.String())
+	m.failures.WithLabelValues(datatransfer.OpReadBlock.String())
 	return m, m.register(m.ops, m.failures, m.arrays, web.RuntimeCollector)
 }
 

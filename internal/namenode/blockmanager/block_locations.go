@@ -40,7 +40,7 @@ func (m *Manager) nextRandom() uint64 {
 // LocateBlockGroup.
 //
 //	first     the reader's host, then its rack, then others; ties in random order
-//	last      suspect, stale and out-of-service ones, and a node that can reconstruct the block from its parity group
+//	last      suspect, down and out-of-service ones, and a node that can reconstruct the block from its parity group
 func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader netip.Addr) (locs []dfs.ReplicaLoc, corrupt bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -80,6 +80,11 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 				dst, keys = insertLocationSorted(dst, keys, from, m.locateForReader(s), m.replicaSortKeyForReader(s, near, rk))
 			}
 		}
+	}
+	// As in HDFS, DataNodes in maintenance are omitted, but only if a healthy one can stand in.
+	if len(keys) > 0 && isHealthyAndInService(keys[0]) && !isHealthyAndInService(keys[len(keys)-1]) {
+		isInMaintenance := func(l dfs.ReplicaLoc) bool { return l.Node.Admin == dfs.AdminInMaintenance }
+		dst = dst[:from+len(slices.DeleteFunc(dst[from:], isInMaintenance))]
 	}
 	if r.flags&flagGroup != 0 {
 		dst = m.appendReconstructingDataNode(dst, from, id)
@@ -131,6 +136,9 @@ func (m *Manager) replicaSortKeyForReader(s *storage, near []*node, rk *rack) ui
 	}
 	return key
 }
+
+// isHealthyAndInService interprets a result of replicaSortKeyForReader.
+func isHealthyAndInService(sortKey uint64) bool { return sortKey>>60 == uint64(planner.Healthy) }
 
 // insertLocationSorted inserts loc into dst[from:] and key into the parallel slice keys, keeping
 // both in ascending key order.

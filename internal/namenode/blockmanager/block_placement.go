@@ -17,7 +17,7 @@ import (
 //	more  anywhere, at most maxPerRack on one rack
 //
 // The first, strict pass skips busy DataNodes. If too few remain, a second pass allows them, and a
-// third allows suspects. Stale volumes are the last resort of a write that would otherwise fail, and
+// third allows suspects. Down volumes are the last resort of a write that would otherwise fail, and
 // so is a pipeline through an isolated DataNode.
 type placement struct {
 	m          *Manager
@@ -31,7 +31,7 @@ type placement struct {
 	types      []dfs.StorageType // storage types that the remaining targets must have
 	strict     bool              // whether this pass skips busy DataNodes
 	worst      planner.Health    // the worst health that this pass accepts
-	allowStale bool              // whether the last resorts may be used
+	allowDown  bool              // whether the last resorts may be used
 	isStriped  bool              // whether the writer connects to each target itself
 	maxLoad    float64           // load above which a DataNode counts as busy; 0 for no limit
 	maxPerRack int
@@ -51,16 +51,16 @@ func (m *Manager) newPlacement(size int64, policy uint8) *placement {
 func (m *Manager) ChooseTargets(r *PlaceRequest) []protocol.Target {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	// A writer would wait for a stale DataNode, and then most likely go on without it.
+	// A writer would wait for a DataNode that is down, and then most likely go on without it.
 	if targets := m.chooseTargetsForRequest(r, false); len(targets) >= max(1, r.MinCount) {
 		return targets
 	}
 	return m.chooseTargetsForRequest(r, true)
 }
 
-func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowStale bool) []protocol.Target {
+func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowDown bool) []protocol.Target {
 	p := m.newPlacement(r.Size, r.Policy)
-	p.allowStale, p.eligible = allowStale, r.eligible
+	p.allowDown, p.eligible = allowDown, r.eligible
 	p.favored, p.noLocal = r.Favored, r.NoLocal
 	if r.Writer.IsValid() {
 		p.writer = m.randomLiveNodeOnHost(r.Writer.Unmap())
@@ -169,8 +169,8 @@ func (p *placement) chooseTargets(count int) []*storage {
 	}
 	p.computeLoadAndRackLimits(before + count)
 	for {
-		for pass, worst := range []planner.Health{planner.Healthy, planner.Healthy, planner.Suspect, planner.Stale} {
-			if worst == planner.Stale && !p.allowStale {
+		for pass, worst := range []planner.Health{planner.Healthy, planner.Healthy, planner.Suspect, planner.Down} {
+			if worst == planner.Down && !p.allowDown {
 				break
 			}
 			p.strict, p.worst = pass == 0, worst
@@ -298,7 +298,7 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 		return false
 	}
 	isBusy := p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad
-	if p.strict && isBusy || p.worst < planner.Stale && p.wouldBreakPipeline(n) {
+	if p.strict && isBusy || p.worst < planner.Down && p.wouldBreakPipeline(n) {
 		return false
 	}
 	for i, t := range p.types {
@@ -323,7 +323,7 @@ func (p *placement) wouldBreakPipeline(n *node) bool {
 // rateVolumeForWrite returns the health of a target. Stale DataNodes are not avoided if they make up
 // more than StaleRatio of the cluster.
 func (m *Manager) rateVolumeForWrite(v *planner.Volume) planner.Health {
-	areFewStale := float64(m.staleScan.staleNodes) <= m.cfg.Place.StaleRatio*float64(len(m.registry.live))
+	areFewStale := float64(m.downScan.staleNodes) <= m.cfg.Place.StaleRatio*float64(len(m.registry.live))
 	return m.rateVolume(v, !m.cfg.Place.WriteStale && areFewStale)
 }
 

@@ -237,7 +237,7 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 func (m *Manager) guardAgainstIsolatedPrimary(c *protocol.Command) {
 	var members []*node
 	for _, t := range c.Targets {
-		if n := m.registry.lookupNode(t.Node); n != nil && m.cluster.NodeHealth(&n.Node) < planner.Stale {
+		if n := m.registry.lookupNode(t.Node); n != nil && m.cluster.NodeHealth(&n.Node) < planner.Down {
 			members = append(members, n)
 		}
 	}

@@ -270,6 +270,13 @@ func (m *Manager) dependsOnNode(id dfs.BlockID, n *node) bool {
 	if b == nil {
 		return false
 	}
+
+	// A file may ask for more replicas than there are DataNodes, as MapReduce's job files do. It
+	// has enough once each remaining DataNode has one, unless that is fewer than the default.
+	if s.Tolerance() == 0 && b.Count(planner.Live) >= max(m.cluster.InServiceNodes, m.cfg.DefaultReplication) {
+		return false
+	}
+
 	enough := s.Tolerance() == 0 && b.Count(planner.Live) >= min(b.Replication, m.cfg.MaintenanceMin)
 	// The stripe may disregard n, whose replica is needed all the same.
 	return slices.ContainsFunc(m.appendReplicas(nil, id), func(r planner.Replica) bool {
@@ -280,8 +287,8 @@ func (m *Manager) dependsOnNode(id dfs.BlockID, n *node) bool {
 // finishLeavingService completes the decommissioning or maintenance entry of a DataNode on which no
 // complete block depends, unless it has or is about to get other blocks.
 func (m *Manager) finishLeavingService(n *node) {
-	if n.Alive && n.Reporting || m.standby.hasDeferredReports(n) || m.sweep.dirtyStorages > 0 ||
-		slices.ContainsFunc(n.storages, func(s *storage) bool { return !s.open.isEmpty() }) {
+	awaitsReports := (n.Alive && n.Reporting) || m.standby.hasDeferredReports(n)
+	if awaitsReports || m.sweep.dirtyStorages > 0 || n.hasOpenBlocks() {
 		return
 	}
 	for op := range n.operations {
@@ -289,13 +296,48 @@ func (m *Manager) finishLeavingService(n *node) {
 			return
 		}
 	}
+	if m.mayNeedLostReplicas(n) {
+		return
+	}
+	n.markOutOfService()
+	m.refreshDatanodeInfo(n)
+}
+
+func (n *node) hasOpenBlocks() bool {
+	return slices.ContainsFunc(n.storages, func(s *storage) bool { return !s.open.isEmpty() })
+}
+
+// mayNeedLostReplicas reports whether the replicas that were dropped when n died, or lost a volume,
+// may still be needed. Nothing records which blocks they belong to, so all blocks count, as in HDFS.
+func (m *Manager) mayNeedLostReplicas(n *node) bool {
+	repairs := m.countRepairs()
+	if n.Alive {
+		return repairs.Missing > 0 && n.countAbsentReplicas() > 0
+	}
+
+	mayBeUncounted := m.areRepairsAndDeletionsSuspended() || m.sweep.evaluateEnd > 0
+	if mayBeUncounted || repairs.Missing > 0 || repairs.LowRedundancy > 0 {
+		return true
+	}
+
+	// The counts leave out the blocks under construction.
+	for _, o := range m.open {
+		for _, p := range o.replicas {
+			if p.storage.node == n {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (n *node) markOutOfService() {
 	switch n.Admin {
 	case dfs.AdminDecommissioning:
 		n.Admin = dfs.AdminDecommissioned
 	case dfs.AdminEnteringMaintenance:
 		n.Admin = dfs.AdminInMaintenance
 	}
-	m.refreshDatanodeInfo(n)
 }
 
 // resumeLeavingService undoes finishLeavingService for a DataNode that gets a new replica. It may

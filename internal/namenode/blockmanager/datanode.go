@@ -95,7 +95,7 @@ type node struct {
 
 	reportedUnknownBlocks bool // some replica reports were dropped, so a full block report is needed
 	verifications         int  // number of pending protocol.CmdVerify commands
-	wasStale              bool // whether the DataNode was stale at the last check
+	wasDown, wasStale     bool // at the last check of the downScanner
 	bandwidthVersion      int  // the balancerBandwidth.version last sent to the DataNode
 	scan                  nodeScan
 	maxLevel              feature.Level

@@ -116,13 +116,13 @@ func (m *Manager) mayBeRestarting(n *node) bool {
 		(n.Connection == planner.ShutDown || n.Reporting && !m.cluster.IsOutOfContact(&n.Node))
 }
 
-// selectAppendReplicas returns the replicas that are worth trying. It omits the stale ones if another
+// selectAppendReplicas returns the replicas that are worth trying. It omits the down ones if another
 // remains, and all missing ones if two remain. present has those that are not missing, and reliable
 // counts those that are healthy and can grow by the given number of bytes.
 func (m *Manager) selectAppendReplicas(all []dfs.ReplicaLoc, growth int64) (usable, present []dfs.ReplicaLoc, reliable int) {
 	for _, l := range all {
 		s := m.registry.lookupStorage(l.Node.UUID, l.Storage)
-		if s == nil || s.node.IsIsolated || m.rateVolumeForWrite(&s.Volume) >= planner.Stale {
+		if s == nil || s.node.IsIsolated || m.rateVolumeForWrite(&s.Volume) >= planner.Down {
 			continue
 		}
 		usable = append(usable, l)

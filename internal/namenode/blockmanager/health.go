@@ -14,19 +14,23 @@ import (
 type NodeState struct {
 	Info     *dfs.DataNodeInfo // must not be modified
 	Dead     bool
-	Stale    bool // never set together with Dead
+	Down     bool // see planner.Cluster.IsDown; never set together with Dead
+	Stale    bool // down, and silent for Liveness.Stale
+	ShutDown bool // down after a clean stop
 	IsHadoop bool
 	Volumes  int // volumes in service
 	// AbsentReplicas counts the replicas on the volumes that a DataNode no longer has, but that may
-	// return. It is 0 if the DataNode is dead or stale.
+	// return. It is 0 if the DataNode is dead or down.
 	AbsentReplicas int64
 	// Suspect is set if the DataNode is slow or isolated, has only blocked volumes, or has just
-	// stopped or fallen silent. It is never set together with Dead or Stale.
+	// disconnected or fallen silent. It is never set together with Dead or Down.
 	Suspect bool
 	// BrokenLink holds the source and target addresses of a link for which the DataNode is isolated.
 	// It is nil for any other DataNode.
 	BrokenLink []string
 	Stalls     []protocol.VolumeStall // must not be modified
+
+	HasOpenBlocks bool // some of its replicas are under construction
 }
 
 // NodeStates returns the state of every DataNode, sorted by address.
@@ -34,15 +38,8 @@ func (m *Manager) NodeStates(now time.Time) []NodeState {
 	m.mu.RLock()
 	list := make([]NodeState, 0, len(m.registry.nodes))
 	for _, n := range m.registry.nodes {
-		stale := n.Alive && now.Sub(n.LastHeartbeat) > m.cfg.Liveness.Stale
-		state := NodeState{Info: n.info, Dead: !n.Alive, Stale: stale, IsHadoop: n.IsHadoop, Volumes: len(n.storages)}
-		if n.Alive && !stale {
-			state.AbsentReplicas = n.countAbsentReplicas()
-			state.Suspect, state.Stalls = m.cluster.NodeHealth(&n.Node) != planner.Healthy, n.stalls
-			if l := n.findBlamingLink(); l != nil {
-				state.BrokenLink = []string{l.from.addressKey(), l.to.addressKey()}
-			}
-		}
+		state := m.describeNode(n, now)
+		state.HasOpenBlocks = n.hasOpenBlocks()
 		list = append(list, state)
 	}
 	m.mu.RUnlock()
@@ -50,6 +47,23 @@ func (m *Manager) NodeStates(now time.Time) []NodeState {
 		return cmp.Or(cmp.Compare(a.Info.IP, b.Info.IP), cmp.Compare(a.Info.XferPort, b.Info.XferPort))
 	})
 	return list
+}
+
+func (m *Manager) describeNode(n *node, now time.Time) NodeState {
+	state := NodeState{Info: n.info, Dead: !n.Alive, IsHadoop: n.IsHadoop, Volumes: len(n.storages)}
+	isStale := now.Sub(n.LastHeartbeat) > m.cfg.Liveness.Stale // the cluster's clock may lag by a tick
+	switch {
+	case state.Dead:
+	case isStale || m.cluster.IsDown(&n.Node):
+		state.Down, state.Stale, state.ShutDown = true, isStale, n.Connection == planner.ShutDown
+	default:
+		state.AbsentReplicas = n.countAbsentReplicas()
+		state.Suspect, state.Stalls = m.cluster.NodeHealth(&n.Node) != planner.Healthy, n.stalls
+		if l := n.findBlamingLink(); l != nil {
+			state.BrokenLink = []string{l.from.addressKey(), l.to.addressKey()}
+		}
+	}
+	return state
 }
 
 // HeartbeatExpiry returns the time without a heartbeat after which a DataNode is dead.
@@ -76,6 +90,10 @@ type RepairCounts struct {
 func (m *Manager) RepairCounts() RepairCounts {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	return m.countRepairs()
+}
+
+func (m *Manager) countRepairs() RepairCounts {
 	c := RepairCounts{
 		Running: int64(len(m.repairs)),
 		Failing: m.failingRepairs,

@@ -29,7 +29,7 @@ const (
 	// Blocks that lack a healthy replica but can be rebuilt from parity.
 	FilterDegraded
 	FilterHighestPriority // blocks in the planner.PriorityHighest queue
-	FilterStaleRisk       // blocks that depend on stale DataNodes (see StaleRisk)
+	FilterDownRisk        // blocks that depend on down DataNodes (see DownRisk)
 	FilterRepairing       // blocks that have left their queue, but whose repair has not finished
 )
 
@@ -54,8 +54,8 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 		want, count = planner.PriorityHighest+1, m.queues.counts[planner.PriorityHighest]
 	case FilterRepairing:
 		mask, want, count = flagRepair, flagRepair, int64(len(m.repairs))
-	case FilterStaleRisk:
-		d := m.staleScan.countBlocksAtRisk()
+	case FilterDownRisk:
+		d := m.downScan.countBlocksAtRisk()
 		count = d.Lost + d.Last + d.Degraded
 	}
 	if count == 0 {
@@ -69,7 +69,7 @@ func (m *Manager) ListBlocksByHealth(filter BlockFilter, after dfs.BlockID, max 
 		}
 		matches := r.flags&mask == want
 		switch filter {
-		case FilterStaleRisk:
+		case FilterDownRisk:
 			matches = m.isAtRisk(id, r)
 		case FilterRepairing:
 			matches = matches && m.repairs[id].restoresRedundancy

@@ -49,11 +49,11 @@ type softState struct {
 	blockCounters
 	pendingWork
 	timers
-	groups    *raidgroup.Groups
-	grouped   groupState
-	mover     replicaMover
-	standby   standbyState
-	staleScan staleScanner
+	groups   *raidgroup.Groups
+	grouped  groupState
+	mover    replicaMover
+	standby  standbyState
+	downScan downScanner
 }
 
 // blockCounters holds the Manager's running counts of blocks, replicas and repairs.
@@ -133,6 +133,7 @@ func (c Config) Validate() error {
 // WithDefaults returns c with all defaults filled in.
 func (c Config) WithDefaults() Config {
 	c.MinReplication = cmp.Or(c.MinReplication, 1)
+	c.DefaultReplication = cmp.Or(c.DefaultReplication, dfs.DefaultReplication)
 	c.MaintenanceMin = cmp.Or(c.MaintenanceMin, 1)
 	c.MaintenanceMin = max(0, c.MaintenanceMin)
 	c.Liveness.Heartbeat = cmp.Or(c.Liveness.Heartbeat, 3*time.Second)

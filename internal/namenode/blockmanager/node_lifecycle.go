@@ -36,7 +36,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 		m.registry.removeFromAddrIndexes(n)
 		m.failPendingCommands(n)
 		if !n.Alive && n.Admin == dfs.AdminDecommissioned {
-			n.Admin = dfs.AdminNormal // it may have died before its blocks were copied, so start over
+			n.Admin = dfs.AdminNormal // it may have been given up before its blocks were copied, so start over
 		}
 		m.removeLiveNode(n)
 	}
@@ -205,9 +205,6 @@ func (m *Manager) markDataNodeDead(n *node) {
 		for n.invalidations.Len() > 0 {
 			m.popInvalidation(n)
 		}
-		if n.Admin == dfs.AdminDecommissioning {
-			n.Admin = dfs.AdminDecommissioned
-		}
 	}
 	m.dropLostRepairTargets(n)
 	m.failPendingCommands(n)
@@ -347,8 +344,9 @@ func (m *Manager) setAdminState(n *node, want dfs.AdminState) {
 	if wasDown && n.rack != nil {
 		m.markDataNodeDead(n)
 	}
-	if !n.Alive && want == dfs.AdminDecommissioning {
-		n.Admin = dfs.AdminDecommissioned
+	// As in HDFS, this is how an administrator gives up a DataNode that is already dead.
+	if !n.Alive && n.isLeavingService() {
+		n.markOutOfService()
 		return
 	}
 	m.scanBlocksAffectedByNode(n)

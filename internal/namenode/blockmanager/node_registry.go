@@ -127,9 +127,9 @@ func (r *nodeRegistry) nodesOfReportType(typ dfs.DataNodeReportType) []*node {
 		case dfs.ReportDead:
 			ok = !n.Alive
 		case dfs.ReportDecommissioning:
-			ok = n.Alive && n.Admin == dfs.AdminDecommissioning
+			ok = n.Admin == dfs.AdminDecommissioning
 		case dfs.ReportEnteringMaintenance:
-			ok = n.Alive && n.Admin == dfs.AdminEnteringMaintenance
+			ok = n.Admin == dfs.AdminEnteringMaintenance
 		case dfs.ReportInMaintenance:
 			ok = n.Admin == dfs.AdminInMaintenance
 		}

@@ -8,7 +8,7 @@ import (
 
 // nodeTotals holds sums over the live DataNodes, so that no event has to visit them all.
 type nodeTotals struct {
-	capacity, used, nonDFSUsed, remaining, poolUsed int64
+	capacity, used, nonDFSUsed, remaining, poolUsed int64 // of the DataNodes in service
 	inServiceStreams                                int64 // Xceivers of the DataNodes in service
 	reporting                                       int64 // DataNodes that owe a full block report
 	reported                                        int64 // DataNodes that have storages, and owe none
@@ -52,11 +52,11 @@ func (n *node) computeShare() (s nodeShare) {
 	if !n.Alive {
 		return s
 	}
-	i := n.info
-	s.nodeTotals = nodeTotals{capacity: i.Capacity, used: i.Used, nonDFSUsed: i.NonDFSUsed, remaining: i.Remaining, poolUsed: i.PoolUsed}
 	s.uuidHashes = int64(xxhash.Sum64String(n.ID.UUID))
 	s.Membership = n.Membership()
-	if n.InService() {
+	if i := n.info; n.InService() {
+		s.capacity, s.remaining = i.Capacity, i.Remaining
+		s.used, s.nonDFSUsed, s.poolUsed = i.Used, i.NonDFSUsed, i.PoolUsed
 		s.inServiceStreams = int64(n.Xceivers)
 	}
 	if n.Reporting {

@@ -69,7 +69,7 @@ func (m *Manager) recordObservations(n *node, h *Heartbeat) {
 }
 
 // updateVolumeHealth rates a volume by the length of its stall. As for a DataNode, the repairs that
-// depend on it are planned again when it becomes stale.
+// depend on it are planned again when it goes down.
 func (m *Manager) updateVolumeHealth(s *storage) {
 	before := s.Observed
 	s.Observed = planner.Healthy
@@ -77,12 +77,12 @@ func (m *Manager) updateVolumeHealth(s *storage) {
 		switch {
 		case stall.Storage != s.Report.UUID:
 		case stall.Duration > m.cfg.Liveness.Stale:
-			s.Observed = planner.Stale
+			s.Observed = planner.Down
 		default:
 			s.Observed = planner.Suspect
 		}
 	}
-	if s.Observed == planner.Stale && before != planner.Stale {
+	if s.Observed == planner.Down && before != planner.Down {
 		m.failOperationsOnVolume(s)
 	}
 }
@@ -99,7 +99,7 @@ func (n *node) updateHealth() {
 		n.Observed = max(n.Observed, planner.Suspect)
 	}
 	if n.Connection == planner.ShutDown {
-		n.Observed = planner.Stale
+		n.Observed = planner.Down
 	}
 }
 

@@ -289,8 +289,8 @@ func TestMissingDataNodeIsAvoidedWithinSeconds(t *testing.T) {
 		targets      int
 	}{
 		"silent":  {planner.Connected, planner.Healthy, planner.Suspect, 3},
-		"crashed": {planner.Disconnected, planner.Suspect, planner.Stale, 2},
-		"stopped": {planner.ShutDown, planner.Stale, planner.Stale, 2},
+		"crashed": {planner.Disconnected, planner.Suspect, planner.Down, 2},
+		"stopped": {planner.ShutDown, planner.Down, planner.Down, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newCluster(t, 3)

@@ -201,7 +201,7 @@ func (m *Manager) failPendingCommands(n *node) {
 }
 
 // failOperationsOnVolume cancels the transfers and reconstructions that may use a failed or
-// stale volume. One that is blocked on a stalled disk would have no result, and would keep its block or
+// down volume. One that is blocked on a stalled disk would have no result, and would keep its block or
 // parity group from changing until it times out.
 func (m *Manager) failOperationsOnVolume(s *storage) {
 	for op := range m.pendingOperationsOf(s.node) {

@@ -32,7 +32,7 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 	more = m.standby.recheckDeferredReports(expireBudget) || more
 	more = m.groups.Tick() || more
 	more = m.runQueuedGroupChecks(groupCheckBudget) || more
-	more = m.staleScan.continueScan(m, now) || more
+	more = m.downScan.continueScan(m, now) || more
 	if m.nextRoll.IsZero() || !now.Before(m.nextRoll) {
 		m.nextRoll = now.Add(rollInterval)
 		for _, n := range m.registry.nodes {

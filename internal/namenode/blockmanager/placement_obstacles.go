@@ -15,8 +15,8 @@ type PlacementObstacles struct {
 	WrongType    int // no volume has a storage type that the policy allows
 	Full         int // no such volume has room, besides the blocks that are being written
 	Excluded     int // by the writer
-	Stale        int // ChooseTargets uses these as the last resort
-	Stalled      int // and these, whose volumes with room are all stale
+	Down         int // ChooseTargets uses these as the last resort
+	Stalled      int // and these, whose volumes with room are all down
 	Usable       int
 
 	// Needed is the free space that a volume must have, in bytes.
@@ -56,9 +56,9 @@ func (m *Manager) FindPlacementObstacles(r *PlaceRequest) PlacementObstacles {
 			o.Full++
 		case excluded[n]:
 			o.Excluded++
-		case m.cluster.IsStale(&n.Node), n.Connection == planner.ShutDown:
-			o.Stale++
-		case best == planner.Stale:
+		case m.cluster.IsDown(&n.Node):
+			o.Down++
+		case best == planner.Down:
 			o.Stalled++
 		default:
 			o.Usable++

@@ -28,7 +28,7 @@ func (m *Manager) AppendReplicaHealth(dst []protocol.ReplicaHealth, id dfs.Block
 					protocol.ReplicaHealth{
 						ReplicaLoc: s.location(),
 						Condition:  m.replicaCondition(state, s),
-						NodeStale:  m.cluster.IsStale(s.Node),
+						NodeDown:   m.cluster.IsDown(s.Node),
 						Index:      u.ID.Index(),
 					},
 				)
@@ -61,7 +61,7 @@ func (m *Manager) appendOpenReplicaHealth(dst []protocol.ReplicaHealth, o *openB
 		if p.corrupt || p.maxLength() < min(f.Length, maxLength) && (p.state != dfs.ReplicaFinalized || !p.target) {
 			condition = protocol.ReplicaCorrupt
 		}
-		dst = append(dst, protocol.ReplicaHealth{ReplicaLoc: s.location(), Condition: condition, NodeStale: m.cluster.IsStale(s.Node), Index: o.id.Index()})
+		dst = append(dst, protocol.ReplicaHealth{ReplicaLoc: s.location(), Condition: condition, NodeDown: m.cluster.IsDown(s.Node), Index: o.id.Index()})
 	}
 	return dst
 }

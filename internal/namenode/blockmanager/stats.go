@@ -1,6 +1,7 @@
 package blockmanager
 
 import (
+	"cmp"
 	"time"
 
 	"redoubt/dfs"
@@ -59,7 +60,7 @@ func (m *Manager) StatsWithoutNodeCounts() Stats {
 	b.PendingRepair, b.PendingDeletion = int64(len(m.repairs)), m.removals
 	b.PendingRecovery = m.recoveries
 	st.Parity, st.Groups = m.parityStats(), m.replicas.groups
-	st.Moves, st.StaleRisk = m.mover.moveStats(), m.staleScan.countBlocksAtRisk()
+	st.Moves, st.DownRisk = m.mover.moveStats(), m.downScan.countBlocksAtRisk()
 	b.Future, b.FutureBytes = m.foreign.count, m.foreign.bytes
 	st.Stripes.FutureBytes = m.foreign.stripedBytes
 	st.Stripes.PendingDeletion = m.internalRemovals
@@ -85,11 +86,23 @@ func (m *Manager) addNodeStats(st *Stats, n *node, now time.Time) {
 		return
 	}
 	c.Live++
-	if now.Sub(n.LastHeartbeat) > m.cfg.Liveness.Stale {
+	state := m.describeNode(n, now)
+	if state.Stale {
 		c.Stale++
+	}
+	if state.Suspect {
+		c.Suspect++
+	}
+	if state.Down {
+		c.Down++
 	} else if n.Admin == dfs.AdminNormal {
 		c.Healthy++
 	}
+	if state.Down && !n.isExpectedToStop() {
+		delay := max(time.Second, (m.cfg.heartbeatExpiry() - now.Sub(n.silentSince)).Round(time.Second))
+		c.RepairDelay = min(delay, cmp.Or(c.RepairDelay, delay))
+	}
+
 	c.Storages += len(n.storages)
 	for i := 0; n.Reporting && i < len(n.storages); i++ {
 		if !n.storages[i].FullyReported {

@@ -92,7 +92,7 @@ type ReportPart struct {
 
 // PlaceRequest holds the parameters of ChooseTargets.
 type PlaceRequest struct {
-	// MinCount is the number of targets below which stale DataNodes are used. 0 means 1.
+	// MinCount is the number of targets below which down DataNodes are used. 0 means 1.
 	MinCount int
 	Count    int        // number of new replicas to place
 	Size     int64      // block size in bytes
@@ -122,9 +122,10 @@ type Recovery struct {
 
 // Config configures a Manager. Zero fields take the defaults of WithDefaults.
 type Config struct {
-	Seed           uint64 // seeds the random choices of placement
-	MinReplication int    // dfs.namenode.replication.min
-	MaintenanceMin int    // dfs.namenode.maintenance.replication.min; negative means 0
+	Seed               uint64 // seeds the random choices of placement
+	DefaultReplication int    // dfs.replication
+	MinReplication     int    // dfs.namenode.replication.min
+	MaintenanceMin     int    // dfs.namenode.maintenance.replication.min; negative means 0
 
 	Liveness Liveness
 	Place    PlacementConfig
@@ -200,9 +201,9 @@ type Stats struct {
 	Waiting [planner.NumWaitReasons]int64 `json:"-"`
 	// Unfinished DataNode commands plus blocks awaiting replica reports.
 	PendingOperations int
-	Scans             int       `json:"-"` // running and queued scans of a storage, a DataNode or all blocks
-	ScannedBlocks     int64     `json:"-"` // blocks that they have evaluated since startup
-	StaleRisk         StaleRisk // blocks at risk because their replicas are on stale DataNodes
+	Scans             int      `json:"-"` // running and queued scans of a storage, a DataNode or all blocks
+	ScannedBlocks     int64    `json:"-"` // blocks that they have evaluated since startup
+	DownRisk          DownRisk // blocks at risk because their replicas are on down DataNodes
 
 	Capacity, Used, NonDFSUsed, Remaining, PoolUsed int64
 	Xceivers                                        int64
@@ -219,8 +220,9 @@ type StripeStats struct {
 
 // NodeStats counts DataNodes.
 type NodeStats struct {
-	Live, Dead, Stale       int
-	Healthy                 int // DataNodes that are live, in service and not stale
+	Live, Dead, Stale       int // by HDFS's timeouts
+	Suspect, Down           int // subsets of Live; Down includes Stale
+	Healthy                 int // DataNodes that are live, in service and not down
 	Decommissioning         int
 	Decommissioned          int
 	EnteringMaintenance     int
@@ -233,6 +235,9 @@ type NodeStats struct {
 	Expired                       int64 // DataNodes declared dead since the start
 	Lost                          int64 // bytes on failed volumes, as last reported
 	DigestMismatches              int64 // lasting differences of replica digests since the start
+	// RepairDelay is the time until the first DataNode that is unexpectedly down is dead, in whole
+	// seconds. It is 0 if there is none.
+	RepairDelay time.Duration
 }
 
 // BlockStats counts blocks and replicas.
@@ -261,33 +266,38 @@ type BlockStats struct {
 // DefaultRack is the rack of a DataNode that has no network location.
 const DefaultRack = "/default-rack"
 
-// StaleRisk counts the blocks that would be lost or at risk if the stale DataNodes were dead. A
-// stale DataNode counts as live for ten minutes, so that a restart causes no re-replication. Its
-// replicas may already be lost in that time, so health reports must not rely on them.
-type StaleRisk struct {
-	Lost     int64 // file blocks that would be lost if the stale DataNodes were dead
-	Last     int64 // blocks that would have one replica left if the stale DataNodes were dead
-	Degraded int64 // blocks that would need reconstruction if the stale DataNodes were dead
+// DownRisk counts the blocks that depend on DataNodes that are down. Such a DataNode counts as live
+// for ten minutes, so that a restart causes no re-replication. Its replicas can't be read in that
+// time, so health reports must not rely on them.
+type DownRisk struct {
+	Lost     int64 // file blocks that can't be read
+	Last     int64 // blocks that have one replica left
+	Degraded int64 // blocks that have to be reconstructed
+	Reduced  int64 // blocks that have fewer replicas than before, but at least two
 }
 
-// staleScanner scans the blocks of the stale DataNodes to compute the StaleRisk. A scan starts when
-// the set of stale DataNodes changes, and periodically after that, because files change.
-type staleScanner struct {
-	staleSetHash int64 // hash of the set of stale DataNodes, to detect changes
-	staleNodes   int
-	lastCheck    time.Time
-	scanStart    time.Time
-	cursor       replicaCursor
-	previous     StaleRisk // at-risk block counts of the last complete scan
-	current      StaleRisk // at-risk block counts of the running scan so far
+// CountRepairable returns the number of blocks that can be repaired once the DataNodes are dead.
+func (r DownRisk) CountRepairable() int64 { return r.Last + r.Degraded + r.Reduced }
+
+// downScanner scans the blocks of the DataNodes that are down to compute the DownRisk. A scan starts
+// when that set changes, and periodically after that, because files change.
+type downScanner struct {
+	downSetHash int64 // hash of the set, to detect changes
+	staleNodes  int   // its members that are stale
+	lastCheck   time.Time
+	scanStart   time.Time
+	cursor      replicaCursor
+	previous    DownRisk // at-risk block counts of the last complete scan
+	current     DownRisk // at-risk block counts of the running scan so far
 }
 
-// countBlocksAtRisk returns how many blocks depend on stale DataNodes. Each count is the larger of
+// countBlocksAtRisk returns how many blocks depend on down DataNodes. Each count is the larger of
 // those from the previous scan and the scan in progress.
-func (s *staleScanner) countBlocksAtRisk() StaleRisk {
-	return StaleRisk{
+func (s *downScanner) countBlocksAtRisk() DownRisk {
+	return DownRisk{
 		Lost:     max(s.previous.Lost, s.current.Lost),
 		Last:     max(s.previous.Last, s.current.Last),
 		Degraded: max(s.previous.Degraded, s.current.Degraded),
+		Reduced:  max(s.previous.Reduced, s.current.Reduced),
 	}
 }

@@ -146,12 +146,12 @@ func (c *Cluster) IsStale(n *Node) bool { return c.Now.Sub(n.LastHeartbeat) > c.
 
 // hasCurrentReplicaList reports whether the NameNode's list of replicas on v is current enough to
 // rely on when deleting other replicas. The volume must have sent a full block report, and must
-// not be stale. Its DataNode must have had time to report any deletions that a previous NameNode
+// not be down. Its DataNode must have had time to report any deletions that a previous NameNode
 // commanded.
 func (c *Cluster) hasCurrentReplicaList(v *Volume) bool {
 	n := v.Node
 	settled := !n.Unsettled && c.Now.Sub(n.RegisteredAt) >= 2*c.Heartbeat
-	return settled && v.FullyReported && c.VolumeHealth(v) < Stale
+	return settled && v.FullyReported && c.VolumeHealth(v) < Down
 }
 
 // IsVerifiedReplica reports whether r is live, can be relied on, and needs no verification.

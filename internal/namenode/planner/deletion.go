@@ -13,7 +13,7 @@ type DeletionSafety uint8
 // DataNode only once the deletion is Safe.
 const (
 	Unsafe DeletionSafety = iota // the replica is needed
-	// The remaining replicas are on stale or not fully reported DataNodes.
+	// The remaining replicas are on DataNodes that are down or not fully reported.
 	Unconfirmed
 	Unverified // the replicas that would remain must be verified first
 	Safe
@@ -125,8 +125,8 @@ const (
 	weightSpareRack    = 1024 // the other replicas still span two racks
 	weightSurplusType  = 512  // the storage policy does not need the replica's storage type
 	weightHinted       = 256  // a balancer has copied the replica elsewhere
-	weightStaleNode    = 128
-	weightOutOfContact = 64 // the DataNode may be down, even if it is not stale yet
+	weightDownNode     = 128
+	weightOutOfContact = 64 // the DataNode may have failed, even if it is not down yet
 	weightRackNeighbor = 4  // per other block of the stripe whose only replica is on the same rack
 	weightUnverifiable = 2  // the replica is unverified, and its DataNode cannot verify it
 )
@@ -143,8 +143,8 @@ func (s *Stripe) deletionScore(b *Block, r Replica, live, surplus []*Volume) (sc
 	if r.Node == b.DeleteHint {
 		score += weightHinted
 	}
-	if s.Cluster.VolumeHealth(r.Volume) >= Stale {
-		score += weightStaleNode
+	if s.Cluster.VolumeHealth(r.Volume) >= Down {
+		score += weightDownNode
 	}
 	if s.Cluster.IsOutOfContact(r.Node) {
 		score += weightOutOfContact

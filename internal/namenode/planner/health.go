@@ -13,9 +13,9 @@ const (
 	// connection, or can't exchange data with other DataNodes. It is used only if there is no
 	// substitute. Nothing else changes, since the suspicion may be a false alarm.
 	Suspect
-	// Stale means that it has stopped, or has been silent or blocked for Settings.Stale. Its replicas
+	// Down means that it has stopped, or has been silent or blocked for Settings.Stale. Its replicas
 	// still count, but justify no deletion, and a write goes without it if it can.
-	Stale
+	Down
 	// Failed means that the DataNode is dead or the volume has failed. Its replicas are replaced.
 	Failed
 )
@@ -45,15 +45,21 @@ func (c *Cluster) IsOutOfContact(n *Node) bool {
 	return n.Connection != Connected || c.hasMissedHeartbeat(n)
 }
 
+// IsDown reports whether n has shut down, has crashed or is stale. Placement and the health reports
+// act on it. What a false alarm would harm, such as lease recovery, waits for IsStale.
+func (c *Cluster) IsDown(n *Node) bool {
+	hasCrashed := n.Connection == Disconnected && c.hasMissedHeartbeat(n)
+	return n.Connection == ShutDown || hasCrashed || c.IsStale(n)
+}
+
 // NodeHealth returns the health of n, which is no better than that of its best volume.
 func (c *Cluster) NodeHealth(n *Node) Health {
-	hasMissedHeartbeat := c.hasMissedHeartbeat(n)
 	switch {
 	case !n.Alive:
 		return Failed
-	case c.IsStale(n), hasMissedHeartbeat && n.Connection != Connected:
-		return Stale
-	case hasMissedHeartbeat:
+	case c.IsDown(n):
+		return Down
+	case c.hasMissedHeartbeat(n):
 		return max(n.Observed, Suspect)
 	}
 	return n.Observed
@@ -68,7 +74,7 @@ func (c *Cluster) VolumeHealth(v *Volume) Health {
 }
 
 // IsUnreachable reports whether other DataNodes probably cannot exchange data with n.
-func (c *Cluster) IsUnreachable(n *Node) bool { return n.IsIsolated || c.NodeHealth(n) >= Stale }
+func (c *Cluster) IsUnreachable(n *Node) bool { return n.IsIsolated || c.NodeHealth(n) >= Down }
 
 // PersistentFailures is the number of consecutive failures from which a fault counts as persistent.
 const PersistentFailures = 3

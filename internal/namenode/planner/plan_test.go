@@ -143,7 +143,7 @@ func TestRepairUsesSuspectsOnlyWithoutSubstitute(t *testing.T) {
 		require.Same(t, &s.nodes[1], p.Source)
 		require.Equal(t, []*Volume{&s.volumes[3]}, p.Targets)
 
-		s.volumes[1].Observed, s.volumes[3].Observed = Stale, Stale
+		s.volumes[1].Observed, s.volumes[3].Observed = Down, Down
 		p = s.Plan(s.subject, opts)
 		require.Same(t, &s.nodes[0], p.Source)
 		require.Equal(t, []*Volume{&s.volumes[2]}, p.Targets)
@@ -299,7 +299,7 @@ func TestLeastValuableExcessReplicaIsDeleted(t *testing.T) {
 	flaws := []func(*Block, *Replica){ // each outweighs all that follow
 		func(_ *Block, r *Replica) { r.Report.Type = dfs.StorageArchive },
 		func(b *Block, r *Replica) { b.DeleteHint = r.Node },
-		func(_ *Block, r *Replica) { r.Observed = Stale },
+		func(_ *Block, r *Replica) { r.Observed = Down },
 		func(_ *Block, r *Replica) { r.Verified, r.Node.IsHadoop = false, true },
 		func(_ *Block, r *Replica) { r.Report.Capacity = 10 },
 	}

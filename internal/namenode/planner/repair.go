@@ -236,11 +236,11 @@ func (r *repair) planReplacingBadReplica() WaitReason {
 }
 
 // rankForRepair returns the health of a source or target. One with which the block's repair keeps
-// failing ranks as stale, so that a suspect gets its turn.
+// failing ranks as down, so that a suspect gets its turn.
 func (c *Cluster) rankForRepair(v *Volume, failures FailedRepairs) int {
 	health := c.VolumeHealth(v)
 	if failures.isFailing(v.Node) {
-		health = max(health, Stale)
+		health = max(health, Down)
 	}
 	return int(health)
 }
@@ -255,7 +255,7 @@ func (s *Stripe) ChooseSource(b *Block, priority int, failures FailedRepairs, ra
 		limit = c.MaxStreamsHard
 	}
 	// A source that fails quickly is never busy, but waiting for a healthy one is better.
-	isPromising := func(v *Volume) bool { return c.rankForRepair(v, failures) < int(Stale) }
+	isPromising := func(v *Volume) bool { return c.rankForRepair(v, failures) < int(Down) }
 	hasPromisingSource := b.IsReadableFrom(isPromising)
 	var best []*Node
 	var bestCost [3]int

@@ -45,16 +45,17 @@ var consoleCharts = []console.Chart{
 	{
 		Title: "Low-redundancy blocks",
 		Lines: []console.Line{
-			{Label: "Under-replicated", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "low redundancy"}},
-			{Label: "Pending reconstruction", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "pending repair"}},
+			{Label: "Under-replicated", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "low_redundancy"}},
+			{Label: "Pending reconstruction", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "pending_repair"}},
 			{Label: "Missing", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "missing"}},
+			{Label: "On down DataNodes", Metric: "redoubt_namenode_blocks", Labels: []string{"state", "on_down_datanodes"}},
 		},
 	},
 	{
 		Title: "DataNodes",
 		Lines: []console.Line{
 			{Label: "Live", Metric: "redoubt_namenode_datanodes", Labels: []string{"state", "live"}},
-			{Label: "Stale", Metric: "redoubt_namenode_datanodes", Labels: []string{"state", "stale"}},
+			{Label: "Down", Metric: "redoubt_namenode_datanodes", Labels: []string{"state", "down"}},
 			{Label: "Dead", Metric: "redoubt_namenode_datanodes", Labels: []string{"state", "dead"}},
 		},
 	},

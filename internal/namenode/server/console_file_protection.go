@@ -45,10 +45,10 @@ func (s *Server) fileProtectionData(r *http.Request) (any, error) {
 		for _, b := range f.Blocks[:min(len(f.Blocks), maxShownBlocks)] {
 			row := shownBlock{
 				ID: int64(b.ID), GenStamp: uint64(b.GenStamp), Offset: b.Offset, Length: b.Length,
-				Missing: b.IsLost(),
+				Missing: b.IsLost() || b.IsUnavailable(),
 			}
 			row.Nodes, row.Racks = locateReadableReplicas(b.Replicas)
-			row.Corrupt = len(b.Replicas) - len(row.Nodes)
+			row.Corrupt = b.CountReplicas(protocol.ReplicaCorrupt)
 			if b.Group != nil {
 				row.ParityGroup = b.Group.Parity.ID.String()
 				row.ParityNodes, _ = locateReadableReplicas(b.Group.Replicas)
@@ -62,7 +62,7 @@ func (s *Server) fileProtectionData(r *http.Request) (any, error) {
 
 func locateReadableReplicas(replicas []protocol.ReplicaHealth) (nodes, racks []string) {
 	for _, r := range replicas {
-		if r.Condition.IsReadable() {
+		if r.Condition.IsReadable() && !r.NodeDown {
 			nodes, racks = append(nodes, r.Node.TransferAddr()), append(racks, r.Node.Location)
 		}
 	}

@@ -151,13 +151,21 @@ func (s *Server) datanodesPageData(*http.Request) (any, error) {
 			arrays[r.Node.UUID] = list
 		}
 	}
+	health := map[string]string{}
+	for _, node := range s.nn.DataNodeStates() {
+		if node.Down {
+			health[node.Info.UUID] = "down"
+		} else if node.Suspect {
+			health[node.Info.UUID] = "suspect"
+		}
+	}
 	return struct {
-		NowMs        int64
-		StaleAfterMs int64
-		Live, Dead   []dfs.DataNodeStorageReport
-		Names        map[string]string            // display names of the DataNodes, keyed by UUID
-		Arrays       map[string][]dfs.ArrayStatus // RAID-5 volumes, keyed likewise
-	}{time.Now().UnixMilli(), s.nn.DataNodeStaleInterval().Milliseconds(), live, dead, names, arrays}, nil
+		NowMs      int64
+		Live, Dead []dfs.DataNodeStorageReport
+		Names      map[string]string            // display names of the DataNodes, keyed by UUID
+		Arrays     map[string][]dfs.ArrayStatus // RAID-5 volumes, keyed likewise
+		Health     map[string]string            // of the live DataNodes that are not healthy
+	}{time.Now().UnixMilli(), live, dead, names, arrays, health}, nil
 }
 
 // Limits on how many entries a page of the web console lists.

@@ -1,8 +1,6 @@
 package server
 
 import (
-	"encoding/json"
-	"net/http"
 	"slices"
 	"testing"
 
@@ -14,22 +12,6 @@ import (
 	"redoubt/internal/wire/control"
 	"redoubt/vfs"
 )
-
-// With default settings, a DataNode becomes stale after HDFS's 30 seconds, not immediately.
-func TestConsoleUsesDefaultStaleInterval(t *testing.T) {
-	cfg := Config{RPC: "127.0.0.1:0", HTTP: "127.0.0.1:0", NameNode: namenode.Config{FS: vfs.NewMem(), NameDirs: []string{"/name"}, Superuser: "root"}}
-	_, err := namenode.Format(cfg.NameNode.FS, cfg.NameNode.NameDirs, "", false)
-	require.NoError(t, err)
-	s, err := Start(t.Context(), cfg)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, s.Close()) }()
-	resp, err := http.Get("http://" + s.HTTPAddr().String() + "/console/v1/datanodes")
-	require.NoError(t, err)
-	defer resp.Body.Close()
-	var d struct{ StaleAfterMs int }
-	require.NoError(t, json.NewDecoder(resp.Body).Decode(&d))
-	require.Equal(t, 30_000, d.StaleAfterMs)
-}
 
 // The web console lists a problem of the whole HA cluster before the NameNode failures that cause
 // it.

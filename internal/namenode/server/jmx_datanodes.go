@@ -55,11 +55,12 @@ func (bb *jmxBeanBuilder) deadNodes() map[string]any {
 	return out
 }
 
-// nodesInAdminState lists the live DataNodes in the given state.
+// nodesInAdminState lists the DataNodes in the given state.
 func (bb *jmxBeanBuilder) nodesInAdminState(state dfs.AdminState) map[string]any {
 	out := map[string]any{}
-	for i := range bb.live {
-		if d := &bb.live[i]; d.Admin == state {
+	nodes := slices.Concat(bb.live, bb.dead)
+	for i := range nodes {
+		if d := &nodes[i]; d.Admin == state && d.UUID != "" { // without a UUID, it has not registered
 			out[datanodeHostPort(d)] = map[string]any{"xferaddr": d.TransferAddr(), "location": d.Location, "uuid": d.UUID}
 		}
 	}

@@ -134,10 +134,18 @@ var (
 		"Severity of each kind of problem that fs status reports: 0 for none, 1 for a warning, 2 if it is critical.",
 		"code",
 	)
-	descNodes  = newMetricDesc("datanodes", "DataNodes by state: live, stale, dead, decommissioning, decommissioned or in_maintenance.", "state")
+	descNodes = newMetricDesc(
+		"datanodes",
+		"DataNodes by state: live, down or dead, and also suspect, stale, decommissioning, decommissioned, entering_maintenance or in_maintenance.",
+		"state",
+	)
+	descRepairDelay = newMetricDesc(
+		"repair_delay_seconds",
+		"Time until the first DataNode that is down counts as dead, and repairs start; 0 if none is down.",
+	)
 	descBlocks = newMetricDesc(
 		"blocks",
-		"Blocks and replicas by state, such as missing, corrupt, low_redundancy or pending_deletion. The three stale_ states count blocks that would be missing, have one replica left, or depend on parity if all stale DataNodes were dead.",
+		"Blocks and replicas by state, such as missing, corrupt, low_redundancy or pending_deletion. Of those on_down_datanodes, the three stale_ states count the ones that are unreadable, have one replica left, or depend on parity.",
 		"state",
 	)
 	descBytes             = newMetricDesc("capacity_bytes", "Storage of the DataNodes, by kind: capacity, used or remaining.", "kind")
@@ -168,7 +176,7 @@ func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 		descCheckpoints, descCheckpointFailing, descCheckpoint, descImage, descDir, descObjects, descAuditLost, descRetriedCalls,
 		descDigestMismatches, descLockHold, descKeyServer, descSafeMode, descWarnings, descHealth, descNodes, descBlocks,
 		descBytes, descAwaitingRepair, descPendingOperations, descScans, descScanned, descMoves, descMoved, descRetainedBytes,
-		descMoveFailures, descUsers} {
+		descMoveFailures, descUsers, descRepairDelay} {
 		ch <- d
 	}
 	describeParityMetrics(ch)
@@ -200,6 +208,7 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	for reason := planner.NotWaiting + 1; reason < planner.NumWaitReasons; reason++ {
 		gauge(descAwaitingRepair, float64(b.Waiting[reason]), reason.String())
 	}
+	gauge(descRepairDelay, b.Nodes.RepairDelay.Seconds())
 	gauge(descPendingOperations, float64(b.PendingOperations))
 	gauge(descScans, float64(b.Scans))
 	ch <- prometheus.MustNewConstMetric(descScanned, prometheus.CounterValue, float64(b.ScannedBlocks))
@@ -220,15 +229,17 @@ func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(descSafeMode, on)
 	gauge(descWarnings, float64(len(c.nn.Warnings())))
-	for state, v := range map[string]int{"live": b.Nodes.Live, "dead": b.Nodes.Dead, "stale": b.Nodes.Stale,
+	for state, v := range map[string]int{"live": b.Nodes.Live - b.Nodes.Down, "down": b.Nodes.Down, "dead": b.Nodes.Dead,
+		"suspect": b.Nodes.Suspect, "stale": b.Nodes.Stale,
 		"decommissioning": b.Nodes.Decommissioning, "decommissioned": b.Nodes.Decommissioned,
-		"in_maintenance": b.Nodes.InMaintenance + b.Nodes.EnteringMaintenance} {
+		"in_maintenance": b.Nodes.InMaintenance, "entering_maintenance": b.Nodes.EnteringMaintenance} {
 		gauge(descNodes, float64(v), state)
 	}
 	for state, v := range map[string]int64{"safe": b.Blocks.Safe, "low_redundancy": b.Blocks.LowRedundancy, "missing": b.Blocks.Missing,
 		"corrupt": b.Blocks.Corrupt, "pending_repair": b.Blocks.PendingRepair, "pending_deletion": b.Blocks.PendingDeletion,
 		"pending_recovery": b.Blocks.PendingRecovery, "replicas": b.Blocks.Replicas, "excess_replicas": b.Blocks.Excess, "foreign_replicas": b.Blocks.Future,
-		"stale_missing": b.StaleRisk.Lost, "stale_one_replica_left": b.StaleRisk.Last, "stale_parity_left": b.StaleRisk.Degraded} {
+		"stale_missing": b.DownRisk.Lost, "stale_one_replica_left": b.DownRisk.Last, "stale_parity_left": b.DownRisk.Degraded,
+		"on_down_datanodes": b.DownRisk.Lost + b.DownRisk.CountRepairable()} {
 		gauge(descBlocks, float64(v), state)
 	}
 	for kind, v := range map[string]int64{"capacity": b.Capacity, "used": b.Used, "remaining": b.Remaining} {

@@ -43,7 +43,8 @@ const (
 
 	DataNodeNone         Code = "datanode_none"
 	DataNodeDead         Code = "datanode_dead"
-	DataNodeStale        Code = "datanode_stale"
+	DataNodeDown         Code = "datanode_stale" // as in 0.5.0, since codes are stable
+	DataNodeLeaving      Code = "datanode_leaving"
 	DataNodeDuplicate    Code = "datanode_duplicate"
 	DataNodeUnregistered Code = "datanode_unregistered"
 	DataNodeVolumeFailed Code = "datanode_volume_failed"
@@ -84,7 +85,7 @@ func Codes() []Code {
 	return []Code{
 		BlocksMissing, BlocksAtRisk, BlocksLowRedundancy, BlocksCorrupt, BlocksUngrouped,
 		BlocksOpenLowRedundancy, BlocksRecoveryWaiting, BlocksUnproven,
-		DataNodeNone, DataNodeDead, DataNodeStale, DataNodeDuplicate, DataNodeUnregistered,
+		DataNodeNone, DataNodeDead, DataNodeDown, DataNodeLeaving, DataNodeDuplicate, DataNodeUnregistered,
 		DataNodeVolumeFailed, DataNodeRAIDDegraded, DataNodeRAIDNoSpare,
 		DataNodeLowSpace, DataNodeNoTarget, DataNodeRepairsFail,
 		DataNodeUnreachable, DataNodeVolumeStalled, DataNodePathChanged, DataNodeVolumeAbsent, DataNodeQuarantine,

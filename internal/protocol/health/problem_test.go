@@ -21,7 +21,7 @@ func TestProblemsAreCountedAndSorted(t *testing.T) {
 	p.AddCount(DataNodeDead, Warning, 1, "one", "many", "")
 	require.Equal(t, Warning, p.Severity())
 	p.Add(BlocksMissing, Critical, "a block", "")
-	p.AddCount(DataNodeStale, Warning, 2, "one", "many", "")
+	p.AddCount(DataNodeDown, Warning, 2, "one", "many", "")
 	require.Equal(t, Critical, p.Severity())
 	require.Equal(t, []string{"a block", "1 one", "2 many"}, p.Abridge().Summaries())
 	require.Equal(t, "A block", p[1].Headline())

@@ -31,24 +31,27 @@ type NameNode struct {
 	Version string `json:"version"` // empty if it is unknown
 }
 
-// DataNodes counts DataNodes and their volumes. Every DataNode is live, stale or dead, and may also
-// be decommissioning, decommissioned or in maintenance.
+// DataNodes counts DataNodes and their volumes. Every DataNode is live, down or dead, and may also
+// be decommissioning, decommissioned, entering maintenance or in maintenance.
 type DataNodes struct {
 	Live            int `json:"live"`
 	Suspect         int `json:"suspect"` // those of the live ones that are used only as a last choice
-	Stale           int `json:"stale"`
+	Stale           int `json:"stale"`   // those of the down ones that HDFS would call stale
 	Dead            int `json:"dead"`
 	Decommissioning int `json:"decommissioning"`
 	Decommissioned  int `json:"decommissioned"`
-	Maintenance     int `json:"maintenance"` // entering maintenance, or in it
+	Maintenance     int `json:"maintenance"`
 
-	// The remaining fields exclude the dead DataNodes.
+	// These three fields exclude the dead DataNodes.
 	Volumes       int            `json:"volumes"` // volumes in service
 	FailedVolumes int            `json:"failedVolumes"`
 	Versions      map[string]int `json:"versions"` // number of DataNodes by version
+
+	EnteringMaintenance int `json:"enteringMaintenance"`
+	Down                int `json:"down"` // shut down, crashed or stale
 }
 
-// Capacity is the storage of the DataNodes that are not dead, in bytes.
+// Capacity is the storage of the DataNodes that are in service and not dead, in bytes.
 type Capacity struct {
 	Total       int64 `json:"total"`
 	Used        int64 `json:"used"` // by replicas; other programs may use more
@@ -73,4 +76,6 @@ type Repair struct {
 	Seconds   int64 `json:"seconds"`   // how long the current repair has lasted
 	// Blocked says why some of the remaining blocks make no progress. It is empty if all do.
 	Blocked string `json:"blocked"`
+	// StartsInSeconds is the time until the blocks of a DataNode that is down are repaired, or 0.
+	StartsInSeconds int64 `json:"startsInSeconds"`
 }

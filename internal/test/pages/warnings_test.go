@@ -13,6 +13,7 @@ import (
 // machine.
 var delayWarnings = []string{
 	"the namespace lock was held for long",
+	"DataNode is down",
 	"DataNode is stale",
 	"volume has stalled",
 	"name directory has stalled",

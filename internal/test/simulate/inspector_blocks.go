@@ -398,11 +398,11 @@ const maxFsckLag = 45 * time.Second
 
 // miscountedReplica is a missing or corrupt replica that a NameNode counts as live.
 type miscountedReplica struct {
-	nameNode *namenode.NameNode
-	node     *Node
-	block    dfs.Block
-	stale    bool // whether fsck shows the DataNode as stale
-	noticed  bool // whether the DataNode is dead or knows that the replica is bad
+	nameNode    *namenode.NameNode
+	node        *Node
+	block       dfs.Block
+	down, stale bool // how fsck shows the DataNode
+	noticed     bool // whether the DataNode is dead or knows that the replica is bad
 }
 
 // auditFsck checks that the replicas that fsck lists as live are intact on the DataNodes' disks.
@@ -432,7 +432,8 @@ func (in *Inspector) auditFsck() {
 				if n == nil || !b.Complete || !r.Condition.IsReadable() {
 					continue
 				}
-				in.auditReplicaLocked(miscountedReplica{nameNode: nn, node: n, block: stored, stale: r.NodeStale}, previous)
+				isStale := r.Condition == protocol.ReplicaStaleNode
+				in.auditReplicaLocked(miscountedReplica{nameNode: nn, node: n, block: stored, down: r.NodeDown, stale: isStale}, previous)
 				// For a committed block group, fsck lists all targets, including failed ones that
 				// never finalize their replicas.
 				if b.EC == nil || !b.fileIsOpen {
@@ -456,7 +457,7 @@ func (in *Inspector) auditReplicaLocked(m miscountedReplica, firstSeen map[misco
 	m.noticed = !m.node.IsAlive() || in.isUnknownToDataNode(m.node, m.block) ||
 		slices.ContainsFunc(replicas, isMarked)
 	bound := maxFsckLag
-	if m.stale { // as in HDFS, its replicas count until it is dead
+	if m.down { // as in HDFS, its replicas count until it is dead
 		bound += in.c.cfg.chooseTimer(0, defaultDeadInterval)
 	}
 	if !m.noticed {

@@ -10,7 +10,7 @@ import (
 )
 
 // Protection describes how a file is protected now, as opposed to what its replication factor
-// suggests. It covers the file's complete blocks, and does not count stale DataNodes.
+// suggests. It covers the file's complete blocks, and does not count DataNodes that are down.
 type Protection struct {
 	Scheme string // such as "3 replicas" or "RAID-5 across nodes (RAID5)"
 	Blocks int
@@ -40,6 +40,9 @@ func MeasureProtection(f *protocol.FileHealth, racks int) Protection {
 	for i := range f.Blocks {
 		b := &f.Blocks[i]
 		if !b.Complete {
+			if b.IsLost() || b.IsUnavailable() {
+				p.NodeFailures = -1
+			}
 			continue
 		}
 		failures, survivesRack := measureTolerance(b)
@@ -78,7 +81,7 @@ func measureTolerance(b *protocol.BlockHealth) (nodeFailures int, survivesRack b
 	nodes := countFailuresToLose(b, func(n *dfs.DataNodeInfo) string { return n.UUID })
 	racks := countFailuresToLose(b, func(n *dfs.DataNodeInfo) string { return n.Location })
 	if g := b.Group; g != nil {
-		unavailable := g.Missing + g.StaleOnly
+		unavailable := g.Missing + g.DownOnly
 		if unavailable == 0 && g.Shared == "" {
 			return nodes, b.CriticalRack == "" || racks > 1
 		}
@@ -97,7 +100,7 @@ func countFailuresToLose(b *protocol.BlockHealth, domainOf func(*dfs.DataNodeInf
 		if b.EC == nil {
 			r.Index = 0
 		}
-		if r.Condition.IsReadable() && !r.NodeStale {
+		if r.Condition.IsReadable() && !r.NodeDown {
 			byIndex[r.Index] = append(byIndex[r.Index], domainOf(r.Node))
 		}
 	}

@@ -74,6 +74,7 @@ func (c *checker) checkFileOrDir(f *protocol.FileHealth) {
 		c.printf("%s: %s\n", f.Path, MeasureProtection(f, t.cluster.Racks))
 	}
 	c.reportWritePipeline(f)
+	c.reportUnavailableBlocks(f)
 	// Like HDFS, skip open files without -openforwrite, unless they have lost blocks.
 	if f.Open && !c.opts.openForWrite && !hasLostBlocks(f) {
 		t.open.files++
@@ -115,6 +116,20 @@ func (c *checker) checkFileOrDir(f *protocol.FileHealth) {
 	}
 	if pathPrinted && c.opts.blocks {
 		c.printf("%s\n", lines.String())
+	}
+}
+
+// reportUnavailableBlocks reports a file that can't be read while DataNodes are down. As in HDFS, it
+// counts as corrupt only once they are dead, because scripts and -delete remove corrupt files.
+func (c *checker) reportUnavailableBlocks(f *protocol.FileHealth) {
+	count := 0
+	for i := range f.Blocks {
+		if f.Blocks[i].IsUnavailable() {
+			count++
+		}
+	}
+	if count > 0 {
+		c.printWarning("%s: UNAVAILABLE: %s can't be read until DataNodes that are down return.\n", f.Path, formatCount(count, "block"))
 	}
 }
 
@@ -162,13 +177,13 @@ type fileFaults struct {
 	atRiskSize                     int64
 	// degraded counts the blocks at risk because their RAID-5 parity group has lost a block.
 	degraded int
-	stale    int // blocks at risk because of stale DataNodes
+	down     int // blocks at risk because of DataNodes that are down
 }
 
 // printAtRiskFile reports a file that would lose data with one more failure. Files with replication
 // factor 1 are always at risk, so they are reported only when fsck lists files anyway.
 func (c *checker) printAtRiskFile(f *protocol.FileHealth, faults *fileFaults, pathPrinted bool) {
-	if pathPrinted || faults.underReplicated+faults.degraded+faults.stale > 0 {
+	if pathPrinted || faults.underReplicated+faults.degraded+faults.down > 0 {
 		c.printWarning("%s: AT RISK %d blocks of total size %d B: one more failure could lose them.\n", f.Path, faults.atRisk, faults.atRiskSize)
 	}
 }
@@ -204,15 +219,15 @@ func (c *checker) reportBlockProblems(f *protocol.FileHealth, b *protocol.BlockH
 	if b.EC != nil && b.CriticalRack != "" { // countParityGroup counts each parity group once
 		t.rackDependent++
 	}
-	if b.IsAtRisk() {
+	if b.IsAtRisk() && !b.IsUnavailable() {
 		faults.atRisk++
 		faults.atRiskSize += b.Length
 		t.atRisk++
 		if b.Group != nil {
 			faults.degraded++
 		}
-		if b.NonStaleReplicas() < b.ReadableReplicas() {
-			faults.stale++
+		if b.AvailableReplicas() < b.ReadableReplicas() {
+			faults.down++
 		}
 	}
 	switch {

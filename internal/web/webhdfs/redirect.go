@@ -171,7 +171,9 @@ func (re *request) chooseDataNode() (*dfs.DataNodeInfo, *dfs.FileStatus, error) 
 // selectBestNodes filters the list in place. It keeps the DataNodes that can serve the request, and
 // of those the suspects only if there is no other.
 func (re *request) selectBestNodes(nodes []dfs.DataNodeInfo) []dfs.DataNodeInfo {
-	nodes = slices.DeleteFunc(nodes, func(d dfs.DataNodeInfo) bool { return !re.canRedirectToNode(&d) })
+	nodes = slices.DeleteFunc(nodes, func(d dfs.DataNodeInfo) bool {
+		return !re.canRedirectToNode(&d) || re.isExcluded(&d, re.dataNodeWebPort(&d))
+	})
 	isSuspect := func(d dfs.DataNodeInfo) bool { return re.h.IsSuspect != nil && re.h.IsSuspect(d.UUID) }
 	if slices.ContainsFunc(nodes, func(d dfs.DataNodeInfo) bool { return !isSuspect(d) }) {
 		return slices.DeleteFunc(nodes, isSuspect)
@@ -182,6 +184,13 @@ func (re *request) selectBestNodes(nodes []dfs.DataNodeInfo) []dfs.DataNodeInfo 
 // chooseLocalOrRandomNode prefers a usable DataNode on the client's host. It may return nil.
 func (re *request) chooseLocalOrRandomNode() *dfs.DataNodeInfo {
 	nodes := re.selectBestNodes(slices.Clone(re.h.Datanodes()))
+	if len(nodes) == 0 {
+		// After a broken transfer, Hadoop's client excludes the HTTP address that it used. If there
+		// is no substitute, that DataNode gets another try, as in HDFS.
+		nodes = slices.DeleteFunc(slices.Clone(re.h.Datanodes()), func(d dfs.DataNodeInfo) bool {
+			return !re.canRedirectToNode(&d)
+		})
+	}
 	if len(nodes) == 0 {
 		return nil
 	}
@@ -201,21 +210,26 @@ func (re *request) dataNodeWebPort(d *dfs.DataNodeInfo) uint16 {
 	return d.InfoPort
 }
 
-// canRedirectToNode reports whether d is in service, not excluded and serves this URL scheme.
+// canRedirectToNode reports whether d is in service, serves this URL scheme, and is not excluded by
+// its host or its data transfer address.
 func (re *request) canRedirectToNode(d *dfs.DataNodeInfo) bool {
 	if re.dataNodeWebPort(d) == 0 || d.Admin == dfs.AdminDecommissioned || d.Admin == dfs.AdminInMaintenance {
 		return false
 	}
-	// excludedatanodes may name a DataNode by its data transfer port or by its HTTP port.
+	return !re.isExcluded(d, d.XferPort)
+}
+
+// isExcluded reports whether excludedatanodes names d's host, alone or with the given port.
+func (re *request) isExcluded(d *dfs.DataNodeInfo, port uint16) bool {
 	var names []string
 	for _, host := range []string{d.IP, d.Host} {
-		names = append(names, host, net.JoinHostPort(host, strconv.Itoa(int(d.XferPort))), net.JoinHostPort(host, strconv.Itoa(int(re.dataNodeWebPort(d)))))
+		names = append(names, host, net.JoinHostPort(host, strconv.Itoa(int(port))))
 	}
 	for name := range strings.SplitSeq(re.args.getString("excludedatanodes"), ",") {
 		name = strings.TrimSpace(name)
 		if name != "" && slices.Contains(names, name) {
-			return false
+			return true
 		}
 	}
-	return true
+	return false
 }

@@ -28,3 +28,16 @@ func TestRedirectGoesToSuspectOnlyWithoutSubstitute(t *testing.T) {
 		}
 	}
 }
+
+func TestRedirectReturnsToOnlyDataNodeIfExcludedByHTTPAddress(t *testing.T) {
+	only := dfs.DataNodeInfo{DataNodeID: dfs.DataNodeID{IP: "dn", Host: "dn", XferPort: 1, InfoPort: 2}}
+	h := New(Config{
+		Namesystem: stubNamesystem{}, RPCAddr: "nn:8020",
+		Datanodes: func() []dfs.DataNodeInfo { return []dfs.DataNodeInfo{only} },
+	})
+	for excluded, redirects := range map[string]bool{"dn:2": true, "dn:1": false, "dn": false} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest("PUT", Prefix+"/f?op=CREATE&excludedatanodes="+excluded, nil))
+		require.Equal(t, redirects, w.Header().Get("Location") != "", excluded)
+	}
+}

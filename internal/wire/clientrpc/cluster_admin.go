@@ -173,6 +173,14 @@ func (s *server) setSafeMode(c *hadooprpc.Call, r *hdfspb.SetSafeModeRequest) (h
 	if a := r.GetAction(); a < uint32(dfs.SafeModeLeave) || a > uint32(dfs.SafeModeForceExit) {
 		return nil, hdfsrpc.NewException(hdfsrpc.ClassBadRequest, "Message missing required fields: action")
 	}
+	// With this flag, the client asks about the cluster rather than about this NameNode.
+	if r.GetChecked() && s.opt.Group != nil && !awaitActiveState(s.opt.Group, c, hadooprpc.CheckAll) {
+		category := "WRITE"
+		if r.GetAction() == uint32(dfs.SafeModeGet) {
+			category = "READ"
+		}
+		return nil, newStandbyError(category, s.opt.Group.State())
+	}
 	on, err := s.nn.SetSafeMode(c.Context(), &c.Caller, dfs.SafeModeAction(r.GetAction()))
 	return hdfsrpc.BoolResponse(on), err
 }

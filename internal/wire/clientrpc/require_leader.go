@@ -45,7 +45,6 @@ func requireActiveNameNode(ha HAService, methods hadooprpc.Methods) hadooprpc.Me
 		case name == "msync":
 			check = hadooprpc.CheckAll
 		}
-		reject := newStandbyExceptionHandler(ha, category)
 		serve := method.Serve
 		method.Serve = func(c *hadooprpc.Call) {
 			if term := ha.ActiveTerm(); term > 0 {
@@ -54,16 +53,11 @@ func requireActiveNameNode(ha HAService, methods hadooprpc.Methods) hadooprpc.Me
 				return
 			}
 			c.Go(func() {
-				if err := ha.AwaitLeader(c.Context()); err != nil {
-					reject(c)
+				if !awaitActiveState(ha, c, check) {
+					c.Fail(hdfsrpc.ToException(newStandbyError(category, ha.State())))
 					return
 				}
-				if term := ha.ActiveTerm(); term > 0 {
-					c.RequireLeaderCheck(check, term)
-					serve(c)
-					return
-				}
-				reject(c) // this NameNode lost leadership again right after the election
+				serve(c)
 			})
 		}
 		all[name] = method
@@ -71,20 +65,26 @@ func requireActiveNameNode(ha HAService, methods hadooprpc.Methods) hadooprpc.Me
 	return all
 }
 
-// newStandbyExceptionHandler returns a handler that fails a call with HDFS's StandbyException, so
-// that the client tries another NameNode.
-func newStandbyExceptionHandler(ha HAService, opCategory string) func(*hadooprpc.Call) {
-	var class string
-	messages := map[dfs.HAState]string{dfs.HAStandby: "standby", dfs.HAObserver: "observer"}
-	for state, name := range messages {
-		class, messages[state] = hdfsrpc.ToException(&dfs.Error{Kind: dfs.Standby,
-			Msg: "Operation category " + opCategory + " is not supported in state " + name + ". Visit https://s.apache.org/sbnn-error"})
+// awaitActiveState waits for an election to end, and reports whether this NameNode is active. If
+// so, the call's response is subject to check.
+func awaitActiveState(ha HAService, c *hadooprpc.Call, check hadooprpc.LeaderCheck) bool {
+	if ha.AwaitLeader(c.Context()) != nil {
+		return false
 	}
-	return func(c *hadooprpc.Call) {
-		state := dfs.HAStandby
-		if ha.State() == dfs.HAObserver {
-			state = dfs.HAObserver
-		}
-		c.Fail(class, messages[state])
+	term := ha.ActiveTerm()
+	if term == 0 {
+		return false // this NameNode lost leadership again right after the election
 	}
+	c.RequireLeaderCheck(check, term)
+	return true
+}
+
+// newStandbyError returns HDFS's StandbyException, which makes the client try another NameNode.
+func newStandbyError(opCategory string, state dfs.HAState) error {
+	name := "standby"
+	if state == dfs.HAObserver {
+		name = "observer"
+	}
+	return &dfs.Error{Kind: dfs.Standby,
+		Msg: "Operation category " + opCategory + " is not supported in state " + name + ". Visit https://s.apache.org/sbnn-error"}
 }

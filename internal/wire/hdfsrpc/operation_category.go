@@ -13,10 +13,9 @@ import (
 func IsServedInAnyHAState(method string) bool { return uncheckedMethods[method] }
 
 var uncheckedMethods = map[string]bool{
-	"getHAServiceState": true, "getFsStats": true, "getFsReplicatedBlockStats": true, "getFsECBlockGroupStats": true,
 	"getDatanodeReport": true, "getDatanodeStorageReport": true, "getSlowDatanodeReport": true, "setSafeMode": true,
 	"saveNamespace": true, "restoreFailedStorage": true, "refreshNodes": true, "finalizeUpgrade": true, "upgradeStatus": true,
-	"metaSave": true, "setBalancerBandwidth": true,
+	"metaSave": true, "setBalancerBandwidth": true, "getHAServiceState": true,
 }
 
 // IsReadOnlyMethod reports whether a method is read-only, judging by HDFS's naming convention.
@@ -32,4 +31,5 @@ func IsObserverRead(method string) bool {
 
 var activeOnlyMethods = map[string]bool{
 	"getQuotaUsage": true, "getAdditionalDatanode": true, "getDelegationToken": true, "getDataEncryptionKey": true, "getEditsFromTxid": true,
+	"getFsStats": true, "getFsReplicatedBlockStats": true, "getFsECBlockGroupStats": true,
 }

@@ -20,7 +20,7 @@ const pages = { overview: server === 'datanode' ? datanode : overview, files, da
 const main = document.getElementById('main');
 const menu = document.querySelector('.menu');
 const live = document.querySelector('.live');
-const refreshIntervalMs = 5000;
+const refreshIntervalMs = 3000;
 
 let route; // the current route
 let data; // the latest data for that route

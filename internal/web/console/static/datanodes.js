@@ -16,13 +16,14 @@ export function render(d, route) {
     r.Storages ??= [];
     r.name = d.Names?.[r.Node.UUID] ?? ''; // only a minicluster names its DataNodes
     r.addr = `${r.Node.IP.includes(':') ? `[${r.Node.IP}]` : r.Node.IP}:${r.Node.XferPort}`;
-    r.stale = !r.dead && d.NowMs - r.Node.LastUpdate > d.StaleAfterMs;
+    r.health = r.dead ? 'dead' : d.Health?.[r.Node.UUID];
+    r.down = r.health === 'down';
     r.failed = Math.max(r.Node.FailedVolumes, r.Storages.filter((s) => s.Failed).length);
     r.arrays = d.Arrays?.[r.Node.UUID] ?? [];
     const unhealthy = r.arrays.map((a) => describeVolume(false, a)).filter(([level]) => level !== 'ok');
     const degraded = unhealthy.some(([level]) => level === 'bad');
-    r.level = r.dead || r.failed || degraded ? 'bad' : r.stale || r.Node.Admin || unhealthy.length ? 'warn' : 'ok';
-    r.state = [r.dead && 'dead', r.stale && 'stale', r.Node.Admin && adminStates[r.Node.Admin], r.failed && pluralize(r.failed, 'failed volume'),
+    r.level = r.dead || r.failed || degraded ? 'bad' : r.health || r.Node.Admin || unhealthy.length ? 'warn' : 'ok';
+    r.state = [r.health, r.Node.Admin && adminStates[r.Node.Admin], r.failed && pluralize(r.failed, 'failed volume'),
       ...unhealthy.map(([, word]) => `RAID-5 volume: ${word}`)].filter(Boolean).join(', ') || 'live';
   }
   const one = route.query.get('node');
@@ -42,10 +43,10 @@ function renderList(all, d, route) {
   ];
 }
 
-/** Returns a summary such as "2 live DataNodes, 1 stale". Each DataNode is counted once. */
+/** Returns a summary such as "2 live DataNodes, 1 down". Each DataNode is counted once. */
 function formatHeadline(all) {
-  const words = ['live', 'stale', ...adminStates.slice(1), 'dead'];
-  const kind = (r) => (r.dead ? 'dead' : r.stale ? 'stale' : r.Node.Admin ? adminStates[r.Node.Admin] : 'live');
+  const words = ['live', 'down', ...adminStates.slice(1), 'dead'];
+  const kind = (r) => (r.dead ? 'dead' : r.down ? 'down' : r.Node.Admin ? adminStates[r.Node.Admin] : 'live');
   const [live, ...others] = words.map((word) => [all.filter((r) => kind(r) === word).length, word]);
   return [pluralize(live[0], 'live DataNode'), ...others.filter(([n]) => n).map(([n, word]) => `${formatCount(n)} ${word}`)].join(', ');
 }

@@ -16,6 +16,7 @@ export function render(d, route) {
   }
   if (!started) location.reload(); // startup has finished, so more pages are available
   const { Blocks: b, Counts: n, Journal: j } = d;
+  const repairable = b.DownRisk.Last + b.DownRisk.Degraded + b.DownRisk.Reduced;
   return [
     h('h1', { tabindex: -1 }, formatHeadline(d)),
     h('p', { class: 'lead' }, 'NameNode ', h('b', null, d.Address), `, ${d.State}, up for ${formatDuration(d.NowMs - d.StartedMs)}.`,
@@ -32,13 +33,14 @@ export function render(d, route) {
         ['Erasure-coded block groups', formatCount(b.Groups)], n.Groups > 0 && ['RAID-5 parity groups', formatCount(n.Groups)],
         ['Open files', formatCount(n.OpenFiles)], ['Snapshots', formatCount(n.Snapshots)])),
       section('Block health', definitionList(
-        ['Missing', formatRange(b.Blocks.Missing, b.StaleRisk.Lost), (b.Blocks.Missing || b.StaleRisk.Lost) && 'bad'],
-        ['No redundancy left', formatRange(b.Blocks.ByPriority[0], b.StaleRisk.Last), (b.Blocks.ByPriority[0] || b.StaleRisk.Last) && 'warn'],
-        ['Under-replicated', formatCount(b.Blocks.LowRedundancy), b.Blocks.LowRedundancy && 'warn'],
+        ['Missing', formatRange(b.Blocks.Missing, b.DownRisk.Lost), (b.Blocks.Missing || b.DownRisk.Lost) && 'bad'],
+        ['No redundancy left', formatRange(b.Blocks.ByPriority[0], b.DownRisk.Last), (b.Blocks.ByPriority[0] || b.DownRisk.Last) && 'warn'],
+        ['Under-replicated', formatRange(b.Blocks.LowRedundancy, repairable), (b.Blocks.LowRedundancy || repairable) && 'warn'],
         ['With corrupt replicas', formatCount(b.Blocks.Corrupt), b.Blocks.Corrupt && 'warn'],
         ['Pending reconstruction', formatCount(b.Blocks.PendingRepair)], ['Pending deletion', formatCount(b.Blocks.PendingDeletion)])),
       section('DataNodes', definitionList(
-        ['In service', formatCount(b.Nodes.Healthy)], ['Stale', formatCount(b.Nodes.Stale), b.Nodes.Stale && 'warn'], ['Dead', formatCount(b.Nodes.Dead), b.Nodes.Dead && 'warn'],
+        ['In service', formatCount(b.Nodes.Healthy)], b.Nodes.Suspect > 0 && ['Suspect', formatCount(b.Nodes.Suspect)],
+        ['Down', formatCount(b.Nodes.Down), b.Nodes.Down && 'warn'], ['Dead', formatCount(b.Nodes.Dead), b.Nodes.Dead && 'warn'],
         ['Decommissioning', formatCount(b.Nodes.Decommissioning)], ['Decommissioned', formatCount(b.Nodes.Decommissioned)],
         ['Maintenance', formatCount(b.Nodes.EnteringMaintenance + b.Nodes.InMaintenance)],
         ['Failed volumes', formatCount(b.Nodes.FailedVolumes), b.Nodes.FailedVolumes && 'warn'])),
@@ -54,7 +56,7 @@ export function render(d, route) {
   ];
 }
 
-/** Formats a count as a range if losing the stale DataNodes would increase it. */
+/** Formats a count as a range if losing the DataNodes that are down would increase it. */
 const formatRange = (n, more) => (more ? `${formatCount(n)} to ${formatCount(n + more)}` : formatCount(n));
 
 const phaseLabels = { PENDING: 'pending', RUNNING: 'running', COMPLETE: 'complete' };

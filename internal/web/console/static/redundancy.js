@@ -11,23 +11,24 @@ const describeActiveDisks = (disks) => `${disks.filter((m) => m.State === 'activ
 
 export function render(d, route) {
   const { Parity: p, Blocks: b, Stripes: s } = d.Blocks;
-  const stale = d.Risks.find((r) => !r.Node); // blocks held only by stale DataNodes
+  const down = d.Risks.find((r) => !r.Node); // blocks held only by DataNodes that are down
+  const onDownNodes = Object.values(d.Blocks.DownRisk ?? {}).reduce((sum, n) => sum + n, 0);
   const most = d.Risks.find((r) => r.Node);
   const grouped = d.Counts.Groups + p.Candidates + p.Encodings > 0; // whether RAID-5 is in use
   const arrays = d.Arrays ?? [];
   const degraded = arrays.filter((a) => a.Array.Degraded || a.Array.Lost).length;
   const headline = b.Missing ? `${pluralize(b.Missing, 'block')} ${b.Missing === 1 ? 'is' : 'are'} missing`
-    : stale ? `${pluralize(stale.Blocks, 'block is', 'blocks are')} only on stale DataNodes`
+    : down ? `${pluralize(down.Blocks, 'block is', 'blocks are')} only on DataNodes that are down`
     : most ? `One more failure could lose ${pluralize(most.Blocks, 'block')}`
     : degraded ? `${pluralize(degraded, 'RAID-5 array has', 'RAID-5 arrays have')} no redundancy left`
     : 'A DataNode failure would lose only files with a replication factor of 1';
   return [
     h('h1', { tabindex: -1 }, headline),
     h('p', { class: 'lead' }, b.Missing || b.LowRedundancy ? 'Blocks are reconstructed automatically if a healthy replica or enough parity remains.'
-      : !most && !stale && !degraded && 'All other files have a replica or parity on another DataNode.',
+      : !most && !down && !degraded && 'All other files have a replica or parity on another DataNode.',
       degraded > 0 && ' A file that is only on a degraded array is lost if another of its disks fails.',
       arrays.length > 0 && ' An array protects against the failure of a disk, but not of its DataNode.',
-      d.Blocks.Nodes.Stale > 0 && ' Replicas on stale DataNodes are treated as unavailable. They are re-replicated when those DataNodes are marked dead.'),
+      d.Blocks.Nodes.Down > 0 && ' Replicas on DataNodes that are down are treated as unavailable. They are re-replicated when those DataNodes are marked dead.'),
     d.Missing.length > 0 && section('Missing blocks', h('p', { class: 'nothing' }, 'These blocks are unreadable. They become readable again if the DataNodes that store them return.'),
       sortableTable(route, 'Missing blocks', [
         { id: 'file', label: 'File', by: (m) => m.Path, cell: (m) => (m.Path ? fileLink(route, m.Path) : '(no file)') },
@@ -36,7 +37,7 @@ export function render(d, route) {
       ], d.Missing), b.Missing > d.Missing.length && mutedNote(`${formatCount(b.Missing - d.Missing.length)} more are not shown. Run fs fsck / to list them.`)),
     d.Risks.length > 0 && section('Data at risk from one more failure',
       sortableTable(route, 'Data at risk by DataNode', [
-        { id: 'failed', label: 'If this DataNode fails', by: (r) => r.Node, cell: (r) => (r.Node ? dataNodeLinks(route, r.Node) : 'All stale DataNodes') },
+        { id: 'failed', label: 'If this DataNode fails', by: (r) => r.Node, cell: (r) => (r.Node ? dataNodeLinks(route, r.Node) : 'Those that are down') },
         { id: 'lost', label: 'Blocks at risk', num: true, by: (r) => r.Blocks, cell: (r) => formatCount(r.Blocks) },
         { id: 'bytes', label: 'Data at risk', num: true, by: (r) => r.Bytes, cell: (r) => formatBytes(r.Bytes) },
         { id: 'of', label: 'Example files', cell: (r) => h('span', null, (r.Files ?? []).map((f, i) => [i > 0 && ', ', fileLink(route, f)])) },
@@ -56,6 +57,7 @@ export function render(d, route) {
     h('div', { class: 'columns' },
       section('Replication', definitionList(
         ['Replicas', formatCount(b.Replicas)], ['Under-replicated', formatCount(b.LowRedundancy), b.LowRedundancy && 'warn'], ['Pending reconstruction', formatCount(b.PendingRepair)],
+        onDownNodes > 0 && ['Blocks on DataNodes that are down', formatCount(onDownNodes), 'warn'],
         ['Excess replicas', formatCount(b.Excess)], ['Blocks with corrupt replicas', formatCount(b.Corrupt), b.Corrupt && 'warn'])),
       grouped && section('RAID-5 parity groups', definitionList(
         ['Groups', formatCount(d.Counts.Groups)], ['Data blocks', formatCount(d.Counts.Members)], ['Parity size', formatBytes(d.Counts.ParityBytes)],

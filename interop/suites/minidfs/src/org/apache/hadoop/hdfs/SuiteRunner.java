@@ -1,5 +1,6 @@
 package org.apache.hadoop.hdfs;
 
+import java.io.PrintStream;
 import java.util.List;
 
 import org.junit.runner.Description;
@@ -12,15 +13,18 @@ import org.junit.runner.notification.RunListener;
 /**
  * Runs HDFS test classes in which some tests access the internals of Hadoop's servers. Such tests
  * are counted as out of reach rather than as failures. An argument is a class name, optionally
- * followed by regular expressions for the tests to exclude: Class!test,test.
+ * followed by regular expressions for the tests to exclude, as in Class!test,test, or by the names
+ * of the only tests to run, which must be within reach: Class#test,test.
  */
 public class SuiteRunner {
+  private static final PrintStream OUT = System.out; // some tests replace System.out
   private static int passed, beyond, failed;
 
   public static void main(String[] classes) throws Exception {
     for (String arg : classes) {
-      String[] parts = arg.split("!");
-      List<String> out = parts.length > 1 ? List.of(parts[1].split(",")) : List.of();
+      String[] parts = arg.split("[!#]");
+      boolean only = arg.contains("#");
+      List<String> listed = parts.length > 1 ? List.of(parts[1].split(",")) : List.of();
       JUnitCore core = new JUnitCore();
       core.addListener(new RunListener() {
         private Throwable thrown;
@@ -39,23 +43,35 @@ public class SuiteRunner {
         }
 
         @Override
+        public void testAssumptionFailure(Failure f) {
+          if (only) {
+            testFailure(f);
+          }
+        }
+
+        @Override
         public void testFinished(Description test) {
-          String why = thrown == null ? "" : unsupportedFeature(thrown);
-          System.out.println((thrown == null ? "ok      " : why != null ? "beyond  " : "FAILED  ") + test + (why == null ? " " + rootCause(thrown) : " " + why));
+          String why = thrown == null ? "" : only ? null : unsupportedFeature(thrown);
+          OUT.println((thrown == null ? "ok      " : why != null ? "beyond  " : "FAILED  ") + test + (why == null ? " " + rootCause(thrown) : " " + why));
           if (thrown == null) {
             passed++;
           } else if (why != null) {
             beyond++;
           } else {
             failed++;
-            thrown.printStackTrace(System.out);
+            thrown.printStackTrace(OUT);
           }
         }
       });
       core.run(Request.aClass(Class.forName(parts[0])).filterWith(new Filter() {
         @Override
         public boolean shouldRun(Description d) {
-          return !d.isTest() || out.stream().noneMatch(d.getMethodName()::matches);
+          String name = d.getMethodName();
+          if (!d.isTest() || name == null) {
+            return true;
+          }
+          // The name of a parameterized test ends with its parameters in brackets.
+          return only ? listed.contains(name.split("\\[")[0]) : listed.stream().noneMatch(name::matches);
         }
 
         @Override
@@ -64,7 +80,7 @@ public class SuiteRunner {
         }
       }));
     }
-    System.out.println(passed + " passed, " + beyond + " out of reach, " + failed + " failed");
+    OUT.println(passed + " passed, " + beyond + " out of reach, " + failed + " failed");
     System.exit(failed > 0 ? 1 : 0);
   }
 
