@@ -152,7 +152,10 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 	switch {
 	case p.reported && p.genStamp >= e.Block.GenStamp:
 		replica.State, replica.Block.GenStamp = p.state, p.genStamp
-		if p.state == dfs.ReplicaRUR {
+		// hdfs-native appends under the old generation stamp. A standby that has yet to apply the
+		// append takes the report of the reopened replica for a late one, and ignores it.
+		hasGrownUnseen := p.predatesReopen && p.length < e.Block.Length
+		if p.state == dfs.ReplicaRUR || hasGrownUnseen {
 			replica.State = dfs.ReplicaRBW
 		}
 		if replica.State != dfs.ReplicaRBW && p.length >= 0 {

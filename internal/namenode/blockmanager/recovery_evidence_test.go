@@ -250,3 +250,23 @@ func TestResolvePipelineTrustsOnlyTheRegistryAndTheLog(t *testing.T) {
 	absent.Host = absent.IP
 	require.Equal(t, ids{absent, first}, ids{locs[0].Node.DataNodeID, locs[1].Node.DataNodeID})
 }
+
+// The report of an append under the old generation stamp reaches a standby before the edit does.
+func TestRecoveryAsksMemberWhoseReportPredatesAppend(t *testing.T) {
+	w := newCluster(t, 1)
+	b := w.createBlockOn(w.nodes[0])
+	appended := LoggedBlock{Block: b, Replication: 3, Pipeline: w.m.ListReplicaHolders(b.ID, 3)}
+	appended.Length += 5
+	decide := func() blockrecovery.Verdict {
+		return blockrecovery.Decide(w.m.CollectRecoveryEvidence(appended).Evidence).Verdict
+	}
+
+	meta := w.facts[b.ID]
+	meta.State = protocol.BlockUnderConstruction
+	w.facts[b.ID] = meta
+	w.m.BlockReopened(w.now, b)
+	require.Equal(t, blockrecovery.Recover, decide())
+
+	w.reportReplica(w.nodes[0].target(0), b, dfs.ReplicaFinalized, 0, b.Length)
+	require.Equal(t, blockrecovery.Wait, decide(), "a later report proves that the replica is short")
+}

@@ -105,6 +105,8 @@ type openReplica struct {
 	// an earlier pipeline, or was excess or corrupt when the block was reopened. The flag is
 	// cleared when the replica is reported with a newer generation stamp.
 	fallback bool
+	// predatesReopen is set if the replica was last reported before the block was reopened.
+	predatesReopen bool
 	// missing is set if the replica was reported but absent from a later full block report.
 	missing      bool
 	reported     bool
@@ -215,6 +217,7 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f protocol.BlockMeta) *op
 		p := openReplica{storage: s, target: sl&(slotCorrupt|slotExcess) == 0, reported: true,
 			state: dfs.ReplicaFinalized, genStamp: f.GenStamp, length: f.Length, lastReportID: s.fullReport.id}
 		p.fallback = !p.target
+		p.predatesReopen = true
 		p.verified = sl&slotVerified != 0
 		if bad, ok := m.replicas.findCorruptReplica(id, s); ok {
 			p.genStamp, p.length = bad.genStamp, -1
@@ -408,6 +411,7 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	// The full report of a DataNode that can verify says itself which replicas are corrupt.
 	p.corrupt = p.corrupt && p.genStamp == b.GenStamp && (kind != fullBlockReport || s.node.IsHadoop)
 	p.reported = true
+	p.predatesReopen = false
 	p.state = state
 	p.genStamp = b.GenStamp
 	p.length = b.Length
