@@ -118,6 +118,7 @@ func (b *blockWriter) recoverIdlePipeline(silentIndex int) error {
 	}
 	if err == nil {
 		b.ref, b.nodes, b.pipe = trial.ref, trial.nodes, trial.pipe
+		b.mostNodes = trial.mostNodes
 		return b.resendPackets(unacked)
 	}
 	trial.abandon()

@@ -380,3 +380,19 @@ func TestFirstFlushUsesReturnedDataNodeIfAnotherIsDown(t *testing.T) {
 		s.requireWrittenDataReadable()
 	})
 }
+
+// The block begins on two DataNodes, and gets its third while the writer is idle.
+func TestPipelineThatGrewWhileIdleRefusesSingleCopy(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		s.killNodes(s.DataNodes[0])
+		time.Sleep(time.Minute)
+		s.createOrAppendFile()
+		s.writeAndFlush(100)
+		s.restartNodes(s.DataNodes[0])
+		require.Len(s.t, s.pipeline(), 3)
+
+		defer s.failWithENOSPC(faultfs.Write, s.DataNodes[0])()
+		defer s.failWithENOSPC(faultfs.Write, s.DataNodes[1])()
+		require.Error(s.t, s.tryFlush())
+	})
+}
