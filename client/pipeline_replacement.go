@@ -161,7 +161,7 @@ func (b *blockWriter) addReplacementDatanode(mayBeRequired bool) (err error) {
 }
 
 // chooseReplacement returns a DataNode that is worth a copy, and whether the write fails without one.
-// Only then does it resort to a DataNode that has failed before or, last, to one that seems to be down.
+// Only then does it resort to one that seems to be down.
 func (b *blockWriter) chooseReplacement(excluded []*dfs.DataNodeInfo, mayBeRequired bool) (_ offer, isRequired bool, _ error) {
 	ctx := b.settings.ctx
 	o, err := b.fetchOffer(ctx, slices.Concat(b.failed.nodes, excluded))
@@ -169,17 +169,29 @@ func (b *blockWriter) chooseReplacement(excluded []*dfs.DataNodeInfo, mayBeRequi
 		return offer{}, false, err
 	}
 	isRequired = mayBeRequired && b.requiresMoreNodesThan(len(b.nodes))
-	if isRequired && !o.isHealthy() && b.settings.takesBackDatanodes() {
+
+	// A DataNode that has failed before gets another chance if the write would otherwise fail, or
+	// wait for a silent DataNode. That one is the latest failure; see removeFailedDatanode.
+	candidates := 0
+	wouldWait := mayBeRequired && len(b.nodes) == 1 && b.delay > 0
+	switch {
+	case isRequired:
+		candidates = len(b.failed.nodes)
+	case wouldWait:
+		candidates = len(b.failed.nodes) - 1
+	}
+	if !o.isHealthy() && b.settings.takesBackDatanodes() {
 		// The earliest failure goes first. The NameNode would offer the same DataNode every time,
 		// and one with a full disk responds to probes.
-		for i := range b.failed.nodes {
+		for i := range candidates {
 			if returned, ok := b.findResponsiveNode(ctx, slices.Concat(b.failed.nodes[i+1:], excluded)); ok {
 				o = returned
 				break
 			}
 		}
 	}
-	if o.isHealthy() || isRequired && o.target.Node != nil {
+
+	if o.isHealthy() || (isRequired && o.target.Node != nil) {
 		return o, isRequired, nil
 	}
 	return offer{}, isRequired, b.newShortPipelineError()

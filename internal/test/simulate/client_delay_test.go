@@ -403,3 +403,23 @@ func TestWriterUsesRecoveredDataNodeWithoutSubstitute(t *testing.T) {
 		require.Len(s.t, s.pipeline(), 3)
 	})
 }
+
+// With two replicas, the write could go on with one, so no replacement is required.
+func TestRecoveredDataNodeReplacesSilentOneOfTwo(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 2), func(s *recoveryFixture) {
+		s.createOrAppendFile()
+		s.writeAndFlush(100)
+		recovered := s.pipeline()[0]
+		end := s.failWithENOSPC(faultfs.Write, recovered)
+		s.writeAndFlush(100)
+		end()
+
+		pause := s.newInjection(Fault{})
+		pauseProcess(pause, s.pipeline()[0])
+		defer pause.end()
+		began := time.Now()
+		s.writeAndFlush(100)
+		require.Less(s.t, time.Since(began), 20*time.Second)
+		require.Contains(s.t, s.pipeline(), recovered)
+	})
+}
