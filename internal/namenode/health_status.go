@@ -118,6 +118,10 @@ func (n *NameNode) repairProgress(s *blockmanager.Stats) health.Repair {
 	if start != nil && c.LowRedundancy > 0 {
 		r.Done, r.Seconds = c.Done-start.done, int64(n.now().Sub(start.at).Seconds())
 	}
+
+	if open := n.loadOpenFileCounts(); open != nil {
+		r.Missing += open.unavailable + open.waiting
+	}
 	if s.Nodes.Down > 0 {
 		r.Missing += s.DownRisk.Lost
 		if s.DownRisk.CountRepairable() > 0 {

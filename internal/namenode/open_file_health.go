@@ -69,10 +69,18 @@ func (n *NameNode) surveyOpenFiles() {
 	}
 }
 
+// loadOpenFileCounts returns the result of the last complete survey, or nil if none is current.
+func (n *NameNode) loadOpenFileCounts() *openFileCounts {
+	if n.active.checkAcceptsMutations() != nil {
+		return nil
+	}
+	return n.active.openFiles.result.Load()
+}
+
 // addOpenFileProblems adds the problems that the last complete survey has found.
 func (n *NameNode) addOpenFileProblems(list *health.Problems) {
-	counts := n.active.openFiles.result.Load()
-	if counts == nil || n.active.checkAcceptsMutations() != nil {
+	counts := n.loadOpenFileCounts()
+	if counts == nil {
 		return
 	}
 	list.AddCount(health.BlocksRecoveryWaiting, health.Critical, counts.waiting,

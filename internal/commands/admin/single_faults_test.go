@@ -87,7 +87,8 @@ var singleFaults = []singleFault{
 			o.must(o.flush("/f", 1).Abort())
 			killFirstDataNode(o)
 		},
-		code: health.BlocksAtRisk, status: `1 open file has its last block only on`, fsck: `/f: UNAVAILABLE: 1 block`,
+		code: health.BlocksAtRisk, status: `none possible.*1 open file has its last block only on`,
+		fsck: `/f: UNAVAILABLE: 1 block`,
 		follow: func(o *operator) {
 			o.told("Start or reconnect").startDataNode(0)
 			o.runCommand("fs debug recoverLease -path /f")
@@ -100,7 +101,8 @@ var singleFaults = []singleFault{
 			o.must(o.flush("/f", 1).Abort())
 			killFirstDataNode(o)
 		},
-		code: health.BlocksAtRisk, status: `1 dead.*1 open file has its last block only on`, fsck: `OPENFORWRITE: MISSING`,
+		code: health.BlocksAtRisk, status: `1 dead.*none possible.*1 open file has its last block`,
+		fsck: `OPENFORWRITE: MISSING`,
 		follow: func(o *operator) {
 			o.told("Start or reconnect").startDataNode(0)
 			o.runCommand("fs debug recoverLease -path /f")
