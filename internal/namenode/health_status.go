@@ -114,7 +114,15 @@ func (n *NameNode) countDataNodes(nodes []blockmanager.NodeState) health.DataNod
 func (n *NameNode) repairProgress(s *blockmanager.Stats) health.Repair {
 	start := n.healthLog.repair.Load() // before the counts, which are then at least as recent
 	c := n.blocks.RepairCounts()
-	r := health.Repair{Remaining: c.LowRedundancy, Missing: c.Missing, Running: c.Running, Blocked: c.Blocked.Description()}
+	r := health.Repair{
+		Remaining: c.LowRedundancy,
+		Missing:   c.Missing,
+		Running:   c.Running - c.Stalled,
+		Blocked:   c.Blocked.Description(),
+	}
+	if r.Blocked == "" && c.Stalled > 0 {
+		r.Blocked = "a source DataNode is down"
+	}
 	if start != nil && c.LowRedundancy > 0 {
 		r.Done, r.Seconds = c.Done-start.done, int64(n.now().Sub(start.at).Seconds())
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/wire/control"
@@ -156,6 +157,27 @@ func TestRunningTransferIsUnfinishedRepair(t *testing.T) {
 		require.Equal(t, []health.Code{health.BlocksLowRedundancy}, r.problemCodes())
 		target.sendIncrementalReport(protocol.EventReceived, block)
 		require.Empty(t, r.problemCodes())
+	})
+}
+
+func TestTransferFromDownNodeIsNotInProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestCluster(t, 1)
+		defer r.stop()
+		r.writeFile("/f", 1)
+		r.addDataNode()
+		r.addDataNode()
+		r.advanceTime(10 * time.Second)
+		require.EqualValues(t, 1, r.ClusterStatus(ctx).Repair.Running)
+
+		r.blocks.RecordConnection(r.nodes[0].id.UUID, planner.ShutDown)
+		r.nodes = r.nodes[1:]
+		for _, wait := range []time.Duration{time.Second, time.Minute} { // down, then also stale
+			r.advanceTime(wait)
+			repair := r.ClusterStatus(ctx).Repair
+			require.Zero(t, repair.Running, wait)
+			require.Equal(t, "a source DataNode is down", repair.Blocked, wait)
+		}
 	})
 }
 

@@ -79,6 +79,7 @@ type RepairCounts struct {
 	LowRedundancy int64 // blocks that await repair or are being repaired, excluding missing ones
 	Missing       int64
 	Running       int64 // transfers and reconstructions in progress
+	Stalled       int64 // those of Running that were assigned to a DataNode that is down
 	Done          int64 // those completed since startup
 	// Blocked is why some repairs cannot proceed without an administrator, or planner.NotWaiting.
 	Blocked planner.WaitReason
@@ -112,6 +113,9 @@ func (m *Manager) countRepairs() RepairCounts {
 		if op.restoresRedundancy && !id.IsStriped() &&
 			m.replicas.lookupRecord(id).repairPriority() == planner.PriorityNone {
 			c.LowRedundancy++
+		}
+		if m.cluster.IsDown(&op.node.Node) {
+			c.Stalled++
 		}
 	}
 	switch {
