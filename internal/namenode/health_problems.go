@@ -228,28 +228,36 @@ func addBlockProblems(list *health.Problems, s *blockmanager.Stats, repairs bloc
 		restore)
 
 	repair := "The NameNode repairs them automatically."
+	var replicaAdvice, groupAdvice string
 	switch {
 	case s.Waiting[planner.WaitSuspended] > 0:
 		repair = "Nothing is copied, because " + planner.WaitSuspended.Description() + "."
 	case s.Waiting[planner.WaitNoTarget] > 0:
 		repair = "Start or add DataNodes, or free some space: " + planner.WaitNoTarget.Description() + "."
 		if !mayReturn {
-			repair += " If files ask for more replicas than the cluster has DataNodes, lower their number with fs -setrep."
+			replicaAdvice = " If files ask for more replicas than the cluster has DataNodes, " +
+				"lower their number with fs -setrep."
+			groupAdvice = " If an erasure coding policy needs more DataNodes than are in " +
+				"service, replace its files with copies in a directory with a narrower policy " +
+				"or with replication."
 		}
 	}
-	addLow := func(n int64, singular, plural string) {
-		list.AddCount(health.BlocksLowRedundancy, health.Warning, n, singular, plural, repair)
+
+	addLow := func(n int64, singular, plural, advice string) {
+		list.AddCount(health.BlocksLowRedundancy, health.Warning, n, singular, plural, repair+advice)
 	}
 	last := b.ByPriority[planner.PriorityHighest] - groups.Highest
 	addLow(parity.Degraded, "block has no replica, and is being reconstructed from its parity group",
-		"blocks have no replica, and are being reconstructed from their parity groups")
+		"blocks have no replica, and are being reconstructed from their parity groups", "")
 	addLow(groups.Highest, "block group can't lose another internal block",
-		"block groups can't lose another internal block")
+		"block groups can't lose another internal block", groupAdvice)
 	addLow(groups.Low-groups.Highest, "block group is missing an internal block, or is on too few racks",
-		"block groups are missing an internal block, or are on too few racks")
-	addLow(last-parity.Degraded, "block has one replica left", "blocks have one replica left")
+		"block groups are missing an internal block, or are on too few racks", groupAdvice)
+	addLow(last-parity.Degraded, "block has one replica left", "blocks have one replica left",
+		replicaAdvice)
 	addLow(repairs.LowRedundancy-groups.Low-max(last, parity.Degraded),
-		"block is under-replicated or on too few racks", "blocks are under-replicated or on too few racks")
+		"block is under-replicated or on too few racks",
+		"blocks are under-replicated or on too few racks", replicaAdvice)
 
 	list.AddCount(health.BlocksCorrupt, health.Warning, b.Corrupt,
 		"block has a corrupt replica", "blocks have a corrupt replica",

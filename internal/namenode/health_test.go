@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/planner"
 	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
@@ -142,6 +143,20 @@ func TestBlockedRepairIsLoggedOnce(t *testing.T) {
 		require.InDelta(t, 600, repair.Seconds, 2)
 		require.Contains(t, r.Problems(nil)[0].Remedy, reason)
 	})
+}
+
+func TestSetrepIsAdvisedOnlyForReplicatedBlocks(t *testing.T) {
+	var s blockmanager.Stats
+	s.Stripes.Low = 1
+	s.Waiting[planner.WaitNoTarget] = 2
+
+	var list health.Problems
+	addBlockProblems(&list, &s, blockmanager.RepairCounts{LowRedundancy: 2}, false)
+	require.Len(t, list, 2)
+	require.Contains(t, list[0].Summary, "block group")
+	require.Contains(t, list[0].Remedy, "narrower policy")
+	require.NotContains(t, list[0].Remedy, "-setrep")
+	require.Contains(t, list[1].Remedy, "-setrep")
 }
 
 // A block still lacks redundancy while its transfer runs.
