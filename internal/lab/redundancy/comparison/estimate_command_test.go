@@ -42,6 +42,8 @@ func TestEstimateFitsOneScreenAndDrawsConclusions(t *testing.T) {
 		"--racks 1 --rack-afr 100%":           {"Every scheme is likely to lose data"},
 
 		"--disk-afr 0 --node-afr 0 --rack-afr 0 --outages 0": {"no scheme loses data"},
+
+		"--datanodes 2": {"winner: RAID-5 + 2 replicas", "Use 2 replicas only to save space"},
 	} {
 		out := runEstimate(t, flags)
 		lines := strings.Split(strings.TrimSuffix(out, "\n"), "\n")

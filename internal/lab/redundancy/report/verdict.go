@@ -155,10 +155,31 @@ func FormatRecommendations(c *fleet.Comparison) (all []string) {
 		fleet.ScratchData: "If you can recreate the data, save space with %s.",
 		fleet.OneMachine:  "On a single machine, use %s and keep backups.",
 	}
+
 	for _, a := range c.Recommend() {
-		all = append(all, fmt.Sprintf(formats[a.UseCase], a.Scheme.Title()))
+		format := formats[a.UseCase]
+		if a.UseCase == fleet.BulkData && losesToArrays(c, a.Scheme) {
+			format = "For " + files + ", " + result.RAIDReplicas.Title() +
+				" has the lower risk at the assumed failure rates. Use %s only to save space."
+		}
+		all = append(all, fmt.Sprintf(format, a.Scheme.Title()))
 	}
 	return all
+}
+
+// losesToArrays reports whether the verdict weighs s against two replicas on arrays, and names the
+// arrays as the only winner, at least by risk.
+func losesToArrays(c *fleet.Comparison, s result.Scheme) bool {
+	arrays := c.LookUp(result.RAIDReplicas)
+	if arrays == nil || chooseVerdict(c) != ratiosIntroduction {
+		return false
+	}
+	if rival := c.FindBestSoftware(arrays.Overhead); rival == nil || rival.Scheme != s {
+		return false
+	}
+
+	x := c.CompareLoss(arrays.Scheme, s)
+	return x.Risk.Order == fleet.Lower && x.Loss.Order != fleet.Higher
 }
 
 // nameDecidingAssumptions lists the assumptions on which the order of either measure depends.
