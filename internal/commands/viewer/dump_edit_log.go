@@ -99,7 +99,8 @@ func (d *fileDumper) dumpEditBatch(recs *editlog.Records) error {
 			v.addField("TxID", tx)
 			inner := newPrintableValue(reflect.ValueOf(o))
 			for i, name := range inner.names {
-				if isText && (name == "Call" || name == "Auth") {
+				isBookkeeping := name == "Call" || name == "Auth" || name == "DstAuth"
+				if isText && isBookkeeping {
 					continue // these long numbers would hide what the edit does
 				}
 				v.names = append(v.names, name)

@@ -120,13 +120,15 @@ func TestTextOutputLeavesBookkeepingToJSON(t *testing.T) {
 	edit.Call.Client[0] = 1
 	var batch editlog.Batch
 	batch.Reset(1)
-	require.NoError(t, errors.Join(batch.Add(op.Encode(nil, edit)), w.Append(&batch), w.Close()))
+	require.NoError(t, batch.Add(op.Encode(nil, edit)))
+	require.NoError(t, batch.Add(op.Encode(nil, &op.Rename{DstName: "y", DstAuth: 8})))
+	require.NoError(t, errors.Join(w.Append(&batch), w.Close()))
 
 	segment := filepath.Join(dir, editlog.InProgressSegmentName(1))
 	_, asText, _ := runViewerCommand(t, RunEditsViewer, "-i", segment)
 	_, asJSON, _ := runViewerCommand(t, RunEditsViewer, "-i", segment, "-p", "json")
 	require.Contains(t, asText, `Mkdirs TxID=1 Names=["x"]`)
-	for _, word := range []string{"batch", "Offset", "AfterSync", "Call", "Auth"} {
+	for _, word := range []string{"batch", "Offset", "AfterSync", "Call", "Auth", "DstAuth"} {
 		require.NotContains(t, asText, word)
 		require.Contains(t, asJSON, word)
 	}
