@@ -3,6 +3,7 @@ package console
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"net/http"
@@ -104,6 +105,16 @@ func TestViewsServeEscapedJSON(t *testing.T) {
 	require.Equal(t, 400, ask("GET", "/console/v1/log").Code)
 	require.Equal(t, 405, ask("POST", "/console/v1/log").Code)
 	require.Equal(t, 404, ask("GET", "/console/v1/other").Code)
+}
+
+func TestBadgeAndStatusShareThresholdForDyingDisks(t *testing.T) {
+	disk := dfs.ArrayMember{State: "active"}
+	for !disk.IsFailing() {
+		disk.BadUnits++
+	}
+
+	script := string(readStaticFiles()["datanodes.js"])
+	require.Contains(t, script, fmt.Sprintf("const failingDiskBadUnits = %d;", disk.BadUnits))
 }
 
 func TestProblemsAreFormattedAndSorted(t *testing.T) {

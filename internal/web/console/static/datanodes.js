@@ -114,18 +114,29 @@ export function renderArray(a, d, route) {
       h('progress', { max: Math.max(1, r.TotalBytes), value: r.Bytes, 'aria-label': `Rebuild of ${a.ID}` })),
     sortableTable(route, `Disks of ${a.ID}`, [
       { id: 'member', label: 'Disk', cell: (m) => safeName(m.Dir) },
-      { id: 'mstate', label: 'State', cell: (m) => statusBadge({ active: 'ok', rebuilding: 'warn' }[m.State] ?? 'bad', m.State) },
+      { id: 'mstate', label: 'State', cell: (m) => statusBadge(...describeDisk(m)) },
       { id: 'badunits', label: 'Bad stripe units', cell: (m) => formatCount(m.BadUnits ?? 0) },
       { id: 'why', label: 'Error', cell: (m) => (m.Err ? safeName(m.Err) : '–') },
     ], a.Members ?? []),
     h('div', { class: 'columns' }, definitionList(['Files', formatCount(a.Files)], ['Spares', safeName((a.Spares ?? []).join(', ') || 'none')], ['Stripe units repaired', formatCount(a.Repaired)], ['Unrecoverable stripes', formatCount(a.CorruptStripes), a.CorruptStripes && 'bad'])));
 }
 
+// These mirror dfs.ArrayMember.IsFailing.
+const failingDiskBadUnits = 10;
+const isFailing = (disk) => disk.State === 'active' && disk.BadUnits >= failingDiskBadUnits;
+
+/** Returns the level and the word for the state of an array's disk. */
+function describeDisk(disk) {
+  if (isFailing(disk)) return ['warn', 'may be dying'];
+  return [{ active: 'ok', rebuilding: 'warn' }[disk.State] ?? 'bad', disk.State];
+}
+
 /** Returns the level and the word for a volume's state. The array is undefined for a plain volume. */
 export function describeVolume(failed, array) {
   if (failed || array?.Lost) return ['bad', 'failed'];
   if (array?.Degraded) return array.Rebuild.Dir && !array.Rebuild.Err ? ['warn', 'rebuilding'] : ['bad', 'degraded'];
-  return array?.CorruptStripes ? ['warn', 'corrupt stripes'] : ['ok', 'healthy'];
+  if (array?.CorruptStripes) return ['warn', 'corrupt stripes'];
+  return array?.Members?.some(isFailing) ? ['warn', 'disk may be dying'] : ['ok', 'healthy'];
 }
 
 export const findArray = (arrays, storage) => arrays?.find((a) => a.Storage === storage);
