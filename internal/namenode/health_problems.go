@@ -46,7 +46,11 @@ func (n *NameNode) listProblems(s *blockmanager.Stats, nodes []blockmanager.Node
 		list = append(list, group...)
 	}
 	if reason := n.SafeModeText(); reason != "" {
-		list.Add(health.NameNodeSafeMode, health.Warning, "safe mode is on: the namespace is read-only", reason)
+		summary := "safe mode is on: the namespace is read-only"
+		if n.HasOtherLeader() {
+			summary = "safe mode is on, which blocks writes only if this NameNode becomes active"
+		}
+		list.Add(health.NameNodeSafeMode, health.Warning, summary, reason)
 	}
 	if s.Nodes.Live > 0 {
 		n.addPlacementProblem(&list)

@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/minicluster"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/blockmanager"
+	"redoubt/internal/protocol"
 	"redoubt/internal/protocol/health"
 	"redoubt/internal/site"
 	"redoubt/internal/version"
@@ -118,6 +119,23 @@ func TestStatusOfRaftGroup(t *testing.T) {
 	c.NameNodeHandle(0).Kill()
 	s := awaitStates(health.StateActive, health.StateStandby, health.StateUnreachable)
 	require.Contains(t, strings.Join(s.Problems.Summaries(), "\n"), "NameNode nn1 is unreachable")
+}
+
+func TestSafeModeOfStandbyIsNotCalledReadOnly(t *testing.T) {
+	t.Parallel()
+	c := minicluster.Start(t, minicluster.Config{NameNodes: 3, Datanodes: -1, HTTPPort: -1})
+	conf := writeClusterConf(t, c)
+	superuser := &protocol.Caller{User: c.User()}
+	for i := range 3 {
+		_, err := c.NameNodeAt(i).SetSafeMode(t.Context(), superuser, dfs.SafeModeEnter)
+		require.NoError(t, err)
+	}
+
+	require.EventuallyWithT(t, func(collect *assert.CollectT) {
+		out, _ := runStatus(t, c, conf, "--json")
+		require.Equal(collect, 1, strings.Count(out, "the namespace is read-only"), out)
+		require.Equal(collect, 2, strings.Count(out, "only if this NameNode becomes active"), out)
+	}, time.Minute, 10*time.Millisecond)
 }
 
 func TestMergeStatuses(t *testing.T) {
