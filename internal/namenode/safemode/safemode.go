@@ -303,9 +303,17 @@ func (m *Mode) StatusMessage(now time.Time) string {
 	if !m.startup {
 		return "Safe mode is off."
 	}
+
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d of %d blocks are reported, %d are needed (threshold %.4f). ",
-		m.lastCounts.Safe, m.lastCounts.Total, m.requiredReportedBlockCount(), m.cfg.Threshold)
+	switch c := &m.lastCounts; {
+	case c.Total > 0 || m.reached.IsZero():
+		fmt.Fprintf(&b, "%d of %d blocks are reported, %d are needed (threshold %.4f). ",
+			c.Safe, c.Total, m.requiredReportedBlockCount(), m.cfg.Threshold)
+	case c.IsBehind:
+		b.WriteString("Safe mode lets the NameNode catch up with the edit log. ")
+	default:
+		b.WriteString("Safe mode gives the DataNodes time to report. ")
+	}
 	if m.cfg.MinDatanodes > 0 {
 		fmt.Fprintf(&b, "%d DataNodes are live, %d are needed. ", m.lastCounts.Live, m.cfg.MinDatanodes)
 	}

@@ -54,6 +54,19 @@ func TestEmptyNamespaceLeavesSafeModeImmediately(t *testing.T) {
 	require.False(t, s.IsOn())
 }
 
+func TestEmptyNamespaceSaysWhatItWaitsFor(t *testing.T) {
+	now := time.Unix(1, 0)
+	for want, counts := range map[string]Counts{
+		"catch up with the edit log": {IsBehind: true},
+		"DataNodes time to report":   {Expected: 3},
+	} {
+		s := New(Config{}.WithDefaults(time.Second, time.Minute), true)
+		require.False(t, s.LeaveIfThresholdsMet(counts, now))
+		require.Contains(t, s.StatusMessage(now), want+". It ends automatically in ")
+		require.NotContains(t, s.StatusMessage(now), "0 of 0")
+	}
+}
+
 func TestManualSafeModeOutlastsStartup(t *testing.T) {
 	s := New(Config{Threshold: 1, Extension: -1}, false)
 	s.Enter()
