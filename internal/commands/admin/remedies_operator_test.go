@@ -188,7 +188,8 @@ func (o *operator) eventually(f func(t *assert.CollectT)) {
 // runCommand runs a command line of fs, and returns its output and exit code.
 func (o *operator) runCommand(line string) (string, int) {
 	commands := map[string]func(context.Context, *cli.Env, []string) int{
-		"debug": Debug, "dfsadmin": DFSAdmin, "fsck": Fsck, "haadmin": HAAdmin, "status": Status, "storagepolicies": StoragePolicies,
+		"debug": Debug, "dfsadmin": DFSAdmin, "ec": EC, "fsck": Fsck, "haadmin": HAAdmin,
+		"status": Status, "storagepolicies": StoragePolicies,
 	}
 	var out bytes.Buffer
 	env := &cli.Env{Stdout: &out, Stderr: &out, User: o.User(), Sources: site.Sources{Dirs: []string{o.conf}}}

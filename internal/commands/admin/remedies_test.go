@@ -172,6 +172,22 @@ var blockRemedies = []remedyCase{
 		},
 	},
 	{
+		code: health.BlocksLowRedundancy, name: "wide policy", text: "narrower policy", slow: true,
+		cluster: remedyCluster{Config: withDataNodes(3)},
+		cause: func(o *operator) {
+			o.mustRun("fs ec -enablePolicy -policy XOR-2-1-1024k")
+			o.must(o.Client().SetECPolicy(o.t.Context(), "/", "XOR-2-1-1024k"))
+			o.put("/f", 2<<20, 1)
+			o.must(o.WaitForRedundancy(o.t.Context()))
+			decommissionFirstDataNode(o)
+		},
+		follow: func(o *operator) {
+			require.NotContains(o.t, o.remedy, "-setrep")
+			o.must(o.Client().SetECPolicy(o.t.Context(), "/", "replication"))
+			o.put("/f", 2<<20, 2)
+		},
+	},
+	{
 		code: health.BlocksLowRedundancy, name: "broken parity group", text: "Start or add DataNodes", slow: true,
 		cluster: remedyCluster{Config: minicluster.Config{Datanodes: 3, Replication: 2, Policy: "RAID5-2"}, dead: 2 * time.Second},
 		cause: func(o *operator) {
