@@ -194,6 +194,28 @@ func (m *Mem) SyncAll() {
 	m.pending = nil
 }
 
+// ReclaimRemovedFiles makes the removals of files durable and frees their memory, as a real file
+// system does before it reuses their space. It syncs nothing else. Without it, removed files are
+// kept for CrashClone, so the capacity does not limit the memory in use.
+func (m *Mem) ReclaimRemovedFiles() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	removed := map[*memInode]bool{}
+	for _, e := range m.pending {
+		if e.kind == effectRemove && !e.node.dir && e.node.links == 0 {
+			removed[e.node] = true
+		}
+	}
+
+	m.pending = slices.DeleteFunc(m.pending, func(e *unsyncedChange) bool {
+		// After an unsynced rename, the durable name is not the one that was removed.
+		if removed[e.node] && !e.isDataChange() && e.dir.durable[e.name] == e.node {
+			delete(e.dir.durable, e.name)
+		}
+		return removed[e.node]
+	})
+}
+
 // Fate is what happens to one unsynced change in a power failure.
 type Fate uint8
 

@@ -80,7 +80,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 func (f *memFile) applyUnsyncedWriteLocked(p []byte, off int64) {
 	before := f.n.live.size
 	f.n.live.writeAt(p, off)
-	f.m.used += f.n.live.size - before
+	f.countGrowthLocked(f.n.live.size - before)
 	f.n.mod = int64(f.m.steps)
 	var data []byte
 	if isAllZeroBytes(p) {
@@ -89,6 +89,13 @@ func (f *memFile) applyUnsyncedWriteLocked(p []byte, off int64) {
 		data = bytes.Clone(p)
 	}
 	f.m.recordUnsyncedChangeLocked(&unsyncedChange{kind: effectWrite, node: f.n, off: off, data: data})
+}
+
+// countGrowthLocked adds to the used space, unless the file was removed and no longer counts.
+func (f *memFile) countGrowthLocked(delta int64) {
+	if f.n.links > 0 {
+		f.m.used += delta
+	}
 }
 
 func (f *memFile) Truncate(size int64) error {
@@ -104,7 +111,7 @@ func (f *memFile) Truncate(size int64) error {
 	if err != nil {
 		return newPathError("truncate", f.name, err)
 	}
-	f.m.used += size - f.n.live.size
+	f.countGrowthLocked(size - f.n.live.size)
 	f.n.live.truncate(size)
 	f.n.mod = int64(f.m.steps)
 	f.m.recordUnsyncedChangeLocked(&unsyncedChange{kind: effectTruncate, node: f.n, off: size})

@@ -435,3 +435,23 @@ func BenchmarkMemAppendSync(b *testing.B) {
 		}
 	}
 }
+
+func TestReclaimRemovedFiles(t *testing.T) {
+	m := NewMem()
+	f, err := m.Create("/old")
+	require.NoError(t, err)
+	require.NoError(t, m.SyncDir("/"))
+	require.NoError(t, m.Rename("/old", "/new"))
+	require.NoError(t, m.Remove("/new"))
+	_, err = f.WriteAt([]byte("after the removal"), 0)
+	require.NoError(t, err)
+	_, err = m.Create("/unsynced")
+	require.NoError(t, err)
+
+	m.ReclaimRemovedFiles()
+	require.Zero(t, m.used)
+	require.Len(t, m.pending, 1)
+	entries, err := m.CrashClone(Choice{}).ReadDir("/")
+	require.NoError(t, err)
+	require.Empty(t, entries)
+}
