@@ -19,7 +19,8 @@
 //	cluster.DataNode(0).Kill()                       // or Stop, Pause, Resume, Start, Restart
 //	cluster.DataNode(1).Disk(0).Unplug()             // every access fails, until Plug
 //	cluster.DataNode(2).Link().Disconnect()          // until Reconnect; SetLimits makes it slow
-//	cluster.CorruptReplicas(ctx, "/data/part-0", 0)  // flips a byte in the file's first block
+//	cluster.CorruptReplicas(ctx, "/data/part-0", 0)  // changes a byte in the file's first block
+//	cluster.CutPower()                               // loses unsynced data; undo with StartAll
 //	cluster.WaitForRedundancy(ctx)                   // waits until all blocks are repaired
 //
 // Nodes and disks are emulated, so this works on every system and without privileges.
@@ -57,6 +58,10 @@ type Config struct {
 	// fields from NameNodes to Array, and KMS, default to what the directory has. If Dir is empty,
 	// the cluster uses a temporary directory that is never synced and that Close removes.
 	Dir string
+	// InMemory keeps the nodes' disks in memory, which CutPower requires. Each disk holds 1 GiB,
+	// unless Capacity sets another size for those of the DataNodes. An open file reserves a whole
+	// block of that space. InMemory cannot be combined with Dir or with short-circuit reads.
+	InMemory bool
 	// Bind is the host or address that the nodes listen on (default 127.0.0.1). Advertise is the
 	// address given to clients (default Bind, or this machine's address if Bind is 0.0.0.0).
 	Bind, Advertise string
@@ -70,7 +75,7 @@ type Config struct {
 	DataNodes int // number of DataNodes; default 4, negative means none
 	Racks     int // number of racks, assigned round-robin; 0 means /default-rack
 	// StorageTypes has one entry per disk of each DataNode; nil means one disk. Capacity is the
-	// number of bytes that each disk may use; 0 means unlimited.
+	// number of bytes that each disk may use; 0 means all of it.
 	StorageTypes []dfs.StorageType
 	Capacity     int64
 	Array        bool   // each DataNode's disks (three or more) form a RAID-5 array
@@ -92,7 +97,7 @@ type Config struct {
 func (c Config) toInternalConfig() minicluster.Config {
 	inner := minicluster.Config{Dir: c.Dir, Bind: c.Bind, Advertise: c.Advertise, RPCPort: c.RPCPort, HTTPPort: c.HTTPPort, DataPort: c.DataPort,
 		NameNodes: c.NameNodes, Datanodes: c.DataNodes, Racks: c.Racks, StorageTypes: c.StorageTypes, Capacity: c.Capacity, Array: c.Array,
-		Replication: c.Replication, Policy: c.Policy, Secure: c.Secure, KMS: c.KMS, DeadAfter: c.DeadAfter, Log: c.Log}
+		Replication: c.Replication, Policy: c.Policy, Secure: c.Secure, KMS: c.KMS, DeadAfter: c.DeadAfter, Log: c.Log, InMemory: c.InMemory}
 	for key, value := range c.Settings {
 		inner.Settings = append(inner.Settings, key+"="+value)
 	}
@@ -183,8 +188,17 @@ func (c *Cluster) Leader() int { return c.in.Leader() }
 // in safe mode or with too few DataNodes, it returns the reason.
 func (c *Cluster) WaitForRedundancy(ctx context.Context) error { return c.in.WaitForRedundancy(ctx) }
 
-// CorruptReplicas silently flips a byte in the middle of a file's block (indexed from 0) on the
-// given DataNodes. If none are given, it corrupts every replica, and the block is lost.
+// CutPower is like Node.CutPower for all nodes at the same instant.
+func (c *Cluster) CutPower() error { return c.in.CutPower() }
+
+// StartAll starts every node that is not running, and waits until those nodes are serving. If one
+// cannot serve, StartAll returns the reason and leaves the others running.
+func (c *Cluster) StartAll(ctx context.Context) error { return c.in.StartAll(ctx) }
+
+// CorruptReplicas silently changes a byte in the middle of a file's block (indexed from 0) on the
+// given DataNodes. If none are given, it corrupts every replica, or every internal block of an
+// erasure-coded group. The block is then lost, unless the policy "RAID5" can restore it. With
+// Config.Array, CorruptReplicas returns an error.
 func (c *Cluster) CorruptReplicas(ctx context.Context, path string, blockIndex int, datanodes ...int) error {
 	return c.in.CorruptBlock(ctx, path, blockIndex, datanodes...)
 }

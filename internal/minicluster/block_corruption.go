@@ -2,17 +2,24 @@ package minicluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
+
+	"redoubt/dfs"
+	"redoubt/vfs"
 )
 
-// CorruptBlock flips a byte on disk in the given zero-based block of a file, on the given
-// DataNodes. If none are given, it corrupts every replica, so that the block is lost.
+// CorruptBlock changes a byte on disk in the given zero-based block of a file, on the given
+// DataNodes. If none are given, it corrupts every replica, or every internal block of a group.
 func (c *Cluster) CorruptBlock(ctx context.Context, path string, blockIndex int, datanodes ...int) error {
+	if c.cfg.Array {
+		return errors.New("minicluster: cannot corrupt a replica on a RAID-5 array: unplug its disks instead")
+	}
 	n, err := c.waitForQuorum(ctx)
 	if err != nil {
 		return err
@@ -31,11 +38,11 @@ func (c *Cluster) CorruptBlock(ctx context.Context, path string, blockIndex int,
 			continue
 		}
 		for _, dir := range c.dataNodes[i].dirs {
-			corrupted, err := corruptBlockFile(dir, "blk_"+strconv.FormatInt(int64(b.Block.ID), 10))
+			found, err := corruptBlockFiles(c.dataNodes[i].directFS(), dir, b.Block.ID)
 			if err != nil {
 				return fmt.Errorf("minicluster: %w", err)
 			}
-			if corrupted {
+			if found {
 				done++
 			}
 		}
@@ -46,33 +53,53 @@ func (c *Cluster) CorruptBlock(ctx context.Context, path string, blockIndex int,
 	return ctx.Err()
 }
 
-// corruptBlockFile searches dir recursively for a nonempty file with the given name and flips its
-// middle byte. It reports whether it found one.
-func corruptBlockFile(dir, name string) (done bool, err error) {
-	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if os.IsNotExist(err) || err == nil && d.Name() != name {
-			return nil // skip other files and files deleted concurrently
+// corruptBlockFiles corrupts the nonempty data files of a block or block group below dir. It reports
+// whether it found any, and skips what is deleted concurrently.
+func corruptBlockFiles(disk vfs.FS, dir string, id dfs.BlockID) (found bool, err error) {
+	entries, err := disk.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+
+	for _, e := range entries {
+		name := filepath.Join(dir, e.Name)
+		var corrupted bool
+		switch {
+		case e.Dir:
+			corrupted, err = corruptBlockFiles(disk, name, id)
+		case e.Size > 0 && isDataFileOf(e.Name, id):
+			err = corruptByte(disk, name, e.Size/2)
+			corrupted = err == nil
 		}
-		if err != nil {
-			return err
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return false, err
 		}
-		f, err := os.OpenFile(path, os.O_RDWR, 0)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		st, err := f.Stat()
-		if err != nil || st.Size() == 0 {
-			return err
-		}
-		b := make([]byte, 1)
-		if _, err := f.ReadAt(b, st.Size()/2); err != nil {
-			return err
-		}
-		b[0] ^= 0xff
-		_, err = f.WriteAt(b, st.Size()/2)
-		done = err == nil
+		found = found || corrupted
+	}
+	return found, nil
+}
+
+func isDataFileOf(name string, id dfs.BlockID) bool {
+	digits, isBlock := strings.CutPrefix(name, "blk_")
+	number, err := strconv.ParseInt(digits, 10, 64)
+	return isBlock && err == nil && dfs.BlockID(number).Group() == id
+}
+
+// corruptByte durably changes the byte at offset.
+func corruptByte(disk vfs.FS, name string, offset int64) error {
+	f, err := disk.OpenWrite(name)
+	if err != nil {
 		return err
-	})
-	return done, err
+	}
+	defer f.Close()
+
+	b := make([]byte, 1)
+	if _, err := f.ReadAt(b, offset); err != nil {
+		return err
+	}
+	b[0]++ // if it were inverted, a second call would repair it
+	if _, err := f.WriteAt(b, offset); err != nil {
+		return err
+	}
+	return f.Sync()
 }

@@ -44,6 +44,9 @@ type Config struct {
 	// describe nodes and disks then default to what the directory has. If Dir is empty, the cluster
 	// uses a temporary directory that is never synced and that Close removes.
 	Dir string
+	// InMemory keeps the nodes' disks in memory, which CutPower requires. Dir must be empty. Each
+	// disk holds 1 GiB, unless Capacity sets another size for those of the DataNodes.
+	InMemory bool
 	// Bind is the host that the nodes listen on, by default 127.0.0.1. Advertise is the host that
 	// clients connect to. It defaults to Bind, or to this machine's address if Bind is 0.0.0.0.
 	Bind, Advertise string
@@ -112,7 +115,8 @@ func (c *Config) Validate() error {
 	need(c.DataPort >= 0 && c.DataPort+2*c.Datanodes <= 1<<16, "data port %d does not leave two ports for each DataNode below 65536", c.DataPort)
 	need(c.Capacity >= 0, "a capacity of %d bytes", c.Capacity)
 	need(!c.Array || len(c.StorageTypes) >= array.MinMembers, "an array of %d disks: want at least %d", len(c.StorageTypes), array.MinMembers)
-	need(!c.Array || c.Capacity == 0, "an array uses its whole disks: a capacity cannot be set")
+	need(!c.Array || c.Capacity == 0 || c.InMemory, "an array uses its whole disks: a capacity cannot be set")
+	need(!c.InMemory || c.Dir == "", "InMemory and Dir are mutually exclusive")
 	need(c.Racks >= 0 && c.Racks <= 1000, "%d racks: want 0 to 1000", c.Racks)
 	need(c.Replication >= 0 && c.Replication <= dfs.MaxReplication, "replication %d is not between 1 and %d", c.Replication, dfs.MaxReplication)
 	return errors.Join(errs...)
@@ -255,7 +259,7 @@ func (c *Cluster) newDataNode(i int) *Node {
 	for k := 2; k <= len(c.cfg.StorageTypes); k++ {
 		dirs = append(dirs, dirs[0]+"-"+strconv.Itoa(k))
 	}
-	n := c.newNode("DataNode "+strconv.Itoa(i+1), dirs...)
+	n := c.newNode("DataNode "+strconv.Itoa(i+1), c.cfg.Capacity, dirs...)
 	n.launch = func(ctx context.Context) (server, error) { return c.startDataNode(ctx, i, n) }
 	n.ready = func(ctx context.Context) error { return c.waitForDataNode(ctx, i) }
 	return n
@@ -280,7 +284,7 @@ func (c *Cluster) dataNodeConfig(i int, n *Node) dataserver.Config {
 		Listen:   n.link.Listen,
 		DataNode: datanode.Config{
 			FS:                     c.nodeFS(n),
-			Dial:                   n.link.Dial,
+			Dial:                   n.currentProcess().dial,
 			NameNodes:              c.RPCAddrs(),
 			Log:                    n.newLogger(c.log).With("datanode", i+1),
 			FailedVolumesTolerated: -1,

@@ -30,9 +30,5 @@ func (h mutingHandler) WithGroup(name string) slog.Handler {
 
 // newLogger returns a logger for a node that is about to start. Killing the node mutes it.
 func (n *Node) newLogger(base *slog.Logger) *slog.Logger {
-	muted := new(atomic.Bool)
-	n.mu.Lock()
-	n.logMuted = muted
-	n.mu.Unlock()
-	return slog.New(mutingHandler{base.Handler(), muted})
+	return slog.New(mutingHandler{base.Handler(), &n.currentProcess().killed})
 }

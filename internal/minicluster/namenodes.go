@@ -53,7 +53,7 @@ func (c *Cluster) initNameNodes() error {
 	c.failed = make(chan error, 1)
 	for i := range max(1, c.cfg.NameNodes) {
 		id := "nn" + strconv.Itoa(i+1)
-		m := &nameNode{Node: c.newNode("NameNode "+id, c.nameDir(i)), id: id, rpcPort: "0"}
+		m := &nameNode{Node: c.newNode("NameNode "+id, 0, c.nameDir(i)), id: id, rpcPort: "0"}
 		if c.cfg.HTTPPort >= 0 {
 			m.httpPort = "0"
 		}
@@ -179,7 +179,7 @@ func (n *nameNode) chooseHTTPSPort(policy node.Policy) string {
 
 func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 	m := c.nameNodes[index]
-	log := m.newLogger(c.log)
+	log, dial := m.newLogger(c.log), m.currentProcess().dial
 	if len(c.nameNodes) > 1 {
 		log = log.With("namenode", m.id)
 	}
@@ -191,7 +191,7 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 		Hosts:    []string{c.addrs.advertised},
 		Profiles: c.cfg.Profiles,
 		Listen:   m.link.Listen,
-		Dial:     m.link.Dial,
+		Dial:     dial,
 		NameNode: namenode.Config{
 			FS: c.nodeFS(m.Node), NameDirs: []string{c.nameDir(index)}, Superuser: c.user, Log: log, Audit: c.cfg.Audit, Topology: c.resolveRack,
 			Files:  namenode.FileConfig{Defaults: dfs.ServerDefaults{Replication: uint16(c.cfg.Replication), KeyProvider: c.keys.uri}},
@@ -214,7 +214,7 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 			peers[o.id] = o.raftAddr
 		}
 		cfg.Peers = c.listNameNodeAddresses
-		cfg.NameNode.Group = &ha.Options{Name: m.id, Addr: m.raftAddr, Peers: peers, Logger: log, Net: ha.Network{Listen: m.link.Listen, Dial: m.link.Dial}}
+		cfg.NameNode.Group = &ha.Options{Name: m.id, Addr: m.raftAddr, Peers: peers, Logger: log, Net: ha.Network{Listen: m.link.Listen, Dial: dial}}
 	}
 	if c.cfg.DeadAfter > 0 {
 		timeout := c.cfg.DeadAfter
@@ -226,6 +226,10 @@ func (c *Cluster) nameNodeConfig(index int) (nameserver.Config, error) {
 		if err := nnconfig.ApplySettings(c.cfg.conf, &cfg); err != nil {
 			return cfg, err
 		}
+	}
+	if c.cfg.InMemory && cfg.NameNode.LogDir == "" {
+		// Nobody could read the reports of dfsadmin -metasave in the name directory.
+		cfg.NameNode.LogDir = filepath.Join(c.cfg.Dir, "metasave", m.id)
 	}
 	cfg.External = m.external // the settings describe only the first NameNode
 	if c.cfg.NameNode != nil {
@@ -284,7 +288,7 @@ func (c *Cluster) formatOrBootstrap(ctx context.Context, i int, cfg *namenode.Co
 // then join the others rather than format a second cluster.
 func (c *Cluster) isFirstNameNodeWiped() bool {
 	formatted := func(m *nameNode) bool {
-		_, err := journal.ReadClusterInfo(c.nodeFS(m.Node), m.dirs)
+		_, err := journal.ReadClusterInfo(m.directFS(), m.dirs)
 		return !errors.Is(err, iofs.ErrNotExist)
 	}
 	return slices.ContainsFunc(c.nameNodes[1:], formatted) && !formatted(c.nameNodes[0])

@@ -1,6 +1,7 @@
 package minicluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,10 +17,12 @@ import (
 // Node is a NameNode or DataNode of a cluster, with methods for injecting faults. The same Node
 // remains valid across restarts. It is safe for concurrent use.
 type Node struct {
-	name  string
-	link  *slownet.Node
-	dirs  []string // one directory per disk
-	disks map[string]*slowfs.Disk
+	name       string
+	link       *slownet.Node
+	dirs       []string // one directory per disk
+	disks      map[string]*slowfs.Disk
+	host       vfs.FS // the real file system
+	isInMemory bool
 
 	launch func(ctx context.Context) (server, error)
 	ready  func(ctx context.Context) error
@@ -28,11 +31,11 @@ type Node struct {
 	stopTimeout time.Duration
 	isLaunching atomic.Bool
 
-	mu     sync.Mutex
-	server server // nil while the node is stopped
-	// logMuted, once set, discards the log output of the most recently started server.
-	logMuted *atomic.Bool
-	closed   chan struct{} // closed when the previous server has shut down; nil if there was none
+	mu      sync.Mutex
+	server  server              // nil while the node is stopped
+	process *process            // of the most recently started server
+	memory  map[string]*vfs.Mem // the disks in memory, by directory; replaced, never modified
+	closed  chan struct{}       // closed when the previous server has shut down; nil if there was none
 }
 
 // server is the lifecycle interface shared by NameNode and DataNode servers.
@@ -42,22 +45,41 @@ type server interface {
 	Err() error
 }
 
-// newNode returns a node that has not been started.
-func (c *Cluster) newNode(name string, dirs ...string) *Node {
+// newNode returns a node that has not been started. capacity is the size in bytes of each disk in
+// memory, or 0 for the default.
+func (c *Cluster) newNode(name string, capacity int64, dirs ...string) *Node {
 	n := &Node{name: name, link: c.net.AddNode(name, 0, 0), dirs: dirs, disks: map[string]*slowfs.Disk{}}
 	n.stopTimeout = c.cfg.limits.stall
 	for _, dir := range dirs {
 		n.disks[dir] = slowfs.NewDisk(0, 0)
 	}
+
+	n.host, n.isInMemory = vfs.OS(), c.cfg.InMemory
+	if c.temporary {
+		n.host = vfs.NoSync()
+	}
+	if n.isInMemory {
+		n.memory = newMemoryDisks(dirs, cmp.Or(capacity, defaultMemoryCapacity))
+	}
+	n.process = newProcess(n.link, n.host, n.memory)
 	return n
 }
 
-// nodeFS returns the file system for n, with fault injection for each of its disks.
-func (c *Cluster) nodeFS(n *Node) vfs.FS {
-	if c.temporary {
-		return slowfs.New(vfs.NoSync(), n.disks)
-	}
-	return slowfs.New(vfs.OS(), n.disks)
+// currentProcess returns the process of the server that is starting, or that started last.
+func (n *Node) currentProcess() *process {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.process
+}
+
+// nodeFS returns the file system for n's server, with fault injection for each of its disks.
+func (c *Cluster) nodeFS(n *Node) vfs.FS { return slowfs.New(n.currentProcess().fs, n.disks) }
+
+// directFS returns the contents of the node's disks, even if it is killed or they are unplugged.
+func (n *Node) directFS() vfs.FS {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return newProcess(n.link, n.host, n.memory).fs
 }
 
 // startAsync starts the node without waiting until it is ready.
@@ -75,19 +97,29 @@ func (n *Node) startAsync(ctx context.Context) error {
 	if err := n.waitUntilClosed(ctx); err != nil {
 		return err
 	}
+
+	n.mu.Lock()
+	p := newProcess(n.link, n.host, n.memory)
+	n.process = p
 	n.link.Reconnect()
+	n.mu.Unlock()
+
 	s, err := n.launch(ctx)
 	if err != nil {
 		return fmt.Errorf("minicluster: %s: %w", n.name, err)
 	}
+
 	n.mu.Lock()
+	defer n.mu.Unlock()
 	n.server = s
-	killed := n.logMuted
-	n.mu.Unlock()
+	if p.killed.Load() { // by another goroutine, during the launch
+		n.beginCloseLocked()
+		return fmt.Errorf("minicluster: %s: %w", n.name, errKilled)
+	}
 	if n.onFailure != nil {
 		go func() { // this goroutine exits when the server does
 			<-s.Done()
-			if err := s.Err(); err != nil && !killed.Load() {
+			if err := s.Err(); err != nil && !p.killed.Load() {
 				n.onFailure(err)
 			}
 		}()
@@ -112,7 +144,10 @@ func (n *Node) runningServer() server {
 }
 
 // isReachable reports whether the node is running, connected and not paused.
-func (n *Node) isReachable() bool {
+func (n *Node) isReachable() bool { return n.IsRunning() && n.link.IsReachable() }
+
+// IsRunning reports whether the node has started, and has neither been stopped nor exited by itself.
+func (n *Node) IsRunning() bool {
 	s := n.runningServer()
 	if s == nil {
 		return false
@@ -121,16 +156,14 @@ func (n *Node) isReachable() bool {
 	case <-s.Done():
 		return false
 	default:
-		return n.link.IsReachable()
+		return true
 	}
 }
 
-// beginClose shuts the server down in the background. The returned channel receives the result
-// before waitUntilClosed returns, and is closed if the node was not running.
-func (n *Node) beginClose() <-chan error {
+// beginCloseLocked shuts the server down in the background. The returned channel receives the
+// result before waitUntilClosed returns, and is closed if the node was not running.
+func (n *Node) beginCloseLocked() <-chan error {
 	n.link.UnblockTraffic()
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	result := make(chan error, 1)
 	s := n.server
 	if s == nil {
@@ -167,7 +200,10 @@ func (n *Node) waitUntilClosed(ctx context.Context) error {
 // Stop shuts the node down gracefully. It does nothing if the node is not running, and returns an
 // error if the shutdown takes more than a minute.
 func (n *Node) Stop() error {
-	result := n.beginClose()
+	n.mu.Lock()
+	result := n.beginCloseLocked()
+	n.mu.Unlock()
+
 	if err := n.waitUntilClosed(context.Background()); err != nil {
 		return err
 	}
@@ -182,19 +218,8 @@ func (n *Node) Restart(ctx context.Context) error {
 	return n.Start(ctx)
 }
 
-// Kill terminates the node like kill -9: its connections and ports close without notice.
-func (n *Node) Kill() {
-	n.mu.Lock()
-	if n.logMuted != nil {
-		n.logMuted.Store(true)
-	}
-	n.mu.Unlock()
-	n.link.Kill()
-	n.beginClose() // errors about the lost connections are expected
-}
-
-// Pause blocks all network traffic of the node until Resume, as if its process were suspended or in
-// a long GC pause. Connections stay open, so peers notice only through timeouts.
+// Pause blocks all TCP traffic of the node until Resume. Connections stay open, so peers notice only
+// through timeouts. The node's timers, disks and domain socket keep working.
 func (n *Node) Pause() { n.link.BlockTraffic() }
 
 // Resume unblocks the network traffic that Pause blocked.

@@ -175,6 +175,7 @@ func TestDataNodeSurvivesArrayDiskFailure(t *testing.T) {
 	c := minicluster.Start(t, minicluster.Config{Datanodes: 1, Array: true, StorageTypes: make([]dfs.StorageType, 3)})
 	data := randomBytes(300_000)
 	writeFile(t, c.Client(), "/f", data)
+	require.ErrorContains(t, c.CorruptBlock(t.Context(), "/f", 0), "on a RAID-5 array")
 	c.DataNodeHandle(0).Disk(1).Unplug()
 	got, err := readFileWithTimeout(t, c, "f", time.Minute)
 	require.NoError(t, err)

@@ -26,6 +26,10 @@ func (c *Cluster) chooseDomainSocket() error {
 	if err != nil || !dn.ShortCircuit.UsesSocket() {
 		return err
 	}
+	if c.cfg.InMemory && dn.ShortCircuit.Read {
+		return errors.New("minicluster: short-circuit reads need real files: " +
+			"set dfs.client.read.shortcircuit=false, or do not keep the disks in memory")
+	}
 	path := dn.ShortCircuit.SocketPath
 	err = shortcircuit.PrepareDir(path)
 	switch {

@@ -160,7 +160,7 @@ func (s stuckServer) Err() error            { return nil }
 func TestStopReportsStuckShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := &Cluster{cfg: Config{limits: defaultWaitLimits}}, make(stuckServer)
-		n := c.newNode("DataNode 1")
+		n := c.newNode("DataNode 1", 0)
 		n.server = s
 		require.ErrorContains(t, n.Stop(), "DataNode 1 is still shutting down after 1m0s")
 		require.ErrorContains(t, n.Start(t.Context()), "DataNode 1 is still shutting down")

@@ -41,6 +41,7 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 	flags.StringVar(&o.cfg.Dir, "dir", "redoubt-data",
 		"directory for all data; formatted on first use, and restarted with the nodes, racks and disks that it has")
 	flags.BoolVar(&o.temp, "temp", false, "keep the data in a temporary directory that is removed on exit; use free ports unless ports are given")
+	flags.BoolVar(&o.cfg.InMemory, "in-memory", false, "like --temp, but keep the disks in memory, which the command powercut requires")
 	flags.IntVar(&o.cfg.RPCPort, "rpc-port", 8020, "port for clients; 0 picks a free one")
 	flags.IntVar(&o.cfg.HTTPPort, "http-port", 9870, "port of the web console, WebHDFS and /metrics; 0 picks a free one, -1 disables it")
 	flags.IntSliceVar(&o.cfg.OtherRPCPorts, "other-rpc-ports", nil, "client `PORTS` of the second and later NameNodes (default: free ones)")
@@ -64,7 +65,7 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 	)
 	flags.StringVar(&o.cfg.Policy, "policy", "", "storage policy of all files, such as RAID5 for parity instead of replicas")
 	flags.StringSliceVar(&o.storageTypes, "storage-types", nil, "storage `TYPES` of each DataNode's volumes: DISK,SSD,ARCHIVE (default one DISK)")
-	flags.StringVar(&o.capacity, "capacity", "", "limit each volume to `BYTES`, such as 64m (default: the whole disk)")
+	flags.StringVar(&o.capacity, "capacity", "", "limit each volume to `BYTES`, such as 64m (default: the whole disk, or 1g in memory)")
 	flags.StringVar(&o.writeConf, "write-conf", "", "also write core-site.xml and hdfs-site.xml for clients into `DIR`")
 	flags.StringVar(&o.readyFile, "ready-file", "", "write the --json line to `FILE` when the cluster is ready, and remove the file on exit")
 	flags.BoolVar(&o.cfg.KMS, "kms", false, "also run a KMS, for encryption zones")
@@ -116,7 +117,9 @@ func (o *options) parseArgs(e *cli.Env, args []string) (exitStatus int, mustExit
 		err = errors.New("--commands and a command after -- both need standard input")
 	case o.temp && flags.Changed("dir"):
 		err = errors.New("--dir and --temp are mutually exclusive")
-	case o.temp:
+	case o.cfg.InMemory && flags.Changed("dir"):
+		err = errors.New("--dir and --in-memory are mutually exclusive")
+	case o.temp || o.cfg.InMemory:
 		o.cfg.Dir = ""
 		for name, port := range map[string]*int{"rpc-port": &o.cfg.RPCPort, "http-port": &o.cfg.HTTPPort} {
 			if !flags.Changed(name) {

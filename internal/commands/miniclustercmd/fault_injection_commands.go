@@ -3,7 +3,6 @@ package miniclustercmd
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -17,6 +16,8 @@ import (
 // standard input, one per line. Each gets a one-line response: "ok", "ok: " and an answer, or
 // "error: " and the reason.
 const faultCommandsHelp = `  kill | stop | start | restart | pause | resume NODE
+  powercut NODE (kill it and discard unsynced data, with --in-memory)
+  powercut all | start all
   disconnect | reconnect NODE (its network)
   unplug | plug NODE (its first disk)
   corrupt PATH [BLOCK]
@@ -53,8 +54,8 @@ func listFaultCommands() string {
 // describeNodes returns the state of each node, such as "nn1 active, dn1 running, dn2 stopped".
 func (o *options) describeNodes(c *minicluster.Cluster) string {
 	var states []string
-	add := func(name string, i int, isRunning bool, n *minicluster.Node, state string) {
-		if !isRunning {
+	add := func(name string, i int, n *minicluster.Node, state string) {
+		if !n.IsRunning() {
 			state = "stopped"
 		} else if !n.Link().IsReachable() {
 			state = "unreachable"
@@ -66,28 +67,33 @@ func (o *options) describeNodes(c *minicluster.Cluster) string {
 		if i == c.Leader() {
 			state = "active"
 		}
-		add("nn", i, c.NameNodeAt(i) != nil, c.NameNodeHandle(i), state)
+		add("nn", i, c.NameNodeHandle(i), state)
 	}
 	for i := range o.cfg.Datanodes {
-		add("dn", i, c.DataNode(i) != nil, c.DataNodeHandle(i), "running")
+		add("dn", i, c.DataNodeHandle(i), "running")
 	}
 	return strings.Join(states, ", ")
 }
 
 func (o *options) executeFaultCommand(ctx context.Context, c *minicluster.Cluster, words []string) error {
 	name := words[0]
-	switch name {
+	switch strings.Join(words, " ") {
 	case "settle":
 		return c.WaitForRedundancy(ctx)
-	case "corrupt":
-		if len(words) < 2 {
-			break
+	case "powercut all":
+		return c.CutPower()
+	case "start all":
+		return c.StartAll(ctx)
+	}
+	switch {
+	case name == "corrupt" && len(words) == 2:
+		return c.CorruptBlock(ctx, words[1], 0)
+	case name == "corrupt" && len(words) == 3:
+		block, err := strconv.Atoi(words[2])
+		if err != nil {
+			return fmt.Errorf("block %q: want its index in the file, starting at 0", words[2])
 		}
-		block, err := 0, error(nil)
-		if len(words) > 2 {
-			block, err = strconv.Atoi(words[2])
-		}
-		return errors.Join(err, c.CorruptBlock(ctx, words[1], block))
+		return c.CorruptBlock(ctx, words[1], block)
 	}
 	do := map[string]func(*minicluster.Node) error{
 		"kill": func(n *minicluster.Node) error {
@@ -118,9 +124,10 @@ func (o *options) executeFaultCommand(ctx context.Context, c *minicluster.Cluste
 			n.Disk(0).Plug()
 			return nil
 		},
-		"stop":    (*minicluster.Node).Stop,
-		"start":   func(n *minicluster.Node) error { return n.Start(ctx) },
-		"restart": func(n *minicluster.Node) error { return n.Restart(ctx) },
+		"powercut": (*minicluster.Node).CutPower,
+		"stop":     (*minicluster.Node).Stop,
+		"start":    func(n *minicluster.Node) error { return n.Start(ctx) },
+		"restart":  func(n *minicluster.Node) error { return n.Restart(ctx) },
 	}[name]
 	if do == nil || len(words) != 2 {
 		return fmt.Errorf("%q is not one of: %s", strings.Join(words, " "), listFaultCommands())

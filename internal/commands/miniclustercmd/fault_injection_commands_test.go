@@ -41,6 +41,36 @@ func TestFaultInjectionCommands(t *testing.T) {
 	require.NotNil(t, c.DataNode(0))
 }
 
+func TestPowerCutCommands(t *testing.T) {
+	var o options
+	var out strings.Builder
+	e := &cli.Env{Stdout: &out, Stderr: &out}
+	status, _ := o.parseArgs(e, []string{"--in-memory", "--dir=x"})
+	require.Equal(t, cli.ExitUsage, status)
+	require.Contains(t, out.String(), "--dir and --in-memory are mutually exclusive")
+
+	_, mustExit := o.parseArgs(e, []string{"--in-memory", "--datanodes=1"})
+	require.False(t, mustExit)
+	o.cfg.Log = nil
+	c := minicluster.Start(t, o.cfg)
+	tell := func(lines string) string {
+		out.Reset()
+		e.Stdin = strings.NewReader(lines)
+		serveFaultInjectionCommands(t.Context(), e, c, &o)
+		return out.String()
+	}
+	require.Equal(t, "ok\nok: nn1 active, dn1 stopped\n", tell("powercut dn1\nstatus"))
+	require.Equal(t, "ok\nok: nn1 stopped, dn1 stopped\n", tell("powercut all\nstatus"))
+	require.Equal(t, "ok\nok: nn1 active, dn1 running\n", tell("start all\nstatus"))
+	require.Equal(t, "error: block \"x\": want its index in the file, starting at 0\n", tell("corrupt /f x"))
+
+	// A node that has exited by itself is stopped too.
+	tell("unplug dn1")
+	<-c.DataNode(0).Done()
+	require.Equal(t, "ok: nn1 active, dn1 stopped\n", tell("status"))
+	require.Equal(t, "ok\nok\n", tell("plug dn1\nrestart dn1"))
+}
+
 func TestEveryCommandGetsAResponse(t *testing.T) {
 	long.SkipIfSampling(t)
 	o := &options{cfg: minicluster.Config{NameNodes: 1, Datanodes: 1, DeadAfter: time.Second}}

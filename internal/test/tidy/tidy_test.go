@@ -189,6 +189,7 @@ func TestOnlyAllowlistedFilesCallRename(t *testing.T) {
 	allowed := newPackageMatcher(
 		"vfs/",
 		"emulate/",
+		"internal/minicluster",
 		"blockstore/",
 		"client",
 		"shell/",
