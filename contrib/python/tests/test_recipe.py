@@ -47,6 +47,16 @@ def test_a_datanode_dies():
             cluster.tell("kill dn4")
 
 
+def test_power_failure(hdfs_cluster):
+    with redoubt.MiniCluster(in_memory=True) as cluster:
+        cluster.fs.pipe("/greeting", b"hello")
+        cluster.tell("powercut all")
+        cluster.tell("start all")
+        assert cluster.fs.cat("/greeting") == b"hello"
+    with pytest.raises(RuntimeError, match="in_memory=True"):
+        hdfs_cluster.tell("powercut all")
+
+
 def test_commands_answer_or_give_the_reason():
     fast = {"dfs.heartbeat.interval": "100ms", "dfs.namenode.heartbeat.recheck-interval": 100}
     fast["dfs.namenode.redundancy.interval.seconds"] = 1

@@ -50,6 +50,7 @@ class MiniCluster:
         racks        the number of racks
         replication  the default replication factor
         policy       the storage policy of all files, such as "RAID5"
+        in_memory    whether the disks are in memory, which the command "powercut" requires
         settings     a dict of hdfs-site.xml properties for the servers
         timeout      the seconds after which a call raises TimeoutError if the cluster is silent
         *args        any other flags of `fs minicluster`, such as "--capacity", "64m"
@@ -70,6 +71,7 @@ class MiniCluster:
         racks=None,
         replication=None,
         policy=None,
+        in_memory=False,
         settings=None,
         timeout=300,
     ):
@@ -82,6 +84,8 @@ class MiniCluster:
         }
         command = [program(), "minicluster", "--temp", "--json", "--commands", "--exit-with-parent"]
         command += args
+        if in_memory:
+            command.append("--in-memory")
         command += [f"--{name}={value}" for name, value in options.items() if value is not None]
         for key, value in (settings or {}).items():
             command += ["-D", f"{key}={str(value).lower() if isinstance(value, bool) else value}"]

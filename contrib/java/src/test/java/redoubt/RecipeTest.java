@@ -57,6 +57,28 @@ class RecipeTest {
   }
 
   @Test
+  void aPowerFailureKeepsOnlySyncedBytes() throws IOException {
+    try (MiniCluster own = new MiniCluster("--in-memory")) {
+      // The writer fails with the cluster, so it is never closed.
+      Configuration conf = new Configuration();
+      conf.setBoolean("fs.automatic.close", false);
+      FSDataOutputStream out = FileSystem.newInstance(own.uri(), conf).create(new Path("/log"));
+      out.writeUTF("synced");
+      out.hsync();
+      out.writeUTF("flushed");
+      out.hflush();
+
+      own.tell("powercut all");
+      own.tell("start all");
+      try (FileSystem fs = FileSystem.newInstance(own.uri(), conf);
+          FSDataInputStream in = fs.open(new Path("/log"))) {
+        assertEquals("synced", in.readUTF());
+        assertEquals(-1, in.read());
+      }
+    }
+  }
+
+  @Test
   @DisabledOnOs(OS.WINDOWS)
   void aFrozenClusterTimesOut() throws Exception {
     MiniCluster frozen = new MiniCluster("--datanodes", "0");
