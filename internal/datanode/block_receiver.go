@@ -43,6 +43,7 @@ type pendingAck struct {
 	seqno  int64
 	end    int64 // replica length including this packet
 	status datatransfer.Status
+	kind   PacketKind // 0 unless Config.BeforeAck must be called
 }
 
 // errBadChecksum aborts a write whose packet failed checksum verification.
@@ -404,7 +405,12 @@ func (r *blockReceiver) queueAcks(batch []datatransfer.Packet, endOffset int64) 
 		} else if p.Last {
 			at = endOffset
 		}
-		r.sendOrQueueAck(pendingAck{seqno: p.Seqno, end: at}, i+1 < len(batch))
+
+		ack := pendingAck{seqno: p.Seqno, end: at}
+		if r.dn.cfg.BeforeAck != nil && r.req.Source == nil && !p.IsHeartbeat() {
+			ack.kind = classifyPacket(p, int64(r.sum.BytesPer))
+		}
+		r.sendOrQueueAck(ack, i+1 < len(batch))
 	}
 }
 

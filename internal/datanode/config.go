@@ -83,6 +83,9 @@ type Config struct {
 	// OnRefusal is called if a deletion that OnCommand has announced ends without effect: it is
 	// refused when its turn comes, fails, or finds no replica on a working volume.
 	OnRefusal func(dfs.BlockID)
+	// BeforeAck, if not nil, is called on the first DataNode of a pipeline when all of them have
+	// stored a packet. The writer gets its acknowledgement afterwards. b ends with that packet.
+	BeforeAck func(b dfs.Block, kind PacketKind)
 }
 
 // ShortCircuitConfig configures a DataNode's Unix domain socket.

@@ -119,6 +119,13 @@ const refillDelay = 100 * time.Millisecond
 // askForMoreRepairs is called when a repair has succeeded.
 func (s *session) askForMoreRepairs() { s.refill.Reset(refillDelay) }
 
+// TriggerHeartbeat makes the DataNode ask its NameNodes for commands now.
+func (dn *DataNode) TriggerHeartbeat() {
+	for _, s := range dn.sessions {
+		s.refill.Reset(0)
+	}
+}
+
 // isFatalRegistrationError reports whether retrying the registration would be useless.
 func isFatalRegistrationError(err error) bool {
 	switch dfs.ErrorKind(err) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"redoubt/dfs"
 	"redoubt/internal/wire/datatransfer"
 )
 
@@ -22,7 +23,8 @@ func (r *blockReceiver) runResponder() {
 type ackWriter struct {
 	out       []byte // encoded acks not yet sent
 	ack, down datatransfer.Ack
-	failed    bool // sending an ack upstream failed, so the block write must stop
+	acked     int64 // replica length after the last acknowledged data
+	failed    bool  // sending an ack upstream failed, so the block write must stop
 }
 
 // sendAck acknowledges a packet upstream. If moreFollow is set, another ack comes next, so this one
@@ -39,6 +41,10 @@ func (r *blockReceiver) sendAck(p pendingAck, moreFollow bool) {
 	}
 	if p.end > 0 && t.ack.AllSuccess() {
 		r.w.SetAcked(p.end)
+		t.acked = p.end
+	}
+	if p.kind != 0 && t.ack.AllSuccess() {
+		r.dn.cfg.BeforeAck(dfs.Block{ID: r.req.Block.ID, Length: t.acked}, p.kind)
 	}
 	t.out = datatransfer.AppendAck(t.out, &t.ack)
 	if !moreFollow || len(t.out) >= 4096 {

@@ -84,6 +84,8 @@ type Config struct {
 	// OnFailure is called once, on its own goroutine, when the journal has failed permanently. The
 	// NameNode accepts no more mutations, and the process should exit.
 	OnFailure func(error)
+	// InterceptEdit is nil, except in a test of an application's crash points.
+	InterceptEdit EditInterceptor
 }
 
 // FileConfig holds the defaults for new files and the limits on names and files.

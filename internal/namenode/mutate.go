@@ -159,6 +159,13 @@ func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepar
 // Propose writes an edit to the edit log, syncs and applies it. It ignores cancellation of ctx,
 // because a durable edit must reach the block manager even if the caller has gone.
 func (n *NameNode) Propose(ctx context.Context, o op.Op) (any, error) {
+	if n.cfg.InterceptEdit != nil {
+		return n.cfg.InterceptEdit(ctx, o, n.commitEdit)
+	}
+	return n.commitEdit(ctx, o)
+}
+
+func (n *NameNode) commitEdit(ctx context.Context, o op.Op) (any, error) {
 	if n.active.period.Load() == nil {
 		return nil, n.active.checkAcceptsMutations()
 	}
