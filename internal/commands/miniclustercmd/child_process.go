@@ -35,14 +35,7 @@ func (o *options) runChildCommand(ctx context.Context, e *cli.Env, c *minicluste
 	cmd.Stdout = cli.UnfilteredWriter(program.UncheckedOutput(e.Stdout))
 	cmd.Stderr = cli.UnfilteredWriter(e.Stderr)
 	cmd.Stdin = e.Stdin
-	cmd.Env = append(
-		os.Environ(),
-		site.ConfDirEnv+"="+d.Conf,
-		"REDOUBT_URI="+d.URI,
-		"REDOUBT_HTTP="+d.HTTP,
-		"PATH="+appendExecutableDirToPath(os.Getenv("PATH")),
-	)
-	cmd.Env = append(cmd.Env, d.Env...)
+	cmd.Env = d.buildChildEnv()
 	cmd.Cancel = func() error { return requestTermination(cmd.Process) }
 	cmd.WaitDelay = terminationGracePeriod
 	err = cmd.Run()
@@ -58,6 +51,18 @@ func (o *options) runChildCommand(ctx context.Context, e *cli.Env, c *minicluste
 		return exitCode(cmd.ProcessState), nil // the child exited cleanly when asked to terminate
 	}
 	return 0, err
+}
+
+// buildChildEnv returns the environment in which a command finds the cluster and this program.
+func (d *clusterInfo) buildChildEnv() []string {
+	env := append(
+		os.Environ(),
+		site.ConfDirEnv+"="+d.Conf,
+		"REDOUBT_URI="+d.URI,
+		"REDOUBT_HTTP="+d.HTTP,
+		"PATH="+appendExecutableDirToPath(os.Getenv("PATH")),
+	)
+	return append(env, d.Env...)
 }
 
 // appendExecutableDirToPath appends this program's directory to a PATH value, so that a child

@@ -1,5 +1,6 @@
 // Package miniclustercmd implements fs minicluster, which runs a whole cluster in one process for users
-// and for tests in other languages. Go programs use package minicluster instead.
+// and for tests in other languages. Go programs use package minicluster instead. It also implements
+// fs crashpoints, which tests an application on such a cluster.
 package miniclustercmd
 
 import (

@@ -3,6 +3,9 @@ package miniclustercmd
 import (
 	"context"
 	"os"
+	"os/exec"
+	"strconv"
+	"syscall"
 )
 
 // cancelOnParentExit returns a context that is canceled when the parent process exits.
@@ -23,3 +26,17 @@ func cancelOnParentExit(ctx context.Context) (context.Context, context.CancelFun
 func requestTermination(p *os.Process) error { return p.Kill() } // kill it: Windows has no equivalent of SIGTERM
 
 func exitCode(s *os.ProcessState) int { return s.ExitCode() }
+
+func newShellCommand(ctx context.Context, line string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "cmd")
+	cmd.SysProcAttr = &syscall.SysProcAttr{CmdLine: `cmd /s /c "` + line + `"`}
+	return cmd
+}
+
+// runProcessGroup runs cmd. If it is canceled, its descendants are killed with it.
+func runProcessGroup(cmd *exec.Cmd) error {
+	cmd.Cancel = func() error {
+		return exec.Command("taskkill", "/f", "/t", "/pid", strconv.Itoa(cmd.Process.Pid)).Run()
+	}
+	return cmd.Run()
+}
