@@ -67,6 +67,8 @@ type blockWriter struct {
 	reported dfs.GenStamp
 	// partialChunk holds the bytes that the next packet repeats; see keepPartialChunk.
 	partialChunk []byte
+	// filledChunk is set if the last packet was sent because it had filled the rest of a chunk.
+	filledChunk bool
 	// delay is how long the block has waited for silent DataNodes since the last acknowledgement.
 	delay time.Duration
 	// excluded has the DataNodes on which earlier attempts to allocate this block have failed.
@@ -167,6 +169,7 @@ func (b *blockWriter) write(p []byte) (int, error) {
 		n := b.cur.appendData(p[done:])
 		done += n
 		if b.cur.isFull() {
+			b.filledChunk = b.pos%int64(b.settings.sum.BytesPer) != 0 && !b.settings.imitatesHadoop
 			if err := b.sendCurrentPacket(false); err != nil {
 				return done, err
 			}
@@ -230,7 +233,10 @@ func (b *blockWriter) waitForAcks() error {
 // flush sends buffered data and waits for its acknowledgement. If sync is set, the last packet,
 // empty if necessary, asks the DataNodes to sync first.
 func (b *blockWriter) flush(sync bool) error {
-	if b.cur == nil && sync {
+	// A flush of a short record would otherwise be invisible to fs crashpoints if it ends with a chunk.
+	needsPacket := sync || b.filledChunk
+	b.filledChunk = false
+	if b.cur == nil && needsPacket {
 		b.cur = newPacket(b.settings.sum, b.seqno, b.pos, 0)
 		b.seqno++
 	}
