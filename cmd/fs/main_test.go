@@ -129,7 +129,8 @@ func TestMistypedCommandPrintsSuggestion(t *testing.T) {
 		"tour --quik": "--", "redundancy --schem none": "--scheme", "oiv --inputFil x": "--inputFile",
 		"oev --procesor x": "--processor", "recoveryline --exampel domino": "--example",
 		"httpfs --lisen h:1": "--listen", "backup create --pth /a b": "--path", "fetchdt --renwer a b": "--renewer",
-		"crashtest --sheme ec": "--scheme", "status --jsno": "--json", "key craete k": "create", "kms --lisen h:1": "--listen",
+		"crashpoints --chek true": "--check",
+		"crashtest --sheme ec":    "--scheme", "status --jsno": "--json", "key craete k": "create", "kms --lisen h:1": "--listen",
 	} {
 		output := runCommandOnTerminal(t, line)
 		require.Contains(t, output, meant, line)

@@ -3,7 +3,6 @@ package miniclustercmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,6 +18,7 @@ import (
 	"redoubt/internal/commands/program"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/minicluster/crashpoints"
+	"redoubt/internal/plainjson"
 )
 
 const crashPointsUsage = `Usage: fs crashpoints [flags] --check COMMAND -- JOB [ARGUMENT ...]
@@ -81,7 +81,7 @@ func RunCrashPoints(ctx context.Context, e *cli.Env, args []string) int {
 	case err != nil:
 		fmt.Fprintln(e.Stderr, "fs crashpoints:", err)
 		if c.json || c.callbacks {
-			_ = json.NewEncoder(e.Stdout).Encode(map[string]string{"error": err.Error()}) // main reports it
+			_ = plainjson.NewEncoder(e.Stdout).Encode(map[string]string{"error": err.Error()}) // main reports it
 		}
 		return exitNoVerdict
 	case report.Failed > 0:
@@ -163,9 +163,9 @@ func (c *crashPointsCommand) printReport(r *crashpoints.Report) error {
 	text := r.Text(cmp.Or(cli.TerminalWidth(out), crashpoints.DefaultWidth))
 	switch {
 	case c.callbacks:
-		return json.NewEncoder(out).Encode(map[string]any{"report": r, "text": text})
+		return plainjson.NewEncoder(out).Encode(map[string]any{"report": r, "text": text})
 	case c.json:
-		return json.NewEncoder(out).Encode(r)
+		return plainjson.NewEncoder(out).Encode(r)
 	}
 	_, err := fmt.Fprint(out, text)
 	return err

@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/minicluster/crashpoints"
+	"redoubt/internal/plainjson"
 )
 
 func (c *crashPointsCommand) runSetup(ctx context.Context, cluster *minicluster.Cluster) error {
@@ -104,7 +105,7 @@ func (c *crashPointsCommand) newCallback(step string, responses *json.Decoder) c
 	return func(ctx context.Context, cluster *minicluster.Cluster) error {
 		info, err := new(options).buildClusterInfo(cluster, 0)
 		if err == nil {
-			err = json.NewEncoder(c.env.Stdout).Encode(map[string]any{"step": step, "cluster": info})
+			err = plainjson.NewEncoder(c.env.Stdout).Encode(map[string]any{"step": step, "cluster": info})
 		}
 
 		var failure string

@@ -76,6 +76,9 @@ func (c *cluster) recordJob(ctx context.Context, job Step) ([]Operation, error) 
 		return nil, err
 	}
 
+	if isOn, _ := c.nameNode.SetSafeMode(ctx, c.superuser, dfs.SafeModeGet); isOn {
+		return nil, errors.New("the job entered safe mode, which a rollback cannot restore")
+	}
 	if len(history) == 1 {
 		return nil, errors.New("the job changed nothing in HDFS; did it write to the local file system?\n" +
 			"It must use the temporary cluster, which a command finds by HADOOP_CONF_DIR or REDOUBT_URI")

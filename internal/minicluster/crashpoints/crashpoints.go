@@ -21,6 +21,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"redoubt/internal/minicluster"
@@ -96,6 +97,12 @@ func (t *Test) validate() error {
 
 func (t *Test) checkPoints(ctx context.Context, c *cluster, history []Operation) (*Report, error) {
 	points := selectPoints(history, t.MaxPoints)
+	if t.Inspect == nil {
+		// A rollback examines the files that have changed since its point. Going backward, those are
+		// few. Going forward, they include all that the first rollback has deleted.
+		slices.Reverse(points[1:])
+	}
+
 	verdicts := map[int]error{}
 	failed := 0
 

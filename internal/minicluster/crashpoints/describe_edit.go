@@ -3,6 +3,7 @@ package crashpoints
 import (
 	"fmt"
 	"path"
+	"strings"
 
 	"redoubt/dfs"
 	"redoubt/internal/namenode/namespace"
@@ -85,7 +86,8 @@ func describeEdit(ns *namespace.State, o op.Op) Operation {
 	case *op.SetACL:
 		return Operation{Name: "setfacl", Paths: listPaths(ns, o.Target)}
 	case *op.SetXAttr:
-		return Operation{Name: "setfattr", Paths: listPaths(ns, o.Target), Detail: o.Name}
+		attr := dfs.XAttr{Space: o.Space, Name: o.Name}
+		return Operation{Name: "setfattr", Paths: listPaths(ns, o.Target), Detail: attr.FullName()}
 	}
 	return Operation{}
 }
@@ -95,7 +97,7 @@ func describeAttributes(o *op.SetAttr) (name, detail string) {
 	case o.Mask&op.AttrMode != 0:
 		return "chmod", fmt.Sprintf("%03o", uint16(o.Mode))
 	case o.Mask&(op.AttrOwner|op.AttrGroup) != 0:
-		return "chown", o.Owner + ":" + o.Group
+		return "chown", strings.TrimSuffix(o.Owner+":"+o.Group, ":")
 	case o.Mask&op.AttrReplication != 0:
 		return "setrep", fmt.Sprint(o.Replication)
 	case o.Mask&(op.AttrModTime|op.AttrAccessTime) != 0:

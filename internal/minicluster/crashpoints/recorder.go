@@ -33,11 +33,16 @@ type recorder struct {
 	// packet would be too many, but a flush may have ended with it. So these lengths are logged
 	// before the next operation, which could rely on that flush.
 	streamed map[dfs.BlockID]int64
-	// received has the length of each block on the DataNodes, whether synced or not.
-	received map[dfs.BlockID]int64
+	// received has the latest packet of each block, whether synced or not.
+	received map[dfs.BlockID]packet
 
 	irreversible string // the first change since the setup that a rollback cannot undo
 	err          error  // the first failure to record
+}
+
+type packet struct {
+	end  int64 // offset in the block
+	kind datanode.PacketKind
 }
 
 func newRecorder(powerFailure bool) *recorder {
@@ -46,7 +51,7 @@ func newRecorder(powerFailure bool) *recorder {
 		state:        fingerprint{modTimes: map[dfs.InodeID]int64{}},
 		points:       map[uint64]int{},
 		streamed:     map[dfs.BlockID]int64{},
-		received:     map[dfs.BlockID]int64{},
+		received:     map[dfs.BlockID]packet{},
 	}
 }
 
@@ -145,7 +150,12 @@ func (r *recorder) recordPacket(b dfs.Block, kind datanode.PacketKind) {
 		return
 	}
 
-	r.received[b.ID] = b.Length
+	p := packet{end: b.Length, kind: kind}
+	if r.received[b.ID] == p {
+		return // on close, Hadoop's client sends a flushed chunk again
+	}
+	r.received[b.ID] = p
+
 	if kind == datanode.PacketFull {
 		if !r.powerFailure {
 			r.streamed[b.ID] = b.Length
@@ -238,7 +248,7 @@ func (r *recorder) listOpenFilesLocked() (list []OpenFile) {
 		for _, f := range ns.ListOpenFiles(0, maxOpenFiles) {
 			if path, exists := ns.Path(f.ID); exists {
 				last, _ := ns.LastBlock(f.ID)
-				unsynced := max(r.received[last.ID]-last.Length, 0)
+				unsynced := max(r.received[last.ID].end-last.Length, 0)
 				list = append(list, OpenFile{Path: path, Length: last.Offset + last.Length, Unsynced: unsynced})
 			}
 		}

@@ -230,6 +230,7 @@ func TestOnlyAllowlistedFilesCallRename(t *testing.T) {
 // renameAllowlist lists the files that rename on purpose: for content addressing, quarantining
 // corrupt files, finalizing a segment, removing VERSION and rotating a log.
 var renameAllowlist = map[string][]string{
+	"crashpoints":     {"describe_edit.go"},  // the type of an edit
 	"admin":           {"resolve_length.go"}, // renames a file in HDFS
 	"backup":          {"backup_store.go"},
 	"editlog":         {"writer.go"},
