@@ -29,6 +29,11 @@
 // repair without a spare DataNode, it returns the reason. It also gives up after a minute without
 // progress, unless its context has a deadline.
 //
+// # Crash points
+//
+// CheckCrashPoints tests the application itself. It runs a check on every state in which a crash
+// of a job can leave the file system.
+//
 // # Redundancy
 //
 // Files have three replicas, or one per DataNode if there are fewer. With Config.Policy "RAID5",
