@@ -6,6 +6,7 @@
 """
 
 import contextlib
+import inspect
 import json
 import os
 import queue
@@ -13,8 +14,9 @@ import shutil
 import subprocess
 import sysconfig
 import threading
+import traceback
 
-__all__ = ["MiniCluster", "program"]
+__all__ = ["Cluster", "CrashPointFailure", "MiniCluster", "check_crash_points", "program"]
 
 
 def program():
@@ -38,7 +40,44 @@ def program():
     return found
 
 
-class MiniCluster:
+def _format_settings(settings):
+    return [
+        f"--define={key}={str(value).lower() if isinstance(value, bool) else value}"
+        for key, value in (settings or {}).items()
+    ]
+
+
+class Cluster:
+    """The addresses and the file system of a running cluster.
+
+    Attributes:
+        uri         hdfs://HOST:PORT
+        host, port  the parts of uri
+        http        the NameNode's HTTP address, which also serves /metrics
+        conf        a directory with core-site.xml and hdfs-site.xml, for HADOOP_CONF_DIR
+        info        the complete output of `fs minicluster --json`
+    """
+
+    def __init__(self, info):
+        self.info = info
+        self.uri, self.host, self.port = self.info["uri"], self.info["host"], self.info["port"]
+        self.http, self.conf = self.info.get("http"), self.info["conf"]
+
+    @property
+    def fs(self):
+        """The cluster as an fsspec file system."""
+        import fsspec
+
+        namenodes = self.info["namenodes"]
+        if len(namenodes) == 1:
+            return fsspec.filesystem("hdfs", host=self.host, port=self.port)
+        name = "redoubt"
+        config = {f"dfs.namenode.rpc-address.{name}.nn{i}": a for i, a in enumerate(namenodes)}
+        config[f"dfs.ha.namenodes.{name}"] = ",".join(f"nn{i}" for i in range(len(namenodes)))
+        return fsspec.filesystem("hdfs", host=name, **config)
+
+
+class MiniCluster(Cluster):
     """A cluster that runs until stop() is called or this process exits for any reason.
 
     Several clusters can run concurrently. An option that is omitted has the default of
@@ -54,13 +93,6 @@ class MiniCluster:
         settings     a dict of hdfs-site.xml properties for the servers
         timeout      the seconds after which a call raises TimeoutError if the cluster is silent
         *args        any other flags of `fs minicluster`, such as "--capacity", "64m"
-
-    Attributes:
-        uri         hdfs://HOST:PORT
-        host, port  the parts of uri
-        http        the NameNode's HTTP address, which also serves /metrics
-        conf        a directory with core-site.xml and hdfs-site.xml, for HADOOP_CONF_DIR
-        info        the complete output of `fs minicluster --json`
     """
 
     def __init__(
@@ -87,8 +119,7 @@ class MiniCluster:
         if in_memory:
             command.append("--in-memory")
         command += [f"--{name}={value}" for name, value in options.items() if value is not None]
-        for key, value in (settings or {}).items():
-            command += ["-D", f"{key}={str(value).lower() if isinstance(value, bool) else value}"]
+        command += _format_settings(settings)
         env = {k: v for k, v in os.environ.items() if k != "HADOOP_CONF_DIR"}  # not this cluster's
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=env)
         self._timeout = timeout
@@ -102,9 +133,7 @@ class MiniCluster:
             raise
         if not line:
             raise RuntimeError(f"{' '.join(command)} ended with exit code {self._process.wait(timeout)}")
-        self.info = json.loads(line)
-        self.uri, self.host, self.port = self.info["uri"], self.info["host"], self.info["port"]
-        self.http, self.conf = self.info.get("http"), self.info["conf"]
+        super().__init__(json.loads(line))
 
     def _queue_answers(self):
         with self._process.stdout as lines:
@@ -123,19 +152,6 @@ class MiniCluster:
         if not line:
             self._answers.put(line)  # for the next call
         return line.strip()
-
-    @property
-    def fs(self):
-        """The cluster as an fsspec file system."""
-        import fsspec
-
-        namenodes = self.info["namenodes"]
-        if len(namenodes) == 1:
-            return fsspec.filesystem("hdfs", host=self.host, port=self.port)
-        name = "redoubt"
-        config = {f"dfs.namenode.rpc-address.{name}.nn{i}": a for i, a in enumerate(namenodes)}
-        config[f"dfs.ha.namenodes.{name}"] = ",".join(f"nn{i}" for i in range(len(namenodes)))
-        return fsspec.filesystem("hdfs", host=name, **config)
 
     def tell(self, command):
         """Send a control command, such as "kill dn1", "start dn1", "corrupt /file" or "settle".
@@ -176,3 +192,80 @@ class MiniCluster:
 
     def __exit__(self, *exc):
         self.stop()
+
+
+class CrashPointFailure(AssertionError):
+    """The check fails at a crash point. The message is the report, and `report` has it as a dict."""
+
+    report: dict
+
+
+def check_crash_points(
+    job, check, *, setup=None, power_failure=False, max_points=0, timeout=120, datanodes=3, settings=None
+):
+    """Run job once, and then check on each state that a crash of it can leave, as `fs crashpoints` does.
+
+    Each function gets a temporary Cluster as its argument.
+
+    Args:
+        job            the code under test
+        check          raises an exception or returns False if the state is not acceptable. It may
+                       write, which affects no other point. It runs in a new thread and, like a
+                       restarted process, must not use what earlier calls have cached.
+        setup          creates the state before the job
+        power_failure  open files keep only their synced bytes, instead of the flushed ones
+        max_points     check at most this many points, spread over the job; 0 means all
+        timeout        the seconds for each check. A thread cannot be stopped, so a check that
+                       takes longer ends the test with a RuntimeError that names its point.
+        datanodes      the number of DataNodes
+        settings       a dict of hdfs-site.xml properties for the servers
+
+    Return the report of `fs crashpoints --json` if all checked points pass. Raise CrashPointFailure
+    if one fails, and RuntimeError if there is no verdict. Exceptions of setup and job propagate.
+    """
+    __tracebackhide__ = True  # pytest shows the report instead of this function
+    if any(map(inspect.iscoroutinefunction, (setup, job, check))):
+        raise TypeError("an async function would never run: call it with asyncio.run")
+
+    command = [program(), "crashpoints", "--callbacks", f"--power-failure={bool(power_failure)}"]
+    command += [f"--max-points={max_points}", f"--timeout={timeout}s", f"--datanodes={datanodes}"]
+    command += _format_settings(settings)
+
+    message = {}
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        try:
+            for message in map(json.loads, process.stdout):
+                step = message.get("step")
+                if step == "check":
+                    args = (process, check, Cluster(message["cluster"]))
+                    threading.Thread(target=_run_check, args=args, daemon=True).start()
+                elif step:
+                    function = job if step == "job" else setup
+                    if function:
+                        function(Cluster(message["cluster"]))
+                    _finish_step(process, "")
+        except BaseException:
+            process.terminate()  # upon which it removes the cluster
+            raise
+
+    if "report" not in message:
+        raise RuntimeError(message.get("error", f"fs crashpoints ended with exit code {process.returncode}"))
+    if message["report"]["failed"]:
+        failure = CrashPointFailure(message["text"])
+        failure.report = message["report"]
+        raise failure
+    return message["report"]
+
+
+def _run_check(process, check, cluster):
+    try:
+        failure = "the check returned False" if check(cluster) is False else ""
+    except BaseException as e:  # pytest.fail and sys.exit raise no Exception
+        failure = "".join(traceback.format_exception(type(e), e, e.__traceback__.tb_next)).rstrip()
+    _finish_step(process, failure)
+
+
+def _finish_step(process, failure):
+    with contextlib.suppress(OSError, ValueError):  # the test has ended meanwhile
+        process.stdin.write(json.dumps(failure).encode() + b"\n")
+        process.stdin.flush()
