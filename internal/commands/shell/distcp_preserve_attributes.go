@@ -150,8 +150,9 @@ func printDistCpUsage(w io.Writer) {
 
 Copies files and trees between file systems (hdfs://, file://), many files
 concurrently. A copy is renamed into place once its checksum matches the
-source's. To resume after an interruption, run the same command with -update,
-which also copies what has changed.
+source's. To resume an interrupted copy of a directory, add -update (and with
+-p, -updateRoot), and name the partial copy as the target: if /a was being
+copied into an existing /b, that is /b/a.
 
 `)
 	for _, f := range distcpFlags() {
