@@ -48,6 +48,7 @@ nav:
       - getting-started/faq.md
   - Guides:
       - guides/testing.md
+      - guides/crash-testing.md
       - guides/docker.md
       - guides/installation.md
       - guides/high-availability.md
