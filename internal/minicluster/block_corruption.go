@@ -33,12 +33,12 @@ func (c *Cluster) CorruptBlock(ctx context.Context, path string, blockIndex int,
 	}
 	b := &located.Blocks[blockIndex]
 	done := 0
-	for i := range c.dataNodes {
+	for i := range c.listDataNodes() {
 		if len(datanodes) > 0 && !slices.Contains(datanodes, i) {
 			continue
 		}
-		for _, dir := range c.dataNodes[i].dirs {
-			found, err := corruptBlockFiles(c.dataNodes[i].directFS(), dir, b.Block.ID)
+		for _, dir := range c.DataNodeHandle(i).dirs {
+			found, err := corruptBlockFiles(c.DataNodeHandle(i).directFS(), dir, b.Block.ID)
 			if err != nil {
 				return fmt.Errorf("minicluster: %w", err)
 			}

@@ -78,7 +78,7 @@ func (c *Cluster) listNodes() (nodes []*Node) {
 	for _, m := range c.nameNodes {
 		nodes = append(nodes, m.Node)
 	}
-	return append(nodes, c.dataNodes...)
+	return append(nodes, c.listDataNodes()...)
 }
 
 // StartAll starts every node that is not running, and waits until those nodes are ready. A node

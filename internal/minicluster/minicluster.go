@@ -66,6 +66,8 @@ type Config struct {
 	NameNodes int // number of NameNodes: 1, or at least 3 for an HA cluster
 	Datanodes int // number of DataNodes; default 4, negative means none
 	Racks     int // number of racks, assigned round-robin; 0 means /default-rack
+	// RackNames lists the rack of each DataNode, such as /east. Racks applies to those without one.
+	RackNames []string
 	// StorageTypes lists the storage type of each of a DataNode's volumes; by default there is one
 	// volume. Capacity, if not zero, limits the volumes' size in bytes.
 	StorageTypes []dfs.StorageType
@@ -119,6 +121,9 @@ func (c *Config) Validate() error {
 	need(!c.InMemory || c.Dir == "", "InMemory and Dir are mutually exclusive")
 	need(c.Racks >= 0 && c.Racks <= 1000, "%d racks: want 0 to 1000", c.Racks)
 	need(c.Replication >= 0 && c.Replication <= dfs.MaxReplication, "replication %d is not between 1 and %d", c.Replication, dfs.MaxReplication)
+	for _, name := range c.RackNames {
+		need(isValidRackName(name), "rack %q: want a path such as /rack1", name)
+	}
 	return errors.Join(errs...)
 }
 
@@ -134,17 +139,20 @@ type Cluster struct {
 	fresh     bool
 	realm     realm // Kerberos realm; set only in a secure cluster
 	nameNodes []*nameNode
-	dataNodes []*Node
 	https     httpsState
 	keys      keyServer
 	timing    atomic.Pointer[nameNodeTiming] // of the NameNode that started last
 	// shortCircuit is zero unless the DataNodes have domain sockets.
 	shortCircuit client.ShortCircuitConfig
 
-	mu      sync.Mutex
-	racks   map[string]string // rack of each DataNode, keyed by data transfer port
-	names   map[string]string // DataNode names, such as dn1, by data transfer port
-	clients map[string]*client.Client
+	addMu    sync.Mutex // held while a DataNode is added; acquired before mu
+	isClosed bool
+
+	mu        sync.Mutex
+	dataNodes []*Node           // only grows
+	racks     map[string]string // rack of each DataNode, keyed by data transfer port
+	names     map[string]string // DataNode names, such as dn1, by data transfer port
+	clients   map[string]*client.Client
 }
 
 // New starts a cluster and waits for every DataNode's block report. The caller must close it.
@@ -208,9 +216,8 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.StartNameNodes(ctx); err != nil {
 		return err
 	}
-	for i := range c.cfg.Datanodes {
-		c.dataNodes = append(c.dataNodes, c.newDataNode(i))
-		if err := c.dataNodes[i].startAsync(ctx); err != nil {
+	for range c.cfg.Datanodes {
+		if err := c.launchNextDataNode(ctx, ""); err != nil {
 			return err
 		}
 	}
@@ -346,12 +353,10 @@ func (c *Cluster) startDataNode(ctx context.Context, index int, n *Node) (server
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.names[addrPort(l.Addr())] = "dn" + strconv.Itoa(index+1)
-		if c.cfg.Racks > 0 {
-			c.racks[addrPort(l.Addr())] = "/rack" + strconv.Itoa(index%c.cfg.Racks+1)
-		}
+		c.racks[addrPort(l.Addr())] = c.chooseRack(index, n)
 		return l, nil
 	}
-	return dataserver.Start(context.WithoutCancel(ctx), cfg)
+	return n.startDataServer(context.WithoutCancel(ctx), cfg)
 }
 
 // retryFailedVolumes is a step of dfsadmin -reconfig. The directories cannot change, but failed
@@ -371,7 +376,7 @@ func (c *Cluster) waitForDataNode(ctx context.Context, i int) error {
 	if dn == nil {
 		return nil
 	}
-	n := c.dataNodes[i]
+	n := c.listDataNodes()[i]
 	var stopped error
 	err := c.waitUntilClear(ctx, func() *obstacle {
 		select {
@@ -412,7 +417,7 @@ func (c *Cluster) waitForNameNode(ctx context.Context, i int) error {
 	deadline := time.Now().Add(maxReportWait)
 	return c.waitUntil(ctx, "the DataNodes have not reported", func() bool {
 		reachable := 0
-		for _, n := range c.dataNodes {
+		for _, n := range c.listDataNodes() {
 			if n.isReachable() {
 				reachable++
 			}
@@ -429,7 +434,7 @@ func (c *Cluster) waitForNameNode(ctx context.Context, i int) error {
 // WaitReady waits until every running DataNode has registered and sent its block report. In an HA
 // cluster, it also waits until every running NameNode is a voter.
 func (c *Cluster) WaitReady(ctx context.Context) error {
-	for i := range c.dataNodes {
+	for i := range c.listDataNodes() {
 		if err := c.waitForDataNode(ctx, i); err != nil {
 			return err
 		}
@@ -449,7 +454,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 }
 
 func (c *Cluster) runningDataNodeCount() (n int) {
-	for i := range c.dataNodes {
+	for i := range c.listDataNodes() {
 		if c.DataNode(i) != nil {
 			n++
 		}
@@ -472,9 +477,10 @@ func (c *Cluster) hasAllBlockReports() bool {
 
 // Close stops the DataNodes, checkpoints and stops the NameNodes, and removes temporary data.
 func (c *Cluster) Close() error {
-	errs := make([]error, len(c.dataNodes))
+	c.refuseNewDataNodes()
+	errs := make([]error, c.DataNodeCount())
 	var wg sync.WaitGroup
-	for i, n := range c.dataNodes {
+	for i, n := range c.listDataNodes() {
 		wg.Go(func() { errs[i] = n.Stop() })
 	}
 	wg.Wait()
@@ -486,14 +492,14 @@ func (c *Cluster) Close() error {
 }
 
 // DataNodeHandle returns a handle to stop, start or inject faults into DataNode i (zero-based).
-func (c *Cluster) DataNodeHandle(i int) *Node { return c.dataNodes[i] }
+func (c *Cluster) DataNodeHandle(i int) *Node { return c.listDataNodes()[i] }
 
 // NameNodeHandle returns a handle to stop, start or inject faults into NameNode i (zero-based).
 func (c *Cluster) NameNodeHandle(i int) *Node { return c.nameNodes[i].Node }
 
 // DataNode returns the server of DataNode i, or nil while it is stopped.
 func (c *Cluster) DataNode(i int) *dataserver.Server {
-	s, _ := c.dataNodes[i].runningServer().(*dataserver.Server)
+	s, _ := c.listDataNodes()[i].runningServer().(*dataserver.Server)
 	return s
 }
 
@@ -522,7 +528,7 @@ func (c *Cluster) HTTPAddrs() (list []string) {
 
 // DataTransferAddrs returns the data transfer host:port of every running DataNode.
 func (c *Cluster) DataTransferAddrs() (list []string) {
-	for i := range c.dataNodes {
+	for i := range c.listDataNodes() {
 		if dn := c.DataNode(i); dn != nil {
 			list = append(list, c.addrs.advertisedAddr(addrPort(dn.TransferAddr())))
 		}

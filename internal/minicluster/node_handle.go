@@ -31,6 +31,11 @@ type Node struct {
 	stopTimeout time.Duration
 	isLaunching atomic.Bool
 
+	// These fields apply only to DataNodes.
+	rack       string // empty unless the rack was given by name
+	lastAddrs  atomic.Pointer[dataNodeAddrs]
+	keepsPorts atomic.Bool // set during StartOnSamePorts
+
 	mu      sync.Mutex
 	server  server              // nil while the node is stopped
 	process *process            // of the most recently started server

@@ -76,9 +76,8 @@ func newBackupSet(t *testing.T) *backupSet {
 func (s *backupSet) startCluster(dir string) *Cluster {
 	c, err := New(s.t.Context(), WithoutChildProcesses(Config{Dir: dir, Datanodes: -1, HTTPPort: -1}))
 	require.NoError(s.t, err)
-	for i := range backupDataNodes {
-		c.dataNodes = append(c.dataNodes, c.newDataNode(i))
-		require.NoError(s.t, c.dataNodes[i].startAsync(s.t.Context()))
+	for range backupDataNodes {
+		require.NoError(s.t, c.launchNextDataNode(s.t.Context(), ""))
 	}
 	return c
 }

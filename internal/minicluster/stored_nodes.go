@@ -26,6 +26,7 @@ type storedNodes struct {
 	NameNodes    int      `json:"namenodes"` // 0 if the directory has no cluster yet
 	DataNodes    int      `json:"datanodes"`
 	Racks        int      `json:"racks,omitempty"`
+	RackNames    []string `json:"rack_names,omitempty"`
 	StorageTypes []string `json:"storage_types,omitempty"` // one for each disk of a DataNode
 	Capacity     int64    `json:"capacity,omitempty"`
 	Array        bool     `json:"array,omitempty"`
@@ -91,6 +92,9 @@ func (c *Config) ApplyStoredNodes() error {
 			c.Dir, s.NameNodes, c.NameNodes)
 	}
 	c.Datanodes = cmp.Or(c.Datanodes, s.DataNodes, -1)
+	if c.Racks == 0 && len(c.RackNames) == 0 {
+		c.RackNames = s.RackNames
+	}
 	c.Racks, c.Capacity = cmp.Or(c.Racks, s.Racks), cmp.Or(c.Capacity, s.Capacity)
 	c.Array, c.KMS = c.Array || s.Array, c.KMS || s.kms
 	if len(c.StorageTypes) > 0 {
@@ -128,7 +132,8 @@ func (c *Cluster) storeNodes() error {
 		return nil
 	}
 	s := storedNodes{
-		NameNodes: len(c.nameNodes), DataNodes: len(c.dataNodes), Racks: c.cfg.Racks, Capacity: c.cfg.Capacity, Array: c.cfg.Array,
+		NameNodes: len(c.nameNodes), DataNodes: c.DataNodeCount(), Racks: c.cfg.Racks, Capacity: c.cfg.Capacity, Array: c.cfg.Array,
+		RackNames: c.listRackNames(),
 	}
 	for _, t := range c.cfg.StorageTypes {
 		s.StorageTypes = append(s.StorageTypes, cmp.Or(t, dfs.StorageDisk).String())

@@ -93,3 +93,22 @@ func TestRestartFindsNodesByTheirDirectories(t *testing.T) {
 	_, err := minicluster.New(t.Context(), minicluster.Config{Dir: dir})
 	require.ErrorContains(t, err, file+" is corrupt")
 }
+
+func TestRestartKeepsAddedDataNodesAndNamedRacks(t *testing.T) {
+	dir := t.TempDir()
+	want := map[string]int{"/a": 2, "/b": 1}
+	var closed *minicluster.Cluster
+	runCluster(t, minicluster.Config{Dir: dir, Datanodes: 2, RackNames: []string{"/a", "/a"}}, func(c *minicluster.Cluster) {
+		_, err := c.AddDataNode(t.Context(), "/b")
+		require.NoError(t, err)
+		require.Contains(t, describeNodes(c), want)
+		closed = c
+	})
+
+	_, err := closed.AddDataNode(t.Context(), "")
+	require.ErrorContains(t, err, "the cluster is closed")
+
+	runCluster(t, minicluster.Config{Dir: dir}, func(c *minicluster.Cluster) {
+		require.Contains(t, describeNodes(c), want)
+	})
+}

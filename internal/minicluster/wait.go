@@ -174,7 +174,7 @@ func (c *Cluster) compareLiveDataNodes(n *namenode.NameNode, deadAfter time.Dura
 	for _, d := range n.Datanodes(dfs.ReportLive) {
 		live[c.dataNodeName(d.DataNodeID)] = true
 	}
-	for i, node := range c.dataNodes {
+	for i, node := range c.listDataNodes() {
 		switch isLive := live[fmt.Sprint("dn", i+1)]; {
 		case isLive == node.isReachable():
 		case isLive:

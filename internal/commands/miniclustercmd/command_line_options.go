@@ -54,6 +54,7 @@ func (o *options) newFlagSet(e *cli.Env) *pflag.FlagSet {
 	flags.IntVar(&o.cfg.NameNodes, "namenodes", 1, "number of NameNodes; 3 or 5 form an HA cluster with automatic failover")
 	flags.IntVar(&o.cfg.Datanodes, "datanodes", 4, "number of DataNodes; 0: only a NameNode, for benchmarks that simulate DataNodes")
 	flags.IntVar(&o.cfg.Racks, "racks", 0, "number of racks for the DataNodes; 0: one rack")
+	flags.StringSliceVar(&o.cfg.RackNames, "rack-names", nil, "`RACKS` of the DataNodes in order, such as /a,/a,/b; --racks applies to the rest")
 	flags.IntVar(&o.cfg.Replication, "replication", 0, "default number of replicas of new files (default 3, or as many as there are DataNodes)")
 	flags.BoolVar(&o.noHome, "no-home", false, "don't create your home directory, so that a new cluster is empty")
 	flags.BoolVar(&o.cfg.Secure, "secure", false, "start a KDC too, and require a Kerberos ticket or a delegation token from every client")
@@ -154,7 +155,7 @@ func (o *options) applyStoredNodes(flags *pflag.FlagSet) error {
 	cfg.NameNodes, cfg.Datanodes = cmp.Or(cfg.NameNodes, given.NameNodes), cmp.Or(cfg.Datanodes, given.Datanodes)
 	// These flags override the directory even if their value is zero.
 	if flags.Changed("racks") {
-		cfg.Racks = given.Racks
+		cfg.Racks, cfg.RackNames = given.Racks, given.RackNames
 	}
 	if flags.Changed("kms") {
 		cfg.KMS = given.KMS

@@ -21,6 +21,8 @@ const faultCommandsHelp = `  kill | stop | start | restart | pause | resume NODE
   disconnect | reconnect NODE (its network)
   unplug | plug NODE (its first disk)
   corrupt PATH [BLOCK]
+  add [RACK] (start another DataNode)
+  start NODE same-ports | describe NODE (a DataNode's ID and ports)
   settle (wait until all blocks are repaired)
   status (show the state of each node) | help
   NODE is nn1, dn1, dn2, ...`
@@ -40,8 +42,10 @@ func serveFaultInjectionCommands(ctx context.Context, e *cli.Env, c *minicluster
 			response += ": " + listFaultCommands()
 		} else if words[0] == "status" {
 			response += ": " + o.describeNodes(c)
-		} else if err := o.executeFaultCommand(ctx, c, words); err != nil {
+		} else if answer, err := o.executeCommand(ctx, c, words); err != nil {
 			response = "error: " + strings.ReplaceAll(strings.TrimPrefix(err.Error(), "minicluster: "), "\n", "; ")
+		} else if answer != "" {
+			response += ": " + answer
 		}
 		fmt.Fprintln(e.Stdout, response)
 	}
@@ -69,7 +73,7 @@ func (o *options) describeNodes(c *minicluster.Cluster) string {
 		}
 		add("nn", i, c.NameNodeHandle(i), state)
 	}
-	for i := range o.cfg.Datanodes {
+	for i := range c.DataNodeCount() {
 		add("dn", i, c.DataNodeHandle(i), "running")
 	}
 	return strings.Join(states, ", ")
@@ -144,11 +148,11 @@ func (o *options) lookupNode(c *minicluster.Cluster, name string) (*minicluster.
 	for prefix, kind := range map[string]struct {
 		count int
 		node  func(int) *minicluster.Node
-	}{"nn": {o.cfg.NameNodes, c.NameNodeHandle}, "dn": {o.cfg.Datanodes, c.DataNodeHandle}} {
+	}{"nn": {o.cfg.NameNodes, c.NameNodeHandle}, "dn": {c.DataNodeCount(), c.DataNodeHandle}} {
 		number, ok := strings.CutPrefix(name, prefix)
 		if i, err := strconv.Atoi(number); ok && err == nil && 1 <= i && i <= kind.count {
 			return kind.node(i - 1), nil
 		}
 	}
-	return nil, fmt.Errorf("unknown node %s: NameNodes are nn1 to nn%d, DataNodes dn1 to dn%d", name, o.cfg.NameNodes, o.cfg.Datanodes)
+	return nil, fmt.Errorf("unknown node %s: NameNodes are nn1 to nn%d, DataNodes dn1 to dn%d", name, o.cfg.NameNodes, c.DataNodeCount())
 }
