@@ -130,7 +130,7 @@ func TestJar(t *testing.T) {
 		mvn -B -q org.apache.maven.plugins:maven-install-plugin:3.1.4:install-file -Dfile=$jar
 		cd application
 		mvn -B test -Dredoubt.version=${version%.jar}`)
-	require.Regexp(t, `Tests run: 22, Failures: 0, Errors: 0, Skipped: 0`, out)
+	require.Regexp(t, `Tests run: 28, Failures: 0, Errors: 0, Skipped: 0`, out)
 }
 
 // Redoubt's npm package must contain the fs binary.

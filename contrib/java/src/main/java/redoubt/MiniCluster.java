@@ -13,6 +13,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Queue;
 import java.util.concurrent.BlockingQueue;
@@ -47,6 +48,14 @@ public final class MiniCluster implements AutoCloseable {
    *     cluster's error.
    */
   public MiniCluster(String... flags) {
+    this(Collections.emptyMap(), flags);
+  }
+
+  /**
+   * Starts a cluster with additional environment variables. For example, HADOOP_USER_NAME names the
+   * superuser.
+   */
+  public MiniCluster(Map<String, String> environment, String... flags) {
     List<String> command = new ArrayList<>(Arrays.asList("minicluster", "--json", "--commands", "--exit-with-parent"));
     if (!Arrays.asList(flags).contains("--dir")) {
       command.add("--temp");
@@ -58,6 +67,7 @@ public final class MiniCluster implements AutoCloseable {
       command.add(0, Program.path());
       ProcessBuilder builder = new ProcessBuilder(command);
       builder.environment().remove("HADOOP_CONF_DIR"); // it belongs to another cluster
+      builder.environment().putAll(environment);
       process = builder.start();
     } catch (IOException e) {
       throw new UncheckedIOException("Redoubt's program fs: name it in the property redoubt.fs or in REDOUBT_FS", e);
@@ -146,7 +156,7 @@ public final class MiniCluster implements AutoCloseable {
     return URI.create(jsonValue("http"));
   }
 
-  /** Returns the HOST:PORT addresses of the DataNodes, in the order dn1, dn2 and so on. */
+  /** Returns the HOST:PORT addresses of the DataNodes at startup, in the order dn1, dn2 and so on. */
   public List<String> datanodes() {
     Matcher m = Pattern.compile("\"datanodes\":\\[\"?([^]]*?)\"?]").matcher(description);
     return m.find() && !m.group(1).isEmpty() ? Arrays.asList(m.group(1).split("\",\"")) : Collections.emptyList();

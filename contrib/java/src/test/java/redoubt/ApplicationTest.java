@@ -3,11 +3,15 @@ package redoubt;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ByteArrayOutputStream;
 import java.io.File;
 import java.io.IOException;
+import java.io.PrintStream;
 import java.net.URL;
 import java.security.PrivilegedExceptionAction;
 import java.util.Arrays;
@@ -23,7 +27,10 @@ import org.apache.hadoop.hdfs.DFSTestUtil;
 import org.apache.hadoop.hdfs.HdfsConfiguration;
 import org.apache.hadoop.hdfs.MiniDFSCluster;
 import org.apache.hadoop.hdfs.MiniDFSNNTopology;
+import org.apache.hadoop.hdfs.protocol.DatanodeInfo;
 import org.apache.hadoop.hdfs.server.common.HdfsServerConstants.StartupOption;
+import org.apache.hadoop.hdfs.server.datanode.DataNode;
+import org.apache.hadoop.hdfs.server.namenode.NameNodeAdapter;
 import org.apache.hadoop.security.AccessControlException;
 import org.apache.hadoop.security.UserGroupInformation;
 import org.junit.jupiter.api.Test;
@@ -74,6 +81,111 @@ class ApplicationTest {
       cluster.shutdownDataNodes();
       assertFalse(cluster.isDataNodeUp());
     }
+  }
+
+  @Test
+  void addedDataNodesHaveTheirRacksAndSurviveRestarts() throws Exception {
+    Configuration conf = newConfiguration();
+    String[] racks = {"/a", "/a", "/b"};
+    try (MiniDFSCluster cluster = new MiniDFSCluster(conf, 2, true, racks)) {
+      assertUnsupported("capacities",
+          () -> cluster.startDataNodes(conf, 1, true, null, null, new long[] {1 << 30}));
+      cluster.startDataNodes(conf, 1, true, null, new String[] {"/b"});
+      assertRacks(cluster, racks);
+
+      conf.setInt("dfs.namenode.max.objects", 100); // restarts the whole process
+      cluster.restartNameNode();
+      assertRacks(cluster, racks);
+    }
+  }
+
+  private static void assertRacks(MiniDFSCluster cluster, String[] want) throws IOException {
+    String[] racks = new String[cluster.getDataNodes().size()];
+    for (DatanodeInfo info : cluster.getFileSystem().getDataNodeStats()) {
+      DataNode node = cluster.getDataNode(info.getIpcPort());
+      assertEquals(node.getDatanodeId(), info);
+      racks[cluster.getDataNodes().indexOf(node)] = info.getNetworkLocation();
+    }
+    assertArrayEquals(want, racks);
+  }
+
+  @Test
+  void dataNodesKeepTheirPortsAndData() throws Exception {
+    Configuration conf = newConfiguration();
+    try (MiniDFSCluster cluster = new MiniDFSCluster.Builder(conf).build()) {
+      writeGreeting(cluster.getFileSystem());
+      DataNode first = cluster.getDataNodes().get(0);
+      first.shutdown();
+      assertFalse(cluster.isDataNodeUp());
+
+      cluster.restartDataNodes(true);
+      first.shutdown(); // must not affect its successor
+      assertTrue(cluster.getDataNodes().get(0).isDatanodeUp());
+      assertEquals(first.getXferPort(), cluster.getDataNodes().get(0).getXferPort());
+
+      cluster.restartDataNode(0);
+      assertNotNull(cluster.stopDataNode(cluster.getDataNodes().get(0).getDisplayName()));
+      cluster.startDataNodes(conf, 1, true, null, null);
+      assertArrayEquals(HELLO, DFSTestUtil.readFileAsBytes(cluster.getFileSystem(), GREETING));
+    }
+  }
+
+  @Test
+  void theBuildingUserIsTheSuperuserAndAnyoneSwitchesSafeMode() throws Exception {
+    UserGroupInformation owner = UserGroupInformation.createRemoteUser("owner");
+    Configuration conf = newConfiguration();
+    PrivilegedExceptionAction<MiniDFSCluster> build = new MiniDFSCluster.Builder(conf)::build;
+    try (MiniDFSCluster cluster = owner.doAs(build)) {
+      assertEquals("owner", cluster.getFileSystem().getFileStatus(new Path("/")).getOwner());
+      NameNodeAdapter.enterSafeMode(cluster.getNameNode(), false);
+      assertTrue(cluster.getFileSystem().isInSafeMode());
+      NameNodeAdapter.leaveSafeMode(cluster.getNameNode());
+      assertFalse(cluster.getNamesystem().isInSafeMode());
+
+      cluster.restartNameNode();
+      assertFalse(cluster.getNameNode().isInSafeMode());
+      assertNull(cluster.getNamesystem().getProvider());
+    }
+  }
+
+  @Test
+  void serversReceiveTheirSettings() throws Exception {
+    Configuration conf = newConfiguration();
+    conf.set("fs.protected.directories", "/kept");
+    conf.set("hadoop.security.key.provider.path", "kms://http@localhost:1/kms");
+    try (MiniDFSCluster cluster = new MiniDFSCluster.Builder(conf).build()) {
+      FileSystem fs = cluster.getFileSystem();
+      fs.mkdirs(new Path("/kept/child"));
+      assertThrows(AccessControlException.class, () -> fs.delete(new Path("/kept"), true));
+      assertFalse(conf.getBoolean("dfs.namenode.redundancy.considerLoad", true));
+      assertNotNull(cluster.getNamesystem().getProvider());
+    }
+  }
+
+  @Test
+  void shutdownClosesFilesAndTheNextClusterFindsThem() throws Exception {
+    try (MiniDFSCluster leftRunning = new MiniDFSCluster.Builder(newConfiguration()).build()) {
+      try (MiniDFSCluster cluster = new MiniDFSCluster.Builder(newConfiguration()).build()) {
+        cluster.getFileSystem().create(GREETING).write(HELLO);
+      }
+      try (MiniDFSCluster next = new MiniDFSCluster(newConfiguration(), 1, false, null)) {
+        assertArrayEquals(HELLO, DFSTestUtil.readFileAsBytes(next.getFileSystem(), GREETING));
+      }
+    }
+  }
+
+  @Test
+  void optionsWithoutEffectAreReported() {
+    PrintStream original = System.err;
+    ByteArrayOutputStream warnings = new ByteArrayOutputStream();
+    System.setErr(new PrintStream(warnings, true));
+    try {
+      new MiniDFSCluster.Builder(newConfiguration()).manageDataDfsDirs(false)
+          .manageNameDfsDirs(false).setupHostsFile(true).simulatedCapacities(new long[] {1, 2});
+    } finally {
+      System.setErr(original);
+    }
+    assertEquals(4, warnings.toString().split("has no effect").length - 1, warnings.toString());
   }
 
   @Test
@@ -193,7 +305,7 @@ class ApplicationTest {
     assertUnsupported("MiniQJMHACluster", () -> builder.manageNameDfsSharedDirs(false));
     builder.nnTopology(MiniDFSNNTopology.simpleHATopology());
     try (MiniDFSCluster cluster = builder.build()) {
-      assertUnsupported("getNamesystem", () -> cluster.getNameNode(0).getNamesystem());
+      assertUnsupported("getBlockManager", () -> cluster.getNamesystem(0).getBlockManager());
       assertUnsupported("-upgrade", () -> cluster.restartNameNode(0, true, "-upgrade"));
       cluster.getConfiguration(1).setInt("dfs.namenode.max.objects", 5);
       assertUnsupported("changing the settings", () -> cluster.restartNameNode(1));

@@ -14,6 +14,7 @@ import org.apache.hadoop.hdfs.MiniDFSCluster.NameNodeInfo;
 import org.apache.hadoop.hdfs.MiniDFSNNTopology.NNConf;
 import org.apache.hadoop.hdfs.MiniDFSNNTopology.NSConf;
 import org.apache.hadoop.net.NetUtils;
+import org.apache.hadoop.security.UserGroupInformation;
 import redoubt.MiniCluster;
 
 /**
@@ -31,6 +32,7 @@ final class HANameservice {
   private static final String HTTP_ADDRESS = "dfs.namenode.http-address";
 
   private final NSConf topology;
+  private final UserGroupInformation superuser;
   private final List<NameNodeHandle> nameNodes = new ArrayList<>(); // visible to the test
   private final List<Configuration> configurations = new ArrayList<>();
   private final NameNodeHandle hidden;
@@ -49,7 +51,9 @@ final class HANameservice {
   }
 
   /** Adds the cluster's addresses to conf, as Hadoop does, and puts all NameNodes in standby. */
-  HANameservice(NSConf topology, MiniCluster cluster, Configuration conf) throws IOException {
+  HANameservice(NSConf topology, MiniCluster cluster, Configuration conf,
+      UserGroupInformation superuser) throws IOException {
+    this.superuser = superuser;
     this.topology = topology;
     Configuration site = new Configuration(false);
     site.addResource(new Path(cluster.conf().resolve("hdfs-site.xml").toUri()));
@@ -76,12 +80,12 @@ final class HANameservice {
     hidden.send(service -> service.transitionToActive(FORCED));
   }
 
-  private static NameNodeHandle newHandle(Configuration site, int index, Configuration conf) {
+  private NameNodeHandle newHandle(Configuration site, int index, Configuration conf) {
     String suffix = "." + site.get("dfs.nameservices") + ".nn" + (index + 1);
     return NameNodeHandle.create(
         onLocalhost(site.get(RPC_ADDRESS + suffix)),
         onLocalhost(site.get(HTTP_ADDRESS + suffix, "localhost:0")), // none under HTTPS_ONLY
-        conf);
+        conf, superuser);
   }
 
   private static InetSocketAddress onLocalhost(String address) {

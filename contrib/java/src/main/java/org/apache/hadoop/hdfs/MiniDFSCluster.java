@@ -12,7 +12,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.Comparator;
-import java.util.HashSet;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -27,6 +27,8 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.StorageType;
 import org.apache.hadoop.ha.ServiceFailedException;
 import org.apache.hadoop.hdfs.server.common.HdfsServerConstants.StartupOption;
+import org.apache.hadoop.hdfs.server.datanode.DataNode;
+import org.apache.hadoop.hdfs.server.datanode.DataNodeHandle;
 import org.apache.hadoop.hdfs.server.namenode.NameNode;
 import org.apache.hadoop.security.SecurityUtil;
 import org.apache.hadoop.security.UserGroupInformation;
@@ -50,16 +52,26 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
   public static final String HDFS_MINIDFS_BASEDIR = "hdfs.minidfs.basedir";
 
   private static final String KEY_PROVIDER = "hadoop.security.key.provider.path";
+  private static final String CONSIDER_LOAD = "dfs.namenode.redundancy.considerLoad";
 
   /** Matches the configuration keys that are passed to the servers. */
   private static final String FOR_SERVERS = "(dfs|redoubt|hadoop\\.proxyuser|hadoop\\.http\\.authentication)\\..*"
       + "|hadoop\\.security\\.(authentication|authorization|auth_to_local.*|key\\.provider\\.path)"
+      + "|fs\\.(protected\\.directories|trash\\.(interval|checkpoint.*|clean.*))"
+      + "|hadoop\\.(caller\\.context|http\\.(staticuser|cross-origin)|security\\.groups)\\..*"
+      + "|hadoop\\.(security\\.instrumentation\\..*|ssl\\.(enabled\\.protocols|require\\..*))"
+      + "|security\\..*\\.(acl|hosts)(\\.blocked)?"
+      + "|io\\.file\\.buffer\\.size|hadoop\\.security\\.kms\\.client\\.timeout"
       + "|hadoop\\.user\\.group\\.static\\.mapping\\.overrides|hadoop\\.rpc\\.protection|ignore\\.secure\\.ports\\.for\\.testing";
 
   /** Matches the exceptions to FOR_SERVERS: the cluster chooses its own layout and addresses. */
   private static final String NOT_FOR_SERVERS = ".*(dir|address|nameservices|keystore\\.resource)"
       + "|dfs\\.namenode\\.[a-z]+-address\\..*|dfs\\.nameservice\\.id|dfs\\.client\\.failover\\..*"
       + "|dfs\\.ha\\.(namenodes?|automatic-failover|fencing)\\..*";
+
+  /** Matches the keys that Hadoop's servers would read, but that usually need the test's JVM. */
+  private static final String WITHOUT_EFFECT = "net\\.topology\\..*|hadoop\\.http\\.filter\\..*"
+      + "|hadoop\\.security\\.(group\\.mapping|(impersonation|saslproperties|credential)\\..*)";
 
   private static final AtomicInteger INSTANCES = new AtomicInteger();
 
@@ -71,6 +83,9 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
 
   /** The clusters that are running, by directory. */
   private static final Map<Path, MiniCluster> IN_USE = new ConcurrentHashMap<>();
+
+  /** The directory that was formatted last, by the first directory of its base directory. */
+  private static final Map<Path, Path> LAST_FORMATTED = new ConcurrentHashMap<>();
 
   static {
     // Make every Configuration read hdfs-site.xml too, as Hadoop's servers do.
@@ -84,6 +99,10 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
   private final List<Integer> running = new ArrayList<>(); // DataNode numbers: 1 is dn1
   private final int instanceId = INSTANCES.getAndIncrement();
   private final Set<Integer> stoppedNameNodes = ConcurrentHashMap.newKeySet(); // by index
+  private final Map<Integer, DataNode> dataNodeHandles = new HashMap<>(); // by number
+  private final Set<FileSystem> fileSystems = ConcurrentHashMap.newKeySet(); // given to the test
+  private final List<String> racks = new ArrayList<>(); // of all DataNodes; "" is the default rack
+  private UserGroupInformation superuser;
   private MiniCluster cluster;
   private FakeUserGroups groups;
   private HANameservice ha; // null if there is only one NameNode
@@ -91,13 +110,16 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
 
   /**
    * Configures and builds a cluster. An unsupported option that a test could observe is reported as
-   * such. The options that are silently ignored concern only the directories, checks and syncs of
-   * Hadoop's own servers.
+   * such. Only checkExitOnShutdown and skipFsyncForTesting are silently ignored.
    */
   public static class Builder {
+    private static final String OWN_DIRECTORIES = "the cluster chooses its directories";
+    private static final String OWN_ADDRESSES = "the cluster chooses its addresses";
+
     private final Configuration conf;
     private final List<String> flags = new ArrayList<>();
     private int datanodes = 1;
+    private String[] racks;
     private int port;
     private int httpPort;
     private boolean format = true;
@@ -135,6 +157,9 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
         throw unsupported("federation: the topology must have exactly one nameservice");
       }
       MiniDFSNNTopology.NSConf only = topology.getNameservices().get(0);
+      if (!topology.isHA() && only.getId() != null) {
+        rejectOption("the nameservice ID " + only.getId(), "it needs several NameNodes");
+      }
       nameservice = topology.isHA() ? only : null;
       port = only.getNNs().get(0).getIpcPort();
       httpPort = only.getNNs().get(0).getHttpPort();
@@ -153,9 +178,19 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
       return this;
     }
 
-    /** Distributes the DataNodes over the same number of racks. The rack names are generated. */
-    public Builder racks(String[] racks) {
-      return racks == null ? this : flag("--racks", new HashSet<>(Arrays.asList(racks)).size());
+    public Builder racks(String[] names) {
+      racks = names;
+      return this;
+    }
+
+    private List<String> listRacks() {
+      if (racks == null) {
+        return Collections.nCopies(datanodes, "");
+      }
+      if (racks.length < datanodes) {
+        throw new IllegalArgumentException(racks.length + " racks for " + datanodes + " DataNodes");
+      }
+      return Arrays.asList(racks).subList(0, datanodes);
     }
 
     public Builder storageTypes(StorageType[] types) {
@@ -208,11 +243,14 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     }
 
     public Builder setNNRedundancyConsiderLoad(boolean on) {
-      conf.setBoolean("dfs.namenode.redundancy.considerLoad", on);
+      conf.setBoolean(CONSIDER_LOAD, on);
       return this;
     }
 
     public Builder simulatedCapacities(long[] bytes) {
+      if (bytes != null && Arrays.stream(bytes).distinct().count() > 1) {
+        rejectOption("a difference in simulatedCapacities", "all DataNodes get the largest");
+      }
       return bytes == null ? this : flag("--capacity", Arrays.stream(bytes).max().getAsLong());
     }
 
@@ -246,15 +284,15 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     }
 
     public Builder manageDataDfsDirs(boolean on) {
-      return this;
+      return on ? this : rejectOption("manageDataDfsDirs(false)", OWN_DIRECTORIES);
     }
 
     public Builder manageNameDfsDirs(boolean on) {
-      return this;
+      return on ? this : rejectOption("manageNameDfsDirs(false)", OWN_DIRECTORIES);
     }
 
     public Builder enableManagedDfsDirsRedundancy(boolean on) {
-      return this;
+      return on ? rejectOption("enableManagedDfsDirsRedundancy", OWN_DIRECTORIES) : this;
     }
 
     public Builder checkExitOnShutdown(boolean on) {
@@ -262,15 +300,15 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     }
 
     public Builder checkDataNodeAddrConfig(boolean on) {
-      return this;
+      return on ? rejectOption("checkDataNodeAddrConfig", OWN_ADDRESSES) : this;
     }
 
     public Builder checkDataNodeHostConfig(boolean on) {
-      return this;
+      return on ? rejectOption("checkDataNodeHostConfig", OWN_ADDRESSES) : this;
     }
 
     public Builder setupHostsFile(boolean on) {
-      return this;
+      return on ? rejectOption("setupHostsFile", "list 127.0.0.1 in the file") : this;
     }
 
     public Builder skipFsyncForTesting(boolean on) {
@@ -324,16 +362,24 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
   protected MiniDFSCluster(Builder wanted) throws IOException {
     this.conf = wanted.conf;
     this.wanted = wanted;
+    racks.addAll(wanted.listRacks());
     this.directory = chooseDirectory();
+    if (!isSetByTest(conf, CONSIDER_LOAD)) {
+      conf.setBoolean(CONSIDER_LOAD, false); // as in Hadoop, so that placement is predictable
+    }
+    if (!usesKerberos()) {
+      superuser = UserGroupInformation.getCurrentUser();
+    }
     conf.setInt("dfs.replication", Math.max(1, Math.min(conf.getInt("dfs.replication", 3), wanted.datanodes)));
     groups = new FakeUserGroups(conf, this::refreshGroups);
     start();
     try {
       if (usesKerberos()) {
         logIn();
+        superuser = UserGroupInformation.getLoginUser();
       }
       if (wanted.nameservice != null) {
-        ha = new HANameservice(wanted.nameservice, cluster, conf);
+        ha = new HANameservice(wanted.nameservice, cluster, conf, superuser);
       }
       groups.startWatching();
     } catch (IOException | RuntimeException e) {
@@ -410,11 +456,16 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     String named = conf.get(HDFS_MINIDFS_BASEDIR, property == null ? null : property + "/dfs");
     if (named != null) {
       Path own = Paths.get(named).toAbsolutePath().normalize().resolve("redoubt");
+      Path first = own;
+      Path last = LAST_FORMATTED.getOrDefault(first, first);
       if (wanted.format) {
         for (int n = 2; IN_USE.containsKey(own); n++) { // Hadoop lets clusters share a base directory
           own = own.resolveSibling("redoubt-" + n);
         }
         remove(own);
+        LAST_FORMATTED.put(first, own);
+      } else if (!IN_USE.containsKey(last)) {
+        own = last; // the first may belong to a cluster that an earlier test has left running
       }
       Files.createDirectories(own.getParent());
       return own;
@@ -435,8 +486,9 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
    */
   private void start() {
     List<String> flags = new ArrayList<>(Arrays.asList("--dir", directory.toString(), "--rpc-port", "" + wanted.port, "--http-port", "" + wanted.httpPort,
-        "--no-home", "--datanodes", "" + wanted.datanodes, "-D", "fs.trash.interval=" + conf.get("fs.trash.interval", "0")));
+        "--no-home", "--datanodes", "" + racks.size(), "-D", "fs.trash.interval=" + conf.get("fs.trash.interval", "0")));
     flags.addAll(wanted.flags);
+    flags.addAll(Arrays.asList("--racks=0", "--rack-names=" + String.join(",", racks)));
     flags.add("--conf=" + groups.writeSiteFile());
     if (wanted.storageTypes != null) {
       flags.add("--storage-types=" + Stream.of(wanted.storageTypes).map(StorageType::name).collect(Collectors.joining(",")));
@@ -450,11 +502,15 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     }
     startupSettings = configuredSettings(conf);
     serverSettings().forEach((key, value) -> flags.addAll(Arrays.asList("-D", key + "=" + value)));
-    cluster = new MiniCluster(flags.toArray(new String[0]));
+    Map<String, String> environment = usesKerberos()
+        ? Collections.emptyMap()
+        : Collections.singletonMap("HADOOP_USER_NAME", superuser.getShortUserName());
+    cluster = new MiniCluster(environment, flags.toArray(new String[0]));
     IN_USE.put(directory, cluster);
     stoppedNameNodes.clear();
     running.clear();
-    IntStream.rangeClosed(1, wanted.datanodes).forEach(running::add);
+    dataNodeHandles.clear();
+    IntStream.rangeClosed(1, racks.size()).forEach(running::add);
     if (wanted.nameservice == null) {
       wanted.port = cluster.uri().getPort(); // keep the ports across restarts
       wanted.httpPort = cluster.http().getPort();
@@ -463,14 +519,17 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     }
   }
 
+  private static boolean isSetByTest(Configuration conf, String key) {
+    String[] sources = conf.getPropertySources(key);
+    return sources != null && !sources[sources.length - 1].endsWith("-default.xml");
+  }
+
   /** Returns the settings in conf that concern the servers and do not come from the defaults. */
   private static Map<String, String> configuredSettings(Configuration conf) {
     Map<String, String> settings = new TreeMap<>();
     for (Map.Entry<String, String> e : conf) {
       String key = e.getKey();
-      String[] sources = conf.getPropertySources(key);
-      boolean set = sources != null && !sources[sources.length - 1].endsWith("-default.xml");
-      if (set && key.matches(FOR_SERVERS) && !key.matches(NOT_FOR_SERVERS)) {
+      if (isSetByTest(conf, key) && key.matches(FOR_SERVERS) && !key.matches(NOT_FOR_SERVERS)) {
         settings.put(key, conf.get(key));
       }
     }
@@ -488,6 +547,11 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
         (key, value) -> key.matches(".*\\.keytab(\\.file)?") ? copyKeytab(key) : value);
     if (!settings.getOrDefault(KEY_PROVIDER, "kms:").matches("\\s*(kms:.*)?")) {
       wanted.rejectOption(KEY_PROVIDER + "=" + settings.remove(KEY_PROVIDER), "encryption zones need a key server, kms://...");
+    }
+    for (Map.Entry<String, String> e : conf) {
+      if (e.getKey().matches(WITHOUT_EFFECT) && isSetByTest(conf, e.getKey())) {
+        wanted.rejectOption(e.getKey(), "the servers do not receive it");
+      }
     }
     String realms = System.getProperty("java.security.krb5.conf");
     if (realms != null && usesKerberos()) {
@@ -563,6 +627,9 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
   }
 
   public void shutdown(boolean deleteData, boolean closeFileSystem) {
+    if (closeFileSystem) {
+      closeFileSystems();
+    }
     stop();
     if (deleteData) {
       try {
@@ -571,6 +638,17 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
         throw new UncheckedIOException(e);
       }
     }
+  }
+
+  private void closeFileSystems() {
+    for (FileSystem fs : fileSystems) {
+      try {
+        fs.close();
+      } catch (IOException | RuntimeException e) { // the cluster must stop nevertheless
+        System.err.println("MiniDFSCluster: cannot close " + fs + ": " + e);
+      }
+    }
+    fileSystems.clear();
   }
 
   public static void shutdownCluster(MiniDFSCluster cluster) {
@@ -593,7 +671,64 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
   }
 
   public boolean isDataNodeUp() {
-    return isClusterUp() && !running.isEmpty();
+    return isClusterUp() && !listDataNodesUp().isEmpty();
+  }
+
+  /** Returns the running DataNodes, except those that a test has shut down through a handle. */
+  private synchronized List<Integer> listDataNodesUp() {
+    return running.stream()
+        .filter(n -> !dataNodeHandles.containsKey(n) || dataNodeHandles.get(n).isDatanodeUp())
+        .collect(Collectors.toList());
+  }
+
+  synchronized ArrayList<DataNode> listDataNodes() {
+    ArrayList<DataNode> nodes = new ArrayList<>();
+    if (isClusterUp()) {
+      running.forEach(number -> nodes.add(dataNodeHandles.computeIfAbsent(
+          number, n -> DataNodeHandle.create(cluster, "dn" + n, conf))));
+    }
+    return nodes;
+  }
+
+  synchronized void addDataNodes(Builder added) throws IOException {
+    if (!isClusterUp()) {
+      throw new IllegalStateException("cannot start DataNodes, because the cluster is not up");
+    }
+    if (added.storageTypes != null && !Arrays.equals(added.storageTypes, wanted.storageTypes)) {
+      throw unsupported("DataNodes with different storage types");
+    }
+    if (!wanted.flags.containsAll(added.flags)) {
+      throw unsupported("volumes with different capacities");
+    }
+    configuredSettings(added.conf).forEach((key, value) -> {
+      if (!key.startsWith("dfs.client.") && !value.equals(startupSettings.get(key))) {
+        added.rejectOption(key + " in startDataNodes", "all DataNodes have the same settings");
+      }
+    });
+
+    for (String rack : added.listRacks()) {
+      // Hadoop numbers directories by the running nodes, so a new node may get a stopped one's.
+      int next = running.size() + 1;
+      boolean isStopped = next <= racks.size() && !running.contains(next);
+      if (isStopped && racks.get(next - 1).equals(rack)) {
+        restartDataNode(new DataNodeProperties(next));
+      } else {
+        launchDataNode("add " + rack);
+        racks.add(rack);
+        running.add(racks.size());
+      }
+    }
+  }
+
+  private void launchDataNode(String command) throws IOException {
+    try {
+      cluster.tell(command);
+    } catch (IOException e) {
+      // As in Hadoop, a DataNode may start while the NameNode is stopped.
+      if (!e.getMessage().contains("until a NameNode is reachable")) {
+        throw e;
+      }
+    }
   }
 
   /** Does nothing, because a cluster is ready as soon as it has been built. */
@@ -680,7 +815,7 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     if (ha != null || isClusterUp() && configuredSettings(conf).equals(startupSettings)) {
       return false;
     }
-    List<Integer> before = new ArrayList<>(running);
+    List<Integer> before = isClusterUp() ? listDataNodesUp() : new ArrayList<>(running);
     stop();
     start();
     groups.startWatching();
@@ -739,7 +874,7 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     if (ha == null) {
       replaceStaleConnection();
     } else if (wait) {
-      ha.nameNode(index).awaitDataNodes(running.size());
+      ha.nameNode(index).awaitDataNodes(listDataNodesUp().size());
     }
   }
 
@@ -749,20 +884,26 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
     }
   }
 
-  public synchronized boolean restartDataNodes() throws IOException {
+  public boolean restartDataNodes() throws IOException {
+    return restartDataNodes(false);
+  }
+
+  public synchronized boolean restartDataNodes(boolean keepPorts) throws IOException {
     boolean nameNodeStopped = stoppedNameNodes.contains(0);
     if (!restartProcessIfNeeded()) {
       for (int left = running.size(); left > 0; left--) {
-        restartDataNode(0); // it becomes the last one
+        restartDataNode(0, keepPorts); // it becomes the last one
       }
-    } else if (nameNodeStopped) {
+      return true;
+    }
+
+    if (keepPorts) {
+      wanted.rejectOption("keepPort", "the whole cluster had to restart");
+    }
+    if (nameNodeStopped) {
       shutdownNameNode(0);
     }
     return true;
-  }
-
-  public boolean restartDataNodes(boolean keepPorts) throws IOException {
-    return restartDataNodes();
   }
 
   /** Stops the DataNode with this index among the running DataNodes. */
@@ -771,39 +912,43 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
       return null;
     }
     DataNodeProperties stopped = new DataNodeProperties(running.remove(index));
-    tell("stop", stopped);
+    DataNode handle = dataNodeHandles.remove(stopped.number);
+    if (handle == null) {
+      tell("stop", stopped);
+    } else {
+      handle.shutdown();
+    }
     return stopped;
   }
 
   /** Stops the DataNode with this HOST:PORT address. */
   public synchronized DataNodeProperties stopDataNode(String address) {
-    return stopDataNode(running.indexOf(cluster.datanodes().indexOf(address) + 1));
+    List<String> addresses =
+        listDataNodes().stream().map(DataNode::getDisplayName).collect(Collectors.toList());
+    return stopDataNode(addresses.indexOf(address));
   }
 
-  public synchronized boolean restartDataNode(DataNodeProperties stopped) {
+  public boolean restartDataNode(DataNodeProperties stopped) {
+    return restartDataNode(stopped, false);
+  }
+
+  public synchronized boolean restartDataNode(DataNodeProperties stopped, boolean keepPort) {
     try {
-      tell("start", stopped);
-    } catch (UncheckedIOException e) {
-      // As in Hadoop, a DataNode may start while the NameNode is stopped.
-      if (!e.getMessage().contains("until a NameNode is reachable")) {
-        throw e;
-      }
+      launchDataNode("start dn" + stopped.number + (keepPort ? " same-ports" : ""));
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
     }
     running.add(stopped.number);
     return true;
   }
 
-  public boolean restartDataNode(DataNodeProperties stopped, boolean keepPort) {
-    return restartDataNode(stopped);
+  public boolean restartDataNode(int index) {
+    return restartDataNode(index, false);
   }
 
-  public synchronized boolean restartDataNode(int index) {
+  public synchronized boolean restartDataNode(int index, boolean keepPort) {
     DataNodeProperties stopped = stopDataNode(index);
-    return stopped != null && restartDataNode(stopped);
-  }
-
-  public boolean restartDataNode(int index, boolean keepPort) {
-    return restartDataNode(index);
+    return stopped != null && restartDataNode(stopped, keepPort);
   }
 
   public void shutdownDataNode(int index) {
@@ -830,11 +975,15 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
   }
 
   public DistributedFileSystem getFileSystem(int index) throws IOException {
-    return (DistributedFileSystem) FileSystem.get(getURI(index), getConfiguration(index));
+    FileSystem fs = FileSystem.get(getURI(index), getConfiguration(index));
+    fileSystems.add(fs);
+    return (DistributedFileSystem) fs;
   }
 
   public FileSystem getNewFileSystemInstance(int index) throws IOException {
-    return FileSystem.newInstance(getURI(index), getConfiguration(index));
+    FileSystem fs = FileSystem.newInstance(getURI(index), getConfiguration(index));
+    fileSystems.add(fs);
+    return fs;
   }
 
   public Configuration getConfiguration(int index) {
@@ -872,7 +1021,7 @@ public class MiniDFSCluster extends MiniDFSServers implements AutoCloseable {
       return ha.infos();
     }
     NameNode only = NameNodeHandle.create(new InetSocketAddress("localhost", wanted.port),
-        new InetSocketAddress("localhost", wanted.httpPort), conf);
+        new InetSocketAddress("localhost", wanted.httpPort), conf, superuser);
     return new NameNodeInfo[] {new NameNodeInfo(only, null, null)};
   }
 

@@ -3,8 +3,8 @@ package org.apache.hadoop.hdfs;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.io.UncheckedIOException;
-import java.lang.reflect.Field;
 import java.net.InetSocketAddress;
+import java.security.PrivilegedExceptionAction;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
 import org.apache.hadoop.conf.Configuration;
@@ -16,6 +16,7 @@ import org.apache.hadoop.hdfs.protocol.HdfsConstants.SafeModeAction;
 import org.apache.hadoop.hdfs.server.namenode.FSImage;
 import org.apache.hadoop.hdfs.server.namenode.FSNamesystem;
 import org.apache.hadoop.hdfs.server.namenode.NameNode;
+import org.apache.hadoop.hdfs.server.namenode.NamesystemHandle;
 import org.apache.hadoop.hdfs.server.protocol.NamenodeProtocols;
 import org.apache.hadoop.hdfs.tools.DFSHAAdmin;
 import org.apache.hadoop.http.HttpServer2;
@@ -37,6 +38,7 @@ final class NameNodeHandle extends NameNode {
   private InetSocketAddress rpc;
   private InetSocketAddress http;
   private Configuration clientConf;
+  private UserGroupInformation superuser;
 
   /** A request in the protocol of hdfs haadmin. It must be idempotent. */
   interface Request {
@@ -47,18 +49,11 @@ final class NameNodeHandle extends NameNode {
     super(null);
   }
 
-  /** Creates a handle without running NameNode's constructor, which would start a server. */
-  static NameNodeHandle create(InetSocketAddress rpc, InetSocketAddress http, Configuration conf) {
-    NameNodeHandle handle;
-    try {
-      Class<?> unsafe = Class.forName("sun.misc.Unsafe"); // javac --release 8 hides this class
-      Field instance = unsafe.getDeclaredField("theUnsafe");
-      instance.setAccessible(true);
-      handle = (NameNodeHandle) unsafe.getMethod("allocateInstance", Class.class)
-          .invoke(instance.get(null), NameNodeHandle.class);
-    } catch (ReflectiveOperationException e) {
-      throw new IllegalStateException("this JVM cannot create a NameNode object", e);
-    }
+  /** Creates a handle that acts as superuser, whoever calls it. */
+  static NameNodeHandle create(InetSocketAddress rpc, InetSocketAddress http, Configuration conf,
+      UserGroupInformation superuser) {
+    NameNodeHandle handle = ServerHandles.allocate(NameNodeHandle.class);
+    handle.superuser = superuser;
     handle.rpc = rpc;
     handle.http = http;
     handle.clientConf = conf;
@@ -72,8 +67,8 @@ final class NameNodeHandle extends NameNode {
   void send(Request request) throws IOException {
     Configuration conf = DFSHAAdmin.addSecurityConfiguration(clientConf);
     try (HAServiceProtocolClientSideTranslatorPB service =
-        new HAServiceProtocolClientSideTranslatorPB(
-            rpc, conf, NetUtils.getDefaultSocketFactory(conf), RPC_TIMEOUT_MILLIS)) {
+        connectAsSuperuser(() -> new HAServiceProtocolClientSideTranslatorPB(
+            rpc, conf, NetUtils.getDefaultSocketFactory(conf), RPC_TIMEOUT_MILLIS))) {
       try {
         request.sendTo(service);
       } catch (RemoteException e) {
@@ -90,7 +85,7 @@ final class NameNodeHandle extends NameNode {
     conf.setInt(RPC_TIMEOUT_KEY, RPC_TIMEOUT_MILLIS);
     try {
       RefreshUserMappingsProtocol service = NameNodeProxies.createNonHAProxy(conf, rpc,
-          RefreshUserMappingsProtocol.class, UserGroupInformation.getLoginUser(), false).getProxy();
+          RefreshUserMappingsProtocol.class, superuser, false).getProxy();
       try {
         service.refreshUserToGroupsMappings();
       } catch (IOException e) {
@@ -107,7 +102,27 @@ final class NameNodeHandle extends NameNode {
   private DFSClient openClient() throws IOException {
     Configuration conf = new Configuration(clientConf);
     conf.setInt(RPC_TIMEOUT_KEY, RPC_TIMEOUT_MILLIS);
-    return new DFSClient(rpc, conf);
+    return connectAsSuperuser(() -> new DFSClient(rpc, conf));
+  }
+
+  private <T> T connectAsSuperuser(PrivilegedExceptionAction<T> connect) throws IOException {
+    try {
+      return superuser.doAs(connect);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while connecting to " + this);
+    }
+  }
+
+  /** Reports whether the NameNode is in safe mode after the action. Like send, it retries once. */
+  private boolean applySafeModeAction(SafeModeAction action) throws IOException {
+    try (DFSClient client = openClient()) {
+      try {
+        return client.setSafeMode(action);
+      } catch (IOException e) {
+        return client.setSafeMode(action);
+      }
+    }
   }
 
   /** Waits until count DataNodes have registered and, if there are any, safe mode has ended. */
@@ -213,7 +228,7 @@ final class NameNodeHandle extends NameNode {
 
   @Override
   public FSNamesystem getNamesystem() {
-    throw noInternals("getNamesystem");
+    return NamesystemHandle.create(this::applySafeModeAction, clientConf);
   }
 
   @Override
@@ -248,11 +263,7 @@ final class NameNodeHandle extends NameNode {
 
   @Override
   public boolean isInSafeMode() {
-    try (DFSClient client = openClient()) {
-      return client.setSafeMode(SafeModeAction.SAFEMODE_GET);
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
-    }
+    return getNamesystem().isInSafeMode();
   }
 
   @Override
@@ -261,7 +272,6 @@ final class NameNodeHandle extends NameNode {
   }
 
   private static UnsupportedOperationException noInternals(String method) {
-    return MiniDFSCluster.unsupported(
-        "NameNode." + method + "(), because the NameNode runs in another process");
+    return ServerHandles.refuse("NameNode." + method);
   }
 }
