@@ -57,7 +57,7 @@ class RecipeTest {
   }
 
   @Test
-  void aPowerFailureKeepsOnlySyncedBytes() throws IOException {
+  void aPowerFailureKeepsOnlySyncedBytes() throws Exception {
     try (MiniCluster own = new MiniCluster("--in-memory")) {
       // The writer fails with the cluster, so it is never closed.
       Configuration conf = new Configuration();
@@ -70,7 +70,9 @@ class RecipeTest {
 
       own.tell("powercut all");
       own.tell("start all");
-      try (FileSystem fs = FileSystem.newInstance(own.uri(), conf);
+
+      // One user's file systems share an RPC connection, which may not have noticed the restart.
+      try (FileSystem fs = FileSystem.newInstance(own.uri(), conf, "reader");
           FSDataInputStream in = fs.open(new Path("/log"))) {
         assertEquals("synced", in.readUTF());
         assertEquals(-1, in.read());
