@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -66,6 +67,17 @@ func TestCrashPointsExitCodes(t *testing.T) {
 		assert.Contains(t, string(out), c.want)
 		assert.Equal(t, c.code, cmd.ProcessState.ExitCode(), c.want)
 	}
+}
+
+func TestCrashPointsKillsOtherProcessGroups(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs /proc and timeout(1)")
+	}
+
+	// timeout moves itself and its command to a new process group.
+	job := `timeout 200 sh -c "` + straggler + `"; fs -mkdir /a`
+	out, err := newCrashPointsProcess(t, "--check=true", "--", "sh", "-c", job).CombinedOutput()
+	require.NoError(t, err, string(out))
 }
 
 func TestCrashPointsJSONHasOnlyTheReport(t *testing.T) {

@@ -70,7 +70,7 @@ func runStep(cmd *exec.Cmd, cluster *minicluster.Cluster, output io.Writer) erro
 	}()
 
 	err = errors.Join(runProcessGroup(cmd), w.Close())
-	// A daemon that has left the process group may keep the pipe open.
+	// A daemon that has left the session may keep the pipe open.
 	giveUp := time.AfterFunc(stepGracePeriod, func() { _ = r.Close() })
 	defer giveUp.Stop()
 	<-copied

@@ -7,8 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"strconv"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // parentPollInterval is how often to check whether the parent process has exited.
@@ -55,12 +58,37 @@ func newShellCommand(ctx context.Context, line string) *exec.Cmd {
 func runProcessGroup(cmd *exec.Cmd) error {
 	// In a session of its own, a command that opens the terminal fails instead of being stopped.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+	cmd.Cancel = func() error { return signalSession(cmd.Process.Pid, syscall.SIGTERM) }
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 
 	err := cmd.Wait()
-	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // fails if none is left
+	_ = signalSession(cmd.Process.Pid, syscall.SIGKILL) // fails if none is left
 	return err
+}
+
+// signalSession sends sig to each process group in a session, and returns the result for the
+// leader's group. Programs such as timeout(1) and PySpark create groups of their own. Those are
+// found only on systems that have /proc.
+func signalSession(leader int, sig syscall.Signal) error {
+	leaderErr := syscall.Kill(-leader, sig)
+	isSignaled := map[int]bool{leader: true}
+
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue
+		}
+		if session, err := unix.Getsid(pid); err != nil || session != leader {
+			continue
+		}
+
+		if group, err := unix.Getpgid(pid); err == nil && !isSignaled[group] {
+			isSignaled[group] = true
+			_ = syscall.Kill(-group, sig) // fails if the group has just exited
+		}
+	}
+	return leaderErr
 }
