@@ -110,7 +110,7 @@ func TestSegmentCanBeAppendedReadAndFinalized(t *testing.T) {
 	require.NoError(t, appendBatches(w, 100))
 	seg := requireSingleSegment(t, fs)
 	require.True(t, seg.InProgress)
-	require.Greater(t, seg.Size, w.Size(), "zeroes lie ahead of the writer")
+	require.Greater(t, seg.Size, w.Size(), "the file is preallocated beyond the last batch")
 	last, offsets, err := readWholeSegment(fs, seg)
 	require.NoError(t, err)
 	require.EqualValues(t, 200, last)
@@ -123,7 +123,7 @@ func TestSegmentCanBeAppendedReadAndFinalized(t *testing.T) {
 		t,
 		Segment{Name: "edits_0000000000000000001-0000000000000000200", First: 1, Last: 200, Size: w.Size() + batchHeaderSize},
 		seg,
-		"with the word of its end",
+		"the size includes the end-of-segment batch",
 	)
 	last, _, err = readWholeSegment(fs, seg)
 	require.NoError(t, err)
@@ -136,7 +136,7 @@ func TestDigestAndHeaderRoundTrip(t *testing.T) {
 	require.NoError(t, appendBatches(w, 2))
 	var empty Batch
 	empty.Reset(w.NextTxID())
-	require.NoError(t, w.Append(&empty), "an empty batch only promises")
+	require.NoError(t, w.Append(&empty), "an empty batch is valid: it serves as a sync marker")
 	r, err := OpenReader(fs, dir, requireSingleSegment(t, fs), nil)
 	require.NoError(t, err)
 	require.Equal(t, Header{Version: versionStandalone, First: 1, Epoch: 3, Cluster: cluster}, r.Header())
@@ -170,7 +170,7 @@ func TestOneEncodedBatchAppendsToSeveralLogs(t *testing.T) {
 	batch.Reset(10)
 	require.NoError(t, batch.Add([]byte("x")))
 	wa.EncodeBatches(&batch)
-	require.NoError(t, batch.Add([]byte("y")), "adding after sealing opens the batch again")
+	require.NoError(t, batch.Add([]byte("y")), "a batch accepts records after its header was encoded")
 	require.NoError(t, wa.Append(&batch))
 	_, offsets, err := readWholeSegment(b, requireSingleSegment(t, b))
 	require.NoError(t, err)
@@ -337,7 +337,7 @@ func TestTruncatedFinalizedSegmentIsCorrupt(t *testing.T) {
 		require.NoError(t, f.Close())
 		_, _, err = readWholeSegment(fs, seg)
 		if int64(size) == w.Size() {
-			require.NoError(t, err, "only the word of its end is gone")
+			require.NoError(t, err, "no record is lost if only the end-of-segment batch is cut off")
 		} else {
 			require.Error(t, err)
 		}
@@ -357,7 +357,7 @@ func TestBatchAtWrongOffsetOrSegmentIsRejected(t *testing.T) {
 	whole := readSegmentFile(t, fs, seg)
 	overwriteSegmentBytes(t, fs, seg, w.Size(), whole[headerSize:w.Size()])
 	_, _, err := readWholeSegment(fs, seg)
-	require.ErrorIs(t, err, ErrTorn, "a copy of synced batches behind the end promises nothing")
+	require.ErrorIs(t, err, ErrTorn, "batches at the wrong offset must not count as sync markers")
 }
 
 // faultyFS injects errors into the files opened through it.
@@ -480,7 +480,7 @@ func TestEveryReadErrorIsReturned(t *testing.T) {
 		}
 		_, _, err := readWholeSegment(fs, seg)
 		if reads <= k {
-			require.Greater(t, k, 2, "header, batches, look-ahead")
+			require.Greater(t, k, 2, "the reads of the header, the batches and the tail must each have failed once")
 			return
 		}
 		require.ErrorIs(t, err, syscall.EIO, "read %d", k)
@@ -608,7 +608,7 @@ func TestOldFormatVersionsStayReadable(t *testing.T) {
 		seg = requireSingleSegment(t, fs)
 		written := readSegmentFile(t, fs, seg)
 		newest := golden.ReadOrCreateFrozenFile(t, fmt.Sprintf("testdata/v%d/%s", version, seg.Name), written)
-		require.Equal(t, newest, written, "this program still writes this version as it was")
+		require.Equal(t, newest, written, "the encoding of this format version must not change")
 	}
 	for version := versionStandalone; version <= Version; version++ {
 		old, err := os.ReadFile(fmt.Sprintf("testdata/v%d/%s", version, seg.Name))
@@ -676,7 +676,7 @@ func TestTruncatedSegmentIsDetected(t *testing.T) {
 	require.NoError(t, appendBatches(w, 1))
 	require.NoError(t, appendBatches(w, 1))
 	last, _, err := readWholeSegment(full, requireSingleSegment(t, full))
-	require.NoError(t, err, "a disk that was full is no damage")
+	require.NoError(t, err, "a preallocation that a full disk cut short is not corruption")
 	require.EqualValues(t, 4, last)
 }
 

@@ -70,7 +70,7 @@ func TestRaftEntryRoundTrip(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, &Entry{Index: uint64(i + 1), Term: 7}, recs.Entry)
 		require.EqualValues(t, 2*i+1, recs.First)
-		require.Equal(t, i < 2, recs.AfterSync, "batches of one sync promise nothing of each other")
+		require.Equal(t, i < 2, recs.AfterSync, "only the first batch of each Append follows a sync")
 		want := makeRaftEntryBatches(recs.First-1, 1)[0]
 		if i > 1 {
 			want = makeRaftEntryBatches(recs.First-3, 2)[1]

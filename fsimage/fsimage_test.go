@@ -222,7 +222,7 @@ func TestOpenDistinguishesErrorKinds(t *testing.T) {
 	_, err = Open(fs, dir, ImageFileName(43), nil)
 	require.ErrorContains(t, err, "image of transaction 42")
 	require.NoError(t, fs.Rename(dir+"/"+ImageFileName(43), dir+"/backup"))
-	require.NoError(t, verifyImage(fs, "backup"), "any other name makes no claim about the image")
+	require.NoError(t, verifyImage(fs, "backup"), "only a name of the form fsimage_N must match the image's transaction")
 	require.NoError(t, fs.Rename(dir+"/backup", dir+"/"+ImageFileName(42)))
 
 	overwriteFileBytes(t, fs, ImageFileName(42), 8, []byte{7})
@@ -234,7 +234,7 @@ func TestOpenDistinguishesErrorKinds(t *testing.T) {
 	var version *VersionError
 	require.ErrorAs(t, err, &version)
 	require.ErrorContains(t, err, ImageFileName(42)+": unsupported version 7")
-	require.False(t, dfs.Is(err, dfs.Corrupt), "a future version is not damage")
+	require.False(t, dfs.Is(err, dfs.Corrupt), "a newer format version must not be reported as corruption")
 
 	overwriteFileBytes(t, fs, ImageFileName(42), 0, []byte{0})
 	_, err = Open(fs, dir, ImageFileName(42), nil)

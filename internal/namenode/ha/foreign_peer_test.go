@@ -88,7 +88,7 @@ func TestIdleConnectionsDoNotLockOutPeers(t *testing.T) {
 			synctest.Wait()
 			require.NoError(t, first.SetReadDeadline(time.Now().Add(time.Millisecond)))
 			_, err = first.Read(make([]byte, 1))
-			require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "it had to make room")
+			require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the oldest connection must be closed to admit new ones")
 		}
 		require.NoError(t, r.startPeer(r.peers[1]))
 		r.proposeUntilCommitted("word 4")

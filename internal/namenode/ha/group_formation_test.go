@@ -76,7 +76,7 @@ func TestReformattedNameNodeStartsNoSecondCluster(t *testing.T) {
 				r.reformatPeer(m)
 				done := r.startPeerAsync(m)
 				<-time.After(100 * testElectionTimeout)
-				require.Empty(t, done, "it has started")
+				require.Empty(t, done, "the reformatted peer must not finish starting")
 				for _, other := range r.peers {
 					if other != m {
 						require.NoError(t, r.startPeer(other))

@@ -80,7 +80,7 @@ func TestFailedDirectoryIsRestored(t *testing.T) {
 	require.Contains(t, dirs[1].Err, "input/output error")
 	_, err := j.Checkpoint(background)
 	require.NoError(t, err)
-	require.False(t, j.Stats().Dirs[1].Alive, "still sick")
+	require.False(t, j.Stats().Dirs[1].Alive, "a checkpoint must not restore a directory that still fails")
 	require.Contains(t, log.String(), "cannot restore failed name directory")
 	proposeNumberedRecords(t, j, 11, 12)
 	fs.SetHook(nil)
@@ -360,7 +360,7 @@ func TestStartupFailsOnCorruptSegmentHeader(t *testing.T) {
 			corrupt(t, mem, "/b"+segment)
 			m = newListMachine()
 			require.NoError(t, mustOpen(t, testOptions(mem, m, "/a", "/b")).Close())
-			require.Equal(t, want, m, "the other directory decides")
+			require.Equal(t, want, m, "the intact directory supplies the state")
 		})
 	}
 }

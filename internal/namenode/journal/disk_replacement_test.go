@@ -33,7 +33,7 @@ func TestOnlyBlankReplacementDiskIsRestored(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, j.Stats().Dirs[1].Alive)
 	require.Contains(t, log.String(), "CID-foreign")
-	require.Equal(t, []string{"VERSION"}, listFiles(t, mem, "/b"), "nothing of it was touched")
+	require.Equal(t, []string{"VERSION"}, listFiles(t, mem, "/b"), "another cluster's directory must stay unchanged")
 	require.NoError(t, mem.Remove("/b/current/VERSION"))
 	_, err = j.Checkpoint(background)
 	require.NoError(t, err)

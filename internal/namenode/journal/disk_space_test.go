@@ -74,7 +74,7 @@ func TestReclaimerDeletesLeastValuableFilesFirst(t *testing.T) {
 		require.NoError(t, err)
 		needed := max(reclaimer.logAndImageBytes("/a"), u.Capacity/16)
 		require.GreaterOrEqual(t, u.Free, needed)
-		require.Less(t, u.Free, max(needed+4096, free+1), "more than needed was given up")
+		require.Less(t, u.Free, max(needed+4096, free+1), "more files were deleted than the space required")
 		require.Equal(t, boolToInt(len(rest) < len(expendableFiles)), strings.Count(log.String(), "\n"))
 		require.True(t, reclaimer.EnsureSpace("/a", 0, -1))
 		require.Equal(t, rest, remainingExpendableFiles(fs))

@@ -109,7 +109,7 @@ func TestReplicatedLogAppendsAppliesAndRecovers(t *testing.T) {
 	_, err = j.Checkpoint(background)
 	require.NoError(t, err)
 	require.NoError(t, j.Close())
-	require.NoError(t, mustOpen(t, testOptions(fs, newListMachine(), "/a", "/b")).Close(), "from then on it is alone")
+	require.NoError(t, mustOpen(t, testOptions(fs, newListMachine(), "/a", "/b")).Close(), "after leaving its Raft group, the journal opens as standalone")
 }
 
 // A standalone NameNode can become the first Raft peer, and a single peer can become standalone
@@ -444,7 +444,7 @@ func TestInstallRejectsBadImages(t *testing.T) {
 	other := pos
 	other.Term++
 	require.ErrorContains(t, installImage(r, image, other), "was sent as entry")
-	require.NoError(t, r.Append(newRecordsEntry(at+1, 1, 1)), "it goes on")
+	require.NoError(t, r.Append(newRecordsEntry(at+1, 1, 1)), "the log accepts entries after it has rejected an image")
 	require.NoError(t, installImage(r, image, pos))
 	require.ErrorContains(t, installImage(r, image, pos), "is out of date")
 	require.NoError(t, r.Close())

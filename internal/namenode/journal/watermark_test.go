@@ -192,7 +192,7 @@ func TestStartupDetectsLogCutAfterPowerFailure(t *testing.T) {
 		disk := mem.CrashClone(vfs.Choice{})
 		w, err := readLogWatermarkFile(disk, "/a/current", cluster)
 		require.NoError(t, err)
-		require.Zero(t, w.durable, "it was never synced")
+		require.Zero(t, w.durable, "the watermark was never synced")
 		f, err := disk.OpenWrite(name)
 		require.NoError(t, err)
 		require.NoError(t, f.Truncate(end))
@@ -348,7 +348,7 @@ func TestIDFloorsAreDurableAndMonotonic(t *testing.T) {
 	j = mustOpen(t, testOptions(mem, m, "/a"))
 	require.Equal(t, numbersUpTo(10), m.list)
 	require.Equal(t, Floors{1, 2}, j.Floors())
-	require.Greater(t, j.Epoch(), epoch+1<<32, "the choice was a start of its own")
+	require.Greater(t, j.Epoch(), epoch+1<<32, "Recover begins an epoch of its own")
 	require.NoError(t, j.Close())
 }
 
@@ -384,7 +384,7 @@ func TestWatermarkIsSyncedWhenBusyOrIdle(t *testing.T) {
 		for n := uint64(1); n <= 100; n++ {
 			proposeNumberedRecords(t, j, n, n)
 			if n > 20 {
-				require.GreaterOrEqual(t, durable(), dfs.TxID(n-12), "ten batches and the one on its way")
+				require.GreaterOrEqual(t, durable(), dfs.TxID(n-12), "the synced watermark lags the log by more than its sync interval allows")
 			}
 			time.Sleep(10 * time.Millisecond)
 		}

@@ -172,7 +172,7 @@ func TestSnapshotDiffLimitsItsLongPaths(t *testing.T) {
 	d, err = h.s.SnapshotDiff(other, "s", "", func(func()) error { pauses++; return nil })
 	require.NoError(t, err, "the changes are in another directory")
 	require.Empty(t, d.Changes)
-	require.Less(t, pauses, 8, "each is found to be outside by a short climb")
+	require.Less(t, pauses, 8, "skipping changes outside the directory must take little work")
 
 	apply(&op.DirSnapshot{Action: op.SnapshotCreate, Dir: chain[0], Name: "t"})
 	for i := range 400 {

@@ -391,7 +391,7 @@ func TestGoldenImageRoundTrips(t *testing.T) {
 	s.ReleaseCheckpointView(snap)
 	c := s.Counts()
 	require.EqualValues(t, 9, c.Files)
-	require.Greater(t, stringTableSize(t, s), s.tree.NumInternedStrings(), "a number is free")
+	require.Greater(t, stringTableSize(t, s), s.tree.NumInternedStrings(), "the string table must have an unused slot")
 	require.EqualValues(t, 1, c.Detached)
 	require.EqualValues(t, 8, c.Retries)
 	require.EqualValues(t, 4, c.OpenFiles)

@@ -35,10 +35,10 @@ func TestGoldenImageWithIDEpochs(t *testing.T) {
 	require.False(t, ok)
 	end, ok = s.LastTxIDOfEpoch(2<<32 | 2)
 	require.True(t, ok)
-	require.Zero(t, end, "it goes on")
+	require.Zero(t, end, "the current epoch has no last transaction yet")
 	require.True(t, s.isBlockIDIssued(dfs.FirstBlockID+1001))
-	require.False(t, s.isBlockIDIssued(dfs.FirstBlockID+1002), "the epoch's end")
-	require.False(t, s.isBlockIDIssued(dfs.FirstBlockID+999), "before the next one's beginning")
+	require.False(t, s.isBlockIDIssued(dfs.FirstBlockID+1002), "an ID at the end of an epoch's range was not issued")
+	require.False(t, s.isBlockIDIssued(dfs.FirstBlockID+999), "an ID in the gap between two epochs was not issued")
 	require.False(t, s.isBlockIDIssued(dfs.FirstBlockID-1))
 	require.False(t, s.IsGenStampIssued(dfs.FirstGenStamp-1))
 }

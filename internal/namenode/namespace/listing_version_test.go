@@ -72,7 +72,7 @@ func TestListingVersionChangesWithEntries(t *testing.T) {
 	image := saveToMemImage(t, frozen)
 	h.s.ReleaseCheckpointView(frozen)
 	require.NoError(t, h.s.Restore(image))
-	require.NotEqual(t, second, version("", 9), "a restored state may be another one")
+	require.NotEqual(t, second, version("", 9), "Restore must invalidate cached listings")
 
 	var p ListingPage
 	h.s.ReadListingPage(&p, h.inodeID("/d/a"), "", 9)

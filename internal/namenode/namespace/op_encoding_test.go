@@ -175,7 +175,7 @@ func TestEveryOpRoundTripsAsMsgpack(t *testing.T) {
 		require.Equal(t, seen[k], op.New(k) != nil, "kind %s", k)
 		require.NotContains(t, k.String(), "(")
 	}
-	require.LessOrEqual(t, op.KindCount-1, 30, "so few kinds carry all calls")
+	require.LessOrEqual(t, op.KindCount-1, 30, "the number of op kinds should stay small")
 }
 
 func TestUnknownRecordsAreCorrupt(t *testing.T) {

@@ -118,8 +118,8 @@ func TestParityGroupLifecycle(t *testing.T) {
 	parity := h.allocateParityBlock(0)
 	require.Equal(t, b[3].ID+1, parity.ID)
 	require.Equal(t, b[3].GenStamp+1, parity.GenStamp)
-	require.Equal(t, Counts{Groups: 0}.Groups, h.s.Counts().Groups, "what is allocated is not kept")
-	require.NotEqual(t, before, h.s.Digest(), "but counted")
+	require.Equal(t, Counts{Groups: 0}.Groups, h.s.Counts().Groups, "allocating a parity block creates no group")
+	require.NotEqual(t, before, h.s.Digest(), "the allocation advances the ID counters, which the digest covers")
 
 	r := h.createParityGroup(4, 0, b[0], b[1], b[3])
 	require.Empty(t, r.Removed)

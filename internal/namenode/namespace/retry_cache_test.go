@@ -109,7 +109,7 @@ func TestImageLoadPreservesRetryCacheExpiry(t *testing.T) {
 		}
 	}
 	require.NoError(t, other.CheckInvariants())
-	require.Less(t, other.Counts().Retries, int64(3000), "some are forgotten")
+	require.Less(t, other.Counts().Retries, int64(3000), "the retry cache must have dropped some entries")
 }
 
 // applyCall applies a call of a user's client, and returns its key and error.

@@ -53,7 +53,7 @@ func TestDiffReportsQuotaChanges(t *testing.T) {
 		require.True(t, ok)
 		return c.Sum.NSQuota
 	}
-	require.EqualValues(t, 70, quotas("/d/.snapshot/s1/own"), "that of now")
+	require.EqualValues(t, 70, quotas("/d/.snapshot/s1/own"), "a directory in a snapshot reports its current quota")
 	require.EqualValues(t, -1, quotas("/d/.snapshot/s1"))
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotDelete, Dir: h.inodeID("/d"), Name: "s1"})
 	require.Equal(t, []string{"own"}, diff("s2", ""))

@@ -244,7 +244,7 @@ func TestDirectoriesInheritECPolicies(t *testing.T) {
 	h.s.ReadListingPage(&before, h.inodeID("/a/b"), "", 10)
 	h.mustApply(newSetECPolicyOp(h.inodeID("/a"), "RS-3-2-1024k"))
 	h.s.ReadListingPage(&after, h.inodeID("/a/b"), "", 10)
-	require.NotEqual(t, before.version, after.version, "a kept listing is of no use any more")
+	require.NotEqual(t, before.version, after.version, "a new erasure coding policy must invalidate cached listings")
 	require.Equal(t, "c:RS-3-2-1024k plain: ", show("/a/b"))
 
 	h.mustApply(&op.DirSnapshot{Action: op.SnapshotAllow, Dir: h.inodeID("/a/b")})
