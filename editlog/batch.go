@@ -157,6 +157,7 @@ func (b *Batch) padAndEncodeHeader(p segmentPosition) {
 	for len(b.buf)%batchAlign != 0 {
 		b.buf = append(b.buf, 0)
 	}
+
 	h := batchHeader{
 		payload: uint32(b.payload), first: b.first, count: b.count, flags: b.flags | p.flags,
 		syncMarker: p.syncMarker, offset: p.offset,
@@ -269,6 +270,7 @@ func (r *Records) parseDigestAndRecords(flags, numRecords uint32, payload []byte
 		r.Mark = &r.mark
 		payload = payload[markSize:]
 	}
+
 	r.body = payload
 	for i := range numRecords {
 		n, w := binary.Uvarint(payload)

@@ -45,17 +45,20 @@ func OpenReader(fs vfs.FS, dir string, seg Segment, want *dfs.ClusterInfo) (*Rea
 	if err != nil {
 		return nil, fmt.Errorf("editlog: %w", err)
 	}
+
 	size, err := file.Size()
+	var r *Reader
 	if err == nil {
-		var r *Reader
 		seg.Name = name
-		if r, err = newSegmentReader(file, size, seg, want); err == nil {
-			r.closer = file
-			return r, nil
-		}
+		r, err = newSegmentReader(file, size, seg, want)
 	}
-	_ = file.Close() // closing a read-only file cannot lose data
-	return nil, err
+	if err != nil {
+		_ = file.Close() // closing a read-only file cannot lose data
+		return nil, err
+	}
+
+	r.closer = file
+	return r, nil
 }
 
 // newSegmentReader reads and validates the segment header, and returns a Reader for the batches.
@@ -65,6 +68,7 @@ func newSegmentReader(file io.ReaderAt, fileSize int64, seg Segment, wantCluster
 	if err := vfs.ReadFull(file, head, 0); err != nil {
 		return nil, fmt.Errorf("editlog: read %s: %w", seg.Name, err)
 	}
+
 	var err error
 	r.header, r.seed, err = decodeSegmentHeader(head)
 	var version *VersionError
@@ -78,6 +82,7 @@ func newSegmentReader(file io.ReaderAt, fileSize int64, seg Segment, wantCluster
 	default:
 		return nil, &CorruptError{Segment: seg.Name, TxID: seg.First, Durable: seg.Last, Err: err}
 	}
+
 	if wantCluster != nil && *wantCluster != r.header.Cluster {
 		return nil, &ClusterError{Segment: seg.Name, Got: r.header.Cluster, Want: *wantCluster}
 	}
@@ -87,6 +92,7 @@ func newSegmentReader(file io.ReaderAt, fileSize int64, seg Segment, wantCluster
 		return nil, &CorruptError{Segment: seg.Name, TxID: seg.First,
 			Err: corruptionErrorf("header has first transaction %d", r.header.First)}
 	}
+
 	r.offset, r.next = headerSize, r.header.First
 	r.prealloc = preallocTracker{chunk: r.header.Fill, size: headerSize, known: true}
 	return r, nil
@@ -128,6 +134,7 @@ func (r *Reader) readNextBatch() (*Records, error) {
 	if !h.decode(b, r.seed, r.offset) {
 		return nil, r.classifyEndOfLog("batch header is invalid")
 	}
+
 	size := h.paddedBatchSize()
 	if size > r.size-r.offset {
 		return nil, r.classifyEndOfLog("batch extends past the end of the file")
@@ -139,6 +146,7 @@ func (r *Reader) readNextBatch() (*Records, error) {
 	if sum := crc32.Checksum(body, protocol.Castagnoli); sum != h.checksum {
 		return nil, r.classifyEndOfLog(fmt.Sprintf("batch checksum is %08x, computed %08x", h.checksum, sum))
 	}
+
 	// The checksum matches, so any error from here on is corruption rather than a torn write.
 	if h.first != r.next {
 		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("batch begins with transaction %d", h.first))
@@ -149,6 +157,7 @@ func (r *Reader) readNextBatch() (*Records, error) {
 	if r.seg.Last != 0 && r.recs.Last() > r.seg.Last {
 		return nil, r.corruptErrorAtCurrentOffset(corruptionErrorf("segment continues to transaction %d", r.recs.Last()))
 	}
+
 	r.offset += size
 	r.next = r.recs.Last() + 1
 	r.prealloc.updateExpectedFileSize(r.offset, h.flags, r.recs.AfterSync)
@@ -206,13 +215,14 @@ func (t *preallocTracker) updateExpectedFileSize(batchEnd int64, batchFlags uint
 // A later valid batch alone proves nothing, because a disk may reorder unsynced writes. Only its
 // sync marker does.
 func (r *Reader) classifyEndOfLog(whyInvalid string) error {
-	finished := r.seg.Last != 0
-	if finished && r.offset == r.size && r.next == r.seg.Last+1 {
-		return io.EOF
-	}
-	if finished {
+	// A segment gets its final name only after it is synced, so it cannot have a torn tail.
+	if r.seg.Last != 0 {
+		if r.offset == r.size && r.next == r.seg.Last+1 {
+			return io.EOF
+		}
 		return r.corruptErrorAtCurrentOffset(corruptionErrorf("%s; a finalized segment must end exactly at transaction %d", whyInvalid, r.seg.Last))
 	}
+
 	garbage, marker, err := r.scanTailForSyncMarker()
 	switch {
 	case err != nil:
@@ -244,23 +254,28 @@ func (r *Reader) scanTailForSyncMarker() (nonZeroLen int64, marker batchHeader, 
 		if err != nil {
 			return 0, marker, err
 		}
+
 		if !isAllZeros(b) {
 			last := len(b)
 			for b[last-1] == 0 {
 				last--
 			}
 			nonZeroLen = at + int64(last) - r.offset
+
 			for i := 0; i+batchHeaderSize <= len(b); i += batchAlign {
-				if binary.LittleEndian.Uint32(b[i:]) == batchMagic &&
-					h.decode(b[i:], r.seed, at+int64(i)) && h.syncMarker > max(r.offset, marker.syncMarker) {
+				isHeader := binary.LittleEndian.Uint32(b[i:]) == batchMagic &&
+					h.decode(b[i:], r.seed, at+int64(i))
+				if isHeader && h.syncMarker > max(r.offset, marker.syncMarker) {
 					marker = h
 				}
 			}
 		}
+
 		if at+int64(n) == r.size {
 			break
 		}
-		at += int64(n) - roundUpToBatchAlignment(batchHeaderSize) // overlap the reads, because a batch header can span two of them
+		// Overlap the reads, because a batch header can span two of them.
+		at += int64(n) - roundUpToBatchAlignment(batchHeaderSize)
 	}
 	return nonZeroLen, marker, nil
 }
@@ -277,6 +292,7 @@ func (r *Reader) readBufferedRange(off int64, n int) ([]byte, error) {
 		i := int(off - r.bufAt)
 		return r.buf[i : i+n : i+n], nil
 	}
+
 	want := int(min(int64(max(n, r.readSize)), r.size-off))
 	if cap(r.buf) < want {
 		r.buf = make([]byte, want)

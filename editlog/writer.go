@@ -87,6 +87,7 @@ func Create(fs vfs.FS, dir string, opt WriterOptions) (*Writer, error) {
 			return nil, err
 		}
 	}
+
 	opt.PreallocSize = cmp.Or(opt.PreallocSize, DefaultPreallocSize)
 	version := uint32(versionStandalone)
 	if opt.Replicated {
@@ -97,6 +98,8 @@ func Create(fs vfs.FS, dir string, opt WriterOptions) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("editlog: new header: %w", err)
 	}
+
+	// Publish is atomic, so a crash cannot leave a segment with a partial header.
 	name := path.Join(dir, InProgressSegmentName(opt.First))
 	err = fs.Publish(name, func(w io.Writer) error {
 		_, err := w.Write(header)
@@ -105,6 +108,7 @@ func Create(fs vfs.FS, dir string, opt WriterOptions) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("editlog: create segment: %w", err)
 	}
+
 	file, err := fs.OpenWrite(name)
 	if err != nil {
 		return nil, fmt.Errorf("editlog: open new segment: %w", err)
@@ -122,7 +126,7 @@ func checkTxIDUnused(fs vfs.FS, dir string, txid dfs.TxID) error {
 		return err
 	}
 	for _, seg := range segments {
-		if seg.First == txid || seg.First < txid && txid <= seg.Last {
+		if seg.First == txid || (seg.First < txid && txid <= seg.Last) {
 			return dfs.Errorf(dfs.AlreadyExists, "editlog: %s already has transaction %d: read the "+
 				"log, and begin the new segment after its last transaction", path.Join(dir, seg.Name), txid)
 		}
@@ -155,12 +159,14 @@ func (w *Writer) Append(batches ...*Batch) error {
 	if w.err != nil {
 		return w.err
 	}
+
 	next, at := w.next, w.offset
 	w.bufs = w.bufs[:0]
 	for _, b := range batches {
 		if b.first != next {
 			return fmt.Errorf("editlog: batch begins with transaction %d, expected %d", b.first, next)
 		}
+
 		buf := b.buf
 		switch here := w.segmentPositionAt(at); {
 		case !b.sealed:
@@ -172,9 +178,11 @@ func (w *Writer) Append(batches ...*Batch) error {
 			mine.padAndEncodeHeader(here)
 			buf = mine.buf
 		}
+
 		w.bufs = append(w.bufs, buf)
 		next, at = b.Last()+1, at+int64(len(buf))
 	}
+
 	if err := w.writeBatchesAndSync(w.bufs); err != nil {
 		w.err = fmt.Errorf("editlog: append to %s: %w", w.Name(), err)
 		return w.err
@@ -195,12 +203,15 @@ func (w *Writer) writeBatchesAndSync(bufs [][]byte) error {
 		if err != nil {
 			return err
 		}
+
 		end += int64(len(buf))
 		if end >= filled {
 			filled = end + max(0, w.preallocSize)
 		}
 	}
-	if filled > end && filled != w.preallocEnd {
+
+	needsZeros := filled > end && filled != w.preallocEnd
+	if needsZeros {
 		var err error
 		at := end
 		for at < filled && err == nil {
@@ -211,11 +222,15 @@ func (w *Writer) writeBatchesAndSync(bufs [][]byte) error {
 		if err != nil && !errors.Is(err, syscall.ENOSPC) {
 			return err
 		}
-		filled = at // ignore a failed preallocation: the disk could still have room for batches
+
+		// A disk that is too full for the zeros could still have room for batches. The flag keeps
+		// readers from mistaking the shorter file for a truncated one.
+		filled = at
 		if err != nil {
 			w.flags |= flagShortPrealloc
 		}
 	}
+
 	if err := w.file.Sync(); err != nil {
 		return err
 	}
@@ -246,6 +261,7 @@ func (w *Writer) Finalize() error {
 	if w.next == w.first {
 		return w.Close()
 	}
+
 	seg := Segment{Name: InProgressSegmentName(w.first), First: w.first, InProgress: true}
 	err := finalizeSegment(w.fs, w.dir, seg, w.file, w.seed, w.offset, w.next-1)
 	w.file, w.err = nil, ErrClosed
@@ -285,6 +301,7 @@ func FinalizeAt(fs vfs.FS, dir string, seg Segment, end int64, last dfs.TxID) er
 	if err != nil {
 		return fmt.Errorf("editlog: finalize %s: %w", seg.Name, err)
 	}
+
 	head := make([]byte, headerSize)
 	err = vfs.ReadFull(file, head, 0)
 	var seed uint32
@@ -314,6 +331,7 @@ func finalizeSegment(fs vfs.FS, dir string, seg Segment, file vfs.File, seed uin
 	if err == nil {
 		err = file.Sync()
 	}
+
 	if err == nil {
 		err = file.Truncate(end + int64(len(b.buf)))
 	}
@@ -323,6 +341,7 @@ func finalizeSegment(fs vfs.FS, dir string, seg Segment, file vfs.File, seed uin
 	if cerr := file.Close(); err == nil {
 		err = cerr
 	}
+
 	if err == nil {
 		err = fs.Rename(path.Join(dir, seg.Name), path.Join(dir, FinalizedSegmentName(seg.First, last)))
 	}
@@ -343,6 +362,7 @@ func CopySegmentPrefix(fs vfs.FS, dir string, seg Segment, last dfs.TxID) error 
 		return err
 	}
 	defer r.Close()
+
 	for r.NextTx() <= last {
 		if _, err := r.Next(); err != nil {
 			return fmt.Errorf("editlog: truncate %s to transaction %d: %w", seg.Name, last, err)
@@ -351,6 +371,7 @@ func CopySegmentPrefix(fs vfs.FS, dir string, seg Segment, last dfs.TxID) error 
 	if r.NextTx() != last+1 || last < seg.First {
 		return corruptionErrorf("%s has no batch that ends with transaction %d", r.seg.Name, last)
 	}
+
 	err = fs.Publish(path.Join(dir, FinalizedSegmentName(seg.First, last)), func(w io.Writer) error {
 		_, err := io.Copy(w, io.NewSectionReader(r.file, 0, r.Offset()))
 		return err

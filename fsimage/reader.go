@@ -42,6 +42,7 @@ func Open(fs vfs.FS, dir, name string, want *dfs.ClusterInfo) (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fsimage: %w", err)
 	}
+
 	size, err := file.Size()
 	var r *Reader
 	if err == nil {
@@ -50,13 +51,15 @@ func Open(fs vfs.FS, dir, name string, want *dfs.ClusterInfo) (*Reader, error) {
 	if err == nil && want != nil && r.Info().Cluster != *want {
 		err = &ClusterError{Image: full, Got: r.Info().Cluster, Want: *want}
 	}
-	if tx, ok := ParseImageFileName(name); err == nil && ok && tx != r.Info().TxID {
+	namedTxID, hasImageName := ParseImageFileName(name)
+	if err == nil && hasImageName && namedTxID != r.Info().TxID {
 		err = &CorruptError{Image: full, Offset: size, Err: corruptionErrorf("index belongs to the image of transaction %d", r.Info().TxID)}
 	}
 	if err != nil {
 		_ = file.Close() // closing a read-only file cannot lose data
 		return nil, err
 	}
+
 	r.closer = file
 	return r, nil
 }
@@ -64,6 +67,7 @@ func Open(fs vfs.FS, dir, name string, want *dfs.ClusterInfo) (*Reader, error) {
 func newReader(file io.ReaderAt, size int64, name string) (*Reader, error) {
 	r := &Reader{file: file, name: name, size: size, decoders: sync.Pool{New: newZstdDecoder}}
 	corruptAt := func(at int64, err error) error { return &CorruptError{Image: name, Offset: at, Err: err} }
+
 	head := make([]byte, min(size, headerSize))
 	if err := vfs.ReadFull(file, head, 0); err != nil {
 		return nil, r.wrapReadError(0, err)
@@ -79,6 +83,7 @@ func newReader(file io.ReaderAt, size int64, name string) (*Reader, error) {
 	default:
 		return nil, corruptAt(0, err)
 	}
+
 	if size < headerSize+footerSize {
 		return nil, corruptAt(size, corruptionErrorf("the file was truncated"))
 	}
@@ -90,6 +95,7 @@ func newReader(file io.ReaderAt, size int64, name string) (*Reader, error) {
 	if err != nil {
 		return nil, corruptAt(size-footerSize, err)
 	}
+
 	idx := make([]byte, length)
 	if err := vfs.ReadFull(file, idx, at); err != nil {
 		return nil, r.wrapReadError(at, err)
@@ -97,9 +103,11 @@ func newReader(file io.ReaderAt, size int64, name string) (*Reader, error) {
 	if got := crc32.Checksum(idx, protocol.Castagnoli); got != sum {
 		return nil, corruptAt(at, corruptionErrorf("index checksum is %08x, computed %08x", sum, got))
 	}
-	if r.index, err = decodeSectionIndex(idx, at); err != nil {
+	r.index, err = decodeSectionIndex(idx, at)
+	if err != nil {
 		return nil, corruptAt(at, err)
 	}
+
 	r.byName = make(map[string]int, len(r.index.Sections))
 	for i, s := range r.index.Sections {
 		r.byName[s.Name] = i
@@ -219,6 +227,7 @@ func (r *Reader) readAndDecompressChunk(sectionName string, i int, bufs chunkBuf
 	corruptChunk := func(err error) error {
 		return &CorruptError{Image: r.name, Section: sectionName, Chunk: i, Offset: c.Offset, Err: err}
 	}
+
 	*bufs.stored = resizeBuffer(*bufs.stored, int(c.Stored)) // safe to allocate: Open checked that the chunk fits in the file
 	if err := vfs.ReadFull(r.file, *bufs.stored, c.Offset); err != nil {
 		return nil, r.wrapReadError(c.Offset, err)
@@ -229,6 +238,7 @@ func (r *Reader) readAndDecompressChunk(sectionName string, i int, bufs chunkBuf
 	if c.How == storedRaw {
 		return *bufs.stored, nil
 	}
+
 	// A corrupt index could claim a huge uncompressed size, so cap the initial buffer; DecodeAll
 	// grows it if needed.
 	*bufs.raw = resizeBuffer(*bufs.raw, int(min(c.Raw, 64*c.Stored)))

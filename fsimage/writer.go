@@ -77,10 +77,12 @@ func encodeImage(file io.Writer, info Info, sections []dfs.Section, opt WriteOpt
 	opt.Parallel = max(1, opt.Parallel)
 	w := &writer{opt: opt, out: bufio.NewWriterSize(file, 64<<10), encoders: sync.Pool{New: newZstdEncoder}}
 	w.syncer, _ = file.(interface{ Sync() error })
+
 	if _, err := w.out.Write(encodeImageHeader()); err != nil {
 		return Result{}, err
 	}
 	w.end = headerSize
+
 	x := index{
 		TxID: uint64(info.TxID), Digest: info.Digest[:],
 		ClusterID: info.Cluster.ClusterID, PoolID: info.Cluster.PoolID,
@@ -90,6 +92,8 @@ func encodeImage(file io.Writer, info Info, sections []dfs.Section, opt WriteOpt
 	if err := w.writeSections(sections, x.Sections); err != nil {
 		return Result{}, err
 	}
+
+	// The index comes last, because the offsets of the chunks are known only now.
 	idx, err := x.encode()
 	if err != nil {
 		return Result{}, err
@@ -130,10 +134,12 @@ func (w *writer) writeSection(s dfs.Section, indexEntry *section) error {
 		mu.Unlock()
 		return nil
 	}
+
 	err := s.Write(func(b []byte) error {
 		if len(b) > MaxChunk {
 			return fmt.Errorf("chunk of %d bytes in section %s is over the limit of %d", len(b), s.Name, MaxChunk)
 		}
+
 		mu.Lock()
 		i := len(indexEntry.Chunks)
 		indexEntry.Chunks = append(indexEntry.Chunks, chunk{})
@@ -141,6 +147,8 @@ func (w *writer) writeSection(s dfs.Section, indexEntry *section) error {
 		if w.opt.Parallel == 1 {
 			return store(i, b)
 		}
+
+		// The section may reuse b as soon as this function returns.
 		owned := buffers.Get().(*[]byte)
 		*owned = append((*owned)[:0], b...)
 		// Block until a compression worker is free. This limits the chunks held in memory.
@@ -150,6 +158,7 @@ func (w *writer) writeSection(s dfs.Section, indexEntry *section) error {
 		})
 		return w.firstError()
 	})
+
 	_ = workers.Wait() // the error is saved and returned once all workers have finished
 	if err == nil {
 		err = w.firstError()
@@ -179,6 +188,7 @@ func (w *writer) compressAndWriteChunk(b []byte) (chunk, error) {
 		time.Sleep(yieldSleep)
 		runtime.Gosched()
 	}
+
 	stored, how := b, uint8(storedRaw)
 	if !w.opt.Raw && len(b) >= 128 {
 		packed := buffers.Get().(*[]byte)
@@ -191,17 +201,20 @@ func (w *writer) compressAndWriteChunk(b []byte) (chunk, error) {
 		}
 	}
 	c := chunk{Stored: int64(len(stored)), Raw: int64(len(b)), CRC: crc32.Checksum(stored, protocol.Castagnoli), How: how}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err != nil {
 		return c, w.err
 	}
 	c.Offset = w.end
-	if _, w.err = w.out.Write(stored); w.err != nil {
+	_, w.err = w.out.Write(stored)
+	if w.err != nil {
 		return c, w.err
 	}
 	w.end += c.Stored
 	w.raw += c.Raw
+
 	if w.syncer != nil && w.end-w.synced >= syncEvery {
 		w.synced = w.end
 		w.err = w.syncer.Sync()
