@@ -171,10 +171,12 @@ func (n *Node) activateLeadership(r *raft.Raft, l *leadership) {
 			return
 		}
 	}
+
 	if n.isJournalNode() {
 		n.transferLeadershipToNameNode(l)
 		return
 	}
+
 	l.updateTermProbers()
 	notLeader := n.notLeaderError()
 	n.roles.mu.Lock()
@@ -201,11 +203,14 @@ func (n *Node) handleAppliedMembershipChange(e *journal.Entry) {
 	if l := n.leader.Load(); l != nil {
 		l.updateTermProbers()
 	}
+
 	r := n.raft.Load()
 	if r == nil {
 		return
 	}
-	if now := r.GetConfiguration().Configuration(); string(raft.EncodeConfiguration(now)) == string(e.Data) { // skip old configurations during replay
+	now := r.GetConfiguration().Configuration()
+	isCurrent := string(raft.EncodeConfiguration(now)) == string(e.Data)
+	if isCurrent { // replay also applies old configurations
 		n.opt.Logger.Info("Raft membership changed", "peers", fmt.Sprint(describeServers(now)))
 		n.warnIfEvenVoters(int(countVoters(now)))
 	}
@@ -274,6 +279,7 @@ func (n *Node) proposeLoop() {
 		if batch == nil {
 			return
 		}
+
 		n.proposeLock <- struct{}{}
 		if n.leader.Load() == nil {
 			<-n.proposeLock
@@ -282,6 +288,7 @@ func (n *Node) proposeLoop() {
 		}
 		future := failFutureOnShutdown(n.raft.Load().Apply(batch.Data, 0), n.raftDone)
 		<-n.proposeLock
+
 		a := batchResult{batch: batch, err: future.Error()}
 		if a.err == nil {
 			a.outcome = future.Response()

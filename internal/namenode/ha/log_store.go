@@ -40,7 +40,8 @@ type logStore struct {
 // isDiskStalled reports whether a log write has been in progress for longer than timeout.
 func (s *logStore) isDiskStalled(timeout time.Duration) bool {
 	since := s.appendStart.Load()
-	return since != nil && time.Since(*since) > timeout || s.rep.PendingWriteDuration() > timeout
+	appendStalled := since != nil && time.Since(*since) > timeout
+	return appendStalled || s.rep.PendingWriteDuration() > timeout
 }
 
 // controlEntryMark is the first byte of a Raft command that holds journal metadata instead of
@@ -107,8 +108,10 @@ func (s *logStore) LastIndex() (uint64, error) {
 // GetLog reads the entry at index into l, or returns raft.ErrLogNotFound.
 func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 	e, err := s.rep.Entry(index)
+	isPhantom := errors.Is(err, journal.ErrNoEntry) &&
+		index <= s.phantomIndex.Load() && index > s.rep.AppliedPosition().Index
 	switch {
-	case errors.Is(err, journal.ErrNoEntry) && index <= s.phantomIndex.Load() && index > s.rep.AppliedPosition().Index:
+	case isPhantom:
 		*l = raft.Log{Index: index}
 		return nil
 	case err != nil:
@@ -119,6 +122,7 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 	case e.IsTermOnly() && s.mayBeReplicatingEntry(index):
 		return raft.ErrLogNotFound
 	}
+
 	if !s.isRaftLeader() {
 		// A follower must not acknowledge an unsynced entry. An entry that this node appended while
 		// it was the leader can still be unsynced.
@@ -128,6 +132,7 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 			return raft.ErrLogNotFound
 		}
 	}
+
 	toRaftLog(e, l)
 	return nil
 }
@@ -191,10 +196,13 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 	}
+
 	s.phantomIndex.Store(0)
-	if s.isRaftLeader() && !slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type != raft.LogCommand }) {
+	isRaftInternal := func(l *raft.Log) bool { return l.Type != raft.LogCommand }
+	if s.isRaftLeader() && !slices.ContainsFunc(logs, isRaftInternal) {
 		return s.rep.AppendAsync(entries...)
 	}
+
 	began := time.Now()
 	s.appendStart.Store(&began)
 	defer s.appendStart.Store(nil)
@@ -208,11 +216,12 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 // DeleteRange implements raft.LogStore. It only truncates the log's suffix and ignores compaction.
 func (s *logStore) DeleteRange(from, to uint64) error {
 	last, _ := s.rep.LastEntry()
-	if s.phantomIndex.Swap(0) >= from && from > last {
-		return nil
+	lastPhantom := s.phantomIndex.Swap(0)
+	if last < from && from <= lastPhantom {
+		return nil // these entries exist only for raft; see phantomIndex
 	}
 	if to < last {
-		return nil
+		return nil // a compaction, which is left to the checkpointer
 	}
 	return s.rep.TruncateFrom(from)
 }
@@ -330,6 +339,7 @@ func (s *snapshotSink) Close() error {
 	}
 	s.log.logger.Info("received an image from the active NameNode",
 		"bytes", s.Size(), "transfer_time", received.Sub(s.begun), "verify_time", time.Since(received))
+
 	if last, _ := s.log.LastIndex(); before > last {
 		s.log.phantomIndex.Store(before)
 	}

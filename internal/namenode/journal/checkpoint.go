@@ -58,6 +58,7 @@ func (s *store) runCheckpointer() {
 		defer ticker.Stop()
 		tick = ticker.C
 	}
+
 	for {
 		select {
 		case <-s.checkpoints.stopping:
@@ -72,6 +73,7 @@ func (s *store) runCheckpointer() {
 			close(req.done)
 			continue
 		}
+
 		if _, err := s.checkpoint(); err != nil {
 			failed = time.Now()
 			s.opt.Logger.Error("checkpoint failed", "err", err)
@@ -106,6 +108,7 @@ func (s *store) checkpoint() (dfs.TxID, error) {
 	if at.err != nil {
 		return 0, at.err
 	}
+
 	if at.snap != nil {
 		s.purgeImagesIfDiskFull()
 		result, err := s.writeImages(at)
@@ -116,12 +119,14 @@ func (s *store) checkpoint() (dfs.TxID, error) {
 		s.checkpoints.lastImageTxID.Store(uint64(at.txid))
 		s.opt.Logger.Info("checkpoint written", "txid", at.txid, "bytes", result.Bytes, "took", time.Since(start))
 	}
+
 	active, failed := s.activeAndFailedDirs()
 	for _, d := range active {
 		if err := s.purgeOldImagesAndSegments(d, active, s.opt.Retain); err != nil {
 			s.opt.Logger.Warn("cannot purge old checkpoints and edit log segments", "dir", d.path, "err", err)
 		}
 	}
+
 	for _, d := range failed {
 		if err := s.restoreFailedDir(d, active); err != nil {
 			s.opt.Logger.Warn("cannot restore failed name directory", "dir", d.path, "err", err)
@@ -152,6 +157,7 @@ func (s *store) rollLogAndCaptureState() checkpointView {
 // most of the time. It succeeds if at least one directory has the image.
 func (s *store) writeImages(view checkpointView) (fsimage.Result, error) {
 	defer view.snap.Release()
+
 	info := s.imageInfo(view)
 	in, _ := s.activeAndFailedDirs()
 	var errs []error
@@ -161,10 +167,12 @@ func (s *store) writeImages(view checkpointView) (fsimage.Result, error) {
 	if s.checkpoints.final.Load() {
 		opt.Parallel = runtime.GOMAXPROCS(0)
 	}
+
 	for _, d := range in {
 		if !d.role.holdsImages() {
 			continue
 		}
+
 		var err error
 		if from == nil {
 			result, err = fsimage.Write(s.opt.FS, d.cur, info, view.imageSections(), opt)
@@ -179,6 +187,7 @@ func (s *store) writeImages(view checkpointView) (fsimage.Result, error) {
 			from = d
 		}
 	}
+
 	if from == nil {
 		return result, fmt.Errorf("journal: checkpoint of transaction %d: %w", view.txid, errors.Join(errs...))
 	}
@@ -229,6 +238,8 @@ func (s *store) activeAndFailedDirs() (active, failed []*nameDir) {
 func (s *store) purgeOldImagesAndSegments(d *nameDir, activeDirs []*nameDir, imagesToKeep int) error {
 	_, err := fsimage.PurgeOldImages(s.opt.FS, d.cur, imagesToKeep)
 	errs := []error{err}
+
+	// List the images only now, so that one that could not be removed keeps its log.
 	oldest, found := dfs.TxID(0), false
 	for _, holder := range activeDirs {
 		if d.role.holdsImages() && holder != d {
@@ -247,6 +258,7 @@ func (s *store) purgeOldImagesAndSegments(d *nameDir, activeDirs []*nameDir, ima
 	if !found {
 		return errors.Join(errs...)
 	}
+
 	segs, err := editlog.ListSegments(s.opt.FS, d.cur)
 	errs = append(errs, err)
 	for _, seg := range segs {
@@ -269,6 +281,7 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 	if err := s.resyncFailedDir(d, image, log); err != nil {
 		return err
 	}
+
 	var joined dfs.TxID
 	err := s.runOnLogWriter(func() error {
 		if err := s.log.roll(); err != nil {
@@ -280,6 +293,7 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 	if err != nil {
 		return err
 	}
+
 	// Copy the segments that were written while the older files were being copied. The restored
 	// directory receives all later segments directly.
 	if d.role.holdsLog() {
@@ -288,6 +302,7 @@ func (s *store) restoreFailedDir(d *nameDir, activeDirs []*nameDir) error {
 			return err
 		}
 	}
+
 	s.stats.recordDirStatus(d.path, true, nil)
 	s.opt.Logger.Info("name directory restored", "dir", d.path)
 	return nil
@@ -316,6 +331,7 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	if err := d.acquireLock(fs); err != nil {
 		return err
 	}
+
 	cluster, err := d.readVersionFile(fs)
 	isNew := errors.Is(err, iofs.ErrNotExist)
 	switch {
@@ -338,6 +354,7 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	if err := removeTempFiles(fs, d.cur); err != nil {
 		return err
 	}
+
 	// As at startup, the directory learns the epochs before it gets their files.
 	var mark watermark
 	var hardState *hardStateRecord
@@ -351,6 +368,7 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 	if err != nil {
 		return err
 	}
+
 	if d.role.holdsImages() && imageSource != nil {
 		if err := s.copyImages(d, imageSource); err != nil {
 			return err
@@ -364,6 +382,8 @@ func (s *store) resyncFailedDir(d, imageSource, logSource *nameDir) error {
 			return err
 		}
 	}
+
+	// The VERSION file comes last, so that an interrupted copy still counts as blank.
 	if isNew {
 		return d.finishCopy(fs)
 	}
@@ -432,7 +452,9 @@ func (s *store) copySegments(d, from *nameDir, end dfs.TxID) error {
 // triggerCheckpointIfDue triggers a checkpoint once Options.CheckpointTxns transactions were logged
 // since the last one. At most one trigger is queued behind a running checkpoint.
 func (s *store) triggerCheckpointIfDue(last dfs.TxID) {
-	if every := s.opt.CheckpointTxns; every > 0 && int64(last-dfs.TxID(s.checkpoints.lastImageTxID.Load())) >= every {
+	every := s.opt.CheckpointTxns
+	sinceImage := int64(last - dfs.TxID(s.checkpoints.lastImageTxID.Load()))
+	if every > 0 && sinceImage >= every {
 		s.triggerCheckpoint()
 	}
 }

@@ -84,16 +84,21 @@ func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.mark, err = readLogWatermarkFile(fs, d.cur, s.cluster); dfs.Is(err, dfs.Corrupt) {
+
+	s.mark, err = readLogWatermarkFile(fs, d.cur, s.cluster)
+	if dfs.Is(err, dfs.Corrupt) {
 		s.watermarkErr = err
 	} else if err != nil && !isMissingWatermark(err) {
 		return nil, err
 	}
-	if s.hardState, err = readHardState(fs, d.cur); dfs.Is(err, dfs.Corrupt) {
+
+	s.hardState, err = readHardState(fs, d.cur)
+	if dfs.Is(err, dfs.Corrupt) {
 		s.hardStateErr = err
 	} else if err != nil {
 		return nil, err
 	}
+
 	images, err := fsimage.ListImages(fs, d.cur)
 	if err != nil {
 		return nil, err
@@ -101,6 +106,7 @@ func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
 	for _, image := range images {
 		s.images = append(s.images, &imageCopy{Image: image, dir: d})
 	}
+
 	segs, err := editlog.ListSegments(fs, d.cur)
 	if err != nil {
 		return nil, err
@@ -134,6 +140,7 @@ func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.Cluster
 		c.lastDurable = seg.First - 1
 		c.lastAcked = seg.First - 1
 	}
+
 	r, err := editlog.OpenReader(fs, d.cur, seg, &cluster)
 	if dfs.Is(err, dfs.Corrupt) || errors.Is(err, editlog.ErrNotEditLog) {
 		c.readErr, c.badHeader, c.last = err, true, seg.First-1
@@ -143,20 +150,24 @@ func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.Cluster
 		return nil, err
 	}
 	defer r.Close()
+
 	c.epoch = r.Header().Epoch
 	if !seg.InProgress {
 		return c, nil
 	}
+
 	for err == nil {
 		var recs *editlog.Records
 		offset := r.Offset()
-		if recs, err = r.Next(); err == nil && recs.AfterSync {
+		recs, err = r.Next()
+		if err == nil && recs.AfterSync {
 			c.synced = offset
 			c.lastAcked = recs.First - 1
 		}
 	}
 	c.last, c.end = r.NextTx()-1, r.Offset()
 	c.lastDurable = c.last
+
 	var corruption *editlog.CorruptError
 	switch {
 	case err == io.EOF:
@@ -218,7 +229,10 @@ func (c *segmentCopy) isFinal() bool { return !c.InProgress && !c.truncated }
 // isBetterThan reports whether c reaches further than other, or as far with less left to do. other
 // may be nil.
 func (c *segmentCopy) isBetterThan(other *segmentCopy) bool {
-	return other == nil || c.last > other.last || c.last == other.last && c.isFinal() && !other.isFinal()
+	if other == nil || c.last > other.last {
+		return true
+	}
+	return c.last == other.last && c.isFinal() && !other.isFinal()
 }
 
 // describeDiscardedTail says what finalizing the copy removes, if anything.

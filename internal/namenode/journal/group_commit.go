@@ -71,12 +71,14 @@ func (c *committer) run() {
 	defer close(c.j.toApply)
 	defer c.j.log.idleTimer.Stop()
 	defer c.pace.timer.Stop()
+
 	for {
 		buf := c.takeProposalSlice()
 		if c.pace.lastCommitTime >= slowSyncThreshold {
 			c.pace.waitForMoreProposals(c.j.queue, c.pace.lastCommitTime/2)
 		}
 		runtime.Gosched() // let runnable callers add their proposals to this batch
+
 		props, controls, closed := c.j.queue.takeBatch(buf, c.j.opt.MaxBatch)
 		if len(props) > 0 {
 			c.commitBatch(props)
@@ -87,6 +89,8 @@ func (c *committer) run() {
 		if len(props) > 0 || len(controls) > 0 {
 			continue
 		}
+
+		// A queue that is closed with another error still accepts functions; see Journal.close.
 		if closed == errClosed {
 			return
 		}
@@ -113,10 +117,12 @@ func (c *committer) tryCommitAlone(p *proposal) bool {
 	default:
 		return false
 	}
+
 	alone := c.loneBatches >= minLoneBatches && c.loneBatches%loneProbeInterval != 0
 	if !alone || !c.j.queue.isOpenAndEmpty() {
 		return false
 	}
+
 	c.commitBatch(append(c.takeProposalSlice(), p))
 	log.resetIdleTimer()
 	return true
@@ -137,13 +143,16 @@ func (c *committer) commitBatch(props []*proposal) {
 		c.recycleProposalSlice(props)
 		return
 	}
+
 	c.pace.expectedCallers = c.j.queue.size() + len(props)
 	c.loneBatches++
 	if c.pace.expectedCallers > 1 {
 		c.loneBatches = 0
 	}
-	if c.j.inflight.Load() == 0 && c.j.queue.size() == 0 {
-		c.j.applyBatch(b) // the applier is idle, so apply here and save a goroutine switch
+
+	applierIdle := c.j.inflight.Load() == 0
+	if applierIdle && c.j.queue.size() == 0 {
+		c.j.applyBatch(b) // no batch waits for the disk, so save a goroutine switch
 		return
 	}
 	c.j.inflight.Add(1)
@@ -177,6 +186,7 @@ func (c *committer) writeBatchToEditLog(props []*proposal) error {
 	if err := k.checkForDeletedFilesIfDue(); err != nil {
 		return err
 	}
+
 	c.batch.Reset(k.next)
 	if m := c.j.pendingDigest.Swap(nil); m != nil {
 		c.batch.SetDigestMark(*m)
@@ -187,6 +197,7 @@ func (c *committer) writeBatchToEditLog(props []*proposal) error {
 		}
 		p.txid = k.next + dfs.TxID(i)
 	}
+
 	start := time.Now()
 	if err := k.appendAndSync(&c.batch); err != nil {
 		return err
@@ -214,6 +225,7 @@ func (j *Journal) applyBatch(b applyTask) {
 		b.barrier()
 		return
 	}
+
 	last := b.first + dfs.TxID(len(b.props)) - 1
 	var broken error
 	j.opt.Lock.Lock()
@@ -228,6 +240,7 @@ func (j *Journal) applyBatch(b applyTask) {
 		j.pendingDigest.Store(&editlog.DigestMark{TxID: last, Digest: j.opt.Machine.Digest()})
 	}
 	j.opt.Lock.Unlock()
+
 	j.stats.recordAppliedTxID(last)
 	if broken != nil {
 		j.stopWithFatalError(broken)
@@ -247,6 +260,7 @@ func (j *Journal) captureCheckpointState(result chan<- checkpointView) {
 		result <- checkpointView{txid: txid}
 		return
 	}
+
 	j.inflight.Add(1)
 	j.toApply <- applyTask{barrier: func() {
 		j.opt.Lock.Lock()

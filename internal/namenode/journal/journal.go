@@ -36,15 +36,18 @@ func Open(ctx context.Context, opt Options) (*Journal, error) {
 	if err := opt.Validate(); err != nil {
 		return nil, err
 	}
+
 	j := &Journal{toApply: make(chan applyTask, 1)}
 	j.init(opt.withDefaults())
 	j.captureState = j.captureCheckpointState
 	j.committer = committer{j: j, pace: newBatchPacer(), free: make(chan []*proposal, 4)}
 	j.queue.bypass = j.committer.tryCommitAlone
+
 	if err := j.recoverOrUnlockDirs(ctx); err != nil {
 		return nil, err
 	}
 	j.lastDigestTxID = j.log.next - 1
+
 	j.workers.Add(3)
 	go j.committer.run()
 	go j.runApplier()
@@ -71,12 +74,14 @@ func (j *Journal) Close() error {
 }
 
 func (j *Journal) close() error {
+	// Unlike errClosed, errClosing keeps the committer running, which the checkpoint needs.
 	j.queue.close(errClosing)
 	err := j.fatalError()
 	if err == nil && !j.opt.NoFinalCheckpoint {
 		j.checkpoints.final.Store(true)
 		_, err = j.Checkpoint(context.Background())
 	}
+
 	close(j.checkpoints.stopping)
 	j.queue.close(errClosed)
 	j.workers.Wait()

@@ -85,6 +85,7 @@ func lastTxIDBeforeDivergence(a, b *dirScan) dfs.TxID {
 	if len(la) == 0 || len(lb) == 0 {
 		return noForkPoint
 	}
+
 	for i := len(la) - 1; i >= 0; i-- {
 		for k := len(lb) - 1; k >= 0; k-- {
 			if la[i].epoch == lb[k].epoch {
@@ -92,8 +93,11 @@ func lastTxIDBeforeDivergence(a, b *dirScan) dfs.TxID {
 			}
 		}
 	}
+
 	newA, newB := la[len(la)-1].epoch, lb[len(lb)-1].epoch
-	if startupCountOfEpoch(la[0].epoch) <= startupCountOfEpoch(newB) && startupCountOfEpoch(lb[0].epoch) <= startupCountOfEpoch(newA) {
+	historiesOverlap := startupCountOfEpoch(la[0].epoch) <= startupCountOfEpoch(newB) &&
+		startupCountOfEpoch(lb[0].epoch) <= startupCountOfEpoch(newA)
+	if historiesOverlap {
 		return min(la[0].first, lb[0].first) - 1
 	}
 	return noForkPoint // one directory lags so far that the two record no epoch in common
@@ -112,10 +116,13 @@ func isLogPrefixOf(s, b *dirScan) bool {
 // mostCurrentDirs returns the directories whose log is not a prefix of another's: one, or several
 // if the logs have diverged. Among equal logs, the newest epoch wins.
 func mostCurrentDirs(scans []*dirScan) (heads []*dirScan) {
-	order := slices.SortedStableFunc(slices.Values(scans), func(a, b *dirScan) int { return cmp.Compare(b.newestEpoch(), a.newestEpoch()) })
+	newestFirst := func(a, b *dirScan) int { return cmp.Compare(b.newestEpoch(), a.newestEpoch()) }
+	order := slices.SortedStableFunc(slices.Values(scans), newestFirst)
+
 	for i, s := range order {
 		follows := false
 		for k, other := range order {
+			// Equal logs are prefixes of each other, so the order decides between them.
 			if i != k && isLogPrefixOf(s, other) && (!isLogPrefixOf(other, s) || k < i) {
 				follows = true
 			}
@@ -124,6 +131,7 @@ func mostCurrentDirs(scans []*dirScan) (heads []*dirScan) {
 			heads = append(heads, s)
 		}
 	}
+
 	if len(heads) == 0 { // the directories' epoch histories contradict each other
 		return order[:min(1, len(order))]
 	}
@@ -180,10 +188,11 @@ func (h *logHistory) checkEndOfLogKnown() error {
 			known, reach = true, max(reach, s.lastDurableTxID())
 		}
 	}
+
 	var dirs []string
 	for _, s := range h.scans {
 		isAhead := func(c *segmentCopy) bool { return c.lastAcked > reach }
-		if !known || !s.recordsEndOfLog() && slices.ContainsFunc(s.segments, isAhead) {
+		if !known || (!s.recordsEndOfLog() && slices.ContainsFunc(s.segments, isAhead)) {
 			dirs, errs = append(dirs, s.dir.cur), append(errs, s.watermarkErr)
 		}
 	}

@@ -42,6 +42,7 @@ func newLogHistory(scans []*dirScan, chosen int) *logHistory {
 	}
 	markBadHeaderSegmentsNonEmpty(h.all)
 	applyRaftTruncationsToScans(h.all)
+
 	candidates := mostCurrentDirs(h.all)
 	if len(candidates) == 0 {
 		return h
@@ -49,6 +50,7 @@ func newLogHistory(scans []*dirScan, chosen int) *logHistory {
 	h.mostCurrent = candidates[chosen]
 	h.diverged = slices.Delete(candidates, chosen, chosen+1)
 	h.epoch = h.mostCurrent.newestEpoch()
+
 	for _, s := range h.all {
 		if !isLogPrefixOf(s, h.mostCurrent) {
 			continue
@@ -58,6 +60,7 @@ func newLogHistory(scans []*dirScan, chosen int) *logHistory {
 			h.starts = starts // a directory without a watermark knows only some of the epochs
 		}
 	}
+
 	for _, s := range h.scans {
 		for _, c := range s.segments {
 			if c.epoch != 0 {

@@ -53,6 +53,7 @@ func (w *logWriter) waitForWork() {
 		<-w.s.queue.wake
 		return
 	}
+
 	w.resetIdleTimer()
 	timedOut := false
 	w.unused <- struct{}{}
@@ -62,12 +63,14 @@ func (w *logWriter) waitForWork() {
 		timedOut = true
 	}
 	<-w.unused
+
 	if !timedOut || w.s.fatalError() != nil {
 		return
 	}
 	if w.checkForDeletedFilesIfDue() != nil || !w.needsSyncMarker() {
 		return
 	}
+
 	w.syncMarker.Reset(w.next)
 	w.hasSyncMarker = true
 	err := w.appendAndSync(&w.syncMarker)
@@ -96,34 +99,43 @@ func (w *logWriter) resetIdleTimer() {
 // an error if none remains.
 func (w *logWriter) appendAndSync(batches ...*editlog.Batch) error {
 	every := w.s.opt.SyncMarkerDelay
-	due := every > 0 && time.Since(w.lastWatermarkSync) >= every
-	if due {
+	watermarkSyncDue := every > 0 && time.Since(w.lastWatermarkSync) >= every
+	if watermarkSyncDue {
 		w.lastWatermarkSync = time.Now()
 	}
+
 	w.batchBuf = append(w.batchBuf[:0], batches...)
 	last := batches[len(batches)-1].Last()
 	w.mark.durable = last
 	if w.s.raft.committed != nil {
 		w.mark.applied = w.s.raft.committed()
 	}
-	err := w.forEachLogDir(func(d *nameDir) error {
-		if !due {
+
+	encode := func(d *nameDir) { d.log.EncodeBatches(w.batchBuf...) }
+	appendToDir := func(d *nameDir) error {
+		if !watermarkSyncDue {
 			return d.log.Append(w.batchBuf...)
 		}
+		// The watermark file still describes the previous append, so the two syncs may finish in
+		// either order.
 		marked := make(chan error, 1)
 		go func() { marked <- d.mark.sync() }()
 		err := d.log.Append(w.batchBuf...)
 		return errors.Join(err, <-marked)
-	}, func(d *nameDir) { d.log.EncodeBatches(w.batchBuf...) })
+	}
+	err := w.forEachLogDir(appendToDir, encode)
 	if err != nil {
 		return err
 	}
+
 	// Startup insists on what any watermark promises, so every directory must have it by now.
 	err = w.forEachLogDir(func(d *nameDir) error { return d.updateWatermark(w.mark) }, nil)
 	if err != nil {
 		return err
 	}
-	if last >= w.next {
+
+	hasRecords := last >= w.next // a sync marker has none
+	if hasRecords {
 		w.hasSyncMarker = false
 	}
 	w.next = last + 1
@@ -184,6 +196,7 @@ func (w *logWriter) forEachLogDir(do func(*nameDir) error, before func(*nameDir)
 	if len(in) == 0 {
 		return w.s.allDirsFailedError()
 	}
+
 	if before != nil {
 		before(in[0])
 	}
@@ -205,6 +218,7 @@ func (w *logWriter) runOnDirsInParallel(dirs []*nameDir, do func(*nameDir) error
 	}
 	errs[0] = do(dirs[0])
 	group.Wait()
+
 	failed := 0
 	for i, err := range errs {
 		if err != nil {
@@ -242,6 +256,7 @@ func (w *logWriter) switchSegment() error {
 	if err := w.forEachLogDir(func(d *nameDir) error { return d.log.Finalize() }, nil); err != nil {
 		return err
 	}
+
 	w.first, w.hasSyncMarker = w.next, true
 	w.mark.segment = w.first
 	w.s.stats.recordCurrentSegment(w.first)
@@ -259,17 +274,22 @@ func (w *logWriter) startSegment(d *nameDir) error {
 	if err != nil {
 		return err
 	}
+
 	mark := w.mark
 	mark.end = log.Size()
 	if d.mark == nil {
 		d.mark, err = newWatermarkWriter(w.s.opt.FS, d.cur, w.s.cluster, &mark)
-	} else if err = d.mark.write(&mark); err == nil {
-		err = d.mark.sync()
+	} else {
+		err = d.mark.write(&mark)
+		if err == nil {
+			err = d.mark.sync()
+		}
 	}
 	if err != nil {
 		_ = log.Close() // best-effort cleanup; the original error is returned
 		return err
 	}
+
 	d.log = log
 	return nil
 }

@@ -110,6 +110,7 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	r := &recovery{
 		ctx: ctx, fs: s.opt.FS, machine: s.opt.Machine, lock: s.opt.Lock,
 		cluster: s.cluster, raft: raftRecovery{isPeer: s.raft.enabled},
@@ -122,6 +123,7 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	if err := s.adoptRecoveredRaftState(r, p); err != nil {
 		return err
 	}
+
 	s.reclaimSpaceInActiveDirs() // free disk space first, as a full disk may have caused this restart
 	for _, d := range s.dirs {
 		if d.err == nil {
@@ -131,6 +133,7 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	if err := s.reconcileDirs(p); err != nil {
 		return err
 	}
+
 	k := &s.log
 	k.next, k.first = r.last+1, r.last+1
 	k.mark, k.epoch, k.hardState = p.mark, p.mark.lastEpoch(), p.hardState
@@ -139,10 +142,12 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	s.durable.setIDFloors(k.mark.floors)
 	s.checkpoints.lastImageTxID.Store(uint64(r.image.TxID))
 	s.stats.recordRecovery(r, k.first)
+
 	s.activateAllDirs()
 	if err := s.checkActiveDirs(); err != nil {
 		return err
 	}
+
 	s.triggerCheckpointIfDue(r.last)
 	s.opt.Logger.Info("journal opened", "txid", r.last, "image", r.image.TxID, "replayed", r.replayedTxns, "epoch", protocol.FormatEpoch(k.epoch))
 	return nil
@@ -164,6 +169,7 @@ func (s *store) checkActiveDirs() error {
 		}
 		s.stats.recordDirStatus(d.path, d.err == nil, d.err)
 	}
+
 	if images == 0 || logs == 0 {
 		var errs []error
 		for _, d := range s.dirs {
@@ -207,6 +213,7 @@ func (s *store) activateAllDirs() {
 			return // there is no new log
 		}
 	}
+
 	for _, d := range s.dirs {
 		if d.err != nil {
 			_ = d.releaseLock() // as in dropDir
@@ -246,17 +253,20 @@ func (s *store) lockAndScanDirs() ([]*dirScan, error) {
 		if err == nil {
 			found, err = scanDir(s.opt.FS, d)
 		}
+
 		var locked *DirLockedError
 		var foreign *editlog.ClusterError
 		var version *editlog.VersionError
 		switch {
 		case err == nil:
 			scans = append(scans, found)
-		case errors.As(err, &locked), errors.As(err, &foreign), errors.As(err, &version), dfs.Is(err, dfs.IncorrectVersion), dfs.Is(err, dfs.IllegalState):
+		case errors.As(err, &locked), errors.As(err, &foreign), errors.As(err, &version),
+			dfs.Is(err, dfs.IncorrectVersion), dfs.Is(err, dfs.IllegalState):
 			return nil, err
 		default:
 			return nil, &MissingDirError{Dir: d.path, Err: err, Others: s.hasOtherNonEmptyDir(d)}
 		}
+
 		if found.blank {
 			continue
 		}
@@ -269,6 +279,7 @@ func (s *store) lockAndScanDirs() ([]*dirScan, error) {
 		}
 		s.cluster = found.cluster
 	}
+
 	if formatted == 0 {
 		return nil, dfs.Errorf(dfs.IllegalState, "NameNode is not formatted: no namespace in %s",
 			strings.Join(s.opt.Dirs, ", "))

@@ -77,15 +77,19 @@ func (q *proposalQueue) propose(ctx context.Context, rec []byte) (result any, tx
 	if err := checkRecordSize(rec); err != nil {
 		return nil, 0, err
 	}
+
 	p := q.pool.Get().(*proposal)
 	p.rec = rec
 	// A caller that bypasses the queue cannot stop waiting for the disk.
-	if ctx.Done() != nil || q.bypass == nil || !q.bypass(p) {
+	mayBypass := ctx.Done() == nil && q.bypass != nil
+	bypassed := mayBypass && q.bypass(p)
+	if !bypassed {
 		if err := q.push(ctx, p); err != nil {
 			p.returnToPool()
 			return nil, 0, err
 		}
 	}
+
 	if ctx.Done() == nil {
 		<-p.wake
 	} else {
@@ -96,6 +100,7 @@ func (q *proposalQueue) propose(ctx context.Context, rec []byte) (result any, tx
 			return nil, 0, &dfs.Error{Kind: dfs.Canceled, Msg: "journal: stopped waiting, outcome unknown: " + ctx.Err().Error(), Err: ctx.Err()}
 		}
 	}
+
 	result = p.result
 	txid = p.txid
 	err = p.err
@@ -131,6 +136,7 @@ func (q *proposalQueue) push(ctx context.Context, p *proposal) error {
 		defer q.mu.Unlock()
 		return q.closed
 	}
+
 	q.waiting = append(q.waiting, p)
 	q.bytes += len(p.rec)
 	shouldWake := len(q.waiting) == 1 || len(q.waiting) == q.wakeThreshold
@@ -188,6 +194,7 @@ func (q *proposalQueue) wakeCommitter() {
 func (q *proposalQueue) takeBatch(buf []*proposal, limit int) (props []*proposal, controls []func(), closed error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	n, bytes := 0, 0
 	for n < min(limit, len(q.waiting)) {
 		size := len(q.waiting[n].rec)
@@ -197,6 +204,7 @@ func (q *proposalQueue) takeBatch(buf []*proposal, limit int) (props []*proposal
 		bytes += size
 		n++
 	}
+
 	props = append(buf[:0], q.waiting[:n]...)
 	rest := copy(q.waiting, q.waiting[n:])
 	clear(q.waiting[rest:])
@@ -205,6 +213,7 @@ func (q *proposalQueue) takeBatch(buf []*proposal, limit int) (props []*proposal
 	if n > 0 {
 		q.notFull.Broadcast()
 	}
+
 	if rest == 0 {
 		controls, q.controls = q.controls, nil
 	}

@@ -43,24 +43,29 @@ func (r *recovery) replayRaftEntry(recs *editlog.Records) (skip bool, err error)
 	g, last := &r.raft, recs.Last()
 	g.hasRaftEntries = true
 	e := Entry{Entry: *recs.Entry}
+
+	knowsPrevious := g.last.Index != 0
 	switch {
 	case last < r.last:
 		// Skip an entry that the fsimage covers, or that was read from another directory.
 		return true, nil
 	case last == r.last:
-		if g.last.Index != 0 && (e.Index != g.last.Index || e.Term != g.last.Term) {
+		// The state already ends with this transaction, so it must end with this entry too.
+		if knowsPrevious && (e.Index != g.last.Index || e.Term != g.last.Term) {
 			return true, errLogDiverged
 		}
 		return true, nil
-	case recs.First <= r.last, g.last.Index != 0 && e.Index != g.last.Index+1:
+	case recs.First <= r.last, knowsPrevious && e.Index != g.last.Index+1:
 		return true, errLogDiverged
 	}
+
 	g.last = e
-	hold := g.isPeer && last > g.applied
+	hold := g.isPeer && last > g.applied // the leader may still truncate this entry
 	if !hold && e.Kind == KindRecords {
 		g.pos.advanceToEntry(&e, last)
 		return false, nil
 	}
+
 	e.Data = raftEntryPayload(recs)
 	if hold {
 		g.tail = append(g.tail, cachedEntry{Entry: e, first: recs.First, last: last})

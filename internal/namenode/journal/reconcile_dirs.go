@@ -15,15 +15,18 @@ import (
 // reconcileDirs runs the steps of a plan. It skips the remaining steps of a directory that fails,
 // and sets its err. It stops with an error when no directory is left for the log.
 func (s *store) reconcileDirs(p *recoveryPlan) error {
+	isWorkingLogDir := func(d *nameDir) bool { return d.err == nil && d.role.holdsLog() }
 	for _, step := range p.steps {
-		if !slices.ContainsFunc(s.dirs, func(d *nameDir) bool { return d.err == nil && d.role.holdsLog() }) {
+		if !slices.ContainsFunc(s.dirs, isWorkingLogDir) {
 			return s.allDirsFailedError()
 		}
+
 		d := step.dir
 		if d.err != nil {
 			continue
 		}
-		if d.err = p.runStep(s.opt.FS, s.cluster, step); d.err == nil && step.warning != "" {
+		d.err = p.runStep(s.opt.FS, s.cluster, step)
+		if d.err == nil && step.warning != "" {
 			s.opt.Logger.Warn("recovery: "+step.warning, "dir", d.path)
 		}
 	}
@@ -57,6 +60,7 @@ func (p *recoveryPlan) runStep(fs vfs.FS, cluster dfs.ClusterInfo, step recovery
 		if !c.truncated {
 			return editlog.FinalizeAt(fs, d.cur, c.Segment, c.end, c.last)
 		}
+		// Copy first, so that a crash in between leaves the valid records in the directory.
 		if err := editlog.CopySegmentPrefix(fs, d.cur, c.Segment, c.last); err != nil {
 			return err
 		}

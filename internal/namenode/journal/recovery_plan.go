@@ -68,6 +68,7 @@ func planRecovery(scans []*dirScan, random uint32) (*recoveryPlan, error) {
 	if err := errors.Join(h.checkLogDirsConfigured(), h.checkEndOfLogKnown()); err != nil {
 		return nil, err
 	}
+
 	image, skipped := h.chooseImage()
 	if image == nil {
 		return nil, skipped
@@ -75,15 +76,18 @@ func planRecovery(scans []*dirScan, random uint32) (*recoveryPlan, error) {
 	if image.supersedesLog {
 		h.invalidateTxnsAfter(image.TxID)
 	}
+
 	log, last := h.findLogAfter(image.TxID, (*segmentCopy).isUsable)
 	if last < h.lastDurable {
 		return nil, errors.Join(skipped, h.explainGap(image.TxID, last+1))
 	}
+
 	p := newRecoveryPlan(h, image, log, last, random)
 	p.hardState = h.newestHardState()
 	p.mark.applied = h.lastAppliedTxID()
 
-	recordsEpoch := image.supersedesLog || slices.ContainsFunc(h.scans, func(s *dirScan) bool { return s.mark == nil || s.mark.lastEpoch() != h.epoch })
+	isLagging := func(s *dirScan) bool { return s.mark == nil || s.mark.lastEpoch() != h.epoch }
+	recordsEpoch := image.supersedesLog || slices.ContainsFunc(h.scans, isLagging)
 	var sealSteps []recoveryStep
 	for _, s := range p.sortDirs() {
 		p.planCleanup(s, recordsEpoch)
@@ -116,6 +120,7 @@ func (h *logHistory) chooseImage() (chosen *imageCopy, skipped error) {
 	for _, image := range h.listImages() {
 		switch {
 		case unreadable != nil && image.TxID < unreadable.TxID:
+			// Falling back is not allowed while the newer image may be intact.
 		case image.readErr == nil:
 			return image, skipped
 		case !IsCorruptionError(image.readErr):
@@ -163,6 +168,7 @@ func (p *recoveryPlan) planCleanup(s *dirScan, recordsEpoch bool) {
 			p.addStep(s, recoveryStep{action: stepQuarantine, name: name, suffix: corruptSuffix, warning: "corrupt " + kind + " quarantined: " + err.Error()})
 		}
 	}
+
 	if s.blank {
 		p.addStep(s, recoveryStep{action: stepBeginCopy})
 	}
@@ -171,6 +177,7 @@ func (p *recoveryPlan) planCleanup(s *dirScan, recordsEpoch bool) {
 	if recordsEpoch {
 		p.planEpochRecord(s)
 	}
+
 	for _, image := range s.images {
 		quarantineIfCorrupt("image", image.Name, image.readErr)
 	}
@@ -201,10 +208,12 @@ func (p *recoveryPlan) planFiles(s *dirScan) (sealSteps []recoveryStep) {
 	copyFrom := func(from *nameDir, name string) {
 		p.addStep(s, recoveryStep{action: stepCopy, from: from, name: name, warning: "copied " + name + " from " + from.path})
 	}
+
 	hasImage := slices.ContainsFunc(s.images, func(image *imageCopy) bool { return image.TxID == p.image.TxID && image.readErr == nil })
 	if s.dir.role.holdsImages() && !hasImage {
 		copyFrom(p.image.dir, p.image.Name)
 	}
+
 	var needed []string
 	for _, source := range p.log {
 		c := s.findCompleteCopy(source)
@@ -222,9 +231,11 @@ func (p *recoveryPlan) planFiles(s *dirScan) (sealSteps []recoveryStep) {
 			sealSteps = append(sealSteps, recoveryStep{action: stepFinalize, dir: s.dir, segment: c, warning: c.describeDiscardedTail()})
 		}
 	}
+
 	if s.blank {
 		p.addStep(s, recoveryStep{action: stepFinishCopy})
 	}
+
 	for _, c := range s.segments {
 		isNext := c.First == p.last+1                  // it is empty, and the new epoch's segment replaces it
 		isOld := c.isFinal() && c.last <= p.image.TxID // an older image may need it

@@ -66,6 +66,7 @@ func OpenReplicatedLog(ctx context.Context, opt Options) (*ReplicatedLog, error)
 	if err := opt.Validate(); err != nil {
 		return nil, err
 	}
+
 	r := &ReplicatedLog{proposals: newProposalQueue(), pacer: newBatchPacer()}
 	r.init(opt.withDefaults())
 	r.raft.enabled = true
@@ -74,12 +75,14 @@ func OpenReplicatedLog(ctx context.Context, opt Options) (*ReplicatedLog, error)
 	r.applyNotifier.changed = make(chan struct{})
 	r.entries.synced.L = &r.entries.mu
 	r.applied.Store(new(RaftPosition))
+
 	if err := r.recoverOrUnlockDirs(ctx); err != nil {
 		return nil, err
 	}
 	g := &r.raft.recovered
 	r.applied.Store(&g.pos)
 	r.entries.initFromRecovery(g)
+
 	r.workers.Add(2)
 	go r.runLogWriter()
 	go r.runCheckpointer()
@@ -128,7 +131,8 @@ func (r *ReplicatedLog) Append(entries ...Entry) error {
 		if err != nil {
 			return err // invalid input, not a fatal error
 		}
-		if err = r.append(entries, batches); err != nil {
+		err = r.append(entries, batches)
+		if err != nil {
 			r.stopWithFatalError(err)
 		}
 		return err
@@ -153,6 +157,7 @@ func (r *ReplicatedLog) syncInFlightEntries() {
 	if len(entries) == 0 {
 		return // an earlier flush already made the Raft entries durable
 	}
+
 	err := r.fatalError()
 	var batches []*editlog.Batch
 	if err == nil {
@@ -196,17 +201,20 @@ func (r *ReplicatedLog) append(entries []Entry, batches []*editlog.Batch) error 
 	if err := k.checkForDeletedFilesIfDue(); err != nil {
 		return err
 	}
+
 	first, start := k.next, time.Now()
 	if err := k.appendAndSync(batches...); err != nil {
 		return err
 	}
 	took := time.Since(start)
+
 	records := 0
 	bytes := 0
 	for i, e := range entries {
 		r.entries.add(cachedEntry{Entry: e, first: first, last: batches[i].Last()})
 		first = batches[i].Last() + 1
-		records, bytes = records+batches[i].Count(), bytes+batches[i].Size()
+		records += batches[i].Count()
+		bytes += batches[i].Size()
 	}
 	r.stats.recordBatch(records, bytes, took)
 	return nil
@@ -281,12 +289,15 @@ func (r *ReplicatedLog) Apply(e Entry) any {
 	if e.Index <= old.Index {
 		return nil
 	}
+
+	// Raft can commit a leader's entry before the leader has synced it; see AppendAsync.
 	r.entries.waitDurable(e.Index)
 	first, last, ok := r.entries.txidRange(e.Index)
 	if !ok {
 		r.stopWithFatalError(dfs.Errorf(dfs.Corrupt, "journal: entry %d was committed, but this peer does not have it", e.Index))
 		return nil
 	}
+
 	outcome := &appliedEntry{first: first}
 	pos := *old
 	pos.advanceToEntry(&e, last)
@@ -302,6 +313,7 @@ func (r *ReplicatedLog) Apply(e Entry) any {
 		r.applied.Store(&pos)
 		r.opt.Lock.Unlock()
 	}
+
 	r.stats.recordAppliedTxID(last)
 	r.entries.markApplied(e.Index)
 	r.applyNotifier.notify()
@@ -317,6 +329,7 @@ func (r *ReplicatedLog) applyEntryRecords(e *Entry, pos *RaftPosition, outcome *
 	if err := recs.SetContents(outcome.first, e.Data); err != nil {
 		return fmt.Errorf("journal: Raft log entry %d: %w", e.Index, err)
 	}
+
 	outcome.results = make([]applyResult, 0, recs.Count)
 	var broken error
 	r.opt.Lock.Lock()
@@ -328,6 +341,7 @@ func (r *ReplicatedLog) applyEntryRecords(e *Entry, pos *RaftPosition, outcome *
 		}
 		outcome.results = append(outcome.results, applyResult{value, err})
 	}
+
 	r.applied.Store(pos)
 	return errors.Join(broken, r.digests.verifyAndRecordDigest(r, &recs))
 }
@@ -409,6 +423,7 @@ func (r *ReplicatedLog) Close() error {
 		if err == nil {
 			err = r.runOnLogWriter(r.log.writeAppliedTxIDToWatermarks)
 		}
+
 		close(r.checkpoints.stopping)
 		r.queue.close(errClosed)
 		r.workers.Wait()

@@ -71,16 +71,19 @@ func (r *recovery) run(scans []*dirScan) (*recoveryPlan, error) {
 // when they were first applied.
 func (r *recovery) loadState(p *recoveryPlan, scans []*dirScan) error {
 	if r.image == nil {
-		if p.image.readErr = r.loadImageCopy(p.image); p.image.readErr != nil {
+		p.image.readErr = r.loadImageCopy(p.image)
+		if p.image.readErr != nil {
 			return errPlanAgain
 		}
 		r.image, r.last, r.goal = p.image, p.image.TxID, p.last
 		r.raft.applied, r.raft.hasRaftEntries = p.mark.applied, p.mark.applied > 0
 	}
+
 	for _, c := range p.log {
 		readErr, err := r.replaySegment(c)
 		switch {
 		case errors.Is(err, errLogDiverged) && r.last == r.image.TxID:
+			// A follower crashed after it installed the leader's image, and still has its old log.
 			r.image.supersedesLog = true
 			return errPlanAgain
 		case err != nil:
@@ -112,11 +115,13 @@ func (r *recovery) loadImageCopy(c *imageCopy) error {
 		return err
 	}
 	defer img.Close()
+
 	r.lock.Lock()
 	defer r.lock.Unlock()
 	if c.TxID == 0 && len(img.Sections()) == 0 && !r.usedMachine {
 		return nil // the empty image written by Format leaves nothing to restore
 	}
+
 	r.usedMachine = true
 	if err := r.machine.Restore(img); err != nil {
 		return fmt.Errorf("journal: load %s/%s: %w", c.dir.cur, c.Name, err)
@@ -136,16 +141,20 @@ func (r *recovery) replaySegment(c *segmentCopy) (readErr, err error) {
 		return err, nil
 	}
 	defer rd.Close()
+
 	for rd.NextTx() <= c.last || c.isFinal() { // a final segment must be readable to its end
 		recs, err := rd.Next()
+		atEnd := err == io.EOF || errors.Is(err, editlog.ErrTorn)
+		overshoots := err == nil && recs.Last() > c.last
 		switch {
 		case err == io.EOF && rd.NextTx() > c.last:
 			return nil, nil
-		case err == io.EOF || errors.Is(err, editlog.ErrTorn) || err == nil && recs.Last() > c.last:
+		case atEnd || overshoots:
 			return dfs.Errorf(dfs.Corrupt, "journal: %s has no batch that ends with transaction %d", c, c.last), nil
 		case err != nil:
 			return err, nil
 		}
+
 		if err := cmp.Or(r.ctx.Err(), r.replayBatch(c, recs)); err != nil {
 			return nil, err
 		}
@@ -158,6 +167,7 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 	corruption := func(tx dfs.TxID, err error) error {
 		return &editlog.CorruptError{Segment: c.String(), Offset: recs.Offset, TxID: tx, Durable: recs.Last(), Err: err}
 	}
+
 	if recs.Entry != nil {
 		if done, err := r.replayRaftEntry(recs); done || err != nil {
 			return err
@@ -165,8 +175,10 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 	} else if err := r.raft.rejectBatchAfterUncommittedEntries(recs); err != nil {
 		return corruption(recs.First, err)
 	}
+
 	r.lock.Lock()
 	defer r.lock.Unlock()
+
 	// Verify the state digest in the batch. A mismatch stops replay: either this version applies a
 	// record differently than the version that logged it, or memory is faulty.
 	if m := recs.Mark; m != nil {
@@ -177,11 +189,13 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 			)
 		}
 	}
+
 	for tx, rec := range recs.All() {
 		if tx <= r.last {
 			continue
 		}
-		switch _, err := r.machine.Apply(tx, rec); {
+		_, err := r.machine.Apply(tx, rec)
+		switch {
 		case dfs.Is(err, dfs.Corrupt):
 			return corruption(tx, err)
 		case isFatalApplyError(err):
@@ -190,6 +204,7 @@ func (r *recovery) replayBatch(c *segmentCopy, recs *editlog.Records) error {
 		r.last = tx
 		r.replayedTxns++
 	}
+
 	if recs.Last() == r.last {
 		r.digests.add(r.last, r.machine.Digest())
 	}
