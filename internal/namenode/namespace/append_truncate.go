@@ -68,7 +68,10 @@ func (s *State) checkAppend(o *op.Append) (uint32, error) {
 	if in.IsStriped() && !o.NewBlock {
 		return 0, ErrStripedAppend()
 	}
-	if last := s.tree.LastBlockRef(i); last != 0 && !o.NewBlock && !s.restorePointRequiresNewBlock(i) {
+
+	last := s.tree.LastBlockRef(i)
+	mayReopenLast := last != 0 && !o.NewBlock && !s.restorePointRequiresNewBlock(i)
+	if mayReopenLast {
 		if b := s.tree.BlockAt(last); b.Size() < in.BlockSize() && !s.groups.isInParityGroup(b) {
 			return i, s.tree.VerifyQuotaForFileGrowth(i, in.BlockSize()-b.Size())
 		}
@@ -139,6 +142,7 @@ func (s *State) reopenFile(i uint32, o *op.Append) *op.AppendResult {
 	newBlock := o.NewBlock || s.restorePointRequiresNewBlock(i)
 	e := s.tree.EditInode(i, inode.Update)
 	e.OpenForWriting(o.Holder, o.Machine, 0)
+
 	in := s.tree.InodeAt(i)
 	if last := s.tree.LastBlockRef(i); last != 0 && !newBlock {
 		if b := s.tree.BlockAt(last); b.Size() < in.BlockSize() && !s.groups.isInParityGroup(b) {
@@ -152,6 +156,7 @@ func (s *State) reopenFile(i uint32, o *op.Append) *op.AppendResult {
 			r.Last = &info
 		}
 	}
+
 	if s.events.isEnabled() {
 		s.events.recordEvent(protocol.Event{Kind: protocol.EventAppend, Path: s.tree.FullPath(i), NewBlock: o.NewBlock})
 	}
@@ -187,10 +192,11 @@ func (s *State) checkTruncate(o *op.Truncate) (uint32, error) {
 	if s.tree.InodeAt(i).IsStriped() {
 		return 0, dfs.Errorf(dfs.Unsupported, "Cannot truncate file with striped block %s", s.tree.FullPath(i))
 	}
+
 	if in := s.tree.InodeAt(i); in.IsFile() && in.HasFlag(inode.FlagOpen) {
 		switch s.tree.PendingTruncate(in) {
-		case 0:
-		case o.Length + 1:
+		case 0: // a writer has the file open, which resolveClosedFile reports
+		case o.Length + 1: // a retry; the pending length is stored plus one
 			return i, nil
 		default:
 			path := s.tree.FullPath(i)
@@ -198,6 +204,7 @@ func (s *State) checkTruncate(o *op.Truncate) (uint32, error) {
 				" for " + o.Holder + " on " + o.Machine + " because " + path + " is being truncated."}
 		}
 	}
+
 	if i, err = s.resolveClosedFile("TRUNCATE_FILE", o.File, o.Auth, o.Holder, o.Machine); err != nil {
 		return 0, err
 	}
@@ -207,7 +214,9 @@ func (s *State) checkTruncate(o *op.Truncate) (uint32, error) {
 	if o.Length < 0 {
 		return 0, dfs.Errorf(dfs.IllegalArgument, "Cannot truncate to a negative file size: %d.", o.Length)
 	}
-	if s.tree.Counters().NextBlock > inode.MaxBlockID || s.tree.Counters().NextGenStamp > inode.MaxGenStamp {
+
+	counters := s.tree.Counters()
+	if counters.NextBlock > inode.MaxBlockID || counters.NextGenStamp > inode.MaxGenStamp {
 		return 0, dfs.Errorf(dfs.Other, "block ids or generation stamps are exhausted")
 	}
 	return i, s.tree.VerifyQuotaForFileGrowth(i, s.computeTruncateGrowth(i, o.Length))
@@ -261,6 +270,7 @@ func (s *State) truncate(o *op.Truncate) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &op.TruncateResult{File: o.File, Done: true}
 	in := s.tree.InodeAt(i)
 	if in.HasFlag(inode.FlagOpen) {
@@ -272,6 +282,7 @@ func (s *State) truncate(o *op.Truncate) (any, error) {
 	if in.Size() == o.Length {
 		return r, nil
 	}
+
 	e := s.tree.EditInode(i, inode.Update)
 	s.truncateBlocks(e, o, r)
 	e.SetModTime(o.Time)
@@ -294,16 +305,22 @@ func (s *State) truncateBlocks(e inode.Editor, o *op.Truncate, r *op.TruncateRes
 	if in.Size() == o.Length {
 		return
 	}
+
 	r.Done, r.Last = false, s.tree.BlockAt(s.tree.LastBlockRef(i)).ToDFSBlock()
 	r.NewLength = o.Length - (in.Size() - r.Last.Length)
 	r.GenStamp = s.tree.NewGenStamp()
+
 	s.history.copyBlockListForSnapshots(i)
-	if s.history.snap.window.startTxID != 0 || s.history.blocksNeededBySnapshots(in.ID())[uint64(r.Last.ID)] ||
+	hasHistoryWindow := s.history.snap.window.startTxID != 0
+	mustStayIntact := hasHistoryWindow ||
+		s.history.blocksNeededBySnapshots(in.ID())[uint64(r.Last.ID)] ||
 		s.history.findFileSharingBlock(in.ID(), uint64(r.Last.ID)) != 0 ||
-		s.groups.isInParityGroup(s.tree.BlockAt(s.tree.LastBlockRef(i))) {
+		s.groups.isInParityGroup(s.tree.BlockAt(s.tree.LastBlockRef(i)))
+	if mustStayIntact {
 		s.copyOnTruncate(e, o, r)
 		return
 	}
+
 	e.OpenForWriting(o.Holder, o.Machine, o.Length+1)
 	e.UpdateBlock(s.tree.LastBlockRef(i), uint64(r.Last.GenStamp), r.NewLength, protocol.BlockUnderRecovery)
 	e.SetPipeline(r.Last.ID, o.Pipeline)
@@ -365,24 +382,34 @@ func (s *State) checkCommitBlockSync(o *op.CommitSync) (file, blockRef uint32, e
 	blockRef = s.tree.LookupBlockRef(o.Block.ID)
 	if blockRef == 0 {
 		if o.Remove {
-			return 0, 0, nil
+			return 0, 0, nil // a retry finds the block already removed
 		}
 		return 0, 0, dfs.Errorf(dfs.Other, "Block (=%s) not found", o.Block)
 	}
+
 	have := s.tree.BlockAt(blockRef)
 	file = s.tree.FileSlotOfBlock(blockRef)
 	in := s.tree.InodeAt(file)
 	if s.lookupLiveOrSnapshotFile(dfs.InodeID(in.ID())) == 0 {
 		return 0, 0, dfs.Errorf(dfs.NotFound, "File not found: inode %d, likely due to delayed block removal", in.ID())
 	}
-	if !in.HasFlag(inode.FlagOpen) || have.State() == protocol.BlockCompleted || s.tree.LastBlockRef(file) != blockRef {
+
+	// The primary DataNode retries until it gets a response, so this is not an error.
+	hasFinished := !in.HasFlag(inode.FlagOpen) || have.State() == protocol.BlockCompleted ||
+		s.tree.LastBlockRef(file) != blockRef
+	if hasFinished {
 		return 0, 0, nil
 	}
-	if err := s.checkRecoveryIsCurrent(in, have, o.Recovery); o.Recovery != 0 && err != nil {
-		return 0, 0, err
+
+	if o.Recovery != 0 {
+		if err := s.checkRecoveryIsCurrent(in, have, o.Recovery); err != nil {
+			return 0, 0, err
+		}
 	}
 	if !o.Remove {
-		if uint64(o.GenStamp) < have.GenStamp() || uint64(o.GenStamp) >= s.tree.Counters().NextGenStamp || !s.tree.IsValidBlockLength(in, o.Length) {
+		genStamp := uint64(o.GenStamp)
+		isValidGenStamp := have.GenStamp() <= genStamp && genStamp < s.tree.Counters().NextGenStamp
+		if !isValidGenStamp || !s.tree.IsValidBlockLength(in, o.Length) {
 			return 0, 0, dfs.Errorf(dfs.Other, "recovery of %s returned an invalid generation stamp %d or length %d", have.ToDFSBlock(), o.GenStamp, o.Length)
 		}
 	}
@@ -401,12 +428,15 @@ func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
 	}
 	r := &op.BlockChange{Block: o.Block}
 	if b == 0 {
-		return r, nil
+		return r, nil // the recovery has already finished
 	}
+
 	r.File, r.Changed = dfs.InodeID(s.tree.InodeAt(file).ID()), true
+	// The record needs the block's generation stamp from before the recovery, so it comes first.
 	if o.Unproven || s.wasOpenAtUpgradeRollback(s.tree.BlockAt(b)) {
 		s.recordUnprovenBlock(s.tree.InodeAt(file), s.tree.BlockAt(b), o)
 	}
+
 	e := s.tree.EditInode(file, inode.WriterUpdate)
 	e.SetRecoveryID(0)
 	if s.FeatureLevel() >= feature.ClosedLengths {
@@ -418,9 +448,10 @@ func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
 		e.UpdateBlock(b, uint64(o.GenStamp), o.Length, protocol.BlockCommitted)
 		r.Block = s.tree.BlockAt(b).ToDFSBlock()
 	}
+
 	time := o.Time
 	if truncate := s.tree.PendingTruncate(s.tree.InodeAt(file)); truncate != 0 {
-		if truncate&inode.KeepModTimeBit != 0 {
+		if truncate&inode.KeepModTimeBit != 0 { // a rollback has started this truncate
 			time = s.tree.InodeAt(file).ModTime()
 		}
 		e.ClearPendingTruncate()
@@ -428,6 +459,7 @@ func (s *State) commitBlockSynchronization(o *op.CommitSync) (any, error) {
 	if o.Close {
 		s.completeBlocksAndClose(e, time)
 	}
+
 	s.finishCopyOnTruncate(s.tree.InodeAt(file).ID(), r)
 	s.trimDeletedFileAfterClose(file, r)
 	return r, nil
@@ -444,11 +476,13 @@ func (s *State) forgetLostBytes(file, blockRef uint32, o *op.CommitSync) {
 	if length >= b.Size() {
 		return
 	}
+
 	owner := s.history.snap.shadowOwner[s.tree.InodeAt(file).ID()]
 	if owner != 0 {
 		file = s.tree.SlotByID(owner)
 	}
 	s.shortenBlockInSnapshots(file, b.ID(), length)
+
 	if source, _ := s.history.snap.truncateSources.Get(owner); source != b.ID() {
 		return
 	}

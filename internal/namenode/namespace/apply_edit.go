@@ -20,10 +20,12 @@ func (s *State) ApplyOp(txid dfs.TxID, rec []byte) (o op.Op, result any, err err
 	if o, err = s.decoder.Decode(rec); err != nil {
 		return nil, nil, err
 	}
+
 	s.history.txID = txid
 	s.events.resetEvents()
 	s.toRecheck = nil
 	s.history.undo.reset(s.tree.Counters().NextInode, op.CommonHeader(o).Time)
+
 	result, err = s.applyWithRetryCache(o)
 	return o, result, err
 }
@@ -49,6 +51,7 @@ func (s *State) addBlocksToRecheck(slot uint32) {
 func (s *State) applyWithRetryCache(o op.Op) (any, error) {
 	h := op.CommonHeader(o)
 	h.Time = inode.ClampTimestamp(h.Time)
+
 	if !h.Call.IsZero() {
 		if e := s.retry.find(&h.Call); e != nil && e.kind == o.Kind() {
 			return s.rebuildCachedResult(e), nil
@@ -57,6 +60,7 @@ func (s *State) applyWithRetryCache(o op.Op) (any, error) {
 			return nil, err
 		}
 	}
+
 	result, err := s.dispatchOp(o)
 	if err == nil && !h.Call.IsZero() && s.retry.find(&h.Call) == nil {
 		s.retry.add(newRetryEntry(h, o.Kind(), result))

@@ -42,6 +42,7 @@ func (s *State) resolveMissingComponents(parent dfs.InodeID, names []string, per
 	if !s.tree.InodeAt(d.dir).IsDir() {
 		return d, parentNotDirectoryError(s.tree.FullPath(d.dir))
 	}
+
 	authorized := d.dir // the deepest inode whose permissions the caller checked
 	for d.names = names; len(d.names) > 0; d.names = d.names[1:] {
 		i := s.tree.LookupChild(d.dir, d.names[0])
@@ -61,6 +62,7 @@ func (s *State) resolveMissingComponents(parent dfs.InodeID, names []string, per
 		}
 		d.dir = i
 	}
+
 	if permHash != 0 {
 		if d.last != 0 && dfs.InodeID(s.tree.InodeAt(d.last).ID()) != existing {
 			return d, errConflict
@@ -82,8 +84,11 @@ func (s *State) validateNewInodeNames(dir uint32, names []string) error {
 	if !s.tree.HasRoomForInodes(len(names)) {
 		return dfs.Errorf(dfs.Other, "there are too many files and directories")
 	}
+
 	for i, name := range names {
-		if name == "" || len(name) > inode.MaxName || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") || !utf8.ValidString(name) {
+		hasValidLength := name != "" && len(name) <= inode.MaxName
+		hasValidChars := !strings.ContainsAny(name, "/\x00") && utf8.ValidString(name)
+		if !hasValidLength || !hasValidChars || name == "." || name == ".." {
 			return dfs.Errorf(dfs.InvalidPath, "Invalid path name %s", s.tree.FullPathOfDescendant(dir, names[:i+1]...))
 		}
 		if err := checkReservedName(i == 0 && dir == inode.RootSlot, name); err != nil {
@@ -112,17 +117,20 @@ func checkReservedName(inRoot bool, name string) error {
 // created it after the permission check, because mkdirs is idempotent.
 func (s *State) validateMkdirsOp(o *op.Mkdirs) (createPlan, error) {
 	d, err := s.resolveMissingComponents(o.Parent, o.Names, o.Auth, 0)
-	if d.last != 0 && d.names == nil {
-		if in := s.tree.InodeAt(d.last); !in.IsDir() {
+	exists := d.last != 0 && d.names == nil
+	if exists {
+		if !s.tree.InodeAt(d.last).IsDir() {
 			path := s.tree.FullPath(d.last)
 			return d, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Path is not a directory: " + path}
-		} else if err == nil || dfs.Is(err, dfs.Conflict) {
+		}
+		if err == nil || dfs.Is(err, dfs.Conflict) {
 			return d, nil
 		}
 	}
 	if err != nil {
 		return d, err
 	}
+
 	if len(d.names) > 1 && !o.CreateParent {
 		return d, s.missingParentError(d)
 	}
@@ -163,6 +171,7 @@ func (s *State) createNestedDirs(dir uint32, names []string, owner string, paren
 				u = unmasked&0o777 | 0o300
 			}
 		}
+
 		t := inode.Template{Type: dfs.TypeDirectory, Mode: m, Unmasked: u, Owner: owner, Time: timeMillis}
 		child := s.tree.CreateInode(dir, name, &t).Slot()
 		s.events.recordCreateEvent(child, false)
@@ -178,20 +187,23 @@ func (s *State) validateCreateOp(o *op.Create) (createPlan, error) {
 	if err != nil {
 		return d, err
 	}
-	if len(o.Names) == 0 || d.last != 0 && s.tree.InodeAt(d.last).IsDir() {
+
+	exists := d.last != 0
+	if len(o.Names) == 0 || (exists && s.tree.InodeAt(d.last).IsDir()) {
 		path := s.tree.FullPathOfDescendant(d.dir, o.Names...)
 		if len(o.Names) == 0 {
 			path = s.tree.FullPath(d.dir)
 		}
 		return d, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: path + " already exists as a directory"}
 	}
+
 	switch {
-	case d.last != 0 && o.Flags&protocol.CreateFlagOverwrite == 0:
+	case exists && o.Flags&protocol.CreateFlagOverwrite == 0:
 		path := s.tree.FullPath(d.last)
 		return d, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: path + " for client " + o.Machine + " already exists"}
-	case d.last == 0 && len(d.names) > 1 && !o.CreateParent:
+	case !exists && len(d.names) > 1 && !o.CreateParent:
 		return d, s.missingParentError(d)
-	case d.last == 0 && o.Flags&protocol.CreateFlagCreate == 0:
+	case !exists && o.Flags&protocol.CreateFlagCreate == 0:
 		path := s.tree.FullPathOfDescendant(d.dir, d.names...)
 		return d, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Can't overwrite non-existent " + path}
 	case o.BlockSize <= 0 || o.BlockSize > inode.MaxBlockLength:
@@ -199,6 +211,7 @@ func (s *State) validateCreateOp(o *op.Create) (createPlan, error) {
 	case !s.tree.HasRoomForString(o.Owner) || !s.tree.HasRoomForString(o.Machine):
 		return d, dfs.Errorf(dfs.Other, "too many different user and host names")
 	}
+
 	if err := validateNewFileRedundancy(&s.tree, o); err != nil {
 		return d, err
 	}
@@ -212,6 +225,7 @@ func (s *State) create(o *op.Create) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &op.CreateResult{}
 	name := o.Names[len(o.Names)-1]
 	if d.last != 0 {
@@ -222,6 +236,7 @@ func (s *State) create(o *op.Create) (any, error) {
 		r.Removed, r.Groups = deleted.Blocks, deleted.Groups
 		d.names = o.Names[len(o.Names)-1:]
 	}
+
 	numCreated := int64(len(d.names))
 	dir := d.dir
 	if numCreated > 1 {
@@ -229,6 +244,7 @@ func (s *State) create(o *op.Create) (any, error) {
 		implicit := s.tree.InodeAt(dir).Perm()&0o777 | 0o300
 		dir = s.createNestedDirs(dir, d.names[:numCreated-1], o.Owner, implicit, implicit, implicit, o.HasUnmasked, o.Time)
 	}
+
 	unmasked := o.Mode
 	if o.HasUnmasked {
 		unmasked = o.Unmasked
@@ -247,6 +263,7 @@ func (s *State) create(o *op.Create) (any, error) {
 		file.PutXAttrs([]dfs.XAttr{{Space: dfs.XAttrRaw, Name: protocol.FileKeyXAttr, Value: append([]byte(nil), o.Key...)}})
 	}
 	file.OpenForWriting(o.Holder, o.Machine, 0)
+
 	s.events.recordCreateEvent(i, o.Flags&protocol.CreateFlagOverwrite != 0)
 	r.Status = s.fileStatus(i)
 	return r, nil

@@ -55,8 +55,9 @@ func (s *State) freeFileBlocksAndLease(slot uint32, r *op.DeleteResult) {
 // or inside the subtree.
 func (s *State) validateDeleteOp(o *op.Delete) (target uint32, err error) {
 	if o.Reap > 0 {
-		return 0, nil
+		return 0, nil // the op has no target: it only frees what earlier deletes have detached
 	}
+
 	dir := s.tree.LookupLiveInode(o.Parent)
 	if dir == 0 {
 		return 0, errConflict
@@ -64,6 +65,7 @@ func (s *State) validateDeleteOp(o *op.Delete) (target uint32, err error) {
 	if !s.tree.InodeAt(dir).IsDir() {
 		return 0, parentNotDirectoryError(s.tree.FullPath(dir))
 	}
+
 	target = s.tree.LookupChild(dir, o.Name)
 	if target == 0 {
 		// Another client removed the inode after the caller checked its permissions.
@@ -72,11 +74,15 @@ func (s *State) validateDeleteOp(o *op.Delete) (target uint32, err error) {
 		}
 		return 0, nil
 	}
+
 	// The name may now refer to another inode, or the permissions may have changed.
 	in := s.tree.InodeAt(target)
-	if o.Auth != 0 && (in.ID() != uint64(o.Target) || s.tree.PathPermissionHash(target) != o.Auth) || s.HasAccessChanged(o.Target, o.Epoch) {
+	targetChanged := o.Auth != 0 &&
+		(in.ID() != uint64(o.Target) || s.tree.PathPermissionHash(target) != o.Auth)
+	if targetChanged || s.HasAccessChanged(o.Target, o.Epoch) {
 		return 0, errConflict
 	}
+
 	if in.IsDir() && in.BlockOrChildCount() > 0 && !o.Recursive {
 		path := s.tree.FullPath(target)
 		return 0, &dfs.Error{Kind: dfs.NotEmpty, Path: path, Msg: "`" + path + " is non empty': Directory is not empty"}
@@ -89,6 +95,7 @@ func (s *State) deleteInode(o *op.Delete) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &op.DeleteResult{}
 	if o.Reap > 0 {
 		r.OK = true
@@ -96,6 +103,7 @@ func (s *State) deleteInode(o *op.Delete) (any, error) {
 		r.DedupParityGroups()
 		return r, nil
 	}
+
 	if target != 0 {
 		parent := s.tree.InodeAt(target).Parent()
 		s.events.recordUnlinkEvent(target, o.Time)
@@ -116,6 +124,7 @@ func (s *State) removeTree(i uint32, r *op.DeleteResult) {
 	if in.HasFlag(inode.FlagOpen) {
 		r.Files = append(r.Files, dfs.InodeID(in.ID()))
 	}
+
 	if s.history.snap.snapshots.Len() > 0 && s.history.isNeededForSnapshotOrRollback(in.ID()) {
 		s.deleteSubtreeKeepingSnapshots(i, true, r)
 		return
@@ -124,6 +133,7 @@ func (s *State) removeTree(i uint32, r *op.DeleteResult) {
 		s.removeFile(i, r)
 		return
 	}
+
 	slots, all := s.tree.ListSubtree(i, batchsize.Limit(maxInodesFreedPerOp))
 	if s.history.subtreeMayBeInSnapshot(slots, all) {
 		s.deleteSubtreeKeepingSnapshots(i, false, r)
@@ -133,6 +143,7 @@ func (s *State) removeTree(i uint32, r *op.DeleteResult) {
 		s.tree.QueueSubtreeForDeletion(i)
 		return
 	}
+
 	s.tree.FreeSubtree(slots, func(slot uint32) {
 		in := s.tree.InodeAt(slot)
 		if in.HasFlag(inode.FlagOpen) {
@@ -161,7 +172,10 @@ func (s *State) freeDeletedInodes(limit int, r *op.DeleteResult) {
 
 // HasPendingDeletes reports whether deleted subtrees or snapshots are still waiting to be freed.
 func (s *State) HasPendingDeletes() bool {
-	return s.tree.NumDeletedSubtrees() > 0 || s.history.nextSnapshotToCleanUp() != 0 || s.history.snap.pruning.Len() > 0 || s.history.snap.sweepCursor != 0 ||
+	return s.tree.NumDeletedSubtrees() > 0 ||
+		s.history.nextSnapshotToCleanUp() != 0 ||
+		s.history.snap.pruning.Len() > 0 ||
+		s.history.snap.sweepCursor != 0 ||
 		s.history.hasExpiredDeletedInodes()
 }
 
@@ -227,7 +241,7 @@ func (s *State) validateRenameOp(o *op.Rename) (m renamePlan, err error) {
 	if !s.tree.InodeAt(m.dir).IsDir() {
 		path := s.tree.FullPath(m.dir)
 		if o.Legacy {
-			return m, parentNotDirectoryError(s.tree.FullPath(m.dir))
+			return m, parentNotDirectoryError(path)
 		}
 		return m, &dfs.Error{
 			Kind: dfs.ParentNotDirectory,
@@ -235,6 +249,7 @@ func (s *State) validateRenameOp(o *op.Rename) (m renamePlan, err error) {
 			Msg:  "rename destination parent " + s.tree.FullPathOfDescendant(m.dir, o.DstName) + " is a file.",
 		}
 	}
+
 	m.src, m.dst = s.tree.LookupChild(from, o.SrcName), s.tree.LookupChild(m.dir, o.DstName)
 	if m.src == 0 {
 		if o.Auth != 0 && o.Source != 0 {
@@ -243,14 +258,21 @@ func (s *State) validateRenameOp(o *op.Rename) (m renamePlan, err error) {
 		path := s.tree.FullPathOfDescendant(from, o.SrcName)
 		return rejectRename(o, m, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "rename source " + path + " is not found."})
 	}
+
 	if o.Auth != 0 {
 		// Permissions were checked on the destination if it exists, and otherwise on its parent.
 		target := m.dir
 		if m.dst != 0 {
 			target = m.dst
 		}
-		if s.tree.InodeAt(m.src).ID() != uint64(o.Source) || s.tree.PathPermissionHash(m.src) != o.Auth || s.tree.PathPermissionHash(target) != o.DstAuth ||
-			s.HasAccessChanged(o.Source, o.Epoch) {
+		sourceReplaced := s.tree.InodeAt(m.src).ID() != uint64(o.Source)
+		if sourceReplaced {
+			return m, errConflict
+		}
+		permissionsChanged := s.tree.PathPermissionHash(m.src) != o.Auth ||
+			s.tree.PathPermissionHash(target) != o.DstAuth ||
+			s.HasAccessChanged(o.Source, o.Epoch)
+		if permissionsChanged {
 			return m, errConflict
 		}
 	}
@@ -277,12 +299,14 @@ func (s *State) checkRenameDestination(o *op.Rename, plan renamePlan) (renamePla
 		path := s.tree.FullPath(plan.src)
 		return plan, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "The source " + path + " and destination " + path + " are the same"}
 	}
+
 	for p := plan.dir; p != 0; p = s.tree.InodeAt(p).Parent() {
 		if p == plan.src {
 			return rejectRename(o, plan, dfs.Errorf(dfs.Other, "Rename destination %s is a directory or file under source %s",
 				s.tree.FullPathOfDescendant(plan.dir, o.DstName), s.tree.FullPath(plan.src)))
 		}
 	}
+
 	if err := s.checkRenameWithSnapshots(plan); err != nil {
 		return plan, err
 	}
@@ -293,6 +317,7 @@ func (s *State) checkRenameDestination(o *op.Rename, plan renamePlan) (renamePla
 	} else if err := s.validateNewInodeNames(plan.dir, []string{o.DstName}); err != nil {
 		return plan, err
 	}
+
 	if s.tree.HasQuotas() {
 		return plan, s.tree.VerifyQuota(plan.dir, s.destinationQuotaDelta(plan), s.tree.InodeAt(plan.src).Parent())
 	}
@@ -359,6 +384,7 @@ func (s *State) executeRename(o *op.Rename, m renamePlan) *op.RenameResult {
 	r := &op.RenameResult{OK: true}
 	// Remember the source's parent directory, which the rename is about to change.
 	from := s.tree.InodeAt(m.src).Parent()
+
 	if m.dst != 0 {
 		var d op.DeleteResult
 		s.removeTree(m.dst, &d)
@@ -367,15 +393,18 @@ func (s *State) executeRename(o *op.Rename, m renamePlan) *op.RenameResult {
 		r.Files = d.Files
 		r.Groups = d.Groups
 	}
+
 	if policy := s.choosePolicyAfterRename(m); policy != s.tree.InodeAt(m.src).StoragePolicy() {
 		s.setRetainedPolicy(s.tree.EditInode(m.src, inode.Update), policy)
 	}
+
 	source := s.events.pathForEvent(m.src)
 	roots := s.history.snap.subtreeCounts[s.tree.InodeAt(m.src).ID()]
 	s.history.adjustSnapshottableDirCounts(from, snapshottableCount{all: -roots.all, withSnapshots: -roots.withSnapshots})
 	s.tree.RenameInode(m.src, m.dir, o.DstName)
 	s.history.adjustSnapshottableDirCounts(m.dir, roots)
 	s.history.recordRenameForSnapshots(m.src)
+
 	if source != "" {
 		s.events.recordEvent(protocol.Event{Kind: protocol.EventRename, Path: source, Dst: s.tree.FullPath(m.src), Time: o.Time})
 	}

@@ -29,8 +29,14 @@ func (s *State) checkLease(path string, file dfs.InodeID, holder string) error {
 	if i == 0 {
 		return s.leaseError(dfs.NotFound, "File does not exist: ", path, file, holder)
 	}
+
 	in := s.tree.InodeAt(i)
-	if path == "" && (!in.IsFile() || !in.HasFlag(inode.FlagOpen) || holder != "" && s.tree.LeaseHolder(in) != holder) {
+	isOpenFile := in.IsFile() && in.HasFlag(inode.FlagOpen)
+	if isOpenFile && (holder == "" || s.tree.LeaseHolder(in) == holder) {
+		return nil
+	}
+
+	if path == "" {
 		path = s.ShortPath(file)
 	}
 	switch {
@@ -38,11 +44,10 @@ func (s *State) checkLease(path string, file dfs.InodeID, holder string) error {
 		return s.leaseError(dfs.LeaseExpired, "INode is not a regular file: ", path, file, holder)
 	case !in.HasFlag(inode.FlagOpen):
 		return s.leaseError(dfs.LeaseExpired, "File is not open for writing: ", path, file, holder)
-	}
-	if owner := s.tree.LeaseHolder(in); holder != "" && owner != holder {
+	default:
+		owner := s.tree.LeaseHolder(in)
 		return s.leaseError(dfs.LeaseExpired, "Client (="+holder+") is not the lease owner (="+owner+": ", path, file, holder)
 	}
-	return nil
 }
 
 func (s *State) leaseError(kind dfs.Kind, msgPrefix, path string, file dfs.InodeID, holder string) error {
@@ -90,30 +95,44 @@ func (s *State) validateAddBlockOp(o *op.AddBlock) (a addBlockPlan, err error) {
 	if a.file, err = s.resolveWritableFile(o.File, o.Holder, o.Auth); err != nil {
 		return a, err
 	}
-	if s.tree.Counters().NextBlock > inode.MaxBlockID-2*dfs.MaxBlocksInGroup || s.tree.Counters().NextGenStamp > inode.MaxGenStamp ||
-		!s.tree.HasRoomForBlock() {
+
+	// Leave room for a block group, which skips to an aligned ID and then takes a whole range.
+	counters := s.tree.Counters()
+	outOfIDs := counters.NextBlock > inode.MaxBlockID-2*dfs.MaxBlocksInGroup
+	if outOfIDs || counters.NextGenStamp > inode.MaxGenStamp || !s.tree.HasRoomForBlock() {
 		return a, dfs.Errorf(dfs.Other, "block ids, generation stamps or block table slots are exhausted")
 	}
+
 	in := s.tree.InodeAt(a.file)
 	a.last = s.tree.LastBlockRef(a.file)
-	none := o.Previous.ID == 0
+	hasPrevious := o.Previous.ID != 0
 	if a.last == 0 {
-		if none {
+		if !hasPrevious {
 			return a, s.tree.VerifyQuotaForFileGrowth(a.file, s.tree.UnderConstructionBlockQuotaBytes(in))
 		}
 		return a, s.previousBlockMismatchError(a.file, o, "null")
 	}
+
 	b := s.tree.BlockAt(a.last)
+	isUnwritten := b.Size() == 0 && b.State() == protocol.BlockUnderConstruction
+	var penultimate *inode.Block
+	if in.BlockOrChildCount() > 1 {
+		penultimate = s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file))
+	}
+	followsComplete := penultimate != nil && penultimate.State() == protocol.BlockCompleted
+
 	switch {
-	case !none && hasSameIDAndGenStamp(b, &o.Previous):
-	case none && b.State() == protocol.BlockCompleted:
+	case hasPrevious && hasSameIDAndGenStamp(b, &o.Previous):
+		// The usual case: the writer has finished the last block.
+	case !hasPrevious && b.State() == protocol.BlockCompleted:
 		a.last = 0 // the file was reopened, and its last block is full or in a parity group
-	case none && b.Size() == 0 && b.State() == protocol.BlockUnderConstruction && in.BlockOrChildCount() > 1 &&
-		s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)).State() == protocol.BlockCompleted:
+	case !hasPrevious && isUnwritten && followsComplete:
+		// A retry of the case above.
 		a.retry = true
 		return a, nil
-	case none && in.BlockOrChildCount() == 1,
-		!none && in.BlockOrChildCount() > 1 && hasSameIDAndGenStamp(s.tree.BlockAt(s.tree.PenultimateBlockRef(a.file)), &o.Previous):
+	case !hasPrevious && in.BlockOrChildCount() == 1,
+		hasPrevious && penultimate != nil && hasSameIDAndGenStamp(penultimate, &o.Previous):
+		// The writer is one block behind, so it has missed the response that allocated b.
 		if b.Size() != 0 || b.State() == protocol.BlockCompleted {
 			return a, dfs.Errorf(dfs.Other, "Request looked like a retry to allocate block %s but it already contains %d bytes", b.ToDFSBlock(), b.Size())
 		}
@@ -125,6 +144,7 @@ func (s *State) validateAddBlockOp(o *op.AddBlock) (a addBlockPlan, err error) {
 	if b.State() == protocol.BlockUnderRecovery {
 		return a, s.underRecoveryError(b)
 	}
+
 	// The previous block was charged to quotas at full size while it was being written. Now that it
 	// is committed, charge only its actual length.
 	extraBytes := s.tree.UnderConstructionBlockQuotaBytes(in)
@@ -158,6 +178,7 @@ func (s *State) addBlock(o *op.AddBlock) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &op.AddBlockResult{}
 	if a.retry {
 		b := s.tree.BlockAt(a.last)
@@ -165,16 +186,19 @@ func (s *State) addBlock(o *op.AddBlock) (any, error) {
 		r.Offset = s.tree.InodeAt(a.file).Size() - b.Size()
 		return r, nil
 	}
+
 	e := s.tree.EditInode(a.file, inode.WriterUpdate)
 	if a.last != 0 {
 		if b := s.tree.BlockAt(a.last); b.State() < protocol.BlockCommitted {
 			e.UpdateBlock(a.last, b.GenStamp(), o.Previous.Length, protocol.BlockCommitted)
 		}
 	}
-	if before := s.tree.PenultimateBlockRef(a.file); before != 0 && s.tree.BlockAt(before).State() != protocol.BlockCompleted {
+	before := s.tree.PenultimateBlockRef(a.file)
+	if before != 0 && s.tree.BlockAt(before).State() != protocol.BlockCompleted {
 		e.CompleteBlock(before)
 		r.Completed = s.tree.BlockAt(before).ToDFSBlock()
 	}
+
 	r.Offset = s.tree.InodeAt(a.file).Size()
 	r.Block = dfs.Block{ID: s.tree.AllocBlockID(s.tree.InodeAt(a.file)), GenStamp: s.tree.NewGenStamp()}
 	e.AppendBlock(r.Block, protocol.BlockUnderConstruction)
@@ -216,6 +240,7 @@ func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, blockRef uint3
 	if file, err = s.resolveWritableFile(o.File, o.Holder, o.Auth); err != nil {
 		return 0, 0, err
 	}
+
 	last := s.tree.LastBlockRef(file)
 	blockRef = s.tree.LookupBlockRef(o.Block.ID)
 	if blockRef == 0 || s.tree.FileSlotOfBlock(blockRef) != file {
@@ -225,6 +250,7 @@ func (s *State) validateUpdateBlocksOp(o *op.UpdateBlocks) (file, blockRef uint3
 	if !s.tree.IsValidBlockLength(s.tree.InodeAt(file), o.Block.Length) || uint64(o.Block.GenStamp) > inode.MaxGenStamp {
 		return 0, 0, dfs.Errorf(dfs.Other, "block %s has an invalid length %d or generation stamp", o.Block, o.Block.Length)
 	}
+
 	switch o.Action {
 	case op.BlockLength, op.BlockCommit:
 		if blockRef != last || have.State() == protocol.BlockUnderRecovery {
@@ -276,6 +302,7 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	b := s.tree.BlockAt(i)
 	was := *b
 	genStamp := b.GenStamp()
@@ -298,14 +325,17 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 	if state < protocol.BlockCommitted && o.Block.ID.IsStriped() {
 		size = 0
 	}
+
 	r := &op.BlockChange{File: o.File}
 	e := s.tree.EditInode(file, inode.WriterUpdate)
 	e.UpdateBlock(i, genStamp, size, state)
 	if o.Action == op.BlockPipeline {
 		e.SetPipeline(o.Block.ID, o.Pipeline)
 	}
+
 	b = s.tree.BlockAt(i)
-	r.Block, r.Changed = b.ToDFSBlock(), b.GenStamp() != was.GenStamp() || b.Size() != was.Size()
+	r.Block = b.ToDFSBlock()
+	r.Changed = b.GenStamp() != was.GenStamp() || b.Size() != was.Size()
 	return r, nil
 }
 
@@ -315,18 +345,29 @@ func (s *State) updateBlocks(o *op.UpdateBlocks) (any, error) {
 // A Hadoop client may abandon its last block and still name it in complete. The file is then closed
 // with its remaining blocks.
 func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err error) {
-	if i := s.lookupSnapshotOnlyFile(o.File); i != 0 && o.Holder == "" &&
-		s.tree.InodeAt(i).HasFlag(inode.FlagOpen) && s.tree.LastBlockRef(i) != 0 &&
-		s.tree.BlockAt(s.tree.LastBlockRef(i)).State() >= protocol.BlockCommitted {
-		return i, false, nil
+	byLeaseRecovery := o.Holder == ""
+	namesLastBlock := o.Last.ID != 0
+
+	// checkLease finds only live files, but lease recovery also closes those kept for snapshots.
+	kept := s.lookupSnapshotOnlyFile(o.File)
+	if byLeaseRecovery && kept != 0 && s.tree.InodeAt(kept).HasFlag(inode.FlagOpen) {
+		last := s.tree.LastBlockRef(kept)
+		if last != 0 && s.tree.BlockAt(last).State() >= protocol.BlockCommitted {
+			return kept, false, nil
+		}
 	}
+
 	if err := s.checkLease("", o.File, o.Holder); err != nil {
 		i := s.tree.LookupLiveInode(o.File)
 		if i == 0 || !s.tree.InodeAt(i).IsFile() || s.tree.InodeAt(i).HasFlag(inode.FlagOpen) {
 			return 0, false, err
 		}
+
+		// The file is closed. If this is a retry, an error would make the writer consider it lost.
 		last := s.tree.LastBlockRef(i)
-		if last == 0 && o.Last.ID == 0 || last != 0 && hasSameIDAndGenStamp(s.tree.BlockAt(last), &o.Last) {
+		bothEmpty := last == 0 && !namesLastBlock
+		sameLastBlock := last != 0 && hasSameIDAndGenStamp(s.tree.BlockAt(last), &o.Last)
+		if bothEmpty || sameLastBlock {
 			return i, true, nil
 		}
 		return 0, false, err
@@ -334,26 +375,30 @@ func (s *State) validateCloseOp(o *op.Close) (file uint32, isRetry bool, err err
 	if file, err = s.resolveIfStillAuthorized(o.File, o.Auth); err != nil {
 		return 0, false, err
 	}
+
 	last := s.tree.LastBlockRef(file)
 	if last == 0 {
 		return file, false, nil // the file has no blocks; the writer may have abandoned its only one
 	}
+
 	b := s.tree.BlockAt(last)
+	isCommitted := b.State() >= protocol.BlockCommitted
 	if b.State() == protocol.BlockUnderRecovery {
 		return 0, false, s.underRecoveryError(b)
 	}
-	if o.Holder == "" && b.State() < protocol.BlockCommitted {
+	if byLeaseRecovery && !isCommitted {
 		// Lease recovery saw no block under construction, but a writer has opened one since.
 		return 0, false, dfs.Errorf(dfs.Conflict, "block %s is being written", b.ToDFSBlock())
 	}
 	if err := s.rejectIfRecoveringCommittedBlock(file, b); err != nil {
 		return 0, false, err
 	}
-	if o.Last.ID != 0 && o.Last.ID != b.PublicID() && b.State() >= protocol.BlockCommitted {
+
+	if namesLastBlock && o.Last.ID != b.PublicID() && isCommitted {
 		// The client names a block that it abandoned; the file's last block is already committed.
 		return file, false, nil
 	}
-	if o.Last.ID != 0 && !hasSameIDAndGenStamp(b, &o.Last) {
+	if namesLastBlock && !hasSameIDAndGenStamp(b, &o.Last) {
 		return 0, false, dfs.Errorf(dfs.Other, "Commit block with mismatching GS. NN has %s, client submits %s", b.ToDFSBlock(), o.Last)
 	}
 	if !s.tree.IsValidBlockLength(s.tree.InodeAt(file), o.Last.Length) {
@@ -379,15 +424,19 @@ func (s *State) closeFile(o *op.Close) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &op.BlockChange{File: o.File, Changed: !done}
 	if !done {
 		e := s.tree.EditInode(file, inode.WriterUpdate)
-		if last := s.tree.LastBlockRef(file); last != 0 && o.Last.ID != 0 && s.tree.BlockAt(last).State() < protocol.BlockCommitted {
-			e.UpdateBlock(last, s.tree.BlockAt(last).GenStamp(), o.Last.Length, protocol.BlockCommitted)
+		if last := s.tree.LastBlockRef(file); last != 0 && o.Last.ID != 0 {
+			if b := s.tree.BlockAt(last); b.State() < protocol.BlockCommitted {
+				e.UpdateBlock(last, b.GenStamp(), o.Last.Length, protocol.BlockCommitted)
+			}
 		}
 		s.completeBlocksAndClose(e, o.Time)
 		s.trimDeletedFileAfterClose(file, r)
 	}
+
 	if last := s.tree.LastBlockRef(file); last != 0 {
 		r.Block = s.tree.BlockAt(last).ToDFSBlock()
 	}

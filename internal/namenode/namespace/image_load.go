@@ -41,6 +41,7 @@ func (s *State) loadImage(src dfs.SectionSource) error {
 	if err := checkImageFeatureLevel(src); err != nil {
 		return err
 	}
+
 	meta, err := s.loadIDCounters(src)
 	if err != nil {
 		return err
@@ -52,6 +53,7 @@ func (s *State) loadImage(src dfs.SectionSource) error {
 	if err := loadImageSections(src, loadPolicy, SectionECPolicies); err != nil {
 		return err
 	}
+
 	parts := make([]*inode.DecodedChunk, meta.Chunks)
 	err = src.Parallel(SectionTree, func(index int, chunk []byte) error {
 		if index < 0 || index >= len(parts) {
@@ -67,6 +69,7 @@ func (s *State) loadImage(src dfs.SectionSource) error {
 	if err := s.tree.MergeInodeChunks(parts); err != nil {
 		return err
 	}
+
 	steps := []func(dfs.SectionSource) error{
 		s.loadBlocksAndInodeFeatures,
 		s.loadRetryCache,
@@ -81,6 +84,7 @@ func (s *State) loadImage(src dfs.SectionSource) error {
 		}
 	}
 	s.tree.FinishImageLoad()
+
 	if d := s.Digest(); !bytes.Equal(d[:], meta.Digest) {
 		return inode.CorruptImageError("the state's digest is %x and not %x", d, meta.Digest)
 	}
@@ -98,6 +102,7 @@ func (s *State) loadIDCounters(src dfs.SectionSource) (meta Meta, err error) {
 			return meta, inode.CorruptImageError("section %q needs a newer version", name)
 		}
 	}
+
 	seen := 0
 	err = src.Chunks(SectionMeta, func(chunk []byte) error {
 		seen++
@@ -122,6 +127,7 @@ func (s *State) loadIDCounters(src dfs.SectionSource) (meta Meta, err error) {
 		meta.NextBlock > inode.MaxBlockID || meta.NextStamp > inode.MaxGenStamp:
 		return meta, inode.CorruptImageError("invalid counters")
 	}
+
 	s.tree.LoadIDCounters(meta.NextInode, meta.NextBlock, meta.NextStamp, meta.AuthEpoch)
 	s.history.txID = meta.TxID
 	return meta, nil
@@ -176,6 +182,7 @@ func (s *State) loadBlocksAndInodeFeatures(src dfs.SectionSource) error {
 	if err := loadImageSections(src, s.tree.LoadFeatureRecord, SectionBlocks, SectionWriters); err != nil {
 		return err
 	}
+
 	// All blocks are loaded, so compute the subtree sizes against which quota usage is verified.
 	if err := s.tree.ComputeSubtreeCounts(); err != nil {
 		return err
@@ -184,6 +191,7 @@ func (s *State) loadBlocksAndInodeFeatures(src dfs.SectionSource) error {
 	if err != nil {
 		return err
 	}
+
 	var quotas []*inode.TypeQuotaRecord
 	err = loadImageSections(src, func(r any) error {
 		quotas = append(quotas, r.(*inode.TypeQuotaRecord))

@@ -74,6 +74,7 @@ func (s *State) NewCheckpointView() *CheckpointView {
 		epochs:          s.epochs,
 		unproven:        s.unproven.byID.Clone(),
 	}
+
 	digest := s.Digest()
 	c := s.tree.Counters()
 	n.meta = Meta{
@@ -120,6 +121,7 @@ func (v *CheckpointView) Sections() []dfs.Section {
 		{Name: SectionXAttrs, Write: v.tree.WriteXAttrs},
 		{Name: SectionSettings, Write: v.tree.WriteSettings},
 	}
+
 	if v.hasParityGroups {
 		list = append(list, dfs.Section{Name: SectionParityGroups, Write: v.groups.writeImageSection})
 	}

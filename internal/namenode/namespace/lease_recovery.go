@@ -30,12 +30,15 @@ func (s *State) beginRecovery(o *op.BeginRecovery) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var id dfs.GenStamp
-	if last := s.tree.LastBlockRef(file); last != 0 && s.IsImportedGenStamp(s.tree.BlockAt(last).ToDFSBlock().GenStamp) {
+	last := s.tree.LastBlockRef(file)
+	if last != 0 && s.IsImportedGenStamp(s.tree.BlockAt(last).ToDFSBlock().GenStamp) {
 		id = s.newImportedGenStamp()
 	} else {
 		id = s.tree.NewGenStamp()
 	}
+
 	e := s.tree.EditInode(file, inode.Unversioned)
 	e.ReassignLease(RecoveryHolder)
 	e.SetRecoveryID(id)
@@ -153,10 +156,13 @@ func (t *unprovenBlocks) acceptLength(o *op.AcceptLength) {
 // Copies of its result then stand in for the members' own replicas, so their agreement is no proof.
 func (s *State) wasOpenAtUpgradeRollback(b *inode.Block) bool {
 	_, rolledBack := s.EndedUpgrades()
-	if rolledBack == 0 || s.FeatureLevel() < feature.RollbackRecoveries ||
-		b.State() != protocol.BlockUnderConstruction || b.PublicID().IsStriped() {
+	if rolledBack == 0 || s.FeatureLevel() < feature.RollbackRecoveries {
 		return false
 	}
+	if b.State() != protocol.BlockUnderConstruction || b.PublicID().IsStriped() {
+		return false
+	}
+
 	epoch := s.epochs.findEpochOfIssuedID(b.GenStamp(), firstGenStampOfEpoch)
 	return epoch == nil || epoch.Began <= rolledBack
 }
@@ -165,13 +171,15 @@ func (s *State) wasOpenAtUpgradeRollback(b *inode.Block) bool {
 // recovery o has found. Unless o is unproven, it awaits no member. Whenever the table has doubled,
 // it drops the records of deleted files.
 func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.CommitSync) {
-	if bits.OnesCount(uint(s.unproven.byID.Len())) == 1 {
+	sizeIsPowerOfTwo := bits.OnesCount(uint(s.unproven.byID.Len())) == 1
+	if sizeIsPowerOfTwo {
 		for _, id := range s.unproven.byID.Keys() {
 			if _, ok := s.LookupUnprovenBlock(id); !ok {
 				s.unproven.remove(id)
 			}
 		}
 	}
+
 	u := UnprovenBlock{
 		ID: b.PublicID(), File: dfs.InodeID(file.ID()), Offset: file.Size() - b.Size(),
 		GenStamp: dfs.GenStamp(b.GenStamp()), RecoveryID: o.Recovery, Awaited: o.Awaited,
@@ -180,10 +188,15 @@ func (s *State) recordUnprovenBlock(file *inode.Inode, b *inode.Block, o *op.Com
 	if !o.Remove && o.GenStamp == o.Recovery { // otherwise no replica took part in the recovery
 		u.Length = o.Length
 	}
-	if earlier, ok := s.unproven.byID.Get(u.ID); ok && (!earlier.Accepted || u.Accepted) {
+
+	// A block has one record, which must go on protecting the replicas that missed an earlier
+	// recovery. Only a new unproven length replaces an accepted one.
+	earlier, hasEarlier := s.unproven.byID.Get(u.ID)
+	if hasEarlier && (!earlier.Accepted || u.Accepted) {
 		u.GenStamp, u.Length = earlier.GenStamp, min(u.Length, earlier.Length)
 		u.Awaited, u.Accepted = slices.Concat(earlier.Awaited, o.Awaited), earlier.Accepted
-		if len(earlier.Awaited) == 0 || o.Unproven && len(o.Awaited) == 0 {
+		// An empty list can stand for unknown members, and the union is then unknown too.
+		if len(earlier.Awaited) == 0 || (o.Unproven && len(o.Awaited) == 0) {
 			u.Awaited = nil
 		}
 	}

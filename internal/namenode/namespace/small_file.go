@@ -53,6 +53,7 @@ func (s *State) PrecheckCreateWithBlock(o *op.Create, length int64) error {
 	if err != nil {
 		return err
 	}
+
 	if o.ECPolicy != 0 || len(o.Key) > 0 {
 		return illegalArgumentError("a striped or encrypted file must exist before its blocks")
 	}
@@ -62,6 +63,7 @@ func (s *State) PrecheckCreateWithBlock(o *op.Create, length int64) error {
 	if !s.tree.HasRoomForBlock() {
 		return dfs.Errorf(dfs.Other, "block table slots are exhausted")
 	}
+
 	delta := inode.QuotaDelta{DS: o.BlockSize * int64(o.Replication)}
 	policy := cmp.Or(o.Policy, s.tree.InheritedStoragePolicy(d.dir))
 	inode.AddFileStorageTypeUsage(&delta.Types, policy, o.BlockSize, o.Replication)
@@ -89,11 +91,13 @@ func (s *State) createClosed(o *op.CreateClosed) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := result.(*op.CreateResult)
 	file := s.tree.EditInode(s.tree.LookupLiveInode(r.Status.ID), inode.WriterUpdate)
 	file.AppendBlock(o.Block, protocol.BlockCompleted)
 	s.completeBlocksAndClose(file, o.Time)
 	r.Status = s.fileStatus(file.Slot())
+
 	if key := s.epochs.current.formatSpareKey("used"); uint64(o.Block.ID) > s.numericSetting(key) {
 		s.setNumericSetting(key, uint64(o.Block.ID))
 	}
