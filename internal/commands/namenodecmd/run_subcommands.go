@@ -108,6 +108,7 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	if done {
 		return code
 	}
+
 	log, err := logs()
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitUsage)
@@ -123,12 +124,14 @@ func runNameNode(ctx context.Context, a *program.App, args []string, onStarted f
 	}
 	conf.LogWarnings(log.Logger)
 	conf.LogDataDirs(log.Logger, "dfs.namenode.name.dir")
+
 	if err := importIfRequested(ctx, a, conf, &cfg.NameNode); err != nil {
 		return a.ReportFailure("import", err, program.ExitFailed)
 	}
 	if err := resolveNameDirs(a, &cfg.NameNode); err != nil {
 		return a.ReportFailure("run", err, program.ExitFailed)
 	}
+
 	out, err := server.OpenAuditLog(*audit, a.Stderr)
 	if err != nil {
 		return a.ReportFailure("run", err, program.ExitFailed)
@@ -176,6 +179,7 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 	if err := rejectNonRedoubtNameDirs(&cfg.NameNode); err != nil {
 		return a.ReportFailure("run", err, program.ExitFailed)
 	}
+
 	if formatIfEmpty {
 		if err := nnconfig.CheckFormatAllowed(conf, false); err != nil {
 			return a.ReportFailure("run --format-if-empty", err, program.ExitUsage)
@@ -190,6 +194,7 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 			return newOfflineTool(a, a.Stderr).FormatIfEmpty(ctx, &cfg.NameNode)
 		}
 	}
+
 	log := cfg.NameNode.Log
 	// rejoin replaces the state of a peer that has missed the rollback of an upgrade, and restarts it.
 	rejoin := func(reason error, onStarted func(*server.Server)) int {
@@ -201,6 +206,7 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		}
 		return serveNameNode(ctx, a, conf, cfg, false, onStarted)
 	}
+
 	s, err := server.Start(ctx, cfg)
 	if ctx.Err() != nil && err != nil {
 		log.Info("stopped before startup was complete", "reason", err)
@@ -211,8 +217,10 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 	}
 	if err != nil {
 		err = nameClusterOnBusyPort(ctx, err, &cfg.NameNode)
-		return a.ReportFailure("run", program.AddPortInUseHint(newOfflineTool(a, a.Stderr).addRecoveryAdvice(err, &cfg.NameNode)), program.ExitFailed)
+		err = newOfflineTool(a, a.Stderr).addRecoveryAdvice(err, &cfg.NameNode)
+		return a.ReportFailure("run", program.AddPortInUseHint(err), program.ExitFailed)
 	}
+
 	if a := s.ServiceAddr(); a != nil {
 		log.Info("listening on the service RPC address", "service", a)
 	}
@@ -220,6 +228,7 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 	if onStarted != nil {
 		onStarted(s)
 	}
+
 	code := program.ExitOK
 	select {
 	case <-ctx.Done():
@@ -236,6 +245,7 @@ func serveNameNode(ctx context.Context, a *program.App, conf *config.Conf, cfg s
 		}
 		a.ReportFailure("run", err, code)
 	}
+
 	if err := s.Close(); err != nil && code == program.ExitOK {
 		return a.ReportFailure("run", err, program.ExitFailed)
 	}

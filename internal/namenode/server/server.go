@@ -156,23 +156,27 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	}
 	cfg.NameNode.Dial = cfg.Dial
 	cfg.NameNode.FetchVisibleLength = cfg.fetchVisibleLength
+
 	if err := cmp.Or(cfg.validateSecuritySettings(), cfg.validateExternalListener()); err != nil {
 		return nil, err
 	}
 	if err := cfg.Security.CheckKerberosLogin(); err != nil {
 		return nil, err
 	}
+
 	rpc, web, err := s.bindPorts(ctx, &cfg)
 	if err != nil {
 		return nil, err
 	}
 	var externalPort net.Listener
 	if cfg.External.Listen != "" {
-		if externalPort, err = s.ports.Open(ctx, "NameNode's external", cfg.External.Listen); err != nil {
+		externalPort, err = s.ports.Open(ctx, "NameNode's external", cfg.External.Listen)
+		if err != nil {
 			return nil, err
 		}
 		s.externalAddr = externalPort.Addr()
 	}
+
 	cfg.NameNode.OnFailure = s.end.Signal
 	cfg.NameNode.ClientAddress = cfg.RPC
 	if host, _, err := net.SplitHostPort(cfg.RPC); err == nil {
@@ -181,6 +185,8 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if cfg.Security != nil {
 		cfg.NameNode.Files.KeyServer.Authenticate = kms.KerberosAuth(cfg.Security.Login.NegotiateAuthHeader)
 	}
+
+	// HTTP starts first, so that it can report the progress of a long recovery.
 	if web != nil {
 		s.captureLogTails(&cfg.NameNode)
 		err = s.startHTTP(&cfg, web)
@@ -196,6 +202,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		_ = s.web.Close() // an error is expected: the HTTP listener is already closed
 		return nil, err
 	}
+
 	if err := s.serve(&cfg, rpc, externalPort); err != nil {
 		s.ports.Close()
 		return nil, errors.Join(err, s.close())
@@ -275,6 +282,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 	s.rpc = s.newRPCServer(cfg, budget, metrics)
 	s.rpc.IsPriority = authorize.ReservedConnectionPredicate(hdfspb.ClientProtocol, cfg.NameNode.Superuser)
 	s.rpc.IPProxyUsers = cfg.IPProxyUsers
+
 	var live *node.LiveSettings
 	if cfg.Live != nil {
 		live = cfg.Live(s.nn)
@@ -293,6 +301,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 	if cfg.NameNode.Group != nil {
 		opt.Group = s.nn
 	}
+
 	percent := rpcPercent
 	if externalPort != nil {
 		percent -= externalRPCPercent + externalHTTPPercent + externalTransferPercent
@@ -301,6 +310,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 		}
 	}
 	s.rpc.MaxConns = netlimit.PortConnLimit(maxRPCConns, netlimit.FDsAvailableForConns(), percent, 1)
+
 	clientrpc.Register(s.rpc, newAdminService(s.nn, &cfg.NameNode), opt)
 	var dataNodeService control.NameNode = s.nn
 	if cfg.Intercept != nil {
@@ -313,12 +323,14 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 	}
 	control.HandleAdminProtocol(s.rpc, s.nn, control.AdminPorts{WebPort: func() string { return pages }, SetPublicAddress: s.SetPublicAddress})
 	datanoderpc.RegisterProtocols(s.rpc, s.nn, datanoderpc.Options{SoftwareVersion: namenode.SoftwareVersion})
+
 	if err := node.RegisterConnMetrics(cfg.Registry, "rpc", s.rpc.RefusedConns, s.rpc.EvictedConns); err != nil {
 		return err
 	}
 	if err := node.RegisterAuthMetrics(cfg.Registry, s.rpc); err != nil {
 		return err
 	}
+
 	if s.web != nil {
 		s.console.history = console.StartMetricHistory(cfg.Registry, consoleCharts)
 		s.console.kerberos = cfg.Security != nil
@@ -327,6 +339,7 @@ func (s *Server) serve(cfg *Config, rpc []net.Listener, externalPort net.Listene
 		s.front.setHandler(s.newHTTPHandler(cfg))
 		close(s.front.replaced)
 	}
+
 	for _, port := range rpc {
 		s.serveRPC(s.rpc, port)
 	}
