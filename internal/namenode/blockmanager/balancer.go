@@ -38,7 +38,7 @@ func (m *Manager) AppendMovableBlocks(dst []dfs.BlockWithLocations, q *MovableBl
 	}
 	for range budget {
 		id := q.cursor.next()
-		if id == 0 || len(q.cursor.storages) == 1 && id > q.last {
+		if id == 0 || (len(q.cursor.storages) == 1 && id > q.last) {
 			return dst, false, nil
 		}
 		if b, ok := m.describeBlockIfMovable(id, n, q); ok {

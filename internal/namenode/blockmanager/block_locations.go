@@ -44,6 +44,7 @@ func (m *Manager) nextRandom() uint64 {
 func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader netip.Addr) (locs []dfs.ReplicaLoc, corrupt bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	r := m.replicas.lookupRecord(id)
 	if r == nil {
 		return m.appendReconstructingDataNode(dst, len(dst), id), false
@@ -55,6 +56,7 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 			return locs, false
 		}
 	}
+
 	from := len(dst)
 	var near []*node
 	var rk *rack
@@ -64,6 +66,7 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 			rk = near[0].rack
 		}
 	}
+
 	var buf slotBuffer
 	var keyBuf [len(buf)]uint64
 	keys := keyBuf[:0]
@@ -81,6 +84,7 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 			}
 		}
 	}
+
 	// As in HDFS, DataNodes in maintenance are omitted, but only if a healthy one can stand in.
 	if len(keys) > 0 && isHealthyAndInService(keys[0]) && !isHealthyAndInService(keys[len(keys)-1]) {
 		isInMaintenance := func(l dfs.ReplicaLoc) bool { return l.Node.Admin == dfs.AdminInMaintenance }
@@ -92,6 +96,7 @@ func (m *Manager) LocateReplicas(dst []dfs.ReplicaLoc, id dfs.BlockID, reader ne
 	if len(dst) > from || bad == 0 {
 		return dst, false
 	}
+
 	for _, sl := range slots {
 		if s, state := m.replicas.classifyReplica(sl); state.IsCorrupt() {
 			dst = append(dst, s.location())

@@ -76,15 +76,20 @@ func (m *Manager) chooseTargetsForRequest(r *PlaceRequest, allowDown bool) []pro
 	for _, id := range r.Existing {
 		p.addExistingReplica(id)
 	}
+
 	if r.Striped {
 		return storagesToTargets(p.chooseStripedTargets(r.Count))
 	}
+
 	var chosen []*storage
-	if k := dfs.ParityGroupSize(r.Policy); k > 0 && r.Count > 1 && len(r.Existing) == 0 && len(r.Favored) == 0 && p.chooseDataAndParityNodes(k) {
+	groupSize := dfs.ParityGroupSize(r.Policy)
+	mayPlaceForParity := groupSize > 0 && r.Count > 1 && len(r.Existing) == 0 && len(r.Favored) == 0
+	if mayPlaceForParity && p.chooseDataAndParityNodes(groupSize) {
 		chosen = p.chosen
 	} else {
 		chosen = p.chooseTargets(r.Count)
 	}
+
 	start := p.writer
 	if len(r.Existing) > 0 && len(p.chosen) > 0 {
 		start = p.chosen[0].node
@@ -132,6 +137,7 @@ func (p *placement) chooseDataAndParityNodes(k int) bool {
 	g := p.m.groups
 	p.grouped = true
 	defer func() { p.grouped, p.eligible = false, nil }()
+
 	var writer *planner.Node
 	if p.writer != nil {
 		writer = &p.writer.Node
@@ -146,7 +152,7 @@ func (p *placement) chooseDataAndParityNodes(k int) bool {
 				continue
 			}
 			p.eligible = g.DataBlockNodeFilter(parityNode, k)
-			if p.writer != nil && p.tryNodeAsTarget(p.writer) || p.chooseRandomTarget(nil, nil) {
+			if (p.writer != nil && p.tryNodeAsTarget(p.writer)) || p.chooseRandomTarget(nil, nil) {
 				g.ReservePlacement(parityNode, &p.chosen[1].node.Node, k)
 				return true
 			}
@@ -168,6 +174,7 @@ func (p *placement) chooseTargets(count int) []*storage {
 		p.types = p.types[:count]
 	}
 	p.computeLoadAndRackLimits(before + count)
+
 	for {
 		for pass, worst := range []planner.Health{planner.Healthy, planner.Healthy, planner.Suspect, planner.Down} {
 			if worst == planner.Down && !p.allowDown {
@@ -281,10 +288,15 @@ func (p *placement) chooseRandomTarget(in, notIn *rack) bool {
 // tryNodeAsTarget adds a storage of the DataNode as a target if it is suitable, and reports whether
 // it did.
 func (p *placement) tryNodeAsTarget(n *node) bool {
-	if !n.InService() || p.grouped && n.IsHadoop || slices.Contains(p.exclude, n) || p.noLocal && n == p.writer && p.strict ||
-		p.eligible != nil && !p.eligible(&n.Node) {
+	if !n.InService() || slices.Contains(p.exclude, n) {
 		return false
 	}
+	cannotJoinGroup := p.grouped && n.IsHadoop
+	isAvoidedWriter := p.strict && p.noLocal && n == p.writer
+	if cannotJoinGroup || isAvoidedWriter || (p.eligible != nil && !p.eligible(&n.Node)) {
+		return false
+	}
+
 	inRack := 0
 	for _, s := range p.chosen {
 		if s.node == n {
@@ -297,15 +309,18 @@ func (p *placement) tryNodeAsTarget(n *node) bool {
 	if inRack >= p.maxPerRack && p.strict {
 		return false
 	}
+
 	isBusy := p.maxLoad > 0 && float64(n.Xceivers) > p.maxLoad
-	if p.strict && isBusy || p.worst < planner.Down && p.wouldBreakPipeline(n) {
+	if (p.strict && isBusy) || (p.worst < planner.Down && p.wouldBreakPipeline(n)) {
 		return false
 	}
+
 	for i, t := range p.types {
 		if i > 0 && t == p.types[i-1] {
 			continue
 		}
-		if v := p.m.cluster.ChooseVolume(&n.Node, t, p.blockSize, p.m.rng.Uint64()); v != nil && p.m.rateVolumeForWrite(v) <= p.worst {
+		v := p.m.cluster.ChooseVolume(&n.Node, t, p.blockSize, p.m.rng.Uint64())
+		if v != nil && p.m.rateVolumeForWrite(v) <= p.worst {
 			p.chosen = append(p.chosen, n.storages[slices.Index(n.Volumes, v)])
 			p.types = slices.Delete(p.types, i, i+1)
 			return true

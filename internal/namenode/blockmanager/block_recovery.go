@@ -28,6 +28,7 @@ func (m *Manager) CountFinalizedReplicas(b dfs.Block) int {
 		count, _ := m.countFinalizedReplicasOfOneBlock(b)
 		return count
 	}
+
 	internalBlocks := 0
 	for _, u := range m.src.expandToInternalBlocks(nil, b) {
 		count, longer := m.countFinalizedReplicasOfOneBlock(u)
@@ -38,6 +39,7 @@ func (m *Manager) CountFinalizedReplicas(b dfs.Block) int {
 			internalBlocks += min(count, 1)
 		}
 	}
+
 	if f, _ := m.src.Block(b.ID); f.EC == nil || internalBlocks < max(1, f.EC.RequiredBlocks(b.Length)) {
 		return 0
 	}
@@ -51,13 +53,15 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 	if r == nil {
 		return 0, false
 	}
+
 	count = m.replicas.countReadableReplicas(r)
 	if o := m.open[b.ID]; o != nil {
 		for _, p := range o.replicas {
 			if b == o.reopenedFrom && p.target && p.isAheadOf(b) {
 				return 0, false // an append has begun, so the other members' reports are out of date
 			}
-			if !p.reported || p.state != dfs.ReplicaFinalized || p.genStamp != b.GenStamp || p.storage.Lost {
+			isFinal := p.reported && p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp
+			if !isFinal || p.storage.Lost {
 				continue
 			}
 			// A DataNode that has stopped may have reopened its replica without reporting that.
@@ -65,6 +69,7 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 			if b == o.reopenedFrom && mayBeOutdated && !o.renewsGenStamp {
 				continue
 			}
+
 			longer = longer || p.length > b.Length
 			if p.length == b.Length && p.storage.node.Alive {
 				count++
@@ -178,12 +183,14 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	if !m.isBlockIncomplete(b.ID) {
 		return false
 	}
+
 	// A block group's recovery state is kept with internal block 0.
 	o := m.getOrCreateOpenBlock(b.ID, protocol.BlockMeta{GenStamp: b.GenStamp, Length: b.Length})
 	c := protocol.Command{Kind: protocol.CmdRecover, Block: b, RecoveryID: rec.ID, NewLength: rec.NewLength}
 	if o.recoveryAttempts == 0 {
 		o.recoveryBegan = m.now
 	}
+
 	var candidates []recoveryMember
 	var reconstructor *storage
 	switch {
@@ -194,7 +201,8 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 		candidates = setRecoveryTargets(&c, storagesWithHealthyReplica(&m.replicas, rec.Source.ID))
 		c.Sources = []protocol.BlockSource{{Block: rec.Source, Targets: c.Targets}}
 		_, c.Sum, _ = m.groups.ReconstructionSources(rec.Source.ID)
-		if reconstructor = m.chooseReconstructor(b, rec.Source.ID, candidates); reconstructor != nil {
+		reconstructor = m.chooseReconstructor(b, rec.Source.ID, candidates)
+		if reconstructor != nil {
 			candidates = append(candidates, recoveryMember{storage: reconstructor})
 		}
 	default:
@@ -209,9 +217,11 @@ func (m *Manager) StartBlockRecovery(now time.Time, rec Recovery) bool {
 	if len(candidates) == 0 {
 		return false
 	}
+
 	m.withdrawRecoveryOffers(o, nil)
 	o.reconstructor = nil
 	o.recoveryAttempts++
+
 	// The previous primary may be unable to reach the others.
 	isAlternative := func(x recoveryMember) bool { return x.storage.node != o.primary && !m.cluster.IsStale(x.storage.Node) }
 	isHealthy := func(x recoveryMember) bool { return m.cluster.VolumeHealth(&x.storage.Volume) == planner.Healthy }
@@ -333,12 +343,14 @@ func prepareReplicatedRecovery(c *protocol.Command, e *RecoveryEvidence) []recov
 	} else if !slices.ContainsFunc(best, isOwn) {
 		best = targets
 	}
+
 	for _, x := range targets {
 		c.Targets = append(c.Targets, x.storage.ToCommandTarget())
 		if x.pending {
 			c.Members.Absent-- // the primary asks it
 		}
 	}
+
 	// A stale DataNode may only have lost touch with this NameNode, so it gets a last chance.
 	if d.Unproven && slices.ContainsFunc(targets, isOwn) {
 		c.Targets = append(c.Targets, storagesToTargets(e.stale)...)
@@ -380,11 +392,13 @@ func keepOneStoragePerNode(list []*storage) (kept []*storage) {
 // stripe, since absent DataNodes might have the rest.
 func (m *Manager) prepareStripedRecovery(c *protocol.Command) (live []*storage) {
 	for _, o := range m.lookupOpenBlocks(c.Block.ID) {
-		if storages := keepOneStoragePerNode(m.filterResponsiveStorages(m.upToDateReplicaStorages(o))); len(storages) > 0 {
+		storages := keepOneStoragePerNode(m.filterResponsiveStorages(m.upToDateReplicaStorages(o)))
+		if len(storages) > 0 {
 			c.Sources = append(c.Sources, protocol.BlockSource{Block: dfs.Block{ID: o.id, GenStamp: c.Block.GenStamp}, Targets: storagesToTargets(storages)})
 			live = append(live, storages...)
 		}
 	}
+
 	f, _ := m.src.Block(c.Block.ID)
 	if f.EC == nil || len(c.Sources) < f.EC.Data {
 		return nil
@@ -411,11 +425,13 @@ func (m *Manager) setTruncateCopyTargets(c *protocol.Command, o *openBlock, prim
 	if source.Group != 0 && want > 1 && o.recoveryAttempts <= maxAttemptsToReplicateCopy {
 		c.MinReplicas, want = 2, max(want, 3)
 	}
+
 	p := m.newPlacement(c.Block.Length, f.Policy)
 	p.writer, p.exclude = primary, []*node{primary}
 	for _, x := range excluded {
 		p.exclude = append(p.exclude, x.storage.node)
 	}
+
 	c.Targets = nil
 	if len(primary.storages) > 0 {
 		p.chosen = append(p.chosen, primary.storages[0])

@@ -29,6 +29,7 @@ func (m *Manager) BeginFullReportPart(p ReportPart) error {
 	if p.Parts < 1 || p.Parts > maxReportParts || p.Part < 0 || p.Part >= p.Parts {
 		return dfs.Errorf(dfs.IllegalArgument, "block report part %d of %d", p.Part, p.Parts)
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s, err := m.registry.storageForBlockReport(p.Node, p.Storage)
@@ -36,7 +37,10 @@ func (m *Manager) BeginFullReportPart(p ReportPart) error {
 		return err
 	}
 	s.node.requests.since = m.now
-	if r := &s.fullReport; !r.inProgress || r.id != p.ID || r.parts != p.Parts {
+
+	r := &s.fullReport
+	continuesReport := r.inProgress && r.id == p.ID && r.parts == p.Parts
+	if !continuesReport {
 		s.markAllReplicasUnreported(p)
 		m.stopRemovingUnreportedReplicas(s)
 		// Forget the storage's replicas with IDs that this namespace never issued. The new block
@@ -61,6 +65,7 @@ func (s *storage) markAllReplicasUnreported(p ReportPart) {
 		r.epoch += epochStep // the report counter may overflow: it is meant to wrap around
 		r.unconfirmed = s.blocks
 	}
+
 	r.id = p.ID
 	r.inProgress = true
 	r.parts = p.Parts
@@ -89,6 +94,7 @@ func (m *Manager) ProcessFullReportBatch(now time.Time, p ReportPart, replicas [
 	if !s.fullReport.inProgress || s.fullReport.id != p.ID {
 		return dfs.Errorf(dfs.IllegalArgument, "block report %d of volume %s has not begun", p.ID, p.Storage)
 	}
+
 	var records [PrefetchBatchSize]*blockRecord
 	for batch := range slices.Chunk(replicas, PrefetchBatchSize) {
 		// In loops of their own, the cache misses of the lookups overlap.
@@ -98,10 +104,11 @@ func (m *Manager) ProcessFullReportBatch(now time.Time, p ReportPart, replicas [
 		for i := range batch {
 			records[i] = m.replicas.lookupRecord(batch[i].Block.ID)
 		}
+
 		freeCount := m.replicas.freeCount
 		for i := range batch {
 			if m.replicas.freeCount != freeCount {
-				records[i] = nil
+				records[i] = nil // processing an earlier replica may have freed this record
 			}
 			m.processReplicaWithRecord(s, batch[i].Block, batch[i].State, fullBlockReport, records[i])
 			if batch[i].Corrupt {
@@ -122,11 +129,14 @@ func (m *Manager) EndFullReportPart(now time.Time, p ReportPart) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	r := &s.fullReport
 	if !r.inProgress || r.id != p.ID || p.Part < 0 || p.Part >= r.parts {
 		return false, nil // this part does not belong to a block report in progress
 	}
-	if w, bit := p.Part/64, uint64(1)<<(p.Part%64); r.seen[w]&bit == 0 {
+
+	w, bit := p.Part/64, uint64(1)<<(p.Part%64)
+	if r.seen[w]&bit == 0 {
 		r.seen[w] |= bit
 		r.partsLeft--
 	}
@@ -143,6 +153,7 @@ func (m *Manager) finishFullReport(now time.Time, s *storage) {
 	s.fullReport.inProgress = false
 	s.fullReport.seen = nil
 	s.FullyReported = true
+
 	for id := range s.open.all {
 		o := m.open[id]
 		if p := o.findReplica(s); p.reported && p.lastReportID != s.fullReport.id {
@@ -153,10 +164,12 @@ func (m *Manager) finishFullReport(now time.Time, s *storage) {
 			}
 		}
 	}
+
 	if s.fullReport.unconfirmed > 0 {
 		s.fullReport.sweeping = true
 		m.startReplicaRemoval(s)
 	}
+
 	m.updateAwaitingBlockReportFlag(s.node)
 	info := m.refreshDatanodeInfo(s.node)
 	info.LastReport, info.LastReportMono = now.UnixMilli(), m.monotonicMillis(now)
@@ -187,6 +200,7 @@ func (m *Manager) takeFullReportRequest(n *node) (protocol.Command, bool) {
 	if n.IsHadoop {
 		timeout *= 10 // it may have dfs.blockreport.initialDelay, and would have to register again
 	}
+
 	switch {
 	case r.wanted > r.sent && (m.standby.enabled || !m.startup):
 	case m.now.Sub(r.since) > timeout:
@@ -194,6 +208,7 @@ func (m *Manager) takeFullReportRequest(n *node) (protocol.Command, bool) {
 	default:
 		return protocol.Command{}, false
 	}
+
 	r.sent, r.since = r.wanted, m.now
 	return protocol.Command{Kind: protocol.CmdReport, NewLength: -1, Value: int64(r.sent)}, true
 }
@@ -233,6 +248,7 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 			return // this report is older than the deferred one
 		}
 	}
+
 	src := m.src.Source // the wrapper's copy of the result would cost a tenth of a block report
 	if b.ID.IsStriped() {
 		src = &m.src
@@ -242,6 +258,7 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 		f = protocol.BlockMeta{GenStamp: m.reserved[b.ID].Block.GenStamp, State: protocol.BlockUnderConstruction}
 		ok = true
 	}
+
 	if !ok || !isBlockIDInTableRange(b.ID) {
 		if !m.keepIfLonger(s, b, state, kind) {
 			m.processReplicaOfUnknownBlock(s, b, state)
@@ -258,9 +275,11 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 	if m.foreign.count > 0 && m.foreign.byStorage[s][b.ID].Block.GenStamp <= b.GenStamp {
 		m.foreign.remove(s, b.ID) // a deferred report must not be replayed after this one
 	}
+
 	// A recovery that was never committed leaves a replica with a newer generation stamp.
-	isMismatched := b.GenStamp < f.GenStamp || f.State == protocol.BlockCompleted &&
-		(state != dfs.ReplicaFinalized || b.Length != f.Length || b.GenStamp != f.GenStamp)
+	current := b.GenStamp == f.GenStamp
+	isExactMatch := current && state == dfs.ReplicaFinalized && b.Length == f.Length
+	isMismatched := b.GenStamp < f.GenStamp || (f.State == protocol.BlockCompleted && !isExactMatch)
 	if isMismatched && m.keepIfLonger(s, b, state, kind) {
 		return
 	}
@@ -268,6 +287,7 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 		m.processOpenBlockReplicaReport(s, b, state, f, kind)
 		return
 	}
+
 	if r == nil {
 		r = m.replicas.getOrCreateRecord(b.ID)
 	}
@@ -275,20 +295,22 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 	if f.Group != 0 {
 		m.updateParityGroupMembershipFlags(b.ID, r, f)
 	}
-	current := b.GenStamp == f.GenStamp
-	if current && state == dfs.ReplicaFinalized && b.Length == f.Length {
+
+	if isExactMatch {
 		m.processUpToDateFinalizedReplica(s, b, r, &f, kind)
 		m.replicas.freeRecordIfEmpty(b.ID, r)
 		return
 	}
+
 	sl := m.replicas.findReplicaSlot(r, s.num)
+	mayBeLateRBW := state == dfs.ReplicaRBW && kind != fullBlockReport
 	switch {
 	case current && (state == dfs.ReplicaRBW || state == dfs.ReplicaRUR) && sl == nil:
 		m.trackUnfinishedReplica(s, b, state, r)
 	case sl != nil && *sl&slotCorrupt != 0:
 		// The corrupt replica may have a new generation stamp.
 		m.processMismatchedReplica(s, b, state, r, f, kind)
-	case current && (state == dfs.ReplicaRUR || state == dfs.ReplicaRBW && kind != fullBlockReport):
+	case current && (state == dfs.ReplicaRUR || mayBeLateRBW):
 		// The replica stays valid despite a late RBW report or a running recovery.
 		m.markReplicaReported(sl, s)
 	default:
@@ -317,11 +339,13 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 		if m.startup && r.flags&(flagOpen|flagRepair) == 0 {
 			return
 		}
+
 		m.stopAwaitingReplica(b.ID, r, s)
 		deleteFrom := m.markRepairTargetDone(b.ID, r, s)
 		// A block in a parity group or block group is evaluated with its whole group instead.
 		// Excess replicas are chosen by the scan that follows a storage's first block report.
-		if !m.startup && r.flags&flagGroup == 0 && (s.FullyReported || r.flags&(flagPriority|flagWait) != 0) {
+		needsRepair := r.flags&(flagPriority|flagWait) != 0
+		if !m.startup && r.flags&flagGroup == 0 && (s.FullyReported || needsRepair) {
 			m.evaluateCompleteBlock(b.ID, r, f)
 		}
 		if deleteFrom != nil {
@@ -329,6 +353,7 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 		}
 		return
 	}
+
 	m.markReplicaReported(sl, s)
 	if !s.FullyReported { // this is the storage's first block report since its DataNode registered
 		*sl &^= slotVerified
@@ -339,6 +364,7 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 	if *sl&slotSent != 0 {
 		m.requeueDeletion(b.ID, sl)
 	}
+
 	if r.flags&flagCorrupt == 0 {
 		return
 	}
@@ -348,6 +374,8 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 		m.markReplicaHealthy(b.ID, r, sl)
 		m.evaluateBlockRedundancy(b.ID)
 	case !ok || bad.refuted || s.node.IsHadoop || m.grouped.inPlace[b.ID] == s:
+		// There is nothing to verify, or no use in it: checksums cannot clear a refuted replica, a
+		// Hadoop DataNode cannot verify, and a reconstruction in place clears the mark itself.
 	case !m.standby.enabled:
 		// The replica may have been replaced or verified. If the report goes on to say that it is
 		// corrupt, markCorrupt withdraws the command.
@@ -362,28 +390,32 @@ func (m *Manager) processUpToDateFinalizedReplica(s *storage, b dfs.Block, r *bl
 func (m *Manager) processMismatchedReplica(s *storage, b dfs.Block, state dfs.ReplicaState, r *blockRecord, f protocol.BlockMeta, kind reportKind) {
 	bad := corruptReplica{storage: s, genStamp: b.GenStamp, stale: true}
 	sl := m.replicas.findReplicaSlot(r, s.num)
-	late := kind != fullBlockReport && b.GenStamp < f.GenStamp && state != dfs.ReplicaFinalized
-	if late && sl != nil && *sl&slotCorrupt == 0 {
+	isKnownHealthy := sl != nil && *sl&slotCorrupt == 0
+	isOlder := b.GenStamp < f.GenStamp
+
+	late := kind != fullBlockReport && isOlder && state != dfs.ReplicaFinalized
+	if late && isKnownHealthy {
 		// The storage is known to have a healthy replica, so ignore this delayed, outdated report.
 		m.markReplicaReported(sl, s)
 		return
 	}
-	if m.standby.enabled && kind == incrementalReport && b.GenStamp < f.GenStamp &&
-		sl != nil && *sl&slotCorrupt == 0 {
+	if m.standby.enabled && kind == incrementalReport && isOlder && isKnownHealthy {
 		// The report may have been overtaken by its retry. The leader finds out when it tries to
 		// delete the replica, but a standby has to ask.
 		s.node.requestFullReport()
 	}
+
 	if sl != nil && *sl&slotSent != 0 {
 		m.requeueDeletion(b.ID, sl)
 	}
-	if state == dfs.ReplicaRBW && b.GenStamp < f.GenStamp && r.flags&flagOpen != 0 {
+	if state == dfs.ReplicaRBW && isOlder && r.flags&flagOpen != 0 {
 		if p := m.open[b.ID].findReplica(s); p != nil && p.target {
 			// This DataNode is in the write pipeline and will soon report the newer generation
 			// stamp.
 			return
 		}
 	}
+
 	if state == dfs.ReplicaFinalized {
 		m.standby.deferIfAppended(s, b, dfs.Block{ID: b.ID, GenStamp: f.GenStamp, Length: f.Length})
 	}
@@ -403,10 +435,14 @@ func (m *Manager) processReplicaOfUnknownBlock(s *storage, b dfs.Block, state df
 		m.standby.deferReplicaReport(s, b, state)
 		return
 	}
-	if m.src.NextAllocatedBlockID(b.ID.SequenceNumber()) != b.ID.SequenceNumber() || !m.src.IsGenStampAllocated(b.GenStamp) {
+
+	sequence := b.ID.SequenceNumber()
+	isIDIssued := m.src.NextAllocatedBlockID(sequence) == sequence
+	if !isIDIssued || !m.src.IsGenStampAllocated(b.GenStamp) {
 		m.foreign.add(s, b, state)
 		return
 	}
+
 	if m.groups.RecordParityLocation(&s.Volume, b.ID) {
 		return
 	}
@@ -426,6 +462,7 @@ func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []
 	if err != nil {
 		return err
 	}
+
 	for _, e := range events {
 		if e.Kind == protocol.EventNotCopied {
 			m.processTransferFailure(n, e.Block.ID, e.Storage)
@@ -436,6 +473,7 @@ func (m *Manager) ProcessIncrementalReport(now time.Time, uuid string, events []
 			m.processReplicaOnUnknownStorage(n, e)
 			continue
 		}
+
 		if e.Kind == protocol.EventReceiving || e.Kind == protocol.EventReceived {
 			m.resumeLeavingService(n)
 		}
@@ -486,8 +524,11 @@ func (ss *standbyState) clearCorruptMarkOfReplacedReplica(s *storage, r dfs.Bloc
 			m.replicas.corrupt[r.ID][i].replaced = true
 		}
 	}
-	if sl := m.replicas.findReplicaSlot(m.replicas.lookupRecord(r.ID), s.num); ss.enabled && sl != nil && *sl&slotCorrupt != 0 {
-		m.markReplicaHealthy(r.ID, m.replicas.lookupRecord(r.ID), sl)
+
+	record := m.replicas.lookupRecord(r.ID)
+	sl := m.replicas.findReplicaSlot(record, s.num)
+	if ss.enabled && sl != nil && *sl&slotCorrupt != 0 {
+		m.markReplicaHealthy(r.ID, record, sl)
 	}
 }
 
@@ -498,6 +539,7 @@ func (m *Manager) forgetDuplicateReplicasOnNode(s *storage, id dfs.BlockID) {
 	if sl := m.replicas.findReplicaSlot(r, s.num); sl == nil || *sl&slotCorrupt != 0 {
 		return
 	}
+
 	changed := false
 	for _, o := range s.node.storages {
 		if sl := m.replicas.findReplicaSlot(r, o.num); o != s && sl != nil {
@@ -516,16 +558,19 @@ func (m *Manager) processDeletedReplica(s *storage, b dfs.Block) {
 	m.foreign.remove(s, b.ID)
 	m.longer.remove(s, b.ID)
 	m.removePendingOperation(m.pending.find(protocol.CmdVerify, s.node, b.ID))
+
 	r := m.replicas.lookupRecord(b.ID)
 	if r == nil {
 		return
 	}
 	if r.flags&flagOpen != 0 {
 		o := m.open[b.ID]
-		if p := o.findReplica(s); p != nil && p.reported && (b.GenStamp == 0 || b.GenStamp >= p.genStamp) {
+		p := o.findReplica(s)
+		if p != nil && p.reported && (b.GenStamp == 0 || b.GenStamp >= p.genStamp) {
 			o.removeReplica(s)
 		}
 	}
+
 	sl := m.replicas.findReplicaSlot(r, s.num)
 	if sl == nil {
 		return
@@ -539,6 +584,7 @@ func (m *Manager) processDeletedReplica(s *storage, b dfs.Block) {
 			return
 		}
 	}
+
 	m.removeReplica(b.ID, r, sl)
 	m.evaluateBlockRedundancy(b.ID)
 	m.replicas.freeBlockRecordIfEmpty(b.ID)

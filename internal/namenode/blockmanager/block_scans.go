@@ -118,7 +118,7 @@ func (m *Manager) removeLostAndUnreportedReplicas(id dfs.BlockID) (changed bool)
 	var buf slotBuffer
 	for _, c := range m.replicas.appendReplicaSlots(buf[:0], r) {
 		s := m.replicas.storageOfReplica(c)
-		if s.Lost || s.fullReport.sweeping && c&slotEpoch != s.fullReport.epoch {
+		if s.Lost || (s.fullReport.sweeping && c&slotEpoch != s.fullReport.epoch) {
 			m.removeReplica(id, r, m.replicas.findReplicaSlot(r, c&slotStorage))
 			changed = true
 		}
@@ -160,7 +160,7 @@ func (m *Manager) advanceCursor(cursor *uint64) dfs.BlockID {
 		return id
 	}
 	next := m.src.NextBlockInUse(from)
-	if next == 0 || r != nil && next >= id.SequenceNumber() {
+	if next == 0 || (r != nil && next >= id.SequenceNumber()) {
 		return id
 	}
 	*cursor = uint64(next) + 1

@@ -113,7 +113,7 @@ func (m *Manager) PlanAppend(now time.Time, r AppendRequest) AppendPlan {
 // mayBeRestarting reports whether n has stopped cleanly and is not stale yet, or has just registered.
 func (m *Manager) mayBeRestarting(n *node) bool {
 	return n.InService() && !m.cluster.IsStale(&n.Node) &&
-		(n.Connection == planner.ShutDown || n.Reporting && !m.cluster.IsOutOfContact(&n.Node))
+		(n.Connection == planner.ShutDown || (n.Reporting && !m.cluster.IsOutOfContact(&n.Node)))
 }
 
 // selectAppendReplicas returns the replicas that are worth trying. It omits the down ones if another
@@ -200,6 +200,7 @@ func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (resu
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	place := r.PlaceRequest
 	place.eligible = func(n *planner.Node) bool { return !m.isMissing(n) }
 	result.Targets = m.chooseTargetsForRequest(&place, false)
@@ -213,6 +214,7 @@ func (m *Manager) ChooseReplacements(now time.Time, r *ReplacementRequest) (resu
 		result.Targets = m.chooseTargetsForRequest(&r.PlaceRequest, true)
 		result.IsLastResort, result.MissingNodes = true, m.countMissingNodes()
 	}
+
 	for _, t := range result.Targets {
 		if b := m.open[r.Block.ID]; b != nil && !slices.Contains(b.offered, t.Node.UUID) {
 			b.offered = append(b.offered, t.Node.UUID)
@@ -285,6 +287,6 @@ func (m *Manager) mayNodeReturn(r *ReplacementRequest) bool {
 			return false
 		}
 		return m.cluster.IsOutOfContact(&n.Node) || n.Reporting ||
-			!n.LastHeartbeat.After(r.FailedAt) && slices.ContainsFunc(r.Exclude, isNode)
+			(!n.LastHeartbeat.After(r.FailedAt) && slices.ContainsFunc(r.Exclude, isNode))
 	})
 }

@@ -30,6 +30,7 @@ func (m *Manager) queueInvalidation(s *storage, id dfs.BlockID, genStamp dfs.Gen
 		s.node.reportedUnknownBlocks = true
 		return
 	}
+
 	r := invalidation{id: id, genStamp: uint64(genStamp) &^ knownBlockBit}
 	if known {
 		r.genStamp |= knownBlockBit
@@ -104,11 +105,13 @@ func (m *Manager) applyBalancerDeleteHint(id dfs.BlockID, hintUUID string) {
 	if n == nil || b == nil || m.startup {
 		return
 	}
+
 	for _, r := range b.Replicas {
 		if r.State == planner.Excess { // marked as excess before the balancer's hint arrived
 			m.cancelInvalidation(id, m.findReplicaPendingDeletion(m.registry.nodeOf(r.Node), id, slotExcess))
 		}
 	}
+
 	s, b := m.loadPlannerBlock(id)
 	b.DeleteHint = &n.Node
 	s.Analyze()
@@ -125,7 +128,10 @@ const maxGroupChecksPerHeartbeat = 256
 // scheduleQueuedDeletions turns a DataNode's queued deletions into an invalidate command, which the
 // caller must send immediately. Deletions that are not safe yet stay queued.
 func (m *Manager) scheduleQueuedDeletions(n *node) {
-	if n.invalidations.Len() == 0 || m.areRepairsAndDeletionsSuspended() || m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay {
+	if n.invalidations.Len() == 0 || m.areRepairsAndDeletionsSuspended() {
+		return
+	}
+	if m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay {
 		return
 	}
 	// The DataNode refuses deletions that were decided before its latest full report. A refusal can
@@ -133,6 +139,7 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 	if !n.IsHadoop && slices.ContainsFunc(n.storages, (*storage).owesFullReport) {
 		return
 	}
+
 	var blocks []dfs.Block
 	var known []dfs.BlockID
 	limit := m.cfg.Repair.InvalidateLimit
@@ -141,16 +148,19 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 		if len(blocks) == limit || groups == batchsize.Limit(maxGroupChecksPerHeartbeat) {
 			break
 		}
+
 		queued := m.popInvalidation(n)
 		f, exists := m.src.Block(queued.id)
 		if queued.genStamp&knownBlockBit == 0 {
 			// A rollback may have brought the deleted block back.
 			b := dfs.Block{ID: queued.id, GenStamp: dfs.GenStamp(queued.genStamp)}
-			if !exists || f.State == protocol.BlockCompleted && f.GenStamp > b.GenStamp {
+			isStale := f.State == protocol.BlockCompleted && f.GenStamp > b.GenStamp
+			if !exists || isStale {
 				blocks = append(blocks, b)
 			}
 			continue
 		}
+
 		if f.Group != 0 {
 			groups++
 		}
@@ -159,6 +169,7 @@ func (m *Manager) scheduleQueuedDeletions(n *node) {
 			known = append(known, b.ID)
 		}
 	}
+
 	if len(blocks) > 0 {
 		op := m.scheduleCommand(n, protocol.Command{Kind: protocol.CmdInvalidate, Blocks: blocks, NewLength: -1})
 		op.deletions = known
@@ -173,12 +184,14 @@ func (m *Manager) confirmDeletion(n *node, id dfs.BlockID) (dfs.Block, bool) {
 	if sl == nil {
 		return dfs.Block{}, false
 	}
+
 	s, b := m.loadPlannerBlock(id)
 	// Until the replicas that a block report omitted are removed, the planner counts too many.
 	if b == nil || m.sweep.dirtyStorages > 0 {
 		m.requeueDeletion(id, sl)
 		return dfs.Block{}, false
 	}
+
 	volume := &m.replicas.storageOfReplica(*sl).Volume
 	r := b.Replicas[slices.IndexFunc(b.Replicas, func(r planner.Replica) bool { return r.Volume == volume })]
 	if r.State.IsCorrupt() && m.pending.find(protocol.CmdVerify, n, id) != nil {
@@ -192,6 +205,7 @@ func (m *Manager) confirmDeletion(n *node, id dfs.BlockID) (dfs.Block, bool) {
 		// Readers are not sent to an excess replica, so choose again instead of waiting.
 		safety = planner.Unsafe
 	}
+
 	switch safety {
 	case planner.Safe:
 		*sl |= slotSent

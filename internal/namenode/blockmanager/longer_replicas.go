@@ -36,6 +36,7 @@ func (m *Manager) keepIfLonger(s *storage, b dfs.Block, state dfs.ReplicaState, 
 		m.longer.add(s, b, state)
 		return true
 	}
+
 	switch {
 	case kind == fullBlockReport:
 		return s.hasUnansweredRequest()
@@ -67,12 +68,15 @@ func (m *Manager) BlockLengthUnproven(now time.Time, id dfs.BlockID, recoveryID 
 			n.requestFullReport()
 		}
 	}
+
 	o := m.open[id]
 	if o == nil {
 		return
 	}
 	o.deleteReplicas(func(p openReplica) bool {
-		if p.genStamp >= recoveryID || recovered && p.target && !m.standby.enabled {
+		// A standby is not told which DataNodes took part, so its targets prove nothing.
+		tookPart := p.genStamp >= recoveryID || (recovered && p.target && !m.standby.enabled)
+		if tookPart {
 			return false
 		}
 		if !p.reported {
@@ -101,8 +105,10 @@ func (m *Manager) ListUnreportedMembers(members []blockrecovery.Member, isRetire
 		if n != nil {
 			id = n.ID
 		}
+
 		var isAwaited bool
-		if m.isStale(n) || n != nil && n.failedVolumes > 0 && n.storageByUUID(member.Storage) == nil {
+		hasLostVolume := n != nil && n.failedVolumes > 0 && n.storageByUUID(member.Storage) == nil
+		if m.isStale(n) || hasLostVolume {
 			isAwaited = !isRetired(id) && m.registry.lookupNode(id) == n
 		} else {
 			isAwaited = n == nil || n.Unsettled || slices.ContainsFunc(n.storages, (*storage).owesFullReport)

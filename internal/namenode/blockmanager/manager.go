@@ -145,7 +145,7 @@ func (c Config) WithDefaults() Config {
 	r := &c.Repair
 	r.Interval = cmp.Or(r.Interval, 3*time.Second)
 	r.hasNoWorkLimit = r.hasNoWorkLimit || r.WorkMultiplier == 0
-	r.hasNoStreamLimit = r.hasNoStreamLimit || r.MaxStreams == 0 && r.MaxStreamsHard == 0
+	r.hasNoStreamLimit = r.hasNoStreamLimit || (r.MaxStreams == 0 && r.MaxStreamsHard == 0)
 	r.WorkMultiplier = cmp.Or(r.WorkMultiplier, 2)
 	r.MaxStreams = cmp.Or(r.MaxStreams, 2)
 	r.MaxStreamsHard = cmp.Or(r.MaxStreamsHard, max(4, r.MaxStreams))

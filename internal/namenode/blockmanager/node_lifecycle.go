@@ -23,11 +23,13 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	absent := map[string]absentVolume{}
 	if old := m.registry.byAddr[dataNodeAddressKey(r.Node)]; old != nil && old.ID.UUID != r.Node.UUID {
 		m.removeNode(old)
 		maps.Copy(absent, old.absent)
 	}
+
 	n, racks := m.registry.nodes[r.Node.UUID], len(m.cluster.Racks)
 	if n == nil {
 		n = &node{Node: planner.Node{Admin: dfs.AdminNormal}, operations: map[*operation]struct{}{}}
@@ -40,6 +42,7 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 		}
 		m.removeLiveNode(n)
 	}
+
 	maps.Copy(absent, n.absent)
 	n.absent = absent
 	n.ID = r.Node
@@ -54,13 +57,17 @@ func (m *Manager) RegisterDataNode(now time.Time, r *Registration) {
 	n.Unsettled = r.Unsettled
 	n.maxLevel = r.MaxLevel
 	n.info = &dfs.DataNodeInfo{SoftwareVersion: r.SoftwareVersion, StartedUnixMilli: now.UnixMilli()}
+
 	m.registry.addToAddrIndexes(n)
 	m.addLiveNode(n, r.Location)
 	m.scanAllBlocksIfRackWasAdded(racks)
+
 	m.updateStorages(n, r.Storages)
 	m.recordObservations(n, &Heartbeat{})
 	for _, s := range n.storages {
-		s.FullyReported, s.fullReport.inProgress, s.fullReport.answered = false, false, n.requests.sent
+		s.FullyReported = false
+		s.fullReport.inProgress = false
+		s.fullReport.answered = n.requests.sent
 		m.quarantined.clearStorage(s)
 	}
 	m.updateAwaitingBlockReportFlag(n)
@@ -92,7 +99,7 @@ func (m *Manager) addLiveNode(n *node, name string) {
 func (m *Manager) scanAllBlocksIfRackWasAdded(before int) {
 	racks := len(m.cluster.Racks)
 	hasGroups := m.groups.ParityReplicaCount() > 0 || m.replicas.internalBlocks > 0
-	if racks > before && (racks == 2 || hasGroups && before <= smallClusterSize) {
+	if racks > before && (racks == 2 || (hasGroups && before <= smallClusterSize)) {
 		m.startRedundancyScan()
 	}
 }
@@ -130,6 +137,7 @@ func (m *Manager) updateStorages(n *node, reports []dfs.StorageReport) (added bo
 			m.dropLostRepairTargets(n)
 		}
 	}
+
 	for _, r := range reports {
 		if r.Failed || r.UUID == "" {
 			continue
@@ -160,6 +168,7 @@ func (m *Manager) markStorageFailed(s *storage) {
 	if s.fullReport.sweeping {
 		m.sweep.dirtyStorages--
 	}
+
 	m.recordAbsentVolume(s)
 	s.Lost = true
 	s.FullyReported = false
@@ -167,6 +176,7 @@ func (m *Manager) markStorageFailed(s *storage) {
 	m.foreign.clearStorage(s)
 	m.longer.clearStorage(s)
 	m.quarantined.clearStorage(s)
+
 	n := s.node
 	n.storages = slices.DeleteFunc(n.storages, func(o *storage) bool { return o == s })
 	n.Volumes = slices.DeleteFunc(n.Volumes, func(v *planner.Volume) bool { return v.Lost })
@@ -246,6 +256,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 	if err != nil {
 		return nil, err
 	}
+
 	n.LastHeartbeat, n.silentSince = now, now
 	more, before := h.FailedVolumes > n.failedVolumes, n.info.Capacity
 	n.Xceivers, n.failedVolumes = h.Xceivers, h.FailedVolumes
@@ -253,6 +264,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 	if !slices.ContainsFunc(n.storages, (*storage).owesFullReport) {
 		n.requests.since, n.requests.reminders = now, 0
 	}
+
 	// Request a block report for a new or returned storage, since the DataNode may not know that
 	// the NameNode dropped it. A Hadoop DataNode sends one unprompted.
 	if m.updateStorages(n, h.Storages) && !n.IsHadoop {
@@ -260,6 +272,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 	}
 	m.recordObservations(n, h)
 	m.expireAbsentVolumes(n)
+
 	info := m.refreshDatanodeInfo(n)
 	if n.failedVolumes == 0 {
 		n.lostCapacity = 0
@@ -267,6 +280,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 		n.lostCapacity += max(0, before-info.Capacity)
 	}
 	info.CacheCapacity, info.CacheUsed = h.CacheCapacity, h.CacheUsed
+
 	if h.Lifeline {
 		return nil, nil
 	}
@@ -274,6 +288,7 @@ func (m *Manager) Heartbeat(now time.Time, h *Heartbeat) ([]protocol.Command, er
 	if n.Unsettled && (n.IsHadoop || now.Sub(m.standby.activeSince) > settleTimeout) {
 		return []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}, nil
 	}
+
 	m.compareDigests(n, h)
 	m.refillTransfers(n)
 	return m.takeHeartbeatCommands(n), nil

@@ -203,7 +203,7 @@ func (m *Manager) resultMatchesBlockMetadata(res *protocol.ReconstructionResult)
 		return false
 	}
 	sum := s.LoggedChecksums(b) // empty for an internal block, which its DataNode validates
-	return s.EC != nil || sum.HasCRC && sum.CRC == res.CRC && !sum.Digest.Contradicts(res.Digest)
+	return s.EC != nil || (sum.HasCRC && sum.CRC == res.CRC && !sum.Digest.Contradicts(res.Digest))
 }
 
 // processReconstructionResult handles DataNode n's result for the reconstruction op, which is nil

@@ -135,11 +135,13 @@ func (m *Manager) removePendingOperation(op *operation) {
 	if op == nil {
 		return
 	}
+
 	heap.Remove(&m.pending.byDeadline, op.index)
 	delete(m.pending.byKey, op.operationKey)
 	if op.kind == protocol.CmdNone {
 		return
 	}
+
 	delete(m.pending.byID, op.id)
 	for _, n := range op.nodes {
 		delete(n.operations, op)
@@ -149,6 +151,7 @@ func (m *Manager) removePendingOperation(op *operation) {
 	if op.kind == protocol.CmdVerify {
 		n.verifications--
 	}
+
 	if m.repairs[op.block] == op {
 		for _, s := range op.targets {
 			s.decScheduledBlocks()
@@ -217,7 +220,8 @@ func (m *Manager) failOperationsOnVolume(s *storage) {
 func (m *Manager) failOperationsOnStaleNodes(ops ...*operation) {
 	isStale := func(s *storage) bool { return m.cluster.IsStale(&s.node.Node) }
 	for _, op := range ops {
-		if op.kind != protocol.CmdTransfer && op.kind != protocol.CmdReconstruct || m.pending.byID[op.id] != op {
+		copiesData := op.kind == protocol.CmdTransfer || op.kind == protocol.CmdReconstruct
+		if !copiesData || m.pending.byID[op.id] != op {
 			continue
 		}
 		if m.cluster.IsStale(&op.node.Node) || slices.ContainsFunc(op.targets, isStale) {
@@ -278,6 +282,7 @@ func (m *Manager) takeHeartbeatCommands(n *node) (list []protocol.Command) {
 	}
 	m.withdrawNeedlessReconstructions(n)
 	m.scheduleQueuedDeletions(n)
+
 	var held []protocol.Command
 	for _, c := range n.commands {
 		if o := m.open[c.Block.ID]; c.Kind == protocol.CmdRecover && o != nil {
@@ -287,6 +292,7 @@ func (m *Manager) takeHeartbeatCommands(n *node) (list []protocol.Command) {
 			}
 			m.withdrawRecoveryOffers(o, n)
 		}
+
 		isRepair := c.Kind == protocol.CmdTransfer || c.Kind == protocol.CmdMove || c.Kind == protocol.CmdReconstruct
 		if isRepair && m.areRepairsAndDeletionsSuspended() {
 			held = append(held, c)

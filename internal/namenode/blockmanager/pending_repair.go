@@ -63,11 +63,14 @@ func (m *Manager) continueRepairRound(budget int) bool {
 	for ; w.active && budget > 0; budget-- {
 		if w.left == 0 || w.misses == 0 || !m.mayStartRepair() {
 			w.level++
-			if w.active = w.level < planner.PriorityMissing; w.active {
-				w.left, w.misses = m.queues.levels[w.level].Len(), max(minMissesPerQueue, 4*len(m.registry.live))
+			w.active = w.level < planner.PriorityMissing // a missing block has no source to repair from
+			if w.active {
+				w.left = m.queues.levels[w.level].Len()
+				w.misses = max(minMissesPerQueue, 4*len(m.registry.live))
 			}
 			continue
 		}
+
 		w.left--
 		id := m.queues.levels[w.level].Pop()
 		r := m.replicas.lookupRecord(id)
@@ -79,7 +82,9 @@ func (m *Manager) continueRepairRound(budget int) bool {
 			m.replicas.freeRecordIfEmpty(id, r)
 			continue
 		}
-		if b, plan := m.tryRepair(id); len(plan.Targets) == 0 {
+
+		b, plan := m.tryRepair(id)
+		if len(plan.Targets) == 0 {
 			w.misses--
 			if plan.Wait == planner.WaitStreamLimit {
 				m.addToBacklogs(b)
@@ -94,7 +99,8 @@ func (m *Manager) continueRepairRound(budget int) bool {
 func (m *Manager) tryRepair(id dfs.BlockID) (b *planner.Block, plan planner.Plan) {
 	s, b := m.loadPlannerBlock(id)
 	if b != nil && !m.isBackingOff(id) {
-		if plan = m.planAndApplyRedundancy(s, b, true); len(plan.Targets) > 0 {
+		plan = m.planAndApplyRedundancy(s, b, true)
+		if len(plan.Targets) > 0 {
 			m.round.work--
 		}
 	}
@@ -127,13 +133,15 @@ func (m *Manager) refillTransfers(n *node) {
 	if l.round+1 < m.round.number || m.areRepairsAndDeletionsSuspended() {
 		l.blocks = nil
 	}
+
 	for range min(len(l.blocks), refillBudget) {
 		if !m.mayStartRepair() || !m.cluster.HasFreeStream(&n.Node, m.cfg.Repair.MaxStreams) {
 			return
 		}
 		id := l.blocks[0]
 		l.blocks = l.blocks[1:]
-		if r := m.replicas.lookupRecord(id); r != nil && r.flags&flagRepair == 0 && r.repairPriority() != planner.PriorityNone {
+		r := m.replicas.lookupRecord(id)
+		if r != nil && r.flags&flagRepair == 0 && r.repairPriority() != planner.PriorityNone {
 			m.tryRepair(id)
 		}
 	}
@@ -145,6 +153,7 @@ func (m *Manager) markRepairTargetDone(id dfs.BlockID, r *blockRecord, s *storag
 	if r.flags&flagRepair == 0 {
 		return nil
 	}
+
 	p := m.repairs[id]
 	p.targets = slices.DeleteFunc(p.targets, func(t *storage) bool {
 		if t != s && t.node == s.node {
@@ -155,6 +164,7 @@ func (m *Manager) markRepairTargetDone(id dfs.BlockID, r *blockRecord, s *storag
 		}
 		return t.node == s.node
 	})
+
 	if len(p.targets) == 0 {
 		switch p.kind {
 		case protocol.CmdReconstruct:
@@ -213,12 +223,14 @@ func (m *Manager) startRepair(n *planner.Node, targets []*planner.Volume, c prot
 		s.incScheduledBlocks()
 		storages = append(storages, s)
 	}
+
 	c.Targets = storagesToTargets(storages)
 	op := m.scheduleCommand(m.registry.nodeOf(n), c)
 	op.targets, op.weight = storages, planner.TransferWeight(c.Block.Length)
 	for _, s := range storages {
 		op.addNode(s.node)
 	}
+
 	m.repairs[op.block] = op
 	r := m.replicas.lookupRecord(op.block)
 	r.flags |= flagRepair
@@ -243,8 +255,13 @@ func (m *Manager) withdrawNeedlessReconstructions(n *node) {
 	isReachable := func(s *storage) bool { return !m.cluster.IsUnreachable(&s.node.Node) }
 	for _, c := range slices.Clone(n.commands) {
 		id := c.Block.ID
-		if op := m.repairs[id]; c.Kind == protocol.CmdReconstruct && op != nil && op.id == c.ID &&
-			slices.ContainsFunc(m.filterResponsiveStorages(storagesWithHealthyReplica(&m.replicas, id)), isReachable) {
+		op := m.repairs[id]
+		if c.Kind != protocol.CmdReconstruct || op == nil || op.id != c.ID {
+			continue
+		}
+
+		holders := m.filterResponsiveStorages(storagesWithHealthyReplica(&m.replicas, id))
+		if slices.ContainsFunc(holders, isReachable) {
 			delete(m.grouped.inPlace, id)
 			m.removePendingOperation(op)
 			m.evaluateBlockRedundancy(id)

@@ -22,17 +22,20 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
+
 	m.expireDeadDataNodes(now)
 	m.releaseLongerReplicas()
 	more = m.expirePendingOperations(expireBudget)
 	if !m.areRepairsAndDeletionsSuspended() {
 		m.scanLeavingNodesIfDue(now)
 	}
+
 	more = m.continueScans() || more
 	more = m.standby.recheckDeferredReports(expireBudget) || more
 	more = m.groups.Tick() || more
 	more = m.runQueuedGroupChecks(groupCheckBudget) || more
 	more = m.downScan.continueScan(m, now) || more
+
 	if m.nextRoll.IsZero() || !now.Before(m.nextRoll) {
 		m.nextRoll = now.Add(rollInterval)
 		for _, n := range m.registry.nodes {
@@ -41,6 +44,7 @@ func (m *Manager) Tick(now time.Time) (more bool) {
 			}
 		}
 	}
+
 	if m.areRepairsAndDeletionsSuspended() {
 		return more
 	}
@@ -70,6 +74,7 @@ func (m *Manager) expireDeadDataNodes(now time.Time) {
 		}
 	}
 	m.lastTick = now
+
 	// Skip the scan of all DataNodes if none can have expired; Tick runs very often.
 	limit := m.cfg.heartbeatExpiry()
 	if now.Sub(m.registry.oldestHeartbeat) <= limit {

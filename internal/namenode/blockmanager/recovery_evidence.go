@@ -78,13 +78,16 @@ func (m *Manager) collectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
 	if o == nil || b.ID.IsStriped() {
 		o = &openBlock{id: b.ID}
 	}
+
 	e.Pipeline = slices.DeleteFunc(slices.Clone(b.Pipeline), func(x blockrecovery.Member) bool { return x.Node == "" })
 	hasUnlisted := len(e.Pipeline) < len(b.Pipeline)
 	for _, p := range m.upToDateOpenReplicas(o) { // a DataNode may be about to join the pipeline
-		if findMember(e.Pipeline, p.storage.node) < 0 && (b.Pipeline == nil || p.reported && p.genStamp >= b.GenStamp) {
+		mayBeMember := b.Pipeline == nil || (p.reported && p.genStamp >= b.GenStamp)
+		if findMember(e.Pipeline, p.storage.node) < 0 && mayBeMember {
 			e.Pipeline = append(e.Pipeline, p.storage.pipelineMember())
 		}
 	}
+
 	for _, member := range e.Pipeline {
 		m.addMemberToEvidence(e, o, member)
 	}
@@ -95,6 +98,7 @@ func (m *Manager) collectRecoveryEvidence(b LoggedBlock) *RecoveryEvidence {
 		e.Empty += min(1, len(m.registry.live))
 		e.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: m.isStale(nil) && m.registry.haveAllNodesSentBlockReports()})
 	}
+
 	// While members are unknown, those that respond need not have the synced bytes.
 	if b.Unsynced > 0 && e.Pipeline != nil && !hasUnlisted {
 		e.Flushed = b.Length
@@ -128,6 +132,7 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 		e.AddResponse(blockrecovery.Response{IsSilent: true, IsOverdue: isOverdue})
 		e.Awaited = append(e.Awaited, member.Addr)
 	}
+
 	n := m.registry.nodes[member.Node]
 	x := recoveryMember{storage: m.registry.lookupStorage(member.Node, member.Storage)}
 	if n == nil || m.isStale(n) {
@@ -137,17 +142,21 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 		await(m.isStale(n))
 		return
 	}
+
 	// The DataNode may have put the replica on another volume, or may not have reported it yet.
 	var p openReplica
 	for _, other := range o.replicas {
-		if other.storage.node == n && !other.storage.Lost && (p.storage == nil || other.genStamp > p.genStamp) {
+		isOnMember := other.storage.node == n && !other.storage.Lost
+		if isOnMember && (p.storage == nil || other.genStamp > p.genStamp) {
 			p = other
 		}
 	}
+
 	hasLostNothing := member.Incarnation == n.incarnation
 	if member.Incarnation == 0 {
 		hasLostNothing = p.target && !p.reported
 	}
+
 	replica := protocol.Replica{Block: e.Block, State: dfs.ReplicaRBW}
 	switch {
 	case p.reported && p.genStamp >= e.Block.GenStamp:
@@ -164,7 +173,7 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 		x.storage, x.replica = p.storage, &replica
 	case x.storage != nil && hasLostNothing && !p.missing: // its report may be on the way
 		x.replica, x.incarnation = &replica, member.Incarnation
-	case x.storage == nil || n.failedVolumes > 0:
+	case x.storage == nil || n.failedVolumes > 0: // the replica may be on a volume that is gone
 		await(true)
 		return
 	case n.Reporting || n.Unsettled:
@@ -173,6 +182,7 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 	default:
 		e.Empty++
 	}
+
 	if x.replica != nil {
 		e.Replicas = append(e.Replicas, replica)
 	}
@@ -226,8 +236,9 @@ func (m *Manager) ResolvePipeline(logged []blockrecovery.Member, nodes []dfs.Dat
 			id = n.ID
 		}
 		isNamed := func(x blockrecovery.Member) bool {
-			return x.Node == id.UUID || id.UUID == "" && x.Addr == id.TransferAddr()
+			return x.Node == id.UUID || (id.UUID == "" && x.Addr == id.TransferAddr())
 		}
+
 		var member blockrecovery.Member
 		if j := slices.IndexFunc(logged, isNamed); j >= 0 {
 			member = logged[j]
@@ -239,6 +250,7 @@ func (m *Manager) ResolvePipeline(logged []blockrecovery.Member, nodes []dfs.Dat
 				member.Storage = n.storageByUUID(storages[i]).Report.UUID
 			}
 		}
+
 		switch {
 		case member.Node == "" && id.XferPort != 0:
 			return nil, dfs.Errorf(dfs.UnregisteredDataNode, "DataNode %q in the new pipeline is not registered", cmp.Or(id.UUID, id.TransferAddr()))
@@ -246,6 +258,7 @@ func (m *Manager) ResolvePipeline(logged []blockrecovery.Member, nodes []dfs.Dat
 			pipeline = append(pipeline, member)
 		}
 	}
+
 	if len(pipeline) == 0 {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "the new pipeline has no DataNode")
 	}

@@ -26,6 +26,7 @@ func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planne
 			dst = append(dst, replica)
 		}
 	}
+
 	if r != nil && r.flags&flagRepair != 0 {
 		for _, s := range m.repairs[id].targets {
 			dst = append(dst, planner.Replica{Volume: &s.Volume, State: planner.Pending})
@@ -42,6 +43,7 @@ func (m *Manager) appendReplicas(dst []planner.Replica, id dfs.BlockID) []planne
 			}
 		}
 	}
+
 	for _, s := range append(m.foreign.storagesWithBlock(id), m.listUnprotectedLongerReplicas(id)...) {
 		dst = append(dst, planner.Replica{Volume: &s.Volume, State: planner.Foreign})
 	}
@@ -74,6 +76,7 @@ func (m *Manager) loadPlannerBlockWithMeta(id dfs.BlockID, f protocol.BlockMeta,
 		}
 		return s, s.BlockByID(id)
 	}
+
 	if buf == nil {
 		buf = new(stripeBuffer)
 	}
@@ -84,6 +87,7 @@ func (m *Manager) loadPlannerBlockWithMeta(id dfs.BlockID, f protocol.BlockMeta,
 	b.Replicas = m.appendReplicas(b.Replicas[:0], id)
 	buf.stripe = planner.Stripe{Cluster: &m.cluster, Blocks: buf.blocks[:]}
 	buf.stripe.Analyze()
+
 	if dfs.ParityGroupSize(f.Policy) > 0 {
 		b.Replication = int(m.groups.RequiredReplicas(id, f))
 	}
@@ -136,6 +140,7 @@ func (m *Manager) evaluateBlockRedundancy(id dfs.BlockID) {
 	if m.startup {
 		return
 	}
+
 	r := m.replicas.lookupRecord(id)
 	f, ok := m.src.Block(id)
 	if !ok || f.State != protocol.BlockCompleted {
@@ -144,6 +149,7 @@ func (m *Manager) evaluateBlockRedundancy(id dfs.BlockID) {
 		}
 		return
 	}
+
 	if r != nil {
 		m.ensureBlockCompleted(id, r, &f)
 		m.updateParityGroupMembershipFlags(id, r, f)
@@ -160,6 +166,7 @@ func (m *Manager) evaluateCompleteBlock(id dfs.BlockID, r *blockRecord, f *proto
 		m.groups.ReleaseReservationIfNotGrouping(id)
 		return
 	}
+
 	s, b := m.loadPlannerBlockWithMeta(id, *f, &m.scratch)
 	if b == nil {
 		return
@@ -184,6 +191,7 @@ func (m *Manager) isExactlyReplicated(r *blockRecord, f *protocol.BlockMeta) boo
 	if r == nil || r.flags&(flagRepair|flagOpen) != 0 || f.Group != 0 || dfs.ParityGroupSize(f.Policy) > 0 {
 		return false
 	}
+
 	var buf slotBuffer
 	nodes := make([]*node, 0, 4)
 	enoughRacks := f.Replication == 1 || len(m.cluster.Racks) == 1
@@ -192,7 +200,7 @@ func (m *Manager) isExactlyReplicated(r *blockRecord, f *protocol.BlockMeta) boo
 		if state != planner.Live || slices.Contains(nodes, s.node) {
 			return false
 		}
-		enoughRacks = enoughRacks || len(nodes) > 0 && s.node.Rack != nodes[0].Rack
+		enoughRacks = enoughRacks || (len(nodes) > 0 && s.node.Rack != nodes[0].Rack)
 		nodes = append(nodes, s.node)
 	}
 	return enoughRacks && len(nodes) == int(f.Replication)
@@ -206,6 +214,7 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 		opts.Seed, opts.Failures = m.rng.Uint64(), m.failedRepairs[b.ID].FailedRepairs
 	}
 	plan := s.Plan(b, opts)
+
 	r := m.replicas.getOrCreateRecord(b.ID)
 	// Don't overwrite the last repair round's specific wait reason with the generic WaitQueued.
 	if plan.Wait != planner.WaitQueued || r.waitReason() < planner.WaitQueued {
@@ -223,6 +232,7 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 	if s.Tolerance() > 0 {
 		m.updateGroupHealthFlags(s, b, r)
 	}
+
 	for _, v := range plan.Restore {
 		m.cancelInvalidation(b.ID, m.replicas.findReplicaSlot(r, m.registry.storageOf(v).num))
 	}
@@ -232,6 +242,7 @@ func (m *Manager) planAndApplyRedundancy(s *planner.Stripe, b *planner.Block, re
 	for _, v := range plan.Delete {
 		m.markReplicaExcess(b.ID, m.replicas.findReplicaSlot(r, m.registry.storageOf(v).num))
 	}
+
 	if plan.ShrinkGroup {
 		m.groups.ShrinkGroup(s, b)
 	}

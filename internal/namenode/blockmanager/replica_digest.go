@@ -36,7 +36,7 @@ func (m *Manager) compareDigests(n *node, h *Heartbeat) {
 	}
 	deletionsLag := m.areRepairsAndDeletionsSuspended() ||
 		n.invalidations.Len() > m.cfg.Repair.InvalidateLimit ||
-		n.invalidations.Len() > 0 && m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay
+		(n.invalidations.Len() > 0 && m.now.Sub(m.startTime) < m.cfg.Repair.DeletionDelay)
 	for i := range h.Storages {
 		s := n.storageByUUID(h.Storages[i].UUID)
 		if s == nil {

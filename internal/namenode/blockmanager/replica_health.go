@@ -54,11 +54,15 @@ func (m *Manager) appendOpenReplicaHealth(dst []protocol.ReplicaHealth, o *openB
 	f, _ := m.src.Block(o.id)
 	for _, p := range m.upToDateOpenReplicas(o) {
 		s := p.storage
-		if p.missing || !s.node.Alive || p.fallback && !p.target && p.genStamp < f.GenStamp {
+		isOutdated := p.fallback && !p.target && p.genStamp < f.GenStamp
+		if p.missing || !s.node.Alive || isOutdated {
 			continue
 		}
+
 		condition := m.replicaCondition(planner.Live, s)
-		if p.corrupt || p.maxLength() < min(f.Length, maxLength) && (p.state != dfs.ReplicaFinalized || !p.target) {
+		isShort := p.maxLength() < min(f.Length, maxLength)
+		isFinalizedTarget := p.target && p.state == dfs.ReplicaFinalized
+		if p.corrupt || (isShort && !isFinalizedTarget) {
 			condition = protocol.ReplicaCorrupt
 		}
 		dst = append(dst, protocol.ReplicaHealth{ReplicaLoc: s.location(), Condition: condition, NodeDown: m.cluster.IsDown(s.Node), Index: o.id.Index()})

@@ -197,7 +197,7 @@ func (rm *replicaMover) tryScheduleReplicaMove(now time.Time, id dfs.BlockID, p 
 	ready := rm.m.registry.haveAllNodesSentBlockReports() && s.IsHealthy() && !b.Leaving &&
 		r.repairPriority() == planner.PriorityNone && b.Count(planner.Live) == b.Replication && !rm.m.groups.IsChanging(f.Group)
 	switch {
-	case !ready && p.waits == maxMoveWaits || p.tries == maxMoveAttempts:
+	case (!ready && p.waits == maxMoveWaits) || p.tries == maxMoveAttempts:
 		rm.abandonMove(id, p)
 		return false
 	case !ready:

@@ -57,12 +57,14 @@ func (m *Manager) removeReplica(id dfs.BlockID, r *blockRecord, sl *replicaSlot)
 	if *sl&slotEpoch != s.fullReport.epoch {
 		s.fullReport.unconfirmed--
 	}
+
 	m.replicas.removeReplicaSlot(r, sl)
 	s.blocks--
 	s.replicas.remove(id)
 	s.digest.healthy.Toggle(id)
 	m.totalReplicas--
 	m.finishReplicaRemovalIfDone(s)
+
 	if r.flags&kindFlags != 0 {
 		m.adjustNodeParityBlockCount(r, s, -1)
 		m.queueGroupCheck(id)
@@ -104,6 +106,7 @@ func (m *Manager) addCorruptReplica(id dfs.BlockID, r *blockRecord, b corruptRep
 	} else {
 		m.markReplicaReported(sl, b.storage)
 	}
+
 	if *sl&slotCorrupt == 0 {
 		*sl |= slotCorrupt
 		b.storage.digest.healthy.Toggle(id)
@@ -121,6 +124,7 @@ func (m *Manager) addCorruptReplica(id dfs.BlockID, r *blockRecord, b corruptRep
 			}
 		}
 	}
+
 	if r.flags&flagGroup != 0 {
 		m.queueGroupCheck(id)
 	}
@@ -175,6 +179,7 @@ func (m *Manager) removeBlock(b dfs.Block) {
 	if r == nil {
 		return
 	}
+
 	if r.flags&flagOpen != 0 {
 		for _, rep := range m.open[b.ID].replicas {
 			stamp := rep.genStamp
@@ -186,10 +191,12 @@ func (m *Manager) removeBlock(b dfs.Block) {
 		}
 		m.removeOpenBlock(b.ID, r)
 	}
+
 	m.mover.dequeueBlock(b.ID)
 	m.groups.ForgetBlock(b.ID)
 	delete(m.grouped.inPlace, b.ID)
 	m.grouped.clearHealthFlags(r)
+
 	// Clear flagGroup first, so that removing each replica does not re-evaluate the block's group.
 	r.flags &^= flagGroup
 	m.cancelRepair(b.ID, r)
@@ -204,6 +211,7 @@ func (m *Manager) removeBlock(b dfs.Block) {
 		m.queueInvalidation(s, b.ID, stamp, false)
 		m.removeReplica(b.ID, r, &r.slots[0])
 	}
+
 	m.setBlockSafeFlag(r, false)
 	m.replicas.freeRecord(b.ID)
 }

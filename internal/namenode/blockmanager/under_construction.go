@@ -207,6 +207,7 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f protocol.BlockMeta) *op
 	}
 	m.cancelPipelineReportTimeout(b)
 	m.cancelRepair(id, r)
+
 	if r.slots[0] != 0 {
 		b.reopenedFrom = dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}
 		b.offered = nil // those offers were made to the previous writer
@@ -222,6 +223,7 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f protocol.BlockMeta) *op
 		if bad, ok := m.replicas.findCorruptReplica(id, s); ok {
 			p.genStamp, p.length = bad.genStamp, -1
 		}
+
 		if !s.Lost && b.findReplica(s) == nil {
 			b.addReplica(p)
 		}
@@ -258,6 +260,7 @@ func (m *Manager) BlockAllocated(now time.Time, b dfs.Block, targets []protocol.
 	if !m.isBlockIncomplete(b.ID) {
 		return
 	}
+
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
 		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
@@ -318,6 +321,7 @@ func (m *Manager) BlockReopened(now time.Time, b dfs.Block) {
 	if !m.isBlockIncomplete(b.ID) {
 		return
 	}
+
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
 		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
@@ -361,6 +365,7 @@ func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DataNodeID
 	if !m.isBlockIncomplete(b.ID) {
 		return
 	}
+
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
 		o := m.getOrCreateOpenBlock(u.ID, protocol.BlockMeta{GenStamp: u.GenStamp, Length: u.Length})
@@ -374,6 +379,7 @@ func (m *Manager) SetPipeline(now time.Time, b dfs.Block, nodes []dfs.DataNodeID
 			o.addPipelineTarget(m.registry.lookupStorage(id.UUID, uuid))
 		}
 		o.removeUnreportedNonTargetReplicas()
+
 		m.withdrawRecoveryOffers(o, nil)
 		m.setRecoveryID(o, 0)
 		o.primary = nil
@@ -392,6 +398,7 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 		p = o.addReplica(openReplica{storage: s})
 	}
 	p.lastReportID = s.fullReport.id
+
 	// Only an append without a new generation stamp reopens a finalized replica under the same one.
 	isReopened := b.GenStamp == p.genStamp && p.state == dfs.ReplicaFinalized && state != dfs.ReplicaFinalized
 	isAppend := b.GenStamp == o.reopenedFrom.GenStamp && b.Length >= p.length
@@ -399,14 +406,17 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	if kind != fullBlockReport && p.reported && isDelayed {
 		return
 	}
+
 	if !p.reported && p.target && state == dfs.ReplicaFinalized {
 		p.releaseScheduledSpace()
 	}
 	if b.GenStamp > p.genStamp && b.GenStamp >= f.GenStamp {
 		p.fallback = false
 	}
+
 	// A deferred report may stem from the first full block report after a restart.
-	p.verified = kind == incrementalReport || kind == fullBlockReport && p.verified && s.FullyReported
+	staysVerified := kind == fullBlockReport && p.verified && s.FullyReported
+	p.verified = kind == incrementalReport || staysVerified
 	p.missing = false
 	// The full report of a DataNode that can verify says itself which replicas are corrupt.
 	p.corrupt = p.corrupt && p.genStamp == b.GenStamp && (kind != fullBlockReport || s.node.IsHadoop)
@@ -415,6 +425,7 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	p.state = state
 	p.genStamp = b.GenStamp
 	p.length = b.Length
+
 	if state == dfs.ReplicaFinalized && m.cfg.OnFinalized != nil {
 		m.cfg.OnFinalized(b.ID.Group())
 	}
@@ -428,9 +439,11 @@ func (m *Manager) BlockCompleted(now time.Time, b dfs.Block) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceClock(now)
-	if f, ok := m.src.Source.Block(b.ID); !ok || f.State != protocol.BlockCompleted || f.GenStamp != b.GenStamp {
+	f, ok := m.src.Source.Block(b.ID)
+	if !ok || f.State != protocol.BlockCompleted || f.GenStamp != b.GenStamp {
 		return
 	}
+
 	var blockBuf singleBlockBuffer
 	for _, u := range m.src.expandToInternalBlocks(blockBuf[:0], b) {
 		if u.Length > 0 || !u.ID.IsStriped() {
@@ -442,6 +455,7 @@ func (m *Manager) BlockCompleted(now time.Time, b dfs.Block) {
 			m.removeBlock(u)
 		}
 	}
+
 	if b.ID.IsStriped() {
 		m.queueGroupCheck(b.ID)
 	}
@@ -459,14 +473,20 @@ func (m *Manager) completeBlock(b dfs.Block) {
 	if o == nil {
 		o = &openBlock{id: b.ID}
 	}
+
 	for i, p := range o.replicas {
 		// A standby is not told which DataNodes took part in a block recovery.
 		o.replicas[i].target = p.target && (!m.standby.enabled || p.genStamp >= b.GenStamp)
 	}
+
 	o.deleteReplicas(func(p openReplica) bool {
+		isFinal := p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp
+		// A target with an older generation stamp may have yet to report the current one.
+		hasWrongStamp := p.genStamp > b.GenStamp || (p.genStamp < b.GenStamp && !p.target)
+
 		switch {
 		case p.storage.Lost:
-		case p.reported && p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp && p.length == b.Length:
+		case p.reported && isFinal && p.length == b.Length:
 			m.addReplica(b.ID, r, p.storage)
 			if p.verified {
 				m.markReplicaVerified(r, p.storage)
@@ -474,7 +494,7 @@ func (m *Manager) completeBlock(b dfs.Block) {
 			if p.corrupt {
 				m.addCorruptReplica(b.ID, r, corruptReplica{storage: p.storage, genStamp: p.genStamp})
 			}
-		case p.reported && (p.genStamp != b.GenStamp && !p.target || p.genStamp > b.GenStamp || p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp):
+		case p.reported && (hasWrongStamp || (isFinal && p.length != b.Length)):
 			m.addCorruptReplica(b.ID, r, corruptReplica{storage: p.storage, genStamp: p.genStamp, stale: true})
 			m.standby.deferIfAppended(p.storage, dfs.Block{ID: b.ID, GenStamp: p.genStamp, Length: p.length}, b)
 		case p.target || p.genStamp == b.GenStamp:
@@ -482,6 +502,7 @@ func (m *Manager) completeBlock(b dfs.Block) {
 		}
 		return true
 	})
+
 	if len(o.replicas) > 0 {
 		o.complete = true
 		o.completedAt = m.now
@@ -494,6 +515,7 @@ func (m *Manager) completeBlock(b dfs.Block) {
 	} else {
 		m.removeOpenBlock(b.ID, r)
 	}
+
 	m.recomputeBlockSafeFlag(b.ID, r, true)
 	if !b.ID.IsStriped() {
 		m.evaluateBlockRedundancy(b.ID)
@@ -528,6 +550,7 @@ func (m *Manager) trackUnfinishedReplica(
 		r.flags |= flagOpen
 		m.startPipelineReportTimeout(o)
 	}
+
 	o.movePipelineTargetToStorage(s)
 	p := o.findReplica(s)
 	if p == nil {
@@ -566,12 +589,14 @@ func (m *Manager) expireUnreportedReplicas(id dfs.BlockID) {
 		m.startPipelineReportTimeout(o)
 		return
 	}
+
 	m.removeOpenBlock(id, r)
 	for _, p := range o.replicas {
 		if p.reported && !p.storage.Lost { // a reported replica that was never finalized is stale
 			m.addCorruptReplica(id, r, corruptReplica{storage: p.storage, genStamp: p.genStamp, stale: true})
 		}
 	}
+
 	m.evaluateBlockRedundancy(id)
 	m.queueGroupCheck(id)
 	m.replicas.freeBlockRecordIfEmpty(id)
