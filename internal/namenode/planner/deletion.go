@@ -31,6 +31,7 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 	if r.State.IsCorrupt() {
 		return s.checkCorruptReplicaDeletion(b, r)
 	}
+
 	c := s.Cluster
 	var remaining, reliable []*Volume
 	verified := true
@@ -44,23 +45,27 @@ func (s *Stripe) CheckDeletion(b *Block, r Replica) DeletionSafety {
 		if c.hasCurrentReplicaList(other.Volume) {
 			reliable = append(reliable, other.Volume)
 		}
-		if other.NeedsVerification() && !r.Moved || other.DigestUnverified && other.Volume == b.Home {
+		needsChecksums := other.NeedsVerification() && !r.Moved
+		needsDigest := other.DigestUnverified && other.Volume == b.Home
+		if needsChecksums || needsDigest {
 			verified = false
 		}
 	}
+
 	need := max(1, b.Replication)
 	grouped := s.Tolerance() > 0
 	// losesRack reports whether the other replicas, of which there are enough, need r's rack.
 	losesRack := func(others []*Volume) bool {
 		return need > 1 && !spansTwoRacks(others, nil) && r.Node.Rack != others[0].Node.Rack
 	}
+
+	hasDoubtfulHome := func(o *Block) bool { return !c.hasCurrentReplicaList(o.Home) }
 	switch {
 	case len(remaining) < need, s.blocksWithoutOwnNode > 0, grouped && b.Home.Node == r.Node:
 		return Unsafe
 	case losesRack(remaining), grouped && r.Node.Rack != b.Home.Node.Rack && s.needsSpareReplicas():
 		return Unsafe
-	case len(reliable) < need, losesRack(reliable),
-		grouped && s.FindBlock(func(o *Block) bool { return !c.hasCurrentReplicaList(o.Home) }) != nil:
+	case len(reliable) < need, losesRack(reliable), grouped && s.FindBlock(hasDoubtfulHome) != nil:
 		return Unconfirmed
 	case !verified:
 		return Unverified
@@ -74,11 +79,14 @@ func (r Replica) NeedsVerification() bool { return r.State == Live && !r.Verifie
 
 func (s *Stripe) checkCorruptReplicaDeletion(b *Block, r Replica) DeletionSafety {
 	isDoubtful := func(o *Block) bool { return !o.IsReadableFrom(s.Cluster.hasCurrentReplicaList) }
+	isOnSameNode := func(v *Volume) bool { return v.Node == r.Node }
+	isKnownIntact := func(o Replica) bool { return o.State == Live && o.Verified }
+
 	switch {
-	case r.GenStamp == b.GenStamp && b.IsReadableFrom(func(v *Volume) bool { return v.Node == r.Node }):
+	case r.GenStamp == b.GenStamp && b.IsReadableFrom(isOnSameNode):
 		return Unsafe // the delete command would also match this DataNode's healthy replica
 	case slices.ContainsFunc(b.Replicas, Replica.NeedsVerification) &&
-		!slices.ContainsFunc(b.Replicas, func(o Replica) bool { return o.State == Live && o.Verified }):
+		!slices.ContainsFunc(b.Replicas, isKnownIntact):
 		return Unverified // r may have the only intact copy of some bytes
 	case !isDoubtful(b), s.CountBlocks(isDoubtful) <= s.Tolerance():
 		return Safe
@@ -94,15 +102,17 @@ func (s *Stripe) chooseReplicasToDelete(b *Block, want int) (chosen []*Volume) {
 	live := b.Count(Live)
 	for _, r := range b.Replicas {
 		// If a lone live replica is corrupt, a stale one has the last intact copy of the older bytes.
-		replaced := live >= max(1, want) || r.Stale && live >= max(2, s.Cluster.MinReplication)
+		replaced := live >= max(1, want) || (r.Stale && live >= max(2, s.Cluster.MinReplication))
 		if r.State == Corrupt && replaced && s.CheckDeletion(b, r) != Unsafe {
 			chosen = append(chosen, r.Volume)
 		}
 	}
+
 	// Until a volume has sent its full block report, the replica count could be wrong.
 	if live <= b.Replication || b.IsReadableFrom(func(v *Volume) bool { return !v.FullyReported }) {
 		return chosen
 	}
+
 	candidates := slices.DeleteFunc(slices.Clone(b.Replicas), func(r Replica) bool {
 		return r.State != Live || s.CheckDeletion(b, r) == Unsafe
 	})

@@ -92,6 +92,7 @@ type Plan struct {
 func (s *Stripe) Plan(b *Block, opts Options) Plan {
 	want := s.expectedLiveReplicas(b)
 	p := Plan{Priority: s.repairPriority(b, want)}
+
 	for _, r := range b.Replicas {
 		if r.State == Excess && s.CheckDeletion(b, r) == Unsafe {
 			p.Restore = append(p.Restore, r.Volume)
@@ -100,6 +101,7 @@ func (s *Stripe) Plan(b *Block, opts Options) Plan {
 	if p.Restore == nil && !opts.NoDeletion {
 		p.Delete = s.chooseReplicasToDelete(b, want)
 	}
+
 	switch {
 	case p.Priority != PriorityNone && !b.Readable && !s.IsRecoverable():
 		p.Wait = WaitNoSource
@@ -156,6 +158,7 @@ func (s *Stripe) repairPriority(b *Block, want int) int {
 	default:
 		return PriorityNone
 	}
+
 	spareBlocks := max(0, s.Tolerance()-s.blocksWithoutOwnNode)
 	switch {
 	case live <= 1 && spareBlocks == 0:

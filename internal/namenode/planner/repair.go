@@ -53,14 +53,16 @@ func (r *repair) chooseActions(count int) WaitReason {
 			return WaitStreamLimit
 		}
 		lacksCopy := b.Count(Live) < s.RequiredReplicas(b) || r.plan.Priority == PriorityMisreplicated
-		r.mayShareNode = b.Leaving || s.Unprotected && lacksCopy
+		r.mayShareNode = b.Leaving || (s.Unprotected && lacksCopy)
 	} else {
 		count = 1 // further replicas are copied from the reconstructed one
 	}
+
 	wait := r.chooseTargets(count)
 	if wait != WaitNoTarget || s.Parity == nil || !s.IsRecoverable() || r.plan.Priority == PriorityMisreplicated {
 		return wait
 	}
+
 	r.plan.ShrinkGroup = !b.Leaving
 	if b.Readable || b.Kind != protocol.BlockOfFile {
 		return wait
@@ -77,6 +79,7 @@ func (r *repair) chooseTargets(count int) WaitReason {
 	if r.s.RequiredReplicas(b) == 1 {
 		kept = nil // the new replica replaces the existing one
 	}
+
 	total := len(kept) + count
 	wait := WaitNoTarget
 	for len(kept) < total {
@@ -88,6 +91,7 @@ func (r *repair) chooseTargets(count int) WaitReason {
 		kept = append(kept, target)
 		r.plan.Targets = append(r.plan.Targets, target)
 	}
+
 	switch {
 	case len(r.plan.Targets) > 0:
 		return WaitInProgress
@@ -116,6 +120,7 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 			if !r.isEligibleTarget(n) || b.HasReplicaOn(n) || slices.ContainsFunc(kept, isOnNode) {
 				continue
 			}
+
 			v := c.ChooseVolume(n, t, b.Length, r.rng.Uint64())
 			switch {
 			case v == nil:
@@ -125,14 +130,17 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 				wait = WaitStreamLimit
 			default:
 				// Keep looking as long as the block would stay on a single rack.
-				if len(kept) == 0 || len(c.Racks) < 2 || countVolumesOnRack(kept, n.Rack) < len(kept) {
+				hasEnoughRacks := len(c.Racks) < 2 || countVolumesOnRack(kept, n.Rack) < len(kept)
+				if len(kept) == 0 || hasEnoughRacks {
 					probes++
 				}
-				if cost := r.costOfTarget(v, kept); best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
+				cost := r.costOfTarget(v, kept)
+				if best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
 					best, bestCost = v, cost
 				}
 			}
 		}
+
 		if best != nil {
 			return best, NotWaiting
 		}
@@ -146,11 +154,12 @@ func (r *repair) chooseTarget(kept []*Volume, total int) (*Volume, WaitReason) {
 // isEligibleTarget reports whether a healthy replica on n would improve the block's redundancy.
 func (r *repair) isEligibleTarget(n *Node) bool {
 	s, b := r.s, r.b
+	isPlainCopy := r.mayShareNode && b.Readable && b.Kind == protocol.BlockOfFile
 	switch {
 	case !n.InService(), r.skipFailing && r.opts.Failures.isFailing(n):
 		return false
-	case s.Parity != nil && n.IsHadoop && !(r.mayShareNode && b.Readable && b.Kind == protocol.BlockOfFile):
-		return false
+	case s.Parity != nil && n.IsHadoop && !isPlainCopy:
+		return false // a Hadoop DataNode cannot be the home of a block of a parity group
 	case !r.mayShareNode && s.isNodeUsedByStripe(n):
 		return false
 	case r.plan.Priority != PriorityMisreplicated:
@@ -158,6 +167,7 @@ func (r *repair) isEligibleTarget(n *Node) bool {
 	case s.Unprotected:
 		return countVolumesOnRack(b.LiveVolumes(), n.Rack) == 0
 	}
+
 	here := b.Home.Node.Rack
 	return n.Rack != here && s.countOtherBlocksOnRack(b, n.Rack) < max(1, s.countOtherBlocksOnRack(b, here))
 }
@@ -167,7 +177,7 @@ func (r *repair) isEligibleTarget(n *Node) bool {
 func (s *Stripe) isNodeUsedByStripe(n *Node) bool {
 	isIncoming := func(r Replica) bool { return r.Node == n && r.State.IsIncoming() }
 	return s.FindBlock(func(b *Block) bool {
-		return b.Home != nil && b.Home.Node == n || slices.ContainsFunc(b.Replicas, isIncoming)
+		return (b.Home != nil && b.Home.Node == n) || slices.ContainsFunc(b.Replicas, isIncoming)
 	}) != nil
 }
 
@@ -203,6 +213,8 @@ func (r *repair) costOfTarget(v *Volume, kept []*Volume) (cost targetCost) {
 // first.
 func (r *repair) planReplacingBadReplica() WaitReason {
 	c, b := r.s.Cluster, r.b
+	isLostDataBlock := r.s.Parity != nil && b.Kind == protocol.BlockOfFile && !b.Readable
+
 	wait := WaitNoTarget
 	var obstacles []*Volume
 	for _, replica := range b.Replicas {
@@ -214,7 +226,7 @@ func (r *repair) planReplacingBadReplica() WaitReason {
 		case replica.State == Deleting, replica.State == Invalidated, slices.Contains(r.plan.Delete, replica.Volume):
 			wait = WaitDeletion
 		case replica.State != Corrupt:
-		case replica.Stale && r.s.Parity != nil && b.Kind == protocol.BlockOfFile && !b.Readable && !r.mayShareNode:
+		case replica.Stale && isLostDataBlock && !r.mayShareNode:
 			// Shrinking the group is safer: the data is reconstructed before anything is deleted.
 		case b.Readable || replica.Stale || n.IsHadoop:
 			// The corrupt replica must be deleted before n can get a new one.
@@ -231,6 +243,7 @@ func (r *repair) planReplacingBadReplica() WaitReason {
 			return WaitInProgress
 		}
 	}
+
 	r.plan.Delete = append(r.plan.Delete, obstacles...)
 	return wait
 }
@@ -254,16 +267,22 @@ func (s *Stripe) ChooseSource(b *Block, priority int, failures FailedRepairs, ra
 	if priority == PriorityHighest {
 		limit = c.MaxStreamsHard
 	}
+
 	// A source that fails quickly is never busy, but waiting for a healthy one is better.
 	isPromising := func(v *Volume) bool { return c.rankForRepair(v, failures) < int(Down) }
 	hasPromisingSource := b.IsReadableFrom(isPromising)
+
 	var best []*Node
 	var bestCost [3]int
 	for _, r := range b.Replicas {
 		n := r.Node
-		if !r.State.IsReadable() || !c.HasFreeStream(n, limit) || hasPromisingSource && !isPromising(r.Volume) {
+		if !r.State.IsReadable() || !c.HasFreeStream(n, limit) {
 			continue
 		}
+		if hasPromisingSource && !isPromising(r.Volume) {
+			continue
+		}
+
 		cost := [3]int{c.rankForRepair(r.Volume, failures), failures.ByNode[n]}
 		if n.Admin != dfs.AdminDecommissioning && n.Admin != dfs.AdminEnteringMaintenance {
 			cost[2] = 1
@@ -275,6 +294,7 @@ func (s *Stripe) ChooseSource(b *Block, priority int, failures FailedRepairs, ra
 			best = append(best, n)
 		}
 	}
+
 	if len(best) == 0 {
 		return nil
 	}
