@@ -147,23 +147,28 @@ func Decide(e Evidence) Decision {
 			shortestRBW = n
 		}
 	}
+
 	length := longest
 	if longest < e.Flushed {
 		witnessed = false // each of the replicas has lost bytes, whatever its state says
 	} else if shortestRBW > 0 {
 		length = max(shortestRBW, finalized, e.LoggedLength())
 	}
+
 	silent := e.Absent+e.Stale > 0
+	lacksBindingBytes := longest < e.Block.Length
+	hasResponse := len(e.Replicas)+e.Empty > 0
 	switch {
-	case longest < e.Block.Length && e.IsIncomplete() && !e.GiveUp:
+	case lacksBindingBytes && e.IsIncomplete() && !e.GiveUp:
 		return Decision{Verdict: Wait}
-	case longest < e.Block.Length:
+	case lacksBindingBytes:
 		return Decision{Verdict: Lost, Unproven: e.IsIncomplete()}
 	case e.Exact:
 		return Decision{Verdict: Recover, Length: e.Block.Length}
 	case witnessed || !silent:
 		return Decision{Verdict: Recover, Length: length}
-	case e.GiveUp, e.Absent == 0 && len(e.Replicas)+e.Empty > 0:
+	case e.GiveUp, e.Absent == 0 && hasResponse:
+		// Nobody is worth waiting for, but a silent member may still have a longer replica.
 		return Decision{Verdict: Recover, Length: length, Unproven: true}
 	}
 	return Decision{Verdict: Wait}
@@ -175,5 +180,6 @@ func Decide(e Evidence) Decision {
 // shutdown. A finalized replica with a newer generation stamp proves nothing, because an unproven
 // recovery may have finalized it and then failed to commit.
 func IsWitness(r protocol.Replica, b dfs.Block) bool {
-	return r.State == dfs.ReplicaRBW || r.State == dfs.ReplicaFinalized && r.Block.GenStamp == b.GenStamp
+	return r.State == dfs.ReplicaRBW ||
+		(r.State == dfs.ReplicaFinalized && r.Block.GenStamp == b.GenStamp)
 }
