@@ -172,7 +172,7 @@ func (n *NameNode) OpenFiles(c *protocol.Caller, after dfs.InodeID, path string,
 		page := n.ns.ListOpenFiles(after, openFilesPageSize)
 		for _, o := range page {
 			after = o.ID
-			if blockingOnly && !only[o.ID] || !n.ns.IsWithin(o.ID, top) {
+			if (blockingOnly && !only[o.ID]) || !n.ns.IsWithin(o.ID, top) {
 				continue
 			}
 			if len(files) == openFilesPageSize {

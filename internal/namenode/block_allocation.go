@@ -29,6 +29,7 @@ func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protoc
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	ok, err := n.waitForReplicas(ctx, func() (bool, error) {
 		f, err := r.resolveOpenFileLocked(req.Path, req.File, req.Holder)
 		if err != nil {
@@ -48,6 +49,7 @@ func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protoc
 	if !ok {
 		return nil, &dfs.Error{Kind: dfs.NotReplicatedYet, Path: req.Path, Msg: "Not replicated yet: " + req.Path}
 	}
+
 	var targets []protocol.Target
 	result, err := n.mutateNamespace(ctx, r, opAddBlock, req.Path, func(r *request) (o op.Op, result any, err error) {
 		if err := r.checkObjectLimitLocked(); err != nil {
@@ -63,6 +65,7 @@ func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protoc
 	if !ok {
 		return nil, unexpectedResultError("addBlock")
 	}
+
 	if req.Previous != nil {
 		n.leases.committed.RecordCommitted(req.Previous.ID, false, r.now)
 	}
@@ -94,6 +97,7 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 	if err != nil {
 		return nil, nil, err
 	}
+
 	o := &op.AddBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: req.Holder}
 	if req.Previous != nil {
 		o.Previous = n.removePaddingLocked(f.ID, *req.Previous)
@@ -116,6 +120,7 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 			req.Path,
 		)}
 	}
+
 	if f.Blocks >= n.cfg.Files.MaxBlocks {
 		return nil, nil, &dfs.Error{
 			Kind: dfs.Other,
@@ -124,6 +129,7 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 				strconv.Itoa(f.Blocks) + " >= " + strconv.Itoa(n.cfg.Files.MaxBlocks),
 		}
 	}
+
 	policy := n.ns.EffectiveStoragePolicy(f.ID)
 	count := replicationForNewBlock(policy, f.Replication)
 	minTargets := int(n.cfg.Files.MinReplication)
@@ -133,19 +139,27 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 		minTargets = f.EC.Data
 		what = "required nodes for " + f.EC.Name
 	}
+
 	place := &blockmanager.PlaceRequest{
 		Count: count, MinCount: minTargets, Striped: f.EC != nil, Size: f.BlockSize, Policy: policy, Writer: r.clientAddrForPlacement(req.Flags),
 		NoLocal: req.Flags&protocol.AddBlockNoLocalWrite != 0, Exclude: req.Exclude, Favored: req.Favored,
 	}
 	targets := n.blocks.ChooseTargets(place)
-	if len(req.Exclude) > 0 && len(targets) < count && (f.EC != nil || len(targets) < max(2, minTargets)) {
+
+	// Rather than write a single copy or an incomplete block group, try the excluded DataNodes that
+	// have restarted since.
+	hasTooFew := len(targets) < count && (f.EC != nil || len(targets) < max(2, minTargets))
+	if len(req.Exclude) > 0 && hasTooFew {
 		place.Exclude = n.omitRestartedNodes(req)
 		targets = n.blocks.ChooseTargets(place)
 	}
+
 	if len(targets) < minTargets {
 		_, live := n.blocks.SafeModeCounts()
-		expectsMore := !n.IsStandalone() && live == 0 || n.restarted && r.now.Sub(n.started) < reportGracePeriod
-		if began := n.active.activeSince(); expectsMore && r.now.Sub(began) < reportGracePeriod {
+		hasJustRestarted := n.restarted && r.now.Sub(n.started) < reportGracePeriod
+		expectsMore := (!n.IsStandalone() && live == 0) || hasJustRestarted
+		isNewlyActive := r.now.Sub(n.active.activeSince()) < reportGracePeriod
+		if expectsMore && isNewlyActive {
 			// This NameNode became active before the DataNodes re-registered with it.
 			return nil, nil, &dfs.Error{
 				Kind: dfs.Retriable,
@@ -153,6 +167,7 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 				Msg:  "Too few DataNodes have registered yet with this NameNode, which has just become active",
 			}
 		}
+
 		excluded := "no"
 		if len(req.Exclude) > 0 {
 			excluded = strconv.Itoa(len(req.Exclude))
@@ -161,6 +176,7 @@ func (r *request) prepareAddBlockLocked(req *protocol.AddBlockRequest) (op.Op, [
 			"File %s could only be written to %d of the %d %s. There are %d datanode(s) running and %s node(s) are excluded in this operation. %s",
 			req.Path, len(targets), minTargets, what, live, excluded, n.describePlacementFailure(place))}
 	}
+
 	for _, t := range targets {
 		o.Pipeline = append(o.Pipeline, blockrecovery.Member{Node: t.Node.UUID, Storage: t.Storage, Addr: t.Node.TransferAddr()})
 	}
@@ -209,12 +225,15 @@ func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, 
 			targets, ok = first, false
 		}
 	}
+
 	b := &dfs.LocatedBlock{Block: added.Block, PoolID: n.cluster.PoolID, Offset: added.Offset}
-	if open, _ := n.ns.LookupOpenFile(stored.File); added.Retried && stored.EC == nil && open.Pipeline != nil {
+	open, _ := n.ns.LookupOpenFile(stored.File)
+	if added.Retried && stored.EC == nil && open.Pipeline != nil {
 		// Another NameNode may have served that call. Lease recovery relies on the logged pipeline.
 		b.Locs = n.blocks.LocatePipeline(open.Pipeline)
 		return b
 	}
+
 	if ok {
 		n.blocks.BlockAllocated(r.now, added.Block, targets)
 		n.blocks.RecordOpeningCall(added.Block.ID, r.c.ID, false)
@@ -222,6 +241,7 @@ func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, 
 			n.leases.committed.Remove(added.Completed.ID)
 		}
 	}
+
 	if stored.EC != nil {
 		n.blocks.LocateBlockGroup(b, stored.EC, netip.Addr{})
 	} else {
@@ -238,6 +258,7 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 		return err
 	}
 	defer n.endRequest(r)
+
 	_, err = n.mutateNamespace(ctx, r, opAbandonBlock, path, func(r *request) (op.Op, any, error) {
 		f, err := r.resolveOpenFileLocked(path, file, holder)
 		if err != nil || f.EC != nil {
@@ -246,12 +267,16 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 		if stored, ok := n.ns.Block(b.ID); ok {
 			b.GenStamp = resolveWriterGenStamp(b, stored.Block)
 		}
+
 		last, _ := n.ns.LastBlock(f.ID)
-		if open, _ := n.ns.LookupOpenFile(f.ID); last.ID == b.ID && open.BindingLength > 0 {
+		open, _ := n.ns.LookupOpenFile(f.ID)
+		if last.ID == b.ID && open.BindingLength > 0 {
 			return nil, nil, dfs.Errorf(dfs.Other,
 				"Cannot abandon block %s of %s: it has bytes from before the append. "+strayCallAdvice, b, path)
 		}
+
 		if last.ID == b.ID && last.Length > 0 {
+			// As in HDFS, the writer may still name this block when it closes the file.
 			n.discardedBlock.Store(int64(b.ID))
 		}
 		return &op.AbandonBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Block: b}, nil, nil
@@ -294,6 +319,7 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	var policy *dfs.ECPolicy
 	result, err := n.mutateNamespace(ctx, r, opUpdateBlock.onBlock(b), "", func(r *request) (op.Op, any, error) {
 		stored, err := r.validatePipelineRecoveryLocked(b, holder)
@@ -315,6 +341,7 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 	if !ok {
 		return nil, unexpectedResultError("updateBlockForPipeline")
 	}
+
 	// A lease recovery may have begun just before the edit. The writer must not get a stamp above
 	// that recovery's ID, or the DataNodes would reject the recovery.
 	n.nsMu.RLock()
@@ -324,6 +351,7 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 	if err != nil {
 		return nil, err
 	}
+
 	b.GenStamp = genStamp
 	located := &dfs.LocatedBlock{Block: b, PoolID: n.cluster.PoolID}
 	for i := 0; policy != nil && i < policy.TotalUnits(); i++ {
@@ -373,6 +401,7 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 				stored.EC.TotalUnits(),
 			)
 		}
+
 		pipeline, err := r.resolveNewPipelineLocked(stored.File, req)
 		if err != nil {
 			return nil, nil, err
@@ -402,6 +431,7 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 	if err != nil || r.cached {
 		return err
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	if b, ok := n.ns.Block(req.New.ID); ok && b.GenStamp == req.New.GenStamp {
@@ -418,10 +448,12 @@ func (n *NameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, bloc
 		return err
 	}
 	defer n.endRequest(r)
+
 	replicas := 0
 	for _, b := range blocks {
 		replicas += max(1, len(b.Nodes))
 	}
+
 	logged := 0
 	for _, b := range blocks {
 		if err := ctx.Err(); err != nil {
@@ -431,7 +463,8 @@ func (n *NameNode) ReportBadBlocks(ctx context.Context, c *protocol.Caller, bloc
 		if r.canAccessBlockLocked(b.Block.ID, dfs.Read) {
 			trusted := r.canAccessBlockLocked(b.Block.ID, dfs.Write)
 			for _, node := range b.Nodes {
-				if logged++; logged <= maxLoggedReplicas {
+				logged++
+				if logged <= maxLoggedReplicas {
 					n.log.Warn("client reported a corrupt replica", "block", b.Block.String(),
 						"datanode", fmt.Sprintf("%.64s", node.IP), "user", c.User, "replicas", replicas)
 				}

@@ -305,7 +305,7 @@ func (c Config) Validate() error {
 	need(c.Leases.Soft > 0 && c.Leases.Hard >= c.Leases.Soft, "lease limits: soft %v, hard %v: want 0 < soft <= hard", c.Leases.Soft, c.Leases.Hard)
 	need(c.Durable.CheckpointTxns > 0, "dfs.namenode.checkpoint.txns %d is not positive", c.Durable.CheckpointTxns)
 	need(c.Durable.CheckpointPeriod > 0, "dfs.namenode.checkpoint.period %v is not positive", c.Durable.CheckpointPeriod)
-	need(c.Hosts.Include == "" && c.Hosts.Exclude == "" || c.Hosts.ReadFile != nil, "dfs.hosts: no file reader is configured")
+	need((c.Hosts.Include == "" && c.Hosts.Exclude == "") || c.Hosts.ReadFile != nil, "dfs.hosts: no file reader is configured")
 	if uri := f.Defaults.KeyProvider; uri != "" {
 		_, err := kms.BaseURLs(uri)
 		need(err == nil, "%s: %v", kms.PathKey, err)

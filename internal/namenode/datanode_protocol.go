@@ -55,6 +55,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	if err := n.FeatureLevel().CheckSupported(req.MaxLevel, "this DataNode"); err != nil && !req.IsHadoop {
 		return nil, err
 	}
+
 	node := req.Node
 	if node.UUID == "" || node.XferPort == 0 {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "DataNode registration has no UUID or port")
@@ -67,6 +68,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	}
 	node.Host = cmp.Or(node.Host, node.IP)
 	req.Node = node
+
 	// Check whether the DataNode has seen a newer epoch or transaction than this NameNode has. That
 	// is meaningful only if this NameNode has caught up with the edit log.
 	if n.IsUpToDate(ctx) {
@@ -79,11 +81,13 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	if err := n.dataNodeProcesses.rejectDuplicateUUID(ctx, req, n.now()); err != nil {
 		return nil, err
 	}
+
 	lists := n.hosts.Load()
 	admin, err := n.admitDataNode(node)
 	if err != nil {
 		return nil, err
 	}
+
 	location := n.resolveRack(node)
 	n.heartbeatResponses.forgetDataNode(node.UUID)
 	withholdsEpoch := n.fence.MustWithholdEpoch()
@@ -103,6 +107,7 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 	if n.hosts.Load() != lists { // a concurrent -refreshNodes may have missed this DataNode
 		n.refreshAdminStates(n.now())
 	}
+
 	n.log.Info("DataNode registered", "uuid", node.UUID, "ip", node.IP, "port", node.XferPort, "rack", location, "volumes", len(req.Storages))
 	n.leases.recoveries.ResetBackoffs()
 	signalWithoutBlocking(n.active.wake.nodes)
@@ -116,9 +121,11 @@ func (n *NameNode) Register(ctx context.Context, req *control.RegisterRequest) (
 // checkAdvertisedAddress rejects a DataNode on another machine that advertises a loopback address.
 // Nobody could read its replicas, and it would displace other DataNodes with the same address.
 func checkAdvertisedAddress(node dfs.DataNodeID, caller netip.Addr) error {
-	if caller = caller.Unmap(); !net.ParseIP(node.IP).IsLoopback() || !caller.IsValid() || caller.IsLoopback() {
+	caller = caller.Unmap()
+	if !net.ParseIP(node.IP).IsLoopback() || !caller.IsValid() || caller.IsLoopback() {
 		return nil
 	}
+
 	own, _ := net.InterfaceAddrs() // without them, every caller counts as remote
 	if slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), caller.String()+"/") }) {
 		return nil
@@ -165,10 +172,12 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	if !n.dataNodeProcesses.recordHeartbeat(ctx, req, now) {
 		return &control.HeartbeatReply{Commands: []protocol.Command{{Kind: protocol.CmdRegister, NewLength: -1}}}, nil
 	}
+
 	lastReport := n.dataNodeProcesses.lastReport(req.UUID) // before any command is decided
 	reply := &control.HeartbeatReply{}
 	last := n.heartbeatResponses.LockLastResponse(req)
 	defer func() { last.RecordCommandsAndUnlock(req, reply.Epoch, reply.Commands) }()
+
 	withholdsEpoch := n.fence.MustWithholdEpoch()
 	n.nsMu.RLock()
 	// Under its successor's epoch, a deposed leader could delete the successor's reserved blocks.
@@ -182,6 +191,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		reply.Upgrade.Finalized, reply.Upgrade.RolledBack = n.ns.EndedUpgrades()
 	}
 	reply.Level = n.ns.FeatureLevel()
+
 	lost, late := last.unacknowledgedCommands(req, reply.Epoch)
 	sendCommands := reply.Active && !withholdsEpoch && !req.Lifeline && !late && len(lost) == 0
 	commands, err := n.blocks.Heartbeat(now, &blockmanager.Heartbeat{
@@ -200,6 +210,7 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 	if err != nil {
 		return nil, err
 	}
+
 	n.volumeReports.recordHeartbeat(req)
 	if reply.Active {
 		n.fence.CheckHeartbeat(req, reply.Epoch)
@@ -208,17 +219,20 @@ func (n *NameNode) Heartbeat(ctx context.Context, req *control.HeartbeatRequest)
 		*reply = control.HeartbeatReply{Level: reply.Level}
 		commands, lost = nil, nil
 	}
+
 	reply.PeersToProbe, reply.IsIsolated = n.blocks.ListPeersToProbe(req.UUID)
 	if keys := n.blockTokens.Keys(time.Now()); keys != nil && keys.Current.ID != req.BlockKey {
 		reply.Keys = keys
 	}
+
 	if !reply.Active && !req.Lifeline {
 		commands = n.blocks.TakeStandbyCommands(req.UUID)
 	}
 	for i := range commands {
 		commands[i].PoolID, commands[i].LastReport = n.cluster.PoolID, lastReport
 	}
-	if reply.Commands = commands; len(commands) == 0 {
+	reply.Commands = commands
+	if len(commands) == 0 {
 		reply.Commands = lost
 	}
 	return reply, nil
@@ -254,6 +268,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	if err := n.checkBlockPoolID(req.PoolID); err != nil {
 		return nil, err
 	}
+
 	read := n.beginLongRead(ctx, blockReportUser)
 	defer read.end()
 	now := n.now()
@@ -262,6 +277,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	if err := locked(func() error { return n.blocks.BeginFullReportPart(part) }); err != nil {
 		return n.newBlockReportResponse(err)
 	}
+
 	batch := make([]protocol.Replica, 0, min(req.Count, batchsize.Limit(reportBatchSize)))
 	flush := func() error {
 		err := locked(func() error { return n.blocks.ProcessFullReportBatch(now, part, batch) })
@@ -281,6 +297,7 @@ func (n *NameNode) BlockReport(ctx context.Context, req *control.BlockReportRequ
 	if err != nil {
 		return n.newBlockReportResponse(err)
 	}
+
 	var complete bool
 	err = locked(func() (err error) {
 		complete, err = n.blocks.EndFullReportPart(now, part)
@@ -322,6 +339,7 @@ func (n *NameNode) IncrementalReport(ctx context.Context, req *control.Increment
 			n.log.Warn("replica reported as corrupt", "block", e.Block.String(), "uuid", req.UUID, "storage", e.Storage)
 		}
 	}
+
 	err := n.applyReport(req.UUID, req.Order, func() error {
 		err := n.blocks.ProcessIncrementalReport(n.now(), req.UUID, req.Events)
 		if err == nil && len(req.Results) > 0 {

@@ -69,22 +69,30 @@ const duplicateWarningTTL = 10 * time.Minute
 func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *control.RegisterRequest, now time.Time) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	uuid, addr := req.Node.UUID, req.Node.AddrAndUUID()
 	old := p.current[uuid]
-	if old == nil || req.Process == 0 || old.id == req.Process || old.addr == addr || old.isDisconnected() || now.Sub(old.lastHeartbeat) > p.takeoverTimeout {
-		if old == nil || old.id != req.Process {
+	isSameProcess := old != nil && old.id == req.Process
+	isRival := old != nil && !isSameProcess && req.Process != 0 && old.addr != addr
+	isDuplicate := isRival && !old.isDisconnected() && now.Sub(old.lastHeartbeat) <= p.takeoverTimeout
+
+	if !isDuplicate {
+		if !isSameProcess {
 			p.current[uuid] = &datanodeProcess{id: req.Process}
 		}
 		maps.DeleteFunc(p.duplicates, func(other string, r duplicateProcess) bool {
 			return other != uuid && r.transferAddr == req.Node.TransferAddr() // it has a UUID of its own now
 		})
+
 		s := p.current[uuid]
 		s.addr, s.lastHeartbeat = addr, now
 		p.watchConnectionLocked(ctx, uuid, s)
+
 		s.reportMu.Lock()
 		defer s.reportMu.Unlock()
 		return s.admitted.AdmitRegistration(blockreport.Order{Process: req.Process, Number: req.Number})
 	}
+
 	r, known := p.duplicates[uuid]
 	if !known || r.addr != addr {
 		r = duplicateProcess{addr: addr, currentAddr: old.addr, transferAddr: req.Node.TransferAddr(), firstRefused: now}
@@ -92,6 +100,7 @@ func (p *datanodeProcessTracker) rejectDuplicateUUID(ctx context.Context, req *c
 	}
 	r.lastRefused = now
 	p.duplicates[uuid] = r
+
 	kind := dfs.Fenced // retriable, since the process that holds the UUID might have just died
 	if old.lastHeartbeat.After(r.firstRefused) {
 		kind = dfs.DisallowedDataNode

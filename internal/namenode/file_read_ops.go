@@ -39,7 +39,7 @@ func (n *NameNode) FileInfo(c *protocol.Caller, path string, followLink bool) (*
 // fileStatusLocked stores the status of path in st and reports whether the path exists.
 func (r *request) fileStatusLocked(path string, st *dfs.FileStatus) (found bool, err error) {
 	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{}); err != nil {
-		if dfs.Is(err, dfs.Permission) && r.who.IsSuperuser || dfs.Is(err, dfs.NotFound) {
+		if (dfs.Is(err, dfs.Permission) && r.who.IsSuperuser) || dfs.Is(err, dfs.NotFound) {
 			return false, nil
 		}
 		return false, err
@@ -52,6 +52,7 @@ func (r *request) fileStatusLocked(path string, st *dfs.FileStatus) (found bool,
 		}
 		return false, nil
 	}
+
 	*st = r.n.ns.Status(ino)
 	zones.FindZone(r.n.ns, r.walk.Inodes).AddEncryptionInfoToStatus(r.n.ns, st, isReservedRawPath(path))
 	st.ID = st.ID.WithoutSnapshot()
@@ -119,6 +120,7 @@ func (n *NameNode) BlockLocations(c *protocol.Caller, path string, offset, lengt
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	n.nsMu.RLock()
 	lb, ino, err := r.blockLocationsLocked(path, offset, length)
 	n.nsMu.RUnlock()
@@ -126,6 +128,7 @@ func (n *NameNode) BlockLocations(c *protocol.Caller, path string, offset, lengt
 	if err != nil {
 		return nil, err
 	}
+
 	n.updateAccessTime(r, ino)
 	r.attachReadTokens(lb)
 	return lb, nil
@@ -146,10 +149,12 @@ func (r *request) blockLocationsLocked(path string, offset, length int64) (*dfs.
 			Msg:  "Access is denied for " + r.who.User + " since the superuser is not allowed to perform this operation.",
 		}
 	}
+
 	lb := r.locateBlocksLocked(new(locationArena), f, offset, length)
 	if f.HasXAttrs && !isReservedRawPath(path) {
 		lb.Encryption = zones.FindZone(r.n.ns, r.walk.Inodes).FileEncryptionInfo(r.n.ns, f.ID)
 	}
+
 	if err := r.checkObserverKnowsBlockLocations(path, lb); err != nil {
 		return nil, namespace.Inode{}, err
 	}
@@ -193,9 +198,12 @@ func (r *request) checkBlockLocationsKnown(path string, lb *dfs.LocatedBlocks) e
 				" of " + path + ": no DataNode of its pipeline has reported a replica. Waiting for " + describeAwaitedMembers(e) + "."}
 		}
 	}
+
 	for i := range lb.Blocks {
-		unlocated = unlocated || startup && !hasReadableLocations(&lb.Blocks[i], lb.ECPolicy) && !lb.Blocks[i].Corrupt
+		b := &lb.Blocks[i]
+		unlocated = unlocated || (startup && !hasReadableLocations(b, lb.ECPolicy) && !b.Corrupt)
 	}
+
 	if !unlocated {
 		return nil
 	}
@@ -253,6 +261,7 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 	if !hasBlocks {
 		return lb // as in HDFS, an empty file's last block is not "complete"
 	}
+
 	// A block under truncate recovery already has its new length. Report the block as complete, so
 	// that readers do not ask the DataNodes for its old, longer length.
 	lb.LastComplete = last.State == protocol.BlockCompleted || last.State == protocol.BlockUnderRecovery || f.ID.InSnapshot()
@@ -267,6 +276,7 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 	if lb.LastComplete {
 		lb.FileLength += lastLength
 	}
+
 	length = max(length, 1) // even for an empty byte range, HDFS returns the block at the offset
 	if length > dfs.MaxFileLength-offset {
 		length = dfs.MaxFileLength - offset
@@ -276,22 +286,27 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 	for _, b := range ns.Blocks(buf[:0], f.ID, offset, length) {
 		// A block under construction may have no length in the edit log yet. HDFS still lists it,
 		// unless the range starts at the end of a non-empty file.
-		if b.ID == last.ID && !lb.LastComplete && b.Length == 0 && b.Offset > 0 && offset >= b.Offset {
+		isEmptyOpenBlock := b.ID == last.ID && !lb.LastComplete && b.Length == 0
+		if isEmptyOpenBlock && b.Offset > 0 && offset >= b.Offset {
 			continue
 		}
-		if b.ID == last.ID && lastLength < b.Length && max(offset-b.Offset, 0) >= lastLength {
+		hasShrunk := b.ID == last.ID && lastLength < b.Length
+		if hasShrunk && max(offset-b.Offset, 0) >= lastLength {
 			continue // a crash has destroyed this range
 		}
+
 		a.blocks = append(a.blocks, r.locateBlockLocked(a, b))
 		lb.Blocks = slices.Clip(a.blocks[first:])
 		if b == last {
 			lb.Last = &lb.Blocks[len(lb.Blocks)-1]
 		}
 	}
+
 	if lb.Last == nil {
 		l := r.locateBlockLocked(a, last)
 		lb.Last = &l
-		if offset < last.Offset+lastLength && offset+length > last.Offset && lastLength > last.Length {
+		overlapsRange := offset < last.Offset+lastLength && offset+length > last.Offset
+		if overlapsRange && lastLength > last.Length {
 			a.blocks = append(a.blocks, l) // the range lies beyond the logged length
 			lb.Blocks = slices.Clip(a.blocks[first:])
 			lb.Last = &lb.Blocks[len(lb.Blocks)-1]
@@ -300,6 +315,7 @@ func (r *request) locateBlocksLocked(a *locationArena, f *namespace.Inode, offse
 	if lastLength != last.Length {
 		lb.Last.Length = lastLength
 	}
+
 	if !lb.LastComplete && last.State == protocol.BlockUnderConstruction && last.EC == nil {
 		r.n.addMissingPipelineMembersLocked(lb.Last, last.File)
 	}
@@ -344,6 +360,7 @@ func (r *request) locateBlockLocked(a *locationArena, b op.BlockInfo) dfs.Locate
 		r.n.blocks.LocateBlockGroup(&lb, b.EC, r.c.Addr)
 		return lb
 	}
+
 	if b.State == protocol.BlockUnderRecovery {
 		// During a copy-on-truncate, readers use the source block.
 		if source, ok := r.n.ns.TruncateSourceBlock(b.File); ok && source.State == protocol.BlockCompleted {
@@ -353,12 +370,14 @@ func (r *request) locateBlockLocked(a *locationArena, b op.BlockInfo) dfs.Locate
 			lb.Block = b.Block
 		}
 	}
+
 	if b.State == protocol.BlockCompleted || b.State == protocol.BlockCommitted {
 		first := len(a.locs)
 		a.locs, lb.Corrupt = r.n.blocks.LocateReplicas(a.locs, b.ID, r.c.Addr)
 		lb.Locs = slices.Clip(a.locs[first:])
 		return lb
 	}
+
 	lb.Locs = r.n.blocks.LocateOpenBlock(b.ID)
 	if len(lb.Locs) == 0 { // the block manager may still see a reopened block as complete
 		lb.Locs, _ = r.n.blocks.LocateReplicas(nil, b.ID, r.c.Addr)

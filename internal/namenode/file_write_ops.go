@@ -25,10 +25,12 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 		return nil, err
 	}
 	defer n.endRequest(r)
+
 	policy, err := n.validateCreateRequest(req)
 	if err != nil {
 		return nil, err
 	}
+
 	result, err := r.runMutationWithKMSLookup(ctx, n.zones.NextFileEDEK, func() (any, error) {
 		return n.mutateFileResolvingConflicts(ctx, r, opCreate, req.Path, "CREATE_FILE", req.Holder, func(r *request) (op.Op, any, error) {
 			return r.prepareCreateLocked(req, policy)
@@ -42,6 +44,7 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 		r.addAuditEntry(err, opCreate.name, req.Path, "", nil)
 		return nil, err
 	}
+
 	if created.Status.BlockSize == 0 {
 		// This is a retry, and the file has been deleted since the first call. Report success; the
 		// writer finds out when it adds its first block.
@@ -57,6 +60,7 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 		r.addEncryptionInfoLocked(req.Path, &created.Status)
 		n.nsMu.RUnlock()
 	}
+
 	if !r.cached {
 		n.leases.renewals.RecordOpen(req.Holder, r.now)
 	}
@@ -85,6 +89,7 @@ func (n *NameNode) validateCreateRequest(req *protocol.CreateRequest) (policy ui
 	if err := checkNameLength("client", req.Holder); err != nil {
 		return 0, err
 	}
+
 	if req.StoragePolicy != "" {
 		p, ok := dfs.PolicyByName(req.StoragePolicy)
 		if !ok {
@@ -118,6 +123,7 @@ func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (
 	if len(w.Names) > 0 && w.Names[0] == reservedName {
 		return nil, &dfs.Error{Kind: dfs.InvalidPath, Path: req.Path, Msg: "Invalid path name " + req.Path}
 	}
+
 	o := &op.Create{
 		Mode:         r.chooseModeLocked(req.Mode, req.Unmasked, req.HasUnmasked),
 		Unmasked:     req.Unmasked & dfs.ModeMask,
@@ -134,30 +140,38 @@ func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (
 	if err := r.checkCreatePathLocked(req); err != nil {
 		return nil, err
 	}
+
+	// The edit names the deepest ancestor that exists, and the path from there.
 	k := min(len(w.Inodes), len(w.Names))
 	o.Parent, o.Names = w.Inodes[k-1].ID, w.Names[k-1:]
+
 	if policy == dfs.PolicyUnspecified {
 		if inherited, ok := dfs.PolicyByID(r.n.ns.EffectiveStoragePolicy(o.Parent)); ok && inherited.OnCreate {
 			o.Policy = inherited.ID
 		}
 	}
 	var err error
-	if o.ECPolicy, err = r.n.chooseECPolicyLocked(req, o.Parent); err == nil && o.ECPolicy == 0 {
+	o.ECPolicy, err = r.n.chooseECPolicyLocked(req, o.Parent)
+	if err == nil && o.ECPolicy == 0 {
 		err = r.n.validateReplicationFactor(req.Path, req.Replication)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	if old := w.Last(); old != nil {
-		o.Existing, err = old.ID, r.checkOverwriteAllowedLocked(old, req)
+		o.Existing = old.ID
+		err = r.checkOverwriteAllowedLocked(old, req)
 	} else {
 		err = cmp.Or(r.checkObjectLimitLocked(), r.validateNewPathComponents(w, req.Path))
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := r.newFileEDEKLocked(req)
-	o.Head, o.Key = r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, len(w.Inodes))), []byte(key)
+	o.Head = r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, len(w.Inodes)))
+	o.Key = []byte(key)
 	return o, err
 }
 
@@ -206,12 +220,14 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 		return nil, nil, err
 	}
 	defer n.endRequest(r)
+
 	if holder == "" {
 		return nil, nil, &dfs.Error{Kind: dfs.IllegalArgument, Path: path, Msg: "append without a client name"}
 	}
 	if err := checkNameLength("client", holder); err != nil {
 		return nil, nil, err
 	}
+
 	prepare := func(r *request) (op.Op, any, error) { return r.prepareAppendLocked(path, holder, flags) }
 	result, err := n.mutateFileResolvingConflicts(ctx, r, opAppend, path, "APPEND_FILE", holder, prepare)
 	if dfs.Is(err, dfs.Retriable) {
@@ -222,6 +238,7 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 	if err != nil {
 		return nil, nil, err
 	}
+
 	a, ok := result.(*op.AppendResult)
 	if !ok {
 		return nil, nil, unexpectedResultError("append")
@@ -232,10 +249,12 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 	if !r.cached {
 		n.leases.renewals.RecordOpen(holder, r.now)
 	}
+
 	var plan blockmanager.AppendPlan
 	if a.Last != nil {
 		plan = n.planAppend(ctx, a, flags)
 	}
+
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	r.addEncryptionInfoLocked(path, &a.Status)
@@ -247,16 +266,19 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 		// Return the last block without locations: the client only passes it back to AddBlock.
 		return &dfs.LocatedBlock{Block: last.Block, PoolID: n.cluster.PoolID, Offset: last.Offset}, &a.Status, nil
 	}
+
 	if !r.cached {
 		n.blocks.RecordOpeningCall(a.Last.ID, c.ID, isOwnClient(holder))
 	}
 	lb := r.locateBlockLocked(new(locationArena), *a.Last)
 	lb.Locs = plan.Locs
+
 	// Check access before issuing a write token, because a result from the retry cache has skipped
 	// the permission checks.
 	if err := r.checkBlockWriteAccessLocked(a.Status.ID); err != nil {
 		return nil, nil, err
 	}
+
 	status := a.Status
 	if flags&protocol.CreateFlagTrueReplication == 0 {
 		status.Replication = min(status.Replication, uint16(plan.Replication))
@@ -285,11 +307,16 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 	if f.UnderConstruction {
 		return nil, nil, r.leaseConflictErrorLocked(f, path, "APPEND_FILE", holder)
 	}
-	if z := zones.FindZone(r.n.ns, r.walk.Inodes); z.ID != 0 && !isReservedRawPath(path) && z.FileEncryptionInfo(r.n.ns, f.ID) == nil {
+
+	zone := zones.FindZone(r.n.ns, r.walk.Inodes)
+	needsKey := zone.ID != 0 && !isReservedRawPath(path)
+	if needsKey && zone.FileEncryptionInfo(r.n.ns, f.ID) == nil {
 		return nil, nil, dfs.Errorf(dfs.Other, "Cannot append to %s: it is in an encryption zone but has no key, so the bytes would not be encrypted.", path)
 	}
+
 	last, ok := r.n.ns.LastBlock(f.ID)
-	newBlock := flags&protocol.CreateFlagNewBlock != 0 || ok && !r.n.canAppendAtOffsetLocked(f, last, holder) ||
+	newBlock := flags&protocol.CreateFlagNewBlock != 0 ||
+		(ok && !r.n.canAppendAtOffsetLocked(f, last, holder)) ||
 		r.n.ns.SnapshotRequiresAppendToNewBlock(f.ID)
 	var pipeline []blockrecovery.Member
 	if !newBlock {
@@ -298,6 +325,7 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 		}
 		pipeline = r.n.listReopenedPipelineLocked(f.ID, f.Length)
 	}
+
 	r.renewLeaseBeforeGrant(holder)
 	return &op.Append{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), File: f.ID, Holder: holder,
 		Machine: r.clientMachine(), NewBlock: newBlock, Pipeline: pipeline}, nil, nil
@@ -326,16 +354,21 @@ func (r *request) waitForLastBlockReplicas(ctx context.Context, path string) {
 func (r *request) checkLastBlockReplicatedLocked(f *namespace.Inode, path string) error {
 	n := r.n
 	last, ok := n.ns.LastBlock(f.ID)
-	if !ok || last.Length >= f.BlockSize || last.Group != 0 { // the append starts a new block, so the last one doesn't matter
+	startsNewBlock := !ok || last.Length >= f.BlockSize || last.Group != 0
+	if startsNewBlock {
 		return nil
 	}
+
 	locs, corrupt := n.blocks.LocateReplicas(nil, last.ID, netip.Addr{})
 	want := 1
-	if began := n.active.activeSince(); r.now.Sub(began) < reportGracePeriod && n.blocks.ExpectsFullReport() {
+	isNewlyActive := r.now.Sub(n.active.activeSince()) < reportGracePeriod
+	if isNewlyActive && n.blocks.ExpectsFullReport() {
 		_, live := n.blocks.SafeModeCounts()
 		want = max(1, min(replicationForNewBlock(n.ns.EffectiveStoragePolicy(f.ID), f.Replication), live))
 	}
-	if !corrupt && len(locs)+len(n.blocks.ExpectedLocations(last.ID)) >= want { // count expected replicas too, whose reports may be in flight
+
+	// Count the expected replicas too, whose reports may be in flight.
+	if !corrupt && len(locs)+len(n.blocks.ExpectedLocations(last.ID)) >= want {
 		return nil
 	}
 	return &dfs.Error{
@@ -356,6 +389,7 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 		return false, err
 	}
 	defer n.endRequest(r)
+
 	result, err := n.mutateFileResolvingConflicts(ctx, r, opTruncate, path, "TRUNCATE_FILE", holder, func(r *request) (op.Op, any, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
 			return nil, nil, err
@@ -364,6 +398,7 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 		if err != nil {
 			return nil, nil, err
 		}
+
 		// Skip lease recovery for an open striped file, because striped files can't be truncated
 		// anyway.
 		if f.UnderConstruction && f.EC == nil {
@@ -375,6 +410,7 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 		if err := n.rejectTruncateOfLostGroupMemberLocked(f.ID, length); err != nil {
 			return nil, nil, err
 		}
+
 		return &op.Truncate{
 			Head:     r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))),
 			File:     f.ID,
@@ -388,6 +424,7 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 	if err != nil {
 		return false, err
 	}
+
 	t, ok := result.(*op.TruncateResult)
 	if !ok {
 		return false, unexpectedResultError("truncate")
@@ -408,6 +445,7 @@ func (n *NameNode) mutateFileResolvingConflicts(ctx context.Context, r *request,
 		if !errors.As(err, &expired) {
 			return result, err
 		}
+
 		closed, err := n.leases.releaseLease(ctx, expired.file, expired.holder)
 		if dfs.Is(err, dfs.NotFound) {
 			continue // the file was deleted meanwhile, and the path may name another
@@ -501,7 +539,8 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 			last = n.blocks.LookupPendingClose(stored.ID)
 		}
 
-		o.File, o.Last, isClosed = f.ID, dfs.Block{}, !f.UnderConstruction
+		isClosed = !f.UnderConstruction
+		o.File, o.Last = f.ID, dfs.Block{}
 		if last != nil {
 			o.Last = n.removePaddingLocked(f.ID, *last)
 		}
@@ -511,11 +550,13 @@ func (n *NameNode) completeFile(ctx context.Context, r *request, path, holder st
 		if err := r.checkCompleteLocked(&f, holder, last); err != nil {
 			return false, err
 		}
+
 		if last == nil { // name the block, so that the edit fails if an addBlock overtakes it
 			o.Last = stored.Block
 		}
 		return n.hasMinReplicationLocked(n.collectIncompleteBlocksLocked(waitFor[:0], f.ID, last)), nil
 	}
+
 	for {
 		term := n.ActiveTerm()
 		ok, err := n.waitForReplicas(ctx, ready, func() []dfs.Block { return n.collectIncompleteBlocksLocked(nil, o.File, last) })
@@ -565,6 +606,7 @@ func (r *request) resolveOpenFileLocked(path string, file dfs.InodeID, holder st
 			return *f, r.checkWriterLocked(f.ID, holder)
 		}
 	}
+
 	files := "Holder " + holder + " does not have any open files."
 	if k := r.n.ns.LeaseCount(holder); k > 0 {
 		files = "[Lease.  Holder: " + holder + ", pending creates: " + strconv.Itoa(k) + "]"
@@ -615,11 +657,13 @@ func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder s
 		return err
 	}
 	defer n.endRequest(r)
+
 	_, err = n.mutateNamespace(ctx, r, opFsync, path, func(r *request) (op.Op, any, error) {
 		f, err := r.resolveOpenFileLocked(path, file, holder)
 		if err != nil {
 			return nil, nil, err
 		}
+
 		last, ok := n.ns.LastBlock(f.ID)
 		length := length - n.computePaddingLocked(f.ID, last.ID)
 		// The call names no block. If the network has delayed it, its length is of an earlier one.
@@ -630,6 +674,7 @@ func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder s
 		if length > last.Length {
 			o.Block.Length = length
 		}
+
 		// A file without blocks has nothing to update, but the caller must still hold its lease:
 		// lease recovery may have dropped the block that the caller is syncing.
 		open, isOpen := n.ns.LookupOpenFile(f.ID)

@@ -62,7 +62,7 @@ func (n *NameNode) FsckBlock(c *protocol.Caller, id dfs.BlockID) (protocol.Block
 	}
 	file, ok := n.health.blockPathLocked(&b)
 	// A parity group also depends on a block that no path leads to, but that is not freed yet.
-	if b.Kind != protocol.BlockOfFile || !ok && b.Group != 0 {
+	if b.Kind != protocol.BlockOfFile || (!ok && b.Group != 0) {
 		h := protocol.BlockHealth{Block: b.Block, Complete: true, Replicas: n.blocks.AppendReplicaHealth(nil, id)}
 		n.health.fillParityGroupHealthLocked(&h, b.Group)
 		return h, "", nil

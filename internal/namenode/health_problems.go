@@ -78,7 +78,7 @@ const writeCheckpoint = "Then wait for the next checkpoint, or run fs dfsadmin -
 // suggest giving up data. A NameNode that has restarted does not know which DataNodes it lacks, so
 // it allows them as much time as one that it knows has before it is dead.
 func (n *NameNode) mayReplicasReturn(s *blockmanager.Stats, nodes []blockmanager.NodeState) bool {
-	if n.safeMode.IsStartupSafeMode() || s.Nodes.ReportsPending > 0 || n.restarted && n.now().Sub(n.started) < n.blocks.HeartbeatExpiry() {
+	if n.safeMode.IsStartupSafeMode() || s.Nodes.ReportsPending > 0 || (n.restarted && n.now().Sub(n.started) < n.blocks.HeartbeatExpiry()) {
 		return true
 	}
 	return len(n.listAwaitedHosts()) > 0 || slices.ContainsFunc(nodes, func(node blockmanager.NodeState) bool {

@@ -98,7 +98,7 @@ func (c *HostsConfig) readHostsFile(name string) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	if text := bytes.TrimSpace(data); len(text) > 0 && (text[0] == '{' || text[0] == '[' && bytes.Contains(text, []byte("hostName"))) {
+	if text := bytes.TrimSpace(data); len(text) > 0 && (text[0] == '{' || (text[0] == '[' && bytes.Contains(text, []byte("hostName")))) {
 		return nil, fmt.Errorf("%s holds JSON: set dfs.namenode.hosts.provider.classname to %s", name, CombinedHosts)
 	}
 	return parseHostsFile(string(data)), nil

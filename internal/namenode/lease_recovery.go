@@ -108,12 +108,15 @@ func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, gi
 		if err != nil {
 			return nil, nil, err
 		}
-		if last, ok := n.ns.LastBlock(f.ID); giveUp && ok && last.State != protocol.BlockCompleted {
+
+		last, ok := n.ns.LastBlock(f.ID)
+		if giveUp && ok && last.State != protocol.BlockCompleted {
 			n.leases.recoveries.GiveUp(last.ID)
 		}
 		open, _ = n.ns.LookupOpenFile(f.ID)
 		return nil, !f.UnderConstruction, nil
 	}))
+
 	if err == nil && !closed {
 		closed, err = n.leases.releaseLease(ctx, open.ID, open.Holder)
 		switch {
@@ -139,7 +142,8 @@ func (m *leaseManager) trackReopenedBlock(now time.Time, b dfs.Block) {
 func (m *leaseManager) releaseLease(ctx context.Context, file dfs.InodeID, holder string) (closed bool, err error) {
 	m.nsMu.RLock()
 	open, ok := m.ns.LookupOpenFile(file)
-	if !ok || open.Holder != holder && open.Holder != recoveryHolder {
+	hasNewWriter := open.Holder != holder && open.Holder != recoveryHolder
+	if !ok || hasNewWriter {
 		m.nsMu.RUnlock()
 		return true, nil
 	}
@@ -157,10 +161,12 @@ func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID
 	if _, isClose := o.(*op.Close); isClose && dfs.Is(err, dfs.Conflict) {
 		return m.releaseLease(ctx, file, holder) // the writer has opened a block meanwhile
 	}
+
 	if err != nil {
 		m.nsMu.RLock()
 		open, isOpen := m.ns.LookupOpenFile(file)
 		m.nsMu.RUnlock()
+
 		var isOvertaken bool // the writer's close or another recovery came first
 		switch o := o.(type) {
 		case *op.BeginRecovery:
@@ -173,6 +179,7 @@ func (m *leaseManager) executeLeaseRelease(ctx context.Context, file dfs.InodeID
 		}
 		return false, err
 	}
+
 	switch result := result.(type) {
 	case dfs.GenStamp:
 		return m.continueLeaseRecovery(ctx, file, result)
@@ -205,9 +212,13 @@ func (m *leaseManager) planLeaseReleaseLocked(file dfs.InodeID) (op.Op, error) {
 	if o, err := m.planCloseLocked(file); o != nil || err != nil {
 		return o, err
 	}
+
+	// The writer is fenced at once, even if the recovery must then wait. Only later attempts are
+	// put off, since each new recovery ID supersedes the attempt that may still be running.
 	last, _ := m.ns.LastBlock(file)
 	isFenced := open.Holder == recoveryHolder
-	if isFenced && (m.isBackingOffLocked(file, m.retry, maxPolledRecoveryBackoff) || m.chooseRecoveryStepLocked(&open, last).wait) {
+	if isFenced && (m.isBackingOffLocked(file, m.retry, maxPolledRecoveryBackoff) ||
+		m.chooseRecoveryStepLocked(&open, last).wait) {
 		return nil, nil
 	}
 	return &op.BeginRecovery{Head: op.Head{Time: m.host.NowMillis()}, File: file, OldHolder: open.Holder}, nil
@@ -236,8 +247,9 @@ func (m *leaseManager) planCloseLocked(file dfs.InodeID) (op.Op, error) {
 		replicated, overdue := m.checkCommittedBlockLocked(b, time.Now())
 		return !replicated && !overdue
 	}
+
 	switch {
-	case hasPenultimate && waiting(penultimate) || hasLast && waiting(last):
+	case (hasPenultimate && waiting(penultimate)) || (hasLast && waiting(last)):
 		path, _ := m.ns.Path(file)
 		return nil, &dfs.Error{Kind: dfs.BeingCreated, Path: path,
 			Msg: "Failed to release lease for file " + path + ". Committed blocks are waiting to be minimally replicated. Try again later."}
@@ -261,7 +273,8 @@ func (m *leaseManager) checkCommittedBlockLocked(b op.BlockInfo, now time.Time) 
 // also be finished, because it changes the generation stamp of the replicas.
 func (m *leaseManager) needsRecoveryToFinalizeLocked(b op.BlockInfo) bool {
 	return m.isUnderRecoveryLocked(b) ||
-		b.EC == nil && m.blocks.HasUnfinalizedReplica(b.ID) && !m.host.hasMinReplicationLocked([]dfs.Block{b.Block})
+		(b.EC == nil && m.blocks.HasUnfinalizedReplica(b.ID) &&
+			!m.host.hasMinReplicationLocked([]dfs.Block{b.Block}))
 }
 
 // isUnderRecoveryLocked reports whether a NameNode has begun to recover a committed block.
@@ -307,11 +320,13 @@ func (m *leaseManager) chooseRecoveryStepLocked(open *namespace.OpenFile, last o
 	if last.EC != nil && m.blocks.CanRecoverBlockGroup(last.Block) {
 		return recoveryStep{}
 	}
+
 	e := m.blocks.CollectRecoveryEvidence(m.describeLastBlockLocked(open, last))
 	if last.EC != nil { // striped files can't be synced, so an open block group has no acknowledged data
 		wait := e.MayMemberReturn() && !e.GiveUp
 		return recoveryStep{wait: wait, abandon: !wait}
 	}
+
 	d := blockrecovery.Decide(e.Evidence)
 	wait := d.Verdict == blockrecovery.Wait
 	return recoveryStep{wait: wait, abandon: !wait && !e.CanAskMembers(), unproven: d.Unproven}
@@ -326,6 +341,7 @@ func (m *leaseManager) continueLeaseRecovery(ctx context.Context, file dfs.Inode
 		m.nsMu.RUnlock()
 		return false, nil
 	}
+
 	last, _ := m.ns.LastBlock(file)
 	o, err := m.planCloseLocked(file)
 	if o == nil && err == nil {
@@ -343,6 +359,7 @@ func (m *leaseManager) continueLeaseRecovery(ctx context.Context, file dfs.Inode
 		}
 	}
 	m.nsMu.RUnlock()
+
 	if o == nil {
 		return false, err
 	}
@@ -368,6 +385,7 @@ func (m *leaseManager) scheduleBlockRecoveryLocked(file dfs.InodeID, recoveryID 
 	if recovery.Block.Exact {
 		recovery.NewLength = last.Length
 	}
+
 	next := lease.Recovery{File: file, GenStamp: recoveryID, StartTime: now, TruncateBytes: truncateBytes, Unproven: unproven}
 	if source, copied := m.ns.TruncateSourceBlock(file); copied {
 		recovery.Source = source.Block
@@ -376,6 +394,7 @@ func (m *leaseManager) scheduleBlockRecoveryLocked(file dfs.InodeID, recoveryID 
 			next.TruncateBytes = 0 // a rollback started this truncate, so no client waits for it
 		}
 	}
+
 	if m.recoveries.RecordScheduled(last.ID, next, m.retry) && !m.blocks.StartBlockRecovery(now, recovery) {
 		m.log.Warn("no live DataNode has a replica of a block under recovery; will retry", "block", last.Block.String())
 	}
@@ -417,13 +436,16 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 		}
 		return dfs.Errorf(dfs.Other, "%s in a block recovery is unknown", req.Block)
 	}
-	if stored.State == protocol.BlockCompleted && stored.GenStamp == req.NewStamp && stored.Length == req.NewLength {
+	matchesStored := stored.GenStamp == req.NewStamp && stored.Length == req.NewLength
+	if stored.State == protocol.BlockCompleted && matchesStored {
 		return nil // the DataNode has already reported this recovery
 	}
+
 	scheduled, _ := m.recoveries.LastRecovery(req.Block.ID)
 	if scheduled.GenStamp != req.NewStamp {
 		return dfs.Errorf(dfs.Other, "the recovery of %s with generation stamp %d is not the most recently scheduled one", req.Block, req.NewStamp)
 	}
+
 	if stored.EC != nil {
 		// Delete a block group that was recovered to length 0. Hadoop DataNodes do not ask for
 		// that.
@@ -433,13 +455,15 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 		Head: op.Head{Time: m.host.NowMillis()}, Block: req.Block, GenStamp: req.NewStamp, Length: req.NewLength,
 		Close: req.Close, Remove: req.Delete, Recovery: req.NewStamp, Unproven: req.Unproven || scheduled.Unproven,
 	}
+
 	recovered := req.Targets
 	m.nsMu.RLock()
 	e := m.collectEvidenceLocked(stored)
 	m.nsMu.RUnlock()
-	stored.Length = e.Block.Length
+	stored.Length = e.Block.Length // the binding length, without the writer's hints
+	losesBindingBytes := req.NewLength < stored.Length || (req.Delete && stored.Length > 0)
 	switch {
-	case req.NewLength < stored.Length, req.Delete && stored.Length > 0:
+	case losesBindingBytes:
 		if e.IsIncomplete() && !e.GiveUp { // a Hadoop DataNode ignores the members that do not respond
 			return dfs.Errorf(dfs.Other, "not abandoning %s: DataNodes that may have it are unavailable", req.Block)
 		}
@@ -449,6 +473,7 @@ func (m *leaseManager) commitBlockSync(ctx context.Context, req *control.CommitS
 		// replicas count.
 		m.setRecoveredLocations(req)
 	}
+
 	m.nsMu.RLock()
 	o = m.setAwaitedMembersLocked(o, recovered)
 	m.nsMu.RUnlock()
@@ -476,6 +501,7 @@ func (m *leaseManager) setAwaitedMembersLocked(o *op.CommitSync, recovered []pro
 	if !ok || !o.Unproven {
 		return o
 	}
+
 	pipeline := m.collectEvidenceLocked(b).Pipeline
 	awaited := slices.DeleteFunc(slices.Clone(pipeline), func(x blockrecovery.Member) bool {
 		return slices.ContainsFunc(recovered, func(t protocol.Target) bool { return t.Node.UUID == x.Node })
@@ -500,14 +526,17 @@ func (m *leaseManager) setRecoveredLocations(req *control.CommitSyncRequest) {
 	if m.host.CheckActive() != nil {
 		return
 	}
+
 	nodes, storages := make([]dfs.DataNodeID, len(req.Targets)), make([]string, len(req.Targets))
 	for i, t := range req.Targets {
 		nodes[i], storages[i] = t.Node, t.Storage
 	}
+
 	m.nsMu.RLock()
 	defer m.nsMu.RUnlock()
 	b, ok := m.ns.Block(req.Block.ID)
-	if open, _ := m.ns.LookupOpenFile(b.File); ok && max(b.GenStamp, open.RecoveryID) <= req.NewStamp {
+	open, _ := m.ns.LookupOpenFile(b.File)
+	if ok && max(b.GenStamp, open.RecoveryID) <= req.NewStamp {
 		m.blocks.SetPipeline(time.Now(), b.Block, nodes, storages)
 	}
 }
@@ -530,6 +559,7 @@ func (m *leaseManager) checkLeases(ctx context.Context, now time.Time) {
 	for _, holder := range m.renewals.HardExpiredHolders(now) {
 		m.releaseLeasesOfHolder(ctx, holder)
 	}
+
 	for _, holder := range m.renewals.SoftExpiredHolders(now) {
 		m.nsMu.RLock()
 		idle := m.ns.LeaseCount(holder) == 0
@@ -538,6 +568,8 @@ func (m *leaseManager) checkLeases(ctx context.Context, now time.Time) {
 			m.renewals.RemoveIdleHolder(holder, now)
 		}
 	}
+
+	// The files whose recovery is unfinished are leased to the NameNode itself.
 	m.releaseLeasesOfHolder(ctx, recoveryHolder)
 }
 
@@ -552,7 +584,9 @@ func (m *leaseManager) releaseLeasesOfHolder(ctx context.Context, holder string)
 		if isTooEarly {
 			continue
 		}
-		if _, err := m.releaseLease(ctx, f, holder); err != nil && !dfs.Is(err, dfs.BeingCreated) && !dfs.Is(err, dfs.LeaseExpired) {
+
+		_, err := m.releaseLease(ctx, f, holder)
+		if err != nil && !dfs.Is(err, dfs.BeingCreated) && !dfs.Is(err, dfs.LeaseExpired) {
 			m.log.Warn("cannot release a lease", "holder", holder, "inode", f, "err", err)
 		}
 	}
@@ -577,6 +611,7 @@ func (m *leaseManager) completeCommittedBlocks(ctx context.Context, now time.Tim
 		if !replicated || !overdue {
 			continue
 		}
+
 		o := &op.UpdateBlocks{Head: op.Head{Time: m.host.NowMillis()}, File: b.File, Action: op.BlockComplete, Block: b.Block}
 		if _, err := m.host.Propose(ctx, o); err != nil {
 			m.log.Debug("cannot complete a committed block", "block", b.Block.String(), "err", err)

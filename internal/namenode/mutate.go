@@ -54,6 +54,7 @@ func (n *NameNode) mutateNamespace(ctx context.Context, r *request, call operati
 		if op == nil || err != nil {
 			return result, err
 		}
+
 		result, err = n.Propose(ctx, op)
 		if !dfs.Is(err, dfs.Conflict) {
 			return result, err
@@ -109,9 +110,11 @@ func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepar
 	if err := n.active.checkAcceptsMutations(); err != nil {
 		return nil, nil, err
 	}
+
 	// Check the retry cache before safe mode, so that a completed call still gets its result.
 	result, cached := n.ns.RetryCacheResult(r.retryID)
 	if !cached && !r.c.IsFirstAttempt && !r.retryID.IsZero() {
+		// Hadoop may have executed the first attempt, before the namespace was imported.
 		result, cached = n.ns.RetryCacheResult(namespace.ImportedRetryKey(r.c.ID))
 	}
 	if cached {
@@ -119,6 +122,7 @@ func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepar
 		n.active.retryCacheHits.Add(1)
 		return nil, result, nil
 	}
+
 	if n.safeMode.IsOn() {
 		return nil, nil, n.safeMode.NewError(path, "Cannot "+call.describe(path), r.now)
 	}
@@ -128,14 +132,17 @@ func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepar
 	if !r.who.IsSuperuser && isReservedRawPath(path) {
 		return nil, nil, r.reservedRawDeniedError(call)
 	}
+
 	r.mutating, r.resultPerms = true, audit.Rights{}
 	o, result, err := prepare(r)
 	r.mutating = false
 	if errors.Is(err, errLockWasReleased) {
 		return nil, nil, err
 	}
+
 	// An idempotent edit is safe to repeat. Any other outcome may be due to an earlier attempt.
-	if o == nil || err != nil || !op.CommonHeader(o).Call.IsZero() {
+	isIdempotentEdit := o != nil && err == nil && op.CommonHeader(o).Call.IsZero()
+	if !isIdempotentEdit {
 		if err := n.ns.CheckCallNotEvicted(r.retryID, r.c.IsFirstAttempt); err != nil {
 			return nil, nil, err
 		}
@@ -143,6 +150,7 @@ func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepar
 	if o == nil || err != nil {
 		return nil, result, err
 	}
+
 	if err := checkPrincipalNames(o); err != nil {
 		return nil, nil, err
 	}
@@ -172,21 +180,26 @@ func (n *NameNode) commitEdit(ctx context.Context, o op.Op) (any, error) {
 	if err := n.checkFeatureLevel(o); err != nil {
 		return nil, err
 	}
+
 	buf := n.recordPool.Get().(*[]byte)
 	rec := op.Encode((*buf)[:0], o)
 	if err := checkEditSize(o, rec); err != nil {
 		return nil, err
 	}
+
 	begun := time.Now()
 	n.commits.beginEdit(begun)
 	result, _, err := n.journal.Propose(context.WithoutCancel(ctx), rec)
 	took := time.Since(begun)
 	n.commits.endEdit(begun.Add(took))
 	n.commitTimes.observe(took)
+
 	*buf = rec
 	if cap(rec) <= maxPooledRecordSize {
 		n.recordPool.Put(buf)
 	}
+
+	// No client may see a block ID or generation stamp that a restart could issue again.
 	if err == nil {
 		err = n.fence.EnsureIDsReserved(ctx, result)
 	}

@@ -169,7 +169,7 @@ func (n *NameNode) findReconstructionSources(req *control.SourcesRequest) (*cont
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	b, ok := n.ns.Block(req.Block.ID)
-	if !ok || b.Group == 0 || req.Block.GenStamp != 0 && req.Block.GenStamp != b.GenStamp {
+	if !ok || b.Group == 0 || (req.Block.GenStamp != 0 && req.Block.GenStamp != b.GenStamp) {
 		return nil, dfs.Errorf(dfs.ReplicaNotFound, "%s is in no parity group", req.Block)
 	}
 	list, sum, ok := n.blocks.ReconstructionSources(b.ID)

@@ -95,7 +95,7 @@ func (m *restorePointManager) findOrCreateRestorePoint(ctx context.Context, req 
 		return p, namespace.NoRestorePointError(req.Name)
 	}
 	for _, q := range points {
-		if req.TxID != 0 && q.TxID <= req.TxID || req.TxID == 0 && q.Time <= req.Time {
+		if (req.TxID != 0 && q.TxID <= req.TxID) || (req.TxID == 0 && q.Time <= req.Time) {
 			p = q
 		}
 	}
@@ -225,7 +225,7 @@ func (m *restorePointManager) buildRestorePointOpFromUndoLog(
 	switch {
 	case err != nil:
 		return nil, err
-	case first > txid+1 || last < nextPointTxID && size < dfs.MaxRecord/2:
+	case first > txid+1 || (last < nextPointTxID && size < dfs.MaxRecord/2):
 		return nil, historyUnavailableError(p)
 	case size >= dfs.MaxRecord/2:
 		return nil, dfs.Errorf(

@@ -257,7 +257,7 @@ func (r *restorePointSpaceLimiter) exceedsSpaceLimit(retainedBytes int64, stats 
 	case stats.Capacity < r.capacity/10*9:
 		return over && full
 	}
-	return over || full && now.Sub(r.lastDrop) >= time.Second // DataNodes get a second to free a dropped restore point's blocks
+	return over || (full && now.Sub(r.lastDrop) >= time.Second) // DataNodes get a second to free a dropped restore point's blocks
 }
 
 // wouldImagesOverflowNameDir reports whether restore points make the fsimages too large for a name

@@ -193,7 +193,7 @@ func (n *NameNode) leaveSafeMode(ctx context.Context, r *request, force bool) er
 		return nil
 	}
 	// A DataNode that registers late shows a divergence without turning safe mode on.
-	if needsForce || force && n.CheckActive() == nil && len(n.fence.DivergenceWarnings()) > 0 {
+	if needsForce || (force && n.CheckActive() == nil && len(n.fence.DivergenceWarnings()) > 0) {
 		if err := n.fence.ForceTakeover(ctx); err != nil {
 			return err
 		}

@@ -38,6 +38,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	cfg = cfg.WithDefaults()
 	stalls := journal.NewStallWatcher(cfg.FS, cfg.NameDirs, cfg.Durable.EditsDirs, vfs.DefaultStallTimeout, cfg.Log)
 	cfg.FS = vfs.RouteToOpenRoots(stalls.FS()) // other files share the directories that the journal opens
+
 	now := time.Now()
 	n := &NameNode{
 		cfg:      cfg,
@@ -58,6 +59,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	if err := n.loadHostsAtStartup(cfg.Hosts); err != nil {
 		return nil, err
 	}
+
 	n.ns = namespace.New(namespace.Options{
 		Owner: cfg.Superuser, Group: cfg.Supergroup, Mode: 0o755, Time: now.UnixMilli(), Seed: rand.Uint64(),
 		CacheLock: new(sync.Mutex),
@@ -66,6 +68,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.diskSpace = journal.NewSpaceReclaimer(cfg.FS, cfg.Log, filesToDeleteOnFullDisk...)
 	n.inotify.init(&cfg, n.ns, n.diskSpace)
 	n.top.Init(now)
+
 	blocks := cfg.Blocks
 	blocks.DefaultReplication = int(cfg.Files.Defaults.Replication)
 	blocks.MinReplication = int(cfg.Files.MinReplication)
@@ -73,16 +76,19 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	blocks.OnFinalized = n.active.arrivals.NotifyFinalized
 	n.Controller = ha.NewController(n, cfg.Group, n.periodicTaskInterval(), cfg.Log)
 	var err error
-	if n.blocks, err = blockmanager.New(blocks, blockSource{n}); err != nil {
+	n.blocks, err = blockmanager.New(blocks, blockSource{n})
+	if err != nil {
 		return nil, fmt.Errorf("namenode: %w", err)
 	}
 	n.dataNodeProcesses = newDataNodeProcessTracker(cfg.Blocks.Liveness.Heartbeat, cfg.Log, n.blocks.RecordConnection)
 	if err := n.initComponents(&cfg); err != nil {
 		return nil, err
 	}
+
 	if err := rollBackUpgradeIfRequested(ctx, &cfg); err != nil {
 		return nil, err
 	}
+	// Opening the journal loads the fsimage and replays the edits into the components above.
 	if err := n.openJournal(ctx); err != nil {
 		return nil, err
 	}
@@ -93,6 +99,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 	n.cfg.Durable.Startup.EnterSafeModePhase(n.safeMode)
 	n.nsMu.forgetHolds() // loading the fsimage has kept no client waiting
 	n.audit = audit.New(cfg.Audit, cfg.Log)
+
 	if err := n.checkRollbackDone(); err != nil {
 		n.StopTransitions()
 		n.MarkStartupDone()
@@ -104,6 +111,7 @@ func Start(ctx context.Context, cfg Config) (*NameNode, error) {
 			return nil, errors.Join(err, n.close())
 		}
 	}
+
 	counts := n.NamespaceCounts()
 	n.MarkStartupDone()
 	n.log.Info("NameNode started", "cluster", n.cluster.ClusterID, "txid", n.LastTxID(), "files", counts.Files,
@@ -156,6 +164,7 @@ func (n *NameNode) openJournal(ctx context.Context) error {
 		}
 		return err
 	}
+
 	n.setDataNodeCommandsEnabled(false)
 	node, err := n.OpenRaft(ctx, n.journalOptions())
 	if err == nil {
@@ -192,9 +201,12 @@ func (n *NameNode) initRootOwner(ctx context.Context) error {
 	root, ok := n.ns.Inode(dfs.RootInodeID)
 	used := n.ns.LastAppliedTxID() > 0
 	n.nsMu.RUnlock()
-	if !ok || used || root.Owner == n.cfg.Superuser && root.Group == n.cfg.Supergroup {
+
+	isOwnedBySuperuser := root.Owner == n.cfg.Superuser && root.Group == n.cfg.Supergroup
+	if !ok || used || isOwnedBySuperuser {
 		return nil
 	}
+
 	_, err := n.Propose(ctx, &op.SetAttr{Head: op.Head{Time: n.NowMillis()}, Target: dfs.RootInodeID,
 		Mask: op.AttrOwner | op.AttrGroup | op.AttrMode, Owner: n.cfg.Superuser, Group: n.cfg.Supergroup, Mode: 0o755})
 	return err

@@ -25,7 +25,9 @@ func (m stateMachine) Apply(txid dfs.TxID, rec []byte) (any, error) {
 		m.n.rollbackImage.noteUpgradeEditLocked()
 		err = m.checkLevelSupported()
 	}
-	if replays := m.n.IsStandalone() && m.n.journal == nil; err == nil && !replays {
+
+	isReplaying := m.n.IsStandalone() && m.n.journal == nil
+	if err == nil && !isReplaying {
 		m.n.updateBlockManagerLocked(o, result)
 	}
 	return result, err
@@ -53,6 +55,7 @@ func (m stateMachine) Restore(src dfs.SectionSource) error {
 	if err == nil {
 		err = m.checkLevelSupported()
 	}
+
 	m.n.inotify.ResetToImageTxID(m.n.ns.LastAppliedTxID())
 	m.n.restorePoints.discardUndoLog()
 	m.n.rollbackImage.noteRestoreLocked()
@@ -165,7 +168,7 @@ func (s blockSource) RetainsUnknownBlock(id dfs.BlockID) bool {
 // MayBelongToLostFile reports whether a lost edit may have used a block ID that was issued ahead.
 func (s blockSource) MayBelongToLostFile(id dfs.BlockID) bool {
 	spare, unused := s.n.ns.WasSpareAtEndOfEpoch(id)
-	return spare && s.n.fence.HasLostEditsLocked() || unused && s.n.retainsUncommittedBlock(id)
+	return (spare && s.n.fence.HasLostEditsLocked()) || (unused && s.n.retainsUncommittedBlock(id))
 }
 
 // IsGenStampAllocated reports whether a generation stamp was ever allocated.
