@@ -34,7 +34,7 @@ func TestLostCommandsAreResent(t *testing.T) {
 	require.Empty(t, sendHeartbeat(1, 0))
 	first := []dfs.BlockID{remove("/a")}
 	require.Equal(t, first, sendHeartbeat(3, 1))
-	require.Empty(t, sendHeartbeat(2, 1), "it comes late")
+	require.Empty(t, sendHeartbeat(2, 1), "a delayed heartbeat must get no deletions")
 	second := []dfs.BlockID{remove("/b")}
 	require.Equal(t, first, sendHeartbeat(4, 1))
 	require.Equal(t, first, sendHeartbeat(4, 1), "sent twice")

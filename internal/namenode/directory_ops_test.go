@@ -101,7 +101,7 @@ func TestDeletePermissions(t *testing.T) {
 	r.mkdir("alice", "/open/empty", 0o700)
 	ok, err := r.Delete(ctx, asUser("bob"), "/open/empty", true)
 	require.NoError(t, err)
-	require.True(t, ok, "an empty directory needs only its parent's leave")
+	require.True(t, ok, "deleting an empty directory needs permission only on its parent")
 	ok, err = r.Delete(ctx, asUser("alice"), "/tmp/alice", true)
 	require.NoError(t, err)
 	require.True(t, ok)

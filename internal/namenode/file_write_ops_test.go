@@ -281,7 +281,8 @@ func TestPipelineRecoveryRequiresLease(t *testing.T) {
 	}
 
 	require.NoError(t, r.AbandonBlock(ctx, asUser("root"), lb.Block, "/f", "w", 0))
-	require.NoError(t, r.AbandonBlock(ctx, asUser("root"), lb.Block, "/f", "w", 0), "twice is no error")
+	require.NoError(t, r.AbandonBlock(ctx, asUser("root"), lb.Block, "/f", "w", 0),
+		"abandonBlock must be idempotent")
 	second := r.addBlock("/f", "w", nil)
 	require.NotEqual(t, lb.ID, second.ID)
 }

@@ -28,7 +28,8 @@ func FuzzParseHostsFile(f *testing.F) {
 			require.NotContains(t, name, "#")
 		}
 		words := strings.Join(slices.Collect(maps.Keys(set)), " ")
-		require.Equal(t, len(set), len(parseHostsFile(words)), "one a line or all on one is the same")
+		require.Equal(t, len(set), len(parseHostsFile(words)),
+			"spaces must separate hosts as newlines do")
 		require.Equal(t, set, parseHostsFile(strings.ReplaceAll(text, "\n", "\r\n")))
 	})
 }

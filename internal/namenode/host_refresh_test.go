@@ -62,7 +62,7 @@ func TestHostsFileStartsAndEndsMaintenance(t *testing.T) {
 		r.advanceTime(time.Until(ends) - 2*time.Second)
 		require.Equal(t, dfs.AdminInMaintenance, r.adminStates()[held.id.UUID])
 		r.advanceTime(3 * time.Second)
-		require.Equal(t, dfs.AdminNormal, r.adminStates()[held.id.UUID], "its time is over")
+		require.Equal(t, dfs.AdminNormal, r.adminStates()[held.id.UUID], "maintenance must expire")
 
 		refresh(
 			fmt.Sprintf(

@@ -131,7 +131,8 @@ func TestHardLimitClosesFiles(t *testing.T) {
 		require.Error(t, r.commitBlockRecovery(order, 1))
 		require.NoError(t, r.commitBlockRecovery(again, 99))
 		require.Equal(t, int64(99), r.stat("/f").Length)
-		require.Empty(t, r.leases.renewals.SoftExpiredHolders(time.Now().Add(24*time.Hour)), "the clock forgets holders without files")
+		require.Empty(t, r.leases.renewals.SoftExpiredHolders(time.Now().Add(24*time.Hour)),
+			"holders without open files must not be tracked")
 	})
 }
 
@@ -212,7 +213,7 @@ func TestRecoveryCompletesPenultimateBlock(t *testing.T) {
 		last := r.addBlock("/f", "w", &prev)
 		closed, err := r.RecoverLease(ctx, asUser("root"), "/f", "other")
 		require.NoError(t, err)
-		require.False(t, closed, "the first block is nowhere yet")
+		require.False(t, closed, "the file must stay open while its first block is unreported")
 		r.reportFinalizedReplicas(first, 10)
 		_, err = r.RecoverLease(ctx, asUser("root"), "/f", "other")
 		require.NoError(t, err)

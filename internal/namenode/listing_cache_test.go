@@ -30,9 +30,9 @@ func TestListingCacheStoresResponses(t *testing.T) {
 	}
 	a.put(page("b", 9), make([]byte, maxCachedDirBytes))
 	response, _ = a.get(page("b", 9))
-	require.Nil(t, response, "too large, beside the others")
+	require.Nil(t, response, "a page beyond the directory's size limit must not be cached")
 	response, _ = a.get(page("", 9))
 	require.Equal(t, "all", string(response))
 	response, _ = a.get(page("", 2))
-	require.Nil(t, response, "another edition: pages of another length")
+	require.Nil(t, response, "a request with another page size must miss the cache")
 }

@@ -231,7 +231,7 @@ func TestWaitingCallsGiveUpTheirSlots(t *testing.T) {
 			_, err := r.ContentSummary(port, asUser("alice"), "/tree")
 			return err
 		})
-		require.False(t, holdsSlot(), "a count")
+		require.False(t, holdsSlot(), "a waiting content summary must hold no slot")
 		require.NoError(t, resume())
 
 		port, holdsSlot = newPortRequest(t)

@@ -364,7 +364,8 @@ func (r *raidTestCluster) requireReadable(p string) {
 				break
 			}
 		}
-		require.NotEmpty(r.t, first, "%s: only dead and bad places\n%s", b.Block, r.describeReplicasAndGroups())
+		require.NotEmpty(r.t, first,
+			"%s has only dead or corrupt locations\n%s", b.Block, r.describeReplicasAndGroups())
 		if _, ok := r.disks[first][b.ID]; ok {
 			continue
 		}
@@ -388,7 +389,7 @@ func (r *raidTestCluster) reconstructBlock(uuid string, b dfs.Block) []byte {
 				ok = ok && r.isReplicaIntact(from)
 			}
 		}
-		require.True(r.t, ok, "no place has the source %s", s.Block)
+		require.True(r.t, ok, "no DataNode has an intact replica of the source %s", s.Block)
 		require.True(r.t, s.HasCRC)
 		require.Equal(r.t, crc32c(from.data), s.CRC)
 		out = append(out, make([]byte, max(0, len(from.data)-len(out)))...)

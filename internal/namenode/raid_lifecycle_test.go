@@ -354,7 +354,7 @@ func TestParityGroupsAreScrubbed(t *testing.T) {
 		r.simulateUntil("grouped", func() bool { return r.areBlocksInParityGroups(all...) })
 		clear(r.scrubs)
 		r.simulateSeconds(105)
-		require.Len(t, r.scrubs, 5, "all of them")
+		require.Len(t, r.scrubs, 5, "every parity group must be scrubbed")
 		for id, n := range r.scrubs {
 			require.LessOrEqual(t, n, 2, "parity %d", id)
 		}

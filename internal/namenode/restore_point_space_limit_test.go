@@ -151,6 +151,6 @@ func TestRestorePointsAreDroppedToFitCheckpoints(t *testing.T) {
 		}
 		_, err := r.journal.Checkpoint(ctx)
 		require.NoError(t, err)
-		require.Greater(t, len(r.listNames("/.points")), 1, "some of it stays")
+		require.Greater(t, len(r.listNames("/.points")), 1, "some restore points must be retained")
 	})
 }

@@ -252,7 +252,7 @@ func TestPeerWithCorruptRollbackImageFollowsTheOthers(t *testing.T) {
 		victim := group.peers[0]
 		garbleFiles(t, victim.fs, group.peerConfig(victim).NameDirs[0]+"/rollback", "fsimage_")
 		require.True(tc.t, group.tryUpgradeStep("rollback"))
-		require.NotNil(tc.t, victim.nn, "it must start")
+		require.NotNil(tc.t, victim.nn, "a peer with a corrupt rollback image must still start")
 		group.waitForLeader()
 		require.False(tc.t, tc.exists("/later"))
 	})

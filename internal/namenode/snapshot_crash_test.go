@@ -140,7 +140,7 @@ func TestSnapshotsSurviveCrashes(t *testing.T) {
 	states = append(states, whole.states...)
 	require.NoError(t, whole.s.CheckInvariants())
 	require.NoError(t, whole.j.Close())
-	require.False(t, whole.s.HasPendingDeletes(), "all was let go")
+	require.False(t, whole.s.HasPendingDeletes(), "all deleted inodes must have been freed")
 
 	powercut.ForEachCrashPoint(t, func() powercut.Scenario {
 		now := &snapshotScenario{}

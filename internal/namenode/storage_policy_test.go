@@ -46,7 +46,8 @@ func TestSatisfyStoragePolicySurvivesRestarts(t *testing.T) {
 		}
 		require.NoError(t, r.SetStoragePolicy(ctx, asUser("root"), "/cold", "COLD"))
 		require.NoError(t, r.SatisfyStoragePolicy(ctx, asUser("root"), "/cold"))
-		require.NoError(t, r.SatisfyStoragePolicy(ctx, asUser("root"), "/cold"), "once more")
+		require.NoError(t, r.SatisfyStoragePolicy(ctx, asUser("root"), "/cold"),
+			"a repeated request must succeed")
 		require.True(t, r.hasSatisfierXAttr("/cold"))
 		seen, err := r.ListXAttrs(asUser("root"), "/cold")
 		require.NoError(t, err)

@@ -49,7 +49,8 @@ func TestTrashIsEmptied(t *testing.T) {
 		r.mkdir("root", "/user/bob", 0o755)
 		r.writeFile("/user/carol/.Trash", 1) // a regular file named .Trash is ignored
 		r.advanceTime(3 * time.Minute)
-		require.Equal(t, []string{"Current"}, r.listNames("/user/alice/.Trash"), "not before the clock has a round number")
+		require.Equal(t, []string{"Current"}, r.listNames("/user/alice/.Trash"),
+			"a checkpoint must wait for a multiple of the interval")
 		r.advanceTime(time.Minute + 2*time.Second)
 		require.Equal(t, []string{"000101000400"}, r.listNames("/user/alice/.Trash"))
 		r.putInTrash("alice", "b")
@@ -83,7 +84,8 @@ func TestTrashCheckpointNamesAreParsed(t *testing.T) {
 			r.listNames("/home/x/.Trash"),
 			"the old ones go, Current gets a free name, what is no time stays",
 		)
-		require.Equal(t, []string{"991231200000"}, r.listNames("/user/x/.Trash"), "homes are elsewhere")
+		require.Equal(t, []string{"991231200000"}, r.listNames("/user/x/.Trash"),
+			"trash outside the home directories must be left alone")
 	})
 }
 

@@ -125,7 +125,8 @@ func TestXAttrLimitsAreEnforced(t *testing.T) {
 	require.NoError(t, set("trusted.b", ""))
 	requireErrorKind(t, set("user.c", ""), dfs.Other, "Cannot add additional XAttr to inode, would exceed limit of 2")
 	require.NoError(t, set("user.abcd", "1"), "replacing needs no room")
-	require.NoError(t, r.SetXAttr(ctx, asUser("root"), "/.reserved/raw/d", newXAttr(t, "raw.c", ""), 3), "raw ones don't count")
+	require.NoError(t, r.SetXAttr(ctx, asUser("root"), "/.reserved/raw/d", newXAttr(t, "raw.c", ""), 3),
+		"raw attributes must not count toward the limit")
 	none := newTestCluster(t, 0, func(c *Config) { c.Attrs.MaxXAttrs = -1 })
 	requireErrorKind(
 		t,

@@ -42,7 +42,8 @@ func TestPlacementSpreadsOverRacks(t *testing.T) {
 		got = chooseTargetNodes(w, PlaceRequest{Count: 1, Writer: netip.MustParseAddr("10.0.0.5"), NoLocal: true})
 		require.NotEqual(t, "uuid-4", got[0])
 	}
-	require.Len(t, chooseTargetNodes(w, PlaceRequest{Count: 12}), 9, "as many as there are")
+	require.Len(t, chooseTargetNodes(w, PlaceRequest{Count: 12}), 9,
+		"every DataNode must be chosen if there are too few")
 }
 
 func TestPlacementRespectsConstraints(t *testing.T) {
@@ -63,7 +64,8 @@ func TestPlacementRespectsConstraints(t *testing.T) {
 			Existing: []dfs.DataNodeID{w.nodes[4].reg.Node, {IP: "10.0.0.99"}}})
 		require.Equal(t, []string{"uuid-5"}, got)
 	}
-	require.Len(t, chooseTargetNodes(w, PlaceRequest{Count: 5}), 5, "better a busy one than none")
+	require.Len(t, chooseTargetNodes(w, PlaceRequest{Count: 5}), 5,
+		"a busy DataNode must be chosen if no other is left")
 	require.Empty(t, chooseTargetNodes(w, PlaceRequest{Count: 3, Size: 1 << 50}))
 }
 
@@ -77,7 +79,8 @@ func TestPlacementCountsScheduledBlocks(t *testing.T) {
 	}
 	require.Empty(t, chooseTargetNodes(w, PlaceRequest{Count: 1}))
 	w.advanceTime(21 * time.Minute)
-	require.Len(t, chooseTargetNodes(w, PlaceRequest{Count: 1}), 1, "promises that were not kept expire")
+	require.Len(t, chooseTargetNodes(w, PlaceRequest{Count: 1}), 1,
+		"unused space reservations must expire")
 }
 
 func TestPlacementFollowsStorageTypes(t *testing.T) {

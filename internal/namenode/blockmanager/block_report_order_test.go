@@ -37,7 +37,8 @@ func TestReplicaReportedBeforeCommitIsLive(t *testing.T) {
 	require.Equal(t, 2, woken)
 	w.completeBlock(b) // the other two replicas have not been reported yet
 	require.Len(t, w.blockLocationUUIDs(b.ID), 1)
-	require.Zero(t, w.m.Stats(w.now).Blocks.LowRedundancy, "they are expected still")
+	require.Zero(t, w.m.Stats(w.now).Blocks.LowRedundancy,
+		"awaited replicas must count toward redundancy")
 	w.storeAndReportReplica(targets[2], b)
 	w.storeAndReportReplica(targets[1], b)
 	require.Len(t, w.blockLocationUUIDs(b.ID), 3)
@@ -72,7 +73,8 @@ func TestUnreportedPipelineReplicasTimeOut(t *testing.T) {
 		}
 		w.completeBlock(b)
 		w.advanceTime(wait - 5*time.Second)
-		require.Len(t, w.nodesWithReplica(b), 1, "the pipeline has time")
+		require.Len(t, w.nodesWithReplica(b), 1,
+			"no repair may start while pipeline reports are awaited")
 		w.waitForRepairs()
 		require.Len(t, w.nodesWithReplica(b), 3)
 		require.Zero(t, w.m.Stats(w.now).Blocks.UnderConstruction)
@@ -103,7 +105,7 @@ func TestPipelineRecoveryMakesOldReplicaStale(t *testing.T) {
 	w.startNode(n)
 	require.NotContains(t, w.blockLocationUUIDs(b.ID), n.reg.Node.UUID)
 	w.waitForRepairs()
-	require.Len(t, w.nodesWithReplica(b), 3, "the stale one went, and a good one was made")
+	require.Len(t, w.nodesWithReplica(b), 3, "the stale replica must be replaced")
 	for _, o := range w.nodes {
 		for _, disk := range o.disks {
 			if r, ok := disk[b.ID]; ok {
@@ -285,7 +287,7 @@ func TestFullBlockReportInParts(t *testing.T) {
 	w.tickUntilIdle()
 	require.Len(t, w.blockLocationUUIDs(b1.ID), 2, "not before all parts")
 	require.True(t, part(100, 0, b1))
-	require.False(t, part(101, 0, b1), "cut off")
+	require.False(t, part(101, 0, b1), "a report with a missing part must stay incomplete")
 	require.False(t, part(102, 0, b1))
 	require.True(t, part(102, 1))
 	w.tickUntilIdle()

@@ -433,7 +433,7 @@ func (c *chaosCluster) endFaultsAndVerifyRedundancy() {
 		for _, disk := range n.disks {
 			for id, r := range disk {
 				_, ok := c.m.src.Block(id)
-				require.True(c.t, ok, "%v is rubbish", r.Block)
+				require.True(c.t, ok, "a replica of the deleted block %v remains", r.Block)
 			}
 		}
 	}

@@ -220,7 +220,7 @@ func TestStalledVolumeIsTheLastChoice(t *testing.T) {
 	chosen, _ = w.listChosenStorages(PlaceRequest{Count: 3})
 	require.Equal(t, []string{"DS-0-1", "DS-2-0"}, chosen, "a write goes without a stale volume")
 	_, fewest := w.listChosenStorages(PlaceRequest{Count: 3, MinCount: 3})
-	require.Equal(t, 3, fewest, "unless it would fail")
+	require.Equal(t, 3, fewest, "a stale volume must be used if the write would otherwise fail")
 
 	w.waitForRepairs()
 	locs, _ := w.m.LocateReplicas(nil, b.ID, netip.MustParseAddr(w.nodes[1].reg.Node.IP))

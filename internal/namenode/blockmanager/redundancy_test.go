@@ -302,7 +302,8 @@ func TestDecommissionWaitsForReReplication(t *testing.T) {
 		require.GreaterOrEqual(t, others, 2)
 		locs, _ := w.m.LocateReplicas(nil, b.ID, netip.Addr{})
 		for i, l := range locs {
-			require.True(t, l.Node.UUID != out || i == len(locs)-1, "it comes last")
+			require.True(t, l.Node.UUID != out || i == len(locs)-1,
+				"a DataNode that is out of service must be listed last")
 		}
 	}
 	for range 20 {
@@ -366,7 +367,7 @@ func TestBlockRecoveryCommandsAreSent(t *testing.T) {
 	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: 5001, NewLength: -1}))
 	require.True(t, w.m.StartBlockRecovery(w.now, Recovery{Block: LoggedBlock{Block: b}, ID: 5002, NewLength: -1}))
 	second, c := find()
-	require.NotEqual(t, first, second, "another one each time")
+	require.NotEqual(t, first, second, "a retried recovery must have another primary")
 	require.Equal(t, dfs.GenStamp(5002), c.RecoveryID)
 	third, _ := find()
 	require.Empty(t, third, "an order that was not fetched is replaced")

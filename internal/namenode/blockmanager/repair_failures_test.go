@@ -76,7 +76,8 @@ func TestRepairWithoutAlternativeBacksOffAndIsReported(t *testing.T) {
 	b := w.createBlock(2)
 	isolated := w.addNode("", 1)
 	w.setReplication(b.ID, 3)
-	require.InDelta(t, 26, w.runWithIsolatedNode(isolated, 10*time.Minute), 4, "of 200 rounds")
+	require.InDelta(t, 26, w.runWithIsolatedNode(isolated, 10*time.Minute), 4,
+		"failed repairs must back off, and not recur in all 200 rounds")
 	failing := w.m.RepairCounts().Failing
 	require.EqualValues(t, 1, failing.Blocks)
 	require.Equal(t, isolated.reg.Node.TransferAddr(), failing.Target)

@@ -233,7 +233,7 @@ func TestFailedTransferIsRetried(t *testing.T) {
 		other = w.nodes[1]
 	}
 	w.sendIncrementalReport(other, volume, protocol.EventNotCopied, b)
-	require.Same(t, p, w.m.repairs[b.ID], "only the source's word counts")
+	require.Same(t, p, w.m.repairs[b.ID], "only the source may report a failed transfer")
 	source := w.nodeByUUID(p.node.ID.UUID)
 	w.sendIncrementalReport(source, "DS-other", protocol.EventNotCopied, b)
 	require.Same(t, p, w.m.repairs[b.ID])
