@@ -29,10 +29,12 @@ func NewCode(codec string, dataUnits, parityUnits int) (*Code, error) {
 	if dataUnits < 1 || parityUnits < 1 || dataUnits > MaxUnits || parityUnits > MaxUnits-dataUnits {
 		return nil, fmt.Errorf("raid: %d data units and %d parity units: a code needs one of each, and has at most %d in all", dataUnits, parityUnits, MaxUnits)
 	}
+
 	c := &Code{data: dataUnits, rows: make([][MaxUnits]byte, dataUnits+parityUnits)}
 	for j := range dataUnits {
 		c.rows[j][j] = 1
 	}
+
 	switch codec {
 	case "rs": // Reed-Solomon with a Cauchy matrix, as in ISA-L
 		for i := dataUnits; i < len(c.rows); i++ {
@@ -66,6 +68,7 @@ func fillRSLegacyMatrix(rows [][MaxUnits]byte, dataUnits int) {
 		}
 		g[0] = gfMul(g[0], root)
 	}
+
 	rest := g // x^m modulo the generator polynomial g is g without its leading term
 	for j := range dataUnits {
 		top := rest[m-1]
@@ -100,6 +103,7 @@ func (c *Code) Encode(units [][]byte) error {
 	if len(units) != len(c.rows) {
 		return fmt.Errorf("raid: %d units for a code of %d", len(units), len(c.rows))
 	}
+
 	longest := 0
 	for _, u := range units[:c.data] {
 		longest = max(longest, len(u))
@@ -109,6 +113,7 @@ func (c *Code) Encode(units [][]byte) error {
 			return fmt.Errorf("raid: a parity unit of %d bytes for data units of at most %d", len(u), longest)
 		}
 	}
+
 	computeLinearCombinations(units[c.data:], c.rows[c.data:], units[:c.data])
 	return nil
 }
@@ -121,11 +126,13 @@ func (c *Code) Reconstruct(units [][]byte, have, want []int) error {
 	if len(units) != len(c.rows) || len(want) > len(c.rows) {
 		return fmt.Errorf("raid: %d units, %d of them wanted, for a code of %d", len(units), len(want), len(c.rows))
 	}
+
 	have = have[:min(len(have), c.data)]
 	var factors [MaxUnits][MaxUnits]byte
 	if err := c.solveDecodingCoefficients(factors[:len(want)], have, want); err != nil {
 		return err
 	}
+
 	var in, out [MaxUnits][]byte
 	for i, u := range have {
 		in[i] = units[u]
@@ -136,6 +143,7 @@ func (c *Code) Reconstruct(units [][]byte, have, want []int) error {
 		}
 		out[i] = units[u]
 	}
+
 	computeLinearCombinations(out[:len(want)], factors[:len(want)], in[:len(have)])
 	return nil
 }
@@ -156,6 +164,7 @@ func (c *Code) solveDecodingCoefficients(factors [][MaxUnits]byte, have, want []
 	if len(have) != c.data {
 		return fmt.Errorf("raid: %d units are available, but the code needs %d", len(have), c.data)
 	}
+
 	// Build a linear system with one equation per data unit: its coefficients in the k available
 	// units on the left, and in each wanted unit on the right.
 	var eq [MaxUnits][2 * MaxUnits]byte
@@ -173,9 +182,11 @@ func (c *Code) solveDecodingCoefficients(factors [][MaxUnits]byte, have, want []
 			eq[j][col] = c.rows[u][j]
 		}
 	}
+
 	if !gaussJordanEliminate(eq[:c.data]) {
 		return fmt.Errorf("raid: cannot decode from the units %v: one is listed twice", slices.Clone(have))
 	}
+
 	for w := range want {
 		for i := range have {
 			factors[w][i] = eq[i][len(have)+w]
@@ -195,9 +206,11 @@ func gaussJordanEliminate(eq [][2 * MaxUnits]byte) bool {
 				return false
 			}
 		}
+
 		row := eq[pivot]
 		eq[pivot] = eq[col]
 		reedsolomon.LowLevel{}.GalMulSlice(reedsolomon.Inv(row[col]), row[:], eq[col][:])
+
 		for j := range eq {
 			if j != col {
 				MulAdd(eq[j][:], eq[j][col], eq[col][:])
@@ -249,10 +262,10 @@ func combineByteRange(dst []byte, offset, n int, factors []byte, parts [][]byte)
 	begun := false
 	for i, p := range parts {
 		switch {
-		case len(p) <= offset:
+		case len(p) <= offset: // only zero padding is left, which adds nothing
 		case begun:
 			MulAdd(dst, factors[i], p[offset:])
-		default:
+		default: // the first term overwrites dst, which saves clearing it
 			p = p[offset:min(len(p), offset+len(dst))]
 			reedsolomon.LowLevel{}.GalMulSlice(factors[i], p, dst)
 			clear(dst[len(p):])

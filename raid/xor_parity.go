@@ -30,6 +30,7 @@ func xorWithZeroPadding(dst []byte, parts [][]byte) {
 	if common == len(dst) {
 		return
 	}
+
 	rest := dst[common:]
 	clear(rest)
 	for _, p := range parts {
