@@ -269,7 +269,7 @@ func (t *dirTree) applyRename(r *logRecord) (unlinked *inode, err error) {
 	switch {
 	case e == nil:
 		return nil, fs.ErrNotExist
-	case e == target || target != nil && !e.isDir() && e.file == target.file:
+	case e == target || (target != nil && !e.isDir() && e.file == target.file):
 		return nil, nil
 	case target != nil && target.isDir() && !e.isDir():
 		return nil, syscall.EISDIR

@@ -107,10 +107,12 @@ func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
 	if err := a.checkWritableLocked(state); !isOutOfResources(err) || state.syncFailed {
 		return err
 	}
+
 	// Flush the metadata log first, which frees the space of deleted files.
 	if err := a.flushMetadataLog(); err != nil {
 		return err
 	}
+
 	state.pendingWrites.Wait()
 	state.err = nil
 	state.writeErrMu.Lock()
@@ -124,12 +126,14 @@ func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
 func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off int64) (done int, err error) {
 	n.advanceModTime()
 	state.changed = true
+
 	if state.small != nil {
-		if off+int64(len(p)) <= a.smallFileLimit {
+		end := off + int64(len(p))
+		if end <= a.smallFileLimit {
 			state.mu.Lock()
 			defer state.mu.Unlock()
 			state.version++
-			if end := off + int64(len(p)); end > int64(len(state.small)) {
+			if end > int64(len(state.small)) {
 				state.small = append(state.small, make([]byte, end-int64(len(state.small)))...)
 				n.size.Store(end)
 			}
@@ -139,6 +143,7 @@ func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off 
 		}
 		a.convertSmallFileToStripesLocked(n, state)
 	}
+
 	sb := a.geo.StripeBytes()
 	for len(p) > 0 {
 		stripe, in := off/sb, off%sb
@@ -147,6 +152,7 @@ func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off 
 		if err != nil {
 			return done, err
 		}
+
 		r := int(stripe - g.first)
 		state.mu.Lock()
 		state.version++
@@ -155,6 +161,7 @@ func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off 
 		g.dirty[r] = true
 		n.size.Store(max(n.size.Load(), off+length))
 		state.mu.Unlock()
+
 		// This stripe buffer is full, so start writing it to disk.
 		if in+length == sb && r == a.rows-1 {
 			if err := a.flushStripeGroupLocked(n, state, g, false); err != nil {
@@ -162,6 +169,7 @@ func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off 
 				return done, err
 			}
 		}
+
 		p = p[length:]
 		off += length
 		done += int(length)
@@ -195,6 +203,7 @@ func (a *Array) prepareStripeForWriteLocked(n *inode, state *fileState, stripe, 
 	}
 	count := len(state.groups)
 	state.mu.RUnlock()
+
 	// These buffered stripes are being written to disk. Wait, because changing them now would
 	// invalidate their parity.
 	if flight != nil {
@@ -204,6 +213,7 @@ func (a *Array) prepareStripeForWriteLocked(n *inode, state *fileState, stripe, 
 		}
 		return a.prepareStripeForWriteLocked(n, state, stripe, offInStripe, length)
 	}
+
 	if g == nil {
 		// Random writes have filled many stripe buffers. Flush them to bound memory use.
 		if count >= maxBufferedGroups {
@@ -220,17 +230,23 @@ func (a *Array) prepareStripeForWriteLocked(n *inode, state *fileState, stripe, 
 		state.groups[first] = g
 		state.mu.Unlock()
 	}
+
 	r := int(stripe - first)
 	if g.fill[r] >= 0 {
 		return g, nil
 	}
+
 	// If this write covers all existing data of the stripe, nothing has to be read.
 	have := max(0, min(sb, n.size.Load()-stripe*sb))
-	if have == 0 || offInStripe == 0 && length >= have {
+	if have == 0 || (offInStripe == 0 && length >= have) {
 		return g, nil
 	}
+
 	var infos [maxRows]stripeReadResult
-	a.readAndVerifyStripes(n, state, g, r, r+1, fileView{slotMap: state.slotMap, size: n.size.Load(), off: stripe * sb, end: stripe*sb + have}, &infos)
+	view := fileView{
+		slotMap: state.slotMap, size: n.size.Load(), off: stripe * sb, end: stripe*sb + have,
+	}
+	a.readAndVerifyStripes(n, state, g, r, r+1, view, &infos)
 	if err := infos[r].err; err != nil {
 		return nil, err
 	}
@@ -268,6 +284,7 @@ func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
 		_, err := a.writeFileRangeLocked(n, state, nil, size)
 		return err
 	}
+
 	sb := a.geo.StripeBytes()
 	state.mu.Lock()
 	defer state.mu.Unlock()
@@ -278,6 +295,7 @@ func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
 	if state.small != nil {
 		state.small, state.dirty = state.small[:size], size > 0 // an empty file has no stripe
 	}
+
 	for first, g := range state.groups {
 		for r := range a.rows {
 			left := size - (first+int64(r))*sb
@@ -290,6 +308,7 @@ func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
 			}
 		}
 	}
+
 	// The next sync frees the disk space of rewritten stripes past the new end of the file.
 	var cut []int64
 	for stripe := range state.slotMap {
@@ -312,6 +331,7 @@ func (h *fileHandle) ReadAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return 0, wrapPathError("read", h.name, err)
 	}
+
 	h.w.mu.RLock()
 	defer h.w.mu.RUnlock()
 	size := h.n.size.Load()
@@ -321,6 +341,7 @@ func (h *fileHandle) ReadAt(p []byte, off int64) (int, error) {
 		}
 		return 0, io.EOF
 	}
+
 	want := p[:min(int64(len(p)), size-off)]
 	n, err := h.readLocked(want, off, size)
 	if err == nil && n < len(p) {
@@ -368,11 +389,14 @@ func (c *unitCache) readFromCachedStripeUnitLocked(h *fileHandle, p []byte, off,
 	unit := h.a.geo.Unit
 	start := off - off%unit
 	end := off + int64(len(p))
-	if int64(len(p)) >= unit || end > start+unit || !c.mu.TryLock() {
+	isPartOfUnit := int64(len(p)) < unit && end <= start+unit
+	if !isPartOfUnit || !c.mu.TryLock() {
 		return 0, false
 	}
 	defer c.mu.Unlock()
-	if c.n == 0 || c.off != start || c.version != h.w.version || end > start+int64(c.n) {
+
+	isCached := c.n != 0 && c.off == start && end <= start+int64(c.n)
+	if !isCached || c.version != h.w.version {
 		if c.buf == nil {
 			c.buf = make([]byte, unit)
 		}
@@ -429,6 +453,7 @@ func (a *Array) readStripeGroupLocked(n *inode, state *fileState, p []byte, off,
 	cached := state.groups[first]
 	g := a.newStripeGroup(first)
 	defer a.freeStripeGroup(g)
+
 	var infos [maxRows]stripeReadResult
 	// Read the stripes that are not in memory from disk, adjacent ones with a single call.
 	for r := from; r < end; {
@@ -441,6 +466,7 @@ func (a *Array) readStripeGroupLocked(n *inode, state *fileState, p []byte, off,
 		}
 		r = to + 1
 	}
+
 	for r := from; r < end; r++ {
 		in := off - (first+int64(r))*sb
 		length := min(int64(len(p)), sb-in)

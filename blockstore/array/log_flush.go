@@ -82,6 +82,7 @@ func (a *Array) flushMetadataLog() error {
 func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
+
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}
@@ -94,6 +95,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	if a.needCheckpoint || a.isCheckpointDueLocked() {
 		return a.checkpointUsingReserveLocked()
 	}
+
 	a.mu.Lock()
 	b, upTo := a.batch, a.recorded
 	b = append(b[:0], make([]byte, batchHeaderSize)...)
@@ -103,6 +105,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	a.batch = b
 	a.seq++
 	writeLogBatchHeader(b, a.id, a.seq, a.gen, batchFlush)
+
 	padding := min(logPadding, a.baseReserve()/4) // on a full disk, it comes out of the reserve
 	var hasBadSector atomic.Bool
 	appendBatch := func() error {
@@ -116,6 +119,7 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 			return err
 		})
 	}
+
 	err := appendBatch()
 	if err != nil {
 		// A disk is full. The log must not outgrow the reserve, or no checkpoint could shrink it.
@@ -134,9 +138,11 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	for _, m := range a.memberDisks() {
 		m.logEnd += int64(len(b))
 	}
+
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}
+
 	a.durable.Store(upTo)
 	a.sinceCheckpoint += int64(len(b))
 	if a.reserved > 0 { // an incomplete reserve is restored only when space has been freed
@@ -194,6 +200,7 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	b := a.tree.encodeCheckpoint(a.id, a.seq, a.gen)
 	a.pending = a.pending[:0]
 	a.mu.Unlock()
+
 	err := a.forEachWritableDisk(func(m *memberDisk) error {
 		if err := m.createMetadataLogFile(a.gen, b); err != nil {
 			return err
@@ -206,6 +213,7 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}
+
 	a.needCheckpoint = false
 	a.durable.Store(upTo)
 	a.sinceCheckpoint = 0

@@ -112,8 +112,10 @@ func parseMetadataLog(b []byte, arrayID uuid, gen uint64) (*diskLog, error) {
 	complete := false
 	for {
 		x, size, ok := parseNextLogBatch(b, arrayID, gen)
+		breaksSequence := complete && (x.kind != batchFlush || x.seq != h.seq+1)
+		interruptsCheckpoint := !complete && x.kind == batchFlush
 		switch {
-		case !ok || complete && (x.kind != batchFlush || x.seq != h.seq+1) || !complete && x.kind == batchFlush:
+		case !ok || breaksSequence || interruptsCheckpoint:
 			if !complete {
 				return nil, errors.New("it has no complete checkpoint")
 			}
@@ -121,6 +123,7 @@ func parseMetadataLog(b []byte, arrayID uuid, gen uint64) (*diskLog, error) {
 		case x.kind == batchCheckpointEnd:
 			complete = true
 		}
+
 		h.seq = x.seq
 		h.batches = append(h.batches, x)
 		b = b[size:]

@@ -59,6 +59,7 @@ func (a *Array) assembleFromDisks() error {
 		supers = append(supers, x.super)
 		fresh = fresh && x.super.events == 0
 	}
+
 	if fresh && a.cfg.MustExist {
 		return fmt.Errorf("array: the directories hold no array%s", describeUnusableDirs(dirInfos))
 	}
@@ -66,6 +67,7 @@ func (a *Array) assembleFromDisks() error {
 	if fresh {
 		return a.format(dirInfos)
 	}
+
 	if err := checkDisksFromSameArray(dirInfos, len(a.cfg.Members)); err != nil {
 		return configError{err}
 	}
@@ -76,6 +78,7 @@ func (a *Array) assembleFromDisks() error {
 	if a.cfg.Unit != 0 && a.cfg.Unit != best.unit {
 		return configError{fmt.Errorf("array: the array's stripe unit is %d bytes, not %d", best.unit, a.cfg.Unit)}
 	}
+
 	a.id = best.array
 	a.events.Store(best.events)
 	a.setStripeGeometry(len(best.table), best.unit)
@@ -161,6 +164,7 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	unit := a.cfg.Unit
 	unit = cmp.Or(unit, raid.DefaultUnit)
 	rand.Read(a.id[:]) // crypto/rand.Read never fails
@@ -178,6 +182,7 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 		set = append(set, m)
 	}
 	a.disks.Store(&set)
+
 	for _, m := range set {
 		if err := m.createAndLockDir(); err != nil {
 			return fmt.Errorf("array: %s: %w", m.dir, err)
@@ -189,6 +194,7 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 			return fmt.Errorf("array: %s: %w", m.dir, err)
 		}
 	}
+
 	for _, m := range set {
 		_, top, err := readNewestMetadataLog(m.fs, m.dir, a.id)
 		if err != nil && top == 0 {
@@ -196,6 +202,7 @@ func (a *Array) format(dirInfos []*dirInfo) error {
 		}
 		a.gen = max(a.gen, top)
 	}
+
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
 	if err := a.checkpointMetadataLogLocked(); err != nil {
@@ -258,6 +265,7 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 			byID[x.super.self] = x
 		}
 	}
+
 	var set []*memberDisk
 	for p, t := range best.table {
 		m := &memberDisk{diskIndex: p, id: t.id, dir: t.dir}
@@ -269,6 +277,7 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 			m.dir = choosePathOfMissingDisk(t.dir, best, dirInfos)
 		}
 		delete(byID, t.id)
+
 		// Complete a membership change that a crash has interrupted. Otherwise, losing the disks
 		// that record it would undo it, or make the array look as if it had never been created.
 		if x != nil && t.state != Failed && !haveSameMemberDisks(best, x.super) {
@@ -283,6 +292,7 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 		set = append(set, m)
 	}
 	a.disks.Store(&set)
+
 	// The remaining directories are former member disks that have since been replaced.
 	for _, x := range byID {
 		a.emitEvent(Event{Kind: MemberStale, Dir: x.Dir, Err: errors.New("another directory has replaced it")})
@@ -290,6 +300,7 @@ func (a *Array) matchDirsToMemberDisks(best *superblock, dirInfos []*dirInfo) er
 	for _, x := range dirInfos {
 		a.addHotSpare(x)
 	}
+
 	if err := a.checkAtMostOneDiskLost(); err != nil {
 		if n := a.countMembers(Active); n < len(set)-1 {
 			return fmt.Errorf("%w%s", err, describeUnusableDirs(dirInfos))
@@ -406,9 +417,11 @@ func (a *Array) recoverMetadataAndMount() error {
 			}
 		}
 	}
+
 	if err := a.replayMostCompleteMetadataLog(); err != nil {
 		return err
 	}
+
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
 	if a.superblocksStale.Load() {
@@ -424,6 +437,7 @@ func (a *Array) recoverMetadataAndMount() error {
 	if err != nil {
 		return err
 	}
+
 	_ = a.forEachWritableDisk(a.removeOrphanedStripeUnits) // ignore disk-full errors: they do not prevent deleting files
 	a.createReservedSpaceFilesLocked()
 	return a.persistDiskFailuresLocked()
@@ -487,6 +501,7 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 			best = log
 		}
 	}
+
 	if best == nil {
 		return fmt.Errorf("%w: no disk has a log: %w", ErrLost, errors.Join(corrupt, a.checkAtMostOneDiskLost()))
 	}
@@ -495,6 +510,7 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 	if err != nil {
 		return err
 	}
+
 	t.walk(t.root, "", func(name string, e *dirent) {
 		if !e.isDir() {
 			e.file.isQuarantined = a.isQuarantined(name)

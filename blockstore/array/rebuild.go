@@ -119,6 +119,7 @@ func (r *rebuilder) activateSpare() {
 		if failed == nil || a.countMembers(Active) < a.geo.Members()-1 || r.ctx.Err() != nil {
 			return
 		}
+
 		a.mu.Lock()
 		if len(a.spares) == 0 || a.closed {
 			a.mu.Unlock()
@@ -127,6 +128,7 @@ func (r *rebuilder) activateSpare() {
 		spare := a.spares[0]
 		a.spares = a.spares[1:]
 		a.mu.Unlock()
+
 		err := a.replaceMemberDisk(failed, spare.Member, spare.fs)
 		if err == nil {
 			return
@@ -161,12 +163,14 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 		return
 	}
 	r.a.nameLookups = 0 // the owner needs the paths of the files that the rebuild finds corrupt
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.startTime = time.Now()
 	r.status = dfs.ArrayRebuild{Dir: m.dir, Place: m.diskIndex, StartedMS: r.startTime.UnixMilli()}
 	idle := make(chan struct{})
 	r.idle = idle
+
 	r.wg.Add(1)
 	go func() {
 		defer r.wg.Done()
@@ -175,6 +179,7 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 		for isOutOfResources(err) && r.waitForFreeSpace(err) {
 			err = r.rebuildAllFiles(m)
 		}
+
 		r.mu.Lock()
 		if r.idle == idle { // record the result only if no newer rebuild has started
 			r.lastErr = err
@@ -185,6 +190,7 @@ func (r *rebuilder) startDiskRebuild(m *memberDisk) {
 			}
 		}
 		r.mu.Unlock()
+
 		if err == nil {
 			r.a.emitEvent(Event{Kind: RebuildFinished, Dir: m.dir})
 		} else if r.ctx.Err() == nil {
@@ -221,10 +227,12 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 	if err := a.flushMetadataLog(); err != nil { // or a crash could restore a file that is not listed
 		return err
 	}
+
 	r.mu.Lock()
 	r.status.TotalFiles, r.status.TotalBytes = r.status.Files+len(ids), total
 	r.status.Err = ""
 	r.mu.Unlock()
+
 	for len(ids) > 0 {
 		done, err := r.rebuildNextFiles(m, ids[:min(len(ids), rebuildSaveFiles)])
 		ids = ids[done:]
@@ -236,6 +244,7 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 			return err
 		}
 	}
+
 	if err := a.finishRebuild(m); err != nil {
 		return err
 	}
@@ -248,6 +257,7 @@ func (r *rebuilder) rebuildAllFiles(m *memberDisk) error {
 func (r *rebuilder) rebuildNextFiles(m *memberDisk, ids []uint64) (done int, err error) {
 	batch := unitFileBatch{m: m}
 	defer batch.close()
+
 	limit := r.progress().Bytes + rebuildSaveBytes
 	for done < len(ids) && r.progress().Bytes < limit {
 		if err = r.a.rebuildFileOnNewDisk(r, m, ids[done], &batch); err != nil {
@@ -258,7 +268,8 @@ func (r *rebuilder) rebuildNextFiles(m *memberDisk, ids []uint64) (done int, err
 		r.status.Files++
 		r.mu.Unlock()
 	}
-	if done == 0 || err != nil && m.hasState(Failed) {
+
+	if done == 0 || (err != nil && m.hasState(Failed)) {
 		return 0, err
 	}
 	if err := batch.sync(); err != nil {
@@ -287,6 +298,7 @@ func (a *Array) saveRebuildProgress() error {
 func (a *Array) finishRebuild(m *memberDisk) error {
 	a.logMu.Lock()
 	defer a.logMu.Unlock()
+
 	if err := a.persistDiskFailuresLocked(); err != nil {
 		return err
 	}
@@ -296,6 +308,7 @@ func (a *Array) finishRebuild(m *memberDisk) error {
 	if err := m.removeFormerLog(); err != nil {
 		return a.failRebuild(m, err)
 	}
+
 	// Use compare-and-swap, so that a disk that has just failed is not made active.
 	m.state.CompareAndSwap(uint32(Rebuilding), uint32(Active))
 	if m.hasState(Failed) {
@@ -317,6 +330,7 @@ func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64,
 		return a.flushMetadataLog() // the file was removed concurrently, and a crash must not restore it
 	}
 	defer func() { _ = a.dropFileReference(n, w) }() // ignore the error: the file's next sync tries again
+
 	if err := a.rebuildStripes(b, m, n, w, a.writtenStripeLayoutLocked); err != nil {
 		return err
 	}
@@ -328,6 +342,7 @@ func (a *Array) rebuildFileOnNewDisk(b *rebuilder, m *memberDisk, fileID uint64,
 			return err
 		}
 	}
+
 	if err := batch.add(n, w); err != nil {
 		return a.failRebuild(m, err)
 	}
@@ -359,11 +374,13 @@ func (a *Array) rebuildStripes(
 		if err := a.checkCanRebuild(m); err != nil {
 			return err
 		}
+
 		count, more, bad, err := a.rebuildNextStripesOfFile(n, state, m, layout, stripe)
 		if err != nil {
 			return err
 		}
 		corrupt = corrupt || bad
+
 		b.mu.Lock()
 		b.status.Bytes += count
 		spent, done := time.Since(b.startTime), b.status.Bytes
@@ -375,6 +392,7 @@ func (a *Array) rebuildStripes(
 			return err
 		}
 	}
+
 	if corrupt {
 		a.emitEvent(Event{Kind: StripeCorrupt, Dir: m.dir, File: a.filePathForMessages(n), Err: errTooManyBadUnits})
 	}
@@ -427,18 +445,22 @@ func (a *Array) rebuildNextStripesOfFile(
 ) (written int64, more, corrupt bool, err error) {
 	state.io.Lock()
 	defer state.io.Unlock()
+
 	v, need := layout(n, state)
 	sb := a.geo.StripeBytes()
 	end := firstStripe + rebuildBatchGroups*int64(a.rows)
+
 	read := make(chan *survivingStripeUnits, 1)
 	go func() {
 		defer close(read)
-		for at := firstStripe; at == firstStripe || at < end && at*sb < v.size; at += int64(a.rows) {
+		for at := firstStripe; at == firstStripe || (at < end && at*sb < v.size); at += int64(a.rows) {
 			x := &survivingStripeUnits{g: a.newStripeGroup(at)}
 			a.readStripes(n, state, x.g, 0, a.rows, v.slotMap, func(r, _ int) bool { return need(at+int64(r)) > 0 }, &x.infos)
 			read <- x
 		}
 	}()
+
+	// Drain the channel even after an error, so that the reader ends before state.io is released.
 	for x := range read {
 		if err == nil {
 			count, bad, werr := a.rebuildStripeGroup(n, state, m, x, v, need)
@@ -466,11 +488,13 @@ func (a *Array) rebuildStripeGroup(
 		if length == 0 {
 			continue
 		}
-		if err := input.infos[r].checkDescriptors(); err != nil {
+		result := &input.infos[r]
+		if err := result.checkDescriptors(); err != nil {
 			return written, corrupt, err
 		}
-		a.markBadStripeUnits(input.g, n.id, r, &input.infos[r])
-		if _, err := a.reconstructStripeUnit(input.g, n.id, r, &input.infos[r], length); err != nil {
+
+		a.markBadStripeUnits(input.g, n.id, r, result)
+		if _, err := a.reconstructStripeUnit(input.g, n.id, r, result, length); err != nil {
 			isRecovered, err := a.recoverStripeWithOldUnit(n, state, m, input, r, v)
 			if err != nil {
 				return written, corrupt, err
@@ -481,9 +505,11 @@ func (a *Array) rebuildStripeGroup(
 				continue
 			}
 		}
-		input.g.fill[r], rows[r] = input.infos[r].fill, true
+
+		input.g.fill[r], rows[r] = result.fill, true
 		written += int64(a.stripeUnitSizeOnDisk(input.g, n.id, r, m.diskIndex))
 	}
+
 	if err := a.writeStripeUnitsToDisk(n, state, input.g, &rows, v.slotMap, m); err != nil {
 		if err := a.markDiskFailed(m, err); err != nil {
 			return written, corrupt, err
@@ -514,6 +540,7 @@ func (a *Array) writtenStripeLayoutLocked(n *inode, state *fileState) (fileView,
 	if state.syncFailed {
 		return a.loggedStripeLayoutLocked(n, state)
 	}
+
 	v := fileView{slotMap: state.slotMap, size: n.size.Load()}
 	state.mu.RLock()
 	defer state.mu.RUnlock()
@@ -528,6 +555,7 @@ func (a *Array) writtenStripeLayoutLocked(n *inode, state *fileState) (fileView,
 	if state.small != nil && state.dirty {
 		inMemory[0] = true // a small file that is still in memory fits in the first stripe
 	}
+
 	return v, func(stripe int64) int64 {
 		if inMemory[stripe] {
 			return 0

@@ -72,10 +72,16 @@ const (
 // decodeStripeUnitHeader validates and decodes a stripe unit's header. It detects misdirected
 // writes by checking the file, stripe and disk that the header names.
 func (a *Array) decodeStripeUnitHeader(header []byte, bytesRead int64, diskIndex int, fileID uint64, stripe int64) unitInfo {
-	if bytesRead < unitHeader || binary.LittleEndian.Uint32(header[28:]) != a.stripeUnitHeaderChecksum(header, diskIndex) ||
-		binary.LittleEndian.Uint64(header[16:]) != fileID || binary.LittleEndian.Uint32(header[24:]) != uint32(stripe) {
+	if bytesRead < unitHeader {
 		return unitInfo{state: unitBad}
 	}
+	isIntact := binary.LittleEndian.Uint32(header[28:]) == a.stripeUnitHeaderChecksum(header, diskIndex)
+	isMisdirected := binary.LittleEndian.Uint64(header[16:]) != fileID ||
+		binary.LittleEndian.Uint32(header[24:]) != uint32(stripe)
+	if !isIntact || isMisdirected {
+		return unitInfo{state: unitBad}
+	}
+
 	u := unitInfo{crc: binary.LittleEndian.Uint32(header), fill: int64(binary.LittleEndian.Uint32(header[4:])),
 		writeSeq: binary.LittleEndian.Uint64(header[8:]), state: unitGood}
 	if u.fill > a.geo.StripeBytes() {
@@ -156,6 +162,7 @@ func (a *Array) encodeStripe(g *stripeGroup, fileID uint64, row int) error {
 	members := list[:0]
 	fill := g.fill[row]
 	writeSeq := a.writeSeq.Add(1)
+
 	for i := range a.geo.Data {
 		if n := a.stripeUnitLength(i, fill); n > 0 {
 			diskIndex := a.geo.DataMember(col, i)
@@ -165,6 +172,7 @@ func (a *Array) encodeStripe(g *stripeGroup, fileID uint64, row int) error {
 			members = append(members, data)
 		}
 	}
+
 	diskIndex := a.geo.ParityMember(col)
 	u := a.stripeUnitBuffer(g, row, diskIndex)
 	parity := u[unitHeader : unitHeader+a.stripeUnitLength(-1, fill)]
@@ -205,6 +213,7 @@ func (a *Array) markBadStripeUnits(g *stripeGroup, fileID uint64, row int, resul
 			result.writeSeq, result.fill = u.writeSeq, u.fill
 		}
 	}
+
 	col := a.stripeIndexForParityRotation(fileID, g.first+int64(row))
 	for p := range a.geo.Members() {
 		u := &result.units[p]
@@ -213,8 +222,13 @@ func (a *Array) markBadStripeUnits(g *stripeGroup, fileID uint64, row int, resul
 			u.state = unitUnread // the stripe is too short to have a unit on this disk
 			continue
 		}
-		if u.state == unitGood && (u.writeSeq != result.writeSeq || u.fill != result.fill ||
-			crc32.Checksum(a.stripeUnitBuffer(g, row, p)[unitHeader:unitHeader+n], protocol.Castagnoli) != u.crc) {
+		if u.state != unitGood {
+			continue
+		}
+
+		isOutdated := u.writeSeq != result.writeSeq || u.fill != result.fill
+		data := a.stripeUnitBuffer(g, row, p)[unitHeader : unitHeader+n]
+		if isOutdated || crc32.Checksum(data, protocol.Castagnoli) != u.crc {
 			u.state = unitBad
 		}
 	}
@@ -229,10 +243,12 @@ var (
 // It returns that unit's disk index, or -1 if all units are good. It fails if more than one unit is
 // bad or the stripe is shorter than the required length.
 func (a *Array) reconstructStripeUnit(g *stripeGroup, fileID uint64, row int, result *stripeReadResult, minStripeLen int64) (int, error) {
+	stripe := g.first + int64(row)
 	if result.writeSeq == 0 || result.fill < minStripeLen {
-		return -1, fmt.Errorf("stripe %d has %d of %d bytes: %w", g.first+int64(row), result.fill, minStripeLen, errTooManyBadUnits)
+		return -1, fmt.Errorf("stripe %d has %d of %d bytes: %w", stripe, result.fill, minStripeLen, errTooManyBadUnits)
 	}
-	col := a.stripeIndexForParityRotation(fileID, g.first+int64(row))
+
+	col := a.stripeIndexForParityRotation(fileID, stripe)
 	var list [MaxMembers][]byte
 	others := list[:0]
 	missing := -1
@@ -243,7 +259,7 @@ func (a *Array) reconstructStripeUnit(g *stripeGroup, fileID uint64, row int, re
 		case result.units[p].state == unitGood:
 			others = append(others, a.stripeUnitBuffer(g, row, p)[unitHeader:unitHeader+n])
 		case missing >= 0:
-			return -1, fmt.Errorf("stripe %d: %w", g.first+int64(row), errTooManyBadUnits)
+			return -1, fmt.Errorf("stripe %d: %w", stripe, errTooManyBadUnits)
 		default:
 			missing = p
 		}
@@ -251,13 +267,15 @@ func (a *Array) reconstructStripeUnit(g *stripeGroup, fileID uint64, row int, re
 	if missing < 0 {
 		return -1, nil
 	}
+
 	u := a.stripeUnitBuffer(g, row, missing)
 	rebuilt := u[unitHeader : unitHeader+a.stripeUnitLength(a.geo.DataIndex(col, missing), result.fill)]
 	if err := xorStripeUnitsInto(rebuilt, others); err != nil {
 		return -1, err
 	}
 	crc := crc32.Checksum(rebuilt, protocol.Castagnoli)
-	a.encodeStripeUnitHeader(u, missing, crc, result.fill, result.writeSeq, fileID, g.first+int64(row))
+	a.encodeStripeUnitHeader(u, missing, crc, result.fill, result.writeSeq, fileID, stripe)
+
 	if asRead := result.units[missing]; asRead.state == unitBad && !asRead.lacksDescriptor {
 		result.faultyDisk = a.memberDisks()[missing]
 	}
@@ -334,6 +352,7 @@ func (a *Array) readStripesInDiskOrder(n *inode, state *fileState, g *stripeGrou
 		}
 	}
 	wg.Wait()
+
 	// If a rebuild has ended meanwhile, another disk may have failed or been replaced since.
 	for p, m := range a.memberDisks() {
 		if m != asked[p] && m.hasAllStripeUnitsOfFile(n.id) {
@@ -347,19 +366,26 @@ func (a *Array) readStripesInDiskOrder(n *inode, state *fileState, g *stripeGrou
 func (a *Array) readStripeUnitsFromDisk(n *inode, state *fileState, g *stripeGroup, firstRow, endRow int, slotMap map[int64]int64,
 	m *memberDisk, want func(r, diskIndex int) bool, infos *[maxRows]stripeReadResult) {
 	stride := stripeUnitSizeWithHeader(a.geo.Unit)
+	locateRow := func(row int) (fileKind int, off int64) {
+		stripe := g.first + int64(row)
+		return a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(slotMap, stripe))
+	}
+
 	for r := firstRow; r < endRow; {
 		if !want(r, m.diskIndex) {
 			r++
 			continue
 		}
-		slots, off := a.stripeUnitFileAndOffset(g.first+int64(r), lookupStripeLocation(slotMap, g.first+int64(r)))
+
+		slots, off := locateRow(r)
 		to := r + 1
 		for ; to < endRow && want(to, m.diskIndex); to++ {
-			s, o := a.stripeUnitFileAndOffset(g.first+int64(to), lookupStripeLocation(slotMap, g.first+int64(to)))
+			s, o := locateRow(to)
 			if s != slots || o != off+int64(to-r)*stride {
 				break
 			}
 		}
+
 		at := (m.diskIndex*a.rows + r) * int(stride)
 		p := g.buf[at : at+(to-r)*int(stride)]
 		got, err := state.readStripeUnits(a, n, m, slots, p, off)
@@ -370,6 +396,7 @@ func (a *Array) readStripeUnitsFromDisk(n *inode, state *fileState, g *stripeGro
 			}
 			continue
 		}
+
 		for i := r; i < to; i++ {
 			have := int64(got) - int64(i-r)*stride
 			if isOutOfResources(err) {
@@ -439,7 +466,8 @@ func (a *Array) readAndVerifyStripes(n *inode, state *fileState, g *stripeGroup,
 	}
 	want := func(r, diskIndex int) bool { return v.stripeLength(a, g.first+int64(r)) > 0 }
 	// All disks are present, so read only the stripe units in the requested range.
-	if healthy && !v.readParity {
+	isPartial := healthy && !v.readParity
+	if isPartial {
 		want = func(r, diskIndex int) bool {
 			stripe := g.first + int64(r)
 			index := a.geo.DataIndex(a.stripeIndexForParityRotation(n.id, stripe), diskIndex)
@@ -449,9 +477,10 @@ func (a *Array) readAndVerifyStripes(n *inode, state *fileState, g *stripeGroup,
 			return v.readOverlapsStripeUnit(a, stripe, index)
 		}
 	}
+
 	a.readStripesInDiskOrder(n, state, g, firstRow, endRow, v.slotMap, want, infos, v.prevRead, v.thisRead)
 	for r := firstRow; r < endRow; r++ {
-		a.reconstructLostStripeUnits(n, state, g, r, &v, healthy && !v.readParity, infos)
+		a.reconstructLostStripeUnits(n, state, g, r, &v, isPartial, infos)
 	}
 }
 
@@ -464,10 +493,12 @@ func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripe
 	if need == 0 {
 		return
 	}
+
 	a.markBadStripeUnits(g, n.id, row, x)
+	col := a.stripeIndexForParityRotation(n.id, stripe)
 	complete := func() bool {
 		for i := range a.geo.Data {
-			if v.readOverlapsStripeUnit(a, stripe, i) && x.units[a.geo.DataMember(a.stripeIndexForParityRotation(n.id, stripe), i)].state != unitGood {
+			if v.readOverlapsStripeUnit(a, stripe, i) && x.units[a.geo.DataMember(col, i)].state != unitGood {
 				return false
 			}
 		}
@@ -476,6 +507,7 @@ func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripe
 	if complete() {
 		return
 	}
+
 	if partial {
 		*x = stripeReadResult{}
 		a.readStripes(n, state, g, row, row+1, v.slotMap, func(int, int) bool { return true }, infos)
@@ -499,7 +531,8 @@ func (a *Array) reconstructLostStripeUnits(n *inode, state *fileState, g *stripe
 		return
 	}
 
-	if x.err = x.checkDescriptors(); x.err == nil {
+	x.err = x.checkDescriptors()
+	if x.err == nil {
 		x.err = fmt.Errorf("array: file %x: %w: %w", n.id, err, syscall.EIO)
 		a.recordCorruptStripe(n)
 	}

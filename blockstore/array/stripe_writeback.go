@@ -101,13 +101,16 @@ func newFileState(a *Array, n *inode) *fileState {
 //	slot 3       no                 home                a free slot
 func (s *fileState) chooseStripeLocationLocked(a *Array, n *inode, stripe int64, stripeIsFull bool) int64 {
 	current := lookupStripeLocation(s.slotMap, stripe)
+
 	// Most files are written once, sequentially, so write even their partial last stripe in place.
-	if s.canWriteInPlaceLocked(a, n, stripe) && (stripeIsFull || current == homeSlot && len(s.slotMap) == 0 && len(n.slotMap) == 0) {
+	usesNoSlots := current == homeSlot && len(s.slotMap) == 0 && len(n.slotMap) == 0
+	if s.canWriteInPlaceLocked(a, n, stripe) && (stripeIsFull || usesNoSlots) {
 		return homeSlot
 	}
 	if current != homeSlot && lookupStripeLocation(n.slotMap, stripe) != current {
 		return current // this copy of the stripe was never synced, so it is safe to overwrite
 	}
+
 	if s.usedSlots == nil {
 		s.usedSlots = map[int64]bool{}
 		for _, slotMap := range []map[int64]int64{n.slotMap, s.slotMap} {
@@ -116,6 +119,7 @@ func (s *fileState) chooseStripeLocationLocked(a *Array, n *inode, stripe int64,
 			}
 		}
 	}
+
 	// Use the lowest free location in the copy-on-write file, to keep that file short.
 	slot := int64(0)
 	for s.usedSlots[slot] {
@@ -147,7 +151,7 @@ func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGrou
 	some := false
 	slotMap := state.slotMap
 	for r := range a.rows {
-		if !g.dirty[r] || g.fill[r] < sb && !partial {
+		if !g.dirty[r] || (g.fill[r] < sb && !partial) {
 			continue
 		}
 		rows[r], some = true, true
@@ -163,9 +167,11 @@ func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGrou
 	if !some {
 		return nil
 	}
+
 	// Block while too many writes are in flight. This applies backpressure and bounds memory.
 	state.writeLimiter <- struct{}{}
 	a.writeSlots <- struct{}{}
+
 	done := make(chan struct{})
 	// Readers use the buffered stripes until the write completes, and the new locations afterwards.
 	state.mu.Lock()
@@ -173,6 +179,7 @@ func (a *Array) flushStripeGroupLocked(n *inode, state *fileState, g *stripeGrou
 	g.writeDone = done
 	state.mu.Unlock()
 	state.changed = true
+
 	state.pendingWrites.Add(1)
 	before, mine := state.last, newDiskIOSequencer(a)
 	state.last = mine
@@ -232,6 +239,7 @@ func (a *Array) finishStripeGroupWrite(state *fileState, g *stripeGroup, written
 	if err == nil {
 		err = a.checkAtMostOneDiskLost()
 	}
+
 	state.mu.Lock()
 	defer state.mu.Unlock()
 	g.writeDone = nil
@@ -241,13 +249,14 @@ func (a *Array) finishStripeGroupWrite(state *fileState, g *stripeGroup, written
 		state.writeErrMu.Unlock()
 		return
 	}
+
 	// A partial stripe will probably be extended, so keep it buffered.
 	keep := false
 	for r := range a.rows {
 		if writtenRows[r] {
 			g.dirty[r] = false
 		}
-		keep = keep || g.dirty[r] || g.fill[r] >= 0 && g.fill[r] < a.geo.StripeBytes()
+		keep = keep || g.dirty[r] || (g.fill[r] >= 0 && g.fill[r] < a.geo.StripeBytes())
 	}
 	if !keep && state.groups[g.first] == g {
 		delete(state.groups, g.first)
@@ -258,22 +267,30 @@ func (a *Array) finishStripeGroupWrite(state *fileState, g *stripeGroup, written
 // writeStripeUnitsToDisk writes one disk's units of the selected stripes, merging adjacent writes.
 func (a *Array) writeStripeUnitsToDisk(n *inode, state *fileState, g *stripeGroup, rowsToWrite *[maxRows]bool, slotMap map[int64]int64, m *memberDisk) error {
 	stride := int(stripeUnitSizeWithHeader(a.geo.Unit))
+	locateRow := func(row int) (fileKind int, off int64) {
+		stripe := g.first + int64(row)
+		return a.stripeUnitFileAndOffset(stripe, lookupStripeLocation(slotMap, stripe))
+	}
+
 	for r := 0; r < a.rows; {
 		size := a.stripeUnitSizeOnDisk(g, n.id, r, m.diskIndex)
 		if !rowsToWrite[r] || size == 0 {
 			r++
 			continue
 		}
-		slots, off := a.stripeUnitFileAndOffset(g.first+int64(r), lookupStripeLocation(slotMap, g.first+int64(r)))
+
+		// A short unit ends the run, because it leaves a gap before the next one.
+		slots, off := locateRow(r)
 		to, length := r+1, size
 		for ; to < a.rows && rowsToWrite[to] && length == (to-r)*stride; to++ {
-			s, o := a.stripeUnitFileAndOffset(g.first+int64(to), lookupStripeLocation(slotMap, g.first+int64(to)))
+			s, o := locateRow(to)
 			more := a.stripeUnitSizeOnDisk(g, n.id, to, m.diskIndex)
 			if s != slots || o != off+int64((to-r)*stride) || more == 0 {
 				break
 			}
 			length += more
 		}
+
 		at := (m.diskIndex*a.rows + r) * stride
 		if err := state.writeStripeUnits(n, m, slots, g.buf[at:at+length], off); err != nil {
 			return err
@@ -288,7 +305,9 @@ func (a *Array) stripeUnitSizeOnDisk(g *stripeGroup, fileID uint64, row, diskInd
 	if g.fill[row] <= 0 {
 		return 0
 	}
-	if n := a.stripeUnitLength(a.geo.DataIndex(a.stripeIndexForParityRotation(fileID, g.first+int64(row)), diskIndex), g.fill[row]); n > 0 {
+
+	col := a.stripeIndexForParityRotation(fileID, g.first+int64(row))
+	if n := a.stripeUnitLength(a.geo.DataIndex(col, diskIndex), g.fill[row]); n > 0 {
 		return unitHeader + int(n)
 	}
 	return 0
@@ -322,6 +341,7 @@ func (a *Array) flushAllBufferedStripesLocked(n *inode, state *fileState) error 
 		a.freeStripeGroup(g)
 		state.dirty = false
 	}
+
 	if err := state.waitForWritesLocked(); err != nil { // wait for background writes first: they modify the buffer map
 		return err
 	}
@@ -360,6 +380,7 @@ func (a *Array) syncFile(n *inode, state *fileState) error {
 func (a *Array) queueCommit(n *inode, state *fileState) error {
 	state.io.Lock()
 	defer state.io.Unlock()
+
 	if err := a.resumeWritesLocked(n, state); err != nil {
 		return err
 	}
@@ -369,6 +390,9 @@ func (a *Array) queueCommit(n *inode, state *fileState) error {
 	if !state.changed && n.size.Load() == n.loggedSize {
 		return nil
 	}
+
+	// The units must be durable before the record is even queued: any other file's sync may then
+	// flush the log.
 	err := a.forEachWritableDisk(func(m *memberDisk) error { return state.syncStripeUnitsOnDiskLocked(n, m) })
 	if err == nil {
 		err = a.checkAtMostOneDiskLost()
@@ -378,6 +402,7 @@ func (a *Array) queueCommit(n *inode, state *fileState) error {
 		state.syncFailed = true
 		return err
 	}
+
 	a.mu.Lock()
 	r := &logRecord{kind: recFileSync, id: n.id, size: n.size.Load(), time: n.mod.Load(), moves: diffStripeLocations(n.slotMap, state.slotMap)}
 	err = a.applyAndQueueLogRecordLocked(r)
@@ -390,6 +415,7 @@ func (a *Array) queueCommit(n *inode, state *fileState) error {
 		state.err = err
 		return err
 	}
+
 	state.changed, state.usedSlots = false, nil
 	state.needTrim = state.needTrim || len(r.moves) > 0
 	return nil

@@ -193,7 +193,7 @@ func chooseAuthoritativeSuperblock(supers []*superblock) (*superblock, error) {
 		if ok {
 			valid = append(valid, s)
 		}
-		if best == nil || ok && !bestValid || ok == bestValid && s.events > best.events {
+		if best == nil || (ok && !bestValid) || (ok == bestValid && s.events > best.events) {
 			best, bestValid = s, ok
 		}
 	}
@@ -278,7 +278,7 @@ func inspectDiskDir(f vfs.FS, m Member, spare bool) *dirInfo {
 func isIgnorableDirEntry(f vfs.FS, dir string, e vfs.Entry) bool {
 	if e.Dir && (e.Name == objectDir || e.Name == metaDir) {
 		units, err := f.ReadDir(path.Join(dir, objectDir))
-		return err == nil && len(units) == 0 || isNotExist(err)
+		return (err == nil && len(units) == 0) || isNotExist(err)
 	}
 	return e.Name == lockFile || e.Name == "lost+found" || isSuperblockTempFile(e.Name)
 }
