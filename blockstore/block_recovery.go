@@ -31,6 +31,7 @@ func (s *Store) initRecovery(b dfs.Block, recoveryID dfs.GenStamp) (Replica, err
 		return Replica{}, err
 	}
 	defer s.unlockReplica(r)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -48,6 +49,7 @@ func (s *Store) initRecovery(b dfs.Block, recoveryID dfs.GenStamp) (Replica, err
 	case r.recoveryID >= recoveryID:
 		return Replica{}, dfs.Errorf(dfs.RecoveryInProgress, "Replica %v is under recovery %d, not below %d", r.infoLocked().Block, r.recoveryID, recoveryID)
 	}
+
 	r.beginRecoveryLocked(recoveryID)
 	x := r.infoLocked()
 	x.State = r.state
@@ -66,10 +68,12 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 		return Replica{}, err
 	}
 	defer s.unlockReplica(r)
+
 	x := r.info()
 	r.mu.Lock()
 	current, before := r.recoveryID, r.state
 	r.mu.Unlock()
+
 	switch {
 	case x.State == dfs.ReplicaFinalized && x.Block.GenStamp == recoveryID && x.Block.Length == newLength:
 		return x, nil // the replica is already updated: this is a retry after a lost response
@@ -82,6 +86,8 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 	case newLength < 0 || newLength > x.Block.Length:
 		return Replica{}, illegalStatef("Replica %v has %d bytes and cannot be truncated to %d", x.Block, x.Block.Length, newLength)
 	}
+
+	// With nothing to truncate, the replica need not leave finalized/.
 	if before == dfs.ReplicaFinalized && newLength == x.Block.Length {
 		if err := s.bumpGenStampLocked(r, recoveryID); err != nil {
 			return Replica{}, err
@@ -90,6 +96,7 @@ func (s *Store) updateReplica(b dfs.Block, recoveryID dfs.GenStamp, newLength in
 		defer r.mu.Unlock()
 		return r.endWriteLocked(dfs.ReplicaFinalized), nil
 	}
+
 	// The new generation stamp vouches for the length, so the length becomes durable first. A longer
 	// replica would pass for the result of an append, and a later lease recovery would bring the
 	// removed bytes back. A shorter one would outrank the replicas that still have all bytes.
@@ -142,10 +149,12 @@ func (s *Store) Invalidate(b dfs.Block) Deletion {
 	case s.BlockedFor(b.ID) >= vfs.DefaultStallTimeout:
 		return Deletion{Kept, r, vfs.ErrStalled}
 	}
+
 	v := s.findHealthyVolumeOfReplica(r)
 	if v == nil {
 		return Deletion{DeletionUnknown, r, ErrReplicaUnknown}
 	}
+
 	err = v.runUnlessStalled(func() error { return s.invalidate(b) })
 	kept, isKept := s.findReplica(b.ID)
 	if cause := cmp.Or(v.failureCause(), v.stalls.Err()); cause != nil {
@@ -165,6 +174,7 @@ func (s *Store) invalidate(b dfs.Block) error {
 		}
 		return broken
 	}
+
 	r.mu.Lock()
 	genStamp, bad := r.genStamp, r.corrupt
 	temporary := r.state == dfs.ReplicaTemporary
@@ -177,6 +187,7 @@ func (s *Store) invalidate(b dfs.Block) error {
 		s.unlockReplica(r)
 		return illegalStatef("Replica %v is newer than the block to delete, %v", dfs.Block{ID: r.id, GenStamp: genStamp}, b)
 	}
+
 	r.stopWriter()
 	var err error
 	switch {
@@ -205,6 +216,7 @@ func (s *Store) invalidate(b dfs.Block) error {
 			err = trashErr
 		}
 	}
+
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}

@@ -11,9 +11,11 @@ func (w *Writer) Finalize() (Replica, error) {
 		r.io.Unlock()
 		return Replica{}, err
 	}
+
 	if isReplacementReplicaID(r.id) {
 		return w.finalizeReplacementReplica(dfs.ReplicaFinalized, inFinalized)
 	}
+
 	var x Replica
 	logged, err := w.s.syncThroughWALLocked(r, true)
 	if err == nil {
@@ -59,6 +61,7 @@ func (s *Store) moveToFinalizedLocked(r *replica, syncDir bool) error {
 	if err := v.createFinalizedDirIfMissing(r.id); err != nil {
 		return err
 	}
+
 	if err := v.fs.Rename(r.metaPath(), v.metaPath(r.id, r.genStamp, inFinalized)); err != nil {
 		return err
 	}
@@ -70,6 +73,7 @@ func (s *Store) moveToFinalizedLocked(r *replica, syncDir bool) error {
 			return err
 		}
 	}
+
 	r.dir, r.dirSynced = inFinalized, syncDir
 	return nil
 }
@@ -84,16 +88,19 @@ func (w *Writer) ToRBW() (Replica, error) {
 		r.io.Unlock()
 		return Replica{}, err
 	}
+
 	if isReplacementReplicaID(r.id) {
 		return w.finalizeReplacementReplica(dfs.ReplicaRBW, inRBW)
 	}
 	defer r.io.Unlock()
+
 	if r.dir != inTmp {
 		return Replica{}, illegalStatef("%s is not a temporary replica", r.id)
 	}
 	if err := w.s.syncReplicaLocked(r, false); err != nil {
 		return Replica{}, err
 	}
+
 	v := r.vol
 	err := v.fs.Rename(r.metaPath(), v.metaPath(r.id, r.genStamp, inRBW))
 	if err == nil {
@@ -105,6 +112,7 @@ func (w *Writer) ToRBW() (Replica, error) {
 	if err != nil {
 		return Replica{}, w.s.markReplicaUnusableLocked(r, "convert", err)
 	}
+
 	r.dir, r.dirSynced = inRBW, true
 	r.closeFilesLocked()
 	r.mu.Lock()

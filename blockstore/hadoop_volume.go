@@ -35,7 +35,7 @@ func (v *volume) adoptFromHadoop() error {
 	}
 	name := path.Join(v.dir, "current", adoptedVersionFile)
 	adopted, err := vfs.ReadFile(v.fs, name, 64<<10)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) || bytes.Equal(adopted, version) {
+	if (err != nil && !errors.Is(err, fs.ErrNotExist)) || bytes.Equal(adopted, version) {
 		return err
 	}
 	// The watermark may stem from an import that was rolled back. It would fence the next one.

@@ -53,6 +53,7 @@ func (s *Store) loadVolumes() error {
 		wg.Go(func() { errs[i] = s.handleStartupError(v, s.loadVolume(v)) })
 	}
 	wg.Wait()
+
 	for _, v := range s.volumes() { // only now, so that duplicates are compared in the same state
 		if v.failureCause() == nil {
 			v.lifecycle.Store(volumeInService)
@@ -88,11 +89,15 @@ func (s *Store) handleStartupError(v *volume, err error) error {
 // rbw/ needs crash recovery even if it also has files in finalized/.
 func (s *Store) loadVolume(v *volume) error {
 	defer s.finishLoading(v)
+
 	replayed, replayErr := v.wal.replay()
-	if replayErr != nil && (!replayed.isScanned || !isOutOfResources(replayErr)) {
+	// A shortage need not fail the volume, once it is known which replicas the log holds.
+	canDeferReplay := replayed.isScanned && isOutOfResources(replayErr)
+	if replayErr != nil && !canDeferReplay {
 		return fmt.Errorf("blockstore: replay the write-ahead log: %w; repair the disk, or move "+
 			"%s/wal_* away to give up this volume's last writes", replayErr, v.pool)
 	}
+
 	suspects, err := s.listRBWFilesByBlock(v)
 	if err != nil {
 		return err
@@ -102,6 +107,7 @@ func (s *Store) loadVolume(v *volume) error {
 			suspects[r.id] = &blockFiles{id: r.id, data: [2]int64{-1, -1}}
 		}
 	}
+
 	subdirs, err := v.listFinalizedDirs()
 	if err != nil {
 		return err
@@ -125,12 +131,14 @@ func (s *Store) loadVolume(v *volume) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	if err := s.recoverSuspects(v, suspects, replayed.unreplayed, replayErr); err != nil {
 		return err
 	}
 	if err := s.loadCorruptionMarkerFiles(v); err != nil {
 		return err
 	}
+
 	// Remove the log only after the verification, so that a crash repeats it.
 	if replayed.wasInUse {
 		if err := s.recoverNewestSmallReplicas(v, subdirs); err != nil {
@@ -225,6 +233,7 @@ func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.Bloc
 	if err := v.fs.SyncDir(dir); err != nil && !isDiskFull(err) {
 		return err
 	}
+
 	entries, err := v.sweepReplicaDir(dir)
 	if err != nil {
 		return err
@@ -235,6 +244,7 @@ func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.Bloc
 			i++
 			continue
 		}
+
 		// Sorting by name keeps a block's files adjacent: blk_1 and blk_1_5.meta precede blk_10.
 		run := i + 1
 		for run < len(entries) && isFileOfBlock(entries[run].Name, p.id) {
@@ -242,6 +252,7 @@ func (s *Store) scanFinalizedDir(v *volume, subdir string, suspects map[dfs.Bloc
 		}
 		group := entries[i:run]
 		i = run
+
 		if v.blockSubdir(p.id) != subdir {
 			s.reportCorruptReplica(
 				v,
@@ -277,13 +288,16 @@ func (s *Store) addReplicaIfMetaSizeMatches(v *volume, filesOfBlock []vfs.Entry,
 	if a.kind != dataFile || b.kind != metaFile {
 		return false
 	}
+
 	suspectsMu.Lock()
 	_, known := suspects[a.id]
 	suspectsMu.Unlock()
-	if known || filesOfBlock[1].Size == metaHeaderSize || filesOfBlock[1].Size != dataAndMetaFileSize(filesOfBlock[0].Size)-filesOfBlock[0].Size {
+	dataSize, metaSize := filesOfBlock[0].Size, filesOfBlock[1].Size
+	if known || metaSize == metaHeaderSize || dataSize+metaSize != dataAndMetaFileSize(dataSize) {
 		return false
 	}
-	s.addFinalizedReplica(v, a.id, b.genStamp, filesOfBlock[0].Size, false)
+
+	s.addFinalizedReplica(v, a.id, b.genStamp, dataSize, false)
 	return true
 }
 
@@ -317,15 +331,18 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 	if !ok {
 		return true
 	}
+
 	wins := genStamp > have.Block.GenStamp
 	if genStamp == have.Block.GenStamp {
-		wins = state < have.State || state == have.State && length > have.Block.Length
+		wins = state < have.State || (state == have.State && length > have.Block.Length)
 		if state == dfs.ReplicaFinalized && have.State == state && length == have.Block.Length {
 			wins = s.isDuplicateReplicaBetter(v, have)
 		}
 		// A volume that is added at run time disturbs no write or recovery of the same replica.
-		wins = wins && (v.lifecycle.Load() != volumeLoading || have.State == dfs.ReplicaFinalized || have.State == dfs.ReplicaRWR)
+		isIdle := have.State == dfs.ReplicaFinalized || have.State == dfs.ReplicaRWR
+		wins = wins && (v.lifecycle.Load() != volumeLoading || isIdle)
 	}
+
 	// If a replica cannot be quarantined, RetryDeletions tries again.
 	if wins {
 		if old, _ := s.lookupAndLockReplicaEvenIfBroken(id); old != nil {
@@ -335,6 +352,7 @@ func (s *Store) resolveDuplicateReplicaLocked(v *volume, id dfs.BlockID, genStam
 			return true
 		}
 	}
+
 	dir := inFinalized
 	if state != dfs.ReplicaFinalized {
 		dir = inRBW
@@ -378,17 +396,20 @@ func (s *Store) isDuplicateReplicaBetter(v *volume, loaded Replica) bool {
 // The meta file with the highest generation stamp is the current one.
 func (s *Store) recoverReplicaFromFiles(v *volume, f *blockFiles) error {
 	best := f.indexOfNewestMetaFile()
-	if best < 0 || f.data[inFinalized] < 0 && f.data[inRBW] < 0 {
+	hasData := f.data[inFinalized] >= 0 || f.data[inRBW] >= 0
+	if best < 0 || !hasData {
 		return s.quarantineUnpairedBlockFiles(v, f)
 	}
+
 	dir := f.metas[best].dir
 	if f.data[dir] < 0 {
-		dir = inFinalized + inRBW - dir
+		dir = inFinalized + inRBW - dir // the other directory: only one file was moved
 	}
 	// After any other error, the replica is found to be corrupt below.
 	if err := v.addMissingChecksums(f.id, &f.metas[best], dir); isOutOfResources(err) {
 		return err
 	}
+
 	m := f.metas[best]
 	if m.dir == inFinalized && dir == inFinalized {
 		size := f.data[inFinalized]
@@ -399,6 +420,7 @@ func (s *Store) recoverReplicaFromFiles(v *volume, f *blockFiles) error {
 		if err != nil && f.data[inRBW] < 0 {
 			s.reportCorruptReplica(v, dfs.Block{ID: f.id, GenStamp: m.genStamp, Length: size}, err)
 		}
+
 		if lerr := s.removeOutdatedReplicaFiles(v, f, best, inFinalized, size); lerr != nil {
 			return lerr
 		}
@@ -413,8 +435,9 @@ func (s *Store) recoverReplicaFromFiles(v *volume, f *blockFiles) error {
 func (f *blockFiles) indexOfNewestMetaFile() int {
 	best := -1
 	for i, m := range f.metas {
+		winsTie := m.dir == inFinalized && f.data[inFinalized] >= 0
 		if best < 0 || m.genStamp > f.metas[best].genStamp ||
-			m.genStamp == f.metas[best].genStamp && m.dir == inFinalized && f.data[inFinalized] >= 0 {
+			(m.genStamp == f.metas[best].genStamp && winsTie) {
 			best = i
 		}
 	}
@@ -487,6 +510,7 @@ func (s *Store) removeOutdatedReplicaFiles(v *volume, f *blockFiles, keepMetaInd
 		}
 		return v.quarantineFile(name)
 	}
+
 	other := inFinalized + inRBW - dataDir
 	size := f.data[other]
 	for i, m := range f.metas {
@@ -549,6 +573,7 @@ func (s *Store) recoverRBW(v *volume, f *blockFiles, metaIndex int, dataDir repl
 			return err
 		}
 	}
+
 	r := &replica{id: f.id, vol: v, onDisk: onDisk{dir: inRBW, mayHaveExcess: true}, status: status{genStamp: m.genStamp, state: dfs.ReplicaRWR}}
 	switch err := r.recoverLengthFromChecksums(); {
 	case isOutOfResources(err):
@@ -563,9 +588,11 @@ func (s *Store) recoverRBW(v *volume, f *blockFiles, metaIndex int, dataDir repl
 	default:
 		s.reportUnverifiedTrailingData(r, f.data[inRBW], (m.size-metaHeaderSize)/checksumSize)
 	}
+
 	if err := s.removeOutdatedReplicaFiles(v, f, metaIndex, inRBW, r.written); err != nil {
 		return err
 	}
+
 	s.duplicatesMu.Lock()
 	defer s.duplicatesMu.Unlock()
 	if !s.resolveDuplicateReplicaLocked(v, f.id, m.genStamp, dfs.ReplicaRWR, r.written) {

@@ -38,9 +38,9 @@ func (s *Store) RecoverAppend(b dfs.Block, newGenStamp dfs.GenStamp, length int6
 //	                ^ length may be anywhere from here to the end
 func newReplicaLengthValidator(length int64) func(x Replica) (int64, error) {
 	return func(x Replica) (int64, error) {
-		exact := x.Block.Length == length
-		if x.State == dfs.ReplicaFinalized && exact ||
-			isRBWOrRWR(x.State) && x.Visible <= length && length <= x.Block.Length {
+		isExact := x.State == dfs.ReplicaFinalized && x.Block.Length == length
+		canTruncate := isRBWOrRWR(x.State) && x.Visible <= length && length <= x.Block.Length
+		if isExact || canTruncate {
 			return length, nil
 		}
 		return 0, illegalStatef("Corrupted %v replica %v with a length of %d expected length is %d", x.State, x.Block, x.Block.Length, length)
@@ -81,9 +81,11 @@ func (s *Store) RecoverClose(b dfs.Block, newGenStamp dfs.GenStamp, length int64
 		return Replica{}, err
 	}
 	defer s.unlockReplica(r)
+
 	if _, err := newReplicaLengthValidator(length)(r.info()); err != nil {
 		return Replica{}, err
 	}
+
 	r.stopWriter()
 	if r.dir == inFinalized {
 		if err := s.bumpGenStampLocked(r, newGenStamp); err != nil {
@@ -91,6 +93,7 @@ func (s *Store) RecoverClose(b dfs.Block, newGenStamp dfs.GenStamp, length int64
 		}
 		return r.info(), nil
 	}
+
 	if err := s.reopenAndTruncateLocked(r, newGenStamp, length); err != nil {
 		return Replica{}, err
 	}
@@ -111,21 +114,26 @@ func (s *Store) replaceReplicaWriter(b dfs.Block, newGenStamp dfs.GenStamp, chec
 	if err != nil {
 		return nil, err
 	}
+
 	x := r.info()
 	if _, err := check(x); err != nil {
 		s.unlockReplica(r)
 		return nil, err
 	}
-	// As in HDFS, a writer that announces no further bytes may try even a full disk.
-	if available, err := r.vol.availableSpace(false); err != nil || available <= 0 && (b.Length > x.Block.Length || r.vol.hasSpaceLimit()) {
-		if err != nil {
-			err = s.handleIOError(r.vol, "query free space", err)
-		} else {
-			err = dfs.Errorf(dfs.NoSpace, "Out of space: %s is full", r.vol.dir)
-		}
+
+	available, err := r.vol.availableSpace(false)
+	if err != nil {
+		err = s.handleIOError(r.vol, "query free space", err)
 		s.unlockReplica(r)
 		return nil, err
 	}
+	// As in HDFS, a writer that announces no further bytes may try even a full disk.
+	announcesGrowth := b.Length > x.Block.Length
+	if available <= 0 && (announcesGrowth || r.vol.hasSpaceLimit()) {
+		s.unlockReplica(r)
+		return nil, dfs.Errorf(dfs.NoSpace, "Out of space: %s is full", r.vol.dir)
+	}
+
 	r.stopWriter()
 	length, err := check(r.info())
 	if err == nil {
@@ -139,6 +147,7 @@ func (s *Store) replaceReplicaWriter(b dfs.Block, newGenStamp dfs.GenStamp, chec
 		s.unlockReplica(r)
 		return nil, err
 	}
+
 	r.mu.Lock()
 	r.markBeingWrittenLocked()
 	r.mu.Unlock()
@@ -152,6 +161,7 @@ func (s *Store) lockReplicaForNewWriter(b dfs.Block, newGenStamp dfs.GenStamp) (
 	if err != nil {
 		return nil, err
 	}
+
 	x := r.info()
 	switch {
 	case x.Block.GenStamp < b.GenStamp:
@@ -177,6 +187,7 @@ func (s *Store) reopenAndTruncateLocked(r *replica, newGenStamp dfs.GenStamp, le
 	if err := r.rewriteAfterFailedSyncLocked(r.filePaths()); err != nil { // see writeBackReplica
 		return s.markReplicaUnusableLocked(r, "rewrite", err)
 	}
+
 	if r.dir == inFinalized {
 		// Verify the last chunk before moving any file, so that a corrupt replica stays unchanged.
 		if err := s.openDataAndMetaFilesLocked(r); err != nil {
@@ -196,6 +207,7 @@ func (s *Store) reopenAndTruncateLocked(r *replica, newGenStamp dfs.GenStamp, le
 	if err != nil {
 		return err
 	}
+
 	if err := s.openDataAndMetaFilesLocked(r); err != nil {
 		return err
 	}
@@ -255,20 +267,23 @@ func (s *Store) checksumAfterTruncationLocked(r *replica, length int64) (uint32,
 	if in == 0 {
 		return 0, nil
 	}
+
 	r.mu.Lock()
 	received := r.received
 	r.mu.Unlock()
 	start := length - in
+	chunkIndex := start / r.sum.chunk
 	buf := make([]byte, min(r.sum.chunk, received-start))
 	var stored [checksumSize]byte
 	if _, err := r.data.ReadAt(buf, start); err != nil && err != io.EOF {
 		return 0, s.markLockedReplicaCorrupt(r, err)
 	}
-	if _, err := r.meta.ReadAt(stored[:], metaHeaderSize+checksumSize*(start/r.sum.chunk)); err != nil && err != io.EOF {
+	if _, err := r.meta.ReadAt(stored[:], metaHeaderSize+checksumSize*chunkIndex); err != nil && err != io.EOF {
 		return 0, s.markLockedReplicaCorrupt(r, err)
 	}
+
 	want := chunkChecksumAt(stored[:], 0)
-	if r.tail.dirty && r.tail.chunk == start/r.sum.chunk {
+	if r.tail.dirty && r.tail.chunk == chunkIndex {
 		want = r.tail.crc
 	}
 	if r.sum.computeCRC(buf) != want {
@@ -286,11 +301,13 @@ func (s *Store) truncateReplicaLocked(r *replica, length int64) error {
 	if err != nil {
 		return err
 	}
+
 	// Reduce the replica's length in memory before truncating its files. Otherwise a reader would
 	// find the files too short and report corruption.
 	r.mu.Lock()
 	r.received, r.acked = length, min(r.acked, length)
 	r.mu.Unlock()
+
 	hasUnsynced := r.synced < received // a reload also finds the bytes that were to be cut
 	r.synced = min(r.synced, length)
 	r.logged = 0
@@ -300,6 +317,7 @@ func (s *Store) truncateReplicaLocked(r *replica, length int64) error {
 			return s.markReplicaUnusableLocked(r, "cut", err)
 		}
 	}
+
 	r.tail.dirty = false
 	r.mayHaveExcess = false
 	r.dirty = true
@@ -323,6 +341,7 @@ func (r *replica) truncateFilesLocked(length int64, lastChunkCRC uint32) error {
 	if err := r.data.Sync(); err != nil {
 		return err
 	}
+
 	if r.tail.dirty && r.tail.chunk < length/r.sum.chunk {
 		if err := r.commitPartialChunkChecksumLocked(); err != nil {
 			return err
@@ -336,12 +355,14 @@ func (r *replica) truncateFilesLocked(length int64, lastChunkCRC uint32) error {
 	if err := r.meta.Sync(); err != nil {
 		return err
 	}
+
 	if err := r.data.Truncate(length); err != nil {
 		return err
 	}
 	if err := r.data.Sync(); err != nil {
 		return err
 	}
+
 	if err := r.meta.Truncate(r.sum.metaFileSize(length)); err != nil {
 		return err
 	}
@@ -355,6 +376,9 @@ func (s *Store) bumpGenStampLocked(r *replica, genStamp dfs.GenStamp) error {
 		if err := v.fs.Rename(r.metaPath(), v.metaPath(r.id, genStamp, r.dir)); err != nil {
 			return s.markReplicaUnusableLocked(r, "restamp", err)
 		}
+
+		// Block reports keep the old generation stamp during the sync, since a power failure could
+		// still undo the rename.
 		r.mu.Lock()
 		r.durableGenStamp, r.genStamp = r.genStamp, genStamp
 		r.mu.Unlock()
@@ -364,6 +388,7 @@ func (s *Store) bumpGenStampLocked(r *replica, genStamp dfs.GenStamp) error {
 			r.durableGenStamp = 0
 		}()
 	}
+
 	if err := v.syncReplicaDir(r.id, r.dir); err != nil {
 		r.dirSynced = false
 		return s.markReplicaUnusableLocked(r, "restamp", err)
@@ -389,6 +414,7 @@ func (s *Store) moveToRBWLocked(r *replica, genStamp dfs.GenStamp) error {
 	if err != nil {
 		return s.markReplicaUnusableLocked(r, "reopen", fmt.Errorf("move to rbw: %w", err))
 	}
+
 	r.dir, r.dirSynced = inRBW, true
 	r.mu.Lock()
 	r.genStamp = genStamp

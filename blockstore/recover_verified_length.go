@@ -34,6 +34,7 @@ func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
 		return err
 	}
 	defer meta.Close()
+
 	var h [metaHeaderSize]byte
 	n, err := meta.ReadAt(h[:], 0)
 	if err != nil && err != io.EOF {
@@ -42,6 +43,7 @@ func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
 	if r.sum, err = parseMetaHeader(h[:n]); err != nil {
 		return err
 	}
+
 	tailChunk, tailCRC, hasTail, err := r.vol.readPartialChunkChecksumFile(files.tail)
 	if err != nil {
 		return err
@@ -49,6 +51,7 @@ func (r *replica) recoverLengthFromFiles(files replicaFiles) error {
 	// Assume that the partial chunk's checksum file (.tail) exists, so that it is deleted later.
 	// Deleting a missing file is harmless.
 	r.tail.exists = true
+
 	p := validLengthFinder{r: r, data: data, meta: meta}
 	if hasTail {
 		p.tailChunk = tailChunk
@@ -83,10 +86,13 @@ func (v *validLengthFinder) verifyChunks() error {
 	if err != nil {
 		return err
 	}
+
 	sum := v.r.sum
 	per := max(1, min(verifyBufferSize/sum.chunk, sum.chunkCount(size)))
 	buf, sums := make([]byte, per*sum.chunk), make([]byte, per*checksumSize)
-	chunks := min(sum.chunkCount(size), max((metaSize-metaHeaderSize)/checksumSize, v.countChunksThroughPartialChunk()))
+	checksums := max((metaSize-metaHeaderSize)/checksumSize, v.countChunksThroughPartialChunk())
+	chunks := min(sum.chunkCount(size), checksums)
+
 	for first := int64(0); first < chunks; first += per {
 		n := min(per, chunks-first)
 		got, err := v.data.ReadAt(buf[:n*sum.chunk], first*sum.chunk)
@@ -97,6 +103,7 @@ func (v *validLengthFinder) verifyChunks() error {
 		if _, err := v.meta.ReadAt(sums[:n*checksumSize], metaHeaderSize+first*checksumSize); err != nil && err != io.EOF {
 			return err
 		}
+
 		for i := range n {
 			chunk := buf[i*sum.chunk : min(int64(got), (i+1)*sum.chunk)]
 			if !v.verifyChunk(chunk, first+i, chunkChecksumAt(sums, i)) {
@@ -127,6 +134,7 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 		r.written += int64(len(chunk))
 		return full
 	}
+
 	candidates := []uint32{metaFileCRC}
 	if v.hasTail && index == v.tailChunk {
 		candidates = append(candidates, v.tailCRC)
@@ -138,10 +146,12 @@ func (v *validLengthFinder) verifyChunk(chunk []byte, index int64, metaFileCRC u
 			return full
 		}
 	}
+
 	n, which := longestPrefixMatchingChecksum(r.sum, chunk, candidates)
 	r.written += int64(n)
 	if index == v.tailChunk {
-		r.tail.dirty = r.tail.dirty && which == 1 && n > 0
+		matchesTail := which == 1 && n > 0
+		r.tail.dirty = r.tail.dirty && matchesTail
 	}
 	return false
 }

@@ -73,9 +73,10 @@ var errReplicaChanged = errors.New("blockstore: the replica moved")
 // the end of the range, it waits until the data arrives, the writer stops, or ctx is done.
 func (s *Store) OpenReader(ctx context.Context, o ReadOptions) (*Reader, error) {
 	r, err := s.openReader(ctx, o, false)
-	if !o.Exact || err == nil && r.replica.Block.GenStamp == o.Block.GenStamp {
+	if !o.Exact || (err == nil && r.replica.Block.GenStamp == o.Block.GenStamp) {
 		return r, err
 	}
+
 	if err == nil {
 		_ = r.Close() // closing read-only files cannot lose data
 	}
@@ -118,6 +119,7 @@ func (s *Store) tryOpenReader(o ReadOptions, exactEnd bool) (*Reader, <-chan str
 	e, final := sh.final[o.Block.ID]
 	r := sh.active[o.Block.ID]
 	sh.mu.RUnlock()
+
 	if final {
 		rd, err := s.openFinalizedReader(o, e, exactEnd)
 		sh.mu.RLock()
@@ -134,6 +136,7 @@ func (s *Store) tryOpenReader(o ReadOptions, exactEnd bool) (*Reader, <-chan str
 		}
 		return rd, nil, err
 	}
+
 	if r == nil {
 		return nil, nil, cmp.Or(deferredErr, replicaNotFoundError(o.Block))
 	}
@@ -146,6 +149,7 @@ func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exactEnd bo
 	if err := rd.checkGenStampAndRange(o); err != nil {
 		return nil, err
 	}
+
 	h, cached := s.shardForBlock(o.Block.ID).takeCachedFiles(o.Block.ID, e)
 	if cached && o.bypassCache {
 		_ = h.close() // closing read-only files cannot lose data
@@ -159,6 +163,7 @@ func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exactEnd bo
 		return nil, err
 	}
 	rd.cacheKey = e
+
 	if err := rd.setRange(o, x.Block.Length, exactEnd); err != nil {
 		_ = rd.Close()
 		return nil, err
@@ -171,6 +176,7 @@ func (s *Store) openFinalizedReader(o ReadOptions, e finalizedEntry, exactEnd bo
 func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exactEnd bool) (*Reader, <-chan struct{}, error) {
 	r.io.Lock()
 	defer r.io.Unlock()
+
 	r.mu.Lock()
 	x := r.infoLocked()
 	removed := r.removed
@@ -180,6 +186,7 @@ func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exactEnd bool
 		wait = r.writeProgressChannelLocked()
 	}
 	r.mu.Unlock()
+
 	switch {
 	case removed:
 		return nil, nil, errReplicaChanged
@@ -188,6 +195,7 @@ func (s *Store) openActiveReplicaReader(o ReadOptions, r *replica, exactEnd bool
 	case x.State == dfs.ReplicaTemporary:
 		return nil, nil, replicaNotFoundError(o.Block)
 	}
+
 	rd, err := s.openReplicaFiles(o, r, x, r.filePaths(), exactEnd)
 	return rd, wait, err
 }
@@ -231,6 +239,7 @@ func (r *Reader) openFiles(dataPath, metaPath string) (err error) {
 		_ = r.data.Close()
 		return r.classifyReadError(err)
 	}
+
 	var h [metaHeaderSize]byte
 	if _, err = r.meta.ReadAt(h[:], 0); err == nil || err == io.EOF {
 		r.sum, err = parseMetaHeader(h[:])
@@ -258,15 +267,18 @@ func (r *Reader) setRange(o ReadOptions, limit int64, exactEnd bool) error {
 	if r.end%r.sum.chunk == 0 || r.next == r.end || o.DataOnly {
 		return nil
 	}
+
 	start := r.sum.alignDownToChunk(r.end)
 	buf := make([]byte, min(r.sum.chunk, r.replica.Block.Length-start))
 	var b [checksumSize]byte
 	if err := r.readChecksums(b[:], start/r.sum.chunk); err != nil {
 		return err
 	}
-	if n, err := r.data.ReadAt(buf, start); err != nil && err != io.EOF || n < len(buf) {
+	n, err := r.data.ReadAt(buf, start)
+	if (err != nil && err != io.EOF) || n < len(buf) {
 		return r.shortReadError(start+int64(n), err)
 	}
+
 	if r.sum.firstCorruptChunk(buf, b[:]) >= 0 {
 		return r.checksumError(start)
 	}
@@ -300,6 +312,7 @@ func (r *Reader) Read(data, sums []byte) (int, error) {
 	if len(data) == 0 || int64(len(data))%r.sum.chunk != 0 {
 		return 0, dfs.Errorf(dfs.IllegalArgument, "read of %d bytes with chunks of %d", len(data), r.sum.chunk)
 	}
+
 	data = data[:min(int64(len(data)), r.end-r.next)]
 	size := int(r.sum.chunkCount(int64(len(data)))) * checksumSize
 	if sums == nil && r.verify {
@@ -308,6 +321,7 @@ func (r *Reader) Read(data, sums []byte) (int, error) {
 		}
 		sums = r.scratch
 	}
+
 	if n, err := r.data.ReadAt(data, r.next); n < len(data) {
 		return 0, r.shortReadError(r.next+int64(n), err)
 	}
@@ -317,11 +331,13 @@ func (r *Reader) Read(data, sums []byte) (int, error) {
 			return 0, err
 		}
 	}
+
 	if r.verify {
 		if i := r.sum.firstCorruptChunk(data, sums); i >= 0 {
 			return 0, r.checksumError(r.next + int64(i)*r.sum.chunk)
 		}
 	}
+
 	r.next += int64(len(data))
 	return len(data), nil
 }
@@ -336,10 +352,13 @@ func (r *Reader) readChecksums(sums []byte, firstChunk int64) error {
 		}
 		clear(sums[n:])
 		missing := firstChunk + int64(n)/checksumSize
-		if missing != r.pending.chunk && missing != r.last.chunk || n+checksumSize < len(sums) {
+		isOverridden := missing == r.pending.chunk || missing == r.last.chunk
+		lacksSeveral := n+checksumSize < len(sums)
+		if !isOverridden || lacksSeveral {
 			return r.shortReadError(missing*r.sum.chunk, err)
 		}
 	}
+
 	for _, o := range [2]checksumOverride{r.pending, r.last} {
 		if i := o.chunk - firstChunk; o.chunk >= 0 && i >= 0 && i < int64(len(sums)/checksumSize) {
 			putChunkChecksum(sums, i, o.crc)
@@ -372,6 +391,7 @@ func (r *Reader) classifyReadError(err error) error {
 	if !r.s.isReplicaAtFault(r.vol, err) {
 		return err
 	}
+
 	switch {
 	case hasCurrentFiles && r.s.markReplicaCorruptIfUnchanged(r.replica, err):
 	case errors.Is(err, fs.ErrNotExist):

@@ -79,11 +79,13 @@ func (s *Store) insertNewReplica(o CreateOptions) (*replica, error) {
 	if o.Block.ID == 0 || isReplacementReplicaID(o.Block.ID) {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "block id %d", o.Block.ID)
 	}
+
 	s.dropReplicaIfVolumeFailed(o.Block.ID)
 	v, err := s.chooseVolume(o)
 	if err != nil {
 		return nil, err
 	}
+
 	if o.Shadow {
 		o.Temporary = true
 		o.Block.ID |= replacementIDBit
@@ -96,6 +98,9 @@ func (s *Store) insertNewReplica(o CreateOptions) (*replica, error) {
 	if err := s.insertOrReplaceStaleReplica(r, o); err != nil {
 		return nil, err
 	}
+
+	// Nothing may remain of an earlier replica of the block: a retried deletion would remove the
+	// new files, and a replayed record would overwrite them.
 	if err := v.finishDeletions(r.id); err != nil {
 		s.removeFromReplicaMap(r)
 		return nil, s.handleIOError(v, "remove the earlier "+o.Block.ID.String(), err)
@@ -159,6 +164,7 @@ func (s *Store) insertOrReplaceStaleReplica(r *replica, o CreateOptions) error {
 	if err == nil {
 		return nil
 	}
+
 	old, aerr := s.lookupAndLockReplica(r.id)
 	if aerr != nil {
 		return err
@@ -168,6 +174,7 @@ func (s *Store) insertOrReplaceStaleReplica(r *replica, o CreateOptions) error {
 		s.unlockReplica(old)
 		return err
 	}
+
 	if err := s.displaceReplica(old); err != nil {
 		return err
 	}
@@ -177,7 +184,7 @@ func (s *Store) insertOrReplaceStaleReplica(r *replica, o CreateOptions) error {
 // canReplaceStaleReplica reports whether a stale replica may make way for a new one. A client write
 // replaces only temporary replicas, and a replica under recovery stays until that has ended.
 func canReplaceStaleReplica(state dfs.ReplicaState, o CreateOptions) bool {
-	return state == dfs.ReplicaTemporary || o.Temporary && state != dfs.ReplicaRUR
+	return state == dfs.ReplicaTemporary || (o.Temporary && state != dfs.ReplicaRUR)
 }
 
 // createFiles creates and opens the replica's files, with the given contents, which may be empty.
@@ -273,6 +280,7 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 	if err := w.checkStillWritableLocked(); err != nil {
 		return err
 	}
+
 	end := offset + int64(len(data))
 	if err := w.validatePacket(offset, data, sums, verified); err != nil {
 		return err
@@ -280,16 +288,19 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 	if end <= r.written {
 		return nil
 	}
+
 	r.vol.recordClientActivity()
 	if err := w.checkParityReserveLocked(end); err != nil {
 		return err
 	}
+
 	// After pipeline recovery, the client resends bytes that are already stored.
 	fresh := data[r.written-offset:]
 	out, err := w.packetChecksumsForMetaFile(offset, data, sums)
 	if err != nil {
 		return err
 	}
+
 	if _, err := r.data.WriteAt(fresh, r.written); err != nil {
 		if isDiskFull(err) && r.data.Truncate(r.written) == nil { // the earlier bytes stay readable
 			w.err = w.s.handleIOError(r.vol, "write "+r.id.String(), err)
@@ -297,6 +308,7 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 		}
 		return w.s.markReplicaUnusableLocked(r, "write", err)
 	}
+
 	last := chunkChecksumAt(out, int64(len(out))/checksumSize-1)
 	first := r.written / r.sum.chunk
 	// Part of this chunk is already synced, so its checksum in the meta file must stay valid. Keep
@@ -311,20 +323,24 @@ func (w *Writer) Write(offset int64, data, sums []byte, verified bool) error {
 		}
 		out, first = out[checksumSize:], first+1
 	}
+
 	if len(out) > 0 {
 		if _, err := r.meta.WriteAt(out, metaHeaderSize+checksumSize*first); err != nil {
 			return w.s.markReplicaUnusableLocked(r, "write checksums of", err)
 		}
 	}
+
 	r.written = end
 	r.partial = last
 	r.dirty = true
 	w.s.scheduleWritebackLocked(r)
 	r.updateSpaceUsageLocked(end, max(w.expected, end))
+
 	if end-r.writebackOffset >= writebackInterval {
 		_ = vfs.FlushHint(r.data, r.writebackOffset, end-r.writebackOffset) // a failed writeback hint is harmless
 		r.writebackOffset = end
 	}
+
 	r.mu.Lock()
 	r.received = end
 	r.wakeReadersLocked()
@@ -338,6 +354,7 @@ func (w *Writer) validatePacket(offset int64, data, sums []byte, verified bool) 
 	if offset < 0 || offset > r.written {
 		return illegalStatef("%s has %d bytes, a packet starts at %d", r.id, r.written, offset)
 	}
+
 	in := offset % r.sum.chunk
 	chunks := r.sum.chunkCount(int64(len(data)))
 	if in != 0 && int64(len(data)) > r.sum.chunk-in {
@@ -346,6 +363,7 @@ func (w *Writer) validatePacket(offset int64, data, sums []byte, verified bool) 
 	if int64(len(sums)) != chunks*checksumSize {
 		return illegalStatef("%s: %d bytes of checksums for %d bytes of data", r.id, len(sums), len(data))
 	}
+
 	if verified {
 		return nil
 	}
@@ -368,6 +386,7 @@ func (w *Writer) packetChecksumsForMetaFile(offset int64, data, sums []byte) ([]
 		putChunkChecksum(w.scratch[:], 0, r.sum.extendCRC(r.partial, data[r.written-offset:]))
 		return w.scratch[:], nil
 	}
+
 	boundary := r.written - at
 	out := sums[(boundary-offset)/r.sum.chunk*checksumSize:]
 	if at != 0 {
@@ -415,6 +434,7 @@ func (s *Store) syncReplicaLocked(r *replica, syncDir bool) error {
 		r.synced = r.written
 		r.protectSyncedChecksumLocked()
 	}
+
 	if syncDir && !r.dirSynced {
 		if err := r.vol.syncReplicaDir(r.id, r.dir); err != nil {
 			return s.markReplicaUnusableLocked(r, "sync directory of", err)
@@ -473,6 +493,7 @@ func (w *Writer) Close() error {
 		r.wakeReadersLocked()
 	}
 	r.mu.Unlock()
+
 	switch {
 	case removed:
 		r.subtractFromVolumeUsageLocked()

@@ -21,6 +21,7 @@ func (w *Writer) finalizeReplacementReplica(state dfs.ReplicaState, dir replicaD
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
+
 	to := &replica{id: r.id &^ replacementIDBit, vol: r.vol,
 		onDisk: onDisk{dir: dir, sum: r.sum, written: r.written, synced: r.synced, partial: r.partial, tail: r.tail},
 		status: status{genStamp: r.genStamp, state: dfs.ReplicaTemporary, received: r.written, acked: r.written}}
@@ -32,16 +33,19 @@ func (w *Writer) finalizeReplacementReplica(state dfs.ReplicaState, dir replicaD
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
+
 	if err := renameReplacementFiles(r, to); err != nil {
 		err = s.markReplicaUnusableLocked(r, "finalize", err)
 		s.removeFromReplicaMap(to)
 		s.unlockReplica(r)
 		return Replica{}, err
 	}
+
 	r.mu.Lock()
 	r.writer = nil // the write succeeded, so detach the writer without signaling Writer.Stopped
 	r.mu.Unlock()
 	s.removeFromReplicaMap(r)
+
 	to.updateSpaceUsageLocked(to.written, to.written)
 	to.mu.Lock()
 	x := to.endWriteLocked(state) // only now may a block report list it
@@ -70,13 +74,19 @@ func (s *Store) evictReplica(id dfs.BlockID, genStamp dfs.GenStamp, w *Writer) e
 	if err != nil {
 		return err
 	}
+
 	old.mu.Lock()
 	x, corrupt := old.infoLocked(), old.corrupt
-	superseded := x.State == dfs.ReplicaRUR && old.recoveryID <= genStamp ||
-		w.isTransfer && isRBWOrRWR(x.State) && x.Block.GenStamp < genStamp
+	missedRecovery := x.State == dfs.ReplicaRUR && old.recoveryID <= genStamp
 	old.mu.Unlock()
-	abandoned := superseded || id.IsStriped() && x.State != dfs.ReplicaFinalized && x.State != dfs.ReplicaTemporary && x.Block.GenStamp <= genStamp
-	if !abandoned && (x.State != dfs.ReplicaFinalized || x.Block.GenStamp > genStamp || x.Block.GenStamp == genStamp && !corrupt && !w.replace) {
+
+	isFinalized := x.State == dfs.ReplicaFinalized
+	isOlder, isNewer := x.Block.GenStamp < genStamp, x.Block.GenStamp > genStamp
+	isReplaceable := isFinalized && !isNewer && (isOlder || corrupt || w.replace)
+	isAbandoned := id.IsStriped() && !isFinalized && x.State != dfs.ReplicaTemporary && !isNewer
+	yieldsToTransfer := w.isTransfer && isRBWOrRWR(x.State) && isOlder
+	mayEvict := isReplaceable || isAbandoned || missedRecovery || yieldsToTransfer
+	if !mayEvict {
 		s.unlockReplica(old)
 		return dfs.Errorf(dfs.AlreadyExists, "Block %v already exists in state %v and thus cannot be replaced", x.Block, x.State)
 	}
@@ -95,6 +105,7 @@ func renameReplacementFiles(shadow, final *replica) (err error) {
 			_ = final.removeFilesLocked() // RetryDeletions repeats what fails
 		}
 	}()
+
 	if err := v.createFinalizedDirIfMissing(final.id); err != nil {
 		return err
 	}

@@ -70,6 +70,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+
 	s := &Store{cfg: cfg}
 	for i := range s.shards {
 		s.shards[i].final = map[dfs.BlockID]finalizedEntry{}
@@ -81,6 +82,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s.vols.Store(&vols)
 	s.notifier.start()
+
 	err := s.openVolumes()
 	if err == nil {
 		err = s.loadVolumes()
@@ -91,6 +93,7 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+
 	s.opened.Store(true)
 	return s, nil
 }
@@ -104,6 +107,7 @@ func (s *Store) openVolumes() error {
 		if v.failureCause() != nil {
 			continue // skip a volume whose VolumeConfig.Err is set
 		}
+
 		// Read all volumes before formatting any, so that a misconfiguration changes nothing.
 		uuid, err := v.open(s.cfg.Cluster)
 		if err != nil {
@@ -115,6 +119,7 @@ func (s *Store) openVolumes() error {
 		if !v.isFormatted() {
 			continue
 		}
+
 		if other := owner[v.storage]; other != nil {
 			return volumeIdentityErrorf("%s and %s have the same storage id %s: one is a copy of the other", other.name, v.name, v.storage)
 		}
@@ -127,6 +132,7 @@ func (s *Store) openVolumes() error {
 				"redoubt.datanode.import.dir instead of dfs.datanode.data.dir", first.name, s.uuid, v.name, uuid)
 		}
 	}
+
 	if s.uuid == "" {
 		s.uuid = newUUID()
 	}
@@ -159,10 +165,12 @@ func (s *Store) Close() error {
 	if s.closed.Swap(true) {
 		return nil
 	}
+
 	var errs []error
 	for _, v := range s.volumes() {
 		errs = append(errs, v.closeWAL())
 	}
+
 	stopped := map[*volume][]stoppedReplica{}
 	for i := range s.shards {
 		sh := &s.shards[i]
@@ -183,6 +191,7 @@ func (s *Store) Close() error {
 			r.io.Unlock()
 		}
 	}
+
 	s.watermarkWrites.Wait()
 	s.notifier.stop() // wait for queued callbacks, which may still write to the volumes
 	for _, v := range s.volumes() {
@@ -450,13 +459,16 @@ func (s *Store) chooseVolumeAmong(vols []*volume, o CreateOptions) (*volume, err
 	var most, best int64
 	var errs []error
 	need := dataAndMetaFileSize(max(0, o.Expected))
+
 	// Begin with the requested volume. Another one may stall, and the writer watches only this one.
 	first := max(0, slices.IndexFunc(vols, func(v *volume) bool { return v.storage == o.Storage }))
 	for i := range vols {
 		v := vols[(first+i)%len(vols)]
-		if v.failureCause() != nil || v.lifecycle.Load() == volumeLoading || o.Type != 0 && v.storageType != o.Type {
+		isWrongType := o.Type != 0 && v.storageType != o.Type
+		if v.failureCause() != nil || v.lifecycle.Load() == volumeLoading || isWrongType {
 			continue
 		}
+
 		available, err := v.availableSpace(o.MayUseReserve)
 		if err != nil {
 			errs = append(errs, s.handleIOError(v, "query free space", err)) // record the error and try the next volume
@@ -465,6 +477,7 @@ func (s *Store) chooseVolumeAmong(vols []*volume, o CreateOptions) (*volume, err
 		if v.deferred.Load() != nil {
 			continue
 		}
+
 		best = max(best, available)
 		if available < need {
 			continue
@@ -475,12 +488,14 @@ func (s *Store) chooseVolumeAmong(vols []*volume, o CreateOptions) (*volume, err
 		list = append(list, candidate{v, available})
 		most = max(most, available)
 	}
+
 	if err := errors.Join(errs...); err != nil && len(list) == 0 {
 		return nil, err
 	}
 	if len(list) == 0 {
 		return nil, dfs.Errorf(dfs.NoSpace, "Out of space: the block needs %d bytes, but the volumes have only %d free", need, best)
 	}
+
 	// Rotate among all volumes with ample space instead of always taking the emptiest, so that
 	// concurrent writes spread over the disks.
 	list = slices.DeleteFunc(list, func(c candidate) bool { return c.available < most/2 })

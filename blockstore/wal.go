@@ -116,16 +116,20 @@ func (s *Store) syncThroughWALLocked(r *replica, finalize bool) (logged bool, er
 	if !finalize && r.logged > 0 && r.logged == r.written {
 		return true, nil
 	}
+
 	from := r.sum.alignDownToChunk(max(r.synced, r.logged))
 	if finalize {
-		from = 0
+		from = 0 // replay restores a finalized replica from this record alone
 	}
+
 	// A replica that was reopened is likely to be reopened again, which would need a checkpoint.
-	isSuitable := r.dir == inRBW && !r.awaitsCheckpoint && (!finalize || r.synced == 0) &&
-		from < r.written && r.written-from <= maxWALRecordData
+	finalizesSynced := finalize && r.synced != 0
+	fitsRecord := from < r.written && r.written-from <= maxWALRecordData
+	isSuitable := r.dir == inRBW && !r.awaitsCheckpoint && !finalizesSynced && fitsRecord
 	if !isSuitable || !r.vol.wal.commitFromFiles(r, from, finalize) {
 		return false, s.syncReplicaLocked(r, !finalize)
 	}
+
 	if err := r.commitPartialChunkChecksumLocked(); err != nil {
 		return false, s.markReplicaUnusableLocked(r, "write checksums of", err)
 	}
@@ -146,6 +150,7 @@ func (r *replica) readWALRecordLocked(offset int64, buf *[]byte) (walRecord, err
 		id: r.id, genStamp: r.genStamp, sum: r.sum, offset: offset,
 		data: (*buf)[:dataSize], sums: (*buf)[dataSize:],
 	}
+
 	if err := vfs.ReadFull(r.data, rec.data, offset); err != nil {
 		return rec, err
 	}
@@ -155,6 +160,7 @@ func (r *replica) readWALRecordLocked(offset int64, buf *[]byte) (walRecord, err
 	if r.tail.dirty {
 		putChunkChecksum(rec.sums, r.tail.chunk-offset/r.sum.chunk, r.tail.crc)
 	}
+
 	// After a failed write-back, the page cache may have lost the bytes. Only a sync reports that.
 	if r.sum.firstCorruptChunk(rec.data, rec.sums) >= 0 {
 		return rec, dfs.Errorf(dfs.Corrupt, "Checksum error in %s", r.id)
@@ -193,6 +199,7 @@ func (l *wal) commit(r *replica, makeRecord func() (walRecord, error)) bool {
 func (l *wal) beginCommit() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.closed || l.opening || l.s.walSegmentSize.Load() == 0 || l.v.deferred.Load() != nil {
 		return false
 	}
@@ -203,6 +210,7 @@ func (l *wal) beginCommit() bool {
 	if time.Now().Before(l.nextOpen) {
 		return false
 	}
+
 	l.users.Add(1)
 	l.opening = true
 	l.mu.Unlock()
@@ -215,6 +223,7 @@ func (l *wal) beginCommit() bool {
 		l.users.Done()
 		return false
 	}
+
 	l.segmentSize = size
 	l.users.Go(l.runCheckpointer)
 	return true
@@ -253,6 +262,7 @@ func (l *wal) addRecord(r *replica, rec *walRecord) (*walSegment, *vfs.SharedSyn
 	if seg.err != nil || end > l.segmentSize || len(seg.replicas) >= maxWALSegmentReplicas {
 		return nil, nil
 	}
+
 	if seg.replicas == nil {
 		seg.replicas = map[dfs.BlockID]*replica{}
 	}
@@ -260,6 +270,7 @@ func (l *wal) addRecord(r *replica, rec *walRecord) (*walSegment, *vfs.SharedSyn
 	seg.batch = rec.appendTo(seg.batch, seg.salt, seg.written)
 	seg.added++
 	l.added++
+
 	if seg.added == 1 || l.isHalfFullLocked() {
 		select {
 		case l.wake <- struct{}{}:
@@ -284,7 +295,9 @@ func (l *wal) flush(seg *walSegment) error {
 		l.mu.Unlock()
 		return err
 	}
-	batch := append(seg.batch, make([]byte, -len(seg.batch)&(walPageSize-1))...)
+
+	padding := -len(seg.batch) & (walPageSize - 1) // up to the next page boundary
+	batch := append(seg.batch, make([]byte, padding)...)
 	offset, limit := seg.offset, l.segmentSize
 	seg.offset += int64(len(batch))
 	seg.written = seg.added

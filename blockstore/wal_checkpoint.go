@@ -39,6 +39,7 @@ func (l *wal) runCheckpointer() {
 			ticked = true
 			tick = nil
 		}
+
 		l.mu.Lock()
 		added, halfFull := l.added, l.isHalfFullLocked()
 		l.mu.Unlock()
@@ -47,6 +48,7 @@ func (l *wal) runCheckpointer() {
 			lastAdded = added
 			busyIntervals++
 		}
+
 		if idle || halfFull || busyIntervals >= maxWALBusyIntervals {
 			busyIntervals = 0
 			l.checkpointSlot <- struct{}{}
@@ -56,6 +58,7 @@ func (l *wal) runCheckpointer() {
 				continue
 			}
 		}
+
 		if tick == nil {
 			tick = time.After(walIdleInterval)
 		}
@@ -99,6 +102,7 @@ func (l *wal) checkpointSpare(shrink bool) error {
 	if seg.file == nil {
 		return dfs.Errorf(dfs.Unavailable, "the write-ahead log of %s is closed", l.v.name)
 	}
+
 	err := l.discardRecords(seg)
 	if err != nil && l.v.failureCause() == nil {
 		l.reportError(fmt.Errorf("checkpoint: %w", err))
@@ -111,11 +115,13 @@ func (l *wal) checkpointSpare(shrink bool) error {
 		}
 		return err
 	}
+
 	// Truncating also drops the pages and extents that a failed write has left in an unknown state.
 	if seg.allocated > 0 && (shrink || seg.err != nil) && seg.file.Truncate(0) == nil {
 		seg.allocated = 0
 		seg.flushed = nil
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	seg.walSegmentState = walSegmentState{}
@@ -127,6 +133,7 @@ func (l *wal) discardRecords(seg *walSegment) error {
 	if len(seg.replicas) == 0 {
 		return nil
 	}
+
 	if seg.needsRedo.Swap(false) {
 		if err := l.redoSegment(seg); err != nil {
 			seg.needsRedo.Store(true)
@@ -139,6 +146,8 @@ func (l *wal) discardRecords(seg *walSegment) error {
 	if seg.needsRedo.Load() {
 		return errors.New("a writer has failed to sync a logged replica")
 	}
+
+	// The segment's name holds its salt, so one rename invalidates all records atomically.
 	salt := newWALSalt()
 	if err := l.v.fs.Rename(l.v.walPath(seg.salt), l.v.walPath(salt)); err != nil {
 		return err
@@ -161,6 +170,7 @@ func (l *wal) redoSegment(seg *walSegment) error {
 	if contents.corrupt || len(contents.records) < seg.synced {
 		return fmt.Errorf("%s is corrupt", l.v.walPath(seg.salt))
 	}
+
 	for _, logged := range groupWALRecords(contents.records) {
 		r := seg.replicas[logged.id]
 		r.io.Lock()
@@ -191,6 +201,7 @@ func (l *wal) syncReplicas(seg *walSegment) error {
 		}
 		r.io.Unlock()
 	}
+
 	// On a busy disk, each sync takes seconds, but concurrent ones wait together.
 	for batch := range slices.Chunk(unfinalized, batchsize.Limit(syncBatchSize)) {
 		errs, isFinalized := make([]error, len(batch)), make([]bool, len(batch))
@@ -199,7 +210,8 @@ func (l *wal) syncReplicas(seg *walSegment) error {
 			syncs.Go(func() {
 				r.io.Lock()
 				defer r.io.Unlock()
-				if isFinalized[i] = r.dir == inFinalized; !isFinalized[i] {
+				isFinalized[i] = r.dir == inFinalized // its writer may have finished meanwhile
+				if !isFinalized[i] {
 					errs[i] = l.syncUnfinalizedReplicaLocked(r)
 				}
 			})
@@ -214,6 +226,7 @@ func (l *wal) syncReplicas(seg *walSegment) error {
 			}
 		}
 	}
+
 	dirs := map[string]bool{}
 	for batch := range slices.Chunk(finalized, batchsize.Limit(syncBatchSize)) {
 		var names []string
@@ -247,6 +260,7 @@ func (l *wal) syncUnfinalizedReplicaLocked(r *replica) error {
 		dirs[v.replicaDirPath(r.id, inFinalized)] = true
 	}
 	r.mu.Unlock()
+
 	if syncFailed, err := v.syncExistingFiles(names); err != nil {
 		if syncFailed {
 			l.handleFailedSyncLocked(r, err)

@@ -24,6 +24,7 @@ func (l *wal) replay() (result replayResult, err error) {
 	if err != nil {
 		return result, err
 	}
+
 	var records []walRecord
 	var intact, unusable []string
 	for _, e := range entries {
@@ -35,6 +36,7 @@ func (l *wal) replay() (result replayResult, err error) {
 		if err != nil {
 			return result, err
 		}
+
 		name := v.walPath(salt)
 		result.wasInUse = result.wasInUse || e.Size > 0
 		switch {
@@ -50,18 +52,25 @@ func (l *wal) replay() (result replayResult, err error) {
 		}
 		records = append(records, contents.records...)
 	}
-	if result.unreplayed, err = v.omitOutdatedReplicas(groupWALRecords(records)); err != nil {
+
+	result.unreplayed, err = v.omitOutdatedReplicas(groupWALRecords(records))
+	if err != nil {
 		return result, err
 	}
 	result.isScanned = true
+
 	batchSize := l.s.startupBatchSize()
-	for err = v.replayReplicas(result.unreplayed, batchSize); isOutOfDescriptors(err) && batchSize > 1; {
+	err = v.replayReplicas(result.unreplayed, batchSize)
+	for isOutOfDescriptors(err) && batchSize > 1 {
 		batchSize /= 2
 		err = v.replayReplicas(result.unreplayed, batchSize)
 	}
 	if err != nil {
 		return result, err
 	}
+
+	// Only now that the replicas are durable may their records go. A rename empties a segment,
+	// because records are valid only with the salt in its name.
 	for _, name := range unusable {
 		if err := v.quarantineFile(name); err != nil {
 			return result, err
@@ -74,6 +83,7 @@ func (l *wal) replay() (result replayResult, err error) {
 		}
 		result.segments = append(result.segments, emptied)
 	}
+
 	// A lone segment remains if the previous startup has quarantined the other and then crashed.
 	result.wasInUse = result.wasInUse || len(intact) == 1
 	if v.hasFeatureLevel || len(intact)+len(unusable) > 0 {
@@ -82,6 +92,7 @@ func (l *wal) replay() (result replayResult, err error) {
 			return result, err
 		}
 	}
+
 	result.unreplayed = nil
 	return result, nil
 }
@@ -223,6 +234,7 @@ func (v *volume) restoreReplicas(replicas []*loggedReplica) (err error) {
 	if err := vfs.SyncFiles(data...); err != nil {
 		return err
 	}
+
 	for i, r := range replicas {
 		meta[i], r.metaPath, err = v.openOrCreateBlockFile(r.id, metaFileName(r.id, r.genStamp))
 		if err != nil {
@@ -330,6 +342,7 @@ func (s *Store) recoverNewestSmallReplicas(v *volume, subdirs []string) error {
 		slices.SortFunc(newest, func(a, b vfs.Entry) int { return b.ModTime.Compare(a.ModTime) })
 		newest = newest[:min(len(newest), limit)]
 	}
+
 	var names []string
 	for _, e := range newest {
 		id := parseBlockFileName(e.Name).id
@@ -337,6 +350,7 @@ func (s *Store) recoverNewestSmallReplicas(v *volume, subdirs []string) error {
 			names = append(names, v.dataPath(id, inFinalized), v.metaPath(id, r.Block.GenStamp, inFinalized))
 		}
 	}
+
 	err := s.syncWithUnfinalizedReplicas(v, names)
 	if isOutOfResources(err) {
 		return nil // that must not keep the volume's replicas from being read

@@ -18,6 +18,7 @@ func (s *Store) WriteReplica(o CreateOptions, data, sums []byte) (Replica, error
 		return Replica{}, err
 	}
 	r.updateSpaceUsageLocked(0, o.Expected)
+
 	if len(sums) == 0 {
 		sums = r.sum.computeChunkChecksums(data)
 	}
@@ -25,11 +26,12 @@ func (s *Store) WriteReplica(o CreateOptions, data, sums []byte) (Replica, error
 		id: r.id, genStamp: r.genStamp, finalized: true, sum: r.sum, data: data, sums: sums,
 	}
 	_, sumsSize := r.sum.checksumRange(0, rec.end())
-	isSuitable := r.dir == inRBW && len(data) > 0 && len(data) <= maxWALRecordData &&
-		int64(len(sums)) == sumsSize && !r.vol.lastCreateFailed.Load()
+	fitsRecord := len(data) > 0 && len(data) <= maxWALRecordData && int64(len(sums)) == sumsSize
+	isSuitable := r.dir == inRBW && fitsRecord && !r.vol.lastCreateFailed.Load()
 	if isSuitable && r.vol.wal.commit(r, func() (walRecord, error) { return rec, nil }) {
 		return s.createLoggedReplicaFiles(r, &rec)
 	}
+
 	w, err := s.startNewReplica(r, o)
 	if err != nil {
 		return Replica{}, err
@@ -60,6 +62,7 @@ func (s *Store) createLoggedReplicaFiles(r *replica, rec *walRecord) (Replica, e
 	if err != nil {
 		return Replica{}, s.discardNewReplica(r, err)
 	}
+
 	defer s.unlockReplica(r)
 	r.written = rec.end()
 	r.mu.Lock()
