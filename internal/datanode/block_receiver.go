@@ -96,6 +96,7 @@ func (p *pipeline) run() error {
 	if len(p.req.Targets) == 1 { // any other DataNode may only be waiting for its own successor
 		s.mirrorLatency = p.dn.latency.latencyMeterForPeer(transferAddr(&p.req.Targets[0].Node))
 	}
+
 	finished := make(chan struct{})
 	if p.isCopy || p.down == nil {
 		close(finished)
@@ -105,6 +106,7 @@ func (p *pipeline) run() error {
 			s.runResponder()
 		}()
 	}
+
 	watched := make(chan struct{})
 	stopWatch := make(chan struct{})
 	go func() {
@@ -119,6 +121,8 @@ func (p *pipeline) run() error {
 		case <-stopWatch:
 		}
 	}()
+
+	// After a checksum error the connections stay open, so that the sender gets that status.
 	err := s.receivePackets()
 	if err != nil && !errors.Is(err, errBadChecksum) {
 		s.closeConns()
@@ -127,6 +131,7 @@ func (p *pipeline) run() error {
 	<-finished
 	close(stopWatch)
 	<-watched
+
 	if p.isCopy {
 		err = s.respondToReplicaCopy(err)
 	}
@@ -205,6 +210,7 @@ func (r *blockReceiver) readPacketBatch() error {
 			return err
 		}
 	}
+
 	for {
 		r.batch = append(r.batch, datatransfer.Packet{})
 		p := &r.batch[len(r.batch)-1]
@@ -228,17 +234,24 @@ func (r *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (saw
 			break
 		}
 	}
+
 	if !r.isCopy {
 		r.dn.parity.RecordClientActivity(time.Now())
 	}
-	r.forwardPackets(batch[:good])
+	verified := batch[:good]
+	r.forwardPackets(verified)
+
 	begun := time.Now()
-	if werr := r.storePacketBatch(batch[:good]); werr != nil {
+	if werr := r.storePacketBatch(verified); werr != nil {
 		return false, fmt.Errorf("datanode: store %v: %w", r.w.Block(), werr)
 	}
+
+	// The ack of an hsync or of the last packet promises durability, so the sync comes first. One
+	// sync serves the whole batch.
 	end, sync := r.w.Block().Length, false
-	for i := range batch[:good] {
-		sync, sawLastPacket = sync || batch[i].Sync, sawLastPacket || batch[i].Last
+	for i := range verified {
+		sync = sync || verified[i].Sync
+		sawLastPacket = sawLastPacket || verified[i].Last
 	}
 	durable := time.Now()
 	switch {
@@ -255,7 +268,8 @@ func (r *blockReceiver) forwardAndStorePackets(batch []datatransfer.Packet) (saw
 		r.dn.counters.Times.Syncs.Add(1, time.Since(durable))
 	}
 	r.diskLatency.add(good, time.Since(begun))
-	r.queueAcks(batch[:good], end)
+
+	r.queueAcks(verified, end)
 	if errors.Is(err, errBadChecksum) && !r.isCopy {
 		r.sendOrQueueAck(pendingAck{seqno: batch[good].Seqno, status: datatransfer.StatusErrorChecksum}, false)
 	}
@@ -306,6 +320,7 @@ func (r *blockReceiver) storePacket(p *datatransfer.Packet) error {
 	if len(p.Checksums) > 0 && r.checksumTypeMatches() && r.padding%int64(r.sum.BytesPer) == 0 {
 		return r.w.Write(at, p.Data, p.Checksums, true)
 	}
+
 	typ, per := r.w.Checksum()
 	own, head := datatransfer.Checksum{Type: typ, BytesPer: uint32(per)}, 0
 	if in := int(at % int64(per)); in != 0 {
@@ -333,11 +348,16 @@ func (r *blockReceiver) verifyPacket(p *datatransfer.Packet) error {
 	if err := r.checkAuthorizedLength(p.Offset - r.padding + int64(len(p.Data))); err != nil {
 		return err
 	}
+
 	// A packet that starts inside a checksum chunk, as after an append, must not extend past that
 	// chunk.
-	if rest := p.Offset % int64(r.sum.BytesPer); rest != 0 && r.sum.Type != dfs.ChecksumNull && rest+int64(len(p.Data)) > int64(r.sum.BytesPer) {
+	chunk := int64(r.sum.BytesPer)
+	inChunk := p.Offset % chunk
+	overrunsChunk := inChunk != 0 && inChunk+int64(len(p.Data)) > chunk
+	if overrunsChunk && r.sum.Type != dfs.ChecksumNull {
 		return fmt.Errorf("datanode: packet of %d bytes at unaligned %d: %w", len(p.Data), p.Offset, datatransfer.ErrFrame)
 	}
+
 	if len(p.Checksums) == 0 && r.req.LazyPersist {
 		return nil // lazy-persist writers send no checksums; they are computed when storing
 	}
@@ -357,6 +377,7 @@ func (r *blockReceiver) forwardPackets(batch []datatransfer.Packet) {
 	if r.down == nil || len(batch) == 0 || r.mirrorDown.Load() {
 		return
 	}
+
 	limit := r.dn.cfg.Timeouts.Write
 	if !r.isCopy {
 		limit = r.mirrorTimeout() // or the writer would time out first, and blame this node
@@ -365,6 +386,7 @@ func (r *blockReceiver) forwardPackets(batch []datatransfer.Packet) {
 		r.mirrorDeadline = now.Add(limit + limit/64)
 		_ = r.down.Net.SetWriteDeadline(r.mirrorDeadline) // ignore the error: the next write reports a closed connection
 	}
+
 	n := 0
 	for i := range batch {
 		n += len(batch[i].Raw)

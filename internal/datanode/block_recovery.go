@@ -34,12 +34,14 @@ func (dn *DataNode) InitRecovery(_ context.Context, q *control.InitRecoveryReque
 	if q.PoolID != dn.state.cluster.PoolID {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s", q.PoolID)
 	}
+
 	// An open block group has no acknowledged data, so it keeps only what the intact blocks have.
 	if r, _ := dn.state.store.Lookup(q.Block.ID); r.Corrupt && q.Block.ID.IsStriped() {
 		if err := dn.verifySurvivingReplica(q.Block.ID); dfs.Is(err, dfs.Corrupt) {
 			return nil, dfs.Errorf(dfs.ReplicaNotFound, "no intact replica: %v", err)
 		}
 	}
+
 	r, err := dn.state.store.InitRecovery(q.Block, q.RecoveryID)
 	if q.Block.ID.IsStriped() && errors.Is(err, blockstore.ErrVolumeNotLoaded) { // nor does it wait
 		err = dfs.Errorf(dfs.ReplicaNotFound, "no replica in service: %v", err)
@@ -87,12 +89,15 @@ func (dn *DataNode) recoverBlock(s *session, cmd protocol.Command) error {
 	}
 	dn.state.recovering[cmd.Block.ID] = cmd.RecoveryID
 	dn.state.mu.Unlock()
+
 	err := dn.runRecovery(s, cmd)
+
 	dn.state.mu.Lock()
 	if dn.state.recovering[cmd.Block.ID] == cmd.RecoveryID {
 		delete(dn.state.recovering, cmd.Block.ID)
 	}
 	dn.state.mu.Unlock()
+
 	if err != nil {
 		dn.counters.RecoveryFailures.Add(1)
 		dn.cfg.Log.Warn("block recovery failed", "block", cmd.Block.String(), "recovery", cmd.RecoveryID, "err", err)
@@ -112,6 +117,7 @@ func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
 		return err
 	}
 	dn.reportReplicaEvent(protocol.EventReceived, made.Block, made.Storage)
+
 	have := []protocol.Target{{Node: dn.ID(), Storage: made.Storage}}
 	others := slices.DeleteFunc(slices.Clone(cmd.Targets), func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID })
 	if need := min(cmd.MinReplicas-1, len(others)); need > 0 {
@@ -123,6 +129,7 @@ func (dn *DataNode) copyOnTruncate(s *session, cmd protocol.Command) error {
 	} else {
 		have = append(have, dn.replaceTooShortReplicas(dn.ctx, made.Block, others)...)
 	}
+
 	if own, _ := dn.state.store.Lookup(b.ID); own.Corrupt { // the NameNode retries, and the old block is still there
 		return dfs.Errorf(dfs.Corrupt, "the truncated copy %s is corrupt", b)
 	}
@@ -134,6 +141,7 @@ func (dn *DataNode) runRecovery(s *session, cmd protocol.Command) error {
 	if len(cmd.Sources) > 0 && cmd.Stripe == nil {
 		return dn.copyOnTruncate(s, cmd)
 	}
+
 	var clients []*datanoderpc.Peer
 	defer func() {
 		for _, c := range clients {
@@ -148,12 +156,14 @@ func (dn *DataNode) runRecovery(s *session, cmd protocol.Command) error {
 		clients = append(clients, c)
 		return c
 	}
+
 	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Read)
 	defer cancel()
 	recoverWith := dn.recoverReplicas
 	if cmd.Stripe != nil {
 		recoverWith = dn.recoverBlockGroup
 	}
+
 	commit := &control.CommitSyncRequest{PoolID: dn.state.cluster.PoolID, Block: cmd.Block, NewStamp: cmd.RecoveryID, Close: true}
 	if err := recoverWith(ctx, cmd, peer, commit, dn.cfg.Log); err != nil {
 		return err
@@ -183,6 +193,7 @@ func callInParallel[T any](
 ) []response[T] {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	responses, results := make([]response[T], n), make([]response[T], n)
 	done := make(chan int, n)
 	for i := range n {
@@ -192,6 +203,7 @@ func callInParallel[T any](
 			done <- i
 		}()
 	}
+
 	var timeout <-chan time.Time
 	for range n {
 		select {
@@ -237,6 +249,7 @@ func (dn *DataNode) newReplicaRecovery(cmd protocol.Command, peers []control.Dat
 	if cmd.NewLength >= 0 {
 		e.Block.Length, e.Exact = cmd.NewLength, true
 	}
+
 	hasLostNothing := cmd.Incarnation != 0 && cmd.Incarnation == dn.incarnation.Load()
 	for i, answer := range responses {
 		t := cmd.Targets[i]
@@ -271,11 +284,15 @@ func (dn *DataNode) recoverReplicas(
 	for i := range peers {
 		peers[i] = clientFor(&cmd.Targets[i])
 	}
-	responses := callInParallel(ctx, len(peers), func(ctx context.Context, i int) (*protocol.Replica, error) {
+
+	initRecovery := func(ctx context.Context, i int) (*protocol.Replica, error) {
 		return peers[i].InitRecovery(ctx, &control.InitRecoveryRequest{PoolID: cmd.PoolID, Block: cmd.Block, RecoveryID: cmd.RecoveryID})
-	}, func(responses []response[protocol.Replica]) bool {
+	}
+	canDecide := func(responses []response[protocol.Replica]) bool {
 		return dn.newReplicaRecovery(cmd, peers, responses).decide().Verdict != blockrecovery.Wait
-	})
+	}
+	responses := callInParallel(ctx, len(peers), initRecovery, canDecide)
+
 	r := dn.newReplicaRecovery(cmd, peers, responses)
 	if i := slices.IndexFunc(r.errs, func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }); i >= 0 {
 		return r.errs[i] // a recovery with a higher ID has begun
@@ -285,9 +302,14 @@ func (dn *DataNode) recoverReplicas(
 			dn.doubtPeer(transferAddr(&cmd.Targets[i].Node))
 		}
 	}
-	if len(r.found)+r.evidence.Empty < cmd.MinReplicas && (cmd.Bystander == "" || !dn.probePeer(ctx, cmd.Bystander)) {
+
+	// An isolated primary would make the other replicas stale. Reaching the bystander shows that
+	// the fault lies with the silent members.
+	reachesTooFew := len(r.found)+r.evidence.Empty < cmd.MinReplicas
+	if reachesTooFew && (cmd.Bystander == "" || !dn.probePeer(ctx, cmd.Bystander)) {
 		return errors.Join(append([]error{errors.New("this DataNode reaches no other member of the pipeline")}, r.errs...)...)
 	}
+
 	short, err := r.updateReplicas(ctx, commit)
 	if err != nil {
 		return err
@@ -299,8 +321,10 @@ func (dn *DataNode) recoverReplicas(
 	for _, err := range r.errs {
 		log.Warn("replica excluded from recovery", "block", cmd.Block.String(), "err", err)
 	}
+
 	recovered := dfs.Block{ID: cmd.Block.ID, GenStamp: cmd.RecoveryID, Length: commit.NewLength}
-	if slices.ContainsFunc(commit.Targets, func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID }) {
+	isSelf := func(t protocol.Target) bool { return t.Node.UUID == dn.ID().UUID }
+	if slices.ContainsFunc(commit.Targets, isSelf) { // the local replica is the copies' source
 		commit.Targets = append(commit.Targets, dn.replaceTooShortReplicas(ctx, recovered, short)...)
 	}
 	return nil
@@ -316,8 +340,10 @@ func (r *replicaRecovery) updateReplicas(ctx context.Context, commit *control.Co
 	for {
 		d := r.decide()
 		commit.NewLength, commit.Unproven = d.Length, d.Unproven
+
 		isWitness := func(c recoveryReplica) bool { return blockrecovery.IsWitness(c.info, r.cmd.Block) }
-		switch onlyCorrupt := corruptLength > 0 && d.Length == 0 && !slices.ContainsFunc(r.found, isWitness); {
+		onlyCorrupt := corruptLength > 0 && d.Length == 0 && !slices.ContainsFunc(r.found, isWitness)
+		switch {
 		case d.Verdict == blockrecovery.Wait, onlyCorrupt && d.Unproven && !r.evidence.GiveUp:
 			return nil, errors.Join(append([]error{errors.New("a member of the pipeline that has not responded may have more bytes")}, r.errs...)...)
 		case corruptLength > 0 && (onlyCorrupt || d.Verdict == blockrecovery.Lost):
@@ -330,9 +356,11 @@ func (r *replicaRecovery) updateReplicas(ctx context.Context, commit *control.Co
 			commit.Delete = true
 			return nil, nil
 		}
+
 		isShort := func(c recoveryReplica) bool { return c.info.Block.Length < d.Length }
 		long := slices.DeleteFunc(slices.Clone(r.found), isShort)
 		r.found = slices.DeleteFunc(r.found, func(c recoveryReplica) bool { return !isShort(c) })
+
 		mayBeIntact := false
 		for i, answer := range updateReplicasInParallel(ctx, commit, long, d.Length, 1) {
 			t := long[i].target
@@ -344,6 +372,7 @@ func (r *replicaRecovery) updateReplicas(ctx context.Context, commit *control.Co
 			t.Storage = answer.value.Storage
 			commit.Targets = append(commit.Targets, t)
 		}
+
 		if len(commit.Targets) > 0 {
 			for _, c := range r.found {
 				short = append(short, c.target)
@@ -398,6 +427,7 @@ func (dn *DataNode) copyRecoveredBlock(
 	if own, _ := dn.state.store.Lookup(b.ID); own.Block != b || own.Corrupt {
 		return nil
 	}
+
 	responses := callInParallel(ctx, len(targets), func(ctx context.Context, i int) (*struct{}, error) {
 		err := dn.transferReplica(ctx, b, &targets[i], "", nil)
 		if replaceFinalized && errors.Is(err, errTargetHasReplica) {
@@ -409,6 +439,7 @@ func (dn *DataNode) copyRecoveredBlock(
 		hasFailed := func(r response[struct{}]) bool { return r.err != nil }
 		return len(slices.DeleteFunc(slices.Clone(responses), hasFailed)) >= need
 	})
+
 	for i, t := range targets {
 		if err := responses[i].err; err != nil {
 			dn.cfg.Log.Warn("cannot copy a recovered block to a DataNode", "block", b.String(), "at", transferAddr(&t.Node), "err", err)

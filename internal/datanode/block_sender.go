@@ -42,14 +42,17 @@ var (
 
 // serveReadBlock handles READ_BLOCK. The client may close the connection at any time.
 func (dn *DataNode) serveReadBlock(c *datatransfer.Conn, q *datatransfer.ReadRequest) (keepAlive bool, err error) {
-	if q.Client != reconstruct.ReconstructClient {
+	isBackground := q.Client == reconstruct.ReconstructClient
+	if !isBackground {
 		dn.parity.RecordClientActivity(time.Now())
 	}
+
 	r, err := dn.openOrReconstructBlock(q)
 	if err != nil {
 		return true, dn.sendError(c, err)
 	}
 	defer r.Close()
+
 	typ, per := r.Checksum()
 	sum := datatransfer.Checksum{Type: typ, BytesPer: uint32(per)}
 	announced := sum
@@ -60,14 +63,15 @@ func (dn *DataNode) serveReadBlock(c *datatransfer.Conn, q *datatransfer.ReadReq
 	if err != nil {
 		return false, err
 	}
+
 	out := blockSender{
 		dn:              dn,
 		c:               c,
 		slot:            dn.tasks.connectionLimitSlot(c.Net),
-		forClient:       q.Client != reconstruct.ReconstructClient,
-		background:      q.Client == reconstruct.ReconstructClient,
+		forClient:       !isBackground,
+		background:      isBackground,
 		lastWrite:       time.Now(),
-		flushEachPacket: q.Client == reconstruct.ReconstructClient || q.Client == reconstruct.DegradedReadClient,
+		flushEachPacket: isBackground || q.Client == reconstruct.DegradedReadClient,
 	}
 	n, err := out.sendBlock(head, r, announced)
 	dn.counters.ReadBytes.Add(int64(n))
@@ -75,12 +79,15 @@ func (dn *DataNode) serveReadBlock(c *datatransfer.Conn, q *datatransfer.ReadReq
 		dn.counters.Clients.LocalReads.Add(1)
 		dn.counters.Clients.LocalReadBytes.Add(int64(n))
 	}
+
+	// Once the response has begun, closing the connection is the only way to report an error.
 	if err != nil && !out.started {
 		return true, errors.Join(err, dn.sendError(c, err))
 	}
 	if err != nil {
 		return false, err
 	}
+
 	if err := c.Net.SetReadDeadline(time.Now().Add(dn.cfg.Timeouts.Read)); err != nil {
 		return false, err
 	}
@@ -88,7 +95,7 @@ func (dn *DataNode) serveReadBlock(c *datatransfer.Conn, q *datatransfer.ReadReq
 	if err != nil {
 		return false, err
 	}
-	if st == datatransfer.StatusErrorChecksum {
+	if st == datatransfer.StatusErrorChecksum { // the fault may be the client's or the network's
 		dn.verifySuspectReplica(q.Block.ID)
 	}
 	return true, nil
@@ -117,6 +124,7 @@ func (dn *DataNode) openOrReconstructBlock(q *datatransfer.ReadRequest) (blockSo
 	if q.Offset < 0 || q.Length < 0 || q.Offset+q.Length < 0 {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "Offset %d and length %d don't match block %v", q.Offset, q.Length, q.Block.Block)
 	}
+
 	ctx, cancel := context.WithTimeout(dn.ctx, dn.cfg.Timeouts.Visible)
 	defer cancel()
 	acceptsCorrupt := q.NoChecksums && q.Client == datatransfer.UnverifiedClient
@@ -128,6 +136,7 @@ func (dn *DataNode) openOrReconstructBlock(q *datatransfer.ReadRequest) (blockSo
 	if err == nil {
 		return r, nil
 	}
+
 	if !dn.canServeDegradedRead(q.Block.Block, q.Client, err) {
 		return nil, err
 	}
@@ -149,10 +158,13 @@ const degradedReadTimeout = 30 * time.Second
 // parity group. It is false for striped blocks, which clients reconstruct themselves, and for reads
 // that are themselves part of a reconstruction.
 func (dn *DataNode) canServeDegradedRead(b dfs.Block, clientName string, openErr error) bool {
-	if clientName == reconstruct.ReconstructClient || clientName == reconstruct.DegradedReadClient || b.ID.IsStriped() ||
-		clientName == datatransfer.ExactReplicaClient || !dfs.Is(openErr, dfs.ReplicaNotFound) {
+	isForReconstruction := clientName == reconstruct.ReconstructClient ||
+		clientName == reconstruct.DegradedReadClient
+	needsStoredReplica := isForReconstruction || clientName == datatransfer.ExactReplicaClient
+	if needsStoredReplica || b.ID.IsStriped() || !dfs.Is(openErr, dfs.ReplicaNotFound) {
 		return false
 	}
+
 	x, err := dn.state.store.Lookup(b.ID)
 	return err != nil || x.State == dfs.ReplicaTemporary
 }
@@ -186,6 +198,7 @@ func (s *blockSender) sendBlock(respHeader []byte, r blockSource, sum datatransf
 	}
 	owner := pool.Get().(*[]byte)
 	defer pool.Put(owner)
+
 	chunk := int64(sum.BytesPer)
 	per := max(chunk, packetDataSize/chunk*chunk)
 	if datasasl.IsSASLWrapped(s.c.Net) { // the colinmarc/hdfs Go client needs each packet in one SASL message
@@ -196,6 +209,7 @@ func (s *blockSender) sendBlock(respHeader []byte, r blockSource, sum datatransf
 	if s.packetSize > 0 {
 		per = s.packetSize
 	}
+
 	buf := append((*owner)[:0], respHeader...)
 	h := datatransfer.Header{Offset: r.StartOffset()}
 	end := r.EndOffset()
@@ -205,7 +219,8 @@ func (s *blockSender) sendBlock(respHeader []byte, r blockSource, sum datatransf
 	}
 	for h.Offset < end && err == nil {
 		buf, err = appendNextPacket(buf, r, &h, min(per, end-h.Offset), sum)
-		if err == nil && (len(buf) >= sendBatchSize || s.flushEachPacket || s.limit != nil) && h.Offset < end {
+		isFlushDue := len(buf) >= sendBatchSize || s.flushEachPacket || s.limit != nil
+		if err == nil && isFlushDue && h.Offset < end {
 			err = s.flush(buf)
 			buf = buf[:0]
 		}
@@ -213,6 +228,7 @@ func (s *blockSender) sendBlock(respHeader []byte, r blockSource, sum datatransf
 	if err != nil {
 		return h.Offset - r.StartOffset(), err
 	}
+
 	h.Last, h.Length = true, 0
 	buf, _, _ = datatransfer.AppendPacket(buf, &h, 0)
 	return h.Offset - r.StartOffset(), s.flush(buf)
@@ -221,7 +237,9 @@ func (s *blockSender) sendBlock(respHeader []byte, r blockSource, sum datatransf
 // canUseSendfile reports whether to send the data from the page cache with sendfile. For small
 // reads the extra system calls cost more than copying.
 func (s *blockSender) canUseSendfile(r *blockstore.Reader, sum datatransfer.Checksum) bool {
-	return r.CanSendDirect(s.c.Net) && sum.Type != dfs.ChecksumNull && !s.flushEachPacket && s.limit == nil && r.EndOffset()-r.StartOffset() > packetDataSize
+	isPaced := s.flushEachPacket || s.limit != nil
+	isLarge := r.EndOffset()-r.StartOffset() > packetDataSize
+	return r.CanSendDirect(s.c.Net) && sum.Type != dfs.ChecksumNull && !isPaced && isLarge
 }
 
 // sendWithSendfile sends all packets except the empty last one, writing the headers from buf and
@@ -300,6 +318,7 @@ func appendNextPacket(buf []byte, r blockSource, h *datatransfer.Header, n int64
 		copy(grown, buf)
 		buf = grown
 	}
+
 	buf, sums, data := datatransfer.AppendPacket(buf, h, sum.Size(int(n)))
 	padded := (int(n) + int(sum.BytesPer) - 1) / int(sum.BytesPer) * int(sum.BytesPer)
 	at := len(buf) - len(data)

@@ -14,7 +14,9 @@ import (
 // other replica if a node dies. runResponder returns when acks is closed.
 func (r *blockReceiver) runResponder() {
 	for p := range r.acks {
-		r.sendAck(p, len(r.acks) > 0 && (r.mirrorDown.Load() || r.down.Buffered() > 0))
+		// Hold an ack back only if the next one need not wait for the downstream node.
+		moreFollow := len(r.acks) > 0 && (r.mirrorDown.Load() || r.down.Buffered() > 0)
+		r.sendAck(p, moreFollow)
 	}
 	r.flushAcks()
 }
@@ -34,11 +36,14 @@ func (r *blockReceiver) sendAck(p pendingAck, moreFollow bool) {
 	if t.failed {
 		return
 	}
+
 	t.ack.Seqno = p.seqno
 	t.ack.Replies = append(t.ack.Replies[:0], p.status)
 	if r.down != nil && p.status == datatransfer.StatusSuccess {
 		t.ack.Replies = r.appendMirrorReplies(t.ack.Replies, p.seqno, &t.down)
 	}
+
+	// The bytes become visible before the ack is sent, so that a read after hflush finds them.
 	if p.end > 0 && t.ack.AllSuccess() {
 		r.w.SetAcked(p.end)
 		t.acked = p.end
@@ -46,6 +51,7 @@ func (r *blockReceiver) sendAck(p pendingAck, moreFollow bool) {
 	if p.kind != 0 && t.ack.AllSuccess() {
 		r.dn.cfg.BeforeAck(dfs.Block{ID: r.req.Block.ID, Length: t.acked}, p.kind)
 	}
+
 	t.out = datatransfer.AppendAck(t.out, &t.ack)
 	if !moreFollow || len(t.out) >= 4096 {
 		r.flushAcks()

@@ -47,6 +47,7 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protoc
 	if rep.Block.GenStamp < b.GenStamp {
 		return dfs.Errorf(dfs.IllegalState, "replica %v is older than %v", rep.Block, b)
 	}
+
 	stage := datatransfer.StageTransferFinalized
 	if rep.State != dfs.ReplicaFinalized {
 		// Outside the pipeline, the copy would miss later writes. A block recovery would take it
@@ -62,11 +63,13 @@ func (dn *DataNode) transferReplica(ctx context.Context, b dfs.Block, to *protoc
 		}
 		stage = datatransfer.StageTransferRBW
 	}
+
 	r, err := dn.state.store.OpenReader(ctx, blockstore.ReadOptions{Block: rep.Block, Length: rep.Visible, Verify: true})
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+
 	rep.Block.Length = rep.Visible
 	err = dn.sendReplica(ctx, rep.Block, r, stage, to, clientName, limit)
 	if clientName != "" && errors.Is(err, errTargetHasReplica) {
@@ -92,19 +95,21 @@ func (dn *DataNode) sendReplica(
 	ctx context.Context, b dfs.Block, r blockSource, stage datatransfer.Stage, to *protocol.Target,
 	clientName string, limit *throttle.Rate,
 ) error {
+	addr := transferAddr(&to.Node)
 	dialTimeout, timeout := min(repairDialTimeout, dn.cfg.Timeouts.Dial), min(copyStallTimeout, dn.cfg.Timeouts.Write)
 	if clientName != "" { // a writer may have no other DataNode to add to its pipeline
 		dialTimeout, timeout = dn.cfg.Timeouts.Read, dn.cfg.Timeouts.Read
 	}
-	nc, err := dn.dial(ctx, transferAddr(&to.Node), dialTimeout)
+	nc, err := dn.dial(ctx, addr, dialTimeout)
 	if err != nil {
-		return &dfs.Error{Kind: dfs.Unavailable, Path: transferAddr(&to.Node), Err: err}
+		return &dfs.Error{Kind: dfs.Unavailable, Path: addr, Err: err}
 	}
 	defer dn.tasks.closeConn(nc)
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() }) // closing the connection aborts pending I/O
 	defer stop()
 	c := datatransfer.NewConn(nc)
 	defer c.ReleaseBuffer()
+
 	typ, per := r.Checksum()
 	self := dn.ID()
 	q := &datatransfer.WriteRequest{
@@ -119,6 +124,7 @@ func (dn *DataNode) sendReplica(
 	if err := c.SendRequest(q); err != nil {
 		return err
 	}
+
 	out := blockSender{dn: dn, c: c, limit: limit, timeout: timeout}
 	sent, serr := out.sendBlock(nil, r, q.Checksum)
 	dn.counters.CopiedBytes.Add(int64(sent))
@@ -126,14 +132,15 @@ func (dn *DataNode) sendReplica(
 		return serr
 	}
 	if e, ok := errors.AsType[net.Error](serr); ok && e.Timeout() {
-		return fmt.Errorf("datanode: copy of %v to %s: %w", b, transferAddr(&to.Node), serr)
+		return fmt.Errorf("datanode: copy of %v to %s: %w", b, addr, serr)
 	}
+
 	syncTime := time.Duration(b.Length/minTargetSyncRate) * time.Second
 	_ = nc.SetReadDeadline(time.Now().Add(timeout + syncTime)) // on a closed connection, the read fails too
 	// A target that rejects the copy responds with the reason and closes the connection.
 	resp, err := c.ReadResponse()
 	if err != nil {
-		return errors.Join(serr, fmt.Errorf("datanode: copy of %v to %s: %w", b, transferAddr(&to.Node), err))
+		return errors.Join(serr, fmt.Errorf("datanode: copy of %v to %s: %w", b, addr, err))
 	}
 	switch resp.Status {
 	case datatransfer.StatusSuccess:

@@ -28,8 +28,10 @@ func (dn *DataNode) serveSmallBlockWrite(c *datatransfer.Conn, q *datatransfer.W
 	if err := c.ReadSmallBlock(&packets[0], &packets[1]); err != nil {
 		return false, err
 	}
+
 	s := &blockReceiver{pipeline: &pipeline{dn: dn, req: q, up: c}, sum: q.Checksum, localWriter: isLocalConn(c.Net)}
-	if err = dn.admitWrite(q); err == nil {
+	err = dn.admitWrite(q)
+	if err == nil {
 		err = s.verifyPacket(&packets[0])
 	}
 	if errors.Is(err, errBadChecksum) {
@@ -38,9 +40,12 @@ func (dn *DataNode) serveSmallBlockWrite(c *datatransfer.Conn, q *datatransfer.W
 	if err != nil {
 		return false, errors.Join(err, dn.sendError(c, err))
 	}
+
 	dn.tasks.setClientWriting(c.Net, true)
 	defer dn.tasks.setClientWriting(c.Net, false)
 	dn.parity.RecordClientActivity(time.Now())
+
+	// The two packets are contiguous in the receive buffer.
 	first, n := packets[0].Raw, len(packets[0].Raw)+len(packets[1].Raw)
 	next := s.forwardSmallBlock(first[:n:n])
 	if err := s.storeSmallBlock(&packets[0]); err != nil {
@@ -48,6 +53,7 @@ func (dn *DataNode) serveSmallBlockWrite(c *datatransfer.Conn, q *datatransfer.W
 		err = fmt.Errorf("datanode: single-message block %v: %w", q.Block.Block, err)
 		return false, errors.Join(err, dn.sendError(c, err))
 	}
+
 	replies, errResp := next.awaitResponse()
 	if errResp != nil {
 		return false, s.reportMirrorFailure(errResp)
@@ -64,6 +70,7 @@ func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) error {
 	if err := r.checkAuthorizedLength(int64(len(p.Data))); err != nil {
 		return err
 	}
+
 	dn, q, begun := r.dn, r.req, time.Now()
 	replica, err := dn.state.store.WriteReplica(r.createOptions(), p.Data, p.Checksums)
 	if err != nil {
@@ -73,6 +80,7 @@ func (r *blockReceiver) storeSmallBlock(p *datatransfer.Packet) error {
 		}
 		return err
 	}
+
 	took := time.Since(begun)
 	r.countClientWrite()
 	r.countStoredPackets(1, int64(len(p.Data)), took)
@@ -97,6 +105,7 @@ func (r *blockReceiver) forwardSmallBlock(packets []byte) *forwardedBlock {
 	if len(r.req.Targets) == 0 {
 		return nil
 	}
+
 	p := &forwardedBlock{s: r, addr: transferAddr(&r.req.Targets[0].Node)}
 	fwd := r.mirrorRequest()
 	begun := time.Now()
@@ -106,6 +115,7 @@ func (r *blockReceiver) forwardSmallBlock(packets []byte) *forwardedBlock {
 		}
 		return p.conn.SendSmallBlock(fwd, func(dst []byte) []byte { return append(dst, packets...) })
 	}
+
 	// The next DataNode may have closed a pooled connection, so try another one if sending fails. A
 	// failure after the send is not retried here; the client then abandons the block.
 	for p.conn = r.dn.mirrorPool.Get(p.addr); p.conn != nil; p.conn = r.dn.mirrorPool.Get(p.addr) {
@@ -114,6 +124,7 @@ func (r *blockReceiver) forwardSmallBlock(packets []byte) *forwardedBlock {
 		}
 		r.dn.closeMirrorConn(p.conn)
 	}
+
 	nc, err := r.dn.dial(r.dn.ctx, p.addr, min(r.mirrorTimeout(), r.dn.cfg.Timeouts.Dial))
 	if err != nil {
 		p.err = err
@@ -129,6 +140,7 @@ func (b *forwardedBlock) awaitResponse() ([]datatransfer.Status, *datatransfer.R
 	if b == nil {
 		return nil, nil
 	}
+
 	var ack datatransfer.Ack
 	var resp *datatransfer.Response
 	err := b.err
@@ -137,9 +149,11 @@ func (b *forwardedBlock) awaitResponse() ([]datatransfer.Status, *datatransfer.R
 		resp, err = b.conn.ReadSmallBlockResponse(&ack)
 		endExchange(err)
 	}
+
 	link := b.addr
 	if err == nil {
-		if err = resp.Err(); err != nil && resp.FirstBadLink != "" {
+		err = resp.Err()
+		if err != nil && resp.FirstBadLink != "" {
 			link = resp.FirstBadLink
 		}
 	}
@@ -147,6 +161,7 @@ func (b *forwardedBlock) awaitResponse() ([]datatransfer.Status, *datatransfer.R
 		link = transferAddr(&b.s.req.Targets[min(bad, len(b.s.req.Targets)-1)].Node)
 		err = dfs.Errorf(dfs.Other, "%v", ack.Replies[bad])
 	}
+
 	if err != nil || !resp.KeepAlive {
 		b.closeConn()
 	} else {

@@ -67,6 +67,7 @@ func (dn *DataNode) replaceShortInternalBlocks(
 			sources = append(sources, protocol.BlockSource{Block: b, Targets: []protocol.Target{t}})
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, replaceShortReplicasTimeout)
 	defer cancel()
 	for _, a := range short {
@@ -97,6 +98,7 @@ func truncateBlockGroup(
 	if !p.Valid() || !cmd.Block.ID.IsStriped() {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "%v is not a block group in %q", cmd.Block, p)
 	}
+
 	blocks := make([]internalBlockState, p.TotalUnits())
 	var replicas []*stripedReplica
 	for _, src := range cmd.Sources {
@@ -109,6 +111,7 @@ func truncateBlockGroup(
 			replicas = append(replicas, &stripedReplica{recoveryReplica: recoveryReplica{target: at, peer: clientFor(&at)}, index: index})
 		}
 	}
+
 	found, errs := initStripedRecovery(ctx, cmd, replicas, blocks)
 	if i := slices.IndexFunc(errs, func(err error) bool { return dfs.Is(err, dfs.RecoveryInProgress) }); i >= 0 {
 		return nil, errs[i] // a recovery with a higher ID is in progress
@@ -122,13 +125,15 @@ func truncateBlockGroup(
 		commit.Delete = true
 		return nil, nil
 	}
+
 	commit.Targets = make([]protocol.Target, len(blocks))
 	length, have := stripes*int64(p.CellSize), 0
 	for _, a := range replicas {
-		if dfs.Is(a.err, dfs.ReplicaNotFound) || a.err == nil && a.info.Block.Length < length {
+		if dfs.Is(a.err, dfs.ReplicaNotFound) || (a.err == nil && a.info.Block.Length < length) {
 			short = append(short, a)
 		}
 	}
+
 	found = slices.DeleteFunc(found, func(a *stripedReplica) bool { return a.info.Block.Length < length })
 	long := make([]recoveryReplica, len(found))
 	for i, a := range found {
@@ -136,7 +141,8 @@ func truncateBlockGroup(
 	}
 	for i, answer := range updateReplicasInParallel(ctx, commit, long, length, p.Data) {
 		a := found[i]
-		if a.err = answer.err; a.err == nil {
+		a.err = answer.err
+		if a.err == nil {
 			a.target.Storage = answer.value.Storage
 		}
 		if a.err != nil {
@@ -146,6 +152,7 @@ func truncateBlockGroup(
 			have++
 		}
 	}
+
 	if have < p.Data {
 		return nil, errors.Join(errs...)
 	}
@@ -172,8 +179,10 @@ func initStripedRecovery(
 		})
 		return len(answered) >= cmd.Stripe.Policy.Data
 	})
+
 	for i, a := range replicas {
-		if a.err = responses[i].err; a.err == nil {
+		a.err = responses[i].err
+		if a.err == nil {
 			a.info = *responses[i].value
 		}
 	}
@@ -217,8 +226,10 @@ func chooseRecoveredStripeCount(p *dfs.ECPolicy, blocks []internalBlockState) (s
 			bestCase[i].length = (longest + cell - 1) / cell * cell
 		}
 	}
+
 	stripes = countFullStripes(p, blocks)
-	return stripes, stripes > 0 && !finalized || stripes >= countFullStripes(p, bestCase)
+	losesOnlyInFlight := stripes > 0 && !finalized
+	return stripes, losesOnlyInFlight || stripes >= countFullStripes(p, bestCase)
 }
 
 // countFullStripes counts the stripes present on enough internal blocks to be decoded. The last
@@ -235,7 +246,9 @@ func countFullStripes(p *dfs.ECPolicy, blocks []internalBlockState) int64 {
 	slices.Sort(lengths)
 	stripes := lengths[len(blocks)-p.Data] / cell
 	end := stripes * cell
-	continued := slices.ContainsFunc(blocks, func(u internalBlockState) bool { return u.length > end || u.recovered && u.length == end })
+	continued := slices.ContainsFunc(blocks, func(u internalBlockState) bool {
+		return u.length > end || (u.recovered && u.length == end)
+	})
 	if continued || blocks[p.Data-1].length >= end {
 		return stripes
 	}

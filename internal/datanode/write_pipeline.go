@@ -45,6 +45,7 @@ func transferAddr(id *dfs.DataNodeID) string { return id.TransferAddr() }
 func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteRequest) error {
 	p := &pipeline{dn: dn, req: q, up: c, padding: token.ParsePadding(q.Block.Token)}
 	p.isCopy = q.Client == "" || q.Stage == datatransfer.StageTransferRBW || q.Stage == datatransfer.StageTransferFinalized
+
 	err := dn.admitWrite(q)
 	if err == nil {
 		err = p.authorizeWrite()
@@ -61,6 +62,7 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 	} else {
 		dn.reportReplica(closed)
 	}
+
 	if errResp := p.connectMirror(); errResp != nil {
 		p.deleteReplicaAfterFailedSetup()
 		return errors.Join(p.undoAppendAfterFailedSetup(), p.reportMirrorFailure(errResp))
@@ -69,6 +71,7 @@ func (dn *DataNode) serveWriteBlock(c *datatransfer.Conn, q *datatransfer.WriteR
 		defer dn.tasks.closeConn(p.down.Net)
 		defer p.down.ReleaseBuffer()
 	}
+
 	if p.w == nil { // stage PIPELINE_CLOSE_RECOVERY: there is no data to receive
 		return dn.sendResponse(c, &datatransfer.Response{})
 	}
@@ -161,11 +164,13 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	block.Length -= p.padding
 	minBytes, maxBytes := max(q.MinBytes-p.padding, 0), max(q.MaxBytes-p.padding, 0)
 	newStamp := max(q.NewStamp, q.Block.GenStamp)
+
 	if !p.isCopy && mayLeaveReplicasBehind(q) {
 		if err := p.dn.verifySurvivingReplica(q.Block.ID); err != nil {
 			return blockstore.Replica{}, err
 		}
 	}
+
 	p.replicaExisted = true
 	switch {
 	case p.isCopy || q.Stage == datatransfer.StageSetupCreate:
@@ -173,6 +178,7 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 		o := p.createOptions()
 		o.Temporary, o.Expected = p.isCopy, q.Block.Length
 		o.Block.GenStamp = newStamp
+
 		// An existing replica may be the last one if the source fails, so it stays until the copy
 		// that replaces it is durable.
 		switch old, lookupErr := store.Lookup(o.Block.ID); {
@@ -180,8 +186,10 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 		case old.State == dfs.ReplicaRUR: // block recovery has left it out, because it was too short
 			o.Shadow = q.Stage == datatransfer.StageTransferFinalized
 		case p.isCopy && q.Client != "": // a writer takes this DataNode back
-			o.Shadow = old.Block.GenStamp < newStamp || old.Corrupt && old.State == dfs.ReplicaFinalized
+			isCorrupt := old.Corrupt && old.State == dfs.ReplicaFinalized
+			o.Shadow = old.Block.GenStamp < newStamp || isCorrupt
 		}
+
 		if p.maxLength > 0 {
 			o.Expected = min(o.Expected, p.maxLength)
 		}
@@ -197,6 +205,7 @@ func (p *pipeline) openReplica() (finalized blockstore.Replica, err error) {
 	default:
 		err = dfs.Errorf(dfs.IllegalArgument, "stage %v can't begin a write", q.Stage)
 	}
+
 	if err == nil && p.w != nil && !p.isCopy {
 		p.dn.reportReplicaEvent(protocol.EventReceiving, p.w.Block(), p.w.Storage())
 	}
@@ -220,6 +229,7 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 	if len(p.req.Targets) == 0 {
 		return nil
 	}
+
 	addr := transferAddr(&p.req.Targets[0].Node)
 	fail := func(err error) *datatransfer.Response {
 		if p.down != nil {
@@ -228,6 +238,7 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 		}
 		return p.dn.newMirrorFailure("connect to", addr, err)
 	}
+
 	// A writer can give up a new block, and go on with any DataNodes. To continue an existing one,
 	// it may need this DataNode, and so waits as long as in HDFS.
 	timeout := p.mirrorTimeout()
@@ -239,16 +250,18 @@ func (p *pipeline) connectMirror() *datatransfer.Response {
 		return fail(err)
 	}
 	p.down = datatransfer.NewConn(nc)
+
 	fwd := p.mirrorRequest()
 	if err := nc.SetDeadline(time.Now().Add(p.mirrorTimeout())); err != nil {
 		return fail(err)
 	}
-	if p.isCopy {
+	if p.isCopy { // the next node responds only after the last packet
 		if err := p.down.SendRequest(fwd); err != nil {
 			return fail(err)
 		}
 		return nil
 	}
+
 	resp, err := p.down.Call(fwd)
 	if err != nil {
 		return fail(err)

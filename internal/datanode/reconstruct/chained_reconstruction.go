@@ -123,6 +123,7 @@ func (re *Reconstructor) OpenChainedReconstructionStep(body []byte) (*Reader, st
 	if req.PoolID != re.pool {
 		return nil, "", dfs.Errorf(dfs.IllegalArgument, "unknown block pool %s: this DataNode serves %s", req.PoolID, re.pool)
 	}
+
 	own, _ := re.splitLocalAndRemoteSources(req.Sources)
 	longest := int64(0)
 	for i := range req.Sources {
@@ -134,6 +135,7 @@ func (re *Reconstructor) OpenChainedReconstructionStep(body []byte) (*Reader, st
 	if len(own) == 0 || len(req.Sources) > raid.MaxData+1 {
 		return nil, "", dfs.Errorf(dfs.IllegalArgument, "invalid reconstruction chain of %d sources, %d of them local", len(req.Sources), len(own))
 	}
+
 	sum := datatransfer.DefaultChecksum
 	x := re.newSourceCombiner(
 		re.ctx,

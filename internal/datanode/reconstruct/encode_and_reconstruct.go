@@ -45,6 +45,7 @@ type Result struct {
 // it reads each source block itself to find the corrupt replica, and retries with other replicas.
 func (re *Reconstructor) executeReconstructCommand(cmd protocol.Command) *protocol.ReconstructionResult {
 	start := time.Now()
+
 	// Let other DataNodes XOR the sources only if the result can be verified against a checksum
 	// that the NameNode has recorded. A new parity block has no such checksum, so this DataNode
 	// must read every source itself.
@@ -64,11 +65,13 @@ func (re *Reconstructor) executeReconstructCommand(cmd protocol.Command) *protoc
 	if re.ctx.Err() != nil {
 		return nil
 	}
+
 	// A wrong SHA-256 digest may come from a source block that was only partly read and so not
 	// verified. Check all sources in the background.
 	if errors.Is(err, errWrongDigest) {
 		re.enqueue(job{jobCheckSources, nil, cmd})
 	}
+
 	if cmd.Stripe != nil {
 		re.counters.Striped.Tasks.Add(1)
 		if err != nil {
@@ -131,12 +134,14 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd proto
 	if cmd.Stripe != nil {
 		return re.reconstructInternalBlock(ctx, cmd)
 	}
+
 	b := cmd.Block
 	if b.Length < 0 {
 		for i := range cmd.Sources {
 			b.Length = max(b.Length, cmd.Sources[i].Block.Length)
 		}
 	}
+
 	replace := false
 	var old *Result
 	if x, err := re.store.Lookup(b.ID); err == nil && x.Block == b && x.State == dfs.ReplicaFinalized {
@@ -153,6 +158,7 @@ func (re *Reconstructor) EncodeOrReconstructBlock(ctx context.Context, cmd proto
 		}
 		replace = true
 	}
+
 	sum := datatransfer.Checksum{Type: cmd.Sum.Checksum, BytesPer: uint32(max(0, cmd.Sum.BytesPer))}
 	if sum.BytesPer == 0 {
 		sum = datatransfer.DefaultChecksum
@@ -196,6 +202,7 @@ func (re *Reconstructor) writeComputedReplica(
 			re.cfg.Log.Warn("cannot close replica writer", "block", b.String(), "err", err)
 		}
 	}()
+
 	pauseFactor := encodePauseFactor
 	if cmd.Sum.HasCRC || cmd.Stripe != nil {
 		pauseFactor = reconstructPauseFactor
@@ -204,16 +211,20 @@ func (re *Reconstructor) writeComputedReplica(
 	if cmd.Stripe == nil {
 		sha = sha256.New()
 	}
-	if res.CRC, err = re.writeComputedBlockData(ctx, w, sc, sum, sha, pauseFactor); err != nil {
+	res.CRC, err = re.writeComputedBlockData(ctx, w, sc, sum, sha, pauseFactor)
+	if err != nil {
 		return res, err
 	}
 	res.Digest = digestFromHash(sha)
-	if res.Members, err = sc.verifyResultCRC(res.CRC, cmd.Sum); err != nil {
+
+	res.Members, err = sc.verifyResultCRC(res.CRC, cmd.Sum)
+	if err != nil {
 		return res, err
 	}
 	if err := re.verifyComputedBlockDigest(ctx, sc, cmd, res.Digest); err != nil {
 		return res, err
 	}
+
 	same := old != nil && old.CRC == res.CRC && !old.Digest.Contradicts(res.Digest)
 	if same && !old.Replica.Corrupt {
 		res.Replica = old.Replica
@@ -228,6 +239,7 @@ func (re *Reconstructor) writeComputedReplica(
 			res.CRC,
 		)
 	}
+
 	res.Replica, err = w.Finalize()
 	return res, err
 }
@@ -246,6 +258,7 @@ func (re *Reconstructor) writeComputedBlockData(
 	defer putPooledBuffer(buf)
 	sums := make([]byte, sum.Size(len(buf)))
 	crcSum := newCRCAccumulator(sum)
+
 	for at := int64(0); sc.nextPieceLen() > 0; {
 		start := time.Now()
 		b := buf[:sc.nextPieceLen()]
@@ -254,6 +267,7 @@ func (re *Reconstructor) writeComputedBlockData(
 			return 0, err
 		}
 		computed := time.Now()
+
 		covers := sums[:sum.Size(len(b))]
 		sum.ComputeSums(covers, b)
 		crcSum.add(b, covers)
@@ -264,12 +278,14 @@ func (re *Reconstructor) writeComputedBlockData(
 			return 0, err
 		}
 		at += int64(len(b))
+
 		re.counters.WrittenBytes.Add(int64(len(b)))
 		took := time.Since(start)
 		if sc.opt.factors != nil {
 			err = re.updateCountersAndThrottle(ctx, sc, len(b), computed.Sub(start), time.Since(computed))
 		}
-		if err = cmp.Or(err, re.throttleBackgroundReads(ctx, read, took, pauseFactor)); err != nil {
+		err = cmp.Or(err, re.throttleBackgroundReads(ctx, read, took, pauseFactor))
+		if err != nil {
 			return 0, err
 		}
 	}
@@ -320,6 +336,7 @@ func (c *sourceCombiner) verifyResultCRC(crc uint32, want protocol.BlockSum) ([]
 	if c.opt.factors != nil {
 		return nil, c.validateBlock(crc)
 	}
+
 	members := make([]protocol.ParityMember, 0, len(c.sources))
 	sums := make([]raid.Sum, 0, len(c.sources))
 	for i := range c.sources {
@@ -333,6 +350,7 @@ func (c *sourceCombiner) verifyResultCRC(crc uint32, want protocol.BlockSum) ([]
 		}
 		members = append(members, m)
 	}
+
 	if len(sums) < len(c.sources) {
 		return members, nil
 	}
@@ -351,12 +369,14 @@ func (re *Reconstructor) verifyExistingReplica(ctx context.Context, cmd protocol
 	if err != nil || !hasExpectedBlockChecksum(&cmd) {
 		return res, err
 	}
+
 	if own.CRC != cmd.Sum.CRC {
 		return res, dfs.Errorf(dfs.Corrupt, "%v has the CRC %08x instead of %08x", replica.Block, own.CRC, cmd.Sum.CRC)
 	}
 	if err := verifyAgainstRecordedDigest(replica.Block, own.Digest, cmd.Sum.Digest); err != nil {
 		return res, err
 	}
+
 	for _, src := range cmd.Sources {
 		sum, err := re.fetchFirstValidReplicaCRC(ctx, src)
 		if err != nil {

@@ -40,7 +40,7 @@ func verifyAgainstRecordedDigest(b dfs.Block, got, recorded protocol.BlockDigest
 // block. A CRC is enough only if no source block has a SHA-256 digest.
 func hasExpectedBlockChecksum(cmd *protocol.Command) bool {
 	hasDigest := func(s protocol.BlockSource) bool { return !s.Digest.IsZero() }
-	return !cmd.Sum.Digest.IsZero() || cmd.Sum.HasCRC && !slices.ContainsFunc(cmd.Sources, hasDigest)
+	return !cmd.Sum.Digest.IsZero() || (cmd.Sum.HasCRC && !slices.ContainsFunc(cmd.Sources, hasDigest))
 }
 
 // hashLocalReplica reads the local replica of b and returns its CRC and SHA-256 digest.

@@ -80,6 +80,7 @@ func (re *Reconstructor) newSourceCombiner(
 ) *sourceCombiner {
 	x := &sourceCombiner{m: re, opt: opt, sources: sources, at: off, end: end, piece: int(min(int64(pieceSize), max(1, end-off)))}
 	x.ctx, x.cancel = context.WithCancel(ctx)
+
 	own, others := sources, []protocol.BlockSource(nil)
 	if opt.chain && (opt.strict || end-off >= MinChainLength) {
 		own, others = re.splitLocalAndRemoteSources(sources)
@@ -87,6 +88,7 @@ func (re *Reconstructor) newSourceCombiner(
 	if len(others) == 1 { // one remote source is read directly, without a chain
 		own, others = sources, nil
 	}
+
 	x.startDirectReads(own)
 	if len(others) > 0 {
 		x.startSourceReader(newChainReader(re, others, off, end, x.piece, &x.opt))

@@ -133,14 +133,15 @@ func (in *sourceReader) readWithRetry(ctx context.Context) error {
 	if len(in.src.Targets) == 0 {
 		return dfs.Errorf(dfs.Unavailable, "no known location of %v", in.src.Block)
 	}
+
 	var errs []error
 	var reported []int // locations reported as corrupt
 	for range 2 {
 		began := in.at
 		for _, i := range in.locationsLocalFirst() {
-			before := in.at
-			err := in.readFrom(ctx, &in.src.Targets[i])
-			if in.at > before || in.start == in.end && err == nil {
+			at, before := &in.src.Targets[i], in.at
+			err := in.readFrom(ctx, at)
+			if in.at > before || (in.start == in.end && err == nil) {
 				in.usedLocations = append(in.usedLocations, i)
 			}
 			if err == nil {
@@ -149,12 +150,14 @@ func (in *sourceReader) readWithRetry(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return &dfs.Error{Kind: dfs.Canceled, Op: "read " + in.src.Block.String(), Err: context.Cause(ctx)}
 			}
-			if at := &in.src.Targets[i]; in.opt.reportCorrupt && dfs.Is(err, dfs.Corrupt) && at.Node.UUID != in.m.node.ID().UUID &&
-				!slices.Contains(reported, i) {
+
+			isReportable := in.opt.reportCorrupt && dfs.Is(err, dfs.Corrupt) &&
+				at.Node.UUID != in.m.node.ID().UUID
+			if isReportable && !slices.Contains(reported, i) {
 				reported = append(reported, i)
 				in.m.reportCorruptReplica(in.src.Block, at, err)
 			}
-			errs = append(errs, fmt.Errorf("datanode: %v of %s: %w", in.src.Block, in.src.Targets[i].Node.UUID, err))
+			errs = append(errs, fmt.Errorf("datanode: %v of %s: %w", in.src.Block, at.Node.UUID, err))
 		}
 		if in.at == began {
 			break

@@ -57,7 +57,11 @@ type stripedDecoder struct {
 // block want. It fails if the arguments don't describe a valid block group.
 func newStripedDecoder(s *protocol.Stripe, want dfs.Block, sources []protocol.BlockSource) (*stripedDecoder, error) {
 	p := &s.Policy
-	if !p.Valid() || !s.Group.ID.IsStriped() || s.Group.ID.Index() != 0 || want.ID.Group() != s.Group.ID || want.ID.Index() >= p.TotalUnits() ||
+	isValidGroup := p.Valid() && s.Group.ID.IsStriped() && s.Group.ID.Index() == 0
+	isInGroup := func(id dfs.BlockID) bool {
+		return id.Group() == s.Group.ID && id.Index() < p.TotalUnits()
+	}
+	if !isValidGroup || !isInGroup(want.ID) ||
 		want.Length <= 0 || want.Length > p.InternalBlockLength(s.Group.Length, want.ID.Index()) {
 		return nil, dfs.Errorf(
 			dfs.IllegalArgument,
@@ -69,6 +73,7 @@ func newStripedDecoder(s *protocol.Stripe, want dfs.Block, sources []protocol.Bl
 			p,
 		)
 	}
+
 	code, err := raid.NewCode(p.Codec, p.Data, p.Parity)
 	if err != nil {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "block group %v in %s: %v", s.Group, p, err)
@@ -80,9 +85,10 @@ func newStripedDecoder(s *protocol.Stripe, want dfs.Block, sources []protocol.Bl
 			g.empty = append(g.empty, i)
 		}
 	}
+
 	for _, src := range sources {
 		id := src.Block.ID
-		if id.Group() != s.Group.ID || id.Index() >= p.TotalUnits() {
+		if !isInGroup(id) {
 			return nil, dfs.Errorf(dfs.IllegalArgument, "the source %v is not an internal block of block group %v in %s", src.Block, s.Group, p)
 		}
 		if at := slices.IndexFunc(g.usable, func(u protocol.BlockSource) bool { return u.Block.ID == id }); at >= 0 {
@@ -151,10 +157,12 @@ func (d *stripedDecoder) chooseSources() ([]protocol.BlockSource, *control.Facto
 			errValidationFailed,
 		)
 	}
+
 	first, err := d.decodeCoefficients(d.usable[:n], d.target.ID.Index())
 	if err != nil || len(d.usable) == n {
 		return d.usable, &control.Factors{First: first, Second: first}, err
 	}
+
 	second, err := d.parityCheckCoefficients(d.usable[:n], &d.usable[n])
 	if err != nil {
 		return nil, nil, err
@@ -171,6 +179,7 @@ func (d *stripedDecoder) chooseSources() ([]protocol.BlockSource, *control.Facto
 			}
 		}
 	}
+
 	raid.MulAdd(second, 1, first)
 	return sources, &control.Factors{First: first, Second: second}, nil
 }
@@ -212,6 +221,7 @@ func (re *Reconstructor) decodeWithRetry(
 		if err != nil {
 			return false, errors.Join(append([]error{err}, dec.errs...)...)
 		}
+
 		opt.factors, opt.timeout = factors, 0
 		if len(dec.usable) > len(sources) {
 			opt.timeout = re.cfg.Striped.ReadTimeout
@@ -219,14 +229,17 @@ func (re *Reconstructor) decodeWithRetry(
 		x := re.newSourceCombiner(ctx, sources, 0, dec.target.Length, pieceSize, opt)
 		err = use(x)
 		x.close()
+
 		failed := x.failed
 		if errors.Is(err, errValidationFailed) {
 			dec.validationFailed = true
 			re.counters.Striped.Invalid.Add(1)
-			if failed, err = re.locateCorruptSources(ctx, dec, opt); err == nil {
+			failed, err = re.locateCorruptSources(ctx, dec, opt)
+			if err == nil {
 				continue
 			}
 		}
+
 		switch {
 		case failed == nil || ctx.Err() != nil:
 			return err == nil && len(sources) > dec.minSources(), err
@@ -292,6 +305,7 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd proto
 	if err != nil {
 		return res, err
 	}
+
 	var old *Result // replica that already exists, if the command is a repeat or a repair
 	r, err := re.store.Lookup(cmd.Block.ID)
 	isFinalized := err == nil && r.State == dfs.ReplicaFinalized
@@ -301,6 +315,7 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd proto
 			old = &Result{Replica: r, CRC: own.CRC}
 		}
 	}
+
 	opt := readOptions{client: ReconstructClient, chain: true, reportCorrupt: true}
 	validated, err := re.decodeWithRetry(
 		ctx,
@@ -317,6 +332,7 @@ func (re *Reconstructor) reconstructInternalBlock(ctx context.Context, cmd proto
 	if err != nil {
 		return res, err
 	}
+
 	if !validated {
 		re.counters.Striped.Unvalidated.Add(1)
 		re.cfg.Log.Warn("internal block reconstructed without verification: no spare internal block is readable", "block", cmd.Block.String())
