@@ -180,7 +180,7 @@ func (e *blockExpectation) checkReplica(s *Store, actual Replica, found bool) er
 	case actual.Block.GenStamp < e.genStamp:
 		return fmt.Errorf("has stamp %d, was acknowledged with %d", actual.Block.GenStamp, e.genStamp)
 	case e.finalized && actual.State != dfs.ReplicaFinalized:
-		return fmt.Errorf("is %v", actual.State)
+		return fmt.Errorf("is %v, but was finalized", actual.State)
 	case e.finalized && !e.truncating && n != e.synced:
 		return fmt.Errorf("has %d bytes, was finalized with %d", n, e.synced)
 	}

@@ -471,7 +471,8 @@ func TestAckedDataSurvivesVolumeUnplug(t *testing.T) {
 		})
 		vols := s.Volumes()
 		require.NoError(t, vols[1].Err)
-		require.NoError(t, o.writeFinalizedBlock(s, 20, 10, 1000), "the node goes on")
+		require.NoError(t, o.writeFinalizedBlock(s, 20, 10, 1000),
+			"writes must continue on the healthy volume")
 		require.NoError(t, s.CheckUsable())
 		for _, x := range s.Replicas(vols[1].Storage) {
 			require.NoError(t, o.blocks[uint64(x.Block.ID)].checkReplica(s, x, true), "pulled at %d", i)

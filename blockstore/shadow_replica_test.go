@@ -53,7 +53,8 @@ func TestFinalizedReplacementSupersedesOldReplica(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, dfs.BlockID(c.id), w.Block().ID)
 		_, err = createReplacementReplica(s, c.id, 10, c.replace)
-		require.True(t, dfs.Is(err, dfs.AlreadyExists), "two at a time")
+		require.True(t, dfs.Is(err, dfs.AlreadyExists),
+			"a block can have only one shadow replica at a time")
 		require.NoError(t, writePackets(w, data, 0, 2048))
 		require.Len(t, s.Replicas(s.Volumes()[0].Storage), c.reported)
 		x, err := w.Finalize()
@@ -140,7 +141,8 @@ func TestAbandonedInternalBlockIsReplaced(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, writePackets(w, data, 0, 2048))
 		_, err = w.Finalize()
-		require.Equal(t, i == 2, dfs.Is(err, dfs.AlreadyExists), "only a newer one stays: %v", err)
+		require.Equal(t, i == 2, dfs.Is(err, dfs.AlreadyExists),
+			"only a newer unfinalized replica must refuse replacement: %v", err)
 		require.NoError(t, w.Close())
 	}
 	got, err := readRange(s, testBlock(group+1, 10), 0, 3000)
@@ -203,7 +205,7 @@ func TestDelayedCopyDoesNotReplaceReplicaInUse(t *testing.T) {
 		_, err := s.Create(CreateOptions{Block: testBlock(1, genStamp), Temporary: temporary, Replace: true})
 		return err
 	}
-	require.Error(t, replace(2), "being written")
+	require.Error(t, replace(2), "a replica that is being written must not be replaced")
 	require.Error(t, create(2, false))
 	require.Error(t, create(1, true))
 	_, err := s.InitRecovery(testBlock(1, 1), 3)

@@ -219,7 +219,8 @@ func TestStaleReplicaIsReplacedByTransfer(t *testing.T) {
 			w, err := create(6, CreateOptions{Temporary: true})
 			require.NoError(t, err)
 			if old != nil {
-				require.Error(t, writePackets(old, data, len(data)-512, 512), "its writer has lost it")
+				require.Error(t, writePackets(old, data, len(data)-512, 512),
+					"the replaced replica's writer must be stopped")
 			}
 			require.NoError(t, writePackets(w, data[:2000], 0, 512))
 			_, err = w.Finalize()
@@ -278,20 +279,22 @@ func TestWriteHandlesOverlappingPackets(t *testing.T) {
 	}
 	require.NoError(t, put(0, 700))
 	require.NoError(t, put(512, 900), "a rewind to the boundary")
-	require.NoError(t, put(0, 600), "all there already")
+	require.NoError(t, put(0, 600), "a packet whose bytes are all stored already")
 	require.NoError(t, put(900, 1024), "the rest of a chunk with a checksum of its own")
 	require.NoError(t, put(1024, 1100))
 	require.NoError(t, put(1050, 1200), "an overlap inside a chunk")
 	require.NoError(t, put(0, 2000), "a rewind over many chunks")
 	require.True(t, dfs.Is(put(2001, 2100), dfs.IllegalState), "a gap")
 	require.True(t, dfs.Is(put(1900, 2600), dfs.IllegalState), "from inside a chunk over its end")
-	require.True(t, dfs.Is(put(1030, 1600), dfs.IllegalState), "likewise where all is there")
+	require.True(t, dfs.Is(put(1030, 1600), dfs.IllegalState),
+		"an unaligned packet must not cross a chunk boundary, even if it is resent")
 	require.True(t, dfs.Is(w.Write(2000, data[2000:2010], nil, false), dfs.IllegalState))
 	require.True(t, dfs.Is(w.Write(2000, data[2000:2010], []byte{1, 2, 3, 4}, false), dfs.Corrupt))
 	require.True(t, dfs.Is(w.Write(-1, data[:1], chunkChecksums(data[:1]), false), dfs.IllegalState))
 	other := append([]byte(nil), data[1536:2100]...)
 	other[0]++
-	require.True(t, dfs.Is(w.Write(1536, other, chunkChecksums(other), false), dfs.Corrupt), "repeats other bytes than are there")
+	require.True(t, dfs.Is(w.Write(1536, other, chunkChecksums(other), false), dfs.Corrupt),
+		"resent bytes must equal the stored ones")
 	require.NoError(t, put(1536, 3000))
 	require.EqualValues(t, 3000, w.Block().Length)
 	x, err := w.Finalize()
@@ -373,7 +376,7 @@ func TestReaderWaitsForWriter(t *testing.T) {
 	go func() {
 		got, err := readRange(s, testBlock(1, 1), 0, 1000)
 		if err == nil && !bytes.Equal(got, data) {
-			err = fmt.Errorf("other bytes")
+			err = fmt.Errorf("the read returned wrong bytes")
 		}
 		done <- err
 	}()
@@ -447,7 +450,7 @@ func TestFullDiskFailsWritesButNotTheVolume(t *testing.T) {
 	w1, err := s.Create(CreateOptions{Block: testBlock(1, 1), Expected: 50_000})
 	require.NoError(t, err)
 	_, err = s.Create(CreateOptions{Block: testBlock(2, 1), Expected: 50_000})
-	require.True(t, dfs.Is(err, dfs.NoSpace), "the room is promised")
+	require.True(t, dfs.Is(err, dfs.NoSpace), "the space is reserved for the first writer")
 	require.NoError(t, w1.Close())
 	w2, err := s.Create(CreateOptions{Block: testBlock(2, 1), Expected: 50_000})
 	require.NoError(t, err)
@@ -456,7 +459,7 @@ func TestFullDiskFailsWritesButNotTheVolume(t *testing.T) {
 	require.True(t, dfs.Is(err, dfs.NoSpace))
 	require.Error(t, w2.Write(0, []byte{1}, chunkChecksums([]byte{1}), false), "permanently broken")
 	require.NoError(t, w2.Close())
-	require.NoError(t, s.CheckUsable(), "full is not failed")
+	require.NoError(t, s.CheckUsable(), "a full volume must not count as failed")
 	require.Nil(t, s.Volumes()[0].Err)
 }
 
@@ -516,7 +519,8 @@ func TestStoreSurvivesUnpluggedVolume(t *testing.T) {
 	f.SetHook(nil)
 	s = openTestStore(t, c)
 	require.NoError(t, s.Volumes()[0].Err)
-	require.Equal(t, len(byVolume[vols[0].Storage])+1, len(s.Replicas(vols[0].Storage)), "back with all it had, and what was being written")
+	require.Equal(t, len(byVolume[vols[0].Storage])+1, len(s.Replicas(vols[0].Storage)),
+		"the volume must return with its replicas, including the unfinalized one")
 }
 
 // The "Incompatible clusterIDs" error says how many blocks the volume holds and what the operator

@@ -36,7 +36,7 @@ func TestAddAndRemoveVolume(t *testing.T) {
 	_ = w.Close()
 	require.Len(t, s.Volumes(), 1)
 	require.Empty(t, s.Replicas(b.Storage))
-	require.NoError(t, s.CheckUsable(), "it did not fail")
+	require.NoError(t, s.CheckUsable(), "a removed volume must not count as failed")
 	_, err = readRange(s, there[0].Block, 0, 10)
 	require.Equal(t, dfs.ReplicaNotFound, dfs.ErrorKind(err), "%v", err)
 	require.ErrorContains(t, s.RemoveVolume("/b"), "/b is not in service")
@@ -51,7 +51,8 @@ func TestAddAndRemoveVolume(t *testing.T) {
 
 	require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/b"}))
 	require.Equal(t, b.Storage, s.Volumes()[1].Storage)
-	require.Len(t, s.Replicas(b.Storage), 3, "all but the two, one that was being written")
+	require.Len(t, s.Replicas(b.Storage), 3,
+		"the volume must return with its replicas, including the unfinalized one")
 	require.NoError(t, open50.Close())
 	delete(data, there[1].Block.ID)
 	for id, n := range data {
@@ -63,7 +64,7 @@ func TestAddAndRemoveVolume(t *testing.T) {
 	}
 	require.ErrorContains(t, s.AddVolume(VolumeConfig{Dir: "/b"}), "/b is in service")
 
-	require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/c"}), "a fresh one")
+	require.NoError(t, s.AddVolume(VolumeConfig{Dir: "/c"}), "an empty volume must be accepted")
 	c := s.Volumes()[2]
 	w, err = s.Create(CreateOptions{Block: testBlock(60, 1), Storage: c.Storage, Expected: 10})
 	require.NoError(t, err)
@@ -71,7 +72,8 @@ func TestAddAndRemoveVolume(t *testing.T) {
 	require.NoError(t, w.Close())
 	require.NoError(t, s.Close())
 	require.ErrorContains(t, s.AddVolume(VolumeConfig{Dir: "/d"}), "closed")
-	require.Len(t, openTestStore(t, testConfig(m, "/a", "/b", "/c")).Volumes(), 3, "all are of one datanode")
+	require.Len(t, openTestStore(t, testConfig(m, "/a", "/b", "/c")).Volumes(), 3,
+		"added volumes must have the same DataNode UUID")
 }
 
 // A volume that is in use or belongs to another DataNode or cluster is rejected without side
@@ -88,7 +90,8 @@ func TestAddVolumeRejectsForeignVolume(t *testing.T) {
 	require.NoError(t, openTestStore(t, away).Close())
 	require.ErrorContains(t, s.AddVolume(VolumeConfig{Dir: "/y"}), "/y belongs to cluster CID-2")
 	require.Len(t, s.Volumes(), 1)
-	require.NoError(t, openTestStore(t, testConfig(m, "/x")).Close(), "it is free again")
+	require.NoError(t, openTestStore(t, testConfig(m, "/x")).Close(),
+		"a rejected volume must be unlocked")
 	writeReplica(t, s, 1, 1, patternBytes(10))
 	r, err := s.OpenReader(context.Background(), ReadOptions{Block: testBlock(1, 1), Length: 10})
 	require.NoError(t, err)

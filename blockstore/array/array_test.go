@@ -280,7 +280,7 @@ func TestReadAhead(t *testing.T) {
 				return
 			}
 			if string(buf[:n]) != string(data[off:off+n]) {
-				t.Errorf("other bytes at %d", off)
+				t.Errorf("the read at %d returned wrong bytes", off)
 				return
 			}
 			off += n
@@ -505,7 +505,8 @@ func TestRewritesReuseTheirSlots(t *testing.T) {
 	disk := vfs.NewMem()
 	a := mustOpen(t, configWithSmallUnits(disk))
 	mustWriteFile(t, a, "/a", randomBytes(1, 1000))
-	require.Equal(t, "1", listNames(t, disk, "/m0/o/0"), "a file that is written once needs none")
+	require.Equal(t, "1", listNames(t, disk, "/m0/o/0"),
+		"a file that is written once needs no slots")
 	f := mustOpenWrite(t, a, "/a")
 	for i := range 10 {
 		mustWriteAt(t, f, []byte{1}, i)

@@ -121,10 +121,10 @@ func TestCorruptLogParsesAsValidPrefix(t *testing.T) {
 		}
 	}
 	_, err := parseMetadataLog(b, id, 4)
-	require.Error(t, err, "of another generation")
+	require.Error(t, err, "a log of another generation must be rejected")
 	id[0] = 1
 	_, err = parseMetadataLog(b, id, 3)
-	require.Error(t, err, "of another array")
+	require.Error(t, err, "a log of another array must be rejected")
 }
 
 // A superblock with any byte changed is rejected.

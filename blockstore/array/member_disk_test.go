@@ -489,7 +489,7 @@ func TestLosingTwoDisksNeverReturnsWrongData(t *testing.T) {
 	f, err := a.Create("/c")
 	require.NoError(t, err)
 	_, err = f.WriteAt(randomBytes(3, 3000), 0)
-	require.NoError(t, err, "in memory")
+	require.NoError(t, err, "a buffered write must not touch the disks")
 	require.ErrorIs(t, f.Sync(), ErrLost)
 	_, err = f.WriteAt(randomBytes(3, 3000), 0)
 	require.ErrorIs(t, err, ErrLost)
@@ -653,7 +653,8 @@ func TestVerifyRepairsCorruptUnits(t *testing.T) {
 			c, e := withEventRecorder(configWithDisksOnOneFS(d, 4))
 			corruptByte(t, d, fmt.Sprintf("/m%d/o/0/1", member), off)
 			a := mustOpen(t, c)
-			require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"), "read around it")
+			require.Equal(t, randomBytes(1, 10_000), mustReadFile(t, a, "/a"),
+				"the read must reconstruct a corrupt unit")
 			rep, err := a.Verify(context.Background())
 			require.NoError(t, err)
 			require.EqualValues(t, 1, rep.Repaired, "%d %d", member, off)
@@ -1134,7 +1135,8 @@ func TestRebuildKeepsItsRateAndShowsItsProgress(t *testing.T) {
 		require.Equal(t, time.Minute, time.Since(began).Round(time.Second))
 		require.Zero(t, f.Status().Rebuild)
 		require.Zero(t, countOpenFiles(f.faults, "/new/o"))
-		require.False(t, mustOpen(t, configWithSmallUnits(f.disk.CrashClone(vfs.Choice{}))).Status().Degraded, "the end is durable")
+		require.False(t, mustOpen(t, configWithSmallUnits(f.disk.CrashClone(vfs.Choice{}))).Status().Degraded,
+			"the completed rebuild must survive a crash")
 	})
 }
 

@@ -64,7 +64,8 @@ func TestReplaceBlockCopiesReplica(t *testing.T) {
 	}
 	for _, n := range nodes {
 		// Poll, because the response is sent before the count of active moves drops.
-		require.Eventually(t, func() bool { return n.moves.active.Load() == 0 }, time.Minute, time.Millisecond, "a place is not given back")
+		require.Eventually(t, func() bool { return n.moves.active.Load() == 0 }, time.Minute, time.Millisecond,
+			"a finished move still counts as active")
 	}
 }
 

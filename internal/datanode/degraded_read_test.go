@@ -163,7 +163,7 @@ func TestReadOfUnknownBlockFails(t *testing.T) {
 			wg.Go(func() {
 				_, err := tryReadBlock(t, nodes[0], b, 0, 100, false)
 				if err == nil || dfs.ErrorKind(err) != dfs.Other {
-					t.Errorf("answered %v", err)
+					t.Errorf("the read returned %v, want an error of kind Other", err)
 				}
 			})
 		}

@@ -48,7 +48,8 @@ func TestEvidenceOfLossWakesDirectoryScanner(t *testing.T) {
 
 		during := writeAndLoseReplica(t, dn.state.store, disk)
 		dn.requestDirectoryScan()
-		require.False(t, isCorruptAfter(time.Second, during.ID), "the volume rests")
+		require.False(t, isCorruptAfter(time.Second, during.ID),
+			"a scan must not start right after the previous one")
 		require.True(t, isCorruptAfter(minScanPause, during.ID), "the request is not lost")
 	})
 }

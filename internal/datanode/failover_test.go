@@ -37,11 +37,13 @@ func TestOnlyActiveNameNodeCommandsAreExecuted(t *testing.T) {
 	end := n.state.deletions.beginCommand() // simulate a deletion from the old leader that is still running
 	second.updateStateAndWakeWaiters(func() { second.standby, second.epoch = false, 6 })
 	second.waitUntil(t, "the new leader is obeyed", func() bool { return n.state.fence.latestEpochAndTxID().Epoch == 6 })
-	n.state.fence.runUnlessFenced(5, func() { t.Error("an order of the first one that was on its way") })
+	n.state.fence.runUnlessFenced(5, func() { t.Error("a command of the old leader was not fenced") })
 	beats := 0
 	second.updateStateAndWakeWaiters(func() { beats = second.heartbeats })
 	second.waitUntil(t, "more heartbeats", func() bool { return second.heartbeats > beats+2 })
-	second.updateStateAndWakeWaiters(func() { require.Zero(t, second.settledEpoch, "an old order is not over") })
+	second.updateStateAndWakeWaiters(func() {
+		require.Zero(t, second.settledEpoch, "the epoch must not settle while a command of the old leader runs")
+	})
 	end()
 	second.waitUntil(t, "the word that old orders are over", func() bool { return second.settledEpoch == 6 })
 	requireBlockData(t, n, a, randomBytes(1000, 1))

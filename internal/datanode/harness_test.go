@@ -174,7 +174,7 @@ func (nn *fakeNameNode) waitUntil(t *testing.T, what string, cond func() bool) {
 		select {
 		case <-changed:
 		case <-limit.C:
-			t.Fatalf("waited in vain for: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }

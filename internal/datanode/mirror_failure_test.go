@@ -136,7 +136,8 @@ func TestAckReportsMirrorFailureDuringWrite(t *testing.T) {
 				p.sendPacket(data, datatransfer.Header{})
 				a := waitForAck(p, 0)
 				require.Equal(t, []datatransfer.Status{datatransfer.StatusSuccess, datatransfer.StatusError}, a.Replies)
-				require.Zero(t, visibleLength(t, n, b), "not everybody has it")
+				require.Zero(t, visibleLength(t, n, b),
+					"bytes that the mirror has not acknowledged must not be visible")
 				p.sendPacket(nil, datatransfer.Header{Last: true})
 				require.Equal(t, 1, waitForAck(p, 1).FirstFailedNode())
 				b.Length = 1024

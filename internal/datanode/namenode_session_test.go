@@ -275,7 +275,7 @@ func TestCorruptReplicaIsReportedToNameNode(t *testing.T) {
 	corruptReplica(t, n.fs, b.ID, 150_000)
 	c := dialDataNode(t, n)
 	_, err := readBlockOnConn(c, b, 0, 200_000, false)
-	require.True(t, dfs.Is(err, dfs.Corrupt), "the reader sees it: %v", err)
+	require.True(t, dfs.Is(err, dfs.Corrupt), "the client must detect the corruption: %v", err)
 	c = dialDataNode(t, n)
 	br, err := c.StartRead(&datatransfer.ReadRequest{Block: datatransfer.BlockRef{PoolID: testCluster.PoolID, Block: b}, Length: 10})
 	require.NoError(t, err)

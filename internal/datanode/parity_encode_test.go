@@ -235,7 +235,7 @@ func TestCorruptReplicaIsReconstructedOnSameNode(t *testing.T) {
 		failing.Sum.CRC ^= 1
 		require.NotEmpty(t, g.runCommandOnDataNode(nodes[i], failing).Err)
 		got, err := tryReadBlock(t, nodes[i], g.blocks[i], 0, 1000, false)
-		require.NoError(t, err, "what is good of it is there still")
+		require.NoError(t, err, "a failed reconstruction must leave the intact chunks readable")
 		require.Equal(t, g.data[i][:1000], got)
 		done := g.runCommandOnDataNode(nodes[i], cmd)
 		require.Empty(t, done.Err)

@@ -22,7 +22,8 @@ func TestSlowNodeDetection(t *testing.T) {
 	const ms = time.Millisecond
 	require.Empty(t, round(map[string]time.Duration{"a": ms, "b": 500 * ms}))
 	require.Equal(t, []string{"b"}, round(map[string]time.Duration{"a": ms, "b": 500 * ms, "c": 2 * ms}))
-	require.Equal(t, []string{"b"}, round(nil), "no packets, no news")
+	require.Equal(t, []string{"b"}, round(nil),
+		"a round without packets must keep the previous result")
 	require.Empty(t, round(map[string]time.Duration{"a": 400 * ms, "b": 500 * ms, "c": 450 * ms}))
 	require.Empty(t, round(map[string]time.Duration{"a": ms / 10, "b": 4 * ms, "c": ms / 10}), "too short to matter")
 	require.Equal(t, []string{"c"}, round(map[string]time.Duration{"a": ms, "b": ms, "c": 50 * ms}))

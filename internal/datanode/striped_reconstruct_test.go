@@ -165,8 +165,10 @@ func TestReconstructInternalBlock(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, lost, rebuilt)
 
-	require.Equal(t, done, g.runCommandOnDataNode(g.parityNode(), g.newReconstructCommand(0)), "the order comes twice")
-	require.Len(t, findReplicaFiles(t, g.parityNode().fs, done.Block.ID), 2, "nothing is set aside")
+	require.Equal(t, done, g.runCommandOnDataNode(g.parityNode(), g.newReconstructCommand(0)),
+		"a repeated command must have the same result")
+	require.Len(t, findReplicaFiles(t, g.parityNode().fs, done.Block.ID), 2,
+		"a repeated command must quarantine nothing")
 	g.removeReplicas(g.parityNode(), done.Block)
 	storeFinalizedReplica(t, g.parityNode(), done.Block, g.dataWithBitFlip(0, 5))
 	require.Empty(t, g.runCommandOnDataNode(g.parityNode(), g.newReconstructCommand(0)).Err)
@@ -175,7 +177,8 @@ func TestReconstructInternalBlock(t *testing.T) {
 	require.Equal(t, []int64{3, 0, 0, 3 * done.Block.Length}, []int64{c.Tasks.Load(), c.Failed.Load(), c.Unvalidated.Load(), c.WrittenBytes.Load()})
 
 	g.replaceInternalBlockData(1, g.dataWithBitFlip(1, 5))
-	require.Contains(t, g.runCommandOnDataNode(g.parityNode(), g.newReconstructCommand(0, 7, 8)).Err, "not replacing", "by a unit without a proof")
+	require.Contains(t, g.runCommandOnDataNode(g.parityNode(), g.newReconstructCommand(0, 7, 8)).Err, "not replacing",
+		"an unvalidated result must not replace the replica")
 	requireBlockData(t, g.parityNode(), done.Block, g.data[0])
 
 	for text, change := range map[string]func(*protocol.Command){

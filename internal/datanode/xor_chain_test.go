@@ -39,7 +39,8 @@ func TestEachXORChainNodeReceivesOneStream(t *testing.T) {
 		links += counterValue(&n.parity.Counters().ChainLinks)
 		require.Zero(t, counterValue(&n.parity.Counters().BrokenChains))
 	}
-	require.EqualValues(t, 3, links, "of members 0, 2 and 3; 4 is read by 3")
+	require.EqualValues(t, 3, links,
+		"members 0, 2 and 3 are links; member 3 reads member 4 directly")
 	require.EqualValues(t, 800_160, counterValue(&p.parity.Counters().DegradedBytes), "from the start of the chunk")
 	require.EqualValues(t, 1, counterValue(&p.parity.Counters().Degraded))
 }

@@ -57,7 +57,7 @@ func TestQueueDeduplicatesAndRejectsOverflow(t *testing.T) {
 	require.Len(t, results, 1)
 	h.Background(m.runWorker)
 	h.wg.Wait()
-	require.Len(t, results, maxQueue+1, "all are answered")
+	require.Len(t, results, maxQueue+1, "every command must get a result")
 	require.Zero(t, m.PendingJobs())
 }
 
@@ -74,7 +74,7 @@ func TestBackgroundWorkIsThrottled(t *testing.T) {
 		m = New(t.Context(), nil, Config{})
 		start = time.Now()
 		require.NoError(t, m.throttleBackgroundReads(t.Context(), 1<<20, time.Second, encodePauseFactor))
-		require.Zero(t, time.Since(start), "nobody is there")
+		require.Zero(t, time.Since(start), "without client activity, reads must not be delayed")
 		m.RecordClientActivity(time.Now())
 		require.NoError(t, m.throttleBackgroundReads(t.Context(), 1<<20, 10*time.Millisecond, encodePauseFactor))
 		require.Equal(t, 30*time.Millisecond, time.Since(start))
