@@ -45,16 +45,25 @@ func (c *Client) openBlockReadStream(ctx context.Context, src readSource, q *dat
 			return s, nil
 		}
 	}
+
 	addr := c.peers.dataTransferAddress(node)
 	for conn := c.peers.takeIdleConn(node); conn != nil; conn = c.peers.takeIdleConn(node) {
 		s, err := c.startBlockReadOnConn(ctx, conn, src, addr, q)
-		if err == nil || isSilentNodeError(err) || dfs.ErrorKind(err) != dfs.Other || errors.As(err, new(*dfs.Error)) {
+		if err == nil {
+			return s, nil
+		}
+
+		// Another connection helps only after a plain I/O error, not if the DataNode is silent or
+		// has refused the request.
+		isIOError := dfs.ErrorKind(err) == dfs.Other && !errors.As(err, new(*dfs.Error))
+		if !isIOError || isSilentNodeError(err) {
 			return s, err
 		}
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}
+
 	w := c.startReadWatchdog(ctx, src.isRetried, src.ReplicaLoc)
 	conn, err := c.dialDatanode(w.ctx, node, q.Block.Token)
 	w.stop()
@@ -102,9 +111,11 @@ func (s *blockStream) nextPacket() ([]byte, error) {
 	if err := s.extendDeadline(); err != nil {
 		return nil, err
 	}
+
 	s.watchdog.requests.Add(1)
 	b, err := s.reader.Next()
 	s.watchdog.responses.Add(1)
+
 	if dfs.Is(err, dfs.Corrupt) {
 		// Report the checksum error so the DataNode verifies its replica; wait at most a second.
 		if s.conn.Net.SetWriteDeadline(time.Now().Add(time.Second)) == nil {

@@ -94,6 +94,7 @@ func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Sta
 			w.stop()
 		}
 	}()
+
 	ctx := w.ctx
 	conn, err := b.settings.c.dialDatanode(ctx, &b.nodes[0].Node.DataNodeID, b.ref.Token)
 	if err != nil {
@@ -105,6 +106,7 @@ func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Sta
 		conn.CloseAndReleaseBuffer()
 		return bad, err
 	}
+
 	q := b.newWriteBlockRequest(genStamp, stage)
 	if err := conn.Net.SetReadDeadline(time.Now().Add(b.settings.c.cfg.Write.ackTimeout(len(b.nodes)))); err != nil {
 		return fail(0, err)
@@ -120,9 +122,12 @@ func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Sta
 		conn.CloseAndReleaseBuffer()
 		return 0, ctx.Err()
 	}
+
 	w.responses.Add(1)
 	b.pipe = newPipeline(w, &b.settings.c.cfg, conn, len(b.nodes), b.acked)
-	if b.group == nil && len(b.nodes) < b.settings.pipelineLength && b.settings.takesBackDatanodes() {
+
+	isShort := b.group == nil && len(b.nodes) < b.settings.pipelineLength
+	if isShort && b.settings.takesBackDatanodes() {
 		go b.copyForWatchdog().watchForReplacement()
 	}
 	return -1, nil
@@ -187,6 +192,7 @@ func (b *blockWriter) startPacket() {
 		n = int64(b.settings.sum.BytesPer) - in
 	}
 	n = min(n, b.settings.blockSize-offset)
+
 	b.cur = newPacket(b.settings.sum, b.seqno, offset, int(n))
 	b.cur.appendData(b.partialChunk)
 	b.seqno++
@@ -240,6 +246,7 @@ func (b *blockWriter) flush(sync bool) error {
 		b.cur = newPacket(b.settings.sum, b.seqno, b.pos, 0)
 		b.seqno++
 	}
+
 	if b.cur != nil {
 		if err := b.sendCurrentPacket(sync); err != nil {
 			return err
@@ -260,6 +267,7 @@ func (b *blockWriter) finishBlock() error {
 	if err := b.waitForAcks(); err != nil {
 		return err
 	}
+
 	b.stage = datatransfer.StageClose
 	k := newPacket(b.settings.sum, b.seqno, b.pos, 0)
 	b.seqno++
@@ -270,6 +278,7 @@ func (b *blockWriter) finishBlock() error {
 	if err := b.waitForAcks(); err != nil {
 		return err
 	}
+
 	if b.pipe != nil {
 		b.pipe.close()
 		b.pipe = nil

@@ -50,6 +50,7 @@ func (c *Client) Create(ctx context.Context, path string, opt CreateOptions) (*W
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := c.createFile(ctx, req, opt.Overwrite)
 	if err != nil {
 		return nil, err
@@ -57,6 +58,7 @@ func (c *Client) Create(ctx context.Context, path string, opt CreateOptions) (*W
 	if resp.Fs == nil {
 		return nil, &dfs.Error{Op: "create", Path: path, Kind: dfs.Other, Msg: "the NameNode returned no status for the new file"}
 	}
+
 	st := hdfsconv.FileStatusFromProto(resp.Fs)
 	w, err := c.newWriter(ctx, path, st, d, opt)
 	if err == nil && w.format.unsupported == nil {
@@ -81,6 +83,7 @@ func (c *Client) newCreateRequest(
 		return nil, &dfs.Error{Op: "create", Path: path, Kind: dfs.IllegalArgument, Err: ErrUnevenBlock,
 			Msg: fmt.Sprintf("Invalid values: dfs.bytes-per-checksum (=%d) must divide block size (=%d).", n, opt.BlockSize)}
 	}
+
 	flags := protocol.CreateFlagCreate
 	if opt.LazyPersist {
 		flags |= protocol.CreateFlagLazyPersist
@@ -88,6 +91,7 @@ func (c *Client) newCreateRequest(
 	if opt.Replicated {
 		flags |= protocol.CreateFlagShouldReplicate
 	}
+
 	req := &hdfspb.CreateRequest{
 		Src: &path, Masked: hdfsconv.ModeToProto(*opt.Mode), Unmasked: hdfsconv.ModeToProto(*cmp.Or(opt.Unmasked, opt.Mode)), ClientName: &c.holder,
 		CreateParent: new(!opt.NoParents), Replication: new(uint32(opt.Replication)), BlockSize: new(uint64(opt.BlockSize)),
@@ -128,21 +132,24 @@ func (c *Client) newWriter(ctx context.Context, path string, st *dfs.FileStatus,
 		interrupted:    make(chan struct{}, 1),
 	}
 	if dfs.ParityGroupSize(st.StoragePolicy) > 0 {
-		w.pipelineLength = 2
+		w.pipelineLength = 2 // a block has two replicas until it joins a parity group
 	}
 	w.imitatesHadoop = datatransfer.HasHadoopVariants(ctx)
 	w.imitatesNative = datatransfer.HasNativeVariants(ctx)
+
 	size := cmp.Or(c.cfg.Write.PacketSize, int(d.WritePacketSize))
 	if size <= 0 {
 		size = dfs.DefaultWritePacket
 	}
 	w.packetDataSize = dataBytesPerPacket(size, w.sum)
+
 	if w.blockSize <= 0 {
 		return nil, &dfs.Error{Op: "create", Path: path, Kind: dfs.Other, Msg: fmt.Sprintf("the NameNode returned the invalid block size %d", w.blockSize)}
 	}
 	if w.format.unsupported == nil {
 		w.format.stripes, w.format.unsupported = newStripeWriter(w, st.ECPolicy)
 	}
+
 	w.ctx, w.cancel = context.WithCancel(ctx)
 	c.leases.addOpenFile()
 	return w, nil
@@ -155,6 +162,7 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 	if err != nil {
 		return nil, err
 	}
+
 	before, err := c.Stat(ctx, path)
 	if err == nil {
 		err = c.checkCipherAndECPolicySupported("appended to", path, before)
@@ -165,12 +173,14 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 	if err != nil {
 		return nil, err
 	}
+
 	// Get the file's key before acquiring the lease, so that a KMS error does not leave the file
 	// open.
 	cipher, err := c.newCipherForFile(ctx, before.Encryption)
 	if err != nil {
 		return nil, err
 	}
+
 	flags := protocol.CreateFlagAppend
 	if opt.NewBlock {
 		flags |= protocol.CreateFlagNewBlock
@@ -182,6 +192,7 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 	if err := c.names.callClientProtocol(ctx, "append", &hdfspb.AppendRequest{Src: &path, ClientName: &c.holder, Flag: &flags}, &resp); err != nil {
 		return nil, err
 	}
+
 	var st *dfs.FileStatus
 	if resp.Stat != nil {
 		st = hdfsconv.FileStatusFromProto(resp.Stat)
@@ -196,6 +207,7 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 			return nil, err
 		}
 	}
+
 	w, err := c.newWriter(ctx, path, st, d, CreateOptions{})
 	if err != nil {
 		return nil, err
@@ -203,6 +215,8 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 	w.markDataVisibleLocked()
 	w.format.cipher = cipher
 	w.blockOffset = st.Length
+
+	// The next addBlock or complete RPC must name the last block, even if nothing is added to it.
 	if resp.Block != nil {
 		b := hdfsconv.LocatedBlockFromProto(resp.Block)
 		w.last = &b.Block

@@ -97,6 +97,7 @@ func (c *Client) Open(ctx context.Context, path string) (*File, error) {
 func (c *Client) OpenFile(ctx context.Context, path string, opt OpenOptions) (*File, error) {
 	f := &File{c: c, path: path, opt: opt, failed: map[string]time.Time{}}
 	f.ctx, f.stop = context.WithCancel(ctx)
+
 	began := time.Now()
 	for try := 0; ; try++ {
 		located, err := c.BlockLocations(ctx, path, 0, locationPrefetchSize)
@@ -112,9 +113,11 @@ func (c *Client) OpenFile(ctx context.Context, path string, opt OpenOptions) (*F
 			}
 			return f, nil
 		}
+
 		// Retry, because the DataNodes might not have created a newly allocated last block yet.
+		lacksLastBlock := located != nil && dfs.Is(err, dfs.Unavailable)
 		canRetry := try < c.cfg.Read.Attempts || c.shouldOutlastDelay(began, roundBegan, err)
-		if located == nil || !dfs.Is(err, dfs.Unavailable) || !canRetry || backoff.Sleep(ctx, openRetryDelay) != nil {
+		if !lacksLastBlock || !canRetry || backoff.Sleep(ctx, openRetryDelay) != nil {
 			f.stop()
 			return nil, err
 		}
@@ -138,6 +141,7 @@ func (f *File) initFromLocatedBlocks(l *dfs.LocatedBlocks) (err error) {
 	if f.ec, err = f.c.newStripeLayout("read", f.path, l.ECPolicy); err != nil {
 		return err
 	}
+
 	blocks := l.Blocks
 	size := l.FileLength
 	if l.Last != nil && !l.LastComplete && f.ec == nil {
@@ -151,10 +155,12 @@ func (f *File) initFromLocatedBlocks(l *dfs.LocatedBlocks) (err error) {
 		} else if last.Length > 0 {
 			return &dfs.Error{Op: "open", Path: f.path, Kind: dfs.Unavailable, Msg: "Could not obtain the last block locations."}
 		}
+
 		size += last.Length
 		blocks = slices.DeleteFunc(slices.Clone(blocks), func(b dfs.LocatedBlock) bool { return b.ID == last.ID })
 		blocks = append(blocks, last)
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.size = max(f.size, size)
@@ -191,6 +197,7 @@ func (f *File) fetchVisibleLength(b *dfs.LocatedBlock) (int64, error) {
 		if err == nil && n >= b.Length {
 			return n, nil
 		}
+
 		if err == nil {
 			err = dfs.Errorf(dfs.Unavailable, "DataNode %s has %d bytes of %d", loc.Node.IP, n, b.Length)
 		}
@@ -202,6 +209,7 @@ func (f *File) fetchVisibleLength(b *dfs.LocatedBlock) (int64, error) {
 		}
 		last = err
 	}
+
 	if missing == len(b.Locs) && b.Length == 0 {
 		return 0, nil
 	}
@@ -244,6 +252,7 @@ func (f *File) refreshBlockLocations(ctx context.Context, off int64) error {
 	if err != nil {
 		return err
 	}
+
 	if l.Last != nil && !l.LastComplete {
 		f.mu.Lock()
 		for _, b := range f.blocks { // the last block keeps the length that was visible when the file was opened
@@ -255,9 +264,12 @@ func (f *File) refreshBlockLocations(ctx context.Context, off int64) error {
 		l.Blocks = slices.DeleteFunc(l.Blocks, func(b dfs.LocatedBlock) bool { return b.ID == l.Last.ID })
 		l.Blocks = append(l.Blocks, *l.Last)
 	}
+
+	// Locations are fetched by path, and the path may name another file by now.
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.wasFileReplacedLocked(l.Blocks) || !haveSameEncryptionKey(f.key, l.Encryption) || !f.ec.matchesECPolicy(l.ECPolicy) {
+	hasSameFormat := haveSameEncryptionKey(f.key, l.Encryption) && f.ec.matchesECPolicy(l.ECPolicy)
+	if f.wasFileReplacedLocked(l.Blocks) || !hasSameFormat {
 		return &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Other, Msg: fmt.Sprintf("Blocklist for %s has changed!", f.path)}
 	}
 	f.cacheBlockLocationsLocked(l.Blocks)
@@ -270,7 +282,9 @@ func (f *File) wasFileReplacedLocked(blocks []dfs.LocatedBlock) bool {
 	for i := range blocks {
 		b := &blocks[i]
 		for j := range f.blocks {
-			if old := &f.blocks[j]; old.ID != b.ID && old.Offset < b.Offset+b.Length && b.Offset < old.Offset+old.Length {
+			old := &f.blocks[j]
+			overlaps := old.Offset < b.Offset+b.Length && b.Offset < old.Offset+old.Length
+			if overlaps && old.ID != b.ID {
 				return true
 			}
 		}
@@ -304,6 +318,7 @@ func (f *File) fillReadBuffer(sizeHint int64) error {
 			}
 			continue
 		}
+
 		b, err := f.cur.nextPacket()
 		if err == nil {
 			f.decrypt(b, f.pos)
@@ -316,6 +331,7 @@ func (f *File) fillReadBuffer(sizeHint int64) error {
 			f.cur = nil
 			continue
 		}
+
 		f.handleBlockStreamFailure(err)
 		if f.ctx.Err() != nil {
 			return &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Canceled, Err: f.ctx.Err()}
@@ -333,12 +349,14 @@ func (f *File) openBlockStream() error {
 		if err != nil {
 			return err
 		}
+
 		// Read the first packet now, so that a replica that opens but cannot be read is skipped.
 		first, err := s.nextPacket()
 		if err != nil {
 			s.abort()
 			return treatEOFAsUnexpected(err)
 		}
+
 		f.decrypt(first, f.pos)
 		f.cur = s
 		f.node = &loc.Node.DataNodeID
@@ -434,6 +452,7 @@ func (f *File) Seek(offset int64, whence int) (int64, error) {
 	if offset < 0 || offset > math.MaxInt64/2 { // the upper limit keeps later offset arithmetic from overflowing
 		return 0, &dfs.Error{Op: "seek", Path: f.path, Kind: dfs.IllegalArgument, Msg: "Cannot seek to negative offset", Err: fs.ErrInvalid}
 	}
+
 	skip := offset - f.pos
 	switch {
 	case skip >= 0 && skip <= int64(len(f.buffered)):

@@ -98,13 +98,15 @@ func (w *Writer) writeLocked(p []byte) (int, error) {
 		}
 		return n, nil
 	}
+
 	if b := w.partial; b != nil && len(p) > 0 {
 		w.partial = nil
 		if err := w.reopenLastBlockForAppend(b); err != nil {
 			return 0, w.recordFirstError(err)
 		}
-		w.blockOffset -= b.Length
+		w.blockOffset -= b.Length // w.block counts these bytes from now on
 	}
+
 	done := 0
 	for done < len(p) {
 		if w.block == nil {
@@ -121,6 +123,7 @@ func (w *Writer) writeLocked(p []byte) (int, error) {
 				continue // data buffered earlier has already filled the new block; start the next
 			}
 		}
+
 		n, err := w.block.write(p[done:])
 		done += n
 		if err != nil {
@@ -174,16 +177,20 @@ func (w *Writer) flush(sync, updateLength bool) error {
 		return &dfs.Error{Op: "flush", Path: w.path, Kind: dfs.Unsupported, Err: ErrStripedFlush,
 			Msg: w.path + " is erasure-coded and can't be flushed: its data is durable once it is closed. Create a replicated file if you need hflush or hsync"}
 	}
+
 	if w.bufferedSmallBlockSize() > 0 {
 		if err := w.startBlockWithBufferedData(failedNodes{}); err != nil {
 			return w.recordFirstError(err)
 		}
 	}
+
 	length := int64(-1)
 	if w.block != nil {
 		if err := w.block.flush(sync); err != nil {
 			return w.recordFirstError(err)
 		}
+
+		// This is the first flush through this pipeline, which may have been short from its start.
 		if w.block.reported != w.block.ref.GenStamp {
 			hasSpare, err := w.block.refreshMissingNodes()
 			if err != nil {
@@ -193,11 +200,13 @@ func (w *Writer) flush(sync, updateLength bool) error {
 				return w.recordFirstError(err)
 			}
 		}
+
 		w.markDataVisibleLocked()
 		length = w.block.length()
 	} else if w.last != nil {
 		length = w.last.Length
 	}
+
 	// As in Hadoop's client, the first flush through each pipeline also sends the fsync RPC, because
 	// some NameNodes do not persist a new block until then.
 	isFirst := w.block != nil && w.block.reported != w.block.ref.GenStamp
@@ -239,6 +248,7 @@ func (w *Writer) Close() error {
 	if w.closed {
 		return w.err
 	}
+
 	if w.err == nil && w.format.stripes != nil {
 		if err := w.format.stripes.finishLastBlockGroup(); err != nil {
 			w.err = w.recordFirstError(err)
@@ -254,12 +264,16 @@ func (w *Writer) Close() error {
 			w.err = w.recordFirstError(err)
 		}
 	}
+
+	// After a failed write, the last block's length is unknown, so the file is left to lease
+	// recovery.
 	if w.err == nil {
 		w.err = w.completeFile()
 	} else if w.err == w.format.unsupported {
 		// This client cannot write the file's format. Close the file anyway, to release its lease.
 		_ = w.completeFile()
 	}
+
 	w.releaseResources()
 	return w.err
 }
@@ -301,12 +315,14 @@ func (w *Writer) completeFile() error {
 	if w.last != nil {
 		req.Last = hdfsconv.ExtendedBlockToProto(w.blockPoolID(), *w.last)
 	}
+
 	delays := backoff.New(blockReportBackoff, maxBlockReportBackoff)
 	for try := 0; ; try++ {
 		done, err := w.c.callRPCReturningBool(w.ctx, "complete", req)
 		if err != nil || done {
 			return err
 		}
+
 		if try >= w.c.cfg.Write.CloseRetries {
 			return &dfs.Error{Op: "complete", Path: w.path, Kind: dfs.Other,
 				Msg: fmt.Sprintf("Unable to close file because the last block %v does not have enough number of replicas.", w.last)}
@@ -335,6 +351,7 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 		if err != nil {
 			return exclude.explainExclusions(err)
 		}
+
 		bad, err := b.openPipeline(b.ref.GenStamp, datatransfer.StageSetupCreate)
 		if err != nil && w.imitatesHadoop && b.retryCreateWithout(bad) {
 			err = nil
@@ -344,6 +361,7 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 			w.block = b
 			return nil
 		}
+
 		if w.ctx.Err() != nil {
 			return err
 		}
@@ -355,6 +373,7 @@ func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 		}
 		exclude.addFailure(b.nodes, bad, err)
 	}
+
 	return &dfs.Error{Op: "write", Path: w.path, Kind: dfs.Unavailable, Err: exclude.cause,
 		Msg: "Unable to create new block." + exclude.formatCause()}
 }
@@ -380,6 +399,7 @@ func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error
 	if w.last != nil {
 		req.Previous = hdfsconv.ExtendedBlockToProto(w.blockPoolID(), *w.last)
 	}
+
 	delays := backoff.New(blockReportBackoff, maxBlockReportBackoff)
 	for try := 0; ; try++ {
 		var resp hdfspb.BlockResponse
@@ -391,6 +411,7 @@ func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error
 			}
 			return &located, nil
 		}
+
 		if !dfs.Is(err, dfs.NotReplicatedYet) || try >= w.c.cfg.Write.CloseRetries {
 			return nil, err
 		}
@@ -420,10 +441,13 @@ func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
 	if w.imitatesNative {
 		return w.reopenWithSameGenStamp(b)
 	}
+
 	if err := b.fillPipeline(); err != nil {
 		_ = w.completeFile() // no replica has changed; if this fails too, the lease expires
 		return err
 	}
+
+	// As in a recovery, a new generation stamp makes the replicas that miss the append stale.
 	if err := b.rebuildPipelineAndResend(-1, nil, nil); err != nil {
 		b.abandon() // close the pipeline if the failed setup left one open
 		return err

@@ -68,6 +68,7 @@ func newPipeline(w *watchdog, cfg *Config, conn *datatransfer.Conn, numNodes int
 		bad, err := w.blame(-1, w.ctx.Err())
 		p.markFailed(err, bad)
 	})
+
 	p.wg.Add(2)
 	// The DataNodes must time out first, because only they can name the one at fault. On an idle
 	// pipeline, their timeouts begin with the next heartbeat.
@@ -126,6 +127,7 @@ func (p *pipeline) readAcks(timeout time.Duration) {
 				return
 			}
 		}
+
 		if err := p.conn.ReadAck(&ack); err != nil {
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
@@ -135,12 +137,14 @@ func (p *pipeline) readAcks(timeout time.Duration) {
 			return
 		}
 		p.watchdog.responses.Add(1)
+
 		last, err := p.handleAck(&ack)
 		if err != nil {
 			bad, err := p.watchdog.blame(ack.FirstFailedNode(), err)
 			p.markFailed(err, bad)
 			return
 		}
+
 		p.wakeSender()
 		if last {
 			return
@@ -159,11 +163,14 @@ func (p *pipeline) handleAck(ack *datatransfer.Ack) (last bool, err error) {
 	if ack.Seqno == datatransfer.HeartbeatSeqno {
 		return false, nil
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.unacked) == 0 || p.unacked[0].header.Seqno != ack.Seqno || len(ack.Replies) != p.nodes {
+	isForOldestPacket := len(p.unacked) > 0 && p.unacked[0].header.Seqno == ack.Seqno
+	if !isForOldestPacket || len(ack.Replies) != p.nodes {
 		return false, fmt.Errorf("client: unexpected acknowledgement of packet %d by %d DataNodes", ack.Seqno, len(ack.Replies))
 	}
+
 	front := p.unacked[0]
 	p.unacked = p.unacked[1:]
 	p.acked = max(p.acked, front.endOffset())
@@ -204,6 +211,7 @@ func (p *pipeline) sendHeartbeats(interval time.Duration) {
 // sendPacket takes ownership of a packet and sends it. If the pipeline fails, pipeline.close
 // returns the packet among the unacknowledged ones.
 func (p *pipeline) sendPacket(pkt *packet) error {
+	// Queue the packet first, because its acknowledgement can arrive before the write returns.
 	p.mu.Lock()
 	p.unacked = append(p.unacked, pkt)
 	p.sending = pkt
@@ -212,11 +220,13 @@ func (p *pipeline) sendPacket(pkt *packet) error {
 	if err != nil {
 		return err
 	}
+
 	p.watchdog.requests.Add(1)
 	p.sendMu.Lock()
 	_, err = p.conn.Write(pkt.frame)
 	p.sent, p.ended = time.Now(), pkt.header.Last
 	p.sendMu.Unlock()
+
 	p.mu.Lock()
 	p.sending = nil
 	p.mu.Unlock()
@@ -233,6 +243,8 @@ func (p *pipeline) waitUntilUnackedAtMost(n int) error {
 		p.mu.Lock()
 		left, err := len(p.unacked), p.err
 		p.mu.Unlock()
+
+		// A failure after the last acknowledgement has lost nothing. The next packet will meet it.
 		if left <= n && (err == nil || left == 0) {
 			return nil
 		}

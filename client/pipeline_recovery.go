@@ -60,6 +60,7 @@ func (b *blockWriter) recoverPipeline(cause error, next *packet) error {
 	if acked > b.acked {
 		b.acked, b.recoveries, b.delay = acked, 0, 0
 	}
+
 	if err := b.settings.ctx.Err(); err != nil {
 		returnPacketsToPool(unacked)
 		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Canceled, Err: err}
@@ -68,6 +69,7 @@ func (b *blockWriter) recoverPipeline(cause error, next *packet) error {
 		returnPacketsToPool(unacked)
 		return cause
 	}
+
 	if errors.Is(cause, errDatanodeAvailable) {
 		b.takeBackDatanodes()
 	}
@@ -99,6 +101,7 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 				Err:  cause,
 			}
 		}
+
 		setUp := b.trySetupPipeline
 		if errors.Is(cause, errDatanodeRestarting) && b.shouldAwaitRestart(badNodeIndex) {
 			setUp = b.setUpPipelineAfterRestart
@@ -112,6 +115,7 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 			returnPacketsToPool(packets)
 			return err
 		}
+
 		if b.stage == datatransfer.StageClose {
 			// Do not resend the block's final empty packet. All data was acknowledged, and
 			// PIPELINE_CLOSE_RECOVERY already makes the DataNodes finalize their replicas.
@@ -119,11 +123,14 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 			b.abandon()
 			return nil
 		}
+
 		b.stage = datatransfer.StageStreaming
 		cause = b.resendPackets(packets)
 		if cause == nil {
 			return nil
 		}
+
+		// The new pipeline has failed too, but may have acknowledged some of the packets.
 		packets = b.pipe.close()
 		badNodeIndex = b.pipe.chooseFailedNode()
 		if b.pipe.acked > b.acked {
@@ -146,6 +153,7 @@ func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIn
 	if len(b.nodes) < b.minNodes {
 		return -1, errNoReplacement
 	}
+
 	fresh, err := b.fetchNewGenStamp()
 	if err != nil {
 		return -1, err
@@ -158,6 +166,9 @@ func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIn
 	if err != nil {
 		return nextBadIndex, err
 	}
+
+	// The NameNode comes last. If it recorded the generation stamp before the DataNodes had it, a
+	// crash of this client would leave only stale replicas.
 	return -1, b.updatePipeline(fresh)
 }
 
@@ -181,9 +192,12 @@ func (b *blockWriter) finalizeEachReplica(genStamp dfs.GenStamp) (badNodeIndex i
 // in HDFS, a writer waits for the only DataNode of a pipeline, and for one on its own machine. But it
 // does not if two others suffice until it takes that one back.
 func (b *blockWriter) shouldAwaitRestart(nodeIndex int) bool {
-	if left := len(b.nodes) - 1; left >= 2 && !b.requiresMoreNodesThan(left) && b.settings.takesBackDatanodes() {
+	others := len(b.nodes) - 1
+	othersSuffice := others >= 2 && !b.requiresMoreNodesThan(others)
+	if othersSuffice && b.settings.takesBackDatanodes() {
 		return false
 	}
+
 	ip := net.ParseIP(b.nodes[nodeIndex].Node.IP)
 	if len(b.nodes) == 1 || ip.IsLoopback() {
 		return true
@@ -243,9 +257,11 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 	if badNodeIndex < 0 {
 		return nil
 	}
+
 	nodes, failed, mayBeLate := b.nodes, b.failed.clone(), b.shouldKeepWaiting(cause)
 	err := b.replaceDatanode(badNodeIndex, cause)
-	isTooShort := err != nil || len(b.nodes) == 1 && b.canGrow()
+
+	isTooShort := err != nil || (len(b.nodes) == 1 && b.canGrow())
 	if isTooShort && mayBeLate && b.settings.ctx.Err() == nil {
 		b.nodes, b.failed = nodes, failed
 		return nil
@@ -261,6 +277,7 @@ func (b *blockWriter) replaceDatanode(badNodeIndex int, cause error) error {
 	} else {
 		b.nodes = slices.Delete(b.nodes, badNodeIndex, badNodeIndex+1)
 	}
+
 	if len(b.nodes) == 0 {
 		var names []string
 		for _, d := range b.failed.nodes {
@@ -294,6 +311,7 @@ func (b *blockWriter) fetchExtendedPipeline(
 	for i, n := range nodes {
 		existing[i], storages[i] = n.Node, n.Storage
 	}
+
 	block := b.ref.Block
 	block.Length = b.acked
 	req := &hdfspb.GetAdditionalDatanodeRequest{
@@ -307,6 +325,7 @@ func (b *blockWriter) fetchExtendedPipeline(
 		FileId:               new(uint64(b.settings.file)),
 		NoWait:               new(!b.settings.imitatesHadoop || b.isCopy),
 	}
+
 	var resp hdfspb.BlockResponse
 	if err := b.settings.c.names.callClientProtocol(ctx, "getAdditionalDatanode", req, &resp); err != nil {
 		return nil, err
@@ -329,12 +348,14 @@ func (b *blockWriter) transferReplica(t replicaTransfer) error {
 	ref.Token, ref.Length = t.token, b.acked
 	w := b.startTransferWatchdog(t)
 	defer w.stop()
+
 	conn, err := b.settings.c.dialDatanode(w.ctx, &t.source.Node.DataNodeID, t.token)
 	if err != nil {
 		return w.explain(dialSourceError{err})
 	}
 	defer conn.CloseAndReleaseBuffer()
 	defer context.AfterFunc(w.ctx, func() { _ = conn.Close() })()
+
 	resp, err := conn.Call(&datatransfer.TransferRequest{Block: ref, Client: b.settings.c.holder,
 		Targets: []protocol.Target{{Node: target.Node.DataNodeID, Type: target.Type, Storage: target.Storage}}})
 	if err != nil {
@@ -362,6 +383,7 @@ func (b *blockWriter) updatePipeline(genStamp dfs.GenStamp) error {
 	old.Length = b.acked
 	fresh := old
 	fresh.GenStamp = genStamp
+
 	req := &hdfspb.UpdatePipelineRequest{
 		ClientName: &b.settings.c.holder,
 		OldBlock:   hdfsconv.ExtendedBlockToProto(b.ref.PoolID, old),
@@ -371,6 +393,7 @@ func (b *blockWriter) updatePipeline(genStamp dfs.GenStamp) error {
 		req.NewNodes = append(req.NewNodes, hdfsconv.DatanodeIDToProto(&n.Node.DataNodeID))
 		req.StorageIDs = append(req.StorageIDs, n.Storage)
 	}
+
 	err := b.settings.c.names.callClientProtocol(b.settings.ctx, "updatePipeline", req, nil)
 	if err == nil {
 		b.ref.GenStamp = genStamp

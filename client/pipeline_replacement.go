@@ -34,11 +34,14 @@ const (
 // minimumNodes returns the fewest DataNodes that must acknowledge a flush, and the reason.
 func (b *blockWriter) minimumNodes() (count int, reason string) {
 	s, cfg := b.settings, &b.settings.c.cfg.Write
+
 	// A NameNode that does not report its minimum does not report missing DataNodes either.
-	mayHaveLostTwo := b.missingNodes >= 2 || b.mostNodes >= 3 || b.mostNodes == 2 && s.minReplication == 0
+	mayHaveStartedShort := b.mostNodes == 2 && s.minReplication == 0
+	mayHaveLostTwo := b.missingNodes >= 2 || b.mostNodes >= 3 || mayHaveStartedShort
+
 	count = 1
 	switch {
-	case cfg.BestEffort || cfg.Replace == ReplaceNever:
+	case cfg.BestEffort || cfg.Replace == ReplaceNever: // the user accepts a single copy
 	case cfg.MinReplication > 0:
 		count = min(cfg.MinReplication, s.pipelineLength)
 		reason = fmt.Sprintf("%smin-replication is %d", replaceKeyPrefix, cfg.MinReplication)
@@ -46,6 +49,8 @@ func (b *blockWriter) minimumNodes() (count int, reason string) {
 		count = 2
 		reason = "a single copy is not enough unless " + replaceKeyPrefix + "best-effort=true is set"
 	}
+
+	// No client setting can lower the NameNode's minimum.
 	if s.minReplication >= count {
 		return s.minReplication, fmt.Sprintf("dfs.namenode.replication.min is %d", s.minReplication)
 	}
@@ -58,8 +63,13 @@ const replaceKeyPrefix = "dfs.client.block.write.replace-datanode-on-failure."
 func (b *blockWriter) requiresMoreNodesThan(count int) bool {
 	cfg := &b.settings.c.cfg.Write
 	least, _ := b.minimumNodes()
-	isStrict := (cfg.Replace == ReplaceAlways || b.settings.imitatesHadoop) && !cfg.BestEffort && cfg.MinReplication == 0
-	return count < least || isStrict && b.settings.wantsMoreNodesThan(count)
+	if count < least {
+		return true
+	}
+
+	isPolicyBinding := cfg.Replace == ReplaceAlways || b.settings.imitatesHadoop
+	acceptsFewer := cfg.BestEffort || cfg.MinReplication != 0
+	return isPolicyBinding && !acceptsFewer && b.settings.wantsMoreNodesThan(count)
 }
 
 // wantsMoreNodesThan reports whether to try to add a DataNode to a pipeline of count.
@@ -68,7 +78,9 @@ func (s *writeSettings) wantsMoreNodesThan(count int) bool {
 	case policy == ReplaceNever:
 		return false
 	case policy == ReplaceDefault && s.imitatesHadoop:
-		return s.replication >= 3 && (count <= s.replication/2 || s.flushedOrAppended.Load() && count < s.replication)
+		hasLostHalf := count <= s.replication/2
+		isVisibleAndShort := s.flushedOrAppended.Load() && count < s.replication
+		return s.replication >= 3 && (hasLostHalf || isVisibleAndShort)
 	}
 	return count < s.pipelineLength
 }
@@ -90,6 +102,7 @@ func (b *blockWriter) fillPipeline() error {
 	if !b.canGrow() {
 		return nil
 	}
+
 	err := b.addReplacementDatanode(true)
 	switch {
 	case err == nil && !b.settings.imitatesHadoop:
@@ -126,6 +139,7 @@ func (b *blockWriter) addReplacementDatanode(mayBeRequired bool) (err error) {
 	for i := range b.nodes {
 		sources = append(sources, &b.nodes[i])
 	}
+
 	var failedTargets []*dfs.DataNodeInfo
 	brokenLinks := map[*dfs.ReplicaLoc]int{}
 	for attempt := 0; len(sources) > 0 && b.settings.ctx.Err() == nil; attempt++ {
@@ -133,12 +147,15 @@ func (b *blockWriter) addReplacementDatanode(mayBeRequired bool) (err error) {
 		if fetchErr != nil {
 			return fetchErr
 		}
+
 		from := (max(o.position-1, 0) + attempt) % len(sources)
 		source := sources[from]
 		err = b.transferReplica(replicaTransfer{
 			source: *source, target: o.target, token: o.token,
 			isOptional: !isRequired, hasOtherSource: len(sources) > 1, failedTargets: failedTargets,
 		})
+
+		isTarget := func(n *dfs.DataNodeInfo) bool { return n.UUID == o.target.Node.UUID }
 		switch {
 		case err == nil:
 			b.nodes = slices.Insert(b.nodes, o.position, o.target)
@@ -146,9 +163,10 @@ func (b *blockWriter) addReplacementDatanode(mayBeRequired bool) (err error) {
 		case !isBypassError(err) && b.shouldKeepWaiting(err): // try again with the same DataNodes
 		case isBrokenLinkError(err) && b.failed.hasAccused(*source):
 			*source = *b.failed.addBrokenLink(*source, o.target)
-		case isUnreachableSourceError(err) || isBrokenLinkError(err) && brokenLinks[source] > 0:
+		case isUnreachableSourceError(err) || (isBrokenLinkError(err) && brokenLinks[source] > 0):
+			// A source that cannot reach a second target is more likely at fault than both targets.
 			sources = slices.Delete(sources, from, from+1)
-		case slices.ContainsFunc(failedTargets, func(n *dfs.DataNodeInfo) bool { return n.UUID == o.target.Node.UUID }):
+		case slices.ContainsFunc(failedTargets, isTarget):
 			return err // the NameNode has offered it despite the exclusion
 		default:
 			failedTargets = append(failedTargets, o.target.Node)
@@ -266,7 +284,7 @@ func (b *blockWriter) watchForReplacement() {
 			default:
 			}
 			return
-		case !ok && b.missingNodes > 0:
+		case !ok && b.missingNodes > 0: // a DataNode is away, so take it back as soon as it returns
 			s.takeBackDelay.Store(0)
 			interval = watchdogInterval
 		default: // no DataNode is expected, as on a cluster that is smaller than the replication
@@ -279,8 +297,11 @@ func (b *blockWriter) watchForReplacement() {
 // that case, it also reports whether the NameNode has another healthy DataNode.
 func (b *blockWriter) refreshMissingNodes() (hasSpare bool, err error) {
 	s := b.settings
+	mayNeedSecondCopy := len(b.nodes) == 1 && s.replication >= 3
+	reportsMissingNodes := s.minReplication > 0 // see minimumNodes
+
 	var o offer
-	if len(b.nodes) == 1 && s.replication >= 3 && s.minReplication > 0 && s.takesBackDatanodes() {
+	if mayNeedSecondCopy && reportsMissingNodes && s.takesBackDatanodes() {
 		o, err = b.fetchOffer(s.ctx, nil)
 	}
 	return o.isHealthy(), err
@@ -293,15 +314,18 @@ func (b *blockWriter) refreshMissingNodes() (hasSpare bool, err error) {
 // hasSpare is set, its first flush tries to add that one. Later attempts are left to
 // watchForReplacement, which backs off.
 func (b *blockWriter) ensureMinimumNodes(hasSpare bool) error {
-	if hasSpare && b.mostNodes == 1 && b.reported == 0 && b.canGrow() {
+	isFirstFlushOfSingleCopy := b.mostNodes == 1 && b.reported == 0
+	if hasSpare && isFirstFlushOfSingleCopy && b.canGrow() {
 		b.pipe.markFailed(errDatanodeAvailable, -1)
 		if err := b.recoverPipeline(b.pipe.failureCause(), nil); err != nil {
 			return err
 		}
 	}
+
 	if least, _ := b.minimumNodes(); len(b.nodes) >= least || !b.settings.takesBackDatanodes() {
 		return nil
 	}
+
 	b.abandon()
 	b.acked = b.pos
 	if err := b.fillPipeline(); err != nil {

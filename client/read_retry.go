@@ -20,7 +20,9 @@ func (f *File) untriedReplicas(b *dfs.LocatedBlock, tried map[string]bool) []dfs
 	defer f.mu.Unlock()
 	var out []dfs.ReplicaLoc
 	for _, l := range b.Locs {
-		if t, bad := f.failed[l.Node.UUID]; bad && time.Since(t) < failedNodeExpiry || tried[l.Node.UUID] {
+		failedAt, hasFailed := f.failed[l.Node.UUID]
+		failedRecently := hasFailed && time.Since(failedAt) < failedNodeExpiry
+		if failedRecently || tried[l.Node.UUID] {
 			continue
 		}
 		out = append(out, l)
@@ -76,6 +78,7 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 		if err != nil {
 			return err
 		}
+
 		roundBegan := time.Now()
 		for locs := f.untriedReplicas(b, nil); len(locs) > 0; locs = locs[1:] {
 			err := read(b, &locs[0])
@@ -85,6 +88,7 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 			if f.ctx.Err() != nil {
 				return &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Canceled, Err: f.ctx.Err()}
 			}
+
 			last = err
 			if dfs.Is(err, dfs.InvalidToken) && round == 0 {
 				break // every replica would reject the expired block token, so fetch a new one
@@ -95,14 +99,20 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 				_ = f.c.Admin().ReportBadBlocks(f.ctx, b, locs[:1])
 			}
 		}
+
 		// The first round may have skipped a healthy replica, whose DataNode failed for another block.
 		if round > 0 && f.stopVerifyingBlock(b.ID) {
 			f.clearFailedDatanodes()
 			continue
 		}
-		if !restart.isPending(&f.c.cfg.Read, last) && round >= f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, last) {
+
+		awaitsRestart := restart.isPending(&f.c.cfg.Read, last)
+		hasAttemptsLeft := round < f.c.cfg.Read.Attempts
+		if !awaitsRestart && !hasAttemptsLeft && !f.c.shouldOutlastDelay(began, roundBegan, last) {
 			return f.missingBlockError(b, last)
 		}
+
+		// The first retry does not wait, because the cached locations or token may just be outdated.
 		f.clearFailedDatanodes()
 		if round > 0 {
 			if err := backoff.Sleep(f.ctx, delays.NextBackOff()); err != nil {
@@ -121,8 +131,12 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 // A slow round has met a timeout, either a watchdog's or that of a DataNode which reads from its
 // peers. Early timeouts must not make a read give up sooner than the socket timeouts would.
 func (c *Client) shouldOutlastDelay(began, roundBegan time.Time, err error) bool {
-	return time.Since(roundBegan) >= watchdogInterval && !dfs.Is(err, dfs.Corrupt) && !dfs.Is(err, dfs.Canceled) &&
-		time.Since(began)/time.Duration(c.cfg.Read.Attempts+1) < c.cfg.Read.Timeout
+	wasSlow := time.Since(roundBegan) >= watchdogInterval
+	isFinal := dfs.Is(err, dfs.Corrupt) || dfs.Is(err, dfs.Canceled)
+	if !wasSlow || isFinal {
+		return false
+	}
+	return time.Since(began)/time.Duration(c.cfg.Read.Attempts+1) < c.cfg.Read.Timeout
 }
 
 // readerRestartTimeout is how long a read waits for a DataNode that is down. Hadoop's client sleeps
