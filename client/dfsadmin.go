@@ -151,22 +151,28 @@ func (a Admin) UpgradeFinalized(ctx context.Context) (bool, error) {
 	return resp.GetResult(), err
 }
 
-// RefreshNameNodeConfig makes one NameNode reload part of its configuration. The argument is
-// refreshServiceAcl, refreshUserToGroupsMappings, refreshSuperUserGroupsConfiguration or
-// refreshCallQueue. Use ForEachNameNode to reach all NameNodes.
-func (a Admin) RefreshNameNodeConfig(ctx context.Context, rpcMethod string) error {
-	protocol, ok := refreshProtocols[rpcMethod]
-	if !ok {
-		return &dfs.Error{Op: rpcMethod, Kind: dfs.IllegalArgument, Msg: rpcMethod + " is not known"}
-	}
-	return a.c.names.callWithFailover(ctx, protocol, rpcMethod, emptyRequest, nil)
+// RefreshServiceACL makes one NameNode reload its service-level authorization policy.
+// Use ForEachNameNode to reach all NameNodes.
+func (a Admin) RefreshServiceACL(ctx context.Context) error {
+	return a.c.names.callWithFailover(ctx, hdfspb.RefreshAuthorizationPolicyProtocol, "refreshServiceAcl", emptyRequest, nil)
 }
 
-var refreshProtocols = map[string]string{
-	"refreshServiceAcl":                   hdfspb.RefreshAuthorizationPolicyProtocol,
-	"refreshUserToGroupsMappings":         hdfspb.RefreshUserMappingsProtocol,
-	"refreshSuperUserGroupsConfiguration": hdfspb.RefreshUserMappingsProtocol,
-	"refreshCallQueue":                    hdfspb.RefreshCallQueueProtocol,
+// RefreshUserGroups makes one NameNode reload its mapping of users to groups.
+// Use ForEachNameNode to reach all NameNodes.
+func (a Admin) RefreshUserGroups(ctx context.Context) error {
+	return a.c.names.callWithFailover(ctx, hdfspb.RefreshUserMappingsProtocol, "refreshUserToGroupsMappings", emptyRequest, nil)
+}
+
+// RefreshProxyUsers makes one NameNode reload the rules for proxy users.
+// Use ForEachNameNode to reach all NameNodes.
+func (a Admin) RefreshProxyUsers(ctx context.Context) error {
+	return a.c.names.callWithFailover(ctx, hdfspb.RefreshUserMappingsProtocol, "refreshSuperUserGroupsConfiguration", emptyRequest, nil)
+}
+
+// RefreshCallQueue makes one NameNode execute dfsadmin -refreshCallQueue.
+// Use ForEachNameNode to reach all NameNodes.
+func (a Admin) RefreshCallQueue(ctx context.Context) error {
+	return a.c.names.callWithFailover(ctx, hdfspb.RefreshCallQueueProtocol, "refreshCallQueue", emptyRequest, nil)
 }
 
 // OpenFiles returns one page of the files open for writing, starting after the given inode ID. If

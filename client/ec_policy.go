@@ -54,10 +54,19 @@ func (c *Client) UnsetECPolicy(ctx context.Context, path string) error {
 	return c.names.callClientProtocol(ctx, "unsetErasureCodingPolicy", &hdfspb.PathRequest{Src: &path}, nil)
 }
 
-// ChangeECPolicy enables, disables or removes an erasure coding policy. The rpcMethod is
-// enableErasureCodingPolicy, disableErasureCodingPolicy or removeErasureCodingPolicy.
-func (a Admin) ChangeECPolicy(ctx context.Context, rpcMethod, policy string) error {
-	return a.c.names.callClientProtocol(ctx, rpcMethod, &hdfspb.PathRequest{Src: &policy}, nil)
+// EnableECPolicy allows an erasure coding policy, such as "RS-3-2-1024k", to be set on paths.
+func (a Admin) EnableECPolicy(ctx context.Context, policy string) error {
+	return a.c.names.callClientProtocol(ctx, "enableErasureCodingPolicy", &hdfspb.PathRequest{Src: &policy}, nil)
+}
+
+// DisableECPolicy undoes EnableECPolicy. Files that have the policy remain readable.
+func (a Admin) DisableECPolicy(ctx context.Context, policy string) error {
+	return a.c.names.callClientProtocol(ctx, "disableErasureCodingPolicy", &hdfspb.PathRequest{Src: &policy}, nil)
+}
+
+// RemoveECPolicy removes a policy that AddECPolicy has added. Files that have it remain readable.
+func (a Admin) RemoveECPolicy(ctx context.Context, policy string) error {
+	return a.c.names.callClientProtocol(ctx, "removeErasureCodingPolicy", &hdfspb.PathRequest{Src: &policy}, nil)
 }
 
 // CheckECTopology reports whether the cluster's topology supports the given policies, or all

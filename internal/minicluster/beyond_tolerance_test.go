@@ -29,7 +29,7 @@ func TestBlockGroupOutlivesAllButOneDataNode(t *testing.T) {
 	c := startCluster(t, minicluster.Config{Datanodes: 3, NameNode: shortenLiveness})
 	cl, data := c.Client(), randomBytes(3<<20+5)
 	require.NoError(t, cl.Mkdirs(t.Context(), "/ec", client.MkdirsOptions{}))
-	require.NoError(t, cl.Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", "XOR-2-1-1024k"))
+	require.NoError(t, cl.Admin().EnableECPolicy(t.Context(), "XOR-2-1-1024k"))
 	require.NoError(t, cl.SetECPolicy(t.Context(), "/ec", "XOR-2-1-1024k"))
 	writeFile(t, cl, "/ec/f", data)
 	waitFor := func(dead int, replicas int64) {

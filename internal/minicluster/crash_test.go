@@ -210,7 +210,7 @@ func TestCorruptedBlockIsLost(t *testing.T) {
 			c := minicluster.Start(t, cfg)
 			if name == "striped" {
 				const policy = "XOR-2-1-1024k"
-				require.NoError(t, c.Client().Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", policy))
+				require.NoError(t, c.Client().Admin().EnableECPolicy(t.Context(), policy))
 				require.NoError(t, c.Client().SetECPolicy(t.Context(), "/", policy))
 			}
 			writeFile(t, c.Client(), "/f", randomBytes(5000))

@@ -98,7 +98,7 @@ func TestFailedDiskBlocksAreRestoredOnSameNode(t *testing.T) {
 				t.Parallel()
 				c := minicluster.Start(t, minicluster.Config{Datanodes: 3, StorageTypes: make([]dfs.StorageType, 2), DeadAfter: 5 * time.Second})
 				if policy != "replication" {
-					require.NoError(t, c.Client().Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", policy))
+					require.NoError(t, c.Client().Admin().EnableECPolicy(t.Context(), policy))
 					require.NoError(t, c.Client().SetECPolicy(t.Context(), "/", policy))
 				}
 				replicas := func(disk int) int { return c.DataNode(0).DataNode().Volumes()[disk].Replicas }

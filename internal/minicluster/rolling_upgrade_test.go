@@ -96,7 +96,7 @@ func TestUpgradeRollbackRestoresEveryKindOfFile(t *testing.T) {
 	require.NoError(t, cl.Mkdirs(ctx, "/raid", client.MkdirsOptions{NoParents: true}))
 	require.NoError(t, cl.Mkdirs(ctx, "/ec", client.MkdirsOptions{NoParents: true}))
 	require.NoError(t, cl.SetStoragePolicy(ctx, "/raid", "RAID5"))
-	require.NoError(t, cl.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k"))
+	require.NoError(t, cl.Admin().EnableECPolicy(ctx, "XOR-2-1-1024k"))
 	require.NoError(t, cl.SetECPolicy(ctx, "/ec", "XOR-2-1-1024k"))
 	paths := []string{"/appended", "/truncated", "/ec/f"}
 	for _, name := range "abcdefgh" {

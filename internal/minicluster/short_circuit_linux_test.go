@@ -166,7 +166,7 @@ func TestShortCircuitReads(t *testing.T) {
 	require.EqualValues(t, 3*200_001, f.ShortCircuitBytes())
 
 	const policy = "XOR-2-1-1024k"
-	require.NoError(t, cl.Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", policy))
+	require.NoError(t, cl.Admin().EnableECPolicy(t.Context(), policy))
 	require.NoError(t, cl.SetECPolicy(t.Context(), "/", policy))
 	c.data = randomBytes(1<<20 + 777)
 	writeFile(t, cl, "/striped", c.data)

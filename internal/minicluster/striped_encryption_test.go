@@ -27,7 +27,7 @@ func TestEncryptedStripedFileKeepsContent(t *testing.T) {
 	createEncryptionZone(t, cl, "/z")
 	p, err := cl.Admin().AddECPolicy(ctx, client.ECPolicy{Codec: dfs.CodecRS, Data: 2, Parity: 1, CellSize: 1024})
 	require.NoError(t, err)
-	require.NoError(t, cl.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", p.Name))
+	require.NoError(t, cl.Admin().EnableECPolicy(ctx, p.Name))
 	require.NoError(t, cl.SetECPolicy(ctx, "/z", p.Name))
 	require.NoError(t, cl.SetStoragePolicy(ctx, "/z", "RAID5-2"))
 

@@ -35,7 +35,7 @@ func TestStripedFilesMatchModel(t *testing.T) {
 	defer c.Close()
 	policy, err := c.Admin().AddECPolicy(ctx, dfs.ECPolicy{Codec: dfs.CodecRS, Data: k, Parity: m, CellSize: cell})
 	require.NoError(t, err)
-	require.NoError(t, c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name))
+	require.NoError(t, c.Admin().EnableECPolicy(ctx, policy.Name))
 
 	model := map[string][]byte{}
 	write := func(name string, size int, midway func()) {

@@ -201,7 +201,7 @@ func TestWriteTokenCannotBeMisused(t *testing.T) {
 
 	t.Run("internal block on another one's DataNode", func(t *testing.T) {
 		w := newRogueWriter(t, c)
-		require.NoError(t, c.Client().Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k"))
+		require.NoError(t, c.Client().Admin().EnableECPolicy(ctx, "XOR-2-1-1024k"))
 		require.NoError(t, c.Client().SetECPolicy(ctx, "/", "XOR-2-1-1024k"))
 		group := w.allocateBlock("/striped", 1)
 		q := newWriteBlockRequest(group)

@@ -43,14 +43,26 @@ var ecTool = adminTool{
 		{name: "-unsetPolicy", args: "-path <path>", help: "Unsets a directory's policy, so that it inherits its parent's.",
 			required: [][2]string{{"-path", "Please specify a path."}}, run: unsetECPolicy},
 		{name: "-listCodecs", help: "Lists the codecs, each with its coders.", run: listECCodecs},
-		{name: "-enablePolicy", args: "-policy <policy>", help: "Enables a policy.", required: requiredPolicyOption, run: newECPolicyCommand("enable")},
-		{name: "-disablePolicy", args: "-policy <policy>", help: "Disables a policy.", required: requiredPolicyOption, run: newECPolicyCommand("disable")},
+		{
+			name:     "-enablePolicy",
+			args:     "-policy <policy>",
+			help:     "Enables a policy.",
+			required: requiredPolicyOption,
+			run:      newECPolicyCommand("enable", client.Admin.EnableECPolicy),
+		},
+		{
+			name:     "-disablePolicy",
+			args:     "-policy <policy>",
+			help:     "Disables a policy.",
+			required: requiredPolicyOption,
+			run:      newECPolicyCommand("disable", client.Admin.DisableECPolicy),
+		},
 		{
 			name:     "-removePolicy",
 			args:     "-policy <policy>",
 			help:     "Removes a user-defined policy.",
 			required: requiredPolicyOption,
-			run:      newECPolicyCommand("remove"),
+			run:      newECPolicyCommand("remove", client.Admin.RemoveECPolicy),
 		},
 		{name: "-addPolicies", args: "-policyFile <file>", help: "Adds the policies of a local XML file. They are initially disabled.",
 			required: [][2]string{{"-policyFile", "Please specify the path with -policyFile."}}, run: addECPolicies},
@@ -177,10 +189,12 @@ func (a *adminSession) changeDirECPolicy(
 	return nil
 }
 
-func newECPolicyCommand(action string) func(ctx context.Context, a *adminSession, in *subcommandArgs) error {
+func newECPolicyCommand(
+	action string, change func(client.Admin, context.Context, string) error,
+) func(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	return func(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 		name := in.values["-policy"]
-		err := a.c.Admin().ChangeECPolicy(ctx, action+"ErasureCodingPolicy", name)
+		err := change(a.c.Admin(), ctx, name)
 		if err != nil {
 			return err
 		}

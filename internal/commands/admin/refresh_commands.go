@@ -7,24 +7,26 @@ import (
 )
 
 // refreshConfigOnAllNameNodes calls a refresh RPC on every NameNode and prints each outcome.
-func (a *adminSession) refreshConfigOnAllNameNodes(ctx context.Context, rpcMethod, opName string) error {
+func (a *adminSession) refreshConfigOnAllNameNodes(
+	ctx context.Context, refresh func(client.Admin, context.Context) error, opName string,
+) error {
 	return a.forEachNameNode(ctx, opName, func(ctx context.Context, c *client.Client, at string) (string, error) {
-		return opName + " successful" + prefixIfNonEmpty(" for ", at), c.Admin().RefreshNameNodeConfig(ctx, rpcMethod)
+		return opName + " successful" + prefixIfNonEmpty(" for ", at), refresh(c.Admin(), ctx)
 	})
 }
 
 func refreshServiceACL(ctx context.Context, a *adminSession, _ []string) error {
-	return a.refreshConfigOnAllNameNodes(ctx, "refreshServiceAcl", "Refresh service acl")
+	return a.refreshConfigOnAllNameNodes(ctx, client.Admin.RefreshServiceACL, "Refresh service acl")
 }
 
 func refreshUserGroupMappings(ctx context.Context, a *adminSession, _ []string) error {
-	return a.refreshConfigOnAllNameNodes(ctx, "refreshUserToGroupsMappings", "Refresh user to groups mapping")
+	return a.refreshConfigOnAllNameNodes(ctx, client.Admin.RefreshUserGroups, "Refresh user to groups mapping")
 }
 
 func refreshProxyUsers(ctx context.Context, a *adminSession, _ []string) error {
-	return a.refreshConfigOnAllNameNodes(ctx, "refreshSuperUserGroupsConfiguration", "Refresh super user groups configuration")
+	return a.refreshConfigOnAllNameNodes(ctx, client.Admin.RefreshProxyUsers, "Refresh super user groups configuration")
 }
 
 func refreshCallQueue(ctx context.Context, a *adminSession, _ []string) error {
-	return a.refreshConfigOnAllNameNodes(ctx, "refreshCallQueue", "Refresh call queue")
+	return a.refreshConfigOnAllNameNodes(ctx, client.Admin.RefreshCallQueue, "Refresh call queue")
 }

@@ -22,7 +22,7 @@ func TestVerifyECChecksParity(t *testing.T) {
 		require.Equal(t, want, Debug(ctx, e, append([]string{"-fs", cluster.URI(), "verifyEC", "-file"}, args...)), "%s: %s", args, &out)
 		return out.String()
 	}
-	require.NoError(t, c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", xor))
+	require.NoError(t, c.Admin().EnableECPolicy(ctx, xor))
 	w, err := c.Create(ctx, "/f", client.CreateOptions{ECPolicy: xor, BlockSize: 1 << 20})
 	require.NoError(t, err)
 	require.Equal(t, "File /f is not closed.\n", verify(1, "/f"))

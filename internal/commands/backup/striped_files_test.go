@@ -18,7 +18,7 @@ func TestRestoreKeepsECPolicies(t *testing.T) {
 	const xor = "XOR-2-1-1024k"
 	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 3, HTTPPort: -1})
 	ctx, r := t.Context(), &testCluster{cluster, cluster.Client(), t.TempDir()}
-	require.NoError(t, r.c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", xor))
+	require.NoError(t, r.c.Admin().EnableECPolicy(ctx, xor))
 	r.writeFile(t, "/d/ec/older", "written before the policy was set")
 	r.writeFile(t, "/d/ec/plain/f", "replicas")
 	for dir, policy := range map[string]string{"/d/ec": xor, "/d/ec/plain": dfs.ReplicationEC} {

@@ -70,7 +70,7 @@ func TestRefreshRereadsConfiguration(t *testing.T) {
 
 	set("core-site.xml", "hadoop.user.group.static.mapping.overrides", "zoe=staff")
 	for _, err := range everywhere(func(ctx context.Context, one *client.Client) error {
-		return one.Admin().RefreshNameNodeConfig(ctx, "refreshUserToGroupsMappings")
+		return one.Admin().RefreshUserGroups(ctx)
 	}) {
 		require.NoError(t, err)
 	}

@@ -41,7 +41,7 @@ func TestDistCpPreservesECPolicies(t *testing.T) {
 	}
 	write("/src/older")
 	write("/src/plain/f")
-	require.NoError(t, c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", xor))
+	require.NoError(t, c.Admin().EnableECPolicy(ctx, xor))
 	require.NoError(t, c.SetECPolicy(ctx, "/src", xor))
 	require.NoError(t, c.SetECPolicy(ctx, "/src/plain", "replication"))
 	write("/src/below/f")

@@ -76,7 +76,7 @@ func (s scheme) createDir(ctx context.Context, c *client.Client) (workload.Dir, 
 		if err != nil {
 			return dir, err
 		}
-		if err := c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name); err != nil {
+		if err := c.Admin().EnableECPolicy(ctx, policy.Name); err != nil {
 			return dir, err
 		}
 		return dir, c.SetECPolicy(ctx, dir.Path, policy.Name)

@@ -267,7 +267,7 @@ func (bc *benchCluster) createDataDir(ctx context.Context, c *client.Client) err
 	if err != nil {
 		return err
 	}
-	if err := c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", p.Name); err != nil {
+	if err := c.Admin().EnableECPolicy(ctx, p.Name); err != nil {
 		return err
 	}
 	return c.SetECPolicy(ctx, dataDir, p.Name)

@@ -82,7 +82,7 @@ func createDir(t *testing.T, c *client.Client, dir workload.Dir) {
 		policy.CellSize = simulate.CellSize
 		added, err := c.Admin().AddECPolicy(ctx, policy)
 		require.NoError(t, err)
-		require.NoError(t, c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", added.Name))
+		require.NoError(t, c.Admin().EnableECPolicy(ctx, added.Name))
 		require.NoError(t, c.SetECPolicy(ctx, dir.Path, added.Name))
 	}
 }

@@ -102,7 +102,7 @@ func TestEveryRedundancySchemeWorksAndSurvivesADataNode(t *testing.T) {
 			t.Parallel()
 			c := startCluster(t, minicluster.Config{Datanodes: 5, Settings: []string{"dfs.block.access.token.enable=true"}})
 			cl, data := openOutside(t, c), randomBytes(4*blockSize+1000)
-			require.NoError(t, cl.Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", "RS-3-2-1024k"))
+			require.NoError(t, cl.Admin().EnableECPolicy(t.Context(), "RS-3-2-1024k"))
 			opt.BlockSize = blockSize
 			require.NoError(t, cl.WriteFile(t.Context(), "/small", data[:1000], opt))
 			require.NoError(t, cl.WriteFile(t.Context(), "/f", data[:4*blockSize], opt))

@@ -353,7 +353,7 @@ func TestClientCannotChooseWhereTheClusterConnects(t *testing.T) {
 	require.ErrorContains(t, f.call(q).Err(), "is not registered")
 
 	cl := f.cluster.Client()
-	require.NoError(t, cl.Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", "XOR-2-1-1024k"))
+	require.NoError(t, cl.Admin().EnableECPolicy(t.Context(), "XOR-2-1-1024k"))
 	require.NoError(t, cl.WriteFile(t.Context(), "/striped", f.data, client.CreateOptions{ECPolicy: "XOR-2-1-1024k"}))
 	var striped *dfs.LocatedBlocks
 	require.Eventually(t, func() bool { // the file can be closed before the last DataNode's report

@@ -77,7 +77,7 @@ func startStripedCluster(t *testing.T, parityBlocks int, settings ...string) *st
 	p, err := c.Client().Admin().AddECPolicy(t.Context(), client.ECPolicy{Codec: dfs.CodecRS, Data: 6 - parityBlocks, Parity: parityBlocks, CellSize: 1024})
 	require.NoError(t, err)
 	c.policy = p.Name
-	require.NoError(t, c.Client().Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", p.Name))
+	require.NoError(t, c.Client().Admin().EnableECPolicy(t.Context(), p.Name))
 	return c
 }
 

@@ -30,7 +30,7 @@ func TestKillTwoDataNodesWithErasureCoding(t *testing.T) {
 	policy := dfs.SystemECPolicy(2)
 	c.waitForNameNode(t)
 	c.waitForLiveDataNodes(t, cl, 7)
-	require.NoError(t, cl.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name))
+	require.NoError(t, cl.Admin().EnableECPolicy(ctx, policy.Name))
 	data := make([]byte, 4*policy.StripeSize()+12345)
 	_, _ = rand.NewChaCha8([32]byte{byte(*seed)}).Read(data) // ChaCha8.Read never fails
 	w, err := cl.Create(ctx, "/f", client.CreateOptions{ECPolicy: policy.Name, BlockSize: 8 << 20})

@@ -74,7 +74,7 @@ func (c *inspectedCluster) writeFiles(ctx context.Context) {
 	policy, err := c.client.Admin().AddECPolicy(ctx,
 		client.ECPolicy{Codec: dfs.CodecRS, Data: 2, Parity: 2, CellSize: CellSize})
 	require.NoError(c.t, err)
-	require.NoError(c.t, c.client.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name))
+	require.NoError(c.t, c.client.Admin().EnableECPolicy(ctx, policy.Name))
 	require.NoError(c.t, c.client.SetECPolicy(ctx, "/ec", policy.Name))
 	require.NoError(c.t, c.client.SetStoragePolicy(ctx, "/raid", "RAID5-2"))
 

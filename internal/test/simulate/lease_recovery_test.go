@@ -328,7 +328,7 @@ func TestRecoveryDropsUnwrittenBlockAfterRestart(t *testing.T) {
 	for _, policy := range []string{"", "XOR-2-1-1024k"} {
 		runRecoveryTest(t, policy, withDefaultTimers(3, 3), func(s *recoveryFixture) {
 			if policy != "" {
-				require.NoError(s.t, s.client.Admin().ChangeECPolicy(s.ctx, "enableErasureCodingPolicy", policy))
+				require.NoError(s.t, s.client.Admin().EnableECPolicy(s.ctx, policy))
 				require.NoError(s.t, s.client.SetECPolicy(s.ctx, "/", policy))
 			}
 			root := &protocol.Caller{User: User}

@@ -205,7 +205,7 @@ func TestChecksumWaitsOnceForSilentDataNode(t *testing.T) {
 		runRecoveryTest(t, policy, withDefaultTimers(3, 3), func(s *recoveryFixture) {
 			blocks := int64(60)
 			if policy != "" {
-				require.NoError(s.t, s.client.Admin().ChangeECPolicy(s.ctx, "enableErasureCodingPolicy", policy))
+				require.NoError(s.t, s.client.Admin().EnableECPolicy(s.ctx, policy))
 				blocks = 16
 			}
 			options := client.CreateOptions{BlockSize: blockSize, ECPolicy: policy}

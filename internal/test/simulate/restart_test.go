@@ -182,7 +182,7 @@ func (f *recoveryFixture) putFileOfEachScheme() {
 	admin := f.client.Admin()
 	policy, err := admin.AddECPolicy(f.ctx, client.ECPolicy{Codec: dfs.CodecRS, Data: 2, Parity: 2, CellSize: CellSize})
 	require.NoError(f.t, err)
-	require.NoError(f.t, admin.ChangeECPolicy(f.ctx, "enableErasureCodingPolicy", policy.Name))
+	require.NoError(f.t, admin.EnableECPolicy(f.ctx, policy.Name))
 	f.putBlocks(f.client, "/replicated", 8)
 	require.NoError(f.t, f.client.Mkdirs(f.ctx, "/raid", client.MkdirsOptions{}))
 	require.NoError(f.t, f.client.SetStoragePolicy(f.ctx, "/raid", "RAID5"))

@@ -83,7 +83,7 @@ func (s schemeInfo) createDir(ctx context.Context, cl *client.Client, dataNodes 
 	if err != nil {
 		return dir, fmt.Errorf("add policy for %s: %w", s.name, err)
 	}
-	if err := cl.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", policy.Name); err != nil {
+	if err := cl.Admin().EnableECPolicy(ctx, policy.Name); err != nil {
 		return dir, fmt.Errorf("enable %s: %w", policy.Name, err)
 	}
 	return dir, cl.SetECPolicy(ctx, dir.Path, policy.Name)

@@ -37,7 +37,7 @@ func (c *cluster) writeSampleFiles(root string) {
 		require.NoError(c.t, err)
 	}
 	require.NoError(c.t, c.admin.SetStoragePolicy(ctx, root+"/raid", "RAID5-2"))
-	require.NoError(c.t, c.admin.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", "XOR-2-1-1024k"))
+	require.NoError(c.t, c.admin.Admin().EnableECPolicy(ctx, "XOR-2-1-1024k"))
 	require.NoError(c.t, c.admin.SetECPolicy(ctx, root+"/striped", "XOR-2-1-1024k"))
 	for _, dir := range []string{"/replicated", "/raid", "/striped"} {
 		for _, size := range []int{0, 100, 5 << 19} {

@@ -143,7 +143,7 @@ func (r remoteNamesystem) UnsetECPolicy(ctx context.Context, _ *protocol.Caller,
 
 func (r remoteNamesystem) SetECPolicyState(ctx context.Context, _ *protocol.Caller, name string, state dfs.ECState) error {
 	if state == dfs.ECEnabled {
-		return r.c.Admin().ChangeECPolicy(ctx, "enableErasureCodingPolicy", name)
+		return r.c.Admin().EnableECPolicy(ctx, name)
 	}
-	return r.c.Admin().ChangeECPolicy(ctx, "disableErasureCodingPolicy", name)
+	return r.c.Admin().DisableECPolicy(ctx, name)
 }

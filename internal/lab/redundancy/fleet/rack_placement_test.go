@@ -83,7 +83,7 @@ func TestRackSpreadsMatchNameNode(t *testing.T) {
 			} {
 				if x.layout.Striped {
 					require.NoError(t,
-						c.Client().Admin().ChangeECPolicy(t.Context(), "enableErasureCodingPolicy", x.options.ECPolicy))
+						c.Client().Admin().EnableECPolicy(t.Context(), x.options.ECPolicy))
 				}
 				dir := fmt.Sprint("/", i)
 				for file := range x.files {
