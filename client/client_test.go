@@ -139,7 +139,7 @@ func TestWriteWhenAllPipelineNodesFail(t *testing.T) {
 		}
 		require.ErrorContains(t, err, "are bad")
 		require.True(t, dfs.Is(err, dfs.Unavailable))
-		require.Equal(t, err, w.Close(), "the first error stays")
+		require.Equal(t, err, w.Close(), "Close must return the error of the failed write")
 	})
 }
 
@@ -393,7 +393,7 @@ func TestReaderDetectsReplacedFile(t *testing.T) {
 		return dfs.LocatedBlock{Block: dfs.Block{ID: id, GenStamp: stamp, Length: length}, Offset: offset}
 	}
 	f := &File{blocks: []dfs.LocatedBlock{block(1, 1, 0, 100), block(2, 2, 100, 50)}}
-	require.False(t, f.wasFileReplacedLocked([]dfs.LocatedBlock{block(2, 3, 100, 80), block(3, 4, 180, 10)}), "appended to")
+	require.False(t, f.wasFileReplacedLocked([]dfs.LocatedBlock{block(2, 3, 100, 80), block(3, 4, 180, 10)}), "an append does not replace the file")
 	require.True(t, f.wasFileReplacedLocked([]dfs.LocatedBlock{block(7, 9, 0, 100)}))
 	require.True(t, f.wasFileReplacedLocked([]dfs.LocatedBlock{block(1, 1, 0, 100), block(7, 9, 100, 10)}))
 }

@@ -78,7 +78,7 @@ func callAllClientMethods(t *testing.T, body []byte) {
 		buf := make([]byte, 16)
 		_, _ = file.Read(buf)
 		_, err := file.ReadAt(buf, 3)
-		require.Error(t, err, "there is no datanode")
+		require.Error(t, err, "a read cannot succeed without a DataNode")
 		require.NoError(t, file.Close())
 	}
 	cancel()

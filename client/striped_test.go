@@ -209,7 +209,7 @@ func TestFlushOfStripedFileReturnsError(t *testing.T) {
 		require.NoError(t, err)
 		_, err = w.Write(data)
 		require.NoError(t, err)
-		require.NoError(t, w.Abort(), "no goroutine stays in the bubble")
+		require.NoError(t, w.Abort()) // synctest fails the test if Abort leaks a goroutine
 
 		cl.cfg.Write.BytesPerChecksum = 5*testCell + fakeChunk
 		w, err = cl.Create(t.Context(), "/f", CreateOptions{Overwrite: true})
