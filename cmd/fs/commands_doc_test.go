@@ -46,8 +46,12 @@ Hadoop also accept ''-fs'', ''-D'' and ''-conf'' after the name.
 | ''-conf FILE'' | Read an additional configuration file |
 | ''--conf DIR'' | Use this directory instead of ''HADOOP_CONF_DIR''; must be the first option |
 
-[File system shell](shell.md) describes paths, users and exit codes.
+The commands of ''namenode'' and ''datanode'' that have flags also accept ''--conf DIR'' and ''-D''
+(or ''--define''). [File system shell](shell.md) describes paths, users and exit codes.
 `
+
+// serverOptions matches the help for --conf and -D, which the page gives once for both servers.
+var serverOptions = regexp.MustCompile(`(?m)^ +--conf DIR .*\n.*\n +-D, --define .*\n?`)
 
 // docSection is one section of the generated command reference. It covers related commands of one
 // program.
@@ -110,6 +114,9 @@ func renderCommandsDoc(sections []docSection) string {
 			fmt.Fprintf(&b, "\n### %s %s\n", s.program, c.Name)
 			if c.Summary != "" {
 				fmt.Fprintf(&b, "\n%s%s.\n", strings.ToUpper(c.Summary[:1]), c.Summary[1:])
+			}
+			if s.program != "fs" {
+				c.Help = serverOptions.ReplaceAllString(c.Help, "")
 			}
 			if help := strings.TrimSpace(c.Help); help != c.Summary {
 				fmt.Fprintf(&b, "\n```text\n%s\n```\n", strings.ReplaceAll(help, "\t", "    "))

@@ -55,7 +55,10 @@ func New(started func(*server.Server)) *program.App {
 }
 
 func runDataNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
-	f := a.NewFlagSet("run", "Runs the DataNode on the volumes in dfs.datanode.data.dir until Ctrl-C or SIGTERM.")
+	f := a.NewFlagSet("run", `Runs the DataNode on the volumes in dfs.datanode.data.dir until Ctrl-C or SIGTERM.
+
+Example:
+  datanode run --data-dir demo/data --name-node 127.0.0.1:8020`)
 	var flags serverFlags
 	loadConfig := flags.addFlags(a, f)
 	f.Bool("rollback", false, "start normally; for scripts that roll back an upgrade, which needs nothing of a DataNode")

@@ -87,7 +87,10 @@ func confDir(a *program.App) string {
 }
 
 func runNameNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
-	f := a.NewFlagSet("run", "Runs the NameNode. On Ctrl-C or SIGTERM, it writes a checkpoint and exits.")
+	f := a.NewFlagSet("run", `Runs the NameNode. On Ctrl-C or SIGTERM, it writes a checkpoint and exits.
+
+Example:
+  namenode run --name-dir demo/name --format-if-empty`)
 	nameDirSettings := addNameDirFlag(f)
 	formatIfEmpty := f.Bool("format-if-empty", false, "format the name directories if all of them are empty; directories with data are never touched")
 	audit := f.String(
