@@ -47,12 +47,8 @@ func (r results) formatSections() []section {
 // generateDocs returns the up-to-date contents of the pages and charts, by file name.
 func (r results) generateDocs() (map[string][]byte, error) {
 	files := map[string][]byte{}
-	faults, err := loadFaultRows()
-	if err != nil {
-		return nil, err
-	}
 	for page, sections := range map[string][]section{
-		"README.md":                    {{name: "comparison", text: r.formatComparison(faults)}},
+		"README.md":                    {{name: "comparison", text: r.formatComparison()}},
 		"docs/concepts/performance.md": r.formatSections(),
 	} {
 		data, err := os.ReadFile(page)

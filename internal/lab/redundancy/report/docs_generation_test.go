@@ -31,11 +31,18 @@ func TestRedundancyDocIsUpToDate(t *testing.T) {
 	for _, text := range r.listRecommendations() {
 		recommendations += formatListItem(text, 100) + "\n"
 	}
-	overview := r.newSummaryTable(Table{Head: []string{"Scheme", "Space", "Chance of any loss in a year", "Expected loss per PB and year"}},
+	overview := r.newSummaryTable(Table{Head: []string{"Scheme", "Disk space", "Chance of any loss in a year", "Expected yearly loss per petabyte"}},
 		func(s *result.SchemeResult) []string {
 			e := r.Fleet.LookUp(s.Scheme)
 			return []string{formatRatio(s.Space.Ratio), FormatRisk(e.LossProbability), FormatLossPerPB(e.LostShare())}
 		})
+	for i, s := range r.Run.Schemes {
+		if s.Scheme == result.RS32 || s.Scheme == result.RS63 { // a newcomer does not know these names
+			layout := s.Scheme.Layout(r.Run.Setup.Parity)
+			overview.Rows[i][0] += fmt.Sprintf(" (%d data, %d parity blocks)", layout.Data, layout.NodesPerStripe()-layout.Data)
+		}
+	}
+
 	rates, contrast := r.failureRatesTable(), r.contrastTable()
 	sections := map[string]string{
 		"protection":       formatMarkdownTable(protection),
