@@ -7,4 +7,63 @@
 // faults, package workload checks what the clients see, and the [Inspector] checks the disks.
 //
 // See docs/contributing/simulation.md.
+//
+// # Limits of the faults
+//
+//   - Only the clocks of the NameNodes of a Raft group jump.
+//   - A single NameNode's only name directory returns with old contents only at the end of a plan.
+//     That loses edits.
+//   - A name directory does not return with its contents from the middle of a format or a rollback.
+//     The NameNode refuses such a directory, because it cannot tell which edits it had.
+//   - A DataNode does not format one empty volume while all its others are unreadable or absent.
+//   - A paused process is cut off from the network and its disks, but its timers keep running.
+//   - Within a round, all errors and corruption in an array, or in a NameNode's two name
+//     directories, affect the same disk. The second failure in an array is the exception. Files do
+//     not decay while a starting NameNode copies them from one of its directories to the other.
+//   - Once a replica of an open block is corrupt, a power failure does not erase another one
+//     entirely.
+//   - VERSION files and array superblocks are not corrupted. The tests in internal/test/damage
+//     cover them.
+//
+// # Exemptions
+//
+// Apart from those limits, the checks waive a guarantee only in these cases:
+//
+//   - A round has no more faults that destroy replicas than every scheme tolerates. One that
+//     follows other faults spares DataNodes with an open block or with the last copy of a block.
+//     The tolerance is exceeded only at the end of a plan, when all files are closed.
+//   - The redundancy of an open block is checked while it is written only beside a lasting fault,
+//     or on three machines. Otherwise it is checked once it is closed.
+//   - A Raft peer with one name directory gets an old disk only while it is a follower and all
+//     others have its term and its edits. Raft cannot survive the other cases; internal/namenode
+//     tests that they are detected.
+//   - The operator reloads a volume, or rebuilds a member of an array, if it has had a fault. A
+//     disk that is out of service without one is a violation.
+//   - In about half of the plans, scrubs run every 20 or 45 seconds. The others have neither scrubs
+//     nor silent corruption of replicas, and do not check the stripe units of an array's old disk.
+//   - As in HDFS, fsck counts the replicas on a stale DataNode until it is dead. It may list the
+//     failed targets of an open block group for 45 seconds.
+//   - Until the end of the round, a node's term, vote and epoch are not checked for durability if a
+//     fault has destroyed the file that holds them, nor its edits if a fault has destroyed any
+//     file. A DataNode that starts after such a fault may have forgotten its epoch.
+//   - A replica on an array is not checked for durability between the command to delete it and the
+//     DataNode's next report of it. Its files vanish before the DataNode forgets it.
+//   - Until the end of the round, a server may do without a disk that has returned EIO, and a
+//     DataNode may discard a replica whose own file has. A redundant name directory or a member of
+//     an array may also be left out once it is full or has stalled for 20 seconds, and any other
+//     disk once it has stalled for more than 50 seconds. The other disks and replicas are checked
+//     as before.
+//   - If a block gets a new generation stamp after a decommissioning has ended, a replica that
+//     misses it does not count against that decommissioning.
+//   - File checksums are compared only in plans without corruption. As in HDFS, they are computed
+//     from the stored CRCs, which are not verified against the data.
+//   - Once an append to a block with an unproven length has been flushed, the longer replicas from
+//     before it are no longer checked. They are checked after an append that was only closed.
+//   - Arrays are exempt from the checks of a counted replica's generation stamp, of a DataNode's
+//     epoch at startup, and of its execution of deletions.
+//   - A parity group or block group may depend on one rack if too few racks were in service.
+//   - fsck may count a lost replica for 45 seconds, plus two scrub periods if its corruption is
+//     unnoticed.
+//   - A corrupt or stale replica may remain if no DataNode is free to replace it.
+//   - A reader may find the last block empty if the file is deleted during the read.
 package simulate
