@@ -139,6 +139,8 @@ func (dn *DataNode) addVolume(v blockstore.VolumeConfig) error {
 	if err := dn.state.store.AddVolume(v); err != nil {
 		return err
 	}
+	dn.upgrade.recheckTrash()
+
 	f := &dn.state.fence
 	f.saveSlot <- struct{}{}
 	defer func() { <-f.saveSlot }()

@@ -129,3 +129,11 @@ func (dn *DataNode) updateUpgradeTrash(u *control.UpgradeStatus) {
 		}
 	})
 }
+
+// recheckTrash makes the next heartbeat empty the trash again. A volume that was out of service when
+// an upgrade ended still has its own.
+func (u *upgradeState) recheckTrash() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.emptied = 0
+}
