@@ -55,12 +55,17 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 	case left >= 2 && !b.requiresMoreNodesThan(left):
 		return true
 	}
-	return b.hasSpare(ctx) || b.hasReturnedNode(ctx)
+
+	// A recovery can use the DataNodes that the block's allocation has excluded. An empty block is
+	// allocated again instead, with the same exclusions.
+	canUseExcluded := len(b.excluded) > 0 && !isEmpty && b.reservation == nil
+	hasCandidates := len(b.failed.nodes) > 0 || canUseExcluded
+	return b.hasSpare(ctx) || (hasCandidates && b.hasReturnedNode(ctx))
 }
 
 // hasReturnedNode reports whether a DataNode that has failed during this block can be a substitute.
 func (b *blockWriter) hasReturnedNode(ctx context.Context) bool {
-	if len(b.failed.nodes) == 0 || !b.settings.takesBackDatanodes() {
+	if !b.settings.takesBackDatanodes() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)

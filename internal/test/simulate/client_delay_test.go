@@ -423,3 +423,22 @@ func TestRecoveredDataNodeReplacesSilentOneOfTwo(t *testing.T) {
 		require.Contains(s.t, s.pipeline(), recovered)
 	})
 }
+
+// The block begins without a DataNode whose disk is full, which then recovers.
+func TestExcludedDataNodeReplacesSilentOne(t *testing.T) {
+	runRecoveryTest(t, "", withDefaultTimers(3, 3), func(s *recoveryFixture) {
+		end := s.failWithENOSPC(faultfs.Create, s.DataNodes[0])
+		s.createOrAppendFile()
+		s.writeAndFlush(100)
+		time.Sleep(5 * time.Minute) // the writer's attempts to take it back become rare
+		end()
+
+		pause := s.newInjection(Fault{})
+		pauseProcess(pause, s.DataNodes[1])
+		defer pause.end()
+		began := time.Now()
+		s.writeAndFlush(100)
+		require.Less(s.t, time.Since(began), 20*time.Second)
+		require.Contains(s.t, s.pipeline(), s.DataNodes[0])
+	})
+}
