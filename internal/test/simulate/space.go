@@ -152,6 +152,7 @@ func (cfg Config) maxReplicaBytes(length int64) int64 {
 // directory and name, and the limit applies to their sum.
 var bookkeepingBytes = map[string]int64{
 	"*/in_use.lock":   sectorSize,
+	"*/.probe":        sectorSize, // a crash can leave it until the next probe
 	"current/VERSION": 2 * sectorSize,
 	"current/served":  sectorSize,
 	"current/stopped": sectorSize,
