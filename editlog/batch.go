@@ -62,7 +62,7 @@ func (b *Batch) Reset(first dfs.TxID) {
 // SetRaftEntry sets the batch's Raft metadata. It must be the first call after Reset.
 func (b *Batch) SetRaftEntry(e Entry) {
 	if len(b.buf) != batchHeaderSize {
-		panic("editlog: SetEntry on a batch that is not empty")
+		panic("editlog: SetRaftEntry on a batch that is not empty")
 	}
 	le := binary.LittleEndian
 	b.flags |= flagEntry
@@ -80,7 +80,7 @@ func decodeRaftEntry(b []byte) Entry {
 // SetDigestMark stores a hash of the namespace state in the batch. It must be called before Add.
 func (b *Batch) SetDigestMark(m DigestMark) {
 	if b.count != 0 || b.flags&flagMark != 0 {
-		panic("editlog: SetMark after Add")
+		panic("editlog: SetDigestMark after Add")
 	}
 	b.flags |= flagMark
 	b.buf = binary.LittleEndian.AppendUint64(b.buf, uint64(m.TxID))

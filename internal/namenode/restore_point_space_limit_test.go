@@ -38,7 +38,7 @@ func TestRestorePointsSurviveDataNodeOutage(t *testing.T) {
 		r.simulateSeconds(70)
 		r.deletePath("/g")
 		r.simulateSeconds(70)
-		require.Subset(t, r.listNames("/.points"), points, "it is over its share, but who knows what comes back")
+		require.Subset(t, r.listNames("/.points"), points, "no point is dropped while capacity may still return")
 		for _, d := range r.nodes[1:] {
 			r.reviveDataNode(d.id.UUID)
 		}
@@ -106,7 +106,7 @@ func TestRollbackHistoryIsTrimmedWhenDiskFills(t *testing.T) {
 		require.NoError(t, err)
 		return len(files)
 	}
-	require.Greater(t, countRetained(), 5, "what is not needed is used")
+	require.Greater(t, countRetained(), 5, "the history may use the spare space")
 	last := r.LastTxID()
 	first, _ := r.restorePoints.undoLog.Read(last-100, func(dfs.TxID, []byte) bool { return false })
 	require.Equal(t, last-100, first)
