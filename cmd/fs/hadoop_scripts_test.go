@@ -319,3 +319,19 @@ func TestShellProfileStartsFSInPlaceOfJava(t *testing.T) {
 		{"HDFS_DATANODE_SECURE_USER=hdfs bash script datanode", 1, `jsvc cannot run`},
 	})
 }
+
+// In a restarted container, a thread of the new server can get the old server's process ID.
+func TestPIDFileThatNamesThreadIsStale(t *testing.T) {
+	if _, err := os.Stat("/proc/self/task"); err != nil {
+		t.Skip("only Linux gives process IDs to threads")
+	}
+	h := newHadoopHome(t)
+	h.env = append(h.env, "HADOOP_PID_DIR="+h.dir+"/real")
+	defer h.runShell("hdfs --daemon stop zkfc")
+
+	h.runShellSteps([]shellStep{
+		{"hdfs --daemon start zkfc && mkdir stale", 0, ``},
+		{"pid=$(cat real/*); ls /proc/$pid/task | grep -vxm1 $pid > stale/$(ls real)", 0, ``},
+		{"HADOOP_PID_DIR=stale hdfs --daemon status zkfc", 1, `^$`},
+	})
+}

@@ -120,7 +120,7 @@ func readPIDIfRunning(file, server string) (pid int, fileExists bool) {
 		return 0, false
 	}
 	pid, err = strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil || pid <= 0 || !isProcessAlive(pid) {
+	if err != nil || pid <= 0 || !isProcessAlive(pid) || isThreadID(pid) {
 		return 0, true
 	}
 	// After a reboot the process ID may belong to another program.
@@ -129,6 +129,19 @@ func readPIDIfRunning(file, server string) (pid int, fileExists bool) {
 		return 0, true
 	}
 	return pid, true
+}
+
+// isThreadID reports whether id names a thread other than the main one of its process. On Linux,
+// such a thread passes for that process. In a restarted container, a thread of the new server can
+// get the old server's process ID.
+func isThreadID(id int) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", id)) // other systems have none
+	for line := range strings.Lines(string(status)) {
+		if process, ok := strings.CutPrefix(line, "Tgid:"); ok {
+			return strings.TrimSpace(process) != strconv.Itoa(id)
+		}
+	}
+	return false
 }
 
 // isServerCommandLine reports whether args is the command line of the server, not of a start
