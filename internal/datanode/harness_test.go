@@ -125,6 +125,7 @@ func startFakeNameNode(t testing.TB, addr string) *fakeNameNode {
 		failed:     map[string][]string{},
 		sources:    map[dfs.BlockID]*control.SourcesReply{},
 		onReport:   func() {},
+		epoch:      1,
 	}
 	nn.serve(t, addr)
 	return nn
@@ -182,7 +183,14 @@ func (nn *fakeNameNode) waitUntil(t *testing.T, what string, cond func() bool) {
 func (nn *fakeNameNode) Handshake(context.Context, *control.HandshakeRequest) (*control.HandshakeReply, error) {
 	nn.mu.Lock()
 	defer nn.mu.Unlock()
-	return &control.HandshakeReply{Cluster: nn.cluster, HeartbeatMS: 20, ReportMS: 3_600_000, Epoch: nn.epoch, MaxLevel: cmp.Or(nn.level, feature.Latest)}, nil
+	reply := &control.HandshakeReply{
+		Cluster: nn.cluster, HeartbeatMS: 20, ReportMS: 3_600_000,
+		MaxLevel: cmp.Or(nn.level, feature.Latest),
+	}
+	if !nn.standby {
+		reply.Epoch = nn.epoch
+	}
+	return reply, nil
 }
 
 func (nn *fakeNameNode) Register(_ context.Context, q *control.RegisterRequest) (*control.RegisterReply, error) {
