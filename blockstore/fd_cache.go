@@ -2,6 +2,7 @@ package blockstore
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"redoubt/dfs"
 	"redoubt/vfs"
@@ -16,6 +17,19 @@ import (
 // cachedFilesPerShard is how many replicas can keep their files open in each shard of the replica
 // map.
 const cachedFilesPerShard = 2
+
+// cacheBudget limits how many shards may cache files. All together would hold 256 descriptors,
+// so four DataNodes would reach the common limit of 1,024. It is safe for concurrent use.
+type cacheBudget struct{ shardsLeft atomic.Int64 }
+
+// setLimit allows a sixteenth of openFileLimit, because a minicluster's stores share one process.
+func (b *cacheBudget) setLimit(openFileLimit int64) {
+	const descriptorsPerShard = 2 * cachedFilesPerShard
+	b.shardsLeft.Store(openFileLimit / 16 / descriptorsPerShard)
+}
+
+// admitShard reports whether one more shard may cache files, for as long as its store is open.
+func (b *cacheBudget) admitShard() bool { return b.shardsLeft.Add(-1) >= 0 }
 
 // cachedFiles holds the open files of a finalized replica.
 type cachedFiles struct {
@@ -48,12 +62,18 @@ func (sh *shard) takeCachedFiles(id dfs.BlockID, e finalizedEntry) (h cachedFile
 
 // cacheFiles adds a replica's open files to the descriptor cache. It returns the files that the
 // caller must close: an evicted entry, or the given files if they can no longer be cached.
-func (sh *shard) cacheFiles(h cachedFiles) (old cachedFiles) {
+func (sh *shard) cacheFiles(h cachedFiles, budget *cacheBudget) (old cachedFiles) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if now, ok := sh.final[h.id]; !ok || now != h.version || sh.closed {
 		return h
 	}
+
+	sh.mayCache = sh.mayCache || budget.admitShard()
+	if !sh.mayCache {
+		return h
+	}
+
 	sh.lastCacheSlot = (sh.lastCacheSlot + 1) % cachedFilesPerShard
 	old, sh.fileCache[sh.lastCacheSlot] = sh.fileCache[sh.lastCacheSlot], h
 	return old

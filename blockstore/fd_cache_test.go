@@ -78,3 +78,24 @@ func TestCachedFilesServeOnlyTheirOwnReplica(t *testing.T) {
 		require.Equal(t, data, got)
 	}
 }
+
+func TestFileCacheStaysFarBelowOpenFileLimit(t *testing.T) {
+	s := openTestStore(t, testConfig(vfs.NewMem(), "/v"))
+	s.cacheBudget.setLimit(1024)
+	for id := range uint64(600) {
+		b := writeReplica(t, s, id+1, 1, []byte("data")).Block
+		_, err := readRange(s, b, 0, b.Length)
+		require.NoError(t, err)
+	}
+
+	descriptors := 0
+	for i := range s.shards {
+		for _, h := range s.shards[i].fileCache {
+			if h.data != nil {
+				descriptors += 2
+			}
+		}
+	}
+	require.Positive(t, descriptors)
+	require.LessOrEqual(t, descriptors, 64)
+}

@@ -46,7 +46,8 @@ type shard struct {
 	final         map[dfs.BlockID]finalizedEntry
 	active        map[dfs.BlockID]*replica
 	fileCache     [cachedFilesPerShard]cachedFiles
-	lastCacheSlot int // index of the most recently added entry of fileCache
+	lastCacheSlot int  // index of the most recently added entry of fileCache
+	mayCache      bool // see cacheBudget
 	closed        bool
 }
 

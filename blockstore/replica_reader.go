@@ -438,7 +438,7 @@ func (s *Store) markReplicaCorruptIfUnchanged(asRead Replica, cause error) bool 
 func (r *Reader) Close() error {
 	h := cachedFiles{r.replica.Block.ID, r.cacheKey, r.sum, r.data, r.meta}
 	if r.cacheKey != (finalizedEntry{}) {
-		h = r.s.shardForBlock(h.id).cacheFiles(h)
+		h = r.s.shardForBlock(h.id).cacheFiles(h, &r.s.cacheBudget)
 	}
 	// Forget the files: once cached, they can be taken by another reader.
 	r.data = nil

@@ -31,8 +31,9 @@ type Store struct {
 	uuid string
 	// vols lists all volumes since startup, including removed ones, because the replica map refers
 	// to volumes by index. The slice is immutable and is replaced when a volume is added.
-	vols   atomic.Pointer[[]*volume]
-	shards [shardCount]shard
+	vols        atomic.Pointer[[]*volume]
+	shards      [shardCount]shard
+	cacheBudget cacheBudget
 	// nextVolume is the counter for round-robin volume selection.
 	nextVolume atomic.Uint64
 	// metaEpoch counts the meta files that unshareMetaFileLocked has replaced.
@@ -72,6 +73,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 
 	s := &Store{cfg: cfg}
+	s.cacheBudget.setLimit(readOpenFileLimit())
 	for i := range s.shards {
 		s.shards[i].final = map[dfs.BlockID]finalizedEntry{}
 		s.shards[i].active = map[dfs.BlockID]*replica{}
