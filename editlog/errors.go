@@ -24,7 +24,8 @@ type VersionError struct {
 }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("editlog: %s: unsupported version %d (this program reads %d to %d)", e.Segment, e.Version, versionStandalone, Version)
+	return fmt.Sprintf("editlog: %s: unsupported version %d (this program reads %d to %d): run the newer release that wrote it",
+		e.Segment, e.Version, versionStandalone, Version)
 }
 
 // ClusterError indicates that a segment belongs to another cluster.

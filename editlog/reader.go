@@ -66,7 +66,7 @@ func newSegmentReader(file io.ReaderAt, fileSize int64, seg Segment, wantCluster
 	r := &Reader{file: file, seg: seg, size: fileSize, readSize: readAheadSize}
 	head := make([]byte, min(fileSize, headerSize))
 	if err := vfs.ReadFull(file, head, 0); err != nil {
-		return nil, fmt.Errorf("editlog: read %s: %w", seg.Name, err)
+		return nil, r.wrapReadError(0, err)
 	}
 
 	var err error
@@ -106,6 +106,10 @@ func (r *Reader) Offset() int64 { return r.offset }
 
 // NextTx returns the transaction ID that follows the last record read.
 func (r *Reader) NextTx() dfs.TxID { return r.next }
+
+// DisableReadAhead makes Next read only the batch that it returns. That is slow, but a bad sector
+// then hides none of the batches before it.
+func (r *Reader) DisableReadAhead() { r.readSize = batchHeaderSize }
 
 // Next returns the next batch. It returns io.EOF at a clean end, a *TornError at a torn tail, a
 // *CorruptError on corruption, and the file system's error if a read fails. Once it fails, every
@@ -300,9 +304,14 @@ func (r *Reader) readBufferedRange(off int64, n int) ([]byte, error) {
 	r.buf, r.bufAt = r.buf[:want], off
 	if err := vfs.ReadFull(r.file, r.buf, off); err != nil {
 		r.buf = r.buf[:0]
-		return nil, fmt.Errorf("editlog: read %s at %d: %w", r.seg.Name, off, err)
+		return nil, r.wrapReadError(off, err)
 	}
 	return r.buf[:n:n], nil
+}
+
+// wrapReadError adds the segment's name and an offset to the error of a read.
+func (r *Reader) wrapReadError(offset int64, err error) error {
+	return fmt.Errorf("editlog: read %s at %d: %w", r.seg.Name, offset, vfs.StripPath(err))
 }
 
 // Close closes the file.

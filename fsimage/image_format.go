@@ -100,7 +100,8 @@ type VersionError struct {
 }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("fsimage: %s: unsupported version %d (this program reads up to %d)", e.Image, e.Version, Version)
+	return fmt.Sprintf("fsimage: %s: unsupported version %d (this program reads up to %d): run the newer release that wrote it",
+		e.Image, e.Version, Version)
 }
 
 // ClusterError indicates that an image belongs to another cluster.

@@ -267,5 +267,5 @@ func (r *Reader) wrapReadError(offset int64, err error) error {
 		err = corruptionErrorf("the file was truncated")
 		return &CorruptError{Image: r.name, Offset: offset, Err: err}
 	}
-	return fmt.Errorf("fsimage: read %s at %d: %w", r.name, offset, err)
+	return fmt.Errorf("fsimage: read %s at %d: %w", r.name, offset, vfs.StripPath(err))
 }

@@ -3,6 +3,7 @@ package vfs
 import (
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
 	"strconv"
 	"strings"
@@ -121,6 +122,15 @@ func ReadFull(file io.ReaderAt, b []byte, off int64) error {
 	}
 	if err == nil || err == io.EOF {
 		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+// StripPath returns the cause of a *fs.PathError, for a message that names the file already. It
+// returns any other error unchanged.
+func StripPath(err error) error {
+	if pathErr, ok := err.(*fs.PathError); ok {
+		return pathErr.Err
 	}
 	return err
 }
