@@ -220,7 +220,7 @@ func (l *Log) deleteNonContiguousEventFiles(lastTxID dfs.TxID) {
 			continue
 		}
 		// Check the cluster ID of the newest event file only. Older ones are checked when read.
-		if s.last == lastTxID && (len(l.files) > 0 || l.fileBelongsToCluster(s)) {
+		if s.last == lastTxID && (len(l.files) > 0 || l.mayBelongToCluster(s)) {
 			l.files = append(l.files, s)
 			lastTxID = s.first - 1
 			continue
@@ -233,9 +233,11 @@ func (l *Log) deleteNonContiguousEventFiles(lastTxID dfs.TxID) {
 	}
 }
 
-func (l *Log) fileBelongsToCluster(s txRange) bool {
+// mayBelongToCluster reports whether an event file is neither corrupt nor another cluster's. An I/O
+// error may pass, so it is no reason to delete the file and all older ones.
+func (l *Log) mayBelongToCluster(s txRange) bool {
 	_, err := readChunkFile(l.opt.FS, path.Join(l.opt.Dir, chunkFileName(s.first, s.last)), s, l.cluster)
-	return err == nil
+	return !dfs.Is(err, dfs.Corrupt)
 }
 
 func (l *Log) removeFile(s txRange) {

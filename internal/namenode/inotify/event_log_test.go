@@ -125,6 +125,21 @@ func TestEventsSurviveRestart(t *testing.T) {
 	require.Empty(t, entries)
 }
 
+// The history window keeps its undo records in such files, so a passing error must not cost them.
+func TestEventsSurviveReadErrorAtStartup(t *testing.T) {
+	fs := faultfs.New(vfs.NewMem())
+	l := openTestLog(t, fs, 0, 1000)
+	addTransactions(l, 40, 0)
+	l.EndChunk()
+	l.Flush(40)
+	l.Close()
+
+	fs.SetHook(faultfs.FailOn(errors.New("bad cable"), func(op faultfs.Op) bool { return op.Kind == faultfs.Read }))
+	l = openTestLog(t, fs, 40, 1000)
+	fs.SetHook(nil)
+	requireReadRange(t, l, 1, 1, 40)
+}
+
 // Old events are discarded to limit memory and disk use. A reader that still wants them sees a gap.
 func TestOldEventsAreDiscarded(t *testing.T) {
 	fs := vfs.NewMem()
