@@ -38,18 +38,23 @@ func format(fs vfs.FS, nameDirs, editsDirs []string, clusterID string, level fea
 	if strings.ContainsAny(clusterID, " \t/\\=") {
 		return cluster, fmt.Errorf("namenode: cluster id %q contains a space, slash, backslash or equals sign", clusterID)
 	}
-	// Store the root directory's timestamps in the fsimage, so that every start sees the same ones.
-	// The root's owner is set at the first start.
-	root := namespace.New(namespace.Options{Mode: 0o755, Time: time.Now().UnixMilli(), FeatureLevel: level})
-	return cluster, journal.FormatWithCallback(
-		fs,
-		nameDirs,
-		editsDirs,
-		cluster,
-		&privateCheckpointView{root.NewCheckpointView(), root},
-		force,
-		func() { beforeCommit(cluster) },
-	)
+
+	state := newInitialState(cluster, level)
+	return cluster, journal.FormatWithCallback(fs, nameDirs, editsDirs, cluster, state, force, func() { beforeCommit(cluster) })
+}
+
+// InitialState returns the empty namespace that Format saves as a cluster's first fsimage.
+func InitialState(cluster dfs.ClusterInfo) journal.Snapshot {
+	return newInitialState(cluster, feature.Latest)
+}
+
+// newInitialState returns an empty namespace whose root is as old as the cluster, so that a lost
+// first fsimage can be written again. The root's owner is set at the first start.
+func newInitialState(cluster dfs.ClusterInfo, level feature.Level) journal.Snapshot {
+	// The block pool ID ends with the time of the format; see NewClusterIdentity.
+	formatMillis, _ := strconv.ParseInt(cluster.PoolID[strings.LastIndex(cluster.PoolID, "-")+1:], 10, 64)
+	state := namespace.New(namespace.Options{Mode: 0o755, Time: formatMillis, FeatureLevel: level})
+	return &privateCheckpointView{state.NewCheckpointView(), state}
 }
 
 // FormatWithState initializes empty name directories with an existing cluster's namespace. The edit
