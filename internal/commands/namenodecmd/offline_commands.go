@@ -9,10 +9,12 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
+	"redoubt/internal/commands/program"
 	"redoubt/internal/hadoop/importer"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/ha"
@@ -51,10 +53,39 @@ func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 			err, t.formatCommand("format"), t.formatCommand("bootstrapStandby"))
 	case journal.IsUnformattedError(err):
 		return fmt.Errorf("%w\n%s: create a new cluster there with: %s", err, strings.Join(cfg.NameDirs, ", "), t.formatCommand("format"))
-	case journal.IsCorruptionError(err):
+	case journal.NeedsRepair(err) && cfg.Group != nil && cfg.Group.Name == cfg.Group.Journal:
+		return fmt.Errorf("%w\n%s", err, formatJournalNodeAdvice(cfg))
+	case journal.NeedsRepair(err) && cfg.Group != nil:
+		return fmt.Errorf("%w\n%s\nOnly if the others are lost too, see the possible repairs with: %s",
+			err, t.formatStandbyAdvice(), t.formatCommand("recover"))
+	case journal.NeedsRepair(err):
 		return fmt.Errorf("%w\nTo see the possible repairs, run: %s", err, t.formatCommand("recover"))
+	case errors.Is(err, syscall.ENOSPC):
+		return fmt.Errorf("%w\nNo edit is lost. Free a few megabytes on the disk of %s, without removing anything from "+
+			"its subdirectory current, and start again", err, strings.Join(cfg.NameDirs, " or "))
+	case journal.IsPermissionError(err):
+		return fmt.Errorf("%w\nNothing was changed: %s", err, journal.PermissionAdvice)
 	}
 	return err
+}
+
+// formatStandbyAdvice says how to replace the directories of an HA NameNode. The NameNode rejoins
+// with a new Raft server ID, so it cannot vote twice in a term.
+func (t offlineTool) formatStandbyAdvice() string {
+	return "The other NameNodes have the whole namespace. To copy it from them, and move this NameNode's " +
+		"files aside, wait until one of them is active and run: " + t.formatCommand("bootstrapStandby --force")
+}
+
+// formatJournalNodeAdvice is like formatStandbyAdvice for a JournalNode, which bootstraps itself
+// whenever it starts with an empty directory.
+func formatJournalNodeAdvice(cfg *namenode.Config) string {
+	advice := "The NameNodes have the whole edit log. To copy it from them, make sure that both are running, " +
+		"move this JournalNode's files aside, and start it again:"
+	for _, dir := range cfg.NameDirs {
+		aside := path.Join(dir, journal.DiscardedName) + "." + time.Now().Format("20060102-150405")
+		advice += fmt.Sprintf("\n  mv %s %s", program.QuoteForShell(path.Join(dir, "current")), program.QuoteForShell(aside))
+	}
+	return advice
 }
 
 // reportDiscarded returns a function that prints the namespaces that were moved aside meanwhile.
@@ -259,10 +290,12 @@ This NameNode is part of an HA cluster. If a majority of its Raft group is perma
 
 // Recover implements "namenode recover". For an HA NameNode, one repair is to leave the Raft group.
 func (t offlineTool) Recover(ctx context.Context, cfg namenode.Config, choice string, in io.Reader) error {
-	dirs := journal.Repairer{FS: cfg.FS, Names: cfg.NameDirs, Edits: cfg.Durable.EditsDirs}
+	dirs := journal.Repairer{FS: cfg.FS, Names: cfg.NameDirs, Edits: cfg.Durable.EditsDirs, InitialState: namenode.InitialState}
 	if cfg.Group == nil {
 		return journal.RunRecoveryTool(dirs, choice, in, t.Out)
 	}
+
+	dirs.Advice = t.formatStandbyAdvice() + "\nThat loses nothing. Repair the files here only if the other NameNodes are lost."
 	if choice != leaveGroupChoice && choice != rollbackAloneChoice {
 		if err := journal.RunRecoveryTool(dirs, choice, in, t.Out); err != nil || choice != "" {
 			return err

@@ -300,7 +300,7 @@ func runBootstrapStandby(ctx context.Context, a *program.App, args []string) int
 func runRecover(ctx context.Context, a *program.App, args []string) int {
 	f := a.NewFlagSet(
 		"recover",
-		"Reads every file of the name directories, lists the corrupt ones, and offers repairs. It changes\nnothing until you choose a repair, and never deletes a file: discarded files are quarantined.",
+		"Reads every file of the name directories, lists the corrupt and unreadable ones, and offers\nrepairs. It changes nothing until you choose a repair, and never deletes a file:\ndiscarded files are quarantined.",
 	)
 	choice := f.String("choice", "", "apply the repair `NAME` without asking")
 	_, cfg, code, done := parseOfflineCommandArgs(a, f, args)

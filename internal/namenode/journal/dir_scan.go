@@ -21,10 +21,13 @@ type dirScan struct {
 	images   []*imageCopy // the directory's fsimages, newest first
 	segments []*segmentCopy
 	// mark is the directory's watermark, which records how far its log reached. It is nil if the
-	// file is missing or corrupt.
-	mark         *watermark
-	watermarkErr error            // why the watermark file is corrupt; nil if it is not
-	hardState    *hardStateRecord // the Raft hard state; nil if missing or corrupt
+	// file is missing or faulty.
+	mark      *watermark
+	hardState *hardStateRecord // the Raft hard state; nil if the file is missing or faulty
+
+	// These errors say why a file is faulty; see file_faults.go.
+	versionErr   error // if set, cluster comes from the header of a segment or an image
+	watermarkErr error
 	hardStateErr error
 }
 
@@ -59,45 +62,30 @@ type segmentCopy struct {
 	// batch of an in-progress segment counts only if a marker after it shows that it was synced.
 	lastAcked dfs.TxID
 	readErr   error // an *editlog.CorruptError or a read error, if any
-	badHeader bool  // the header is corrupt, so the contents are unknown
+	badHeader bool  // the header is corrupt or unreadable, so the contents are unknown
 
 	// newLogHistory sets these if a later epoch has replaced all or some of the transactions.
 	stale     bool
 	truncated bool
 }
 
-// scanDir scans a name directory. It returns fs.ErrNotExist if the directory does not exist.
+// scanDir scans a name directory. The faults of single files are recorded in the result. An error
+// means that the whole directory is unusable, and is fs.ErrNotExist if it does not exist.
 func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
 	s := &dirScan{dir: d}
-	var err error
-	s.cluster, err = d.readVersionFile(fs)
-	if errors.Is(err, iofs.ErrNotExist) {
-		if begun, err := fileExists(fs, d.cur, formattingFile); begun && err == nil {
-			return nil, d.interruptedFormatError()
-		}
-		s.blank, err = d.isBlank(fs)
-		if err == nil && !s.blank {
-			err = dfs.Errorf(dfs.Corrupt, "journal: name directory %s holds files but no VERSION", d.path)
-		}
+	if err := s.readIdentity(fs); err != nil || s.blank {
 		return s, err
 	}
-	if err != nil {
-		return nil, err
-	}
 
+	var err error
 	s.mark, err = readLogWatermarkFile(fs, d.cur, s.cluster)
-	if dfs.Is(err, dfs.Corrupt) {
+	if isUnsupportedFormatError(err) {
+		return nil, err
+	}
+	if !isMissingWatermark(err) {
 		s.watermarkErr = err
-	} else if err != nil && !isMissingWatermark(err) {
-		return nil, err
 	}
-
-	s.hardState, err = readHardState(fs, d.cur)
-	if dfs.Is(err, dfs.Corrupt) {
-		s.hardStateErr = err
-	} else if err != nil {
-		return nil, err
-	}
+	s.hardState, s.hardStateErr = readHardState(fs, d.cur)
 
 	images, err := fsimage.ListImages(fs, d.cur)
 	if err != nil {
@@ -131,8 +119,55 @@ func scanDir(fs vfs.FS, d *nameDir) (*dirScan, error) {
 	return s, nil
 }
 
-// scanSegment reads a segment's header, and its whole content if it is in progress. Corruption is
-// recorded in the result; an error means that the directory is unusable.
+// readIdentity finds out to which cluster the directory belongs, or that it is blank.
+func (s *dirScan) readIdentity(fs vfs.FS) (err error) {
+	d := s.dir
+	s.cluster, err = d.readVersionFile(fs)
+	if err == nil || forbidsRepair(err) {
+		return err
+	}
+
+	if errors.Is(err, iofs.ErrNotExist) {
+		if begun, err := fileExists(fs, d.cur, formattingFile); begun && err == nil {
+			return d.interruptedFormatError()
+		}
+		if s.blank, err = d.isBlank(fs); s.blank || err != nil {
+			return err
+		}
+		err = dfs.Errorf(dfs.Corrupt, "%s holds files but no VERSION", d.cur)
+	}
+
+	cluster, found := findClusterInHeaders(fs, d.cur)
+	if !found {
+		return err
+	}
+	s.cluster, s.versionErr = cluster, err
+	return nil
+}
+
+// findClusterInHeaders returns the cluster that the first readable segment or image in dir names.
+func findClusterInHeaders(fs vfs.FS, dir string) (cluster dfs.ClusterInfo, found bool) {
+	segments, _ := editlog.ListSegments(fs, dir) // the caller has an error to report already
+	for _, segment := range segments {
+		if r, err := editlog.OpenReader(fs, dir, segment, nil); err == nil {
+			defer r.Close()
+			return r.Header().Cluster, true
+		}
+	}
+
+	images, _ := fsimage.ListImages(fs, dir)
+	for _, image := range images {
+		if r, err := fsimage.Open(fs, dir, image.Name, nil); err == nil {
+			defer r.Close()
+			return r.Info().Cluster, true
+		}
+	}
+	return cluster, false
+}
+
+// scanSegment reads a segment's header, and its whole content if it is in progress. Corruption and
+// read errors are recorded in the result. An error means that the segment belongs to another
+// cluster or release.
 func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.ClusterInfo) (*segmentCopy, error) {
 	c := &segmentCopy{Segment: seg, dir: d, last: seg.Last, lastDurable: seg.Last, lastAcked: seg.Last}
 	if seg.InProgress {
@@ -142,12 +177,12 @@ func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.Cluster
 	}
 
 	r, err := editlog.OpenReader(fs, d.cur, seg, &cluster)
-	if dfs.Is(err, dfs.Corrupt) || errors.Is(err, editlog.ErrNotEditLog) {
-		c.readErr, c.badHeader, c.last = err, true, seg.First-1
-		return c, nil
+	if isUnsupportedFormatError(err) || errors.As(err, new(*editlog.ClusterError)) {
+		return nil, err
 	}
 	if err != nil {
-		return nil, err
+		c.readErr, c.badHeader, c.last = err, true, seg.First-1
+		return c, nil
 	}
 	defer r.Close()
 
@@ -177,7 +212,7 @@ func scanSegment(fs vfs.FS, d *nameDir, seg editlog.Segment, cluster dfs.Cluster
 		c.lastDurable = max(c.last, corruption.Durable)
 		c.lastAcked = c.lastDurable
 	default:
-		return nil, err
+		c.readErr = err
 	}
 	return c, nil
 }

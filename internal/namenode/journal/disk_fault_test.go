@@ -2,6 +2,8 @@ package journal
 
 import (
 	"errors"
+	"log/slog"
+	"path"
 	"runtime"
 	"strings"
 	"sync"
@@ -270,26 +272,36 @@ func TestReadErrorOnReplayChangesNothing(t *testing.T) {
 	proposeNumberedRecords(t, j, 100, 110)
 	mem = cloneDiskAfterKill(mem)
 	require.NoError(t, j.Close())
-	before := readAllFiles(t, mem, "/a")
+	before, original := readAllFiles(t, mem, "/a"), cloneDiskAfterKill(mem)
 	for skip := 0; ; skip++ {
 		fs := faultfs.New(mem)
-		reads := 0
+		reads, failed := 0, ""
 		fs.SetHook(func(op faultfs.Op) faultfs.Fault {
 			if op.Kind != faultfs.Read && op.Kind != faultfs.Size && op.Kind != faultfs.Open {
 				return faultfs.Fault{}
 			}
 			reads++
 			if reads == skip+1 {
+				failed = op.Name
 				return faultfs.Fault{Err: syscall.EIO}
 			}
 			return faultfs.Fault{}
 		})
-		_, err := Open(background, testOptions(fs, newListMachine(), "/a"))
+		var log strings.Builder
+		opt := testOptions(fs, newListMachine(), "/a")
+		opt.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		j, err := Open(background, opt)
 		if reads <= skip {
 			break
 		}
-		if err == nil {
-			t.Fatalf("read %d failed unnoticed", skip)
+		if err == nil { // only a segment that the image covers can be spared
+			segment, _ := editlog.ParseSegmentName(path.Base(failed))
+			require.True(t, 0 < segment.Last && uint64(segment.Last) <= j.checkpoints.lastImageTxID.Load(), failed)
+			require.NoError(t, j.Close())
+			require.Contains(t, log.String(), "cannot be read")
+			require.Contains(t, listFiles(t, mem, "/a"), segment.Name)
+			mem = cloneDiskAfterKill(original)
+			continue
 		}
 		if !errors.Is(err, syscall.EIO) {
 			t.Fatalf("read %d: %v", skip, err)
@@ -350,7 +362,7 @@ func TestStartupFailsOnCorruptSegmentHeader(t *testing.T) {
 			require.False(t, rep.Recoverable)
 			require.Len(t, rep.Choices, 1)
 			require.Equal(t, "keep-10", rep.Choices[0].ID)
-			require.NoError(t, Recover(mem, []string{"/a"}, "keep-10"))
+			require.NoError(t, applyRepair(mem, []string{"/a"}, "keep-10"))
 			m := newListMachine()
 			require.NoError(t, mustOpen(t, testOptions(mem, m, "/a")).Close())
 			require.Equal(t, numbersUpTo(10), m.list)
@@ -471,7 +483,7 @@ func TestOlderImageIsNotUsedIfLogHasGap(t *testing.T) {
 	_, err := Open(background, testOptions(mem, newListMachine(), "/a"))
 	require.True(t, dfs.Is(err, dfs.Corrupt))
 	require.ErrorContains(t, err, image10)
-	require.ErrorContains(t, err, "transactions 6 to 13 are in no name directory")
+	require.ErrorContains(t, err, "transactions 6 to 10 are in no name directory")
 	require.Equal(t, before, readAllFiles(t, mem, "/a"))
 }
 
@@ -485,7 +497,7 @@ func TestStartupFailsIfLogSegmentIsMissing(t *testing.T) {
 	require.NoError(t, j.Close())
 	require.NoError(t, mem.Remove("/a/current/edits_0000000000000000001-0000000000000000003"))
 	_, err = Open(background, testOptions(mem, newListMachine(), "/a"))
-	require.ErrorContains(t, err, "transactions 1 to 6 are in no name directory")
+	require.ErrorContains(t, err, "transactions 1 to 3 are in no name directory")
 	require.NoError(t, mem.Remove("/a/current/fsimage_0000000000000000000"))
 	_, err = Open(background, testOptions(mem, newListMachine(), "/a"))
 	require.ErrorContains(t, err, "no name directory holds an image")
@@ -653,7 +665,7 @@ func TestDivergedDirsRequireManualRecovery(t *testing.T) {
 				require.Equal(t, c.loses, have.Loses)
 			}
 		}
-		require.NoError(t, Recover(mem, []string{"/a", "/b"}, c.choice))
+		require.NoError(t, applyRepair(mem, []string{"/a", "/b"}, c.choice))
 		m := newListMachine()
 		j := mustOpen(t, testOptions(mem, m, "/a", "/b"))
 		require.Equal(t, c.want, m.list, c.choice)
@@ -729,7 +741,7 @@ func TestDirAbsentDuringRepairIsReportedAsDiverged(t *testing.T) {
 	mem, _ := newDiskWithCheckpoints(t, "/a", "/b")
 	require.NoError(t, mem.Rename("/b", "/away"))
 	require.NoError(t, mem.Remove("/a/current/edits_inprogress_0000000000000000011"))
-	require.NoError(t, Recover(mem, []string{"/a"}, "keep-10"))
+	require.NoError(t, applyRepair(mem, []string{"/a"}, "keep-10"))
 	j := mustOpen(t, testOptions(mem, newListMachine(), "/a"))
 	proposeNumberedRecords(t, j, 30, 31)
 	require.NoError(t, j.Close())
@@ -749,7 +761,7 @@ func TestBlankDirectoryIsFilledAtStartup(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, f.Close())
 	_, err = Open(background, testOptions(mem, newListMachine(), "/a", "/b", "/c"))
-	require.ErrorContains(t, err, "/c holds files but no VERSION")
+	require.ErrorContains(t, err, "/c/current holds files but no VERSION")
 	j := mustOpen(t, testOptions(mem, newListMachine(), "/a", "/b"))
 	require.NoError(t, j.Close())
 	require.Equal(t, []string{"precious"}, listFiles(t, mem, "/c"))

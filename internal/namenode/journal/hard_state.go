@@ -64,6 +64,7 @@ func readHardState(fs vfs.FS, dir string) (*hardStateRecord, error) {
 	if err != nil {
 		return nil, err
 	}
+	b = normalizeLineEndings(b)
 	text := string(b)
 	at := strings.LastIndex(text, "checksum=")
 	if at < 0 || text[at:] != fmt.Sprintf("checksum=%08x\n", crc32.Checksum(b[:at], protocol.Castagnoli)) {

@@ -25,6 +25,10 @@ type Report struct {
 	Problem string
 	// Choices lists the possible repairs, smallest loss first. None is ever applied automatically.
 	Choices []RecoveryChoice
+	// HasUnreadableFiles reports whether some faulty file may be intact.
+	HasUnreadableFiles bool
+
+	err error // the error that Problem describes
 }
 
 // DirReport describes the contents of one name directory.
@@ -36,16 +40,18 @@ type DirReport struct {
 	err     error
 }
 
-// FileReport describes one image or log segment; an image has First == Last.
+// FileReport describes an image, a log segment, or another file that has a fault.
 type FileReport struct {
-	Name        string
-	First, Last dfs.TxID // range of readable transactions in the file
-	Problem     string   // describes corruption; empty if there is none
-	Note        string   // describes a torn tail, which Open truncates automatically
+	Name string
+	// First and Last are the range of readable transactions in the file. They are equal for an
+	// image, and 0 for a file that holds no transactions.
+	First, Last dfs.TxID
+	Fault       error  // why the file cannot be used; nil if it can
+	Note        string // describes a torn tail, which Open truncates automatically
 }
 
-// RecoveryChoice is one way to repair the name directories by discarding durable transactions. It
-// is never applied automatically: an administrator must accept the loss.
+// RecoveryChoice is one way to repair the name directories. It may discard durable transactions or
+// intact files, so an administrator must choose it.
 type RecoveryChoice struct {
 	ID    string // passed to Recover to select this repair
 	What  string
@@ -84,19 +90,25 @@ func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 		cluster = s.cluster
 		scans = append(scans, s)
 	}
-	if len(scans) == 0 {
-		rep.Problem = "no name directory is formatted and readable"
-		return rep, nil
+
+	// An unusable directory stops the NameNode, whatever is done to the others.
+	rep.err = rep.unusableDirsError()
+	if len(scans) > 0 {
+		rep.LastDurable = newLogHistory(scans, 0).lastDurable
+		rep.HasUnreadableFiles = hasFault(scans, mayBeIntact)
+		_, refusal := planRecovery(scans, 0)
+		if refusal != nil && rep.err == nil {
+			rep.Choices = listRepairs(scans, rand.Uint32())
+		}
+		rep.err = errors.Join(rep.err, refusal)
+	} else if rep.err == nil {
+		rep.err = errors.New("no name directory is formatted")
 	}
-	rep.LastDurable = newLogHistory(scans, 0).lastDurable
-	_, err := planRecovery(scans, 0)
-	if err != nil {
-		rep.Choices = listRepairs(scans, rand.Uint32())
+
+	rep.Recoverable = rep.err == nil
+	if rep.err != nil {
+		rep.Problem = rep.err.Error()
 	}
-	if err = errors.Join(rep.unusableDirsError(), err); err != nil {
-		rep.Problem = err.Error()
-	}
-	rep.Recoverable = err == nil
 	return rep, nil
 }
 
@@ -105,7 +117,7 @@ func Inspect(fs vfs.FS, dirs []string, editsDirs ...string) (*Report, error) {
 func (r *Report) unusableDirsError() error {
 	var errs []error
 	for _, d := range r.Dirs {
-		if d.err != nil && dfs.Is(d.err, dfs.IllegalState) {
+		if dfs.Is(d.err, dfs.IllegalState) || isUnsupportedFormatError(d.err) {
 			errs = append(errs, d.err)
 		} else if d.err != nil {
 			errs = append(errs, &MissingDirError{Dir: d.Dir, Err: d.err, Others: slices.ContainsFunc(r.Dirs, func(o DirReport) bool { return o.err == nil })})
@@ -118,6 +130,10 @@ func (r *Report) unusableDirsError() error {
 // have been verified. Like planRecovery, it is a pure function. If the logs have diverged, each
 // repair keeps one of them. Abandoned files are quarantined, never deleted.
 func listRepairs(scans []*dirScan, random uint32) (list []RecoveryChoice) {
+	if hasFault(scans, forbidsRepair) {
+		return nil
+	}
+
 	h := newLogHistory(scans, 0)
 	if len(h.diverged) == 0 {
 		return listRepairsForCorruptLog(h, random)
@@ -142,6 +158,7 @@ func listRepairs(scans []*dirScan, random uint32) (list []RecoveryChoice) {
 //
 //	image 710 intact, segment 711 - 900 corrupt at 803   keep-802: loses 803 to 900
 //	image 710 corrupt, image 400 intact                  the same from 400, if its log exists
+//	no image intact                                      the same from 0, if its log exists
 func listRepairsForCorruptLog(h *logHistory, random uint32) (list []RecoveryChoice) {
 	for _, image := range h.listImages() {
 		if image.readErr != nil {
@@ -151,21 +168,62 @@ func listRepairsForCorruptLog(h *logHistory, random uint32) (list []RecoveryChoi
 		if len(list) > 0 && list[0].plan.last >= p.last {
 			continue // skip an older fsimage whose replay gets no further
 		}
-		loses := fmt.Sprintf("any transactions after %d", p.last)
-		if p.last < h.lastDurable {
-			loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones", p.last+1, h.lastDurable)
-		}
-		list = slices.Insert(list, 0, RecoveryChoice{
-			ID:    fmt.Sprintf("keep-%d", p.last),
-			What:  fmt.Sprintf("continue from transaction %d (image of %d and the edit log after it); quarantine everything later", p.last, image.TxID),
-			Loses: loses, plan: p,
-		})
+		list = slices.Insert(list, 0, p.describeRepair())
+	}
+
+	if len(list) == 0 && h.canReplayFromStart() {
+		first := &imageCopy{Image: fsimage.Image{Name: fsimage.ImageFileName(0)}}
+		list = append(list, planRepair(h, first, random).describeRepair())
 	}
 	return list
 }
 
+// canReplayFromStart reports whether the log needs only the image that a format writes. Until the
+// first checkpoint, that is the only image. A Raft peer's log continues from its group's first image
+// instead, and an imported namespace begins after transaction 0.
+func (h *logHistory) canReplayFromStart() bool {
+	for _, s := range h.all {
+		if s.hardState != nil || s.hardStateErr != nil {
+			return false
+		}
+	}
+	_, last := h.findLogAfter(0, func(*segmentCopy) bool { return true })
+	hasFirstImage := slices.ContainsFunc(h.listImages(), func(image *imageCopy) bool { return image.TxID == 0 })
+	return last > 0 || hasFirstImage
+}
+
+// describeRepair returns the choice that stands for a plan of planRepair.
+func (p *recoveryPlan) describeRepair() RecoveryChoice {
+	h := p.hist
+	what := fmt.Sprintf("continue from transaction %d (image of %d and the edit log after it); "+
+		"quarantine the faulty files and everything later", p.last, p.image.TxID)
+	if checkVersionFiles(h.all) != nil {
+		what = "write VERSION again, with the cluster's IDs from the other files; " + what
+	}
+	if p.image.dir == nil {
+		what = "write the image of the empty namespace again; " + what
+	}
+
+	loses := "nothing"
+	switch {
+	case p.last < h.lastDurable:
+		loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones", p.last+1, h.lastDurable)
+	case h.mayContinueAfter(p.last):
+		loses = fmt.Sprintf("any transactions after %d", p.last)
+	}
+	return RecoveryChoice{ID: fmt.Sprintf("keep-%d", p.last), What: what, Loses: loses, plan: p}
+}
+
+// mayContinueAfter reports whether a missing or faulty file may hide transactions after last.
+func (h *logHistory) mayContinueAfter(last dfs.TxID) bool {
+	isFaultyAndLater := func(c *segmentCopy) bool { return c.readErr != nil && (c.InProgress || c.Last > last) }
+	hasFaultyTail := slices.ContainsFunc(h.all, func(s *dirScan) bool { return slices.ContainsFunc(s.segments, isFaultyAndLater) })
+	return hasFaultyTail || h.checkLogDirsConfigured() != nil || h.checkEndOfLogKnown() != nil
+}
+
 // planRepair returns the steps that keep an image and the readable log after it, and quarantine the
-// rest. The next startup copies what each directory then lacks.
+// rest. The next startup copies what each directory then lacks. An image without a directory is
+// that of transaction 0, which the steps write again.
 //
 // The new epoch is recorded last, so an interrupted repair is offered again. A directory that is
 // reattached later with the discarded transactions counts as diverged.
@@ -185,26 +243,50 @@ func planRepair(h *logHistory, image *imageCopy, random uint32) *recoveryPlan {
 			}
 		}
 	}
+
 	for _, s := range h.all {
-		isDiverged, suffix := !slices.Contains(h.scans, s), corruptSuffix
-		if isDiverged {
-			suffix = staleSuffix
-		}
-		for _, image := range s.images {
-			if image.TxID > last || isDiverged && image.TxID > lastTxIDBeforeDivergence(h.mostCurrent, s) {
-				p.addStep(s, recoveryStep{action: stepQuarantine, name: image.Name, suffix: suffix})
-			}
-		}
-		for _, c := range s.segments {
-			if isDiverged || !slices.Contains(salvaged, c.Name) && (!c.isUsable() || c.First > last) {
-				p.addStep(s, recoveryStep{action: stepQuarantine, name: c.Name, suffix: suffix})
-			}
+		p.planQuarantine(s, salvaged)
+		if image.dir == nil && s.dir.role.holdsImages() {
+			p.addStep(s, recoveryStep{action: stepWriteFirstImage})
 		}
 	}
+
 	for _, s := range p.sortDirs() {
 		p.planEpochRecord(s)
+		if s.versionErr != nil {
+			p.addStep(s, recoveryStep{action: stepWriteVersion})
+		}
 	}
 	return p
+}
+
+// planQuarantine adds the steps that quarantine what a repair discards in one directory. It spares
+// the segments that the repair has salvaged.
+func (p *recoveryPlan) planQuarantine(s *dirScan, salvaged []string) {
+	isDiverged, suffix := !slices.Contains(p.hist.scans, s), corruptSuffix
+	lastKept := p.last
+	if isDiverged {
+		suffix = staleSuffix
+		lastKept = min(lastKept, lastTxIDBeforeDivergence(p.hist.mostCurrent, s))
+	}
+	quarantine := func(name string) {
+		p.addStep(s, recoveryStep{action: stepQuarantine, name: name, suffix: suffix})
+	}
+
+	if s.hardStateErr != nil {
+		quarantine(hardStateFile)
+	}
+	for _, image := range s.images {
+		if image.readErr != nil || image.TxID > lastKept {
+			quarantine(image.Name)
+		}
+	}
+	for _, c := range s.segments {
+		isDiscarded := !c.isUsable() || c.First > p.last
+		if isDiverged || (isDiscarded && !slices.Contains(salvaged, c.Name)) {
+			quarantine(c.Name)
+		}
+	}
 }
 
 // describeDivergedTransactions lists the TxID ranges that only the diverged directories have.
@@ -226,23 +308,35 @@ func inspectDir(fs vfs.FS, s *dirScan) DirReport {
 		rep.Problem = "not formatted; will be filled from another directory"
 		return rep
 	}
-	for _, img := range s.images {
-		f := FileReport{Name: img.Name, First: img.TxID, Last: img.TxID}
-		if img.readErr = verifyImage(fs, s.dir.cur, img.Name, s.cluster); img.readErr != nil {
-			f.Problem = img.readErr.Error()
+
+	for _, f := range []FileReport{
+		{Name: versionFile, Fault: s.versionErr},
+		{Name: watermarkFile, Fault: s.watermarkErr},
+		{Name: hardStateFile, Fault: s.hardStateErr},
+	} {
+		if f.Fault != nil {
+			rep.Files = append(rep.Files, f)
 		}
-		rep.Files = append(rep.Files, f)
 	}
+
+	for _, image := range s.images {
+		image.readErr = verifyImage(fs, s.dir.cur, image.Name, s.cluster)
+		rep.Files = append(rep.Files, FileReport{Name: image.Name, First: image.TxID, Last: image.TxID, Fault: image.readErr})
+	}
+
 	for _, c := range s.segments {
 		if c.readErr == nil && !c.InProgress {
-			c.readErr = c.readToEnd(fs, s.cluster)
+			c.readErr = c.readToEnd(fs, s.cluster, true)
 		}
-		f := FileReport{Name: c.Name, First: c.First, Last: c.last}
+		if mayBeIntact(c.readErr) && !c.badHeader {
+			// Find the last batch before the bad sector. The segment's error is known already.
+			_ = c.readToEnd(fs, s.cluster, false)
+			c.lastDurable = max(c.lastDurable, c.last)
+		}
+
+		f := FileReport{Name: c.Name, First: c.First, Last: c.last, Fault: c.readErr}
 		if c.torn != nil {
 			f.Note = c.torn.Error()
-		}
-		if c.readErr != nil {
-			f.Problem = c.readErr.Error()
 		}
 		rep.Files = append(rep.Files, f)
 	}
@@ -257,14 +351,18 @@ func verifyImage(fs vfs.FS, dir, name string, cluster dfs.ClusterInfo) error {
 	return errors.Join(img.Verify(), img.Close())
 }
 
-// readToEnd verifies a finalized segment, and records how far it is readable.
-func (c *segmentCopy) readToEnd(fs vfs.FS, cluster dfs.ClusterInfo) error {
+// readToEnd verifies a segment, and records how far it is readable.
+func (c *segmentCopy) readToEnd(fs vfs.FS, cluster dfs.ClusterInfo, readAhead bool) error {
 	c.last = c.First - 1
 	r, err := editlog.OpenReader(fs, c.dir.cur, c.Segment, &cluster)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+	if !readAhead {
+		r.DisableReadAhead()
+	}
+
 	for err == nil {
 		_, err = r.Next()
 	}
@@ -279,15 +377,15 @@ func (c *segmentCopy) readToEnd(fs vfs.FS, cluster dfs.ClusterInfo) error {
 // repair discards. The directories must not be in use. An interrupted Recover can be run again.
 //
 // It recomputes the choices, because the directories may have changed since the list was shown.
-func Recover(fs vfs.FS, dirs []string, choiceID string, editsDirs ...string) (err error) {
-	fs = vfs.RouteToRoots(fs)
+func (r Repairer) Recover(choiceID string) (err error) {
+	fs := vfs.RouteToRoots(r.FS)
 	var locked []*nameDir
 	defer func() {
 		for _, d := range locked {
 			err = errors.Join(err, d.releaseLock())
 		}
 	}()
-	for _, d := range newNameDirs(dirs, editsDirs) {
+	for _, d := range newNameDirs(r.Names, r.Edits) {
 		var inUse *DirLockedError
 		if err := d.acquireLock(fs); errors.As(err, &inUse) {
 			return err
@@ -295,7 +393,8 @@ func Recover(fs vfs.FS, dirs []string, choiceID string, editsDirs ...string) (er
 			locked = append(locked, d)
 		}
 	}
-	rep, err := Inspect(fs, dirs, editsDirs...)
+
+	rep, err := Inspect(fs, r.Names, r.Edits...)
 	if err != nil {
 		return err
 	}
@@ -304,6 +403,7 @@ func Recover(fs vfs.FS, dirs []string, choiceID string, editsDirs ...string) (er
 			if err := c.quarantineHardState(fs); err != nil {
 				return err
 			}
+			c.plan.initialState = r.InitialState
 			return c.apply(fs)
 		}
 	}

@@ -200,7 +200,7 @@ func (h *logHistory) checkEndOfLogKnown() error {
 		return nil
 	}
 	return errors.Join(dfs.Errorf(dfs.Corrupt, "journal: the edit log has no usable watermark in %s, "+
-		"so edits after transaction %d may be missing: restore a complete copy of the name directory",
+		"so edits after transaction %d may be missing",
 		strings.Join(dirs, ", "), h.lastDurable), errors.Join(errs...))
 }
 

@@ -178,8 +178,26 @@ func (h *logHistory) explainGap(image, tx dfs.TxID) error {
 	if len(faults) > 0 {
 		return errors.Join(faults...)
 	}
+
+	if next := h.findSegmentAfter(tx); next != nil {
+		return dfs.Errorf(dfs.Corrupt, "journal: the edit log has a gap after the image of transaction %d: "+
+			"transactions %d to %d are in no name directory, but the log continues in %s; "+
+			"if the missing segment still exists, put it back", image, tx, next.First-1, next)
+	}
 	return dfs.Errorf(dfs.Corrupt, "journal: the edit log ends too early after the image of transaction %d: "+
 		"transactions %d to %d are in no name directory; %s", image, tx, h.lastDurable, h.describeEvidenceOfTxID(h.lastDurable))
+}
+
+// findSegmentAfter returns the first segment that begins after transaction tx, or nil.
+func (h *logHistory) findSegmentAfter(tx dfs.TxID) (next *segmentCopy) {
+	for _, s := range h.scans {
+		for _, c := range s.segments {
+			if !c.stale && c.First > tx && (next == nil || c.First < next.First) {
+				next = c
+			}
+		}
+	}
+	return next
 }
 
 // describeEvidenceOfTxID says which file shows that tx was once on disk, for an error message.

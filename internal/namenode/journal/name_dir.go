@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -161,9 +162,16 @@ func encodeVersionFile(c dfs.ClusterInfo) []byte {
 	return fmt.Appendf(b, "checksum=%08x\n", crc32.Checksum(b, protocol.Castagnoli))
 }
 
+// normalizeLineEndings undoes the conversion of a text file to Windows line endings, which Git
+// performs there by default.
+func normalizeLineEndings(b []byte) []byte {
+	return bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n"))
+}
+
 // decodeVersionFile parses a VERSION file. Another layout may have other keys, but if it has a
 // checksum, that must match: a corrupt digit must not pass for a later layout.
 func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
+	b = normalizeLineEndings(b)
 	values := make(map[string]string)
 	for line := range strings.Lines(string(b)) {
 		if key, value, ok := strings.Cut(strings.TrimRight(line, "\n"), "="); ok {
@@ -172,7 +180,7 @@ func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
 	}
 	layout, err := strconv.Atoi(values["layoutVersion"])
 	if err != nil {
-		return c, dfs.Errorf(dfs.Corrupt, "VERSION holds no layoutVersion")
+		return c, dfs.Errorf(dfs.Corrupt, "the file is corrupt: it holds no layoutVersion")
 	}
 	if layout < 0 { // Hadoop's layout versions are negative
 		return c, dfs.Errorf(dfs.IncorrectVersion, "%s", describeHadoopOrDataNodeDir(values["storageType"], layout))
@@ -183,10 +191,10 @@ func decodeVersionFile(b []byte) (c dfs.ClusterInfo, err error) {
 		body = b[:i]
 	}
 	if sum := fmt.Sprintf("%08x", crc32.Checksum(body, protocol.Castagnoli)); values["checksum"] != sum && (i >= 0 || layout == LayoutVersion) {
-		return c, dfs.Errorf(dfs.Corrupt, "VERSION's checksum is %q, computed %q", values["checksum"], sum)
+		return c, dfs.Errorf(dfs.Corrupt, "the file is corrupt: its checksum does not match")
 	}
 	if layout != LayoutVersion {
-		return c, dfs.Errorf(dfs.IncorrectVersion, "unsupported layout version %d (this program reads %d)", layout, LayoutVersion)
+		return c, dfs.Errorf(dfs.IncorrectVersion, "unsupported layout version %d (this program reads %d): run the newer release that wrote it", layout, LayoutVersion)
 	}
 	ns, err1 := strconv.ParseUint(values["namespaceID"], 10, 32)
 	ctime, err2 := strconv.ParseInt(values["cTime"], 10, 64)
@@ -226,7 +234,7 @@ func (d *nameDir) readVersionFile(fs vfs.FS) (dfs.ClusterInfo, error) {
 	}
 	c, err := decodeVersionFile(b)
 	if err != nil {
-		return c, fmt.Errorf("journal: %s: %w", name, err)
+		return c, fmt.Errorf("%s: %w", name, err)
 	}
 	return c, nil
 }

@@ -123,6 +123,13 @@ func (s *store) recoverStateAndStartLog(ctx context.Context) error {
 	if err := s.adoptRecoveredRaftState(r, p); err != nil {
 		return err
 	}
+	for _, scan := range scans {
+		for _, fault := range scan.listFaults() {
+			if mayBeIntact(fault) {
+				s.opt.Logger.Warn("recovery: a file cannot be read, but is not needed; check its disk", "err", fault)
+			}
+		}
+	}
 
 	s.reclaimSpaceInActiveDirs() // free disk space first, as a full disk may have caused this restart
 	for _, d := range s.dirs {
@@ -256,12 +263,10 @@ func (s *store) lockAndScanDirs() ([]*dirScan, error) {
 
 		var locked *DirLockedError
 		var foreign *editlog.ClusterError
-		var version *editlog.VersionError
 		switch {
 		case err == nil:
 			scans = append(scans, found)
-		case errors.As(err, &locked), errors.As(err, &foreign), errors.As(err, &version),
-			dfs.Is(err, dfs.IncorrectVersion), dfs.Is(err, dfs.IllegalState):
+		case errors.As(err, &locked), errors.As(err, &foreign), isUnsupportedFormatError(err), dfs.Is(err, dfs.IllegalState):
 			return nil, err
 		default:
 			return nil, &MissingDirError{Dir: d.path, Err: err, Others: s.hasOtherNonEmptyDir(d)}

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
 	"path"
 	"slices"
 
 	"redoubt/dfs"
 	"redoubt/editlog"
+	"redoubt/fsimage"
 	"redoubt/vfs"
 )
 
@@ -67,6 +69,10 @@ func (p *recoveryPlan) runStep(fs vfs.FS, cluster dfs.ClusterInfo, step recovery
 		return quarantineFile(fs, d.cur, c.Name, staleSuffix)
 	case stepSalvage:
 		return copyFilePrefix(fs, c.String(), path.Join(d.cur, step.name), c.end)
+	case stepWriteVersion:
+		return d.replaceVersionFile(fs, cluster)
+	case stepWriteFirstImage:
+		return p.writeFirstImage(fs, d, cluster)
 	}
 	panic(fmt.Sprint("journal: unknown recovery step ", step.action))
 }
@@ -81,6 +87,28 @@ func (d *nameDir) recordEpoch(fs vfs.FS, cluster dfs.ClusterInfo, mark watermark
 	}
 	mark.logElsewhere = !d.role.holdsLog()
 	return createLogWatermarkFile(fs, d.cur, cluster, &mark)
+}
+
+// replaceVersionFile quarantines the VERSION file, if there is one, and writes a new one.
+func (d *nameDir) replaceVersionFile(fs vfs.FS, cluster dfs.ClusterInfo) error {
+	if err := quarantineFile(fs, d.cur, versionFile, corruptSuffix); err != nil && !errors.Is(err, iofs.ErrNotExist) {
+		return err
+	}
+	return d.writeVersionFile(fs, cluster)
+}
+
+// writeFirstImage writes the image that a format of the cluster has written.
+func (p *recoveryPlan) writeFirstImage(fs vfs.FS, d *nameDir, cluster dfs.ClusterInfo) error {
+	info := fsimage.Info{Cluster: cluster}
+	var sections []dfs.Section
+	if p.initialState != nil {
+		state := p.initialState(cluster)
+		defer state.Release()
+		info.Digest, sections = state.Digest(), state.Sections()
+	}
+
+	_, err := fsimage.Write(fs, d.cur, info, sections, fsimage.WriteOptions{})
+	return err
 }
 
 // quarantineWatermark keeps a copy of a corrupt watermark. The original stays until it is replaced,

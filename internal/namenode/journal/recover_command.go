@@ -2,14 +2,15 @@ package journal
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	iofs "io/fs"
+	"slices"
 	"strings"
 
 	"redoubt/dfs"
-	"redoubt/editlog"
 	"redoubt/fsimage"
 	"redoubt/vfs"
 )
@@ -25,6 +26,11 @@ var ErrNothingChosen = errors.New("no repair was chosen")
 type Repairer struct {
 	FS           vfs.FS
 	Names, Edits []string
+	// InitialState returns the state that was passed to FormatWithInitialState for a cluster. It is
+	// nil if the directories were initialized by Format.
+	InitialState func(dfs.ClusterInfo) Snapshot
+	// Advice, if not empty, is printed before the repairs. It names a better remedy.
+	Advice string
 }
 
 // RunRecoveryTool prints a diagnosis of the name directories. If they need repair, it applies the
@@ -34,13 +40,22 @@ func RunRecoveryTool(d Repairer, choice string, in io.Reader, out io.Writer) err
 	if err != nil {
 		return err
 	}
-	printDiagnosis(out, report)
+
+	printFiles(out, report)
 	if report.Recoverable {
+		fmt.Fprintln(out, "The NameNode can start: no repair is needed.")
 		return nil
 	}
-	if len(report.Choices) == 0 {
-		return errors.New("there is no automatic repair: fix the files listed above, or restore a copy of a name directory")
+
+	fmt.Fprintf(out, "The NameNode refuses to start: %s\n", report.Problem)
+	if d.Advice != "" && NeedsRepair(report.err) {
+		fmt.Fprintf(out, "\n%s\n", d.Advice)
 	}
+	if len(report.Choices) == 0 {
+		return errors.New(explainLackOfRepair(report))
+	}
+
+	printChoices(out, report)
 	if choice == "" {
 		choice = promptForRepair(in, out)
 		if choice == "" {
@@ -48,10 +63,11 @@ func RunRecoveryTool(d Repairer, choice string, in io.Reader, out io.Writer) err
 			return ErrNothingChosen
 		}
 	}
-	if err := Recover(d.FS, d.Names, choice, d.Edits...); err != nil {
+
+	if err := d.Recover(choice); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s: done. The quarantined files are still in the directories.\n", choice)
+	fmt.Fprintf(out, "%s: done. The quarantined files are still in the directories. Start the NameNode.\n", choice)
 	return nil
 }
 
@@ -64,29 +80,78 @@ func promptForRepair(in io.Reader, out io.Writer) string {
 	return strings.TrimSpace(line)
 }
 
-func printDiagnosis(w io.Writer, r *Report) {
+// explainLackOfRepair says what to do about directories for which there is no repair.
+func explainLackOfRepair(r *Report) string {
+	hasFaultyFile := func(match func(error) bool) bool {
+		return match(r.err) || slices.ContainsFunc(r.Dirs, func(d DirReport) bool {
+			return slices.ContainsFunc(d.Files, func(f FileReport) bool { return match(f.Fault) })
+		})
+	}
+
+	switch {
+	case hasFaultyFile(isUnsupportedFormatError):
+		return "no repair is needed: run the release that wrote these files"
+	case hasFaultyFile(forbidsRepair):
+		return "no repair is needed: " + PermissionAdvice
+	case r.unusableDirsError() != nil:
+		return "no repair is possible until every name directory can be used"
+	}
+	return "there is no repair, because no image is usable and the edit log does not begin with the " +
+		"empty namespace: restore a copy of a name directory. If the namespace was imported from " +
+		"Hadoop, import it again. If the cluster has never held a file, format it again"
+}
+
+// PermissionAdvice is the remedy for a file that the NameNode's user may not read.
+const PermissionAdvice = "the files of a name directory must belong to the NameNode's user; " +
+	"change their owner with chown -R, or run this command as that user"
+
+const unreadableFileAdvice = `
+An unreadable file may be intact. First check the disk and its cable, and start the NameNode again.
+If the error persists, copy what is readable of the directory to a healthy disk, and use that copy.
+The repairs below give the unreadable files up.
+`
+
+func printFiles(w io.Writer, r *Report) {
 	for _, d := range r.Dirs {
 		fmt.Fprintf(w, "%s\n", d.Dir)
 		if d.Problem != "" {
 			fmt.Fprintf(w, "  %s\n", d.Problem)
 		}
 		for _, f := range d.Files {
-			state := "good"
-			switch {
-			case f.Problem != "":
-				state = "CORRUPT: " + f.Problem
-			case f.Note != "":
-				state = f.Note
-			}
-			fmt.Fprintf(w, "  %-44s transactions %d to %d: %s\n", f.Name, f.First, f.Last, state)
+			fmt.Fprintf(w, "  %-44s %s\n", f.Name, f.describe())
 		}
 	}
-	fmt.Fprintf(w, "Last durable transaction: %d\n", r.LastDurable)
-	if r.Recoverable {
-		fmt.Fprintln(w, "The NameNode can start: no repair is needed.")
-		return
+
+	if r.unusableDirsError() == nil {
+		fmt.Fprintf(w, "Last durable transaction: %d\n", r.LastDurable)
 	}
-	fmt.Fprintf(w, "The NameNode refuses to start: %s\n", r.Problem)
+}
+
+// describe says what the file holds, and in which state it is.
+func (f FileReport) describe() string {
+	state := cmp.Or(f.Note, "good")
+	switch {
+	case isUnsupportedFormatError(f.Fault):
+		state = "NEWER FORMAT: " + f.Fault.Error()
+	case mayBeIntact(f.Fault):
+		state = "UNREADABLE: " + f.Fault.Error()
+	case f.Fault != nil:
+		state = "CORRUPT: " + f.Fault.Error()
+	}
+
+	if _, isImage := fsimage.ParseImageFileName(f.Name); !isImage && f.First == 0 {
+		return state
+	}
+	if f.Last < f.First {
+		return "no transactions: " + state
+	}
+	return fmt.Sprintf("transactions %d to %d: %s", f.First, f.Last, state)
+}
+
+func printChoices(w io.Writer, r *Report) {
+	if r.HasUnreadableFiles {
+		fmt.Fprint(w, unreadableFileAdvice)
+	}
 	for _, c := range r.Choices {
 		fmt.Fprintf(w, "\n  --choice %s\n    %s\n    loses: %s\n", c.ID, c.What, c.Loses)
 	}
@@ -97,9 +162,4 @@ func IsUnformattedError(err error) bool {
 	var missing *MissingDirError
 	return errors.As(err, &missing) && !missing.Others && errors.Is(err, iofs.ErrNotExist) ||
 		dfs.Is(err, dfs.IllegalState) && strings.Contains(err.Error(), "is not formatted")
-}
-
-// IsCorruptionError reports whether a startup failed because of a corrupt file.
-func IsCorruptionError(err error) bool {
-	return dfs.Is(err, dfs.Corrupt) || errors.Is(err, editlog.ErrNotEditLog) || errors.Is(err, fsimage.ErrNotImage)
 }

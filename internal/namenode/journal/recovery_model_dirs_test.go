@@ -34,6 +34,26 @@ var modelDirs = [3]*nameDir{
 // ones.
 type dirFiles map[string]unique.Handle[string]
 
+// badSectorMark ends the content of a file that cannot be read; see newFaultyFS.
+const badSectorMark = "a bad sector"
+
+// newFaultyFS returns a view of disk in which every read of a marked file fails. onOtherOp, if not
+// nil, is called before all other operations.
+func newFaultyFS(disk *vfs.Mem, onOtherOp func(faultfs.Op)) *faultfs.FS {
+	fs := faultfs.New(disk)
+	fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
+		if op.Kind == faultfs.Read {
+			content, _ := vfs.ReadFile(disk, op.Name, 1<<20) // the file may have been renamed
+			return strings.HasSuffix(string(content), badSectorMark)
+		}
+		if onOtherOp != nil {
+			onOtherOp(op)
+		}
+		return false
+	}))
+	return fs
+}
+
 // dirState is an immutable state of a name directory. Equal states are the same pointer.
 type dirState struct {
 	files   dirFiles
@@ -66,7 +86,8 @@ func (d *dirState) String() string {
 }
 
 func (s *recoveryStep) String() string {
-	names := []string{"begin copy", "remove leftovers", "record epoch", "quarantine", "copy", "sync", "finish copy", "finalize", "salvage"}
+	names := []string{"begin copy", "remove leftovers", "record epoch", "quarantine", "copy", "sync", "finish copy", "finalize",
+		"salvage", "write VERSION", "write the first image"}
 	return strings.TrimSpace(names[s.action]+" "+s.name) + ";"
 }
 
@@ -148,7 +169,7 @@ func (m *dirStates) findState(files dirFiles, durable *dirState) *dirState {
 	}
 	d := &dirState{files: files, records: make(map[string][]uint64)}
 	d.durable, m.states[string(key)] = cmp.Or(durable, d), d
-	disk := m.newDisk(map[string]*dirState{modelDir: d})
+	disk := newFaultyFS(m.newDisk(map[string]*dirState{modelDir: d}), nil)
 	s, err := scanDir(disk, modelDirs[0])
 	m.check(err)
 	inspectDir(disk, s)
@@ -185,7 +206,10 @@ func (m *dirStates) findState(files dirFiles, durable *dirState) *dirState {
 
 // readPlannedEdits returns the edits in the files that a plan has chosen.
 func readPlannedEdits(dirs [3]*dirState, p *recoveryPlan) []uint64 {
-	edits := slices.Clone(dirs[slices.Index(modelDirs[:], p.image.dir)].records[p.image.Name])
+	var edits []uint64
+	if p.image.dir != nil { // otherwise it is the empty image, which a repair writes again
+		edits = slices.Clone(dirs[slices.Index(modelDirs[:], p.image.dir)].records[p.image.Name])
+	}
 	for _, c := range p.log {
 		records := dirs[slices.Index(modelDirs[:], c.dir)].records[c.Name]
 		edits = append(edits, records[len(edits)+1-int(c.First):c.last+1-c.First]...)
@@ -197,23 +221,40 @@ func readPlannedEdits(dirs [3]*dirState, p *recoveryPlan) []uint64 {
 type dirDamage struct {
 	name    string
 	removes bool
-	result  *dirState
+	// needsOperator is set if the fault alone may keep the NameNode from starting.
+	needsOperator bool
+	result        *dirState
 }
 
 // listDamage returns the faults that a directory can suffer: it is replaced by a blank one, or an
-// image, a segment or the watermark is removed or corrupted.
+// image, a segment or the watermark is removed, corrupted or made unreadable. VERSION is removed or
+// made unreadable, but only while other files name the cluster.
 func (m *dirStates) listDamage(d *dirState) []dirDamage {
 	if d.damage != nil || d.scans[0].blank {
 		return d.damage
 	}
-	d.damage = []dirDamage{{"is replaced", true, m.findState(dirFiles{}, nil)}}
+
+	d.damage = []dirDamage{{name: "is replaced", removes: true, result: m.findState(dirFiles{}, nil)}}
 	for _, name := range slices.Sorted(maps.Keys(d.files)) {
-		if name == versionFile || name == hardStateFile {
+		if name == hardStateFile || d.scans[0].versionErr != nil {
 			continue
 		}
+		if name == versionFile && len(d.records) == 0 {
+			continue
+		}
+
 		files := maps.Clone(d.files)
 		delete(files, name)
-		d.damage = append(d.damage, dirDamage{"loses " + name, true, m.findState(files, nil)})
+		d.damage = append(d.damage, dirDamage{"loses " + name, true, name == versionFile, m.findState(files, nil)})
+
+		files = maps.Clone(d.files)
+		intact := files[name].Value()
+		files[name] = unique.Make(intact[:len(intact)-len(badSectorMark)] + badSectorMark)
+		d.damage = append(d.damage, dirDamage{"cannot read " + name, false, true, m.findState(files, nil)})
+		if name == versionFile {
+			continue
+		}
+
 		corruptions := [][]int{{30}} // the header of an image or a segment
 		if _, ok := editlog.ParseSegmentName(name); ok && len(d.records[name]) > 0 {
 			corruptions = append(corruptions, []int{512 + 50}) // the first batch
@@ -226,7 +267,7 @@ func (m *dirStates) listDamage(d *dirState) []dirDamage {
 				content[offset] = 0xee
 			}
 			files[name] = unique.Make(string(content))
-			d.damage = append(d.damage, dirDamage{fmt.Sprint("has ", name, " corrupted at ", offsets), false, m.findState(files, nil)})
+			d.damage = append(d.damage, dirDamage{fmt.Sprint("has ", name, " corrupted at ", offsets), false, false, m.findState(files, nil)})
 		}
 	}
 	return d.damage
@@ -283,8 +324,7 @@ func (m *dirStates) runStep(dirs [3]*dirState, p *recoveryPlan, step recoverySte
 		states[sourceDir.path] = source
 	}
 	disk := m.newDisk(states)
-	fs := faultfs.New(disk)
-	fs.SetHook(newIOErrorHook(func(op faultfs.Op) bool {
+	fs := newFaultyFS(disk, func(op faultfs.Op) {
 		if withCuts && (op.Kind == faultfs.Sync || op.Kind == faultfs.SyncDir) { // an earlier cut leaves a subset of these changes
 			for _, choice := range disk.Choices(6, 1) {
 				if cut := m.findState(m.readFiles(disk.CrashClone(choice)), nil); !slices.Contains(result.cuts, cut) {
@@ -292,8 +332,7 @@ func (m *dirStates) runStep(dirs [3]*dirState, p *recoveryPlan, step recoverySte
 				}
 			}
 		}
-		return false
-	}))
+	})
 	result.err = p.runStep(fs, cluster, step)
 	durable := m.findState(m.readFiles(disk.CrashClone(vfs.Choice{})), nil)
 	files := m.readFiles(disk)

@@ -25,8 +25,10 @@ import (
 //
 //   - A startup that succeeds has every acknowledged edit, and can be repeated after a crash.
 //   - If an undamaged directory had all those edits, and there was at most one fault, the startup
-//     succeeds.
-//   - After more faults, the first repair that "namenode recover" offers loses none of them.
+//     succeeds, unless the fault is an unreadable file or a lost VERSION.
+//   - Otherwise, the first repair that "namenode recover" offers loses none of them.
+//   - A single faulty file always has a repair, and the startup after a repair succeeds.
+//   - A startup renames an unreadable file only to replace it with an intact copy.
 //
 // After a complete plan, each undamaged directory suffices on its own.
 
@@ -38,6 +40,7 @@ type modelWorld struct {
 	faults  int
 	// isUndetectable is set once the faults may have removed all evidence of an acknowledged edit.
 	isUndetectable bool
+	needsOperator  bool // see dirDamage
 	hasStarted     bool // a startup has accepted the directories since the last fault
 }
 
@@ -154,6 +157,7 @@ func (m *recoveryModel) explore(w modelWorld, left modelLimits) {
 		return
 	}
 	m.checkEdits(w, p)
+	m.checkUnreadableFilesAreKept(w, p)
 	if left.restarts > 0 {
 		w.hasStarted = true
 		m.runPlan(w, p, p.steps, modelLimits{left.faults, left.restarts - 1})
@@ -198,7 +202,7 @@ func (m *recoveryModel) runPlan(w modelWorld, p *recoveryPlan, steps []recoveryS
 func (m *recoveryModel) misdirectWrite(before modelWorld, dir int, p *recoveryPlan, steps []recoveryStep, left modelLimits) {
 	depth := len(m.trace)
 	for _, d := range m.listDamage(before.dirs[dir]) {
-		if d.removes {
+		if d.removes || d.needsOperator {
 			continue
 		}
 		m.trace = append(m.trace[:depth], dir, d.name, "and the remaining steps")
@@ -233,6 +237,21 @@ func (m *recoveryModel) checkEdits(w modelWorld, p *recoveryPlan) {
 	}
 }
 
+// checkUnreadableFilesAreKept checks that a startup discards nothing because of an I/O error.
+func (m *recoveryModel) checkUnreadableFilesAreKept(w modelWorld, p *recoveryPlan) {
+	for _, step := range p.steps {
+		content, exists := w.dirs[slices.Index(modelDirs[:], step.dir)].files[step.name]
+		if !exists || !strings.HasSuffix(content.Value(), badSectorMark) || step.action != stepQuarantine || step.suffix == staleSuffix {
+			continue
+		}
+		segment, isSegment := editlog.ParseSegmentName(step.name)
+		isReplayedFromCopy := isSegment && p.image.TxID < segment.Last && segment.Last <= p.last
+		if step.name != p.image.Name && !isReplayedFromCopy {
+			m.failf(w, "%v discards a file that may be intact", &step)
+		}
+	}
+}
+
 // checkRefusal checks that a refusal is justified, and that "namenode recover" resolves it.
 func (m *recoveryModel) checkRefusal(w modelWorld, refusal error) {
 	m.refusals++
@@ -244,7 +263,7 @@ func (m *recoveryModel) checkRefusal(w modelWorld, refusal error) {
 	}
 	repairs := listRepairs(slices.DeleteFunc(w.describe(), func(s *dirScan) bool { return s.blank }), 0)
 	if len(repairs) == 0 {
-		if w.hasGoodDir() {
+		if w.hasGoodDir() || (w.faults == 1 && !w.isUndetectable && len(w.origins[0].edits) > 0 && w.origins[0].vote == nil) {
 			m.failf(w, "there is no repair for: %v", refusal)
 		}
 		return
@@ -289,7 +308,7 @@ func TestOpenAgreesWithRecoveryModel(t *testing.T) {
 			disk := m.newDisk(map[string]*dirState{"/a": w.dirs[0], "/b": w.dirs[1]})
 			before, machine := readAllFiles(t, disk, "/a", "/b"), newListMachine()
 			p, refusal := planRecovery(w.describe(), 0)
-			j, err := Open(background, testOptions(disk, machine, "/a", "/b"))
+			j, err := Open(background, testOptions(newFaultyFS(disk, nil), machine, "/a", "/b"))
 			if (err == nil) != (refusal == nil) {
 				m.failf(w, "Open returned %v, and the plan %v", err, refusal)
 			}
@@ -317,6 +336,7 @@ func (w modelWorld) withDamage(dir int, d dirDamage) modelWorld {
 	w.isUndetectable = w.faults > 0 || d.result.scans[0].blank
 	w.dirs[dir], w.damaged[dir] = d.result, true
 	w.faults++
+	w.needsOperator = w.needsOperator || d.needsOperator
 	w.hasStarted = false
 	return w
 }
@@ -366,7 +386,7 @@ func (w modelWorld) mustStart() bool {
 			hasWitness = hasWitness || isIntact || !hasOpenBatch || own.lastEpoch() == mark.lastEpoch() && own.segment == mark.segment && own.end > 0
 		}
 	}
-	return hasWitness && w.faults <= 1
+	return hasWitness && w.faults <= 1 && !w.needsOperator
 }
 
 func hasPrefix(edits, prefix []uint64) bool {

@@ -30,6 +30,9 @@ type recoveryPlan struct {
 	mark      watermark        // the watermark that begins the new epoch
 	hardState *hardStateRecord // nil if there is none
 	steps     []recoveryStep
+
+	// initialState supplies the image for stepWriteFirstImage; see Repairer.InitialState.
+	initialState func(dfs.ClusterInfo) Snapshot
 }
 
 // recoveryStep is one change to one directory. runStep performs it.
@@ -54,13 +57,29 @@ const (
 	stepSync                              // make the tail of an in-progress segment durable
 	stepFinishCopy                        // give a blank directory its VERSION file
 	stepFinalize                          // give a segment its final length and name
-	stepSalvage                           // save the readable part of a segment; only "namenode recover" does
+
+	// Only "namenode recover" takes the remaining steps.
+
+	stepSalvage         // save the readable part of a segment
+	stepWriteVersion    // write the VERSION file again
+	stepWriteFirstImage // write the image of transaction 0 again
 )
 
 // planRecovery returns the plan for the described directories, or the reason why the NameNode must
 // not start from them. It is a pure function, and does not modify scans. random becomes the low
 // half of the new epoch.
 func planRecovery(scans []*dirScan, random uint32) (*recoveryPlan, error) {
+	p, err := planWithoutFaultyFiles(scans, random)
+
+	// A file that may be intact comes first, because its absence may be what err complains about.
+	if err := cmp.Or(checkVersionFiles(scans), checkUnreadableFiles(scans, p), err); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// planWithoutFaultyFiles is like planRecovery, but takes every faulty file for a corrupt one.
+func planWithoutFaultyFiles(scans []*dirScan, random uint32) (*recoveryPlan, error) {
 	h := newLogHistory(scans, 0)
 	if err := h.checkDivergence(); err != nil {
 		return nil, err
@@ -113,24 +132,13 @@ func newRecoveryPlan(h *logHistory, image *imageCopy, log []*segmentCopy, last d
 }
 
 // chooseImage returns the newest usable image, or nil, and the errors of the copies that it
-// skipped. It falls back to an older image only if every copy of the newer ones is corrupt. A copy
-// that is merely unreadable may be intact.
+// skipped.
 func (h *logHistory) chooseImage() (chosen *imageCopy, skipped error) {
-	var unreadable *imageCopy
 	for _, image := range h.listImages() {
-		switch {
-		case unreadable != nil && image.TxID < unreadable.TxID:
-			// Falling back is not allowed while the newer image may be intact.
-		case image.readErr == nil:
+		if image.readErr == nil {
 			return image, skipped
-		case !IsCorruptionError(image.readErr):
-			unreadable = image
-		default:
-			skipped = errors.Join(skipped, image.readErr)
 		}
-	}
-	if unreadable != nil {
-		return nil, fmt.Errorf("journal: image of transaction %d: %w", unreadable.TxID, unreadable.readErr)
+		skipped = errors.Join(skipped, image.readErr)
 	}
 	return nil, cmp.Or(skipped, error(dfs.Errorf(dfs.Corrupt, "journal: no name directory holds an image: there is none in %s", h.dirPaths())))
 }
@@ -163,9 +171,15 @@ func (p *recoveryPlan) addStep(s *dirScan, step recoveryStep) {
 // planCleanup adds the steps that record the new epoch in a directory, if recordsEpoch is set, and
 // remove its useless files. The epoch comes first, so that their absence does not look like a loss.
 func (p *recoveryPlan) planCleanup(s *dirScan, recordsEpoch bool) {
-	quarantineIfCorrupt := func(kind, name string, err error) {
-		if err != nil {
-			p.addStep(s, recoveryStep{action: stepQuarantine, name: name, suffix: corruptSuffix, warning: "corrupt " + kind + " quarantined: " + err.Error()})
+	// A file that may be intact is renamed only to make way for an intact copy.
+	quarantineIfFaulty := func(kind, name string, err error, isReplaced bool) {
+		state := "corrupt"
+		if mayBeIntact(err) {
+			state = "unreadable"
+		}
+		if IsCorruptionError(err) || (err != nil && isReplaced) {
+			warning := fmt.Sprintf("%s %s quarantined: %v", state, kind, err)
+			p.addStep(s, recoveryStep{action: stepQuarantine, name: name, suffix: corruptSuffix, warning: warning})
 		}
 	}
 
@@ -173,16 +187,16 @@ func (p *recoveryPlan) planCleanup(s *dirScan, recordsEpoch bool) {
 		p.addStep(s, recoveryStep{action: stepBeginCopy})
 	}
 	p.addStep(s, recoveryStep{action: stepRemoveLeftovers})
-	quarantineIfCorrupt("Raft hard state", hardStateFile, s.hardStateErr)
+	quarantineIfFaulty("Raft hard state", hardStateFile, s.hardStateErr, false)
 	if recordsEpoch {
 		p.planEpochRecord(s)
 	}
 
 	for _, image := range s.images {
-		quarantineIfCorrupt("image", image.Name, image.readErr)
+		quarantineIfFaulty("image", image.Name, image.readErr, image.TxID == p.image.TxID)
 	}
 	for _, c := range s.segments {
-		quarantineIfCorrupt("segment", c.Name, c.readErr)
+		quarantineIfFaulty("segment", c.Name, c.readErr, c.Last > p.image.TxID)
 		if c.stale {
 			p.addStep(s, newSupersededStep(c))
 		}

@@ -143,7 +143,7 @@ func TestDivergedImageDirIsRefused(t *testing.T) {
 		require.NoError(t, j.Close())
 	}
 	require.ErrorContains(t, openAndCloseJournal(disk, "/a", "/b", "/edits"), "diverge after transaction 0")
-	require.NoError(t, Recover(disk, []string{"/a", "/b"}, "take-/a", "/edits"))
+	require.NoError(t, applyRepair(disk, []string{"/a", "/b"}, "take-/a", "/edits"))
 	requireEdits(t, []uint64{11, 12}, disk, "/a", "/b", "/edits")
 }
 
@@ -177,7 +177,7 @@ func TestRepairKeepsEditsAfterCorruptEndOfSegment(t *testing.T) {
 	corruptByte(t, disk, name, file.Size-1)
 	require.ErrorContains(t, openAndCloseJournal(disk, "/a"), name)
 
-	for _, crash := range collectCrashes(disk, func(fs vfs.FS) { require.NoError(t, Recover(fs, []string{"/a"}, "keep-15")) }) {
+	for _, crash := range collectCrashes(disk, func(fs vfs.FS) { require.NoError(t, applyRepair(fs, []string{"/a"}, "keep-15")) }) {
 		requireEdits(t, numbersUpTo(15), crash, "/a")
 	}
 }
@@ -188,7 +188,7 @@ func TestRepairAcrossEpochsMakesAbsentDirDiverge(t *testing.T) {
 	disk, _ := newDiskWithCheckpoints(t, "/a", "/b")
 	requireEdits(t, numbersUpTo(13), disk, "/a")
 	require.NoError(t, disk.Remove("/a/current/"+editlog.FinalizedSegmentName(11, 13)))
-	require.NoError(t, Recover(disk, []string{"/a"}, "keep-10"))
+	require.NoError(t, applyRepair(disk, []string{"/a"}, "keep-10"))
 	j := mustOpen(t, testOptions(disk, newListMachine(), "/a"))
 	proposeNumberedRecords(t, j, 21, 22)
 	require.NoError(t, j.Close())
@@ -209,8 +209,8 @@ func TestRepairQuarantinesLaterImages(t *testing.T) {
 	require.NoError(t, disk.Remove("/a/current/"+editlog.FinalizedSegmentName(6, 10)))
 	fs := faultfs.New(disk)
 	fs.SetHook(newIOErrorHook(matchWritesUnderDir("/a/current")))
-	require.ErrorIs(t, Recover(fs, []string{"/a"}, "keep-5"), syscall.EIO)
-	require.NoError(t, Recover(disk, []string{"/a"}, "keep-5"))
+	require.ErrorIs(t, applyRepair(fs, []string{"/a"}, "keep-5"), syscall.EIO)
+	require.NoError(t, applyRepair(disk, []string{"/a"}, "keep-5"))
 	requireEdits(t, numbersUpTo(5), disk, "/a")
 	require.Subset(t, listFiles(t, disk, "/a"), []string{image10 + corruptSuffix, segment11 + corruptSuffix})
 }
@@ -416,7 +416,7 @@ func TestStartupDoesNotBypassIncompatibleDir(t *testing.T) {
 	opt.Cluster = cluster
 	j := mustOpen(t, opt)
 	require.ErrorAs(t, openAndCloseJournal(disk, "/a", "/b"), new(*DirLockedError))
-	require.ErrorAs(t, Recover(disk, []string{"/a", "/b"}, "keep-13"), new(*DirLockedError))
+	require.ErrorAs(t, applyRepair(disk, []string{"/a", "/b"}, "keep-13"), new(*DirLockedError))
 	require.NoError(t, j.Close())
 
 	foreign := dfs.ClusterInfo{ClusterID: "CID-other", PoolID: "BP-other"}
@@ -450,8 +450,8 @@ func TestRepairQuarantinesHardState(t *testing.T) {
 	corruptByte(t, disk, "/a/current/"+editlog.FinalizedSegmentName(1, 1), 512+50)
 	report, err := Inspect(disk, []string{"/a"})
 	require.NoError(t, err)
-	require.Contains(t, report.Dirs[0].Files[1].Problem, "corrupt at offset 512")
-	require.NoError(t, Recover(disk, []string{"/a"}, "keep-0"))
+	require.ErrorContains(t, report.Dirs[0].Files[1].Fault, "corrupt at offset 512")
+	require.NoError(t, applyRepair(disk, []string{"/a"}, "keep-0"))
 	requireHardState(t, "", disk, "/a")
 }
 
@@ -466,7 +466,7 @@ func TestRepairQuarantinesImagesOfDivergedDir(t *testing.T) {
 	_, err := j.Checkpoint(background)
 	require.NoError(t, err)
 	require.NoError(t, j.Close())
-	require.NoError(t, Recover(disk, []string{"/a", "/b"}, "take-/a"))
+	require.NoError(t, applyRepair(disk, []string{"/a", "/b"}, "take-/a"))
 	require.Subset(t, listFiles(t, disk, "/b"), []string{image10, fsimage.ImageFileName(14) + staleSuffix})
 	requireEdits(t, numbersUpTo(15), disk, "/a", "/b")
 }
@@ -480,6 +480,6 @@ func TestCorruptImageIsEvidenceOfItsTransactions(t *testing.T) {
 	}
 	report, err := Inspect(disk, []string{"/a"})
 	require.NoError(t, err)
-	require.Contains(t, report.Dirs[0].Files[0].Problem, image10)
+	require.ErrorContains(t, report.Dirs[0].Files[0].Fault, image10)
 	require.Contains(t, report.Choices[0].Loses, "transactions 6 to 10")
 }

@@ -3,7 +3,6 @@ package journal
 import (
 	"errors"
 
-	"redoubt/dfs"
 	"redoubt/editlog"
 	"redoubt/fsimage"
 	"redoubt/vfs"
@@ -50,6 +49,9 @@ func SalvageCorruptDirs(fs vfs.FS, dirs, editsDirs []string, markIncomplete func
 	if err != nil || rep.Recoverable {
 		return err
 	}
+	if rep.HasUnreadableFiles { // startup had not yet read them
+		return operatorNeededError{errors.New(rep.Problem)}
+	}
 	if len(rep.Choices) > 0 {
 		return rep.Choices[0].apply(fs)
 	}
@@ -95,12 +97,10 @@ func quarantineAllImagesAndLogs(fs vfs.FS, scans []*dirScan, hist *logHistory) e
 }
 
 // IsSalvageable reports whether an error from OpenReplicatedLog indicates corrupt or lost data that
-// other peers can supply. It is false for unreadable directories, which may be intact.
+// other peers can supply. It is false for unreadable files and directories, which may be intact.
 func IsSalvageable(err error) bool {
-	var missing *MissingDirError
-	var foreign *ClusterMismatchError
-	if errors.As(err, &missing) || errors.As(err, &foreign) {
-		return false
-	}
-	return dfs.Is(err, dfs.Corrupt) || errors.Is(err, fsimage.ErrNotImage) || errors.Is(err, editlog.ErrNotEditLog)
+	needsOperator := errors.As(err, new(operatorNeededError)) ||
+		errors.As(err, new(*MissingDirError)) ||
+		errors.As(err, new(*ClusterMismatchError))
+	return IsCorruptionError(err) && !needsOperator
 }

@@ -244,7 +244,7 @@ func TestStartupFailsWithoutWatermark(t *testing.T) {
 			require.Equal(t, want, m)
 			require.NoError(t, openAndCloseJournalWithMachine(t, both, newListMachine(), "/a"))
 
-			require.NoError(t, Recover(mem, []string{"/a"}, fmt.Sprint("keep-", c.last)))
+			require.NoError(t, applyRepair(mem, []string{"/a"}, fmt.Sprint("keep-", c.last)))
 			m = newListMachine()
 			require.NoError(t, openAndCloseJournalWithMachine(t, mem, m, "/a"))
 			require.Equal(t, numbersUpTo(c.last), m.list)
@@ -343,7 +343,7 @@ func TestIDFloorsAreDurableAndMonotonic(t *testing.T) {
 	}
 	rep, err := Inspect(mem, []string{"/a"})
 	require.NoError(t, err)
-	require.NoError(t, Recover(mem, []string{"/a"}, rep.Choices[0].ID))
+	require.NoError(t, applyRepair(mem, []string{"/a"}, rep.Choices[0].ID))
 	m := newListMachine()
 	j = mustOpen(t, testOptions(mem, m, "/a"))
 	require.Equal(t, numbersUpTo(10), m.list)
@@ -417,7 +417,7 @@ func TestStartupFailsWithImagesButNoLog(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, rep.Recoverable)
 	require.Len(t, rep.Choices, 1)
-	require.NoError(t, Recover(fs, []string{"/a"}, rep.Choices[0].ID))
+	require.NoError(t, applyRepair(fs, []string{"/a"}, rep.Choices[0].ID))
 	m := newListMachine()
 	j = mustOpen(t, testOptions(fs, m, "/a"))
 	require.Equal(t, numbersUpTo(5), m.list)
