@@ -1,6 +1,7 @@
 """Examples of how to test what a crash of your code leaves in HDFS."""
 
 import os
+import re
 import threading
 
 import pytest
@@ -32,6 +33,25 @@ def test_rename_is_atomic():
 
     report = redoubt.check_crash_points(job, check_version, setup=write_first_version, power_failure=True)
     assert report["checked"] == 4
+
+
+class FalseLikeNumPy:
+    """Stands in for numpy.False_, which is the result of (frame == expected).all()."""
+
+    def __bool__(self):
+        return False
+
+
+@pytest.mark.parametrize("result", [False, FalseLikeNumPy(), 0, []])
+def test_false_result_fails_the_check(result):
+    def job(cluster):
+        cluster.fs.mkdir("/out")
+
+    def check(cluster):
+        return cluster.fs.exists("/out") or result
+
+    with pytest.raises(redoubt.CrashPointFailure, match=re.escape(f"check returned {result!r}")):
+        redoubt.check_crash_points(job, check)
 
 
 def test_large_file_has_few_points():

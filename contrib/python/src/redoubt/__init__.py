@@ -209,9 +209,10 @@ def check_crash_points(
 
     Args:
         job            the code under test
-        check          raises an exception or returns False if the state is not acceptable. It may
-                       write, which affects no other point. It runs in a new thread and, like a
-                       restarted process, must not use what earlier calls have cached.
+        check          raises an exception if the state is not acceptable, or returns a false value
+                       other than None, such as False, 0 or an empty list. It may write, which
+                       affects no other point. It runs in a new thread and, like a restarted
+                       process, must not use what earlier calls have cached.
         setup          creates the state before the job
         power_failure  open files keep only their synced bytes, instead of the flushed ones
         max_points     check at most this many points, spread over the job; 0 means all
@@ -259,7 +260,9 @@ def check_crash_points(
 
 def _run_check(process, check, cluster):
     try:
-        failure = "the check returned False" if check(cluster) is False else ""
+        result = check(cluster)
+        # A check that only asserts returns None. The false of NumPy and pandas is not False.
+        failure = "" if result is None or result else f"the check returned {result!r}"
     except BaseException as e:  # pytest.fail and sys.exit raise no Exception
         failure = "".join(traceback.format_exception(type(e), e, e.__traceback__.tb_next)).rstrip()
     _finish_step(process, failure)
