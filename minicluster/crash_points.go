@@ -54,9 +54,10 @@ type CrashWindow struct {
 	Err           error  // of the check at its first point
 }
 
-// CheckCrashPoints runs a job once on a temporary cluster. It then restores each state in which a
+// CheckCrashPoints runs a job once on a temporary cluster. It then restores the states in which a
 // crash of the job could have left the file system, and runs the check there. Such a crash point
-// follows every change and every flush. Several calls can run concurrently.
+// follows every change and every flush, and has the job's leases recovered. Several calls can run
+// concurrently.
 //
 // Failing points are in the report. An error means that there is no verdict: the setup or the job
 // has failed, the job has changed nothing, the check fails even on the final state, or a change

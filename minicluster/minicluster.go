@@ -31,8 +31,8 @@
 //
 // # Crash points
 //
-// CheckCrashPoints tests the application itself. It runs a check on every state in which a crash
-// of a job can leave the file system.
+// CheckCrashPoints tests the application itself. It runs a check on the states in which a crash
+// of a job can leave the file system, once the job's leases have been recovered.
 //
 // # Redundancy
 //

@@ -83,7 +83,7 @@ func subcommandsByCategory() []commandGroup {
 		}},
 		{"Test clusters", []cli.Command{
 			{Name: "minicluster", Flags: true, RunsServers: true, Summary: "run a complete cluster in one process", Run: miniclustercmd.Run},
-			{Name: "crashpoints", Flags: true, RunsServers: true, Summary: "check every state that a crash of your job can leave", Run: miniclustercmd.RunCrashPoints},
+			{Name: "crashpoints", Flags: true, RunsServers: true, Summary: "check the states that a crash of your job can leave", Run: miniclustercmd.RunCrashPoints},
 			{Name: "tour", Flags: true, RunsServers: true, Summary: "inject failures into a demo cluster and verify its data", Run: tour.Run},
 			{Name: "crashtest", Flags: true, RunsServers: true, Summary: "run a workload under random faults and check for data loss", Run: crashtest.Run},
 			{Name: process.ServerCommand, Flags: true, RunsServers: true, Run: process.RunServer},

@@ -23,7 +23,7 @@ import (
 
 const crashPointsUsage = `Usage: fs crashpoints [flags] --check COMMAND -- JOB [ARGUMENT ...]
 
-Runs JOB once on a temporary cluster. Then restores each state in which a crash
+Runs JOB once on a temporary cluster. Then restores the states in which a crash
 of JOB could have left HDFS, and runs the check there:
   fs crashpoints --setup 'fs -touch /old /new' --check 'fs -ls /old' \
       -- sh -c 'fs -rm /old && fs -mv /new /old'

@@ -1,4 +1,4 @@
-// Package crashpoints checks every state in which a crash of an application can leave HDFS. It
+// Package crashpoints checks the states in which a crash of an application can leave HDFS. It
 // backs "fs crashpoints", and its equivalents for Go and Python.
 //
 // The job runs once, on a minicluster that creates a restore point of each new state. The cluster

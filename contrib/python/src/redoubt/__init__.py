@@ -203,7 +203,7 @@ class CrashPointFailure(AssertionError):
 def check_crash_points(
     job, check, *, setup=None, power_failure=False, max_points=0, timeout=120, datanodes=3, settings=None
 ):
-    """Run job once, and then check on each state that a crash of it can leave, as `fs crashpoints` does.
+    """Run job once, and then check at each of its crash points, as `fs crashpoints` does.
 
     Each function gets a temporary Cluster as its argument.
 
