@@ -32,7 +32,7 @@ func serverCommands() []serverCommand {
 		{
 			"secondarynamenode",
 			"SecondaryNameNode",
-			newPlaceholderServer("secondarynamenode", "the NameNode writes its own checkpoints", "dfs.namenode.secondary.http-address", "0.0.0.0:9868"),
+			newPlaceholderServer("secondarynamenode", noSecondaryNotice, "dfs.namenode.secondary.http-address", "0.0.0.0:9868"),
 		},
 		{"zkfc", "DFSZKFailoverController", newPlaceholderServer("zkfc", "NameNodes elect the active one with Raft, without ZooKeeper", "", "")},
 		{"journalnode", "JournalNode", (*invocation).runJournalNode},
@@ -75,6 +75,22 @@ func extractStartupOption(options []startupOption, args []string) (startupOption
 
 const noUpgradeNotice = "no upgrade step is needed: every version reads the formats of older ones"
 
+// On Hadoop, the Secondary NameNode's checkpoint is often the only copy of the metadata. A user who
+// is told that this server is not needed must also learn that the copy does not exist.
+const (
+	secondCopyAdvice = "To keep a copy, add an empty directory on another disk to dfs.namenode.name.dir"
+
+	noSecondaryNotice = "the NameNode writes its own checkpoints, " +
+		"and no Secondary NameNode keeps a copy of the metadata. " + secondCopyAdvice
+
+	importCheckpointNotice = "no Secondary NameNode has kept a copy of the metadata.\n" +
+		"If one of several name directories is lost, create an empty directory in its place, " +
+		"and start without this option.\n" +
+		"If all are lost, only a copy, a fetched image or a backup that you have made can help: " +
+		"see \"If all directories are lost\" in docs/guides/operations.md.\n" +
+		secondCopyAdvice
+)
+
 var nameNodeOptions = []startupOption{
 	{option: "-format", args: []string{"format"}},
 	{option: "-bootstrapStandby", args: []string{"bootstrapStandby"}},
@@ -88,8 +104,8 @@ var nameNodeOptions = []startupOption{
 	{option: "-upgradeOnly", args: []string{"checkpoint"}, notice: noUpgradeNotice},
 	{option: "-finalize", notice: "start the NameNode, and run: fs dfsadmin -rollingUpgrade finalize", fails: true},
 	{option: "-rollback", notice: "use -rollingUpgrade rollback for an upgrade, or fs dfsadmin -rollback for a restore point", fails: true},
-	{option: "-importCheckpoint", notice: "copy a whole name directory to the path in dfs.namenode.name.dir, and start without this option", fails: true},
-	{option: "-checkpoint", notice: "the NameNode writes its own checkpoints", fails: true},
+	{option: "-importCheckpoint", notice: importCheckpointNotice, fails: true},
+	{option: "-checkpoint", notice: noSecondaryNotice, fails: true},
 	{option: "-backup", notice: "standby NameNodes take over when one fails: dfs.ha.namenodes.NAME lists them", fails: true},
 }
 

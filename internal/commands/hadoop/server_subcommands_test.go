@@ -2,6 +2,7 @@ package hadoop
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"redoubt/internal/commands/datanodecmd"
 	"redoubt/internal/commands/namenodecmd"
 	"redoubt/internal/commands/program"
+	"redoubt/internal/config"
 	"redoubt/internal/site"
 	_ "redoubt/internal/test/hermetic"
 )
@@ -42,7 +44,7 @@ func TestNameNodeStartupOptionsWorkOrExplainWhyNot(t *testing.T) {
 		says string
 	}{
 		"-upgradeOnly": {1, "namenode format"}, "-initializeSharedEdits -nonInteractive": {0, "nothing to do"}, "-rollback": {1, "dfsadmin -rollback"},
-		"-rollingUpgrade downgrade": {2, "needs no option"}, "-importCheckpoint": {1, "dfs.namenode.name.dir"},
+		"-rollingUpgrade downgrade": {2, "needs no option"}, "-importCheckpoint": {1, "If all directories are lost"},
 		"-metadataVersion": {1, "not formatted"}, "-finalize": {1, "-rollingUpgrade finalize"}, "-backup": {1, "dfs.ha.namenodes"},
 		"-format -conf": {1, "-conf needs a value"}, "-fromat": {2, "fromat"},
 	} {
@@ -52,6 +54,32 @@ func TestNameNodeStartupOptionsWorkOrExplainWhyNot(t *testing.T) {
 	}
 	c, said := newTestInvocation("")
 	require.Equal(t, 1, c.runDataNode(t.Context(), []string{"-rollingUpgrade"}), said)
+}
+
+// Hadoop's users rely on the Secondary NameNode for a copy of the metadata.
+func TestEveryTextAboutSecondaryNameNodeSaysHowToKeepACopy(t *testing.T) {
+	stopped, stop := context.WithCancel(t.Context())
+	stop() // the placeholder would idle otherwise
+
+	texts := map[string]string{"usage": usage}
+	texts["warning"], _ = config.IgnoredKeys().ReasonIgnored("dfs.namenode.checkpoint.dir")
+	for _, command := range []string{
+		"secondarynamenode",
+		"secondarynamenode -format",
+		"secondarynamenode -checkpoint",
+		"namenode -checkpoint",
+		"namenode -importCheckpoint",
+	} {
+		in, output := newTestInvocation("HADOOP_PID_DIR="+t.TempDir(),
+			"dfs.namenode.secondary.http-address=127.0.0.1:0")
+		in.runSubcommand(stopped, strings.Fields(command))
+		texts[command] = output.String()
+	}
+
+	for name, text := range texts {
+		require.Regexp(t, `\bno\b.* copy of the metadata`, text, name)
+		require.Contains(t, text, "empty directory on another disk to dfs.namenode.name.dir", name)
+	}
 }
 
 func TestServerCommandLineIsRecognized(t *testing.T) {

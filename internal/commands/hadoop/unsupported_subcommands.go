@@ -17,7 +17,7 @@ var UnsupportedSubcommands = map[string]string{
 	"nfs3":              "there is no NFS gateway",
 	"oiv_legacy":        "fs oiv reads images",
 	"portmap":           "there is no NFS gateway",
-	"secondarynamenode": "the NameNode writes its own checkpoints: fs dfsadmin -saveNamespace",
+	"secondarynamenode": noSecondaryNotice + ". To write a checkpoint now: fs dfsadmin -saveNamespace",
 	"sps":               "the NameNode does it: fs storagepolicies -satisfyStoragePolicy -path PATH",
 	"zkfc":              "NameNodes elect the active one with Raft, without ZooKeeper: fs haadmin -members",
 }
