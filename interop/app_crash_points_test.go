@@ -199,27 +199,28 @@ func TestCrashPointsPassOnDeltaLake(t *testing.T) {
 	newCrashApp(t, python).runGuideExample(t, "Test recovery in Python")
 }
 
-// Spark deletes the old output first, and later moves the new files into place one at a time.
-func TestCrashPointsFindThatSparkOverwriteIsNotAtomic(t *testing.T) {
+// Spark refuses to begin a stateful query if its offset log has a file but no batch. That is what a
+// crash leaves while the first batch's offsets are in their temporary file.
+func TestCrashPointsFindSparkCheckpointBug(t *testing.T) {
 	skipUnlessEngineTestsEnabled(t)
-	app := newCrashApp(t, pipInstall(t, sparkPackage))
+	python := pipInstall(t, sparkPackage)
 	t.Parallel()
 
-	// The checks read the files with the shell, which saves a start of Spark at every point.
-	const (
-		job        = "python overwrite.py"
-		setup      = "fs -mkdir /out && seq 1 2 | fs -put - /out/part-0 && fs -touch /out/_SUCCESS"
-		isComplete = "fs -cat '/out/part-*' | xargs | grep -x -e '1 2' -e '3 4'"
-	)
-	name := "Spark " + strings.TrimPrefix(sparkPackage, "pyspark==") + " overwrites a directory"
+	library, err := filepath.Abs("../contrib/python/src")
+	require.NoError(t, err)
+	app := newCrashApp(t, python)
+	app.env = append(app.env, "PYTHONPATH="+library, "REDOUBT_FS="+programPath(t, "fs"))
 
-	report := app.checkCrashPoints(t, job, "--setup", setup, "--check", isComplete)
+	result := app.runCommand(t, python, "-B", "streaming.py")
+	var report crashReport
+	require.NoError(t, json.Unmarshal([]byte(result.out), &report), result.err)
+
 	require.Len(t, report.Windows, 1)
-	assert.Equal(t, "delete /out", report.describeOperation(report.Windows[0].After))
-	assert.Contains(t, report.describeOperation(report.Windows[0].Before), "rename /out/part-")
-	assertGuideHasRow(t, name, "It has the old or the new rows", report.formatResult())
+	window := report.Windows[0]
+	assert.Regexp(t, `^create /chk/offsets/\.0\..*\.tmp$`, report.describeOperation(window.After))
+	assert.Equal(t, "rename /chk/offsets/0", report.describeOperation(window.Before))
+	assert.Contains(t, window.Output, "STATE_STORE_CHECKPOINT_LOCATION_NOT_EMPTY")
 
-	report = app.checkCrashPoints(t, job, "--setup", setup, "--check", "! fs -test -e /out/_SUCCESS || "+isComplete)
-	assert.Empty(t, report.Windows)
-	assertGuideHasRow(t, name, "The same, if it has `_SUCCESS`", report.formatResult())
+	job := "Spark " + strings.TrimPrefix(sparkPackage, "pyspark==") + " starts a streaming query"
+	assertGuideHasRow(t, job, "The query restarts", report.formatResult())
 }
