@@ -236,7 +236,7 @@ func (n *NameNode) recordNewBlockPipeline(r *request, added *op.AddBlockResult, 
 
 	if ok {
 		n.blocks.BlockAllocated(r.now, added.Block, targets)
-		n.blocks.RecordOpeningCall(added.Block.ID, r.c.ID, false)
+		n.blocks.RecordOpeningCall(added.Block.ID, r.c.ID)
 		if added.Completed.ID != 0 {
 			n.leases.committed.Remove(added.Completed.ID)
 		}

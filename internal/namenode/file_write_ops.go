@@ -268,7 +268,7 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 	}
 
 	if !r.cached {
-		n.blocks.RecordOpeningCall(a.Last.ID, c.ID, isOwnClient(holder))
+		n.blocks.RecordOpeningCall(a.Last.ID, c.ID)
 	}
 	lb := r.locateBlockLocked(new(locationArena), *a.Last)
 	lb.Locs = plan.Locs

@@ -2,12 +2,15 @@ package namenode
 
 import (
 	"cmp"
+	"slices"
 
 	"redoubt/dfs"
+	"redoubt/internal/namenode/blockmanager"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/namespace"
 	"redoubt/internal/namenode/namespace/op"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/blockrecovery"
 	"redoubt/internal/protocol/feature"
 )
 
@@ -124,6 +127,30 @@ func (s blockSource) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 		f.AppendedAt = s.n.ns.LookupAppendTime(b.File, b.ID)
 	}
 	return f, true
+}
+
+// Reopening describes the append that has reopened a block, until the block gets a new generation
+// stamp.
+func (s blockSource) Reopening(id dfs.BlockID) blockmanager.Reopening {
+	stored, _ := s.n.ns.Block(id)
+	open, _ := s.n.ns.LookupOpenFile(stored.File)
+	if open.BindingLength == 0 {
+		return blockmanager.Reopening{}
+	}
+
+	// The old generation stamp is not logged, but the pipeline shows whether it was replaced: an
+	// append logs no incarnations, and updatePipeline does.
+	hasNewGenStamp := slices.ContainsFunc(open.Pipeline, func(m blockrecovery.Member) bool {
+		return m.Incarnation != 0
+	})
+	if last, _ := s.n.ns.LastBlock(stored.File); last.ID != id || hasNewGenStamp {
+		return blockmanager.Reopening{}
+	}
+
+	return blockmanager.Reopening{
+		Block:          dfs.Block{ID: id, GenStamp: stored.GenStamp, Length: open.BindingLength},
+		RenewsGenStamp: isOwnClient(open.Holder),
+	}
 }
 
 // IsLongerReplica reports whether a replica has bytes beyond its block's unproven length.

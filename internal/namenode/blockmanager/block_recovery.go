@@ -56,8 +56,10 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 
 	count = m.replicas.countReadableReplicas(r)
 	if o := m.open[b.ID]; o != nil {
+		reopening := m.src.Reopening(b.ID)
+		isEmptyAppend := b == reopening.Block
 		for _, p := range o.replicas {
-			if b == o.reopenedFrom && p.target && p.isAheadOf(b) {
+			if isEmptyAppend && p.isAheadOf(b) {
 				return 0, false // an append has begun, so the other members' reports are out of date
 			}
 			isFinal := p.reported && p.state == dfs.ReplicaFinalized && p.genStamp == b.GenStamp
@@ -66,7 +68,7 @@ func (m *Manager) countFinalizedReplicasOfOneBlock(b dfs.Block) (count int, long
 			}
 			// A DataNode that has stopped may have reopened its replica without reporting that.
 			mayBeOutdated := p.storage.node.Connection != planner.Connected || !p.storage.FullyReported
-			if b == o.reopenedFrom && mayBeOutdated && !o.renewsGenStamp {
+			if isEmptyAppend && mayBeOutdated && !reopening.RenewsGenStamp {
 				continue
 			}
 

@@ -27,6 +27,8 @@ type testCluster struct {
 	genStamp dfs.GenStamp
 	nodes    []*fakeDataNode
 	reportID uint64
+	// reopened is the block that an append has reopened, if any.
+	reopened dfs.Block
 	// reported holds the replicas that each volume has reported.
 	reported map[string]map[dfs.BlockID]protocol.Replica
 	// ignoreCommands stops the DataNodes from executing commands automatically.
@@ -51,6 +53,12 @@ type fakeDataNode struct {
 func (tc *testCluster) Block(id dfs.BlockID) (protocol.BlockMeta, bool) {
 	f, ok := tc.facts[id]
 	return f, ok
+}
+func (tc *testCluster) Reopening(id dfs.BlockID) Reopening {
+	if id != tc.reopened.ID {
+		return Reopening{}
+	}
+	return Reopening{Block: tc.reopened}
 }
 func (tc *testCluster) LastBlock() dfs.BlockID { return tc.last }
 func (tc *testCluster) Group(id dfs.BlockID) (protocol.ParityGroup, bool) {
@@ -86,8 +94,9 @@ type retainsNothing struct{}
 func (retainsNothing) RetainsUnknownBlock(dfs.BlockID) bool { return false }
 func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }
 
-func (retainsNothing) IsLongerReplica(dfs.Block) bool { return false }
-func (retainsNothing) FeatureLevel() feature.Level    { return feature.Latest }
+func (retainsNothing) Reopening(dfs.BlockID) Reopening { return Reopening{} }
+func (retainsNothing) IsLongerReplica(dfs.Block) bool  { return false }
+func (retainsNothing) FeatureLevel() feature.Level     { return feature.Latest }
 
 const testBlock = 1 << 20
 

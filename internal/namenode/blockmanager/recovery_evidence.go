@@ -161,10 +161,9 @@ func (m *Manager) addMemberToEvidence(e *RecoveryEvidence, o *openBlock, member 
 	switch {
 	case p.reported && p.genStamp >= e.Block.GenStamp:
 		replica.State, replica.Block.GenStamp = p.state, p.genStamp
-		// hdfs-native appends under the old generation stamp. A standby that has yet to apply the
-		// append takes the report of the reopened replica for a late one, and ignores it.
-		hasGrownUnseen := p.predatesReopen && p.length < e.Block.Length
-		if p.state == dfs.ReplicaRUR || hasGrownUnseen {
+		// hdfs-native appends under the old generation stamp, so this report may predate the append.
+		mayHaveGrown := p.length < e.Block.Length && p.isFinalizedAs(m.src.Reopening(o.id).Block)
+		if p.state == dfs.ReplicaRUR || mayHaveGrown {
 			replica.State = dfs.ReplicaRBW
 		}
 		if replica.State != dfs.ReplicaRBW && p.length >= 0 {
@@ -202,7 +201,8 @@ func (m *Manager) SetIncarnations(pipeline []blockrecovery.Member) {
 
 // ListReplicaHolders returns the pipeline with which a complete block is reopened: its healthy
 // replicas, and those whose reports are still expected. If they are fewer than the replication
-// factor, a zero member follows.
+// factor, a zero member follows. The members have no incarnations, which tells this pipeline from
+// one that a writer has set up with a new generation stamp.
 func (m *Manager) ListReplicaHolders(id dfs.BlockID, replication int) (pipeline []blockrecovery.Member) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

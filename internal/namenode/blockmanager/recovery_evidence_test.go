@@ -261,12 +261,11 @@ func TestRecoveryAsksMemberWhoseReportPredatesAppend(t *testing.T) {
 		return blockrecovery.Decide(w.m.CollectRecoveryEvidence(appended).Evidence).Verdict
 	}
 
-	meta := w.facts[b.ID]
-	meta.State = protocol.BlockUnderConstruction
-	w.facts[b.ID] = meta
+	w.setBlockState(b, protocol.BlockUnderConstruction)
+	w.reopened = b
 	w.m.BlockReopened(w.now, b)
 	require.Equal(t, blockrecovery.Recover, decide())
 
-	w.reportReplica(w.nodes[0].target(0), b, dfs.ReplicaFinalized, 0, b.Length)
-	require.Equal(t, blockrecovery.Wait, decide(), "a later report proves that the replica is short")
+	w.reportReplica(w.nodes[0].target(0), b, dfs.ReplicaFinalized, 0, b.Length+1)
+	require.Equal(t, blockrecovery.Wait, decide(), "a report from the append proves that the replica is short")
 }

@@ -17,6 +17,9 @@ type Source interface {
 	// Block returns the metadata of a file's block or block group, a parity block, or a deleted
 	// block that is still in a parity group. It returns false for any other ID.
 	Block(id dfs.BlockID) (protocol.BlockMeta, bool)
+	// Reopening describes the append that has reopened a block. It returns the zero value if there is
+	// none, or if the append has given the block a new generation stamp.
+	Reopening(id dfs.BlockID) Reopening
 	// Group returns the parity group of a parity block. The caller owns the result.
 	Group(parity dfs.BlockID) (protocol.ParityGroup, bool)
 	// LastBlock returns the highest block ID that this namespace has issued.
@@ -39,6 +42,14 @@ type Source interface {
 	IsLongerReplica(replica dfs.Block) bool
 	// FeatureLevel returns the cluster's feature level.
 	FeatureLevel() feature.Level
+}
+
+// Reopening describes an append whose block still has its old generation stamp. The stamp then does
+// not tell the calls and reports of the append from those of the previous write.
+type Reopening struct {
+	Block dfs.Block // the block as it was when it was last complete
+	// RenewsGenStamp is set if the writer never reopens a replica under its old generation stamp.
+	RenewsGenStamp bool
 }
 
 // Prefetcher is optionally implemented by a Source that can load the records of up to

@@ -27,15 +27,13 @@ import (
 type openBlock struct {
 	id dfs.BlockID
 	// replicas holds the pipeline's replicas and any other that was reported.
-	replicas       []openReplica
-	offered        []string                 // UUIDs of the DataNodes offered to the writer in place of failed ones
-	secondChances  map[string]secondChances // by the UUID of a DataNode that the writer has excluded
-	complete       bool
-	completedAt    time.Time
-	openedBy       protocol.CallID // see RecordOpeningCall
-	renewsGenStamp bool            // likewise
-	finishedAs     dfs.Block       // see RecordPendingClose
-	reopenedFrom   dfs.Block       // the block as it was when it was last complete, if that is known
+	replicas      []openReplica
+	offered       []string                 // UUIDs of the DataNodes offered to the writer in place of failed ones
+	secondChances map[string]secondChances // by the UUID of a DataNode that the writer has excluded
+	complete      bool
+	completedAt   time.Time
+	openedBy      protocol.CallID // see RecordOpeningCall
+	finishedAs    dfs.Block       // see RecordPendingClose
 	// recoveryID is the generation stamp of the latest scheduled recovery, or 0.
 	recoveryID dfs.GenStamp
 	candidates []*node // the DataNodes that the recovery is offered to, until one takes it
@@ -47,13 +45,11 @@ type openBlock struct {
 }
 
 // RecordOpeningCall records the client call that has allocated a block or reopened it for an append.
-// renewsGenStamp is set if that client never reopens a replica under its old generation stamp.
-func (m *Manager) RecordOpeningCall(id dfs.BlockID, call protocol.CallID, renewsGenStamp bool) {
+func (m *Manager) RecordOpeningCall(id dfs.BlockID, call protocol.CallID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if o := m.open[id]; o != nil {
 		o.openedBy, o.finishedAs = call, dfs.Block{}
-		o.renewsGenStamp = renewsGenStamp
 	}
 }
 
@@ -105,8 +101,6 @@ type openReplica struct {
 	// an earlier pipeline, or was excess or corrupt when the block was reopened. The flag is
 	// cleared when the replica is reported with a newer generation stamp.
 	fallback bool
-	// predatesReopen is set if the replica was last reported before the block was reopened.
-	predatesReopen bool
 	// missing is set if the replica was reported but absent from a later full block report.
 	missing      bool
 	reported     bool
@@ -118,10 +112,14 @@ type openReplica struct {
 	lastReportID uint64 // ID of the last full block report that listed the replica
 }
 
+// isFinalizedAs reports whether r is finalized with b's generation stamp and length.
+func (r *openReplica) isFinalizedAs(b dfs.Block) bool {
+	return r.state == dfs.ReplicaFinalized && r.genStamp == b.GenStamp && r.length == b.Length
+}
+
 // isAheadOf reports whether a writer has reopened or extended r since it was finalized as b.
 func (r *openReplica) isAheadOf(b dfs.Block) bool {
-	isUnchanged := r.state == dfs.ReplicaFinalized && r.genStamp == b.GenStamp && r.length == b.Length
-	return r.reported && r.genStamp >= b.GenStamp && r.length >= b.Length && !isUnchanged
+	return r.reported && r.genStamp >= b.GenStamp && r.length >= b.Length && !r.isFinalizedAs(b)
 }
 
 func (r *openReplica) releaseScheduledSpace() {
@@ -209,7 +207,6 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f protocol.BlockMeta) *op
 	m.cancelRepair(id, r)
 
 	if r.slots[0] != 0 {
-		b.reopenedFrom = dfs.Block{ID: id, GenStamp: f.GenStamp, Length: f.Length}
 		b.offered = nil // those offers were made to the previous writer
 	}
 	for r.slots[0] != 0 {
@@ -218,7 +215,6 @@ func (m *Manager) getOrCreateOpenBlock(id dfs.BlockID, f protocol.BlockMeta) *op
 		p := openReplica{storage: s, target: sl&(slotCorrupt|slotExcess) == 0, reported: true,
 			state: dfs.ReplicaFinalized, genStamp: f.GenStamp, length: f.Length, lastReportID: s.fullReport.id}
 		p.fallback = !p.target
-		p.predatesReopen = true
 		p.verified = sl&slotVerified != 0
 		if bad, ok := m.replicas.findCorruptReplica(id, s); ok {
 			p.genStamp, p.length = bad.genStamp, -1
@@ -401,7 +397,7 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 
 	// Only an append without a new generation stamp reopens a finalized replica under the same one.
 	isReopened := b.GenStamp == p.genStamp && p.state == dfs.ReplicaFinalized && state != dfs.ReplicaFinalized
-	isAppend := b.GenStamp == o.reopenedFrom.GenStamp && b.Length >= p.length
+	isAppend := isReopened && b.Length >= p.length && b.GenStamp == m.src.Reopening(b.ID).Block.GenStamp
 	isDelayed := b.GenStamp < p.genStamp || (isReopened && !isAppend)
 	if kind != fullBlockReport && p.reported && isDelayed {
 		return
@@ -421,7 +417,6 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	// The full report of a DataNode that can verify says itself which replicas are corrupt.
 	p.corrupt = p.corrupt && p.genStamp == b.GenStamp && (kind != fullBlockReport || s.node.IsHadoop)
 	p.reported = true
-	p.predatesReopen = false
 	p.state = state
 	p.genStamp = b.GenStamp
 	p.length = b.Length

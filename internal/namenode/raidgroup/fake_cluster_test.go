@@ -193,8 +193,10 @@ func (pc *parityCluster) killAndExpireNode(n *fakeNode) {
 	pc.tickUntilIdle()
 }
 
-// retainsNothing is the part of a Source that has no reason to keep unwanted replicas.
+// retainsNothing is the part of a Source that has no reason to keep unwanted replicas, and no appends.
 type retainsNothing struct{}
+
+func (retainsNothing) Reopening(dfs.BlockID) blockmanager.Reopening { return blockmanager.Reopening{} }
 
 func (retainsNothing) RetainsUnknownBlock(dfs.BlockID) bool { return false }
 func (retainsNothing) MayBelongToLostFile(dfs.BlockID) bool { return false }

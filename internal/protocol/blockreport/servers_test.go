@@ -125,6 +125,8 @@ func (s *namespace) IsGenStampAllocated(stamp dfs.GenStamp) bool {
 	return s.isOpen || stamp <= genStamp(max(1, s.stamp))
 }
 
+func (*namespace) Reopening(dfs.BlockID) blockmanager.Reopening { return blockmanager.Reopening{} }
+
 func (*namespace) FeatureLevel() feature.Level { return feature.Latest }
 
 func (s *namespace) IsLongerReplica(r dfs.Block) bool {
