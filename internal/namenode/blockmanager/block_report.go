@@ -245,7 +245,8 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 	if kind == incrementalReport && state != dfs.ReplicaFinalized {
 		known, ok := m.foreign.byStorage[s][b.ID]
 		if ok && known.State == dfs.ReplicaFinalized && known.Block.GenStamp >= b.GenStamp {
-			return // this report is older than the deferred one
+			m.standby.deferIfReopened(s, b, state, known.Block)
+			return // this report seems older than the deferred one
 		}
 	}
 
@@ -313,6 +314,7 @@ func (m *Manager) processReplicaWithRecord(s *storage, b dfs.Block, state dfs.Re
 	case current && (state == dfs.ReplicaRUR || mayBeLateRBW):
 		// The replica stays valid despite a late RBW report or a running recovery.
 		m.markReplicaReported(sl, s)
+		m.standby.deferIfReopened(s, b, state, dfs.Block{GenStamp: f.GenStamp, Length: f.Length})
 	default:
 		m.processMismatchedReplica(s, b, state, r, f, kind)
 	}

@@ -144,6 +144,25 @@ func (ss *standbyState) deferIfAppended(s *storage, replica, b dfs.Block) {
 	}
 }
 
+// deferIfReopened keeps a report that seems late, because it says that a finalized replica is being
+// written. If the replica has all of its finalized bytes, the report may be from an append under
+// the old generation stamp, which the edit log does not have yet.
+func (ss *standbyState) deferIfReopened(
+	s *storage, replica dfs.Block, state dfs.ReplicaState, finalized dfs.Block,
+) {
+	mayBeAppend := state == dfs.ReplicaRBW && !replica.ID.IsStriped() &&
+		replica.GenStamp == finalized.GenStamp && replica.Length >= finalized.Length
+	if !ss.enabled || !mayBeAppend {
+		return
+	}
+
+	if _, isTaken := ss.m.foreign.byStorage[s][replica.ID]; isTaken {
+		s.node.reportedUnknownBlocks = true // either report may be the later one; ask after a failover
+		return
+	}
+	ss.deferReplicaReport(s, replica, state)
+}
+
 // hasDeferredReports reports whether n has replicas that this standby's edit log does not know.
 func (ss *standbyState) hasDeferredReports(n *node) bool {
 	return ss.enabled && slices.ContainsFunc(n.storages, func(s *storage) bool {

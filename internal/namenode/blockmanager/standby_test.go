@@ -356,3 +356,45 @@ func TestStandbyKeepsReplicaOfAppendWithSameGenStamp(t *testing.T) {
 		w.checkInvariants()
 	}
 }
+
+// One DataNode reopens its replica under the old generation stamp. Its report reaches the standby
+// before the edit of the previous close, before that of the append, or after both.
+func TestStandbyKeepsReportOfReopenedReplica(t *testing.T) {
+	for reportAt := range 3 {
+		w := newCluster(t, 2)
+		b := w.allocateBlockOn(w.nodes...).Block
+		b.Length = 100
+		w.m.SetStandby(w.now, true)
+		for _, n := range w.nodes {
+			w.storeAndReportReplica(n.target(0), b)
+		}
+
+		complete := func() { w.completeBlock(b) }
+		reopen := func() {
+			w.setBlockState(b, protocol.BlockUnderConstruction)
+			w.reopened = b
+			w.m.BlockReopened(w.now, b)
+		}
+		report := func() { w.sendIncrementalReport(w.nodes[0], "DS-0-0", protocol.EventReceiving, b) }
+		for _, step := range slices.Insert([]func(){complete, reopen}, reportAt, report) {
+			step()
+		}
+
+		w.m.SetStandby(w.now, false)
+		require.Zero(t, w.m.CountFinalizedReplicas(b), "reported after %d edits", reportAt)
+		w.checkInvariants()
+	}
+}
+
+// A standby defers one report for each replica, and cannot tell which of these two is the later.
+func TestNewLeaderAsksWhetherDeferredReplicaWasReopened(t *testing.T) {
+	w := newCluster(t, 1)
+	b := w.createBlock(1)
+	w.m.SetStandby(w.now, true)
+	b.Length++
+	w.sendIncrementalReport(w.nodes[0], "DS-0-0", protocol.EventReceived, b)
+	require.False(t, w.m.registry.nodes["uuid-0"].reportedUnknownBlocks)
+
+	w.sendIncrementalReport(w.nodes[0], "DS-0-0", protocol.EventReceiving, b)
+	require.True(t, w.m.registry.nodes["uuid-0"].reportedUnknownBlocks)
+}

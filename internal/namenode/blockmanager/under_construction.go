@@ -400,6 +400,7 @@ func (m *Manager) processOpenBlockReplicaReport(s *storage, b dfs.Block, state d
 	isAppend := isReopened && b.Length >= p.length && b.GenStamp == m.src.Reopening(b.ID).Block.GenStamp
 	isDelayed := b.GenStamp < p.genStamp || (isReopened && !isAppend)
 	if kind != fullBlockReport && p.reported && isDelayed {
+		m.standby.deferIfReopened(s, b, state, dfs.Block{GenStamp: p.genStamp, Length: p.length})
 		return
 	}
 
