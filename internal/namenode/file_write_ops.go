@@ -667,7 +667,7 @@ func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder s
 		last, ok := n.ns.LastBlock(f.ID)
 		length := length - n.computePaddingLocked(f.ID, last.ID)
 		// The call names no block. If the network has delayed it, its length is of an earlier one.
-		if length > last.Length && n.blocks.WasOpenedAfter(last.ID, c.ID) {
+		if length > last.Length && c.ID.Precedes(n.blocks.LookupOpeningCall(last.ID)) {
 			length = -1
 		}
 		o := &op.UpdateBlocks{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Action: op.BlockLength, Block: last.Block}

@@ -18,6 +18,18 @@ import (
 //	getAdditionalDatanode    changes nothing
 //
 // These checks precede the edit, so that the edits of earlier releases replay as they were applied.
+//
+// A restart or failover may turn the acceptance of a call into a refusal, but never the reverse. So
+// a refusal rests on logged state, or on what the DataNodes report to every NameNode:
+//
+//	the block before an append   is logged; see blockSource.Reopening
+//	the call of that append      is in the retry cache; see mayPrecedeAppendLocked
+//	the reopened replicas        are known again once their DataNodes have reported; a standby
+//	                             keeps such reports until it has applied the append
+//
+// A pending close and a discarded block are known only in memory, because they only admit calls.
+// The call that has allocated a block is not logged either. It refuses no call, but without it a
+// late fsync records a wrong hint.
 
 // checkCompleteLocked returns an error unless f would end, or already ends, where the caller of
 // complete believes. named is the last block in that call, or nil.
@@ -57,7 +69,7 @@ func (r *request) checkFinishedBlockLocked(f *namespace.Inode, holder string, na
 		open, _ := n.ns.LookupOpenFile(f.ID)
 		length := n.removePaddingLocked(f.ID, named).Length
 		// Only the call ID tells a delayed copy of the previous close from an empty append's.
-		isLate := length == open.BindingLength && n.blocks.WasOpenedAfter(last.ID, r.c.ID)
+		isLate := length == open.BindingLength && r.mayPrecedeAppendLocked(last.ID)
 		isStray = length < open.BindingLength || isLate
 	} else {
 		// The length is final, and the namespace no longer knows whether the block was padded.
@@ -71,6 +83,23 @@ func (r *request) checkFinishedBlockLocked(f *namespace.Inode, holder string, na
 			named, n.ns.ShortPath(f.ID), named.Length, last.Length)
 	}
 	return nil
+}
+
+// mayPrecedeAppendLocked reports whether the caller may have begun this call before it reopened a
+// block, which still has its old generation stamp.
+func (r *request) mayPrecedeAppendLocked(block dfs.BlockID) bool {
+	n := r.n
+	if r.c.ID.IsZero() || (blockSource{n}).Reopening(block).Block.ID == 0 {
+		return false
+	}
+	if opening := n.blocks.LookupOpeningCall(block); !opening.IsZero() {
+		return r.c.ID.Precedes(opening)
+	}
+
+	// The append was before a restart or failover. If the retry cache has dropped it too, a refusal
+	// is the safe answer: it costs an empty append its close, but no data.
+	opening, ok := n.ns.FindAppendCall(block)
+	return !ok || namespace.RetryKeyPrecedes(retryCacheKey(r.c.ID, r.who.User, opAppend, ""), opening)
 }
 
 const strayCallAdvice = "If the write has failed, recover the file's lease and check its length."

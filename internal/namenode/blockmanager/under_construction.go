@@ -81,12 +81,15 @@ func (m *Manager) LookupPendingClose(id dfs.BlockID) *dfs.Block {
 	return nil
 }
 
-// WasOpenedAfter reports whether the client that made call has opened a block with a later call.
-func (m *Manager) WasOpenedAfter(id dfs.BlockID, call protocol.CallID) bool {
+// LookupOpeningCall returns the argument of RecordOpeningCall for a block under construction. It
+// returns the zero value if another NameNode, or an earlier process, has opened the block.
+func (m *Manager) LookupOpeningCall(id dfs.BlockID) protocol.CallID {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	o := m.open[id]
-	return o != nil && call.Precedes(o.openedBy)
+	if o := m.open[id]; o != nil {
+		return o.openedBy
+	}
+	return protocol.CallID{}
 }
 
 // openReplica is a replica of a block under construction, like HDFS's ReplicaUnderConstruction.
@@ -502,6 +505,7 @@ func (m *Manager) completeBlock(b dfs.Block) {
 	if len(o.replicas) > 0 {
 		o.complete = true
 		o.completedAt = m.now
+		o.openedBy, o.finishedAs = protocol.CallID{}, dfs.Block{} // another NameNode may serve the next append
 		m.withdrawRecoveryOffers(o, nil)
 		m.setRecoveryID(o, 0)
 		o.primary = nil

@@ -243,3 +243,19 @@ func TestStandbyProcessesAnEarlyReportWithTheEditOfItsGenStamp(t *testing.T) {
 	w.completeBlock(b)
 	require.Equal(t, []string{"uuid-2"}, w.blockLocationUUIDs(b.ID))
 }
+
+// A deposed leader must not apply what it knew of one writer to an append that another has served.
+func TestCompleteBlockForgetsTheCallsOfItsWriter(t *testing.T) {
+	w := newCluster(t, 2)
+	b := w.allocateBlockOn(w.nodes...).Block
+	b.Length = 100
+	w.m.RecordOpeningCall(b.ID, protocol.CallID{Client: [16]byte{1}, Call: 5})
+	w.m.RecordPendingClose(b)
+	w.storeAndReportReplica(w.nodes[0].target(0), b) // the other report is still awaited
+	w.completeBlock(b)
+
+	w.setBlockState(b, protocol.BlockUnderConstruction)
+	w.m.BlockReopened(w.now, b)
+	require.Zero(t, w.m.LookupOpeningCall(b.ID))
+	require.Nil(t, w.m.LookupPendingClose(b.ID))
+}

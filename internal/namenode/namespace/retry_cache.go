@@ -341,6 +341,26 @@ func (s *State) RetryCacheResult(call protocol.CallID) (result any, ok bool) {
 	return s.rebuildCachedResult(e), true
 }
 
+// FindAppendCall returns the key of the latest call in the retry cache that has reopened a block for
+// an append. It may have to search the whole cache.
+func (s *State) FindAppendCall(block dfs.BlockID) (key protocol.CallID, ok bool) {
+	for slot := s.retry.all.last; slot != 0; {
+		e := s.retry.entries.At(slot)
+		if e.kind == op.KindAppend && dfs.BlockID(e.extra) == block {
+			return e.callID(), true
+		}
+		slot = e.links[listAll].prev
+	}
+	return protocol.CallID{}, false
+}
+
+// RetryKeyPrecedes is like protocol.CallID.Precedes for the keys of two calls in the retry cache.
+func RetryKeyPrecedes(key, later protocol.CallID) bool {
+	clear(key.Client[RetryKeyClientBytes:])
+	clear(later.Client[RetryKeyClientBytes:])
+	return key.Precedes(later)
+}
+
 // rebuildCachedResult rebuilds a cached call's result. The IDs match the original, but times and
 // lengths may have changed. Freed blocks are omitted, as the NameNode has already handled them.
 func (s *State) rebuildCachedResult(e *retryEntry) any {
