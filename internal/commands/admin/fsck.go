@@ -37,7 +37,9 @@ var fsckFlags = []struct{ flag, param, help string }{
 func printFsckUsage(w io.Writer) {
 	fmt.Fprint(
 		w,
-		"Usage: fs fsck [generic options] <path> [options]\n\nChecks files and their blocks. It lists missing, under-replicated and mis-replicated blocks,\ndegraded parity groups, and blocks that one more failure could lose.\nExit code 0: no block is missing; 1: blocks are missing; 255: the check failed.\n\n",
+		"Usage: fs fsck [generic options] <path> [options]\n\nChecks files and their blocks. It lists missing, under-replicated and mis-replicated blocks,\ndegraded parity groups, and blocks that one more failure could lose.\n"+
+			"Exit code 0: HEALTHY; 1: CORRUPT, blocks are missing; 8: UNAVAILABLE, files can't be read\n"+
+			"until DataNodes that are down return; 255: the check failed.\n\n",
 	)
 	for _, f := range fsckFlags {
 		fmt.Fprintf(w, "  %-25s %s\n", f.flag, f.help)
@@ -203,6 +205,7 @@ func fsckExitCode(lastLine string) int {
 	}{
 		{"is HEALTHY", 0}, {"is CORRUPT", 1}, {"does not exist", 0}, {"is DECOMMISSIONED", 2}, {"is DECOMMISSIONING", 3},
 		{"is IN MAINTENANCE", 4}, {"is ENTERING MAINTENANCE", 5}, {"is STALE", 6}, {"is EXCESS", 7},
+		{"is UNAVAILABLE", 8}, // only Redoubt reports this
 	} {
 		if strings.HasSuffix(lastLine, s.end) {
 			return s.code

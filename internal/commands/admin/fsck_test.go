@@ -96,6 +96,7 @@ func TestFsckExitCodes(t *testing.T) {
 		"The filesystem under path '/' is HEALTHY": 0, "The filesystem under path '/' is CORRUPT": 1, "Path '/x' does not exist": 0,
 		"Incorrect blockId format: x": 0, "Block replica on datanode/rack: h/r is DECOMMISSIONED": 2, "h/r is DECOMMISSIONING": 3,
 		"h/r is IN MAINTENANCE": 4, "h/r is ENTERING MAINTENANCE": 5, "h/r is STALE": 6, "h/r is EXCESS": 7, "Fsck on path '/' FAILED": 255, "": 255,
+		"The filesystem under path '/' is UNAVAILABLE": 8,
 	} {
 		require.Equal(t, code, fsckExitCode(last), last)
 	}

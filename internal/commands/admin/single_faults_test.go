@@ -243,7 +243,8 @@ func (o *operator) compareReports(t *assert.CollectT, isUnreadable bool) (status
 	}
 	require.Equal(t, isUnreadable, max(ranks[health.BlocksMissing], ranks[health.BlocksAtRisk]) == health.Critical.Rank(), out)
 
-	fsck, _ = o.runCommand("fs fsck / -protection")
+	fsck, exitCode := o.runCommand("fs fsck / -protection")
+	require.Equal(t, isUnreadable, exitCode != 0, fsck)
 	require.Equal(t, isUnreadable, unreadableInFsck.MatchString(fsck), fsck)
 
 	var views struct {

@@ -398,3 +398,33 @@ func TestReportCountsGroupsThatDependOnOneRack(t *testing.T) {
 	}
 	require.Contains(t, runFsck(s, "ugi=root&path=%2F"), "Dependent on one rack:\t\t2 parity group(s)")
 }
+
+func TestUnreadableFileIsNeverHealthy(t *testing.T) {
+	block := newBlockHealth(0, 10, 1, liveReplicas(1))
+	block.Replicas[0].NodeDown = true
+	file := newFileHealth("/f", dfs.PolicyHot, block)
+	s := &fakeSource{files: []*protocol.FileHealth{file}}
+	requireVerdict := func(query, verdict string) {
+		t.Helper()
+		report := strings.TrimSpace(runFsck(s, "ugi=root&"+query))
+		require.True(t, strings.HasSuffix(report, " is "+verdict), report)
+		require.NotContains(t, report, "Status: HEALTHY")
+	}
+	byID := "blockId=" + block.ID.String()
+
+	for _, file.Open = range []bool{true, false} {
+		requireVerdict("delete=1", "UNAVAILABLE")
+		requireVerdict(byID, "UNAVAILABLE")
+	}
+	require.Empty(t, s.deleted)
+	require.Contains(t, runFsck(s, "ugi=root"), "Status: UNAVAILABLE")
+
+	s.files = append(s.files, newFileHealth("/lost", dfs.PolicyHot, newBlockHealth(1, 10, 1, nil)))
+	requireVerdict("delete=1", "CORRUPT")
+	require.Equal(t, []string{"/lost"}, s.deleted)
+
+	// One healthy internal block is not enough for a block group.
+	file.Blocks[0] = newBlockHealth(0, 10, 3, liveReplicas(1))
+	file.Blocks[0].EC = &dfs.ECPolicy{Data: 2, Parity: 1, CellSize: 1}
+	requireVerdict(byID, "CORRUPT")
+}

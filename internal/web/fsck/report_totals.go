@@ -14,6 +14,7 @@ type totals struct {
 	cluster protocol.ClusterHealth
 
 	dirs                int64
+	unavailableFiles    int64 // files that can't be read until DataNodes return
 	replicated, striped sectionCounts
 	// The embedded pointer refers to the replicated or the striped totals, depending on the file
 	// being checked.
@@ -77,7 +78,17 @@ func (s blockIDSet) add(id dfs.BlockID) bool {
 	return true
 }
 
-func (t *totals) isHealthy() bool { return t.replicated.corruptFiles+t.striped.corruptFiles == 0 }
+// status returns the verdict of the report. HDFS has no UNAVAILABLE. Its client exits with 255 for
+// a word that it does not know, and a script that deletes CORRUPT files does not react to it.
+func (t *totals) status() string {
+	switch {
+	case t.replicated.corruptFiles+t.striped.corruptFiles > 0:
+		return "CORRUPT"
+	case t.unavailableFiles > 0:
+		return "UNAVAILABLE"
+	}
+	return "HEALTHY"
+}
 
 func (t *totals) countBlock(b *protocol.BlockHealth, storagePolicyID uint8) {
 	live := b.LiveReplicas()

@@ -32,15 +32,11 @@ func formatJavaFloat(f float32) string {
 
 func (c *checker) printSummary() {
 	t := &c.total
-	state := "HEALTHY"
-	if !t.isHealthy() {
-		state = "CORRUPT"
-	}
 	for _, warning := range c.cfg.Source.Warnings() {
 		c.printf("\nWARNING: %s", warning)
 	}
 	c.printf("\nStatus: %s\n Number of data-nodes:\t%d\n Number of racks:\t\t%d\n Total dirs:\t\t\t%d\n Total symlinks:\t\t0\n",
-		state, t.cluster.Datanodes, t.cluster.Racks, t.dirs)
+		t.status(), t.cluster.Datanodes, t.cluster.Racks, t.dirs)
 	c.printf("\nReplicated Blocks:\n")
 	t.sectionCounts = &t.replicated
 	c.printSizeTotals("block")
@@ -335,5 +331,14 @@ func (c *checker) printBlockDetails(name, file string, b *protocol.BlockHealth) 
 	}
 	for _, r := range b.Replicas {
 		c.printf("Block replica on datanode/rack: %s%s is %s\n", r.Node.Host, r.Node.Location, replicaStatusNames[r.Condition])
+	}
+
+	// The last line determines the exit code, and a block can be unreadable although its last
+	// replica counts as healthy.
+	switch {
+	case b.IsUnavailable():
+		c.printf("Block %s is UNAVAILABLE\n", name)
+	case b.IsLost() && b.ReadableReplicas() > 0: // too few internal blocks of a block group
+		c.printf("Block %s is CORRUPT\n", name)
 	}
 }

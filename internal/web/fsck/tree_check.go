@@ -45,11 +45,7 @@ func (c *checker) checkTree(ctx context.Context) error {
 	}
 	c.printSummary()
 	c.printEndTime()
-	state := "HEALTHY"
-	if !c.total.isHealthy() {
-		state = "CORRUPT"
-	}
-	c.printf("\n\nThe filesystem under path '%s' is %s", c.path, state)
+	c.printf("\n\nThe filesystem under path '%s' is %s", c.path, c.total.status())
 	return nil
 }
 
@@ -129,6 +125,7 @@ func (c *checker) reportUnavailableBlocks(f *protocol.FileHealth) {
 		}
 	}
 	if count > 0 {
+		c.total.unavailableFiles++
 		c.printWarning("%s: UNAVAILABLE: %s can't be read until DataNodes that are down return.\n", f.Path, formatCount(count, "block"))
 	}
 }
