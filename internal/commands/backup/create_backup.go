@@ -307,9 +307,18 @@ func (b *backupCreator) copyFile(ctx context.Context, e *walkEntry) error {
 		return &sourceError{err}
 	}
 	defer in.Close()
+
+	// Until its lease is recovered, an open file is listed with bytes that a crash has destroyed.
+	listedLength := e.Length
+	if in.Size() < listedLength {
+		e.Length = in.Size()
+		b.logf("%s has only %d of its listed %d bytes, as after a crash: copying those",
+			e.Path, e.Length, listedLength)
+	}
+
 	e.Sum, e.CRC, err = b.blobs.storeFileContents(ctx, in, e.ID, e.Length)
 	if err == nil {
-		b.meter.AddCompleted(0, e.Length)
+		b.meter.AddCompleted(0, listedLength)
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/client"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/minicluster"
 )
 
 // openLog creates a file that stays open, and returns a function that appends a synced record.
@@ -61,4 +62,27 @@ func TestBackupNamesOpenFilesThatItCannotCapture(t *testing.T) {
 	require.Contains(t, c.mustRunBackup(t, "list", c.dir), "1 open files that may be incomplete")
 	_, _, warnings := c.runBackup(t, "restore", "--to", "/restored", c.dir)
 	require.Contains(t, warnings, "/app/logs/open was open")
+}
+
+func TestBackupAfterPowerFailureHoldsWhatReaderGets(t *testing.T) {
+	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1, InMemory: true})
+	c := &testCluster{cluster, cluster.Client(), t.TempDir()}
+	c.writeFile(t, "/app/log", "closed")
+	w, err := c.c.Append(t.Context(), "/app/log", client.AppendOptions{})
+	require.NoError(t, err)
+	_, err = w.Write([]byte(" and flushed"))
+	require.NoError(t, err)
+	require.NoError(t, w.Flush())
+	c.mustRunBackup(t, "create", c.dir)
+
+	require.NoError(t, c.CutPower())
+	_ = w.Abort() // its DataNode is gone
+	require.NoError(t, c.StartAll(t.Context()))
+
+	c.mustRunBackup(t, "create", c.dir)
+	c.mustRunBackup(t, "verify", c.dir)
+	c.mustRunBackup(t, "restore", "--path", "/app", "--to", "/restored", c.dir)
+	restored, err := fs.ReadFile(c.FS(), "restored/log")
+	require.NoError(t, err)
+	require.Equal(t, "closed", string(restored))
 }

@@ -93,13 +93,10 @@ func (d *distcp) copyFileIfNeeded(ctx context.Context, t *fileTransfer, limiter 
 func (d *distcp) copyUnlessCurrent(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) (isKept bool, err error) {
 	mayKeep := t.dst.stat != nil && !d.o.overwrite && !d.target.isFile()
 	if mayKeep && !d.o.update {
-		if d.o.direct && t.dst.stat.Length < t.src.stat.Length {
-			return false, errors.New("the target is shorter, as after an interrupted copy with -direct; -update replaces it")
-		}
-		return true, nil
+		return true, d.checkKeptTargetComplete(ctx, t)
 	}
 
-	if err := retryTransientErrors(ctx, func() error { return t.includeFlushedBytes(ctx) }); err != nil {
+	if err := retryTransientErrors(ctx, func() error { return t.adoptVisibleLength(ctx) }); err != nil {
 		return false, &sourceError{err}
 	}
 	if mayKeep {
@@ -117,8 +114,20 @@ func (d *distcp) copyUnlessCurrent(ctx context.Context, t *fileTransfer, limiter
 	return false, retryTransientErrors(ctx, func() error { return d.copyWithSpeculativeExecution(ctx, t, limiter) })
 }
 
+// checkKeptTargetComplete returns an error if the target may be left from an interrupted -direct.
+func (d *distcp) checkKeptTargetComplete(ctx context.Context, t *fileTransfer) error {
+	if !d.o.direct || t.dst.stat.Length >= t.src.stat.Length {
+		return nil
+	}
+	if length, err := fetchVisibleLength(ctx, t.src); err == nil && t.dst.stat.Length >= length {
+		return nil
+	}
+	return errors.New("the target is shorter, as after an interrupted copy with -direct; -update replaces it")
+}
+
 // fetchVisibleLength returns the length of a file that a reader sees. In HDFS, a listing omits up
-// to a block of an open file, and does not show which files are open.
+// to a block of an open file, and does not show which files are open. After a crash, it may also
+// include flushed bytes that no longer exist.
 func fetchVisibleLength(ctx context.Context, file *pathItem) (int64, error) {
 	if _, isHDFS := file.fs.(replicatedFileSystem); !isHDFS {
 		return file.stat.Length, nil
@@ -131,10 +140,10 @@ func fetchVisibleLength(ctx context.Context, file *pathItem) (int64, error) {
 	return in.Seek(0, io.SeekEnd)
 }
 
-// includeFlushedBytes raises the source's length to the one that a reader sees.
-func (t *fileTransfer) includeFlushedBytes(ctx context.Context) error {
+// adoptVisibleLength sets the source's length to the one that a reader sees.
+func (t *fileTransfer) adoptVisibleLength(ctx context.Context) error {
 	length, err := fetchVisibleLength(ctx, t.src)
-	if err != nil || length <= t.src.stat.Length {
+	if err != nil || length == t.src.stat.Length {
 		return err
 	}
 

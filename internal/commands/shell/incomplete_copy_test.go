@@ -2,6 +2,7 @@ package shell
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"redoubt/client"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/protocol"
 )
 
 func TestCommandsSeeBytesBeyondTheListedLength(t *testing.T) {
@@ -180,4 +182,35 @@ func TestDistCpReportsPartialFileOfDirectCopy(t *testing.T) {
 	code, _, errOut := runDistCp(t.Context(), "-direct", dir+"/f", dir+"/dst")
 	require.Equal(t, exitNotCopied, code)
 	require.Contains(t, errOut, "-update replaces it")
+}
+
+func TestCopiesAfterPowerFailureHoldWhatReaderGets(t *testing.T) {
+	ctx := t.Context()
+	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 1, InMemory: true})
+	mustRunOnCluster(t, cluster, "", "-mkdir /app")
+	mustRunOnCluster(t, cluster, "closed", "-put - /app/log")
+	w, err := cluster.Client().Append(ctx, "/app/log", client.AppendOptions{})
+	require.NoError(t, err)
+	_, err = io.WriteString(w, " and flushed")
+	require.NoError(t, err)
+	require.NoError(t, w.Flush())
+	superuser := &protocol.Caller{User: cluster.User()}
+	require.NoError(t, cluster.NameNode().CreateRestorePoint(ctx, superuser, "p"))
+
+	require.NoError(t, cluster.CutPower())
+	_ = w.Abort() // its DataNode is gone
+	require.NoError(t, cluster.StartAll(ctx))
+	require.Equal(t, "18\n", mustRunOnCluster(t, cluster, "", "-stat %b /app/log"))
+
+	web := "webhdfs://" + cluster.HTTPAddr()
+	for i, source := range []string{"/app", "/.points/p/app", web + "/app"} {
+		for j, command := range []string{"distcp -update", "distcp -direct -pc", "-cp -f"} {
+			target := fmt.Sprintf("/copy-%d-%d", i, j)
+			mustRunOnCluster(t, cluster, "", "-mkdir "+target)
+			for range 2 { // the second run finds the copy
+				mustRunOnCluster(t, cluster, "", command+" "+source+"/log "+target)
+				require.Equal(t, "closed", mustRunOnCluster(t, cluster, "", "-cat "+target+"/log"))
+			}
+		}
+	}
 }

@@ -191,12 +191,30 @@ func (f *webHDFSFile) requestBody() error {
 	// The NameNode rejects an offset at or beyond the length that it knows.
 	start := max(0, min(f.pos, f.size-1))
 	body, err := f.fs.c.Open(f.ctx, f.path, start)
-	if err != nil {
-		return err
+	if err == nil {
+		f.body = body
+		_, err = io.CopyN(io.Discard, body, f.pos-start)
 	}
-	f.body = body
-	_, err = io.CopyN(io.Discard, body, f.pos-start)
+	if err != nil && f.pos > 0 && f.shrinkToReadableSize() {
+		_ = f.Close() // the response has no bytes left
+		return f.requestBody()
+	}
 	return err
+}
+
+// shrinkToReadableSize lowers the size if a crash has destroyed the end of the file, and reports
+// whether it has. Until lease recovery, only the block locations show that.
+func (f *webHDFSFile) shrinkToReadableSize() bool {
+	var located struct {
+		FileLength          int64
+		IsLastBlockComplete bool
+	}
+	err := f.fs.c.Call(f.ctx, "GET", f.path, "GET_BLOCK_LOCATIONS", nil, "LocatedBlocks", &located)
+	if err != nil || !located.IsLastBlockComplete || located.FileLength >= f.size {
+		return false
+	}
+	f.size = located.FileLength
+	return true
 }
 
 func (f *webHDFSFile) Read(p []byte) (int, error) {
@@ -208,7 +226,9 @@ func (f *webHDFSFile) Read(p []byte) (int, error) {
 	n, err := f.body.Read(p)
 	f.pos += int64(n)
 	if err == io.EOF && f.pos < f.size {
-		err = io.ErrUnexpectedEOF
+		if !f.shrinkToReadableSize() || f.pos != f.size {
+			err = io.ErrUnexpectedEOF
+		}
 	}
 	return n, err
 }
@@ -222,10 +242,11 @@ func (f *webHDFSFile) Seek(offset int64, whence int) (int64, error) {
 		if _, err := f.Seek(f.size, io.SeekStart); err != nil {
 			return 0, err
 		}
-		if _, err := io.Copy(io.Discard, f); err != nil {
+		beyond, err := io.Copy(io.Discard, f)
+		if err != nil {
 			return 0, err
 		}
-		offset += f.pos
+		offset += f.size + beyond
 	}
 	if offset < 0 {
 		return 0, errors.New("Cannot seek to negative offset")
