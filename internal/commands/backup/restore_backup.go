@@ -110,8 +110,31 @@ func (r *restorer) tryRestoreEntry(ctx context.Context, e *manifestEntry, do fun
 	return nil
 }
 
+// createPrivateDir creates a directory that only its owner can enter, because its own attributes
+// are restored after all files. An existing directory loses the access that the backup denies.
+func (r *restorer) createPrivateDir(ctx context.Context, e *manifestEntry, dest string) error {
+	// Nothing restores the ancestors of the destination, so they must not inherit the private mode.
+	if e.Path == r.subtree {
+		if err := r.c.Mkdirs(ctx, path.Dir(path.Clean(r.dest)), client.MkdirsOptions{}); err != nil {
+			return err
+		}
+	}
+	if err := r.c.Mkdirs(ctx, dest, client.MkdirsOptions{Mode: new(dfs.Mode(0o700))}); err != nil {
+		return err
+	}
+
+	st, err := r.c.Stat(ctx, dest)
+	if err != nil {
+		return err
+	}
+	if excess := st.Mode &^ e.Mode & 0o077; excess != 0 {
+		return r.c.SetPermission(ctx, dest, st.Mode&^excess)
+	}
+	return nil
+}
+
 func (r *restorer) restoreDir(ctx context.Context, e *manifestEntry, dest string) error {
-	if err := r.c.Mkdirs(ctx, dest, client.MkdirsOptions{}); err != nil {
+	if err := r.createPrivateDir(ctx, e, dest); err != nil {
 		return err
 	}
 	if zone, ok := e.Extra.XAttrs[zoneXAttr]; ok { // create the encryption zone before restoring its files
@@ -203,13 +226,15 @@ func (r *restorer) restoreAttributes(ctx context.Context, e *manifestEntry, dest
 	if err != nil {
 		return err
 	}
-	if st.Flags&dfs.FlagACL != 0 && e.Extra.ACL == "" { // remove an ACL that the restored path inherited from its parent
+
+	// The mode follows the owner and the ACL, or its group bits would apply to the wrong users.
+	if st.Owner != e.Owner || st.Group != e.Group {
+		err = r.c.SetOwner(ctx, dest, e.Owner, e.Group)
+	}
+	if err == nil && st.Flags&dfs.FlagACL != 0 && e.Extra.ACL == "" { // remove an ACL that the restored path inherited from its parent
 		if err = r.c.RemoveACL(ctx, dest); err == nil {
 			st, err = r.c.Stat(ctx, dest)
 		}
-	}
-	if err == nil && st.Mode != e.Mode {
-		err = r.c.SetPermission(ctx, dest, e.Mode)
 	}
 	if err == nil && e.Extra.ACL != "" {
 		var acl []dfs.ACLEntry
@@ -217,13 +242,14 @@ func (r *restorer) restoreAttributes(ctx context.Context, e *manifestEntry, dest
 			err = r.c.SetACL(ctx, dest, protocol.ExpandACLWithMode(e.Mode, acl))
 		}
 	}
+	if err == nil && st.Mode != e.Mode {
+		err = r.c.SetPermission(ctx, dest, e.Mode)
+	}
+
 	for name, value := range e.Extra.XAttrs {
 		if err == nil {
 			err = r.c.SetXAttr(ctx, dest, name, value, dfs.XAttrCreate|dfs.XAttrReplace)
 		}
-	}
-	if err == nil && (st.Owner != e.Owner || st.Group != e.Group) {
-		err = r.c.SetOwner(ctx, dest, e.Owner, e.Group)
 	}
 	if err == nil && !e.isDir() && e.Extra.EC == "" && st.Replication != e.Replication {
 		_, err = r.c.SetReplication(ctx, dest, e.Replication)

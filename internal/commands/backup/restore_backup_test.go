@@ -1,0 +1,60 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redoubt/client"
+	"redoubt/dfs"
+	"redoubt/internal/commands/cli"
+)
+
+// cancelingWriter cancels a context at the first write.
+type cancelingWriter context.CancelFunc
+
+func (cancel cancelingWriter) Write(p []byte) (int, error) {
+	cancel()
+	return len(p), nil
+}
+
+func TestInterruptedRestoreKeepsDirectoryPrivate(t *testing.T) {
+	c := newTestCluster(t)
+	c.writeFile(t, "/alice/salary", "secret")
+	c.writeFile(t, "/alice/unrestorable", "other")
+	require.NoError(t, c.c.SetPermission(t.Context(), "/alice", 0o750))
+	c.mustRunBackup(t, "create", c.dir)
+
+	// The warning about the second file interrupts the restore.
+	blobs, err := filepath.Glob(c.dir + "/data/*/*")
+	require.NoError(t, err)
+	for _, blob := range blobs {
+		if text, _ := os.ReadFile(blob); string(text) == "other" {
+			require.NoError(t, os.Remove(blob))
+		}
+	}
+
+	bob, err := c.ClientAs("bob")
+	require.NoError(t, err)
+	require.NoError(t, c.c.Mkdirs(t.Context(), "/existing", client.MkdirsOptions{}))
+	for _, dest := range []string{"/new/alice", "/existing"} {
+		ctx, cancel := context.WithCancel(t.Context())
+		env := &cli.Env{Stdout: new(bytes.Buffer), Stderr: cancelingWriter(cancel), User: c.User(), Dir: "/"}
+		args := []string{"-fs", c.URI(), "restore", "--workers", "1", "--path", "/alice", "--to", dest, c.dir}
+		require.Equal(t, cli.ExitInterrupted, Run(ctx, env, args))
+
+		_, err = c.c.Stat(t.Context(), dest+"/salary")
+		require.NoError(t, err)
+		_, err = bob.Open(t.Context(), dest+"/salary")
+		require.ErrorIs(t, err, fs.ErrPermission, dest)
+	}
+
+	parent, err := c.c.Stat(t.Context(), "/new")
+	require.NoError(t, err)
+	require.Equal(t, dfs.Mode(0o755), parent.Mode)
+}
