@@ -13,6 +13,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/node"
 	"redoubt/internal/security/kerberos"
+	"redoubt/internal/shellquote"
 	"redoubt/internal/wire/hadooprpc"
 )
 
@@ -61,7 +62,7 @@ func (c *Conf) KerberosWarnings() []string {
 		file := c.trimmedSettingValue(key)
 		if kerberos.IsWorldReadable(file) {
 			warnings = append(warnings, fmt.Sprintf("%s: every user of this machine can read the file, "+
-				"and so impersonate this server or its users: chmod o-r %s", key, file))
+				"and so impersonate this server or its users: chmod o-r %s", key, shellquote.Quote(file)))
 		}
 	}
 	return warnings

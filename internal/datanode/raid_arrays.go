@@ -12,6 +12,7 @@ import (
 	"redoubt/blockstore"
 	"redoubt/blockstore/array"
 	"redoubt/dfs"
+	"redoubt/internal/shellquote"
 	"redoubt/internal/wire/control"
 )
 
@@ -154,9 +155,10 @@ func (dn *DataNode) ArrayReplace(_ context.Context, req *control.ArrayReplaceReq
 			}
 			if arr.ProbeDisk(m.Dir) {
 				return nil, dfs.Errorf(dfs.IllegalArgument, "%[1]s still works, and a rebuild without it could lose data. "+
-					"Copy it instead: stop the DataNode, run cp -a %[1]s/. %[2]s, replace the path in dfs.datanode.data.dir, "+
+					"Copy it instead: stop the DataNode, run cp -a %[2]s %[3]s, replace the path in dfs.datanode.data.dir, "+
 					"start the DataNode, and run fs dfsadmin -raidVerify. To remove the disk from a healthy array "+
-					"without a copy, unmount it or rename its directory, and repeat this command", m.Dir, req.New)
+					"without a copy, unmount it or rename its directory, and repeat this command",
+					m.Dir, shellquote.Quote(m.Dir+"/."), shellquote.Quote(req.New))
 			}
 			if err := arr.Replace(m.Dir, req.New); err != nil {
 				return nil, dfs.Errorf(dfs.IllegalArgument, "%v", err)

@@ -14,6 +14,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
 	"redoubt/internal/protocol"
+	"redoubt/internal/shellquote"
 )
 
 // Volumes returns the state of the volumes, or nil before the first NameNode handshake.
@@ -35,7 +36,8 @@ func (dn *DataNode) warnOfUnusedPools() {
 	for _, pool := range pools {
 		dn.cfg.Log.Warn("the volumes also hold a block pool from an earlier format of the NameNode; "+
 			"if its files are not needed, free the space", "pool", pool, "command",
-			fmt.Sprintf("fs dfsadmin -deleteBlockPool %s %s force", dn.formatRPCAddress(), pool))
+			fmt.Sprintf("fs dfsadmin -deleteBlockPool %s %s force",
+				shellquote.Quote(dn.formatRPCAddress()), shellquote.Quote(pool)))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/protocol"
+	"redoubt/internal/shellquote"
 	"redoubt/internal/wire/control"
 )
 
@@ -139,7 +140,7 @@ func rollBackNamespace(ctx context.Context, a *adminSession, args []string) erro
 		if r.Copies > 0 {
 			fmt.Fprintf(a.out, "%d files are readable now, and become writable once DataNodes have copied their last blocks\n", r.Copies)
 		}
-		fmt.Fprintf(a.out, "To undo it: fs dfsadmin -rollback %s\n", r.Undo)
+		fmt.Fprintf(a.out, "To undo it: fs dfsadmin -rollback %s\n", shellquote.Quote(r.Undo))
 		return nil
 	}
 	fmt.Fprintf(a.out, "A rollback to restore point %s would make %d changes:\n", where, r.Total)

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/shellquote"
 )
 
 // skipFailuresFlag makes verifyEC continue after a failed block group.
@@ -58,7 +59,8 @@ func verifyEC(ctx context.Context, e *cli.Env, opts map[string]string) int {
 	switch {
 	// The requested block group does not exist. Report that, although Hadoop silently succeeds.
 	case only != "" && checked == 0:
-		fmt.Fprintf(e.Stderr, "File %s has no block group %s. fs fsck %[1]s -files -blocks lists its groups.\n", typed, only)
+		fmt.Fprintf(e.Stderr, "File %s has no block group %s. fs fsck %s -files -blocks lists its groups.\n",
+			typed, only, shellquote.Quote(typed))
 		return cli.ExitFailed
 	case only == "" && code == 0:
 		fmt.Fprintln(e.Stdout, "\nAll EC block group status: OK")

@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/commands/program"
 	dataserver "redoubt/internal/datanode/server"
 	nameserver "redoubt/internal/namenode/server"
+	"redoubt/internal/shellquote"
 	"redoubt/internal/site"
 )
 
@@ -148,7 +149,8 @@ func (in *invocation) dropIgnoredFormatArgs(args []string) (filtered []string) {
 			filtered = append(filtered, a)
 			continue
 		}
-		fmt.Fprintf(in.Stderr, "%s namenode -format: %q has no effect: -clusterId %[2]s sets the cluster id\n", in.name, a)
+		fmt.Fprintf(in.Stderr, "%s namenode -format: %q has no effect: -clusterId %s sets the cluster id\n",
+			in.name, a, shellquote.Quote(a))
 	}
 	return filtered
 }
@@ -186,7 +188,7 @@ func (in *invocation) runHTTPFS(ctx context.Context, args []string) int {
 
 // runServerProgram runs a Redoubt NameNode or DataNode with a Hadoop startup option.
 func (in *invocation) runServerProgram(ctx context.Context, a *program.App, option startupOption, args []string) int {
-	a.Arg0 = program.QuoteForShell(cmp.Or(in.path, in.name)) + " " + a.Name
+	a.Arg0 = shellquote.Quote(cmp.Or(in.path, in.name)) + " " + a.Name
 	if option.notice != "" {
 		fmt.Fprintf(in.Stderr, "%s %s: %s\n", a.Arg0, option.option, option.notice)
 	}

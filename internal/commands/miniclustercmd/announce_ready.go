@@ -14,12 +14,12 @@ import (
 	"strings"
 	"time"
 
-	programflags "redoubt/internal/commands/program"
 	"redoubt/internal/plainjson"
 
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/config"
 	"redoubt/internal/minicluster"
+	"redoubt/internal/shellquote"
 	"redoubt/vfs"
 )
 
@@ -161,21 +161,22 @@ func (o *options) printExampleCommands(w io.Writer, c *minicluster.Cluster, d *c
 		end = "Ctrl-C stops the cluster and removes all its files."
 	}
 	if o.cfg.Secure {
-		exports := "HADOOP_CONF_DIR=" + programflags.QuoteForShell(d.Conf)
+		exports := "HADOOP_CONF_DIR=" + shellquote.Quote(d.Conf)
 		for _, v := range d.Env {
 			name, value, _ := strings.Cut(v, "=")
-			exports += " " + name + "=" + programflags.QuoteForShell(value)
+			exports += " " + name + "=" + shellquote.Quote(value)
 		}
 		alice, _ := c.Keytab("alice") // cannot fail: the keytab was written at startup
 		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export %s\n  %s -ls /\n", exports, program)
 		fmt.Fprintf(w, "These variables select the superuser's ticket. To act as another user:\n"+
 			"  %[1]s -mkdir -p /user/alice && %[1]s -chown alice /user/alice\n"+
 			"  KRB5KEYTAB=%[2]s KRB5PRINCIPAL=alice %[1]s -touch hello\n%[3]s\n",
-			program, programflags.QuoteForShell(alice), end)
+			program, shellquote.Quote(alice), end)
 		return
 	}
 	if o.writeConf != "" {
-		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export HADOOP_CONF_DIR=%s\n  %[2]s -ls /\n", o.writeConf, program)
+		fmt.Fprintf(w, "\nIn another terminal, for these programs and Hadoop's own:\n  export HADOOP_CONF_DIR=%s\n  %[2]s -ls /\n",
+			shellquote.Quote(o.writeConf), program)
 		if len(c.RPCAddrs()) > 1 {
 			fmt.Fprintf(w, "  %s haadmin -members\n", program)
 		}

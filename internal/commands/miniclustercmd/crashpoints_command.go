@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"redoubt/internal/commands/cli"
-	"redoubt/internal/commands/program"
 	"redoubt/internal/minicluster"
 	"redoubt/internal/minicluster/crashpoints"
 	"redoubt/internal/plainjson"
+	"redoubt/internal/shellquote"
 )
 
 const crashPointsUsage = `Usage: fs crashpoints [flags] --check COMMAND -- JOB [ARGUMENT ...]
@@ -184,7 +184,7 @@ The cluster is in the state after operation %d. In another terminal:
   export REDOUBT_URI=%s REDOUBT_HTTP=%s
   %s -ls -R /
 Ctrl-C stops the cluster and removes all its files.
-`, r.Windows[0].After, program.QuoteForShell(cluster.ConfDir()), cluster.URI(), cluster.WebURL(), cli.ProgramName())
+`, r.Windows[0].After, shellquote.Quote(cluster.ConfDir()), cluster.URI(), cluster.WebURL(), cli.ProgramName())
 	<-ctx.Done()
 	return nil
 }

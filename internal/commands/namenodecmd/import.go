@@ -19,6 +19,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/journal"
 	"redoubt/internal/namenode/tokens"
+	"redoubt/internal/shellquote"
 )
 
 const (
@@ -280,7 +281,7 @@ func rejectHadoopNameDirs(a *program.App, cfg *namenode.Config) error {
 		return fmt.Errorf("%[1]s was written by a Hadoop NameNode and was left unchanged. To take it over:\n"+
 			"  %[2]s import %[4]s%[5]s\nIn a container, set %[3]s=true instead. See docs/guides/migration.md\n"+
 			"To format an empty file system instead, move %[1]s/current away first.",
-			dirs[0], a.InvocationName(), importEnv, program.QuoteForShell(dirs[0]), a.FormatConfigFlags())
+			dirs[0], a.InvocationName(), importEnv, shellquote.Quote(dirs[0]), a.FormatConfigFlags())
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"redoubt/internal/commands/manual"
 	"redoubt/internal/config"
+	"redoubt/internal/shellquote"
 	"redoubt/internal/site"
 	"redoubt/internal/version"
 	"redoubt/internal/web"
@@ -74,23 +75,15 @@ func (a *App) InvocationName() string {
 // a hint that names another command.
 func (a *App) FormatConfigFlags() (flags string) {
 	for _, dir := range a.Sources.Dirs {
-		flags += " --conf " + QuoteForShell(dir)
+		flags += " --conf " + shellquote.Quote(dir)
 	}
 	for _, file := range a.Sources.Files { // only the hdfs command has this option
-		flags += " -conf " + QuoteForShell(file)
+		flags += " -conf " + shellquote.Quote(file)
 	}
 	for _, setting := range a.Sources.Set {
-		flags += " -D " + QuoteForShell(setting)
+		flags += " -D " + shellquote.Quote(setting)
 	}
 	return flags
-}
-
-// QuoteForShell quotes word for a Unix shell if necessary.
-func QuoteForShell(word string) string {
-	if !strings.ContainsAny(word, " \t\n'\"\\$`&|;<>()*?#~") {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 const helpFooter = "\nRun \"%s COMMAND --help\" for the flags of a command, and\n\"%[1]s help settings\" for the configuration properties.\n"

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/shellquote"
 )
 
 // snapshotDiffer is a file system that can diff two snapshots. An empty snapshot name stands for
@@ -267,7 +268,7 @@ func (d *distcp) checkRevertible(ctx context.Context, target *pathItem) error {
 	}
 	return fmt.Errorf("the target is open, and no snapshot has its last %d bytes; "+
 		"stop its writer, or run: fs debug recoverLease -path %s -retries 10",
-		length-target.stat.Length, target.qualifiedPath())
+		length-target.stat.Length, shellquote.Quote(target.qualifiedPath()))
 }
 
 // parseSnapshotName returns the snapshot name in a distcp argument. It returns "" if the argument
@@ -291,7 +292,8 @@ func snapshotPath(dir, name string) string {
 func (d *distcp) outOfSyncError(reason string, snapshotRoot *pathItem) error {
 	return &abortError{
 		exitNotCopied,
-		fmt.Sprintf("%s\nDistCp sync failed; this compares everything: fs distcp -update -delete %s %s", reason, snapshotRoot, d.target),
+		fmt.Sprintf("%s\nDistCp sync failed; this compares everything: fs distcp -update -delete %s %s",
+			reason, shellquote.Quote(snapshotRoot.String()), shellquote.Quote(d.target.String())),
 	}
 }
 

@@ -92,20 +92,20 @@ func TestCommandsSeeBytesBeyondTheListedLength(t *testing.T) {
 		require.Equal(t, "ab", run(Run, "-cat", "/mirror/log"))
 	})
 	t.Run("distcp -rdiff", func(t *testing.T) {
-		w := startFile("/app/log", "")
+		w := startFile("/app/a;b", "")
 		flushText(w, "a")
 		flushText(w, "b")
 		createSnapshot("/app", "s1")
-		require.Empty(t, run(Run, "-chmod", "600", "/app/log"))
+		require.Empty(t, run(Run, "-chmod", "600", "/app/a;b"))
 		createSnapshot("/app", "s2")
 
 		args := strings.Fields("-update -rdiff s2 s1 /app /app")
-		require.Contains(t, run(DistCp, args...), "the target is open")
-		require.Equal(t, "ab", run(Run, "-cat", "/app/log"))
+		require.Regexp(t, `the target is open.* -path 'hdfs://\S+/app/a;b' `, run(DistCp, args...))
+		require.Equal(t, "ab", run(Run, "-cat", "/app/a;b"))
 
 		require.NoError(t, w.Close())
 		require.NotContains(t, run(DistCp, args...), "errors")
-		require.Equal(t, "ab", run(Run, "-cat", "/app/.snapshot/s2/log"))
+		require.Equal(t, "ab", run(Run, "-cat", "/app/.snapshot/s2/a;b"))
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/shellquote"
 )
 
 // command describes one shell command.
@@ -147,7 +148,8 @@ func (sh *shell) printHints(ctx context.Context, err error) {
 		return // the command has already reported this error
 	}
 	if _, err := f.stat(ctx, f.homeDirectory()); errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintf(sh.Stderr, "Your home directory does not exist: %s -mkdir -p %s creates it.\n", cli.ProgramName(), f.homeDirectory())
+		fmt.Fprintf(sh.Stderr, "Your home directory does not exist: %s -mkdir -p %s creates it.\n",
+			cli.ProgramName(), shellquote.Quote(f.homeDirectory()))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/shellquote"
 )
 
 // This file describes the problems that both a DataNode and the NameNode report.
@@ -42,7 +43,8 @@ func (p *Problems) AddAbsentVolumes(node string, replicas int64) {
 // AddFailedVolume appends the problem of the failed volume dir. ipcAddr is the RPC address of its
 // DataNode.
 func (p *Problems) AddFailedVolume(severity Severity, dir, summary, ipcAddr string) {
-	remedy := "Mount its disk again, or replace the disk if it is broken. Then run fs dfsadmin -reconfig datanode " + ipcAddr + " start. " +
+	remedy := "Mount its disk again, or replace the disk if it is broken. Then run fs dfsadmin -reconfig datanode " +
+		shellquote.Quote(ipcAddr) + " start. " +
 		"If the DataNode has logged \"permission denied\", keep the disk, and first correct the owner and mode of its directories."
 	if strings.HasPrefix(dir, "raid5:") {
 		remedy = restoreRAIDVolume
@@ -59,7 +61,8 @@ func (p *Problems) AddRAIDVolume(node string, a *dfs.ArrayStatus) {
 		}
 	}
 	volume, missing := "a RAID-5 volume of DataNode "+node, strings.Join(dirs, ", ")
-	replace := "run fs dfsadmin -raidReplace " + node + " " + missing + " " + missing + "."
+	nodeArg, diskArg := shellquote.Quote(node), shellquote.Quote(missing)
+	replace := "run fs dfsadmin -raidReplace " + nodeArg + " " + diskArg + " " + diskArg + "."
 	switch {
 	case a.Lost:
 		p.Add(DataNodeRAIDDegraded, Critical, volume+" has lost more than one disk: "+missing, restoreRAIDVolume)
@@ -76,13 +79,13 @@ func (p *Problems) AddRAIDVolume(node string, a *dfs.ArrayStatus) {
 				"if it is broken, mount an empty disk for "+missing+". Then "+replace)
 	case a.CorruptStripes > 0:
 		p.Add(DataNodeRAIDDegraded, Warning, "RAID-5 volume "+a.ID+" of DataNode "+node+" has stripes that can't be repaired",
-			"Run fs dfsadmin -raidVerify "+node+". The NameNode then replaces their replicas, if it has others.")
+			"Run fs dfsadmin -raidVerify "+nodeArg+". The NameNode then replaces their replicas, if it has others.")
 	}
 	for _, m := range a.Members {
 		if m.IsFailing() {
 			p.Add(DataNodeRAIDDiskErrors, Warning,
 				fmt.Sprintf("disk %s of %s may be dying: %d stripe units were unreadable or corrupt", m.Dir, volume, m.BadUnits),
-				"To repair them, run fs dfsadmin -raidVerify "+node+". Check the disk and its cable. To replace it, "+
+				"To repair them, run fs dfsadmin -raidVerify "+nodeArg+". Check the disk and its cable. To replace it, "+
 					"stop the DataNode, copy "+m.Dir+" to a new disk with cp -a, mount that in its place, start the DataNode, "+
 					"and repeat the repair. In either case, finally restart the DataNode, which resets the count.")
 		}

@@ -428,3 +428,14 @@ func TestUnreadableFileIsNeverHealthy(t *testing.T) {
 	file.Blocks[0].EC = &dfs.ECPolicy{Data: 2, Parity: 1, CellSize: 1}
 	requireVerdict(byID, "CORRUPT")
 }
+
+func TestAdvisedCommandsQuoteThePath(t *testing.T) {
+	file := newFileHealth("/log;touch marker", dfs.PolicyHot)
+	file.LastBlock.Awaited = "host1"
+	longer := dfs.LocatedBlock{Locs: []dfs.ReplicaLoc{liveReplicas(1)[0].ReplicaLoc}}
+	file.Unproven = []protocol.UnprovenBlock{{Longer: []dfs.LocatedBlock{longer}}}
+
+	report := runFsck(&fakeSource{files: []*protocol.FileHealth{file}}, "ugi=root")
+	require.Contains(t, report, "forceRecoverLease -path '/log;touch marker'\n")
+	require.Contains(t, report, "resolveLength -path '/log;touch marker'\n")
+}

@@ -7,6 +7,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/protocol"
+	"redoubt/internal/shellquote"
 )
 
 // checkTree checks the path and everything below it, and prints the report.
@@ -135,7 +136,8 @@ func (c *checker) reportUnavailableBlocks(f *protocol.FileHealth) {
 func (c *checker) reportWritePipeline(f *protocol.FileHealth) {
 	if b := &f.LastBlock; b.Awaited != "" {
 		c.printWarning("%s: lease recovery is WAITING for %s. To close the file without the bytes that "+
-			"only they have, run: fs debug forceRecoverLease -path %s\n", f.Path, b.Awaited, f.Path)
+			"only they have, run: fs debug forceRecoverLease -path %s\n",
+			f.Path, b.Awaited, shellquote.Quote(f.Path))
 	} else if b.IsUnderReplicated() {
 		c.printWarning("%s: the block under construction has %d of %d replicas. It is repaired once it "+
 			"is complete.\n", f.Path, b.Replicas, b.Expected)
@@ -148,7 +150,8 @@ func (c *checker) reportWritePipeline(f *protocol.FileHealth) {
 		}
 		if len(b.Longer) > 0 {
 			c.printf(" A replica of %s on %s has %d more. To restore them, run: fs debug resolveLength -path %s",
-				b.ID, b.Longer[0].Locs[0].Node.TransferAddr(), b.Longer[0].Length-b.Length, f.Path)
+				b.ID, b.Longer[0].Locs[0].Node.TransferAddr(), b.Longer[0].Length-b.Length,
+				shellquote.Quote(f.Path))
 		}
 		c.printf("\n")
 	}
