@@ -323,7 +323,7 @@ func (c *copier) copyFile(ctx context.Context, src, target *pathItem) (err error
 	if src.stat.Length > 0 && src.stat.Length <= client.MaxSmallFile {
 		copyData = c.copySmallFile
 	}
-	if err := copyData(ctx, in, target); err != nil {
+	if err := copyData(ctx, in, target); err != nil || target.isSpecial() {
 		return err
 	}
 	return c.preserveAttributes(ctx, src, target, raw)
@@ -367,12 +367,12 @@ func (c *copier) copyStream(ctx context.Context, in io.Reader, target *pathItem)
 }
 
 // writeViaTempFile writes a file under a temporary name and then renames it, so that an existing
-// target is replaced only by a complete file.
+// target is replaced only by a complete file. It never replaces a device or a pipe.
 func (c *copier) writeViaTempFile(ctx context.Context, target *pathItem, fill func(io.Writer) error) error {
 	if target.stat != nil && (target.isDir() || !c.overwrite) {
 		return fileExistsError(target.String())
 	}
-	if c.direct {
+	if c.direct || target.isSpecial() {
 		return c.writeFile(ctx, fill, target, c.overwrite)
 	}
 	temp, err := newPathItem(target.fs, target.typed.String()+tempSuffix)

@@ -95,6 +95,9 @@ func (d *distcp) copyUnlessCurrent(ctx context.Context, t *fileTransfer, limiter
 	if mayKeep && !d.o.update {
 		return true, d.checkKeptTargetComplete(ctx, t)
 	}
+	if t.dst.isSpecial() {
+		return false, errors.New("the target is a device or a pipe, where no copy can be verified; use fs -get -f")
+	}
 
 	if err := retryTransientErrors(ctx, func() error { return t.adoptVisibleLength(ctx) }); err != nil {
 		return false, &sourceError{err}

@@ -56,18 +56,27 @@ func runGetmerge(ctx context.Context, sh *shell, args []string) error {
 	if err != nil || missing {
 		return err
 	}
+	for _, src := range files {
+		if isLocal(src) && isSameLocalFile(src.path, dst.path) {
+			return &pathError{path: src.String(), target: dst.qualifiedPath(), reason: "are identical"}
+		}
+	}
+
+	// Like Hadoop, write into an existing file, which keeps its owner, ACL, links and bind mount.
 	defer sh.startProgressMeter(ctx, files)()
-	c := &copier{sh: sh, overwrite: true, writeCRC: true, direct: dst.stat != nil && !isRegularFile(dst.path)}
-	err = c.writeViaTempFile(ctx, dst, func(out io.Writer) error {
+	c := &copier{sh: sh, overwrite: true, writeCRC: true, direct: dst.stat != nil}
+	return c.writeViaTempFile(ctx, dst, func(out io.Writer) error {
 		return sh.mergeFiles(ctx, out, files, func(length int64) bool {
 			return f.Given["nl"] && (length > 0 || !f.Given["skip-empty-file"])
 		})
 	})
-	if err == nil && dst.stat != nil && !c.direct {
-		// Give the merged file the mode of the file that it replaced.
-		err = dst.fs.chmod(ctx, dst.path, dst.stat.Mode)
-	}
-	return err
+}
+
+// isSameLocalFile reports whether two local paths lead to the same existing file.
+func isSameLocalFile(a, b string) bool {
+	infoA, errA := os.Stat(cli.ToOSPath(a))
+	infoB, errB := os.Stat(cli.ToOSPath(b))
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
 // isRegularFile reports whether a local path is a regular file. It does not follow symlinks.

@@ -153,9 +153,27 @@ func (l *localFS) contentSummary(ctx context.Context, path string) (*dfs.Content
 	return sum, nil
 }
 
+// isSpecialFile reports whether a local path leads to a device, a pipe or a standard stream. A copy
+// must write into such a file, and leave its name and attributes alone.
+func isSpecialFile(path string) bool {
+	info, err := os.Stat(cli.ToOSPath(path))
+	if err != nil || info.IsDir() {
+		return false
+	}
+
+	// /dev/stdout leads to a regular file if the output is redirected.
+	for _, stream := range []*os.File{os.Stdout, os.Stderr} {
+		if streamInfo, err := stream.Stat(); err == nil && os.SameFile(info, streamInfo) {
+			return true
+		}
+	}
+	return !info.Mode().IsRegular()
+}
+
 // create creates a local file. It removes any old .crc checksum file, which would make Hadoop's
 // shell report the new file as corrupt.
 func (l *localFS) create(_ context.Context, path string, opt createOptions) (io.WriteCloser, error) {
+	wantsChecksums := opt.checksums && !isSpecialFile(path)
 	path = cli.ToOSPath(path)
 	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	if !opt.overwrite {
@@ -175,7 +193,7 @@ func (l *localFS) create(_ context.Context, path string, opt createOptions) (io.
 		_ = f.Close()
 		return nil, err
 	}
-	if opt.checksums {
+	if wantsChecksums {
 		sums, err := os.Create(crcFilePath(path))
 		if err != nil {
 			_ = f.Close()

@@ -37,6 +37,9 @@ func (it *pathItem) qualifiedPath() string {
 func (it *pathItem) isDir() bool  { return it.stat != nil && it.stat.Type == dfs.TypeDirectory }
 func (it *pathItem) isFile() bool { return it.stat != nil && it.stat.Type == dfs.TypeFile }
 
+// isSpecial reports whether the path is an existing local device, pipe or standard stream.
+func (it *pathItem) isSpecial() bool { return it.stat != nil && isLocal(it) && isSpecialFile(it.path) }
+
 // newPathItem returns a pathItem for a path on file system f, without fetching its file status.
 func newPathItem(f fileSystem, pathArg string) (*pathItem, error) {
 	u := cli.SplitURI(pathArg)
