@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -108,5 +110,29 @@ func TestCopiesHoldFlushedBytesOfOpenFile(t *testing.T) {
 			mustRunOnCluster(t, cluster, "", line)
 			require.Equal(t, flushed, mustRunOnCluster(t, cluster, "", "-cat "+target), line)
 		}
+	}
+}
+
+func TestCopiesRejectNameThatLeavesLocalTarget(t *testing.T) {
+	if runtime.GOOS != "windows" {
+		defer func() { staysInLocalDir = filepath.IsLocal }()
+		staysInLocalDir = func(name string) bool { return filepath.IsLocal(strings.ReplaceAll(name, `\`, "/")) }
+	}
+	cluster := minicluster.Start(t, minicluster.Config{Datanodes: 1, HTTPPort: -1})
+	for _, name := range []string{`/src/..\file`, `/src/..\dir/f`, "/src/good"} {
+		require.NoError(t, cluster.Client().WriteFile(t.Context(), name, nil, client.CreateOptions{}))
+	}
+
+	for _, line := range []string{"-get /src $T/new", "-get /src/* $T", "-cp /src $T", "distcp /src $T"} {
+		dir := t.TempDir()
+		writeLocalFileTree(t, dir, map[string]string{"target/": ""})
+		target := "file://" + cli.FromOSPath(dir) + "/target"
+		code, out := runOnCluster(t, cluster, "", strings.Replace(line, "$T", target, 1))
+		require.NotZero(t, code, line)
+		require.Equal(t, 2, strings.Count(out, "Not a valid local file name"), out)
+
+		tree := dumpLocalTree(t, dir)
+		require.Contains(t, tree, "good", line)
+		require.NotRegexp(t, "file|dir", tree, line)
 	}
 }

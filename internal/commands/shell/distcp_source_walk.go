@@ -186,18 +186,13 @@ func (d *distcp) mapSourcesToTargets(sources []*pathItem) (pairs []copyPair, err
 		dst := d.target
 		alone := len(sources) == 1 && !src.isDir()
 		if !(alone && !d.target.isDir() || src.isDir() && contents || src.path == "/") {
-			if dst, err = d.newChildPathItem(d.target, baseName(src.path)); err != nil {
+			if dst, err = d.target.newChild(baseName(src.path)); err != nil {
 				return nil, err
 			}
 		}
 		pairs = append(pairs, copyPair{src, dst})
 	}
 	return pairs, nil
-}
-
-// newChildPathItem returns the item for name in dir without looking it up.
-func (d *distcp) newChildPathItem(dir *pathItem, name string) (*pathItem, error) {
-	return newPathItem(dir.fs, dir.childURI(name).String())
 }
 
 // checkDuplicateTargets returns an error if two sources map to the same target path.
@@ -344,8 +339,9 @@ func (d *distcp) walkSource(ctx context.Context, p copyPair, contentsOnly bool) 
 		dst := existing[name]
 		delete(existing, name)
 		if dst == nil {
-			if dst, err = d.newChildPathItem(p.dst, name); err != nil {
-				return err
+			if dst, err = p.dst.newChild(name); err != nil {
+				d.reportCopyFailure(ctx, e, "", err)
+				continue
 			}
 		}
 		if d.renamed[dst.path] {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -136,13 +137,30 @@ func (it *pathItem) lookupChildWithSameName(ctx context.Context, other *pathItem
 	if !it.isDir() {
 		return nil, notDirectoryError(it.String())
 	}
-	return lookupPathItem(ctx, it.fs, it.childURI(baseName(other.path)).String())
+	child, err := it.newChild(baseName(other.path))
+	if err != nil {
+		return nil, err
+	}
+	return lookupPathItem(ctx, it.fs, child.String())
 }
 
 // newChildWithSameName returns the path in this directory that has the same base name as the other
 // path. It fetches no file status, so use it only if the directory is known to be empty.
 func (it *pathItem) newChildWithSameName(_ context.Context, other *pathItem) (*pathItem, error) {
-	return newPathItem(it.fs, it.childURI(baseName(other.path)).String())
+	return it.newChild(baseName(other.path))
+}
+
+// staysInLocalDir is a variable so that tests can apply the rules of Windows on any system.
+var staysInLocalDir = filepath.IsLocal
+
+// newChild returns the target in this directory for a source with the given name, without looking
+// it up. The name is empty for the root directory.
+func (it *pathItem) newChild(name string) (*pathItem, error) {
+	// HDFS allows names such as ..\..\x and NUL, which on Windows lead out of the directory.
+	if isLocal(it) && name != "" && !staysInLocalDir(name) {
+		return nil, &pathError{path: name, target: it.String(), reason: "Not a valid local file name"}
+	}
+	return newPathItem(it.fs, it.childURI(name).String())
 }
 
 // listChildren returns a directory's entries. Their display paths start with the directory's path
