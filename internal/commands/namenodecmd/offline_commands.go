@@ -14,11 +14,11 @@ import (
 
 	"redoubt/blockstore"
 	"redoubt/dfs"
-	"redoubt/internal/commands/program"
 	"redoubt/internal/hadoop/importer"
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/ha"
 	"redoubt/internal/namenode/journal"
+	"redoubt/internal/shellquote"
 	"redoubt/vfs"
 )
 
@@ -83,7 +83,7 @@ func formatJournalNodeAdvice(cfg *namenode.Config) string {
 		"move this JournalNode's files aside, and start it again:"
 	for _, dir := range cfg.NameDirs {
 		aside := path.Join(dir, journal.DiscardedName) + "." + time.Now().Format("20060102-150405")
-		advice += fmt.Sprintf("\n  mv %s %s", program.QuoteForShell(path.Join(dir, "current")), program.QuoteForShell(aside))
+		advice += fmt.Sprintf("\n  mv %s %s", shellquote.Quote(path.Join(dir, "current")), shellquote.Quote(aside))
 	}
 	return advice
 }
