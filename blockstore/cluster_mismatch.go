@@ -60,10 +60,16 @@ func ClusterMismatchHint(volumes []string, blocks int) string {
 // clusterMismatchError returns the error for a volume whose cluster ID differs from the NameNode's.
 // The message quotes Hadoop's error text, which users search for.
 func (v *volume) clusterMismatchError(volumeID, nameNodeID string) error {
+	mismatch := fmt.Sprintf("%s belongs to cluster %s, the NameNode to cluster %s (Incompatible clusterIDs)",
+		v.name, volumeID, nameNodeID)
+	if v.hasPoolBlocks {
+		name := path.Join(v.dir, "current", versionFile)
+		return v.versionMismatchError(name, "%s, but it holds the NameNode's block pool", mismatch)
+	}
+
 	_, blocks, err := InspectVolume(v.fs, v.dir)
 	if err != nil {
 		return err
 	}
-	return volumeIdentityErrorf("%s belongs to cluster %s, the NameNode to cluster %s (Incompatible clusterIDs).%s",
-		v.name, volumeID, nameNodeID, ClusterMismatchHint([]string{v.name}, blocks))
+	return volumeIdentityErrorf("%s.%s", mismatch, ClusterMismatchHint([]string{v.name}, blocks))
 }

@@ -39,6 +39,9 @@ type Config struct {
 	OnStallEnded func()
 	// OnWALError, if not nil, is called for errors of a write-ahead log; see Store.EnableWAL.
 	OnWALError func(error)
+	// OnVersionRecreated is called when a volume that has blocks gets a new VERSION file in place
+	// of a missing one. Unlike the other callbacks, it runs within Open or AddVolume.
+	OnVersionRecreated func(volume, file string)
 }
 
 // A Reservation is the disk space on a volume that is reserved for non-DFS use. It is given both as

@@ -97,7 +97,7 @@ func (s *Store) retryDeferredLoad(v *volume) (loaded []Replica) {
 	v.lifecycle.Store(volumeLoading)
 	defer v.lifecycle.Store(volumeInService)
 	if err := s.resumeLoad(v, d); err != nil && !isOutOfResources(err) {
-		s.failVolume(v, err)
+		s.failVolume(v, v.addRemedy(err))
 	}
 	for _, id := range slices.Sorted(maps.Keys(d.replicas)) {
 		_, err := s.findDeferredReplica(id)

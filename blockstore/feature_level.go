@@ -18,10 +18,11 @@ func (v *volume) checkFeatureLevel(version javaProperties) error {
 		return nil
 	}
 	level, err := strconv.ParseUint(text, 10, 32)
-	if err == nil {
-		err = feature.Level(level).CheckSupported(feature.Latest, "this DataNode")
-	}
 	if err != nil {
+		name := path.Join(v.dir, "current", versionFile)
+		return &corruptFileError{name, "its " + featureLevelProperty + " is not a number"}
+	}
+	if err := feature.Level(level).CheckSupported(feature.Latest, "this DataNode"); err != nil {
 		return volumeIdentityErrorf("%s has %s=%s: %v", v.name, featureLevelProperty, text, err)
 	}
 	return nil

@@ -80,7 +80,7 @@ func (s *Store) handleStartupError(v *volume, err error) error {
 	case isOutOfDescriptors(err):
 		return fmt.Errorf("blockstore: %s: %w; raise the limit on open files (ulimit -n)", v.name, err)
 	case err != nil:
-		s.failVolume(v, err)
+		s.failVolume(v, v.addRemedy(err))
 	}
 	return nil
 }
@@ -94,8 +94,7 @@ func (s *Store) loadVolume(v *volume) error {
 	// A shortage need not fail the volume, once it is known which replicas the log holds.
 	canDeferReplay := replayed.isScanned && isOutOfResources(replayErr)
 	if replayErr != nil && !canDeferReplay {
-		return fmt.Errorf("blockstore: replay the write-ahead log: %w; repair the disk, or move "+
-			"%s/wal_* away to give up this volume's last writes", replayErr, v.pool)
+		return fmt.Errorf("replay the write-ahead log: %w", replayErr)
 	}
 
 	suspects, err := s.listRBWFilesByBlock(v)

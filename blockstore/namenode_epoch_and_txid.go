@@ -158,10 +158,10 @@ func (v *volume) readEpochAndTxIDFile(pool string) (s Watermark, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return Watermark{}, nil
 	}
-	if err == nil {
-		s, err = parseEpochAndTxID(p)
-	}
 	if err != nil {
+		return Watermark{}, err
+	}
+	if s, err = parseEpochAndTxID(p); err != nil {
 		return Watermark{}, fmt.Errorf("blockstore: %s: %w", v.epochAndTxIDFilePath(), err)
 	}
 	if owner, ok := p["blockpoolID"]; ok && owner != pool {

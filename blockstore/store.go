@@ -226,6 +226,7 @@ func (s *Store) newVolume(index int, c VolumeConfig) *volume {
 	v.watermarkSlot = make(chan struct{}, 1)
 	v.setFanOut(32)
 	v.wal = newWAL(s, v, c.NoWAL)
+	v.onVersionRecreated = s.cfg.OnVersionRecreated
 	v.parityReserve = &s.parityReserve
 	v.reservation = Reservation{Bytes: s.cfg.Reserved}
 	if s.cfg.Reserve != nil {

@@ -533,7 +533,7 @@ func TestClusterMismatchErrorHasHint(t *testing.T) {
 	}
 	require.NoError(t, s.Close())
 	c := testConfig(m, "/a")
-	c.Cluster.ClusterID = "CID-2"
+	c.Cluster.ClusterID, c.Cluster.PoolID = "CID-2", "BP-2"
 	_, err := Open(c)
 	for _, says := range []string{"CID-1", "CID-2", "Incompatible clusterIDs", "3 blocks", "dfs.namenode.name.dir", "remove /a/current"} {
 		require.ErrorContains(t, err, says)
@@ -552,7 +552,7 @@ func TestVolumeIdentityIsChecked(t *testing.T) {
 	require.ErrorContains(t, err, "/a/in_use.lock")
 	require.NoError(t, s.Close())
 	c := testConfig(m, "/a")
-	c.Cluster.ClusterID = "CID-2"
+	c.Cluster.ClusterID, c.Cluster.PoolID = "CID-2", "BP-2"
 	_, err = Open(c)
 	require.EqualError(
 		t,
@@ -572,7 +572,9 @@ func TestVolumeIdentityIsChecked(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 	require.NoError(t, m.Remove("/a/current/VERSION"))
-	_, err = Open(testConfig(m, "/a"))
+	c = testConfig(m, "/a")
+	c.Cluster.PoolID = "BP-2"
+	_, err = Open(c)
 	require.ErrorContains(t, err, "holds blocks of pool")
 	require.NoError(t, m.Publish("/b/current/VERSION", func(w io.Writer) error {
 		_, err := io.WriteString(w, "layoutVersion=-99\n")
@@ -754,8 +756,7 @@ func TestNumberOfToleratedVolumeFailures(t *testing.T) {
 func TestVolumeWithWrongIdentityIsRefused(t *testing.T) {
 	for _, c := range []struct{ file, key, value, want string }{
 		{"/b/current/VERSION", "storageID", "DS-a", "one is a copy of the other"},
-		{"/b/current/VERSION", "storageID", "", "lacks datanodeUuid or storageID"},
-		{"/b/current/VERSION", "datanodeUuid", "", "lacks datanodeUuid or storageID"},
+		{"/b/current/VERSION", "clusterID", "CID-2", "Incompatible clusterIDs"},
 		{blockPoolDir("/b", cluster.PoolID) + "/VERSION", "blockpoolID", "BP-2", "holds block pool BP-2"},
 	} {
 		disk := vfs.NewMem()

@@ -51,13 +51,3 @@ func TestNewPoolOfSameClusterIsAddedBesideTheOldOne(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"BP-2"}, pools)
 }
-
-func TestPoolWithBlocksButNoVersionFileIsRejected(t *testing.T) {
-	disk := vfs.NewMem()
-	s := openTestStore(t, testConfig(disk, "/a"))
-	writeReplica(t, s, 1, 1, patternBytes(10))
-	require.NoError(t, s.Close())
-	require.NoError(t, disk.Remove(s.volumes()[0].pool+"/"+versionFile))
-	_, err := Open(testConfig(disk, "/a"))
-	require.ErrorContains(t, err, "holds blocks of pool")
-}

@@ -35,13 +35,18 @@ type volume struct {
 	storage     string
 	pool        string // directory that holds the block pool's replicas
 	tmp         string
-	// lacksPool reports that the volume is formatted for this cluster, but for other block pools.
-	lacksPool bool
+	// lacksPoolVersion reports that the block pool had no VERSION file at startup.
+	lacksPoolVersion bool
+	// hasPoolBlocks reports that the block pool had its directory of blocks at startup. The pool's
+	// ID is unique, so the volume then belongs to this cluster even if a VERSION file is lost.
+	hasPoolBlocks bool
 	// hasFeatureLevel reports that the VERSION file had a feature level at startup.
 	hasFeatureLevel bool
 	// usedByHadoop reports that Hadoop's DataNode had written the VERSION file last, at startup.
 	usedByHadoop bool
 	wal          *wal
+
+	onVersionRecreated func(volume, file string) // the store's Config.OnVersionRecreated
 
 	reservation   Reservation
 	parityReserve *atomic.Int64 // the store's
@@ -136,13 +141,21 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	v.mu.Unlock()
 	v.pool = blockPoolDir(v.dir, cluster.PoolID)
 	v.tmp = path.Join(v.dir, "current", cluster.PoolID, "tmp")
+	if v.hasPoolBlocks, err = v.hasBlocksOfPool(cluster.PoolID); err != nil {
+		return "", err
+	}
+
 	name := path.Join(v.dir, "current", versionFile)
 	p, err := readPropertiesFile(v.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
+		if v.hasPoolBlocks {
+			return "", v.openBlockPool(cluster)
+		}
 		if v.config.MustExist {
 			return "", fmt.Errorf("the directory holds no volume: %w", err)
 		}
-		return "", v.checkHasNoBlocks()
+		v.lacksPoolVersion = true
+		return "", v.checkCanFormat()
 	}
 	if err != nil {
 		return "", err
@@ -153,11 +166,11 @@ func (v *volume) open(cluster dfs.ClusterInfo) (uuid string, err error) {
 	if err := vfs.RemoveStaleTempFiles(v.fs, path.Join(v.dir, "current"), versionFile, watermarkFile, adoptedVersionFile); err != nil {
 		return "", err
 	}
+	if err := p.requireKeys(name, "clusterID", "datanodeUuid", "storageID"); err != nil {
+		return "", err
+	}
 	if id := p["clusterID"]; id != cluster.ClusterID {
 		return "", v.clusterMismatchError(id, cluster.ClusterID)
-	}
-	if p["datanodeUuid"] == "" || p["storageID"] == "" {
-		return "", volumeIdentityErrorf("%s lacks datanodeUuid or storageID", name)
 	}
 	v.storage = p["storageID"]
 	v.hasFeatureLevel = p[featureLevelProperty] != ""
@@ -206,29 +219,44 @@ func (v *volume) closeWAL() error {
 // isFormatted reports whether an open volume has an identity.
 func (v *volume) isFormatted() bool { return v.storage != "" }
 
-// checkHasNoBlocks returns an error if an unformatted directory already holds blocks.
-func (v *volume) checkHasNoBlocks() error {
+// checkCanFormat returns an error if an unformatted directory holds the blocks of another NameNode,
+// or is a disk of an array.
+func (v *volume) checkCanFormat() error {
+	const superblockName = "array" // part of the format of package array, not of a volume
+	superblock, err := v.fs.Stat(path.Join(v.dir, superblockName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err == nil && !superblock.Dir {
+		return volumeIdentityErrorf("%s is a disk of a RAID-5 array, not a plain volume; list the array's "+
+			"disks in dfs.datanode.data.dir after the prefix raid5:, as in raid5:DIR1,DIR2,DIR3", v.name)
+	}
+
 	pools, err := v.listBlockPools()
 	if err != nil {
 		return err
 	}
 	for _, pool := range pools {
-		if err := v.checkPoolHasNoBlocks(pool); err != nil {
+		hasBlocks, err := v.hasBlocksOfPool(pool)
+		if err != nil {
 			return err
+		}
+		if hasBlocks {
+			return volumeIdentityErrorf("%s holds blocks of pool %s, which is not the NameNode's, and has no %s; "+
+				"start the NameNode that they belong to, or take the volume out of dfs.datanode.data.dir",
+				v.name, pool, versionFile)
 		}
 	}
 	return nil
 }
 
-func (v *volume) checkPoolHasNoBlocks(pool string) error {
+// hasBlocksOfPool reports whether the volume has a directory for the finalized blocks of a pool.
+func (v *volume) hasBlocksOfPool(pool string) (bool, error) {
 	_, err := v.fs.Stat(blockPoolDir(v.dir, pool) + "/finalized")
-	if err == nil {
-		return volumeIdentityErrorf("%s holds blocks of pool %s but no %s: it is corrupt or not a Redoubt volume", v.name, pool, versionFile)
-	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return false, nil
 	}
-	return err
+	return err == nil, err
 }
 
 func (v *volume) listBlockPools() ([]string, error) {
@@ -248,51 +276,64 @@ func (v *volume) listBlockPools() ([]string, error) {
 	return pools, nil
 }
 
-// openBlockPool reads the block pool's layout, or sets v.lacksPool if the volume has no such pool.
+// openBlockPool reads the block pool's layout, or sets v.lacksPoolVersion.
 func (v *volume) openBlockPool(cluster dfs.ClusterInfo) error {
-	p, err := readPropertiesFile(v.fs, path.Join(v.pool, versionFile))
+	name := path.Join(v.pool, versionFile)
+	p, err := readPropertiesFile(v.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		v.lacksPool = true
-		return v.checkPoolHasNoBlocks(cluster.PoolID)
+		v.lacksPoolVersion = true
+		if v.hasPoolBlocks {
+			return v.inferFanOut()
+		}
+		return nil
 	}
 	if err != nil {
 		return err
 	}
+
+	if err := p.requireKeys(name, "blockpoolID", "namespaceID"); err != nil {
+		return err
+	}
 	if id := p["blockpoolID"]; id != cluster.PoolID {
-		return volumeIdentityErrorf("%s holds block pool %s, the NameNode's is %s", v.name, id, cluster.PoolID)
+		return v.versionMismatchError(name, "%s holds block pool %s, the NameNode's is %s", v.name, id, cluster.PoolID)
 	}
 	if id := strconv.FormatUint(uint64(cluster.NamespaceID), 10); p["namespaceID"] != id {
-		return volumeIdentityErrorf("%s belongs to namespace %s, the NameNode has namespace %s", v.name, p["namespaceID"], id)
+		return v.versionMismatchError(name, "%s belongs to namespace %s, the NameNode has namespace %s",
+			v.name, p["namespaceID"], id)
 	}
 	if p["layoutVersion"] == wideLayoutVersion {
-		v.setFanOut(256)
+		v.setFanOut(wideFanOut)
 	}
 	return nil
 }
 
-// format creates what open has found missing: the block pool, or the whole volume. It writes the
-// volume's VERSION file last, so that a format interrupted by a crash is repeated.
+// format creates what open has found missing: the block pool, the whole volume, or a lost VERSION
+// file. It writes the volume's VERSION file last, so that a format interrupted by a crash is
+// repeated.
 func (v *volume) format(cluster dfs.ClusterInfo, uuid string) error {
-	if v.lacksPool {
+	joinsNewPool := v.isFormatted() && v.lacksPoolVersion && !v.hasPoolBlocks
+	if joinsNewPool {
 		// A watermark of release 0.3.0 does not name its pool, and would fence the new NameNode.
 		if err := v.removeDurably(v.epochAndTxIDFilePath()); err != nil {
 			return err
 		}
-		return v.createBlockPool(cluster)
+	}
+	if v.lacksPoolVersion {
+		if err := v.createBlockPool(cluster); err != nil {
+			return err
+		}
 	}
 	if v.isFormatted() {
 		return nil
 	}
-	if err := v.createBlockPool(cluster); err != nil {
-		return err
-	}
+
 	if err := vfs.RemoveStaleTempFiles(v.fs, path.Join(v.dir, "current"), versionFile); err != nil {
 		return err
 	}
 	storage := "DS-" + newUUID()
-	volumeProps := javaProperties{"layoutVersion": layoutVersion, "storageType": "DATA_NODE", "clusterID": cluster.ClusterID,
+	volumeProps := javaProperties{"storageType": "DATA_NODE", "clusterID": cluster.ClusterID,
 		"cTime": "0", "datanodeUuid": uuid, "storageID": storage}
-	if err := v.writeProperties(path.Join(v.dir, "current", versionFile), volumeProps); err != nil {
+	if err := v.createVersionFile(path.Join(v.dir, "current"), volumeProps); err != nil {
 		return err
 	}
 	v.storage = storage
@@ -306,9 +347,26 @@ func (v *volume) createBlockPool(cluster dfs.ClusterInfo) error {
 	if err := vfs.RemoveStaleTempFiles(v.fs, v.pool, versionFile); err != nil {
 		return err
 	}
-	pool := javaProperties{"layoutVersion": layoutVersion, "blockpoolID": cluster.PoolID,
+	pool := javaProperties{"blockpoolID": cluster.PoolID,
 		"namespaceID": strconv.FormatUint(uint64(cluster.NamespaceID), 10), "cTime": strconv.FormatInt(cluster.CTime, 10)}
-	return v.writeProperties(path.Join(v.pool, versionFile), pool)
+	return v.createVersionFile(v.pool, pool)
+}
+
+// createVersionFile writes the VERSION file of dir, with p and the volume's layout version.
+func (v *volume) createVersionFile(dir string, p javaProperties) error {
+	p["layoutVersion"] = layoutVersion
+	if v.fanOut == wideFanOut {
+		p["layoutVersion"] = wideLayoutVersion
+	}
+
+	name := path.Join(dir, versionFile)
+	if err := v.writeProperties(name, p); err != nil {
+		return err
+	}
+	if v.hasPoolBlocks && v.onVersionRecreated != nil {
+		v.onVersionRecreated(v.name, name)
+	}
+	return nil
 }
 
 // publish is like vfs.FS.Publish, but RetryDeletions removes the temporary file of a failed call.

@@ -53,6 +53,7 @@ func (s *Store) AddVolume(c VolumeConfig) error {
 		err = s.loadVolume(v)
 	}
 	if err != nil {
+		err = v.addRemedy(err)
 		return errors.Join(err, s.removeVolume(v, errVolumeRemoved))
 	}
 	s.restoreStoppedReplicas(v)

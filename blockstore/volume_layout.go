@@ -1,12 +1,16 @@
 package blockstore
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"redoubt/dfs"
 	"redoubt/vfs"
@@ -31,6 +35,7 @@ const (
 	// wideLayoutVersion, of Hadoop 2.6 and 2.7, has 256 x 256 subdirectories instead of 32 x 32. A
 	// volume keeps this layout, so that Hadoop can use it again.
 	wideLayoutVersion = "-56"
+	wideFanOut        = 256
 	tailSuffix        = ".tail"
 	metaSuffix        = ".meta"
 )
@@ -148,23 +153,52 @@ func readPropertiesFile(f vfs.FS, name string) (javaProperties, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := javaProperties{}
-	for line := range strings.SplitSeq(string(b), "\n") {
+	var corrupt error
+	for i, line := range strings.Split(string(b), "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' || line[0] == '!' {
 			continue
 		}
 		key, value, ok := strings.Cut(line, "=")
-		if !ok {
-			return nil, fmt.Errorf("blockstore: %s: line %q is not key=value", name, line)
+		if !ok || !isText(line) {
+			corrupt = cmp.Or[error](corrupt, &corruptFileError{name, fmt.Sprintf("line %d is not key=value", i+1)})
+			continue
 		}
 		p[strings.TrimSpace(key)] = strings.ReplaceAll(strings.TrimSpace(value), `\:`, ":")
 	}
-	if v := p["layoutVersion"]; v != layoutVersion && v != wideLayoutVersion {
-		return nil, fmt.Errorf("blockstore: %s: unsupported layout version %q (this program reads %s and %s)",
-			name, v, wideLayoutVersion, layoutVersion)
+
+	layout := p["layoutVersion"]
+	isSupported := layout == layoutVersion || layout == wideLayoutVersion
+	_, numberErr := strconv.Atoi(layout)
+	mayBeTruncated := bytes.HasSuffix(b, []byte(layout)) // no line break follows the number
+	switch {
+	case !isSupported && numberErr == nil && !mayBeTruncated: // its other lines are not ours to judge
+		return nil, fmt.Errorf("%s: unsupported layout version %q (this program reads %s and %s); "+
+			"use the release that wrote it", name, layout, wideLayoutVersion, layoutVersion)
+	case corrupt != nil:
+		return nil, corrupt
+	case !isSupported:
+		return nil, &corruptFileError{name, "it has no valid layoutVersion"}
 	}
 	return p, nil
+}
+
+// isText reports whether line is UTF-8 without control characters other than tabs.
+func isText(line string) bool {
+	isControl := func(r rune) bool { return unicode.IsControl(r) && r != '\t' }
+	return utf8.ValidString(line) && !strings.ContainsFunc(line, isControl)
+}
+
+// requireKeys returns an error if p, which was read from the named file, has no value for a key.
+func (p javaProperties) requireKeys(name string, keys ...string) error {
+	for _, key := range keys {
+		if p[key] == "" {
+			return &corruptFileError{name, "it has no " + key}
+		}
+	}
+	return nil
 }
 
 func (p javaProperties) encode() []byte {

@@ -136,6 +136,10 @@ func (dn *DataNode) openStore(cluster dfs.ClusterInfo) error {
 		OnCorrupt:              dn.onCorruptReplica, OnTruncated: dn.onReplicaTruncated, OnVolumeFailed: dn.onVolumeFailed,
 		OnStallEnded: func() { signalWithoutBlocking(dn.state.stallEnded) },
 		OnWALError:   func(err error) { dn.cfg.Log.Error("write-ahead log error", "err", err) },
+		OnVersionRecreated: func(volume, file string) {
+			dn.cfg.Log.Warn("recreated a missing VERSION file; the volume keeps its blocks. If a file that was "+
+				"open now waits for this DataNode, run fs debug forceRecoverLease -path FILE", "dir", volume, "file", file)
+		},
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("datanode: open volumes: %w", err), dn.closeRAIDArrays())

@@ -126,7 +126,7 @@ var blockRemedies = []remedyCase{
 		},
 		follow: func(o *operator) {
 			o.told("check that all their disks are mounted").unmount("data1-2")
-			o.see(health.DataNodeVolumeFailed, "Mount its disk again")
+			o.see(health.DataNodeVolumeFailed, "mount its disk again")
 			o.heal()
 			o.run("fs dfsadmin -reconfig")
 		},

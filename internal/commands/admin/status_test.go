@@ -208,9 +208,10 @@ Versions:   0.3.0 (nn1, 4 DataNodes); 0.4.0 (nn2); Hadoop 3.4.3 (1 DataNode);
 Repair:     70 blocks left, 8 in progress, 30 done in 1m30s; blocked: no space
 
 WARNING     Volume /d has failed
-            Mount its disk again, or replace the disk if it is broken. Then run
-            fs dfsadmin -reconfig datanode h:9867 start. If the DataNode has
-            logged "permission denied", keep the disk, and first correct the
-            owner and mode of its directories.
+            Read the cause in the DataNode's log: if it says to move a file, do
+            that, and keep the disk. Otherwise, mount its disk again, or replace
+            the disk if it is broken. Then run fs dfsadmin -reconfig datanode
+            h:9867 start. If the DataNode has logged "permission denied", keep
+            the disk, and first correct the owner and mode of its directories.
 `, out.String())
 }

@@ -43,8 +43,9 @@ func (p *Problems) AddAbsentVolumes(node string, replicas int64) {
 // AddFailedVolume appends the problem of the failed volume dir. ipcAddr is the RPC address of its
 // DataNode.
 func (p *Problems) AddFailedVolume(severity Severity, dir, summary, ipcAddr string) {
-	remedy := "Mount its disk again, or replace the disk if it is broken. Then run fs dfsadmin -reconfig datanode " +
-		shellquote.Quote(ipcAddr) + " start. " +
+	remedy := "Read the cause in the DataNode's log: if it says to move a file, do that, and keep the disk. " +
+		"Otherwise, mount its disk again, or replace the disk if it is broken. " +
+		"Then run fs dfsadmin -reconfig datanode " + shellquote.Quote(ipcAddr) + " start. " +
 		"If the DataNode has logged \"permission denied\", keep the disk, and first correct the owner and mode of its directories."
 	if strings.HasPrefix(dir, "raid5:") {
 		remedy = restoreRAIDVolume
