@@ -141,6 +141,7 @@ func (a *Array) Close() error {
 	a.closing = true
 	a.logMu.Unlock()
 	errs = append(errs, a.flushMetadataLog())
+	a.outdateCopiesOfDisks()
 	a.mu.Lock()
 	a.closed = true
 	a.mu.Unlock()

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -100,6 +101,9 @@ type diskLog struct {
 	gen     uint64
 	seq     uint64
 	batches []logBatch
+	// hasGap reports that more batches follow the first invalid one. The log was then cut short by
+	// corruption, and seq does not show which writes the disk has received.
+	hasGap bool
 }
 
 // parseMetadataLog returns the complete batches of a log file. It fails if the checkpoint is
@@ -119,6 +123,7 @@ func parseMetadataLog(b []byte, arrayID uuid, gen uint64) (*diskLog, error) {
 			if !complete {
 				return nil, errors.New("it has no complete checkpoint")
 			}
+			h.hasGap = bytes.LastIndex(b, []byte(batchMagic)) > 0
 			return h, nil
 		case x.kind == batchCheckpointEnd:
 			complete = true

@@ -141,7 +141,9 @@ func checkDisksFromSameArray(dirInfos []*dirInfo, wantDisks int) error {
 				"check that every disk is mounted, and at the right path", first.Dir, first.super.array, x.Dir, x.super.array)
 		}
 		if x.super != nil && len(x.super.table) != wantDisks {
-			return fmt.Errorf("array: %s belongs to an array of %d disks, but %d are configured", x.Dir, len(x.super.table), wantDisks)
+			return fmt.Errorf("array: %s belongs to an array of %d disks, but %d are configured; "+
+				"an array cannot grow or shrink, so list its own disks, and any other as a spare (spare=DIR) "+
+				"or in another volume", x.Dir, len(x.super.table), wantDisks)
 		}
 		for _, y := range dirInfos {
 			if x != y && x.super != nil && y.super != nil && x.super.self == y.super.self {
@@ -478,7 +480,7 @@ func (a *Array) removeUnusedMetadataLogs(m *memberDisk) error {
 func (a *Array) replayMostCompleteMetadataLog() error {
 	var best *diskLog
 	var corrupt error
-	var highestGens [MaxMembers]uint64
+	var ends [MaxMembers]logEnd
 	for _, m := range a.memberDisks() { // one at a time, since each log is about as large as the tree
 		if !m.isWritable() {
 			continue
@@ -487,7 +489,10 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 		// The next metadata log file must be numbered higher than every existing one, usable or
 		// not.
 		a.gen = max(a.gen, highestGen)
-		highestGens[m.diskIndex] = highestGen
+		ends[m.diskIndex].highestGen = highestGen
+		if err == nil && !log.hasGap {
+			ends[m.diskIndex].seq = log.seq
+		}
 		switch {
 		case !m.hasState(Active):
 		case err != nil && highestGen > 0 && !isOutOfResources(err):
@@ -505,7 +510,7 @@ func (a *Array) replayMostCompleteMetadataLog() error {
 	if best == nil {
 		return fmt.Errorf("%w: no disk has a log: %w", ErrLost, errors.Join(corrupt, a.checkAtMostOneDiskLost()))
 	}
-	a.failOutdatedDisks(best, highestGens[:])
+	a.failOutdatedDisks(best, ends[:])
 	t, err := best.replay()
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"math"
 	"path"
 	"slices"
 
@@ -57,17 +58,52 @@ func (a *Array) findReturnedDisk(m *memberDisk, dirInfos []*dirInfo) *dirInfo {
 	return dirInfos[i]
 }
 
+// logEnd describes how far the metadata log of a disk reaches.
+type logEnd struct {
+	highestGen uint64 // the generation of the newest log file, usable or not
+	seq        uint64 // the sequence number of the last batch, or 0 if corruption hides it
+}
+
+// maxLagAfterCrash is the number of batches by which a crash can leave the log of an active disk
+// behind the others, since a flush begins only after the previous one has reached every disk.
+const maxLagAfterCrash = 1
+
 // failOutdatedDisks makes the disks rejoin that have missed writes without ever failing, such as one
-// that was replaced by its copy. highestGens has the generation of each disk's newest log file.
-func (a *Array) failOutdatedDisks(newest *diskLog, highestGens []uint64) {
+// that was replaced by its copy. ends is indexed like the disks.
+func (a *Array) failOutdatedDisks(newest *diskLog, ends []logEnd) {
 	if newest.batches[len(newest.batches)-1].kind != batchFlush {
 		return // a crash may have kept the checkpoint from reaching every disk
 	}
+	fail := func(m *memberDisk, reason string) {
+		m.returned = m.inspected
+		_ = a.markDiskFailed(m, errors.New("it is stale: "+reason)) // fails only for a shortage
+	}
+
+	var lagging []*memberDisk
 	for _, m := range a.memberDisks() {
-		if m.hasState(Active) && highestGens[m.diskIndex] < newest.gen {
-			m.returned = m.inspected
-			_ = a.markDiskFailed(m, errors.New("it is stale: it lacks the current log")) // fails only for a shortage
+		end := ends[m.diskIndex]
+		switch {
+		case !m.hasState(Active):
+		case end.highestGen < newest.gen:
+			fail(m, "it lacks the current log")
+		case end.seq != 0 && end.seq+maxLagAfterCrash < newest.seq:
+			lagging = append(lagging, m)
 		}
+	}
+
+	// A truncated log lags too, on a disk whose units are intact. So this weaker evidence must not
+	// cost the array a second disk.
+	if len(lagging) == 1 && a.countMembers(Active) == a.geo.Members() {
+		fail(lagging[0], "its log lacks the last changes")
+	}
+}
+
+// outdateCopiesOfDisks appends enough empty batches to the log that the next startup recognizes any
+// copy of a disk that was made before the call. Such a copy may lack units even if it has every
+// other batch, because its files were copied at different times.
+func (a *Array) outdateCopiesOfDisks() {
+	for range maxLagAfterCrash + 1 {
+		_ = a.flushMetadataLogUpTo(math.MaxUint64) // after a failure, this is like a crash
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 	"syscall"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
@@ -266,6 +267,8 @@ func inspectDiskDir(f vfs.FS, m Member, spare bool) *dirInfo {
 	for _, e := range entries {
 		if !isIgnorableDirEntry(f, m.Dir, e) {
 			x.err = configError{fmt.Errorf("it is not empty (%s) and has no superblock of an array", e.Name)}
+			// A disk that has lost its superblock is identified by its log, as if it were corrupt.
+			x.hasCorruptSuperblock = slices.ContainsFunc(entries, func(e vfs.Entry) bool { return e.Name == metaDir })
 			return x
 		}
 	}
