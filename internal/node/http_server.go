@@ -64,11 +64,12 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	if !cfg.requiresAuth && !cfg.CallsAdmit {
 		cfg.Handler = web.AdmitCallers(cfg.Handler, "")
 	}
+	admission := web.NewAdmission(httpListener.Refuser)
 	h := &HTTPServer{
 		refuser:   httpListener.Refuser,
 		onFailure: cfg.OnFailure,
 		srv: &http.Server{
-			Handler:           web.NewAdmission(httpListener.Refuser).Wrap(cfg.Guard.Wrap(cfg.Handler)),
+			Handler:           admission.Wrap(cfg.Guard.Wrap(cfg.Handler)),
 			ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
 			ReadHeaderTimeout: 30 * time.Second,
 			IdleTimeout:       time.Minute,
@@ -79,6 +80,7 @@ func (w *WebPorts) Serve(cfg HTTPConfig) (*HTTPServer, error) {
 	h.srv.ConnState = h.trackConn
 	// Shutdown would wait for connections that have sent nothing, which browsers open in advance.
 	h.srv.RegisterOnShutdown(func() { h.closeConns(http.StateNew) })
+	h.srv.RegisterOnShutdown(admission.Stop)
 	h.srv.BaseContext = func(net.Listener) context.Context {
 		return web.WithStaticUser(context.Background(), w.staticUser)
 	}

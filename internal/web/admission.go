@@ -26,6 +26,9 @@ type Admission struct {
 	refuser   *netlimit.Refuser
 	turns     *fairqueue.Queue
 	responses *membudget.Budget
+	// stopping ends when the server begins to stop.
+	stopping context.Context
+	stop     context.CancelFunc
 }
 
 // maxTurn ends the turn of a handler that blocks without stepping aside, as on a lock or a group lookup.
@@ -44,8 +47,18 @@ const (
 func NewAdmission(refuser *netlimit.Refuser) *Admission {
 	// No user gets all processors, so that the Go runtime notices RPCs at once.
 	processors := max(2, runtime.GOMAXPROCS(0))
-	return &Admission{refuser, fairqueue.New(processors, func() int { return processors - 1 }), membudget.New(maxUnsentResponses)}
+	stopping, stop := context.WithCancel(context.Background())
+	return &Admission{
+		refuser:   refuser,
+		turns:     fairqueue.New(processors, func() int { return processors - 1 }),
+		responses: membudget.New(maxUnsentResponses),
+		stopping:  stopping,
+		stop:      stop,
+	}
 }
+
+// Stop ends the current and future calls of DiscardBody, so that they do not delay a shutdown.
+func (a *Admission) Stop() { a.stop() }
 
 type (
 	connKey   struct{}

@@ -71,6 +71,12 @@ func (re *request) writeRedirect(location string) error {
 		re.writeJSON(http.StatusOK, map[string]string{"Location": location})
 		return nil
 	}
+
+	// By default, the clients of Java and .NET send their whole body before they read a redirect.
+	re.hasUnwantedBody = re.r.ContentLength != 0
+	if re.hasUnwantedBody {
+		re.w.Header().Set("Connection", "close")
+	}
 	re.w.Header().Set("Location", location)
 	re.writeEmptyResponse(http.StatusTemporaryRedirect)
 	return nil

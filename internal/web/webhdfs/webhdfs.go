@@ -127,6 +127,8 @@ type request struct {
 	confirmActive func() error
 	// headerSent is set once the status has been sent. A later error can only abort the connection.
 	headerSent bool
+	// hasUnwantedBody is set if a request with a body has been redirected.
+	hasUnwantedBody bool
 }
 
 // ServeHTTP serves a WebHDFS request.
@@ -137,6 +139,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	q := &request{h: h, ctx: r.Context(), w: w, r: r, confirmActive: func() error { return nil }}
 	err := q.serve()
+	if q.hasUnwantedBody { // only now, so that a slow upload holds no client of the pool
+		web.DiscardBody(w, r)
+	}
 	if err == nil {
 		return
 	}
