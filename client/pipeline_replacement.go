@@ -178,39 +178,62 @@ func (b *blockWriter) addReplacementDatanode(mayBeRequired bool) (err error) {
 	return cmp.Or(err, b.settings.ctx.Err())
 }
 
-// chooseReplacement returns a DataNode that is worth a copy, and whether the write fails without one.
-// Only then does it resort to one that seems to be down.
+// chooseReplacement calls findSubstitute for a pipeline that has dropped its failed DataNodes.
 func (b *blockWriter) chooseReplacement(excluded []*dfs.DataNodeInfo, mayBeRequired bool) (_ offer, isRequired bool, _ error) {
-	ctx := b.settings.ctx
-	o, err := b.fetchOffer(ctx, slices.Concat(b.failed.nodes, excluded))
+	v := vacancy{remaining: len(b.nodes), mayBeRequired: mayBeRequired, excluded: excluded}
+	if failed := b.failed.nodes; mayBeRequired && b.delay > 0 && len(failed) > 0 {
+		v.silent = failed[len(failed)-1] // see removeFailedDatanode
+	}
+	return b.findSubstitute(b.settings.ctx, v)
+}
+
+// vacancy describes a pipeline that has lost a DataNode, or is about to.
+type vacancy struct {
+	remaining     int                 // the number of members that still work
+	mayBeRequired bool                // if false, the write goes on without a substitute
+	silent        *dfs.DataNodeInfo   // the lost member, if the writer could also wait for it
+	excluded      []*dfs.DataNodeInfo // the substitutes that have proved unusable
+}
+
+// findSubstitute returns a DataNode that is worth a copy, and whether the write fails without one.
+// The watchdog and the pipeline recovery both use it, so that the recovery takes the substitute on
+// which the watchdog has counted. The candidates are, in this order:
+//
+//  1. A healthy spare, which may be one that the block's allocation has excluded.
+//  2. If the write would fail or wait otherwise, a DataNode that has failed but responds again.
+//  3. If the write would fail otherwise, a DataNode that seems to be down.
+func (b *blockWriter) findSubstitute(ctx context.Context, v vacancy) (_ offer, isRequired bool, _ error) {
+	spare, err := b.fetchOffer(ctx, slices.Concat(b.failed.nodes, v.excluded))
 	if err != nil {
 		return offer{}, false, err
 	}
-	isRequired = mayBeRequired && b.requiresMoreNodesThan(len(b.nodes))
-
-	// A DataNode that has failed before gets another chance if the write would otherwise fail, or
-	// wait for a silent DataNode. That one is the latest failure; see removeFailedDatanode.
-	candidates := 0
-	wouldWait := mayBeRequired && len(b.nodes) == 1 && b.delay > 0
-	switch {
-	case isRequired:
-		candidates = len(b.failed.nodes)
-	case wouldWait:
-		candidates = len(b.failed.nodes) - 1
+	isRequired = v.mayBeRequired && b.requiresMoreNodesThan(v.remaining)
+	if spare.isHealthy() {
+		return spare, isRequired, nil
 	}
-	if !o.isHealthy() && b.settings.takesBackDatanodes() {
+
+	wouldWait := v.silent != nil && v.remaining < 2
+	if (isRequired || wouldWait) && b.settings.takesBackDatanodes() {
+		excluded := slices.Clone(v.excluded)
+		if !isRequired { // waiting for the silent DataNode is cheaper than a copy to it
+			excluded = append(excluded, v.silent)
+		}
+
 		// The earliest failure goes first. The NameNode would offer the same DataNode every time,
 		// and one with a full disk responds to probes.
-		for i := range candidates {
-			if returned, ok := b.findResponsiveNode(ctx, slices.Concat(b.failed.nodes[i+1:], excluded)); ok {
-				o = returned
-				break
+		for i := range b.failed.nodes {
+			returned, ok := b.findResponsiveNode(ctx, slices.Concat(b.failed.nodes[i+1:], excluded))
+			if ok {
+				return returned, isRequired, nil
+			}
+			if returned.isHealthy() { // it responds only to the NameNode, and would hide the others
+				excluded = append(excluded, returned.target.Node)
 			}
 		}
 	}
 
-	if o.isHealthy() || (isRequired && o.target.Node != nil) {
-		return o, isRequired, nil
+	if isRequired && spare.target.Node != nil {
+		return spare, true, nil
 	}
 	return offer{}, isRequired, b.newShortPipelineError()
 }

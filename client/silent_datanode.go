@@ -12,7 +12,7 @@ import (
 
 // A writer gives up on a silent DataNode early only if it has a substitute or needs none:
 //
-//   - It has a substitute if the NameNode offers a spare DataNode that responds. The spare replaces
+//   - It has a substitute if findSubstitute returns a DataNode that responds. That DataNode replaces
 //     the silent one, either in the pipeline or when the NameNode repairs the finished block.
 //   - It needs none if the DataNodes that respond satisfy the ReplacePolicy, and can lose one more.
 //
@@ -54,24 +54,26 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 		return false // a spare would have nobody to get the data from
 	case left >= 2 && !b.requiresMoreNodesThan(left):
 		return true
+	case isEmpty || b.reservation != nil:
+		return b.hasSpare(ctx) // the block is allocated again, with the same exclusions
 	}
 
-	// A recovery can use the DataNodes that the block's allocation has excluded. An empty block is
-	// allocated again instead, with the same exclusions.
-	canUseExcluded := len(b.excluded) > 0 && !isEmpty && b.reservation == nil
-	hasCandidates := len(b.failed.nodes) > 0 || canUseExcluded
-	return b.hasSpare(ctx) || (hasCandidates && b.hasReturnedNode(ctx))
-}
-
-// hasReturnedNode reports whether a DataNode that has failed during this block can be a substitute.
-func (b *blockWriter) hasReturnedNode(ctx context.Context) bool {
-	if !b.settings.takesBackDatanodes() {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
+	// Like the recovery, move on from a substitute that is unusable. The time suffices to get past
+	// one that is silent too.
+	ctx, cancel := context.WithTimeout(ctx, 2*watchdogTimeout)
 	defer cancel()
-	_, ok := b.findResponsiveNode(ctx, nil)
-	return ok
+	v := vacancy{remaining: left, mayBeRequired: true, silent: b.nodes[s.silent].Node}
+	for {
+		o, _, err := b.findSubstitute(ctx, v)
+		isRejected := func(n *dfs.DataNodeInfo) bool { return n.UUID == o.target.Node.UUID }
+		if err != nil || slices.ContainsFunc(v.excluded, isRejected) {
+			return false
+		}
+		if b.settings.c.probeNode(ctx, o.target) == nodeResponsive {
+			return ctx.Err() == nil // a canceled probe proves nothing
+		}
+		v.excluded = append(v.excluded, o.target.Node)
+	}
 }
 
 // findIsolatedNode returns the index of a location that the NameNode suspects, or -1. Hadoop's
