@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"redoubt/dfs"
+	"redoubt/internal/wire/hdfsrpc"
 )
 
 // failedNodes lists the DataNodes that a writer avoids.
@@ -45,15 +45,14 @@ func (f *failedNodes) addFailure(pipeline []dfs.ReplicaLoc, bad int, cause error
 	return nil
 }
 
-// explainExclusions adds the cause of the failures to a NameNode's error about too few DataNodes,
-// which has no exception class of its own. It returns other errors unchanged.
+// explainExclusions adds the cause of the failures to a NameNode's error about too few DataNodes.
+// It returns other errors unchanged.
 func (f *failedNodes) explainExclusions(err error) error {
 	e, ok := errors.AsType[*dfs.Error](err)
-	if !ok || f.cause == nil || !strings.Contains(e.Msg, "could only be written to") {
+	if !ok || f.cause == nil || !hdfsrpc.IsPlacementError(e) {
 		return err
 	}
-	line, _, _ := strings.Cut(e.Msg, "\n") // Hadoop appends a stack trace
-	return &dfs.Error{Op: e.Op, Path: e.Path, Kind: e.Kind, Msg: line + f.formatCause(), Err: f.cause}
+	return &dfs.Error{Op: e.Op, Path: e.Path, Kind: e.Kind, Msg: e.Msg + f.formatCause(), Err: f.cause}
 }
 
 func (f *failedNodes) formatCause() string { return fmt.Sprintf(" A DataNode failed: %v", f.cause) }

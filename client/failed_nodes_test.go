@@ -1,6 +1,7 @@
 package client
 
 import (
+	"io"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -20,4 +21,17 @@ func TestDataNodeOnTwoBrokenLinksIsBlamedAlone(t *testing.T) {
 		failed.addBrokenLink(second[0], second[1])
 		assert.Equal(t, []*dfs.DataNodeInfo{isolated.Node}, failed.nodes)
 	}
+}
+
+func TestWriterRecognizesErrorsWhateverThePath(t *testing.T) {
+	failed := failedNodes{cause: io.EOF}
+	for _, path := range misleadingPaths {
+		refusal := newSafeModeError(dfs.SafeMode, path, "It was turned on manually.")
+		assert.Same(t, refusal, failed.explainExclusions(refusal), path)
+		assert.False(t, isBlockGoneError(refusal), path)
+
+		tooFew := dfs.Errorf(dfs.Other, "File %s could only be written to 0 of the 1 nodes.", path)
+		assert.EqualError(t, failed.explainExclusions(tooFew), tooFew.Msg+" A DataNode failed: EOF")
+	}
+	assert.True(t, isBlockGoneError(dfs.Errorf(dfs.Other, "blk_1_2 does not exist or is not under construction")))
 }

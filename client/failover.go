@@ -9,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/backoff"
+	"redoubt/internal/wire/hadooprpc"
 )
 
 // Failover timeouts and backoff.
@@ -48,23 +49,40 @@ func chooseRetryAction(err error) retryAction {
 	return actionFail
 }
 
+// safeModeNotice ends the part of a safe mode error that has the path, in our message and in Hadoop's.
+const safeModeNotice = "Name node is in safe mode.\n"
+
+// extractSafeModeStatus returns the part of err that says how safe mode ends, or "". It follows the
+// last notice, because a path can contain any text, even a line break.
+func extractSafeModeStatus(err error) string {
+	text := err.Error()
+	if remote, ok := errors.AsType[*hadooprpc.RemoteError](err); ok {
+		text = remote.Message // err itself ends at the first line that resembles a stack trace
+	}
+
+	at := strings.LastIndex(text, safeModeNotice)
+	if at < 0 {
+		return ""
+	}
+	return text[at+len(safeModeNotice):]
+}
+
 // isStartupSafeMode reports whether err comes from startup safe mode rather than manual safe mode.
 // It has to inspect the message, because the two errors differ in nothing else.
 func isStartupSafeMode(err error) bool {
-	var e *dfs.Error
-	return errors.As(err, &e) && (strings.Contains(e.Msg, "by itself") || strings.Contains(e.Msg, "automatically"))
+	status := extractSafeModeStatus(err)
+	return strings.Contains(status, "by itself") || strings.Contains(status, "automatically")
 }
 
-// announcedEnd matches the time that is left of safe mode, in our message and in Hadoop's. The
-// first line is skipped, because it has the path.
-var announcedEnd = regexp.MustCompile(`\n.* automatically in (\d{1,9}) seconds\.`)
+// announcedEnd matches the time that is left of safe mode, in our message and in Hadoop's.
+var announcedEnd = regexp.MustCompile(` automatically in (\d{1,9}) seconds\.`)
 
 // parseSafeModeEnd returns the time in which err says that safe mode ends, or 0.
 func parseSafeModeEnd(err error) time.Duration {
 	if !dfs.Is(err, dfs.SafeMode) && !dfs.Is(err, dfs.Retriable) {
 		return 0
 	}
-	match := announcedEnd.FindStringSubmatch(err.Error())
+	match := announcedEnd.FindStringSubmatch(extractSafeModeStatus(err))
 	if match == nil {
 		return 0
 	}

@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/protocol"
 	"redoubt/internal/wire/hadooprpc"
 	"redoubt/internal/wire/hdfspb"
+	"redoubt/internal/wire/hdfsrpc"
 )
 
 // The client fails over on refused connections and on StandbyException.
@@ -159,19 +160,31 @@ func TestRetryTimeout(t *testing.T) {
 
 // A call is retried during startup safe mode, but not during manual safe mode.
 func TestOnlyStartupSafeModeIsRetried(t *testing.T) {
-	refusal := func(text string) retryAction { return chooseRetryAction(&dfs.Error{Kind: dfs.SafeMode, Msg: text}) }
-	require.Equal(
-		t,
-		actionRetry,
-		refusal("Cannot create file /f. Name node is in safe mode.\n0 of 1 blocks are reported. It ends automatically once that is reached."),
-	)
-	require.Equal(
-		t,
-		actionRetry,
-		refusal("The reported blocks 0 needs additional 1 blocks. Safe mode will be turned off automatically once the thresholds have been reached."),
-	)
-	require.Equal(t, actionFail, refusal(`It was turned on manually. To turn it off, run fs dfsadmin -safemode leave.`))
-	require.Equal(t, actionFail, refusal(`It was turned on manually. Use "hdfs dfsadmin -safemode leave" to turn safe mode off.`))
+	for status, want := range map[string]retryAction{
+		"0 of 1 blocks are reported. It ends automatically once that is reached.":                      actionRetry,
+		"The reported blocks 0 needs additional 1 blocks.\nSafe mode will be turned off automatically": actionRetry,
+		"It was turned on manually. To turn it off, run fs dfsadmin -safemode leave.":                  actionFail,
+		`It was turned on manually. Use "hdfs dfsadmin -safemode leave" to turn safe mode off.`:        actionFail,
+	} {
+		for _, path := range misleadingPaths {
+			require.Equal(t, want, chooseRetryAction(newSafeModeError(dfs.SafeMode, path, status)), "%q: %s", path, status)
+		}
+	}
+}
+
+// misleadingPaths contain the phrases by which errors are recognized.
+var misleadingPaths = []string{
+	"/f", "/automatically", "/by itself", "/a\n automatically in 9 seconds.", "/a\n\tat b",
+	"/a. Name node is in safe mode.\nIt ends automatically in 9 seconds.\n\tat b",
+	"/a could only be written to b", "/a does not exist or is not under construction",
+}
+
+// newSafeModeError returns the error of a call that the NameNode has refused in safe mode.
+func newSafeModeError(kind dfs.Kind, path, status string) error {
+	return convertRPCError("mkdirs", &hadooprpc.RemoteError{
+		Class:   hdfsrpc.ExceptionClass(kind),
+		Message: "Cannot create directory " + path + ". Name node is in safe mode.\n" + status,
+	})
 }
 
 // fakeNameNodes is a set of fake NameNodes of one nameservice, served over net.Pipe. Each one's
@@ -442,8 +455,9 @@ func TestParseSafeModeEnd(t *testing.T) {
 		"It ends automatically once that is reached.":                                 0,
 	} {
 		for _, kind := range []dfs.Kind{dfs.SafeMode, dfs.Retriable} {
-			err := dfs.Errorf(kind, "Cannot delete / automatically in 9 seconds. Name node is in safe mode.\n%s", text)
-			require.Equal(t, want, parseSafeModeEnd(err), text)
+			for _, path := range misleadingPaths {
+				require.Equal(t, want, parseSafeModeEnd(newSafeModeError(kind, path, text)), "%q: %s", path, text)
+			}
 		}
 	}
 }

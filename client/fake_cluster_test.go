@@ -317,7 +317,7 @@ func (c *fakeCluster) addBlock(call *hadooprpc.Call) (protoResponse, error) {
 		}
 	}
 	if len(c.locations[b.ID]) == 0 {
-		return nil, &hadooprpc.RemoteError{Class: "java.io.IOException", Message: "could only be written to 0 of the 1 minReplication nodes"}
+		return nil, &hadooprpc.RemoteError{Class: "java.io.IOException", Message: "File /f could only be written to 0 of the 1 minReplication nodes"}
 	}
 	c.blocks = append(c.blocks, b)
 	return &hdfspb.BlockResponse{Block: c.locatedBlockProto(b, c.length)}, nil

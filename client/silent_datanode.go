@@ -146,8 +146,19 @@ func (b *blockWriter) hasLostBlock(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
 	_, err := b.wholeBlock().fetchExtendedPipeline(ctx, b.nodes, 0, nil)
-	return dfs.Is(err, dfs.LeaseExpired) ||
-		err != nil && strings.Contains(err.Error(), "does not exist or is not under construction")
+	return dfs.Is(err, dfs.LeaseExpired) || isBlockGoneError(err)
+}
+
+// isBlockGoneError reports whether err says that a block is no longer open. That error has no
+// exception class of its own. All that follows the block's name must match, because the path in
+// another error may contain the same phrase.
+func isBlockGoneError(err error) bool {
+	e, ok := errors.AsType[*dfs.Error](err)
+	if !ok {
+		return false
+	}
+	_, reason, _ := strings.Cut(e.Msg, " ")
+	return reason == "does not exist or is not under construction"
 }
 
 // wholeBlock returns b or, for an internal block, a copy of b that describes its block group.

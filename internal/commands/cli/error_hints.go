@@ -21,18 +21,25 @@ func (e *Env) PrintError(command string, err error) {
 }
 
 // errorHints maps error message patterns to troubleshooting hints. Matching is by text because HDFS
-// has no distinct exception classes for these errors. In a hint, "FS" is replaced by the program
-// name.
+// has no distinct exception classes for these errors. A pattern must match from the start of a
+// message or of its cause, or else it could match a path in another error. In a hint, "FS" is
+// replaced by the program name.
 var errorHints = []struct{ pattern, help string }{
-	{`could only be written to .* no volume with enough free space`, "FS status shows the free space. A small file fits with -D dfs.blocksize=1m."},
 	{
-		`could only be written to \d+ of the \d+ required nodes for`,
+		`^File .* could only be written to .* in this operation\..* no volume with enough free space`,
+		"FS status shows the free space. A small file fits with -D dfs.blocksize=1m.",
+	},
+	{
+		`^File .* could only be written to \d+ of the \d+ required nodes for`,
 		"FS ec -verifyClusterSetup -policy NAME checks whether there are enough DataNodes for a policy.",
 	},
-	{`does not match any enabled erasure coding policies`, "FS ec -listPolicies shows the names, and FS ec -enablePolicy -policy NAME enables a policy."},
-	{`(policy name|erasure coding policy) \S+ does not exist`, "FS ec -listPolicies shows the names."},
 	{
-		`Token .*(can't be found in cache|has expired)`,
+		`^Policy '.*' does not match any enabled erasure coding policies`,
+		"FS ec -listPolicies shows the names, and FS ec -enablePolicy -policy NAME enables a policy.",
+	},
+	{`^The (policy name|given erasure coding policy) \S+ does not exist`, "FS ec -listPolicies shows the names."},
+	{
+		`(^|: )Token .*(can't be found in cache|has expired)`,
 		"The delegation token was cancelled or has expired. Unset HADOOP_TOKEN_FILE_LOCATION, and run kinit. FS fetchdt gets a new token.",
 	},
 }
@@ -43,7 +50,7 @@ func (e *Env) PrintHint(err error) {
 		return
 	}
 	for _, a := range errorHints {
-		if regexp.MustCompile(a.pattern).MatchString(err.Error()) {
+		if regexp.MustCompile(a.pattern).MatchString(ErrorMessage(err)) {
 			fmt.Fprintln(e.Stderr, strings.ReplaceAll(a.help, "FS ", ProgramName()+" "))
 			return
 		}

@@ -20,6 +20,10 @@ func TestKnownErrorsPrintTroubleshootingHint(t *testing.T) {
 		{"Policy 'RS-3-2' does not match any enabled erasure coding policies: [RS-6-3-1024k].", "-enablePolicy"},
 		{"The policy name rs does not exist", "-listPolicies"},
 		{"Token for real user: , can't be found in cache", "cancelled"},
+		{"File does not exist: /Token has expired", ""},
+		{"`/The policy name rs does not exist': File exists", ""},
+		{"`/does not match any enabled erasure coding policies': File exists", ""},
+		{"`/could only be written to 4 of the 6 required nodes for': File exists", ""},
 	} {
 		file, err := os.Create(filepath.Join(t.TempDir(), "screen"))
 		require.NoError(t, err)

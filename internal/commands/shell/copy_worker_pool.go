@@ -2,7 +2,6 @@ package shell
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -10,6 +9,7 @@ import (
 
 	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
+	"redoubt/internal/wire/hdfsrpc"
 )
 
 // poolSize holds a copy command's thread count (-t), which is 0 by default, and queue size (-q).
@@ -132,8 +132,7 @@ func isOutOfRoom(err error) bool {
 			return true
 		}
 	}
-	// HDFS has no exception class for a block that cannot be placed.
-	return err != nil && strings.Contains(err.Error(), " could only be written to ")
+	return hdfsrpc.IsPlacementError(err)
 }
 
 // drain waits until all submitted tasks have finished and their errors have been reported.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/dfs"
 	"redoubt/internal/commands/cli"
 )
 
@@ -120,4 +121,11 @@ func TestInterruptedCopyLeavesNoPartialFiles(t *testing.T) {
 			return err
 		}))
 	}
+}
+
+func TestPathIsNotTakenForLackOfRoom(t *testing.T) {
+	const path = "/a could only be written to b"
+	require.False(t, isOutOfRoom(&fs.PathError{Op: "open", Path: path, Err: fs.ErrPermission}))
+	require.False(t, isOutOfRoom(dfs.Errorf(dfs.NotFound, "File %s does not exist.", path)))
+	require.True(t, isOutOfRoom(dfs.Errorf(dfs.Other, "File /f could only be written to 0 of the 1 nodes.")))
 }

@@ -138,3 +138,12 @@ func FromRemoteError(re *hadooprpc.RemoteError) *dfs.Error {
 	msg, _, _ := strings.Cut(re.Message, "\n\tat ")
 	return &dfs.Error{Kind: k, Msg: msg, Err: re}
 }
+
+// IsPlacementError reports whether err is a NameNode's error about too few DataNodes for a new
+// block. It has no exception class of its own, and the path in any other error may contain its
+// phrase. But no other plain IOException of a write begins with "File".
+func IsPlacementError(err error) bool {
+	e, ok := errors.AsType[*dfs.Error](err)
+	return ok && e.Kind == dfs.Other &&
+		strings.HasPrefix(e.Msg, "File ") && strings.Contains(e.Msg, " could only be written to ")
+}
