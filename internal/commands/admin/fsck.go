@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -196,7 +197,7 @@ func fetchAndPrintFsckReport(ctx context.Context, e *cli.Env, req *fsckRequest) 
 
 // fsckExitCode derives the exit code from the last line of the report, as Hadoop's fsck does.
 func fsckExitCode(lastLine string) int {
-	if strings.Contains(lastLine, "Incorrect blockId format:") {
+	if strings.HasPrefix(lastLine, "Incorrect blockId format:") {
 		return 0
 	}
 	for _, s := range []struct {
@@ -213,6 +214,9 @@ func fsckExitCode(lastLine string) int {
 	}
 	return cli.ExitUsage
 }
+
+// accessDenial matches the start of a refusal. The path in another line may contain the same words.
+var accessDenial = regexp.MustCompile(`^(Permission|Access|Access is) denied`)
 
 // listCorruptFileBlocks implements -list-corruptfileblocks, fetching the list in batches.
 func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, target url.URL, displayPath string) (int, error) {
@@ -237,7 +241,7 @@ func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, tar
 					fmt.Fprintf(e.Stdout, "The list of corrupt blocks under path '%s' are:\n", displayPath)
 				}
 				fmt.Fprintln(e.Stdout, line)
-			case strings.HasPrefix(line, "Fsck on path") && strings.HasSuffix(line, " FAILED"), strings.Contains(line, "denied"):
+			case strings.HasPrefix(line, "Fsck on path") && strings.HasSuffix(line, " FAILED"), accessDenial.MatchString(line):
 				failed = true
 				fmt.Fprintln(e.Stdout, line)
 			}

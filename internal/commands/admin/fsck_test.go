@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redoubt/client"
 	"redoubt/internal/commands/cli"
 	"redoubt/internal/commands/shell"
 	"redoubt/internal/minicluster"
@@ -100,6 +101,15 @@ func TestFsckExitCodes(t *testing.T) {
 	} {
 		require.Equal(t, code, fsckExitCode(last), last)
 	}
+}
+
+func TestFsckExitCodeDoesNotDependOnPath(t *testing.T) {
+	require.Equal(t, cli.ExitUsage, fsckExitCode("Fsck on path '/Incorrect blockId format:' FAILED"))
+
+	c := minicluster.Start(t, minicluster.Config{Datanodes: -1})
+	require.NoError(t, c.Client().Mkdirs(t.Context(), "/denied", client.MkdirsOptions{}))
+	code, out, _ := runFsckAtAddresses(t, c.URI(), c.HTTPAddr(), "/denied", "-list-corruptfileblocks")
+	require.Zero(t, code, out)
 }
 
 // fsck prints a one-line error for a truncated response, a server that is not a NameNode, and an
