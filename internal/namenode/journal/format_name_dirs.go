@@ -343,5 +343,5 @@ func (d *nameDir) removeFormatMarker(fs vfs.FS) error {
 }
 
 func (d *nameDir) interruptedFormatError() error {
-	return dfs.Errorf(dfs.IllegalState, "journal: name directory %s is not formatted: a format of it was interrupted", d.path)
+	return newUnformattedError("journal: name directory %s is not formatted: a format of it was interrupted", d.path)
 }

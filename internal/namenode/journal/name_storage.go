@@ -286,7 +286,7 @@ func (s *store) lockAndScanDirs() ([]*dirScan, error) {
 	}
 
 	if formatted == 0 {
-		return nil, dfs.Errorf(dfs.IllegalState, "NameNode is not formatted: no namespace in %s",
+		return nil, newUnformattedError("NameNode is not formatted: no namespace in %s",
 			strings.Join(s.opt.Dirs, ", "))
 	}
 	return scans, nil

@@ -157,9 +157,17 @@ func printChoices(w io.Writer, r *Report) {
 	}
 }
 
+// errUnformatted is the cause of an error about name directories that hold no namespace.
+var errUnformatted = errors.New("journal: not formatted")
+
+// newUnformattedError returns an error with the given message that satisfies IsUnformattedError.
+func newUnformattedError(format string, args ...any) error {
+	return &dfs.Error{Kind: dfs.IllegalState, Msg: fmt.Sprintf(format, args...), Err: errUnformatted}
+}
+
 // IsUnformattedError reports whether a startup failed because the directories hold no namespace.
 func IsUnformattedError(err error) bool {
 	var missing *MissingDirError
 	return errors.As(err, &missing) && !missing.Others && errors.Is(err, iofs.ErrNotExist) ||
-		dfs.Is(err, dfs.IllegalState) && strings.Contains(err.Error(), "is not formatted")
+		errors.Is(err, errUnformatted)
 }
