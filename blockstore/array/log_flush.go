@@ -75,7 +75,8 @@ func (a *Array) flushMetadataLog() error {
 // so a caller that waited for the lock usually finds its records already durable. The steps are:
 //
 //  1. Record failed disks in the superblocks, before acknowledging anything without them.
-//  2. Take all pending records as one batch.
+//  2. Take all pending records as one batch, and repeat step 1: a commit that was queued in between
+//     may lack a disk that has only just failed.
 //  3. Append the batch to every disk in parallel, and sync.
 //  4. Record any disk that failed in step 3.
 //  5. Advance a.durable.
@@ -103,6 +104,11 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 	a.pending = a.pending[:0]
 	a.mu.Unlock()
 	a.batch = b
+	if err := a.persistDiskFailuresLocked(); err != nil {
+		a.needCheckpoint = true // the records are no longer pending
+		return err
+	}
+
 	a.seq++
 	writeLogBatchHeader(b, a.id, a.seq, a.gen, batchFlush)
 
@@ -196,11 +202,15 @@ func (a *Array) checkpointMetadataLogLocked() error {
 	a.seq++
 	a.mu.Lock()
 	upTo := a.recorded
-	a.checkpointFiles = int64(len(a.tree.files))
+	a.checkpointFiles, a.checkpointTails = int64(len(a.tree.files)), a.tree.tailBytes
 	b := a.tree.encodeCheckpoint(a.id, a.seq, a.gen)
 	a.pending = a.pending[:0]
 	a.mu.Unlock()
 
+	// As in flushMetadataLogUpTo, a commit may lack a disk that has only just failed.
+	if err := a.persistDiskFailuresLocked(); err != nil {
+		return err
+	}
 	err := a.forEachWritableDisk(func(m *memberDisk) error {
 		if err := m.createMetadataLogFile(a.gen, b); err != nil {
 			return err

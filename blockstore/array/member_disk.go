@@ -79,6 +79,8 @@ func (m *memberDisk) failureCause() error {
 }
 
 func (m *memberDisk) superblockEntry() diskEntry {
+	m.mu.Lock() // see markDiskFailed
+	defer m.mu.Unlock()
 	return diskEntry{id: m.id, dir: m.dir, state: State(m.state.Load()), firstNewID: m.firstNewID.Load(), rebuiltID: m.rebuiltID.Load()}
 }
 
@@ -229,8 +231,10 @@ func (a *Array) markDiskFailed(m *memberDisk, err error) error {
 	was := State(m.state.Load())
 	if was != Failed {
 		m.err = err
-		m.state.Store(uint32(Failed))
+		// The flag comes first, so that it is set by the time that a write skips the disk. If a flush
+		// clears it in between, superblockEntry waits for the new state.
 		a.superblocksStale.Store(true)
+		m.state.Store(uint32(Failed))
 	}
 	m.mu.Unlock()
 	if was != Failed {
