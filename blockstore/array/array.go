@@ -24,9 +24,12 @@ type Array struct {
 	id   uuid
 	geo  raid.Geometry
 	rows int // number of consecutive RAID stripes that are buffered and written together
-	// smallFileLimit is the size up to which a new file is kept in a plain byte slice instead of a
-	// much larger stripe buffer.
-	smallFileLimit int64
+	// tailLimit is the size in bytes up to which a file's tail may grow; see file_tail.go.
+	tailLimit int64
+	// logsTails is set once the log may have records of tails; see EnableTails.
+	logsTails atomic.Bool
+	// logBudget is Config.LogBudget, or less if the disks are small.
+	logBudget atomic.Int64
 	// pool caches unused stripeGroup buffers. At 1 MiB each, they are too large to allocate per
 	// read.
 	pool sync.Pool
@@ -74,10 +77,13 @@ type logState struct {
 	sinceCheckpoint int64
 	checkpointSize  int64
 	checkpointFiles int64 // number of files in the last checkpoint
+	checkpointTails int64 // bytes of tails in the last checkpoint
 	checkpointAfter int64
 	batch           []byte // reusable buffer for encoding log batches
-	reserved        int64  // size of every disk's placeholder file; 0 if one is missing or incomplete
 	closing         bool   // Array.Close has been called
+	// reserved is the size of every disk's placeholder file, or 0 if one is missing or incomplete.
+	// It can be read without the lock.
+	reserved atomic.Int64
 }
 
 // namespace is the array's in-memory file metadata. A change is applied here first, and then
@@ -96,6 +102,7 @@ type namespace struct {
 	locks       map[string]bool // file names currently locked through Array.Lock
 	temp        uint64
 	closed      bool
+	isDraining  bool
 	spares      []*dirInfo
 	nameLookups int // number of file paths looked up for error messages; see maxNameLookups
 }
@@ -230,6 +237,8 @@ func (a *Array) diskUsage() (vfs.Usage, error) {
 	if u.Capacity == math.MaxInt64 {
 		return vfs.Usage{}, a.checkAtMostOneDiskLost()
 	}
+
+	a.fitLogBudgetToDisks(u.Capacity)
 	reserve := min(u.Capacity/64, 64<<20)
 	data := func(bytes int64) int64 {
 		return max(0, bytes-reserve) / stripeUnitSizeWithHeader(a.geo.Unit) * a.geo.StripeBytes()

@@ -50,6 +50,9 @@ type Config struct {
 	// QuarantineDir, if not empty, is the base name of the directories to which the caller moves
 	// corrupt files. Verify skips them, and Status does not count their corrupt stripes.
 	QuarantineDir string
+	// LogBudget limits, in bytes, both the file data that the metadata log holds and the history after
+	// which a log with such data is compacted; 0 means 4 MiB. It is lowered for small disks.
+	LogBudget int64
 	// OnEvent, if not nil, is called for every Event, serially. It must not call into the array.
 	OnEvent func(Event)
 
@@ -119,6 +122,9 @@ func (c Config) Validate() error {
 	}
 	if c.RebuildRate < 0 {
 		addError("invalid RebuildRate of %d bytes per second", c.RebuildRate)
+	}
+	if c.LogBudget < 0 {
+		addError("invalid LogBudget of %d bytes", c.LogBudget)
 	}
 	all := append(append([]Member(nil), c.Members...), c.Spares...)
 	for i, m := range all {

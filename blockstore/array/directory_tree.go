@@ -20,6 +20,11 @@ type dirTree struct {
 	root   *dirent
 	files  map[uint64]*inode
 	nextID uint64
+
+	// These describe the logged tails; see setLoggedTail.
+	tailBytes int64           // their total size
+	tailCost  int64           // the part of the budget that they take
+	drainable map[uint64]bool // the IDs of the files whose tails have a cost
 }
 
 // dirent is a node of the directory tree: a directory, or a hard link to a file.
@@ -38,10 +43,11 @@ type inode struct {
 	// Every write updates them.
 	size atomic.Int64
 	mod  atomic.Int64
-	// loggedSize and slotMap describe the file as of its last sync: its length, and where its
-	// rewritten stripes are stored. Writing them requires both Array.mu and fileState.io; reading
-	// requires either.
+	// loggedSize, loggedTail and slotMap describe the file as of its last commit: the length of its
+	// striped part, the bytes that follow it, and where its rewritten stripes are stored. Writing
+	// them requires both Array.mu and fileState.io; reading requires either.
 	loggedSize int64
+	loggedTail string
 	slotMap    map[int64]int64 // locations of the stripes rewritten by copy-on-write; immutable
 	links      int32           // number of hard links to the file
 	// refs counts open handles and other users of the file (a rebuild, Verify, Close). The file's
@@ -62,6 +68,7 @@ const (
 	recLink     recordKind = 5 // add a hard link; fields: old path, new path, time
 	recFileSync recordKind = 6 // file sync; fields: ID, size, time, locations of moved stripes
 	recNextID   recordKind = 7 // set the next file ID to allocate; ends a checkpoint of the tree
+	recTail     recordKind = 8 // commit of a tail; fields: ID, striped size, time, offset, data
 )
 
 // logRecord is one change to the directory tree, as stored in the metadata log.
@@ -73,6 +80,9 @@ type logRecord struct {
 	size  int64
 	time  int64
 	moves []int64 // pairs of stripe number and new location, for rewritten stripes
+
+	offset int64  // where data begins in the file
+	data   []byte // the new end of the file
 }
 
 // homeSlot is a special slot number. It means that a stripe is stored at its normal offset, rather
@@ -80,7 +90,7 @@ type logRecord struct {
 const homeSlot = -1
 
 func newDirTree() *dirTree {
-	return &dirTree{root: &dirent{}, files: map[uint64]*inode{}, nextID: 1}
+	return &dirTree{root: &dirent{}, files: map[uint64]*inode{}, nextID: 1, drainable: map[uint64]bool{}}
 }
 
 // fields returns pointers to the fields that the record's kind stores, or nil for an unknown kind.
@@ -96,6 +106,8 @@ func (r *logRecord) fields() []any {
 		return []any{&r.kind, &r.id, &r.size, &r.time, &r.moves}
 	case recNextID:
 		return []any{&r.kind, &r.id}
+	case recTail:
+		return []any{&r.kind, &r.id, &r.size, &r.time, &r.offset, &r.data}
 	}
 	return nil
 }
@@ -104,6 +116,9 @@ func (r *logRecord) appendTo(b []byte) []byte {
 	stored := *r
 	stored.moves = append([]int64{}, r.moves...)
 	stored.addToSlots(-homeSlot)
+	if stored.data == nil {
+		stored.data = []byte{} // nil has an encoding of its own
+	}
 	return appendArray(b, stored.fields()...)
 }
 
@@ -122,7 +137,8 @@ func decodeRecord(b []byte) (r logRecord, rest []byte, err error) {
 		return r, nil, errDecode
 	}
 	isInvalid := func(n int64) bool { return n < 0 || n > 1<<62 }
-	if isInvalid(r.size) || isInvalid(r.time) || len(r.moves)%2 != 0 || slices.ContainsFunc(r.moves, isInvalid) {
+	hasInvalidMoves := len(r.moves)%2 != 0 || slices.ContainsFunc(r.moves, isInvalid)
+	if isInvalid(r.size) || isInvalid(r.time) || isInvalid(r.offset) || hasInvalidMoves {
 		return r, nil, errDecode
 	}
 	r.addToSlots(homeSlot)
@@ -144,6 +160,8 @@ func (t *dirTree) applyRecord(r *logRecord) (unlinked *inode, err error) {
 		return nil, t.applyLink(r)
 	case recFileSync:
 		return nil, t.applyFileSyncRecord(r)
+	case recTail:
+		return nil, t.applyTailRecord(r)
 	case recNextID:
 		t.nextID = max(t.nextID, r.id)
 		return nil, nil
@@ -250,6 +268,7 @@ func (t *dirTree) unlink(e *dirent) *inode {
 	e.file.links--
 	if e.file.links == 0 {
 		delete(t.files, e.file.id)
+		t.forgetLoggedTail(e.file)
 	}
 	return e.file
 }
@@ -317,6 +336,7 @@ func (t *dirTree) applyFileSyncRecord(r *logRecord) error {
 		return nil
 	}
 	n.loggedSize = r.size
+	t.setLoggedTail(n, "")
 	if len(r.moves) > 0 {
 		n.slotMap = applyStripeRelocations(n.slotMap, r.moves)
 	}
@@ -370,6 +390,9 @@ func (t *dirTree) emitCheckpointRecords(emit func(*logRecord)) {
 					r.moves = append(r.moves, s, n.slotMap[s])
 				}
 				emit(r)
+			}
+			if n.loggedTail != "" {
+				emit(&logRecord{kind: recTail, id: n.id, size: n.loggedSize, time: n.mod.Load(), offset: n.loggedSize, data: []byte(n.loggedTail)})
 			}
 		}
 	})

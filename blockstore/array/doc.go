@@ -17,6 +17,9 @@
 // which frees its home for the next rewrite. A full stripe goes to its home location whenever that
 // is free, so a large file that is written once uses no slots.
 //
+// A small write at the end of a file needs no stripe at all. Once EnableTails has been called, its
+// bytes are committed in the log, which every disk has.
+//
 // The layout, invariants and recovery rules are in docs/contributing/formats/array.md.
 //
 // The lock order is in docs/concepts/architecture.md. Disk I/O is done under fileState.io (one per open

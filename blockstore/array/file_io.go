@@ -113,12 +113,18 @@ func (a *Array) resumeWritesLocked(n *inode, state *fileState) error {
 		return err
 	}
 
-	state.pendingWrites.Wait()
-	state.err = nil
-	state.writeErrMu.Lock()
-	state.writeErr = nil
-	state.writeErrMu.Unlock()
+	state.clearWriteErrorLocked()
 	return a.flushAllBufferedStripesLocked(n, state)
+}
+
+// clearWriteErrorLocked waits for the file's background writes, and forgets any error. The caller
+// must hold fileState.io.
+func (s *fileState) clearWriteErrorLocked() {
+	s.pendingWrites.Wait()
+	s.err = nil
+	s.writeErrMu.Lock()
+	defer s.writeErrMu.Unlock()
+	s.writeErr = nil
 }
 
 // writeWithoutGapLocked writes p at an offset that is not past the end of the file. The caller must
@@ -127,22 +133,20 @@ func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off 
 	n.advanceModTime()
 	state.changed = true
 
-	if state.small != nil {
-		end := off + int64(len(p))
-		if end <= a.smallFileLimit {
-			state.mu.Lock()
-			defer state.mu.Unlock()
-			state.version++
-			if end > int64(len(state.small)) {
-				state.small = append(state.small, make([]byte, end-int64(len(state.small)))...)
-				n.size.Store(end)
-			}
-			copy(state.small[off:], p)
-			state.dirty = true
-			return len(p), nil
-		}
-		a.convertSmallFileToStripesLocked(n, state)
+	if a.fitsInTailLocked(n, state, off, off+int64(len(p))) {
+		a.writeToTailLocked(n, state, p, off)
+		return len(p), nil
 	}
+	if err := a.spillTailLocked(n, state); err != nil {
+		return 0, err
+	}
+	return a.writeToStripesLocked(n, state, p, off)
+}
+
+// writeToStripesLocked copies p into the stripe buffers, at an offset that is not past the end of
+// the striped part. The caller must hold fileState.io.
+func (a *Array) writeToStripesLocked(n *inode, state *fileState, p []byte, off int64) (done int, err error) {
+	state.stripesChanged = true
 
 	sb := a.geo.StripeBytes()
 	for len(p) > 0 {
@@ -159,6 +163,7 @@ func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off 
 		a.copyIntoStripe(g, n.id, r, in, p[:length])
 		g.fill[r] = max(g.fill[r], in+length)
 		g.dirty[r] = true
+		state.stripedSize = max(state.stripedSize, off+length)
 		n.size.Store(max(n.size.Load(), off+length))
 		state.mu.Unlock()
 
@@ -175,18 +180,6 @@ func (a *Array) writeWithoutGapLocked(n *inode, state *fileState, p []byte, off 
 		done += int(length)
 	}
 	return done, nil
-}
-
-// convertSmallFileToStripesLocked moves a small file's contents from a plain byte slice into a
-// regular stripe buffer. The caller must hold fileState.io.
-func (a *Array) convertSmallFileToStripesLocked(n *inode, state *fileState) {
-	g := a.newStripeGroup(0)
-	g.fill[0], g.dirty[0] = int64(len(state.small)), state.dirty
-	a.copyIntoStripe(g, n.id, 0, 0, state.small)
-	state.mu.Lock()
-	state.small, state.dirty = nil, false
-	state.groups = map[int64]*stripeGroup{0: g}
-	state.mu.Unlock()
 }
 
 // prepareStripeForWriteLocked returns the buffer for a write to part of a stripe. Parity covers the
@@ -237,14 +230,14 @@ func (a *Array) prepareStripeForWriteLocked(n *inode, state *fileState, stripe, 
 	}
 
 	// If this write covers all existing data of the stripe, nothing has to be read.
-	have := max(0, min(sb, n.size.Load()-stripe*sb))
+	have := max(0, min(sb, state.stripedSize-stripe*sb))
 	if have == 0 || (offInStripe == 0 && length >= have) {
 		return g, nil
 	}
 
 	var infos [maxRows]stripeReadResult
 	view := fileView{
-		slotMap: state.slotMap, size: n.size.Load(), off: stripe * sb, end: stripe*sb + have,
+		slotMap: state.slotMap, size: state.stripedSize, off: stripe * sb, end: stripe*sb + have,
 	}
 	a.readAndVerifyStripes(n, state, g, r, r+1, view, &infos)
 	if err := infos[r].err; err != nil {
@@ -285,20 +278,41 @@ func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
 		return err
 	}
 
-	sb := a.geo.StripeBytes()
 	state.mu.Lock()
 	defer state.mu.Unlock()
+	state.tail = state.tail[:max(0, size-state.tailOffset(n))]
+	state.unloggedFrom = min(state.unloggedFrom, size)
 	n.size.Store(size)
 	state.needTrim = true
 	state.changed = true
 	state.version++
-	if state.small != nil {
-		state.small, state.dirty = state.small[:size], size > 0 // an empty file has no stripe
+	if size >= state.stripedSize {
+		return nil
 	}
 
+	state.stripesChanged = true
+	a.shortenStripedPartLocked(state, size)
+
+	// The next sync frees the disk space of rewritten stripes past the new end of the file.
+	var cut []int64
+	for stripe := range state.slotMap {
+		if stripe*a.geo.StripeBytes() >= size {
+			cut = append(cut, stripe, homeSlot)
+		}
+	}
+	if len(cut) > 0 {
+		state.slotMap = applyStripeRelocations(state.slotMap, cut)
+	}
+	return nil
+}
+
+// shortenStripedPartLocked drops what the stripe buffers hold beyond size. The caller must hold
+// fileState.io and fileState.mu, and no write may be in flight.
+func (a *Array) shortenStripedPartLocked(state *fileState, size int64) {
+	state.stripedSize = size
 	for first, g := range state.groups {
 		for r := range a.rows {
-			left := size - (first+int64(r))*sb
+			left := size - (first+int64(r))*a.geo.StripeBytes()
 			switch {
 			case g.fill[r] < 0:
 			case left <= 0:
@@ -308,18 +322,6 @@ func (a *Array) truncateLocked(n *inode, state *fileState, size int64) error {
 			}
 		}
 	}
-
-	// The next sync frees the disk space of rewritten stripes past the new end of the file.
-	var cut []int64
-	for stripe := range state.slotMap {
-		if stripe*sb >= size {
-			cut = append(cut, stripe, homeSlot)
-		}
-	}
-	if len(cut) > 0 {
-		state.slotMap = applyStripeRelocations(state.slotMap, cut)
-	}
-	return nil
 }
 
 // ReadAt implements io.ReaderAt.
@@ -343,7 +345,7 @@ func (h *fileHandle) ReadAt(p []byte, off int64) (int, error) {
 	}
 
 	want := p[:min(int64(len(p)), size-off)]
-	n, err := h.readLocked(want, off, size)
+	n, err := h.readLocked(want, off)
 	if err == nil && n < len(p) {
 		return n, io.EOF
 	}
@@ -352,13 +354,23 @@ func (h *fileHandle) ReadAt(p []byte, off int64) (int, error) {
 
 func isEOF(err error) bool { return err == io.EOF }
 
-// readLocked reads a range that is known to be within the file. It tries the cheapest source first:
-// a small file's in-memory contents, prefetched stripes, buffered writes, the most recently read
-// stripe unit, and finally the disks. The caller must hold a read lock of fileState.mu.
-func (h *fileHandle) readLocked(p []byte, off, fileSize int64) (int, error) {
-	if h.w.small != nil {
-		return copy(p, h.w.small[off:]), nil
+// readLocked reads a range that is known to be within the file. The caller must hold a read lock of
+// fileState.mu.
+func (h *fileHandle) readLocked(p []byte, off int64) (done int, err error) {
+	tailOffset := h.w.tailOffset(h.n)
+	if off < tailOffset {
+		done, err = h.readStripedPartLocked(p[:min(int64(len(p)), tailOffset-off)], off, h.w.stripedSize)
 	}
+	if err != nil || done == len(p) {
+		return done, err
+	}
+	return done + copy(p[done:], h.w.tail[off+int64(done)-tailOffset:]), nil
+}
+
+// readStripedPartLocked reads a range within the striped part. It tries the cheapest source first:
+// prefetched stripes, buffered writes, the most recently read stripe unit, and finally the disks.
+// The caller must hold a read lock of fileState.mu.
+func (h *fileHandle) readStripedPartLocked(p []byte, off, fileSize int64) (int, error) {
 	if n, ok := h.ahead.readPrefetchedLocked(h, p, off, fileSize); ok {
 		return n, nil
 	}

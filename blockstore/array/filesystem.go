@@ -25,6 +25,12 @@ func wrapPathError(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: name, Err: err}
 }
 
+// heldFile is a file whose state is held by a reference.
+type heldFile struct {
+	n     *inode
+	state *fileState
+}
+
 // fileHandle is an open file. All handles of a file share its fileState.
 type fileHandle struct {
 	a      *Array
@@ -76,10 +82,7 @@ func (a *Array) Create(name string) (vfs.File, error) {
 		return nil, wrapPathError("create", name, err)
 	}
 	a.subdirFiles[id/filesPerSubdir]++
-	n := a.tree.files[id]
-	h := a.newFileHandleLocked(n, name, true)
-	n.state.small = []byte{}
-	return h, nil
+	return a.newFileHandleLocked(a.tree.files[id], name, true), nil
 }
 
 func (a *Array) applyMetadataChange(op, name string, r logRecord) error {
@@ -291,15 +294,13 @@ func (a *Array) dropFileReference(n *inode, state *fileState) error {
 	// The file has been deleted, so do not write its buffered data.
 	case !linked:
 		state.pendingWrites.Wait()
-	case state.small == nil:
+	default:
 		if err = a.resumeWritesLocked(n, state); err == nil {
 			err = a.flushAllBufferedStripesLocked(n, state)
 		}
 		if err == nil {
 			a.freeStripeGroupsLocked(state)
 		}
-	default:
-		err = a.completeCommitLocked(state)
 	}
 	if linked && err == nil && state.needTrim && !state.changed {
 		a.trimUnitFilesLocked(n, state)
@@ -316,7 +317,7 @@ func (a *Array) dropFileReference(n *inode, state *fileState) error {
 		return err
 	// The file has unsynced data on disk, and only its in-memory state records where that data is.
 	// Keep the state until the next sync.
-	case err != nil || state.changed || state.dirty || n.size.Load() != n.loggedSize:
+	case err != nil || state.changed:
 		a.unsynced[n] = true
 		return err
 	}

@@ -138,9 +138,9 @@ func TestCorruptSuperblockIsRejected(t *testing.T) {
 		_, err = decodeSuperblock(b[:i])
 		require.Error(t, err)
 	}
-	b[len(superblockMagic)] = 2
+	b[len(superblockMagic)] = 3
 	_, err := decodeSuperblock(b)
-	require.ErrorContains(t, err, "version 2")
+	require.ErrorContains(t, err, "version 3")
 }
 
 func TestMalformedSuperblockIsRejectedDespiteItsChecksum(t *testing.T) {

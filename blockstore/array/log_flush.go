@@ -151,23 +151,35 @@ func (a *Array) flushMetadataLogUpTo(want uint64) error {
 
 	a.durable.Store(upTo)
 	a.sinceCheckpoint += int64(len(b))
-	if a.reserved > 0 { // an incomplete reserve is restored only when space has been freed
+	if a.reserved.Load() > 0 { // an incomplete reserve is restored only when space has been freed
 		a.createReservedSpaceFilesLocked()
 	}
 	return nil
 }
 
-// isCheckpointDueLocked reports whether two thirds of the log are history. The part of the last
-// checkpoint that describes deleted files counts as such. The caller must hold Array.logMu.
+// isCheckpointDueLocked reports whether two thirds of the log are history. That includes the part of
+// the last checkpoint that describes deleted files and drained tails. The caller must hold
+// Array.logMu.
 func (a *Array) isCheckpointDueLocked() bool {
 	a.mu.Lock()
-	files := int64(len(a.tree.files))
+	files, tailBytes := int64(len(a.tree.files)), a.tree.tailBytes
 	a.mu.Unlock()
-	live := a.checkpointSize
+
+	live := a.checkpointSize - a.checkpointTails
 	if files < a.checkpointFiles {
 		live = live * files / a.checkpointFiles
 	}
-	return a.checkpointSize+a.sinceCheckpoint-live > max(a.checkpointAfter, 2*live)
+	live += tailBytes
+
+	// With file data in it, the history can fill a small disk, and then even outlast the files.
+	minHistory := a.checkpointAfter
+	if a.logsTails.Load() {
+		minHistory = min(minHistory, a.logBudget.Load())
+		if a.reserved.Load() == 0 {
+			minHistory = min(minHistory, a.baseReserve()/8)
+		}
+	}
+	return a.checkpointSize+a.sinceCheckpoint-live > max(minHistory, 2*live)
 }
 
 // checkpointUsingReserveLocked is like checkpointMetadataLogLocked, but uses the reserved space if a
@@ -332,13 +344,13 @@ func (a *Array) createReservedSpaceFilesLocked() {
 // the metadata log on each disk. A full disk gets a shorter one. The caller must hold Array.logMu.
 func (a *Array) resizeReservedSpaceFilesLocked() {
 	size := a.baseReserve() + a.checkpointReserveLocked()
-	if a.reserved == size {
+	if a.reserved.Load() == size {
 		return
 	}
-	a.reserved = size
 	if a.forEachWritableDisk(func(m *memberDisk) error { return m.createReservedSpaceFile(size) }) != nil {
-		a.reserved = 0
+		size = 0
 	}
+	a.reserved.Store(size)
 }
 
 func (m *memberDisk) createReservedSpaceFile(size int64) error {
@@ -373,7 +385,7 @@ func (a *Array) ReleaseReservedSpace() {
 	if a.closing {
 		return
 	}
-	a.reserved = 0
+	a.reserved.Store(0)
 	size := a.baseReserve()/2 + a.checkpointReserveLocked()
 	// If no space is freed, the caller's write reports the full disk.
 	_ = a.forEachWritableDisk(func(m *memberDisk) error { return m.shrinkFile(path.Join(m.dir, reservedSpaceFile), size) })
@@ -398,7 +410,7 @@ func (m *memberDisk) shrinkFile(name string, size int64) error {
 // deleteReservedSpaceFilesLocked deletes each disk's placeholder file, so that the metadata log can
 // still record file deletions when the array is full.
 func (a *Array) deleteReservedSpaceFilesLocked() {
-	a.reserved = 0
+	a.reserved.Store(0)
 	_ = a.forEachWritableDisk(func(m *memberDisk) error { // ignore disk-full errors: they do not prevent deleting files
 		if err := m.fs.Remove(path.Join(m.dir, reservedSpaceFile)); err != nil && !isNotExist(err) {
 			return err

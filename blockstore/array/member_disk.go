@@ -346,7 +346,15 @@ func (a *Array) superblockDiskEntries(disks []*memberDisk) []diskEntry {
 }
 
 func (a *Array) newSuperblock(m *memberDisk, table []diskEntry) *superblock {
-	return &superblock{array: a.id, self: m.id, diskIndex: m.diskIndex, unit: a.geo.Unit, events: a.events.Load(), table: table}
+	return &superblock{
+		array:     a.id,
+		self:      m.id,
+		diskIndex: m.diskIndex,
+		unit:      a.geo.Unit,
+		events:    a.events.Load(),
+		table:     table,
+		logsTails: a.logsTails.Load(),
+	}
 }
 
 // forEachWritableDisk calls do for all writable disks in parallel. If do fails, that disk is marked

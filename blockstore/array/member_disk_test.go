@@ -1193,7 +1193,7 @@ func TestSyncOfOneDiskDoesNotForgetARunningWrite(t *testing.T) {
 		go func() {
 			file.w.io.Lock()
 			defer file.w.io.Unlock()
-			assert.NoError(t, file.w.syncStripeUnitsOnDiskLocked(file.n, f.memberDisks()[1]))
+			assert.NoError(t, f.memberDisks()[1].syncStripeUnitsLocked(heldFile{file.n, file.w}))
 		}()
 		synctest.Wait()
 		close(gate)

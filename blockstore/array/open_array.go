@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"path"
 	"slices"
 	"strconv"
@@ -32,6 +33,7 @@ func Open(c Config) (*Array, error) {
 	a := &Array{cfg: c, writeSlots: make(chan struct{}, maxTotalWrites), logState: logState{checkpointAfter: defaultCheckpointThreshold},
 		namespace: namespace{tree: newDirTree(), unsynced: map[*inode]bool{}, locks: map[string]bool{}, subdirFiles: map[uint64]int{}}}
 	a.rebuild.init(a)
+	a.fitLogBudgetToDisks(math.MaxInt64) // until their capacity is first asked for
 	err := a.assembleFromDisks()
 	if err != nil {
 		if a.disks.Load() != nil {
@@ -81,6 +83,7 @@ func (a *Array) assembleFromDisks() error {
 
 	a.id = best.array
 	a.events.Store(best.events)
+	a.logsTails.Store(best.logsTails)
 	a.setStripeGeometry(len(best.table), best.unit)
 	dirInfos = append(dirInfos, a.inspectUnlistedDirs(best, dirInfos)...)
 	a.inferCorruptSuperblocks(best, dirInfos)
@@ -95,7 +98,7 @@ func (a *Array) assembleFromDisks() error {
 func (a *Array) setStripeGeometry(numDisks int, unitSize int64) {
 	a.geo = raid.Geometry{Data: numDisks - 1, Unit: unitSize}
 	a.rows = int(max(1, min(maxRows, (1<<20)/(int64(numDisks)*unitSize))))
-	a.smallFileLimit = min(maxSmallFileSize, a.geo.StripeBytes()/2)
+	a.tailLimit = min(maxTailSize, a.geo.StripeBytes()/2)
 	size := int64(numDisks) * int64(a.rows) * stripeUnitSizeWithHeader(unitSize)
 	a.pool.New = func() any { return &stripeGroup{buf: make([]byte, size)} }
 }

@@ -150,6 +150,11 @@ func (r *rebuilder) scheduleSpareActivation() { r.runInBackground(r.activateSpar
 func (r *rebuilder) runInBackground(f func()) {
 	r.a.mu.Lock()
 	defer r.a.mu.Unlock()
+	r.runInBackgroundLocked(f)
+}
+
+// runInBackgroundLocked is like runInBackground for a caller that holds Array.mu.
+func (r *rebuilder) runInBackgroundLocked(f func()) {
 	if r.sparesEnabled && r.ctx.Err() == nil {
 		r.wg.Go(f)
 	}
@@ -403,8 +408,7 @@ func (a *Array) rebuildStripes(
 // survive a crash.
 func (a *Array) syncFileIfDirty(n *inode, state *fileState) error {
 	state.io.Lock()
-	dirty := state.changed || state.dirty || n.size.Load() != n.loggedSize ||
-		state.commitRecord > a.durable.Load()
+	dirty := state.changed || state.commitRecord > a.durable.Load()
 	state.io.Unlock()
 	if !dirty {
 		return nil
@@ -541,7 +545,7 @@ func (a *Array) writtenStripeLayoutLocked(n *inode, state *fileState) (fileView,
 		return a.loggedStripeLayoutLocked(n, state)
 	}
 
-	v := fileView{slotMap: state.slotMap, size: n.size.Load()}
+	v := fileView{slotMap: state.slotMap, size: state.stripedSize}
 	state.mu.RLock()
 	defer state.mu.RUnlock()
 	inMemory := map[int64]bool{}
@@ -551,9 +555,6 @@ func (a *Array) writtenStripeLayoutLocked(n *inode, state *fileState) (fileView,
 				inMemory[first+int64(r)] = true
 			}
 		}
-	}
-	if state.small != nil && state.dirty {
-		inMemory[0] = true // a small file that is still in memory fits in the first stripe
 	}
 
 	return v, func(stripe int64) int64 {

@@ -121,7 +121,7 @@ func (a *Array) estimateBytesOnDisk(diskIndex int, visit func(id uint64)) (bytes
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, n := range a.tree.files {
-		size := n.size.Load()
+		size := max(0, n.size.Load()-int64(len(n.loggedTail)))
 		bytes += size / a.geo.StripeBytes() * stripeUnitSizeWithHeader(a.geo.Unit)
 		dataIndex := a.geo.DataIndex(a.stripeIndexForParityRotation(id, size/a.geo.StripeBytes()), diskIndex)
 		if rest := a.stripeUnitLength(dataIndex, size%a.geo.StripeBytes()); rest > 0 {
@@ -177,7 +177,7 @@ func (a *Array) swapInReplacementDisk(old, m *memberDisk) error {
 	old.close()
 	a.rebuild.runInBackground(func() { a.closeFailedDisk(old) })
 	err := a.startLogGenerationLocked()
-	a.reserved = 0 // the new disk has no reserve yet
+	a.reserved.Store(0) // the new disk has no reserve yet
 	a.createReservedSpaceFilesLocked()
 	if isOutOfResources(err) {
 		return nil // the new disk is already a member; the next log flush retries the failed writes

@@ -123,41 +123,60 @@ func (s *fileState) writeStripeUnits(n *inode, m *memberDisk, fileKind int, p []
 	return err
 }
 
-// syncStripeUnitsOnDiskLocked syncs a file's stripe units on disk m, and their directory entries.
-// The caller must hold fileState.io.
+// syncStripeUnitsLocked syncs the stripe units that the files have on this disk, and their directory
+// entries. The caller must hold fileState.io of each.
 //
 // The dirty flags are read before the sync and cleared after it. No write can intervene, because
 // writers either hold fileState.io or are background writes, which it waits for first.
-func (s *fileState) syncStripeUnitsOnDiskLocked(n *inode, m *memberDisk) error {
-	s.pendingWrites.Wait()
-	c := &s.unitFiles[m.diskIndex]
-	c.mu.Lock()
-	same := c.m == m
-	files := c.file
-	dirty := c.dirty
-	named := c.needDirSync
-	c.mu.Unlock()
-	if !same {
-		return nil
-	}
-	for i, f := range files {
-		if f != nil && dirty[i] {
-			if err := f.Sync(); err != nil {
-				return err
-			}
+func (m *memberDisk) syncStripeUnitsLocked(files ...heldFile) error {
+	var dirty []vfs.File
+	var dirs []string
+	for _, f := range files {
+		f.state.pendingWrites.Wait()
+		unsynced, needDirSync := f.state.unitFiles[m.diskIndex].listUnsynced(m)
+		dirty = append(dirty, unsynced...)
+		if dir := stripeUnitDir(m.dir, f.n.id); needDirSync && !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
 		}
 	}
-	if named {
-		if err := m.fs.SyncDir(stripeUnitDir(m.dir, n.id)); err != nil {
+
+	if err := vfs.SyncFiles(dirty...); err != nil {
+		return err
+	}
+	for _, dir := range dirs {
+		if err := m.fs.SyncDir(dir); err != nil {
 			return err
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.m == m {
-		c.dirty, c.needDirSync = [2]bool{}, false
+
+	for _, f := range files {
+		f.state.unitFiles[m.diskIndex].markSynced(m)
 	}
 	return nil
+}
+
+// listUnsynced returns the files that were written since their last sync, if they are on disk m.
+func (d *diskUnitFiles) listUnsynced(m *memberDisk) (files []vfs.File, needDirSync bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.m != m {
+		return nil, false
+	}
+
+	for kind, f := range d.file {
+		if f != nil && d.dirty[kind] {
+			files = append(files, f)
+		}
+	}
+	return files, d.needDirSync
+}
+
+func (d *diskUnitFiles) markSynced(m *memberDisk) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.m == m {
+		d.dirty, d.needDirSync = [2]bool{}, false
+	}
 }
 
 // trimUnitFilesLocked frees the space behind the last home location and the last slot in use. All

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -15,15 +16,14 @@ import (
 //	            and commits their locations with one log record
 //	Barrier     is like Sync, but only queues the record, so that several share a batch
 //
+// Small writes at the end of a file take another path; see file_tail.go. That also spares the meta
+// files, which are half of a DataNode's files, a stripe buffer of 1 MiB.
+//
 // Parity is computed from whole stripes in memory, so a sequential write never reads. Updating
 // parity in place would need two reads per unit written, and a way to identify stale units after a
 // crash.
 
 const (
-	// maxSmallFileSize is the size up to which a file being written is kept in a plain byte slice.
-	// A regular stripe buffer takes 1 MiB, which would be wasted on the small meta files that make
-	// up half of a DataNode's files.
-	maxSmallFileSize = 16 << 10
 	// maxWritesPerFile limits how many stripe buffers of one file are written concurrently. With
 	// only one, the other disks would be idle while the slowest finishes.
 	maxWritesPerFile = 4
@@ -54,6 +54,11 @@ type fileState struct {
 	// changed reports that the file was modified since its last sync, so the next Sync must write a
 	// log record.
 	changed bool
+	// stripesChanged reports that the modifications are not confined to the tail. The tail is then
+	// empty, unless spilling it has failed.
+	stripesChanged bool
+	// unloggedFrom is the offset from which the tail differs from the logged one, or the file's size.
+	unloggedFrom int64
 	// commitRecord is the number of the log record with the file's latest commit. Until that is
 	// durable, a crash may restore either version of the file, so no stripe may be written.
 	commitRecord uint64
@@ -71,9 +76,10 @@ type fileState struct {
 	// the write lock, no reader is still using the old stripe locations.
 	mu     sync.RWMutex
 	groups map[int64]*stripeGroup
-	// small buffers the whole contents of a small file, such as a meta file; otherwise it is nil.
-	small []byte
-	dirty bool // the small-file buffer has unwritten changes
+	// stripedSize is the number of bytes in stripes, buffered or on disk. tail holds the rest of the
+	// file. Changing either also requires io.
+	stripedSize int64
+	tail        []byte
 	// slotMap maps each rewritten stripe to its location in the copy-on-write area. The map is
 	// never modified, only replaced, so readers can keep a reference to it.
 	slotMap map[int64]int64
@@ -87,7 +93,12 @@ type fileState struct {
 }
 
 func newFileState(a *Array, n *inode) *fileState {
-	return &fileState{slotMap: n.slotMap, writeLimiter: make(chan struct{}, maxWritesPerFile), unitFiles: make([]diskUnitFiles, a.geo.Members())}
+	s := &fileState{
+		writeLimiter: make(chan struct{}, maxWritesPerFile),
+		unitFiles:    make([]diskUnitFiles, a.geo.Members()),
+	}
+	s.resetToLoggedLocked(n)
+	return s
 }
 
 // chooseStripeLocationLocked chooses where to write a stripe: at its normal offset ("home"), or in
@@ -325,23 +336,9 @@ func (s *fileState) waitForWritesLocked() error {
 	return s.err
 }
 
-// flushAllBufferedStripesLocked writes all buffered data of the file. The caller must hold
+// flushAllBufferedStripesLocked writes all of the file's stripe buffers. The caller must hold
 // fileState.io.
 func (a *Array) flushAllBufferedStripesLocked(n *inode, state *fileState) error {
-	if state.small != nil && state.dirty {
-		g := a.newStripeGroup(0)
-		g.fill[0], g.dirty[0] = int64(len(state.small)), true
-		a.copyIntoStripe(g, n.id, 0, 0, state.small)
-		if err := a.flushStripeGroupLocked(n, state, g, true); err != nil {
-			return err
-		}
-		if err := state.waitForWritesLocked(); err != nil {
-			return err
-		}
-		a.freeStripeGroup(g)
-		state.dirty = false
-	}
-
 	if err := state.waitForWritesLocked(); err != nil { // wait for background writes first: they modify the buffer map
 		return err
 	}
@@ -375,50 +372,77 @@ func (a *Array) syncFile(n *inode, state *fileState) error {
 	return a.flushMetadataLog()
 }
 
-// queueCommit syncs a file's stripe units on all disks, and then queues the log record with their
-// locations. A crash before the next flush leaves unreferenced units, which later writes overwrite.
+// queueCommit queues the log record that commits a file's changes. If they are in stripes, it first
+// syncs those on all disks. A crash before the next flush then leaves unreferenced units, which later
+// writes overwrite.
 func (a *Array) queueCommit(n *inode, state *fileState) error {
 	state.io.Lock()
 	defer state.io.Unlock()
 
-	if err := a.resumeWritesLocked(n, state); err != nil {
+	if err := a.resumeWritesLocked(n, state); err != nil || !state.changed {
+		return err
+	}
+	if isQueued, err := a.queueTailCommitLocked(n, state); isQueued || err != nil {
+		return err
+	}
+
+	if err := a.spillTailLocked(n, state); err != nil {
 		return err
 	}
 	if err := a.flushAllBufferedStripesLocked(n, state); err != nil {
 		return err
 	}
-	if !state.changed && n.size.Load() == n.loggedSize {
-		return nil
-	}
 
 	// The units must be durable before the record is even queued: any other file's sync may then
 	// flush the log.
-	err := a.forEachWritableDisk(func(m *memberDisk) error { return state.syncStripeUnitsOnDiskLocked(n, m) })
-	if err == nil {
-		err = a.checkAtMostOneDiskLost()
-	}
-	if err != nil {
+	if err := a.syncStripeUnitsLocked(heldFile{n, state}); err != nil {
 		state.err = err
 		state.syncFailed = true
 		return err
 	}
+	state.err = a.queueStripeCommitLocked(n, state)
+	return state.err
+}
+
+// syncStripeUnitsLocked syncs the stripe units of the files on all disks. The caller must hold
+// fileState.io of each.
+func (a *Array) syncStripeUnitsLocked(files ...heldFile) error {
+	err := a.forEachWritableDisk(func(m *memberDisk) error { return m.syncStripeUnitsLocked(files...) })
+	return cmp.Or(err, a.checkAtMostOneDiskLost())
+}
+
+// queueStripeCommitLocked queues the record with the size and stripe locations of a file that has no
+// tail, and whose units are durable. The caller must hold fileState.io.
+func (a *Array) queueStripeCommitLocked(n *inode, state *fileState) error {
+	r := &logRecord{
+		kind:  recFileSync,
+		id:    n.id,
+		size:  state.stripedSize,
+		time:  n.mod.Load(),
+		moves: diffStripeLocations(n.slotMap, state.slotMap),
+	}
 
 	a.mu.Lock()
-	r := &logRecord{kind: recFileSync, id: n.id, size: n.size.Load(), time: n.mod.Load(), moves: diffStripeLocations(n.slotMap, state.slotMap)}
-	err = a.applyAndQueueLogRecordLocked(r)
-	// Update the inode directly too, because applying the log record does nothing if the file was
-	// deleted.
-	n.loggedSize, n.slotMap = r.size, state.slotMap
-	state.commitRecord = a.recorded
-	a.mu.Unlock()
-	if err != nil {
-		state.err = err
+	defer a.mu.Unlock()
+	if err := a.applyAndQueueLogRecordLocked(r); err != nil {
 		return err
 	}
 
-	state.changed, state.usedSlots = false, nil
+	// Update the inode directly too, because applying the log record does nothing if the file was
+	// deleted.
+	n.loggedSize, n.loggedTail, n.slotMap = r.size, "", state.slotMap
 	state.needTrim = state.needTrim || len(r.moves) > 0
+	state.markCommittedLocked(n, a.recorded)
 	return nil
+}
+
+// markCommittedLocked records that the log record with the given number has all changes of the file.
+// The caller must hold fileState.io.
+func (s *fileState) markCommittedLocked(n *inode, record uint64) {
+	s.commitRecord = record
+	s.changed, s.stripesChanged = false, false
+	s.unloggedFrom = n.size.Load()
+	s.usedSlots = nil
 }
 
 // completeCommitLocked makes the file's latest commit durable, if it is still queued. The caller

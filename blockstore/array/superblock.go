@@ -24,6 +24,9 @@ const (
 	superblockMagic   = "RAID5\x00\x00"
 	superblockVersion = 1
 	maxSuperblockSize = 1 << 20
+
+	// superblockVersionTails has the same fields, and means that the log may have records of tails.
+	superblockVersionTails = 2
 )
 
 type uuid [16]byte
@@ -42,6 +45,8 @@ type superblock struct {
 	// array is still being created and is empty.
 	events uint64
 	table  []diskEntry // member disks, by disk index
+
+	logsTails bool // see superblockVersionTails
 }
 
 // diskEntry is a superblock's record of one disk of the array.
@@ -60,7 +65,12 @@ func (s *superblock) encode() []byte {
 	for _, t := range s.table {
 		table = append(table, []any{string(t.id[:]), t.dir, uint64(t.state), t.firstNewID, t.rebuiltID})
 	}
-	b := append([]byte(superblockMagic), superblockVersion)
+
+	version := byte(superblockVersion)
+	if s.logsTails {
+		version = superblockVersionTails
+	}
+	b := append([]byte(superblockMagic), version)
 	b = appendArray(b, string(s.array[:]), string(s.self[:]), s.diskIndex, s.unit, s.events, table)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, protocol.Castagnoli))
 }
@@ -70,14 +80,15 @@ func decodeSuperblock(b []byte) (*superblock, error) {
 	if len(b) < head+4 || string(b[:len(superblockMagic)]) != superblockMagic {
 		return nil, errors.New("not the superblock of an array")
 	}
-	if v := b[len(superblockMagic)]; v != superblockVersion {
-		return nil, fmt.Errorf("unsupported superblock version %d (this program reads %d)", v, superblockVersion)
+	version := b[len(superblockMagic)]
+	if version != superblockVersion && version != superblockVersionTails {
+		return nil, fmt.Errorf("unsupported superblock version %d (this program reads up to %d)", version, superblockVersionTails)
 	}
 	body := b[:len(b)-4]
 	if !endsWithChecksum(b) {
 		return nil, errors.New("superblock checksum mismatch")
 	}
-	s := &superblock{}
+	s := &superblock{logsTails: version == superblockVersionTails}
 	if !s.decodeFields(body[head:]) || len(s.table) < MinMembers || len(s.table) > MaxMembers ||
 		s.diskIndex < 0 || s.diskIndex >= len(s.table) || s.unit <= 0 || s.unit > maxUnit || s.unit%512 != 0 {
 		return nil, fmt.Errorf("superblock: %w", errDecode)

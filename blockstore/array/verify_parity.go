@@ -256,7 +256,7 @@ func (a *Array) verifyStripe(n *inode, state *fileState, g *stripeGroup, row int
 	err = a.writeStripeUnitsToDisk(n, state, g, &rows, v.slotMap, m)
 	if err == nil || isOutOfResources(err) {
 		// A short write may have fixed the cached unit, which no later scrub would then repair.
-		err = cmp.Or(state.syncStripeUnitsOnDiskLocked(n, m), err)
+		err = cmp.Or(m.syncStripeUnitsLocked(heldFile{n, state}), err)
 	}
 	if err != nil {
 		return a.markDiskFailed(m, err)

@@ -1,0 +1,192 @@
+package array
+
+import (
+	"syscall"
+)
+
+// A file consists of a striped part and a tail, which is in no stripe:
+//
+//	offset   0                             stripedSize     unloggedFrom     size
+//	         | stripe 0 | stripe 1 | str...|--- logged ---|--- unlogged ---|
+//	         <------- striped part -------><------------- tail ------------>
+//
+// A small write at the end of a file goes to the tail, and a sync puts the new bytes into the
+// metadata log. That takes one round of flushes. Rewriting the last stripe takes two, because its
+// units must be durable before the log may refer to them.
+//
+// The logged tail is a field of the inode, like its size. A checkpoint therefore carries it, a disk
+// that joins gets it with its log, and nothing ever has to be written back. Any other write first
+// spills the tail into the stripe buffers. Only to bound the log, a drain does the same to the
+// tails of idle files; see drain_tails.go.
+
+const (
+	// maxTailSize limits a tail, in bytes. With small stripes, the limit is half a stripe.
+	maxTailSize = 64 << 10
+	// maxUnloggedTailSize limits the bytes that one commit adds to the log. Each of them is written
+	// three times on every disk: as padding, as a record, and in the reserve.
+	maxUnloggedTailSize = 16 << 10
+)
+
+// EnableTails lets the array commit small writes through its metadata log, which makes their syncs
+// several times faster. Releases before 0.7.0 can no longer open the array afterwards, so the
+// setting is permanent. It does no I/O, and may be called repeatedly.
+func (a *Array) EnableTails() {
+	if a.logsTails.Load() {
+		return
+	}
+
+	// A tail is queued under the same lock, so its flush first raises the superblocks' version.
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.logsTails.Store(true)
+	a.superblocksStale.Store(true)
+}
+
+// tailOffset returns the file offset of the tail. The caller must hold fileState.io or fileState.mu.
+func (s *fileState) tailOffset(n *inode) int64 { return n.size.Load() - int64(len(s.tail)) }
+
+// fitsInTailLocked reports whether a write of the range from off to end can go to the tail. The
+// caller must hold fileState.io.
+func (a *Array) fitsInTailLocked(n *inode, state *fileState, off, end int64) bool {
+	// The file needs a commit of its stripes anyway, or the write leaves a part of them unchanged.
+	if state.stripesChanged || end < state.stripedSize {
+		return false
+	}
+
+	size := max(end, n.size.Load())
+	tailSize := size - min(off, state.stripedSize)
+	unloggedSize := size - min(off, state.unloggedFrom)
+	return tailSize <= a.tailLimit && unloggedSize <= maxUnloggedTailSize
+}
+
+// writeToTailLocked performs a write for which fitsInTailLocked holds. If the write begins in the
+// striped part, the tail takes those bytes over, as when a meta file's last checksum is replaced.
+// The caller must hold fileState.io.
+func (a *Array) writeToTailLocked(n *inode, state *fileState, p []byte, off int64) {
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	state.version++
+
+	if off < state.stripedSize {
+		state.tail = append(make([]byte, state.stripedSize-off), state.tail...) // p fills the gap
+		a.shortenStripedPartLocked(state, off)
+	}
+	overwritten := copy(state.tail[off-state.stripedSize:], p)
+	state.tail = append(state.tail, p[overwritten:]...)
+
+	state.unloggedFrom = min(state.unloggedFrom, off)
+	n.size.Store(state.stripedSize + int64(len(state.tail)))
+}
+
+// spillTailLocked moves the tail into the stripe buffers. The inode keeps the logged tail until the
+// stripes are committed. If the call fails, it can be repeated. The caller must hold fileState.io.
+func (a *Array) spillTailLocked(n *inode, state *fileState) error {
+	if len(state.tail) == 0 {
+		return nil
+	}
+	if _, err := a.writeToStripesLocked(n, state, state.tail, state.tailOffset(n)); err != nil {
+		return err
+	}
+
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	state.tail = nil
+	return nil
+}
+
+// queueTailCommitLocked queues a record with the tail's changes, if the file has no other changes and
+// the log has room. It reports whether it did. The caller must hold fileState.io.
+func (a *Array) queueTailCommitLocked(n *inode, state *fileState) (isQueued bool, err error) {
+	if state.stripesChanged {
+		return false, nil
+	}
+	r := &logRecord{
+		kind:   recTail,
+		id:     n.id,
+		size:   state.stripedSize,
+		time:   n.mod.Load(),
+		offset: state.unloggedFrom,
+		data:   state.tail[state.unloggedFrom-state.stripedSize:],
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.logsTails.Load() {
+		return false, nil
+	}
+	defer a.startDrainIfDueLocked()
+
+	// A truncation needs no room, and must succeed on a full array.
+	if len(r.data) > 0 && !a.hasRoomForTailLocked(n, len(state.tail)) {
+		return false, nil
+	}
+	if err := a.applyAndQueueLogRecordLocked(r); err != nil {
+		return false, err
+	}
+	state.markCommittedLocked(n, a.recorded)
+	return true, nil
+}
+
+// hasRoomForTailLocked reports whether the log may take a file's tail of the given size. The caller
+// must hold Array.mu.
+func (a *Array) hasRoomForTailLocked(n *inode, size int) bool {
+	// A full disk continues its log in the reserve, most of which must remain for deletions.
+	sparesReserve := a.reserved.Load() > 0 && int64(len(a.pending)) < a.baseReserve()/4
+	growth := computeTailCost(size) - computeTailCost(len(n.loggedTail))
+	return sparesReserve && a.tree.tailCost+growth <= a.logBudget.Load()
+}
+
+// applyTailRecord replaces a file's contents from r.offset on. Like applyFileSyncRecord, it ignores
+// a file that has been deleted.
+func (t *dirTree) applyTailRecord(r *logRecord) error {
+	n := t.files[r.id]
+	if n == nil {
+		return nil
+	}
+
+	// A record that shortens the striped part has the whole tail.
+	kept := r.offset - r.size
+	keepsStripes := r.size == n.loggedSize && 0 <= kept && kept <= int64(len(n.loggedTail))
+	shortensStripes := r.size < n.loggedSize && kept == 0
+	if !keepsStripes && !shortensStripes {
+		return syscall.EINVAL
+	}
+
+	n.loggedSize = r.size
+	t.setLoggedTail(n, n.loggedTail[:kept]+string(r.data))
+	n.mod.Store(r.time)
+	if n.state == nil {
+		n.size.Store(r.offset + int64(len(r.data)))
+	}
+	return nil
+}
+
+// setLoggedTail replaces the logged tail of a file, and updates the tree's totals.
+func (t *dirTree) setLoggedTail(n *inode, tail string) {
+	t.forgetLoggedTail(n)
+	n.loggedTail = tail
+
+	t.tailBytes += int64(len(tail))
+	if cost := computeTailCost(len(tail)); cost > 0 {
+		t.tailCost += cost
+		t.drainable[n.id] = true
+	}
+}
+
+// forgetLoggedTail takes a file's logged tail out of the tree's totals. A deleted file keeps the
+// tail itself, because it may still be open.
+func (t *dirTree) forgetLoggedTail(n *inode) {
+	t.tailBytes -= int64(len(n.loggedTail))
+	t.tailCost -= computeTailCost(len(n.loggedTail))
+	delete(t.drainable, n.id)
+}
+
+// resetToLoggedLocked makes the state describe the file as it was last committed. The caller must
+// hold fileState.io and fileState.mu, unless the state is new.
+func (s *fileState) resetToLoggedLocked(n *inode) {
+	s.slotMap, s.usedSlots = n.slotMap, nil
+	s.stripedSize, s.tail = n.loggedSize, []byte(n.loggedTail)
+	s.unloggedFrom = s.stripedSize + int64(len(s.tail))
+	s.changed, s.stripesChanged = false, false
+	s.version++
+}
