@@ -262,6 +262,8 @@ type ArrayConfig struct {
 	Spares  []array.Member
 	Type    dfs.StorageType // storage type; 0 means StorageDisk
 	Unit    int64           // stripe unit in bytes; 0 means the existing size, or 64 KiB
+	// LogBudget is array.Config.LogBudget. Tests lower it to reach drains and checkpoints.
+	LogBudget int64
 }
 
 // Name returns the RAID-5 array's volume name, written as in the configuration file.
@@ -281,7 +283,7 @@ func (a ArrayConfig) Name() string {
 }
 
 func (a ArrayConfig) toRAIDArrayConfig(c *Config) array.Config {
-	return array.Config{FS: c.FS, Members: a.Members, Spares: a.Spares, Unit: a.Unit,
+	return array.Config{FS: c.FS, Members: a.Members, Spares: a.Spares, Unit: a.Unit, LogBudget: a.LogBudget,
 		StallTimeout: min(c.Timeouts.Disk, vfs.DefaultStallTimeout)} // the other disks are its substitute
 }
 

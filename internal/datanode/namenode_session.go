@@ -300,6 +300,7 @@ func (s *session) sendHeartbeat(ctx context.Context, isEarly bool) time.Duration
 		return interval
 	}
 	s.dn.enableWALIfAllowed(reply)
+	s.dn.enableArrayTailsIfAllowed()
 	s.dn.updateUpgradeTrash(reply.Upgrade)
 	s.dn.portSecurity.updateBlockKeys(s.addr, s.dn.state.cluster.PoolID, reply.Keys, reply.Active)
 	s.startProbes(reply.PeersToProbe)

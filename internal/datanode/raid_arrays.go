@@ -41,7 +41,7 @@ func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
 		cfg := a.toRAIDArrayConfig(&dn.cfg)
 		cfg.QuarantineDir = blockstore.QuarantineDir
 		cfg.OnEvent = func(e array.Event) { dn.handleRAIDArrayEvent(name, e) }
-		// An array never overwrites in place, so each commit to a log would rewrite a stripe.
+		// An array has a log of its own for small writes.
 		v := blockstore.VolumeConfig{Dir: "/", Type: a.Type, Name: name, NoWAL: true}
 		// The whole volume fails only after the array has had its chance to bypass one disk.
 		v.StallTimeout = max(dn.cfg.Timeouts.Disk, cfg.StallTimeout+cfg.StallTimeout/4)

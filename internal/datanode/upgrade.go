@@ -92,6 +92,17 @@ func (dn *DataNode) enableWALIfAllowed(reply *control.HeartbeatReply) {
 	}
 }
 
+// enableArrayTailsIfAllowed lets the arrays log small writes once no rollback can bring back a
+// release that would not read them.
+func (dn *DataNode) enableArrayTailsIfAllowed() {
+	if dn.FeatureLevel() < feature.ArrayTails {
+		return
+	}
+	for _, a := range dn.listRAIDArrays() {
+		a.EnableTails()
+	}
+}
+
 // updateUpgradeTrash makes the volumes keep what a rollback needs, and empties their trash once an
 // upgrade has ended. It must precede the commands of the same heartbeat response.
 func (dn *DataNode) updateUpgradeTrash(u *control.UpgradeStatus) {

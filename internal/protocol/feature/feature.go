@@ -36,9 +36,11 @@ const (
 	SealedBlocks Level = 5
 	// RollbackRecoveries makes the lease recovery after an upgrade's rollback keep longer replicas.
 	RollbackRecoveries Level = 5
+	// ArrayTails lets a RAID-5 array commit small writes through its metadata log.
+	ArrayTails Level = 7
 
 	// Latest is the highest level that this software supports, and the level of a new cluster.
-	Latest Level = 6
+	Latest Level = 7
 )
 
 // Require returns a dfs.Unsupported error if a cluster at level l must not use something of the

@@ -132,6 +132,10 @@ const CellSize = 1024
 // ArrayUnit is the stripe unit of the RAID-5 arrays, small enough that a block has several stripes.
 const ArrayUnit = 1024
 
+// arrayLogBudget is the budget of an array's metadata log. It holds three tails, so that a short run
+// drains them, spends the budget, and checkpoints the log.
+const arrayLogBudget = 12 << 10
+
 // logPreallocation is the number of zeros by which an edit log grows.
 const logPreallocation = 4 << 10
 
@@ -290,7 +294,7 @@ func (c *Cluster) dataNodeConfig(proc *incarnation) dataserver.Config {
 		dn.Limits.ScrubBandwidth = -1
 	}
 	if p.hasArray {
-		dn.Arrays = []datanode.ArrayConfig{{Unit: ArrayUnit}}
+		dn.Arrays = []datanode.ArrayConfig{{Unit: ArrayUnit, LogBudget: arrayLogBudget}}
 		for _, dir := range p.dirs() {
 			dn.Arrays[0].Members = append(dn.Arrays[0].Members, array.Member{Dir: dir})
 		}
