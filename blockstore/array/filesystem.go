@@ -254,7 +254,7 @@ func (a *Array) OpenRoot(dir string) (vfs.Root, error) {
 func (a *Array) Usage(name string) (vfs.Usage, error) {
 	a.mu.Lock()
 	_, err := a.tree.lookup(name)
-	shouldReclaim := len(a.pendingDeletions) > 0
+	shouldReclaim := slices.ContainsFunc(a.pendingDeletions, func(d pendingDeletion) bool { return !d.isTiny })
 	a.mu.Unlock()
 	if err != nil {
 		return vfs.Usage{}, wrapPathError("usage", name, err)

@@ -49,13 +49,16 @@ func (a *Array) scheduleFileDeletionLocked(n *inode) {
 			n.state.closeStripeUnitFiles()
 			n.state = nil
 		}
-		a.pendingDeletions = append(a.pendingDeletions, pendingDeletion{n.id, a.recorded})
+		isTiny := n.loggedSize == 0 && n.size.Load() <= maxPermanentTailSize
+		a.pendingDeletions = append(a.pendingDeletions, pendingDeletion{id: n.id, at: a.recorded, isTiny: isTiny})
 	}
 }
 
 type pendingDeletion struct {
 	id uint64
 	at uint64 // number of the log record that removed the file's last link
+	// isTiny means that the file was only a short tail, so that its space is not worth a flush.
+	isTiny bool
 }
 
 // flushMetadataLog makes all changes recorded before the call durable. Concurrent callers share a
@@ -284,7 +287,7 @@ func (a *Array) reclaimDeletedFiles() {
 	for i, id := range deletedIDs {
 		if needsRetry[i].Load() {
 			a.mu.Lock()
-			a.pendingDeletions = append(a.pendingDeletions, pendingDeletion{id, durable})
+			a.pendingDeletions = append(a.pendingDeletions, pendingDeletion{id: id, at: durable})
 			a.mu.Unlock()
 			continue
 		}
