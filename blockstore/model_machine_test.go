@@ -198,6 +198,7 @@ func (m *machine) mount(i int) blockstore.VolumeConfig {
 			Members: []array.Member{{Dir: "/m0"}, {Dir: "/m1"}, {Dir: "/m2"}},
 		})
 		if c.Err == nil {
+			m.array.EnableTails()
 			c.FS = m.array
 		}
 	}

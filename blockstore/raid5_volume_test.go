@@ -29,6 +29,12 @@ func threeDiskRAID5Config(f vfs.FS) array.Config {
 // A store on a three-disk RAID-5 array loses no synced data. The test simulates a power failure at
 // every I/O, and checks the result with all disks and with each disk missing.
 func TestStoreOnRAID5SurvivesCrash(t *testing.T) {
+	for _, logsTails := range []bool{false, true} {
+		t.Run(fmt.Sprint("tails=", logsTails), func(t *testing.T) { testStoreOnRAID5SurvivesCrash(t, logsTails) })
+	}
+}
+
+func testStoreOnRAID5SurvivesCrash(t *testing.T, logsTails bool) {
 	for _, c := range []struct {
 		name string
 		run  func(o *crashOracle, s *Store) error
@@ -47,6 +53,9 @@ func TestStoreOnRAID5SurvivesCrash(t *testing.T) {
 				last = a
 				if err != nil {
 					return nil, err
+				}
+				if logsTails {
+					a.EnableTails()
 				}
 				return a, nil
 			}

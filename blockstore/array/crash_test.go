@@ -210,11 +210,16 @@ type crashScenario struct {
 	// then fail, but must not return wrong data.
 	secondLoss []int
 	diskFails  bool // a disk fails while the workload runs
+	// tails enables tails for the workload, and gives them the room that a small reserve would deny.
+	tails bool
 }
 
 func (c crashScenario) arrayConfig(f vfs.FS) Config {
 	cfg := configWithDisksOnOneFS(f, c.n)
 	cfg.Unit, cfg.reservedSpace = 512, 700
+	if c.tails {
+		cfg.reservedSpace = 8 << 10
+	}
 	if c.spare {
 		cfg.Spares = []Member{{Dir: "/spare"}}
 	}
@@ -225,6 +230,12 @@ func (c crashScenario) runCrashTest(t *testing.T) {
 	if testing.Short() && !c.short {
 		t.Skip("long")
 	}
+	if *exhaustive && !c.tails {
+		withTails := c
+		withTails.tails = true
+		t.Run("with tails", withTails.runCrashTest)
+	}
+
 	turn := 0
 	newScenario := func() powercut.Scenario {
 		p := newCrashOracle()
@@ -254,6 +265,9 @@ func (c crashScenario) runCrashTest(t *testing.T) {
 					return err
 				}
 				defer a.Close()
+				if c.tails {
+					a.EnableTails()
+				}
 				p.f = a
 				err = c.run(p, a)
 				if err != nil && disk.Stopped() {

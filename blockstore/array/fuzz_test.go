@@ -49,6 +49,7 @@ func sampleTree(t testing.TB) *dirTree {
 		{kind: recFileSync, id: 1, size: 5000, time: 4, moves: []int64{3, 1, 4, 0}}, {kind: recCreate, path: "/c", id: 2, time: 5},
 		{kind: recRename, path: "/c", to: "/d/c", time: 6}, {kind: recFileSync, id: 2, size: 1 << 40, time: 7},
 		{kind: recCreate, path: "/x", id: 9, time: 8}, {kind: recRemove, path: "/x", time: 9},
+		{kind: recTail, id: 1, size: 4996, time: 10, offset: 4996, data: []byte("the tail")},
 	} {
 		_, err := tr.applyRecord(&r)
 		require.NoError(t, err)
@@ -56,10 +57,26 @@ func sampleTree(t testing.TB) *dirTree {
 	return tr
 }
 
+// encodeSampleTailRecords returns records that leave a file with 996 striped bytes and the tail "abXY".
+func encodeSampleTailRecords() (b []byte) {
+	for _, r := range []logRecord{
+		{kind: recCreate, path: "/a", id: 1, time: 1},
+		{kind: recTail, id: 1, time: 2, data: []byte(strings.Repeat("x", 300))},
+		{kind: recFileSync, id: 1, size: 1000, time: 3},
+		{kind: recTail, id: 1, size: 996, time: 4, offset: 996, data: []byte("abcdef")},
+		{kind: recTail, id: 1, size: 996, time: 5, offset: 999},
+		{kind: recTail, id: 1, size: 996, time: 6, offset: 998, data: []byte("XY")},
+	} {
+		b = r.appendTo(b)
+	}
+	return b
+}
+
 func FuzzLog(f *testing.F) {
 	var id uuid
 	f.Add(sampleTree(f).encodeCheckpoint(id, 5, 3)[batchHeaderSize:])
 	f.Add([]byte{0x93, 1, 0xa2, '/', 'd', 5})
+	f.Add(encodeSampleTailRecords())
 	f.Fuzz(func(t *testing.T, records []byte) {
 		b := append(make([]byte, batchHeaderSize), records...)
 		writeLogBatchHeader(b, id, 5, 3, batchCheckpointEnd)
@@ -76,18 +93,19 @@ func FuzzLog(f *testing.F) {
 		again, err := h.replay()
 		require.NoError(t, err)
 		require.Equal(t, dumpTree(tr), dumpTree(again))
+		require.Equal(t, tr.drainable, again.drainable)
 		_, _ = parseMetadataLog(records, id, 3)
 	})
 }
 
 // dumpTree returns a comparable description of every entry in t.
 func dumpTree(t *dirTree) map[string]string {
-	m := map[string]string{"next": fmt.Sprint(t.nextID)}
+	m := map[string]string{"next": fmt.Sprint(t.nextID), "tails": fmt.Sprint(t.tailBytes, t.tailCost)}
 	t.walk(t.root, "", func(name string, e *dirent) {
 		if e.isDir() {
 			m[name] = "dir"
 		} else {
-			m[name] = fmt.Sprint(e.file.id, e.file.loggedSize, e.file.slotMap, e.file.links)
+			m[name] = fmt.Sprint(e.file.id, e.file.loggedSize, e.file.slotMap, e.file.links, e.file.loggedTail)
 		}
 	})
 	return m
@@ -189,6 +207,10 @@ func TestMalformedOrImpossibleRecordStopsTheReplay(t *testing.T) {
 		{recFileSync, 1, 1, 1, []int{0}}, {recFileSync, 1, 1, 1, []int{0, -1}},
 		{recMkdir, "/d", 1}, {recRemove, "/", 1}, {recCreate, "/n", 0, 1}, {recCreate, "/n", 1, 1},
 		{recLink, "/d", "/n", 1}, {recLink, "/b", "/d/c", 1},
+		{9, "/n", 1}, {recTail, 1, 4996, 1, -1, []byte{}},
+		// The sample's file has 4,996 striped bytes, and a tail of 8.
+		{recTail, 1, 4997, 1, 4997, []byte{}}, {recTail, 1, 4996, 1, 4995, []byte{}},
+		{recTail, 1, 4996, 1, 5005, []byte{}}, {recTail, 1, 4000, 1, 4001, []byte{}},
 	} {
 		require.Error(t, replay(appendArray(nil, fields...)), fields)
 	}

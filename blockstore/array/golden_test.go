@@ -58,6 +58,27 @@ func TestGoldenFormats(t *testing.T) {
 	requireGolden(t, "units", units)
 }
 
+// Version 2 adds the records of tails.
+func TestGoldenTails(t *testing.T) {
+	super := sampleSuperblock()
+	super.logsTails = true
+	log := append(make([]byte, batchHeaderSize), encodeSampleTailRecords()...)
+	writeLogBatchHeader(log, uuid{}, 5, 3, batchCheckpointEnd)
+	for name, got := range map[string][]byte{"superblock": super.encode(), "log.3": log} {
+		require.Equal(t, golden.ReadOrCreateFrozenFile(t, filepath.Join("testdata", "v2", name), got), got, name)
+	}
+
+	decoded, err := decodeSuperblock(super.encode())
+	require.NoError(t, err)
+	require.Equal(t, super, decoded)
+	parsed, err := parseMetadataLog(log, uuid{}, 3)
+	require.NoError(t, err)
+	tree, err := parsed.replay()
+	require.NoError(t, err)
+	require.Equal(t, "abXY", tree.files[1].loggedTail)
+	require.EqualValues(t, 1000, tree.files[1].size.Load())
+}
+
 // TestDiskIOOrderMatchesFormatDoc pins the order of one disk's I/O, as specified in
 // docs/contributing/formats/array.md, for a file that is created, synced in mid-stripe, extended
 // and deleted.
