@@ -53,13 +53,6 @@ func NeedsRepair(err error) bool {
 	return (IsCorruptionError(err) || errors.As(err, new(operatorNeededError))) && !forbidsRepair(err)
 }
 
-// IsPermissionError reports whether a startup failed because this user may not read a file of a
-// name directory.
-func IsPermissionError(err error) bool {
-	isAboutNameDir := errors.As(err, new(operatorNeededError)) || errors.As(err, new(*MissingDirError))
-	return isAboutNameDir && errors.Is(err, iofs.ErrPermission)
-}
-
 // checkVersionFiles returns an error if a directory lacks a usable VERSION file. Startup does not
 // write that file again, because somebody may have removed it to take the directory out of use.
 func checkVersionFiles(scans []*dirScan) error {

@@ -182,10 +182,8 @@ func listRepairsForCorruptLog(h *logHistory, random uint32) (list []RecoveryChoi
 // first checkpoint, that is the only image. A Raft peer's log continues from its group's first image
 // instead, and an imported namespace begins after transaction 0.
 func (h *logHistory) canReplayFromStart() bool {
-	for _, s := range h.all {
-		if s.hardState != nil || s.hardStateErr != nil {
-			return false
-		}
+	if slices.ContainsFunc(h.all, (*dirScan).isRaftPeer) {
+		return false
 	}
 	_, last := h.findLogAfter(0, func(*segmentCopy) bool { return true })
 	hasFirstImage := slices.ContainsFunc(h.listImages(), func(image *imageCopy) bool { return image.TxID == 0 })
@@ -195,24 +193,38 @@ func (h *logHistory) canReplayFromStart() bool {
 // describeRepair returns the choice that stands for a plan of planRepair.
 func (p *recoveryPlan) describeRepair() RecoveryChoice {
 	h := p.hist
-	what := fmt.Sprintf("continue from transaction %d (image of %d and the edit log after it); "+
-		"quarantine the faulty files and everything later", p.last, p.image.TxID)
+	var actions []string
 	if checkVersionFiles(h.all) != nil {
-		what = "write VERSION again, with the cluster's IDs from the other files; " + what
+		actions = append(actions, "write VERSION again, with the cluster's IDs from the other files")
 	}
 	if p.image.dir == nil {
-		what = "write the image of the empty namespace again; " + what
+		actions = append(actions, "write the image of the empty namespace again")
 	}
+	actions = append(actions, fmt.Sprintf("continue from transaction %d (image of %d and the edit log after it)", p.last, p.image.TxID))
 
-	loses := "nothing"
-	switch {
-	case p.last < h.lastDurable:
-		loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones", p.last+1, h.lastDurable)
-	case h.mayContinueAfter(p.last):
-		loses = fmt.Sprintf("any transactions after %d", p.last)
+	loses, quarantined := "nothing", "the faulty files"
+	if !p.isLossless() {
+		loses, quarantined = fmt.Sprintf("any transactions after %d", p.last), "the faulty files and everything later"
 	}
-	return RecoveryChoice{ID: fmt.Sprintf("keep-%d", p.last), What: what, Loses: loses, plan: p}
+	if p.last < h.lastDurable {
+		loses = fmt.Sprintf("transactions %d to %d, which were on disk, and all later ones", p.last+1, h.lastDurable)
+	}
+	actions = append(actions, "quarantine "+quarantined)
+
+	if p.hardState == nil && slices.ContainsFunc(h.all, (*dirScan).isRaftPeer) {
+		actions = append(actions, "give up the Raft vote, so that this NameNode votes again only once another one is active")
+	}
+	return RecoveryChoice{ID: fmt.Sprintf("keep-%d", p.last), What: strings.Join(actions, "; "), Loses: loses, plan: p}
 }
+
+// isLossless reports whether a repair provably keeps every transaction.
+func (p *recoveryPlan) isLossless() bool {
+	h := p.hist
+	return len(h.diverged) == 0 && p.last >= h.lastDurable && !h.mayContinueAfter(p.last)
+}
+
+// isRaftPeer reports whether the directory has a hard state file, usable or not.
+func (s *dirScan) isRaftPeer() bool { return s.hardState != nil || s.hardStateErr != nil }
 
 // mayContinueAfter reports whether a missing or faulty file may hide transactions after last.
 func (h *logHistory) mayContinueAfter(last dfs.TxID) bool {
@@ -230,6 +242,13 @@ func (h *logHistory) mayContinueAfter(last dfs.TxID) bool {
 func planRepair(h *logHistory, image *imageCopy, random uint32) *recoveryPlan {
 	log, last := h.findLogAfter(image.TxID, func(*segmentCopy) bool { return true })
 	p := newRecoveryPlan(h, image, log, last, random)
+
+	// A faulty hard state file may hold a later vote than the others.
+	hasFaultyVote := slices.ContainsFunc(h.all, func(s *dirScan) bool { return s.hardStateErr != nil })
+	if p.isLossless() && !hasFaultyVote {
+		p.hardState = h.newestHardState()
+	}
+
 	var salvaged []string
 	for _, c := range log {
 		if c.isUsable() {
@@ -411,8 +430,12 @@ func (r Repairer) Recover(choiceID string) (err error) {
 }
 
 // quarantineHardState moves a Raft peer's hard state file aside, so that it rejoins as a new peer.
-// After a lossy repair, the peer may lack entries that it had acknowledged.
+// After a lossy repair, the peer may lack entries that it had acknowledged. Any other repair keeps
+// the vote, which a quorum may need.
 func (c *RecoveryChoice) quarantineHardState(fs vfs.FS) error {
+	if c.plan.hardState != nil {
+		return nil
+	}
 	for _, s := range c.plan.hist.all {
 		if s.hardState != nil {
 			if err := quarantineFile(fs, s.dir.cur, hardStateFile, staleSuffix); err != nil {

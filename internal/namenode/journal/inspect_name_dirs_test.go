@@ -149,7 +149,8 @@ func TestNoRepairIsOfferedForNewerFormatOrMissingPermission(t *testing.T) {
 		disk, _ := newDiskWithCheckpoints(t, "/a")
 		forbidden := newFSFailingReads(disk, "/a/current/"+name, 0, syscall.EACCES)
 		err := openAndCloseJournal(forbidden, "/a")
-		require.True(t, IsPermissionError(err) && !NeedsRepair(err), "%v", err)
+		require.ErrorIs(t, err, syscall.EACCES)
+		require.False(t, NeedsRepair(err))
 		_, err = runRecoveryTool(forbidden, "/a")
 		require.ErrorContains(t, err, "chown")
 
@@ -205,6 +206,20 @@ func TestTextFilesMayHaveWindowsLineEndings(t *testing.T) {
 
 	require.Equal(t, "term=4\n", PeekHardState(disk, []string{"/a"}, nil))
 	requireEdits(t, numbersUpTo(13), disk, "/a")
+}
+
+// A quorum may need the vote, so only a repair that can lose entries gives it up.
+func TestOnlyLossyRepairGivesUpTheVote(t *testing.T) {
+	for lost, wantVote := range map[string]string{versionFile: "term=4\n", watermarkFile: ""} {
+		disk, _ := newDiskWithCheckpoints(t, "/a")
+		require.NoError(t, (&hardStateRecord{sequence: 1, text: "term=4\n"}).write(disk, "/a/current"))
+		require.NoError(t, disk.Remove("/a/current/"+lost))
+		output, _ := runRecoveryTool(disk, "/a")
+		require.Equal(t, wantVote == "", strings.Contains(output, "give up the Raft vote"), output)
+
+		require.NoError(t, applyRepair(disk, []string{"/a"}, "keep-13"))
+		require.Equal(t, wantVote, PeekHardState(disk, []string{"/a"}, nil))
+	}
 }
 
 func TestGapInLogNamesOnlyTheMissingTransactions(t *testing.T) {
