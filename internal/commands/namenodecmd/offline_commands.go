@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -63,10 +64,20 @@ func (t offlineTool) addRecoveryAdvice(err error, cfg *namenode.Config) error {
 	case errors.Is(err, syscall.ENOSPC):
 		return fmt.Errorf("%w\nNo edit is lost. Free a few megabytes on the disk of %s, without removing anything from "+
 			"its subdirectory current, and start again", err, strings.Join(cfg.NameDirs, " or "))
-	case journal.IsPermissionError(err):
-		return fmt.Errorf("%w\nNothing was changed: %s", err, journal.PermissionAdvice)
+	case isDeniedInNameDir(err, cfg):
+		return fmt.Errorf("%w\nNo edit is lost: %s", err, journal.PermissionAdvice)
 	}
 	return err
+}
+
+// isDeniedInNameDir reports whether err denies access to a file of the NameNode's directories.
+func isDeniedInNameDir(err error, cfg *namenode.Config) bool {
+	denied, ok := errors.AsType[*iofs.PathError](err)
+	if !ok || !errors.Is(denied, iofs.ErrPermission) {
+		return false
+	}
+	isAncestor := func(dir string) bool { return strings.HasPrefix(denied.Path+"/", path.Clean(dir)+"/") }
+	return slices.ContainsFunc(slices.Concat(cfg.NameDirs, cfg.Durable.EditsDirs), isAncestor)
 }
 
 // formatStandbyAdvice says how to replace the directories of an HA NameNode. The NameNode rejoins
@@ -92,11 +103,16 @@ func formatJournalNodeAdvice(cfg *namenode.Config) string {
 func (t offlineTool) reportDiscarded(cfg *namenode.Config) func() {
 	dirs := slices.Concat(cfg.NameDirs, cfg.Durable.EditsDirs)
 	before := journal.ListDiscarded(cfg.FS, dirs)
+	advice := "rename it to current to restore it, or delete it"
+	if cfg.Group != nil {
+		advice = "delete it once the cluster works, and never start a NameNode on it while its peers run"
+	}
+
 	return func() {
 		for _, dir := range journal.ListDiscarded(cfg.FS, dirs) {
 			if !slices.Contains(before, dir) {
 				before = append(before, dir)
-				fmt.Fprintf(t.Out, "moved the old namespace to %s: rename it to current to restore it, or delete it\n", dir)
+				fmt.Fprintf(t.Out, "moved the old namespace to %s: %s\n", dir, advice)
 			}
 		}
 	}
@@ -230,7 +246,11 @@ func (t offlineTool) BootstrapStandby(ctx context.Context, cfg *namenode.Config,
 			fmt.Fprintf(t.Out, "Waiting up to %.0f s for an active NameNode\n", bootstrapTimeout.Seconds())
 		}
 	}
-	return t.bootstrapFromActive(ctx, cfg, opt)
+	if err := t.bootstrapFromActive(ctx, cfg, opt); err != nil {
+		return err
+	}
+	fmt.Fprintf(t.Out, "To join the HA cluster, start it with: %s\n", t.formatCommand("run"))
+	return nil
 }
 
 // bootstrapFromActive waits for an active NameNode and initializes a new standby's directories.
@@ -250,8 +270,8 @@ func (t offlineTool) bootstrapFromActive(ctx context.Context, cfg *namenode.Conf
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(t.Out, "%s is ready for NameNode %s of cluster %s, block pool %s\nTo join the HA cluster, start it with: %s\n",
-		strings.Join(cfg.NameDirs, ", "), cfg.Group.Name, cluster.ClusterID, cluster.PoolID, t.formatCommand("run"))
+	fmt.Fprintf(t.Out, "%s is ready for NameNode %s of cluster %s, block pool %s\n",
+		strings.Join(cfg.NameDirs, ", "), cfg.Group.Name, cluster.ClusterID, cluster.PoolID)
 	return nil
 }
 

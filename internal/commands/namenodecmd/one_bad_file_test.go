@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"path"
 	"regexp"
@@ -465,18 +466,18 @@ func (d *sweepDisk) modify(name string, change func(vfs.File) error) error {
 }
 
 // readTree returns the contents of all files below dir, by path.
-func readTree(t *testing.T, fs vfs.FS, dir string) map[string]string {
-	entries, err := fs.ReadDir(dir)
+func readTree(t *testing.T, disk vfs.FS, dir string) map[string]string {
+	entries, err := disk.ReadDir(dir)
 	require.NoError(t, err)
 
 	files := make(map[string]string)
 	for _, e := range entries {
 		name := path.Join(dir, e.Name)
 		if e.Dir {
-			maps.Copy(files, readTree(t, fs, name))
+			maps.Copy(files, readTree(t, disk, name))
 			continue
 		}
-		content, err := vfs.ReadFile(fs, name, 1<<30)
+		content, err := vfs.ReadFile(disk, name, 1<<30)
 		require.NoError(t, err)
 		files[name] = string(content)
 	}
@@ -492,4 +493,13 @@ func TestStartOnFullDiskNamesARemedy(t *testing.T) {
 		c.disks["nn1"].mem.SetCapacity(1)
 		require.ErrorContains(t, c.start("nn1"), "Free a few megabytes on the disk of /a")
 	})
+}
+
+func TestDeniedAccessToNameDirNamesARemedy(t *testing.T) {
+	cfg := &namenode.Config{NameDirs: []string{"/a"}}
+	for name, isAdvised := range map[string]bool{"/a/current/edits_inprogress_7": true, "/another/keytab": false} {
+		denied := fmt.Errorf("no name directory is left: %w", &fs.PathError{Op: "open", Path: name, Err: syscall.EACCES})
+		advice := offlineTool{}.addRecoveryAdvice(denied, cfg).Error()
+		require.Equal(t, isAdvised, strings.Contains(advice, "chown"), advice)
+	}
 }
