@@ -264,6 +264,8 @@ type ArrayConfig struct {
 	Unit    int64           // stripe unit in bytes; 0 means the existing size, or 64 KiB
 	// LogBudget is array.Config.LogBudget. Tests lower it to reach drains and checkpoints.
 	LogBudget int64
+	// NoTails keeps a new array from logging small writes, like blockstore.VolumeConfig.NoWAL.
+	NoTails bool
 }
 
 // Name returns the RAID-5 array's volume name, written as in the configuration file.

@@ -29,7 +29,8 @@ type arraySet struct {
 // volumeArray is an array and the name of the volume on it.
 type volumeArray struct {
 	*array.Array
-	volume string
+	volume  string
+	noTails bool // see ArrayConfig.NoTails
 }
 
 // openRAIDArrays opens the configured arrays as volumes. An array that cannot use its disks
@@ -54,7 +55,7 @@ func (dn *DataNode) openRAIDArrays() ([]blockstore.VolumeConfig, error) {
 		default:
 			v.FS = arr
 			dn.arrays.mu.Lock()
-			dn.arrays.list = append(dn.arrays.list, volumeArray{arr, name})
+			dn.arrays.list = append(dn.arrays.list, volumeArray{arr, name, a.NoTails})
 			dn.arrays.mu.Unlock()
 		}
 		vols = append(vols, v)

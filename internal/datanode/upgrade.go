@@ -99,7 +99,9 @@ func (dn *DataNode) enableArrayTailsIfAllowed() {
 		return
 	}
 	for _, a := range dn.listRAIDArrays() {
-		a.EnableTails()
+		if !a.noTails {
+			a.EnableTails()
+		}
 	}
 }
 

@@ -56,7 +56,9 @@ type benchCluster struct {
 // clusterTuning holds the settings that must match the scale of a cluster's files.
 type clusterTuning struct {
 	arrayUnit int64 // stripe unit in bytes; 0 selects the default
-	useWAL    bool  // whether plain volumes have their write-ahead log
+	// logsSmallWrites turns on the write-ahead logs of plain volumes and the tails of arrays. Both
+	// would take scaled-down files that bypass them at full size, and storedBytes counts neither.
+	logsSmallWrites bool
 }
 
 // machine is an emulated node with its disks.
@@ -212,7 +214,7 @@ func (m *machine) configureDataNode(l *benchCluster, s *server.Config) {
 	c.FailedVolumesTolerated = -1
 	c.Volumes, c.Arrays = nil, nil
 	if usesRAIDArrays(l.scheme) {
-		a := datanode.ArrayConfig{Unit: l.tuning.arrayUnit}
+		a := datanode.ArrayConfig{Unit: l.tuning.arrayUnit, NoTails: !l.tuning.logsSmallWrites}
 		for _, b := range m.disks {
 			a.Members = append(a.Members, array.Member{Dir: b.dir})
 		}
@@ -220,7 +222,7 @@ func (m *machine) configureDataNode(l *benchCluster, s *server.Config) {
 		return
 	}
 	for _, b := range m.disks {
-		c.Volumes = append(c.Volumes, blockstore.VolumeConfig{Dir: b.dir, NoWAL: !l.tuning.useWAL})
+		c.Volumes = append(c.Volumes, blockstore.VolumeConfig{Dir: b.dir, NoWAL: !l.tuning.logsSmallWrites})
 	}
 }
 

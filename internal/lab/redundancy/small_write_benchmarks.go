@@ -60,7 +60,7 @@ func measureMixedOverhead(ctx context.Context, cfg Config, scheme result.Scheme,
 }
 
 // measureSyncedWrites measures the small synced writes of a log on an otherwise idle cluster, with
-// the default stripe unit and write-ahead logs. Erasure-coded files cannot be synced.
+// the default stripe unit and with small writes logged. Erasure-coded files cannot be synced.
 func measureSyncedWrites(ctx context.Context, cfg Config, scheme result.Scheme, round int, p *progressEstimator) (r result.SyncedWrites, err error) {
 	const writes = 32
 	layout := scheme.Layout(cfg.Setup.Parity)
@@ -71,7 +71,7 @@ func measureSyncedWrites(ctx context.Context, cfg Config, scheme result.Scheme, 
 	s := &cfg.Setup
 	s.Datanodes, s.Racks, s.Clients = 1+layout.Spare, 1, 1
 	s.BlockBytes = 128 << 20
-	err = runOnNewCluster(ctx, &cfg, scheme, round, clusterTuning{useWAL: true}, p, func(bc *benchCluster) error {
+	err = runOnNewCluster(ctx, &cfg, scheme, round, clusterTuning{logsSmallWrites: true}, p, func(bc *benchCluster) error {
 		w, err := bc.clients[0].client.Create(ctx, fileName(0), client.CreateOptions{Replication: bc.replicationFactor()})
 		if err != nil {
 			return err
