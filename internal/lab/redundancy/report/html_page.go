@@ -104,9 +104,9 @@ func (r *Report) WriteHTML(w io.Writer) error {
 			"links are emulated at low rates, so that they are the bottleneck. Expected losses are " +
 			"calculated from the cluster's block placement, and live faults check the calculation. The " +
 			"disk rebuild may use a fifth of each disk and link. The arrays never overwrite a stripe, so they " +
-			"have neither the write hole of RAID-5 nor its read-modify-write penalty. They have no " +
-			"battery-backed cache either, which lets a controller acknowledge small synced writes from " +
-			"memory. " + r.describeRepetitions()},
+			"have neither the write hole of RAID-5 nor its read-modify-write penalty. A " +
+			"controller acknowledges small synced writes from its battery-backed cache; the arrays " +
+			"append them to a log on every disk. " + r.describeRepetitions()},
 		parts.lookupTables("loss-disk", "loss-node", "loss-rack", "live"))
 	costs := parts.lookupCharts("space", "cost")
 	if !r.Run.Setup.Full {
