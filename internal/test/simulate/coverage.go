@@ -23,6 +23,8 @@ type Coverage struct {
 	// Cells holds the fault counts that Table prints, keyed by row and column. A fault counts once
 	// for each type of redundancy, such as erasure coding, that held acknowledged data at the time.
 	Cells map[string]int
+	// Tails holds the counts that TailTable prints, keyed by row and column.
+	Tails map[string]int
 }
 
 // Add adds the counts of other to c.
@@ -35,6 +37,7 @@ func (c *Coverage) Add(other Coverage) {
 	c.Checks = addCounts(c.Checks, other.Checks)
 	c.Upgrades = addCounts(c.Upgrades, other.Upgrades)
 	c.Cells = addCounts(c.Cells, other.Cells)
+	c.Tails = addCounts(c.Tails, other.Tails)
 }
 
 func addCounts(total, counts map[string]int) map[string]int {
@@ -68,13 +71,21 @@ func (c *Coverage) UpgradeSummary() string {
 		count(upgradePrepare), count(upgradeDowngrade), count(upgradeRollback))
 }
 
-// Gaps lists what the simulation never exercised: cells of [Coverage.Table], fault kinds, operation
-// kinds, upgrade actions and checks.
+// Gaps lists what the simulation never exercised: cells of [Coverage.Table] and
+// [Coverage.TailTable], fault kinds, operation kinds, upgrade actions and checks.
 func (c *Coverage) Gaps() []string {
 	var gaps []string
 	for class := 1; class <= NumFaultClasses; class++ {
 		for _, col := range coverageColumns() {
 			if key := col.cellKey(class); c.Cells[key] == 0 && col.allowsFaultClass(class) {
+				gaps = append(gaps, key)
+			}
+		}
+	}
+	for _, event := range tailEvents {
+		for _, condition := range arrayConditions {
+			isRequired := event == tailLogged || condition == arrayHealthy // the others are rare
+			if key := tailCellKey(event, condition); isRequired && c.Tails[key] == 0 {
 				gaps = append(gaps, key)
 			}
 		}
@@ -123,6 +134,29 @@ func (c *Coverage) Table() string {
 		b.WriteString("\n")
 	}
 	return b.String()
+}
+
+// TailTable returns a Markdown table of what the arrays did with tails, and in which condition.
+func (c *Coverage) TailTable() string {
+	var b strings.Builder
+	b.WriteString("| In an array's log |")
+	for _, condition := range arrayConditions {
+		fmt.Fprintf(&b, " %s |", condition)
+	}
+	fmt.Fprintf(&b, "\n| --- |%s\n", strings.Repeat(" ---: |", len(arrayConditions)))
+
+	for _, event := range tailEvents {
+		fmt.Fprintf(&b, "| %s |", event)
+		for _, condition := range arrayConditions {
+			fmt.Fprintf(&b, " %d |", c.Tails[tailCellKey(event, condition)])
+		}
+		b.WriteString("\n")
+	}
+	return b.String()
+}
+
+func tailCellKey(event tailEvent, condition arrayCondition) string {
+	return fmt.Sprintf("%s, %s", event, condition)
 }
 
 // coverageColumn is a column of [Coverage.Table]: one type of redundancy, with or without HA.
@@ -220,6 +254,16 @@ func (c *coverageCounter) countUpgradeAction(action UpgradeAction) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.coverage.Upgrades = addCounts(c.coverage.Upgrades, map[string]int{string(action): 1})
+}
+
+func (c *coverageCounter) countTailEvent(event tailEvent, condition arrayCondition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	counts := map[string]int{tailCellKey(event, condition): 1}
+	if c.shape.OldRelease {
+		counts[tailCellKey(event, arrayUpgraded)] = 1
+	}
+	c.coverage.Tails = addCounts(c.coverage.Tails, counts)
 }
 
 func (c *coverageCounter) countChecks(counts map[string]int) {

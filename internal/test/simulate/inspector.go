@@ -68,6 +68,8 @@ const (
 	checkRedundancy = "redundancy"
 	// Deleting files returns their space; see DescribeExcessSpace.
 	checkSpace = "space"
+	// An array logs no tails that the installed release cannot read.
+	checkFeatureLevel = "feature-level"
 )
 
 // countedChecks lists the checks that appear in [Inspector.Counts].

@@ -145,7 +145,8 @@ func TestMergedCoverage(t *testing.T) {
 		require.NoError(t, json.Unmarshal(data, &counts), file)
 		total.Add(counts)
 	}
-	section := total.Summary() + "\n" + total.UpgradeSummary() + "\n\n" + total.Table()
+	section := total.Summary() + "\n" + total.UpgradeSummary() + "\n\n" + total.Table() +
+		"\n" + total.TailTable()
 	t.Log(section)
 	if total.Runs >= longRun {
 		assert.Empty(t, total.Gaps(), "never exercised")

@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/namenode"
 	"redoubt/internal/namenode/raidgroup"
 	"redoubt/internal/protocol"
+	"redoubt/internal/protocol/feature"
 	"redoubt/internal/test/faultfs"
 	"redoubt/internal/test/simnet"
 	"redoubt/internal/wire/control"
@@ -219,12 +220,34 @@ func (r *runner) start(ctx context.Context) (err error) {
 			}
 		},
 	})
+	if r.plan.Shape.ArrayDisks > 0 {
+		r.watchArrayLogs()
+	}
 	for range r.plan.Shape.Clients {
 		idle := make(chan struct{})
 		close(idle)
 		r.lastOp = append(r.lastOp, idle)
 	}
 	return r.workload.Setup(ctx)
+}
+
+// watchArrayLogs counts what the arrays do with tails, and checks that a release that predates them
+// never finds any in its log.
+func (r *runner) watchArrayLogs() {
+	watcher := newArrayLogWatcher(func(d *Disk, event tailEvent) {
+		r.counter.countTailEvent(event, readArrayCondition(d))
+		if r.cluster.maxFeatureLevel(d.Node) < feature.ArrayTails {
+			r.inspector.withLock(func() {
+				r.inspector.addViolationLocked(checkFeatureLevel,
+					"the old release cannot read the tails in the log of %v", d)
+			})
+		}
+	})
+	r.cluster.Observe(Observer{
+		AfterDiskOp:  watcher.inspectWrite,
+		UnsyncedLoss: watcher.recordCrash,
+		Start:        watcher.recordStart,
+	})
 }
 
 func (r *runner) clusterConfig() Config {
