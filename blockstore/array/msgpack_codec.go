@@ -2,6 +2,7 @@ package array
 
 import (
 	"errors"
+	"sync"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
@@ -14,10 +15,27 @@ var msgpackHandle = &codec.MsgpackHandle{WriteExt: true, PositiveIntUnsigned: tr
 
 // appendArray appends the fields as a msgpack array.
 func appendArray(b []byte, fields ...any) []byte {
-	var encoded []byte
-	codec.NewEncoderBytes(&encoded, msgpackHandle).MustEncode(fields) // all types are encodable
-	return append(b, encoded...)
+	e := arrayEncoders.Get().(*arrayEncoder)
+	defer arrayEncoders.Put(e)
+
+	e.encoder.ResetBytes(&e.encoded)
+	e.encoder.MustEncode(fields) // all types are encodable
+	return append(b, e.encoded...)
 }
+
+// arrayEncoder is a msgpack encoder and its output buffer.
+type arrayEncoder struct {
+	encoder *codec.Encoder
+	encoded []byte
+}
+
+// arrayEncoders holds idle encoders. Creating one costs more than encoding a record, and all writers
+// wait while a checkpoint encodes two records for each file.
+var arrayEncoders = sync.Pool{New: func() any {
+	e := new(arrayEncoder)
+	e.encoder = codec.NewEncoderBytes(&e.encoded, msgpackHandle)
+	return e
+}}
 
 // splitArray returns the encoded elements of the array at the start of b, and the rest of b.
 func splitArray(b []byte) (elements []codec.Raw, rest []byte, err error) {
