@@ -138,10 +138,10 @@ func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, call opera
 		return err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, error) {
 		ino, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{Owner: true})
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		full, err := edit(protocol.ExpandACLWithMode(ino.Mode, n.ns.ACL(ino.ID)))
 		if err == nil {
@@ -150,11 +150,11 @@ func (n *NameNode) changeACL(ctx context.Context, c *protocol.Caller, call opera
 			}
 		}
 		if err != nil {
-			return nil, nil, addPathToACLError(err, path)
+			return nil, addPathToACLError(err, path)
 		}
 		o := &op.SetACL{Head: r.newAttributeOpHeaderLocked(), Target: ino.ID}
 		o.Mode, o.Entries = permission.SplitModeFromACL(ino.Mode, full)
-		return o, nil, nil
+		return o, nil
 	})
 	r.auditWithStatus(err, call.name, path)
 	return err

@@ -51,12 +51,12 @@ func (n *NameNode) AddBlock(ctx context.Context, c *protocol.Caller, req *protoc
 	}
 
 	var targets []protocol.Target
-	result, err := n.mutateNamespace(ctx, r, opAddBlock, req.Path, func(r *request) (o op.Op, result any, err error) {
+	result, err := n.mutateNamespace(ctx, r, opAddBlock, req.Path, func(r *request) (o op.Op, err error) {
 		if err := r.checkObjectLimitLocked(); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		o, targets, err = r.prepareAddBlockLocked(req)
-		return o, nil, err
+		return o, err
 	})
 	if err != nil {
 		return nil, err
@@ -259,10 +259,10 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 	}
 	defer n.endRequest(r)
 
-	_, err = n.mutateNamespace(ctx, r, opAbandonBlock, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opAbandonBlock, path, func(r *request) (op.Op, error) {
 		f, err := r.resolveOpenFileLocked(path, file, holder)
 		if err != nil || f.EC != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if stored, ok := n.ns.Block(b.ID); ok {
 			b.GenStamp = resolveWriterGenStamp(b, stored.Block)
@@ -271,7 +271,7 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 		last, _ := n.ns.LastBlock(f.ID)
 		open, _ := n.ns.LookupOpenFile(f.ID)
 		if last.ID == b.ID && open.BindingLength > 0 {
-			return nil, nil, dfs.Errorf(dfs.Other,
+			return nil, dfs.Errorf(dfs.Other,
 				"Cannot abandon block %s of %s: it has bytes from before the append. "+strayCallAdvice, b, path)
 		}
 
@@ -279,7 +279,7 @@ func (n *NameNode) AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.B
 			// As in HDFS, the writer may still name this block when it closes the file.
 			n.discardedBlock.Store(int64(b.ID))
 		}
-		return &op.AbandonBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Block: b}, nil, nil
+		return &op.AbandonBlock{Head: r.newIdempotentOpHeader(0), File: f.ID, Holder: holder, Block: b}, nil
 	})
 	return err
 }
@@ -321,18 +321,18 @@ func (n *NameNode) UpdateBlockForPipeline(ctx context.Context, c *protocol.Calle
 	defer n.endRequest(r)
 
 	var policy *dfs.ECPolicy
-	result, err := n.mutateNamespace(ctx, r, opUpdateBlock.onBlock(b), "", func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, opUpdateBlock.onBlock(b), "", func(r *request) (op.Op, error) {
 		stored, err := r.validatePipelineRecoveryLocked(b, holder)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		// With a new stamp, a failed stream could take over the replicas of its successor.
 		if b.GenStamp < stored.GenStamp {
-			return nil, nil, dfs.Errorf(dfs.Other,
+			return nil, dfs.Errorf(dfs.Other,
 				"Cannot recover the pipeline of %s: the block has become %s. "+strayCallAdvice, b, stored.Block)
 		}
 		policy = stored.EC
-		return n.nextStampOpLocked(r.newIdempotentOpHeader(0), stored.Block), nil, nil
+		return n.nextStampOpLocked(r.newIdempotentOpHeader(0), stored.Block), nil
 	})
 	if err != nil {
 		return nil, err
@@ -386,13 +386,13 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 		return err
 	}
 
-	_, err = n.mutateNamespace(ctx, r, opUpdatePipeline.onBlock(req.Old), "", func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opUpdatePipeline.onBlock(req.Old), "", func(r *request) (op.Op, error) {
 		stored, err := r.validatePipelineRecoveryLocked(req.Old, req.Holder)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if stored.EC != nil && len(req.Nodes) != stored.EC.TotalUnits() {
-			return nil, nil, dfs.Errorf(
+			return nil, dfs.Errorf(
 				dfs.IllegalArgument,
 				"The new pipeline of block group %s has %d entries, but %s needs %d: one for each internal block, and an empty one for each that has failed",
 				req.Old,
@@ -404,21 +404,21 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 
 		pipeline, err := r.resolveNewPipelineLocked(stored.File, req)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if least := int(n.cfg.Files.MinReplication); stored.EC == nil && len(pipeline) < least {
-			return nil, nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only %d DataNode(s) left, but "+
+			return nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only %d DataNode(s) left, but "+
 				"dfs.namenode.replication.min is %d. The others may be down or full: run fs status.", req.Old, len(pipeline), least)
 		}
 		if !isSafe {
-			return nil, nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only one DataNode left, although "+
+			return nil, dfs.Errorf(dfs.Other, "The pipeline of %s has only one DataNode left, although "+
 				"another could join. To get a full pipeline, recover the lease of %s and reopen the file.",
 				req.Old, n.ns.ShortPath(stored.File))
 		}
 
 		updated := n.removePaddingLocked(stored.File, req.New)
 		if open, _ := n.ns.LookupOpenFile(stored.File); updated.Length < open.BindingLength {
-			return nil, nil, dfs.Errorf(dfs.Other, "Update %s (size=%d) to a smaller size block %s (size=%d)",
+			return nil, dfs.Errorf(dfs.Other, "Update %s (size=%d) to a smaller size block %s (size=%d)",
 				stored.Block, stored.Length, updated, updated.Length)
 		}
 		// LogFlushedLengths can log bytes whose acknowledgment never reached the writer, which is
@@ -426,7 +426,7 @@ func (n *NameNode) UpdatePipeline(ctx context.Context, c *protocol.Caller, req *
 		updated.Length = max(updated.Length, stored.Length)
 		return &op.UpdateBlocks{Head: r.newAtMostOnceOpHeader(0), File: stored.File, Holder: req.Holder,
 			Action: op.BlockPipeline, Old: resolveWriterGenStamp(req.Old, stored.Block),
-			Block: updated, Pipeline: pipeline}, nil, nil
+			Block: updated, Pipeline: pipeline}, nil
 	})
 	if err != nil || r.cached {
 		return err

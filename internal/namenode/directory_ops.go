@@ -25,26 +25,28 @@ func (n *NameNode) Mkdirs(ctx context.Context, c *protocol.Caller, req *protocol
 	if err := validateNewInodePath("mkdirs", path); err != nil {
 		return false, err
 	}
-	ok, err := opResultToBool(n.mutateNamespace(ctx, r, opMkdirs, path, func(r *request) (op.Op, any, error) {
+	exists := false
+	result, err := n.mutateNamespace(ctx, r, opMkdirs, path, func(r *request) (op.Op, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Create: true}); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		w := &r.walk
 		if d := w.Last(); d != nil {
 			if !d.IsDir() {
-				return nil, nil, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Path is not a directory: " + path}
+				return nil, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Path is not a directory: " + path}
 			}
-			return nil, true, nil
+			exists = true
+			return nil, nil
 		}
 		if err := r.who.CheckPermission(w, permission.RequiredAccess{Ancestor: dfs.Write, Create: true}); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		k := len(w.Inodes)
 		if !req.CreateParent && k < len(w.Names) {
-			return nil, nil, parentNotFoundError(w)
+			return nil, parentNotFoundError(w)
 		}
 		if err := cmp.Or(r.checkObjectLimitLocked(), r.validateNewPathComponents(w, path)); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if above := &w.Inodes[k-1]; !above.HasACL { // with no ACL to inherit, the new directory's mode is known now
 			r.resultPerms = audit.Rights{Owner: r.who.User, Group: above.Group, Mode: req.Mode & dfs.ModeMask}
@@ -53,10 +55,14 @@ func (n *NameNode) Mkdirs(ctx context.Context, c *protocol.Caller, req *protocol
 		// a directory that another client has since deleted or renamed.
 		return &op.Mkdirs{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, k)), Parent: w.Inodes[k-1].ID, Names: w.Names[k-1:],
 			Mode: r.chooseModeLocked(req.Mode, req.Unmasked, req.HasUnmasked), Owner: r.who.User, CreateParent: req.CreateParent,
-			Unmasked: req.Unmasked & dfs.ModeMask, HasUnmasked: req.HasUnmasked && !n.cfg.Attrs.MaskInherited}, nil, nil
-	}))
+			Unmasked: req.Unmasked & dfs.ModeMask, HasUnmasked: req.HasUnmasked && !n.cfg.Attrs.MaskInherited}, nil
+	})
 	r.auditWithStatus(err, opMkdirs.name, path)
-	return ok, err
+	if err != nil {
+		return false, err
+	}
+	created, _ := result.(bool)
+	return created || exists, nil
 }
 
 // Delete deletes a file or directory. It returns false if path does not exist or is the root.
@@ -73,30 +79,30 @@ func (n *NameNode) Delete(ctx context.Context, c *protocol.Caller, path string, 
 			return err == nil && dir != nil && dir.IsDir() && dir.Children > 0 && !dir.ID.InSnapshot()
 		})
 	}
-	result, err := n.mutateNamespace(ctx, r, opDelete, path, func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, opDelete, path, func(r *request) (op.Op, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Parent: dfs.Write}); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		w := &r.walk
 		ino := w.Last()
 		if ino == nil {
-			return nil, &op.DeleteResult{}, nil
+			return nil, nil
 		}
 		epoch, err := r.checkDeletableLocked(ctx, ino)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if ino.IsDir() && ino.Children > 0 && !recursive {
-			return nil, nil, &dfs.Error{Kind: dfs.NotEmpty, Path: path, Msg: path + " is non empty"}
+			return nil, &dfs.Error{Kind: dfs.NotEmpty, Path: path, Msg: path + " is non empty"}
 		}
 		if err := r.checkProtectedDirsLocked(w); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if len(w.Names) == 0 {
-			return nil, &op.DeleteResult{}, nil
+			return nil, nil
 		}
 		return &op.Delete{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(w, len(w.Inodes))), Parent: w.Parent().ID,
-			Name: w.Names[len(w.Names)-1], Target: ino.ID, Recursive: recursive, Epoch: epoch}, nil, nil
+			Name: w.Names[len(w.Names)-1], Target: ino.ID, Recursive: recursive, Epoch: epoch}, nil
 	})
 	r.addAuditEntry(err, opDelete.name, path, "", nil)
 	d, _ := result.(*op.DeleteResult)
@@ -127,31 +133,31 @@ func (n *NameNode) Concat(ctx context.Context, c *protocol.Caller, path string, 
 		return err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, opConcat, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opConcat, path, func(r *request) (op.Op, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		target, err := requireFileInode(&r.walk, path)
 		switch {
 		case err != nil:
-			return nil, nil, err
+			return nil, err
 		case zones.FindZone(n.ns, r.walk.Inodes).ID != 0: // encrypted files can't be joined: each has its own key
-			return nil, nil, dfs.Errorf(dfs.IllegalArgument, "concat can not be called for files in an encryption zone.")
+			return nil, dfs.Errorf(dfs.IllegalArgument, "concat can not be called for files in an encryption zone.")
 		case target.UnderConstruction:
-			return nil, nil, namespace.OpenConcatTargetError(path)
+			return nil, namespace.OpenConcatTargetError(path)
 		}
 		o := &op.Concat{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), Target: target.ID}
 		for _, src := range sources {
 			if err := r.resolveAndCheckAccessLocked(src, permission.RequiredAccess{Target: dfs.Read, Parent: dfs.Write}); err != nil {
-				return nil, nil, err
+				return nil, err
 			}
 			f, err := requireFileInode(&r.walk, src)
 			if err != nil {
-				return nil, nil, err
+				return nil, err
 			}
 			o.Sources = append(o.Sources, f.ID)
 		}
-		return o, nil, nil
+		return o, nil
 	})
 	r.addAuditEntry(err, opConcat.name, sources[0], path, nil)
 	return err

@@ -34,19 +34,19 @@ func (n *NameNode) CreateZone(ctx context.Context, c *protocol.Caller, path, key
 	if err != nil {
 		return err
 	}
-	_, err = n.mutateNamespace(ctx, r, opCreateZone, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opCreateZone, path, func(r *request) (op.Op, error) {
 		dir, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{})
 		switch {
 		case err != nil:
-			return nil, nil, err
+			return nil, err
 		case !dir.IsDir():
-			return nil, nil, dfs.Errorf(dfs.Other, "Attempt to create an encryption zone for a file.")
+			return nil, dfs.Errorf(dfs.Other, "Attempt to create an encryption zone for a file.")
 		case zones.FindZone(n.ns, r.walk.Inodes).ID == dir.ID:
-			return nil, nil, dfs.Errorf(dfs.Other, "Directory %s is already an encryption zone.", path)
+			return nil, dfs.Errorf(dfs.Other, "Directory %s is already an encryption zone.", path)
 		}
 		o := zone.NewSetXAttrOp(r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), dir.ID)
 		o.Flags |= op.XAttrRequireEmptyDir
-		return o, nil, nil
+		return o, nil
 	})
 	return err
 }
@@ -153,35 +153,35 @@ func (n *NameNode) Reencrypt(ctx context.Context, c *protocol.Caller, path strin
 	}
 	defer n.zones.NotifyReencryptionRequested()
 	_, err = r.runMutationWithKMSLookup(ctx, n.zones.LatestKeyVersion, func() (any, error) {
-		return n.mutateNamespace(ctx, r, opReencryptZone, path, func(r *request) (op.Op, any, error) { return r.prepareReencryptLocked(path, cancel) })
+		return n.mutateNamespace(ctx, r, opReencryptZone, path, func(r *request) (op.Op, error) { return r.prepareReencryptLocked(path, cancel) })
 	})
 	return err
 }
 
-func (r *request) prepareReencryptLocked(path string, cancel bool) (op.Op, any, error) {
+func (r *request) prepareReencryptLocked(path string, cancel bool) (op.Op, error) {
 	dir, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	f := zones.FindZone(r.n.ns, r.walk.Inodes)
 	pending := f.Reencryption != nil && f.Reencryption.Completed == 0
 	switch {
 	case f.ID != dir.ID:
-		return nil, nil, dfs.Errorf(dfs.Other, "Path %s is not the root of an encryption zone.", path)
+		return nil, dfs.Errorf(dfs.Other, "Path %s is not the root of an encryption zone.", path)
 	case cancel && !pending:
-		return nil, nil, dfs.Errorf(dfs.Other, "Zone %s is not under re-encryption.", path)
+		return nil, dfs.Errorf(dfs.Other, "Zone %s is not under re-encryption.", path)
 	case cancel:
 		f.Reencryption.Canceled, f.Reencryption.Completed = true, r.startTimeMillis()
 	case pending:
-		return nil, nil, dfs.Errorf(dfs.Other, "Zone %s is already submitted for re-encryption.", path)
+		return nil, dfs.Errorf(dfs.Other, "Zone %s is already submitted for re-encryption.", path)
 	default:
 		version, err := r.key.valueForEncryptionKey(f.Key)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		f.Reencryption = &dfs.Reencryption{KeyVersion: version, Submitted: r.startTimeMillis()}
 	}
-	return f.NewSetXAttrOp(r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), dir.ID), nil, nil
+	return f.NewSetXAttrOp(r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), dir.ID), nil
 }
 
 // runMutationWithKMSLookup runs a mutation that might need a value from the KMS, which must not be

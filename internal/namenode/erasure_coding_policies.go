@@ -333,7 +333,7 @@ func (n *NameNode) runECPolicyMutation(ctx context.Context, call ecPolicyCall, f
 		return nil, err
 	}
 	defer n.endRequest(r)
-	result, err := n.mutateNamespace(ctx, r, call.Op, call.Path, func(r *request) (o op.Op, _ any, err error) {
+	result, err := n.mutateNamespace(ctx, r, call.Op, call.Path, func(r *request) (o op.Op, err error) {
 		ino, err := r.authorizeECCallLocked(&call)
 		if err == nil {
 			o, err = fn(ino)
@@ -345,7 +345,7 @@ func (n *NameNode) runECPolicyMutation(ctx context.Context, call ecPolicyCall, f
 		} else if o != nil {
 			*op.CommonHeader(o) = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes)))
 		}
-		return o, nil, err
+		return o, err
 	})
 	r.addAuditEntry(err, call.Op.name, call.Path, "", nil)
 	return result, err

@@ -21,21 +21,21 @@ func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, c
 		return false, err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, error) {
 		changed = false
 		if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		ino := r.walk.Last()
 		if ino == nil && access.Optional {
-			return nil, nil, nil
+			return nil, nil
 		}
 		if ino == nil {
-			return nil, nil, fileNotFoundError(path)
+			return nil, fileNotFoundError(path)
 		}
 		o := &op.SetAttr{Head: r.newAttributeOpHeaderLocked(), Target: ino.ID}
 		if err := fill(r, ino, o); err != nil || o.Mask == 0 {
-			return nil, nil, err
+			return nil, err
 		}
 		changed = true
 		r.resultPerms = audit.Rights{Owner: ino.Owner, Group: ino.Group, Mode: ino.Mode}
@@ -48,7 +48,7 @@ func (n *NameNode) setInodeAttributes(ctx context.Context, c *protocol.Caller, c
 		if o.Mask&op.AttrMode != 0 {
 			r.resultPerms.Mode = o.Mode
 		}
-		return o, nil, nil
+		return o, nil
 	})
 	r.auditWithStatus(err, call.name, path)
 	return err == nil && (changed || r.cached), err
@@ -214,21 +214,21 @@ func (n *NameNode) SatisfyStoragePolicy(ctx context.Context, c *protocol.Caller,
 	}
 	defer n.endRequest(r)
 	err = n.satisfier.submitRequest(ctx, r.now, func() (root dfs.InodeID, err error) {
-		_, err = n.mutateNamespace(ctx, r, opSatisfyStoragePolicy, path, func(r *request) (o op.Op, _ any, err error) {
+		_, err = n.mutateNamespace(ctx, r, opSatisfyStoragePolicy, path, func(r *request) (o op.Op, err error) {
 			root = 0
 			if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
-				return nil, nil, err
+				return nil, err
 			}
 			ino := r.walk.Last()
 			switch {
 			case ino == nil:
-				return nil, nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "File/Directory does not exist: " + path}
+				return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "File/Directory does not exist: " + path}
 			case ino.IsFile() && ino.Blocks == 0:
-				return nil, nil, nil
+				return nil, nil
 			}
 			root = ino.ID
 			o, err = n.satisfier.newSatisfierXAttrOpLocked(root, r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))))
-			return o, nil, err
+			return o, err
 		})
 		return root, err
 	})

@@ -32,7 +32,7 @@ func (n *NameNode) Create(ctx context.Context, c *protocol.Caller, req *protocol
 	}
 
 	result, err := r.runMutationWithKMSLookup(ctx, n.zones.NextFileEDEK, func() (any, error) {
-		return n.mutateFileResolvingConflicts(ctx, r, opCreate, req.Path, "CREATE_FILE", req.Holder, func(r *request) (op.Op, any, error) {
+		return n.mutateFileResolvingConflicts(ctx, r, opCreate, req.Path, "CREATE_FILE", req.Holder, func(r *request) (op.Op, error) {
 			return r.prepareCreateLocked(req, policy)
 		})
 	})
@@ -106,13 +106,13 @@ func (n *NameNode) validateCreateRequest(req *protocol.CreateRequest) (policy ui
 	return policy, nil
 }
 
-func (r *request) prepareCreateLocked(req *protocol.CreateRequest, policy uint8) (op.Op, any, error) {
+func (r *request) prepareCreateLocked(req *protocol.CreateRequest, policy uint8) (op.Op, error) {
 	o, err := r.newCreateOpLocked(req, policy)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	r.renewLeaseBeforeGrant(req.Holder)
-	return o, nil, nil
+	return o, nil
 }
 
 func (r *request) newCreateOpLocked(req *protocol.CreateRequest, policy uint8) (*op.Create, error) {
@@ -228,7 +228,7 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 		return nil, nil, err
 	}
 
-	prepare := func(r *request) (op.Op, any, error) { return r.prepareAppendLocked(path, holder, flags) }
+	prepare := func(r *request) (op.Op, error) { return r.prepareAppendLocked(path, holder, flags) }
 	result, err := n.mutateFileResolvingConflicts(ctx, r, opAppend, path, "APPEND_FILE", holder, prepare)
 	if dfs.Is(err, dfs.Retriable) {
 		r.waitForLastBlockReplicas(ctx, path)
@@ -290,28 +290,28 @@ func (n *NameNode) Append(ctx context.Context, c *protocol.Caller, path, holder 
 }
 
 // prepareAppendLocked validates an append and decides whether it starts a new block.
-func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op, any, error) {
+func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op, error) {
 	if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write, FileOnly: true}); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	f := r.walk.Last()
 	if f == nil {
-		return nil, nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Failed to append to non-existent file " + path + " for client " + r.clientMachine()}
+		return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Failed to append to non-existent file " + path + " for client " + r.clientMachine()}
 	}
 	if !f.IsFile() {
-		return nil, nil, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Cannot append to directory " + path + "; already exists as a directory."}
+		return nil, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "Cannot append to directory " + path + "; already exists as a directory."}
 	}
 	if f.EC != nil && flags&protocol.CreateFlagNewBlock == 0 {
-		return nil, nil, namespace.ErrStripedAppend()
+		return nil, namespace.ErrStripedAppend()
 	}
 	if f.UnderConstruction {
-		return nil, nil, r.leaseConflictErrorLocked(f, path, "APPEND_FILE", holder)
+		return nil, r.leaseConflictErrorLocked(f, path, "APPEND_FILE", holder)
 	}
 
 	zone := zones.FindZone(r.n.ns, r.walk.Inodes)
 	needsKey := zone.ID != 0 && !isReservedRawPath(path)
 	if needsKey && zone.FileEncryptionInfo(r.n.ns, f.ID) == nil {
-		return nil, nil, dfs.Errorf(dfs.Other, "Cannot append to %s: it is in an encryption zone but has no key, so the bytes would not be encrypted.", path)
+		return nil, dfs.Errorf(dfs.Other, "Cannot append to %s: it is in an encryption zone but has no key, so the bytes would not be encrypted.", path)
 	}
 
 	last, ok := r.n.ns.LastBlock(f.ID)
@@ -321,14 +321,14 @@ func (r *request) prepareAppendLocked(path, holder string, flags uint32) (op.Op,
 	var pipeline []blockrecovery.Member
 	if !newBlock {
 		if err := r.checkLastBlockReplicatedLocked(f, path); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		pipeline = r.n.listReopenedPipelineLocked(f.ID, f.Length)
 	}
 
 	r.renewLeaseBeforeGrant(holder)
 	return &op.Append{Head: r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), File: f.ID, Holder: holder,
-		Machine: r.clientMachine(), NewBlock: newBlock, Pipeline: pipeline}, nil, nil
+		Machine: r.clientMachine(), NewBlock: newBlock, Pipeline: pipeline}, nil
 }
 
 // waitForLastBlockReplicas waits at most Files.AddBlockWait for a file's last block to be ready for
@@ -390,25 +390,27 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 	}
 	defer n.endRequest(r)
 
-	result, err := n.mutateFileResolvingConflicts(ctx, r, opTruncate, path, "TRUNCATE_FILE", holder, func(r *request) (op.Op, any, error) {
+	inProgress := false // whether a truncate to this length has already begun
+	result, err := n.mutateFileResolvingConflicts(ctx, r, opTruncate, path, "TRUNCATE_FILE", holder, func(r *request) (op.Op, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		f, err := requireFileInode(&r.walk, path)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 
 		// Skip lease recovery for an open striped file, because striped files can't be truncated
 		// anyway.
 		if f.UnderConstruction && f.EC == nil {
 			if open, ok := n.ns.LookupOpenFile(f.ID); ok && open.TruncateLength == length {
-				return nil, &op.TruncateResult{}, nil // a truncate to this length is already in progress
+				inProgress = true
+				return nil, nil
 			}
-			return nil, nil, r.leaseConflictErrorLocked(f, path, "TRUNCATE_FILE", holder)
+			return nil, r.leaseConflictErrorLocked(f, path, "TRUNCATE_FILE", holder)
 		}
 		if err := n.rejectTruncateOfLostGroupMemberLocked(f.ID, length); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 
 		return &op.Truncate{
@@ -418,10 +420,10 @@ func (n *NameNode) Truncate(ctx context.Context, c *protocol.Caller, path string
 			Holder:   recoveryHolder,
 			Machine:  r.clientMachine(),
 			Pipeline: n.listReopenedPipelineLocked(f.ID, length),
-		}, nil, nil
+		}, nil
 	})
 	r.auditWithStatus(err, opTruncate.name, path)
-	if err != nil {
+	if err != nil || inProgress {
 		return false, err
 	}
 
@@ -658,10 +660,10 @@ func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder s
 	}
 	defer n.endRequest(r)
 
-	_, err = n.mutateNamespace(ctx, r, opFsync, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opFsync, path, func(r *request) (op.Op, error) {
 		f, err := r.resolveOpenFileLocked(path, file, holder)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 
 		last, ok := n.ns.LastBlock(f.ID)
@@ -680,12 +682,12 @@ func (n *NameNode) Fsync(ctx context.Context, c *protocol.Caller, path, holder s
 		open, isOpen := n.ns.LookupOpenFile(f.ID)
 		holdsLease := isOpen && open.Holder == holder
 		if err := n.ns.Precheck(o); err != nil && (ok || !holdsLease) {
-			return nil, nil, err
+			return nil, err
 		}
 		if !ok || length <= last.Length {
-			return nil, nil, nil
+			return nil, nil
 		}
-		return o, nil, nil
+		return o, nil
 	})
 	return err
 }

@@ -107,21 +107,21 @@ func (l *lengthCollector) logLength(ctx context.Context, file *dfs.OpenFile) err
 		block.Length, fetchErr = l.fetchVisibleLength(ctx, located.Last)
 	}
 
-	_, err = n.mutateNamespace(ctx, r, opFsync, file.Path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opFsync, file.Path, func(r *request) (op.Op, error) {
 		open, isOpen := n.ns.LookupOpenFile(file.ID)
 		last, _ := n.ns.LastBlock(file.ID)
 		switch {
 		case !isOpen, last.ID != block.ID, last.State != protocol.BlockUnderConstruction:
-			return nil, nil, nil // the block has been finished meanwhile, which logs its length
+			return nil, nil // the block has been finished meanwhile, which logs its length
 		case last.GenStamp != block.GenStamp:
-			return nil, nil, dfs.Errorf(dfs.Retriable, "the pipeline of %s keeps changing", block.ID)
+			return nil, dfs.Errorf(dfs.Retriable, "the pipeline of %s keeps changing", block.ID)
 		case fetchErr != nil, block.Length <= last.Length:
-			return nil, nil, fetchErr
+			return nil, fetchErr
 		}
 		return &op.UpdateBlocks{
 			Head: r.newIdempotentOpHeader(0), File: file.ID, Holder: open.Holder,
 			Action: op.BlockLength, Block: block,
-		}, nil, nil
+		}, nil
 	})
 	return err
 }

@@ -100,13 +100,14 @@ func (n *NameNode) ForceLeaseRecovery(ctx context.Context, c *protocol.Caller, p
 
 func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, giveUp bool) (bool, error) {
 	var open namespace.OpenFile
-	closed, err := opResultToBool(n.mutateNamespace(ctx, r, opRecoverLease, path, func(r *request) (op.Op, any, error) {
+	closed := false
+	_, err := n.mutateNamespace(ctx, r, opRecoverLease, path, func(r *request) (op.Op, error) {
 		if err := r.resolveAndCheckAccessLocked(path, permission.RequiredAccess{Target: dfs.Write}); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		f, err := requireFileInode(&r.walk, path)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 
 		last, ok := n.ns.LastBlock(f.ID)
@@ -114,10 +115,14 @@ func (n *NameNode) recoverLease(ctx context.Context, r *request, path string, gi
 			n.leases.recoveries.GiveUp(last.ID)
 		}
 		open, _ = n.ns.LookupOpenFile(f.ID)
-		return nil, !f.UnderConstruction, nil
-	}))
+		closed = !f.UnderConstruction
+		return nil, nil
+	})
+	if err != nil {
+		return false, err
+	}
 
-	if err == nil && !closed {
+	if !closed {
 		closed, err = n.leases.releaseLease(ctx, open.ID, open.Holder)
 		switch {
 		case dfs.Is(err, dfs.NotFound): // the file was deleted meanwhile, and the path may name another

@@ -25,8 +25,8 @@ const maxConflictRetries = 20
 
 // prepareFunc validates a mutation under the namespace read lock and returns the edit to propose,
 // or a nil edit if nothing needs to change. The function is called again after a conflict, so it
-// must not keep state between calls.
-type prepareFunc func(r *request) (o op.Op, result any, err error)
+// must not keep state between calls. It is not called if the retry cache has the call's result.
+type prepareFunc func(r *request) (op.Op, error)
 
 // mutateNamespace performs one namespace mutation:
 //
@@ -38,24 +38,27 @@ type prepareFunc func(r *request) (o op.Op, result any, err error)
 // fingerprint of the permissions along the path (namespace.State.PathPermissionHash), and Apply
 // returns dfs.Conflict if they have changed. Otherwise the read lock would have to be held across
 // the sync, which would rule out group commit.
+//
+// The result is that of the edit, or of an earlier attempt in the retry cache. It is nil if prepare
+// returns no edit.
 func (n *NameNode) mutateNamespace(ctx context.Context, r *request, call operation, path string, prepare prepareFunc) (any, error) {
 	r.retryID = retryCacheKey(r.c.ID, r.who.User, call, path)
 	for range maxConflictRetries {
 		term := n.ActiveTerm()
-		op, result, err := n.prepareEditOp(r, call, path, prepare)
+		op, err := n.prepareEditOp(r, call, path, prepare)
 		if errors.Is(err, errLockWasReleased) {
 			continue
 		}
-		if op == nil && err == nil {
+		if err != nil {
+			return nil, err
+		}
+		if op == nil {
 			// Committing an edit would have proved that this NameNode is still the leader. There is
 			// no edit, so confirm the leadership before responding.
-			err = n.ConfirmTerm(ctx, term)
-		}
-		if op == nil || err != nil {
-			return result, err
+			return r.cachedResult, n.ConfirmTerm(ctx, term)
 		}
 
-		result, err = n.Propose(ctx, op)
+		result, err := n.Propose(ctx, op)
 		if !dfs.Is(err, dfs.Conflict) {
 			return result, err
 		}
@@ -104,11 +107,13 @@ func (n *NameNode) logRetryCacheLimits(ctx context.Context) error {
 	return err
 }
 
-func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepare prepareFunc) (op.Op, any, error) {
+// prepareEditOp calls prepare under the namespace read lock and checks its edit. If the retry cache
+// has the call's result, it sets r.cachedResult instead and returns no edit.
+func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepare prepareFunc) (op.Op, error) {
 	n.nsMu.RLock()
 	defer n.nsMu.RUnlock()
 	if err := n.active.checkAcceptsMutations(); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
 	// Check the retry cache before safe mode, so that a completed call still gets its result.
@@ -117,51 +122,52 @@ func (n *NameNode) prepareEditOp(r *request, call operation, path string, prepar
 		// Hadoop may have executed the first attempt, before the namespace was imported.
 		result, cached = n.ns.RetryCacheResult(namespace.ImportedRetryKey(r.c.ID))
 	}
+	r.cachedResult = result
 	if cached {
 		r.cached = true
 		n.active.retryCacheHits.Add(1)
-		return nil, result, nil
+		return nil, nil
 	}
 
 	if n.safeMode.IsOn() {
-		return nil, nil, n.safeMode.NewError(path, "Cannot "+call.describe(path), r.now)
+		return nil, n.safeMode.NewError(path, "Cannot "+call.describe(path), r.now)
 	}
 	if path == "/"+reservedName && call != opMkdirs {
-		return nil, nil, &dfs.Error{Kind: dfs.InvalidPath, Path: path, Msg: "Invalid path name " + path}
+		return nil, &dfs.Error{Kind: dfs.InvalidPath, Path: path, Msg: "Invalid path name " + path}
 	}
 	if !r.who.IsSuperuser && isReservedRawPath(path) {
-		return nil, nil, r.reservedRawDeniedError(call)
+		return nil, r.reservedRawDeniedError(call)
 	}
 
 	r.mutating, r.resultPerms = true, audit.Rights{}
-	o, result, err := prepare(r)
+	o, err := prepare(r)
 	r.mutating = false
 	if errors.Is(err, errLockWasReleased) {
-		return nil, nil, err
+		return nil, err
 	}
 
 	// An idempotent edit is safe to repeat. Any other outcome may be due to an earlier attempt.
 	isIdempotentEdit := o != nil && err == nil && op.CommonHeader(o).Call.IsZero()
 	if !isIdempotentEdit {
 		if err := n.ns.CheckCallNotEvicted(r.retryID, r.c.IsFirstAttempt); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if o == nil || err != nil {
-		return nil, result, err
+		return nil, err
 	}
 
 	if err := checkPrincipalNames(o); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := n.checkLogSpace(o); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	// Ignore conflicts here: Apply reports them again, and mutateNamespace then retries.
 	if err := n.ns.Precheck(o); err != nil && !dfs.Is(err, dfs.Conflict) {
-		return nil, nil, err
+		return nil, err
 	}
-	return o, nil, nil
+	return o, nil
 }
 
 // Propose writes an edit to the edit log, syncs and applies it. It ignores cancellation of ctx,
@@ -222,15 +228,6 @@ func (n *NameNode) journalFailedError() error {
 		Msg:  "The NameNode's journal has failed and it is stopping; the outcome of the operation is unknown.",
 		Err:  *n.failed.Load(),
 	}
-}
-
-// opResultToBool converts a mutation's untyped result to a bool.
-func opResultToBool(result any, err error) (bool, error) {
-	if err != nil {
-		return false, err
-	}
-	ok, _ := result.(bool)
-	return ok, nil
 }
 
 // commitLatencyHistogram counts the commit latencies of edits. It is safe for concurrent use.

@@ -31,9 +31,9 @@ func (n *NameNode) rename(ctx context.Context, c *protocol.Caller, src, dst stri
 	if err := checkPathLength("rename", dst); err != nil {
 		return false, err
 	}
-	result, err := n.mutateNamespace(ctx, r, opRename, src, func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, opRename, src, func(r *request) (op.Op, error) {
 		if !r.who.IsSuperuser && isReservedRawPath(dst) {
-			return nil, nil, r.reservedRawDeniedError(opRename)
+			return nil, r.reservedRawDeniedError(opRename)
 		}
 		return r.prepareRenameLocked(ctx, src, dst, legacy, opt)
 	})
@@ -64,66 +64,66 @@ func formatRenameOptions(o protocol.RenameOptions) string {
 
 // prepareRenameLocked validates and authorizes a rename. The caller needs write access to the
 // source's parent and to the destination's nearest existing ancestor.
-func (r *request) prepareRenameLocked(ctx context.Context, src, dst string, legacy bool, opt protocol.RenameOptions) (op.Op, any, error) {
+func (r *request) prepareRenameLocked(ctx context.Context, src, dst string, legacy bool, opt protocol.RenameOptions) (op.Op, error) {
 	s, d := &r.walk, &r.dstWalk
 	if err := r.resolveAndCheckAccessLocked(src, permission.RequiredAccess{}); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	// Allocate a new slice for dst: the request's buffer still holds the source path.
 	names, err := dfs.PathComponents(dst)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := r.checkTraverseLocked(d, r.resolvePathComponentsLocked(d, names), true); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	source := s.Last()
 	if into := d.Last(); legacy && into != nil && into.IsDir() && len(s.Names) > 0 {
 		names = append(names, s.Names[len(s.Names)-1])
 		if err := r.n.ns.ResolvePath(d, names); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if err := r.who.CheckPermission(s, permission.RequiredAccess{Parent: dfs.Write}); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	// Moving to the trash requires permission to delete the whole subtree, because the trash is
 	// later emptied with superuser rights.
 	var epoch uint64
 	if opt.ToTrash && source != nil {
 		if epoch, err = r.checkDeletableLocked(ctx, source); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if err := r.who.CheckPermission(d, permission.RequiredAccess{Ancestor: dfs.Write, Create: true}); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := r.checkProtectedDirsLocked(s); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := r.checkRenamePathsLocked(src, opt.Overwrite); err != nil {
 		if legacy && !dfs.Is(err, dfs.Snapshot) {
-			return nil, &op.RenameResult{}, nil
+			return nil, nil // the legacy rename returns false instead of an error
 		}
-		return nil, nil, err
+		return nil, err
 	}
 	if t := d.Last(); t != nil && t.ID != source.ID { // unlike HDFS, respect the sticky bit when overwriting
 		if err := r.who.CheckPermission(d, permission.RequiredAccess{Parent: dfs.Write}); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if err := zones.CheckRename(r.n.ns, s, d); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := r.validateNewPathComponents(d, dst); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	return &op.Rename{
 		Head:      r.newAtMostOnceOpHeader(r.pathPermissionsHash(s, len(s.Inodes))),
 		SrcParent: s.Parent().ID, SrcName: s.Names[len(s.Names)-1], Source: source.ID,
 		DstParent: d.Parent().ID, DstName: d.Names[len(d.Names)-1], DstAuth: r.pathPermissionsHash(d, len(d.Inodes)),
 		Legacy: legacy, Overwrite: opt.Overwrite, ToTrash: opt.ToTrash, Epoch: epoch,
-	}, nil, nil
+	}, nil
 }
 
 // checkRenamePathsLocked checks the resolved source and destination of a rename, in HDFS's order.

@@ -30,10 +30,10 @@ func TestOtherUserCannotRenewLease(t *testing.T) {
 // file is applied, but before the writer's RPC returns.
 func TestNewLeaseIsNotExpired(t *testing.T) {
 	for path, prepare := range map[string]prepareFunc{
-		"/new": func(r *request) (op.Op, any, error) {
+		"/new": func(r *request) (op.Op, error) {
 			return r.prepareCreateLocked(newCreateRequest("/new", "writer"), 0)
 		},
-		"/old": func(r *request) (op.Op, any, error) {
+		"/old": func(r *request) (op.Op, error) {
 			return r.prepareAppendLocked("/old", "writer", 0)
 		},
 	} {

@@ -39,7 +39,8 @@ type request struct {
 	retryID      protocol.CallID    // this call's key in the retry cache
 	// cached is set if the result came from the retry cache. The request's arguments were then not
 	// validated and must not be used.
-	cached bool
+	cached       bool
+	cachedResult any // set by prepareEditOp; nil unless the retry cache has a result
 }
 
 // kmsResult is a value fetched from the KMS for an encryption zone's key. See
@@ -92,6 +93,7 @@ func (n *NameNode) endRequest(r *request) {
 	}
 	clear(r.auditEntries)
 	r.c, r.auditEntries = nil, r.auditEntries[:0]
+	r.cachedResult = nil
 	n.requestPool.Put(r)
 }
 

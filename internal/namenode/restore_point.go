@@ -136,17 +136,17 @@ func (n *NameNode) commitRestorePointEdit(
 		return nil, err
 	}
 	defer n.endRequest(r)
-	result, err := n.mutateNamespace(ctx, r, call, "/", func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, call, "/", func(r *request) (op.Op, error) {
 		if check != nil {
 			if err := check(); err != nil {
-				return nil, nil, err
+				return nil, err
 			}
 		}
 		next := *o
 		next.Head = r.newAtMostOnceOpHeader(0)
 		next.Dir = dfs.RootInodeID
 		next.Flags = o.Flags | op.SnapshotPoint
-		return &next, nil, nil
+		return &next, nil
 	})
 	r.addAuditEntry(err, call.name, "/.points/"+o.Name, "", nil)
 	if err != nil {

@@ -45,7 +45,7 @@ func (n *NameNode) ReserveSmallFile(
 	defer n.endRequest(r)
 	var targets []protocol.Target
 	r.retryID = protocol.CallID{} // a retry reserves another block
-	_, _, err = n.prepareEditOp(r, opCreate, req.Path, func(r *request) (op.Op, any, error) {
+	_, err = n.prepareEditOp(r, opCreate, req.Path, func(r *request) (op.Op, error) {
 		if o, policy := r.prepareSmallFileLocked(req); o != nil {
 			targets = n.blocks.ChooseTargets(&blockmanager.PlaceRequest{
 				MinCount: int(n.cfg.Files.MinReplication),
@@ -53,7 +53,7 @@ func (n *NameNode) ReserveSmallFile(
 				Writer: r.clientAddrForPlacement(0), Exclude: req.Exclude, Favored: req.Favored,
 			})
 		}
-		return nil, nil, nil
+		return nil, nil
 	})
 	if err != nil || len(targets) < int(n.cfg.Files.MinReplication) {
 		return nil, nil
@@ -147,22 +147,22 @@ func (n *NameNode) CommitSmallFile(
 		return false, err
 	}
 	claimed := false
-	prepare := func(r *request) (op.Op, any, error) {
+	prepare := func(r *request) (op.Op, error) {
 		b, ok := r.findReservedBlockLocked(req)
 		if !ok {
-			return nil, nil, nil
+			return nil, nil
 		}
 		claimed = claimed || n.blocks.ClaimReservation(b.ID)
 		if !claimed {
-			return nil, nil, dfs.Errorf(dfs.Retriable,
+			return nil, dfs.Errorf(dfs.Retriable,
 				"An earlier attempt to create %s has not ended yet. Try again.", req.Path)
 		}
 		o, _ := r.prepareSmallFileLocked(req)
 		outdated := uint64(b.ID) < n.ns.CurrentEpoch().FirstBlock
 		if o == nil || outdated || !n.hasMinReplicationLocked([]dfs.Block{b}) {
-			return nil, nil, nil
+			return nil, nil
 		}
-		return &op.CreateClosed{Create: *o, Block: b}, nil, nil
+		return &op.CreateClosed{Create: *o, Block: b}, nil
 	}
 	result, err := n.mutateNamespace(ctx, r, opCommitSmallFile, req.Path, prepare)
 	if claimed {

@@ -147,24 +147,24 @@ func (n *NameNode) commitSnapshotEdit(
 		return "", err
 	}
 	defer n.endRequest(r)
-	result, err := n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, any, error) {
+	result, err := n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, error) {
 		// HDFS reports a file among the ancestors differently in the superuser's two calls.
 		access := permission.RequiredAccess{Owner: true, Create: o.Action == op.SnapshotAllow || o.Action == op.SnapshotDisallow}
 		if err := r.resolveAndCheckAccessLocked(path, access); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		dir := r.walk.Last()
 		if dir == nil {
-			return nil, nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Directory does not exist: " + path}
+			return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "Directory does not exist: " + path}
 		}
 		if check != nil {
 			if err := check(dir); err != nil {
-				return nil, nil, err
+				return nil, err
 			}
 		}
 		next := *o
 		next.Head, next.Dir = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), dir.ID
-		return &next, nil, nil
+		return &next, nil
 	})
 	r.addAuditEntry(err, call.name, path, dst, nil)
 	d, _ := result.(*op.SnapshotResult)

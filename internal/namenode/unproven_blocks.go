@@ -103,24 +103,24 @@ func (n *NameNode) AcceptBlockLength(ctx context.Context, c *protocol.Caller, re
 		return nil, err
 	}
 	defer n.endRequest(r)
-	result, err := n.mutateNamespace(ctx, r, opAcceptBlockLength.onBlock(req.Block), "", func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, opAcceptBlockLength.onBlock(req.Block), "", func(r *request) (op.Op, error) {
 		o := &op.AcceptLength{Head: r.newIdempotentOpHeader(0), Block: req.Block}
 		u, ok := n.ns.LookupUnprovenBlock(req.Block)
 		if !ok || req.Discard {
-			return o, nil, nil
+			return o, nil
 		}
 		switch b, _ := n.describeUnprovenBlockLocked(&u); {
 		case len(b.Awaited) > 0:
-			return nil, b.Awaited, nil
+			awaited = b.Awaited
+			return nil, nil
 		case len(b.Longer) > 0 && b.Longer[0].Length > req.Restored:
-			return nil, nil, dfs.Errorf(dfs.Other, "a longer replica of %s has just returned; run the command again", req.Block)
+			return nil, dfs.Errorf(dfs.Other, "a longer replica of %s has just returned; run the command again", req.Block)
 		case len(b.Longer) == 0 && n.ns.FeatureLevel() >= feature.RecoveryMembers:
 			o.Recovery = u.RecoveryID
 		}
-		return o, nil, nil
+		return o, nil
 	})
 	r.addAuditEntry(err, opAcceptBlockLength.name, req.Block.String(), "", nil)
-	awaited, _ = result.([]string)
 	return awaited, err
 }
 

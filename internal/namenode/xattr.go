@@ -167,13 +167,13 @@ func (n *NameNode) mutateXAttr(ctx context.Context, c *protocol.Caller, call ope
 		return err
 	}
 	defer n.endRequest(r)
-	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, any, error) {
+	_, err = n.mutateNamespace(ctx, r, call, path, func(r *request) (op.Op, error) {
 		if err := r.checkXAttrAccess(x, isReservedRawPath(path)); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		ino, err := r.resolveExistingInodeLocked(path, permission.RequiredAccess{})
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if x.Space == dfs.XAttrUser {
 			p := permission.RequiredAccess{Target: dfs.Write}
@@ -181,16 +181,16 @@ func (n *NameNode) mutateXAttr(ctx context.Context, c *protocol.Caller, call ope
 				p = permission.RequiredAccess{Owner: true}
 			}
 			if err := r.who.CheckPermission(&r.walk, p); err != nil {
-				return nil, nil, err
+				return nil, err
 			}
 		}
 		o, err := prepare(ino)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		o.Head, o.Target = r.newAtMostOnceOpHeader(r.pathPermissionsHash(&r.walk, len(r.walk.Inodes))), ino.ID
 		o.Space, o.Name = x.Space, x.Name
-		return o, nil, zones.CheckXAttrChange(n.ns, ino, o)
+		return o, zones.CheckXAttrChange(n.ns, ino, o)
 	})
 	r.auditWithStatus(err, call.name, path)
 	return err
