@@ -25,14 +25,20 @@ func (s *server) aclAndXAttrMethods() hadooprpc.Methods {
 }
 
 func (s *server) getACLStatus(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
-	st, err := s.nn.ACLStatus(&c.Caller, r.GetSrc())
+	status, err := s.nn.ACLStatus(&c.Caller, r.GetSrc())
 	if err != nil {
 		return nil, err
 	}
-	sticky := st.Mode&dfs.Sticky != 0
-	result := &hdfspb.AclStatus{Owner: &st.Owner, Group: &st.Group, Sticky: &sticky, Entries: hdfsconv.ACLToProto(st.Entries)}
-	if st.Owner != "" { // .snapshot has no owner and no mode
-		result.Permission = hdfsconv.ModeToProto(st.Mode)
+
+	sticky := status.Mode&dfs.Sticky != 0
+	result := &hdfspb.AclStatus{
+		Owner:   &status.Owner,
+		Group:   &status.Group,
+		Sticky:  &sticky,
+		Entries: hdfsconv.ACLToProto(status.Entries),
+	}
+	if status.Owner != "" { // .snapshot has no owner and no mode
+		result.Permission = hdfsconv.ModeToProto(status.Mode)
 	}
 	return &hdfspb.GetAclStatusResponse{Result: result}, nil
 }
@@ -92,17 +98,17 @@ func (s *server) listXAttrs(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc
 }
 
 func (s *server) setXAttr(c *hadooprpc.Call, r *hdfspb.SetXAttrRequest) (hadooprpc.Marshaler, error) {
-	x, err := hdfsconv.XAttrFromProto(r.XAttr)
+	xattr, err := hdfsconv.XAttrFromProto(r.XAttr)
 	if err == nil {
-		err = s.nn.SetXAttr(c.Context(), &c.Caller, r.GetSrc(), x, uint8(r.GetFlag()))
+		err = s.nn.SetXAttr(c.Context(), &c.Caller, r.GetSrc(), xattr, uint8(r.GetFlag()))
 	}
 	return hdfsrpc.Empty, err
 }
 
 func (s *server) removeXAttr(c *hadooprpc.Call, r *hdfspb.RemoveXAttrRequest) (hadooprpc.Marshaler, error) {
-	x, err := hdfsconv.XAttrFromProto(r.XAttr)
+	xattr, err := hdfsconv.XAttrFromProto(r.XAttr)
 	if err == nil {
-		err = s.nn.RemoveXAttr(c.Context(), &c.Caller, r.GetSrc(), x)
+		err = s.nn.RemoveXAttr(c.Context(), &c.Caller, r.GetSrc(), xattr)
 	}
 	return hdfsrpc.Empty, err
 }

@@ -12,8 +12,9 @@ import (
 func (s *server) adminProtocols() map[string]hadooprpc.Methods {
 	return map[string]hadooprpc.Methods{
 		hdfspb.NamenodeProtocol: {
-			"versionRequest":     hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.versionRequest),
-			"getTransactionId":   hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getCurrentEditLogTxID).AuditedAs("getCurrentEditLogTxid"),
+			"versionRequest": hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.versionRequest),
+			"getTransactionId": hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getCurrentEditLogTxID).
+				AuditedAs("getCurrentEditLogTxid"),
 			"isUpgradeFinalized": hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.isUpgradeFinalized),
 			"isRollingUpgrade":   hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.isRollingUpgrade),
 			"getBlocks":          hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getBlocks),
@@ -31,7 +32,8 @@ func (s *server) adminProtocols() map[string]hadooprpc.Methods {
 			"refreshServiceAcl": hdfsrpc.WorkerMethod(hadooprpc.AnyUser, s.refreshServiceACL),
 		},
 		hdfspb.RefreshCallQueueProtocol: {
-			"refreshCallQueue": emptyMessageMethod, // there is nothing to refresh, as Redoubt has no per-user call queue
+			// There is nothing to refresh, as Redoubt has no per-user call queue.
+			"refreshCallQueue": emptyMessageMethod,
 		},
 		hdfspb.GenericRefreshProtocol: {
 			"refresh": hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.genericRefresh),
@@ -43,7 +45,9 @@ func (s *server) adminProtocols() map[string]hadooprpc.Methods {
 // versionRequest returns HDFS's NamespaceInfo, which identifies the cluster and its software
 // version.
 func (s *server) versionRequest(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	return &hdfspb.VersionResponse{Info: hdfsconv.NamespaceInfoToProto(s.nn.ClusterInfo(), s.opt.SoftwareVersion, s.currentHAState())}, nil
+	return &hdfspb.VersionResponse{
+		Info: hdfsconv.NamespaceInfoToProto(s.nn.ClusterInfo(), s.opt.SoftwareVersion, s.currentHAState()),
+	}, nil
 }
 
 func (s *server) isRollingUpgrade(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
@@ -80,5 +84,6 @@ func (s *server) refreshGroups(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Ma
 }
 
 func (s *server) genericRefresh(_ *hadooprpc.Call, r *hdfspb.GenericRefreshRequest) (hadooprpc.Marshaler, error) {
-	return nil, dfs.Errorf(dfs.RuntimeIllegal, "Identifier '%s' does not exist in RefreshRegistry. Valid options are: ", r.GetIdentifier())
+	return nil, dfs.Errorf(dfs.RuntimeIllegal,
+		"Identifier '%s' does not exist in RefreshRegistry. Valid options are: ", r.GetIdentifier())
 }

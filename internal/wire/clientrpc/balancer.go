@@ -12,31 +12,39 @@ import (
 
 // getBlocks returns the blocks that a balancer may move off a DataNode.
 func (s *server) getBlocks(c *hadooprpc.Call, r *hdfspb.GetBlocksRequest) (hadooprpc.Marshaler, error) {
-	req := &dfs.GetBlocksRequest{Node: hdfsconv.DatanodeIDFromProto(r.GetDatanode()),
-		Size: int64(r.GetSize()), MinSize: int64(r.GetMinBlockSize()), Interval: int64(r.GetTimeInterval())}
+	req := &dfs.GetBlocksRequest{
+		Node:     hdfsconv.DatanodeIDFromProto(r.GetDatanode()),
+		Size:     int64(r.GetSize()),
+		MinSize:  int64(r.GetMinBlockSize()),
+		Interval: int64(r.GetTimeInterval()),
+	}
 	if r.StorageType != nil {
 		req.Type = dfs.StorageType(r.GetStorageType())
 	}
+
 	held, err := s.nn.DatanodeBlocks(c.Context(), &c.Caller, req)
 	if err != nil {
 		return nil, err
 	}
+
 	list := make([]*hdfspb.BlockWithLocations, len(held))
 	for i := range held {
-		b := &held[i]
+		block := &held[i]
 		list[i] = &hdfspb.BlockWithLocations{
-			Block:         hdfsconv.BlockToProto(b.Block),
-			DatanodeUuids: b.Nodes, StorageUuids: b.Storages,
+			Block:         hdfsconv.BlockToProto(block.Block),
+			DatanodeUuids: block.Nodes,
+			StorageUuids:  block.Storages,
 		}
-		if b.Indices != nil {
-			list[i].Indices = b.Indices
-			list[i].DataBlockNum = new(uint32(b.Data))
-			list[i].CellSize = new(uint32(b.CellSize))
+		if block.Indices != nil {
+			list[i].Indices = block.Indices
+			list[i].DataBlockNum = new(uint32(block.Data))
+			list[i].CellSize = new(uint32(block.CellSize))
 		}
-		for _, t := range b.Types {
+		for _, t := range block.Types {
 			list[i].StorageTypes = append(list[i].StorageTypes, hdfspb.StorageType(t))
 		}
 	}
+
 	return &hdfspb.GetBlocksResponse{Blocks: &hdfspb.BlocksWithLocations{Blocks: list}}, nil
 }
 
@@ -46,6 +54,7 @@ func (s *server) getBlockKeys(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Mar
 	if p := c.Caller.Auth; p != nil && p.Method == protocol.AuthToken {
 		return nil, dfs.Errorf(dfs.Permission, "getBlockKeys needs a Kerberos ticket, and not a delegation token")
 	}
+
 	s.movers.markCallerAsMover(c)
 	return &hdfspb.GetBlockKeysResponse{Keys: hdfsconv.BlockKeysToProto(s.opt.BlockTokens.Keys(time.Now()))}, nil
 }
@@ -53,20 +62,21 @@ func (s *server) getBlockKeys(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Mar
 // getDataEncryptionKey returns a key for a client's connections to DataNodes. The response is empty
 // if data transfer is not encrypted.
 func (s *server) getDataEncryptionKey(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	is, now := s.opt.BlockTokens, time.Now()
-	if is == nil || !s.nn.ServerDefaults().EncryptTransfer {
+	issuer, now := s.opt.BlockTokens, time.Now()
+	if issuer == nil || !s.nn.ServerDefaults().EncryptTransfer {
 		return &hdfspb.GetDataEncryptionKeyResponse{}, nil
 	}
-	k := is.Keys(now).NewDataEncryptionKey(s.nn.ClusterInfo().PoolID, is.Cipher, now)
-	p := &hdfspb.DataEncryptionKey{
-		KeyId:         new(uint32(k.KeyID)),
-		BlockPoolId:   &k.Pool,
-		Nonce:         k.Nonce,
-		EncryptionKey: k.Secret,
-		ExpiryDate:    new(uint64(k.Expiry)),
+
+	key := issuer.Keys(now).NewDataEncryptionKey(s.nn.ClusterInfo().PoolID, issuer.Cipher, now)
+	msg := &hdfspb.DataEncryptionKey{
+		KeyId:         new(uint32(key.KeyID)),
+		BlockPoolId:   &key.Pool,
+		Nonce:         key.Nonce,
+		EncryptionKey: key.Secret,
+		ExpiryDate:    new(uint64(key.Expiry)),
 	}
-	if k.Cipher != "" {
-		p.EncryptionAlgorithm = &k.Cipher
+	if key.Cipher != "" {
+		msg.EncryptionAlgorithm = &key.Cipher
 	}
-	return &hdfspb.GetDataEncryptionKeyResponse{DataEncryptionKey: p}, nil
+	return &hdfspb.GetDataEncryptionKeyResponse{DataEncryptionKey: msg}, nil
 }

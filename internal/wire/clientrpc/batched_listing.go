@@ -38,26 +38,29 @@ func (s *server) getBatchedListing(c *hadooprpc.Call, r *hdfspb.GetBatchedListin
 	if len(r.Paths) > maxBatchedPaths {
 		return nil, dfs.Errorf(dfs.RuntimeIllegal, "Too many source paths (%d > %d)", len(r.Paths), maxBatchedPaths)
 	}
-	sum := checksumListingPaths(r.Paths)
-	from, after, err := parseBatchedListingCursor(r, sum)
+
+	pathsChecksum := checksumListingPaths(r.Paths)
+	pathIndex, startAfter, err := parseBatchedListingCursor(r, pathsChecksum)
 	if err != nil {
 		return nil, err
 	}
-	parts, next := s.listPathsUpToBatchLimit(c, r, from, after)
+
+	entries, next := s.listPathsUpToBatchLimit(c, r, pathIndex, startAfter)
 	cursor := ""
 	if next != nil {
-		next.Checksum = sum
+		next.Checksum = pathsChecksum
 		b, err := next.MarshalVT()
 		if err != nil {
 			return nil, err
 		}
 		cursor = string(b)
 	}
+
 	e := newEncoder(c.ResponseBuffer())
 	e.writeString(3, cursor)
 	e.writeBool(2, next != nil)
-	for i := len(parts) - 1; i >= 0; i-- {
-		e.writeBatchedListingEntry(1, &parts[i], listingOptions{located: r.GetNeedLocation()})
+	for i := len(entries) - 1; i >= 0; i-- {
+		e.writeBatchedListingEntry(1, &entries[i], listingOptions{located: r.GetNeedLocation()})
 	}
 	return e.toResponseMarshaler(c), nil
 }
@@ -77,37 +80,39 @@ func (s *server) listPathsUpToBatchLimit(
 		if count >= maxBatchedNames {
 			return entries, newBatchedListingCursor(i, "")
 		}
-		l, err := s.nn.Listing(&c.Caller, r.Paths[i], startAfter, r.GetNeedLocation())
-		startAfter = ""
-		if err == nil && l == nil {
+
+		page, err := s.nn.Listing(&c.Caller, r.Paths[i], startAfter, r.GetNeedLocation())
+		startAfter = "" // the cursor's name applies only to its own path
+		if err == nil && page == nil {
 			err = dfs.Errorf(dfs.NotFound, "Path %s does not exist", r.Paths[i])
 		}
-		entries = append(entries, batchEntry{i, l, err})
+		entries = append(entries, batchEntry{i, page, err})
 		if err != nil {
 			continue
 		}
-		for k := range l.Entries {
-			count += max(1, hdfsconv.CountLocations(l.Entries[k].Blocks))
+
+		for k := range page.Entries {
+			count += max(1, hdfsconv.CountLocations(page.Entries[k].Blocks))
 		}
-		if l.Remaining > 0 && len(l.Entries) > 0 {
-			return entries, newBatchedListingCursor(i, l.Entries[len(l.Entries)-1].Name)
+		if page.Remaining > 0 && len(page.Entries) > 0 {
+			return entries, newBatchedListingCursor(i, page.Entries[len(page.Entries)-1].Name)
 		}
 	}
 	return entries, nil
 }
 
-func (e *encoder) writeBatchedListingEntry(fieldNum uint64, p *batchEntry, opts listingOptions) {
+func (e *encoder) writeBatchedListingEntry(fieldNum uint64, entry *batchEntry, opts listingOptions) {
 	at := e.beginNestedMessage()
-	if p.err != nil {
-		class, message := hdfsrpc.ToException(p.err)
-		in := e.beginNestedMessage()
+	if entry.err != nil {
+		class, message := hdfsrpc.ToException(entry.err)
+		exception := e.beginNestedMessage()
 		e.writeString(2, message)
 		e.writeString(1, class)
-		e.endNestedMessage(3, in)
-		e.writeUint(2, uint64(p.index))
+		e.endNestedMessage(3, exception)
+		e.writeUint(2, uint64(entry.index))
 	} else {
-		e.writeUint(2, uint64(p.index))
-		e.writeListingEntries(1, p.page, opts)
+		e.writeUint(2, uint64(entry.index))
+		e.writeListingEntries(1, entry.page, opts)
 	}
 	e.endNestedMessage(fieldNum, at)
 }
@@ -123,10 +128,13 @@ func checksumListingPaths(paths []string) []byte {
 }
 
 // parseBatchedListingCursor returns the path index and entry name after which a listing continues.
-func parseBatchedListingCursor(r *hdfspb.GetBatchedListingRequest, pathsChecksum []byte) (pathIndex int, startAfter string, err error) {
+func parseBatchedListingCursor(
+	r *hdfspb.GetBatchedListingRequest, pathsChecksum []byte,
+) (pathIndex int, startAfter string, err error) {
 	if len(r.StartAfter) == 0 {
 		return 0, "", nil
 	}
+
 	var key hdfspb.BatchedListingKey
 	if err := key.UnmarshalVT(r.StartAfter); err != nil {
 		return 0, "", hdfsrpc.NewException(hdfsrpc.ClassBadRequest, "undecodable cursor: "+err.Error())

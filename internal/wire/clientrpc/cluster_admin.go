@@ -16,85 +16,86 @@ func (s *server) clusterAdminMethods() hadooprpc.Methods {
 		"getFsStats":                hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getFsStats),
 		"getFsReplicatedBlockStats": hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getReplicatedBlockStats),
 		"getFsECBlockGroupStats":    hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getECBlockGroupStats),
-		"getDatanodeReport":         hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getDatanodeReport).AuditedAs("datanodeReport"),
-		"getDatanodeStorageReport":  hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getDatanodeStorageReport),
-		"getSlowDatanodeReport":     hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getSlowDatanodeReport),
-		"setSafeMode":               hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setSafeMode),
-		"saveNamespace":             hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.saveNamespace),
-		"rollEdits":                 hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.rollEdits).AuditedAs("rollEditLog"),
-		"restoreFailedStorage":      hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.restoreFailedStorage),
-		"refreshNodes":              hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.refreshNodes),
-		"finalizeUpgrade":           hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.finalizeUpgrade),
-		"upgradeStatus":             hdfsrpc.WorkerMethod(hadooprpc.AnyUser, s.isUpgradeFinalized),
-		"rollingUpgrade":            hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.rollingUpgrade),
-		"listCorruptFileBlocks":     hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.listCorruptFileBlocks),
-		"metaSave":                  hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.metaSave),
-		"listOpenFiles":             hdfsrpc.InlineMethod(hadooprpc.Superuser, s.listOpenFiles),
-		"setBalancerBandwidth":      hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.setBalancerBandwidth),
-		"getCurrentEditLogTxid":     hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getCurrentEditLogTxID),
-		"getDataEncryptionKey":      hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getDataEncryptionKey),
-		"msync":                     hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.msync),
-		"getHAServiceState":         hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getHAServiceState),
+		"getDatanodeReport": hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getDatanodeReport).
+			AuditedAs("datanodeReport"),
+		"getDatanodeStorageReport": hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getDatanodeStorageReport),
+		"getSlowDatanodeReport":    hdfsrpc.InlineMethod(hadooprpc.Superuser, s.getSlowDatanodeReport),
+		"setSafeMode":              hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setSafeMode),
+		"saveNamespace":            hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.saveNamespace),
+		"rollEdits":                hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.rollEdits).AuditedAs("rollEditLog"),
+		"restoreFailedStorage":     hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.restoreFailedStorage),
+		"refreshNodes":             hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.refreshNodes),
+		"finalizeUpgrade":          hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.finalizeUpgrade),
+		"upgradeStatus":            hdfsrpc.WorkerMethod(hadooprpc.AnyUser, s.isUpgradeFinalized),
+		"rollingUpgrade":           hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.rollingUpgrade),
+		"listCorruptFileBlocks":    hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.listCorruptFileBlocks),
+		"metaSave":                 hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.metaSave),
+		"listOpenFiles":            hdfsrpc.InlineMethod(hadooprpc.Superuser, s.listOpenFiles),
+		"setBalancerBandwidth":     hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.setBalancerBandwidth),
+		"getCurrentEditLogTxid":    hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.getCurrentEditLogTxID),
+		"getDataEncryptionKey":     hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getDataEncryptionKey),
+		"msync":                    hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.msync),
+		"getHAServiceState":        hdfsrpc.InlineMethod(hadooprpc.AnyUser, s.getHAServiceState),
 	}
 }
 
 func (s *server) getServerDefaults(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	d := s.nn.ServerDefaults()
-	sum := hdfspb.ChecksumType(d.ChecksumType)
+	defaults := s.nn.ServerDefaults()
+	checksumType := hdfspb.ChecksumType(defaults.ChecksumType)
 	return &hdfspb.GetServerDefaultsResponse{ServerDefaults: &hdfspb.FsServerDefaults{
-		BlockSize:                new(uint64(d.BlockSize)),
-		BytesPerChecksum:         &d.BytesPerChecksum,
-		WritePacketSize:          &d.WritePacketSize,
-		Replication:              new(uint32(d.Replication)),
-		FileBufferSize:           &d.FileBufferSize,
-		EncryptDataTransfer:      &d.EncryptTransfer,
-		TrashInterval:            new(uint64(d.TrashInterval)),
-		ChecksumType:             &sum,
-		KeyProviderUri:           &d.KeyProvider,
+		BlockSize:                new(uint64(defaults.BlockSize)),
+		BytesPerChecksum:         &defaults.BytesPerChecksum,
+		WritePacketSize:          &defaults.WritePacketSize,
+		Replication:              new(uint32(defaults.Replication)),
+		FileBufferSize:           &defaults.FileBufferSize,
+		EncryptDataTransfer:      &defaults.EncryptTransfer,
+		TrashInterval:            new(uint64(defaults.TrashInterval)),
+		ChecksumType:             &checksumType,
+		KeyProviderUri:           &defaults.KeyProvider,
 		PolicyId:                 new(uint32(dfs.PolicyHot)),
-		SnapshotTrashRootEnabled: &d.SnapshotTrash,
+		SnapshotTrashRootEnabled: &defaults.SnapshotTrash,
 		SmallFiles:               new(true),
-		MinReplication:           new(uint32(d.MinReplication)),
+		MinReplication:           new(uint32(defaults.MinReplication)),
 	}}, nil
 }
 
 func (s *server) getFsStats(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	f := s.nn.FsStats()
+	stats := s.nn.FsStats()
 	return &hdfspb.GetFsStatsResponse{
-		Capacity:              new(uint64(f.Capacity)),
-		Used:                  new(uint64(f.Used)),
-		Remaining:             new(uint64(f.Remaining)),
-		UnderReplicated:       new(uint64(f.UnderReplicated)),
-		CorruptBlocks:         new(uint64(f.Corrupt)),
-		MissingBlocks:         new(uint64(f.Missing)),
-		MissingReplOneBlocks:  new(uint64(f.MissingReplOne)),
-		BlocksInFuture:        new(uint64(f.BlocksInFuture)),
-		PendingDeletionBlocks: new(uint64(f.PendingDeletion)),
+		Capacity:              new(uint64(stats.Capacity)),
+		Used:                  new(uint64(stats.Used)),
+		Remaining:             new(uint64(stats.Remaining)),
+		UnderReplicated:       new(uint64(stats.UnderReplicated)),
+		CorruptBlocks:         new(uint64(stats.Corrupt)),
+		MissingBlocks:         new(uint64(stats.Missing)),
+		MissingReplOneBlocks:  new(uint64(stats.MissingReplOne)),
+		BlocksInFuture:        new(uint64(stats.BlocksInFuture)),
+		PendingDeletionBlocks: new(uint64(stats.PendingDeletion)),
 	}, nil
 }
 
 func (s *server) getReplicatedBlockStats(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	f := s.nn.FsStats()
+	stats := s.nn.FsStats()
 	return &hdfspb.GetFsReplicatedBlockStatsResponse{
-		LowRedundancy:                  new(uint64(f.UnderReplicated - f.Groups.Low)),
-		CorruptBlocks:                  new(uint64(f.Corrupt - f.Groups.Corrupt)),
-		MissingBlocks:                  new(uint64(f.Missing - f.Groups.Missing)),
-		MissingReplOneBlocks:           new(uint64(f.MissingReplOne)),
-		BlocksInFuture:                 new(uint64(f.BlocksInFuture - f.Groups.FutureBytes)),
-		PendingDeletionBlocks:          new(uint64(f.PendingDeletion - f.Groups.PendingDeletion)),
-		HighestPrioLowRedundancyBlocks: new(uint64(f.HighestPriority - f.Groups.Highest)),
+		LowRedundancy:                  new(uint64(stats.UnderReplicated - stats.Groups.Low)),
+		CorruptBlocks:                  new(uint64(stats.Corrupt - stats.Groups.Corrupt)),
+		MissingBlocks:                  new(uint64(stats.Missing - stats.Groups.Missing)),
+		MissingReplOneBlocks:           new(uint64(stats.MissingReplOne)),
+		BlocksInFuture:                 new(uint64(stats.BlocksInFuture - stats.Groups.FutureBytes)),
+		PendingDeletionBlocks:          new(uint64(stats.PendingDeletion - stats.Groups.PendingDeletion)),
+		HighestPrioLowRedundancyBlocks: new(uint64(stats.HighestPriority - stats.Groups.Highest)),
 	}, nil
 }
 
 func (s *server) getECBlockGroupStats(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	g := s.nn.FsStats().Groups
+	groups := s.nn.FsStats().Groups
 	return &hdfspb.GetFsECBlockGroupStatsResponse{
-		LowRedundancy:                  new(uint64(g.Low)),
-		CorruptBlocks:                  new(uint64(g.Corrupt)),
-		MissingBlocks:                  new(uint64(g.Missing)),
-		BlocksInFuture:                 new(uint64(g.FutureBytes)),
-		PendingDeletionBlocks:          new(uint64(g.PendingDeletion)),
-		HighestPrioLowRedundancyBlocks: new(uint64(g.Highest)),
+		LowRedundancy:                  new(uint64(groups.Low)),
+		CorruptBlocks:                  new(uint64(groups.Corrupt)),
+		MissingBlocks:                  new(uint64(groups.Missing)),
+		BlocksInFuture:                 new(uint64(groups.FutureBytes)),
+		PendingDeletionBlocks:          new(uint64(groups.PendingDeletion)),
+		HighestPrioLowRedundancyBlocks: new(uint64(groups.Highest)),
 	}, nil
 }
 
@@ -127,7 +128,9 @@ func encodeDatanodeInfos(c *hadooprpc.Call, nodes []dfs.DataNodeInfo) hadooprpc.
 	return e.toResponseMarshaler(c)
 }
 
-func (s *server) getDatanodeStorageReport(c *hadooprpc.Call, r *hdfspb.DatanodeReportRequest) (hadooprpc.Marshaler, error) {
+func (s *server) getDatanodeStorageReport(
+	c *hadooprpc.Call, r *hdfspb.DatanodeReportRequest,
+) (hadooprpc.Marshaler, error) {
 	typ, err := parseReportType(r)
 	if err != nil {
 		return nil, err
@@ -136,6 +139,7 @@ func (s *server) getDatanodeStorageReport(c *hadooprpc.Call, r *hdfspb.DatanodeR
 	if err != nil {
 		return nil, err
 	}
+
 	e := newEncoder(c.ResponseBuffer())
 	for i := len(nodes) - 1; i >= 0; i-- {
 		at := e.beginNestedMessage()
@@ -148,20 +152,22 @@ func (s *server) getDatanodeStorageReport(c *hadooprpc.Call, r *hdfspb.DatanodeR
 	return e.toResponseMarshaler(c), nil
 }
 
-func (e *encoder) writeStorageReport(fieldNum uint64, r *dfs.StorageReport) {
+func (e *encoder) writeStorageReport(fieldNum uint64, report *dfs.StorageReport) {
 	at := e.beginNestedMessage()
-	e.writeUint(8, uint64(r.NonDFS))
-	in := e.beginNestedMessage()
-	e.writeUint(3, uint64(r.Type))
+	e.writeUint(8, uint64(report.NonDFS))
+
+	storage := e.beginNestedMessage()
+	e.writeUint(3, uint64(report.Type))
 	e.writeUint(2, 0) // the storage state is always NORMAL
-	e.writeString(1, r.UUID)
-	e.endNestedMessage(7, in)
-	e.writeUint(6, uint64(r.PoolUsed))
-	e.writeUint(5, uint64(r.Remaining))
-	e.writeUint(4, uint64(r.Used))
-	e.writeUint(3, uint64(r.Capacity))
-	e.writeBool(2, r.Failed)
-	e.writeString(1, r.UUID)
+	e.writeString(1, report.UUID)
+	e.endNestedMessage(7, storage)
+
+	e.writeUint(6, uint64(report.PoolUsed))
+	e.writeUint(5, uint64(report.Remaining))
+	e.writeUint(4, uint64(report.Used))
+	e.writeUint(3, uint64(report.Capacity))
+	e.writeBool(2, report.Failed)
+	e.writeString(1, report.UUID)
 	e.endNestedMessage(fieldNum, at)
 }
 
@@ -173,6 +179,7 @@ func (s *server) setSafeMode(c *hadooprpc.Call, r *hdfspb.SetSafeModeRequest) (h
 	if a := r.GetAction(); a < uint32(dfs.SafeModeLeave) || a > uint32(dfs.SafeModeForceExit) {
 		return nil, hdfsrpc.NewException(hdfsrpc.ClassBadRequest, "Message missing required fields: action")
 	}
+
 	// With this flag, the client asks about the cluster rather than about this NameNode.
 	if r.GetChecked() && s.opt.Group != nil && !awaitActiveState(s.opt.Group, c, hadooprpc.CheckAll) {
 		category := "WRITE"
@@ -181,6 +188,7 @@ func (s *server) setSafeMode(c *hadooprpc.Call, r *hdfspb.SetSafeModeRequest) (h
 		}
 		return nil, newStandbyError(category, s.opt.Group.State())
 	}
+
 	on, err := s.nn.SetSafeMode(c.Context(), &c.Caller, dfs.SafeModeAction(r.GetAction()))
 	return hdfsrpc.BoolResponse(on), err
 }
@@ -202,6 +210,7 @@ func (s *server) restoreFailedStorage(c *hadooprpc.Call, r *hdfspb.PathRequest) 
 	if err := s.nn.CheckSuperuser(&c.Caller, op); err != nil {
 		return nil, err
 	}
+
 	if r.GetSrc() == "false" {
 		return nil, unsupportedErrorf("restoring failed storage cannot be disabled")
 	}
@@ -245,16 +254,26 @@ func (s *server) rollingUpgrade(c *hadooprpc.Call, r *hdfspb.RollingUpgradeReque
 	if err != nil || start == 0 {
 		return &hdfspb.RollingUpgradeResponse{}, err
 	}
-	status := &hdfspb.RollingUpgradeStatus{BlockPoolId: new(s.nn.ClusterInfo().PoolID), Finalized: new(end != 0)}
+
+	status := &hdfspb.RollingUpgradeStatus{
+		BlockPoolId: new(s.nn.ClusterInfo().PoolID),
+		Finalized:   new(end != 0),
+	}
 	return &hdfspb.RollingUpgradeResponse{RollingUpgradeInfo: &hdfspb.RollingUpgradeInfo{
-		Status: status, StartTime: new(uint64(start)), FinalizeTime: new(uint64(end)),
+		Status:                status,
+		StartTime:             new(uint64(start)),
+		FinalizeTime:          new(uint64(end)),
 		CreatedRollbackImages: new(end == 0 && !s.nn.IsSavingRollbackImage()),
 	}}, nil
 }
 
-func (s *server) listCorruptFileBlocks(c *hadooprpc.Call, r *hdfspb.ListCorruptFileBlocksRequest) (hadooprpc.Marshaler, error) {
+func (s *server) listCorruptFileBlocks(
+	c *hadooprpc.Call, r *hdfspb.ListCorruptFileBlocksRequest,
+) (hadooprpc.Marshaler, error) {
 	paths, next, err := s.nn.CorruptFiles(&c.Caller, r.GetPath(), r.GetCookie())
-	return &hdfspb.ListCorruptFileBlocksResponse{Corrupt: &hdfspb.CorruptFileBlocks{Files: paths, Cookie: &next}}, err
+	return &hdfspb.ListCorruptFileBlocksResponse{
+		Corrupt: &hdfspb.CorruptFileBlocks{Files: paths, Cookie: &next},
+	}, err
 }
 
 func (s *server) metaSave(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
@@ -274,16 +293,24 @@ func (s *server) listOpenFiles(c *hadooprpc.Call, r *hdfspb.ListOpenFilesRequest
 	if err != nil {
 		return nil, err
 	}
+
 	resp := &hdfspb.ListOpenFilesResponse{Types: r.Types, HasMore: &more}
 	for i := range files {
-		f := &files[i]
-		id := int64(f.ID)
-		resp.Entries = append(resp.Entries, &hdfspb.OpenFileEntry{Id: &id, Path: &f.Path, ClientName: &f.Holder, ClientMachine: &f.Machine})
+		file := &files[i]
+		id := int64(file.ID)
+		resp.Entries = append(resp.Entries, &hdfspb.OpenFileEntry{
+			Id:            &id,
+			Path:          &file.Path,
+			ClientName:    &file.Holder,
+			ClientMachine: &file.Machine,
+		})
 	}
 	return resp, nil
 }
 
-func (s *server) setBalancerBandwidth(c *hadooprpc.Call, r *hdfspb.SetBalancerBandwidthRequest) (hadooprpc.Marshaler, error) {
+func (s *server) setBalancerBandwidth(
+	c *hadooprpc.Call, r *hdfspb.SetBalancerBandwidthRequest,
+) (hadooprpc.Marshaler, error) {
 	return hdfsrpc.Empty, s.nn.SetBalancerBandwidth(&c.Caller, r.GetBandwidth())
 }
 

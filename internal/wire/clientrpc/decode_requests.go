@@ -29,28 +29,32 @@ type fieldTarget struct {
 func stringField(num protowire.Number, to *string) fieldTarget {
 	return fieldTarget{num: num, text: to}
 }
+
 func bytesField(num protowire.Number, to *[]byte) fieldTarget { return fieldTarget{num: num, data: to} }
+
 func varintField(num protowire.Number, to *uint64) fieldTarget {
 	return fieldTarget{num: num, number: to}
 }
+
 func boolField(num protowire.Number, to *bool) fieldTarget { return fieldTarget{num: num, flag: to} }
 
 // decodeFields decodes a protobuf message into targets, skipping other fields. The first
 // numRequired targets must be present. A wrong wire type is an error. If a field occurs twice, the
 // last value wins.
 func decodeFields(b []byte, numRequired int, targets ...fieldTarget) error {
-	seen := 0
+	seen := 0 // bit i is set once targets[i] has a value
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 {
 			return errMalformed
 		}
 		b = b[n:]
-		var v uint64
+
+		var varint uint64
 		var bytes []byte
 		switch typ {
 		case protowire.VarintType:
-			v, n = protowire.ConsumeVarint(b)
+			varint, n = protowire.ConsumeVarint(b)
 		case protowire.BytesType:
 			bytes, n = protowire.ConsumeBytes(b)
 		default:
@@ -60,9 +64,10 @@ func decodeFields(b []byte, numRequired int, targets ...fieldTarget) error {
 			return errMalformed
 		}
 		b = b[n:]
+
 		for i := range targets {
-			if s := &targets[i]; s.num == num {
-				if !s.storeValue(typ, v, bytes) {
+			if target := &targets[i]; target.num == num {
+				if !target.storeValue(typ, varint, bytes) {
 					return errMalformed
 				}
 				seen |= 1 << i
@@ -70,13 +75,15 @@ func decodeFields(b []byte, numRequired int, targets ...fieldTarget) error {
 			}
 		}
 	}
+
 	if want := 1<<numRequired - 1; seen&want != want {
 		return errMissingFields
 	}
 	return nil
 }
 
-func (t *fieldTarget) storeValue(typ protowire.Type, v uint64, bytes []byte) bool {
+// storeValue stores a field's value, and reports whether its wire type suits the target.
+func (t *fieldTarget) storeValue(typ protowire.Type, varint uint64, bytes []byte) bool {
 	switch {
 	case t.text != nil:
 		if typ == protowire.BytesType {
@@ -90,10 +97,10 @@ func (t *fieldTarget) storeValue(typ protowire.Type, v uint64, bytes []byte) boo
 		}
 	case typ != protowire.VarintType:
 	case t.number != nil:
-		*t.number = v
+		*t.number = varint
 		return true
 	default:
-		*t.flag = v != 0
+		*t.flag = varint != 0
 		return true
 	}
 	return false
@@ -108,8 +115,11 @@ func decodeMode(b []byte) (dfs.Mode, error) {
 
 // decodeMaskedAndUnmaskedModes decodes the two modes in a request that creates an inode: the mode
 // after the umask was applied and, if the client sent it, the mode before.
-func decodeMaskedAndUnmaskedModes(masked, unmasked []byte) (maskedMode, unmaskedMode dfs.Mode, hasUnmasked bool, err error) {
-	if maskedMode, err = decodeMode(masked); err != nil || unmasked == nil {
+func decodeMaskedAndUnmaskedModes(
+	masked, unmasked []byte,
+) (maskedMode, unmaskedMode dfs.Mode, hasUnmasked bool, err error) {
+	maskedMode, err = decodeMode(masked)
+	if err != nil || unmasked == nil {
 		return maskedMode, 0, false, err
 	}
 	unmaskedMode, err = decodeMode(unmasked)
@@ -151,7 +161,12 @@ type mkdirsRequest struct{ protocol.MkdirsRequest }
 // UnmarshalVT decodes the request.
 func (r *mkdirsRequest) UnmarshalVT(b []byte) error {
 	var masked, unmasked []byte
-	err := decodeFields(b, 3, stringField(1, &r.Path), bytesField(2, &masked), boolField(3, &r.CreateParent), bytesField(4, &unmasked))
+	err := decodeFields(b, 3,
+		stringField(1, &r.Path),
+		bytesField(2, &masked),
+		boolField(3, &r.CreateParent),
+		bytesField(4, &unmasked),
+	)
 	if err == nil {
 		r.Mode, r.Unmasked, r.HasUnmasked, err = decodeMaskedAndUnmaskedModes(masked, unmasked)
 	}
@@ -185,7 +200,12 @@ type rename2Request struct {
 
 // UnmarshalVT decodes the request.
 func (r *rename2Request) UnmarshalVT(b []byte) error {
-	return decodeFields(b, 3, stringField(1, &r.src), stringField(2, &r.dst), boolField(3, &r.Overwrite), boolField(4, &r.ToTrash))
+	return decodeFields(b, 3,
+		stringField(1, &r.src),
+		stringField(2, &r.dst),
+		boolField(3, &r.Overwrite),
+		boolField(4, &r.ToTrash),
+	)
 }
 
 // createRequest is the hand-decoded form of hdfspb.CreateRequest.
@@ -194,15 +214,26 @@ type createRequest struct{ protocol.CreateRequest }
 // UnmarshalVT decodes the request.
 func (r *createRequest) UnmarshalVT(b []byte) error {
 	var masked, unmasked []byte
-	var flags, replicas, size uint64
-	err := decodeFields(b, 7, stringField(1, &r.Path), bytesField(2, &masked), stringField(3, &r.Holder), varintField(4, &flags), boolField(5, &r.CreateParent),
-		varintField(6, &replicas), varintField(7, &size), bytesField(9, &unmasked), stringField(10, &r.ECPolicy), stringField(11, &r.StoragePolicy))
+	var flags, replication, blockSize uint64
+	err := decodeFields(b, 7,
+		stringField(1, &r.Path),
+		bytesField(2, &masked),
+		stringField(3, &r.Holder),
+		varintField(4, &flags),
+		boolField(5, &r.CreateParent),
+		varintField(6, &replication),
+		varintField(7, &blockSize),
+		bytesField(9, &unmasked),
+		stringField(10, &r.ECPolicy),
+		stringField(11, &r.StoragePolicy),
+	)
 	if err == nil {
 		r.Mode, r.Unmasked, r.HasUnmasked, err = decodeMaskedAndUnmaskedModes(masked, unmasked)
 	}
+
 	r.Flags = uint32(flags)
-	r.Replication = clampReplication(uint32(replicas))
-	r.BlockSize = int64(size)
+	r.Replication = clampReplication(uint32(replication))
+	r.BlockSize = int64(blockSize)
 	r.CanEncrypt = err == nil && repeatedFieldContains(b, 8, dfs.CryptoProtocol)
 	return err
 }
@@ -211,13 +242,14 @@ func (r *createRequest) UnmarshalVT(b []byte) error {
 // message must have passed decodeFields.
 func repeatedFieldContains(b []byte, field protowire.Number, want uint32) bool {
 	for len(b) > 0 {
-		num, typ, tag := protowire.ConsumeTag(b)
-		size := protowire.ConsumeFieldValue(num, typ, b[tag:])
-		values := b[tag : tag+size]
-		b = b[tag+size:]
+		num, typ, tagLen := protowire.ConsumeTag(b)
+		valueLen := protowire.ConsumeFieldValue(num, typ, b[tagLen:])
+		values := b[tagLen : tagLen+valueLen]
+		b = b[tagLen+valueLen:]
 		if num != field {
 			continue
 		}
+
 		if typ == protowire.BytesType {
 			values, _ = protowire.ConsumeBytes(values)
 		}
@@ -245,12 +277,23 @@ type completeRequest struct {
 // UnmarshalVT decodes the request.
 func (r *completeRequest) UnmarshalVT(b []byte) error {
 	var last []byte
-	err := decodeFields(b, 2, stringField(1, &r.src), stringField(2, &r.holder), bytesField(3, &last), varintField(4, &r.file))
+	err := decodeFields(b, 2,
+		stringField(1, &r.src),
+		stringField(2, &r.holder),
+		bytesField(3, &last),
+		varintField(4, &r.file),
+	)
 	if err != nil || last == nil {
 		return err
 	}
+
 	var id, genStamp, length uint64
-	err = decodeFields(last, 3, bytesField(1, &r.pool), varintField(2, &id), varintField(3, &genStamp), varintField(4, &length))
+	err = decodeFields(last, 3,
+		bytesField(1, &r.pool),
+		varintField(2, &id),
+		varintField(3, &genStamp),
+		varintField(4, &length),
+	)
 	r.last = &dfs.Block{ID: dfs.BlockID(id), GenStamp: dfs.GenStamp(genStamp), Length: int64(length)}
 	return err
 }

@@ -38,11 +38,11 @@ func (s *server) delegationTokenMethods() hadooprpc.Methods {
 }
 
 func (s *server) issueToken(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
-	t, err := s.opt.Delegation.Issue(c.Context(), &c.Caller, r.GetSrc())
-	if t == nil {
+	token, err := s.opt.Delegation.Issue(c.Context(), &c.Caller, r.GetSrc())
+	if token == nil {
 		return hdfsrpc.Empty, err
 	}
-	return &hdfspb.GetDelegationTokenResponse{Token: hdfsconv.TokenToProto(t)}, err
+	return &hdfspb.GetDelegationTokenResponse{Token: hdfsconv.TokenToProto(token)}, err
 }
 
 // tokenFromRequest returns the request's token, which may be empty.
@@ -51,8 +51,8 @@ func tokenFromRequest(r *hdfspb.DelegationTokenRequest) *dfs.Token {
 }
 
 func (s *server) renewToken(c *hadooprpc.Call, r *hdfspb.DelegationTokenRequest) (hadooprpc.Marshaler, error) {
-	end, err := s.opt.Delegation.Renew(c.Context(), &c.Caller, tokenFromRequest(r))
-	return &hdfspb.Uint64Response{Value: new(uint64(end))}, err
+	expiry, err := s.opt.Delegation.Renew(c.Context(), &c.Caller, tokenFromRequest(r))
+	return &hdfspb.Uint64Response{Value: new(uint64(expiry))}, err
 }
 
 func (s *server) cancelToken(c *hadooprpc.Call, r *hdfspb.DelegationTokenRequest) (hadooprpc.Marshaler, error) {

@@ -106,17 +106,20 @@ func (e *encoder) writeLongVarint(v uint64) {
 func (e *encoder) writeTag(fieldNum, wireType uint64) { e.writeVarint(fieldNum<<3 | wireType) }
 
 func (e *encoder) writeUint(fieldNum, v uint64) {
-	if tag := fieldNum << 3; v|tag < 0x80 && e.i > 1 { // fast path: the tag and the value take one byte each
+	// Fast path: the tag and the value take one byte each.
+	if tag := fieldNum << 3; v|tag < 0x80 && e.i > 1 {
 		e.i -= 2
 		b := e.buf[e.i:]
 		b[0], b[1] = byte(tag), byte(v)
 		return
 	}
+
 	if fieldNum < 16 {
 		e.grow(maxFieldSize)
 		e.i = putUint(e.buf, e.i, byte(fieldNum), v)
 		return
 	}
+
 	e.writeVarint(v)
 	e.writeTag(fieldNum, 0)
 }
@@ -168,10 +171,12 @@ func putMultiByteVarint(b []byte, pos int, tag byte, v uint64) int {
 	if n > 8 {
 		return putVarintOver56Bits(b, pos, tag, v)
 	}
+
 	v = v&0x0fffffff | v>>28<<32                          // split the 56 bits into two groups of 28
 	v = v&0x00003fff_00003fff | v&0x0fffc000_0fffc000<<2  // split into four groups of 14 bits
 	v = v&0x007f007f_007f007f | v&0x3f803f80_3f803f80<<1  // split into eight groups of 7 bits
 	v |= 0x80808080_80808080 & (uint64(1)<<(8*(n-1)) - 1) // set the varint continuation bits
+
 	binary.LittleEndian.PutUint64(b[pos-8:pos], v<<(64-8*n))
 	b[pos-n-1] = tag
 	return pos - n - 1
@@ -179,13 +184,13 @@ func putMultiByteVarint(b []byte, pos int, tag byte, v uint64) int {
 
 func putVarintOver56Bits(b []byte, pos int, tag byte, v uint64) int {
 	n := (bits.Len64(v) + 6) / 7
-	w := b[pos-n-1 : pos]
-	w[0] = tag
-	for j := range w[1:] {
-		w[1+j] = byte(v) | 0x80
+	field := b[pos-n-1 : pos]
+	field[0] = tag
+	for j := range field[1:] {
+		field[1+j] = byte(v) | 0x80
 		v >>= 7
 	}
-	w[n] &= 0x7f
+	field[n] &= 0x7f
 	return pos - n - 1
 }
 
@@ -195,8 +200,7 @@ func putUintWithTwoByteTag(b []byte, pos int, fieldNum byte, v uint64) int {
 		b[pos-1] = byte(v)
 		pos--
 	} else {
-		// putMultiByteVarint also writes a one-byte tag. Pass it a dummy tag, and add 1 to skip
-		// that.
+		// putMultiByteVarint also writes a one-byte tag. Pass a dummy tag, and add 1 to skip it.
 		pos = putMultiByteVarint(b, pos, 0, v) + 1
 	}
 	b[pos-1], b[pos-2] = 1, fieldNum<<3|0x80
@@ -253,84 +257,94 @@ type statusFieldCache struct {
 	permsLen, sizeLen, tailLen int
 }
 
-func (c *statusFieldCache) matches(st *dfs.FileStatus) bool {
-	return c.valid && c.mode == st.Mode && c.owner == st.Owner && c.group == st.Group &&
-		c.replication == st.Replication && c.blockSize == st.BlockSize && c.policy == st.StoragePolicy && c.flags == st.Flags
+func (c *statusFieldCache) matches(status *dfs.FileStatus) bool {
+	return c.valid && c.mode == status.Mode && c.owner == status.Owner && c.group == status.Group &&
+		c.replication == status.Replication && c.blockSize == status.BlockSize &&
+		c.policy == status.StoragePolicy && c.flags == status.Flags
 }
 
-func (c *statusFieldCache) fillFromFileStatus(st *dfs.FileStatus) {
+func (c *statusFieldCache) fillFromFileStatus(status *dfs.FileStatus) {
 	c.valid = true
-	c.policy = st.StoragePolicy
-	c.mode = st.Mode
-	c.replication = st.Replication
-	c.flags = st.Flags
-	c.blockSize = st.BlockSize
-	c.owner = st.Owner
-	c.group = st.Group
+	c.policy = status.StoragePolicy
+	c.mode = status.Mode
+	c.replication = status.Replication
+	c.flags = status.Flags
+	c.blockSize = status.BlockSize
+	c.owner = status.Owner
+	c.group = status.Group
+
 	c.permsLen = 0
-	if len(st.Owner)+len(st.Group)+3*maxFieldSize <= len(c.perms) {
-		c.permsLen = len(c.perms) - putModeOwnerAndGroup(c.perms[:], len(c.perms), st)
+	if len(status.Owner)+len(status.Group)+3*maxFieldSize <= len(c.perms) {
+		c.permsLen = len(c.perms) - putModeOwnerAndGroup(c.perms[:], len(c.perms), status)
 	}
-	i := putUint(c.size[:], len(c.size), 11, uint64(st.BlockSize))
-	c.sizeLen = len(c.size) - putUint(c.size[:], i, 10, uint64(st.Replication))
-	i = putUintWithTwoByteTag(c.tail[:], len(c.tail), 18, uint64(st.Flags))
-	c.tailLen = len(c.tail) - putUintWithTwoByteTag(c.tail[:], i, 16, uint64(st.StoragePolicy))
+
+	i := putUint(c.size[:], len(c.size), 11, uint64(status.BlockSize))
+	c.sizeLen = len(c.size) - putUint(c.size[:], i, 10, uint64(status.Replication))
+	i = putUintWithTwoByteTag(c.tail[:], len(c.tail), 18, uint64(status.Flags))
+	c.tailLen = len(c.tail) - putUintWithTwoByteTag(c.tail[:], i, 16, uint64(status.StoragePolicy))
 }
 
 // putModeOwnerAndGroup writes the mode, owner and group fields.
-func putModeOwnerAndGroup(b []byte, pos int, st *dfs.FileStatus) int {
-	pos = putString(b, pos, 6, st.Group)
-	pos = putString(b, pos, 5, st.Owner)
-	mode := pos
-	pos = putUint(b, pos, 1, uint64(st.Mode&dfs.ModeMask))
-	return putTagAndLength(b, pos, 4, mode-pos)
+func putModeOwnerAndGroup(b []byte, pos int, status *dfs.FileStatus) int {
+	pos = putString(b, pos, 6, status.Group)
+	pos = putString(b, pos, 5, status.Owner)
+	modeEnd := pos
+	pos = putUint(b, pos, 1, uint64(status.Mode&dfs.ModeMask))
+	return putTagAndLength(b, pos, 4, modeEnd-pos)
 }
 
-// writeFileStatus writes an HdfsFileStatus field, with block locations if they are given. It uses c
-// to avoid re-encoding fields that equal those of the previous directory entry.
-func (e *encoder) writeFileStatus(fieldNum uint64, st *dfs.FileStatus, blocks *dfs.LocatedBlocks, c *statusFieldCache) {
-	if !c.matches(st) {
-		c.fillFromFileStatus(st)
+// writeFileStatus writes an HdfsFileStatus field, with block locations if they are given. It uses
+// cache to avoid re-encoding fields that equal those of the previous directory entry.
+func (e *encoder) writeFileStatus(
+	fieldNum uint64, status *dfs.FileStatus, blocks *dfs.LocatedBlocks, cache *statusFieldCache,
+) {
+	if !cache.matches(status) {
+		cache.fillFromFileStatus(status)
 	}
+
+	// Each call to grow also covers the put calls that follow, which don't check for free space.
 	at := e.beginNestedMessage()
-	e.grow(len(c.tail) + 2*maxFieldSize)
-	if st.ECPolicy == nil {
-		*(*[len(c.tail)]byte)(e.buf[e.i-len(c.tail):]) = c.tail
-		e.i -= c.tailLen
+	e.grow(len(cache.tail) + 2*maxFieldSize)
+	if status.ECPolicy == nil {
+		*(*[len(cache.tail)]byte)(e.buf[e.i-len(cache.tail):]) = cache.tail
+		e.i -= cache.tailLen
 	} else {
-		e.writeUint(18, uint64(st.Flags))
-		e.writeECPolicy(17, st.ECPolicy)
-		e.writeUint(16, uint64(st.StoragePolicy))
+		e.writeUint(18, uint64(status.Flags))
+		e.writeECPolicy(17, status.ECPolicy)
+		e.writeUint(16, uint64(status.StoragePolicy))
 		e.grow(2 * maxFieldSize)
 	}
-	if st.Encryption != nil {
-		e.writeEncryptionInfo(15, st.Encryption)
+	if status.Encryption != nil {
+		e.writeEncryptionInfo(15, status.Encryption)
 		e.grow(2 * maxFieldSize)
 	}
-	i := putUint(e.buf, e.i, 14, uint64(int64(int32(st.Children))))
-	e.i = putUint(e.buf, i, 13, uint64(st.ID))
-	if blocks != nil && st.Type == dfs.TypeFile {
+
+	i := putUint(e.buf, e.i, 14, uint64(int64(int32(status.Children))))
+	e.i = putUint(e.buf, i, 13, uint64(status.ID))
+	if blocks != nil && status.Type == dfs.TypeFile {
 		e.writeLocatedBlocks(12, blocks)
 	}
-	e.grow(len(c.size))
-	*(*[len(c.size)]byte)(e.buf[e.i-len(c.size):]) = c.size
-	e.i -= c.sizeLen
-	if st.Type == dfs.TypeSymlink {
-		e.writeString(9, st.Symlink)
+
+	e.grow(len(cache.size))
+	*(*[len(cache.size)]byte)(e.buf[e.i-len(cache.size):]) = cache.size
+	e.i -= cache.sizeLen
+	if status.Type == dfs.TypeSymlink {
+		e.writeString(9, status.Symlink)
 	}
-	e.grow(len(c.perms) + 8*maxFieldSize + len(st.Group) + len(st.Owner) + len(st.Name))
+
+	e.grow(len(cache.perms) + 8*maxFieldSize + len(status.Group) + len(status.Owner) + len(status.Name))
 	b, i := e.buf, e.i
-	i = putUint(b, i, 8, uint64(st.AccessTime))
-	i = putUint(b, i, 7, uint64(st.ModTime))
-	if c.permsLen > 0 {
-		*(*[len(c.perms)]byte)(b[i-len(c.perms):]) = c.perms
-		i -= c.permsLen
+	i = putUint(b, i, 8, uint64(status.AccessTime))
+	i = putUint(b, i, 7, uint64(status.ModTime))
+	if cache.permsLen > 0 {
+		*(*[len(cache.perms)]byte)(b[i-len(cache.perms):]) = cache.perms
+		i -= cache.permsLen
 	} else {
-		i = putModeOwnerAndGroup(b, i, st)
+		i = putModeOwnerAndGroup(b, i, status)
 	}
-	i = putUint(b, i, 3, uint64(st.Length))
-	i = putString(b, i, 2, st.Name)
-	e.i = putUint(b, i, 1, uint64(st.Type))
+	i = putUint(b, i, 3, uint64(status.Length))
+	i = putString(b, i, 2, status.Name)
+	e.i = putUint(b, i, 1, uint64(status.Type))
 	e.endNestedMessage(fieldNum, at)
 }
 
@@ -349,112 +363,126 @@ const nodeCacheThreshold = 8
 
 // writeLocatedBlocks writes a LocatedBlocks field. If the file's last block appears in both the
 // block list and the lastBlock field, it is encoded only once.
-func (e *encoder) writeLocatedBlocks(fieldNum uint64, l *dfs.LocatedBlocks) {
-	if e.nodeCache == nil && len(l.Blocks) > nodeCacheThreshold {
+func (e *encoder) writeLocatedBlocks(fieldNum uint64, located *dfs.LocatedBlocks) {
+	if e.nodeCache == nil && len(located.Blocks) > nodeCacheThreshold {
 		e.nodeCache = new([64]encodedNode)
 	}
+
 	at := e.beginNestedMessage()
-	if l.ECPolicy != nil {
-		e.writeECPolicy(7, l.ECPolicy)
+	if located.ECPolicy != nil {
+		e.writeECPolicy(7, located.ECPolicy)
 	}
-	if l.Encryption != nil {
-		e.writeEncryptionInfo(6, l.Encryption)
+	if located.Encryption != nil {
+		e.writeEncryptionInfo(6, located.Encryption)
 	}
-	e.writeBool(5, l.LastComplete)
-	behind := e.beginNestedMessage()
-	if l.Last != nil {
-		e.writeLocatedBlock(4, l.Last)
+	e.writeBool(5, located.LastComplete)
+
+	lastEnd := e.beginNestedMessage()
+	if located.Last != nil {
+		e.writeLocatedBlock(4, located.Last)
 	}
-	last := e.beginNestedMessage()
-	e.writeBool(3, l.UnderConstruction)
-	for i := len(l.Blocks) - 1; i >= 0; i-- {
-		if i == len(l.Blocks)-1 && l.Last != nil && isSameLocatedBlock(l.Last, &l.Blocks[i]) {
-			e.copyPreviouslyEncodedBytes(last, last-behind)
+	lastStart := e.beginNestedMessage()
+
+	e.writeBool(3, located.UnderConstruction)
+	for i := len(located.Blocks) - 1; i >= 0; i-- {
+		if i == len(located.Blocks)-1 && located.Last != nil && isSameLocatedBlock(located.Last, &located.Blocks[i]) {
+			e.copyPreviouslyEncodedBytes(lastStart, lastStart-lastEnd)
 			e.buf[e.i] = 2<<3 | 2 // retag the copy from lastBlock (field 4) to blocks (field 2)
 			continue
 		}
-		e.writeLocatedBlock(2, &l.Blocks[i])
+		e.writeLocatedBlock(2, &located.Blocks[i])
 	}
-	e.writeUint(1, uint64(l.FileLength))
+
+	e.writeUint(1, uint64(located.FileLength))
 	e.endNestedMessage(fieldNum, at)
 }
 
 func isSameLocatedBlock(a, b *dfs.LocatedBlock) bool {
-	return a == b ||
-		a.Block == b.Block && a.Offset == b.Offset && a.Corrupt == b.Corrupt && a.PoolID == b.PoolID && a.Token == b.Token && slices.Equal(a.Locs, b.Locs) &&
-			slices.Equal(a.Indices, b.Indices)
+	if a == b {
+		return true
+	}
+	return a.Block == b.Block && a.Offset == b.Offset && a.Corrupt == b.Corrupt &&
+		a.PoolID == b.PoolID && a.Token == b.Token &&
+		slices.Equal(a.Locs, b.Locs) && slices.Equal(a.Indices, b.Indices)
 }
 
 // writeReplicaLocation writes one DataNode of a LocatedBlock. A DataNode's 17 fields are the same
 // for all blocks of a response, so their encoding is cached.
-func (e *encoder) writeReplicaLocation(d *dfs.DataNodeInfo) {
+func (e *encoder) writeReplicaLocation(node *dfs.DataNodeInfo) {
 	if e.nodeCache == nil {
-		e.writeDatanodeInfo(3, d)
+		e.writeDatanodeInfo(3, node)
 		return
 	}
-	h := uint32(0)
-	for _, c := range []byte(d.UUID[:min(8, len(d.UUID))]) { // UUIDs are random, so hashing a prefix suffices
-		h = h*31 + uint32(c)
+
+	// UUIDs are random, so hashing a prefix suffices.
+	hash := uint32(0)
+	for _, c := range []byte(node.UUID[:min(8, len(node.UUID))]) {
+		hash = hash*31 + uint32(c)
 	}
-	x := &e.nodeCache[h%uint32(len(e.nodeCache))]
-	if x.node != d {
-		behind := e.beginNestedMessage()
-		e.writeDatanodeInfo(3, d)
-		*x = encodedNode{d, e.beginNestedMessage(), e.beginNestedMessage() - behind}
+
+	cached := &e.nodeCache[hash%uint32(len(e.nodeCache))]
+	if cached.node != node {
+		end := e.beginNestedMessage()
+		e.writeDatanodeInfo(3, node)
+		*cached = encodedNode{node, e.beginNestedMessage(), e.beginNestedMessage() - end}
 		return
 	}
-	e.copyPreviouslyEncodedBytes(x.offsetFromEnd, x.size)
+	e.copyPreviouslyEncodedBytes(cached.offsetFromEnd, cached.size)
 }
 
 // writeLocatedBlock writes a LocatedBlock field. It always includes the optional storage fields and
 // numBytes, because some third-party clients require them.
-func (e *encoder) writeLocatedBlock(fieldNum uint64, b *dfs.LocatedBlock) {
+func (e *encoder) writeLocatedBlock(fieldNum uint64, block *dfs.LocatedBlock) {
 	at := e.beginNestedMessage()
-	if b.MissingNodes > 0 {
-		e.writeUint(1001, uint64(b.MissingNodes))
+
+	// Fields 1000 and 1001 are Redoubt's extensions.
+	if block.MissingNodes > 0 {
+		e.writeUint(1001, uint64(block.MissingNodes))
 	}
-	for i := len(b.Locs) - 1; i >= 0; i-- {
-		if b.Locs[i].Suspect {
+	for i := len(block.Locs) - 1; i >= 0; i-- {
+		if block.Locs[i].Suspect {
 			e.writeUint(1000, uint64(i))
 		}
 	}
-	if b.Indices != nil {
-		e.writeBlockGroupFields(b)
+
+	if block.Indices != nil {
+		e.writeBlockGroupFields(block)
 	}
-	for i := len(b.Locs) - 1; i >= 0; i-- {
-		e.writeString(8, b.Locs[i].Storage)
+	for i := len(block.Locs) - 1; i >= 0; i-- {
+		e.writeString(8, block.Locs[i].Storage)
 	}
-	for i := len(b.Locs) - 1; i >= 0; i-- {
-		e.writeUint(7, uint64(b.Locs[i].Type))
+	for i := len(block.Locs) - 1; i >= 0; i-- {
+		e.writeUint(7, uint64(block.Locs[i].Type))
 	}
-	if n := len(b.Locs); n > 0 { // write the packed isCached field, with all values false
+	if n := len(block.Locs); n > 0 { // write the packed isCached field, with all values false
 		e.grow(n)
 		e.i -= n
 		clear(e.buf[e.i : e.i+n])
 		e.writeVarint(uint64(n))
 		e.writeTag(6, 2)
 	}
-	e.writeToken(5, b.Token)
-	e.writeBool(4, b.Corrupt)
-	for i := len(b.Locs) - 1; i >= 0; i-- {
-		e.writeReplicaLocation(b.Locs[i].Node)
+
+	e.writeToken(5, block.Token)
+	e.writeBool(4, block.Corrupt)
+	for i := len(block.Locs) - 1; i >= 0; i-- {
+		e.writeReplicaLocation(block.Locs[i].Node)
 	}
-	e.writeUint(2, uint64(b.Offset))
-	e.writeExtendedBlock(1, b.PoolID, b.Block)
+	e.writeUint(2, uint64(block.Offset))
+	e.writeExtendedBlock(1, block.PoolID, block.Block)
 	e.endNestedMessage(fieldNum, at)
 }
 
 // writeBlockGroupFields writes the LocatedBlock fields that only a block group has. Hadoop's client
 // needs a token for each internal block, even an empty one.
-func (e *encoder) writeBlockGroupFields(b *dfs.LocatedBlock) {
-	for i := len(b.Indices) - 1; i >= 0; i-- {
-		if i < len(b.Tokens) {
-			e.writeToken(10, b.Tokens[i])
+func (e *encoder) writeBlockGroupFields(block *dfs.LocatedBlock) {
+	for i := len(block.Indices) - 1; i >= 0; i-- {
+		if i < len(block.Tokens) {
+			e.writeToken(10, block.Tokens[i])
 		} else {
 			e.writeToken(10, nil)
 		}
 	}
-	e.writeString(9, string(b.Indices))
+	e.writeString(9, string(block.Indices))
 }
 
 const emptyToken = "\x0a\x00\x12\x00\x1a\x00\x22\x00" // fields 1 to 4, each of length 0
@@ -482,31 +510,33 @@ func (e *encoder) writeExtendedBlock(fieldNum uint64, pool string, b dfs.Block) 
 	e.endNestedMessage(fieldNum, at)
 }
 
-func (e *encoder) writeDatanodeInfo(fieldNum uint64, d *dfs.DataNodeInfo) {
+func (e *encoder) writeDatanodeInfo(fieldNum uint64, node *dfs.DataNodeInfo) {
 	at := e.beginNestedMessage()
-	e.writeUint(17, uint64(d.Blocks))
-	e.writeUint(16, uint64(d.LastReportMono))
-	e.writeUint(15, uint64(d.LastReport))
-	e.writeUint(13, uint64(d.LastUpdateMono))
-	e.writeUint(12, uint64(d.CacheUsed))
-	e.writeUint(11, uint64(d.CacheCapacity))
-	e.writeUint(10, uint64(d.Admin))
-	e.writeUint(9, uint64(d.NonDFSUsed))
-	e.writeString(8, d.Location)
-	e.writeUint(7, uint64(d.Xceivers))
-	e.writeUint(6, uint64(d.LastUpdate))
-	e.writeUint(5, uint64(d.PoolUsed))
-	e.writeUint(4, uint64(d.Remaining))
-	e.writeUint(3, uint64(d.Used))
-	e.writeUint(2, uint64(d.Capacity))
+	e.writeUint(17, uint64(node.Blocks))
+	e.writeUint(16, uint64(node.LastReportMono))
+	e.writeUint(15, uint64(node.LastReport))
+	e.writeUint(13, uint64(node.LastUpdateMono))
+	e.writeUint(12, uint64(node.CacheUsed))
+	e.writeUint(11, uint64(node.CacheCapacity))
+	e.writeUint(10, uint64(node.Admin))
+	e.writeUint(9, uint64(node.NonDFSUsed))
+	e.writeString(8, node.Location)
+	e.writeUint(7, uint64(node.Xceivers))
+	e.writeUint(6, uint64(node.LastUpdate))
+	e.writeUint(5, uint64(node.PoolUsed))
+	e.writeUint(4, uint64(node.Remaining))
+	e.writeUint(3, uint64(node.Used))
+	e.writeUint(2, uint64(node.Capacity))
+
 	id := e.beginNestedMessage()
-	e.writeUint(7, uint64(d.SecurePort))
-	e.writeUint(6, uint64(d.IPCPort))
-	e.writeUint(5, uint64(d.InfoPort))
-	e.writeUint(4, uint64(d.XferPort))
-	e.writeString(3, d.UUID)
-	e.writeString(2, d.Host)
-	e.writeString(1, d.IP)
+	e.writeUint(7, uint64(node.SecurePort))
+	e.writeUint(6, uint64(node.IPCPort))
+	e.writeUint(5, uint64(node.InfoPort))
+	e.writeUint(4, uint64(node.XferPort))
+	e.writeString(3, node.UUID)
+	e.writeString(2, node.Host)
+	e.writeString(1, node.IP)
 	e.endNestedMessage(1, id)
+
 	e.endNestedMessage(fieldNum, at)
 }

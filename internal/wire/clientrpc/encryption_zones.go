@@ -38,27 +38,30 @@ func (s *server) createZone(c *hadooprpc.Call, r *hdfspb.CreateEncryptionZoneReq
 	return hdfsrpc.Empty, s.nn.CreateZone(c.Context(), &c.Caller, r.GetSrc(), r.GetKeyName())
 }
 
-func (s *server) reencryptZone(c *hadooprpc.Call, r *hdfspb.ReencryptEncryptionZoneRequest) (hadooprpc.Marshaler, error) {
-	if a := r.GetAction(); a != hdfsconv.ReencryptStart && a != hdfsconv.ReencryptCancel {
-		return nil, illegalArgumentf("unknown re-encryption action %d", a)
+func (s *server) reencryptZone(
+	c *hadooprpc.Call, r *hdfspb.ReencryptEncryptionZoneRequest,
+) (hadooprpc.Marshaler, error) {
+	action := r.GetAction()
+	if action != hdfsconv.ReencryptStart && action != hdfsconv.ReencryptCancel {
+		return nil, illegalArgumentf("unknown re-encryption action %d", action)
 	}
-	return hdfsrpc.Empty, s.nn.Reencrypt(c.Context(), &c.Caller, r.GetZone(), r.GetAction() == hdfsconv.ReencryptCancel)
+	return hdfsrpc.Empty, s.nn.Reencrypt(c.Context(), &c.Caller, r.GetZone(), action == hdfsconv.ReencryptCancel)
 }
 
 func (s *server) getZoneForPath(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
-	z, err := s.nn.ZoneForPath(&c.Caller, c.Method, r.GetSrc())
-	if z == nil {
+	zone, err := s.nn.ZoneForPath(&c.Caller, c.Method, r.GetSrc())
+	if zone == nil {
 		return hdfsrpc.Empty, err
 	}
-	return &hdfspb.GetEZForPathResponse{Zone: hdfsconv.EncryptionZoneToProto(*z)}, err
+	return &hdfspb.GetEZForPathResponse{Zone: hdfsconv.EncryptionZoneToProto(*zone)}, err
 }
 
 // getEnclosingRoot returns the root of a path's encryption zone, or "/" outside any zone.
 func (s *server) getEnclosingRoot(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
 	root := "/"
-	z, err := s.nn.ZoneForPath(&c.Caller, c.Method, r.GetSrc())
-	if z != nil {
-		root = z.Path
+	zone, err := s.nn.ZoneForPath(&c.Caller, c.Method, r.GetSrc())
+	if zone != nil {
+		root = zone.Path
 	}
 	return &hdfspb.GetEnclosingRootResponse{EnclosingRootPath: &root}, err
 }
@@ -66,8 +69,8 @@ func (s *server) getEnclosingRoot(c *hadooprpc.Call, r *hdfspb.PathRequest) (had
 func (s *server) listZones(c *hadooprpc.Call, r *hdfspb.Int64Request) (hadooprpc.Marshaler, error) {
 	list, more, err := s.nn.ListZones(&c.Caller, dfs.InodeID(max(r.GetId(), 0)))
 	resp := &hdfspb.ListEncryptionZonesResponse{HasMore: &more}
-	for _, z := range list {
-		resp.Zones = append(resp.Zones, hdfsconv.EncryptionZoneToProto(z))
+	for _, zone := range list {
+		resp.Zones = append(resp.Zones, hdfsconv.EncryptionZoneToProto(zone))
 	}
 	return resp, err
 }
@@ -81,13 +84,13 @@ func (s *server) listReencryptionStatus(c *hadooprpc.Call, r *hdfspb.Int64Reques
 	return resp, err
 }
 
-func (e *encoder) writeEncryptionInfo(fieldNum uint64, f *dfs.FileEncryption) {
+func (e *encoder) writeEncryptionInfo(fieldNum uint64, info *dfs.FileEncryption) {
 	at := e.beginNestedMessage()
-	e.writeString(6, f.KeyVersion)
-	e.writeString(5, f.Key)
-	e.writeString(4, string(f.IV))
-	e.writeString(3, string(f.Wrapped))
-	e.writeUint(2, uint64(f.Protocol))
-	e.writeUint(1, uint64(f.Suite))
+	e.writeString(6, info.KeyVersion)
+	e.writeString(5, info.Key)
+	e.writeString(4, string(info.IV))
+	e.writeString(3, string(info.Wrapped))
+	e.writeUint(2, uint64(info.Protocol))
+	e.writeUint(1, uint64(info.Suite))
 	e.endNestedMessage(fieldNum, at)
 }

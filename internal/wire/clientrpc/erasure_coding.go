@@ -39,9 +39,13 @@ func (s *server) erasureCodingMethods() hadooprpc.Methods {
 		"setErasureCodingPolicy":         hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.setECPolicy),
 		"unsetErasureCodingPolicy":       hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.unsetECPolicy),
 		"addErasureCodingPolicies":       hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.addECPolicies),
-		"removeErasureCodingPolicy":      hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.newSetECPolicyStateHandler(dfs.ECRemoved)),
-		"enableErasureCodingPolicy":      hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.newSetECPolicyStateHandler(dfs.ECEnabled)),
-		"disableErasureCodingPolicy":     hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.newSetECPolicyStateHandler(dfs.ECDisabled)),
+
+		"removeErasureCodingPolicy": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler,
+			s.newSetECPolicyStateHandler(dfs.ECRemoved)),
+		"enableErasureCodingPolicy": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler,
+			s.newSetECPolicyStateHandler(dfs.ECEnabled)),
+		"disableErasureCodingPolicy": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler,
+			s.newSetECPolicyStateHandler(dfs.ECDisabled)),
 	}
 }
 
@@ -69,7 +73,9 @@ func getECCodecs(*hadooprpc.Call, *hdfspb.Empty) (hadooprpc.Marshaler, error) {
 
 func (s *server) getECTopologyResult(c *hadooprpc.Call, r *hdfspb.StringsRequest) (hadooprpc.Marshaler, error) {
 	ok, reason, err := s.nn.CheckTopologyForECPolicies(&c.Caller, r.Policies)
-	return &hdfspb.ECTopologyResponse{Response: &hdfspb.ECTopologyResult{ResultMessage: &reason, IsSupported: &ok}}, err
+	return &hdfspb.ECTopologyResponse{
+		Response: &hdfspb.ECTopologyResult{ResultMessage: &reason, IsSupported: &ok},
+	}, err
 }
 
 func (s *server) setECPolicy(c *hadooprpc.Call, r *hdfspb.SetErasureCodingPolicyRequest) (hadooprpc.Marshaler, error) {
@@ -81,7 +87,9 @@ func (s *server) unsetECPolicy(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadoop
 }
 
 // addECPolicies accepts or rejects each policy individually, as HDFS does.
-func (s *server) addECPolicies(c *hadooprpc.Call, r *hdfspb.GetErasureCodingPoliciesResponse) (hadooprpc.Marshaler, error) {
+func (s *server) addECPolicies(
+	c *hadooprpc.Call, r *hdfspb.GetErasureCodingPoliciesResponse,
+) (hadooprpc.Marshaler, error) {
 	resp := new(hdfspb.AddErasureCodingPoliciesResponse)
 	for _, requested := range r.EcPolicies {
 		var added *dfs.ECPolicy
@@ -89,35 +97,41 @@ func (s *server) addECPolicies(c *hadooprpc.Call, r *hdfspb.GetErasureCodingPoli
 		if len(requested.GetSchema().GetOptions()) == 0 {
 			added, err = s.nn.AddECPolicy(c.Context(), &c.Caller, hdfsconv.ECPolicyFromProto(requested))
 		}
-		one := &hdfspb.AddErasureCodingPolicyResponse{Policy: hdfsconv.ECPolicyToProto(added), Succeed: new(err == nil)}
+
+		result := &hdfspb.AddErasureCodingPolicyResponse{
+			Policy:  hdfsconv.ECPolicyToProto(added),
+			Succeed: new(err == nil),
+		}
 		if refused, ok := err.(*dfs.Error); ok && refused.Kind == dfs.IllegalArgument {
-			one.Policy, one.ErrorMsg = requested, &refused.Msg
+			result.Policy, result.ErrorMsg = requested, &refused.Msg
 		} else if err != nil {
 			return nil, err
 		}
-		resp.Responses = append(resp.Responses, one)
+		resp.Responses = append(resp.Responses, result)
 	}
 	return resp, nil
 }
 
-func (s *server) newSetECPolicyStateHandler(state dfs.ECState) func(*hadooprpc.Call, *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
+func (s *server) newSetECPolicyStateHandler(
+	state dfs.ECState,
+) func(*hadooprpc.Call, *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
 	return func(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
 		return hdfsrpc.Empty, s.nn.SetECPolicyState(c.Context(), &c.Caller, r.GetSrc(), state)
 	}
 }
 
 // writeECPolicy writes an ErasureCodingPolicy field. A built-in policy needs only its ID.
-func (e *encoder) writeECPolicy(fieldNum uint64, p *dfs.ECPolicy) {
+func (e *encoder) writeECPolicy(fieldNum uint64, policy *dfs.ECPolicy) {
 	at := e.beginNestedMessage()
-	e.writeUint(4, uint64(p.ID))
-	if dfs.SystemECPolicy(p.ID) == nil {
-		e.writeUint(3, uint64(p.CellSize))
+	e.writeUint(4, uint64(policy.ID))
+	if dfs.SystemECPolicy(policy.ID) == nil {
+		e.writeUint(3, uint64(policy.CellSize))
 		schema := e.beginNestedMessage()
-		e.writeUint(3, uint64(p.Parity))
-		e.writeUint(2, uint64(p.Data))
-		e.writeString(1, p.Codec)
+		e.writeUint(3, uint64(policy.Parity))
+		e.writeUint(2, uint64(policy.Data))
+		e.writeString(1, policy.Codec)
 		e.endNestedMessage(2, schema)
-		e.writeString(1, p.Name)
+		e.writeString(1, policy.Name)
 	}
 	e.endNestedMessage(fieldNum, at)
 }

@@ -27,22 +27,23 @@ func (s *server) fileWriteMethods() hadooprpc.Methods {
 }
 
 func (s *server) createFile(c *hadooprpc.Call, r *createRequest) (hadooprpc.Marshaler, error) {
-	st, err := s.nn.Create(c.Context(), &c.Caller, &r.CreateRequest)
+	status, err := s.nn.Create(c.Context(), &c.Caller, &r.CreateRequest)
 	e := newEncoder(c.ResponseBuffer())
-	if st != nil {
-		e.writeFileStatus(1, st, nil, new(statusFieldCache))
+	if status != nil {
+		e.writeFileStatus(1, status, nil, new(statusFieldCache))
 	}
 	return e.toResponseMarshaler(c), err
 }
 
 func (s *server) appendFile(c *hadooprpc.Call, r *hdfspb.AppendRequest) (hadooprpc.Marshaler, error) {
-	block, st, err := s.nn.Append(c.Context(), &c.Caller, r.GetSrc(), r.GetClientName(), r.GetFlag())
+	block, status, err := s.nn.Append(c.Context(), &c.Caller, r.GetSrc(), r.GetClientName(), r.GetFlag())
 	if err != nil {
 		return nil, err
 	}
+
 	e := newEncoder(c.ResponseBuffer())
-	if st != nil {
-		e.writeFileStatus(2, st, nil, new(statusFieldCache))
+	if status != nil {
+		e.writeFileStatus(2, status, nil, new(statusFieldCache))
 	}
 	if block != nil {
 		e.writeLocatedBlock(1, block)
@@ -83,33 +84,38 @@ func (s *server) addBlock(c *hadooprpc.Call, r *hdfspb.AddBlockRequest) (hadoopr
 		req.Flags |= f
 	}
 	if r.Previous != nil {
-		b, err := s.parseExtendedBlock(r.Previous)
+		previous, err := s.parseExtendedBlock(r.Previous)
 		if err != nil {
 			return nil, err
 		}
-		req.Previous = &b
+		req.Previous = &previous
 	}
-	b, err := s.nn.AddBlock(c.Context(), &c.Caller, &req)
-	return encodeBlockResponse(c, b), err
+
+	located, err := s.nn.AddBlock(c.Context(), &c.Caller, &req)
+	return encodeBlockResponse(c, located), err
 }
 
 func (s *server) abandonBlock(c *hadooprpc.Call, r *hdfspb.AbandonBlockRequest) (hadooprpc.Marshaler, error) {
-	b, err := s.parseExtendedBlock(r.B)
+	block, err := s.parseExtendedBlock(r.B)
 	if err != nil {
 		return nil, err
 	}
-	return hdfsrpc.Empty, s.nn.AbandonBlock(c.Context(), &c.Caller, b, r.GetSrc(), r.GetHolder(), dfs.InodeID(r.GetFileId()))
+	return hdfsrpc.Empty, s.nn.AbandonBlock(c.Context(), &c.Caller, block,
+		r.GetSrc(), r.GetHolder(), dfs.InodeID(r.GetFileId()))
 }
 
-func (s *server) getAdditionalDatanode(c *hadooprpc.Call, r *hdfspb.GetAdditionalDatanodeRequest) (hadooprpc.Marshaler, error) {
-	b, err := s.parseExtendedBlock(r.Blk)
+func (s *server) getAdditionalDatanode(
+	c *hadooprpc.Call, r *hdfspb.GetAdditionalDatanodeRequest,
+) (hadooprpc.Marshaler, error) {
+	block, err := s.parseExtendedBlock(r.Blk)
 	if err != nil {
 		return nil, err
 	}
-	lb, err := s.nn.AdditionalDatanode(c.Context(), &c.Caller, &protocol.AdditionalDatanodeRequest{
+
+	located, err := s.nn.AdditionalDatanode(c.Context(), &c.Caller, &protocol.AdditionalDatanodeRequest{
 		Path:     r.GetSrc(),
 		File:     dfs.InodeID(r.GetFileId()),
-		Block:    b,
+		Block:    block,
 		Existing: hdfsconv.DatanodeIDsFromProto(r.Existings),
 		Storages: r.ExistingStorageUuids,
 		Exclude:  hdfsconv.DatanodeIDsFromProto(r.Excludes),
@@ -117,30 +123,38 @@ func (s *server) getAdditionalDatanode(c *hadooprpc.Call, r *hdfspb.GetAdditiona
 		Holder:   r.GetClientName(),
 		NoWait:   r.GetNoWait(),
 	})
-	return encodeBlockResponse(c, lb), err
+	return encodeBlockResponse(c, located), err
 }
 
-func (s *server) updateBlockForPipeline(c *hadooprpc.Call, r *hdfspb.UpdateBlockForPipelineRequest) (hadooprpc.Marshaler, error) {
-	b, err := s.parseExtendedBlock(r.Block)
+func (s *server) updateBlockForPipeline(
+	c *hadooprpc.Call, r *hdfspb.UpdateBlockForPipelineRequest,
+) (hadooprpc.Marshaler, error) {
+	block, err := s.parseExtendedBlock(r.Block)
 	if err != nil {
 		return nil, err
 	}
-	lb, err := s.nn.UpdateBlockForPipeline(c.Context(), &c.Caller, b, r.GetClientName())
-	return encodeBlockResponse(c, lb), err
+	located, err := s.nn.UpdateBlockForPipeline(c.Context(), &c.Caller, block, r.GetClientName())
+	return encodeBlockResponse(c, located), err
 }
 
 func (s *server) updatePipeline(c *hadooprpc.Call, r *hdfspb.UpdatePipelineRequest) (hadooprpc.Marshaler, error) {
-	before, err := s.parseExtendedBlock(r.OldBlock)
+	oldBlock, err := s.parseExtendedBlock(r.OldBlock)
 	if err != nil {
 		return nil, err
 	}
-	after, err := s.parseExtendedBlock(r.NewBlock)
+	newBlock, err := s.parseExtendedBlock(r.NewBlock)
 	if err != nil {
 		return nil, err
 	}
-	req := protocol.UpdatePipelineRequest{Holder: r.GetClientName(), Old: before, New: after, Storages: r.StorageIDs}
-	for _, d := range r.NewNodes {
-		req.Nodes = append(req.Nodes, hdfsconv.DatanodeIDFromProto(d))
+
+	req := protocol.UpdatePipelineRequest{
+		Holder:   r.GetClientName(),
+		Old:      oldBlock,
+		New:      newBlock,
+		Storages: r.StorageIDs,
+	}
+	for _, node := range r.NewNodes {
+		req.Nodes = append(req.Nodes, hdfsconv.DatanodeIDFromProto(node))
 	}
 	return hdfsrpc.Empty, s.nn.UpdatePipeline(c.Context(), &c.Caller, &req)
 }
@@ -160,7 +174,8 @@ func (s *server) fsync(c *hadooprpc.Call, r *hdfspb.FsyncRequest) (hadooprpc.Mar
 	if length < 0 {
 		length = -1
 	}
-	return hdfsrpc.Empty, s.nn.Fsync(c.Context(), &c.Caller, r.GetSrc(), r.GetClient(), length, dfs.InodeID(r.GetFileId()))
+	return hdfsrpc.Empty, s.nn.Fsync(c.Context(), &c.Caller,
+		r.GetSrc(), r.GetClient(), length, dfs.InodeID(r.GetFileId()))
 }
 
 func (s *server) renewLease(c *hadooprpc.Call, r *hdfspb.RenewLeaseRequest) (hadooprpc.Marshaler, error) {
@@ -174,13 +189,18 @@ func (s *server) recoverLease(c *hadooprpc.Call, r *hdfspb.RecoverLeaseRequest) 
 
 func (s *server) reportBadBlocks(c *hadooprpc.Call, r *hdfspb.ReportBadBlocksRequest) (hadooprpc.Marshaler, error) {
 	var bad []protocol.BadBlock
-	for _, lb := range r.Blocks {
-		b, err := s.parseExtendedBlock(lb.B)
+	for _, located := range r.Blocks {
+		block, err := s.parseExtendedBlock(located.B)
 		if err != nil {
 			return nil, err
 		}
-		bad = append(bad, protocol.BadBlock{Block: b, Nodes: hdfsconv.DatanodeIDsFromProto(lb.Locs), Storages: lb.StorageIDs})
+		bad = append(bad, protocol.BadBlock{
+			Block:    block,
+			Nodes:    hdfsconv.DatanodeIDsFromProto(located.Locs),
+			Storages: located.StorageIDs,
+		})
 	}
+
 	if len(bad) == 0 {
 		return hdfsrpc.Empty, nil
 	}

@@ -37,6 +37,7 @@ func (s *server) getServiceStatus(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc
 	if s.opt.Group != nil {
 		reason = s.opt.Group.NotReadyReason(c.Context())
 	}
+
 	ready := reason == ""
 	status := &hdfspb.GetServiceStatusResponse{State: new(uint32(s.currentHAState())), ReadyToBecomeActive: &ready}
 	if !ready {
@@ -56,7 +57,7 @@ const classServiceFailed = "org.apache.hadoop.ha.ServiceFailedException"
 // newHATransitionHandler returns the handler for an HA state transition. Requests from users and
 // from failover controllers are treated alike, because Raft decides the outcome.
 func (s *server) newHATransitionHandler(change func(HAService, context.Context) error) hadooprpc.Method {
-	return hdfsrpc.WorkerMethod(hadooprpc.Superuser, func(c *hadooprpc.Call, _ *hdfspb.HATransitionRequest) (hadooprpc.Marshaler, error) {
+	transition := func(c *hadooprpc.Call, _ *hdfspb.HATransitionRequest) (hadooprpc.Marshaler, error) {
 		if s.opt.Group == nil {
 			return nil, hdfsrpc.NewException(classServiceFailed, "HA for namenode is not enabled")
 		}
@@ -65,5 +66,6 @@ func (s *server) newHATransitionHandler(change func(HAService, context.Context) 
 			return nil, hdfsrpc.NewException(classServiceFailed, message)
 		}
 		return hdfsrpc.Empty, nil
-	})
+	}
+	return hdfsrpc.WorkerMethod(hadooprpc.Superuser, transition)
 }

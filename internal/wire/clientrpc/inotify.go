@@ -22,15 +22,22 @@ func (s *server) getEditsFromTxid(c *hadooprpc.Call, r *hdfspb.Int64Request) (ha
 	if err != nil {
 		return nil, err
 	}
-	out := &hdfspb.EventsList{FirstTxid: new(int64(-1)), LastTxid: new(int64(-1)), SyncTxid: new(int64(list.Newest))}
+
+	out := &hdfspb.EventsList{
+		FirstTxid: new(int64(-1)),
+		LastTxid:  new(int64(-1)),
+		SyncTxid:  new(int64(list.Newest)),
+	}
 	if list.Last != 0 {
 		*out.FirstTxid, *out.LastTxid = int64(list.First), int64(list.Last)
 	}
+
 	for i := range list.Batches {
-		b := &list.Batches[i]
-		batch := &hdfspb.EventBatch{Txid: new(int64(b.TxID)), Events: make([]*hdfspb.Event, len(b.Events))}
-		for k := range b.Events {
-			if batch.Events[k], err = eventToProto(&b.Events[k]); err != nil {
+		source := &list.Batches[i]
+		batch := &hdfspb.EventBatch{Txid: new(int64(source.TxID)), Events: make([]*hdfspb.Event, len(source.Events))}
+		for k := range source.Events {
+			batch.Events[k], err = eventToProto(&source.Events[k])
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -39,49 +46,68 @@ func (s *server) getEditsFromTxid(c *hadooprpc.Call, r *hdfspb.Int64Request) (ha
 	return &hdfspb.GetEditsFromTxidResponse{EventsList: out}, nil
 }
 
-func eventToProto(e *protocol.Event) (*hdfspb.Event, error) {
-	contents, err := eventPayloadToProto(e).MarshalVT()
+func eventToProto(event *protocol.Event) (*hdfspb.Event, error) {
+	contents, err := eventPayloadToProto(event).MarshalVT()
 	if err != nil {
 		return nil, fmt.Errorf("clientrpc: event: %w", err)
 	}
-	return &hdfspb.Event{Type: new(uint32(e.Kind)), Contents: contents}, nil
+	return &hdfspb.Event{Type: new(uint32(event.Kind)), Contents: contents}, nil
 }
 
-func eventPayloadToProto(e *protocol.Event) interface{ MarshalVT() ([]byte, error) } {
-	switch e.Kind {
+func eventPayloadToProto(event *protocol.Event) interface{ MarshalVT() ([]byte, error) } {
+	switch event.Kind {
 	case protocol.EventCreate:
-		what := uint32(0)
-		if e.Type == dfs.TypeDirectory {
-			what = 1
+		inodeType := uint32(0)
+		if event.Type == dfs.TypeDirectory {
+			inodeType = 1
 		}
-		m := &hdfspb.CreateEvent{Type: &what, Path: &e.Path, Ctime: &e.Time, OwnerName: &e.Owner, GroupName: &e.Group, Perms: hdfsconv.ModeToProto(e.Mode),
-			Replication: new(int32(e.Replication)), Overwrite: &e.Overwrite, DefaultBlockSize: &e.BlockSize}
-		if e.Type == dfs.TypeFile {
-			m.ErasureCoded = &e.ErasureCoded
+		msg := &hdfspb.CreateEvent{
+			Type:             &inodeType,
+			Path:             &event.Path,
+			Ctime:            &event.Time,
+			OwnerName:        &event.Owner,
+			GroupName:        &event.Group,
+			Perms:            hdfsconv.ModeToProto(event.Mode),
+			Replication:      new(int32(event.Replication)),
+			Overwrite:        &event.Overwrite,
+			DefaultBlockSize: &event.BlockSize,
 		}
-		return m
+		if event.Type == dfs.TypeFile {
+			msg.ErasureCoded = &event.ErasureCoded
+		}
+		return msg
 	case protocol.EventAppend:
-		return &hdfspb.AppendEvent{Path: &e.Path, NewBlock: &e.NewBlock}
+		return &hdfspb.AppendEvent{Path: &event.Path, NewBlock: &event.NewBlock}
 	case protocol.EventRename:
-		return &hdfspb.RenameEvent{SrcPath: &e.Path, DestPath: &e.Dst, Timestamp: &e.Time}
+		return &hdfspb.RenameEvent{SrcPath: &event.Path, DestPath: &event.Dst, Timestamp: &event.Time}
 	case protocol.EventMetadata:
-		return metadataEventToProto(e)
+		return metadataEventToProto(event)
 	case protocol.EventUnlink:
-		return &hdfspb.UnlinkEvent{Path: &e.Path, Timestamp: &e.Time}
+		return &hdfspb.UnlinkEvent{Path: &event.Path, Timestamp: &event.Time}
 	}
-	return &hdfspb.SizeEvent{Path: &e.Path, FileSize: &e.Size, Timestamp: &e.Time}
+	return &hdfspb.SizeEvent{Path: &event.Path, FileSize: &event.Size, Timestamp: &event.Time}
 }
 
 // metadataEventToProto converts an inotify metadata event. As in HDFS, every field except the
 // permission is set even if it did not change.
-func metadataEventToProto(e *protocol.Event) *hdfspb.MetadataEvent {
-	m := &hdfspb.MetadataEvent{Path: &e.Path, Type: new(uint32(e.Meta)), Mtime: &e.ModTime, Atime: &e.AccessTime, Replication: new(int32(e.Replication)),
-		OwnerName: &e.Owner, GroupName: &e.Group, Acls: hdfsconv.ACLToProto(e.ACL), XAttrsRemoved: &e.Removed}
-	switch e.Meta {
-	case protocol.MetaPermission:
-		m.Perms = hdfsconv.ModeToProto(e.Mode)
-	case protocol.MetaXAttr:
-		m.XAttrs = []*hdfspb.XAttr{hdfsconv.XAttrToProto(e.XAttr)}
+func metadataEventToProto(event *protocol.Event) *hdfspb.MetadataEvent {
+	msg := &hdfspb.MetadataEvent{
+		Path:          &event.Path,
+		Type:          new(uint32(event.Meta)),
+		Mtime:         &event.ModTime,
+		Atime:         &event.AccessTime,
+		Replication:   new(int32(event.Replication)),
+		OwnerName:     &event.Owner,
+		GroupName:     &event.Group,
+		Acls:          hdfsconv.ACLToProto(event.ACL),
+		XAttrsRemoved: &event.Removed,
 	}
-	return m
+
+	switch event.Meta {
+	case protocol.MetaPermission:
+		msg.Perms = hdfsconv.ModeToProto(event.Mode)
+	case protocol.MetaXAttr:
+		msg.XAttrs = []*hdfspb.XAttr{hdfsconv.XAttrToProto(event.XAttr)}
+	}
+	return msg
 }

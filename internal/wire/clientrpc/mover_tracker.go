@@ -34,11 +34,13 @@ func (m *moverTracker) markCallerAsMover(c *hadooprpc.Call) {
 	if id == [16]byte{} {
 		return
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if slices.Contains(m.clients, id) {
 		return
 	}
+
 	if len(m.clients) == maxMovers {
 		m.clients = m.clients[1:]
 	}

@@ -16,8 +16,8 @@ import (
 // optional, because an access check has no safe default.
 //
 // Its methods must be safe for concurrent use. Results belong to the caller. Errors are of type
-// *dfs.Error wherever a client can distinguish them. The *protocol.Caller is valid only during the call;
-// its strings may be retained.
+// *dfs.Error wherever a client can distinguish them. The *protocol.Caller is valid only during the
+// call; its strings may be retained.
 //
 // A method with a context may wait for a disk or other nodes, and returns only when its change is
 // durable. Most methods without one run on the goroutine that reads the client's connection. If one
@@ -106,16 +106,24 @@ type FileWriter interface {
 	CommitSmallFile(context.Context, *protocol.Caller, *protocol.SmallFileRequest) (bool, error)
 	// Append reopens a file and returns its last block, or nil if that block is full or absent. If
 	// the client requests a new block, the last block is returned without locations.
-	Append(ctx context.Context, c *protocol.Caller, path, holder string, flags uint32) (*dfs.LocatedBlock, *dfs.FileStatus, error)
+	Append(
+		ctx context.Context, c *protocol.Caller, path, holder string, flags uint32,
+	) (*dfs.LocatedBlock, *dfs.FileStatus, error)
 	AddBlock(ctx context.Context, c *protocol.Caller, req *protocol.AddBlockRequest) (*dfs.LocatedBlock, error)
 	// AbandonBlock removes a block whose pipeline could not be set up.
 	AbandonBlock(ctx context.Context, c *protocol.Caller, b dfs.Block, path, holder string, file dfs.InodeID) error
-	AdditionalDatanode(ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest) (*dfs.LocatedBlock, error)
+	AdditionalDatanode(
+		ctx context.Context, c *protocol.Caller, req *protocol.AdditionalDatanodeRequest,
+	) (*dfs.LocatedBlock, error)
 	// UpdateBlockForPipeline returns the block with a new generation stamp for UpdatePipeline.
-	UpdateBlockForPipeline(ctx context.Context, c *protocol.Caller, b dfs.Block, holder string) (*dfs.LocatedBlock, error)
+	UpdateBlockForPipeline(
+		ctx context.Context, c *protocol.Caller, b dfs.Block, holder string,
+	) (*dfs.LocatedBlock, error)
 	UpdatePipeline(ctx context.Context, c *protocol.Caller, req *protocol.UpdatePipelineRequest) error
 	// Complete closes the file. It returns false while the last block has too few replicas.
-	Complete(ctx context.Context, c *protocol.Caller, path, holder string, last *dfs.Block, file dfs.InodeID) (bool, error)
+	Complete(
+		ctx context.Context, c *protocol.Caller, path, holder string, last *dfs.Block, file dfs.InodeID,
+	) (bool, error)
 	// Fsync persists the length of an open file's last block. A length of -1 is not recorded.
 	Fsync(ctx context.Context, c *protocol.Caller, path, holder string, length int64, file dfs.InodeID) error
 	RenewLease(c *protocol.Caller, holder string) error
@@ -158,7 +166,9 @@ type Cluster interface {
 	SlowDatanodes() []dfs.DataNodeInfo
 	DatanodeStorageReport(c *protocol.Caller, typ dfs.DataNodeReportType) ([]dfs.DataNodeStorageReport, error)
 	// OpenFiles returns a page of open files, optionally only those that block decommissioning.
-	OpenFiles(c *protocol.Caller, after dfs.InodeID, path string, blocking bool) (files []dfs.OpenFile, more bool, err error)
+	OpenFiles(
+		c *protocol.Caller, after dfs.InodeID, path string, blocking bool,
+	) (files []dfs.OpenFile, more bool, err error)
 	CorruptFiles(c *protocol.Caller, path, cookie string) (paths []string, next string, err error)
 	// Groups returns a user's groups. It fails with dfs.NotFound for an unknown user.
 	Groups(user string) ([]string, error)
@@ -172,13 +182,14 @@ type Admin interface {
 	// SetSafeMode performs a safe mode action and reports whether safe mode is on afterwards.
 	SetSafeMode(ctx context.Context, c *protocol.Caller, action dfs.SafeModeAction) (bool, error)
 	// SaveNamespace writes a checkpoint. It skips that and returns false if the last checkpoint is
-	// at most timeWindow ms old and at most txGap transactions behind.
+	// less than timeWindow seconds old and at most txGap transactions behind.
 	SaveNamespace(ctx context.Context, c *protocol.Caller, timeWindow, txGap int64) (bool, error)
 	RollEdits(ctx context.Context, c *protocol.Caller) (dfs.TxID, error)
 	// UpgradeStartTime returns when the rolling upgrade began, in Unix ms, or 0 if there is none.
 	UpgradeStartTime() int64
 	IsSavingRollbackImage() bool
-	// PrepareUpgrade starts a rolling upgrade unless one is in progress, and returns its start time.
+	// PrepareUpgrade starts a rolling upgrade unless one is in progress, and returns its start
+	// time.
 	PrepareUpgrade(ctx context.Context, c *protocol.Caller) (startTime int64, err error)
 	// FinalizeUpgrade ends the rolling upgrade and returns its times, or zeros if there is none.
 	FinalizeUpgrade(ctx context.Context, c *protocol.Caller) (start, end int64, err error)
@@ -196,7 +207,9 @@ type Admin interface {
 	// SetBalancerBandwidth sets the balancer bandwidth on all DataNodes.
 	SetBalancerBandwidth(c *protocol.Caller, bytesPerSecond int64) error
 	// DatanodeBlocks returns a DataNode's blocks that a balancer could move, with all locations.
-	DatanodeBlocks(ctx context.Context, c *protocol.Caller, req *dfs.GetBlocksRequest) ([]dfs.BlockWithLocations, error)
+	DatanodeBlocks(
+		ctx context.Context, c *protocol.Caller, req *dfs.GetBlocksRequest,
+	) ([]dfs.BlockWithLocations, error)
 }
 
 // Options configures the NameNode's RPC handlers. The zero value is valid.

@@ -16,8 +16,14 @@ import (
 
 func (s *server) namespaceReadMethods() hadooprpc.Methods {
 	return hadooprpc.Methods{
-		"getFileInfo":           {Permission: hadooprpc.CheckedByHandler, Serve: func(c *hadooprpc.Call) { s.getFileInfo(c, true) }},
-		"getFileLinkInfo":       {Permission: hadooprpc.CheckedByHandler, Serve: func(c *hadooprpc.Call) { s.getFileInfo(c, false) }},
+		"getFileInfo": {
+			Permission: hadooprpc.CheckedByHandler,
+			Serve:      func(c *hadooprpc.Call) { s.getFileInfo(c, true) },
+		},
+		"getFileLinkInfo": {
+			Permission: hadooprpc.CheckedByHandler,
+			Serve:      func(c *hadooprpc.Call) { s.getFileInfo(c, false) },
+		},
 		"getLocatedFileInfo":    hdfsrpc.InlineMethod(hadooprpc.CheckedByHandler, s.getLocatedFileInfo),
 		"getBlockLocations":     {Permission: hadooprpc.CheckedByHandler, Serve: s.getBlockLocations},
 		"getListing":            {Permission: hadooprpc.CheckedByHandler, Serve: s.getListing},
@@ -43,24 +49,28 @@ func (s *server) getFileInfo(c *hadooprpc.Call, followLink bool) {
 		hdfsrpc.FailBadRequest(c, err)
 		return
 	}
-	st, err := s.nn.FileInfo(&c.Caller, r.src, followLink)
+
+	status, err := s.nn.FileInfo(&c.Caller, r.src, followLink)
 	switch {
 	case err != nil:
 		hdfsrpc.FailCall(c, err)
-	case st == nil:
+	case status == nil:
 		c.ReplyBytes(nil)
 	default:
 		e := newEncoder(c.ResponseBuffer())
-		e.writeFileStatus(1, st, nil, new(statusFieldCache))
+		e.writeFileStatus(1, status, nil, new(statusFieldCache))
 		e.sendResponse(c)
 	}
 }
 
-func (s *server) getLocatedFileInfo(c *hadooprpc.Call, r *hdfspb.GetLocatedFileInfoRequest) (hadooprpc.Marshaler, error) {
+func (s *server) getLocatedFileInfo(
+	c *hadooprpc.Call, r *hdfspb.GetLocatedFileInfoRequest,
+) (hadooprpc.Marshaler, error) {
 	entry, err := s.nn.LocatedFileInfo(&c.Caller, r.GetSrc(), r.GetNeedBlockToken())
 	if err != nil || entry == nil {
 		return hdfsrpc.Empty, err
 	}
+
 	blocks := entry.Blocks
 	if blocks == nil {
 		blocks = new(dfs.LocatedBlocks)
@@ -76,6 +86,7 @@ func (s *server) getBlockLocations(c *hadooprpc.Call) {
 		hdfsrpc.FailBadRequest(c, err)
 		return
 	}
+
 	offset, length := int64(r.offset), int64(r.length)
 	switch {
 	case offset < 0:
@@ -84,20 +95,23 @@ func (s *server) getBlockLocations(c *hadooprpc.Call) {
 	case length < 0:
 		hdfsrpc.FailCall(c, illegalArgumentf("Negative length is not supported. File: %s", r.src))
 		return
-	case length > math.MaxInt64-offset: // avoid overflow: clients pass MaxInt64 for "to the end of the file"
+	case length > math.MaxInt64-offset:
+		// Avoid overflow: clients pass MaxInt64 for "to the end of the file".
 		length = math.MaxInt64 - offset
 	}
-	l, err := s.nn.BlockLocations(&c.Caller, r.src, offset, length)
+
+	blocks, err := s.nn.BlockLocations(&c.Caller, r.src, offset, length)
 	if err != nil {
 		hdfsrpc.FailCall(c, err)
 		return
 	}
-	if l == nil {
+	if blocks == nil {
 		c.ReplyBytes(nil)
 		return
 	}
+
 	e := newEncoder(c.ResponseBuffer())
-	e.writeLocatedBlocks(1, l)
+	e.writeLocatedBlocks(1, blocks)
 	e.sendResponse(c)
 }
 
@@ -110,10 +124,10 @@ func (s *server) getListing(c *hadooprpc.Call) {
 		hdfsrpc.FailBadRequest(c, err)
 		return
 	}
+
 	if c.HasNextCallArrived() {
 		if release := s.tryAcquireListingSlot(c.Context()); release != nil {
-			// Copy the request, so that it escapes to the heap only when a worker goroutine is
-			// used.
+			// Copy the request, so that it escapes to the heap only if a worker goroutine is used.
 			req := r
 			c.Go(func() {
 				defer release()
@@ -133,6 +147,7 @@ func (s *server) tryAcquireListingSlot(ctx context.Context) (release func()) {
 	default:
 		return nil
 	}
+
 	stop := context.AfterFunc(ctx, func() { <-s.listingSlots })
 	return func() {
 		if stop() {
@@ -149,22 +164,26 @@ var listingBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func (s *server) sendListingPage(c *hadooprpc.Call, r *listingRequest) {
 	buf := listingBuffers.Get().(*[]byte)
 	e := newEncoder(*buf)
-	v := listingOptions{forMover: s.movers.isMover(c), located: r.located}
+	opts := listingOptions{forMover: s.movers.isMover(c), located: r.located}
+
 	var cached []byte
-	err := s.nn.VisitListing(&c.Caller, r.src, r.startAfter, r.located, func(p protocol.ListingView) {
-		k, cacheable := p.(protocol.ResponseCache)
-		cacheable = cacheable && v == (listingOptions{})
+	err := s.nn.VisitListing(&c.Caller, r.src, r.startAfter, r.located, func(page protocol.ListingView) {
+		// The cache holds one encoding of the page, so it serves only the default options.
+		cache, cacheable := page.(protocol.ResponseCache)
+		cacheable = cacheable && opts == (listingOptions{})
 		if cacheable {
-			cached, cacheable = k.CachedResponse()
+			cached, cacheable = cache.CachedResponse()
 		}
 		if cached != nil {
 			return
 		}
-		e.writeListing(1, p, v)
+
+		e.writeListing(1, page, opts)
 		if cacheable {
-			k.CacheResponse(bytes.Clone(e.bytes()))
+			cache.CacheResponse(bytes.Clone(e.bytes()))
 		}
 	})
+
 	switch {
 	case err != nil:
 		hdfsrpc.FailCall(c, err)
@@ -173,6 +192,7 @@ func (s *server) sendListingPage(c *hadooprpc.Call, r *listingRequest) {
 	default:
 		c.ReplyBytes(e.bytes())
 	}
+
 	*buf = e.buf
 	listingBuffers.Put(buf)
 }
@@ -183,51 +203,56 @@ func (s *server) isFileClosed(c *hadooprpc.Call, r *pathRequest) (hadooprpc.Mars
 }
 
 func (s *server) getContentSummary(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
-	sum, err := s.nn.ContentSummary(c.Context(), &c.Caller, r.GetSrc())
+	summary, err := s.nn.ContentSummary(c.Context(), &c.Caller, r.GetSrc())
 	if err != nil {
 		return nil, err
 	}
 	return &hdfspb.GetContentSummaryResponse{Summary: &hdfspb.ContentSummary{
-		Length:                 new(uint64(sum.Length)),
-		FileCount:              new(uint64(sum.Files)),
-		DirectoryCount:         new(uint64(sum.Directories)),
-		Quota:                  new(uint64(sum.NSQuota)),
-		SpaceConsumed:          new(uint64(sum.Space)),
-		SpaceQuota:             new(uint64(sum.DSQuota)),
-		SnapshotLength:         new(uint64(sum.Snapshot.Length)),
-		SnapshotFileCount:      new(uint64(sum.Snapshot.Files)),
-		SnapshotDirectoryCount: new(uint64(sum.Snapshot.Directories)),
-		SnapshotSpaceConsumed:  new(uint64(sum.Snapshot.Space)),
-		ErasureCodingPolicy:    new(sum.ECPolicyLabel()),
-		TypeQuotaInfos:         storageTypeQuotasToProto(&sum.TypeQuota, &sum.TypeSpace),
+		Length:                 new(uint64(summary.Length)),
+		FileCount:              new(uint64(summary.Files)),
+		DirectoryCount:         new(uint64(summary.Directories)),
+		Quota:                  new(uint64(summary.NSQuota)),
+		SpaceConsumed:          new(uint64(summary.Space)),
+		SpaceQuota:             new(uint64(summary.DSQuota)),
+		SnapshotLength:         new(uint64(summary.Snapshot.Length)),
+		SnapshotFileCount:      new(uint64(summary.Snapshot.Files)),
+		SnapshotDirectoryCount: new(uint64(summary.Snapshot.Directories)),
+		SnapshotSpaceConsumed:  new(uint64(summary.Snapshot.Space)),
+		ErasureCodingPolicy:    new(summary.ECPolicyLabel()),
+		TypeQuotaInfos:         storageTypeQuotasToProto(&summary.TypeQuota, &summary.TypeSpace),
 	}}, nil
 }
 
 // storageTypeQuotasToProto converts quotas and usage by storage type, or returns nil if none.
 func storageTypeQuotasToProto(quota, used *dfs.TypeSpace) *hdfspb.StorageTypeQuotaInfos {
 	var list []*hdfspb.StorageTypeQuotaInfo
-	some := false
-	for k, t := range dfs.QuotaTypes {
-		some = some || quota[k] >= 0 || used[k] != 0
-		list = append(list, &hdfspb.StorageTypeQuotaInfo{Type: new(hdfspb.StorageType(t)), Quota: new(uint64(quota[k])), Consumed: new(uint64(used[k]))})
+	anySet := false
+	for i, storageType := range dfs.QuotaTypes {
+		anySet = anySet || quota[i] >= 0 || used[i] != 0
+		list = append(list, &hdfspb.StorageTypeQuotaInfo{
+			Type:     new(hdfspb.StorageType(storageType)),
+			Quota:    new(uint64(quota[i])),
+			Consumed: new(uint64(used[i])),
+		})
 	}
-	if !some {
+
+	if !anySet {
 		return nil
 	}
 	return &hdfspb.StorageTypeQuotaInfos{TypeQuotaInfo: list}
 }
 
 func (s *server) getQuotaUsage(c *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
-	sum, err := s.nn.ContentSummary(c.Context(), &c.Caller, r.GetSrc())
+	summary, err := s.nn.ContentSummary(c.Context(), &c.Caller, r.GetSrc())
 	if err != nil {
 		return nil, err
 	}
 	return &hdfspb.GetQuotaUsageResponse{Usage: &hdfspb.QuotaUsage{
-		FileAndDirectoryCount: new(uint64(sum.Files + sum.Directories)),
-		Quota:                 new(uint64(sum.NSQuota)),
-		SpaceConsumed:         new(uint64(sum.Space)),
-		SpaceQuota:            new(uint64(sum.DSQuota)),
-		TypeQuotaInfos:        storageTypeQuotasToProto(&sum.TypeQuota, &sum.TypeUsed),
+		FileAndDirectoryCount: new(uint64(summary.Files + summary.Directories)),
+		Quota:                 new(uint64(summary.NSQuota)),
+		SpaceConsumed:         new(uint64(summary.Space)),
+		SpaceQuota:            new(uint64(summary.DSQuota)),
+		TypeQuotaInfos:        storageTypeQuotasToProto(&summary.TypeQuota, &summary.TypeUsed),
 	}}, nil
 }
 
@@ -254,13 +279,13 @@ func (s *server) getStoragePolicy(c *hadooprpc.Call, r *hdfspb.PathRequest) (had
 }
 
 func (s *server) getStoragePolicies(c *hadooprpc.Call, _ *hdfspb.Empty) (hadooprpc.Marshaler, error) {
-	r := new(hdfspb.GetStoragePoliciesResponse)
+	resp := new(hdfspb.GetStoragePoliciesResponse)
 	mover := s.movers.isMover(c)
 	for i := range dfs.Policies {
 		if mover && dfs.Policies[i].ID >= moverPolicyIDLimit {
 			continue
 		}
-		r.Policies = append(r.Policies, hdfsconv.StoragePolicyToProto(&dfs.Policies[i]))
+		resp.Policies = append(resp.Policies, hdfsconv.StoragePolicyToProto(&dfs.Policies[i]))
 	}
-	return r, nil
+	return resp, nil
 }

@@ -98,10 +98,14 @@ func (s *server) setQuota(c *hadooprpc.Call, r *hdfspb.SetQuotaRequest) (hadoopr
 	if r.StorageType != nil {
 		typ = dfs.StorageType(*r.StorageType)
 	}
+
 	err := s.nn.SetQuota(c.Context(), &c.Caller, r.GetPath(),
 		int64(r.GetNamespaceQuota()), int64(r.GetStoragespaceQuota()), typ)
 	if dfs.Is(err, dfs.Unsupported) {
-		return nil, hdfsrpc.NewException("org.apache.hadoop.hdfs.server.namenode.UnsupportedActionException", err.Error())
+		return nil, hdfsrpc.NewException(
+			"org.apache.hadoop.hdfs.server.namenode.UnsupportedActionException",
+			err.Error(),
+		)
 	}
 	return hdfsrpc.Empty, err
 }

@@ -27,15 +27,16 @@ type Observer interface {
 
 // withObserverReads makes the read RPCs in activeMethods use their handlers from observerMethods
 // while this NameNode is an observer. It modifies and returns activeMethods.
-func withObserverReads(o Observer, observerMethods, activeMethods hadooprpc.Methods) hadooprpc.Methods {
+func withObserverReads(observer Observer, observerMethods, activeMethods hadooprpc.Methods) hadooprpc.Methods {
 	for name, method := range activeMethods {
 		if !hdfsrpc.IsObserverRead(name) {
 			continue
 		}
+
 		asObserver, asActive := observerMethods[name].Serve, method.Serve
 		method.Serve = func(c *hadooprpc.Call) {
-			if o.IsServingAsObserver() {
-				serveObserverRead(o, c, asObserver)
+			if observer.IsServingAsObserver() {
+				serveObserverRead(observer, c, asObserver)
 				return
 			}
 			asActive(c)
@@ -46,21 +47,25 @@ func withObserverReads(o Observer, observerMethods, activeMethods hadooprpc.Meth
 }
 
 // serveObserverRead serves a read once this observer has caught up with the client's state ID.
-func serveObserverRead(o Observer, c *hadooprpc.Call, method func(*hadooprpc.Call)) {
+func serveObserverRead(observer Observer, c *hadooprpc.Call, method func(*hadooprpc.Call)) {
 	seen, ok := c.StateID()
 	if !ok { // without a state ID the client cannot detect a stale response
 		rejectObserverRead(c, dfs.Standby, "Observer Node received request without stateId. "+
 			"This mostly likely is because client is not configured with ObserverReadProxyProvider")
 		return
 	}
-	id := dfs.TxID(max(seen, 0))
-	if o.AppliedTxID() >= id {
+
+	clientTxID := dfs.TxID(max(seen, 0))
+	if observer.AppliedTxID() >= clientTxID {
 		method(c)
 		return
 	}
+
 	c.Go(func() {
-		if err := o.AwaitApplied(c.Context(), id); err != nil {
-			rejectObserverRead(c, dfs.Retriable, fmt.Sprintf("Observer Node is too far behind: serverStateId = %d clientStateId = %d", o.AppliedTxID(), id))
+		if err := observer.AwaitApplied(c.Context(), clientTxID); err != nil {
+			message := fmt.Sprintf("Observer Node is too far behind: serverStateId = %d clientStateId = %d",
+				observer.AppliedTxID(), clientTxID)
+			rejectObserverRead(c, dfs.Retriable, message)
 			return
 		}
 		method(c)
@@ -70,5 +75,9 @@ func serveObserverRead(o Observer, c *hadooprpc.Call, method func(*hadooprpc.Cal
 // rejectObserverRead fails a read in the way that an HDFS observer does when the request has no
 // state ID or the observer is too far behind.
 func rejectObserverRead(c *hadooprpc.Call, kind dfs.Kind, message string) {
-	c.FailWithRemoteError(&hadooprpc.RemoteError{Class: hdfsrpc.ExceptionClass(kind), Message: message, Detail: hadooprpc.ErrorServer})
+	c.FailWithRemoteError(&hadooprpc.RemoteError{
+		Class:   hdfsrpc.ExceptionClass(kind),
+		Message: message,
+		Detail:  hadooprpc.ErrorServer,
+	})
 }

@@ -23,7 +23,8 @@ func Register(srv *hadooprpc.Server, nn NameNode, opt Options) {
 	}
 }
 
-// RegisterUserProtocols is like Register, but serves only ClientProtocol and GetUserMappingsProtocol.
+// RegisterUserProtocols is like Register, but serves only ClientProtocol and
+// GetUserMappingsProtocol.
 func RegisterUserProtocols(srv *hadooprpc.Server, nn NameNode, opt Options) {
 	s := registerClientProtocol(srv, nn, opt)
 	srv.Handle(hdfspb.GetUserMappingsProtocol, hdfsrpc.Version, s.adminProtocols()[hdfspb.GetUserMappingsProtocol])
@@ -32,6 +33,7 @@ func RegisterUserProtocols(srv *hadooprpc.Server, nn NameNode, opt Options) {
 func registerClientProtocol(srv *hadooprpc.Server, nn NameNode, opt Options) *server {
 	opt.SoftwareVersion = cmp.Or(opt.SoftwareVersion, protocol.SoftwareVersion)
 	s := &server{nn: nn, opt: opt, listingSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0))}
+
 	methods := s.clientMethods()
 	maps.Copy(methods, s.smallFileMethods())
 	if opt.Startup != nil {
@@ -40,6 +42,7 @@ func registerClientProtocol(srv *hadooprpc.Server, nn NameNode, opt Options) *se
 	if opt.Group != nil {
 		methods = withObserverReads(opt.Group, methods, requireActiveNameNode(opt.Group, methods))
 	}
+
 	srv.Handle(hdfspb.ClientProtocol, hdfsrpc.Version, methods)
 	return s
 }
@@ -48,8 +51,14 @@ func registerClientProtocol(srv *hadooprpc.Server, nn NameNode, opt Options) *se
 func (s *server) clientMethods() hadooprpc.Methods {
 	all := hadooprpc.Methods{}
 	for _, group := range []hadooprpc.Methods{
-		s.namespaceReadMethods(), s.namespaceWriteMethods(), s.fileWriteMethods(), s.clusterAdminMethods(), s.aclAndXAttrMethods(),
-		s.snapshotMethods(), s.unsupportedFeatureMethods(), s.inotifyMethods(),
+		s.namespaceReadMethods(),
+		s.namespaceWriteMethods(),
+		s.fileWriteMethods(),
+		s.clusterAdminMethods(),
+		s.aclAndXAttrMethods(),
+		s.snapshotMethods(),
+		s.unsupportedFeatureMethods(),
+		s.inotifyMethods(),
 		s.delegationTokenMethods(),
 		s.encryptionZoneMethods(),
 		s.erasureCodingMethods(),

@@ -36,15 +36,17 @@ func requireActiveNameNode(ha HAService, methods hadooprpc.Methods) hadooprpc.Me
 			all[name] = method
 			continue
 		}
+
 		category, check := "WRITE", hadooprpc.CheckErrors
 		switch {
 		case hdfsrpc.IsReadOnlyMethod(name):
 			category, check = "READ", hadooprpc.CheckAll
-		// Treat msync as a read when confirming leadership. It is not listed among the reads only
-		// because observers must not serve it.
 		case name == "msync":
+			// Treat msync as a read when confirming leadership. It is not listed among the reads
+			// only because observers must not serve it.
 			check = hadooprpc.CheckAll
 		}
+
 		serve := method.Serve
 		method.Serve = func(c *hadooprpc.Call) {
 			if term := ha.ActiveTerm(); term > 0 {
@@ -85,6 +87,9 @@ func newStandbyError(opCategory string, state dfs.HAState) error {
 	if state == dfs.HAObserver {
 		name = "observer"
 	}
-	return &dfs.Error{Kind: dfs.Standby,
-		Msg: "Operation category " + opCategory + " is not supported in state " + name + ". Visit https://s.apache.org/sbnn-error"}
+	return &dfs.Error{
+		Kind: dfs.Standby,
+		Msg: "Operation category " + opCategory + " is not supported in state " + name +
+			". Visit https://s.apache.org/sbnn-error",
+	}
 }

@@ -43,10 +43,11 @@ func (*smallFileRequest) ProtoReflect() protoreflect.Message {
 
 // UnmarshalVT decodes the request, using the create method's decoder for the part that they share.
 func (r *smallFileRequest) UnmarshalVT(b []byte) error {
-	var m hdfspb.SmallFileRequest
-	if err := m.UnmarshalVT(b); err != nil {
+	var msg hdfspb.SmallFileRequest
+	if err := msg.UnmarshalVT(b); err != nil {
 		return err
 	}
+
 	var encoded []byte
 	if err := decodeFields(b, 1, bytesField(1, &encoded)); err != nil {
 		return err
@@ -55,12 +56,13 @@ func (r *smallFileRequest) UnmarshalVT(b []byte) error {
 	if err := create.UnmarshalVT(encoded); err != nil {
 		return err
 	}
+
 	r.SmallFileRequest = protocol.SmallFileRequest{
 		CreateRequest: create.CreateRequest,
-		Length:        int64(m.GetLength()),
-		Exclude:       hdfsconv.DatanodeIDsFromProto(m.ExcludeNodes),
-		Favored:       m.FavoredNodes,
-		Block:         dfs.BlockID(m.GetBlockId()),
+		Length:        int64(msg.GetLength()),
+		Exclude:       hdfsconv.DatanodeIDsFromProto(msg.ExcludeNodes),
+		Favored:       msg.FavoredNodes,
+		Block:         dfs.BlockID(msg.GetBlockId()),
 	}
 	return nil
 }

@@ -26,7 +26,9 @@ type Snapshots interface {
 	SnapshotListing(c *protocol.Caller, path string) ([]dfs.DirSnapshot, error)
 	// SnapshotDiff compares two snapshots. An empty snapshot name means the current directory tree.
 	SnapshotDiff(ctx context.Context, c *protocol.Caller, path, from, to string) (*protocol.SnapshotDiff, error)
-	SnapshotDiffPage(ctx context.Context, c *protocol.Caller, path, from, to, startPath string, index int) (*dfs.SnapshotDiffPage, error)
+	SnapshotDiffPage(
+		ctx context.Context, c *protocol.Caller, path, from, to, startPath string, index int,
+	) (*dfs.SnapshotDiffPage, error)
 }
 
 func (s *server) snapshotMethods() hadooprpc.Methods {
@@ -40,7 +42,8 @@ func (s *server) snapshotMethods() hadooprpc.Methods {
 		"getSnapshottableDirListing": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getSnapshottableDirs),
 		"getSnapshotDiffReport":      hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getSnapshotDiffReport),
 
-		"getSnapshotDiffReportListing": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler, s.getSnapshotDiffReportListing),
+		"getSnapshotDiffReportListing": hdfsrpc.WorkerMethod(hadooprpc.CheckedByHandler,
+			s.getSnapshotDiffReportListing),
 	}
 }
 
@@ -61,8 +64,8 @@ func (s *server) disallowSnapshot(c *hadooprpc.Call, r *hdfspb.PathRequest) (had
 }
 
 func (s *server) createSnapshot(c *hadooprpc.Call, r *hdfspb.CreateSnapshotRequest) (hadooprpc.Marshaler, error) {
-	path, err := s.nn.CreateSnapshot(c.Context(), &c.Caller, r.GetSnapshotRoot(), r.GetSnapshotName())
-	return &hdfspb.CreateSnapshotResponse{SnapshotPath: &path}, err
+	snapshotPath, err := s.nn.CreateSnapshot(c.Context(), &c.Caller, r.GetSnapshotRoot(), r.GetSnapshotName())
+	return &hdfspb.CreateSnapshotResponse{SnapshotPath: &snapshotPath}, err
 }
 
 func (s *server) deleteSnapshot(c *hadooprpc.Call, r *hdfspb.DeleteSnapshotRequest) (hadooprpc.Marshaler, error) {
@@ -70,16 +73,26 @@ func (s *server) deleteSnapshot(c *hadooprpc.Call, r *hdfspb.DeleteSnapshotReque
 }
 
 func (s *server) renameSnapshot(c *hadooprpc.Call, r *hdfspb.RenameSnapshotRequest) (hadooprpc.Marshaler, error) {
-	return hdfsrpc.Empty, s.nn.RenameSnapshot(c.Context(), &c.Caller, r.GetSnapshotRoot(), r.GetSnapshotOldName(), r.GetSnapshotNewName())
+	return hdfsrpc.Empty, s.nn.RenameSnapshot(c.Context(), &c.Caller,
+		r.GetSnapshotRoot(), r.GetSnapshotOldName(), r.GetSnapshotNewName())
 }
 
 // dirStatusToProto converts a directory's status for a snapshot listing.
-func dirStatusToProto(st *dfs.FileStatus) *hdfspb.HdfsFileStatus {
-	typ, folder := hdfspb.HdfsFileStatus_FileType(st.Type), uint32(0)
+func dirStatusToProto(status *dfs.FileStatus) *hdfspb.HdfsFileStatus {
+	fileType, replication := hdfspb.HdfsFileStatus_FileType(status.Type), uint32(0)
 	return &hdfspb.HdfsFileStatus{
-		FileType: &typ, Path: []byte(st.Name), Length: new(uint64(st.Length)), Permission: &hdfspb.FsPermission{Perm: new(uint32(st.Mode))},
-		Owner: &st.Owner, Group: &st.Group, ModificationTime: new(uint64(st.ModTime)), AccessTime: new(uint64(st.AccessTime)),
-		FileId: new(uint64(st.ID)), ChildrenNum: new(int32(st.Children)), BlockReplication: &folder, Flags: new(st.Flags),
+		FileType:         &fileType,
+		Path:             []byte(status.Name),
+		Length:           new(uint64(status.Length)),
+		Permission:       &hdfspb.FsPermission{Perm: new(uint32(status.Mode))},
+		Owner:            &status.Owner,
+		Group:            &status.Group,
+		ModificationTime: new(uint64(status.ModTime)),
+		AccessTime:       new(uint64(status.AccessTime)),
+		FileId:           new(uint64(status.ID)),
+		ChildrenNum:      new(int32(status.Children)),
+		BlockReplication: &replication,
+		Flags:            new(status.Flags),
 	}
 }
 
@@ -88,12 +101,17 @@ func (s *server) getSnapshotListing(c *hadooprpc.Call, r *hdfspb.PathRequest) (h
 	if err != nil {
 		return nil, err
 	}
-	l, dir := new(hdfspb.SnapshotListing), []byte(path.Clean(r.GetSrc()))
+
+	listing, dir := new(hdfspb.SnapshotListing), []byte(path.Clean(r.GetSrc()))
 	for i := range list {
-		l.SnapshotListing = append(l.SnapshotListing, &hdfspb.SnapshotStatus{DirStatus: dirStatusToProto(&list[i].Status),
-			SnapshotID: new(uint32(list[i].Number - 1)), ParentFullpath: dir, IsDeleted: new(false)})
+		listing.SnapshotListing = append(listing.SnapshotListing, &hdfspb.SnapshotStatus{
+			DirStatus:      dirStatusToProto(&list[i].Status),
+			SnapshotID:     new(uint32(list[i].Number - 1)),
+			ParentFullpath: dir,
+			IsDeleted:      new(false),
+		})
 	}
-	return &hdfspb.GetSnapshotListingResponse{SnapshotList: l}, nil
+	return &hdfspb.GetSnapshotListingResponse{SnapshotList: listing}, nil
 }
 
 // getSnapshottableDirs lists the snapshottable directories. As in HDFS, the response is empty if
@@ -103,60 +121,75 @@ func (s *server) getSnapshottableDirs(c *hadooprpc.Call, _ *hdfspb.Empty) (hadoo
 	if err != nil || list == nil {
 		return hdfsrpc.Empty, err
 	}
-	l := new(hdfspb.SnapshottableDirectoryListing)
+
+	listing := new(hdfspb.SnapshottableDirectoryListing)
 	for i := range list {
-		d := &list[i]
-		l.SnapshottableDirListing = append(l.SnapshottableDirListing, &hdfspb.SnapshottableDirectoryStatus{DirStatus: dirStatusToProto(&d.Status),
-			SnapshotQuota: new(uint32(d.Quota)), SnapshotNumber: new(uint32(d.Snapshots)), ParentFullpath: []byte(d.Parent)})
+		dir := &list[i]
+		status := &hdfspb.SnapshottableDirectoryStatus{
+			DirStatus:      dirStatusToProto(&dir.Status),
+			SnapshotQuota:  new(uint32(dir.Quota)),
+			SnapshotNumber: new(uint32(dir.Snapshots)),
+			ParentFullpath: []byte(dir.Parent),
+		}
+		listing.SnapshottableDirListing = append(listing.SnapshottableDirListing, status)
 	}
-	return &hdfspb.GetSnapshottableDirListingResponse{SnapshottableDirList: l}, nil
+	return &hdfspb.GetSnapshottableDirListingResponse{SnapshottableDirList: listing}, nil
 }
 
 func (s *server) getSnapshotDiffReport(c *hadooprpc.Call, r *hdfspb.SnapshotDiffRequest) (hadooprpc.Marshaler, error) {
-	d, err := s.nn.SnapshotDiff(c.Context(), &c.Caller, r.GetSnapshotRoot(), r.GetFromSnapshot(), r.GetToSnapshot())
+	diff, err := s.nn.SnapshotDiff(c.Context(), &c.Caller,
+		r.GetSnapshotRoot(), r.GetFromSnapshot(), r.GetToSnapshot())
 	if err != nil {
 		return nil, err
 	}
-	report := &hdfspb.SnapshotDiffReport{SnapshotRoot: &d.Root, FromSnapshot: &d.From, ToSnapshot: &d.To}
-	for _, x := range d.Report() {
-		e := &hdfspb.SnapshotDiffReportEntry{Fullpath: []byte(x.Path), ModificationLabel: new(string(rune(x.Kind)))}
-		if x.Kind == dfs.SnapshotRenamed {
-			e.TargetPath = []byte(x.Target)
+
+	report := &hdfspb.SnapshotDiffReport{SnapshotRoot: &diff.Root, FromSnapshot: &diff.From, ToSnapshot: &diff.To}
+	for _, change := range diff.Report() {
+		entry := &hdfspb.SnapshotDiffReportEntry{
+			Fullpath:          []byte(change.Path),
+			ModificationLabel: new(string(rune(change.Kind))),
 		}
-		report.DiffReportEntries = append(report.DiffReportEntries, e)
+		if change.Kind == dfs.SnapshotRenamed {
+			entry.TargetPath = []byte(change.Target)
+		}
+		report.DiffReportEntries = append(report.DiffReportEntries, entry)
 	}
 	return &hdfspb.GetSnapshotDiffReportResponse{DiffReport: report}, nil
 }
 
 // getSnapshotDiffReportListing returns one page of a snapshot diff and the cursor for the next. The
 // client assembles the report.
-func (s *server) getSnapshotDiffReportListing(c *hadooprpc.Call, r *hdfspb.SnapshotDiffRequest) (hadooprpc.Marshaler, error) {
-	p, err := s.nn.SnapshotDiffPage(c.Context(), &c.Caller, r.GetSnapshotRoot(), r.GetFromSnapshot(), r.GetToSnapshot(),
+func (s *server) getSnapshotDiffReportListing(
+	c *hadooprpc.Call, r *hdfspb.SnapshotDiffRequest,
+) (hadooprpc.Marshaler, error) {
+	page, err := s.nn.SnapshotDiffPage(c.Context(), &c.Caller,
+		r.GetSnapshotRoot(), r.GetFromSnapshot(), r.GetToSnapshot(),
 		string(r.GetCursor().GetStartPath()), int(r.GetCursor().GetIndex()))
 	if err != nil {
 		return nil, err
 	}
+
 	return &hdfspb.GetSnapshotDiffReportListingResponse{DiffReport: &hdfspb.SnapshotDiffReportListing{
-		IsFromEarlier:   new(!p.Reversed),
-		Cursor:          &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(p.Path), Index: new(int32(p.Index))},
-		ModifiedEntries: snapshotDiffEntriesToProto(p.Modified),
-		CreatedEntries:  snapshotDiffEntriesToProto(p.Created),
-		DeletedEntries:  snapshotDiffEntriesToProto(p.Deleted),
+		IsFromEarlier:   new(!page.Reversed),
+		Cursor:          &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(page.Path), Index: new(int32(page.Index))},
+		ModifiedEntries: snapshotDiffEntriesToProto(page.Modified),
+		CreatedEntries:  snapshotDiffEntriesToProto(page.Created),
+		DeletedEntries:  snapshotDiffEntriesToProto(page.Deleted),
 	}}, nil
 }
 
 func snapshotDiffEntriesToProto(changes []dfs.SnapshotDiffEntry) (list []*hdfspb.SnapshotDiffReportListingEntry) {
-	for _, x := range changes {
-		e := &hdfspb.SnapshotDiffReportListingEntry{
-			Fullpath:    []byte(x.Path),
-			DirId:       new(uint64(x.Dir)),
-			FileId:      new(uint64(x.ID)),
-			IsReference: new(x.Reference),
+	for _, change := range changes {
+		entry := &hdfspb.SnapshotDiffReportListingEntry{
+			Fullpath:    []byte(change.Path),
+			DirId:       new(uint64(change.Dir)),
+			FileId:      new(uint64(change.ID)),
+			IsReference: new(change.Reference),
 		}
-		if x.Target != "" {
-			e.TargetPath = []byte(x.Target)
+		if change.Target != "" {
+			entry.TargetPath = []byte(change.Target)
 		}
-		list = append(list, e)
+		list = append(list, entry)
 	}
 	return list
 }

@@ -21,6 +21,7 @@ func delayDuringStartup(startup Startup, methods hadooprpc.Methods) {
 		if !failsDuringStartup(name) {
 			continue
 		}
+
 		serve := method.Serve
 		method.Serve = func(c *hadooprpc.Call) {
 			if !startup.IsStarting() {

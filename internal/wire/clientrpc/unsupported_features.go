@@ -31,15 +31,22 @@ var errNoCache = unsupportedErrorf("centralized cache management is not supporte
 const classInvalidRequest = "org.apache.hadoop.fs.InvalidRequestException"
 
 // emptyMessageMethod sends an empty response, which is valid if all its fields are optional.
-var emptyMessageMethod = hadooprpc.Method{Permission: hadooprpc.AnyUser, Serve: func(c *hadooprpc.Call) { c.ReplyBytes(nil) }}
+var emptyMessageMethod = hadooprpc.Method{
+	Permission: hadooprpc.AnyUser,
+	Serve:      func(c *hadooprpc.Call) { c.ReplyBytes(nil) },
+}
 
 // emptyListingMethod sends a listing with no entries and hasMore (field 2) false.
-var emptyListingMethod = hadooprpc.Method{Permission: hadooprpc.AnyUser, Serve: func(c *hadooprpc.Call) { c.ReplyBytes([]byte{2 << 3, 0}) }}
+var emptyListingMethod = hadooprpc.Method{
+	Permission: hadooprpc.AnyUser,
+	Serve:      func(c *hadooprpc.Call) { c.ReplyBytes([]byte{2 << 3, 0}) },
+}
 
 func (s *server) removeCachePool(_ *hadooprpc.Call, r *hdfspb.PathRequest) (hadooprpc.Marshaler, error) {
 	return nil, hdfsrpc.NewException(classInvalidRequest, "Cannot remove non-existent cache pool "+r.GetSrc())
 }
 
 func (s *server) removeCacheDirective(_ *hadooprpc.Call, r *hdfspb.Int64Request) (hadooprpc.Marshaler, error) {
-	return nil, hdfsrpc.NewException(classInvalidRequest, dfs.Errorf(dfs.Other, "No directive with ID %d found.", r.GetId()).Msg)
+	return nil, hdfsrpc.NewException(classInvalidRequest,
+		dfs.Errorf(dfs.Other, "No directive with ID %d found.", r.GetId()).Msg)
 }
