@@ -136,54 +136,75 @@ type AdminPorts struct {
 // HandleAdminProtocol makes srv serve AdminProtocol.
 func HandleAdminProtocol(srv *hadooprpc.Server, nn Admin, ports AdminPorts) {
 	srv.Handle(AdminProtocol, ProtocolVersion, hadooprpc.Methods{
-		"warnings": newMethod(hadooprpc.AnyUser, func(context.Context, *WarningsRequest) (*WarningsReply, error) {
-			return &WarningsReply{nn.Warnings()}, nil
-		}),
-		"status": newMethod(hadooprpc.AnyUser, func(ctx context.Context, _ *ClusterStatusRequest) (*ClusterStatusReply, error) {
-			return &ClusterStatusReply{*nn.ClusterStatus(ctx)}, nil
-		}),
-		"webPort": newMethod(hadooprpc.AnyUser, func(context.Context, *WebPortRequest) (*WebPortReply, error) {
-			return &WebPortReply{ports.WebPort()}, nil
-		}),
-		"setPublicAddress": newMethod(hadooprpc.Superuser, withEmptyReply(func(_ context.Context, r *PublicAddressRequest) error {
-			return ports.SetPublicAddress(r.Addr)
-		})),
-		"members": newMethod(hadooprpc.AnyUser, func(ctx context.Context, _ *MembersRequest) (*MembersReply, error) {
-			return &MembersReply{nn.PeerStatuses(ctx)}, nil
-		}),
-		"removeMember": newMethod(hadooprpc.Superuser, withEmptyReply(func(ctx context.Context, r *RemoveMemberRequest) error {
-			return nn.RemovePeer(ctx, r.Name)
-		})),
-		"rejoin": newMethod(hadooprpc.Superuser, withEmptyReply(func(context.Context, *RejoinRequest) error { return nn.RejoinGroup() })),
-		"listRestorePoints": newMethod(hadooprpc.Superuser, func(ctx context.Context, _ *ListRestorePointsRequest) (*ListRestorePointsReply, error) {
-			list, err := nn.ListRestorePoints(callerFrom(ctx))
-			return &ListRestorePointsReply{list, nn.RestorePointBytes()}, err
-		}).AuditedAs("listPoints"),
-		"logFlushedLengths": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *PathRequest) (*FlushedLengthsReply, error) {
-			unknown, err := nn.LogFlushedLengths(ctx, callerFrom(ctx), r.Path)
-			return &FlushedLengthsReply{unknown}, err
-		}),
-		"createRestorePoint": newMethod(hadooprpc.Superuser, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
-			return nn.CreateRestorePoint(ctx, callerFrom(ctx), r.Name)
-		})),
-		"deleteRestorePoint": newMethod(hadooprpc.Superuser, withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
-			return nn.DeleteRestorePoint(ctx, callerFrom(ctx), r.Name)
-		})),
-		"rollback": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *RollbackRequest) (*RollbackReply, error) {
-			return nn.Rollback(ctx, callerFrom(ctx), r)
-		}),
-		"forceLeaseRecovery": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *PathRequest) (*ForceLeaseRecoveryReply, error) {
-			closed, err := nn.ForceLeaseRecovery(ctx, callerFrom(ctx), r.Path)
-			return &ForceLeaseRecoveryReply{closed}, err
-		}),
-		"listUnprovenBlocks": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *PathRequest) (*UnprovenBlocksReply, error) {
-			list, err := nn.ListUnprovenBlocks(callerFrom(ctx), r.Path)
-			return &UnprovenBlocksReply{list}, err
-		}),
-		"acceptBlockLength": newMethod(hadooprpc.Superuser, func(ctx context.Context, r *AcceptBlockLengthRequest) (*AcceptBlockLengthReply, error) {
-			awaited, err := nn.AcceptBlockLength(ctx, callerFrom(ctx), r)
-			return &AcceptBlockLengthReply{awaited}, err
-		}),
+		"warnings": newMethod(hadooprpc.AnyUser,
+			func(context.Context, *WarningsRequest) (*WarningsReply, error) {
+				return &WarningsReply{nn.Warnings()}, nil
+			}),
+		"status": newMethod(hadooprpc.AnyUser,
+			func(ctx context.Context, _ *ClusterStatusRequest) (*ClusterStatusReply, error) {
+				return &ClusterStatusReply{*nn.ClusterStatus(ctx)}, nil
+			}),
+		"webPort": newMethod(hadooprpc.AnyUser,
+			func(context.Context, *WebPortRequest) (*WebPortReply, error) {
+				return &WebPortReply{ports.WebPort()}, nil
+			}),
+		"setPublicAddress": newMethod(hadooprpc.Superuser,
+			withEmptyReply(func(_ context.Context, r *PublicAddressRequest) error {
+				return ports.SetPublicAddress(r.Addr)
+			})),
+
+		// The Raft group.
+		"members": newMethod(hadooprpc.AnyUser,
+			func(ctx context.Context, _ *MembersRequest) (*MembersReply, error) {
+				return &MembersReply{nn.PeerStatuses(ctx)}, nil
+			}),
+		"removeMember": newMethod(hadooprpc.Superuser,
+			withEmptyReply(func(ctx context.Context, r *RemoveMemberRequest) error {
+				return nn.RemovePeer(ctx, r.Name)
+			})),
+		"rejoin": newMethod(hadooprpc.Superuser,
+			withEmptyReply(func(context.Context, *RejoinRequest) error { return nn.RejoinGroup() })),
+
+		// Restore points.
+		"listRestorePoints": newMethod(hadooprpc.Superuser,
+			func(ctx context.Context, _ *ListRestorePointsRequest) (*ListRestorePointsReply, error) {
+				list, err := nn.ListRestorePoints(callerFrom(ctx))
+				return &ListRestorePointsReply{list, nn.RestorePointBytes()}, err
+			}).AuditedAs("listPoints"),
+		"logFlushedLengths": newMethod(hadooprpc.Superuser,
+			func(ctx context.Context, r *PathRequest) (*FlushedLengthsReply, error) {
+				unknown, err := nn.LogFlushedLengths(ctx, callerFrom(ctx), r.Path)
+				return &FlushedLengthsReply{unknown}, err
+			}),
+		"createRestorePoint": newMethod(hadooprpc.Superuser,
+			withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
+				return nn.CreateRestorePoint(ctx, callerFrom(ctx), r.Name)
+			})),
+		"deleteRestorePoint": newMethod(hadooprpc.Superuser,
+			withEmptyReply(func(ctx context.Context, r *RestorePointRequest) error {
+				return nn.DeleteRestorePoint(ctx, callerFrom(ctx), r.Name)
+			})),
+		"rollback": newMethod(hadooprpc.Superuser,
+			func(ctx context.Context, r *RollbackRequest) (*RollbackReply, error) {
+				return nn.Rollback(ctx, callerFrom(ctx), r)
+			}),
+
+		// Lease recovery.
+		"forceLeaseRecovery": newMethod(hadooprpc.Superuser,
+			func(ctx context.Context, r *PathRequest) (*ForceLeaseRecoveryReply, error) {
+				closed, err := nn.ForceLeaseRecovery(ctx, callerFrom(ctx), r.Path)
+				return &ForceLeaseRecoveryReply{closed}, err
+			}),
+		"listUnprovenBlocks": newMethod(hadooprpc.Superuser,
+			func(ctx context.Context, r *PathRequest) (*UnprovenBlocksReply, error) {
+				list, err := nn.ListUnprovenBlocks(callerFrom(ctx), r.Path)
+				return &UnprovenBlocksReply{list}, err
+			}),
+		"acceptBlockLength": newMethod(hadooprpc.Superuser,
+			func(ctx context.Context, r *AcceptBlockLengthRequest) (*AcceptBlockLengthReply, error) {
+				awaited, err := nn.AcceptBlockLength(ctx, callerFrom(ctx), r)
+				return &AcceptBlockLengthReply{awaited}, err
+			}),
 	})
 }
 

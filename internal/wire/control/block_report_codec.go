@@ -9,12 +9,12 @@ import (
 
 // AppendReplica appends one encoded replica to a block report. Block IDs are delta-encoded:
 // previous is the preceding replica's block ID, or 0 for the first.
-func AppendReplica(dst []byte, previous dfs.BlockID, r protocol.Replica) []byte {
-	dst = binary.AppendVarint(dst, int64(r.Block.ID-previous))
-	dst = binary.AppendUvarint(dst, uint64(r.Block.GenStamp))
-	dst = binary.AppendUvarint(dst, uint64(r.Block.Length))
-	state := uint64(r.State)
-	if r.Corrupt {
+func AppendReplica(dst []byte, previous dfs.BlockID, replica protocol.Replica) []byte {
+	dst = binary.AppendVarint(dst, int64(replica.Block.ID-previous))
+	dst = binary.AppendUvarint(dst, uint64(replica.Block.GenStamp))
+	dst = binary.AppendUvarint(dst, uint64(replica.Block.Length))
+	state := uint64(replica.State)
+	if replica.Corrupt {
 		state |= corruptBit
 	}
 	return binary.AppendUvarint(dst, state)
@@ -30,6 +30,7 @@ func DecodeReplicas(b []byte, count int, fn func(protocol.Replica) error) error 
 	if count < 0 || count > len(b)/4 {
 		return dfs.Errorf(dfs.IllegalArgument, "block report: %d replicas in %d bytes", count, len(b))
 	}
+
 	var id dfs.BlockID
 	rest := b
 	for i := range count {
@@ -37,7 +38,7 @@ func DecodeReplicas(b []byte, count int, fn func(protocol.Replica) error) error 
 		if n0 <= 0 {
 			return malformedReplicaError(i, count, len(b)-len(rest))
 		}
-		stamp, n1 := binary.Uvarint(rest[n0:])
+		genStamp, n1 := binary.Uvarint(rest[n0:])
 		if n1 <= 0 {
 			return malformedReplicaError(i, count, len(b)-len(rest))
 		}
@@ -50,21 +51,26 @@ func DecodeReplicas(b []byte, count int, fn func(protocol.Replica) error) error 
 			return malformedReplicaError(i, count, len(b)-len(rest))
 		}
 		rest = rest[n0+n1+n2+n3:]
+
 		id += dfs.BlockID(delta)
 		err := fn(protocol.Replica{
-			Block: dfs.Block{ID: id, GenStamp: dfs.GenStamp(stamp), Length: int64(length)},
-			State: dfs.ReplicaState(state &^ corruptBit), Corrupt: state&corruptBit != 0,
+			Block:   dfs.Block{ID: id, GenStamp: dfs.GenStamp(genStamp), Length: int64(length)},
+			State:   dfs.ReplicaState(state &^ corruptBit),
+			Corrupt: state&corruptBit != 0,
 		})
 		if err != nil {
 			return err
 		}
 	}
+
 	if len(rest) != 0 {
-		return dfs.Errorf(dfs.IllegalArgument, "block report: %d trailing bytes after %d replicas", len(rest), count)
+		return dfs.Errorf(dfs.IllegalArgument,
+			"block report: %d trailing bytes after %d replicas", len(rest), count)
 	}
 	return nil
 }
 
 func malformedReplicaError(replicaIndex, count, byteOffset int) error {
-	return dfs.Errorf(dfs.IllegalArgument, "block report: replica %d of %d at byte %d is malformed", replicaIndex, count, byteOffset)
+	return dfs.Errorf(dfs.IllegalArgument,
+		"block report: replica %d of %d at byte %d is malformed", replicaIndex, count, byteOffset)
 }

@@ -52,6 +52,7 @@ func newClient(cfg ClientConfig, protocol string) *client {
 	cfg.MaxBackoff = cmp.Or(cfg.MaxBackoff, 5*time.Second)
 	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 10*time.Second)
 	cfg.ResponseTimeout = cmp.Or(cfg.ResponseTimeout, hadooprpc.DefaultResponseTimeout)
+
 	// Starting from 3/4 of the backoff and varying it by a third yields a random delay between 50%
 	// and 100% of the backoff.
 	delays := backoff.New(cfg.MinBackoff*3/4, cfg.MaxBackoff*3/4)
@@ -66,6 +67,7 @@ func (c *client) Close() error {
 	conn := c.conn
 	c.conn = nil
 	c.mu.Unlock()
+
 	if conn == nil {
 		return nil
 	}
@@ -78,6 +80,7 @@ func (c *client) getConn(ctx context.Context) (*hadooprpc.Conn, error) {
 	if conn, err := c.currentConn(); conn != nil || err != nil {
 		return conn, err
 	}
+
 	select {
 	case c.dialing <- struct{}{}:
 	case <-ctx.Done():
@@ -87,10 +90,16 @@ func (c *client) getConn(ctx context.Context) (*hadooprpc.Conn, error) {
 	if conn, err := c.currentConn(); conn != nil || err != nil {
 		return conn, err // another goroutine connected while this one waited
 	}
+
 	conn, err := hadooprpc.Dial(ctx, c.cfg.Addr, hadooprpc.Options{
-		User: c.cfg.User, Auth: c.cfg.Auth, Protocol: c.protocol, Dial: c.cfg.Dial, DialTimeout: c.cfg.DialTimeout,
+		User:            c.cfg.User,
+		Auth:            c.cfg.Auth,
+		Protocol:        c.protocol,
+		Dial:            c.cfg.Dial,
+		DialTimeout:     c.cfg.DialTimeout,
 		ResponseTimeout: c.cfg.ResponseTimeout,
 	})
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -104,6 +113,7 @@ func (c *client) getConn(ctx context.Context) (*hadooprpc.Conn, error) {
 		_ = conn.Close() // the new connection is unused, so a close error is irrelevant
 		return nil, c.closedError()
 	}
+
 	c.conn = conn
 	c.dialErr = nil
 	c.backoff.Reset()
@@ -115,6 +125,7 @@ func (c *client) getConn(ctx context.Context) (*hadooprpc.Conn, error) {
 func (c *client) currentConn() (*hadooprpc.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.closed {
 		return nil, c.closedError()
 	}
@@ -125,6 +136,7 @@ func (c *client) currentConn() (*hadooprpc.Conn, error) {
 		_ = c.conn.Close() // ignore the close error: the connection is already broken
 		c.conn = nil
 	}
+
 	if wait := time.Until(c.retryAt); c.dialErr != nil && wait > 0 {
 		return nil, &dfs.Error{Kind: dfs.Unavailable, Path: c.cfg.Addr, Err: c.dialErr}
 	}
@@ -156,12 +168,15 @@ func callRPC[Reply any](ctx context.Context, c *client, method string, req any) 
 	if err != nil {
 		return nil, err
 	}
-	out, err := conn.CallBytes(ctx, hadooprpc.Target{Protocol: c.protocol, Version: ProtocolVersion, Method: method}, body)
+
+	target := hadooprpc.Target{Protocol: c.protocol, Version: ProtocolVersion, Method: method}
+	replyBody, err := conn.CallBytes(ctx, target, body)
 	if err != nil {
 		return nil, c.toDFSError(ctx, method, err)
 	}
+
 	reply := new(Reply)
-	if err := decodeReply(out, reply); err != nil {
+	if err := decodeReply(replyBody, reply); err != nil {
 		return nil, err
 	}
 	return reply, nil
@@ -252,7 +267,9 @@ func (c *NameNodeClient) ReportQuarantine(ctx context.Context, req *QuarantineRe
 }
 
 // AuthorizeWrite asks the NameNode whether the holder of a block token may write a replica now.
-func (c *NameNodeClient) AuthorizeWrite(ctx context.Context, req *AuthorizeWriteRequest) (*AuthorizeWriteReply, error) {
+func (c *NameNodeClient) AuthorizeWrite(
+	ctx context.Context, req *AuthorizeWriteRequest,
+) (*AuthorizeWriteReply, error) {
 	return callRPC[AuthorizeWriteReply](ctx, c.client, "authorizeWrite", req)
 }
 

@@ -40,6 +40,7 @@ var (
 func encodeBody(msg any) ([]byte, error) {
 	enc := encoders.Get().(*codec.Encoder)
 	defer encoders.Put(enc)
+
 	out := make([]byte, 0, 256)
 	enc.ResetBytes(&out)
 	err := enc.Encode(bodyVersion)
@@ -53,7 +54,7 @@ func encodeBody(msg any) ([]byte, error) {
 }
 
 // admitAndDecodeBody decodes a body into msg, which must point to a zero message. It first calls
-// admit with the decoded size, which can refuse it.
+// admit with the decoded size, and admit can refuse the message by returning an error.
 func admitAndDecodeBody(body []byte, msg any, admit func(size int) error) error {
 	size, err := msgsize.EstimateMsgpack(body)
 	if err != nil {
@@ -62,19 +63,23 @@ func admitAndDecodeBody(body []byte, msg any, admit func(size int) error) error 
 	if err := admit(size); err != nil {
 		return err
 	}
+
 	dec := decoders.Get().(*codec.Decoder)
 	defer func() {
 		dec.ResetBytes(nil)
 		decoders.Put(dec)
 	}()
 	dec.ResetBytes(body)
+
 	var version uint
 	if err := dec.Decode(&version); err != nil {
 		return dfs.Errorf(dfs.IllegalArgument, "control: %T without a version: %v", msg, err)
 	}
 	if version != bodyVersion {
-		return dfs.Errorf(dfs.IncorrectVersion, "control: unsupported version %d of %T, this side supports %d", version, msg, bodyVersion)
+		return dfs.Errorf(dfs.IncorrectVersion,
+			"control: unsupported version %d of %T, this side supports %d", version, msg, bodyVersion)
 	}
+
 	if err := dec.Decode(msg); err != nil {
 		return dfs.Errorf(dfs.IllegalArgument, "control: malformed %T: %v", msg, err)
 	}
@@ -88,7 +93,8 @@ func admitAndDecodeBody(body []byte, msg any, admit func(size int) error) error 
 func decodeBody(body []byte, msg any, limit int) error {
 	return admitAndDecodeBody(body, msg, func(size int) error {
 		if size > limit {
-			return dfs.Errorf(dfs.IllegalArgument, "control: %T needs about %d bytes of memory, but the limit is %d", msg, size, limit)
+			return dfs.Errorf(dfs.IllegalArgument,
+				"control: %T needs about %d bytes of memory, but the limit is %d", msg, size, limit)
 		}
 		return nil
 	})
@@ -120,6 +126,7 @@ func exceptionToError(class, message string) *dfs.Error {
 			kind = dfs.Kind(n)
 		}
 	}
+
 	switch class { // map the RPC layer's own exceptions to error kinds
 	case "org.apache.hadoop.ipc.RpcNoSuchProtocolException":
 		kind = dfs.NoSuchProtocol

@@ -11,13 +11,15 @@ type DataSecurity struct {
 
 // CheckMatchesDataNode compares the NameNode's settings with a DataNode's. On a mismatch it returns
 // dfs.IncorrectVersion, which stops the DataNode.
-func (name DataSecurity) CheckMatchesDataNode(dataNode DataSecurity) error {
+func (nameNode DataSecurity) CheckMatchesDataNode(dataNode DataSecurity) error {
 	const differs = "%s is %v on the NameNode and %v on the DataNode: set the same value on all servers"
 	switch {
-	case name.BlockTokens != dataNode.BlockTokens:
-		return dfs.Errorf(dfs.IncorrectVersion, differs, "dfs.block.access.token.enable", name.BlockTokens, dataNode.BlockTokens)
-	case name.Encrypt != dataNode.Encrypt:
-		return dfs.Errorf(dfs.IncorrectVersion, differs, "dfs.encrypt.data.transfer", name.Encrypt, dataNode.Encrypt)
+	case nameNode.BlockTokens != dataNode.BlockTokens:
+		return dfs.Errorf(dfs.IncorrectVersion, differs,
+			"dfs.block.access.token.enable", nameNode.BlockTokens, dataNode.BlockTokens)
+	case nameNode.Encrypt != dataNode.Encrypt:
+		return dfs.Errorf(dfs.IncorrectVersion, differs,
+			"dfs.encrypt.data.transfer", nameNode.Encrypt, dataNode.Encrypt)
 	}
 	return nil
 }

@@ -61,12 +61,12 @@ type ArrayAdmin interface {
 }
 
 // HandleArrayProtocol registers the RPCs for administering RAID-5 disk arrays on srv.
-func HandleArrayProtocol(srv *hadooprpc.Server, a ArrayAdmin) {
+func HandleArrayProtocol(srv *hadooprpc.Server, admin ArrayAdmin) {
 	srv.Handle(ArrayProtocol, ProtocolVersion, hadooprpc.Methods{
-		"arrayStatus":     newMethod(hadooprpc.AnyUser, a.ArrayStatus),
-		"arrayReplace":    newMethod(hadooprpc.Superuser, a.ArrayReplace),
-		"arrayVerify":     newMethod(hadooprpc.Superuser, a.ArrayVerify),
-		"purgeQuarantine": newMethod(hadooprpc.Superuser, a.PurgeQuarantine),
+		"arrayStatus":     newMethod(hadooprpc.AnyUser, admin.ArrayStatus),
+		"arrayReplace":    newMethod(hadooprpc.Superuser, admin.ArrayReplace),
+		"arrayVerify":     newMethod(hadooprpc.Superuser, admin.ArrayVerify),
+		"purgeQuarantine": newMethod(hadooprpc.Superuser, admin.PurgeQuarantine),
 	})
 }
 
@@ -94,21 +94,25 @@ func (c *ArrayClient) ArrayVerify(ctx context.Context, req *ArrayVerifyRequest) 
 }
 
 // PurgeQuarantine makes the DataNode delete the quarantined files that are not needed.
-func (c *ArrayClient) PurgeQuarantine(ctx context.Context, req *PurgeQuarantineRequest) (*PurgeQuarantineReply, error) {
+func (c *ArrayClient) PurgeQuarantine(
+	ctx context.Context, req *PurgeQuarantineRequest,
+) (*PurgeQuarantineReply, error) {
 	return callSlowRPC[PurgeQuarantineReply](ctx, c, "purgeQuarantine", req)
 }
 
-// callSlowRPC performs an RPC that takes as long as the disks need. Meanwhile it polls the status on
-// the same connection, which therefore times out only if the DataNode is silent.
+// callSlowRPC performs an RPC that takes as long as the disks need. Meanwhile it polls the status
+// on the same connection, which therefore times out only if the DataNode stops responding.
 func callSlowRPC[Reply any](ctx context.Context, c *ArrayClient, method string, req any) (*Reply, error) {
 	var polls sync.WaitGroup
 	defer polls.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	polls.Go(func() {
 		for backoff.Sleep(ctx, c.cfg.ResponseTimeout/4) == nil {
 			_, _ = c.ArrayStatus(ctx, &ArrayStatusRequest{}) // any response is a sign of life
 		}
 	})
+
 	return callRPC[Reply](ctx, c.client, method, req)
 }

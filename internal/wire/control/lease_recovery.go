@@ -33,7 +33,9 @@ type AcceptBlockLengthReply struct{ Awaited []string }
 type LeaseRecovery interface {
 	ForceLeaseRecovery(ctx context.Context, c *protocol.Caller, path string) (closed bool, err error)
 	ListUnprovenBlocks(c *protocol.Caller, path string) ([]protocol.UnprovenBlock, error)
-	AcceptBlockLength(ctx context.Context, c *protocol.Caller, req *AcceptBlockLengthRequest) (awaited []string, err error)
+	AcceptBlockLength(
+		ctx context.Context, c *protocol.Caller, req *AcceptBlockLengthRequest,
+	) (awaited []string, err error)
 }
 
 // ForceLeaseRecovery recovers a file's lease without waiting for DataNodes that do not respond, and
@@ -58,7 +60,9 @@ func (c *AdminClient) ListUnprovenBlocks(ctx context.Context, path string) ([]pr
 
 // AcceptBlockLength accepts a block's unproven length, so that its longer replicas are deleted. If
 // DataNodes may still have more bytes, it returns their addresses instead.
-func (c *AdminClient) AcceptBlockLength(ctx context.Context, req *AcceptBlockLengthRequest) (awaited []string, err error) {
+func (c *AdminClient) AcceptBlockLength(
+	ctx context.Context, req *AcceptBlockLengthRequest,
+) (awaited []string, err error) {
 	reply, err := callRPC[AcceptBlockLengthReply](ctx, c.client, "acceptBlockLength", req)
 	if err != nil {
 		return nil, err

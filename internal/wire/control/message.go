@@ -87,8 +87,8 @@ type HandshakeReply struct {
 	// ClientAddress is the RPC address that the NameNode names in WebHDFS redirects. Its host is
 	// unspecified if the NameNode listens on all addresses.
 	ClientAddress string
-	// MaxLevel is the highest feature level that the NameNode supports. Releases up to 0.3.0 leave it
-	// 0, and their clusters may be below feature.Base.
+	// MaxLevel is the highest feature level that the NameNode supports. Releases up to 0.3.0 leave
+	// it 0, and their clusters may be below feature.Base.
 	MaxLevel feature.Level
 }
 
@@ -186,8 +186,8 @@ type HeartbeatReply struct {
 	// PeersToProbe lists data transfer addresses to which the DataNode should try to connect.
 	PeersToProbe []string
 	IsIsolated   bool // the probes have shown that the DataNode is cut off from others
-	// LongestParity is the length in bytes of the parity block for which each volume must keep space
-	// free. It is 0 if there are no parity groups, or the NameNode is not active.
+	// LongestParity is the length in bytes of the parity block for which each volume must keep
+	// space free. It is 0 if there are no parity groups, or the NameNode is not active.
 	LongestParity int64
 }
 

@@ -25,51 +25,59 @@ func RaftGroupWarnings(members []Member) []string { return RaftGroupProblems(mem
 func RaftGroupProblems(members []Member) (list health.Problems) {
 	voters := 0
 	unreachable := 0
-	leader := false
-	var last dfs.TxID
-	for _, m := range members {
-		last, leader = max(last, m.Applied), leader || m.IsLeader
-		if m.Votes {
+	hasLeader := false
+	var maxApplied dfs.TxID
+	for _, member := range members {
+		maxApplied = max(maxApplied, member.Applied)
+		hasLeader = hasLeader || member.IsLeader
+		if member.Votes {
 			voters++
 		}
 	}
-	for _, m := range members {
-		off := time.Duration(m.ClockMs) * time.Millisecond
+
+	for _, member := range members {
+		skew := time.Duration(member.ClockMs) * time.Millisecond
 		switch {
-		case m.Problem != "":
-			list.Add(health.HAUnreachable, health.Critical, fmt.Sprintf("NameNode %s is unreachable: %s", m.Name, m.Problem),
+		case member.Problem != "":
+			list.Add(health.HAUnreachable, health.Critical,
+				fmt.Sprintf("NameNode %s is unreachable: %s", member.Name, member.Problem),
 				"Check its host, and restart it. It catches up automatically.")
-			if m.Votes {
+			if member.Votes {
 				unreachable++
 			}
 			continue
-		case m.Applied+maxTxLag < last:
-			list.Add(health.HALagging, health.Warning, fmt.Sprintf("NameNode %s is %d transactions behind", m.Name, last-m.Applied),
+		case member.Applied+maxTxLag < maxApplied:
+			list.Add(health.HALagging, health.Warning,
+				fmt.Sprintf("NameNode %s is %d transactions behind", member.Name, maxApplied-member.Applied),
 				"It catches up automatically. If it does not, check its disk and the network.")
 		}
-		if m.LacksRollbackImage {
-			list.Add(health.HANoRollbackImage, health.Warning, fmt.Sprintf("NameNode %s has no rollback image", m.Name),
-				"A rollback of this upgrade needs a NameNode that has one, so keep the name directories of the others. "+
+		if member.LacksRollbackImage {
+			list.Add(health.HANoRollbackImage, health.Warning,
+				fmt.Sprintf("NameNode %s has no rollback image", member.Name),
+				"A rollback of this upgrade needs a NameNode that has one, "+
+					"so keep the name directories of the others. "+
 					"Once you need no rollback, run fs dfsadmin -rollingUpgrade finalize.")
 		}
-		if off.Abs() > maxClockSkew {
-			list.Add(health.HAClockSkew, health.Warning, fmt.Sprintf("the clock of NameNode %s is off by %s", m.Name, off),
+		if skew.Abs() > maxClockSkew {
+			list.Add(health.HAClockSkew, health.Warning,
+				fmt.Sprintf("the clock of NameNode %s is off by %s", member.Name, skew),
 				"Synchronize the clocks, for example with NTP.")
 		}
 	}
+
 	switch {
 	case voters-unreachable <= voters/2:
-		list.Add(
-			health.HANoActive,
-			health.Critical,
-			fmt.Sprintf("%d of %d voting NameNodes are unreachable: reads and writes fail until a quorum is restored", unreachable, voters),
-			"Start or reconnect the unreachable NameNodes.",
-		)
-	case !leader:
+		list.Add(health.HANoActive, health.Critical,
+			fmt.Sprintf("%d of %d voting NameNodes are unreachable: "+
+				"reads and writes fail until a quorum is restored", unreachable, voters),
+			"Start or reconnect the unreachable NameNodes.")
+	case !hasLeader:
 		list.Add(health.HANoActive, health.Critical, "no NameNode is active",
 			"An election takes a few seconds. If it does not end, read the logs of the NameNodes.")
 	case voters%2 == 0:
-		list.Add(health.HAEvenVoters, health.Warning, fmt.Sprintf("the Raft group has %d voters, which tolerate no more failures than %d", voters, voters-1),
+		list.Add(health.HAEvenVoters, health.Warning,
+			fmt.Sprintf("the Raft group has %d voters, which tolerate no more failures than %d",
+				voters, voters-1),
 			"Make their number odd. Add a NameNode, or run fs haadmin -removeMember with the ID of one, stop it, "+
 				"and remove it from the configuration.")
 	}

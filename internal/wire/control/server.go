@@ -36,13 +36,16 @@ func withEmptyReply[Req any](fn func(context.Context, *Req) error) func(context.
 }
 
 // newMethod returns a method that decodes its request and calls fn on a worker goroutine.
-func newMethod[Req, Reply any](p hadooprpc.Permission, fn func(context.Context, *Req) (*Reply, error)) hadooprpc.Method {
-	return hadooprpc.Method{Permission: p, NewRequest: func() any { return new(Req) }, Serve: func(c *hadooprpc.Call) {
+func newMethod[Req, Reply any](
+	permission hadooprpc.Permission, fn func(context.Context, *Req) (*Reply, error),
+) hadooprpc.Method {
+	serve := func(c *hadooprpc.Call) {
 		c.Go(func() {
 			req := new(Req)
 			decodeAndRespond(c, req, func(ctx context.Context) (any, error) { return fn(ctx, req) })
 		})
-	}}
+	}
+	return hadooprpc.Method{Permission: permission, NewRequest: func() any { return new(Req) }, Serve: serve}
 }
 
 // decodeAndRespond decodes a request into req, calls run, and sends its result or error.
@@ -60,6 +63,7 @@ func decodeAndRespond(c *hadooprpc.Call, req any, run func(context.Context) (any
 		c.Fail(errorToException(err))
 		return
 	}
+
 	c.ReplyBytes(body)
 }
 

@@ -51,11 +51,16 @@ func DecodeXORChainRequest(body []byte) (*ChainRequest, error) {
 	if err := decodeBody(body, req, datatransfer.MaxMessage); err != nil {
 		return nil, err
 	}
+
 	if req.Offset < 0 || req.End < req.Offset || len(req.Sources) == 0 {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "control: chain request of %d sources from %d to %d", len(req.Sources), req.Offset, req.End)
+		return nil, dfs.Errorf(dfs.IllegalArgument, "control: chain request of %d sources from %d to %d",
+			len(req.Sources), req.Offset, req.End)
 	}
-	if f := req.Factors; f != nil && (len(f.First) != dfs.MaxBlocksInGroup || len(f.Second) != dfs.MaxBlocksInGroup) {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "control: chain request with %d and %d factors", len(f.First), len(f.Second))
+	if factors := req.Factors; factors != nil {
+		if len(factors.First) != dfs.MaxBlocksInGroup || len(factors.Second) != dfs.MaxBlocksInGroup {
+			return nil, dfs.Errorf(dfs.IllegalArgument, "control: chain request with %d and %d factors",
+				len(factors.First), len(factors.Second))
+		}
 	}
 	for i := range req.Sources {
 		if b := req.Sources[i].Block; b.Length < 0 {
