@@ -20,23 +20,26 @@ const blockReportLeaseID = 1
 func (s *server) handleHeartbeat(c *hadooprpc.Call, r *hdfspb.HeartbeatRequest) (hadooprpc.Marshaler, error) {
 	uuid := r.GetRegistration().GetDatanodeID().GetDatanodeUuid()
 	resp := &hdfspb.HeartbeatResponse{}
-	n, err := s.lookupRegisteredDataNode(uuid)
+
+	node, err := s.lookupRegisteredDataNode(uuid)
 	if err != nil {
 		resp.Cmds = append(resp.Cmds, newRegisterCommand())
 	} else {
 		req := heartbeatFromProto(uuid, r)
-		req.BlockKey = n.blockKey.Load()
-		n.setStorages(req.Storages)
+		req.BlockKey = node.blockKey.Load()
+		node.setStorages(req.Storages)
 		reply, err := s.nn.Heartbeat(c.Context(), req)
 		if err != nil {
 			return nil, err
 		}
+
 		// Record the new block token keys as delivered, although this response could be lost. A
 		// loss is harmless, because each key is sent to DataNodes well before it signs tokens.
 		if reply.Keys != nil {
-			n.blockKey.Store(reply.Keys.Current.ID)
+			node.blockKey.Store(reply.Keys.Current.ID)
 			resp.Cmds = append(resp.Cmds, &hdfspb.DatanodeCommand{
-				CmdType: hdfspb.DatanodeCommand_KEY_UPDATE.Enum(), KeyUpdateCmd: &hdfspb.KeyUpdateCommand{Keys: hdfsconv.BlockKeysToProto(reply.Keys)},
+				CmdType:      hdfspb.DatanodeCommand_KEY_UPDATE.Enum(),
+				KeyUpdateCmd: &hdfspb.KeyUpdateCommand{Keys: hdfsconv.BlockKeysToProto(reply.Keys)},
 			})
 		}
 		for i := range reply.Commands {
@@ -46,6 +49,7 @@ func (s *server) handleHeartbeat(c *hadooprpc.Call, r *hdfspb.HeartbeatRequest) 
 		}
 		resp.HaStatus = haStatusToProto(reply.Active, reply.TxID)
 	}
+
 	if resp.HaStatus == nil {
 		resp.HaStatus = haStatusToProto(true, 0)
 	}
@@ -70,12 +74,14 @@ func (s *server) handleLifeline(c *hadooprpc.Call, r *hdfspb.HeartbeatRequest) (
 
 func heartbeatFromProto(uuid string, r *hdfspb.HeartbeatRequest) *control.HeartbeatRequest {
 	req := &control.HeartbeatRequest{
-		UUID: uuid, Xceivers: r.GetXceiverCount(),
-		CacheCapacity: int64(r.GetCacheCapacity()), CacheUsed: int64(r.GetCacheUsed()),
+		UUID:          uuid,
+		Xceivers:      r.GetXceiverCount(),
+		CacheCapacity: int64(r.GetCacheCapacity()),
+		CacheUsed:     int64(r.GetCacheUsed()),
 		FailedVolumes: r.GetVolumeFailureSummary().GetFailedStorageLocations(),
 	}
-	for _, v := range r.Reports {
-		req.Storages = append(req.Storages, hdfsconv.StorageReportFromProto(v))
+	for _, report := range r.Reports {
+		req.Storages = append(req.Storages, hdfsconv.StorageReportFromProto(report))
 	}
 	return req
 }
@@ -142,21 +148,30 @@ func transferCommandToProto(c *protocol.Command) *hdfspb.DatanodeCommand {
 
 // recoveryCommandToProto converts a command to recover or truncate a block to HDFS's message.
 func recoveryCommandToProto(c *protocol.Command) *hdfspb.DatanodeCommand {
-	rb := &hdfspb.RecoveringBlock{NewGenStamp: new(uint64(c.RecoveryID)), Block: newLocatedBlockProto(c.PoolID, c.Block, c.Targets)}
+	recovering := &hdfspb.RecoveringBlock{
+		NewGenStamp: new(uint64(c.RecoveryID)),
+		Block:       newLocatedBlockProto(c.PoolID, c.Block, c.Targets),
+	}
 	if c.Stripe != nil {
 		locations, indices := internalBlockLocations(c.Sources, false)
-		rb.Block = newLocatedBlockProto(c.PoolID, c.Block, locations)
-		rb.BlockIndices = indices
-		rb.EcPolicy = hdfsconv.ECPolicyToProto(&c.Stripe.Policy)
+		recovering.Block = newLocatedBlockProto(c.PoolID, c.Block, locations)
+		recovering.BlockIndices = indices
+		recovering.EcPolicy = hdfsconv.ECPolicyToProto(&c.Stripe.Policy)
 	} else if len(c.Sources) > 0 { // in a truncation, a different block ID means copy-on-truncate
-		rb.Block = newLocatedBlockProto(c.PoolID, c.Sources[0].Block, c.Sources[0].Targets)
+		recovering.Block = newLocatedBlockProto(c.PoolID, c.Sources[0].Block, c.Sources[0].Targets)
 	}
+
 	if c.NewLength >= 0 && c.Stripe == nil {
-		rb.TruncateBlock = hdfsconv.BlockToProto(dfs.Block{ID: c.Block.ID, GenStamp: c.RecoveryID, Length: c.NewLength})
+		recovering.TruncateBlock = hdfsconv.BlockToProto(dfs.Block{
+			ID:       c.Block.ID,
+			GenStamp: c.RecoveryID,
+			Length:   c.NewLength,
+		})
 	}
+
 	return &hdfspb.DatanodeCommand{
 		CmdType:     hdfspb.DatanodeCommand_BLOCK_RECOVERY.Enum(),
-		RecoveryCmd: &hdfspb.BlockRecoveryCommand{Blocks: []*hdfspb.RecoveringBlock{rb}},
+		RecoveryCmd: &hdfspb.BlockRecoveryCommand{Blocks: []*hdfspb.RecoveringBlock{recovering}},
 	}
 }
 
@@ -172,15 +187,20 @@ func reconstructionCommandToProto(c *protocol.Command) *hdfspb.DatanodeCommand {
 			excluded = append(excluded, i)
 		}
 	}
+
 	sources, _, _ := hdfsconv.TargetsToProto(locations)
 	target, types, volumes := hdfsconv.TargetsToProto(c.Targets[:1])
 	return &hdfspb.DatanodeCommand{
 		CmdType: hdfspb.DatanodeCommand_BLOCK_EC_RECONSTRUCTION.Enum(),
 		BlkECReconstructionCmd: &hdfspb.BlockECReconstructionCommand{Infos: []*hdfspb.BlockECReconstruction{{
-			Block: hdfsconv.ExtendedBlockToProto(c.PoolID, c.Stripe.Group), EcPolicy: hdfsconv.ECPolicyToProto(&c.Stripe.Policy),
-			Sources: &hdfspb.DatanodeInfos{Datanodes: sources}, LiveBlockIndices: live, ExcludeReconstructedIndices: excluded,
-			Targets: &hdfspb.DatanodeInfos{Datanodes: target}, TargetStorageUuids: &hdfspb.StorageUuids{StorageUuids: volumes},
-			TargetStorageTypes: &hdfspb.StorageTypes{StorageTypes: types},
+			Block:                       hdfsconv.ExtendedBlockToProto(c.PoolID, c.Stripe.Group),
+			EcPolicy:                    hdfsconv.ECPolicyToProto(&c.Stripe.Policy),
+			Sources:                     &hdfspb.DatanodeInfos{Datanodes: sources},
+			LiveBlockIndices:            live,
+			ExcludeReconstructedIndices: excluded,
+			Targets:                     &hdfspb.DatanodeInfos{Datanodes: target},
+			TargetStorageUuids:          &hdfspb.StorageUuids{StorageUuids: volumes},
+			TargetStorageTypes:          &hdfspb.StorageTypes{StorageTypes: types},
 		}}},
 	}
 }
@@ -190,10 +210,11 @@ func reconstructionCommandToProto(c *protocol.Command) *hdfspb.DatanodeCommand {
 // DataNode would mistake a second location for another internal block.
 func internalBlockLocations(blocks []protocol.BlockSource, toRead bool) (locations []protocol.Target, indices []byte) {
 	indices = []byte{}
-	for _, u := range blocks {
-		for i, at := range u.Targets {
-			if !toRead || i == 0 && u.Block.Length > 0 {
-				locations, indices = append(locations, at), append(indices, byte(u.Block.ID.Index()))
+	for _, source := range blocks {
+		for i, target := range source.Targets {
+			if !toRead || i == 0 && source.Block.Length > 0 {
+				locations = append(locations, target)
+				indices = append(indices, byte(source.Block.ID.Index()))
 			}
 		}
 	}
@@ -202,7 +223,7 @@ func internalBlockLocations(blocks []protocol.BlockSource, toRead bool) (locatio
 
 // newLocatedBlockProto returns a LocatedBlock for b at the given locations.
 func newLocatedBlockProto(pool string, b dfs.Block, locations []protocol.Target) *hdfspb.LocatedBlock {
-	p := hdfsconv.LocatedBlockToProto(&dfs.LocatedBlock{PoolID: pool, Block: b})
-	p.Locs, p.StorageTypes, p.StorageIDs = hdfsconv.TargetsToProto(locations)
-	return p
+	located := hdfsconv.LocatedBlockToProto(&dfs.LocatedBlock{PoolID: pool, Block: b})
+	located.Locs, located.StorageTypes, located.StorageIDs = hdfsconv.TargetsToProto(locations)
+	return located
 }

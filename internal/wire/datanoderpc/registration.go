@@ -33,7 +33,12 @@ type Options struct {
 
 // RegisterProtocols makes srv serve DatanodeProtocol and DatanodeLifelineProtocol with nn.
 func RegisterProtocols(srv *hadooprpc.Server, nn control.NameNode, opt Options) {
-	s := &server{nn: nn, softwareVersion: cmp.Or(opt.SoftwareVersion, protocol.SoftwareVersion), nodes: map[string]*nodeState{}}
+	s := &server{
+		nn:              nn,
+		softwareVersion: cmp.Or(opt.SoftwareVersion, protocol.SoftwareVersion),
+		nodes:           map[string]*nodeState{},
+	}
+
 	srv.Handle(hdfspb.DatanodeProtocol, hdfsrpc.Version, hadooprpc.Methods{
 		"versionRequest":             hdfsrpc.WorkerMethod(hadooprpc.Superuser, s.handleVersionRequest),
 		"registerDatanode":           hdfsrpc.WorkerMethod(hadooprpc.DataNodes, s.handleRegister),
@@ -77,7 +82,9 @@ func (s *server) handleVersionRequest(c *hadooprpc.Call, _ *hdfspb.Empty) (hadoo
 	if err != nil {
 		return nil, err
 	}
-	return &hdfspb.VersionResponse{Info: hdfsconv.NamespaceInfoToProto(reply.Cluster, s.softwareVersion, dfs.HAActive)}, nil
+	return &hdfspb.VersionResponse{
+		Info: hdfsconv.NamespaceInfoToProto(reply.Cluster, s.softwareVersion, dfs.HAActive),
+	}, nil
 }
 
 // handleRegister registers a DataNode under the IP address that it calls from.
@@ -90,25 +97,30 @@ func (s *server) handleRegister(c *hadooprpc.Call, r *hdfspb.RegisterDatanode) (
 	if id.UUID == "" {
 		return nil, dfs.Errorf(dfs.IllegalArgument, "DataNode registration has no UUID")
 	}
+
+	node := s.getOrCreateDataNodeState(id.UUID)
+	node.mu.Lock()
+	defer node.mu.Unlock()
+
 	info := reg.GetStorageInfo()
-	n := s.getOrCreateDataNodeState(id.UUID)
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	reply, err := s.nn.Register(c.Context(), &control.RegisterRequest{
 		Node:            id,
 		Cluster:         dfs.ClusterInfo{ClusterID: info.GetClusterID(), NamespaceID: info.GetNamespceID()},
 		SoftwareVersion: reg.GetSoftwareVersion(),
-		Storages:        n.storages,
+		Storages:        node.storages,
 		IsHadoop:        true,
 	})
 	if err != nil {
 		return nil, err
 	}
-	n.id, n.version = reply.Node, reg.GetSoftwareVersion()
-	n.blockKey.Store(0) // resend the block token keys with the next heartbeat response
+
+	node.id, node.version = reply.Node, reg.GetSoftwareVersion()
+	node.blockKey.Store(0) // resend the block token keys with the next heartbeat response
 	return &hdfspb.RegisterDatanode{Registration: &hdfspb.DatanodeRegistration{
-		DatanodeID: hdfsconv.DatanodeIDToProto(&n.id), StorageInfo: reg.StorageInfo,
-		Keys: hdfsconv.BlockKeysToProto(reply.Keys), SoftwareVersion: reg.SoftwareVersion,
+		DatanodeID:      hdfsconv.DatanodeIDToProto(&node.id),
+		StorageInfo:     reg.StorageInfo,
+		Keys:            hdfsconv.BlockKeysToProto(reply.Keys),
+		SoftwareVersion: reg.SoftwareVersion,
 	}}, nil
 }
 
@@ -116,12 +128,12 @@ func (s *server) handleRegister(c *hadooprpc.Call, r *hdfspb.RegisterDatanode) (
 func (s *server) getOrCreateDataNodeState(uuid string) *nodeState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n := s.nodes[uuid]
-	if n == nil {
-		n = &nodeState{}
-		s.nodes[uuid] = n
+	node := s.nodes[uuid]
+	if node == nil {
+		node = &nodeState{}
+		s.nodes[uuid] = node
 	}
-	return n
+	return node
 }
 
 // lookupRegisteredDataNode returns a DataNode's record, or dfs.UnregisteredDataNode if there is
@@ -129,33 +141,43 @@ func (s *server) getOrCreateDataNodeState(uuid string) *nodeState {
 func (s *server) lookupRegisteredDataNode(uuid string) (*nodeState, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n := s.nodes[uuid]; n != nil {
-		return n, nil
+	if node := s.nodes[uuid]; node != nil {
+		return node, nil
 	}
 	return nil, dfs.Errorf(dfs.UnregisteredDataNode, "Data node %s has not registered", uuid)
 }
 
 // registerNewVolumes re-registers a DataNode whose block report names an unknown volume.
-func (s *server) registerNewVolumes(ctx context.Context, n *nodeState, reported []*hdfspb.DatanodeStorage) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	all := n.storages
+func (s *server) registerNewVolumes(ctx context.Context, node *nodeState, reported []*hdfspb.DatanodeStorage) error {
+	node.mu.Lock()
+	defer node.mu.Unlock()
+
+	all := node.storages
 	known := make(map[string]bool, len(all))
-	for _, st := range all {
-		known[st.UUID] = true
+	for _, storage := range all {
+		known[storage.UUID] = true
 	}
-	for _, st := range reported {
-		if !known[st.GetStorageUuid()] {
-			known[st.GetStorageUuid()] = true
-			all = append(all, dfs.StorageReport{UUID: st.GetStorageUuid(), Type: dfs.StorageType(st.GetStorageType())})
+	for _, storage := range reported {
+		if !known[storage.GetStorageUuid()] {
+			known[storage.GetStorageUuid()] = true
+			all = append(all, dfs.StorageReport{
+				UUID: storage.GetStorageUuid(),
+				Type: dfs.StorageType(storage.GetStorageType()),
+			})
 		}
 	}
-	if len(all) == len(n.storages) {
+	if len(all) == len(node.storages) {
 		return nil
 	}
-	_, err := s.nn.Register(ctx, &control.RegisterRequest{Node: n.id, SoftwareVersion: n.version, Storages: all, IsHadoop: true})
+
+	_, err := s.nn.Register(ctx, &control.RegisterRequest{
+		Node:            node.id,
+		SoftwareVersion: node.version,
+		Storages:        all,
+		IsHadoop:        true,
+	})
 	if err == nil {
-		n.storages = all
+		node.storages = all
 	}
 	return err
 }
