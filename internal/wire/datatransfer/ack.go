@@ -79,64 +79,68 @@ func (a *Ack) FirstFailedNode() int {
 }
 
 // AppendAck appends a length-prefixed PipelineAckProto.
-func AppendAck(dst []byte, a *Ack) []byte {
-	n := 1 + protowire.SizeVarint(protowire.EncodeZigZag(a.Seqno))
-	for _, s := range a.Replies {
-		n += 1 + protowire.SizeVarint(uint64(uint32(s)))
+func AppendAck(dst []byte, ack *Ack) []byte {
+	size := 1 + protowire.SizeVarint(protowire.EncodeZigZag(ack.Seqno))
+	for _, status := range ack.Replies {
+		size += 1 + protowire.SizeVarint(uint64(uint32(status)))
 	}
-	if a.Downtimes != 0 {
-		n += 1 + protowire.SizeVarint(a.Downtimes)
+	if ack.Downtimes != 0 {
+		size += 1 + protowire.SizeVarint(ack.Downtimes)
 	}
-	dst = protowire.AppendVarint(dst, uint64(n))
-	dst = append(dst, 0x08)
-	dst = protowire.AppendVarint(dst, protowire.EncodeZigZag(a.Seqno))
-	for _, s := range a.Replies {
-		dst = append(dst, 0x10)
-		dst = protowire.AppendVarint(dst, uint64(uint32(s)))
+
+	dst = protowire.AppendVarint(dst, uint64(size))
+	dst = append(dst, 0x08) // field 1, seqno
+	dst = protowire.AppendVarint(dst, protowire.EncodeZigZag(ack.Seqno))
+	for _, status := range ack.Replies {
+		dst = append(dst, 0x10) // field 2, reply
+		dst = protowire.AppendVarint(dst, uint64(uint32(status)))
 	}
-	if a.Downtimes != 0 {
-		dst = append(dst, 0x18)
-		dst = protowire.AppendVarint(dst, a.Downtimes)
+	if ack.Downtimes != 0 {
+		dst = append(dst, 0x18) // field 3, downstreamAckTimeNanos
+		dst = protowire.AppendVarint(dst, ack.Downtimes)
 	}
 	return dst
 }
 
-// ReadAck reads the next acknowledgement into a, reusing a.Replies.
-func (r *Reader) ReadAck(a *Ack) error {
+// ReadAck reads the next acknowledgement into ack, reusing ack.Replies.
+func (r *Reader) ReadAck(ack *Ack) error {
 	b, err := r.readDelimitedMessage()
 	if err != nil {
 		return err
 	}
-	a.Seqno = 0
-	a.Replies = a.Replies[:0]
-	a.Downtimes = 0
-	seen := false
+
+	ack.Seqno = 0
+	ack.Replies = ack.Replies[:0]
+	ack.Downtimes = 0
+	hasSeqno := false
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 {
 			return fmt.Errorf("datatransfer: acknowledgement: %w", ErrFrame)
 		}
 		b = b[n:]
+
 		if typ == protowire.VarintType && num <= 3 {
-			var v uint64
-			v, n = protowire.ConsumeVarint(b)
+			var value uint64
+			value, n = protowire.ConsumeVarint(b)
 			switch num {
 			case 1:
-				a.Seqno, seen = protowire.DecodeZigZag(v), true
+				ack.Seqno, hasSeqno = protowire.DecodeZigZag(value), true
 			case 2:
-				a.Replies = append(a.Replies, Status(v))
+				ack.Replies = append(ack.Replies, Status(value))
 			case 3:
-				a.Downtimes = v
+				ack.Downtimes = value
 			}
 		} else {
 			n = protowire.ConsumeFieldValue(num, typ, b)
 		}
-		if n < 0 || len(a.Replies) > maxRepliesPerAck {
+		if n < 0 || len(ack.Replies) > maxRepliesPerAck {
 			return fmt.Errorf("datatransfer: acknowledgement field %d: %w", num, ErrFrame)
 		}
 		b = b[n:]
 	}
-	if !seen {
+
+	if !hasSeqno {
 		return fmt.Errorf("datatransfer: acknowledgement without a sequence number: %w", ErrFrame)
 	}
 	return nil

@@ -30,54 +30,61 @@ type InternalBlockLocation struct {
 func (*GroupChecksumRequest) Op() Op { return OpBlockGroupChecksum }
 
 func decodeBlockGroupChecksumRequest(b []byte) (Request, error) {
-	var m hdfspb.OpBlockGroupChecksum
-	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
+	var msg hdfspb.OpBlockGroupChecksum
+	if err := msgsize.Unmarshal(b, &msg, MaxMessage); err != nil {
 		return nil, err
 	}
-	q := &GroupChecksumRequest{
-		Group:  blockRefFromProto(m.Header),
-		Policy: hdfsconv.ECPolicyFromProto(m.EcPolicy),
-		Length: int64(m.GetRequestedNumBytes()),
+
+	req := &GroupChecksumRequest{
+		Group:  blockRefFromProto(msg.Header),
+		Policy: hdfsconv.ECPolicyFromProto(msg.EcPolicy),
+		Length: int64(msg.GetRequestedNumBytes()),
 		Kind:   ChecksumMD5CRC,
 	}
-	if m.BlockChecksumOptions.GetBlockChecksumType() == hdfspb.BlockChecksumType_COMPOSITE_CRC {
-		q.Kind = ChecksumComposite
+	if msg.BlockChecksumOptions.GetBlockChecksumType() == hdfspb.BlockChecksumType_COMPOSITE_CRC {
+		req.Kind = ChecksumComposite
 	}
-	nodes := m.Datanodes.GetDatanodes()
+
+	nodes := msg.Datanodes.GetDatanodes()
 	switch {
-	case !q.Policy.Valid():
-		return nil, fmt.Errorf("erasure coding policy %.100q", q.Policy)
-	case len(nodes) != len(m.BlockIndices):
-		return nil, fmt.Errorf("%d DataNodes for %d internal blocks", len(nodes), len(m.BlockIndices))
-	case q.Length < 0 || q.Group.Length < 0 || q.Group.Length > maxOffset:
-		return nil, fmt.Errorf("%d bytes of %d", q.Length, q.Group.Length)
+	case !req.Policy.Valid():
+		return nil, fmt.Errorf("erasure coding policy %.100q", req.Policy)
+	case len(nodes) != len(msg.BlockIndices):
+		return nil, fmt.Errorf("%d DataNodes for %d internal blocks", len(nodes), len(msg.BlockIndices))
+	case req.Length < 0 || req.Group.Length < 0 || req.Group.Length > maxOffset:
+		return nil, fmt.Errorf("%d bytes of %d", req.Length, req.Group.Length)
 	}
-	for i, index := range m.BlockIndices {
-		if index >= uint32(q.Policy.TotalUnits()) {
-			return nil, fmt.Errorf("internal block %d of %d", index, q.Policy.TotalUnits())
+
+	for i, index := range msg.BlockIndices {
+		if index >= uint32(req.Policy.TotalUnits()) {
+			return nil, fmt.Errorf("internal block %d of %d", index, req.Policy.TotalUnits())
 		}
-		u := InternalBlockLocation{Index: int(index), Node: hdfsconv.DatanodeIDFromProto(nodes[i].Id)}
-		if i < len(m.BlockTokens) {
-			u.Token = hdfsconv.TokenFromProto(m.BlockTokens[i])
+		location := InternalBlockLocation{Index: int(index), Node: hdfsconv.DatanodeIDFromProto(nodes[i].Id)}
+		if i < len(msg.BlockTokens) {
+			location.Token = hdfsconv.TokenFromProto(msg.BlockTokens[i])
 		}
-		q.Locations = append(q.Locations, u)
+		req.Locations = append(req.Locations, location)
 	}
-	return q, nil
+	return req, nil
 }
 
-func blockGroupChecksumRequestToProto(q *GroupChecksumRequest) hdfspb.Message {
+func blockGroupChecksumRequestToProto(req *GroupChecksumRequest) hdfspb.Message {
 	kind := hdfspb.BlockChecksumType_MD5CRC
-	if q.Kind == ChecksumComposite {
+	if req.Kind == ChecksumComposite {
 		kind = hdfspb.BlockChecksumType_COMPOSITE_CRC
 	}
-	m := &hdfspb.OpBlockGroupChecksum{
-		Header: newClientOperationHeader(q.Group, "").BaseHeader, Datanodes: &hdfspb.DatanodeInfos{}, EcPolicy: hdfsconv.ECPolicyToProto(q.Policy),
-		RequestedNumBytes: new(uint64(q.Length)), BlockChecksumOptions: &hdfspb.BlockChecksumOptions{BlockChecksumType: &kind},
+
+	msg := &hdfspb.OpBlockGroupChecksum{
+		Header:               newClientOperationHeader(req.Group, "").BaseHeader,
+		Datanodes:            &hdfspb.DatanodeInfos{},
+		EcPolicy:             hdfsconv.ECPolicyToProto(req.Policy),
+		RequestedNumBytes:    new(uint64(req.Length)),
+		BlockChecksumOptions: &hdfspb.BlockChecksumOptions{BlockChecksumType: &kind},
 	}
-	for _, u := range q.Locations {
-		m.Datanodes.Datanodes = append(m.Datanodes.Datanodes, hdfsconv.DatanodeInfoToProto(&u.Node, ""))
-		m.BlockIndices = append(m.BlockIndices, uint32(u.Index))
-		m.BlockTokens = append(m.BlockTokens, hdfsconv.TokenToProto(u.Token))
+	for _, location := range req.Locations {
+		msg.Datanodes.Datanodes = append(msg.Datanodes.Datanodes, hdfsconv.DatanodeInfoToProto(&location.Node, ""))
+		msg.BlockIndices = append(msg.BlockIndices, uint32(location.Index))
+		msg.BlockTokens = append(msg.BlockTokens, hdfsconv.TokenToProto(location.Token))
 	}
-	return m
+	return msg
 }

@@ -80,8 +80,8 @@ func (r *Reader) ReleaseBufferIfEmpty() {
 // Buffered returns the number of bytes received but not yet consumed.
 func (r *Reader) Buffered() int { return r.end - r.pos }
 
-// TakeBuffered consumes and returns the buffered bytes, so that the caller can go on reading from the
-// source itself. The slice is valid until the next call of a method.
+// TakeBuffered consumes and returns the buffered bytes, so that the caller can go on reading from
+// the source itself. The slice is valid until the next call of a method.
 func (r *Reader) TakeBuffered() []byte {
 	b := r.buf[r.pos:r.end]
 	r.pos = r.end
@@ -113,15 +113,17 @@ func (r *Reader) fillAtLeast(n, sizeHint int) error {
 		if r.pos == r.end {
 			r.pos, r.end = 0, 0
 		}
-		if r.pos+n > len(r.buf) || r.end == len(r.buf) || r.backlogged && len(r.buf) < sizeHint {
+		outOfSpace := r.pos+n > len(r.buf) || r.end == len(r.buf)
+		if outOfSpace || r.backlogged && len(r.buf) < sizeHint {
 			if err := r.compactOrGrowBuffer(n, sizeHint); err != nil {
 				return err
 			}
 		}
-		m, err := r.src.Read(r.buf[r.end:])
-		r.end += m
+
+		received, err := r.src.Read(r.buf[r.end:])
+		r.end += received
 		r.backlogged = r.backlogged || r.end >= initialPacketBuffer
-		if m == 0 && err != nil {
+		if received == 0 && err != nil {
 			if err == io.EOF && r.end != r.pos {
 				return io.ErrUnexpectedEOF
 			}
@@ -135,8 +137,10 @@ func (r *Reader) fillAtLeast(n, sizeHint int) error {
 func (r *Reader) compactOrGrowBuffer(minBytes, sizeHint int) error {
 	have := r.end - r.pos
 	if !r.backlogged {
-		sizeHint = min(sizeHint, initialPacketBuffer) // keep the buffer small until the sender outpaces the receiver
+		// Keep the buffer small until the sender outpaces the receiver.
+		sizeHint = min(sizeHint, initialPacketBuffer)
 	}
+
 	if r.pos > 0 && (minBytes <= len(r.buf) || have < len(r.buf)) && len(r.buf) >= sizeHint {
 		copy(r.buf, r.buf[r.pos:r.end])
 		r.pos, r.end = 0, have
@@ -145,6 +149,7 @@ func (r *Reader) compactOrGrowBuffer(minBytes, sizeHint int) error {
 	if have < len(r.buf) && len(r.buf) >= sizeHint {
 		return nil // grow only when the buffer is full
 	}
+
 	var owner *[]byte
 	switch size := max(sizeHint, 2*have); {
 	case size <= messageBuffer:
@@ -160,6 +165,7 @@ func (r *Reader) compactOrGrowBuffer(minBytes, sizeHint int) error {
 		b := make([]byte, size)
 		owner = &b
 	}
+
 	fresh := *owner
 	copy(fresh, r.buf[r.pos:r.end])
 	r.returnBufferToPool()
@@ -172,30 +178,32 @@ func (r *Reader) compactOrGrowBuffer(minBytes, sizeHint int) error {
 
 // readDelimitedMessage reads one varint-delimited protobuf message, valid until the next call.
 func (r *Reader) readDelimitedMessage() ([]byte, error) {
-	var n int
+	// Ask for one more byte at a time, since the length's own size is not known in advance.
+	var size int
 	for have := 1; ; have++ {
 		if err := r.fillAtLeast(have, messageBuffer); err != nil {
 			return nil, err
 		}
-		v, k := protowire.ConsumeVarint(r.buf[r.pos : r.pos+have])
-		if k > 0 {
-			if v > MaxMessage {
-				return nil, fmt.Errorf("datatransfer: message of %d bytes: %w", v, ErrFrame)
+		length, prefixLen := protowire.ConsumeVarint(r.buf[r.pos : r.pos+have])
+		if prefixLen > 0 {
+			if length > MaxMessage {
+				return nil, fmt.Errorf("datatransfer: message of %d bytes: %w", length, ErrFrame)
 			}
-			n = int(v)
-			r.pos += k
+			size = int(length)
+			r.pos += prefixLen
 			break
 		}
 		if have >= protowire.SizeVarint(MaxMessage)+1 {
 			return nil, fmt.Errorf("datatransfer: message length: %w", ErrFrame)
 		}
 	}
-	if n > 0 {
-		if err := r.fillAtLeast(n, messageBuffer); err != nil {
+
+	if size > 0 {
+		if err := r.fillAtLeast(size, messageBuffer); err != nil {
 			return nil, toUnexpectedEOF(err)
 		}
 	}
-	b := r.buf[r.pos : r.pos+n : r.pos+n]
-	r.pos += n
+	b := r.buf[r.pos : r.pos+size : r.pos+size]
+	r.pos += size
 	return b, nil
 }

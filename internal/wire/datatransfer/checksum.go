@@ -52,9 +52,9 @@ func (c Checksum) Sum(chunk []byte) uint32 {
 // ComputeSums writes the checksums of data to sums, which must have Size(len(data)) bytes. data
 // must start at a chunk boundary.
 func (c Checksum) ComputeSums(sums, data []byte) {
-	per := int(c.BytesPer)
+	chunkSize := int(c.BytesPer)
 	for len(sums) >= checksumBytes && len(data) > 0 {
-		n := min(per, len(data))
+		n := min(chunkSize, len(data))
 		binary.BigEndian.PutUint32(sums, c.Sum(data[:n]))
 		sums, data = sums[checksumBytes:], data[n:]
 	}
@@ -70,22 +70,26 @@ func (c Checksum) Verify(sums, data []byte) (corruptOffset int) {
 	if len(sums) != c.Size(len(data)) {
 		return 0
 	}
-	per := int(c.BytesPer)
-	at := 0
+
+	chunkSize := int(c.BytesPer)
+	offset := 0
+
+	// Fast path that checks the checksum type once, not per chunk.
 	if c.Type == dfs.ChecksumCRC32C {
-		for ; len(data)-at >= per; at += per { // fast path that checks the checksum type once, not per chunk
-			if crc32.Update(0, protocol.Castagnoli, data[at:at+per]) != binary.BigEndian.Uint32(sums) {
-				return at
+		for ; len(data)-offset >= chunkSize; offset += chunkSize {
+			if crc32.Update(0, protocol.Castagnoli, data[offset:offset+chunkSize]) != binary.BigEndian.Uint32(sums) {
+				return offset
 			}
 			sums = sums[checksumBytes:]
 		}
 	}
-	for at < len(data) {
-		n := min(per, len(data)-at)
-		if c.Sum(data[at:at+n]) != binary.BigEndian.Uint32(sums) {
-			return at
+
+	for offset < len(data) {
+		n := min(chunkSize, len(data)-offset)
+		if c.Sum(data[offset:offset+n]) != binary.BigEndian.Uint32(sums) {
+			return offset
 		}
-		sums, at = sums[checksumBytes:], at+n
+		sums, offset = sums[checksumBytes:], offset+n
 	}
 	return -1
 }

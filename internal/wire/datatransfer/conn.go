@@ -29,8 +29,8 @@ func (c *Conn) Close() error { return c.Net.Close() }
 func (c *Conn) Write(b []byte) (int, error) { return c.Net.Write(b) }
 
 // SendRequest sends an operation's request.
-func (c *Conn) SendRequest(q Request) error {
-	b, err := AppendRequest(c.out[:0], q)
+func (c *Conn) SendRequest(req Request) error {
+	b, err := AppendRequest(c.out[:0], req)
 	if err != nil {
 		return err
 	}
@@ -60,8 +60,8 @@ func (c *Conn) SendClientReadStatus(s Status) error {
 // Call sends a request and reads its response, which may carry an error (see Response.Err). For
 // TRANSFER_BLOCK and BLOCK_CHECKSUM this is the whole exchange. After WRITE_BLOCK, packets and acks
 // follow.
-func (c *Conn) Call(q Request) (*Response, error) {
-	if err := c.SendRequest(q); err != nil {
+func (c *Conn) Call(req Request) (*Response, error) {
+	if err := c.SendRequest(req); err != nil {
 		return nil, err
 	}
 	resp, err := c.ReadResponse()
@@ -82,8 +82,8 @@ type BlockReader struct {
 }
 
 // StartRead requests a range of a block. An error response is returned as a *dfs.Error.
-func (c *Conn) StartRead(q *ReadRequest) (*BlockReader, error) {
-	return c.startBlockRead(q, q.Block, q.Offset, q.Length)
+func (c *Conn) StartRead(req *ReadRequest) (*BlockReader, error) {
+	return c.startBlockRead(req, req.Block, req.Offset, req.Length)
 }
 
 // StartCustomRead sends body as a Redoubt-specific (CUSTOM) operation. It returns a reader for the
@@ -92,22 +92,29 @@ func (c *Conn) StartCustomRead(body []byte, off, length int64) (*BlockReader, er
 	return c.startBlockRead(&CustomRequest{Body: body}, BlockRef{}, off, length)
 }
 
-func (c *Conn) startBlockRead(q Request, block BlockRef, off, length int64) (*BlockReader, error) {
-	resp, err := c.Call(q)
+func (c *Conn) startBlockRead(req Request, block BlockRef, off, length int64) (*BlockReader, error) {
+	resp, err := c.Call(req)
 	if err != nil {
 		return nil, err
 	}
 	if err := resp.Err(); err != nil {
 		return nil, err
 	}
+
 	if resp.Read == nil {
-		return nil, fmt.Errorf("datatransfer: %v: response has no checksum information: %w", q.Op(), ErrFrame)
+		return nil, fmt.Errorf("datatransfer: %v: response has no checksum information: %w", req.Op(), ErrFrame)
 	}
 	if at := resp.Read.ChunkOffset; at > off || at+int64(resp.Read.Checksum.BytesPer) <= off {
 		return nil, fmt.Errorf("datatransfer: read at %d returned data from %d: %w", off, at, ErrFrame)
 	}
+
 	return &BlockReader{
-		conn: c, sum: resp.Read.Checksum, pos: off, end: off + length, at: resp.Read.ChunkOffset, block: block,
+		conn:  c,
+		sum:   resp.Read.Checksum,
+		pos:   off,
+		end:   off + length,
+		at:    resp.Read.ChunkOffset,
+		block: block,
 	}, nil
 }
 
@@ -121,27 +128,30 @@ func (b *BlockReader) Checksum() Checksum { return b.sum }
 // verified and then dropped.
 func (b *BlockReader) Next() ([]byte, error) {
 	for !b.done {
-		p := &b.packet
-		if err := b.conn.ReadPacket(p); err != nil {
+		packet := &b.packet
+		if err := b.conn.ReadPacket(packet); err != nil {
 			return nil, toUnexpectedEOF(err)
 		}
-		if p.IsHeartbeat() {
+		if packet.IsHeartbeat() {
 			continue
 		}
-		if p.Offset != b.at && !p.Last {
-			return nil, fmt.Errorf("datatransfer: packet at %d instead of %d: %w", p.Offset, b.at, ErrFrame)
+
+		if packet.Offset != b.at && !packet.Last {
+			return nil, fmt.Errorf("datatransfer: packet at %d instead of %d: %w", packet.Offset, b.at, ErrFrame)
 		}
-		if bad := b.sum.Verify(p.Checksums, p.Data); bad >= 0 {
-			return nil, dfs.Errorf(dfs.Corrupt, "Checksum error: %v at %d", b.block.Block, p.Offset+int64(bad))
+		if bad := b.sum.Verify(packet.Checksums, packet.Data); bad >= 0 {
+			return nil, dfs.Errorf(dfs.Corrupt, "Checksum error: %v at %d", b.block.Block, packet.Offset+int64(bad))
 		}
-		b.at += int64(len(p.Data))
-		if p.Last {
+		b.at += int64(len(packet.Data))
+		if packet.Last {
 			b.done = true
 			break
 		}
-		data := p.Data
-		if from := b.pos - p.Offset; from > 0 {
-			data = data[min(from, int64(len(data))):]
+
+		// Trim the packet to the requested range.
+		data := packet.Data
+		if skip := b.pos - packet.Offset; skip > 0 {
+			data = data[min(skip, int64(len(data))):]
 		}
 		data = data[:min(int64(len(data)), max(b.end-b.pos, 0))]
 		b.pos += int64(len(data))
@@ -149,6 +159,7 @@ func (b *BlockReader) Next() ([]byte, error) {
 			return data, nil
 		}
 	}
+
 	if b.pos < b.end {
 		return nil, io.ErrUnexpectedEOF
 	}

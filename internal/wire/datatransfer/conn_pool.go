@@ -43,10 +43,12 @@ func (c *Conn) CloseAndReleaseBuffer() {
 func (p *ConnPool) Get(addr string) *Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	list := p.idle[addr]
 	if len(list) == 0 || time.Since(list[len(list)-1].since) >= idleLifetime {
 		return nil // leave expired connections for the timer to close
 	}
+
 	last := list[len(list)-1]
 	p.idle[addr] = list[:len(list)-1]
 	p.count--
@@ -57,10 +59,13 @@ func (p *ConnPool) Get(addr string) *Conn {
 func (p *ConnPool) Put(addr string, c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || len(p.idle[addr]) >= maxIdleConnsPerAddr || p.Limit > 0 && p.count >= p.Limit {
+
+	atLimit := p.Limit > 0 && p.count >= p.Limit
+	if p.closed || len(p.idle[addr]) >= maxIdleConnsPerAddr || atLimit {
 		p.discardConn(c)
 		return
 	}
+
 	c.ReleaseBufferIfEmpty()
 	if p.idle == nil {
 		p.idle = map[string][]idleConn{}
@@ -76,6 +81,7 @@ func (p *ConnPool) Put(addr string, c *Conn) {
 func (p *ConnPool) closeExpired() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	for addr, list := range p.idle {
 		for len(list) > 0 && time.Since(list[0].since) >= idleLifetime {
 			p.discardConn(list[0].conn)
@@ -87,6 +93,7 @@ func (p *ConnPool) closeExpired() {
 			delete(p.idle, addr)
 		}
 	}
+
 	p.sweep = nil
 	if len(p.idle) > 0 {
 		p.sweep = time.AfterFunc(idleLifetime, p.closeExpired)
@@ -97,13 +104,15 @@ func (p *ConnPool) closeExpired() {
 func (p *ConnPool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.closed = true
 	if p.sweep != nil {
 		p.sweep.Stop()
 	}
+
 	for _, list := range p.idle {
-		for _, i := range list {
-			p.discardConn(i.conn)
+		for _, idle := range list {
+			p.discardConn(idle.conn)
 		}
 	}
 	p.idle, p.count = nil, 0

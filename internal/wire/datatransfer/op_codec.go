@@ -23,15 +23,16 @@ func (r *Reader) ReadOp() (Request, error) {
 	}
 	op := Op(r.buf[r.pos+2])
 	r.pos += 3
+
 	b, err := r.readDelimitedMessage()
 	if err != nil {
 		return nil, toUnexpectedEOF(err)
 	}
-	q, err := decodeRequest(op, b)
+	req, err := decodeRequest(op, b)
 	if err != nil {
 		return nil, fmt.Errorf("datatransfer: %v: %w: %w", op, ErrFrame, err)
 	}
-	return q, nil
+	return req, nil
 }
 
 func decodeRequest(op Op, b []byte) (Request, error) {
@@ -51,11 +52,11 @@ func decodeRequest(op Op, b []byte) (Request, error) {
 	case OpReplaceBlock:
 		return decodeReplaceBlockRequest(b)
 	case OpCopyBlock:
-		var m hdfspb.OpCopyBlock
-		if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
+		var msg hdfspb.OpCopyBlock
+		if err := msgsize.Unmarshal(b, &msg, MaxMessage); err != nil {
 			return nil, err
 		}
-		return &CopyRequest{Block: blockRefFromProto(m.Header)}, nil
+		return &CopyRequest{Block: blockRefFromProto(msg.Header)}, nil
 	case OpRequestFDs:
 		return decodeFDsRequest(b)
 	case OpReleaseFDs:
@@ -69,100 +70,122 @@ func decodeRequest(op Op, b []byte) (Request, error) {
 }
 
 func decodeWriteRequest(b []byte) (Request, error) {
-	var m hdfspb.OpWriteBlock
-	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
+	var msg hdfspb.OpWriteBlock
+	if err := msgsize.Unmarshal(b, &msg, MaxMessage); err != nil {
 		return nil, err
 	}
-	q := &WriteRequest{
-		Block:        blockRefFromProto(m.Header.BaseHeader),
-		Client:       m.Header.GetClientName(),
-		Stage:        Stage(m.GetStage()),
-		PipelineSize: m.GetPipelineSize(),
-		MinBytes:     int64(m.GetMinBytesRcvd()),
-		MaxBytes:     int64(m.GetMaxBytesRcvd()),
-		NewStamp:     dfs.GenStamp(m.GetLatestGenerationStamp()),
-		Checksum:     Checksum{dfs.ChecksumType(m.RequestedChecksum.GetType()), m.RequestedChecksum.GetBytesPerChecksum()},
-		StorageID:    m.GetStorageId(),
-		LazyPersist:  m.GetAllowLazyPersist(),
-		SmallBlock:   m.GetWhole(),
+
+	req := &WriteRequest{
+		Block:        blockRefFromProto(msg.Header.BaseHeader),
+		Client:       msg.Header.GetClientName(),
+		Stage:        Stage(msg.GetStage()),
+		PipelineSize: msg.GetPipelineSize(),
+		MinBytes:     int64(msg.GetMinBytesRcvd()),
+		MaxBytes:     int64(msg.GetMaxBytesRcvd()),
+		NewStamp:     dfs.GenStamp(msg.GetLatestGenerationStamp()),
+		Checksum: Checksum{
+			Type:     dfs.ChecksumType(msg.RequestedChecksum.GetType()),
+			BytesPer: msg.RequestedChecksum.GetBytesPerChecksum(),
+		},
+		StorageID:   msg.GetStorageId(),
+		LazyPersist: msg.GetAllowLazyPersist(),
+		SmallBlock:  msg.GetWhole(),
 	}
-	if m.StorageType != nil {
-		q.StorageType = dfs.StorageType(*m.StorageType)
+	if msg.StorageType != nil {
+		req.StorageType = dfs.StorageType(*msg.StorageType)
 	}
-	if m.Source != nil {
-		q.Source = new(hdfsconv.DatanodeIDFromProto(m.Source.Id))
+	if msg.Source != nil {
+		req.Source = new(hdfsconv.DatanodeIDFromProto(msg.Source.Id))
 	}
-	q.Targets = hdfsconv.TargetsFromProto(m.Targets, m.TargetStorageTypes, m.TargetStorageIds)
-	if q.MinBytes < 0 || q.MaxBytes < 0 || q.Block.Length < 0 {
+	req.Targets = hdfsconv.TargetsFromProto(msg.Targets, msg.TargetStorageTypes, msg.TargetStorageIds)
+
+	if req.MinBytes < 0 || req.MaxBytes < 0 || req.Block.Length < 0 {
 		return nil, fmt.Errorf("negative length")
 	}
-	if m.RequestedChecksum.GetType() < 0 || m.RequestedChecksum.GetType() > 255 {
-		return nil, fmt.Errorf("checksum type %d", m.RequestedChecksum.GetType())
+	if msg.RequestedChecksum.GetType() < 0 || msg.RequestedChecksum.GetType() > 255 {
+		return nil, fmt.Errorf("checksum type %d", msg.RequestedChecksum.GetType())
 	}
-	return q, q.Checksum.Validate()
+	return req, req.Checksum.Validate()
 }
 
 func decodeReadRequest(b []byte) (Request, error) {
-	var m hdfspb.OpReadBlock
-	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
+	var msg hdfspb.OpReadBlock
+	if err := msgsize.Unmarshal(b, &msg, MaxMessage); err != nil {
 		return nil, err
 	}
-	q := &ReadRequest{
-		Block:       blockRefFromProto(m.Header.BaseHeader),
-		Client:      m.Header.GetClientName(),
-		Offset:      int64(m.GetOffset()),
-		Length:      int64(m.GetLen()),
-		NoChecksums: !m.GetSendChecksums(),
+
+	req := &ReadRequest{
+		Block:       blockRefFromProto(msg.Header.BaseHeader),
+		Client:      msg.Header.GetClientName(),
+		Offset:      int64(msg.GetOffset()),
+		Length:      int64(msg.GetLen()),
+		NoChecksums: !msg.GetSendChecksums(),
 	}
-	if cs := m.CachingStrategy; cs != nil {
-		q.DropBehind = cs.GetDropBehind()
-		q.ReadAhead = cs.GetReadahead()
-		q.HasReadAhead = cs.Readahead != nil
+	if caching := msg.CachingStrategy; caching != nil {
+		req.DropBehind = caching.GetDropBehind()
+		req.ReadAhead = caching.GetReadahead()
+		req.HasReadAhead = caching.Readahead != nil
 	}
-	return q, nil
+	return req, nil
 }
 
 func decodeTransferBlockRequest(b []byte) (Request, error) {
-	var m hdfspb.OpTransferBlock
-	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
+	var msg hdfspb.OpTransferBlock
+	if err := msgsize.Unmarshal(b, &msg, MaxMessage); err != nil {
 		return nil, err
 	}
-	t := hdfsconv.TargetsFromProto(m.Targets, m.TargetStorageTypes, m.TargetStorageIds)
-	return &TransferRequest{Block: blockRefFromProto(m.Header.BaseHeader), Client: m.Header.GetClientName(), Targets: t}, nil
+
+	targets := hdfsconv.TargetsFromProto(msg.Targets, msg.TargetStorageTypes, msg.TargetStorageIds)
+	return &TransferRequest{
+		Block:   blockRefFromProto(msg.Header.BaseHeader),
+		Client:  msg.Header.GetClientName(),
+		Targets: targets,
+	}, nil
 }
 
 func decodeReplaceBlockRequest(b []byte) (Request, error) {
-	var m hdfspb.OpReplaceBlock
-	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
+	var msg hdfspb.OpReplaceBlock
+	if err := msgsize.Unmarshal(b, &msg, MaxMessage); err != nil {
 		return nil, err
 	}
-	return &ReplaceRequest{Block: blockRefFromProto(m.Header), DeleteHint: m.GetDelHint(), Source: hdfsconv.DatanodeIDFromProto(m.Source.Id),
-		Type: dfs.StorageType(m.GetStorageType()), StorageID: m.GetStorageId()}, nil
+
+	return &ReplaceRequest{
+		Block:      blockRefFromProto(msg.Header),
+		DeleteHint: msg.GetDelHint(),
+		Source:     hdfsconv.DatanodeIDFromProto(msg.Source.Id),
+		Type:       dfs.StorageType(msg.GetStorageType()),
+		StorageID:  msg.GetStorageId(),
+	}, nil
 }
 
 func decodeChecksumRequest(b []byte) (Request, error) {
-	var m hdfspb.OpBlockChecksum
-	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
+	var msg hdfspb.OpBlockChecksum
+	if err := msgsize.Unmarshal(b, &msg, MaxMessage); err != nil {
 		return nil, err
 	}
-	q := &ChecksumRequest{Block: blockRefFromProto(m.Header), Kind: ChecksumMD5CRC}
-	if o := m.BlockChecksumOptions; o != nil {
-		switch o.GetBlockChecksumType() {
+
+	req := &ChecksumRequest{Block: blockRefFromProto(msg.Header), Kind: ChecksumMD5CRC}
+	if options := msg.BlockChecksumOptions; options != nil {
+		switch options.GetBlockChecksumType() {
 		case hdfspb.BlockChecksumType_COMPOSITE_CRC:
-			q.Kind = ChecksumComposite
+			req.Kind = ChecksumComposite
 		case hdfspb.BlockChecksumType(ChecksumSHA256):
-			q.Kind = ChecksumSHA256
+			req.Kind = ChecksumSHA256
 		}
-		if o.GetStripeLength() > maxOffset {
-			return nil, fmt.Errorf("stripe length %d", o.GetStripeLength())
+		if options.GetStripeLength() > maxOffset {
+			return nil, fmt.Errorf("stripe length %d", options.GetStripeLength())
 		}
-		q.StripeLength = int64(o.GetStripeLength())
+		req.StripeLength = int64(options.GetStripeLength())
 	}
-	return q, nil
+	return req, nil
 }
 
-func blockRefFromProto(h *hdfspb.BaseHeader) BlockRef {
-	return BlockRef{PoolID: h.Block.GetPoolId(), Block: hdfsconv.ExtendedBlockFromProto(h.Block), Token: hdfsconv.TokenFromProto(h.Token)}
+func blockRefFromProto(header *hdfspb.BaseHeader) BlockRef {
+	return BlockRef{
+		PoolID: header.Block.GetPoolId(),
+		Block:  hdfsconv.ExtendedBlockFromProto(header.Block),
+		Token:  hdfsconv.TokenFromProto(header.Token),
+	}
 }
 
 // AppendRequest appends an encoded request. Every Request type except *OtherRequest is supported.
@@ -171,98 +194,116 @@ func blockRefFromProto(h *hdfspb.BaseHeader) BlockRef {
 //	| 00 1c   | op | length | OpReadBlock, ... |
 //	+---------+----+--------+------------------+
 //	  version        varint   protobuf
-func AppendRequest(dst []byte, q Request) ([]byte, error) {
-	var m hdfspb.Message
-	switch q := q.(type) {
+func AppendRequest(dst []byte, req Request) ([]byte, error) {
+	var msg hdfspb.Message
+	switch req := req.(type) {
 	case *WriteRequest:
-		m = writeBlockRequestToProto(q)
+		msg = writeBlockRequestToProto(req)
 	case *ReadRequest:
-		m = &hdfspb.OpReadBlock{
-			Header: newClientOperationHeader(q.Block, q.Client), Offset: new(uint64(q.Offset)), Len: new(uint64(q.Length)),
-			SendChecksums: new(!q.NoChecksums), CachingStrategy: &hdfspb.CachingStrategy{},
+		msg = &hdfspb.OpReadBlock{
+			Header:          newClientOperationHeader(req.Block, req.Client),
+			Offset:          new(uint64(req.Offset)),
+			Len:             new(uint64(req.Length)),
+			SendChecksums:   new(!req.NoChecksums),
+			CachingStrategy: &hdfspb.CachingStrategy{},
 		}
 	case *TransferRequest:
-		nodes, types, ids := hdfsconv.TargetsToProto(q.Targets)
-		m = &hdfspb.OpTransferBlock{Header: newClientOperationHeader(q.Block, q.Client), Targets: nodes, TargetStorageTypes: types, TargetStorageIds: ids}
+		nodes, types, ids := hdfsconv.TargetsToProto(req.Targets)
+		msg = &hdfspb.OpTransferBlock{
+			Header:             newClientOperationHeader(req.Block, req.Client),
+			Targets:            nodes,
+			TargetStorageTypes: types,
+			TargetStorageIds:   ids,
+		}
 	case *ChecksumRequest:
-		m = checksumRequestToProto(q)
+		msg = checksumRequestToProto(req)
 	case *GroupChecksumRequest:
-		m = blockGroupChecksumRequestToProto(q)
+		msg = blockGroupChecksumRequestToProto(req)
 	case *ReplaceRequest:
-		m = replaceBlockRequestToProto(q)
+		msg = replaceBlockRequestToProto(req)
 	case *CopyRequest:
-		m = &hdfspb.OpCopyBlock{Header: newClientOperationHeader(q.Block, "").BaseHeader}
+		msg = &hdfspb.OpCopyBlock{Header: newClientOperationHeader(req.Block, "").BaseHeader}
 	case *FDsRequest:
-		m = q.toProto()
+		msg = req.toProto()
 	case *ReleaseRequest:
-		m = &hdfspb.OpReleaseFds{SlotId: q.Slot.toProto()}
+		msg = &hdfspb.OpReleaseFds{SlotId: req.Slot.toProto()}
 	case *ShmRequest:
-		m = &hdfspb.OpRequestShm{ClientName: &q.Client}
+		msg = &hdfspb.OpRequestShm{ClientName: &req.Client}
 	case *CustomRequest:
 		dst = binary.BigEndian.AppendUint16(dst, Version)
 		dst = append(dst, byte(OpCustom))
-		return protowire.AppendBytes(dst, q.Body), nil
+		return protowire.AppendBytes(dst, req.Body), nil
 	default:
-		return nil, fmt.Errorf("datatransfer: %v can't be sent", q.Op())
+		return nil, fmt.Errorf("datatransfer: %v can't be sent", req.Op())
 	}
+
 	dst = binary.BigEndian.AppendUint16(dst, Version)
-	dst = append(dst, byte(q.Op()))
-	return appendDelimitedProto(dst, m)
+	dst = append(dst, byte(req.Op()))
+	return appendDelimitedProto(dst, msg)
 }
 
-func replaceBlockRequestToProto(q *ReplaceRequest) hdfspb.Message {
-	m := &hdfspb.OpReplaceBlock{
-		Header:  newClientOperationHeader(q.Block, "").BaseHeader,
-		DelHint: &q.DeleteHint,
-		Source:  hdfsconv.DatanodeInfoToProto(&q.Source, ""),
+func replaceBlockRequestToProto(req *ReplaceRequest) hdfspb.Message {
+	msg := &hdfspb.OpReplaceBlock{
+		Header:  newClientOperationHeader(req.Block, "").BaseHeader,
+		DelHint: &req.DeleteHint,
+		Source:  hdfsconv.DatanodeInfoToProto(&req.Source, ""),
 	}
-	if q.Type != 0 {
-		m.StorageType = new(hdfspb.StorageType(q.Type))
+	if req.Type != 0 {
+		msg.StorageType = new(hdfspb.StorageType(req.Type))
 	}
-	if q.StorageID != "" {
-		m.StorageId = &q.StorageID
+	if req.StorageID != "" {
+		msg.StorageId = &req.StorageID
 	}
-	return m
+	return msg
 }
 
-func checksumRequestToProto(q *ChecksumRequest) hdfspb.Message {
+func checksumRequestToProto(req *ChecksumRequest) hdfspb.Message {
 	kind := hdfspb.BlockChecksumType_MD5CRC
-	if q.Kind == ChecksumComposite || q.Kind == ChecksumSHA256 {
-		kind = hdfspb.BlockChecksumType(q.Kind)
+	if req.Kind == ChecksumComposite || req.Kind == ChecksumSHA256 {
+		kind = hdfspb.BlockChecksumType(req.Kind)
 	}
 	return &hdfspb.OpBlockChecksum{
-		Header:               newClientOperationHeader(q.Block, "").BaseHeader,
-		BlockChecksumOptions: &hdfspb.BlockChecksumOptions{BlockChecksumType: &kind, StripeLength: new(uint64(q.StripeLength))},
+		Header: newClientOperationHeader(req.Block, "").BaseHeader,
+		BlockChecksumOptions: &hdfspb.BlockChecksumOptions{
+			BlockChecksumType: &kind,
+			StripeLength:      new(uint64(req.StripeLength)),
+		},
 	}
 }
 
-func writeBlockRequestToProto(q *WriteRequest) hdfspb.Message {
-	nodes, types, ids := hdfsconv.TargetsToProto(q.Targets)
-	stage, sum := hdfspb.OpWriteBlock_Stage(q.Stage), hdfspb.ChecksumType(q.Checksum.Type)
-	m := &hdfspb.OpWriteBlock{
-		Header: newClientOperationHeader(q.Block, q.Client), Targets: nodes, Stage: &stage, PipelineSize: &q.PipelineSize,
-		MinBytesRcvd: new(uint64(q.MinBytes)), MaxBytesRcvd: new(uint64(q.MaxBytes)),
-		LatestGenerationStamp: new(uint64(q.NewStamp)),
-		RequestedChecksum:     &hdfspb.Checksum{Type: &sum, BytesPerChecksum: &q.Checksum.BytesPer},
+func writeBlockRequestToProto(req *WriteRequest) hdfspb.Message {
+	nodes, types, ids := hdfsconv.TargetsToProto(req.Targets)
+	stage, checksumType := hdfspb.OpWriteBlock_Stage(req.Stage), hdfspb.ChecksumType(req.Checksum.Type)
+	msg := &hdfspb.OpWriteBlock{
+		Header:                newClientOperationHeader(req.Block, req.Client),
+		Targets:               nodes,
+		Stage:                 &stage,
+		PipelineSize:          &req.PipelineSize,
+		MinBytesRcvd:          new(uint64(req.MinBytes)),
+		MaxBytesRcvd:          new(uint64(req.MaxBytes)),
+		LatestGenerationStamp: new(uint64(req.NewStamp)),
+		RequestedChecksum:     &hdfspb.Checksum{Type: &checksumType, BytesPerChecksum: &req.Checksum.BytesPer},
 		CachingStrategy:       &hdfspb.CachingStrategy{},
-		TargetStorageTypes:    types, TargetStorageIds: ids,
+		TargetStorageTypes:    types,
+		TargetStorageIds:      ids,
 	}
-	if q.LazyPersist {
-		m.AllowLazyPersist = new(true)
+
+	if req.LazyPersist {
+		msg.AllowLazyPersist = new(true)
 	}
-	if q.SmallBlock {
-		m.Whole = new(true)
+	if req.SmallBlock {
+		msg.Whole = new(true)
 	}
-	if q.StorageType != 0 {
-		m.StorageType = new(hdfspb.StorageType(q.StorageType))
+	if req.StorageType != 0 {
+		msg.StorageType = new(hdfspb.StorageType(req.StorageType))
 	}
-	if q.StorageID != "" {
-		m.StorageId = &q.StorageID
+	if req.StorageID != "" {
+		msg.StorageId = &req.StorageID
 	}
-	if q.Source != nil {
-		m.Source = hdfsconv.DatanodeInfoToProto(q.Source, "")
+	if req.Source != nil {
+		msg.Source = hdfsconv.DatanodeInfoToProto(req.Source, "")
 	}
-	return m
+	return msg
 }
 
 func newClientOperationHeader(b BlockRef, client string) *hdfspb.ClientOperationHeader {
@@ -275,12 +316,12 @@ func newClientOperationHeader(b BlockRef, client string) *hdfspb.ClientOperation
 	}
 }
 
-func appendDelimitedProto(dst []byte, m hdfspb.Message) ([]byte, error) {
-	n := m.SizeVT()
-	dst = protowire.AppendVarint(dst, uint64(n))
-	at := len(dst)
-	dst = append(dst, make([]byte, n)...)
-	if _, err := m.MarshalToSizedBufferVT(dst[at:]); err != nil {
+func appendDelimitedProto(dst []byte, msg hdfspb.Message) ([]byte, error) {
+	size := msg.SizeVT()
+	dst = protowire.AppendVarint(dst, uint64(size))
+	start := len(dst)
+	dst = append(dst, make([]byte, size)...)
+	if _, err := msg.MarshalToSizedBufferVT(dst[start:]); err != nil {
 		return nil, fmt.Errorf("datatransfer: encode: %w", err)
 	}
 	return dst, nil

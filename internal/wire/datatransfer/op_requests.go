@@ -76,8 +76,12 @@ const (
 )
 
 func (s Stage) String() string {
-	names := [...]string{"SETUP_APPEND", "SETUP_APPEND_RECOVERY", "DATA_STREAMING", "SETUP_STREAMING_RECOVERY",
-		"CLOSE", "CLOSE_RECOVERY", "SETUP_CREATE", "TRANSFER_RBW", "TRANSFER_FINALIZED"}
+	names := [...]string{
+		"SETUP_APPEND", "SETUP_APPEND_RECOVERY",
+		"DATA_STREAMING", "SETUP_STREAMING_RECOVERY",
+		"CLOSE", "CLOSE_RECOVERY",
+		"SETUP_CREATE", "TRANSFER_RBW", "TRANSFER_FINALIZED",
+	}
 	if s >= 0 && int(s) < len(names) {
 		return names[s]
 	}
@@ -234,6 +238,7 @@ func (r *Response) Err() error {
 	if r.Status == StatusSuccess {
 		return nil
 	}
+
 	kind := dfs.Other
 	switch r.Status {
 	case StatusErrorChecksum:

@@ -14,27 +14,40 @@ func (r *Reader) ReadResponse() (*Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	var m hdfspb.BlockOpResponse
-	if err := msgsize.Unmarshal(b, &m, MaxMessage); err != nil {
+	var msg hdfspb.BlockOpResponse
+	if err := msgsize.Unmarshal(b, &msg, MaxMessage); err != nil {
 		return nil, fmt.Errorf("datatransfer: response: %w: %w", ErrFrame, err)
 	}
-	resp := &Response{Status: Status(m.GetStatus()), FirstBadLink: m.GetFirstBadLink(), Message: m.GetMessage(), KeepAlive: m.GetKept()}
-	resp.ReplicaFormat = m.GetShortCircuitAccessVersion()
-	if ri := m.ReadOpChecksumInfo; ri != nil {
-		sum := Checksum{dfs.ChecksumType(ri.Checksum.GetType()), ri.Checksum.GetBytesPerChecksum()}
-		if ri.Checksum.GetType() < 0 || ri.Checksum.GetType() > 255 || sum.Validate() != nil || ri.GetChunkOffset() > maxOffset {
-			return nil, fmt.Errorf("datatransfer: response with checksum %v at %d: %w", sum, ri.GetChunkOffset(), ErrFrame)
-		}
-		resp.Read = &ReadInfo{Checksum: sum, ChunkOffset: int64(ri.GetChunkOffset())}
+
+	resp := &Response{
+		Status:        Status(msg.GetStatus()),
+		FirstBadLink:  msg.GetFirstBadLink(),
+		Message:       msg.GetMessage(),
+		KeepAlive:     msg.GetKept(),
+		ReplicaFormat: msg.GetShortCircuitAccessVersion(),
 	}
-	if c := m.ChecksumResponse; c != nil {
-		resp.Checksum = &ChecksumResult{
-			BytesPerCRC: c.GetBytesPerCrc(), CRCPerBlock: c.GetCrcPerBlock(), Sum: c.BlockChecksum,
-			Type: dfs.ChecksumType(c.GetCrcType()), Kind: ChecksumMD5CRC,
+
+	if readInfo := msg.ReadOpChecksumInfo; readInfo != nil {
+		sum := Checksum{dfs.ChecksumType(readInfo.Checksum.GetType()), readInfo.Checksum.GetBytesPerChecksum()}
+		typeOutOfRange := readInfo.Checksum.GetType() < 0 || readInfo.Checksum.GetType() > 255
+		if typeOutOfRange || sum.Validate() != nil || readInfo.GetChunkOffset() > maxOffset {
+			return nil, fmt.Errorf("datatransfer: response with checksum %v at %d: %w",
+				sum, readInfo.GetChunkOffset(), ErrFrame)
 		}
-		if o := c.BlockChecksumOptions; o != nil {
-			resp.Checksum.Kind = ChecksumKind(o.GetBlockChecksumType())
-			resp.Checksum.StripeLength = int64(o.GetStripeLength())
+		resp.Read = &ReadInfo{Checksum: sum, ChunkOffset: int64(readInfo.GetChunkOffset())}
+	}
+
+	if result := msg.ChecksumResponse; result != nil {
+		resp.Checksum = &ChecksumResult{
+			BytesPerCRC: result.GetBytesPerCrc(),
+			CRCPerBlock: result.GetCrcPerBlock(),
+			Sum:         result.BlockChecksum,
+			Type:        dfs.ChecksumType(result.GetCrcType()),
+			Kind:        ChecksumMD5CRC,
+		}
+		if options := result.BlockChecksumOptions; options != nil {
+			resp.Checksum.Kind = ChecksumKind(options.GetBlockChecksumType())
+			resp.Checksum.StripeLength = int64(options.GetStripeLength())
 		}
 	}
 	return resp, nil
@@ -44,37 +57,46 @@ func (r *Reader) ReadResponse() (*Response, error) {
 // known client reads that many before it checks the length. To reach that size, it always includes
 // firstBadLink, and fills an empty error message with the name of the status.
 func AppendResponse(dst []byte, resp *Response) ([]byte, error) {
-	st := hdfspb.Status(resp.Status)
-	m := &hdfspb.BlockOpResponse{Status: &st, FirstBadLink: &resp.FirstBadLink}
+	status := hdfspb.Status(resp.Status)
+	msg := &hdfspb.BlockOpResponse{Status: &status, FirstBadLink: &resp.FirstBadLink}
 	if resp.Message != "" {
-		m.Message = &resp.Message
+		msg.Message = &resp.Message
 	} else if resp.Status != StatusSuccess {
-		m.Message = new(resp.Status.String())
+		msg.Message = new(resp.Status.String())
 	}
 	if resp.ReplicaFormat != 0 {
-		m.ShortCircuitAccessVersion = &resp.ReplicaFormat
+		msg.ShortCircuitAccessVersion = &resp.ReplicaFormat
 	}
 	if resp.KeepAlive {
-		m.Kept = new(true)
+		msg.Kept = new(true)
 	}
-	if ri := resp.Read; ri != nil {
-		typ := hdfspb.ChecksumType(ri.Checksum.Type)
-		m.ReadOpChecksumInfo = &hdfspb.ReadOpChecksumInfo{
-			Checksum: &hdfspb.Checksum{Type: &typ, BytesPerChecksum: &ri.Checksum.BytesPer}, ChunkOffset: new(uint64(ri.ChunkOffset)),
+
+	if readInfo := resp.Read; readInfo != nil {
+		typ := hdfspb.ChecksumType(readInfo.Checksum.Type)
+		msg.ReadOpChecksumInfo = &hdfspb.ReadOpChecksumInfo{
+			Checksum:    &hdfspb.Checksum{Type: &typ, BytesPerChecksum: &readInfo.Checksum.BytesPer},
+			ChunkOffset: new(uint64(readInfo.ChunkOffset)),
 		}
 	}
-	if c := resp.Checksum; c != nil {
-		typ, kind := hdfspb.ChecksumType(c.Type), hdfspb.BlockChecksumType(c.Kind)
-		sum := c.Sum
+
+	if result := resp.Checksum; result != nil {
+		typ, kind := hdfspb.ChecksumType(result.Type), hdfspb.BlockChecksumType(result.Kind)
+		sum := result.Sum
 		if sum == nil {
 			sum = []byte{}
 		}
-		m.ChecksumResponse = &hdfspb.OpBlockChecksumResponse{
-			BytesPerCrc: &c.BytesPerCRC, CrcPerBlock: &c.CRCPerBlock, BlockChecksum: sum, CrcType: &typ,
-			BlockChecksumOptions: &hdfspb.BlockChecksumOptions{BlockChecksumType: &kind, StripeLength: new(uint64(c.StripeLength))},
+		msg.ChecksumResponse = &hdfspb.OpBlockChecksumResponse{
+			BytesPerCrc:   &result.BytesPerCRC,
+			CrcPerBlock:   &result.CRCPerBlock,
+			BlockChecksum: sum,
+			CrcType:       &typ,
+			BlockChecksumOptions: &hdfspb.BlockChecksumOptions{
+				BlockChecksumType: &kind,
+				StripeLength:      new(uint64(result.StripeLength)),
+			},
 		}
 	}
-	return appendDelimitedProto(dst, m)
+	return appendDelimitedProto(dst, msg)
 }
 
 // copyBlockTerminator terminates the response to COPY_BLOCK. It is the letter d as a Java char.

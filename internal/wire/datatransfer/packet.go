@@ -75,10 +75,13 @@ func PacketSize(h *Header, checksumLen int) int {
 // AppendPacket appends a packet to dst and returns the two parts that the caller must fill:
 // checksums (checksumLen bytes) and data (h.Length bytes). It allocates only if dst is too small.
 func AppendPacket(dst []byte, h *Header, checksumLen int) (buf, checksums, data []byte) {
-	n := int(h.Length)
-	dst, at := appendPacketHeader(dst, h, checksumLen, checksumLen+n)
-	dst = dst[:at+checksumLen+n]
-	return dst, dst[at : at+checksumLen : at+checksumLen], dst[at+checksumLen : at+checksumLen+n : at+checksumLen+n]
+	dataLen := int(h.Length)
+	dst, sumsStart := appendPacketHeader(dst, h, checksumLen, checksumLen+dataLen)
+
+	dataStart := sumsStart + checksumLen
+	end := dataStart + dataLen
+	dst = dst[:end]
+	return dst, dst[sumsStart:dataStart:dataStart], dst[dataStart:end:end]
 }
 
 // AppendPacketWithoutData is like AppendPacket, but omits the data, which the caller sends
@@ -94,6 +97,8 @@ func AppendPacketWithoutData(dst []byte, h *Header, checksumLen int) (buf, check
 func appendPacketHeader(dst []byte, h *Header, checksumLen, reserve int) (buf []byte, headerEnd int) {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(4+checksumLen)+uint32(h.Length))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(h.encodedLen()))
+
+	// The constants are the protobuf tags of the header's fields; see the layout above.
 	dst = append(dst, 0x09)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(h.Offset))
 	dst = append(dst, 0x11)
@@ -103,6 +108,7 @@ func appendPacketHeader(dst []byte, h *Header, checksumLen, reserve int) (buf []
 	if h.Sync {
 		dst = append(dst, 0x28, 1)
 	}
+
 	headerEnd = len(dst)
 	if cap(dst)-headerEnd < reserve {
 		grown := make([]byte, headerEnd, headerEnd+reserve)
@@ -122,8 +128,8 @@ func boolToByte(b bool) byte {
 // decodePacketHeader decodes a PacketHeaderProto. It has a fast path for the two layouts that all
 // known writers produce, and decodes other valid messages field by field.
 func decodePacketHeader(b []byte, h *Header) error {
-	if (len(b) == headerSize || len(b) == syncHeaderSize && b[25] == 0x28 && b[26] <= 1) &&
-		b[0] == 0x09 && b[9] == 0x11 && b[18] == 0x18 && b[19] <= 1 && b[20] == 0x25 {
+	knownLength := len(b) == headerSize || len(b) == syncHeaderSize && b[25] == 0x28 && b[26] <= 1
+	if knownLength && b[0] == 0x09 && b[9] == 0x11 && b[18] == 0x18 && b[19] <= 1 && b[20] == 0x25 {
 		h.Offset = int64(binary.LittleEndian.Uint64(b[1:]))
 		h.Seqno = int64(binary.LittleEndian.Uint64(b[10:]))
 		h.Last = b[19] == 1
@@ -131,6 +137,7 @@ func decodePacketHeader(b []byte, h *Header) error {
 		h.Sync = len(b) == syncHeaderSize && b[26] == 1
 		return nil
 	}
+
 	*h = Header{}
 	seen := 0
 	for len(b) > 0 {
@@ -145,12 +152,15 @@ func decodePacketHeader(b []byte, h *Header) error {
 		}
 		b = b[n:]
 	}
-	if seen != 0b11110 {
+
+	if seen != 0b11110 { // fields 1 to 4 are required
 		return fmt.Errorf("datatransfer: packet header is missing required fields (has %05b)", seen)
 	}
 	return nil
 }
 
+// consumeHeaderField decodes one field's value into h, and sets bit num of seenFieldMask if the
+// field is required. It returns the value's length, or a negative protowire error code.
 func consumeHeaderField(b []byte, num protowire.Number, typ protowire.Type, h *Header, seenFieldMask *int) int {
 	switch {
 	case num == 1 && typ == protowire.Fixed64Type, num == 2 && typ == protowire.Fixed64Type:
@@ -187,33 +197,38 @@ func (r *Reader) ReadPacket(p *Packet) error {
 	if err := r.fillAtLeast(packetPrefixSize, packetBuffer); err != nil {
 		return err
 	}
-	payload := int64(binary.BigEndian.Uint32(r.buf[r.pos:]))
-	hlen := int(binary.BigEndian.Uint16(r.buf[r.pos+4:]))
-	if payload < 4 || payload > dfs.MaxPacket || hlen > maxHeaderSize {
-		return fmt.Errorf("datatransfer: packet of %d bytes with a header of %d bytes: %w", payload, hlen, ErrFrame)
+	payloadLen := int64(binary.BigEndian.Uint32(r.buf[r.pos:]))
+	headerLen := int(binary.BigEndian.Uint16(r.buf[r.pos+4:]))
+	if payloadLen < 4 || payloadLen > dfs.MaxPacket || headerLen > maxHeaderSize {
+		return fmt.Errorf("datatransfer: packet of %d bytes with a header of %d bytes: %w",
+			payloadLen, headerLen, ErrFrame)
 	}
-	body := int(payload) - 4
-	total := packetPrefixSize + hlen + body
+
+	bodyLen := int(payloadLen) - 4
+	total := packetPrefixSize + headerLen + bodyLen
 	if err := r.fillAtLeast(total, packetBuffer); err != nil {
 		return toUnexpectedEOF(err)
 	}
+
 	raw := r.buf[r.pos : r.pos+total]
-	if err := decodePacketHeader(raw[packetPrefixSize:packetPrefixSize+hlen], &p.Header); err != nil {
+	if err := decodePacketHeader(raw[packetPrefixSize:packetPrefixSize+headerLen], &p.Header); err != nil {
 		return fmt.Errorf("%w: %w", ErrFrame, err)
 	}
-	if p.Length < 0 || int(p.Length) > body || p.Offset < 0 || p.Offset > maxOffset {
-		return fmt.Errorf("datatransfer: packet with %d data bytes at %d in a body of %d: %w", p.Length, p.Offset, body, ErrFrame)
+	if p.Length < 0 || int(p.Length) > bodyLen || p.Offset < 0 || p.Offset > maxOffset {
+		return fmt.Errorf("datatransfer: packet with %d data bytes at %d in a body of %d: %w",
+			p.Length, p.Offset, bodyLen, ErrFrame)
 	}
 	if p.Last && p.Length != 0 {
 		return fmt.Errorf("datatransfer: last packet with %d data bytes: %w", p.Length, ErrFrame)
 	}
-	sums := body - int(p.Length)
-	if sums%checksumBytes != 0 {
-		return fmt.Errorf("datatransfer: packet with %d checksum bytes: %w", sums, ErrFrame)
+	sumsLen := bodyLen - int(p.Length)
+	if sumsLen%checksumBytes != 0 {
+		return fmt.Errorf("datatransfer: packet with %d checksum bytes: %w", sumsLen, ErrFrame)
 	}
-	at := packetPrefixSize + hlen
-	p.Checksums = raw[at : at+sums : at+sums]
-	p.Data = raw[at+sums : total : total]
+
+	sumsStart := packetPrefixSize + headerLen
+	p.Checksums = raw[sumsStart : sumsStart+sumsLen : sumsStart+sumsLen]
+	p.Data = raw[sumsStart+sumsLen : total : total]
 	p.Raw = raw
 	r.pos += total
 	return nil
@@ -226,8 +241,9 @@ func (r *Reader) HasBufferedPacket() bool {
 	if have < packetPrefixSize {
 		return false
 	}
-	n := int64(binary.BigEndian.Uint32(r.buf[r.pos:])) - 4 + int64(binary.BigEndian.Uint16(r.buf[r.pos+4:]))
-	return int64(have) >= packetPrefixSize+n
+	payloadLen := int64(binary.BigEndian.Uint32(r.buf[r.pos:]))
+	headerLen := int64(binary.BigEndian.Uint16(r.buf[r.pos+4:]))
+	return int64(have) >= packetPrefixSize+headerLen+payloadLen-4
 }
 
 // MergePackets merges the first packets of batch into one, as long as their data is consecutive and
@@ -235,17 +251,29 @@ func (r *Reader) HasBufferedPacket() bool {
 // contiguous in memory, because their data is moved in place. The merged checksums are stored in
 // sums.
 func (c Checksum) MergePackets(batch []Packet, sums []byte) (joined Packet, n int) {
-	joined = Packet{Header: batch[0].Header, Checksums: append(sums[:0], batch[0].Checksums...), Data: batch[0].Data}
-	per, at := int64(c.BytesPer), len(batch[0].Raw)-len(joined.Data)
+	joined = Packet{
+		Header:    batch[0].Header,
+		Checksums: append(sums[:0], batch[0].Checksums...),
+		Data:      batch[0].Data,
+	}
+	chunkSize := int64(c.BytesPer)
+	dataStart := len(batch[0].Raw) - len(joined.Data)
+
 	for n = 1; n < len(batch); n++ {
 		next, size := &batch[n], int64(len(joined.Data))
-		if next.Offset != joined.Offset+size || joined.Offset%per != 0 || size%per != 0 ||
-			len(joined.Checksums) != c.Size(int(size)) || len(next.Checksums) != c.Size(len(next.Data)) || next.IsHeartbeat() || joined.IsHeartbeat() {
+		consecutive := next.Offset == joined.Offset+size
+		if !consecutive || joined.Offset%chunkSize != 0 || size%chunkSize != 0 {
 			break
 		}
+		sumsMatchData := len(joined.Checksums) == c.Size(int(size)) && len(next.Checksums) == c.Size(len(next.Data))
+		if !sumsMatchData || next.IsHeartbeat() || joined.IsHeartbeat() {
+			break
+		}
+
 		joined.Checksums = append(joined.Checksums, next.Checksums...)
-		joined.Data = append(batch[0].Raw[at:at+int(size)], next.Data...)
+		joined.Data = append(batch[0].Raw[dataStart:dataStart+int(size)], next.Data...)
 	}
+
 	joined.Length = int32(len(joined.Data))
 	return joined, n
 }
