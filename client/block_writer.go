@@ -86,16 +86,19 @@ func (b *blockWriter) length() int64 {
 }
 
 // openPipeline sets up the write pipeline. On failure, it returns the faulty DataNode's index.
-func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Stage) (badNodeIndex int, err error) {
+func (b *blockWriter) openPipeline(
+	genStamp dfs.GenStamp, stage datatransfer.Stage,
+) (badNodeIndex int, err error) {
 	b.mostNodes = max(b.mostNodes, len(b.nodes))
-	w := b.startWatchdog()
+	watch := b.startWatchdog()
 	defer func() {
-		if badNodeIndex, err = w.blame(badNodeIndex, err); err != nil {
-			w.stop()
+		badNodeIndex, err = watch.blame(badNodeIndex, err)
+		if err != nil {
+			watch.stop()
 		}
 	}()
 
-	ctx := w.ctx
+	ctx := watch.ctx
 	conn, err := b.settings.c.dialDatanode(ctx, &b.nodes[0].Node.DataNodeID, b.ref.Token)
 	if err != nil {
 		return 0, fmt.Errorf("client: connect to DataNode: %w", err)
@@ -107,11 +110,12 @@ func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Sta
 		return bad, err
 	}
 
-	q := b.newWriteBlockRequest(genStamp, stage)
-	if err := conn.Net.SetReadDeadline(time.Now().Add(b.settings.c.cfg.Write.ackTimeout(len(b.nodes)))); err != nil {
+	req := b.newWriteBlockRequest(genStamp, stage)
+	deadline := time.Now().Add(b.settings.c.cfg.Write.ackTimeout(len(b.nodes)))
+	if err := conn.Net.SetReadDeadline(deadline); err != nil {
 		return fail(0, err)
 	}
-	resp, err := conn.Call(q)
+	resp, err := conn.Call(req)
 	if err != nil {
 		return fail(0, fmt.Errorf("client: set up the pipeline: %w", err))
 	}
@@ -123,8 +127,8 @@ func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Sta
 		return 0, ctx.Err()
 	}
 
-	w.responses.Add(1)
-	b.pipe = newPipeline(w, &b.settings.c.cfg, conn, len(b.nodes), b.acked)
+	watch.responses.Add(1)
+	b.pipe = newPipeline(watch, &b.settings.c.cfg, conn, len(b.nodes), b.acked)
 
 	isShort := b.group == nil && len(b.nodes) < b.settings.pipelineLength
 	if isShort && b.settings.takesBackDatanodes() {
@@ -134,30 +138,45 @@ func (b *blockWriter) openPipeline(genStamp dfs.GenStamp, stage datatransfer.Sta
 }
 
 // newWriteBlockRequest returns the request that sets up the pipeline.
-func (b *blockWriter) newWriteBlockRequest(genStamp dfs.GenStamp, stage datatransfer.Stage) *datatransfer.WriteRequest {
-	q := &datatransfer.WriteRequest{
-		Block: b.ref, Client: b.settings.c.holder, Stage: stage, PipelineSize: uint32(len(b.nodes)),
-		MinBytes: b.acked, MaxBytes: b.pos, NewStamp: genStamp, Checksum: b.settings.sum,
-		StorageType: b.nodes[0].Type, StorageID: b.nodes[0].Storage,
+func (b *blockWriter) newWriteBlockRequest(
+	genStamp dfs.GenStamp, stage datatransfer.Stage,
+) *datatransfer.WriteRequest {
+	req := &datatransfer.WriteRequest{
+		Block:        b.ref,
+		Client:       b.settings.c.holder,
+		Stage:        stage,
+		PipelineSize: uint32(len(b.nodes)),
+		MinBytes:     b.acked,
+		MaxBytes:     b.pos,
+		NewStamp:     genStamp,
+		Checksum:     b.settings.sum,
+		StorageType:  b.nodes[0].Type,
+		StorageID:    b.nodes[0].Storage,
 	}
 	if genStamp == b.ref.GenStamp {
-		q.NewStamp = 0
+		req.NewStamp = 0
 	}
 	if b.settings.imitatesHadoop {
-		q.Block.Length = b.settings.blockSize
+		req.Block.Length = b.settings.blockSize
 	}
-	for _, n := range b.nodes[1:] {
-		q.Targets = append(q.Targets, protocol.Target{Node: n.Node.DataNodeID, Type: n.Type, Storage: n.Storage})
+
+	for _, loc := range b.nodes[1:] {
+		req.Targets = append(req.Targets, protocol.Target{
+			Node:    loc.Node.DataNodeID,
+			Type:    loc.Type,
+			Storage: loc.Storage,
+		})
 	}
-	return q
+	return req
 }
 
 // firstBadLinkIndex returns the pipeline index of the DataNode that a failed pipeline setup named
 // as its firstBadLink, or 0 if no DataNode has that address.
 func (b *blockWriter) firstBadLinkIndex(link string) int {
 	for i := range b.nodes {
-		n := b.nodes[i].Node
-		if link == fmt.Sprintf("%s:%d", n.IP, n.XferPort) || link == fmt.Sprintf("%s:%d", n.Host, n.XferPort) {
+		node := b.nodes[i].Node
+		if link == fmt.Sprintf("%s:%d", node.IP, node.XferPort) ||
+			link == fmt.Sprintf("%s:%d", node.Host, node.XferPort) {
 			return i
 		}
 	}
@@ -186,28 +205,28 @@ func (b *blockWriter) write(p []byte) (int, error) {
 // startPacket starts the next packet. After a flush or an append, a packet can start in the middle
 // of a checksum chunk; it then ends with that chunk, as DataNodes require.
 func (b *blockWriter) startPacket() {
-	n := int64(b.settings.packetDataSize)
+	size := int64(b.settings.packetDataSize)
 	offset := b.pos - int64(len(b.partialChunk))
-	if in := offset % int64(b.settings.sum.BytesPer); in != 0 {
-		n = int64(b.settings.sum.BytesPer) - in
+	if inChunk := offset % int64(b.settings.sum.BytesPer); inChunk != 0 {
+		size = int64(b.settings.sum.BytesPer) - inChunk
 	}
-	n = min(n, b.settings.blockSize-offset)
+	size = min(size, b.settings.blockSize-offset)
 
-	b.cur = newPacket(b.settings.sum, b.seqno, offset, int(n))
+	b.cur = newPacket(b.settings.sum, b.seqno, offset, int(size))
 	b.cur.appendData(b.partialChunk)
 	b.seqno++
 }
 
 // sendCurrentPacket sends the current packet, even if it is not full.
 func (b *blockWriter) sendCurrentPacket(sync bool) error {
-	k := b.cur
-	k.encodeFrame(b.settings.sum, sync, false)
+	pkt := b.cur
+	pkt.encodeFrame(b.settings.sum, sync, false)
 	b.cur = nil
-	b.pos = k.endOffset()
+	b.pos = pkt.endOffset()
 	if b.settings.imitatesHadoop {
-		b.keepPartialChunk(k)
+		b.keepPartialChunk(pkt)
 	}
-	return b.sendPacket(k)
+	return b.sendPacket(pkt)
 }
 
 // sendPacket sends a packet, first waiting if too many are unacknowledged. It recovers the pipeline
@@ -239,7 +258,8 @@ func (b *blockWriter) waitForAcks() error {
 // flush sends buffered data and waits for its acknowledgement. If sync is set, the last packet,
 // empty if necessary, asks the DataNodes to sync first.
 func (b *blockWriter) flush(sync bool) error {
-	// A flush of a short record would otherwise be invisible to fs crashpoints if it ends with a chunk.
+	// A flush of a short record would otherwise be invisible to fs crashpoints if the record ends
+	// with a chunk.
 	needsPacket := sync || b.filledChunk
 	b.filledChunk = false
 	if b.cur == nil && needsPacket {
@@ -269,10 +289,10 @@ func (b *blockWriter) finishBlock() error {
 	}
 
 	b.stage = datatransfer.StageClose
-	k := newPacket(b.settings.sum, b.seqno, b.pos, 0)
+	pkt := newPacket(b.settings.sum, b.seqno, b.pos, 0)
 	b.seqno++
-	k.encodeFrame(b.settings.sum, false, true)
-	if err := b.sendPacket(k); err != nil {
+	pkt.encodeFrame(b.settings.sum, false, true)
+	if err := b.sendPacket(pkt); err != nil {
 		return err
 	}
 	if err := b.waitForAcks(); err != nil {
@@ -289,8 +309,8 @@ func (b *blockWriter) finishBlock() error {
 // abandon closes the pipeline and leaves the block unfinished.
 func (b *blockWriter) abandon() {
 	if b.pipe != nil {
-		for _, k := range b.pipe.close() {
-			k.returnToPool()
+		for _, pkt := range b.pipe.close() {
+			pkt.returnToPool()
 		}
 		b.pipe = nil
 	}

@@ -42,11 +42,11 @@ var ErrUnevenBlock = errors.New("client: the block size is not a multiple of the
 
 // Create creates a file and opens it for writing. Canceling ctx also cancels the Writer.
 func (c *Client) Create(ctx context.Context, path string, opt CreateOptions) (*Writer, error) {
-	d, err := c.ServerDefaults(ctx)
+	defaults, err := c.ServerDefaults(ctx)
 	if err != nil {
 		return nil, err
 	}
-	req, err := c.newCreateRequest(path, opt, d)
+	req, err := c.newCreateRequest(path, opt, defaults)
 	if err != nil {
 		return nil, err
 	}
@@ -56,13 +56,18 @@ func (c *Client) Create(ctx context.Context, path string, opt CreateOptions) (*W
 		return nil, err
 	}
 	if resp.Fs == nil {
-		return nil, &dfs.Error{Op: "create", Path: path, Kind: dfs.Other, Msg: "the NameNode returned no status for the new file"}
+		return nil, &dfs.Error{
+			Op:   "create",
+			Path: path,
+			Kind: dfs.Other,
+			Msg:  "the NameNode returned no status for the new file",
+		}
 	}
 
-	st := hdfsconv.FileStatusFromProto(resp.Fs)
-	w, err := c.newWriter(ctx, path, st, d, opt)
+	status := hdfsconv.FileStatusFromProto(resp.Fs)
+	w, err := c.newWriter(ctx, path, status, defaults, opt)
 	if err == nil && w.format.unsupported == nil {
-		if w.format.cipher, err = c.newCipherForFile(ctx, st.Encryption); err != nil {
+		if w.format.cipher, err = c.newCipherForFile(ctx, status.Encryption); err != nil {
 			_ = w.Close() // close the file just created, so that its lease is released
 			return nil, err
 		}
@@ -72,16 +77,24 @@ func (c *Client) Create(ctx context.Context, path string, opt CreateOptions) (*W
 
 // newCreateRequest returns the request that creates a file, without the overwrite flag.
 func (c *Client) newCreateRequest(
-	path string, opt CreateOptions, d dfs.ServerDefaults,
+	path string, opt CreateOptions, defaults dfs.ServerDefaults,
 ) (*hdfspb.CreateRequest, error) {
 	if opt.Mode == nil {
 		opt.Mode = new(dfs.Mode(0o644))
 	}
-	opt.Replication = cmp.Or(opt.Replication, d.Replication)
-	opt.BlockSize = cmp.Or(opt.BlockSize, d.BlockSize)
-	if n := int64(c.chooseChecksumFormat(d, opt.Checksum).BytesPer); opt.BlockSize%n != 0 {
-		return nil, &dfs.Error{Op: "create", Path: path, Kind: dfs.IllegalArgument, Err: ErrUnevenBlock,
-			Msg: fmt.Sprintf("Invalid values: dfs.bytes-per-checksum (=%d) must divide block size (=%d).", n, opt.BlockSize)}
+	opt.Replication = cmp.Or(opt.Replication, defaults.Replication)
+	opt.BlockSize = cmp.Or(opt.BlockSize, defaults.BlockSize)
+
+	chunkSize := int64(c.chooseChecksumFormat(defaults, opt.Checksum).BytesPer)
+	if opt.BlockSize%chunkSize != 0 {
+		return nil, &dfs.Error{
+			Op:   "create",
+			Path: path,
+			Kind: dfs.IllegalArgument,
+			Err:  ErrUnevenBlock,
+			Msg: fmt.Sprintf("Invalid values: dfs.bytes-per-checksum (=%d) must divide block size (=%d).",
+				chunkSize, opt.BlockSize),
+		}
 	}
 
 	flags := protocol.CreateFlagCreate
@@ -93,9 +106,15 @@ func (c *Client) newCreateRequest(
 	}
 
 	req := &hdfspb.CreateRequest{
-		Src: &path, Masked: hdfsconv.ModeToProto(*opt.Mode), Unmasked: hdfsconv.ModeToProto(*cmp.Or(opt.Unmasked, opt.Mode)), ClientName: &c.holder,
-		CreateParent: new(!opt.NoParents), Replication: new(uint32(opt.Replication)), BlockSize: new(uint64(opt.BlockSize)),
-		CryptoProtocolVersion: []int32{int32(dfs.CryptoProtocol)}, CreateFlag: &flags,
+		Src:                   &path,
+		Masked:                hdfsconv.ModeToProto(*opt.Mode),
+		Unmasked:              hdfsconv.ModeToProto(*cmp.Or(opt.Unmasked, opt.Mode)),
+		ClientName:            &c.holder,
+		CreateParent:          new(!opt.NoParents),
+		Replication:           new(uint32(opt.Replication)),
+		BlockSize:             new(uint64(opt.BlockSize)),
+		CryptoProtocolVersion: []int32{int32(dfs.CryptoProtocol)},
+		CreateFlag:            &flags,
 	}
 	if opt.StoragePolicy != "" {
 		req.StoragePolicy = &opt.StoragePolicy
@@ -108,9 +127,12 @@ func (c *Client) newCreateRequest(
 
 // chooseChecksumFormat returns the checksum format for new blocks: the one requested for the file,
 // else the configured one, else the server default.
-func (c *Client) chooseChecksumFormat(d dfs.ServerDefaults, want dfs.ChecksumType) datatransfer.Checksum {
+func (c *Client) chooseChecksumFormat(
+	defaults dfs.ServerDefaults, want dfs.ChecksumType,
+) datatransfer.Checksum {
 	sum := datatransfer.Checksum{
-		Type: cmp.Or(want, c.cfg.Write.Checksum, d.ChecksumType), BytesPer: cmp.Or(c.cfg.Write.BytesPerChecksum, d.BytesPerChecksum),
+		Type:     cmp.Or(want, c.cfg.Write.Checksum, defaults.ChecksumType),
+		BytesPer: cmp.Or(c.cfg.Write.BytesPerChecksum, defaults.BytesPerChecksum),
 	}
 	if sum.Validate() != nil || sum.Type == dfs.ChecksumNull {
 		return datatransfer.DefaultChecksum
@@ -118,36 +140,46 @@ func (c *Client) chooseChecksumFormat(d dfs.ServerDefaults, want dfs.ChecksumTyp
 	return sum
 }
 
-func (c *Client) newWriter(ctx context.Context, path string, st *dfs.FileStatus, d dfs.ServerDefaults, opt CreateOptions) (*Writer, error) {
-	w := &Writer{favored: opt.Favored, format: fileFormat{unsupported: c.checkCipherAndECPolicySupported("written", path, st)}}
+func (c *Client) newWriter(
+	ctx context.Context, path string, status *dfs.FileStatus, defaults dfs.ServerDefaults, opt CreateOptions,
+) (*Writer, error) {
+	w := &Writer{
+		favored: opt.Favored,
+		format:  fileFormat{unsupported: c.checkCipherAndECPolicySupported("written", path, status)},
+	}
 	w.writeSettings = writeSettings{
 		c:              c,
 		path:           path,
-		file:           st.ID,
-		sum:            c.chooseChecksumFormat(d, opt.Checksum),
-		blockSize:      st.BlockSize,
-		replication:    int(st.Replication),
-		pipelineLength: int(st.Replication),
-		minReplication: int(d.MinReplication),
+		file:           status.ID,
+		sum:            c.chooseChecksumFormat(defaults, opt.Checksum),
+		blockSize:      status.BlockSize,
+		replication:    int(status.Replication),
+		pipelineLength: int(status.Replication),
+		minReplication: int(defaults.MinReplication),
 		interrupted:    make(chan struct{}, 1),
 	}
-	if dfs.ParityGroupSize(st.StoragePolicy) > 0 {
+	if dfs.ParityGroupSize(status.StoragePolicy) > 0 {
 		w.pipelineLength = 2 // a block has two replicas until it joins a parity group
 	}
 	w.imitatesHadoop = datatransfer.HasHadoopVariants(ctx)
 	w.imitatesNative = datatransfer.HasNativeVariants(ctx)
 
-	size := cmp.Or(c.cfg.Write.PacketSize, int(d.WritePacketSize))
-	if size <= 0 {
-		size = dfs.DefaultWritePacket
+	packetSize := cmp.Or(c.cfg.Write.PacketSize, int(defaults.WritePacketSize))
+	if packetSize <= 0 {
+		packetSize = dfs.DefaultWritePacket
 	}
-	w.packetDataSize = dataBytesPerPacket(size, w.sum)
+	w.packetDataSize = dataBytesPerPacket(packetSize, w.sum)
 
 	if w.blockSize <= 0 {
-		return nil, &dfs.Error{Op: "create", Path: path, Kind: dfs.Other, Msg: fmt.Sprintf("the NameNode returned the invalid block size %d", w.blockSize)}
+		return nil, &dfs.Error{
+			Op:   "create",
+			Path: path,
+			Kind: dfs.Other,
+			Msg:  fmt.Sprintf("the NameNode returned the invalid block size %d", w.blockSize),
+		}
 	}
 	if w.format.unsupported == nil {
-		w.format.stripes, w.format.unsupported = newStripeWriter(w, st.ECPolicy)
+		w.format.stripes, w.format.unsupported = newStripeWriter(w, status.ECPolicy)
 	}
 
 	w.ctx, w.cancel = context.WithCancel(ctx)
@@ -158,7 +190,7 @@ func (c *Client) newWriter(ctx context.Context, path string, st *dfs.FileStatus,
 // Append opens a file for writing at its end. As in Hadoop's client, the DataNodes are first
 // contacted by Write, so an append without data leaves the replicas untouched.
 func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*Writer, error) {
-	d, err := c.ServerDefaults(ctx)
+	defaults, err := c.ServerDefaults(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -188,46 +220,56 @@ func (c *Client) Append(ctx context.Context, path string, opt AppendOptions) (*W
 	if !datatransfer.HasHadoopVariants(ctx) {
 		flags |= protocol.CreateFlagTrueReplication
 	}
+
+	req := &hdfspb.AppendRequest{Src: &path, ClientName: &c.holder, Flag: &flags}
 	var resp hdfspb.AppendResponse
-	if err := c.names.callClientProtocol(ctx, "append", &hdfspb.AppendRequest{Src: &path, ClientName: &c.holder, Flag: &flags}, &resp); err != nil {
+	if err := c.names.callClientProtocol(ctx, "append", req, &resp); err != nil {
 		return nil, err
 	}
 
-	var st *dfs.FileStatus
+	var status *dfs.FileStatus
 	if resp.Stat != nil {
-		st = hdfsconv.FileStatusFromProto(resp.Stat)
-	} else if st, err = c.Stat(ctx, path); err != nil {
+		status = hdfsconv.FileStatusFromProto(resp.Stat)
+	} else if status, err = c.Stat(ctx, path); err != nil {
 		return nil, err
 	}
-	if !haveSameEncryptionKey(before.Encryption, st.Encryption) { // the file was replaced between the stat and the append
-		if err = c.checkCipherAndECPolicySupported("appended to", path, st); err == nil {
-			cipher, err = c.newCipherForFile(ctx, st.Encryption)
+
+	// The file may have been replaced between the stat and the append.
+	if !haveSameEncryptionKey(before.Encryption, status.Encryption) {
+		if err = c.checkCipherAndECPolicySupported("appended to", path, status); err == nil {
+			cipher, err = c.newCipherForFile(ctx, status.Encryption)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 
-	w, err := c.newWriter(ctx, path, st, d, CreateOptions{})
+	w, err := c.newWriter(ctx, path, status, defaults, CreateOptions{})
 	if err != nil {
 		return nil, err
 	}
+
 	w.markDataVisibleLocked()
 	w.format.cipher = cipher
-	w.blockOffset = st.Length
+	w.blockOffset = status.Length
 
 	// The next addBlock or complete RPC must name the last block, even if nothing is added to it.
 	if resp.Block != nil {
-		b := hdfsconv.LocatedBlockFromProto(resp.Block)
-		w.last = &b.Block
-		w.latestBlock = &blockWriter{ref: datatransfer.BlockRef{PoolID: b.PoolID, Block: b.Block}}
+		last := hdfsconv.LocatedBlockFromProto(resp.Block)
+		w.last = &last.Block
+		w.latestBlock = &blockWriter{ref: datatransfer.BlockRef{PoolID: last.PoolID, Block: last.Block}}
 		if !opt.NewBlock {
-			w.partial = &b
+			w.partial = &last
 		}
 	}
 	if w.partial != nil && len(w.partial.Locs) == 0 {
 		w.releaseResources()
-		return nil, &dfs.Error{Op: "append", Path: path, Kind: dfs.Unavailable, Msg: "the last block of " + path + " has no DataNodes"}
+		return nil, &dfs.Error{
+			Op:   "append",
+			Path: path,
+			Kind: dfs.Unavailable,
+			Msg:  "the last block of " + path + " has no DataNodes",
+		}
 	}
 	return w, nil
 }

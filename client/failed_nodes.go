@@ -14,14 +14,14 @@ import (
 //
 // If a link of a pipeline is broken, the upstream DataNode blames the downstream one. A DataNode
 // that reaches no other, as behind a wrong firewall rule, would thus have all healthy ones dropped.
-// If it is at either end of the next broken link too, it is therefore blamed instead, and its
-// accusation is withdrawn.
+// If that DataNode is at either end of the next broken link too, it is therefore blamed instead,
+// and its accusation is withdrawn.
 type failedNodes struct {
 	nodes []*dfs.DataNodeInfo
 	// accuser and accused are the ends of the last broken link, or nil.
 	accuser, accused *dfs.ReplicaLoc
-	// cause is the latest failure. One of an unreachable DataNode does not replace another kind,
-	// which proves that the network works.
+	// cause is the latest failure. The failure of an unreachable DataNode does not replace a failure
+	// of another kind, which proves that the network works.
 	cause error
 }
 
@@ -35,6 +35,7 @@ func (f *failedNodes) addFailure(pipeline []dfs.ReplicaLoc, bad int, cause error
 	if f.cause == nil || isUnreachableError(f.cause) || !isUnreachableError(cause) {
 		f.cause = cause
 	}
+
 	switch {
 	case bad < 0 || bad >= len(pipeline):
 	case bad > 0 && isBrokenLinkError(cause):
@@ -48,11 +49,17 @@ func (f *failedNodes) addFailure(pipeline []dfs.ReplicaLoc, bad int, cause error
 // explainExclusions adds the cause of the failures to a NameNode's error about too few DataNodes.
 // It returns other errors unchanged.
 func (f *failedNodes) explainExclusions(err error) error {
-	e, ok := errors.AsType[*dfs.Error](err)
-	if !ok || f.cause == nil || !hdfsrpc.IsPlacementError(e) {
+	dfsErr, ok := errors.AsType[*dfs.Error](err)
+	if !ok || f.cause == nil || !hdfsrpc.IsPlacementError(dfsErr) {
 		return err
 	}
-	return &dfs.Error{Op: e.Op, Path: e.Path, Kind: e.Kind, Msg: e.Msg + f.formatCause(), Err: f.cause}
+	return &dfs.Error{
+		Op:   dfsErr.Op,
+		Path: dfsErr.Path,
+		Kind: dfsErr.Kind,
+		Msg:  dfsErr.Msg + f.formatCause(),
+		Err:  f.cause,
+	}
 }
 
 func (f *failedNodes) formatCause() string { return fmt.Sprintf(" A DataNode failed: %v", f.cause) }
@@ -112,22 +119,27 @@ func (r *recentFailures) add(nodes ...*dfs.DataNodeInfo) {
 // used only if no block can be allocated without them, or if several have failed, the excluded ones
 // among them, and a single other one is left. Otherwise each block would wait for a timeout.
 func (w *Writer) addBlockAvoidingFailures(exclude []*dfs.DataNodeInfo, count int) (*dfs.LocatedBlock, error) {
-	r := &w.recentFailures
-	if time.Since(r.last) > failedNodeExclusionTime {
-		*r = recentFailures{}
+	recent := &w.recentFailures
+	if time.Since(recent.last) > failedNodeExclusionTime {
+		*recent = recentFailures{}
 	}
-	if len(r.nodes) == 0 {
+	if len(recent.nodes) == 0 {
 		return w.addBlock(exclude)
 	}
-	failed := slices.Concat(exclude, r.nodes)
+
+	failed := slices.Concat(exclude, recent.nodes)
 	if located, err := w.addBlock(failed); err == nil {
-		if len(located.Locs) >= count || r.wasRetried && (len(located.Locs) > 1 || len(failed) == 1) {
+		isFull := len(located.Locs) >= count
+		isAcceptable := recent.wasRetried && (len(located.Locs) > 1 || len(failed) == 1)
+		if isFull || isAcceptable {
 			return located, nil
 		}
 		if err := w.abandonBlock(blockRefWithToken(located)); err != nil {
 			return nil, err
 		}
 	}
-	r.nodes, r.wasRetried = nil, true
+
+	// Give the recently failed DataNodes another chance.
+	recent.nodes, recent.wasRetried = nil, true
 	return w.addBlock(exclude)
 }

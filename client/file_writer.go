@@ -99,12 +99,12 @@ func (w *Writer) writeLocked(p []byte) (int, error) {
 		return n, nil
 	}
 
-	if b := w.partial; b != nil && len(p) > 0 {
+	if partial := w.partial; partial != nil && len(p) > 0 {
 		w.partial = nil
-		if err := w.reopenLastBlockForAppend(b); err != nil {
+		if err := w.reopenLastBlockForAppend(partial); err != nil {
 			return 0, w.recordFirstError(err)
 		}
-		w.blockOffset -= b.Length // w.block counts these bytes from now on
+		w.blockOffset -= partial.Length // w.block counts these bytes from now on
 	}
 
 	done := 0
@@ -143,7 +143,13 @@ func (w *Writer) checkNotClosedOrFailed() error {
 		return w.err
 	}
 	if w.closed {
-		return &dfs.Error{Op: "write", Path: w.path, Kind: dfs.Other, Msg: "the file is closed", Err: fs.ErrClosed}
+		return &dfs.Error{
+			Op:   "write",
+			Path: w.path,
+			Kind: dfs.Other,
+			Msg:  "the file is closed",
+			Err:  fs.ErrClosed,
+		}
 	}
 	return nil
 }
@@ -174,8 +180,14 @@ func (w *Writer) flush(sync, updateLength bool) error {
 		return err
 	}
 	if w.format.stripes != nil {
-		return &dfs.Error{Op: "flush", Path: w.path, Kind: dfs.Unsupported, Err: ErrStripedFlush,
-			Msg: w.path + " is erasure-coded and can't be flushed: its data is durable once it is closed. Create a replicated file if you need hflush or hsync"}
+		return &dfs.Error{
+			Op:   "flush",
+			Path: w.path,
+			Kind: dfs.Unsupported,
+			Err:  ErrStripedFlush,
+			Msg: w.path + " is erasure-coded and can't be flushed: its data is durable once it is closed. " +
+				"Create a replicated file if you need hflush or hsync",
+		}
 	}
 
 	if w.bufferedSmallBlockSize() > 0 {
@@ -211,7 +223,12 @@ func (w *Writer) flush(sync, updateLength bool) error {
 	// some NameNodes do not persist a new block until then.
 	isFirst := w.block != nil && w.block.reported != w.block.ref.GenStamp
 	if updateLength || isFirst || w.imitatesNative {
-		req := &hdfspb.FsyncRequest{Src: &w.path, Client: &w.c.holder, LastBlockLength: &length, FileId: new(uint64(w.file))}
+		req := &hdfspb.FsyncRequest{
+			Src:             &w.path,
+			Client:          &w.c.holder,
+			LastBlockLength: &length,
+			FileId:          new(uint64(w.file)),
+		}
 		if err := w.c.names.callClientProtocol(w.ctx, "fsync", req, nil); err != nil {
 			return err
 		}
@@ -234,10 +251,10 @@ func (w *Writer) finishBlock() error {
 // advances the Writer's file offset past it.
 func (w *Writer) recordFinishedBlock() {
 	w.blockOffset += w.block.length()
-	b := w.block.ref.Block
-	b.Length = w.block.length()
+	finished := w.block.ref.Block
+	finished.Length = w.block.length()
 	w.recentFailures.add(slices.Concat(w.block.excluded, w.block.failed.nodes)...)
-	w.last, w.block = &b, nil
+	w.last, w.block = &finished, nil
 }
 
 // Close completes the file. If it returns nil, all data is stored with at least the cluster's
@@ -301,6 +318,7 @@ func (w *Writer) releaseResources() {
 		w.block.abandon()
 		w.block = nil
 	}
+
 	w.cancel()
 	if w.format.stripes != nil {
 		w.format.stripes.close()
@@ -324,8 +342,13 @@ func (w *Writer) completeFile() error {
 		}
 
 		if try >= w.c.cfg.Write.CloseRetries {
-			return &dfs.Error{Op: "complete", Path: w.path, Kind: dfs.Other,
-				Msg: fmt.Sprintf("Unable to close file because the last block %v does not have enough number of replicas.", w.last)}
+			return &dfs.Error{
+				Op:   "complete",
+				Path: w.path,
+				Kind: dfs.Other,
+				Msg: fmt.Sprintf("Unable to close file because the last block %v "+
+					"does not have enough number of replicas.", w.last),
+			}
 		}
 		if err := backoff.Sleep(w.ctx, delays.NextBackOff()); err != nil {
 			return &dfs.Error{Op: "complete", Path: w.path, Kind: dfs.Canceled, Err: err}
@@ -347,35 +370,40 @@ func (w *Writer) blockPoolID() string {
 // DataNode excluded too.
 func (w *Writer) allocateBlockAndOpenPipeline(exclude failedNodes) error {
 	for failures := 0; failures <= w.c.cfg.Write.Retries; {
-		b, err := w.allocateBlockWithoutPipeline(exclude.nodes)
+		block, err := w.allocateBlockWithoutPipeline(exclude.nodes)
 		if err != nil {
 			return exclude.explainExclusions(err)
 		}
 
-		bad, err := b.openPipeline(b.ref.GenStamp, datatransfer.StageSetupCreate)
-		if err != nil && w.imitatesHadoop && b.retryCreateWithout(bad) {
+		bad, err := block.openPipeline(block.ref.GenStamp, datatransfer.StageSetupCreate)
+		if err != nil && w.imitatesHadoop && block.retryCreateWithout(bad) {
 			err = nil
 		}
 		if err == nil {
-			b.stage = datatransfer.StageStreaming
-			w.block = b
+			block.stage = datatransfer.StageStreaming
+			w.block = block
 			return nil
 		}
 
 		if w.ctx.Err() != nil {
 			return err
 		}
-		if err := w.abandonBlock(b.ref); err != nil {
+		if err := w.abandonBlock(block.ref); err != nil {
 			return err
 		}
 		if !isBypassError(err) { // leaving a DataNode early must not use up the attempts
 			failures++
 		}
-		exclude.addFailure(b.nodes, bad, err)
+		exclude.addFailure(block.nodes, bad, err)
 	}
 
-	return &dfs.Error{Op: "write", Path: w.path, Kind: dfs.Unavailable, Err: exclude.cause,
-		Msg: "Unable to create new block." + exclude.formatCause()}
+	return &dfs.Error{
+		Op:   "write",
+		Path: w.path,
+		Kind: dfs.Unavailable,
+		Err:  exclude.cause,
+		Msg:  "Unable to create new block." + exclude.formatCause(),
+	}
 }
 
 // allocateBlockWithoutPipeline allocates a block and returns its writer, without opening a
@@ -385,16 +413,26 @@ func (w *Writer) allocateBlockWithoutPipeline(exclude []*dfs.DataNodeInfo) (*blo
 	if err != nil {
 		return nil, err
 	}
-	b := &blockWriter{settings: &w.writeSettings, nodes: located.Locs, stage: datatransfer.StageSetupCreate, excluded: slices.Clone(exclude)}
-	b.ref = blockRefWithToken(located)
-	w.latestBlock = b
-	return b, nil
+
+	block := &blockWriter{
+		settings: &w.writeSettings,
+		nodes:    located.Locs,
+		stage:    datatransfer.StageSetupCreate,
+		excluded: slices.Clone(exclude),
+	}
+	block.ref = blockRefWithToken(located)
+	w.latestBlock = block
+	return block, nil
 }
 
 // addBlock calls the addBlock RPC, retrying while the previous block has too few replicas.
 func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error) {
 	req := &hdfspb.AddBlockRequest{
-		Src: &w.path, ClientName: &w.c.holder, ExcludeNodes: hdfsconv.DatanodeInfosToProto(exclude), FileId: new(uint64(w.file)), FavoredNodes: w.favored,
+		Src:          &w.path,
+		ClientName:   &w.c.holder,
+		ExcludeNodes: hdfsconv.DatanodeInfosToProto(exclude),
+		FileId:       new(uint64(w.file)),
+		FavoredNodes: w.favored,
 	}
 	if w.last != nil {
 		req.Previous = hdfsconv.ExtendedBlockToProto(w.blockPoolID(), *w.last)
@@ -407,7 +445,12 @@ func (w *Writer) addBlock(exclude []*dfs.DataNodeInfo) (*dfs.LocatedBlock, error
 		if err == nil {
 			located := hdfsconv.LocatedBlockFromProto(resp.Block)
 			if len(located.Locs) == 0 {
-				return nil, &dfs.Error{Op: "addBlock", Path: w.path, Kind: dfs.Unavailable, Msg: "the NameNode returned a block without locations"}
+				return nil, &dfs.Error{
+					Op:   "addBlock",
+					Path: w.path,
+					Kind: dfs.Unavailable,
+					Msg:  "the NameNode returned a block without locations",
+				}
 			}
 			return &located, nil
 		}
@@ -433,25 +476,29 @@ func (w *Writer) abandonBlock(ref datatransfer.BlockRef) error {
 
 // reopenLastBlockForAppend opens a pipeline to a file's last block for an append.
 func (w *Writer) reopenLastBlockForAppend(located *dfs.LocatedBlock) error {
-	b := &blockWriter{
-		settings: &w.writeSettings, nodes: located.Locs, pos: located.Length, acked: located.Length, stage: datatransfer.StageSetupAppend,
-		ref: blockRefWithToken(located),
+	block := &blockWriter{
+		settings: &w.writeSettings,
+		nodes:    located.Locs,
+		pos:      located.Length,
+		acked:    located.Length,
+		stage:    datatransfer.StageSetupAppend,
+		ref:      blockRefWithToken(located),
 	}
-	w.latestBlock = b
+	w.latestBlock = block
 	if w.imitatesNative {
-		return w.reopenWithSameGenStamp(b)
+		return w.reopenWithSameGenStamp(block)
 	}
 
-	if err := b.fillPipeline(); err != nil {
+	if err := block.fillPipeline(); err != nil {
 		_ = w.completeFile() // no replica has changed; if this fails too, the lease expires
 		return err
 	}
 
 	// As in a recovery, a new generation stamp makes the replicas that miss the append stale.
-	if err := b.rebuildPipelineAndResend(-1, nil, nil); err != nil {
-		b.abandon() // close the pipeline if the failed setup left one open
+	if err := block.rebuildPipelineAndResend(-1, nil, nil); err != nil {
+		block.abandon() // close the pipeline if the failed setup left one open
 		return err
 	}
-	w.block = b
+	w.block = block
 	return nil
 }

@@ -30,31 +30,33 @@ import (
 //	flush    always sends the length to the NameNode
 //	abort    calls complete without a block, like the second close of a failed stream
 
-// keepPartialChunk saves the incomplete chunk in which packet k ends, for the next packet to repeat.
+// keepPartialChunk saves the incomplete chunk in which pkt ends, for the next packet to repeat.
 // The chunk in which an append begins is never repeated.
-func (b *blockWriter) keepPartialChunk(k *packet) {
-	chunk := int(b.settings.sum.BytesPer)
-	if k.filled > 0 && k.header.Offset%int64(chunk) == 0 {
-		b.partialChunk = slices.Clone(k.data[k.filled-k.filled%chunk : k.filled])
+func (b *blockWriter) keepPartialChunk(pkt *packet) {
+	chunkSize := int(b.settings.sum.BytesPer)
+	if pkt.filled > 0 && pkt.header.Offset%int64(chunkSize) == 0 {
+		b.partialChunk = slices.Clone(pkt.data[pkt.filled-pkt.filled%chunkSize : pkt.filled])
 	}
 }
 
-// retryCreateWithout sets up the pipeline of a new block without the DataNode that has failed, if at
-// least two others remain. It reports whether that has succeeded.
+// retryCreateWithout sets up the pipeline of a new block without the DataNode that has failed, if
+// at least two others remain. It reports whether that has succeeded.
 func (b *blockWriter) retryCreateWithout(badNodeIndex int) bool {
 	nodes := b.nodes
 	if len(nodes) < 3 {
 		return false
 	}
+
 	b.nodes = slices.Delete(slices.Clone(nodes), badNodeIndex, badNodeIndex+1)
-	fresh, err := b.fetchNewGenStamp()
+	genStamp, err := b.fetchNewGenStamp()
 	if err == nil {
-		b.ref.GenStamp = fresh // also in the updatePipeline or abandonBlock that follows
-		_, err = b.openPipeline(fresh, datatransfer.StageSetupCreate)
+		b.ref.GenStamp = genStamp // also in the updatePipeline or abandonBlock that follows
+		_, err = b.openPipeline(genStamp, datatransfer.StageSetupCreate)
 	}
 	if err == nil {
-		err = b.updatePipeline(fresh)
+		err = b.updatePipeline(genStamp)
 	}
+
 	if err != nil {
 		b.abandon()
 		b.nodes = nodes

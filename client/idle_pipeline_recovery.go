@@ -48,19 +48,23 @@ func (w *Writer) monitorPipeline() {
 		case <-w.ctx.Done():
 			return
 		}
+
 		failed, nodes := w.findFailedPipeline()
 		if failed == nil {
 			delay = interval
 			continue
 		}
 		delay = min(2*delay, 10*interval)
-		// A write waits for the recovery but not for the probe, so a silent DataNode cannot delay it.
+
+		// A write waits for the recovery but not for the probe, so a silent DataNode cannot delay
+		// the write.
 		states := w.c.probeNodes(w.ctx, nodes)
 		if !slices.ContainsFunc(states, func(s nodeState) bool { return s != nodeSilent }) {
 			continue
 		}
-		if b, done := w.claimBlockWriter(failed); b != nil {
-			err := b.recoverIdlePipeline(slices.Index(states, nodeSilent))
+
+		if block, done := w.claimBlockWriter(failed); block != nil {
+			err := block.recoverIdlePipeline(slices.Index(states, nodeSilent))
 			close(done)
 			if dfs.Is(err, dfs.Canceled) {
 				return
@@ -97,12 +101,14 @@ func (w *Writer) claimBlockWriter(pipe *pipeline) (b *blockWriter, done chan str
 }
 
 // recoverIdlePipeline replaces a failed pipeline. It first drops only the member at silentIndex, or
-// none if that is -1, since the failed one may have returned. After an error, b still has the failed
-// pipeline and its unacknowledged packets.
+// none if that is -1, since the failed one may have returned. After an error, b still has the
+// failed pipeline and its unacknowledged packets.
 //
 // The dropped DataNodes are not excluded afterwards, or a rolling restart would use up all of them.
 func (b *blockWriter) recoverIdlePipeline(silentIndex int) error {
 	unacked := b.pipe.close()
+
+	// Work on a copy, so that a failure leaves b with its old pipeline.
 	trial := *b
 	trial.pipe, trial.acked = nil, b.pipe.acked
 	if !b.settings.imitatesHadoop {
@@ -112,20 +118,25 @@ func (b *blockWriter) recoverIdlePipeline(silentIndex int) error {
 	if errors.Is(b.pipe.failureCause(), errDatanodeAvailable) {
 		trial.takeBackDatanodes()
 	}
+
 	bad, err := trial.trySetupPipeline(silentIndex, nil)
 	for try := 0; bad >= 0 && try < maxPipelineRecoveries; try++ {
 		bad, err = trial.trySetupPipeline(bad, err)
 	}
 	if err == nil {
-		b.ref, b.nodes, b.pipe = trial.ref, trial.nodes, trial.pipe
+		b.ref = trial.ref
+		b.nodes = trial.nodes
+		b.pipe = trial.pipe
 		b.mostNodes = trial.mostNodes
 		return b.resendPackets(unacked)
 	}
+
 	trial.abandon()
 	// A DataNode that has received a copy joins the next attempt, which saves another copy.
-	for _, n := range trial.nodes {
-		if !slices.ContainsFunc(b.nodes, func(old dfs.ReplicaLoc) bool { return old.Node.UUID == n.Node.UUID }) {
-			b.nodes = append(b.nodes, n)
+	for _, loc := range trial.nodes {
+		isSameNode := func(old dfs.ReplicaLoc) bool { return old.Node.UUID == loc.Node.UUID }
+		if !slices.ContainsFunc(b.nodes, isSameNode) {
+			b.nodes = append(b.nodes, loc)
 		}
 	}
 	return err

@@ -26,9 +26,11 @@ var packetPool = sync.Pool{New: func() any { return &packet{} }}
 func newPacket(sum datatransfer.Checksum, seqno, offset int64, maxDataLen int) *packet {
 	p := packetPool.Get().(*packet)
 	p.header = datatransfer.Header{Offset: offset, Seqno: seqno, Length: int32(maxDataLen)}
+
 	size := datatransfer.PacketSize(&p.header, sum.Size(maxDataLen))
 	if cap(p.frame) < size {
-		p.frame = make([]byte, 0, size+2) // leave 2 spare bytes, since setting the sync flag enlarges the header
+		// Leave 2 spare bytes, since setting the sync flag enlarges the header.
+		p.frame = make([]byte, 0, size+2)
 	}
 	p.frame, _, p.data = datatransfer.AppendPacket(p.frame[:0], &p.header, sum.Size(maxDataLen))
 	p.filled = 0
@@ -55,9 +57,10 @@ func (p *packet) encodeFrame(sum datatransfer.Checksum, syncBlock, lastInBlock b
 		p.frame, _, p.data = datatransfer.AppendPacket(p.frame[:0], &p.header, sum.Size(p.filled))
 		copy(p.data, data)
 	}
-	sums := sum.Size(p.filled)
-	at := len(p.frame) - p.filled - sums
-	sum.ComputeSums(p.frame[at:at+sums], p.data)
+
+	sumsSize := sum.Size(p.filled)
+	sumsOffset := len(p.frame) - p.filled - sumsSize
+	sum.ComputeSums(p.frame[sumsOffset:sumsOffset+sumsSize], p.data)
 }
 
 func (p *packet) endOffset() int64 { return p.header.Offset + int64(p.filled) }

@@ -53,19 +53,21 @@ type pipeline struct {
 	closeOnce sync.Once
 }
 
-func newPipeline(w *watchdog, cfg *Config, conn *datatransfer.Conn, numNodes int, ackedBytes int64) *pipeline {
+func newPipeline(
+	watch *watchdog, cfg *Config, conn *datatransfer.Conn, numNodes int, ackedBytes int64,
+) *pipeline {
 	p := &pipeline{
 		conn:     conn,
 		nodes:    numNodes,
-		watchdog: w,
+		watchdog: watch,
 		acked:    ackedBytes,
 		bad:      -1,
 		signal:   make(chan struct{}, 1),
 		done:     make(chan struct{}),
 		sent:     time.Now(),
 	}
-	p.stop = context.AfterFunc(w.ctx, func() {
-		bad, err := w.blame(-1, w.ctx.Err())
+	p.stop = context.AfterFunc(watch.ctx, func() {
+		bad, err := watch.blame(-1, watch.ctx.Err())
 		p.markFailed(err, bad)
 	})
 
@@ -102,8 +104,8 @@ func (p *pipeline) failureCause() error {
 	return p.err
 }
 
-// chooseFailedNode returns the index of the DataNode to drop from a broken pipeline: the first one if
-// the fault is unknown, and -1 if there was none.
+// chooseFailedNode returns the index of the DataNode to drop from a broken pipeline: the first one
+// if the fault is unknown, and -1 if there was none.
 func (p *pipeline) chooseFailedNode() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -132,7 +134,8 @@ func (p *pipeline) readAcks(timeout time.Duration) {
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}
-			bad, err := p.watchdog.blame(-1, fmt.Errorf("client: no acknowledgement from the DataNode: %w", err))
+			err = fmt.Errorf("client: no acknowledgement from the DataNode: %w", err)
+			bad, err := p.watchdog.blame(-1, err)
 			p.markFailed(err, bad)
 			return
 		}
@@ -158,7 +161,11 @@ func (p *pipeline) handleAck(ack *datatransfer.Ack) (last bool, err error) {
 		if ack.Replies[bad] == datatransfer.StatusRestart {
 			return false, errDatanodeRestarting
 		}
-		return false, &dfs.Error{Op: "write", Kind: dfs.Other, Msg: fmt.Sprintf("Bad response %v from datanode %d of the pipeline", ack.Replies[bad], bad)}
+		return false, &dfs.Error{
+			Op:   "write",
+			Kind: dfs.Other,
+			Msg:  fmt.Sprintf("Bad response %v from datanode %d of the pipeline", ack.Replies[bad], bad),
+		}
 	}
 	if ack.Seqno == datatransfer.HeartbeatSeqno {
 		return false, nil
@@ -168,7 +175,8 @@ func (p *pipeline) handleAck(ack *datatransfer.Ack) (last bool, err error) {
 	defer p.mu.Unlock()
 	isForOldestPacket := len(p.unacked) > 0 && p.unacked[0].header.Seqno == ack.Seqno
 	if !isForOldestPacket || len(ack.Replies) != p.nodes {
-		return false, fmt.Errorf("client: unexpected acknowledgement of packet %d by %d DataNodes", ack.Seqno, len(ack.Replies))
+		return false, fmt.Errorf("client: unexpected acknowledgement of packet %d by %d DataNodes",
+			ack.Seqno, len(ack.Replies))
 	}
 
 	front := p.unacked[0]
@@ -186,18 +194,20 @@ func (p *pipeline) handleAck(ack *datatransfer.Ack) (last bool, err error) {
 // connection could overtake the last acknowledgement.
 func (p *pipeline) sendHeartbeats(interval time.Duration) {
 	defer p.wg.Done()
-	t := time.NewTicker(interval / 2)
-	defer t.Stop()
+	ticker := time.NewTicker(interval / 2)
+	defer ticker.Stop()
+
 	for {
 		select {
 		case <-p.done:
 			return
-		case <-t.C:
+		case <-ticker.C:
 		}
+
 		p.sendMu.Lock()
 		if !p.ended && time.Since(p.sent) >= interval/2 {
-			h := datatransfer.Header{Seqno: datatransfer.HeartbeatSeqno}
-			beat, _, _ := datatransfer.AppendPacket(nil, &h, 0)
+			header := datatransfer.Header{Seqno: datatransfer.HeartbeatSeqno}
+			beat, _, _ := datatransfer.AppendPacket(nil, &header, 0)
 			p.watchdog.requests.Add(1)
 			if _, err := p.conn.Write(beat); err != nil {
 				p.markFailed(err, -1)

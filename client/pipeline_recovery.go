@@ -58,14 +58,16 @@ func (b *blockWriter) recoverPipeline(cause error, next *packet) error {
 		unacked = append(unacked, next)
 	}
 	if acked > b.acked {
-		b.acked, b.recoveries, b.delay = acked, 0, 0
+		b.acked = acked
+		b.recoveries, b.delay = 0, 0
 	}
 
 	if err := b.settings.ctx.Err(); err != nil {
 		returnPacketsToPool(unacked)
 		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Canceled, Err: err}
 	}
-	if b.ref.ID.IsStriped() { // a striped write drops a failed internal block instead of recovering it
+	// A striped write drops a failed internal block instead of recovering it.
+	if b.ref.ID.IsStriped() {
 		returnPacketsToPool(unacked)
 		return cause
 	}
@@ -77,8 +79,8 @@ func (b *blockWriter) recoverPipeline(cause error, next *packet) error {
 }
 
 func returnPacketsToPool(packets []*packet) {
-	for _, k := range packets {
-		k.returnToPool()
+	for _, pkt := range packets {
+		pkt.returnToPool()
 	}
 }
 
@@ -97,8 +99,9 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 				Op:   "write",
 				Path: b.settings.path,
 				Kind: dfs.Unavailable,
-				Msg:  errTooManyRecoveries.Error() + formatMissingBlockCause(cause) + ". " + unexplainedFailureAdvice,
-				Err:  cause,
+				Msg: errTooManyRecoveries.Error() + formatMissingBlockCause(cause) + ". " +
+					unexplainedFailureAdvice,
+				Err: cause,
 			}
 		}
 
@@ -106,9 +109,9 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 		if errors.Is(cause, errDatanodeRestarting) && b.shouldAwaitRestart(badNodeIndex) {
 			setUp = b.setUpPipelineAfterRestart
 		}
-		at, err := setUp(badNodeIndex, cause)
-		if at >= 0 && b.settings.ctx.Err() == nil {
-			badNodeIndex, cause = at, err
+		nextBadIndex, err := setUp(badNodeIndex, cause)
+		if nextBadIndex >= 0 && b.settings.ctx.Err() == nil {
+			badNodeIndex, cause = nextBadIndex, err
 			continue
 		}
 		if err != nil {
@@ -134,7 +137,8 @@ func (b *blockWriter) rebuildPipelineAndResend(badNodeIndex int, cause error, pa
 		packets = b.pipe.close()
 		badNodeIndex = b.pipe.chooseFailedNode()
 		if b.pipe.acked > b.acked {
-			b.acked, b.recoveries, b.delay = b.pipe.acked, 0, 0
+			b.acked = b.pipe.acked
+			b.recoveries, b.delay = 0, 0
 		}
 		b.pipe = nil
 	}
@@ -154,14 +158,14 @@ func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIn
 		return -1, errNoReplacement
 	}
 
-	fresh, err := b.fetchNewGenStamp()
+	genStamp, err := b.fetchNewGenStamp()
 	if err != nil {
 		return -1, err
 	}
 	if isClosing {
-		nextBadIndex, err = b.finalizeEachReplica(fresh)
+		nextBadIndex, err = b.finalizeEachReplica(genStamp)
 	} else {
-		nextBadIndex, err = b.openPipeline(fresh, b.chooseBlockConstructionStage(cause))
+		nextBadIndex, err = b.openPipeline(genStamp, b.chooseBlockConstructionStage(cause))
 	}
 	if err != nil {
 		return nextBadIndex, err
@@ -169,7 +173,7 @@ func (b *blockWriter) trySetupPipeline(badNodeIndex int, cause error) (nextBadIn
 
 	// The NameNode comes last. If it recorded the generation stamp before the DataNodes had it, a
 	// crash of this client would leave only stale replicas.
-	return -1, b.updatePipeline(fresh)
+	return -1, b.updatePipeline(genStamp)
 }
 
 // finalizeEachReplica sends PIPELINE_CLOSE_RECOVERY to each DataNode directly. On failure, it
@@ -189,8 +193,8 @@ func (b *blockWriter) finalizeEachReplica(genStamp dfs.GenStamp) (badNodeIndex i
 }
 
 // shouldAwaitRestart reports whether to wait for a restarting DataNode instead of dropping it. As
-// in HDFS, a writer waits for the only DataNode of a pipeline, and for one on its own machine. But it
-// does not if two others suffice until it takes that one back.
+// in HDFS, a writer waits for the only DataNode of a pipeline, and for one on its own machine. But
+// it does not wait if two others suffice until it takes the restarting one back.
 func (b *blockWriter) shouldAwaitRestart(nodeIndex int) bool {
 	others := len(b.nodes) - 1
 	othersSuffice := others >= 2 && !b.requiresMoreNodesThan(others)
@@ -229,8 +233,8 @@ func (b *blockWriter) setUpPipelineAfterRestart(nodeIndex int, cause error) (nex
 // fails, so that the next pipeline recovery can resend them in order.
 func (b *blockWriter) resendPackets(packets []*packet) error {
 	var failure error
-	for _, k := range packets {
-		if err := b.pipe.sendPacket(k); err != nil {
+	for _, pkt := range packets {
+		if err := b.pipe.sendPacket(pkt); err != nil {
 			failure = err
 		}
 	}
@@ -258,7 +262,8 @@ func (b *blockWriter) removeFailedDatanode(badNodeIndex int, cause error) error 
 		return nil
 	}
 
-	nodes, failed, mayBeLate := b.nodes, b.failed.clone(), b.shouldKeepWaiting(cause)
+	nodes, failed := b.nodes, b.failed.clone()
+	mayBeLate := b.shouldKeepWaiting(cause)
 	err := b.replaceDatanode(badNodeIndex, cause)
 
 	isTooShort := err != nil || (len(b.nodes) == 1 && b.canGrow())
@@ -280,11 +285,17 @@ func (b *blockWriter) replaceDatanode(badNodeIndex int, cause error) error {
 
 	if len(b.nodes) == 0 {
 		var names []string
-		for _, d := range b.failed.nodes {
-			names = append(names, fmt.Sprintf("%s:%d", d.IP, d.XferPort))
+		for _, node := range b.failed.nodes {
+			names = append(names, fmt.Sprintf("%s:%d", node.IP, node.XferPort))
 		}
-		return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Err: b.failed.cause,
-			Msg: fmt.Sprintf("All datanodes [%s] are bad. Aborting...", strings.Join(names, ", ")) + b.failed.formatCause()}
+		return &dfs.Error{
+			Op:   "write",
+			Path: b.settings.path,
+			Kind: dfs.Unavailable,
+			Err:  b.failed.cause,
+			Msg: fmt.Sprintf("All datanodes [%s] are bad. Aborting...", strings.Join(names, ", ")) +
+				b.failed.formatCause(),
+		}
 	}
 	return b.fillPipeline()
 }
@@ -308,8 +319,8 @@ func (b *blockWriter) fetchExtendedPipeline(
 ) (*dfs.LocatedBlock, error) {
 	existing := make([]*dfs.DataNodeInfo, len(nodes))
 	storages := make([]string, len(nodes))
-	for i, n := range nodes {
-		existing[i], storages[i] = n.Node, n.Storage
+	for i, loc := range nodes {
+		existing[i], storages[i] = loc.Node, loc.Storage
 	}
 
 	block := b.ref.Block
@@ -343,25 +354,28 @@ type replicaTransfer struct {
 }
 
 // transferReplica asks the source to copy its replica to the target.
-func (b *blockWriter) transferReplica(t replicaTransfer) error {
-	ref, target := b.ref, t.target
-	ref.Token, ref.Length = t.token, b.acked
-	w := b.startTransferWatchdog(t)
-	defer w.stop()
+func (b *blockWriter) transferReplica(transfer replicaTransfer) error {
+	ref, target := b.ref, transfer.target
+	ref.Token, ref.Length = transfer.token, b.acked
+	watch := b.startTransferWatchdog(transfer)
+	defer watch.stop()
 
-	conn, err := b.settings.c.dialDatanode(w.ctx, &t.source.Node.DataNodeID, t.token)
+	conn, err := b.settings.c.dialDatanode(watch.ctx, &transfer.source.Node.DataNodeID, transfer.token)
 	if err != nil {
-		return w.explain(dialSourceError{err})
+		return watch.explain(dialSourceError{err})
 	}
 	defer conn.CloseAndReleaseBuffer()
-	defer context.AfterFunc(w.ctx, func() { _ = conn.Close() })()
+	defer context.AfterFunc(watch.ctx, func() { _ = conn.Close() })()
 
-	resp, err := conn.Call(&datatransfer.TransferRequest{Block: ref, Client: b.settings.c.holder,
-		Targets: []protocol.Target{{Node: target.Node.DataNodeID, Type: target.Type, Storage: target.Storage}}})
+	resp, err := conn.Call(&datatransfer.TransferRequest{
+		Block:   ref,
+		Client:  b.settings.c.holder,
+		Targets: []protocol.Target{{Node: target.Node.DataNodeID, Type: target.Type, Storage: target.Storage}},
+	})
 	if err != nil {
-		return w.explain(err)
+		return watch.explain(err)
 	}
-	_, err = w.blame(1, resp.Err())
+	_, err = watch.blame(1, resp.Err())
 	return err
 }
 
@@ -369,10 +383,15 @@ func (b *blockWriter) transferReplica(t replicaTransfer) error {
 // so that a long write can continue after its first token expires.
 func (b *blockWriter) fetchNewGenStamp() (dfs.GenStamp, error) {
 	var resp hdfspb.BlockResponse
-	req := &hdfspb.UpdateBlockForPipelineRequest{Block: hdfsconv.ExtendedBlockToProto(b.ref.PoolID, b.ref.Block), ClientName: &b.settings.c.holder}
-	if err := b.settings.c.names.callClientProtocol(b.settings.ctx, "updateBlockForPipeline", req, &resp); err != nil {
+	req := &hdfspb.UpdateBlockForPipelineRequest{
+		Block:      hdfsconv.ExtendedBlockToProto(b.ref.PoolID, b.ref.Block),
+		ClientName: &b.settings.c.holder,
+	}
+	err := b.settings.c.names.callClientProtocol(b.settings.ctx, "updateBlockForPipeline", req, &resp)
+	if err != nil {
 		return 0, err
 	}
+
 	b.ref.Token = hdfsconv.TokenFromProto(resp.GetBlock().GetBlockToken())
 	return dfs.GenStamp(resp.GetBlock().GetB().GetGenerationStamp()), nil
 }
@@ -389,9 +408,9 @@ func (b *blockWriter) updatePipeline(genStamp dfs.GenStamp) error {
 		OldBlock:   hdfsconv.ExtendedBlockToProto(b.ref.PoolID, old),
 		NewBlock:   hdfsconv.ExtendedBlockToProto(b.ref.PoolID, fresh),
 	}
-	for _, n := range b.nodes {
-		req.NewNodes = append(req.NewNodes, hdfsconv.DatanodeIDToProto(&n.Node.DataNodeID))
-		req.StorageIDs = append(req.StorageIDs, n.Storage)
+	for _, loc := range b.nodes {
+		req.NewNodes = append(req.NewNodes, hdfsconv.DatanodeIDToProto(&loc.Node.DataNodeID))
+		req.StorageIDs = append(req.StorageIDs, loc.Storage)
 	}
 
 	err := b.settings.c.names.callClientProtocol(b.settings.ctx, "updatePipeline", req, nil)

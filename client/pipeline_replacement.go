@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/wire/datatransfer"
 )
 
-// A block may stay open for days, and the NameNode repairs only complete blocks. So the writer itself
-// keeps its pipeline full:
+// A block may stay open for days, and the NameNode repairs only complete blocks. So the writer
+// itself keeps its pipeline full:
 //
 //   - It replaces a failed DataNode if the NameNode has a healthy spare (fillPipeline).
 //   - Otherwise it goes on with the others, unless they are too few (requiresMoreNodesThan).
@@ -33,33 +33,34 @@ const (
 
 // minimumNodes returns the fewest DataNodes that must acknowledge a flush, and the reason.
 func (b *blockWriter) minimumNodes() (count int, reason string) {
-	s, cfg := b.settings, &b.settings.c.cfg.Write
+	settings, cfg := b.settings, &b.settings.c.cfg.Write
 
 	// A NameNode that does not report its minimum does not report missing DataNodes either.
-	mayHaveStartedShort := b.mostNodes == 2 && s.minReplication == 0
+	mayHaveStartedShort := b.mostNodes == 2 && settings.minReplication == 0
 	mayHaveLostTwo := b.missingNodes >= 2 || b.mostNodes >= 3 || mayHaveStartedShort
 
 	count = 1
 	switch {
 	case cfg.BestEffort || cfg.Replace == ReplaceNever: // the user accepts a single copy
 	case cfg.MinReplication > 0:
-		count = min(cfg.MinReplication, s.pipelineLength)
+		count = min(cfg.MinReplication, settings.pipelineLength)
 		reason = fmt.Sprintf("%smin-replication is %d", replaceKeyPrefix, cfg.MinReplication)
-	case s.replication >= 3 && mayHaveLostTwo:
+	case settings.replication >= 3 && mayHaveLostTwo:
 		count = 2
 		reason = "a single copy is not enough unless " + replaceKeyPrefix + "best-effort=true is set"
 	}
 
 	// No client setting can lower the NameNode's minimum.
-	if s.minReplication >= count {
-		return s.minReplication, fmt.Sprintf("dfs.namenode.replication.min is %d", s.minReplication)
+	if settings.minReplication >= count {
+		return settings.minReplication, fmt.Sprintf("dfs.namenode.replication.min is %d", settings.minReplication)
 	}
 	return count, reason
 }
 
 const replaceKeyPrefix = "dfs.client.block.write.replace-datanode-on-failure."
 
-// requiresMoreNodesThan reports whether a pipeline that is left with count DataNodes must get another.
+// requiresMoreNodesThan reports whether a pipeline that is left with count DataNodes must get
+// another.
 func (b *blockWriter) requiresMoreNodesThan(count int) bool {
 	cfg := &b.settings.c.cfg.Write
 	least, _ := b.minimumNodes()
@@ -129,8 +130,8 @@ func (b *blockWriter) takeBackDatanodes() {
 }
 
 // addReplacementDatanode adds a DataNode to the pipeline and has the replica copied to it. It tries
-// until a copy succeeds, or no source or no target is left. Each attempt uses another source. Unless
-// mayBeRequired is set, the write goes on without a replacement whatever the policy.
+// until a copy succeeds, or no source or no target is left. Each attempt uses another source.
+// Unless mayBeRequired is set, the write goes on without a replacement whatever the policy.
 //
 // A failed copy rarely shows which end is at fault, so its target is excluded only during this
 // call. The next pipeline recovery may need it, after dropping the source.
@@ -143,33 +144,38 @@ func (b *blockWriter) addReplacementDatanode(mayBeRequired bool) (err error) {
 	var failedTargets []*dfs.DataNodeInfo
 	brokenLinks := map[*dfs.ReplicaLoc]int{}
 	for attempt := 0; len(sources) > 0 && b.settings.ctx.Err() == nil; attempt++ {
-		o, isRequired, fetchErr := b.chooseReplacement(failedTargets, mayBeRequired)
+		offered, isRequired, fetchErr := b.chooseReplacement(failedTargets, mayBeRequired)
 		if fetchErr != nil {
 			return fetchErr
 		}
 
-		from := (max(o.position-1, 0) + attempt) % len(sources)
-		source := sources[from]
+		// The first source is the DataNode that precedes the target in the new pipeline, if any.
+		sourceIndex := (max(offered.position-1, 0) + attempt) % len(sources)
+		source := sources[sourceIndex]
 		err = b.transferReplica(replicaTransfer{
-			source: *source, target: o.target, token: o.token,
-			isOptional: !isRequired, hasOtherSource: len(sources) > 1, failedTargets: failedTargets,
+			source:         *source,
+			target:         offered.target,
+			token:          offered.token,
+			isOptional:     !isRequired,
+			hasOtherSource: len(sources) > 1,
+			failedTargets:  failedTargets,
 		})
 
-		isTarget := func(n *dfs.DataNodeInfo) bool { return n.UUID == o.target.Node.UUID }
+		isTarget := func(n *dfs.DataNodeInfo) bool { return n.UUID == offered.target.Node.UUID }
 		switch {
 		case err == nil:
-			b.nodes = slices.Insert(b.nodes, o.position, o.target)
+			b.nodes = slices.Insert(b.nodes, offered.position, offered.target)
 			return nil
 		case !isBypassError(err) && b.shouldKeepWaiting(err): // try again with the same DataNodes
 		case isBrokenLinkError(err) && b.failed.hasAccused(*source):
-			*source = *b.failed.addBrokenLink(*source, o.target)
+			*source = *b.failed.addBrokenLink(*source, offered.target)
 		case isUnreachableSourceError(err) || (isBrokenLinkError(err) && brokenLinks[source] > 0):
 			// A source that cannot reach a second target is more likely at fault than both targets.
-			sources = slices.Delete(sources, from, from+1)
+			sources = slices.Delete(sources, sourceIndex, sourceIndex+1)
 		case slices.ContainsFunc(failedTargets, isTarget):
 			return err // the NameNode has offered it despite the exclusion
 		default:
-			failedTargets = append(failedTargets, o.target.Node)
+			failedTargets = append(failedTargets, offered.target.Node)
 			if isBrokenLinkError(err) {
 				brokenLinks[source]++
 			}
@@ -179,12 +185,14 @@ func (b *blockWriter) addReplacementDatanode(mayBeRequired bool) (err error) {
 }
 
 // chooseReplacement calls findSubstitute for a pipeline that has dropped its failed DataNodes.
-func (b *blockWriter) chooseReplacement(excluded []*dfs.DataNodeInfo, mayBeRequired bool) (_ offer, isRequired bool, _ error) {
-	v := vacancy{remaining: len(b.nodes), mayBeRequired: mayBeRequired, excluded: excluded}
+func (b *blockWriter) chooseReplacement(
+	excluded []*dfs.DataNodeInfo, mayBeRequired bool,
+) (_ offer, isRequired bool, _ error) {
+	gap := vacancy{remaining: len(b.nodes), mayBeRequired: mayBeRequired, excluded: excluded}
 	if failed := b.failed.nodes; mayBeRequired && b.delay > 0 && len(failed) > 0 {
-		v.silent = failed[len(failed)-1] // see removeFailedDatanode
+		gap.silent = failed[len(failed)-1] // see removeFailedDatanode
 	}
-	return b.findSubstitute(b.settings.ctx, v)
+	return b.findSubstitute(b.settings.ctx, gap)
 }
 
 // vacancy describes a pipeline that has lost a DataNode, or is about to.
@@ -202,21 +210,23 @@ type vacancy struct {
 //  1. A healthy spare, which may be one that the block's allocation has excluded.
 //  2. If the write would fail or wait otherwise, a DataNode that has failed but responds again.
 //  3. If the write would fail otherwise, a DataNode that seems to be down.
-func (b *blockWriter) findSubstitute(ctx context.Context, v vacancy) (_ offer, isRequired bool, _ error) {
-	spare, err := b.fetchOffer(ctx, slices.Concat(b.failed.nodes, v.excluded))
+func (b *blockWriter) findSubstitute(
+	ctx context.Context, gap vacancy,
+) (_ offer, isRequired bool, _ error) {
+	spare, err := b.fetchOffer(ctx, slices.Concat(b.failed.nodes, gap.excluded))
 	if err != nil {
 		return offer{}, false, err
 	}
-	isRequired = v.mayBeRequired && b.requiresMoreNodesThan(v.remaining)
+	isRequired = gap.mayBeRequired && b.requiresMoreNodesThan(gap.remaining)
 	if spare.isHealthy() {
 		return spare, isRequired, nil
 	}
 
-	wouldWait := v.silent != nil && v.remaining < 2
+	wouldWait := gap.silent != nil && gap.remaining < 2
 	if (isRequired || wouldWait) && b.settings.takesBackDatanodes() {
-		excluded := slices.Clone(v.excluded)
+		excluded := slices.Clone(gap.excluded)
 		if !isRequired { // waiting for the silent DataNode is cheaper than a copy to it
-			excluded = append(excluded, v.silent)
+			excluded = append(excluded, gap.silent)
 		}
 
 		// The earliest failure goes first. The NameNode would offer the same DataNode every time,
@@ -253,10 +263,13 @@ func (b *blockWriter) newShortPipelineError() error {
 	if b.missingNodes > 0 || isUnreachableError(b.failed.cause) {
 		advice = "Start the DataNodes that are down."
 	}
-	return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Msg: fmt.Sprintf(
-		"Failed to replace a bad datanode on the existing pipeline due to no more good datanodes being available to try. "+
+
+	msg := fmt.Sprintf(
+		"Failed to replace a bad datanode on the existing pipeline "+
+			"due to no more good datanodes being available to try. "+
 			"Only %d of %d DataNodes can take the data, and %s. %s",
-		len(b.nodes), b.settings.pipelineLength, reason, advice)}
+		len(b.nodes), b.settings.pipelineLength, reason, advice)
+	return &dfs.Error{Op: "write", Path: b.settings.path, Kind: dfs.Unavailable, Msg: msg}
 }
 
 // offer is a DataNode that the NameNode proposes for a pipeline.
@@ -275,40 +288,49 @@ func (b *blockWriter) fetchOffer(ctx context.Context, excluded []*dfs.DataNodeIn
 		return offer{}, err
 	}
 	b.missingNodes = int(located.MissingNodes)
+
 	for i, loc := range located.Locs {
-		if !slices.ContainsFunc(b.nodes, func(l dfs.ReplicaLoc) bool { return l.Node.UUID == loc.Node.UUID }) {
+		isSameNode := func(member dfs.ReplicaLoc) bool { return member.Node.UUID == loc.Node.UUID }
+		if !slices.ContainsFunc(b.nodes, isSameNode) {
 			return offer{target: loc, position: min(i, len(b.nodes)), token: located.Token}, nil
 		}
 	}
 	return offer{}, nil
 }
 
-// findResponsiveNode looks for another DataNode that the NameNode considers healthy and that responds
-// to a probe, even if it has failed before.
-func (b *blockWriter) findResponsiveNode(ctx context.Context, excluded []*dfs.DataNodeInfo) (_ offer, ok bool) {
-	o, err := b.fetchOffer(ctx, excluded)
-	ok = err == nil && o.isHealthy() && b.settings.c.probeNode(ctx, o.target) == nodeResponsive
-	return o, ok && ctx.Err() == nil
+// findResponsiveNode looks for another DataNode that the NameNode considers healthy and that
+// responds to a probe, even if it has failed before.
+func (b *blockWriter) findResponsiveNode(
+	ctx context.Context, excluded []*dfs.DataNodeInfo,
+) (_ offer, ok bool) {
+	offered, err := b.fetchOffer(ctx, excluded)
+	ok = err == nil && offered.isHealthy() && b.settings.c.probeNode(ctx, offered.target) == nodeResponsive
+	return offered, ok && ctx.Err() == nil
 }
 
-// watchForReplacement interrupts a short pipeline once a DataNode can join it. b must be a copy; see
-// copyForWatchdog. It returns when the pipeline ends.
+// watchForReplacement interrupts a short pipeline once a DataNode can join it. b must be a copy;
+// see copyForWatchdog. It returns when the pipeline ends.
 func (b *blockWriter) watchForReplacement() {
-	s, ctx, began := b.settings, b.pipe.watchdog.ctx, time.Now()
-	for interval := watchdogInterval; backoff.Sleep(ctx, interval) == nil && b.pipe.failureCause() == nil; {
-		_, ok := b.findResponsiveNode(ctx, nil)
-		delay := time.Duration(s.takeBackDelay.Load())
+	settings := b.settings
+	ctx := b.pipe.watchdog.ctx
+	began := time.Now()
+
+	interval := watchdogInterval
+	for backoff.Sleep(ctx, interval) == nil && b.pipe.failureCause() == nil {
+		_, found := b.findResponsiveNode(ctx, nil)
+		delay := time.Duration(settings.takeBackDelay.Load())
+
 		switch {
-		case ok && time.Since(began) >= delay:
-			s.takeBackDelay.Store(int64(min(max(2*delay, minTakeBackDelay), maxTakeBackDelay)))
+		case found && time.Since(began) >= delay:
+			settings.takeBackDelay.Store(int64(min(max(2*delay, minTakeBackDelay), maxTakeBackDelay)))
 			b.pipe.markFailed(errDatanodeAvailable, -1)
 			select {
-			case s.interrupted <- struct{}{}:
+			case settings.interrupted <- struct{}{}:
 			default:
 			}
 			return
-		case !ok && b.missingNodes > 0: // a DataNode is away, so take it back as soon as it returns
-			s.takeBackDelay.Store(0)
+		case !found && b.missingNodes > 0: // a DataNode is away, so take it back as soon as it returns
+			settings.takeBackDelay.Store(0)
 			interval = watchdogInterval
 		default: // no DataNode is expected, as on a cluster that is smaller than the replication
 			interval = min(2*interval, 10*watchdogInterval)
@@ -319,15 +341,15 @@ func (b *blockWriter) watchForReplacement() {
 // refreshMissingNodes updates b.missingNodes if it decides whether the pipeline is long enough. In
 // that case, it also reports whether the NameNode has another healthy DataNode.
 func (b *blockWriter) refreshMissingNodes() (hasSpare bool, err error) {
-	s := b.settings
-	mayNeedSecondCopy := len(b.nodes) == 1 && s.replication >= 3
-	reportsMissingNodes := s.minReplication > 0 // see minimumNodes
+	settings := b.settings
+	mayNeedSecondCopy := len(b.nodes) == 1 && settings.replication >= 3
+	reportsMissingNodes := settings.minReplication > 0 // see minimumNodes
 
-	var o offer
-	if mayNeedSecondCopy && reportsMissingNodes && s.takesBackDatanodes() {
-		o, err = b.fetchOffer(s.ctx, nil)
+	var offered offer
+	if mayNeedSecondCopy && reportsMissingNodes && settings.takesBackDatanodes() {
+		offered, err = b.fetchOffer(settings.ctx, nil)
 	}
-	return o.isHealthy(), err
+	return offered.isHealthy(), err
 }
 
 // ensureMinimumNodes checks, for a flush, a pipeline that may have been too short from its start. It

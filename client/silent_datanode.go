@@ -28,11 +28,16 @@ import (
 func (b *blockWriter) startWatchdog() *watchdog {
 	view := b.copyForWatchdog()
 	op := watchedOp{
-		locs: view.nodes, needed: len(b.nodes), canBypass: view.canBypassMember, findIsolated: view.findIsolatedNode,
-		isFutile: view.hasLostBlock, timeout: b.settings.c.cfg.Write.ackTimeout(len(b.nodes)),
+		locs:         view.nodes,
+		needed:       len(b.nodes),
+		canBypass:    view.canBypassMember,
+		findIsolated: view.findIsolatedNode,
+		isFutile:     view.hasLostBlock,
+		timeout:      b.settings.c.cfg.Write.ackTimeout(len(b.nodes)),
 	}
 	if b.group != nil {
-		op.locs, op.canBypass = slices.Concat(b.nodes, b.group.locs), view.canBypassInternalBlock
+		op.locs = slices.Concat(b.nodes, b.group.locs)
+		op.canBypass = view.canBypassInternalBlock
 	}
 	return b.settings.c.startWatchdog(b.settings.ctx, op)
 }
@@ -46,13 +51,13 @@ func (b *blockWriter) copyForWatchdog() *blockWriter {
 }
 
 // canBypassMember applies the rule to the pipeline of a replicated block.
-func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
-	left := countResponsive(s.states)
-	isEmpty := b.stage == datatransfer.StageSetupCreate && !s.hasProgressed
+func (b *blockWriter) canBypassMember(ctx context.Context, suspected suspicion) bool {
+	responsive := countResponsive(suspected.states)
+	isEmpty := b.stage == datatransfer.StageSetupCreate && !suspected.hasProgressed
 	switch {
-	case left == 0 && !isEmpty:
+	case responsive == 0 && !isEmpty:
 		return false // a spare would have nobody to get the data from
-	case left >= 2 && !b.requiresMoreNodesThan(left):
+	case responsive >= 2 && !b.requiresMoreNodesThan(responsive):
 		return true
 	case isEmpty || b.reservation != nil:
 		return b.hasSpare(ctx) // the block is allocated again, with the same exclusions
@@ -62,17 +67,18 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 	// one that is silent too.
 	ctx, cancel := context.WithTimeout(ctx, 2*watchdogTimeout)
 	defer cancel()
-	v := vacancy{remaining: left, mayBeRequired: true, silent: b.nodes[s.silent].Node}
+
+	gap := vacancy{remaining: responsive, mayBeRequired: true, silent: b.nodes[suspected.silent].Node}
 	for {
-		o, _, err := b.findSubstitute(ctx, v)
-		isRejected := func(n *dfs.DataNodeInfo) bool { return n.UUID == o.target.Node.UUID }
-		if err != nil || slices.ContainsFunc(v.excluded, isRejected) {
+		offered, _, err := b.findSubstitute(ctx, gap)
+		isRejected := func(n *dfs.DataNodeInfo) bool { return n.UUID == offered.target.Node.UUID }
+		if err != nil || slices.ContainsFunc(gap.excluded, isRejected) {
 			return false
 		}
-		if b.settings.c.probeNode(ctx, o.target) == nodeResponsive {
+		if b.settings.c.probeNode(ctx, offered.target) == nodeResponsive {
 			return ctx.Err() == nil // a canceled probe proves nothing
 		}
-		v.excluded = append(v.excluded, o.target.Node)
+		gap.excluded = append(gap.excluded, offered.target.Node)
 	}
 }
 
@@ -81,6 +87,7 @@ func (b *blockWriter) canBypassMember(ctx context.Context, s suspicion) bool {
 func (b *blockWriter) findIsolatedNode(ctx context.Context, locs []dfs.ReplicaLoc) int {
 	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
+
 	if b.reservation != nil { // the NameNode does not know the block yet
 		return b.findIsolatedNodeOfSmallFile(ctx, locs)
 	}
@@ -88,18 +95,21 @@ func (b *blockWriter) findIsolatedNode(ctx context.Context, locs []dfs.ReplicaLo
 	if err != nil {
 		return -1
 	}
+
 	suspects := listSuspectNodes(located.Locs)
-	return slices.IndexFunc(locs, func(l dfs.ReplicaLoc) bool { return slices.Contains(suspects, l.Node.UUID) })
+	return slices.IndexFunc(locs, func(loc dfs.ReplicaLoc) bool {
+		return slices.Contains(suspects, loc.Node.UUID)
+	})
 }
 
 // canBypassInternalBlock applies the rule to an internal block. If it returns true, it counts the
 // block as lost, because the watchdogs of the group's other blocks decide at the same time.
-func (b *blockWriter) canBypassInternalBlock(ctx context.Context, s suspicion) bool {
-	g, states := b.group, s.states[len(b.nodes):]
-	if g.reserveLoss(b.nodes[0], states, g.ec.Parity-1) {
+func (b *blockWriter) canBypassInternalBlock(ctx context.Context, suspected suspicion) bool {
+	group, states := b.group, suspected.states[len(b.nodes):]
+	if group.reserveLoss(b.nodes[0], states, group.ec.Parity-1) {
 		return true
 	}
-	return b.wholeBlock().hasSpare(ctx) && g.reserveLoss(b.nodes[0], states, g.ec.Parity)
+	return b.wholeBlock().hasSpare(ctx) && group.reserveLoss(b.nodes[0], states, group.ec.Parity)
 }
 
 // reserveLoss records the loss of the internal block at loc, unless more than limit blocks would
@@ -107,6 +117,7 @@ func (b *blockWriter) canBypassInternalBlock(ctx context.Context, s suspicion) b
 func (g *blockGroupWriter) reserveLoss(loc dfs.ReplicaLoc, states []nodeState, limit int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	missing := g.ec.TotalUnits()
 	for i, other := range g.locs {
 		if states[i] == nodeResponsive && other.Node != loc.Node && !slices.Contains(g.lost, other.Node) {
@@ -116,6 +127,7 @@ func (g *blockGroupWriter) reserveLoss(loc dfs.ReplicaLoc, states []nodeState, l
 	if missing > limit {
 		return false
 	}
+
 	g.lost = append(g.lost, loc.Node)
 	return true
 }
@@ -125,14 +137,16 @@ func (g *blockGroupWriter) reserveLoss(loc dfs.ReplicaLoc, states []nodeState, l
 func (b *blockWriter) hasSpare(ctx context.Context, excluded ...*dfs.DataNodeInfo) bool {
 	bounded, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
+
+	excluded = slices.Concat(excluded, b.excluded)
 	var spare dfs.ReplicaLoc
 	var err error
-	if excluded = slices.Concat(excluded, b.excluded); b.reservation != nil {
+	if b.reservation != nil {
 		spare, err = b.fetchSpareForSmallFile(bounded, excluded)
 	} else {
-		var o offer
-		o, err = b.fetchOffer(bounded, slices.Concat(b.failed.nodes, excluded))
-		spare = o.target
+		var offered offer
+		offered, err = b.fetchOffer(bounded, slices.Concat(b.failed.nodes, excluded))
+		spare = offered.target
 	}
 	return err == nil && spare.Node != nil && b.settings.c.probeNode(ctx, spare) == nodeResponsive
 }
@@ -143,6 +157,7 @@ func (b *blockWriter) hasLostBlock(ctx context.Context) bool {
 	if b.reservation != nil { // the NameNode does not know the block yet
 		return false
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, watchdogTimeout)
 	defer cancel()
 	_, err := b.wholeBlock().fetchExtendedPipeline(ctx, b.nodes, 0, nil)
@@ -172,17 +187,25 @@ func (b *blockWriter) wholeBlock() *blockWriter {
 }
 
 // startTransferWatchdog watches the copy of a replica to a replacement DataNode.
-func (b *blockWriter) startTransferWatchdog(t replicaTransfer) *watchdog {
+func (b *blockWriter) startTransferWatchdog(transfer replicaTransfer) *watchdog {
 	view := b.copyForWatchdog()
-	canBypass := func(ctx context.Context, s suspicion) bool {
-		if s.silent == 0 {
-			return t.isOptional || t.hasOtherSource
+	canBypass := func(ctx context.Context, suspected suspicion) bool {
+		if suspected.silent == 0 {
+			return transfer.isOptional || transfer.hasOtherSource
 		}
-		return t.isOptional || view.hasSpare(ctx, append(slices.Clip(t.failedTargets), t.target.Node)...)
+		if transfer.isOptional {
+			return true
+		}
+		return view.hasSpare(ctx, append(slices.Clip(transfer.failedTargets), transfer.target.Node)...)
 	}
+
 	return b.settings.c.startWatchdog(b.settings.ctx, watchedOp{
-		locs: []dfs.ReplicaLoc{t.source, t.target}, needed: 2, canBypass: canBypass, findIsolated: view.findIsolatedNode,
-		isFutile: view.hasLostBlock, timeout: b.settings.c.cfg.Write.ackTimeout(2),
+		locs:         []dfs.ReplicaLoc{transfer.source, transfer.target},
+		needed:       2,
+		canBypass:    canBypass,
+		findIsolated: view.findIsolatedNode,
+		isFutile:     view.hasLostBlock,
+		timeout:      b.settings.c.cfg.Write.ackTimeout(2),
 	})
 }
 

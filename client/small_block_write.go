@@ -27,6 +27,7 @@ func (w *Writer) tryBufferSmallBlock(p []byte) bool {
 	if w.bufferedSmallBlockSize()+int64(len(p)) > min(int64(w.c.cfg.Write.SmallBlockSize), w.blockSize) {
 		return false
 	}
+
 	if w.smallBlock == nil {
 		w.smallBlock = smallBlockPool.Get().(*[]byte)
 		*w.smallBlock = (*w.smallBlock)[:0]
@@ -57,6 +58,7 @@ func (w *Writer) startBlockWithBufferedData(exclude failedNodes) error {
 	if w.smallBlock == nil {
 		return nil
 	}
+
 	_, err := w.block.write(*w.smallBlock)
 	w.recycleSmallBlockBuffer()
 	if err == nil && w.block.length() == w.blockSize {
@@ -68,14 +70,15 @@ func (w *Writer) startBlockWithBufferedData(exclude failedNodes) error {
 // writeBufferedDataAsBlock allocates and writes a file's small last block, whose data is still
 // entirely in the client's buffer.
 func (w *Writer) writeBufferedDataAsBlock() error {
-	b, err := w.allocateBlockWithoutPipeline(nil)
+	block, err := w.allocateBlockWithoutPipeline(nil)
 	if err != nil {
 		return err
 	}
-	bad, err := b.sendBlockInOneMessage(*w.smallBlock)
+
+	bad, err := block.sendBlockInOneMessage(*w.smallBlock)
 	if err == nil {
-		b.pos = w.bufferedSmallBlockSize()
-		w.block = b
+		block.pos = w.bufferedSmallBlockSize()
+		w.block = block
 		w.recycleSmallBlockBuffer()
 		w.recordFinishedBlock()
 		return nil
@@ -83,11 +86,13 @@ func (w *Writer) writeBufferedDataAsBlock() error {
 	if w.ctx.Err() != nil {
 		return err
 	}
-	if aerr := w.abandonBlock(b.ref); aerr != nil {
-		return errors.Join(err, aerr)
+
+	// Some replicas may be finalized and others not, so write the data to a new block.
+	if abandonErr := w.abandonBlock(block.ref); abandonErr != nil {
+		return errors.Join(err, abandonErr)
 	}
 	var exclude failedNodes
-	exclude.addFailure(b.nodes, bad, err)
+	exclude.addFailure(block.nodes, bad, err)
 	if err := w.startBlockWithBufferedData(exclude); err != nil || w.block == nil {
 		return err
 	}
@@ -97,35 +102,38 @@ func (w *Writer) writeBufferedDataAsBlock() error {
 // sendBlockInOneMessage sends a whole block in one message and waits until it is on disk. On
 // failure, it returns the index of the DataNode at fault, or -1.
 func (b *blockWriter) sendBlockInOneMessage(data []byte) (badNodeIndex int, err error) {
-	q := b.newWriteBlockRequest(b.ref.GenStamp, datatransfer.StageSetupCreate)
-	q.SmallBlock = true
-	w := b.startWatchdog()
+	req := b.newWriteBlockRequest(b.ref.GenStamp, datatransfer.StageSetupCreate)
+	req.SmallBlock = true
+
+	watch := b.startWatchdog()
 	defer func() {
-		w.stop()
-		badNodeIndex, err = w.blame(badNodeIndex, err)
+		watch.stop()
+		badNodeIndex, err = watch.blame(badNodeIndex, err)
 	}()
+
 	first := &b.nodes[0].Node.DataNodeID
 	peers := &b.settings.c.peers
 	for conn := peers.takeIdleConn(first); conn != nil; conn = peers.takeIdleConn(first) {
-		badNodeIndex, err = b.sendWholeBlockOnConn(w.ctx, conn, q, data)
-		if err == nil || w.ctx.Err() != nil || badNodeIndex >= 0 || isTimeout(err) {
+		badNodeIndex, err = b.sendWholeBlockOnConn(watch.ctx, conn, req, data)
+		if err == nil || watch.ctx.Err() != nil || badNodeIndex >= 0 || isTimeout(err) {
 			return badNodeIndex, err
 		}
 		// The cached connection might have been closed while idle, so retry on a new one. If the
 		// DataNode did store the block, the retry fails harmlessly.
 	}
-	conn, err := b.settings.c.dialDatanode(w.ctx, first, b.ref.Token)
+
+	conn, err := b.settings.c.dialDatanode(watch.ctx, first, b.ref.Token)
 	if err != nil {
 		return 0, fmt.Errorf("client: connect to DataNode: %w", err)
 	}
-	return b.sendWholeBlockOnConn(w.ctx, conn, q, data)
+	return b.sendWholeBlockOnConn(watch.ctx, conn, req, data)
 }
 
 // sendWholeBlockOnConn sends a block as one message, and then caches or closes the connection.
 func (b *blockWriter) sendWholeBlockOnConn(
 	ctx context.Context,
 	conn *datatransfer.Conn,
-	q *datatransfer.WriteRequest,
+	req *datatransfer.WriteRequest,
 	data []byte,
 ) (badNodeIndex int, err error) {
 	reusable := false
@@ -137,12 +145,16 @@ func (b *blockWriter) sendWholeBlockOnConn(
 			conn.CloseAndReleaseBuffer()
 		}
 	}()
-	if err := conn.Net.SetDeadline(time.Now().Add(b.settings.c.cfg.Write.ackTimeout(len(b.nodes)))); err != nil {
+
+	deadline := time.Now().Add(b.settings.c.cfg.Write.ackTimeout(len(b.nodes)))
+	if err := conn.Net.SetDeadline(deadline); err != nil {
 		return -1, err
 	}
-	if err := conn.SendSmallBlock(q, func(dst []byte) []byte { return b.settings.sum.AppendSmallBlock(dst, data) }); err != nil {
+	appendBlock := func(dst []byte) []byte { return b.settings.sum.AppendSmallBlock(dst, data) }
+	if err := conn.SendSmallBlock(req, appendBlock); err != nil {
 		return -1, fmt.Errorf("client: write to DataNode: %w", err)
 	}
+
 	var ack datatransfer.Ack
 	resp, err := conn.ReadSmallBlockResponse(&ack)
 	if err != nil {
@@ -152,8 +164,13 @@ func (b *blockWriter) sendWholeBlockOnConn(
 		return b.firstBadLinkIndex(resp.FirstBadLink), err
 	}
 	if bad := ack.FirstFailedNode(); bad >= 0 || len(ack.Replies) != len(b.nodes) {
-		return min(bad, len(b.nodes)-1), &dfs.Error{Op: "write", Kind: dfs.Other, Msg: fmt.Sprintf("Bad response %v of the pipeline", ack.Replies)}
+		return min(bad, len(b.nodes)-1), &dfs.Error{
+			Op:   "write",
+			Kind: dfs.Other,
+			Msg:  fmt.Sprintf("Bad response %v of the pipeline", ack.Replies),
+		}
 	}
+
 	reusable = resp.KeepAlive
 	return -1, nil
 }

@@ -140,6 +140,7 @@ func (c *Client) startWatchdog(ctx context.Context, op watchedOp) *watchdog {
 	w := &watchdog{watchedOp: op, c: c, progressed: time.Now()}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	w.requests.Store(1)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = time.AfterFunc(watchdogInterval, w.checkProgress)
@@ -172,14 +173,17 @@ func (w *watchdog) blame(index int, err error) (int, error) {
 	if err == nil {
 		return index, nil
 	}
+
 	if silent, ok := errors.AsType[*silentNodeError](context.Cause(w.ctx)); ok {
 		return silent.index, silent
 	}
-	if awaited := w.awaited.Load(); awaited != nil && (index < 0 || index == awaited.index || awaited.isIsolated) {
+	awaited := w.awaited.Load()
+	if awaited != nil && (index < 0 || index == awaited.index || awaited.isIsolated) {
 		silent := *awaited
 		silent.waited = w.timeSinceProgress()
 		return silent.index, &silent
 	}
+
 	if index > 0 && w.stuckWithLiveNodes.Load() {
 		return index, brokenLinkError{err}
 	}
@@ -201,6 +205,8 @@ func (w *watchdog) timeSinceProgress() time.Duration {
 	return time.Since(w.progressed)
 }
 
+// checkProgress runs every watchdogInterval. If the operation is stuck, it probes the DataNodes,
+// and cancels the operation if there is no reason to wait any longer.
 func (w *watchdog) checkProgress() {
 	w.mu.Lock()
 	responses := w.responses.Load()
@@ -210,13 +216,15 @@ func (w *watchdog) checkProgress() {
 		w.progressed = time.Now()
 	}
 	w.mu.Unlock()
+
 	var silent *silentNodeError
 	if isStuck {
 		silent = w.findSilentNode()
 	}
-	if w.responses.Load() != responses {
+	if w.responses.Load() != responses { // a response has arrived in the meantime
 		isStuck, silent = false, nil
 	}
+
 	w.awaited.Store(silent)
 	w.stuckWithLiveNodes.Store(isStuck && silent == nil)
 	if silent != nil && (silent.isBypass || silent.waited >= w.timeout) {
@@ -225,6 +233,7 @@ func (w *watchdog) checkProgress() {
 		w.awaited.Store(nil) // so that the operation does not return to that DataNode
 		w.cancel(nil)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.ctx.Err() == nil {
@@ -245,13 +254,22 @@ func (w *watchdog) findSilentNode() *silentNodeError {
 		return nil
 	}
 	states[i] = nodeSilent
+
 	// An operation on one DataNode uses no link. It hangs if that one cannot reach the NameNode.
-	e := &silentNodeError{index: i, isIsolated: mayBeIsolated && w.needed > 1, addr: w.c.peers.dataTransferAddress(&w.locs[i].Node.DataNodeID)}
-	if w.canBypass != nil && w.timeSinceProgress() >= minSilence {
-		e.isBypass = w.canBypass(w.ctx, suspicion{states: states, silent: i, hasProgressed: w.responses.Load() > 0})
+	silent := &silentNodeError{
+		index:      i,
+		isIsolated: mayBeIsolated && w.needed > 1,
+		addr:       w.c.peers.dataTransferAddress(&w.locs[i].Node.DataNodeID),
 	}
-	e.waited = w.timeSinceProgress()
-	return e
+	if w.canBypass != nil && w.timeSinceProgress() >= minSilence {
+		silent.isBypass = w.canBypass(w.ctx, suspicion{
+			states:        states,
+			silent:        i,
+			hasProgressed: w.responses.Load() > 0,
+		})
+	}
+	silent.waited = w.timeSinceProgress()
+	return silent
 }
 
 // probeNodes probes the DataNodes of the locations concurrently.
@@ -270,15 +288,20 @@ func (c *Client) probeNode(ctx context.Context, loc dfs.ReplicaLoc) nodeState {
 	deadline := time.Now().Add(watchdogTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+
 	var resp hdfspb.GetDatanodeInfoResponse
-	err := c.newNodeForID(loc.Node.DataNodeID, nil).callClientDatanodeProtocol(ctx, "getDatanodeInfo", emptyRequest, &resp)
-	i := slices.IndexFunc(resp.BlockedVolumes, func(v *hdfspb.BlockedVolume) bool { return v.GetStorageID() == loc.Storage })
+	node := c.newNodeForID(loc.Node.DataNodeID, nil)
+	err := node.callClientDatanodeProtocol(ctx, "getDatanodeInfo", emptyRequest, &resp)
+
+	blocked := slices.IndexFunc(resp.BlockedVolumes, func(volume *hdfspb.BlockedVolume) bool {
+		return volume.GetStorageID() == loc.Storage
+	})
 	switch {
 	case err != nil && !time.Now().Before(deadline):
 		return nodeSilent
-	case i >= 0 && resp.BlockedVolumes[i].GetMillis() >= uint64(minSilence.Milliseconds()):
+	case blocked >= 0 && resp.BlockedVolumes[blocked].GetMillis() >= uint64(minSilence.Milliseconds()):
 		return nodeSilent
-	case i >= 0 || dfs.Is(err, dfs.Unavailable):
+	case blocked >= 0 || dfs.Is(err, dfs.Unavailable):
 		return nodeDoubtful
 	}
 	return nodeResponsive

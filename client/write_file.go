@@ -25,6 +25,7 @@ func (c *Client) WriteFile(ctx context.Context, path string, data []byte, opt Cr
 	if err := c.WriteFileAtomic(ctx, path, data, opt); !errors.Is(err, ErrNotAtomic) {
 		return err
 	}
+
 	w, err := c.Create(ctx, path, opt)
 	if err != nil {
 		return err
@@ -55,11 +56,12 @@ func (c *Client) tryWriteSmallFile(
 	if len(data) == 0 || len(data) > c.cfg.Write.SmallBlockSize {
 		return false, nil
 	}
-	d, err := c.ServerDefaults(ctx)
+	defaults, err := c.ServerDefaults(ctx)
 	if err != nil || !c.smallFiles.Load() {
 		return false, err
 	}
-	create, err := c.newCreateRequest(path, opt, d)
+
+	create, err := c.newCreateRequest(path, opt, defaults)
 	if err != nil {
 		return false, nil // Create returns this error too
 	}
@@ -67,9 +69,17 @@ func (c *Client) tryWriteSmallFile(
 		*create.CreateFlag |= protocol.CreateFlagOverwrite
 	}
 	req := &hdfspb.SmallFileRequest{
-		Create: create, Length: new(uint64(len(data))), FavoredNodes: opt.Favored,
+		Create:       create,
+		Length:       new(uint64(len(data))),
+		FavoredNodes: opt.Favored,
 	}
-	settings := &writeSettings{c: c, ctx: ctx, sum: c.chooseChecksumFormat(d, opt.Checksum), minReplication: int(d.MinReplication)}
+
+	settings := &writeSettings{
+		c:              c,
+		ctx:            ctx,
+		sum:            c.chooseChecksumFormat(defaults, opt.Checksum),
+		minReplication: int(defaults.MinReplication),
+	}
 	var exclude failedNodes
 	for range c.cfg.Write.Retries + 1 {
 		req.ExcludeNodes = hdfsconv.DatanodeInfosToProto(exclude.nodes)
@@ -82,34 +92,45 @@ func (c *Client) tryWriteSmallFile(
 		if err != nil || len(resp.Block.GetLocs()) == 0 {
 			return false, exclude.explainExclusions(err)
 		}
+
 		located := hdfsconv.LocatedBlockFromProto(resp.Block)
-		b := &blockWriter{
-			settings: settings, nodes: located.Locs, ref: blockRefWithToken(&located), stage: datatransfer.StageSetupCreate,
-			excluded: slices.Clone(exclude.nodes), reservation: &hdfspb.SmallFileRequest{Create: create, Length: req.Length},
+		block := &blockWriter{
+			settings:    settings,
+			nodes:       located.Locs,
+			ref:         blockRefWithToken(&located),
+			stage:       datatransfer.StageSetupCreate,
+			excluded:    slices.Clone(exclude.nodes),
+			reservation: &hdfspb.SmallFileRequest{Create: create, Length: req.Length},
 		}
-		bad, err := b.sendBlockInOneMessage(data)
+		bad, err := block.sendBlockInOneMessage(data)
 		if err == nil {
 			req.BlockId = new(uint64(located.ID))
 			return c.callRPCReturningBool(ctx, "commitSmallFile", req)
 		}
+
 		// The NameNode deletes the replicas when the reservation expires. If no DataNode is known
 		// to be at fault, an ordinary pipeline can find out which one is.
 		if bad < 0 {
 			break
 		}
-		exclude.addFailure(b.nodes, bad, err)
+		exclude.addFailure(block.nodes, bad, err)
 	}
 	return false, nil
 }
 
 // fetchSpareForSmallFile asks the NameNode where it would put a small file, if not on b's DataNodes
 // or the excluded ones. The reservation that this makes expires unused.
-func (b *blockWriter) fetchSpareForSmallFile(ctx context.Context, excluded []*dfs.DataNodeInfo) (dfs.ReplicaLoc, error) {
+func (b *blockWriter) fetchSpareForSmallFile(
+	ctx context.Context, excluded []*dfs.DataNodeInfo,
+) (dfs.ReplicaLoc, error) {
 	for _, loc := range b.nodes {
 		excluded = append(excluded, loc.Node)
 	}
+
 	req := &hdfspb.SmallFileRequest{
-		Create: b.reservation.Create, Length: b.reservation.Length, ExcludeNodes: hdfsconv.DatanodeInfosToProto(excluded),
+		Create:       b.reservation.Create,
+		Length:       b.reservation.Length,
+		ExcludeNodes: hdfsconv.DatanodeInfosToProto(excluded),
 	}
 	var resp hdfspb.ReserveSmallFileResponse
 	if err := b.settings.c.names.callClientProtocol(ctx, "reserveSmallFile", req, &resp); err != nil {
@@ -122,18 +143,24 @@ func (b *blockWriter) fetchSpareForSmallFile(ctx context.Context, excluded []*df
 }
 
 // findIsolatedNodeOfSmallFile asks the NameNode to put a small file on the same locations again. It
-// returns the index of one that the NameNode avoids or suspects, or -1. The reservation expires unused.
+// returns the index of one that the NameNode avoids or suspects, or -1. The reservation expires
+// unused.
 func (b *blockWriter) findIsolatedNodeOfSmallFile(ctx context.Context, locs []dfs.ReplicaLoc) int {
 	req := &hdfspb.SmallFileRequest{Create: b.reservation.Create, Length: b.reservation.Length}
 	for _, loc := range locs {
 		req.FavoredNodes = append(req.FavoredNodes, loc.Node.TransferAddr())
 	}
+
 	var resp hdfspb.ReserveSmallFileResponse
-	if err := b.settings.c.names.callClientProtocol(ctx, "reserveSmallFile", req, &resp); err != nil || len(resp.Block.GetLocs()) == 0 {
+	err := b.settings.c.names.callClientProtocol(ctx, "reserveSmallFile", req, &resp)
+	if err != nil || len(resp.Block.GetLocs()) == 0 {
 		return -1
 	}
+
 	offered := hdfsconv.LocatedBlockFromProto(resp.Block).Locs
 	return slices.IndexFunc(locs, func(loc dfs.ReplicaLoc) bool {
-		return !slices.ContainsFunc(offered, func(o dfs.ReplicaLoc) bool { return o.Node.UUID == loc.Node.UUID && !o.Suspect })
+		return !slices.ContainsFunc(offered, func(other dfs.ReplicaLoc) bool {
+			return other.Node.UUID == loc.Node.UUID && !other.Suspect
+		})
 	})
 }
