@@ -59,41 +59,56 @@ func (r *blockGroupReader) readStripeBatch(want byteRange, readAheadEnd int64) (
 	if err != nil {
 		return nil, err
 	}
+
 	end := group.Offset + group.Length
-	b := f.ec.newStripeBatch(group.Offset, byteRange{want.from, min(want.to, end)})
-	if err = r.readStripesToleratingFailures(b, group, min(readAheadEnd, end)); err == errTooFewBlocks {
-		b.to = b.cellEndOffset(b.from)
-		err = r.readStripesToleratingFailures(b, group, b.to)
+	batch := f.ec.newStripeBatch(group.Offset, byteRange{want.from, min(want.to, end)})
+	err = r.readStripesToleratingFailures(batch, group, min(readAheadEnd, end))
+	if err == errTooFewBlocks {
+		batch.to = batch.cellEndOffset(batch.from)
+		err = r.readStripesToleratingFailures(batch, group, batch.to)
 	}
-	delays, began := backoff.New(initialRefreshBackoff, maxRefreshBackoff), time.Now()
+
+	delays := backoff.New(initialRefreshBackoff, maxRefreshBackoff)
+	began := time.Now()
 	roundBegan := began
 	var restart restartWait
 	for round := 0; err == errTooFewBlocks; round++ {
 		if round > 0 { // every DataNode has had its chance
 			f.stopVerifyingBlock(group.ID)
 		}
-		if !restart.isPending(&f.c.cfg.Read, r.cause) && round > f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, r.cause) {
-			err = r.tooManyMissingBlocksError(b)
-		} else if group, err = r.prepareReadRetry(round, b.from, &delays); err == nil {
+
+		awaitsRestart := restart.isPending(&f.c.cfg.Read, r.cause)
+		hasAttemptsLeft := round <= f.c.cfg.Read.Attempts
+		if !awaitsRestart && !hasAttemptsLeft && !f.c.shouldOutlastDelay(began, roundBegan, r.cause) {
+			err = r.tooManyMissingBlocksError(batch)
+			break
+		}
+
+		group, err = r.prepareReadRetry(round, batch.from, &delays)
+		if err == nil {
 			roundBegan = time.Now()
-			err = r.readStripesToleratingFailures(b, group, b.to)
+			err = r.readStripesToleratingFailures(batch, group, batch.to)
 		}
 	}
 	if err != nil {
-		b.recycleBuffers()
+		batch.recycleBuffers()
 		return nil, err
 	}
-	for at := b.from; f.cipher != nil && at < b.to; at = b.cellEndOffset(at) {
-		f.decrypt(b.cellBuffer(at), at)
+
+	for at := batch.from; f.cipher != nil && at < batch.to; at = batch.cellEndOffset(at) {
+		f.decrypt(batch.cellBuffer(at), at)
 	}
-	return b, nil
+	return batch, nil
 }
 
 // prepareReadRetry forgets which DataNodes failed and, on later attempts, backs off and refreshes
 // the block locations. It returns the block group that contains file offset off.
-func (r *blockGroupReader) prepareReadRetry(attempt int, off int64, delays *backoff.Exponential) (*dfs.LocatedBlock, error) {
+func (r *blockGroupReader) prepareReadRetry(
+	attempt int, off int64, delays *backoff.Exponential,
+) (*dfs.LocatedBlock, error) {
 	r.f.clearFailedDatanodes()
 	clear(r.tried)
+
 	if attempt > 1 && backoff.Sleep(r.ctx, delays.NextBackOff()) != nil {
 		return nil, r.canceledError()
 	}
@@ -111,8 +126,8 @@ func (r *blockGroupReader) canceledError() error {
 
 // tooManyMissingBlocksError returns an error naming the unreadable range and missing internal
 // blocks.
-func (r *blockGroupReader) tooManyMissingBlocksError(b *stripeBatch) error {
-	ec, g := r.f.ec, r.group
+func (r *blockGroupReader) tooManyMissingBlocksError(batch *stripeBatch) error {
+	ec, group := r.f.ec, r.group
 	kind, cause := dfs.Unavailable, ""
 	if dfs.Is(r.cause, dfs.Corrupt) {
 		kind = dfs.Corrupt
@@ -120,33 +135,29 @@ func (r *blockGroupReader) tooManyMissingBlocksError(b *stripeBatch) error {
 	if r.cause != nil {
 		cause = formatMissingBlockCause(r.cause)
 	}
-	return &dfs.Error{Op: "read", Path: r.f.path, Kind: kind, Err: r.cause, Msg: fmt.Sprintf(
-		"Could not obtain block: %s:%s file=%s: bytes %d to %d are unrecoverable. The block group with bytes %d to %d is missing the internal blocks %v, and %s tolerates the loss of %d%s",
-		g.PoolID,
-		g.Block,
-		r.f.path,
-		b.from,
-		b.to-1,
-		g.Offset,
-		g.Offset+g.Length-1,
-		r.missingBlockIndices(r.chooseInternalBlockLocations()),
-		ec.Name,
-		ec.Parity,
-		cause,
-	)}
+
+	msg := fmt.Sprintf(
+		"Could not obtain block: %s:%s file=%s: bytes %d to %d are unrecoverable. "+
+			"The block group with bytes %d to %d is missing the internal blocks %v, "+
+			"and %s tolerates the loss of %d%s",
+		group.PoolID, group.Block, r.f.path, batch.from, batch.to-1,
+		group.Offset, group.Offset+group.Length-1, r.missingBlockIndices(r.chooseInternalBlockLocations()),
+		ec.Name, ec.Parity, cause)
+	return &dfs.Error{Op: "read", Path: r.f.path, Kind: kind, Err: r.cause, Msg: msg}
 }
 
 // chooseInternalBlockLocations picks a working DataNode for each internal block. It returns their
 // indices in the block group's locations, with -1 for an internal block that has none.
 func (r *blockGroupReader) chooseInternalBlockLocations() []int {
-	places := slices.Repeat([]int{-1}, r.f.ec.TotalUnits())
-	good := r.f.untriedReplicas(r.group, r.tried)
-	for i, unit := range r.group.Indices {
-		if i < len(r.group.Locs) && int(unit) < len(places) && places[unit] < 0 && slices.Contains(good, r.group.Locs[i]) {
-			places[unit] = i
+	locations := slices.Repeat([]int{-1}, r.f.ec.TotalUnits())
+	untried := r.f.untriedReplicas(r.group, r.tried)
+	for i, index := range r.group.Indices {
+		isValid := i < len(r.group.Locs) && int(index) < len(locations)
+		if isValid && locations[index] < 0 && slices.Contains(untried, r.group.Locs[i]) {
+			locations[index] = i
 		}
 	}
-	return places
+	return locations
 }
 
 // missingBlockIndices returns the indices of the non-empty internal blocks that have no location.
@@ -161,30 +172,38 @@ func (r *blockGroupReader) missingBlockIndices(locations []int) (indices []int) 
 
 // planInternalBlockReads chooses the byte range still to be read from each internal block. It
 // returns errTooFewBlocks if too few internal blocks are readable.
-func (r *blockGroupReader) planInternalBlockReads(b *stripeBatch, locations []int, alreadyRead []byteRange) (*readPlan, error) {
-	ec, p := r.f.ec, new(readPlan)
+func (r *blockGroupReader) planInternalBlockReads(
+	batch *stripeBatch, locations []int, alreadyRead []byteRange,
+) (*readPlan, error) {
+	ec, plan := r.f.ec, new(readPlan)
 	for index := range ec.Data {
-		if part := b.internalBlockRange(index); locations[index] >= 0 || part.isWithin(alreadyRead[index]) {
-			p.need[index] = part
+		part := batch.internalBlockRange(index)
+		if locations[index] >= 0 || part.isWithin(alreadyRead[index]) {
+			plan.need[index] = part
 		} else {
-			p.lost, p.repair = append(p.lost, index), p.repair.union(part)
+			plan.lost = append(plan.lost, index)
+			plan.repair = plan.repair.union(part)
 		}
 	}
-	if p.lost == nil {
-		return p, nil
+	if plan.lost == nil {
+		return plan, nil
 	}
-	for index := 0; index < ec.TotalUnits() && len(p.sources) < ec.Data; index++ {
+
+	// Reconstruction needs as many sources as there are data blocks.
+	for index := 0; index < ec.TotalUnits() && len(plan.sources) < ec.Data; index++ {
 		// An internal block that ends before the range to reconstruct counts as zeros and need not
 		// be read.
-		part := r.clipRangeToInternalBlock(p.repair, index)
-		if !slices.Contains(p.lost, index) && (locations[index] >= 0 || part.isWithin(alreadyRead[index])) {
-			p.sources, p.need[index] = append(p.sources, index), p.need[index].union(part)
+		part := r.clipRangeToInternalBlock(plan.repair, index)
+		isAvailable := locations[index] >= 0 || part.isWithin(alreadyRead[index])
+		if isAvailable && !slices.Contains(plan.lost, index) {
+			plan.sources = append(plan.sources, index)
+			plan.need[index] = plan.need[index].union(part)
 		}
 	}
-	if len(p.sources) < ec.Data {
+	if len(plan.sources) < ec.Data {
 		return nil, errTooFewBlocks
 	}
-	return p, nil
+	return plan, nil
 }
 
 func (r *blockGroupReader) clipRangeToInternalBlock(s byteRange, index int) byteRange {
@@ -193,7 +212,9 @@ func (r *blockGroupReader) clipRangeToInternalBlock(s byteRange, index int) byte
 
 // readStripesToleratingFailures reads a batch of stripes. Whenever an internal block fails, it
 // switches to other internal blocks, until the read succeeds or too few remain.
-func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *dfs.LocatedBlock, readAheadEnd int64) error {
+func (r *blockGroupReader) readStripesToleratingFailures(
+	batch *stripeBatch, group *dfs.LocatedBlock, readAheadEnd int64,
+) error {
 	if r.group == nil || r.group.ID != group.ID {
 		r.close()
 		r.tried, r.cause = map[string]bool{}, nil
@@ -202,34 +223,39 @@ func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *
 		}
 	}
 	r.group = group
-	var got [dfs.MaxBlocksInGroup]byteRange
+
+	var alreadyRead [dfs.MaxBlocksInGroup]byteRange
 	for {
 		locations := r.chooseInternalBlockLocations()
-		p, err := r.planInternalBlockReads(b, locations, got[:])
+		plan, err := r.planInternalBlockReads(batch, locations, alreadyRead[:])
 		if err != nil {
 			return err
 		}
+
 		var errs [dfs.MaxBlocksInGroup]error
 		var wg sync.WaitGroup
-		for index, need := range p.need {
-			if need.isWithin(got[index]) {
+		for index, need := range plan.need {
+			if need.isWithin(alreadyRead[index]) {
 				continue
 			}
-			got[index] = need
-			ask := need
-			if readAheadEnd > b.to {
-				ask.to = max(ask.to, b.ec.InternalBlockLength(readAheadEnd-b.groupOffset, index))
+			alreadyRead[index] = need
+			streamRange := need
+			if readAheadEnd > batch.to {
+				end := batch.ec.InternalBlockLength(readAheadEnd-batch.groupOffset, index)
+				streamRange.to = max(streamRange.to, end)
 			}
 			wg.Go(func() {
-				errs[index] = r.readers[index].readRange(r, locations[index], ask, b.internalBlockBuffer(index, need))
+				buf := batch.internalBlockBuffer(index, need)
+				errs[index] = r.readers[index].readRange(r, locations[index], streamRange, buf)
 			})
 		}
 		wg.Wait()
+
 		if r.ctx.Err() != nil {
 			return r.canceledError()
 		}
-		if r.recordFailedInternalBlockReads(errs[:], got[:]) {
-			return r.reconstructLostInternalBlocks(b, p)
+		if r.recordFailedInternalBlockReads(errs[:], alreadyRead[:]) {
+			return r.reconstructLostInternalBlocks(batch, plan)
 		}
 	}
 }
@@ -237,33 +263,36 @@ func (r *blockGroupReader) readStripesToleratingFailures(b *stripeBatch, group *
 // recordFailedInternalBlockReads excludes the DataNodes whose reads failed from the next attempt,
 // and reports corrupt internal blocks to the NameNode. It returns true if all reads succeeded.
 func (r *blockGroupReader) recordFailedInternalBlockReads(errs []error, alreadyRead []byteRange) bool {
-	ok := true
+	allSucceeded := true
 	for index, err := range errs {
 		if err == nil {
 			continue
 		}
-		ok = false
+
+		allSucceeded = false
 		failed := r.readers[index].block
 		alreadyRead[index] = byteRange{}
 		r.cause = err
 		r.tried[failed.Locs[0].Node.UUID] = true
 		r.f.markDatanodeFailed(failed.Locs[0].Node.UUID)
 		if dfs.Is(err, dfs.Corrupt) {
-			_ = r.f.c.Admin().ReportBadBlocks(r.ctx, failed, failed.Locs) // keep reading even if reporting the corrupt block fails
+			// Keep reading even if reporting the corrupt block fails.
+			_ = r.f.c.Admin().ReportBadBlocks(r.ctx, failed, failed.Locs)
 		}
 	}
-	return ok
+	return allSucceeded
 }
 
-func (r *blockGroupReader) reconstructLostInternalBlocks(b *stripeBatch, p *readPlan) error {
-	if p.lost == nil {
+func (r *blockGroupReader) reconstructLostInternalBlocks(batch *stripeBatch, plan *readPlan) error {
+	if plan.lost == nil {
 		return nil
 	}
-	buffers := make([][]byte, b.ec.TotalUnits())
-	for _, index := range slices.Concat(p.lost, p.sources) {
-		buffers[index] = b.internalBlockBuffer(index, r.clipRangeToInternalBlock(p.repair, index))
+
+	buffers := make([][]byte, batch.ec.TotalUnits())
+	for _, index := range slices.Concat(plan.lost, plan.sources) {
+		buffers[index] = batch.internalBlockBuffer(index, r.clipRangeToInternalBlock(plan.repair, index))
 	}
-	return b.ec.code.Reconstruct(buffers, p.sources, p.lost)
+	return batch.ec.code.Reconstruct(buffers, plan.sources, plan.lost)
 }
 
 func (r *blockGroupReader) close() {
@@ -275,21 +304,29 @@ func (r *blockGroupReader) close() {
 // readRange fills p from an internal block, starting at streamRange.from. It reuses the open
 // DataNode stream if that can deliver those bytes. Otherwise it opens a new stream for all of
 // streamRange, which may extend beyond p.
-func (br *internalBlockReader) readRange(r *blockGroupReader, locationIndex int, streamRange byteRange, p []byte) (err error) {
-	if br.stream == nil || br.remaining.from != streamRange.from || br.remaining.to < streamRange.from+int64(len(p)) {
+func (br *internalBlockReader) readRange(
+	r *blockGroupReader, locationIndex int, streamRange byteRange, p []byte,
+) (err error) {
+	canReuseStream := br.stream != nil &&
+		br.remaining.from == streamRange.from &&
+		br.remaining.to >= streamRange.from+int64(len(p))
+	if !canReuseStream {
 		br.close()
-		br.block, br.remaining = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, locationIndex), streamRange
-		q := &datatransfer.ReadRequest{
+		br.block = internalBlockAtLocation(r.f.ec.ECPolicy, r.group, locationIndex)
+		br.remaining = streamRange
+
+		req := &datatransfer.ReadRequest{
 			Block:  blockRefWithToken(br.block),
 			Client: r.f.c.holder,
 			Offset: streamRange.from,
 			Length: streamRange.to - streamRange.from,
 		}
-		r.f.declineChecksumsIfUnverified(q, r.group.ID)
-		if br.stream, err = r.f.openReplicaStream(r.ctx, br.block.Locs[0], q); err != nil {
+		r.f.declineChecksumsIfUnverified(req, r.group.ID)
+		if br.stream, err = r.f.openReplicaStream(r.ctx, br.block.Locs[0], req); err != nil {
 			return err
 		}
 	}
+
 	for len(p) > 0 {
 		if len(br.buffered) == 0 {
 			if br.buffered, err = br.stream.nextPacket(); err != nil {
@@ -301,6 +338,7 @@ func (br *internalBlockReader) readRange(r *blockGroupReader, locationIndex int,
 		p, br.buffered = p[n:], br.buffered[n:]
 		br.remaining.from += int64(n)
 	}
+
 	if br.remaining.isEmpty() {
 		br.stream.drain()
 		br.stream = nil

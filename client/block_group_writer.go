@@ -35,11 +35,19 @@ type blockGroupWriter struct {
 	lost []*dfs.DataNodeInfo
 }
 
-func newBlockGroupWriter(settings *writeSettings, ec *stripeLayout, group *dfs.LocatedBlock) *blockGroupWriter {
+func newBlockGroupWriter(
+	settings *writeSettings, ec *stripeLayout, group *dfs.LocatedBlock,
+) *blockGroupWriter {
 	g := &blockGroupWriter{
-		settings: settings, ec: ec, pool: group.PoolID, block: group.Block, writers: make([]*blockWriter, ec.TotalUnits()),
-		id: group.ID, locs: group.Locs,
+		settings: settings,
+		ec:       ec,
+		pool:     group.PoolID,
+		block:    group.Block,
+		writers:  make([]*blockWriter, ec.TotalUnits()),
+		id:       group.ID,
+		locs:     group.Locs,
 	}
+
 	for i, index := range group.Indices {
 		if i < len(group.Locs) && int(index) < len(g.writers) {
 			block := internalBlockAtLocation(ec.ECPolicy, group, i)
@@ -63,26 +71,30 @@ func (g *blockGroupWriter) internalBlockHasData(index int) bool {
 // forEachInternalBlockWriter calls the given function in parallel for each non-empty internal
 // block. An internal block for which it fails is dropped from the write. The result reports whether
 // any was dropped.
-func (g *blockGroupWriter) forEachInternalBlockWriter(step func(index int, u *blockWriter) error) (dropped bool) {
+func (g *blockGroupWriter) forEachInternalBlockWriter(
+	step func(index int, writer *blockWriter) error,
+) (dropped bool) {
 	var errs [dfs.MaxBlocksInGroup]error
 	var wg sync.WaitGroup
-	for i, u := range g.writers {
-		if u != nil && g.internalBlockHasData(i) {
+	for i, writer := range g.writers {
+		if writer != nil && g.internalBlockHasData(i) {
 			wg.Go(func() {
-				if errs[i] = step(i, u); errs[i] != nil {
+				errs[i] = step(i, writer)
+				if errs[i] != nil {
 					g.mu.Lock()
 					defer g.mu.Unlock()
-					g.lost = append(g.lost, u.nodes[0].Node)
+					g.lost = append(g.lost, writer.nodes[0].Node)
 				}
 			})
 		}
 	}
 	wg.Wait()
-	for i, u := range g.writers {
+
+	for i, writer := range g.writers {
 		if errs[i] != nil {
-			u.abandon()
+			writer.abandon()
 			g.writers[i] = nil
-			g.failed = append(g.failed, u.nodes[0].Node)
+			g.failed = append(g.failed, writer.nodes[0].Node)
 			g.cause = errs[i]
 			dropped = true
 		}
@@ -94,48 +106,57 @@ func (g *blockGroupWriter) forEachInternalBlockWriter(step func(index int, u *bl
 // are parity blocks, or if the write was canceled.
 func (g *blockGroupWriter) checkEnoughInternalBlocksRemain() error {
 	var lost []int
-	for i, u := range g.writers {
-		if u == nil && g.internalBlockHasData(i) {
+	for i, writer := range g.writers {
+		if writer == nil && g.internalBlockHasData(i) {
 			lost = append(lost, i)
 		}
 	}
 	if len(lost) <= g.ec.Parity {
 		return g.settings.ctx.Err()
 	}
-	return &dfs.Error{Op: "write", Path: g.settings.path, Kind: dfs.Unavailable, Err: g.cause, Msg: fmt.Sprintf(
-		"Failed: the number of failed blocks = %d > the number of parity blocks = %d. The internal blocks %v of %s in %s are lost%s",
-		len(lost), g.ec.Parity, lost, g.block, g.settings.path, formatMissingBlockCause(g.cause))}
+
+	msg := fmt.Sprintf(
+		"Failed: the number of failed blocks = %d > the number of parity blocks = %d. "+
+			"The internal blocks %v of %s in %s are lost%s",
+		len(lost), g.ec.Parity, lost, g.block, g.settings.path, formatMissingBlockCause(g.cause))
+	return &dfs.Error{Op: "write", Path: g.settings.path, Kind: dfs.Unavailable, Err: g.cause, Msg: msg}
 }
 
 // encodeAndWriteStripes computes parity for a batch of stripes and sends all cells to the
 // DataNodes. If endGroup is set, it also finishes the block group. Only that last batch may be
 // empty or end in a partial stripe.
-func (g *blockGroupWriter) encodeAndWriteStripes(b *stripeBatch, endGroup bool) error {
+func (g *blockGroupWriter) encodeAndWriteStripes(batch *stripeBatch, endGroup bool) error {
 	parts := make([][]byte, len(g.writers))
 	for i := range parts {
-		parts[i] = b.internalBlockBuffer(i, b.internalBlockRange(i))
+		parts[i] = batch.internalBlockBuffer(i, batch.internalBlockRange(i))
 	}
 	if err := g.ec.code.Encode(parts); err != nil {
 		return err
 	}
-	first := g.block.Length == 0
-	g.block.Length = b.to - b.groupOffset
-	if first && endGroup && len(parts[0]) <= g.settings.c.cfg.Write.SmallBlockSize {
-		g.forEachInternalBlockWriter(func(i int, u *blockWriter) error {
-			_, err := u.sendBlockInOneMessage(parts[i])
+
+	isFirstBatch := g.block.Length == 0
+	g.block.Length = batch.to - batch.groupOffset
+	if isFirstBatch && endGroup && len(parts[0]) <= g.settings.c.cfg.Write.SmallBlockSize {
+		g.forEachInternalBlockWriter(func(i int, writer *blockWriter) error {
+			_, err := writer.sendBlockInOneMessage(parts[i])
 			return err
 		})
 		return g.checkEnoughInternalBlocksRemain()
 	}
-	if g.forEachInternalBlockWriter(func(i int, u *blockWriter) error { return u.sendCells(parts[i], endGroup) }) {
+
+	dropped := g.forEachInternalBlockWriter(func(i int, writer *blockWriter) error {
+		return writer.sendCells(parts[i], endGroup)
+	})
+	if dropped {
 		if err := g.bumpGenStamp(); err != nil {
 			return err
 		}
 	}
+
 	if endGroup {
 		// If an internal block fails to finish, the group needs no new generation stamp: all data
 		// has been sent, and the NameNode counts only finalized internal blocks.
-		g.forEachInternalBlockWriter(func(_ int, u *blockWriter) error { return u.finishBlock() })
+		g.forEachInternalBlockWriter(func(_ int, writer *blockWriter) error { return writer.finishBlock() })
 	}
 	return g.checkEnoughInternalBlocksRemain()
 }
@@ -149,6 +170,7 @@ func (b *blockWriter) sendCells(p []byte, waitForAck bool) error {
 		}
 		b.stage = datatransfer.StageStreaming
 	}
+
 	_, err := b.write(p)
 	if err == nil && b.cur != nil {
 		err = b.sendCurrentPacket(false)
@@ -163,13 +185,18 @@ func (b *blockWriter) sendCells(p []byte, waitForAck bool) error {
 // ones stale. If another internal block fails during this step, the step is repeated.
 func (g *blockGroupWriter) bumpGenStamp() error {
 	for {
-		g.forEachInternalBlockWriter(func(_ int, u *blockWriter) error { return u.waitForAcks() })
+		g.forEachInternalBlockWriter(func(_ int, writer *blockWriter) error { return writer.waitForAcks() })
 		if err := g.checkEnoughInternalBlocksRemain(); err != nil {
 			return err
 		}
+
 		var resp hdfspb.BlockResponse
-		req := &hdfspb.UpdateBlockForPipelineRequest{Block: hdfsconv.ExtendedBlockToProto(g.pool, g.block), ClientName: &g.settings.c.holder}
-		if err := g.settings.c.names.callClientProtocol(g.settings.ctx, "updateBlockForPipeline", req, &resp); err != nil {
+		req := &hdfspb.UpdateBlockForPipelineRequest{
+			Block:      hdfsconv.ExtendedBlockToProto(g.pool, g.block),
+			ClientName: &g.settings.c.holder,
+		}
+		err := g.settings.c.names.callClientProtocol(g.settings.ctx, "updateBlockForPipeline", req, &resp)
+		if err != nil {
 			return err
 		}
 		fresh := hdfsconv.LocatedBlockFromProto(resp.Block)
@@ -178,10 +205,11 @@ func (g *blockGroupWriter) bumpGenStamp() error {
 				g.writers[index].ref.Token = fresh.Tokens[i]
 			}
 		}
-		dropped := g.forEachInternalBlockWriter(func(_ int, u *blockWriter) error {
-			u.abandon()
-			u.acked = u.pos
-			_, err := u.openPipeline(fresh.GenStamp, datatransfer.StageStreamingRecovery)
+
+		dropped := g.forEachInternalBlockWriter(func(_ int, writer *blockWriter) error {
+			writer.abandon()
+			writer.acked = writer.pos
+			_, err := writer.openPipeline(fresh.GenStamp, datatransfer.StageStreamingRecovery)
 			return err
 		})
 		if !dropped {
@@ -196,27 +224,32 @@ func (g *blockGroupWriter) updatePipeline(genStamp dfs.GenStamp) error {
 	fresh := g.block
 	fresh.GenStamp = genStamp
 	req := &hdfspb.UpdatePipelineRequest{
-		ClientName: &g.settings.c.holder, OldBlock: hdfsconv.ExtendedBlockToProto(g.pool, g.block), NewBlock: hdfsconv.ExtendedBlockToProto(g.pool, fresh),
+		ClientName: &g.settings.c.holder,
+		OldBlock:   hdfsconv.ExtendedBlockToProto(g.pool, g.block),
+		NewBlock:   hdfsconv.ExtendedBlockToProto(g.pool, fresh),
 	}
-	for i, u := range g.writers {
-		node, storage := &dfs.DataNodeID{IP: "null", Host: "null", UUID: "null"}, "" // placeholder for a missing internal block, like HDFS's EMPTY_DATANODE_ID
-		if u != nil && g.internalBlockHasData(i) {
-			node = &u.nodes[0].Node.DataNodeID
-			storage = u.nodes[0].Storage
-			u.ref.GenStamp = genStamp
+
+	for i, writer := range g.writers {
+		// The placeholder is like EMPTY_DATANODE_ID in HDFS.
+		node, storage := &dfs.DataNodeID{IP: "null", Host: "null", UUID: "null"}, ""
+		if writer != nil && g.internalBlockHasData(i) {
+			node = &writer.nodes[0].Node.DataNodeID
+			storage = writer.nodes[0].Storage
+			writer.ref.GenStamp = genStamp
 		}
 		req.NewNodes = append(req.NewNodes, hdfsconv.DatanodeIDToProto(node))
 		req.StorageIDs = append(req.StorageIDs, storage)
 	}
+
 	g.block = fresh
 	return g.settings.c.names.callClientProtocol(g.settings.ctx, "updatePipeline", req, nil)
 }
 
 // abandon closes all pipelines and leaves the block group unfinished.
 func (g *blockGroupWriter) abandon() {
-	for _, u := range g.writers {
-		if u != nil {
-			u.abandon()
+	for _, writer := range g.writers {
+		if writer != nil {
+			writer.abandon()
 		}
 	}
 }

@@ -30,17 +30,21 @@ type stripeLayout struct {
 	bufferSize int64 // buffer size per internal block; a multiple of the cell size
 }
 
-// newStripeLayout returns the codec and buffer size for erasure coding policy p. It returns nil for
-// a replicated file, and an error if the client does not support the policy.
-func (c *Client) newStripeLayout(op, path string, p *dfs.ECPolicy) (*stripeLayout, error) {
-	if p == nil {
+// newStripeLayout returns the codec and buffer size for an erasure coding policy. It returns nil
+// for a replicated file, and an error if the client does not support the policy.
+func (c *Client) newStripeLayout(op, path string, policy *dfs.ECPolicy) (*stripeLayout, error) {
+	if policy == nil {
 		return nil, nil
 	}
-	code, err := raid.NewCode(p.Codec, p.Data, p.Parity)
-	if err != nil || !p.Valid() || p.CellSize > maxCellSize {
-		return nil, unsupportedFileError(op, path, "it is erasure-coded with policy "+p.Name+", which this client does not know")
+
+	code, err := raid.NewCode(policy.Codec, policy.Data, policy.Parity)
+	if err != nil || !policy.Valid() || policy.CellSize > maxCellSize {
+		return nil, unsupportedFileError(op, path,
+			"it is erasure-coded with policy "+policy.Name+", which this client does not know")
 	}
-	return &stripeLayout{p, code, int64(max(1, c.cfg.StripeBufferSize/p.CellSize) * p.CellSize)}, nil
+
+	cells := max(1, c.cfg.StripeBufferSize/policy.CellSize)
+	return &stripeLayout{ECPolicy: policy, code: code, bufferSize: int64(cells * policy.CellSize)}, nil
 }
 
 // matchesECPolicy reports whether s describes the erasure coding policy p. Both are nil for a
@@ -90,15 +94,19 @@ func (s *stripeLayout) newStripeBatch(groupOffset int64, want byteRange) *stripe
 
 // internalBlockRange returns the byte range of an internal block that the buffered stripes cover.
 func (b *stripeBatch) internalBlockRange(index int) byteRange {
-	return byteRange{b.ec.InternalBlockLength(b.from-b.groupOffset, index), b.ec.InternalBlockLength(b.to-b.groupOffset, index)}
+	return byteRange{
+		from: b.ec.InternalBlockLength(b.from-b.groupOffset, index),
+		to:   b.ec.InternalBlockLength(b.to-b.groupOffset, index),
+	}
 }
 
 // internalBlockBuffer returns the buffer for a byte range of one internal block. Calls for
 // different internal blocks may run concurrently.
-func (b *stripeBatch) internalBlockBuffer(index int, s byteRange) []byte {
-	if s.isEmpty() {
+func (b *stripeBatch) internalBlockBuffer(index int, part byteRange) []byte {
+	if part.isEmpty() {
 		return nil
 	}
+
 	if b.buffers[index] == nil {
 		buf, _ := stripeBufferPool.Get().(*[]byte)
 		if buf == nil || int64(len(*buf)) < b.ec.bufferSize {
@@ -106,7 +114,7 @@ func (b *stripeBatch) internalBlockBuffer(index int, s byteRange) []byte {
 		}
 		b.buffers[index] = buf
 	}
-	return (*b.buffers[index])[s.from-b.base : s.to-b.base]
+	return (*b.buffers[index])[part.from-b.base : part.to-b.base]
 }
 
 // cellEndOffset returns the end of the cell that contains fileOffset, or the end of the buffered
@@ -138,8 +146,12 @@ func (b *stripeBatch) recycleBuffers() {
 }
 
 // internalBlockAtLocation returns the internal block that a block group's i'th DataNode stores.
-func internalBlockAtLocation(p *dfs.ECPolicy, group *dfs.LocatedBlock, i int) *dfs.LocatedBlock {
-	block := &dfs.LocatedBlock{Block: p.InternalBlock(group.Block, int(group.Indices[i])), PoolID: group.PoolID, Locs: group.Locs[i : i+1]}
+func internalBlockAtLocation(policy *dfs.ECPolicy, group *dfs.LocatedBlock, i int) *dfs.LocatedBlock {
+	block := &dfs.LocatedBlock{
+		Block:  policy.InternalBlock(group.Block, int(group.Indices[i])),
+		PoolID: group.PoolID,
+		Locs:   group.Locs[i : i+1],
+	}
 	if i < len(group.Tokens) {
 		block.Token = group.Tokens[i]
 	}

@@ -40,20 +40,31 @@ func (f *File) ECPolicy() *dfs.ECPolicy {
 
 // fillBufferFromStripes refills the read buffer of a striped file, up to the end of one cell.
 func (f *File) fillBufferFromStripes(sizeHint int64) error {
-	if a := f.stripeReader; a != nil && a.next != nil && f.pos > a.cur.to && f.pos < a.cur.to+f.ec.maxBytesPerStripeBatch() {
+	if ahead := f.stripeReader; ahead != nil {
 		// A short forward Seek may have landed in the stripes being prefetched, so load those.
 		// Ignore errors, which might concern only the skipped bytes.
-		_ = a.loadStripesAtOffset(a.cur.to)
+		isInPrefetch := ahead.next != nil &&
+			f.pos > ahead.cur.to && f.pos < ahead.cur.to+f.ec.maxBytesPerStripeBatch()
+		if isInPrefetch {
+			_ = ahead.loadStripesAtOffset(ahead.cur.to)
+		}
+
+		// Start afresh unless the position is within the current batch or at its end.
+		if ahead.cur == nil || f.pos < ahead.cur.from || f.pos > ahead.cur.to {
+			f.closeBlockStream()
+		}
 	}
-	if a := f.stripeReader; a != nil && (a.cur == nil || f.pos < a.cur.from || f.pos > a.cur.to) {
-		f.closeBlockStream()
-	}
+
 	if f.stripeReader == nil {
-		f.stripeReader = &stripedReadAhead{blockGroupReader: blockGroupReader{f: f}, size: max(sizeHint, initialStripedReadAhead)}
+		f.stripeReader = &stripedReadAhead{
+			blockGroupReader: blockGroupReader{f: f},
+			size:             max(sizeHint, initialStripedReadAhead),
+		}
 		f.stripeReader.ctx, f.stripeReader.stop = context.WithCancel(f.ctx)
 	}
-	if a := f.stripeReader; a.cur == nil || !a.cur.contains(f.pos) {
-		if err := a.loadStripesAtOffset(f.pos); err != nil {
+
+	if ahead := f.stripeReader; ahead.cur == nil || !ahead.cur.contains(f.pos) {
+		if err := ahead.loadStripesAtOffset(f.pos); err != nil {
 			return err
 		}
 	}
@@ -65,26 +76,29 @@ func (f *File) fillBufferFromStripes(sizeHint int64) error {
 // it also starts prefetching the following stripes.
 func (a *stripedReadAhead) loadStripesAtOffset(from int64) (err error) {
 	a.cur.recycleBuffers()
-	end, full := a.f.Size(), a.size >= a.f.ec.maxBytesPerStripeBatch()
+
+	end := a.f.Size()
+	isFullSize := a.size >= a.f.ec.maxBytesPerStripeBatch()
 	switch {
 	case a.next != nil:
-		got := <-a.next
-		a.cur = got.batch
-		err = got.err
+		prefetched := <-a.next
+		a.cur = prefetched.batch
+		err = prefetched.err
 		a.next = nil
-	case full:
+	case isFullSize:
 		a.cur, err = a.readStripeBatch(byteRange{from, end}, end)
 	default:
 		to := min(from+a.size, end)
 		a.cur, err = a.readStripeBatch(byteRange{from, to}, to)
 		a.size *= batchGrowth
 	}
-	if err == nil && full && a.cur.to < end {
+
+	if err == nil && isFullSize && a.cur.to < end {
 		next, want := make(chan stripeReadResult, 1), byteRange{a.cur.to, end}
 		a.next = next
 		go func() {
-			b, err := a.readStripeBatch(want, end)
-			next <- stripeReadResult{b, err}
+			batch, err := a.readStripeBatch(want, end)
+			next <- stripeReadResult{batch, err}
 		}()
 	}
 	return err
@@ -103,17 +117,18 @@ func (a *stripedReadAhead) shutdown() {
 // readStripedAt fills p from offset off of a striped file. The range must lie within the file. On
 // error, the first n bytes are valid.
 func (f *File) readStripedAt(p []byte, off int64) (n int, err error) {
-	r := blockGroupReader{f: f, ctx: f.ctx}
-	defer r.close()
+	reader := blockGroupReader{f: f, ctx: f.ctx}
+	defer reader.close()
+
 	for end := off + int64(len(p)); n < len(p); {
-		b, err := r.readStripeBatch(byteRange{off + int64(n), end}, end)
+		batch, err := reader.readStripeBatch(byteRange{off + int64(n), end}, end)
 		if err != nil {
 			return n, err
 		}
-		for at := b.from; at < b.to; at = b.cellEndOffset(at) {
-			n += copy(p[n:], b.cellBuffer(at))
+		for at := batch.from; at < batch.to; at = batch.cellEndOffset(at) {
+			n += copy(p[n:], batch.cellBuffer(at))
 		}
-		b.recycleBuffers()
+		batch.recycleBuffers()
 	}
 	return n, nil
 }

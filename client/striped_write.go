@@ -38,14 +38,14 @@ func newStripeWriter(w *Writer, policy *dfs.ECPolicy) (*stripeWriter, error) {
 		return nil, err
 	}
 	if ec.CellSize%int(w.sum.BytesPer) != 0 {
-		return nil, unsupportedFileError(
-			"written",
-			w.path,
-			fmt.Sprintf("Invalid values: dfs.bytes-per-checksum (=%d) must divide cell size (=%d).", w.sum.BytesPer, ec.CellSize),
-		)
+		reason := fmt.Sprintf("Invalid values: dfs.bytes-per-checksum (=%d) must divide cell size (=%d).",
+			w.sum.BytesPer, ec.CellSize)
+		return nil, unsupportedFileError("written", w.path, reason)
 	}
+
 	// Round the block size down to whole cells, because internal blocks hold only whole cells.
-	return &stripeWriter{w: w, ec: ec, groupCapacity: max(1, w.blockSize/int64(ec.CellSize)) * ec.StripeSize()}, nil
+	cellsPerBlock := max(1, w.blockSize/int64(ec.CellSize))
+	return &stripeWriter{w: w, ec: ec, groupCapacity: cellsPerBlock * ec.StripeSize()}, nil
 }
 
 // write buffers p and sends the buffered stripes in the background whenever the buffer is full. An
@@ -71,16 +71,18 @@ func (s *stripeWriter) sendStripeBatchAsync(endGroup bool) error {
 	if err := s.waitForInFlightStripes(); err != nil {
 		return err
 	}
-	b, sent := s.filling, make(chan error, 1)
-	b.to = s.written
+
+	batch, sent := s.filling, make(chan error, 1)
+	batch.to = s.written
 	s.filling = nil
 	s.sent = sent
 	if endGroup {
 		s.written = 0
 	}
+
 	go func() {
-		err := s.writeToBlockGroup(b, endGroup)
-		b.recycleBuffers()
+		err := s.writeToBlockGroup(batch, endGroup)
+		batch.recycleBuffers()
 		sent <- err
 	}()
 	return nil
@@ -94,18 +96,20 @@ func (s *stripeWriter) waitForInFlightStripes() (err error) {
 }
 
 // writeToBlockGroup writes buffered stripes to the current block group, allocating one if needed.
-func (s *stripeWriter) writeToBlockGroup(b *stripeBatch, endGroup bool) error {
+func (s *stripeWriter) writeToBlockGroup(batch *stripeBatch, endGroup bool) error {
 	if s.group == nil {
 		if err := s.allocateBlockGroup(); err != nil {
 			return err
 		}
 	}
-	g := s.group
-	if err := g.encodeAndWriteStripes(b, endGroup); err != nil || !endGroup {
+
+	group := s.group
+	if err := group.encodeAndWriteStripes(batch, endGroup); err != nil || !endGroup {
 		return err
 	}
-	s.w.recentFailures.add(g.failed...)
-	s.w.last, s.group = &g.block, nil
+
+	s.w.recentFailures.add(group.failed...)
+	s.w.last, s.group = &group.block, nil
 	return nil
 }
 
@@ -116,8 +120,14 @@ func (s *stripeWriter) allocateBlockGroup() error {
 		return err
 	}
 	if !located.ID.IsStriped() || located.Indices == nil {
-		return &dfs.Error{Op: "addBlock", Path: s.w.path, Kind: dfs.Other, Msg: "the NameNode returned a replicated block for the striped file " + s.w.path}
+		return &dfs.Error{
+			Op:   "addBlock",
+			Path: s.w.path,
+			Kind: dfs.Other,
+			Msg:  "the NameNode returned a replicated block for the striped file " + s.w.path,
+		}
 	}
+
 	s.w.latestBlock = &blockWriter{ref: blockRefWithToken(located)}
 	s.group = newBlockGroupWriter(&s.w.writeSettings, s.ec, located)
 	return nil
