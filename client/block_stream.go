@@ -38,39 +38,41 @@ type readSource struct {
 
 // openBlockReadStream starts reading a block range from a DataNode. It tries cached connections
 // first. If they fail, it dials a new one, because they may just have been closed while idle.
-func (c *Client) openBlockReadStream(ctx context.Context, src readSource, q *datatransfer.ReadRequest) (*blockStream, error) {
+func (c *Client) openBlockReadStream(
+	ctx context.Context, src readSource, req *datatransfer.ReadRequest,
+) (*blockStream, error) {
 	node := &src.Node.DataNodeID
 	if c.cfg.ShortCircuit.DataTraffic {
-		if s := c.openDomainSocketStream(ctx, src, q); s != nil {
-			return s, nil
+		if stream := c.openDomainSocketStream(ctx, src, req); stream != nil {
+			return stream, nil
 		}
 	}
 
 	addr := c.peers.dataTransferAddress(node)
 	for conn := c.peers.takeIdleConn(node); conn != nil; conn = c.peers.takeIdleConn(node) {
-		s, err := c.startBlockReadOnConn(ctx, conn, src, addr, q)
+		stream, err := c.startBlockReadOnConn(ctx, conn, src, addr, req)
 		if err == nil {
-			return s, nil
+			return stream, nil
 		}
 
 		// Another connection helps only after a plain I/O error, not if the DataNode is silent or
 		// has refused the request.
 		isIOError := dfs.ErrorKind(err) == dfs.Other && !errors.As(err, new(*dfs.Error))
 		if !isIOError || isSilentNodeError(err) {
-			return s, err
+			return stream, err
 		}
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}
 
-	w := c.startReadWatchdog(ctx, src.isRetried, src.ReplicaLoc)
-	conn, err := c.dialDatanode(w.ctx, node, q.Block.Token)
-	w.stop()
+	watch := c.startReadWatchdog(ctx, src.isRetried, src.ReplicaLoc)
+	conn, err := c.dialDatanode(watch.ctx, node, req.Block.Token)
+	watch.stop()
 	if err != nil {
-		return nil, w.explain(err)
+		return nil, watch.explain(err)
 	}
-	return c.startBlockReadOnConn(ctx, conn, src, addr, q)
+	return c.startBlockReadOnConn(ctx, conn, src, addr, req)
 }
 
 func (c *Client) startBlockReadOnConn(
@@ -78,21 +80,22 @@ func (c *Client) startBlockReadOnConn(
 	conn *datatransfer.Conn,
 	src readSource,
 	addr string,
-	q *datatransfer.ReadRequest,
+	req *datatransfer.ReadRequest,
 ) (*blockStream, error) {
-	s := &blockStream{peers: &c.peers, addr: addr, conn: conn, timeout: c.cfg.Read.Timeout}
-	s.watchdog = c.startReadWatchdog(ctx, src.isRetried, src.ReplicaLoc)
-	s.stop = context.AfterFunc(s.watchdog.ctx, func() { _ = conn.Close() })
-	err := s.extendDeadline()
+	stream := &blockStream{peers: &c.peers, addr: addr, conn: conn, timeout: c.cfg.Read.Timeout}
+	stream.watchdog = c.startReadWatchdog(ctx, src.isRetried, src.ReplicaLoc)
+	stream.stop = context.AfterFunc(stream.watchdog.ctx, func() { _ = conn.Close() })
+
+	err := stream.extendDeadline()
 	if err == nil {
-		s.reader, err = conn.StartRead(q)
+		stream.reader, err = conn.StartRead(req)
 	}
 	if err != nil {
-		s.abort()
-		return nil, s.watchdog.explain(err)
+		stream.abort()
+		return nil, stream.watchdog.explain(err)
 	}
-	s.watchdog.responses.Add(1)
-	return s, nil
+	stream.watchdog.responses.Add(1)
+	return stream, nil
 }
 
 // extendDeadline renews the DataNode connection's read deadline. To save system calls, it does so
@@ -113,7 +116,7 @@ func (s *blockStream) nextPacket() ([]byte, error) {
 	}
 
 	s.watchdog.requests.Add(1)
-	b, err := s.reader.Next()
+	data, err := s.reader.Next()
 	s.watchdog.responses.Add(1)
 
 	if dfs.Is(err, dfs.Corrupt) {
@@ -125,7 +128,7 @@ func (s *blockStream) nextPacket() ([]byte, error) {
 	if err != nil && err != io.EOF {
 		err = s.watchdog.explain(err)
 	}
-	return b, err
+	return data, err
 }
 
 func (s *blockStream) finishAndCacheConn() {
@@ -147,10 +150,12 @@ func (s *blockStream) abort() {
 // drain discards the rest of the stream, so that the connection can be reused.
 func (s *blockStream) drain() {
 	for {
-		if _, err := s.nextPacket(); err == io.EOF {
+		_, err := s.nextPacket()
+		if err == io.EOF {
 			s.finishAndCacheConn()
 			return
-		} else if err != nil {
+		}
+		if err != nil {
 			s.abort()
 			return
 		}
@@ -164,15 +169,21 @@ func (a Admin) CopyReplica(ctx context.Context, w io.Writer, b *dfs.LocatedBlock
 	if len(b.Locs) == 0 {
 		return dfs.Errorf(dfs.IllegalArgument, "%s has no location", b.Block)
 	}
-	s, err := a.c.openBlockReadStream(ctx, readSource{ReplicaLoc: b.Locs[0]}, &datatransfer.ReadRequest{
-		Block: blockRefWithToken(b), Client: datatransfer.ExactReplicaClient, Offset: offset, Length: b.Length - offset,
-	})
+
+	req := &datatransfer.ReadRequest{
+		Block:  blockRefWithToken(b),
+		Client: datatransfer.ExactReplicaClient,
+		Offset: offset,
+		Length: b.Length - offset,
+	}
+	stream, err := a.c.openBlockReadStream(ctx, readSource{ReplicaLoc: b.Locs[0]}, req)
 	if err != nil {
 		return err
 	}
-	defer s.abort()
+	defer stream.abort()
+
 	for {
-		data, err := s.nextPacket()
+		data, err := stream.nextPacket()
 		if err == io.EOF {
 			return nil
 		}

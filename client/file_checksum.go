@@ -35,7 +35,9 @@ func (c *Client) CompositeChecksum(ctx context.Context, path string) (*FileCheck
 	return c.computeFileChecksum(ctx, path, datatransfer.ChecksumComposite)
 }
 
-func (c *Client) computeFileChecksum(ctx context.Context, path string, kind datatransfer.ChecksumKind) (*FileChecksum, error) {
+func (c *Client) computeFileChecksum(
+	ctx context.Context, path string, kind datatransfer.ChecksumKind,
+) (*FileChecksum, error) {
 	located, err := c.BlockLocations(ctx, path, 0, math.MaxInt64)
 	if err != nil {
 		return nil, err
@@ -45,14 +47,22 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 		return nil, err
 	}
 	if located.UnderConstruction {
-		return nil, &dfs.Error{Op: "checksum", Path: path, Kind: dfs.Other, Msg: "Fail to get checksum, since file " + path + " is under construction."}
+		return nil, &dfs.Error{
+			Op:   "checksum",
+			Path: path,
+			Kind: dfs.Other,
+			Msg:  "Fail to get checksum, since file " + path + " is under construction.",
+		}
 	}
+
 	results := make([]*datatransfer.ChecksumResult, len(located.Blocks))
 	silentNodes := map[string]bool{}
 	for i := range located.Blocks {
+		block := &located.Blocks[i]
 		for began := time.Now(); ; {
 			roundBegan := time.Now()
-			if results[i], err = c.fetchBlockChecksum(ctx, path, &located.Blocks[i], located.ECPolicy, kind, silentNodes); err == nil {
+			results[i], err = c.fetchBlockChecksum(ctx, path, block, located.ECPolicy, kind, silentNodes)
+			if err == nil {
 				break
 			}
 			if !c.shouldOutlastDelay(began, roundBegan, err) {
@@ -60,7 +70,9 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 			}
 			clear(silentNodes)
 		}
-		if r, first := results[i], results[0]; r.BytesPerCRC != first.BytesPerCRC || r.Type != first.Type {
+
+		result, first := results[i], results[0]
+		if result.BytesPerCRC != first.BytesPerCRC || result.Type != first.Type {
 			return nil, &dfs.Error{
 				Op:   "checksum",
 				Path: path,
@@ -69,6 +81,7 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 			}
 		}
 	}
+
 	var sum *FileChecksum
 	if kind != datatransfer.ChecksumComposite || len(results) == 0 {
 		sum = combineBlockMD5s(results)
@@ -87,48 +100,60 @@ func (c *Client) computeFileChecksum(ctx context.Context, path string, kind data
 func (c *Client) fetchBlockChecksum(
 	ctx context.Context,
 	path string,
-	b *dfs.LocatedBlock,
+	block *dfs.LocatedBlock,
 	ec *dfs.ECPolicy,
 	kind datatransfer.ChecksumKind,
 	silentNodes map[string]bool,
 ) (*datatransfer.ChecksumResult, error) {
-	var last error
+	// A block group omits the silent and suspect DataNodes while enough internal blocks remain. A
+	// replicated block starts with its first DataNode that is not silent.
 	if ec != nil {
-		for _, uuid := range append(slices.Sorted(maps.Keys(silentNodes)), listSuspectNodes(b.Locs)...) {
-			if rest := omitLocation(b, uuid); len(rest.Locs) >= ec.RequiredBlocks(b.Length) {
-				b = rest
+		for _, uuid := range append(slices.Sorted(maps.Keys(silentNodes)), listSuspectNodes(block.Locs)...) {
+			if rest := omitLocation(block, uuid); len(rest.Locs) >= ec.RequiredBlocks(block.Length) {
+				block = rest
 			}
 		}
-	} else if i := slices.IndexFunc(b.Locs, func(l dfs.ReplicaLoc) bool { return !silentNodes[l.Node.UUID] }); i > 0 {
-		b.Locs = slices.Concat(b.Locs[i:], b.Locs[:i])
-	}
-	for i := 0; i < len(b.Locs); i++ {
-		locs := b.Locs[i : i+1]
-		if ec != nil {
-			locs = b.Locs
+	} else {
+		isNotSilent := func(loc dfs.ReplicaLoc) bool { return !silentNodes[loc.Node.UUID] }
+		if i := slices.IndexFunc(block.Locs, isNotSilent); i > 0 {
+			block.Locs = slices.Concat(block.Locs[i:], block.Locs[:i])
 		}
-		w := c.startReadWatchdog(ctx, true, locs...)
-		result, err := c.requestChecksum(w.ctx, &b.Locs[i].Node.DataNodeID, b.Token, newBlockChecksumRequest(b, ec, kind))
-		w.stop()
+	}
+
+	var lastErr error
+	for i := 0; i < len(block.Locs); i++ {
+		locs := block.Locs[i : i+1]
+		if ec != nil {
+			locs = block.Locs
+		}
+
+		node := &block.Locs[i].Node.DataNodeID
+		watch := c.startReadWatchdog(ctx, true, locs...)
+		result, err := c.requestChecksum(watch.ctx, node, block.Token, newBlockChecksumRequest(block, ec, kind))
+		watch.stop()
 		if err == nil {
 			return result, nil
 		}
-		err = c.wrapIfUnreachable(&b.Locs[i].Node.DataNodeID, err)
+
+		err = c.wrapIfUnreachable(node, err)
 		var silent int
-		if silent, last = w.blame(-1, err); silent < 0 {
+		silent, lastErr = watch.blame(-1, err)
+		if silent < 0 {
 			continue
 		}
 		silentNodes[locs[silent].Node.UUID] = true
 		if ec != nil {
-			b, i = omitLocation(b, locs[silent].Node.UUID), -1
+			block = omitLocation(block, locs[silent].Node.UUID)
+			i = -1 // start again with the remaining DataNodes
 		}
 	}
+
 	return nil, &dfs.Error{
 		Op:   "checksum",
 		Path: path,
 		Kind: dfs.Unavailable,
-		Msg:  fmt.Sprintf("Fail to get block checksum for %s:%s", b.PoolID, b.Block),
-		Err:  last,
+		Msg:  fmt.Sprintf("Fail to get block checksum for %s:%s", block.PoolID, block.Block),
+		Err:  lastErr,
 	}
 }
 
@@ -140,7 +165,8 @@ func omitLocation(group *dfs.LocatedBlock, uuid string) *dfs.LocatedBlock {
 		if group.Locs[i].Node.UUID == uuid {
 			continue
 		}
-		rest.Locs, rest.Indices = append(rest.Locs, group.Locs[i]), append(rest.Indices, group.Indices[i])
+		rest.Locs = append(rest.Locs, group.Locs[i])
+		rest.Indices = append(rest.Indices, group.Indices[i])
 		if i < len(group.Tokens) {
 			rest.Tokens = append(rest.Tokens, group.Tokens[i])
 		}
@@ -149,14 +175,17 @@ func omitLocation(group *dfs.LocatedBlock, uuid string) *dfs.LocatedBlock {
 }
 
 // requestChecksum sends a checksum request to one DataNode.
-func (c *Client) requestChecksum(ctx context.Context, node *dfs.DataNodeID, token *dfs.Token, q datatransfer.Request) (*datatransfer.ChecksumResult, error) {
+func (c *Client) requestChecksum(
+	ctx context.Context, node *dfs.DataNodeID, token *dfs.Token, req datatransfer.Request,
+) (*datatransfer.ChecksumResult, error) {
 	conn, err := c.dialDatanode(ctx, node, token)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.CloseAndReleaseBuffer()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	resp, err := conn.Call(q)
+
+	resp, err := conn.Call(req)
 	if err == nil {
 		err = resp.Err()
 	}
@@ -169,18 +198,27 @@ func (c *Client) requestChecksum(ctx context.Context, node *dfs.DataNodeID, toke
 	return resp.Checksum, nil
 }
 
-func newBlockChecksumRequest(b *dfs.LocatedBlock, ec *dfs.ECPolicy, kind datatransfer.ChecksumKind) datatransfer.Request {
+func newBlockChecksumRequest(
+	block *dfs.LocatedBlock, ec *dfs.ECPolicy, kind datatransfer.ChecksumKind,
+) datatransfer.Request {
 	if ec == nil {
-		return &datatransfer.ChecksumRequest{Block: blockRefWithToken(b), Kind: kind}
+		return &datatransfer.ChecksumRequest{Block: blockRefWithToken(block), Kind: kind}
 	}
-	q := &datatransfer.GroupChecksumRequest{Group: blockRefWithToken(b), Policy: ec, Length: b.Length, Kind: kind}
-	for i := range min(len(b.Indices), len(b.Locs)) {
-		q.Locations = append(
-			q.Locations,
-			datatransfer.InternalBlockLocation{Index: int(b.Indices[i]), Node: b.Locs[i].Node.DataNodeID, Token: internalBlockAtLocation(ec, b, i).Token},
-		)
+
+	req := &datatransfer.GroupChecksumRequest{
+		Group:  blockRefWithToken(block),
+		Policy: ec,
+		Length: block.Length,
+		Kind:   kind,
 	}
-	return q
+	for i := range min(len(block.Indices), len(block.Locs)) {
+		req.Locations = append(req.Locations, datatransfer.InternalBlockLocation{
+			Index: int(block.Indices[i]),
+			Node:  block.Locs[i].Node.DataNodeID,
+			Token: internalBlockAtLocation(ec, block, i).Token,
+		})
+	}
+	return req
 }
 
 func checksumTypeName(t dfs.ChecksumType) string {
@@ -206,15 +244,17 @@ func combineBlockMD5s(results []*datatransfer.ChecksumResult) *FileChecksum {
 	if len(results) > 1 {
 		perBlock = results[0].CRCPerBlock
 	}
+
 	size := 32
 	for size < 16*len(results) {
 		size *= 2
 	}
 	buf := make([]byte, 0, size)
-	for _, r := range results {
-		buf = append(buf, r.Sum...)
+	for _, result := range results {
+		buf = append(buf, result.Sum...)
 	}
 	sum := md5.Sum(buf[:max(size, len(buf))])
+
 	value := binary.BigEndian.AppendUint32(nil, bytesPer)
 	value = binary.BigEndian.AppendUint64(value, perBlock)
 	return &FileChecksum{
@@ -224,17 +264,26 @@ func combineBlockMD5s(results []*datatransfer.ChecksumResult) *FileChecksum {
 }
 
 // combineBlockCRCs combines the block CRCs into the CRC of the whole file.
-func combineBlockCRCs(results []*datatransfer.ChecksumResult, blocks []dfs.LocatedBlock) (*FileChecksum, error) {
+func combineBlockCRCs(
+	results []*datatransfer.ChecksumResult, blocks []dfs.LocatedBlock,
+) (*FileChecksum, error) {
 	typ := dfs.ChecksumCRC32C
 	var crc uint32
-	for i, r := range results {
-		if len(r.Sum) != 4 {
-			return nil, &dfs.Error{Op: "checksum", Kind: dfs.Other, Msg: fmt.Sprintf("a composite CRC of %d bytes", len(r.Sum))}
+	for i, result := range results {
+		if len(result.Sum) != 4 {
+			return nil, &dfs.Error{
+				Op:   "checksum",
+				Kind: dfs.Other,
+				Msg:  fmt.Sprintf("a composite CRC of %d bytes", len(result.Sum)),
+			}
 		}
-		typ = r.Type
-		crc = crcPolynomial(typ).Join(crc, binary.BigEndian.Uint32(r.Sum), blocks[i].Length)
+		typ = result.Type
+		crc = crcPolynomial(typ).Join(crc, binary.BigEndian.Uint32(result.Sum), blocks[i].Length)
 	}
-	return &FileChecksum{Algorithm: "COMPOSITE-" + checksumTypeName(typ), Value: binary.BigEndian.AppendUint32(nil, crc)}, nil
+	return &FileChecksum{
+		Algorithm: "COMPOSITE-" + checksumTypeName(typ),
+		Value:     binary.BigEndian.AppendUint32(nil, crc),
+	}, nil
 }
 
 func crcPolynomial(t dfs.ChecksumType) raid.Polynomial {

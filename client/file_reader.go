@@ -134,30 +134,36 @@ func (f *File) Size() int64 {
 // initFromLocatedBlocks initializes the file's size and blocks from the NameNode's response. The
 // NameNode's length excludes a last block under construction, so that block's visible length comes
 // from the DataNodes. A block group is readable only once it is complete.
-func (f *File) initFromLocatedBlocks(l *dfs.LocatedBlocks) (err error) {
-	if err := checkCipherSupported("read", f.path, l.Encryption); err != nil {
+func (f *File) initFromLocatedBlocks(located *dfs.LocatedBlocks) (err error) {
+	if err := checkCipherSupported("read", f.path, located.Encryption); err != nil {
 		return err
 	}
-	if f.ec, err = f.c.newStripeLayout("read", f.path, l.ECPolicy); err != nil {
+	if f.ec, err = f.c.newStripeLayout("read", f.path, located.ECPolicy); err != nil {
 		return err
 	}
 
-	blocks := l.Blocks
-	size := l.FileLength
-	if l.Last != nil && !l.LastComplete && f.ec == nil {
-		last := *l.Last
+	blocks := located.Blocks
+	size := located.FileLength
+	if located.Last != nil && !located.LastComplete && f.ec == nil {
+		last := *located.Last
 		if len(last.Locs) > 0 {
-			n, err := f.fetchVisibleLength(&last)
+			length, err := f.fetchVisibleLength(&last)
 			if err != nil {
 				return err
 			}
-			last.Length = n
+			last.Length = length
 		} else if last.Length > 0 {
-			return &dfs.Error{Op: "open", Path: f.path, Kind: dfs.Unavailable, Msg: "Could not obtain the last block locations."}
+			return &dfs.Error{
+				Op:   "open",
+				Path: f.path,
+				Kind: dfs.Unavailable,
+				Msg:  "Could not obtain the last block locations.",
+			}
 		}
 
 		size += last.Length
-		blocks = slices.DeleteFunc(slices.Clone(blocks), func(b dfs.LocatedBlock) bool { return b.ID == last.ID })
+		isLast := func(b dfs.LocatedBlock) bool { return b.ID == last.ID }
+		blocks = slices.DeleteFunc(slices.Clone(blocks), isLast)
 		blocks = append(blocks, last)
 	}
 
@@ -175,6 +181,7 @@ func (f *File) cacheBlockLocationsLocked(blocks []dfs.LocatedBlock) {
 	for i := range blocks {
 		fresh[blocks[i].ID] = true
 	}
+
 	merged := make([]dfs.LocatedBlock, 0, len(f.blocks)+len(blocks))
 	for _, b := range f.blocks {
 		if !fresh[b.ID] {
@@ -189,17 +196,17 @@ func (f *File) cacheBlockLocationsLocked(blocks []dfs.LocatedBlock) {
 // fetchVisibleLength asks the DataNodes for the visible length of a block under construction. It
 // ignores responses below the length known to the NameNode. If no DataNode has the block and the
 // NameNode's length is 0, the block is empty.
-func (f *File) fetchVisibleLength(b *dfs.LocatedBlock) (int64, error) {
+func (f *File) fetchVisibleLength(block *dfs.LocatedBlock) (int64, error) {
 	missing := 0
-	var last error
-	for _, loc := range b.Locs {
-		n, err := f.c.fetchReplicaVisibleLength(f.ctx, loc, b)
-		if err == nil && n >= b.Length {
-			return n, nil
+	var lastErr error
+	for _, loc := range block.Locs {
+		length, err := f.c.fetchReplicaVisibleLength(f.ctx, loc, block)
+		if err == nil && length >= block.Length {
+			return length, nil
 		}
 
 		if err == nil {
-			err = dfs.Errorf(dfs.Unavailable, "DataNode %s has %d bytes of %d", loc.Node.IP, n, b.Length)
+			err = dfs.Errorf(dfs.Unavailable, "DataNode %s has %d bytes of %d", loc.Node.IP, length, block.Length)
 		}
 		if dfs.Is(err, dfs.ReplicaNotFound) {
 			missing++
@@ -207,18 +214,18 @@ func (f *File) fetchVisibleLength(b *dfs.LocatedBlock) (int64, error) {
 		if isSilentNodeError(err) {
 			f.markDatanodeFailed(loc.Node.UUID) // or the first read would wait for it again
 		}
-		last = err
+		lastErr = err
 	}
 
-	if missing == len(b.Locs) && b.Length == 0 {
+	if missing == len(block.Locs) && block.Length == 0 {
 		return 0, nil
 	}
 	return 0, &dfs.Error{
 		Op:   "open",
 		Path: f.path,
 		Kind: dfs.Unavailable,
-		Msg:  fmt.Sprintf("Cannot obtain block length for %s of %s", b.Block, f.path),
-		Err:  last,
+		Msg:  fmt.Sprintf("Cannot obtain block length for %s of %s", block.Block, f.path),
+		Err:  lastErr,
 	}
 }
 
@@ -233,6 +240,7 @@ func (f *File) locateBlockAtOffset(ctx context.Context, off int64) (*dfs.Located
 			return &b, nil
 		}
 		f.mu.Unlock()
+
 		if err := f.refreshBlockLocations(ctx, off); err != nil {
 			return nil, err
 		}
@@ -248,31 +256,39 @@ func (f *File) locateBlockAtOffset(ctx context.Context, off int64) (*dfs.Located
 // refreshBlockLocations fetches the file's block locations from the NameNode again, starting at
 // file offset off.
 func (f *File) refreshBlockLocations(ctx context.Context, off int64) error {
-	l, err := f.c.BlockLocations(ctx, f.path, off, locationPrefetchSize)
+	located, err := f.c.BlockLocations(ctx, f.path, off, locationPrefetchSize)
 	if err != nil {
 		return err
 	}
 
-	if l.Last != nil && !l.LastComplete {
+	if located.Last != nil && !located.LastComplete {
+		// The last block keeps the length that was visible when the file was opened.
 		f.mu.Lock()
-		for _, b := range f.blocks { // the last block keeps the length that was visible when the file was opened
-			if b.ID == l.Last.ID {
-				l.Last.Length = b.Length
+		for _, b := range f.blocks {
+			if b.ID == located.Last.ID {
+				located.Last.Length = b.Length
 			}
 		}
 		f.mu.Unlock()
-		l.Blocks = slices.DeleteFunc(l.Blocks, func(b dfs.LocatedBlock) bool { return b.ID == l.Last.ID })
-		l.Blocks = append(l.Blocks, *l.Last)
+
+		isLast := func(b dfs.LocatedBlock) bool { return b.ID == located.Last.ID }
+		located.Blocks = slices.DeleteFunc(located.Blocks, isLast)
+		located.Blocks = append(located.Blocks, *located.Last)
 	}
 
 	// Locations are fetched by path, and the path may name another file by now.
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	hasSameFormat := haveSameEncryptionKey(f.key, l.Encryption) && f.ec.matchesECPolicy(l.ECPolicy)
-	if f.wasFileReplacedLocked(l.Blocks) || !hasSameFormat {
-		return &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Other, Msg: fmt.Sprintf("Blocklist for %s has changed!", f.path)}
+	hasSameFormat := haveSameEncryptionKey(f.key, located.Encryption) && f.ec.matchesECPolicy(located.ECPolicy)
+	if f.wasFileReplacedLocked(located.Blocks) || !hasSameFormat {
+		return &dfs.Error{
+			Op:   "read",
+			Path: f.path,
+			Kind: dfs.Other,
+			Msg:  fmt.Sprintf("Blocklist for %s has changed!", f.path),
+		}
 	}
-	f.cacheBlockLocationsLocked(l.Blocks)
+	f.cacheBlockLocationsLocked(located.Blocks)
 	return nil
 }
 
@@ -292,13 +308,15 @@ func (f *File) wasFileReplacedLocked(blocks []dfs.LocatedBlock) bool {
 	return false
 }
 
-func (f *File) newReadBlockRequest(b *dfs.LocatedBlock, off, n int64) *datatransfer.ReadRequest {
-	q := &datatransfer.ReadRequest{
-		Block: blockRefWithToken(b), Client: f.c.holder,
-		Offset: off - b.Offset, Length: n,
+func (f *File) newReadBlockRequest(block *dfs.LocatedBlock, off, length int64) *datatransfer.ReadRequest {
+	req := &datatransfer.ReadRequest{
+		Block:  blockRefWithToken(block),
+		Client: f.c.holder,
+		Offset: off - block.Offset,
+		Length: length,
 	}
-	f.declineChecksumsIfUnverified(q, b.ID)
-	return q
+	f.declineChecksumsIfUnverified(req, block.ID)
+	return req
 }
 
 // fillReadBuffer refills the read buffer from the DataNodes, or returns io.EOF at the end of the
@@ -319,11 +337,11 @@ func (f *File) fillReadBuffer(sizeHint int64) error {
 			continue
 		}
 
-		b, err := f.cur.nextPacket()
+		data, err := f.cur.nextPacket()
 		if err == nil {
-			f.decrypt(b, f.pos)
-			f.buffered = b
-			f.streamRemaining -= int64(len(b))
+			f.decrypt(data, f.pos)
+			f.buffered = data
+			f.streamRemaining -= int64(len(data))
 			continue
 		}
 		if err == io.EOF {
@@ -343,26 +361,26 @@ func (f *File) fillReadBuffer(sizeHint int64) error {
 // openBlockStream starts reading from a DataNode, from the current file position to the end of the
 // block that contains it.
 func (f *File) openBlockStream() error {
-	return f.readWithReplicaFailover(f.pos, func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
-		n := min(b.Offset+b.Length, f.Size()) - f.pos // the block may have grown since Open
-		s, err := f.openReplicaStream(f.ctx, *loc, f.newReadBlockRequest(b, f.pos, n))
+	return f.readWithReplicaFailover(f.pos, func(block *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
+		length := min(block.Offset+block.Length, f.Size()) - f.pos // the block may have grown since Open
+		stream, err := f.openReplicaStream(f.ctx, *loc, f.newReadBlockRequest(block, f.pos, length))
 		if err != nil {
 			return err
 		}
 
 		// Read the first packet now, so that a replica that opens but cannot be read is skipped.
-		first, err := s.nextPacket()
+		first, err := stream.nextPacket()
 		if err != nil {
-			s.abort()
+			stream.abort()
 			return treatEOFAsUnexpected(err)
 		}
 
 		f.decrypt(first, f.pos)
-		f.cur = s
+		f.cur = stream
 		f.node = &loc.Node.DataNodeID
-		f.loc = b
+		f.loc = block
 		f.buffered = first
-		f.streamRemaining = n - int64(len(first))
+		f.streamRemaining = length - int64(len(first))
 		return nil
 	})
 }
@@ -380,10 +398,12 @@ func (f *File) handleBlockStreamFailure(err error) {
 	f.cur.abort()
 	f.cur, f.buffered = nil, nil
 	f.markDatanodeFailed(f.node.UUID)
+
 	if dfs.Is(err, dfs.Corrupt) {
 		for i := range f.loc.Locs {
 			if f.loc.Locs[i].Node.UUID == f.node.UUID {
-				_ = f.c.Admin().ReportBadBlocks(f.ctx, f.loc, f.loc.Locs[i:i+1]) // keep reading even if reporting the corrupt replica fails
+				// Keep reading even if reporting the corrupt replica fails.
+				_ = f.c.Admin().ReportBadBlocks(f.ctx, f.loc, f.loc.Locs[i:i+1])
 			}
 		}
 	}
@@ -399,6 +419,7 @@ func (f *File) closeBlockStream() {
 	if f.cur == nil {
 		return
 	}
+
 	if f.streamRemaining <= maxDrainBytes {
 		f.cur.drain()
 	} else {
@@ -415,6 +436,7 @@ func (f *File) Read(p []byte) (int, error) {
 	if err := f.fillReadBuffer(int64(len(p))); err != nil {
 		return 0, err
 	}
+
 	n := copy(p, f.buffered)
 	f.buffered = f.buffered[n:]
 	f.pos += int64(n)
@@ -426,11 +448,14 @@ func (f *File) Read(p []byte) (int, error) {
 func (f *File) WriteTo(w io.Writer) (int64, error) {
 	var total int64
 	for {
-		if err := f.fillReadBuffer(math.MaxInt64); err == io.EOF {
+		err := f.fillReadBuffer(math.MaxInt64)
+		if err == io.EOF {
 			return total, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return total, err
 		}
+
 		n, err := w.Write(f.buffered)
 		f.buffered = f.buffered[n:]
 		f.pos += int64(n)
@@ -449,8 +474,15 @@ func (f *File) Seek(offset int64, whence int) (int64, error) {
 	case io.SeekEnd:
 		offset += f.Size()
 	}
-	if offset < 0 || offset > math.MaxInt64/2 { // the upper limit keeps later offset arithmetic from overflowing
-		return 0, &dfs.Error{Op: "seek", Path: f.path, Kind: dfs.IllegalArgument, Msg: "Cannot seek to negative offset", Err: fs.ErrInvalid}
+	// The upper limit keeps later offset arithmetic from overflowing.
+	if offset < 0 || offset > math.MaxInt64/2 {
+		return 0, &dfs.Error{
+			Op:   "seek",
+			Path: f.path,
+			Kind: dfs.IllegalArgument,
+			Msg:  "Cannot seek to negative offset",
+			Err:  fs.ErrInvalid,
+		}
 	}
 
 	skip := offset - f.pos

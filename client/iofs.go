@@ -45,19 +45,21 @@ func wrapPathError(op, name string, err error) error {
 
 // Open opens a file or directory.
 func (fa *fsAdapter) Open(name string) (fs.File, error) {
-	p, err := fa.fullPath("open", name)
+	fullPath, err := fa.fullPath("open", name)
 	if err != nil {
 		return nil, err
 	}
-	st, err := fa.c.Stat(fa.ctx, p)
+	status, err := fa.c.Stat(fa.ctx, fullPath)
 	if err != nil {
 		return nil, wrapPathError("open", name, err)
 	}
-	info := &fileInfo{path.Base(name), st}
-	if st.Type == dfs.TypeDirectory {
-		return &fsDir{v: fa, name: name, info: info}, nil
+
+	info := &fileInfo{path.Base(name), status}
+	if status.Type == dfs.TypeDirectory {
+		return &fsDir{fsys: fa, name: name, info: info}, nil
 	}
-	f, err := fa.c.Open(fa.ctx, p)
+
+	f, err := fa.c.Open(fa.ctx, fullPath)
 	if err != nil {
 		return nil, wrapPathError("open", name, err)
 	}
@@ -66,52 +68,53 @@ func (fa *fsAdapter) Open(name string) (fs.File, error) {
 
 // Stat implements fs.StatFS.
 func (fa *fsAdapter) Stat(name string) (fs.FileInfo, error) {
-	p, err := fa.fullPath("stat", name)
+	fullPath, err := fa.fullPath("stat", name)
 	if err != nil {
 		return nil, err
 	}
-	st, err := fa.c.Stat(fa.ctx, p)
+	status, err := fa.c.Stat(fa.ctx, fullPath)
 	if err != nil {
 		return nil, wrapPathError("stat", name, err)
 	}
-	return &fileInfo{path.Base(name), st}, nil
+	return &fileInfo{path.Base(name), status}, nil
 }
 
 // ReadDir lists a directory in name order.
 func (fa *fsAdapter) ReadDir(name string) ([]fs.DirEntry, error) {
-	p, err := fa.fullPath("readdir", name)
+	fullPath, err := fa.fullPath("readdir", name)
 	if err != nil {
 		return nil, err
 	}
-	list, err := fa.c.List(fa.ctx, p)
+	list, err := fa.c.List(fa.ctx, fullPath)
 	if err != nil {
 		return nil, wrapPathError("readdir", name, err)
 	}
-	out := make([]fs.DirEntry, 0, len(list))
+
+	entries := make([]fs.DirEntry, 0, len(list))
 	for i := range list {
 		if list[i].Name == "" {
 			return nil, wrapPathError("readdir", name, errors.New("not a directory"))
 		}
-		out = append(out, fs.FileInfoToDirEntry(&fileInfo{list[i].Name, &list[i]}))
+		entries = append(entries, fs.FileInfoToDirEntry(&fileInfo{list[i].Name, &list[i]}))
 	}
-	slices.SortFunc(
-		out,
-		func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) },
-	) // sort again, because io/fs and HDFS order names differently
-	return out, nil
+
+	// Sort again, because io/fs and HDFS order names differently.
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	return entries, nil
 }
 
 // ReadFile reads a whole file.
 func (fa *fsAdapter) ReadFile(name string) ([]byte, error) {
-	p, err := fa.fullPath("read", name)
+	fullPath, err := fa.fullPath("read", name)
 	if err != nil {
 		return nil, err
 	}
-	f, err := fa.c.Open(fa.ctx, p)
+	f, err := fa.c.Open(fa.ctx, fullPath)
 	if err != nil {
 		return nil, wrapPathError("read", name, err)
 	}
 	defer f.Close() // closing a file opened for reading never fails
+
 	buf := make([]byte, f.Size())
 	if _, err := io.ReadFull(f, buf); err != nil {
 		return nil, wrapPathError("read", name, err)
@@ -129,7 +132,7 @@ func (f *fsFile) Stat() (fs.FileInfo, error) { return f.info, nil }
 
 // fsDir is an open directory. It implements fs.ReadDirFile.
 type fsDir struct {
-	v      *fsAdapter
+	fsys   *fsAdapter
 	name   string
 	info   *fileInfo
 	listed bool
@@ -145,24 +148,26 @@ func (d *fsDir) Read([]byte) (int, error) {
 // ReadDir returns the next n entries, or all remaining ones if n is not positive.
 func (d *fsDir) ReadDir(n int) ([]fs.DirEntry, error) {
 	if !d.listed {
-		list, err := d.v.ReadDir(d.name)
+		list, err := d.fsys.ReadDir(d.name)
 		if err != nil {
 			return nil, err
 		}
 		d.rest, d.listed = list, true
 	}
+
 	if n <= 0 {
-		out := d.rest
+		entries := d.rest
 		d.rest = nil
-		return out, nil
+		return entries, nil
 	}
 	if len(d.rest) == 0 {
 		return nil, io.EOF
 	}
+
 	n = min(n, len(d.rest))
-	out := d.rest[:n]
+	entries := d.rest[:n]
 	d.rest = d.rest[n:]
-	return out, nil
+	return entries, nil
 }
 
 // fileInfo adapts a FileStatus to fs.FileInfo. Sys returns the *dfs.FileStatus.
@@ -176,16 +181,17 @@ func (i *fileInfo) Size() int64        { return i.st.Length }
 func (i *fileInfo) ModTime() time.Time { return time.UnixMilli(i.st.ModTime) }
 func (i *fileInfo) IsDir() bool        { return i.st.Type == dfs.TypeDirectory }
 func (i *fileInfo) Sys() any           { return i.st }
+
 func (i *fileInfo) Mode() fs.FileMode {
-	m := fs.FileMode(i.st.Mode & 0o777)
+	mode := fs.FileMode(i.st.Mode & 0o777)
 	if i.st.Mode&dfs.Sticky != 0 {
-		m |= fs.ModeSticky
+		mode |= fs.ModeSticky
 	}
 	switch i.st.Type {
 	case dfs.TypeDirectory:
-		m |= fs.ModeDir
+		mode |= fs.ModeDir
 	case dfs.TypeSymlink:
-		m |= fs.ModeSymlink
+		mode |= fs.ModeSymlink
 	}
-	return m
+	return mode
 }

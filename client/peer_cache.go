@@ -23,34 +23,39 @@ type peerCache struct {
 }
 
 // dataTransferAddress returns a DataNode's data transfer address.
-func (p *peerCache) dataTransferAddress(n *dfs.DataNodeID) string {
-	host := n.IP
-	if p.cfg.UseHostNames && n.Host != "" {
-		host = n.Host
+func (p *peerCache) dataTransferAddress(node *dfs.DataNodeID) string {
+	host := node.IP
+	if p.cfg.UseHostNames && node.Host != "" {
+		host = node.Host
 	}
 	// Other HDFS clients just append the port, so a NameNode may send an IPv6 address in brackets.
-	return net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(int(n.XferPort)))
+	return net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(int(node.XferPort)))
 }
 
 // dial opens a new connection to a DataNode. If the handshake function is not nil, it is run to
 // secure the connection. As in Hadoop's client, the socket timeout limits both.
-func (p *peerCache) dial(ctx context.Context, n *dfs.DataNodeID, handshake func(net.Conn) (net.Conn, error)) (*datatransfer.Conn, error) {
+func (p *peerCache) dial(
+	ctx context.Context, node *dfs.DataNodeID, handshake func(net.Conn) (net.Conn, error),
+) (*datatransfer.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, max(p.cfg.DialTimeout, p.cfg.Read.Timeout))
 	defer cancel()
-	nc, err := p.dialUntilDone(ctx, p.dataTransferAddress(n))
+
+	netConn, err := p.dialUntilDone(ctx, p.dataTransferAddress(node))
 	if err != nil {
 		return nil, err
 	}
 	if handshake == nil {
-		return datatransfer.NewConn(nc), nil
+		return datatransfer.NewConn(netConn), nil
 	}
-	stop := context.AfterFunc(ctx, func() { _ = nc.Close() }) // closing the connection aborts the handshake
-	secured, err := handshake(nc)
+
+	// Closing the connection aborts the handshake.
+	stop := context.AfterFunc(ctx, func() { _ = netConn.Close() })
+	secured, err := handshake(netConn)
 	if !stop() {
 		return nil, ctx.Err()
 	}
 	if err != nil {
-		_ = nc.Close() // no data was sent, so a close error is harmless
+		_ = netConn.Close() // no data was sent, so a close error is harmless
 		return nil, err
 	}
 	return datatransfer.NewConn(secured), nil
@@ -62,10 +67,10 @@ func (p *peerCache) dialUntilDone(ctx context.Context, addr string) (net.Conn, e
 	for {
 		began := time.Now()
 		attempt, cancel := context.WithTimeout(ctx, p.cfg.DialTimeout)
-		nc, err := p.cfg.Dial(attempt, addr)
+		netConn, err := p.cfg.Dial(attempt, addr)
 		cancel()
 		if !isTimeout(err) || ctx.Err() != nil || time.Since(began) < p.cfg.DialTimeout/2 {
-			return nc, err
+			return netConn, err
 		}
 	}
 }
@@ -76,11 +81,11 @@ func isTimeout(err error) bool {
 }
 
 // takeIdleConn returns a cached connection to a DataNode, or nil.
-func (p *peerCache) takeIdleConn(n *dfs.DataNodeID) *datatransfer.Conn {
-	return p.idle.Get(p.dataTransferAddress(n))
+func (p *peerCache) takeIdleConn(node *dfs.DataNodeID) *datatransfer.Conn {
+	return p.idle.Get(p.dataTransferAddress(node))
 }
 
 // putIdleConn caches a connection that is ready for another operation.
-func (p *peerCache) putIdleConn(n *dfs.DataNodeID, c *datatransfer.Conn) {
-	p.idle.Put(p.dataTransferAddress(n), c)
+func (p *peerCache) putIdleConn(node *dfs.DataNodeID, c *datatransfer.Conn) {
+	p.idle.Put(p.dataTransferAddress(node), c)
 }

@@ -17,20 +17,24 @@ func (f *File) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 {
 		return 0, &dfs.Error{Op: "read", Path: f.path, Kind: dfs.IllegalArgument, Msg: "negative offset"}
 	}
+
 	done := 0
 	for done < len(p) && off < size {
-		b, err := f.locateBlockAtOffset(f.ctx, off)
+		block, err := f.locateBlockAtOffset(f.ctx, off)
 		if err != nil {
 			return done, err
 		}
-		n := int(min(int64(len(p)-done), b.Offset+b.Length-off, size-off))
+		n := int(min(int64(len(p)-done), block.Offset+block.Length-off, size-off))
+
 		if f.ec != nil {
 			if n, err = f.readStripedAt(p[done:done+n], off); err != nil {
 				return done + n, err
 			}
-			done, off = done+n, off+int64(n)
+			done += n
+			off += int64(n)
 			continue
 		}
+
 		if err := f.readRangeWithinBlock(p[done:done+n], off); err != nil {
 			return done, err
 		}
@@ -38,6 +42,7 @@ func (f *File) ReadAt(p []byte, off int64) (int, error) {
 		done += n
 		off += int64(n)
 	}
+
 	if done < len(p) {
 		return done, io.EOF
 	}
@@ -49,25 +54,26 @@ func (f *File) readRangeWithinBlock(p []byte, off int64) error {
 	if f.c.cfg.Read.Hedge > 0 && !f.opt.NoVerify {
 		return f.readHedged(p, off)
 	}
-	return f.readWithReplicaFailover(off, func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
-		return f.readReplica(p, off, b, loc)
+	return f.readWithReplicaFailover(off, func(block *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
+		return f.readReplica(p, off, block, loc)
 	})
 }
 
-func (f *File) readReplica(p []byte, off int64, b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
-	s, err := f.openReplicaStream(f.ctx, *loc, f.newReadBlockRequest(b, off, int64(len(p))))
+func (f *File) readReplica(p []byte, off int64, block *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error {
+	stream, err := f.openReplicaStream(f.ctx, *loc, f.newReadBlockRequest(block, off, int64(len(p))))
 	if err != nil {
 		return err
 	}
+
 	for done := 0; done < len(p); {
-		chunk, err := s.nextPacket()
+		chunk, err := stream.nextPacket()
 		if err != nil {
-			s.abort()
+			stream.abort()
 			return treatEOFAsUnexpected(err)
 		}
 		done += copy(p[done:], chunk)
 	}
-	s.drain()
+	stream.drain()
 	return nil
 }
 
@@ -84,25 +90,29 @@ func (f *File) readHedged(p []byte, off int64) error {
 	var restart restartWait
 	began := time.Now()
 	for round := 0; ; round++ {
-		b, err := f.locateBlockAtOffset(f.ctx, off)
+		block, err := f.locateBlockAtOffset(f.ctx, off)
 		if err != nil {
 			return err
 		}
+
 		roundBegan := time.Now()
-		err = f.readFromFastestReplica(p, off, b)
+		err = f.readFromFastestReplica(p, off, block)
 		if err == nil {
 			return nil
 		}
 		if f.ctx.Err() != nil {
 			return &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Canceled, Err: f.ctx.Err()}
 		}
+
 		isRestarting := restart.isPending(&f.c.cfg.Read, err)
-		if !isRestarting && round >= f.c.cfg.Read.Attempts && !f.c.shouldOutlastDelay(began, roundBegan, err) {
-			return f.missingBlockError(b, err)
+		hasAttemptsLeft := round < f.c.cfg.Read.Attempts
+		if !isRestarting && !hasAttemptsLeft && !f.c.shouldOutlastDelay(began, roundBegan, err) {
+			return f.missingBlockError(block, err)
 		}
 		if isRestarting && round > 0 && backoff.Sleep(f.ctx, initialRefreshBackoff) != nil {
-			return f.missingBlockError(b, err)
+			return f.missingBlockError(block, err)
 		}
+
 		f.clearFailedDatanodes()
 		if err := f.refreshBlockLocations(f.ctx, off); err != nil {
 			return err
@@ -116,53 +126,60 @@ func (f *File) readHedged(p []byte, off int64) error {
 // leaks.
 //
 // This hides a stalled disk at the cost of an occasional second read.
-func (f *File) readFromFastestReplica(p []byte, off int64, b *dfs.LocatedBlock) error {
-	locs := f.untriedReplicas(b, nil)
+func (f *File) readFromFastestReplica(p []byte, off int64, block *dfs.LocatedBlock) error {
+	locs := f.untriedReplicas(block, nil)
 	results := make(chan hedgedResult, len(locs))
-	race := &File{c: f.c, path: f.path, opt: f.opt, isHedged: true}
+
+	// The reads use a File of their own, so that they can be canceled without canceling f.
+	hedged := &File{c: f.c, path: f.path, opt: f.opt, isHedged: true}
 	running := 0
 	var stop context.CancelFunc
-	race.ctx, stop = context.WithCancel(f.ctx)
+	hedged.ctx, stop = context.WithCancel(f.ctx)
 	defer func() {
 		stop()
 		for ; running > 0; running-- {
 			<-results
 		}
 	}()
-	ask := func() {
+
+	startNextRead := func() {
 		loc := locs[0]
 		locs = locs[1:]
 		running++
 		go func() {
 			buf := make([]byte, len(p))
-			results <- hedgedResult{loc, buf, race.readReplica(buf, off, b, &loc)}
+			results <- hedgedResult{loc, buf, hedged.readReplica(buf, off, block, &loc)}
 		}()
 	}
-	var last error = &dfs.Error{Op: "read", Kind: dfs.Unavailable, Msg: "no live DataNode holds the block"}
+
+	var lastErr error = &dfs.Error{Op: "read", Kind: dfs.Unavailable, Msg: "no live DataNode holds the block"}
 	timer := time.NewTimer(f.c.cfg.Read.Hedge)
 	defer timer.Stop()
 	for {
 		if running == 0 {
 			if len(locs) == 0 {
-				return last
+				return lastErr
 			}
-			ask()
+			startNextRead()
 		}
+
 		select {
-		case a := <-results:
+		case result := <-results:
 			running--
-			if a.err == nil {
-				copy(p, a.data)
+			if result.err == nil {
+				copy(p, result.data)
 				return nil
 			}
-			last = a.err
-			f.markDatanodeFailed(a.loc.Node.UUID)
-			if dfs.Is(a.err, dfs.Corrupt) {
-				_ = f.c.Admin().ReportBadBlocks(f.ctx, b, []dfs.ReplicaLoc{a.loc}) // keep reading even if reporting the corrupt replica fails
+
+			lastErr = result.err
+			f.markDatanodeFailed(result.loc.Node.UUID)
+			if dfs.Is(result.err, dfs.Corrupt) {
+				// Keep reading even if reporting the corrupt replica fails.
+				_ = f.c.Admin().ReportBadBlocks(f.ctx, block, []dfs.ReplicaLoc{result.loc})
 			}
 		case <-timer.C:
 			if len(locs) > 0 {
-				ask()
+				startNextRead()
 			}
 			timer.Reset(f.c.cfg.Read.Hedge)
 		}

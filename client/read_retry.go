@@ -18,16 +18,16 @@ import (
 func (f *File) untriedReplicas(b *dfs.LocatedBlock, tried map[string]bool) []dfs.ReplicaLoc {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var out []dfs.ReplicaLoc
-	for _, l := range b.Locs {
-		failedAt, hasFailed := f.failed[l.Node.UUID]
+	var untried []dfs.ReplicaLoc
+	for _, loc := range b.Locs {
+		failedAt, hasFailed := f.failed[loc.Node.UUID]
 		failedRecently := hasFailed && time.Since(failedAt) < failedNodeExpiry
-		if failedRecently || tried[l.Node.UUID] {
+		if failedRecently || tried[loc.Node.UUID] {
 			continue
 		}
-		out = append(out, l)
+		untried = append(untried, loc)
 	}
-	return out
+	return untried
 }
 
 func (f *File) markDatanodeFailed(uuid string) {
@@ -55,12 +55,12 @@ func (f *File) stopVerifyingBlock(id dfs.BlockID) bool {
 	return true
 }
 
-// declineChecksumsIfUnverified makes q accept corrupt data after stopVerifyingBlock(id).
-func (f *File) declineChecksumsIfUnverified(q *datatransfer.ReadRequest, id dfs.BlockID) {
+// declineChecksumsIfUnverified makes req accept corrupt data after stopVerifyingBlock(id).
+func (f *File) declineChecksumsIfUnverified(req *datatransfer.ReadRequest, id dfs.BlockID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if slices.Contains(f.unverified, id) {
-		q.NoChecksums, q.Client = true, datatransfer.UnverifiedClient
+		req.NoChecksums, req.Client = true, datatransfer.UnverifiedClient
 	}
 }
 
@@ -68,20 +68,22 @@ func (f *File) declineChecksumsIfUnverified(q *datatransfer.ReadRequest, id dfs.
 // off, until one succeeds. If all fail, it refreshes the block locations and retries, up to
 // ReadConfig.Attempts times, with backoff after the first refresh. The final error wraps the last
 // failure.
-func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error) error {
-	var last error
+func (f *File) readWithReplicaFailover(
+	off int64, read func(block *dfs.LocatedBlock, loc *dfs.ReplicaLoc) error,
+) error {
+	var lastErr error
 	var restart restartWait
 	began := time.Now()
 	delays := backoff.New(initialRefreshBackoff, maxRefreshBackoff)
 	for round := 0; ; round++ {
-		b, err := f.locateBlockAtOffset(f.ctx, off)
+		block, err := f.locateBlockAtOffset(f.ctx, off)
 		if err != nil {
 			return err
 		}
 
 		roundBegan := time.Now()
-		for locs := f.untriedReplicas(b, nil); len(locs) > 0; locs = locs[1:] {
-			err := read(b, &locs[0])
+		for locs := f.untriedReplicas(block, nil); len(locs) > 0; locs = locs[1:] {
+			err := read(block, &locs[0])
 			if err == nil {
 				return nil
 			}
@@ -89,34 +91,36 @@ func (f *File) readWithReplicaFailover(off int64, read func(b *dfs.LocatedBlock,
 				return &dfs.Error{Op: "read", Path: f.path, Kind: dfs.Canceled, Err: f.ctx.Err()}
 			}
 
-			last = err
+			lastErr = err
 			if dfs.Is(err, dfs.InvalidToken) && round == 0 {
 				break // every replica would reject the expired block token, so fetch a new one
 			}
 			f.markDatanodeFailed(locs[0].Node.UUID)
 			if dfs.Is(err, dfs.Corrupt) {
 				// Keep reading even if reporting the corrupt replica fails.
-				_ = f.c.Admin().ReportBadBlocks(f.ctx, b, locs[:1])
+				_ = f.c.Admin().ReportBadBlocks(f.ctx, block, locs[:1])
 			}
 		}
 
-		// The first round may have skipped a healthy replica, whose DataNode failed for another block.
-		if round > 0 && f.stopVerifyingBlock(b.ID) {
+		// The first round may have skipped a healthy replica, whose DataNode failed for another
+		// block.
+		if round > 0 && f.stopVerifyingBlock(block.ID) {
 			f.clearFailedDatanodes()
 			continue
 		}
 
-		awaitsRestart := restart.isPending(&f.c.cfg.Read, last)
+		awaitsRestart := restart.isPending(&f.c.cfg.Read, lastErr)
 		hasAttemptsLeft := round < f.c.cfg.Read.Attempts
-		if !awaitsRestart && !hasAttemptsLeft && !f.c.shouldOutlastDelay(began, roundBegan, last) {
-			return f.missingBlockError(b, last)
+		if !awaitsRestart && !hasAttemptsLeft && !f.c.shouldOutlastDelay(began, roundBegan, lastErr) {
+			return f.missingBlockError(block, lastErr)
 		}
 
-		// The first retry does not wait, because the cached locations or token may just be outdated.
+		// The first retry does not wait, because the cached locations or token may just be
+		// outdated.
 		f.clearFailedDatanodes()
 		if round > 0 {
 			if err := backoff.Sleep(f.ctx, delays.NextBackOff()); err != nil {
-				return f.missingBlockError(b, last)
+				return f.missingBlockError(block, lastErr)
 			}
 		}
 		if err := f.refreshBlockLocations(f.ctx, off); err != nil {
@@ -149,7 +153,8 @@ type restartWait struct{ deadline time.Time }
 // isPending must be called with the last failure of each round. It reports whether a DataNode that
 // was down during this read may still return.
 func (w *restartWait) isPending(cfg *ReadConfig, err error) bool {
-	isDown := errors.As(err, new(*net.OpError)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	isEOF := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	isDown := isEOF || errors.As(err, new(*net.OpError))
 	if isDown && w.deadline.IsZero() && cfg.Attempts > 1 {
 		w.deadline = time.Now().Add(readerRestartTimeout)
 	}
@@ -161,6 +166,8 @@ func (f *File) missingBlockError(b *dfs.LocatedBlock, lastErr error) error {
 	if dfs.Is(lastErr, dfs.Corrupt) {
 		kind = dfs.Corrupt
 	}
-	return &dfs.Error{Op: "read", Path: f.path, Kind: kind, Err: lastErr,
-		Msg: fmt.Sprintf("Could not obtain block: %s:%s file=%s%s", b.PoolID, b.Block, f.path, formatMissingBlockCause(lastErr))}
+
+	msg := fmt.Sprintf("Could not obtain block: %s:%s file=%s%s",
+		b.PoolID, b.Block, f.path, formatMissingBlockCause(lastErr))
+	return &dfs.Error{Op: "read", Path: f.path, Kind: kind, Err: lastErr, Msg: msg}
 }

@@ -26,21 +26,22 @@ func (f *File) ShortCircuitBytes() int64 { return f.shortCircuitBytes.Load() }
 
 // openReplicaStream starts reading a range of a replica, with a short-circuit read if possible.
 func (f *File) openReplicaStream(
-	ctx context.Context, loc dfs.ReplicaLoc, q *datatransfer.ReadRequest,
+	ctx context.Context, loc dfs.ReplicaLoc, req *datatransfer.ReadRequest,
 ) (replicaStream, error) {
 	src := readSource{ReplicaLoc: loc, isRetried: !f.needsAllReplicas}
 	if f.c.cfg.ShortCircuit.Read && !f.isHedged {
-		if replica := f.c.acquireLocalReplica(ctx, &loc.Node.DataNodeID, q.Block); replica != nil {
-			s := &localStream{f: f, ctx: ctx, src: src, rest: *q, replica: replica}
-			s.buf = localReadBuffers.Get().(*[]byte)
-			return s, nil
+		if replica := f.c.acquireLocalReplica(ctx, &loc.Node.DataNodeID, req.Block); replica != nil {
+			stream := &localStream{f: f, ctx: ctx, src: src, rest: *req, replica: replica}
+			stream.buf = localReadBuffers.Get().(*[]byte)
+			return stream, nil
 		}
 	}
-	s, err := f.c.openBlockReadStream(ctx, src, q)
+
+	stream, err := f.c.openBlockReadStream(ctx, src, req)
 	if err != nil {
 		return nil, err
 	}
-	return s, nil
+	return stream, nil
 }
 
 // localStream is a short-circuit read, like BlockReaderLocal in HDFS. After any error, it reads the
@@ -64,6 +65,7 @@ func (s *localStream) nextPacket() ([]byte, error) {
 	case s.ctx.Err() != nil:
 		return nil, s.ctx.Err()
 	}
+
 	n := min(s.rest.Length, localReadSize)
 	data, err := s.replica.ReadRange(s.buf, s.rest.Offset, n)
 	if err != nil {
@@ -73,6 +75,7 @@ func (s *localStream) nextPacket() ([]byte, error) {
 		}
 		return s.fallback.nextPacket()
 	}
+
 	s.rest.Offset += n
 	s.rest.Length -= n
 	s.f.shortCircuitBytes.Add(n)
@@ -104,6 +107,7 @@ func (c *Client) acquireLocalReplica(
 	if cached != nil {
 		return cached
 	}
+
 	request := func(conn *datatransfer.Conn, path string) error {
 		bounded, cancel := context.WithTimeout(ctx, c.cfg.Read.Timeout)
 		defer cancel()
@@ -114,6 +118,7 @@ func (c *Client) acquireLocalReplica(
 		} else if errors.Is(err, shortcircuit.ErrRefused) {
 			err = nil
 		}
+
 		if stop() && err == nil {
 			c.peers.idle.Put(path, conn)
 		} else {
@@ -121,22 +126,24 @@ func (c *Client) acquireLocalReplica(
 		}
 		return err
 	}
+
 	c.tryDomainSocket(ctx, node, datatransfer.OpRequestFDs, request)
 	return cached
 }
 
 // openDomainSocketStream starts READ_BLOCK on the DataNode's domain socket, or returns nil.
 func (c *Client) openDomainSocketStream(
-	ctx context.Context, src readSource, q *datatransfer.ReadRequest,
-) (s *blockStream) {
-	c.tryDomainSocket(ctx, &src.Node.DataNodeID, q.Op(), func(conn *datatransfer.Conn, path string) (err error) {
-		s, err = c.startBlockReadOnConn(ctx, conn, src, path, q)
+	ctx context.Context, src readSource, req *datatransfer.ReadRequest,
+) (stream *blockStream) {
+	startRead := func(conn *datatransfer.Conn, path string) (err error) {
+		stream, err = c.startBlockReadOnConn(ctx, conn, src, path, req)
 		if _, isResponse := errors.AsType[*dfs.Error](err); isResponse {
 			return nil // the socket works
 		}
 		return err
-	})
-	return s
+	}
+	c.tryDomainSocket(ctx, &src.Node.DataNodeID, req.Op(), startRead)
+	return stream
 }
 
 // socketUse is an operation on a domain socket. A DataNode may serve one and not the other.
@@ -156,21 +163,24 @@ func (c *Client) tryDomainSocket(
 	if cfg.SocketPath == "" || !isLocalIP(net.ParseIP(node.IP)) {
 		return
 	}
+
 	path := shortcircuit.SocketPath(cfg.SocketPath, node.XferPort)
 	failedAt, hasFailed := c.socketFailures.Load(socketUse{path, op})
 	if hasFailed && time.Since(failedAt.(time.Time)) < cfg.DisableInterval {
 		return
 	}
+
 	if conn := c.peers.idle.Get(path); conn != nil {
 		_ = conn.Net.SetDeadline(time.Time{}) // if the connection is broken, run fails
 		if run(conn, path) == nil {
 			return
 		}
 	}
+
 	dialer := net.Dialer{Timeout: c.cfg.DialTimeout}
-	nc, err := dialer.DialContext(ctx, "unix", path)
+	netConn, err := dialer.DialContext(ctx, "unix", path)
 	if err == nil {
-		err = run(datatransfer.NewConn(nc), path)
+		err = run(datatransfer.NewConn(netConn), path)
 	}
 	if err != nil && ctx.Err() == nil {
 		c.socketFailures.Store(socketUse{path, op}, time.Now())
@@ -183,6 +193,7 @@ func isLocalIP(ip net.IP) bool {
 	if ip.IsLoopback() {
 		return true
 	}
+
 	addrs, _ := interfaceAddrs() // without the list, reads use TCP
 	return slices.ContainsFunc(addrs, func(addr net.Addr) bool {
 		network, ok := addr.(*net.IPNet)

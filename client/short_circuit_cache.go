@@ -43,68 +43,73 @@ type cachedReplica struct {
 func (c *replicaCache) acquire(key replicaKey) *cachedReplica {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := c.entries[key]
-	if r == nil {
+
+	replica := c.entries[key]
+	if replica == nil {
 		return nil
 	}
-	if r.IsStale() {
-		c.evictLocked(r)
+	if replica.IsStale() {
+		c.evictLocked(replica)
 		return nil
 	}
-	r.refs++
-	c.lru.MoveToFront(r.element)
-	return r
+
+	replica.refs++
+	c.lru.MoveToFront(replica.element)
+	return replica
 }
 
 // add takes ownership of files, and returns them as if by acquire.
 func (c *replicaCache) add(key replicaKey, files *shortcircuit.Replica) *cachedReplica {
-	r := &cachedReplica{Replica: files, key: key, refs: 1, received: time.Now()}
+	replica := &cachedReplica{Replica: files, key: key, refs: 1, received: time.Now()}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed || c.entries[key] != nil {
-		return r
+		return replica
 	}
+
 	if c.entries == nil {
 		c.entries = map[replicaKey]*cachedReplica{}
 	}
-	r.refs++
-	r.element = c.lru.PushFront(r)
-	c.entries[key] = r
+	replica.refs++
+	replica.element = c.lru.PushFront(replica)
+	c.entries[key] = replica
+
 	if len(c.entries) > c.cfg.CacheSize {
 		c.evictLocked(c.lru.Back().Value.(*cachedReplica))
 	}
 	c.scheduleSweepLocked()
-	return r
+	return replica
 }
 
-func (c *replicaCache) release(r *cachedReplica) {
+func (c *replicaCache) release(replica *cachedReplica) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.releaseLocked(r)
+	c.releaseLocked(replica)
 }
 
-func (c *replicaCache) releaseLocked(r *cachedReplica) {
-	r.refs--
-	if r.refs == 0 {
-		r.Close()
+func (c *replicaCache) releaseLocked(replica *cachedReplica) {
+	replica.refs--
+	if replica.refs == 0 {
+		replica.Close()
 	}
 }
 
 // evict removes a replica from the cache. Its files stay open until all readers have released it.
-func (c *replicaCache) evict(r *cachedReplica) {
+func (c *replicaCache) evict(replica *cachedReplica) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.evictLocked(r)
+	c.evictLocked(replica)
 }
 
-func (c *replicaCache) evictLocked(r *cachedReplica) {
-	if r.element == nil {
+func (c *replicaCache) evictLocked(replica *cachedReplica) {
+	if replica.element == nil {
 		return
 	}
-	c.lru.Remove(r.element)
-	r.element = nil
-	delete(c.entries, r.key)
-	c.releaseLocked(r)
+	c.lru.Remove(replica.element)
+	replica.element = nil
+	delete(c.entries, replica.key)
+	c.releaseLocked(replica)
 }
 
 func (c *replicaCache) scheduleSweepLocked() {
@@ -118,11 +123,12 @@ func (c *replicaCache) scheduleSweepLocked() {
 func (c *replicaCache) sweep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, r := range c.entries {
-		if time.Since(r.received) >= c.cfg.CacheExpiry || r.IsStale() {
-			c.evictLocked(r)
+	for _, replica := range c.entries {
+		if time.Since(replica.received) >= c.cfg.CacheExpiry || replica.IsStale() {
+			c.evictLocked(replica)
 		}
 	}
+
 	c.sweeper = nil
 	c.scheduleSweepLocked()
 }
@@ -134,7 +140,7 @@ func (c *replicaCache) close() {
 	if c.sweeper != nil {
 		c.sweeper.Stop()
 	}
-	for _, r := range c.entries {
-		c.evictLocked(r)
+	for _, replica := range c.entries {
+		c.evictLocked(replica)
 	}
 }
