@@ -11,24 +11,33 @@ import (
 // ACLStatus returns the owner, group, mode and extended ACL entries of a path. The mode holds
 // the entries of the owner and of others, and its group bits hold the mask, if there is one.
 func (c *Client) ACLStatus(ctx context.Context, path string) (*dfs.ACLStatus, error) {
+	req := &hdfspb.PathRequest{Src: &path}
 	var resp hdfspb.GetAclStatusResponse
-	if err := c.names.callClientProtocol(ctx, "getAclStatus", &hdfspb.PathRequest{Src: &path}, &resp); err != nil {
+	if err := c.names.callClientProtocol(ctx, "getAclStatus", req, &resp); err != nil {
 		return nil, err
 	}
-	r := resp.Result
-	entries, err := hdfsconv.ACLFromProto(r.GetEntries())
+
+	result := resp.Result
+	entries, err := hdfsconv.ACLFromProto(result.GetEntries())
 	if err != nil {
 		return nil, err
 	}
-	st := &dfs.ACLStatus{Owner: r.GetOwner(), Group: r.GetGroup(), Mode: hdfsconv.ModeFromProto(r.GetPermission()), Entries: entries}
-	if r.GetSticky() {
-		st.Mode |= dfs.Sticky
+
+	status := &dfs.ACLStatus{
+		Owner:   result.GetOwner(),
+		Group:   result.GetGroup(),
+		Mode:    hdfsconv.ModeFromProto(result.GetPermission()),
+		Entries: entries,
 	}
-	return st, nil
+	if result.GetSticky() {
+		status.Mode |= dfs.Sticky
+	}
+	return status, nil
 }
 
 func (c *Client) changeACL(ctx context.Context, rpcMethod, path string, spec []dfs.ACLEntry) error {
-	return c.names.callClientProtocol(ctx, rpcMethod, &hdfspb.AclSpecRequest{Src: &path, AclSpec: hdfsconv.ACLToProto(spec)}, nil)
+	req := &hdfspb.AclSpecRequest{Src: &path, AclSpec: hdfsconv.ACLToProto(spec)}
+	return c.names.callClientProtocol(ctx, rpcMethod, req, nil)
 }
 
 // ModifyACL adds the entries in spec to a path's ACL, replacing any with the same scope, type and
@@ -62,12 +71,13 @@ func (c *Client) RemoveACL(ctx context.Context, path string) error {
 func (c *Client) XAttrs(ctx context.Context, path string, names ...string) ([]dfs.XAttr, error) {
 	req := &hdfspb.GetXAttrsRequest{Src: &path}
 	for _, name := range names {
-		x, err := dfs.ParseXAttrName(name)
+		attr, err := dfs.ParseXAttrName(name)
 		if err != nil {
 			return nil, err
 		}
-		req.XAttrs = append(req.XAttrs, hdfsconv.XAttrToProto(x))
+		req.XAttrs = append(req.XAttrs, hdfsconv.XAttrToProto(attr))
 	}
+
 	var resp hdfspb.XAttrsResponse
 	if err := c.names.callClientProtocol(ctx, "getXAttrs", req, &resp); err != nil {
 		return nil, err
@@ -78,8 +88,9 @@ func (c *Client) XAttrs(ctx context.Context, path string, names ...string) ([]df
 // ListXAttrs lists the names of a path's extended attributes that the user may see. It requires
 // execute permission on the path's ancestors.
 func (c *Client) ListXAttrs(ctx context.Context, path string) ([]dfs.XAttr, error) {
+	req := &hdfspb.PathRequest{Src: &path}
 	var resp hdfspb.XAttrsResponse
-	if err := c.names.callClientProtocol(ctx, "listXAttrs", &hdfspb.PathRequest{Src: &path}, &resp); err != nil {
+	if err := c.names.callClientProtocol(ctx, "listXAttrs", req, &resp); err != nil {
 		return nil, err
 	}
 	return hdfsconv.XAttrsFromProto(resp.XAttrs)
@@ -88,19 +99,21 @@ func (c *Client) ListXAttrs(ctx context.Context, path string) ([]dfs.XAttr, erro
 // SetXAttr sets the extended attribute with the given full name; value may be nil. The flags are
 // dfs.XAttrCreate, dfs.XAttrReplace, or both to set it whether or not it exists.
 func (c *Client) SetXAttr(ctx context.Context, path, name string, value []byte, flags uint8) error {
-	x, err := dfs.ParseXAttrName(name)
+	attr, err := dfs.ParseXAttrName(name)
 	if err != nil {
 		return err
 	}
-	x.Value = value
-	return c.names.callClientProtocol(ctx, "setXAttr", &hdfspb.SetXAttrRequest{Src: &path, XAttr: hdfsconv.XAttrToProto(x), Flag: new(uint32(flags))}, nil)
+	attr.Value = value
+	req := &hdfspb.SetXAttrRequest{Src: &path, XAttr: hdfsconv.XAttrToProto(attr), Flag: new(uint32(flags))}
+	return c.names.callClientProtocol(ctx, "setXAttr", req, nil)
 }
 
 // RemoveXAttr removes an extended attribute. It is an error if the attribute does not exist.
 func (c *Client) RemoveXAttr(ctx context.Context, path, name string) error {
-	x, err := dfs.ParseXAttrName(name)
+	attr, err := dfs.ParseXAttrName(name)
 	if err != nil {
 		return err
 	}
-	return c.names.callClientProtocol(ctx, "removeXAttr", &hdfspb.RemoveXAttrRequest{Src: &path, XAttr: hdfsconv.XAttrToProto(x)}, nil)
+	req := &hdfspb.RemoveXAttrRequest{Src: &path, XAttr: hdfsconv.XAttrToProto(attr)}
+	return c.names.callClientProtocol(ctx, "removeXAttr", req, nil)
 }

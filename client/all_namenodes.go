@@ -18,29 +18,38 @@ type NameNodeResult struct {
 // ForEachNameNode runs the given function once per NameNode, with a client connected to only that
 // NameNode. Use it for per-NameNode state such as host lists, safe mode and checkpoints. The
 // timeout limits each call, in case a NameNode hangs; 0 means no limit.
-func (a Admin) ForEachNameNode(ctx context.Context, timeout time.Duration, call func(ctx context.Context, one *Client) error) []NameNodeResult {
-	list := make([]NameNodeResult, len(a.c.cfg.NameNodes))
+func (a Admin) ForEachNameNode(
+	ctx context.Context, timeout time.Duration, call func(ctx context.Context, one *Client) error,
+) []NameNodeResult {
+	results := make([]NameNodeResult, len(a.c.cfg.NameNodes))
 	for i, addr := range a.c.cfg.NameNodes {
-		list[i] = NameNodeResult{addr, a.c.callNameNodeWithTimeout(ctx, addr, timeout, call)}
+		results[i] = NameNodeResult{addr, a.c.callNameNodeWithTimeout(ctx, addr, timeout, call)}
 	}
-	return list
+	return results
 }
 
-func (c *Client) callNameNodeWithTimeout(ctx context.Context, addr string, timeout time.Duration, call func(ctx context.Context, one *Client) error) error {
+func (c *Client) callNameNodeWithTimeout(
+	ctx context.Context,
+	addr string,
+	timeout time.Duration,
+	call func(ctx context.Context, one *Client) error,
+) error {
 	cfg := c.cfg
 	cfg.NameNodes, cfg.FailFast = []string{addr}, true
-	one, err := Open(cfg)
+	single, err := Open(cfg)
 	if err != nil {
 		return err
 	}
-	defer one.Close()
+	defer single.Close()
+
 	bounded := ctx
 	if timeout > 0 {
 		var cancel context.CancelFunc
 		bounded, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	err = call(bounded, one)
+
+	err = call(bounded, single)
 	if err != nil && bounded.Err() != nil && ctx.Err() == nil {
 		return dfs.Errorf(dfs.Unavailable, "%s did not respond within %s", addr, timeout)
 	}

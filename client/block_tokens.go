@@ -27,26 +27,33 @@ type blockKeyCache struct {
 
 // signBlockMoveToken returns a block token that authorizes moving a replica between DataNodes, or
 // nil if block tokens are disabled.
-func (c *Client) signBlockMoveToken(ctx context.Context, m *Move) (*dfs.Token, error) {
+func (c *Client) signBlockMoveToken(ctx context.Context, move *Move) (*dfs.Token, error) {
 	c.blockKeys.mu.Lock()
-	keys, until := c.blockKeys.keys, c.blockKeys.expiry
+	keys, expiry := c.blockKeys.keys, c.blockKeys.expiry
 	c.blockKeys.mu.Unlock()
+
 	now := time.Now()
-	if !now.Before(until) {
+	if !now.Before(expiry) {
 		var err error
 		if keys, err = c.fetchBlockKeys(ctx); err != nil {
 			return nil, err
 		}
-		keep := time.Hour
+		lifetime := time.Hour
 		if keys != nil {
-			keep = time.Duration(keys.IntervalMS) * time.Millisecond / 4
+			lifetime = time.Duration(keys.IntervalMS) * time.Millisecond / 4
 		}
-		c.blockKeys.set(keys, now.Add(keep))
+		c.blockKeys.set(keys, now.Add(lifetime))
 	}
+
 	if keys == nil {
 		return nil, nil
 	}
-	return keys.Sign(token.Block{User: c.cfg.User, Pool: m.PoolID, ID: m.Block.ID, Modes: token.ModeCopy | token.ModeReplace}, now, false), nil
+	return keys.Sign(token.Block{
+		User:  c.cfg.User,
+		Pool:  move.PoolID,
+		ID:    move.Block.ID,
+		Modes: token.ModeCopy | token.ModeReplace,
+	}, now, false), nil
 }
 
 func (k *blockKeyCache) set(keys *token.BlockKeys, expiry time.Time) {
@@ -60,13 +67,14 @@ func (k *blockKeyCache) set(keys *token.BlockKeys, expiry time.Time) {
 // It opens a temporary Client for the RPC. Redoubt's NameNode treats any client that requests these
 // keys as Hadoop's Mover, and then hides the RAID5 storage policies from it.
 func (c *Client) fetchBlockKeys(ctx context.Context) (*token.BlockKeys, error) {
-	own, err := Open(c.cfg)
+	temporary, err := Open(c.cfg)
 	if err != nil {
 		return nil, err
 	}
-	defer own.Close()
+	defer temporary.Close()
+
 	var resp hdfspb.GetBlockKeysResponse
-	err = own.names.callWithFailover(ctx, hdfspb.NamenodeProtocol, "getBlockKeys", emptyRequest, &resp)
+	err = temporary.names.callWithFailover(ctx, hdfspb.NamenodeProtocol, "getBlockKeys", emptyRequest, &resp)
 	if dfs.Is(err, dfs.Permission) {
 		return nil, nil // proceed without a token; the DataNode rejects the move if it needs one
 	}

@@ -24,26 +24,32 @@ const unlimitedCacheThreshold = 1 << 62
 // CachePools returns all cache pools.
 func (a Admin) CachePools(ctx context.Context) (list []CachePool, err error) {
 	for after, more := "", true; more; {
+		req := &hdfspb.PathRequest{Src: &after}
 		var resp hdfspb.ListCachePoolsResponse
-		if err := a.c.names.callClientProtocol(ctx, "listCachePools", &hdfspb.PathRequest{Src: &after}, &resp); err != nil {
+		if err := a.c.names.callClientProtocol(ctx, "listCachePools", req, &resp); err != nil {
 			return nil, err
 		}
-		for _, e := range resp.Entries {
-			p := CachePool{
-				Name:   e.Info.GetPoolName(),
-				Owner:  e.Info.GetOwnerName(),
-				Group:  e.Info.GetGroupName(),
-				Mode:   uint32(e.Info.GetMode()),
+
+		for _, entry := range resp.Entries {
+			pool := CachePool{
+				Name:   entry.Info.GetPoolName(),
+				Owner:  entry.Info.GetOwnerName(),
+				Group:  entry.Info.GetGroupName(),
+				Mode:   uint32(entry.Info.GetMode()),
 				Limit:  -1,
 				MaxAge: -1,
 			}
-			if n := e.Info.GetLimit(); e.Info.Limit != nil && n < unlimitedCacheThreshold {
-				p.Limit = n
+			limit := entry.Info.GetLimit()
+			if entry.Info.Limit != nil && limit < unlimitedCacheThreshold {
+				pool.Limit = limit
 			}
-			if n := e.Info.GetMaxRelativeExpiry(); e.Info.MaxRelativeExpiry != nil && n < unlimitedCacheThreshold/4 {
-				p.MaxAge = time.Duration(n) * time.Millisecond
+			maxAge := entry.Info.GetMaxRelativeExpiry()
+			if entry.Info.MaxRelativeExpiry != nil && maxAge < unlimitedCacheThreshold/4 {
+				pool.MaxAge = time.Duration(maxAge) * time.Millisecond
 			}
-			list, after = append(list, p), p.Name
+
+			list = append(list, pool)
+			after = pool.Name
 		}
 		more = resp.GetHasMore() && len(resp.Entries) > 0
 	}
@@ -70,18 +76,28 @@ func (a Admin) CacheDirectives(ctx context.Context, filter CacheDirective) (list
 	if filter.Pool != "" {
 		want.Pool = &filter.Pool
 	}
+
 	for after, more := int64(0), true; more; {
 		var resp hdfspb.ListCacheDirectivesResponse
 		req := &hdfspb.ListCacheDirectivesRequest{PrevId: &after, Filter: want}
 		if err := a.c.names.callClientProtocol(ctx, "listCacheDirectives", req, &resp); err != nil {
 			return nil, err
 		}
-		for _, e := range resp.Elements {
-			d := CacheDirective{ID: e.Info.GetId(), Path: e.Info.GetPath(), Pool: e.Info.GetPool(), Replication: int(e.Info.GetReplication())}
-			if x := e.Info.GetExpiration(); x != nil && x.GetMillis() < unlimitedCacheThreshold/4 {
-				d.Expires = time.UnixMilli(x.GetMillis())
+
+		for _, entry := range resp.Elements {
+			directive := CacheDirective{
+				ID:          entry.Info.GetId(),
+				Path:        entry.Info.GetPath(),
+				Pool:        entry.Info.GetPool(),
+				Replication: int(entry.Info.GetReplication()),
 			}
-			list, after = append(list, d), d.ID
+			expiry := entry.Info.GetExpiration()
+			if expiry != nil && expiry.GetMillis() < unlimitedCacheThreshold/4 {
+				directive.Expires = time.UnixMilli(expiry.GetMillis())
+			}
+
+			list = append(list, directive)
+			after = directive.ID
 		}
 		more = resp.GetHasMore() && len(resp.Elements) > 0
 	}
@@ -128,18 +144,24 @@ type RollingUpgradeInfo struct {
 
 // RollingUpgrade queries, prepares or finalizes a rolling upgrade, and describes it.
 func (a Admin) RollingUpgrade(ctx context.Context, action RollingAction) (RollingUpgradeInfo, error) {
+	req := &hdfspb.RollingUpgradeRequest{Action: new(uint32(action))}
 	var resp hdfspb.RollingUpgradeResponse
-	err := a.c.names.callClientProtocol(ctx, "rollingUpgrade", &hdfspb.RollingUpgradeRequest{Action: new(uint32(action))}, &resp)
-	p := resp.RollingUpgradeInfo
-	if err != nil || p == nil {
+	err := a.c.names.callClientProtocol(ctx, "rollingUpgrade", req, &resp)
+	upgrade := resp.RollingUpgradeInfo
+	if err != nil || upgrade == nil {
 		return RollingUpgradeInfo{}, err
 	}
-	info := RollingUpgradeInfo{State: RollingPreparing, PoolID: p.GetStatus().GetBlockPoolId(),
-		StartTime: int64(p.GetStartTime()), FinalizeTime: int64(p.GetFinalizeTime())}
+
+	info := RollingUpgradeInfo{
+		State:        RollingPreparing,
+		PoolID:       upgrade.GetStatus().GetBlockPoolId(),
+		StartTime:    int64(upgrade.GetStartTime()),
+		FinalizeTime: int64(upgrade.GetFinalizeTime()),
+	}
 	switch {
 	case info.FinalizeTime > 0:
 		info.State = RollingFinalized
-	case p.GetCreatedRollbackImages():
+	case upgrade.GetCreatedRollbackImages():
 		info.State = RollingReady
 	}
 	return info, nil

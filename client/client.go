@@ -62,13 +62,18 @@ func Open(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	cfg = cfg.WithDefaults()
+
 	var id [8]byte
 	_, _ = rand.Read(id[:]) // crypto/rand.Read never fails
-	c := &Client{cfg: cfg, holder: cmp.Or(cfg.HolderPrefix, protocol.OwnHolderPrefix) + hex.EncodeToString(id[:])}
+	holder := cmp.Or(cfg.HolderPrefix, protocol.OwnHolderPrefix) + hex.EncodeToString(id[:])
+
+	c := &Client{cfg: cfg, holder: holder}
 	c.names = newNameService(&c.cfg)
-	c.peers.cfg, c.peers.idle.Limit = &c.cfg, maxIdleConns
+	c.peers.cfg = &c.cfg
+	c.peers.idle.Limit = maxIdleConns
 	c.localReplicas.cfg = &c.cfg.ShortCircuit
-	c.leases.names, c.leases.holder = c.names, c.holder
+	c.leases.names = c.names
+	c.leases.holder = c.holder
 	return c, nil
 }
 

@@ -173,15 +173,19 @@ const (
 // Validate returns all errors in the configuration, joined.
 func (c *Config) Validate() error {
 	var errs []error
-	addError := func(format string, args ...any) { errs = append(errs, fmt.Errorf("client: "+format, args...)) }
+	addError := func(format string, args ...any) {
+		errs = append(errs, fmt.Errorf("client: "+format, args...))
+	}
+
 	if len(c.NameNodes) == 0 {
 		addError("NameNodes is empty")
 	}
-	for _, a := range c.NameNodes {
-		if _, _, err := net.SplitHostPort(trimURIScheme(a)); err != nil {
-			addError("NameNodes holds %q: %w", a, err)
+	for _, addr := range c.NameNodes {
+		if _, _, err := net.SplitHostPort(trimURIScheme(addr)); err != nil {
+			addError("NameNodes holds %q: %w", addr, err)
 		}
 	}
+
 	if n := c.Write.PacketSize; n < 0 || n > dfs.MaxPacket {
 		addError("Write.PacketSize is %d, not between 0 and %d bytes", n, dfs.MaxPacket)
 	}
@@ -191,24 +195,32 @@ func (c *Config) Validate() error {
 	if n := c.Write.BytesPerChecksum; n > datatransfer.MaxBytesPerChecksum {
 		addError("Write.BytesPerChecksum is %d, more than %d", n, datatransfer.MaxBytesPerChecksum)
 	}
-	for _, f := range []struct {
-		name string
-		d    time.Duration
+
+	durations := []struct {
+		name  string
+		value time.Duration
 	}{
-		{"DialTimeout", c.DialTimeout}, {"Read.Hedge", c.Read.Hedge}, {"Read.Timeout", c.Read.Timeout},
-		{"Write.Timeout", c.Write.Timeout}, {"Write.Heartbeat", c.Write.Heartbeat},
-		{"ShortCircuit.CacheExpiry", c.ShortCircuit.CacheExpiry}, {"RPCTimeout", c.RPCTimeout},
-	} {
-		if f.d < 0 {
-			addError("%s is negative: %v", f.name, f.d)
+		{"DialTimeout", c.DialTimeout},
+		{"Read.Hedge", c.Read.Hedge},
+		{"Read.Timeout", c.Read.Timeout},
+		{"Write.Timeout", c.Write.Timeout},
+		{"Write.Heartbeat", c.Write.Heartbeat},
+		{"ShortCircuit.CacheExpiry", c.ShortCircuit.CacheExpiry},
+		{"RPCTimeout", c.RPCTimeout},
+	}
+	for _, field := range durations {
+		if field.value < 0 {
+			addError("%s is negative: %v", field.name, field.value)
 		}
 	}
+
 	return errors.Join(errs...)
 }
 
 // WithDefaults returns a copy of c with all defaults filled in.
 func (c Config) WithDefaults() Config {
 	c.User = cmp.Or(c.User, c.Security.shortUserName(), site.CurrentUser())
+
 	if len(c.NameNodes) > 1 {
 		c.RetryTimeout = cmp.Or(c.RetryTimeout, time.Minute)
 	}
@@ -216,6 +228,7 @@ func (c Config) WithDefaults() Config {
 	c.RetryTimeout = cmp.Or(c.RetryTimeout, 35*time.Second)
 	c.DialTimeout = cmp.Or(c.DialTimeout, 20*time.Second)
 	c.RPCTimeout = cmp.Or(c.RPCTimeout, hadooprpc.DefaultResponseTimeout)
+
 	c.Failover.ProbeAfter = cmp.Or(c.Failover.ProbeAfter, time.Second)
 	c.Keys.Timeout = cmp.Or(c.Keys.Timeout, kms.DefaultTimeout)
 	c.Read.Timeout = cmp.Or(c.Read.Timeout, time.Minute)
@@ -224,19 +237,22 @@ func (c Config) WithDefaults() Config {
 	c.ShortCircuit.DisableInterval = cmp.Or(c.ShortCircuit.DisableInterval, 10*time.Minute)
 	c.ShortCircuit.CacheSize = cmp.Or(c.ShortCircuit.CacheSize, 256)
 	c.ShortCircuit.CacheExpiry = cmp.Or(c.ShortCircuit.CacheExpiry, 5*time.Minute)
-	positive := func(n *int, def int) {
-		if *n <= 0 {
-			*n = def
-		}
-	}
+
 	if c.Write.SmallBlockSize == 0 || c.Write.SmallBlockSize > datatransfer.MaxSmallBlock {
 		c.Write.SmallBlockSize = datatransfer.MaxSmallBlock
 	}
-	positive(&c.StripeBufferSize, 1<<20)
-	positive(&c.Read.Attempts, 3)
-	positive(&c.Write.Window, 80)
-	positive(&c.Write.Retries, 3)
-	positive(&c.Write.CloseRetries, 23)
+
+	defaultUnlessPositive := func(n *int, fallback int) {
+		if *n <= 0 {
+			*n = fallback
+		}
+	}
+	defaultUnlessPositive(&c.StripeBufferSize, 1<<20)
+	defaultUnlessPositive(&c.Read.Attempts, 3)
+	defaultUnlessPositive(&c.Write.Window, 80)
+	defaultUnlessPositive(&c.Write.Retries, 3)
+	defaultUnlessPositive(&c.Write.CloseRetries, 23)
+
 	if c.Dial == nil {
 		c.Dial = hadooprpc.DialTCP
 	}

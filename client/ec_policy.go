@@ -56,44 +56,54 @@ func (c *Client) UnsetECPolicy(ctx context.Context, path string) error {
 
 // EnableECPolicy allows an erasure coding policy, such as "RS-3-2-1024k", to be set on paths.
 func (a Admin) EnableECPolicy(ctx context.Context, policy string) error {
-	return a.c.names.callClientProtocol(ctx, "enableErasureCodingPolicy", &hdfspb.PathRequest{Src: &policy}, nil)
+	req := &hdfspb.PathRequest{Src: &policy}
+	return a.c.names.callClientProtocol(ctx, "enableErasureCodingPolicy", req, nil)
 }
 
 // DisableECPolicy undoes EnableECPolicy. Files that have the policy remain readable.
 func (a Admin) DisableECPolicy(ctx context.Context, policy string) error {
-	return a.c.names.callClientProtocol(ctx, "disableErasureCodingPolicy", &hdfspb.PathRequest{Src: &policy}, nil)
+	req := &hdfspb.PathRequest{Src: &policy}
+	return a.c.names.callClientProtocol(ctx, "disableErasureCodingPolicy", req, nil)
 }
 
 // RemoveECPolicy removes a policy that AddECPolicy has added. Files that have it remain readable.
 func (a Admin) RemoveECPolicy(ctx context.Context, policy string) error {
-	return a.c.names.callClientProtocol(ctx, "removeErasureCodingPolicy", &hdfspb.PathRequest{Src: &policy}, nil)
+	req := &hdfspb.PathRequest{Src: &policy}
+	return a.c.names.callClientProtocol(ctx, "removeErasureCodingPolicy", req, nil)
 }
 
 // CheckECTopology reports whether the cluster's topology supports the given policies, or all
 // enabled policies if none are given.
 func (a Admin) CheckECTopology(ctx context.Context, policies []string) (ok bool, reason string, err error) {
+	req := &hdfspb.StringsRequest{Policies: policies}
 	var resp hdfspb.ECTopologyResponse
-	err = a.c.names.callClientProtocol(ctx, "getECTopologyResultForPolicies", &hdfspb.StringsRequest{Policies: policies}, &resp)
+	err = a.c.names.callClientProtocol(ctx, "getECTopologyResultForPolicies", req, &resp)
 	return resp.GetResponse().GetIsSupported(), resp.GetResponse().GetResultMessage(), err
 }
 
 // AddECPolicy registers a new erasure coding policy, initially disabled, and returns it with its
 // assigned name and ID. If the NameNode rejects the policy, the error is dfs.IllegalArgument.
-func (a Admin) AddECPolicy(ctx context.Context, p ECPolicy) (*ECPolicy, error) {
+func (a Admin) AddECPolicy(ctx context.Context, policy ECPolicy) (*ECPolicy, error) {
 	// The ID 0xff is the byte -1, which Hadoop uses for a policy that has no ID yet.
-	p.Name = dfs.ECPolicyName(p.Codec, p.Data, p.Parity, p.CellSize)
-	p.ID = 0xff
-	p.State = 0
-	req := &hdfspb.GetErasureCodingPoliciesResponse{EcPolicies: []*hdfspb.ErasureCodingPolicy{hdfsconv.ECPolicyToProto(&p)}}
+	policy.Name = dfs.ECPolicyName(policy.Codec, policy.Data, policy.Parity, policy.CellSize)
+	policy.ID = 0xff
+	policy.State = 0
+
+	req := &hdfspb.GetErasureCodingPoliciesResponse{
+		EcPolicies: []*hdfspb.ErasureCodingPolicy{hdfsconv.ECPolicyToProto(&policy)},
+	}
 	var resp hdfspb.AddErasureCodingPoliciesResponse
 	if err := a.c.names.callClientProtocol(ctx, "addErasureCodingPolicies", req, &resp); err != nil {
 		return nil, err
 	}
+
 	if len(resp.Responses) != 1 {
-		return nil, dfs.Errorf(dfs.Other, "the NameNode returned %d results for policy %s", len(resp.Responses), p.Name)
+		return nil, dfs.Errorf(dfs.Other, "the NameNode returned %d results for policy %s",
+			len(resp.Responses), policy.Name)
 	}
-	if r := resp.Responses[0]; !r.GetSucceed() {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "%s", r.GetErrorMsg())
+	result := resp.Responses[0]
+	if !result.GetSucceed() {
+		return nil, dfs.Errorf(dfs.IllegalArgument, "%s", result.GetErrorMsg())
 	}
-	return hdfsconv.ECPolicyFromProto(resp.Responses[0].Policy), nil
+	return hdfsconv.ECPolicyFromProto(result.Policy), nil
 }

@@ -44,27 +44,29 @@ func (c *Client) kmsOptions(uri string) kms.Options {
 		Dial:         cfg.Dial,
 		Authenticate: kms.TokenAuth(uri, cfg.Keys.Tokens),
 	}
+
 	switch {
 	case opt.Authenticate != nil:
 		opt.RealUser = ""
 	case cfg.Security.Login != nil:
 		opt.Authenticate = kms.KerberosAuth(cfg.Security.Login.Negotiate)
 	case cfg.Keys.Proxy != nil && cfg.Security.Token != nil:
-		opt.Authenticate, opt.RealUser = kms.KerberosAuth(cfg.Keys.Proxy.Negotiate), cfg.Keys.Proxy.Principal()
+		opt.Authenticate = kms.KerberosAuth(cfg.Keys.Proxy.Negotiate)
+		opt.RealUser = cfg.Keys.Proxy.Principal()
 	}
 	return opt
 }
 
 // KeyServer returns the URI of the KMS that the client uses, or "" if there is none.
 func (c *Client) KeyServer(ctx context.Context) (uri string, err error) {
-	d, err := c.ServerDefaults(ctx)
+	defaults, err := c.ServerDefaults(ctx)
 	if err != nil {
 		return "", err
 	}
 	if c.cfg.Keys.OverrideServer {
 		return c.cfg.Keys.URI, nil
 	}
-	return cmp.Or(d.KeyProvider, c.cfg.Keys.URI), nil
+	return cmp.Or(defaults.KeyProvider, c.cfg.Keys.URI), nil
 }
 
 // kmsClient returns the KMS client, creating it if necessary.
@@ -74,8 +76,10 @@ func (c *Client) kmsClient(ctx context.Context) (*kms.Client, error) {
 		return nil, err
 	}
 	if uri == "" {
-		return nil, dfs.Errorf(dfs.Other, "No KeyProvider is configured, cannot access an encrypted file: set %s", kms.PathKey)
+		return nil, dfs.Errorf(dfs.Other,
+			"No KeyProvider is configured, cannot access an encrypted file: set %s", kms.PathKey)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.keys == nil || c.keys.String() != uri {
@@ -94,15 +98,15 @@ func (c *Client) closeKMSClient() {
 
 // newCipherForFile asks the KMS to decrypt a file's key, and returns a cipher that uses the key. It
 // returns nil for an unencrypted file.
-func (c *Client) newCipherForFile(ctx context.Context, e *dfs.FileEncryption) (*kms.Cipher, error) {
-	if e == nil {
+func (c *Client) newCipherForFile(ctx context.Context, encryption *dfs.FileEncryption) (*kms.Cipher, error) {
+	if encryption == nil {
 		return nil, nil
 	}
 	keys, err := c.kmsClient(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return keys.Unwrap(ctx, e)
+	return keys.Unwrap(ctx, encryption)
 }
 
 // haveSameEncryptionKey reports whether a and b describe the same file key. It compares the IVs,
@@ -128,6 +132,7 @@ func (w *Writer) writeEncryptedLocked(p []byte) (done int, err error) {
 	if size := min(len(p), encryptBufferSize); len(w.format.cipherBuf) < size {
 		w.format.cipherBuf = make([]byte, size)
 	}
+
 	for done < len(p) && err == nil {
 		n := min(len(p)-done, len(w.format.cipherBuf))
 		w.format.cipher.XOR(w.format.cipherBuf[:n], p[done:done+n], w.sizeLocked())
@@ -143,13 +148,15 @@ type EncryptionZone = dfs.EncryptionZone
 // CreateEncryptionZone makes an empty directory an encryption zone. The key must exist in the KMS.
 // It requires superuser privilege.
 func (a Admin) CreateEncryptionZone(ctx context.Context, path, keyName string) error {
-	return a.c.names.callClientProtocol(ctx, "createEncryptionZone", &hdfspb.CreateEncryptionZoneRequest{Src: &path, KeyName: &keyName}, nil)
+	req := &hdfspb.CreateEncryptionZoneRequest{Src: &path, KeyName: &keyName}
+	return a.c.names.callClientProtocol(ctx, "createEncryptionZone", req, nil)
 }
 
 // EncryptionZoneForPath returns the encryption zone that contains path, or nil.
 func (c *Client) EncryptionZoneForPath(ctx context.Context, path string) (*EncryptionZone, error) {
 	var resp hdfspb.GetEZForPathResponse
-	if err := c.names.callClientProtocol(ctx, "getEZForPath", &hdfspb.PathRequest{Src: &path}, &resp); err != nil || resp.Zone == nil {
+	err := c.names.callClientProtocol(ctx, "getEZForPath", &hdfspb.PathRequest{Src: &path}, &resp)
+	if err != nil || resp.Zone == nil {
 		return nil, err
 	}
 	return new(hdfsconv.EncryptionZoneFromProto(resp.Zone)), nil
@@ -158,12 +165,15 @@ func (c *Client) EncryptionZoneForPath(ctx context.Context, path string) (*Encry
 // EncryptionZones returns all encryption zones.
 func (a Admin) EncryptionZones(ctx context.Context) (list []EncryptionZone, err error) {
 	for after, more := int64(0), true; more; {
+		req := &hdfspb.Int64Request{Id: &after}
 		var resp hdfspb.ListEncryptionZonesResponse
-		if err := a.c.names.callClientProtocol(ctx, "listEncryptionZones", &hdfspb.Int64Request{Id: &after}, &resp); err != nil {
+		if err := a.c.names.callClientProtocol(ctx, "listEncryptionZones", req, &resp); err != nil {
 			return nil, err
 		}
-		for _, z := range resp.Zones {
-			list, after = append(list, hdfsconv.EncryptionZoneFromProto(z)), z.GetId()
+
+		for _, zone := range resp.Zones {
+			list = append(list, hdfsconv.EncryptionZoneFromProto(zone))
+			after = zone.GetId()
 		}
 		more = resp.GetHasMore() && len(resp.Zones) > 0
 	}
@@ -177,18 +187,22 @@ func (a Admin) Reencrypt(ctx context.Context, zone string, cancel bool) error {
 	if cancel {
 		action = hdfsconv.ReencryptCancel
 	}
-	return a.c.names.callClientProtocol(ctx, "reencryptEncryptionZone", &hdfspb.ReencryptEncryptionZoneRequest{Action: &action, Zone: &zone}, nil)
+	req := &hdfspb.ReencryptEncryptionZoneRequest{Action: &action, Zone: &zone}
+	return a.c.names.callClientProtocol(ctx, "reencryptEncryptionZone", req, nil)
 }
 
 // Reencryptions returns the status of the latest re-encryption of each zone.
 func (a Admin) Reencryptions(ctx context.Context) (list []dfs.Reencryption, err error) {
 	for after, more := int64(0), true; more; {
+		req := &hdfspb.Int64Request{Id: &after}
 		var resp hdfspb.ListReencryptionStatusResponse
-		if err := a.c.names.callClientProtocol(ctx, "listReencryptionStatus", &hdfspb.Int64Request{Id: &after}, &resp); err != nil {
+		if err := a.c.names.callClientProtocol(ctx, "listReencryptionStatus", req, &resp); err != nil {
 			return nil, err
 		}
-		for _, s := range resp.Statuses {
-			list, after = append(list, hdfsconv.ReencryptionStatusFromProto(s)), s.GetId()
+
+		for _, status := range resp.Statuses {
+			list = append(list, hdfsconv.ReencryptionStatusFromProto(status))
+			after = status.GetId()
 		}
 		more = resp.GetHasMore() && len(resp.Statuses) > 0
 	}

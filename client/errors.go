@@ -42,13 +42,14 @@ func (c *Client) wrapIfUnreachable(node *dfs.DataNodeID, err error) error {
 func convertRPCError(method string, err error) error {
 	var remote *hadooprpc.RemoteError
 	if errors.As(err, &remote) {
-		e := hdfsrpc.FromRemoteError(remote)
-		e.Op = method
-		if known := errorKindToFSError(e.Kind); known != nil {
-			e.Err = known // make errors.Is match the corresponding io/fs error, if there is one
+		converted := hdfsrpc.FromRemoteError(remote)
+		converted.Op = method
+		if known := errorKindToFSError(converted.Kind); known != nil {
+			converted.Err = known // make errors.Is match the corresponding io/fs error, if there is one
 		}
-		return e
+		return converted
 	}
+
 	var own *dfs.Error
 	if errors.As(err, &own) {
 		return err
@@ -79,7 +80,13 @@ func errorKindToFSError(k dfs.Kind) error {
 // pathNotFoundError returns a "File does not exist" error, for RPCs that indicate a missing path
 // with an empty response.
 func pathNotFoundError(op, path string) error {
-	return &dfs.Error{Op: op, Path: path, Kind: dfs.NotFound, Msg: "File does not exist: " + path, Err: fs.ErrNotExist}
+	return &dfs.Error{
+		Op:   op,
+		Path: path,
+		Kind: dfs.NotFound,
+		Msg:  "File does not exist: " + path,
+		Err:  fs.ErrNotExist,
+	}
 }
 
 // formatMissingBlockCause returns the cause to append to a missing-block error message.

@@ -28,9 +28,12 @@ const (
 type retryAction uint8
 
 const (
-	actionFail     retryAction = iota // return the error to the caller
-	actionRetry                       // retry on the same NameNode
-	actionFailover                    // retry on another NameNode: this one can't serve, or the outcome is unknown
+	// actionFail returns the error to the caller.
+	actionFail retryAction = iota
+	// actionRetry retries on the same NameNode.
+	actionRetry
+	// actionFailover retries on another NameNode: this one can't serve, or the outcome is unknown.
+	actionFailover
 )
 
 // chooseRetryAction decides whether a failed RPC is retried. A broken connection causes a failover
@@ -49,7 +52,8 @@ func chooseRetryAction(err error) retryAction {
 	return actionFail
 }
 
-// safeModeNotice ends the part of a safe mode error that has the path, in our message and in Hadoop's.
+// safeModeNotice ends the part of a safe mode error that has the path, in our message and in
+// Hadoop's.
 const safeModeNotice = "Name node is in safe mode.\n"
 
 // extractSafeModeStatus returns the part of err that says how safe mode ends, or "". It follows the
@@ -82,6 +86,7 @@ func parseSafeModeEnd(err error) time.Duration {
 	if !dfs.Is(err, dfs.SafeMode) && !dfs.Is(err, dfs.Retriable) {
 		return 0
 	}
+
 	match := announcedEnd.FindStringSubmatch(extractSafeModeStatus(err))
 	if match == nil {
 		return 0
@@ -104,7 +109,9 @@ type retryState struct {
 // exponentially, with ±50% jitter so that the clients of a failed NameNode do not retry in
 // lockstep. The last attempt is made at the deadline. A positive safeModeLeft restarts
 // RetryTimeout from the end of safe mode.
-func (r *retryState) nextRetryDelay(action retryAction, safeModeLeft time.Duration) (wait time.Duration, ok bool) {
+func (r *retryState) nextRetryDelay(
+	action retryAction, safeModeLeft time.Duration,
+) (wait time.Duration, ok bool) {
 	if r.deadline.IsZero() {
 		r.deadline = time.Now().Add(r.cfg.RetryTimeout)
 		r.backoffs = backoff.New(initialBackoff, maxBackoff)
@@ -114,6 +121,7 @@ func (r *retryState) nextRetryDelay(action retryAction, safeModeLeft time.Durati
 		const slack = 2 * time.Second // a NameNode rounds down, and checks once a second
 		r.deadline = time.Now().Add(safeModeLeft + slack).Add(r.cfg.RetryTimeout)
 	}
+
 	left := time.Until(r.deadline)
 	if left <= 0 {
 		return 0, false

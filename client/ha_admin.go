@@ -19,19 +19,29 @@ type HAStatus struct {
 
 // HAStatus returns the NameNode's HA status.
 func (a Admin) HAStatus(ctx context.Context) (HAStatus, error) {
-	var r hdfspb.GetServiceStatusResponse
-	err := a.c.names.callWithFailover(ctx, hdfspb.HAServiceProtocol, "getServiceStatus", emptyRequest, &r)
-	return HAStatus{State: dfs.HAState(r.GetState()), Ready: r.GetReadyToBecomeActive(), NotReady: r.GetNotReadyReason()}, err
+	var resp hdfspb.GetServiceStatusResponse
+	err := a.c.names.callWithFailover(ctx, hdfspb.HAServiceProtocol, "getServiceStatus", emptyRequest, &resp)
+	return HAStatus{
+		State:    dfs.HAState(resp.GetState()),
+		Ready:    resp.GetReadyToBecomeActive(),
+		NotReady: resp.GetNotReadyReason(),
+	}, err
 }
 
 // CheckHealth runs the NameNode's health check (monitorHealth).
 func (a Admin) CheckHealth(ctx context.Context) error {
-	return a.c.names.callWithFailover(ctx, hdfspb.HAServiceProtocol, "monitorHealth", emptyRequest, new(hdfspb.Empty))
+	return a.c.names.callWithFailover(ctx, hdfspb.HAServiceProtocol,
+		"monitorHealth", emptyRequest, new(hdfspb.Empty))
 }
 
 // TransitionTo makes the NameNode active, standby or an observer.
 func (a Admin) TransitionTo(ctx context.Context, state dfs.HAState) error {
-	method := map[dfs.HAState]string{dfs.HAActive: "transitionToActive", dfs.HAStandby: "transitionToStandby", dfs.HAObserver: "transitionToObserver"}[state]
+	method := map[dfs.HAState]string{
+		dfs.HAActive:   "transitionToActive",
+		dfs.HAStandby:  "transitionToStandby",
+		dfs.HAObserver: "transitionToObserver",
+	}[state]
+
 	byUser := uint32(0)
 	req := &hdfspb.HATransitionRequest{ReqInfo: &hdfspb.HAStateChangeRequestInfo{ReqSource: &byUser}}
 	return a.c.names.callWithFailover(ctx, hdfspb.HAServiceProtocol, method, req, new(hdfspb.Empty))

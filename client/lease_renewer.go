@@ -55,7 +55,8 @@ func (l *leaseRenewer) renewLoop(ctx context.Context) {
 	for backoff.Sleep(ctx, leaseRenewalInterval) == nil {
 		// Ignore a failed renewal: the next one still comes before the lease expires, and a writer
 		// learns of a lost lease from its own RPCs.
-		_ = l.names.callClientProtocol(ctx, "renewLease", &hdfspb.RenewLeaseRequest{ClientName: &l.holder}, nil)
+		req := &hdfspb.RenewLeaseRequest{ClientName: &l.holder}
+		_ = l.names.callClientProtocol(ctx, "renewLease", req, nil)
 	}
 }
 
@@ -67,5 +68,6 @@ func (l *leaseRenewer) close() {
 		l.stop = nil
 	}
 	l.mu.Unlock()
+
 	l.wg.Wait()
 }

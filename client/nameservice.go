@@ -51,15 +51,25 @@ type nameService struct {
 }
 
 func newNameService(cfg *Config) *nameService {
-	n := &nameService{cfg: cfg, dialing: make(chan struct{}, 1), opts: hadooprpc.Options{
-		User: cfg.User, RealUser: cfg.RealUser, Auth: cfg.Security.rpcCredentials(false), Protocol: hdfspb.ClientProtocol, Context: cfg.Context,
-		ClientID: hadooprpc.NewClientID(), Dial: cfg.Dial, DialTimeout: cfg.DialTimeout, ResponseTimeout: cfg.RPCTimeout,
-	}}
+	opts := hadooprpc.Options{
+		User:            cfg.User,
+		RealUser:        cfg.RealUser,
+		Auth:            cfg.Security.rpcCredentials(false),
+		Protocol:        hdfspb.ClientProtocol,
+		Context:         cfg.Context,
+		ClientID:        hadooprpc.NewClientID(),
+		Dial:            cfg.Dial,
+		DialTimeout:     cfg.DialTimeout,
+		ResponseTimeout: cfg.RPCTimeout,
+	}
+	n := &nameService{cfg: cfg, dialing: make(chan struct{}, 1), opts: opts}
 	n.ctx, n.stop = context.WithCancel(context.Background())
+
 	if len(cfg.NameNodes) > 1 {
 		n.opts.DialTimeout = min(cfg.DialTimeout, failoverDialTimeout)
 		if cfg.Failover.ProbeAfter > 0 {
-			n.opts.PingInterval, n.opts.OnPing = cfg.Failover.ProbeAfter, n.failOverIfAnotherIsActive
+			n.opts.PingInterval = cfg.Failover.ProbeAfter
+			n.opts.OnPing = n.failOverIfAnotherIsActive
 		}
 		if cfg.Observers.Read {
 			n.observers = newObserverRouter(n)
@@ -71,34 +81,41 @@ func newNameService(cfg *Config) *nameService {
 var emptyRequest = &hdfspb.Empty{}
 
 // callClientProtocol makes a ClientProtocol RPC. It sends reads to an observer if there is one.
-func (n *nameService) callClientProtocol(ctx context.Context, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler) error {
-	o := n.observers
-	if o == nil || !hdfsrpc.IsObserverRead(method) {
+func (n *nameService) callClientProtocol(
+	ctx context.Context, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler,
+) error {
+	router := n.observers
+	if router == nil || !hdfsrpc.IsObserverRead(method) {
 		return n.callWithFailover(ctx, hdfspb.ClientProtocol, method, req, resp)
 	}
-	if handled, err := o.tryCallOnObserver(ctx, method, req, resp); handled {
+	if handled, err := router.tryCallOnObserver(ctx, method, req, resp); handled {
 		return err
 	}
-	begun := o.elapsedNanos()
+
+	// The active NameNode serves the read, which then counts as an msync.
+	began := router.elapsedNanos()
 	err := n.callWithFailover(ctx, hdfspb.ClientProtocol, method, req, resp)
 	if err == nil {
-		o.lastSync.Store(begun)
+		router.lastSync.Store(began)
 	}
 	return err
 }
 
 // callWithFailover makes an RPC, retrying and failing over until RetryTimeout expires.
-func (n *nameService) callWithFailover(ctx context.Context, protocol, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler) error {
+func (n *nameService) callWithFailover(
+	ctx context.Context, protocol, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler,
+) error {
 	target := hadooprpc.Target{Protocol: protocol, Version: 1, Method: method}
-	id := n.newCallID()
-	tries := retryState{cfg: n.cfg}
+	callID := n.newCallID()
+	retries := retryState{cfg: n.cfg}
+
 	standbyAddr := ""     // address of a NameNode that responded as a standby, if any
 	mayBeDelayed := false // a NameNode is running, or may be, but cannot serve yet
 	var noActive error    // the latest error that names both a standby and an unreachable NameNode
 	for try := int32(0); ; try++ {
-		conn, at, err := n.getOrDialNameNode(ctx)
+		conn, index, err := n.getOrDialNameNode(ctx)
 		if err == nil {
-			err = conn.CallWithID(ctx, target, id, try, req, resp)
+			err = conn.CallWithID(ctx, target, callID, try, req, resp)
 		}
 		if err == nil {
 			n.served.Store(true)
@@ -107,24 +124,34 @@ func (n *nameService) callWithFailover(ctx context.Context, protocol, method str
 		if ctx.Err() != nil {
 			return &dfs.Error{Op: method, Kind: dfs.Canceled, Err: ctx.Err()}
 		}
+
 		err = convertRPCError(method, err)
 		if dfs.Is(err, dfs.Standby) {
-			standbyAddr = n.cfg.NameNodes[at]
+			standbyAddr = n.cfg.NameNodes[index]
 		} else if standbyAddr != "" && dfs.Is(err, dfs.Unavailable) {
-			err = &dfs.Error{Op: method, Kind: dfs.Unavailable, Err: err,
-				Msg: "no NameNode is active: " + standbyAddr + " is a standby. " + err.Error()}
+			err = &dfs.Error{
+				Op:   method,
+				Kind: dfs.Unavailable,
+				Err:  err,
+				Msg:  "no NameNode is active: " + standbyAddr + " is a standby. " + err.Error(),
+			}
 			noActive = err
 		}
+
 		action := chooseRetryAction(err)
 		safeModeLeft := parseSafeModeEnd(err)
-		mayBeDelayed = mayBeDelayed || safeModeLeft > 0 || isTimeout(err) || standbyAddr != "" && len(n.cfg.NameNodes) > 1
-		if action == actionFail || n.cfg.FailFast && !n.served.Load() && !mayBeDelayed && int(try) >= len(n.cfg.NameNodes)-1 {
+		hasStandby := standbyAddr != "" && len(n.cfg.NameNodes) > 1
+		mayBeDelayed = mayBeDelayed || safeModeLeft > 0 || isTimeout(err) || hasStandby
+		hasTriedAll := int(try) >= len(n.cfg.NameNodes)-1
+		failsFast := n.cfg.FailFast && !n.served.Load() && !mayBeDelayed && hasTriedAll
+		if action == actionFail || failsFast {
 			return err
 		}
+
 		if action == actionFailover {
-			n.failOver(at, conn)
+			n.failOver(index, conn)
 		}
-		wait, ok := tries.nextRetryDelay(action, safeModeLeft)
+		wait, ok := retries.nextRetryDelay(action, safeModeLeft)
 		if !ok || wait > 0 && backoff.Sleep(ctx, wait) != nil {
 			if noActive != nil && dfs.Is(err, dfs.Standby) { // whichever NameNode was tried last
 				return noActive
@@ -138,29 +165,33 @@ func (n *nameService) newCallID() int32 { return n.lastCallID.Add(1) & 0x7ffffff
 
 // getOrDialNameNode returns the current NameNode's connection and index, dialing if necessary.
 func (n *nameService) getOrDialNameNode(ctx context.Context) (*hadooprpc.Conn, int, error) {
-	if conn, at, err := n.currentNameNodeConn(); conn != nil || err != nil {
-		return conn, at, err
+	if conn, index, err := n.currentNameNodeConn(); conn != nil || err != nil {
+		return conn, index, err
 	}
+
 	select {
 	case n.dialing <- struct{}{}:
 	case <-ctx.Done():
 		return nil, 0, &dfs.Error{Kind: dfs.Canceled, Err: ctx.Err()}
 	}
 	defer func() { <-n.dialing }()
-	conn, at, err := n.currentNameNodeConn()
+
+	conn, index, err := n.currentNameNodeConn()
 	if conn != nil || err != nil {
-		return conn, at, err // another goroutine has already connected to a NameNode
+		return conn, index, err // another goroutine has already connected to a NameNode
 	}
+
 	if n.cfg.Failover.Probe && len(n.cfg.NameNodes) > 1 {
-		if conn, to := n.findNameNodeInHAState(ctx, -1, dfs.HAActive, n.opts); conn != nil {
-			return n.setCurrentNameNodeConn(conn, at, to)
+		if conn, activeIndex := n.findNameNodeInHAState(ctx, -1, dfs.HAActive, n.opts); conn != nil {
+			return n.setCurrentNameNodeConn(conn, index, activeIndex)
 		}
 	}
-	addr := n.cfg.NameNodes[at]
+
+	addr := n.cfg.NameNodes[index]
 	if conn, err = hadooprpc.Dial(ctx, addr, n.opts); err != nil {
-		return nil, at, wrapDialError(addr, err)
+		return nil, index, wrapDialError(addr, err)
 	}
-	return n.setCurrentNameNodeConn(conn, at, at)
+	return n.setCurrentNameNodeConn(conn, index, index)
 }
 
 // currentNameNodeConn returns the working connection, or nil, and the index of the current
@@ -168,94 +199,115 @@ func (n *nameService) getOrDialNameNode(ctx context.Context) (*hadooprpc.Conn, i
 func (n *nameService) currentNameNodeConn() (*hadooprpc.Conn, int, error) {
 	n.mu.Lock()
 	conn := n.conn
-	at := n.current
+	index := n.current
 	closed := n.closed
 	broken := conn != nil && conn.Err() != nil
 	if broken {
 		n.conn = nil
 	}
 	n.mu.Unlock()
+
 	switch {
 	case closed:
-		return nil, at, newClientClosedError()
+		return nil, index, newClientClosedError()
 	case broken:
 		closeConn(conn)
-		return nil, at, nil
+		return nil, index, nil
 	}
-	return conn, at, nil
+	return conn, index, nil
 }
 
 // setCurrentNameNodeConn makes a newly dialed NameNode connection the one that all RPCs use, unless
 // the client has failed over or reconnected since the dial began.
-func (n *nameService) setCurrentNameNodeConn(conn *hadooprpc.Conn, oldIndex, newIndex int) (*hadooprpc.Conn, int, error) {
+func (n *nameService) setCurrentNameNodeConn(
+	conn *hadooprpc.Conn, oldIndex, newIndex int,
+) (*hadooprpc.Conn, int, error) {
 	n.mu.Lock()
-	closed, current := n.closed, !n.closed && n.current == oldIndex && n.conn == nil
-	if current {
+	closed := n.closed
+	isCurrent := !closed && n.current == oldIndex && n.conn == nil
+	if isCurrent {
 		n.current, n.conn = newIndex, conn
 	}
 	n.mu.Unlock()
+
 	switch {
-	case current:
+	case isCurrent:
 		return conn, newIndex, nil
 	case closed:
 		closeConn(conn)
 		return nil, oldIndex, newClientClosedError()
 	}
 	closeConn(conn)
-	return nil, oldIndex, &dfs.Error{Kind: dfs.Unavailable, Path: n.cfg.NameNodes[oldIndex], Msg: "the client has failed over to another NameNode"}
+	return nil, oldIndex, &dfs.Error{
+		Kind: dfs.Unavailable,
+		Path: n.cfg.NameNodes[oldIndex],
+		Msg:  "the client has failed over to another NameNode",
+	}
 }
 
 // failOver switches to the next NameNode after a failed RPC. It does nothing if another caller has
 // already switched or reconnected, so concurrent failures cause only one failover.
 func (n *nameService) failOver(failedIndex int, failedConn *hadooprpc.Conn) {
 	n.mu.Lock()
-	if len(n.cfg.NameNodes) == 1 || n.current != failedIndex || n.conn != nil && n.conn != failedConn {
+	hasSwitched := n.current != failedIndex
+	hasReconnected := n.conn != nil && n.conn != failedConn
+	if len(n.cfg.NameNodes) == 1 || hasSwitched || hasReconnected {
 		n.mu.Unlock()
 		return
 	}
+
 	old := n.conn
-	n.conn, n.current = nil, (failedIndex+1)%len(n.cfg.NameNodes)
+	n.conn = nil
+	n.current = (failedIndex + 1) % len(n.cfg.NameNodes)
 	n.mu.Unlock()
+
 	closeConn(old)
 }
 
 // findNameNodeInHAState probes all NameNodes except skipIndex (-1 for none) in parallel. It returns
 // a connection to the first in the given state, or nil, and leaves no goroutine running.
-func (n *nameService) findNameNodeInHAState(ctx context.Context, skipIndex int, state dfs.HAState, opts hadooprpc.Options) (*hadooprpc.Conn, int) {
+func (n *nameService) findNameNodeInHAState(
+	ctx context.Context, skipIndex int, state dfs.HAState, opts hadooprpc.Options,
+) (*hadooprpc.Conn, int) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
+
 	type result struct {
-		conn *hadooprpc.Conn
-		at   int
+		conn  *hadooprpc.Conn
+		index int
 	}
 	results := make(chan result)
 	queried := 0
-	for at, addr := range n.cfg.NameNodes {
-		if at != skipIndex {
+	for index, addr := range n.cfg.NameNodes {
+		if index != skipIndex {
 			queried++
-			go func() { results <- result{n.dialIfInHAState(ctx, addr, state, opts), at} }()
+			go func() { results <- result{n.dialIfInHAState(ctx, addr, state, opts), index} }()
 		}
 	}
+
 	var found result
 	for range queried {
-		switch a := <-results; {
-		case a.conn == nil:
+		switch probed := <-results; {
+		case probed.conn == nil:
 		case found.conn == nil:
-			found = a
+			found = probed
 			cancel()
 		default:
-			closeConn(a.conn) // not needed: another NameNode in the wanted HA state responded first
+			closeConn(probed.conn) // not needed: another NameNode in the wanted HA state responded first
 		}
 	}
-	return found.conn, found.at
+	return found.conn, found.index
 }
 
 // dialIfInHAState returns a connection to the NameNode if it is in the given state, or nil.
-func (n *nameService) dialIfInHAState(ctx context.Context, addr string, state dfs.HAState, opts hadooprpc.Options) *hadooprpc.Conn {
+func (n *nameService) dialIfInHAState(
+	ctx context.Context, addr string, state dfs.HAState, opts hadooprpc.Options,
+) *hadooprpc.Conn {
 	conn, err := hadooprpc.Dial(ctx, addr, opts)
 	if err != nil {
 		return nil
 	}
+
 	var resp hdfspb.HAServiceStateResponse
 	target := hadooprpc.Target{Protocol: hdfspb.ClientProtocol, Version: 1, Method: "getHAServiceState"}
 	err = conn.CallWithID(ctx, target, n.newCallID(), 0, emptyRequest, &resp)
@@ -275,17 +327,19 @@ func (n *nameService) failOverIfAnotherIsActive() {
 	if n.closed || n.probing || n.conn == nil {
 		return
 	}
+
 	n.probing = true
-	unresponsive, at := n.conn, n.current
+	unresponsive, index := n.conn, n.current
 	n.probes.Go(func() {
-		conn, to := n.findNameNodeInHAState(n.ctx, at, dfs.HAActive, n.opts)
+		conn, activeIndex := n.findNameNodeInHAState(n.ctx, index, dfs.HAActive, n.opts)
 		n.mu.Lock()
 		n.probing = false
 		if conn != nil && n.conn == unresponsive {
-			n.conn, n.current = conn, to
+			n.conn, n.current = conn, activeIndex
 			conn = unresponsive
 		}
 		n.mu.Unlock()
+
 		// After a failover, conn is the old connection; otherwise the unused new one.
 		closeConn(conn)
 	})
@@ -306,6 +360,7 @@ func (n *nameService) close() error {
 	conn := n.conn
 	n.conn = nil
 	n.mu.Unlock()
+
 	if n.observers != nil {
 		n.observers.stopObserverSearches()
 	}
@@ -326,9 +381,15 @@ func wrapDialError(addr string, err error) error {
 	if errors.As(err, new(*hadooprpc.RemoteError)) || dfs.Is(err, dfs.Authentication) {
 		return convertRPCError("connect", err)
 	}
-	var op *net.OpError
-	if errors.As(err, &op) {
-		err = op
+
+	var opErr *net.OpError
+	if errors.As(err, &opErr) {
+		err = opErr
 	}
-	return &dfs.Error{Kind: dfs.Unavailable, Path: addr, Msg: fmt.Sprintf("Call to %s failed on connection exception: %v", addr, err), Err: err}
+	return &dfs.Error{
+		Kind: dfs.Unavailable,
+		Path: addr,
+		Msg:  fmt.Sprintf("Call to %s failed on connection exception: %v", addr, err),
+		Err:  err,
+	}
 }

@@ -35,16 +35,19 @@ func (c *Client) fetchFileStatus(ctx context.Context, method, path string) (*dfs
 
 // ListPage returns one page of a directory's entries, starting after the given name and optionally
 // with block locations. Listing a file returns one entry with an empty name.
-func (c *Client) ListPage(ctx context.Context, path, startAfter string, withLocations bool) (*dfs.Listing, error) {
+func (c *Client) ListPage(
+	ctx context.Context, path, startAfter string, withLocations bool,
+) (*dfs.Listing, error) {
 	var resp hdfsconv.ListingResponse
 	if err := c.appendListingPage(ctx, &resp, path, startAfter, withLocations); err != nil {
 		return nil, err
 	}
-	out := &dfs.Listing{Remaining: resp.Remaining, Entries: make([]dfs.ListEntry, len(resp.Entries))}
-	for i := range out.Entries {
-		out.Entries[i].FileStatus, out.Entries[i].Blocks = resp.Entries[i], resp.Blocks[i]
+
+	listing := &dfs.Listing{Remaining: resp.Remaining, Entries: make([]dfs.ListEntry, len(resp.Entries))}
+	for i := range listing.Entries {
+		listing.Entries[i].FileStatus, listing.Entries[i].Blocks = resp.Entries[i], resp.Blocks[i]
 	}
-	return out, nil
+	return listing, nil
 }
 
 // List returns all entries of a directory, sorted bytewise by name.
@@ -61,8 +64,9 @@ func (c *Client) List(ctx context.Context, path string) ([]dfs.FileStatus, error
 	}
 }
 
-func (c *Client) appendListingPage(ctx context.Context, resp *hdfsconv.ListingResponse,
-	path, startAfter string, located bool) error {
+func (c *Client) appendListingPage(
+	ctx context.Context, resp *hdfsconv.ListingResponse, path, startAfter string, located bool,
+) error {
 	req := &hdfspb.GetListingRequest{Src: &path, StartAfter: []byte(startAfter), NeedLocation: &located}
 	if err := c.names.callClientProtocol(ctx, "getListing", req, resp); err != nil {
 		return err
@@ -74,9 +78,15 @@ func (c *Client) appendListingPage(ctx context.Context, resp *hdfsconv.ListingRe
 }
 
 // BlockLocations returns the locations of the blocks that cover length bytes from offset.
-func (c *Client) BlockLocations(ctx context.Context, path string, offset, length int64) (*dfs.LocatedBlocks, error) {
+func (c *Client) BlockLocations(
+	ctx context.Context, path string, offset, length int64,
+) (*dfs.LocatedBlocks, error) {
 	var resp hdfspb.GetBlockLocationsResponse
-	req := &hdfspb.GetBlockLocationsRequest{Src: &path, Offset: new(uint64(offset)), Length: new(uint64(length))}
+	req := &hdfspb.GetBlockLocationsRequest{
+		Src:    &path,
+		Offset: new(uint64(offset)),
+		Length: new(uint64(length)),
+	}
 	if err := c.names.callClientProtocol(ctx, "getBlockLocations", req, &resp); err != nil {
 		return nil, err
 	}
@@ -88,32 +98,44 @@ func (c *Client) BlockLocations(ctx context.Context, path string, offset, length
 
 // ContentSummary returns the file and directory counts, space usage and quotas of a subtree.
 func (c *Client) ContentSummary(ctx context.Context, path string) (*dfs.ContentSummary, error) {
+	req := &hdfspb.PathRequest{Src: &path}
 	var resp hdfspb.GetContentSummaryResponse
-	if err := c.names.callClientProtocol(ctx, "getContentSummary", &hdfspb.PathRequest{Src: &path}, &resp); err != nil {
+	if err := c.names.callClientProtocol(ctx, "getContentSummary", req, &resp); err != nil {
 		return nil, err
 	}
-	s := resp.Summary
-	sum := &dfs.ContentSummary{
-		Length: int64(s.GetLength()), Files: int64(s.GetFileCount()), Directories: int64(s.GetDirectoryCount()),
-		Space: int64(s.GetSpaceConsumed()), NSQuota: int64(s.GetQuota()), DSQuota: int64(s.GetSpaceQuota()),
-		TypeQuota: dfs.TypeSpace{-1, -1, -1, -1, -1},
-		Snapshot: dfs.SnapshotUsage{Length: int64(s.GetSnapshotLength()), Files: int64(s.GetSnapshotFileCount()),
-			Directories: int64(s.GetSnapshotDirectoryCount()), Space: int64(s.GetSnapshotSpaceConsumed())},
+
+	wire := resp.Summary
+	summary := &dfs.ContentSummary{
+		Length:      int64(wire.GetLength()),
+		Files:       int64(wire.GetFileCount()),
+		Directories: int64(wire.GetDirectoryCount()),
+		Space:       int64(wire.GetSpaceConsumed()),
+		NSQuota:     int64(wire.GetQuota()),
+		DSQuota:     int64(wire.GetSpaceQuota()),
+		TypeQuota:   dfs.TypeSpace{-1, -1, -1, -1, -1},
+		Snapshot: dfs.SnapshotUsage{
+			Length:      int64(wire.GetSnapshotLength()),
+			Files:       int64(wire.GetSnapshotFileCount()),
+			Directories: int64(wire.GetSnapshotDirectoryCount()),
+			Space:       int64(wire.GetSnapshotSpaceConsumed()),
+		},
 	}
-	if policy := s.GetErasureCodingPolicy(); policy != sum.ECPolicyLabel() {
-		sum.ECPolicy = policy
+
+	if policy := wire.GetErasureCodingPolicy(); policy != summary.ECPolicyLabel() {
+		summary.ECPolicy = policy
 	}
-	for _, q := range s.GetTypeQuotaInfos().GetTypeQuotaInfo() {
-		if k := slices.Index(dfs.QuotaTypes[:], dfs.StorageType(q.GetType())); k >= 0 {
-			sum.TypeQuota[k], sum.TypeSpace[k] = int64(q.GetQuota()), int64(q.GetConsumed())
+	for _, quota := range wire.GetTypeQuotaInfos().GetTypeQuotaInfo() {
+		if i := slices.Index(dfs.QuotaTypes[:], dfs.StorageType(quota.GetType())); i >= 0 {
+			summary.TypeQuota[i], summary.TypeSpace[i] = int64(quota.GetQuota()), int64(quota.GetConsumed())
 		}
 	}
-	return sum, nil
+	return summary, nil
 }
 
 // CheckAccess returns a dfs.Permission error if the user lacks the given access to path.
 func (c *Client) CheckAccess(ctx context.Context, path string, want dfs.Access) error {
-	return c.names.callClientProtocol(ctx, "checkAccess", &hdfspb.CheckAccessRequest{Path: &path, Mode: new(uint32(want))}, nil)
+	req := &hdfspb.CheckAccessRequest{Path: &path, Mode: new(uint32(want))}
+	return c.names.callClientProtocol(ctx, "checkAccess", req, nil)
 }
 
 // IsFileClosed reports whether the file is not open for writing.
@@ -144,8 +166,10 @@ type MkdirsOptions struct {
 func (c *Client) Mkdirs(ctx context.Context, path string, opt MkdirsOptions) error {
 	mode := cmp.Or(opt.Mode, new(dfs.Mode(0o755)))
 	created, err := c.callRPCReturningBool(ctx, "mkdirs", &hdfspb.MkdirsRequest{
-		Src: &path, CreateParent: new(!opt.NoParents),
-		Masked: hdfsconv.ModeToProto(*mode), Unmasked: hdfsconv.ModeToProto(*cmp.Or(opt.Unmasked, mode)),
+		Src:          &path,
+		CreateParent: new(!opt.NoParents),
+		Masked:       hdfsconv.ModeToProto(*mode),
+		Unmasked:     hdfsconv.ModeToProto(*cmp.Or(opt.Unmasked, mode)),
 	})
 	if err == nil && !created {
 		return &dfs.Error{Op: "mkdirs", Path: path, Kind: dfs.Other, Msg: "Input/output error"}
@@ -174,10 +198,15 @@ var ErrRenameRefused = errors.New("client: the NameNode refused the rename")
 // Rename atomically renames src to dst.
 func (c *Client) Rename(ctx context.Context, src, dst string, opt RenameOptions) error {
 	if !opt.IntoDirectory {
-		return c.names.callClientProtocol(ctx, "rename2", &hdfspb.Rename2Request{
-			Src: &src, Dst: &dst, OverwriteDest: &opt.Overwrite, MoveToTrash: &opt.ToTrash,
-		}, nil)
+		req := &hdfspb.Rename2Request{
+			Src:           &src,
+			Dst:           &dst,
+			OverwriteDest: &opt.Overwrite,
+			MoveToTrash:   &opt.ToTrash,
+		}
+		return c.names.callClientProtocol(ctx, "rename2", req, nil)
 	}
+
 	if opt.Overwrite || opt.ToTrash {
 		return dfs.Errorf(dfs.IllegalArgument, "client: IntoDirectory excludes the other options")
 	}
@@ -190,7 +219,8 @@ func (c *Client) Rename(ctx context.Context, src, dst string, opt RenameOptions)
 
 // SetPermission sets the permission bits of a path.
 func (c *Client) SetPermission(ctx context.Context, path string, mode dfs.Mode) error {
-	return c.names.callClientProtocol(ctx, "setPermission", &hdfspb.SetPermissionRequest{Src: &path, Permission: hdfsconv.ModeToProto(mode)}, nil)
+	req := &hdfspb.SetPermissionRequest{Src: &path, Permission: hdfsconv.ModeToProto(mode)}
+	return c.names.callClientProtocol(ctx, "setPermission", req, nil)
 }
 
 // SetOwner sets the owner and group of a path. An empty string leaves that value unchanged.
@@ -207,17 +237,20 @@ func (c *Client) SetOwner(ctx context.Context, path, owner, group string) error 
 
 // SetTimes sets the modification and access times in milliseconds; -1 leaves one unchanged.
 func (c *Client) SetTimes(ctx context.Context, path string, mtime, atime int64) error {
-	return c.names.callClientProtocol(ctx, "setTimes", &hdfspb.SetTimesRequest{Src: &path, Mtime: new(uint64(mtime)), Atime: new(uint64(atime))}, nil)
+	req := &hdfspb.SetTimesRequest{Src: &path, Mtime: new(uint64(mtime)), Atime: new(uint64(atime))}
+	return c.names.callClientProtocol(ctx, "setTimes", req, nil)
 }
 
 // SetReplication sets a file's replication factor. It returns false for a directory.
 func (c *Client) SetReplication(ctx context.Context, path string, replication uint16) (bool, error) {
-	return c.callRPCReturningBool(ctx, "setReplication", &hdfspb.SetReplicationRequest{Src: &path, Replication: new(uint32(replication))})
+	req := &hdfspb.SetReplicationRequest{Src: &path, Replication: new(uint32(replication))}
+	return c.callRPCReturningBool(ctx, "setReplication", req)
 }
 
 // SetStoragePolicy sets the storage policy of a file or directory.
 func (c *Client) SetStoragePolicy(ctx context.Context, path, policy string) error {
-	return c.names.callClientProtocol(ctx, "setStoragePolicy", &hdfspb.SetStoragePolicyRequest{Src: &path, PolicyName: &policy}, nil)
+	req := &hdfspb.SetStoragePolicyRequest{Src: &path, PolicyName: &policy}
+	return c.names.callClientProtocol(ctx, "setStoragePolicy", req, nil)
 }
 
 // Concat appends the blocks of sources to target and deletes the sources.
@@ -228,12 +261,14 @@ func (c *Client) Concat(ctx context.Context, target string, sources []string) er
 // Truncate truncates a file to length bytes. It returns false if block recovery must finish first;
 // poll IsFileClosed to wait for that.
 func (c *Client) Truncate(ctx context.Context, path string, length int64) (bool, error) {
-	return c.callRPCReturningBool(ctx, "truncate", &hdfspb.TruncateRequest{Src: &path, NewLength: new(uint64(length)), ClientName: &c.holder})
+	req := &hdfspb.TruncateRequest{Src: &path, NewLength: new(uint64(length)), ClientName: &c.holder}
+	return c.callRPCReturningBool(ctx, "truncate", req)
 }
 
 // RecoverLease starts lease recovery for an open file, and reports whether the file is closed.
 func (c *Client) RecoverLease(ctx context.Context, path string) (bool, error) {
-	return c.callRPCReturningBool(ctx, "recoverLease", &hdfspb.RecoverLeaseRequest{Src: &path, ClientName: &c.holder})
+	req := &hdfspb.RecoverLeaseRequest{Src: &path, ClientName: &c.holder}
+	return c.callRPCReturningBool(ctx, "recoverLease", req)
 }
 
 // Special quota values: KeepQuota leaves a quota unchanged, and ClearQuota removes it.
@@ -244,10 +279,10 @@ const (
 
 // SetQuota sets a directory's name quota and its space quota in bytes.
 func (a Admin) SetQuota(ctx context.Context, path string, nameQuota, spaceQuota int64) error {
-	return a.c.names.callClientProtocol(
-		ctx,
-		"setQuota",
-		&hdfspb.SetQuotaRequest{Path: &path, NamespaceQuota: new(uint64(nameQuota)), StoragespaceQuota: new(uint64(spaceQuota))},
-		nil,
-	)
+	req := &hdfspb.SetQuotaRequest{
+		Path:              &path,
+		NamespaceQuota:    new(uint64(nameQuota)),
+		StoragespaceQuota: new(uint64(spaceQuota)),
+	}
+	return a.c.names.callClientProtocol(ctx, "setQuota", req, nil)
 }

@@ -21,20 +21,27 @@ type Node struct {
 func (a Admin) Node(addr string) *Node { return &Node{c: a.c, addr: addr} }
 
 // callRPC dials the server and makes one RPC.
-func (n *Node) callRPC(ctx context.Context, protocol, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler) error {
+func (n *Node) callRPC(
+	ctx context.Context, protocol, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler,
+) error {
 	cfg := &n.c.cfg
 	auth := cfg.Security.rpcCredentials(protocol == hdfspb.ClientDatanodeProtocol)
 	if auth != nil && n.token != nil {
 		auth.Token = n.token
 	}
-	conn, err := hadooprpc.Dial(
-		ctx,
-		n.addr,
-		hadooprpc.Options{User: cfg.User, RealUser: cfg.RealUser, Auth: auth, Protocol: protocol, Dial: cfg.Dial, DialTimeout: cfg.DialTimeout},
-	)
+
+	conn, err := hadooprpc.Dial(ctx, n.addr, hadooprpc.Options{
+		User:        cfg.User,
+		RealUser:    cfg.RealUser,
+		Auth:        auth,
+		Protocol:    protocol,
+		Dial:        cfg.Dial,
+		DialTimeout: cfg.DialTimeout,
+	})
 	if err != nil {
 		return wrapDialError(n.addr, err)
 	}
+
 	err = conn.Call(ctx, hadooprpc.Target{Protocol: protocol, Version: 1, Method: method}, req, resp)
 	_ = conn.Close() // ignore the close error: the connection served only this RPC
 	if err != nil {
@@ -43,7 +50,9 @@ func (n *Node) callRPC(ctx context.Context, protocol, method string, req hadoopr
 	return nil
 }
 
-func (n *Node) callClientDatanodeProtocol(ctx context.Context, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler) error {
+func (n *Node) callClientDatanodeProtocol(
+	ctx context.Context, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler,
+) error {
 	return n.callRPC(ctx, hdfspb.ClientDatanodeProtocol, method, req, resp)
 }
 
@@ -57,8 +66,12 @@ type LocalInfo struct {
 func (n *Node) LocalInfo(ctx context.Context) (LocalInfo, error) {
 	var resp hdfspb.GetDatanodeInfoResponse
 	err := n.callClientDatanodeProtocol(ctx, "getDatanodeInfo", emptyRequest, &resp)
-	i := resp.GetLocalInfo()
-	return LocalInfo{Version: i.GetSoftwareVersion(), ConfigVersion: i.GetConfigVersion(), Uptime: time.Duration(i.GetUptime()) * time.Second}, err
+	info := resp.GetLocalInfo()
+	return LocalInfo{
+		Version:       info.GetSoftwareVersion(),
+		ConfigVersion: info.GetConfigVersion(),
+		Uptime:        time.Duration(info.GetUptime()) * time.Second,
+	}, err
 }
 
 // TriggerBlockReport makes a DataNode send a full or incremental block report. If nameNode is a
@@ -83,12 +96,20 @@ type Volume struct {
 func (n *Node) Volumes(ctx context.Context) ([]Volume, error) {
 	var resp hdfspb.GetVolumeReportResponse
 	err := n.callClientDatanodeProtocol(ctx, "getVolumeReport", emptyRequest, &resp)
-	var out []Volume
-	for _, v := range resp.VolumeInfo {
-		out = append(out, Volume{Dir: v.GetPath(), Type: dfs.StorageType(v.GetStorageType()), Used: int64(v.GetUsedSpace()), Free: int64(v.GetFreeSpace()),
-			Reserved: int64(v.GetReservedSpace()), ReservedReplicas: int64(v.GetReservedSpaceForReplicas()), Blocks: int64(v.GetNumBlocks())})
+
+	var volumes []Volume
+	for _, volume := range resp.VolumeInfo {
+		volumes = append(volumes, Volume{
+			Dir:              volume.GetPath(),
+			Type:             dfs.StorageType(volume.GetStorageType()),
+			Used:             int64(volume.GetUsedSpace()),
+			Free:             int64(volume.GetFreeSpace()),
+			Reserved:         int64(volume.GetReservedSpace()),
+			ReservedReplicas: int64(volume.GetReservedSpaceForReplicas()),
+			Blocks:           int64(volume.GetNumBlocks()),
+		})
 	}
-	return out, err
+	return volumes, err
 }
 
 // BalancerBandwidth returns a DataNode's balancer bandwidth limit in bytes per second.
@@ -101,7 +122,8 @@ func (n *Node) BalancerBandwidth(ctx context.Context) (int64, error) {
 // Shutdown stops a DataNode. If upgrade is true, the DataNode may ask clients that are writing to
 // it to wait for its restart.
 func (n *Node) Shutdown(ctx context.Context, upgrade bool) error {
-	return n.callClientDatanodeProtocol(ctx, "shutdownDatanode", &hdfspb.ShutdownDatanodeRequest{ForUpgrade: &upgrade}, nil)
+	req := &hdfspb.ShutdownDatanodeRequest{ForUpgrade: &upgrade}
+	return n.callClientDatanodeProtocol(ctx, "shutdownDatanode", req, nil)
 }
 
 // EvictWriters makes a DataNode disconnect its writers, which continue on other DataNodes.
@@ -116,7 +138,8 @@ func (n *Node) RefreshNameNodes(ctx context.Context) error {
 
 // DeleteBlockPool makes a DataNode delete a block pool that it no longer serves.
 func (n *Node) DeleteBlockPool(ctx context.Context, pool string, force bool) error {
-	return n.callClientDatanodeProtocol(ctx, "deleteBlockPool", &hdfspb.DeleteBlockPoolRequest{BlockPool: &pool, Force: &force}, nil)
+	req := &hdfspb.DeleteBlockPoolRequest{BlockPool: &pool, Force: &force}
+	return n.callClientDatanodeProtocol(ctx, "deleteBlockPool", req, nil)
 }
 
 // RefreshResponse is one handler's response to a dfsadmin -refresh request.
@@ -128,8 +151,9 @@ type RefreshResponse struct {
 // Refresh runs the server's refresh handlers that have the given name, like "hdfs dfsadmin
 // -refresh".
 func (n *Node) Refresh(ctx context.Context, name string, args []string) (out []RefreshResponse, err error) {
+	req := &hdfspb.GenericRefreshRequest{Identifier: &name, Args: args}
 	var resp hdfspb.GenericRefreshResponses
-	err = n.callRPC(ctx, hdfspb.GenericRefreshProtocol, "refresh", &hdfspb.GenericRefreshRequest{Identifier: &name, Args: args}, &resp)
+	err = n.callRPC(ctx, hdfspb.GenericRefreshProtocol, "refresh", req, &resp)
 	for _, r := range resp.Responses {
 		out = append(out, RefreshResponse{int(r.GetExitStatus()), r.GetUserMessage(), r.GetSenderName()})
 	}
@@ -140,7 +164,8 @@ func (n *Node) Refresh(ctx context.Context, name string, args []string) (out []R
 // change at run time.
 func (n *Node) ReconfigurableProperties(ctx context.Context, isNameNode bool) ([]string, error) {
 	var resp hdfspb.ListReconfigurablePropertiesResponse
-	err := n.callRPC(ctx, reconfigurationProtocol(isNameNode), "listReconfigurableProperties", emptyRequest, &resp)
+	err := n.callRPC(ctx, reconfigurationProtocol(isNameNode),
+		"listReconfigurableProperties", emptyRequest, &resp)
 	return resp.Name, err
 }
 
@@ -164,21 +189,32 @@ type ConfigChange struct {
 }
 
 // ReconfigurationStatus returns the status of the server's last reconfiguration.
-func (n *Node) ReconfigurationStatus(ctx context.Context, isNameNode bool) (r Reconfiguration, err error) {
+func (n *Node) ReconfigurationStatus(
+	ctx context.Context, isNameNode bool,
+) (status Reconfiguration, err error) {
 	var resp hdfspb.GetReconfigurationStatusResponse
-	if err = n.callRPC(ctx, reconfigurationProtocol(isNameNode), "getReconfigurationStatus", emptyRequest, &resp); err != nil {
-		return r, err
+	err = n.callRPC(ctx, reconfigurationProtocol(isNameNode), "getReconfigurationStatus", emptyRequest, &resp)
+	if err != nil {
+		return status, err
 	}
-	if t := resp.GetStartTime(); t > 0 {
-		r.Started = time.UnixMilli(t)
+
+	if millis := resp.GetStartTime(); millis > 0 {
+		status.Started = time.UnixMilli(millis)
 	}
-	if t := resp.GetEndTime(); t > 0 {
-		r.Ended = time.UnixMilli(t)
+	if millis := resp.GetEndTime(); millis > 0 {
+		status.Ended = time.UnixMilli(millis)
 	}
-	for _, c := range resp.Changes {
-		r.Changes = append(r.Changes, ConfigChange{c.GetName(), c.GetOldValue(), c.GetNewValue(), c.NewValue == nil, c.GetErrorMessage()})
+
+	for _, change := range resp.Changes {
+		status.Changes = append(status.Changes, ConfigChange{
+			Name:  change.GetName(),
+			Old:   change.GetOldValue(),
+			New:   change.GetNewValue(),
+			Unset: change.NewValue == nil,
+			Err:   change.GetErrorMessage(),
+		})
 	}
-	return r, nil
+	return status, nil
 }
 
 // reconfigurationProtocol returns the protocol of the reconfiguration RPCs. On a DataNode they are
@@ -191,16 +227,20 @@ func reconfigurationProtocol(isNameNode bool) string {
 }
 
 // fetchReplicaVisibleLength is like ReplicaVisibleLength, but gives up on a silent DataNode.
-func (c *Client) fetchReplicaVisibleLength(ctx context.Context, loc dfs.ReplicaLoc, b *dfs.LocatedBlock) (int64, error) {
-	w := c.startReadWatchdog(ctx, true, loc)
-	defer w.stop()
-	length, err := c.Admin().ReplicaVisibleLength(w.ctx, loc.Node.DataNodeID, b)
-	return length, w.explain(err)
+func (c *Client) fetchReplicaVisibleLength(
+	ctx context.Context, loc dfs.ReplicaLoc, b *dfs.LocatedBlock,
+) (int64, error) {
+	watch := c.startReadWatchdog(ctx, true, loc)
+	defer watch.stop()
+	length, err := c.Admin().ReplicaVisibleLength(watch.ctx, loc.Node.DataNodeID, b)
+	return length, watch.explain(err)
 }
 
 // ReplicaVisibleLength returns how many bytes of a DataNode's replica of b are readable. The error
 // is of kind dfs.ReplicaNotFound if the DataNode has no current replica.
-func (a Admin) ReplicaVisibleLength(ctx context.Context, dataNode dfs.DataNodeID, b *dfs.LocatedBlock) (int64, error) {
+func (a Admin) ReplicaVisibleLength(
+	ctx context.Context, dataNode dfs.DataNodeID, b *dfs.LocatedBlock,
+) (int64, error) {
 	var resp hdfspb.GetReplicaVisibleLengthResponse
 	req := &hdfspb.GetReplicaVisibleLengthRequest{Block: hdfsconv.ExtendedBlockToProto(b.PoolID, b.Block)}
 	node := a.c.newNodeForID(dataNode, b.Token)

@@ -44,7 +44,9 @@ func newObserverRouter(n *nameService) *observerRouter {
 	o := &observerRouter{names: n, syncInterval: n.cfg.Observers.Sync, start: time.Now()}
 	n.opts.TrackOnly = &o.seen
 	o.opts = n.opts
-	o.opts.Seen, o.opts.OnPing = &o.seen, o.disconnectUnresponsiveObserver
+	o.opts.Seen = &o.seen
+	o.opts.OnPing = o.disconnectUnresponsiveObserver
+
 	// Give an observer at least four seconds before treating it as unresponsive. It may hold a read
 	// for a second while it catches up with the active NameNode.
 	o.opts.PingInterval = 4 * max(n.cfg.Failover.ProbeAfter, time.Second)
@@ -53,18 +55,23 @@ func newObserverRouter(n *nameService) *observerRouter {
 
 // tryCallOnObserver sends a read-only RPC to an observer NameNode. If handled is false, the caller
 // must send the RPC to the active NameNode instead.
-func (o *observerRouter) tryCallOnObserver(ctx context.Context, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler) (handled bool, err error) {
+func (o *observerRouter) tryCallOnObserver(
+	ctx context.Context, method string, req hadooprpc.Marshaler, resp hadooprpc.Unmarshaler,
+) (handled bool, err error) {
 	conn := o.getObserverConnOrStartSearch()
 	if conn == nil || !o.msyncIfDue(ctx) {
 		return false, nil
 	}
+
 	target := hadooprpc.Target{Protocol: hdfspb.ClientProtocol, Version: hdfsrpc.Version, Method: method}
-	if err = conn.CallWithID(ctx, target, o.names.newCallID(), 0, req, resp); err == nil {
+	err = conn.CallWithID(ctx, target, o.names.newCallID(), 0, req, resp)
+	if err == nil {
 		return true, nil
 	}
 	if ctx.Err() != nil {
 		return true, &dfs.Error{Op: method, Kind: dfs.Canceled, Err: ctx.Err()}
 	}
+
 	err = convertRPCError(method, err)
 	if chooseRetryAction(err) == actionFail {
 		return true, err
@@ -87,6 +94,7 @@ func (o *observerRouter) msyncIfDue(ctx context.Context) bool {
 	if o.syncInterval == 0 || o.syncInterval > 0 && now-last < int64(o.syncInterval) {
 		return true
 	}
+
 	if o.names.callWithFailover(ctx, hdfspb.ClientProtocol, "msync", emptyRequest, nil) != nil {
 		return false
 	}
@@ -102,6 +110,7 @@ func (o *observerRouter) getObserverConnOrStartSearch() *hadooprpc.Conn {
 	if o.conn != nil && o.conn.Err() == nil {
 		return o.conn
 	}
+
 	if !o.closed && !o.searching && !time.Now().Before(o.nextSearch) {
 		o.searching = true
 		o.names.probes.Go(o.findObserver)
@@ -111,6 +120,7 @@ func (o *observerRouter) getObserverConnOrStartSearch() *hadooprpc.Conn {
 
 func (o *observerRouter) findObserver() {
 	conn, _ := o.names.findNameNodeInHAState(o.names.ctx, -1, dfs.HAObserver, o.opts)
+
 	o.mu.Lock()
 	old := o.conn
 	o.conn = conn

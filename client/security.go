@@ -38,25 +38,33 @@ type SecurityConfig struct {
 	Fallback bool
 }
 
-// rpcCredentials returns the credentials for authenticating an RPC connection, or nil if security is
-// off. If forDataNode is true, they omit the delegation token.
+// rpcCredentials returns the credentials for authenticating an RPC connection, or nil if security
+// is off. If forDataNode is true, they omit the delegation token.
 func (s *SecurityConfig) rpcCredentials(forDataNode bool) *hadooprpc.Credentials {
 	if s.Login == nil && s.Token == nil {
 		return nil
 	}
-	c := &hadooprpc.Credentials{Login: (*kerberos.Login)(s.Login), Token: s.Token, Server: s.NameNodes, Levels: s.RPC, Fallback: s.Fallback}
-	if forDataNode {
-		c.Token, c.Server = nil, s.DataNodes
+
+	creds := &hadooprpc.Credentials{
+		Login:    (*kerberos.Login)(s.Login),
+		Token:    s.Token,
+		Server:   s.NameNodes,
+		Levels:   s.RPC,
+		Fallback: s.Fallback,
 	}
-	return c
+	if forDataNode {
+		creds.Token, creds.Server = nil, s.DataNodes
+	}
+	return creds
 }
 
 // shortUserName returns the authenticated user's name without host and realm. The NameNode's
 // auth_to_local rules can yield a different name.
 func (s *SecurityConfig) shortUserName() string {
 	if s.Token != nil {
-		d, _ := token.ParseDelegationIdentifier(s.Token.Identifier) // ignore decoding errors: the NameNode rejects a malformed token
-		return cmp.Or(hadooprpc.ShortUserName(d.Owner), "nobody")
+		// Ignore decoding errors: the NameNode rejects a malformed token.
+		identifier, _ := token.ParseDelegationIdentifier(s.Token.Identifier)
+		return cmp.Or(hadooprpc.ShortUserName(identifier.Owner), "nobody")
 	}
 	if s.Login != nil {
 		return hadooprpc.ShortUserName(s.Login.Principal())
@@ -74,24 +82,24 @@ type opaqueLogin = kerberos.Login
 // LoginFromKeytab logs in with a keytab and obtains new tickets as needed. The argument krb5Conf is
 // the path of a krb5.conf; "" means KRB5_CONFIG, or else /etc/krb5.conf.
 func LoginFromKeytab(krb5Conf, principal, keytab string) (*Login, error) {
-	c, err := kerberos.ReadConfig(krb5Conf)
+	conf, err := kerberos.ReadConfig(krb5Conf)
 	if err != nil {
 		return nil, err
 	}
-	l, err := kerberos.LoginFromKeytab(c, principal, keytab)
-	return (*Login)(l), err
+	login, err := kerberos.LoginFromKeytab(conf, principal, keytab)
+	return (*Login)(login), err
 }
 
 // LoginFromCache logs in with a Kerberos credential cache written by kinit. An empty cache path
 // means $KRB5CCNAME, or else kinit's default. The login renews the ticket as long as the KDC
 // allows, and picks up newer tickets from the file. For krb5Conf, see LoginFromKeytab.
 func LoginFromCache(krb5Conf, cache string) (*Login, error) {
-	c, err := kerberos.ReadConfig(krb5Conf)
+	conf, err := kerberos.ReadConfig(krb5Conf)
 	if err != nil {
 		return nil, err
 	}
-	l, err := kerberos.LoginFromTicketCache(c, cache)
-	return (*Login)(l), err
+	login, err := kerberos.LoginFromTicketCache(conf, cache)
+	return (*Login)(login), err
 }
 
 // Principal returns the full principal name, such as "alice@EXAMPLE.COM".
@@ -114,8 +122,9 @@ func (l *Login) Close() error {
 // The token's Service is empty. Hadoop's clients use a token only if Service is the NameNode's
 // "IP:PORT" or "ha-hdfs:NAMESERVICE".
 func (c *Client) DelegationToken(ctx context.Context, renewer string) (*dfs.Token, error) {
+	req := &hdfspb.PathRequest{Src: &renewer}
 	var resp hdfspb.GetDelegationTokenResponse
-	if err := c.names.callClientProtocol(ctx, "getDelegationToken", &hdfspb.PathRequest{Src: &renewer}, &resp); err != nil {
+	if err := c.names.callClientProtocol(ctx, "getDelegationToken", req, &resp); err != nil {
 		return nil, err
 	}
 	return hdfsconv.TokenFromProto(resp.Token), nil
@@ -124,12 +133,14 @@ func (c *Client) DelegationToken(ctx context.Context, renewer string) (*dfs.Toke
 // RenewDelegationToken renews a token and returns its new expiry time. The caller must be the
 // token's renewer, authenticated with a Login.
 func (c *Client) RenewDelegationToken(ctx context.Context, t *dfs.Token) (time.Time, error) {
+	req := &hdfspb.DelegationTokenRequest{Token: hdfsconv.TokenToProto(t)}
 	var resp hdfspb.Uint64Response
-	err := c.names.callClientProtocol(ctx, "renewDelegationToken", &hdfspb.DelegationTokenRequest{Token: hdfsconv.TokenToProto(t)}, &resp)
+	err := c.names.callClientProtocol(ctx, "renewDelegationToken", req, &resp)
 	return time.UnixMilli(int64(resp.GetValue())), err
 }
 
 // CancelDelegationToken cancels a token. The caller must be its owner or its renewer.
 func (c *Client) CancelDelegationToken(ctx context.Context, t *dfs.Token) error {
-	return c.names.callClientProtocol(ctx, "cancelDelegationToken", &hdfspb.DelegationTokenRequest{Token: hdfsconv.TokenToProto(t)}, nil)
+	req := &hdfspb.DelegationTokenRequest{Token: hdfsconv.TokenToProto(t)}
+	return c.names.callClientProtocol(ctx, "cancelDelegationToken", req, nil)
 }

@@ -32,27 +32,29 @@ func (c *Client) CreateSnapshot(ctx context.Context, path, name string) (string,
 
 // DeleteSnapshot deletes a snapshot of a directory.
 func (c *Client) DeleteSnapshot(ctx context.Context, path, name string) error {
-	return c.names.callClientProtocol(ctx, "deleteSnapshot", &hdfspb.DeleteSnapshotRequest{SnapshotRoot: &path, SnapshotName: &name}, nil)
+	req := &hdfspb.DeleteSnapshotRequest{SnapshotRoot: &path, SnapshotName: &name}
+	return c.names.callClientProtocol(ctx, "deleteSnapshot", req, nil)
 }
 
 // RenameSnapshot renames a snapshot of a directory.
 func (c *Client) RenameSnapshot(ctx context.Context, path, from, to string) error {
-	return c.names.callClientProtocol(
-		ctx,
-		"renameSnapshot",
-		&hdfspb.RenameSnapshotRequest{SnapshotRoot: &path, SnapshotOldName: &from, SnapshotNewName: &to},
-		nil,
-	)
+	req := &hdfspb.RenameSnapshotRequest{SnapshotRoot: &path, SnapshotOldName: &from, SnapshotNewName: &to}
+	return c.names.callClientProtocol(ctx, "renameSnapshot", req, nil)
 }
 
 // SnapshottableDirs returns the user's snapshottable directories, or all for the superuser.
 func (c *Client) SnapshottableDirs(ctx context.Context) ([]dfs.SnapshottableDir, error) {
 	var resp hdfspb.GetSnapshottableDirListingResponse
 	err := c.names.callClientProtocol(ctx, "getSnapshottableDirListing", emptyRequest, &resp)
+
 	var list []dfs.SnapshottableDir
-	for _, d := range resp.GetSnapshottableDirList().GetSnapshottableDirListing() {
-		list = append(list, dfs.SnapshottableDir{Status: *hdfsconv.FileStatusFromProto(d.DirStatus), Parent: string(d.ParentFullpath),
-			Snapshots: int(d.GetSnapshotNumber()), Quota: int(d.GetSnapshotQuota())})
+	for _, dir := range resp.GetSnapshottableDirList().GetSnapshottableDirListing() {
+		list = append(list, dfs.SnapshottableDir{
+			Status:    *hdfsconv.FileStatusFromProto(dir.DirStatus),
+			Parent:    string(dir.ParentFullpath),
+			Snapshots: int(dir.GetSnapshotNumber()),
+			Quota:     int(dir.GetSnapshotQuota()),
+		})
 	}
 	return list, err
 }
@@ -61,27 +63,39 @@ func (c *Client) SnapshottableDirs(ctx context.Context) ([]dfs.SnapshottableDir,
 func (c *Client) Snapshots(ctx context.Context, path string) ([]dfs.DirSnapshot, error) {
 	var resp hdfspb.GetSnapshotListingResponse
 	err := c.names.callClientProtocol(ctx, "getSnapshotListing", &hdfspb.PathRequest{Src: &path}, &resp)
+
 	var list []dfs.DirSnapshot
-	for _, s := range resp.GetSnapshotList().GetSnapshotListing() {
-		list = append(list, dfs.DirSnapshot{Number: uint64(s.GetSnapshotID()), Status: *hdfsconv.FileStatusFromProto(s.DirStatus), Deleted: s.GetIsDeleted()})
+	for _, snapshot := range resp.GetSnapshotList().GetSnapshotListing() {
+		list = append(list, dfs.DirSnapshot{
+			Number:  uint64(snapshot.GetSnapshotID()),
+			Status:  *hdfsconv.FileStatusFromProto(snapshot.DirStatus),
+			Deleted: snapshot.GetIsDeleted(),
+		})
 	}
 	return list, err
 }
 
 // SnapshotDiff returns the changes between two snapshots of a directory. An empty snapshot name
 // means the directory's current state.
-func (c *Client) SnapshotDiff(ctx context.Context, path, fromSnapshot, toSnapshot string) ([]dfs.SnapshotChange, error) {
+func (c *Client) SnapshotDiff(
+	ctx context.Context, path, fromSnapshot, toSnapshot string,
+) ([]dfs.SnapshotChange, error) {
+	req := &hdfspb.SnapshotDiffRequest{
+		SnapshotRoot: &path,
+		FromSnapshot: &fromSnapshot,
+		ToSnapshot:   &toSnapshot,
+	}
 	var resp hdfspb.GetSnapshotDiffReportResponse
-	err := c.names.callClientProtocol(
-		ctx,
-		"getSnapshotDiffReport",
-		&hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &fromSnapshot, ToSnapshot: &toSnapshot},
-		&resp,
-	)
+	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReport", req, &resp)
+
 	var list []dfs.SnapshotChange
-	for _, e := range resp.GetDiffReport().GetDiffReportEntries() {
-		if kind := e.GetModificationLabel(); kind != "" {
-			list = append(list, dfs.SnapshotChange{Kind: kind[0], Path: string(e.Fullpath), Target: string(e.TargetPath)})
+	for _, entry := range resp.GetDiffReport().GetDiffReportEntries() {
+		if kind := entry.GetModificationLabel(); kind != "" {
+			list = append(list, dfs.SnapshotChange{
+				Kind:   kind[0],
+				Path:   string(entry.Fullpath),
+				Target: string(entry.TargetPath),
+			})
 		}
 	}
 	return list, err
@@ -89,38 +103,43 @@ func (c *Client) SnapshotDiff(ctx context.Context, path, fromSnapshot, toSnapsho
 
 // SnapshotDiffPage returns one page of a snapshot diff. To continue, pass the previous page's Path
 // and Index as the cursor.
-func (c *Client) SnapshotDiffPage(ctx context.Context, path, fromSnapshot, toSnapshot, cursorPath string, cursorIndex int) (*dfs.SnapshotDiffPage, error) {
+func (c *Client) SnapshotDiffPage(
+	ctx context.Context, path, fromSnapshot, toSnapshot, cursorPath string, cursorIndex int,
+) (*dfs.SnapshotDiffPage, error) {
+	req := &hdfspb.SnapshotDiffRequest{
+		SnapshotRoot: &path,
+		FromSnapshot: &fromSnapshot,
+		ToSnapshot:   &toSnapshot,
+		Cursor: &hdfspb.SnapshotDiffReportCursor{
+			StartPath: []byte(cursorPath),
+			Index:     new(int32(cursorIndex)),
+		},
+	}
 	var resp hdfspb.GetSnapshotDiffReportListingResponse
-	err := c.names.callClientProtocol(
-		ctx,
-		"getSnapshotDiffReportListing",
-		&hdfspb.SnapshotDiffRequest{SnapshotRoot: &path, FromSnapshot: &fromSnapshot, ToSnapshot: &toSnapshot,
-			Cursor: &hdfspb.SnapshotDiffReportCursor{StartPath: []byte(cursorPath), Index: new(int32(cursorIndex))}},
-		&resp,
-	)
-	l := resp.GetDiffReport()
+	err := c.names.callClientProtocol(ctx, "getSnapshotDiffReportListing", req, &resp)
+
+	report := resp.GetDiffReport()
 	return &dfs.SnapshotDiffPage{
-		Modified: snapshotDiffEntriesFromProto(l.GetModifiedEntries()),
-		Created:  snapshotDiffEntriesFromProto(l.GetCreatedEntries()),
-		Deleted:  snapshotDiffEntriesFromProto(l.GetDeletedEntries()),
-		Reversed: !l.GetIsFromEarlier(),
-		Path:     string(l.GetCursor().GetStartPath()),
-		Index:    int(l.GetCursor().GetIndex()),
+		Modified: snapshotDiffEntriesFromProto(report.GetModifiedEntries()),
+		Created:  snapshotDiffEntriesFromProto(report.GetCreatedEntries()),
+		Deleted:  snapshotDiffEntriesFromProto(report.GetDeletedEntries()),
+		Reversed: !report.GetIsFromEarlier(),
+		Path:     string(report.GetCursor().GetStartPath()),
+		Index:    int(report.GetCursor().GetIndex()),
 	}, err
 }
 
-func snapshotDiffEntriesFromProto(entries []*hdfspb.SnapshotDiffReportListingEntry) (list []dfs.SnapshotDiffEntry) {
-	for _, e := range entries {
-		list = append(
-			list,
-			dfs.SnapshotDiffEntry{
-				Path:      string(e.Fullpath),
-				Target:    string(e.TargetPath),
-				Dir:       dfs.InodeID(e.GetDirId()),
-				ID:        dfs.InodeID(e.GetFileId()),
-				Reference: e.GetIsReference(),
-			},
-		)
+func snapshotDiffEntriesFromProto(
+	entries []*hdfspb.SnapshotDiffReportListingEntry,
+) (list []dfs.SnapshotDiffEntry) {
+	for _, entry := range entries {
+		list = append(list, dfs.SnapshotDiffEntry{
+			Path:      string(entry.Fullpath),
+			Target:    string(entry.TargetPath),
+			Dir:       dfs.InodeID(entry.GetDirId()),
+			ID:        dfs.InodeID(entry.GetFileId()),
+			Reference: entry.GetIsReference(),
+		})
 	}
 	return list
 }

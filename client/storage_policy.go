@@ -14,17 +14,19 @@ func (c *Client) StoragePolicies(ctx context.Context) ([]dfs.Policy, error) {
 	if err := c.names.callClientProtocol(ctx, "getStoragePolicies", new(hdfspb.Empty), &resp); err != nil {
 		return nil, err
 	}
-	out := make([]dfs.Policy, len(resp.Policies))
-	for i, p := range resp.Policies {
-		out[i] = hdfsconv.StoragePolicyFromProto(p)
+
+	policies := make([]dfs.Policy, len(resp.Policies))
+	for i, policy := range resp.Policies {
+		policies[i] = hdfsconv.StoragePolicyFromProto(policy)
 	}
-	return out, nil
+	return policies, nil
 }
 
 // StoragePolicy returns the effective storage policy of a path, which may be inherited.
 func (c *Client) StoragePolicy(ctx context.Context, path string) (dfs.Policy, error) {
+	req := &hdfspb.PathRequest{Src: &path}
 	var resp hdfspb.GetStoragePolicyResponse
-	if err := c.names.callClientProtocol(ctx, "getStoragePolicy", &hdfspb.PathRequest{Src: &path}, &resp); err != nil {
+	if err := c.names.callClientProtocol(ctx, "getStoragePolicy", req, &resp); err != nil {
 		return dfs.Policy{}, err
 	}
 	return hdfsconv.StoragePolicyFromProto(resp.StoragePolicy), nil
@@ -43,7 +45,8 @@ func (c *Client) SatisfyStoragePolicy(ctx context.Context, path string) error {
 
 // Groups returns a user's groups as resolved by the NameNode.
 func (c *Client) Groups(ctx context.Context, user string) ([]string, error) {
+	req := &hdfspb.GetGroupsForUserRequest{User: &user}
 	var resp hdfspb.GetGroupsForUserResponse
-	err := c.names.callWithFailover(ctx, hdfspb.GetUserMappingsProtocol, "getGroupsForUser", &hdfspb.GetGroupsForUserRequest{User: &user}, &resp)
+	err := c.names.callWithFailover(ctx, hdfspb.GetUserMappingsProtocol, "getGroupsForUser", req, &resp)
 	return resp.Groups, err
 }
