@@ -49,22 +49,24 @@ func newAvroReader(r io.Reader) (io.Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("Avro file: %w", err)
 	}
-	a := &avroReader{fieldNames: map[string][]string{}}
-	a.records, err = ocf.NewReader(r,
+
+	reader := &avroReader{fieldNames: map[string][]string{}}
+	reader.records, err = ocf.NewReader(r,
 		ocf.WithCodec(bzip2Codec{}),
 		ocf.WithMaxBlockBytes(avroMaxBlock),
 		ocf.WithMaxDecompressedBlockBytes(avroMaxBlock),
 		ocf.WithDecodeOpts(avro.TaggedUnions()),
 		ocf.WithSchemaOpts(
 			avro.WithLaxNames(nil),
-			avro.CustomType{AvroType: "record", Decode: a.encodeRecordAsJSON},
+			avro.CustomType{AvroType: "record", Decode: reader.encodeRecordAsJSON},
 			avro.CustomType{AvroType: "map", Decode: encodeAvroMapAsJSON},
 		))
 	if err != nil {
 		return nil, fmt.Errorf("Avro file: %w", err)
 	}
-	collectFieldNames(a.fieldNames, a.records.Schema().Root())
-	return a, nil
+
+	collectFieldNames(reader.fieldNames, reader.records.Schema().Root())
+	return reader, nil
 }
 
 func (a *avroReader) Read(p []byte) (int, error) {
@@ -91,6 +93,7 @@ func (a *avroReader) encodeRecordAsJSON(v any, schema *avro.SchemaNode) (any, er
 		a.mapValues++
 		return mapValue{a.mapValues, value}, nil
 	}
+
 	names := a.fieldNames[schema.Name]
 	for _, name := range names {
 		a.nameBytes += len(name) + len(`"":,`)
@@ -99,6 +102,7 @@ func (a *avroReader) encodeRecordAsJSON(v any, schema *avro.SchemaNode) (any, er
 	if a.nameBytes > avroMaxText {
 		return nil, fmt.Errorf("a record's text is longer than %d bytes", avroMaxText)
 	}
+
 	var out bytes.Buffer
 	writeJSONObject(&out, names, fields)
 	return encodedJSON(out.Bytes()), nil
@@ -112,6 +116,7 @@ func encodeAvroMapAsJSON(v any, _ *avro.SchemaNode) (any, error) {
 		second, _ := entries[b].(mapValue)
 		return cmp.Compare(first.position, second.position)
 	})
+
 	var out bytes.Buffer
 	writeJSONObject(&out, keys, entries)
 	return encodedJSON(out.Bytes()), nil

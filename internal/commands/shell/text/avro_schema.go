@@ -32,11 +32,13 @@ func rewriteAvroHeader(r io.Reader) (io.Reader, error) {
 		Meta  map[string][]byte
 		Sync  [16]byte
 	}
+
 	headerSchema := avro.MustParse(avroHeaderSchema)
 	var head bytes.Buffer
 	var rest []byte
-	for n := int64(4 << 10); ; n *= 2 { // the header length is unknown, so read more until it parses
-		_, readErr := io.CopyN(&head, r, n)
+	// The header length is unknown, so read more until it parses.
+	for readSize := int64(4 << 10); ; readSize *= 2 {
+		_, readErr := io.CopyN(&head, r, readSize)
 		if readErr != nil && readErr != io.EOF {
 			return nil, readErr
 		}
@@ -55,6 +57,7 @@ func rewriteAvroHeader(r io.Reader) (io.Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("schema: %w", err)
 	}
+
 	header.Meta["avro.schema"], err = json.Marshal(new(schemaRewriter).rewriteAvroSchemaNode(schema))
 	if err != nil {
 		return nil, err
@@ -111,13 +114,15 @@ func collectFieldNames(names map[string][]string, node *avro.SchemaNode) {
 	if node == nil {
 		return
 	}
+
 	record := node.Name
 	if node.Namespace != "" && !strings.Contains(record, ".") {
 		record = node.Namespace + "." + record
 	}
-	for _, f := range node.Fields {
-		names[record] = append(names[record], f.Name)
-		collectFieldNames(names, &f.Type)
+
+	for _, field := range node.Fields {
+		names[record] = append(names[record], field.Name)
+		collectFieldNames(names, &field.Type)
 	}
 	for i := range node.Branches {
 		collectFieldNames(names, &node.Branches[i])

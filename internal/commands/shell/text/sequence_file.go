@@ -41,29 +41,32 @@ var errMalformedSequenceFile = errors.New("malformed sequence file")
 const maxSequenceRecord = 256 << 20
 
 func newSequenceFileReader(r *bufio.Reader) (io.Reader, error) {
-	s := &sequenceFileReader{in: r}
-	head := make([]byte, 4)
-	if _, err := io.ReadFull(r, head); err != nil {
+
+	reader := &sequenceFileReader{in: r}
+	magic := make([]byte, 4)
+	if _, err := io.ReadFull(r, magic); err != nil {
 		return nil, err
 	}
-	if head[3] != 6 {
-		return nil, fmt.Errorf("sequence file of version %d is not supported", head[3])
+	if magic[3] != 6 {
+		return nil, fmt.Errorf("sequence file of version %d is not supported", magic[3])
 	}
-	keyClass, err := s.readString()
+
+	keyClass, err := reader.readString()
 	if err != nil {
 		return nil, err
 	}
-	valueClass, err := s.readString()
+	valueClass, err := reader.readString()
 	if err != nil {
 		return nil, err
 	}
-	if s.keys, err = formatterForWritableClass(keyClass); err != nil {
+
+	if reader.keys, err = formatterForWritableClass(keyClass); err != nil {
 		return nil, err
 	}
-	if s.values, err = formatterForWritableClass(valueClass); err != nil {
+	if reader.values, err = formatterForWritableClass(valueClass); err != nil {
 		return nil, err
 	}
-	return s, s.readHeader()
+	return reader, reader.readHeader()
 }
 
 // readHeader reads a SequenceFile's compression settings, metadata and sync marker.
@@ -72,6 +75,7 @@ func (s *sequenceFileReader) readHeader() error {
 	if _, err := io.ReadFull(s.in, flags); err != nil {
 		return err
 	}
+
 	s.codec, s.block = flags[0] != 0, flags[1] != 0
 	if s.codec {
 		class, err := s.readString()
@@ -89,15 +93,18 @@ func (s *sequenceFileReader) readHeader() error {
 			return fmt.Errorf("sequence file compressed with %s is not supported", class)
 		}
 	}
-	n, err := s.readInt32()
+
+	// Skip the metadata, which is a list of key and value strings.
+	pairCount, err := s.readInt32()
 	if err != nil {
 		return err
 	}
-	for range 2 * n {
+	for range 2 * pairCount {
 		if _, err := s.readString(); err != nil {
 			return err
 		}
 	}
+
 	s.sync = make([]byte, 16)
 	_, err = io.ReadFull(s.in, s.sync)
 	return err
@@ -110,16 +117,17 @@ func (s *sequenceFileReader) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		k, err := s.keys(key)
+		keyText, err := s.keys(key)
 		if err != nil {
 			return 0, err
 		}
-		v, err := s.values(value)
+		valueText, err := s.values(value)
 		if err != nil {
 			return 0, err
 		}
-		s.line = []byte(k + "\t" + v + "\n")
+		s.line = []byte(keyText + "\t" + valueText + "\n")
 	}
+
 	n := copy(p, s.line)
 	s.line = s.line[n:]
 	return n, nil
@@ -133,10 +141,11 @@ func (s *sequenceFileReader) nextRecord() (key, value []byte, err error) {
 				return nil, nil, err
 			}
 		}
-		r := s.batch[0]
+		record := s.batch[0]
 		s.batch = s.batch[1:]
-		return r[0], r[1], nil
+		return record[0], record[1], nil
 	}
+
 	length, err := s.readInt32()
 	if err != nil {
 		return nil, nil, err
@@ -149,10 +158,13 @@ func (s *sequenceFileReader) nextRecord() (key, value []byte, err error) {
 			return nil, nil, err
 		}
 	}
+
 	keyLength, err := s.readInt32()
-	if err != nil || length < 0 || keyLength < 0 || keyLength > length || length > maxSequenceRecord {
+	isValid := length >= 0 && length <= maxSequenceRecord && keyLength >= 0 && keyLength <= length
+	if err != nil || !isValid {
 		return nil, nil, firstNonNilError(err, errMalformedSequenceFile)
 	}
+
 	buf, err := readExactly(s.in, int64(length))
 	if err != nil {
 		return nil, nil, err
@@ -196,7 +208,8 @@ func (s *sequenceFileReader) readCompressedRecordBlock() error {
 	if err := s.readSyncMarker(); err != nil {
 		return err
 	}
-	n, err := readVLong(s.in)
+
+	recordCount, err := readVLong(s.in)
 	if err != nil {
 		return err
 	}
@@ -215,15 +228,18 @@ func (s *sequenceFileReader) readCompressedRecordBlock() error {
 		}
 		parts[i] = bytes.NewReader(buf)
 	}
-	for range n {
+
+	// The parts are two pairs of lengths and data: one for the keys and one for the values.
+	for range recordCount {
 		var record [2][]byte
 		for i := range record {
-			size, err := readVLong(parts[2*i])
-			if err != nil || size < 0 || size > int64(parts[2*i+1].Len()) {
+			lengths, data := parts[2*i], parts[2*i+1]
+			size, err := readVLong(lengths)
+			if err != nil || size < 0 || size > int64(data.Len()) {
 				return firstNonNilError(err, errMalformedSequenceFile)
 			}
 			record[i] = make([]byte, size)
-			if _, err := io.ReadFull(parts[2*i+1], record[i]); err != nil {
+			if _, err := io.ReadFull(data, record[i]); err != nil {
 				return err
 			}
 		}
@@ -236,6 +252,7 @@ func (s *sequenceFileReader) decompressBytes(b []byte) ([]byte, error) {
 	if s.decompress == nil {
 		return b, nil
 	}
+
 	r, err := s.decompress(bytes.NewReader(b))
 	if err != nil {
 		return nil, err
@@ -285,26 +302,28 @@ func readVLong(r io.ByteReader) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	f := int8(first)
-	if f >= -112 {
-		return int64(f), nil
+	marker := int8(first)
+	if marker >= -112 {
+		return int64(marker), nil
 	}
-	n, negative := -int(f)-112, false
-	if f < -120 {
-		n, negative = -int(f)-120, true
+
+	size, negative := -int(marker)-112, false
+	if marker < -120 {
+		size, negative = -int(marker)-120, true
 	}
-	var v int64
-	for range n {
+
+	var value int64
+	for range size {
 		b, err := r.ReadByte()
 		if err != nil {
 			return 0, io.ErrUnexpectedEOF
 		}
-		v = v<<8 | int64(b)
+		value = value<<8 | int64(b)
 	}
 	if negative {
-		v = ^v
+		value = ^value
 	}
-	return v, nil
+	return value, nil
 }
 
 // writableFormatter converts a serialized Writable to text.
@@ -333,13 +352,21 @@ func formatterForWritableClass(class string) (writableFormatter, error) {
 	case "org.apache.hadoop.io.NullWritable":
 		return fixedSizeWritableFormatter(0, func([]byte) string { return "(null)" }), nil
 	case "org.apache.hadoop.io.IntWritable":
-		return fixedSizeWritableFormatter(4, func(b []byte) string { return strconv.Itoa(int(int32(binary.BigEndian.Uint32(b)))) }), nil
+		return fixedSizeWritableFormatter(4, func(b []byte) string {
+			return strconv.Itoa(int(int32(binary.BigEndian.Uint32(b))))
+		}), nil
 	case "org.apache.hadoop.io.LongWritable":
-		return fixedSizeWritableFormatter(8, func(b []byte) string { return strconv.FormatInt(int64(binary.BigEndian.Uint64(b)), 10) }), nil
+		return fixedSizeWritableFormatter(8, func(b []byte) string {
+			return strconv.FormatInt(int64(binary.BigEndian.Uint64(b)), 10)
+		}), nil
 	case "org.apache.hadoop.io.BooleanWritable":
-		return fixedSizeWritableFormatter(1, func(b []byte) string { return strconv.FormatBool(b[0] != 0) }), nil
+		return fixedSizeWritableFormatter(1, func(b []byte) string {
+			return strconv.FormatBool(b[0] != 0)
+		}), nil
 	case "org.apache.hadoop.io.DoubleWritable":
-		return fixedSizeWritableFormatter(8, func(b []byte) string { return formatJavaFloat(math.Float64frombits(binary.BigEndian.Uint64(b)), 64) }), nil
+		return fixedSizeWritableFormatter(8, func(b []byte) string {
+			return formatJavaFloat(math.Float64frombits(binary.BigEndian.Uint64(b)), 64)
+		}), nil
 	case "org.apache.hadoop.io.FloatWritable":
 		return fixedSizeWritableFormatter(4, func(b []byte) string {
 			return formatJavaFloat(float64(math.Float32frombits(binary.BigEndian.Uint32(b))), 32)
@@ -369,10 +396,11 @@ func formatterForWritableClass(class string) (writableFormatter, error) {
 
 // formatJavaFloat formats v like Java's Float.toString (if bits is 32) or Double.toString.
 func formatJavaFloat(v float64, bits int) string {
-	switch a := math.Abs(v); {
+	magnitude := math.Abs(v)
+	switch {
 	case math.IsInf(v, 0):
 		return strings.TrimPrefix(strconv.FormatFloat(v, 'f', -1, bits), "+") + "inity"
-	case a != 0 && (a < 1e-3 || a >= 1e7):
+	case magnitude != 0 && (magnitude < 1e-3 || magnitude >= 1e7):
 		mantissa, exponent, _ := strings.Cut(strconv.FormatFloat(v, 'E', -1, bits), "E")
 		if !strings.Contains(mantissa, ".") {
 			mantissa += ".0"
@@ -380,6 +408,7 @@ func formatJavaFloat(v float64, bits int) string {
 		sign := strings.TrimPrefix(exponent[:1], "+")
 		return mantissa + "E" + sign + strings.TrimLeft(exponent[1:], "0")
 	}
+
 	s := strconv.FormatFloat(v, 'f', -1, bits)
 	if v == math.Trunc(v) {
 		s += ".0"

@@ -18,39 +18,41 @@ import (
 
 // Decode detects a file's format from its magic bytes, or else from the extension of name, and
 // returns a reader of the decoded text.
-func Decode(f io.Reader, name string) (io.Reader, error) {
-	r := bufio.NewReaderSize(f, 128<<10)
-	magic, err := r.Peek(4)
+func Decode(file io.Reader, name string) (io.Reader, error) {
+	in := bufio.NewReaderSize(file, 128<<10)
+	magic, err := in.Peek(4)
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
+
 	if len(magic) >= 2 && magic[0] == 0x1f && magic[1] == 0x8b {
-		return gzip.NewReader(r)
+		return gzip.NewReader(in)
 	}
 	if len(magic) == 4 && string(magic[:3]) == "SEQ" {
-		return newSequenceFileReader(r)
+		return newSequenceFileReader(in)
 	}
 	if string(magic) == avroMagic {
-		return newAvroReader(r)
+		return newAvroReader(in)
 	}
 	if len(magic) == 0 {
-		return r, nil
+		return in, nil
 	}
+
 	switch path.Ext(name) {
 	case ".bz2":
-		return bzip2.NewReader(r), nil
+		return bzip2.NewReader(in), nil
 	case ".deflate":
-		return zlib.NewReader(r)
+		return zlib.NewReader(in)
 	case ".snappy":
-		return blockcodec.NewSnappyReader(r, name), nil
+		return blockcodec.NewSnappyReader(in, name), nil
 	case ".lz4":
-		return blockcodec.NewLZ4Reader(r, name), nil
+		return blockcodec.NewLZ4Reader(in, name), nil
 	case ".zst":
-		d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
+		decoder, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1))
 		if err != nil {
 			return nil, err
 		}
-		return d.IOReadCloser(), nil
+		return decoder.IOReadCloser(), nil
 	}
-	return r, nil
+	return in, nil
 }
