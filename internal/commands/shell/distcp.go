@@ -27,7 +27,7 @@ const (
 type distcpFlag struct {
 	name, value, help string
 	numArgs           int // number of arguments that follow
-	set               func(o *distcpOptions, v []string) error
+	set               func(o *distcpOptions, values []string) error
 	noEffect          string // why Redoubt ignores this option, if it does
 }
 
@@ -57,17 +57,27 @@ const (
 )
 
 func newBoolDistCpFlag(name, help string, field func(o *distcpOptions) *bool) distcpFlag {
-	return distcpFlag{name: name, help: help, set: func(o *distcpOptions, _ []string) error {
-		*field(o) = true
-		return nil
-	}}
+	return distcpFlag{
+		name: name,
+		help: help,
+		set: func(o *distcpOptions, _ []string) error {
+			*field(o) = true
+			return nil
+		},
+	}
 }
 
 func newStringDistCpFlag(name, valueName, help string, field func(o *distcpOptions) *string) distcpFlag {
-	return distcpFlag{name: name, value: valueName, numArgs: 1, help: help, set: func(o *distcpOptions, v []string) error {
-		*field(o) = v[0]
-		return nil
-	}}
+	return distcpFlag{
+		name:    name,
+		value:   valueName,
+		numArgs: 1,
+		help:    help,
+		set: func(o *distcpOptions, values []string) error {
+			*field(o) = values[0]
+			return nil
+		},
+	}
 }
 
 func newIgnoredDistCpFlag(name, valueName, reason string) distcpFlag {
@@ -83,7 +93,8 @@ func distcpFlags() []distcpFlag {
 	return []distcpFlag{
 		newBoolDistCpFlag(
 			"update",
-			"copy files that are missing in the target or differ there; the contents of a source directory go into the target",
+			"copy files that are missing in the target or differ there; "+
+				"the contents of a source directory go into the target",
 			func(o *distcpOptions) *bool { return &o.update },
 		),
 		newBoolDistCpFlag(
@@ -105,17 +116,23 @@ func distcpFlags() []distcpFlag {
 			name:    "diff",
 			value:   "<from> <to>",
 			numArgs: 2,
-			help:    "copy the differences between two snapshots of the source; with -update. The target must not have changed since its own snapshot <from>. A dot means the current state",
-			set:     newSnapshotDiffFlagParser(false),
+			help: "copy the differences between two snapshots of the source; with -update. " +
+				"The target must not have changed since its own snapshot <from>. A dot means the current state",
+			set: newSnapshotDiffFlagParser(false),
 		},
 		{
 			name:    "rdiff",
 			value:   "<from> <to>",
 			numArgs: 2,
-			help:    "the reverse of -diff: revert the target from its snapshot <from> to the older <to>, with files of the source's snapshot <to>",
-			set:     newSnapshotDiffFlagParser(true),
+			help: "the reverse of -diff: revert the target from its snapshot <from> to the older <to>, " +
+				"with files of the source's snapshot <to>",
+			set: newSnapshotDiffFlagParser(true),
 		},
-		newBoolDistCpFlag("atomic", "commit atomically: all files appear, or none", func(o *distcpOptions) *bool { return &o.atomic }),
+		newBoolDistCpFlag(
+			"atomic",
+			"commit atomically: all files appear, or none",
+			func(o *distcpOptions) *bool { return &o.atomic },
+		),
 		newStringDistCpFlag(
 			"tmp",
 			"<dir>",
@@ -125,7 +142,8 @@ func distcpFlags() []distcpFlag {
 		{
 			name:  "p",
 			value: "[rbugpcaxte]",
-			help:  "preserve replication, block size, user, group, permission, checksum type, ACL, extended attributes, times, erasure coding policy; without letters: all but a, x and e",
+			help: "preserve replication, block size, user, group, permission, checksum type, ACL, " +
+				"extended attributes, times, erasure coding policy; without letters: all but a, x and e",
 		},
 		{
 			name:    "m",
@@ -134,24 +152,54 @@ func distcpFlags() []distcpFlag {
 			help:    "number of files to copy concurrently (default " + strconv.Itoa(defaultMaps) + ")",
 			set:     setWorkerCountOption,
 		},
-		{name: "bandwidth", value: "<MB/s>", numArgs: 1, help: "maximum read rate per file", set: setBandwidthOption},
-		newStringDistCpFlag("f", "<file>", "read the sources from this file, one per line", func(o *distcpOptions) *string { return &o.sourceList }),
+		{name: "bandwidth",
+			value:   "<MB/s>",
+			numArgs: 1,
+			help:    "maximum read rate per file",
+			set:     setBandwidthOption},
+		newStringDistCpFlag(
+			"f",
+			"<file>",
+			"read the sources from this file, one per line",
+			func(o *distcpOptions) *string { return &o.sourceList },
+		),
 		newStringDistCpFlag(
 			"filters",
 			"<file>",
 			"file of regular expressions, one per line: paths that fully match one are not copied",
 			func(o *distcpOptions) *string { return &o.filters },
 		),
-		newBoolDistCpFlag("i", "don't fail if a source can't be read", func(o *distcpOptions) *bool { return &o.ignoreFailures }),
-		newBoolDistCpFlag("skipcrccheck", "compare lengths only", func(o *distcpOptions) *bool { return &o.skipCRC }),
-		newBoolDistCpFlag("direct", "write under the final names: readers may see partial files", func(o *distcpOptions) *bool { return &o.direct }),
+		newBoolDistCpFlag(
+			"i",
+			"don't fail if a source can't be read",
+			func(o *distcpOptions) *bool { return &o.ignoreFailures },
+		),
+		newBoolDistCpFlag(
+			"skipcrccheck",
+			"compare lengths only",
+			func(o *distcpOptions) *bool { return &o.skipCRC },
+		),
+		newBoolDistCpFlag(
+			"direct",
+			"write under the final names: readers may see partial files",
+			func(o *distcpOptions) *bool { return &o.direct },
+		),
 		newBoolDistCpFlag(
 			"updateRoot",
 			"with -update or -overwrite and -p: copy attributes to the target itself, too",
 			func(o *distcpOptions) *bool { return &o.updateRoot },
 		),
-		newStringDistCpFlag("log", "<dir>", "write lists of skipped and failed files there", func(o *distcpOptions) *string { return &o.log }),
-		newBoolDistCpFlag("v", "with -log: also list copied files, and sizes", func(o *distcpOptions) *bool { return &o.verbose }),
+		newStringDistCpFlag(
+			"log",
+			"<dir>",
+			"write lists of skipped and failed files there",
+			func(o *distcpOptions) *string { return &o.log },
+		),
+		newBoolDistCpFlag(
+			"v",
+			"with -log: also list copied files, and sizes",
+			func(o *distcpOptions) *bool { return &o.verbose },
+		),
 		newIgnoredDistCpFlag("strategy", "<name>", "each worker takes the next file when it is free"),
 		newIgnoredDistCpFlag("numListstatusThreads", "<n>", "directories are listed while files are copied"),
 		newIgnoredDistCpFlag("useiterator", "", "the list of files is never held in memory"),
@@ -160,15 +208,15 @@ func distcpFlags() []distcpFlag {
 	}
 }
 
-func newSnapshotDiffFlagParser(reverse bool) func(o *distcpOptions, v []string) error {
-	return func(o *distcpOptions, v []string) error {
+func newSnapshotDiffFlagParser(reverse bool) func(o *distcpOptions, names []string) error {
+	return func(o *distcpOptions, names []string) error {
 		switch {
-		case strings.TrimSpace(v[0]) == "" || strings.TrimSpace(v[1]) == "":
+		case strings.TrimSpace(names[0]) == "" || strings.TrimSpace(names[1]) == "":
 			return cli.Usagef("Must provide both the starting and ending snapshot names for -diff/-rdiff")
 		case o.diff != nil && o.diff.reverse != reverse:
 			return cli.Usagef("-diff and -rdiff are mutually exclusive")
 		}
-		o.diff = &snapshotPair{parseSnapshotName(v[0]), parseSnapshotName(v[1]), reverse}
+		o.diff = &snapshotPair{parseSnapshotName(names[0]), parseSnapshotName(names[1]), reverse}
 		return nil
 	}
 }
@@ -196,7 +244,8 @@ func setBandwidthOption(o *distcpOptions, values []string) error {
 
 // parseDistCpArgs parses the command line. Options may appear anywhere before "--".
 func parseDistCpArgs(args []string, warn func(string)) (*distcpOptions, error) {
-	o, flags := &distcpOptions{workers: defaultMaps}, distcpFlags()
+	opts := &distcpOptions{workers: defaultMaps}
+	flags := distcpFlags()
 	var paths []string
 	for len(args) > 0 {
 		arg := args[0]
@@ -210,12 +259,13 @@ func parseDistCpArgs(args []string, warn func(string)) (*distcpOptions, error) {
 			paths = append(paths, arg)
 			continue
 		}
+
 		i := slices.IndexFunc(flags, func(f distcpFlag) bool { return f.name == name })
 		switch {
 		case name == "p":
-			o.preserve += defaultPreserve
+			opts.preserve += defaultPreserve
 		case i < 0 && strings.Trim(name, "rbugpcaxteRBUGPCAXTE") == "" && name[0] == 'p':
-			o.preserve += strings.ToLower(name[1:])
+			opts.preserve += strings.ToLower(name[1:])
 		case i < 0:
 			return nil, unknownDistCpOptionError(arg, flags)
 		case len(args) < flags[i].numArgs:
@@ -224,17 +274,18 @@ func parseDistCpArgs(args []string, warn func(string)) (*distcpOptions, error) {
 			warn(fmt.Sprintf("warning: %s has no effect: %s", arg, flags[i].noEffect))
 			args = args[flags[i].numArgs:]
 		default:
-			if err := flags[i].set(o, args[:flags[i].numArgs]); err != nil {
+			if err := flags[i].set(opts, args[:flags[i].numArgs]); err != nil {
 				return nil, err
 			}
 			args = args[flags[i].numArgs:]
 		}
 	}
+
 	if len(paths) == 0 {
 		return nil, cli.Usagef("Target path not specified")
 	}
-	o.sources, o.target = paths[:len(paths)-1], paths[len(paths)-1]
-	return o, o.validate()
+	opts.sources, opts.target = paths[:len(paths)-1], paths[len(paths)-1]
+	return opts, opts.validate()
 }
 
 func unknownDistCpOptionError(arg string, flags []distcpFlag) error {
@@ -244,6 +295,7 @@ func unknownDistCpOptionError(arg string, flags []distcpFlag) error {
 	case "-xtrack":
 		return cli.Usagef("-xtrack is not supported: -log records what was skipped")
 	}
+
 	var names []string
 	for _, f := range flags {
 		names = append(names, f.name)
@@ -259,10 +311,16 @@ func (o *distcpOptions) validate() error {
 	}{
 		{o.sourceList != "" && len(o.sources) > 0, "Both source file listing and source paths present"},
 		{o.sourceList == "" && len(o.sources) == 0, "Neither source file listing nor source paths present"},
-		{o.diff != nil && o.deleteMissing, "-delete and -diff/-rdiff are mutually exclusive. The -delete option will be ignored."},
+		{
+			o.diff != nil && o.deleteMissing,
+			"-delete and -diff/-rdiff are mutually exclusive. The -delete option will be ignored.",
+		},
 		{!o.atomic && o.tmpDir != "", "-tmp work-path can only be specified along with -atomic"},
 		{o.update && o.atomic, "Atomic commit can't be used with sync folder or overwrite options"},
-		{o.deleteMissing && !o.overwrite && !o.update, "Delete missing is applicable only with update or overwrite options"},
+		{
+			o.deleteMissing && !o.overwrite && !o.update,
+			"Delete missing is applicable only with update or overwrite options",
+		},
 		{o.overwrite && o.update, "Overwrite and update options are mutually exclusive"},
 		{!o.update && o.appendData, "Append is valid only with update options"},
 		{o.skipCRC && o.appendData, "Append is disallowed when skipping CRC"},
@@ -279,33 +337,43 @@ func (o *distcpOptions) validate() error {
 // DistCp runs fs distcp, which copies trees between file systems. It copies files concurrently,
 // verifies them by checksum, and gives each its final name only when it is complete. Options,
 // target layout and messages match Hadoop's DistCp, but no MapReduce job is used.
-func DistCp(ctx context.Context, e *cli.Env, args []string) int {
-	e, args, err := e.ParseGenericOptions(args)
-	sh := newShell(e)
+func DistCp(ctx context.Context, env *cli.Env, args []string) int {
+	env, args, err := env.ParseGenericOptions(args)
+	sh := newShell(env)
 	sh.name = "distcp"
 	defer sh.close()
 	if err != nil {
 		sh.warn(err.Error())
 		return cli.ExitUsage
 	}
+
 	if len(args) == 1 && slices.Contains([]string{"--help", "-help", "-h"}, args[0]) {
 		printDistCpUsage(sh.out)
 		return 0
 	}
-	begun := time.Now()
+
+	start := time.Now()
 	d := &distcp{sh: sh}
-	if d.o, err = parseDistCpArgs(args, sh.warn); err != nil {
-		const line = "distcp [options] <source> ... <target>"
-		return e.ReportUsageError(cli.UsageReport{Prefix: "distcp", Err: err, Synopsis: line, HelpCommand: "help distcp", PrintUsage: func(w io.Writer) {
-			fmt.Fprintf(w, "Usage: fs %s\nfs help distcp shows more.\n", line)
-		}})
+	if d.opts, err = parseDistCpArgs(args, sh.warn); err != nil {
+		const synopsis = "distcp [options] <source> ... <target>"
+		return env.ReportUsageError(cli.UsageReport{
+			Prefix:      "distcp",
+			Err:         err,
+			Synopsis:    synopsis,
+			HelpCommand: "help distcp",
+			PrintUsage: func(w io.Writer) {
+				fmt.Fprintf(w, "Usage: fs %s\nfs help distcp shows more.\n", synopsis)
+			},
+		})
 	}
+
 	err = d.run(ctx)
 	defer func() {
 		if d.temp != nil {
 			sh.warn("The target is between two snapshots: the same command resumes from here.")
 		}
 	}()
+
 	var refused *abortError
 	switch {
 	case ctx.Err() != nil:
@@ -319,7 +387,8 @@ func DistCp(ctx context.Context, e *cli.Env, args []string) int {
 	case err != nil:
 		sh.reportError(ctx, err)
 	}
-	fmt.Fprintln(sh.out, d.formatSummary(time.Since(begun)))
+
+	fmt.Fprintln(sh.out, d.formatSummary(time.Since(start)))
 	if d.fatal > 0 || err != nil {
 		return exitNotCopied
 	}
@@ -328,43 +397,45 @@ func DistCp(ctx context.Context, e *cli.Env, args []string) int {
 
 // readLines returns the nonempty lines of a file on any file system.
 func (sh *shell) readLines(ctx context.Context, pathArg string) (lines []string, err error) {
-	it, err := sh.resolvePath(ctx, pathArg)
+	item, err := sh.resolvePath(ctx, pathArg)
 	if err != nil {
 		return nil, err
 	}
-	if it.stat == nil {
+	if item.stat == nil {
 		return nil, notFoundError(pathArg)
 	}
-	in, err := it.fs.open(ctx, it.path, true)
+
+	in, err := item.fs.open(ctx, item.path, true)
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
-	for s := bufio.NewScanner(in); ; {
-		if !s.Scan() {
-			return lines, s.Err()
-		}
-		if line := strings.TrimSpace(s.Text()); line != "" {
+
+	scanner := bufio.NewScanner(in)
+	for scanner.Scan() {
+		if line := strings.TrimSpace(scanner.Text()); line != "" {
 			lines = append(lines, line)
 		}
 	}
+	return lines, scanner.Err()
 }
 
 // readFiltersFile compiles the exclusion patterns in the file named by distcp -filters. A name
 // without a URI scheme refers to a local file.
 func (d *distcp) readFiltersFile(ctx context.Context) error {
-	if d.o.filters == "" {
+	if d.opts.filters == "" {
 		return nil
 	}
-	name := d.o.filters
+	name := d.opts.filters
 	if cli.SplitURI(name).Scheme == "" {
 		name = "file://" + cli.JoinPath(d.sh.Dir, name)
 	}
+
 	lines, err := d.sh.readLines(ctx, name)
 	for _, line := range lines {
-		re, bad := regexp.Compile("^(?:" + line + ")$")
-		if bad != nil {
-			return cli.Usagef("-filters %s: %q: %v", d.o.filters, line, bad)
+		re, compileErr := regexp.Compile("^(?:" + line + ")$")
+		if compileErr != nil {
+			return cli.Usagef("-filters %s: %q: %v", d.opts.filters, line, compileErr)
 		}
 		d.filters = append(d.filters, re)
 	}

@@ -41,13 +41,14 @@ const (
 // runCopyWorker copies distcp's queued files. Once the queue is closed, it starts speculative
 // second copies of files that other workers are copying slowly.
 func (d *distcp) runCopyWorker(ctx context.Context) {
-	limiter := throttle.New(int64(d.o.bandwidth * (1 << 20)))
-	for t := range d.jobs {
+	limiter := throttle.New(int64(d.opts.bandwidth * (1 << 20)))
+	for job := range d.jobs {
 		if ctx.Err() == nil {
-			d.copyFileIfNeeded(ctx, t, limiter)
+			d.copyFileIfNeeded(ctx, job, limiter)
 		}
 		d.pending.Done()
 	}
+
 	ticker := time.NewTicker(time.Second / 2)
 	defer ticker.Stop()
 	for {
@@ -55,8 +56,8 @@ func (d *distcp) runCopyWorker(ctx context.Context) {
 		case <-d.allDone:
 			return
 		case now := <-ticker.C:
-			if t := d.pickStragglerCopy(now); t != nil {
-				t.speculative <- d.attemptCopy(t.ctx, t, 2, limiter)
+			if job := d.pickStragglerCopy(now); job != nil {
+				job.speculative <- d.attemptCopy(job.ctx, job, 2, limiter)
 			}
 		}
 	}
@@ -64,65 +65,73 @@ func (d *distcp) runCopyWorker(ctx context.Context) {
 
 // copyFileIfNeeded copies one file for distcp unless the target can be kept. It then preserves the
 // file's attributes and records the outcome.
-func (d *distcp) copyFileIfNeeded(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) {
+func (d *distcp) copyFileIfNeeded(ctx context.Context, job *fileTransfer, limiter *throttle.Rate) {
 	defer d.sh.meter.AddCompleted(1, 0)
-	skip, err := d.copyUnlessCurrent(ctx, t, limiter)
+	skip, err := d.copyUnlessCurrent(ctx, job, limiter)
 	if err == nil {
-		err = d.preserveAttributes(ctx, t.src, t.dst)
+		err = d.preserveAttributes(ctx, job.src, job.dst)
 	}
-	size := t.src.stat.Length
+
+	size := job.src.stat.Length
 	switch {
 	case err != nil:
-		d.reportCopyFailure(ctx, t.src, fmt.Sprintf("File copy failed: %s --> %s: ", t.src.qualifiedPath(), t.dst.qualifiedPath()), err)
+		prefix := fmt.Sprintf("File copy failed: %s --> %s: ", job.src.qualifiedPath(), job.dst.qualifiedPath())
+		d.reportCopyFailure(ctx, job.src, prefix, err)
 	case skip:
 		d.stats.skipped.Add(1)
-		d.logf("SKIP: %s", t.src.qualifiedPath())
-		if d.o.verbose {
-			d.logf("FILE_SKIPPED: source=%s, size=%d --> target=%s, size=%d", t.src.qualifiedPath(), size, t.dst.qualifiedPath(), size)
+		d.logf("SKIP: %s", job.src.qualifiedPath())
+		if d.opts.verbose {
+			d.logf("FILE_SKIPPED: source=%s, size=%d --> target=%s, size=%d",
+				job.src.qualifiedPath(), size, job.dst.qualifiedPath(), size)
 		}
 	default:
 		d.stats.copied.Add(1)
 		d.stats.bytes.Add(size)
-		if d.o.verbose {
-			d.logf("FILE_COPIED: source=%s, size=%d --> target=%s, size=%d", t.src.qualifiedPath(), size, t.dst.qualifiedPath(), size)
+		if d.opts.verbose {
+			d.logf("FILE_COPIED: source=%s, size=%d --> target=%s, size=%d",
+				job.src.qualifiedPath(), size, job.dst.qualifiedPath(), size)
 		}
 	}
 }
 
 // copyUnlessCurrent copies a file's contents, or reports that the existing target is kept.
-func (d *distcp) copyUnlessCurrent(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) (isKept bool, err error) {
-	mayKeep := t.dst.stat != nil && !d.o.overwrite && !d.target.isFile()
-	if mayKeep && !d.o.update {
-		return true, d.checkKeptTargetComplete(ctx, t)
+func (d *distcp) copyUnlessCurrent(
+	ctx context.Context, job *fileTransfer, limiter *throttle.Rate,
+) (isKept bool, err error) {
+	mayKeep := job.dst.stat != nil && !d.opts.overwrite && !d.target.isFile()
+	if mayKeep && !d.opts.update {
+		return true, d.checkKeptTargetComplete(ctx, job)
 	}
-	if t.dst.isSpecial() {
+	if job.dst.isSpecial() {
 		return false, errors.New("the target is a device or a pipe, where no copy can be verified; use fs -get -f")
 	}
 
-	if err := retryTransientErrors(ctx, func() error { return t.adoptVisibleLength(ctx) }); err != nil {
+	if err := retryTransientErrors(ctx, func() error { return job.adoptVisibleLength(ctx) }); err != nil {
 		return false, &sourceError{err}
 	}
 	if mayKeep {
-		if isCurrent, err := d.isTargetCurrent(ctx, t); isCurrent || err != nil {
+		if isCurrent, err := d.isTargetCurrent(ctx, job); isCurrent || err != nil {
 			return isCurrent, err
 		}
 	}
 
-	if err := d.checkRevertible(ctx, t.dst); err != nil {
+	if err := d.checkRevertible(ctx, job.dst); err != nil {
 		return false, err
 	}
-	if d.o.appendData && t.dst.stat != nil && d.tryAppendMissingTail(ctx, t, limiter) {
+	if d.opts.appendData && job.dst.stat != nil && d.tryAppendMissingTail(ctx, job, limiter) {
 		return false, nil
 	}
-	return false, retryTransientErrors(ctx, func() error { return d.copyWithSpeculativeExecution(ctx, t, limiter) })
+	return false, retryTransientErrors(ctx, func() error {
+		return d.copyWithSpeculativeExecution(ctx, job, limiter)
+	})
 }
 
 // checkKeptTargetComplete returns an error if the target may be left from an interrupted -direct.
-func (d *distcp) checkKeptTargetComplete(ctx context.Context, t *fileTransfer) error {
-	if !d.o.direct || t.dst.stat.Length >= t.src.stat.Length {
+func (d *distcp) checkKeptTargetComplete(ctx context.Context, job *fileTransfer) error {
+	if !d.opts.direct || job.dst.stat.Length >= job.src.stat.Length {
 		return nil
 	}
-	if length, err := fetchVisibleLength(ctx, t.src); err == nil && t.dst.stat.Length >= length {
+	if length, err := fetchVisibleLength(ctx, job.src); err == nil && job.dst.stat.Length >= length {
 		return nil
 	}
 	return errors.New("the target is shorter, as after an interrupted copy with -direct; -update replaces it")
@@ -158,30 +167,34 @@ func (t *fileTransfer) adoptVisibleLength(ctx context.Context) error {
 }
 
 // isTargetCurrent reports whether the existing target file equals its source.
-func (d *distcp) isTargetCurrent(ctx context.Context, t *fileTransfer) (bool, error) {
+func (d *distcp) isTargetCurrent(ctx context.Context, job *fileTransfer) (bool, error) {
 	switch {
-	case t.dst.stat.Length != t.src.stat.Length, strings.Contains(d.o.preserve, "b") && t.dst.stat.BlockSize != t.src.stat.BlockSize:
+	case job.dst.stat.Length != job.src.stat.Length:
 		return false, nil
-	case d.hasDifferentECPolicy(t):
+	case strings.Contains(d.opts.preserve, "b") && job.dst.stat.BlockSize != job.src.stat.BlockSize:
 		return false, nil
-	case d.o.skipCRC || t.src.stat.Length == 0:
+	case d.hasDifferentECPolicy(job):
+		return false, nil
+	case d.opts.skipCRC || job.src.stat.Length == 0:
 		return true, nil
 	}
-	have, err := getFileCRC(ctx, t.dst)
+
+	have, err := getFileCRC(ctx, job.dst)
 	if err != nil {
 		return false, ctx.Err() // copy the file if it cannot be compared
 	}
-	want, err := getFileCRC(ctx, t.src)
+	want, err := getFileCRC(ctx, job.src)
 	if err == nil && want.kind != have.kind {
-		want, err = computeFileCRC(ctx, t.src, have.kind)
+		want, err = computeFileCRC(ctx, job.src, have.kind)
 	}
 	return want == have, err
 }
 
 // hasDifferentECPolicy reports whether distcp must recopy a file to preserve its erasure coding
 // policy (-pe), because the existing target has a different policy.
-func (d *distcp) hasDifferentECPolicy(t *fileTransfer) bool {
-	return strings.Contains(d.o.preserve, "e") && t.dst.stat.ECPolicy.String() != t.src.stat.ECPolicy.String()
+func (d *distcp) hasDifferentECPolicy(job *fileTransfer) bool {
+	return strings.Contains(d.opts.preserve, "e") &&
+		job.dst.stat.ECPolicy.String() != job.src.stat.ECPolicy.String()
 }
 
 // retryTransientErrors calls attempt until it succeeds, at most maxCopyAttempts times.
@@ -200,7 +213,8 @@ func retryTransientErrors(ctx context.Context, attempt func() error) error {
 // isPermanentError reports whether a retry would fail with the same error.
 func isPermanentError(err error) bool {
 	switch dfs.ErrorKind(err) {
-	case dfs.NotFound, dfs.Permission, dfs.IllegalArgument, dfs.NSQuotaExceeded, dfs.DSQuotaExceeded, dfs.TypeQuotaExceeded:
+	case dfs.NotFound, dfs.Permission, dfs.IllegalArgument,
+		dfs.NSQuotaExceeded, dfs.DSQuotaExceeded, dfs.TypeQuotaExceeded:
 		return true
 	}
 	return isNotExist(err) || cli.IsUsageError(err)
@@ -208,23 +222,28 @@ func isPermanentError(err error) bool {
 
 // copyWithSpeculativeExecution copies a file. If the copy is slow, an idle worker starts a
 // speculative second copy, and the first to finish wins.
-func (d *distcp) copyWithSpeculativeExecution(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) error {
+func (d *distcp) copyWithSpeculativeExecution(
+	ctx context.Context, job *fileTransfer, limiter *throttle.Rate,
+) error {
 	d.mu.Lock()
-	t.start, t.speculative = time.Now(), nil
-	t.bytesWritten.Store(0)
-	t.ctx, t.stop = context.WithCancel(ctx)
-	d.running[t] = true
+	job.start, job.speculative = time.Now(), nil
+	job.bytesWritten.Store(0)
+	job.ctx, job.stop = context.WithCancel(ctx)
+	d.running[job] = true
 	d.mu.Unlock()
-	defer t.stop()
-	err := d.attemptCopy(t.ctx, t, 1, limiter)
+	defer job.stop()
+
+	err := d.attemptCopy(job.ctx, job, 1, limiter)
+
 	d.mu.Lock()
-	delete(d.running, t)
-	speculative := t.speculative
+	delete(d.running, job)
+	speculative := job.speculative
 	if err == nil {
-		d.totalCopyTime += time.Since(t.start)
-		d.totalCopyBytes += t.src.stat.Length
+		d.totalCopyTime += time.Since(job.start)
+		d.totalCopyBytes += job.src.stat.Length
 	}
 	d.mu.Unlock()
+
 	if speculative != nil && <-speculative == nil {
 		return nil
 	}
@@ -236,19 +255,28 @@ func (d *distcp) copyWithSpeculativeExecution(ctx context.Context, t *fileTransf
 func (d *distcp) pickStragglerCopy(now time.Time) (slow *fileTransfer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	speed := func(bytes int64, took time.Duration) float64 { return float64(bytes) / max(took.Seconds(), 1e-3) }
-	usual := speed(d.totalCopyBytes, d.totalCopyTime)
-	for t := range d.running {
-		usual = max(usual, speed(t.bytesWritten.Load(), now.Sub(t.start)))
+
+	speed := func(bytes int64, took time.Duration) float64 {
+		return float64(bytes) / max(took.Seconds(), 1e-3)
 	}
-	worst := 0.0
-	for t := range d.running {
-		done, age := t.bytesWritten.Load(), now.Sub(t.start)
-		left := float64(t.src.stat.Length-done) / max(speed(done, age), 1)
-		if t.speculative == nil && !d.o.direct && age >= speculationDelay && left > worst && left > 2*float64(t.src.stat.Length)/max(usual, 1) {
-			slow, worst = t, left
+	bestSpeed := speed(d.totalCopyBytes, d.totalCopyTime)
+	for job := range d.running {
+		bestSpeed = max(bestSpeed, speed(job.bytesWritten.Load(), now.Sub(job.start)))
+	}
+
+	longestLeft := 0.0
+	for job := range d.running {
+		written, age := job.bytesWritten.Load(), now.Sub(job.start)
+		secondsLeft := float64(job.src.stat.Length-written) / max(speed(written, age), 1)
+		if job.speculative != nil || d.opts.direct || age < speculationDelay {
+			continue
+		}
+		worthRestarting := secondsLeft > 2*float64(job.src.stat.Length)/max(bestSpeed, 1)
+		if secondsLeft > longestLeft && worthRestarting {
+			slow, longestLeft = job, secondsLeft
 		}
 	}
+
 	if slow != nil {
 		slow.speculative = make(chan error, 1)
 	}
@@ -273,11 +301,12 @@ func (d *distcp) collectStaleTempFiles(entries []*pathItem, existing map[string]
 	for name := range existing {
 		hasTemps = hasTemps || strings.HasPrefix(name, ".distcp.tmp.")
 	}
-	for _, e := range entries {
-		for n := 1; hasTemps && n <= 2; n++ {
-			name := tempFileName(baseName(e.path), n)
-			if it := existing[name]; it != nil {
-				d.staleTemps = append(d.staleTemps, it)
+
+	for _, entry := range entries {
+		for attempt := 1; hasTemps && attempt <= 2; attempt++ {
+			name := tempFileName(baseName(entry.path), attempt)
+			if item := existing[name]; item != nil {
+				d.staleTemps = append(d.staleTemps, item)
 				delete(existing, name)
 			}
 		}
@@ -286,24 +315,30 @@ func (d *distcp) collectStaleTempFiles(entries []*pathItem, existing map[string]
 
 // attemptCopy makes the original (attempt 1) or speculative (attempt 2) copy of a file. Only the
 // copy that finishes first is kept.
-func (d *distcp) attemptCopy(ctx context.Context, t *fileTransfer, attempt int, limiter *throttle.Rate) error {
-	if d.o.direct {
-		return d.copyFileAndVerifyChecksum(ctx, t, t.dst, attempt, limiter)
+func (d *distcp) attemptCopy(ctx context.Context, job *fileTransfer, attempt int, limiter *throttle.Rate) error {
+	if d.opts.direct {
+		return d.copyFileAndVerifyChecksum(ctx, job, job.dst, attempt, limiter)
 	}
-	temp, err := newPathItem(t.dst.fs, cli.JoinPath(parentPath(t.dst.path), tempFileName(baseName(t.dst.path), attempt)))
+
+	tempName := tempFileName(baseName(job.dst.path), attempt)
+	temp, err := newPathItem(job.dst.fs, cli.JoinPath(parentPath(job.dst.path), tempName))
 	if err != nil {
 		return err
 	}
-	if err = d.copyFileAndVerifyChecksum(ctx, t, temp, attempt, limiter); err == nil {
+
+	err = d.copyFileAndVerifyChecksum(ctx, job, temp, attempt, limiter)
+	if err == nil {
 		err = errLostRace
-		if t.committed.CompareAndSwap(false, true) {
-			if err = renameIntoPlace(ctx, temp, t.dst, true); err == nil {
-				t.stop()
+		if job.committed.CompareAndSwap(false, true) {
+			err = renameIntoPlace(ctx, temp, job.dst, true)
+			if err == nil {
+				job.stop() // cancel the other attempt
 				return nil
 			}
-			t.committed.Store(false)
+			job.committed.Store(false)
 		}
 	}
+
 	// If this fails, the next distcp removes the temporary file.
 	_, _ = temp.fs.remove(context.WithoutCancel(ctx), temp.path, false)
 	return err
@@ -311,46 +346,61 @@ func (d *distcp) attemptCopy(ctx context.Context, t *fileTransfer, attempt int, 
 
 // copyFileAndVerifyChecksum copies a file and verifies the copy against the checksum of what was
 // read.
-func (d *distcp) copyFileAndVerifyChecksum(ctx context.Context, t *fileTransfer, to *pathItem, attempt int, limiter *throttle.Rate) error {
-	opt, err := d.targetCreateOptions(ctx, t)
+func (d *distcp) copyFileAndVerifyChecksum(
+	ctx context.Context, job *fileTransfer, target *pathItem, attempt int, limiter *throttle.Rate,
+) error {
+	opt, err := d.targetCreateOptions(ctx, job)
 	if err != nil {
 		return err
 	}
-	in, err := t.src.fs.open(ctx, t.src.path, true)
+
+	in, err := job.src.fs.open(ctx, job.src.path, true)
 	if err != nil {
 		return &sourceError{err}
 	}
 	defer in.Close()
-	out, err := to.fs.create(ctx, to.path, opt)
+
+	out, err := target.fs.create(ctx, target.path, opt)
 	if err != nil {
 		return err
 	}
-	sum := &checksumWriter{ctx: ctx, out: out, limiter: limiter}
+
+	hasher := &checksumWriter{ctx: ctx, out: out, limiter: limiter}
 	if attempt == 1 {
-		sum.progress = &t.bytesWritten
+		hasher.progress = &job.bytesWritten
 	}
-	return d.finishCopyAndVerify(ctx, t, to, out, sum, in)
+	return d.finishCopyAndVerify(ctx, job, target, out, hasher, in)
 }
 
 // finishCopyAndVerify copies the rest of the source file, closes the target and verifies its
 // checksum. Data appended to the source after its copy began is not copied.
-func (d *distcp) finishCopyAndVerify(ctx context.Context, t *fileTransfer, to *pathItem, out io.WriteCloser, sum *checksumWriter, in io.Reader) error {
-	length := t.src.stat.Length
-	err := d.sh.copyBytes(ctx, sum, io.LimitReader(sourceReader{in}, length-sum.n))
-	if err == nil && sum.n < length {
-		err = &sourceError{fmt.Errorf("%s was truncated: %d bytes of %d", t.src.qualifiedPath(), sum.n, length)}
+func (d *distcp) finishCopyAndVerify(
+	ctx context.Context,
+	job *fileTransfer,
+	target *pathItem,
+	out io.WriteCloser,
+	hasher *checksumWriter,
+	in io.Reader,
+) error {
+	length := job.src.stat.Length
+	err := d.sh.copyBytes(ctx, hasher, io.LimitReader(sourceReader{in}, length-hasher.n))
+	if err == nil && hasher.n < length {
+		err = &sourceError{fmt.Errorf("%s was truncated: %d bytes of %d",
+			job.src.qualifiedPath(), hasher.n, length)}
 	}
 	if err != nil {
 		if a, ok := out.(interface{ Abort() error }); ok {
 			return errors.Join(err, a.Abort())
 		}
 	}
-	if err = errors.Join(err, out.Close()); err != nil || d.o.skipCRC || length == 0 {
+	err = errors.Join(err, out.Close())
+	if err != nil || d.opts.skipCRC || length == 0 {
 		return err
 	}
-	got, err := getFileCRC(ctx, to)
-	if err == nil && got != sum.checksum(got.kind) {
-		err = fmt.Errorf("Checksum mismatch between %s and %s", t.src.qualifiedPath(), to.qualifiedPath())
+
+	got, err := getFileCRC(ctx, target)
+	if err == nil && got != hasher.checksum(got.kind) {
+		err = fmt.Errorf("Checksum mismatch between %s and %s", job.src.qualifiedPath(), target.qualifiedPath())
 	}
 	return err
 }
@@ -374,23 +424,27 @@ func (s sourceReader) Read(b []byte) (int, error) {
 
 // targetCreateOptions returns the options for creating the target, including the preserved
 // attributes that can only be set at creation.
-func (d *distcp) targetCreateOptions(ctx context.Context, t *fileTransfer) (opt createOptions, err error) {
+func (d *distcp) targetCreateOptions(ctx context.Context, job *fileTransfer) (opt createOptions, err error) {
 	opt.overwrite = true
-	if strings.Contains(d.o.preserve, "e") {
-		opt.ecPolicy, opt.replicated = t.src.stat.ECPolicy.String(), t.src.stat.ECPolicy == nil
+	if strings.Contains(d.opts.preserve, "e") {
+		opt.ecPolicy = job.src.stat.ECPolicy.String()
+		opt.replicated = job.src.stat.ECPolicy == nil
 	}
-	if _, ok := t.src.fs.(replicatedFileSystem); !ok {
+
+	if _, ok := job.src.fs.(replicatedFileSystem); !ok {
 		return opt, nil // local files have no replication or block size
 	}
-	keep := d.o.preserve
-	if strings.Contains(keep, "r") && t.src.stat.ECPolicy == nil { // don't preserve a striped file's nominal replication of 1
-		opt.replication = t.src.stat.Replication
+
+	keep := d.opts.preserve
+	// Don't preserve a striped file's nominal replication of 1.
+	if strings.Contains(keep, "r") && job.src.stat.ECPolicy == nil {
+		opt.replication = job.src.stat.Replication
 	}
 	if strings.ContainsAny(keep, "bc") {
-		opt.blockSize = t.src.stat.BlockSize
+		opt.blockSize = job.src.stat.BlockSize
 	}
-	if _, ok := t.dst.fs.(replicatedFileSystem); ok && strings.Contains(keep, "c") && t.src.stat.Length > 0 {
-		sum, err := getFileCRC(ctx, t.src)
+	if _, ok := job.dst.fs.(replicatedFileSystem); ok && strings.Contains(keep, "c") && job.src.stat.Length > 0 {
+		sum, err := getFileCRC(ctx, job.src)
 		if err != nil {
 			return opt, err
 		}
@@ -402,30 +456,34 @@ func (d *distcp) targetCreateOptions(ctx context.Context, t *fileTransfer) (opt 
 // tryAppendMissingTail appends the missing tail to a target that is a prefix of its source. It
 // reports false if the target is not a prefix or on any error; the file must then be copied in
 // full.
-func (d *distcp) tryAppendMissingTail(ctx context.Context, t *fileTransfer, limiter *throttle.Rate) bool {
-	have := t.dst.stat.Length
-	to, ok := t.dst.fs.(appender)
-	if !ok || d.hasDifferentECPolicy(t) || have == 0 || have >= t.src.stat.Length {
+func (d *distcp) tryAppendMissingTail(ctx context.Context, job *fileTransfer, limiter *throttle.Rate) bool {
+	targetLength := job.dst.stat.Length
+	appendFS, ok := job.dst.fs.(appender)
+	if !ok || d.hasDifferentECPolicy(job) || targetLength == 0 || targetLength >= job.src.stat.Length {
 		return false
 	}
-	in, err := t.src.fs.open(ctx, t.src.path, true)
+
+	in, err := job.src.fs.open(ctx, job.src.path, true)
 	if err != nil {
 		return false
 	}
 	defer in.Close()
-	sum := &checksumWriter{ctx: ctx, out: io.Discard, limiter: limiter}
-	if err := d.sh.copyBytes(ctx, sum, io.LimitReader(in, have)); err != nil {
+
+	// The target is a prefix if its checksum equals that of the source's first bytes.
+	hasher := &checksumWriter{ctx: ctx, out: io.Discard, limiter: limiter}
+	if err := d.sh.copyBytes(ctx, hasher, io.LimitReader(in, targetLength)); err != nil {
 		return false
 	}
-	if got, err := getFileCRC(ctx, t.dst); err != nil || got != sum.checksum(got.kind) {
+	if got, err := getFileCRC(ctx, job.dst); err != nil || got != hasher.checksum(got.kind) {
 		return false
 	}
-	out, err := to.appendTo(ctx, t.dst.path, t.dst.stat.ECPolicy != nil)
+
+	out, err := appendFS.appendTo(ctx, job.dst.path, job.dst.stat.ECPolicy != nil)
 	if err != nil {
 		return false
 	}
-	sum.out = out
-	return d.finishCopyAndVerify(ctx, t, t.dst, out, sum, in) == nil
+	hasher.out = out
+	return d.finishCopyAndVerify(ctx, job, job.dst, out, hasher, in) == nil
 }
 
 // fileCRC is the CRC of a file's whole contents.
@@ -448,8 +506,10 @@ func (w *checksumWriter) Write(p []byte) (int, error) {
 	if err := w.limiter.Wait(w.ctx, len(p)); err != nil {
 		return 0, err
 	}
+
 	n, err := w.out.Write(p)
-	w.castagnoli, w.ieee = crc32.Update(w.castagnoli, protocol.Castagnoli, p[:n]), crc32.Update(w.ieee, crc32.IEEETable, p[:n])
+	w.castagnoli = crc32.Update(w.castagnoli, protocol.Castagnoli, p[:n])
+	w.ieee = crc32.Update(w.ieee, crc32.IEEETable, p[:n])
 	w.n += int64(n)
 	if w.progress != nil {
 		w.progress.Add(int64(n))
@@ -471,22 +531,23 @@ type compositeCRCProvider interface {
 
 // getFileCRC returns a file's CRC from its file system if possible, or else computes it by reading
 // the file.
-func getFileCRC(ctx context.Context, it *pathItem) (fileCRC, error) {
-	if s, ok := it.fs.(compositeCRCProvider); ok {
-		// It fails for an encrypted file, and for one that Hadoop stores without checksums.
-		if kind, sum, err := s.compositeCRC(ctx, it.path); err == nil {
+func getFileCRC(ctx context.Context, item *pathItem) (fileCRC, error) {
+	if provider, ok := item.fs.(compositeCRCProvider); ok {
+		// The call fails for an encrypted file, and for one that Hadoop stores without checksums.
+		if kind, sum, err := provider.compositeCRC(ctx, item.path); err == nil {
 			return fileCRC{kind, sum}, nil
 		}
 	}
-	return computeFileCRC(ctx, it, dfs.ChecksumCRC32C)
+	return computeFileCRC(ctx, item, dfs.ChecksumCRC32C)
 }
 
-func computeFileCRC(ctx context.Context, it *pathItem, kind dfs.ChecksumType) (fileCRC, error) {
-	in, err := it.fs.open(ctx, it.path, true)
+func computeFileCRC(ctx context.Context, item *pathItem, kind dfs.ChecksumType) (fileCRC, error) {
+	in, err := item.fs.open(ctx, item.path, true)
 	if err != nil {
 		return fileCRC{}, err
 	}
 	defer in.Close()
+
 	sum := &checksumWriter{ctx: ctx, out: io.Discard}
 	err = (&shell{}).copyBytes(ctx, sum, in)
 	return sum.checksum(kind), err

@@ -17,13 +17,14 @@ import (
 // already match, since each change costs an edit log write.
 func (d *distcp) preserveAttributes(ctx context.Context, src, dst *pathItem) error {
 	raw, err := isReservedRawCopy(src, dst)
-	keep := func(letters string) bool { return strings.ContainsAny(d.o.preserve, letters) }
+	keep := func(letters string) bool { return strings.ContainsAny(d.opts.preserve, letters) }
 	if err != nil || !raw && !keep("rugpaxt") {
 		return err
 	}
 	if err := dst.refreshStatus(ctx); err != nil {
 		return err
 	}
+
 	if keep("pa") && dst.stat.Mode != src.stat.Mode {
 		err = dst.fs.chmod(ctx, dst.path, src.stat.Mode)
 	}
@@ -39,7 +40,8 @@ func (d *distcp) preserveAttributes(ctx context.Context, src, dst *pathItem) err
 	if err == nil {
 		err = d.preserveOwner(ctx, src, dst)
 	}
-	if err == nil && keep("t") && (dst.stat.ModTime != src.stat.ModTime || dst.stat.AccessTime != src.stat.AccessTime) {
+	if err == nil && keep("t") &&
+		(dst.stat.ModTime != src.stat.ModTime || dst.stat.AccessTime != src.stat.AccessTime) {
 		err = dst.fs.setTimes(ctx, dst.path, src.stat.ModTime, src.stat.AccessTime)
 	}
 	return err
@@ -51,11 +53,12 @@ func preserveReplication(ctx context.Context, src, dst *pathItem) error {
 	_, replicated := src.fs.(replicatedFileSystem)
 	differs := replicated && src.isFile() && src.stat.ECPolicy == nil && dst.stat.ECPolicy == nil &&
 		dst.stat.Replication != src.stat.Replication
-	r, ok := dst.fs.(replicatedFileSystem)
+	dstFS, ok := dst.fs.(replicatedFileSystem)
 	if !ok || !differs {
 		return nil
 	}
-	_, err := r.setReplication(ctx, dst.path, src.stat.Replication)
+
+	_, err := dstFS.setReplication(ctx, dst.path, src.stat.Replication)
 	return err
 }
 
@@ -66,26 +69,29 @@ type ecPolicySetter interface {
 
 // preserveECPolicy sets the source's erasure coding policy on a target directory, unless the
 // directory inherits that policy. Call it before processing subdirectories.
-func (d *distcp) preserveECPolicy(ctx context.Context, p copyPair) error {
-	if !strings.Contains(d.o.preserve, "e") {
+func (d *distcp) preserveECPolicy(ctx context.Context, pair copyPair) error {
+	if !strings.Contains(d.opts.preserve, "e") {
 		return nil
 	}
-	st, err := p.dst.fs.stat(ctx, p.dst.path)
-	to, ok := p.dst.fs.(ecPolicySetter)
-	if want := p.src.stat.ECPolicy.String(); err == nil && ok && want != st.ECPolicy.String() {
-		err = to.setECPolicy(ctx, p.dst.path, cmp.Or(want, dfs.ReplicationEC))
+
+	current, err := pair.dst.fs.stat(ctx, pair.dst.path)
+	setter, ok := pair.dst.fs.(ecPolicySetter)
+	want := pair.src.stat.ECPolicy.String()
+	if err == nil && ok && want != current.ECPolicy.String() {
+		err = setter.setECPolicy(ctx, pair.dst.path, cmp.Or(want, dfs.ReplicationEC))
 	}
 	return err
 }
 
 func (d *distcp) preserveOwner(ctx context.Context, src, dst *pathItem) error {
 	owner, group := "", ""
-	if strings.Contains(d.o.preserve, "u") && dst.stat.Owner != src.stat.Owner {
+	if strings.Contains(d.opts.preserve, "u") && dst.stat.Owner != src.stat.Owner {
 		owner = src.stat.Owner
 	}
-	if strings.Contains(d.o.preserve, "g") && dst.stat.Group != src.stat.Group {
+	if strings.Contains(d.opts.preserve, "g") && dst.stat.Group != src.stat.Group {
 		group = src.stat.Group
 	}
+
 	if owner == "" && group == "" {
 		return nil
 	}
@@ -98,11 +104,12 @@ func (d *distcp) reportCopyFailure(ctx context.Context, src *pathItem, messagePr
 	if ctx.Err() != nil {
 		return
 	}
+
 	text := messagePrefix + errorMessage(err)
 	var srcErr *sourceError
 	d.mu.Lock()
 	d.sh.reportError(ctx, errors.New(text))
-	if !d.o.ignoreFailures || !errors.As(err, &srcErr) {
+	if !d.opts.ignoreFailures || !errors.As(err, &srcErr) {
 		d.fatal++
 	}
 	d.mu.Unlock()
@@ -111,10 +118,10 @@ func (d *distcp) reportCopyFailure(ctx context.Context, src *pathItem, messagePr
 
 // openLog creates distcp's log file in the directory given with -log.
 func (d *distcp) openLog(ctx context.Context) error {
-	if d.o.log == "" {
+	if d.opts.log == "" {
 		return nil
 	}
-	dir, err := d.sh.resolvePath(ctx, d.o.log)
+	dir, err := d.sh.resolvePath(ctx, d.opts.log)
 	if err != nil {
 		return err
 	}
@@ -139,7 +146,7 @@ func (d *distcp) closeLog() error {
 		d.logErr = err
 	}
 	if d.logErr != nil {
-		return fmt.Errorf("-log %s: %w", d.o.log, d.logErr)
+		return fmt.Errorf("-log %s: %w", d.opts.log, d.logErr)
 	}
 	return nil
 }

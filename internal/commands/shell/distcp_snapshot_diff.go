@@ -40,47 +40,57 @@ type diffPlan struct {
 // planSyncFromSnapshotDiff converts a snapshot diff into the renames, deletions and copies that
 // update distcp's target. reverse is set for -rdiff. In both directions, the diff's paths name
 // parent directories as they were in the earlier snapshot.
-func planSyncFromSnapshotDiff(changes []dfs.SnapshotChange, reverse bool, isIncluded func(string) bool) *diffPlan {
-	p := &diffPlan{moved: map[string]bool{}}
-	renamed, dropped := map[string]string{}, map[string]bool{} // both maps are keyed by the path in the earlier snapshot
-	for _, c := range changes {
-		if c.Kind != dfs.SnapshotRenamed {
+func planSyncFromSnapshotDiff(
+	changes []dfs.SnapshotChange, reverse bool, isIncluded func(string) bool,
+) *diffPlan {
+	plan := &diffPlan{moved: map[string]bool{}}
+
+	// Both maps are keyed by the path in the earlier snapshot.
+	renamed := map[string]string{}
+	dropped := map[string]bool{}
+	for _, change := range changes {
+		if change.Kind != dfs.SnapshotRenamed {
 			continue
 		}
-		early, late := c.Path, c.Target
+		early, late := change.Path, change.Target
 		if reverse {
 			early, late = late, early
 		}
+
 		renamed[early] = late
-		switch from, to := isIncluded(c.Path), isIncluded(c.Target); {
-		case from && to:
-			p.moves = append(p.moves, diffMove{from: c.Path, to: c.Target})
-			p.moved[c.Target] = true
-		case from:
-			p.moves = append(p.moves, diffMove{from: c.Path})
+		fromIncluded, toIncluded := isIncluded(change.Path), isIncluded(change.Target)
+		switch {
+		case fromIncluded && toIncluded:
+			plan.moves = append(plan.moves, diffMove{from: change.Path, to: change.Target})
+			plan.moved[change.Target] = true
+		case fromIncluded:
+			plan.moves = append(plan.moves, diffMove{from: change.Path})
 			dropped[early] = true
-		case to:
-			p.created = append(p.created, c.Target)
+		case toIncluded:
+			plan.created = append(plan.created, change.Target)
 		}
 	}
-	for _, c := range changes {
-		late := pathAfterRenames(renamed, c.Path, c.Kind == dfs.SnapshotModified)
-		before, after := c.Path, late
+
+	// All renames are known now, so the paths of the other changes can be translated.
+	for _, change := range changes {
+		late := pathAfterRenames(renamed, change.Path, change.Kind == dfs.SnapshotModified)
+		before, after := change.Path, late
 		if reverse {
-			before, after = late, c.Path
+			before, after = late, change.Path
 		}
 		switch {
-		case c.Path == "" || !isIncluded(c.Path) || isUnderAnyDir(dropped, c.Path):
-		case c.Kind == dfs.SnapshotDeleted:
-			p.moves = append(p.moves, diffMove{from: before})
-		case c.Kind == dfs.SnapshotCreated:
-			p.created = append(p.created, after)
-		case c.Kind == dfs.SnapshotModified:
-			p.modified = append(p.modified, after)
+		case change.Path == "" || !isIncluded(change.Path) || isUnderAnyDir(dropped, change.Path):
+		case change.Kind == dfs.SnapshotDeleted:
+			plan.moves = append(plan.moves, diffMove{from: before})
+		case change.Kind == dfs.SnapshotCreated:
+			plan.created = append(plan.created, after)
+		case change.Kind == dfs.SnapshotModified:
+			plan.modified = append(plan.modified, after)
 		}
 	}
-	slices.Sort(p.modified) // sorting puts parents before children
-	return p
+
+	slices.Sort(plan.modified) // sorting puts parents before children
+	return plan
 }
 
 // pathAfterRenames returns where a path ends up after the given renames. Renames of its ancestors
@@ -114,18 +124,20 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 	if len(sources) != 1 {
 		return nil, &abortError{exitNotCopied, fmt.Sprintf("%d source paths are provided", len(sources))}
 	}
+
 	src, snapshotRoot := sources[0], sources[0]
-	if d.o.diff.to != "" {
+	if d.opts.diff.to != "" {
 		var err error
-		if snapshotRoot, err = src.lookupRelativePath(ctx, ".snapshot/"+d.o.diff.to); err != nil {
+		if snapshotRoot, err = src.lookupRelativePath(ctx, ".snapshot/"+d.opts.diff.to); err != nil {
 			return nil, err
 		}
 	}
+
 	temp, err := d.target.lookupRelativePath(ctx, diffTempDir)
 	if err != nil {
 		return nil, err
 	}
-	since, err := d.checkTargetUnchanged(ctx, temp, snapshotRoot)
+	alreadyApplied, err := d.checkTargetUnchanged(ctx, temp, snapshotRoot)
 	if err != nil {
 		return nil, err
 	}
@@ -133,8 +145,10 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 	if err != nil {
 		return nil, err
 	}
+
 	d.roots = []string{snapshotRoot.path, d.target.path}
-	plan := planSyncFromSnapshotDiff(changes, d.o.diff.reverse, func(rel string) bool { return rel != diffTempDir && !d.matchesExclusionFilter("/"+rel) })
+	isIncluded := func(rel string) bool { return rel != diffTempDir && !d.matchesExclusionFilter("/"+rel) }
+	plan := planSyncFromSnapshotDiff(changes, d.opts.diff.reverse, isIncluded)
 	mayHaveGrown, err := d.canDiffOmitGrowth(ctx, src)
 	if err != nil {
 		return nil, err
@@ -142,12 +156,13 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 	if len(plan.moves)+len(plan.modified)+len(plan.created) > 0 || temp.stat != nil {
 		d.temp = temp
 	}
-	if err := d.replayRenamesAndDeletes(ctx, plan.moves, since); err != nil {
+
+	if err := d.replayRenamesAndDeletes(ctx, plan.moves, alreadyApplied); err != nil {
 		return nil, &abortError{exitNotCopied, "Failed to use snapshot diff for distcp: " + errorMessage(err)}
 	}
 	if temp.stat != nil {
 		d.sh.warn("an earlier -diff was interrupted, so everything is compared")
-		d.o.deleteMissing = true
+		d.opts.deleteMissing = true
 		return []copyPair{{snapshotRoot, d.target}}, nil
 	}
 
@@ -158,7 +173,8 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 		slices.Sort(plan.modified)
 		plan.modified = slices.Compact(plan.modified)
 	}
-	if d.temp == nil && len(plan.modified) > 0 { // only growth, whose copy must be resumable too
+	// If files have only grown, their copy must be resumable too.
+	if d.temp == nil && len(plan.modified) > 0 {
 		d.temp = temp
 		if _, err := temp.fs.mkdirs(ctx, temp.path); err != nil {
 			return nil, err
@@ -167,8 +183,8 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 
 	var pairs []copyPair
 	d.renamed = map[string]bool{}
-	for _, m := range plan.moves {
-		d.renamed[cli.JoinPath(d.target.path, m.to)] = m.to != ""
+	for _, move := range plan.moves {
+		d.renamed[cli.JoinPath(d.target.path, move.to)] = move.to != ""
 	}
 	for i, rel := range slices.Concat(plan.modified, plan.created) {
 		from, err := snapshotRoot.lookupRelativePath(ctx, rel)
@@ -182,13 +198,15 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 		if err != nil {
 			return nil, err
 		}
-		switch p := (copyPair{from, dst}); {
+
+		pair := copyPair{from, dst}
+		switch {
 		case i >= len(plan.modified) || from.isFile():
-			pairs = append(pairs, p)
-		case d.o.preserve != "":
+			pairs = append(pairs, pair)
+		case d.opts.preserve != "":
 			// Copy only this directory's attributes. Its changed children have their own entries in
 			// the snapshot diff.
-			d.dirs = append(d.dirs, p)
+			d.dirs = append(d.dirs, pair)
 		}
 	}
 	return pairs, nil
@@ -198,16 +216,16 @@ func (d *distcp) syncSnapshotDiff(ctx context.Context, sources []*pathItem) ([]c
 // file that was open keeps growing in the source's first snapshot after it has been copied, so that
 // this snapshot has different sizes in the source and the target.
 func (d *distcp) canDiffOmitGrowth(ctx context.Context, src *pathItem) (bool, error) {
-	if d.o.diff.reverse || d.o.diff.from == "" {
+	if d.opts.diff.reverse || d.opts.diff.from == "" {
 		return false, nil
 	}
-	if d.o.diff.to == "" {
+	if d.opts.diff.to == "" {
 		return true, nil // the current state has flushed bytes that no size includes
 	}
 
 	var sizes [2]int64
 	for i, dir := range []*pathItem{src, d.target} {
-		snapshot, err := dir.lookupRelativePath(ctx, ".snapshot/"+d.o.diff.from)
+		snapshot, err := dir.lookupRelativePath(ctx, ".snapshot/"+d.opts.diff.from)
 		if err != nil {
 			return false, err
 		}
@@ -222,7 +240,7 @@ func (d *distcp) canDiffOmitGrowth(ctx context.Context, src *pathItem) (bool, er
 
 // addGrownFiles marks the files below a directory as modified if they are longer than their copies.
 // rel is the directory's path relative to the snapshot root.
-func (d *distcp) addGrownFiles(ctx context.Context, p *diffPlan, dir copyPair, rel string) error {
+func (d *distcp) addGrownFiles(ctx context.Context, plan *diffPlan, dir copyPair, rel string) error {
 	sources, err := dir.src.listChildren(ctx)
 	if err != nil {
 		return err
@@ -241,15 +259,15 @@ func (d *distcp) addGrownFiles(ctx context.Context, p *diffPlan, dir copyPair, r
 		switch dst := copies[name]; {
 		case dst == nil: // new or excluded
 		case src.isDir() && dst.isDir():
-			if err := d.addGrownFiles(ctx, p, copyPair{src, dst}, path.Join(rel, name)); err != nil {
+			if err := d.addGrownFiles(ctx, plan, copyPair{src, dst}, path.Join(rel, name)); err != nil {
 				return err
 			}
 		case src.stat.Length > dst.stat.Length:
-			p.modified = append(p.modified, path.Join(rel, name))
-		case d.o.diff.to == "" && src.isFile():
+			plan.modified = append(plan.modified, path.Join(rel, name))
+		case d.opts.diff.to == "" && src.isFile():
 			// If the length is unknown, the copy tries again and reports the file.
 			if length, err := fetchVisibleLength(ctx, src); err != nil || length > dst.stat.Length {
-				p.modified = append(p.modified, path.Join(rel, name))
+				plan.modified = append(plan.modified, path.Join(rel, name))
 			}
 		}
 	}
@@ -257,9 +275,9 @@ func (d *distcp) addGrownFiles(ctx context.Context, p *diffPlan, dir copyPair, r
 }
 
 // checkRevertible keeps -rdiff from replacing an open file whose flushed bytes are in no snapshot.
-// They may well be older than the snapshot to which it reverts.
+// Those bytes may well be older than the snapshot to which -rdiff reverts.
 func (d *distcp) checkRevertible(ctx context.Context, target *pathItem) error {
-	if d.o.diff == nil || !d.o.diff.reverse || target.stat == nil {
+	if d.opts.diff == nil || !d.opts.diff.reverse || target.stat == nil {
 		return nil
 	}
 	length, err := fetchVisibleLength(ctx, target)
@@ -299,52 +317,58 @@ func (d *distcp) outOfSyncError(reason string, snapshotRoot *pathItem) error {
 
 // checkTargetUnchanged verifies that the target of distcp -diff still matches the starting
 // snapshot. If an interrupted distcp changed the target, it returns those changes instead.
-func (d *distcp) checkTargetUnchanged(ctx context.Context, temp, snapshotRoot *pathItem) ([]dfs.SnapshotChange, error) {
-	for what, it := range map[string]*pathItem{"source": snapshotRoot, "target": d.target} {
-		if _, ok := it.fs.(snapshotDiffer); !ok {
-			return nil, &abortError{exitNotCopied, fmt.Sprintf("Unsupported %s file system: %s//. Supported file systems: hdfs://", what, it.fs.uri())}
+func (d *distcp) checkTargetUnchanged(
+	ctx context.Context, temp, snapshotRoot *pathItem,
+) ([]dfs.SnapshotChange, error) {
+	for role, item := range map[string]*pathItem{"source": snapshotRoot, "target": d.target} {
+		if _, ok := item.fs.(snapshotDiffer); !ok {
+			message := fmt.Sprintf("Unsupported %s file system: %s//. Supported file systems: hdfs://",
+				role, item.fs.uri())
+			return nil, &abortError{exitNotCopied, message}
 		}
 	}
-	from := d.o.diff.from
+
+	from := d.opts.diff.from
 	if from == "" {
 		return nil, nil
 	}
-	since, err := d.target.fs.(snapshotDiffer).snapshotDiff(ctx, d.target.path, from, "")
+	changes, err := d.target.fs.(snapshotDiffer).snapshotDiff(ctx, d.target.path, from, "")
 	if err != nil {
-		return nil, d.outOfSyncError(
-			fmt.Sprintf("Failed to compute snapshot diff on %s at snapshot %s: %s", d.target.qualifiedPath(), from, errorMessage(err)),
-			snapshotRoot,
-		)
+		reason := fmt.Sprintf("Failed to compute snapshot diff on %s at snapshot %s: %s",
+			d.target.qualifiedPath(), from, errorMessage(err))
+		return nil, d.outOfSyncError(reason, snapshotRoot)
 	}
-	if len(since) > 0 && temp.stat == nil {
+	if len(changes) > 0 && temp.stat == nil {
 		return nil, d.outOfSyncError("The target has been modified since snapshot "+from, snapshotRoot)
 	}
-	return since, nil
+	return changes, nil
 }
 
 // fetchSnapshotDiff returns the changes from the first snapshot to the second.
 func (d *distcp) fetchSnapshotDiff(ctx context.Context, src *pathItem) ([]dfs.SnapshotChange, error) {
 	dir := src
-	from := d.o.diff.from
-	to := d.o.diff.to
-	if d.o.diff.reverse {
+	from := d.opts.diff.from
+	to := d.opts.diff.to
+	if d.opts.diff.reverse {
 		dir = d.target
 	}
-	var times [2]int64
+
+	var modTimes [2]int64
 	for i, name := range []string{from, to} {
-		st, err := dir.fs.stat(ctx, snapshotPath(dir.path, name))
+		stat, err := dir.fs.stat(ctx, snapshotPath(dir.path, name))
 		if isNotExist(err) {
 			return nil, cli.Usagef("Input snapshot is not found: %s", snapshotPath(dir.qualifiedPath(), name))
 		}
 		if err != nil {
 			return nil, err
 		}
-		times[i] = st.ModTime
+		modTimes[i] = stat.ModTime
 	}
+
 	switch {
-	case d.o.diff.reverse && from != "" && times[0] < times[1]:
+	case d.opts.diff.reverse && from != "" && modTimes[0] < modTimes[1]:
 		return nil, &abortError{exitNotCopied, fmt.Sprintf("Snapshot %s should be newer than %s", from, to)}
-	case !d.o.diff.reverse && to != "" && times[0] > times[1]:
+	case !d.opts.diff.reverse && to != "" && modTimes[0] > modTimes[1]:
 		return nil, &abortError{exitNotCopied, fmt.Sprintf("Snapshot %s should be newer than %s", to, from)}
 	}
 	return dir.fs.(snapshotDiffer).snapshotDiff(ctx, dir.path, from, to)
@@ -352,39 +376,47 @@ func (d *distcp) fetchSnapshotDiff(ctx context.Context, src *pathItem) ([]dfs.Sn
 
 // replayRenamesAndDeletes renames and deletes paths in the target through a staging directory, so
 // that paths can swap names. alreadyApplied lists the changes made by an interrupted run.
-func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, alreadyApplied []dfs.SnapshotChange) error {
+func (d *distcp) replayRenamesAndDeletes(
+	ctx context.Context, moves []diffMove, alreadyApplied []dfs.SnapshotChange,
+) error {
 	if d.temp == nil {
 		return nil
 	}
-	t, tmp := d.target, cli.JoinPath(d.temp.path, rand.Text()[:8])
+
+	target, stagingDir := d.target, cli.JoinPath(d.temp.path, rand.Text()[:8])
 	rename := func(from, to string) error {
-		ok, err := t.fs.rename(ctx, from, to)
+		ok, err := target.fs.rename(ctx, from, to)
 		if err == nil && !ok {
 			err = fmt.Errorf("Unable to move %s to %s", from, to)
 		}
 		return err
 	}
-	if _, err := t.fs.mkdirs(ctx, tmp); err != nil {
+
+	if _, err := target.fs.mkdirs(ctx, stagingDir); err != nil {
 		return err
 	}
+
 	moves = remainingRenames(moves, alreadyApplied)
-	slices.SortFunc(moves, func(a, b diffMove) int { return cmp.Compare(b.from, a.from) }) // sort children before their parents
+	// Move every path into the staging directory, children before their parents.
+	slices.SortFunc(moves, func(a, b diffMove) int { return cmp.Compare(b.from, a.from) })
 	for i := range moves {
-		moves[i].tmp = fmt.Sprintf("%s/%d", tmp, i)
-		if err := rename(cli.JoinPath(t.path, moves[i].from), moves[i].tmp); err != nil {
+		moves[i].tmp = fmt.Sprintf("%s/%d", stagingDir, i)
+		if err := rename(cli.JoinPath(target.path, moves[i].from), moves[i].tmp); err != nil {
 			return err
 		}
 	}
-	slices.SortFunc(moves, func(a, b diffMove) int { return cmp.Compare(a.to, b.to) }) // sort parents before their children
-	for _, m := range moves {
-		if m.to == "" {
+
+	// Move the renamed paths to their destinations, parents before their children.
+	slices.SortFunc(moves, func(a, b diffMove) int { return cmp.Compare(a.to, b.to) })
+	for _, move := range moves {
+		if move.to == "" {
 			continue // deleted paths are removed with the staging directory
 		}
-		to := cli.JoinPath(t.path, m.to)
-		if _, err := t.fs.mkdirs(ctx, parentPath(to)); err != nil {
+		to := cli.JoinPath(target.path, move.to)
+		if _, err := target.fs.mkdirs(ctx, parentPath(to)); err != nil {
 			return err
 		}
-		if err := rename(m.tmp, to); err != nil {
+		if err := rename(move.tmp, to); err != nil {
 			return err
 		}
 	}
@@ -396,22 +428,24 @@ func (d *distcp) replayRenamesAndDeletes(ctx context.Context, moves []diffMove, 
 // rename is dropped.
 func remainingRenames(moves []diffMove, alreadyApplied []dfs.SnapshotChange) (remaining []diffMove) {
 	renamed, deleted := map[string]string{}, map[string]bool{}
-	for _, c := range alreadyApplied {
-		switch c.Kind {
+	for _, change := range alreadyApplied {
+		switch change.Kind {
 		case dfs.SnapshotRenamed:
-			renamed[c.Path] = c.Target
+			renamed[change.Path] = change.Target
 		case dfs.SnapshotDeleted:
-			deleted[c.Path] = true
+			deleted[change.Path] = true
 		}
 	}
-	for _, m := range moves {
-		at := m.from
-		for at != "." && renamed[at] == "" && !deleted[at] {
-			at = path.Dir(at)
+
+	for _, move := range moves {
+		// Find the nearest path at or above the source that was renamed or deleted.
+		ancestor := move.from
+		for ancestor != "." && renamed[ancestor] == "" && !deleted[ancestor] {
+			ancestor = path.Dir(ancestor)
 		}
-		if !deleted[at] {
-			m.from = pathAfterRenames(renamed, m.from, true)
-			remaining = append(remaining, m)
+		if !deleted[ancestor] {
+			move.from = pathAfterRenames(renamed, move.from, true)
+			remaining = append(remaining, move)
 		}
 	}
 	return remaining

@@ -21,7 +21,7 @@ import (
 // with the target, while workers copy the files that it queues.
 type distcp struct {
 	sh      *shell
-	o       *distcpOptions
+	opts    *distcpOptions
 	filters []*regexp.Regexp // exclusion patterns from -filters
 	// target is the destination of the copy. With -atomic it is a temporary path, which is renamed
 	// to the real destination at the end.
@@ -75,38 +75,45 @@ func (d *distcp) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if d.target, err = d.sh.resolvePath(ctx, d.o.target); err != nil {
+	if d.target, err = d.sh.resolvePath(ctx, d.opts.target); err != nil {
 		return err
 	}
 	if err := d.validatePaths(sources); err != nil {
 		return err
 	}
+
 	final := d.target
-	if d.o.atomic {
+	if d.opts.atomic {
 		if d.target, err = d.tempPathForAtomicCopy(ctx); err != nil {
 			return err
 		}
 	}
+
 	var pairs []copyPair
-	if d.o.diff != nil {
+	if d.opts.diff != nil {
 		pairs, err = d.syncSnapshotDiff(ctx, sources)
 	} else {
 		pairs, err = d.mapSourcesToTargets(sources)
 	}
-	if err == nil && len(pairs) > 1 && d.o.diff == nil {
+	if err == nil && len(pairs) > 1 && d.opts.diff == nil {
 		err = d.checkDuplicateTargets(ctx, pairs)
 	}
 	if err != nil {
 		return err
 	}
-	if err = d.openLog(ctx); err == nil {
+
+	err = d.openLog(ctx)
+	if err == nil {
 		err = errors.Join(d.copyAll(ctx, pairs), d.closeLog())
 	}
 	if final == d.target {
 		return err
 	}
+
+	// With -atomic, only a complete copy gets the final name. Any other is removed.
 	if err == nil && d.fatal == 0 {
-		if err = renameIntoPlace(ctx, d.target, final, false); err == nil {
+		err = renameIntoPlace(ctx, d.target, final, false)
+		if err == nil {
 			return nil
 		}
 	}
@@ -116,13 +123,14 @@ func (d *distcp) run(ctx context.Context) error {
 
 // resolveSources expands the source arguments or the -f list into distinct existing paths.
 func (d *distcp) resolveSources(ctx context.Context) (items []*pathItem, err error) {
-	if d.o.sourceList != "" {
-		if d.o.sources, err = d.sh.readLines(ctx, d.o.sourceList); err != nil {
+	if d.opts.sourceList != "" {
+		if d.opts.sources, err = d.sh.readLines(ctx, d.opts.sourceList); err != nil {
 			return nil, err
 		}
 	}
+
 	seen := map[string]bool{}
-	for _, arg := range d.o.sources {
+	for _, arg := range d.opts.sources {
 		found, err := d.sh.matchGlob(ctx, arg)
 		if err != nil {
 			return nil, err
@@ -130,62 +138,73 @@ func (d *distcp) resolveSources(ctx context.Context) (items []*pathItem, err err
 		if len(found) == 0 || found[0].stat == nil {
 			return nil, cli.Usagef("%s doesn't exist", arg)
 		}
-		for _, it := range found {
-			if !seen[it.qualifiedPath()] {
-				seen[it.qualifiedPath()] = true
-				items = append(items, it)
+		for _, item := range found {
+			if !seen[item.qualifiedPath()] {
+				seen[item.qualifiedPath()] = true
+				items = append(items, item)
 			}
 		}
 	}
+
 	if len(items) == 0 {
-		return nil, cli.Usagef("%s matches nothing to copy", d.o.sourceList)
+		return nil, cli.Usagef("%s matches nothing to copy", d.opts.sourceList)
 	}
 	return items, nil
 }
 
 // validatePaths rejects sources that cannot be copied to the target with the given options.
 func (d *distcp) validatePaths(sources []*pathItem) error {
-	t := d.target
+	target := d.target
 	switch {
-	case t.isFile() && len(sources) > 1:
-		return cli.Usagef("Multiple source being copied to a file: %s", t.qualifiedPath())
-	case t.isFile() && sources[0].isDir():
-		return cli.Usagef("Cannot copy %s, which is not a file to %s", sources[0].qualifiedPath(), t.qualifiedPath())
-	case strings.Contains(d.o.preserve, "a") && !bothFileSystemsImplement[aclFileSystem](sources[0], t):
-		return &abortError{exitNoACLs, "-pa: ACLs are not supported on " + t.fs.uri() + " or " + sources[0].fs.uri()}
-	case strings.Contains(d.o.preserve, "e") && !bothFileSystemsImplement[ecPolicySetter](t, t):
-		return cli.Usagef("-pe: erasure coding policies can't be set on %s: the target must be hdfs://", t.fs.uri())
-	case strings.Contains(d.o.preserve, "x") && !bothFileSystemsImplement[xattrFileSystem](sources[0], t):
-		return &abortError{exitNoXAttrs, "-px: extended attributes are not supported on " + t.fs.uri() + " or " + sources[0].fs.uri()}
-	case d.o.atomic && t.stat != nil:
-		return cli.Usagef("Target path for atomic-commit already exists: %s. Cannot atomic-commit to pre-existing target-path.", t.qualifiedPath())
+	case target.isFile() && len(sources) > 1:
+		return cli.Usagef("Multiple source being copied to a file: %s", target.qualifiedPath())
+	case target.isFile() && sources[0].isDir():
+		return cli.Usagef("Cannot copy %s, which is not a file to %s",
+			sources[0].qualifiedPath(), target.qualifiedPath())
+	case strings.Contains(d.opts.preserve, "a") && !bothFileSystemsImplement[aclFileSystem](sources[0], target):
+		message := "-pa: ACLs are not supported on " + target.fs.uri() + " or " + sources[0].fs.uri()
+		return &abortError{exitNoACLs, message}
+	case strings.Contains(d.opts.preserve, "e") && !bothFileSystemsImplement[ecPolicySetter](target, target):
+		return cli.Usagef("-pe: erasure coding policies can't be set on %s: the target must be hdfs://",
+			target.fs.uri())
+	case strings.Contains(d.opts.preserve, "x") && !bothFileSystemsImplement[xattrFileSystem](sources[0], target):
+		message := "-px: extended attributes are not supported on " + target.fs.uri() + " or " + sources[0].fs.uri()
+		return &abortError{exitNoXAttrs, message}
+	case d.opts.atomic && target.stat != nil:
+		return cli.Usagef("Target path for atomic-commit already exists: %s. "+
+			"Cannot atomic-commit to pre-existing target-path.", target.qualifiedPath())
 	}
-	for _, s := range sources {
-		if _, err := isReservedRawCopy(s, t); err != nil {
+
+	for _, src := range sources {
+		if _, err := isReservedRawCopy(src, target); err != nil {
 			return err
 		}
-		if s.fs == t.fs && s.isDir() && strings.HasPrefix(t.path+"/", strings.TrimSuffix(s.path, "/")+"/") && t.path != s.path {
-			return cli.Usagef("%s is inside %s: the copy would never end", t.qualifiedPath(), s.qualifiedPath())
+		srcPrefix := strings.TrimSuffix(src.path, "/") + "/"
+		isInside := strings.HasPrefix(target.path+"/", srcPrefix) && target.path != src.path
+		if src.fs == target.fs && src.isDir() && isInside {
+			return cli.Usagef("%s is inside %s: the copy would never end",
+				target.qualifiedPath(), src.qualifiedPath())
 		}
 	}
 	return nil
 }
 
 func bothFileSystemsImplement[T any](a, b *pathItem) bool {
-	_, ok := a.fs.(T)
-	_, too := b.fs.(T)
-	return ok && too
+	_, first := a.fs.(T)
+	_, second := b.fs.(T)
+	return first && second
 }
 
 // mapSourcesToTargets returns each source's target path. As in Hadoop, a source directory normally
 // becomes a subdirectory of the target. Its contents go directly into the target instead with
 // -update or -overwrite, or if it is the only source and the target does not exist.
 func (d *distcp) mapSourcesToTargets(sources []*pathItem) (pairs []copyPair, err error) {
-	contents := len(sources) == 1 && d.target.stat == nil || d.o.update || d.o.overwrite
+	copyContents := len(sources) == 1 && d.target.stat == nil || d.opts.update || d.opts.overwrite
 	for _, src := range sources {
 		dst := d.target
-		alone := len(sources) == 1 && !src.isDir()
-		if !(alone && !d.target.isDir() || src.isDir() && contents || src.path == "/") {
+		isOnlyFile := len(sources) == 1 && !src.isDir()
+		becomesTarget := isOnlyFile && !d.target.isDir() || src.isDir() && copyContents || src.path == "/"
+		if !becomesTarget {
 			if dst, err = d.target.newChild(baseName(src.path)); err != nil {
 				return nil, err
 			}
@@ -197,30 +216,34 @@ func (d *distcp) mapSourcesToTargets(sources []*pathItem) (pairs []copyPair, err
 
 // checkDuplicateTargets returns an error if two sources map to the same target path.
 func (d *distcp) checkDuplicateTargets(ctx context.Context, pairs []copyPair) error {
-	from := map[string]string{}
-	d.planned = from
+	sourceByTarget := map[string]string{}
+	d.planned = sourceByTarget
+
 	var visit func(src *pathItem, dst string, contentsOnly bool) error
 	visit = func(src *pathItem, dst string, contentsOnly bool) error {
 		contentsOnly = contentsOnly || !d.isIncludedByFilters(src)
-		if first, taken := from[dst]; taken && !contentsOnly {
-			return &abortError{exitDuplicate, fmt.Sprintf("File %s and %s would cause duplicates. Aborting", first, src.qualifiedPath())}
+		if first, taken := sourceByTarget[dst]; taken && !contentsOnly {
+			message := fmt.Sprintf("File %s and %s would cause duplicates. Aborting", first, src.qualifiedPath())
+			return &abortError{exitDuplicate, message}
 		}
 		if !contentsOnly {
-			from[dst] = src.qualifiedPath()
+			sourceByTarget[dst] = src.qualifiedPath()
 		}
 		if !src.isDir() {
 			return nil
 		}
+
 		entries, err := src.listChildren(ctx)
-		for _, e := range entries {
+		for _, entry := range entries {
 			if err == nil {
-				err = visit(e, cli.JoinPath(dst, baseName(e.path)), false)
+				err = visit(entry, cli.JoinPath(dst, baseName(entry.path)), false)
 			}
 		}
 		return err
 	}
-	for _, p := range pairs {
-		if err := visit(p.src, p.dst.path, p.dst == d.target); err != nil {
+
+	for _, pair := range pairs {
+		if err := visit(pair.src, pair.dst.path, pair.dst == d.target); err != nil {
 			return err
 		}
 	}
@@ -228,13 +251,14 @@ func (d *distcp) checkDuplicateTargets(ctx context.Context, pairs []copyPair) er
 }
 
 // isIncludedByFilters reports whether no -filters pattern excludes the path.
-func (d *distcp) isIncludedByFilters(it *pathItem) bool {
+func (d *distcp) isIncludedByFilters(item *pathItem) bool {
 	for _, root := range d.roots {
-		if rel, below := strings.CutPrefix(it.path, strings.TrimSuffix(root, "/")+"/"); below && d.matchesExclusionFilter("/"+rel) {
+		rel, below := strings.CutPrefix(item.path, strings.TrimSuffix(root, "/")+"/")
+		if below && d.matchesExclusionFilter("/"+rel) {
 			return false
 		}
 	}
-	return !d.matchesExclusionFilter(it.qualifiedPath())
+	return !d.matchesExclusionFilter(item.qualifiedPath())
 }
 
 func (d *distcp) matchesExclusionFilter(name string) bool {
@@ -247,24 +271,32 @@ func (d *distcp) copyAll(ctx context.Context, pairs []copyPair) error {
 	d.allDone = make(chan struct{})
 	d.running = map[*fileTransfer]bool{}
 	d.sh.meter = d.sh.NewProgressMeter()
+
 	var workers sync.WaitGroup
-	for range d.o.workers {
+	for range d.opts.workers {
 		workers.Go(func() { d.runCopyWorker(ctx) })
 	}
+
 	var err error
-	for _, p := range pairs {
-		if p.dst.stat == nil {
-			if p.dst, err = lookupPathItem(ctx, p.dst.fs, p.dst.String()); err != nil {
+	for _, pair := range pairs {
+		if pair.dst.stat == nil {
+			pair.dst, err = lookupPathItem(ctx, pair.dst.fs, pair.dst.String())
+			if err != nil {
 				break
 			}
 		}
-		if err = d.walkSource(ctx, p, p.dst.path == d.target.path && (d.o.update || d.o.overwrite) && !d.o.updateRoot); err != nil {
+		contentsOnly := pair.dst.path == d.target.path && (d.opts.update || d.opts.overwrite) && !d.opts.updateRoot
+		err = d.walkSource(ctx, pair, contentsOnly)
+		if err != nil {
 			break
 		}
 	}
-	if err == nil && d.o.deleteMissing && d.target.isDir() && !slices.ContainsFunc(pairs, func(p copyPair) bool { return p.dst.path == d.target.path }) {
+	mapsToTarget := func(pair copyPair) bool { return pair.dst.path == d.target.path }
+	if err == nil && d.opts.deleteMissing && d.target.isDir() && !slices.ContainsFunc(pairs, mapsToTarget) {
 		err = d.markExtraneousTopLevelEntries(ctx, pairs)
 	}
+
+	// Stop the workers, even if the walk has failed.
 	d.sh.meter.AddTotal(0, 0, true)
 	close(d.jobs)
 	d.pending.Wait()
@@ -275,6 +307,7 @@ func (d *distcp) copyAll(ctx context.Context, pairs []copyPair) error {
 	if err != nil || ctx.Err() != nil {
 		return errors.Join(err, ctx.Err())
 	}
+
 	// Handle subdirectories first, as they affect their parent's timestamps.
 	for i := len(d.dirs) - 1; i >= 0; i-- {
 		if err := d.preserveAttributes(ctx, d.dirs[i].src, d.dirs[i].dst); err != nil {
@@ -284,6 +317,8 @@ func (d *distcp) copyAll(ctx context.Context, pairs []copyPair) error {
 	if err := d.deleteExtraneousTargets(ctx); err != nil {
 		return err
 	}
+
+	// The staging directory of -diff stays after a failure, so that the next distcp resumes.
 	if d.temp == nil || d.fatal > 0 {
 		return nil
 	}
@@ -299,11 +334,11 @@ func (d *distcp) copyAll(ctx context.Context, pairs []copyPair) error {
 func (d *distcp) markExtraneousTopLevelEntries(ctx context.Context, pairs []copyPair) error {
 	entries, err := d.target.listChildren(ctx)
 	existing := map[string]*pathItem{}
-	for _, e := range entries {
-		existing[baseName(e.path)] = e
+	for _, entry := range entries {
+		existing[baseName(entry.path)] = entry
 	}
-	for _, p := range pairs {
-		delete(existing, baseName(p.dst.path))
+	for _, pair := range pairs {
+		delete(existing, baseName(pair.dst.path))
 	}
 	d.markTargetsForDeletion(existing)
 	return err
@@ -311,47 +346,46 @@ func (d *distcp) markExtraneousTopLevelEntries(ctx context.Context, pairs []copy
 
 // walkSource compares a source tree with its target and queues the files. contentsOnly means that
 // the directory's entries are copied but not the directory itself.
-func (d *distcp) walkSource(ctx context.Context, p copyPair, contentsOnly bool) error {
-	if p.dst.stat != nil && p.dst.isDir() != p.src.isDir() {
-		d.reportCopyFailure(
-			ctx,
-			p.src,
-			"Can't replace "+p.dst.qualifiedPath()+": ",
-			fmt.Errorf("Target is %s, Source is %s", fileTypeName(p.dst), fileTypeName(p.src)),
-		)
+func (d *distcp) walkSource(ctx context.Context, pair copyPair, contentsOnly bool) error {
+	if pair.dst.stat != nil && pair.dst.isDir() != pair.src.isDir() {
+		mismatch := fmt.Errorf("Target is %s, Source is %s", fileTypeName(pair.dst), fileTypeName(pair.src))
+		d.reportCopyFailure(ctx, pair.src, "Can't replace "+pair.dst.qualifiedPath()+": ", mismatch)
 		return ctx.Err()
 	}
-	if !p.src.isDir() {
-		return d.enqueueFile(ctx, p)
+	if !pair.src.isDir() {
+		return d.enqueueFile(ctx, pair)
 	}
-	entries, err := p.src.listChildren(ctx)
+
+	entries, err := pair.src.listChildren(ctx)
 	existing := map[string]*pathItem{}
 	if err == nil {
-		existing, err = d.prepareTargetDir(ctx, p, contentsOnly)
+		existing, err = d.prepareTargetDir(ctx, pair, contentsOnly)
 	}
 	if err != nil {
-		d.reportCopyFailure(ctx, p.src, "", err)
+		d.reportCopyFailure(ctx, pair.src, "", err)
 		return ctx.Err()
 	}
+
 	d.collectStaleTempFiles(entries, existing)
-	for _, e := range entries {
-		name := baseName(e.path)
+	for _, entry := range entries {
+		name := baseName(entry.path)
 		dst := existing[name]
 		delete(existing, name)
 		if dst == nil {
-			if dst, err = p.dst.newChild(name); err != nil {
-				d.reportCopyFailure(ctx, e, "", err)
+			if dst, err = pair.dst.newChild(name); err != nil {
+				d.reportCopyFailure(ctx, entry, "", err)
 				continue
 			}
 		}
 		if d.renamed[dst.path] {
 			continue // distcp -diff has already renamed this path in the target, so don't copy it
 		}
-		if err := d.walkSource(ctx, copyPair{e, dst}, !d.isIncludedByFilters(e)); err != nil {
+		if err := d.walkSource(ctx, copyPair{entry, dst}, !d.isIncludedByFilters(entry)); err != nil {
 			return err
 		}
 	}
-	if d.o.deleteMissing {
+
+	if d.opts.deleteMissing {
 		d.markTargetsForDeletion(existing)
 	}
 	return nil
@@ -359,18 +393,18 @@ func (d *distcp) walkSource(ctx context.Context, p copyPair, contentsOnly bool) 
 
 // markTargetsForDeletion schedules target paths that have no source for removal by distcp -delete.
 func (d *distcp) markTargetsForDeletion(existing map[string]*pathItem) {
-	for _, it := range existing {
-		if d.temp != nil && it.path == d.temp.path {
+	for _, item := range existing {
+		if d.temp != nil && item.path == d.temp.path {
 			continue // the staging directory is removed last
 		}
-		if _, other := d.planned[it.path]; !other && d.isIncludedByFilters(it) {
-			d.extra = append(d.extra, it)
+		if _, hasSource := d.planned[item.path]; !hasSource && d.isIncludedByFilters(item) {
+			d.extra = append(d.extra, item)
 		}
 	}
 }
 
-func fileTypeName(it *pathItem) string {
-	if it.isDir() {
+func fileTypeName(item *pathItem) string {
+	if item.isDir() {
 		return "dir"
 	}
 	return "file"
@@ -379,79 +413,89 @@ func fileTypeName(it *pathItem) string {
 // prepareTargetDir creates the target directory, or returns its entries if it exists. contentsOnly
 // means that only the source directory's entries are copied. A missing target is then created only
 // for a copy via /.reserved/raw.
-func (d *distcp) prepareTargetDir(ctx context.Context, p copyPair, contentsOnly bool) (map[string]*pathItem, error) {
+func (d *distcp) prepareTargetDir(
+	ctx context.Context, pair copyPair, contentsOnly bool,
+) (map[string]*pathItem, error) {
 	existing := map[string]*pathItem{}
-	if p.dst.stat != nil {
-		entries, err := p.dst.listChildren(ctx)
-		for _, e := range entries {
-			existing[baseName(e.path)] = e
+	if pair.dst.stat != nil {
+		entries, err := pair.dst.listChildren(ctx)
+		for _, entry := range entries {
+			existing[baseName(entry.path)] = entry
 		}
-		if !contentsOnly && d.o.preserve != "" {
-			d.dirs, err = append(d.dirs, p), cmp.Or(err, d.preserveECPolicy(ctx, p))
+		if !contentsOnly && d.opts.preserve != "" {
+			err = cmp.Or(err, d.preserveECPolicy(ctx, pair))
+			d.dirs = append(d.dirs, pair)
 		}
-		return existing, cmp.Or(err, preserveRawXAttrs(ctx, p))
+		return existing, cmp.Or(err, preserveRawXAttrs(ctx, pair))
 	}
-	if raw, _ := isReservedRawCopy(p.src, p.dst); contentsOnly && !raw {
+
+	if raw, _ := isReservedRawCopy(pair.src, pair.dst); contentsOnly && !raw {
 		return existing, nil
 	}
-	ok, err := p.dst.fs.mkdirs(ctx, p.dst.path)
+
+	ok, err := pair.dst.fs.mkdirs(ctx, pair.dst.path)
 	if err == nil && !ok {
-		err = newPathIOError("mkdir", p.dst.String())
+		err = newPathIOError("mkdir", pair.dst.String())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("mkdir failed for %s: %s", p.dst.qualifiedPath(), errorMessage(err))
+		return nil, fmt.Errorf("mkdir failed for %s: %s", pair.dst.qualifiedPath(), errorMessage(err))
 	}
+
 	d.stats.dirsCreated++
-	if d.o.preserve != "" {
-		d.dirs = append(d.dirs, p)
+	if d.opts.preserve != "" {
+		d.dirs = append(d.dirs, pair)
 	}
-	return existing, cmp.Or(d.preserveECPolicy(ctx, p), preserveRawXAttrs(ctx, p))
+	return existing, cmp.Or(d.preserveECPolicy(ctx, pair), preserveRawXAttrs(ctx, pair))
 }
 
 // preserveRawXAttrs copies a directory's raw.* attributes in a copy via /.reserved/raw, even
 // without -p. These make the target an encryption zone, so that clients can decrypt its files.
-func preserveRawXAttrs(ctx context.Context, p copyPair) error {
-	if raw, _ := isReservedRawCopy(p.src, p.dst); !raw {
+func preserveRawXAttrs(ctx context.Context, pair copyPair) error {
+	if raw, _ := isReservedRawCopy(pair.src, pair.dst); !raw {
 		return nil
 	}
-	return preserveXAttrs(ctx, p.src, p.dst, false)
+	return preserveXAttrs(ctx, pair.src, pair.dst, false)
 }
 
 // enqueueFile queues a file for the workers unless a filter excludes it.
-func (d *distcp) enqueueFile(ctx context.Context, p copyPair) error {
-	if !d.isIncludedByFilters(p.src) {
+func (d *distcp) enqueueFile(ctx context.Context, pair copyPair) error {
+	if !d.isIncludedByFilters(pair.src) {
 		return nil
 	}
-	d.sh.meter.AddTotal(1, p.src.stat.Length, false)
+	d.sh.meter.AddTotal(1, pair.src.stat.Length, false)
 	d.pending.Add(1)
-	d.jobs <- &fileTransfer{copyPair: p}
+	d.jobs <- &fileTransfer{copyPair: pair}
 	return ctx.Err()
 }
 
 // deleteExtraneousTargets deletes the target paths that have no source. After a failed copy it
 // deletes nothing, since an extraneous path may be a renamed file's only remaining copy.
 func (d *distcp) deleteExtraneousTargets(ctx context.Context) error {
-	for _, it := range d.staleTemps {
-		_, _ = it.fs.remove(ctx, it.path, false) // ignore errors: most leftover temporary files are already gone
+	// Ignore errors: most leftover temporary files are already gone.
+	for _, item := range d.staleTemps {
+		_, _ = item.fs.remove(ctx, item.path, false)
 	}
+
 	if d.sh.errorCount > 0 { // including the failures that -i ignores
-		if d.o.deleteMissing {
+		if d.opts.deleteMissing {
 			d.sh.warn("nothing was deleted from the target, because some files could not be copied")
 		}
 		return nil
 	}
+
 	removed := map[string]bool{} // delete each path once, even if two sources share a target
-	for _, it := range d.extra {
-		if removed[it.path] {
+	for _, item := range d.extra {
+		if removed[item.path] {
 			continue
 		}
-		removed[it.path] = true
-		ok, err := it.fs.remove(ctx, it.path, true)
+		removed[item.path] = true
+
+		ok, err := item.fs.remove(ctx, item.path, true)
 		if err == nil && !ok {
-			if isNotExist(it.refreshStatus(ctx)) {
+			if isNotExist(item.refreshStatus(ctx)) {
 				continue // already gone: it was a temporary file, renamed after the listing
 			}
-			err = fmt.Errorf("Unable to delete %s", it.qualifiedPath())
+			err = fmt.Errorf("Unable to delete %s", item.qualifiedPath())
 		}
 		if err != nil {
 			return err
@@ -465,13 +509,14 @@ func (d *distcp) deleteExtraneousTargets(ctx context.Context) error {
 func (d *distcp) tempPathForAtomicCopy(ctx context.Context) (*pathItem, error) {
 	name := "._WIP_" + baseName(d.target.path) + rand.Text()[:8]
 	dir := parentPath(d.target.path)
-	if d.o.tmpDir != "" {
-		tmp, err := d.sh.resolvePath(ctx, d.o.tmpDir)
+	if d.opts.tmpDir != "" {
+		tmp, err := d.sh.resolvePath(ctx, d.opts.tmpDir)
 		if err != nil {
 			return nil, err
 		}
 		if tmp.fs != d.target.fs {
-			return nil, cli.Usagef("Work path %s and target path %s are in different file system", tmp.qualifiedPath(), d.target.qualifiedPath())
+			return nil, cli.Usagef("Work path %s and target path %s are in different file system",
+				tmp.qualifiedPath(), d.target.qualifiedPath())
 		}
 		dir = tmp.path
 	}
@@ -480,7 +525,7 @@ func (d *distcp) tempPathForAtomicCopy(ctx context.Context) (*pathItem, error) {
 
 // formatSummary returns the line that distcp prints at the end.
 func (d *distcp) formatSummary(took time.Duration) string {
-	s := fmt.Sprintf(
+	summary := fmt.Sprintf(
 		"%d files copied, %sB in %.1f s; %d skipped, %d directories created",
 		d.stats.copied.Load(),
 		cli.FormatShortSize(d.stats.bytes.Load()),
@@ -489,10 +534,10 @@ func (d *distcp) formatSummary(took time.Duration) string {
 		d.stats.dirsCreated,
 	)
 	if n := d.stats.deleted.Load(); n > 0 {
-		s += fmt.Sprintf(", %d deleted", n)
+		summary += fmt.Sprintf(", %d deleted", n)
 	}
 	if d.sh.errorCount > 0 {
-		s += fmt.Sprintf(", %d errors", d.sh.errorCount)
+		summary += fmt.Sprintf(", %d errors", d.sh.errorCount)
 	}
-	return s
+	return summary
 }

@@ -178,7 +178,7 @@ func TestDistCpResumesAfterInterruption(t *testing.T) {
 func TestDistCpDeleteToleratesVanishedFiles(t *testing.T) {
 	dir := t.TempDir()
 	writeLocalFileTree(t, dir, map[string]string{"extra": "x"})
-	d := &distcp{sh: newShell(&cli.Env{Dir: "/"}), o: &distcpOptions{deleteMissing: true}}
+	d := &distcp{sh: newShell(&cli.Env{Dir: "/"}), opts: &distcpOptions{deleteMissing: true}}
 	for _, name := range []string{tempFileName("gone", 1), "extra"} {
 		it, err := newPathItem(&localFS{}, dir+"/"+name)
 		require.NoError(t, err)
@@ -227,7 +227,7 @@ func TestDistCpSpeculativeCopyOvertakesHungCopy(t *testing.T) {
 		require.NoError(t, err)
 		sh.Env = e
 		begun := time.Now()
-		d := &distcp{sh: sh, o: o}
+		d := &distcp{sh: sh, opts: o}
 		require.NoError(t, d.run(t.Context()))
 		require.Empty(t, errOut.String())
 		require.EqualValues(t, 2, slow.opened.Load())
