@@ -49,12 +49,12 @@ var schemes = map[string]func(e *cli.Env, authority string) (fileSystem, error){
 
 // requireFileSystemFeature returns a path's file system as the optional interface T. If the file
 // system does not implement T, the error says that featureName is not supported.
-func requireFileSystemFeature[T any](it *pathItem, featureName string) (T, error) {
-	f, ok := it.fs.(T)
+func requireFileSystemFeature[T any](item *pathItem, featureName string) (T, error) {
+	feature, ok := item.fs.(T)
 	if !ok {
-		return f, errors.New(featureName + " are not supported on " + it.qualifiedPath())
+		return feature, errors.New(featureName + " are not supported on " + item.qualifiedPath())
 	}
-	return f, nil
+	return feature, nil
 }
 
 // fileReader is a file open for reading.
@@ -80,26 +80,27 @@ type createOptions struct {
 	replicated bool
 }
 
-// pathError is an error about one path, formatted like Hadoop's PathIOException: [operation
-// ]`path'[ to `target']: reason[: `full']
+// pathError is an error about one path, formatted like Hadoop's PathIOException:
+//
+//	[operation ]`path'[ to `target']: reason[: `full']
 type pathError struct {
 	op, path, target, reason, full string
 	err                            error
 }
 
 func (e *pathError) Error() string {
-	s := "`" + e.path + "'"
+	message := "`" + e.path + "'"
 	if e.op != "" {
-		s = e.op + " " + s
+		message = e.op + " " + message
 	}
 	if e.target != "" {
-		s += " to `" + e.target + "'"
+		message += " to `" + e.target + "'"
 	}
-	s += ": " + e.reason
+	message += ": " + e.reason
 	if e.full != "" && e.full != e.path {
-		s += ": `" + e.full + "'"
+		message += ": `" + e.full + "'"
 	}
-	return s
+	return message
 }
 
 func (e *pathError) Unwrap() error { return e.err }
@@ -111,10 +112,13 @@ func notFoundError(path string) error {
 func isNotExist(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
 func newIsDirectoryError(path string) error { return &pathError{path: path, reason: "Is a directory"} }
+
 func notDirectoryError(path string) error {
 	return &pathError{path: path, reason: "Is not a directory"}
 }
+
 func fileExistsError(path string) error { return &pathError{path: path, reason: "File exists"} }
+
 func newPathIOError(op, path string) error {
 	return &pathError{op: op, path: path, reason: "Input/output error"}
 }
@@ -133,22 +137,25 @@ func errorMessage(err error) string {
 // taken from the default file system. Results are cached for the duration of the command, so they
 // can be compared with ==.
 func (sh *shell) getFileSystem(scheme, authority string) (fileSystem, error) {
-	def, err := sh.DefaultURI()
+	defaultURI, err := sh.DefaultURI()
 	if err != nil && scheme == "" { // only a path without a scheme needs the default file system
 		return nil, err
 	}
+
 	if scheme == "" {
 		if authority != "" {
 			return nil, errors.New(`No FileSystem for scheme "null"`)
 		}
-		scheme, authority = def.Scheme, def.Authority
-	} else if authority == "" && scheme == def.Scheme {
-		authority = def.Authority
+		scheme, authority = defaultURI.Scheme, defaultURI.Authority
+	} else if authority == "" && scheme == defaultURI.Scheme {
+		authority = defaultURI.Authority
 	}
+
 	key := scheme + "://" + authority
-	if f := sh.fileSystems[key]; f != nil {
-		return f, nil
+	if fsys := sh.fileSystems[key]; fsys != nil {
+		return fsys, nil
 	}
+
 	open := schemes[scheme]
 	if open == nil {
 		return nil, fmt.Errorf("No FileSystem for scheme %q", scheme)
@@ -156,10 +163,10 @@ func (sh *shell) getFileSystem(scheme, authority string) (fileSystem, error) {
 	if err := sh.CheckHostResolves(scheme, authority); err != nil {
 		return nil, err
 	}
-	f, err := open(sh.Env, authority)
+	fsys, err := open(sh.Env, authority)
 	if err != nil {
 		return nil, err
 	}
-	sh.fileSystems[key] = f
-	return f, nil
+	sh.fileSystems[key] = fsys
+	return fsys, nil
 }

@@ -20,26 +20,29 @@ func (sh *shell) expandGlob(ctx context.Context, arg string) ([]*pathItem, error
 
 // matchGlob is like expandGlob, but a glob without matches is not an error.
 func (sh *shell) matchGlob(ctx context.Context, arg string) ([]*pathItem, error) {
-	p, err := cli.ParsePath(arg)
+	pattern, err := cli.ParsePath(arg)
 	if err != nil {
 		return nil, err
 	}
-	f, err := sh.getFileSystem(p.Scheme, p.Authority)
+	fsys, err := sh.getFileSystem(pattern.Scheme, pattern.Authority)
 	if err != nil {
 		return nil, err
 	}
-	matches, wild, err := cli.Glob(ctx, glob.FileSystem{Stat: f.stat, List: f.list}, f.homeDirectory(), p.Path)
+
+	globFS := glob.FileSystem{Stat: fsys.stat, List: fsys.list}
+	matches, hasWildcards, err := cli.Glob(ctx, globFS, fsys.homeDirectory(), pattern.Path)
 	if err != nil {
 		return nil, err
 	}
-	if len(matches) == 0 && !wild {
-		it, err := newPathItem(f, glob.Unescape(arg))
-		return []*pathItem{it}, err
+	if len(matches) == 0 && !hasWildcards {
+		item, err := newPathItem(fsys, glob.Unescape(arg))
+		return []*pathItem{item}, err
 	}
+
 	items := make([]*pathItem, len(matches))
-	for i, m := range matches {
-		items[i] = &pathItem{fs: f, path: m.Path, stat: m.Status}
-		items[i].typed = formatGlobMatchForDisplay(f, p, items[i])
+	for i, match := range matches {
+		items[i] = &pathItem{fs: fsys, path: match.Path, stat: match.Status}
+		items[i].typed = formatGlobMatchForDisplay(fsys, pattern, items[i])
 	}
 	sortItemsByPath(items)
 	return items, nil
@@ -47,20 +50,20 @@ func (sh *shell) matchGlob(ctx context.Context, arg string) ([]*pathItem, error)
 
 // formatGlobMatchForDisplay returns a matched path in the form in which the user typed the glob: as
 // a URI, an absolute path or a relative path.
-func formatGlobMatchForDisplay(f fileSystem, pattern cli.URI, it *pathItem) cli.URI {
+func formatGlobMatchForDisplay(fsys fileSystem, pattern cli.URI, item *pathItem) cli.URI {
 	switch {
 	case pattern.Scheme != "":
-		u := cli.SplitURI(f.uri() + it.path)
-		u.Slashes = true
+		uri := cli.SplitURI(fsys.uri() + item.path)
+		uri.Slashes = true
 		if pattern.Authority == "" {
-			u.Authority = ""
+			uri.Authority = ""
 		}
-		if u.Scheme == "file" && pattern.Authority == "" {
-			u.Slashes = pattern.Slashes
+		if uri.Scheme == "file" && pattern.Authority == "" {
+			uri.Slashes = pattern.Slashes
 		}
-		return u
+		return uri
 	case strings.HasPrefix(pattern.Path, "/"):
-		return cli.URI{Path: it.path}
+		return cli.URI{Path: item.path}
 	}
-	return cli.URI{Path: relativePath(f.homeDirectory(), it.path, it.isDir())}
+	return cli.URI{Path: relativePath(fsys.homeDirectory(), item.path, item.isDir())}
 }

@@ -27,41 +27,42 @@ type hdfsFS struct {
 }
 
 // openHDFS returns the file system of the cluster with the given authority. It connects lazily.
-func openHDFS(e *cli.Env, authority string) (fileSystem, error) {
+func openHDFS(env *cli.Env, authority string) (fileSystem, error) {
 	if authority == "" {
 		return nil, errors.New("Incomplete HDFS URI, no host: hdfs:///")
 	}
-	c, err := e.OpenClient(authority)
+	c, err := env.OpenClient(authority)
 	if err != nil {
 		return nil, err
 	}
-	files, err := e.Config.FileCreationSettings()
+	settings, err := env.Config.FileCreationSettings()
 	if err != nil {
 		return nil, cli.ConfigError(err)
 	}
-	r := &hdfsFS{
+
+	hdfs := &hdfsFS{
 		c:           c,
 		name:        "hdfs://" + authority,
-		homeDir:     e.HomeDir(),
-		user:        e.User,
-		repl:        files.Replication,
-		blockSize:   files.BlockSize,
-		combineMode: files.CombineMode,
+		homeDir:     env.HomeDir(),
+		user:        env.User,
+		repl:        settings.Replication,
+		blockSize:   settings.BlockSize,
+		combineMode: settings.CombineMode,
 	}
-	r.umask, err = parseUmask(files.Umask)
-	return r, err
+	hdfs.umask, err = parseUmask(settings.Umask)
+	return hdfs, err
 }
 
 // parseUmask parses an octal umask, or a symbolic one that lists the permissions to allow.
 func parseUmask(s string) (dfs.Mode, error) {
-	c := parseOctalOrSymbolicMode(s, umaskClausePattern)
+	change := parseOctalOrSymbolicMode(s, umaskClausePattern)
 	switch {
-	case c == nil:
+	case change == nil:
 		return 0, cli.Usagef("fs.permissions.umask-mode: %q is not a umask", s)
-	case c.octal:
-		return c.apply(0, false) & 0o777, nil
+	case change.octal:
+		return change.apply(0, false) & 0o777, nil
 	}
-	return 0o777 &^ c.apply(0, false), nil
+	return 0o777 &^ change.apply(0, false), nil
 }
 
 func (f *hdfsFS) uri() string           { return f.name }
@@ -96,15 +97,21 @@ func (f *hdfsFS) diskUsage(ctx context.Context, _ string) (dfs.FsStats, error) {
 // convertCreateOptions returns options with the mode both before and after the umask, because the
 // NameNode ignores the umask under a default ACL.
 func (f *hdfsFS) convertCreateOptions(opt createOptions) client.CreateOptions {
-	o := client.CreateOptions{
-		Mode: new(0o666 &^ f.umask), Unmasked: new(dfs.Mode(0o666)), Overwrite: opt.overwrite, LazyPersist: opt.lazyPersist,
-		Replication: cmp.Or(opt.replication, f.repl), BlockSize: cmp.Or(opt.blockSize, f.blockSize), Checksum: opt.sum,
-		ECPolicy: opt.ecPolicy, Replicated: opt.replicated,
+	converted := client.CreateOptions{
+		Mode:        new(0o666 &^ f.umask),
+		Unmasked:    new(dfs.Mode(0o666)),
+		Overwrite:   opt.overwrite,
+		LazyPersist: opt.lazyPersist,
+		Replication: cmp.Or(opt.replication, f.repl),
+		BlockSize:   cmp.Or(opt.blockSize, f.blockSize),
+		Checksum:    opt.sum,
+		ECPolicy:    opt.ecPolicy,
+		Replicated:  opt.replicated,
 	}
 	if opt.lazyPersist {
-		o.Replication = 1 // a LAZY_PERSIST file has a single replica, in memory
+		converted.Replication = 1 // a LAZY_PERSIST file has a single replica, in memory
 	}
-	return o
+	return converted
 }
 
 func (f *hdfsFS) create(ctx context.Context, path string, opt createOptions) (io.WriteCloser, error) {
@@ -145,29 +152,34 @@ func (f *hdfsFS) rename(ctx context.Context, src, dst string) (bool, error) {
 
 func (f *hdfsFS) trashRoot(ctx context.Context, path string) (string, error) {
 	root := f.homeDir + "/.Trash"
-	d, err := f.c.ServerDefaults(ctx)
+	defaults, err := f.c.ServerDefaults(ctx)
 	if err != nil {
 		return root, err
 	}
-	zone := "/" // an encrypted file's trash must be in the same encryption zone
-	if d.KeyProvider != "" {
-		z, err := f.c.EncryptionZoneForPath(ctx, parentPath(path))
+
+	// An encrypted file's trash must be in the same encryption zone.
+	zonePath := "/"
+	if defaults.KeyProvider != "" {
+		zone, err := f.c.EncryptionZoneForPath(ctx, parentPath(path))
 		if err != nil {
 			return root, err
 		}
-		if z != nil {
-			zone, root = z.Path, f.userTrashDir(z.Path)
+		if zone != nil {
+			zonePath, root = zone.Path, f.userTrashDir(zone.Path)
 		}
 	}
+
+	// Prefer the nearest snapshottable directory below the zone's root.
 	names, err := dfs.PathComponents(path)
-	for ; d.SnapshotTrash && err == nil && len(dfs.JoinPath(names...)) > len(zone); names = names[:len(names)-1] {
-		st, err := f.c.Stat(ctx, dfs.JoinPath(names...))
+	for defaults.SnapshotTrash && err == nil && len(dfs.JoinPath(names...)) > len(zonePath) {
+		stat, err := f.c.Stat(ctx, dfs.JoinPath(names...))
 		if err != nil {
 			return root, err
 		}
-		if st.Flags&dfs.FlagSnapshotEnabled != 0 {
+		if stat.Flags&dfs.FlagSnapshotEnabled != 0 {
 			return f.userTrashDir(dfs.JoinPath(names...)), nil
 		}
+		names = names[:len(names)-1]
 	}
 	return root, err
 }
@@ -175,15 +187,15 @@ func (f *hdfsFS) trashRoot(ctx context.Context, path string) (string, error) {
 func (f *hdfsFS) userTrashDir(dir string) string { return cli.JoinPath(dir, ".Trash/"+f.user) }
 
 func (f *hdfsFS) encryptionZoneTrashRoots(ctx context.Context) (roots []string, err error) {
-	if d, err := f.c.ServerDefaults(ctx); err != nil || d.KeyProvider == "" {
+	if defaults, err := f.c.ServerDefaults(ctx); err != nil || defaults.KeyProvider == "" {
 		return nil, err
 	}
 	zones, err := f.c.Admin().EncryptionZones(ctx)
 	if dfs.Is(err, dfs.Permission) { // only the superuser can list encryption zones; others skip them
 		return nil, nil
 	}
-	for _, z := range zones {
-		roots = append(roots, f.userTrashDir(z.Path))
+	for _, zone := range zones {
+		roots = append(roots, f.userTrashDir(zone.Path))
 	}
 	return roots, err
 }
@@ -213,33 +225,38 @@ func (f *hdfsFS) setReplication(ctx context.Context, path string, replication ui
 }
 
 func (f *hdfsFS) trashInterval(ctx context.Context) (time.Duration, error) {
-	d, err := f.c.ServerDefaults(ctx)
-	return time.Duration(d.TrashInterval) * time.Minute, err
+	defaults, err := f.c.ServerDefaults(ctx)
+	return time.Duration(defaults.TrashInterval) * time.Minute, err
 }
 
 func (f *hdfsFS) checksum(ctx context.Context, path string) (string, []byte, error) {
-	sum := f.c.Checksum
+	compute := f.c.Checksum
 	if strings.EqualFold(f.combineMode, "COMPOSITE_CRC") {
-		sum = f.c.CompositeChecksum
+		compute = f.c.CompositeChecksum
 	}
-	s, err := sum(ctx, path)
+	sum, err := compute(ctx, path)
 	if err != nil {
 		return "", nil, err
 	}
-	return s.Algorithm, s.Value, nil
+	return sum.Algorithm, sum.Value, nil
 }
 
 // compositeCRC returns the CRC of a file's contents, which is independent of its block layout.
 func (f *hdfsFS) compositeCRC(ctx context.Context, path string) (dfs.ChecksumType, uint32, error) {
-	s, err := f.c.CompositeChecksum(ctx, path)
+	sum, err := f.c.CompositeChecksum(ctx, path)
 	if err != nil {
 		return 0, 0, err
 	}
-	kind := map[string]dfs.ChecksumType{"COMPOSITE-CRC32C": dfs.ChecksumCRC32C, "COMPOSITE-CRC32": dfs.ChecksumCRC32}[s.Algorithm]
-	if s.Ciphertext || kind == 0 || len(s.Value) != 4 {
-		return 0, 0, errors.New(f.name + path + " has no comparable checksum: " + s.Algorithm)
+
+	kindByAlgorithm := map[string]dfs.ChecksumType{
+		"COMPOSITE-CRC32C": dfs.ChecksumCRC32C,
+		"COMPOSITE-CRC32":  dfs.ChecksumCRC32,
 	}
-	return kind, binary.BigEndian.Uint32(s.Value), nil
+	kind := kindByAlgorithm[sum.Algorithm]
+	if sum.Ciphertext || kind == 0 || len(sum.Value) != 4 {
+		return 0, 0, errors.New(f.name + path + " has no comparable checksum: " + sum.Algorithm)
+	}
+	return kind, binary.BigEndian.Uint32(sum.Value), nil
 }
 
 func (f *hdfsFS) renameOverwriting(ctx context.Context, src, dst string) error {
@@ -252,13 +269,13 @@ func (f *hdfsFS) checkAccess(ctx context.Context, path string, want dfs.Access) 
 
 // replicaCountPerBlock returns the number of replicas of each block of a file.
 func (f *hdfsFS) replicaCountPerBlock(ctx context.Context, path string) ([]int, error) {
-	l, err := f.c.BlockLocations(ctx, path, 0, 1<<62)
+	located, err := f.c.BlockLocations(ctx, path, 0, 1<<62)
 	if err != nil {
 		return nil, err
 	}
-	counts := make([]int, len(l.Blocks))
-	for i := range l.Blocks {
-		counts[i] = len(l.Blocks[i].Locs)
+	counts := make([]int, len(located.Blocks))
+	for i := range located.Blocks {
+		counts[i] = len(located.Blocks[i].Locs)
 	}
 	return counts, nil
 }

@@ -53,19 +53,25 @@ func (l *localFS) stat(_ context.Context, path string) (*dfs.FileStatus, error) 
 		err = fs.ErrNotExist
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, &dfs.Error{Kind: dfs.NotFound, Path: path, Msg: "File file:" + path + " does not exist", Err: fs.ErrNotExist}
+		return nil, &dfs.Error{
+			Kind: dfs.NotFound,
+			Path: path,
+			Msg:  "File file:" + path + " does not exist",
+			Err:  fs.ErrNotExist,
+		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	st := l.toFileStatus(cli.ToOSPath(path), info)
-	st.Name = ""
-	return st, nil
+
+	stat := l.toFileStatus(cli.ToOSPath(path), info)
+	stat.Name = ""
+	return stat, nil
 }
 
 // toFileStatus converts a local file's FileInfo to an HDFS FileStatus.
 func (l *localFS) toFileStatus(name string, info fs.FileInfo) *dfs.FileStatus {
-	st := &dfs.FileStatus{
+	stat := &dfs.FileStatus{
 		Type:        dfs.TypeFile,
 		Name:        info.Name(),
 		Length:      info.Size(),
@@ -75,13 +81,13 @@ func (l *localFS) toFileStatus(name string, info fs.FileInfo) *dfs.FileStatus {
 		BlockSize:   localBlockSize,
 	}
 	if info.Mode()&fs.ModeSticky != 0 {
-		st.Mode |= dfs.Sticky
+		stat.Mode |= dfs.Sticky
 	}
 	if info.IsDir() {
-		st.Type = dfs.TypeDirectory
+		stat.Type = dfs.TypeDirectory
 	}
-	l.fillOwnerAndAtime(name, info, st)
-	return st
+	l.fillOwnerAndAtime(name, info, stat)
+	return stat
 }
 
 func (l *localFS) list(_ context.Context, path string) ([]dfs.FileStatus, error) {
@@ -90,12 +96,13 @@ func (l *localFS) list(_ context.Context, path string) ([]dfs.FileStatus, error)
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]dfs.FileStatus, 0, len(entries))
-	for _, e := range entries {
-		if isCRCFile(e.Name()) {
+	for _, entry := range entries {
+		if isCRCFile(entry.Name()) {
 			continue
 		}
-		full := filepath.Join(path, e.Name())
+		full := filepath.Join(path, entry.Name())
 		info, err := os.Stat(full)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // skip a concurrently removed file or a dangling link
@@ -103,42 +110,44 @@ func (l *localFS) list(_ context.Context, path string) ([]dfs.FileStatus, error)
 		if err != nil {
 			return nil, err
 		}
-		st := l.toFileStatus(full, info)
-		st.Name = e.Name()
-		out = append(out, *st)
+
+		stat := l.toFileStatus(full, info)
+		stat.Name = entry.Name()
+		out = append(out, *stat)
 	}
 	return out, nil
 }
 
 // open opens a local file. Its errors have Java's format, PATH (Reason).
 func (l *localFS) open(_ context.Context, path string, _ bool) (fileReader, error) {
-	f, err := os.Open(cli.ToOSPath(path))
+	file, err := os.Open(cli.ToOSPath(path))
 	if err != nil {
 		reason := err.Error()
-		var pe *fs.PathError
-		if errors.As(err, &pe) {
-			reason = strings.ToUpper(pe.Err.Error()[:1]) + pe.Err.Error()[1:]
+		var pathErr *fs.PathError
+		if errors.As(err, &pathErr) {
+			reason = strings.ToUpper(pathErr.Err.Error()[:1]) + pathErr.Err.Error()[1:]
 		}
 		return nil, &dfs.Error{Kind: dfs.Other, Path: path, Msg: path + " (" + reason + ")", Err: err}
 	}
-	return f, nil
+	return file, nil
 }
 
 // contentSummary totals a local subtree. Like listings, it omits .crc checksum files.
 func (l *localFS) contentSummary(ctx context.Context, path string) (*dfs.ContentSummary, error) {
 	sum := &dfs.ContentSummary{NSQuota: -1, DSQuota: -1}
-	err := filepath.WalkDir(cli.ToOSPath(path), func(p string, e fs.DirEntry, err error) error {
+	err := filepath.WalkDir(cli.ToOSPath(path), func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		if e.IsDir() {
+		if entry.IsDir() {
 			sum.Directories++
 			return ctx.Err()
 		}
-		if isCRCFile(e.Name()) {
+		if isCRCFile(entry.Name()) {
 			return nil
 		}
-		info, err := e.Info()
+
+		info, err := entry.Info()
 		if err != nil {
 			return err
 		}
@@ -179,35 +188,47 @@ func (l *localFS) create(_ context.Context, path string, opt createOptions) (io.
 	if !opt.overwrite {
 		flags |= os.O_EXCL
 	}
+
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(path, flags, 0o666)
+	file, err := os.OpenFile(path, flags, 0o666)
 	if errors.Is(err, fs.ErrExist) {
-		return nil, &dfs.Error{Kind: dfs.AlreadyExists, Path: path, Msg: "File already exists: " + path, Err: fs.ErrExist}
+		return nil, &dfs.Error{
+			Kind: dfs.AlreadyExists,
+			Path: path,
+			Msg:  "File already exists: " + path,
+			Err:  fs.ErrExist,
+		}
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	if err := os.Remove(crcFilePath(path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		_ = f.Close()
+		_ = file.Close()
 		return nil, err
 	}
+
 	if wantsChecksums {
 		sums, err := os.Create(crcFilePath(path))
 		if err != nil {
-			_ = f.Close()
+			_ = file.Close()
 			return nil, err
 		}
-		return &crcWriter{data: f, sums: sums, buf: []byte{'c', 'r', 'c', 0, 0, 0, crcChunkSize >> 8, 0}}, nil
+		return &crcWriter{data: file, sums: sums, buf: []byte{'c', 'r', 'c', 0, 0, 0, crcChunkSize >> 8, 0}}, nil
 	}
-	return f, nil
+	return file, nil
 }
 
 func (l *localFS) mkdirs(_ context.Context, path string) (bool, error) {
 	err := os.MkdirAll(cli.ToOSPath(path), 0o777)
 	if errors.Is(err, syscall.ENOTDIR) {
-		return false, &dfs.Error{Kind: dfs.ParentNotDirectory, Path: path, Msg: "Parent path is not a directory: file:" + filepath.Dir(path)}
+		return false, &dfs.Error{
+			Kind: dfs.ParentNotDirectory,
+			Path: path,
+			Msg:  "Parent path is not a directory: file:" + filepath.Dir(path),
+		}
 	}
 	return err == nil, err
 }
@@ -231,6 +252,7 @@ func (l *localFS) rename(_ context.Context, src, dst string) (bool, error) {
 	if err := os.Rename(src, dst); err != nil {
 		return false, err
 	}
+
 	err := os.Rename(crcFilePath(src), crcFilePath(dst))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
@@ -247,11 +269,15 @@ func (l *localFS) remove(_ context.Context, path string, recursive bool) (bool, 
 	if err != nil {
 		return false, err
 	}
+
 	if info.IsDir() && recursive {
 		err = os.RemoveAll(path)
-	} else if err = os.Remove(path); err == nil && !info.IsDir() {
-		if crcErr := os.Remove(crcFilePath(path)); crcErr != nil && !errors.Is(crcErr, fs.ErrNotExist) {
-			err = crcErr
+	} else {
+		err = os.Remove(path)
+		if err == nil && !info.IsDir() {
+			if crcErr := os.Remove(crcFilePath(path)); crcErr != nil && !errors.Is(crcErr, fs.ErrNotExist) {
+				err = crcErr
+			}
 		}
 	}
 	if errors.Is(err, errNotEmpty) {
@@ -261,14 +287,15 @@ func (l *localFS) remove(_ context.Context, path string, recursive bool) (bool, 
 }
 
 func (l *localFS) chmod(_ context.Context, path string, mode dfs.Mode) error {
-	m := fs.FileMode(mode & 0o777)
+	fileMode := fs.FileMode(mode & 0o777)
 	if mode&dfs.Sticky != 0 {
-		m |= fs.ModeSticky
+		fileMode |= fs.ModeSticky
 	}
-	return os.Chmod(cli.ToOSPath(path), m)
+	return os.Chmod(cli.ToOSPath(path), fileMode)
 }
 
 func (l *localFS) chown(_ context.Context, path, owner, group string) error {
+
 	uid, gid := -1, -1
 	if owner != "" {
 		u, err := user.Lookup(owner)
@@ -294,12 +321,13 @@ func (l *localFS) chown(_ context.Context, path, owner, group string) error {
 }
 
 func (l *localFS) setTimes(_ context.Context, path string, mtime, atime int64) error {
-	var m, a time.Time // os.Chtimes leaves a timestamp unchanged if given the zero Time
+	// os.Chtimes leaves a timestamp unchanged if given the zero Time.
+	var modified, accessed time.Time
 	if mtime >= 0 {
-		m = time.UnixMilli(mtime)
+		modified = time.UnixMilli(mtime)
 	}
 	if atime >= 0 {
-		a = time.UnixMilli(atime)
+		accessed = time.UnixMilli(atime)
 	}
-	return os.Chtimes(cli.ToOSPath(path), a, m)
+	return os.Chtimes(cli.ToOSPath(path), accessed, modified)
 }

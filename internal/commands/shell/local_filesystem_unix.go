@@ -18,12 +18,12 @@ import (
 // errNotEmpty is the error from removing a nonempty directory.
 const errNotEmpty = syscall.ENOTEMPTY
 
-// fillOwnerAndAtime sets the owner, group and access time in st.
-func (l *localFS) fillOwnerAndAtime(_ string, info fs.FileInfo, st *dfs.FileStatus) {
+// fillOwnerAndAtime sets the owner, group and access time in stat.
+func (l *localFS) fillOwnerAndAtime(_ string, info fs.FileInfo, stat *dfs.FileStatus) {
 	if sys, ok := info.Sys().(*syscall.Stat_t); ok {
-		st.Owner = l.accountName(0, sys.Uid)
-		st.Group = l.accountName(1, sys.Gid)
-		st.AccessTime = accessTime(sys).UnixMilli()
+		stat.Owner = l.accountName(0, sys.Uid)
+		stat.Group = l.accountName(1, sys.Gid)
+		stat.AccessTime = accessTime(sys).UnixMilli()
 	}
 }
 
@@ -31,9 +31,10 @@ func (l *localFS) fillOwnerAndAtime(_ string, info fs.FileInfo, st *dfs.FileStat
 func (l *localFS) accountName(kind, id uint32) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n, ok := l.names[[2]uint32{kind, id}]; ok {
-		return n
+	if cached, ok := l.names[[2]uint32{kind, id}]; ok {
+		return cached
 	}
+
 	name := strconv.Itoa(int(id))
 	if kind == 0 {
 		if u, err := user.LookupId(name); err == nil {
@@ -42,6 +43,7 @@ func (l *localFS) accountName(kind, id uint32) string {
 	} else if g, err := user.LookupGroupId(name); err == nil {
 		name = g.Name
 	}
+
 	if l.names == nil {
 		l.names = map[[2]uint32]string{}
 	}
@@ -50,15 +52,15 @@ func (l *localFS) accountName(kind, id uint32) string {
 }
 
 func (l *localFS) diskUsage(_ context.Context, path string) (dfs.FsStats, error) {
-	var s unix.Statfs_t
-	if err := unix.Statfs(path, &s); err != nil {
+	var stats unix.Statfs_t
+	if err := unix.Statfs(path, &stats); err != nil {
 		return dfs.FsStats{}, &fs.PathError{Op: "statfs", Path: path, Err: err}
 	}
-	size := vfs.BlockSize(&s)
+	blockSize := vfs.BlockSize(&stats)
 	return dfs.FsStats{
-		Capacity:  int64(s.Blocks) * size,
-		Used:      int64(s.Blocks-s.Bfree) * size,
-		Remaining: int64(s.Bavail) * size,
+		Capacity:  int64(stats.Blocks) * blockSize,
+		Used:      int64(stats.Blocks-stats.Bfree) * blockSize,
+		Remaining: int64(stats.Bavail) * blockSize,
 	}, nil
 }
 

@@ -25,129 +25,131 @@ type pathItem struct {
 }
 
 // String returns the path for display, based on the argument as the user typed it.
-func (it *pathItem) String() string { return it.typed.String() }
+func (item *pathItem) String() string { return item.typed.String() }
 
 // qualifiedPath returns the path with scheme and authority.
-func (it *pathItem) qualifiedPath() string {
-	if it.fs.uri() == "file:" {
-		return "file://" + it.path
+func (item *pathItem) qualifiedPath() string {
+	if item.fs.uri() == "file:" {
+		return "file://" + item.path
 	}
-	return it.fs.uri() + it.path
+	return item.fs.uri() + item.path
 }
 
-func (it *pathItem) isDir() bool  { return it.stat != nil && it.stat.Type == dfs.TypeDirectory }
-func (it *pathItem) isFile() bool { return it.stat != nil && it.stat.Type == dfs.TypeFile }
+func (item *pathItem) isDir() bool  { return item.stat != nil && item.stat.Type == dfs.TypeDirectory }
+func (item *pathItem) isFile() bool { return item.stat != nil && item.stat.Type == dfs.TypeFile }
 
 // isSpecial reports whether the path is an existing local device, pipe or standard stream.
-func (it *pathItem) isSpecial() bool { return it.stat != nil && isLocal(it) && isSpecialFile(it.path) }
+func (item *pathItem) isSpecial() bool {
+	return item.stat != nil && isLocal(item) && isSpecialFile(item.path)
+}
 
-// newPathItem returns a pathItem for a path on file system f, without fetching its file status.
-func newPathItem(f fileSystem, pathArg string) (*pathItem, error) {
-	u := cli.SplitURI(pathArg)
-	p, err := cli.ParsePath(pathArg)
+// newPathItem returns a pathItem for a path on file system fsys, without fetching its file status.
+func newPathItem(fsys fileSystem, pathArg string) (*pathItem, error) {
+	typed := cli.SplitURI(pathArg)
+	parsed, err := cli.ParsePath(pathArg)
 	if err != nil {
 		return nil, err
 	}
-	return &pathItem{fs: f, typed: u, path: cli.JoinPath(f.homeDirectory(), p.Path)}, nil
+	return &pathItem{fs: fsys, typed: typed, path: cli.JoinPath(fsys.homeDirectory(), parsed.Path)}, nil
 }
 
 // refreshStatus fetches the path's file status again.
-func (it *pathItem) refreshStatus(ctx context.Context) error {
-	stat, err := it.fs.stat(ctx, it.path)
-	it.stat = nil
+func (item *pathItem) refreshStatus(ctx context.Context) error {
+	stat, err := item.fs.stat(ctx, item.path)
+	item.stat = nil
 	if errors.Is(err, fs.ErrNotExist) {
-		return notFoundError(it.String())
+		return notFoundError(item.String())
 	}
 	if err == nil {
-		it.stat = stat
+		item.stat = stat
 	}
 	return err
 }
 
 // resolvePath finds the file system and file status of a path argument. It does not expand globs.
 func (sh *shell) resolvePath(ctx context.Context, pathArg string) (*pathItem, error) {
-	p, err := cli.ParsePath(pathArg)
+	parsed, err := cli.ParsePath(pathArg)
 	if err != nil {
 		return nil, err
 	}
-	f, err := sh.getFileSystem(p.Scheme, p.Authority)
+	fsys, err := sh.getFileSystem(parsed.Scheme, parsed.Authority)
 	if err != nil {
 		return nil, err
 	}
-	return lookupPathItem(ctx, f, pathArg)
+	return lookupPathItem(ctx, fsys, pathArg)
 }
 
-// lookupPathItem fetches the file status of a path on file system f. If the path does not exist,
+// lookupPathItem fetches the file status of a path on file system fsys. If the path does not exist,
 // the result has a nil status and there is no error.
-func lookupPathItem(ctx context.Context, f fileSystem, pathArg string) (*pathItem, error) {
-	it, err := newPathItem(f, pathArg)
+func lookupPathItem(ctx context.Context, fsys fileSystem, pathArg string) (*pathItem, error) {
+	item, err := newPathItem(fsys, pathArg)
 	if err != nil {
 		return nil, err
 	}
-	if err := it.refreshStatus(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := item.refreshStatus(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	return it, nil
+	return item, nil
 }
 
 // resolveLocalPath looks up a path on the local file system, ignoring any scheme and authority.
 func (sh *shell) resolveLocalPath(ctx context.Context, pathArg string) (*pathItem, error) {
-	u := cli.SplitURI(pathArg)
-	if u.Path == "" {
+	uri := cli.SplitURI(pathArg)
+	if uri.Path == "" {
 		return nil, cli.Usagef("Can not create a Path from an empty string")
 	}
-	f, err := sh.getFileSystem("file", "")
+	fsys, err := sh.getFileSystem("file", "")
 	if err != nil {
 		return nil, err
 	}
-	return lookupPathItem(ctx, f, u.Path)
+	return lookupPathItem(ctx, fsys, uri.Path)
 }
 
 // expandLocalPath looks up a local path and returns it as a one-element list. Globs are not
 // expanded.
 func (sh *shell) expandLocalPath(ctx context.Context, arg string) ([]*pathItem, error) {
-	it, err := sh.resolveLocalPath(ctx, arg)
-	return []*pathItem{it}, err
+	item, err := sh.resolveLocalPath(ctx, arg)
+	return []*pathItem{item}, err
 }
 
 // childURI returns the path to show the user for the named child of this directory.
-func (it *pathItem) childURI(base string) cli.URI {
-	u := it.typed
-	if it.String() == "." {
+func (item *pathItem) childURI(base string) cli.URI {
+	uri := item.typed
+	if item.String() == "." {
 		return cli.URI{Path: base}
 	}
-	if !strings.HasSuffix(u.Path, "/") {
-		u.Path += "/"
+	if !strings.HasSuffix(uri.Path, "/") {
+		uri.Path += "/"
 	}
-	u.Path += base
-	return u
+	uri.Path += base
+	return uri
 }
 
 // lookupRelativePath looks up a path relative to this directory.
-func (it *pathItem) lookupRelativePath(ctx context.Context, rel string) (*pathItem, error) {
-	return lookupPathItem(ctx, it.fs, it.childURI(rel).String())
+func (item *pathItem) lookupRelativePath(ctx context.Context, rel string) (*pathItem, error) {
+	return lookupPathItem(ctx, item.fs, item.childURI(rel).String())
 }
 
 // lookupChildWithSameName looks up the child of this directory that has the same base name as the
 // other path. For directory /d and path /a/f, that is /d/f.
-func (it *pathItem) lookupChildWithSameName(ctx context.Context, other *pathItem) (*pathItem, error) {
-	if it.stat == nil {
-		return nil, notFoundError(it.String())
+func (item *pathItem) lookupChildWithSameName(ctx context.Context, other *pathItem) (*pathItem, error) {
+	if item.stat == nil {
+		return nil, notFoundError(item.String())
 	}
-	if !it.isDir() {
-		return nil, notDirectoryError(it.String())
+	if !item.isDir() {
+		return nil, notDirectoryError(item.String())
 	}
-	child, err := it.newChild(baseName(other.path))
+	child, err := item.newChild(baseName(other.path))
 	if err != nil {
 		return nil, err
 	}
-	return lookupPathItem(ctx, it.fs, child.String())
+	return lookupPathItem(ctx, item.fs, child.String())
 }
 
 // newChildWithSameName returns the path in this directory that has the same base name as the other
 // path. It fetches no file status, so use it only if the directory is known to be empty.
-func (it *pathItem) newChildWithSameName(_ context.Context, other *pathItem) (*pathItem, error) {
-	return it.newChild(baseName(other.path))
+func (item *pathItem) newChildWithSameName(_ context.Context, other *pathItem) (*pathItem, error) {
+	return item.newChild(baseName(other.path))
 }
 
 // staysInLocalDir is a variable so that tests can apply the rules of Windows on any system.
@@ -155,46 +157,53 @@ var staysInLocalDir = filepath.IsLocal
 
 // newChild returns the target in this directory for a source with the given name, without looking
 // it up. The name is empty for the root directory.
-func (it *pathItem) newChild(name string) (*pathItem, error) {
+func (item *pathItem) newChild(name string) (*pathItem, error) {
 	// HDFS allows names such as ..\..\x and NUL, which on Windows lead out of the directory.
-	if isLocal(it) && name != "" && !staysInLocalDir(name) {
-		return nil, &pathError{path: name, target: it.String(), reason: "Not a valid local file name"}
+	if isLocal(item) && name != "" && !staysInLocalDir(name) {
+		return nil, &pathError{path: name, target: item.String(), reason: "Not a valid local file name"}
 	}
-	return newPathItem(it.fs, it.childURI(name).String())
+	return newPathItem(item.fs, item.childURI(name).String())
 }
 
 // listChildren returns a directory's entries. Their display paths start with the directory's path
 // as the user typed it.
-func (it *pathItem) listChildren(ctx context.Context) ([]*pathItem, error) {
-	if it.stat == nil {
-		return nil, notFoundError(it.String())
+func (item *pathItem) listChildren(ctx context.Context) ([]*pathItem, error) {
+	if item.stat == nil {
+		return nil, notFoundError(item.String())
 	}
-	if !it.isDir() {
-		return nil, notDirectoryError(it.String())
+	if !item.isDir() {
+		return nil, notDirectoryError(item.String())
 	}
-	if err := cli.CheckWalkDepth(it.path); err != nil && it.isListed {
-		return nil, &pathError{path: it.String(), reason: err.Error()}
+	if err := cli.CheckWalkDepth(item.path); err != nil && item.isListed {
+		return nil, &pathError{path: item.String(), reason: err.Error()}
 	}
-	stats, err := it.fs.list(ctx, it.path)
+
+	stats, err := item.fs.list(ctx, item.path)
 	if err != nil {
 		return nil, err
 	}
 	items := make([]*pathItem, len(stats))
 	for i := range stats {
 		name := stats[i].Name
-		items[i] = &pathItem{fs: it.fs, typed: it.childURI(name), path: cli.JoinPath(it.path, name), stat: &stats[i], isListed: true}
+		items[i] = &pathItem{
+			fs:       item.fs,
+			typed:    item.childURI(name),
+			path:     cli.JoinPath(item.path, name),
+			stat:     &stats[i],
+			isListed: true,
+		}
 	}
 	return items, nil
 }
 
 // parentExists reports whether the path's parent directory exists. For a path typed with a trailing
 // slash or dot, such as "x/", it checks x itself.
-func (it *pathItem) parentExists(ctx context.Context) (bool, error) {
-	dir := parentPath(it.path)
-	if it.endsInSlashOrDot() {
-		dir = it.path
+func (item *pathItem) parentExists(ctx context.Context) (bool, error) {
+	dir := parentPath(item.path)
+	if item.endsInSlashOrDot() {
+		dir = item.path
 	}
-	_, err := it.fs.stat(ctx, dir)
+	_, err := item.fs.stat(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -202,18 +211,23 @@ func (it *pathItem) parentExists(ctx context.Context) (bool, error) {
 }
 
 // requireParent returns an error unless the path's parent directory exists.
-func (it *pathItem) requireParent(ctx context.Context) error {
-	ok, err := it.parentExists(ctx)
+func (item *pathItem) requireParent(ctx context.Context) error {
+	ok, err := item.parentExists(ctx)
 	if err == nil && !ok {
-		err = &pathError{path: it.String(), reason: "No such file or directory", full: it.qualifiedPath(), err: fs.ErrNotExist}
+		err = &pathError{
+			path:   item.String(),
+			reason: "No such file or directory",
+			full:   item.qualifiedPath(),
+			err:    fs.ErrNotExist,
+		}
 	}
 	return err
 }
 
 // endsInSlashOrDot reports whether the user typed the path in a form that must name a directory,
 // such as "x/" or "x/.". A copy to such a path fails if x does not exist.
-func (it *pathItem) endsInSlashOrDot() bool {
-	switch baseName(it.typed.Path) {
+func (item *pathItem) endsInSlashOrDot() bool {
+	switch baseName(item.typed.Path) {
 	case "", ".", "..":
 		return true
 	}
@@ -224,16 +238,18 @@ func sortItemsByPath(items []*pathItem) {
 	slices.SortStableFunc(items, comparePaths)
 }
 
-func comparePaths(a, b *pathItem) int { return compareUTF16(pathSortKey(a.path), pathSortKey(b.path)) }
+func comparePaths(a, b *pathItem) int {
+	return compareUTF16(pathSortKey(a.path), pathSortKey(b.path))
+}
 
 // isEmptyFile reports whether a file has no bytes. A listed length of 0 does not prove that,
 // because the NameNode does not know how much of an open file's last block has been written.
-func (it *pathItem) isEmptyFile(ctx context.Context) (bool, error) {
-	if it.stat.Length > 0 || isLocal(it) {
-		return it.stat.Length == 0, nil
+func (item *pathItem) isEmptyFile(ctx context.Context) (bool, error) {
+	if item.stat.Length > 0 || isLocal(item) {
+		return item.stat.Length == 0, nil
 	}
 
-	in, err := it.fs.open(ctx, it.path, true)
+	in, err := item.fs.open(ctx, item.path, true)
 	if err != nil {
 		return false, err
 	}

@@ -24,13 +24,16 @@ func relativePath(cwd, target string, targetIsDir bool) string {
 	if cwd == target {
 		return "."
 	}
-	last := lastCommonSlash(cwd, target, targetIsDir)
+
+	lastSlash := lastCommonSlash(cwd, target, targetIsDir)
 	rel := ""
-	if last < len(target) {
-		rel = target[last+1:]
+	if lastSlash < len(target) {
+		rel = target[lastSlash+1:]
 	}
-	if last < len(cwd) {
-		for at := last; at != -1; {
+
+	// Go up once for each component of cwd after the common prefix.
+	if lastSlash < len(cwd) {
+		for at := lastSlash; at != -1; {
 			if rel != "" {
 				rel = "/" + rel
 			}
@@ -53,13 +56,14 @@ func lastCommonSlash(cwd, target string, targetIsDir bool) int {
 	if targetIsDir && !strings.HasSuffix(target, "/") {
 		target += "/"
 	}
-	last := -1
+
+	lastSlash := -1
 	for i := 0; i < min(len(cwd), len(target)) && cwd[i] == target[i]; i++ {
 		if cwd[i] == '/' {
-			last = i
+			lastSlash = i
 		}
 	}
-	return last
+	return lastSlash
 }
 
 // pathSortKey percent-encodes p as java.net.URI does. Hadoop's shell sorts paths in this form.
@@ -67,6 +71,7 @@ func pathSortKey(p string) string {
 	if strings.IndexFunc(p, needsURIEscape) < 0 {
 		return p
 	}
+
 	var b strings.Builder
 	for _, r := range p {
 		if !needsURIEscape(r) {
@@ -85,22 +90,25 @@ func pathSortKey(p string) string {
 // needsURIEscape reports whether a Java URI percent-encodes r in a path. Outside ASCII, that
 // applies only to spaces and control characters.
 func needsURIEscape(r rune) bool {
-	return r <= ' ' || r >= 0x7f && r < 0xa0 || strings.ContainsRune("\"<>#%{}|\\^[]`?", r) || r >= 0xa0 && unicode.In(r, unicode.Zs, unicode.Zl, unicode.Zp)
+	if r >= 0xa0 {
+		return unicode.In(r, unicode.Zs, unicode.Zl, unicode.Zp)
+	}
+	return r <= ' ' || r >= 0x7f || strings.ContainsRune("\"<>#%{}|\\^[]`?", r)
 }
 
 // compareUTF16 compares strings by UTF-16 code units, as Java does, so supplementary characters
 // sort before U+E000 to U+FFFF.
 func compareUTF16(a, b string) int {
 	for a != "" && b != "" {
-		x, n := utf8.DecodeRuneInString(a)
-		y, m := utf8.DecodeRuneInString(b)
-		if x != y {
-			if (x > 0xffff) != (y > 0xffff) && min(x, y) >= 0xe000 {
-				return cmp.Compare(y, x)
+		runeA, sizeA := utf8.DecodeRuneInString(a)
+		runeB, sizeB := utf8.DecodeRuneInString(b)
+		if runeA != runeB {
+			if (runeA > 0xffff) != (runeB > 0xffff) && min(runeA, runeB) >= 0xe000 {
+				return cmp.Compare(runeB, runeA)
 			}
-			return cmp.Compare(x, y)
+			return cmp.Compare(runeA, runeB)
 		}
-		a, b = a[n:], b[m:]
+		a, b = a[sizeA:], b[sizeB:]
 	}
 	return cmp.Compare(len(a), len(b))
 }

@@ -24,39 +24,46 @@ type webHDFSFileSystem struct {
 	umask   dfs.Mode
 }
 
-func openWebHDFS(e *cli.Env, authority string) (fileSystem, error) {
-	return newWebHDFSFileSystem(e, "webhdfs", authority, nil)
+func openWebHDFS(env *cli.Env, authority string) (fileSystem, error) {
+	return newWebHDFSFileSystem(env, "webhdfs", authority, nil)
 }
 
-func openSWebHDFS(e *cli.Env, authority string) (fileSystem, error) {
-	secure, err := e.Config.ClientTLSConfig()
+func openSWebHDFS(env *cli.Env, authority string) (fileSystem, error) {
+	secure, err := env.Config.ClientTLSConfig()
 	if err != nil {
 		return nil, err
 	}
-	return newWebHDFSFileSystem(e, "swebhdfs", authority, secure)
+	return newWebHDFSFileSystem(env, "swebhdfs", authority, secure)
 }
 
-func newWebHDFSFileSystem(e *cli.Env, scheme, authority string, tlsConfig *tls.Config) (fileSystem, error) {
+func newWebHDFSFileSystem(env *cli.Env, scheme, authority string, tlsConfig *tls.Config) (fileSystem, error) {
 	if authority == "" {
 		return nil, errors.New("Incomplete WebHDFS URI, no host: " + scheme + ":///")
 	}
-	addrs, err := e.Config.WebHDFSAddresses(authority, tlsConfig != nil)
+
+	addrs, err := env.Config.WebHDFSAddresses(authority, tlsConfig != nil)
 	if err != nil {
 		return nil, cli.ConfigError(err)
 	}
-	files, err := e.Config.FileCreationSettings()
+	settings, err := env.Config.FileCreationSettings()
 	if err != nil {
 		return nil, cli.ConfigError(err)
 	}
-	w := &webHDFSFileSystem{c: webhdfs.NewClient(addrs, e.User, tlsConfig), name: scheme + "://" + authority, homeDir: e.HomeDir()}
-	if w.c.Credentials, err = e.Config.WebHDFSCredentials(scheme, authority, e.RealUser != ""); err != nil {
+
+	webFS := &webHDFSFileSystem{
+		c:       webhdfs.NewClient(addrs, env.User, tlsConfig),
+		name:    scheme + "://" + authority,
+		homeDir: env.HomeDir(),
+	}
+	webFS.c.Credentials, err = env.Config.WebHDFSCredentials(scheme, authority, env.RealUser != "")
+	if err != nil {
 		return nil, err
 	}
-	if e.RealUser != "" {
-		w.c.User, w.c.DoAs = e.RealUser, e.User
+	if env.RealUser != "" {
+		webFS.c.User, webFS.c.DoAs = env.RealUser, env.User
 	}
-	w.umask, err = parseUmask(files.Umask)
-	return w, err
+	webFS.umask, err = parseUmask(settings.Umask)
+	return webFS, err
 }
 
 func (w *webHDFSFileSystem) uri() string           { return w.name }
@@ -75,14 +82,14 @@ func (w *webHDFSFileSystem) list(ctx context.Context, path string) ([]dfs.FileSt
 }
 
 func (w *webHDFSFileSystem) open(ctx context.Context, path string, _ bool) (fileReader, error) {
-	st, err := w.c.Stat(ctx, path)
-	if err == nil && st.Type == dfs.TypeDirectory {
+	stat, err := w.c.Stat(ctx, path)
+	if err == nil && stat.Type == dfs.TypeDirectory {
 		err = dfs.Errorf(dfs.NotFound, "Path is not a file: %s", path)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &webHDFSFile{fs: w, ctx: ctx, path: path, size: st.Length}, nil
+	return &webHDFSFile{fs: w, ctx: ctx, path: path, size: stat.Length}, nil
 }
 
 func (w *webHDFSFileSystem) contentSummary(ctx context.Context, path string) (*dfs.ContentSummary, error) {
@@ -97,6 +104,7 @@ func (w *webHDFSFileSystem) create(ctx context.Context, path string, opt createO
 		"permission":         formatOctalPermission(0o666 &^ w.umask),
 		"unmaskedpermission": formatOctalPermission(0o666),
 	}
+
 	if opt.replication > 0 {
 		params.Set("replication", strconv.Itoa(int(opt.replication)))
 	}
@@ -117,13 +125,11 @@ func (w *webHDFSFileSystem) appendTo(ctx context.Context, path string, newBlock 
 }
 
 func (w *webHDFSFileSystem) mkdirs(ctx context.Context, path string) (bool, error) {
-	return w.c.CallBooleanOp(
-		ctx,
-		"PUT",
-		path,
-		"MKDIRS",
-		url.Values{"permission": formatOctalPermission(0o777 &^ w.umask), "unmaskedpermission": formatOctalPermission(0o777)},
-	)
+	params := url.Values{
+		"permission":         formatOctalPermission(0o777 &^ w.umask),
+		"unmaskedpermission": formatOctalPermission(0o777),
+	}
+	return w.c.CallBooleanOp(ctx, "PUT", path, "MKDIRS", params)
 }
 
 func (w *webHDFSFileSystem) rename(ctx context.Context, src, dst string) (bool, error) {
@@ -154,11 +160,13 @@ func (w *webHDFSFileSystem) renameOverwriting(ctx context.Context, src, dst stri
 }
 
 func (w *webHDFSFileSystem) remove(ctx context.Context, path string, recursive bool) (bool, error) {
-	return w.c.CallBooleanOp(ctx, "DELETE", path, "DELETE", url.Values{"recursive": {strconv.FormatBool(recursive)}})
+	params := url.Values{"recursive": {strconv.FormatBool(recursive)}}
+	return w.c.CallBooleanOp(ctx, "DELETE", path, "DELETE", params)
 }
 
 func (w *webHDFSFileSystem) chmod(ctx context.Context, path string, mode dfs.Mode) error {
-	return w.c.CallOpWithoutResult(ctx, "PUT", path, "SETPERMISSION", url.Values{"permission": formatOctalPermission(mode)})
+	params := url.Values{"permission": formatOctalPermission(mode)}
+	return w.c.CallOpWithoutResult(ctx, "PUT", path, "SETPERMISSION", params)
 }
 
 func (w *webHDFSFileSystem) chown(ctx context.Context, path, owner, group string) error {
@@ -166,13 +174,11 @@ func (w *webHDFSFileSystem) chown(ctx context.Context, path, owner, group string
 }
 
 func (w *webHDFSFileSystem) setTimes(ctx context.Context, path string, mtime, atime int64) error {
-	return w.c.CallOpWithoutResult(
-		ctx,
-		"PUT",
-		path,
-		"SETTIMES",
-		url.Values{"modificationtime": {fmt.Sprint(max(mtime, -1))}, "accesstime": {fmt.Sprint(max(atime, -1))}},
-	)
+	params := url.Values{
+		"modificationtime": {fmt.Sprint(max(mtime, -1))},
+		"accesstime":       {fmt.Sprint(max(atime, -1))},
+	}
+	return w.c.CallOpWithoutResult(ctx, "PUT", path, "SETTIMES", params)
 }
 
 // webHDFSFile reads a file over WebHDFS. Sequential reads share one HTTP request until a Seek.
@@ -248,9 +254,11 @@ func (f *webHDFSFile) Seek(offset int64, whence int) (int64, error) {
 		}
 		offset += f.size + beyond
 	}
+
 	if offset < 0 {
 		return 0, errors.New("Cannot seek to negative offset")
 	}
+
 	if offset != f.pos {
 		_ = f.Close() // the rest of the response is not needed
 	}

@@ -19,50 +19,55 @@ func (w *webHDFSFileSystem) checkAccess(ctx context.Context, path string, want d
 }
 
 func (w *webHDFSFileSystem) diskUsage(ctx context.Context, _ string) (dfs.FsStats, error) {
-	var s struct{ Capacity, Used, Remaining int64 }
-	err := w.c.Call(ctx, "GET", "/", "GETSTATUS", nil, "FsStatus", &s)
-	return dfs.FsStats{Capacity: s.Capacity, Used: s.Used, Remaining: s.Remaining}, err
+	var status struct{ Capacity, Used, Remaining int64 }
+	err := w.c.Call(ctx, "GET", "/", "GETSTATUS", nil, "FsStatus", &status)
+	return dfs.FsStats{Capacity: status.Capacity, Used: status.Used, Remaining: status.Remaining}, err
 }
 
 func (w *webHDFSFileSystem) checksum(ctx context.Context, path string) (string, []byte, error) {
-	var s struct {
+	var sum struct {
 		Algorithm, Bytes string
 		Length           int
 	}
-	if err := w.c.Call(ctx, "GET", path, "GETFILECHECKSUM", nil, "FileChecksum", &s); err != nil {
+	if err := w.c.Call(ctx, "GET", path, "GETFILECHECKSUM", nil, "FileChecksum", &sum); err != nil {
 		return "", nil, err
 	}
-	value, err := hex.DecodeString(s.Bytes)
-	return s.Algorithm, value[:min(s.Length, len(value))], err // WebHDFS pads the checksum with zeros; strip them
+	value, err := hex.DecodeString(sum.Bytes)
+
+	// WebHDFS pads the checksum with zeros; strip them.
+	return sum.Algorithm, value[:min(sum.Length, len(value))], err
 }
 
 func (w *webHDFSFileSystem) setReplication(ctx context.Context, path string, replication uint16) (bool, error) {
-	return w.c.CallBooleanOp(ctx, "PUT", path, "SETREPLICATION", url.Values{"replication": {strconv.Itoa(int(replication))}})
+	params := url.Values{"replication": {strconv.Itoa(int(replication))}}
+	return w.c.CallBooleanOp(ctx, "PUT", path, "SETREPLICATION", params)
 }
 
 // replicaCountPerBlock returns the number of replicas of each block of a file.
 func (w *webHDFSFileSystem) replicaCountPerBlock(ctx context.Context, path string) ([]int, error) {
-	var l struct{ BlockLocation []struct{ Names []string } }
-	err := w.c.Call(ctx, "GET", path, "GETFILEBLOCKLOCATIONS", nil, "BlockLocations", &l)
-	counts := make([]int, len(l.BlockLocation))
+	var located struct{ BlockLocation []struct{ Names []string } }
+	err := w.c.Call(ctx, "GET", path, "GETFILEBLOCKLOCATIONS", nil, "BlockLocations", &located)
+	counts := make([]int, len(located.BlockLocation))
 	for i := range counts {
-		counts[i] = len(l.BlockLocation[i].Names)
+		counts[i] = len(located.BlockLocation[i].Names)
 	}
 	return counts, err
 }
 
 func (w *webHDFSFileSystem) truncate(ctx context.Context, path string, length int64) (bool, error) {
-	return w.c.CallBooleanOp(ctx, "POST", path, "TRUNCATE", url.Values{"newlength": {strconv.FormatInt(length, 10)}})
+	params := url.Values{"newlength": {strconv.FormatInt(length, 10)}}
+	return w.c.CallBooleanOp(ctx, "POST", path, "TRUNCATE", params)
 }
 
 func (w *webHDFSFileSystem) isClosed(ctx context.Context, path string) (bool, error) {
-	var l struct{ IsUnderConstruction bool }
-	err := w.c.Call(ctx, "GET", path, "GET_BLOCK_LOCATIONS", nil, "LocatedBlocks", &l)
-	return !l.IsUnderConstruction, err
+	var located struct{ IsUnderConstruction bool }
+	err := w.c.Call(ctx, "GET", path, "GET_BLOCK_LOCATIONS", nil, "LocatedBlocks", &located)
+	return !located.IsUnderConstruction, err
 }
 
 func (w *webHDFSFileSystem) concat(ctx context.Context, target string, sources []string) error {
-	return w.c.CallOpWithoutResult(ctx, "POST", target, "CONCAT", url.Values{"sources": {strings.Join(sources, ",")}})
+	params := url.Values{"sources": {strings.Join(sources, ",")}}
+	return w.c.CallOpWithoutResult(ctx, "POST", target, "CONCAT", params)
 }
 
 func (w *webHDFSFileSystem) createSnapshot(ctx context.Context, dir, name string) (createdPath string, err error) {
@@ -79,10 +84,13 @@ func (w *webHDFSFileSystem) deleteSnapshot(ctx context.Context, dir, name string
 }
 
 func (w *webHDFSFileSystem) renameSnapshot(ctx context.Context, dir, from, to string) error {
-	return w.c.CallOpWithoutResult(ctx, "PUT", dir, "RENAMESNAPSHOT", url.Values{"oldsnapshotname": {from}, "snapshotname": {to}})
+	params := url.Values{"oldsnapshotname": {from}, "snapshotname": {to}}
+	return w.c.CallOpWithoutResult(ctx, "PUT", dir, "RENAMESNAPSHOT", params)
 }
 
-func (w *webHDFSFileSystem) storageTypeQuotas(ctx context.Context, path string) (map[dfs.StorageType]client.TypeQuota, error) {
+func (w *webHDFSFileSystem) storageTypeQuotas(
+	ctx context.Context, path string,
+) (map[dfs.StorageType]client.TypeQuota, error) {
 	var usage struct {
 		TypeQuota map[string]struct{ Quota, Consumed int64 }
 	}
@@ -97,9 +105,9 @@ func (w *webHDFSFileSystem) storageTypeQuotas(ctx context.Context, path string) 
 }
 
 func (w *webHDFSFileSystem) trashInterval(ctx context.Context) (time.Duration, error) {
-	var d struct{ TrashInterval int64 }
-	err := w.c.Call(ctx, "GET", "/", "GETSERVERDEFAULTS", nil, "FsServerDefaults", &d)
-	return time.Duration(d.TrashInterval) * time.Minute, err
+	var defaults struct{ TrashInterval int64 }
+	err := w.c.Call(ctx, "GET", "/", "GETSERVERDEFAULTS", nil, "FsServerDefaults", &defaults)
+	return time.Duration(defaults.TrashInterval) * time.Minute, err
 }
 
 func (w *webHDFSFileSystem) trashRoot(ctx context.Context, path string) (root string, err error) {
@@ -113,35 +121,40 @@ func (w *webHDFSFileSystem) encryptionZoneTrashRoots(context.Context) ([]string,
 }
 
 func (w *webHDFSFileSystem) mkdirsWithMode(ctx context.Context, path string, mode dfs.Mode) (bool, error) {
-	return w.c.CallBooleanOp(
-		ctx,
-		"PUT",
-		path,
-		"MKDIRS",
-		url.Values{"permission": formatOctalPermission(mode &^ w.umask), "unmaskedpermission": formatOctalPermission(mode)},
-	)
+	params := url.Values{
+		"permission":         formatOctalPermission(mode &^ w.umask),
+		"unmaskedpermission": formatOctalPermission(mode),
+	}
+	return w.c.CallBooleanOp(ctx, "PUT", path, "MKDIRS", params)
 }
 
 func (w *webHDFSFileSystem) renameToTrash(ctx context.Context, src, dst string) error {
-	return w.c.CallOpWithoutResult(ctx, "PUT", src, "RENAME", url.Values{"destination": {dst}, "renameoptions": {"TO_TRASH"}})
+	params := url.Values{"destination": {dst}, "renameoptions": {"TO_TRASH"}}
+	return w.c.CallOpWithoutResult(ctx, "PUT", src, "RENAME", params)
 }
 
 func (w *webHDFSFileSystem) getACL(ctx context.Context, path string) ([]dfs.ACLEntry, error) {
-	var s struct{ Entries []string }
-	if err := w.c.Call(ctx, "GET", path, "GETACLSTATUS", nil, "AclStatus", &s); err != nil {
+	var status struct{ Entries []string }
+	if err := w.c.Call(ctx, "GET", path, "GETACLSTATUS", nil, "AclStatus", &status); err != nil {
 		return nil, err
 	}
-	return dfs.ParseACL(strings.Join(s.Entries, ","), true)
+	return dfs.ParseACL(strings.Join(status.Entries, ","), true)
 }
 
 func (w *webHDFSFileSystem) changeACL(ctx context.Context, path string, how aclChange, spec []dfs.ACLEntry) error {
-	op := map[aclChange]string{aclModify: "MODIFYACLENTRIES", aclRemoveEntries: "REMOVEACLENTRIES", aclRemoveDefault: "REMOVEDEFAULTACL",
-		aclRemove: "REMOVEACL", aclSet: "SETACL"}[how]
+	op := map[aclChange]string{
+		aclModify:        "MODIFYACLENTRIES",
+		aclRemoveEntries: "REMOVEACLENTRIES",
+		aclRemoveDefault: "REMOVEDEFAULTACL",
+		aclRemove:        "REMOVEACL",
+		aclSet:           "SETACL",
+	}[how]
+
 	var params url.Values
 	if len(spec) > 0 {
 		texts := make([]string, len(spec))
-		for i, e := range spec {
-			texts[i] = e.String()
+		for i, entry := range spec {
+			texts[i] = entry.String()
 			if how == aclRemoveEntries { // ACL entries to remove are sent without their permissions
 				texts[i] = texts[i][:strings.LastIndexByte(texts[i], ':')]
 			}
@@ -156,32 +169,33 @@ func (w *webHDFSFileSystem) getXAttrs(ctx context.Context, path string, names ..
 	if len(names) > 0 {
 		params["xattr.name"] = names
 	}
+
 	var list []struct{ Name, Value string }
 	if err := w.c.Call(ctx, "GET", path, "GETXATTRS", params, "XAttrs", &list); err != nil {
 		return nil, err
 	}
-	out := make([]dfs.XAttr, len(list))
-	for i, l := range list {
-		x, err := dfs.ParseXAttrName(l.Name)
+
+	attrs := make([]dfs.XAttr, len(list))
+	for i, encoded := range list {
+		attr, err := dfs.ParseXAttrName(encoded.Name)
 		if err == nil {
-			x.Value, err = hex.DecodeString(strings.TrimPrefix(l.Value, "0x"))
+			attr.Value, err = hex.DecodeString(strings.TrimPrefix(encoded.Value, "0x"))
 		}
 		if err != nil {
 			return nil, err
 		}
-		out[i] = x
+		attrs[i] = attr
 	}
-	return out, nil
+	return attrs, nil
 }
 
 func (w *webHDFSFileSystem) setXAttr(ctx context.Context, path, name string, value []byte) error {
-	return w.c.CallOpWithoutResult(
-		ctx,
-		"PUT",
-		path,
-		"SETXATTR",
-		url.Values{"xattr.name": {name}, "xattr.value": {"0x" + hex.EncodeToString(value)}, "flag": {"CREATE,REPLACE"}},
-	)
+	params := url.Values{
+		"xattr.name":  {name},
+		"xattr.value": {"0x" + hex.EncodeToString(value)},
+		"flag":        {"CREATE,REPLACE"},
+	}
+	return w.c.CallOpWithoutResult(ctx, "PUT", path, "SETXATTR", params)
 }
 
 func (w *webHDFSFileSystem) removeXAttr(ctx context.Context, path, name string) error {
