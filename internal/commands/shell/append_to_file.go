@@ -13,9 +13,11 @@ import (
 )
 
 var appendCommand = &command{
-	name: "appendToFile", args: "[-n] <localsrc> ... <dst>",
-	help: "Appends local files to a file, and creates the file if it is missing; - is standard input.\n  -n  append to a new block",
-	run:  runAppendToFile,
+	name: "appendToFile",
+	args: "[-n] <localsrc> ... <dst>",
+	help: "Appends local files to a file, and creates the file if it is missing; - is standard input.\n" +
+		"  -n  append to a new block",
+	run: runAppendToFile,
 }
 
 // appender is a file system that supports appending to files.
@@ -29,36 +31,41 @@ func runAppendToFile(ctx context.Context, sh *shell, args []string) error {
 	if len(args) < 2 {
 		return errors.New("missing destination argument")
 	}
-	f := cli.Flags{Min: 2, Max: -1, Names: []string{"n"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 2, Max: -1, Names: []string{"n"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	stdin := false
-	sources, dst, err := sh.resolveCopyArgs(ctx, args, func(ctx context.Context, arg string) ([]*pathItem, error) {
+
+	fromStdin := false
+	expandSource := func(ctx context.Context, arg string) ([]*pathItem, error) {
 		if arg == "-" {
-			stdin = true
+			fromStdin = true
 			return nil, nil
 		}
 		return sh.expandLocalPath(ctx, arg)
-	})
+	}
+	sources, dst, err := sh.resolveCopyArgs(ctx, args, expandSource)
 	if err != nil {
 		return err
 	}
+
 	if dst.stat == nil {
 		if err := createEmptyFile(ctx, dst); err != nil {
 			return err
 		}
 	}
-	to, ok := dst.fs.(appender)
+
+	appendFS, ok := dst.fs.(appender)
 	if !ok {
 		return errors.New("Append is not supported by LocalFileSystem")
 	}
-	out, err := to.appendTo(ctx, dst.path, f.Given["n"])
+	out, err := appendFS.appendTo(ctx, dst.path, flags.Given["n"])
 	if err != nil {
 		return err
 	}
-	if stdin {
+
+	if fromStdin {
 		err = errors.New("stdin (-) must be the sole input argument when present")
 		if len(sources) == 0 {
 			err = sh.copyBytes(ctx, out, sh.Stdin)
@@ -76,6 +83,7 @@ func (sh *shell) appendLocalFiles(ctx context.Context, out io.Writer, sources []
 		if err != nil {
 			return formatOpenError(src.path, err)
 		}
+
 		err = sh.copyBytes(ctx, out, in)
 		if errors.Is(err, syscall.EISDIR) {
 			err = errors.New("Is a directory")
@@ -95,8 +103,8 @@ func formatOpenError(path string, err error) error {
 	}
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
-		s := errno.Error()
-		return errors.New(path + ": " + strings.ToUpper(s[:1]) + s[1:])
+		reason := errno.Error()
+		return errors.New(path + ": " + strings.ToUpper(reason[:1]) + reason[1:])
 	}
 	return err
 }

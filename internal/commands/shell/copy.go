@@ -16,13 +16,16 @@ import (
 )
 
 // copyHelp describes the options common to the copy commands.
-const copyHelp = "\n  -f  replace an existing file\n  -p  preserve times, owner and mode\n  -d  write under the " +
-	"final name, without NAME._COPYING_\n  -t  number of threads; 1 copies one file at a time" +
+const copyHelp = "\n  -f  replace an existing file" +
+	"\n  -p  preserve times, owner and mode" +
+	"\n  -d  write under the final name, without NAME._COPYING_" +
+	"\n  -t  number of threads; 1 copies one file at a time" +
 	"\n      (default: up to 32 small files at a time, or one large file)" +
 	"\n  -q  maximum number of files in the queue (default 1024)"
 
 var cpCommand = &command{
-	name: "cp", args: "[-f] [-p | -p[topax]] [-d] [-t <thread count>] [-q <thread pool queue size>] <src> ... <dst>",
+	name: "cp",
+	args: "[-f] [-p | -p[topax]] [-d] [-t <thread count>] [-q <thread pool queue size>] <src> ... <dst>",
 	help: "Copies files and directories; with several sources the destination must be a directory." + copyHelp +
 		"\n  -p[topax]  preserve only these: times, owner, permissions, ACL, extended attributes",
 	run: runCp,
@@ -35,8 +38,8 @@ func runCp(ctx context.Context, sh *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	f := cli.Flags{Min: 2, Max: -1, Names: []string{"f", "d"}, Valued: []string{"t", "q"}}
-	args, size, err := parseCopyFlags(&f, args)
+	flags := cli.Flags{Min: 2, Max: -1, Names: []string{"f", "d"}, Valued: []string{"t", "q"}}
+	args, size, err := parseCopyFlags(&flags, args)
 	if err != nil {
 		return err
 	}
@@ -44,20 +47,36 @@ func runCp(ctx context.Context, sh *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	c := &copier{sh: sh, overwrite: f.Given["f"], direct: f.Given["d"], writeCRC: true, preserve: attrs, size: size}
+
+	c := &copier{
+		sh:        sh,
+		overwrite: flags.Given["f"],
+		direct:    flags.Given["d"],
+		writeCRC:  true,
+		preserve:  attrs,
+		size:      size,
+	}
 	return c.copyAll(ctx, sources, dst)
 }
 
 var putCommand = &command{
-	name: "put", args: "[-f] [-p] [-l] [-d] [-t <thread count>] [-q <thread pool queue size>] <localsrc> ... <dst>",
-	help: "Copies local files and directories into the file system; - is standard input." + copyHelp + "\n  -l  allow DataNodes to persist the file lazily",
+	name: "put",
+	args: "[-f] [-p] [-l] [-d] [-t <thread count>] [-q <thread pool queue size>] <localsrc> ... <dst>",
+	help: "Copies local files and directories into the file system; - is standard input." + copyHelp +
+		"\n  -l  allow DataNodes to persist the file lazily",
+	run: runPut,
+}
+
+var copyFromLocalCommand = &command{
+	name: "copyFromLocal",
+	args: putCommand.args,
+	help: "The same as -put.",
 	run:  runPut,
 }
 
-var copyFromLocalCommand = &command{name: "copyFromLocal", args: putCommand.args, help: "The same as -put.", run: runPut}
-
 var moveFromLocalCommand = &command{
-	name: "moveFromLocal", args: "[-f] [-p] [-l] [-d] <localsrc> ... <dst>",
+	name: "moveFromLocal",
+	args: "[-f] [-p] [-l] [-d] <localsrc> ... <dst>",
 	help: "Like -put, and removes each local source when it is copied.",
 	run: func(ctx context.Context, sh *shell, args []string) error {
 		return runPutWithCallback(ctx, sh, args, func(src *pathItem) error { return removeMovedSource(ctx, src) })
@@ -68,12 +87,13 @@ var moveFromLocalCommand = &command{
 // meanwhile, such as a log, because the copy may lack its latest bytes.
 func removeMovedSource(ctx context.Context, src *pathItem) error {
 	if isRegularFile(src.path) {
-		now, err := src.fs.stat(ctx, src.path)
+		current, err := src.fs.stat(ctx, src.path)
 		if err != nil {
 			return err
 		}
-		if now.Length != src.stat.Length || now.ModTime != src.stat.ModTime {
-			const reason = "Not removed, because it changed during the copy: stop its writer, and move it again with -f"
+		if current.Length != src.stat.Length || current.ModTime != src.stat.ModTime {
+			const reason = "Not removed, because it changed during the copy: " +
+				"stop its writer, and move it again with -f"
 			return &pathError{path: src.String(), reason: reason}
 		}
 	}
@@ -91,9 +111,11 @@ func runPut(ctx context.Context, sh *shell, args []string) error {
 
 // runPutWithCallback implements -put and calls afterCopy, if not nil, for each source that was
 // copied.
-func runPutWithCallback(ctx context.Context, sh *shell, args []string, afterCopy func(src *pathItem) error) error {
-	f := cli.Flags{Min: 1, Max: -1, Names: []string{"f", "p", "l", "d"}, Valued: []string{"t", "q"}}
-	args, size, err := parseCopyFlags(&f, args)
+func runPutWithCallback(
+	ctx context.Context, sh *shell, args []string, afterCopy func(src *pathItem) error,
+) error {
+	flags := cli.Flags{Min: 1, Max: -1, Names: []string{"f", "p", "l", "d"}, Valued: []string{"t", "q"}}
+	args, size, err := parseCopyFlags(&flags, args)
 	if err != nil {
 		return err
 	}
@@ -101,10 +123,20 @@ func runPutWithCallback(ctx context.Context, sh *shell, args []string, afterCopy
 	if err != nil {
 		return err
 	}
-	c := &copier{sh: sh, overwrite: f.Given["f"], lazyPersist: f.Given["l"], direct: f.Given["d"], writeCRC: true, afterCopy: afterCopy, size: size}
-	if f.Given["p"] {
+
+	c := &copier{
+		sh:          sh,
+		overwrite:   flags.Given["f"],
+		lazyPersist: flags.Given["l"],
+		direct:      flags.Given["d"],
+		writeCRC:    true,
+		afterCopy:   afterCopy,
+		size:        size,
+	}
+	if flags.Given["p"] {
 		c.preserve = "top"
 	}
+
 	if len(sources) == 1 && sources[0].String() == "-" {
 		target, err := resolveCopyTarget(ctx, sources[0], dst)
 		if err != nil {
@@ -116,25 +148,34 @@ func runPutWithCallback(ctx context.Context, sh *shell, args []string, afterCopy
 }
 
 var getCommand = &command{
-	name: "get", args: "[-f] [-p] [-crc] [-ignoreCrc] [-t <thread count>] [-q <thread pool queue size>] <src> ... <localdst>",
-	help: "Copies files and directories to the local disk." + copyHelp + "\n  -crc  also write .crc files\n  -ignoreCrc  accept corrupt data if there is no intact copy",
+	name: "get",
+	args: "[-f] [-p] [-crc] [-ignoreCrc] [-t <thread count>] [-q <thread pool queue size>] <src> ... <localdst>",
+	help: "Copies files and directories to the local disk." + copyHelp +
+		"\n  -crc  also write .crc files" +
+		"\n  -ignoreCrc  accept corrupt data if there is no intact copy",
+	run: runGet,
+}
+
+var copyToLocalCommand = &command{
+	name: "copyToLocal",
+	args: getCommand.args,
+	help: "The same as -get.",
 	run:  runGet,
 }
 
-var copyToLocalCommand = &command{name: "copyToLocal", args: getCommand.args, help: "The same as -get.", run: runGet}
-
 // runGet implements -get. Unlike -cp to the local disk, it writes .crc files only if asked to.
 func runGet(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: -1, Names: []string{"crc", "ignoreCrc", "p", "f"}, Valued: []string{"t", "q"}}
-	args, size, err := parseCopyFlags(&f, args)
+	flags := cli.Flags{Min: 1, Max: -1, Names: []string{"crc", "ignoreCrc", "p", "f"}, Valued: []string{"t", "q"}}
+	args, size, err := parseCopyFlags(&flags, args)
 	if err != nil {
 		return err
 	}
-	last := "."
+
+	dstArg := "."
 	if len(args) >= 2 {
-		last, args = args[len(args)-1], args[:len(args)-1]
+		dstArg, args = args[len(args)-1], args[:len(args)-1]
 	}
-	dst, err := sh.resolveLocalPath(ctx, last)
+	dst, err := sh.resolveLocalPath(ctx, dstArg)
 	if err != nil {
 		return err
 	}
@@ -142,15 +183,24 @@ func runGet(ctx context.Context, sh *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	c := &copier{sh: sh, overwrite: f.Given["f"], writeCRC: f.Given["crc"], skipVerify: f.Given["ignoreCrc"], size: size}
-	if f.Given["p"] {
+
+	c := &copier{
+		sh:         sh,
+		overwrite:  flags.Given["f"],
+		writeCRC:   flags.Given["crc"],
+		skipVerify: flags.Given["ignoreCrc"],
+		size:       size,
+	}
+	if flags.Given["p"] {
 		c.preserve = "top"
 	}
 	return c.copyAll(ctx, sources, dst)
 }
 
 var moveToLocalCommand = &command{
-	name: "moveToLocal", args: "<src> <localdst>", help: "Not implemented, as in Hadoop.",
+	name: "moveToLocal",
+	args: "<src> <localdst>",
+	help: "Not implemented, as in Hadoop.",
 	run: func(context.Context, *shell, []string) error {
 		return errors.New("Option '-moveToLocal' is not implemented yet.")
 	},
@@ -158,20 +208,21 @@ var moveToLocalCommand = &command{
 
 // parseCopyFlags parses a copy command's options. A thread count (-t) or queue size (-q) below 1
 // selects the default.
-func parseCopyFlags(f *cli.Flags, args []string) ([]string, poolSize, error) {
+func parseCopyFlags(flags *cli.Flags, args []string) ([]string, poolSize, error) {
 	size := poolSize{queue: 1024}
-	args, err := f.Parse(args)
+	args, err := flags.Parse(args)
 	if err != nil {
 		return nil, size, err
 	}
-	for opt, to := range map[string]*int{"t": &size.threads, "q": &size.queue} {
-		if v, ok := f.Values[opt]; ok {
-			n, err := number.ParseInt(v, 32)
+
+	for name, field := range map[string]*int{"t": &size.threads, "q": &size.queue} {
+		if value, ok := flags.Values[name]; ok {
+			n, err := number.ParseInt(value, 32)
 			if err != nil {
 				return nil, size, cli.AsUsageError(err)
 			}
 			if n >= 1 {
-				*to = int(min(n, maxWorkers))
+				*field = int(min(n, maxWorkers))
 			}
 		}
 	}
@@ -184,21 +235,22 @@ const maxWorkers = 4096
 // extractPreserveAttrsFlag removes the option -p or -p[topax] from args, and returns the letters
 // that select the attributes to preserve. Arguments after "--" are left alone.
 func extractPreserveAttrsFlag(args []string) (rest []string, attrs string, err error) {
-	for i, a := range args {
-		if a == "--" {
+	for i, arg := range args {
+		if arg == "--" {
 			break
 		}
-		if !strings.HasPrefix(a, "-p") {
+		if !strings.HasPrefix(arg, "-p") {
 			continue
 		}
+
 		rest = append(append([]string(nil), args[:i]...), args[i+1:]...)
-		if a == "-p" {
+		if arg == "-p" {
 			return rest, "top", nil
 		}
-		attrs = strings.ToLower(a[2:])
-		for _, r := range a[2:] {
-			if !strings.ContainsRune("topaxTOPAX", r) {
-				return nil, "", cli.Usagef("No attribute for %c", r)
+		attrs = strings.ToLower(arg[2:])
+		for _, letter := range arg[2:] {
+			if !strings.ContainsRune("topaxTOPAX", letter) {
+				return nil, "", cli.Usagef("No attribute for %c", letter)
 			}
 		}
 		return rest, attrs, nil
@@ -207,7 +259,9 @@ func extractPreserveAttrsFlag(args []string) (rest []string, attrs string, err e
 }
 
 // resolveCopyArgs resolves the last argument as the destination, then the others as sources.
-func (sh *shell) resolveCopyArgs(ctx context.Context, args []string, expand argExpander) (sources []*pathItem, dst *pathItem, err error) {
+func (sh *shell) resolveCopyArgs(
+	ctx context.Context, args []string, expand argExpander,
+) (sources []*pathItem, dst *pathItem, err error) {
 	args, dst, err = sh.resolveDestination(ctx, args)
 	if err == nil {
 		sources, err = sh.expandArgs(ctx, args, expand)
@@ -217,11 +271,14 @@ func (sh *shell) resolveCopyArgs(ctx context.Context, args []string, expand argE
 
 // resolveDestination returns the destination of a copy command: the last argument, or "." if there
 // is only one argument. A glob must match exactly one path.
-func (sh *shell) resolveDestination(ctx context.Context, args []string) (rest []string, dst *pathItem, err error) {
+func (sh *shell) resolveDestination(
+	ctx context.Context, args []string,
+) (rest []string, dst *pathItem, err error) {
 	if len(args) < 2 {
 		dst, err = sh.resolvePath(ctx, ".")
 		return args, dst, err
 	}
+
 	last := args[len(args)-1]
 	items, err := sh.matchGlob(ctx, last)
 	switch {
@@ -266,12 +323,17 @@ func resolveCopyTarget(ctx context.Context, src, dst *pathItem) (*pathItem, erro
 			return nil, err
 		}
 	}
+
 	if src.isDir() && src.fs == dst.fs {
 		if target.path == src.path {
 			return nil, &pathError{path: src.String(), target: target.qualifiedPath(), reason: "are identical"}
 		}
 		if isSameOrBelow(target.path, src.path) {
-			return nil, &pathError{path: src.String(), target: target.String(), reason: "is a subdirectory of itself"}
+			return nil, &pathError{
+				path:   src.String(),
+				target: target.String(),
+				reason: "is a subdirectory of itself",
+			}
 		}
 	}
 	return target, nil
@@ -319,6 +381,7 @@ func (c *copier) copyFile(ctx context.Context, src, target *pathItem) (err error
 	defer func() {
 		err = cmp.Or(err, in.Close())
 	}()
+
 	copyData := c.copyStream
 	if src.stat.Length > 0 && src.stat.Length <= client.MaxSmallFile {
 		copyData = c.copySmallFile
@@ -336,16 +399,19 @@ func (c *copier) copySmallFile(ctx context.Context, in io.Reader, target *pathIt
 	if !ok || target.stat != nil && !c.overwrite {
 		return c.copyStream(ctx, in, target)
 	}
+
 	// An interrupted copy may have left its temporary file, which the ordinary steps remove.
 	if !c.skipTempLookup {
 		if _, err := hdfs.c.Stat(ctx, target.path+tempSuffix); !dfs.Is(err, dfs.NotFound) {
 			return c.copyStream(ctx, in, target)
 		}
 	}
+
 	data, err := io.ReadAll(io.LimitReader(in, client.MaxSmallFile+1)) // the source may have grown
 	if err != nil {
 		return err
 	}
+
 	opt := createOptions{overwrite: c.overwrite, lazyPersist: c.lazyPersist}
 	err = hdfs.c.WriteFileAtomic(ctx, target.path, data, hdfs.convertCreateOptions(opt))
 	if errors.Is(err, client.ErrNotAtomic) {
@@ -354,6 +420,7 @@ func (c *copier) copySmallFile(ctx context.Context, in io.Reader, target *pathIt
 	if err != nil {
 		return err
 	}
+
 	c.sh.meter.AddCompleted(0, int64(len(data)))
 	return nil
 }
@@ -375,11 +442,13 @@ func (c *copier) writeViaTempFile(ctx context.Context, target *pathItem, fill fu
 	if c.direct || target.isSpecial() {
 		return c.writeFile(ctx, fill, target, c.overwrite)
 	}
+
 	temp, err := newPathItem(target.fs, target.typed.String()+tempSuffix)
 	if err != nil {
 		return err
 	}
-	if err = c.writeFile(ctx, fill, temp, true); err == nil {
+	err = c.writeFile(ctx, fill, temp, true)
+	if err == nil {
 		err = renameIntoPlace(ctx, temp, target, target.stat != nil)
 	}
 	if err != nil {
@@ -391,11 +460,13 @@ func (c *copier) writeViaTempFile(ctx context.Context, target *pathItem, fill fu
 
 // writeFile creates a file and calls fill to write its contents. On failure it aborts the file
 // instead of closing it, so that it does not look complete.
-func (c *copier) writeFile(ctx context.Context, fill func(io.Writer) error, to *pathItem, overwrite bool) error {
-	out, err := to.fs.create(ctx, to.path, createOptions{overwrite: overwrite, lazyPersist: c.lazyPersist, checksums: c.writeCRC})
+func (c *copier) writeFile(ctx context.Context, fill func(io.Writer) error, target *pathItem, overwrite bool) error {
+	opt := createOptions{overwrite: overwrite, lazyPersist: c.lazyPersist, checksums: c.writeCRC}
+	out, err := target.fs.create(ctx, target.path, opt)
 	if err != nil {
 		return err
 	}
+
 	if err = fill(out); err != nil {
 		if a, ok := out.(interface{ Abort() error }); ok {
 			return errors.Join(err, a.Abort())
@@ -444,7 +515,12 @@ func renameIntoPlace(ctx context.Context, temp, target *pathItem, overwrite bool
 
 	ok, err := temp.fs.rename(ctx, temp.path, target.path)
 	if err == nil && !ok {
-		err = &pathError{op: "rename", path: temp.String(), target: target.String(), reason: "Input/output error"}
+		err = &pathError{
+			op:     "rename",
+			path:   temp.String(),
+			target: target.String(),
+			reason: "Input/output error",
+		}
 	}
 	return err
 }

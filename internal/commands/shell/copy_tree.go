@@ -54,19 +54,21 @@ func (c *copier) copyAll(ctx context.Context, sources []*pathItem, dst *pathItem
 	if err := validateCopyDestination(ctx, sources, dst, c.overwrite); err != nil {
 		return err
 	}
+
 	defer c.sh.startProgressMeter(ctx, sources)()
 	ctx, stop := context.WithCancel(ctx)
 	isOneFile := len(sources) == 1 && !sources[0].isDir()
-	t := &treeCopier{
+	tree := &treeCopier{
 		copier:       c,
 		pool:         newCopyPool(c.size, stop, func(err error) { c.sh.reportError(ctx, err) }),
 		sequential:   c.size.threads == 1 || isOneFile || c.hasOverlap(sources, dst),
 		root:         new(sourceDir),
 		listingSlots: semaphore.NewWeighted(c.size.countSlots()),
 	}
-	defer t.listers.Wait()
+	defer tree.listers.Wait()
 	defer stop()
-	t.root.setEntries(sources)
+
+	tree.root.setEntries(sources)
 	into := &targetDir{ready: make(chan struct{})}
 	into.findTarget = func(ctx context.Context, src *pathItem) (*pathItem, error) {
 		if src.stat == nil {
@@ -75,23 +77,25 @@ func (c *copier) copyAll(ctx context.Context, sources []*pathItem, dst *pathItem
 		return resolveCopyTarget(ctx, src, dst)
 	}
 	close(into.ready)
-	t.submitEntries(ctx, t.root, into)
-	return cmp.Or(t.pool.close(), ctx.Err())
+
+	tree.submitEntries(ctx, tree.root, into)
+	return cmp.Or(tree.pool.close(), ctx.Err())
 }
 
 // submitEntries submits the tasks that copy the entries of a listed directory.
 func (t *treeCopier) submitEntries(ctx context.Context, from *sourceDir, into *targetDir) {
-	names := map[string]bool{}
+	seenNames := map[string]bool{}
 	for _, src := range from.entries {
 		name := foldName(baseName(src.path))
-		alone := t.sequential || names[name] || t.mustCopyAlone(src)
-		names[name] = true
+		alone := t.sequential || seenNames[name] || t.mustCopyAlone(src)
+		seenNames[name] = true
 		if alone {
 			t.pool.drain()
 		}
 		if ctx.Err() != nil || into.hasFailed() {
 			return
 		}
+
 		switch {
 		case src.isDir():
 			t.submitDir(ctx, from.subdirs[0], into)
@@ -115,20 +119,23 @@ func (t *treeCopier) submitFile(ctx context.Context, src *pathItem, into *target
 		if !into.waitUntilCreated() {
 			return nil
 		}
+
 		var target *pathItem
-		c := *t.copier
-		c.skipTempLookup = into.isNew
+		fileCopier := *t.copier
+		fileCopier.skipTempLookup = into.isNew
 		err := t.pool.runInSlots(ctx, slots, func() (err error) {
 			if target != nil {
-				c.overwrite = c.overwrite || c.direct // replace what the previous attempt has left
+				// This is a retry, which replaces what the previous attempt has left.
+				fileCopier.overwrite = fileCopier.overwrite || fileCopier.direct
 			} else if target, err = into.findTarget(ctx, src); err != nil {
 				return err
 			}
 			if !src.isFile() {
 				return &pathError{path: src.String(), reason: "Operation not supported"}
 			}
-			return c.runAfterCopyHook(src, c.copyFile(ctx, src, target))
+			return fileCopier.runAfterCopyHook(src, fileCopier.copyFile(ctx, src, target))
 		})
+
 		if src.isFile() {
 			t.sh.meter.AddCompleted(1, 0)
 		}
@@ -138,7 +145,9 @@ func (t *treeCopier) submitFile(ctx context.Context, src *pathItem, into *target
 
 // submitDir submits the tasks that copy a directory and everything below it.
 func (t *treeCopier) submitDir(ctx context.Context, from *sourceDir, parent *targetDir) {
-	src, dir := from.item, &targetDir{ready: make(chan struct{})}
+	src := from.item
+	dir := &targetDir{ready: make(chan struct{})}
+
 	parent.unfinished.Add(1)
 	t.pool.submit(func() error {
 		defer close(dir.ready)
@@ -150,8 +159,11 @@ func (t *treeCopier) submitDir(ctx context.Context, from *sourceDir, parent *tar
 	if t.sequential {
 		t.pool.drain()
 	}
+
 	t.waitForListing(ctx, from)
 	t.submitEntries(ctx, from, dir)
+
+	// The last task sets the attributes, once the directory's entries are copied.
 	listErr := from.err
 	t.pool.submit(func() error {
 		defer parent.unfinished.Done()
@@ -178,6 +190,7 @@ func (d *targetDir) create(ctx context.Context, src *pathItem, parent *targetDir
 	if _, err := isReservedRawCopy(src, dst); err != nil {
 		return err
 	}
+
 	if dst.isDir() {
 		d.item, d.findTarget = dst, dst.lookupChildWithSameName
 		return nil
@@ -185,6 +198,7 @@ func (d *targetDir) create(ctx context.Context, src *pathItem, parent *targetDir
 	if dst.stat != nil {
 		return notDirectoryError(dst.String())
 	}
+
 	made, err := dst.fs.mkdirs(ctx, dst.path)
 	if err != nil {
 		return err
@@ -192,6 +206,7 @@ func (d *targetDir) create(ctx context.Context, src *pathItem, parent *targetDir
 	if !made {
 		return newPathIOError("mkdir", dst.String())
 	}
+
 	d.item, d.isNew, d.findTarget = dst, true, dst.newChildWithSameName
 	return nil
 }
@@ -230,30 +245,32 @@ func (d *sourceDir) list(ctx context.Context) {
 	d.err = err
 }
 
-// waitForListing returns when d, which the walk has reached, is listed. On a remote file system,
-// it also starts to list the directories that the walk will reach next.
-func (t *treeCopier) waitForListing(ctx context.Context, d *sourceDir) {
-	isStarted := d.listed != nil
+// waitForListing returns when dir, which the walk has reached, is listed. On a remote file system,
+// waitForListing also starts to list the directories that the walk will reach next.
+func (t *treeCopier) waitForListing(ctx context.Context, dir *sourceDir) {
+	isStarted := dir.listed != nil
 	if !isStarted {
-		d.listed = make(chan struct{})
+		dir.listed = make(chan struct{})
 	}
-	if !t.sequential && !isLocal(d.item) {
-		t.listAhead(ctx, t.root, d, 4*t.size.queue)
+	if !t.sequential && !isLocal(dir.item) {
+		t.listAhead(ctx, t.root, dir, 4*t.size.queue)
 	}
+
 	if !isStarted {
-		d.list(ctx)
+		dir.list(ctx)
 	}
-	<-d.listed
+	<-dir.listed
 }
 
-// listAhead starts to list the directories below d, in the order of the walk, as long as their
+// listAhead starts to list the directories below dir, in the order of the walk, as long as their
 // entries fit into budget. It returns the remaining budget. The walk is in current.
-func (t *treeCopier) listAhead(ctx context.Context, d, current *sourceDir, budget int) int {
+func (t *treeCopier) listAhead(ctx context.Context, dir, current *sourceDir, budget int) int {
 	const entriesPerListing = 4 // the cost of the directory itself
-	for _, sub := range d.subdirs {
+	for _, sub := range dir.subdirs {
 		if !isSameOrBelow(current.item.path, sub.item.path) {
 			budget -= entriesPerListing + max(0, sub.item.stat.Children)
 		}
+
 		switch {
 		case budget < 0:
 			return budget
@@ -282,13 +299,17 @@ func (t *treeCopier) mustCopyAlone(src *pathItem) bool {
 	case src.stat == nil || !isLocal(src):
 		return false
 	}
+
 	// A pipe or a device can be read only once, and a move may remove what a link points to.
 	stat := os.Stat
 	if t.afterCopy != nil {
 		stat = os.Lstat
 	}
 	info, err := stat(cli.ToOSPath(src.path))
-	return err != nil || !info.Mode().IsRegular() && !info.IsDir()
+	if err != nil {
+		return true
+	}
+	return !info.Mode().IsRegular() && !info.IsDir()
 }
 
 // foldName returns the same string for all names whose copies may touch the same file: names that
@@ -312,27 +333,31 @@ func (c *copier) hasOverlap(sources []*pathItem, dst *pathItem) bool {
 	for _, src := range sources {
 		names[foldName(baseName(src.path))] = true
 	}
-	to := resolveLinks(dst)
+
+	dstPath := resolveLinks(dst)
 	for _, src := range sources {
-		from := resolveLinks(src)
-		paths[from] = true
-		if from == "/" {
+		srcPath := resolveLinks(src)
+		paths[srcPath] = true
+		if srcPath == "/" {
 			return len(sources) > 1 || isLocal(src) == isLocal(dst) // its target is dst itself
 		}
-		if isLocal(src) != isLocal(dst) || from == cli.JoinPath(to, baseName(src.path)) {
+		if isLocal(src) != isLocal(dst) || srcPath == cli.JoinPath(dstPath, baseName(src.path)) {
 			continue // a source that is its own target affects no other
 		}
-		rest, isBelow := strings.CutPrefix(from, strings.TrimSuffix(to, "/")+"/")
+
+		rest, isBelow := strings.CutPrefix(srcPath, strings.TrimSuffix(dstPath, "/")+"/")
 		first, _, _ := strings.Cut(rest, "/")
-		if isSameOrBelow(to, from) || isBelow && names[foldName(first)] {
+		if isSameOrBelow(dstPath, srcPath) || isBelow && names[foldName(first)] {
 			return true
 		}
 	}
+
 	if c.afterCopy == nil {
 		return false
 	}
-	for from := range paths { // a move removes the sources that are below another
-		for dir := parentPath(from); dir != ""; dir = parentPath(dir) {
+	// A move removes the sources that are below another source.
+	for srcPath := range paths {
+		for dir := parentPath(srcPath); dir != ""; dir = parentPath(dir) {
 			if paths[dir] {
 				return true
 			}
@@ -341,17 +366,17 @@ func (c *copier) hasOverlap(sources []*pathItem, dst *pathItem) bool {
 	return false
 }
 
-// resolveLinks returns the path of it, without symbolic links if it exists on the local disk.
-func resolveLinks(it *pathItem) string {
-	if isLocal(it) {
-		if resolved, err := filepath.EvalSymlinks(cli.ToOSPath(it.path)); err == nil {
+// resolveLinks returns the path of item, without symbolic links if item exists on the local disk.
+func resolveLinks(item *pathItem) string {
+	if isLocal(item) {
+		if resolved, err := filepath.EvalSymlinks(cli.ToOSPath(item.path)); err == nil {
 			return cli.FromOSPath(resolved)
 		}
 	}
-	return it.path
+	return item.path
 }
 
-func isLocal(it *pathItem) bool { return it.fs.uri() == "file:" }
+func isLocal(item *pathItem) bool { return item.fs.uri() == "file:" }
 
 // isSameOrBelow reports whether a clean absolute path is dir or one of its descendants.
 func isSameOrBelow(path, dir string) bool {

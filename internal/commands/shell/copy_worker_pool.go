@@ -63,13 +63,16 @@ type copyPool struct {
 // newCopyPool returns a pool whose errors go to fail, one at a time. A usage error calls stop
 // instead, and suppresses all later errors.
 func newCopyPool(size poolSize, stop context.CancelFunc, fail func(error)) *copyPool {
-	n := size.countSlots()
-	p := &copyPool{
-		fail: fail, stop: stop, results: make(chan chan error, size.queue+int(n)),
-		slots: semaphore.NewWeighted(n), slotCount: n,
+	slotCount := size.countSlots()
+	pool := &copyPool{
+		fail:      fail,
+		stop:      stop,
+		results:   make(chan chan error, size.queue+int(slotCount)),
+		slots:     semaphore.NewWeighted(slotCount),
+		slotCount: slotCount,
 	}
-	go p.reportErrors()
-	return p
+	go pool.reportErrors()
+	return pool
 }
 
 func (p *copyPool) reportErrors() {
@@ -95,27 +98,28 @@ func (p *copyPool) submit(task func() error) {
 	go func() { result <- task() }()
 }
 
-// runInSlots calls do while it occupies at least n slots.
+// runInSlots calls do while it occupies at least the given number of slots.
 //
 // HDFS reserves a whole block for each open file, so concurrent copies can exceed a quota or the
 // free space although all files fit. If do fails for that reason, runInSlots halves the pool's
 // concurrency and calls it again, until it succeeds or has run alone.
-func (p *copyPool) runInSlots(ctx context.Context, n int64, do func() error) error {
+func (p *copyPool) runInSlots(ctx context.Context, slots int64, do func() error) error {
 	for {
-		if err := p.slots.Acquire(ctx, n); err != nil {
+		if err := p.slots.Acquire(ctx, slots); err != nil {
 			return err
 		}
-		if least := p.minSlots.Load(); n < least {
-			p.slots.Release(n)
-			n = least
+		if least := p.minSlots.Load(); slots < least {
+			p.slots.Release(slots)
+			slots = least
 			continue
 		}
+
 		err := do()
-		retry := n < p.slotCount && isOutOfRoom(err)
+		retry := slots < p.slotCount && isOutOfRoom(err)
 		if retry {
-			p.minSlots.Store(max(p.minSlots.Load(), min(2*n, p.slotCount)))
+			p.minSlots.Store(max(p.minSlots.Load(), min(2*slots, p.slotCount)))
 		}
-		p.slots.Release(n)
+		p.slots.Release(slots)
 		if !retry {
 			return err
 		}

@@ -21,15 +21,16 @@ const crcChunkSize = 512
 
 func (w *crcWriter) Write(p []byte) (int, error) {
 	n, err := w.data.Write(p)
-	for b := p[:n]; len(b) > 0; {
-		k := min(len(b), crcChunkSize-w.n)
-		w.crc = crc32.Update(w.crc, crc32.IEEETable, b[:k])
-		b = b[k:]
-		w.n += k
+	for rest := p[:n]; len(rest) > 0; {
+		taken := min(len(rest), crcChunkSize-w.n)
+		w.crc = crc32.Update(w.crc, crc32.IEEETable, rest[:taken])
+		rest = rest[taken:]
+		w.n += taken
 		if w.n == crcChunkSize {
 			w.endChunk()
 		}
 	}
+
 	if err == nil && len(w.buf) > 32<<10 {
 		_, err = w.sums.Write(w.buf)
 		w.buf = w.buf[:0]

@@ -12,7 +12,8 @@ import (
 )
 
 var getmergeCommand = &command{
-	name: "getmerge", args: "[-nl] [-skip-empty-file] <src> <localdst>",
+	name: "getmerge",
+	args: "[-nl] [-skip-empty-file] <src> <localdst>",
 	help: "Concatenates the sources into one local file. A directory stands for the files directly in it.\n" +
 		"  -nl  a newline after each file\n" +
 		"  -skip-empty-file  with -nl: no newline after an empty file",
@@ -21,11 +22,12 @@ var getmergeCommand = &command{
 
 // runGetmerge implements -getmerge. It writes nothing if a source is missing.
 func runGetmerge(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 2, Max: -1, Names: []string{"nl", "skip-empty-file"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 2, Max: -1, Names: []string{"nl", "skip-empty-file"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
+
 	dst, err := sh.resolveLocalPath(ctx, args[len(args)-1])
 	if err != nil {
 		return err
@@ -33,26 +35,29 @@ func runGetmerge(ctx context.Context, sh *shell, args []string) error {
 	if dst.isDir() {
 		return newIsDirectoryError(dst.String())
 	}
+
 	var files []*pathItem
 	missing := false
-	err = sh.forEachPath(ctx, args[:len(args)-1], func(it *pathItem) error {
-		missing = missing || it.stat == nil
-		if it.stat == nil {
-			return notFoundError(it.String())
+	collect := func(item *pathItem) error {
+		missing = missing || item.stat == nil
+		if item.stat == nil {
+			return notFoundError(item.String())
 		}
-		if !it.isDir() {
-			files = append(files, it)
+		if !item.isDir() {
+			files = append(files, item)
 			return nil
 		}
-		entries, err := it.listChildren(ctx)
+
+		entries, err := item.listChildren(ctx)
 		sortItemsByPath(entries) // merge in name order, not in listing order
-		for _, e := range entries {
-			if !e.isDir() {
-				files = append(files, e)
+		for _, entry := range entries {
+			if !entry.isDir() {
+				files = append(files, entry)
 			}
 		}
 		return err
-	})
+	}
+	err = sh.forEachPath(ctx, args[:len(args)-1], collect)
 	if err != nil || missing {
 		return err
 	}
@@ -65,10 +70,11 @@ func runGetmerge(ctx context.Context, sh *shell, args []string) error {
 	// Like Hadoop, write into an existing file, which keeps its owner, ACL, links and bind mount.
 	defer sh.startProgressMeter(ctx, files)()
 	c := &copier{sh: sh, overwrite: true, writeCRC: true, direct: dst.stat != nil}
+	addNewlineAfter := func(length int64) bool {
+		return flags.Given["nl"] && (length > 0 || !flags.Given["skip-empty-file"])
+	}
 	return c.writeViaTempFile(ctx, dst, func(out io.Writer) error {
-		return sh.mergeFiles(ctx, out, files, func(length int64) bool {
-			return f.Given["nl"] && (length > 0 || !f.Given["skip-empty-file"])
-		})
+		return sh.mergeFiles(ctx, out, files, addNewlineAfter)
 	})
 }
 
@@ -92,26 +98,30 @@ const (
 
 // mergeFiles concatenates files into out, optionally adding a newline after each. Small files are
 // prefetched concurrently, since their cost is mostly server latency.
-func (sh *shell) mergeFiles(ctx context.Context, out io.Writer, files []*pathItem, addNewlineAfter func(length int64) bool) error {
+func (sh *shell) mergeFiles(
+	ctx context.Context, out io.Writer, files []*pathItem, addNewlineAfter func(length int64) bool,
+) error {
 	ctx, stop := context.WithCancel(ctx)
-	var reading sync.WaitGroup
-	defer reading.Wait()
+	var readers sync.WaitGroup
+	defer readers.Wait()
 	defer stop()
+
 	type part struct {
 		bytes.Buffer
 		err  error
 		done chan struct{}
 	}
+
 	parts := make([]*part, len(files))
-	next := 0
+	nextPrefetch := 0
 	for i, src := range files {
-		for ; next < min(i+prefetchFiles, len(files)); next++ {
-			if early := files[next]; early.stat.Length <= maxPrefetchSize {
-				p := &part{done: make(chan struct{})}
-				parts[next] = p
-				reading.Go(func() {
-					defer close(p.done)
-					p.err = sh.copyFileTo(ctx, p, early)
+		for ; nextPrefetch < min(i+prefetchFiles, len(files)); nextPrefetch++ {
+			if upcoming := files[nextPrefetch]; upcoming.stat.Length <= maxPrefetchSize {
+				prefetched := &part{done: make(chan struct{})}
+				parts[nextPrefetch] = prefetched
+				readers.Go(func() {
+					defer close(prefetched.done)
+					prefetched.err = sh.copyFileTo(ctx, prefetched, upcoming)
 				})
 			}
 		}
@@ -119,16 +129,18 @@ func (sh *shell) mergeFiles(ctx context.Context, out io.Writer, files []*pathIte
 		// An open file may have flushed bytes even if it is listed as empty.
 		var err error
 		var length int64
-		if p := parts[i]; p != nil {
-			<-p.done
-			if err = p.err; err == nil {
-				length, err = p.WriteTo(out)
+		if prefetched := parts[i]; prefetched != nil {
+			<-prefetched.done
+			err = prefetched.err
+			if err == nil {
+				length, err = prefetched.WriteTo(out)
 			}
 			parts[i] = nil
 		} else {
 			length = src.stat.Length
 			err = sh.copyFileTo(ctx, out, src)
 		}
+
 		if err == nil && addNewlineAfter(length) {
 			_, err = io.WriteString(out, "\n")
 		}

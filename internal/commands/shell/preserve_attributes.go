@@ -10,22 +10,23 @@ import (
 // preserveAttributes copies the times, owner, mode, ACL and extended attributes that -p selects
 // from src to target. With copyRawXAttrs, raw.* attributes are copied even without -p.
 func (c *copier) preserveAttributes(ctx context.Context, src, target *pathItem, copyRawXAttrs bool) error {
-	st := src.stat
+	stat := src.stat
 	if strings.Contains(c.preserve, "t") {
-		if err := target.fs.setTimes(ctx, target.path, st.ModTime, st.AccessTime); err != nil {
+		if err := target.fs.setTimes(ctx, target.path, stat.ModTime, stat.AccessTime); err != nil {
 			return err
 		}
 	}
 	if strings.Contains(c.preserve, "o") {
-		if err := target.fs.chown(ctx, target.path, st.Owner, st.Group); err != nil {
+		if err := target.fs.chown(ctx, target.path, stat.Owner, stat.Group); err != nil {
 			return err
 		}
 	}
 	if strings.ContainsAny(c.preserve, "pa") {
-		if err := target.fs.chmod(ctx, target.path, st.Mode); err != nil {
+		if err := target.fs.chmod(ctx, target.path, stat.Mode); err != nil {
 			return err
 		}
 	}
+
 	if strings.Contains(c.preserve, "a") {
 		if err := preserveACL(ctx, src, target); err != nil {
 			return err
@@ -43,21 +44,21 @@ const rawPrefix = "/.reserved/raw"
 // isReservedRawCopy reports whether both src and target are under /.reserved/raw, so that raw.*
 // attributes are copied. It fails if only one of them is.
 func isReservedRawCopy(src, target *pathItem) (bool, error) {
-	from, to := strings.HasPrefix(src.path, rawPrefix), strings.HasPrefix(target.path, rawPrefix)
+	srcIsRaw, targetIsRaw := strings.HasPrefix(src.path, rawPrefix), strings.HasPrefix(target.path, rawPrefix)
 	const reason = ". Either both source and target must be in '" + rawPrefix + "' or neither."
 	switch {
-	case from && !to:
+	case srcIsRaw && !targetIsRaw:
 		return false, &pathError{
 			path:   "'" + src.qualifiedPath() + "' copy from '" + rawPrefix + "' to non '" + rawPrefix + "'" + reason,
 			reason: "Operation not supported",
 		}
-	case to && !from:
+	case targetIsRaw && !srcIsRaw:
 		return false, &pathError{
 			path:   "'" + target.String() + "' copy from non '" + rawPrefix + "' to '" + rawPrefix + "'" + reason,
 			reason: "Operation not supported",
 		}
 	}
-	return from, nil
+	return srcIsRaw, nil
 }
 
 // preserveACL copies the ACL of src to target, if src has more than plain permission bits.
@@ -69,30 +70,32 @@ func preserveACL(ctx context.Context, src, target *pathItem) error {
 	if err != nil {
 		return err
 	}
-	k, err := requireFileSystemFeature[aclFileSystem](target, "ACLs")
+
+	aclFS, err := requireFileSystemFeature[aclFileSystem](target, "ACLs")
 	if err != nil {
 		return err
 	}
-	return k.changeACL(ctx, target.path, aclSet, acl)
+	return aclFS.changeACL(ctx, target.path, aclSet, acl)
 }
 
 // preserveXAttrs copies src's extended attributes to target: all, or only the raw.* ones.
 func preserveXAttrs(ctx context.Context, src, target *pathItem, allNamespaces bool) error {
-	from, err := requireFileSystemFeature[xattrFileSystem](src, "extended attributes")
+	srcFS, err := requireFileSystemFeature[xattrFileSystem](src, "extended attributes")
 	if err != nil {
 		return err
 	}
-	list, err := from.getXAttrs(ctx, src.path)
+	attrs, err := srcFS.getXAttrs(ctx, src.path)
 	if err != nil {
 		return err
 	}
-	for i := range list {
-		if x := &list[i]; allNamespaces || x.Space == dfs.XAttrRaw {
-			to, err := requireFileSystemFeature[xattrFileSystem](target, "extended attributes")
+
+	for i := range attrs {
+		if attr := &attrs[i]; allNamespaces || attr.Space == dfs.XAttrRaw {
+			targetFS, err := requireFileSystemFeature[xattrFileSystem](target, "extended attributes")
 			if err != nil {
 				return err
 			}
-			if err := to.setXAttr(ctx, target.path, x.FullName(), x.Value); err != nil {
+			if err := targetFS.setXAttr(ctx, target.path, attr.FullName(), attr.Value); err != nil {
 				return err
 			}
 		}
