@@ -11,7 +11,8 @@ import (
 
 // aclFileSystem is a file system that supports access control lists.
 type aclFileSystem interface {
-	getACL(ctx context.Context, path string) ([]dfs.ACLEntry, error) // getACL omits the ACL entries that the permission bits imply
+	// getACL omits the ACL entries that the permission bits imply.
+	getACL(ctx context.Context, path string) ([]dfs.ACLEntry, error)
 	changeACL(ctx context.Context, path string, how aclChange, spec []dfs.ACLEntry) error
 }
 
@@ -28,16 +29,17 @@ const (
 
 // fetchCompleteACL returns the ACL of an existing path, including the entries implied by its mode.
 // It makes an RPC only if the file status says that there are further entries.
-func (it *pathItem) fetchCompleteACL(ctx context.Context) ([]dfs.ACLEntry, error) {
-	if it.stat.Flags&dfs.FlagACL == 0 {
-		return protocol.ExpandACLWithMode(it.stat.Mode, nil), nil
+func (item *pathItem) fetchCompleteACL(ctx context.Context) ([]dfs.ACLEntry, error) {
+	if item.stat.Flags&dfs.FlagACL == 0 {
+		return protocol.ExpandACLWithMode(item.stat.Mode, nil), nil
 	}
-	k, err := requireFileSystemFeature[aclFileSystem](it, "ACLs")
+
+	aclFS, err := requireFileSystemFeature[aclFileSystem](item, "ACLs")
 	if err != nil {
 		return nil, err
 	}
-	extended, err := k.getACL(ctx, it.path)
-	return protocol.ExpandACLWithMode(it.stat.Mode, extended), err
+	extended, err := aclFS.getACL(ctx, item.path)
+	return protocol.ExpandACLWithMode(item.stat.Mode, extended), err
 }
 
 // requireExactlyOnePathArg returns a usage error unless args is one path. messageSuffix is "." or
@@ -53,7 +55,8 @@ func requireExactlyOnePathArg(args []string, messageSuffix string) error {
 }
 
 var getfaclCommand = &command{
-	name: "getfacl", args: "[-R] <path>",
+	name: "getfacl",
+	args: "[-R] <path>",
 	help: "Shows the access control list of a file or directory, and the default one of a directory.\n" +
 		"  -R  recursive\n\n" +
 		"If the mask limits an entry, its effective permissions are shown after it.",
@@ -62,45 +65,54 @@ var getfaclCommand = &command{
 
 // runGetfacl implements -getfacl. Its one argument may be a glob that matches several paths.
 func runGetfacl(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Max: -1, Names: []string{"R"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Max: -1, Names: []string{"R"}}
+	args, err := flags.Parse(args)
 	if err == nil {
 		err = requireExactlyOnePathArg(args, "")
 	}
 	if err != nil {
 		return err
 	}
-	show := func(it *pathItem) error { return sh.printACL(ctx, it) }
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error { return sh.walkTree(ctx, it, f.Given["R"], show) })
+
+	show := func(item *pathItem) error { return sh.printACL(ctx, item) }
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		return sh.walkTree(ctx, item, flags.Given["R"], show)
+	})
 }
 
 // printACL prints a path's ACL, with the effective permissions of entries that the mask restricts.
-func (sh *shell) printACL(ctx context.Context, it *pathItem) error {
-	st := it.stat
-	fmt.Fprintf(sh.out, "# file: %s\n# owner: %s\n# group: %s\n", it, st.Owner, st.Group)
-	if st.Mode&dfs.Sticky != 0 {
-		fmt.Fprintf(sh.out, "# flags: --%s\n", map[bool]string{true: "t", false: "T"}[st.Mode&1 != 0])
+func (sh *shell) printACL(ctx context.Context, item *pathItem) error {
+	stat := item.stat
+	fmt.Fprintf(sh.out, "# file: %s\n# owner: %s\n# group: %s\n", item, stat.Owner, stat.Group)
+	if stat.Mode&dfs.Sticky != 0 {
+		fmt.Fprintf(sh.out, "# flags: --%s\n", map[bool]string{true: "t", false: "T"}[stat.Mode&1 != 0])
 	}
-	acl, err := it.fetchCompleteACL(ctx)
+
+	acl, err := item.fetchCompleteACL(ctx)
 	if err != nil {
 		return err
 	}
+
 	access, defaults := protocol.SplitACLByScope(acl)
 	for _, scope := range [][]dfs.ACLEntry{access, defaults} {
 		mask := dfs.Access(7)
-		for _, e := range scope {
-			if e.Type == dfs.ACLMask {
-				mask = e.Perm
+		for _, entry := range scope {
+			if entry.Type == dfs.ACLMask {
+				mask = entry.Perm
 			}
 		}
-		for _, e := range scope {
+
+		for _, entry := range scope {
 			effective := ""
-			if masked := e.Perm & mask; masked != e.Perm && (e.Name != "" || e.Type == dfs.ACLGroup) {
+			masked := entry.Perm & mask
+			maskApplies := entry.Name != "" || entry.Type == dfs.ACLGroup
+			if maskApplies && masked != entry.Perm {
 				effective = "\t#effective:" + masked.RWXString()
 			}
-			fmt.Fprintf(sh.out, "%s%s\n", e, effective)
+			fmt.Fprintf(sh.out, "%s%s\n", entry, effective)
 		}
 	}
+
 	fmt.Fprintln(sh.out)
 	return nil
 }
@@ -108,7 +120,9 @@ func (sh *shell) printACL(ctx context.Context, it *pathItem) error {
 var setfaclCommand = &command{
 	name: "setfacl",
 	args: "[-R] [{-b|-k} {-m|-x <acl_spec>} <path>]|[--set <acl_spec> <path>]",
-	help: "Changes the access control list of a file or directory. An acl_spec is a comma-separated list of entries: [default:]user|group|mask|other:[NAME]:rwx, for -x without the permissions.\n" +
+	help: "Changes the access control list of a file or directory. " +
+		"An acl_spec is a comma-separated list of entries: " +
+		"[default:]user|group|mask|other:[NAME]:rwx, for -x without the permissions.\n" +
 		"  -b  remove all but the entries of owner, group and others\n" +
 		"  -k  remove the default ACL\n" +
 		"  -m  add entries or change existing ones\n" +
@@ -120,24 +134,32 @@ var setfaclCommand = &command{
 
 // runSetfacl implements -setfacl. With -R, default ACL entries are applied only to directories.
 func runSetfacl(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Max: -1, Names: []string{"b", "k", "R", "m", "x", "-set"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Max: -1, Names: []string{"b", "k", "R", "m", "x", "-set"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	how := map[string]aclChange{"b": aclRemove, "k": aclRemoveDefault, "m": aclModify, "x": aclRemoveEntries, "-set": aclSet}
+
+	changeByFlag := map[string]aclChange{
+		"b":    aclRemove,
+		"k":    aclRemoveDefault,
+		"m":    aclModify,
+		"x":    aclRemoveEntries,
+		"-set": aclSet,
+	}
 	var chosen []aclChange
-	for name, change := range how {
-		if f.Given[name] {
+	for name, change := range changeByFlag {
+		if flags.Given[name] {
 			chosen = append(chosen, change)
 		}
 	}
 	if len(chosen) > 1 {
 		return cli.Usagef("Specified flags contains both remove and modify flags")
 	}
+
 	var spec []dfs.ACLEntry
-	if f.Given["m"] || f.Given["x"] || f.Given["-set"] {
-		if spec, err = parseACLSpecArg(args, !f.Given["x"]); err != nil {
+	if flags.Given["m"] || flags.Given["x"] || flags.Given["-set"] {
+		if spec, err = parseACLSpecArg(args, !flags.Given["x"]); err != nil {
 			return err
 		}
 		args = args[1:]
@@ -148,18 +170,21 @@ func runSetfacl(ctx context.Context, sh *shell, args []string) error {
 	if len(chosen) == 0 {
 		return cli.Usagef("Expected one of -b, -k, -m, -x or --set options")
 	}
-	recursive := f.Given["R"]
-	change := func(it *pathItem) error {
-		if !recursive || it.isDir() {
-			return it.changeACL(ctx, chosen[0], spec)
+
+	recursive := flags.Given["R"]
+	change := func(item *pathItem) error {
+		if !recursive || item.isDir() {
+			return item.changeACL(ctx, chosen[0], spec)
 		}
 		access := dropDefaultACLEntries(spec)
 		if len(spec) > 0 && len(access) == 0 {
 			return nil
 		}
-		return it.changeACL(ctx, chosen[0], access)
+		return item.changeACL(ctx, chosen[0], access)
 	}
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error { return sh.walkTree(ctx, it, recursive, change) })
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		return sh.walkTree(ctx, item, recursive, change)
+	})
 }
 
 // parseACLSpecArg parses the ACL spec in args[0], which must be followed by a path.
@@ -191,20 +216,20 @@ func dropDefaultACLEntries(spec []dfs.ACLEntry) []dfs.ACLEntry {
 	return access
 }
 
-func (it *pathItem) changeACL(ctx context.Context, how aclChange, spec []dfs.ACLEntry) error {
-	k, err := requireFileSystemFeature[aclFileSystem](it, "ACLs")
+func (item *pathItem) changeACL(ctx context.Context, how aclChange, spec []dfs.ACLEntry) error {
+	aclFS, err := requireFileSystemFeature[aclFileSystem](item, "ACLs")
 	if err != nil {
 		return err
 	}
-	return k.changeACL(ctx, it.path, how, spec)
+	return aclFS.changeACL(ctx, item.path, how, spec)
 }
 
 func (f *hdfsFS) getACL(ctx context.Context, path string) ([]dfs.ACLEntry, error) {
-	st, err := f.c.ACLStatus(ctx, path)
+	status, err := f.c.ACLStatus(ctx, path)
 	if err != nil {
 		return nil, err
 	}
-	return st.Entries, nil
+	return status.Entries, nil
 }
 
 func (f *hdfsFS) changeACL(ctx context.Context, path string, how aclChange, spec []dfs.ACLEntry) error {

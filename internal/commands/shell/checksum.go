@@ -8,7 +8,8 @@ import (
 )
 
 var checksumCommand = &command{
-	name: "checksum", args: "[-v] <src> ...",
+	name: "checksum",
+	args: "[-v] <src> ...",
 	help: "Prints each file's checksum: name, algorithm, value.\n  -v  also print the block size",
 	run:  runChecksum,
 }
@@ -20,27 +21,30 @@ type checksummer interface {
 
 // runChecksum implements -checksum. It prints NONE for a file system without checksums.
 func runChecksum(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: -1, Names: []string{"v"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 1, Max: -1, Names: []string{"v"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error {
-		if it.isDir() {
-			return newIsDirectoryError(it.String())
+
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		if item.isDir() {
+			return newIsDirectoryError(item.String())
 		}
+
 		sum := "NONE"
-		if c, ok := it.fs.(checksummer); ok {
-			algorithm, value, err := c.checksum(ctx, it.path)
+		if checksumFS, ok := item.fs.(checksummer); ok {
+			algorithm, value, err := checksumFS.checksum(ctx, item.path)
 			if err != nil {
 				return err
 			}
 			sum = fmt.Sprintf("%s\t%x", algorithm, value)
 		}
-		if f.Given["v"] {
-			sum += fmt.Sprintf("\tBlockSize=%d", it.stat.BlockSize)
+		if flags.Given["v"] {
+			sum += fmt.Sprintf("\tBlockSize=%d", item.stat.BlockSize)
 		}
-		_, err := fmt.Fprintf(sh.out, "%s\t%s\n", it, sum)
+
+		_, err := fmt.Fprintf(sh.out, "%s\t%s\n", item, sum)
 		return err
 	})
 }

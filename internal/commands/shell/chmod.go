@@ -11,8 +11,10 @@ import (
 )
 
 var chmodCommand = &command{
-	name: "chmod", args: "[-R] <MODE[,MODE]... | OCTALMODE> PATH...",
-	help: "Changes permissions. MODE is [ugoa]+[+-=][rwxXt], OCTALMODE three digits or four with the sticky bit.\n" +
+	name: "chmod",
+	args: "[-R] <MODE[,MODE]... | OCTALMODE> PATH...",
+	help: "Changes permissions. MODE is [ugoa]+[+-=][rwxXt], " +
+		"OCTALMODE three digits or four with the sticky bit.\n" +
 		"  -R  recursive",
 	run: runChmod,
 }
@@ -20,8 +22,9 @@ var chmodCommand = &command{
 // runChmod implements -chmod. It skips paths that already have the requested mode, so these cause
 // no permission errors.
 func runChmod(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 2, Max: -1, Names: []string{"R"}, Lenient: true} // accept unknown options: "-w" means remove write permission
-	args, err := f.Parse(args)
+	// Accept unknown options, since "-w" means to remove write permission.
+	flags := cli.Flags{Min: 2, Max: -1, Names: []string{"R"}, Lenient: true}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
@@ -29,23 +32,26 @@ func runChmod(ctx context.Context, sh *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	set := func(it *pathItem) error {
-		mode := change.apply(it.stat.Mode, it.isDir())
-		if mode == it.stat.Mode {
+
+	setMode := func(item *pathItem) error {
+		mode := change.apply(item.stat.Mode, item.isDir())
+		if mode == item.stat.Mode {
 			return nil
 		}
-		return attributeChangeError("permissions", it, it.fs.chmod(ctx, it.path, mode))
+		return attributeChangeError("permissions", item, item.fs.chmod(ctx, item.path, mode))
 	}
-	return sh.forEachExistingPath(ctx, args[1:], func(it *pathItem) error { return sh.walkTree(ctx, it, f.Given["R"], set) })
+	return sh.forEachExistingPath(ctx, args[1:], func(item *pathItem) error {
+		return sh.walkTree(ctx, item, flags.Given["R"], setMode)
+	})
 }
 
 // attributeChangeError returns the shell's error for a failed change of a path's attribute, or nil
 // if err is nil.
-func attributeChangeError(attribute string, it *pathItem, err error) error {
+func attributeChangeError(attribute string, item *pathItem, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("changing %s of '%s': %s", attribute, it, errorMessage(err))
+	return fmt.Errorf("changing %s of '%s': %s", attribute, item, errorMessage(err))
 }
 
 // modeChange is a parsed chmod argument. It holds the change to each of the mode's four octal
@@ -78,62 +84,64 @@ func parseModeChange(s string) (*modeChange, error) {
 
 // parseOctalOrSymbolicMode parses an octal mode or symbolic clauses such as u+x. It returns nil if
 // s is invalid.
-func parseOctalOrSymbolicMode(s string, clauseRegexp string) *modeChange {
-	c := &modeChange{}
-	for i := range c.parts {
-		c.parts[i].op = '+'
+func parseOctalOrSymbolicMode(s string, clausePattern string) *modeChange {
+	change := &modeChange{}
+	for i := range change.parts {
+		change.parts[i].op = '+'
 	}
-	if m := regexp.MustCompile(`^\s*[+]?([01]?)([0-7]{3})\s*$`).FindStringSubmatch(s); m != nil {
-		c.octal = true
-		c.parts[0] = modePart{op: '='}
-		if m[1] != "" {
-			c.parts[0].bits = dfs.Mode(m[1][0] - '0')
+	if match := regexp.MustCompile(`^\s*[+]?([01]?)([0-7]{3})\s*$`).FindStringSubmatch(s); match != nil {
+		change.octal = true
+		change.parts[0] = modePart{op: '='}
+		if match[1] != "" {
+			change.parts[0].bits = dfs.Mode(match[1][0] - '0')
 		}
 		for i := range 3 {
-			c.parts[1+i] = modePart{op: '=', bits: dfs.Mode(m[2][i] - '0')}
+			change.parts[1+i] = modePart{op: '=', bits: dfs.Mode(match[2][i] - '0')}
 		}
-		return c
+		return change
 	}
-	parts := regexp.MustCompile(clauseRegexp)
-	for _, part := range strings.Split(s, ",") {
-		m := parts.FindStringSubmatch(part)
-		if m == nil {
+
+	clauseMatcher := regexp.MustCompile(clausePattern)
+	for _, clause := range strings.Split(s, ",") {
+		match := clauseMatcher.FindStringSubmatch(clause)
+		if match == nil {
 			return nil
 		}
-		c.addSymbolicClause(m[1], m[2][len(m[2])-1], m[3])
+		change.addSymbolicClause(match[1], match[2][len(match[2])-1], match[3])
 	}
-	return c
+	return change
 }
 
 // addSymbolicClause records a chmod clause such as u+x. It replaces any earlier clause for the same
 // class (user, group or others).
 func (c *modeChange) addSymbolicClause(userClasses string, op byte, permLetters string) {
-	p := modePart{op: op}
+	part := modePart{op: op}
 	sticky := false
-	for _, w := range permLetters {
-		switch w {
+	for _, letter := range permLetters {
+		switch letter {
 		case 'r':
-			p.bits |= 4
+			part.bits |= 4
 		case 'w':
-			p.bits |= 2
+			part.bits |= 2
 		case 'x':
-			p.bits |= 1
+			part.bits |= 1
 		case 'X':
-			p.bits |= 1
-			p.exec = true
+			part.bits |= 1
+			part.exec = true
 		case 't':
 			sticky = true
 		}
 	}
+
 	all := userClasses == "" || strings.Contains(userClasses, "a")
 	if all || strings.Contains(userClasses, "u") {
-		c.parts[1] = p
+		c.parts[1] = part
 	}
 	if all || strings.Contains(userClasses, "g") {
-		c.parts[2] = p
+		c.parts[2] = part
 	}
 	if all || strings.Contains(userClasses, "o") {
-		c.parts[3] = p
+		c.parts[3] = part
 		c.parts[0] = modePart{op: op}
 		if sticky {
 			c.parts[0].bits = 1
@@ -141,22 +149,22 @@ func (c *modeChange) addSymbolicClause(userClasses string, op byte, permLetters 
 	}
 }
 
-func (c *modeChange) apply(m dfs.Mode, isDir bool) dfs.Mode {
-	executable := isDir || m&0o111 != 0
-	var out dfs.Mode
-	for i, p := range c.parts {
-		old := m >> (3 * (3 - i)) & 7
-		bits := p.bits
-		switch p.op {
+func (c *modeChange) apply(mode dfs.Mode, isDir bool) dfs.Mode {
+	executable := isDir || mode&0o111 != 0
+	var result dfs.Mode
+	for i, part := range c.parts {
+		old := mode >> (3 * (3 - i)) & 7
+		bits := part.bits
+		switch part.op {
 		case '+':
 			bits |= old
 		case '-':
 			bits = old &^ bits
 		}
-		if p.exec && !executable && bits&1 != 0 && old&1 == 0 {
+		if part.exec && !executable && bits&1 != 0 && old&1 == 0 {
 			bits &^= 1
 		}
-		out |= bits << (3 * (3 - i))
+		result |= bits << (3 * (3 - i))
 	}
-	return out
+	return result
 }

@@ -11,39 +11,51 @@ import (
 const namePattern = `[-_./@a-zA-Z0-9]`
 
 var chownCommand = &command{
-	name: "chown", args: "[-R] [OWNER][:[GROUP]] PATH...",
+	name: "chown",
+	args: "[-R] [OWNER][:[GROUP]] PATH...",
 	help: "Changes the owner, the group, or both.\n  -R  recursive",
 	run: func(ctx context.Context, sh *shell, args []string) error {
-		return runChownOrChgrp(ctx, sh, args, func(s string) (owner, group string, err error) {
-			m := regexp.MustCompile(`^\s*(` + namePattern + `+)?([:](` + namePattern + `*))?\s*$`).FindStringSubmatch(s)
-			if m == nil {
-				return "", "", cli.Usagef("'%s' does not match expected pattern for [owner][:group].", s)
-			}
-			if m[1] == "" && m[3] == "" {
-				return "", "", cli.Usagef("'%s' does not specify owner or group.", s)
-			}
-			return m[1], m[3], nil
-		})
+		return runChownOrChgrp(ctx, sh, args, parseChownArg)
 	},
+}
+
+// parseChownArg parses the [OWNER][:[GROUP]] argument of -chown.
+func parseChownArg(arg string) (owner, group string, err error) {
+	const pattern = `^\s*(` + namePattern + `+)?([:](` + namePattern + `*))?\s*$`
+	match := regexp.MustCompile(pattern).FindStringSubmatch(arg)
+	if match == nil {
+		return "", "", cli.Usagef("'%s' does not match expected pattern for [owner][:group].", arg)
+	}
+	if match[1] == "" && match[3] == "" {
+		return "", "", cli.Usagef("'%s' does not specify owner or group.", arg)
+	}
+	return match[1], match[3], nil
 }
 
 var chgrpCommand = &command{
-	name: "chgrp", args: "[-R] GROUP PATH...", help: "Changes the group.\n  -R  recursive",
+	name: "chgrp",
+	args: "[-R] GROUP PATH...",
+	help: "Changes the group.\n  -R  recursive",
 	run: func(ctx context.Context, sh *shell, args []string) error {
-		return runChownOrChgrp(ctx, sh, args, func(s string) (owner, group string, err error) {
-			m := regexp.MustCompile(`^\s*(` + namePattern + `+)\s*$`).FindStringSubmatch(s)
-			if m == nil {
-				return "", "", cli.Usagef("'%s' does not match expected pattern for group", s)
-			}
-			return "", m[1], nil
-		})
+		return runChownOrChgrp(ctx, sh, args, parseChgrpArg)
 	},
 }
 
+// parseChgrpArg parses the GROUP argument of -chgrp. The owner is always empty.
+func parseChgrpArg(arg string) (owner, group string, err error) {
+	match := regexp.MustCompile(`^\s*(` + namePattern + `+)\s*$`).FindStringSubmatch(arg)
+	if match == nil {
+		return "", "", cli.Usagef("'%s' does not match expected pattern for group", arg)
+	}
+	return "", match[1], nil
+}
+
 // runChownOrChgrp changes ownership. The parse function reads owner and group from args[0].
-func runChownOrChgrp(ctx context.Context, sh *shell, args []string, parse func(string) (owner, group string, err error)) error {
-	f := cli.Flags{Min: 2, Max: -1, Names: []string{"R"}}
-	args, err := f.Parse(args)
+func runChownOrChgrp(
+	ctx context.Context, sh *shell, args []string, parse func(string) (owner, group string, err error),
+) error {
+	flags := cli.Flags{Min: 2, Max: -1, Names: []string{"R"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
@@ -51,18 +63,22 @@ func runChownOrChgrp(ctx context.Context, sh *shell, args []string, parse func(s
 	if err != nil {
 		return err
 	}
-	set := func(it *pathItem) error {
-		o, g := owner, group
-		if o == it.stat.Owner {
-			o = ""
+
+	setOwnership := func(item *pathItem) error {
+		// An empty name leaves the owner or the group unchanged.
+		newOwner, newGroup := owner, group
+		if newOwner == item.stat.Owner {
+			newOwner = ""
 		}
-		if g == it.stat.Group {
-			g = ""
+		if newGroup == item.stat.Group {
+			newGroup = ""
 		}
-		if o == "" && g == "" {
+		if newOwner == "" && newGroup == "" {
 			return nil
 		}
-		return attributeChangeError("ownership", it, it.fs.chown(ctx, it.path, o, g))
+		return attributeChangeError("ownership", item, item.fs.chown(ctx, item.path, newOwner, newGroup))
 	}
-	return sh.forEachExistingPath(ctx, args[1:], func(it *pathItem) error { return sh.walkTree(ctx, it, f.Given["R"], set) })
+	return sh.forEachExistingPath(ctx, args[1:], func(item *pathItem) error {
+		return sh.walkTree(ctx, item, flags.Given["R"], setOwnership)
+	})
 }

@@ -14,12 +14,15 @@ import (
 func allCommands() []*command {
 	return []*command{
 		appendCommand, catCommand, checksumCommand, chgrpCommand, chmodCommand, chownCommand, concatCommand,
-		copyFromLocalCommand, copyToLocalCommand, countCommand, cpCommand, createSnapshotCommand, deleteSnapshotCommand,
+		copyFromLocalCommand, copyToLocalCommand, countCommand, cpCommand,
+		createSnapshotCommand, deleteSnapshotCommand,
 		dfCommand, duCommand, dusCommand,
 		expungeCommand, findCommand, getCommand, getfaclCommand, getfattrCommand, getmergeCommand, headCommand,
 		{name: "help", args: "[cmd ...]", help: "Explains the named commands, or all.", run: runHelp},
-		lsCommand, lsrCommand, mkdirCommand, moveFromLocalCommand, moveToLocalCommand, mvCommand, putCommand, renameSnapshotCommand,
-		rmCommand, rmrCommand, rmdirCommand, setfaclCommand, setfattrCommand, setrepCommand, statCommand, tailCommand,
+		lsCommand, lsrCommand, mkdirCommand, moveFromLocalCommand, moveToLocalCommand, mvCommand,
+		putCommand, renameSnapshotCommand,
+		rmCommand, rmrCommand, rmdirCommand, setfaclCommand, setfattrCommand, setrepCommand,
+		statCommand, tailCommand,
 		testCommand, textCommand, touchCommand, touchzCommand, truncateCommand,
 		{name: "usage", args: "[cmd ...]", help: "Shows the usage of the named commands, or of all.", run: runUsage},
 	}
@@ -61,6 +64,7 @@ func writeUsage(w io.Writer) {
 			fmt.Fprintf(&b, "\t[%s]\n", c.synopsis())
 		}
 	}
+
 	b.WriteString("\nGeneric options:\n" +
 		"-fs <uri>            the file system, instead of fs.defaultFS\n" +
 		"-D <key=value>       a configuration property\n" +
@@ -86,7 +90,9 @@ func runUsage(_ context.Context, sh *shell, names []string) error {
 	if len(names) == 0 {
 		writeUsage(sh.out)
 	}
-	return forEachNamedCommand(names, func(c *command) { fmt.Fprintf(sh.out, "Usage: fs [generic options] %s\n", c.synopsis()) })
+	return forEachNamedCommand(names, func(c *command) {
+		fmt.Fprintf(sh.out, "Usage: fs [generic options] %s\n", c.synopsis())
+	})
 }
 
 // forEachNamedCommand calls show for each named command, and fails at the first unknown name.

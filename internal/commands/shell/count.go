@@ -13,7 +13,8 @@ import (
 )
 
 var countCommand = &command{
-	name: "count", args: "[-q] [-h] [-v] [-t [<storage type>]] [-u] [-x] [-e] [-s] <path> ...",
+	name: "count",
+	args: "[-q] [-h] [-v] [-t [<storage type>]] [-u] [-x] [-e] [-s] <path> ...",
 	help: "Counts directories, files and bytes below each path: DIR_COUNT FILE_COUNT CONTENT_SIZE PATHNAME.\n" +
 		"  -q  also show quotas: QUOTA REM_QUOTA SPACE_QUOTA REM_SPACE_QUOTA\n" +
 		"  -u  show only quotas\n" +
@@ -29,102 +30,120 @@ var countCommand = &command{
 // countColumn is a group of -count's output columns: a header and a function to format the cells.
 type countColumn struct {
 	header string
-	cells  func(it *pathItem, s *dfs.ContentSummary, human bool) string
+	cells  func(item *pathItem, summary *dfs.ContentSummary, human bool) string
 }
 
 var (
-	quotaColumn = countColumn{"       QUOTA       REM_QUOTA     SPACE_QUOTA REM_SPACE_QUOTA ", formatQuotaCells}
-	sizeColumn  = countColumn{"   DIR_COUNT   FILE_COUNT       CONTENT_SIZE ", func(_ *pathItem, s *dfs.ContentSummary, human bool) string {
-		return fmt.Sprintf("%12s %12s %18s ", formatCountOrSize(s.Directories, human), formatCountOrSize(s.Files, human), formatCountOrSize(s.Length, human))
-	}}
-	ecColumn = countColumn{"ERASURECODING_POLICY ", func(it *pathItem, s *dfs.ContentSummary, _ bool) string {
-		policy := cmp.Or(s.ECPolicy, ecPolicyName(it.stat))
-		if policy != replicatedPolicyName {
-			policy = "EC:" + policy
-		}
-		return fmt.Sprintf("%20s ", policy)
-	}}
-	snapshotColumn = countColumn{"   SNAPSHOT_LENGTH      SNAPSHOT_FILE_COUNT       SNAPSHOT_DIR_COUNT      SNAPSHOT_SPACE_CONSUMED ",
-		func(_ *pathItem, s *dfs.ContentSummary, human bool) string {
-			x := &s.Snapshot
-			return fmt.Sprintf(
-				"%18s %24s %24s %28s ",
-				formatCountOrSize(x.Length, human),
-				formatCountOrSize(x.Files, human),
-				formatCountOrSize(x.Directories, human),
-				formatCountOrSize(x.Space, human),
-			)
-		}}
+	quotaColumn    = countColumn{"       QUOTA       REM_QUOTA     SPACE_QUOTA REM_SPACE_QUOTA ", formatQuotaCells}
+	sizeColumn     = countColumn{"   DIR_COUNT   FILE_COUNT       CONTENT_SIZE ", formatSizeCells}
+	ecColumn       = countColumn{"ERASURECODING_POLICY ", formatECPolicyCell}
+	snapshotColumn = countColumn{
+		"   SNAPSHOT_LENGTH      SNAPSHOT_FILE_COUNT       SNAPSHOT_DIR_COUNT      SNAPSHOT_SPACE_CONSUMED ",
+		formatSnapshotCells,
+	}
 )
+
+func formatSizeCells(_ *pathItem, summary *dfs.ContentSummary, human bool) string {
+	return fmt.Sprintf("%12s %12s %18s ",
+		formatCountOrSize(summary.Directories, human),
+		formatCountOrSize(summary.Files, human),
+		formatCountOrSize(summary.Length, human))
+}
+
+func formatECPolicyCell(item *pathItem, summary *dfs.ContentSummary, _ bool) string {
+	policy := cmp.Or(summary.ECPolicy, ecPolicyName(item.stat))
+	if policy != replicatedPolicyName {
+		policy = "EC:" + policy
+	}
+	return fmt.Sprintf("%20s ", policy)
+}
+
+func formatSnapshotCells(_ *pathItem, summary *dfs.ContentSummary, human bool) string {
+	snapshot := &summary.Snapshot
+	return fmt.Sprintf("%18s %24s %24s %28s ",
+		formatCountOrSize(snapshot.Length, human),
+		formatCountOrSize(snapshot.Files, human),
+		formatCountOrSize(snapshot.Directories, human),
+		formatCountOrSize(snapshot.Space, human))
+}
 
 // runCount implements -count. If a quota option (-q or -u) is combined with -t, it prints only the
 // storage type quotas.
 func runCount(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: -1, Names: []string{"q", "h", "v", "x", "u", "e", "s"}, Valued: []string{"t"}}
-	given := args
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 1, Max: -1, Names: []string{"q", "h", "v", "x", "u", "e", "s"}, Valued: []string{"t"}}
+	rawArgs := args
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	quotas := f.Given["q"] || f.Given["u"]
-	if list, ok := f.Values["t"]; (ok || slices.Contains(given, "-t")) && quotas {
+
+	showQuotas := flags.Given["q"] || flags.Given["u"]
+	list, hasTypeList := flags.Values["t"]
+	byStorageType := hasTypeList || slices.Contains(rawArgs, "-t")
+	if showQuotas && byStorageType {
 		types, err := parseStorageTypes(list)
 		if err != nil {
 			return err
 		}
-		return sh.printStorageTypeQuotas(ctx, args, types, f.Given["h"], f.Given["v"])
+		return sh.printStorageTypeQuotas(ctx, args, types, flags.Given["h"], flags.Given["v"])
 	}
+
 	var columns []countColumn
-	if quotas {
+	if showQuotas {
 		columns = append(columns, quotaColumn)
 	}
-	if !f.Given["u"] {
+	if !flags.Given["u"] {
 		columns = append(columns, sizeColumn)
-		if f.Given["e"] {
+		if flags.Given["e"] {
 			columns = append(columns, ecColumn)
 		}
-		if f.Given["s"] {
+		if flags.Given["s"] {
 			columns = append(columns, snapshotColumn)
 		}
 	}
-	if quotas && f.Given["x"] {
+
+	if showQuotas && flags.Given["x"] {
 		fmt.Fprintln(sh.out, "q or u option is given, the -x option is ignored.")
 	}
-	if f.Given["v"] {
-		for _, c := range columns {
-			fmt.Fprint(sh.out, c.header)
+	if flags.Given["v"] {
+		for _, column := range columns {
+			fmt.Fprint(sh.out, column.header)
 		}
 		fmt.Fprintln(sh.out, "PATHNAME")
 	}
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error {
-		s, err := it.contentSummary(ctx)
+
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		summary, err := item.contentSummary(ctx)
 		if err != nil {
 			return err
 		}
-		if f.Given["x"] && !quotas {
-			s.ExcludeSnapshots()
+		if flags.Given["x"] && !showQuotas {
+			summary.ExcludeSnapshots()
 		}
-		for _, c := range columns {
-			fmt.Fprint(sh.out, c.cells(it, s, f.Given["h"]))
+
+		for _, column := range columns {
+			fmt.Fprint(sh.out, column.cells(item, summary, flags.Given["h"]))
 		}
-		_, err = fmt.Fprintln(sh.out, it)
+		_, err = fmt.Fprintln(sh.out, item)
 		return err
 	})
 }
 
 // formatQuotaCells formats the namespace and space quotas, and how much of each is unused.
-func formatQuotaCells(_ *pathItem, s *dfs.ContentSummary, humanReadable bool) string {
-	ns := "none"
-	nsLeft := "inf"
-	ds := "none"
-	dsLeft := "inf"
-	if s.NSQuota >= 0 {
-		ns, nsLeft = formatCountOrSize(s.NSQuota, humanReadable), formatCountOrSize(s.NSQuota-s.Files-s.Directories, humanReadable)
+func formatQuotaCells(_ *pathItem, summary *dfs.ContentSummary, humanReadable bool) string {
+	nsQuota, nsLeft := "none", "inf"
+	if summary.NSQuota >= 0 {
+		nsQuota = formatCountOrSize(summary.NSQuota, humanReadable)
+		nsLeft = formatCountOrSize(summary.NSQuota-summary.Files-summary.Directories, humanReadable)
 	}
-	if s.DSQuota >= 0 {
-		ds, dsLeft = formatCountOrSize(s.DSQuota, humanReadable), formatCountOrSize(s.DSQuota-s.Space, humanReadable)
+
+	dsQuota, dsLeft := "none", "inf"
+	if summary.DSQuota >= 0 {
+		dsQuota = formatCountOrSize(summary.DSQuota, humanReadable)
+		dsLeft = formatCountOrSize(summary.DSQuota-summary.Space, humanReadable)
 	}
-	return fmt.Sprintf("%12s %15s %15s %15s ", ns, nsLeft, ds, dsLeft)
+
+	return fmt.Sprintf("%12s %15s %15s %15s ", nsQuota, nsLeft, dsQuota, dsLeft)
 }
 
 // typeQuotaFileSystem is a file system with per-storage-type quotas.
@@ -133,29 +152,34 @@ type typeQuotaFileSystem interface {
 }
 
 // printStorageTypeQuotas prints the storage type quotas of each path.
-func (sh *shell) printStorageTypeQuotas(ctx context.Context, args []string, types []dfs.StorageType, humanReadable, printHeader bool) error {
+func (sh *shell) printStorageTypeQuotas(
+	ctx context.Context, args []string, types []dfs.StorageType, humanReadable, printHeader bool,
+) error {
 	if printHeader {
 		for _, t := range types {
 			fmt.Fprintf(sh.out, "%14s %18s ", t.String()+"_QUOTA", "REM_"+t.String()+"_QUOTA")
 		}
 		fmt.Fprintln(sh.out, "PATHNAME")
 	}
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error {
+
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
 		var quotas map[dfs.StorageType]client.TypeQuota
-		if q, ok := it.fs.(typeQuotaFileSystem); ok {
+		if q, ok := item.fs.(typeQuotaFileSystem); ok {
 			var err error
-			if quotas, err = q.storageTypeQuotas(ctx, it.path); err != nil {
+			if quotas, err = q.storageTypeQuotas(ctx, item.path); err != nil {
 				return err
 			}
 		}
+
 		for _, t := range types {
 			quota, left := "none", "inf"
 			if q, ok := quotas[t]; ok && q.Quota >= 0 {
-				quota, left = formatCountOrSize(q.Quota, humanReadable), formatCountOrSize(q.Quota-q.Used, humanReadable)
+				quota = formatCountOrSize(q.Quota, humanReadable)
+				left = formatCountOrSize(q.Quota-q.Used, humanReadable)
 			}
 			fmt.Fprintf(sh.out, "%14s %18s ", quota, left)
 		}
-		_, err := fmt.Fprintln(sh.out, it)
+		_, err := fmt.Fprintln(sh.out, item)
 		return err
 	})
 }
@@ -165,6 +189,7 @@ func parseStorageTypes(list string) ([]dfs.StorageType, error) {
 	if list == "" || strings.EqualFold(list, "all") {
 		return dfs.QuotaTypes[:], nil
 	}
+
 	var out []dfs.StorageType
 	for _, name := range strings.Split(list, ",") {
 		t, ok := dfs.ParseStorageType(name)

@@ -4,16 +4,21 @@
 //
 // To add a command, write it in its own file and add it to allCommands:
 //
-//	var sizeCommand = &command{name: "size", args: "<path> ...", help: "Prints lengths.", run: runSize}
+//	var sizeCommand = &command{
+//		name: "size",
+//		args: "<path> ...",
+//		help: "Prints lengths.",
+//		run:  runSize,
+//	}
 //
 //	func runSize(ctx context.Context, sh *shell, args []string) error {
-//		f := cli.Flags{Min: 1, Max: -1}
-//		args, err := f.Parse(args)
+//		flags := cli.Flags{Min: 1, Max: -1}
+//		args, err := flags.Parse(args)
 //		if err != nil {
 //			return err
 //		}
-//		return sh.forEachExistingPath(ctx, args, func(it *pathItem) error {
-//			_, err := fmt.Fprintln(sh.out, it.stat.Length, it)
+//		return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+//			_, err := fmt.Fprintln(sh.out, item.stat.Length, item)
 //			return err
 //		})
 //	}

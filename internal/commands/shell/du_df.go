@@ -15,16 +15,17 @@ type usageReporter interface {
 }
 
 // contentSummary returns the file and directory counts and the total size of the path's subtree.
-func (it *pathItem) contentSummary(ctx context.Context) (*dfs.ContentSummary, error) {
-	m, err := requireFileSystemFeature[usageReporter](it, "content summaries")
+func (item *pathItem) contentSummary(ctx context.Context) (*dfs.ContentSummary, error) {
+	reporter, err := requireFileSystemFeature[usageReporter](item, "content summaries")
 	if err != nil {
 		return nil, err
 	}
-	return m.contentSummary(ctx, it.path)
+	return reporter.contentSummary(ctx, item.path)
 }
 
 var duCommand = &command{
-	name: "du", args: "[-s] [-h] [-v] [-x] <path> ...",
+	name: "du",
+	args: "[-s] [-h] [-v] [-x] <path> ...",
 	help: "Shows the size of files and the space that their replicas consume, for each entry of a directory.\n" +
 		"  -s  one line for each path\n" +
 		"  -h  human-readable sizes\n" +
@@ -34,7 +35,10 @@ var duCommand = &command{
 }
 
 var dusCommand = &command{
-	name: "dus", args: duCommand.args, help: "Deprecated: use du -s.", replacedBy: "du -s",
+	name:       "dus",
+	args:       duCommand.args,
+	help:       "Deprecated: use du -s.",
+	replacedBy: "du -s",
 	run: func(ctx context.Context, sh *shell, args []string) error {
 		return runDu(ctx, sh, append([]string{"-s"}, args...))
 	},
@@ -42,87 +46,96 @@ var dusCommand = &command{
 
 // runDu implements -du. It prints only at the end, because column widths depend on all rows.
 func runDu(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Max: -1, Names: []string{"h", "s", "v", "x"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Max: -1, Names: []string{"h", "s", "v", "x"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
 	if len(args) == 0 {
 		args = []string{"."}
 	}
-	t := textTable{rightAlign: []bool{false, false, false}}
-	if f.Given["v"] {
-		t.addRow("SIZE", "DISK_SPACE_CONSUMED_WITH_ALL_REPLICAS", "FULL_PATH_NAME")
+
+	table := textTable{rightAlign: []bool{false, false, false}}
+	if flags.Given["v"] {
+		table.addRow("SIZE", "DISK_SPACE_CONSUMED_WITH_ALL_REPLICAS", "FULL_PATH_NAME")
 	}
-	header := len(t.rows)
-	measure := func(it *pathItem) error {
-		s, err := it.contentSummary(ctx)
-		if err == nil {
-			if f.Given["x"] {
-				s.ExcludeSnapshots()
-			}
-			t.addRow(formatCountOrSize(s.Length, f.Given["h"]), formatCountOrSize(s.Space, f.Given["h"]), it)
+	headerRows := len(table.rows)
+
+	measure := func(item *pathItem) error {
+		summary, err := item.contentSummary(ctx)
+		if err != nil {
+			return err
 		}
-		return err
+		if flags.Given["x"] {
+			summary.ExcludeSnapshots()
+		}
+		human := flags.Given["h"]
+		table.addRow(formatCountOrSize(summary.Length, human), formatCountOrSize(summary.Space, human), item)
+		return nil
 	}
-	err = sh.forEachExistingPath(ctx, args, func(it *pathItem) error {
-		if it.isDir() && !f.Given["s"] {
-			return sh.forEachChild(ctx, it, measure)
+	err = sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		if item.isDir() && !flags.Given["s"] {
+			return sh.forEachChild(ctx, item, measure)
 		}
-		return measure(it)
+		return measure(item)
 	})
-	if len(t.rows) > header {
-		fmt.Fprint(sh.out, t.String())
+
+	if len(table.rows) > headerRows {
+		fmt.Fprint(sh.out, table.String())
 	}
 	return err
 }
 
 var dfCommand = &command{
-	name: "df", args: "[-h] [<path> ...]",
+	name: "df",
+	args: "[-h] [<path> ...]",
 	help: "Shows capacity, used and free space of file systems.\n  -h  human-readable sizes",
 	run:  runDf,
 }
 
 func runDf(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Max: -1, Names: []string{"h"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Max: -1, Names: []string{"h"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
 	if len(args) == 0 {
 		args = []string{"/"}
 	}
-	human := f.Given["h"]
-	t := textTable{rightAlign: []bool{false, true, true, true, true}}
-	t.addRow("Filesystem", "Size", "Used", "Available", "Use%")
-	err = sh.forEachExistingPath(ctx, args, func(it *pathItem) error {
-		m, err := requireFileSystemFeature[usageReporter](it, "capacities")
+
+	human := flags.Given["h"]
+	table := textTable{rightAlign: []bool{false, true, true, true, true}}
+	table.addRow("Filesystem", "Size", "Used", "Available", "Use%")
+	err = sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		reporter, err := requireFileSystemFeature[usageReporter](item, "capacities")
 		if err != nil {
 			return err
 		}
-		s, err := m.diskUsage(ctx, it.path)
+		usage, err := reporter.diskUsage(ctx, item.path)
 		if err != nil {
 			return err
 		}
+
 		percent := 0.0
-		if s.Capacity > 0 {
-			percent = float64(s.Used) / float64(s.Capacity) * 100
+		if usage.Capacity > 0 {
+			percent = float64(usage.Used) / float64(usage.Capacity) * 100
 		}
-		name := it.fs.uri()
+		name := item.fs.uri()
 		if name == "file:" {
 			name = "file:///"
 		}
-		t.addRow(
+		table.addRow(
 			name,
-			formatCountOrSize(s.Capacity, human),
-			formatCountOrSize(s.Used, human),
-			formatCountOrSize(s.Remaining, human),
+			formatCountOrSize(usage.Capacity, human),
+			formatCountOrSize(usage.Used, human),
+			formatCountOrSize(usage.Remaining, human),
 			fmt.Sprintf("%.0f%%", percent),
 		)
 		return nil
 	})
-	if len(t.rows) > 1 {
-		fmt.Fprint(sh.out, t.String())
+
+	if len(table.rows) > 1 {
+		fmt.Fprint(sh.out, table.String())
 	}
 	return err
 }

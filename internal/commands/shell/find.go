@@ -10,27 +10,32 @@ import (
 )
 
 var findCommand = &command{
-	name: "find", args: "<path> ... <expression> ...",
+	name: "find",
+	args: "<path> ... <expression> ...",
 	help: "Prints the paths below each path for which the expression is true.\n" +
-		"Expressions: -name PATTERN, -iname PATTERN, -print, -print0, EXPRESSION -a EXPRESSION (-and, or implied).",
+		"Expressions: -name PATTERN, -iname PATTERN, -print, -print0, " +
+		"EXPRESSION -a EXPRESSION (-and, or implied).",
 	run: runFind,
 }
 
 // findTerm evaluates one test or action of the -find command, such as -name or -print, on a path.
-type findTerm func(it *pathItem) (bool, error)
+type findTerm func(item *pathItem) (bool, error)
 
 // runFind implements -find. Its arguments are the paths, followed by the search expression.
 func runFind(ctx context.Context, sh *shell, args []string) error {
 	if len(args) == 0 {
 		return cli.Usagef("Not enough arguments: expected 1 but got 0")
 	}
+
 	var paths []string
 	for len(args) > 0 && (!strings.HasPrefix(args[0], "-") || args[0] == "-") {
-		paths, args = append(paths, args[0]), args[1:]
+		paths = append(paths, args[0])
+		args = args[1:]
 	}
 	if len(paths) == 0 {
 		paths = []string{"."}
 	}
+
 	terms, prints, depthFirst, err := sh.parseFindExpression(args)
 	if err != nil {
 		return err
@@ -38,25 +43,30 @@ func runFind(ctx context.Context, sh *shell, args []string) error {
 	if !prints {
 		terms = append(terms, sh.newFindPrintTerm("\n"))
 	}
-	evaluate := func(it *pathItem) error {
-		for _, t := range terms {
-			if ok, err := t(it); !ok || err != nil {
+
+	evaluate := func(item *pathItem) error {
+		for _, term := range terms {
+			if ok, err := term(item); !ok || err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	if !depthFirst {
-		return sh.forEachExistingPath(ctx, paths, func(it *pathItem) error { return sh.walkTree(ctx, it, true, evaluate) })
+		return sh.forEachExistingPath(ctx, paths, func(item *pathItem) error {
+			return sh.walkTree(ctx, item, true, evaluate)
+		})
 	}
-	var visit func(it *pathItem) error // walks a tree in postorder, for -depth
-	visit = func(it *pathItem) error {
-		if it.isDir() {
-			if err := sh.forEachChild(ctx, it, visit); err != nil {
+
+	// With -depth, a directory comes after its entries.
+	var visit func(item *pathItem) error
+	visit = func(item *pathItem) error {
+		if item.isDir() {
+			if err := sh.forEachChild(ctx, item, visit); err != nil {
 				return err
 			}
 		}
-		return evaluate(it)
+		return evaluate(item)
 	}
 	return sh.forEachExistingPath(ctx, paths, visit)
 }
@@ -68,20 +78,24 @@ func (sh *shell) parseFindExpression(args []string) (terms []findTerm, prints, d
 	for len(args) > 0 {
 		name := args[0]
 		args = args[1:]
+
 		switch name {
 		case "-name", "-iname":
 			if len(args) == 0 {
 				return nil, false, false, cli.Usagef("Unexpected argument: %s", name)
 			}
-			t, err := newFindNameTerm(args[0], name == "-iname")
+			term, err := newFindNameTerm(args[0], name == "-iname")
 			if err != nil {
 				return nil, false, false, err
 			}
-			terms, args = append(terms, t), args[1:]
+			terms = append(terms, term)
+			args = args[1:]
 		case "-print":
-			terms, prints = append(terms, sh.newFindPrintTerm("\n")), true
+			terms = append(terms, sh.newFindPrintTerm("\n"))
+			prints = true
 		case "-print0":
-			terms, prints = append(terms, sh.newFindPrintTerm("\x00")), true
+			terms = append(terms, sh.newFindPrintTerm("\x00"))
+			prints = true
 		case "-a", "-and":
 			if len(terms) == 0 || len(args) == 0 || needTerm {
 				return nil, false, false, cli.Usagef("Unexpected argument: %s", name)
@@ -100,8 +114,8 @@ func (sh *shell) parseFindExpression(args []string) (terms []findTerm, prints, d
 
 // newFindPrintTerm returns the -find action that prints each path and the given terminator.
 func (sh *shell) newFindPrintTerm(end string) findTerm {
-	return func(it *pathItem) (bool, error) {
-		_, err := fmt.Fprint(sh.out, it.String(), end)
+	return func(item *pathItem) (bool, error) {
+		_, err := fmt.Fprint(sh.out, item.String(), end)
 		return true, err
 	}
 }
@@ -115,12 +129,13 @@ func newFindNameTerm(pattern string, ignoreCase bool) (findTerm, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	matches := func(name string) bool { return name == glob.Unescape(pattern) }
 	if re != nil {
 		matches = re.MatchString
 	}
-	return func(it *pathItem) (bool, error) {
-		name := baseName(it.path)
+	return func(item *pathItem) (bool, error) {
+		name := baseName(item.path)
 		if ignoreCase {
 			name = strings.ToLower(name)
 		}

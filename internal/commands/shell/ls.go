@@ -17,7 +17,9 @@ var lsCommand = &command{
 	name:      "ls",
 	rawOutput: true,
 	args:      "[-C] [-d] [-h] [-q] [-R] [-t] [-S] [-r] [-u] [-e] [<path> ...]",
-	help: "Lists files and the contents of directories, /user/NAME when no path is given. A line has permissions, replication (- for a directory), owner, group, length, modification time and path.\n" +
+	help: "Lists files and the contents of directories, /user/NAME when no path is given. " +
+		"A line has permissions, replication (- for a directory), owner, group, " +
+		"length, modification time and path.\n" +
 		"  -C  paths only\n" +
 		"  -d  directories themselves, not their contents\n" +
 		"  -h  human-readable sizes\n" +
@@ -32,7 +34,11 @@ var lsCommand = &command{
 }
 
 var lsrCommand = &command{
-	name: "lsr", rawOutput: true, args: lsCommand.args, help: "Deprecated: use ls -R.", replacedBy: "ls -R",
+	name:       "lsr",
+	rawOutput:  true,
+	args:       lsCommand.args,
+	help:       "Deprecated: use ls -R.",
+	replacedBy: "ls -R",
 	run: func(ctx context.Context, sh *shell, args []string) error {
 		return runLs(ctx, sh, append([]string{"-R"}, args...))
 	},
@@ -41,26 +47,36 @@ var lsrCommand = &command{
 // runLs implements -ls. It lists the contents of directories, or with -d the directories
 // themselves.
 func runLs(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Max: -1, Names: []string{"C", "d", "h", "q", "R", "r", "t", "S", "u", "e"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Max: -1, Names: []string{"C", "d", "h", "q", "R", "r", "t", "S", "u", "e"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
 	if len(args) == 0 {
 		args = []string{"."}
 	}
-	on := f.Given
+
+	given := flags.Given
 	l := &lister{
-		sh: sh, recursive: on["R"] && !on["d"], pathOnly: on["C"], human: on["h"], maskNames: on["q"], showECPolicy: on["e"],
-		terminal: cli.IsTerminal(sh.Stdout), colours: cli.SupportsColor(sh.Stdout),
-		byTime: on["t"], bySize: on["S"] && !on["t"], reverse: on["r"], accessTime: on["u"],
+		sh:           sh,
+		recursive:    given["R"] && !given["d"],
+		pathOnly:     given["C"],
+		human:        given["h"],
+		maskNames:    given["q"],
+		showECPolicy: given["e"],
+		terminal:     cli.IsTerminal(sh.Stdout),
+		colours:      cli.SupportsColor(sh.Stdout),
+		byTime:       given["t"],
+		bySize:       given["S"] && !given["t"],
+		reverse:      given["r"],
+		accessTime:   given["u"],
 		columnWidths: columnWidths{repl: 3, size: 10},
 	}
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error {
-		if it.isDir() && !on["d"] {
-			return l.listDir(ctx, it)
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		if item.isDir() && !given["d"] {
+			return l.listDir(ctx, item)
 		}
-		return l.printEntries(ctx, []*pathItem{it})
+		return l.printEntries(ctx, []*pathItem{item})
 	})
 }
 
@@ -88,6 +104,7 @@ func (l *lister) listDir(ctx context.Context, dir *pathItem) error {
 	if err != nil {
 		return err
 	}
+
 	if !l.recursive && len(items) > 0 && !l.pathOnly {
 		fmt.Fprintf(l.sh.out, "Found %d items\n", len(items))
 	}
@@ -96,8 +113,8 @@ func (l *lister) listDir(ctx context.Context, dir *pathItem) error {
 		slices.SortStableFunc(items, l.compareForSorting)
 		return l.printEntries(ctx, items)
 	}
-	for group := range slices.Chunk(items, lsBatchSize) {
-		if err := l.printEntries(ctx, group); err != nil {
+	for batch := range slices.Chunk(items, lsBatchSize) {
+		if err := l.printEntries(ctx, batch); err != nil {
 			return err
 		}
 	}
@@ -106,91 +123,95 @@ func (l *lister) listDir(ctx context.Context, dir *pathItem) error {
 
 // compareForSorting orders the entries of an -ls listing by time, size or path; -r reverses it.
 func (l *lister) compareForSorting(a, b *pathItem) int {
-	var c int
+	var order int
 	switch {
 	case l.byTime:
-		c = cmp.Compare(l.timeToDisplay(b), l.timeToDisplay(a))
+		order = cmp.Compare(l.timeToDisplay(b), l.timeToDisplay(a))
 	case l.bySize:
-		c = cmp.Compare(b.stat.Length, a.stat.Length)
+		order = cmp.Compare(b.stat.Length, a.stat.Length)
 	default:
-		c = comparePaths(a, b)
+		order = comparePaths(a, b)
 	}
 	if l.reverse {
-		return -c
+		return -order
 	}
-	return c
+	return order
 }
 
-func (l *lister) timeToDisplay(it *pathItem) int64 {
+func (l *lister) timeToDisplay(item *pathItem) int64 {
 	if l.accessTime {
-		return it.stat.AccessTime
+		return item.stat.AccessTime
 	}
-	return it.stat.ModTime
+	return item.stat.ModTime
 }
 
 // printEntries prints -ls lines in aligned columns. With -R it also lists subdirectories.
 func (l *lister) printEntries(ctx context.Context, items []*pathItem) error {
 	l.policy = 0 // recompute the width of the EC policy column for each batch of lines
-	for _, it := range items {
-		l.repl = max(l.repl, len(strconv.Itoa(int(it.stat.Replication))))
-		l.size = max(l.size, len(strconv.FormatInt(it.stat.Length, 10)))
-		l.owner = max(l.owner, utf8.RuneCountInString(it.stat.Owner))
-		l.group = max(l.group, utf8.RuneCountInString(it.stat.Group))
+	for _, item := range items {
+		l.repl = max(l.repl, len(strconv.Itoa(int(item.stat.Replication))))
+		l.size = max(l.size, len(strconv.FormatInt(item.stat.Length, 10)))
+		l.owner = max(l.owner, utf8.RuneCountInString(item.stat.Owner))
+		l.group = max(l.group, utf8.RuneCountInString(item.stat.Group))
 		if l.showECPolicy {
-			l.policy = max(l.policy, len(ecPolicyName(it.stat)))
+			l.policy = max(l.policy, len(ecPolicyName(item.stat)))
 		}
 	}
-	return l.sh.forEachPathItem(ctx, items, func(it *pathItem) error {
-		if err := l.printEntry(it); err != nil || !l.recursive || !it.isDir() {
+
+	return l.sh.forEachPathItem(ctx, items, func(item *pathItem) error {
+		if err := l.printEntry(item); err != nil || !l.recursive || !item.isDir() {
 			return err
 		}
-		return l.listDir(ctx, it)
+		return l.listDir(ctx, item)
 	})
 }
 
 // printEntry prints the -ls line for one file or directory.
-func (l *lister) printEntry(it *pathItem) error {
-	name := it.String()
+func (l *lister) printEntry(item *pathItem) error {
+	name := item.String()
 	if l.maskNames && !l.pathOnly || l.terminal {
 		name = maskUnprintable(name)
 	}
-	if l.colours && it.isDir() {
+	if l.colours && item.isDir() {
 		name = "\x1b[01;34m" + name + "\x1b[0m" // bold blue, as in GNU ls
 	}
 	if l.pathOnly {
 		_, err := fmt.Fprintln(l.sh.out, name)
 		return err
 	}
-	st := it.stat
+
+	stat := item.stat
 	var b strings.Builder
-	kind, repl := "-", strconv.Itoa(int(st.Replication))
-	if it.isDir() {
+	kind, repl := "-", strconv.Itoa(int(stat.Replication))
+	if item.isDir() {
 		kind, repl = "d", "-"
 	}
 	b.WriteString(kind)
-	b.WriteString(cli.FormatMode(st.Mode))
-	if st.Flags&dfs.FlagACL != 0 {
+	b.WriteString(cli.FormatMode(stat.Mode))
+	if stat.Flags&dfs.FlagACL != 0 {
 		b.WriteByte('+')
 	} else {
 		b.WriteByte(' ')
 	}
+
 	b.WriteString(padCell(repl, l.repl, false) + " ")
-	for _, c := range []struct {
+	for _, cell := range []struct {
 		text  string
 		width int
-	}{{st.Owner, l.owner}, {st.Group, l.group}} {
-		if c.width > 0 {
-			b.WriteString(padCell(c.text, c.width, true) + " ")
+	}{{stat.Owner, l.owner}, {stat.Group, l.group}} {
+		if cell.width > 0 {
+			b.WriteString(padCell(cell.text, cell.width, true) + " ")
 		}
 	}
 	if l.policy > 0 {
-		b.WriteString(padCell(ecPolicyName(st), l.policy, true) + " ")
+		b.WriteString(padCell(ecPolicyName(stat), l.policy, true) + " ")
 	}
-	b.WriteString(padCell(formatCountOrSize(st.Length, l.human), l.size, false) + " ")
-	b.WriteString(formatListTime(l.timeToDisplay(it), l.sh.zone) + " ")
+	b.WriteString(padCell(formatCountOrSize(stat.Length, l.human), l.size, false) + " ")
+	b.WriteString(formatListTime(l.timeToDisplay(item), l.sh.zone) + " ")
+
 	line := b.String()
 	if l.terminal {
-		// mask the whole line: owner and group names may hold terminal escapes too.
+		// Mask the whole line: owner and group names may hold terminal escapes too.
 		line = maskUnprintable(line)
 	}
 	_, err := l.sh.out.WriteString(line + name + "\n")

@@ -6,7 +6,11 @@ import "redoubt/internal/commands/manual"
 func ManPageCommands() (list []manual.Command) {
 	for _, c := range allCommands() {
 		if c.replacedBy == "" {
-			list = append(list, manual.Command{Name: "-" + c.name, Help: c.synopsis() + "\n" + manual.Wrap(c.help), Paths: true})
+			list = append(list, manual.Command{
+				Name:  "-" + c.name,
+				Help:  c.synopsis() + "\n" + manual.Wrap(c.help),
+				Paths: true,
+			})
 		}
 	}
 	return list

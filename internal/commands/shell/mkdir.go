@@ -7,7 +7,8 @@ import (
 )
 
 var mkdirCommand = &command{
-	name: "mkdir", args: "[-p] <path> ...",
+	name: "mkdir",
+	args: "[-p] <path> ...",
 	help: "Creates directories.\n  -p  also create parents, and don't fail if the directory exists",
 	run:  runMkdir,
 }
@@ -15,32 +16,36 @@ var mkdirCommand = &command{
 // runMkdir implements -mkdir. Without -p it first checks that the parent exists, because the mkdirs
 // RPC would create it.
 func runMkdir(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: -1, Names: []string{"p"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 1, Max: -1, Names: []string{"p"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	parents := f.Given["p"]
-	return sh.forEachPath(ctx, args, func(it *pathItem) error {
+
+	parents := flags.Given["p"]
+	return sh.forEachPath(ctx, args, func(item *pathItem) error {
 		switch {
-		case it.stat != nil && !it.isDir():
-			return notDirectoryError(it.String())
-		case it.stat != nil && !parents:
-			return fileExistsError(it.String())
-		case it.stat != nil:
+		case item.stat != nil && !item.isDir():
+			return notDirectoryError(item.String())
+		case item.stat != nil && !parents:
+			return fileExistsError(item.String())
+		case item.stat != nil:
 			return nil
 		}
 		if !parents {
-			dir := parentPath(it.path)
-			if _, err := it.fs.stat(ctx, dir); isNotExist(err) {
-				return notFoundError(it.fs.uri() + dir)
-			} else if err != nil {
+			dir := parentPath(item.path)
+			_, err := item.fs.stat(ctx, dir)
+			if isNotExist(err) {
+				return notFoundError(item.fs.uri() + dir)
+			}
+			if err != nil {
 				return err
 			}
 		}
-		ok, err := it.fs.mkdirs(ctx, it.path)
+
+		ok, err := item.fs.mkdirs(ctx, item.path)
 		if err == nil && !ok {
-			err = newPathIOError("", it.String())
+			err = newPathIOError("", item.String())
 		}
 		return err
 	})

@@ -49,15 +49,15 @@ func formatCountOrSize(n int64, humanReadable bool) string {
 
 // ecPolicyName returns a path's erasure coding policy as -ls -e shows it. For a file that RAID-5
 // protects instead of replicas, it returns the storage policy.
-func ecPolicyName(st *dfs.FileStatus) string {
-	if st.ECPolicy != nil {
-		return st.ECPolicy.Name
+func ecPolicyName(stat *dfs.FileStatus) string {
+	if stat.ECPolicy != nil {
+		return stat.ECPolicy.Name
 	}
-	if st.Type == dfs.TypeDirectory {
+	if stat.Type == dfs.TypeDirectory {
 		return ""
 	}
-	if p, ok := dfs.PolicyByID(st.StoragePolicy); ok && p.ParityGroupSize() > 0 {
-		return p.Name
+	if policy, ok := dfs.PolicyByID(stat.StoragePolicy); ok && policy.ParityGroupSize() > 0 {
+		return policy.Name
 	}
 	return replicatedPolicyName
 }
@@ -73,8 +73,8 @@ type textTable struct {
 
 func (t *textTable) addRow(cells ...any) {
 	row := make([]string, len(cells))
-	for i, c := range cells {
-		row[i] = fmt.Sprint(c)
+	for i, cell := range cells {
+		row[i] = fmt.Sprint(cell)
 	}
 	t.rows = append(t.rows, row)
 }
@@ -83,23 +83,25 @@ func (t *textTable) String() string {
 	if len(t.rows) == 0 {
 		return ""
 	}
+
 	widths := make([]int, len(t.rightAlign))
 	for _, row := range t.rows {
-		for i, c := range row {
-			widths[i] = max(widths[i], len([]rune(c)))
+		for i, cell := range row {
+			widths[i] = max(widths[i], len([]rune(cell)))
 		}
 	}
+
 	var b strings.Builder
 	for _, row := range t.rows {
-		for i, c := range row {
+		for i, cell := range row {
 			if i > 0 {
 				b.WriteString("  ")
 			}
 			last := i == len(row)-1
 			if last && !t.rightAlign[i] {
-				b.WriteString(c)
+				b.WriteString(cell)
 			} else {
-				b.WriteString(padCell(c, widths[i], !t.rightAlign[i]))
+				b.WriteString(padCell(cell, widths[i], !t.rightAlign[i]))
 			}
 		}
 		b.WriteByte('\n')

@@ -10,17 +10,22 @@ import (
 )
 
 var rmCommand = &command{
-	name: "rm", args: "[-f] [-r|-R] [-skipTrash] [-safely] <src> ...",
+	name: "rm",
+	args: "[-f] [-r|-R] [-skipTrash] [-safely] <src> ...",
 	help: "Removes files, or moves them into the trash if it is enabled.\n" +
 		"  -f  don't fail if a file is missing\n" +
 		"  -r, -R  remove directories recursively\n" +
 		"  -skipTrash  delete immediately, bypassing the trash\n" +
-		"  -safely  ask before deleting a directory with many files (hadoop.shell.safely.delete.limit.num.files, 100)",
+		"  -safely  ask before deleting a directory with many files " +
+		"(hadoop.shell.safely.delete.limit.num.files, 100)",
 	run: runRm,
 }
 
 var rmrCommand = &command{
-	name: "rmr", args: rmCommand.args, help: "Deprecated: use rm -r.", replacedBy: "-rm -r",
+	name:       "rmr",
+	args:       rmCommand.args,
+	help:       "Deprecated: use rm -r.",
+	replacedBy: "-rm -r",
 	run: func(ctx context.Context, sh *shell, args []string) error {
 		return runRm(ctx, sh, append([]string{"-r"}, args...))
 	},
@@ -28,69 +33,77 @@ var rmrCommand = &command{
 
 // runRm implements -rm. Paths that are not moved to the trash are deleted permanently.
 func runRm(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: -1, Names: []string{"f", "r", "R", "skipTrash", "safely"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 1, Max: -1, Names: []string{"f", "r", "R", "skipTrash", "safely"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	recursive, expand := f.Given["r"] || f.Given["R"], sh.expandGlob
-	if f.Given["f"] {
+
+	recursive := flags.Given["r"] || flags.Given["R"]
+	expand := sh.expandGlob
+	if flags.Given["f"] {
 		expand = sh.matchGlob // with rm -f, a glob without matches is not an error
 	}
 	items, err := sh.expandArgs(ctx, args, expand)
 	if err != nil {
 		return err
 	}
-	return sh.forEachPathItem(ctx, items, func(it *pathItem) error {
-		if it.stat == nil && f.Given["f"] {
+
+	return sh.forEachPathItem(ctx, items, func(item *pathItem) error {
+		if item.stat == nil && flags.Given["f"] {
 			return nil
 		}
-		if it.stat == nil {
-			return notFoundError(it.String())
+		if item.stat == nil {
+			return notFoundError(item.String())
 		}
-		if it.isDir() && !recursive {
-			return newIsDirectoryError(it.String())
+		if item.isDir() && !recursive {
+			return newIsDirectoryError(item.String())
 		}
-		if it.isDir() && f.Given["safely"] {
-			if ok, err := sh.confirmDelete(ctx, it); !ok || err != nil {
+
+		if item.isDir() && flags.Given["safely"] {
+			if ok, err := sh.confirmDelete(ctx, item); !ok || err != nil {
 				return err
 			}
 		}
-		if !f.Given["skipTrash"] {
-			if moved, err := sh.moveToTrash(ctx, it); moved || err != nil {
+		if !flags.Given["skipTrash"] {
+			if moved, err := sh.moveToTrash(ctx, item); moved || err != nil {
 				return err
 			}
 		}
-		ok, err := it.fs.remove(ctx, it.path, recursive)
+
+		ok, err := item.fs.remove(ctx, item.path, recursive)
 		if err == nil && !ok {
-			err = newPathIOError("", it.String())
+			err = newPathIOError("", item.String())
 		}
 		if err == nil {
-			_, err = fmt.Fprintf(sh.out, "Deleted %s\n", it)
+			_, err = fmt.Fprintf(sh.out, "Deleted %s\n", item)
 		}
 		return err
 	})
 }
 
 // confirmDelete prompts before a large directory is deleted, and reports whether to proceed.
-func (sh *shell) confirmDelete(ctx context.Context, it *pathItem) (bool, error) {
+func (sh *shell) confirmDelete(ctx context.Context, item *pathItem) (bool, error) {
 	settings, err := sh.Config.DeleteSettings()
 	if err != nil {
 		return false, cli.AsUsageError(err)
 	}
-	sum, err := it.contentSummary(ctx)
+
+	sum, err := item.contentSummary(ctx)
 	if err != nil {
 		return false, err
 	}
 	if settings.Ask <= 0 || sum.Files <= settings.Ask {
 		return true, nil
 	}
+
 	fmt.Fprintf(sh.out, "Proceed deleting %d files? (Y or N) ", sum.Files)
 	_ = sh.out.Flush()
 	line, err := bufio.NewReader(sh.Stdin).ReadString('\n')
 	if err != nil && line == "" {
 		line = "n"
 	}
+
 	line = strings.ToLower(strings.TrimSpace(line))
 	if line == "y" || line == "yes" {
 		return true, nil
@@ -100,7 +113,8 @@ func (sh *shell) confirmDelete(ctx context.Context, it *pathItem) (bool, error) 
 }
 
 var rmdirCommand = &command{
-	name: "rmdir", args: "[--ignore-fail-on-non-empty] <dir> ...",
+	name: "rmdir",
+	args: "[--ignore-fail-on-non-empty] <dir> ...",
 	help: "Removes empty directories.\n  --ignore-fail-on-non-empty  don't fail if a directory is not empty",
 	run:  runRmdir,
 }
@@ -108,25 +122,26 @@ var rmdirCommand = &command{
 // runRmdir implements -rmdir. It checks that the directory is empty before removing it, so that the
 // error message is the same on all file systems.
 func runRmdir(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: -1, Names: []string{"-ignore-fail-on-non-empty"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 1, Max: -1, Names: []string{"-ignore-fail-on-non-empty"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error {
-		if !it.isDir() {
-			return notDirectoryError(it.String())
+
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		if !item.isDir() {
+			return notDirectoryError(item.String())
 		}
-		entries, err := it.fs.list(ctx, it.path)
+		entries, err := item.fs.list(ctx, item.path)
 		switch {
 		case err != nil:
 			return err
 		case len(entries) == 0:
-			_, err = it.fs.remove(ctx, it.path, false)
+			_, err = item.fs.remove(ctx, item.path, false)
 			return err
-		case f.Given["-ignore-fail-on-non-empty"]:
+		case flags.Given["-ignore-fail-on-non-empty"]:
 			return nil
 		}
-		return &pathError{path: it.String(), reason: "Directory is not empty"}
+		return &pathError{path: item.String(), reason: "Directory is not empty"}
 	})
 }

@@ -22,7 +22,7 @@ type command struct {
 	args      string // argument synopsis
 	help      string
 	rawOutput bool // do not mask control characters in the command's output
-	// Replacement of a deprecated command; if set, the usage text omits the command.
+	// replacedBy names the successor of a deprecated command, which the usage text omits.
 	replacedBy string
 	// run executes the command with the arguments that follow its name. If it returns a usage
 	// error, the shell prints the usage. Any other error is printed and causes exit code 1.
@@ -41,14 +41,19 @@ type shell struct {
 	exitCode    int                // exit code if there were no errors
 }
 
-func newShell(e *cli.Env) *shell {
-	return &shell{Env: e, out: bufio.NewWriterSize(e.Stdout, 64<<10), fileSystems: map[string]fileSystem{}, zone: time.Local}
+func newShell(env *cli.Env) *shell {
+	return &shell{
+		Env:         env,
+		out:         bufio.NewWriterSize(env.Stdout, 64<<10),
+		fileSystems: map[string]fileSystem{},
+		zone:        time.Local,
+	}
 }
 
 // Run runs one shell command, optionally preceded by generic options, and returns the exit code.
-func Run(ctx context.Context, e *cli.Env, args []string) int {
-	e, args, err := e.ParseGenericOptions(args)
-	sh := newShell(e)
+func Run(ctx context.Context, env *cli.Env, args []string) int {
+	env, args, err := env.ParseGenericOptions(args)
+	sh := newShell(env)
 	defer sh.close()
 	if err != nil {
 		sh.printStderr("fs", err.Error())
@@ -58,55 +63,67 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		writeUsage(sh.Stderr)
 		return cli.ExitUsage
 	}
+
 	name := args[0]
-	c := lookupCommand(strings.TrimPrefix(name, "-"))
-	if c == nil || !strings.HasPrefix(name, "-") {
-		return sh.reportUnknownCommand(name, c != nil)
+	cmd := lookupCommand(strings.TrimPrefix(name, "-"))
+	if cmd == nil || !strings.HasPrefix(name, "-") {
+		return sh.reportUnknownCommand(name, cmd != nil)
 	}
-	return sh.runCommand(ctx, c, args[1:])
+	return sh.runCommand(ctx, cmd, args[1:])
 }
 
 // reportUnknownCommand prints an unknown-command error and returns the exit code. missingDash means
 // that the user only forgot the dash, as in "ls" for "-ls".
 func (sh *shell) reportUnknownCommand(name string, missingDash bool) int {
-	near := ""
-	if c := cli.ClosestMatch(strings.TrimPrefix(name, "-"), CommandNames()); c != "" && !missingDash {
-		near = "-" + c
+	suggestion := ""
+	if closest := cli.ClosestMatch(strings.TrimPrefix(name, "-"), CommandNames()); closest != "" && !missingDash {
+		suggestion = "-" + closest
 	}
-	return sh.ReportUsageError(
-		cli.UsageReport{Prefix: name, Err: errors.New("Unknown command"), Suggestion: near, HelpCommand: "help", PrintUsage: func(w io.Writer) {
+
+	return sh.ReportUsageError(cli.UsageReport{
+		Prefix:      name,
+		Err:         errors.New("Unknown command"),
+		Suggestion:  suggestion,
+		HelpCommand: "help",
+		PrintUsage: func(w io.Writer) {
 			if missingDash {
 				fmt.Fprintf(w, "Did you mean -%s?  This command begins with a dash.\n", name)
 			}
 			writeUsage(w)
-		}},
-	)
+		},
+	})
 }
 
-func (sh *shell) runCommand(ctx context.Context, c *command, args []string) int {
-	sh.name = c.name
-	if c.replacedBy != "" {
-		sh.warn(fmt.Sprintf("DEPRECATED: Please use '%s' instead.", c.replacedBy))
+func (sh *shell) runCommand(ctx context.Context, cmd *command, args []string) int {
+	sh.name = cmd.name
+	if cmd.replacedBy != "" {
+		sh.warn(fmt.Sprintf("DEPRECATED: Please use '%s' instead.", cmd.replacedBy))
 	}
 	if len(args) == 1 && args[0] == "--help" {
-		c, args = lookupCommand("help"), []string{c.name}
+		cmd, args = lookupCommand("help"), []string{cmd.name}
 	}
-	if c.rawOutput {
+	if cmd.rawOutput {
 		sh.out.Reset(cli.UnfilteredWriter(sh.Stdout))
 	}
-	err := c.run(ctx, sh, slices.Clone(args))
+
+	err := cmd.run(ctx, sh, slices.Clone(args))
 	if ctx.Err() != nil {
 		return cli.ExitInterrupted
 	}
 	if cli.IsUsageError(err) {
 		_ = sh.out.Flush()
-		return sh.ReportUsageError(
-			cli.UsageReport{Prefix: "-" + c.name, Err: err, Synopsis: c.synopsis(), HelpCommand: "help " + c.name, PrintUsage: func(w io.Writer) {
+		return sh.ReportUsageError(cli.UsageReport{
+			Prefix:      "-" + cmd.name,
+			Err:         err,
+			Synopsis:    cmd.synopsis(),
+			HelpCommand: "help " + cmd.name,
+			PrintUsage: func(w io.Writer) {
 				writeUsage(w)
-				fmt.Fprintf(w, "Usage: fs [generic options] -%s %s\n", c.name, c.args)
-			}},
-		)
+				fmt.Fprintf(w, "Usage: fs [generic options] -%s %s\n", cmd.name, cmd.args)
+			},
+		})
 	}
+
 	if err != nil {
 		sh.reportError(ctx, err)
 	}
@@ -124,9 +141,11 @@ func (sh *shell) reportError(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
+
 	sh.errorCount++
 	line, _, _ := strings.Cut(errorMessage(err), "\n")
 	sh.warn(line)
+
 	if sh.errorCount == 1 {
 		sh.PrintDataNodeHint(err)
 	}
@@ -139,17 +158,22 @@ func (sh *shell) reportError(ctx context.Context, err error) {
 // the home directory does not exist.
 func (sh *shell) printHints(ctx context.Context, err error) {
 	sh.PrintHint(err)
+
 	var missing *pathError
-	if !errors.Is(err, fs.ErrNotExist) || !errors.As(err, &missing) || strings.HasPrefix(cli.SplitURI(missing.path).Path, "/") {
+	if !errors.Is(err, fs.ErrNotExist) || !errors.As(err, &missing) {
 		return
 	}
-	f, err := sh.getFileSystem("", "")
+	if strings.HasPrefix(cli.SplitURI(missing.path).Path, "/") {
+		return
+	}
+
+	fsys, err := sh.getFileSystem("", "")
 	if err != nil {
 		return // the command has already reported this error
 	}
-	if _, err := f.stat(ctx, f.homeDirectory()); errors.Is(err, fs.ErrNotExist) {
+	if _, err := fsys.stat(ctx, fsys.homeDirectory()); errors.Is(err, fs.ErrNotExist) {
 		fmt.Fprintf(sh.Stderr, "Your home directory does not exist: %s -mkdir -p %s creates it.\n",
-			cli.ProgramName(), shellquote.Quote(f.homeDirectory()))
+			cli.ProgramName(), shellquote.Quote(fsys.homeDirectory()))
 	}
 }
 
@@ -169,8 +193,8 @@ func (sh *shell) printStderr(prefix, message string) {
 // close flushes the output and closes the file systems.
 func (sh *shell) close() {
 	_ = sh.out.Flush()
-	for _, f := range sh.fileSystems {
-		if c, ok := f.(io.Closer); ok {
+	for _, fsys := range sh.fileSystems {
+		if c, ok := fsys.(io.Closer); ok {
 			_ = c.Close() // a close error is harmless: all written files are closed
 		}
 	}
@@ -197,14 +221,14 @@ func (sh *shell) expandArgs(ctx context.Context, args []string, expand argExpand
 	return items, nil
 }
 
-// forEachPathItem calls f for every path, printing errors and continuing. Only a usage error or
+// forEachPathItem calls visit for every path, printing errors and continuing. Only a usage error or
 // cancellation of ctx ends the loop.
-func (sh *shell) forEachPathItem(ctx context.Context, items []*pathItem, f func(*pathItem) error) error {
-	for _, it := range items {
+func (sh *shell) forEachPathItem(ctx context.Context, items []*pathItem, visit func(*pathItem) error) error {
+	for _, item := range items {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := f(it); err != nil {
+		if err := visit(item); err != nil {
 			if cli.IsUsageError(err) || ctx.Err() != nil {
 				return err
 			}
@@ -214,45 +238,47 @@ func (sh *shell) forEachPathItem(ctx context.Context, items []*pathItem, f func(
 	return nil
 }
 
-// forEachPath calls f for each path that the arguments name, whether or not it exists.
-func (sh *shell) forEachPath(ctx context.Context, args []string, f func(*pathItem) error) error {
+// forEachPath calls visit for each path that the arguments name, whether or not it exists.
+func (sh *shell) forEachPath(ctx context.Context, args []string, visit func(*pathItem) error) error {
 	items, err := sh.expandArgs(ctx, args, sh.expandGlob)
 	if err != nil {
 		return err
 	}
-	return sh.forEachPathItem(ctx, items, f)
+	return sh.forEachPathItem(ctx, items, visit)
 }
 
 // forEachExistingPath is like forEachPath, but reports missing paths as errors.
-func (sh *shell) forEachExistingPath(ctx context.Context, args []string, f func(*pathItem) error) error {
-	return sh.forEachPath(ctx, args, withPathExistsCheck(f))
+func (sh *shell) forEachExistingPath(ctx context.Context, args []string, visit func(*pathItem) error) error {
+	return sh.forEachPath(ctx, args, withPathExistsCheck(visit))
 }
 
-// withPathExistsCheck wraps f so that a missing path is an error.
-func withPathExistsCheck(f func(*pathItem) error) func(*pathItem) error {
-	return func(it *pathItem) error {
-		if it.stat == nil {
-			return notFoundError(it.String())
+// withPathExistsCheck wraps visit so that a missing path is an error.
+func withPathExistsCheck(visit func(*pathItem) error) func(*pathItem) error {
+	return func(item *pathItem) error {
+		if item.stat == nil {
+			return notFoundError(item.String())
 		}
-		return f(it)
+		return visit(item)
 	}
 }
 
-// walkTree calls f for a path and, if recursive is set, for all its descendants in preorder.
-func (sh *shell) walkTree(ctx context.Context, it *pathItem, recursive bool, f func(*pathItem) error) error {
-	if err := f(it); err != nil || !recursive || !it.isDir() {
+// walkTree calls visit for a path and, if recursive is set, for all its descendants in preorder.
+func (sh *shell) walkTree(ctx context.Context, item *pathItem, recursive bool, visit func(*pathItem) error) error {
+	if err := visit(item); err != nil || !recursive || !item.isDir() {
 		return err
 	}
-	return sh.forEachChild(ctx, it, func(child *pathItem) error { return sh.walkTree(ctx, child, recursive, f) })
+	return sh.forEachChild(ctx, item, func(child *pathItem) error {
+		return sh.walkTree(ctx, child, recursive, visit)
+	})
 }
 
-// forEachChild calls f for the entries of a directory in listing order.
-func (sh *shell) forEachChild(ctx context.Context, dir *pathItem, f func(*pathItem) error) error {
+// forEachChild calls visit for the entries of a directory in listing order.
+func (sh *shell) forEachChild(ctx context.Context, dir *pathItem, visit func(*pathItem) error) error {
 	items, err := dir.listChildren(ctx)
 	if err != nil {
 		return err
 	}
-	return sh.forEachPathItem(ctx, items, f)
+	return sh.forEachPathItem(ctx, items, visit)
 }
 
 // startProgressMeter starts a progress bar for reading the given files and directories, and returns
@@ -262,14 +288,15 @@ func (sh *shell) startProgressMeter(ctx context.Context, items []*pathItem) (sto
 	if sh.meter == nil {
 		return func() {}
 	}
+
 	ctx, stop := context.WithCancel(ctx)
 	var counting sync.WaitGroup
 	counting.Go(func() {
-		for _, it := range items {
-			if it.stat == nil {
+		for _, item := range items {
+			if item.stat == nil {
 				continue
 			}
-			sum, err := it.contentSummary(ctx)
+			sum, err := item.contentSummary(ctx)
 			if err != nil {
 				return // without the total size, the progress bar just shows no percentage
 			}
@@ -277,6 +304,7 @@ func (sh *shell) startProgressMeter(ctx context.Context, items []*pathItem) (sto
 		}
 		sh.meter.AddTotal(0, 0, true)
 	})
+
 	return func() {
 		stop()
 		counting.Wait()

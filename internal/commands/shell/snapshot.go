@@ -16,14 +16,15 @@ type snapshotter interface {
 }
 
 var createSnapshotCommand = &command{
-	name: "createSnapshot", args: "<snapshotDir> [<snapshotName>]",
+	name: "createSnapshot",
+	args: "<snapshotDir> [<snapshotName>]",
 	help: "Creates a read-only snapshot of a directory at DIR/.snapshot/NAME. An administrator has to " +
 		"allow snapshots first: fs dfsadmin -allowSnapshot DIR.",
 	run: func(ctx context.Context, sh *shell, args []string) error {
-		return sh.runSnapshotCommand(ctx, args, 1, 2, func(s snapshotter, dir *pathItem, names []string) error {
-			made, err := s.createSnapshot(ctx, dir.path, append(names, "")[0])
+		return sh.runSnapshotCommand(ctx, args, 1, 2, func(fsys snapshotter, dir *pathItem, names []string) error {
+			createdPath, err := fsys.createSnapshot(ctx, dir.path, append(names, "")[0])
 			if err == nil {
-				fmt.Fprintf(sh.out, "Created snapshot %s\n", made)
+				fmt.Fprintf(sh.out, "Created snapshot %s\n", createdPath)
 			}
 			return err
 		})
@@ -31,11 +32,12 @@ var createSnapshotCommand = &command{
 }
 
 var deleteSnapshotCommand = &command{
-	name: "deleteSnapshot", args: "<snapshotDir> <snapshotName>",
+	name: "deleteSnapshot",
+	args: "<snapshotDir> <snapshotName>",
 	help: "Removes a snapshot of a directory, and frees the blocks that only it references.",
 	run: func(ctx context.Context, sh *shell, args []string) error {
-		return sh.runSnapshotCommand(ctx, args, 2, 2, func(s snapshotter, dir *pathItem, names []string) error {
-			err := s.deleteSnapshot(ctx, dir.path, names[0])
+		return sh.runSnapshotCommand(ctx, args, 2, 2, func(fsys snapshotter, dir *pathItem, names []string) error {
+			err := fsys.deleteSnapshot(ctx, dir.path, names[0])
 			if err == nil {
 				fmt.Fprintf(sh.out, "Deleted snapshot %s under %s\n", names[0], dir.qualifiedPath())
 			}
@@ -45,13 +47,15 @@ var deleteSnapshotCommand = &command{
 }
 
 var renameSnapshotCommand = &command{
-	name: "renameSnapshot", args: "<snapshotDir> <oldName> <newName>",
+	name: "renameSnapshot",
+	args: "<snapshotDir> <oldName> <newName>",
 	help: "Renames a snapshot of a directory.",
 	run: func(ctx context.Context, sh *shell, args []string) error {
-		return sh.runSnapshotCommand(ctx, args, 3, 3, func(s snapshotter, dir *pathItem, names []string) error {
-			err := s.renameSnapshot(ctx, dir.path, names[0], names[1])
+		return sh.runSnapshotCommand(ctx, args, 3, 3, func(fsys snapshotter, dir *pathItem, names []string) error {
+			err := fsys.renameSnapshot(ctx, dir.path, names[0], names[1])
 			if err == nil {
-				fmt.Fprintf(sh.out, "Renamed snapshot %s to %s under %s\n", names[0], names[1], dir.qualifiedPath())
+				fmt.Fprintf(sh.out, "Renamed snapshot %s to %s under %s\n",
+					names[0], names[1], dir.qualifiedPath())
 			}
 			return err
 		})
@@ -59,12 +63,12 @@ var renameSnapshotCommand = &command{
 }
 
 // runSnapshotCommand checks the argument count, resolves the first argument as a directory, and
-// calls f with the remaining arguments.
+// calls action with the remaining arguments.
 func (sh *shell) runSnapshotCommand(
 	ctx context.Context,
 	args []string,
 	minArgs, maxArgs int,
-	f func(s snapshotter, dir *pathItem, names []string) error,
+	action func(fsys snapshotter, dir *pathItem, names []string) error,
 ) error {
 	switch {
 	case minArgs < maxArgs && len(args) < minArgs:
@@ -74,6 +78,7 @@ func (sh *shell) runSnapshotCommand(
 	case len(args) < minArgs || len(args) > maxArgs:
 		return cli.Usagef("Incorrect number of arguments.")
 	}
+
 	items, err := sh.expandArgs(ctx, args[:1], sh.expandGlob)
 	if err != nil || len(items) == 0 {
 		return err
@@ -87,11 +92,12 @@ func (sh *shell) runSnapshotCommand(
 	case !dir.isDir():
 		return notDirectoryError(dir.String())
 	}
-	s, err := requireFileSystemFeature[snapshotter](dir, "snapshots")
+
+	fsys, err := requireFileSystemFeature[snapshotter](dir, "snapshots")
 	if err != nil {
 		return err
 	}
-	return f(s, dir, args[1:])
+	return action(fsys, dir, args[1:])
 }
 
 func (f *hdfsFS) createSnapshot(ctx context.Context, dir, name string) (string, error) {

@@ -12,36 +12,44 @@ import (
 )
 
 var statCommand = &command{
-	name: "stat", args: "[format] <path> ...",
-	help: "Prints properties of a path: %a mode in octal, %A mode in letters, %b length, %F type, %g group, %n name, " +
-		"%o block size, %r replication, %u owner, %x %X access time, %y %Y modification time; as a date in UTC or in ms. The default is %y.",
+	name: "stat",
+	args: "[format] <path> ...",
+	help: "Prints properties of a path: %a mode in octal, %A mode in letters, %b length, %F type, " +
+		"%g group, %n name, " +
+		"%o block size, %r replication, %u owner, " +
+		"%x %X access time, %y %Y modification time; as a date in UTC or in ms. The default is %y.",
 	run: runStat,
 }
 
 // runStat implements -stat. The first argument is the format if it has a percent sign.
 func runStat(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: -1, Names: []string{"R"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 1, Max: -1, Names: []string{"R"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	recursive, format := f.Given["R"], "%y"
+
+	recursive := flags.Given["R"]
+	format := "%y"
 	if strings.Contains(args[0], "%") {
 		format = args[0]
-		if args, err = f.Parse(args[1:]); err != nil {
+		if args, err = flags.Parse(args[1:]); err != nil {
 			return err
 		}
 	}
-	show := func(it *pathItem) error {
-		_, err := fmt.Fprintln(sh.out, formatStat(format, it))
+
+	show := func(item *pathItem) error {
+		_, err := fmt.Fprintln(sh.out, formatStat(format, item))
 		return err
 	}
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error { return sh.walkTree(ctx, it, recursive, show) })
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		return sh.walkTree(ctx, item, recursive, show)
+	})
 }
 
 // formatStat expands the % directives of a -stat format string with a path's file status.
-func formatStat(format string, it *pathItem) string {
-	st := it.stat
+func formatStat(format string, item *pathItem) string {
+	stat := item.stat
 	var b strings.Builder
 	for i := 0; i < len(format); i++ {
 		if format[i] != '%' {
@@ -54,31 +62,31 @@ func formatStat(format string, it *pathItem) string {
 		}
 		switch format[i] {
 		case 'a':
-			fmt.Fprintf(&b, "%o", st.Mode)
+			fmt.Fprintf(&b, "%o", stat.Mode)
 		case 'A':
-			b.WriteString(cli.FormatMode(st.Mode))
+			b.WriteString(cli.FormatMode(stat.Mode))
 		case 'b':
-			fmt.Fprint(&b, st.Length)
+			fmt.Fprint(&b, stat.Length)
 		case 'F':
-			b.WriteString(fileTypeNameForStat(st.Type))
+			b.WriteString(fileTypeNameForStat(stat.Type))
 		case 'g':
-			b.WriteString(st.Group)
+			b.WriteString(stat.Group)
 		case 'n':
-			b.WriteString(baseName(it.path))
+			b.WriteString(baseName(item.path))
 		case 'o':
-			fmt.Fprint(&b, st.BlockSize)
+			fmt.Fprint(&b, stat.BlockSize)
 		case 'r':
-			fmt.Fprint(&b, st.Replication)
+			fmt.Fprint(&b, stat.Replication)
 		case 'u':
-			b.WriteString(st.Owner)
+			b.WriteString(stat.Owner)
 		case 'x':
-			b.WriteString(formatStatTime(st.AccessTime))
+			b.WriteString(formatStatTime(stat.AccessTime))
 		case 'X':
-			fmt.Fprint(&b, st.AccessTime)
+			fmt.Fprint(&b, stat.AccessTime)
 		case 'y':
-			b.WriteString(formatStatTime(st.ModTime))
+			b.WriteString(formatStatTime(stat.ModTime))
 		case 'Y':
-			fmt.Fprint(&b, st.ModTime)
+			fmt.Fprint(&b, stat.ModTime)
 		default:
 			b.WriteByte(format[i])
 		}
@@ -97,7 +105,8 @@ func fileTypeNameForStat(t dfs.FileType) string {
 }
 
 var testCommand = &command{
-	name: "test", args: "-[defswrz] <path>",
+	name: "test",
+	args: "-[defswrz] <path>",
 	help: "Exits with 0 if the path is: -d a directory, -e present, -f a file, -s not empty, -w " +
 		"writable, -r readable, -z of length zero.",
 	run: runTest,
@@ -105,20 +114,22 @@ var testCommand = &command{
 
 // runTest implements -test. It prints nothing; the result is the exit code.
 func runTest(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: 1, Names: []string{"e", "d", "f", "s", "z", "w", "r"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 1, Max: 1, Names: []string{"e", "d", "f", "s", "z", "w", "r"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	given := slices.Collect(maps.Keys(f.Given))
+
+	given := slices.Collect(maps.Keys(flags.Given))
 	if len(given) == 0 {
 		return cli.Usagef("No test flag given")
 	}
 	if len(given) > 1 {
 		return cli.Usagef("Only one test flag is allowed")
 	}
-	return sh.forEachPath(ctx, args, func(it *pathItem) error {
-		ok, err := it.evalTestFlag(ctx, given[0])
+
+	return sh.forEachPath(ctx, args, func(item *pathItem) error {
+		ok, err := item.evalTestFlag(ctx, given[0])
 		if !ok {
 			sh.exitCode = 1
 		}
@@ -128,23 +139,23 @@ func runTest(ctx context.Context, sh *shell, args []string) error {
 
 // evalTestFlag evaluates a condition of the -test command, such as -d, for the path. Every
 // condition is false if the path does not exist.
-func (it *pathItem) evalTestFlag(ctx context.Context, flag string) (bool, error) {
-	if it.stat == nil {
+func (item *pathItem) evalTestFlag(ctx context.Context, flag string) (bool, error) {
+	if item.stat == nil {
 		return false, nil
 	}
 	switch flag {
 	case "d":
-		return it.isDir(), nil
+		return item.isDir(), nil
 	case "f":
-		return it.isFile(), nil
+		return item.isFile(), nil
 	case "s":
-		return it.stat.Length > 0, nil
+		return item.stat.Length > 0, nil
 	case "z":
-		return it.stat.Length == 0, nil
+		return item.stat.Length == 0, nil
 	case "w":
-		return it.canAccess(ctx, dfs.Write)
+		return item.canAccess(ctx, dfs.Write)
 	case "r":
-		return it.canAccess(ctx, dfs.Read)
+		return item.canAccess(ctx, dfs.Read)
 	}
 	return true, nil
 }
@@ -156,12 +167,12 @@ type accessChecker interface {
 
 // canAccess asks the file system whether the user has the wanted access to the path. Checking the
 // permission bits locally would overlook ACLs and superusers.
-func (it *pathItem) canAccess(ctx context.Context, want dfs.Access) (bool, error) {
-	c, ok := it.fs.(accessChecker)
+func (item *pathItem) canAccess(ctx context.Context, want dfs.Access) (bool, error) {
+	checker, ok := item.fs.(accessChecker)
 	if !ok {
-		return hasLocalAccess(it.path, want), nil
+		return hasLocalAccess(item.path, want), nil
 	}
-	err := c.checkAccess(ctx, it.path, want)
+	err := checker.checkAccess(ctx, item.path, want)
 	if dfs.Is(err, dfs.Permission) || isNotExist(err) {
 		return false, nil
 	}

@@ -9,49 +9,53 @@ import (
 )
 
 var touchzCommand = &command{
-	name: "touchz", args: "<path> ...", help: "Creates empty files. It fails if a file exists and is not empty.",
-	run: runTouchz,
+	name: "touchz",
+	args: "<path> ...",
+	help: "Creates empty files. It fails if a file exists and is not empty.",
+	run:  runTouchz,
 }
 
 // runTouchz implements -touchz. It recreates an existing empty file, which updates its mtime.
 func runTouchz(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: -1}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 1, Max: -1}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	return sh.forEachPath(ctx, args, func(it *pathItem) error {
+
+	return sh.forEachPath(ctx, args, func(item *pathItem) error {
 		switch {
-		case it.stat == nil:
-			if err := it.requireParent(ctx); err != nil {
+		case item.stat == nil:
+			if err := item.requireParent(ctx); err != nil {
 				return err
 			}
-		case it.isDir():
-			return newIsDirectoryError(it.String())
+		case item.isDir():
+			return newIsDirectoryError(item.String())
 		default:
 			// Replacing a file needs no permission to read it.
-			isEmpty, err := it.isEmptyFile(ctx)
+			isEmpty, err := item.isEmptyFile(ctx)
 			if err != nil && !dfs.Is(err, dfs.Permission) {
 				return err
 			}
 			if err == nil && !isEmpty {
-				return &pathError{path: it.String(), reason: "Not a zero-length file"}
+				return &pathError{path: item.String(), reason: "Not a zero-length file"}
 			}
 		}
-		return createEmptyFile(ctx, it)
+		return createEmptyFile(ctx, item)
 	})
 }
 
-func createEmptyFile(ctx context.Context, it *pathItem) error {
-	w, err := it.fs.create(ctx, it.path, createOptions{overwrite: true})
+func createEmptyFile(ctx context.Context, item *pathItem) error {
+	out, err := item.fs.create(ctx, item.path, createOptions{overwrite: true})
 	if err != nil {
 		return err
 	}
-	return w.Close()
+	return out.Close()
 }
 
 var touchCommand = &command{
-	name: "touch", args: "[-a] [-m] [-t TIMESTAMP (yyyyMMdd:HHmmss) ] [-c] <path> ...",
+	name: "touch",
+	args: "[-a] [-m] [-t TIMESTAMP (yyyyMMdd:HHmmss) ] [-c] <path> ...",
 	help: "Sets access and modification times to now and creates missing files.\n" +
 		"  -a  access time only\n" +
 		"  -m  modification time only\n" +
@@ -61,33 +65,39 @@ var touchCommand = &command{
 }
 
 func runTouch(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 1, Max: -1, Names: []string{"a", "m", "c"}, Valued: []string{"t"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 1, Max: -1, Names: []string{"a", "m", "c"}, Valued: []string{"t"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
-	return sh.forEachPath(ctx, args, func(it *pathItem) error {
-		if it.stat == nil {
-			if err := it.requireParent(ctx); err != nil || f.Given["c"] {
+
+	return sh.forEachPath(ctx, args, func(item *pathItem) error {
+		if item.stat == nil {
+			if err := item.requireParent(ctx); err != nil || flags.Given["c"] {
 				return err
 			}
-			if err := createEmptyFile(ctx, it); err != nil {
+			if err := createEmptyFile(ctx, item); err != nil {
 				return err
 			}
 		}
-		at := time.Now()
-		if s := f.Values["t"]; s != "" {
-			if at, err = time.ParseInLocation("20060102:150405", s, sh.zone); err != nil {
-				return cli.Usagef("Unable to parse the specified timestamp %s. The expected format is yyyyMMdd:HHmmss", s)
+
+		when := time.Now()
+		if timestamp := flags.Values["t"]; timestamp != "" {
+			when, err = time.ParseInLocation("20060102:150405", timestamp, sh.zone)
+			if err != nil {
+				return cli.Usagef("Unable to parse the specified timestamp %s. "+
+					"The expected format is yyyyMMdd:HHmmss", timestamp)
 			}
 		}
-		mtime, atime := at.UnixMilli(), at.UnixMilli()
-		switch { // pass -1 for the timestamp that must stay unchanged
-		case f.Given["a"] && !f.Given["m"]:
+
+		// A time of -1 stays unchanged.
+		mtime, atime := when.UnixMilli(), when.UnixMilli()
+		switch {
+		case flags.Given["a"] && !flags.Given["m"]:
 			mtime = -1
-		case f.Given["m"] && !f.Given["a"]:
+		case flags.Given["m"] && !flags.Given["a"]:
 			atime = -1
 		}
-		return it.fs.setTimes(ctx, it.path, mtime, atime)
+		return item.fs.setTimes(ctx, item.path, mtime, atime)
 	})
 }

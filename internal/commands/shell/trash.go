@@ -32,60 +32,68 @@ var _, _ trashFileSystem = (*hdfsFS)(nil), (*webHDFSFileSystem)(nil)
 // moveToTrash moves a path into the user's trash: /a/b becomes .Trash/Current/a/b, with a timestamp
 // appended if that name is taken. It returns false if the trash is disabled or the path is already
 // in the trash; the caller then deletes the path permanently.
-func (sh *shell) moveToTrash(ctx context.Context, it *pathItem) (bool, error) {
-	t, ok := it.fs.(trashFileSystem)
+func (sh *shell) moveToTrash(ctx context.Context, item *pathItem) (bool, error) {
+	trash, ok := item.fs.(trashFileSystem)
 	if !ok {
 		return false, nil
 	}
-	interval, err := sh.effectiveTrashInterval(ctx, t)
+	interval, err := sh.effectiveTrashInterval(ctx, trash)
 	if err != nil || interval <= 0 {
 		return false, err
 	}
-	root, err := t.trashRoot(ctx, it.path)
+
+	root, err := trash.trashRoot(ctx, item.path)
 	if err != nil {
 		return false, err
 	}
-	if strings.HasPrefix(it.path, root+"/") {
+	if strings.HasPrefix(item.path, root+"/") {
 		return false, nil
 	}
-	if strings.HasPrefix(root+"/", strings.TrimSuffix(it.path, "/")+"/") {
-		return false, fmt.Errorf("Cannot move %q to the trash, as it contains the trash. Consider using -skipTrash option", it.qualifiedPath())
+	if strings.HasPrefix(root+"/", strings.TrimSuffix(item.path, "/")+"/") {
+		return false, fmt.Errorf("Cannot move %q to the trash, as it contains the trash. "+
+			"Consider using -skipTrash option", item.qualifiedPath())
 	}
-	dir := root + "/Current" + parentPath(it.path)
-	target := path.Join(dir, baseName(it.path))
+
+	dir := root + "/Current" + parentPath(item.path)
+	target := path.Join(dir, baseName(item.path))
 	// Retry once, in case a file in the trash has the name of a directory that must be created.
 	for range 2 {
-		made, err := t.mkdirsWithMode(ctx, dir, 0o700)
+		made, err := trash.mkdirsWithMode(ctx, dir, 0o700)
 		if dfs.Is(err, dfs.AlreadyExists) || dfs.Is(err, dfs.ParentNotDirectory) {
 			// A file in the trash has the name of a needed directory, so use another name.
-			dir, target = avoidTrashPathConflict(ctx, it.fs, dir, target)
+			dir, target = avoidTrashPathConflict(ctx, item.fs, dir, target)
 			continue
 		}
 		if err != nil || !made {
-			return false, fmt.Errorf("Failed to move to trash: %s: %w", it.qualifiedPath(), err)
+			return false, fmt.Errorf("Failed to move to trash: %s: %w", item.qualifiedPath(), err)
 		}
 		break
 	}
+
+	// If the name is taken, append the current time.
 	base := target
 	for {
-		if _, err := it.fs.stat(ctx, target); errors.Is(err, fs.ErrNotExist) {
+		_, err := item.fs.stat(ctx, target)
+		if errors.Is(err, fs.ErrNotExist) {
 			break
-		} else if err != nil {
+		}
+		if err != nil {
 			return false, err
 		}
 		target = fmt.Sprintf("%s%d", base, time.Now().UnixMilli())
 	}
-	if err := t.renameToTrash(ctx, it.path, target); err != nil {
+
+	if err := trash.renameToTrash(ctx, item.path, target); err != nil {
 		return false, err
 	}
 	return true, nil
 }
 
 // effectiveTrashInterval returns the NameNode's trash interval or, if that is 0, the client's.
-func (sh *shell) effectiveTrashInterval(ctx context.Context, t trashFileSystem) (time.Duration, error) {
-	d, err := t.trashInterval(ctx)
-	if err != nil || d > 0 {
-		return d, err
+func (sh *shell) effectiveTrashInterval(ctx context.Context, trash trashFileSystem) (time.Duration, error) {
+	interval, err := trash.trashInterval(ctx)
+	if err != nil || interval > 0 {
+		return interval, err
 	}
 	settings, err := sh.Config.DeleteSettings()
 	if err != nil {
@@ -97,18 +105,19 @@ func (sh *shell) effectiveTrashInterval(ctx context.Context, t trashFileSystem) 
 // avoidTrashPathConflict handles the case that the trash subdirectory dir cannot be created because
 // one of its path components is a file. It returns dir and target with a timestamp appended to that
 // component.
-func avoidTrashPathConflict(ctx context.Context, f fileSystem, dir, target string) (string, string) {
-	for p := dir; p != "/"; p = path.Dir(p) {
-		if st, err := f.stat(ctx, p); err == nil && st.Type != dfs.TypeDirectory {
-			fresh := fmt.Sprintf("%s%d", p, time.Now().UnixMilli())
-			return fresh + dir[len(p):], fresh + target[len(p):]
+func avoidTrashPathConflict(ctx context.Context, fsys fileSystem, dir, target string) (string, string) {
+	for ancestor := dir; ancestor != "/"; ancestor = path.Dir(ancestor) {
+		if stat, err := fsys.stat(ctx, ancestor); err == nil && stat.Type != dfs.TypeDirectory {
+			fresh := fmt.Sprintf("%s%d", ancestor, time.Now().UnixMilli())
+			return fresh + dir[len(ancestor):], fresh + target[len(ancestor):]
 		}
 	}
 	return dir, target
 }
 
 var expungeCommand = &command{
-	name: "expunge", args: "[-immediate] [-fs <path>]",
+	name: "expunge",
+	args: "[-immediate] [-fs <path>]",
 	help: "Removes old checkpoints of the trash, and creates a new one from its current contents.\n" +
 		"  -immediate  remove all trash now\n" +
 		"  -fs  the file system of the trash",
@@ -125,56 +134,66 @@ func runExpunge(ctx context.Context, sh *shell, args []string) error {
 	if _, err := flags.Parse(args); err != nil {
 		return err
 	}
+
 	immediate := flags.Given["immediate"]
-	u := cli.SplitURI(flags.Values["fs"])
-	f, err := sh.getFileSystem(u.Scheme, u.Authority)
+	uri := cli.SplitURI(flags.Values["fs"])
+	fsys, err := sh.getFileSystem(uri.Scheme, uri.Authority)
 	if err != nil {
 		return err
 	}
-	t, ok := f.(trashFileSystem)
+	trash, ok := fsys.(trashFileSystem)
 	if !ok {
 		return nil
 	}
-	interval, err := sh.effectiveTrashInterval(ctx, t)
+
+	interval, err := sh.effectiveTrashInterval(ctx, trash)
 	if err != nil {
 		return err
 	}
-	roots, err := t.encryptionZoneTrashRoots(ctx)
+	roots, err := trash.encryptionZoneTrashRoots(ctx)
 	for _, root := range append(roots, sh.HomeDir()+"/.Trash") {
-		err = errors.Join(err, sh.expungeTrashRoot(ctx, f, root, interval, immediate))
+		err = errors.Join(err, sh.expungeTrashRoot(ctx, fsys, root, interval, immediate))
 	}
 	return err
 }
 
-func (sh *shell) expungeTrashRoot(ctx context.Context, f fileSystem, root string, interval time.Duration, immediate bool) error {
-	entries, err := f.list(ctx, root)
+func (sh *shell) expungeTrashRoot(
+	ctx context.Context, fsys fileSystem, root string, interval time.Duration, immediate bool,
+) error {
+	entries, err := fsys.list(ctx, root)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
+
+	// Delete the expired checkpoints. Other entries, whose names are not times, stay.
 	now := time.Now()
-	for _, e := range entries {
-		made, err := time.ParseInLocation(trashCheckpointTimeFormat, e.Name[:min(12, len(e.Name))], sh.zone)
-		if e.Name == "Current" && !immediate || e.Name != "Current" && err != nil {
+	for _, entry := range entries {
+		timestamp := entry.Name[:min(12, len(entry.Name))]
+		created, err := time.ParseInLocation(trashCheckpointTimeFormat, timestamp, sh.zone)
+		isCurrent := entry.Name == "Current"
+		if isCurrent && !immediate || !isCurrent && err != nil {
 			continue
 		}
-		if immediate || now.Sub(made) > interval {
-			if _, err := f.remove(ctx, root+"/"+e.Name, true); err != nil {
+		if immediate || now.Sub(created) > interval {
+			if _, err := fsys.remove(ctx, root+"/"+entry.Name, true); err != nil {
 				return err
 			}
 		}
 	}
+
+	// Turn Current into a new checkpoint.
 	if immediate || interval <= 0 {
 		return nil
 	}
-	_, err = f.stat(ctx, root+"/Current")
+	_, err = fsys.stat(ctx, root+"/Current")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err == nil {
-		_, err = f.rename(ctx, root+"/Current", root+"/"+now.In(sh.zone).Format(trashCheckpointTimeFormat))
+		_, err = fsys.rename(ctx, root+"/Current", root+"/"+now.In(sh.zone).Format(trashCheckpointTimeFormat))
 	}
 	return err
 }

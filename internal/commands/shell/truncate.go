@@ -22,17 +22,19 @@ type truncater interface {
 }
 
 var truncateCommand = &command{
-	name: "truncate", args: "[-w] <length> <path> ...",
+	name: "truncate",
+	args: "[-w] <length> <path> ...",
 	help: "Truncates files to a length.\n  -w  wait until a block recovery, if one is needed, is done",
 	run:  runTruncate,
 }
 
 func runTruncate(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Min: 2, Max: -1, Names: []string{"w"}}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Min: 2, Max: -1, Names: []string{"w"}}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
+
 	length, err := number.ParseInt(args[0], 64)
 	if err != nil {
 		sh.warn("Illegal length, a non-negative integer expected")
@@ -41,59 +43,69 @@ func runTruncate(ctx context.Context, sh *shell, args []string) error {
 	if length < 0 {
 		return cli.Usagef("length must be >= 0")
 	}
-	return sh.forEachExistingPath(ctx, args[1:], func(it *pathItem) error { return sh.truncateFile(ctx, it, length, f.Given["w"]) })
+
+	return sh.forEachExistingPath(ctx, args[1:], func(item *pathItem) error {
+		return sh.truncateFile(ctx, item, length, flags.Given["w"])
+	})
 }
 
 // truncateFile truncates one file. Unless the new length is on a block boundary, the last block
 // needs recovery, and the file cannot be written until the recovery ends.
-func (sh *shell) truncateFile(ctx context.Context, it *pathItem, length int64, waitForRecovery bool) error {
-	if it.isDir() {
-		return newIsDirectoryError(it.String())
+func (sh *shell) truncateFile(ctx context.Context, item *pathItem, length int64, waitForRecovery bool) error {
+	if item.isDir() {
+		return newIsDirectoryError(item.String())
 	}
-	t, ok := it.fs.(truncater)
+	truncateFS, ok := item.fs.(truncater)
 	if !ok {
 		return errors.New("Not implemented by the LocalFileSystem FileSystem implementation")
 	}
-	if length > it.stat.Length {
-		return cli.Usagef("Cannot truncate to a larger file size. Current size: %d, truncate size: %d.", it.stat.Length, length)
+	if length > item.stat.Length {
+		return cli.Usagef("Cannot truncate to a larger file size. Current size: %d, truncate size: %d.",
+			item.stat.Length, length)
 	}
-	done, err := t.truncate(ctx, it.path, length)
+
+	done, err := truncateFS.truncate(ctx, item.path, length)
 	if err != nil {
 		return err
 	}
 	if !done && !waitForRecovery {
-		fmt.Fprintf(sh.out, "Truncating %s to length: %d. Wait for block recovery to complete before further updating this file.\n", it, length)
+		fmt.Fprintf(sh.out, "Truncating %s to length: %d. "+
+			"Wait for block recovery to complete before further updating this file.\n", item, length)
 		return nil
 	}
+
 	if !done {
-		fmt.Fprintf(sh.out, "Waiting for %s ...\n", it)
+		fmt.Fprintf(sh.out, "Waiting for %s ...\n", item)
 		_ = sh.out.Flush()
 	}
 	for !done {
-		if done, err = t.isClosed(ctx, it.path); err == nil && !done {
+		done, err = truncateFS.isClosed(ctx, item.path)
+		if err == nil && !done {
 			err = backoff.Sleep(ctx, time.Second)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(sh.out, "Truncated %s to length: %d\n", it, length)
+	fmt.Fprintf(sh.out, "Truncated %s to length: %d\n", item, length)
 	return nil
 }
 
 var concatCommand = &command{
-	name: "concat", args: "<target path> <src path> <src path> ...",
+	name: "concat",
+	args: "<target path> <src path> <src path> ...",
 	help: "Moves the blocks of the sources to the end of the target, and removes the sources.",
 	run:  runConcat,
 }
 
 // runConcat implements -concat. As in Hadoop, it requires at least two sources.
 func runConcat(ctx context.Context, sh *shell, args []string) error {
-	f := cli.Flags{Max: -1}
-	args, err := f.Parse(args)
+	flags := cli.Flags{Max: -1}
+	args, err := flags.Parse(args)
 	if err != nil {
 		return err
 	}
+
 	items, err := sh.expandArgs(ctx, args, sh.expandGlob)
 	switch {
 	case err != nil:
@@ -103,20 +115,23 @@ func runConcat(ctx context.Context, sh *shell, args []string) error {
 	case len(items) < 3:
 		return errors.New("The number of source paths is less than 2. <target path> <src path> <src path> ...")
 	}
+
 	target := items[0]
 	if !target.isFile() {
 		return fmt.Errorf("Target path %s does not exist or is not file.", target.qualifiedPath())
 	}
 	var sources []string
-	for _, it := range items[1:] {
-		if !it.isFile() {
-			return fmt.Errorf("%s does not exist or is not file.", it.qualifiedPath())
+	for _, item := range items[1:] {
+		if !item.isFile() {
+			return fmt.Errorf("%s does not exist or is not file.", item.qualifiedPath())
 		}
-		sources = append(sources, it.path)
+		sources = append(sources, item.path)
 	}
-	t, ok := target.fs.(truncater)
+
+	truncateFS, ok := target.fs.(truncater)
 	if !ok {
-		return fmt.Errorf("Dest filesystem '%s' doesn't support concat", strings.TrimSuffix(target.fs.uri(), ":"))
+		return fmt.Errorf("Dest filesystem '%s' doesn't support concat",
+			strings.TrimSuffix(target.fs.uri(), ":"))
 	}
-	return t.concat(ctx, target.path, sources)
+	return truncateFS.concat(ctx, target.path, sources)
 }

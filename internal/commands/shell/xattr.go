@@ -24,11 +24,11 @@ type xattrFileSystem interface {
 // extractBoolFlag removes an option without a value from args, not looking past "--". The option
 // may follow the paths, as Hadoop's xattr commands allow.
 func extractBoolFlag(args []string, option string) (rest []string, given bool) {
-	for i, a := range args {
-		if a == "--" {
+	for i, arg := range args {
+		if arg == "--" {
 			break
 		}
-		if a == option {
+		if arg == option {
 			return slices.Concat(args[:i], args[i+1:]), true
 		}
 	}
@@ -44,7 +44,8 @@ func parseSinglePathArg(args []string) ([]string, error) {
 }
 
 var getfattrCommand = &command{
-	name: "getfattr", args: "[-R] {-n name | -d} [-e en] <path>",
+	name: "getfattr",
+	args: "[-R] {-n name | -d} [-e en] <path>",
 	help: "Shows extended attributes of a file or directory and their values.\n" +
 		"  -n name  only this attribute\n" +
 		"  -d  all attributes\n" +
@@ -55,32 +56,35 @@ var getfattrCommand = &command{
 
 // runGetfattr implements -getfattr. It fails if a path lacks the attribute requested with -n.
 func runGetfattr(ctx context.Context, sh *shell, args []string) error {
-	args, name, named, err := cli.ExtractOptionValue(args, "-n")
+	args, name, hasName, err := cli.ExtractOptionValue(args, "-n")
 	if err != nil {
 		return err
 	}
-	args, encoding, encoded, err := cli.ExtractOptionValue(args, "-e")
+
+	args, encoding, hasEncoding, err := cli.ExtractOptionValue(args, "-e")
 	if err != nil {
 		return err
 	}
-	if !encoded {
+	if !hasEncoding {
 		encoding = "text"
 	}
 	format := xattrValueFormatters[strings.ToLower(encoding)]
 	if format == nil {
 		return cli.Usagef("Invalid/unsupported encoding option specified: %s", encoding)
 	}
+
 	args, recursive := extractBoolFlag(args, "-R")
 	args, all := extractBoolFlag(args, "-d")
-	if !named && !all {
+	if !hasName && !all {
 		return cli.Usagef("Must specify '-n name' or '-d' option.")
 	}
 	if args, err = parseSinglePathArg(args); err != nil {
 		return err
 	}
-	show := func(it *pathItem) error {
-		fmt.Fprintf(sh.out, "# file: %s\n", it)
-		list, err := it.fetchXAttrs(ctx, name, all)
+
+	show := func(item *pathItem) error {
+		fmt.Fprintf(sh.out, "# file: %s\n", item)
+		list, err := item.fetchXAttrs(ctx, name, all)
 		for i := range list {
 			line := list[i].FullName()
 			if !all {
@@ -93,29 +97,32 @@ func runGetfattr(ctx context.Context, sh *shell, args []string) error {
 		}
 		return err
 	}
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error { return sh.walkTree(ctx, it, recursive, show) })
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
+		return sh.walkTree(ctx, item, recursive, show)
+	})
 }
 
 // fetchXAttrs returns the named extended attribute of a path. If all is true, it returns every
 // attribute, in the order in which Hadoop's shell prints them.
-func (it *pathItem) fetchXAttrs(ctx context.Context, name string, all bool) ([]dfs.XAttr, error) {
+func (item *pathItem) fetchXAttrs(ctx context.Context, name string, all bool) ([]dfs.XAttr, error) {
 	if all {
-		k, err := requireFileSystemFeature[xattrFileSystem](it, "extended attributes")
+		xattrFS, err := requireFileSystemFeature[xattrFileSystem](item, "extended attributes")
 		if err != nil {
 			return nil, err
 		}
-		list, err := k.getXAttrs(ctx, it.path)
+		list, err := xattrFS.getXAttrs(ctx, item.path)
 		sortLikeJavaHashMap(list)
 		return list, err
 	}
+
 	if _, err := dfs.ParseXAttrName(name); err != nil {
 		return nil, cli.Usagef("%s", errorMessage(err))
 	}
-	k, err := requireFileSystemFeature[xattrFileSystem](it, "extended attributes")
+	xattrFS, err := requireFileSystemFeature[xattrFileSystem](item, "extended attributes")
 	if err != nil {
 		return nil, err
 	}
-	return k.getXAttrs(ctx, it.path, name)
+	return xattrFS.getXAttrs(ctx, item.path, name)
 }
 
 // xattrValueFormatters holds a formatter for each encoding that getfattr -e accepts. As in Java,
@@ -133,6 +140,7 @@ func sortLikeJavaHashMap(list []dfs.XAttr) {
 	for 4*uint32(len(list)) > 3*buckets {
 		buckets *= 2
 	}
+
 	bucket := func(x *dfs.XAttr) uint32 {
 		var h uint32
 		for _, u := range utf16.Encode([]rune(x.FullName())) {
@@ -144,9 +152,13 @@ func sortLikeJavaHashMap(list []dfs.XAttr) {
 }
 
 var setfattrCommand = &command{
-	name: "setfattr", args: "{-n name [-v value] | -x name} <path>",
-	help: "Sets or removes an extended attribute of a file or directory. Its name begins with user., trusted., security., system. or raw.\n" +
-		"  -n name  the attribute to set\n  -v value  its value: text, in double quotes or not, hexadecimal after 0x or base64 after 0s\n  -x name  the attribute to remove",
+	name: "setfattr",
+	args: "{-n name [-v value] | -x name} <path>",
+	help: "Sets or removes an extended attribute of a file or directory. " +
+		"Its name begins with user., trusted., security., system. or raw.\n" +
+		"  -n name  the attribute to set\n" +
+		"  -v value  its value: text, in double quotes or not, hexadecimal after 0x or base64 after 0s\n" +
+		"  -x name  the attribute to remove",
 	run: runSetfattr,
 }
 
@@ -155,16 +167,18 @@ func runSetfattr(ctx context.Context, sh *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	args, text, valued, err := cli.ExtractOptionValue(args, "-v")
+
+	args, text, hasValue, err := cli.ExtractOptionValue(args, "-v")
 	if err != nil {
 		return err
 	}
 	var value []byte
-	if valued {
+	if hasValue {
 		if value, err = parseXAttrValue(text); err != nil {
 			return err
 		}
 	}
+
 	args, removeName, remove, err := cli.ExtractOptionValue(args, "-x")
 	switch {
 	case err != nil:
@@ -179,18 +193,20 @@ func runSetfattr(ctx context.Context, sh *shell, args []string) error {
 	if args, err = parseSinglePathArg(args); err != nil {
 		return err
 	}
-	return sh.forEachExistingPath(ctx, args, func(it *pathItem) error {
+
+	return sh.forEachExistingPath(ctx, args, func(item *pathItem) error {
 		if _, err := dfs.ParseXAttrName(name); err != nil {
 			return cli.Usagef("%s", errorMessage(err))
 		}
-		k, err := requireFileSystemFeature[xattrFileSystem](it, "extended attributes")
+		xattrFS, err := requireFileSystemFeature[xattrFileSystem](item, "extended attributes")
 		if err != nil {
 			return err
 		}
+
 		if remove {
-			return k.removeXAttr(ctx, it.path, name)
+			return xattrFS.removeXAttr(ctx, item.path, name)
 		}
-		return k.setXAttr(ctx, it.path, name, value)
+		return xattrFS.setXAttr(ctx, item.path, name, value)
 	})
 }
 
@@ -217,7 +233,8 @@ func parseHex(digits string) ([]byte, error) {
 	}
 	for i, c := range []byte(digits) {
 		if !strings.ContainsRune("0123456789abcdefABCDEF", rune(c)) {
-			return nil, fmt.Errorf("org.apache.commons.codec.DecoderException: Illegal hexadecimal character %c at index %d", c, i)
+			return nil, fmt.Errorf("org.apache.commons.codec.DecoderException: "+
+				"Illegal hexadecimal character %c at index %d", c, i)
 		}
 	}
 	return hex.DecodeString(digits)
@@ -237,10 +254,12 @@ func parseBase64(text string) []byte {
 		}
 		return -1
 	}, text)
+
 	if len(text)%4 == 1 {
 		text = text[:len(text)-1]
 	}
-	value, _ := base64.RawStdEncoding.DecodeString(text) // decoding cannot fail once invalid characters are removed
+	// Decoding cannot fail once invalid characters are removed.
+	value, _ := base64.RawStdEncoding.DecodeString(text)
 	return value
 }
 
