@@ -56,13 +56,31 @@ func subcommandsByCategory() []commandGroup {
 			{Name: "lsSnapshottableDir", Summary: "list snapshottable directories", Run: admin.LsSnapshottableDir},
 			{Name: "lsSnapshot", Summary: "list the snapshots of a directory", Run: admin.LsSnapshot},
 			{Name: "snapshotDiff", Summary: "compare two snapshots of a directory", Run: admin.SnapshotDiff},
-			{Name: "httpfs", Flags: true, RunsServers: true, Summary: "run an HttpFS gateway for HTTP clients", Run: httpfs.Run},
+			{
+				Name:        "httpfs",
+				Summary:     "run an HttpFS gateway for HTTP clients",
+				Flags:       true,
+				RunsServers: true,
+				Run:         httpfs.Run,
+			},
 		}},
 		{"Administration", []cli.Command{
-			{Name: "dfsadmin", Summary: "administer a cluster: reports, safe mode, quotas and more", Run: admin.DFSAdmin},
-			{Name: "haadmin", Summary: "administer an HA cluster: state, failover and membership", Run: admin.HAAdmin},
+			{
+				Name:    "dfsadmin",
+				Summary: "administer a cluster: reports, safe mode, quotas and more",
+				Run:     admin.DFSAdmin,
+			},
+			{
+				Name:    "haadmin",
+				Summary: "administer an HA cluster: state, failover and membership",
+				Run:     admin.HAAdmin,
+			},
 			{Name: "balancer", Summary: "move blocks from full DataNodes to emptier ones", Run: balancer.Run},
-			{Name: "storagepolicies", Summary: "manage storage policies, including RAID-5", Run: admin.StoragePolicies},
+			{
+				Name:    "storagepolicies",
+				Summary: "manage storage policies, including RAID-5",
+				Run:     admin.StoragePolicies,
+			},
 			{Name: "ec", Summary: "manage erasure coding policies", Run: admin.EC},
 			{Name: "cacheadmin", Run: admin.CacheAdmin}, // unlisted, because only Hadoop has a cache
 			{Name: "getconf", Summary: "print configuration values", Run: admin.GetConf},
@@ -70,31 +88,91 @@ func subcommandsByCategory() []commandGroup {
 		{"Security", []cli.Command{
 			{Name: "crypto", Summary: "manage encryption zones", Run: admin.Crypto},
 			{Name: "key", Summary: "manage the keys of encryption zones", Run: keys.RunKeyCommand},
-			{Name: "kms", Flags: true, RunsServers: true, Summary: "run a key management server (KMS) for encryption zones", Run: keys.RunKMSCommand},
-			{Name: "fetchdt", Flags: true, Summary: "get, renew, cancel or print a delegation token", Run: fetchdt.Run},
+			{
+				Name:        "kms",
+				Summary:     "run a key management server (KMS) for encryption zones",
+				Flags:       true,
+				RunsServers: true,
+				Run:         keys.RunKMSCommand,
+			},
+			{
+				Name:    "fetchdt",
+				Summary: "get, renew, cancel or print a delegation token",
+				Flags:   true,
+				Run:     fetchdt.Run,
+			},
 			{Name: "groups", Summary: "print users' groups as the NameNode resolves them", Run: admin.Groups},
 		}},
 		{"Diagnostics", []cli.Command{
-			{Name: "status", Summary: "show the cluster's health, and each problem with its remedy", Run: admin.Status},
+			{
+				Name:    "status",
+				Summary: "show the cluster's health, and each problem with its remedy",
+				Run:     admin.Status,
+			},
 			{Name: "fsck", Summary: "find missing, corrupt and under-replicated blocks", Run: admin.Fsck},
 			{Name: "debug", Summary: "verify or recover individual blocks and files", Run: admin.Debug},
-			{Name: "oiv", Flags: true, Summary: "print or check an fsimage or a block meta file", Run: viewer.RunImageViewer},
+			{
+				Name:    "oiv",
+				Summary: "print or check an fsimage or a block meta file",
+				Flags:   true,
+				Run:     viewer.RunImageViewer,
+			},
 			{Name: "oev", Flags: true, Summary: "print or check an edit log segment", Run: viewer.RunEditsViewer},
 		}},
 		{"Test clusters", []cli.Command{
-			{Name: "minicluster", Flags: true, RunsServers: true, Summary: "run a complete cluster in one process", Run: miniclustercmd.Run},
-			{Name: "crashpoints", Flags: true, RunsServers: true, Summary: "check the states that a crash of your job can leave", Run: miniclustercmd.RunCrashPoints},
-			{Name: "tour", Flags: true, RunsServers: true, Summary: "inject failures into a demo cluster and verify its data", Run: tour.Run},
-			{Name: "crashtest", Flags: true, RunsServers: true, Summary: "run a workload under random faults and check for data loss", Run: crashtest.Run},
+			{
+				Name:        "minicluster",
+				Summary:     "run a complete cluster in one process",
+				Flags:       true,
+				RunsServers: true,
+				Run:         miniclustercmd.Run,
+			},
+			{
+				Name:        "crashpoints",
+				Summary:     "check the states that a crash of your job can leave",
+				Flags:       true,
+				RunsServers: true,
+				Run:         miniclustercmd.RunCrashPoints,
+			},
+			{
+				Name:        "tour",
+				Summary:     "inject failures into a demo cluster and verify its data",
+				Flags:       true,
+				RunsServers: true,
+				Run:         tour.Run,
+			},
+			{
+				Name:        "crashtest",
+				Summary:     "run a workload under random faults and check for data loss",
+				Flags:       true,
+				RunsServers: true,
+				Run:         crashtest.Run,
+			},
 			{Name: process.ServerCommand, Flags: true, RunsServers: true, Run: process.RunServer},
 		}},
 		{"Benchmarks and experiments", []cli.Command{
 			{Name: "bench", Flags: true, Summary: "benchmark a Redoubt or Hadoop cluster", Run: bench.Run},
-			{Name: "redundancy", Flags: true, RunsServers: true, Summary: "compare hardware-style and software redundancy", Run: comparison.Run},
-			{Name: "recoveryline", Flags: true, Summary: "compute the recovery line of a checkpoint and message trace", Run: recoveryline.Run},
+			{
+				Name:        "redundancy",
+				Summary:     "compare hardware-style and software redundancy",
+				Flags:       true,
+				RunsServers: true,
+				Run:         comparison.Run,
+			},
+			{
+				Name:    "recoveryline",
+				Summary: "compute the recovery line of a checkpoint and message trace",
+				Flags:   true,
+				Run:     recoveryline.Run,
+			},
 		}},
 		{"Other", []cli.Command{
-			{Name: "completion", Flags: true, Summary: "print a completion script for bash, zsh or fish", Run: runShellCompletion},
+			{
+				Name:    "completion",
+				Summary: "print a completion script for bash, zsh or fish",
+				Flags:   true,
+				Run:     runShellCompletion,
+			},
 			{Name: "version", Summary: "print the version", Run: printVersion},
 		}},
 	}
@@ -112,6 +190,7 @@ func allSubcommands() []cli.Command {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second Ctrl-C kills a command that hangs in cleanup
+
 	e := cli.NewProcessEnv()
 	stdout := program.NewCheckedOutput(e.Stdout)
 	// Wrap stdout to detect write errors. Leave a terminal unwrapped, so that commands can still
@@ -119,6 +198,7 @@ func main() {
 	if !cli.IsTerminal(e.Stdout) {
 		e.Stdout = stdout
 	}
+
 	code := hadoop.Run(ctx, os.Args[0], run, e, os.Args[1:])
 	if code == cli.ExitInterrupted {
 		fmt.Fprintln(e.Stderr, "fs: interrupted")
@@ -140,14 +220,17 @@ func run(ctx context.Context, e *cli.Env, args []string) int {
 			}
 			dir, args = args[0], args[1:]
 		}
+
 		scoped := *e
 		scoped.Sources.Dirs, scoped.Config = []string{dir}, nil
 		e = &scoped
 	}
+
 	if len(args) == 0 {
 		printCommandOverview(e.Stderr)
 		return cli.ExitUsage
 	}
+
 	if cli.IsGenericOption(args[0]) {
 		var err error
 		if e, args, err = e.ParseGenericOptions(args); err != nil {
@@ -158,6 +241,7 @@ func run(ctx context.Context, e *cli.Env, args []string) int {
 			return shell.Run(ctx, e, nil)
 		}
 	}
+
 	runsServers := func(c cli.Command) bool { return c.Name == args[0] && c.RunsServers }
 	if slices.ContainsFunc(allSubcommands(), runsServers) {
 		return dispatchCommand(ctx, e, args)
@@ -173,11 +257,14 @@ const cleanupTimeout = 5 * time.Second
 func limitCleanupTime(ctx context.Context, stderr io.Writer, command func() int) int {
 	done := make(chan int, 1)
 	go func() { done <- command() }()
+
 	select {
 	case code := <-done:
 		return code
 	case <-ctx.Done():
 	}
+
+	// The command was interrupted, and is cleaning up.
 	select {
 	case code := <-done:
 		return code
@@ -207,6 +294,7 @@ func dispatchCommand(ctx context.Context, e *cli.Env, args []string) int {
 		}
 		return runHelp(ctx, e, args[1:])
 	}
+
 	for _, c := range allSubcommands() {
 		if c.Name == args[0] {
 			rest := args[1:]
@@ -219,6 +307,8 @@ func dispatchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	if strings.HasPrefix(args[0], "-") {
 		return shell.Run(ctx, e, cli.HoistLeadingAndTrailingGenericOptions(args))
 	}
+
+	// There is no such command. Say what the user may have meant.
 	if reason := hadoop.UnsupportedSubcommands[args[0]]; reason != "" {
 		fmt.Fprintf(e.Stderr, "fs: %s is not available: %s\n", args[0], reason)
 		return cli.ExitUsage
@@ -243,6 +333,7 @@ func suggestCommand(mistyped string) string {
 			names = append(names, c.Name)
 		}
 	}
+
 	if near := cli.ClosestMatch(mistyped, names); near != "" {
 		return near
 	}
@@ -291,13 +382,15 @@ const genericOptionsHelp = "Generic options, before or after a command: -fs URI,
 func printCommandOverview(w io.Writer) {
 	fmt.Fprint(w, usageLine+"\n\nShell commands:\n")
 	fmt.Fprint(w, manual.Wrap("-"+strings.Join(shell.CommandNames(), " -")))
-	for _, g := range subcommandsByCategory() {
-		fmt.Fprintf(w, "\n%s:\n", g.title)
-		for _, c := range g.commands {
+
+	for _, group := range subcommandsByCategory() {
+		fmt.Fprintf(w, "\n%s:\n", group.title)
+		for _, c := range group.commands {
 			if c.Summary != "" {
 				fmt.Fprint(w, manual.Wrap(fmt.Sprintf("%-18s  %s", c.Name, c.Summary)))
 			}
 		}
 	}
+
 	fmt.Fprint(w, "\n"+genericOptionsHelp)
 }

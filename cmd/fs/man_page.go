@@ -20,11 +20,16 @@ func collectCommandHelp(ctx context.Context, e *cli.Env) *manual.Program {
 		runHelp(ctx, &quiet, []string{name})
 		return b.String()
 	}
-	p := &manual.Program{Name: "fs", Summary: "file system shell and administration of HDFS",
+
+	prog := &manual.Program{
+		Name:    "fs",
+		Summary: "file system shell and administration of HDFS",
 		Options: map[string]bool{"-fs": true, "-D": true, "-conf": true, "--conf": true},
-		Path:    e.CompletePath}
-	p.About = usageLine + "\n\n" + genericOptionsHelp
-	p.Settings = helpText("settings")
+		Path:    e.CompletePath,
+	}
+	prog.About = usageLine + "\n\n" + genericOptionsHelp
+	prog.Settings = helpText("settings")
+
 	for _, c := range allSubcommands() {
 		if c.Summary == "" {
 			continue
@@ -39,10 +44,10 @@ func collectCommandHelp(ctx context.Context, e *cli.Env) *manual.Program {
 			about.Help = helpText(c.Name)
 			about.Paths = strings.Contains(about.Help, "<path>")
 		}
-		p.Commands = append(p.Commands, about)
+		prog.Commands = append(prog.Commands, about)
 	}
-	p.Commands = append(p.Commands, shell.ManPageCommands()...)
-	return p
+	prog.Commands = append(prog.Commands, shell.ManPageCommands()...)
+	return prog
 }
 
 func runShellCompletion(ctx context.Context, e *cli.Env, args []string) int {

@@ -18,13 +18,15 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	a := namenodecmd.New(nil)
-	a.Arg0 = os.Args[0]
-	a.Stdin = os.Stdin
-	a.Stdout = os.Stdout
-	a.Stderr = os.Stderr
-	a.LookupEnv = os.LookupEnv
-	code := a.Run(ctx, os.Args[1:])
+
+	app := namenodecmd.New(nil)
+	app.Arg0 = os.Args[0]
+	app.Stdin = os.Stdin
+	app.Stdout = os.Stdout
+	app.Stderr = os.Stderr
+	app.LookupEnv = os.LookupEnv
+
+	code := app.Run(ctx, os.Args[1:])
 	stop()
 	os.Exit(code)
 }
