@@ -58,6 +58,7 @@ func (o *options) connectAndBalance(ctx context.Context, e *cli.Env) (code int, 
 		return 0, err
 	}
 	defer c.Close()
+
 	b := &balancer{options: o, e: e, c: c, uri: "hdfs://" + authority, moved: map[dfs.BlockID]int{}}
 	info, err := c.Admin().ClusterInfo(ctx)
 	if err != nil {
@@ -68,11 +69,13 @@ func (o *options) connectAndBalance(ctx context.Context, e *cli.Env) (code int, 
 		fmt.Fprintf(e.Stderr, "balancer: the block pool %s is not in -blockpools\n", b.pool)
 		return exitBalanced, nil
 	}
+
 	unlock, err := acquireLock(ctx, c)
 	if err != nil {
 		return 0, err
 	}
 	defer unlock()
+
 	if o.bandwidth > 0 {
 		if err := c.Admin().SetBalancerBandwidth(ctx, o.bandwidth); err != nil {
 			return 0, err
@@ -83,16 +86,18 @@ func (o *options) connectAndBalance(ctx context.Context, e *cli.Env) (code int, 
 
 // runIterations plans and executes moves until the cluster is balanced or no progress is possible.
 func (b *balancer) runIterations(ctx context.Context) (code int, err error) {
-	idle := 0
+	idleIterations := 0
 	for i := 0; ; i++ {
 		reports, err := b.c.Admin().StorageReports(ctx, dfs.ReportLive)
 		if err != nil {
 			return 0, err
 		}
 		p := newBalancingPlan(reports, b.options)
+
 		if p.bytesLeftToMove > 0 && !b.runDuringUpgrade {
 			if done, err := b.isUpgradeFinalized(ctx); err != nil || !done {
-				fmt.Fprintln(b.e.Stderr, "Balancer exiting as upgrade is not finalized, please finalize the HDFS upgrade before running the balancer.")
+				fmt.Fprintln(b.e.Stderr, "Balancer exiting as upgrade is not finalized, "+
+					"please finalize the HDFS upgrade before running the balancer.")
 				return exitUnfinalized, err
 			}
 		}
@@ -105,29 +110,29 @@ func (b *balancer) runIterations(ctx context.Context) (code int, err error) {
 			fmt.Fprintln(b.e.Stdout, "No block can be moved. Exiting...")
 			return exitNoBlock, nil
 		}
-		it := newMoveDispatcher(b, p)
-		err = it.run(ctx)
-		b.bytesMoved += it.bytesMoved
+
+		dispatcher := newMoveDispatcher(b, p)
+		err = dispatcher.run(ctx)
+		b.bytesMoved += dispatcher.bytesMoved
 		b.printIterationProgress(i, p)
-		if it.failed > 0 {
-			fmt.Fprintf(
-				b.e.Stderr,
+		if dispatcher.failed > 0 {
+			fmt.Fprintf(b.e.Stderr,
 				"balancer: %d moves failed and will be retried in a later iteration; last error: %s\n",
-				it.failed,
-				cli.ErrorMessage(it.lastErr),
-			)
+				dispatcher.failed, cli.ErrorMessage(dispatcher.lastErr))
 		}
 		if err != nil {
 			return 0, err
 		}
-		idle++
-		if it.bytesMoved > 0 {
-			idle = 0
+
+		idleIterations++
+		if dispatcher.bytesMoved > 0 {
+			idleIterations = 0
 		}
-		if b.maxIdleIterations >= 0 && idle >= b.maxIdleIterations {
-			fmt.Fprintf(b.e.Stdout, "No block has been moved for %d iterations. Exiting...\n", idle)
+		if b.maxIdleIterations >= 0 && idleIterations >= b.maxIdleIterations {
+			fmt.Fprintf(b.e.Stdout, "No block has been moved for %d iterations. Exiting...\n", idleIterations)
 			return exitNoProgress, nil
 		}
+
 		// Give the DataNodes time to delete the excess replicas and send block reports.
 		if backoff.Sleep(ctx, 2*b.Heartbeat+b.Repair) != nil {
 			return 0, errors.New("interrupted")
@@ -142,18 +147,12 @@ func (b *balancer) printIterationProgress(i int, p *plan) {
 	for _, times := range b.moved {
 		blocks += times
 	}
+
 	size := func(n int64) string { return cli.FormatBinarySize(n, "B", 2) }
-	fmt.Fprintf(
-		b.e.Stdout,
-		"%-24s %10d  %19s  %18s  %17s  %17d  %s\n",
-		time.Now().Format(timeFormat),
-		i,
-		size(b.bytesMoved),
-		size(p.bytesLeftToMove),
-		size(p.bytesToMove),
-		blocks,
-		b.uri,
-	)
+	fmt.Fprintf(b.e.Stdout, "%-24s %10d  %19s  %18s  %17s  %17d  %s\n",
+		time.Now().Format(timeFormat), i,
+		size(b.bytesMoved), size(p.bytesLeftToMove), size(p.bytesToMove),
+		blocks, b.uri)
 }
 
 // formatDuration formats d as Hadoop's balancer does.
@@ -168,7 +167,9 @@ func formatDuration(d time.Duration) string {
 			unit, name = u.unit, u.name
 		}
 	}
-	return strconv.FormatFloat(float64(d.Milliseconds())/float64(unit.Milliseconds()), 'f', -1, 64) + " " + name
+
+	count := float64(d.Milliseconds()) / float64(unit.Milliseconds())
+	return strconv.FormatFloat(count, 'f', -1, 64) + " " + name
 }
 
 // isUpgradeFinalized reports whether neither a rolling upgrade nor another one is in progress.

@@ -56,6 +56,8 @@ func newBalancingPlan(reports []dfs.DataNodeStorageReport, o *options) *plan {
 	for i := range reports {
 		p.nodes[reports[i].Node.UUID] = &reports[i].Node
 	}
+
+	// Each storage type is balanced against its own average.
 	for _, storageType := range movableTypes {
 		var groups []*storageGroup
 		var capacity, used float64
@@ -68,7 +70,10 @@ func newBalancingPlan(reports []dfs.DataNodeStorageReport, o *options) *plan {
 		}
 		p.classifySourcesAndTargets(groups, 100*used/capacity, o)
 	}
-	byDistance := func(a, b *storageGroup) int { return cmp.Compare(math.Abs(b.deviation), math.Abs(a.deviation)) }
+
+	byDistance := func(a, b *storageGroup) int {
+		return cmp.Compare(math.Abs(b.deviation), math.Abs(a.deviation))
+	}
 	slices.SortStableFunc(p.sources, byDistance)
 	slices.SortStableFunc(p.targets, byDistance)
 	return p
@@ -91,58 +96,67 @@ func dropStaleDataNodes(reports []dfs.DataNodeStorageReport, heartbeat time.Dura
 
 // newStorageGroup sums a DataNode's storages of one type. It returns nil if they take no part in
 // balancing, for example because the DataNode is excluded or decommissioning.
-func (o *options) newStorageGroup(r *dfs.DataNodeStorageReport, storageType dfs.StorageType) *storageGroup {
-	if r.Node.Admin != dfs.AdminNormal || o.exclude.contains(&r.Node) || len(o.include) > 0 && !o.include.contains(&r.Node) {
+func (o *options) newStorageGroup(report *dfs.DataNodeStorageReport, storageType dfs.StorageType) *storageGroup {
+	included := len(o.include) == 0 || o.include.contains(&report.Node)
+	if report.Node.Admin != dfs.AdminNormal || o.exclude.contains(&report.Node) || !included {
 		return nil
 	}
-	g := &storageGroup{node: &r.Node, storageType: storageType, seen: map[dfs.BlockID]bool{}}
-	for _, s := range r.Storages {
-		if s.Type != storageType || s.Failed {
+
+	group := &storageGroup{node: &report.Node, storageType: storageType, seen: map[dfs.BlockID]bool{}}
+	for _, storage := range report.Storages {
+		if storage.Type != storageType || storage.Failed {
 			continue
 		}
-		g.capacity, g.free = g.capacity+s.Capacity, g.free+s.Remaining
+		group.capacity += storage.Capacity
+		group.free += storage.Remaining
 		if o.byPool {
-			g.used += s.PoolUsed
+			group.used += storage.PoolUsed
 		} else {
-			g.used += s.Used
+			group.used += storage.Used
 		}
 	}
-	if g.capacity <= 0 {
+
+	if group.capacity <= 0 {
 		return nil
 	}
-	return g
+	return group
 }
 
 // classifySourcesAndTargets divides storage groups into over- and under-utilized ones.
 func (p *plan) classifySourcesAndTargets(groups []*storageGroup, avgUsedPercent float64, o *options) {
-	// over and under are the total bytes by which the over- and under-utilized storages exceed the
-	// threshold.
-	var over, under int64
+	// excessBytes and deficitBytes are the total bytes by which the over- and under-utilized
+	// storages exceed the threshold.
+	var excessBytes, deficitBytes int64
+	// sum holds the movable bytes by class: over and under are beyond the threshold, while above
+	// and below are within it.
 	var sum struct{ over, above, under, below int64 }
-	for _, g := range groups {
-		g.deviation = 100*float64(g.used)/float64(g.capacity) - avgUsedPercent
-		g.overThreshold = math.Abs(g.deviation) > o.threshold
-		bytes := func(percent float64) int64 { return int64(percent * float64(g.capacity) / 100) }
+	for _, group := range groups {
+		group.deviation = 100*float64(group.used)/float64(group.capacity) - avgUsedPercent
+		group.overThreshold = math.Abs(group.deviation) > o.threshold
+		bytes := func(percent float64) int64 { return int64(percent * float64(group.capacity) / 100) }
 		beyond := int64(0)
-		if g.overThreshold {
-			beyond = max(1, bytes(math.Abs(g.deviation)-o.threshold))
+		if group.overThreshold {
+			beyond = max(1, bytes(math.Abs(group.deviation)-o.threshold))
 		}
-		g.movableBytes = min(bytes(math.Abs(g.deviation)), o.MaxMove)
-		if g.deviation > 0 {
-			over += beyond
-			if len(o.source) > 0 && !o.source.contains(g.node) {
+		group.movableBytes = min(bytes(math.Abs(group.deviation)), o.MaxMove)
+
+		if group.deviation > 0 {
+			excessBytes += beyond
+			if len(o.source) > 0 && !o.source.contains(group.node) {
 				continue
 			}
-			p.sources = append(p.sources, g)
-			addMovableBytesToTotals(g, &sum.over, &sum.above)
+			p.sources = append(p.sources, group)
+			addMovableBytesToTotals(group, &sum.over, &sum.above)
 			continue
 		}
-		under += beyond
-		g.movableBytes = min(g.movableBytes, g.free)
-		p.targets = append(p.targets, g)
-		addMovableBytesToTotals(g, &sum.under, &sum.below)
+
+		deficitBytes += beyond
+		group.movableBytes = min(group.movableBytes, group.free)
+		p.targets = append(p.targets, group)
+		addMovableBytesToTotals(group, &sum.under, &sum.below)
 	}
-	p.bytesLeftToMove += max(over, under)
+	p.bytesLeftToMove += max(excessBytes, deficitBytes)
+
 	// Estimate the bytes to move in two steps. First, over-utilized storages send to any below the
 	// average. Then storages that are still under-utilized receive from any above the average.
 	first := min(sum.over, sum.under+sum.below)

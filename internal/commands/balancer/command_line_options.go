@@ -41,35 +41,63 @@ type optionSpec struct {
 
 var optionSpecs = []optionSpec{
 	{
-		"-threshold",
-		"<percent>",
-		"How far a DataNode's utilization may differ from the average, in percent: 1 to 100. The default is 10.",
-		func(o *options, v string) (err error) {
-			if o.threshold, err = strconv.ParseFloat(v, 64); err != nil || !(o.threshold >= 1 && o.threshold <= 100) {
+		name:  "-threshold",
+		value: "<percent>",
+		help: "How far a DataNode's utilization may differ from the average, in percent: 1 to 100. " +
+			"The default is 10.",
+		set: func(o *options, v string) (err error) {
+			o.threshold, err = strconv.ParseFloat(v, 64)
+			if err != nil || !(o.threshold >= 1 && o.threshold <= 100) {
 				return fmt.Errorf("Expecting a number in the range of [1.0, 100.0]: %s", v)
 			}
 			return nil
 		},
 	},
-	{"-policy", "datanode|blockpool", "How utilization is measured: all data on the volumes, or only this block pool.", func(o *options, v string) error {
-		o.byPool = strings.EqualFold(v, "blockpool")
-		if !o.byPool && !strings.EqualFold(v, "datanode") {
-			return fmt.Errorf("Illegal policy name: %s", v)
-		}
-		return nil
-	}},
-	{"-exclude", "[-f <file> | <host,host,...>]", "Excludes these DataNodes from balancing.", func(o *options, v string) error { return o.exclude.parse(v) }},
-	{"-include", "[-f <file> | <host,host,...>]", "Balances only these DataNodes.", func(o *options, v string) error { return o.include.parse(v) }},
-	{"-source", "[-f <file> | <host,host,...>]", "Moves blocks only from these DataNodes.", func(o *options, v string) error { return o.source.parse(v) }},
-	{"-blockpools", "<id,id,...>", "Does nothing unless the cluster's block pool is one of these.", func(o *options, v string) error {
-		o.pools = strings.Split(v, ",")
-		return nil
-	}},
 	{
-		"-idleiterations",
-		"<number>",
-		"Number of iterations without a move after which the balancer exits; -1: never. The default is 5.",
-		func(o *options, v string) (err error) {
+		name:  "-policy",
+		value: "datanode|blockpool",
+		help:  "How utilization is measured: all data on the volumes, or only this block pool.",
+		set: func(o *options, v string) error {
+			o.byPool = strings.EqualFold(v, "blockpool")
+			if !o.byPool && !strings.EqualFold(v, "datanode") {
+				return fmt.Errorf("Illegal policy name: %s", v)
+			}
+			return nil
+		},
+	},
+	{
+		name:  "-exclude",
+		value: "[-f <file> | <host,host,...>]",
+		help:  "Excludes these DataNodes from balancing.",
+		set:   func(o *options, v string) error { return o.exclude.parse(v) },
+	},
+	{
+		name:  "-include",
+		value: "[-f <file> | <host,host,...>]",
+		help:  "Balances only these DataNodes.",
+		set:   func(o *options, v string) error { return o.include.parse(v) },
+	},
+	{
+		name:  "-source",
+		value: "[-f <file> | <host,host,...>]",
+		help:  "Moves blocks only from these DataNodes.",
+		set:   func(o *options, v string) error { return o.source.parse(v) },
+	},
+	{
+		name:  "-blockpools",
+		value: "<id,id,...>",
+		help:  "Does nothing unless the cluster's block pool is one of these.",
+		set: func(o *options, v string) error {
+			o.pools = strings.Split(v, ",")
+			return nil
+		},
+	},
+	{
+		name:  "-idleiterations",
+		value: "<number>",
+		help: "Number of iterations without a move after which the balancer exits; -1: never. " +
+			"The default is 5.",
+		set: func(o *options, v string) (err error) {
 			if o.maxIdleIterations, err = strconv.Atoi(v); err != nil {
 				return fmt.Errorf("-idleiterations %s is not a number", v)
 			}
@@ -77,58 +105,82 @@ var optionSpecs = []optionSpec{
 		},
 	},
 	{
-		"-bandwidth",
-		"<bytes per second>",
-		"First sets the balancing bandwidth of all DataNodes, as dfsadmin -setBalancerBandwidth does. It stays set afterwards.",
-		func(o *options, v string) (err error) {
-			if o.bandwidth, err = strconv.ParseInt(v, 10, 64); err != nil || o.bandwidth <= 0 {
+		name:  "-bandwidth",
+		value: "<bytes per second>",
+		help: "First sets the balancing bandwidth of all DataNodes, as dfsadmin -setBalancerBandwidth does. " +
+			"It stays set afterwards.",
+		set: func(o *options, v string) (err error) {
+			o.bandwidth, err = strconv.ParseInt(v, 10, 64)
+			if err != nil || o.bandwidth <= 0 {
 				return fmt.Errorf("-bandwidth %s is not a positive number of bytes", v)
 			}
 			return nil
 		},
 	},
-	{"-hotBlockTimeInterval", "<ms>", "Blocks of files that were accessed within this time are moved last.", func(o *options, v string) error {
-		ms, err := strconv.ParseInt(v, 10, 64)
-		o.Hot = time.Duration(ms) * time.Millisecond
-		if err != nil || ms < 0 || ms > 1<<40 {
-			return fmt.Errorf("-hotBlockTimeInterval %s is not a number of milliseconds", v)
-		}
-		return nil
-	}},
-	{"-runDuringUpgrade", "", "Also runs during an upgrade, when deleted replicas free no space.", func(o *options, _ string) error {
-		o.runDuringUpgrade = true
-		return nil
-	}},
-	{"-asService", "", "Runs repeatedly, every dfs.balancer.service.interval.", func(o *options, _ string) error {
-		o.service = true
-		return nil
-	}},
-	{"-sortTopNodes", "", "Starts with the most utilized DataNodes. Redoubt's balancer always does so.", func(*options, string) error { return nil }},
+	{
+		name:  "-hotBlockTimeInterval",
+		value: "<ms>",
+		help:  "Blocks of files that were accessed within this time are moved last.",
+		set: func(o *options, v string) error {
+			ms, err := strconv.ParseInt(v, 10, 64)
+			o.Hot = time.Duration(ms) * time.Millisecond
+			if err != nil || ms < 0 || ms > 1<<40 {
+				return fmt.Errorf("-hotBlockTimeInterval %s is not a number of milliseconds", v)
+			}
+			return nil
+		},
+	},
+	{
+		name: "-runDuringUpgrade",
+		help: "Also runs during an upgrade, when deleted replicas free no space.",
+		set: func(o *options, _ string) error {
+			o.runDuringUpgrade = true
+			return nil
+		},
+	},
+	{
+		name: "-asService",
+		help: "Runs repeatedly, every dfs.balancer.service.interval.",
+		set: func(o *options, _ string) error {
+			o.service = true
+			return nil
+		},
+	},
+	{
+		name: "-sortTopNodes",
+		help: "Starts with the most utilized DataNodes. Redoubt's balancer always does so.",
+		set:  func(*options, string) error { return nil },
+	},
 }
 
 // parseOptions parses the command line. As in Hadoop, option names are case-insensitive.
 func parseOptions(args []string, settings config.BalancerSettings) (*options, error) {
 	o := &options{BalancerSettings: settings, threshold: 10, maxIdleIterations: 5}
 	for len(args) > 0 {
-		i := slices.IndexFunc(optionSpecs, func(t optionSpec) bool { return strings.EqualFold(t.name, args[0]) })
+		i := slices.IndexFunc(optionSpecs, func(spec optionSpec) bool {
+			return strings.EqualFold(spec.name, args[0])
+		})
 		if i < 0 {
 			return nil, unknownOptionError(args[0])
 		}
-		t, value := &optionSpecs[i], ""
+		spec, value := &optionSpecs[i], ""
 		args = args[1:]
-		if t.value != "" {
-			if strings.HasPrefix(t.value, "[-f") && len(args) > 0 && strings.EqualFold(args[0], "-f") {
+
+		if spec.value != "" {
+			if strings.HasPrefix(spec.value, "[-f") && len(args) > 0 && strings.EqualFold(args[0], "-f") {
 				value, args = fromFilePrefix, args[1:]
 			}
 			if len(args) == 0 {
-				return nil, cli.Usagef("%s needs a value: %s", t.name, t.value)
+				return nil, cli.Usagef("%s needs a value: %s", spec.name, spec.value)
 			}
 			value, args = value+args[0], args[1:]
 		}
-		if err := t.set(o, value); err != nil {
+
+		if err := spec.set(o, value); err != nil {
 			return nil, cli.AsUsageError(err)
 		}
 	}
+
 	if len(o.include) > 0 && len(o.exclude) > 0 {
 		return nil, cli.Usagef("-exclude and -include options cannot be specified together.")
 	}
@@ -137,8 +189,8 @@ func parseOptions(args []string, settings config.BalancerSettings) (*options, er
 
 func unknownOptionError(word string) error {
 	var names []string
-	for _, t := range optionSpecs {
-		names = append(names, t.name)
+	for _, spec := range optionSpecs {
+		names = append(names, spec.name)
 	}
 	return cli.UsageSuggestf(cli.ClosestMatch(word, names), "unknown option %s", word)
 }
@@ -151,8 +203,8 @@ const fromFilePrefix = "\x00"
 
 // parse sets h from a comma-separated list, or a file of space-separated names with # comments.
 func (h *hostList) parse(value string) error {
-	name, file := strings.CutPrefix(value, fromFilePrefix)
-	if !file {
+	name, isFile := strings.CutPrefix(value, fromFilePrefix)
+	if !isFile {
 		*h = strings.FieldsFunc(value, func(r rune) bool { return r == ',' || r == ' ' })
 	} else {
 		f, err := os.Open(name)
@@ -160,6 +212,7 @@ func (h *hostList) parse(value string) error {
 			return err
 		}
 		defer f.Close()
+
 		lines := bufio.NewScanner(f)
 		for lines.Scan() {
 			line, _, _ := strings.Cut(lines.Text(), "#")
@@ -169,6 +222,7 @@ func (h *hostList) parse(value string) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
+
 	if len(*h) == 0 {
 		return fmt.Errorf("no DataNode is named in %q", name)
 	}
@@ -182,8 +236,9 @@ func (h hostList) contains(n *dfs.DataNodeInfo) bool {
 func printUsage(w io.Writer) {
 	var b strings.Builder
 	b.WriteString("Usage: fs balancer [generic options]\n")
-	for _, t := range optionSpecs {
-		fmt.Fprintf(&b, "\t[%s]\n%s", strings.TrimSpace(t.name+" "+t.value), manual.Wrap("      "+t.help))
+	for _, spec := range optionSpecs {
+		fmt.Fprintf(&b, "\t[%s]\n%s",
+			strings.TrimSpace(spec.name+" "+spec.value), manual.Wrap("      "+spec.help))
 	}
 	_, _ = io.WriteString(w, b.String()) // ignore the error: there is nowhere left to report it
 }
@@ -195,34 +250,42 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		printUsage(e.Stdout)
 		return 0
 	}
+
 	var settings config.BalancerSettings
-	var o *options
+	var opts *options
 	if err == nil {
 		settings, err = e.Config.BalancerSettings()
 	}
 	if err == nil {
-		o, err = parseOptions(args, settings)
+		opts, err = parseOptions(args, settings)
 	}
 	if err != nil {
-		return e.ReportUsageError(
-			cli.UsageReport{Prefix: "balancer", Err: err, Synopsis: "balancer [options]", HelpCommand: "help balancer", PrintUsage: printUsage},
-		)
+		return e.ReportUsageError(cli.UsageReport{
+			Prefix:      "balancer",
+			Err:         err,
+			Synopsis:    "balancer [options]",
+			HelpCommand: "help balancer",
+			PrintUsage:  printUsage,
+		})
 	}
 
 	begun := time.Now()
-	fmt.Fprintln(e.Stdout, "Time Stamp               Iteration#  Bytes Already Moved  Bytes Left To Move  Bytes Being Moved  NameNode")
+	fmt.Fprintln(e.Stdout,
+		"Time Stamp               Iteration#  Bytes Already Moved  Bytes Left To Move  Bytes Being Moved  NameNode")
 	code, failures := 0, 0
 	for {
-		code = o.runBalancer(ctx, e)
+		code = opts.runBalancer(ctx, e)
 		failures++
 		if code == exitBalanced {
 			failures = 0
 		}
-		if !o.service || failures > o.Retries || backoff.Sleep(ctx, o.Service) != nil {
+		if !opts.service || failures > opts.Retries || backoff.Sleep(ctx, opts.Service) != nil {
 			break
 		}
 	}
-	fmt.Fprintf(e.Stdout, "%-24s Balancing took %s\n", time.Now().Format(timeFormat), formatDuration(time.Since(begun)))
+
+	fmt.Fprintf(e.Stdout, "%-24s Balancing took %s\n",
+		time.Now().Format(timeFormat), formatDuration(time.Since(begun)))
 	if ctx.Err() != nil {
 		return cli.ExitInterrupted
 	}

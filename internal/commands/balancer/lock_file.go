@@ -27,29 +27,28 @@ func acquireLock(ctx context.Context, c *client.Client) (unlock func(), err erro
 	if err := c.Mkdirs(ctx, path.Dir(lockPath), client.MkdirsOptions{}); err != nil {
 		return nil, err
 	}
+
 	// Detach the lock file's writer from ctx, so that the file can still be removed after ctx is
-	// canceled.
-	w, err := c.Create(
-		context.WithoutCancel(ctx),
-		lockPath,
-		client.CreateOptions{Replicated: true},
-	) // create a replicated file, as a striped one can't be flushed
+	// canceled. The file is replicated, because a striped file can't be flushed.
+	lockFile, err := c.Create(context.WithoutCancel(ctx), lockPath, client.CreateOptions{Replicated: true})
 	switch {
 	case dfs.Is(err, dfs.AlreadyExists), dfs.Is(err, dfs.BeingCreated):
 		return nil, errRunning
 	case err != nil:
 		return nil, err
 	}
+
 	unlock = func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
 		// If the lock file can't be deleted, its lease eventually expires.
 		_, _ = c.Delete(ctx, lockPath, false)
-		_ = w.Abort() // abort the writer: a deleted file cannot be closed normally
+		_ = lockFile.Abort() // abort the writer: a deleted file cannot be closed normally
 	}
+
 	host, _ := os.Hostname() // the host name is only informational
-	if _, err = io.WriteString(w, host); err == nil {
-		err = w.Flush()
+	if _, err = io.WriteString(lockFile, host); err == nil {
+		err = lockFile.Flush()
 	}
 	if err != nil {
 		unlock()
@@ -68,16 +67,18 @@ func removeStaleLock(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	w, err := c.Append(ctx, lockPath, client.AppendOptions{})
+
+	lockFile, err := c.Append(ctx, lockPath, client.AppendOptions{})
 	switch {
 	case dfs.Is(err, dfs.BeingCreated), dfs.Is(err, dfs.RecoveryInProgress):
 		return errRunning
 	case err != nil:
 		return err
 	}
-	if err := w.Close(); err != nil {
+	if err := lockFile.Close(); err != nil {
 		return err
 	}
+
 	_, err = c.Delete(ctx, lockPath, false)
 	return err
 }

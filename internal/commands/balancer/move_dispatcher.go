@@ -25,23 +25,25 @@ type candidateBlock struct {
 // newCandidateBlock describes the replica of b on DataNode b.Nodes[i] as a block that could be
 // moved. It returns nil for an erasure-coded block group whose layout the NameNode did not supply.
 func newCandidateBlock(b dfs.BlockWithLocations, i int) *candidateBlock {
-	c := &candidateBlock{BlockWithLocations: b, holders: b.Nodes}
+	candidate := &candidateBlock{BlockWithLocations: b, holders: b.Nodes}
 	if !b.ID.IsStriped() {
-		return c
+		return candidate
 	}
+
 	// Build an erasure coding policy just to compute the internal block's length. The number of
 	// parity units is arbitrary, since it does not affect that length.
 	layout := &dfs.ECPolicy{Data: b.Data, Parity: 1, CellSize: b.CellSize}
 	if !layout.Valid() || len(b.Indices) != len(b.Nodes) {
 		return nil
 	}
-	c.Block, c.holders = layout.InternalBlock(b.Block, int(b.Indices[i])), nil
+
+	candidate.Block, candidate.holders = layout.InternalBlock(b.Block, int(b.Indices[i])), nil
 	for j, index := range b.Indices {
 		if index == b.Indices[i] {
-			c.holders = append(c.holders, b.Nodes[j])
+			candidate.holders = append(candidate.holders, b.Nodes[j])
 		}
 	}
-	return c
+	return candidate
 }
 
 // nodeLoad tracks the moves in progress on a DataNode and whether it is reachable.
@@ -78,45 +80,54 @@ type pendingMove struct {
 }
 
 func newMoveDispatcher(b *balancer, p *plan) *moveDispatcher {
-	it := &moveDispatcher{b: b, plan: p, loads: map[string]*nodeLoad{}, scheduled: map[dfs.BlockID]bool{}, completed: make(chan *pendingMove)}
-	for id := range p.nodes {
-		it.loads[id] = new(nodeLoad)
+	d := &moveDispatcher{
+		b:         b,
+		plan:      p,
+		loads:     map[string]*nodeLoad{},
+		scheduled: map[dfs.BlockID]bool{},
+		completed: make(chan *pendingMove),
 	}
-	return it
+	for id := range p.nodes {
+		d.loads[id] = new(nodeLoad)
+	}
+	return d
 }
 
 // run moves replicas until no useful move is left or the iteration times out. It returns NameNode
 // and context errors; failed moves are only counted.
-func (it *moveDispatcher) run(ctx context.Context) error {
-	end := time.Now().Add(it.b.Iteration)
+func (d *moveDispatcher) run(ctx context.Context) error {
+	deadline := time.Now().Add(d.b.Iteration)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	idle := time.NewTimer(it.b.Idle)
+	idle := time.NewTimer(d.b.Idle)
 	defer idle.Stop()
+
 	var err error
-	for more := true; ; {
-		for more && it.inFlight < it.b.Moves {
-			var f *pendingMove
-			f, err = it.nextMove(ctx)
-			if f == nil {
+	for mayStartMoves := true; ; {
+		for mayStartMoves && d.inFlight < d.b.Moves {
+			var move *pendingMove
+			move, err = d.nextMove(ctx)
+			if move == nil {
 				break
 			}
-			it.startMove(ctx, f)
+			d.startMove(ctx, move)
 		}
-		more = err == nil && ctx.Err() == nil && time.Now().Before(end)
-		if it.inFlight == 0 {
+		mayStartMoves = err == nil && ctx.Err() == nil && time.Now().Before(deadline)
+
+		if d.inFlight == 0 {
 			return errors.Join(err, context.Cause(ctx))
 		}
+
 		select {
-		case f := <-it.completed:
-			it.finishMove(f)
-			if f.err == nil {
-				idle.Reset(it.b.Idle)
+		case move := <-d.completed:
+			d.finishMove(move)
+			if move.err == nil {
+				idle.Reset(d.b.Idle)
 			}
 		case <-idle.C: // no move has succeeded for too long, so end this iteration
 			cancel()
-			for it.inFlight > 0 {
-				it.finishMove(<-it.completed)
+			for d.inFlight > 0 {
+				d.finishMove(<-d.completed)
 			}
 			return err
 		}
@@ -124,25 +135,26 @@ func (it *moveDispatcher) run(ctx context.Context) error {
 }
 
 // nextMove returns the next move to start, or nil if none is possible now.
-func (it *moveDispatcher) nextMove(ctx context.Context) (*pendingMove, error) {
-	for _, g := range it.plan.sources {
-		for g.movableBytes > 0 {
-			if len(g.blocks) == 0 {
-				if g.emptyFetches == maxEmptyFetches {
+func (d *moveDispatcher) nextMove(ctx context.Context) (*pendingMove, error) {
+	for _, source := range d.plan.sources {
+		for source.movableBytes > 0 {
+			if len(source.blocks) == 0 {
+				if source.emptyFetches == maxEmptyFetches {
 					break
 				}
-				if err := it.fetchMovableBlocks(ctx, g); err != nil {
+				if err := d.fetchMovableBlocks(ctx, source); err != nil {
 					return nil, err
 				}
 				continue
 			}
-			f, retryLater := it.chooseMove(g, g.blocks[0])
+
+			move, retryLater := d.chooseMove(source, source.blocks[0])
 			if retryLater {
 				break
 			}
-			g.blocks = g.blocks[1:]
-			if f != nil {
-				return f, nil
+			source.blocks = source.blocks[1:]
+			if move != nil {
+				return move, nil
 			}
 		}
 	}
@@ -155,89 +167,110 @@ func (it *moveDispatcher) nextMove(ctx context.Context) (*pendingMove, error) {
 const maxEmptyFetches = 3
 
 // fetchMovableBlocks requests more blocks of an over-utilized storage group from the NameNode.
-func (it *moveDispatcher) fetchMovableBlocks(ctx context.Context, g *storageGroup) error {
+func (d *moveDispatcher) fetchMovableBlocks(ctx context.Context, source *storageGroup) error {
 	// Request twice the bytes needed, since not every block has an eligible target.
-	q := &dfs.GetBlocksRequest{
-		Node:     g.node.DataNodeID,
-		Size:     min(it.b.PageBytes, 2*g.movableBytes),
-		MinSize:  it.b.MinBlock,
-		Interval: it.b.Hot.Milliseconds(),
-		Type:     g.storageType,
+	req := &dfs.GetBlocksRequest{
+		Node:     source.node.DataNodeID,
+		Size:     min(d.b.PageBytes, 2*source.movableBytes),
+		MinSize:  d.b.MinBlock,
+		Interval: d.b.Hot.Milliseconds(),
+		Type:     source.storageType,
 	}
-	held, err := it.b.c.Admin().GetBlocks(ctx, q)
+	held, err := d.b.c.Admin().GetBlocks(ctx, req)
 	if err != nil {
 		return err
 	}
-	for _, b := range held {
-		i := slices.Index(b.Nodes, g.node.UUID)
+
+	for _, block := range held {
+		i := slices.Index(block.Nodes, source.node.UUID)
 		// Check the storage type here, because older NameNodes return blocks of all types.
-		if g.seen[b.ID] || i < 0 || i < len(b.Types) && b.Types[i] != g.storageType {
+		otherType := i >= 0 && i < len(block.Types) && block.Types[i] != source.storageType
+		if source.seen[block.ID] || i < 0 || otherType {
 			continue
 		}
-		g.seen[b.ID] = true
-		if c := newCandidateBlock(b, i); c != nil {
-			g.blocks = append(g.blocks, c)
+		source.seen[block.ID] = true
+		if c := newCandidateBlock(block, i); c != nil {
+			source.blocks = append(source.blocks, c)
 		}
 	}
-	g.emptyFetches++
-	if len(g.blocks) > 0 {
-		g.emptyFetches = 0
+
+	source.emptyFetches++
+	if len(source.blocks) > 0 {
+		source.emptyFetches = 0
 	}
 	return nil
 }
 
 // chooseMove picks the target DataNode for a block, and the DataNode that sends it (the proxy
 // source). retryLater is true if a suitable DataNode exists but is busy.
-func (it *moveDispatcher) chooseMove(source *storageGroup, b *candidateBlock) (move *pendingMove, retryLater bool) {
-	if it.scheduled[b.ID.Group()] || it.b.moved[b.ID] == maxMovesPerBlock {
+func (d *moveDispatcher) chooseMove(
+	source *storageGroup, b *candidateBlock,
+) (move *pendingMove, retryLater bool) {
+	if d.scheduled[b.ID.Group()] || d.b.moved[b.ID] == maxMovesPerBlock {
 		return nil, false
 	}
-	var to *storageGroup
-	for _, t := range it.plan.targets {
-		if !it.shouldMoveBlock(source, t, b) {
+
+	var best *storageGroup
+	for _, target := range d.plan.targets {
+		if !d.shouldMoveBlock(source, target, b) {
 			continue
 		}
-		if it.loads[t.node.UUID].activeMoves >= it.b.MovesPerNode {
+		if d.loads[target.node.UUID].activeMoves >= d.b.MovesPerNode {
 			retryLater = true
 			continue
 		}
+
 		// Prefer a target on the source's rack; otherwise keep the first target, which is the
 		// emptiest.
-		if to == nil || to.node.Location != source.node.Location && t.node.Location == source.node.Location && t.overThreshold == to.overThreshold {
-			to = t
+		if best == nil {
+			best = target
+			continue
+		}
+		closer := best.node.Location != source.node.Location && target.node.Location == source.node.Location
+		if closer && target.overThreshold == best.overThreshold {
+			best = target
 		}
 	}
-	if to == nil {
+	if best == nil {
 		return nil, retryLater
 	}
-	proxy, wait := it.chooseSendingDataNode(b, to)
+
+	proxy, proxiesBusy := d.chooseSendingDataNode(b, best)
 	if proxy == nil {
-		return nil, wait
+		return nil, proxiesBusy
 	}
-	return &pendingMove{block: b, from: source, to: to, proxy: proxy}, false
+	return &pendingMove{block: b, from: source, to: best, proxy: proxy}, false
 }
 
 // shouldMoveBlock reports whether moving a block improves the balance and satisfies the
 // placement policy.
-func (it *moveDispatcher) shouldMoveBlock(source, target *storageGroup, b *candidateBlock) bool {
+func (d *moveDispatcher) shouldMoveBlock(source, target *storageGroup, b *candidateBlock) bool {
 	switch {
-	case target.storageType != source.storageType, !source.overThreshold && !target.overThreshold, target.movableBytes <= 0, b.Length > target.free:
+	case target.storageType != source.storageType,
+		!source.overThreshold && !target.overThreshold,
+		target.movableBytes <= 0,
+		b.Length > target.free:
 		return false
-	case b.Length >= 2*source.movableBytes, b.Length >= 2*target.movableBytes: // the block is so large that the move would worsen the balance
-		return false
-	case it.loads[target.node.UUID].unreachable, slices.Contains(b.Nodes, target.node.UUID), slices.Contains(b.failedTargets, target.node.UUID):
+	case b.Length >= 2*source.movableBytes, b.Length >= 2*target.movableBytes:
+		return false // the block is so large that the move would worsen the balance
+	case d.loads[target.node.UUID].unreachable,
+		slices.Contains(b.Nodes, target.node.UUID),
+		slices.Contains(b.failedTargets, target.node.UUID):
 		return false
 	case b.ID.IsStriped() && target.node.Location != source.node.Location &&
-		it.countInternalBlocksOnRack(b, target.node.Location) >= it.countInternalBlocksOnRack(b, source.node.Location):
+		d.countInternalBlocksOnRack(b, target.node.Location) >= d.countInternalBlocksOnRack(b, source.node.Location):
 		return false // the move would concentrate the block group on one rack
 	}
-	return it.countRacksAfterMove(b, "", "") <= it.countRacksAfterMove(b, source.node.UUID, target.node.Location)
+
+	// A move must not reduce the number of racks that hold the block.
+	racksNow := d.countRacksAfterMove(b, "", "")
+	return racksNow <= d.countRacksAfterMove(b, source.node.UUID, target.node.Location)
 }
 
 // countInternalBlocksOnRack returns how many internal blocks of b's block group are on rack.
-func (it *moveDispatcher) countInternalBlocksOnRack(b *candidateBlock, rack string) (count int) {
+func (d *moveDispatcher) countInternalBlocksOnRack(b *candidateBlock, rack string) (count int) {
 	for _, id := range b.Nodes {
-		if n := it.plan.nodes[id]; n != nil && n.Location == rack {
+		if n := d.plan.nodes[id]; n != nil && n.Location == rack {
 			count++
 		}
 	}
@@ -246,13 +279,13 @@ func (it *moveDispatcher) countInternalBlocksOnRack(b *candidateBlock, rack stri
 
 // countRacksAfterMove returns how many racks would hold block b if it moved from a DataNode to
 // toRack. With both strings empty, it counts the current racks.
-func (it *moveDispatcher) countRacksAfterMove(b *candidateBlock, fromNodeUUID, toRack string) int {
+func (d *moveDispatcher) countRacksAfterMove(b *candidateBlock, fromNodeUUID, toRack string) int {
 	var racks []string
 	if toRack != "" {
 		racks = append(racks, toRack)
 	}
 	for _, id := range b.Nodes {
-		if n := it.plan.nodes[id]; n != nil && id != fromNodeUUID && !slices.Contains(racks, n.Location) {
+		if n := d.plan.nodes[id]; n != nil && id != fromNodeUUID && !slices.Contains(racks, n.Location) {
 			racks = append(racks, n.Location)
 		}
 	}
@@ -261,20 +294,28 @@ func (it *moveDispatcher) countRacksAfterMove(b *candidateBlock, fromNodeUUID, t
 
 // chooseSendingDataNode picks the DataNode that sends block b: preferably one on the target's rack,
 // then the least loaded. someBusy is true if a DataNode with a replica was too busy.
-func (it *moveDispatcher) chooseSendingDataNode(b *candidateBlock, target *storageGroup) (best *dfs.DataNodeInfo, someBusy bool) {
+func (d *moveDispatcher) chooseSendingDataNode(
+	b *candidateBlock, target *storageGroup,
+) (best *dfs.DataNodeInfo, someBusy bool) {
 	for _, id := range b.holders {
-		n, p := it.plan.nodes[id], it.loads[id]
-		if n == nil || p.unreachable || slices.Contains(b.failedProxies, id) || it.b.exclude.contains(n) {
+		node, load := d.plan.nodes[id], d.loads[id]
+		if node == nil || load.unreachable || slices.Contains(b.failedProxies, id) || d.b.exclude.contains(node) {
 			continue
 		}
-		if p.activeMoves >= it.b.MovesPerNode {
+		if load.activeMoves >= d.b.MovesPerNode {
 			someBusy = true
 			continue
 		}
-		near := n.Location == target.node.Location
-		if best == nil || near && best.Location != target.node.Location ||
-			near == (best.Location == target.node.Location) && p.activeMoves < it.loads[best.UUID].activeMoves {
-			best = n
+		if best == nil {
+			best = node
+			continue
+		}
+
+		near := node.Location == target.node.Location
+		bestIsNear := best.Location == target.node.Location
+		lessLoaded := load.activeMoves < d.loads[best.UUID].activeMoves
+		if (near && !bestIsNear) || (near == bestIsNear && lessLoaded) {
+			best = node
 		}
 	}
 	return best, someBusy
@@ -288,16 +329,18 @@ const (
 )
 
 // startMove starts a replica move in a new goroutine and counts its bytes as already moved.
-func (it *moveDispatcher) startMove(ctx context.Context, move *pendingMove) {
-	it.adjustActiveMoveCounts(move, 1)
-	it.scheduled[move.block.ID.Group()] = true
+func (d *moveDispatcher) startMove(ctx context.Context, move *pendingMove) {
+	d.adjustActiveMoveCounts(move, 1)
+	d.scheduled[move.block.ID.Group()] = true
 	move.reserveBytes(move.block.Length)
+
 	go func() {
-		move.err = it.b.moveReplica(ctx, move)
+		move.err = d.b.moveReplica(ctx, move)
 		if move.err != nil && strings.Contains(move.err.Error(), quotaExceededText) {
-			_ = backoff.Sleep(ctx, quotaRetryDelay) // ignore cancellation here; the dispatcher's main loop handles it
+			// Ignore cancellation here; the dispatcher's main loop handles it.
+			_ = backoff.Sleep(ctx, quotaRetryDelay)
 		}
-		it.completed <- move
+		d.completed <- move
 	}()
 }
 
@@ -309,8 +352,15 @@ func (b *balancer) moveReplica(ctx context.Context, move *pendingMove) error {
 		ctx, cancel = context.WithTimeout(ctx, b.Timeout)
 		defer cancel()
 	}
-	err := b.c.Admin().MoveReplica(ctx, &client.Move{PoolID: b.pool, Block: move.block.Block, From: move.from.node.UUID,
-		Copy: &move.proxy.DataNodeID, To: &move.to.node.DataNodeID, Type: move.to.storageType})
+
+	err := b.c.Admin().MoveReplica(ctx, &client.Move{
+		PoolID: b.pool,
+		Block:  move.block.Block,
+		From:   move.from.node.UUID,
+		Copy:   &move.proxy.DataNodeID,
+		To:     &move.to.node.DataNodeID,
+		Type:   move.to.storageType,
+	})
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -319,40 +369,50 @@ func (b *balancer) moveReplica(ctx context.Context, move *pendingMove) error {
 
 // adjustActiveMoveCounts adds delta (1 or -1) to the total count of running moves and to the counts
 // of the move's target and proxy DataNodes.
-func (it *moveDispatcher) adjustActiveMoveCounts(move *pendingMove, delta int) {
-	it.inFlight += delta
-	it.loads[move.to.node.UUID].activeMoves += delta
-	it.loads[move.proxy.UUID].activeMoves += delta
+func (d *moveDispatcher) adjustActiveMoveCounts(move *pendingMove, delta int) {
+	d.inFlight += delta
+	d.loads[move.to.node.UUID].activeMoves += delta
+	d.loads[move.proxy.UUID].activeMoves += delta
 }
 
 // reserveBytes deducts a move's size from the bytes that its source may still send and its target
 // may still receive.
 func (m *pendingMove) reserveBytes(bytes int64) {
 	m.to.free -= bytes
-	m.from.movableBytes, m.to.movableBytes = m.from.movableBytes-bytes, m.to.movableBytes-bytes
+	m.from.movableBytes -= bytes
+	m.to.movableBytes -= bytes
 }
 
 // finishMove records the result of a block move. A failed move is retried with other DataNodes.
-func (it *moveDispatcher) finishMove(move *pendingMove) {
-	it.adjustActiveMoveCounts(move, -1)
+func (d *moveDispatcher) finishMove(move *pendingMove) {
+	d.adjustActiveMoveCounts(move, -1)
 	if move.err == nil {
-		it.bytesMoved += move.block.Length
-		it.b.moved[move.block.ID]++
+		d.bytesMoved += move.block.Length
+		d.b.moved[move.block.ID]++
 		return
 	}
-	delete(it.scheduled, move.block.ID.Group())
+
+	// Undo what startMove has counted, so that the block can be scheduled again.
+	delete(d.scheduled, move.block.ID.Group())
 	move.reserveBytes(-move.block.Length)
+
 	switch {
 	case strings.Contains(move.err.Error(), quotaExceededText):
+		// A DataNode was only busy, which does not count as a failure.
 		move.from.blocks = append(move.from.blocks, move.block)
 		return
 	case dfs.Is(move.err, dfs.Unavailable):
-		it.loads[move.to.node.UUID].unreachable = true
-	case len(move.block.holders) > len(move.block.failedProxies)+1: // another DataNode may be able to send the block
+		d.loads[move.to.node.UUID].unreachable = true
+	case len(move.block.holders) > len(move.block.failedProxies)+1:
+		// Another DataNode may be able to send the block.
 		move.block.failedProxies = append(move.block.failedProxies, move.proxy.UUID)
 	default:
-		move.block.failedTargets, move.block.failedProxies = append(move.block.failedTargets, move.to.node.UUID), nil
+		// Every proxy has failed, so blame the target.
+		move.block.failedTargets = append(move.block.failedTargets, move.to.node.UUID)
+		move.block.failedProxies = nil
 	}
-	it.failed, it.lastErr = it.failed+1, move.err
+
+	d.failed++
+	d.lastErr = move.err
 	move.from.blocks = append(move.from.blocks, move.block)
 }
