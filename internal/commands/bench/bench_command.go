@@ -23,7 +23,11 @@ import (
 // benchmarkCommands returns the subcommands of "fs bench", one for each benchmark.
 func benchmarkCommands() []cli.Command {
 	return []cli.Command{
-		{Name: "namenode", Summary: "operations per second of a NameNode, over raw RPC", Run: runNameNodeBenchCommand},
+		{
+			Name:    "namenode",
+			Summary: "operations per second of a NameNode, over raw RPC",
+			Run:     runNameNodeBenchCommand,
+		},
 		{Name: "io", Summary: "throughput of writing and reading files", Run: runIOBenchCommand},
 	}
 }
@@ -42,6 +46,7 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		}
 		fmt.Fprintf(e.Stderr, "fs bench: unknown benchmark %q\n", args[0])
 	}
+
 	printUsage(e.Stderr)
 	return cli.ExitUsage
 }
@@ -64,20 +69,24 @@ func setFlagUsageOutput(e *cli.Env, flags *pflag.FlagSet) {
 
 // runNameNodeBenchCommand runs the "fs bench namenode" command and returns its exit code.
 func runNameNodeBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
-	var o NameNodeOptions
+	var opts NameNodeOptions
 	flags := pflag.NewFlagSet("fs bench namenode", pflag.ContinueOnError)
 	setFlagUsageOutput(e, flags)
-	fs := flags.String("fs", "", "the cluster, hdfs://HOST:PORT; default: fs.defaultFS of the configuration")
-	flags.IntVar(&o.Conns, "conns", 1, "number of connections")
-	flags.IntVar(&o.Depth, "depth", 64, "calls in flight on each connection")
-	clients := flags.StringSlice("client", Clients, "how calls are sent: batch sends many per write, call sends one at a time, as most programs do")
-	flags.IntVar(&o.N, "n", 20_000, "number of operations of each kind")
-	flags.StringSliceVar(&o.Ops, "ops", Ops, "operations to measure; they always run in the default order")
-	flags.StringVar(&o.Dir, "dir", "", "directory to create, fill and remove; default: a new one below /")
-	flags.BoolVar(&o.Keep, "keep", false, "keep the directory afterwards")
-	flags.StringSliceVar(&o.Readers, "readers", nil, "send stat, open and list to these NameNodes (HOST:PORT), such as observers")
-	pids := flags.IntSlice("server-pid", nil, "process ids of the NameNodes, to show their CPU time for each operation")
+	fsURI := flags.String("fs", "", "the cluster, hdfs://HOST:PORT; default: fs.defaultFS of the configuration")
+	flags.IntVar(&opts.Conns, "conns", 1, "number of connections")
+	flags.IntVar(&opts.Depth, "depth", 64, "calls in flight on each connection")
+	clients := flags.StringSlice("client", Clients,
+		"how calls are sent: batch sends many per write, call sends one at a time, as most programs do")
+	flags.IntVar(&opts.N, "n", 20_000, "number of operations of each kind")
+	flags.StringSliceVar(&opts.Ops, "ops", Ops, "operations to measure; they always run in the default order")
+	flags.StringVar(&opts.Dir, "dir", "", "directory to create, fill and remove; default: a new one below /")
+	flags.BoolVar(&opts.Keep, "keep", false, "keep the directory afterwards")
+	flags.StringSliceVar(&opts.Readers, "readers", nil,
+		"send stat, open and list to these NameNodes (HOST:PORT), such as observers")
+	pids := flags.IntSlice("server-pid", nil,
+		"process ids of the NameNodes, to show their CPU time for each operation")
 	asJSON := flags.Bool("json", false, "print one JSON object per line instead of a table")
+
 	if err := flags.Parse(normalizeFSFlag(args)); err != nil {
 		if errors.Is(err, pflag.ErrHelp) {
 			return 0
@@ -85,17 +94,18 @@ func runNameNodeBenchCommand(ctx context.Context, e *cli.Env, args []string) int
 		fmt.Fprintln(e.Stderr, "fs bench namenode:", cli.AddFlagSuggestion(flags, err))
 		return cli.ExitUsage
 	}
+
 	// There are no generic options to parse; this call only loads the configuration.
 	e, _, err := e.ParseGenericOptions(nil)
 	if err == nil {
-		o.Addr, err = nameNodeAddress(e, *fs)
+		opts.Addr, err = nameNodeAddress(e, *fsURI)
 	}
 	if err == nil {
-		o.Auth, err = e.Config.RPCCredentials(false)
+		opts.Auth, err = e.Config.RPCCredentials(false)
 	}
-	o.User = e.User
+	opts.User = e.User
 	if err == nil {
-		err = o.Validate()
+		err = opts.Validate()
 	}
 	for _, c := range *clients {
 		if err == nil && !slices.Contains(Clients, c) {
@@ -106,20 +116,23 @@ func runNameNodeBenchCommand(ctx context.Context, e *cli.Env, args []string) int
 		fmt.Fprintln(e.Stderr, "fs bench namenode:", err)
 		return cli.ExitUsage
 	}
+
 	if len(*pids) > 0 {
-		o.CPU = func() (sum time.Duration, err error) {
+		opts.CPU = func() (sum time.Duration, err error) {
 			for _, pid := range *pids {
 				used, perr := cputime.Process(pid)
-				sum, err = sum+used, errors.Join(err, perr)
+				sum += used
+				err = errors.Join(err, perr)
 			}
 			return sum, err
 		}
-		if _, err := o.CPU(); err != nil {
+		if _, err := opts.CPU(); err != nil {
 			fmt.Fprintln(e.Stderr, "fs bench namenode: --server-pid:", err)
 			return cli.ExitUsage
 		}
 	}
-	switch err := runNameNodeBenchmarks(ctx, e, o, *clients, *asJSON); {
+
+	switch err := runNameNodeBenchmarks(ctx, e, opts, *clients, *asJSON); {
 	case ctx.Err() != nil:
 		return cli.ExitInterrupted
 	case err == nil:
@@ -135,27 +148,34 @@ var errFailed = errors.New("operations failed")
 
 // runNameNodeBenchmarks runs the NameNode benchmark and prints the results, once for each given way
 // of sending RPCs: "batch" (many per write) or "call" (one per write).
-func runNameNodeBenchmarks(ctx context.Context, e *cli.Env, o NameNodeOptions, clientModes []string, asJSON bool) (err error) {
-	c, err := e.OpenClient(o.Addr)
+func runNameNodeBenchmarks(
+	ctx context.Context, e *cli.Env, opts NameNodeOptions, clientModes []string, asJSON bool,
+) (err error) {
+	c, err := e.OpenClient(opts.Addr)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(checkDirIsNew(ctx, c, o.Dir), c.Close()); err != nil {
+	if err := errors.Join(checkDirIsNew(ctx, c, opts.Dir), c.Close()); err != nil {
 		return err
 	}
+
 	show := newResultTablePrinter(e)
 	if asJSON {
 		enc := plainjson.NewEncoder(e.Stdout)
-		show = func(r Result) { _ = enc.Encode(r) } // ignore write errors, so the benchmark keeps running
+		// Ignore write errors, so the benchmark keeps running.
+		show = func(result Result) { _ = enc.Encode(result) }
 	} else {
-		fmt.Fprintf(e.Stdout, "%s: %d operations each, %d connections x %d in flight\n", o.Addr, o.N, o.Conns, o.Depth)
+		fmt.Fprintf(e.Stdout, "%s: %d operations each, %d connections x %d in flight\n",
+			opts.Addr, opts.N, opts.Conns, opts.Depth)
 	}
-	for _, o.Client = range clientModes {
-		failed := RunNameNodeBenchmark(ctx, o, func(r Result) {
-			show(r)
-			if r.Errors > 0 {
+
+	for _, opts.Client = range clientModes {
+		failed := RunNameNodeBenchmark(ctx, opts, func(result Result) {
+			show(result)
+			if result.Errors > 0 {
 				err = errFailed
-				fmt.Fprintf(e.Stderr, "fs bench namenode: %s: %d of %d failed, first error: %s\n", r.Op, r.Errors, r.N, r.FirstError)
+				fmt.Fprintf(e.Stderr, "fs bench namenode: %s: %d of %d failed, first error: %s\n",
+					result.Op, result.Errors, result.N, result.FirstError)
 			}
 		})
 		if failed != nil {
@@ -195,11 +215,12 @@ func nameNodeAddress(e *cli.Env, fsURI string) (string, error) {
 	if fsURI == "" {
 		fsURI = e.Config.DefaultFS()
 	}
-	u := cli.SplitURI(fsURI)
-	if u.Scheme != "hdfs" || u.Authority == "" {
+	uri := cli.SplitURI(fsURI)
+	if uri.Scheme != "hdfs" || uri.Authority == "" {
 		return "", fmt.Errorf("%q is not of the form hdfs://HOST:PORT", fsURI)
 	}
-	nodes, err := e.Config.NameNodeRPCAddresses(u.Authority)
+
+	nodes, err := e.Config.NameNodeRPCAddresses(uri.Authority)
 	if err != nil {
 		return "", err
 	}
@@ -209,21 +230,24 @@ func nameNodeAddress(e *cli.Env, fsURI string) (string, error) {
 // newResultTablePrinter returns a function that prints each result as a table row, below one
 // header.
 func newResultTablePrinter(e *cli.Env) func(Result) {
-	head := true
-	return func(r Result) {
-		var b bytes.Buffer
-		w := tabwriter.NewWriter(&b, 12, 0, 2, ' ', tabwriter.AlignRight)
-		if head {
-			fmt.Fprintln(w, "operation\tops/s\tp50 ms\tp99 ms\tmax ms\tserver us\tclient\t")
-			head = false
+	needsHeader := true
+	return func(result Result) {
+		var buf bytes.Buffer
+		table := tabwriter.NewWriter(&buf, 12, 0, 2, ' ', tabwriter.AlignRight)
+		if needsHeader {
+			fmt.Fprintln(table, "operation\tops/s\tp50 ms\tp99 ms\tmax ms\tserver us\tclient\t")
+			needsHeader = false
 		}
+
 		cpu := "-"
-		if r.CPU >= 0 {
-			cpu = fmt.Sprintf("%.1f", float64(r.CPU)/float64(time.Microsecond))
+		if result.CPU >= 0 {
+			cpu = fmt.Sprintf("%.1f", float64(result.CPU)/float64(time.Microsecond))
 		}
 		ms := func(d time.Duration) string { return fmt.Sprintf("%.3f", float64(d)/float64(time.Millisecond)) }
-		fmt.Fprintf(w, "%s\t%.0f\t%s\t%s\t%s\t%s\t%s\t\n", r.Op, r.PerSecond, ms(r.P50), ms(r.P99), ms(r.Max), cpu, r.Client)
-		_ = w.Flush()                    // flushing to a bytes.Buffer cannot fail
-		_, _ = e.Stdout.Write(b.Bytes()) // ignore write errors, so the benchmark keeps running
+		fmt.Fprintf(table, "%s\t%.0f\t%s\t%s\t%s\t%s\t%s\t\n",
+			result.Op, result.PerSecond, ms(result.P50), ms(result.P99), ms(result.Max), cpu, result.Client)
+
+		_ = table.Flush()                  // flushing to a bytes.Buffer cannot fail
+		_, _ = e.Stdout.Write(buf.Bytes()) // ignore write errors, so the benchmark keeps running
 	}
 }

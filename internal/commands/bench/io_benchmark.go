@@ -47,7 +47,8 @@ func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	mib := flags.Int64("mib", 256, "size of each file in MiB")
 	kib := flags.Int64("kib", 0, "size of each file in KiB, instead of --mib")
 	repl := flags.Uint16("replication", 3, "replication factor")
-	flags.StringVar(&b.ec, "ec-policy", "", "stripe the files with this erasure coding `POLICY`, such as RS-6-3-1024k, instead of replicating them")
+	flags.StringVar(&b.ec, "ec-policy", "",
+		"stripe the files with this erasure coding `POLICY`, such as RS-6-3-1024k, instead of replicating them")
 	flags.IntVar(&b.threads, "threads", 1, "number of concurrent files")
 	flags.BoolVar(&b.sync, "sync", false, "hsync each file before it is closed")
 	flags.StringVar(&b.dir, "dir", "", "directory to create, fill and remove; default: a new one in /tmp")
@@ -57,6 +58,7 @@ func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 	flags.BoolVar(&b.json, "json", false, "print one JSON object per line instead of a table")
 	keep := flags.Bool("keep", false, "keep the files afterwards")
 	flags.IntSliceVar(&b.pids, "server-pid", nil, "process ids of the servers, to show their CPU time")
+
 	if err := flags.Parse(normalizeFSFlag(args)); err != nil {
 		if errors.Is(err, pflag.ErrHelp) {
 			return 0
@@ -64,18 +66,24 @@ func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 		fmt.Fprintln(e.Stderr, "fs bench io:", cli.AddFlagSuggestion(flags, err))
 		return cli.ExitUsage
 	}
+
 	b.size = *mib << 20
 	b.repl = *repl
 	b.preadSize <<= 10
 	if *kib != 0 {
 		b.size = *kib << 10
 	}
-	if b.files < 1 || b.size < 1 || b.repl < 1 || b.threads < 1 || b.reads < 0 || b.preads < 0 || b.preadSize < 1 || int64(b.preadSize) > b.size {
-		fmt.Fprintln(e.Stderr, "fs bench io: files, their size, replication and threads have to be at least 1, and a positional read no larger than a file")
+
+	validFiles := b.files >= 1 && b.size >= 1 && b.repl >= 1 && b.threads >= 1
+	validReads := b.reads >= 0 && b.preads >= 0 && b.preadSize >= 1 && int64(b.preadSize) <= b.size
+	if !validFiles || !validReads {
+		fmt.Fprintln(e.Stderr, "fs bench io: files, their size, replication and threads have to be at least 1, "+
+			"and a positional read no larger than a file")
 		return cli.ExitUsage
 	}
 	if b.ec != "" && (b.sync || flags.Changed("replication")) {
-		fmt.Fprintln(e.Stderr, "fs bench io: --ec-policy cannot be combined with --sync or --replication: a striped file can't be synced, and has no replicas")
+		fmt.Fprintln(e.Stderr, "fs bench io: --ec-policy cannot be combined with --sync or --replication: "+
+			"a striped file can't be synced, and has no replicas")
 		return cli.ExitUsage
 	}
 
@@ -89,6 +97,7 @@ func runIOBenchCommand(ctx context.Context, e *cli.Env, args []string) int {
 		fmt.Fprintln(e.Stderr, "fs bench io:", err)
 		return cli.ExitUsage
 	}
+
 	if b.c, err = e.OpenClient(addr); err == nil {
 		err = b.run(ctx, e, *keep)
 		err = errors.Join(err, b.c.Close())
@@ -116,19 +125,24 @@ func (b *ioBench) run(ctx context.Context, e *cli.Env, keepFiles bool) (err erro
 	}
 	if !keepFiles {
 		defer func() {
-			_, derr := b.c.Delete(context.WithoutCancel(ctx), b.dir, true)
-			err = errors.Join(err, derr)
+			_, deleteErr := b.c.Delete(context.WithoutCancel(ctx), b.dir, true)
+			err = errors.Join(err, deleteErr)
 		}()
 	}
+
 	b.block = make([]byte, 1<<20)
-	r := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range b.block {
-		b.block[i] = byte(r.Uint32())
+		b.block[i] = byte(rng.Uint32())
 	}
+
 	if !b.json {
-		fmt.Fprintf(e.Stdout, "%d files of %d KiB, %s, %d at a time\n%8s %10s %10s %10s %14s %14s\n", b.files, b.size>>10,
-			cmp.Or(b.ec, fmt.Sprint(b.repl, " replicas")), b.threads, "", "per second", "GB/s", "seconds", "client CPU s", "server CPU s")
+		redundancy := cmp.Or(b.ec, fmt.Sprint(b.repl, " replicas"))
+		fmt.Fprintf(e.Stdout, "%d files of %d KiB, %s, %d at a time\n%8s %10s %10s %10s %14s %14s\n",
+			b.files, b.size>>10, redundancy, b.threads,
+			"", "per second", "GB/s", "seconds", "client CPU s", "server CPU s")
 	}
+
 	if err := b.measureThroughput(ctx, e, "write", b.files, b.size, b.writeFile); err != nil {
 		return err
 	}
@@ -160,64 +174,68 @@ func (b *ioBench) measurePositionalReads(ctx context.Context, e *cli.Env) error 
 		}
 		files[i] = f
 	}
+
 	buffers := sync.Pool{New: func() any {
-		b := make([]byte, b.preadSize)
-		return &b
+		buf := make([]byte, b.preadSize)
+		return &buf
 	}}
-	return b.measureThroughput(ctx, e, "pread", b.preads, int64(b.preadSize), func(_ context.Context, i int) error {
-		at, into := rand.New(rand.NewPCG(uint64(i), 3)), buffers.Get().(*[]byte)
-		defer buffers.Put(into)
-		_, err := files[i%len(files)].ReadAt(*into, at.Int64N(b.size-int64(b.preadSize)+1))
+	readAtRandomOffset := func(_ context.Context, i int) error {
+		rng := rand.New(rand.NewPCG(uint64(i), 3))
+		buf := buffers.Get().(*[]byte)
+		defer buffers.Put(buf)
+		_, err := files[i%len(files)].ReadAt(*buf, rng.Int64N(b.size-int64(b.preadSize)+1))
 		return err
-	})
+	}
+	return b.measureThroughput(ctx, e, "pread", b.preads, int64(b.preadSize), readAtRandomOffset)
 }
 
 // serverCPUTime returns the total CPU time that the server processes have used.
 func (b *ioBench) serverCPUTime() (sum time.Duration, err error) {
 	for _, pid := range b.pids {
 		used, perr := cputime.Process(pid)
-		sum, err = sum+used, errors.Join(err, perr)
+		sum += used
+		err = errors.Join(err, perr)
 	}
 	return sum, err
 }
 
-// measureThroughput times n calls of f, each of which transfers bytesPerCall, and prints the rate.
-func (b *ioBench) measureThroughput(ctx context.Context, e *cli.Env, opName string, n int, bytesPerCall int64, f func(ctx context.Context, i int) error) error {
-	before, err := b.serverCPUTime()
+// measureThroughput times n calls of op, each of which transfers bytesPerCall, and prints the rate.
+func (b *ioBench) measureThroughput(
+	ctx context.Context, e *cli.Env, opName string, n int, bytesPerCall int64,
+	op func(ctx context.Context, i int) error,
+) error {
+	serverCPUBefore, err := b.serverCPUTime()
 	if err != nil {
 		return err
 	}
-	own, begun := cputime.Self(), time.Now()
-	if err := b.runParallel(ctx, n, f); err != nil {
+	clientCPUBefore, begun := cputime.Self(), time.Now()
+	if err := b.runParallel(ctx, n, op); err != nil {
 		return err
 	}
 	took := time.Since(begun)
-	after, err := b.serverCPUTime()
+	serverCPUAfter, err := b.serverCPUTime()
 	if err != nil {
 		return err
 	}
+
 	if b.json {
-		r := Result{Op: opName, N: n, Elapsed: took, PerSecond: float64(n) / took.Seconds()}
-		r.CPU = -1
+		result := Result{Op: opName, N: n, Elapsed: took, PerSecond: float64(n) / took.Seconds()}
+		result.CPU = -1
 		if len(b.pids) > 0 {
-			r.CPU = (after - before) / time.Duration(n)
+			result.CPU = (serverCPUAfter - serverCPUBefore) / time.Duration(n)
 		}
-		return plainjson.NewEncoder(e.Stdout).Encode(r)
+		return plainjson.NewEncoder(e.Stdout).Encode(result)
 	}
-	server := "-"
+
+	serverCPU := "-"
 	if len(b.pids) > 0 {
-		server = fmt.Sprintf("%.3f", (after - before).Seconds())
+		serverCPU = fmt.Sprintf("%.3f", (serverCPUAfter - serverCPUBefore).Seconds())
 	}
-	_, err = fmt.Fprintf(
-		e.Stdout,
-		"%8s %10.0f %10.3f %10.2f %14.2f %14s\n",
-		opName,
-		float64(n)/took.Seconds(),
-		float64(bytesPerCall)*float64(n)/1e9/took.Seconds(),
-		took.Seconds(),
-		(cputime.Self() - own).Seconds(),
-		server,
-	)
+	callsPerSecond := float64(n) / took.Seconds()
+	gbPerSecond := float64(bytesPerCall) * float64(n) / 1e9 / took.Seconds()
+	clientCPU := cputime.Self() - clientCPUBefore
+	_, err = fmt.Fprintf(e.Stdout, "%8s %10.0f %10.3f %10.2f %14.2f %14s\n",
+		opName, callsPerSecond, gbPerSecond, took.Seconds(), clientCPU.Seconds(), serverCPU)
 	return err
 }
 
@@ -226,19 +244,21 @@ func (b *ioBench) measureThroughput(ctx context.Context, e *cli.Env, opName stri
 func (b *ioBench) runParallel(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	var next atomic.Int64
 	errs := make([]error, b.threads)
 	var wg sync.WaitGroup
-	for t := range b.threads {
+	for thread := range b.threads {
 		wg.Go(func() {
 			for i := next.Add(1); i <= int64(n) && ctx.Err() == nil; i = next.Add(1) {
-				if errs[t] = f(ctx, int(i-1)); errs[t] != nil {
+				if errs[thread] = f(ctx, int(i-1)); errs[thread] != nil {
 					cancel()
 					return
 				}
 			}
 		})
 	}
+
 	wg.Wait()
 	return errors.Join(errs...)
 }
@@ -246,10 +266,15 @@ func (b *ioBench) runParallel(ctx context.Context, n int, f func(ctx context.Con
 func (b *ioBench) filePath(i int) string { return fmt.Sprintf("%s/%d", b.dir, i) }
 
 func (b *ioBench) writeFile(ctx context.Context, i int) error {
-	w, err := b.c.Create(ctx, b.filePath(i), client.CreateOptions{Replication: b.repl, ECPolicy: b.ec, Replicated: b.ec == ""})
+	w, err := b.c.Create(ctx, b.filePath(i), client.CreateOptions{
+		Replication: b.repl,
+		ECPolicy:    b.ec,
+		Replicated:  b.ec == "",
+	})
 	if err != nil {
 		return err
 	}
+
 	for left := b.size; left > 0 && err == nil; left -= int64(len(b.block)) {
 		_, err = w.Write(b.block[:min(left, int64(len(b.block)))])
 	}

@@ -62,10 +62,12 @@ func (o *NameNodeOptions) Validate() error {
 	if o.Ops == nil {
 		o.Ops = Ops
 	}
+
 	var errs []error
 	o.Client = cmp.Or(o.Client, Clients[0])
 	if !slices.Contains(Clients, o.Client) {
-		errs = append(errs, fmt.Errorf("bench: unknown client %q; want one of %s", o.Client, strings.Join(Clients, " ")))
+		errs = append(errs, fmt.Errorf("bench: unknown client %q; want one of %s",
+			o.Client, strings.Join(Clients, " ")))
 	}
 	if o.Conns < 0 || o.Depth < 0 || o.N < 0 {
 		errs = append(errs, errors.New("bench: connections, depth and number of operations must be positive"))
@@ -75,9 +77,11 @@ func (o *NameNodeOptions) Validate() error {
 	}
 	for _, op := range o.Ops {
 		if !slices.Contains(Ops, op) {
-			errs = append(errs, fmt.Errorf("bench: unknown operation %q; want one of %s", op, strings.Join(Ops, " ")))
+			errs = append(errs, fmt.Errorf("bench: unknown operation %q; want one of %s",
+				op, strings.Join(Ops, " ")))
 		}
 	}
+
 	if o.Dir == "" {
 		var b [4]byte
 		_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
@@ -86,6 +90,7 @@ func (o *NameNodeOptions) Validate() error {
 	if o.Dir[0] != '/' || strings.Trim(o.Dir, "/") == "" {
 		errs = append(errs, fmt.Errorf("bench: --dir is %q: want an absolute path other than /", o.Dir))
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -102,7 +107,8 @@ type Result struct {
 	P50        time.Duration `json:"p50Nanos"`
 	P99        time.Duration `json:"p99Nanos"`
 	Max        time.Duration `json:"maxNanos"`
-	CPU        time.Duration `json:"serverCPUNanosPerOp,omitempty"` // server CPU time per operation; -1 if unknown
+	// CPU is the server's CPU time per operation, or -1 if that is unknown.
+	CPU time.Duration `json:"serverCPUNanosPerOp,omitempty"`
 }
 
 // RunNameNodeBenchmark measures each selected NameNode operation in turn and reports its result.
@@ -110,19 +116,22 @@ func RunNameNodeBenchmark(ctx context.Context, o NameNodeOptions, report func(Re
 	if err := o.Validate(); err != nil {
 		return err
 	}
-	r := &nameNodeBench{o: o}
-	defer r.close()
-	if err := r.connect(ctx); err != nil {
+
+	bench := &nameNodeBench{o: o}
+	defer bench.close()
+	if err := bench.connect(ctx); err != nil {
 		return err
 	}
+
 	defer func() {
 		if !o.Keep {
-			err = errors.Join(err, r.sendSingleRPC(methodDelete, appendDeleteRequest(nil, o.Dir, true)))
+			err = errors.Join(err, bench.sendSingleRPC(methodDelete, appendDeleteRequest(nil, o.Dir, true)))
 		}
 	}()
-	if err := r.sendSingleRPC(methodMkdirs, appendMkdirsRequest(nil, o.Dir)); err != nil {
+	if err := bench.sendSingleRPC(methodMkdirs, appendMkdirsRequest(nil, o.Dir)); err != nil {
 		return err
 	}
+
 	for _, op := range Ops {
 		if !slices.Contains(o.Ops, op) {
 			continue
@@ -130,10 +139,11 @@ func RunNameNodeBenchmark(ctx context.Context, o NameNodeOptions, report func(Re
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := r.createPrerequisiteFiles(op); err != nil {
+
+		if err := bench.createPrerequisiteFiles(op); err != nil {
 			return fmt.Errorf("bench: prepare %s: %w", op, err)
 		}
-		res, err := r.measureOperation(op)
+		res, err := bench.measureOperation(op)
 		if err != nil {
 			return fmt.Errorf("bench: %s: %w", op, err)
 		}
@@ -158,19 +168,20 @@ func (n *nameNodeBench) connect(ctx context.Context) error {
 	if n.o.Readers != nil {
 		opts.Seen = new(hadooprpc.LastSeenTxID)
 	}
-	var ncs []net.Conn
+
+	var sockets []net.Conn
 	dial := func(addr string) error {
 		for range n.o.Conns {
-			nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+			socket, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 			if err != nil {
 				return fmt.Errorf("bench: %w", err)
 			}
-			p, err := hadooprpc.NewPipeline(nc, opts)
+			pipeline, err := hadooprpc.NewPipeline(socket, opts)
 			if err != nil {
 				return err
 			}
-			ncs = append(ncs, nc)
-			n.all = append(n.all, p)
+			sockets = append(sockets, socket)
+			n.all = append(n.all, pipeline)
 		}
 		return nil
 	}
@@ -179,13 +190,16 @@ func (n *nameNodeBench) connect(ctx context.Context) error {
 			return err
 		}
 	}
+
+	// The connections to the active NameNode were dialed first.
 	n.conns, n.readers = n.all[:n.o.Conns], n.all[n.o.Conns:]
 	if n.o.Readers == nil {
 		n.readers = n.conns
 	}
+
 	n.stop = context.AfterFunc(ctx, func() {
-		for _, nc := range ncs {
-			_ = nc.Close() // closing the connections aborts the benchmark's calls
+		for _, socket := range sockets {
+			_ = socket.Close() // closing the connections aborts the benchmark's calls
 		}
 	})
 	return nil
@@ -202,7 +216,7 @@ func (n *nameNodeBench) close() {
 
 // sendSingleRPC makes one RPC on the first connection.
 func (n *nameNodeBench) sendSingleRPC(method string, body []byte) error {
-	t, sent := newClientProtocolMethod(method), false
+	target, sent := newClientProtocolMethod(method), false
 	return n.conns[0].Run(hadooprpc.Load{
 		Depth: 1,
 		Next: func(_ int, b []byte) (*hadooprpc.Target, []byte) {
@@ -210,11 +224,11 @@ func (n *nameNodeBench) sendSingleRPC(method string, body []byte) error {
 				return nil, b
 			}
 			sent = true
-			return t, append(b, body...)
+			return target, append(b, body...)
 		},
-		Done: func(_ int, _ []byte, e *hadooprpc.RemoteError, _ time.Duration) error {
-			if e != nil {
-				return e
+		Done: func(_ int, _ []byte, remoteErr *hadooprpc.RemoteError, _ time.Duration) error {
+			if remoteErr != nil {
+				return remoteErr
 			}
 			return nil
 		},
@@ -232,6 +246,7 @@ func (n *nameNodeBench) createPrerequisiteFiles(op string) error {
 	if n.filesCreated {
 		return nil
 	}
+
 	if err := n.makeDirs(); err != nil {
 		return err
 	}
@@ -260,14 +275,17 @@ func (n *nameNodeBench) measureOperation(op string) (Result, error) {
 	if slices.Contains([]string{"stat", "open", "list"}, op) {
 		conns = n.readers
 	}
-	before := n.serverCPUTime()
+
+	cpuBefore := n.serverCPUTime()
 	start := time.Now()
-	parts, err := n.runLoadWorkers(conns, op)
+	workers, err := n.runLoadWorkers(conns, op)
 	elapsed := time.Since(start)
-	after := n.serverCPUTime()
+	cpuAfter := n.serverCPUTime()
 	if err != nil {
 		return Result{}, err
 	}
+
+	// Record which files exist now, for the operations that follow.
 	switch op {
 	case "create":
 		n.filesCreated = true
@@ -276,33 +294,40 @@ func (n *nameNodeBench) measureOperation(op string) (Result, error) {
 	case "delete":
 		n.filesCreated, n.renamed = false, false
 	}
-	res := summarizeLatencies(op, elapsed, parts)
+
+	res := summarizeLatencies(op, elapsed, workers)
 	res.Client, res.CPU = n.o.Client, -1
-	if before >= 0 && after >= 0 {
-		res.CPU = (after - before) / time.Duration(max(res.N, 1))
+	if cpuBefore >= 0 && cpuAfter >= 0 {
+		res.CPU = (cpuAfter - cpuBefore) / time.Duration(max(res.N, 1))
 	}
 	return res, nil
 }
 
 // runLoadWorkers runs op on all connections concurrently and returns the finished workers.
-func (n *nameNodeBench) runLoadWorkers(conns []*hadooprpc.Pipeline, op string) (workers []*loadWorker, err error) {
+func (n *nameNodeBench) runLoadWorkers(
+	conns []*hadooprpc.Pipeline, op string,
+) (workers []*loadWorker, err error) {
 	errs := make([]error, len(conns))
 	var wg sync.WaitGroup
-	var taken atomic.Int64
-	for i, p := range conns {
+	var opsStarted atomic.Int64
+	for i, conn := range conns {
 		if n.o.Client == "batch" {
-			w := newLoadWorker(n, op, &taken, n.o.Depth)
-			workers = append(workers, w)
-			wg.Go(func() { errs[i] = p.Run(w.loadGeneratorConfig()) })
+			worker := newLoadWorker(n, op, &opsStarted, n.o.Depth)
+			workers = append(workers, worker)
+			wg.Go(func() { errs[i] = conn.Run(worker.loadGeneratorConfig()) })
 			continue
 		}
+
+		// In "call" mode, each call in flight has its own worker.
 		loads := make([]hadooprpc.Load, n.o.Depth)
 		for k := range loads {
-			w := newLoadWorker(n, op, &taken, 1)
-			workers, loads[k] = append(workers, w), w.loadGeneratorConfig()
+			worker := newLoadWorker(n, op, &opsStarted, 1)
+			workers = append(workers, worker)
+			loads[k] = worker.loadGeneratorConfig()
 		}
-		wg.Go(func() { errs[i] = p.RunUnbatched(loads) })
+		wg.Go(func() { errs[i] = conn.RunUnbatched(loads) })
 	}
+
 	wg.Wait()
 	return workers, errors.Join(errs...)
 }
@@ -320,22 +345,23 @@ func (n *nameNodeBench) serverCPUTime() time.Duration {
 
 func summarizeLatencies(op string, elapsed time.Duration, workers []*loadWorker) Result {
 	res := Result{Op: op, Elapsed: elapsed}
-	var all []time.Duration
+	var latencies []time.Duration
 	for _, w := range workers {
-		all = append(all, w.latencies...)
+		latencies = append(latencies, w.latencies...)
 		res.Errors += w.errors
 		if res.FirstError == "" && w.firstErr != nil {
 			res.FirstError = w.firstErr.Error()
 		}
 	}
-	res.N = len(all)
+	res.N = len(latencies)
 	if res.N == 0 {
 		return res
 	}
-	slices.Sort(all)
+
+	slices.Sort(latencies)
 	res.PerSecond = float64(res.N) / elapsed.Seconds()
-	res.P50 = all[res.N/2]
-	res.P99 = all[res.N*99/100]
-	res.Max = all[res.N-1]
+	res.P50 = latencies[res.N/2]
+	res.P99 = latencies[res.N*99/100]
+	res.Max = latencies[res.N-1]
 	return res
 }

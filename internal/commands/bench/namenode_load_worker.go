@@ -55,13 +55,18 @@ var rpcMethods = map[string]string{
 	"list": "getListing", "chmod": "setPermission", "rename": "rename", "delete": methodDelete,
 }
 
-func newLoadWorker(r *nameNodeBench, op string, opsStarted *atomic.Int64, maxInFlight int) *loadWorker {
+func newLoadWorker(bench *nameNodeBench, op string, opsStarted *atomic.Int64, maxInFlight int) *loadWorker {
 	return &loadWorker{
-		op: op, claimed: opsStarted, end: r.o.N, base: r.o.Dir, renamed: r.renamed, depth: maxInFlight,
+		op:           op,
+		claimed:      opsStarted,
+		end:          bench.o.N,
+		base:         bench.o.Dir,
+		renamed:      bench.renamed,
+		depth:        maxInFlight,
 		slots:        make([]inFlightCall, maxInFlight),
 		call:         newClientProtocolMethod(rpcMethods[op]),
 		completeCall: newClientProtocolMethod("complete"),
-		latencies:    make([]time.Duration, 0, r.o.N*maxInFlight/(r.o.Conns*r.o.Depth)),
+		latencies:    make([]time.Duration, 0, bench.o.N*maxInFlight/(bench.o.Conns*bench.o.Depth)),
 	}
 }
 
@@ -72,17 +77,18 @@ func (w *loadWorker) loadGeneratorConfig() hadooprpc.Load {
 // appendNextRequest appends to b the next RPC request for slot i. Each slot has one call in flight
 // at a time.
 func (w *loadWorker) appendNextRequest(i int, b []byte) (*hadooprpc.Target, []byte) {
-	s := &w.slots[i]
-	if s.needsComplete {
-		b = appendBytesField(b, 1, w.filePath(s.item, false))
+	slot := &w.slots[i]
+	if slot.needsComplete {
+		b = appendBytesField(b, 1, w.filePath(slot.item, false))
 		return w.completeCall, appendStringField(b, 2, holder)
 	}
+
 	item := int(w.claimed.Add(1)) - 1
 	if item >= w.end {
 		return nil, b
 	}
-	*s = inFlightCall{item: item}
-	return w.call, w.appendRequest(b, s.item)
+	*slot = inFlightCall{item: item}
+	return w.call, w.appendRequest(b, slot.item)
 }
 
 func (w *loadWorker) appendRequest(b []byte, fileIndex int) []byte {
@@ -108,27 +114,33 @@ func (w *loadWorker) appendRequest(b []byte, fileIndex int) []byte {
 	case "delete":
 		return appendDeleteRequest(b, w.filePath(fileIndex, w.renamed), false)
 	}
-	return appendBytesField(b, 1, w.filePath(fileIndex, w.renamed)) // getFileInfo request, for the stat benchmark
+	// GetFileInfo request, for the stat benchmark.
+	return appendBytesField(b, 1, w.filePath(fileIndex, w.renamed))
 }
 
 // recordResponse records the latency and any error of a response.
-func (w *loadWorker) recordResponse(slotIndex int, response []byte, e *hadooprpc.RemoteError, latency time.Duration) error {
-	s := &w.slots[slotIndex]
-	if e == nil && !s.needsComplete && w.op == "create" {
-		s.needsComplete, s.firstLatency = true, latency
+func (w *loadWorker) recordResponse(
+	slotIndex int, response []byte, remoteErr *hadooprpc.RemoteError, latency time.Duration,
+) error {
+	slot := &w.slots[slotIndex]
+	if remoteErr == nil && !slot.needsComplete && w.op == "create" {
+		// The operation continues with the "complete" RPC.
+		slot.needsComplete, slot.firstLatency = true, latency
 		return nil
 	}
-	if e == nil && isFailureResponse(w.op, response) {
-		e = &hadooprpc.RemoteError{Class: "result", Message: w.op + " returned false or no result"}
+
+	if remoteErr == nil && isFailureResponse(w.op, response) {
+		remoteErr = &hadooprpc.RemoteError{Class: "result", Message: w.op + " returned false or no result"}
 	}
-	if e != nil {
+	if remoteErr != nil {
 		w.errors++
 		if w.firstErr == nil {
-			w.firstErr = e
+			w.firstErr = remoteErr
 		}
 	}
-	w.latencies = append(w.latencies, latency+s.firstLatency)
-	*s = inFlightCall{}
+
+	w.latencies = append(w.latencies, latency+slot.firstLatency)
+	*slot = inFlightCall{}
 	return nil
 }
 
