@@ -77,6 +77,7 @@ func NewProcessEnv() *Env {
 	if err != nil {
 		dir = "/"
 	}
+
 	e := &Env{
 		Stdin:  os.Stdin,
 		Stdout: filterControlCharsIfTerminal(os.Stdout),

@@ -40,7 +40,8 @@ var errorHints = []struct{ pattern, help string }{
 	{`^The (policy name|given erasure coding policy) \S+ does not exist`, "FS ec -listPolicies shows the names."},
 	{
 		`(^|: )Token .*(can't be found in cache|has expired)`,
-		"The delegation token was cancelled or has expired. Unset HADOOP_TOKEN_FILE_LOCATION, and run kinit. FS fetchdt gets a new token.",
+		"The delegation token was cancelled or has expired. " +
+			"Unset HADOOP_TOKEN_FILE_LOCATION, and run kinit. FS fetchdt gets a new token.",
 	},
 }
 
@@ -49,17 +50,19 @@ func (e *Env) PrintHint(err error) {
 	if !IsTerminal(e.Stderr) {
 		return
 	}
-	for _, a := range errorHints {
-		if regexp.MustCompile(a.pattern).MatchString(ErrorMessage(err)) {
-			fmt.Fprintln(e.Stderr, strings.ReplaceAll(a.help, "FS ", ProgramName()+" "))
+	for _, hint := range errorHints {
+		if regexp.MustCompile(hint.pattern).MatchString(ErrorMessage(err)) {
+			fmt.Fprintln(e.Stderr, strings.ReplaceAll(hint.help, "FS ", ProgramName()+" "))
 			return
 		}
 	}
+
+	// A refused connection to this machine suggests that no cluster has been started.
 	var dfsErr *dfs.Error
 	if !errors.Is(err, syscall.ECONNREFUSED) || !errors.As(err, &dfsErr) {
 		return
 	}
-	if at, err := netip.ParseAddrPort(dfsErr.Path); err == nil && at.Addr().IsLoopback() {
+	if addr, err := netip.ParseAddrPort(dfsErr.Path); err == nil && addr.Addr().IsLoopback() {
 		fmt.Fprintf(e.Stderr, "Is the cluster running? %s minicluster starts one.\n", ProgramName())
 	}
 }
@@ -71,7 +74,8 @@ If you use that port already: %[2]s dfsadmin -fs hdfs://HOST:PORT -setPublicAddr
 `
 
 // PrintDataNodeHint names the likely causes if a file's data could not be read or written because
-// no DataNode was reachable. Unlike other hints it needs no terminal, since containers often have none.
+// no DataNode was reachable. Unlike other hints it needs no terminal, since containers often have
+// none.
 func (e *Env) PrintDataNodeHint(err error) {
 	if cause, ok := errors.AsType[*client.UnreachableError](err); ok {
 		fmt.Fprintf(e.Stderr, unreachableDataNodesHint, cause.Addr, ProgramName())

@@ -11,8 +11,13 @@ import (
 // genericOptions lists Hadoop's generic options. The value is "" for a supported option, and
 // otherwise the reason why fs ignores it.
 var genericOptions = map[string]string{
-	"-D": "", "-fs": "", "--fs": "", "-conf": "",
-	"-jt": "fs does not run jobs", "-libjars": "fs does not run in a JVM", "-archives": "fs does not run jobs",
+	"-D":        "",
+	"-fs":       "",
+	"--fs":      "",
+	"-conf":     "",
+	"-jt":       "fs does not run jobs",
+	"-libjars":  "fs does not run in a JVM",
+	"-archives": "fs does not run jobs",
 }
 
 // IsGenericOption reports whether arg is one of Hadoop's generic options, such as -D or -fs.
@@ -55,10 +60,15 @@ func HoistLeadingAndTrailingGenericOptions(args []string) []string {
 	if slices.Contains(args, "--") {
 		return args
 	}
-	begin := min(1, len(args))
+
+	// Find where the options after the command name end.
+	nameEnd := min(1, len(args))
+	begin := nameEnd
 	for begin < len(args) && genericOptionArgCount(args[begin:]) > 0 {
 		begin += genericOptionArgCount(args[begin:])
 	}
+
+	// Find where the trailing options begin. Each takes one argument or two.
 	end := len(args)
 	for end > begin {
 		if genericOptionArgCount(args[end-1:end]) == 1 {
@@ -70,7 +80,8 @@ func HoistLeadingAndTrailingGenericOptions(args []string) []string {
 		}
 		end -= 2
 	}
-	return slices.Concat(args[min(1, len(args)):begin], args[end:], args[:min(1, len(args))], args[begin:end])
+
+	return slices.Concat(args[nameEnd:begin], args[end:], args[:nameEnd], args[begin:end])
 }
 
 // genericOptionArgCount returns how many arguments (1 or 2) the Hadoop generic option at the start
@@ -98,9 +109,10 @@ func (e *Env) ParseGenericOptions(args []string) (*Env, []string, error) {
 	if e.Config != nil && (len(args) == 0 || !IsGenericOption(args[0])) {
 		return e, args, nil // a parent command has already parsed the generic options
 	}
+
 	scoped := *e
-	from := &scoped.Sources
-	set, files := slices.Clone(from.Set), slices.Clone(from.Files)
+	sources := &scoped.Sources
+	set, files := slices.Clone(sources.Set), slices.Clone(sources.Files)
 	for len(args) > 0 && IsGenericOption(args[0]) {
 		name, value, joined := splitOptionNameAndValue(args[0])
 		args = args[1:]
@@ -110,13 +122,14 @@ func (e *Env) ParseGenericOptions(args []string) (*Env, []string, error) {
 			}
 			value, args = args[0], args[1:]
 		}
+
 		switch name {
 		case "-D":
-			k, v, ok := strings.Cut(value, "=")
+			key, setting, ok := strings.Cut(value, "=")
 			if !ok && len(args) > 0 && strings.HasPrefix(args[0], "=") {
-				v, args = args[0][1:], args[1:]
+				setting, args = args[0][1:], args[1:]
 			}
-			set = append(set, k+"="+v)
+			set = append(set, key+"="+setting)
 		case "-conf":
 			files = append(files, pathFromFileURI(value))
 		case "-jt", "-libjars", "-archives":
@@ -125,9 +138,10 @@ func (e *Env) ParseGenericOptions(args []string) (*Env, []string, error) {
 			set = append(set, "fs.defaultFS="+value)
 		}
 	}
-	from.Set, from.Files = set, files
+	sources.Set, sources.Files = set, files
+
 	var err error
-	if scoped.Config, err = config.Load(*from, config.Shell); err != nil {
+	if scoped.Config, err = config.Load(*sources, config.Shell); err != nil {
 		return e, nil, err
 	}
 	if user := scoped.Config.AuthenticatedUser(); user != "" && e.RealUser != "" {
@@ -135,24 +149,25 @@ func (e *Env) ParseGenericOptions(args []string) (*Env, []string, error) {
 	} else if user != "" {
 		scoped.User = user
 	}
+
 	var reported []string // warnings that an outer command has already printed
 	if e.Config != nil {
 		reported = configWarnings(e.Config)
 	}
-	for _, r := range configWarnings(scoped.Config) {
-		if !slices.Contains(reported, r) {
-			fmt.Fprintf(e.Stderr, "fs: warning: -D %s\n", r)
+	for _, warning := range configWarnings(scoped.Config) {
+		if !slices.Contains(reported, warning) {
+			fmt.Fprintf(e.Stderr, "fs: warning: -D %s\n", warning)
 		}
 	}
 	return &scoped, args, nil
 }
 
 // configWarnings returns a message for each setting that has no effect.
-func configWarnings(c *config.Conf) (text []string) {
-	for _, r := range c.SettingWarnings() {
-		text = append(text, r.String())
+func configWarnings(c *config.Conf) (messages []string) {
+	for _, warning := range c.SettingWarnings() {
+		messages = append(messages, warning.String())
 	}
-	return text
+	return messages
 }
 
 // Flags parses a command's options like Hadoop's CommandFormat: single-dash words before the first
@@ -170,6 +185,7 @@ type Flags struct {
 // Parse consumes the options in args and returns the remaining arguments.
 func (f *Flags) Parse(args []string) ([]string, error) {
 	f.Given, f.Values = map[string]bool{}, map[string]string{}
+
 	var remaining []string
 	for len(args) > 0 {
 		arg := args[0]
@@ -180,6 +196,7 @@ func (f *Flags) Parse(args []string) ([]string, error) {
 			args = args[1:]
 			break
 		}
+
 		switch opt := arg[1:]; {
 		case slices.Contains(f.Names, opt):
 			f.Given[opt] = true
@@ -200,6 +217,7 @@ func (f *Flags) Parse(args []string) ([]string, error) {
 	if len(remaining) > 0 {
 		args = append(remaining, args...)
 	}
+
 	if len(args) < f.Min {
 		return nil, Usagef("Not enough arguments: expected %d but got %d", f.Min, len(args))
 	}
@@ -211,11 +229,11 @@ func (f *Flags) Parse(args []string) ([]string, error) {
 
 // ExtractOptionValue removes an option and its value from args. It does not look past "--".
 func ExtractOptionValue(args []string, option string) (rest []string, value string, given bool, err error) {
-	for i, a := range args {
-		if a == "--" {
+	for i, arg := range args {
+		if arg == "--" {
 			break
 		}
-		if a != option {
+		if arg != option {
 			continue
 		}
 		if i+1 == len(args) {

@@ -4,18 +4,19 @@ import "redoubt/dfs"
 
 // FormatMode formats a mode as nine rwx characters, with the sticky bit in the last position.
 func FormatMode(m dfs.Mode) string {
-	s := []byte("rwxrwxrwx")
-	for i := range s {
+	text := []byte("rwxrwxrwx")
+	for i := range text {
 		if m&(1<<(8-i)) == 0 {
-			s[i] = '-'
+			text[i] = '-'
 		}
 	}
+
 	if m&dfs.Sticky != 0 {
-		if s[8] == 'x' {
-			s[8] = 't'
+		if text[8] == 'x' {
+			text[8] = 't'
 		} else {
-			s[8] = 'T'
+			text[8] = 'T'
 		}
 	}
-	return string(s)
+	return string(text)
 }

@@ -14,13 +14,15 @@ import (
 // DefaultURI returns the URI of the default file system, which paths without a scheme refer to.
 func (e *Env) DefaultURI() (URI, error) {
 	if dir := e.Config.EmptyConfDir(); dir != "" && !e.Config.IsSet("fs.defaultFS") {
-		return URI{}, fmt.Errorf("%s names %s, which has no core-site.xml: select the cluster with -fs, or unset it", site.ConfDirEnv, dir)
+		return URI{}, fmt.Errorf("%s names %s, which has no core-site.xml: "+
+			"select the cluster with -fs, or unset it", site.ConfDirEnv, dir)
 	}
-	u := SplitURI(e.Config.DefaultFS())
-	if u.Scheme == "" {
-		return u, fmt.Errorf("fs.defaultFS: %q is not the URI of a file system", e.Config.DefaultFS())
+
+	uri := SplitURI(e.Config.DefaultFS())
+	if uri.Scheme == "" {
+		return uri, fmt.Errorf("fs.defaultFS: %q is not the URI of a file system", e.Config.DefaultFS())
 	}
-	return u, nil
+	return uri, nil
 }
 
 // DefaultHDFSAuthority returns the authority of the default file system, or an error if that is not
@@ -47,6 +49,7 @@ func (e *Env) CheckHostResolves(scheme, authority string) error {
 	if scheme == "file" || authority == "" || e.Config.IsNameService(authority) {
 		return nil
 	}
+
 	if scheme != "hdfs" {
 		target := &url.URL{Scheme: "http", Host: authority}
 		if scheme == "swebhdfs" {
@@ -56,6 +59,7 @@ func (e *Env) CheckHostResolves(scheme, authority string) error {
 			return nil // skip the check: the HTTP proxy will resolve the host name
 		}
 	}
+
 	host := (&url.URL{Host: authority}).Hostname()
 	if _, err := net.LookupHost(host); err != nil {
 		return Usagef("java.net.UnknownHostException: %s", host)
@@ -80,11 +84,13 @@ func (e *Env) OpenClient(authority string) (*client.Client, error) {
 	} else if err != nil {
 		return nil, ConfigError(err)
 	}
+
 	if e.RealUser != "" && cfg.Security.Login != nil {
 		// When impersonating a user, authenticate with Kerberos: a delegation token would make the
 		// client act as the token's owner instead.
 		cfg.Security.Token = nil
 	}
+
 	cfg.User = e.User
 	cfg.RealUser = e.RealUser
 	cfg.Context = "CLI"

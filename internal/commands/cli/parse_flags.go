@@ -14,6 +14,7 @@ func (e *Env) ParseFlags(flags *pflag.FlagSet, args []string) (exitCode int, mus
 	if errors.Is(err, pflag.ErrHelp) {
 		return 0, true
 	}
+
 	if err == nil && flags.NArg() > 0 {
 		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
@@ -30,6 +31,7 @@ func AddFlagSuggestion(flags *pflag.FlagSet, err error) error {
 	if !errors.As(err, &unknown) {
 		return err
 	}
+
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	if near := ClosestMatch(unknown.GetSpecifiedName(), names); near != "" {

@@ -22,25 +22,28 @@ type URI struct {
 // SplitURI splits a path argument without normalizing it, so that it can be displayed as typed. A
 // scheme is recognized only if a slash follows its colon.
 func SplitURI(s string) URI {
-	var u URI
+	var uri URI
 	if p, ok := parseDrivePath(s); ok {
 		return URI{Path: p}
 	}
+
 	colon, slash := strings.IndexByte(s, ':'), strings.IndexByte(s, '/')
 	if colon > 0 && slash == colon+1 {
-		u.Scheme, s = s[:colon], s[colon+1:]
+		uri.Scheme, s = s[:colon], s[colon+1:]
 	}
+
 	if strings.HasPrefix(s, "//") && len(s) > 2 {
-		u.Slashes = true
+		uri.Slashes = true
 		s = s[2:]
 		if i := strings.IndexByte(s, '/'); i > 0 {
-			u.Authority, s = s[:i], s[i:]
+			uri.Authority, s = s[:i], s[i:]
 		} else if i < 0 {
-			u.Authority, s = s, ""
+			uri.Authority, s = s, ""
 		}
 	}
-	u.Path = s
-	return u
+
+	uri.Path = s
+	return uri
 }
 
 // String reassembles the URI as typed. With an empty authority, "//" is kept only after a scheme.
@@ -67,29 +70,33 @@ func ParsePath(s string) (URI, error) {
 	if p, ok := parseDrivePath(s); ok {
 		return URI{Path: cleanPath(p)}, nil
 	}
-	var u URI
+
+	var uri URI
 	rest := s
 	colon, slash := strings.IndexByte(s, ':'), strings.IndexByte(s, '/')
 	if colon >= 0 && (slash < 0 || colon < slash) {
-		u.Scheme, rest = s[:colon], s[colon+1:]
+		uri.Scheme, rest = s[:colon], s[colon+1:]
 	}
+
 	if strings.HasPrefix(rest, "//") && len(rest) > 2 {
-		u.Slashes = true
+		uri.Slashes = true
 		rest = rest[2:]
 		if i := strings.IndexByte(rest, '/'); i >= 0 {
-			u.Authority, rest = rest[:i], rest[i:]
+			uri.Authority, rest = rest[:i], rest[i:]
 		} else {
-			u.Authority, rest = rest, ""
+			uri.Authority, rest = rest, ""
 		}
 	}
-	if u.Scheme != "" && u.Authority == "" && !strings.HasPrefix(rest, "/") {
+
+	if uri.Scheme != "" && uri.Authority == "" && !strings.HasPrefix(rest, "/") {
 		return URI{}, Usagef("java.net.URISyntaxException: Relative path in absolute URI: %s", s)
 	}
 	if colon == 0 {
 		return URI{}, Usagef("java.net.URISyntaxException: Expected scheme name at index 0: %s", s)
 	}
-	u.Path = cleanPath(rest)
-	return u, nil
+
+	uri.Path = cleanPath(rest)
+	return uri, nil
 }
 
 // CheckNoColon returns a usage error if a component of p contains a colon, which Hadoop's Path
@@ -110,17 +117,19 @@ func CheckNoColon(p string) error {
 }
 
 // Glob expands a path argument as a glob pattern. See glob.Find for the results.
-func Glob(ctx context.Context, f glob.FileSystem, home, pathArg string) (found []glob.Match, hasWildcard bool, err error) {
+func Glob(
+	ctx context.Context, fsys glob.FileSystem, home, pathArg string,
+) (found []glob.Match, hasWildcard bool, err error) {
 	patterns, err := glob.ExpandBraces(pathArg)
-	for _, p := range patterns {
+	for _, pattern := range patterns {
 		if err == nil {
-			err = CheckNoColon(p)
+			err = CheckNoColon(pattern)
 		}
 	}
 	if err != nil {
 		return nil, false, err
 	}
-	return glob.Find(ctx, f, home, patterns)
+	return glob.Find(ctx, fsys, home, patterns)
 }
 
 // cleanPath is like path.Clean, but returns "" for the working directory.

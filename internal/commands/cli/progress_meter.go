@@ -44,7 +44,13 @@ func (e *Env) NewProgressMeter() *ProgressMeter {
 	if TerminalWidth(e.Stderr) == 0 {
 		return nil
 	}
-	m := &ProgressMeter{w: UnfilteredWriter(e.Stderr), width: func() int { return TerminalWidth(e.Stderr) }, start: time.Now(), stop: make(chan struct{})}
+
+	m := &ProgressMeter{
+		w:     UnfilteredWriter(e.Stderr),
+		width: func() int { return TerminalWidth(e.Stderr) },
+		start: time.Now(),
+		stop:  make(chan struct{}),
+	}
 	m.stopped.Go(m.run)
 	return m
 }
@@ -52,6 +58,7 @@ func (e *Env) NewProgressMeter() *ProgressMeter {
 func (m *ProgressMeter) run() {
 	tick := time.NewTicker(meterStep)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-m.stop:
@@ -63,7 +70,8 @@ func (m *ProgressMeter) run() {
 				m.samples = m.samples[1:]
 			}
 			if now.Sub(m.start) >= meterDelay {
-				fmt.Fprintf(m.w, "\r%s\x1b[K", m.formatStatusLineLocked(now, m.width()-1)) // leave the last column free, or some terminals wrap
+				// Leave the last column free, or some terminals wrap.
+				fmt.Fprintf(m.w, "\r%s\x1b[K", m.formatStatusLineLocked(now, m.width()-1))
 				m.shown = true
 			}
 			m.mu.Unlock()
@@ -88,7 +96,8 @@ func (m *ProgressMeter) AddCompleted(files, bytes int64) {
 	if m != nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.files, m.bytes = m.files+files, m.bytes+bytes
+		m.files += files
+		m.bytes += bytes
 	}
 }
 
@@ -127,6 +136,8 @@ func (m *ProgressMeter) formatStatusLineLocked(now time.Time, width int) string 
 		bytes = fmt.Sprintf("%s of %sB", FormatShortSize(m.bytes), FormatShortSize(m.wantBytes))
 		fraction = m.fractionDoneLocked(m.bytes, m.files)
 	}
+
+	// Order the parts by importance, since the last ones are dropped if they do not fit.
 	parts := []string{bytes, files}
 	if rate, left := m.rateAndETALocked(now, fraction); rate != "" {
 		parts = append(parts, rate)
@@ -137,16 +148,19 @@ func (m *ProgressMeter) formatStatusLineLocked(now time.Time, width int) string 
 	if fraction >= 0 {
 		parts = append([]string{fmt.Sprintf("%3.0f%%", 100*fraction)}, parts...)
 	}
+
 	line := ""
-	for i, p := range parts {
+	for i, part := range parts {
 		if i > 0 {
-			p = "  " + p
+			part = "  " + part
 		}
-		if len(line)+len(p) > width {
+		if len(line)+len(part) > width {
 			break
 		}
-		line += p
+		line += part
 	}
+
+	// The bar takes the space that is left.
 	if barWidth := min(width-len(line)-3, 30); fraction >= 0 && barWidth >= 8 {
 		full := int(fraction * float64(barWidth))
 		line = "[" + strings.Repeat("#", full) + strings.Repeat(".", barWidth-full) + "] " + line
@@ -170,14 +184,17 @@ func (m *ProgressMeter) rateAndETALocked(now time.Time, fractionDone float64) (r
 	if len(m.samples) < 2 {
 		return "", ""
 	}
-	first := m.samples[0]
-	seconds := now.Sub(first.at).Seconds()
-	rate = FormatShortSize(int64(float64(m.bytes-first.bytes)/seconds)) + "B/s"
-	if done := fractionDone - m.fractionDoneLocked(first.bytes, first.files); fractionDone >= 0 && done > 0 {
-		s := int(seconds*(1-fractionDone)/done + 0.5)
-		timeLeft = fmt.Sprintf("%d:%02d left", s/60, s%60)
-		if s >= 3600 {
-			timeLeft = fmt.Sprintf("%d:%02d h left", s/3600, s/60%60)
+
+	oldest := m.samples[0]
+	seconds := now.Sub(oldest.at).Seconds()
+	rate = FormatShortSize(int64(float64(m.bytes-oldest.bytes)/seconds)) + "B/s"
+
+	done := fractionDone - m.fractionDoneLocked(oldest.bytes, oldest.files)
+	if fractionDone >= 0 && done > 0 {
+		secondsLeft := int(seconds*(1-fractionDone)/done + 0.5)
+		timeLeft = fmt.Sprintf("%d:%02d left", secondsLeft/60, secondsLeft%60)
+		if secondsLeft >= 3600 {
+			timeLeft = fmt.Sprintf("%d:%02d h left", secondsLeft/3600, secondsLeft/60%60)
 		}
 	}
 	return rate, timeLeft

@@ -42,37 +42,41 @@ func (e *Env) CompletePath(ctx context.Context, precedingArgs []string, prefix s
 		quiet.Config = nil
 		precedingArgs = precedingArgs[2:]
 	}
-	own, _, err := quiet.ParseGenericOptions(precedingArgs)
+	env, _, err := quiet.ParseGenericOptions(precedingArgs)
 	if err != nil {
 		return nil
 	}
-	u := SplitURI(prefix)
-	if u.Scheme == "" {
-		if u.Authority, err = own.DefaultHDFSAuthority(); err != nil {
+
+	uri := SplitURI(prefix)
+	if uri.Scheme == "" {
+		if uri.Authority, err = env.DefaultHDFSAuthority(); err != nil {
 			return nil
 		}
-	} else if u.CheckHDFSScheme() != nil {
+	} else if uri.CheckHDFSScheme() != nil {
 		return nil
 	}
-	c, err := own.OpenClient(u.Authority)
+
+	c, err := env.OpenClient(uri.Authority)
 	if err != nil {
 		return nil
 	}
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
-	cut := strings.LastIndexByte(u.Path, '/') + 1
-	page, err := c.ListPage(ctx, JoinPath(own.HomeDir(), u.Path[:cut]), "", false)
+
+	// List the directory that has been typed so far, and keep the names that match the rest.
+	nameStart := strings.LastIndexByte(uri.Path, '/') + 1
+	page, err := c.ListPage(ctx, JoinPath(env.HomeDir(), uri.Path[:nameStart]), "", false)
 	if err != nil {
 		return nil
 	}
-	stem := strings.TrimSuffix(prefix, u.Path[cut:])
-	for _, s := range page.Entries {
-		if s.Name == "" || !strings.HasPrefix(s.Name, u.Path[cut:]) {
+	stem := strings.TrimSuffix(prefix, uri.Path[nameStart:])
+	for _, entry := range page.Entries {
+		if entry.Name == "" || !strings.HasPrefix(entry.Name, uri.Path[nameStart:]) {
 			continue
 		}
-		name := stem + s.Name
-		if s.Type == dfs.TypeDirectory {
+		name := stem + entry.Name
+		if entry.Type == dfs.TypeDirectory {
 			name += "/"
 		}
 		matches = append(matches, name)

@@ -22,16 +22,19 @@ func FormatBinarySize(n int64, unit string, decimals int) string {
 	if n < 1024 {
 		return strings.TrimSuffix(sign+strconv.FormatInt(n, 10)+" "+unit, " ")
 	}
-	i := (bits.Len64(uint64(n)) - 1) / 10
-	if n&(1<<(10*i)-1) == 0 {
-		return fmt.Sprintf("%s%d %c%s", sign, n>>(10*i), prefixes[i-1], unit)
+
+	power := (bits.Len64(uint64(n)) - 1) / 10
+	if n&(1<<(10*power)-1) == 0 {
+		return fmt.Sprintf("%s%d %c%s", sign, n>>(10*power), prefixes[power-1], unit)
 	}
-	text := strconv.FormatFloat(float64(n)/float64(int64(1)<<(10*i)), 'f', decimals, 64)
-	if strings.HasPrefix(text, "1024") && i < len(prefixes) {
-		i++
-		text = strconv.FormatFloat(float64(n)/math.Exp2(float64(10*i)), 'f', decimals, 64)
+
+	text := strconv.FormatFloat(float64(n)/float64(int64(1)<<(10*power)), 'f', decimals, 64)
+	if strings.HasPrefix(text, "1024") && power < len(prefixes) {
+		// Rounding has reached the next prefix.
+		power++
+		text = strconv.FormatFloat(float64(n)/math.Exp2(float64(10*power)), 'f', decimals, 64)
 	}
-	return fmt.Sprintf("%s%s %c%s", sign, text, prefixes[i-1], unit)
+	return fmt.Sprintf("%s%s %c%s", sign, text, prefixes[power-1], unit)
 }
 
 // FormatShortSize formats a size as ls -h, du -h and count -h do.

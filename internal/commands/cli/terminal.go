@@ -65,11 +65,12 @@ func SupportsColor(w io.Writer) bool {
 
 // TerminalWidth returns the width of w in columns, or 0 if w is not a terminal or TERM is "dumb".
 func TerminalWidth(w io.Writer) int {
-	s, ok := w.(*TerminalWriter)
+	terminal, ok := w.(*TerminalWriter)
 	if !ok || os.Getenv("TERM") == "dumb" {
 		return 0
 	}
-	width, _, err := term.GetSize(int(s.file.Fd()))
+
+	width, _, err := term.GetSize(int(terminal.file.Fd()))
 	if err != nil || width <= 0 {
 		return 80
 	}

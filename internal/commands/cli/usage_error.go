@@ -51,31 +51,33 @@ type UsageReport struct {
 // ReportUsageError prints a usage error and returns ExitUsage. On a terminal it adds only the
 // relevant synopsis, so that the message does not scroll away. Otherwise it prints the full usage
 // like Hadoop's commands, whose output scripts may parse.
-func (e *Env) ReportUsageError(m UsageReport) int {
-	if m.Prefix != "" {
-		m.Prefix += ": "
+func (e *Env) ReportUsageError(report UsageReport) int {
+	if report.Prefix != "" {
+		report.Prefix += ": "
 	}
-	for line := range strings.SplitSeq(m.Err.Error(), "\n") {
-		fmt.Fprintf(e.Stderr, "%s%s\n", m.Prefix, line)
+	for line := range strings.SplitSeq(report.Err.Error(), "\n") {
+		fmt.Fprintf(e.Stderr, "%s%s\n", report.Prefix, line)
 	}
-	u, _ := errors.AsType[*usageError](m.Err)
-	if u != nil && u.omitUsage {
+
+	usageErr, _ := errors.AsType[*usageError](report.Err)
+	if usageErr != nil && usageErr.omitUsage {
 		return ExitUsage
 	}
 	if !IsTerminal(e.Stderr) {
-		m.PrintUsage(e.Stderr)
+		report.PrintUsage(e.Stderr)
 		return ExitUsage
 	}
-	if u != nil && m.Suggestion == "" {
-		m.Suggestion = u.suggestion
+
+	if usageErr != nil && report.Suggestion == "" {
+		report.Suggestion = usageErr.suggestion
 	}
-	if m.Suggestion != "" {
-		fmt.Fprintf(e.Stderr, "Did you mean %s?\n", m.Suggestion)
+	if report.Suggestion != "" {
+		fmt.Fprintf(e.Stderr, "Did you mean %s?\n", report.Suggestion)
 	}
-	if m.Synopsis != "" {
-		fmt.Fprintf(e.Stderr, "Usage: fs %s\n", m.Synopsis)
+	if report.Synopsis != "" {
+		fmt.Fprintf(e.Stderr, "Usage: fs %s\n", report.Synopsis)
 	}
-	fmt.Fprintf(e.Stderr, "fs %s shows more.\n", m.HelpCommand)
+	fmt.Fprintf(e.Stderr, "fs %s shows more.\n", report.HelpCommand)
 	return ExitUsage
 }
 

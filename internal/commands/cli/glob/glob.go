@@ -16,7 +16,8 @@ import (
 
 // FileSystem provides the operations needed to expand a pattern.
 type FileSystem struct {
-	Stat func(ctx context.Context, path string) (*dfs.FileStatus, error) // returns fs.ErrNotExist for a missing path
+	// Stat returns fs.ErrNotExist for a missing path.
+	Stat func(ctx context.Context, path string) (*dfs.FileStatus, error)
 	List func(ctx context.Context, path string) ([]dfs.FileStatus, error)
 }
 
@@ -29,8 +30,10 @@ type Match struct {
 // Find returns the distinct paths that match any of the patterns, in pattern order. Relative
 // patterns are resolved against home. If no pattern contains a wildcard, hasWildcard is false and
 // an empty result means that the path does not exist.
-func Find(ctx context.Context, f FileSystem, home string, patterns []string) (found []Match, hasWildcard bool, err error) {
-	g := globber{ctx: ctx, fs: f, seen: map[string]bool{}}
+func Find(
+	ctx context.Context, fsys FileSystem, home string, patterns []string,
+) (found []Match, hasWildcard bool, err error) {
+	g := globber{ctx: ctx, fs: fsys, seen: map[string]bool{}}
 	for _, pattern := range patterns {
 		if !strings.HasPrefix(pattern, "/") {
 			pattern = path.Join(escapeWildcards(home), pattern)
@@ -62,6 +65,8 @@ func (g *globber) expand(pattern string) error {
 			parts = append(parts, part)
 		}
 	}
+
+	// Extend the candidates by one component at a time.
 	for i, part := range parts {
 		re, err := CompileToRegexp(part)
 		if err != nil {
@@ -84,19 +89,21 @@ func (g *globber) expand(pattern string) error {
 		}
 		candidates = next
 	}
-	for _, p := range candidates {
-		stat := stats[p]
+
+	// A component without a wildcard was appended unchecked, so a candidate may not exist.
+	for _, candidate := range candidates {
+		stat := stats[candidate]
 		if stat == nil {
 			var err error
-			if stat, err = g.fs.Stat(g.ctx, p); errors.Is(err, fs.ErrNotExist) {
+			if stat, err = g.fs.Stat(g.ctx, candidate); errors.Is(err, fs.ErrNotExist) {
 				continue
 			} else if err != nil {
 				return err
 			}
 		}
-		if !g.seen[p] {
-			g.seen[p] = true
-			g.found = append(g.found, Match{p, stat})
+		if !g.seen[candidate] {
+			g.seen[candidate] = true
+			g.found = append(g.found, Match{candidate, stat})
 		}
 	}
 	return nil
@@ -104,14 +111,17 @@ func (g *globber) expand(pattern string) error {
 
 // matchChildren returns the entries of dir that match re. Only directories match, unless re is the
 // last component of the pattern.
-func (g *globber) matchChildren(dir string, re *regexp.Regexp, isLastComponent bool, stats map[string]*dfs.FileStatus) ([]string, error) {
-	here, err := g.fs.Stat(g.ctx, dir)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && here.Type != dfs.TypeDirectory {
+func (g *globber) matchChildren(
+	dir string, re *regexp.Regexp, isLastComponent bool, stats map[string]*dfs.FileStatus,
+) ([]string, error) {
+	dirStatus, err := g.fs.Stat(g.ctx, dir)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && dirStatus.Type != dfs.TypeDirectory {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	entries, err := g.fs.List(g.ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -119,25 +129,26 @@ func (g *globber) matchChildren(dir string, re *regexp.Regexp, isLastComponent b
 	if err != nil {
 		return nil, err
 	}
-	var out []string
+
+	var matches []string
 	for i := range entries {
 		if !re.MatchString(entries[i].Name) || !isLastComponent && entries[i].Type != dfs.TypeDirectory {
 			continue
 		}
-		p := path.Join(dir, entries[i].Name)
+		child := path.Join(dir, entries[i].Name)
 		if isLastComponent {
-			stats[p] = &entries[i]
+			stats[child] = &entries[i]
 		}
-		out = append(out, p)
+		matches = append(matches, child)
 	}
-	return out, nil
+	return matches, nil
 }
 
 // CompileToRegexp compiles one path component with ? * [abc] [^a-z] and {x,y} to a regular
 // expression. A backslash escapes the next character. It returns nil if there is no wildcard.
 func CompileToRegexp(glob string) (*regexp.Regexp, error) {
-	g := regexpTranslator{glob: glob}
-	g.out.WriteString("(?s)^")
+	translator := regexpTranslator{glob: glob}
+	translator.out.WriteString("(?s)^")
 	for i := 0; i < len(glob); i++ {
 		switch {
 		case glob[i] == '\\':
@@ -145,22 +156,24 @@ func CompileToRegexp(glob string) (*regexp.Regexp, error) {
 			if i >= len(glob) {
 				return nil, newPatternSyntaxError("Missing escaped character", glob)
 			}
-			g.out.WriteString(regexp.QuoteMeta(glob[i : i+1]))
-		case g.inClass && glob[i] != ']':
-			g.translateClassChar(i)
+			translator.out.WriteString(regexp.QuoteMeta(glob[i : i+1]))
+		case translator.inClass && glob[i] != ']':
+			translator.translateClassChar(i)
 		default:
-			g.translateChar(i)
+			translator.translateChar(i)
 		}
 	}
+
 	switch {
-	case g.inClass:
+	case translator.inClass:
 		return nil, newPatternSyntaxError("Unclosed character class", glob)
-	case g.braceDepth > 0:
+	case translator.braceDepth > 0:
 		return nil, newPatternSyntaxError("Unclosed group", glob)
-	case !g.wild:
+	case !translator.wild:
 		return nil, nil
 	}
-	re, err := regexp.Compile(g.out.String() + "$")
+
+	re, err := regexp.Compile(translator.out.String() + "$")
 	if err != nil {
 		return nil, fmt.Errorf("Illegal file pattern: %s", glob)
 	}
@@ -232,40 +245,42 @@ func newPatternSyntaxError(problem, glob string) error {
 // ExpandBraces expands {a,b} groups that contain a slash into one pattern per choice. Groups within
 // a single component are left for CompileToRegexp.
 func ExpandBraces(pattern string) ([]string, error) {
-	open := -1
-	close := -1
-	slash := false
+	// Find the first outermost group that contains a slash.
+	openAt := -1
+	closeAt := -1
+	hasSlash := false
 	depth := 0
-	for i := 0; i < len(pattern) && close < 0; i++ {
+	for i := 0; i < len(pattern) && closeAt < 0; i++ {
 		switch c := pattern[i]; {
 		case c == '\\':
 			i++
 		case c == '{':
 			if depth == 0 {
-				open, slash = i, false
+				openAt, hasSlash = i, false
 			}
 			depth++
 		case c == '}' && depth > 0:
 			depth--
-			if depth == 0 && slash {
-				close = i
+			if depth == 0 && hasSlash {
+				closeAt = i
 			}
 		case c == '/' && depth > 0:
-			slash = true
+			hasSlash = true
 		}
 	}
-	if close < 0 {
+	if closeAt < 0 {
 		return []string{pattern}, nil
 	}
-	var out []string
-	for _, choice := range splitBraceAlternatives(pattern[open+1 : close]) {
-		more, err := ExpandBraces(pattern[:open] + choice + pattern[close+1:])
+
+	var patterns []string
+	for _, choice := range splitBraceAlternatives(pattern[openAt+1 : closeAt]) {
+		more, err := ExpandBraces(pattern[:openAt] + choice + pattern[closeAt+1:])
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, more...)
+		patterns = append(patterns, more...)
 	}
-	return out, nil
+	return patterns, nil
 }
 
 // splitBraceAlternatives splits s at the commas that are not inside nested braces.
