@@ -58,7 +58,8 @@ type environment struct {
 func inspectContainer(log io.Writer, from site.Sources) *environment {
 	mountinfo, _ := os.ReadFile("/proc/self/mountinfo") // if mountinfo is unreadable, no volumes are detected
 	hostname, _ := os.Hostname()
-	c := &environment{
+
+	env := &environment{
 		log:      log,
 		environ:  os.Environ(),
 		confDir:  cmp.Or(os.Getenv(site.ConfDirEnv), "/etc/hadoop"),
@@ -67,20 +68,20 @@ func inspectContainer(log io.Writer, from site.Sources) *environment {
 		dial:     (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 	}
 	if len(from.Dirs) > 0 {
-		c.confDir = from.Dirs[0]
+		env.confDir = from.Dirs[0]
 	}
-	return c
+	return env
 }
 
 // Run runs "hdfs container prepare" or "hdfs container role", and returns the exit code.
 func Run(ctx context.Context, e *cli.Env, args []string) int {
-	c := inspectContainer(e.Stderr, e.Sources)
+	env := inspectContainer(e.Stderr, e.Sources)
 	var err error
 	switch strings.Join(args, " ") {
 	case "prepare":
-		err = c.prepareContainer(ctx)
+		err = env.prepareContainer(ctx)
 	case "role":
-		err = c.printServerRole(ctx, e.Stdout)
+		err = env.printServerRole(ctx, e.Stdout)
 	default:
 		err = errors.New("usage: hdfs container prepare|role")
 	}
@@ -108,26 +109,30 @@ func WithContainerDefaults(e *cli.Env) *cli.Env {
 // defaultSettings returns the settings that apply unless a site file overrides them.
 func (e *environment) defaultSettings() []string {
 	defaults := []string{"fs.defaultFS=hdfs://" + e.hostname + ":8020"}
-	list, _, _ := parseEnvSettings(e.environ) // parse errors are reported when the site files are written
-	for _, s := range list {
+	// Parse errors are reported when the site files are written.
+	settings, _, _ := parseEnvSettings(e.environ)
+	for _, s := range settings {
 		if !s.builtIn {
 			defaults = append(defaults, s.key+"="+s.value)
 		}
 	}
+
 	conf, err := e.loadConfig(defaults)
 	if err != nil {
 		return defaults // the command reports the configuration error later
 	}
+
 	const groupsKey = "hadoop.user.group.static.mapping.overrides"
 	if !conf.IsSet(groupsKey) && !conf.KerberosEnabled() {
 		// Clients of Hadoop's Docker images run as root, hadoop or hdfs, and expect superuser
 		// rights.
 		defaults = append(defaults, groupsKey+"=root=supergroup;hadoop=supergroup;hdfs=supergroup")
 	}
-	prefixed := slices.ContainsFunc(list, func(s setting) bool { return s.prefixed })
-	for _, st := range serverStorages {
-		if !conf.IsSet(st.key) {
-			defaults = append(defaults, st.key+"="+e.chooseStorageDir(conf, st, prefixed))
+
+	prefixed := slices.ContainsFunc(settings, func(s setting) bool { return s.prefixed })
+	for _, storage := range serverStorages {
+		if !conf.IsSet(storage.key) {
+			defaults = append(defaults, storage.key+"="+e.chooseStorageDir(conf, storage, prefixed))
 		}
 	}
 	return defaults
@@ -157,7 +162,7 @@ func (e *environment) getenv(name string) string {
 // prepareContainer writes settings from environment variables into the *-site.xml
 // files, and waits for other containers.
 func (e *environment) prepareContainer(ctx context.Context) error {
-	list, remarks, err := parseEnvSettings(e.environ)
+	settings, warnings, err := parseEnvSettings(e.environ)
 	if err != nil {
 		return err
 	}
@@ -165,14 +170,16 @@ func (e *environment) prepareContainer(ctx context.Context) error {
 		return errors.New("KERBEROS_ENABLED: this image doesn't download keytabs: " +
 			"mount them and /etc/krb5.conf, and remove the variable")
 	}
-	for _, r := range remarks {
-		fmt.Fprintln(e.log, "warning:", r)
+	for _, warning := range warnings {
+		fmt.Fprintln(e.log, "warning:", warning)
 	}
+
 	for _, name := range siteFiles {
-		if err := e.writeSiteFile(name, list); err != nil {
+		if err := e.writeSiteFile(name, settings); err != nil {
 			return err
 		}
 	}
+
 	if err := e.waitUntilAddressesReachable(ctx, "SERVICE_PRECONDITION", preconditionTimeout); err != nil {
 		return err
 	}
@@ -189,10 +196,10 @@ func (e *environment) prepareContainer(ctx context.Context) error {
 
 // writeSiteFile writes settings from environment variables to a *-site.xml file. A read-only file
 // is not an error, because each command also loads these settings as defaults.
-func (e *environment) writeSiteFile(name string, list []setting) error {
+func (e *environment) writeSiteFile(name string, settings []setting) error {
 	file := filepath.Join(e.confDir, name)
 	var written, skipped []setting
-	for _, s := range list {
+	for _, s := range settings {
 		switch {
 		case s.file != name:
 		case s.prefixed && e.isMountPoint(file):
@@ -202,54 +209,59 @@ func (e *environment) writeSiteFile(name string, list []setting) error {
 			written = append(written, s)
 		}
 	}
+
 	err := e.mergeIntoSiteFile(file, written)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
 		skipped = append(skipped, written...)
 	} else if err != nil {
 		return fmt.Errorf("write the container's variables to %s: %w", file, err)
 	}
+
 	e.warnOfOverriddenEnvVars(skipped)
 	return nil
 }
 
 // mergeIntoSiteFile writes settings into a *-site.xml file, replacing those that this container
 // wrote at its last start.
-func (e *environment) mergeIntoSiteFile(file string, list []setting) error {
-	if len(list) > 0 {
+func (e *environment) mergeIntoSiteFile(file string, settings []setting) error {
+	if len(settings) > 0 {
 		if err := os.MkdirAll(e.confDir, 0o755); err != nil {
 			return err
 		}
 	}
 	unlock := lockDir(e.confDir) // lock the directory, since other containers may share it
 	defer unlock()
+
 	old, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	text := mergeSettingsIntoSiteXML(old, e.getenv(roleEnv), list)
-	if bytes.Equal(text, old) {
+	merged := mergeSettingsIntoSiteXML(old, e.getenv(roleEnv), settings)
+	if bytes.Equal(merged, old) {
 		return nil
 	}
+
 	// Overwrite the file in place, because a mounted file can't be replaced by a rename. Truncate
 	// it only afterwards, so that readers never see it empty.
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
+	_, err = f.Write(merged)
 	if err == nil {
-		err = f.Truncate(int64(len(text)))
+		err = f.Truncate(int64(len(merged)))
 	}
 	return errors.Join(err, f.Close())
 }
 
 // warnOfOverriddenEnvVars warns of each environment setting that a *-site.xml file overrides.
-func (e *environment) warnOfOverriddenEnvVars(list []setting) {
+func (e *environment) warnOfOverriddenEnvVars(settings []setting) {
 	conf, err := e.loadConfig(nil)
 	if err != nil {
 		return // the command reports the configuration error later
 	}
-	for _, s := range list {
+
+	for _, s := range settings {
 		value, set := conf.Lookup(s.key)
 		if set && value != s.value && !s.builtIn {
 			fmt.Fprintf(e.log, "warning: ignoring %s: the mounted file %s sets %s=%s\n",
@@ -266,6 +278,7 @@ func (e *environment) waitUntilAddressesReachable(ctx context.Context, envVar st
 		if err != nil {
 			fmt.Fprintf(e.log, "waiting for %s, as required by %s: %v\n", address, envVar, err)
 		}
+
 		for err != nil {
 			if time.Now().After(deadline) {
 				return fmt.Errorf("%s: timed out after %.0f s: %w", address, timeout.Seconds(), err)

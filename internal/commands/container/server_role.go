@@ -49,6 +49,8 @@ func (e *environment) guessServerRole(ctx context.Context, conf *config.Conf) (r
 			return slices.ContainsFunc(configuredStorageDirs(conf, s.key), e.isOnVolume)
 		}},
 	}
+
+	// The first clue that fits only one of the two servers decides.
 	for _, clue := range clues {
 		nameNode := clue.matches(serverStorages[0])
 		dataNode := clue.matches(serverStorages[1])
@@ -59,11 +61,13 @@ func (e *environment) guessServerRole(ctx context.Context, conf *config.Conf) (r
 			return "datanode", clue.reason
 		}
 	}
+
 	addresses := nameNodeAddresses(conf)
 	i := slices.IndexFunc(addresses, config.IsLocalAddress)
 	if i < 0 {
 		return "datanode", conf.DefaultFS() + " is on another host"
 	}
+
 	// The NameNode's address is local, but this may still be a DataNode: with host networking, all
 	// containers share the host's address.
 	if e.waitsForNameNode(addresses[i]) {

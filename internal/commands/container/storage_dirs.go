@@ -36,30 +36,32 @@ func (s serverStorage) dataDirInBDE2020DockerImage() string { return "/hadoop/df
 //
 // Hadoop's images differ in their default directories. If a volume is mounted on any of those, that
 // directory is chosen, so the data outlives the container.
-func (e *environment) chooseStorageDir(conf *config.Conf, s serverStorage, prefixed bool) string {
-	if s.subdir == "" {
-		dir, _ := conf.Lookup(s.key)
+func (e *environment) chooseStorageDir(conf *config.Conf, storage serverStorage, prefixed bool) string {
+	if storage.subdir == "" {
+		dir, _ := conf.Lookup(storage.key)
 		return dir
 	}
+
 	// Leave ${hadoop.tmp.dir} unexpanded, so that -Dhadoop.tmp.dir still applies.
-	hadoopDefault := "file://${hadoop.tmp.dir}/dfs/" + s.subdir
+	hadoopDefault := "file://${hadoop.tmp.dir}/dfs/" + storage.subdir
 	tmp, tmpIsSet := conf.Lookup("hadoop.tmp.dir")
-	if prefixed && e.isOnVolume(s.dataDirInBDE2020DockerImage()) {
-		return s.dataDirInBDE2020DockerImage()
+	if prefixed && e.isOnVolume(storage.dataDirInBDE2020DockerImage()) {
+		return storage.dataDirInBDE2020DockerImage()
 	}
-	if e.isOnVolume(path.Join(strings.TrimSpace(tmp), "dfs", s.subdir)) {
+	if e.isOnVolume(path.Join(strings.TrimSpace(tmp), "dfs", storage.subdir)) {
 		return hadoopDefault
 	}
 	if !tmpIsSet {
 		for _, parent := range []string{"/tmp/hadoop-root", "/tmp/hadoop-hadoop", "/hadoop"} {
-			dir := path.Join(parent, "dfs", s.subdir)
+			dir := path.Join(parent, "dfs", storage.subdir)
 			if e.isOnVolume(dir) && isDirWritable(dir) {
 				return dir
 			}
 		}
 	}
+
 	if prefixed {
-		return s.dataDirInBDE2020DockerImage()
+		return storage.dataDirInBDE2020DockerImage()
 	}
 	return hadoopDefault
 }
@@ -82,6 +84,7 @@ func WarnIfDataNotOnVolume(log io.Writer, from site.Sources, server string) {
 	if os.Getenv(MarkerEnv) == "" {
 		return
 	}
+
 	program := config.Shell
 	if server == "namenode" {
 		// Load the configuration as a NameNode does, so that keys with a NameNode ID suffix apply.
@@ -91,6 +94,7 @@ func WarnIfDataNotOnVolume(log io.Writer, from site.Sources, server string) {
 	if err != nil {
 		return // the server reports the configuration error later
 	}
+
 	inspectContainer(log, from).warnIfDataNotOnVolume(conf, server)
 }
 
@@ -104,19 +108,17 @@ func (e *environment) warnIfDataNotOnVolume(conf *config.Conf, server string) {
 	if len(volumes) == 0 {
 		return // no warning: a container without volumes is meant to be disposable
 	}
-	for _, s := range serverStorages {
-		if s.server != server {
+
+	for _, storage := range serverStorages {
+		if storage.server != server {
 			continue
 		}
-		for _, dir := range configuredStorageDirs(conf, s.key) {
+		for _, dir := range configuredStorageDirs(conf, storage.key) {
 			if !e.isOnVolume(dir) {
-				fmt.Fprintf(
-					e.log,
-					"warning: %s is not on a volume, so its data is lost when the container is removed. Mount a volume there, or set %s to a directory in %s\n",
-					dir,
-					s.key,
-					strings.Join(volumes, " or "),
-				)
+				fmt.Fprintf(e.log,
+					"warning: %s is not on a volume, so its data is lost when the container is removed. "+
+						"Mount a volume there, or set %s to a directory in %s\n",
+					dir, storage.key, strings.Join(volumes, " or "))
 			}
 		}
 	}
@@ -129,8 +131,11 @@ func (e *environment) isPossibleDataMount(dir string) bool {
 	if err == nil && !info.IsDir() {
 		return false
 	}
+
 	others := []string{e.confDir, "/etc", "/var/log", "/opt/hadoop/logs"}
-	return !slices.ContainsFunc(others, func(other string) bool { return isUnderDir(dir, resolveSymlinks(other)) })
+	return !slices.ContainsFunc(others, func(other string) bool {
+		return isUnderDir(dir, resolveSymlinks(other))
+	})
 }
 
 // A mount is an entry of /proc/self/mountinfo.
@@ -141,14 +146,17 @@ type mount struct {
 
 // parseMounts parses the format of /proc/self/mountinfo.
 func parseMounts(mountinfo string) (mounts []mount) {
-	anonymous := regexp.MustCompile(`/[0-9a-f]{64}/_data$`) // Docker's and Podman's path for an anonymous volume
+	// Docker's and Podman's path for an anonymous volume.
+	anonymous := regexp.MustCompile(`/[0-9a-f]{64}/_data$`)
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
 	for line := range strings.Lines(mountinfo) {
 		head, tail, _ := strings.Cut(line, " - ")
 		fields := strings.Fields(head)
 		if len(fields) < 6 {
 			continue
 		}
+
 		dir := unescape.Replace(fields[4])
 		system := dir == "/" || slices.ContainsFunc([]string{"/proc", "/sys", "/dev", "/run"},
 			func(top string) bool { return isUnderDir(dir, top) })
