@@ -28,58 +28,69 @@ import (
 func New(started func(*server.Server)) *program.App {
 	var checked serverFlags
 	return &program.App{
-		Name: "datanode", Summary: "the DataNode of an HDFS cluster",
-		Reads: config.DataNode, Load: dnconfig.Load,
+		Name:     "datanode",
+		Summary:  "the DataNode of an HDFS cluster",
+		Reads:    config.DataNode,
+		Load:     dnconfig.Load,
 		RunFlags: []string{"-rollback"},
 		Commands: []program.Command{
-			{Name: "run", Summary: "run the DataNode until it is interrupted", Run: func(ctx context.Context, a *program.App, args []string) int {
-				return runDataNode(ctx, a, args, started)
-			}},
-			program.NewCheckCommand(checked.addFlags, func(c *config.Conf) (program.Requirements, error) {
-				cfg, err := dnconfig.ServerConfig(c, slog.New(slog.DiscardHandler), checked.nameNodes)
+			{
+				Name:    "run",
+				Summary: "run the DataNode until it is interrupted",
+				Run: func(ctx context.Context, a *program.App, args []string) int {
+					return runDataNode(ctx, a, args, started)
+				},
+			},
+			program.NewCheckCommand(checked.addFlags, func(conf *config.Conf) (program.Requirements, error) {
+				cfg, err := dnconfig.ServerConfig(conf, slog.New(slog.DiscardHandler), checked.nameNodes)
 				return program.Requirements{
-					PortPrefix: "DataNode's ",
-					Ports:      map[string]string{"data transfer": cfg.Transfer, "RPC": cfg.RPC},
-					HTTP:       cfg.HTTP, Web: cfg.Web, Security: cfg.Security,
-
-					Warning:     dnconfig.FederationWarning(c, &cfg),
+					PortPrefix:  "DataNode's ",
+					Ports:       map[string]string{"data transfer": cfg.Transfer, "RPC": cfg.RPC},
+					HTTP:        cfg.HTTP,
+					Web:         cfg.Web,
+					Security:    cfg.Security,
+					Warning:     dnconfig.FederationWarning(conf, &cfg),
 					Unreachable: dnconfig.CheckReachable(&cfg),
 				}, err
 			}),
-			program.NewHealthCommand(func(c *config.Conf) (string, node.WebConfig, error) {
-				cfg, err := dnconfig.ServerConfig(c, slog.New(slog.DiscardHandler), nil)
+			program.NewHealthCommand(func(conf *config.Conf) (string, node.WebConfig, error) {
+				cfg, err := dnconfig.ServerConfig(conf, slog.New(slog.DiscardHandler), nil)
 				return cfg.HTTP, cfg.Web, err
 			}),
 		},
 	}
 }
 
-func runDataNode(ctx context.Context, a *program.App, args []string, onStarted func(*server.Server)) int {
-	f := a.NewFlagSet("run", `Runs the DataNode on the volumes in dfs.datanode.data.dir until Ctrl-C or SIGTERM.
+func runDataNode(ctx context.Context, app *program.App, args []string, onStarted func(*server.Server)) int {
+	flagSet := app.NewFlagSet("run", `Runs the DataNode on the volumes in dfs.datanode.data.dir until Ctrl-C or SIGTERM.
 
 Example:
   datanode run --data-dir demo/data --name-node 127.0.0.1:8020`)
 	var flags serverFlags
-	loadConfig := flags.addFlags(a, f)
-	f.Bool("rollback", false, "start normally; for scripts that roll back an upgrade, which needs nothing of a DataNode")
-	logs := a.AddLogFlags(f)
-	profiles := f.Bool("pprof", false, "serve /debug/pprof on the HTTP port")
+	loadConfig := flags.addFlags(app, flagSet)
+	flagSet.Bool("rollback", false,
+		"start normally; for scripts that roll back an upgrade, which needs nothing of a DataNode")
+	openLog := app.AddLogFlags(flagSet)
+	profiles := flagSet.Bool("pprof", false, "serve /debug/pprof on the HTTP port")
+
 	conf, code, done := loadConfig(args)
 	if done {
 		return code
 	}
-	log, err := logs()
+	log, err := openLog()
 	if err != nil {
-		return a.ReportFailure("run", err, program.ExitUsage)
+		return app.ReportFailure("run", err, program.ExitUsage)
 	}
+
 	cfg, err := dnconfig.ServerConfig(conf, log.Logger, flags.nameNodes)
 	if err != nil {
-		return a.ReportFailure("run", err, program.ExitUsage)
+		return app.ReportFailure("run", err, program.ExitUsage)
 	}
 	cfg.Inside.Log = log
 	if *profiles {
 		cfg.Profiles = http.DefaultServeMux // net/http/pprof registers its handlers on this mux
 	}
+
 	conf.LogWarnings(log.Logger)
 	if warning := dnconfig.FederationWarning(conf, &cfg); warning != "" {
 		log.Warn(warning)
@@ -91,20 +102,24 @@ Example:
 
 	dn, err := server.Start(ctx, cfg)
 	if err != nil {
-		fmt.Fprintln(a.Stderr, program.AddPortInUseHint(err))
+		fmt.Fprintln(app.Stderr, program.AddPortInUseHint(err))
 		if _, inUse := node.IsAddrInUse(err); inUse {
-			fmt.Fprintln(a.Stderr, "To run several DataNodes on one machine, start each with its own --port.")
+			fmt.Fprintln(app.Stderr, "To run several DataNodes on one machine, start each with its own --port.")
 		}
 		return program.ExitFailed
 	}
-	attrs := slices.Concat([]any{"transfer", dn.TransferAddr(), "rpc", dn.RPCAddr()}, program.WebAddrLogAttrs(dn.HTTPAddr(), dn.HTTPSAddr()))
+
+	attrs := slices.Concat(
+		[]any{"transfer", dn.TransferAddr(), "rpc", dn.RPCAddr()},
+		program.WebAddrLogAttrs(dn.HTTPAddr(), dn.HTTPSAddr()))
 	cfg.DataNode.Log.Info("datanode started", append(attrs, "namenodes", cfg.DataNode.NameNodes)...)
 	if onStarted != nil {
 		onStarted(dn)
 	}
+
 	<-dn.Done()
 	if err := dn.Err(); err != nil && !errors.Is(err, datanode.ErrShutdown) {
-		fmt.Fprintln(a.Stderr, err)
+		fmt.Fprintln(app.Stderr, err)
 		return program.ExitFailed
 	}
 	cfg.DataNode.Log.Info("datanode stopped")
@@ -168,7 +183,8 @@ func overridePorts(conf *config.Conf, transferPort uint16) []string {
 	}
 	settings := []string{
 		override("dfs.datanode.address", transferPort),
-		override("dfs.datanode.ipc.address", 0), override("dfs.datanode.http.address", 0),
+		override("dfs.datanode.ipc.address", 0),
+		override("dfs.datanode.http.address", 0),
 	}
 	if conf.HTTPPolicy() != node.HTTPOnly {
 		settings = append(settings, override("dfs.datanode.https.address", 0))
