@@ -44,14 +44,16 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		e.PrintError("fetchdt", err)
 		return cli.ExitUsage
 	}
-	c := command{Env: e}
+
+	cmd := command{Env: e}
 	flags := pflag.NewFlagSet("fetchdt", pflag.ContinueOnError)
 	flags.SetOutput(e.Stderr)
-	flags.StringVar(&c.renewer, "renewer", "", "allow `USER` to renew the new token")
-	flags.BoolVar(&c.renew, "renew", false, "renew the tokens in FILE; only their renewer may do so")
-	flags.BoolVar(&c.cancel, "cancel", false, "cancel the tokens in FILE")
-	flags.BoolVar(&c.print, "print", false, "describe the tokens in FILE")
+	flags.StringVar(&cmd.renewer, "renewer", "", "allow `USER` to renew the new token")
+	flags.BoolVar(&cmd.renew, "renew", false, "renew the tokens in FILE; only their renewer may do so")
+	flags.BoolVar(&cmd.cancel, "cancel", false, "cancel the tokens in FILE")
+	flags.BoolVar(&cmd.print, "print", false, "describe the tokens in FILE")
 	flags.Usage = func() { fmt.Fprint(e.Stdout, usageText+flags.FlagUsagesWrapped(80)) }
+
 	switch err := flags.Parse(args); {
 	case errors.Is(err, pflag.ErrHelp):
 		return 0
@@ -59,14 +61,16 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 		e.PrintError("fetchdt", cli.AddFlagSuggestion(flags, err))
 		return cli.ExitUsage
 	case flags.NArg() != 1 || flags.NFlag() > 1:
-		e.PrintError("fetchdt", errors.New("want one FILE, and at most one of --renewer, --renew, --cancel and --print"))
+		e.PrintError("fetchdt",
+			errors.New("want one FILE, and at most one of --renewer, --renew, --cancel and --print"))
 		return cli.ExitUsage
 	}
-	c.file = cli.FromOSPath(e.LocalPath(flags.Arg(0)))
-	if c.renew || c.cancel || c.print {
-		return c.processTokenFile(ctx)
+
+	cmd.file = cli.FromOSPath(e.LocalPath(flags.Arg(0)))
+	if cmd.renew || cmd.cancel || cmd.print {
+		return cmd.processTokenFile(ctx)
 	}
-	if err = c.fetchTokens(ctx); err != nil {
+	if err = cmd.fetchTokens(ctx); err != nil {
 		e.PrintError("fetchdt", err)
 		return cli.ExitFailed
 	}
@@ -83,14 +87,16 @@ func (c *command) fetchTokens(ctx context.Context) error {
 		return err
 	}
 	defer hdfs.Close()
-	t, err := hdfs.DelegationToken(ctx, c.renewer)
+
+	hdfsToken, err := hdfs.DelegationToken(ctx, c.renewer)
 	if err != nil {
 		return err
-	} else if t == nil {
+	} else if hdfsToken == nil {
 		return fmt.Errorf("hdfs://%s has no security, so it issues no tokens", authority)
 	}
-	t.Service = c.Config.TokenServiceNames(authority)[0]
-	tokens := []dfs.Token{*t}
+	hdfsToken.Service = c.Config.TokenServiceNames(authority)[0]
+
+	tokens := []dfs.Token{*hdfsToken}
 	if tokens, err = c.appendKMSToken(ctx, hdfs, tokens); err == nil {
 		err = vfs.OS().Publish(c.file, func(w io.Writer) error {
 			_, err := w.Write(token.EncodeTokenFile(tokens))
@@ -98,32 +104,37 @@ func (c *command) fetchTokens(ctx context.Context) error {
 		})
 	}
 	if err != nil {
-		_ = hdfs.CancelDelegationToken(ctx, t) // ignore errors: the unused token will expire anyway
+		_ = hdfs.CancelDelegationToken(ctx, hdfsToken) // ignore errors: the unused token will expire anyway
 		return err
 	}
-	for _, t := range tokens {
-		fmt.Fprintf(c.Stdout, "Fetched token for %s into %s\n", t.Service, c.file)
+
+	for _, fetched := range tokens {
+		fmt.Fprintf(c.Stdout, "Fetched token for %s into %s\n", fetched.Service, c.file)
 	}
 	return nil
 }
 
 // appendKMSToken appends a token for the cluster's KMS, if it has one. Without that token a program
 // cannot read files in encryption zones.
-func (c *command) appendKMSToken(ctx context.Context, hdfs *client.Client, tokens []dfs.Token) ([]dfs.Token, error) {
+func (c *command) appendKMSToken(
+	ctx context.Context, hdfs *client.Client, tokens []dfs.Token,
+) ([]dfs.Token, error) {
 	uri, err := hdfs.KeyServer(ctx)
 	if uri == "" || !c.Config.KerberosEnabled() {
 		return tokens, err
 	}
+
 	keys, err := c.openKMS(uri)
 	if err != nil {
 		return nil, err
 	}
 	defer keys.Close()
-	t, err := keys.GetDelegationToken(ctx, c.renewer)
+
+	kmsToken, err := keys.GetDelegationToken(ctx, c.renewer)
 	if err != nil {
 		return nil, err
 	}
-	return append(tokens, *t), nil
+	return append(tokens, *kmsToken), nil
 }
 
 func (c *command) openKMS(uri string) (*kms.Client, error) {
@@ -138,14 +149,18 @@ func (c *command) openKMS(uri string) (*kms.Client, error) {
 // services, such as YARN, are ignored.
 func (c *command) processTokenFile(ctx context.Context) (code int) {
 	tokens, err := config.ReadTokenFiles(cli.ToOSPath(c.file))
-	tokens = slices.DeleteFunc(tokens, func(t dfs.Token) bool { return t.Kind != token.KindDelegation && t.Kind != kms.TokenKind })
+	tokens = slices.DeleteFunc(tokens, func(t dfs.Token) bool {
+		return t.Kind != token.KindDelegation && t.Kind != kms.TokenKind
+	})
 	if err == nil && len(tokens) == 0 {
 		err = fmt.Errorf("%s has no HDFS delegation token", c.file)
 	}
+
 	errs := []error{err}
 	for i := range tokens { // keep going after an error, so every token is processed
 		errs = append(errs, c.printRenewOrCancelToken(ctx, &tokens[i]))
 	}
+
 	for _, err := range errs {
 		if err != nil {
 			c.PrintError("fetchdt", err)
@@ -157,17 +172,20 @@ func (c *command) processTokenFile(ctx context.Context) (code int) {
 
 func (c *command) printRenewOrCancelToken(ctx context.Context, t *dfs.Token) error {
 	if c.print {
-		d, err := token.ParseDelegationIdentifier(t.Identifier)
+		identifier, err := token.ParseDelegationIdentifier(t.Identifier)
 		if err == nil {
-			fmt.Fprintf(c.Stdout, "Token (%s) for %s\n", strings.Replace(d.String(), token.KindDelegation, t.Kind, 1), t.Service)
+			description := strings.Replace(identifier.String(), token.KindDelegation, t.Kind, 1)
+			fmt.Fprintf(c.Stdout, "Token (%s) for %s\n", description, t.Service)
 		}
 		return err
 	}
-	end, err := c.renewOrCancelToken(ctx, t)
+
+	expiry, err := c.renewOrCancelToken(ctx, t)
 	if err == nil && c.cancel {
 		fmt.Fprintf(c.Stdout, "Cancelled token for %s\n", t.Service)
 	} else if err == nil {
-		fmt.Fprintf(c.Stdout, "Renewed token for %s until: %s\n", t.Service, end.Format("Mon Jan 02 15:04:05 MST 2006"))
+		fmt.Fprintf(c.Stdout, "Renewed token for %s until: %s\n",
+			t.Service, expiry.Format("Mon Jan 02 15:04:05 MST 2006"))
 	}
 	return err
 }
@@ -185,6 +203,7 @@ func (c *command) renewOrCancelToken(ctx context.Context, t *dfs.Token) (expiry 
 		}
 		return keys.RenewToken(ctx, t)
 	}
+
 	hdfs, err := c.OpenClient(strings.TrimPrefix(t.Service, "ha-hdfs:"))
 	if err != nil {
 		return expiry, err
