@@ -46,7 +46,8 @@ func (in *invocation) daemonUser(server string) string {
 
 // hadoopIdentString returns the HADOOP_IDENT_STRING used in the names of pid and log files.
 func (in *invocation) hadoopIdentString(server string) string {
-	if name := cmp.Or(in.getenv("HADOOP_IDENT_STRING"), in.daemonUser(server), in.getenv("USER")); name != "" {
+	name := cmp.Or(in.getenv("HADOOP_IDENT_STRING"), in.daemonUser(server), in.getenv("USER"))
+	if name != "" {
 		return name
 	}
 	if u, err := user.Current(); err == nil {
@@ -67,6 +68,7 @@ func (in *invocation) openServerLog(server string) (f *os.File, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	dirs := []string{in.getenv("HADOOP_LOG_DIR")}
 	if dirs[0] == "" {
 		dirs = []string{filepath.Join(os.TempDir(), "hadoop-"+in.hadoopIdentString(server), "logs")}
@@ -74,13 +76,11 @@ func (in *invocation) openServerLog(server string) (f *os.File, err error) {
 			dirs = []string{filepath.Join(home, "logs"), dirs[0]}
 		}
 	}
+
 	for _, dir := range dirs {
 		if err = os.MkdirAll(dir, 0o755); err == nil {
-			f, err = os.OpenFile(
-				filepath.Join(dir, "hadoop-"+in.hadoopIdentString(server)+"-"+server+"-"+host+".log"),
-				os.O_CREATE|os.O_APPEND|os.O_RDWR,
-				0o644,
-			)
+			name := "hadoop-" + in.hadoopIdentString(server) + "-" + server + "-" + host + ".log"
+			f, err = os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_APPEND|os.O_RDWR, 0o644)
 		}
 		if err == nil {
 			return f, nil
@@ -96,6 +96,7 @@ func (in *invocation) writePIDFile(server string) (remove func(), ok bool) {
 	if in.scriptOwnsPIDFile {
 		return func() {}, true
 	}
+
 	file := in.pidFile(server)
 	err := os.MkdirAll(in.pidDir(), 0o755)
 	if pid, _ := readPIDIfRunning(file, server); pid != 0 && pid != os.Getpid() {
@@ -123,9 +124,10 @@ func readPIDIfRunning(file, server string) (pid int, fileExists bool) {
 	if err != nil || pid <= 0 || !isProcessAlive(pid) || isThreadID(pid) {
 		return 0, true
 	}
+
 	// After a reboot the process ID may belong to another program.
-	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	if err == nil && !isServerCommandLine(strings.Split(string(line), "\x00"), server) {
+	commandLine, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	if err == nil && !isServerCommandLine(strings.Split(string(commandLine), "\x00"), server) {
 		return 0, true
 	}
 	return pid, true
@@ -150,6 +152,7 @@ func isServerCommandLine(args []string, server string) bool {
 	if slices.Contains(args, processMarker+server) { // started by Hadoop's own scripts
 		return true
 	}
+
 	program := filepath.Base(args[0])
 	controls := func(arg string) bool { return arg == "start" || arg == "stop" || arg == "status" }
 	namesServer := func(arg string) bool { return arg == server || filepath.Base(arg) == server+".sh" }
@@ -159,7 +162,8 @@ func isServerCommandLine(args []string, server string) bool {
 
 // isServerRunning reports whether any user runs the server on this machine.
 func (in *invocation) isServerRunning(server string) bool {
-	files, _ := filepath.Glob(filepath.Join(in.pidDir(), "hadoop-*-"+server+".pid")) // Glob fails only on a malformed pattern
+	// Glob fails only on a malformed pattern.
+	files, _ := filepath.Glob(filepath.Join(in.pidDir(), "hadoop-*-"+server+".pid"))
 	return slices.ContainsFunc(files, func(file string) bool {
 		pid, _ := readPIDIfRunning(file, server)
 		return pid != 0
@@ -167,17 +171,18 @@ func (in *invocation) isServerRunning(server string) bool {
 }
 
 // runDaemonAction runs hdfs --daemon start, stop or status.
-func (in *invocation) runDaemonAction(ctx context.Context, s *serverCommand, args []string) int {
-	file := in.pidFile(s.name)
+func (in *invocation) runDaemonAction(ctx context.Context, server *serverCommand, args []string) int {
+	file := in.pidFile(server.name)
 	if _, err := os.ReadFile(file); os.IsPermission(err) {
-		fmt.Fprintf(in.Stderr, "%s: %v: run this command as the server's user\n", s.name, err)
+		fmt.Fprintf(in.Stderr, "%s: %v: run this command as the server's user\n", server.name, err)
 		return cli.ExitFailed
 	}
-	pid, fileExists := readPIDIfRunning(file, s.name)
+
+	pid, fileExists := readPIDIfRunning(file, server.name)
 	switch in.daemon {
 	case "status":
 		if pid != 0 {
-			fmt.Fprintf(in.Stdout, "%s is running as process %d.\n", s.name, pid)
+			fmt.Fprintf(in.Stdout, "%s is running as process %d.\n", server.name, pid)
 			return 0
 		}
 		if fileExists {
@@ -188,33 +193,35 @@ func (in *invocation) runDaemonAction(ctx context.Context, s *serverCommand, arg
 		if pid == 0 {
 			return 0
 		}
-		return in.stopDaemon(ctx, s.name, pid)
+		return in.stopDaemon(ctx, server.name, pid)
 	case "start":
 		if pid != 0 {
-			fmt.Fprintf(in.Stderr, "%s is running as process %d.  Stop it first.\n", s.name, pid)
+			fmt.Fprintf(in.Stderr, "%s is running as process %d.  Stop it first.\n", server.name, pid)
 			return cli.ExitFailed
 		}
-		if err := in.startDaemon(ctx, s, args); err != nil {
-			fmt.Fprintf(in.Stderr, "%s: %v\n", s.name, err)
+		if err := in.startDaemon(ctx, server, args); err != nil {
+			fmt.Fprintf(in.Stderr, "%s: %v\n", server.name, err)
 			return cli.ExitFailed
 		}
 		return 0
 	}
+
 	fmt.Fprintf(in.Stderr, "%s: --daemon %s: want start, stop or status\n", in.name, in.daemon)
 	return cli.ExitFailed
 }
 
 // startDaemon runs a server in the background and waits until it is ready to serve.
-func (in *invocation) startDaemon(ctx context.Context, s *serverCommand, args []string) error {
-	log, err := in.openServerLog(s.name)
+func (in *invocation) startDaemon(ctx context.Context, server *serverCommand, args []string) error {
+	log, err := in.openServerLog(server.name)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	begin, err := log.Seek(0, io.SeekEnd)
+	logStart, err := log.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -226,32 +233,34 @@ func (in *invocation) startDaemon(ctx context.Context, s *serverCommand, args []
 			name = path
 		}
 	}
-	cmd.Args = slices.Concat([]string{name}, in.confDirArgs(), []string{s.name}, args)
+	cmd.Args = slices.Concat([]string{name}, in.confDirArgs(), []string{server.name}, args)
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := in.setDaemonUser(cmd, s.name, log); err != nil {
+	if err := in.setDaemonUser(cmd, server.name, log); err != nil {
 		return err
 	}
+
 	ready, err := launchDaemon(cmd)
 	if err != nil {
 		return err
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+
 	select {
 	case <-ready:
-		in.printTempDataDirWarning(s.name, io.NewSectionReader(log, begin, 64<<10))
+		in.printTempDataDirWarning(server.name, io.NewSectionReader(log, logStart, 64<<10))
 		return nil
-	case err := <-ended:
+	case err := <-exited:
 		if err == nil { // a clean exit is normal after a startup option such as -format
 			return nil
 		}
 		text := make([]byte, 4096)
-		n, _ := log.ReadAt(text, begin)
+		n, _ := log.ReadAt(text, logStart)
 		return fmt.Errorf("it has exited: %w. %s says:\n%s", err, log.Name(), bytes.TrimSpace(text[:n]))
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-time.After(startTimeout):
-		fmt.Fprintf(in.Stderr, "%s is still starting: see %s\n", s.name, log.Name())
+		fmt.Fprintf(in.Stderr, "%s is still starting: see %s\n", server.name, log.Name())
 		return nil
 	}
 }
@@ -281,18 +290,21 @@ func (in *invocation) stopDaemon(ctx context.Context, server string, pid int) in
 	if seconds, err := strconv.Atoi(in.getenv("HADOOP_STOP_TIMEOUT")); err == nil {
 		timeout = time.Duration(seconds) * time.Second
 	}
+
 	if err := terminateProcess(pid); err != nil {
 		fmt.Fprintf(in.Stderr, "%s: process %d: %v\n", server, pid, err)
 		return cli.ExitFailed
 	}
+
 	deadline := time.After(timeout)
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	killed := false
 	for {
-		if left, _ := readPIDIfRunning(in.pidFile(server), server); left != pid {
+		if running, _ := readPIDIfRunning(in.pidFile(server), server); running != pid {
 			return 0
 		}
+
 		select {
 		case <-ctx.Done():
 			return cli.ExitInterrupted
@@ -301,12 +313,9 @@ func (in *invocation) stopDaemon(ctx context.Context, server string, pid int) in
 				fmt.Fprintf(in.Stderr, "%s: process %d has survived SIGKILL: check its disks\n", server, pid)
 				return cli.ExitFailed
 			}
-			fmt.Fprintf(
-				in.Stderr,
-				"WARNING: %s did not stop gracefully after %.0f seconds: killing it. No acknowledged data is lost.\n",
-				server,
-				timeout.Seconds(),
-			)
+
+			fmt.Fprintf(in.Stderr, "WARNING: %s did not stop gracefully after %.0f seconds: killing it. "+
+				"No acknowledged data is lost.\n", server, timeout.Seconds())
 			if err := killProcess(pid); err != nil {
 				fmt.Fprintf(in.Stderr, "%s: process %d: %v\n", server, pid, err)
 				return cli.ExitFailed
@@ -352,22 +361,27 @@ func isJavaProcess(pid int) bool {
 
 // runJPS lists the HDFS servers, then runs the JDK's jps to list Java processes such as YARN's.
 func (in *invocation) runJPS(ctx context.Context, args []string) int {
-	files, _ := filepath.Glob(filepath.Join(in.pidDir(), "hadoop-*.pid")) // Glob fails only on a malformed pattern
+	// Glob fails only on a malformed pattern.
+	files, _ := filepath.Glob(filepath.Join(in.pidDir(), "hadoop-*.pid"))
 	for _, file := range files {
 		name := strings.TrimSuffix(file[strings.LastIndexByte(file, '-')+1:], ".pid")
-		if s := findServerCommand(name); s != nil {
+		if server := findServerCommand(name); server != nil {
 			if pid, _ := readPIDIfRunning(file, name); pid != 0 && !isJavaProcess(pid) {
-				fmt.Fprintln(in.Stdout, pid, s.class)
+				fmt.Fprintln(in.Stdout, pid, server.class)
 			}
 		}
 	}
+
 	for _, dir := range filepath.SplitList(in.getenv("PATH")) {
-		if program := filepath.Join(dir, "jps"); filepath.IsAbs(dir) && isOtherExecutable(program) && in.getenv(jpsEnv) == "" {
+		program := filepath.Join(dir, "jps")
+		if filepath.IsAbs(dir) && isOtherExecutable(program) && in.getenv(jpsEnv) == "" {
 			cmd := exec.CommandContext(ctx, program, args...)
 			cmd.Env = append(os.Environ(), jpsEnv+"=1")
 			return in.runChildProcess(cmd)
 		}
 	}
+
+	// The JDK's jps lists itself too.
 	fmt.Fprintln(in.Stdout, os.Getpid(), "Jps")
 	return 0
 }

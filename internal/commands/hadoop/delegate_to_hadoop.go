@@ -16,25 +16,25 @@ import (
 
 // delegateToHadoop runs a non-HDFS command with this machine's real Hadoop installation, if any.
 func (in *invocation) delegateToHadoop(ctx context.Context, args []string) int {
-	program := in.findApacheHadoopCommand()
-	if program == "" {
-		what := in.name
+	executable := in.findApacheHadoopCommand()
+	if executable == "" {
+		command := in.name
 		if in.name == "hadoop" || in.name == "hdfs" {
-			what += " " + args[0]
+			command += " " + args[0]
 		}
 		if in.getenv(container.MarkerEnv) != "" {
 			fmt.Fprintf(in.Stderr, "%s: this image has no Java. Run the command in a container with "+
-				"Hadoop's image, such as the ResourceManager's.\n", what)
+				"Hadoop's image, such as the ResourceManager's.\n", command)
 			return cli.ExitFailed
 		}
-		fmt.Fprintf(
-			in.Stderr,
-			"%s: Redoubt does not include this part of Hadoop. Unpack a Hadoop release, and set HADOOP_HOME to its directory: then this command runs it. It uses this HDFS through fs.defaultFS.\n",
-			what,
-		)
+		fmt.Fprintf(in.Stderr, "%s: Redoubt does not include this part of Hadoop. "+
+			"Unpack a Hadoop release, and set HADOOP_HOME to its directory: then this command runs it. "+
+			"It uses this HDFS through fs.defaultFS.\n", command)
 		return cli.ExitFailed
 	}
-	return in.runChildProcess(exec.CommandContext(ctx, program, slices.Concat(in.confDirArgs(), in.options, args)...))
+
+	hadoopArgs := slices.Concat(in.confDirArgs(), in.options, args)
+	return in.runChildProcess(exec.CommandContext(ctx, executable, hadoopArgs...))
 }
 
 // runChildProcess runs cmd with this command's standard streams and returns its exit code.
@@ -42,6 +42,7 @@ func (in *invocation) runChildProcess(cmd *exec.Cmd) int {
 	cmd.Stdin = in.Stdin
 	cmd.Stdout = program.UncheckedOutput(in.Stdout)
 	cmd.Stderr = in.Stderr
+
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
@@ -62,13 +63,14 @@ func (in *invocation) findApacheHadoopCommand() string {
 	for _, dir := range filepath.SplitList(in.getenv("PATH")) {
 		homes = append(homes, filepath.Dir(dir))
 	}
+
 	for _, home := range homes {
 		if home == "" || !isOtherExecutable(filepath.Join(home, "bin", "hadoop")) {
 			continue
 		}
 		for _, dir := range []string{"bin", "sbin"} {
-			if program := filepath.Join(home, dir, in.name); isOtherExecutable(program) {
-				return program
+			if executable := filepath.Join(home, dir, in.name); isOtherExecutable(executable) {
+				return executable
 			}
 		}
 	}
@@ -93,10 +95,11 @@ func isOtherExecutable(file string) bool {
 	if err != nil || !info.Mode().IsRegular() || info.Mode()&0o111 == 0 {
 		return false
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return false
 	}
-	own, err := os.Stat(self)
-	return err == nil && !os.SameFile(info, own)
+	selfInfo, err := os.Stat(self)
+	return err == nil && !os.SameFile(info, selfInfo)
 }

@@ -45,7 +45,7 @@ type invocation struct {
 	hosts       []string // value of --hostnames
 	workersFile string   // value of --hosts: a file that replaces the workers file
 	logLevel    string   // value of --loglevel
-	options     []string // the options for the fields above as they were given, to pass them on to Hadoop
+	options     []string // the options above as they were given, to pass on to Hadoop
 }
 
 // lookupHadoopCommand returns the implementation of the named Hadoop command, or nil.
@@ -73,8 +73,8 @@ func Run(ctx context.Context, argv0 string, fs FS, e *cli.Env, args []string) in
 	if run := entryPointForProgramName(argv0, fs); run != nil {
 		return run(ctx, e, args)
 	}
-	if s, jvmOptions, serverArgs := parseJavaCommandLine(args); s != nil {
-		return runInPlaceOfJava(ctx, *e, s, jvmOptions, serverArgs)
+	if server, jvmOptions, serverArgs := parseJavaCommandLine(args); server != nil {
+		return runInPlaceOfJava(ctx, *e, server, jvmOptions, serverArgs)
 	}
 	return fs(ctx, container.WithContainerDefaults(e), args)
 }
@@ -87,42 +87,46 @@ func entryPointForProgramName(argv0 string, fs FS) func(ctx context.Context, e *
 	if run == nil {
 		return nil
 	}
+
 	return func(ctx context.Context, e *cli.Env, args []string) int {
-		c := &invocation{Env: e, fs: fs, name: name, path: argv0}
+		in := &invocation{Env: e, fs: fs, name: name, path: argv0}
 		if isStartedViaSameNameSymlink(argv0) {
-			if program := c.findApacheHadoopCommand(); program != "" {
+			if program := in.findApacheHadoopCommand(); program != "" {
 				err := execProgram(program, append([]string{program}, args...))
 				fmt.Fprintf(e.Stderr, "%s: %v\n", program, err)
 				return cli.ExitFailed
 			}
 		}
-		args, err := c.parseScriptOptions(args)
+
+		args, err := in.parseScriptOptions(args)
 		if err != nil {
 			fmt.Fprintf(e.Stderr, "%s: %v\n", name, err)
 			return cli.ExitFailed
 		}
-		if c.daemon != "" && (name == "jps" || strings.HasSuffix(name, ".sh")) {
+		if in.daemon != "" && (name == "jps" || strings.HasSuffix(name, ".sh")) {
 			fmt.Fprintf(e.Stderr, "%s: --daemon has no effect on this command: remove it\n", name)
 			return cli.ExitFailed
 		}
-		if c.confDir == "" && name == "httpfs.sh" {
-			c.confDir = c.getenv("HTTPFS_CONFIG")
+
+		if in.confDir == "" && name == "httpfs.sh" {
+			in.confDir = in.getenv("HTTPFS_CONFIG")
 		}
-		if c.confDir == "" {
-			c.confDir = c.defaultConfDir(argv0)
+		if in.confDir == "" {
+			in.confDir = in.defaultConfDir(argv0)
 		}
-		if c.confDir != "" {
+		if in.confDir != "" {
 			scoped := *e
-			scoped.Sources.Dirs = []string{c.confDir}
-			c.Env = &scoped
+			scoped.Sources.Dirs = []string{in.confDir}
+			in.Env = &scoped
 		}
-		c.Env = container.WithContainerDefaults(c.Env)
-		c.loadHadoopEnv()
-		if err := c.resolveWorkersFile(); err != nil {
+
+		in.Env = container.WithContainerDefaults(in.Env)
+		in.loadHadoopEnv()
+		if err := in.resolveWorkersFile(); err != nil {
 			fmt.Fprintf(e.Stderr, "%s: --hosts: %v\n", name, err)
 			return cli.ExitFailed
 		}
-		return run(c, ctx, args)
+		return run(in, ctx, args)
 	}
 }
 
@@ -152,6 +156,7 @@ func (in *invocation) parseScriptOptions(args []string) ([]string, error) {
 			if len(args) < 2 {
 				return nil, fmt.Errorf("%s needs a value", args[0])
 			}
+
 			switch value := args[1]; args[0] {
 			case "--config":
 				in.confDir = value
@@ -164,6 +169,7 @@ func (in *invocation) parseScriptOptions(args []string) ([]string, error) {
 			case "--loglevel":
 				in.logLevel = strings.ToLower(value)
 			}
+
 			if args[0] != "--config" && args[0] != "--script" {
 				in.options = append(in.options, args[:2]...)
 			}
@@ -186,10 +192,12 @@ func (in *invocation) defaultConfDir(argv0 string) string {
 	if in.getenv(site.ConfDirEnv) != "" {
 		return "" // the configuration loader reads HADOOP_CONF_DIR itself
 	}
+
 	homes := []string{in.getenv("HADOOP_HOME"), in.getenv("HADOOP_PREFIX")}
 	if program, err := exec.LookPath(argv0); err == nil {
 		homes = append(homes, filepath.Dir(filepath.Dir(program)))
 	}
+
 	for _, home := range homes {
 		for _, file := range []string{"core-site.xml", "hdfs-site.xml"} {
 			dir := filepath.Join(home, "etc", "hadoop")
@@ -224,6 +232,7 @@ func (in *invocation) rejectDaemonAction(args []string) int {
 	for _, s := range serverCommands() {
 		names = append(names, s.name)
 	}
+
 	problem := "--daemon needs a server"
 	if len(args) > 0 {
 		problem = args[0] + " cannot run as a daemon"
@@ -246,19 +255,22 @@ func (in *invocation) runSubcommand(ctx context.Context, args []string) int {
 		fmt.Fprintf(in.Stdout, usage, in.name)
 		return in.fs(ctx, in.Env, []string{"--help"})
 	}
+
 	// The first argument may name another Hadoop command, as in "hadoop hdfs dfs -ls".
 	if other := entryPointForProgramName(args[0], in.fs); other != nil {
 		return other(ctx, in.Env, args[1:])
 	}
-	if s := findServerCommand(args[0]); s != nil {
+
+	if server := findServerCommand(args[0]); server != nil {
 		switch {
 		case in.daemon != "" && in.onWorkers:
 			return in.runDaemonActionOnHosts(ctx, in.workerHosts(), args)
 		case in.daemon != "":
-			return in.runDaemonAction(ctx, s, args[1:])
+			return in.runDaemonAction(ctx, server, args[1:])
 		}
-		return s.run(in, ctx, args[1:])
+		return server.run(in, ctx, args[1:])
 	}
+
 	switch args[0] {
 	case "container":
 		return container.Run(ctx, in.Env, args[1:])
@@ -266,23 +278,11 @@ func (in *invocation) runSubcommand(ctx context.Context, args []string) int {
 		return in.checkLocalServersHealth(ctx)
 	case "version":
 		// Scripts parse the second word of this output as the Hadoop version.
-		fmt.Fprintf(in.Stdout, "Hadoop %s (the protocols; the program is Redoubt %s)\n", protocol.SoftwareVersion, version.String())
+		fmt.Fprintf(in.Stdout, "Hadoop %s (the protocols; the program is Redoubt %s)\n",
+			protocol.SoftwareVersion, version.String())
 		return 0
-	case "jar",
-		"archive",
-		"classpath",
-		"checknative",
-		"conftest",
-		"credential",
-		"daemonlog",
-		"dtutil",
-		"envvars",
-		"gridmix",
-		"jnipath",
-		"kerbname",
-		"kdiag",
-		"rumenfolder",
-		"trace":
+	case "jar", "archive", "classpath", "checknative", "conftest", "credential", "daemonlog", "dtutil",
+		"envvars", "gridmix", "jnipath", "kerbname", "kdiag", "rumenfolder", "trace":
 		return in.delegateToHadoop(ctx, args)
 	}
 	return in.fs(ctx, in.Env, args)

@@ -18,21 +18,25 @@ const assignmentPattern = `(?m)^\s*(?:export\s+)?(H(?:ADOOP|DFS|TTPFS)_[A-Z_]+)=
 func (in *invocation) loadHadoopEnv() {
 	var text []byte
 	for _, name := range []string{"hadoop-env.sh", "httpfs-env.sh"} {
-		if data, err := os.ReadFile(filepath.Join(cmp.Or(in.confDir, in.getenv(site.ConfDirEnv)), name)); err == nil {
+		file := filepath.Join(cmp.Or(in.confDir, in.getenv(site.ConfDirEnv)), name)
+		if data, err := os.ReadFile(file); err == nil {
 			text = append(append(text, data...), '\n')
 		}
 	}
-	set := map[string]string{}
+
+	vars := map[string]string{}
 	var expand func(string) string // expands ${NAME} or ${NAME:-DEFAULT}
 	expand = func(name string) string {
-		name, other, _ := strings.Cut(name, ":-")
-		return cmp.Or(set[name], in.getenv(name), os.Expand(other, expand))
+		name, fallback, _ := strings.Cut(name, ":-")
+		return cmp.Or(vars[name], in.getenv(name), os.Expand(fallback, expand))
 	}
-	for _, m := range regexp.MustCompile(assignmentPattern).FindAllStringSubmatch(string(text), -1) {
-		value := os.Expand(strings.Trim(m[2], `"'`), expand)
+
+	for _, match := range regexp.MustCompile(assignmentPattern).FindAllStringSubmatch(string(text), -1) {
+		value := os.Expand(strings.Trim(match[2], `"'`), expand)
+		// A value with a command substitution is unknown, since nothing is executed.
 		if value != "" && !strings.ContainsAny(value, "`(") {
-			set[m[1]] = value
+			vars[match[1]] = value
 		}
 	}
-	in.envFileVars = set
+	in.envFileVars = vars
 }

@@ -17,20 +17,22 @@ func (in *invocation) forwardLegacyHTTPPort(ctx context.Context, legacyPort stri
 	if in.getenv(legacyPortsEnv) == "" || httpAddr == nil {
 		return
 	}
-	l, err := net.Listen("tcp", net.JoinHostPort("", legacyPort))
+
+	listener, err := net.Listen("tcp", net.JoinHostPort("", legacyPort))
 	if err != nil {
 		return
 	}
-	context.AfterFunc(ctx, func() { _ = l.Close() }) // a close error cannot be reported here
-	_, to, _ := net.SplitHostPort(httpAddr.String())
+	context.AfterFunc(ctx, func() { _ = listener.Close() }) // a close error cannot be reported here
+
+	_, httpPort, _ := net.SplitHostPort(httpAddr.String())
 	go func() {
 		for {
-			from, err := l.Accept()
+			conn, err := listener.Accept()
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
 			if err == nil {
-				go proxyConn(ctx, from, net.JoinHostPort("127.0.0.1", to))
+				go proxyConn(ctx, conn, net.JoinHostPort("127.0.0.1", httpPort))
 			}
 		}
 	}()
@@ -44,6 +46,7 @@ func proxyConn(ctx context.Context, from net.Conn, address string) {
 		return
 	}
 	defer to.Close()
+
 	go func() {
 		_, _ = io.Copy(to, from) // ignore copy errors: either side may disconnect at any time
 		_ = to.(*net.TCPConn).CloseWrite()

@@ -16,35 +16,41 @@ import (
 // newPlaceholderServer returns a stand-in for a Hadoop server that Redoubt does not need. The
 // stand-in only responds on its HTTP port, so that scripts waiting for the server proceed. It has
 // nothing to format, and rejects the options for checkpoints.
-func newPlaceholderServer(server, whyNotNeeded, httpAddrKey, defaultHTTPAddr string) func(*invocation, context.Context, []string) int {
-	return func(c *invocation, ctx context.Context, args []string) int {
+func newPlaceholderServer(
+	server, whyNotNeeded, httpAddrKey, defaultHTTPAddr string,
+) func(*invocation, context.Context, []string) int {
+	return func(in *invocation, ctx context.Context, args []string) int {
 		for _, arg := range args {
 			switch strings.ToLower(arg) {
 			case "-format", "-formatzk", "-h", "-help", "--help":
-				fmt.Fprintf(c.Stderr, "%s: nothing to do: %s\n", arg, whyNotNeeded)
+				fmt.Fprintf(in.Stderr, "%s: nothing to do: %s\n", arg, whyNotNeeded)
 				return 0
 			case "-checkpoint", "-geteditsize":
-				fmt.Fprintf(c.Stderr, "%s is not available: %s\n", arg, UnsupportedSubcommands[server])
+				fmt.Fprintf(in.Stderr, "%s is not available: %s\n", arg, UnsupportedSubcommands[server])
 				return cli.ExitFailed
 			}
 		}
-		fmt.Fprintf(c.Stderr, "nothing to do: %s. This process idles until it is stopped.\n", whyNotNeeded)
+
+		fmt.Fprintf(in.Stderr, "nothing to do: %s. This process idles until it is stopped.\n", whyNotNeeded)
 		if httpAddrKey != "" {
-			if conf, err := config.Load(c.Sources, config.Shell); err == nil && conf.IsSet(httpAddrKey) {
+			if conf, err := config.Load(in.Sources, config.Shell); err == nil && conf.IsSet(httpAddrKey) {
 				defaultHTTPAddr, _ = conf.Lookup(httpAddrKey)
 			}
-			if l, err := net.Listen("tcp", defaultHTTPAddr); err != nil {
-				fmt.Fprintf(c.Stderr, "health checks are unavailable: %v\n", err)
+			if listener, err := net.Listen("tcp", defaultHTTPAddr); err != nil {
+				fmt.Fprintf(in.Stderr, "health checks are unavailable: %v\n", err)
 			} else {
-				go func() { _ = (&node.WebPorts{Plain: l}).ServePlaceholderText(ctx, whyNotNeeded) }() // keep running even if the listener fails
+				// Keep running even if the listener fails.
+				go func() { _ = (&node.WebPorts{Plain: listener}).ServePlaceholderText(ctx, whyNotNeeded) }()
 			}
 		}
-		removePIDFile, ok := c.writePIDFile(server)
+
+		removePIDFile, ok := in.writePIDFile(server)
 		if !ok {
 			return cli.ExitFailed
 		}
 		defer removePIDFile()
-		c.signalReady()
+
+		in.signalReady()
 		<-ctx.Done()
 		return 0
 	}
@@ -54,19 +60,21 @@ func newPlaceholderServer(server, whyNotNeeded, httpAddrKey, defaultHTTPAddr str
 // containers that do not declare which server they run. Stand-ins for Hadoop servers that Redoubt
 // does not need always count as healthy.
 func (in *invocation) checkLocalServersHealth(ctx context.Context) int {
+	health := startupOption{args: []string{"health"}}
 	code, found := 0, false
-	for _, s := range serverCommands() {
-		if !in.isServerRunning(s.name) {
+	for _, server := range serverCommands() {
+		if !in.isServerRunning(server.name) {
 			continue
 		}
 		found = true
-		switch s.name {
+		switch server.name {
 		case "namenode":
-			code = max(code, in.runServerProgram(ctx, namenodecmd.New(nil), startupOption{args: []string{"health"}}, nil))
+			code = max(code, in.runServerProgram(ctx, namenodecmd.New(nil), health, nil))
 		case "datanode":
-			code = max(code, in.runServerProgram(ctx, datanodecmd.New(nil), startupOption{args: []string{"health"}}, nil))
+			code = max(code, in.runServerProgram(ctx, datanodecmd.New(nil), health, nil))
 		}
 	}
+
 	if !found {
 		fmt.Fprintln(in.Stderr, "no HDFS server runs here")
 		return 1

@@ -13,23 +13,26 @@ import (
 
 // launchDaemon starts cmd in a new Unix session. The channel is closed when the daemon is ready.
 func launchDaemon(cmd *exec.Cmd) (ready <-chan struct{}, err error) {
-	r, w, err := os.Pipe()
+	readEnd, writeEnd, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
+
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = new(syscall.SysProcAttr)
 	}
 	cmd.SysProcAttr.Setsid = true
 	cmd.Env = append(cmd.Environ(), readyEnv+"=1")
-	cmd.ExtraFiles = []*os.File{w}
-	if err := errors.Join(cmd.Start(), w.Close()); err != nil {
-		return nil, errors.Join(err, r.Close())
+	cmd.ExtraFiles = []*os.File{writeEnd}
+	if err := errors.Join(cmd.Start(), writeEnd.Close()); err != nil {
+		return nil, errors.Join(err, readEnd.Close())
 	}
+
 	done := make(chan struct{})
 	go func() {
-		defer r.Close()
-		if n, _ := r.Read(make([]byte, 1)); n == 1 { // EOF instead of a byte means that the daemon has exited
+		defer readEnd.Close()
+		// EOF instead of a byte means that the daemon has exited.
+		if n, _ := readEnd.Read(make([]byte, 1)); n == 1 {
 			close(done)
 		}
 	}()
@@ -60,17 +63,21 @@ func (in *invocation) setDaemonUser(cmd *exec.Cmd, server string, log *os.File) 
 	if name == "" {
 		return nil
 	}
-	u, err := user.Lookup(name)
+
+	account, err := user.Lookup(name)
 	if err != nil {
 		return err
 	}
-	uid, err1 := strconv.ParseUint(u.Uid, 10, 32)
-	gid, err2 := strconv.ParseUint(u.Gid, 10, 32)
-	if err := errors.Join(err1, err2); err != nil {
+	uid, uidErr := strconv.ParseUint(account.Uid, 10, 32)
+	gid, gidErr := strconv.ParseUint(account.Gid, 10, 32)
+	if err := errors.Join(uidErr, gidErr); err != nil {
 		return err
 	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
-	cmd.Env = append(os.Environ(), "USER="+name, "HOME="+u.HomeDir)
+
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)},
+	}
+	cmd.Env = append(os.Environ(), "USER="+name, "HOME="+account.HomeDir)
 	return log.Chown(int(uid), int(gid))
 }
 

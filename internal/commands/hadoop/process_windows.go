@@ -6,7 +6,8 @@ import (
 	"os/exec"
 )
 
-var errNoDaemons = errors.New("daemon mode is not supported on Windows: run the server in its own window, without --daemon")
+var errNoDaemons = errors.New("daemon mode is not supported on Windows: " +
+	"run the server in its own window, without --daemon")
 
 func launchDaemon(*exec.Cmd) (<-chan struct{}, error) { return nil, errNoDaemons }
 func isProcessAlive(int) bool                         { return false }

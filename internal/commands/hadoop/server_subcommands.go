@@ -33,9 +33,14 @@ func serverCommands() []serverCommand {
 		{
 			"secondarynamenode",
 			"SecondaryNameNode",
-			newPlaceholderServer("secondarynamenode", noSecondaryNotice, "dfs.namenode.secondary.http-address", "0.0.0.0:9868"),
+			newPlaceholderServer("secondarynamenode", noSecondaryNotice,
+				"dfs.namenode.secondary.http-address", "0.0.0.0:9868"),
 		},
-		{"zkfc", "DFSZKFailoverController", newPlaceholderServer("zkfc", "NameNodes elect the active one with Raft, without ZooKeeper", "", "")},
+		{
+			"zkfc",
+			"DFSZKFailoverController",
+			newPlaceholderServer("zkfc", "NameNodes elect the active one with Raft, without ZooKeeper", "", ""),
+		},
 		{"journalnode", "JournalNode", (*invocation).runJournalNode},
 		{"httpfs", "HttpFSServerWebServer", (*invocation).runHTTPFS},
 	}
@@ -64,10 +69,11 @@ func extractStartupOption(options []startupOption, args []string) (startupOption
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		return startupOption{args: []string{strings.ToLower(args[0])}}, args[1:]
 	}
-	for i, a := range args {
-		for _, s := range options {
-			if strings.EqualFold(a, s.option) {
-				return s, slices.Delete(slices.Clone(args), i, i+1)
+
+	for i, arg := range args {
+		for _, candidate := range options {
+			if strings.EqualFold(arg, candidate.option) {
+				return candidate, slices.Delete(slices.Clone(args), i, i+1)
 			}
 		}
 	}
@@ -103,11 +109,23 @@ var nameNodeOptions = []startupOption{
 	{option: "-initializeSharedEdits", notice: "nothing to do: NameNodes replicate the edit log with Raft"},
 	{option: "-upgrade", args: []string{"run"}, notice: noUpgradeNotice},
 	{option: "-upgradeOnly", args: []string{"checkpoint"}, notice: noUpgradeNotice},
-	{option: "-finalize", notice: "start the NameNode, and run: fs dfsadmin -rollingUpgrade finalize", fails: true},
-	{option: "-rollback", notice: "use -rollingUpgrade rollback for an upgrade, or fs dfsadmin -rollback for a restore point", fails: true},
+	{
+		option: "-finalize",
+		notice: "start the NameNode, and run: fs dfsadmin -rollingUpgrade finalize",
+		fails:  true,
+	},
+	{
+		option: "-rollback",
+		notice: "use -rollingUpgrade rollback for an upgrade, or fs dfsadmin -rollback for a restore point",
+		fails:  true,
+	},
 	{option: "-importCheckpoint", notice: importCheckpointNotice, fails: true},
 	{option: "-checkpoint", notice: noSecondaryNotice, fails: true},
-	{option: "-backup", notice: "standby NameNodes take over when one fails: dfs.ha.namenodes.NAME lists them", fails: true},
+	{
+		option: "-backup",
+		notice: "standby NameNodes take over when one fails: dfs.ha.namenodes.NAME lists them",
+		fails:  true,
+	},
 }
 
 var dataNodeOptions = []startupOption{
@@ -116,52 +134,58 @@ var dataNodeOptions = []startupOption{
 }
 
 func (in *invocation) runNameNode(ctx context.Context, args []string) int {
-	a := namenodecmd.New(func(s *nameserver.Server) {
-		fmt.Fprintf(in.Stderr, "NameNode RPC up at: %s\n", s.RPCAddr()) // startup scripts wait for this exact log line
+	app := namenodecmd.New(func(s *nameserver.Server) {
+		// Startup scripts wait for this exact log line.
+		fmt.Fprintf(in.Stderr, "NameNode RPC up at: %s\n", s.RPCAddr())
 		in.forwardLegacyHTTPPort(ctx, "50070", s.HTTPAddr())
 		in.signalReady()
 	})
+
 	option, args := extractStartupOption(nameNodeOptions, args)
 	if option.option == "-metadataVersion" {
-		a.Commands = []program.Command{{Name: option.args[0], Run: namenodecmd.PrintMetadataVersion}}
+		app.Commands = []program.Command{{Name: option.args[0], Run: namenodecmd.PrintMetadataVersion}}
 	}
 	if option.option == "-format" {
 		args = in.dropIgnoredFormatArgs(args)
 	}
+
 	// Ignore the -force option of "namenode -recover". Unlike Hadoop, Redoubt always makes the user
 	// choose the repair, because a repair may lose edits.
 	if i := slices.Index(args, "-force"); i >= 0 && option.option == "-recover" {
-		fmt.Fprintf(in.Stderr, "%s namenode -recover: -force has no effect: a repair may lose changes, so you choose it with --choice NAME\n", in.name)
+		fmt.Fprintf(in.Stderr, "%s namenode -recover: -force has no effect: "+
+			"a repair may lose changes, so you choose it with --choice NAME\n", in.name)
 		args = slices.Delete(args, i, i+1)
 	}
+
 	if len(option.args) > 0 && option.args[0] == "run" && in.getenv("ENSURE_NAMENODE_DIR") != "" {
 		args = append(args, "--format-if-empty")
 	}
-	return in.runServerProgram(ctx, a, option, args)
+	return in.runServerProgram(ctx, app, option, args)
 }
 
 // dropIgnoredFormatArgs drops, with a warning, the positional arguments that Hadoop's -format
 // ignores.
 func (in *invocation) dropIgnoredFormatArgs(args []string) (filtered []string) {
 	valued := []string{"-clusterid", "-d", "-conf", "-fs"}
-	for i, a := range args {
-		if strings.HasPrefix(a, "-") || i > 0 && slices.Contains(valued, strings.ToLower(args[i-1])) {
-			filtered = append(filtered, a)
+	for i, arg := range args {
+		isOptionValue := i > 0 && slices.Contains(valued, strings.ToLower(args[i-1]))
+		if strings.HasPrefix(arg, "-") || isOptionValue {
+			filtered = append(filtered, arg)
 			continue
 		}
 		fmt.Fprintf(in.Stderr, "%s namenode -format: %q has no effect: -clusterId %s sets the cluster id\n",
-			in.name, a, shellquote.Quote(a))
+			in.name, arg, shellquote.Quote(arg))
 	}
 	return filtered
 }
 
 func (in *invocation) runJournalNode(ctx context.Context, args []string) int {
-	a := namenodecmd.New(func(*nameserver.Server) { in.signalReady() })
-	return in.runServerProgram(ctx, a, startupOption{args: []string{"journalnode"}}, args)
+	app := namenodecmd.New(func(*nameserver.Server) { in.signalReady() })
+	return in.runServerProgram(ctx, app, startupOption{args: []string{"journalnode"}}, args)
 }
 
 func (in *invocation) runDataNode(ctx context.Context, args []string) int {
-	a := datanodecmd.New(func(s *dataserver.Server) {
+	app := datanodecmd.New(func(s *dataserver.Server) {
 		in.forwardLegacyHTTPPort(ctx, "50075", s.HTTPAddr())
 		go func() { // signal readiness only once the NameNode accepts the DataNode
 			select {
@@ -171,8 +195,9 @@ func (in *invocation) runDataNode(ctx context.Context, args []string) int {
 			}
 		}()
 	})
+
 	option, args := extractStartupOption(dataNodeOptions, args)
-	return in.runServerProgram(ctx, a, option, args)
+	return in.runServerProgram(ctx, app, option, args)
 }
 
 func (in *invocation) runHTTPFS(ctx context.Context, args []string) int {
@@ -187,10 +212,12 @@ func (in *invocation) runHTTPFS(ctx context.Context, args []string) int {
 }
 
 // runServerProgram runs a Redoubt NameNode or DataNode with a Hadoop startup option.
-func (in *invocation) runServerProgram(ctx context.Context, a *program.App, option startupOption, args []string) int {
-	a.Arg0 = shellquote.Quote(cmp.Or(in.path, in.name)) + " " + a.Name
+func (in *invocation) runServerProgram(
+	ctx context.Context, app *program.App, option startupOption, args []string,
+) int {
+	app.Arg0 = shellquote.Quote(cmp.Or(in.path, in.name)) + " " + app.Name
 	if option.notice != "" {
-		fmt.Fprintf(in.Stderr, "%s %s: %s\n", a.Arg0, option.option, option.notice)
+		fmt.Fprintf(in.Stderr, "%s %s: %s\n", app.Arg0, option.option, option.notice)
 	}
 	if option.args == nil {
 		if option.fails {
@@ -198,17 +225,19 @@ func (in *invocation) runServerProgram(ctx context.Context, a *program.App, opti
 		}
 		return 0
 	}
-	a.Stdin = in.Stdin
-	a.Stdout = in.Stdout
-	a.Stderr = in.Stderr
-	a.Sources = in.Sources
-	a.LookupEnv = in.lookupEnv
-	args, err := in.translateGenericOptions(&a.Sources.Files, args)
+
+	app.Stdin = in.Stdin
+	app.Stdout = in.Stdout
+	app.Stderr = in.Stderr
+	app.Sources = in.Sources
+	app.LookupEnv = in.lookupEnv
+	args, err := in.translateGenericOptions(&app.Sources.Files, args)
 	if err != nil {
-		fmt.Fprintf(in.Stderr, "%s: %v\n", a.Arg0, err)
+		fmt.Fprintf(in.Stderr, "%s: %v\n", app.Arg0, err)
 		return cli.ExitFailed
 	}
-	server := a.Name
+
+	server := app.Name
 	if option.args[0] == "journalnode" {
 		server = "journalnode"
 	}
@@ -216,29 +245,30 @@ func (in *invocation) runServerProgram(ctx context.Context, a *program.App, opti
 		if in.logLevel != "" {
 			args = append(args, "--log-level="+in.logLevel)
 		}
-		container.WarnIfDataNotOnVolume(in.Stderr, addCommandLineOverrides(a.Sources, args), server)
+		container.WarnIfDataNotOnVolume(in.Stderr, addCommandLineOverrides(app.Sources, args), server)
 		removePIDFile, ok := in.writePIDFile(server)
 		if !ok {
 			return cli.ExitFailed
 		}
 		defer removePIDFile()
 	}
-	return a.Run(ctx, slices.Concat(option.args, args))
+	return app.Run(ctx, slices.Concat(option.args, args))
 }
 
 // translateGenericOptions converts -fs into a -D option and collects the files named by -conf.
 func (in *invocation) translateGenericOptions(confFiles *[]string, args []string) (out []string, err error) {
 	for i := 0; i < len(args); i++ {
-		a := args[i]
-		if a != "-conf" && a != "-fs" {
-			out = append(out, a)
+		arg := args[i]
+		if arg != "-conf" && arg != "-fs" {
+			out = append(out, arg)
 			continue
 		}
+
 		i++
 		if i == len(args) {
-			return nil, fmt.Errorf("%s needs a value", a)
+			return nil, fmt.Errorf("%s needs a value", arg)
 		}
-		if a == "-conf" {
+		if arg == "-conf" {
 			*confFiles = append(slices.Clone(*confFiles), args[i])
 		} else {
 			out = append(out, "-Dfs.defaultFS="+args[i])
@@ -250,10 +280,10 @@ func (in *invocation) translateGenericOptions(confFiles *[]string, args []string
 // addCommandLineOverrides returns the configuration sources plus the -D key=value options in args.
 func addCommandLineOverrides(from site.Sources, args []string) site.Sources {
 	from.Set = slices.Clone(from.Set)
-	for i, a := range args {
-		if a == "-D" && i+1 < len(args) {
+	for i, arg := range args {
+		if arg == "-D" && i+1 < len(args) {
 			from.Set = append(from.Set, args[i+1])
-		} else if rest, ok := strings.CutPrefix(a, "-D"); ok && rest != "" {
+		} else if rest, ok := strings.CutPrefix(arg, "-D"); ok && rest != "" {
 			from.Set = append(from.Set, rest)
 		}
 	}

@@ -54,12 +54,13 @@ var log4jLevels = map[string]string{
 }
 
 // runInPlaceOfJava runs a server for Hadoop's scripts, and logs where Hadoop's server would.
-func runInPlaceOfJava(ctx context.Context, e cli.Env, s *serverCommand, jvmOptions, args []string) int {
+func runInPlaceOfJava(ctx context.Context, e cli.Env, server *serverCommand, jvmOptions, args []string) int {
 	in := &invocation{Env: &e, name: "hdfs", scriptOwnsPIDFile: true}
 	in.path = cmp.Or(in.getenv("REDOUBT_HDFS_SCRIPT"), in.name)
 	if dir := in.getenv("HADOOP_CONF_DIR"); dir != "" {
 		e.Sources.Dirs = []string{dir} // advised commands name it, since it may come from --config
 	}
+
 	level, appenders, _ := strings.Cut(findJavaProperty(jvmOptions, "hadoop.root.logger"), ",")
 	in.logLevel = log4jLevels[strings.ToUpper(level)]
 	if appenders != "" && !strings.Contains(strings.ToLower(appenders), "console") {
@@ -73,7 +74,8 @@ func runInPlaceOfJava(ctx context.Context, e cli.Env, s *serverCommand, jvmOptio
 			e.Stderr = &lockedWriter{w: file}
 		}
 	}
-	return s.run(in, ctx, args)
+
+	return server.run(in, ctx, args)
 }
 
 // lockedWriter makes a writer safe for concurrent use.

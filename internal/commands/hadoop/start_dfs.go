@@ -48,26 +48,33 @@ func (in *invocation) startOrStopCluster(ctx context.Context, args []string) int
 		fmt.Fprintf(in.Stdout, "Usage: %s [--config DIR] [NAMENODE-OPTION...]\n", in.name)
 		return 0
 	}
-	doing := "Starting"
+
+	verb := "Starting"
 	in.daemon = "start"
 	if strings.HasPrefix(in.name, "stop") {
-		in.daemon, doing = "stop", "Stopping"
+		in.daemon, verb = "stop", "Stopping"
 	}
-	names := in.hostsFromGetconf("-namenodes", in.Stderr)
-	if len(names) == 0 {
+
+	nameNodes := in.hostsFromGetconf("-namenodes", in.Stderr)
+	if len(nameNodes) == 0 {
 		fmt.Fprintf(in.Stderr, "%s: found no NameNode in the configuration, and did nothing\n", in.name)
 		return cli.ExitFailed
 	}
+
 	code := 0
-	journals := in.hostsFromGetconf("-journalNodes", io.Discard)
-	if len(journals) > 0 {
-		fmt.Fprintf(in.Stdout, "%s JournalNodes [%s]\n", doing, strings.Join(journals, " "))
-		code = max(code, in.runDaemonActionOnHosts(ctx, journals, []string{"journalnode"}))
+	journalNodes := in.hostsFromGetconf("-journalNodes", io.Discard)
+	if len(journalNodes) > 0 {
+		fmt.Fprintf(in.Stdout, "%s JournalNodes [%s]\n", verb, strings.Join(journalNodes, " "))
+		code = max(code, in.runDaemonActionOnHosts(ctx, journalNodes, []string{"journalnode"}))
 	}
-	fmt.Fprintf(in.Stdout, "%s namenodes on [%s]\n", doing, strings.Join(names, " "))
-	code = max(code, in.runDaemonActionOnHosts(ctx, names, append([]string{"namenode"}, args...)))
-	fmt.Fprintf(in.Stdout, "%s datanodes\n", doing)
+
+	fmt.Fprintf(in.Stdout, "%s namenodes on [%s]\n", verb, strings.Join(nameNodes, " "))
+	code = max(code, in.runDaemonActionOnHosts(ctx, nameNodes, append([]string{"namenode"}, args...)))
+
+	fmt.Fprintf(in.Stdout, "%s datanodes\n", verb)
 	code = max(code, in.runDaemonActionOnHosts(ctx, in.workerHosts(), []string{"datanode"}))
+
+	// The -all.sh scripts include YARN, which only Hadoop can run.
 	if strings.HasSuffix(in.name, "-all.sh") {
 		in.name, in.options = strings.Replace(in.name, "all", "yarn", 1), nil
 		code = max(code, in.delegateToHadoop(ctx, nil))
@@ -100,6 +107,7 @@ func (in *invocation) runDaemonActionOnHosts(ctx context.Context, hosts, args []
 			}
 		})
 	}
+
 	wg.Wait()
 	return slices.Max(append(codes, 0))
 }
@@ -111,7 +119,8 @@ func (in *invocation) hdfsCommandPath() string {
 		return filepath.Join(home, "bin", "hdfs")
 	}
 	if started, err := exec.LookPath(in.path); err == nil {
-		file, err := filepath.Abs(filepath.Join(filepath.Dir(started), "..", "bin", "hdfs")) // this program is in bin or sbin, so hdfs is in ../bin
+		// This program is in bin or sbin, so hdfs is in ../bin.
+		file, err := filepath.Abs(filepath.Join(filepath.Dir(started), "..", "bin", "hdfs"))
 		if _, missing := exec.LookPath(file); err == nil && missing == nil {
 			return file
 		}
@@ -122,17 +131,21 @@ func (in *invocation) hdfsCommandPath() string {
 // runDaemonActionOverSSH starts or stops a server on another host through ssh. This program must be
 // installed at the same path there.
 func (in *invocation) runDaemonActionOverSSH(ctx context.Context, host string, args []string) int {
-	options := strings.Fields(cmp.Or(in.getenv("HADOOP_SSH_OPTS"), "-o BatchMode=yes -o StrictHostKeyChecking=no -o ConnectTimeout=10s"))
-	var conf []string
+	options := strings.Fields(cmp.Or(in.getenv("HADOOP_SSH_OPTS"),
+		"-o BatchMode=yes -o StrictHostKeyChecking=no -o ConnectTimeout=10s"))
+	var confArgs []string
 	if dir := cmp.Or(in.confDir, in.getenv(site.ConfDirEnv)); dir != "" {
 		// Make the path absolute, since ssh starts in another directory.
 		if abs, err := filepath.Abs(dir); err == nil {
 			dir = abs
 		}
-		conf = []string{"--config", dir}
+		confArgs = []string{"--config", dir}
 	}
-	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(options, []string{host, in.hdfsCommandPath()}, conf, []string{"--daemon", in.daemon}, args)...)
+
+	remoteCommand := slices.Concat([]string{in.hdfsCommandPath()}, confArgs, []string{"--daemon", in.daemon}, args)
+	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(options, []string{host}, remoteCommand)...)
 	out, err := cmd.CombinedOutput()
+
 	for lines := bufio.NewScanner(bytes.NewReader(out)); lines.Scan(); {
 		fmt.Fprintf(in.Stdout, "%s: %s\n", host, lines.Text())
 	}
