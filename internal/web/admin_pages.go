@@ -19,13 +19,14 @@ func (p AdminPages) Register(mux *Mux, checkSuperuser func(c *protocol.Caller, o
 		mux.HandleFunc("GET /conf", Monitoring, confHandler(p.Settings))
 	}
 	if p.Log != nil {
-		mux.HandleFunc("GET /logLevel", Admin, logLevelHandler(p.Log, func(r *http.Request) error {
-			if v := AuthenticatedUserFromRequest(r); v != nil && v.Admin {
+		authorize := func(r *http.Request) error {
+			if user := AuthenticatedUserFromRequest(r); user != nil && user.Admin {
 				return nil
 			}
-			c := CallerFromRequest(r)
-			return checkSuperuser(&c, "logLevel")
-		}))
+			caller := CallerFromRequest(r)
+			return checkSuperuser(&caller, "logLevel")
+		}
+		mux.HandleFunc("GET /logLevel", Admin, logLevelHandler(p.Log, authorize))
 	}
 	mux.HandleFunc("GET /stacks", Monitoring, serveStacks)
 }

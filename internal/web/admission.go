@@ -15,10 +15,11 @@ import (
 	"redoubt/internal/wire/netlimit"
 )
 
-// Admission shares an HTTP port among its users, by the same rules as an RPC port. Until Admit has been
-// called for a request, it holds nothing, and any new connection may evict its connection. It then gets:
+// Admission shares an HTTP port among its users, by the same rules as an RPC port. Until Admit has
+// been called for a request, the request holds nothing, and any new connection may evict its
+// connection. An admitted request gets:
 //
-//   - a place among the port's connections. At the limit, the user who has the most loses one.
+//   - a slot among the port's connections. At the limit, the user who has the most loses one.
 //   - for a GET or HEAD, a turn on a processor. The turn ends when the handler writes or calls
 //     fairqueue.StepAside; a handler with more work to do then calls fairqueue.Continue. Other
 //     methods need no turn, because they mostly wait for their bodies or for a disk.
@@ -31,7 +32,8 @@ type Admission struct {
 	stop     context.CancelFunc
 }
 
-// maxTurn ends the turn of a handler that blocks without stepping aside, as on a lock or a group lookup.
+// maxTurn ends the turn of a handler that blocks without stepping aside, as on a lock or a group
+// lookup.
 const maxTurn = 50 * time.Millisecond
 
 const (
@@ -73,8 +75,8 @@ func findLimitedConn(nc net.Conn) (*netlimit.Conn, bool) {
 	return conn, ok
 }
 
-// TrackConnState is the http.Server.ConnState of a port with an Admission. It keeps a request's place
-// until the response has been sent, which may be after the handler has returned.
+// TrackConnState is the http.Server.ConnState of a port with an Admission. It keeps a request's
+// slot until the response has been sent, which may be after the handler has returned.
 func TrackConnState(nc net.Conn, state http.ConnState) {
 	if conn, ok := findLimitedConn(nc); ok && state == http.StateIdle {
 		conn.EndRequest()
@@ -88,6 +90,7 @@ func ContextWithConn(ctx context.Context, nc net.Conn) context.Context {
 	if !ok {
 		return ctx
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	conn.AfterClose(cancel)
 	return context.WithValue(ctx, connKey{}, conn)
@@ -131,10 +134,17 @@ func needsTurn(r *http.Request) bool {
 func (a *Admission) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if conn, ok := r.Context().Value(connKey{}).(*netlimit.Conn); ok {
-			t := &ticket{ResponseWriter: w, port: a, conn: conn, share: membudget.Share{Budget: a.responses}}
+			t := &ticket{
+				ResponseWriter: w,
+				port:           a,
+				conn:           conn,
+				share:          membudget.Share{Budget: a.responses},
+			}
 			defer t.release()
 			r = r.WithContext(context.WithValue(r.Context(), ticketKey{}, t))
-			if needsTurn(r) { // otherwise keep w, which http.MaxBytesReader needs to close the connection
+
+			// Other requests keep w, which http.MaxBytesReader needs to close the connection.
+			if needsTurn(r) {
 				w = t
 			}
 		}
@@ -142,18 +152,20 @@ func (a *Admission) Wrap(next http.Handler) http.Handler {
 	})
 }
 
-// Admit admits the request of an authenticated user, and returns the request to go on with. If ok is
-// false, it has already responded. The user is "" for a page that needs no authentication, whose
-// connection stays evictable. Only the first call for a request has an effect.
+// Admit admits the request of an authenticated user, and returns the request to go on with. If ok
+// is false, Admit has already responded. The user is "" for a page that needs no authentication,
+// whose connection stays evictable. Only the first call for a request has an effect.
 //
-// Monitoring requests are never refused, because an orchestrator would otherwise kill a server that is
-// merely busy. A health check does not even wait for a turn.
+// Monitoring requests are never refused, because an orchestrator would otherwise kill a server that
+// is merely busy. A health check does not even wait for a turn.
 func Admit(w http.ResponseWriter, r *http.Request, user string) (_ *http.Request, ok bool) {
 	t, _ := r.Context().Value(ticketKey{}).(*ticket)
 	if t == nil || t.admitted {
 		return r, true
 	}
-	t.admitted, t.share.User = true, user
+
+	t.admitted = true
+	t.share.User = user
 	ok = user == "" || IsMonitoringRequest(r) || t.conn.BeginRequest(user)
 	if !ok {
 		t.port.refuser.RecordRejection(t.conn.RemoteAddr())
@@ -161,8 +173,10 @@ func Admit(w http.ResponseWriter, r *http.Request, user string) (_ *http.Request
 		t.turn = &fairqueue.Request{Context: r.Context(), User: t.port.turns.Join(user), MaxTurn: maxTurn}
 		// A free turn is granted even if the context has ended, as it does when a client such as nc
 		// closes its half of the connection after the request.
-		r, ok = r.WithContext(t.turn), t.turn.TryAcquire() || t.turn.Acquire() == nil
+		r = r.WithContext(t.turn)
+		ok = t.turn.TryAcquire() || t.turn.Acquire() == nil
 	}
+
 	if !ok {
 		w.Header().Set("Retry-After", "1")
 		w.Header().Set("Connection", "close")
@@ -178,28 +192,33 @@ func AdmitResponse(r *http.Request, size int) error {
 	if t == nil || size <= maxSmallResponse {
 		return nil
 	}
+
 	if t.share.Acquire(size) != nil {
-		return dfs.Errorf(dfs.Retriable, "Server too busy: the response has %d bytes, and all unread responses may have %d, "+
-			"half of them for one user. Try again later, or ask for less at a time.", size, maxUnsentResponses)
+		return dfs.Errorf(dfs.Retriable,
+			"Server too busy: the response has %d bytes, and all unread responses may have %d, "+
+				"half of them for one user. Try again later, or ask for less at a time.",
+			size, maxUnsentResponses)
 	}
 	t.budgeted += size
+
 	deadline := time.Now().Add(time.Minute + time.Duration(size/minResponseRate)*time.Second)
 	return http.NewResponseController(t).SetWriteDeadline(deadline)
 }
 
-// AdmitCallers returns a handler that admits each request as its caller's. It belongs directly behind
-// the authentication. It skips the paths that begin with except, unless that is "": their handlers
-// finish the authentication themselves, and must then call Admit.
+// AdmitCallers returns a handler that admits each request as its caller's. It belongs directly
+// behind the authentication. It skips the paths that begin with except, unless that is "": their
+// handlers finish the authentication themselves, and must then call Admit.
 func AdmitCallers(next http.Handler, except string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ok := true
 		if except == "" || !strings.HasPrefix(r.URL.Path, except) {
 			user := ""
-			if v := AuthenticatedUserFromRequest(r); v == nil || v.Auth != nil {
+			if signedIn := AuthenticatedUserFromRequest(r); signedIn == nil || signedIn.Auth != nil {
 				user = CallerFromRequest(r).User
 			}
 			r, ok = Admit(w, r, user)
 		}
+
 		if ok {
 			next.ServeHTTP(w, r)
 		}

@@ -15,6 +15,7 @@ func (c OriginCheck) isFromClusterWebPage(r *http.Request) bool {
 	if origin == "" || len(c.ClusterOrigins) == 0 {
 		return false
 	}
+
 	u, err := url.Parse(origin)
 	if err != nil || u.Scheme != RequestScheme(r) {
 		return false
@@ -31,13 +32,16 @@ func originMatchesServerAddr(ctx context.Context, origin *url.URL, serverAddr st
 	if err != nil || origin.Port() != port {
 		return false
 	}
-	loopback := func(host string) bool {
+
+	isLoopback := func(host string) bool {
 		ip := net.ParseIP(host)
 		return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
 	}
-	if loopback(host) && loopback(origin.Hostname()) {
+	if isLoopback(host) && isLoopback(origin.Hostname()) {
 		return true
 	}
+
+	// An origin with an IP address matches a server whose configured name resolves to that address.
 	ip := net.ParseIP(origin.Hostname())
 	if ip == nil || net.ParseIP(host) != nil {
 		return false
@@ -49,15 +53,16 @@ func originMatchesServerAddr(ctx context.Context, origin *url.URL, serverAddr st
 // setClusterOriginCORSHeaders lets a cluster server's web page read the response. It returns true
 // if the request was a CORS preflight, which needs no further response.
 func setClusterOriginCORSHeaders(w http.ResponseWriter, r *http.Request) (handled bool) {
-	h := w.Header()
-	h.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
-	h.Add("Vary", "Origin")
+	header := w.Header()
+	header.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
+	header.Add("Vary", "Origin")
 	if !isPreflight(r) {
 		return false
 	}
-	h.Set("Access-Control-Allow-Methods", "GET, PUT, POST")
-	h.Set("Access-Control-Allow-Headers", "Content-Type, "+CSRFHeader)
-	h.Set("Access-Control-Max-Age", "600")
+
+	header.Set("Access-Control-Allow-Methods", "GET, PUT, POST")
+	header.Set("Access-Control-Allow-Headers", "Content-Type, "+CSRFHeader)
+	header.Set("Access-Control-Max-Age", "600")
 	w.WriteHeader(http.StatusNoContent)
 	return true
 }

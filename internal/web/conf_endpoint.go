@@ -24,8 +24,10 @@ const Redacted = "<redacted>"
 // sensitiveKeyPattern matches the settings to redact, following
 // hadoop.security.sensitive-config-keys.
 var sensitiveKeyPattern = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(?i)secret$|password$|ssl\.keystore\.pass$|fs\.s3.*secret.?key|fs\.s3a.*\.server-side-encryption\.key|` +
-		`fs\.s3a\.encryption\.(algorithm|key)|fs\.azure.*\.account\.key|credential$|hadoop\.tokens$|oauth.*(secret|password|token)|hadoop\.security\.sensitive-config-keys`)
+	return regexp.MustCompile(`(?i)secret$|password$|ssl\.keystore\.pass$|fs\.s3.*secret.?key|` +
+		`fs\.s3a.*\.server-side-encryption\.key|fs\.s3a\.encryption\.(algorithm|key)|` +
+		`fs\.azure.*\.account\.key|credential$|hadoop\.tokens$|oauth.*(secret|password|token)|` +
+		`hadoop\.security\.sensitive-config-keys`)
 })
 
 // RedactSecrets returns a copy of list with sensitive values replaced by Redacted.
@@ -63,15 +65,17 @@ func confHandler(settings func() []Setting) http.HandlerFunc {
 			http.Error(w, "Property "+name+" not found", http.StatusNotFound)
 			return
 		}
+
 		if strings.Contains(r.Header.Get("Accept"), "application/json") || r.FormValue("format") == "json" {
-			var v any = map[string][]property{"properties": list}
+			var reply any = map[string][]property{"properties": list}
 			if name != "" {
-				v = map[string]property{"property": list[0]}
+				reply = map[string]property{"property": list[0]}
 			}
-			text, err := plainjson.Marshal(v)
+			text, err := plainjson.Marshal(reply)
 			writeResponseOrError(w, "application/json; charset=utf-8", text, err)
 			return
 		}
+
 		text, err := xml.MarshalIndent(struct {
 			XMLName xml.Name `xml:"configuration"`
 			List    []property

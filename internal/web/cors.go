@@ -54,6 +54,7 @@ func (c *CrossOrigin) allowsRequest(r *http.Request) bool {
 	if !isPreflight(r) {
 		return slices.Contains(c.Methods, r.Method)
 	}
+
 	for name := range strings.SplitSeq(r.Header.Get("Access-Control-Request-Headers"), ",") {
 		name = strings.TrimSpace(name)
 		isName := func(allowed string) bool { return strings.EqualFold(allowed, name) }
@@ -67,13 +68,14 @@ func (c *CrossOrigin) allowsRequest(r *http.Request) bool {
 // serveWithCORSHeaders handles an allowed request. It answers a preflight request itself, because
 // browsers send those without credentials.
 func (c *CrossOrigin) serveWithCORSHeaders(w http.ResponseWriter, r *http.Request, next http.Handler) {
-	h := w.Header()
-	h.Add("Vary", "Origin")
-	h.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
-	h.Set("Access-Control-Allow-Credentials", "true")
-	h.Set("Access-Control-Allow-Methods", strings.Join(c.Methods, ","))
-	h.Set("Access-Control-Allow-Headers", strings.Join(c.Headers, ","))
-	h.Set("Access-Control-Max-Age", strconv.Itoa(int(c.MaxAge.Seconds())))
+	header := w.Header()
+	header.Add("Vary", "Origin")
+	header.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
+	header.Set("Access-Control-Allow-Credentials", "true")
+	header.Set("Access-Control-Allow-Methods", strings.Join(c.Methods, ","))
+	header.Set("Access-Control-Allow-Headers", strings.Join(c.Headers, ","))
+	header.Set("Access-Control-Max-Age", strconv.Itoa(int(c.MaxAge.Seconds())))
+
 	if !isPreflight(r) {
 		next.ServeHTTP(w, r)
 	}

@@ -30,13 +30,15 @@ type RestrictedValue struct{ All, Else any }
 
 // redactAttrsForNonAdmins replaces each RestrictedValue with the variant that the user may see.
 func redactAttrsForNonAdmins(beans []Bean, r *http.Request) []Bean {
-	v := AuthenticatedUserFromRequest(r)
-	for _, b := range beans {
-		for i, a := range b.Attrs {
-			if p, ok := a.Value.(RestrictedValue); ok && (v == nil || v.Admin) {
-				b.Attrs[i].Value = p.All
+	user := AuthenticatedUserFromRequest(r)
+	maySeeAll := user == nil || user.Admin
+
+	for _, bean := range beans {
+		for i, attr := range bean.Attrs {
+			if restricted, ok := attr.Value.(RestrictedValue); ok && maySeeAll {
+				bean.Attrs[i].Value = restricted.All
 			} else if ok {
-				b.Attrs[i].Value = p.Else
+				bean.Attrs[i].Value = restricted.Else
 			}
 		}
 	}
@@ -73,18 +75,20 @@ func JSONString(v any) string {
 
 // MarshalJSON encodes the bean with its attributes in order.
 func (b Bean) MarshalJSON() ([]byte, error) {
+	attrs := append([]Attr{{"name", b.Name}, {"modelerType", b.Type}}, b.Attrs...)
+
 	var out bytes.Buffer
 	out.WriteByte('{')
-	attrs := append([]Attr{{"name", b.Name}, {"modelerType", b.Type}}, b.Attrs...)
-	for i, a := range attrs {
-		key, err := plainjson.Marshal(a.Name)
+	for i, attr := range attrs {
+		key, err := plainjson.Marshal(attr.Name)
 		if err != nil {
 			return nil, fmt.Errorf("web: %w", err)
 		}
-		value, err := plainjson.Marshal(a.Value)
+		value, err := plainjson.Marshal(attr.Value)
 		if err != nil {
-			return nil, fmt.Errorf("web: attribute %s of %s: %w", a.Name, b.Name, err)
+			return nil, fmt.Errorf("web: attribute %s of %s: %w", attr.Name, b.Name, err)
 		}
+
 		if i > 0 {
 			out.WriteByte(',')
 		}
@@ -108,6 +112,7 @@ func jmxHandler(getBeans func() []Bean) http.HandlerFunc {
 			pattern, attr, _ = strings.Cut(query.Get("get"), "::")
 			wellFormed = attr != "" && !strings.Contains(attr, "::")
 		}
+
 		var reply any
 		switch name, err := parseObjectName(pattern); {
 		case !wellFormed:
@@ -119,6 +124,7 @@ func jmxHandler(getBeans func() []Bean) http.HandlerFunc {
 				Beans []Bean `json:"beans"`
 			}{filterBeans(redactAttrsForNonAdmins(getBeans(), r), name, attr)}
 		}
+
 		text, err := plainjson.Marshal(reply)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -138,19 +144,21 @@ type jmxError struct {
 // attribute, and the first bean without it ends the list with an error.
 func filterBeans(beans []Bean, name objectName, attr string) []Bean {
 	list := []Bean{}
-	for _, b := range beans {
-		if !name.matches(b.Name) {
+	for _, bean := range beans {
+		if !name.matches(bean.Name) {
 			continue
 		}
+
 		if attr != "" {
-			at := slices.IndexFunc(b.Attrs, func(a Attr) bool { return a.Name == attr && a.Value != nil })
+			at := slices.IndexFunc(bean.Attrs, func(a Attr) bool { return a.Name == attr && a.Value != nil })
 			if at < 0 {
-				b.Attrs = BeanAttrs("result", "ERROR", "message", "No attribute with name "+attr+" was found.")
-				return append(list, b)
+				bean.Attrs = BeanAttrs("result", "ERROR",
+					"message", "No attribute with name "+attr+" was found.")
+				return append(list, bean)
 			}
-			b.Attrs = b.Attrs[at : at+1]
+			bean.Attrs = bean.Attrs[at : at+1]
 		}
-		list = append(list, b)
+		list = append(list, bean)
 	}
 	return list
 }
@@ -160,10 +168,12 @@ func filterBeans(beans []Bean, name objectName, attr string) []Bean {
 func indentJSONLikeHadoop(text []byte) []byte {
 	var out bytes.Buffer
 	var open []byte // stack of open brackets
-	line := func() { out.WriteString("\n" + strings.Repeat("  ", bytes.Count(open, []byte("{")))) }
+	newLine := func() { out.WriteString("\n" + strings.Repeat("  ", bytes.Count(open, []byte("{")))) }
+
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; c {
 		case '"':
+			// Copy the whole string, since it may contain brackets and commas.
 			end := i + 1
 			for ; text[end] != '"'; end++ {
 				if text[end] == '\\' {
@@ -176,14 +186,14 @@ func indentJSONLikeHadoop(text []byte) []byte {
 			out.WriteByte(c)
 			open = append(open, c)
 			if c == '{' && text[i+1] != '}' {
-				line()
+				newLine()
 			} else {
 				out.WriteByte(' ')
 			}
 		case '}', ']':
 			open = open[:len(open)-1]
 			if c == '}' && text[i-1] != '{' {
-				line()
+				newLine()
 			} else if text[i-1] != '{' && text[i-1] != '[' {
 				out.WriteByte(' ')
 			}
@@ -191,7 +201,7 @@ func indentJSONLikeHadoop(text []byte) []byte {
 		case ',':
 			out.WriteByte(c)
 			if open[len(open)-1] == '{' {
-				line()
+				newLine()
 			} else {
 				out.WriteByte(' ')
 			}

@@ -20,34 +20,38 @@ type objectName struct {
 func parseObjectName(text string) (objectName, error) {
 	text = cmp.Or(text, "*:*")
 	domain, list, ok := strings.Cut(text, ":")
-	n := objectName{domain: domain, keys: map[string]string{}}
+	name := objectName{domain: domain, keys: map[string]string{}}
 	if !ok || list == "" {
-		return n, fmt.Errorf(
-			"%q is not a valid bean name: want DOMAIN:KEY=VALUE,KEY=VALUE, such as Hadoop:service=NameNode,name=NameNodeInfo, or Hadoop:*",
-			text,
-		)
+		return name, fmt.Errorf("%q is not a valid bean name: want DOMAIN:KEY=VALUE,KEY=VALUE, "+
+			"such as Hadoop:service=NameNode,name=NameNodeInfo, or Hadoop:*", text)
 	}
+
 	for item := range strings.SplitSeq(list, ",") {
 		key, value, ok := strings.Cut(item, "=")
-		_, again := n.keys[key]
+		_, repeated := name.keys[key]
 		switch {
-		case item == "*" && !n.allowsExtraKeys:
-			n.allowsExtraKeys = true
-		case !ok || key == "" || again:
-			return n, fmt.Errorf("%q is not a valid bean name: %q is not KEY=VALUE, or is repeated", text, item)
+		case item == "*" && !name.allowsExtraKeys:
+			name.allowsExtraKeys = true
+		case !ok || key == "" || repeated:
+			return name, fmt.Errorf("%q is not a valid bean name: %q is not KEY=VALUE, or is repeated", text, item)
 		default:
-			n.keys[key] = value
+			name.keys[key] = value
 		}
 	}
-	return n, nil
+	return name, nil
 }
 
 // matches reports whether the given bean name matches the pattern n.
 func (n objectName) matches(text string) bool {
 	name, err := parseObjectName(text)
-	if err != nil || !matchWildcard(n.domain, name.domain) || len(name.keys) < len(n.keys) || len(name.keys) > len(n.keys) && !n.allowsExtraKeys {
+	if err != nil || !matchWildcard(n.domain, name.domain) {
 		return false
 	}
+	hasExtraKeys := len(name.keys) > len(n.keys)
+	if len(name.keys) < len(n.keys) || hasExtraKeys && !n.allowsExtraKeys {
+		return false
+	}
+
 	return !slices.ContainsFunc(slices.Collect(maps.Keys(n.keys)), func(key string) bool {
 		value, ok := name.keys[key]
 		return !ok || !matchWildcard(n.keys[key], value)
@@ -57,19 +61,20 @@ func (n objectName) matches(text string) bool {
 // matchWildcard reports whether name matches pattern, in which * matches any text and ? any byte.
 // It backtracks only to the last star, so the time is bounded by the product of the lengths.
 func matchWildcard(pattern, name string) bool {
-	star, back := -1, 0
+	// star is the index of the last * in pattern, which has matched name up to starEnd so far.
+	star, starEnd := -1, 0
 	p, n := 0, 0
 	for n < len(name) {
 		switch {
 		case p < len(pattern) && pattern[p] == '*':
-			star, back = p, n
+			star, starEnd = p, n
 			p++
 		case p < len(pattern) && (pattern[p] == '?' || pattern[p] == name[n]):
 			p++
 			n++
 		case star >= 0:
-			back++
-			p, n = star+1, back
+			starEnd++
+			p, n = star+1, starEnd
 		default:
 			return false
 		}

@@ -2,7 +2,6 @@ package web
 
 import (
 	"fmt"
-
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -37,8 +36,10 @@ type cpuSample struct {
 func (jm *JVMMetrics) cpuLoad(processCPUSeconds float64, machine *procfs.CPUStat) (processLoad, systemLoad float64) {
 	jm.mu.Lock()
 	defer jm.mu.Unlock()
+
+	// Resample at most once a second, because shorter intervals are noisy.
 	now := time.Now()
-	if took := now.Sub(jm.last.at); took > time.Second { // resample at most once a second; shorter intervals are noisy
+	if now.Sub(jm.last.at) > time.Second {
 		next := cpuSample{at: now, own: processCPUSeconds, processLoad: -1, systemLoad: -1}
 		if machine != nil {
 			idle := machine.Idle + machine.Iowait
@@ -64,7 +65,10 @@ type memoryUsage struct {
 func (jm *JVMMetrics) Beans(values MetricValues, host string) []Bean {
 	var gc debug.GCStats
 	debug.ReadGCStats(&gc)
-	r := readRuntimeMetrics(
+	pauseMillis := gc.PauseTotal.Milliseconds()
+	pausesOver1s, pausesOver10s := countLongGCPauses()
+
+	samples := readRuntimeMetrics(
 		"/memory/classes/heap/objects:bytes",
 		"/memory/classes/total:bytes",
 		"/memory/classes/heap/released:bytes",
@@ -78,142 +82,117 @@ func (jm *JVMMetrics) Beans(values MetricValues, host string) []Bean {
 		"/sched/threads/total:threads",
 	)
 	limit := debug.SetMemoryLimit(-1) // -1 reads the memory limit without changing it
-	heap := memoryUsage{Used: r[0], Committed: r[0] + r[3] + r[4], Max: limit}
-	other := r[1] - r[2] - heap.Committed
-	m := func(n int64) float64 { return float64(n) / (1 << 20) }
-	cycles, pause := r[5], gc.PauseTotal.Milliseconds()
-	long, longer := countLongGCPauses()
+	heap := memoryUsage{Used: samples[0], Committed: samples[0] + samples[3] + samples[4], Max: limit}
+	nonHeap := samples[1] - samples[2] - heap.Committed
+	cycles := samples[5]
+	runnable := samples[6] + samples[7] + samples[8]
+	waiting := samples[9]
+	threads := samples[10]
+
+	toMiB := func(n int64) float64 { return float64(n) / (1 << 20) }
 	return []Bean{
-		{
-			"Hadoop:service=" + jm.Service + ",name=JvmMetrics",
-			"JvmMetrics",
-			BeanAttrs(
-				"tag.Context",
-				"jvm",
-				"tag.ProcessName",
-				jm.Service,
-				"tag.SessionId",
-				nil,
-				"tag.Hostname",
-				host,
-				"MemHeapUsedM",
-				m(heap.Used),
-				"MemHeapCommittedM",
-				m(heap.Committed),
-				"MemHeapMaxM",
-				m(limit),
-				"MemMaxM",
-				m(limit),
-				"MemNonHeapUsedM",
-				m(other),
-				"MemNonHeapCommittedM",
-				m(other),
-				"MemNonHeapMaxM",
-				-1.0,
-				"GcCount",
-				cycles,
-				"GcTimeMillis",
-				pause,
-				"GcNumInfoThresholdExceeded",
-				long,
-				"GcNumWarnThresholdExceeded",
-				longer,
-				"GcTotalExtraSleepTime",
-				pause,
-				"GcTimePercentage",
-				100*gc.PauseTotal/max(time.Since(jm.Started), 1),
-				"ThreadsNew",
-				0,
-				"ThreadsRunnable",
-				r[6]+r[7]+r[8],
-				"ThreadsBlocked",
-				0,
-				"ThreadsWaiting",
-				r[9],
-				"ThreadsTimedWaiting",
-				0,
-				"ThreadsTerminated",
-				0,
-			),
-		},
-		{"java.lang:type=Memory", "runtime", BeanAttrs("HeapMemoryUsage", heap, "NonHeapMemoryUsage", memoryUsage{Used: other, Committed: other, Max: -1},
-			"ObjectPendingFinalizationCount", 0, "Verbose", false)},
-		{"java.lang:type=GarbageCollector,name=Go", "runtime", BeanAttrs("Name", "Go", "CollectionCount", cycles, "CollectionTime", pause)},
-		{"java.lang:type=Threading", "runtime", BeanAttrs("ThreadCount", r[10], "TotalStartedThreadCount", pprof.Lookup("threadcreate").Count())},
-		{
-			"java.lang:type=Runtime",
-			"runtime",
-			BeanAttrs("Name", fmt.Sprintf("%d@%s", syscall.Getpid(), host), "Pid", syscall.Getpid(), "VmName", runtime.Compiler, "VmVersion", runtime.Version(),
-				"StartTime", jm.Started.UnixMilli(), "Uptime", time.Since(jm.Started).Milliseconds()),
-		},
-		{
-			"java.lang:type=OperatingSystem",
-			"runtime",
-			append(jm.operatingSystemBeanAttrs(values), BeanAttrs(
-				"Name",
-				runtime.GOOS,
-				"Arch",
-				runtime.GOARCH,
-				"AvailableProcessors",
-				runtime.GOMAXPROCS(0),
-				"OpenFileDescriptorCount",
-				values.SumSeriesInt("process_open_fds"),
-				"MaxFileDescriptorCount",
-				values.SumSeriesInt("process_max_fds"),
-				"ProcessCpuTime",
-				1e9*float64(values.SumSeriesInt("process_cpu_seconds_total")),
-				"CommittedVirtualMemorySize",
-				values.SumSeriesInt("process_virtual_memory_bytes"),
-			)...),
-		},
+		{"Hadoop:service=" + jm.Service + ",name=JvmMetrics", "JvmMetrics", BeanAttrs(
+			"tag.Context", "jvm",
+			"tag.ProcessName", jm.Service,
+			"tag.SessionId", nil,
+			"tag.Hostname", host,
+			"MemHeapUsedM", toMiB(heap.Used),
+			"MemHeapCommittedM", toMiB(heap.Committed),
+			"MemHeapMaxM", toMiB(limit),
+			"MemMaxM", toMiB(limit),
+			"MemNonHeapUsedM", toMiB(nonHeap),
+			"MemNonHeapCommittedM", toMiB(nonHeap),
+			"MemNonHeapMaxM", -1.0,
+			"GcCount", cycles,
+			"GcTimeMillis", pauseMillis,
+			"GcNumInfoThresholdExceeded", pausesOver1s,
+			"GcNumWarnThresholdExceeded", pausesOver10s,
+			"GcTotalExtraSleepTime", pauseMillis,
+			"GcTimePercentage", 100*gc.PauseTotal/max(time.Since(jm.Started), 1),
+			"ThreadsNew", 0,
+			"ThreadsRunnable", runnable,
+			"ThreadsBlocked", 0,
+			"ThreadsWaiting", waiting,
+			"ThreadsTimedWaiting", 0,
+			"ThreadsTerminated", 0,
+		)},
+		{"java.lang:type=Memory", "runtime", BeanAttrs(
+			"HeapMemoryUsage", heap,
+			"NonHeapMemoryUsage", memoryUsage{Used: nonHeap, Committed: nonHeap, Max: -1},
+			"ObjectPendingFinalizationCount", 0,
+			"Verbose", false,
+		)},
+		{"java.lang:type=GarbageCollector,name=Go", "runtime", BeanAttrs(
+			"Name", "Go",
+			"CollectionCount", cycles,
+			"CollectionTime", pauseMillis,
+		)},
+		{"java.lang:type=Threading", "runtime", BeanAttrs(
+			"ThreadCount", threads,
+			"TotalStartedThreadCount", pprof.Lookup("threadcreate").Count(),
+		)},
+		{"java.lang:type=Runtime", "runtime", BeanAttrs(
+			"Name", fmt.Sprintf("%d@%s", syscall.Getpid(), host),
+			"Pid", syscall.Getpid(),
+			"VmName", runtime.Compiler,
+			"VmVersion", runtime.Version(),
+			"StartTime", jm.Started.UnixMilli(),
+			"Uptime", time.Since(jm.Started).Milliseconds(),
+		)},
+		{"java.lang:type=OperatingSystem", "runtime", append(jm.operatingSystemBeanAttrs(values), BeanAttrs(
+			"Name", runtime.GOOS,
+			"Arch", runtime.GOARCH,
+			"AvailableProcessors", runtime.GOMAXPROCS(0),
+			"OpenFileDescriptorCount", values.SumSeriesInt("process_open_fds"),
+			"MaxFileDescriptorCount", values.SumSeriesInt("process_max_fds"),
+			"ProcessCpuTime", 1e9*float64(values.SumSeriesInt("process_cpu_seconds_total")),
+			"CommittedVirtualMemorySize", values.SumSeriesInt("process_virtual_memory_bytes"),
+		)...)},
 	}
 }
 
 // operatingSystemBeanAttrs returns the machine's load and memory, or -1 if /proc is missing.
 func (jm *JVMMetrics) operatingSystemBeanAttrs(values MetricValues) []Attr {
-	average := -1.0
+	loadAverage := -1.0
 	total := int64(-1)
 	free := int64(-1)
 	swap := int64(-1)
 	swapFree := int64(-1)
 	var cpu *procfs.CPUStat
 	if fs, err := procfs.NewDefaultFS(); err == nil {
-		if l, err := fs.LoadAvg(); err == nil {
-			average = l.Load1
+		if load, err := fs.LoadAvg(); err == nil {
+			loadAverage = load.Load1
 		}
-		if m, err := fs.Meminfo(); err == nil {
-			for to, from := range map[*int64]*uint64{&total: m.MemTotalBytes, &free: m.MemFreeBytes, &swap: m.SwapTotalBytes, &swapFree: m.SwapFreeBytes} {
+		if mem, err := fs.Meminfo(); err == nil {
+			sizes := map[*int64]*uint64{
+				&total:    mem.MemTotalBytes,
+				&free:     mem.MemFreeBytes,
+				&swap:     mem.SwapTotalBytes,
+				&swapFree: mem.SwapFreeBytes,
+			}
+			for to, from := range sizes {
 				if from != nil {
 					*to = int64(*from)
 				}
 			}
 		}
-		if s, err := fs.Stat(); err == nil {
-			cpu = &s.CPUTotal
+		if stat, err := fs.Stat(); err == nil {
+			cpu = &stat.CPUTotal
 		}
 	}
-	own, busy := jm.cpuLoad(float64(values.SumSeriesInt("process_cpu_seconds_total")), cpu)
+
+	processLoad, systemLoad := jm.cpuLoad(float64(values.SumSeriesInt("process_cpu_seconds_total")), cpu)
 	return BeanAttrs(
-		"SystemLoadAverage",
-		average,
-		"TotalPhysicalMemorySize",
-		total,
-		"FreePhysicalMemorySize",
-		free,
-		"TotalMemorySize",
-		total,
-		"FreeMemorySize",
-		free,
-		"TotalSwapSpaceSize",
-		swap,
-		"FreeSwapSpaceSize",
-		swapFree,
-		"SystemCpuLoad",
-		busy,
-		"CpuLoad",
-		busy,
-		"ProcessCpuLoad",
-		own,
+		"SystemLoadAverage", loadAverage,
+		"TotalPhysicalMemorySize", total,
+		"FreePhysicalMemorySize", free,
+		"TotalMemorySize", total,
+		"FreeMemorySize", free,
+		"TotalSwapSpaceSize", swap,
+		"FreeSwapSpaceSize", swapFree,
+		"SystemCpuLoad", systemLoad,
+		"CpuLoad", systemLoad,
+		"ProcessCpuLoad", processLoad,
 	)
 }
 
@@ -223,6 +202,7 @@ func readRuntimeMetrics(names ...string) []int64 {
 	for i, name := range names {
 		samples[i].Name = name
 	}
+
 	metrics.Read(samples)
 	for i := range samples {
 		if samples[i].Value.Kind() == metrics.KindUint64 { // a metric that this Go version lacks stays 0
@@ -239,13 +219,14 @@ func countLongGCPauses() (over1s, over10s uint64) {
 	if sample[0].Value.Kind() != metrics.KindFloat64Histogram {
 		return 0, 0
 	}
-	h := sample[0].Value.Float64Histogram()
-	for i, n := range h.Counts {
-		if h.Buckets[i] >= 1 {
-			over1s += n
+
+	pauses := sample[0].Value.Float64Histogram()
+	for i, count := range pauses.Counts {
+		if pauses.Buckets[i] >= 1 {
+			over1s += count
 		}
-		if h.Buckets[i] >= 10 {
-			over10s += n
+		if pauses.Buckets[i] >= 10 {
+			over10s += count
 		}
 	}
 	return over1s, over10s

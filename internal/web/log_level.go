@@ -43,6 +43,7 @@ func truncateLongValue(_ []string, a slog.Attr) slog.Attr {
 	case error:
 		text = fmt.Sprint(v) // unlike Error, safe for a nil pointer
 	}
+
 	if len(text) > maxLogValueBytes {
 		a.Value = slog.StringValue(fmt.Sprintf("%s... (%d bytes)", text[:maxLogValueBytes], len(text)))
 	}
@@ -50,7 +51,12 @@ func truncateLongValue(_ []string, a slog.Attr) slog.Attr {
 }
 
 // hadoopLevels maps Hadoop's additional level names to slog levels.
-var hadoopLevels = map[string]slog.Level{"TRACE": slog.LevelDebug, "ALL": slog.LevelDebug, "FATAL": slog.LevelError, "WARNING": slog.LevelWarn}
+var hadoopLevels = map[string]slog.Level{
+	"TRACE":   slog.LevelDebug,
+	"ALL":     slog.LevelDebug,
+	"FATAL":   slog.LevelError,
+	"WARNING": slog.LevelWarn,
+}
 
 // SetLevel sets the level to debug, info, warn, error or a Hadoop equivalent, ignoring case.
 func (l *Log) SetLevel(text string) error {
@@ -87,7 +93,7 @@ var logLevelTemplate = template.Must(template.New("logLevel").Funcs(template.Fun
 
 // logLevelHandler serves /logLevel like Hadoop's servlet, for `hadoop daemonlog`. A server has only
 // one logger, so every Java class name in a request refers to that logger.
-func logLevelHandler(l *Log, checkSuperuser func(*http.Request) error) http.HandlerFunc {
+func logLevelHandler(log *Log, checkSuperuser func(*http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		name, level := r.FormValue("log"), r.FormValue("level")
 		if level != "" {
@@ -96,15 +102,17 @@ func logLevelHandler(l *Log, checkSuperuser func(*http.Request) error) http.Hand
 				return
 			}
 		}
+
 		data := map[string]string{"name": name, "level": level}
 		if name != "" && level != "" {
-			was := l.Level()
-			if l.SetLevel(level) == nil {
+			previous := log.Level()
+			if log.SetLevel(level) == nil {
 				data["set"] = strings.ToUpper(level)
-				l.Warn("log level changed", "from", was, "to", l.Level(), "by", CallerFromRequest(r).User)
+				log.Warn("log level changed", "from", previous, "to", log.Level(), "by", CallerFromRequest(r).User)
 			}
 		}
-		data["effective"] = l.Level().String()
+		data["effective"] = log.Level().String()
+
 		var page strings.Builder
 		_ = logLevelTemplate.Execute(&page, data) // the template cannot fail with this data and writer
 		writeTextResponse(w, "text/html; charset=utf-8", page.String())

@@ -16,35 +16,39 @@ type MetricValues map[string][]*dto.Metric
 // GatherMetrics returns the current values of a registry's metrics.
 func GatherMetrics(gatherer prometheus.Gatherer) MetricValues {
 	families, _ := gatherer.Gather() // partial results are returned even on error
-	g := MetricValues{}
-	for _, f := range families {
-		g[f.GetName()] = f.Metric
+	values := MetricValues{}
+	for _, family := range families {
+		values[family.GetName()] = family.Metric
 	}
-	return g
+	return values
 }
 
 // SumSeries sums a metric's series that match labels (alternating names and values), or returns NaN
 // if none does. For a histogram, append _sum or _count to the name; the default is _count.
 func (mv MetricValues) SumSeries(name string, labels ...string) float64 {
-	total := math.NaN()
-	family, part := mv[name], ""
+	family, suffix := mv[name], ""
 	if cut := strings.LastIndexByte(name, '_'); family == nil && cut > 0 {
-		family, part = mv[name[:cut]], name[cut:]
+		family, suffix = mv[name[:cut]], name[cut:]
 	}
-	for _, m := range family {
-		if !hasLabels(m, labels) {
+
+	total := math.NaN()
+	for _, series := range family {
+		if !hasLabels(series, labels) {
 			continue
 		}
-		v := m.GetGauge().GetValue() + m.GetCounter().GetValue() // a metric is a gauge or a counter, so one term is zero
-		if h := m.Histogram; h != nil && part == "_sum" {
-			v = h.GetSampleSum()
+
+		// A metric is a gauge or a counter, so one term is zero.
+		value := series.GetGauge().GetValue() + series.GetCounter().GetValue()
+		if h := series.Histogram; h != nil && suffix == "_sum" {
+			value = h.GetSampleSum()
 		} else if h != nil {
-			v = float64(h.GetSampleCount())
+			value = float64(h.GetSampleCount())
 		}
+
 		if math.IsNaN(total) {
 			total = 0
 		}
-		total += v
+		total += value
 	}
 	return total
 }
@@ -59,11 +63,11 @@ func (mv MetricValues) SumSeriesInt(name string, labels ...string) int64 {
 
 // MeanMillis returns the mean of a histogram of seconds, in milliseconds, or 0 if it is empty.
 func (mv MetricValues) MeanMillis(name string, labels ...string) float64 {
-	n := mv.SumSeriesInt(name, labels...)
-	if n == 0 {
+	count := mv.SumSeriesInt(name, labels...)
+	if count == 0 {
 		return 0
 	}
-	return 1000 * mv.SumSeries(name+"_sum", labels...) / float64(n)
+	return 1000 * mv.SumSeries(name+"_sum", labels...) / float64(count)
 }
 
 // LabelValues returns the distinct values of a label in a metric, sorted.
@@ -81,7 +85,8 @@ func (mv MetricValues) LabelValues(name, label string) (values []string) {
 
 func hasLabels(m *dto.Metric, labels []string) bool {
 	for i := 0; i < len(labels); i += 2 {
-		if !slices.ContainsFunc(m.Label, func(l *dto.LabelPair) bool { return l.GetName() == labels[i] && l.GetValue() == labels[i+1] }) {
+		isWanted := func(l *dto.LabelPair) bool { return l.GetName() == labels[i] && l.GetValue() == labels[i+1] }
+		if !slices.ContainsFunc(m.Label, isWanted) {
 			return false
 		}
 	}

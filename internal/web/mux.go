@@ -49,30 +49,33 @@ type tree struct {
 	handler http.Handler
 }
 
-// Handle registers h for a pattern of http.ServeMux. It panics if a is not an access level.
-func (m *Mux) Handle(pattern string, a Access, h http.Handler) {
-	m.declareAccess(pattern, a)
+// Handle registers h for a pattern of http.ServeMux. It panics if access is not an access level.
+func (m *Mux) Handle(pattern string, access Access, h http.Handler) {
+	m.declareAccess(pattern, access)
 	m.mux.Handle(pattern, h)
 }
 
 // HandleFunc is like Handle, for a function.
-func (m *Mux) HandleFunc(pattern string, a Access, h http.HandlerFunc) { m.Handle(pattern, a, h) }
+func (m *Mux) HandleFunc(pattern string, access Access, h http.HandlerFunc) {
+	m.Handle(pattern, access, h)
+}
 
 // HandleTree registers h for the path root and all paths below it. Unlike with Handle, paths with
 // double slashes or dots are passed to h and not redirected.
-func (m *Mux) HandleTree(root string, a Access, h http.Handler) {
-	m.declareAccess(root+"/", a)
+func (m *Mux) HandleTree(root string, access Access, h http.Handler) {
+	m.declareAccess(root+"/", access)
 	m.trees = append(m.trees, tree{root, h})
 }
 
-func (m *Mux) declareAccess(pattern string, a Access) {
-	if a < Public || a > AdminTicket {
+func (m *Mux) declareAccess(pattern string, access Access) {
+	if access < Public || access > AdminTicket {
 		panic("web: route " + pattern + " has no access level")
 	}
+
 	if m.access == nil {
 		m.access = map[string]Access{}
 	}
-	m.access[pattern] = a
+	m.access[pattern] = access
 }
 
 // Routes returns the access level of every registered pattern.
@@ -83,9 +86,10 @@ func (m *Mux) Route(r *http.Request) (Access, http.Handler) {
 	if t := m.findTree(r.URL.Path); t != nil {
 		return m.access[t.root+"/"], t.handler
 	}
+
 	_, pattern := m.mux.Handler(r)
-	if a, ok := m.access[pattern]; ok {
-		return a, &m.mux
+	if access, ok := m.access[pattern]; ok {
+		return access, &m.mux
 	}
 	return AnyUser, &m.mux
 }

@@ -60,7 +60,7 @@ func HostNames(addresses ...string) (hosts []string) {
 
 // Wrap returns a handler that checks each request before passing it to next.
 func (c OriginCheck) Wrap(next http.Handler) http.Handler {
-	lines := new(netlimit.LogLimiter)
+	logLimiter := new(netlimit.LogLimiter)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		code, reason := c.rejectionReason(r)
 		if reason == "" {
@@ -71,9 +71,12 @@ func (c OriginCheck) Wrap(next http.Handler) http.Handler {
 			}
 			return
 		}
-		if short := netlimit.TruncateForLog; c.Log != nil && lines.Allow() {
-			c.Log.Warn("HTTP request refused: "+short(reason),
-				"from", r.RemoteAddr, "host", short(r.Host), "origin", short(r.Header.Get("Origin")), "path", short(r.URL.Path))
+
+		if c.Log != nil && logLimiter.Allow() {
+			truncate := netlimit.TruncateForLog
+			c.Log.Warn("HTTP request refused: "+truncate(reason),
+				"from", r.RemoteAddr, "host", truncate(r.Host),
+				"origin", truncate(r.Header.Get("Origin")), "path", truncate(r.URL.Path))
 		}
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		http.Error(w, reason, code)
@@ -82,14 +85,17 @@ func (c OriginCheck) Wrap(next http.Handler) http.Handler {
 
 // rejectionReason returns the status and reason for rejecting r, or "" if it is allowed.
 func (c OriginCheck) rejectionReason(r *http.Request) (code int, reason string) {
-	change := c.IsMutating != nil && c.IsMutating(r)
+	mutates := c.IsMutating != nil && c.IsMutating(r)
 	switch {
 	case !c.isAllowedHost(r.Context(), r.Host):
-		return http.StatusMisdirectedRequest, fmt.Sprintf("this server is not known as %q: add it to %s, or use its address", r.Host, HostsKey)
-	case isCrossSite(r) && !c.isFromClusterWebPage(r) && !c.CrossOrigin.allowsRequest(r) && (change || !isLinkNavigation(r)):
+		return http.StatusMisdirectedRequest,
+			fmt.Sprintf("this server is not known as %q: add it to %s, or use its address", r.Host, HostsKey)
+	case isCrossSite(r) && !c.isFromClusterWebPage(r) && !c.CrossOrigin.allowsRequest(r) &&
+		(mutates || !isLinkNavigation(r)):
 		return http.StatusForbidden, "cross-origin requests are not allowed"
-	case change && !isNonBrowserRequest(r):
-		return http.StatusForbidden, "a request that modifies data needs the header " + CSRFHeader + " (any value), so that no web page can send it"
+	case mutates && !isNonBrowserRequest(r):
+		return http.StatusForbidden, "a request that modifies data needs the header " + CSRFHeader +
+			" (any value), so that no web page can send it"
 	}
 	return 0, ""
 }
@@ -101,15 +107,20 @@ func (c OriginCheck) isAllowedHost(ctx context.Context, host string) bool {
 		name = h
 	}
 	name = strings.TrimSuffix(strings.ToLower(strings.Trim(name, "[]")), ".")
+
 	if !strings.Contains(name, ".") || slices.Contains(privateDomains, path.Ext(name)) {
 		return true // these resolve only locally, as do single-label names such as those of containers
 	}
 	if _, err := netip.ParseAddr(name); err == nil {
 		return true // an IP address is safe: DNS rebinding needs a host name
 	}
-	return slices.ContainsFunc(c.Hosts, func(h string) bool {
-		return h == "*" || strings.TrimSuffix(strings.ToLower(h), ".") == name
-	}) || c.IsOwnHost != nil && c.IsOwnHost(name) || slices.Contains(c.Hosts, KubernetesServices) && isKubernetesService(ctx, name)
+
+	matchesName := func(allowed string) bool {
+		return allowed == "*" || strings.TrimSuffix(strings.ToLower(allowed), ".") == name
+	}
+	return slices.ContainsFunc(c.Hosts, matchesName) ||
+		c.IsOwnHost != nil && c.IsOwnHost(name) ||
+		slices.Contains(c.Hosts, KubernetesServices) && isKubernetesService(ctx, name)
 }
 
 // privateDomains are top-level domains in which nobody can register a name, as used by
@@ -121,7 +132,9 @@ var privateDomains = []string{".localhost", ".local", ".svc", ".internal"}
 func isKubernetesService(ctx context.Context, name string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	_, err := net.DefaultResolver.LookupHost(ctx, name+".svc") // the pod's search list adds the cluster's domain
+
+	// The pod's search list adds the cluster's domain.
+	_, err := net.DefaultResolver.LookupHost(ctx, name+".svc")
 	return err == nil
 }
 
@@ -134,6 +147,7 @@ func isCrossSite(r *http.Request) bool {
 	default:
 		return true
 	}
+
 	origin := r.Header.Get("Origin")
 	if origin == "" {
 		return false
@@ -145,8 +159,11 @@ func isCrossSite(r *http.Request) bool {
 // isLinkNavigation reports whether the user followed a link to a read-only page. The pprof pages
 // are excluded, because a link from another site must not start an expensive profile.
 func isLinkNavigation(r *http.Request) bool {
-	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && !strings.HasPrefix(r.URL.Path, "/debug/") &&
-		r.Header.Get("Origin") == "" && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	isNavigation := r.Header.Get("Origin") == "" &&
+		r.Header.Get("Sec-Fetch-Mode") == "navigate" &&
+		r.Header.Get("Sec-Fetch-Dest") == "document"
+	return isRead && isNavigation && !strings.HasPrefix(r.URL.Path, "/debug/")
 }
 
 // isNonBrowserRequest reports whether the request cannot have come from a web page: it carries
@@ -156,7 +173,8 @@ func isNonBrowserRequest(r *http.Request) bool {
 	if _, ok := r.Header[http.CanonicalHeaderKey(CSRFHeader)]; ok {
 		return true
 	}
+
 	agent := r.UserAgent()
-	return strings.HasPrefix(agent, "Java/") ||
-		strings.Contains(agent, " Java/") && !strings.HasPrefix(agent, "Mozilla/") && !strings.HasPrefix(agent, "Opera/")
+	isBrowser := strings.HasPrefix(agent, "Mozilla/") || strings.HasPrefix(agent, "Opera/")
+	return strings.HasPrefix(agent, "Java/") || strings.Contains(agent, " Java/") && !isBrowser
 }

@@ -20,11 +20,19 @@ type RefusalLog struct {
 // NewRefusalLog returns a RefusalLog that increments the redoubt_http_refused_total metric. All
 // instances on one registry share that metric.
 func NewRefusalLog(log *slog.Logger, reg prometheus.Registerer) *RefusalLog {
-	r := &RefusalLog{log: log, total: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "redoubt", Subsystem: "http", Name: "refused_total",
-		Help: "Requests and TLS handshakes that were refused for security reasons, by cause."}, []string{"cause"})}
+	r := &RefusalLog{
+		log: log,
+		total: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Namespace: "redoubt",
+			Subsystem: "http",
+			Name:      "refused_total",
+			Help:      "Requests and TLS handshakes that were refused for security reasons, by cause.",
+		}, []string{"cause"}),
+	}
+
 	// Registration fails only if the metric already exists.
-	if there, ok := errors.AsType[prometheus.AlreadyRegisteredError](reg.Register(r.total)); ok {
-		r.total = there.ExistingCollector.(*prometheus.CounterVec)
+	if duplicate, ok := errors.AsType[prometheus.AlreadyRegisteredError](reg.Register(r.total)); ok {
+		r.total = duplicate.ExistingCollector.(*prometheus.CounterVec)
 	}
 	return r
 }
@@ -35,8 +43,10 @@ func (r *RefusalLog) Record(cause, reason string, attrs ...any) {
 	if r == nil {
 		return
 	}
+
 	r.total.WithLabelValues(cause).Inc()
 	if r.lines.Allow() {
-		r.log.Warn("HTTP request refused", append([]any{"cause", cause, "reason", netlimit.TruncateForLog(reason)}, attrs...)...)
+		r.log.Warn("HTTP request refused",
+			append([]any{"cause", cause, "reason", netlimit.TruncateForLog(reason)}, attrs...)...)
 	}
 }

@@ -43,27 +43,29 @@ func WithAuthenticatedUser(r *http.Request, user *AuthenticatedUser) *http.Reque
 
 // AuthenticatedUserFromRequest returns the request's user, or nil with simple authentication.
 func AuthenticatedUserFromRequest(r *http.Request) *AuthenticatedUser {
-	v, _ := r.Context().Value(authenticatedUserKey{}).(*AuthenticatedUser)
-	return v
+	user, _ := r.Context().Value(authenticatedUserKey{}).(*AuthenticatedUser)
+	return user
 }
 
 // CallerFromRequest returns the user and address behind r. With simple authentication, the user
 // comes unverified from the ugi or user.name query parameter.
 func CallerFromRequest(r *http.Request) protocol.Caller {
-	if v := AuthenticatedUserFromRequest(r); v != nil {
-		c := v.Caller
-		c.Addr, c.Protocol = RemoteAddr(r), "http"
-		return c
+	if user := AuthenticatedUserFromRequest(r); user != nil {
+		caller := user.Caller
+		caller.Addr, caller.Protocol = RemoteAddr(r), "http"
+		return caller
 	}
-	c := protocol.Caller{User: DefaultUserForRequest(r), Addr: RemoteAddr(r), Protocol: "http"}
-	q := r.URL.Query()
-	for _, key := range []string{"ugi", "user.name"} { // the ugi parameter takes precedence over user.name
-		if u := q.Get(key); u != "" {
-			c.User = u
+
+	caller := protocol.Caller{User: DefaultUserForRequest(r), Addr: RemoteAddr(r), Protocol: "http"}
+	query := r.URL.Query()
+	// The ugi parameter takes precedence over user.name.
+	for _, key := range []string{"ugi", "user.name"} {
+		if name := query.Get(key); name != "" {
+			caller.User = name
 			break
 		}
 	}
-	return c
+	return caller
 }
 
 // RequestScheme returns "https" if the request arrived over TLS, and otherwise "http".

@@ -29,7 +29,8 @@ type Config struct {
 // IsMonitoringRequest reports whether r is a GET or HEAD of /healthz, /metrics or /jmx. These are
 // served even under overload.
 func IsMonitoringRequest(r *http.Request) bool {
-	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && (r.URL.Path == "/healthz" || r.URL.Path == "/metrics" || r.URL.Path == "/jmx")
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	return isRead && (r.URL.Path == "/healthz" || r.URL.Path == "/metrics" || r.URL.Path == "/jmx")
 }
 
 // NewMux returns a Mux with the endpoints of c. The caller may add more.
@@ -58,6 +59,7 @@ func healthHandler(check func() (string, error)) http.HandlerFunc {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
+
 		text := "ok\n"
 		if note != "" {
 			text += note + "\n"
