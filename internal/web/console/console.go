@@ -47,8 +47,9 @@ type Config struct {
 }
 
 // contentSecurityPolicy restricts the page to its own files and its own server.
-const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; " +
+	"img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; " +
+	"frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 // hadoopPages lists the pages of Hadoop's web UI that tutorials and health checks refer to. Each
 // serves the console instead, and static/app.js maps Hadoop's URL fragments to console pages.
@@ -61,81 +62,95 @@ var hadoopPages = map[string][]string{
 // viewAccess has the access level of every view that a server may offer. Views that show logs or
 // file names are for administrators.
 var viewAccess = map[string]web.Access{
-	"overview": web.Monitoring, "datanodes": web.Monitoring, "namenodes": web.Monitoring, "activity": web.Monitoring, "settings": web.Monitoring,
+	"overview":   web.Monitoring,
+	"datanodes":  web.Monitoring,
+	"namenodes":  web.Monitoring,
+	"activity":   web.Monitoring,
+	"settings":   web.Monitoring,
 	"protection": web.CheckedByHandler,
-	"redundancy": web.Admin, "snapshots": web.Admin, "log": web.Admin, "audit": web.Admin,
+	"redundancy": web.Admin,
+	"snapshots":  web.Admin,
+	"log":        web.Admin,
+	"audit":      web.Admin,
 }
 
 // Register serves the console as a server's front page. It uses only relative URLs, so that it
 // works behind a proxy's path prefix.
-func Register(mux *web.Mux, c Config) {
-	views := slices.Sorted(maps.Keys(c.Views))
-	if c.Files != "" {
+func Register(mux *web.Mux, cfg Config) {
+	views := slices.Sorted(maps.Keys(cfg.Views))
+	if cfg.Files != "" {
 		views = append(views, "files")
 	}
-	assets := sync.OnceValue(func() http.Handler { return newStaticFileHandler(c, views) }) // build the handler lazily; most test nodes never serve a browser
+
+	// Build the handler lazily; most test nodes never serve a browser.
+	assets := sync.OnceValue(func() http.Handler { return newStaticFileHandler(cfg, views) })
 	lazyAssets := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { assets().ServeHTTP(w, r) })
 	mux.Handle("GET /{$}", web.AnyUser, lazyAssets)
 	mux.Handle("GET /console/static/{version}/{name}", web.AnyUser, lazyAssets)
-	for _, name := range hadoopPages[c.Server] {
+	for _, name := range hadoopPages[cfg.Server] {
 		mux.Handle("GET /"+name, web.AnyUser, lazyAssets)
 	}
+
 	mux.HandleFunc("GET /logs/{$}", web.AnyUser, func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Location", "../#/log") // set Location directly, as http.Redirect would make it absolute
+		// Set Location directly, as http.Redirect would make it absolute.
+		w.Header().Set("Location", "../#/log")
 		w.WriteHeader(http.StatusFound)
 	})
-	if c.SignIn {
+
+	if cfg.SignIn {
 		mux.Handle("GET /console/v1/user", web.AnyUser, viewHandler(currentUserView))
 	}
-	for name, v := range c.Views {
-		mux.Handle("GET /console/v1/"+name, viewAccess[name], viewHandler(v))
+	for name, view := range cfg.Views {
+		mux.Handle("GET /console/v1/"+name, viewAccess[name], viewHandler(view))
 	}
 }
 
 // currentUserView returns the request's user and authentication method.
 func currentUserView(r *http.Request) (any, error) {
-	c := web.CallerFromRequest(r)
-	return struct{ User, Method string }{c.User, c.Auth.MethodName()}, nil
+	caller := web.CallerFromRequest(r)
+	return struct{ User, Method string }{caller.User, caller.Auth.MethodName()}, nil
 }
 
 // newStaticFileHandler returns a handler for the index page and its versioned assets.
-func newStaticFileHandler(c Config, views []string) http.Handler {
-	all := readStaticFiles()
-	page := template.Must(template.New("index").Parse(string(all["index.html"])))
-	delete(all, "index.html")
+func newStaticFileHandler(cfg Config, views []string) http.Handler {
+	files := readStaticFiles()
+	page := template.Must(template.New("index").Parse(string(files["index.html"])))
+	delete(files, "index.html")
 
 	// All static files share one content hash as their version. The hash goes into the directory
 	// name, so that JavaScript modules can use relative imports.
 	var contents []byte
 	var modules []string
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		contents = append(contents, name+contentHash(all[name])...)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		contents = append(contents, name+contentHash(files[name])...)
 		if path.Ext(name) == ".js" {
 			modules = append(modules, name)
 		}
 	}
-	current := contentHash(contents)
+	version := contentHash(contents)
+
 	mux := http.NewServeMux()
-	for name, data := range all {
-		mux.Handle("GET /console/static/{version}/"+name, newCacheableFileHandler(name, data, current))
+	for name, data := range files {
+		mux.Handle("GET /console/static/{version}/"+name, newCacheableFileHandler(name, data, version))
 	}
 
 	var html bytes.Buffer
 	err := page.Execute(&html, map[string]any{
-		"server":  c.Server,
-		"files":   c.Files,
+		"server":  cfg.Server,
+		"files":   cfg.Files,
 		"views":   strings.Join(views, " "),
-		"signIn":  c.SignIn,
-		"user":    c.User,
-		"static":  "console/static/" + current,
+		"signIn":  cfg.SignIn,
+		"user":    cfg.User,
+		"static":  "console/static/" + version,
 		"modules": modules,
 	})
 	if err != nil {
 		panic(err) // cannot fail: the template is embedded, and tests execute it
 	}
-	index := newCacheableFileHandler("index.html", html.Bytes(), current)
+
+	index := newCacheableFileHandler("index.html", html.Bytes(), version)
 	mux.Handle("GET /{$}", index)
-	for _, name := range hadoopPages[c.Server] {
+	for _, name := range hadoopPages[cfg.Server] {
 		mux.Handle("GET /"+name, index)
 	}
 	return mux
@@ -143,19 +158,20 @@ func newStaticFileHandler(c Config, views []string) http.Handler {
 
 // readStaticFiles returns the embedded files by base name.
 func readStaticFiles() map[string][]byte {
-	all := map[string][]byte{}
-	list, err := fs.Glob(static, "static/*")
-	for _, name := range list {
+	files := map[string][]byte{}
+	names, err := fs.Glob(static, "static/*")
+	for _, name := range names {
 		var data []byte
-		if data, err = static.ReadFile(name); err != nil {
+		data, err = static.ReadFile(name)
+		if err != nil {
 			break
 		}
-		all[path.Base(name)] = data
+		files[path.Base(name)] = data
 	}
 	if err != nil {
 		panic(err) // embedded files are always readable
 	}
-	return all
+	return files
 }
 
 var contentTypes = map[string]string{
@@ -179,6 +195,7 @@ func newCacheableFileHandler(name string, data []byte, currentVersion string) ht
 		if r.PathValue("version") == currentVersion {
 			w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 		}
+
 		w.Header().Set("ETag", tag)
 		if r.Header.Get("If-None-Match") == tag {
 			w.WriteHeader(http.StatusNotModified)
@@ -198,12 +215,13 @@ func setSecurityHeaders(h http.Header) {
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 }
 
-func viewHandler(v View) http.Handler {
+func viewHandler(view View) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
-		reply, err := v(r)
+
+		reply, err := view(r)
 		var text []byte
 		if err == nil {
 			text, err = plainjson.Marshal(reply)
@@ -214,7 +232,8 @@ func viewHandler(v View) http.Handler {
 				code = http.StatusBadRequest
 			}
 			w.WriteHeader(code)
-			text, _ = plainjson.Marshal(map[string]string{"Error": err.Error()}) // encoding a string cannot fail
+			// Encoding a string cannot fail.
+			text, _ = plainjson.Marshal(map[string]string{"Error": err.Error()})
 		}
 		_, _ = w.Write(text) // the write fails only if the client has disconnected
 	})

@@ -23,9 +23,11 @@ func (t *LogTail) Write(p []byte) (int, error) {
 	n := len(p)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if len(t.buf)+len(p) > 2*tailBytes {
 		p = p[max(0, len(p)-tailBytes):]
-		t.buf = t.buf[:copy(t.buf, t.buf[len(t.buf)-min(len(t.buf), tailBytes-len(p)):])]
+		keep := min(len(t.buf), tailBytes-len(p))
+		t.buf = t.buf[:copy(t.buf, t.buf[len(t.buf)-keep:])]
 		t.truncated = true
 	}
 	t.buf = append(t.buf, p...)
@@ -37,6 +39,7 @@ func (t *LogTail) Lines() []string {
 	t.mu.Lock()
 	data, truncated := bytes.Clone(t.buf), t.truncated
 	t.mu.Unlock()
+
 	lines := strings.Split(strings.ToValidUTF8(string(data), "\uFFFD"), "\n")
 	if truncated {
 		lines = lines[1:]
@@ -46,12 +49,14 @@ func (t *LogTail) Lines() []string {
 
 // Tee returns a logger that writes to log and also appends JSON lines to the LogTail.
 func (t *LogTail) Tee(log *slog.Logger) *slog.Logger {
-	return slog.New(slog.NewMultiHandler(log.Handler(), slog.NewJSONHandler(t, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+	formatDuration := func(_ []string, a slog.Attr) slog.Attr {
 		if a.Value.Kind() == slog.KindDuration {
 			a.Value = slog.StringValue(a.Value.Duration().String())
 		}
 		return a
-	}})))
+	}
+	tail := slog.NewJSONHandler(t, &slog.HandlerOptions{ReplaceAttr: formatDuration})
+	return slog.New(slog.NewMultiHandler(log.Handler(), tail))
 }
 
 // View returns the log lines for the console.

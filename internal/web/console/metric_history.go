@@ -38,9 +38,16 @@ var (
 	MemoryChart = Chart{
 		Title: "Memory",
 		Unit:  "bytes",
-		Lines: []Line{{Label: "Heap", Metric: "go_memstats_heap_inuse_bytes"}, {Label: "Obtained from the OS", Metric: "go_memstats_sys_bytes"}},
+		Lines: []Line{
+			{Label: "Heap", Metric: "go_memstats_heap_inuse_bytes"},
+			{Label: "Obtained from the OS", Metric: "go_memstats_sys_bytes"},
+		},
 	}
-	CPUChart = Chart{Title: "CPU usage", Unit: " cores", Lines: []Line{{Label: "Used", Metric: "process_cpu_seconds_total", Rate: true}}}
+	CPUChart = Chart{
+		Title: "CPU usage",
+		Unit:  " cores",
+		Lines: []Line{{Label: "Used", Metric: "process_cpu_seconds_total", Rate: true}},
+	}
 )
 
 const (
@@ -71,14 +78,15 @@ func StartMetricHistory(gatherer prometheus.Gatherer, charts []Chart) *MetricHis
 	for _, c := range charts {
 		h.values = append(h.values, make([][2][]float64, len(c.Lines))...)
 	}
+
 	h.wg.Go(func() {
-		t := time.NewTicker(sampleInterval)
-		defer t.Stop()
+		ticker := time.NewTicker(sampleInterval)
+		defer ticker.Stop()
 		for {
 			select {
 			case <-h.stop:
 				return
-			case now := <-t.C:
+			case now := <-ticker.C:
 				h.takeSample(now)
 			}
 		}
@@ -95,22 +103,27 @@ func (h *MetricHistory) Close() {
 }
 
 func (h *MetricHistory) takeSample(now time.Time) {
-	g := web.GatherMetrics(h.gatherer)
+	current := web.GatherMetrics(h.gatherer)
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
+	// Drop old samples in batches, once there are a quarter more than the retention needs.
 	drop := 0
 	if len(h.sampleTimes) >= int(retention/sampleInterval)*5/4 {
 		drop = len(h.sampleTimes) - int(retention/sampleInterval)
 	}
 	h.sampleTimes = append(h.sampleTimes[:copy(h.sampleTimes, h.sampleTimes[drop:])], now.UnixMilli())
-	i := 0
-	for _, c := range h.charts {
-		for _, l := range c.Lines {
-			for part, metric := range []string{l.Metric, l.Per} {
-				v := &h.values[i][part]
-				*v = append((*v)[:copy(*v, (*v)[drop:])], g.SumSeries(metric, l.Labels...))
+
+	lineIndex := 0
+	for _, chart := range h.charts {
+		for _, line := range chart.Lines {
+			for part, metric := range []string{line.Metric, line.Per} {
+				series := &h.values[lineIndex][part]
+				kept := copy(*series, (*series)[drop:])
+				*series = append((*series)[:kept], current.SumSeries(metric, line.Labels...))
 			}
-			i++
+			lineIndex++
 		}
 	}
 }
@@ -140,35 +153,42 @@ type chartJSON struct {
 func (h *MetricHistory) View(r *http.Request) (any, error) {
 	minutes, err := strconv.Atoi(r.FormValue("for"))
 	if err != nil || minutes < 1 || minutes > int(retention.Minutes()) {
-		return nil, dfs.Errorf(dfs.IllegalArgument, "for=%q is not a number of minutes up to %v", r.FormValue("for"), retention.Minutes())
+		return nil, dfs.Errorf(dfs.IllegalArgument, "for=%q is not a number of minutes up to %v",
+			r.FormValue("for"), retention.Minutes())
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	n := min(len(h.sampleTimes), minutes*int(time.Minute/sampleInterval)+1)
-	step := max(1, (n+maxChartPoints-1)/maxChartPoints)
+
+	// Pick evenly spaced samples, from the newest to the oldest.
+	count := min(len(h.sampleTimes), minutes*int(time.Minute/sampleInterval)+1)
+	step := max(1, (count+maxChartPoints-1)/maxChartPoints)
+	var picked []int
+	for i := len(h.sampleTimes) - 1; i >= len(h.sampleTimes)-count; i -= step {
+		picked = append(picked, i)
+	}
+
 	reply := struct {
 		EveryMs int64
 		At      []int64
 		Charts  []chartJSON
 	}{EveryMs: sampleInterval.Milliseconds(), At: []int64{}}
-	var picks []int
-	for i := len(h.sampleTimes) - 1; i >= len(h.sampleTimes)-n; i -= step {
-		picks = append(picks, i)
-	}
 	// A chart point is computed from a sample and the one before it, so skip the oldest sample.
-	for k := len(picks) - 2; k >= 0; k-- {
-		reply.At = append(reply.At, h.sampleTimes[picks[k]])
+	for k := len(picked) - 2; k >= 0; k-- {
+		reply.At = append(reply.At, h.sampleTimes[picked[k]])
 	}
-	i := 0
+
+	lineIndex := 0
 	for _, c := range h.charts {
 		chart := chartJSON{c.Title, c.Unit, nil}
 		for _, l := range c.Lines {
 			line := lineJSON{l.Label, []chartValue{}}
-			for k := len(picks) - 2; k >= 0; k-- {
-				line.Values = append(line.Values, h.chartPointLocked(&l, &h.values[i], picks[k+1], picks[k]))
+			for k := len(picked) - 2; k >= 0; k-- {
+				point := h.chartPointLocked(&l, &h.values[lineIndex], picked[k+1], picked[k])
+				line.Values = append(line.Values, point)
 			}
 			chart.Lines = append(chart.Lines, line)
-			i++
+			lineIndex++
 		}
 		reply.Charts = append(reply.Charts, chart)
 	}
@@ -177,12 +197,13 @@ func (h *MetricHistory) View(r *http.Request) (any, error) {
 
 // chartPointLocked returns the value to plot at toSample. Rates and ratios are computed over the
 // interval since fromSample.
-func (h *MetricHistory) chartPointLocked(l *Line, series *[2][]float64, fromSample, toSample int) chartValue {
-	switch grown := series[0][toSample] - series[0][fromSample]; {
-	case l.Per != "":
-		return chartValue(grown / (series[1][toSample] - series[1][fromSample])) // the ratio is NaN while the server is idle
-	case l.Rate:
-		return chartValue(grown / (float64(h.sampleTimes[toSample]-h.sampleTimes[fromSample]) / 1000))
+func (h *MetricHistory) chartPointLocked(line *Line, series *[2][]float64, fromSample, toSample int) chartValue {
+	switch increase := series[0][toSample] - series[0][fromSample]; {
+	case line.Per != "":
+		// The ratio is NaN while the server is idle.
+		return chartValue(increase / (series[1][toSample] - series[1][fromSample]))
+	case line.Rate:
+		return chartValue(increase / (float64(h.sampleTimes[toSample]-h.sampleTimes[fromSample]) / 1000))
 	}
 	return chartValue(series[0][toSample])
 }

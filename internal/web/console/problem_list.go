@@ -13,7 +13,9 @@ type Problem struct {
 var (
 	severityClasses = map[health.Severity]string{health.Critical: "bad", health.Warning: "warn"}
 	areaPages       = map[health.Area]string{
-		health.AreaBlocks: "redundancy", health.AreaDataNode: "datanodes", health.AreaHA: "namenodes",
+		health.AreaBlocks:   "redundancy",
+		health.AreaDataNode: "datanodes",
+		health.AreaHA:       "namenodes",
 	}
 )
 
@@ -21,7 +23,12 @@ var (
 func ListProblems(problems health.Problems) []Problem {
 	list := []Problem{}
 	for _, p := range problems.Abridge() {
-		list = append(list, Problem{severityClasses[p.Severity], p.Headline(), p.Remedy, areaPages[p.Code.Area()]})
+		list = append(list, Problem{
+			Level:  severityClasses[p.Severity],
+			Text:   p.Headline(),
+			Remedy: p.Remedy,
+			Page:   areaPages[p.Code.Area()],
+		})
 	}
 	return list
 }
