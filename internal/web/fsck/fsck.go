@@ -60,9 +60,11 @@ func Handler(cfg Config) http.Handler {
 	if cfg.BeginRead == nil {
 		cfg.BeginRead = func(context.Context) (func() error, error) { return func() error { return nil }, nil }
 	}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
+
 		c := newChecker(&cfg, r)
 		c.out = bufio.NewWriterSize(w, 32<<10)
 		c.run(r.Context())
@@ -95,22 +97,36 @@ type options struct {
 // IsMutatingRequest reports whether r requests "fsck -delete" or "fsck -move", which modify files
 // even though they use GET.
 func IsMutatingRequest(r *http.Request) bool {
-	q := r.URL.Query()
-	return r.URL.Path == "/fsck" && (q.Has("delete") || q.Has("move"))
+	query := r.URL.Query()
+	return r.URL.Path == "/fsck" && (query.Has("delete") || query.Has("move"))
 }
 
 func newChecker(cfg *Config, r *http.Request) *checker {
-	q := r.URL.Query()
-	c := &checker{cfg: cfg, path: q.Get("path"), blockIDs: q.Get("blockId"), startAfter: q.Get("startblockafter"), startTime: cfg.Now()}
-	c.opts = options{
-		files: q.Has("files"), blocks: q.Has("blocks"), locations: q.Has("locations"), racks: q.Has("racks"),
-		details: q.Has("replicadetails"), domains: q.Has("upgradedomains"), openForWrite: q.Has("openforwrite"), policies: q.Has("storagepolicies"),
-		maintenance: q.Has("maintenance"), listCorrupt: q.Has("listcorruptfileblocks"), move: q.Has("move"), remove: q.Has("delete"),
-		snapshots: q.Has("includeSnapshots"), protection: q.Has("protection"),
+	query := r.URL.Query()
+	return &checker{
+		cfg:        cfg,
+		caller:     web.CallerFromRequest(r),
+		path:       cmp.Or(query.Get("path"), "/"),
+		blockIDs:   query.Get("blockId"),
+		startAfter: query.Get("startblockafter"),
+		startTime:  cfg.Now(),
+		opts: options{
+			files:        query.Has("files"),
+			blocks:       query.Has("blocks"),
+			locations:    query.Has("locations"),
+			racks:        query.Has("racks"),
+			details:      query.Has("replicadetails"),
+			domains:      query.Has("upgradedomains"),
+			openForWrite: query.Has("openforwrite"),
+			policies:     query.Has("storagepolicies"),
+			maintenance:  query.Has("maintenance"),
+			listCorrupt:  query.Has("listcorruptfileblocks"),
+			move:         query.Has("move"),
+			remove:       query.Has("delete"),
+			snapshots:    query.Has("includeSnapshots"),
+			protection:   query.Has("protection"),
+		},
 	}
-	c.path = cmp.Or(c.path, "/")
-	c.caller = web.CallerFromRequest(r)
-	return c
 }
 
 func (c *checker) printf(format string, args ...any) {
@@ -129,25 +145,22 @@ func (c *checker) run(ctx context.Context) {
 	if c.blockIDs != "" {
 		subject = ""
 	}
-	c.printf(
-		"FSCK started by %s (auth:%s) from /%s%s at %s\n",
-		c.caller.User,
-		c.caller.Auth.MethodName(),
-		c.caller.Addr,
-		subject,
-		c.startTime.Format(javaDateLayout),
-	)
+	c.printf("FSCK started by %s (auth:%s) from /%s%s at %s\n",
+		c.caller.User, c.caller.Auth.MethodName(), c.caller.Addr, subject, c.startTime.Format(javaDateLayout))
+
 	var err error
 	c.confirm, err = c.cfg.BeginRead(ctx)
 	if err == nil {
 		err = c.confirm() // a NameNode that is no longer the leader could report stale data
 	}
+
 	switch {
 	case err != nil:
 	case c.blockIDs != "":
 		err = c.checkBlocksByID()
 	case c.opts.move:
-		err = dfs.Errorf(dfs.Unsupported, "-move is not supported: the remaining blocks of a file can be read with -get -ignoreCrc, block by block")
+		err = dfs.Errorf(dfs.Unsupported, "-move is not supported: "+
+			"the remaining blocks of a file can be read with -get -ignoreCrc, block by block")
 	case c.opts.listCorrupt:
 		err = c.listLostBlocks()
 	default:
@@ -156,6 +169,7 @@ func (c *checker) run(ctx context.Context) {
 	if err == nil {
 		return
 	}
+
 	if dfs.Is(err, dfs.NotFound) && c.blockIDs == "" {
 		c.printf("\n\nPath '%s' does not exist", c.path)
 		return
@@ -167,7 +181,8 @@ func (c *checker) run(ctx context.Context) {
 
 func (c *checker) printEndTime() {
 	now := c.cfg.Now()
-	c.printf("FSCK ended at %s in %d milliseconds\n", now.Format(javaDateLayout), now.Sub(c.startTime).Milliseconds())
+	c.printf("FSCK ended at %s in %d milliseconds\n",
+		now.Format(javaDateLayout), now.Sub(c.startTime).Milliseconds())
 }
 
 // errorMessage returns the client-facing text of err.

@@ -14,102 +14,110 @@ import (
 type Protection struct {
 	Scheme string // such as "3 replicas" or "RAID-5 across nodes (RAID5)"
 	Blocks int
-	// NodeFailures is the number of DataNodes that may fail together, whichever they are. It is -1 if
-	// a block is unreadable already.
+	// NodeFailures is the number of DataNodes that may fail together, whichever they are. It is -1
+	// if a block is unreadable already.
 	NodeFailures int
 	SurvivesRack bool
 	ParityGroups int
 	// Replicas counts the readable replicas and internal blocks. OnArrays counts those on RAID-5
 	// volumes, and OnDegradedArrays those on one that has lost a disk.
 	Replicas, OnArrays, OnDegradedArrays int
-	// Length and StoredBytes are the bytes in the blocks and on the disks, without checksums. A block
-	// in a parity group is charged its share of the parity and of the deleted blocks that remain.
-	// A replica on a RAID-5 volume is charged its parity.
+	// Length and StoredBytes are the bytes in the blocks and on the disks, without checksums. A
+	// block in a parity group is charged its share of the parity and of the deleted blocks that
+	// remain. A replica on a RAID-5 volume is charged its parity.
 	Length, StoredBytes int64
 }
 
 // MeasureProtection returns the protection of a file in a cluster with the given number of racks.
-func MeasureProtection(f *protocol.FileHealth, racks int) Protection {
-	p := Protection{Scheme: formatCount(int(f.Replication), "replica"), SurvivesRack: racks > 1}
-	if policy, ok := dfs.PolicyByID(f.StoragePolicy); f.ECPolicy != nil {
-		p.Scheme = "erasure coding (" + f.ECPolicy.Name + ")"
+func MeasureProtection(file *protocol.FileHealth, racks int) Protection {
+	p := Protection{Scheme: formatCount(int(file.Replication), "replica"), SurvivesRack: racks > 1}
+	if policy, ok := dfs.PolicyByID(file.StoragePolicy); file.ECPolicy != nil {
+		p.Scheme = "erasure coding (" + file.ECPolicy.Name + ")"
 	} else if ok && policy.ParityGroupSize() > 0 {
 		p.Scheme = "RAID-5 across nodes (" + policy.Name + ")"
 	}
+
 	groups := map[dfs.BlockID]bool{}
-	for i := range f.Blocks {
-		b := &f.Blocks[i]
-		if !b.Complete {
-			if b.IsLost() || b.IsUnavailable() {
+	for i := range file.Blocks {
+		block := &file.Blocks[i]
+		if !block.Complete {
+			if block.IsLost() || block.IsUnavailable() {
 				p.NodeFailures = -1
 			}
 			continue
 		}
-		failures, survivesRack := measureTolerance(b)
-		if p.Blocks++; p.Blocks == 1 || failures < p.NodeFailures {
+
+		failures, survivesRack := measureTolerance(block)
+		p.Blocks++
+		if p.Blocks == 1 || failures < p.NodeFailures {
 			p.NodeFailures = failures
 		}
 		p.SurvivesRack = p.SurvivesRack && survivesRack
-		p.Length += b.Length
-		p.StoredBytes += countStoredBytes(b)
-		p.countReplicas(b)
-		if b.Group != nil {
-			groups[b.Group.Parity.ID] = true
+
+		p.Length += block.Length
+		p.StoredBytes += countStoredBytes(block)
+		p.countReplicas(block)
+		if block.Group != nil {
+			groups[block.Group.Parity.ID] = true
 		}
 	}
 	p.ParityGroups = len(groups)
 	return p
 }
 
-func (p *Protection) countReplicas(b *protocol.BlockHealth) {
-	for _, r := range b.Replicas {
-		if !r.Condition.IsReadable() {
+func (p *Protection) countReplicas(block *protocol.BlockHealth) {
+	for _, replica := range block.Replicas {
+		if !replica.Condition.IsReadable() {
 			continue
 		}
 		p.Replicas++
-		if r.Array != nil {
+		if replica.Array != nil {
 			p.OnArrays++
-			if r.Array.Degraded {
+			if replica.Array.Degraded {
 				p.OnDegradedArrays++
 			}
 		}
 	}
 }
 
-// measureTolerance returns how many DataNodes a block can lose, and whether it can lose any one rack.
-func measureTolerance(b *protocol.BlockHealth) (nodeFailures int, survivesRack bool) {
-	nodes := countFailuresToLose(b, func(n *dfs.DataNodeInfo) string { return n.UUID })
-	racks := countFailuresToLose(b, func(n *dfs.DataNodeInfo) string { return n.Location })
-	if g := b.Group; g != nil {
-		unavailable := g.Missing + g.DownOnly
-		if unavailable == 0 && g.Shared == "" {
-			return nodes, b.CriticalRack == "" || racks > 1
+// measureTolerance returns how many DataNodes a block can lose, and whether it can lose any one
+// rack.
+func measureTolerance(block *protocol.BlockHealth) (nodeFailures int, survivesRack bool) {
+	nodes := countFailuresToLose(block, func(n *dfs.DataNodeInfo) string { return n.UUID })
+	racks := countFailuresToLose(block, func(n *dfs.DataNodeInfo) string { return n.Location })
+
+	// An intact parity group can reconstruct the block, so the block survives one more failure.
+	if group := block.Group; group != nil {
+		unavailable := group.Missing + group.DownOnly
+		if unavailable == 0 && group.Shared == "" {
+			return nodes, block.CriticalRack == "" || racks > 1
 		}
 		if unavailable == 1 && nodes == 0 {
-			return 0, false // it is the block that the parity stands in for
+			return 0, false // this is the block that the parity stands in for
 		}
 	}
 	return nodes - 1, racks > 1
 }
 
 // countFailuresToLose returns the least number of failure domains, such as racks, whose loss leaves
-// too few replicas or internal blocks to read b. It ignores b's parity group.
-func countFailuresToLose(b *protocol.BlockHealth, domainOf func(*dfs.DataNodeInfo) string) int {
+// too few replicas or internal blocks to read the block. It ignores the block's parity group.
+func countFailuresToLose(block *protocol.BlockHealth, domainOf func(*dfs.DataNodeInfo) string) int {
 	var byIndex [dfs.MaxBlocksInGroup][]string
-	for _, r := range b.Replicas {
-		if b.EC == nil {
-			r.Index = 0
+	for _, replica := range block.Replicas {
+		if block.EC == nil {
+			replica.Index = 0
 		}
-		if r.Condition.IsReadable() && !r.NodeDown {
-			byIndex[r.Index] = append(byIndex[r.Index], domainOf(r.Node))
+		if replica.Condition.IsReadable() && !replica.NodeDown {
+			byIndex[replica.Index] = append(byIndex[replica.Index], domainOf(replica.Node))
 		}
 	}
+
 	parts := slices.DeleteFunc(byIndex[:], func(domains []string) bool { return domains == nil })
 	required := 1
-	if b.EC != nil {
-		required = b.EC.RequiredBlocks(b.Length)
+	if block.EC != nil {
+		required = block.EC.RequiredBlocks(block.Length)
 	}
-	return countSmallestUnion(nil, parts, len(parts)-required+1, len(b.Replicas))
+	return countSmallestUnion(nil, parts, len(parts)-required+1, len(block.Replicas))
 }
 
 // countSmallestUnion returns the size of the smallest union of base with n of the sets, or limit if
@@ -118,6 +126,7 @@ func countSmallestUnion(base []string, sets [][]string, n, limit int) int {
 	if n <= 0 || len(base) >= limit {
 		return min(len(base), limit)
 	}
+
 	for i := 0; i+n <= len(sets); i++ {
 		union := base
 		for _, element := range sets[i] {
@@ -130,32 +139,33 @@ func countSmallestUnion(base []string, sets [][]string, n, limit int) int {
 	return limit
 }
 
-func countStoredBytes(b *protocol.BlockHealth) (stored int64) {
-	for _, r := range b.Replicas {
-		length := b.Length
-		if b.EC != nil {
-			length = b.EC.InternalBlockLength(b.Length, r.Index)
+func countStoredBytes(block *protocol.BlockHealth) (stored int64) {
+	for _, replica := range block.Replicas {
+		length := block.Length
+		if block.EC != nil {
+			length = block.EC.InternalBlockLength(block.Length, replica.Index)
 		}
-		stored += length + countArrayParityBytes(r.Array, length)
+		stored += length + countArrayParityBytes(replica.Array, length)
 	}
-	if g := b.Group; g != nil && g.FileBytes > 0 {
-		shared := g.Parity.Length*int64(len(g.Replicas)) + g.DeletedBytes
-		stored += int64(float64(shared) * float64(b.Length) / float64(g.FileBytes))
+
+	if group := block.Group; group != nil && group.FileBytes > 0 {
+		shared := group.Parity.Length*int64(len(group.Replicas)) + group.DeletedBytes
+		stored += int64(float64(shared) * float64(block.Length) / float64(group.FileBytes))
 	}
 	return stored
 }
 
 // countArrayParityBytes returns the parity of a file of the given length on an array, which may be
 // nil. The parity of a short last stripe is as long as its first stripe unit.
-func countArrayParityBytes(a *dfs.ArrayStatus, length int64) int64 {
-	if a == nil {
+func countArrayParityBytes(array *dfs.ArrayStatus, length int64) int64 {
+	if array == nil {
 		return 0
 	}
-	stripe := a.Unit * int64(len(a.Members)-1)
+	stripe := array.Unit * int64(len(array.Members)-1)
 	if stripe <= 0 {
 		return 0
 	}
-	return length/stripe*a.Unit + min(length%stripe, a.Unit)
+	return length/stripe*array.Unit + min(length%stripe, array.Unit)
 }
 
 // String returns one line, such as "3 replicas; survives 2 DataNodes; 30 B on disk (3.00x)".
@@ -163,17 +173,20 @@ func (p Protection) String() string {
 	if p.Length == 0 {
 		return p.Scheme + "; no complete blocks"
 	}
+
+	onlyOnHealthyArrays := p.OnArrays > 0 && p.OnArrays == p.Replicas && p.OnDegradedArrays == 0
 	survives := "survives " + formatCount(p.NodeFailures, "DataNode")
 	switch {
 	case p.NodeFailures < 0:
 		survives = "has unreadable blocks"
-	case p.NodeFailures == 0 && p.OnArrays > 0 && p.OnArrays == p.Replicas && p.OnDegradedArrays == 0:
+	case p.NodeFailures == 0 && onlyOnHealthyArrays:
 		survives = "survives 1 disk, but no DataNode failure"
 	case p.NodeFailures == 0:
 		survives = "survives no DataNode failure"
 	case p.SurvivesRack:
 		survives += " or a rack"
 	}
+
 	scheme := p.Scheme
 	if p.OnArrays == p.Replicas && p.OnArrays > 0 {
 		scheme += ", on RAID-5 arrays"
@@ -183,6 +196,7 @@ func (p Protection) String() string {
 	if p.OnDegradedArrays > 0 {
 		scheme += " (DEGRADED)"
 	}
+
 	parts := []string{scheme, survives}
 	if p.ParityGroups > 0 {
 		parts = append(parts, formatCount(p.ParityGroups, "parity group"))

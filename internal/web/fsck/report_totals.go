@@ -47,7 +47,10 @@ type sizeCounts struct {
 }
 
 // adminStateCounts counts the replicas on DataNodes in decommission or maintenance states.
-type adminStateCounts struct{ decommissioning, decommissioned, enteringMaintenance, inMaintenance int64 }
+type adminStateCounts struct {
+	decommissioning, decommissioned    int64
+	enteringMaintenance, inMaintenance int64
+}
 
 // parityCounts holds the statistics on parity groups.
 type parityCounts struct {
@@ -90,84 +93,97 @@ func (t *totals) status() string {
 	return "HEALTHY"
 }
 
-func (t *totals) countBlock(b *protocol.BlockHealth, storagePolicyID uint8) {
-	live := b.LiveReplicas()
-	decommissioned := b.CountReplicas(protocol.ReplicaDecommissioned)
-	decommissioning := b.CountReplicas(protocol.ReplicaDecommissioning)
-	entering, maintained := b.CountReplicas(protocol.ReplicaEnteringMaintenance), b.CountReplicas(protocol.ReplicaInMaintenance)
+func (t *totals) countBlock(block *protocol.BlockHealth, storagePolicyID uint8) {
+	live := block.LiveReplicas()
+	decommissioned := block.CountReplicas(protocol.ReplicaDecommissioned)
+	decommissioning := block.CountReplicas(protocol.ReplicaDecommissioning)
+	entering := block.CountReplicas(protocol.ReplicaEnteringMaintenance)
+	maintained := block.CountReplicas(protocol.ReplicaInMaintenance)
 	found := live + decommissioned + decommissioning + entering + maintained
+
 	t.replicas += int64(found)
-	t.expected += int64(b.Expected)
+	t.expected += int64(block.Expected)
 	t.outOfService.decommissioned += int64(decommissioned)
 	t.outOfService.decommissioning += int64(decommissioning)
 	t.outOfService.enteringMaintenance += int64(entering)
 	t.outOfService.inMaintenance += int64(maintained)
-	if b.EC != nil && b.IsLost() || b.EC == nil && found < t.cluster.MinReplication && (b.Group == nil || b.Group.Missing > 1) {
+
+	canUseParity := block.Group != nil && block.Group.Missing <= 1
+	tooFewReplicas := block.EC == nil && found < t.cluster.MinReplication && !canUseParity
+	if tooFewReplicas || block.EC != nil && block.IsLost() {
 		t.underMin++
 	}
+
 	// A block group that lacks an internal block needs its copies of the others.
-	if live > b.Expected && (b.EC == nil || b.ReadableInternalBlocks(false) >= b.Expected) {
+	if live > block.Expected && (block.EC == nil || block.ReadableInternalBlocks(false) >= block.Expected) {
 		t.overReplicated++
 	}
-	if b.EC == nil {
-		t.countParityGroup(b, storagePolicyID)
+
+	if block.EC == nil {
+		t.countParityGroup(block, storagePolicyID)
 	}
-	t.countBlockByStorageTypes(b, storagePolicyID)
+	t.countBlockByStorageTypes(block, storagePolicyID)
 }
 
-func (t *totals) countParityGroup(b *protocol.BlockHealth, storagePolicyID uint8) {
-	g := b.Group
-	if g == nil {
-		if p, ok := dfs.PolicyByID(storagePolicyID); ok && p.ParityGroupSize() > 0 {
+func (t *totals) countParityGroup(block *protocol.BlockHealth, storagePolicyID uint8) {
+	group := block.Group
+	if group == nil {
+		if policy, ok := dfs.PolicyByID(storagePolicyID); ok && policy.ParityGroupSize() > 0 {
 			t.candidates++
 		}
 		return
 	}
+
 	t.grouped++
-	if !t.seen.add(g.Parity.ID) {
+	if !t.seen.add(group.Parity.ID) {
 		return
 	}
+
 	t.groups++
-	if b.CriticalRack != "" {
+	if block.CriticalRack != "" {
 		t.rackDependent++
 	}
-	t.parityBytes += g.Parity.Length
+	t.parityBytes += group.Parity.Length
 	switch {
-	case g.Missing == 1:
+	case group.Missing == 1:
 		t.degraded++
-	case g.Missing > 1:
+	case group.Missing > 1:
 		t.lost++
 	}
 }
 
 // countBlockByStorageTypes counts a block by its storage types and policy, for -storagepolicies.
-func (t *totals) countBlockByStorageTypes(b *protocol.BlockHealth, storagePolicyID uint8) {
-	p, ok := dfs.PolicyByID(storagePolicyID)
-	if !ok || len(b.Replicas) == 0 {
+func (t *totals) countBlockByStorageTypes(block *protocol.BlockHealth, storagePolicyID uint8) {
+	policy, ok := dfs.PolicyByID(storagePolicyID)
+	if !ok || len(block.Replicas) == 0 {
 		return
 	}
-	count := map[dfs.StorageType]int{}
-	n := 0
-	for _, r := range b.Replicas {
-		if r.Condition.IsReadable() {
-			count[r.Type]++
-			n++
+
+	actual := map[dfs.StorageType]int{}
+	readable := 0
+	for _, replica := range block.Replicas {
+		if replica.Condition.IsReadable() {
+			actual[replica.Type]++
+			readable++
 		}
 	}
-	fits := true
+
 	wanted := map[dfs.StorageType]int{}
-	for i := range n {
-		wanted[p.Creation[min(i, len(p.Creation)-1)]]++
+	for i := range readable {
+		wanted[policy.Creation[min(i, len(policy.Creation)-1)]]++
 	}
+
+	fits := true
 	var parts []string
-	for typ, k := range count {
-		parts = append(parts, typ.String()+":"+strconv.Itoa(k))
-		fits = fits && wanted[typ] == k
+	for typ, replicas := range actual {
+		parts = append(parts, typ.String()+":"+strconv.Itoa(replicas))
+		fits = fits && wanted[typ] == replicas
 	}
 	slices.Sort(parts)
-	key := strings.Join(parts, ",") + "(" + p.Name + ")"
-	c := t.byPolicy[key]
-	t.byPolicy[key] = policyCount{c.blocks + 1, fits}
+
+	key := strings.Join(parts, ",") + "(" + policy.Name + ")"
+	previous := t.byPolicy[key]
+	t.byPolicy[key] = policyCount{previous.blocks + 1, fits}
 	if !fits {
 		t.policyViolations++
 	}

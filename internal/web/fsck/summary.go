@@ -31,43 +31,44 @@ func formatJavaFloat(f float32) string {
 }
 
 func (c *checker) printSummary() {
-	t := &c.total
+	total := &c.total
 	for _, warning := range c.cfg.Source.Warnings() {
 		c.printf("\nWARNING: %s", warning)
 	}
-	c.printf("\nStatus: %s\n Number of data-nodes:\t%d\n Number of racks:\t\t%d\n Total dirs:\t\t\t%d\n Total symlinks:\t\t0\n",
-		t.status(), t.cluster.Datanodes, t.cluster.Racks, t.dirs)
+	c.printf("\nStatus: %s\n Number of data-nodes:\t%d\n Number of racks:\t\t%d\n"+
+		" Total dirs:\t\t\t%d\n Total symlinks:\t\t0\n",
+		total.status(), total.cluster.Datanodes, total.cluster.Racks, total.dirs)
+
 	c.printf("\nReplicated Blocks:\n")
-	t.sectionCounts = &t.replicated
+	total.sectionCounts = &total.replicated
 	c.printSizeTotals("block")
-	c.printMissingBlocksBanner(
-		"BLOCKS",
-		fmt.Sprintf(
-			"UNDER MIN REPL'D BLOCKS:\t%d%s\n  MINIMAL BLOCK REPLICATION:\t%d",
-			t.underMin,
-			formatPercent(t.underMin, t.blocks),
-			t.cluster.MinReplication,
-		),
-	)
-	c.printCountWithPercent("Minimally replicated blocks:", t.blocks-t.underMin)
-	c.printCountWithPercent("Over-replicated blocks:", t.overReplicated)
-	c.printCountWithPercent("Under-replicated blocks:", t.underReplicated)
-	c.printCountWithPercent("Mis-replicated blocks:\t", t.misReplicated)
-	c.printf(" Default replication factor:\t%d\n Average block replication:\t%s\n", t.cluster.Replication, t.averageReplication())
-	c.printf(" Missing blocks:\t\t%d\n Corrupt blocks:\t\t%d\n", t.missing, t.corrupt)
-	c.printReplicaTotals("Missing replicas:\t", t.cluster.Queued)
+	c.printMissingBlocksBanner("BLOCKS",
+		fmt.Sprintf("UNDER MIN REPL'D BLOCKS:\t%d%s\n  MINIMAL BLOCK REPLICATION:\t%d",
+			total.underMin, formatPercent(total.underMin, total.blocks), total.cluster.MinReplication))
+	c.printCountWithPercent("Minimally replicated blocks:", total.blocks-total.underMin)
+	c.printCountWithPercent("Over-replicated blocks:", total.overReplicated)
+	c.printCountWithPercent("Under-replicated blocks:", total.underReplicated)
+	c.printCountWithPercent("Mis-replicated blocks:\t", total.misReplicated)
+	c.printf(" Default replication factor:\t%d\n Average block replication:\t%s\n",
+		total.cluster.Replication, total.averageReplication())
+	c.printf(" Missing blocks:\t\t%d\n Corrupt blocks:\t\t%d\n", total.missing, total.corrupt)
+	c.printReplicaTotals("Missing replicas:\t", total.cluster.Queued)
 
 	c.printf("\nErasure Coded Block Groups:\n")
-	t.sectionCounts = &t.striped
+	total.sectionCounts = &total.striped
 	c.printSizeTotals("block group")
-	c.printMissingBlocksBanner("BLOCK GROUPS", fmt.Sprintf("UNRECOVERABLE BLOCK GROUPS:\t%d%s", t.underMin, formatPercent(t.underMin, t.blocks)))
-	c.printCountWithPercent("Minimally erasure-coded block groups:", t.blocks-t.underMin)
-	c.printCountWithPercent("Over-erasure-coded block groups:", t.overReplicated)
-	c.printCountWithPercent("Under-erasure-coded block groups:", t.underReplicated)
-	c.printCountWithPercent("Unsatisfactory placement block groups:", t.misReplicated)
-	c.printf(" Average block group size:\t%s\n Missing block groups:\t\t%d\n Corrupt block groups:\t\t%d\n", t.averageReplication(), t.missing, t.corrupt)
+	c.printMissingBlocksBanner("BLOCK GROUPS",
+		fmt.Sprintf("UNRECOVERABLE BLOCK GROUPS:\t%d%s",
+			total.underMin, formatPercent(total.underMin, total.blocks)))
+	c.printCountWithPercent("Minimally erasure-coded block groups:", total.blocks-total.underMin)
+	c.printCountWithPercent("Over-erasure-coded block groups:", total.overReplicated)
+	c.printCountWithPercent("Under-erasure-coded block groups:", total.underReplicated)
+	c.printCountWithPercent("Unsatisfactory placement block groups:", total.misReplicated)
+	c.printf(" Average block group size:\t%s\n Missing block groups:\t\t%d\n Corrupt block groups:\t\t%d\n",
+		total.averageReplication(), total.missing, total.corrupt)
 	// Pass 0 queued blocks, because the summary of replicated blocks already includes them.
 	c.printReplicaTotals("Missing internal blocks:", 0)
+
 	c.printParityGroups()
 	if c.opts.policies {
 		c.printStoragePolicies()
@@ -75,21 +76,23 @@ func (c *checker) printSummary() {
 }
 
 func (c *checker) printSizeTotals(blockLabel string) {
-	t := &c.total
-	c.printf(" Total size:\t%d B", t.size)
-	if t.open.size > 0 {
-		c.printf(" (Total open files size: %d B)", t.open.size)
+	total := &c.total
+	c.printf(" Total size:\t%d B", total.size)
+	if total.open.size > 0 {
+		c.printf(" (Total open files size: %d B)", total.open.size)
 	}
-	c.printf("\n Total files:\t%d", t.files)
-	if t.open.files > 0 {
-		c.printf(" (Files currently being written: %d)", t.open.files)
+
+	c.printf("\n Total files:\t%d", total.files)
+	if total.open.files > 0 {
+		c.printf(" (Files currently being written: %d)", total.open.files)
 	}
-	c.printf("\n Total %ss (validated):\t%d", blockLabel, t.blocks)
-	if t.blocks > 0 {
-		c.printf(" (avg. %s size %d B)", blockLabel, t.size/t.blocks)
+
+	c.printf("\n Total %ss (validated):\t%d", blockLabel, total.blocks)
+	if total.blocks > 0 {
+		c.printf(" (avg. %s size %d B)", blockLabel, total.size/total.blocks)
 	}
-	if t.open.blocks > 0 {
-		c.printf(" (Total open file %ss (not validated): %d)", blockLabel, t.open.blocks)
+	if total.open.blocks > 0 {
+		c.printf(" (Total open file %ss (not validated): %d)", blockLabel, total.open.blocks)
 	}
 	c.printf("\n")
 }
@@ -97,23 +100,24 @@ func (c *checker) printSizeTotals(blockLabel string) {
 // printMissingBlocksBanner prints the framed warning in fsck's summary about blocks that are
 // missing, corrupt or below minimum replication, if there are any.
 func (c *checker) printMissingBlocksBanner(blocksLabel, underMinLine string) {
-	t := &c.total
-	if t.corruptFiles == 0 && t.underMin == 0 {
+	total := &c.total
+	if total.corruptFiles == 0 && total.underMin == 0 {
 		return
 	}
+
 	const frame = "  ********************************\n"
 	c.printf(frame)
-	if t.underMin > 0 {
+	if total.underMin > 0 {
 		c.printf("  %s\n", underMinLine)
 	}
-	if t.corruptFiles > 0 {
-		c.printf("  CORRUPT FILES:\t%d\n", t.corruptFiles)
+	if total.corruptFiles > 0 {
+		c.printf("  CORRUPT FILES:\t%d\n", total.corruptFiles)
 	}
-	if t.missing > 0 {
-		c.printf("  MISSING %s:\t%d\n  MISSING SIZE:\t\t%d B\n", blocksLabel, t.missing, t.missingSize)
+	if total.missing > 0 {
+		c.printf("  MISSING %s:\t%d\n  MISSING SIZE:\t\t%d B\n", blocksLabel, total.missing, total.missingSize)
 	}
-	if t.corrupt > 0 {
-		c.printf("  CORRUPT %s: \t%d\n  CORRUPT SIZE:\t\t%d B\n", blocksLabel, t.corrupt, t.corruptSize)
+	if total.corrupt > 0 {
+		c.printf("  CORRUPT %s: \t%d\n  CORRUPT SIZE:\t\t%d B\n", blocksLabel, total.corrupt, total.corruptSize)
 	}
 	c.printf(frame)
 }
@@ -129,60 +133,74 @@ func (c *sectionCounts) averageReplication() string {
 
 // printReplicaTotals prints the replica counts at the end of a section of the fsck summary.
 func (c *checker) printReplicaTotals(missingLabel string, queuedBlocks int64) {
-	t := &c.total
-	c.printf(" %s\t%d", missingLabel, t.missingReplicas)
-	if t.replicas > 0 {
-		c.printf("%s", formatPercent(t.missingReplicas, t.expected))
+	total := &c.total
+	c.printf(" %s\t%d", missingLabel, total.missingReplicas)
+	if total.replicas > 0 {
+		c.printf("%s", formatPercent(total.missingReplicas, total.expected))
 	}
 	c.printf("\n")
-	for _, l := range []struct {
-		name string
-		n    int64
-		show bool
+
+	adminStates := []struct {
+		label      string
+		count      int64
+		showIfZero bool
 	}{
-		{"DecommissionedReplicas:", t.outOfService.decommissioned, false}, {"DecommissioningReplicas:", t.outOfService.decommissioning, false},
-		{"EnteringMaintenanceReplicas:", t.outOfService.enteringMaintenance, c.opts.maintenance}, {"InMaintenanceReplicas:", t.outOfService.inMaintenance, c.opts.maintenance},
-	} {
-		if l.n > 0 || l.show {
-			c.printf(" %s\t%d\n", l.name, l.n)
+		{"DecommissionedReplicas:", total.outOfService.decommissioned, false},
+		{"DecommissioningReplicas:", total.outOfService.decommissioning, false},
+		{"EnteringMaintenanceReplicas:", total.outOfService.enteringMaintenance, c.opts.maintenance},
+		{"InMaintenanceReplicas:", total.outOfService.inMaintenance, c.opts.maintenance},
+	}
+	for _, state := range adminStates {
+		if state.count > 0 || state.showIfZero {
+			c.printf(" %s\t%d\n", state.label, state.count)
 		}
 	}
+
 	c.printf(" Blocks queued for replication:\t%d\n", queuedBlocks)
 }
 
 // printParityGroups prints the section on parity groups and on blocks at risk.
 func (c *checker) printParityGroups() {
-	t := &c.total
-	c.printf("\nParity Groups:\n Groups:\t\t\t%d\n Blocks in groups:\t\t%d\n Blocks waiting for a group:\t%d\n Parity bytes:\t\t\t%d B\n",
-		t.groups, t.grouped, t.candidates, t.parityBytes)
-	c.printf(" Degraded groups:\t\t%d%s\n Lost groups:\t\t\t%d%s\n", t.degraded, formatPercent(t.degraded, t.groups), t.lost, formatPercent(t.lost, t.groups))
-	if t.cluster.Waiting > 0 {
-		c.printf(" Waiting for nodes:\t\t%d (%s)\n", t.cluster.Waiting, t.cluster.WaitReason)
+	total := &c.total
+	c.printf("\nParity Groups:\n Groups:\t\t\t%d\n Blocks in groups:\t\t%d\n"+
+		" Blocks waiting for a group:\t%d\n Parity bytes:\t\t\t%d B\n",
+		total.groups, total.grouped, total.candidates, total.parityBytes)
+	c.printf(" Degraded groups:\t\t%d%s\n Lost groups:\t\t\t%d%s\n",
+		total.degraded, formatPercent(total.degraded, total.groups),
+		total.lost, formatPercent(total.lost, total.groups))
+	if total.cluster.Waiting > 0 {
+		c.printf(" Waiting for nodes:\t\t%d (%s)\n", total.cluster.Waiting, total.cluster.WaitReason)
 	}
-	p, s := &t.replicated, &t.striped
-	c.printf("\nOne more failure could lose:\t%d block(s) of %d file(s)\n", p.atRisk+s.atRisk, p.atRiskFiles+s.atRiskFiles)
-	c.printf("Lost to failures:\t\t%d block(s) of %d file(s)\n", p.missing+p.corrupt+s.missing+s.corrupt, p.corruptFiles+s.corruptFiles)
-	if t.rackDependent > 0 {
-		c.printf("Dependent on one rack:\t\t%d parity group(s) or block group(s)\n", t.rackDependent)
+
+	replicated, striped := &total.replicated, &total.striped
+	c.printf("\nOne more failure could lose:\t%d block(s) of %d file(s)\n",
+		replicated.atRisk+striped.atRisk, replicated.atRiskFiles+striped.atRiskFiles)
+	c.printf("Lost to failures:\t\t%d block(s) of %d file(s)\n",
+		replicated.missing+replicated.corrupt+striped.missing+striped.corrupt,
+		replicated.corruptFiles+striped.corruptFiles)
+	if total.rackDependent > 0 {
+		c.printf("Dependent on one rack:\t\t%d parity group(s) or block group(s)\n", total.rackDependent)
 	}
-	for _, reason := range slices.Sorted(maps.Keys(t.waiting)) {
-		c.printf("Waiting for repair:\t\t%d block(s): %s\n", t.waiting[reason], reason)
+	for _, reason := range slices.Sorted(maps.Keys(total.waiting)) {
+		c.printf("Waiting for repair:\t\t%d block(s): %s\n", total.waiting[reason], reason)
 	}
 }
 
 func (c *checker) printStoragePolicies() {
-	t := &c.total
-	table := func(title string, fits bool) {
+	total := &c.total
+	printTable := func(title string, fits bool) {
 		c.printf("\n%s\n%-30s  %-16s  %s\n", title, "Storage Policy", "# of blocks", "% of blocks")
-		for _, key := range slices.Sorted(maps.Keys(t.byPolicy)) {
-			if p := t.byPolicy[key]; p.satisfied == fits {
-				c.printf("%-30s  %10d %19s%%\n", key, p.blocks, fmt.Sprintf("%.4f", 100*float64(p.blocks)/float64(t.replicated.blocks+t.striped.blocks)))
+		for _, key := range slices.Sorted(maps.Keys(total.byPolicy)) {
+			if count := total.byPolicy[key]; count.satisfied == fits {
+				percent := 100 * float64(count.blocks) / float64(total.replicated.blocks+total.striped.blocks)
+				c.printf("%-30s  %10d %19s%%\n", key, count.blocks, fmt.Sprintf("%.4f", percent))
 			}
 		}
 	}
-	table("Blocks satisfying the specified storage policy:", true)
-	if t.policyViolations > 0 {
-		table("Blocks NOT satisfying the specified storage policy:", false)
+
+	printTable("Blocks satisfying the specified storage policy:", true)
+	if total.policyViolations > 0 {
+		printTable("Blocks NOT satisfying the specified storage policy:", false)
 		return
 	}
 	c.printf("\nAll blocks satisfy specified storage policy.\n")
@@ -216,10 +234,12 @@ func (c *checker) readLostBlocksPage(cookie uint64) (list []protocol.LostBlock, 
 	if cookie == endCookie {
 		return nil, cookie, nil
 	}
+
 	var after dfs.BlockID
 	if cookie > 0 {
 		after = dfs.FirstBlockID + dfs.BlockID(cookie) - 1
 	}
+
 	for {
 		page, err := c.cfg.Source.LostBlocks(&c.caller, c.path, after, lostBlocksPageSize)
 		if err != nil || len(page) == 0 {
@@ -236,27 +256,32 @@ func (c *checker) readLostBlocksPage(cookie uint64) (list []protocol.LostBlock, 
 
 // listLostBlocks prints one page of lost blocks.
 func (c *checker) listLostBlocks() error {
-	skip, err := uint64(0), error(nil)
+	var cookie uint64
 	if c.startAfter != "" {
-		if skip, err = strconv.ParseUint(c.startAfter, 10, 62); err != nil {
+		var err error
+		cookie, err = strconv.ParseUint(c.startAfter, 10, 62)
+		if err != nil {
 			return dfs.Errorf(dfs.IllegalArgument, "startblockafter %q is not a number", c.startAfter)
 		}
 	}
-	list, skip, err := c.readLostBlocksPage(skip)
+
+	list, cookie, err := c.readLostBlocksPage(cookie)
 	if err != nil {
 		return err
 	}
+
 	count := strconv.Itoa(len(list))
 	switch {
 	case len(list) > 0:
-	case skip == 0:
+	case cookie == 0:
 		count = "no"
 	default:
 		count = "no more"
 	}
-	c.printf("Cookie:\t%d\n", skip)
-	for _, b := range list {
-		c.printf("%s\t%d\t%s\n", b.ID, b.Replication, b.Path)
+
+	c.printf("Cookie:\t%d\n", cookie)
+	for _, block := range list {
+		c.printf("%s\t%d\t%s\n", block.ID, block.Replication, block.Path)
 	}
 	c.printf("\n\nThe filesystem under path '%s' has %s CORRUPT files\n\n", c.path, count)
 	return nil
@@ -265,9 +290,15 @@ func (c *checker) listLostBlocks() error {
 // replicaStatusNames maps replica states to the status words in "fsck -blockId" output. Hadoop's
 // client derives its exit code from the word on the last line.
 var replicaStatusNames = map[protocol.ReplicaCondition]string{
-	protocol.ReplicaLive: "HEALTHY", protocol.ReplicaStaleContent: "HEALTHY", protocol.ReplicaStaleNode: "STALE", protocol.ReplicaExcess: "EXCESS",
-	protocol.ReplicaDecommissioning: "DECOMMISSIONING", protocol.ReplicaDecommissioned: "DECOMMISSIONED",
-	protocol.ReplicaEnteringMaintenance: "ENTERING MAINTENANCE", protocol.ReplicaInMaintenance: "IN MAINTENANCE", protocol.ReplicaCorrupt: "CORRUPT",
+	protocol.ReplicaLive:                "HEALTHY",
+	protocol.ReplicaStaleContent:        "HEALTHY",
+	protocol.ReplicaStaleNode:           "STALE",
+	protocol.ReplicaExcess:              "EXCESS",
+	protocol.ReplicaDecommissioning:     "DECOMMISSIONING",
+	protocol.ReplicaDecommissioned:      "DECOMMISSIONED",
+	protocol.ReplicaEnteringMaintenance: "ENTERING MAINTENANCE",
+	protocol.ReplicaInMaintenance:       "IN MAINTENANCE",
+	protocol.ReplicaCorrupt:             "CORRUPT",
 }
 
 // checkBlocksByID prints the details of the blocks named with the -blockId option.
@@ -278,7 +309,8 @@ func (c *checker) checkBlocksByID() error {
 			c.printf("Incorrect blockId format: %s\n", name)
 			continue
 		}
-		b, file, err := c.cfg.Source.FsckBlock(&c.caller, id)
+
+		block, file, err := c.cfg.Source.FsckBlock(&c.caller, id)
 		if dfs.Is(err, dfs.NotFound) {
 			c.printf("\nBlock %s does not exist\n", name)
 			continue
@@ -286,7 +318,8 @@ func (c *checker) checkBlocksByID() error {
 		if err != nil {
 			return err
 		}
-		c.printBlockDetails(name, file, &b)
+
+		c.printBlockDetails(name, file, &block)
 	}
 	return nil
 }
@@ -302,43 +335,53 @@ func parseBlockID(name string) (dfs.BlockID, bool) {
 	return dfs.BlockID(id), err == nil
 }
 
-func (c *checker) printBlockDetails(name, file string, b *protocol.BlockHealth) {
+func (c *checker) printBlockDetails(name, file string, block *protocol.BlockHealth) {
 	file = cmp.Or(file, "no file, but a parity group")
-	c.printf("\nBlock Id: %s\nBlock belongs to: %s\nNo. of Expected Replica: %d\nNo. of live Replica: %d\n", name, file, b.Expected, b.LiveReplicas())
-	for _, l := range []struct {
+	c.printf("\nBlock Id: %s\nBlock belongs to: %s\nNo. of Expected Replica: %d\nNo. of live Replica: %d\n",
+		name, file, block.Expected, block.LiveReplicas())
+
+	conditions := []struct {
 		name string
 		cond protocol.ReplicaCondition
-	}{{"excess", protocol.ReplicaExcess}, {"stale", protocol.ReplicaStaleNode},
-		{"decommissioned", protocol.ReplicaDecommissioned}, {"decommissioning", protocol.ReplicaDecommissioning}} {
-		c.printf("No. of %s Replica: %d\n", l.name, b.CountReplicas(l.cond))
+	}{
+		{"excess", protocol.ReplicaExcess},
+		{"stale", protocol.ReplicaStaleNode},
+		{"decommissioned", protocol.ReplicaDecommissioned},
+		{"decommissioning", protocol.ReplicaDecommissioning},
+	}
+	for _, row := range conditions {
+		c.printf("No. of %s Replica: %d\n", row.name, block.CountReplicas(row.cond))
 	}
 	if c.opts.maintenance {
-		c.printf(
-			"No. of entering maintenance Replica: %d\nNo. of in maintenance Replica: %d\n",
-			b.CountReplicas(protocol.ReplicaEnteringMaintenance),
-			b.CountReplicas(protocol.ReplicaInMaintenance),
-		)
+		c.printf("No. of entering maintenance Replica: %d\nNo. of in maintenance Replica: %d\n",
+			block.CountReplicas(protocol.ReplicaEnteringMaintenance),
+			block.CountReplicas(protocol.ReplicaInMaintenance))
 	}
-	c.printf("No. of corrupted Replica: %d\n", b.CountReplicas(protocol.ReplicaCorrupt))
-	if b.WaitReason != "" {
-		c.printf("Waiting for repair: %s\n", b.WaitReason)
+	c.printf("No. of corrupted Replica: %d\n", block.CountReplicas(protocol.ReplicaCorrupt))
+
+	if block.WaitReason != "" {
+		c.printf("Waiting for repair: %s\n", block.WaitReason)
 	}
-	if g := b.Group; g != nil {
-		c.printf("Parity group: %s with %d of %d blocks, %d of them missing\n", g.Parity, g.Members, g.Data, g.Missing)
-		for _, r := range g.Replicas {
-			c.printf("Parity on datanode/rack: %s%s is %s\n", r.Node.Host, r.Node.Location, replicaStatusNames[r.Condition])
+
+	if group := block.Group; group != nil {
+		c.printf("Parity group: %s with %d of %d blocks, %d of them missing\n",
+			group.Parity, group.Members, group.Data, group.Missing)
+		for _, replica := range group.Replicas {
+			c.printf("Parity on datanode/rack: %s%s is %s\n",
+				replica.Node.Host, replica.Node.Location, replicaStatusNames[replica.Condition])
 		}
 	}
-	for _, r := range b.Replicas {
-		c.printf("Block replica on datanode/rack: %s%s is %s\n", r.Node.Host, r.Node.Location, replicaStatusNames[r.Condition])
+	for _, replica := range block.Replicas {
+		c.printf("Block replica on datanode/rack: %s%s is %s\n",
+			replica.Node.Host, replica.Node.Location, replicaStatusNames[replica.Condition])
 	}
 
 	// The last line determines the exit code, and a block can be unreadable although its last
 	// replica counts as healthy.
 	switch {
-	case b.IsUnavailable():
+	case block.IsUnavailable():
 		c.printf("Block %s is UNAVAILABLE\n", name)
-	case b.IsLost() && b.ReadableReplicas() > 0: // too few internal blocks of a block group
+	case block.IsLost() && block.ReadableReplicas() > 0: // too few internal blocks of a block group
 		c.printf("Block %s is CORRUPT\n", name)
 	}
 }

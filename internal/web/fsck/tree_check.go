@@ -15,35 +15,41 @@ func (c *checker) checkTree(ctx context.Context) error {
 	c.total = totals{cluster: c.cfg.Source.ClusterHealth(), byPolicy: map[string]policyCount{}}
 	c.total.seen = blockIDSet{}
 	c.printf("\n")
+
 	var toDelete, snapshotDirs []string
-	err := c.cfg.Source.FsckTree(ctx, &c.caller, c.path, func(f *protocol.FileHealth) error {
-		c.checkFileOrDir(f)
-		if c.opts.remove && !f.Open && f.Type == dfs.TypeFile && hasLostBlocks(f) {
-			toDelete = append(toDelete, f.Path)
+	err := c.cfg.Source.FsckTree(ctx, &c.caller, c.path, func(file *protocol.FileHealth) error {
+		c.checkFileOrDir(file)
+		if c.opts.remove && !file.Open && file.Type == dfs.TypeFile && hasLostBlocks(file) {
+			toDelete = append(toDelete, file.Path)
 		}
-		if c.opts.snapshots && f.Flags&dfs.FlagSnapshotEnabled != 0 {
-			snapshotDirs = append(snapshotDirs, strings.TrimSuffix(f.Path, "/")+"/.snapshot")
+		if c.opts.snapshots && file.Flags&dfs.FlagSnapshotEnabled != 0 {
+			snapshotDirs = append(snapshotDirs, strings.TrimSuffix(file.Path, "/")+"/.snapshot")
 		}
 		return nil
 	})
-	for k := 0; k < len(snapshotDirs) && err == nil; k++ { // snapshots are read-only, so -delete does not apply to them
-		err = c.cfg.Source.FsckTree(ctx, &c.caller, snapshotDirs[k], func(f *protocol.FileHealth) error {
-			c.checkFileOrDir(f)
+
+	// Snapshots are read-only, so -delete does not apply to them.
+	for i := 0; i < len(snapshotDirs) && err == nil; i++ {
+		err = c.cfg.Source.FsckTree(ctx, &c.caller, snapshotDirs[i], func(file *protocol.FileHealth) error {
+			c.checkFileOrDir(file)
 			return nil
 		})
 	}
+
 	if err == nil {
 		err = c.confirm() // reconfirm leadership, as a failover may have happened meanwhile
 	}
 	if err != nil {
 		return err
 	}
-	for _, p := range toDelete {
-		if _, err := c.cfg.Source.Delete(ctx, &c.caller, p, false); err != nil {
+
+	for _, path := range toDelete {
+		if _, err := c.cfg.Source.Delete(ctx, &c.caller, path, false); err != nil {
 			return err
 		}
-		c.cfg.Log.Info("fsck deleted a file with missing blocks", "path", p, "user", c.caller.User)
+		c.cfg.Log.Info("fsck deleted a file with missing blocks", "path", path, "user", c.caller.User)
 	}
+
 	c.printSummary()
 	c.printEndTime()
 	c.printf("\n\nThe filesystem under path '%s' is %s", c.path, c.total.status())
@@ -51,121 +57,133 @@ func (c *checker) checkTree(ctx context.Context) error {
 }
 
 // checkFileOrDir adds a file or directory to the fsck totals and prints its part of the report.
-func (c *checker) checkFileOrDir(f *protocol.FileHealth) {
-	t := &c.total
-	if f.Type != dfs.TypeFile {
-		t.dirs++
+func (c *checker) checkFileOrDir(file *protocol.FileHealth) {
+	total := &c.total
+	if file.Type != dfs.TypeFile {
+		total.dirs++
 		if c.opts.files {
-			c.printf("%s <dir>\n", f.Path)
+			c.printf("%s <dir>\n", file.Path)
 		}
 		return
 	}
-	t.sectionCounts = &t.replicated
-	if f.ECPolicy != nil {
-		t.sectionCounts = &t.striped
+
+	total.sectionCounts = &total.replicated
+	if file.ECPolicy != nil {
+		total.sectionCounts = &total.striped
 	}
+
 	if c.opts.protection {
 		if c.midLine { // as in HDFS, a MISSING line has its newline in front
 			c.printf("\n")
 		}
-		c.printf("%s: %s\n", f.Path, MeasureProtection(f, t.cluster.Racks))
+		c.printf("%s: %s\n", file.Path, MeasureProtection(file, total.cluster.Racks))
 	}
-	c.reportWritePipeline(f)
-	c.reportUnavailableBlocks(f)
+	c.reportWritePipeline(file)
+	c.reportUnavailableBlocks(file)
+
 	// Like HDFS, skip open files without -openforwrite, unless they have lost blocks.
-	if f.Open && !c.opts.openForWrite && !hasLostBlocks(f) {
-		t.open.files++
-		t.open.size += f.Length
-		t.open.blocks += int64(len(f.Blocks))
+	if file.Open && !c.opts.openForWrite && !hasLostBlocks(file) {
+		total.open.files++
+		total.open.size += file.Length
+		total.open.blocks += int64(len(file.Blocks))
 		return
 	}
-	t.files++
-	t.size += f.Length
-	t.blocks += int64(len(f.Blocks))
-	if c.opts.files || f.Open {
-		c.printf("%s %d bytes, %s, %d block(s)", f.Path, f.Length, describeFileRedundancyPolicy(f), len(f.Blocks))
-		if f.Open {
+
+	total.files++
+	total.size += file.Length
+	total.blocks += int64(len(file.Blocks))
+	if c.opts.files || file.Open {
+		c.printf("%s %d bytes, %s, %d block(s)",
+			file.Path, file.Length, describeFileRedundancyPolicy(file), len(file.Blocks))
+		if file.Open {
 			c.printf(", OPENFORWRITE")
 		}
 		c.printf(": ")
 	}
 
-	pathPrinted := c.opts.files || f.Open
+	pathPrinted := c.opts.files || file.Open
 	var faults fileFaults
 	var lines strings.Builder
-	for i := range f.Blocks {
-		b := &f.Blocks[i]
-		c.total.countBlock(b, f.StoragePolicy)
-		c.reportBlockProblems(f, b, &faults, pathPrinted)
+	for i := range file.Blocks {
+		block := &file.Blocks[i]
+		c.total.countBlock(block, file.StoragePolicy)
+		c.reportBlockProblems(file, block, &faults, pathPrinted)
 		if c.opts.blocks {
-			c.writeBlockLine(&lines, i, b)
+			c.writeBlockLine(&lines, i, block)
 		}
 	}
+
 	if faults.missing+faults.corrupt > 0 {
 		c.total.corruptFiles++
-		c.reportMissingAndCorruptBlocks(f, &faults, pathPrinted)
+		c.reportMissingAndCorruptBlocks(file, &faults, pathPrinted)
 	} else if pathPrinted && faults.underReplicated+faults.misReplicated == 0 {
 		c.printf(" OK\n")
 	}
 	if faults.atRisk > 0 {
 		c.total.atRiskFiles++
-		c.printAtRiskFile(f, &faults, pathPrinted)
+		c.printAtRiskFile(file, &faults, pathPrinted)
 	}
 	if pathPrinted && c.opts.blocks {
 		c.printf("%s\n", lines.String())
 	}
 }
 
-// reportUnavailableBlocks reports a file that can't be read while DataNodes are down. As in HDFS, it
-// counts as corrupt only once they are dead, because scripts and -delete remove corrupt files.
-func (c *checker) reportUnavailableBlocks(f *protocol.FileHealth) {
+// reportUnavailableBlocks reports a file that can't be read while DataNodes are down. As in HDFS,
+// the file counts as corrupt only once they are dead, because scripts and -delete remove corrupt
+// files.
+func (c *checker) reportUnavailableBlocks(file *protocol.FileHealth) {
 	count := 0
-	for i := range f.Blocks {
-		if f.Blocks[i].IsUnavailable() {
+	for i := range file.Blocks {
+		if file.Blocks[i].IsUnavailable() {
 			count++
 		}
 	}
+
 	if count > 0 {
 		c.total.unavailableFiles++
-		c.printWarning("%s: UNAVAILABLE: %s can't be read until DataNodes that are down return.\n", f.Path, formatCount(count, "block"))
+		c.printWarning("%s: UNAVAILABLE: %s can't be read until DataNodes that are down return.\n",
+			file.Path, formatCount(count, "block"))
 	}
 }
 
 // reportWritePipeline reports an open file that has too few replicas, and a lease recovery that is
 // waiting for DataNodes or has closed the file without them.
-func (c *checker) reportWritePipeline(f *protocol.FileHealth) {
-	if b := &f.LastBlock; b.Awaited != "" {
+func (c *checker) reportWritePipeline(file *protocol.FileHealth) {
+	if block := &file.LastBlock; block.Awaited != "" {
 		c.printWarning("%s: lease recovery is WAITING for %s. To close the file without the bytes that "+
 			"only they have, run: fs debug forceRecoverLease -path %s\n",
-			f.Path, b.Awaited, shellquote.Quote(f.Path))
-	} else if b.IsUnderReplicated() {
+			file.Path, block.Awaited, shellquote.Quote(file.Path))
+	} else if block.IsUnderReplicated() {
 		c.printWarning("%s: the block under construction has %d of %d replicas. It is repaired once it "+
-			"is complete.\n", f.Path, b.Replicas, b.Expected)
+			"is complete.\n", file.Path, block.Replicas, block.Expected)
 	}
-	for _, b := range f.Unproven {
-		c.printWarning("%s: UNPROVEN length: a DataNode that missed lease recovery may have bytes beyond offset %d.",
-			f.Path, b.Offset+b.Length)
-		if len(b.Awaited) > 0 {
-			c.printf(" Waiting for %s.", strings.Join(b.Awaited, ", "))
+
+	for _, block := range file.Unproven {
+		c.printWarning("%s: UNPROVEN length: "+
+			"a DataNode that missed lease recovery may have bytes beyond offset %d.",
+			file.Path, block.Offset+block.Length)
+		if len(block.Awaited) > 0 {
+			c.printf(" Waiting for %s.", strings.Join(block.Awaited, ", "))
 		}
-		if len(b.Longer) > 0 {
+		if len(block.Longer) > 0 {
+			longer := &block.Longer[0]
 			c.printf(" A replica of %s on %s has %d more. To restore them, run: fs debug resolveLength -path %s",
-				b.ID, b.Longer[0].Locs[0].Node.TransferAddr(), b.Longer[0].Length-b.Length,
-				shellquote.Quote(f.Path))
+				block.ID, longer.Locs[0].Node.TransferAddr(), longer.Length-block.Length,
+				shellquote.Quote(file.Path))
 		}
 		c.printf("\n")
 	}
 }
 
 // describeFileRedundancyPolicy describes a file's replication factor, or its EC or parity policy.
-func describeFileRedundancyPolicy(f *protocol.FileHealth) string {
-	if f.ECPolicy != nil {
-		return "erasure-coded: policy=" + f.ECPolicy.Name
+func describeFileRedundancyPolicy(file *protocol.FileHealth) string {
+	if file.ECPolicy != nil {
+		return "erasure-coded: policy=" + file.ECPolicy.Name
 	}
-	if p, ok := dfs.PolicyByID(f.StoragePolicy); ok && p.ParityGroupSize() > 0 {
-		return "parity: policy=" + p.Name
+	if policy, ok := dfs.PolicyByID(file.StoragePolicy); ok && policy.ParityGroupSize() > 0 {
+		return "parity: policy=" + policy.Name
 	}
-	return fmt.Sprintf("replicated: replication=%d", f.Replication)
+	return fmt.Sprintf("replicated: replication=%d", file.Replication)
 }
 
 // fileFaults counts the problems of one file's blocks.
@@ -182,117 +200,132 @@ type fileFaults struct {
 
 // printAtRiskFile reports a file that would lose data with one more failure. Files with replication
 // factor 1 are always at risk, so they are reported only when fsck lists files anyway.
-func (c *checker) printAtRiskFile(f *protocol.FileHealth, faults *fileFaults, pathPrinted bool) {
+func (c *checker) printAtRiskFile(file *protocol.FileHealth, faults *fileFaults, pathPrinted bool) {
 	if pathPrinted || faults.underReplicated+faults.degraded+faults.down > 0 {
-		c.printWarning("%s: AT RISK %d blocks of total size %d B: one more failure could lose them.\n", f.Path, faults.atRisk, faults.atRiskSize)
+		c.printWarning("%s: AT RISK %d blocks of total size %d B: one more failure could lose them.\n",
+			file.Path, faults.atRisk, faults.atRiskSize)
 	}
 }
 
-// printWarning begins a line that HDFS would not print. Scripts take a line for that of a corrupt
+// printWarning begins a line that HDFS would not print. Scripts assume that a line names a corrupt
 // file if it begins with a path, or if it lacks "eplica", and some then delete the file.
 func (c *checker) printWarning(format string, args ...any) {
 	c.printf("\nReplica warning: "+format, args...)
 }
 
 // reportBlockProblems counts and prints the problems of one block.
-func (c *checker) reportBlockProblems(f *protocol.FileHealth, b *protocol.BlockHealth, faults *fileFaults, pathPrinted bool) {
-	t := &c.total
+func (c *checker) reportBlockProblems(
+	file *protocol.FileHealth, block *protocol.BlockHealth, faults *fileFaults, pathPrinted bool,
+) {
+	total := &c.total
 	printPath := func() {
 		if !pathPrinted {
-			c.printf("\n%s: ", f.Path)
+			c.printf("\n%s: ", file.Path)
 		}
 	}
-	live := b.LiveReplicas()
-	left := b.CountReplicas(protocol.ReplicaDecommissioned)
-	draining := b.CountReplicas(protocol.ReplicaDecommissioning)
-	entering := b.CountReplicas(protocol.ReplicaEnteringMaintenance)
-	found := live + left + draining + entering + b.CountReplicas(protocol.ReplicaInMaintenance)
-	if b.EC != nil {
-		found = b.ReadableInternalBlocks(false) // a duplicate of one internal block cannot replace a different, lost one
+
+	live := block.LiveReplicas()
+	decommissioned := block.CountReplicas(protocol.ReplicaDecommissioned)
+	decommissioning := block.CountReplicas(protocol.ReplicaDecommissioning)
+	entering := block.CountReplicas(protocol.ReplicaEnteringMaintenance)
+	maintained := block.CountReplicas(protocol.ReplicaInMaintenance)
+	found := live + decommissioned + decommissioning + entering + maintained
+	if block.EC != nil {
+		// A duplicate of one internal block cannot replace a different, lost one.
+		found = block.ReadableInternalBlocks(false)
 	}
-	if b.WaitReason != "" {
-		if t.waiting == nil {
-			t.waiting = map[string]int64{}
+
+	if block.WaitReason != "" {
+		if total.waiting == nil {
+			total.waiting = map[string]int64{}
 		}
-		t.waiting[b.WaitReason]++
+		total.waiting[block.WaitReason]++
 	}
-	if b.EC != nil && b.CriticalRack != "" { // countParityGroup counts each parity group once
-		t.rackDependent++
+	if block.EC != nil && block.CriticalRack != "" { // countParityGroup counts each parity group once
+		total.rackDependent++
 	}
-	if b.IsAtRisk() && !b.IsUnavailable() {
+
+	if block.IsAtRisk() && !block.IsUnavailable() {
 		faults.atRisk++
-		faults.atRiskSize += b.Length
-		t.atRisk++
-		if b.Group != nil {
+		faults.atRiskSize += block.Length
+		total.atRisk++
+		if block.Group != nil {
 			faults.degraded++
 		}
-		if b.AvailableReplicas() < b.ReadableReplicas() {
+		if block.AvailableReplicas() < block.ReadableReplicas() {
 			faults.down++
 		}
 	}
+
 	switch {
-	case isLostToCorruption(b):
+	case isLostToCorruption(block):
 		faults.corrupt++
-		faults.corruptSize += b.Length
-		c.printf("\n%s: CORRUPT blockpool %s block %s\n", f.Path, t.cluster.PoolID, b.ID)
-	case b.IsLost():
+		faults.corruptSize += block.Length
+		c.printf("\n%s: CORRUPT blockpool %s block %s\n", file.Path, total.cluster.PoolID, block.ID)
+	case block.IsLost():
 		faults.missing++
-		faults.missingSize += b.Length
-	case found < b.Expected && b.Complete:
+		faults.missingSize += block.Length
+	case found < block.Expected && block.Complete:
 		faults.underReplicated++
-		t.underReplicated++
-		t.missingReplicas += int64(b.Expected - found)
+		total.underReplicated++
+		total.missingReplicas += int64(block.Expected - found)
 		printPath()
-		c.printf(" Under replicated %s:%s. Target Replicas is %d but found %d live replica(s), %d decommissioned replica(s), %d decommissioning replica(s)",
-			t.cluster.PoolID, b.Block, b.Expected, live, left, draining)
+		c.printf(" Under replicated %s:%s. Target Replicas is %d but found %d live replica(s), "+
+			"%d decommissioned replica(s), %d decommissioning replica(s)",
+			total.cluster.PoolID, block.Block, block.Expected, live, decommissioned, decommissioning)
 		if c.opts.maintenance {
-			c.printf(", %d entering maintenance replica(s) and %d in maintenance replica(s)", entering, b.CountReplicas(protocol.ReplicaInMaintenance))
+			c.printf(", %d entering maintenance replica(s) and %d in maintenance replica(s)", entering, maintained)
 		}
 		if found == 0 {
 			c.printf("; its parity group can reconstruct it")
 		}
 		c.printf(".\n")
 	}
-	if b.EC != nil && b.IsLost() {
-		c.printWarning("%s: bytes %d to %d are unrecoverable: block group %s needs %d internal blocks and has %d.\n",
-			f.Path, b.Offset, b.Offset+b.Length-1, b.ID, b.EC.RequiredBlocks(b.Length), found)
+
+	if block.EC != nil && block.IsLost() {
+		c.printWarning("%s: bytes %d to %d are unrecoverable: "+
+			"block group %s needs %d internal blocks and has %d.\n",
+			file.Path, block.Offset, block.Offset+block.Length-1,
+			block.ID, block.EC.RequiredBlocks(block.Length), found)
 	}
-	if b.Misplaced != "" {
+	if block.Misplaced != "" {
 		faults.misReplicated++
-		t.misReplicated++
+		total.misReplicated++
 		printPath()
-		c.printf(" Replica placement policy is violated for %s:%s. %s\n", t.cluster.PoolID, b.Block, b.Misplaced)
+		c.printf(" Replica placement policy is violated for %s:%s. %s\n",
+			total.cluster.PoolID, block.Block, block.Misplaced)
 	}
 }
 
 // isLostToCorruption reports whether a lost block has corrupt replicas, rather than none at all.
-func isLostToCorruption(b *protocol.BlockHealth) bool {
-	return b.IsLost() && b.CountReplicas(protocol.ReplicaCorrupt) > 0
+func isLostToCorruption(block *protocol.BlockHealth) bool {
+	return block.IsLost() && block.CountReplicas(protocol.ReplicaCorrupt) > 0
 }
 
 // reportMissingAndCorruptBlocks counts and prints a file's missing and corrupt blocks.
-func (c *checker) reportMissingAndCorruptBlocks(f *protocol.FileHealth, faults *fileFaults, pathPrinted bool) {
-	t := &c.total
-	t.missing += faults.missing
-	t.missingSize += faults.missingSize
-	t.corrupt += faults.corrupt
-	t.corruptSize += faults.corruptSize
-	line := func(what string, blocks, size int64) {
+func (c *checker) reportMissingAndCorruptBlocks(file *protocol.FileHealth, faults *fileFaults, pathPrinted bool) {
+	total := &c.total
+	total.missing += faults.missing
+	total.missingSize += faults.missingSize
+	total.corrupt += faults.corrupt
+	total.corruptSize += faults.corruptSize
+
+	printLine := func(what string, blocks, size int64) {
 		switch {
 		case blocks == 0:
 		case pathPrinted:
 			c.printf(" %s %d blocks of total size %d B\n", what, blocks, size)
 		default:
-			c.printf("\n%s: %s %d blocks of total size %d B.", f.Path, what, blocks, size)
+			c.printf("\n%s: %s %d blocks of total size %d B.", file.Path, what, blocks, size)
 		}
 	}
-	line("MISSING", faults.missing, faults.missingSize)
-	line("CORRUPT", faults.corrupt, faults.corruptSize)
+	printLine("MISSING", faults.missing, faults.missingSize)
+	printLine("CORRUPT", faults.corrupt, faults.corruptSize)
 }
 
-func hasLostBlocks(f *protocol.FileHealth) bool {
-	for i := range f.Blocks {
-		if f.Blocks[i].IsLost() {
+func hasLostBlocks(file *protocol.FileHealth) bool {
+	for i := range file.Blocks {
+		if file.Blocks[i].IsLost() {
 			return true
 		}
 	}
@@ -300,28 +333,29 @@ func hasLostBlocks(f *protocol.FileHealth) bool {
 }
 
 // writeBlockLine writes one block's line of output for the -blocks option.
-func (c *checker) writeBlockLine(w *strings.Builder, indexInFile int, b *protocol.BlockHealth) {
+func (c *checker) writeBlockLine(w *strings.Builder, indexInFile int, block *protocol.BlockHealth) {
 	pool := c.total.cluster.PoolID
-	fmt.Fprintf(w, "%d. %s:%s len=%d", indexInFile, pool, b.Block, b.Length)
-	if b.IsLost() && !isLostToCorruption(b) {
+	fmt.Fprintf(w, "%d. %s:%s len=%d", indexInFile, pool, block.Block, block.Length)
+	if block.IsLost() && !isLostToCorruption(block) {
 		w.WriteString(" MISSING!")
 	} else {
-		fmt.Fprintf(w, " Live_repl=%d", b.LiveReplicas())
-		c.writeReplicaLocations(w, b.ID, b.Replicas)
+		fmt.Fprintf(w, " Live_repl=%d", block.LiveReplicas())
+		c.writeReplicaLocations(w, block.ID, block.Replicas)
 	}
-	if g := b.Group; g != nil {
-		fmt.Fprintf(w, " Group=%s:%s %d of %d", pool, g.Parity, g.Members, g.Data)
-		if g.DeletedBlocks > 0 {
-			fmt.Fprintf(w, ", %d deleted", g.DeletedBlocks)
+
+	if group := block.Group; group != nil {
+		fmt.Fprintf(w, " Group=%s:%s %d of %d", pool, group.Parity, group.Members, group.Data)
+		if group.DeletedBlocks > 0 {
+			fmt.Fprintf(w, ", %d deleted", group.DeletedBlocks)
 		}
 		switch {
-		case g.Missing == 1:
+		case group.Missing == 1:
 			w.WriteString(", DEGRADED")
-		case g.Missing > 1:
-			fmt.Fprintf(w, ", %d LOST", g.Missing)
+		case group.Missing > 1:
+			fmt.Fprintf(w, ", %d LOST", group.Missing)
 		}
-		c.writeReplicaLocations(w, g.Parity.ID, g.Replicas)
-		if len(g.Replicas) == 0 {
+		c.writeReplicaLocations(w, group.Parity.ID, group.Replicas)
+		if len(group.Replicas) == 0 {
 			w.WriteString(" parity is missing")
 		}
 	}
@@ -343,27 +377,29 @@ var replicaStateNames = map[protocol.ReplicaCondition]string{
 
 // writeReplicaLocations writes a block's replica locations if an fsck option requests them.
 func (c *checker) writeReplicaLocations(w *strings.Builder, id dfs.BlockID, replicas []protocol.ReplicaHealth) {
-	s := &c.opts
-	if !s.locations && !s.racks && !s.details && !s.domains {
+	opts := &c.opts
+	if !opts.locations && !opts.racks && !opts.details && !opts.domains {
 		return
 	}
+
 	w.WriteString("  [")
-	for i, r := range replicas {
+	for i, replica := range replicas {
 		if i > 0 {
 			w.WriteString(", ")
 		}
 		if id.IsStriped() {
-			fmt.Fprintf(w, "%s:", id+dfs.BlockID(r.Index))
+			fmt.Fprintf(w, "%s:", id+dfs.BlockID(replica.Index))
 		}
-		if s.racks {
-			fmt.Fprintf(w, "%s/%s:%d", r.Node.Location, r.Node.IP, r.Node.XferPort)
+		if opts.racks {
+			fmt.Fprintf(w, "%s/%s:%d", replica.Node.Location, replica.Node.IP, replica.Node.XferPort)
 		} else {
-			fmt.Fprintf(w, "DatanodeInfoWithStorage[%s:%d,%s,%s]", r.Node.IP, r.Node.XferPort, r.Storage, r.Type)
+			fmt.Fprintf(w, "DatanodeInfoWithStorage[%s:%d,%s,%s]",
+				replica.Node.IP, replica.Node.XferPort, replica.Storage, replica.Type)
 		}
-		if s.details {
-			fmt.Fprintf(w, "(%s)", replicaStateNames[r.Condition])
+		if opts.details {
+			fmt.Fprintf(w, "(%s)", replicaStateNames[replica.Condition])
 		}
-		if s.domains {
+		if opts.domains {
 			w.WriteString("(ud=undefined)")
 		}
 	}
