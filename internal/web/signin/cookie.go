@@ -30,7 +30,8 @@ func (f *Filter) computeCookieSignature(text string) string {
 
 // signCookie returns the signed value of a hadoop.auth cookie.
 func (f *Filter) signCookie(user, principal string, expires time.Time) string {
-	text := fmt.Sprintf("u=%s&p=%s&t=kerberos&e=%d", escapeCookieField(user), escapeCookieField(principal), expires.UnixMilli())
+	text := fmt.Sprintf("u=%s&p=%s&t=kerberos&e=%d",
+		escapeCookieField(user), escapeCookieField(principal), expires.UnixMilli())
 	return text + "&s=" + f.computeCookieSignature(text)
 }
 
@@ -42,24 +43,30 @@ func escapeCookieField(name string) string {
 
 // verifyCookie checks a cookie and returns its principal. Errors never contain the cookie's value.
 func (f *Filter) verifyCookie(value string, now time.Time) (principal string, err error) {
-	at := strings.LastIndex(value, "&s=")
-	if at < 0 || !hmac.Equal([]byte(value[at+len("&s="):]), []byte(f.computeCookieSignature(value[:at]))) {
-		return "", errors.New("the cookie's signature is invalid: it is forged, or a server with a different secret has signed it")
+	signedLen := strings.LastIndex(value, "&s=")
+	if signedLen < 0 ||
+		!hmac.Equal([]byte(value[signedLen+len("&s="):]), []byte(f.computeCookieSignature(value[:signedLen]))) {
+		return "", errors.New("the cookie's signature is invalid: " +
+			"it is forged, or a server with a different secret has signed it")
 	}
+
 	fields := map[string]string{}
-	for item := range strings.SplitSeq(value[:at], "&") {
+	for item := range strings.SplitSeq(value[:signedLen], "&") {
 		name, text, _ := strings.Cut(item, "=")
 		fields[name] = text
 	}
-	principal, badName := url.PathUnescape(fields["p"])
-	expires, badTime := strconv.ParseInt(fields["e"], 10, 64)
+
+	principal, nameErr := url.PathUnescape(fields["p"])
+	expires, timeErr := strconv.ParseInt(fields["e"], 10, 64)
 	switch {
-	case badName != nil || badTime != nil || principal == "":
+	case nameErr != nil || timeErr != nil || principal == "":
 		return "", errors.New("the cookie is malformed")
 	case fields["t"] != "kerberos": // a Hadoop server with the same secret may issue non-Kerberos cookies
-		return "", fmt.Errorf("the cookie of %s is of the type %q, and not from a Kerberos ticket", principal, fields["t"])
+		return "", fmt.Errorf("the cookie of %s is of the type %q, and not from a Kerberos ticket",
+			principal, fields["t"])
 	case !now.Before(time.UnixMilli(expires)):
-		return "", fmt.Errorf("the cookie of %s expired at %s", principal, time.UnixMilli(expires).UTC().Format(time.RFC3339))
+		return "", fmt.Errorf("the cookie of %s expired at %s",
+			principal, time.UnixMilli(expires).UTC().Format(time.RFC3339))
 	}
 	return principal, nil
 }

@@ -30,15 +30,16 @@ func (c *Credentials) Send(transport http.RoundTripper, req *http.Request) (*htt
 	if c.Token != nil {
 		return transport.RoundTrip(withDelegationToken(req, c.Token))
 	}
+
 	if !c.challenged.Load() || c.Negotiate == nil {
 		reply, err := transport.RoundTrip(req)
-		if err != nil || reply.StatusCode != http.StatusUnauthorized || !hasNegotiateScheme(reply.Header.Get("WWW-Authenticate")) || c.Negotiate == nil ||
-			req.Body != nil {
+		if err != nil || !demandsKerberosTicket(reply) || c.Negotiate == nil || req.Body != nil {
 			return reply, err
 		}
 		_ = reply.Body.Close()
 		c.challenged.Store(true)
 	}
+
 	header, err := c.Negotiate(req.URL.Hostname())
 	if err != nil {
 		return nil, fmt.Errorf("%s requires a Kerberos ticket: %w", req.URL.Host, err)
@@ -48,10 +49,15 @@ func (c *Credentials) Send(transport http.RoundTripper, req *http.Request) (*htt
 	return transport.RoundTrip(req)
 }
 
+// demandsKerberosTicket reports whether a response is a SPNEGO challenge.
+func demandsKerberosTicket(reply *http.Response) bool {
+	return reply.StatusCode == http.StatusUnauthorized && hasNegotiateScheme(reply.Header.Get("WWW-Authenticate"))
+}
+
 // HintIfKerberosRequired returns advice to append to the error for a response that demands a
 // Kerberos ticket, and "" for other responses.
 func HintIfKerberosRequired(reply *http.Response) string {
-	if reply.StatusCode != http.StatusUnauthorized || !hasNegotiateScheme(reply.Header.Get("WWW-Authenticate")) {
+	if !demandsKerberosTicket(reply) {
 		return ""
 	}
 	return ": the server requires Kerberos. Set hadoop.security.authentication to kerberos, and run kinit"

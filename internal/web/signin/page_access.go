@@ -19,11 +19,13 @@ func ValidatePublicPath(path string) error {
 	isBelow := func(dirs ...string) bool {
 		return slices.ContainsFunc(dirs, func(dir string) bool { return web.HasPathPrefix(path, dir) })
 	}
+
 	const api = consoleAPIPrefix
 	switch {
 	case !strings.HasPrefix(path, "/"):
 		return fmt.Errorf("%q must begin with /", path)
-	case isBelow("/logLevel", "/imagetransfer", "/debug", api+"/redundancy", api+"/snapshots", api+"/log", api+"/audit"):
+	case isBelow("/logLevel", "/imagetransfer", "/debug",
+		api+"/redundancy", api+"/snapshots", api+"/log", api+"/audit"):
 		return fmt.Errorf("%s is for administrators only", path)
 	case isBelow("/webhdfs", "/console/webhdfs", "/fsck", "/changes", api+"/protection"):
 		return fmt.Errorf("%s needs a user, whose permissions it checks", path)
@@ -31,7 +33,8 @@ func ValidatePublicPath(path string) error {
 	return nil
 }
 
-// applyOptions returns the access level of a route once RestrictMetrics and PublicPaths are applied.
+// applyOptions returns the access level of a route once RestrictMetrics and PublicPaths are
+// applied.
 func (f *Filter) applyOptions(declared web.Access, path string) web.Access {
 	switch {
 	case declared != web.AnyUser && declared != web.Monitoring:
@@ -45,26 +48,30 @@ func (f *Filter) applyOptions(declared web.Access, path string) web.Access {
 }
 
 // requireAdmin rejects a caller who lacks the administrator access that a page needs.
-func (f *Filter) requireAdmin(c *protocol.Caller, required web.Access, path string) *rejection {
-	ok := c.User == f.cfg.Owner
-	reason := fmt.Errorf("%s is not in dfs.cluster.administrators", c.User)
+func (f *Filter) requireAdmin(caller *protocol.Caller, required web.Access, path string) *rejection {
+	ok := caller.User == f.cfg.Owner
+	reason := fmt.Errorf("%s is not in dfs.cluster.administrators", caller.User)
 	if !ok && f.cfg.IsAdmin != nil {
 		var err error
-		if ok, err = f.cfg.IsAdmin(c.User, f.cfg.Groups); err != nil {
-			ok, reason = false, fmt.Errorf("the groups of %s are not known: %w", c.User, err)
+		ok, err = f.cfg.IsAdmin(caller.User, f.cfg.Groups)
+		if err != nil {
+			ok, reason = false, fmt.Errorf("the groups of %s are not known: %w", caller.User, err)
 		}
 	}
-	if ok && required == web.AdminTicket && (c.Auth.Method != protocol.AuthKerberos || c.RealUser != "") {
+
+	needsOwnTicket := ok && required == web.AdminTicket
+	if needsOwnTicket && (caller.Auth.Method != protocol.AuthKerberos || caller.RealUser != "") {
 		ok = false
 		reason = fmt.Errorf("%s requires an administrator's own ticket, not a token or doas", path)
 	}
 	if ok {
 		return nil
 	}
+
 	return &rejection{
 		cause:   "admin",
 		reason:  reason,
 		status:  http.StatusForbidden,
-		message: fmt.Sprintf("User %s is unauthorized to access this page. %v.", c.User, reason),
+		message: fmt.Sprintf("User %s is unauthorized to access this page. %v.", caller.User, reason),
 	}
 }

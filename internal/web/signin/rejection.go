@@ -26,30 +26,39 @@ type rejection struct {
 func InvalidTokenError(err error) error {
 	_, text := hdfsrpc.ToException(err)
 	return hdfsrpc.NewException("java.lang.SecurityException",
-		"Failed to obtain user group information: org.apache.hadoop.security.token.SecretManager$InvalidToken: "+text)
+		"Failed to obtain user group information: "+
+			"org.apache.hadoop.security.token.SecretManager$InvalidToken: "+text)
 }
 
 func (f *Filter) reject(w http.ResponseWriter, r *http.Request, rej *rejection) {
 	if rej.cause != "" {
-		f.cfg.Refusals.Record(rej.cause, rej.reason.Error(), "from", r.RemoteAddr, "path", r.URL.Path[:min(len(r.URL.Path), 200)])
+		f.cfg.Refusals.Record(rej.cause, rej.reason.Error(),
+			"from", r.RemoteAddr, "path", r.URL.Path[:min(len(r.URL.Path), 200)])
 	}
-	h := w.Header()
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Content-Type-Options", "nosniff")
+
+	header := w.Header()
+	header.Set("Cache-Control", "no-store")
+	header.Set("X-Content-Type-Options", "nosniff")
 	if rej.status == http.StatusUnauthorized {
-		h.Set("WWW-Authenticate", negotiateScheme)
+		header.Set("WWW-Authenticate", negotiateScheme)
 		f.setCookie(w, r, cookieName, "")
 	}
+
 	switch {
 	case rej.exception != nil:
 		class, text := hdfsrpc.ToException(rej.exception)
 		sendJSON(w, rej.status, map[string]any{"RemoteException": map[string]string{
-			"exception": class[strings.LastIndexAny(class, ".$")+1:], "javaClassName": class, "message": text}})
+			"exception":     class[strings.LastIndexAny(class, ".$")+1:],
+			"javaClassName": class,
+			"message":       text,
+		}})
 	case web.HasPathPrefix(r.URL.Path, consoleAPIPrefix):
-		sendJSON(w, rej.status, map[string]string{"Error": rej.message}) // use the console's JSON error format
+		// Use the console's JSON error format.
+		sendJSON(w, rej.status, map[string]string{"Error": rej.message})
 	case r.URL.Path == "/" || r.URL.Path == signInPath:
-		h.Set("Content-Type", "text/html; charset=utf-8")
-		h.Set("Content-Security-Policy", "default-src 'none'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
+		header.Set("Content-Type", "text/html; charset=utf-8")
+		header.Set("Content-Security-Policy",
+			"default-src 'none'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
 		w.WriteHeader(rej.status)
 		data := map[string]any{"reason": rej.message, "acceptsTokens": f.cfg.Verify != nil}
 		_ = signInTemplate.Execute(w, data) // the template fails only if the client has disconnected
@@ -79,10 +88,10 @@ var signInTemplate = template.Must(template.New("signin").Parse(signInHTML))
 // handleSignInForm handles the forms for signing in with a delegation token and for signing out. It
 // relies on web.OriginCheck to reject cross-site requests.
 func (f *Filter) handleSignInForm(w http.ResponseWriter, r *http.Request) {
-	text := ""
+	encodedToken := ""
 	if r.URL.Path == signInPath {
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
-		c, rej := f.authenticateDelegationToken(r, strings.TrimSpace(r.PostFormValue("token")))
+		caller, rej := f.authenticateDelegationToken(r, strings.TrimSpace(r.PostFormValue("token")))
 		if rej != nil {
 			rej.message, rej.exception = "The token is not accepted", nil
 			if rej.cause == "" {
@@ -91,10 +100,11 @@ func (f *Filter) handleSignInForm(w http.ResponseWriter, r *http.Request) {
 			f.reject(w, r, rej)
 			return
 		}
-		text = token.EncodeURLString(c.Auth.Token)
+		encodedToken = token.EncodeURLString(caller.Auth.Token)
 	}
+
 	f.setCookie(w, r, cookieName, "")
-	f.setCookie(w, r, tokenCookieName, text)
+	f.setCookie(w, r, tokenCookieName, encodedToken)
 	w.Header().Set("Location", "./") // a relative redirect also works behind a proxy prefix
 	w.WriteHeader(http.StatusSeeOther)
 }

@@ -85,34 +85,39 @@ func (f *Filter) Wrap(route func(*http.Request) (web.Access, http.Handler)) http
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		declared, next := route(r)
 		next = web.AdmitCallers(next, f.cfg.RelayPath)
-		need := f.applyOptions(declared, r.URL.Path)
+		required := f.applyOptions(declared, r.URL.Path)
+
 		switch {
-		case need == web.Public:
-			next.ServeHTTP(w, web.WithAuthenticatedUser(r, &web.AuthenticatedUser{Caller: protocol.Caller{User: web.StaticUser}}))
+		case required == web.Public:
+			anonymous := &web.AuthenticatedUser{Caller: protocol.Caller{User: web.StaticUser}}
+			next.ServeHTTP(w, web.WithAuthenticatedUser(r, anonymous))
 			return
 		case r.Method == http.MethodPost && (r.URL.Path == signInPath || r.URL.Path == signOutPath):
 			f.handleSignInForm(w, r)
 			return
 		}
-		c, ok := f.Authenticate(w, r)
+
+		caller, ok := f.Authenticate(w, r)
 		if !ok {
 			return
 		}
-		v := &web.AuthenticatedUser{Caller: c}
-		rej := f.impersonateDoAsUser(r, &v.Caller)
-		if rej == nil && need != web.AnyUser && need != web.CheckedByHandler {
-			rej = f.requireAdmin(&v.Caller, need, r.URL.Path)
-			v.Admin = rej == nil
+
+		user := &web.AuthenticatedUser{Caller: caller}
+		rej := f.impersonateDoAsUser(r, &user.Caller)
+		if rej == nil && required != web.AnyUser && required != web.CheckedByHandler {
+			rej = f.requireAdmin(&user.Caller, required, r.URL.Path)
+			user.Admin = rej == nil
 		} else if rej == nil && r.URL.Path == "/jmx" { // /jmx shows file names only to administrators
-			v.Admin = f.requireAdmin(&v.Caller, web.Admin, r.URL.Path) == nil
+			user.Admin = f.requireAdmin(&user.Caller, web.Admin, r.URL.Path) == nil
 		}
+
 		switch {
 		case rej != nil:
 			f.reject(w, r, rej)
 		case r.Method == http.MethodOptions: // Hadoop's client authenticates with OPTIONS and expects 200
 			w.Header().Set("Allow", "GET, HEAD, PUT, POST, DELETE, OPTIONS")
 		default:
-			next.ServeHTTP(w, web.WithAuthenticatedUser(r, v))
+			next.ServeHTTP(w, web.WithAuthenticatedUser(r, user))
 		}
 	})
 }
@@ -128,6 +133,7 @@ func (f *Filter) Authenticate(w http.ResponseWriter, r *http.Request) (c protoco
 	} else {
 		c, rej = f.authenticateCookie(r)
 	}
+
 	if rej != nil {
 		f.reject(w, r, rej)
 		return protocol.Caller{}, false
@@ -145,36 +151,53 @@ func hasNegotiateScheme(header string) bool {
 
 // queryParam returns a query parameter's first value, ignoring the name's case like WebHDFS.
 func queryParam(r *http.Request, name string) (value string) {
-	found := ""
+	foundKey := ""
 	for key, values := range r.URL.Query() {
-		if strings.EqualFold(key, name) && key > found { // if the key occurs in several letter cases, always pick the same one
-			found, value = key, values[0]
+		// If the key occurs in several letter cases, always pick the same one.
+		if strings.EqualFold(key, name) && key > foundKey {
+			foundKey, value = key, values[0]
 		}
 	}
 	return value
 }
 
-func (f *Filter) authenticateKerberosTicket(w http.ResponseWriter, r *http.Request, header string) (protocol.Caller, *rejection) {
+func (f *Filter) authenticateKerberosTicket(
+	w http.ResponseWriter, r *http.Request, header string,
+) (protocol.Caller, *rejection) {
 	principal, reply, err := f.cfg.Accept(header)
 	if err != nil {
-		return protocol.Caller{}, &rejection{cause: "ticket", reason: err, status: http.StatusForbidden, message: "GSS initiate failed"}
+		return protocol.Caller{}, &rejection{
+			cause:   "ticket",
+			reason:  err,
+			status:  http.StatusForbidden,
+			message: "GSS initiate failed",
+		}
 	}
 	if reply != "" {
 		w.Header().Set("WWW-Authenticate", reply)
 	}
-	c, rej := f.kerberosCaller(principal)
+
+	caller, rej := f.kerberosCaller(principal)
 	if rej == nil {
-		f.setCookie(w, r, cookieName, `"`+f.signCookie(c.User, principal, time.Now().Add(f.cfg.Validity))+`"`)
+		cookie := f.signCookie(caller.User, principal, time.Now().Add(f.cfg.Validity))
+		f.setCookie(w, r, cookieName, `"`+cookie+`"`)
 	}
-	return c, rej
+	return caller, rej
 }
 
 func (f *Filter) kerberosCaller(principal string) (protocol.Caller, *rejection) {
 	name, err := f.cfg.ShortName(principal)
 	if err != nil {
-		return protocol.Caller{}, &rejection{cause: "name", reason: err, status: http.StatusForbidden, message: err.Error()}
+		return protocol.Caller{}, &rejection{
+			cause:   "name",
+			reason:  err,
+			status:  http.StatusForbidden,
+			message: err.Error(),
+		}
 	}
-	return protocol.Caller{User: name, Auth: &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: principal}}, nil
+
+	auth := &protocol.AuthInfo{Method: protocol.AuthKerberos, Principal: principal}
+	return protocol.Caller{User: name, Auth: auth}, nil
 }
 
 // authenticateCookie tries the delegation token cookie, then the Kerberos cookie. If neither is
@@ -182,13 +205,15 @@ func (f *Filter) kerberosCaller(principal string) (protocol.Caller, *rejection) 
 func (f *Filter) authenticateCookie(r *http.Request) (protocol.Caller, *rejection) {
 	rej := &rejection{status: http.StatusUnauthorized, message: "Authentication required"}
 	if cookie, err := r.Cookie(tokenCookieName); err == nil && cookie.Value != "" && f.cfg.Verify != nil {
-		c, bad := f.authenticateDelegationToken(r, cookie.Value)
-		if bad == nil || bad.cause == "" {
-			return c, bad
+		caller, tokenRej := f.authenticateDelegationToken(r, cookie.Value)
+		if tokenRej == nil || tokenRej.cause == "" {
+			return caller, tokenRej
 		}
-		rej.cause, rej.reason = bad.cause, bad.reason
+		rej.cause, rej.reason = tokenRej.cause, tokenRej.reason
 	}
-	for _, cookie := range r.CookiesNamed(cookieName) { // there may be one cookie for the host and one for the domain
+
+	// There may be one cookie for the host and one for the domain.
+	for _, cookie := range r.CookiesNamed(cookieName) {
 		if cookie.Value == "" {
 			continue
 		}
@@ -201,24 +226,33 @@ func (f *Filter) authenticateCookie(r *http.Request) (protocol.Caller, *rejectio
 	return protocol.Caller{}, rej
 }
 
-func (f *Filter) authenticateDelegationToken(r *http.Request, encodedToken string) (c protocol.Caller, _ *rejection) {
-	t, err := token.ParseURLString(encodedToken)
+func (f *Filter) authenticateDelegationToken(
+	r *http.Request, encodedToken string,
+) (caller protocol.Caller, _ *rejection) {
+	delegationToken, err := token.ParseURLString(encodedToken)
 	switch {
 	case err != nil:
 	case f.cfg.RelayPath != "" && web.HasPathPrefix(r.URL.Path, f.cfg.RelayPath):
-		c, err = f.unverifiedTokenOwner(t)
+		caller, err = f.unverifiedTokenOwner(delegationToken)
 	case f.cfg.Verify == nil:
 		err = errors.New("this page does not accept delegation tokens: sign in with Kerberos")
 	default:
-		c, err = f.cfg.Verify(r.Context(), t)
+		caller, err = f.cfg.Verify(r.Context(), delegationToken)
 	}
+
 	switch {
 	case err == nil:
-		return c, nil
-	case dfs.Is(err, dfs.Standby) || dfs.Is(err, dfs.Retriable): // the token cannot be verified yet, so make the client retry
-		return c, &rejection{status: http.StatusForbidden, exception: err}
+		return caller, nil
+	case dfs.Is(err, dfs.Standby) || dfs.Is(err, dfs.Retriable):
+		// The token cannot be verified yet, so make the client retry.
+		return caller, &rejection{status: http.StatusForbidden, exception: err}
 	}
-	return c, &rejection{cause: "token", reason: err, status: http.StatusForbidden, exception: InvalidTokenError(err)}
+	return caller, &rejection{
+		cause:     "token",
+		reason:    err,
+		status:    http.StatusForbidden,
+		exception: InvalidTokenError(err),
+	}
 }
 
 // unverifiedTokenOwner returns the owner named in a token, without verifying the token.
@@ -227,22 +261,28 @@ func (f *Filter) unverifiedTokenOwner(t *dfs.Token) (protocol.Caller, error) {
 	if err != nil {
 		return protocol.Caller{}, err
 	}
+
 	name, err := f.cfg.ShortName(id.Owner)
-	return protocol.Caller{User: name, Auth: &protocol.AuthInfo{Method: protocol.AuthToken, Principal: id.Owner, Token: t}}, err
+	auth := &protocol.AuthInfo{Method: protocol.AuthToken, Principal: id.Owner, Token: t}
+	return protocol.Caller{User: name, Auth: auth}, err
 }
 
-// impersonateDoAsUser switches c to the user in the request's doas parameter, if permitted. A
+// impersonateDoAsUser switches caller to the user in the request's doas parameter, if permitted. A
 // caller with a delegation token may never impersonate.
-func (f *Filter) impersonateDoAsUser(r *http.Request, c *protocol.Caller) *rejection {
-	as := queryParam(r, "doas")
-	if as == "" || as == c.User {
+func (f *Filter) impersonateDoAsUser(r *http.Request, caller *protocol.Caller) *rejection {
+	doAs := queryParam(r, "doas")
+	if doAs == "" || doAs == caller.User {
 		return nil
 	}
-	err := error(dfs.Errorf(dfs.Authorization, "User: %s is not allowed to impersonate %s", c.Auth.Principal, as))
-	if c.Auth.Method == protocol.AuthKerberos && f.cfg.AuthorizeProxyUser != nil {
-		c.RealUser = c.User
-		if c.User, err = f.cfg.ShortName(as); err == nil { // map the doas principal to a user name before authorizing it
-			err = f.cfg.AuthorizeProxyUser(c)
+
+	err := error(dfs.Errorf(dfs.Authorization,
+		"User: %s is not allowed to impersonate %s", caller.Auth.Principal, doAs))
+	if caller.Auth.Method == protocol.AuthKerberos && f.cfg.AuthorizeProxyUser != nil {
+		caller.RealUser = caller.User
+		// Map the doas principal to a user name before authorizing it.
+		caller.User, err = f.cfg.ShortName(doAs)
+		if err == nil {
+			err = f.cfg.AuthorizeProxyUser(caller)
 		}
 	}
 	if err != nil {
