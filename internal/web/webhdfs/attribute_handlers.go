@@ -10,13 +10,14 @@ import (
 )
 
 func (re *request) handleGetACLStatus() error {
-	st, err := re.namesystem.ACLStatus(&re.caller, re.path)
+	acl, err := re.namesystem.ACLStatus(&re.caller, re.path)
 	if err != nil {
 		return err
 	}
+
 	entries := []string{}
-	for _, e := range st.Entries {
-		entries = append(entries, e.String())
+	for _, entry := range acl.Entries {
+		entries = append(entries, entry.String())
 	}
 	return re.replyJSON("AclStatus", struct {
 		Entries []string `json:"entries"`
@@ -24,7 +25,7 @@ func (re *request) handleGetACLStatus() error {
 		Owner   string   `json:"owner"`
 		Mode    string   `json:"permission"`
 		Sticky  bool     `json:"stickyBit"`
-	}{entries, st.Group, st.Owner, formatOctalMode(st.Mode), st.Mode&dfs.Sticky != 0})
+	}{entries, acl.Group, acl.Owner, formatOctalMode(acl.Mode), acl.Mode&dfs.Sticky != 0})
 }
 
 type xattrJSON struct {
@@ -41,28 +42,30 @@ var xattrEncoders = map[string]func([]byte) string{
 
 func (re *request) handleGetXAttrs() error {
 	var names []dfs.XAttr
-	for _, full := range re.args["xattr.name"].values {
-		if full == "" {
+	for _, fullName := range re.args["xattr.name"].values {
+		if fullName == "" {
 			continue
 		}
-		x, err := dfs.ParseXAttrName(full)
+		name, err := dfs.ParseXAttrName(fullName)
 		if err != nil {
 			return err
 		}
-		names = append(names, x)
+		names = append(names, name)
 	}
+
 	found, err := re.namesystem.XAttrs(&re.caller, re.path, names)
 	if err != nil {
 		return err
 	}
+
 	encode := xattrEncoders[strings.ToUpper(re.args.getString("encoding"))]
 	list := []xattrJSON{}
 	for i := range found {
-		x := xattrJSON{Name: found[i].FullName()}
+		attr := xattrJSON{Name: found[i].FullName()}
 		if len(found[i].Value) > 0 {
-			x.Value = new(encode(found[i].Value))
+			attr.Value = new(encode(found[i].Value))
 		}
-		list = append(list, x)
+		list = append(list, attr)
 	}
 	return re.replyJSON("XAttrs", list)
 }
@@ -73,6 +76,7 @@ func (re *request) handleListXAttrs() error {
 	if err != nil {
 		return err
 	}
+
 	names := []string{}
 	for i := range found {
 		names = append(names, found[i].FullName())
@@ -85,49 +89,51 @@ func (re *request) handleListXAttrs() error {
 }
 
 // decodeXAttrValue decodes text, quoted text, hexadecimal or base64, like "hdfs dfs -setfattr".
-func decodeXAttrValue(s string) ([]byte, error) {
+func decodeXAttrValue(text string) ([]byte, error) {
 	switch {
-	case len(s) >= 2 && strings.HasPrefix(s, `"`) && strings.HasSuffix(s, `"`):
-		return []byte(s[1 : len(s)-1]), nil
-	case len(s) >= 2 && strings.EqualFold(s[:2], "0x"):
-		b, err := hex.DecodeString(s[2:])
+	case len(text) >= 2 && strings.HasPrefix(text, `"`) && strings.HasSuffix(text, `"`):
+		return []byte(text[1 : len(text)-1]), nil
+	case len(text) >= 2 && strings.EqualFold(text[:2], "0x"):
+		value, err := hex.DecodeString(text[2:])
 		if err != nil {
 			return nil, dfs.Errorf(dfs.Other, "%v", err)
 		}
-		return b, nil
-	case len(s) >= 2 && strings.EqualFold(s[:2], "0s"):
-		b, err := base64.StdEncoding.DecodeString(s[2:])
+		return value, nil
+	case len(text) >= 2 && strings.EqualFold(text[:2], "0s"):
+		value, err := base64.StdEncoding.DecodeString(text[2:])
 		if err != nil {
 			return nil, dfs.Errorf(dfs.Other, "%v", err)
 		}
-		return b, nil
+		return value, nil
 	}
-	return []byte(s), nil
+	return []byte(text), nil
 }
 
 func (re *request) handleSetXAttr() error {
-	x, err := dfs.ParseXAttrName(re.args.getString("xattr.name"))
+	attr, err := dfs.ParseXAttrName(re.args.getString("xattr.name"))
 	if err != nil {
 		return err
 	}
 	if value := re.args.getString("xattr.value"); value != "" {
-		if x.Value, err = decodeXAttrValue(value); err != nil {
+		attr.Value, err = decodeXAttrValue(value)
+		if err != nil {
 			return err
 		}
 	}
+
 	var flags uint8
 	for _, word := range re.args.getEnumSet("flag") {
 		flags |= map[string]uint8{"CREATE": dfs.XAttrCreate, "REPLACE": dfs.XAttrReplace}[word]
 	}
-	return re.replyOK(re.namesystem.SetXAttr(re.ctx, &re.caller, re.path, x, flags))
+	return re.replyOK(re.namesystem.SetXAttr(re.ctx, &re.caller, re.path, attr, flags))
 }
 
 func (re *request) handleRemoveXAttr() error {
-	x, err := dfs.ParseXAttrName(re.args.getString("xattr.name"))
+	attr, err := dfs.ParseXAttrName(re.args.getString("xattr.name"))
 	if err != nil {
 		return err
 	}
-	return re.replyOK(re.namesystem.RemoveXAttr(re.ctx, &re.caller, re.path, x))
+	return re.replyOK(re.namesystem.RemoveXAttr(re.ctx, &re.caller, re.path, attr))
 }
 
 func (re *request) handleGetAllStoragePolicy() error {
@@ -139,9 +145,9 @@ func (re *request) handleGetAllStoragePolicy() error {
 }
 
 func (re *request) handleGetStoragePolicy() error {
-	p, err := re.namesystem.StoragePolicy(&re.caller, re.path)
+	policy, err := re.namesystem.StoragePolicy(&re.caller, re.path)
 	if err != nil {
 		return err
 	}
-	return re.replyJSON("BlockStoragePolicy", toStoragePolicyJSON(&p))
+	return re.replyJSON("BlockStoragePolicy", toStoragePolicyJSON(&policy))
 }

@@ -35,7 +35,7 @@ type Client struct {
 	Credentials *signin.Credentials
 
 	scheme  string
-	current atomic.Int32 // index in Addrs of the server that has last served a request
+	current atomic.Int32 // index in Addrs of the server that last served a request
 }
 
 // NewClient returns a client that connects on first use. It uses HTTPS if given a TLS config.
@@ -44,8 +44,17 @@ func NewClient(addrs []string, user string, tlsConfig *tls.Config) *Client {
 	if tlsConfig != nil {
 		scheme = "https"
 	}
-	return &Client{Addrs: addrs, User: user, scheme: scheme,
-		HTTP: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true, TLSClientConfig: tlsConfig}}
+
+	return &Client{
+		Addrs: addrs,
+		User:  user,
+		HTTP: &http.Transport{
+			Proxy:              http.ProxyFromEnvironment,
+			DisableCompression: true,
+			TLSClientConfig:    tlsConfig,
+		},
+		scheme: scheme,
+	}
 }
 
 // Close closes idle connections.
@@ -65,7 +74,9 @@ const (
 
 // Call executes a WebHDFS operation and decodes the named field of the JSON response into out. If
 // out is nil, the response is discarded.
-func (c *Client) Call(ctx context.Context, method, path, op string, params url.Values, jsonField string, out any) error {
+func (c *Client) Call(
+	ctx context.Context, method, path, op string, params url.Values, jsonField string, out any,
+) error {
 	reply, err := c.sendWithFailover(ctx, method, path, op, params)
 	if err != nil {
 		return err
@@ -74,6 +85,7 @@ func (c *Client) Call(ctx context.Context, method, path, op string, params url.V
 	if out == nil {
 		return nil
 	}
+
 	fields := map[string]json.RawMessage{}
 	if err := json.NewDecoder(io.LimitReader(reply.Body, maxResponseBytes)).Decode(&fields); err != nil {
 		return &dfs.Error{Op: op, Path: path, Kind: dfs.Other, Msg: "the response is not JSON", Err: err}
@@ -82,7 +94,9 @@ func (c *Client) Call(ctx context.Context, method, path, op string, params url.V
 }
 
 // sendWithFailover sends a request to the first active server and follows its redirects.
-func (c *Client) sendWithFailover(ctx context.Context, method, path, op string, params url.Values) (*http.Response, error) {
+func (c *Client) sendWithFailover(
+	ctx context.Context, method, path, op string, params url.Values,
+) (*http.Response, error) {
 	reply, err := c.sendToActiveServer(ctx, method, path, op, params)
 	for range maxRedirects {
 		if err == nil && reply.StatusCode == http.StatusTemporaryRedirect {
@@ -94,36 +108,42 @@ func (c *Client) sendWithFailover(ctx context.Context, method, path, op string, 
 
 // sendToActiveServer sends a request to one server after another, until one is neither a standby
 // nor unreachable.
-func (c *Client) sendToActiveServer(ctx context.Context, method, path, op string, params url.Values) (reply *http.Response, err error) {
+func (c *Client) sendToActiveServer(
+	ctx context.Context, method, path, op string, params url.Values,
+) (reply *http.Response, err error) {
 	deadline := time.Now().Add(electionTimeout)
 	for {
 		first, hasStandby := int(c.current.Load()), false
 		for i := range c.Addrs {
-			at := (first + i) % len(c.Addrs)
-			canBypass := func(ctx context.Context) bool { return c.isAnotherServerActive(ctx, c.Addrs[at]) }
-			reply, err = c.sendRequest(ctx, method, c.buildURL(c.Addrs[at], path, op, params), nil, canBypass)
+			index := (first + i) % len(c.Addrs)
+			canBypass := func(ctx context.Context) bool { return c.isAnotherServerActive(ctx, c.Addrs[index]) }
+			reply, err = c.sendRequest(ctx, method, c.buildURL(c.Addrs[index], path, op, params), nil, canBypass)
 			if isFromActiveServer(err) || ctx.Err() != nil {
-				c.current.Store(int32(at))
+				c.current.Store(int32(index))
 				return reply, err
 			}
 			hasStandby = hasStandby || dfs.Is(err, dfs.Standby)
 		}
-		if !hasStandby || len(c.Addrs) == 1 || time.Now().After(deadline) || backoff.Sleep(ctx, electionPollInterval) != nil {
+
+		// A standby may be about to win an election, so try all servers again after a pause.
+		mayElectLeader := hasStandby && len(c.Addrs) != 1
+		if !mayElectLeader || time.Now().After(deadline) || backoff.Sleep(ctx, electionPollInterval) != nil {
 			return nil, err
 		}
 	}
 }
 
-// isFromActiveServer reports whether err is nil, or the response of a server that is no standby.
+// isFromActiveServer reports whether err is nil, or the response of a server that is not a standby.
 func isFromActiveServer(err error) bool {
 	return err == nil || errors.As(err, new(*dfs.Error)) && !dfs.Is(err, dfs.Standby)
 }
 
-func (c *Client) isAnotherServerActive(ctx context.Context, silent string) bool {
+func (c *Client) isAnotherServerActive(ctx context.Context, silentAddr string) bool {
 	return slices.ContainsFunc(c.Addrs, func(addr string) bool {
-		if addr == silent {
+		if addr == silentAddr {
 			return false
 		}
+
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		reply, err := c.sendRequest(ctx, http.MethodGet, c.buildURL(addr, "/", "GETFILESTATUS", nil), nil, nil)
@@ -136,31 +156,38 @@ func (c *Client) isAnotherServerActive(ctx context.Context, silent string) bool 
 
 // followRedirect sends the request to the DataNode in a NameNode's redirect. If that DataNode is
 // unreachable, it asks the NameNode for another. A write is repeated only if nothing was sent.
-func (c *Client) followRedirect(ctx context.Context, method string, reply *http.Response, body io.Reader) (*http.Response, error) {
-	to, err := c.readRedirect(reply)
+func (c *Client) followRedirect(
+	ctx context.Context, method string, reply *http.Response, body io.Reader,
+) (*http.Response, error) {
+	target, err := c.readRedirect(reply)
 	if err != nil {
 		return nil, err
 	}
+
 	if method != http.MethodGet {
-		c.HTTP.CloseIdleConnections() // an idle one may lead to a machine that has failed
+		c.HTTP.CloseIdleConnections() // an idle connection may lead to a machine that has failed
 	}
 	var hasConnected atomic.Bool
 	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) { hasConnected.Store(true) },
 	})
-	for tried := []string{to.Host}; ; tried = append(tried, to.Host) {
+
+	for tried := []string{target.Host}; ; tried = append(tried, target.Host) {
 		findSubstitute := func(ctx context.Context) *url.URL {
-			if method != http.MethodGet && hasConnected.Load() || len(tried) > maxExcludedNodes {
+			mayHaveWritten := method != http.MethodGet && hasConnected.Load()
+			if mayHaveWritten || len(tried) > maxExcludedNodes {
 				return nil
 			}
 			return c.fetchOtherRedirect(ctx, reply.Request, tried)
 		}
 		canBypass := func(ctx context.Context) bool { return findSubstitute(ctx) != nil }
-		done, err := c.sendRequest(traced, method, to.String(), body, canBypass)
+		response, err := c.sendRequest(traced, method, target.String(), body, canBypass)
 		if err == nil || errors.As(err, new(*dfs.Error)) {
-			return done, err
+			return response, err
 		}
-		if to = findSubstitute(ctx); to == nil {
+
+		target = findSubstitute(ctx)
+		if target == nil {
 			return nil, err
 		}
 	}
@@ -169,14 +196,16 @@ func (c *Client) followRedirect(ctx context.Context, method string, reply *http.
 // readRedirect closes a redirect, and returns its location.
 func (c *Client) readRedirect(reply *http.Response) (*url.URL, error) {
 	_ = reply.Body.Close() // only the header matters
-	to, err := reply.Location()
+	target, err := reply.Location()
 	if err != nil {
-		return nil, errors.New("a redirect without a location") // omit err, whose URL could reveal the delegation token
+		// Omit err, whose URL could reveal the delegation token.
+		return nil, errors.New("a redirect without a location")
 	}
-	if c.scheme == "https" && to.Scheme != "https" {
-		return nil, dfs.Errorf(dfs.Other, "%s redirects to %s without TLS: the request is not sent there", reply.Request.URL.Host, to.Host)
+	if c.scheme == "https" && target.Scheme != "https" {
+		return nil, dfs.Errorf(dfs.Other, "%s redirects to %s without TLS: the request is not sent there",
+			reply.Request.URL.Host, target.Host)
 	}
-	return to, nil
+	return target, nil
 }
 
 // fetchOtherRedirect repeats a request that was redirected, and returns a location on a DataNode
@@ -184,30 +213,34 @@ func (c *Client) readRedirect(reply *http.Response) (*url.URL, error) {
 func (c *Client) fetchOtherRedirect(ctx context.Context, req *http.Request, excluded []string) *url.URL {
 	query := req.URL.Query()
 	query.Set("excludedatanodes", strings.Join(excluded, ","))
-	reply, err := c.sendToActiveServer(ctx, req.Method, strings.TrimPrefix(req.URL.Path, Prefix), query.Get("op"), query)
+	path := strings.TrimPrefix(req.URL.Path, Prefix)
+	reply, err := c.sendToActiveServer(ctx, req.Method, path, query.Get("op"), query)
 	if err != nil {
 		return nil
 	}
-	to, err := c.readRedirect(reply)
-	if err != nil || slices.Contains(excluded, to.Host) {
+
+	target, err := c.readRedirect(reply)
+	if err != nil || slices.Contains(excluded, target.Host) {
 		return nil
 	}
-	return to
+	return target
 }
 
 func (c *Client) buildURL(addr, path, op string, params url.Values) string {
-	q := url.Values{"op": {op}, "user.name": {c.User}}
+	query := url.Values{"op": {op}, "user.name": {c.User}}
 	if c.DoAs != "" {
-		q.Set("doas", c.DoAs)
+		query.Set("doas", c.DoAs)
 	}
-	maps.Copy(q, params)
-	u := url.URL{Scheme: c.scheme, Host: addr, Path: Prefix + path, RawQuery: q.Encode()}
+	maps.Copy(query, params)
+	u := url.URL{Scheme: c.scheme, Host: addr, Path: Prefix + path, RawQuery: query.Encode()}
 	return u.String()
 }
 
 // sendRequest makes one HTTP request and converts an error response to an error. See
 // watchedTransport for canBypass, which may be nil.
-func (c *Client) sendRequest(ctx context.Context, method, rawURL string, body io.Reader, canBypass bypassFunc) (*http.Response, error) {
+func (c *Client) sendRequest(
+	ctx context.Context, method, rawURL string, body io.Reader, canBypass bypassFunc,
+) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, rawURL, body)
 	if err != nil {
 		return nil, err
@@ -217,6 +250,7 @@ func (c *Client) sendRequest(ctx context.Context, method, rawURL string, body io
 		req.Header.Set("Content-Type", "application/octet-stream")
 	}
 	req.Header.Set("X-XSRF-HEADER", "")
+
 	var creds *signin.Credentials
 	if slices.Contains(c.Addrs, req.URL.Host) {
 		creds = c.Credentials
@@ -229,24 +263,32 @@ func (c *Client) sendRequest(ctx context.Context, method, rawURL string, body io
 		return reply, nil
 	}
 	defer reply.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(reply.Body, 1<<20)) // on a read error, use the part of the body that arrived
+
+	// On a read error, use the part of the body that arrived.
+	text, _ := io.ReadAll(io.LimitReader(reply.Body, 1<<20))
 	if bytes.HasPrefix(text, []byte("Client sent an HTTP request to an HTTPS server")) {
 		return nil, dfs.Errorf(dfs.Other, "%s serves HTTPS: use swebhdfs://", req.URL.Host)
 	}
+
 	var failed struct{ RemoteException *remoteException }
 	if json.Unmarshal(text, &failed) != nil || failed.RemoteException == nil {
-		return nil, dfs.Errorf(dfs.Other, "%s returned %s%s", req.URL.Host, reply.Status, signin.HintIfKerberosRequired(reply))
+		return nil, dfs.Errorf(dfs.Other, "%s returned %s%s",
+			req.URL.Host, reply.Status, signin.HintIfKerberosRequired(reply))
 	}
-	e := failed.RemoteException
-	kind, _ := hdfsrpc.KindOfException(e.Class)
-	return nil, &dfs.Error{Kind: kind, Msg: e.Message, Err: fsErrorsByKind[kind]}
+	exception := failed.RemoteException
+	kind, _ := hdfsrpc.KindOfException(exception.Class)
+	return nil, &dfs.Error{Kind: kind, Msg: exception.Message, Err: fsErrorsByKind[kind]}
 }
 
-var fsErrorsByKind = map[dfs.Kind]error{dfs.NotFound: fs.ErrNotExist, dfs.AlreadyExists: fs.ErrExist, dfs.Permission: fs.ErrPermission}
+var fsErrorsByKind = map[dfs.Kind]error{
+	dfs.NotFound:      fs.ErrNotExist,
+	dfs.AlreadyExists: fs.ErrExist,
+	dfs.Permission:    fs.ErrPermission,
+}
 
 // toFileStatus converts the JSON form to a dfs.FileStatus.
 func (s *fileStatus) toFileStatus() dfs.FileStatus {
-	st := dfs.FileStatus{
+	status := dfs.FileStatus{
 		ID:            dfs.InodeID(s.ID),
 		Name:          s.Path,
 		Length:        s.Length,
@@ -261,30 +303,37 @@ func (s *fileStatus) toFileStatus() dfs.FileStatus {
 		Symlink:       s.Symlink,
 		ECPolicy:      dfs.ParseECPolicy(s.ECPolicy),
 	}
+
 	mode, _ := strconv.ParseUint(s.Mode, 8, 16) // a missing permission parses as 0
-	st.Mode = dfs.Mode(mode) & dfs.ModeMask
+	status.Mode = dfs.Mode(mode) & dfs.ModeMask
 	for typ, name := range fileTypes {
 		if name == s.Type {
-			st.Type = typ
+			status.Type = typ
 		}
 	}
-	for flag, on := range map[uint32]bool{dfs.FlagACL: s.ACL, dfs.FlagEncrypted: s.Encrypted,
-		dfs.FlagErasureCoded: s.ErasureCoded, dfs.FlagSnapshotEnabled: s.Snapshots} {
-		if on {
-			st.Flags |= flag
+
+	flags := map[uint32]bool{
+		dfs.FlagACL:             s.ACL,
+		dfs.FlagEncrypted:       s.Encrypted,
+		dfs.FlagErasureCoded:    s.ErasureCoded,
+		dfs.FlagSnapshotEnabled: s.Snapshots,
+	}
+	for flag, isSet := range flags {
+		if isSet {
+			status.Flags |= flag
 		}
 	}
-	return st
+	return status
 }
 
 // Stat returns the status of path.
 func (c *Client) Stat(ctx context.Context, path string) (*dfs.FileStatus, error) {
-	var s fileStatus
-	if err := c.Call(ctx, "GET", path, "GETFILESTATUS", nil, "FileStatus", &s); err != nil {
+	var reply fileStatus
+	if err := c.Call(ctx, "GET", path, "GETFILESTATUS", nil, "FileStatus", &reply); err != nil {
 		return nil, err
 	}
-	st := s.toFileStatus()
-	return &st, nil
+	status := reply.toFileStatus()
+	return &status, nil
 }
 
 // List returns all entries of a directory.
@@ -293,6 +342,7 @@ func (c *Client) List(ctx context.Context, path string) ([]dfs.FileStatus, error
 	if err := c.Call(ctx, "GET", path, "LISTSTATUS", nil, "FileStatuses", &list); err != nil {
 		return nil, err
 	}
+
 	out := make([]dfs.FileStatus, len(list.FileStatus))
 	for i := range out {
 		out[i] = list.FileStatus[i].toFileStatus()
@@ -302,14 +352,24 @@ func (c *Client) List(ctx context.Context, path string) ([]dfs.FileStatus, error
 
 // ContentSummary returns the size, counts and quotas of a subtree.
 func (c *Client) ContentSummary(ctx context.Context, path string) (*dfs.ContentSummary, error) {
-	var s contentSummary
-	err := c.Call(ctx, "GET", path, "GETCONTENTSUMMARY", nil, "ContentSummary", &s)
-	return &dfs.ContentSummary{Length: s.Length, Files: s.Files, Directories: s.Directories, Space: s.Space, NSQuota: s.Quota, DSQuota: s.SpaceQuota,
-		TypeQuota: dfs.TypeSpace{-1, -1, -1, -1, -1}, ECPolicy: strings.TrimPrefix(s.Policy, "Replicated")}, err
+	var reply contentSummary
+	err := c.Call(ctx, "GET", path, "GETCONTENTSUMMARY", nil, "ContentSummary", &reply)
+	return &dfs.ContentSummary{
+		Length:      reply.Length,
+		Files:       reply.Files,
+		Directories: reply.Directories,
+		Space:       reply.Space,
+		NSQuota:     reply.Quota,
+		DSQuota:     reply.SpaceQuota,
+		TypeQuota:   dfs.TypeSpace{-1, -1, -1, -1, -1},
+		ECPolicy:    strings.TrimPrefix(reply.Policy, "Replicated"),
+	}, err
 }
 
 // CallBooleanOp executes an operation that returns a boolean.
-func (c *Client) CallBooleanOp(ctx context.Context, method, path, op string, params url.Values) (done bool, err error) {
+func (c *Client) CallBooleanOp(
+	ctx context.Context, method, path, op string, params url.Values,
+) (done bool, err error) {
 	err = c.Call(ctx, method, path, op, params, "boolean", &done)
 	return done, err
 }
@@ -337,7 +397,8 @@ func (c *Client) CallRefusableOp(ctx context.Context, method, path, op string, p
 
 // Open returns a reader for a file's contents, starting at offset.
 func (c *Client) Open(ctx context.Context, path string, offset int64) (io.ReadCloser, error) {
-	reply, err := c.sendWithFailover(ctx, "GET", path, "OPEN", url.Values{"offset": {strconv.FormatInt(offset, 10)}})
+	params := url.Values{"offset": {strconv.FormatInt(offset, 10)}}
+	reply, err := c.sendWithFailover(ctx, "GET", path, "OPEN", params)
 	if err != nil {
 		return nil, err
 	}
@@ -352,23 +413,26 @@ func (c *Client) Upload(ctx context.Context, method, path, op string, params url
 	}
 	if reply.StatusCode != http.StatusTemporaryRedirect {
 		_ = reply.Body.Close()
-		return nil, dfs.Errorf(dfs.Other, "%s returned %s instead of a redirect to a DataNode", reply.Request.URL.Host, reply.Status)
+		return nil, dfs.Errorf(dfs.Other, "%s returned %s instead of a redirect to a DataNode",
+			reply.Request.URL.Host, reply.Status)
 	}
+
 	return c.startUpload(ctx, method, reply), nil
 }
 
 func (c *Client) startUpload(ctx context.Context, method string, reply *http.Response) io.WriteCloser {
-	r, w := io.Pipe()
-	u := &uploadWriter{pipe: w, done: make(chan error, 1)}
+	body, pipe := io.Pipe()
+	upload := &uploadWriter{pipe: pipe, done: make(chan error, 1)}
+
 	go func() { // this goroutine exits when the request completes
-		reply, err := c.followRedirect(ctx, method, reply, r)
+		reply, err := c.followRedirect(ctx, method, reply, body)
 		if err == nil {
 			_ = reply.Body.Close()
 		}
-		r.CloseWithError(errors.Join(err, io.ErrClosedPipe))
-		u.done <- err
+		body.CloseWithError(errors.Join(err, io.ErrClosedPipe))
+		upload.done <- err
 	}()
-	return u
+	return upload
 }
 
 // uploadWriter streams the body of a request in progress.

@@ -49,38 +49,44 @@ func NewClientPool(cfg client.Config) *ClientPool {
 	return &ClientPool{cfg: cfg, inUse: map[*client.Client]bool{}}
 }
 
-// acquireClient returns a client that acts as c. The caller must pass it to releaseClient.
-func (p *ClientPool) acquireClient(c *protocol.Caller) (*client.Client, error) {
+// acquireClient returns a client that acts as caller. The client must be passed to releaseClient.
+func (p *ClientPool) acquireClient(caller *protocol.Caller) (*client.Client, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil, dfs.Errorf(dfs.Retriable, "the server is being stopped")
 	}
-	for i, w := range slices.Backward(p.idle) {
-		if !hasDelegationToken(c) && w.user == c.User && w.realUser == c.RealUser && (p.Dial == nil || w.from == c.Addr) && w.expiry.Stop() {
+
+	for i, entry := range slices.Backward(p.idle) {
+		sameUser := entry.user == caller.User && entry.realUser == caller.RealUser
+		sameRoute := p.Dial == nil || entry.from == caller.Addr
+		// If the timer has already fired, closeIdleClient is about to close the client.
+		if !hasDelegationToken(caller) && sameUser && sameRoute && entry.expiry.Stop() {
 			p.idle = slices.Delete(p.idle, i, i+1)
-			p.markInUseLocked(w.client)
-			return w.client, nil
+			p.markInUseLocked(entry.client)
+			return entry.client, nil
 		}
 	}
+
 	cfg := p.cfg
-	cfg.User = c.User
+	cfg.User = caller.User
 	switch {
-	case hasDelegationToken(c):
+	case hasDelegationToken(caller):
 		cfg.RealUser = ""
 		cfg.Security.Login = nil
-		cfg.Security.Token = c.Auth.Token
-	case c.Auth == nil:
-		cfg.RealUser = c.RealUser
-	case cfg.RealUser == c.User:
+		cfg.Security.Token = caller.Auth.Token
+	case caller.Auth == nil:
+		cfg.RealUser = caller.RealUser
+	case cfg.RealUser == caller.User:
 		cfg.RealUser = ""
 	}
 	if p.NameNodes != nil {
 		cfg.NameNodes = p.NameNodes()
 	}
-	if from := c.Addr; p.Dial != nil {
+	if from := caller.Addr; p.Dial != nil {
 		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return p.Dial(ctx, from, addr) }
 	}
+
 	opened, err := client.Open(cfg)
 	if err != nil {
 		return nil, err
@@ -99,24 +105,28 @@ func (p *ClientPool) markInUseLocked(c *client.Client) {
 }
 
 // releaseClient returns a client to the pool, or closes it if it must not be reused.
-func (p *ClientPool) releaseClient(c *protocol.Caller, cl *client.Client, reuse bool) {
+func (p *ClientPool) releaseClient(caller *protocol.Caller, used *client.Client, reuse bool) {
 	defer p.busy.Done()
+
 	p.mu.Lock()
-	delete(p.inUse, cl)
-	if !reuse || p.closed || hasDelegationToken(c) {
+	delete(p.inUse, used)
+	if !reuse || p.closed || hasDelegationToken(caller) {
 		p.mu.Unlock()
-		_ = cl.Close() // the connections close even if Close reports an error
+		_ = used.Close() // the connections close even if Close reports an error
 		return
 	}
-	w := &idleClient{client: cl, user: c.User, realUser: c.RealUser, from: c.Addr}
-	w.expiry = time.AfterFunc(idleClientTimeout, func() { p.closeIdleClient(w) })
-	p.idle = append(p.idle, w)
+
+	entry := &idleClient{client: used, user: caller.User, realUser: caller.RealUser, from: caller.Addr}
+	entry.expiry = time.AfterFunc(idleClientTimeout, func() { p.closeIdleClient(entry) })
+	p.idle = append(p.idle, entry)
+
 	var oldest *idleClient
 	if len(p.idle) > maxIdleClients && p.idle[0].expiry.Stop() {
 		oldest = p.idle[0]
 		p.idle = slices.Delete(p.idle, 0, 1)
 	}
 	p.mu.Unlock()
+
 	if oldest != nil {
 		_ = oldest.client.Close()
 	}
@@ -129,6 +139,7 @@ func (p *ClientPool) closeIdleClient(entry *idleClient) {
 		p.idle = slices.Delete(p.idle, i, i+1)
 	}
 	p.mu.Unlock()
+
 	if i >= 0 {
 		_ = entry.client.Close()
 	}
@@ -139,16 +150,18 @@ func (p *ClientPool) Close() {
 	if p == nil {
 		return
 	}
+
 	p.mu.Lock()
 	p.closed = true
 	var all []*client.Client
 	all = slices.AppendSeq(all, maps.Keys(p.inUse))
-	for _, w := range p.idle {
-		w.expiry.Stop()
-		all = append(all, w.client)
+	for _, entry := range p.idle {
+		entry.expiry.Stop()
+		all = append(all, entry.client)
 	}
 	p.idle = nil
 	p.mu.Unlock()
+
 	for _, c := range all {
 		_ = c.Close()
 	}

@@ -34,20 +34,22 @@ type watchedTransport struct {
 // RoundTrip sends a request, and watches its server until the response's body is closed.
 func (t watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx, abort := context.WithCancelCause(req.Context())
-	watch, stopWatch := context.WithCancel(context.Background()) // probes must not inherit a trace
+	watchCtx, stopWatch := context.WithCancel(context.Background()) // probes must not inherit a trace
 	context.AfterFunc(ctx, stopWatch)
+
 	var hasResponded atomic.Bool
 	go func() {
-		for lastSeen := time.Now(); backoff.Sleep(watch, probeInterval) == nil; {
+		for lastSeen := time.Now(); backoff.Sleep(watchCtx, probeInterval) == nil; {
 			switch {
-			case !t.isSilent(watch, req.URL):
+			case !t.isSilent(watchCtx, req.URL):
 				lastSeen = time.Now()
 			case time.Since(lastSeen) >= silenceTimeout,
-				t.canBypass != nil && t.canBypass(watch) && !hasResponded.Load():
+				t.canBypass != nil && t.canBypass(watchCtx) && !hasResponded.Load():
 				abort(fmt.Errorf("%s does not respond", req.URL.Host))
 			}
 		}
 	}()
+
 	reply, err := t.next.RoundTrip(req.WithContext(ctx))
 	if err != nil {
 		abort(nil)
@@ -62,6 +64,7 @@ func (t watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 func (t watchedTransport) isSilent(ctx context.Context, server *url.URL) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
+
 	target := &url.URL{Scheme: server.Scheme, Host: server.Host, Opaque: "*"}
 	probe := &http.Request{Method: http.MethodOptions, URL: target, Header: http.Header{}}
 	reply, err := t.next.RoundTrip(probe.WithContext(ctx))

@@ -26,11 +26,11 @@ const DefaultBrowserPattern = "^Mozilla.*,^Opera.*"
 // ParseUserAgentPatterns compiles a comma-separated list of browsers' User-Agent patterns.
 func ParseUserAgentPatterns(list string) (patterns []*regexp.Regexp, err error) {
 	for text := range strings.SplitSeq(list, ",") {
-		re, err := regexp.Compile(strings.TrimSpace(text))
+		pattern, err := regexp.Compile(strings.TrimSpace(text))
 		if err != nil {
 			return nil, err
 		}
-		patterns = append(patterns, re)
+		patterns = append(patterns, pattern)
 	}
 	return patterns, nil
 }
@@ -40,12 +40,12 @@ func (c *CSRF) shouldReject(r *http.Request) bool {
 	if !c.Enabled {
 		return false
 	}
-	ignore, header := c.IgnoredMethods, c.Header
-	if ignore == nil {
-		ignore = []string{"GET", "OPTIONS", "HEAD", "TRACE"}
+
+	ignoredMethods := c.IgnoredMethods
+	if ignoredMethods == nil {
+		ignoredMethods = []string{"GET", "OPTIONS", "HEAD", "TRACE"}
 	}
-	header = cmp.Or(header, web.CSRFHeader)
-	_, has := r.Header[http.CanonicalHeaderKey(header)]
-	return !has && !slices.Contains(ignore, r.Method) &&
-		slices.ContainsFunc(c.Browsers, func(re *regexp.Regexp) bool { return re.MatchString(r.UserAgent()) })
+	_, hasHeader := r.Header[http.CanonicalHeaderKey(cmp.Or(c.Header, web.CSRFHeader))]
+	matchesAgent := func(pattern *regexp.Regexp) bool { return pattern.MatchString(r.UserAgent()) }
+	return !hasHeader && !slices.Contains(ignoredMethods, r.Method) && slices.ContainsFunc(c.Browsers, matchesAgent)
 }

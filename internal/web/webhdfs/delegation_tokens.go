@@ -45,29 +45,33 @@ type TokenCache struct {
 
 type tokenOwner struct{ user, principal string }
 
-// getOrIssueToken returns the delegation token that c authenticated with, or else a cached or newly
-// issued one.
-func (t *TokenCache) getOrIssueToken(ctx context.Context, c *protocol.Caller) (*dfs.Token, error) {
-	if c.Auth.Token != nil {
-		return c.Auth.Token, nil
+// getOrIssueToken returns the delegation token that the caller authenticated with, or else a cached
+// or newly issued one.
+func (t *TokenCache) getOrIssueToken(ctx context.Context, caller *protocol.Caller) (*dfs.Token, error) {
+	if caller.Auth.Token != nil {
+		return caller.Auth.Token, nil
 	}
-	owner := tokenOwner{c.User, c.Auth.Principal}
+
+	owner := tokenOwner{caller.User, caller.Auth.Principal}
 	t.mu.Lock()
 	if t.shared == nil || time.Since(t.clearedAt) > tokenReuseWindow || len(t.shared) >= maxCachedTokens {
-		t.clearedAt, t.shared = time.Now(), map[tokenOwner]*dfs.Token{}
+		t.clearedAt = time.Now()
+		t.shared = map[tokenOwner]*dfs.Token{}
 	}
-	old := t.shared[owner]
+	cached := t.shared[owner]
 	t.mu.Unlock()
-	if old != nil {
-		if _, err := t.Verify(old); err == nil { // the owner may have canceled the cached token
-			return old, nil
+	if cached != nil {
+		if _, err := t.Verify(cached); err == nil { // the owner may have canceled the cached token
+			return cached, nil
 		}
 	}
+
 	fairqueue.StepAside(ctx) // issuing a token waits for the edit log
-	issued, err := t.Issue(ctx, c, "")
+	issued, err := t.Issue(ctx, caller, "")
 	if err != nil {
 		return nil, err
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.shared[owner] = issued
@@ -109,14 +113,16 @@ func (re *request) handleGetDelegationToken() error {
 	if issuer == nil {
 		return re.replyJSON("Token", nil)
 	}
+
 	fairqueue.StepAside(re.ctx) // issuing a token waits for the edit log
-	t, err := issuer.Issue(re.ctx, &re.caller, re.args.getStringOrDefault("renewer", re.caller.User))
-	if t == nil {
+	issued, err := issuer.Issue(re.ctx, &re.caller, re.args.getStringOrDefault("renewer", re.caller.User))
+	if issued == nil {
 		return cmp.Or(err, re.tokensDisabledError())
 	}
+
 	kind := re.args.getStringOrDefault("kind", re.tokenKind())
 	service := re.args.getStringOrDefault("service", cmp.Or(re.nameNodeAddr(), re.r.Host))
-	return re.replyJSON("Token", map[string]string{"urlString": encodeToken(*t, kind, service)})
+	return re.replyJSON("Token", map[string]string{"urlString": encodeToken(*issued, kind, service)})
 }
 
 func (re *request) tokensDisabledError() error {
@@ -136,11 +142,11 @@ func (re *request) handleRenewDelegationToken() error {
 	if err != nil {
 		return err
 	}
-	end, err := re.tokenService().Renew(re.ctx, &re.caller, t)
+	expiry, err := re.tokenService().Renew(re.ctx, &re.caller, t)
 	if err != nil {
 		return err
 	}
-	return re.replyJSON("long", end)
+	return re.replyJSON("long", expiry)
 }
 
 func (re *request) handleCancelDelegationToken() error {
@@ -155,14 +161,20 @@ func (re *request) handleCancelDelegationToken() error {
 // Kerberos, so that the server's HDFS client can act as that caller. No token is needed if the
 // client has its own Kerberos login and impersonates the caller instead.
 func (re *request) attachDelegationTokenIfNeeded() error {
-	switch proof := re.caller.Auth; {
-	case proof == nil || proof.Token != nil || re.h.Clients.cfg.Security.Login != nil:
+	switch auth := re.caller.Auth; {
+	case auth == nil || auth.Token != nil || re.h.Clients.cfg.Security.Login != nil:
 		return nil
 	case re.h.Tokens == nil:
-		return dfs.Errorf(dfs.Permission, "A DataNode needs the parameter delegation. Send the request to the NameNode, whose redirect has a token.")
+		return dfs.Errorf(dfs.Permission, "A DataNode needs the parameter delegation. "+
+			"Send the request to the NameNode, whose redirect has a token.")
 	}
-	t, err := re.h.Tokens.getOrIssueToken(re.ctx, &re.caller)
-	re.caller.Auth = &protocol.AuthInfo{Method: protocol.AuthToken, Principal: re.caller.Auth.Principal, Token: t}
+
+	issued, err := re.h.Tokens.getOrIssueToken(re.ctx, &re.caller)
+	re.caller.Auth = &protocol.AuthInfo{
+		Method:    protocol.AuthToken,
+		Principal: re.caller.Auth.Principal,
+		Token:     issued,
+	}
 	return err
 }
 
@@ -172,6 +184,7 @@ func (re *request) verifyTokenAtNameNode() error {
 	if re.caller.Auth == nil || re.caller.Auth.Token == nil || re.h.Tokens != nil {
 		return nil
 	}
+
 	_, err := re.client.Stat(re.ctx, "/")
 	if dfs.Is(err, dfs.InvalidToken) || dfs.Is(err, dfs.Authentication) {
 		re.h.Refusals.Record("token", err.Error(), "from", re.r.RemoteAddr)
@@ -185,8 +198,8 @@ func (r remoteNamesystem) Issue(ctx context.Context, _ *protocol.Caller, renewer
 }
 
 func (r remoteNamesystem) Renew(ctx context.Context, _ *protocol.Caller, t *dfs.Token) (int64, error) {
-	end, err := r.c.RenewDelegationToken(ctx, t)
-	return end.UnixMilli(), err
+	expiry, err := r.c.RenewDelegationToken(ctx, t)
+	return expiry.UnixMilli(), err
 }
 
 func (r remoteNamesystem) Cancel(ctx context.Context, _ *protocol.Caller, t *dfs.Token) error {

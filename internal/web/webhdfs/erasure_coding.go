@@ -45,30 +45,40 @@ type fullECPolicyJSON struct {
 	System      bool     `json:"systemPolicy"`
 }
 
-func toECPolicyJSON(p *dfs.ECPolicy) *ecPolicyJSON {
-	if p == nil {
+func toECPolicyJSON(policy *dfs.ECPolicy) *ecPolicyJSON {
+	if policy == nil {
 		return nil
 	}
-	return &ecPolicyJSON{p.Name, p.CellSize, p.ID, ecSchema{p.Codec, &struct{}{}, p.Data, p.Parity}}
+	return &ecPolicyJSON{
+		Name:     policy.Name,
+		CellSize: policy.CellSize,
+		ID:       policy.ID,
+		ecSchema: ecSchema{Codec: policy.Codec, Options: &struct{}{}, Data: policy.Data, Parity: policy.Parity},
+	}
 }
 
-func toFullECPolicyJSON(p *dfs.ECPolicy) *fullECPolicyJSON {
-	if p == nil {
+func toFullECPolicyJSON(policy *dfs.ECPolicy) *fullECPolicyJSON {
+	if policy == nil {
 		return nil
 	}
-	short := toECPolicyJSON(p)
-	whole := &fullECPolicyJSON{ecPolicyJSON: *short, Schema: short.ecSchema, System: p.ID < dfs.FirstUserECPolicy}
-	whole.Options = nil
-	return whole
+
+	short := toECPolicyJSON(policy)
+	full := &fullECPolicyJSON{
+		ecPolicyJSON: *short,
+		Schema:       short.ecSchema,
+		System:       policy.ID < dfs.FirstUserECPolicy,
+	}
+	full.Options = nil
+	return full
 }
 
 func (re *request) handleGetECPolicy() error {
-	p, err := re.namesystem.PathECPolicy(&re.caller, re.path)
+	policy, err := re.namesystem.PathECPolicy(&re.caller, re.path)
 	if err == nil {
 		err = re.confirmActive()
 	}
 	if err == nil {
-		re.writeJSON(http.StatusOK, toFullECPolicyJSON(p))
+		re.writeJSON(http.StatusOK, toFullECPolicyJSON(policy))
 	}
 	return err
 }
@@ -78,6 +88,7 @@ func (re *request) handleGetECPolicies() error {
 	if err != nil {
 		return err
 	}
+
 	list := make([]any, len(all))
 	for i := range all {
 		list[i] = map[string]any{"policy": toFullECPolicyJSON(&all[i]), "state": all[i].State.String()}
@@ -94,11 +105,13 @@ func (re *request) handleGetECCodecs() error {
 }
 
 func (re *request) handleEnableECPolicy() error {
-	return re.replyOK(re.namesystem.SetECPolicyState(re.ctx, &re.caller, re.args.getString("ecpolicy"), dfs.ECEnabled))
+	name := re.args.getString("ecpolicy")
+	return re.replyOK(re.namesystem.SetECPolicyState(re.ctx, &re.caller, name, dfs.ECEnabled))
 }
 
 func (re *request) handleDisableECPolicy() error {
-	return re.replyOK(re.namesystem.SetECPolicyState(re.ctx, &re.caller, re.args.getString("ecpolicy"), dfs.ECDisabled))
+	name := re.args.getString("ecpolicy")
+	return re.replyOK(re.namesystem.SetECPolicyState(re.ctx, &re.caller, name, dfs.ECDisabled))
 }
 
 func (re *request) handleSetECPolicy() error {
@@ -135,13 +148,16 @@ func (r remoteNamesystem) SetECPolicy(ctx context.Context, _ *protocol.Caller, p
 
 func (r remoteNamesystem) UnsetECPolicy(ctx context.Context, _ *protocol.Caller, path string) error {
 	err := r.c.UnsetECPolicy(ctx, path)
-	if e, ok := errors.AsType[*hadooprpc.RemoteError](err); ok && strings.HasSuffix(e.Class, ".NoECPolicySetException") {
-		return &dfs.Error{Kind: dfs.NoXAttr, Path: path, Msg: e.Message}
+	remote, ok := errors.AsType[*hadooprpc.RemoteError](err)
+	if ok && strings.HasSuffix(remote.Class, ".NoECPolicySetException") {
+		return &dfs.Error{Kind: dfs.NoXAttr, Path: path, Msg: remote.Message}
 	}
 	return err
 }
 
-func (r remoteNamesystem) SetECPolicyState(ctx context.Context, _ *protocol.Caller, name string, state dfs.ECState) error {
+func (r remoteNamesystem) SetECPolicyState(
+	ctx context.Context, _ *protocol.Caller, name string, state dfs.ECState,
+) error {
 	if state == dfs.ECEnabled {
 		return r.c.Admin().EnableECPolicy(ctx, name)
 	}

@@ -22,37 +22,42 @@ import (
 func (re *request) handleOpen() error {
 	ctx, stop := context.WithCancel(re.ctx)
 	defer stop()
-	f, err := re.client.Open(ctx, re.path)
+	file, err := re.client.Open(ctx, re.path)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	offset, n := re.args.getInt("offset"), f.Size()
-	if offset > n {
+	defer file.Close()
+
+	offset, length := re.args.getInt("offset"), file.Size()
+	if offset > length {
 		return hdfsrpc.NewException("java.io.EOFException", "Cannot seek after EOF")
 	}
-	n -= offset
+	length -= offset
 	if re.args.hasParam("length") {
-		n = min(n, re.args.getInt("length"))
+		length = min(length, re.args.getInt("length"))
 	}
+
 	buf := getPooledBuffer(false)
 	defer buf.returnToPool()
-	first := buf.bytes[:min(n, chunkSize)]
-	if _, err := f.ReadAt(first, offset); err != nil {
+	first := buf.bytes[:min(length, chunkSize)]
+	if _, err := file.ReadAt(first, offset); err != nil {
 		return err
 	}
+
 	re.setCommonHeaders(re.w.Header(), "application/octet-stream")
-	re.w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
+	re.w.Header().Set("Content-Length", strconv.FormatInt(length, 10))
 	re.headerSent = true
-	if re.r.Method == http.MethodHead || n == 0 {
+	if re.r.Method == http.MethodHead || length == 0 {
 		return nil
 	}
+
 	out := re.newDeadlineWriter()
 	defer out.clearDeadline()
-	if _, err := out.Write(first); err != nil || n <= chunkSize {
+	if _, err := out.Write(first); err != nil || length <= chunkSize {
 		return err
 	}
-	return (&readAheadReader{f: f, off: offset + chunkSize, end: offset + n}).copyTo(out, stop)
+	rest := &readAheadReader{f: file, off: offset + chunkSize, end: offset + length}
+	return rest.copyTo(out, stop)
 }
 
 func (re *request) handleGetFileChecksum() error {
@@ -60,7 +65,9 @@ func (re *request) handleGetFileChecksum() error {
 	if err != nil {
 		return err
 	}
-	value := append(sum.Value, 0, 0, 0, 0) // pad the checksum, because HDFS prints its whole 32-byte buffer
+
+	// Pad the checksum, because HDFS prints its whole 32-byte buffer.
+	value := append(sum.Value, 0, 0, 0, 0)
 	return re.replyJSON("FileChecksum", struct {
 		Algorithm string `json:"algorithm"`
 		Bytes     string `json:"bytes"`
@@ -71,27 +78,36 @@ func (re *request) handleGetFileChecksum() error {
 func (re *request) handleCreate() error {
 	flags := re.args.getEnumSet("createflag")
 	if slices.Contains(flags, "APPEND") || slices.Contains(flags, "NEW_BLOCK") {
-		return dfs.Errorf(dfs.Unsupported, "createflag %s is not supported: use op=APPEND", re.args.getString("createflag"))
+		return dfs.Errorf(dfs.Unsupported, "createflag %s is not supported: use op=APPEND",
+			re.args.getString("createflag"))
 	}
-	opt := client.CreateOptions{Mode: re.permissionParam("permission"), Unmasked: re.permissionParam("unmaskedpermission"),
+
+	opt := client.CreateOptions{
+		Mode:        re.permissionParam("permission"),
+		Unmasked:    re.permissionParam("unmaskedpermission"),
 		Overwrite:   re.args.getBool("overwrite") || slices.Contains(flags, "OVERWRITE"),
-		LazyPersist: slices.Contains(flags, "LAZY_PERSIST"), NoParents: !re.args.getBool("createparent"),
-		Replication: uint16(re.args.getInt("replication")), BlockSize: re.args.getInt("blocksize")}
+		LazyPersist: slices.Contains(flags, "LAZY_PERSIST"),
+		NoParents:   !re.args.getBool("createparent"),
+		Replication: uint16(re.args.getInt("replication")),
+		BlockSize:   re.args.getInt("blocksize"),
+	}
 	if err := re.createFileFromBody(opt); err != nil {
 		return err
 	}
+
 	if re.h.Gateway {
-		at := (&url.URL{Scheme: web.RequestScheme(re.r), Host: re.r.Host, Path: re.r.URL.Path}).String()
-		re.w.Header().Set("Location", at)
-		re.writeJSON(http.StatusCreated, map[string]string{"Location": at})
+		location := (&url.URL{Scheme: web.RequestScheme(re.r), Host: re.r.Host, Path: re.r.URL.Path}).String()
+		re.w.Header().Set("Location", location)
+		re.writeJSON(http.StatusCreated, map[string]string{"Location": location})
 		return nil
 	}
-	at := url.URL{Scheme: "hdfs", Host: re.args.getString("namenoderpcaddress"), Path: re.path}
+
+	location := url.URL{Scheme: "hdfs", Host: re.args.getString("namenoderpcaddress"), Path: re.path}
 	// Validate the NameNode address, since it comes from the query and is echoed in the response.
-	if !regexp.MustCompile(`^[A-Za-z0-9._:\[\]-]+$`).MatchString(at.Host) || len(at.Host) > 255 {
-		at.Host = re.client.NameNodes()[0]
+	if !regexp.MustCompile(`^[A-Za-z0-9._:\[\]-]+$`).MatchString(location.Host) || len(location.Host) > 255 {
+		location.Host = re.client.NameNodes()[0]
 	}
-	re.w.Header().Set("Location", at.String())
+	re.w.Header().Set("Location", location.String())
 	re.writeEmptyResponse(http.StatusCreated)
 	return nil
 }
@@ -110,39 +126,41 @@ func (re *request) createFileFromBody(opt client.CreateOptions) error {
 		}
 		return re.client.WriteFile(ctx, re.path, body, opt)
 	}
-	w, err := re.client.Create(ctx, re.path, opt)
+
+	file, err := re.client.Create(ctx, re.path, opt)
 	if err != nil {
 		return err
 	}
-	return re.copyBodyToFile(w)
+	return re.copyBodyToFile(file)
 }
 
 func (re *request) handleAppend() error {
-	w, err := re.client.Append(context.WithoutCancel(re.ctx), re.path, client.AppendOptions{})
+	file, err := re.client.Append(context.WithoutCancel(re.ctx), re.path, client.AppendOptions{})
 	if err != nil {
 		return err
 	}
-	return re.replyOK(re.copyBodyToFile(w))
+	return re.replyOK(re.copyBodyToFile(file))
 }
 
 // copyBodyToFile writes the request body to an HDFS file and closes the file. If the upload is cut
 // short, the file keeps what has arrived, as in HDFS.
-func (re *request) copyBodyToFile(w *client.Writer) error {
+func (re *request) copyBodyToFile(file *client.Writer) error {
 	buf := getPooledBuffer(false)
 	defer buf.returnToPool()
+
 	for {
 		n, readErr := bodyReader{re}.Read(buf.bytes)
 		if n > 0 {
-			if _, err := w.Write(buf.bytes[:n]); err != nil {
-				return errors.Join(err, w.Close())
+			if _, err := file.Write(buf.bytes[:n]); err != nil {
+				return errors.Join(err, file.Close())
 			}
 		}
 		if readErr == io.EOF {
-			return w.Close()
+			return file.Close()
 		}
 		if readErr != nil {
 			re.headerSent = true // the client is gone, so send no response
-			return errors.Join(readErr, w.Close())
+			return errors.Join(readErr, file.Close())
 		}
 	}
 }
@@ -151,10 +169,17 @@ func (re *request) copyBodyToFile(w *client.Writer) error {
 // bodiless step of an upload and for requests with the noredirect parameter.
 func (re *request) redirectToSameGateway() error {
 	var delegationToken *dfs.Token
-	if re.caller.Auth != nil && re.args.hasParam("delegation") { // callers without a token authenticate again after the redirect
+	// Callers without a token authenticate again after the redirect.
+	if re.caller.Auth != nil && re.args.hasParam("delegation") {
 		delegationToken = re.caller.Auth.Token
 	}
-	to := url.URL{Scheme: web.RequestScheme(re.r), Host: re.r.Host, Path: re.r.URL.Path, RawQuery: re.buildRedirectQuery(delegationToken)}
+
+	to := url.URL{
+		Scheme:   web.RequestScheme(re.r),
+		Host:     re.r.Host,
+		Path:     re.r.URL.Path,
+		RawQuery: re.buildRedirectQuery(delegationToken),
+	}
 	if re.r.Method == http.MethodPut || re.r.Method == http.MethodPost {
 		to.RawQuery += "&data=true"
 	}

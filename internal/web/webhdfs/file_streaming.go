@@ -52,9 +52,9 @@ var (
 	largeBufferPool = sync.Pool{New: func() any { return &buffer{make([]byte, largeChunkSize)} }}
 )
 
-// getPooledBuffer returns a pooled buffer, a large one if big is set and one is available.
-func getPooledBuffer(big bool) *buffer {
-	if big && largeBuffersInUse.tryAcquire(1, maxLargeBuffers) {
+// getPooledBuffer returns a pooled buffer, a large one if wantLarge is set and one is available.
+func getPooledBuffer(wantLarge bool) *buffer {
+	if wantLarge && largeBuffersInUse.tryAcquire(1, maxLargeBuffers) {
 		return largeBufferPool.Get().(*buffer)
 	}
 	return bufferPool.Get().(*buffer)
@@ -89,7 +89,7 @@ func (re *request) newDeadlineWriter() deadlineWriter {
 }
 
 func (w deadlineWriter) Write(b []byte) (int, error) {
-	_ = w.control.SetWriteDeadline(time.Now().Add(clientIOTimeout)) // test response recorders do not support deadlines
+	_ = w.control.SetWriteDeadline(time.Now().Add(clientIOTimeout)) // test recorders have no deadlines
 	return w.w.Write(b)
 }
 
@@ -114,25 +114,29 @@ type readAheadReader struct {
 // copyTo writes the requested byte range to out, reading the next chunk while one is being sent, so
 // that disk and network work in parallel. Calling stop cancels the read.
 func (r *readAheadReader) copyTo(out io.Writer, stop func()) error {
+	// Two credits allow one chunk to be read while the other is being sent.
 	credits, results := make(chan struct{}, 2), make(chan readResult, 2)
 	credits <- struct{}{}
 	credits <- struct{}{}
 	go r.readLoop(credits, results)
+
 	var err error
-	for p := range results {
-		if _, err = out.Write(p.buf.bytes[:p.n]); err == nil {
-			err = p.err
+	for chunk := range results {
+		_, err = out.Write(chunk.buf.bytes[:chunk.n])
+		if err == nil {
+			err = chunk.err
 		}
-		p.buf.returnToPool()
+		chunk.buf.returnToPool()
 		if err != nil {
 			break
 		}
 		credits <- struct{}{}
 	}
+
 	stop()
 	close(credits)
-	for p := range results { // wait until readLoop is done with the file
-		p.buf.returnToPool()
+	for chunk := range results { // wait until readLoop is done with the file
+		chunk.buf.returnToPool()
 	}
 	return err
 }
@@ -142,46 +146,51 @@ func (r *readAheadReader) copyTo(out io.Writer, stop func()) error {
 func (r *readAheadReader) readLoop(credits <-chan struct{}, results chan<- readResult) {
 	defer close(results)
 	defer r.releaseDataNodeStream()
-	slow := time.NewTimer(stallTimeout)
-	defer slow.Stop()
+
+	stallTimer := time.NewTimer(stallTimeout)
+	defer stallTimer.Stop()
 	for r.off < r.end {
 		var more bool
 		select {
 		case _, more = <-credits:
-		case <-slow.C:
+		case <-stallTimer.C:
 			r.releaseDataNodeStream()
 			_, more = <-credits
 		}
 		if !more {
 			return
 		}
-		p := r.readChunk()
-		results <- p
-		if p.err != nil {
+
+		chunk := r.readChunk()
+		results <- chunk
+		if chunk.err != nil {
 			return
 		}
-		slow.Reset(stallTimeout)
+		stallTimer.Reset(stallTimeout)
 	}
 }
 
 // readChunk reads the next chunk of the file. It streams from the DataNode if the range is long and
 // maxStreamSlots allows, and otherwise uses a positional read.
 func (r *readAheadReader) readChunk() readResult {
-	left := r.end - r.off
-	if !r.hasStream && left > largeChunkSize && streamSlotsInUse.tryAcquire(r.streamSlotsNeeded(), maxStreamSlots) {
+	remaining := r.end - r.off
+	wantsStream := !r.hasStream && remaining > largeChunkSize
+	if wantsStream && streamSlotsInUse.tryAcquire(r.streamSlotsNeeded(), maxStreamSlots) {
 		r.hasStream = true
 		_, _ = r.f.Seek(r.off, io.SeekStart) // Seek cannot fail for this offset
 	}
-	p := readResult{buf: getPooledBuffer(r.bytesSinceStall >= largeChunkThreshold)}
-	b := p.buf.bytes[:min(int64(len(p.buf.bytes)), left)]
+
+	chunk := readResult{buf: getPooledBuffer(r.bytesSinceStall >= largeChunkThreshold)}
+	dst := chunk.buf.bytes[:min(int64(len(chunk.buf.bytes)), remaining)]
 	if r.hasStream {
-		p.n, p.err = io.ReadFull(r.f, b)
+		chunk.n, chunk.err = io.ReadFull(r.f, dst)
 	} else {
-		p.n, p.err = r.f.ReadAt(b, r.off)
+		chunk.n, chunk.err = r.f.ReadAt(dst, r.off)
 	}
-	r.off += int64(p.n)
-	r.bytesSinceStall += int64(p.n)
-	return p
+
+	r.off += int64(chunk.n)
+	r.bytesSinceStall += int64(chunk.n)
+	return chunk
 }
 
 // streamSlotsNeeded returns how much a streaming read of the file counts toward maxStreamSlots.

@@ -33,17 +33,36 @@ type fileStatus struct {
 	Type          string        `json:"type"`
 }
 
-var fileTypes = map[dfs.FileType]string{dfs.TypeDirectory: "DIRECTORY", dfs.TypeFile: "FILE", dfs.TypeSymlink: "SYMLINK"}
+var fileTypes = map[dfs.FileType]string{
+	dfs.TypeDirectory: "DIRECTORY",
+	dfs.TypeFile:      "FILE",
+	dfs.TypeSymlink:   "SYMLINK",
+}
 
 func formatOctalMode(m dfs.Mode) string { return strconv.FormatUint(uint64(m&dfs.ModeMask), 8) }
 
-func toFileStatusJSON(st *dfs.FileStatus) fileStatus {
+func toFileStatusJSON(status *dfs.FileStatus) fileStatus {
 	return fileStatus{
-		AccessTime: st.AccessTime, ACL: st.Flags&dfs.FlagACL != 0, BlockSize: st.BlockSize, Children: max(0, st.Children),
-		ErasureCoded: st.Flags&dfs.FlagErasureCoded != 0, ECPolicy: st.ECPolicy.String(), ECPolicyObj: toECPolicyJSON(st.ECPolicy),
-		Encrypted: st.Flags&dfs.FlagEncrypted != 0, ID: uint64(st.ID),
-		Group: st.Group, Length: st.Length, ModTime: st.ModTime, Owner: st.Owner, Path: st.Name, Mode: formatOctalMode(st.Mode), Replication: st.Replication,
-		Snapshots: st.Flags&dfs.FlagSnapshotEnabled != 0, StoragePolicy: st.StoragePolicy, Symlink: st.Symlink, Type: fileTypes[st.Type],
+		AccessTime:    status.AccessTime,
+		ACL:           status.Flags&dfs.FlagACL != 0,
+		BlockSize:     status.BlockSize,
+		Children:      max(0, status.Children),
+		ErasureCoded:  status.Flags&dfs.FlagErasureCoded != 0,
+		ECPolicy:      status.ECPolicy.String(),
+		ECPolicyObj:   toECPolicyJSON(status.ECPolicy),
+		Encrypted:     status.Flags&dfs.FlagEncrypted != 0,
+		ID:            uint64(status.ID),
+		Group:         status.Group,
+		Length:        status.Length,
+		ModTime:       status.ModTime,
+		Owner:         status.Owner,
+		Path:          status.Name,
+		Mode:          formatOctalMode(status.Mode),
+		Replication:   status.Replication,
+		Snapshots:     status.Flags&dfs.FlagSnapshotEnabled != 0,
+		StoragePolicy: status.StoragePolicy,
+		Symlink:       status.Symlink,
+		Type:          fileTypes[status.Type],
 	}
 }
 
@@ -77,13 +96,13 @@ type typeQuota struct {
 
 // toTypeQuotasJSON returns the quota and usage of each storage type that has a quota.
 func toTypeQuotasJSON(quota, used *dfs.TypeSpace) map[string]typeQuota {
-	m := map[string]typeQuota{}
-	for k, t := range dfs.QuotaTypes {
-		if quota[k] >= 0 {
-			m[t.String()] = typeQuota{used[k], quota[k]}
+	byType := map[string]typeQuota{}
+	for i, storageType := range dfs.QuotaTypes {
+		if quota[i] >= 0 {
+			byType[storageType.String()] = typeQuota{used[i], quota[i]}
 		}
 	}
-	return m
+	return byType
 }
 
 type blockLocation struct {
@@ -97,17 +116,26 @@ type blockLocation struct {
 	Topology     []string `json:"topologyPaths"`
 }
 
-func toBlockLocationsJSON(l *dfs.LocatedBlocks) []blockLocation {
-	list := make([]blockLocation, len(l.Blocks))
-	for i := range l.Blocks {
-		b := &l.Blocks[i]
-		loc := blockLocation{Cached: []string{}, Corrupt: b.Corrupt, Hosts: []string{}, Length: b.Length, Names: []string{}, Offset: b.Offset,
-			StorageTypes: []string{}, Topology: []string{}}
-		for _, r := range b.Locs {
-			loc.Hosts = append(loc.Hosts, r.Node.Host)
-			loc.Names = append(loc.Names, r.Node.TransferAddr())
-			loc.StorageTypes = append(loc.StorageTypes, r.Type.String())
-			loc.Topology = append(loc.Topology, r.Node.Location+"/"+r.Node.TransferAddr())
+func toBlockLocationsJSON(located *dfs.LocatedBlocks) []blockLocation {
+	list := make([]blockLocation, len(located.Blocks))
+	for i := range located.Blocks {
+		block := &located.Blocks[i]
+		loc := blockLocation{
+			Cached:       []string{},
+			Corrupt:      block.Corrupt,
+			Hosts:        []string{},
+			Length:       block.Length,
+			Names:        []string{},
+			Offset:       block.Offset,
+			StorageTypes: []string{},
+			Topology:     []string{},
+		}
+
+		for _, replica := range block.Locs {
+			loc.Hosts = append(loc.Hosts, replica.Node.Host)
+			loc.Names = append(loc.Names, replica.Node.TransferAddr())
+			loc.StorageTypes = append(loc.StorageTypes, replica.Type.String())
+			loc.Topology = append(loc.Topology, replica.Node.Location+"/"+replica.Node.TransferAddr())
 		}
 		list[i] = loc
 	}
@@ -163,37 +191,74 @@ type dataNodeJSON struct {
 	XferPort       uint16 `json:"xferPort"`
 }
 
-var adminStates = map[dfs.AdminState]string{dfs.AdminNormal: "NORMAL", dfs.AdminDecommissioning: "DECOMMISSION_INPROGRESS",
-	dfs.AdminDecommissioned: "DECOMMISSIONED", dfs.AdminEnteringMaintenance: "ENTERING_MAINTENANCE", dfs.AdminInMaintenance: "IN_MAINTENANCE"}
-
-func toDataNodeJSON(d *dfs.DataNodeInfo) dataNodeJSON {
-	return dataNodeJSON{Admin: adminStates[d.Admin], PoolUsed: d.PoolUsed, CacheCapacity: d.CacheCapacity, CacheUsed: d.CacheUsed, Capacity: d.Capacity,
-		Used: d.Used, Host: d.Host, InfoPort: d.InfoPort, SecurePort: d.SecurePort, IP: d.IP, IPCPort: d.IPCPort,
-		LastReport: d.LastReport, LastReportMono: d.LastReportMono, LastUpdate: d.LastUpdate, LastUpdateMono: d.LastUpdateMono,
-		Name: net.JoinHostPort(d.IP, strconv.Itoa(int(d.XferPort))), Location: d.Location, Remaining: d.Remaining, UUID: d.UUID,
-		Xceivers: d.Xceivers, XferPort: d.XferPort}
+var adminStates = map[dfs.AdminState]string{
+	dfs.AdminNormal:              "NORMAL",
+	dfs.AdminDecommissioning:     "DECOMMISSION_INPROGRESS",
+	dfs.AdminDecommissioned:      "DECOMMISSIONED",
+	dfs.AdminEnteringMaintenance: "ENTERING_MAINTENANCE",
+	dfs.AdminInMaintenance:       "IN_MAINTENANCE",
 }
 
-func toLocatedBlockJSON(b *dfs.LocatedBlock) locatedBlock {
-	out := locatedBlock{Block: blockJSON{int64(b.ID), b.PoolID, uint64(b.GenStamp), b.Length}, Token: map[string]string{"urlString": "AAAAAA"},
-		Cached: []dataNodeJSON{}, Corrupt: b.Corrupt, Nodes: []dataNodeJSON{}, Offset: b.Offset, StorageTypes: []string{}}
-	if b.Token != nil {
-		out.Token["urlString"] = token.EncodeURLString(b.Token)
+func toDataNodeJSON(node *dfs.DataNodeInfo) dataNodeJSON {
+	return dataNodeJSON{
+		Admin:          adminStates[node.Admin],
+		PoolUsed:       node.PoolUsed,
+		CacheCapacity:  node.CacheCapacity,
+		CacheUsed:      node.CacheUsed,
+		Capacity:       node.Capacity,
+		Used:           node.Used,
+		Host:           node.Host,
+		InfoPort:       node.InfoPort,
+		SecurePort:     node.SecurePort,
+		IP:             node.IP,
+		IPCPort:        node.IPCPort,
+		LastReport:     node.LastReport,
+		LastReportMono: node.LastReportMono,
+		LastUpdate:     node.LastUpdate,
+		LastUpdateMono: node.LastUpdateMono,
+		Name:           net.JoinHostPort(node.IP, strconv.Itoa(int(node.XferPort))),
+		Location:       node.Location,
+		Remaining:      node.Remaining,
+		UUID:           node.UUID,
+		Xceivers:       node.Xceivers,
+		XferPort:       node.XferPort,
 	}
-	for _, r := range b.Locs {
-		out.Nodes = append(out.Nodes, toDataNodeJSON(r.Node))
-		out.StorageTypes = append(out.StorageTypes, r.Type.String())
+}
+
+func toLocatedBlockJSON(block *dfs.LocatedBlock) locatedBlock {
+	out := locatedBlock{
+		Block:        blockJSON{int64(block.ID), block.PoolID, uint64(block.GenStamp), block.Length},
+		Token:        map[string]string{"urlString": "AAAAAA"},
+		Cached:       []dataNodeJSON{},
+		Corrupt:      block.Corrupt,
+		Nodes:        []dataNodeJSON{},
+		Offset:       block.Offset,
+		StorageTypes: []string{},
+	}
+
+	if block.Token != nil {
+		out.Token["urlString"] = token.EncodeURLString(block.Token)
+	}
+	for _, replica := range block.Locs {
+		out.Nodes = append(out.Nodes, toDataNodeJSON(replica.Node))
+		out.StorageTypes = append(out.StorageTypes, replica.Type.String())
 	}
 	return out
 }
 
-func toLocatedBlocksJSON(l *dfs.LocatedBlocks) locatedBlocks {
-	out := locatedBlocks{Length: l.FileLength, LastComplete: l.LastComplete, Open: l.UnderConstruction, Blocks: make([]locatedBlock, len(l.Blocks))}
-	for i := range l.Blocks {
-		out.Blocks[i] = toLocatedBlockJSON(&l.Blocks[i])
+func toLocatedBlocksJSON(located *dfs.LocatedBlocks) locatedBlocks {
+	out := locatedBlocks{
+		Length:       located.FileLength,
+		LastComplete: located.LastComplete,
+		Open:         located.UnderConstruction,
+		Blocks:       make([]locatedBlock, len(located.Blocks)),
 	}
-	if l.Last != nil {
-		last := toLocatedBlockJSON(l.Last)
+
+	for i := range located.Blocks {
+		out.Blocks[i] = toLocatedBlockJSON(&located.Blocks[i])
+	}
+	if located.Last != nil {
+		last := toLocatedBlockJSON(located.Last)
 		out.Last = &last
 	}
 	return out
@@ -208,7 +273,7 @@ type storagePolicyJSON struct {
 	StorageTypes         []string `json:"storageTypes"`
 }
 
-func toStoragePolicyJSON(p *dfs.Policy) storagePolicyJSON {
+func toStoragePolicyJSON(policy *dfs.Policy) storagePolicyJSON {
 	names := func(types []dfs.StorageType) []string {
 		list := []string{}
 		for _, t := range types {
@@ -216,7 +281,15 @@ func toStoragePolicyJSON(p *dfs.Policy) storagePolicyJSON {
 		}
 		return list
 	}
-	return storagePolicyJSON{p.OnCreate, names(p.CreationFallback), p.ID, p.Name, names(p.ReplicationFallback), names(p.Creation)}
+
+	return storagePolicyJSON{
+		CopyOnCreate:         policy.OnCreate,
+		CreationFallbacks:    names(policy.CreationFallback),
+		ID:                   policy.ID,
+		Name:                 policy.Name,
+		ReplicationFallbacks: names(policy.ReplicationFallback),
+		StorageTypes:         names(policy.Creation),
+	}
 }
 
 type serverDefaults struct {
@@ -232,8 +305,16 @@ type serverDefaults struct {
 	PacketSize       uint32 `json:"writePacketSize"`
 }
 
-func toServerDefaultsJSON(d *dfs.ServerDefaults) serverDefaults {
-	return serverDefaults{BlockSize: d.BlockSize, BytesPerChecksum: d.BytesPerChecksum, ChecksumType: uint8(d.ChecksumType), StoragePolicy: dfs.PolicyHot,
-		BufferSize: d.FileBufferSize, Replication: d.Replication, TrashInterval: d.TrashInterval,
-		PacketSize: d.WritePacketSize, Encrypted: d.EncryptTransfer}
+func toServerDefaultsJSON(defaults *dfs.ServerDefaults) serverDefaults {
+	return serverDefaults{
+		BlockSize:        defaults.BlockSize,
+		BytesPerChecksum: defaults.BytesPerChecksum,
+		ChecksumType:     uint8(defaults.ChecksumType),
+		StoragePolicy:    dfs.PolicyHot,
+		Encrypted:        defaults.EncryptTransfer,
+		BufferSize:       defaults.FileBufferSize,
+		Replication:      defaults.Replication,
+		TrashInterval:    defaults.TrashInterval,
+		PacketSize:       defaults.WritePacketSize,
+	}
 }

@@ -21,71 +21,79 @@ func (re *request) handleGetFileStatus() error     { return re.replyFileStatus(t
 func (re *request) handleGetFileLinkStatus() error { return re.replyFileStatus(false) }
 
 func (re *request) replyFileStatus(followLink bool) error {
-	st, err := re.namesystem.FileInfo(&re.caller, re.path, followLink)
-	if err == nil && st == nil {
+	status, err := re.namesystem.FileInfo(&re.caller, re.path, followLink)
+	if err == nil && status == nil {
 		err = notFoundError("File does not exist: %s", re.path)
 	}
 	if err != nil {
 		return err
 	}
-	s := toFileStatusJSON(st)
-	s.Snapshots = s.Snapshots || st.ID == dfs.RootInodeID // HDFS always reports the root directory as snapshottable
-	return re.replyJSON("FileStatus", s)
+
+	reply := toFileStatusJSON(status)
+	// HDFS always reports the root directory as snapshottable.
+	reply.Snapshots = reply.Snapshots || status.ID == dfs.RootInodeID
+	return re.replyJSON("FileStatus", reply)
 }
 
 func (re *request) handleGetLinkTarget() error {
-	st, err := re.namesystem.FileInfo(&re.caller, re.path, false)
+	status, err := re.namesystem.FileInfo(&re.caller, re.path, false)
 	switch {
 	case err != nil:
 		return err
-	case st == nil:
+	case status == nil:
 		return notFoundError("File does not exist: %s", re.path)
-	case st.Type != dfs.TypeSymlink:
+	case status.Type != dfs.TypeSymlink:
 		return dfs.Errorf(dfs.Other, "Path %s is not a symbolic link", re.path)
 	}
-	return re.replyJSON("Path", st.Symlink)
+	return re.replyJSON("Path", status.Symlink)
 }
 
-// smallPageSize is the number of entries that a listing encodes in the turn in which it has read them.
+// smallPageSize is the number of entries that a listing encodes in the same turn that read them.
 const smallPageSize = 64
 
-// listDirPageAfter returns one page of the directory's entries, starting after the given name. Encoding
-// takes much longer than reading, so a large first page queues again, among the long requests.
+// listDirPageAfter returns one page of the directory's entries, starting after the given name.
+// Encoding takes much longer than reading, so a large first page queues again, among the long
+// requests.
 func (re *request) listDirPageAfter(after string) (*dfs.Listing, error) {
-	l, err := re.namesystem.Listing(&re.caller, re.path, after, false)
-	if err == nil && l == nil {
+	listing, err := re.namesystem.Listing(&re.caller, re.path, after, false)
+	if err == nil && listing == nil {
 		err = notFoundError("File %s does not exist.", re.path)
 	}
-	if err == nil && !re.headerSent && len(l.Entries) > smallPageSize {
+
+	if err == nil && !re.headerSent && len(listing.Entries) > smallPageSize {
 		fairqueue.StepAside(re.ctx)
 		err = re.resumeComputing()
 	}
-	return l, err
+	return listing, err
 }
 
-// handleListStatus streams a listing. Each page is encoded in one turn, and then written. An error after
-// the first page aborts the response.
+// handleListStatus streams a listing. Each page is encoded in one turn, and then written. An error
+// after the first page aborts the response.
 func (re *request) handleListStatus() error {
-	client := re.newDeadlineWriter()
-	defer client.clearDeadline()
+	out := re.newDeadlineWriter()
+	defer out.clearDeadline()
+
 	page := []byte(`{"FileStatuses":{"FileStatus":[` + "\n")
 	for after, separator := "", ""; ; page = page[:0] {
-		l, err := re.listDirPageAfter(after)
+		listing, err := re.listDirPageAfter(after)
 		if err != nil {
 			return err
 		}
-		for i := range l.Entries {
-			b, err := plainjson.Marshal(toFileStatusJSON(&l.Entries[i].FileStatus))
+
+		for i := range listing.Entries {
+			entry, err := plainjson.Marshal(toFileStatusJSON(&listing.Entries[i].FileStatus))
 			if err != nil {
 				return err
 			}
-			page = append(append(page, separator...), b...)
-			after, separator = l.Entries[i].Name, ",\n"
+			page = append(append(page, separator...), entry...)
+			after = listing.Entries[i].Name
+			separator = ",\n"
 		}
-		isLast := l.Remaining == 0 || len(l.Entries) == 0
+		isLast := listing.Remaining == 0 || len(listing.Entries) == 0
 		if isLast {
 			page = append(page, "\n]}}\n"...)
 		}
+
 		if err := re.confirmActive(); err != nil {
 			return err
 		}
@@ -93,7 +101,8 @@ func (re *request) handleListStatus() error {
 			re.setCommonHeaders(re.w.Header(), "application/json")
 			re.headerSent = true
 		}
-		if _, err := client.Write(page); err != nil || isLast {
+
+		if _, err := out.Write(page); err != nil || isLast {
 			return err // a write error means that the client has disconnected
 		}
 		if err := re.resumeComputing(); err != nil {
@@ -102,8 +111,8 @@ func (re *request) handleListStatus() error {
 	}
 }
 
-// resumeComputing waits for the turn of a NameNode's next batch. A gateway takes no turns, because it
-// would hold them while it calls the NameNode.
+// resumeComputing waits for the turn of a NameNode's next batch. A gateway takes no turns, because
+// it would hold them while it calls the NameNode.
 func (re *request) resumeComputing() error {
 	if re.client != nil {
 		return nil
@@ -112,38 +121,57 @@ func (re *request) resumeComputing() error {
 }
 
 func (re *request) handleListStatusBatch() error {
-	l, err := re.listDirPageAfter(re.args.getString("startafter"))
+	listing, err := re.listDirPageAfter(re.args.getString("startafter"))
 	if err != nil {
 		return err
 	}
-	list := make([]fileStatus, len(l.Entries))
-	for i := range l.Entries {
-		list[i] = toFileStatusJSON(&l.Entries[i].FileStatus)
+
+	list := make([]fileStatus, len(listing.Entries))
+	for i := range listing.Entries {
+		list[i] = toFileStatusJSON(&listing.Entries[i].FileStatus)
 	}
 	statuses := map[string]any{"FileStatuses": map[string]any{"FileStatus": list}}
-	return re.replyJSON("DirectoryListing", map[string]any{"partialListing": statuses, "remainingEntries": l.Remaining})
+	return re.replyJSON("DirectoryListing", map[string]any{
+		"partialListing":   statuses,
+		"remainingEntries": listing.Remaining,
+	})
 }
 
 func (re *request) handleGetContentSummary() error {
-	s, err := re.namesystem.ContentSummary(re.ctx, &re.caller, re.path)
+	summary, err := re.namesystem.ContentSummary(re.ctx, &re.caller, re.path)
 	if err != nil {
 		return err
 	}
-	return re.replyJSON(
-		"ContentSummary",
-		contentSummary{Directories: s.Directories, Policy: s.ECPolicyLabel(), Files: s.Files, Length: s.Length, Quota: s.NSQuota,
-			SnapshotDirectories: s.Snapshot.Directories, SnapshotFiles: s.Snapshot.Files, SnapshotLength: s.Snapshot.Length, SnapshotSpace: s.Snapshot.Space,
-			Space: s.Space, SpaceQuota: s.DSQuota, TypeQuota: toTypeQuotasJSON(&s.TypeQuota, &s.TypeSpace)},
-	)
+
+	return re.replyJSON("ContentSummary", contentSummary{
+		Directories:         summary.Directories,
+		Policy:              summary.ECPolicyLabel(),
+		Files:               summary.Files,
+		Length:              summary.Length,
+		Quota:               summary.NSQuota,
+		SnapshotDirectories: summary.Snapshot.Directories,
+		SnapshotFiles:       summary.Snapshot.Files,
+		SnapshotLength:      summary.Snapshot.Length,
+		SnapshotSpace:       summary.Snapshot.Space,
+		Space:               summary.Space,
+		SpaceQuota:          summary.DSQuota,
+		TypeQuota:           toTypeQuotasJSON(&summary.TypeQuota, &summary.TypeSpace),
+	})
 }
 
 func (re *request) handleGetQuotaUsage() error {
-	s, err := re.namesystem.ContentSummary(re.ctx, &re.caller, re.path)
+	summary, err := re.namesystem.ContentSummary(re.ctx, &re.caller, re.path)
 	if err != nil {
 		return err
 	}
-	return re.replyJSON("QuotaUsage", quotaUsage{Count: s.Files + s.Directories, Quota: s.NSQuota, Space: s.Space, SpaceQuota: s.DSQuota,
-		TypeQuota: toTypeQuotasJSON(&s.TypeQuota, &s.TypeUsed)})
+
+	return re.replyJSON("QuotaUsage", quotaUsage{
+		Count:      summary.Files + summary.Directories,
+		Quota:      summary.NSQuota,
+		Space:      summary.Space,
+		SpaceQuota: summary.DSQuota,
+		TypeQuota:  toTypeQuotasJSON(&summary.TypeQuota, &summary.TypeUsed),
+	})
 }
 
 // locateBlocksInRequestedRange returns the located blocks of the requested range, or of the whole
@@ -153,27 +181,28 @@ func (re *request) locateBlocksInRequestedRange() (*dfs.LocatedBlocks, error) {
 	if length < 0 {
 		length = math.MaxInt64
 	}
-	l, err := re.namesystem.BlockLocations(&re.caller, re.path, offset, min(length, math.MaxInt64-offset))
-	if err == nil && l == nil {
+
+	located, err := re.namesystem.BlockLocations(&re.caller, re.path, offset, min(length, math.MaxInt64-offset))
+	if err == nil && located == nil {
 		err = notFoundError("File does not exist: %s", re.path)
 	}
-	return l, err
+	return located, err
 }
 
 func (re *request) handleGetFileBlockLocations() error {
-	l, err := re.locateBlocksInRequestedRange()
+	located, err := re.locateBlocksInRequestedRange()
 	if err != nil {
 		return err
 	}
-	return re.replyJSON("BlockLocations", map[string]any{"BlockLocation": toBlockLocationsJSON(l)})
+	return re.replyJSON("BlockLocations", map[string]any{"BlockLocation": toBlockLocationsJSON(located)})
 }
 
 func (re *request) handleGetBlockLocations() error {
-	l, err := re.locateBlocksInRequestedRange()
+	located, err := re.locateBlocksInRequestedRange()
 	if err != nil {
 		return err
 	}
-	return re.replyJSON("LocatedBlocks", toLocatedBlocksJSON(l))
+	return re.replyJSON("LocatedBlocks", toLocatedBlocksJSON(located))
 }
 
 func (re *request) homeDir(user string) string { return "/user/" + user }
@@ -185,27 +214,32 @@ func (re *request) handleGetHomeDirectory() error {
 // handleGetTrashRoot returns a path's trash directory. For a path in an encryption zone or, if
 // enabled, a snapshottable directory, the trash lies inside that zone or directory.
 func (re *request) handleGetTrashRoot() error {
-	d, err := re.namesystem.Defaults(re.ctx)
+	defaults, err := re.namesystem.Defaults(re.ctx)
 	if err != nil {
 		return err
 	}
-	zone, root := "/", re.homeDir(re.caller.User)+"/.Trash"
-	if d.KeyProvider != "" {
-		z, err := re.namesystem.ZoneForPath(&re.caller, "getEZForPath", path.Dir(re.path))
+
+	zonePath, root := "/", re.homeDir(re.caller.User)+"/.Trash"
+	if defaults.KeyProvider != "" {
+		zone, err := re.namesystem.ZoneForPath(&re.caller, "getEZForPath", path.Dir(re.path))
 		if err != nil {
 			return err
 		}
-		if z != nil {
-			zone, root = z.Path, path.Join(z.Path, ".Trash", re.caller.User)
+		if zone != nil {
+			zonePath = zone.Path
+			root = path.Join(zone.Path, ".Trash", re.caller.User)
 		}
 	}
+
+	// The nearest snapshottable directory takes precedence, if it lies below the zone's root.
 	names, err := dfs.PathComponents(re.path)
-	for ; d.SnapshotTrash && err == nil && len(dfs.JoinPath(names...)) > len(zone); names = names[:len(names)-1] {
-		st, err := re.namesystem.FileInfo(&re.caller, dfs.JoinPath(names...), true)
+	mayBeInSnapshottable := defaults.SnapshotTrash && err == nil
+	for ; mayBeInSnapshottable && len(dfs.JoinPath(names...)) > len(zonePath); names = names[:len(names)-1] {
+		status, err := re.namesystem.FileInfo(&re.caller, dfs.JoinPath(names...), true)
 		if err != nil {
 			return err
 		}
-		if st != nil && st.Flags&dfs.FlagSnapshotEnabled != 0 {
+		if status != nil && status.Flags&dfs.FlagSnapshotEnabled != 0 {
 			return re.replyJSON("Path", dfs.JoinPath(append(names, ".Trash", re.caller.User)...))
 		}
 	}
@@ -218,30 +252,40 @@ func (re *request) handleGetTrashRoots() error {
 	if err != nil {
 		return err
 	}
+
 	var list []map[string]any // nil, because an empty result must encode as JSON null
-	add := func(dir string) error {
-		st, err := re.namesystem.FileInfo(&re.caller, dir, true)
-		if st != nil {
-			s := toFileStatusJSON(st) // GETTRASHROOTS uses other field names than FileStatus
-			list = append(
-				list,
-				map[string]any{"path": dir, "isdir": st.Type == dfs.TypeDirectory, "length": s.Length, "owner": s.Owner, "group": s.Group, "permission": s.Mode,
-					"modification_time": s.ModTime, "access_time": s.AccessTime, "blocksize": s.BlockSize, "block_replication": s.Replication},
-			)
+	addIfExists := func(dir string) error {
+		status, err := re.namesystem.FileInfo(&re.caller, dir, true)
+		if status != nil {
+			entry := toFileStatusJSON(status) // GETTRASHROOTS uses other field names than FileStatus
+			list = append(list, map[string]any{
+				"path":              dir,
+				"isdir":             status.Type == dfs.TypeDirectory,
+				"length":            entry.Length,
+				"owner":             entry.Owner,
+				"group":             entry.Group,
+				"permission":        entry.Mode,
+				"modification_time": entry.ModTime,
+				"access_time":       entry.AccessTime,
+				"blocksize":         entry.BlockSize,
+				"block_replication": entry.Replication,
+			})
 		}
 		return err
 	}
+
 	for _, user := range users {
-		if err := add(re.homeDir(user) + "/.Trash"); err != nil {
+		if err := addIfExists(re.homeDir(user) + "/.Trash"); err != nil {
 			return err
 		}
 	}
+
 	zones, err := re.listEncryptionZones()
 	for i := 0; i < len(zones) && err == nil; i++ {
 		trash := path.Join(zones[i].Path, ".Trash")
 		users, err = re.listTrashOwners(trash)
-		for k := 0; k < len(users) && err == nil; k++ {
-			err = add(trash + "/" + users[k])
+		for j := 0; j < len(users) && err == nil; j++ {
+			err = addIfExists(trash + "/" + users[j])
 		}
 	}
 	if err != nil {
@@ -256,16 +300,17 @@ func (re *request) listTrashOwners(dir string) (users []string, err error) {
 	if !re.args.getBool("allusers") {
 		return []string{re.caller.User}, nil
 	}
+
 	for after := ""; ; {
-		l, err := re.namesystem.Listing(&re.caller, dir, after, false)
-		if err != nil || l == nil {
+		listing, err := re.namesystem.Listing(&re.caller, dir, after, false)
+		if err != nil || listing == nil {
 			return users, err
 		}
-		for i := range l.Entries {
-			after = l.Entries[i].Name
+		for i := range listing.Entries {
+			after = listing.Entries[i].Name
 			users = append(users, after)
 		}
-		if l.Remaining == 0 || len(l.Entries) == 0 {
+		if listing.Remaining == 0 || len(listing.Entries) == 0 {
 			return users, nil
 		}
 	}
@@ -292,6 +337,7 @@ func (re *request) handleCheckAccess() error {
 			want |= 4 >> i
 		}
 	}
+
 	if err := errors.Join(re.namesystem.CheckAccess(&re.caller, re.path, want), re.confirmActive()); err != nil {
 		return err
 	}
@@ -299,19 +345,23 @@ func (re *request) handleCheckAccess() error {
 }
 
 func (re *request) handleGetServerDefaults() error {
-	d, err := re.namesystem.Defaults(re.ctx)
+	defaults, err := re.namesystem.Defaults(re.ctx)
 	if err != nil {
 		return err
 	}
-	return re.replyJSON("FsServerDefaults", toServerDefaultsJSON(&d))
+	return re.replyJSON("FsServerDefaults", toServerDefaultsJSON(&defaults))
 }
 
 func (re *request) handleGetStatus() error {
-	s, err := re.namesystem.Stats(re.ctx)
+	stats, err := re.namesystem.Stats(re.ctx)
 	if err != nil {
 		return err
 	}
-	return re.replyJSON("FsStatus", map[string]int64{"used": s.Used, "remaining": s.Remaining, "capacity": s.Capacity})
+	return re.replyJSON("FsStatus", map[string]int64{
+		"used":      stats.Used,
+		"remaining": stats.Remaining,
+		"capacity":  stats.Capacity,
+	})
 }
 
 // NewLocalNamesystem adapts a NameNode in this process to the Namesystem interface.
@@ -335,4 +385,5 @@ type localNamesystem struct{ NameNode }
 func (l localNamesystem) Defaults(context.Context) (dfs.ServerDefaults, error) {
 	return l.ServerDefaults(), nil
 }
+
 func (l localNamesystem) Stats(context.Context) (dfs.FsStats, error) { return l.FsStats(), nil }

@@ -24,12 +24,18 @@ func (re *request) permissionParam(name string) *dfs.Mode {
 const defaultDirMode dfs.Mode = 0o755
 
 // newPathOnlyWriteHandler returns the handler for a write operation that takes only a path.
-func newPathOnlyWriteHandler(change func(Namesystem, context.Context, *protocol.Caller, string) error) func(*request) error {
-	return func(q *request) error { return q.replyOK(change(q.namesystem, q.ctx, &q.caller, q.path)) }
+func newPathOnlyWriteHandler(
+	change func(Namesystem, context.Context, *protocol.Caller, string) error,
+) func(*request) error {
+	return func(re *request) error { return re.replyOK(change(re.namesystem, re.ctx, &re.caller, re.path)) }
 }
 
 func (re *request) handleMkdirs() error {
-	req := &protocol.MkdirsRequest{Path: re.path, Mode: *cmp.Or(re.permissionParam("permission"), new(defaultDirMode)), CreateParent: true}
+	req := &protocol.MkdirsRequest{
+		Path:         re.path,
+		Mode:         *cmp.Or(re.permissionParam("permission"), new(defaultDirMode)),
+		CreateParent: true,
+	}
 	if unmasked := re.permissionParam("unmaskedpermission"); unmasked != nil {
 		req.Unmasked, req.HasUnmasked = *unmasked, true
 	}
@@ -43,35 +49,35 @@ func (re *request) handleDelete() error {
 // handleRename renames the path, moving it into the destination if that is a directory. With the
 // renameoptions parameter, the destination is always the exact new path.
 func (re *request) handleRename() error {
-	to := re.args.getString("destination")
-	if !strings.HasPrefix(to, "/") {
-		return illegalArgumentError(
-			"Invalid value for webhdfs parameter \"destination\": Invalid parameter value: destination = \"%s\" is not an absolute path.",
-			to,
-		)
+	destination := re.args.getString("destination")
+	if !strings.HasPrefix(destination, "/") {
+		return illegalArgumentError("Invalid value for webhdfs parameter \"destination\": "+
+			"Invalid parameter value: destination = \"%s\" is not an absolute path.", destination)
 	}
+
 	options := re.args.getEnumSet("renameoptions")
 	if len(options) == 0 {
-		return re.replyBool(re.namesystem.Rename(re.ctx, &re.caller, re.path, to))
+		return re.replyBool(re.namesystem.Rename(re.ctx, &re.caller, re.path, destination))
 	}
+
 	var opt protocol.RenameOptions
-	for _, o := range options {
-		opt.Overwrite = opt.Overwrite || o == "OVERWRITE"
-		opt.ToTrash = opt.ToTrash || o == "TO_TRASH"
+	for _, option := range options {
+		opt.Overwrite = opt.Overwrite || option == "OVERWRITE"
+		opt.ToTrash = opt.ToTrash || option == "TO_TRASH"
 	}
-	return re.replyOK(re.namesystem.Rename2(re.ctx, &re.caller, re.path, to, opt))
+	return re.replyOK(re.namesystem.Rename2(re.ctx, &re.caller, re.path, destination, opt))
 }
 
 func (re *request) handleSetReplication() error {
-	n := uint16(re.args.getInt("replication"))
-	if n == 0 {
-		d, err := re.namesystem.Defaults(re.ctx)
+	replication := uint16(re.args.getInt("replication"))
+	if replication == 0 {
+		defaults, err := re.namesystem.Defaults(re.ctx)
 		if err != nil {
 			return err
 		}
-		n = d.Replication
+		replication = defaults.Replication
 	}
-	return re.replyBool(re.namesystem.SetReplication(re.ctx, &re.caller, re.path, n))
+	return re.replyBool(re.namesystem.SetReplication(re.ctx, &re.caller, re.path, replication))
 }
 
 func (re *request) handleSetOwner() error {
@@ -83,23 +89,29 @@ func (re *request) handleSetOwner() error {
 }
 
 func (re *request) handleSetPermission() error {
-	return re.replyOK(re.namesystem.SetPermission(re.ctx, &re.caller, re.path, *cmp.Or(re.permissionParam("permission"), new(defaultDirMode))))
+	mode := *cmp.Or(re.permissionParam("permission"), new(defaultDirMode))
+	return re.replyOK(re.namesystem.SetPermission(re.ctx, &re.caller, re.path, mode))
 }
 
 func (re *request) handleSetTimes() error {
-	return re.replyOK(re.namesystem.SetTimes(re.ctx, &re.caller, re.path, re.args.getInt("modificationtime"), re.args.getInt("accesstime")))
+	modTime, accessTime := re.args.getInt("modificationtime"), re.args.getInt("accesstime")
+	return re.replyOK(re.namesystem.SetTimes(re.ctx, &re.caller, re.path, modTime, accessTime))
 }
 
 func (re *request) handleSetQuota() error {
-	return re.replyOK(re.namesystem.SetQuota(re.ctx, &re.caller, re.path, re.args.getInt("namespacequota"), re.args.getInt("storagespacequota"), 0))
+	nameQuota, spaceQuota := re.args.getInt("namespacequota"), re.args.getInt("storagespacequota")
+	return re.replyOK(re.namesystem.SetQuota(re.ctx, &re.caller, re.path, nameQuota, spaceQuota, 0))
 }
 
 func (re *request) handleSetQuotaByStorageType() error {
 	typ, ok := dfs.ParseStorageType(re.args.getString("storagetype"))
 	if !ok {
-		return illegalArgumentError("No enum constant org.apache.hadoop.fs.StorageType.%s", strings.ToUpper(re.args.getString("storagetype")))
+		return illegalArgumentError("No enum constant org.apache.hadoop.fs.StorageType.%s",
+			strings.ToUpper(re.args.getString("storagetype")))
 	}
-	return re.replyOK(re.namesystem.SetQuota(re.ctx, &re.caller, re.path, quotaDontSet, re.args.getInt("storagespacequota"), typ))
+
+	spaceQuota := re.args.getInt("storagespacequota")
+	return re.replyOK(re.namesystem.SetQuota(re.ctx, &re.caller, re.path, quotaDontSet, spaceQuota, typ))
 }
 
 // quotaDontSet leaves a quota unchanged, like HDFS's QUOTA_DONT_SET.
@@ -107,9 +119,10 @@ const quotaDontSet = math.MaxInt64
 
 func (re *request) handleConcat() error {
 	sources := strings.Split(re.args.getString("sources"), ",")
-	for _, s := range sources {
-		if !strings.HasPrefix(s, "/") {
-			return illegalArgumentError("Invalid value for webhdfs parameter \"sources\": Invalid parameter value: \"%s\" is not an absolute path.", s)
+	for _, source := range sources {
+		if !strings.HasPrefix(source, "/") {
+			return illegalArgumentError("Invalid value for webhdfs parameter \"sources\": "+
+				"Invalid parameter value: \"%s\" is not an absolute path.", source)
 		}
 	}
 	return re.replyOK(re.namesystem.Concat(re.ctx, &re.caller, re.path, sources))
@@ -117,7 +130,9 @@ func (re *request) handleConcat() error {
 
 // handleTruncate truncates a file. As in HDFS, each request uses a new client name.
 func (re *request) handleTruncate() error {
-	return re.replyBool(re.namesystem.Truncate(re.ctx, &re.caller, re.path, re.args.getInt("newlength"), "DFSClient_"+rand.Text()))
+	length := re.args.getInt("newlength")
+	clientName := "DFSClient_" + rand.Text()
+	return re.replyBool(re.namesystem.Truncate(re.ctx, &re.caller, re.path, length, clientName))
 }
 
 func (re *request) handleSetStoragePolicy() error {
@@ -134,13 +149,16 @@ func (re *request) handleUnsetStoragePolicy() error {
 
 // newACLChangeHandler returns the handler for an operation that changes an ACL. If withPermissions
 // is set, the entries in the request's aclspec parameter include permission bits.
-func newACLChangeHandler(withPermissions bool, change func(Namesystem, context.Context, *protocol.Caller, string, []dfs.ACLEntry) error) func(*request) error {
-	return func(q *request) error {
-		spec, err := dfs.ParseACL(q.args.getString("aclspec"), withPermissions)
+func newACLChangeHandler(
+	withPermissions bool,
+	change func(Namesystem, context.Context, *protocol.Caller, string, []dfs.ACLEntry) error,
+) func(*request) error {
+	return func(re *request) error {
+		spec, err := dfs.ParseACL(re.args.getString("aclspec"), withPermissions)
 		if err != nil {
 			return err
 		}
-		return q.replyOK(change(q.namesystem, q.ctx, &q.caller, q.path, spec))
+		return re.replyOK(change(re.namesystem, re.ctx, &re.caller, re.path, spec))
 	}
 }
 
@@ -154,7 +172,8 @@ func (re *request) handleCreateSnapshot() error {
 }
 
 func (re *request) handleRenameSnapshot() error {
-	return re.replyOK(re.namesystem.RenameSnapshot(re.ctx, &re.caller, re.path, re.args.getString("oldsnapshotname"), re.args.getString("snapshotname")))
+	from, to := re.args.getString("oldsnapshotname"), re.args.getString("snapshotname")
+	return re.replyOK(re.namesystem.RenameSnapshot(re.ctx, &re.caller, re.path, from, to))
 }
 
 func (re *request) handleDeleteSnapshot() error {

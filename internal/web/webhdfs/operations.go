@@ -59,12 +59,17 @@ var operations = indexOperationsByMethodAndName(map[string][]operation{
 		},
 		{name: "GETSNAPSHOTTABLEDIRECTORYLIST", run: (*request).handleGetSnapshottableDirectoryList},
 		{name: "GETSNAPSHOTLIST", run: (*request).handleGetSnapshotList},
-		{name: "GETDELEGATIONTOKEN", params: "renewer service kind delegation", run: (*request).handleGetDelegationToken},
+		{
+			name:   "GETDELEGATIONTOKEN",
+			params: "renewer service kind delegation",
+			run:    (*request).handleGetDelegationToken,
+		},
 	},
 	"PUT": {
 		{
-			name:      "CREATE",
-			params:    "overwrite createparent createflag permission unmaskedpermission replication blocksize buffersize data",
+			name: "CREATE",
+			params: "overwrite createparent createflag permission unmaskedpermission " +
+				"replication blocksize buffersize data",
 			needsData: true,
 			run:       (*request).handleCreate,
 		},
@@ -76,7 +81,11 @@ var operations = indexOperationsByMethodAndName(map[string][]operation{
 		{name: "SETPERMISSION", params: "permission", run: (*request).handleSetPermission},
 		{name: "SETTIMES", params: "modificationtime accesstime", run: (*request).handleSetTimes},
 		{name: "SETQUOTA", params: "namespacequota storagespacequota", run: (*request).handleSetQuota},
-		{name: "SETQUOTABYSTORAGETYPE", params: "storagetype! storagespacequota!", run: (*request).handleSetQuotaByStorageType},
+		{
+			name:   "SETQUOTABYSTORAGETYPE",
+			params: "storagetype! storagespacequota!",
+			run:    (*request).handleSetQuotaByStorageType,
+		},
 		{name: "MODIFYACLENTRIES", params: "aclspec!", run: newACLChangeHandler(true, Namesystem.ModifyACL)},
 		{name: "REMOVEACLENTRIES", params: "aclspec!", run: newACLChangeHandler(false, Namesystem.RemoveACLEntries)},
 		{name: "SETACL", params: "aclspec!", run: newACLChangeHandler(true, Namesystem.SetACL)},

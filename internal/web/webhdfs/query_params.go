@@ -65,8 +65,12 @@ var paramSpecs = map[string]paramSpec{
 			"NEW_BLOCK", "NO_LOCAL_WRITE", "SHOULD_REPLICATE", "IGNORE_CLIENT_LOCALITY", "NO_LOCAL_RACK"},
 	},
 
-	"destination":      {},
-	"renameoptions":    {kind: kindEnumSet, class: "org.apache.hadoop.fs.Options$Rename", enumValues: []string{"NONE", "OVERWRITE", "TO_TRASH"}},
+	"destination": {},
+	"renameoptions": {
+		kind:       kindEnumSet,
+		class:      "org.apache.hadoop.fs.Options$Rename",
+		enumValues: []string{"NONE", "OVERWRITE", "TO_TRASH"},
+	},
 	"recursive":        {kind: kindBool},
 	"newlength":        {kind: kindLong, max: math.MaxInt64},
 	"sources":          {},
@@ -80,8 +84,16 @@ var paramSpecs = map[string]paramSpec{
 	"fsaction":    {kind: kindFsAction},
 	"xattr.name":  {},
 	"xattr.value": {},
-	"flag":        {kind: kindEnumSet, class: "org.apache.hadoop.fs.XAttrSetFlag", enumValues: []string{"CREATE", "REPLACE"}},
-	"encoding":    {kind: kindEnum, class: "org.apache.hadoop.fs.XAttrCodec", enumValues: []string{"TEXT", "HEX", "BASE64"}},
+	"flag": {
+		kind:       kindEnumSet,
+		class:      "org.apache.hadoop.fs.XAttrSetFlag",
+		enumValues: []string{"CREATE", "REPLACE"},
+	},
+	"encoding": {
+		kind:       kindEnum,
+		class:      "org.apache.hadoop.fs.XAttrCodec",
+		enumValues: []string{"TEXT", "HEX", "BASE64"},
+	},
 
 	"storagepolicy":     {},
 	"ecpolicy":          {},
@@ -112,8 +124,8 @@ type queryArguments map[string]argument
 
 // getString returns a parameter's first value, or "" if it is missing.
 func (a queryArguments) getString(name string) string {
-	if t := a[name].values; len(t) > 0 {
-		return t[0]
+	if values := a[name].values; len(values) > 0 {
+		return values[0]
 	}
 	return ""
 }
@@ -130,8 +142,8 @@ func (a queryArguments) getStringOrDefault(name, def string) string {
 
 // getInt returns a numeric parameter, or its default.
 func (a queryArguments) getInt(name string) int64 {
-	if v, ok := a[name]; ok {
-		return v.n
+	if arg, ok := a[name]; ok {
+		return arg.n
 	}
 	return paramSpecs[name].defaultValue
 }
@@ -166,6 +178,7 @@ var paramsByMethod = func() map[string]map[string]bool {
 				"noredirect":         true,
 			}
 		}
+
 		for name := range strings.FieldsSeq(op.params) {
 			all[method][strings.TrimSuffix(name, "!")] = true
 		}
@@ -186,21 +199,25 @@ func parseQuery(method, query string) (queryArguments, error) {
 		if !paramsByMethod[method][name] {
 			continue
 		}
-		p := paramSpecs[name]
-		if value, err = url.QueryUnescape(value); err != nil {
+
+		spec := paramSpecs[name]
+		value, err = url.QueryUnescape(value)
+		if err != nil {
 			return nil, illegalArgumentError("the query has a malformed escape sequence: %s", item)
 		}
-		if value == "null" && p.isNumber() {
+		if value == "null" && spec.isNumber() {
 			value = "" // HDFS sends a missing number as "null"
 		}
-		a, repeated := args[name]
+
+		arg, repeated := args[name]
 		if !repeated {
-			if a.n, err = p.parseValue(name, value); err != nil {
+			arg.n, err = spec.parseValue(name, value)
+			if err != nil {
 				return nil, &invalidParamError{name, err}
 			}
 		}
-		a.values = append(a.values, value)
-		args[name] = a
+		arg.values = append(arg.values, value)
+		args[name] = arg
 	}
 	return args, nil
 }
@@ -217,58 +234,62 @@ func (p *paramSpec) isNumber() bool {
 	return p.kind == kindLong || p.kind == kindInt || p.kind == kindShort || p.kind == kindOctal
 }
 
-// parseValue validates s and returns its numeric value, if any, or the default if s is empty.
+// parseValue validates text and returns its numeric value, if any, or the default if text is empty.
 // Errors use HDFS's wording.
-func (p *paramSpec) parseValue(name, s string) (int64, error) {
-	if s == "" {
+func (p *paramSpec) parseValue(name, text string) (int64, error) {
+	if text == "" {
 		return p.defaultValue, nil
 	}
+
 	switch p.kind {
 	case kindBool:
-		switch strings.ToLower(s) {
+		switch strings.ToLower(text) {
 		case "true":
 			return 1, nil
 		case "false":
 			return 0, nil
 		}
-		return 0, fmt.Errorf("Failed to parse \"%s\" to Boolean.", s)
+		return 0, fmt.Errorf("Failed to parse \"%s\" to Boolean.", text)
 	case kindLong:
-		return p.parseInt(name, s, 10, 64, "long integer")
+		return p.parseInt(name, text, 10, 64, "long integer")
 	case kindInt:
-		return p.parseInt(name, s, 10, 32, "integer")
+		return p.parseInt(name, text, 10, 32, "integer")
 	case kindShort:
-		return p.parseInt(name, s, 10, 16, "short integer")
+		return p.parseInt(name, text, 10, 16, "short integer")
 	case kindOctal:
-		return p.parseInt(name, s, 8, 16, "short integer")
+		return p.parseInt(name, text, 8, 16, "short integer")
 	case kindEnum, kindEnumSet:
-		return 0, p.validateEnum(s)
+		return 0, p.validateEnum(text)
 	case kindFsAction:
-		if !isRWXPermissionString(s) {
-			return 0, fmt.Errorf("Invalid value: \"%s\" does not belong to the domain [r-][w-][x-]", s)
+		if !isRWXPermissionString(text) {
+			return 0, fmt.Errorf("Invalid value: \"%s\" does not belong to the domain [r-][w-][x-]", text)
 		}
 	}
 	return 0, nil
 }
 
-func (p *paramSpec) parseInt(name, s string, radix, bitSize int, typeName string) (int64, error) {
-	n, err := strconv.ParseInt(s, radix, bitSize)
+func (p *paramSpec) parseInt(name, text string, radix, bitSize int, typeName string) (int64, error) {
+	n, err := strconv.ParseInt(text, radix, bitSize)
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("Failed to parse \"%s\" as a radix-%d %s.", s, radix, typeName)
+		return 0, fmt.Errorf("Failed to parse \"%s\" as a radix-%d %s.", text, radix, typeName)
 	case n < p.min:
-		return 0, fmt.Errorf("Invalid parameter range: %s = %s < %s", name, strconv.FormatInt(n, radix), strconv.FormatInt(p.min, radix))
+		return 0, fmt.Errorf("Invalid parameter range: %s = %s < %s",
+			name, strconv.FormatInt(n, radix), strconv.FormatInt(p.min, radix))
 	case n > p.max:
-		return 0, fmt.Errorf("Invalid parameter range: %s = %s > %s", name, strconv.FormatInt(n, radix), strconv.FormatInt(p.max, radix))
+		return 0, fmt.Errorf("Invalid parameter range: %s = %s > %s",
+			name, strconv.FormatInt(n, radix), strconv.FormatInt(p.max, radix))
 	}
 	return n, nil
 }
 
-// validateEnum returns an error if s contains a value that is not in the enum.
-func (p *paramSpec) validateEnum(s string) error {
-	items := []string{s}
+// validateEnum returns an error if text contains a value that is not in the enum.
+func (p *paramSpec) validateEnum(text string) error {
+	items := []string{text}
 	if p.kind == kindEnumSet {
-		items = strings.Split(s, ",")
+		items = strings.Split(text, ",")
 	}
+
 	for _, item := range items {
 		item = strings.ToUpper(strings.TrimSpace(item))
 		if !slices.Contains(p.enumValues, item) {
@@ -296,41 +317,44 @@ func (re *request) parseOperation() (err error) {
 	if method == "HEAD" {
 		method = "GET"
 	}
-	datanode := re.h.Namesystem == nil && !re.h.Gateway
+
+	isDataNode := re.h.Namesystem == nil && !re.h.Gateway
 	re.args, err = parseQuery(method, re.r.URL.RawQuery)
-	switch bad := (*invalidParamError)(nil); {
-	case errors.As(err, &bad) && datanode:
-		return illegalArgumentError("%s", bad) // a DataNode omits the parameter name from the error, as in Hadoop
-	case bad != nil:
-		return illegalArgumentError("Invalid value for webhdfs parameter %q: %s", bad.name, bad)
+	var invalid *invalidParamError
+	switch {
+	case errors.As(err, &invalid) && isDataNode:
+		// A DataNode omits the parameter name from the error, as in Hadoop.
+		return illegalArgumentError("%s", invalid)
+	case invalid != nil:
+		return illegalArgumentError("Invalid value for webhdfs parameter %q: %s", invalid.name, invalid)
 	case err != nil:
 		return err
 	case !slices.Contains(httpMethods, method):
 		return illegalArgumentError("the method %s is not supported", method)
 	}
+
 	name := strings.ToUpper(re.args.getString("op"))
 	re.op = operations[method+" "+name]
 	switch {
-	case re.op != nil && (!datanode || re.op.needsData):
-	case datanode && name == "":
+	case re.op != nil && (!isDataNode || re.op.needsData):
+	case isDataNode && name == "":
 		return illegalArgumentError("Invalid operation null")
-	case datanode:
+	case isDataNode:
 		return illegalArgumentError("Invalid operation %s", re.args.getString("op"))
 	case name == "" || name == "NULL":
 		return dfs.Errorf(dfs.Unsupported, "op=NULL is not supported")
 	default:
-		return illegalArgumentError("Invalid value for webhdfs parameter \"op\": %s is not a valid %s operation.", name, method)
+		return illegalArgumentError("Invalid value for webhdfs parameter \"op\": %s is not a valid %s operation.",
+			name, method)
 	}
+
 	if user := re.args.getString("user.name"); user != "" && re.h.Users.FindString(user) != user {
-		return illegalArgumentError(
-			"Invalid value for webhdfs parameter \"user.name\": Invalid value: \"%s\" does not belong to the domain %s",
-			user,
-			re.h.Users,
-		)
+		return illegalArgumentError("Invalid value for webhdfs parameter \"user.name\": "+
+			"Invalid value: \"%s\" does not belong to the domain %s", user, re.h.Users)
 	}
-	for name := range strings.FieldsSeq(re.op.params) {
-		if name, ok := strings.CutSuffix(name, "!"); ok && !re.args.hasParam(name) {
-			return illegalArgumentError("Required param %s for op: %s is null or empty", name, re.op.name)
+	for param := range strings.FieldsSeq(re.op.params) {
+		if param, required := strings.CutSuffix(param, "!"); required && !re.args.hasParam(param) {
+			return illegalArgumentError("Required param %s for op: %s is null or empty", param, re.op.name)
 		}
 	}
 	return nil

@@ -19,11 +19,11 @@ import (
 // redirectToDataNode redirects a read or write to a DataNode that holds the file's data. For a new
 // file, it prefers a DataNode on the client's host.
 func (re *request) redirectToDataNode() error {
-	node, st, err := re.chooseDataNode()
+	node, status, err := re.chooseDataNode()
 	if err != nil {
 		return err
 	}
-	path, err := re.prepareRedirectPath(st)
+	path, err := re.prepareRedirectPath(status)
 	if err != nil {
 		return err
 	}
@@ -32,19 +32,22 @@ func (re *request) redirectToDataNode() error {
 		if re.args.hasParam("excludedatanodes") {
 			excluded = re.args.getString("excludedatanodes")
 		}
-		return dfs.Errorf(dfs.Other, "Failed to find datanode, suggest to check cluster health. excludeDatanodes=%s", excluded)
+		return dfs.Errorf(dfs.Other,
+			"Failed to find datanode, suggest to check cluster health. excludeDatanodes=%s", excluded)
 	}
+
 	if err := re.confirmActive(); err != nil {
 		return err
 	}
 	var delegationToken *dfs.Token
 	if re.caller.Auth != nil {
-		if delegationToken, err = re.h.Tokens.getOrIssueToken(re.ctx, &re.caller); err != nil {
+		delegationToken, err = re.h.Tokens.getOrIssueToken(re.ctx, &re.caller)
+		if err != nil {
 			return err
 		}
 	}
-	host := node.Host
-	host = cmp.Or(host, node.IP)
+
+	host := cmp.Or(node.Host, node.IP)
 	to := url.URL{
 		Scheme:   web.RequestScheme(re.r),
 		Host:     net.JoinHostPort(host, strconv.Itoa(int(re.dataNodeWebPort(node)))),
@@ -56,11 +59,13 @@ func (re *request) redirectToDataNode() error {
 
 // prepareRedirectPath returns the file path for a redirect to a DataNode. If the client can decrypt
 // the file itself, it returns the /.reserved/raw path and puts the EDEK in a response header.
-func (re *request) prepareRedirectPath(st *dfs.FileStatus) (string, error) {
-	if re.op.name != "OPEN" || st.Encryption == nil || !strings.EqualFold(re.r.Header.Get("X-Hadoop-Accept-EZ"), "true") {
+func (re *request) prepareRedirectPath(status *dfs.FileStatus) (string, error) {
+	clientDecrypts := strings.EqualFold(re.r.Header.Get("X-Hadoop-Accept-EZ"), "true")
+	if re.op.name != "OPEN" || status.Encryption == nil || !clientDecrypts {
 		return re.path, nil
 	}
-	key, err := hdfsconv.FileEncryptionToProto(st.Encryption).MarshalVT()
+
+	key, err := hdfsconv.FileEncryptionToProto(status.Encryption).MarshalVT()
 	re.w.Header().Set("X-Hadoop-feInfo", base64.StdEncoding.EncodeToString(key))
 	return "/.reserved/raw" + re.path, err
 }
@@ -87,24 +92,29 @@ func (re *request) writeRedirect(location string) error {
 func (re *request) buildRedirectQuery(delegationToken *dfs.Token) string {
 	query := "op=" + re.op.name
 	add := func(name, value string) { query += "&" + name + "=" + url.QueryEscape(value) }
+
 	for _, name := range []string{"doas", "user.name"} {
 		if re.args.hasParam(name) && delegationToken == nil {
 			add(name, re.args.getString(name))
 		}
 	}
+
 	if delegationToken != nil {
-		add("delegation", encodeToken(*delegationToken, re.tokenKind(), cmp.Or(delegationToken.Service, re.nameNodeAddr(), re.r.Host)))
+		service := cmp.Or(delegationToken.Service, re.nameNodeAddr(), re.r.Host)
+		add("delegation", encodeToken(*delegationToken, re.tokenKind(), service))
 	}
+
 	// As in HDFS, only this value keeps its colons.
 	query += "&namenoderpcaddress=" + strings.ReplaceAll(url.QueryEscape(re.nameNodeAddr()), "%3A", ":")
+
 	for _, name := range slices.Sorted(strings.FieldsSeq(re.op.params)) {
-		switch p := paramSpecs[name]; {
+		switch spec := paramSpecs[name]; {
 		case name == "data":
-		case p.kind == kindBool:
+		case spec.kind == kindBool:
 			add(name, strconv.FormatBool(re.args.getBool(name)))
 		case name == "offset":
 			add(name, strconv.FormatInt(re.args.getInt(name), 10))
-		case p.kind == kindOctal && re.args.hasParam(name):
+		case spec.kind == kindOctal && re.args.hasParam(name):
 			add(name, strconv.FormatInt(re.args.getInt(name), 8))
 		case re.args.hasParam(name) || name == "createflag":
 			add(name, strings.ToUpper(re.args.getString(name)))
@@ -119,6 +129,7 @@ func (re *request) nameNodeAddr() string {
 	if err != nil || !isUnspecifiedHost(host) {
 		return re.h.RPCAddr
 	}
+
 	if local, ok := re.ctx.Value(http.LocalAddrContextKey).(net.Addr); ok {
 		if host, _, err := net.SplitHostPort(local.String()); err == nil {
 			return net.JoinHostPort(host, port) // use the local IP address that the client connected to
@@ -138,48 +149,58 @@ func (re *request) chooseDataNode() (*dfs.DataNodeInfo, *dfs.FileStatus, error) 
 	if re.op.name == "CREATE" {
 		return re.chooseLocalOrRandomNode(), nil, nil
 	}
-	st, err := re.namesystem.FileInfo(&re.caller, re.path, true)
-	if err == nil && st == nil {
+
+	status, err := re.namesystem.FileInfo(&re.caller, re.path, true)
+	if err == nil && status == nil {
 		err = notFoundError("File %s not found.", re.path)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	offset := max(0, st.Length-1)
+
+	// A read begins at its offset. The other operations go to the file's last block.
+	offset := max(0, status.Length-1)
 	if re.op.name == "OPEN" {
 		offset = re.args.getInt("offset")
-		if offset >= st.Length && st.Length > 0 {
-			return nil, nil, dfs.Errorf(dfs.Other, "Offset=%d out of the range [0, %d); OPEN, path=%s", offset, st.Length, re.path)
+		if offset >= status.Length && status.Length > 0 {
+			return nil, nil, dfs.Errorf(dfs.Other, "Offset=%d out of the range [0, %d); OPEN, path=%s",
+				offset, status.Length, re.path)
 		}
 	}
-	if st.Length == 0 {
-		return re.chooseLocalOrRandomNode(), st, nil
+	if status.Length == 0 {
+		return re.chooseLocalOrRandomNode(), status, nil
 	}
-	l, err := re.namesystem.BlockLocations(&re.caller, re.path, offset, 1)
+
+	located, err := re.namesystem.BlockLocations(&re.caller, re.path, offset, 1)
 	if err != nil {
 		return nil, nil, err
 	}
-	if l != nil && len(l.Blocks) > 0 {
-		if len(l.Blocks[0].Locs) == 0 {
+	if located != nil && len(located.Blocks) > 0 {
+		if len(located.Blocks[0].Locs) == 0 {
 			return nil, nil, dfs.Errorf(dfs.Other, "No active nodes contain this block")
 		}
+
 		var holders []dfs.DataNodeInfo
-		for _, r := range l.Blocks[0].Locs {
-			holders = append(holders, *r.Node)
+		for _, replica := range located.Blocks[0].Locs {
+			holders = append(holders, *replica.Node)
 		}
-		if holders = re.selectBestNodes(holders); len(holders) > 0 {
-			return &holders[0], st, nil
+		holders = re.selectBestNodes(holders)
+		if len(holders) > 0 {
+			return &holders[0], status, nil
 		}
 	}
-	return re.chooseLocalOrRandomNode(), st, nil // any DataNode will do: it reads the data remotely or reports the error
+
+	// Any DataNode will do: it reads the data remotely or reports the error.
+	return re.chooseLocalOrRandomNode(), status, nil
 }
 
-// selectBestNodes filters the list in place. It keeps the DataNodes that can serve the request, and
-// of those the suspects only if there is no other.
+// selectBestNodes filters the list in place. It keeps the DataNodes that can serve the request, but
+// drops the suspect ones if any other remains.
 func (re *request) selectBestNodes(nodes []dfs.DataNodeInfo) []dfs.DataNodeInfo {
 	nodes = slices.DeleteFunc(nodes, func(d dfs.DataNodeInfo) bool {
 		return !re.canRedirectToNode(&d) || re.isExcluded(&d, re.dataNodeWebPort(&d))
 	})
+
 	isSuspect := func(d dfs.DataNodeInfo) bool { return re.h.IsSuspect != nil && re.h.IsSuspect(d.UUID) }
 	if slices.ContainsFunc(nodes, func(d dfs.DataNodeInfo) bool { return !isSuspect(d) }) {
 		return slices.DeleteFunc(nodes, isSuspect)
@@ -200,9 +221,11 @@ func (re *request) chooseLocalOrRandomNode() *dfs.DataNodeInfo {
 	if len(nodes) == 0 {
 		return nil
 	}
+
 	from := re.caller.Addr.String()
-	if i := slices.IndexFunc(nodes, func(d dfs.DataNodeInfo) bool { return d.IP == from }); i >= 0 && !re.caller.Addr.IsLoopback() {
-		return &nodes[i]
+	local := slices.IndexFunc(nodes, func(d dfs.DataNodeInfo) bool { return d.IP == from })
+	if local >= 0 && !re.caller.Addr.IsLoopback() {
+		return &nodes[local]
 	}
 	return &nodes[rand.IntN(len(nodes))]
 }
@@ -231,6 +254,7 @@ func (re *request) isExcluded(d *dfs.DataNodeInfo, port uint16) bool {
 	for _, host := range []string{d.IP, d.Host} {
 		names = append(names, host, net.JoinHostPort(host, strconv.Itoa(int(port))))
 	}
+
 	for name := range strings.SplitSeq(re.args.getString("excludedatanodes"), ",") {
 		name = strings.TrimSpace(name)
 		if name != "" && slices.Contains(names, name) {

@@ -31,20 +31,26 @@ func (r remoteNamesystem) FileInfo(_ *protocol.Caller, path string, followLink b
 	return nilIfNotFound(r.c.Lstat(r.ctx, path))
 }
 
-func (r remoteNamesystem) Listing(_ *protocol.Caller, path, after string, withLocations bool) (*dfs.Listing, error) {
+func (r remoteNamesystem) Listing(
+	_ *protocol.Caller, path, after string, withLocations bool,
+) (*dfs.Listing, error) {
 	return nilIfNotFound(r.c.ListPage(r.ctx, path, after, withLocations))
 }
 
-func (r remoteNamesystem) BlockLocations(_ *protocol.Caller, path string, offset, length int64) (*dfs.LocatedBlocks, error) {
+func (r remoteNamesystem) BlockLocations(
+	_ *protocol.Caller, path string, offset, length int64,
+) (*dfs.LocatedBlocks, error) {
 	return r.c.BlockLocations(r.ctx, path, offset, length)
 }
 
-func (r remoteNamesystem) ContentSummary(ctx context.Context, _ *protocol.Caller, path string) (*dfs.ContentSummary, error) {
-	s, err := r.c.ContentSummary(ctx, path)
+func (r remoteNamesystem) ContentSummary(
+	ctx context.Context, _ *protocol.Caller, path string,
+) (*dfs.ContentSummary, error) {
+	summary, err := r.c.ContentSummary(ctx, path)
 	if err == nil {
-		s.TypeUsed = s.TypeSpace
+		summary.TypeUsed = summary.TypeSpace
 	}
-	return s, err
+	return summary, err
 }
 
 func (r remoteNamesystem) CheckAccess(_ *protocol.Caller, path string, want dfs.Access) error {
@@ -91,7 +97,9 @@ func (r remoteNamesystem) Rename(ctx context.Context, _ *protocol.Caller, src, d
 	return err == nil, err
 }
 
-func (r remoteNamesystem) Rename2(ctx context.Context, _ *protocol.Caller, src, dst string, opt protocol.RenameOptions) error {
+func (r remoteNamesystem) Rename2(
+	ctx context.Context, _ *protocol.Caller, src, dst string, opt protocol.RenameOptions,
+) error {
 	return r.c.Rename(ctx, src, dst, client.RenameOptions{Overwrite: opt.Overwrite, ToTrash: opt.ToTrash})
 }
 
@@ -107,7 +115,9 @@ func (r remoteNamesystem) SetTimes(ctx context.Context, _ *protocol.Caller, path
 	return r.c.SetTimes(ctx, path, mtime, atime)
 }
 
-func (r remoteNamesystem) SetReplication(ctx context.Context, _ *protocol.Caller, path string, replication uint16) (bool, error) {
+func (r remoteNamesystem) SetReplication(
+	ctx context.Context, _ *protocol.Caller, path string, replication uint16,
+) (bool, error) {
 	return r.c.SetReplication(ctx, path, replication)
 }
 
@@ -115,11 +125,15 @@ func (r remoteNamesystem) Concat(ctx context.Context, _ *protocol.Caller, target
 	return r.c.Concat(ctx, target, sources)
 }
 
-func (r remoteNamesystem) Truncate(ctx context.Context, _ *protocol.Caller, path string, length int64, _ string) (bool, error) {
+func (r remoteNamesystem) Truncate(
+	ctx context.Context, _ *protocol.Caller, path string, length int64, _ string,
+) (bool, error) {
 	return r.c.Truncate(ctx, path, length)
 }
 
-func (r remoteNamesystem) SetQuota(ctx context.Context, _ *protocol.Caller, path string, nameQuota, spaceQuota int64, typ dfs.StorageType) error {
+func (r remoteNamesystem) SetQuota(
+	ctx context.Context, _ *protocol.Caller, path string, nameQuota, spaceQuota int64, typ dfs.StorageType,
+) error {
 	if typ != 0 {
 		return r.c.Admin().SetTypeQuota(ctx, path, spaceQuota, typ)
 	}
@@ -145,7 +159,9 @@ func (r remoteNamesystem) ModifyACL(ctx context.Context, _ *protocol.Caller, pat
 	return r.c.ModifyACL(ctx, path, spec)
 }
 
-func (r remoteNamesystem) RemoveACLEntries(ctx context.Context, _ *protocol.Caller, path string, spec []dfs.ACLEntry) error {
+func (r remoteNamesystem) RemoveACLEntries(
+	ctx context.Context, _ *protocol.Caller, path string, spec []dfs.ACLEntry,
+) error {
 	return r.c.RemoveACLEntries(ctx, path, spec)
 }
 
@@ -173,7 +189,9 @@ func (r remoteNamesystem) ListXAttrs(_ *protocol.Caller, path string) ([]dfs.XAt
 	return r.c.ListXAttrs(r.ctx, path)
 }
 
-func (r remoteNamesystem) SetXAttr(ctx context.Context, _ *protocol.Caller, path string, attr dfs.XAttr, flags uint8) error {
+func (r remoteNamesystem) SetXAttr(
+	ctx context.Context, _ *protocol.Caller, path string, attr dfs.XAttr, flags uint8,
+) error {
 	return r.c.SetXAttr(ctx, path, attr.FullName(), attr.Value, flags)
 }
 
@@ -222,7 +240,9 @@ func (r remoteNamesystem) SnapshotDiffPage(
 	return r.c.SnapshotDiffPage(ctx, path, fromSnapshot, toSnapshot, startPath, startIndex)
 }
 
-func (r remoteNamesystem) SnapshotDiff(ctx context.Context, _ *protocol.Caller, path, from, to string) (*protocol.SnapshotDiff, error) {
+func (r remoteNamesystem) SnapshotDiff(
+	ctx context.Context, _ *protocol.Caller, path, from, to string,
+) (*protocol.SnapshotDiff, error) {
 	list, err := r.c.SnapshotDiff(ctx, path, from, to)
 	return &protocol.SnapshotDiff{Root: path, From: from, To: to, Changes: list}, err
 }

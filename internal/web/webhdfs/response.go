@@ -20,7 +20,9 @@ func httpStatusForException(class string) int {
 	switch class {
 	case "java.io.FileNotFoundException":
 		return http.StatusNotFound
-	case "java.lang.IllegalArgumentException", "org.apache.hadoop.HadoopIllegalArgumentException", "org.apache.hadoop.fs.InvalidPathException",
+	case "java.lang.IllegalArgumentException",
+		"org.apache.hadoop.HadoopIllegalArgumentException",
+		"org.apache.hadoop.fs.InvalidPathException",
 		"java.lang.UnsupportedOperationException":
 		return http.StatusBadRequest
 	case "java.lang.IllegalStateException", "java.lang.NullPointerException":
@@ -52,9 +54,9 @@ func (re *request) writeJSON(status int, v any) {
 }
 
 func (re *request) writeEncodedJSON(status int, body []byte) {
-	h := re.w.Header()
-	re.setCommonHeaders(h, "application/json")
-	h.Set("Content-Length", strconv.Itoa(len(body)))
+	header := re.w.Header()
+	re.setCommonHeaders(header, "application/json")
+	header.Set("Content-Length", strconv.Itoa(len(body)))
 	re.headerSent = true
 	re.w.WriteHeader(status)
 	_, _ = re.w.Write(body) // the write fails only if the client has disconnected
@@ -72,7 +74,8 @@ func (re *request) setCommonHeaders(h http.Header, contentType string) {
 // replyJSON responds with a JSON object that maps name to v, unless this NameNode is no longer
 // active.
 func (re *request) replyJSON(name string, v any) error {
-	body, err := plainjson.Marshal(map[string]any{name: v}) // encode first, because confirmActive ends the turn
+	// Encode first, because confirmActive ends the turn.
+	body, err := plainjson.Marshal(map[string]any{name: v})
 	if err == nil {
 		err = web.AdmitResponse(re.r, len(body))
 	}
@@ -86,9 +89,9 @@ func (re *request) replyJSON(name string, v any) error {
 }
 
 // replyBool responds with the boolean result of a write operation, or returns err if not nil.
-func (re *request) replyBool(b bool, err error) error {
+func (re *request) replyBool(result bool, err error) error {
 	if err == nil {
-		re.writeJSON(http.StatusOK, map[string]bool{"boolean": b})
+		re.writeJSON(http.StatusOK, map[string]bool{"boolean": result})
 	}
 	return err
 }

@@ -19,12 +19,13 @@ func (re *request) handleGetSnapshottableDirectoryList() error {
 	if err != nil {
 		return err
 	}
+
 	list := make([]snapshottableDir, len(found))
 	for i := range found {
-		d := &found[i]
+		dir := &found[i]
 		// Omit the flag, which is implied in this listing.
-		d.Status.Flags &^= dfs.FlagSnapshotEnabled
-		list[i] = snapshottableDir{toFileStatusJSON(&d.Status), d.Parent, d.Snapshots, d.Quota}
+		dir.Status.Flags &^= dfs.FlagSnapshotEnabled
+		list[i] = snapshottableDir{toFileStatusJSON(&dir.Status), dir.Parent, dir.Snapshots, dir.Quota}
 	}
 	return re.replyJSON("SnapshottableDirectoryList", list)
 }
@@ -41,12 +42,19 @@ func (re *request) handleGetSnapshotList() error {
 	if err != nil {
 		return err
 	}
-	list, dir := make([]snapshotJSON, len(found)), path.Join(re.path, ".snapshot")
+
+	dir := path.Join(re.path, ".snapshot")
+	list := make([]snapshotJSON, len(found))
 	for i := range found {
-		s := &found[i]
-		s.Status.Flags &^= dfs.FlagSnapshotEnabled
-		list[i] = snapshotJSON{"ACTIVE", toFileStatusJSON(&s.Status), dir + "/" + s.Status.Name, s.Number - 1}
-		if s.Deleted {
+		snapshot := &found[i]
+		snapshot.Status.Flags &^= dfs.FlagSnapshotEnabled
+		list[i] = snapshotJSON{
+			Deletion: "ACTIVE",
+			Status:   toFileStatusJSON(&snapshot.Status),
+			Path:     dir + "/" + snapshot.Status.Name,
+			ID:       snapshot.Number - 1, // snapshot IDs start at 1 in a Namesystem, but at 0 on the wire
+		}
+		if snapshot.Deleted {
 			list[i].Deletion = "DELETED"
 		}
 	}
@@ -60,18 +68,30 @@ type diffEntryJSON struct {
 }
 
 // diffTypeNames maps the kinds of snapshot diff entries to their names in HDFS's JSON.
-var diffTypeNames = map[byte]string{dfs.SnapshotModified: "MODIFY", dfs.SnapshotCreated: "CREATE", dfs.SnapshotDeleted: "DELETE", dfs.SnapshotRenamed: "RENAME"}
+var diffTypeNames = map[byte]string{
+	dfs.SnapshotModified: "MODIFY",
+	dfs.SnapshotCreated:  "CREATE",
+	dfs.SnapshotDeleted:  "DELETE",
+	dfs.SnapshotRenamed:  "RENAME",
+}
 
 func (re *request) handleGetSnapshotDiff() error {
-	d, err := re.namesystem.SnapshotDiff(re.ctx, &re.caller, re.path, re.args.getString("oldsnapshotname"), re.args.getString("snapshotname"))
+	from, to := re.args.getString("oldsnapshotname"), re.args.getString("snapshotname")
+	diff, err := re.namesystem.SnapshotDiff(re.ctx, &re.caller, re.path, from, to)
 	if err != nil {
 		return err
 	}
+
 	list := []diffEntryJSON{}
-	for _, c := range d.Report() {
-		list = append(list, diffEntryJSON{c.Path, c.Target, diffTypeNames[c.Kind]})
+	for _, change := range diff.Report() {
+		list = append(list, diffEntryJSON{change.Path, change.Target, diffTypeNames[change.Kind]})
 	}
-	return re.replyJSON("SnapshotDiffReport", map[string]any{"diffList": list, "fromSnapshot": d.From, "snapshotRoot": d.Root, "toSnapshot": d.To})
+	return re.replyJSON("SnapshotDiffReport", map[string]any{
+		"diffList":     list,
+		"fromSnapshot": diff.From,
+		"snapshotRoot": diff.Root,
+		"toSnapshot":   diff.To,
+	})
 }
 
 // diffListingEntryJSON is an entry of a paged snapshot diff.
@@ -87,16 +107,22 @@ type diffListingEntryJSON struct {
 func (re *request) handleGetSnapshotDiffListing() error {
 	from := re.args.getString("oldsnapshotname")
 	to := re.args.getString("snapshotname")
+	startPath := re.args.getString("snapshotdiffstartpath")
 	index := int(re.args.getInt("snapshotdiffindex"))
-	p, err := re.namesystem.SnapshotDiffPage(re.ctx, &re.caller, re.path, from, to, re.args.getString("snapshotdiffstartpath"), index)
+
+	page, err := re.namesystem.SnapshotDiffPage(re.ctx, &re.caller, re.path, from, to, startPath, index)
 	if err != nil {
 		return err
 	}
-	return re.replyJSON(
-		"SnapshotDiffReportListing",
-		map[string]any{"isFromEarlier": !p.Reversed, "lastIndex": p.Index, "lastPath": strings.TrimPrefix(p.Path, "/"),
-			"createList": toDiffListingJSON(p.Created), "deleteList": toDiffListingJSON(p.Deleted), "modifyList": toDiffListingJSON(p.Modified)},
-	)
+
+	return re.replyJSON("SnapshotDiffReportListing", map[string]any{
+		"isFromEarlier": !page.Reversed,
+		"lastIndex":     page.Index,
+		"lastPath":      strings.TrimPrefix(page.Path, "/"),
+		"createList":    toDiffListingJSON(page.Created),
+		"deleteList":    toDiffListingJSON(page.Deleted),
+		"modifyList":    toDiffListingJSON(page.Modified),
+	})
 }
 
 func toDiffListingJSON(changes []dfs.SnapshotDiffEntry) []diffListingEntryJSON {

@@ -45,8 +45,8 @@ type Options struct {
 }
 
 // Config selects the kind of server. A NameNode sets Namesystem, a DataNode sets Clients, and a
-// gateway sets Clients and Gateway. A gateway in a NameNode also sets Namesystem, and then uses Clients
-// only for file data.
+// gateway sets Clients and Gateway. A gateway in a NameNode also sets Namesystem, and then uses
+// Clients only for file data.
 type Config struct {
 	Options
 	// Namesystem serves namespace operations.
@@ -95,6 +95,7 @@ func New(cfg Config) *Handler {
 	}
 	cfg.Users = regexp.MustCompile(pattern)
 	cfg.Users.Longest()
+
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
@@ -137,83 +138,113 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Missing Required Header for CSRF Vulnerability Protection", http.StatusBadRequest)
 		return
 	}
-	q := &request{h: h, ctx: r.Context(), w: w, r: r, confirmActive: func() error { return nil }}
-	err := q.serve()
-	if q.hasUnwantedBody { // only now, so that a slow upload holds no client of the pool
+
+	re := &request{h: h, ctx: r.Context(), w: w, r: r, confirmActive: func() error { return nil }}
+	err := re.serve()
+	if re.hasUnwantedBody { // only now, so that a slow upload holds no client of the pool
 		web.DiscardBody(w, r)
 	}
 	if err == nil {
 		return
 	}
-	if q.headerSent {
-		h.Log.Info("WebHDFS response aborted", "op", q.op.name, "path", q.path, "from", r.RemoteAddr, "err", err)
+
+	if re.headerSent {
+		h.Log.Info("WebHDFS response aborted",
+			"op", re.op.name, "path", re.path, "from", r.RemoteAddr, "err", err)
 		panic(http.ErrAbortHandler) // abort, so that a partial response is not taken as complete
 	}
-	e := remoteException{}
-	e.Class, e.Message = hdfsrpc.ToException(err)
-	if suffix := pathExceptionSuffixes[e.Class]; suffix != "" {
-		e.Message = "`" + e.Message + "': " + suffix
+
+	exception := remoteException{}
+	exception.Class, exception.Message = hdfsrpc.ToException(err)
+	if suffix := pathExceptionSuffixes[exception.Class]; suffix != "" {
+		exception.Message = "`" + exception.Message + "': " + suffix
 	}
-	e.Exception = e.Class[strings.LastIndexAny(e.Class, ".$")+1:]
-	q.writeJSON(httpStatusForException(e.Class), map[string]any{"RemoteException": e})
+	exception.Exception = exception.Class[strings.LastIndexAny(exception.Class, ".$")+1:]
+	re.writeJSON(httpStatusForException(exception.Class), map[string]any{"RemoteException": exception})
 }
 
+// serve parses and authenticates the request, and runs its operation.
 func (re *request) serve() (err error) {
-	re.path = strings.TrimPrefix(re.r.URL.Path, Prefix)
-	re.path = cmp.Or(re.path, "/")
+	re.path = cmp.Or(strings.TrimPrefix(re.r.URL.Path, Prefix), "/")
 	if err := re.parseOperation(); err != nil {
 		return err
 	}
 	if err := re.identifyCaller(); err != nil {
 		return err
 	}
-	if re.confirmActive, err = re.h.BeginRead(re.ctx); err != nil {
+
+	re.confirmActive, err = re.h.BeginRead(re.ctx)
+	if err != nil {
 		re.confirmActive = func() error { return nil }
 		return err
 	}
+
 	if re.h.Clients != nil && (re.h.Namesystem == nil || re.op.needsData) {
-		re.confirmActive = func() error { return nil } // the client's own calls are confirmed
-		fairqueue.StepAside(re.ctx)                    // from here on, the request mostly waits for its client and for other servers
-		if err := re.attachDelegationTokenIfNeeded(); err != nil {
-			return err
-		}
-		clients := re.h.Clients
-		if address := re.args.getString("namenoderpcaddress"); address != "" && re.h.Route != nil {
-			clients, err = re.h.Route(address)
-			if err != nil {
-				return err
-			}
-		}
-		c, err := clients.acquireClient(&re.caller)
+		return re.serveThroughClient()
+	}
+	return re.serveInNameNode()
+}
+
+// serveThroughClient runs the operation with an HDFS client that acts as the caller, as DataNodes
+// and gateways do.
+func (re *request) serveThroughClient() (err error) {
+	re.confirmActive = func() error { return nil } // the client's own calls are confirmed
+
+	// From here on, the request mostly waits for its client and for other servers.
+	fairqueue.StepAside(re.ctx)
+	if err := re.attachDelegationTokenIfNeeded(); err != nil {
+		return err
+	}
+
+	clients := re.h.Clients
+	if address := re.args.getString("namenoderpcaddress"); address != "" && re.h.Route != nil {
+		clients, err = re.h.Route(address)
 		if err != nil {
 			return err
 		}
-		re.client, re.namesystem = c, remoteNamesystem{re.ctx, c}
-		run := re.op.run
-		if upload := re.r.Method == http.MethodPut ||
-			re.r.Method == http.MethodPost; re.h.Gateway && re.op.needsData &&
-			(re.args.getBool("noredirect") || upload && !re.args.getBool("data")) {
-			run = (*request).redirectToSameGateway
-		}
-		reuse := false // don't reuse the client after a failure; it may still hold a lease
-		defer func() { clients.releaseClient(&re.caller, c, reuse) }()
-		if err = re.verifyTokenAtNameNode(); err == nil && re.admitVerifiedCaller() {
-			err = re.runOperation(run)
-		}
-		reuse = err == nil || !re.op.needsData || re.r.Method == http.MethodGet
+	}
+	hdfsClient, err := clients.acquireClient(&re.caller)
+	if err != nil {
 		return err
 	}
+	re.client = hdfsClient
+	re.namesystem = remoteNamesystem{re.ctx, hdfsClient}
+
+	run := re.op.run
+	isUpload := re.r.Method == http.MethodPut || re.r.Method == http.MethodPost
+	wantsLocation := re.args.getBool("noredirect") || isUpload && !re.args.getBool("data")
+	if re.h.Gateway && re.op.needsData && wantsLocation {
+		run = (*request).redirectToSameGateway
+	}
+
+	// Don't reuse the client after a failed write, because it may still hold a lease.
+	reuse := false
+	defer func() { clients.releaseClient(&re.caller, hdfsClient, reuse) }()
+	err = re.verifyTokenAtNameNode()
+	if err == nil && re.admitVerifiedCaller() {
+		err = re.runOperation(run)
+	}
+	reuse = err == nil || !re.op.needsData || re.r.Method == http.MethodGet
+	return err
+}
+
+// serveInNameNode runs the operation in this process's NameNode, or redirects it to a DataNode if
+// it accesses file contents.
+func (re *request) serveInNameNode() error {
 	if re.h.AwaitStartup != nil && re.failsDuringStartup() {
 		re.h.AwaitStartup(re.ctx)
 	}
+
 	re.namesystem = re.h.Namesystem
 	run := re.op.run
 	if re.op.needsData {
 		run = (*request).redirectToDataNode
 	}
-	err = re.runOperation(run)
+
+	err := re.runOperation(run)
 	if err != nil && !re.headerSent {
-		err = errors.Join(re.confirmActive(), err) // if this NameNode is no longer active, report that error first
+		// If this NameNode is no longer active, report that error first.
+		err = errors.Join(re.confirmActive(), err)
 	}
 	return err
 }
@@ -242,10 +273,13 @@ func (re *request) runOperation(op func(*request) error) error {
 	if !dfs.Is(err, dfs.InvalidPath) || re.op.needsData || re.op.name == "MKDIRS" {
 		return err
 	}
-	if _, own := dfs.PathComponents(re.path); own == nil {
+	if _, pathErr := dfs.PathComponents(re.path); pathErr == nil {
 		return err // the request's path is valid, so the error concerns another path
 	}
-	if re.op.name == "DELETE" || re.op.name == "SETREPLICATION" || re.op.name == "RENAME" && !re.args.hasParam("renameoptions") {
+
+	returnsBoolean := re.op.name == "DELETE" || re.op.name == "SETREPLICATION" ||
+		re.op.name == "RENAME" && !re.args.hasParam("renameoptions")
+	if returnsBoolean {
 		return re.replyBool(false, nil)
 	}
 	return notFoundError("File does not exist: %s", re.path)
@@ -254,27 +288,30 @@ func (re *request) runOperation(op func(*request) error) error {
 // identifyCaller determines the request's user and any impersonated user.
 func (re *request) identifyCaller() error {
 	if re.h.Kerberos { // with Kerberos, signin.Filter has already handled doas
-		v := web.AuthenticatedUserFromRequest(re.r)
-		if v == nil || v.Auth == nil {
+		signedIn := web.AuthenticatedUserFromRequest(re.r)
+		if signedIn == nil || signedIn.Auth == nil {
 			return dfs.Errorf(dfs.Permission, "Authentication required")
 		}
-		re.caller = v.Caller
+		re.caller = signedIn.Caller
 		re.caller.Protocol = "webhdfs"
 		return nil
 	}
-	user, as := re.args.getString("user.name"), re.args.getString("doas")
+
+	user, doAs := re.args.getString("user.name"), re.args.getString("doas")
 	if user == "" {
 		user = web.DefaultUserForRequest(re.r)
 	}
 	re.caller = protocol.Caller{User: user, Addr: web.RemoteAddr(re.r), Protocol: "webhdfs"}
-	if as == "" || as == user {
+	if doAs == "" || doAs == user {
 		return nil
 	}
-	re.caller.User, re.caller.RealUser = as, user
+
+	re.caller.User = doAs
+	re.caller.RealUser = user
 	if re.h.Namesystem == nil {
-		return nil
+		return nil // DataNodes and gateways leave the check to the NameNode
 	}
-	err := error(dfs.Errorf(dfs.Authorization, "User: %s is not allowed to impersonate %s", user, as))
+	err := error(dfs.Errorf(dfs.Authorization, "User: %s is not allowed to impersonate %s", user, doAs))
 	if re.h.Authorize != nil {
 		err = re.h.Authorize(&re.caller)
 	}
