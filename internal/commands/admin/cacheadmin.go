@@ -18,7 +18,13 @@ import (
 var cacheTool = adminTool{
 	"cacheadmin",
 	[]toolCommand{
-		{name: "-listPools", args: "[<name>]", help: "Lists the cache pools.", maxOperands: 1, run: listCachePools},
+		{
+			name:        "-listPools",
+			args:        "[<name>]",
+			help:        "Lists the cache pools.",
+			maxOperands: 1,
+			run:         listCachePools,
+		},
 		{
 			name:     "-listDirectives",
 			args:     "[-path <path>] [-pool <pool>] [-id <id>]",
@@ -26,14 +32,28 @@ var cacheTool = adminTool{
 			optional: []string{"-path", "-pool", "-id"},
 			run:      listCacheDirectives,
 		},
-		{name: "-removeDirective", args: "<id>", help: "Removes a cache directive.", maxOperands: 1, run: removeCacheDirective},
-		{name: "-removeDirectives", args: "-path <path>", help: "Removes every cache directive of a path.",
-			required: [][2]string{{"-path", "You must specify a path with -path."}}, run: removeCacheDirectivesByPath},
-		{name: "-removePool", args: "<name>", help: "Removes a cache pool.", maxOperands: 1, run: removeCachePool},
-		newUnsupportedCacheCommand(
-			"-addPool",
-			"<name> ...",
-		),
+		{
+			name:        "-removeDirective",
+			args:        "<id>",
+			help:        "Removes a cache directive.",
+			maxOperands: 1,
+			run:         removeCacheDirective,
+		},
+		{
+			name:     "-removeDirectives",
+			args:     "-path <path>",
+			help:     "Removes every cache directive of a path.",
+			required: [][2]string{{"-path", "You must specify a path with -path."}},
+			run:      removeCacheDirectivesByPath,
+		},
+		{
+			name:        "-removePool",
+			args:        "<name>",
+			help:        "Removes a cache pool.",
+			maxOperands: 1,
+			run:         removeCachePool,
+		},
+		newUnsupportedCacheCommand("-addPool", "<name> ..."),
 		newUnsupportedCacheCommand("-modifyPool", "<name> ..."),
 		newUnsupportedCacheCommand("-addDirective", "-path <path> -pool <pool> ..."),
 		newUnsupportedCacheCommand("-modifyDirective", "-id <id> ..."),
@@ -49,9 +69,9 @@ func newUnsupportedCacheCommand(name, argsSynopsis string) toolCommand {
 		maxOperands: 1 << 10,
 		rawArgs:     true,
 		run: func(context.Context, *adminSession, *subcommandArgs) error {
-			return errors.New(
-				name + ": not supported. Redoubt has no cache directives: the operating system caches files that are read often. For a Hadoop cluster, use Hadoop's hdfs cacheadmin",
-			)
+			return errors.New(name + ": not supported. Redoubt has no cache directives: " +
+				"the operating system caches files that are read often. " +
+				"For a Hadoop cluster, use Hadoop's hdfs cacheadmin")
 		},
 	}
 }
@@ -62,28 +82,30 @@ func CacheAdmin(ctx context.Context, e *cli.Env, args []string) int {
 }
 
 func listCachePools(ctx context.Context, a *adminSession, in *subcommandArgs) error {
-	list, err := a.c.Admin().CachePools(ctx)
+	pools, err := a.c.Admin().CachePools(ctx)
 	if err != nil {
 		return err
 	}
 	if len(in.operands) > 0 {
-		list = slices.DeleteFunc(list, func(p client.CachePool) bool { return p.Name != in.operands[0] })
+		pools = slices.DeleteFunc(pools, func(p client.CachePool) bool { return p.Name != in.operands[0] })
 	}
-	fmt.Fprintf(a.out, "Found %d result%s.\n", len(list), pluralSuffix(len(list), "s"))
-	if len(list) == 0 {
+
+	fmt.Fprintf(a.out, "Found %d result%s.\n", len(pools), pluralSuffix(len(pools), "s"))
+	if len(pools) == 0 {
 		return nil
 	}
+
 	tw := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, "NAME\tOWNER\tGROUP\tMODE\tLIMIT\tMAXTTL")
-	for _, p := range list {
+	for _, pool := range pools {
 		limit, ttl := "unlimited", "never"
-		if p.Limit >= 0 {
-			limit = strconv.FormatInt(p.Limit, 10)
+		if pool.Limit >= 0 {
+			limit = strconv.FormatInt(pool.Limit, 10)
 		}
-		if p.MaxAge >= 0 {
-			ttl = p.MaxAge.String()
+		if pool.MaxAge >= 0 {
+			ttl = pool.MaxAge.String()
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%04o\t%s\t%s\n", p.Name, p.Owner, p.Group, p.Mode, limit, ttl)
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%04o\t%s\t%s\n", pool.Name, pool.Owner, pool.Group, pool.Mode, limit, ttl)
 	}
 	return tw.Flush()
 }
@@ -95,7 +117,9 @@ func pluralSuffix(n int, ending string) string {
 	return ending
 }
 
-func (a *adminSession) findCacheDirectives(ctx context.Context, in *subcommandArgs) ([]client.CacheDirective, error) {
+func (a *adminSession) findCacheDirectives(
+	ctx context.Context, in *subcommandArgs,
+) ([]client.CacheDirective, error) {
 	var filter client.CacheDirective
 	if in.given["-path"] {
 		path, err := a.resolvePath(in.values["-path"])
@@ -112,37 +136,47 @@ func (a *adminSession) findCacheDirectives(ctx context.Context, in *subcommandAr
 		}
 		filter.ID = id
 	}
+
 	return a.c.Admin().CacheDirectives(ctx, filter)
 }
 
 func parseCacheDirectiveID(text string) (int64, error) {
 	id, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return 0, &exitError{exitToolUsage, fmt.Sprintf("Invalid directive ID %s: expected a numeric value.", text)}
+		return 0, &exitError{exitToolUsage,
+			fmt.Sprintf("Invalid directive ID %s: expected a numeric value.", text)}
 	}
 	if id <= 0 {
-		return 0, &exitError{exitToolUsage, fmt.Sprintf("Invalid directive ID %d: ids must be greater than 0.", id)}
+		return 0, &exitError{exitToolUsage,
+			fmt.Sprintf("Invalid directive ID %d: ids must be greater than 0.", id)}
 	}
 	return id, nil
 }
 
 func listCacheDirectives(ctx context.Context, a *adminSession, in *subcommandArgs) error {
-	list, err := a.findCacheDirectives(ctx, in)
+	directives, err := a.findCacheDirectives(ctx, in)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.out, "Found %d entr%s\n", len(list), map[bool]string{true: "y", false: "ies"}[len(list) == 1])
-	if len(list) == 0 {
+
+	ending := "ies"
+	if len(directives) == 1 {
+		ending = "y"
+	}
+	fmt.Fprintf(a.out, "Found %d entr%s\n", len(directives), ending)
+	if len(directives) == 0 {
 		return nil
 	}
+
 	tw := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, "ID\tPOOL\tREPL\tEXPIRY\tPATH")
-	for _, d := range list {
-		until := "never"
-		if !d.Expires.IsZero() {
-			until = d.Expires.Format(time.RFC3339)
+	for _, directive := range directives {
+		expiry := "never"
+		if !directive.Expires.IsZero() {
+			expiry = directive.Expires.Format(time.RFC3339)
 		}
-		fmt.Fprintf(tw, "%d\t%s\t%d\t%s\t%s\n", d.ID, d.Pool, d.Replication, until, d.Path)
+		fmt.Fprintf(tw, "%d\t%s\t%d\t%s\t%s\n",
+			directive.ID, directive.Pool, directive.Replication, expiry, directive.Path)
 	}
 	return tw.Flush()
 }
@@ -151,6 +185,7 @@ func removeCacheDirective(ctx context.Context, a *adminSession, in *subcommandAr
 	if len(in.operands) == 0 {
 		return &exitError{exitToolUsage, "You must specify a directive ID to remove."}
 	}
+
 	id, err := parseCacheDirectiveID(in.operands[0])
 	if err == nil {
 		err = a.c.Admin().RemoveCacheDirective(ctx, id)
@@ -162,13 +197,14 @@ func removeCacheDirective(ctx context.Context, a *adminSession, in *subcommandAr
 }
 
 func removeCacheDirectivesByPath(ctx context.Context, a *adminSession, in *subcommandArgs) error {
-	list, err := a.findCacheDirectives(ctx, in)
-	for _, d := range list {
-		if err = a.c.Admin().RemoveCacheDirective(ctx, d.ID); err != nil {
+	directives, err := a.findCacheDirectives(ctx, in)
+	for _, directive := range directives {
+		if err = a.c.Admin().RemoveCacheDirective(ctx, directive.ID); err != nil {
 			break
 		}
-		fmt.Fprintf(a.out, "Removed cache directive %d\n", d.ID)
+		fmt.Fprintf(a.out, "Removed cache directive %d\n", directive.ID)
 	}
+
 	if err == nil {
 		fmt.Fprintf(a.out, "Removed every cache directive with path %s\n", in.values["-path"])
 	}
@@ -179,6 +215,7 @@ func removeCachePool(ctx context.Context, a *adminSession, in *subcommandArgs) e
 	if len(in.operands) == 0 {
 		return &exitError{exitToolUsage, "You must specify a name when deleting a cache pool."}
 	}
+
 	err := a.c.Admin().RemoveCachePool(ctx, in.operands[0])
 	if err == nil {
 		fmt.Fprintf(a.out, "Successfully removed cache pool %s.\n", in.operands[0])

@@ -14,40 +14,46 @@ import (
 
 // printClusterReport runs dfsadmin -report: it prints the cluster totals, then the DataNodes.
 func printClusterReport(ctx context.Context, a *adminSession, args []string) error {
-	s, err := a.c.FsStats(ctx)
+	stats, err := a.c.FsStats(ctx)
 	if err != nil {
 		return err
 	}
-	on, err := a.c.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
+	inSafeMode, err := a.c.Admin().SetSafeMode(ctx, dfs.SafeModeGet)
 	if err != nil {
 		return err
 	}
-	if on {
+	if inSafeMode {
 		fmt.Fprintln(a.out, "Safe mode is ON")
 	}
+
 	if err := a.printNameNodeWarnings(ctx); err != nil {
 		return err
 	}
 	if err := a.printRaftGroupStatus(ctx); err != nil {
 		return err
 	}
-	present := s.Used + s.Remaining
-	size := func(name string, n int64) { fmt.Fprintf(a.out, "%s: %d (%s)\n", name, n, formatBytes(n)) }
-	size("Configured Capacity", s.Capacity)
-	size("Present Capacity", present)
-	size("DFS Remaining", s.Remaining)
-	size("DFS Used", s.Used)
-	used := 0.0
+
+	present := stats.Used + stats.Remaining
+	printSize := func(name string, n int64) { fmt.Fprintf(a.out, "%s: %d (%s)\n", name, n, formatBytes(n)) }
+	printSize("Configured Capacity", stats.Capacity)
+	printSize("Present Capacity", present)
+	printSize("DFS Remaining", stats.Remaining)
+	printSize("DFS Used", stats.Used)
+	usedFraction := 0.0
 	if present != 0 {
-		used = float64(s.Used) / float64(present)
+		usedFraction = float64(stats.Used) / float64(present)
 	}
-	fmt.Fprintf(a.out, "DFS Used%%: %.2f%%\n", 100*used)
-	if reply, err := a.fetchRestorePoints(ctx); err == nil && len(reply.Points) > 0 { // ignore errors, so that -report also works for non-superusers
-		fmt.Fprintf(a.out, "Retained only by %d restore points: %d (%s)\n", len(reply.Points), reply.Held, formatBytes(reply.Held))
+	fmt.Fprintf(a.out, "DFS Used%%: %.2f%%\n", 100*usedFraction)
+
+	// Ignore errors, so that -report also works for non-superusers.
+	if reply, err := a.fetchRestorePoints(ctx); err == nil && len(reply.Points) > 0 {
+		fmt.Fprintf(a.out, "Retained only by %d restore points: %d (%s)\n",
+			len(reply.Points), reply.Held, formatBytes(reply.Held))
 	}
 	if err := a.printBlockStats(ctx); err != nil {
 		return err
 	}
+
 	fmt.Fprint(a.out, "\n-------------------------------------------------\n")
 	return a.printDatanodeReports(ctx, args)
 }
@@ -58,9 +64,9 @@ func (a *adminSession) printRaftGroupStatus(ctx context.Context) error {
 		if len(a.nodes) == 1 {
 			return nil
 		}
-		if list, err := fetchRaftMembers(ctx, a.Env, addr); err == nil && len(list) > 0 {
-			fmt.Fprintf(a.out, "NameNodes (%d):\n", len(list))
-			err = printRaftMembers(a.out, list)
+		if members, err := fetchRaftMembers(ctx, a.Env, addr); err == nil && len(members) > 0 {
+			fmt.Fprintf(a.out, "NameNodes (%d):\n", len(members))
+			err = printRaftMembers(a.out, members)
 			fmt.Fprintln(a.out)
 			return err
 		}
@@ -80,10 +86,11 @@ func (a *adminSession) printNameNodeWarnings(ctx context.Context) error {
 		case err != nil && !isUnknownRPCError(err):
 			return err
 		}
-		for _, w := range warnings {
-			if !printed[w] {
-				printed[w] = true
-				fmt.Fprintf(a.out, "WARNING: %s\n", w)
+
+		for _, warning := range warnings {
+			if !printed[warning] {
+				printed[warning] = true
+				fmt.Fprintf(a.out, "WARNING: %s\n", warning)
 			}
 		}
 	}
@@ -107,25 +114,35 @@ func isUnknownRPCError(err error) bool {
 }
 
 func (a *adminSession) printBlockStats(ctx context.Context) error {
-	r, err := a.c.Admin().ReplicatedBlockStats(ctx)
+	replicated, err := a.c.Admin().ReplicatedBlockStats(ctx)
 	if err != nil {
 		return err
 	}
-	g, err := a.c.Admin().BlockGroupStats(ctx)
+	striped, err := a.c.Admin().BlockGroupStats(ctx)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.out, "Replicated Blocks:\n\tUnder replicated blocks: %d\n\tBlocks with corrupt replicas: %d\n\tMissing blocks: %d\n"+
-		"\tMissing blocks (with replication factor 1): %d\n", r.LowRedundancy, r.Corrupt, r.Missing, r.MissingReplOne)
-	a.printPendingBlockCounts(r)
-	fmt.Fprintf(a.out, "Erasure Coded Block Groups: \n\tLow redundancy block groups: %d\n\tBlock groups with corrupt internal blocks: %d\n"+
-		"\tMissing block groups: %d\n", g.LowRedundancy, g.Corrupt, g.Missing)
-	a.printPendingBlockCounts(g)
+
+	fmt.Fprintf(a.out, "Replicated Blocks:\n"+
+		"\tUnder replicated blocks: %d\n"+
+		"\tBlocks with corrupt replicas: %d\n"+
+		"\tMissing blocks: %d\n"+
+		"\tMissing blocks (with replication factor 1): %d\n",
+		replicated.LowRedundancy, replicated.Corrupt, replicated.Missing, replicated.MissingReplOne)
+	a.printPendingBlockCounts(replicated)
+
+	fmt.Fprintf(a.out, "Erasure Coded Block Groups: \n"+
+		"\tLow redundancy block groups: %d\n"+
+		"\tBlock groups with corrupt internal blocks: %d\n"+
+		"\tMissing block groups: %d\n",
+		striped.LowRedundancy, striped.Corrupt, striped.Missing)
+	a.printPendingBlockCounts(striped)
 	return nil
 }
 
-func (a *adminSession) printPendingBlockCounts(s client.BlockStats) {
-	fmt.Fprintf(a.out, "\tLow redundancy blocks with highest priority to recover: %d\n\tPending deletion blocks: %d\n", s.HighestPriority, s.PendingDeletion)
+func (a *adminSession) printPendingBlockCounts(stats client.BlockStats) {
+	fmt.Fprintf(a.out, "\tLow redundancy blocks with highest priority to recover: %d\n"+
+		"\tPending deletion blocks: %d\n", stats.HighestPriority, stats.PendingDeletion)
 }
 
 // printDatanodeReports prints the DataNodes in each category that args selects, such as -live or
@@ -142,29 +159,34 @@ func (a *adminSession) printDatanodeReports(ctx context.Context, args []string) 
 		{"-inmaintenance", "In maintenance datanodes", dfs.ReportInMaintenance},
 		{"-slownodes", "Slow datanodes", 0},
 	}
-	chosen := false
-	for _, s := range sections {
-		chosen = chosen || slices.Contains(args, s.flag)
+
+	anyRequested := false
+	for _, section := range sections {
+		anyRequested = anyRequested || slices.Contains(args, section.flag)
 	}
-	for _, s := range sections {
-		requested := slices.Contains(args, s.flag)
-		if chosen && !requested || s.kind == 0 && !requested {
+
+	for _, section := range sections {
+		requested := slices.Contains(args, section.flag)
+		isSlowNodes := section.kind == 0
+		if !requested && (anyRequested || isSlowNodes) {
 			continue
 		}
+
 		var nodes []dfs.DataNodeInfo
 		var err error
-		if s.kind == 0 {
+		if isSlowNodes {
 			nodes, err = a.c.Admin().SlowDataNodes(ctx)
 		} else {
-			nodes, err = a.c.Admin().DataNodeReport(ctx, s.kind)
+			nodes, err = a.c.Admin().DataNodeReport(ctx, section.kind)
 		}
 		if err != nil {
 			return err
 		}
+
 		if len(nodes) == 0 && !requested {
 			continue
 		}
-		fmt.Fprintf(a.out, "%s (%d):\n\n", s.title, len(nodes))
+		fmt.Fprintf(a.out, "%s (%d):\n\n", section.title, len(nodes))
 		for i := range nodes {
 			a.printDatanodeReport(&nodes[i])
 		}
@@ -173,43 +195,49 @@ func (a *adminSession) printDatanodeReports(ctx context.Context, args []string) 
 }
 
 // printDatanodeReport prints one DataNode's section of dfsadmin -report, in Hadoop's format.
-func (a *adminSession) printDatanodeReport(n *dfs.DataNodeInfo) {
-	p := func(format string, args ...any) { fmt.Fprintf(a.out, format, args...) }
-	name := fmt.Sprintf("%s:%d", n.IP, n.XferPort)
-	if n.Host != "" && n.Host != n.IP {
-		name += " (" + n.Host + ")"
-	}
-	p("Name: %s\nHostname: %s\n", name, n.Host)
-	if n.Location != "/default-rack" && n.Location != "" {
-		p("Rack: %s\n", n.Location)
-	}
-	p(
-		"Decommission Status : %s\n",
-		[...]string{"Normal", "Decommission in progress", "Decommissioned", "Entering Maintenance", "In Maintenance"}[min(int(n.Admin), 4)],
-	)
-	size := func(name string, v int64) { p("%s: %d (%s)\n", name, v, formatBytes(v)) }
-	percent := func(part, whole int64, empty float64) float64 {
+func (a *adminSession) printDatanodeReport(node *dfs.DataNodeInfo) {
+	printf := func(format string, args ...any) { fmt.Fprintf(a.out, format, args...) }
+	printSize := func(name string, bytes int64) { printf("%s: %d (%s)\n", name, bytes, formatBytes(bytes)) }
+	percent := func(part, whole int64, ifEmpty float64) float64 {
 		if whole <= 0 {
-			return empty
+			return ifEmpty
 		}
 		return 100 * float64(part) / float64(whole)
 	}
-	size("Configured Capacity", n.Capacity)
-	size("DFS Used", n.Used)
-	size("Non DFS Used", n.NonDFSUsed)
-	size("DFS Remaining", n.Remaining)
-	p("DFS Used%%: %.2f%%\nDFS Remaining%%: %.2f%%\n", percent(n.Used, n.Capacity, 100), percent(n.Remaining, n.Capacity, 0))
-	size("Configured Cache Capacity", n.CacheCapacity)
-	size("Cache Used", n.CacheUsed)
-	left := n.CacheCapacity - n.CacheUsed
-	size("Cache Remaining", left)
-	p("Cache Used%%: %.2f%%\nCache Remaining%%: %.2f%%\n", percent(n.CacheUsed, n.CacheCapacity, 100), percent(left, n.CacheCapacity, 0))
-	p("Xceivers: %d\nLast contact: %s\n", n.Xceivers, a.formatJavaDate(n.LastUpdate))
-	last := "Never"
-	if n.LastReport != 0 {
-		last = a.formatJavaDate(n.LastReport)
+
+	name := fmt.Sprintf("%s:%d", node.IP, node.XferPort)
+	if node.Host != "" && node.Host != node.IP {
+		name += " (" + node.Host + ")"
 	}
-	p("Last Block Report: %s\nNum of Blocks: %d\n\n\n", last, n.Blocks)
+	printf("Name: %s\nHostname: %s\n", name, node.Host)
+	if node.Location != "/default-rack" && node.Location != "" {
+		printf("Rack: %s\n", node.Location)
+	}
+	adminStates := [...]string{
+		"Normal", "Decommission in progress", "Decommissioned", "Entering Maintenance", "In Maintenance",
+	}
+	printf("Decommission Status : %s\n", adminStates[min(int(node.Admin), 4)])
+
+	printSize("Configured Capacity", node.Capacity)
+	printSize("DFS Used", node.Used)
+	printSize("Non DFS Used", node.NonDFSUsed)
+	printSize("DFS Remaining", node.Remaining)
+	printf("DFS Used%%: %.2f%%\nDFS Remaining%%: %.2f%%\n",
+		percent(node.Used, node.Capacity, 100), percent(node.Remaining, node.Capacity, 0))
+
+	printSize("Configured Cache Capacity", node.CacheCapacity)
+	printSize("Cache Used", node.CacheUsed)
+	cacheLeft := node.CacheCapacity - node.CacheUsed
+	printSize("Cache Remaining", cacheLeft)
+	printf("Cache Used%%: %.2f%%\nCache Remaining%%: %.2f%%\n",
+		percent(node.CacheUsed, node.CacheCapacity, 100), percent(cacheLeft, node.CacheCapacity, 0))
+
+	printf("Xceivers: %d\nLast contact: %s\n", node.Xceivers, a.formatJavaDate(node.LastUpdate))
+	lastReport := "Never"
+	if node.LastReport != 0 {
+		lastReport = a.formatJavaDate(node.LastReport)
+	}
+	printf("Last Block Report: %s\nNum of Blocks: %d\n\n\n", lastReport, node.Blocks)
 }
 
 // formatJavaDate formats a Unix time in milliseconds like Java's Date.toString.

@@ -30,8 +30,10 @@ func (a *adminSession) newNodeAdminClient(addr string) (*client.Node, error) {
 // newDataNodeAdminClient is like newNodeAdminClient, but also accepts a DataNode's data transfer
 // address, which is the one that -report prints.
 func (a *adminSession) newDataNodeAdminClient(ctx context.Context, addr string) (*client.Node, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // these commands need no NameNode
+	// The lookup is brief and may fail, because DataNode commands must work without a NameNode.
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
+
 	nodes, _ := a.c.Admin().DataNodeReport(ctx, dfs.ReportLive)
 	if n := findDataNodeByAddress(ctx, nodes, addr); n != nil {
 		host, _, _ := net.SplitHostPort(addr) // it has matched, so it is valid
@@ -47,6 +49,7 @@ func findDataNodeByAddress(ctx context.Context, nodes []dfs.DataNodeInfo, addr s
 	if err != nil {
 		return nil
 	}
+
 	findOnHosts := func(hosts ...string) *dfs.DataNodeInfo {
 		for i := range nodes {
 			n := &nodes[i]
@@ -68,12 +71,12 @@ func findDataNodeByAddress(ctx context.Context, nodes []dfs.DataNodeInfo, addr s
 // newDatanodeCommand returns a dfsadmin command whose first argument is a DataNode's address. The
 // command passes a client for that DataNode to the callback.
 func newDatanodeCommand(
-	do func(ctx context.Context, a *adminSession, n *client.Node, args []string) error,
+	do func(ctx context.Context, a *adminSession, node *client.Node, args []string) error,
 ) func(context.Context, *adminSession, []string) error {
 	return func(ctx context.Context, a *adminSession, args []string) error {
-		n, err := a.newDataNodeAdminClient(ctx, args[0])
+		node, err := a.newDataNodeAdminClient(ctx, args[0])
 		if err == nil {
-			err = do(ctx, a, n, args)
+			err = do(ctx, a, node, args)
 		}
 		return err
 	}
@@ -87,17 +90,18 @@ func wrapUnreachableError(err error) error {
 	return err
 }
 
-func printDatanodeInfo(ctx context.Context, a *adminSession, n *client.Node, _ []string) error {
-	i, err := n.LocalInfo(ctx)
+func printDatanodeInfo(ctx context.Context, a *adminSession, node *client.Node, _ []string) error {
+	info, err := node.LocalInfo(ctx)
 	if err != nil {
 		return wrapUnreachableError(err)
 	}
-	fmt.Fprintf(a.out, "Uptime: %.0f, Software version: %s, Config version: %s\n", i.Uptime.Seconds(), i.Version, i.ConfigVersion)
+	fmt.Fprintf(a.out, "Uptime: %.0f, Software version: %s, Config version: %s\n",
+		info.Uptime.Seconds(), info.Version, info.ConfigVersion)
 	return nil
 }
 
-func printBalancerBandwidth(ctx context.Context, a *adminSession, n *client.Node, _ []string) error {
-	bytes, err := n.BalancerBandwidth(ctx)
+func printBalancerBandwidth(ctx context.Context, a *adminSession, node *client.Node, _ []string) error {
+	bytes, err := node.BalancerBandwidth(ctx)
 	if err != nil {
 		return wrapUnreachableError(err)
 	}
@@ -105,35 +109,39 @@ func printBalancerBandwidth(ctx context.Context, a *adminSession, n *client.Node
 	return nil
 }
 
-func printVolumeReport(ctx context.Context, a *adminSession, n *client.Node, _ []string) error {
-	list, err := n.Volumes(ctx)
+func printVolumeReport(ctx context.Context, a *adminSession, node *client.Node, _ []string) error {
+	volumes, err := node.Volumes(ctx)
 	if err != nil {
 		return err
 	}
+
 	size := func(n int64) string { return cli.FormatBinarySize(n, "B", 2) }
-	fmt.Fprintf(a.out, "Active Volumes : %d\n", len(list))
-	for _, v := range list {
-		fmt.Fprintf(a.out, "\nDirectory: %s\nStorageType: %v\n", v.Dir, v.Type)
-		fmt.Fprintf(a.out, "Capacity Used: %d(%s)\nCapacity Left: %d(%s)\n", v.Used, size(v.Used), v.Free, size(v.Free))
+	fmt.Fprintf(a.out, "Active Volumes : %d\n", len(volumes))
+	for _, volume := range volumes {
+		fmt.Fprintf(a.out, "\nDirectory: %s\nStorageType: %v\n", volume.Dir, volume.Type)
+		fmt.Fprintf(a.out, "Capacity Used: %d(%s)\nCapacity Left: %d(%s)\n",
+			volume.Used, size(volume.Used), volume.Free, size(volume.Free))
 		fmt.Fprintf(a.out, "Capacity Reserved: %d(%s)\nReserved Space for Replicas: %d(%s)\nBlocks: %d\n",
-			v.Reserved, size(v.Reserved), v.ReservedReplicas, size(v.ReservedReplicas), v.Blocks)
+			volume.Reserved, size(volume.Reserved),
+			volume.ReservedReplicas, size(volume.ReservedReplicas), volume.Blocks)
 	}
 	return nil
 }
 
-func shutdownDatanode(ctx context.Context, a *adminSession, n *client.Node, args []string) error {
+func shutdownDatanode(ctx context.Context, a *adminSession, node *client.Node, args []string) error {
 	if len(args) > 1 && !strings.EqualFold(args[1], "upgrade") {
 		return errShowUsage
 	}
-	err := n.Shutdown(ctx, len(args) > 1)
+
+	err := node.Shutdown(ctx, len(args) > 1)
 	if err == nil {
 		fmt.Fprintf(a.out, "Submitted a shutdown request to datanode %s\n", args[0])
 	}
 	return err
 }
 
-func evictWriters(ctx context.Context, a *adminSession, n *client.Node, args []string) error {
-	err := n.EvictWriters(ctx)
+func evictWriters(ctx context.Context, a *adminSession, node *client.Node, args []string) error {
+	err := node.EvictWriters(ctx)
 	if err == nil {
 		fmt.Fprintf(a.out, "Requested writer eviction to datanode %s\n", args[0])
 	}
@@ -141,16 +149,16 @@ func evictWriters(ctx context.Context, a *adminSession, n *client.Node, args []s
 }
 
 // refreshNameNodes runs -refreshNamenodes. As in Hadoop, it prints nothing on success.
-func refreshNameNodes(ctx context.Context, _ *adminSession, n *client.Node, _ []string) error {
-	return n.RefreshNameNodes(ctx)
+func refreshNameNodes(ctx context.Context, _ *adminSession, node *client.Node, _ []string) error {
+	return node.RefreshNameNodes(ctx)
 }
 
-func deleteBlockPool(ctx context.Context, _ *adminSession, n *client.Node, args []string) error {
+func deleteBlockPool(ctx context.Context, _ *adminSession, node *client.Node, args []string) error {
 	force := len(args) == 3
 	if force && args[2] != "force" {
 		return errShowUsage
 	}
-	return n.DeleteBlockPool(ctx, args[1], force)
+	return node.DeleteBlockPool(ctx, args[1], force)
 }
 
 // triggerBlockReport runs dfsadmin -triggerBlockReport. On failure it exits with status 1.
@@ -158,18 +166,22 @@ func triggerBlockReport(ctx context.Context, a *adminSession, args []string) err
 	failed := func(format string, args ...any) error {
 		return &exitError{cli.ExitFailed, fmt.Sprintf(format, args...)}
 	}
+
 	rest, nameNode, _, err := cli.ExtractOptionValue(args, "-namenode")
 	if err != nil {
 		return err
 	}
+
 	i := slices.Index(rest, "-incremental")
-	kind, to := "a full", ""
-	if i >= 0 {
+	incremental := i >= 0
+	kind, recipient := "a full", ""
+	if incremental {
 		kind, rest = "an incremental", slices.Delete(slices.Clone(rest), i, i+1)
 	}
 	if nameNode != "" {
-		to = " to namenode " + nameNode
+		recipient = " to namenode " + nameNode
 	}
+
 	switch {
 	case len(rest) == 0:
 		return failed("You must specify a host:port pair.")
@@ -178,29 +190,32 @@ func triggerBlockReport(ctx context.Context, a *adminSession, args []string) err
 	case strings.HasPrefix(rest[0], "-"):
 		return failed("Can't understand arguments: %s", rest[0])
 	}
-	n, err := a.newDataNodeAdminClient(ctx, rest[0])
+
+	node, err := a.newDataNodeAdminClient(ctx, rest[0])
 	if err == nil {
-		err = n.TriggerBlockReport(ctx, i >= 0, nameNode)
+		err = node.TriggerBlockReport(ctx, incremental, nameNode)
 	}
 	if err != nil {
 		return failed("triggerBlockReport error: %s", cli.ErrorMessage(err))
 	}
-	fmt.Fprintf(a.out, "Triggering %s block report on %s%s.\n", kind, rest[0], to)
+
+	fmt.Fprintf(a.out, "Triggering %s block report on %s%s.\n", kind, rest[0], recipient)
 	return nil
 }
 
 // runRefreshCommand runs dfsadmin -refresh. It prints each refresh handler's response, and exits
 // with the first nonzero status that a handler returned.
-func runRefreshCommand(ctx context.Context, a *adminSession, n *client.Node, args []string) error {
-	responses, err := n.Refresh(ctx, args[1], args[2:])
+func runRefreshCommand(ctx context.Context, a *adminSession, node *client.Node, args []string) error {
+	responses, err := node.Refresh(ctx, args[1], args[2:])
 	if err != nil {
 		fmt.Fprint(a.out, "Failed to get response.\n\n")
 		return err
 	}
+
 	code := 0
-	for _, r := range responses {
-		fmt.Fprintf(a.out, "%s: exitStatus=%d, %s\n", r.Sender, r.Status, r.Text)
-		code = cmp.Or(code, r.Status)
+	for _, response := range responses {
+		fmt.Fprintf(a.out, "%s: exitStatus=%d, %s\n", response.Sender, response.Status, response.Text)
+		code = cmp.Or(code, response.Status)
 	}
 	if code != 0 {
 		return &exitError{code: code}
@@ -210,23 +225,30 @@ func runRefreshCommand(ctx context.Context, a *adminSession, n *client.Node, arg
 
 // runRollingUpgradeCommand queries, prepares or finalizes a rolling upgrade and prints its state.
 func runRollingUpgradeCommand(ctx context.Context, a *adminSession, args []string) error {
-	word := "query"
+	actionName := "query"
 	if len(args) > 0 {
-		word = strings.ToLower(args[0])
+		actionName = strings.ToLower(args[0])
 	}
-	actions := map[string]client.RollingAction{"query": client.RollingQuery, "prepare": client.RollingPrepare, "finalize": client.RollingFinalize}
-	action, ok := actions[word]
+	actions := map[string]client.RollingAction{
+		"query":    client.RollingQuery,
+		"prepare":  client.RollingPrepare,
+		"finalize": client.RollingFinalize,
+	}
+	action, ok := actions[actionName]
 	if !ok {
 		return cli.Usagef("Failed to convert %q to RollingUpgradeAction", args[0])
 	}
-	fmt.Fprintf(a.out, "%s rolling upgrade ...\n", strings.ToUpper(word))
+
+	fmt.Fprintf(a.out, "%s rolling upgrade ...\n", strings.ToUpper(actionName))
 	info, err := a.c.Admin().RollingUpgrade(ctx, action)
 	if err != nil {
 		return err
 	}
+
 	switch info.State {
 	case client.RollingNone:
-		fmt.Fprintln(a.out, "There is no rolling upgrade in progress or rolling upgrade has already been finalized.")
+		fmt.Fprintln(a.out,
+			"There is no rolling upgrade in progress or rolling upgrade has already been finalized.")
 		return nil
 	case client.RollingFinalized:
 		fmt.Fprintln(a.out, "Rolling upgrade is finalized.")
@@ -234,8 +256,10 @@ func runRollingUpgradeCommand(ctx context.Context, a *adminSession, args []strin
 		fmt.Fprintln(a.out, "Proceed with rolling upgrade:")
 	case client.RollingPreparing:
 		fmt.Fprintln(a.out, "Preparing for upgrade. Data is being saved for rollback.")
-		fmt.Fprintln(a.out, "Run \"dfsadmin -rollingUpgrade query\" to check the status\nfor proceeding with rolling upgrade")
+		fmt.Fprintln(a.out, "Run \"dfsadmin -rollingUpgrade query\" to check the status\n"+
+			"for proceeding with rolling upgrade")
 	}
+
 	formatTime := func(ms int64) string {
 		if ms == 0 {
 			return "<NOT FINALIZED>"

@@ -11,9 +11,10 @@ import (
 )
 
 func refreshNodes(ctx context.Context, a *adminSession, _ []string) error {
-	return a.forEachNameNode(ctx, "Refresh nodes", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		return "Refresh nodes successful" + prefixIfNonEmpty(" for ", at), c.Admin().RefreshNodes(ctx)
-	})
+	refresh := func(ctx context.Context, c *client.Client, addr string) (string, error) {
+		return "Refresh nodes successful" + prefixIfNonEmpty(" for ", addr), c.Admin().RefreshNodes(ctx)
+	}
+	return a.forEachNameNode(ctx, "Refresh nodes", refresh)
 }
 
 // printTopology prints the DataNodes of each rack, including dead ones, with their admin states.
@@ -26,18 +27,26 @@ func printTopology(ctx context.Context, a *adminSession, _ []string) error {
 		fmt.Fprintln(a.out, "No DataNodes")
 		return nil
 	}
+
+	stateNames := map[dfs.AdminState]string{
+		dfs.AdminNormal:              "In Service",
+		dfs.AdminDecommissioning:     "Decommission In Progress",
+		dfs.AdminDecommissioned:      "Decommissioned",
+		dfs.AdminEnteringMaintenance: "Entering Maintenance",
+		dfs.AdminInMaintenance:       "In Maintenance",
+	}
 	racks := map[string][]string{}
 	for i := range nodes {
-		n := &nodes[i]
-		state := map[dfs.AdminState]string{dfs.AdminNormal: "In Service", dfs.AdminDecommissioning: "Decommission In Progress",
-			dfs.AdminDecommissioned: "Decommissioned", dfs.AdminEnteringMaintenance: "Entering Maintenance", dfs.AdminInMaintenance: "In Maintenance"}[n.Admin]
-		racks[n.Location] = append(racks[n.Location], fmt.Sprintf("%s:%d (%s) %s", n.IP, n.XferPort, n.Host, state))
+		node := &nodes[i]
+		line := fmt.Sprintf("%s:%d (%s) %s", node.IP, node.XferPort, node.Host, stateNames[node.Admin])
+		racks[node.Location] = append(racks[node.Location], line)
 	}
-	for _, r := range slices.Sorted(maps.Keys(racks)) {
-		fmt.Fprintf(a.out, "Rack: %s\n", r)
-		slices.Sort(racks[r])
-		for _, n := range racks[r] {
-			fmt.Fprintf(a.out, "   %s\n", n)
+
+	for _, rack := range slices.Sorted(maps.Keys(racks)) {
+		fmt.Fprintf(a.out, "Rack: %s\n", rack)
+		slices.Sort(racks[rack])
+		for _, line := range racks[rack] {
+			fmt.Fprintf(a.out, "   %s\n", line)
 		}
 		fmt.Fprintln(a.out)
 	}
@@ -47,18 +56,19 @@ func printTopology(ctx context.Context, a *adminSession, _ []string) error {
 // setBalancerBandwidth sends a bandwidth limit for balancing to the NameNode, which passes it on to
 // the DataNodes in heartbeat responses.
 func setBalancerBandwidth(ctx context.Context, a *adminSession, args []string) error {
-	n, err := parseSizeArg(args[0])
+	bandwidth, err := parseSizeArg(args[0])
 	if err != nil {
 		return err
 	}
-	if n < 0 {
+	if bandwidth < 0 {
 		fmt.Fprintln(a.Stderr, "Bandwidth should be a non-negative integer")
 		return errReported
 	}
-	if err = a.c.Admin().SetBalancerBandwidth(ctx, n); err != nil {
+
+	if err = a.c.Admin().SetBalancerBandwidth(ctx, bandwidth); err != nil {
 		fmt.Fprintln(a.Stderr, "Balancer bandwidth is set failed.")
 		return err
 	}
-	fmt.Fprintf(a.out, "Balancer bandwidth is set to %d\n", n)
+	fmt.Fprintf(a.out, "Balancer bandwidth is set to %d\n", bandwidth)
 	return nil
 }

@@ -35,18 +35,20 @@ func (e *xmlElement) findChild(name string) *xmlElement {
 // requiredChildTexts returns the text of each named child element. It fails if one of them is
 // missing or empty, or if e has any other child.
 func (e *xmlElement) requiredChildTexts(names ...string) ([]string, error) {
-	for _, c := range e.Children {
-		if !slices.Contains(names, c.XMLName.Local) {
-			return nil, fmt.Errorf("<%s> has <%s>, and takes only <%s>", e.XMLName.Local, c.XMLName.Local, strings.Join(names, ">, <"))
+	for _, child := range e.Children {
+		if !slices.Contains(names, child.XMLName.Local) {
+			return nil, fmt.Errorf("<%s> has <%s>, and takes only <%s>",
+				e.XMLName.Local, child.XMLName.Local, strings.Join(names, ">, <"))
 		}
 	}
+
 	var texts []string
 	for _, name := range names {
-		c := e.findChild(name)
-		if c == nil || strings.TrimSpace(c.Text) == "" {
+		child := e.findChild(name)
+		if child == nil || strings.TrimSpace(child.Text) == "" {
 			return nil, fmt.Errorf("<%s> has no value for <%s>", e.XMLName.Local, name)
 		}
-		texts = append(texts, strings.TrimSpace(c.Text))
+		texts = append(texts, strings.TrimSpace(child.Text))
 	}
 	return texts, nil
 }
@@ -55,30 +57,32 @@ func (e *xmlElement) requiredChildTexts(names ...string) ([]string, error) {
 // codec and the numbers of data and parity units.
 func parseECSchemas(all *xmlElement) (map[string]*dfs.ECPolicy, error) {
 	schemas := map[string]*dfs.ECPolicy{}
-	for _, s := range all.Children {
+	for _, schema := range all.Children {
 		// Accept an empty <options> element, because Hadoop's template file contains one.
-		s.Children = slices.DeleteFunc(s.Children, func(e xmlElement) bool {
+		schema.Children = slices.DeleteFunc(schema.Children, func(e xmlElement) bool {
 			return e.XMLName.Local == "options" && strings.TrimSpace(e.Text) == "" && len(e.Children) == 0
 		})
-		v, err := s.requiredChildTexts("codec", "k", "m")
+		texts, err := schema.requiredChildTexts("codec", "k", "m")
 		if err != nil {
 			return nil, err
 		}
-		k, errK := strconv.ParseUint(v[1], 10, 16)
-		m, errM := strconv.ParseUint(v[2], 10, 16)
-		if errK != nil || errM != nil || k == 0 || m == 0 {
-			return nil, fmt.Errorf("<k> and <m> of schema %q must be positive numbers", s.ID)
+
+		dataUnits, dataErr := strconv.ParseUint(texts[1], 10, 16)
+		parityUnits, parityErr := strconv.ParseUint(texts[2], 10, 16)
+		if dataErr != nil || parityErr != nil || dataUnits == 0 || parityUnits == 0 {
+			return nil, fmt.Errorf("<k> and <m> of schema %q must be positive numbers", schema.ID)
 		}
-		if schemas[s.ID] != nil {
-			return nil, fmt.Errorf("two schemas have the id %q", s.ID)
+
+		if schemas[schema.ID] != nil {
+			return nil, fmt.Errorf("two schemas have the id %q", schema.ID)
 		}
-		schemas[s.ID] = &dfs.ECPolicy{Codec: v[0], Data: int(k), Parity: int(m)}
+		schemas[schema.ID] = &dfs.ECPolicy{Codec: texts[0], Data: int(dataUnits), Parity: int(parityUnits)}
 	}
 	return schemas, nil
 }
 
 // parseECPolicies parses a file in the format of Hadoop's user_ec_policies.xml.
-func parseECPolicies(text []byte) (list []dfs.ECPolicy, err error) {
+func parseECPolicies(text []byte) (policies []dfs.ECPolicy, err error) {
 	var root xmlElement
 	if err := xml.Unmarshal(text, &root); err != nil {
 		return nil, err
@@ -94,29 +98,34 @@ func parseECPolicies(text []byte) (list []dfs.ECPolicy, err error) {
 	if strings.TrimSpace(root.findChild("layoutversion").Text) != "1" {
 		return nil, errors.New("<layoutversion> is not 1")
 	}
+
 	schemas, err := parseECSchemas(root.findChild("schemas"))
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range root.findChild("policies").Children {
-		v, err := e.requiredChildTexts("schema", "cellsize")
+
+	for _, element := range root.findChild("policies").Children {
+		texts, err := element.requiredChildTexts("schema", "cellsize")
 		if err != nil {
 			return nil, err
 		}
-		cell, err := strconv.ParseUint(v[1], 10, 31)
+		schemaID, cellSizeText := texts[0], texts[1]
+		cellSize, err := strconv.ParseUint(cellSizeText, 10, 31)
 		switch {
-		case schemas[v[0]] == nil:
-			return nil, fmt.Errorf("no schema has the id %q", v[0])
-		case err != nil || cell == 0 || cell%1024 != 0:
-			return nil, fmt.Errorf("<cellsize> %s is not a positive multiple of 1024", v[1])
+		case schemas[schemaID] == nil:
+			return nil, fmt.Errorf("no schema has the id %q", schemaID)
+		case err != nil || cellSize == 0 || cellSize%1024 != 0:
+			return nil, fmt.Errorf("<cellsize> %s is not a positive multiple of 1024", cellSizeText)
 		}
-		p := *schemas[v[0]]
-		p.CellSize, p.Name = int(cell), dfs.ECPolicyName(p.Codec, p.Data, p.Parity, int(cell))
-		if !slices.Contains(list, p) {
-			list = append(list, p)
+
+		policy := *schemas[schemaID]
+		policy.CellSize = int(cellSize)
+		policy.Name = dfs.ECPolicyName(policy.Codec, policy.Data, policy.Parity, int(cellSize))
+		if !slices.Contains(policies, policy) {
+			policies = append(policies, policy)
 		}
 	}
-	return list, nil
+	return policies, nil
 }
 
 // addECPolicies adds the policies defined in a local file. As in Hadoop, a policy that the NameNode
@@ -127,19 +136,21 @@ func addECPolicies(ctx context.Context, a *adminSession, in *subcommandArgs) err
 	if err != nil {
 		return &exitError{exitToolFailed, "-addPolicies: " + err.Error()}
 	}
-	list, err := parseECPolicies(text)
+	policies, err := parseECPolicies(text)
 	if err != nil {
 		return &exitError{exitToolFailed, "Bad EC policy configuration file " + name + ": " + err.Error()}
 	}
-	if len(list) == 0 {
+
+	if len(policies) == 0 {
 		fmt.Fprintln(a.out, "No EC policy parsed out from", name)
 	}
-	for _, p := range list {
-		switch _, err := a.c.Admin().AddECPolicy(ctx, p); {
+	for _, policy := range policies {
+		switch _, err := a.c.Admin().AddECPolicy(ctx, policy); {
 		case err == nil:
-			fmt.Fprintf(a.out, "Add ErasureCodingPolicy %s succeed.\n", p.Name)
+			fmt.Fprintf(a.out, "Add ErasureCodingPolicy %s succeed.\n", policy.Name)
 		case dfs.Is(err, dfs.IllegalArgument):
-			fmt.Fprintf(a.out, "Add ErasureCodingPolicy %s failed and error message is %s\n", p.Name, cli.ErrorMessage(err))
+			fmt.Fprintf(a.out, "Add ErasureCodingPolicy %s failed and error message is %s\n",
+				policy.Name, cli.ErrorMessage(err))
 		default:
 			return err
 		}

@@ -19,11 +19,24 @@ var requiredPathOption = [2]string{"-path", "You must specify a path with -path.
 var cryptoTool = adminTool{
 	"crypto",
 	[]toolCommand{
-		{name: "-createZone", args: "-keyName <keyName> -path <path>", help: "Creates an encryption zone, with its own trash, in an empty directory.",
-			required: [][2]string{requiredPathOption, {"-keyName", "You must specify a key name with -keyName."}}, run: createEncryptionZone},
+		{
+			name: "-createZone",
+			args: "-keyName <keyName> -path <path>",
+			help: "Creates an encryption zone, with its own trash, in an empty directory.",
+			required: [][2]string{
+				requiredPathOption,
+				{"-keyName", "You must specify a key name with -keyName."},
+			},
+			run: createEncryptionZone,
+		},
 		{name: "-listZones", help: "Lists the encryption zones and their keys.", run: listEncryptionZones},
-		{name: "-provisionTrash", args: "-path <path>", help: "Creates the trash directory of an encryption zone.",
-			required: [][2]string{requiredPathOption}, run: runProvisionTrashCommand},
+		{
+			name:     "-provisionTrash",
+			args:     "-path <path>",
+			help:     "Creates the trash directory of an encryption zone.",
+			required: [][2]string{requiredPathOption},
+			run:      runProvisionTrashCommand,
+		},
 		{
 			name:     "-getFileEncryptionInfo",
 			args:     "-path <path>",
@@ -42,7 +55,11 @@ var cryptoTool = adminTool{
 			failureCode: exitReencryptFailed,
 			run:         reencryptZone,
 		},
-		{name: "-listReencryptionStatus", help: "Shows the re-encryption progress of each zone.", run: listReencryptionStatus},
+		{
+			name: "-listReencryptionStatus",
+			help: "Shows the re-encryption progress of each zone.",
+			run:  listReencryptionStatus,
+		},
 	},
 }
 
@@ -68,31 +85,38 @@ func createEncryptionZone(ctx context.Context, a *adminSession, in *subcommandAr
 func createEncryptionZoneTrash(ctx context.Context, a *adminSession, zone string) error {
 	trash := path.Join(zone, ".Trash")
 	if _, err := a.c.Stat(ctx, trash); err == nil {
-		return fmt.Errorf("FileAlreadyExistsException: Will not provision new trash directory for encryption zone %s. Path already exists.", zone)
+		return fmt.Errorf("FileAlreadyExistsException: Will not provision new trash directory "+
+			"for encryption zone %s. Path already exists.", zone)
 	}
+
 	if err := a.c.Mkdirs(ctx, trash, client.MkdirsOptions{Mode: new(trashMode), NoParents: true}); err != nil {
 		return err
 	}
-	return a.c.SetPermission(ctx, trash, trashMode) // set the mode explicitly, because a default ACL can restrict it
+
+	// Set the mode explicitly, because a default ACL can restrict it.
+	return a.c.SetPermission(ctx, trash, trashMode)
 }
 
 func runProvisionTrashCommand(ctx context.Context, a *adminSession, in *subcommandArgs) error {
-	typed := in.values["-path"]
-	dir, err := a.resolvePath(typed)
+	pathArg := in.values["-path"]
+	dir, err := a.resolvePath(pathArg)
 	if err != nil {
 		return err
 	}
+
 	zone, err := a.c.EncryptionZoneForPath(ctx, dir)
 	switch {
 	case err != nil:
 		return err
 	case zone == nil:
-		return &exitError{cli.ExitUsage, "IllegalArgumentException: " + typed + " is not an encryption zone."}
+		return &exitError{cli.ExitUsage, "IllegalArgumentException: " + pathArg + " is not an encryption zone."}
 	case zone.Path != dir:
-		return &exitError{cli.ExitUsage, "IllegalArgumentException: " + typed + " is not the root of an encryption zone. Do you mean " + zone.Path + "?"}
+		return &exitError{cli.ExitUsage, "IllegalArgumentException: " + pathArg +
+			" is not the root of an encryption zone. Do you mean " + zone.Path + "?"}
 	}
+
 	if err = createEncryptionZoneTrash(ctx, a, dir); err == nil {
-		fmt.Fprintln(a.out, "Created a trash directory for", typed)
+		fmt.Fprintln(a.out, "Created a trash directory for", pathArg)
 	}
 	return err
 }
@@ -102,6 +126,7 @@ func listEncryptionZones(ctx context.Context, a *adminSession, _ *subcommandArgs
 	if err != nil {
 		return err
 	}
+
 	tw := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
 	for _, z := range zones {
 		fmt.Fprintf(tw, "%s\t%s\n", z.Path, z.Key)
@@ -121,19 +146,24 @@ func getFileEncryptionInfo(ctx context.Context, a *adminSession, in *subcommandA
 	if err != nil {
 		return err
 	}
-	st, err := a.c.Stat(ctx, file)
+
+	status, err := a.c.Stat(ctx, file)
 	switch {
 	case err != nil:
 		return &exitError{exitNoFile, javaExceptionPrefix(err) + cli.ErrorMessage(err)}
-	case st.Encryption == nil:
+	case status.Encryption == nil:
 		return &exitError{exitToolFailed, "No FileEncryptionInfo found for path " + in.values["-path"]}
 	}
-	e, suite := st.Encryption, "{name: Unknown, algorithmBlockSize: 0}"
-	if name := map[uint32]string{dfs.SuiteAES: "AES", dfs.SuiteSM4: "SM4"}[e.Suite]; name != "" {
+
+	info, suite := status.Encryption, "{name: Unknown, algorithmBlockSize: 0}"
+	if name := map[uint32]string{dfs.SuiteAES: "AES", dfs.SuiteSM4: "SM4"}[info.Suite]; name != "" {
 		suite = "{name: " + name + "/CTR/NoPadding, algorithmBlockSize: 16}"
 	}
-	fmt.Fprintf(a.out, "{cipherSuite: %s, cryptoProtocolVersion: CryptoProtocolVersion{description='Encryption zones', version=%d, unknownValue=null}, "+
-		"edek: %x, iv: %x, keyName: %s, ezKeyVersionName: %s}\n", suite, e.Protocol, e.Wrapped, e.IV, e.Key, e.KeyVersion)
+	fmt.Fprintf(a.out, "{cipherSuite: %s, "+
+		"cryptoProtocolVersion: CryptoProtocolVersion{description='Encryption zones', "+
+		"version=%d, unknownValue=null}, "+
+		"edek: %x, iv: %x, keyName: %s, ezKeyVersionName: %s}\n",
+		suite, info.Protocol, info.Wrapped, info.IV, info.Key, info.KeyVersion)
 	return nil
 }
 
@@ -145,32 +175,38 @@ func reencryptZone(ctx context.Context, a *adminSession, in *subcommandArgs) err
 	if cancel {
 		action = "CANCEL"
 	}
+
 	zone, err := a.resolvePath(in.values["-path"])
 	if err == nil {
 		err = a.c.Admin().Reencrypt(ctx, zone, cancel)
 	}
 	if err == nil {
-		fmt.Fprintf(a.out, "re-encrypt command successfully submitted for zone: %s action: %s\n", in.values["-path"], action)
+		fmt.Fprintf(a.out, "re-encrypt command successfully submitted for zone: %s action: %s\n",
+			in.values["-path"], action)
 	}
 	return err
 }
 
 func listReencryptionStatus(ctx context.Context, a *adminSession, _ *subcommandArgs) error {
-	list, err := a.c.Admin().Reencryptions(ctx)
+	zones, err := a.c.Admin().Reencryptions(ctx)
 	if err != nil {
 		return err
 	}
-	when := func(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02 15:04:05,000-0700") }
+
+	formatTime := func(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02 15:04:05,000-0700") }
 	tw := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(tw, "Zone Name\tStatus\tEZKey Version Name\tSubmission Time\tIs Canceled?\tCompletion Time\tNumber of files re-encrypted\tNumber of failures")
-	for _, r := range list {
-		state, end := "Submitted", "N/A"
-		if r.Completed != 0 {
-			state, end = "Completed", when(r.Completed)
-		} else if r.Running {
+	fmt.Fprintln(tw, "Zone Name\tStatus\tEZKey Version Name\tSubmission Time\tIs Canceled?\t"+
+		"Completion Time\tNumber of files re-encrypted\tNumber of failures")
+	for _, zone := range zones {
+		state, completed := "Submitted", "N/A"
+		if zone.Completed != 0 {
+			state, completed = "Completed", formatTime(zone.Completed)
+		} else if zone.Running {
 			state = "Processing"
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%t\t%s\t%d\t%d\n", r.Path, state, r.KeyVersion, when(r.Submitted), r.Canceled, end, r.Files, r.Failures)
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%t\t%s\t%d\t%d\n",
+			zone.Path, state, zone.KeyVersion, formatTime(zone.Submitted),
+			zone.Canceled, completed, zone.Files, zone.Failures)
 	}
 	fmt.Fprintln(tw)
 	return tw.Flush()

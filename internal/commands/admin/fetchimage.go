@@ -30,25 +30,32 @@ func fetchImage(ctx context.Context, a *adminSession, args []string) error {
 		return err
 	}
 	defer resp.Body.Close()
+
 	name := resp.Header.Get(imageNameHeader)
 	if name == "" || name != filepath.Base(name) || !strings.HasPrefix(name, "fsimage_") {
 		return fmt.Errorf("%s did not return an image", site.addr)
 	}
-	to := a.Env.LocalPath(args[0])
-	if st, err := os.Stat(to); err == nil && st.IsDir() {
-		to = filepath.Join(to, name)
-	} // as in Hadoop, an argument that is not a directory names the output file
-	return vfs.OS().Publish(to, func(w io.Writer) error {
-		sum := md5.New()
-		n, err := io.Copy(io.MultiWriter(w, sum), resp.Body)
+
+	// As in Hadoop, an argument that is not a directory names the output file.
+	localFile := a.Env.LocalPath(args[0])
+	if info, err := os.Stat(localFile); err == nil && info.IsDir() {
+		localFile = filepath.Join(localFile, name)
+	}
+
+	return vfs.OS().Publish(localFile, func(w io.Writer) error {
+		digest := md5.New()
+		n, err := io.Copy(io.MultiWriter(w, digest), resp.Body)
 		if err != nil {
 			return err
 		}
+
 		if resp.ContentLength >= 0 && n != resp.ContentLength {
 			return fmt.Errorf("the image ended after %d of %d bytes", n, resp.ContentLength)
 		}
-		if want := resp.Header.Get(imageDigestHeader); want != "" && want != hex.EncodeToString(sum.Sum(nil)) {
-			return fmt.Errorf("the image was corrupted in transit: its MD5 is not the %s that the NameNode sent", want)
+		want := resp.Header.Get(imageDigestHeader)
+		if want != "" && want != hex.EncodeToString(digest.Sum(nil)) {
+			return fmt.Errorf("the image was corrupted in transit: "+
+				"its MD5 is not the %s that the NameNode sent", want)
 		}
 		return nil
 	})

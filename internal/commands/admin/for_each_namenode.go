@@ -20,7 +20,10 @@ const nameNodeTimeout = 10 * time.Second
 // forEachNameNode runs a dfsadmin operation on every NameNode, continuing after failures as Hadoop
 // does. The callback receives the NameNode's address ("" if there is only one NameNode) and returns
 // the line to print. opName appears in error messages and is the key into untimedCommands.
-func (a *adminSession) forEachNameNode(ctx context.Context, opName string, do func(ctx context.Context, c *client.Client, addr string) (string, error)) error {
+func (a *adminSession) forEachNameNode(
+	ctx context.Context, opName string,
+	do func(ctx context.Context, c *client.Client, addr string) (string, error),
+) error {
 	if len(a.nodes) == 1 {
 		line, err := do(ctx, a.c, "")
 		if err == nil {
@@ -28,26 +31,30 @@ func (a *adminSession) forEachNameNode(ctx context.Context, opName string, do fu
 		}
 		return err
 	}
-	limit := nameNodeTimeout
+
+	timeout := nameNodeTimeout
 	if untimedCommands[opName] {
-		limit = 0
+		timeout = 0
 	}
-	outcomes := a.c.Admin().ForEachNameNode(ctx, limit, func(ctx context.Context, one *client.Client) error {
-		line, err := do(ctx, one, formatJavaSocketAddress(ctx, one.NameNodes()[0]))
+	doAndPrint := func(ctx context.Context, nameNode *client.Client) error {
+		line, err := do(ctx, nameNode, formatJavaSocketAddress(ctx, nameNode.NameNodes()[0]))
 		if err == nil {
 			fmt.Fprintln(a.out, line)
 		}
 		return err
-	})
+	}
+	outcomes := a.c.Admin().ForEachNameNode(ctx, timeout, doAndPrint)
 	_ = a.out.Flush()
+
 	var errs, unreachable []error
-	for _, o := range outcomes {
-		if o.Err == nil {
+	for _, outcome := range outcomes {
+		if outcome.Err == nil {
 			continue
 		}
-		fmt.Fprintf(a.Stderr, "%s failed for %s\n", opName, formatJavaSocketAddress(ctx, o.Addr))
-		err := fmt.Errorf("NameNode %s: %s", o.Addr, cli.ErrorMessage(o.Err))
-		if opName == "Refresh nodes" && dfs.Is(o.Err, dfs.Unavailable) {
+
+		fmt.Fprintf(a.Stderr, "%s failed for %s\n", opName, formatJavaSocketAddress(ctx, outcome.Addr))
+		err := fmt.Errorf("NameNode %s: %s", outcome.Addr, cli.ErrorMessage(outcome.Err))
+		if opName == "Refresh nodes" && dfs.Is(outcome.Err, dfs.Unavailable) {
 			// An unreachable NameNode does not fail -refreshNodes, because it rereads its host
 			// files when it restarts.
 			unreachable = append(unreachable, err)
@@ -55,6 +62,7 @@ func (a *adminSession) forEachNameNode(ctx context.Context, opName string, do fu
 			errs = append(errs, err)
 		}
 	}
+
 	if len(unreachable) == len(outcomes) {
 		errs = unreachable
 	}
@@ -88,16 +96,18 @@ func formatJavaSocketAddress(ctx context.Context, addr string) string {
 	if err != nil {
 		return addr
 	}
+
 	ip := host
 	if net.ParseIP(host) == nil {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		list, err := net.DefaultResolver.LookupHost(ctx, host)
+		ips, err := net.DefaultResolver.LookupHost(ctx, host)
 		if err != nil {
 			return host + "/<unresolved>:" + port
 		}
-		ip = list[0]
+		ip = ips[0]
 	}
+
 	name, _, _ := net.SplitHostPort(reverseDNSLookup(ctx, net.JoinHostPort(ip, port)))
 	if ip != host {
 		name = host

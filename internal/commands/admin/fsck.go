@@ -36,22 +36,17 @@ var fsckFlags = []struct{ flag, param, help string }{
 }
 
 func printFsckUsage(w io.Writer) {
-	fmt.Fprint(
-		w,
-		"Usage: fs fsck [generic options] <path> [options]\n\nChecks files and their blocks. It lists missing, under-replicated and mis-replicated blocks,\ndegraded parity groups, and blocks that one more failure could lose.\n"+
-			"Exit code 0: HEALTHY; 1: CORRUPT, blocks are missing; 8: UNAVAILABLE, files can't be read\n"+
-			"until DataNodes that are down return; 255: the check failed.\n\n",
-	)
+	fmt.Fprint(w, "Usage: fs fsck [generic options] <path> [options]\n\n"+
+		"Checks files and their blocks. It lists missing, under-replicated and mis-replicated blocks,\n"+
+		"degraded parity groups, and blocks that one more failure could lose.\n"+
+		"Exit code 0: HEALTHY; 1: CORRUPT, blocks are missing; 8: UNAVAILABLE, files can't be read\n"+
+		"until DataNodes that are down return; 255: the check failed.\n\n")
 	for _, f := range fsckFlags {
 		fmt.Fprintf(w, "  %-25s %s\n", f.flag, f.help)
 	}
-	fmt.Fprintf(
-		w,
-		"  %-25s %s\n\nThe NameNode's HTTP address is dfs.namenode.http-address, else port %s of its RPC host.\n",
-		"-blockId <blk_ID> ...",
-		"describe blocks",
-		config.DefaultHTTPPort,
-	)
+	fmt.Fprintf(w, "  %-25s %s\n\n"+
+		"The NameNode's HTTP address is dfs.namenode.http-address, else port %s of its RPC host.\n",
+		"-blockId <blk_ID> ...", "describe blocks", config.DefaultHTTPPort)
 }
 
 // fsckRequest is a parsed fs fsck command line.
@@ -63,40 +58,43 @@ type fsckRequest struct {
 
 // parseFsckArgs parses the options and the path, in any order. -blockId may have several values.
 func parseFsckArgs(args []string) (*fsckRequest, error) {
-	r := &fsckRequest{query: url.Values{}}
+	req := &fsckRequest{query: url.Values{}}
 	for i := 0; i < len(args); i++ {
-		a := args[i]
-		if a == "-blockId" {
+		arg := args[i]
+		if arg == "-blockId" {
 			var ids []string
 			for ; i+1 < len(args) && !strings.HasPrefix(args[i+1], "-"); i++ {
 				ids = append(ids, args[i+1])
 			}
-			r.query.Set("blockId", strings.Join(ids, " "))
+			req.query.Set("blockId", strings.Join(ids, " "))
 			continue
 		}
-		if !strings.HasPrefix(a, "-") {
-			if r.path != "" {
-				return nil, cli.Usagef("can only operate on one path at a time '%s'", a)
+
+		if !strings.HasPrefix(arg, "-") {
+			if req.path != "" {
+				return nil, cli.Usagef("can only operate on one path at a time '%s'", arg)
 			}
-			r.path = a
+			req.path = arg
 			continue
 		}
+
 		known := false
-		for _, f := range fsckFlags {
-			if f.flag == a {
+		for _, option := range fsckFlags {
+			if option.flag == arg {
 				known = true
-				if f.param != "" {
-					r.query.Set(f.param, "1")
+				if option.param != "" {
+					req.query.Set(option.param, "1")
 				}
 			}
 		}
 		if !known {
-			return nil, illegalFsckOptionError(a)
+			return nil, illegalFsckOptionError(arg)
 		}
 	}
-	r.listCorrupt = r.query.Has("listcorruptfileblocks")
-	r.path = cmp.Or(r.path, "/")
-	return r, nil
+
+	req.listCorrupt = req.query.Has("listcorruptfileblocks")
+	req.path = cmp.Or(req.path, "/")
+	return req, nil
 }
 
 // illegalFsckOptionError returns the error for an unknown option, suggesting a similar one.
@@ -123,18 +121,24 @@ func Fsck(ctx context.Context, e *cli.Env, args []string) int {
 	default:
 		req, err = parseFsckArgs(args)
 	}
+
 	code := cli.ExitUsage
 	if err == nil {
 		code, err = fetchAndPrintFsckReport(ctx, e, req)
 	}
+
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:
 		return cli.ExitInterrupted
 	case cli.IsUsageError(err):
-		return e.ReportUsageError(
-			cli.UsageReport{Prefix: "fsck", Err: err, Synopsis: "fsck <path> [options]", HelpCommand: "help fsck", PrintUsage: printFsckUsage},
-		)
+		return e.ReportUsageError(cli.UsageReport{
+			Prefix:      "fsck",
+			Err:         err,
+			Synopsis:    "fsck <path> [options]",
+			HelpCommand: "help fsck",
+			PrintUsage:  printFsckUsage,
+		})
 	default:
 		e.PrintError("fsck", err)
 		return cli.ExitUsage
@@ -145,34 +149,37 @@ func Fsck(ctx context.Context, e *cli.Env, args []string) int {
 // fetchAndPrintFsckReport prints the NameNode's /fsck page. It first looks up the path by RPC,
 // because only the RPC distinguishes a missing path from other failures.
 func fetchAndPrintFsckReport(ctx context.Context, e *cli.Env, req *fsckRequest) (int, error) {
-	u, err := cli.ParsePath(req.path)
+	uri, err := cli.ParsePath(req.path)
 	if err != nil {
 		return 0, err
 	}
-	if u.Scheme == "" {
-		def, err := e.DefaultURI()
+	if uri.Scheme == "" {
+		defaultURI, err := e.DefaultURI()
 		if err != nil {
 			return 0, err
 		}
-		u.Scheme, u.Authority = def.Scheme, def.Authority
+		uri.Scheme, uri.Authority = defaultURI.Scheme, defaultURI.Authority
 	}
-	if err := u.CheckHDFSScheme(); err != nil {
+	if err := uri.CheckHDFSScheme(); err != nil {
 		return 0, err
 	}
-	path := cli.JoinPath(e.HomeDir(), u.Path)
-	c, err := e.OpenClient(u.Authority)
+	path := cli.JoinPath(e.HomeDir(), uri.Path)
+
+	c, err := e.OpenClient(uri.Authority)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
 	if _, err := c.Stat(ctx, path); dfs.Is(err, dfs.NotFound) {
 		// Like Hadoop's fsck, exit with 0 for a missing path, since no data is lost.
-		fmt.Fprintf(e.Stderr, "FileSystem is inaccessible due to:\nFile does not exist: %s\nDFSck exiting.\n", path)
+		fmt.Fprintf(e.Stderr, "FileSystem is inaccessible due to:\nFile does not exist: %s\n"+
+			"DFSck exiting.\n", path)
 		return 0, nil
 	} else if err != nil && !dfs.Is(err, dfs.Permission) {
 		return 0, err
 	}
-	site, err := newWebClient(ctx, e, u.Authority)
+
+	site, err := newWebClient(ctx, e, uri.Authority)
 	if err != nil {
 		return 0, err
 	}
@@ -183,16 +190,18 @@ func fetchAndPrintFsckReport(ctx context.Context, e *cli.Env, req *fsckRequest) 
 	req.query.Set("path", path)
 	target := url.URL{Scheme: site.scheme, Host: site.addr, Path: "/fsck", RawQuery: req.query.Encode()}
 	fmt.Fprintf(e.Stderr, "Connecting to namenode via %s\n", target.String())
+
 	if req.listCorrupt {
 		return listCorruptFileBlocks(ctx, e, site, target, req.path)
 	}
-	last := ""
+
+	lastLine := ""
 	err = site.forEachResponseLine(ctx, target.String(), func(line string) error {
-		last = line
+		lastLine = line
 		_, err := fmt.Fprintln(e.Stdout, line)
 		return err
 	})
-	return fsckExitCode(last), err
+	return fsckExitCode(lastLine), err
 }
 
 // fsckExitCode derives the exit code from the last line of the report, as Hadoop's fsck does.
@@ -200,16 +209,25 @@ func fsckExitCode(lastLine string) int {
 	if strings.HasPrefix(lastLine, "Incorrect blockId format:") {
 		return 0
 	}
-	for _, s := range []struct {
-		end  string
-		code int
+
+	verdicts := []struct {
+		suffix string
+		code   int
 	}{
-		{"is HEALTHY", 0}, {"is CORRUPT", 1}, {"does not exist", 0}, {"is DECOMMISSIONED", 2}, {"is DECOMMISSIONING", 3},
-		{"is IN MAINTENANCE", 4}, {"is ENTERING MAINTENANCE", 5}, {"is STALE", 6}, {"is EXCESS", 7},
+		{"is HEALTHY", 0},
+		{"is CORRUPT", 1},
+		{"does not exist", 0},
+		{"is DECOMMISSIONED", 2},
+		{"is DECOMMISSIONING", 3},
+		{"is IN MAINTENANCE", 4},
+		{"is ENTERING MAINTENANCE", 5},
+		{"is STALE", 6},
+		{"is EXCESS", 7},
 		{"is UNAVAILABLE", 8}, // only Redoubt reports this
-	} {
-		if strings.HasSuffix(lastLine, s.end) {
-			return s.code
+	}
+	for _, verdict := range verdicts {
+		if strings.HasSuffix(lastLine, verdict.suffix) {
+			return verdict.code
 		}
 	}
 	return cli.ExitUsage
@@ -219,7 +237,9 @@ func fsckExitCode(lastLine string) int {
 var accessDenial = regexp.MustCompile(`^(Permission|Access|Access is) denied`)
 
 // listCorruptFileBlocks implements -list-corruptfileblocks, fetching the list in batches.
-func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, target url.URL, displayPath string) (int, error) {
+func listCorruptFileBlocks(
+	ctx context.Context, e *cli.Env, site *webClient, target url.URL, displayPath string,
+) (int, error) {
 	query := target.Query()
 	found := 0
 	failed := false
@@ -228,6 +248,7 @@ func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, tar
 			query.Set("startblockafter", strconv.Itoa(cookie))
 			target.RawQuery = query.Encode()
 		}
+
 		done = true // stop paging unless the response has a new continuation cookie
 		err := site.forEachResponseLine(ctx, target.String(), func(line string) error {
 			switch value, isCookie := strings.CutPrefix(line, "Cookie:\t"); {
@@ -241,7 +262,8 @@ func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, tar
 					fmt.Fprintf(e.Stdout, "The list of corrupt blocks under path '%s' are:\n", displayPath)
 				}
 				fmt.Fprintln(e.Stdout, line)
-			case strings.HasPrefix(line, "Fsck on path") && strings.HasSuffix(line, " FAILED"), accessDenial.MatchString(line):
+			case strings.HasPrefix(line, "Fsck on path") && strings.HasSuffix(line, " FAILED"),
+				accessDenial.MatchString(line):
 				failed = true
 				fmt.Fprintln(e.Stdout, line)
 			}
@@ -251,6 +273,7 @@ func listCorruptFileBlocks(ctx context.Context, e *cli.Env, site *webClient, tar
 			return 0, err
 		}
 	}
+
 	if failed {
 		return cli.ExitUsage, nil
 	}

@@ -28,14 +28,34 @@ var getconfOptions = []getconfOption{
 		0,
 		configuredHostsLookupFunc("dfs.namenode.secondary.http-address"),
 	},
-	{"-backupNodes", "The hosts of the backup nodes, which only Hadoop has.", 0, configuredHostsLookupFunc("dfs.namenode.backup.address")},
+	{
+		"-backupNodes",
+		"The hosts of the backup nodes, which only Hadoop has.",
+		0,
+		configuredHostsLookupFunc("dfs.namenode.backup.address"),
+	},
 	{"-journalNodes", "The hosts of the JournalNodes.", 0, configuredJournalNodeHosts},
-	{"-includeFile", "The include file: the DataNodes that may register.", 0, configValueLookupFunc("dfs.hosts")},
-	{"-excludeFile", "The exclude file: the DataNodes to decommission.", 0, configValueLookupFunc("dfs.hosts.exclude")},
+	{
+		"-includeFile",
+		"The include file: the DataNodes that may register.",
+		0,
+		configValueLookupFunc("dfs.hosts"),
+	},
+	{
+		"-excludeFile",
+		"The exclude file: the DataNodes to decommission.",
+		0,
+		configValueLookupFunc("dfs.hosts.exclude"),
+	},
 	{"-nnRpcAddresses", "The RPC addresses of the NameNodes, one per line.", 0, configuredNameNodeAddresses},
-	{"-confKey", "The value of a key.", 1, func(ctx context.Context, c *config.Conf, args []string) (string, error) {
-		return configValueLookupFunc(args[0])(ctx, c, nil)
-	}},
+	{
+		"-confKey",
+		"The value of a key.",
+		1,
+		func(ctx context.Context, c *config.Conf, args []string) (string, error) {
+			return configValueLookupFunc(args[0])(ctx, c, nil)
+		},
+	},
 }
 
 // GetConf runs fs getconf, which prints configuration values without contacting a cluster.
@@ -49,20 +69,23 @@ func GetConf(ctx context.Context, e *cli.Env, args []string) int {
 		printGetconfUsage(e.Stdout)
 		return 0
 	}
-	for _, q := range getconfOptions {
-		if len(args) == 0 || !strings.EqualFold(args[0], q.name) {
+
+	for _, option := range getconfOptions {
+		if len(args) == 0 || !strings.EqualFold(args[0], option.name) {
 			continue
 		}
+
 		args = args[1:]
 		switch {
-		case q.args == 0 && len(args) > 0:
+		case option.args == 0 && len(args) > 0:
 			fmt.Fprintf(e.Stderr, "Did not expect argument: %s\n", args[0])
 			return cli.ExitUsage
-		case len(args) != q.args:
-			fmt.Fprintf(e.Stderr, "usage: %s [key]\n", q.name)
+		case len(args) != option.args:
+			fmt.Fprintf(e.Stderr, "usage: %s [key]\n", option.name)
 			return cli.ExitUsage
 		}
-		result, err := q.query(ctx, e.Config, args)
+
+		result, err := option.query(ctx, e.Config, args)
 		if err != nil {
 			fmt.Fprintln(e.Stderr, err)
 			return cli.ExitUsage
@@ -70,22 +93,21 @@ func GetConf(ctx context.Context, e *cli.Env, args []string) int {
 		fmt.Fprintln(e.Stdout, result)
 		return 0
 	}
+
 	// Suggest a similar option only on a terminal, so that scripts see the same output as from
 	// Hadoop.
 	if len(args) > 0 && cli.IsTerminal(e.Stderr) {
 		var names []string
-		for _, q := range getconfOptions {
-			names = append(names, q.name)
+		for _, option := range getconfOptions {
+			names = append(names, option.name)
 		}
-		return e.ReportUsageError(
-			cli.UsageReport{
-				Prefix:      args[0],
-				Err:         errors.New("Unknown command"),
-				Suggestion:  cli.ClosestMatch(args[0], names),
-				HelpCommand: "help getconf",
-				PrintUsage:  printGetconfUsage,
-			},
-		)
+		return e.ReportUsageError(cli.UsageReport{
+			Prefix:      args[0],
+			Err:         errors.New("Unknown command"),
+			Suggestion:  cli.ClosestMatch(args[0], names),
+			HelpCommand: "help getconf",
+			PrintUsage:  printGetconfUsage,
+		})
 	}
 	printGetconfUsage(e.Stderr)
 	return cli.ExitUsage
@@ -93,8 +115,8 @@ func GetConf(ctx context.Context, e *cli.Env, args []string) int {
 
 func printGetconfUsage(w io.Writer) {
 	fmt.Fprintln(w, "fs getconf prints configuration values.")
-	for _, q := range getconfOptions {
-		fmt.Fprintf(w, "\t[%s]\t%s\n", q.name+strings.Repeat(" key", q.args), q.help)
+	for _, option := range getconfOptions {
+		fmt.Fprintf(w, "\t[%s]\t%s\n", option.name+strings.Repeat(" key", option.args), option.help)
 	}
 }
 
@@ -120,17 +142,18 @@ func configuredNameNodeAddresses(ctx context.Context, c *config.Conf, _ []string
 		}
 		services = []string{authority}
 	}
-	var all []string
-	for _, s := range services {
-		nodes, err := c.NameNodeRPCAddresses(s)
+
+	var addrs []string
+	for _, service := range services {
+		nodes, err := c.NameNodeRPCAddresses(service)
 		if err != nil {
 			return "", err
 		}
-		for _, n := range nodes {
-			all = append(all, reverseDNSLookup(ctx, n))
+		for _, addr := range nodes {
+			addrs = append(addrs, reverseDNSLookup(ctx, addr))
 		}
 	}
-	return strings.Join(all, "\n"), nil
+	return strings.Join(addrs, "\n"), nil
 }
 
 func configuredNameNodeHosts(ctx context.Context, c *config.Conf, _ []string) (string, error) {
@@ -146,26 +169,26 @@ func configuredNameNodeHosts(ctx context.Context, c *config.Conf, _ []string) (s
 // Hadoop defaults to the wildcard address.
 func configuredHostsLookupFunc(key string) func(context.Context, *config.Conf, []string) (string, error) {
 	return func(ctx context.Context, c *config.Conf, _ []string) (string, error) {
-		var all []string
+		var addrs []string
 		for _, name := range c.NamesWithPrefix(key) {
-			v, _ := c.Lookup(name)
-			all = append(all, reverseDNSLookup(ctx, config.WithDefaultPort(strings.TrimSpace(v), "0")))
+			value, _ := c.Lookup(name)
+			addrs = append(addrs, reverseDNSLookup(ctx, config.WithDefaultPort(strings.TrimSpace(value), "0")))
 		}
-		return joinHostNames(all), nil
+		return joinHostNames(addrs), nil
 	}
 }
 
 // configuredJournalNodeHosts returns the hosts in a qjournal://HOST:PORT;HOST:PORT/NAME URI.
 func configuredJournalNodeHosts(_ context.Context, c *config.Conf, _ []string) (string, error) {
-	var all []string
+	var addrs []string
 	for _, name := range c.NamesWithPrefix("dfs.namenode.shared.edits.dir") {
-		v, _ := c.Lookup(name)
-		if rest, ok := strings.CutPrefix(v, "qjournal://"); ok {
+		value, _ := c.Lookup(name)
+		if rest, ok := strings.CutPrefix(value, "qjournal://"); ok {
 			hosts, _, _ := strings.Cut(rest, "/")
-			all = append(all, strings.Split(hosts, ";")...)
+			addrs = append(addrs, strings.Split(hosts, ";")...)
 		}
 	}
-	return joinHostNames(all), nil
+	return joinHostNames(addrs), nil
 }
 
 func joinHostNames(addrs []string) string {

@@ -28,24 +28,55 @@ var haCommands = []haCommand{
 	{
 		"checkHealth",
 		"<serviceId>",
-		"Requests that the service perform a health check.\nThe HAAdmin tool will exit with a non-zero exit code\nif the check fails.",
+		"Requests that the service perform a health check.\n" +
+			"The HAAdmin tool will exit with a non-zero exit code\nif the check fails.",
 		1,
 		checkNameNodeHealth,
 	},
-	{"failover", "[--forcefence] [--forceactive] <serviceId> <serviceId>", "Failover from the first service to the second.\n" +
-		"Unconditionally fence services if the --forcefence option is used.\nTry to failover to the target service even if it is not ready if the --forceactive option is used.", 2, failover},
+	{
+		"failover",
+		"[--forcefence] [--forceactive] <serviceId> <serviceId>",
+		"Failover from the first service to the second.\n" +
+			"Unconditionally fence services if the --forcefence option is used.\n" +
+			"Try to failover to the target service even if it is not ready " +
+			"if the --forceactive option is used.",
+		2,
+		failover,
+	},
 	{"getAllServiceState", "", "Returns the state of all the services", 0, getAllServiceState},
 	{"getServiceState", "<serviceId>", "Returns the state of the service", 1, getServiceState},
-	{"transitionToActive", "[--forceactive] <serviceId>", "Transitions the service into Active state", 1, transitionToActive},
-	{"transitionToObserver", "<serviceId>", "Transitions the service into Observer state", 1,
-		func(ctx context.Context, _ *haSession, n []haNode) error {
-			return n[0].c.Admin().TransitionTo(ctx, dfs.HAObserver)
-		}},
-	{"transitionToStandby", "<serviceId>", "Transitions the service into Standby state", 1,
-		func(ctx context.Context, _ *haSession, n []haNode) error {
-			return n[0].c.Admin().TransitionTo(ctx, dfs.HAStandby)
-		}},
-	{"members", "", "Shows the NameNodes of the Raft group, which one is active, and how far the others lag behind", 0, listRaftMembers},
+	{
+		"transitionToActive",
+		"[--forceactive] <serviceId>",
+		"Transitions the service into Active state",
+		1,
+		transitionToActive,
+	},
+	{
+		"transitionToObserver",
+		"<serviceId>",
+		"Transitions the service into Observer state",
+		1,
+		func(ctx context.Context, _ *haSession, nodes []haNode) error {
+			return nodes[0].c.Admin().TransitionTo(ctx, dfs.HAObserver)
+		},
+	},
+	{
+		"transitionToStandby",
+		"<serviceId>",
+		"Transitions the service into Standby state",
+		1,
+		func(ctx context.Context, _ *haSession, nodes []haNode) error {
+			return nodes[0].c.Admin().TransitionTo(ctx, dfs.HAStandby)
+		},
+	},
+	{
+		"members",
+		"",
+		"Shows the NameNodes of the Raft group, which one is active, and how far the others lag behind",
+		0,
+		listRaftMembers,
+	},
 	{"addMember", "<serviceId>", "Waits until a new NameNode has caught up and is a voter", 1, addRaftMember},
 	{"removeMember", "<serviceId>", "Removes a NameNode from the Raft group", 1, removeRaftMember},
 }
@@ -81,6 +112,7 @@ func HAAdmin(ctx context.Context, e *cli.Env, args []string) int {
 		fmt.Fprintf(e.Stderr, "haadmin: %v\n", err)
 		return cli.ExitUsage
 	}
+
 	service := e.Config.DefaultNameservice()
 	usageError := func(format string, a ...any) int {
 		fmt.Fprintf(e.Stderr, format, a...)
@@ -93,6 +125,7 @@ func HAAdmin(ctx context.Context, e *cli.Env, args []string) int {
 		}
 		service, args = args[1], args[2:]
 	}
+
 	switch {
 	case len(args) == 0:
 		return usageError("")
@@ -104,6 +137,7 @@ func HAAdmin(ctx context.Context, e *cli.Env, args []string) int {
 	case args[0] == "-help" || args[0] == "--help":
 		return printHAHelp(e, args[1:])
 	}
+
 	name := args[0][1:]
 	i := slices.IndexFunc(haCommands, func(c haCommand) bool { return c.name == name })
 	if i < 0 {
@@ -111,37 +145,40 @@ func HAAdmin(ctx context.Context, e *cli.Env, args []string) int {
 		for _, c := range haCommands {
 			names = append(names, "-"+c.name)
 		}
-		return e.ReportUsageError(
-			cli.UsageReport{
-				Prefix:      name,
-				Err:         errors.New("Unknown command"),
-				Suggestion:  cli.ClosestMatch(args[0], names),
-				HelpCommand: "help haadmin",
-				PrintUsage:  printHAUsage,
-			},
-		)
+		return e.ReportUsageError(cli.UsageReport{
+			Prefix:      name,
+			Err:         errors.New("Unknown command"),
+			Suggestion:  cli.ClosestMatch(args[0], names),
+			HelpCommand: "help haadmin",
+			PrintUsage:  printHAUsage,
+		})
 	}
-	c := &haCommands[i]
+	command := &haCommands[i]
 	args = args[1:]
 
+	// The NameNode IDs are the arguments that remain without the --force flags.
 	h := &haSession{Env: e}
-	ids := slices.DeleteFunc(slices.Clone(args), func(a string) bool {
-		h.forced = h.forced || a == "--forceactive"
-		return slices.Contains([]string{"--forceactive", "--forcefence", "--forcemanual"}, a) && strings.Contains(c.args, "--")
+	ids := slices.DeleteFunc(slices.Clone(args), func(arg string) bool {
+		h.forced = h.forced || arg == "--forceactive"
+		isForceFlag := slices.Contains([]string{"--forceactive", "--forcefence", "--forcemanual"}, arg)
+		return isForceFlag && strings.Contains(command.args, "--")
 	})
-	if len(ids) != c.nodes {
-		what := "incorrect number of arguments"
-		if c.name == "failover" {
-			what = "incorrect arguments"
+	if len(ids) != command.nodes {
+		problem := "incorrect number of arguments"
+		if command.name == "failover" {
+			problem = "incorrect arguments"
 		}
-		fmt.Fprintf(e.Stderr, "%s: %s\nUsage: haadmin [-ns <nameserviceId>] [%s]\n", c.name, what, c.synopsis())
+		fmt.Fprintf(e.Stderr, "%s: %s\nUsage: haadmin [-ns <nameserviceId>] [%s]\n",
+			command.name, problem, command.synopsis())
 		return cli.ExitUsage
 	}
+
 	nodes, err := h.openNameNodeClients(service, ids)
 	defer h.close()
 	if err == nil {
-		err = c.run(ctx, h, nodes)
+		err = command.run(ctx, h, nodes)
 	}
+
 	var haErr *haError
 	switch {
 	case err == nil:
@@ -159,7 +196,9 @@ func HAAdmin(ctx context.Context, e *cli.Env, args []string) int {
 
 // openNameNodeClients creates a client for each NameNode of the nameservice, and returns the
 // NameNodes with the given IDs.
-func (h *haSession) openNameNodeClients(nameservice string, ids []string) (selected []haNode, err error) {
+func (h *haSession) openNameNodeClients(
+	nameservice string, ids []string,
+) (selected []haNode, err error) {
 	addrs, err := h.Config.NameNodeRPCAddresses(nameservice)
 	if err != nil {
 		return nil, &haError{"Illegal argument: " + err.Error()}
@@ -171,10 +210,13 @@ func (h *haSession) openNameNodeClients(nameservice string, ids []string) (selec
 		}
 		h.all = append(h.all, haNode{id, addrs[i], c})
 	}
+
 	for _, id := range ids {
 		i := slices.IndexFunc(h.all, func(n haNode) bool { return n.id == id })
 		if i < 0 {
-			return nil, &haError{"Illegal argument: Unable to determine service address for namenode '" + id + "'"}
+			return nil, &haError{
+				"Illegal argument: Unable to determine service address for namenode '" + id + "'",
+			}
 		}
 		selected = append(selected, h.all[i])
 	}
@@ -187,12 +229,17 @@ func (h *haSession) close() {
 	}
 }
 
-var haStateNames = map[dfs.HAState]string{dfs.HAInitializing: "initializing", dfs.HAActive: "active", dfs.HAStandby: "standby", dfs.HAObserver: "observer"}
+var haStateNames = map[dfs.HAState]string{
+	dfs.HAInitializing: "initializing",
+	dfs.HAActive:       "active",
+	dfs.HAStandby:      "standby",
+	dfs.HAObserver:     "observer",
+}
 
 func getServiceState(ctx context.Context, h *haSession, nodes []haNode) error {
-	s, err := nodes[0].c.Admin().HAStatus(ctx)
+	status, err := nodes[0].c.Admin().HAStatus(ctx)
 	if err == nil {
-		fmt.Fprintln(h.Stdout, haStateNames[s.State])
+		fmt.Fprintln(h.Stdout, haStateNames[status.State])
 	}
 	return err
 }
@@ -202,13 +249,15 @@ func getAllServiceState(ctx context.Context, h *haSession, _ []haNode) error {
 	if len(h.all) == 0 {
 		return &haError{"Failed to get service IDs"}
 	}
-	for _, n := range h.all {
-		s, err := queryWithTimeout(ctx, n.c.Admin().HAStatus)
+
+	for _, node := range h.all {
+		status, err := queryWithTimeout(ctx, node.c.Admin().HAStatus)
 		if err != nil {
-			fmt.Fprintf(h.Stdout, "%-50s Failed to connect: %s\n", reverseDNSLookup(ctx, n.addr), cli.ErrorMessage(err))
+			fmt.Fprintf(h.Stdout, "%-50s Failed to connect: %s\n",
+				reverseDNSLookup(ctx, node.addr), cli.ErrorMessage(err))
 			continue
 		}
-		fmt.Fprintf(h.Stdout, "%-50s %-10s\n", reverseDNSLookup(ctx, n.addr), haStateNames[s.State])
+		fmt.Fprintf(h.Stdout, "%-50s %-10s\n", reverseDNSLookup(ctx, node.addr), haStateNames[status.State])
 	}
 	return nil
 }
@@ -219,6 +268,7 @@ func reverseDNSLookup(ctx context.Context, addr string) string {
 	if err != nil || net.ParseIP(host) == nil {
 		return addr
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if names, err := net.DefaultResolver.LookupAddr(ctx, host); err == nil && len(names) > 0 {
@@ -241,9 +291,11 @@ func transitionToActive(ctx context.Context, h *haSession, nodes []haNode) error
 		if h.forced || other.id == nodes[0].id {
 			continue
 		}
-		if s, err := queryWithTimeout(ctx, other.c.Admin().HAStatus); err == nil && s.State == dfs.HAActive {
+		status, err := queryWithTimeout(ctx, other.c.Admin().HAStatus)
+		if err == nil && status.State == dfs.HAActive {
 			return &haError{
-				"transitionToActive: Node " + other.id + " is already active\nUsage: haadmin [-ns <nameserviceId>] [-transitionToActive [--forceactive] <serviceId>]",
+				"transitionToActive: Node " + other.id + " is already active\n" +
+					"Usage: haadmin [-ns <nameserviceId>] [-transitionToActive [--forceactive] <serviceId>]",
 			}
 		}
 	}
@@ -257,18 +309,21 @@ func failover(ctx context.Context, h *haSession, fromAndTo []haNode) error {
 	failed := func(format string, args ...any) error {
 		return &haError{"Failover failed: " + fmt.Sprintf(format, args...)}
 	}
+
 	if from.id == to.id {
 		return failed("Can't failover a service to itself")
 	}
-	s, err := to.c.Admin().HAStatus(ctx)
+
+	status, err := to.c.Admin().HAStatus(ctx)
 	switch {
 	case err != nil:
 		return failed("Unable to get service state for %s: %s", to, cli.ErrorMessage(err))
-	case s.State != dfs.HAStandby:
-		return failed("Can't failover to an %s service", haStateNames[s.State])
-	case !s.Ready && !h.forced:
-		return failed("%s is not ready to become active: %s", to, s.NotReady)
+	case status.State != dfs.HAStandby:
+		return failed("Can't failover to an %s service", haStateNames[status.State])
+	case !status.Ready && !h.forced:
+		return failed("%s is not ready to become active: %s", to, status.NotReady)
 	}
+
 	if !h.isRaftPeer(ctx, to) { // without Raft, first make the old active NameNode a standby
 		if err := from.c.Admin().TransitionTo(ctx, dfs.HAStandby); err != nil {
 			return failed("Unable to fence %s. Fencing failed: %s", from, cli.ErrorMessage(err))
@@ -277,6 +332,7 @@ func failover(ctx context.Context, h *haSession, fromAndTo []haNode) error {
 	if err := to.c.Admin().TransitionTo(ctx, dfs.HAActive); err != nil {
 		return failed("Unable to failover to %s: %s", to, cli.ErrorMessage(err))
 	}
+
 	fmt.Fprintf(h.Stdout, "Failover from %s to %s successful\n", from.id, to.id)
 	return nil
 }
@@ -308,6 +364,7 @@ func printHAHelp(e *cli.Env, names []string) int {
 		printHAUsage(e.Stdout)
 		return 0
 	}
+
 	name := strings.TrimPrefix(names[0], "-")
 	for _, c := range haCommands {
 		if c.name == name {
@@ -315,6 +372,7 @@ func printHAHelp(e *cli.Env, names []string) int {
 			return 0
 		}
 	}
+
 	fmt.Fprintf(e.Stderr, "-%s: Unknown command\n", name)
 	printHAUsage(e.Stderr)
 	return cli.ExitUsage

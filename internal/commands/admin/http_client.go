@@ -29,32 +29,34 @@ type webClient struct {
 
 // newWebClient returns a client for the NameNode's HTTP server. With several NameNodes it prefers
 // the active one. Like Hadoop's tools, it uses HTTPS only if HTTP is disabled.
-func newWebClient(ctx context.Context, e *cli.Env, authority string) (p *webClient, err error) {
-	p = &webClient{scheme: "http"}
+func newWebClient(ctx context.Context, e *cli.Env, authority string) (site *webClient, err error) {
+	site = &webClient{scheme: "http"}
 	if e.Config.HTTPPolicy() == node.HTTPSOnly {
-		p.scheme = "https"
-		if p.tls, err = e.Config.ClientTLSConfig(); err != nil {
+		site.scheme = "https"
+		if site.tls, err = e.Config.ClientTLSConfig(); err != nil {
 			return nil, err
 		}
 	}
-	if p.credentials, err = e.Config.WebUICredentials(authority); err != nil {
+	if site.credentials, err = e.Config.WebUICredentials(authority); err != nil {
 		return nil, err
 	}
-	candidates, err := e.Config.NameNodeHTTPAddresses(authority, p.tls != nil)
+
+	candidates, err := e.Config.NameNodeHTTPAddresses(authority, site.tls != nil)
 	if err != nil {
 		return nil, err
 	}
 	if len(candidates) == 1 {
-		p.addr = candidates[0]
-		if p.tls == nil {
-			p.addr = discoverHTTPAddress(ctx, e, authority, p.addr)
+		site.addr = candidates[0]
+		if site.tls == nil {
+			site.addr = discoverHTTPAddress(ctx, e, authority, site.addr)
 		}
-		return p, nil
+		return site, nil
 	}
-	if p.addr, err = p.findActiveNameNode(ctx, candidates); err != nil {
+
+	if site.addr, err = site.findActiveNameNode(ctx, candidates); err != nil {
 		return nil, err
 	}
-	return p, nil
+	return site, nil
 }
 
 // findActiveNameNode returns the first address whose /healthz reports an active NameNode, or else
@@ -62,6 +64,7 @@ func newWebClient(ctx context.Context, e *cli.Env, authority string) (p *webClie
 func (c *webClient) findActiveNameNode(ctx context.Context, addrs []string) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	errs := make([]error, len(addrs))
 	active := make([]bool, len(addrs))
 	done := make(chan int, len(addrs))
@@ -76,11 +79,13 @@ func (c *webClient) findActiveNameNode(ctx context.Context, addrs []string) (str
 			done <- i
 		}()
 	}
+
 	for range addrs {
 		if i := <-done; active[i] {
 			return addrs[i], nil
 		}
 	}
+
 	if i := slices.Index(errs, nil); i >= 0 {
 		return addrs[i], nil
 	}
@@ -96,7 +101,10 @@ func discoverHTTPAddress(ctx context.Context, e *cli.Env, authority, fallback st
 	if err != nil || e.Config.IsSet("dfs.namenode.http-address") {
 		return fallback
 	}
-	port, err := cli.CallNameNode(e, nodes[0], func(c *control.AdminClient) (string, error) { return c.WebPort(ctx) })
+
+	port, err := cli.CallNameNode(e, nodes[0], func(c *control.AdminClient) (string, error) {
+		return c.WebPort(ctx)
+	})
 	host, _, splitErr := net.SplitHostPort(nodes[0])
 	if err != nil || splitErr != nil || port == "" {
 		return fallback
@@ -115,6 +123,7 @@ func (c *webClient) forEachResponseLine(ctx context.Context, target string, fn f
 		return err
 	}
 	defer resp.Body.Close()
+
 	in := bufio.NewReader(resp.Body)
 	for {
 		line, err := in.ReadString('\n')
@@ -127,36 +136,45 @@ func (c *webClient) forEachResponseLine(ctx context.Context, target string, fn f
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("the response of the NameNode at %s is incomplete: %w", resp.Request.URL.Host, err)
+			return fmt.Errorf("the response of the NameNode at %s is incomplete: %w",
+				resp.Request.URL.Host, err)
 		}
 	}
 }
 
 // get sends an HTTP GET to the target URL and waits up to headerTimeout for the response headers; 0
 // means no limit. The caller must close the body.
-func (c *webClient) get(ctx context.Context, target string, headerTimeout time.Duration) (*http.Response, error) {
+func (c *webClient) get(
+	ctx context.Context, target string, headerTimeout time.Duration,
+) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set(web.CSRFHeader, "fs") // pass the NameNode's CSRF check; a browser page cannot set this header
-	tr := &http.Transport{ResponseHeaderTimeout: headerTimeout, DisableKeepAlives: true, TLSClientConfig: c.tls, TLSHandshakeTimeout: httpConnectTimeout,
-		DialContext: (&net.Dialer{Timeout: httpConnectTimeout}).DialContext}
-	// Redirects are not followed, which is fine because the NameNode's web pages never redirect.
-	resp, err := c.credentials.Send(tr, req)
-	if err != nil {
-		return nil, fmt.Errorf("the NameNode's %s address %s can't be reached: %w", strings.ToUpper(c.scheme), req.URL.Host, err)
+	// Pass the NameNode's CSRF check; a browser page cannot set this header.
+	req.Header.Set(web.CSRFHeader, "fs")
+
+	transport := &http.Transport{
+		ResponseHeaderTimeout: headerTimeout,
+		DisableKeepAlives:     true,
+		TLSClientConfig:       c.tls,
+		TLSHandshakeTimeout:   httpConnectTimeout,
+		DialContext:           (&net.Dialer{Timeout: httpConnectTimeout}).DialContext,
 	}
+	// Redirects are not followed, which is fine because the NameNode's web pages never redirect.
+	resp, err := c.credentials.Send(transport, req)
+	if err != nil {
+		return nil, fmt.Errorf("the NameNode's %s address %s can't be reached: %w",
+			strings.ToUpper(c.scheme), req.URL.Host, err)
+	}
+
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
-		body, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // if the body is unreadable, report only the HTTP status
-		return nil, fmt.Errorf(
-			"%s returned %s: %s%s",
-			c.pageURL(req.URL.Path),
-			resp.Status,
-			strings.TrimSpace(string(body)),
-			signin.HintIfKerberosRequired(resp),
-		)
+		// If the body is unreadable, report only the HTTP status.
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
+		return nil, fmt.Errorf("%s returned %s: %s%s",
+			c.pageURL(req.URL.Path), resp.Status, strings.TrimSpace(string(body)),
+			signin.HintIfKerberosRequired(resp))
 	}
 	return resp, nil
 }

@@ -17,26 +17,29 @@ func saveNamespace(ctx context.Context, a *adminSession, args []string) error {
 		// Skip the checkpoint if the last one is recent (under 3 hours and 3 million transactions
 		// ago), because replaying those edits is faster.
 		window, gap = 10800, 3000000
-		fmt.Fprintf(a.out, "Do checkpoint if necessary before stopping namenode. The time window is %d seconds, and the transaction gap is %d\n", window, gap)
+		fmt.Fprintf(a.out, "Do checkpoint if necessary before stopping namenode. "+
+			"The time window is %d seconds, and the transaction gap is %d\n", window, gap)
 	}
-	return a.forEachNameNode(ctx, "Save namespace", func(ctx context.Context, c *client.Client, at string) (string, error) {
+
+	save := func(ctx context.Context, c *client.Client, addr string) (string, error) {
 		saved, err := c.Admin().SaveNamespace(ctx, window, gap)
 		switch {
 		case saved:
-			return "Save namespace successful" + prefixIfNonEmpty(" for ", at), err
-		case at == "":
-			at = "(not saving namespace)."
+			return "Save namespace successful" + prefixIfNonEmpty(" for ", addr), err
+		case addr == "":
+			addr = "(not saving namespace)."
 		default:
-			at = "for " + at
+			addr = "for " + addr
 		}
-		return "No extra checkpoint has been made " + at, err
-	})
+		return "No extra checkpoint has been made " + addr, err
+	}
+	return a.forEachNameNode(ctx, "Save namespace", save)
 }
 
 func rollEdits(ctx context.Context, a *adminSession, _ []string) error {
-	tx, err := a.c.Admin().RollEdits(ctx)
+	txid, err := a.c.Admin().RollEdits(ctx)
 	if err == nil {
-		fmt.Fprintf(a.out, "Successfully rolled edit logs.\nNew segment starts at txid %d\n", tx)
+		fmt.Fprintf(a.out, "Successfully rolled edit logs.\nNew segment starts at txid %d\n", txid)
 	}
 	return err
 }
@@ -47,19 +50,26 @@ func restoreFailedStorage(ctx context.Context, a *adminSession, args []string) e
 	default:
 		return cli.Usagef("restoreFailedStorage valid args are true|false|check")
 	}
-	return a.forEachNameNode(ctx, "restoreFailedStorage", func(ctx context.Context, c *client.Client, at string) (string, error) {
+
+	restore := func(ctx context.Context, c *client.Client, addr string) (string, error) {
 		on, err := c.Admin().RestoreFailedStorage(ctx, args[0])
-		return fmt.Sprintf("restoreFailedStorage is set to %t", on) + prefixIfNonEmpty(" for ", at), err
-	})
+		return fmt.Sprintf("restoreFailedStorage is set to %t", on) + prefixIfNonEmpty(" for ", addr), err
+	}
+	return a.forEachNameNode(ctx, "restoreFailedStorage", restore)
 }
 
 func queryOrFinalizeUpgrade(ctx context.Context, a *adminSession, args []string) error {
 	switch args[0] {
 	case "query":
-		return a.forEachNameNode(ctx, "Getting upgrade status", func(ctx context.Context, c *client.Client, at string) (string, error) {
-			done, err := c.Admin().UpgradeFinalized(ctx)
-			return map[bool]string{true: "Upgrade finalized", false: "Upgrade not finalized"}[done] + prefixIfNonEmpty(" for ", at), err
-		})
+		query := func(ctx context.Context, c *client.Client, addr string) (string, error) {
+			finalized, err := c.Admin().UpgradeFinalized(ctx)
+			line := "Upgrade not finalized"
+			if finalized {
+				line = "Upgrade finalized"
+			}
+			return line + prefixIfNonEmpty(" for ", addr), err
+		}
+		return a.forEachNameNode(ctx, "Getting upgrade status", query)
 	case "finalize":
 		return finalizeUpgrade(ctx, a, nil)
 	}
@@ -67,14 +77,17 @@ func queryOrFinalizeUpgrade(ctx context.Context, a *adminSession, args []string)
 }
 
 func finalizeUpgrade(ctx context.Context, a *adminSession, _ []string) error {
-	return a.forEachNameNode(ctx, "Finalize upgrade", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		return "Finalize upgrade successful" + prefixIfNonEmpty(" for ", at), c.Admin().FinalizeUpgrade(ctx)
-	})
+	finalize := func(ctx context.Context, c *client.Client, addr string) (string, error) {
+		return "Finalize upgrade successful" + prefixIfNonEmpty(" for ", addr), c.Admin().FinalizeUpgrade(ctx)
+	}
+	return a.forEachNameNode(ctx, "Finalize upgrade", finalize)
 }
 
 func metaSave(ctx context.Context, a *adminSession, args []string) error {
-	return a.forEachNameNode(ctx, "metasave", func(ctx context.Context, c *client.Client, at string) (string, error) {
-		at = cmp.Or(at, a.uri)
-		return fmt.Sprintf("Created metasave file %s in the log directory of namenode %s", args[0], at), c.Admin().MetaSave(ctx, args[0])
-	})
+	save := func(ctx context.Context, c *client.Client, addr string) (string, error) {
+		addr = cmp.Or(addr, a.uri)
+		line := fmt.Sprintf("Created metasave file %s in the log directory of namenode %s", args[0], addr)
+		return line, c.Admin().MetaSave(ctx, args[0])
+	}
+	return a.forEachNameNode(ctx, "metasave", save)
 }

@@ -13,8 +13,8 @@ import (
 // listOpenFiles prints the files that are open for writing, fetching them in pages.
 func listOpenFiles(ctx context.Context, a *adminSession, args []string) error {
 	path := "/"
-	for i, s := range args {
-		if s != "-path" {
+	for i, arg := range args {
+		if arg != "-path" {
 			continue
 		}
 		if i+1 == len(args) {
@@ -25,18 +25,22 @@ func listOpenFiles(ctx context.Context, a *adminSession, args []string) error {
 			return err
 		}
 	}
+
+	onlyBlocking := slices.Contains(args, "-blockingDecommission")
 	fmt.Fprintf(a.out, "%-20s\t%-20s\t%s\n", "Client Host", "Client Name", "Open File Path")
 	for after, more := dfs.InodeID(0), true; more; {
 		var files []dfs.OpenFile
 		var err error
-		if files, more, err = a.c.Admin().OpenFiles(ctx, after, path, slices.Contains(args, "-blockingDecommission")); err != nil {
+		files, more, err = a.c.Admin().OpenFiles(ctx, after, path, onlyBlocking)
+		if err != nil {
 			_ = a.out.Flush()
 			fmt.Fprintln(a.Stderr, "List open files failed.")
 			return err
 		}
-		for _, f := range files {
-			fmt.Fprintf(a.out, "%-20s\t%-20s\t%20s\n", f.Machine, f.Holder, f.Path)
-			after = f.ID
+
+		for _, file := range files {
+			fmt.Fprintf(a.out, "%-20s\t%-20s\t%20s\n", file.Machine, file.Holder, file.Path)
+			after = file.ID
 		}
 		more = more && len(files) > 0
 	}

@@ -19,14 +19,18 @@ func setNamespaceQuota(ctx context.Context, a *adminSession, args []string) erro
 	if err != nil {
 		return err
 	}
-	n, err := parseSizeArg(args[0])
+
+	quota, err := parseSizeArg(args[0])
 	if err != nil {
 		return err
 	}
-	if n <= 0 {
-		return cli.Usagef("Invalid values for quota : %d and %d", n, int64(client.KeepQuota))
+	if quota <= 0 {
+		return cli.Usagef("Invalid values for quota : %d and %d", quota, int64(client.KeepQuota))
 	}
-	return a.forEachGlobMatch(ctx, args[1:], func(p string) error { return a.c.Admin().SetQuota(ctx, p, n, client.KeepQuota) })
+
+	return a.forEachGlobMatch(ctx, args[1:], func(path string) error {
+		return a.c.Admin().SetQuota(ctx, path, quota, client.KeepQuota)
+	})
 }
 
 func clearNamespaceQuota(ctx context.Context, a *adminSession, args []string) error {
@@ -34,25 +38,29 @@ func clearNamespaceQuota(ctx context.Context, a *adminSession, args []string) er
 	if err != nil {
 		return err
 	}
-	return a.forEachGlobMatch(ctx, args, func(p string) error { return a.c.Admin().SetQuota(ctx, p, client.ClearQuota, client.KeepQuota) })
+	return a.forEachGlobMatch(ctx, args, func(path string) error {
+		return a.c.Admin().SetQuota(ctx, path, client.ClearQuota, client.KeepQuota)
+	})
 }
 
 // Hadoop's error messages for an unknown storage type in -setSpaceQuota and -clrSpaceQuota.
 const (
-	unknownTypeOnSet   = "Storage type %s is not available. Available storage types are [SSD, DISK, ARCHIVE, PROVIDED, NVDIMM]"
+	unknownTypeOnSet = "Storage type %s is not available. " +
+		"Available storage types are [SSD, DISK, ARCHIVE, PROVIDED, NVDIMM]"
 	unknownTypeOnClear = "No enum constant org.apache.hadoop.fs.StorageType.%s"
 )
 
 // extractStorageTypeOption removes -storageType TYPE from args and returns the type, or 0.
 func extractStorageTypeOption(args []string, unknownTypeErrFormat string) ([]string, dfs.StorageType, error) {
-	for i, s := range args {
+	for i, arg := range args {
 		switch {
-		case s != "-storageType":
+		case arg != "-storageType":
 			continue
 		case i+1 == len(args):
 			return nil, 0, cli.Usagef("option -storageType requires 1 argument.")
 		}
-		t, ok := dfs.ParseStorageType(args[i+1])
+
+		storageType, ok := dfs.ParseStorageType(args[i+1])
 		if !ok {
 			name := args[i+1]
 			if unknownTypeErrFormat == unknownTypeOnClear {
@@ -60,7 +68,7 @@ func extractStorageTypeOption(args []string, unknownTypeErrFormat string) ([]str
 			}
 			return nil, 0, cli.Usagef(unknownTypeErrFormat, name)
 		}
-		return append(append([]string(nil), args[:i]...), args[i+2:]...), t, nil
+		return append(append([]string(nil), args[:i]...), args[i+2:]...), storageType, nil
 	}
 	return args, 0, nil
 }
@@ -70,14 +78,15 @@ func setSpaceQuota(ctx context.Context, a *adminSession, args []string) error {
 	if err != nil {
 		return err
 	}
-	args, typ, err := extractStorageTypeOption(args, unknownTypeOnSet)
+	args, storageType, err := extractStorageTypeOption(args, unknownTypeOnSet)
 	if err != nil {
 		return err
 	}
 	if len(args) < 2 {
 		return cli.Usagef("Not enough arguments: expected 2 but got %d", len(args))
 	}
-	n, err := parseSizeArg(args[0])
+
+	quota, err := parseSizeArg(args[0])
 	// Recognize a non-numeric quota by its error text, which imitates Java's NumberFormatException.
 	if err != nil && strings.HasPrefix(err.Error(), "For input string") {
 		return cli.Usagef("\"%s\" is not a valid value for a quota.", number.TrimLikeJava(args[0]))
@@ -85,10 +94,13 @@ func setSpaceQuota(ctx context.Context, a *adminSession, args []string) error {
 	if err != nil {
 		return err
 	}
-	if typ != 0 && n <= 0 {
-		return cli.Usagef("Invalid values for quota :%d", n)
+	if storageType != 0 && quota <= 0 {
+		return cli.Usagef("Invalid values for quota :%d", quota)
 	}
-	return a.forEachGlobMatch(ctx, args[1:], func(p string) error { return a.applySpaceQuota(ctx, p, n, typ) })
+
+	return a.forEachGlobMatch(ctx, args[1:], func(path string) error {
+		return a.applySpaceQuota(ctx, path, quota, storageType)
+	})
 }
 
 // clearSpaceQuota removes the space quota. Unlike setSpaceQuota, it extracts -storageType before it
@@ -97,23 +109,28 @@ func clearSpaceQuota(ctx context.Context, a *adminSession, args []string) error 
 	if len(args) == 1 && args[0] == "-storageType" {
 		args = nil
 	}
-	args, typ, err := extractStorageTypeOption(args, unknownTypeOnClear)
+	args, storageType, err := extractStorageTypeOption(args, unknownTypeOnClear)
 	if err == nil {
 		args, err = parsePositionalArgs(args, 1)
 	}
 	if err != nil {
 		return err
 	}
-	return a.forEachGlobMatch(ctx, args, func(p string) error { return a.applySpaceQuota(ctx, p, client.ClearQuota, typ) })
+
+	return a.forEachGlobMatch(ctx, args, func(path string) error {
+		return a.applySpaceQuota(ctx, path, client.ClearQuota, storageType)
+	})
 }
 
-// applySpaceQuota sets the quota for storage type typ, or the overall space quota if typ is 0.
-func (a *adminSession) applySpaceQuota(ctx context.Context, path string, quotaBytes int64, typ dfs.StorageType) error {
-	if typ != 0 {
-		if !typ.SupportsQuota() {
-			return cli.Usagef("Don't support Quota for storage type : %s", typ)
+// applySpaceQuota sets the quota for storageType, or the overall space quota if storageType is 0.
+func (a *adminSession) applySpaceQuota(
+	ctx context.Context, path string, quotaBytes int64, storageType dfs.StorageType,
+) error {
+	if storageType != 0 {
+		if !storageType.SupportsQuota() {
+			return cli.Usagef("Don't support Quota for storage type : %s", storageType)
 		}
-		return a.c.Admin().SetTypeQuota(ctx, path, quotaBytes, typ)
+		return a.c.Admin().SetTypeQuota(ctx, path, quotaBytes, storageType)
 	}
 	return a.c.Admin().SetQuota(ctx, path, client.KeepQuota, quotaBytes)
 }
@@ -141,24 +158,27 @@ func parsePositionalArgs(args []string, minArgs int) ([]string, error) {
 // error aborts only the argument that caused it.
 func (a *adminSession) forEachGlobMatch(ctx context.Context, dirs []string, f func(path string) error) error {
 	paths := make([]cli.URI, len(dirs))
-	for i, d := range dirs {
-		p, err := cli.ParsePath(d)
+	for i, dir := range dirs {
+		uri, err := cli.ParsePath(dir)
 		if err == nil {
-			err = a.checkPathInCluster(p)
+			err = a.checkPathInCluster(uri)
 		}
 		if err != nil {
 			return err
 		}
-		paths[i] = p
+		paths[i] = uri
 	}
+
 	var failed []error
-	for _, p := range paths {
-		found, hasWildcard, err := cli.Glob(ctx, glob.FileSystem{Stat: a.c.Stat, List: a.c.List}, a.HomeDir(), p.Path)
-		if len(found) == 0 && !hasWildcard && err == nil {
-			found = []glob.Match{{Path: cli.JoinPath(a.HomeDir(), glob.Unescape(p.Path))}}
+	for _, uri := range paths {
+		fileSystem := glob.FileSystem{Stat: a.c.Stat, List: a.c.List}
+		matches, hasWildcard, err := cli.Glob(ctx, fileSystem, a.HomeDir(), uri.Path)
+		if len(matches) == 0 && !hasWildcard && err == nil {
+			matches = []glob.Match{{Path: cli.JoinPath(a.HomeDir(), glob.Unescape(uri.Path))}}
 		}
-		for i := 0; i < len(found) && err == nil; i++ {
-			err = f(found[i].Path)
+
+		for i := 0; i < len(matches) && err == nil; i++ {
+			err = f(matches[i].Path)
 		}
 		if cli.IsUsageError(err) {
 			return err
@@ -170,24 +190,26 @@ func (a *adminSession) forEachGlobMatch(ctx context.Context, dirs []string, f fu
 	return errors.Join(failed...)
 }
 
-// checkPathInCluster returns an error if path p is not in the session's cluster. A path without a
+// checkPathInCluster returns an error if uri is not in the session's cluster. A path without a
 // URI authority is always in the default cluster, even if another argument names a different one.
-func (a *adminSession) checkPathInCluster(p cli.URI) error {
-	if p.Scheme != "" {
-		if err := p.CheckHDFSScheme(); err != nil {
+func (a *adminSession) checkPathInCluster(uri cli.URI) error {
+	if uri.Scheme != "" {
+		if err := uri.CheckHDFSScheme(); err != nil {
 			return err
 		}
 	}
-	if p.Authority != "" {
+	if uri.Authority != "" {
 		return nil // the path's URI authority was checked when the session was opened
 	}
+
 	authority, err := a.DefaultHDFSAuthority()
 	if err != nil {
 		return err
 	}
 	nodes, err := a.Config.NameNodeRPCAddresses(authority)
 	if err == nil && !slices.Equal(nodes, a.nodes) {
-		return cli.Usagef("The paths are in two clusters, but the command works on one: hdfs://%s and %s", authority, a.uri)
+		return cli.Usagef("The paths are in two clusters, but the command works on one: hdfs://%s and %s",
+			authority, a.uri)
 	}
 	return err
 }

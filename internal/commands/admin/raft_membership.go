@@ -22,8 +22,8 @@ func fetchRaftMembers(ctx context.Context, e *cli.Env, addr string) ([]control.M
 
 // isRaftPeer reports whether n is a Redoubt NameNode in a Raft group.
 func (h *haSession) isRaftPeer(ctx context.Context, n haNode) bool {
-	list, err := fetchRaftMembers(ctx, h.Env, n.addr)
-	return err == nil && len(list) > 0
+	members, err := fetchRaftMembers(ctx, h.Env, n.addr)
+	return err == nil && len(members) > 0
 }
 
 // listRaftMembers prints the Raft group's members as reported by the first NameNode that responds.
@@ -32,48 +32,53 @@ func listRaftMembers(ctx context.Context, h *haSession, _ []haNode) error {
 		return errors.New("the configuration lists no NameNodes in dfs.ha.namenodes: " +
 			"set HADOOP_CONF_DIR to the configuration directory of an HA cluster")
 	}
+
 	var errs []error
-	for _, n := range h.all {
-		list, err := fetchRaftMembers(ctx, h.Env, n.addr)
-		if err == nil && len(list) == 0 {
-			return fmt.Errorf("NameNode %s is not part of an HA cluster", n.id)
+	for _, node := range h.all {
+		members, err := fetchRaftMembers(ctx, h.Env, node.addr)
+		if err == nil && len(members) == 0 {
+			return fmt.Errorf("NameNode %s is not part of an HA cluster", node.id)
 		}
 		if err == nil {
-			return printRaftMembers(h.Stdout, list)
+			return printRaftMembers(h.Stdout, members)
 		}
-		errs = append(errs, fmt.Errorf("%s: %s", n.id, cli.ErrorMessage(err)))
+		errs = append(errs, fmt.Errorf("%s: %s", node.id, cli.ErrorMessage(err)))
 	}
 	return errors.Join(errs...)
 }
 
 // printRaftMembers prints a table of the Raft peers, followed by any warnings about the Raft group.
-func printRaftMembers(w io.Writer, list []control.Member) error {
-	var last dfs.TxID
-	for _, m := range list {
-		last = max(last, m.Applied)
+func printRaftMembers(w io.Writer, members []control.Member) error {
+	var lastApplied dfs.TxID
+	for _, member := range members {
+		lastApplied = max(lastApplied, member.Applied)
 	}
+
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, "NAME\tADDRESS\tROLE\tTERM\tTXID\tBEHIND\tVOTES")
-	for _, m := range list {
+	for _, member := range members {
 		role := "standby"
-		if m.IsLeader {
+		if member.IsLeader {
 			role = "active"
 		}
 		votes := "yes"
-		if !m.Votes {
+		if !member.Votes {
 			votes = "not yet"
 		}
-		if m.Problem != "" {
-			fmt.Fprintf(tw, "%s\t%s\tunreachable\t-\t-\t-\t%s\n", m.Name, m.Addr, votes)
+
+		if member.Problem != "" {
+			fmt.Fprintf(tw, "%s\t%s\tunreachable\t-\t-\t-\t%s\n", member.Name, member.Addr, votes)
 			continue
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\t%d\t%d\t%s\n", m.Name, m.Addr, role, m.Term, m.Applied, last-m.Applied, votes)
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\t%d\t%d\t%s\n",
+			member.Name, member.Addr, role, member.Term, member.Applied, lastApplied-member.Applied, votes)
 	}
 	if err := tw.Flush(); err != nil {
 		return err
 	}
-	for _, text := range control.RaftGroupWarnings(list) {
-		fmt.Fprintln(w, "WARNING:", text)
+
+	for _, warning := range control.RaftGroupWarnings(members) {
+		fmt.Fprintln(w, "WARNING:", warning)
 	}
 	return nil
 }
@@ -83,29 +88,33 @@ const joinTimeout = 10 * time.Minute
 
 func addRaftMember(ctx context.Context, h *haSession, nodes []haNode) error {
 	if _, err := nodes[0].c.Admin().HAStatus(ctx); err != nil {
-		return fmt.Errorf(
-			"%s\nNameNode %s must be running: initialize its directories with namenode bootstrapStandby, and start it with namenode run",
-			cli.ErrorMessage(err),
-			nodes[0].id,
-		)
+		return fmt.Errorf("%s\nNameNode %s must be running: "+
+			"initialize its directories with namenode bootstrapStandby, and start it with namenode run",
+			cli.ErrorMessage(err), nodes[0].id)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
+
 	for requested := false; ; requested = true {
 		for _, other := range h.all {
-			list, err := fetchRaftMembers(ctx, h.Env, other.addr)
-			if !slices.ContainsFunc(list, func(m control.Member) bool { return m.Name == other.id && m.IsLeader }) {
+			members, err := fetchRaftMembers(ctx, h.Env, other.addr)
+			isLeader := slices.ContainsFunc(members, func(m control.Member) bool {
+				return m.Name == other.id && m.IsLeader
+			})
+			if !isLeader {
 				continue // skip followers: their lists of Raft peers may be out of date
 			}
-			for _, m := range list {
-				if err == nil && m.Name == nodes[0].id && m.Votes {
-					fmt.Fprintf(h.Stdout, "NameNode %s is one of %d voters\n", m.Name, len(list))
+			for _, member := range members {
+				if err == nil && member.Name == nodes[0].id && member.Votes {
+					fmt.Fprintf(h.Stdout, "NameNode %s is one of %d voters\n", member.Name, len(members))
 					return nil
 				}
 			}
 		}
+
 		if !requested {
 			// Ask the NameNode to rejoin the Raft group, in case it was removed while running.
 			// One that is still starting cannot respond, but joins by itself.
@@ -116,6 +125,7 @@ func addRaftMember(ctx context.Context, h *haSession, nodes []haNode) error {
 				return err
 			}
 		}
+
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
@@ -134,11 +144,13 @@ func removeRaftMember(ctx context.Context, h *haSession, nodes []haNode) error {
 	for {
 		retry, err := tryRemoveRaftMember(ctx, h, nodes[0].id)
 		if err == nil {
-			fmt.Fprintf(h.Stdout, "NameNode %s has left the Raft group. Do not restart it: it would rejoin\n", nodes[0].id)
+			fmt.Fprintf(h.Stdout, "NameNode %s has left the Raft group. Do not restart it: it would rejoin\n",
+				nodes[0].id)
 		}
 		if !retry {
 			return err
 		}
+
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-timeout:

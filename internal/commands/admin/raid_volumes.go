@@ -33,10 +33,13 @@ func (a *adminSession) findRAIDDataNodes(ctx context.Context, args []string) ([]
 	if err != nil {
 		return nil, err
 	}
-	open := func(d *dfs.DataNodeInfo) raidDataNode {
-		addr := net.JoinHostPort(d.IP, strconv.Itoa(int(d.IPCPort)))
-		return raidDataNode{d.TransferAddr(), control.NewArrayClient(control.ClientConfig{Addr: addr, User: a.User, Auth: auth})}
+
+	open := func(info *dfs.DataNodeInfo) raidDataNode {
+		addr := net.JoinHostPort(info.IP, strconv.Itoa(int(info.IPCPort)))
+		cfg := control.ClientConfig{Addr: addr, User: a.User, Auth: auth}
+		return raidDataNode{info.TransferAddr(), control.NewArrayClient(cfg)}
 	}
+
 	if len(args) == 0 {
 		var nodes []raidDataNode
 		for i := range report {
@@ -45,8 +48,8 @@ func (a *adminSession) findRAIDDataNodes(ctx context.Context, args []string) ([]
 		return nodes, nil
 	}
 
-	if d := findDataNodeByAddress(ctx, report, args[0]); d != nil {
-		return []raidDataNode{open(d)}, nil
+	if info := findDataNodeByAddress(ctx, report, args[0]); info != nil {
+		return []raidDataNode{open(info)}, nil
 	}
 	if _, _, err := net.SplitHostPort(args[0]); err != nil {
 		return nil, fmt.Errorf("%s is not HOST:PORT of a DataNode", args[0])
@@ -55,17 +58,20 @@ func (a *adminSession) findRAIDDataNodes(ctx context.Context, args []string) ([]
 }
 
 // forEachRAIDDataNode calls f for each selected DataNode in turn and continues after failures.
-func (a *adminSession) forEachRAIDDataNode(ctx context.Context, args []string, f func(n raidDataNode) error) error {
+func (a *adminSession) forEachRAIDDataNode(
+	ctx context.Context, args []string, f func(node raidDataNode) error,
+) error {
 	nodes, err := a.findRAIDDataNodes(ctx, args)
 	if err != nil {
 		return err
 	}
+
 	var errs []error
-	for _, n := range nodes {
-		err := f(n)
-		err = cmp.Or(err, n.admin.Close())
+	for _, node := range nodes {
+		err := f(node)
+		err = cmp.Or(err, node.admin.Close())
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %s", n.name, cli.ErrorMessage(err)))
+			errs = append(errs, fmt.Errorf("%s: %s", node.name, cli.ErrorMessage(err)))
 		}
 	}
 	return errors.Join(errs...)
@@ -73,17 +79,18 @@ func (a *adminSession) forEachRAIDDataNode(ctx context.Context, args []string, f
 
 func printRAIDStatus(ctx context.Context, a *adminSession, args []string) error {
 	found := 0
-	err := a.forEachRAIDDataNode(ctx, args, func(n raidDataNode) error {
-		reply, err := n.admin.ArrayStatus(ctx, &control.ArrayStatusRequest{})
+	err := a.forEachRAIDDataNode(ctx, args, func(node raidDataNode) error {
+		reply, err := node.admin.ArrayStatus(ctx, &control.ArrayStatusRequest{})
 		if err != nil {
 			return err
 		}
 		for i := range reply.Arrays {
-			a.printRAIDArrayStatus(n.name, &reply.Arrays[i])
+			a.printRAIDArrayStatus(node.name, &reply.Arrays[i])
 			found++
 		}
 		return nil
 	})
+
 	if found == 0 && err == nil {
 		fmt.Fprintln(a.out, "No RAID-5 volumes.")
 	}
@@ -92,58 +99,67 @@ func printRAIDStatus(ctx context.Context, a *adminSession, args []string) error 
 
 // describeRAIDArrayHealth returns a one-line status of a RAID-5 array, such as "DEGRADED,
 // rebuilding".
-func describeRAIDArrayHealth(s *dfs.ArrayStatus) string {
+func describeRAIDArrayHealth(array *dfs.ArrayStatus) string {
 	switch {
-	case s.Lost:
+	case array.Lost:
 		return "LOST: more than one disk has failed"
-	case s.Degraded && s.Rebuild.Dir != "":
+	case array.Degraded && array.Rebuild.Dir != "":
 		return "DEGRADED, rebuilding"
-	case s.Degraded:
+	case array.Degraded:
 		return "DEGRADED: the loss of another disk would destroy data"
 	}
-	if s.CorruptStripes > 0 {
+	if array.CorruptStripes > 0 {
 		return "all disks present, but CORRUPT: some stripes can't be repaired; -raidVerify lists them"
 	}
-	if slices.ContainsFunc(s.Members, dfs.ArrayMember.IsFailing) {
+	if slices.ContainsFunc(array.Members, dfs.ArrayMember.IsFailing) {
 		return "all disks present, but one may be DYING; see fs status"
 	}
 	return "healthy"
 }
 
-func (a *adminSession) printRAIDArrayStatus(node string, s *dfs.ArrayStatus) {
-	fmt.Fprintf(a.out, "DataNode %s, array %s: %s\n", node, s.ID, describeRAIDArrayHealth(s))
-	fmt.Fprintf(a.out, "  Disks: %d, stripe unit %d KiB, event count %d, files %d\n", len(s.Members), s.Unit>>10, s.Events, s.Files)
-	fmt.Fprintf(a.out, "  Capacity: %d (%s), free: %d (%s)\n", s.Capacity, cli.FormatShortSize(s.Capacity), s.Free, cli.FormatShortSize(s.Free))
-	for _, m := range s.Members {
-		fmt.Fprintf(a.out, "  %2d  %-10s  %s", m.Place, m.State, m.Dir)
-		if m.BadUnits > 0 {
-			fmt.Fprintf(a.out, "  (bad stripe units: %d)", m.BadUnits)
+func (a *adminSession) printRAIDArrayStatus(node string, array *dfs.ArrayStatus) {
+	fmt.Fprintf(a.out, "DataNode %s, array %s: %s\n", node, array.ID, describeRAIDArrayHealth(array))
+	fmt.Fprintf(a.out, "  Disks: %d, stripe unit %d KiB, event count %d, files %d\n",
+		len(array.Members), array.Unit>>10, array.Events, array.Files)
+	fmt.Fprintf(a.out, "  Capacity: %d (%s), free: %d (%s)\n",
+		array.Capacity, cli.FormatShortSize(array.Capacity),
+		array.Free, cli.FormatShortSize(array.Free))
+
+	for _, disk := range array.Members {
+		fmt.Fprintf(a.out, "  %2d  %-10s  %s", disk.Place, disk.State, disk.Dir)
+		if disk.BadUnits > 0 {
+			fmt.Fprintf(a.out, "  (bad stripe units: %d)", disk.BadUnits)
 		}
-		if m.Err != "" {
-			fmt.Fprintf(a.out, "  (%s)", m.Err)
+		if disk.Err != "" {
+			fmt.Fprintf(a.out, "  (%s)", disk.Err)
 		}
 		fmt.Fprintln(a.out)
 	}
-	for _, dir := range s.Spares {
+
+	for _, dir := range array.Spares {
 		fmt.Fprintf(a.out, "      spare       %s\n", dir)
 	}
-	for _, dir := range s.MissingSpares {
+	for _, dir := range array.MissingSpares {
 		fmt.Fprintf(a.out, "      unused      %s  (no spare until its disk is replaced; see fs status)\n", dir)
 	}
-	if r := s.Rebuild; r.Dir != "" {
+
+	if rebuild := array.Rebuild; rebuild.Dir != "" {
 		percent := 100.0
-		if r.TotalBytes > 0 {
-			percent = min(100, 100*float64(r.Bytes)/float64(r.TotalBytes))
+		if rebuild.TotalBytes > 0 {
+			percent = min(100, 100*float64(rebuild.Bytes)/float64(rebuild.TotalBytes))
 		}
-		fmt.Fprintf(a.out, "  Rebuild onto %s: %.1f %% (%d of %d bytes, %d of %d files) since %s", r.Dir, percent, r.Bytes, r.TotalBytes,
-			r.Files, r.TotalFiles, time.UnixMilli(r.StartedMS).In(a.zone).Format(time.DateTime))
-		if r.Err != "" {
-			fmt.Fprintf(a.out, "; it has stopped: %s", r.Err)
+		fmt.Fprintf(a.out, "  Rebuild onto %s: %.1f %% (%d of %d bytes, %d of %d files) since %s",
+			rebuild.Dir, percent, rebuild.Bytes, rebuild.TotalBytes, rebuild.Files, rebuild.TotalFiles,
+			time.UnixMilli(rebuild.StartedMS).In(a.zone).Format(time.DateTime))
+		if rebuild.Err != "" {
+			fmt.Fprintf(a.out, "; it has stopped: %s", rebuild.Err)
 		}
 		fmt.Fprintln(a.out)
 	}
-	if s.Repaired > 0 || s.CorruptStripes > 0 {
-		fmt.Fprintf(a.out, "  Since startup: %d stripe units repaired, %d reads of unrecoverable stripes\n", s.Repaired, s.CorruptStripes)
+
+	if array.Repaired > 0 || array.CorruptStripes > 0 {
+		fmt.Fprintf(a.out, "  Since startup: %d stripe units repaired, %d reads of unrecoverable stripes\n",
+			array.Repaired, array.CorruptStripes)
 	}
 }
 
@@ -154,10 +170,12 @@ func replaceRAIDDisk(ctx context.Context, a *adminSession, args []string) error 
 			return fmt.Errorf("%s: want the absolute path of a directory on the DataNode", dir)
 		}
 	}
-	return a.forEachRAIDDataNode(ctx, args[:1], func(n raidDataNode) error {
-		reply, err := n.admin.ArrayReplace(ctx, &control.ArrayReplaceRequest{Old: args[1], New: args[2]})
+
+	return a.forEachRAIDDataNode(ctx, args[:1], func(node raidDataNode) error {
+		reply, err := node.admin.ArrayReplace(ctx, &control.ArrayReplaceRequest{Old: args[1], New: args[2]})
 		if err == nil {
-			fmt.Fprintf(a.out, "Array %s on %s is being rebuilt onto %s; -raidStatus shows the progress.\n", reply.ID, n.name, args[2])
+			fmt.Fprintf(a.out, "Array %s on %s is being rebuilt onto %s; -raidStatus shows the progress.\n",
+				reply.ID, node.name, args[2])
 		}
 		return err
 	})
@@ -166,26 +184,31 @@ func replaceRAIDDisk(ctx context.Context, a *adminSession, args []string) error 
 // verifyRAIDVolumes scrubs RAID-5 volumes and returns once every stripe has been read.
 func verifyRAIDVolumes(ctx context.Context, a *adminSession, args []string) error {
 	found := 0
-	err := a.forEachRAIDDataNode(ctx, args, func(n raidDataNode) error {
-		reply, err := n.admin.ArrayVerify(ctx, &control.ArrayVerifyRequest{})
+	err := a.forEachRAIDDataNode(ctx, args, func(node raidDataNode) error {
+		reply, err := node.admin.ArrayVerify(ctx, &control.ArrayVerifyRequest{})
 		if err != nil {
 			return err
 		}
+
 		corrupt := 0
-		for _, v := range reply.Arrays {
+		for _, result := range reply.Arrays {
 			found++
-			fmt.Fprintf(a.out, "DataNode %s, array %s: %d files, %d stripes, %s read, %d stripe units repaired, %d stripes corrupt\n",
-				n.name, v.ID, v.Files, v.Stripes, cli.FormatShortSize(v.Bytes), v.Repaired, len(v.CorruptStripes))
-			for _, d := range v.CorruptStripes {
-				fmt.Fprintln(a.out, "  corrupt:", d)
+			fmt.Fprintf(a.out, "DataNode %s, array %s: %d files, %d stripes, %s read, "+
+				"%d stripe units repaired, %d stripes corrupt\n",
+				node.name, result.ID, result.Files, result.Stripes, cli.FormatShortSize(result.Bytes),
+				result.Repaired, len(result.CorruptStripes))
+			for _, stripe := range result.CorruptStripes {
+				fmt.Fprintln(a.out, "  corrupt:", stripe)
 			}
-			corrupt += len(v.CorruptStripes)
+			corrupt += len(result.CorruptStripes)
 		}
+
 		if corrupt > 0 {
 			return fmt.Errorf("%d stripes can't be repaired here", corrupt)
 		}
 		return nil
 	})
+
 	if found == 0 && err == nil {
 		fmt.Fprintln(a.out, "No RAID-5 volumes.")
 	}

@@ -10,9 +10,10 @@ import (
 func (a *adminSession) refreshConfigOnAllNameNodes(
 	ctx context.Context, refresh func(client.Admin, context.Context) error, opName string,
 ) error {
-	return a.forEachNameNode(ctx, opName, func(ctx context.Context, c *client.Client, at string) (string, error) {
-		return opName + " successful" + prefixIfNonEmpty(" for ", at), refresh(c.Admin(), ctx)
-	})
+	refreshOne := func(ctx context.Context, c *client.Client, addr string) (string, error) {
+		return opName + " successful" + prefixIfNonEmpty(" for ", addr), refresh(c.Admin(), ctx)
+	}
+	return a.forEachNameNode(ctx, opName, refreshOne)
 }
 
 func refreshServiceACL(ctx context.Context, a *adminSession, _ []string) error {
@@ -24,7 +25,8 @@ func refreshUserGroupMappings(ctx context.Context, a *adminSession, _ []string) 
 }
 
 func refreshProxyUsers(ctx context.Context, a *adminSession, _ []string) error {
-	return a.refreshConfigOnAllNameNodes(ctx, client.Admin.RefreshProxyUsers, "Refresh super user groups configuration")
+	return a.refreshConfigOnAllNameNodes(ctx, client.Admin.RefreshProxyUsers,
+		"Refresh super user groups configuration")
 }
 
 func refreshCallQueue(ctx context.Context, a *adminSession, _ []string) error {

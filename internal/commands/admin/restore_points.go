@@ -16,7 +16,9 @@ import (
 	"redoubt/internal/wire/control"
 )
 
-func callActiveNameNode[T any](ctx context.Context, a *adminSession, call func(*control.AdminClient) (T, error)) (result T, err error) {
+func callActiveNameNode[T any](
+	ctx context.Context, a *adminSession, call func(*control.AdminClient) (T, error),
+) (result T, err error) {
 	return cli.CallLeader(ctx, a.Env, a.nodes, call)
 }
 
@@ -73,7 +75,10 @@ func (a *adminSession) captureOpenFiles(ctx context.Context) (incomplete int, er
 		var files []dfs.OpenFile
 		files, _, err = a.c.Admin().OpenFiles(ctx, 0, "/", false)
 		for _, file := range files {
-			unknown = append(unknown, control.UnknownLength{Path: file.Path, Reason: "the NameNode is older than 0.6.0"})
+			unknown = append(unknown, control.UnknownLength{
+				Path:   file.Path,
+				Reason: "the NameNode is older than 0.6.0",
+			})
 		}
 	}
 
@@ -92,24 +97,28 @@ func listRestorePoints(ctx context.Context, a *adminSession) error {
 		fmt.Fprintln(a.out, "No restore points.")
 		return nil
 	}
+
 	tw := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, "TIME\tTXID\tNAME")
-	for _, p := range reply.Points {
-		fmt.Fprintf(tw, "%s\t%d\t%s\n", a.formatRestorePointTime(p), p.TxID, p.Name)
+	for _, point := range reply.Points {
+		fmt.Fprintf(tw, "%s\t%d\t%s\n", a.formatRestorePointTime(point), point.TxID, point.Name)
 	}
 	if err := tw.Flush(); err != nil {
 		return err
 	}
+
 	fmt.Fprintf(a.out, "Replicas retained only by restore points: %s\n", formatBytes(reply.Held))
 	return nil
 }
 
 func (a *adminSession) fetchRestorePoints(ctx context.Context) (*control.ListRestorePointsReply, error) {
-	return callActiveNameNode(ctx, a, func(c *control.AdminClient) (*control.ListRestorePointsReply, error) { return c.ListRestorePoints(ctx) })
+	return callActiveNameNode(ctx, a, func(c *control.AdminClient) (*control.ListRestorePointsReply, error) {
+		return c.ListRestorePoints(ctx)
+	})
 }
 
-func (a *adminSession) formatRestorePointTime(p protocol.RestorePoint) string {
-	return time.UnixMilli(p.Time).In(a.zone).Format(time.DateTime)
+func (a *adminSession) formatRestorePointTime(point protocol.RestorePoint) string {
+	return time.UnixMilli(point.Time).In(a.zone).Format(time.DateTime)
 }
 
 func rollBackNamespace(ctx context.Context, a *adminSession, args []string) error {
@@ -130,28 +139,34 @@ func rollBackNamespace(ctx context.Context, a *adminSession, args []string) erro
 		}
 	}
 
-	r, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) (*control.RollbackReply, error) { return c.Rollback(ctx, req) })
+	reply, err := callActiveNameNode(ctx, a, func(c *control.AdminClient) (*control.RollbackReply, error) {
+		return c.Rollback(ctx, req)
+	})
 	if err != nil {
 		return err
 	}
-	where := fmt.Sprintf("%s (%s, transaction %d)", r.Point.Name, a.formatRestorePointTime(r.Point), r.Point.TxID)
+
+	point := fmt.Sprintf("%s (%s, transaction %d)",
+		reply.Point.Name, a.formatRestorePointTime(reply.Point), reply.Point.TxID)
 	if !req.DryRun {
-		fmt.Fprintf(a.out, "Rolled the namespace back to restore point %s\n", where)
-		if r.Copies > 0 {
-			fmt.Fprintf(a.out, "%d files are readable now, and become writable once DataNodes have copied their last blocks\n", r.Copies)
+		fmt.Fprintf(a.out, "Rolled the namespace back to restore point %s\n", point)
+		if reply.Copies > 0 {
+			fmt.Fprintf(a.out, "%d files are readable now, "+
+				"and become writable once DataNodes have copied their last blocks\n", reply.Copies)
 		}
-		fmt.Fprintf(a.out, "To undo it: fs dfsadmin -rollback %s\n", shellquote.Quote(r.Undo))
+		fmt.Fprintf(a.out, "To undo it: fs dfsadmin -rollback %s\n", shellquote.Quote(reply.Undo))
 		return nil
 	}
-	fmt.Fprintf(a.out, "A rollback to restore point %s would make %d changes:\n", where, r.Total)
-	for _, c := range r.Changes {
-		fmt.Fprintf(a.out, "%c\t/%s", c.Kind, c.Path)
-		if c.Kind == dfs.SnapshotRenamed {
-			fmt.Fprintf(a.out, " -> /%s", c.Target)
+
+	fmt.Fprintf(a.out, "A rollback to restore point %s would make %d changes:\n", point, reply.Total)
+	for _, change := range reply.Changes {
+		fmt.Fprintf(a.out, "%c\t/%s", change.Kind, change.Path)
+		if change.Kind == dfs.SnapshotRenamed {
+			fmt.Fprintf(a.out, " -> /%s", change.Target)
 		}
 		fmt.Fprintln(a.out)
 	}
-	if more := r.Total - len(r.Changes); more > 0 {
+	if more := reply.Total - len(reply.Changes); more > 0 {
 		fmt.Fprintf(a.out, "... and %d more\n", more)
 	}
 	return nil
@@ -175,19 +190,24 @@ func (a *adminSession) parseRollbackArgs(args []string, now time.Time) (*control
 			req.Name = arg
 		}
 	}
+
+	// Exactly one of a restore point's name and --to must be given.
 	if (req.Name == "") == (to == "") {
 		return nil, errShowUsage
 	}
 	if to == "" {
 		return req, nil
 	}
+
 	if txid, err := strconv.ParseUint(to, 10, 64); err == nil && txid > 0 {
 		req.TxID = dfs.TxID(txid)
 		return req, nil
 	}
+
 	when, ok := protocol.ParseTime(to, now.In(a.zone))
 	if !ok {
-		return nil, fmt.Errorf("%s is neither a time, such as 2026-12-24T18:00, 18:00 or 90m, nor a transaction", to)
+		return nil, fmt.Errorf("%s is neither a time, such as 2026-12-24T18:00, 18:00 or 90m, "+
+			"nor a transaction", to)
 	}
 	if when.After(now) {
 		return nil, fmt.Errorf("%s is in the future", to)

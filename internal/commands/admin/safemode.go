@@ -13,13 +13,18 @@ import (
 // may refuse to leave safe mode; its reason is then printed to standard error.
 func setSafeMode(ctx context.Context, a *adminSession, args []string) error {
 	actions := map[string]dfs.SafeModeAction{
-		"enter": dfs.SafeModeEnter, "leave": dfs.SafeModeLeave, "get": dfs.SafeModeGet, "wait": dfs.SafeModeGet, "forceExit": dfs.SafeModeForceExit,
+		"enter":     dfs.SafeModeEnter,
+		"leave":     dfs.SafeModeLeave,
+		"get":       dfs.SafeModeGet,
+		"wait":      dfs.SafeModeGet,
+		"forceExit": dfs.SafeModeForceExit,
 	}
 	action, ok := actions[args[0]]
 	if !ok {
 		return errShowUsageAndSucceed
 	}
-	return a.forEachNameNode(ctx, "safemode", func(ctx context.Context, c *client.Client, at string) (string, error) {
+
+	setMode := func(ctx context.Context, c *client.Client, addr string) (string, error) {
 		on, err := c.Admin().SetSafeMode(ctx, action)
 		for err == nil && on && args[0] == "wait" {
 			select {
@@ -29,11 +34,18 @@ func setSafeMode(ctx context.Context, a *adminSession, args []string) error {
 			}
 			on, err = c.Admin().SetSafeMode(ctx, action)
 		}
+
 		if err == nil && on && args[0] == "leave" {
 			a.printSafeModeReason(ctx, c.NameNodes())
 		}
-		return "Safe mode is " + map[bool]string{true: "ON", false: "OFF"}[on] + prefixIfNonEmpty(" in ", at), err
-	})
+
+		state := "OFF"
+		if on {
+			state = "ON"
+		}
+		return "Safe mode is " + state + prefixIfNonEmpty(" in ", addr), err
+	}
+	return a.forEachNameNode(ctx, "safemode", setMode)
 }
 
 // printSafeModeReason prints to standard error why a Redoubt NameNode refused to leave safe mode.
@@ -44,9 +56,10 @@ func (a *adminSession) printSafeModeReason(ctx context.Context, nodes []string) 
 		if err != nil {
 			continue
 		}
-		for _, w := range warnings {
-			fmt.Fprintf(a.Stderr, "safemode: %s\n", w)
+		for _, warning := range warnings {
+			fmt.Fprintf(a.Stderr, "safemode: %s\n", warning)
 		}
-		fmt.Fprintln(a.Stderr, "safemode: fs status shows how to fix this; forceExit leaves safe mode anyway, and gives up the newer changes")
+		fmt.Fprintln(a.Stderr, "safemode: fs status shows how to fix this; "+
+			"forceExit leaves safe mode anyway, and gives up the newer changes")
 	}
 }

@@ -18,30 +18,33 @@ const trashMode = 0o777 | dfs.Sticky
 // provisionSnapshotTrash creates a .Trash directory inside one or all snapshottable directories.
 // Files deleted in such a directory can then go there instead of to the trash in the user's home.
 func provisionSnapshotTrash(ctx context.Context, a *adminSession, args []string) error {
-	list, err := a.c.SnapshottableDirs(ctx)
+	snapshottable, err := a.c.SnapshottableDirs(ctx)
 	if err != nil {
 		return err
 	}
-	var all []string
-	for i := range list {
-		all = append(all, list[i].Path())
+	var dirs []string
+	for i := range snapshottable {
+		dirs = append(dirs, snapshottable[i].Path())
 	}
+
 	if args[0] != "-all" {
-		p, err := a.resolvePath(args[0])
-		if err == nil && !slices.Contains(all, p) {
-			if _, err = a.c.Stat(ctx, p); err == nil {
+		dir, err := a.resolvePath(args[0])
+		if err == nil && !slices.Contains(dirs, dir) {
+			if _, err = a.c.Stat(ctx, dir); err == nil {
 				err = cli.Usagef("%s is not a snapshottable directory.", args[0])
 			}
 		}
 		if err != nil {
 			return err
 		}
-		all = []string{p}
+		dirs = []string{dir}
 	}
+
 	var errs []error
-	for _, p := range all {
-		trash := path.Join(p, ".Trash")
-		if err := a.c.Mkdirs(ctx, trash, client.MkdirsOptions{Mode: new(trashMode), NoParents: true}); err != nil {
+	for _, dir := range dirs {
+		trash := path.Join(dir, ".Trash")
+		opt := client.MkdirsOptions{Mode: new(trashMode), NoParents: true}
+		if err := a.c.Mkdirs(ctx, trash, opt); err != nil {
 			errs = append(errs, err)
 			continue
 		}

@@ -13,18 +13,18 @@ import (
 )
 
 func allowSnapshot(ctx context.Context, a *adminSession, args []string) error {
-	return a.allowOrDisallowSnapshot(args[0], "Allowing snapshot on %s succeeded\n", func(path string) error { return a.c.Admin().AllowSnapshot(ctx, path) })
+	allow := func(path string) error { return a.c.Admin().AllowSnapshot(ctx, path) }
+	return a.allowOrDisallowSnapshot(args[0], "Allowing snapshot on %s succeeded\n", allow)
 }
 
 func disallowSnapshot(ctx context.Context, a *adminSession, args []string) error {
-	return a.allowOrDisallowSnapshot(
-		args[0],
-		"Disallowing snapshot on %s succeeded\n",
-		func(path string) error { return a.c.Admin().DisallowSnapshot(ctx, path) },
-	)
+	disallow := func(path string) error { return a.c.Admin().DisallowSnapshot(ctx, path) }
+	return a.allowOrDisallowSnapshot(args[0], "Disallowing snapshot on %s succeeded\n", disallow)
 }
 
-func (a *adminSession) allowOrDisallowSnapshot(pathArg, successFormat string, do func(path string) error) error {
+func (a *adminSession) allowOrDisallowSnapshot(
+	pathArg, successFormat string, do func(path string) error,
+) error {
 	path, err := a.resolvePath(pathArg)
 	if err == nil {
 		err = do(path)
@@ -44,20 +44,35 @@ type snapshotTool struct {
 
 // LsSnapshottableDir lists the snapshottable directories.
 func LsSnapshottableDir(ctx context.Context, e *cli.Env, args []string) int {
-	return snapshotTool{"lsSnapshottableDir", "fs lsSnapshottableDir\n" +
-		"Lists snapshottable directories: all for the superuser, their own for others.", 0, listSnapshottableDirs}.execute(ctx, e, args)
+	return snapshotTool{
+		name: "lsSnapshottableDir",
+		usage: "fs lsSnapshottableDir\n" +
+			"Lists snapshottable directories: all for the superuser, their own for others.",
+		args: 0,
+		run:  listSnapshottableDirs,
+	}.execute(ctx, e, args)
 }
 
 // LsSnapshot lists the snapshots of a directory.
 func LsSnapshot(ctx context.Context, e *cli.Env, args []string) int {
-	return snapshotTool{"lsSnapshot", "fs lsSnapshot <snapshotDir>\nLists the snapshots of a directory.", 1, listSnapshots}.execute(ctx, e, args)
+	return snapshotTool{
+		name:  "lsSnapshot",
+		usage: "fs lsSnapshot <snapshotDir>\nLists the snapshots of a directory.",
+		args:  1,
+		run:   listSnapshots,
+	}.execute(ctx, e, args)
 }
 
 // SnapshotDiff prints the differences between two snapshots of a directory.
 func SnapshotDiff(ctx context.Context, e *cli.Env, args []string) int {
-	return snapshotTool{"snapshotDiff", "fs snapshotDiff <snapshotDir> <from> <to>\n" +
-		"Shows the differences between two snapshots of a directory. \".\" is its current state.\n" +
-		"M: modified, +: created, -: deleted, R: renamed.", 3, printSnapshotDiff}.execute(ctx, e, args)
+	return snapshotTool{
+		name: "snapshotDiff",
+		usage: "fs snapshotDiff <snapshotDir> <from> <to>\n" +
+			"Shows the differences between two snapshots of a directory. \".\" is its current state.\n" +
+			"M: modified, +: created, -: deleted, R: renamed.",
+		args: 3,
+		run:  printSnapshotDiff,
+	}.execute(ctx, e, args)
 }
 
 func (t snapshotTool) execute(ctx context.Context, e *cli.Env, args []string) int {
@@ -70,6 +85,7 @@ func (t snapshotTool) execute(ctx context.Context, e *cli.Env, args []string) in
 		fmt.Fprintf(e.Stderr, "Usage: %s\n", t.usage)
 		return cli.ExitFailed
 	}
+
 	var a *adminSession
 	if err == nil {
 		a, err = openAdminSession(e, args...)
@@ -78,6 +94,7 @@ func (t snapshotTool) execute(ctx context.Context, e *cli.Env, args []string) in
 		err = t.run(ctx, a, args)
 		a.close()
 	}
+
 	switch {
 	case ctx.Err() != nil:
 		return cli.ExitInterrupted
@@ -90,17 +107,19 @@ func (t snapshotTool) execute(ctx context.Context, e *cli.Env, args []string) in
 
 // listSnapshottableDirs prints the snapshottable directories in aligned columns, as Hadoop does.
 func listSnapshottableDirs(ctx context.Context, a *adminSession, _ []string) error {
-	list, err := a.c.SnapshottableDirs(ctx)
+	dirs, err := a.c.SnapshottableDirs(ctx)
 	if err != nil {
 		return err
 	}
-	var t textTable
-	for i := range list {
-		d := &list[i]
-		t.addRow(a.formatFileStatusColumns(&d.Status, fmt.Sprint(d.Snapshots), fmt.Sprint(d.Quota), d.Path()))
+
+	var table textTable
+	for i := range dirs {
+		dir := &dirs[i]
+		table.addRow(a.formatFileStatusColumns(&dir.Status,
+			fmt.Sprint(dir.Snapshots), fmt.Sprint(dir.Quota), dir.Path()))
 	}
-	t.print(a)
-	if len(list) == 0 {
+	table.print(a)
+	if len(dirs) == 0 {
 		fmt.Fprintln(a.out)
 	}
 	return nil
@@ -111,22 +130,23 @@ func listSnapshots(ctx context.Context, a *adminSession, args []string) error {
 	if err != nil {
 		return err
 	}
-	list, err := a.c.Snapshots(ctx, path)
+	snapshots, err := a.c.Snapshots(ctx, path)
 	if err != nil {
 		return err
 	}
-	var t textTable
-	for i := range list {
-		s := &list[i]
+
+	var table textTable
+	for i := range snapshots {
+		snapshot := &snapshots[i]
 		state := "ACTIVE"
-		if s.Deleted {
+		if snapshot.Deleted {
 			state = "DELETED"
 		}
-		t.addRow(
-			a.formatFileStatusColumns(&s.Status, fmt.Sprint(s.Number), state, dfs.JoinPath(append(splitPathComponents(path), ".snapshot", s.Status.Name)...)),
-		)
+		snapshotPath := dfs.JoinPath(append(splitPathComponents(path), ".snapshot", snapshot.Status.Name)...)
+		number := fmt.Sprint(snapshot.Number)
+		table.addRow(a.formatFileStatusColumns(&snapshot.Status, number, state, snapshotPath))
 	}
-	t.print(a)
+	table.print(a)
 	return nil
 }
 
@@ -140,21 +160,24 @@ func printSnapshotDiff(ctx context.Context, a *adminSession, args []string) erro
 	if err != nil {
 		return err
 	}
-	var ends, labels [2]string
+
+	var names, labels [2]string
 	for i, arg := range args[1:] {
-		ends[i] = strings.TrimPrefix(arg, ".snapshot/")
-		labels[i] = "snapshot " + ends[i]
+		names[i] = strings.TrimPrefix(arg, ".snapshot/")
+		labels[i] = "snapshot " + names[i]
 		if arg == "." || arg == "" {
-			ends[i], labels[i] = "", "current directory"
+			names[i], labels[i] = "", "current directory"
 		}
 	}
-	if strings.Contains(ends[0]+ends[1], "/") {
+	if strings.Contains(names[0]+names[1], "/") {
 		return errors.New("specify a snapshot as NAME or .snapshot/NAME")
 	}
-	list, err := a.c.SnapshotDiff(ctx, path, ends[0], ends[1])
+
+	changes, err := a.c.SnapshotDiff(ctx, path, names[0], names[1])
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(a.out, "Difference between %s and %s under directory %s:\n", labels[0], labels[1], path)
 	relative := func(path string) string {
 		if path == "" {
@@ -162,10 +185,10 @@ func printSnapshotDiff(ctx context.Context, a *adminSession, args []string) erro
 		}
 		return "./" + path
 	}
-	for _, c := range list {
-		fmt.Fprintf(a.out, "%c\t%s", c.Kind, relative(c.Path))
-		if c.Kind == dfs.SnapshotRenamed {
-			fmt.Fprintf(a.out, " -> %s", relative(c.Target))
+	for _, change := range changes {
+		fmt.Fprintf(a.out, "%c\t%s", change.Kind, relative(change.Path))
+		if change.Kind == dfs.SnapshotRenamed {
+			fmt.Fprintf(a.out, " -> %s", relative(change.Target))
 		}
 		fmt.Fprintln(a.out)
 	}
@@ -186,12 +209,13 @@ func (t *textTable) print(a *adminSession) {
 			width[i] = max(width[i], len(cell))
 		}
 	}
+
 	for _, row := range t.rows {
 		for i, cell := range row {
 			switch {
 			case i == len(row)-1:
 				fmt.Fprintln(a.out, cell)
-			case i == 2 || i == 3:
+			case i == 2 || i == 3: // owner and group
 				fmt.Fprintf(a.out, "%-*s ", width[i], cell)
 			default:
 				fmt.Fprintf(a.out, "%*s ", width[i], cell)
@@ -202,13 +226,20 @@ func (t *textTable) print(a *adminSession) {
 
 // formatFileStatusColumns returns the table cells that Hadoop's snapshot commands print for a
 // directory (mode, owner and so on), followed by extraColumns.
-func (a *adminSession) formatFileStatusColumns(st *dfs.FileStatus, extraColumns ...string) []string {
-	mode := []byte(fs.FileMode(st.Mode & 0o777).String())
+func (a *adminSession) formatFileStatusColumns(status *dfs.FileStatus, extraColumns ...string) []string {
+	mode := []byte(fs.FileMode(status.Mode & 0o777).String())
 	mode[0] = 'd'
-	if st.Mode&dfs.Sticky != 0 {
-		mode[9] = "tT"[1-st.Mode&1]
+	if status.Mode&dfs.Sticky != 0 {
+		mode[9] = "tT"[1-status.Mode&1]
 	}
-	cells := []string{string(mode), fmt.Sprint(st.Replication), st.Owner, st.Group, fmt.Sprint(st.Length),
-		time.UnixMilli(st.ModTime).In(a.zone).Format("2006-01-02 15:04")}
+
+	cells := []string{
+		string(mode),
+		fmt.Sprint(status.Replication),
+		status.Owner,
+		status.Group,
+		fmt.Sprint(status.Length),
+		time.UnixMilli(status.ModTime).In(a.zone).Format("2006-01-02 15:04"),
+	}
 	return append(cells, extraColumns...)
 }

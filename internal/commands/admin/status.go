@@ -32,16 +32,19 @@ func Status(ctx context.Context, e *cli.Env, args []string) int {
 		fmt.Fprintln(e.Stderr, "fs status:", cli.ErrorMessage(err))
 		return cli.ExitUsage
 	}
+
 	scoped, args, err := e.ParseGenericOptions(args)
 	if err != nil {
 		return fail(err)
 	}
+
 	flags := pflag.NewFlagSet("fs status", pflag.ContinueOnError)
 	asJSON := flags.Bool("json", false, "print the status as JSON")
 	flags.Usage = func() { fmt.Fprint(e.Stdout, statusUsage, flags.FlagUsages()) }
 	if code, done := e.ParseFlags(flags, args); done {
 		return code
 	}
+
 	responses, err := queryNameNodes(ctx, scoped)
 	if ctx.Err() != nil {
 		return cli.ExitInterrupted
@@ -53,6 +56,7 @@ func Status(ctx context.Context, e *cli.Env, args []string) int {
 	if err != nil {
 		return fail(err)
 	}
+
 	if *asJSON {
 		out := plainjson.NewEncoder(e.Stdout)
 		out.SetIndent("", "  ")
@@ -82,6 +86,7 @@ func queryNameNodes(ctx context.Context, e *cli.Env) ([]statusResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	responses := make([]statusResponse, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
@@ -102,48 +107,57 @@ func queryNameNodes(ctx context.Context, e *cli.Env) ([]statusResponse, error) {
 func mergeStatuses(responses []statusResponse) (*health.Status, error) {
 	var views []*health.Status
 	var failed []statusResponse
-	for _, r := range responses {
-		if r.err == nil {
-			views = append(views, r.status)
+	for _, response := range responses {
+		if response.err == nil {
+			views = append(views, response.status)
 		} else {
-			failed = append(failed, r)
+			failed = append(failed, response)
 		}
 	}
 	if len(views) == 0 {
 		return describeOutage(failed)
 	}
-	active := slices.IndexFunc(views, func(s *health.Status) bool { return describeSelf(s).State == health.StateActive })
+
+	active := slices.IndexFunc(views, func(s *health.Status) bool {
+		return describeSelf(s).State == health.StateActive
+	})
 	base := views[max(active, 0)]
-	s := *base
-	s.NameNodes, s.Problems = slices.Clone(s.NameNodes), nil
+	merged := *base
+	merged.NameNodes, merged.Problems = slices.Clone(merged.NameNodes), nil
+
 	for _, view := range views {
-		for _, p := range view.Problems {
-			own := p.Code.Area() == health.AreaNameNode
+		for _, problem := range view.Problems {
+			own := problem.Code.Area() == health.AreaNameNode
 			if own && len(responses) > 1 {
-				p.Summary = "NameNode " + view.ReportedBy + ": " + p.Summary
+				problem.Summary = "NameNode " + view.ReportedBy + ": " + problem.Summary
 			}
 			if own || view == base {
-				s.Problems = append(s.Problems, p)
+				merged.Problems = append(merged.Problems, problem)
 			}
 		}
-		for i := range s.NameNodes {
-			if s.NameNodes[i].Name == view.ReportedBy {
-				s.NameNodes[i] = describeSelf(view)
+		for i := range merged.NameNodes {
+			if merged.NameNodes[i].Name == view.ReportedBy {
+				merged.NameNodes[i] = describeSelf(view)
 			}
 		}
 	}
-	if active < 0 && !slices.ContainsFunc(s.Problems, func(p health.Problem) bool { return p.Code == health.HANoActive }) {
-		s.Problems.Add(health.HANoActive, health.Critical,
-			"no active NameNode has responded; this is the view of NameNode "+s.ReportedBy+", which may be outdated",
+
+	isNoActive := func(p health.Problem) bool { return p.Code == health.HANoActive }
+	if active < 0 && !slices.ContainsFunc(merged.Problems, isNoActive) {
+		merged.Problems.Add(health.HANoActive, health.Critical,
+			"no active NameNode has responded; this is the view of NameNode "+merged.ReportedBy+
+				", which may be outdated",
 			"Check that the configuration lists all NameNodes, and that this host can reach them.")
 	}
+
 	// The Raft group has already reported the NameNodes that are down.
 	if len(failed) > countUnreachable(base.NameNodes) {
-		addUnreachable(&s.Problems, health.Warning, failed)
+		addUnreachable(&merged.Problems, health.Warning, failed)
 	}
-	s.Problems = s.Problems.Abridge()
-	s.Health = s.Problems.Severity()
-	return &s, nil
+
+	merged.Problems = merged.Problems.Abridge()
+	merged.Health = merged.Problems.Severity()
+	return &merged, nil
 }
 
 // describeSelf returns what the NameNode that sent s says about itself.
@@ -167,23 +181,32 @@ func countUnreachable(nodes []health.NameNode) (count int) {
 
 // describeOutage returns the status of a cluster whose NameNodes are all unreachable.
 func describeOutage(failed []statusResponse) (*health.Status, error) {
-	s := &health.Status{Health: health.Critical, DataNodes: health.DataNodes{Versions: map[string]int{}}}
-	for _, r := range failed {
-		switch {
-		case isUnknownRPCError(r.err):
-			return nil, fmt.Errorf("the NameNode at %s is not Redoubt, or an older release: use fs dfsadmin -report", r.addr)
-		case !dfs.Is(r.err, dfs.Unavailable):
-			return nil, r.err
-		}
-		s.NameNodes = append(s.NameNodes, health.NameNode{Name: r.addr, State: health.StateUnreachable})
+	status := &health.Status{
+		Health:    health.Critical,
+		DataNodes: health.DataNodes{Versions: map[string]int{}},
 	}
-	addUnreachable(&s.Problems, health.Critical, failed)
-	return s, nil
+	for _, response := range failed {
+		switch {
+		case isUnknownRPCError(response.err):
+			return nil, fmt.Errorf("the NameNode at %s is not Redoubt, or an older release: "+
+				"use fs dfsadmin -report", response.addr)
+		case !dfs.Is(response.err, dfs.Unavailable):
+			return nil, response.err
+		}
+		status.NameNodes = append(status.NameNodes, health.NameNode{
+			Name:  response.addr,
+			State: health.StateUnreachable,
+		})
+	}
+
+	addUnreachable(&status.Problems, health.Critical, failed)
+	return status, nil
 }
 
 func addUnreachable(list *health.Problems, severity health.Severity, failed []statusResponse) {
-	for _, r := range failed {
-		list.Add(health.HAUnreachable, severity, "NameNode "+r.addr+" sent no status: "+cli.ErrorMessage(r.err),
+	for _, response := range failed {
+		list.Add(health.HAUnreachable, severity,
+			"NameNode "+response.addr+" sent no status: "+cli.ErrorMessage(response.err),
 			"Check that it is running, that the address is right, and that this host can reach it.")
 	}
 }

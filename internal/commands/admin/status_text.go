@@ -18,34 +18,48 @@ const (
 )
 
 // printStatus prints the figures of the cluster, and then its problems.
-func printStatus(w io.Writer, s *health.Status) {
-	printRow(w, "Health:", strings.ToUpper(string(s.Health)))
+func printStatus(w io.Writer, status *health.Status) {
+	printRow(w, "Health:", strings.ToUpper(string(status.Health)))
 	var nameNodes []string
-	for _, n := range s.NameNodes {
+	for _, n := range status.NameNodes {
 		nameNodes = append(nameNodes, n.Name+" "+n.State)
 	}
 	printRow(w, "NameNodes:", strings.Join(nameNodes, ", "))
-	if s.ReportedBy != "" {
-		d, c, n := &s.DataNodes, &s.Capacity, &s.Namespace
-		down := max(d.Down, d.Stale) // a NameNode of 0.5.0 sends only the latter
-		printRow(w, "DataNodes:", fmt.Sprint(d.Live, " live", formatIfAny(d.Suspect, "of them suspect"),
-			formatIfAny(down, "down"), formatIfAny(d.Dead, "dead"),
-			formatIfAny(d.Decommissioning, "decommissioning"), formatIfAny(d.Decommissioned, "decommissioned"),
-			formatIfAny(d.EnteringMaintenance, "entering maintenance"), formatIfAny(d.Maintenance, "in maintenance")))
-		printRow(w, "Volumes:", fmt.Sprint(d.Volumes, " in service", formatIfAny(d.FailedVolumes, "failed")))
-		printRow(w, "Capacity:", fmt.Sprintf("%s used, %s free of %s", formatBytes(c.Used), formatBytes(c.Remaining), formatBytes(c.Total)))
-		if c.Quarantined > 0 {
-			printRow(w, "Quarantine:", formatBytes(c.Quarantined)+"; fs dfsadmin -purgeQuarantine frees what no file needs")
+
+	if status.ReportedBy != "" {
+		dataNodes := &status.DataNodes
+		down := max(dataNodes.Down, dataNodes.Stale) // a NameNode of 0.5.0 sends only the latter
+		printRow(w, "DataNodes:", fmt.Sprint(dataNodes.Live, " live",
+			formatIfAny(dataNodes.Suspect, "of them suspect"),
+			formatIfAny(down, "down"),
+			formatIfAny(dataNodes.Dead, "dead"),
+			formatIfAny(dataNodes.Decommissioning, "decommissioning"),
+			formatIfAny(dataNodes.Decommissioned, "decommissioned"),
+			formatIfAny(dataNodes.EnteringMaintenance, "entering maintenance"),
+			formatIfAny(dataNodes.Maintenance, "in maintenance")))
+		printRow(w, "Volumes:",
+			fmt.Sprint(dataNodes.Volumes, " in service", formatIfAny(dataNodes.FailedVolumes, "failed")))
+
+		capacity := &status.Capacity
+		printRow(w, "Capacity:", fmt.Sprintf("%s used, %s free of %s",
+			formatBytes(capacity.Used), formatBytes(capacity.Remaining), formatBytes(capacity.Total)))
+		if capacity.Quarantined > 0 {
+			printRow(w, "Quarantine:",
+				formatBytes(capacity.Quarantined)+"; fs dfsadmin -purgeQuarantine frees what no file needs")
 		}
-		printRow(w, "Namespace:", formatCount(n.Files, "file", "files")+", "+
-			formatCount(n.Directories, "directory", "directories")+", "+formatCount(n.Blocks, "block", "blocks"))
-		printRow(w, "Versions:", formatVersions(s))
-		printRow(w, "Repair:", formatRepair(&s.Repair))
+
+		namespace := &status.Namespace
+		printRow(w, "Namespace:", formatCount(namespace.Files, "file", "files")+", "+
+			formatCount(namespace.Directories, "directory", "directories")+", "+
+			formatCount(namespace.Blocks, "block", "blocks"))
+		printRow(w, "Versions:", formatVersions(status))
+		printRow(w, "Repair:", formatRepair(&status.Repair))
 	}
-	for _, p := range s.Problems {
+
+	for _, problem := range status.Problems {
 		fmt.Fprintln(w)
-		printRow(w, strings.ToUpper(string(p.Severity)), p.Headline())
-		printRow(w, "", p.Remedy)
+		printRow(w, strings.ToUpper(string(problem.Severity)), problem.Headline())
+		printRow(w, "", problem.Remedy)
 	}
 }
 
@@ -78,43 +92,47 @@ func formatCount(n int64, singular, plural string) string {
 }
 
 // formatVersions lists each version with the servers that run it.
-func formatVersions(s *health.Status) string {
+func formatVersions(status *health.Status) string {
 	servers := map[string][]string{}
-	for _, n := range s.NameNodes {
+	for _, node := range status.NameNodes {
 		switch {
-		case n.Version == "":
-		case len(s.NameNodes) == 1:
-			servers[n.Version] = []string{"NameNode"}
+		case node.Version == "":
+		case len(status.NameNodes) == 1:
+			servers[node.Version] = []string{"NameNode"}
 		default:
-			servers[n.Version] = append(servers[n.Version], n.Name)
+			servers[node.Version] = append(servers[node.Version], node.Name)
 		}
 	}
-	for version, n := range s.DataNodes.Versions {
-		servers[version] = append(servers[version], formatCount(int64(n), "DataNode", "DataNodes"))
+	for version, count := range status.DataNodes.Versions {
+		servers[version] = append(servers[version], formatCount(int64(count), "DataNode", "DataNodes"))
 	}
+
 	var parts []string
 	for _, version := range slices.Sorted(maps.Keys(servers)) {
 		parts = append(parts, version+" ("+strings.Join(servers[version], ", ")+")")
 	}
-	if s.Upgrading {
+	if status.Upgrading {
 		parts = append(parts, "the upgrade is not finalized")
 	}
 	return strings.Join(parts, "; ")
 }
 
-func formatRepair(r *health.Repair) string {
+func formatRepair(repair *health.Repair) string {
 	switch {
-	case r.Remaining == 0 && r.StartsInSeconds > 0:
-		return fmt.Sprintf("starts in %v, unless the DataNodes return", time.Duration(r.StartsInSeconds)*time.Second)
-	case r.Remaining == 0 && r.Missing == 0:
+	case repair.Remaining == 0 && repair.StartsInSeconds > 0:
+		return fmt.Sprintf("starts in %v, unless the DataNodes return",
+			time.Duration(repair.StartsInSeconds)*time.Second)
+	case repair.Remaining == 0 && repair.Missing == 0:
 		return "none needed"
-	case r.Remaining == 0:
+	case repair.Remaining == 0:
 		return "none possible"
 	}
+
 	text := fmt.Sprintf("%s left, %d in progress, %d done in %v",
-		formatCount(r.Remaining, "block", "blocks"), r.Running, r.Done, time.Duration(r.Seconds)*time.Second)
-	if r.Blocked != "" {
-		text += "; blocked: " + r.Blocked
+		formatCount(repair.Remaining, "block", "blocks"), repair.Running, repair.Done,
+		time.Duration(repair.Seconds)*time.Second)
+	if repair.Blocked != "" {
+		text += "; blocked: " + repair.Blocked
 	}
 	return text
 }

@@ -22,12 +22,29 @@ var policyTool = adminTool{
 			},
 			run: setStoragePolicy,
 		},
-		{name: "-getStoragePolicy", args: "-path <path>", help: "Shows the effective policy of a file or directory.",
-			required: [][2]string{{"-path", "Please specify the path with -path."}}, run: getStoragePolicy},
-		{name: "-unsetStoragePolicy", args: "-path <path>", help: "Unsets the policy of a file or directory, so that it inherits its parent's.",
-			required: [][2]string{{"-path", "Please specify the path from which the storage policy will be unset."}}, run: unsetStoragePolicy},
-		{name: "-satisfyStoragePolicy", args: "-path <path>", help: "Moves and converts the blocks below a path to satisfy their policy, in the background.",
-			required: [][2]string{{"-path", "Please specify the path for satisfying the storage policy."}}, run: satisfyStoragePolicy},
+		{
+			name:     "-getStoragePolicy",
+			args:     "-path <path>",
+			help:     "Shows the effective policy of a file or directory.",
+			required: [][2]string{{"-path", "Please specify the path with -path."}},
+			run:      getStoragePolicy,
+		},
+		{
+			name: "-unsetStoragePolicy",
+			args: "-path <path>",
+			help: "Unsets the policy of a file or directory, so that it inherits its parent's.",
+			required: [][2]string{
+				{"-path", "Please specify the path from which the storage policy will be unset."},
+			},
+			run: unsetStoragePolicy,
+		},
+		{
+			name:     "-satisfyStoragePolicy",
+			args:     "-path <path>",
+			help:     "Moves and converts the blocks below a path to satisfy their policy, in the background.",
+			required: [][2]string{{"-path", "Please specify the path for satisfying the storage policy."}},
+			run:      satisfyStoragePolicy,
+		},
 	},
 }
 
@@ -41,6 +58,7 @@ func listStoragePolicies(ctx context.Context, a *adminSession, _ *subcommandArgs
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintln(a.out, "Block Storage Policies:")
 	for i := range policies {
 		fmt.Fprintf(a.out, "\t%s\n", policies[i])
@@ -50,55 +68,58 @@ func listStoragePolicies(ctx context.Context, a *adminSession, _ *subcommandArgs
 
 // getStoragePolicy prints the effective storage policy of a path, which may be inherited.
 func getStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
-	typed := in.values["-path"]
-	path, err := a.resolvePath(typed)
+	pathArg := in.values["-path"]
+	path, err := a.resolvePath(pathArg)
 	if err != nil {
 		return err
 	}
-	st, err := a.c.Stat(ctx, path)
+
+	status, err := a.c.Stat(ctx, path)
 	if dfs.Is(err, dfs.NotFound) {
 		return fmt.Errorf("File/Directory does not exist: %s", path)
 	}
 	if err != nil {
 		return err
 	}
-	if st.StoragePolicy == dfs.PolicyUnspecified {
-		fmt.Fprintf(a.out, "The storage policy of %s is unspecified\n", typed)
+	if status.StoragePolicy == dfs.PolicyUnspecified {
+		fmt.Fprintf(a.out, "The storage policy of %s is unspecified\n", pathArg)
 		return nil
 	}
+
 	policies, err := a.c.StoragePolicies(ctx)
 	if err != nil {
 		return err
 	}
 	for i := range policies {
-		if policies[i].ID == st.StoragePolicy {
-			fmt.Fprintf(a.out, "The storage policy of %s:\n%s\n", typed, policies[i])
+		if policies[i].ID == status.StoragePolicy {
+			fmt.Fprintf(a.out, "The storage policy of %s:\n%s\n", pathArg, policies[i])
 			return nil
 		}
 	}
-	return fmt.Errorf("Cannot identify the storage policy for %s", typed)
+	return fmt.Errorf("Cannot identify the storage policy for %s", pathArg)
 }
 
 func setStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
 	policy := in.values["-policy"]
-	return a.runOnPathAndPrintSuccess(
-		in.values["-path"],
-		func(path string) error { return a.c.SetStoragePolicy(ctx, path, policy) },
-		"Set storage policy "+policy+" on",
-	)
+	set := func(path string) error { return a.c.SetStoragePolicy(ctx, path, policy) }
+	return a.runOnPathAndPrintSuccess(in.values["-path"], set, "Set storage policy "+policy+" on")
 }
 
 func unsetStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
-	return a.runOnPathAndPrintSuccess(in.values["-path"], func(path string) error { return a.c.UnsetStoragePolicy(ctx, path) }, "Unset storage policy from")
+	unset := func(path string) error { return a.c.UnsetStoragePolicy(ctx, path) }
+	return a.runOnPathAndPrintSuccess(in.values["-path"], unset, "Unset storage policy from")
 }
 
 func satisfyStoragePolicy(ctx context.Context, a *adminSession, in *subcommandArgs) error {
-	return a.runOnPathAndPrintSuccess(in.values["-path"], func(path string) error { return a.c.SatisfyStoragePolicy(ctx, path) },
+	satisfy := func(path string) error { return a.c.SatisfyStoragePolicy(ctx, path) }
+	return a.runOnPathAndPrintSuccess(in.values["-path"], satisfy,
 		"Scheduled blocks to move based on the current storage policy on")
 }
 
 // runOnPathAndPrintSuccess runs an operation on the path argument and prints a message on success.
-func (a *adminSession) runOnPathAndPrintSuccess(pathArg string, do func(path string) error, successMsg string) error {
+func (a *adminSession) runOnPathAndPrintSuccess(
+	pathArg string, do func(path string) error, successMsg string,
+) error {
 	path, err := a.resolvePath(pathArg)
 	if err == nil {
 		err = do(path)

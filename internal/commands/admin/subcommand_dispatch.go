@@ -71,36 +71,38 @@ func (t *adminTool) run(ctx context.Context, e *cli.Env, args []string) int {
 	if args[0] == "-help" || args[0] == "--help" {
 		return t.printHelp(e, args[1:])
 	}
+
 	i := slices.IndexFunc(t.commands, func(c toolCommand) bool { return c.name == args[0] })
 	if i < 0 {
 		var names []string
 		for _, c := range t.commands {
 			names = append(names, c.name)
 		}
-		e.ReportUsageError(
-			cli.UsageReport{
-				Err:         fmt.Errorf("Can't understand command '%s'", args[0]),
-				Suggestion:  cli.ClosestMatch(args[0], names),
-				HelpCommand: "help " + t.name,
-				PrintUsage:  t.printUsage,
-			},
-		)
+		e.ReportUsageError(cli.UsageReport{
+			Err:         fmt.Errorf("Can't understand command '%s'", args[0]),
+			Suggestion:  cli.ClosestMatch(args[0], names),
+			HelpCommand: "help " + t.name,
+			PrintUsage:  t.printUsage,
+		})
 		return exitToolUsage
 	}
-	c := &t.commands[i]
-	in, err := c.parseArgs(args[1:])
+
+	command := &t.commands[i]
+	in, err := command.parseArgs(args[1:])
 	if err != nil {
-		fmt.Fprintf(e.Stderr, "%v\nUsage: %s\n", err, c.synopsis())
+		fmt.Fprintf(e.Stderr, "%v\nUsage: %s\n", err, command.synopsis())
 		return exitToolUsage
 	}
+
 	a, err := openAdminSession(e, args...)
 	if err == nil {
-		err = c.run(ctx, a, in)
+		err = command.run(ctx, a, in)
 		a.close()
 	}
 	if ctx.Err() != nil {
 		return cli.ExitInterrupted
 	}
+
 	var exitErr *exitError
 	switch {
 	case err == nil:
@@ -113,10 +115,11 @@ func (t *adminTool) run(ctx context.Context, e *cli.Env, args []string) int {
 		}
 		return exitErr.code
 	}
+
 	line, _, _ := strings.Cut(cli.ErrorMessage(err), "\n")
 	fmt.Fprintln(e.Stderr, javaExceptionPrefix(err)+line)
 	e.PrintHint(err)
-	return cmp.Or(c.failureCode, exitToolFailed)
+	return cmp.Or(command.failureCode, exitToolFailed)
 }
 
 // printHelp prints the help of the named subcommand, or of all subcommands.
@@ -125,17 +128,18 @@ func (t *adminTool) printHelp(e *cli.Env, names []string) int {
 		fmt.Fprint(e.Stdout, helpOnHelp)
 		return 0
 	}
-	one := *t
+
+	selected := *t
 	if len(names) > 0 {
-		one.commands = slices.DeleteFunc(slices.Clone(t.commands), func(c toolCommand) bool {
+		selected.commands = slices.DeleteFunc(slices.Clone(t.commands), func(c toolCommand) bool {
 			return strings.TrimLeft(c.name, "-") != strings.TrimLeft(names[0], "-")
 		})
-		if len(one.commands) == 0 {
+		if len(selected.commands) == 0 {
 			fmt.Fprintf(e.Stderr, "Sorry, unknown command '%s'.\n", names[0])
 			return exitToolUsage
 		}
 	}
-	one.printUsage(e.Stdout)
+	selected.printUsage(e.Stdout)
 	return 0
 }
 
@@ -146,15 +150,18 @@ func (c *toolCommand) parseArgs(args []string) (*subcommandArgs, error) {
 		in.operands = args
 		return in, nil
 	}
-	for _, need := range c.required {
-		rest, value, given, err := cli.ExtractOptionValue(args, need[0])
+
+	for _, required := range c.required {
+		option, ifMissing := required[0], required[1]
+		rest, value, given, err := cli.ExtractOptionValue(args, option)
 		if err != nil || !given {
-			return nil, errors.New(need[1])
+			return nil, errors.New(ifMissing)
 		}
 		args = rest
-		in.values[need[0]] = value
-		in.given[need[0]] = true
+		in.values[option] = value
+		in.given[option] = true
 	}
+
 	for _, option := range c.optional {
 		rest, value, given, err := cli.ExtractOptionValue(args, option)
 		if err != nil {
@@ -164,14 +171,15 @@ func (c *toolCommand) parseArgs(args []string) (*subcommandArgs, error) {
 		in.values[option] = value
 		in.given[option] = given
 	}
-	for _, a := range args {
+
+	for _, arg := range args {
 		switch {
-		case slices.Contains(c.flags, a):
-			in.given[a] = true
-		case len(in.operands) == c.maxOperands || strings.HasPrefix(a, "-") && len(a) > 1:
+		case slices.Contains(c.flags, arg):
+			in.given[arg] = true
+		case len(in.operands) == c.maxOperands || strings.HasPrefix(arg, "-") && len(arg) > 1:
 			return nil, fmt.Errorf("%s: Too many arguments", c.name)
 		default:
-			in.operands = append(in.operands, a)
+			in.operands = append(in.operands, arg)
 		}
 	}
 	return in, nil
@@ -200,11 +208,13 @@ func javaExceptionPrefix(err error) string {
 	case dfs.IllegalArgument, dfs.SafeMode, dfs.SnapshotAccess:
 		return "RemoteException: "
 	}
+
 	var remote *hadooprpc.RemoteError
 	if !errors.As(err, &remote) {
 		return ""
 	}
-	if class := remote.Class[strings.LastIndexByte(remote.Class, '.')+1:]; slices.Contains(unwrappedExceptions, class) {
+	class := remote.Class[strings.LastIndexByte(remote.Class, '.')+1:]
+	if slices.Contains(unwrappedExceptions, class) {
 		return class + ": "
 	}
 	return "RemoteException: "

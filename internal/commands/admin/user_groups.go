@@ -16,6 +16,7 @@ func Groups(ctx context.Context, e *cli.Env, args []string) int {
 		fmt.Fprintln(e.Stdout, "Prints the groups of the given users, or of the current user.")
 		return 0
 	}
+
 	var c *client.Client
 	if err == nil {
 		c, err = e.OpenDefaultClient()
@@ -25,6 +26,7 @@ func Groups(ctx context.Context, e *cli.Env, args []string) int {
 		return cli.ExitUsage
 	}
 	defer c.Close()
+
 	if len(args) == 0 {
 		args = []string{e.User}
 	}
@@ -37,9 +39,10 @@ func Groups(ctx context.Context, e *cli.Env, args []string) int {
 			e.PrintError("groups", err)
 			return cli.ExitUsage
 		}
+
 		fmt.Fprintf(e.Stdout, "%s :", user)
-		for _, g := range groups {
-			fmt.Fprintf(e.Stdout, " %s", g)
+		for _, group := range groups {
+			fmt.Fprintf(e.Stdout, " %s", group)
 		}
 		fmt.Fprintln(e.Stdout)
 	}
