@@ -72,11 +72,7 @@ var subcommands = map[string]struct {
 	minArgs, maxArgs int
 	flags            string
 }{
-	"create": {
-		1,
-		1,
-		"path delete-snapshot from-snapshot",
-	},
+	"create":  {1, 1, "path delete-snapshot from-snapshot"},
 	"list":    {1, 3, ""},
 	"verify":  {1, 2, ""},
 	"restore": {1, 2, "path to overwrite"},
@@ -87,30 +83,36 @@ var subcommands = map[string]struct {
 func Run(ctx context.Context, e *cli.Env, args []string) int {
 	e, args, err := e.ParseGenericOptions(args)
 	c := &backupCommand{e: e}
-	set := pflag.NewFlagSet("fs backup", pflag.ContinueOnError)
-	set.SetOutput(io.Discard)
-	set.SortFlags = false
-	set.StringVar(&c.path, "path", "/", "save or restore only this `path`")
-	set.StringVar(&c.to, "to", "", "restore to this `path` instead of the original location")
-	set.BoolVar(&c.overwrite, "overwrite", false, "replace existing files whose contents differ")
-	set.BoolVar(&c.dropSnapshot, "delete-snapshot", false, "delete the snapshot after the backup; the next backup then compares checksums")
-	set.StringVar(&c.frozen, "from-snapshot", "", "copy this `tree`, an existing snapshot of --path, instead of creating a snapshot")
-	set.IntVar(&c.workers, "workers", 16, "number of files to copy concurrently")
+
+	flags := pflag.NewFlagSet("fs backup", pflag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	flags.SortFlags = false
+	flags.StringVar(&c.path, "path", "/", "save or restore only this `path`")
+	flags.StringVar(&c.to, "to", "", "restore to this `path` instead of the original location")
+	flags.BoolVar(&c.overwrite, "overwrite", false, "replace existing files whose contents differ")
+	flags.BoolVar(&c.dropSnapshot, "delete-snapshot", false,
+		"delete the snapshot after the backup; the next backup then compares checksums")
+	flags.StringVar(&c.frozen, "from-snapshot", "",
+		"copy this `tree`, an existing snapshot of --path, instead of creating a snapshot")
+	flags.IntVar(&c.workers, "workers", 16, "number of files to copy concurrently")
+
 	if err == nil {
-		err = set.Parse(args)
+		err = flags.Parse(args)
 	}
 	if errors.Is(err, pflag.ErrHelp) {
-		fmt.Fprint(e.Stdout, usage+set.FlagUsagesWrapped(80))
+		fmt.Fprint(e.Stdout, usage+flags.FlagUsagesWrapped(80))
 		return 0
 	}
+
 	if err == nil {
-		err = c.validateArgs(set)
+		err = c.validateArgs(flags)
 	} else {
-		err = cli.AsUsageError(cli.AddFlagSuggestion(set, err))
+		err = cli.AsUsageError(cli.AddFlagSuggestion(flags, err))
 	}
 	if err == nil {
 		err = c.run(ctx)
 	}
+
 	switch {
 	case ctx.Err() != nil:
 		return cli.ExitInterrupted
@@ -130,44 +132,51 @@ func Run(ctx context.Context, e *cli.Env, args []string) int {
 var errReported = errors.New("completed with errors")
 
 // validateArgs checks the subcommand, its arguments and flags, and normalizes the paths.
-func (c *backupCommand) validateArgs(set *pflag.FlagSet) error {
-	if set.NArg() == 0 {
+func (c *backupCommand) validateArgs(flags *pflag.FlagSet) error {
+	if flags.NArg() == 0 {
 		return cli.Usagef("want create, list, verify, restore or delete")
 	}
-	c.verb, c.args = set.Arg(0), set.Args()[1:]
-	v, ok := subcommands[c.verb]
+	c.verb, c.args = flags.Arg(0), flags.Args()[1:]
+	spec, ok := subcommands[c.verb]
 	switch {
 	case !ok:
 		return cli.Usagef("unknown command %q: want create, list, verify, restore or delete", c.verb)
-	case len(c.args) < v.minArgs:
+	case len(c.args) < spec.minArgs:
 		return cli.Usagef("%s: an argument is missing", c.verb)
-	case len(c.args) > v.maxArgs:
-		return cli.Usagef("%s: unexpected argument %q", c.verb, c.args[v.maxArgs])
+	case len(c.args) > spec.maxArgs:
+		return cli.Usagef("%s: unexpected argument %q", c.verb, c.args[spec.maxArgs])
 	case c.workers < 1 || c.workers > 1000:
 		return cli.Usagef("--workers %d: want 1 to 1000", c.workers)
 	}
+
 	var invalid error
-	set.Visit(func(f *pflag.Flag) {
-		if f.Name != "workers" && !slices.Contains(strings.Fields(v.flags), f.Name) {
+	flags.Visit(func(f *pflag.Flag) {
+		if f.Name != "workers" && !slices.Contains(strings.Fields(spec.flags), f.Name) {
 			invalid = cli.Usagef("%s has no --%s", c.verb, f.Name)
 		}
 	})
-	for _, p := range []*string{&c.path, &c.to, &c.frozen} {
-		if invalid == nil && *p != "" {
-			if u := cli.SplitURI(*p); u.Scheme == "hdfs" {
-				if here, err := c.e.DefaultHDFSAuthority(); err != nil || u.Authority != "" && u.Authority != here {
-					return cli.Usagef("%s is not in the cluster hdfs://%s: select its cluster with -fs", *p, here)
+
+	// Reduce each path to a clean absolute path in the cluster.
+	for _, pathFlag := range []*string{&c.path, &c.to, &c.frozen} {
+		if invalid == nil && *pathFlag != "" {
+			if uri := cli.SplitURI(*pathFlag); uri.Scheme == "hdfs" {
+				authority, err := c.e.DefaultHDFSAuthority()
+				if err != nil || uri.Authority != "" && uri.Authority != authority {
+					return cli.Usagef("%s is not in the cluster hdfs://%s: select its cluster with -fs",
+						*pathFlag, authority)
 				}
-				*p = u.Path
+				*pathFlag = uri.Path
 			}
-			if _, err := dfs.PathComponents(*p); err != nil {
-				invalid = cli.Usagef("%s: want an absolute path", *p)
+			if _, err := dfs.PathComponents(*pathFlag); err != nil {
+				invalid = cli.Usagef("%s: want an absolute path", *pathFlag)
 			}
-			*p = path.Clean(*p)
+			*pathFlag = path.Clean(*pathFlag)
 		}
 	}
+
 	if len(c.args) > 1 && !isBackupName(c.args[1]) {
-		return cli.Usagef("unknown backup ID %q: fs backup list shows the IDs, such as %s", c.args[1], backupNameLayout)
+		return cli.Usagef("unknown backup ID %q: fs backup list shows the IDs, such as %s",
+			c.args[1], backupNameLayout)
 	}
 	return invalid
 }
@@ -179,14 +188,15 @@ func (c *backupCommand) run(ctx context.Context) error {
 	}
 	defer closeStore()
 	c.store = s
-	do := map[string]func(context.Context) error{
+
+	handlers := map[string]func(context.Context) error{
 		"create":  c.createBackup,
 		"list":    c.listBackupsOrFiles,
 		"verify":  c.verifyBackups,
 		"restore": c.restoreBackup,
 		"delete":  c.deleteSelectedBackup,
 	}
-	return do[c.verb](ctx)
+	return handlers[c.verb](ctx)
 }
 
 // warnf prints a message to standard error. It is safe for concurrent use.
@@ -201,58 +211,59 @@ func (c *backupCommand) createBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r, ok := c.store.(*hdfsStore); ok && r.authority == authority {
-		return cli.Usagef("%s is in the cluster that is being backed up: the backup would be lost together with the cluster", r)
+	if remote, ok := c.store.(*hdfsStore); ok && remote.authority == authority {
+		return cli.Usagef("%s is in the cluster that is being backed up: "+
+			"the backup would be lost together with the cluster", remote)
 	}
+
 	cluster, err := c.e.OpenClient(authority)
 	if err != nil {
 		return err
 	}
 	defer cluster.Close()
-	begun := time.Now()
+
+	start := time.Now()
 	c.meter = c.e.NewProgressMeter()
-	b := newBackupCreator(cluster, c.store, backupMetadata{Source: "hdfs://" + authority, Path: c.path, ReadOnlyPath: c.frozen}, 10000, 1<<30)
-	b.dropSnapshot = c.dropSnapshot
-	b.workers = c.workers
-	b.logf = c.warnf
-	b.meter = c.meter
+	request := backupMetadata{Source: "hdfs://" + authority, Path: c.path, ReadOnlyPath: c.frozen}
+	creator := newBackupCreator(cluster, c.store, request, 10000, 1<<30)
+	creator.dropSnapshot = c.dropSnapshot
+	creator.workers = c.workers
+	creator.logf = c.warnf
+	creator.meter = c.meter
+
 	nodes, err := c.e.Config.NameNodeRPCAddresses(authority)
 	if err != nil {
 		return err
 	}
-	b.setRestorePoint = newRestorePointSetter(c.e, nodes)
-	b.logFlushedLengths = func(ctx context.Context) ([]control.UnknownLength, error) {
+	creator.setRestorePoint = newRestorePointSetter(c.e, nodes)
+	creator.logFlushedLengths = func(ctx context.Context) ([]control.UnknownLength, error) {
 		return cli.LogFlushedLengths(ctx, c.e, nodes, c.path)
 	}
-	err = b.run(ctx)
+
+	err = creator.run(ctx)
 	c.meter.Close()
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(
-		c.e.Stdout,
-		"%s: %d files and %d directories, %s; %d files copied, %s in %.1f s\n",
-		b.name,
-		b.meta.Files,
-		b.meta.Directories,
-		cli.FormatBinarySize(b.meta.Bytes, "B", 1),
-		b.blobs.files.Load(),
-		cli.FormatBinarySize(b.blobs.bytes.Load(), "B", 1),
-		time.Since(begun).Seconds(),
-	)
 
-	for _, file := range b.meta.Incomplete {
+	fmt.Fprintf(c.e.Stdout, "%s: %d files and %d directories, %s; %d files copied, %s in %.1f s\n",
+		creator.name, creator.meta.Files, creator.meta.Directories,
+		cli.FormatBinarySize(creator.meta.Bytes, "B", 1),
+		creator.blobs.files.Load(), cli.FormatBinarySize(creator.blobs.bytes.Load(), "B", 1),
+		time.Since(start).Seconds())
+
+	for _, file := range creator.meta.Incomplete {
 		c.warnf("%s was open, and its copy may lack flushed bytes; back it up again once it is closed", file)
 	}
-	if b.meta.Missing > 0 {
-		c.warnf("%d files could not be read and are not in the backup", b.meta.Missing)
+	if creator.meta.Missing > 0 {
+		c.warnf("%d files could not be read and are not in the backup", creator.meta.Missing)
 	}
-	if b.isResumed && c.frozen == "" {
+	if creator.isResumed && c.frozen == "" {
 		// The resumed backup lacks what has been written since the interrupted command began.
 		c.warnf("creating another backup, of the current state")
 		return c.createBackup(ctx)
 	}
-	if b.meta.Missing > 0 || len(b.meta.Incomplete) > 0 {
+	if creator.meta.Missing > 0 || len(creator.meta.Incomplete) > 0 {
 		return errReported
 	}
 	return nil
@@ -260,7 +271,9 @@ func (c *backupCommand) createBackup(ctx context.Context) error {
 
 // newRestorePointSetter returns a function that creates or deletes a restore point, which is a
 // snapshot of the cluster's whole file system.
-func newRestorePointSetter(e *cli.Env, nodes []string) func(ctx context.Context, name string, create bool) error {
+func newRestorePointSetter(
+	e *cli.Env, nodes []string,
+) func(ctx context.Context, name string, create bool) error {
 	return func(ctx context.Context, name string, create bool) error {
 		_, err := cli.CallLeader(ctx, e, nodes, func(c *control.AdminClient) (struct{}, error) {
 			if create {
@@ -275,12 +288,13 @@ func newRestorePointSetter(e *cli.Env, nodes []string) func(ctx context.Context,
 // openSelectedBackup opens the backup named on the command line, or else the newest one.
 func (c *backupCommand) openSelectedBackup(ctx context.Context) (*storedBackup, error) {
 	if len(c.args) > 1 {
-		p, err := openBackup(ctx, c.store, c.args[1])
+		backup, err := openBackup(ctx, c.store, c.args[1])
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("%s has no backup %s", c.store, c.args[1])
 		}
-		return p, err
+		return backup, err
 	}
+
 	names, err := listBackups(ctx, c.store)
 	if err == nil && len(names) == 0 {
 		err = fmt.Errorf("%s has no completed backup", c.store)
@@ -302,70 +316,74 @@ func (c *backupCommand) listBackupsOrFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := tabwriter.NewWriter(c.e.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "BACKUP ID\tFILES\tSIZE\tOF")
+
+	table := tabwriter.NewWriter(c.e.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "BACKUP ID\tFILES\tSIZE\tOF")
 	for _, name := range names {
-		p, err := openBackup(ctx, c.store, name)
+		backup, err := openBackup(ctx, c.store, name)
 		if err != nil {
-			fmt.Fprintf(w, "%s\t\t\t%v\n", name, err)
+			fmt.Fprintf(table, "%s\t\t\t%v\n", name, err)
 			continue
 		}
-		missing := ""
-		if p.Missing > 0 {
-			missing = fmt.Sprintf(", without %d files that could not be read", p.Missing)
+
+		caveats := ""
+		if backup.Missing > 0 {
+			caveats = fmt.Sprintf(", without %d files that could not be read", backup.Missing)
 		}
-		if len(p.Incomplete) > 0 {
-			missing += fmt.Sprintf(", with %d open files that may be incomplete", len(p.Incomplete))
+		if len(backup.Incomplete) > 0 {
+			caveats += fmt.Sprintf(", with %d open files that may be incomplete", len(backup.Incomplete))
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s%s%s\n", name, p.Files, cli.FormatBinarySize(p.Bytes, "B", 1), p.Source, p.Path, missing)
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s%s%s\n",
+			name, backup.Files, cli.FormatBinarySize(backup.Bytes, "B", 1), backup.Source, backup.Path, caveats)
 	}
-	return w.Flush()
+	return table.Flush()
 }
 
 func (c *backupCommand) listFiles(ctx context.Context) error {
-	p, err := c.openSelectedBackup(ctx)
+	backup, err := c.openSelectedBackup(ctx)
 	if err != nil {
 		return err
 	}
-	only := "/"
+
+	subtree := "/"
 	if len(c.args) > 2 {
-		only = path.Clean(c.args[2])
+		subtree = path.Clean(c.args[2])
 	}
+
 	matched := false
-	err = p.forEachEntry(ctx, func(e *manifestEntry) error {
-		if e.Path != only && !strings.HasPrefix(e.Path, strings.TrimSuffix(only, "/")+"/") {
+	printEntry := func(entry *manifestEntry) error {
+		if entry.Path != subtree && !strings.HasPrefix(entry.Path, strings.TrimSuffix(subtree, "/")+"/") {
 			return nil
 		}
 		matched = true
+
 		kind := "-"
-		if e.isDir() {
+		if entry.isDir() {
 			kind = "d"
 		}
-		mode := dfs.Access(e.Mode>>6).RWXString() + dfs.Access(e.Mode>>3).RWXString() + dfs.Access(e.Mode).RWXString()
-		_, err := fmt.Fprintf(
-			c.e.Stdout,
-			"%s%s %s %s %d %s %s\n",
-			kind,
-			mode,
-			e.Owner,
-			e.Group,
-			e.Length,
-			time.UnixMilli(e.ModTime).Format("2006-01-02 15:04"),
-			e.Path,
-		)
+		mode := dfs.Access(entry.Mode>>6).RWXString() +
+			dfs.Access(entry.Mode>>3).RWXString() +
+			dfs.Access(entry.Mode).RWXString()
+		modified := time.UnixMilli(entry.ModTime).Format("2006-01-02 15:04")
+		_, err := fmt.Fprintf(c.e.Stdout, "%s%s %s %s %d %s %s\n",
+			kind, mode, entry.Owner, entry.Group, entry.Length, modified, entry.Path)
 		return err
-	}, func(err error) error { return err })
+	}
+
+	err = backup.forEachEntry(ctx, printEntry, func(err error) error { return err })
 	if err == nil && !matched {
-		err = fmt.Errorf("%s has no %s", p.name, only)
+		err = fmt.Errorf("%s has no %s", backup.name, subtree)
 	}
 	return err
 }
 
 func (c *backupCommand) verifyBackups(ctx context.Context) error {
 	names := c.args[1:]
+
+	// The backup must exist. If it is corrupt, the verifier reports that.
 	_, err := c.openSelectedBackup(ctx)
-	var d *corruptionError
-	if err != nil && !errors.As(err, &d) {
+	var corruption *corruptionError
+	if err != nil && !errors.As(err, &corruption) {
 		return err
 	}
 	if len(names) == 0 {
@@ -373,6 +391,7 @@ func (c *backupCommand) verifyBackups(ctx context.Context) error {
 			return err
 		}
 	}
+
 	c.meter = c.e.NewProgressMeter()
 	v := &verifier{s: c.store, workers: c.workers, logf: c.warnf, meter: c.meter}
 	err = v.run(ctx, names)
@@ -380,22 +399,18 @@ func (c *backupCommand) verifyBackups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(
-		c.e.Stdout,
-		"%d backups, %d files, %s read; %d corrupt\n",
-		len(names),
-		v.files,
-		cli.FormatBinarySize(v.bytes, "B", 1),
-		len(v.corruptBlobs)+v.corruptParts,
-	)
-	if len(v.corruptBlobs)+v.corruptParts > 0 {
+
+	corrupt := len(v.corruptBlobs) + v.corruptParts
+	fmt.Fprintf(c.e.Stdout, "%d backups, %d files, %s read; %d corrupt\n",
+		len(names), v.files, cli.FormatBinarySize(v.bytes, "B", 1), corrupt)
+	if corrupt > 0 {
 		return errReported
 	}
 	return nil
 }
 
 func (c *backupCommand) restoreBackup(ctx context.Context) error {
-	p, err := c.openSelectedBackup(ctx)
+	backup, err := c.openSelectedBackup(ctx)
 	if err != nil {
 		return err
 	}
@@ -404,30 +419,38 @@ func (c *backupCommand) restoreBackup(ctx context.Context) error {
 		return err
 	}
 	defer cluster.Close()
+
 	if c.path == "/" {
-		c.path = p.Path // by default, restore the backup's whole subtree
+		c.path = backup.Path // by default, restore the backup's whole subtree
 	}
 	c.to = cmp.Or(c.to, c.path)
-	begun := time.Now()
+
+	start := time.Now()
 	c.meter = c.e.NewProgressMeter()
-	r := &restorer{c: cluster, p: p, subtree: c.path, dest: c.to, overwrite: c.overwrite, workers: c.workers, logf: c.warnf, meter: c.meter}
+	r := &restorer{
+		c:         cluster,
+		p:         backup,
+		subtree:   c.path,
+		dest:      c.to,
+		overwrite: c.overwrite,
+		workers:   c.workers,
+		logf:      c.warnf,
+		meter:     c.meter,
+	}
 	err = r.run(ctx)
 	c.meter.Close()
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(
-		c.e.Stdout,
-		"%s: %d files restored, %s in %.1f s",
-		p.name,
-		r.files.Load(),
-		cli.FormatBinarySize(r.bytes.Load(), "B", 1),
-		time.Since(begun).Seconds(),
-	)
+
+	fmt.Fprintf(c.e.Stdout, "%s: %d files restored, %s in %.1f s",
+		backup.name, r.files.Load(), cli.FormatBinarySize(r.bytes.Load(), "B", 1),
+		time.Since(start).Seconds())
 	if n := r.alreadyPresent.Load(); n > 0 {
 		fmt.Fprintf(c.e.Stdout, "; %d already present", n)
 	}
 	fmt.Fprintln(c.e.Stdout)
+
 	if n := r.failed.Load(); n > 0 {
 		c.warnf("%d files and directories were not restored", n)
 		return errReported
@@ -436,14 +459,15 @@ func (c *backupCommand) restoreBackup(ctx context.Context) error {
 }
 
 func (c *backupCommand) deleteSelectedBackup(ctx context.Context) error {
-	p, err := c.openSelectedBackup(ctx)
+	backup, err := c.openSelectedBackup(ctx)
 	if err != nil {
 		return err
 	}
-	n, err := deleteBackup(ctx, c.store, p.name)
+
+	blobsRemoved, err := deleteBackup(ctx, c.store, backup.name)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.e.Stdout, "deleted %s and %d files that no other backup needs\n", p.name, n)
+	fmt.Fprintf(c.e.Stdout, "deleted %s and %d files that no other backup needs\n", backup.name, blobsRemoved)
 	return nil
 }

@@ -102,28 +102,31 @@ type storedBackup struct {
 
 // openBackup reads and verifies the metadata of the named backup.
 func openBackup(ctx context.Context, s store, name string) (*storedBackup, error) {
-	p := &storedBackup{name: name, s: s, sums: map[string]string{}}
+	backup := &storedBackup{name: name, s: s, sums: map[string]string{}}
 	text, err := readFileFromStore(ctx, s, name+"/"+sumsFile)
 	if err != nil {
 		return nil, err
 	}
+
 	for line := range strings.Lines(string(text)) {
 		sum, file, ok := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
 		if !ok || len(sum) != 64 {
 			return nil, &corruptionError{name + "/" + sumsFile, fmt.Sprintf("line %q", line)}
 		}
-		p.sums[file] = sum
+		backup.sums[file] = sum
 	}
-	if text, err = p.readVerifiedFile(ctx, metadataFile); err != nil {
+
+	if text, err = backup.readVerifiedFile(ctx, metadataFile); err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(text, &p.backupMetadata); err != nil {
+	if err := json.Unmarshal(text, &backup.backupMetadata); err != nil {
 		return nil, &corruptionError{name + "/" + metadataFile, err.Error()}
 	}
-	if p.Format != formatVersion {
-		return nil, fmt.Errorf("%s/%s has the unsupported format %d (this program reads %d)", s, name, p.Format, formatVersion)
+	if backup.Format != formatVersion {
+		return nil, fmt.Errorf("%s/%s has the unsupported format %d (this program reads %d)",
+			s, name, backup.Format, formatVersion)
 	}
-	return p, nil
+	return backup, nil
 }
 
 const (
@@ -138,7 +141,10 @@ func (b *storedBackup) readVerifiedFile(ctx context.Context, file string) ([]byt
 		return nil, err
 	}
 	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != b.sums[file] {
-		return nil, &corruptionError{b.name + "/" + file, "its checksum differs from the one that " + sumsFile + " records"}
+		return nil, &corruptionError{
+			b.name + "/" + file,
+			"its checksum differs from the one that " + sumsFile + " records",
+		}
 	}
 	return text, nil
 }
@@ -152,30 +158,32 @@ func (b *storedBackup) readManifestPart(ctx context.Context, n int) ([]*manifest
 	return parseManifestPart(b.name+"/"+manifestPartName(n), text)
 }
 
-func parseManifestPart(name string, text []byte) (list []*manifestEntry, err error) {
+func parseManifestPart(name string, text []byte) (entries []*manifestEntry, err error) {
 	for line := range bytes.Lines(text) {
-		e, err := parseManifestEntry(strings.TrimSuffix(string(line), "\n"))
+		entry, err := parseManifestEntry(strings.TrimSuffix(string(line), "\n"))
 		if err != nil {
 			return nil, &corruptionError{name, err.Error()}
 		}
-		list = append(list, e)
+		entries = append(entries, entry)
 	}
-	return list, nil
+	return entries, nil
 }
 
 // forEachEntry calls f for every manifest entry. If a manifest file is unreadable, it calls
 // onError, and continues with the next file if onError returns nil.
-func (b *storedBackup) forEachEntry(ctx context.Context, f func(*manifestEntry) error, onError func(error) error) error {
+func (b *storedBackup) forEachEntry(
+	ctx context.Context, f func(*manifestEntry) error, onError func(error) error,
+) error {
 	for n := 1; n <= b.Parts; n++ {
-		list, err := b.readManifestPart(ctx, n)
+		entries, err := b.readManifestPart(ctx, n)
 		if err != nil {
 			if err = onError(err); err != nil {
 				return err
 			}
 			continue
 		}
-		for _, e := range list {
-			if err := f(e); err != nil {
+		for _, entry := range entries {
+			if err := f(entry); err != nil {
 				return err
 			}
 		}

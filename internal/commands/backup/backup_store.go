@@ -22,7 +22,8 @@ type store interface {
 	String() string
 	open(ctx context.Context, name string) (io.ReadCloser, error)
 	fileSize(ctx context.Context, name string) (int64, error)
-	listNames(ctx context.Context, dir string) ([]string, error) // listNames returns nothing if dir does not exist
+	// listNames returns nothing if dir does not exist.
+	listNames(ctx context.Context, dir string) ([]string, error)
 	mkdir(ctx context.Context, dir string) error
 	writeFileAtomically(ctx context.Context, name string, text []byte) error
 	create(ctx context.Context, name string) (writableFile, error) // create replaces an existing file
@@ -47,27 +48,30 @@ var errBusy = errors.New("another fs backup is using it")
 // openBackupStore opens the directory that holds the backups. dirArg is a local path or an hdfs://
 // URI.
 func openBackupStore(e *cli.Env, dirArg string) (s store, closeStore func(), err error) {
-	u := cli.SplitURI(dirArg)
-	switch u.Scheme {
+	uri := cli.SplitURI(dirArg)
+	switch uri.Scheme {
 	case "", "file":
-		root := e.LocalPath(cli.ToOSPath(u.Path))
+		root := e.LocalPath(cli.ToOSPath(uri.Path))
 		return &localStore{vfs.OS(), filepath.ToSlash(root)}, func() {}, nil
 	case "hdfs":
 	default:
 		return nil, nil, cli.Usagef("%s: the backup must be a local directory or a directory in HDFS", dirArg)
 	}
-	p, err := cli.ParsePath(dirArg)
-	if err == nil && (p.Authority == "" || p.Path == "/") {
+
+	location, err := cli.ParsePath(dirArg)
+	if err == nil && (location.Authority == "" || location.Path == "/") {
 		err = cli.Usagef("%s: want hdfs://HOST:PORT/DIRECTORY", dirArg)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err := e.OpenClient(p.Authority)
+
+	c, err := e.OpenClient(location.Authority)
 	if err != nil {
 		return nil, nil, err
 	}
-	return &hdfsStore{c, p.Authority, p.Path}, func() { _ = c.Close() }, nil // a close error is harmless: all written files are closed
+	closeClient := func() { _ = c.Close() } // a close error is harmless: all written files are closed
+	return &hdfsStore{c, location.Authority, location.Path}, closeClient, nil
 }
 
 // localStore stores backups in a local directory.
@@ -93,16 +97,16 @@ func (l *localStore) open(_ context.Context, name string) (io.ReadCloser, error)
 	if err != nil {
 		return nil, err
 	}
-	n, err := f.Size()
+	size, err := f.Size()
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return localReader{io.NewSectionReader(f, 0, n), f}, nil
+	return localReader{io.NewSectionReader(f, 0, size), f}, nil
 }
 
 func (l *localStore) fileSize(_ context.Context, name string) (int64, error) {
-	e, err := l.disk.Stat(l.fullPath(name))
-	return e.Size, err
+	entry, err := l.disk.Stat(l.fullPath(name))
+	return entry.Size, err
 }
 
 func (l *localStore) listNames(_ context.Context, dir string) (names []string, err error) {
@@ -110,8 +114,8 @@ func (l *localStore) listNames(_ context.Context, dir string) (names []string, e
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	for _, e := range list {
-		names = append(names, e.Name)
+	for _, entry := range list {
+		names = append(names, entry.Name)
 	}
 	return names, err
 }
@@ -165,16 +169,17 @@ func (l *localStore) rename(_ context.Context, from, to string) error {
 }
 
 func (l *localStore) remove(ctx context.Context, name string) error {
-	e, err := l.disk.Stat(l.fullPath(name))
-	if err == nil && e.Dir {
+	entry, err := l.disk.Stat(l.fullPath(name))
+	if err == nil && entry.Dir {
 		var names []string
 		names, err = l.listNames(ctx, name)
-		for _, n := range names {
+		for _, child := range names {
 			if err == nil {
-				err = l.remove(ctx, path.Join(name, n))
+				err = l.remove(ctx, path.Join(name, child))
 			}
 		}
 	}
+
 	if err == nil {
 		err = l.disk.Remove(l.fullPath(name))
 	}
@@ -191,6 +196,7 @@ func (l *localStore) lock(context.Context) (io.Closer, error) {
 	if err := l.disk.MkdirAll(l.root); err != nil { // MkdirAll rejects directories that other users created
 		return nil, err
 	}
+
 	c, err := l.disk.Lock(l.fullPath("lock"))
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, fmt.Errorf("%s: %w", l, errBusy)
@@ -208,7 +214,8 @@ func listBackups(ctx context.Context, s store) ([]string, error) {
 
 // isBackupName reports whether name has the form of a backup's name, such as 20261223-161500.
 func isBackupName(name string) bool {
-	return len(name) == len(backupNameLayout) && name[8] == '-' && strings.Trim(name[:8]+name[9:], "0123456789") == ""
+	return len(name) == len(backupNameLayout) && name[8] == '-' &&
+		strings.Trim(name[:8]+name[9:], "0123456789") == ""
 }
 
 const backupNameLayout = "20060102-150405"

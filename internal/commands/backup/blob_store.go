@@ -49,33 +49,41 @@ func (s sourceReader) Read(p []byte) (int, error) {
 
 // storeFileContents stores a file's contents as a blob and returns their SHA-256 and CRC32C. The
 // blob gets its final name only once it is complete and durable.
-func (b *blobStore) storeFileContents(ctx context.Context, in io.ReadSeeker, inodeID uint64, length int64) (sha256Hex string, crc uint32, err error) {
-	c, err := b.startCopy(ctx, inodeID, length)
-	if err != nil || c.sum != "" {
-		return c.sum, c.sumCRC, err
+func (b *blobStore) storeFileContents(
+	ctx context.Context, in io.ReadSeeker, inodeID uint64, length int64,
+) (sha256Hex string, crc uint32, err error) {
+	blob, err := b.startCopy(ctx, inodeID, length)
+	if err != nil || blob.sum != "" {
+		return blob.sum, blob.sumCRC, err
 	}
-	resumedAt := c.n
-	err = c.copyRemainingBytes(ctx, in, length)
-	if closeErr := c.out.Close(); err != nil || closeErr != nil {
-		return "", 0, errors.Join(err, closeErr, c.cleanUpAfterFailure(context.WithoutCancel(ctx), err, closeErr == nil))
+
+	resumedAt := blob.n
+	err = blob.copyRemainingBytes(ctx, in, length)
+	if closeErr := blob.out.Close(); err != nil || closeErr != nil {
+		cleanupErr := blob.cleanUpAfterFailure(context.WithoutCancel(ctx), err, closeErr == nil)
+		return "", 0, errors.Join(err, closeErr, cleanupErr)
 	}
-	sha256Hex = hex.EncodeToString(c.sha.Sum(nil))
+
+	sha256Hex = hex.EncodeToString(blob.sha.Sum(nil))
 	name := blobFileName(sha256Hex)
 	if err := b.s.mkdir(ctx, path.Dir(name)); err != nil {
 		return "", 0, err
 	}
-	if err := b.s.rename(ctx, c.name, name); err != nil {
+	if err := b.s.rename(ctx, blob.name, name); err != nil {
 		return "", 0, err
 	}
+
+	// blobStore.sync makes the rename durable, before a manifest file refers to the blob.
 	b.mu.Lock()
 	b.unsyncedDirs[path.Dir(name)] = true
 	b.mu.Unlock()
+
 	b.files.Add(1)
-	b.bytes.Add(c.n - resumedAt)
-	if c.large {
-		err = c.saveProgress(ctx, sha256Hex)
+	b.bytes.Add(blob.n - resumedAt)
+	if blob.large {
+		err = blob.saveProgress(ctx, sha256Hex)
 	}
-	return sha256Hex, c.crc.Sum32(), err
+	return sha256Hex, blob.crc.Sum32(), err
 }
 
 // hasBlob reports whether file contents with the given SHA-256 and length are already stored.
@@ -93,6 +101,7 @@ func (b *blobStore) sync(ctx context.Context) error {
 	dirs := b.unsyncedDirs
 	b.unsyncedDirs = map[string]bool{}
 	b.mu.Unlock()
+
 	for dir := range dirs {
 		if err := b.s.sync(ctx, dir); err != nil {
 			return err

@@ -56,17 +56,26 @@ type backupCreator struct {
 
 // newBackupCreator returns a backupCreator. It starts a new manifest file after maxPartEntries
 // entries or after copying maxPartBytes bytes.
-func newBackupCreator(c *client.Client, s store, request backupMetadata, maxPartEntries int, maxPartBytes int64) *backupCreator {
-	b := &blobStore{s: s, progressInterval: max(maxPartBytes/4, 1), unsyncedDirs: map[string]bool{}}
+func newBackupCreator(
+	c *client.Client, s store, request backupMetadata, maxPartEntries int, maxPartBytes int64,
+) *backupCreator {
+	blobs := &blobStore{s: s, progressInterval: max(maxPartBytes/4, 1), unsyncedDirs: map[string]bool{}}
 	return &backupCreator{
-		c:        c,
-		s:        s,
-		request:  request,
-		workers:  1,
-		blobs:    b,
-		manifest: &manifestWriter{blobs: b, partEntries: maxPartEntries, partBytes: maxPartBytes, lastPublished: time.Now()},
+		c:       c,
+		s:       s,
+		request: request,
+		workers: 1,
+		blobs:   blobs,
+		manifest: &manifestWriter{
+			blobs:         blobs,
+			partEntries:   maxPartEntries,
+			partBytes:     maxPartBytes,
+			lastPublished: time.Now(),
+		},
 
-		logFlushedLengths: func(context.Context) ([]control.UnknownLength, error) { return nil, errors.ErrUnsupported },
+		logFlushedLengths: func(context.Context) ([]control.UnknownLength, error) {
+			return nil, errors.ErrUnsupported
+		},
 	}
 }
 
@@ -80,12 +89,14 @@ func (b *backupCreator) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
+
 	if err := writeReadmeIfMissing(ctx, b.s); err != nil {
 		return err
 	}
 	if b.snapshotPrefix, err = loadOrCreateStoreID(ctx, b.s); err != nil {
 		return err
 	}
+
 	if b.previous, err = b.findPreviousBackup(ctx); err != nil {
 		return err
 	}
@@ -95,18 +106,23 @@ func (b *backupCreator) run(ctx context.Context) (err error) {
 	if err := b.loadPreviousBackup(ctx); err != nil {
 		return err
 	}
-	err = parallelForEachOrdered(ctx, b.workers, func(yield func(*walkEntry) error) error { return b.tree.walk(ctx, b.resumeAfter, yield) },
-		func(e *walkEntry) error { return b.backUpFileOrDir(ctx, e) },
-		func(e *walkEntry) error {
-			b.meta.addEntryToTotals(&e.manifestEntry)
-			return b.manifest.add(ctx, &e.manifestEntry)
-		})
+
+	// Files are copied concurrently, but enter the manifest in the order of the walk, so that an
+	// interrupted backup can resume after the manifest's last path.
+	walk := func(yield func(*walkEntry) error) error { return b.tree.walk(ctx, b.resumeAfter, yield) }
+	backUp := func(entry *walkEntry) error { return b.backUpFileOrDir(ctx, entry) }
+	record := func(entry *walkEntry) error {
+		b.meta.addEntryToTotals(&entry.manifestEntry)
+		return b.manifest.add(ctx, &entry.manifestEntry)
+	}
+	err = parallelForEachOrdered(ctx, b.workers, walk, backUp, record)
 	if ctx.Err() != nil { // if interrupted, save progress so that the backup can be resumed
 		return errors.Join(ctx.Err(), b.manifest.flushManifestPart(context.WithoutCancel(ctx)))
 	}
 	if err != nil {
 		return err
 	}
+
 	if err := b.finish(ctx); err != nil {
 		return err
 	}
@@ -117,13 +133,13 @@ func (b *backupCreator) run(ctx context.Context) (err error) {
 func (b *backupCreator) findPreviousBackup(ctx context.Context) (*storedBackup, error) {
 	names, err := listBackups(ctx, b.s)
 	for i := len(names) - 1; i >= 0 && err == nil; i-- {
-		p, bad := openBackup(ctx, b.s, names[i])
-		if bad != nil {
-			b.logf("%s can't be used: %v", names[i], bad)
+		backup, openErr := openBackup(ctx, b.s, names[i])
+		if openErr != nil {
+			b.logf("%s can't be used: %v", names[i], openErr)
 			continue
 		}
-		if p.Path == b.request.Path {
-			return p, nil
+		if backup.Path == b.request.Path {
+			return backup, nil
 		}
 	}
 	return nil, err
@@ -135,8 +151,11 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err == nil && json.Unmarshal(text, &b.meta) == nil && b.meta.Path == b.request.Path &&
-		(b.meta.ReadOnlyPath == b.request.ReadOnlyPath || b.meta.RestorePoint != "" && b.request.ReadOnlyPath == "") {
+
+	hasUnfinished := err == nil && json.Unmarshal(text, &b.meta) == nil
+	isSameView := b.meta.ReadOnlyPath == b.request.ReadOnlyPath ||
+		b.meta.RestorePoint != "" && b.request.ReadOnlyPath == ""
+	if hasUnfinished && b.meta.Path == b.request.Path && isSameView {
 		b.tree = b.meta.openSourceTree(b.c)
 		_, err := b.c.Stat(ctx, b.tree.root)
 		if err == nil {
@@ -146,6 +165,8 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 			return err
 		}
 	}
+
+	// There is nothing to resume. Remove what an earlier run may have left.
 	b.deleteLeftoverRestorePoints(ctx)
 	if text != nil {
 		b.logf("the snapshot of the interrupted backup no longer exists: starting a new backup")
@@ -153,13 +174,17 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 	if err := b.s.remove(ctx, unfinishedDir); err != nil {
 		return err
 	}
+
 	b.meta = b.request
-	b.meta.Format, b.meta.Taken = formatVersion, time.Now().UTC().Truncate(time.Second)
+	b.meta.Format = formatVersion
+	b.meta.Taken = time.Now().UTC().Truncate(time.Second)
 	if b.request.ReadOnlyPath == "" {
-		b.meta.Snapshot = b.snapshotPrefix + b.meta.Taken.Format(backupNameLayout) + "-" + strings.ToLower(rand.Text()[:6])
+		suffix := strings.ToLower(rand.Text()[:6])
+		b.meta.Snapshot = b.snapshotPrefix + b.meta.Taken.Format(backupNameLayout) + "-" + suffix
 		if b.meta.Incomplete, err = b.captureOpenFiles(ctx); err != nil {
 			return b.wrapSnapshotError(err)
 		}
+
 		usePoint, err := b.prepareSource(ctx)
 		if err != nil {
 			return b.wrapSnapshotError(err)
@@ -171,9 +196,11 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 	}
 	b.meta.MadeSnapshottable = b.meta.MadeSnapshottable || b.previous != nil && b.previous.MadeSnapshottable
 	b.tree = b.meta.openSourceTree(b.c)
+
 	if err := b.s.mkdir(ctx, unfinishedDir); err != nil {
 		return err
 	}
+
 	// Record the name of the snapshot or restore point before creating it, so that the next backup
 	// can delete it if this backup is interrupted.
 	if _, err := b.meta.save(ctx, b.s); err != nil || b.request.ReadOnlyPath != "" {
@@ -190,19 +217,22 @@ func (b *backupCreator) startOrResume(ctx context.Context) error {
 }
 
 func (b *backupCreator) deleteLeftoverRestorePoints(ctx context.Context) {
-	left := []string{b.meta.RestorePoint}
+	points := []string{b.meta.RestorePoint}
 	if b.previous != nil {
-		left = append(left, b.previous.RestorePoint)
+		points = append(points, b.previous.RestorePoint)
 	}
-	for _, point := range left {
+	for _, point := range points {
 		if point != "" && b.setRestorePoint != nil {
-			_ = b.setRestorePoint(ctx, point, false) // ignore errors: the restore point is usually already deleted
+			// Ignore errors: the restore point is usually already deleted.
+			_ = b.setRestorePoint(ctx, point, false)
 		}
 	}
 }
 
 func (b *backupCreator) wrapSnapshotError(err error) error {
-	return fmt.Errorf("cannot create a snapshot of %s; --from-snapshot copies an existing snapshot or restore point: %s", b.request.Path, cli.ErrorMessage(err))
+	return fmt.Errorf("cannot create a snapshot of %s; "+
+		"--from-snapshot copies an existing snapshot or restore point: %s",
+		b.request.Path, cli.ErrorMessage(err))
 }
 
 // prepareSource reports whether the backup needs a restore point instead of a snapshot. It makes
@@ -210,14 +240,19 @@ func (b *backupCreator) wrapSnapshotError(err error) error {
 // below a snapshottable one can have snapshots.
 func (b *backupCreator) prepareSource(ctx context.Context) (usePoint bool, err error) {
 	dir := b.request.Path
-	list, err := b.c.SnapshottableDirs(ctx)
-	if err != nil || slices.ContainsFunc(list, func(d dfs.SnapshottableDir) bool { return d.Path() == dir }) {
+	snapshottable, err := b.c.SnapshottableDirs(ctx)
+	isSource := func(d dfs.SnapshottableDir) bool { return d.Path() == dir }
+	if err != nil || slices.ContainsFunc(snapshottable, isSource) {
 		return false, err
 	}
-	if st, err := b.c.Stat(ctx, dir); err == nil && st.Type == dfs.TypeDirectory && b.setRestorePoint != nil &&
-		dfs.Is(b.setRestorePoint(ctx, b.meta.Snapshot, false), dfs.NotFound) { // the name is new, so this only probes
+
+	// The name is new, so deleting a restore point of that name only probes for support.
+	status, err := b.c.Stat(ctx, dir)
+	canProbe := err == nil && status.Type == dfs.TypeDirectory && b.setRestorePoint != nil
+	if canProbe && dfs.Is(b.setRestorePoint(ctx, b.meta.Snapshot, false), dfs.NotFound) {
 		return true, nil
 	}
+
 	err = b.c.Admin().AllowSnapshot(ctx, dir)
 	b.meta.MadeSnapshottable = err == nil
 	return false, err
@@ -238,6 +273,7 @@ func (b *backupCreator) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	b.logf("resuming the backup of %s UTC, %d files are done", b.meta.Taken.Format(time.DateTime), b.meta.Files)
 	return b.blobs.removeTempFiles(ctx, "copy.")
 }
@@ -248,75 +284,83 @@ func (b *backupCreator) loadPreviousBackup(ctx context.Context) (err error) {
 	if b.previous == nil {
 		return nil
 	}
-	same := func(string) bool { return false }
+
+	isUnmodified := func(string) bool { return false }
 	if b.meta.Snapshot != "" && b.previous.Snapshot != "" && !b.previous.SnapshotDeleted {
 		changes, err := b.c.SnapshotDiff(ctx, b.meta.Path, b.previous.Snapshot, b.meta.Snapshot)
 		if err == nil {
-			same = newUnmodifiedPathFilter(b.meta.Path, changes)
+			isUnmodified = newUnmodifiedPathFilter(b.meta.Path, changes)
 		} else if ctx.Err() == nil {
-			b.logf("cannot get a snapshot diff to the last backup, comparing checksums instead: %s", cli.ErrorMessage(err))
+			b.logf("cannot get a snapshot diff to the last backup, comparing checksums instead: %s",
+				cli.ErrorMessage(err))
 		}
 	}
-	b.previousInodes, err = loadInodeIndex(ctx, b.previous, same, func(err error) { b.logf("%v", err) })
+
+	b.previousInodes, err = loadInodeIndex(ctx, b.previous, isUnmodified,
+		func(err error) { b.logf("%v", err) })
 	return err
 }
 
 // backUpFileOrDir fetches a path's attributes and copies its contents, unless already backed up.
-func (b *backupCreator) backUpFileOrDir(ctx context.Context, e *walkEntry) error {
-	old := b.previousInodes.find(e.ID)
-	if err := b.tree.fetchAttributes(ctx, e, old.unchangedACLAndXAttrs()); err != nil {
+func (b *backupCreator) backUpFileOrDir(ctx context.Context, entry *walkEntry) error {
+	old := b.previousInodes.find(entry.ID)
+	if err := b.tree.fetchAttributes(ctx, entry, old.unchangedACLAndXAttrs()); err != nil {
 		return err
 	}
-	if e.isDir() {
+	if entry.isDir() {
 		return nil
 	}
+
 	defer b.meter.AddCompleted(1, 0)
-	if e.st.Type != dfs.TypeFile {
-		e.Sum = sumMissing
-		b.logf("%s is not a file: skipped", e.Path)
+	if entry.st.Type != dfs.TypeFile {
+		entry.Sum = sumMissing
+		b.logf("%s is not a file: skipped", entry.Path)
 		return nil
 	}
-	if old != nil && old.length == uint64(e.Length) && old.modTime == e.ModTime {
-		same, err := b.isFileUnchanged(ctx, e, old)
+
+	if old != nil && old.length == uint64(entry.Length) && old.modTime == entry.ModTime {
+		unchanged, err := b.isFileUnchanged(ctx, entry, old)
 		if err != nil {
 			return err
 		}
-		if same {
-			e.Sum, e.CRC = hex.EncodeToString(old.sum[:]), old.crc
+		if unchanged {
+			entry.Sum, entry.CRC = hex.EncodeToString(old.sum[:]), old.crc
 			b.reused.Add(1)
 			return nil
 		}
 	}
-	err := b.copyFile(ctx, e)
+
+	err := b.copyFile(ctx, entry)
 	var readErr *sourceError
 	if !errors.As(err, &readErr) || ctx.Err() != nil {
 		return err
 	}
+
 	// If Stat fails too, assume that the cluster is down and abort the backup.
-	if _, statErr := b.c.Stat(ctx, e.sourcePath); statErr != nil {
+	if _, statErr := b.c.Stat(ctx, entry.sourcePath); statErr != nil {
 		return statErr
 	}
-	e.Sum, e.CRC = sumMissing, 0
-	b.logf("%s can't be read: %s", e.Path, cli.ErrorMessage(readErr.error))
+	entry.Sum, entry.CRC = sumMissing, 0
+	b.logf("%s can't be read: %s", entry.Path, cli.ErrorMessage(readErr.error))
 	return nil
 }
 
-func (b *backupCreator) copyFile(ctx context.Context, e *walkEntry) error {
-	in, err := b.c.Open(ctx, e.sourcePath)
+func (b *backupCreator) copyFile(ctx context.Context, entry *walkEntry) error {
+	in, err := b.c.Open(ctx, entry.sourcePath)
 	if err != nil {
 		return &sourceError{err}
 	}
 	defer in.Close()
 
 	// Until its lease is recovered, an open file is listed with bytes that a crash has destroyed.
-	listedLength := e.Length
+	listedLength := entry.Length
 	if in.Size() < listedLength {
-		e.Length = in.Size()
+		entry.Length = in.Size()
 		b.logf("%s has only %d of its listed %d bytes, as after a crash: copying those",
-			e.Path, e.Length, listedLength)
+			entry.Path, entry.Length, listedLength)
 	}
 
-	e.Sum, e.CRC, err = b.blobs.storeFileContents(ctx, in, e.ID, e.Length)
+	entry.Sum, entry.CRC, err = b.blobs.storeFileContents(ctx, in, entry.ID, entry.Length)
 	if err == nil {
 		b.meter.AddCompleted(0, listedLength)
 	}
@@ -325,12 +369,15 @@ func (b *backupCreator) copyFile(ctx context.Context, e *walkEntry) error {
 
 // isFileUnchanged reports whether the previous backup holds the file's current contents. If the
 // snapshot diff cannot decide, it compares the file checksum from the DataNodes.
-func (b *backupCreator) isFileUnchanged(ctx context.Context, e *walkEntry, old *previousInode) (bool, error) {
-	exists, err := b.blobs.hasBlob(ctx, hex.EncodeToString(old.sum[:]), e.Length)
-	if !exists || err != nil || old.unmodified || e.Length == 0 {
+func (b *backupCreator) isFileUnchanged(
+	ctx context.Context, entry *walkEntry, old *previousInode,
+) (bool, error) {
+	exists, err := b.blobs.hasBlob(ctx, hex.EncodeToString(old.sum[:]), entry.Length)
+	if !exists || err != nil || old.unmodified || entry.Length == 0 {
 		return exists, err
 	}
-	crc, ok := fetchFileCRC(ctx, b.c, e.sourcePath)
+
+	crc, ok := fetchFileCRC(ctx, b.c, entry.sourcePath)
 	return ok && crc == old.crc, ctx.Err()
 }
 
@@ -351,10 +398,12 @@ func (b *backupCreator) finish(ctx context.Context) error {
 	if err := b.manifest.flushManifestPart(ctx); err != nil {
 		return err
 	}
+
 	// Remove the partial copies of large files, and the files that record their progress.
 	if err := b.blobs.removeTempFiles(ctx, largeFilePrefix); err != nil {
 		return err
 	}
+
 	b.meta.Finished = time.Now().UTC().Truncate(time.Second)
 	b.meta.Parts = len(b.manifest.sums)
 	b.meta.SnapshotDeleted = b.dropSnapshot
@@ -366,9 +415,10 @@ func (b *backupCreator) finish(ctx context.Context) error {
 	if err := b.s.writeFileAtomically(ctx, unfinishedDir+"/"+sumsFile, []byte(sums)); err != nil {
 		return err
 	}
+
 	// A backup is named after its start time. If that name is taken, try the next second.
-	for at := b.meta.Taken; ; at = at.Add(time.Second) {
-		b.name = at.Format(backupNameLayout)
+	for nameTime := b.meta.Taken; ; nameTime = nameTime.Add(time.Second) {
+		b.name = nameTime.Format(backupNameLayout)
 		_, err := b.s.fileSize(ctx, path.Join(b.name, sumsFile))
 		if errors.Is(err, fs.ErrNotExist) {
 			break
@@ -377,6 +427,7 @@ func (b *backupCreator) finish(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := b.s.rename(ctx, unfinishedDir, b.name); err != nil {
 		return err
 	}
@@ -392,22 +443,25 @@ func (b *backupCreator) deleteOldSnapshots(ctx context.Context) error {
 	if b.meta.ReadOnlyPath != "" {
 		return nil
 	}
-	dir, left := b.request.Path, 0
-	list, err := b.c.Snapshots(ctx, dir)
+
+	dir, kept := b.request.Path, 0
+	snapshots, err := b.c.Snapshots(ctx, dir)
 	if err != nil {
 		return err
 	}
-	for i := range list {
-		name := list[i].Status.Name
-		if !strings.HasPrefix(name, b.snapshotPrefix) || name == b.meta.Snapshot && !b.dropSnapshot {
-			left++
+	for i := range snapshots {
+		name := snapshots[i].Status.Name
+		isOurs := strings.HasPrefix(name, b.snapshotPrefix)
+		if !isOurs || name == b.meta.Snapshot && !b.dropSnapshot {
+			kept++
 			continue
 		}
 		if err := b.c.DeleteSnapshot(ctx, dir, name); err != nil {
 			return err
 		}
 	}
-	if b.meta.MadeSnapshottable && left == 0 {
+
+	if b.meta.MadeSnapshottable && kept == 0 {
 		return b.c.Admin().DisallowSnapshot(ctx, dir)
 	}
 	return nil

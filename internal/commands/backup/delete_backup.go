@@ -19,10 +19,13 @@ func deleteBackup(ctx context.Context, s store, name string) (blobsRemoved int, 
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
+
 	used, err := collectReferencedBlobs(ctx, s, name)
 	if err != nil {
 		return 0, fmt.Errorf("nothing was deleted: %w", err)
 	}
+
+	// Make the backup's removal durable first, so that a crash leaves no backup without its blobs.
 	if err := s.remove(ctx, removingDir); err != nil {
 		return 0, err
 	}
@@ -35,6 +38,7 @@ func deleteBackup(ctx context.Context, s store, name string) (blobsRemoved int, 
 	if err := s.remove(ctx, removingDir); err != nil {
 		return 0, err
 	}
+
 	dirs, err := s.listNames(ctx, "data")
 	for _, dir := range dirs {
 		files, err := s.listNames(ctx, path.Join("data", dir))
@@ -58,11 +62,12 @@ func deleteBackup(ctx context.Context, s store, name string) (blobsRemoved int, 
 // excluded one. It fails if any manifest is unreadable, since the result would be incomplete.
 func collectReferencedBlobs(ctx context.Context, s store, excluded string) (map[string]bool, error) {
 	used := map[string]bool{}
-	use := func(e *manifestEntry) error {
+	markUsed := func(e *manifestEntry) error {
 		sum, _ := hex.DecodeString(e.Sum) // directories have no checksum
 		used[string(sum)] = true
 		return nil
 	}
+
 	names, err := listBackups(ctx, s)
 	if err != nil {
 		return nil, err
@@ -71,17 +76,19 @@ func collectReferencedBlobs(ctx context.Context, s store, excluded string) (map[
 		if name == excluded {
 			continue
 		}
-		p, err := openBackup(ctx, s, name)
+		backup, err := openBackup(ctx, s, name)
 		if err == nil {
-			err = p.forEachEntry(ctx, use, func(err error) error { return err })
+			err = backup.forEachEntry(ctx, markUsed, func(err error) error { return err })
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
+
+	// An interrupted backup needs its blobs too, when it is resumed.
 	err = forEachUnfinishedManifestPart(ctx, s, func(_ string, _ []byte, entries []*manifestEntry) {
 		for _, e := range entries {
-			_ = use(e) // collecting a checksum cannot fail
+			_ = markUsed(e) // collecting a checksum cannot fail
 		}
 	})
 	return used, err

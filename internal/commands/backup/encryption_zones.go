@@ -34,19 +34,25 @@ func (a *extraAttrs) hasRawXAttrs() bool {
 
 // checkRestoredFileDecryptable fails if an encrypted file was restored outside an encryption zone
 // that has its key.
-func checkRestoredFileDecryptable(ctx context.Context, c *client.Client, e *manifestEntry, file string) error {
-	if _, ok := e.Extra.XAttrs[keyXAttr]; !ok {
+func checkRestoredFileDecryptable(
+	ctx context.Context, c *client.Client, entry *manifestEntry, file string,
+) error {
+	if _, ok := entry.Extra.XAttrs[keyXAttr]; !ok {
 		return nil
 	}
-	st, err := c.Stat(ctx, strings.TrimPrefix(file, rawPrefix))
+
+	status, err := c.Stat(ctx, strings.TrimPrefix(file, rawPrefix))
 	if err != nil {
 		return err
 	}
-	if st.Encryption == nil {
+	if status.Encryption == nil {
 		return errors.New("it is encrypted: restore it into an encryption zone that has its key")
 	}
-	if key, _, named := strings.Cut(st.Encryption.KeyVersion, "@"); named && key != st.Encryption.Key {
-		return fmt.Errorf("it is encrypted with the key %s, but this zone has the key %s", key, st.Encryption.Key)
+
+	key, _, named := strings.Cut(status.Encryption.KeyVersion, "@")
+	if named && key != status.Encryption.Key {
+		return fmt.Errorf("it is encrypted with the key %s, but this zone has the key %s",
+			key, status.Encryption.Key)
 	}
 	return nil
 }
@@ -59,6 +65,7 @@ func computePlaintextCRC(ctx context.Context, c *client.Client, file string) (ui
 		return 0, false
 	}
 	defer in.Close()
+
 	crc := crc32.New(protocol.Castagnoli)
 	_, err = io.Copy(crc, in)
 	return crc.Sum32(), err == nil

@@ -35,11 +35,11 @@ func (s *hdfsStore) open(ctx context.Context, name string) (io.ReadCloser, error
 }
 
 func (s *hdfsStore) fileSize(ctx context.Context, name string) (int64, error) {
-	st, err := s.c.Stat(ctx, s.fullPath(name))
+	status, err := s.c.Stat(ctx, s.fullPath(name))
 	if err != nil {
 		return 0, err
 	}
-	return st.Length, nil
+	return status.Length, nil
 }
 
 func (s *hdfsStore) listNames(ctx context.Context, dir string) (names []string, err error) {
@@ -65,6 +65,7 @@ func (s *hdfsStore) writeFileAtomically(ctx context.Context, name string, text [
 	if err != nil {
 		return err
 	}
+
 	_, err = w.Write(text)
 	if err = errors.Join(err, w.Close()); err != nil {
 		return err
@@ -87,7 +88,8 @@ func (f hdfsFile) Close() error {
 // create always creates a replicated file, because a striped file can be neither synced nor
 // truncated to resume a copy.
 func (s *hdfsStore) create(ctx context.Context, name string) (writableFile, error) {
-	w, err := s.c.Create(ctx, s.fullPath(name), client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true, Replicated: true})
+	opt := client.CreateOptions{Mode: new(dfs.Mode(0o600)), Overwrite: true, Replicated: true}
+	w, err := s.c.Create(ctx, s.fullPath(name), opt)
 	if err != nil {
 		return nil, err
 	}
@@ -100,6 +102,7 @@ func (s *hdfsStore) truncateAndReopen(ctx context.Context, name string, newSize 
 	if err := s.waitForLeaseRecovery(ctx, name); err != nil {
 		return nil, err
 	}
+
 	size, err := s.fileSize(ctx, name)
 	if err == nil && size < newSize {
 		err = fs.ErrNotExist
@@ -112,6 +115,7 @@ func (s *hdfsStore) truncateAndReopen(ctx context.Context, name string, newSize 
 	if err != nil {
 		return nil, err
 	}
+
 	w, err := s.c.Append(ctx, s.fullPath(name), client.AppendOptions{})
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ const (
 // extraAttrs holds the rarely used attributes of a file or directory, such as ACLs and quotas.
 type extraAttrs struct {
 	Policy     string            `json:"policy,omitempty"` // storage policy, if it differs from the parent's
-	ACL        string            `json:"acl,omitempty"`    // ACL entries other than those implied by the file mode
+	ACL        string            `json:"acl,omitempty"`    // entries that the file mode does not imply
 	XAttrs     map[string][]byte `json:"xattrs,omitempty"`
 	NSQuota    *int64            `json:"quota,omitempty"`
 	SpaceQuota *int64            `json:"spaceQuota,omitempty"`
@@ -47,7 +47,8 @@ type extraAttrs struct {
 }
 
 func (a *extraAttrs) isEmpty() bool {
-	return a.Policy == "" && a.EC == "" && a.ACL == "" && len(a.XAttrs) == 0 && a.NSQuota == nil && a.SpaceQuota == nil && len(a.TypeQuotas) == 0
+	return a.Policy == "" && a.EC == "" && a.ACL == "" && len(a.XAttrs) == 0 &&
+		a.NSQuota == nil && a.SpaceQuota == nil && len(a.TypeQuotas) == 0
 }
 
 func (e *manifestEntry) isDir() bool { return e.Sum == sumDirectory }
@@ -61,43 +62,59 @@ var (
 )
 
 func (e *manifestEntry) appendManifestLine(b []byte) ([]byte, error) {
-	more := ""
+	extraJSON := ""
 	if !e.Extra.isEmpty() {
 		text, err := json.Marshal(&e.Extra)
 		if err != nil {
 			return nil, err
 		}
-		more = string(text)
+		extraJSON = string(text)
 	}
-	return fmt.Appendf(b, "%s\t%s\t%d\t%08x\t%o\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%s\n", escape.Replace(e.Path), e.Sum, e.Length, e.CRC, e.Mode,
-		escape.Replace(e.Owner), escape.Replace(e.Group), e.ModTime, e.AccessTime, e.Replication, e.BlockSize, e.ID, more), nil
+
+	return fmt.Appendf(b, "%s\t%s\t%d\t%08x\t%o\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%s\n",
+		escape.Replace(e.Path), e.Sum, e.Length, e.CRC,
+		e.Mode, escape.Replace(e.Owner), escape.Replace(e.Group),
+		e.ModTime, e.AccessTime, e.Replication, e.BlockSize, e.ID, extraJSON), nil
 }
 
 // parseManifestEntry parses a manifest line without its newline.
 func parseManifestEntry(line string) (*manifestEntry, error) {
-	f := strings.SplitN(line, "\t", entryFields)
-	if len(f) != entryFields {
-		return nil, fmt.Errorf("%d fields: want %d", len(f), entryFields)
+	fields := strings.SplitN(line, "\t", entryFields)
+	if len(fields) != entryFields {
+		return nil, fmt.Errorf("%d fields: want %d", len(fields), entryFields)
 	}
-	var bad error
+
+	var firstErr error
 	number := func(i, base, bits int) int64 {
-		n, err := strconv.ParseInt(f[i], base, bits)
-		if bad == nil && err != nil {
-			bad = fmt.Errorf("field %d: %w", i+1, err)
+		n, err := strconv.ParseInt(fields[i], base, bits)
+		if firstErr == nil && err != nil {
+			firstErr = fmt.Errorf("field %d: %w", i+1, err)
 		}
 		return n
 	}
-	e := &manifestEntry{Path: unescape.Replace(f[0]), Sum: f[1], Length: number(2, 10, 64), CRC: uint32(number(3, 16, 64)), Mode: dfs.Mode(number(4, 8, 16)),
-		Owner: unescape.Replace(f[5]), Group: unescape.Replace(f[6]), ModTime: number(7, 10, 64), AccessTime: number(8, 10, 64),
-		Replication: uint16(number(9, 10, 32)), BlockSize: number(10, 10, 64), ID: uint64(number(11, 10, 64))}
-	if bad == nil && f[12] != "" {
-		bad = json.Unmarshal([]byte(f[12]), &e.Extra)
+	entry := &manifestEntry{
+		Path:        unescape.Replace(fields[0]),
+		Sum:         fields[1],
+		Length:      number(2, 10, 64),
+		CRC:         uint32(number(3, 16, 64)),
+		Mode:        dfs.Mode(number(4, 8, 16)),
+		Owner:       unescape.Replace(fields[5]),
+		Group:       unescape.Replace(fields[6]),
+		ModTime:     number(7, 10, 64),
+		AccessTime:  number(8, 10, 64),
+		Replication: uint16(number(9, 10, 32)),
+		BlockSize:   number(10, 10, 64),
+		ID:          uint64(number(11, 10, 64)),
 	}
-	if bad == nil && !strings.HasPrefix(e.Path, "/") {
-		bad = fmt.Errorf("path %q", f[0])
+
+	if firstErr == nil && fields[12] != "" {
+		firstErr = json.Unmarshal([]byte(fields[12]), &entry.Extra)
 	}
-	if bad == nil && len(e.Sum) != 64 && e.Sum != sumDirectory && e.Sum != sumMissing {
-		bad = fmt.Errorf("checksum %q", e.Sum)
+	if firstErr == nil && !strings.HasPrefix(entry.Path, "/") {
+		firstErr = fmt.Errorf("path %q", fields[0])
 	}
-	return e, bad
+	if firstErr == nil && len(entry.Sum) != 64 && entry.Sum != sumDirectory && entry.Sum != sumMissing {
+		firstErr = fmt.Errorf("checksum %q", entry.Sum)
+	}
+	return entry, firstErr
 }

@@ -36,7 +36,9 @@ func (w *manifestWriter) add(ctx context.Context, e *manifestEntry) (err error) 
 		return err
 	}
 	w.entries++
-	if w.entries < w.partEntries && w.blobs.bytes.Load()-w.copied < w.partBytes && time.Since(w.lastPublished) < 30*time.Second {
+
+	hasRoom := w.entries < w.partEntries && w.blobs.bytes.Load()-w.copied < w.partBytes
+	if hasRoom && time.Since(w.lastPublished) < 30*time.Second {
 		return nil
 	}
 	return w.flushManifestPart(ctx)
@@ -48,6 +50,7 @@ func (w *manifestWriter) flushManifestPart(ctx context.Context) error {
 	if w.entries == 0 {
 		return nil
 	}
+
 	if err := w.blobs.sync(ctx); err != nil {
 		return err
 	}
@@ -55,6 +58,7 @@ func (w *manifestWriter) flushManifestPart(ctx context.Context) error {
 	if err := w.blobs.s.writeFileAtomically(ctx, unfinishedDir+"/"+name, w.text); err != nil {
 		return err
 	}
+
 	w.sums = append(w.sums, formatSHA256SumsLine(w.text, name))
 	w.copied = w.blobs.bytes.Load()
 	w.text = w.text[:0]
@@ -66,16 +70,19 @@ func (w *manifestWriter) flushManifestPart(ctx context.Context) error {
 // loadInterruptedManifest loads the manifest files of an interrupted backup and calls f for each
 // entry.
 func (w *manifestWriter) loadInterruptedManifest(ctx context.Context, f func(*manifestEntry)) error {
-	return forEachUnfinishedManifestPart(ctx, w.blobs.s, func(name string, text []byte, entries []*manifestEntry) {
+	load := func(name string, text []byte, entries []*manifestEntry) {
 		w.sums = append(w.sums, formatSHA256SumsLine(text, name))
 		for _, e := range entries {
 			f(e)
 		}
-	})
+	}
+	return forEachUnfinishedManifestPart(ctx, w.blobs.s, load)
 }
 
 // forEachUnfinishedManifestPart calls f for each manifest file of the unfinished backup.
-func forEachUnfinishedManifestPart(ctx context.Context, s store, f func(name string, text []byte, entries []*manifestEntry)) error {
+func forEachUnfinishedManifestPart(
+	ctx context.Context, s store, f func(name string, text []byte, entries []*manifestEntry),
+) error {
 	for n := 1; ; n++ {
 		name := manifestPartName(n)
 		text, err := readFileFromStore(ctx, s, unfinishedDir+"/"+name)
@@ -85,6 +92,7 @@ func forEachUnfinishedManifestPart(ctx context.Context, s store, f func(name str
 		if err != nil {
 			return err
 		}
+
 		entries, err := parseManifestPart(unfinishedDir+"/"+name, text)
 		if err != nil {
 			return err

@@ -34,26 +34,27 @@ func (b *backupCreator) findGrowingFiles(ctx context.Context, dir string) (files
 	if cli.CheckWalkDepth(dir) != nil {
 		return nil, nil // the copy fails there, with a better message
 	}
+
 	for last := ""; ; {
 		page, err := b.c.ListPage(ctx, dir, last, true)
 		if errors.Is(err, fs.ErrNotExist) {
-			return files, nil // clients keep writing
+			return files, nil // a client has deleted or renamed dir during the walk
 		}
 		if err != nil {
 			return nil, err
 		}
 
 		for i := range page.Entries {
-			e := &page.Entries[i]
-			last = e.Name
-			if e.Type == dfs.TypeDirectory {
-				below, err := b.findGrowingFiles(ctx, joinPath(dir, e.Name))
+			entry := &page.Entries[i]
+			last = entry.Name
+			if entry.Type == dfs.TypeDirectory {
+				below, err := b.findGrowingFiles(ctx, joinPath(dir, entry.Name))
 				if err != nil {
 					return nil, err
 				}
 				files = append(files, below...)
-			} else if canBeFlushed(e.Blocks) {
-				files = append(files, joinPath(dir, e.Name))
+			} else if canBeFlushed(entry.Blocks) {
+				files = append(files, joinPath(dir, entry.Name))
 			}
 		}
 		if page.Remaining == 0 || len(page.Entries) == 0 {

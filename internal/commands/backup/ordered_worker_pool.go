@@ -7,16 +7,23 @@ import (
 
 // parallelForEachOrdered is a three-stage pipeline: produce yields items, workers process them
 // concurrently, and consume receives them in their original order. It stops at the first error.
-func parallelForEachOrdered[T any](ctx context.Context, workers int, produce func(yield func(T) error) error, do func(T) error, consume func(T) error) error {
+func parallelForEachOrdered[T any](
+	ctx context.Context, workers int,
+	produce func(yield func(T) error) error, do func(T) error, consume func(T) error,
+) error {
 	type job struct {
 		item T
 		done chan struct{}
 	}
+
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+
+	// Each job goes to both channels: todo feeds the workers, and order feeds consume.
 	todo, order := make(chan *job, workers), make(chan *job, 100*workers)
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	for range workers {
 		wg.Go(func() {
 			for j := range todo {
@@ -27,6 +34,7 @@ func parallelForEachOrdered[T any](ctx context.Context, workers int, produce fun
 			}
 		})
 	}
+
 	wg.Go(func() {
 		defer close(order)
 		defer close(todo)
@@ -45,6 +53,7 @@ func parallelForEachOrdered[T any](ctx context.Context, workers int, produce fun
 			stop(err)
 		}
 	})
+
 	for j := range order {
 		select {
 		case <-j.done:

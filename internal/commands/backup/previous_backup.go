@@ -27,37 +27,52 @@ type inodeIndex []previousInode
 // loadInodeIndex indexes a backup's manifest by inode ID. It calls isUnmodified with each path and
 // records the result. A corrupt manifest file is reported to onError and skipped, so the files that
 // it lists are copied again.
-func loadInodeIndex(ctx context.Context, p *storedBackup, isUnmodified func(name string) bool, onError func(error)) (inodeIndex, error) {
-	var h inodeIndex
-	err := p.forEachEntry(ctx, func(e *manifestEntry) error {
-		k := previousInode{id: e.ID, length: uint64(e.Length), modTime: e.ModTime, crc: e.CRC, unmodified: isUnmodified(e.Path)}
-		if e.Sum == sumMissing {
+func loadInodeIndex(
+	ctx context.Context, backup *storedBackup, isUnmodified func(name string) bool, onError func(error),
+) (inodeIndex, error) {
+	var index inodeIndex
+	addEntry := func(entry *manifestEntry) error {
+		inode := previousInode{
+			id:         entry.ID,
+			length:     uint64(entry.Length),
+			modTime:    entry.ModTime,
+			crc:        entry.CRC,
+			unmodified: isUnmodified(entry.Path),
+		}
+		if entry.Sum == sumMissing {
 			return nil
 		}
-		if !e.isDir() {
-			if n, err := hex.Decode(k.sum[:], []byte(e.Sum)); err != nil || n != len(k.sum) {
-				return &corruptionError{p.name, "checksum of " + e.Path}
+
+		if !entry.isDir() {
+			if n, err := hex.Decode(inode.sum[:], []byte(entry.Sum)); err != nil || n != len(inode.sum) {
+				return &corruptionError{backup.name, "checksum of " + entry.Path}
 			}
 		}
-		if x := (extraAttrs{ACL: e.Extra.ACL, XAttrs: e.Extra.XAttrs}); !x.isEmpty() {
-			text, err := json.Marshal(x)
+		if attrs := (extraAttrs{ACL: entry.Extra.ACL, XAttrs: entry.Extra.XAttrs}); !attrs.isEmpty() {
+			text, err := json.Marshal(attrs)
 			if err != nil {
 				return err
 			}
-			k.extraJSON = string(text)
+			inode.extraJSON = string(text)
 		}
-		h = append(h, k)
+
+		index = append(index, inode)
 		return nil
-	}, func(err error) error {
+	}
+	reportAndSkip := func(err error) error {
 		onError(err)
 		return nil
-	})
-	slices.SortFunc(h, func(a, b previousInode) int { return cmp.Compare(a.id, b.id) })
-	return h, err
+	}
+
+	err := backup.forEachEntry(ctx, addEntry, reportAndSkip)
+	slices.SortFunc(index, func(a, b previousInode) int { return cmp.Compare(a.id, b.id) })
+	return index, err
 }
 
 func (ii inodeIndex) find(inodeID uint64) *previousInode {
-	i, ok := slices.BinarySearchFunc(ii, inodeID, func(k previousInode, id uint64) int { return cmp.Compare(k.id, id) })
+	i, ok := slices.BinarySearchFunc(ii, inodeID, func(inode previousInode, id uint64) int {
+		return cmp.Compare(inode.id, id)
+	})
 	if !ok {
 		return nil
 	}
@@ -70,11 +85,11 @@ func (p *previousInode) unchangedACLAndXAttrs() *extraAttrs {
 	if p == nil || !p.unmodified {
 		return nil
 	}
-	x := new(extraAttrs)
-	if p.extraJSON != "" && json.Unmarshal([]byte(p.extraJSON), x) != nil {
+	attrs := new(extraAttrs)
+	if p.extraJSON != "" && json.Unmarshal([]byte(p.extraJSON), attrs) != nil {
 		return nil
 	}
-	return x
+	return attrs
 }
 
 // newUnmodifiedPathFilter returns a function that reports whether a path is unmodified according to
@@ -82,7 +97,7 @@ func (p *previousInode) unchangedACLAndXAttrs() *extraAttrs {
 func newUnmodifiedPathFilter(root string, changes []dfs.SnapshotChange) func(name string) bool {
 	changed := map[string]bool{}
 	for _, c := range changes {
-		// a snapshot diff lists a modified file under the path it had before any rename.
+		// A snapshot diff lists a modified file under the path it had before any rename.
 		if c.Kind == dfs.SnapshotModified {
 			changed[path.Join(root, c.Path)] = true
 		}

@@ -34,7 +34,12 @@ type blobCopy struct {
 
 // startCopy starts copying a file's contents into the backup, or resumes an interrupted copy.
 func (b *blobStore) startCopy(ctx context.Context, inodeID uint64, length int64) (*blobCopy, error) {
-	c := &blobCopy{b: b, sha: sha256.New(), crc: crc32.New(protocol.Castagnoli), large: length > b.progressInterval}
+	c := &blobCopy{
+		b:     b,
+		sha:   sha256.New(),
+		crc:   crc32.New(protocol.Castagnoli),
+		large: length > b.progressInterval,
+	}
 	if c.large {
 		c.name = fmt.Sprintf("%s/%s%d", unfinishedDir, largeFilePrefix, inodeID)
 		if ok, err := c.tryResume(ctx, length); ok || err != nil {
@@ -45,6 +50,7 @@ func (b *blobStore) startCopy(ctx context.Context, inodeID uint64, length int64)
 	} else {
 		c.name = fmt.Sprintf("%s/copy.%d", unfinishedDir, b.tempSeq.Add(1))
 	}
+
 	var err error
 	c.out, err = b.s.create(ctx, c.name)
 	return c, err
@@ -57,7 +63,8 @@ const largeFilePrefix = "large."
 // saveProgress records how much of the file has been copied, so that a later run can resume. sum is
 // the file's SHA-256, or "" if the copy is not complete yet.
 func (c *blobCopy) saveProgress(ctx context.Context, sum string) error {
-	return c.b.s.writeFileAtomically(ctx, c.name+".mark", fmt.Appendf(nil, "%d %08x %s\n", c.n, c.crc.Sum32(), sum))
+	marker := fmt.Appendf(nil, "%d %08x %s\n", c.n, c.crc.Sum32(), sum)
+	return c.b.s.writeFileAtomically(ctx, c.name+".mark", marker)
 }
 
 // tryResume continues a file copy that an interrupted backup began. It reports false if there is no
@@ -70,27 +77,32 @@ func (c *blobCopy) tryResume(ctx context.Context, length int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	var n int64
+
+	var copied int64
 	var crc uint32
 	var sum string
-	if fields, _ := fmt.Sscanf(string(text), "%d %x %s", &n, &crc, &sum); fields < 2 || n < 0 || n > length {
+	fields, _ := fmt.Sscanf(string(text), "%d %x %s", &copied, &crc, &sum)
+	if fields < 2 || copied < 0 || copied > length {
 		return false, nil
 	}
+
+	// A marker with a SHA-256 means that the copy was completed.
 	if sum != "" {
 		if exists, err := c.b.hasBlob(ctx, sum, length); exists || err != nil {
 			c.sum, c.sumCRC = sum, crc
 			return exists, err
 		}
 	}
-	out, err := c.b.s.truncateAndReopen(ctx, c.name, n)
+
+	out, err := c.b.s.truncateAndReopen(ctx, c.name, copied)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	if err = c.hashAlreadyCopiedBytes(ctx, n); err == nil && c.crc.Sum32() == crc {
-		c.out, c.n = out, n
+	if err = c.hashAlreadyCopiedBytes(ctx, copied); err == nil && c.crc.Sum32() == crc {
+		c.out, c.n = out, copied
 		return true, nil
 	}
 	return false, errors.Join(err, out.Close())
@@ -112,15 +124,18 @@ func (c *blobCopy) copyRemainingBytes(ctx context.Context, in io.ReadSeeker, len
 			return &sourceError{err}
 		}
 	}
+
 	buf := buffers.Get().(*[1 << 20]byte)
 	defer buffers.Put(buf)
 	to := io.MultiWriter(c.out, c.sha, c.crc)
 	for c.n < length {
-		n, err := io.CopyBuffer(to, sourceReader{io.LimitReader(in, min(c.b.progressInterval, length-c.n))}, buf[:])
+		stretch := min(c.b.progressInterval, length-c.n)
+		n, err := io.CopyBuffer(to, sourceReader{io.LimitReader(in, stretch)}, buf[:])
 		c.n += n
 		if err == nil && n == 0 {
 			err = &sourceError{fmt.Errorf("only %d of %d bytes are present", c.n, length)}
 		}
+
 		if err == nil && c.n < length {
 			if err = c.out.sync(); err == nil {
 				err = c.saveProgress(ctx, "")
@@ -150,9 +165,9 @@ func (c *blobCopy) cleanUpAfterFailure(ctx context.Context, cause error, outputC
 // removeTempFiles removes the files in the unfinished backup whose names start with prefix.
 func (b *blobStore) removeTempFiles(ctx context.Context, prefix string) error {
 	names, err := b.s.listNames(ctx, unfinishedDir)
-	for _, n := range names {
-		if err == nil && strings.HasPrefix(n, prefix) {
-			err = b.s.remove(ctx, unfinishedDir+"/"+n)
+	for _, name := range names {
+		if err == nil && strings.HasPrefix(name, prefix) {
+			err = b.s.remove(ctx, unfinishedDir+"/"+name)
 		}
 	}
 	return err

@@ -38,65 +38,72 @@ func (t *sourceTree) pathInSnapshot(path string) string {
 // walk calls f for every file and directory in preorder, with siblings sorted by name. If
 // resumeAfter is not empty, the walk starts after that path.
 func (t *sourceTree) walk(ctx context.Context, resumeAfter string, f func(*walkEntry) error) error {
-	st, err := t.c.Stat(ctx, t.pathInSnapshot(t.path))
+	status, err := t.c.Stat(ctx, t.pathInSnapshot(t.path))
 	if err != nil {
 		return err
 	}
-	top := t.newWalkEntry(t.path, st, new(dfs.FileStatus))
+	top := t.newWalkEntry(t.path, status, new(dfs.FileStatus))
 	if resumeAfter == "" {
 		if err := f(top); err != nil {
 			return err
 		}
 	}
-	if st.Type != dfs.TypeDirectory {
+	if status.Type != dfs.TypeDirectory {
 		return fmt.Errorf("%s is not a directory", t.path)
 	}
-	rest, err := dfs.PathComponents(strings.TrimPrefix(resumeAfter, strings.TrimSuffix(t.path, "/")))
+
+	resumeNames, err := dfs.PathComponents(strings.TrimPrefix(resumeAfter, strings.TrimSuffix(t.path, "/")))
 	if resumeAfter == "" || resumeAfter == t.path {
-		rest, err = nil, nil
+		resumeNames, err = nil, nil
 	}
 	if err != nil {
 		return err
 	}
-	return t.walkChildren(ctx, top, rest, f)
+	return t.walkChildren(ctx, top, resumeNames, f)
 }
 
 // walkChildren calls f for dir's descendants. resumeAfter holds the components of the last path
 // already visited, relative to dir; everything up to that path is skipped.
-func (t *sourceTree) walkChildren(ctx context.Context, dir *walkEntry, resumeAfter []string, f func(*walkEntry) error) error {
+func (t *sourceTree) walkChildren(
+	ctx context.Context, dir *walkEntry, resumeAfter []string, f func(*walkEntry) error,
+) error {
 	if err := cli.CheckWalkDepth(dir.Path); err != nil {
 		return fmt.Errorf("%s: %w", dir.Path, err)
 	}
+
+	// When resuming, first finish the child in which the earlier walk stopped.
 	last := ""
 	if len(resumeAfter) > 0 {
 		last = resumeAfter[0]
 		path := joinPath(dir.Path, last)
-		st, err := t.c.Stat(ctx, t.pathInSnapshot(path))
+		status, err := t.c.Stat(ctx, t.pathInSnapshot(path))
 		if err != nil {
 			return err
 		}
-		if st.Type == dfs.TypeDirectory {
-			if err := t.walkChildren(ctx, t.newWalkEntry(path, st, dir.st), resumeAfter[1:], f); err != nil {
+		if status.Type == dfs.TypeDirectory {
+			child := t.newWalkEntry(path, status, dir.st)
+			if err := t.walkChildren(ctx, child, resumeAfter[1:], f); err != nil {
 				return err
 			}
 		}
 	}
+
 	for {
 		page, err := t.c.ListPage(ctx, dir.sourcePath, last, false)
 		if err != nil {
 			return err
 		}
 		for i := range page.Entries {
-			st := &page.Entries[i].FileStatus
-			last = st.Name
-			e := t.newWalkEntry(joinPath(dir.Path, last), st, dir.st)
-			if err := f(e); err != nil {
+			status := &page.Entries[i].FileStatus
+			last = status.Name
+			entry := t.newWalkEntry(joinPath(dir.Path, last), status, dir.st)
+			if err := f(entry); err != nil {
 				return err
 			}
-			if st.Type != dfs.TypeDirectory {
+			if status.Type != dfs.TypeDirectory {
 				continue
 			}
-			if err := t.walkChildren(ctx, e, nil, f); err != nil {
+			if err := t.walkChildren(ctx, entry, nil, f); err != nil {
 				return err
 			}
 		}
@@ -108,104 +115,114 @@ func (t *sourceTree) walkChildren(ctx context.Context, dir *walkEntry, resumeAft
 
 func joinPath(dir, name string) string { return strings.TrimSuffix(dir, "/") + "/" + name }
 
-func (t *sourceTree) newWalkEntry(path string, st, parent *dfs.FileStatus) *walkEntry {
-	e := &walkEntry{st: st, sourcePath: t.pathInSnapshot(path), parentPolicy: parent.StoragePolicy, parentEC: parent.ECPolicy}
-	if st.Flags&dfs.FlagEncrypted != 0 { // never store the plaintext of an encryption zone
-		e.sourcePath = reservedRawPath(e.sourcePath)
+func (t *sourceTree) newWalkEntry(path string, status, parent *dfs.FileStatus) *walkEntry {
+	entry := &walkEntry{
+		st:           status,
+		sourcePath:   t.pathInSnapshot(path),
+		parentPolicy: parent.StoragePolicy,
+		parentEC:     parent.ECPolicy,
 	}
-	e.manifestEntry = manifestEntry{
+	if status.Flags&dfs.FlagEncrypted != 0 { // never store the plaintext of an encryption zone
+		entry.sourcePath = reservedRawPath(entry.sourcePath)
+	}
+
+	entry.manifestEntry = manifestEntry{
 		Path:        path,
-		Length:      st.Length,
-		Mode:        st.Mode,
-		Owner:       st.Owner,
-		Group:       st.Group,
-		ModTime:     st.ModTime,
-		AccessTime:  st.AccessTime,
-		Replication: st.Replication,
-		BlockSize:   st.BlockSize,
-		ID:          uint64(st.ID),
+		Length:      status.Length,
+		Mode:        status.Mode,
+		Owner:       status.Owner,
+		Group:       status.Group,
+		ModTime:     status.ModTime,
+		AccessTime:  status.AccessTime,
+		Replication: status.Replication,
+		BlockSize:   status.BlockSize,
+		ID:          uint64(status.ID),
 	}
-	if st.Type == dfs.TypeDirectory {
-		e.Sum, e.Length = sumDirectory, 0
+	if status.Type == dfs.TypeDirectory {
+		entry.Sum, entry.Length = sumDirectory, 0
 	}
-	return e
+	return entry
 }
 
 // fetchAttributes fills in the attributes that a directory listing omits. If old is not nil, it
 // holds the previous backup's ACL and extended attributes, which are reused instead of fetched.
-func (t *sourceTree) fetchAttributes(ctx context.Context, e *walkEntry, old *extraAttrs) error {
-	x := &e.Extra
-	if e.st.StoragePolicy != e.parentPolicy && e.st.StoragePolicy != 0 {
-		p, ok := dfs.PolicyByID(e.st.StoragePolicy)
+func (t *sourceTree) fetchAttributes(ctx context.Context, entry *walkEntry, old *extraAttrs) error {
+	extra := &entry.Extra
+	if entry.st.StoragePolicy != entry.parentPolicy && entry.st.StoragePolicy != 0 {
+		policy, ok := dfs.PolicyByID(entry.st.StoragePolicy)
 		if !ok {
-			return fmt.Errorf("%s has the unknown storage policy %d", e.Path, e.st.StoragePolicy)
+			return fmt.Errorf("%s has the unknown storage policy %d", entry.Path, entry.st.StoragePolicy)
 		}
-		x.Policy = p.Name
+		extra.Policy = policy.Name
 	}
-	switch own := e.st.ECPolicy.String(); {
-	case !e.isDir():
-		x.EC = own
-	case own != e.parentEC.String():
-		x.EC = cmp.Or(own, dfs.ReplicationEC)
+
+	switch ownEC := entry.st.ECPolicy.String(); {
+	case !entry.isDir():
+		extra.EC = ownEC
+	case ownEC != entry.parentEC.String():
+		extra.EC = cmp.Or(ownEC, dfs.ReplicationEC)
 	}
+
 	if old != nil {
-		x.ACL, x.XAttrs = old.ACL, old.XAttrs
-	} else if err := t.fetchACLAndXAttrs(ctx, e); err != nil {
+		extra.ACL, extra.XAttrs = old.ACL, old.XAttrs
+	} else if err := t.fetchACLAndXAttrs(ctx, entry); err != nil {
 		return err
 	}
-	if !e.isDir() {
+	if !entry.isDir() {
 		return nil
 	}
-	return t.fetchQuotas(ctx, e)
+	return t.fetchQuotas(ctx, entry)
 }
 
-func (t *sourceTree) fetchACLAndXAttrs(ctx context.Context, e *walkEntry) error {
-	if e.st.Flags&dfs.FlagACL != 0 {
-		acl, err := t.c.ACLStatus(ctx, e.sourcePath)
+func (t *sourceTree) fetchACLAndXAttrs(ctx context.Context, entry *walkEntry) error {
+	if entry.st.Flags&dfs.FlagACL != 0 {
+		acl, err := t.c.ACLStatus(ctx, entry.sourcePath)
 		if err != nil {
 			return err
 		}
 		var text []string
-		for _, a := range acl.Entries {
-			text = append(text, a.String())
+		for _, aclEntry := range acl.Entries {
+			text = append(text, aclEntry.String())
 		}
-		e.Extra.ACL = strings.Join(text, ",")
+		entry.Extra.ACL = strings.Join(text, ",")
 	}
-	list, err := t.c.XAttrs(ctx, e.sourcePath)
+
+	xattrs, err := t.c.XAttrs(ctx, entry.sourcePath)
 	if err != nil && !dfs.Is(err, dfs.Unsupported) {
 		return err
 	}
-	for i := range list {
-		if e.Extra.XAttrs == nil {
-			e.Extra.XAttrs = map[string][]byte{}
+	for i := range xattrs {
+		if entry.Extra.XAttrs == nil {
+			entry.Extra.XAttrs = map[string][]byte{}
 		}
-		e.Extra.XAttrs[list[i].FullName()] = slices.Clone(list[i].Value)
+		entry.Extra.XAttrs[xattrs[i].FullName()] = slices.Clone(xattrs[i].Value)
 	}
 	return nil
 }
 
 // fetchQuotas reads the quotas from the live directory, because snapshots do not record them.
-func (t *sourceTree) fetchQuotas(ctx context.Context, e *walkEntry) error {
-	sum, err := t.c.ContentSummary(ctx, e.Path)
+func (t *sourceTree) fetchQuotas(ctx context.Context, entry *walkEntry) error {
+	summary, err := t.c.ContentSummary(ctx, entry.Path)
 	if dfs.Is(err, dfs.NotFound) || dfs.Is(err, dfs.ParentNotDirectory) {
 		return nil // the directory was renamed or deleted since the snapshot
 	}
 	if err != nil {
 		return err
 	}
+
 	// Skip the root directory's default namespace quota. Its value is client.KeepQuota.
-	if sum.NSQuota >= 0 && sum.NSQuota != client.KeepQuota {
-		e.Extra.NSQuota = &sum.NSQuota
+	if summary.NSQuota >= 0 && summary.NSQuota != client.KeepQuota {
+		entry.Extra.NSQuota = &summary.NSQuota
 	}
-	if sum.DSQuota >= 0 {
-		e.Extra.SpaceQuota = &sum.DSQuota
+	if summary.DSQuota >= 0 {
+		entry.Extra.SpaceQuota = &summary.DSQuota
 	}
-	for i, bytes := range sum.TypeQuota {
+	for i, bytes := range summary.TypeQuota {
 		if bytes >= 0 {
-			if e.Extra.TypeQuotas == nil {
-				e.Extra.TypeQuotas = map[string]int64{}
+			if entry.Extra.TypeQuotas == nil {
+				entry.Extra.TypeQuotas = map[string]int64{}
 			}
-			e.Extra.TypeQuotas[dfs.QuotaTypes[i].String()] = bytes
+			entry.Extra.TypeQuotas[dfs.QuotaTypes[i].String()] = bytes
 		}
 	}
 	return nil

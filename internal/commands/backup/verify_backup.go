@@ -31,28 +31,29 @@ type verifier struct {
 // that several backups share are read only once.
 func (v *verifier) run(ctx context.Context, names []string) error {
 	v.corruptBlobs = map[string]error{}
-	var list []*storedBackup
+	var backups []*storedBackup
 	for _, name := range names {
-		p, err := openBackup(ctx, v.s, name)
+		backup, err := openBackup(ctx, v.s, name)
 		if err != nil {
 			if err = v.recordCorruption(err); err != nil {
 				return err
 			}
 			continue
 		}
-		list = append(list, p)
+		backups = append(backups, backup)
 	}
+
 	seen := map[string]bool{} // SHA-256 sums of the file contents already visited
-	err := parallelForEachOrdered(ctx, v.workers, func(yield func(*manifestEntry) error) error {
-		for _, p := range list {
-			err := p.forEachEntry(ctx, func(e *manifestEntry) error {
-				sum, _ := hex.DecodeString(e.Sum)
+	yieldDistinctBlobs := func(yield func(*manifestEntry) error) error {
+		for _, backup := range backups {
+			err := backup.forEachEntry(ctx, func(entry *manifestEntry) error {
+				sum, _ := hex.DecodeString(entry.Sum)
 				if len(sum) == 0 || seen[string(sum)] {
 					return nil
 				}
 				seen[string(sum)] = true
-				v.meter.AddTotal(1, e.Length, false)
-				return yield(e)
+				v.meter.AddTotal(1, entry.Length, false)
+				return yield(entry)
 			}, v.recordCorruption)
 			if err != nil {
 				return err
@@ -60,14 +61,20 @@ func (v *verifier) run(ctx context.Context, names []string) error {
 		}
 		v.meter.AddTotal(0, 0, true)
 		return nil
-	}, func(e *manifestEntry) error { return v.verifyBlob(ctx, e) }, func(*manifestEntry) error { return nil })
+	}
+
+	verify := func(entry *manifestEntry) error { return v.verifyBlob(ctx, entry) }
+	consumeNothing := func(*manifestEntry) error { return nil }
+	err := parallelForEachOrdered(ctx, v.workers, yieldDistinctBlobs, verify, consumeNothing)
 	if err != nil || len(v.corruptBlobs) == 0 {
 		return err
 	}
-	for _, p := range list {
-		err := p.forEachEntry(ctx, func(e *manifestEntry) error {
-			if cause := v.corruptBlobs[e.Sum]; cause != nil {
-				v.logf("%s in %s: %v", e.Path, p.name, cause)
+
+	// Read the manifests again, to name every path that refers to a corrupt blob.
+	for _, backup := range backups {
+		err := backup.forEachEntry(ctx, func(entry *manifestEntry) error {
+			if cause := v.corruptBlobs[entry.Sum]; cause != nil {
+				v.logf("%s in %s: %v", entry.Path, backup.name, cause)
 			}
 			return nil
 		}, func(error) error { return nil })
@@ -81,8 +88,8 @@ func (v *verifier) run(ctx context.Context, names []string) error {
 // recordCorruption prints and counts err if it means that a backup file is corrupt or missing. Any
 // other error is returned.
 func (v *verifier) recordCorruption(err error) error {
-	var d *corruptionError
-	if !errors.As(err, &d) && !errors.Is(err, fs.ErrNotExist) {
+	var corruption *corruptionError
+	if !errors.As(err, &corruption) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	v.corruptParts++
@@ -90,26 +97,27 @@ func (v *verifier) recordCorruption(err error) error {
 	return nil
 }
 
-func (v *verifier) verifyBlob(ctx context.Context, e *manifestEntry) error {
-	err := copyAndVerifyBlob(ctx, v.s, e, io.Discard)
-	var d *corruptionError
-	if err != nil && !errors.As(err, &d) {
+func (v *verifier) verifyBlob(ctx context.Context, entry *manifestEntry) error {
+	err := copyAndVerifyBlob(ctx, v.s, entry, io.Discard)
+	var corruption *corruptionError
+	if err != nil && !errors.As(err, &corruption) {
 		return err
 	}
-	v.meter.AddCompleted(1, e.Length)
+	v.meter.AddCompleted(1, entry.Length)
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.files++
-	v.bytes += e.Length
+	v.bytes += entry.Length
 	if err != nil {
-		v.corruptBlobs[e.Sum] = err
+		v.corruptBlobs[entry.Sum] = err
 	}
 	return nil
 }
 
 // copyAndVerifyBlob copies a file's stored contents to a writer, then checks their checksum.
-func copyAndVerifyBlob(ctx context.Context, s store, e *manifestEntry, to io.Writer) error {
-	name := blobFileName(e.Sum)
+func copyAndVerifyBlob(ctx context.Context, s store, entry *manifestEntry, to io.Writer) error {
+	name := blobFileName(entry.Sum)
 	in, err := s.open(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &corruptionError{name, "it is missing"}
@@ -118,18 +126,20 @@ func copyAndVerifyBlob(ctx context.Context, s store, e *manifestEntry, to io.Wri
 		return err
 	}
 	defer in.Close()
+
 	sum, buf := sha256.New(), buffers.Get().(*[1 << 20]byte)
 	defer buffers.Put(buf)
 	n, err := io.CopyBuffer(io.MultiWriter(sum, to), sourceReader{in}, buf[:])
+
 	var readErr *sourceError
 	switch {
 	case errors.As(err, &readErr) && ctx.Err() == nil:
 		return &corruptionError{name, readErr.Error()}
 	case err != nil:
 		return err
-	case n != e.Length:
-		return &corruptionError{name, fmt.Sprintf("it has %d bytes instead of %d", n, e.Length)}
-	case hex.EncodeToString(sum.Sum(nil)) != e.Sum:
+	case n != entry.Length:
+		return &corruptionError{name, fmt.Sprintf("it has %d bytes instead of %d", n, entry.Length)}
+	case hex.EncodeToString(sum.Sum(nil)) != entry.Sum:
 		return &corruptionError{name, "its checksum does not match its name"}
 	}
 	return nil
