@@ -12,7 +12,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"redoubt/client"
@@ -51,7 +50,6 @@ type backupCreator struct {
 	resumeAfter    string        // when resuming, the last path already backed up
 	previous       *storedBackup // newest finished backup of the same directory, or nil
 	previousInodes inodeIndex
-	reused         atomic.Int64 // files unchanged since the previous backup
 }
 
 // newBackupCreator returns a backupCreator. It starts a new manifest file after maxPartEntries
@@ -325,7 +323,6 @@ func (b *backupCreator) backUpFileOrDir(ctx context.Context, entry *walkEntry) e
 		}
 		if unchanged {
 			entry.Sum, entry.CRC = hex.EncodeToString(old.sum[:]), old.crc
-			b.reused.Add(1)
 			return nil
 		}
 	}
