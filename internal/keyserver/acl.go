@@ -54,56 +54,69 @@ type ACLs struct {
 // ReadACLs parses the settings of kms-acls.xml. It rejects unknown names, because a misspelled
 // blacklist would silently block no one.
 func ReadACLs(conf *site.Conf) (*ACLs, error) {
-	a := &ACLs{lists: map[string]authorize.AccessList{}, hasKeyACL: map[string]bool{}}
-	ops := []string{opCreate, opDelete, opRoll, opGet, opNames, opMetadata, opSetMaterial, opGenerate, opDecrypt}
-	kinds := []string{keyManage, opGenerate, opDecrypt, keyRead}
+	acls := &ACLs{lists: map[string]authorize.AccessList{}, hasKeyACL: map[string]bool{}}
+	ops := []string{
+		opCreate, opDelete, opRoll, opGet, opNames, opMetadata, opSetMaterial, opGenerate, opDecrypt,
+	}
+	accessTypes := []string{keyManage, opGenerate, opDecrypt, keyRead}
+
 	for _, name := range conf.NamesWithPrefix("") {
+		// The prefix of a setting determines which words may follow its last dot.
 		cut := strings.LastIndexByte(name, '.') + 1
-		prefix, known := name[:cut], []string(nil)
+		prefix := name[:cut]
+		var known []string
 		switch key, ofKey := strings.CutPrefix(prefix, keyPrefix); {
 		case prefix == allowPrefix || prefix == blacklistPrefix:
 			known = ops
 		case prefix == defaultPrefix || prefix == whitelistPrefix:
-			known = kinds
+			known = accessTypes
 		case ofKey && len(key) > 1:
-			known, a.hasKeyACL[key[:len(key)-1]] = append(kinds, keyAll), true
+			known = append(accessTypes, keyAll)
+			acls.hasKeyACL[key[:len(key)-1]] = true
 		}
 		if !slices.Contains(known, name[cut:]) {
 			return nil, fmt.Errorf("%s: %s is not a KMS ACL: correct or remove it", conf.Origin(name), name)
 		}
+
 		text, _ := conf.Lookup(name)
-		a.lists[name] = authorize.ParseAccessList(text)
+		acls.lists[name] = authorize.ParseAccessList(text)
 	}
-	return a, nil
+	return acls, nil
 }
 
 // aclIncludesCaller reports whether the ACL with the given setting name includes the caller. It
 // returns ifUnset if there is no such ACL, and onError if the group lookup fails.
-func (a *ACLs) aclIncludesCaller(setting string, c *request, ifUnset, onError bool) bool {
+func (a *ACLs) aclIncludesCaller(setting string, req *request, ifUnset, onError bool) bool {
 	list, ok := a.lists[setting]
 	if !ok {
 		return ifUnset
 	}
-	in, err := list.Contains(c.user, c.s.cfg.Groups)
+
+	included, err := list.Contains(req.user, req.s.cfg.Groups)
 	if err != nil {
-		c.s.cfg.Log.Warn("cannot check an ACL; refusing the request", "acl", setting, "err", err)
+		req.s.cfg.Log.Warn("cannot check an ACL; refusing the request", "acl", setting, "err", err)
 		return onError
 	}
-	return in
+	return included
 }
 
-func (a *ACLs) allowsOperation(c *request, op string) bool {
-	return a == nil || a.aclIncludesCaller(allowPrefix+op, c, true, false) && !a.aclIncludesCaller(blacklistPrefix+op, c, false, true)
+func (a *ACLs) allowsOperation(req *request, op string) bool {
+	if a == nil {
+		return true
+	}
+	return a.aclIncludesCaller(allowPrefix+op, req, true, false) &&
+		!a.aclIncludesCaller(blacklistPrefix+op, req, false, true)
 }
 
-func (a *ACLs) allowsKeyAccess(c *request, aclName, accessType string) bool {
-	if a == nil || a.aclIncludesCaller(whitelistPrefix+accessType, c, false, false) {
+func (a *ACLs) allowsKeyAccess(req *request, aclName, accessType string) bool {
+	if a == nil || a.aclIncludesCaller(whitelistPrefix+accessType, req, false, false) {
 		return true
 	}
 	if a.hasKeyACL[aclName] {
-		return a.aclIncludesCaller(keyPrefix+aclName+"."+accessType, c, false, false) || a.aclIncludesCaller(keyPrefix+aclName+"."+keyAll, c, false, false)
+		return a.aclIncludesCaller(keyPrefix+aclName+"."+accessType, req, false, false) ||
+			a.aclIncludesCaller(keyPrefix+aclName+"."+keyAll, req, false, false)
 	}
-	return a.aclIncludesCaller(defaultPrefix+accessType, c, false, false)
+	return a.aclIncludesCaller(defaultPrefix+accessType, req, false, false)
 }
 
 // ACLFile is the name of the file with a key server's ACLs.
@@ -144,9 +157,11 @@ func (w *aclWatcher) loadACLs() (*ACLs, error) {
 func (w *aclWatcher) currentACLs() *ACLs {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if time.Since(w.checked) < aclReloadInterval {
 		return w.acls
 	}
+
 	w.checked = time.Now()
 	acls, err := w.loadACLs()
 	if err == nil {

@@ -34,34 +34,46 @@ type Server struct {
 // Start opens the key store and serves it until Close. It sets cfg.Keys and cfg.Registry, and under
 // Kerberos also cfg.Identify and cfg.ShortName.
 func Start(listenCfg ListenConfig, storeOpts keystore.Options, cfg Config) (s *Server, err error) {
-	reg := prometheus.NewRegistry()
 	if cfg.Keys, err = keystore.Open(storeOpts); err != nil {
 		return nil, err
 	}
-	s, cfg.Registry = &Server{keys: cfg.Keys}, reg
+
+	reg := prometheus.NewRegistry()
+	cfg.Registry = reg
+	s = &Server{keys: cfg.Keys}
 	s.routes = web.NewMux(web.Config{Metrics: reg, Health: func() (string, error) { return "", nil }})
+
 	pages := web.AdmitCallers(s.routes, Prefix)
 	if listenCfg.SignIn != nil {
 		gate := signin.New(signin.Config{Options: *listenCfg.SignIn, Refusals: web.NewRefusalLog(cfg.Log, reg)})
 		cfg.ShortName = listenCfg.SignIn.ShortName
 		cfg.Identify = func(w http.ResponseWriter, r *http.Request) (string, bool) {
-			c, ok := gate.Authenticate(w, r)
-			return c.User, ok
+			caller, ok := gate.Authenticate(w, r)
+			return caller.User, ok
 		}
+
+		// The KMS routes bypass the gate, because they also accept delegation tokens; see Register.
 		filtered := gate.Wrap(s.routes.Route)
 		pages = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if access, h := s.routes.Route(r); access == web.CheckedByHandler && strings.HasPrefix(r.URL.Path, Prefix) {
-				h.ServeHTTP(w, r) // see Register
+			access, handler := s.routes.Route(r)
+			if access == web.CheckedByHandler && strings.HasPrefix(r.URL.Path, Prefix) {
+				handler.ServeHTTP(w, r)
 				return
 			}
 			filtered.ServeHTTP(w, r)
 		})
 	}
+
 	if err = Register(s.routes, cfg); err == nil {
-		s.http, err = listenCfg.Ports.Serve(
-			node.HTTPConfig{Handler: pages, Guard: web.OriginCheck{Hosts: listenCfg.Hosts, Log: cfg.Log}, MaxConns: maxConns, Log: cfg.Log,
-				Registry: reg, OnFailure: listenCfg.OnFailure, CallsAdmit: true},
-		)
+		s.http, err = listenCfg.Ports.Serve(node.HTTPConfig{
+			Handler:    pages,
+			Guard:      web.OriginCheck{Hosts: listenCfg.Hosts, Log: cfg.Log},
+			MaxConns:   maxConns,
+			Log:        cfg.Log,
+			Registry:   reg,
+			OnFailure:  listenCfg.OnFailure,
+			CallsAdmit: true,
+		})
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.keys.Close())

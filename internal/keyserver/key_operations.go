@@ -38,7 +38,8 @@ func (r *request) checkKeyACL(key *keystore.Key, accessType string) error {
 	if key == nil || r.acls.allowsKeyAccess(r, key.Attributes[aclAttribute], accessType) {
 		return nil
 	}
-	return authorizationError("User [%s] is not authorized to perform [%s] on key with ACL name [%s]!!", r.user, accessType, key.Attributes[aclAttribute])
+	return authorizationError("User [%s] is not authorized to perform [%s] on key with ACL name [%s]!!",
+		r.user, accessType, key.Attributes[aclAttribute])
 }
 
 // authorizeAndGetKey checks the operation and key ACLs, and returns the key, or nil if absent.
@@ -58,7 +59,9 @@ func (r *request) decodeBody(into any) error {
 	if err != nil {
 		return illegalArgumentError("Cannot read the request body: %v", err)
 	}
-	if json.Unmarshal(body, into) != nil { // omit the JSON decoder's error, which might quote key material
+
+	// Omit the JSON decoder's error, which might quote key material.
+	if json.Unmarshal(body, into) != nil {
 		return illegalArgumentError("The request body is not valid JSON for this operation")
 	}
 	return nil
@@ -99,7 +102,9 @@ func (r *request) acceptOrGenerateKeyMaterial(keyName string, material []byte, s
 
 // updateKey modifies a key in the store and logs the action. It returns the key's latest version,
 // and includes the key material only if the caller is allowed to read it.
-func (r *request) updateKey(name, action string, change func(old *keystore.Key) (*keystore.Key, error)) (v kms.Version, err error) {
+func (r *request) updateKey(
+	name, action string, change func(old *keystore.Key) (*keystore.Key, error),
+) (latest kms.Version, err error) {
 	var key *keystore.Key
 	err = r.s.cfg.Keys.Update(name, func(old *keystore.Key) (_ *keystore.Key, err error) {
 		if err = r.checkKeyACL(old, keyManage); err == nil {
@@ -108,89 +113,105 @@ func (r *request) updateKey(name, action string, change func(old *keystore.Key) 
 		return key, err
 	})
 	if err != nil {
-		return v, err
+		return latest, err
 	}
+
 	r.s.cfg.Log.Info("key "+action, "key", name, "user", r.user, "from", r.RemoteAddr)
 	if key == nil {
-		return v, nil
+		return latest, nil
 	}
-	v = latestKeyVersion(name, key)
+
+	latest = latestKeyVersion(name, key)
 	if !r.acls.allowsOperation(r, opGet) || r.checkKeyACL(key, keyRead) != nil {
-		v.Material = nil
+		latest.Material = nil
 	}
-	return v, nil
+	return latest, nil
 }
 
-func validateNewKey(k *kms.NewKey) error {
+func validateNewKey(newKey *kms.NewKey) error {
 	isForbidden := func(r rune) bool { return r == '/' || r == '@' || unicode.IsControl(r) }
+	isReserved := newKey.Name == "." || newKey.Name == ".."
+	hasValidLength := newKey.Name != "" && len(newKey.Name) <= maxNameLen
+
 	switch {
-	case k.Name == "" || k.Name == "." || k.Name == ".." || len(k.Name) > maxNameLen || strings.ContainsFunc(k.Name, isForbidden):
+	case isReserved || !hasValidLength || strings.ContainsFunc(newKey.Name, isForbidden):
 		return illegalArgumentError("A key name must have 1 to %d bytes, and no / or @", maxNameLen)
-	case k.Name != strings.ToLower(k.Name):
-		return illegalArgumentError("Uppercase key names are unsupported: %s", k.Name)
-	case k.Cipher != kms.AES:
-		return illegalArgumentError("The cipher %s is not supported: use %s", k.Cipher, kms.AES)
-	case k.Length != 128 && k.Length != 192 && k.Length != 256:
+	case newKey.Name != strings.ToLower(newKey.Name):
+		return illegalArgumentError("Uppercase key names are unsupported: %s", newKey.Name)
+	case newKey.Cipher != kms.AES:
+		return illegalArgumentError("The cipher %s is not supported: use %s", newKey.Cipher, kms.AES)
+	case newKey.Length != 128 && newKey.Length != 192 && newKey.Length != 256:
 		return illegalArgumentError("Wrong keysize: must be equal to 128, 192 or 256")
 	}
 	return nil
 }
 
-func handleCreateKey(c *request) (any, error) {
-	var k kms.NewKey
-	if err := c.decodeBody(&k); err != nil {
+func handleCreateKey(req *request) (any, error) {
+	var newKey kms.NewKey
+	if err := req.decodeBody(&newKey); err != nil {
 		return nil, err
 	}
-	k.Cipher, k.Length = cmp.Or(k.Cipher, kms.AES), cmp.Or(k.Length, 128)
-	if err := cmp.Or(c.checkOperationACL(opCreate, k.Name), validateNewKey(&k)); err != nil {
+	newKey.Cipher = cmp.Or(newKey.Cipher, kms.AES)
+	newKey.Length = cmp.Or(newKey.Length, 128)
+	if err := cmp.Or(req.checkOperationACL(opCreate, newKey.Name), validateNewKey(&newKey)); err != nil {
 		return nil, err
 	}
-	key := &keystore.Key{Cipher: k.Cipher, Description: k.Description, Created: time.Now().UnixMilli(), Attributes: map[string]string{}}
-	maps.Copy(key.Attributes, k.Attributes)
-	key.Attributes[aclAttribute] = cmp.Or(k.Attributes[aclAttribute], k.Name)
-	if c.checkKeyACL(key, keyManage) != nil {
-		return nil, authorizationError("User [%s] is not authorized to create key !!", c.user)
+
+	key := &keystore.Key{
+		Cipher:      newKey.Cipher,
+		Description: newKey.Description,
+		Created:     time.Now().UnixMilli(),
+		Attributes:  map[string]string{},
 	}
-	material, err := c.acceptOrGenerateKeyMaterial(k.Name, k.Material, k.Length/8)
+	maps.Copy(key.Attributes, newKey.Attributes)
+	key.Attributes[aclAttribute] = cmp.Or(newKey.Attributes[aclAttribute], newKey.Name)
+	if req.checkKeyACL(key, keyManage) != nil {
+		return nil, authorizationError("User [%s] is not authorized to create key !!", req.user)
+	}
+
+	material, err := req.acceptOrGenerateKeyMaterial(newKey.Name, newKey.Material, newKey.Length/8)
 	if err != nil {
 		return nil, err
 	}
 	key.Versions = [][]byte{material}
-	v, err := c.updateKey(k.Name, "created", func(old *keystore.Key) (*keystore.Key, error) {
+
+	version, err := req.updateKey(newKey.Name, "created", func(old *keystore.Key) (*keystore.Key, error) {
 		if old != nil {
-			return nil, fmt.Errorf("Key %s already exists in this key server", k.Name)
+			return nil, fmt.Errorf("Key %s already exists in this key server", newKey.Name)
 		}
 		return key, nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return createdResponse{v}, nil
+	return createdResponse{version}, nil
 }
 
-func handleRollKey(c *request) (any, error) {
-	name := c.PathValue("name")
+func handleRollKey(req *request) (any, error) {
+	name := req.PathValue("name")
 	var given kms.Version
-	if err := cmp.Or(c.checkOperationACL(opRoll, name), c.decodeBody(&given)); err != nil {
+	if err := cmp.Or(req.checkOperationACL(opRoll, name), req.decodeBody(&given)); err != nil {
 		return nil, err
 	}
-	return c.updateKey(name, "rolled", func(old *keystore.Key) (*keystore.Key, error) {
+
+	return req.updateKey(name, "rolled", func(old *keystore.Key) (*keystore.Key, error) {
 		if old == nil {
 			return nil, fmt.Errorf("Can't find Metadata for key %s", name)
 		}
-		material, err := c.acceptOrGenerateKeyMaterial(name, given.Material, len(old.Versions[0]))
+		material, err := req.acceptOrGenerateKeyMaterial(name, given.Material, len(old.Versions[0]))
 		key := *old
 		key.Versions = append(slices.Clip(old.Versions), material)
 		return &key, err
 	})
 }
 
-func handleDeleteKey(c *request) (any, error) {
-	name := c.PathValue("name")
-	if err := c.checkOperationACL(opDelete, name); err != nil {
+func handleDeleteKey(req *request) (any, error) {
+	name := req.PathValue("name")
+	if err := req.checkOperationACL(opDelete, name); err != nil {
 		return nil, err
 	}
-	return c.updateKey(name, "deleted", func(old *keystore.Key) (*keystore.Key, error) {
+
+	return req.updateKey(name, "deleted", func(old *keystore.Key) (*keystore.Key, error) {
 		if old == nil {
 			return nil, fmt.Errorf("Key %s does not exist in this key server", name)
 		}
@@ -199,13 +220,13 @@ func handleDeleteKey(c *request) (any, error) {
 }
 
 // handleInvalidateCache only checks permissions, because this server does not cache EDEKs.
-func handleInvalidateCache(c *request) (any, error) {
-	_, err := c.authorizeAndGetKey(c.PathValue("name"), opRoll, keyManage)
+func handleInvalidateCache(req *request) (any, error) {
+	_, err := req.authorizeAndGetKey(req.PathValue("name"), opRoll, keyManage)
 	return struct{}{}, err
 }
 
-func handleListKeyNames(c *request) (any, error) {
-	return append([]string{}, c.s.cfg.Keys.Names()...), c.checkOperationACL(opNames, "")
+func handleListKeyNames(req *request) (any, error) {
+	return append([]string{}, req.s.cfg.Keys.Names()...), req.checkOperationACL(opNames, "")
 }
 
 func (r *request) getKeyMetadata(name string) (kms.Metadata, error) {
@@ -213,83 +234,109 @@ func (r *request) getKeyMetadata(name string) (kms.Metadata, error) {
 	if key == nil || err != nil {
 		return kms.Metadata{}, err
 	}
-	return kms.Metadata{Name: name, Cipher: key.Cipher, Length: 8 * len(key.Versions[0]), Description: key.Description,
-		Attributes: key.Attributes, Created: key.Created, Versions: len(key.Versions)}, nil
+	return kms.Metadata{
+		Name:        name,
+		Cipher:      key.Cipher,
+		Length:      8 * len(key.Versions[0]),
+		Description: key.Description,
+		Attributes:  key.Attributes,
+		Created:     key.Created,
+		Versions:    len(key.Versions),
+	}, nil
 }
 
-func handleGetMetadata(c *request) (any, error) { return c.getKeyMetadata(c.PathValue("name")) }
+func handleGetMetadata(req *request) (any, error) {
+	return req.getKeyMetadata(req.PathValue("name"))
+}
 
-func handleGetKeysMetadata(c *request) (any, error) {
-	list, size := []kms.Metadata{}, 0
-	for _, name := range c.URL.Query()["key"] {
-		m, err := c.getKeyMetadata(name)
+func handleGetKeysMetadata(req *request) (any, error) {
+	list := []kms.Metadata{}
+	size := 0
+	for _, name := range req.URL.Query()["key"] {
+		metadata, err := req.getKeyMetadata(name)
 		if err != nil {
 			return nil, err
 		}
-		size += len(m.Description)
-		for name, value := range m.Attributes {
-			size += len(name) + len(value) + len(`"":"",`)
+
+		// Limit the size of the response, since a request can name one key thousands of times.
+		size += len(metadata.Description)
+		for attribute, value := range metadata.Attributes {
+			size += len(attribute) + len(value) + len(`"":"",`)
 		}
-		if size > maxBody { // a request can name one key thousands of times
-			return nil, illegalArgumentError("The metadata of these keys has more than %d bytes: ask for fewer keys at a time", maxBody)
+		if size > maxBody {
+			return nil, illegalArgumentError("The metadata of these keys has more than %d bytes: "+
+				"ask for fewer keys at a time", maxBody)
 		}
-		list = append(list, m)
+
+		list = append(list, metadata)
 	}
 	return list, nil
 }
 
-func handleGetCurrentVersion(c *request) (any, error) {
-	name := c.PathValue("name")
-	key, err := c.authorizeAndGetKey(name, opGet, keyRead)
+func handleGetCurrentVersion(req *request) (any, error) {
+	name := req.PathValue("name")
+	key, err := req.authorizeAndGetKey(name, opGet, keyRead)
 	if key == nil || err != nil {
 		return kms.Version{}, err
 	}
 	return latestKeyVersion(name, key), nil
 }
 
-func handleListVersions(c *request) (any, error) {
-	name, list := c.PathValue("name"), []kms.Version{}
-	key, err := c.authorizeAndGetKey(name, opGet, keyRead)
-	for n := 0; key != nil && err == nil && n < len(key.Versions); n++ {
-		list = append(list, newKMSKeyVersion(name, key, n))
+func handleListVersions(req *request) (any, error) {
+	name := req.PathValue("name")
+	list := []kms.Version{}
+	key, err := req.authorizeAndGetKey(name, opGet, keyRead)
+	if key == nil || err != nil {
+		return list, err
 	}
-	return list, err
+
+	for version := range key.Versions {
+		list = append(list, newKMSKeyVersion(name, key, version))
+	}
+	return list, nil
 }
 
-func handleGetKeyVersion(c *request) (any, error) {
-	name, _, _ := strings.Cut(c.PathValue("version"), "@")
-	key, err := c.authorizeAndGetKey(name, opGet, keyRead)
+func handleGetKeyVersion(req *request) (any, error) {
+	name, _, _ := strings.Cut(req.PathValue("version"), "@")
+	key, err := req.authorizeAndGetKey(name, opGet, keyRead)
 	if err != nil {
 		return nil, err
 	}
-	v, _ := findKeyVersion(name, key, c.PathValue("version"))
-	return v, nil
+	version, _ := findKeyVersion(name, key, req.PathValue("version"))
+	return version, nil
 }
 
 // encryptDEK encrypts a file's data encryption key (DEK) with the latest version of key.
 func encryptDEK(name string, key *keystore.Key, iv, dek []byte) (kms.Wrapped, error) {
-	v := latestKeyVersion(name, key)
-	material, err := kms.WrapFileKey(v.Material, iv, dek)
-	return kms.Wrapped{Version: v.Version, IV: iv, Key: kms.Version{Name: name, Version: "EEK", Material: material}}, err
+	latest := latestKeyVersion(name, key)
+	material, err := kms.WrapFileKey(latest.Material, iv, dek)
+	return kms.Wrapped{
+		Version: latest.Version,
+		IV:      iv,
+		Key:     kms.Version{Name: name, Version: "EEK", Material: material},
+	}, err
 }
 
-func handleGenerateEDEKs(c *request) (any, error) {
-	name, query := c.PathValue("name"), c.URL.Query()
-	key, err := c.authorizeAndGetKey(name, opGenerate, opGenerate)
-	n, _ := strconv.Atoi(cmp.Or(query.Get("num_keys"), "1"))
+func handleGenerateEDEKs(req *request) (any, error) {
+	name, query := req.PathValue("name"), req.URL.Query()
+	key, err := req.authorizeAndGetKey(name, opGenerate, opGenerate)
+	count, _ := strconv.Atoi(cmp.Or(query.Get("num_keys"), "1"))
 	switch {
 	case err != nil:
 		return nil, err
 	case query.Get("eek_op") != "generate":
 		return nil, illegalArgumentError("Wrong eek_op value, it must be generate")
-	case n < 1 || n > maxEDEKsPerRequest:
+	case count < 1 || count > maxEDEKsPerRequest:
 		return nil, illegalArgumentError("num_keys must be between 1 and %d", maxEDEKsPerRequest)
 	case key == nil:
 		return nil, fmt.Errorf("No KeyVersion exists for key '%s'", name)
 	}
-	list := make([]kms.Wrapped, n)
+
+	list := make([]kms.Wrapped, count)
 	for i := range list {
-		if list[i], err = encryptDEK(name, key, keystore.RandomBytes(16), keystore.RandomBytes(len(key.Versions[0]))); err != nil {
+		iv := keystore.RandomBytes(16)
+		dek := keystore.RandomBytes(len(key.Versions[0]))
+		if list[i], err = encryptDEK(name, key, iv, dek); err != nil {
 			return nil, err
 		}
 	}
@@ -299,49 +346,55 @@ func handleGenerateEDEKs(c *request) (any, error) {
 // decryptEDEK decrypts a file's encrypted data encryption key (EDEK). It fails unless version
 // belongs to key, so that access to one key can't be used to decrypt with another.
 func decryptEDEK(keyName string, key *keystore.Key, version string, iv, edek []byte) ([]byte, error) {
-	v, ok := findKeyVersion(keyName, key, version)
+	zoneKey, ok := findKeyVersion(keyName, key, version)
 	switch {
 	case !ok:
-		return nil, illegalArgumentError("KeyVersion '%s' does not exist, or does not belong to the key '%s'", version, keyName)
-	case len(iv) != 16 || len(edek) != len(v.Material):
-		return nil, illegalArgumentError("The iv needs 16 bytes and the material %d", len(v.Material))
+		return nil, illegalArgumentError("KeyVersion '%s' does not exist, or does not belong to the key '%s'",
+			version, keyName)
+	case len(iv) != 16 || len(edek) != len(zoneKey.Material):
+		return nil, illegalArgumentError("The iv needs 16 bytes and the material %d", len(zoneKey.Material))
 	}
-	return kms.WrapFileKey(v.Material, iv, edek)
+	return kms.WrapFileKey(zoneKey.Material, iv, edek)
 }
 
 // handleDecryptOrReencrypt returns an EDEK decrypted, or re-encrypted with the latest key version.
-func handleDecryptOrReencrypt(c *request) (any, error) {
-	var in kms.UnwrapRequest
-	if err := c.decodeBody(&in); err != nil {
+func handleDecryptOrReencrypt(req *request) (any, error) {
+	var body kms.UnwrapRequest
+	if err := req.decodeBody(&body); err != nil {
 		return nil, err
 	}
-	op := map[string]string{"decrypt": opDecrypt, "reencrypt": opGenerate}[c.URL.Query().Get("eek_op")]
+	op := map[string]string{"decrypt": opDecrypt, "reencrypt": opGenerate}[req.URL.Query().Get("eek_op")]
 	if op == "" {
 		return nil, illegalArgumentError("Wrong eek_op value, it must be decrypt or reencrypt")
 	}
-	key, err := c.authorizeAndGetKey(in.Name, op, op)
+
+	key, err := req.authorizeAndGetKey(body.Name, op, op)
 	if err != nil {
 		return nil, err
 	}
-	plaintext, err := decryptEDEK(in.Name, key, c.PathValue("version"), in.IV, in.Material)
+
+	plaintext, err := decryptEDEK(body.Name, key, req.PathValue("version"), body.IV, body.Material)
 	if err != nil {
 		return nil, err
 	}
+
 	if op == opDecrypt {
-		return kms.Version{Name: in.Name, Version: "EK", Material: plaintext}, nil
+		return kms.Version{Name: body.Name, Version: "EK", Material: plaintext}, nil
 	}
-	return encryptDEK(in.Name, key, in.IV, plaintext)
+	return encryptDEK(body.Name, key, body.IV, plaintext)
 }
 
-func handleReencryptBatch(c *request) (any, error) {
-	name, list := c.PathValue("name"), []kms.Wrapped{}
-	key, err := c.authorizeAndGetKey(name, opGenerate, opGenerate)
+func handleReencryptBatch(req *request) (any, error) {
+	name := req.PathValue("name")
+	list := []kms.Wrapped{}
+	key, err := req.authorizeAndGetKey(name, opGenerate, opGenerate)
 	if err == nil {
-		err = c.decodeBody(&list)
+		err = req.decodeBody(&list)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	for i, old := range list {
 		plaintext, err := decryptEDEK(name, key, old.Version, old.IV, old.Key.Material)
 		if err == nil {

@@ -73,10 +73,17 @@ func Register(mux *web.Mux, cfg Config) error {
 	if cfg.ShortName == nil {
 		cfg.ShortName = func(principal string) (string, error) { return hadooprpc.ShortUserName(principal), nil }
 	}
-	s := &server{cfg: cfg, tokens: newTokenManager(), requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "redoubt_kms_requests_total",
-		Help: "KMS requests, by outcome: ok, unauthenticated, denied or failed."}, []string{"outcome"})}
-	for pattern, op := range map[string]func(*request) (any, error){
-		"OPTIONS ":                         func(*request) (any, error) { return struct{}{}, nil }, // Hadoop's client sends an OPTIONS request just to authenticate
+
+	requests := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "redoubt_kms_requests_total",
+		Help: "KMS requests, by outcome: ok, unauthenticated, denied or failed.",
+	}, []string{"outcome"})
+	s := &server{cfg: cfg, tokens: newTokenManager(), requests: requests}
+
+	routes := map[string]func(*request) (any, error){
+		// Hadoop's client sends an OPTIONS request just to authenticate.
+		"OPTIONS ": func(*request) (any, error) { return struct{}{}, nil },
+
 		"GET {$}":                          handleDelegationTokenOp,
 		"PUT {$}":                          handleDelegationTokenOp,
 		"POST keys":                        handleCreateKey,
@@ -93,7 +100,8 @@ func Register(mux *web.Mux, cfg Config) error {
 		"POST key/{name}/_reencryptbatch":  handleReencryptBatch,
 		"GET keyversion/{version}":         handleGetKeyVersion,
 		"POST keyversion/{version}/_eek":   handleDecryptOrReencrypt,
-	} {
+	}
+	for pattern, op := range routes {
 		mux.Handle(strings.Replace(pattern, " ", " "+Prefix, 1), web.CheckedByHandler, s.newHandler(op))
 	}
 	return cfg.Registry.Register(s.requests)
@@ -102,31 +110,33 @@ func Register(mux *web.Mux, cfg Config) error {
 func (s *server) newHandler(op func(*request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
-		c := &request{Request: r, s: s}
+		req := &request{Request: r, s: s}
+
 		var err error
 		var ok bool
-		if text := tokenFromRequest(r); text != "" {
-			err = c.authenticateByToken(text)
+		if encodedToken := tokenFromRequest(r); encodedToken != "" {
+			err = req.authenticateByToken(encodedToken)
 		} else {
-			c.user, ok = s.cfg.Identify(w, r)
-			if ok {
-				err = c.applyDoAs()
-			} else {
+			req.user, ok = s.cfg.Identify(w, r)
+			if !ok {
 				s.requests.WithLabelValues("unauthenticated").Inc()
 				return
 			}
+			err = req.applyDoAs()
 		}
+
 		if s.cfg.ACLs != nil {
-			c.acls = s.cfg.ACLs()
+			req.acls = s.cfg.ACLs()
 		}
+
 		var result any
 		if err == nil {
-			if c.Request, ok = web.Admit(w, r, c.user); !ok {
+			if req.Request, ok = web.Admit(w, r, req.user); !ok {
 				return
 			}
-			result, err = op(c)
+			result, err = op(req)
 		}
-		s.writeResponse(w, c, result, err)
+		s.writeResponse(w, req, result, err)
 	}
 }
 
@@ -136,14 +146,18 @@ func (r *request) applyDoAs() error {
 		if !strings.EqualFold(name, "doAs") || values[0] == "" || values[0] == r.user {
 			continue
 		}
-		if strings.ContainsAny(values[0], "/@") { // a full Kerberos principal could evade a blacklist of short names
+
+		// A full Kerberos principal could evade a blacklist of short names.
+		doAs := values[0]
+		if strings.ContainsAny(doAs, "/@") {
 			return authorizationError("doAs must be the short name of a user")
 		}
-		from, _ := netip.ParseAddrPort(r.RemoteAddr) // if parsing fails, the zero address matches no allowed host
-		if err := r.s.cfg.Proxies.Authorize(r.user, values[0], from.Addr(), r.s.cfg.Groups); err != nil {
+		// If parsing fails, the zero address matches no allowed host.
+		from, _ := netip.ParseAddrPort(r.RemoteAddr)
+		if err := r.s.cfg.Proxies.Authorize(r.user, doAs, from.Addr(), r.s.cfg.Groups); err != nil {
 			return authorizationError("%v", err)
 		}
-		r.realUser, r.user = r.user, values[0]
+		r.realUser, r.user = r.user, doAs
 		break
 	}
 	return nil
@@ -152,38 +166,43 @@ func (r *request) applyDoAs() error {
 // createdResponse is the response to a request that created a key.
 type createdResponse struct{ kms.Version }
 
-func (s *server) writeResponse(w http.ResponseWriter, c *request, result any, err error) {
+func (s *server) writeResponse(w http.ResponseWriter, req *request, result any, err error) {
 	status, outcome := http.StatusOK, "ok"
-	if made, ok := result.(createdResponse); ok {
+	if created, ok := result.(createdResponse); ok {
 		status = http.StatusCreated
-		w.Header().Set("Location", Prefix+"key/"+url.PathEscape(made.Name))
+		w.Header().Set("Location", Prefix+"key/"+url.PathEscape(created.Name))
 	}
+
 	var body bytes.Buffer
 	if err == nil {
-		err = cmp.Or(plainjson.NewEncoder(&body).Encode(result), web.AdmitResponse(c.Request, body.Len()))
+		err = cmp.Or(plainjson.NewEncoder(&body).Encode(result), web.AdmitResponse(req.Request, body.Len()))
 	}
+
 	if err != nil {
-		e, ok := errors.AsType[*javaException](err)
+		exception, ok := errors.AsType[*javaException](err)
 		if !ok {
-			e = &javaException{http.StatusInternalServerError, "java.io.IOException", err.Error()}
+			exception = &javaException{http.StatusInternalServerError, "java.io.IOException", err.Error()}
 		}
-		var f kms.ErrorResponse
-		f.Exception.Name = e.class[strings.LastIndexAny(e.class, ".$")+1:]
-		f.Exception.Message = fmt.Sprintf("%.4096s", e.text) // it may quote the request
-		f.Exception.Class = e.class
+
+		var failure kms.ErrorResponse
+		failure.Exception.Name = exception.class[strings.LastIndexAny(exception.class, ".$")+1:]
+		failure.Exception.Message = fmt.Sprintf("%.4096s", exception.text) // the text may quote the request
+		failure.Exception.Class = exception.class
 		body = bytes.Buffer{}
-		_ = plainjson.NewEncoder(&body).Encode(f) // strings can always be encoded
-		status = e.status
+		_ = plainjson.NewEncoder(&body).Encode(failure) // strings can always be encoded
+
+		status = exception.status
 		outcome = "failed"
 		if status == http.StatusForbidden {
 			outcome = "denied"
 		}
 		if s.logLimiter.Allow() {
 			s.cfg.Log.Warn("request "+outcome,
-				"user", netlimit.TruncateForLog(c.user), "from", c.RemoteAddr, "method", c.Method,
-				"path", netlimit.TruncateForLog(c.URL.Path), "err", netlimit.TruncateForLog(err.Error()))
+				"user", netlimit.TruncateForLog(req.user), "from", req.RemoteAddr, "method", req.Method,
+				"path", netlimit.TruncateForLog(req.URL.Path), "err", netlimit.TruncateForLog(err.Error()))
 		}
 	}
+
 	s.requests.WithLabelValues(outcome).Inc()
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
@@ -200,11 +219,19 @@ type javaException struct {
 func (e *javaException) Error() string { return e.text }
 
 func authorizationError(format string, args ...any) error {
-	return &javaException{http.StatusForbidden, "org.apache.hadoop.security.authorize.AuthorizationException", fmt.Sprintf(format, args...)}
+	return &javaException{
+		status: http.StatusForbidden,
+		class:  "org.apache.hadoop.security.authorize.AuthorizationException",
+		text:   fmt.Sprintf(format, args...),
+	}
 }
 
 func illegalArgumentError(format string, args ...any) error {
-	return &javaException{http.StatusBadRequest, "java.lang.IllegalArgumentException", fmt.Sprintf(format, args...)}
+	return &javaException{
+		status: http.StatusBadRequest,
+		class:  "java.lang.IllegalArgumentException",
+		text:   fmt.Sprintf(format, args...),
+	}
 }
 
 // authenticateByUserNameParam trusts the user.name parameter. Hadoop's client sends it once and
@@ -214,11 +241,13 @@ func authenticateByUserNameParam(w http.ResponseWriter, r *http.Request) (string
 		w.Header().Set("Set-Cookie", `hadoop.auth="u=`+url.QueryEscape(user)+`&t=simple"; Path=/; HttpOnly`)
 		return user, true
 	}
+
 	if cookie, err := r.Cookie("hadoop.auth"); err == nil {
 		if fields, _ := url.ParseQuery(cookie.Value); fields.Get("u") != "" {
 			return fields.Get("u"), true
 		}
 	}
+
 	w.Header().Set("WWW-Authenticate", "PseudoAuth")
 	http.Error(w, "Authentication required: add user.name=NAME to the URL", http.StatusUnauthorized)
 	return "", false

@@ -1,10 +1,10 @@
 // Package keystore stores a key server's keys in one encrypted file. A change is durable before it
 // becomes visible, because losing a key loses every file encrypted with it. The format is:
 //
-//	"RDKS", 1 | rounds, 4 bytes | salt, 16 bytes | nonce, 12 bytes | the keys as JSON, encrypted | tag, 16 bytes
+//	"RDKS", 1 | rounds (4) | salt (16) | nonce (12) | the keys as JSON, encrypted | tag (16)
 //
-// The cipher is AES-256-GCM. Its key comes from the password by PBKDF2 with SHA-256. The tag covers
-// the header too.
+// Sizes are in bytes. The cipher is AES-256-GCM. Its key comes from the password by PBKDF2 with
+// SHA-256. The tag covers the header too.
 package keystore
 
 import (
@@ -79,6 +79,7 @@ func Open(opt Options) (*Store, error) {
 	if opt.Password == "" {
 		return nil, fmt.Errorf("%s: the password is empty", s.name)
 	}
+
 	if err := opt.FS.MkdirAll(opt.Dir); err != nil {
 		return nil, err
 	}
@@ -91,6 +92,7 @@ func Open(opt Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := s.load(opt); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", s.name, err), s.Close())
 	}
@@ -98,8 +100,9 @@ func Open(opt Options) (*Store, error) {
 }
 
 func (s *Store) load(opt Options) error {
-	f, err := s.fs.Open(s.name)
+	file, err := s.fs.Open(s.name)
 	if errors.Is(err, fs.ErrNotExist) {
+		// Create an empty store with a new salt.
 		opt.Rounds = cmp.Or(opt.Rounds, defaultRounds)
 		header := append(binary.BigEndian.AppendUint32([]byte(magic), uint32(opt.Rounds)), RandomBytes(16)...)
 		if err := s.initCipherFromPassword(header, opt.Password); err != nil {
@@ -110,12 +113,13 @@ func (s *Store) load(opt Options) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	size, err := f.Size()
+	defer file.Close()
+
+	size, err := file.Size()
 	if err != nil {
 		return err
 	}
-	sealed, err := io.ReadAll(io.NewSectionReader(f, 0, size))
+	sealed, err := io.ReadAll(io.NewSectionReader(file, 0, size))
 	if err != nil {
 		return err
 	}
@@ -129,7 +133,9 @@ func (s *Store) initCipherFromPassword(header []byte, password string) error {
 	if rounds == 0 || rounds > maxRounds {
 		return errors.New("the file is corrupt: restore it from a copy")
 	}
-	key, err := pbkdf2.Key(sha256.New, password, header[len(magic)+4:], int(rounds), 32)
+
+	salt := header[len(magic)+4:]
+	key, err := pbkdf2.Key(sha256.New, password, salt, int(rounds), 32)
 	if err != nil {
 		return err
 	}
@@ -149,6 +155,7 @@ func (s *Store) decryptKeys(sealed []byte, password string) error {
 	if err := s.initCipherFromPassword(sealed[:headerSize:headerSize], password); err != nil {
 		return err
 	}
+
 	keys := map[string]*Key{}
 	plaintext, err := s.aead.Open(nil, nil, sealed[headerSize:], s.header)
 	if err != nil || json.Unmarshal(plaintext, &keys) != nil {
@@ -163,17 +170,21 @@ func (s *Store) saveKeys(keys map[string]*Key) error {
 	if err != nil {
 		return err
 	}
+
 	err = s.fs.Publish(s.name, func(w io.Writer) error {
 		_, err := w.Write(s.aead.Seal(slices.Clone(s.header), nil, plaintext, s.header))
 		return err
 	})
-	if err == nil {
-		err = s.lock.CheckPath() // a restart must find the keys
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		s.keys.Store(&keys)
+
+	// The keys become visible only if a restart would find them.
+	if err := s.lock.CheckPath(); err != nil {
+		return err
 	}
-	return err
+	s.keys.Store(&keys)
+	return nil
 }
 
 // RandomBytes returns n cryptographically secure random bytes.
@@ -193,11 +204,14 @@ func (s *Store) Names() []string { return slices.Sorted(maps.Keys(*s.keys.Load()
 // does not exist, and a nil result deletes the key. Update returns once the change is durable.
 func (s *Store) Update(name string, change func(old *Key) (*Key, error)) error {
 	name = strings.ToLower(name)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.writeErr != nil {
 		return s.writeErr
 	}
+
+	// Change a copy of the map, because Get and Names read it without the lock.
 	keys := maps.Clone(*s.keys.Load())
 	key, err := change(keys[name])
 	if err != nil {
@@ -207,6 +221,7 @@ func (s *Store) Update(name string, change func(old *Key) (*Key, error)) error {
 	if key == nil {
 		delete(keys, name)
 	}
+
 	if err := s.saveKeys(keys); err != nil {
 		s.writeErr = fmt.Errorf("keys can't be changed until the key server is restarted: %w", err)
 	}
